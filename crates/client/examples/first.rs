@@ -26,7 +26,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     consumer.subscribe(["orders"])?;
     if let Some(order) = consumer.next().await? {
         let value = order.value.unwrap_or_default();
-        println!("read {} at offset {}", String::from_utf8_lossy(&value), order.offset);
+        println!(
+            "read {} at offset {}",
+            String::from_utf8_lossy(&value),
+            order.offset
+        );
     }
     // Remembers how far the group has read.
     consumer.close(Duration::from_secs(5)).await?;

@@ -25,7 +25,10 @@ const USAGE: &str = "perf produce HOST:PORT TOPIC RECORDS SIZE [KEY=VALUE...] | 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()?;
     let started = Instant::now();
     let records = runtime.block_on(async {
         match arguments.as_slice() {
@@ -37,7 +40,15 @@ fn main() -> Result<()> {
             }
             ["pace", bootstrap, topic, records, size, rate, settings @ ..] => {
                 let between = Duration::from_secs_f64(1.0 / rate.parse::<f64>()?);
-                pace(bootstrap, topic, records.parse()?, size.parse()?, between, settings).await
+                pace(
+                    bootstrap,
+                    topic,
+                    records.parse()?,
+                    size.parse()?,
+                    between,
+                    settings,
+                )
+                .await
             }
             ["delays", bootstrap, topic, records, settings @ ..] => {
                 delays(bootstrap, topic, records.parse()?, settings).await
@@ -80,10 +91,20 @@ async fn consumer(bootstrap: &str, settings: &[&str]) -> Result<Consumer> {
     Ok(Consumer::new(&Cluster::connect(client).await?, config))
 }
 
-async fn produce(bootstrap: &str, topic: &str, records: u64, size: usize, settings: &[&str]) -> Result<u64> {
+async fn produce(
+    bootstrap: &str,
+    topic: &str,
+    records: u64,
+    size: usize,
+    settings: &[&str],
+) -> Result<u64> {
     let producer = producer(bootstrap, settings).await?;
     let value = vec![b'x'; size];
-    let record = Record { topic, value: Some(&value), ..Default::default() };
+    let record = Record {
+        topic,
+        value: Some(&value),
+        ..Default::default()
+    };
     for _ in 0..records {
         producer.send(record).await?;
     }
@@ -93,7 +114,9 @@ async fn produce(bootstrap: &str, topic: &str, records: u64, size: usize, settin
 
 async fn consume(bootstrap: &str, topic: &str, records: u64, settings: &[&str]) -> Result<u64> {
     let mut consumer = consumer(bootstrap, settings).await?;
-    consumer.assign_topic(topic, &[], Start::Earliest, End::Never).await?;
+    consumer
+        .assign_topic(topic, &[], Start::Earliest, End::Never)
+        .await?;
     let (mut seen, mut bytes) = (0, 0);
     while seen < records {
         let batch = consumer.poll(Duration::from_secs(10)).await?;
@@ -124,7 +147,13 @@ async fn pace(
         // tokio's timers count whole milliseconds, so a thread of its own waits.
         std::thread::sleep(due.saturating_duration_since(Instant::now()));
         value[..STAMP].copy_from_slice(&now_micros().to_be_bytes());
-        producer.send(Record { topic, value: Some(&value), ..Default::default() }).await?;
+        producer
+            .send(Record {
+                topic,
+                value: Some(&value),
+                ..Default::default()
+            })
+            .await?;
     }
     producer.flush().await?;
     Ok(u64::from(records))
@@ -135,13 +164,16 @@ const STAMP: usize = 8;
 
 async fn delays(bootstrap: &str, topic: &str, records: u64, settings: &[&str]) -> Result<u64> {
     let mut consumer = consumer(bootstrap, settings).await?;
-    consumer.assign_topic(topic, &[], Start::Latest, End::Never).await?;
+    consumer
+        .assign_topic(topic, &[], Start::Latest, End::Never)
+        .await?;
     // Whoever waits for the first byte knows that what is sent from now on is seen.
     println!("ready");
     let mut delays = Vec::new();
     while (delays.len() as u64) < records {
         let batch = consumer.poll(Duration::from_secs(30)).await?;
-        let batch = batch.with_context(|| format!("nothing came for 30 s after {}", delays.len()))?;
+        let batch =
+            batch.with_context(|| format!("nothing came for 30 s after {}", delays.len()))?;
         for record in batch.records() {
             let stamp = record?.value.and_then(|value| value.first_chunk::<STAMP>());
             let sent = u64::from_be_bytes(*stamp.context("a record of another program")?);
@@ -154,7 +186,9 @@ async fn delays(bootstrap: &str, topic: &str, records: u64, settings: &[&str]) -
 
 async fn idle(bootstrap: &str, topic: &str, settings: &[&str]) -> Result<u64> {
     let mut consumer = consumer(bootstrap, settings).await?;
-    consumer.assign_topic(topic, &[], Start::Latest, End::Never).await?;
+    consumer
+        .assign_topic(topic, &[], Start::Latest, End::Never)
+        .await?;
     println!("ready");
     loop {
         consumer.poll(Duration::from_secs(60)).await?;
@@ -162,7 +196,9 @@ async fn idle(bootstrap: &str, topic: &str, settings: &[&str]) -> Result<u64> {
 }
 
 fn now_micros() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }
 
@@ -171,8 +207,16 @@ fn cpu_seconds() -> Result<f64> {
     const TICKS_PER_SECOND: f64 = 100.0;
     const USER_AND_SYSTEM_AFTER_NAME: std::ops::Range<usize> = 11..13;
     let stat = std::fs::read_to_string("/proc/self/stat").context("CPU time is read from /proc")?;
-    let (_, fields) = stat.rsplit_once(')').context("/proc/self/stat names the program in brackets")?;
+    let (_, fields) = stat
+        .rsplit_once(')')
+        .context("/proc/self/stat names the program in brackets")?;
     let fields: Vec<&str> = fields.split_whitespace().collect();
-    let ticks = fields.get(USER_AND_SYSTEM_AFTER_NAME).context("/proc/self/stat has 52 fields")?;
-    Ok(ticks.iter().map(|ticks| ticks.parse::<f64>()).sum::<Result<f64, _>>()? / TICKS_PER_SECOND)
+    let ticks = fields
+        .get(USER_AND_SYSTEM_AFTER_NAME)
+        .context("/proc/self/stat has 52 fields")?;
+    Ok(ticks
+        .iter()
+        .map(|ticks| ticks.parse::<f64>())
+        .sum::<Result<f64, _>>()?
+        / TICKS_PER_SECOND)
 }

@@ -25,7 +25,10 @@ async fn main() -> Result<()> {
             topic: &topic,
             key: Some(key.as_bytes()),
             value: Some(value.as_bytes()),
-            headers: &[Header { key: b"from", value: Some(b"an example") }],
+            headers: &[Header {
+                key: b"from",
+                value: Some(b"an example"),
+            }],
             ..Default::default()
         };
         // The record is copied, so `key` and `value` are free again.
@@ -33,7 +36,10 @@ async fn main() -> Result<()> {
     }
     for delivery in &deliveries {
         let delivered = delivery.wait().await?;
-        println!("{}-{} at {:?}", delivered.topic, delivered.partition, delivered.offset);
+        println!(
+            "{}-{} at {:?}",
+            delivered.topic, delivered.partition, delivered.offset
+        );
     }
     producer.close(Duration::from_secs(10)).await?;
     Ok(())

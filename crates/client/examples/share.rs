@@ -32,10 +32,16 @@ async fn main() -> Result<()> {
         let Some(batch) = batch else { continue };
         for given in batch.records() {
             let value = String::from_utf8_lossy(given.record.value.unwrap_or_default());
-            println!("{} at {}, time {}: {value}", batch.at, given.record.offset, given.delivery_count);
+            println!(
+                "{} at {}, time {}: {value}",
+                batch.at, given.record.offset, given.delivery_count
+            );
             // Work that fails is tried again, by this member or another.
-            let kind =
-                if value.contains("later") { AcknowledgeType::Release } else { AcknowledgeType::Accept };
+            let kind = if value.contains("later") {
+                AcknowledgeType::Release
+            } else {
+                AcknowledgeType::Accept
+            };
             consumer.acknowledge(&batch.at, given.record.offset.0, kind)?;
         }
         consumer.commit_soon();

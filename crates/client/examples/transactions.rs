@@ -17,14 +17,20 @@ async fn main() -> Result<()> {
         bail!("usage: transactions HOST:PORT FROM_TOPIC TO_TOPIC");
     };
     let cluster = Cluster::connect(bootstrap).await?;
-    let config =
-        producer::Config { transactional_id: Some("example-transfers".to_owned()), ..Default::default() };
+    let config = producer::Config {
+        transactional_id: Some("example-transfers".to_owned()),
+        ..Default::default()
+    };
     let mut producer = Producer::new(&cluster, config).init_transactions().await?;
     for amount in 1..=6 {
         let transaction = producer.begin().await?;
         let (taken, given) = (format!("-{amount}"), format!("+{amount}"));
         for (topic, value) in [(from, taken), (to, given)] {
-            let record = Record { topic, value: Some(value.as_bytes()), ..Default::default() };
+            let record = Record {
+                topic,
+                value: Some(value.as_bytes()),
+                ..Default::default()
+            };
             transaction.send(record).await?;
         }
         if amount % 3 == 0 {

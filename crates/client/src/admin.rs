@@ -35,19 +35,19 @@ pub use acls::{
     ResourcePattern,
 };
 pub use cluster::{
-    ClusterDescription, ClusterNode, DescribeClusterOptions, FeatureUpdate, Features, SupportedVersions,
-    UpgradeType,
+    ClusterDescription, ClusterNode, DescribeClusterOptions, FeatureUpdate, Features,
+    SupportedVersions, UpgradeType,
 };
 pub use configs::{
-    ConfigChange, ConfigEntry, ConfigSource, ConfigSynonym, ConfigType, DescribeConfigsOptions, Resource,
-    ResourceType,
+    ConfigChange, ConfigEntry, ConfigSource, ConfigSynonym, ConfigType, DescribeConfigsOptions,
+    Resource, ResourceType,
 };
 pub use fanout::CoordinatorKind;
 pub use groups::{
-    CommittedOffset, DescribeGroupsOptions, GroupDescription, GroupFilter, GroupListing, GroupMember,
-    GroupOffsets, GroupState, GroupType, MemberRef, OffsetsOf, ShareGroupOffset, ShareGroupOffsets,
-    StreamsGroupDescription, StreamsMember, StreamsTasks, StreamsTopology, Subtopology, TaskOffset,
-    TopicInfo,
+    CommittedOffset, DescribeGroupsOptions, GroupDescription, GroupFilter, GroupListing,
+    GroupMember, GroupOffsets, GroupState, GroupType, MemberRef, OffsetsOf, ShareGroupOffset,
+    ShareGroupOffsets, StreamsGroupDescription, StreamsMember, StreamsTasks, StreamsTopology,
+    Subtopology, TaskOffset, TopicInfo,
 };
 pub use log_dirs::{LogDir, LogDirReplica, LogDirReplicas, PartitionReplica, ReplicaLogDirs};
 pub use offsets::{IsolationLevel, ListedOffset, OffsetSpec};
@@ -64,8 +64,8 @@ use std::sync::{
 };
 pub use tokens::{DelegationToken, InvalidPrincipal, NewToken, Principal};
 pub use topics::{
-    CreateOptions, CreatedTopic, DescribeTopicsOptions, NewPartitions, NewTopic, PartitionDescription,
-    TopicDescription, TopicRef,
+    CreateOptions, CreatedTopic, DescribeTopicsOptions, NewPartitions, NewTopic,
+    PartitionDescription, TopicDescription, TopicRef,
 };
 pub use transactions::{
     AbortTransaction, FencedProducer, ProducerState, TransactionDescription, TransactionFilter,
@@ -87,7 +87,10 @@ pub struct Admin {
 impl Admin {
     /// Creates an admin client for a cluster.
     pub fn new(cluster: &Cluster) -> Self {
-        Self { cluster: cluster.clone(), lost_responses: Arc::default() }
+        Self {
+            cluster: cluster.clone(),
+            lost_responses: Arc::default(),
+        }
     }
 
     /// Returns the cluster.
@@ -111,13 +114,18 @@ pub struct Each<K, V>(pub Vec<(K, Result<V, Error>)>);
 impl<K, V> Each<K, V> {
     /// Returns all results, or the first error.
     pub fn all<C: FromIterator<(K, V)>>(self) -> Result<C, Error> {
-        self.into_iter().map(|(key, response)| Ok((key, response?))).collect()
+        self.into_iter()
+            .map(|(key, response)| Ok((key, response?)))
+            .collect()
     }
 
     /// Returns the result of a call about one thing.
     pub fn only(self) -> Result<V, Error> {
         let first = self.into_iter().next();
-        first.map_or_else(|| Err(missing_result("nothing".to_owned())), |(_, response)| response)
+        first.map_or_else(
+            || Err(missing_result("nothing".to_owned())),
+            |(_, response)| response,
+        )
     }
 }
 
@@ -131,7 +139,11 @@ impl<K, V> IntoIterator for Each<K, V> {
 }
 
 /// Converts an error code of a response. `NONE` is `Ok`.
-pub(crate) fn check(subject: impl Into<String>, code: i16, message: Option<&str>) -> Result<(), Error> {
+pub(crate) fn check(
+    subject: impl Into<String>,
+    code: i16,
+    message: Option<&str>,
+) -> Result<(), Error> {
     if code == ErrorCode::NONE.0 {
         return Ok(());
     }
@@ -140,7 +152,11 @@ pub(crate) fn check(subject: impl Into<String>, code: i16, message: Option<&str>
 
 /// The error for something that the broker's response left out.
 fn missing_result(subject: String) -> Error {
-    Error::refused(subject, ErrorCode::UNKNOWN_SERVER_ERROR.0, Some("the broker's response leaves it out"))
+    Error::refused(
+        subject,
+        ErrorCode::UNKNOWN_SERVER_ERROR.0,
+        Some("the broker's response leaves it out"),
+    )
 }
 
 fn read_node(id: i32) -> Option<base::NodeId> {

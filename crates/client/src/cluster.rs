@@ -73,7 +73,10 @@ struct Slot {
 
 impl Slot {
     fn connected(&mut self, connection: Connection) {
-        *self = Self { connection: Some(connection), ..Self::default() };
+        *self = Self {
+            connection: Some(connection),
+            ..Self::default()
+        };
     }
 
     fn failed(
@@ -85,7 +88,8 @@ impl Slot {
         random_fraction: f64,
     ) {
         self.connection = None;
-        self.failures.add(tried, error, now, backoff, random_fraction);
+        self.failures
+            .add(tried, error, now, backoff, random_fraction);
     }
 
     /// Returns the last error if these addresses are not to be tried yet.
@@ -164,7 +168,11 @@ impl Cluster {
             let metadata: Arc<RwLock<Arc<Metadata>>> = Arc::default();
             let any_broker = || {
                 let silence = Arc::new(SilenceDetector::new(dialer.clone(), metadata.clone()));
-                Arc::new(AnyBroker { slot: Arc::default(), staleness: Mutex::default(), silence })
+                Arc::new(AnyBroker {
+                    slot: Arc::default(),
+                    staleness: Mutex::default(),
+                    silence,
+                })
             };
             let (any, any_for_members) = (any_broker(), any_broker());
             let cluster = Self(Arc::new(Inner {
@@ -216,7 +224,11 @@ impl Cluster {
 
     /// Closes the connection to a broker. Requests without a response are dropped.
     pub(crate) fn disconnect(&self, id: NodeId) {
-        self.0.nodes.lock().expect("nothing panics while it holds this lock").remove(&id);
+        self.0
+            .nodes
+            .lock()
+            .expect("nothing panics while it holds this lock")
+            .remove(&id);
     }
 
     /// Returns the settings of the connection.
@@ -226,28 +238,46 @@ impl Cluster {
 
     /// Returns the metadata of the last responses. It has only topics that somebody has asked for.
     pub fn metadata(&self) -> Arc<Metadata> {
-        self.0.metadata.read().expect("nothing panics while it holds this lock").clone()
+        self.0
+            .metadata
+            .read()
+            .expect("nothing panics while it holds this lock")
+            .clone()
     }
 
     /// Returns a connection to any broker. If this call is dropped, a connection that is being opened stays for the
     /// next call.
     pub async fn any(&self) -> Result<Connection, Error> {
         let slot = self.0.any.slot.clone().lock_owned().await;
-        match slot.open().filter(|_| !self.staleness().is_due(Instant::now())) {
+        match slot
+            .open()
+            .filter(|_| !self.staleness().is_due(Instant::now()))
+        {
             Some(connection) => Ok(connection),
             None => self.open_any(slot).await,
         }
     }
 
-    fn open_any(&self, slot: OwnedMutexGuard<Slot>) -> BoxFuture<'static, Result<Connection, Error>> {
+    fn open_any(
+        &self,
+        slot: OwnedMutexGuard<Slot>,
+    ) -> BoxFuture<'static, Result<Connection, Error>> {
         boxed(run_in_background(boxed(self.clone().choose_any(slot))))
     }
 
     async fn choose_any(self, mut slot: OwnedMutexGuard<Slot>) -> Result<Connection, Error> {
         let config = self.config();
         let metadata = self.metadata();
-        let known: Vec<Address> = metadata.brokers.values().map(|broker| broker.address.clone()).collect();
-        let addresses = if known.is_empty() { config.bootstrap.clone() } else { known };
+        let known: Vec<Address> = metadata
+            .brokers
+            .values()
+            .map(|broker| broker.address.clone())
+            .collect();
+        let addresses = if known.is_empty() {
+            config.bootstrap.clone()
+        } else {
+            known
+        };
         if let Some(connection) = slot.open() {
             let mut others = addresses;
             others.retain(|address| address.to_string() != **connection.address());
@@ -265,14 +295,25 @@ impl Cluster {
         match self.dial_any(&addresses).await {
             Ok(connection) => {
                 let connection = connection.with_peer(Peer::new(&self.0.any.silence, None));
-                self.staleness().rest(Instant::now() + config.reconnect_backoff.max.min(FOREVER));
+                self.staleness()
+                    .rest(Instant::now() + config.reconnect_backoff.max.min(FOREVER));
                 slot.connected(connection.clone());
                 Ok(connection)
             }
             Err(error) => {
                 // The metadata may have been dropped meanwhile.
-                let next = if self.metadata().brokers.is_empty() { &config.bootstrap } else { &addresses };
-                slot.failed(next, error.clone(), Instant::now(), config.reconnect_backoff, rand::random());
+                let next = if self.metadata().brokers.is_empty() {
+                    &config.bootstrap
+                } else {
+                    &addresses
+                };
+                slot.failed(
+                    next,
+                    error.clone(),
+                    Instant::now(),
+                    config.reconnect_backoff,
+                    rand::random(),
+                );
                 Err(error)
             }
         }
@@ -297,7 +338,12 @@ impl Cluster {
     /// Looks for another broker, because the present one answers but seems to have old metadata.
     async fn another(&self, known: Vec<Address>) -> Option<Connection> {
         let limit = SEARCH_TIMEOUT.min(self.config().connect_timeout);
-        let found = within(limit, "another broker", first_to_connect(shuffled(known), &self.0.dialer)).await;
+        let found = within(
+            limit,
+            "another broker",
+            first_to_connect(shuffled(known), &self.0.dialer),
+        )
+        .await;
         let rest = match &found {
             Ok(connection) => {
                 tracing::debug!(address = %connection.address(), "refreshing metadata from another broker");
@@ -316,13 +362,25 @@ impl Cluster {
     }
 
     pub(crate) fn staleness(&self) -> MutexGuard<'_, StalenessCheck> {
-        self.0.any.staleness.lock().expect("nothing panics while it holds this lock")
+        self.0
+            .any
+            .staleness
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     /// Drops all metadata and the connections to single brokers.
     fn forget(&self) {
-        *self.0.metadata.write().expect("nothing panics while it holds this lock") = Arc::default();
-        self.0.nodes.lock().expect("nothing panics while it holds this lock").clear();
+        *self
+            .0
+            .metadata
+            .write()
+            .expect("nothing panics while it holds this lock") = Arc::default();
+        self.0
+            .nodes
+            .lock()
+            .expect("nothing panics while it holds this lock")
+            .clear();
     }
 
     /// Starts over with the bootstrap addresses.
@@ -357,7 +415,11 @@ impl Cluster {
         boxed(run_in_background(boxed(self.clone().dial_node(id, slot))))
     }
 
-    async fn dial_node(self, id: NodeId, mut slot: OwnedMutexGuard<Slot>) -> Result<Connection, Error> {
+    async fn dial_node(
+        self,
+        id: NodeId,
+        mut slot: OwnedMutexGuard<Slot>,
+    ) -> Result<Connection, Error> {
         let metadata = self.metadata();
         let Some(broker) = metadata.brokers.get(&id) else {
             drop(slot);
@@ -386,7 +448,13 @@ impl Cluster {
             }
             Err(error) => {
                 let backoff = self.config().reconnect_backoff;
-                slot.failed(tried, error.clone(), Instant::now(), backoff, rand::random());
+                slot.failed(
+                    tried,
+                    error.clone(),
+                    Instant::now(),
+                    backoff,
+                    rand::random(),
+                );
                 Err(error)
             }
         }
@@ -421,9 +489,10 @@ impl Cluster {
         topics: &[Arc<str>],
         on_unknown: OnUnknownTopic,
     ) -> Result<Vec<TopicAnswer>, Error> {
-        let requested = topics
-            .iter()
-            .map(|name| MetadataRequestTopic { name: Some(name.as_ref().into()), ..Default::default() });
+        let requested = topics.iter().map(|name| MetadataRequestTopic {
+            name: Some(name.as_ref().into()),
+            ..Default::default()
+        });
         let request = MetadataRequest {
             topics: Some(requested.collect()),
             allow_auto_topic_creation: on_unknown == OnUnknownTopic::Create,
@@ -433,8 +502,14 @@ impl Cluster {
     }
 
     /// Fetches metadata about topics by their ids.
-    pub(crate) async fn refresh_ids(&self, ids: &[base::TopicId]) -> Result<Vec<TopicAnswer>, Error> {
-        let requested = ids.iter().map(|id| MetadataRequestTopic { topic_id: id.0, ..Default::default() });
+    pub(crate) async fn refresh_ids(
+        &self,
+        ids: &[base::TopicId],
+    ) -> Result<Vec<TopicAnswer>, Error> {
+        let requested = ids.iter().map(|id| MetadataRequestTopic {
+            topic_id: id.0,
+            ..Default::default()
+        });
         let request = MetadataRequest {
             topics: Some(requested.collect()),
             allow_auto_topic_creation: false,
@@ -448,12 +523,20 @@ impl Cluster {
         self.all_topics_within(Duration::MAX).await
     }
 
-    pub(crate) async fn all_topics_within(&self, limit: Duration) -> Result<Vec<Arc<Topic>>, Error> {
-        let request =
-            MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
+    pub(crate) async fn all_topics_within(
+        &self,
+        limit: Duration,
+    ) -> Result<Vec<Arc<Topic>>, Error> {
+        let request = MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        };
         let responses = self.request_metadata(limit, request).await?;
-        let mut topics: Vec<Arc<Topic>> =
-            responses.into_iter().filter_map(|(_, response)| response.ok()).collect();
+        let mut topics: Vec<Arc<Topic>> = responses
+            .into_iter()
+            .filter_map(|(_, response)| response.ok())
+            .collect();
         topics.cold_sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
@@ -466,7 +549,11 @@ impl Cluster {
         hints: &[LeaderHint],
         brokers: &[crate::Broker],
     ) -> BTreeSet<crate::TopicPartition> {
-        let mut metadata = self.0.metadata.write().expect("nothing panics while it holds this lock");
+        let mut metadata = self
+            .0
+            .metadata
+            .write()
+            .expect("nothing panics while it holds this lock");
         if let Some(next) = metadata.with_leaders(hints, brokers) {
             *metadata = Arc::new(next);
         }
@@ -482,12 +569,20 @@ impl Cluster {
         Box::pin(async move {
             let requested: Arc<OnceLock<(Arc<str>, ApiKey)>> = Arc::default();
             let fetching = run_in_background(boxed(self.clone().learn(request, requested.clone())));
-            tokio::time::timeout(limit, fetching).await.unwrap_or_else(|_| {
-                Err(match requested.get().cloned() {
-                    Some((address, api)) => Error::RequestTimeout { address, api, after: limit },
-                    None => Error::Awaited { what: "a connection to a broker".to_owned() },
+            tokio::time::timeout(limit, fetching)
+                .await
+                .unwrap_or_else(|_| {
+                    Err(match requested.get().cloned() {
+                        Some((address, api)) => Error::RequestTimeout {
+                            address,
+                            api,
+                            after: limit,
+                        },
+                        None => Error::Awaited {
+                            what: "a connection to a broker".to_owned(),
+                        },
+                    })
                 })
-            })
         })
     }
 
@@ -497,7 +592,10 @@ impl Cluster {
         request: MetadataRequest,
         requested: Arc<OnceLock<(Arc<str>, ApiKey)>>,
     ) -> Result<Vec<TopicAnswer>, Error> {
-        let requests_topics = request.topics.as_ref().is_none_or(|topics| !topics.is_empty());
+        let requests_topics = request
+            .topics
+            .as_ref()
+            .is_none_or(|topics| !topics.is_empty());
         let mut used = None;
         let result = async {
             let connection = self.any().await?;
@@ -515,12 +613,16 @@ impl Cluster {
             }
             Ok(response)
         };
-        let result = result.await.and_then(|response| match ErrorCode(response.error_code) {
-            // A broker that has just started may not know any broker or topic yet.
-            ErrorCode::NONE if response.brokers.is_empty() && requests_topics => Err(no_known_brokers()),
-            ErrorCode::NONE => Ok(response),
-            code => Err(Error::refused("metadata", code.0, None)),
-        });
+        let result = result
+            .await
+            .and_then(|response| match ErrorCode(response.error_code) {
+                // A broker that has just started may not know any broker or topic yet.
+                ErrorCode::NONE if response.brokers.is_empty() && requests_topics => {
+                    Err(no_known_brokers())
+                }
+                ErrorCode::NONE => Ok(response),
+                code => Err(Error::refused("metadata", code.0, None)),
+            });
         let response = match result {
             Ok(response) => response,
             Err(error) => {
@@ -532,10 +634,15 @@ impl Cluster {
             }
         };
         self.outage().on_response();
-        let mut metadata = self.0.metadata.write().expect("nothing panics while it holds this lock");
+        let mut metadata = self
+            .0
+            .metadata
+            .write()
+            .expect("nothing panics while it holds this lock");
         let (next, responses) = metadata.after(&response);
         let max_age = self.config().metadata_max_age.min(FOREVER);
-        self.staleness().on_response(Instant::now(), next != **metadata, max_age);
+        self.staleness()
+            .on_response(Instant::now(), next != **metadata, max_age);
         *metadata = Arc::new(next);
         drop(metadata);
         used.iter().for_each(Connection::identify_peer);
@@ -554,7 +661,10 @@ impl Cluster {
     }
 
     fn outage(&self) -> MutexGuard<'_, MetadataOutage> {
-        self.0.outage.lock().expect("nothing panics while it holds this lock")
+        self.0
+            .outage
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     /// Returns the metadata of a topic. Fetches it if it is not known yet.
@@ -562,7 +672,8 @@ impl Cluster {
     /// If this call is dropped, the request continues, and the next call finds the result. With
     /// [`OnUnknownTopic::Create`], the topic may still be created.
     pub async fn topic(&self, name: &str, on_unknown: OnUnknownTopic) -> Result<Arc<Topic>, Error> {
-        self.topic_with(name, 1, on_unknown, self.config().api_timeout).await
+        self.topic_with(name, 1, on_unknown, self.config().api_timeout)
+            .await
     }
 
     /// As [`Cluster::topic`], with a time limit. Also waits until the topic has this number of partitions.
@@ -578,12 +689,21 @@ impl Cluster {
         {
             return Ok(topic.clone());
         }
-        lookups::wait(self, lookups::LookupKey::new(name, partitions, on_unknown), timeout).await
+        lookups::wait(
+            self,
+            lookups::LookupKey::new(name, partitions, on_unknown),
+            timeout,
+        )
+        .await
     }
 
     /// Fetches the metadata of a topic, even if it is known. If this call is dropped, the topic may still be created
     /// with [`OnUnknownTopic::Create`].
-    pub async fn fresh_topic(&self, name: &str, on_unknown: OnUnknownTopic) -> Result<Arc<Topic>, Error> {
+    pub async fn fresh_topic(
+        &self,
+        name: &str,
+        on_unknown: OnUnknownTopic,
+    ) -> Result<Arc<Topic>, Error> {
         self.fresh_topic_boxed(name, on_unknown).await
     }
 
@@ -596,7 +716,10 @@ impl Cluster {
             let mut retry = self.retry();
             let name = name.into();
             loop {
-                match self.request_topic(retry.remaining(), &name, on_unknown).await {
+                match self
+                    .request_topic(retry.remaining(), &name, on_unknown)
+                    .await
+                {
                     Ok(topic) => return Ok(topic),
                     Err(error) => retry.after(error).await?,
                 }
@@ -611,14 +734,23 @@ impl Cluster {
         name: &Arc<str>,
         on_unknown: OnUnknownTopic,
     ) -> Result<Arc<Topic>, Error> {
-        let responses = self.refresh_within(limit, std::slice::from_ref(name), on_unknown).await?;
-        match responses.into_iter().find(|(responded, _)| responded == name) {
+        let responses = self
+            .refresh_within(limit, std::slice::from_ref(name), on_unknown)
+            .await?;
+        match responses
+            .into_iter()
+            .find(|(responded, _)| responded == name)
+        {
             Some((_, Ok(topic))) if !topic.partitions.is_empty() => Ok(topic),
-            Some((_, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))) if on_unknown == OnUnknownTopic::Fail => {
+            Some((_, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)))
+                if on_unknown == OnUnknownTopic::Fail =>
+            {
                 Err(Error::UnknownTopic(name.to_string()))
             }
             Some((_, Err(code))) => Err(Error::refused(format!("topic `{name}`"), code.0, None)),
-            _ => Err(Error::NoLeader { subject: format!("topic `{name}`") }),
+            _ => Err(Error::NoLeader {
+                subject: format!("topic `{name}`"),
+            }),
         }
     }
 
@@ -631,17 +763,27 @@ impl Cluster {
             if let Some(leader) = self.partition_of(&found, partition)?.leader {
                 return Ok(leader);
             }
-            retry.after(Error::NoLeader { subject: format!("{topic}-{partition}") }).await?;
+            retry
+                .after(Error::NoLeader {
+                    subject: format!("{topic}-{partition}"),
+                })
+                .await?;
             found = self.fresh_topic(topic, OnUnknownTopic::Fail).await?;
         }
     }
 
-    pub(crate) fn partition_of<'a>(&self, topic: &'a Topic, partition: i32) -> Result<&'a Partition, Error> {
-        topic.partition(partition).ok_or_else(|| Error::UnknownPartition {
-            topic: topic.name.to_string(),
-            partition,
-            partitions: topic.partitions.len(),
-        })
+    pub(crate) fn partition_of<'a>(
+        &self,
+        topic: &'a Topic,
+        partition: i32,
+    ) -> Result<&'a Partition, Error> {
+        topic
+            .partition(partition)
+            .ok_or_else(|| Error::UnknownPartition {
+                topic: topic.name.to_string(),
+                partition,
+                partitions: topic.partitions.len(),
+            })
     }
 
     pub(crate) async fn has(&self, api: ApiKey) -> Result<bool, Error> {
@@ -652,7 +794,10 @@ impl Cluster {
 /// Asks a controller for the list of controllers. They do not answer Metadata.
 async fn request_controllers(connection: &Connection) -> Result<MetadataResponse, Error> {
     let version = connection.version_in::<DescribeClusterRequest>(&FIRST_WITH_ENDPOINT_TYPE)?;
-    let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
+    let request = DescribeClusterRequest {
+        endpoint_type: CONTROLLERS,
+        ..Default::default()
+    };
     let response = connection.request_in(&request, version).await?;
     let brokers = response.brokers.iter().map(|node| MetadataResponseBroker {
         node_id: node.broker_id,
@@ -671,7 +816,9 @@ async fn request_controllers(connection: &Connection) -> Result<MetadataResponse
 
 /// The error for a broker that knows no brokers yet.
 pub(crate) fn no_known_brokers() -> Error {
-    Error::Awaited { what: "a broker with metadata of the cluster".to_owned() }
+    Error::Awaited {
+        what: "a broker with metadata of the cluster".to_owned(),
+    }
 }
 
 fn shuffled(mut addresses: Vec<Address>) -> Vec<Address> {
@@ -681,11 +828,15 @@ fn shuffled(mut addresses: Vec<Address>) -> Vec<Address> {
 
 /// Connects to all addresses, each one a moment after the last, and returns the first connection. If all fail,
 /// returns the error of a failed authentication, because that needs a change, or else the error of the first address.
-async fn first_to_connect(addresses: Vec<Address>, dialer: &Arc<Dialer>) -> Result<Connection, Error> {
+async fn first_to_connect(
+    addresses: Vec<Address>,
+    dialer: &Arc<Dialer>,
+) -> Result<Connection, Error> {
     let mut attempts = JoinSet::new();
     let unique: BTreeSet<Address> = addresses.iter().cloned().collect_set();
-    let ordered =
-        addresses.into_iter().scan(unique, |left, address| Some(left.remove(&address).then_some(address)));
+    let ordered = addresses.into_iter().scan(unique, |left, address| {
+        Some(left.remove(&address).then_some(address))
+    });
     for (nth, address) in (0u32..).zip(ordered.flatten()) {
         let dialer = dialer.clone();
         attempts.spawn(boxed(async move {

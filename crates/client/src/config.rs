@@ -74,12 +74,20 @@ impl Config {
             bootstrap_timeout: Duration::from_secs(30),
             request_timeout,
             api_timeout: Duration::from_secs(60),
-            backoff: Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(1) },
+            backoff: Backoff {
+                initial: Duration::from_millis(100),
+                max: Duration::from_secs(1),
+            },
             metadata_max_age: Duration::from_secs(300),
             max_response_size,
             max_idle,
-            reconnect_backoff: Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) },
-            recovery: Recovery::Rebootstrap { after: Duration::from_secs(300) },
+            reconnect_backoff: Backoff {
+                initial: Duration::from_millis(50),
+                max: Duration::from_secs(1),
+            },
+            recovery: Recovery::Rebootstrap {
+                after: Duration::from_secs(300),
+            },
             tls,
             sasl,
         }
@@ -103,28 +111,44 @@ impl Config {
 pub(crate) const SETTINGS: &[Setting<Config>] = &[
     setting("bootstrap.servers", &["metadata.broker.list"], |c, v| {
         let list = Address::parse_list(v.as_str());
-        c.bootstrap =
-            list.map_err(|_| "addresses of the form HOST:PORT, with commas between them".to_owned())?;
+        c.bootstrap = list
+            .map_err(|_| "addresses of the form HOST:PORT, with commas between them".to_owned())?;
         Ok(())
     }),
     setting("bootstrap.controllers", &[], |c, v| {
         let list = Address::parse_list(v.as_str());
-        c.bootstrap =
-            list.map_err(|_| "addresses of the form HOST:PORT, with commas between them".to_owned())?;
+        c.bootstrap = list
+            .map_err(|_| "addresses of the form HOST:PORT, with commas between them".to_owned())?;
         c.controllers = true;
         Ok(())
     }),
     setting("client.id", &[], |c, v| v.text(&mut c.client_id)),
-    setting("socket.connection.setup.timeout.ms", &[], |c, v| v.millis(&mut c.connect_timeout, POSITIVE)),
-    setting("bootstrap.resolve.timeout.ms", &[], |c, v| v.millis(&mut c.bootstrap_timeout, INT)),
-    setting("request.timeout.ms", &[], |c, v| v.millis(&mut c.request_timeout, POSITIVE)),
+    setting("socket.connection.setup.timeout.ms", &[], |c, v| {
+        v.millis(&mut c.connect_timeout, POSITIVE)
+    }),
+    setting("bootstrap.resolve.timeout.ms", &[], |c, v| {
+        v.millis(&mut c.bootstrap_timeout, INT)
+    }),
+    setting("request.timeout.ms", &[], |c, v| {
+        v.millis(&mut c.request_timeout, POSITIVE)
+    }),
     // librdkafka's `request.timeout.ms` only limits how long a broker waits for its replicas. This is the
     // corresponding setting.
-    setting("socket.timeout.ms", &[], |c, v| v.millis(&mut c.request_timeout, POSITIVE)),
-    setting("default.api.timeout.ms", &[], |c, v| v.millis(&mut c.api_timeout, INT)),
-    setting("retry.backoff.ms", &[], |c, v| v.millis(&mut c.backoff.initial, INT)),
-    setting("retry.backoff.max.ms", &[], |c, v| v.millis(&mut c.backoff.max, INT)),
-    setting("metadata.max.age.ms", &[], |c, v| v.millis(&mut c.metadata_max_age, POSITIVE)),
+    setting("socket.timeout.ms", &[], |c, v| {
+        v.millis(&mut c.request_timeout, POSITIVE)
+    }),
+    setting("default.api.timeout.ms", &[], |c, v| {
+        v.millis(&mut c.api_timeout, INT)
+    }),
+    setting("retry.backoff.ms", &[], |c, v| {
+        v.millis(&mut c.backoff.initial, INT)
+    }),
+    setting("retry.backoff.max.ms", &[], |c, v| {
+        v.millis(&mut c.backoff.max, INT)
+    }),
+    setting("metadata.max.age.ms", &[], |c, v| {
+        v.millis(&mut c.metadata_max_age, POSITIVE)
+    }),
     // librdkafka's `metadata.max.age.ms` is the age at which metadata becomes invalid. This is the corresponding
     // setting.
     setting("topic.metadata.refresh.interval.ms", &[], |c, v| {
@@ -133,10 +157,16 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
         c.metadata_max_age = interval.unwrap_or(Duration::MAX);
         Ok(())
     }),
-    setting("receive.message.max.bytes", &[], |c, v| v.number(&mut c.max_response_size, 1000..=*INT.end())),
+    setting("receive.message.max.bytes", &[], |c, v| {
+        v.number(&mut c.max_response_size, 1000..=*INT.end())
+    }),
     setting("connections.max.idle.ms", &[], |c, v| {
         // In librdkafka, 0 means "never".
-        v.millis_or_off(&mut c.max_idle, if v.as_str() == "0" { 0 } else { -1 }, POSITIVE)
+        v.millis_or_off(
+            &mut c.max_idle,
+            if v.as_str() == "0" { 0 } else { -1 },
+            POSITIVE,
+        )
     }),
     setting("reconnect.backoff.ms", &[], |c, v| {
         v.millis(&mut c.reconnect_backoff.initial, INT)?;
@@ -144,10 +174,15 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
         c.reconnect_backoff.max = c.reconnect_backoff.initial;
         Ok(())
     }),
-    setting("reconnect.backoff.max.ms", &[], |c, v| v.millis(&mut c.reconnect_backoff.max, INT)),
+    setting("reconnect.backoff.max.ms", &[], |c, v| {
+        v.millis(&mut c.reconnect_backoff.max, INT)
+    }),
     setting("metadata.recovery.strategy", &[], |c, v| {
         let rebootstrap = Config::new(Vec::new()).recovery;
-        v.choice(&mut c.recovery, &[("rebootstrap", rebootstrap), ("none", Recovery::None)])
+        v.choice(
+            &mut c.recovery,
+            &[("rebootstrap", rebootstrap), ("none", Recovery::None)],
+        )
     }),
     setting("metadata.recovery.rebootstrap.trigger.ms", &[], |c, v| {
         let mut trigger = Duration::ZERO;
@@ -159,7 +194,8 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
     }),
     setting("client.dns.lookup", &[], |_, v| {
         v.choice(&mut (), &[("use_all_dns_ips", ())]).map_err(|_| {
-            "`use_all_dns_ips`; names are not looked up backwards, as only Kerberos needs it".to_owned()
+            "`use_all_dns_ips`; names are not looked up backwards, as only Kerberos needs it"
+                .to_owned()
         })
     }),
 ];

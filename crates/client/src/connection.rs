@@ -20,7 +20,10 @@ impl Dialer {
 
     /// Connects to a broker, asks for its versions, and authenticates.
     pub(crate) async fn open(&self, address: &Address) -> Result<Connection, Error> {
-        Ok(Connection { transport: self.transport.open(address).await?, peer: None })
+        Ok(Connection {
+            transport: self.transport.open(address).await?,
+            peer: None,
+        })
     }
 }
 
@@ -94,7 +97,11 @@ impl Connection {
     }
 
     /// As [`Connection::version_in`], for a type of request that is known only at run time.
-    pub(crate) fn version_for(&self, api: ApiKey, range: &RangeInclusive<i16>) -> Result<i16, Error> {
+    pub(crate) fn version_for(
+        &self,
+        api: ApiKey,
+        range: &RangeInclusive<i16>,
+    ) -> Result<i16, Error> {
         Ok(self.transport.version_for(api, range)?)
     }
 
@@ -102,11 +109,16 @@ impl Connection {
     ///
     /// If this call is dropped, the broker may still carry out the request. The connection stays open.
     pub async fn request<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
-        self.request_in(request, self.version_of::<R>(i16::MAX)?).await
+        self.request_in(request, self.version_of::<R>(i16::MAX)?)
+            .await
     }
 
     /// As [`Connection::request`], in a version from [`Connection::version_of`].
-    pub async fn request_in<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, Error> {
+    pub async fn request_in<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Error> {
         let pending = self.send(request, version)?;
         pending.response().await
     }
@@ -125,7 +137,9 @@ impl Connection {
         request: &R,
         version: i16,
     ) -> Result<PendingWrite<R>, Error> {
-        Ok(PendingWrite(self.transport.send_without_response(request, version)?))
+        Ok(PendingWrite(
+            self.transport.send_without_response(request, version)?,
+        ))
     }
 
     /// Another name for [`Connection::send_without_response`].
@@ -154,12 +168,18 @@ pub struct PendingResponse<R> {
 impl<R: Request> PendingResponse<R> {
     /// Gives the broker more time for the response, for requests that it answers later on purpose.
     pub(crate) fn waiting_also(self, more: Duration) -> Self {
-        Self { sent: self.sent.waiting_also(more), watch: self.watch }
+        Self {
+            sent: self.sent.waiting_also(more),
+            watch: self.watch,
+        }
     }
 
     /// Closes the connection earlier than usual if there is no response.
     pub(crate) fn within(self, limit: Duration) -> Self {
-        Self { sent: self.sent.within(limit), watch: self.watch }
+        Self {
+            sent: self.sent.within(limit),
+            watch: self.watch,
+        }
     }
 
     /// Says how long the broker may delay the response on purpose. From then on, the request fails if the broker has left the
@@ -171,7 +191,10 @@ impl<R: Request> PendingResponse<R> {
 
     /// Drops the type of the request.
     pub(crate) fn untyped(self) -> PendingFrame {
-        PendingFrame { sent: self.sent.untyped(), watch: self.watch }
+        PendingFrame {
+            sent: self.sent.untyped(),
+            watch: self.watch,
+        }
     }
 
     /// Waits for the response. If this call is dropped, the broker may still carry out the request. The connection
@@ -224,18 +247,24 @@ impl SilenceWatch {
             ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::InitProducerId => true,
             _ => connection.peer.as_deref().is_some_and(Peer::is_identified),
         };
-        Self { connection: connection.clone(), expected_after: is_watched.then_some(Duration::ZERO) }
+        Self {
+            connection: connection.clone(),
+            expected_after: is_watched.then_some(Duration::ZERO),
+        }
     }
 
     async fn until_given_up(&self) -> Error {
-        let (Some(peer), Some(expected_after)) = (&self.connection.peer, self.expected_after) else {
+        let (Some(peer), Some(expected_after)) = (&self.connection.peer, self.expected_after)
+        else {
             return std::future::pending().await;
         };
         peer.until_gone(expected_after).await;
         if peer.is_identified() {
             self.connection.transport.abort();
         }
-        Error::Disconnected { address: self.connection.address().clone() }
+        Error::Disconnected {
+            address: self.connection.address().clone(),
+        }
     }
 }
 

@@ -40,7 +40,8 @@ mod subscription;
 mod unreadable;
 
 use crate::{
-    Admin, Cluster, Error, FOREVER, OnUnknownTopic, TopicPartition, admin::IsolationLevel, future::BoxFuture,
+    Admin, Cluster, Error, FOREVER, OnUnknownTopic, TopicPartition, admin::IsolationLevel,
+    future::BoxFuture,
 };
 pub use assignor::Assignor;
 pub use batch::FetchedBatch;
@@ -118,7 +119,9 @@ impl Consumer {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nothing panics while it holds this lock")
+        self.state
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     fn cluster(&self) -> Cluster {
@@ -150,13 +153,20 @@ impl Consumer {
         if partitions.is_empty() {
             wanted.extend(found.partitions.iter().map(|partition| partition.index));
         }
-        let assigned: Vec<_> = wanted.into_iter().map(|p| (TopicPartition::new(topic, p), start)).collect();
+        let assigned: Vec<_> = wanted
+            .into_iter()
+            .map(|p| (TopicPartition::new(topic, p), start))
+            .collect();
         self.assign(&assigned, end).await
     }
 
     /// Reads partitions, each from its start. They are added to those that are already assigned. If this call is
     /// dropped, nothing is assigned.
-    pub async fn assign(&mut self, partitions: &[(TopicPartition, Start)], end: End) -> Result<(), Error> {
+    pub async fn assign(
+        &mut self,
+        partitions: &[(TopicPartition, Start)],
+        end: End,
+    ) -> Result<(), Error> {
         self.assign_boxed(partitions, end).await
     }
 
@@ -173,7 +183,9 @@ impl Consumer {
                 found.push((at, span?));
             }
             for (at, start) in partitions {
-                if let (Start::Offset(offset), OnOutOfRange::Fail) = (*start, config.on_out_of_range) {
+                if let (Start::Offset(offset), OnOutOfRange::Fail) =
+                    (*start, config.on_out_of_range)
+                {
                     // An offset after the last committed record is allowed. The consumer waits there.
                     let bounds = bounds(&admin, IsolationLevel::ReadUncommitted, at).await?;
                     if !(bounds.0..=bounds.1).contains(&offset) {
@@ -225,7 +237,11 @@ impl Consumer {
     /// A batch that cannot be read is fetched again. If that does not help, each poll fails until the program
     /// continues behind the batch, with [`Consumer::skip_unreadable`] or [`Consumer::seek`].
     pub async fn poll(&mut self, timeout: Duration) -> Result<Option<FetchedBatch>, Error> {
-        let wanted = WaitCondition { find: State::next_batch, change: None, has_ended: State::has_ended };
+        let wanted = WaitCondition {
+            find: State::next_batch,
+            change: None,
+            has_ended: State::has_ended,
+        };
         self.wait_for(timeout, wanted).await
     }
 
@@ -267,7 +283,8 @@ impl Consumer {
                         tokio::task::yield_now().await;
                         return Ok(None);
                     }
-                    self.wait(wake_at.map_or(deadline, |moment| moment.min(deadline))).await;
+                    self.wait(wake_at.map_or(deadline, |moment| moment.min(deadline)))
+                        .await;
                 }
             }
         }
@@ -287,15 +304,23 @@ impl Consumer {
         } else {
             match state.follow_group(of_change.is_some()) {
                 Ok(None) => {}
-                Ok(Some(ChangeNotification { listener: Some(listener), change })) => {
+                Ok(Some(ChangeNotification {
+                    listener: Some(listener),
+                    change,
+                })) => {
                     drop(state);
                     self.notify(listener, change);
                     return PollStep::Again;
                 }
-                Ok(Some(ChangeNotification { listener: None, change })) => {
+                Ok(Some(ChangeNotification {
+                    listener: None,
+                    change,
+                })) => {
                     drop(state);
                     self.is_program_notified = true;
-                    return of_change.map_or(PollStep::Again, |of_change| PollStep::Found(of_change(change)));
+                    return of_change.map_or(PollStep::Again, |of_change| {
+                        PollStep::Found(of_change(change))
+                    });
                 }
                 Err(error) => return PollStep::FailAgain(error),
             }
@@ -320,7 +345,12 @@ impl Consumer {
     fn wait(&self, until: Instant) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             // For a listener, the partitions do not change.
-            let view = self.state().group.as_ref().filter(|_| !self.is_of_listener).and_then(Group::view);
+            let view = self
+                .state()
+                .group
+                .as_ref()
+                .filter(|_| !self.is_of_listener)
+                .and_then(Group::view);
             let group_changes = async {
                 let is_news = match view {
                     Some(mut view) => view.changed().await.is_ok(),

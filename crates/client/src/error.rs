@@ -233,13 +233,17 @@ pub enum Error {
     #[error(transparent)]
     Sasl(#[from] crate::sasl::Error),
     /// The share consumer must acknowledge all records itself, and some are missing.
-    #[error("{records} records of the last poll are not acknowledged; acknowledge them before the next poll")]
+    #[error(
+        "{records} records of the last poll are not acknowledged; acknowledge them before the next poll"
+    )]
     Unacknowledged {
         /// How many records are not acknowledged.
         records: usize,
     },
     /// The share consumer does not hold this record.
-    #[error("this consumer does not hold offset {offset} of {partition}, or has already acknowledged it")]
+    #[error(
+        "this consumer does not hold offset {offset} of {partition}, or has already acknowledged it"
+    )]
     NotAcquired {
         /// The topic and partition, as `TOPIC-NUMBER`.
         partition: String,
@@ -323,25 +327,73 @@ impl From<transport::Error> for Error {
     fn from(error: transport::Error) -> Self {
         match error {
             transport::Error::Connect { address, source } => Self::Connect { address, source },
-            transport::Error::ConnectTimeout { address, after } => Self::ConnectTimeout { address, after },
+            transport::Error::ConnectTimeout { address, after } => {
+                Self::ConnectTimeout { address, after }
+            }
             transport::Error::Disconnected { address } => Self::Disconnected { address },
-            transport::Error::ConnectionLost { address, source } => Self::ConnectionLost { address, source },
-            transport::Error::RequestTimeout { address, api, after } => {
-                Self::RequestTimeout { address, api, after }
+            transport::Error::ConnectionLost { address, source } => {
+                Self::ConnectionLost { address, source }
             }
-            transport::Error::UnsupportedVersion { address, api, ours, theirs } => {
-                Self::UnsupportedVersion { address, api, ours, theirs }
+            transport::Error::RequestTimeout {
+                address,
+                api,
+                after,
+            } => Self::RequestTimeout {
+                address,
+                api,
+                after,
+            },
+            transport::Error::UnsupportedVersion {
+                address,
+                api,
+                ours,
+                theirs,
+            } => Self::UnsupportedVersion {
+                address,
+                api,
+                ours,
+                theirs,
+            },
+            transport::Error::UnsupportedApi { address, api } => {
+                Self::UnsupportedApi { address, api }
             }
-            transport::Error::UnsupportedApi { address, api } => Self::UnsupportedApi { address, api },
-            transport::Error::FrameLength { address, length, limit } => {
-                Self::FrameLength { address, length, limit }
-            }
-            transport::Error::OutOfStep { address, expected, received } => {
-                Self::OutOfStep { address, expected, received }
-            }
-            transport::Error::Malformed { address, api, source } => Self::Malformed { address, api, source },
+            transport::Error::FrameLength {
+                address,
+                length,
+                limit,
+            } => Self::FrameLength {
+                address,
+                length,
+                limit,
+            },
+            transport::Error::OutOfStep {
+                address,
+                expected,
+                received,
+            } => Self::OutOfStep {
+                address,
+                expected,
+                received,
+            },
+            transport::Error::Malformed {
+                address,
+                api,
+                source,
+            } => Self::Malformed {
+                address,
+                api,
+                source,
+            },
             transport::Error::Encode { api, source } => Self::Encode { api, source },
-            transport::Error::Refused { subject, code, message } => Self::Refused { subject, code, message },
+            transport::Error::Refused {
+                subject,
+                code,
+                message,
+            } => Self::Refused {
+                subject,
+                code,
+                message,
+            },
             transport::Error::UnknownNode(id) => Self::UnknownBroker(id),
             transport::Error::Tls(error) => Self::Tls(error),
             transport::Error::Sasl(error) => Self::Sasl(error),
@@ -352,7 +404,11 @@ impl From<transport::Error> for Error {
 impl Error {
     pub(crate) fn refused(subject: impl Into<String>, code: i16, message: Option<&str>) -> Self {
         let message = message.filter(|text| !text.is_empty()).map(str::to_owned);
-        Self::Refused { subject: subject.into(), code: ErrorCode(code), message }
+        Self::Refused {
+            subject: subject.into(),
+            code: ErrorCode(code),
+            message,
+        }
     }
 
     /// Returns the error code of the broker, if the broker refused something.
@@ -378,7 +434,9 @@ impl Error {
             | Self::Disconnected { .. }
             | Self::ConnectionLost { .. } => true,
             Self::GaveUp { last, .. } => last.is_connection(),
-            Self::DeliveryTimeout { last, .. } => last.as_ref().is_some_and(|last| last.is_connection()),
+            Self::DeliveryTimeout { last, .. } => {
+                last.as_ref().is_some_and(|last| last.is_connection())
+            }
             _ => false,
         }
     }
@@ -388,7 +446,9 @@ impl Error {
         match self {
             Self::Tls(_) | Self::Sasl(_) => true,
             Self::GaveUp { last, .. } => last.is_authentication(),
-            Self::DeliveryTimeout { last, .. } => last.as_ref().is_some_and(|last| last.is_authentication()),
+            Self::DeliveryTimeout { last, .. } => {
+                last.as_ref().is_some_and(|last| last.is_authentication())
+            }
             _ => false,
         }
     }
@@ -417,7 +477,9 @@ impl Error {
             | Self::UnknownBroker(_)
             | Self::Awaited { .. } => true,
             // `Cluster` then connects to the bootstrap addresses again.
-            Self::Refused { code, .. } => code.retriable() || *code == ErrorCode::REBOOTSTRAP_REQUIRED,
+            Self::Refused { code, .. } => {
+                code.retriable() || *code == ErrorCode::REBOOTSTRAP_REQUIRED
+            }
             Self::Sasl(error) => error.is_retriable(),
             Self::Tls(_)
             | Self::Address(_)
@@ -488,22 +550,58 @@ mod tests {
         let (api, after) = (ApiKey::Fetch, Duration::from_secs(1));
         let code = ErrorCode::NOT_CONTROLLER;
         for error in [
-            transport::Error::Connect { address: address(), source: network() },
-            transport::Error::ConnectTimeout { address: address(), after },
+            transport::Error::Connect {
+                address: address(),
+                source: network(),
+            },
+            transport::Error::ConnectTimeout {
+                address: address(),
+                after,
+            },
             transport::Error::Disconnected { address: address() },
-            transport::Error::ConnectionLost { address: address(), source: network() },
-            transport::Error::RequestTimeout { address: address(), api, after },
-            transport::Error::UnsupportedVersion { address: address(), api, ours: 1..=2, theirs: 3..=4 },
-            transport::Error::UnsupportedApi { address: address(), api },
-            transport::Error::FrameLength { address: address(), length: 2, limit: 1 },
-            transport::Error::OutOfStep { address: address(), expected: Some(1), received: 2 },
+            transport::Error::ConnectionLost {
+                address: address(),
+                source: network(),
+            },
+            transport::Error::RequestTimeout {
+                address: address(),
+                api,
+                after,
+            },
+            transport::Error::UnsupportedVersion {
+                address: address(),
+                api,
+                ours: 1..=2,
+                theirs: 3..=4,
+            },
+            transport::Error::UnsupportedApi {
+                address: address(),
+                api,
+            },
+            transport::Error::FrameLength {
+                address: address(),
+                length: 2,
+                limit: 1,
+            },
+            transport::Error::OutOfStep {
+                address: address(),
+                expected: Some(1),
+                received: 2,
+            },
             transport::Error::Malformed {
                 address: address(),
                 api,
                 source: Arc::new(DecodeError::InvalidUtf8),
             },
-            transport::Error::Encode { api, source: Arc::new(EncodeError::TooManyBytes(1)) },
-            transport::Error::Refused { subject: "a".to_owned(), code, message: None },
+            transport::Error::Encode {
+                api,
+                source: Arc::new(EncodeError::TooManyBytes(1)),
+            },
+            transport::Error::Refused {
+                subject: "a".to_owned(),
+                code,
+                message: None,
+            },
             crate::tls::Error::NoSystemRoots.into(),
             crate::sasl::Error::NotSasl { address: address() }.into(),
         ] {
@@ -511,7 +609,11 @@ mod tests {
             assert_eq!(here.to_string(), error.to_string());
             assert_eq!(here.code(), error.code(), "{error}");
             assert_eq!(here.is_connection(), error.is_connection(), "{error}");
-            assert_eq!(here.is_authentication(), error.is_authentication(), "{error}");
+            assert_eq!(
+                here.is_authentication(),
+                error.is_authentication(),
+                "{error}"
+            );
             assert_eq!(here.is_retriable(), error.is_retriable(), "{error}");
         }
     }

@@ -62,8 +62,8 @@ use session::Lease;
 pub use session::Session;
 use std::time::Duration;
 pub use streams::{
-    EndpointPartitions, StreamsConfig, StreamsEvent, StreamsMember, StreamsStatus, StreamsStatusKind,
-    Subtopology, TaskProgress, Topology,
+    EndpointPartitions, StreamsConfig, StreamsEvent, StreamsMember, StreamsStatus,
+    StreamsStatusKind, Subtopology, TaskProgress, Topology,
 };
 use task::{Command, Notification, Task};
 use tokio::{
@@ -195,12 +195,24 @@ impl<P: Protocol> Member<P> {
         let (notifier, news) = mpsc::unbounded_channel();
         let coordinator = Coordinator::new(&cluster.for_members(), terms);
         let (lease, session) = Lease::new();
-        let task =
-            member_thread::spawn(Task::new(coordinator, settings, lease, command_receiver, notifier).run());
-        let metadata =
-            GroupMetadata { instance_id: config.instance_id, ..GroupMetadata::of_group(config.group_id) };
+        let task = member_thread::spawn(
+            Task::new(coordinator, settings, lease, command_receiver, notifier).run(),
+        );
+        let metadata = GroupMetadata {
+            instance_id: config.instance_id,
+            ..GroupMetadata::of_group(config.group_id)
+        };
         let standing = MemberState::Outside;
-        Self { protocol, commands, news, task, metadata, session, standing, preparation: None }
+        Self {
+            protocol,
+            commands,
+            news,
+            task,
+            metadata,
+            session,
+            standing,
+            preparation: None,
+        }
     }
 
     /// Waits until something happens to this member. If this call is dropped, nothing is lost, so it can be a branch
@@ -227,7 +239,11 @@ impl<P: Protocol> Member<P> {
                 Notification::Prepare(preparation) => self.prepare(preparation),
                 // The round may have ended without this member.
                 Notification::Assign { response, .. } if response.is_closed() => {}
-                Notification::Assign { round, members, response } => {
+                Notification::Assign {
+                    round,
+                    members,
+                    response,
+                } => {
                     let _ = response.send(self.protocol.assign(&round, &members));
                 }
                 Notification::Joined { round, assignment } => {
@@ -293,7 +309,12 @@ impl<P: Protocol> Member<P> {
     /// Leaves the group, and waits until the coordinator knows. If this call is dropped, the member still leaves. A
     /// static member keeps its place until its session ends.
     pub async fn leave(self) {
-        let Self { commands, news, task, .. } = self;
+        let Self {
+            commands,
+            news,
+            task,
+            ..
+        } = self;
         drop((commands, news));
         // It fails only if its runtime has ended.
         let _ = task.await;

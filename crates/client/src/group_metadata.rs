@@ -16,6 +16,11 @@ impl GroupMetadata {
     /// Returns metadata that names only the group, for programs that distribute partitions themselves. The
     /// coordinator does not check members then.
     pub fn of_group(group_id: impl Into<String>) -> Self {
-        Self { group_id: group_id.into(), generation: -1, member_id: String::new(), instance_id: None }
+        Self {
+            group_id: group_id.into(),
+            generation: -1,
+            member_id: String::new(),
+            instance_id: None,
+        }
     }
 }

@@ -62,7 +62,9 @@ mod staleness;
 
 pub use self::config::{Config, Recovery};
 pub use admin::Admin;
-pub use base::{ByteCount, InvalidTopicId, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicId};
+pub use base::{
+    ByteCount, InvalidTopicId, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicId,
+};
 pub use bytes::Bytes;
 pub use cluster::{Cluster, IntoConfig, OnUnknownTopic};
 pub use connection::{Connection, PendingResponse, PendingWrite};

@@ -17,7 +17,11 @@ use tokio::{
 pub(crate) fn spawn(member: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
     static THREAD: OnceLock<Option<Handle>> = OnceLock::new();
     let start = || {
-        start().inspect_err(|error| tracing::warn!(%error, "cannot start the thread for group members")).ok()
+        start()
+            .inspect_err(
+                |error| tracing::warn!(%error, "cannot start the thread for group members"),
+            )
+            .ok()
     };
     match THREAD.get_or_init(start) {
         Some(thread) => thread.spawn(boxed(member)),
@@ -29,6 +33,8 @@ fn start() -> io::Result<Handle> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let handle = runtime.handle().clone();
     let run = move || runtime.block_on(std::future::pending::<()>());
-    thread::Builder::new().name("kafka-members".to_owned()).spawn(run)?;
+    thread::Builder::new()
+        .name("kafka-members".to_owned())
+        .spawn(run)?;
     Ok(handle)
 }

@@ -24,7 +24,10 @@ pub struct TopicPartition {
 impl TopicPartition {
     /// Names a partition.
     pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> Self {
-        Self { topic: topic.into(), partition }
+        Self {
+            topic: topic.into(),
+            partition,
+        }
     }
 }
 
@@ -110,17 +113,20 @@ impl Metadata {
     pub(crate) fn with_leaders(&self, hints: &[LeaderHint], brokers: &[Broker]) -> Option<Self> {
         let mut next = self.clone();
         let mut has_news = false;
-        next.brokers.extend(brokers.iter().map(|broker| (broker.id, broker.clone())));
+        next.brokers
+            .extend(brokers.iter().map(|broker| (broker.id, broker.clone())));
         for hint in hints {
-            let Some(topic) = next.topics.get_mut(&hint.at.topic) else { continue };
+            let Some(topic) = next.topics.get_mut(&hint.at.topic) else {
+                continue;
+            };
             let is_news = topic
                 .partition(hint.at.partition)
                 .is_some_and(|known| known.leader_epoch < hint.leader_epoch);
             if !is_news || !next.brokers.contains_key(&hint.leader) {
                 continue;
             }
-            let index =
-                usize::try_from(hint.at.partition).expect("a known partition's index is not below zero");
+            let index = usize::try_from(hint.at.partition)
+                .expect("a known partition's index is not below zero");
             let partition = &mut Arc::make_mut(topic).partitions[index];
             partition.leader = Some(hint.leader);
             partition.leader_epoch = hint.leader_epoch;
@@ -130,10 +136,17 @@ impl Metadata {
     }
 
     /// Returns the partitions of these hints that are known to have another leader than `from`.
-    pub(crate) fn led_by_others(&self, from: NodeId, hints: &[LeaderHint]) -> BTreeSet<TopicPartition> {
+    pub(crate) fn led_by_others(
+        &self,
+        from: NodeId,
+        hints: &[LeaderHint],
+    ) -> BTreeSet<TopicPartition> {
         let leader = |at: &TopicPartition| self.leader(&at.topic, at.partition);
         let partitions = hints.iter().map(|hint| &hint.at);
-        partitions.filter(|at| leader(at).is_some_and(|leader| leader != from)).cloned().collect_set()
+        partitions
+            .filter(|at| leader(at).is_some_and(|leader| leader != from))
+            .cloned()
+            .collect_set()
     }
 
     /// Returns the metadata after a response, and the response about each topic.
@@ -141,7 +154,9 @@ impl Metadata {
         let mut topics = self.topics.clone();
         let mut responses = Vec::with_capacity(response.topics.len());
         for responded in &response.topics {
-            let Some(name) = responded.name.as_ref() else { continue };
+            let Some(name) = responded.name.as_ref() else {
+                continue;
+            };
             let name: Arc<str> = name.as_str().into();
             let code = ErrorCode(responded.error_code);
             if code == ErrorCode::NONE {
@@ -155,8 +170,12 @@ impl Metadata {
                 responses.push((name, Err(code)));
             }
         }
-        let mut brokers: BTreeMap<NodeId, Broker> =
-            response.brokers.iter().filter_map(read_broker).map(|broker| (broker.id, broker)).collect_map();
+        let mut brokers: BTreeMap<NodeId, Broker> = response
+            .brokers
+            .iter()
+            .filter_map(read_broker)
+            .map(|broker| (broker.id, broker))
+            .collect_map();
         // A broker that has just started names no brokers. Keep those that are known.
         if brokers.is_empty() {
             brokers.clone_from(&self.brokers);
@@ -174,24 +193,41 @@ impl Metadata {
 impl Topic {
     /// Returns the partition with this index.
     pub fn partition(&self, index: i32) -> Option<&Partition> {
-        usize::try_from(index).ok().and_then(|index| self.partitions.get(index))
+        usize::try_from(index)
+            .ok()
+            .and_then(|index| self.partitions.get(index))
     }
 }
 
 /// Removes all leader epochs, as if the broker were too old to have them.
 pub(crate) fn drop_epochs(response: &mut MetadataResponse) {
-    for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+    for partition in response
+        .topics
+        .iter_mut()
+        .flat_map(|topic| &mut topic.partitions)
+    {
         partition.leader_epoch = -1;
     }
 }
 
 fn read_broker(broker: &protocol::metadata::response::MetadataResponseBroker) -> Option<Broker> {
     let port = u16::try_from(broker.port).ok()?;
-    let address = Address { host: broker.host.as_str().to_owned(), port };
-    Some(Broker { id: NodeId(broker.node_id), address, rack: broker.rack.as_ref().map(String::from) })
+    let address = Address {
+        host: broker.host.as_str().to_owned(),
+        port,
+    };
+    Some(Broker {
+        id: NodeId(broker.node_id),
+        address,
+        rack: broker.rack.as_ref().map(String::from),
+    })
 }
 
-fn read_topic(name: Arc<str>, responded: &MetadataResponseTopic, before: Option<&Arc<Topic>>) -> Topic {
+fn read_topic(
+    name: Arc<str>,
+    responded: &MetadataResponseTopic,
+    before: Option<&Arc<Topic>>,
+) -> Topic {
     let id = TopicId(responded.topic_id);
     // During an upgrade, an older broker may answer without ids.
     let before = before.filter(|before| id.is_none() || before.id == id);
@@ -199,20 +235,31 @@ fn read_topic(name: Arc<str>, responded: &MetadataResponseTopic, before: Option<
     partitions.cold_sort_by_key(|partition| partition.index);
     partitions.dedup_by_key(|partition| partition.index);
     // Ignore partitions after a gap, because the position in the list must be the index.
-    let whole = partitions.iter().zip(0..).take_while(|(partition, index)| partition.index == *index).count();
+    let whole = partitions
+        .iter()
+        .zip(0..)
+        .take_while(|(partition, index)| partition.index == *index)
+        .count();
     partitions.truncate(whole);
     for partition in &mut partitions {
         let known = before.and_then(|topic| topic.partition(partition.index));
-        if let Some(known) =
-            known.filter(|known| partition.leader_epoch >= 0 && known.leader_epoch > partition.leader_epoch)
-        {
+        if let Some(known) = known.filter(|known| {
+            partition.leader_epoch >= 0 && known.leader_epoch > partition.leader_epoch
+        }) {
             *partition = known.clone();
         }
     }
-    Topic { name, id, internal: responded.is_internal, partitions }
+    Topic {
+        name,
+        id,
+        internal: responded.is_internal,
+        partitions,
+    }
 }
 
-fn read_partition(partition: &protocol::metadata::response::MetadataResponsePartition) -> Partition {
+fn read_partition(
+    partition: &protocol::metadata::response::MetadataResponsePartition,
+) -> Partition {
     let nodes = |ids: &[i32]| ids.iter().copied().map(NodeId).collect();
     Partition {
         index: partition.partition_index,
@@ -233,8 +280,17 @@ mod tests {
     use super::*;
     use protocol::metadata::response::{MetadataResponseBroker, MetadataResponsePartition};
 
-    fn partition(partition_index: i32, leader_id: i32, leader_epoch: i32) -> MetadataResponsePartition {
-        MetadataResponsePartition { partition_index, leader_id, leader_epoch, ..Default::default() }
+    fn partition(
+        partition_index: i32,
+        leader_id: i32,
+        leader_epoch: i32,
+    ) -> MetadataResponsePartition {
+        MetadataResponsePartition {
+            partition_index,
+            leader_id,
+            leader_epoch,
+            ..Default::default()
+        }
     }
 
     fn about(
@@ -249,8 +305,12 @@ mod tests {
             partitions,
             ..Default::default()
         };
-        let broker =
-            MetadataResponseBroker { node_id: 1, host: "h".into(), port: 9092, ..Default::default() };
+        let broker = MetadataResponseBroker {
+            node_id: 1,
+            host: "h".into(),
+            port: 9092,
+            ..Default::default()
+        };
         MetadataResponse {
             topics: vec![topic],
             brokers: vec![broker],
@@ -261,9 +321,19 @@ mod tests {
 
     /// Leaders of topic `t` by partition after the responses; `None` when the topic is not known.
     fn leaders(responses: &[MetadataResponse]) -> Option<Vec<Option<i32>>> {
-        let image = responses.iter().fold(Metadata::default(), |image, response| image.after(response).0);
+        let image = responses
+            .iter()
+            .fold(Metadata::default(), |image, response| {
+                image.after(response).0
+            });
         let topic = image.topics.get("t")?;
-        Some(topic.partitions.iter().map(|partition| partition.leader.map(|node| node.0)).collect())
+        Some(
+            topic
+                .partitions
+                .iter()
+                .map(|partition| partition.leader.map(|node| node.0))
+                .collect(),
+        )
     }
 
     #[test]
@@ -272,16 +342,46 @@ mod tests {
         let old = || about(none, 1, vec![partition(0, 1, 5)]);
         for (responses, expected) in [
             (vec![old()], Some(vec![Some(1)])),
-            (vec![old(), about(none, 1, vec![partition(0, 2, 6)])], Some(vec![Some(2)])),
-            (vec![old(), about(none, 1, vec![partition(0, 2, 4)])], Some(vec![Some(1)])),
-            (vec![old(), about(none, 1, vec![partition(0, 2, -1)])], Some(vec![Some(2)])),
-            (vec![old(), about(none, 2, vec![partition(0, 2, 0)])], Some(vec![Some(2)])),
+            (
+                vec![old(), about(none, 1, vec![partition(0, 2, 6)])],
+                Some(vec![Some(2)]),
+            ),
+            (
+                vec![old(), about(none, 1, vec![partition(0, 2, 4)])],
+                Some(vec![Some(1)]),
+            ),
+            (
+                vec![old(), about(none, 1, vec![partition(0, 2, -1)])],
+                Some(vec![Some(2)]),
+            ),
+            (
+                vec![old(), about(none, 2, vec![partition(0, 2, 0)])],
+                Some(vec![Some(2)]),
+            ),
             // An old broker, which knows no ids.
-            (vec![old(), about(none, 0, vec![partition(0, 2, 4)])], Some(vec![Some(1)])),
-            (vec![old(), about(none, 0, vec![partition(0, 2, 6)])], Some(vec![Some(2)])),
-            (vec![old(), about(none, 1, vec![partition(0, -1, 6)])], Some(vec![None])),
-            (vec![old(), about(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, 0, vec![])], None),
-            (vec![old(), about(ErrorCode::LEADER_NOT_AVAILABLE, 0, vec![])], Some(vec![Some(1)])),
+            (
+                vec![old(), about(none, 0, vec![partition(0, 2, 4)])],
+                Some(vec![Some(1)]),
+            ),
+            (
+                vec![old(), about(none, 0, vec![partition(0, 2, 6)])],
+                Some(vec![Some(2)]),
+            ),
+            (
+                vec![old(), about(none, 1, vec![partition(0, -1, 6)])],
+                Some(vec![None]),
+            ),
+            (
+                vec![
+                    old(),
+                    about(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, 0, vec![]),
+                ],
+                None,
+            ),
+            (
+                vec![old(), about(ErrorCode::LEADER_NOT_AVAILABLE, 0, vec![])],
+                Some(vec![Some(1)]),
+            ),
         ] {
             assert_eq!(leaders(&responses), expected);
         }
@@ -291,14 +391,22 @@ mod tests {
     fn brokers_are_known_until_others_are_named() {
         let none = ErrorCode::NONE;
         let image = Metadata::default().after(&about(none, 1, vec![])).0;
-        let nobody = MetadataResponse { brokers: Vec::new(), ..about(none, 1, vec![]) };
+        let nobody = MetadataResponse {
+            brokers: Vec::new(),
+            ..about(none, 1, vec![])
+        };
         assert_eq!(image.after(&nobody).0.brokers, image.brokers);
     }
 
     #[test]
     fn a_hint_moves_a_partition_if_it_is_newer_and_its_leader_has_an_address() {
-        let image = Metadata::default().after(&about(ErrorCode::NONE, 1, vec![partition(0, 1, 5)])).0;
-        let address = Address { host: "h".to_owned(), port: 9093 };
+        let image = Metadata::default()
+            .after(&about(ErrorCode::NONE, 1, vec![partition(0, 1, 5)]))
+            .0;
+        let address = Address {
+            host: "h".to_owned(),
+            port: 9093,
+        };
         for (at, leader, leader_epoch, expected) in [
             (0, 2, 6, Some(2)),
             (0, 1, 6, Some(1)),
@@ -307,8 +415,16 @@ mod tests {
             (1, 2, 6, None),
             (-1, 2, 6, None),
         ] {
-            let hint = LeaderHint { at: TopicPartition::new("t", at), leader: NodeId(leader), leader_epoch };
-            let endpoint = Broker { id: NodeId(2), address: address.clone(), rack: None };
+            let hint = LeaderHint {
+                at: TopicPartition::new("t", at),
+                leader: NodeId(leader),
+                leader_epoch,
+            };
+            let endpoint = Broker {
+                id: NodeId(2),
+                address: address.clone(),
+                rack: None,
+            };
             let next = image.with_leaders(&[hint], &[endpoint]);
             let led_by = next.map(|next| next.leader("t", 0).map(|leader| leader.0));
             assert_eq!(led_by, expected.map(Some), "{at} {leader} {leader_epoch}");
@@ -325,9 +441,17 @@ mod tests {
             (None, 1, false),
         ] {
             let responses = known.map(|leader| about(none, 1, vec![partition(0, leader, 5)]));
-            let image = responses.iter().fold(Metadata::default(), |image, response| image.after(response).0);
+            let image = responses
+                .iter()
+                .fold(Metadata::default(), |image, response| {
+                    image.after(response).0
+                });
             let at = TopicPartition::new("t", 0);
-            let hint = LeaderHint { at: at.clone(), leader: NodeId(2), leader_epoch: 5 };
+            let hint = LeaderHint {
+                at: at.clone(),
+                leader: NodeId(2),
+                leader_epoch: 5,
+            };
             let found = image.led_by_others(NodeId(from), &[hint]);
             assert_eq!(found.contains(&at), expected, "{known:?} {from}");
         }
@@ -336,12 +460,23 @@ mod tests {
     #[test]
     fn a_partition_stands_at_its_index() {
         let none = ErrorCode::NONE;
-        let shuffled = vec![partition(2, 3, 0), partition(0, 1, 0), partition(1, 2, 0), partition(1, 9, 0)];
-        assert_eq!(leaders(&[about(none, 1, shuffled)]), Some(vec![Some(1), Some(2), Some(3)]));
+        let shuffled = vec![
+            partition(2, 3, 0),
+            partition(0, 1, 0),
+            partition(1, 2, 0),
+            partition(1, 9, 0),
+        ];
+        assert_eq!(
+            leaders(&[about(none, 1, shuffled)]),
+            Some(vec![Some(1), Some(2), Some(3)])
+        );
         assert_eq!(
             leaders(&[about(none, 1, vec![partition(0, 1, 0), partition(2, 1, 0)])]),
             Some(vec![Some(1)])
         );
-        assert_eq!(leaders(&[about(none, 1, vec![partition(-1, 1, 0)])]), Some(vec![]));
+        assert_eq!(
+            leaders(&[about(none, 1, vec![partition(-1, 1, 0)])]),
+            Some(vec![])
+        );
     }
 }

@@ -103,7 +103,12 @@ pub(crate) type Load = Option<usize>;
 
 impl Chooser {
     pub(crate) fn new(partitioner: Partitioner, seed: u64) -> Self {
-        Self { partitioner, sticky: Sticky::default(), random_fraction: SplitMix64(seed), turn: 0 }
+        Self {
+            partitioner,
+            sticky: Sticky::default(),
+            random_fraction: SplitMix64(seed),
+            turn: 0,
+        }
     }
 
     /// Returns the partition for a record of `size` bytes. That of a [`Partitioner::custom`] may not exist.
@@ -119,17 +124,21 @@ impl Chooser {
         match (&self.partitioner, record.key) {
             (Partitioner::Kafka, Some(key)) => partition_for_key(key, count),
             (Partitioner::Kafka, None) | (Partitioner::Sticky, _) => {
-                self.sticky.choose(&mut self.random_fraction, count, load, size, batch_size)
+                self.sticky
+                    .choose(&mut self.random_fraction, count, load, size, batch_size)
             }
             (Partitioner::RoundRobin, _) => {
                 self.turn = self.turn.wrapping_add(1);
                 nth_available(self.turn - 1, count, load)
             }
-            (Partitioner::Random, _) | (Partitioner::Murmur2Random | Partitioner::Fnv1aRandom, None) => {
+            (Partitioner::Random, _)
+            | (Partitioner::Murmur2Random | Partitioner::Fnv1aRandom, None) => {
                 self.random(count, load)
             }
             (Partitioner::ConsistentRandom, _) if key.is_empty() => self.random(count, load),
-            (Partitioner::Consistent | Partitioner::ConsistentRandom, _) => crc32(key) as usize % count,
+            (Partitioner::Consistent | Partitioner::ConsistentRandom, _) => {
+                crc32(key) as usize % count
+            }
             (Partitioner::Murmur2 | Partitioner::Murmur2Random, _) => partition_for_key(key, count),
             (Partitioner::Fnv1a | Partitioner::Fnv1aRandom, _) => fnv1a(key) as usize % count,
             (Partitioner::Custom(choose), _) => choose(record),
@@ -144,18 +153,24 @@ impl Chooser {
 /// Returns one partition after the other among those that have a leader, or among all if none has.
 fn nth_available(turn: usize, count: usize, load: impl Fn(usize) -> Load) -> usize {
     let all_available = (0..count).all(|partition| load(partition).is_some());
-    let available = (0..count).filter(|&partition| load(partition).is_some()).count();
+    let available = (0..count)
+        .filter(|&partition| load(partition).is_some())
+        .count();
     if all_available || available == 0 {
         return turn % count;
     }
     let mut those = (0..count).filter(|&partition| load(partition).is_some());
-    those.nth(turn % available).expect("the turn is below their number")
+    those
+        .nth(turn % available)
+        .expect("the turn is below their number")
 }
 
 /// CRC-32 as in zlib.
 fn crc32(data: &[u8]) -> u32 {
     const TABLE: [u32; 256] = crc32_table();
-    !data.iter().fold(!0u32, |crc, byte| (crc >> 8) ^ TABLE[(crc as u8 ^ byte) as usize])
+    !data.iter().fold(!0u32, |crc, byte| {
+        (crc >> 8) ^ TABLE[(crc as u8 ^ byte) as usize]
+    })
 }
 
 /// The remainder for each byte.
@@ -180,7 +195,9 @@ const fn crc32_table() -> [u32; 256] {
 fn fnv1a(data: &[u8]) -> u32 {
     const OFFSET: u32 = 0x811c_9dc5;
     const PRIME: u32 = 0x0100_0193;
-    let hash = data.iter().fold(OFFSET, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(PRIME));
+    let hash = data.iter().fold(OFFSET, |hash, byte| {
+        (hash ^ u32::from(*byte)).wrapping_mul(PRIME)
+    });
     (hash as i32).unsigned_abs()
 }
 
@@ -235,7 +252,9 @@ impl Sticky {
         switch_after: usize,
     ) -> usize {
         let current = match self.current {
-            Some(current) if self.bytes < switch_after && current < partitions && load(current).is_some() => {
+            Some(current)
+                if self.bytes < switch_after && current < partitions && load(current).is_some() =>
+            {
                 current
             }
             _ => {
@@ -250,7 +269,11 @@ impl Sticky {
 }
 
 /// Draws a partition that can be reached. A shorter queue makes it more likely.
-fn draw(random_fraction: &mut SplitMix64, partitions: usize, load: impl Fn(usize) -> Load) -> usize {
+fn draw(
+    random_fraction: &mut SplitMix64,
+    partitions: usize,
+    load: impl Fn(usize) -> Load,
+) -> usize {
     let Some(longest) = (0..partitions).filter_map(&load).max() else {
         return random_fraction.below(partitions);
     };
@@ -291,7 +314,10 @@ mod tests {
             (b"foobar", -790_332_482),
             (b"a-little-bit-long-string", -985_981_536),
             (b"a-little-bit-longer-string", -1_486_304_829),
-            (b"lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8", -58_897_971),
+            (
+                b"lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8",
+                -58_897_971,
+            ),
             (b"abc", 479_470_107),
         ] {
             assert_eq!(murmur2(key) as i32, hash, "{key:?}");
@@ -324,10 +350,23 @@ mod tests {
         }
     }
 
-    fn place(partitioner: &Partitioner, key: Option<&[u8]>, partitions: usize, nth: usize) -> usize {
+    fn place(
+        partitioner: &Partitioner,
+        key: Option<&[u8]>,
+        partitions: usize,
+        nth: usize,
+    ) -> usize {
         let mut chooser = Chooser::new(partitioner.clone(), 7);
-        let record = PartitionerInput { topic: "t", key, value: Some(b"12345"), partitions };
-        (0..=nth).map(|_| chooser.choose(&record, |_| Some(0), 10, 100)).last().expect("one at least")
+        let record = PartitionerInput {
+            topic: "t",
+            key,
+            value: Some(b"12345"),
+            partitions,
+        };
+        (0..=nth)
+            .map(|_| chooser.choose(&record, |_| Some(0), 10, 100))
+            .last()
+            .expect("one at least")
     }
 
     /// What librdkafka's formulas give; `None` where chance decides.
@@ -336,19 +375,65 @@ mod tests {
         use Partitioner as P;
         let key = &b"kafka"[..];
         for (partitioner, with_key, with_empty, without) in [
-            (P::Kafka, Some(murmur(b"kafka", 17)), Some(murmur(b"", 17)), None),
+            (
+                P::Kafka,
+                Some(murmur(b"kafka", 17)),
+                Some(murmur(b"", 17)),
+                None,
+            ),
             (P::Sticky, None, None, None),
             (P::Random, None, None, None),
-            (P::Consistent, Some(crc32(key) as usize % 17), Some(0), Some(0)),
-            (P::ConsistentRandom, Some(crc32(key) as usize % 17), None, None),
-            (P::Murmur2, Some(murmur(b"kafka", 17)), Some(murmur(b"", 17)), Some(murmur(b"", 17))),
-            (P::Murmur2Random, Some(murmur(b"kafka", 17)), Some(murmur(b"", 17)), None),
-            (P::Fnv1a, Some(0x0d33_c4e1 % 17), Some(0x7ee3_623b % 17), Some(0x7ee3_623b % 17)),
-            (P::Fnv1aRandom, Some(0x0d33_c4e1 % 17), Some(0x7ee3_623b % 17), None),
-            (P::custom(|record| record.value.map_or(0, <[u8]>::len)), Some(5), Some(5), Some(5)),
+            (
+                P::Consistent,
+                Some(crc32(key) as usize % 17),
+                Some(0),
+                Some(0),
+            ),
+            (
+                P::ConsistentRandom,
+                Some(crc32(key) as usize % 17),
+                None,
+                None,
+            ),
+            (
+                P::Murmur2,
+                Some(murmur(b"kafka", 17)),
+                Some(murmur(b"", 17)),
+                Some(murmur(b"", 17)),
+            ),
+            (
+                P::Murmur2Random,
+                Some(murmur(b"kafka", 17)),
+                Some(murmur(b"", 17)),
+                None,
+            ),
+            (
+                P::Fnv1a,
+                Some(0x0d33_c4e1 % 17),
+                Some(0x7ee3_623b % 17),
+                Some(0x7ee3_623b % 17),
+            ),
+            (
+                P::Fnv1aRandom,
+                Some(0x0d33_c4e1 % 17),
+                Some(0x7ee3_623b % 17),
+                None,
+            ),
+            (
+                P::custom(|record| record.value.map_or(0, <[u8]>::len)),
+                Some(5),
+                Some(5),
+                Some(5),
+            ),
         ] {
-            for (key, expected) in [(Some(key), with_key), (Some(b""), with_empty), (None, without)] {
-                let mut seen: Vec<usize> = (0..200).map(|nth| place(&partitioner, key, 17, nth)).collect();
+            for (key, expected) in [
+                (Some(key), with_key),
+                (Some(b""), with_empty),
+                (None, without),
+            ] {
+                let mut seen: Vec<usize> = (0..200)
+                    .map(|nth| place(&partitioner, key, 17, nth))
+                    .collect();
                 seen.sort_unstable();
                 seen.dedup();
                 match expected {
@@ -366,10 +451,17 @@ mod tests {
     #[test]
     fn round_robin_takes_turns_among_those_with_a_leader() {
         let mut chooser = Chooser::new(Partitioner::RoundRobin, 7);
-        let record = PartitionerInput { topic: "t", key: Some(b"k"), value: None, partitions: 3 };
+        let record = PartitionerInput {
+            topic: "t",
+            key: Some(b"k"),
+            value: None,
+            partitions: 3,
+        };
         let mut turns = |available: &[usize]| -> Vec<usize> {
             let load = |partition| available.contains(&partition).then_some(0);
-            (0..4).map(|_| chooser.choose(&record, load, 1, 1)).collect()
+            (0..4)
+                .map(|_| chooser.choose(&record, load, 1, 1))
+                .collect()
         };
         assert_eq!(turns(&[0, 1, 2]), [0, 1, 2, 0]);
         assert_eq!(turns(&[0, 2]), [0, 2, 0, 2]);
@@ -380,7 +472,12 @@ mod tests {
     fn spread(loads: &[Load], records: usize) -> Vec<usize> {
         let mut chooser = Chooser::new(Partitioner::Kafka, 7);
         let mut counts = vec![0; loads.len()];
-        let record = PartitionerInput { topic: "t", key: None, value: None, partitions: loads.len() };
+        let record = PartitionerInput {
+            topic: "t",
+            key: None,
+            value: None,
+            partitions: loads.len(),
+        };
         for _ in 0..records {
             counts[chooser.choose(&record, |p| loads[p], 10, 100)] += 1;
         }
@@ -389,9 +486,15 @@ mod tests {
 
     #[test]
     fn sticks_for_a_batch_then_moves() {
-        assert_eq!(spread(&[Some(0); 8], 10).iter().filter(|&&n| n > 0).count(), 1);
+        assert_eq!(
+            spread(&[Some(0); 8], 10).iter().filter(|&&n| n > 0).count(),
+            1
+        );
         let counts = spread(&[Some(0); 4], 40_000);
-        assert!(counts.iter().all(|n| (9_000..11_000).contains(n)), "{counts:?}");
+        assert!(
+            counts.iter().all(|n| (9_000..11_000).contains(n)),
+            "{counts:?}"
+        );
         assert!(counts.iter().all(|n| n % 10 == 0), "{counts:?}");
     }
 

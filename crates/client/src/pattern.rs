@@ -10,17 +10,24 @@ pub struct TopicPattern(AnchoredPattern);
 impl TopicPattern {
     /// Compiles a pattern. Fails if its syntax is wrong.
     pub fn new(text: &str) -> Result<Self, Error> {
-        AnchoredPattern::new(text).map(Self).map_err(|error| unusable(text, &error))
+        AnchoredPattern::new(text)
+            .map(Self)
+            .map_err(|error| unusable(text, &error))
     }
 
     /// Whether the whole name matches. Fails if that takes too much backtracking, where Java would continue.
     pub fn is_match(&self, topic: &str) -> Result<bool, Error> {
-        self.0.matches(topic).map_err(|error| unusable(self.0.as_str(), &error))
+        self.0
+            .matches(topic)
+            .map_err(|error| unusable(self.0.as_str(), &error))
     }
 }
 
 fn unusable(text: &str, error: &java::Error) -> Error {
-    Error::Pattern { pattern: text.to_owned(), reason: error.to_string() }
+    Error::Pattern {
+        pattern: text.to_owned(),
+        reason: error.to_string(),
+    }
 }
 
 #[cfg(test)]
@@ -39,15 +46,26 @@ mod tests {
             ("(?i)orders", &["Orders"], &["Order"]),
         ] {
             let pattern = TopicPattern::new(pattern).unwrap();
-            assert!(yes.iter().all(|name| pattern.is_match(name).unwrap()), "{pattern:?}");
-            assert!(!no.iter().any(|name| pattern.is_match(name).unwrap()), "{pattern:?}");
+            assert!(
+                yes.iter().all(|name| pattern.is_match(name).unwrap()),
+                "{pattern:?}"
+            );
+            assert!(
+                !no.iter().any(|name| pattern.is_match(name).unwrap()),
+                "{pattern:?}"
+            );
         }
     }
 
     #[test]
     fn what_is_no_pattern_or_takes_too_long_is_an_error() {
-        assert!(matches!(TopicPattern::new("a("), Err(Error::Pattern { pattern, .. }) if pattern == "a("));
+        assert!(
+            matches!(TopicPattern::new("a("), Err(Error::Pattern { pattern, .. }) if pattern == "a(")
+        );
         let endless = TopicPattern::new("(a|b|ab)*(?=c)").unwrap();
-        assert!(matches!(endless.is_match(&"ab".repeat(100)), Err(Error::Pattern { .. })));
+        assert!(matches!(
+            endless.is_match(&"ab".repeat(100)),
+            Err(Error::Pattern { .. })
+        ));
     }
 }

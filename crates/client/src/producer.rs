@@ -114,7 +114,9 @@ struct Shared {
 
 impl Shared {
     fn session(&self) -> MutexGuard<'_, Option<Session>> {
-        self.session.lock().expect("nothing panics while it holds this lock")
+        self.session
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     fn lock(&self) -> MutexGuard<'_, Accumulator> {
@@ -133,7 +135,11 @@ impl Producer {
         let config = config.resolved();
         let shared = Arc::new(Shared {
             // Other clients close a shared connection to a silent broker early. A retry could then write records twice.
-            cluster: if config.idempotent { cluster.clone() } else { cluster.with_own_connections() },
+            cluster: if config.idempotent {
+                cluster.clone()
+            } else {
+                cluster.with_own_connections()
+            },
             accumulator: Mutex::new(Accumulator::new(
                 config.clone(),
                 cluster.config().backoff,
@@ -187,13 +193,18 @@ impl Producer {
                 Some(partitions) => partitions,
                 None => {
                     let started = Instant::now();
-                    let partitions = self.learn(record.topic, 1, self.shared.config.max_block).await?;
+                    let partitions = self
+                        .learn(record.topic, 1, self.shared.config.max_block)
+                        .await?;
                     waited = started.elapsed();
                     partitions
                 }
             };
-            addressed.partition =
-                Some(chosen(choose(&unplaced(&record, partitions)), record.topic, partitions)?);
+            addressed.partition = Some(chosen(
+                choose(&unplaced(&record, partitions)),
+                record.topic,
+                partitions,
+            )?);
         }
         match self.try_append(None, &addressed) {
             Ok(delivery) => Ok(delivery),
@@ -210,7 +221,9 @@ impl Producer {
     /// If a record is refused, this returns the error. The records before it are queued.
     pub fn try_send_all(&self, records: &[Record<'_>]) -> Result<usize, Error> {
         if let Partitioner::Custom(choose) = &self.shared.config.partitioner {
-            return self.try_send_each(records, |record, partitions| choose(&unplaced(record, partitions)));
+            return self.try_send_each(records, |record, partitions| {
+                choose(&unplaced(record, partitions))
+            });
         }
         let (mut wake, mut stopped) = (false, None);
         let mut taken = 0;
@@ -247,8 +260,14 @@ impl Producer {
             let mut addressed = addressed(record);
             if record.partition.is_none() {
                 let partitions = self.shared.lock().partitions_of(record.topic);
-                let Some(partitions) = partitions else { return Ok(taken) };
-                addressed.partition = Some(chosen(choose(record, partitions), record.topic, partitions)?);
+                let Some(partitions) = partitions else {
+                    return Ok(taken);
+                };
+                addressed.partition = Some(chosen(
+                    choose(record, partitions),
+                    record.topic,
+                    partitions,
+                )?);
             }
             match self.try_append(None, &addressed) {
                 Ok(_) => {}
@@ -264,7 +283,10 @@ impl Producer {
         entry: Option<u64>,
         addressed: &AddressedRecord<'_>,
     ) -> Result<Delivery, AppendError> {
-        let appended = self.shared.lock().append_from(entry, Instant::now, addressed)?;
+        let appended = self
+            .shared
+            .lock()
+            .append_from(entry, Instant::now, addressed)?;
         if appended.wake {
             self.shared.wake.notify_one();
         }
@@ -287,17 +309,26 @@ impl Producer {
                 match reason {
                     AppendError::Failed(error) => return Err(error),
                     AppendError::Unknown => {
-                        let partitions =
-                            addressed.partition.map_or(0, |at| usize::try_from(at).unwrap_or(0)) + 1;
+                        let partitions = addressed
+                            .partition
+                            .map_or(0, |at| usize::try_from(at).unwrap_or(0))
+                            + 1;
                         self.learn(addressed.topic, partitions, left).await?;
                     }
                     AppendError::Full { size } => {
-                        let entry = entry.get_or_insert_with(|| QueueEntry::new(&self.shared, size));
-                        if tokio::time::timeout(left, entry.ticket.called.notified()).await.is_err() {
+                        let entry =
+                            entry.get_or_insert_with(|| QueueEntry::new(&self.shared, size));
+                        if tokio::time::timeout(left, entry.ticket.called.notified())
+                            .await
+                            .is_err()
+                        {
                             let last = Error::Awaited {
                                 what: "free memory in the producer (`buffer.memory`)".to_owned(),
                             };
-                            return Err(Error::GaveUp { after: limit, last: Box::new(last) });
+                            return Err(Error::GaveUp {
+                                after: limit,
+                                last: Box::new(last),
+                            });
                         }
                     }
                 }
@@ -317,8 +348,11 @@ impl Producer {
         limit: Duration,
     ) -> BoxFuture<'a, Result<usize, Error>> {
         Box::pin(async move {
-            let topic =
-                self.shared.cluster.topic_with(topic, partitions, OnUnknownTopic::Create, limit).await?;
+            let topic = self
+                .shared
+                .cluster
+                .topic_with(topic, partitions, OnUnknownTopic::Create, limit)
+                .await?;
             let partitions = topic.partitions.len();
             self.shared.lock().set_topic(topic);
             Ok(partitions)
@@ -357,7 +391,10 @@ impl Producer {
     pub async fn close(self, timeout: Duration) -> Result<(), Error> {
         match tokio::time::timeout(timeout, self.flush()).await {
             Ok(flushed) => flushed,
-            Err(_) => Err(Error::GaveUp { after: timeout, last: Box::new(Error::Closed) }),
+            Err(_) => Err(Error::GaveUp {
+                after: timeout,
+                last: Box::new(Error::Closed),
+            }),
         }
     }
 
@@ -418,7 +455,12 @@ async fn renewal(session: Option<&Session>) {
 }
 
 fn unplaced<'a>(record: &Record<'a>, partitions: usize) -> PartitionerInput<'a> {
-    PartitionerInput { topic: record.topic, key: record.key, value: record.value, partitions }
+    PartitionerInput {
+        topic: record.topic,
+        key: record.key,
+        value: record.value,
+        partitions,
+    }
 }
 
 /// Returns the partition that the program's own partitioner has chosen, if it exists.
@@ -426,7 +468,11 @@ fn chosen(choice: usize, topic: &str, partitions: usize) -> Result<i32, Error> {
     let partition = i32::try_from(choice).unwrap_or(i32::MAX);
     match choice < partitions {
         true => Ok(partition),
-        false => Err(Error::UnknownPartition { topic: topic.to_owned(), partition, partitions }),
+        false => Err(Error::UnknownPartition {
+            topic: topic.to_owned(),
+            partition,
+            partitions,
+        }),
     }
 }
 
@@ -532,12 +578,18 @@ impl Sender {
                 }
             }
             let connected = self.connections.len();
-            self.connections.retain(|_, connection| connection.is_open());
+            self.connections
+                .retain(|_, connection| connection.is_open());
             if self.connections.len() < connected {
                 // With `acks=0`, nothing else shows that a broker is not the leader.
                 self.refresh.want();
             }
-            let lapsed = self.shared.session().as_ref().filter(|session| !session.is_alive()).cloned();
+            let lapsed = self
+                .shared
+                .session()
+                .as_ref()
+                .filter(|session| !session.is_alive())
+                .cloned();
             let (drained, request, wake_at) = {
                 let mut accumulator = self.shared.lock();
                 if accumulator.is_finished(now) {
@@ -562,9 +614,16 @@ impl Sender {
             if doubtful_at.is_some_and(|at| at <= now) {
                 self.refresh.want();
             }
-            let refresh_at = if self.refreshing { None } else { Some(self.refresh.due_at()) };
+            let refresh_at = if self.refreshing {
+                None
+            } else {
+                Some(self.refresh.due_at())
+            };
             let connect_at = self.unreachable.values().map(|(_, until)| until);
-            let connect_at = connect_at.chain(self.connecting.values()).copied().filter(|at| *at > now);
+            let connect_at = connect_at
+                .chain(self.connecting.values())
+                .copied()
+                .filter(|at| *at > now);
             let wake_at = wake_at
                 .into_iter()
                 .chain(refresh_at)
@@ -603,23 +662,35 @@ impl Sender {
         }
         for node in drained.unconnected {
             if self.unreachable.contains_key(&node)
-                || self.connecting.get(&node).is_some_and(|doubtful| *doubtful <= now)
+                || self
+                    .connecting
+                    .get(&node)
+                    .is_some_and(|doubtful| *doubtful <= now)
             {
                 self.refresh.want();
             }
-            let waits = self.unreachable.get(&node).is_some_and(|(_, until)| *until > now);
+            let waits = self
+                .unreachable
+                .get(&node)
+                .is_some_and(|(_, until)| *until > now);
             if !waits && !self.connecting.contains_key(&node) {
-                self.connecting.insert(node, now + self.shared.cluster.config().backoff.initial);
+                self.connecting
+                    .insert(node, now + self.shared.cluster.config().backoff.initial);
                 let cluster = self.shared.cluster.clone();
                 self.jobs.spawn(boxed(async move {
-                    JobResult::Connected { node, result: cluster.node(node).await }
+                    JobResult::Connected {
+                        node,
+                        result: cluster.node(node).await,
+                    }
                 }));
             }
         }
         if drained.wants_identity && !self.asking_identity {
             self.asking_identity = true;
             let cluster = self.shared.cluster.clone();
-            self.jobs.spawn(boxed(async move { JobResult::Identity(request_producer_id(&cluster).await) }));
+            self.jobs.spawn(boxed(async move {
+                JobResult::Identity(request_producer_id(&cluster).await)
+            }));
         }
         if !drained.leaderless.is_empty() {
             self.refresh.want();
@@ -631,57 +702,89 @@ impl Sender {
                 (accumulator.topics(now), accumulator.topics_in_use())
             };
             let cluster = self.shared.cluster.clone();
-            self.jobs
-                .spawn(boxed(async move { JobResult::Refreshed(refresh(&cluster, &topics, &needed).await) }));
+            self.jobs.spawn(boxed(async move {
+                JobResult::Refreshed(refresh(&cluster, &topics, &needed).await)
+            }));
         }
     }
 
     fn send_to_coordinator(&mut self, request: CoordinatorRequest) {
         let context = RequestContext {
             cluster: self.shared.cluster.clone(),
-            transactional_id: self.shared.config.transactional_id.as_deref().unwrap_or_default().into(),
+            transactional_id: self
+                .shared
+                .config
+                .transactional_id
+                .as_deref()
+                .unwrap_or_default()
+                .into(),
             timeout: self.shared.config.transaction_timeout,
         };
         self.jobs.spawn(boxed(async move {
             let mut learned = None;
             let response = context.ask(&request, &mut learned).await;
-            JobResult::Coordinator { request, response, learned }
+            JobResult::Coordinator {
+                request,
+                response,
+                learned,
+            }
         }));
     }
 
     /// Encodes and sends a request. It does so here and not in a job, so that requests leave in the order of their
     /// batches. Only waiting for the response is a job.
     fn produce(&mut self, node: NodeId, mut batches: Vec<Batch>) {
-        let connection = self.connections.get(&node).expect("only connected brokers are drained for").clone();
+        let connection = self
+            .connections
+            .get(&node)
+            .expect("only connected brokers are drained for")
+            .clone();
         let acks = self.shared.config.acks;
         let metadata = self.shared.cluster.metadata();
         let last = last_version_for(&batches, &metadata).min(self.last_version_of_protocol());
-        let sent = connection.version_of::<ProduceRequest>(last).and_then(|version| {
-            let request = self.produce_request(&mut batches, version, &metadata);
-            if acks == Acks::None {
-                return connection.send_without_response(&request, version).map(SentRequest::WithoutResponse);
-            }
-            let mut pending = connection.send(&request, version)?;
-            // Without idempotence, giving a request up early could write its records twice.
-            if self.shared.config.idempotent {
-                pending = pending.expected_after(Duration::ZERO);
-            }
-            Ok(SentRequest::Pending(pending))
-        });
+        let sent = connection
+            .version_of::<ProduceRequest>(last)
+            .and_then(|version| {
+                let request = self.produce_request(&mut batches, version, &metadata);
+                if acks == Acks::None {
+                    return connection
+                        .send_without_response(&request, version)
+                        .map(SentRequest::WithoutResponse);
+                }
+                let mut pending = connection.send(&request, version)?;
+                // Without idempotence, giving a request up early could write its records twice.
+                if self.shared.config.idempotent {
+                    pending = pending.expected_after(Duration::ZERO);
+                }
+                Ok(SentRequest::Pending(pending))
+            });
         let sent_at = Instant::now();
         let flight = (self.shared.config.idempotent || acks == Acks::None).then(|| {
-            let partitions = batches.iter().map(|batch| (batch.topic().clone(), batch.partition()));
+            let partitions = batches
+                .iter()
+                .map(|batch| (batch.topic().clone(), batch.partition()));
             self.flights.sent(sent_at, node, partitions.collect())
         });
         self.jobs.spawn(boxed(async move {
             let done = |outcomes, throttled| {
                 let (hints, brokers, latency) = (Vec::new(), Vec::new(), sent_at.elapsed());
-                JobResult::Produced { node, flight, outcomes, hints, brokers, latency, throttled }
+                JobResult::Produced {
+                    node,
+                    flight,
+                    outcomes,
+                    hints,
+                    brokers,
+                    latency,
+                    throttled,
+                }
             };
             match sent {
                 Ok(SentRequest::WithoutResponse(request)) => {
                     let written = request.written().await;
-                    let unknown = Ack { base_offset: None, log_append_time: None };
+                    let unknown = Ack {
+                        base_offset: None,
+                        log_append_time: None,
+                    };
                     let throttled = written.is_ok().then_some(Duration::ZERO);
                     done(same_for_all(batches, &written.map(|()| unknown)), throttled)
                 }
@@ -692,7 +795,15 @@ impl Sender {
                         let throttled = u64::try_from(response.throttle_time_ms).unwrap_or(0);
                         let throttled = Some(Duration::from_millis(throttled));
                         let brokers = brokers_in(&response);
-                        JobResult::Produced { node, flight, outcomes, hints, brokers, latency, throttled }
+                        JobResult::Produced {
+                            node,
+                            flight,
+                            outcomes,
+                            hints,
+                            brokers,
+                            latency,
+                            throttled,
+                        }
                     }
                     Err(error) => done(same_for_all(batches, &Err(error)), None),
                 },
@@ -712,12 +823,20 @@ impl Sender {
         }
     }
 
-    fn produce_request(&self, batches: &mut [Batch], version: i16, metadata: &Metadata) -> ProduceRequest {
+    fn produce_request(
+        &self,
+        batches: &mut [Batch],
+        version: i16,
+        metadata: &Metadata,
+    ) -> ProduceRequest {
         let mut topics: Vec<TopicProduceData> = Vec::new();
         let mut indexes: HashMap<Arc<str>, usize> = HashMap::new();
         for batch in batches {
             let index = *indexes.entry(batch.topic().clone()).or_insert_with(|| {
-                let id = metadata.topics.get(batch.topic()).map_or(TopicId::NONE, |topic| topic.id);
+                let id = metadata
+                    .topics
+                    .get(batch.topic())
+                    .map_or(TopicId::NONE, |topic| topic.id);
                 let mut topic = TopicProduceData::default();
                 if version >= 13 {
                     topic.topic_id = id.0;
@@ -727,13 +846,24 @@ impl Sender {
                 topics.push(topic);
                 topics.len() - 1
             });
-            topics[index]
-                .partition_data
-                .push(PartitionProduceData { index: batch.partition(), records: Some(batch.encode()) });
+            topics[index].partition_data.push(PartitionProduceData {
+                index: batch.partition(),
+                records: Some(batch.encode()),
+            });
         }
-        let timeout = self.shared.cluster.config().request_timeout.min(self.shared.config.delivery_timeout);
+        let timeout = self
+            .shared
+            .cluster
+            .config()
+            .request_timeout
+            .min(self.shared.config.delivery_timeout);
         ProduceRequest {
-            transactional_id: self.shared.config.transactional_id.as_deref().map(Into::into),
+            transactional_id: self
+                .shared
+                .config
+                .transactional_id
+                .as_deref()
+                .map(Into::into),
             acks: self.shared.config.acks.to_wire(),
             timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: topics,
@@ -745,8 +875,18 @@ impl Sender {
         // A job ends early only if the runtime ends.
         let Ok(done) = done else { return };
         match done {
-            JobResult::Produced { node, flight, outcomes, hints, brokers, latency, throttled } => {
-                flight.into_iter().for_each(|flight| self.flights.ended(flight));
+            JobResult::Produced {
+                node,
+                flight,
+                outcomes,
+                hints,
+                brokers,
+                latency,
+                throttled,
+            } => {
+                flight
+                    .into_iter()
+                    .for_each(|flight| self.flights.ended(flight));
                 self.shared.cluster.learn_leaders(node, &hints, &brokers);
                 let mut accumulator = self.shared.lock();
                 follow(&mut self.metadata, &self.shared.cluster, &mut accumulator);
@@ -770,7 +910,13 @@ impl Sender {
                         self.shared.lock().note_error(Some(node), &error);
                         let (failures, until) = self.unreachable.entry(node).or_insert((0, now));
                         *failures += 1;
-                        *until = now + self.shared.cluster.config().backoff.wait(*failures, rand::random());
+                        *until = now
+                            + self
+                                .shared
+                                .cluster
+                                .config()
+                                .backoff
+                                .wait(*failures, rand::random());
                         self.refresh.want();
                     }
                 }
@@ -786,12 +932,17 @@ impl Sender {
                     Err(error) => accumulator.fail_all(&error),
                 }
             }
-            JobResult::Coordinator { request, response, learned } => {
+            JobResult::Coordinator {
+                request,
+                response,
+                learned,
+            } => {
                 if let Err(error) = &response {
                     tracing::debug!(?request, error = %crate::Chain(error), "a request of the transaction has failed");
                 }
                 let mut accumulator = self.shared.lock();
-                if let (Some(features), Some(transactions)) = (learned, accumulator.transactions()) {
+                if let (Some(features), Some(transactions)) = (learned, accumulator.transactions())
+                {
                     transactions.learn(features);
                 }
                 accumulator.on_response(now, &request, response);
@@ -818,8 +969,17 @@ fn follow(known: &mut Arc<Metadata>, cluster: &Cluster, accumulator: &mut Accumu
 
 /// From version 13 on, Produce names topics by id (KIP-516). Old brokers do not have ids.
 fn last_version_for(batches: &[Batch], metadata: &Metadata) -> i16 {
-    let has_id = |batch: &Batch| metadata.topics.get(batch.topic()).is_some_and(|topic| !topic.id.is_none());
-    if batches.iter().all(has_id) { i16::MAX } else { 12 }
+    let has_id = |batch: &Batch| {
+        metadata
+            .topics
+            .get(batch.topic())
+            .is_some_and(|topic| !topic.id.is_none())
+    };
+    if batches.iter().all(has_id) {
+        i16::MAX
+    } else {
+        12
+    }
 }
 
 async fn sleep_until(at: Option<tokio::time::Instant>) {
@@ -839,8 +999,11 @@ async fn refresh(
     let is_gone = |(name, response): &TopicAnswer| {
         matches!(response, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) && needed.contains(name)
     };
-    let gone: Vec<Arc<str>> =
-        responses.iter().filter(|response| is_gone(response)).map(|(name, _)| name.clone()).collect();
+    let gone: Vec<Arc<str>> = responses
+        .iter()
+        .filter(|response| is_gone(response))
+        .map(|(name, _)| name.clone())
+        .collect();
     if !gone.is_empty() {
         responses.extend(cluster.refresh(&gone, OnUnknownTopic::Create).await?);
     }
@@ -871,7 +1034,10 @@ async fn request_producer_id(cluster: &Cluster) -> Result<Identity, Error> {
 }
 
 fn same_for_all(batches: Vec<Batch>, outcome: &Result<Ack, Error>) -> Vec<Outcome> {
-    batches.into_iter().map(|batch| (batch, outcome.clone())).collect()
+    batches
+        .into_iter()
+        .map(|batch| (batch, outcome.clone()))
+        .collect()
 }
 
 /// Finds the response about each batch, by the id of the topic or by its name, and the leaders that the broker named.
@@ -882,14 +1048,20 @@ fn match_responses(
 ) -> (Vec<Outcome>, Vec<LeaderHint>) {
     let mut hints = Vec::new();
     let mut outcome_of = |batch: &Batch| {
-        let id = metadata.topics.get(batch.topic()).map_or(TopicId::NONE, |topic| topic.id);
+        let id = metadata
+            .topics
+            .get(batch.topic())
+            .map_or(TopicId::NONE, |topic| topic.id);
         let is_topic = |responded: &&TopicProduceResponse| match TopicId(responded.topic_id) {
             TopicId::NONE => *responded.name == **batch.topic(),
             answered_id => answered_id == id,
         };
         let topic = response.responses.iter().find(is_topic);
-        let partition =
-            topic.and_then(|t| t.partition_responses.iter().find(|p| p.index == batch.partition()));
+        let partition = topic.and_then(|t| {
+            t.partition_responses
+                .iter()
+                .find(|p| p.index == batch.partition())
+        });
         let subject = format!("{}-{}", batch.topic(), batch.partition());
         let Some(p) = partition else {
             return Err(Error::refused(
@@ -900,7 +1072,10 @@ fn match_responses(
         };
         if p.current_leader.leader_id >= 0 {
             hints.push(LeaderHint {
-                at: TopicPartition { topic: batch.topic().clone(), partition: batch.partition() },
+                at: TopicPartition {
+                    topic: batch.topic().clone(),
+                    partition: batch.partition(),
+                },
                 leader: NodeId(p.current_leader.leader_id),
                 leader_epoch: p.current_leader.leader_epoch,
             });
@@ -917,16 +1092,24 @@ fn match_responses(
 
 fn brokers_in(response: &ProduceResponse) -> Vec<Broker> {
     let brokers = response.node_endpoints.iter().filter_map(|endpoint| {
-        let address =
-            Address { host: endpoint.host.as_str().to_owned(), port: u16::try_from(endpoint.port).ok()? };
+        let address = Address {
+            host: endpoint.host.as_str().to_owned(),
+            port: u16::try_from(endpoint.port).ok()?,
+        };
         let rack = endpoint.rack.as_ref().map(String::from);
-        Some(Broker { id: NodeId(endpoint.node_id), address, rack })
+        Some(Broker {
+            id: NodeId(endpoint.node_id),
+            address,
+            rack,
+        })
     });
     brokers.collect()
 }
 
 fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 

@@ -49,7 +49,10 @@ pub struct Warning {
 
 impl From<Notice> for Warning {
     fn from(notice: Notice) -> Self {
-        Self { key: notice.key, reason: notice.reason }
+        Self {
+            key: notice.key,
+            reason: notice.reason,
+        }
     }
 }
 
@@ -76,7 +79,10 @@ impl Properties {
         match ::config::read_properties(bytes) {
             Ok(pairs) => Ok(Self(pairs)),
             Err(::config::Error::Syntax { line, reason }) => Err(Error::Syntax { line, reason }),
-            Err(other) => Err(Error::Syntax { line: 0, reason: other.to_string() }),
+            Err(other) => Err(Error::Syntax {
+                line: 0,
+                reason: other.to_string(),
+            }),
         }
     }
 
@@ -124,14 +130,22 @@ impl Properties {
 
     /// Checks combinations of settings. If the program set both, they must fit together. Otherwise the default is
     /// adapted.
-    fn reconcile_producer(&self, client: &Config, producer: &mut producer::Config) -> Result<(), Error> {
+    fn reconcile_producer(
+        &self,
+        client: &Config,
+        producer: &mut producer::Config,
+    ) -> Result<(), Error> {
         if self.get("enable.idempotence").is_some() && producer.idempotent {
             if producer.retries == 0 {
                 let reason = "an idempotent producer must be able to repeat requests";
                 return conflict("retries", "enable.idempotence", reason);
             }
             if producer.acks != producer::Acks::All {
-                return conflict("enable.idempotence", "acks", "an idempotent producer needs `acks=all`");
+                return conflict(
+                    "enable.idempotence",
+                    "acks",
+                    "an idempotent producer needs `acks=all`",
+                );
             }
             if producer.max_in_flight > 5 {
                 let key = "max.in.flight.requests.per.connection";
@@ -154,9 +168,14 @@ impl Properties {
                 let reason = "the first must be larger, or records would fail before they are sent";
                 return conflict("message.timeout.ms", "linger.ms", reason);
             }
-        } else if ["linger.ms", "queue.buffering.max.ms", "request.timeout.ms", "socket.timeout.ms"]
-            .iter()
-            .any(|key| self.get(key).is_some())
+        } else if [
+            "linger.ms",
+            "queue.buffering.max.ms",
+            "request.timeout.ms",
+            "socket.timeout.ms",
+        ]
+        .iter()
+        .any(|key| self.get(key).is_some())
         {
             producer.delivery_timeout = producer.delivery_timeout.max(one_attempt);
         }
@@ -195,7 +214,10 @@ impl Properties {
                      broker's assignors with `group.remote.assignor`",
                 ),
             ];
-            if let Some((key, reason)) = of_broker.into_iter().find(|(key, _)| self.get(key).is_some()) {
+            if let Some((key, reason)) = of_broker
+                .into_iter()
+                .find(|(key, _)| self.get(key).is_some())
+            {
                 return conflict(key, "group.protocol", reason);
             }
         }
@@ -208,7 +230,8 @@ impl Properties {
         let stores_by_hand = self
             .get("enable.auto.offset.store")
             .is_some_and(|value| value.trim().eq_ignore_ascii_case("false"));
-        if stores_by_hand && consumer.group_id.is_some() && consumer.auto_commit_interval.is_some() {
+        if stores_by_hand && consumer.group_id.is_some() && consumer.auto_commit_interval.is_some()
+        {
             let reason = "automatic commits include all records of earlier polls; set `enable.auto.commit=false` and \
                           commit offsets in your program";
             return conflict("enable.auto.offset.store", "enable.auto.commit", reason);
@@ -241,7 +264,11 @@ impl Properties {
             }
         }
         fill(config::SETTINGS, &self.0, client)?;
-        notices.extend(transport::settings::apply(&self.0, &mut client.tls, &mut client.sasl)?);
+        notices.extend(transport::settings::apply(
+            &self.0,
+            &mut client.tls,
+            &mut client.sasl,
+        )?);
         Ok(notices.into_iter().map(Warning::from).collect())
     }
 }
@@ -251,7 +278,11 @@ fn first_names<C>(table: &'static [Setting<C>]) -> impl Iterator<Item = &'static
 }
 
 fn conflict(first: &'static str, second: &'static str, reason: &str) -> Result<(), Error> {
-    Err(Error::Conflict { first, second, reason: reason.to_owned() })
+    Err(Error::Conflict {
+        first,
+        second,
+        reason: reason.to_owned(),
+    })
 }
 
 /// Pairs of librdkafka's settings that are one setting here: the key that is ignored, the key that counts, and the
@@ -262,7 +293,11 @@ const OVERRULED: &[(&str, &str, &str)] = &[
         "topic.metadata.refresh.interval.ms",
         "`topic.metadata.refresh.interval.ms` counts",
     ),
-    ("request.timeout.ms", "socket.timeout.ms", "`socket.timeout.ms` counts"),
+    (
+        "request.timeout.ms",
+        "socket.timeout.ms",
+        "`socket.timeout.ms` counts",
+    ),
 ];
 
 /// Shows only the keys, because values can be secret.
@@ -274,7 +309,12 @@ impl fmt::Debug for Properties {
 
 impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Properties {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> Self {
-        Self(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect_map())
+        Self(
+            pairs
+                .into_iter()
+                .map(|(key, value)| (key.into(), value.into()))
+                .collect_map(),
+        )
     }
 }
 

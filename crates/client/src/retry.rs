@@ -16,7 +16,12 @@ impl Retry {
     }
 
     pub(crate) fn within(config: &Config, timeout: Duration) -> Self {
-        Self { backoff: config.backoff, started: Instant::now(), timeout, failures: 0 }
+        Self {
+            backoff: config.backoff,
+            started: Instant::now(),
+            timeout,
+            failures: 0,
+        }
     }
 
     /// Returns how much time is left for the next attempt.
@@ -41,7 +46,10 @@ impl Retry {
         }
         Err(match self.failures {
             1 => error,
-            _ => Error::GaveUp { after: self.started.elapsed(), last: Box::new(error) },
+            _ => Error::GaveUp {
+                after: self.started.elapsed(),
+                last: Box::new(error),
+            },
         })
     }
 }
@@ -52,8 +60,14 @@ pub(crate) async fn within<T>(
     what: &str,
     doing: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    let late = |_| Err(Error::Awaited { what: what.to_owned() });
-    tokio::time::timeout(limit, doing).await.unwrap_or_else(late)
+    let late = |_| {
+        Err(Error::Awaited {
+            what: what.to_owned(),
+        })
+    };
+    tokio::time::timeout(limit, doing)
+        .await
+        .unwrap_or_else(late)
 }
 
 /// Runs `doing` in a task of its own, so that it is completed even if the caller is dropped.
@@ -63,7 +77,9 @@ pub(crate) async fn run_in_background<T: Send + 'static>(
     match tokio::spawn(doing).await {
         Ok(result) => result,
         Err(ended) if ended.is_panic() => std::panic::resume_unwind(ended.into_panic()),
-        Err(_) => Err(Error::Awaited { what: "a task of a runtime that has ended".to_owned() }),
+        Err(_) => Err(Error::Awaited {
+            what: "a task of a runtime that has ended".to_owned(),
+        }),
     }
 }
 
@@ -74,9 +90,17 @@ mod tests {
     #[tokio::test]
     async fn nothing_is_tried_when_the_wait_took_all_the_time() {
         let wait = Duration::from_millis(1);
-        let config = Config { backoff: Backoff { initial: wait, max: wait }, ..Config::new(Vec::new()) };
+        let config = Config {
+            backoff: Backoff {
+                initial: wait,
+                max: wait,
+            },
+            ..Config::new(Vec::new())
+        };
         let mut retry = Retry::within(&config, 5 * wait);
-        let failed = Error::Awaited { what: "an answer".to_owned() };
+        let failed = Error::Awaited {
+            what: "an answer".to_owned(),
+        };
         // The thread is away for longer than the call may last.
         let away = async || std::thread::sleep(10 * wait);
         let (next, ()) = tokio::join!(retry.after(failed), away());

@@ -109,18 +109,31 @@ impl Default for Config {
 pub(crate) const SETTINGS: &[Setting<Config>] = &[
     setting("group.id", &[], |c, v| v.text(&mut c.group_id)),
     setting("share.acknowledgement.mode", &[], |c, v| {
-        let words = [("implicit", Acknowledgement::Implicit), ("explicit", Acknowledgement::Explicit)];
+        let words = [
+            ("implicit", Acknowledgement::Implicit),
+            ("explicit", Acknowledgement::Explicit),
+        ];
         v.choice(&mut c.acknowledgement, &words)
     }),
     setting("share.acquire.mode", &[], |c, v| {
-        let words =
-            [("batch_optimized", AcquireMode::BatchOptimized), ("record_limit", AcquireMode::RecordLimit)];
+        let words = [
+            ("batch_optimized", AcquireMode::BatchOptimized),
+            ("record_limit", AcquireMode::RecordLimit),
+        ];
         v.choice(&mut c.acquire, &words)
     }),
-    setting("max.poll.records", &[], |c, v| v.number(&mut c.max_poll_records, POSITIVE)),
-    setting("fetch.max.wait.ms", &["fetch.wait.max.ms"], |c, v| v.millis(&mut c.max_wait, INT)),
-    setting("fetch.min.bytes", &[], |c, v| v.number(&mut c.min_bytes, INT)),
-    setting("fetch.max.bytes", &[], |c, v| v.number(&mut c.max_bytes, INT)),
+    setting("max.poll.records", &[], |c, v| {
+        v.number(&mut c.max_poll_records, POSITIVE)
+    }),
+    setting("fetch.max.wait.ms", &["fetch.wait.max.ms"], |c, v| {
+        v.millis(&mut c.max_wait, INT)
+    }),
+    setting("fetch.min.bytes", &[], |c, v| {
+        v.number(&mut c.min_bytes, INT)
+    }),
+    setting("fetch.max.bytes", &[], |c, v| {
+        v.number(&mut c.max_bytes, INT)
+    }),
     setting("client.rack", &[], |c, v| v.optional_text(&mut c.rack)),
     setting("check.crcs", &[], |c, v| v.flag(&mut c.check_crcs)),
 ];
@@ -189,7 +202,10 @@ struct DeliveredRecords {
 
 #[derive(Debug)]
 enum JobResult {
-    Answered { node: NodeId, result: Result<ShareResponse, Error> },
+    Answered {
+        node: NodeId,
+        result: Result<ShareResponse, Error>,
+    },
     Refreshed(Result<Vec<TopicAnswer>, Error>),
 }
 
@@ -216,15 +232,23 @@ pub struct ShareRecord<'a> {
 impl AcquiredBatch {
     /// Returns how the timestamp of the record at this offset was set. `None` if the batch has no such record.
     pub fn timestamp_type(&self, offset: i64) -> Option<records::TimestampType> {
-        self.batches.iter().find_map(|batch| batch.timestamp_type(offset))
+        self.batches
+            .iter()
+            .find_map(|batch| batch.timestamp_type(offset))
     }
 
     /// Returns the records of the batch.
     pub fn records(&self) -> impl Iterator<Item = ShareRecord<'_>> {
-        let records = self.batches.iter().flat_map(|batch| batch.iter().filter_map(Result::ok));
+        let records = self
+            .batches
+            .iter()
+            .flat_map(|batch| batch.iter().filter_map(Result::ok));
         records.filter_map(|record| {
             let range = in_flight::range_of(&self.acquired, record.offset.0)?;
-            Some(ShareRecord { record, delivery_count: range.delivery_count })
+            Some(ShareRecord {
+                record,
+                delivery_count: range.delivery_count,
+            })
         })
     }
 }
@@ -280,9 +304,14 @@ impl ShareConsumer {
     pub fn assignment(&self) -> Vec<TopicPartition> {
         let topics = self.topics();
         let view = self.view.borrow();
-        let named = view.assignment.iter().filter_map(|(id, partitions)| Some((topics.get(id)?, partitions)));
+        let named = view
+            .assignment
+            .iter()
+            .filter_map(|(id, partitions)| Some((topics.get(id)?, partitions)));
         let all = named.flat_map(|(topic, partitions)| {
-            partitions.iter().map(|&partition| TopicPartition::new(topic.name.clone(), partition))
+            partitions
+                .iter()
+                .map(|&partition| TopicPartition::new(topic.name.clone(), partition))
         });
         all.collect()
     }
@@ -301,9 +330,13 @@ impl ShareConsumer {
         let silent: usize = self.held.iter().map(|held| held.in_flight.silent()).sum();
         match self.config.acknowledgement {
             Acknowledgement::Implicit => {
-                self.held.iter_mut().for_each(|held| held.in_flight.accept_rest());
+                self.held
+                    .iter_mut()
+                    .for_each(|held| held.in_flight.accept_rest());
             }
-            Acknowledgement::Explicit if silent > 0 => return Err(Error::Unacknowledged { records: silent }),
+            Acknowledgement::Explicit if silent > 0 => {
+                return Err(Error::Unacknowledged { records: silent });
+            }
             Acknowledgement::Explicit => {}
         }
         self.hand_over_acknowledgements();
@@ -335,8 +368,10 @@ impl ShareConsumer {
         if let Some((_, error)) = view.failed.as_ref().filter(|(at, _)| *at == subscribed) {
             return Some(error.clone());
         }
-        let (number, error) =
-            view.last_error.as_ref().filter(|(number, _)| *number != self.reported_errors)?;
+        let (number, error) = view
+            .last_error
+            .as_ref()
+            .filter(|(number, _)| *number != self.reported_errors)?;
         self.reported_errors = *number;
         Some(error.clone())
     }
@@ -355,7 +390,10 @@ impl ShareConsumer {
         if those.any(|held| held.in_flight.acknowledge(offset, kind)) {
             return Ok(());
         }
-        Err(Error::NotAcquired { partition: at.to_string(), offset })
+        Err(Error::NotAcquired {
+            partition: at.to_string(),
+            offset,
+        })
     }
 
     /// Sends all acknowledgements, and waits for the responses. With [`Acknowledgement::Implicit`], it accepts all
@@ -366,10 +404,19 @@ impl ShareConsumer {
     pub async fn commit(&mut self) -> Result<Outcomes, Error> {
         self.commit_soon();
         let deadline = Instant::now() + self.cluster.config().api_timeout.min(FOREVER);
-        while self.brokers.values().any(|link| !link.acks.is_empty() || !link.sending.is_empty()) {
+        while self
+            .brokers
+            .values()
+            .any(|link| !link.acks.is_empty() || !link.sending.is_empty())
+        {
             if !self.wait(deadline).await {
-                let last = Error::Awaited { what: "the responses to all acknowledgements".to_owned() };
-                return Err(Error::GaveUp { after: self.cluster.config().api_timeout, last: Box::new(last) });
+                let last = Error::Awaited {
+                    what: "the responses to all acknowledgements".to_owned(),
+                };
+                return Err(Error::GaveUp {
+                    after: self.cluster.config().api_timeout,
+                    last: Box::new(last),
+                });
             }
             self.work();
         }
@@ -379,7 +426,9 @@ impl ShareConsumer {
     /// As [`ShareConsumer::commit`], but does not wait. [`ShareConsumer::outcomes`] has the results.
     pub fn commit_soon(&mut self) {
         if self.config.acknowledgement == Acknowledgement::Implicit {
-            self.held.iter_mut().for_each(|held| held.in_flight.accept_rest());
+            self.held
+                .iter_mut()
+                .for_each(|held| held.in_flight.accept_rest());
         }
         self.hand_over_acknowledgements();
         self.send_acknowledgements_now();
@@ -403,7 +452,9 @@ impl ShareConsumer {
         Box::pin(async move {
             let deadline = Instant::now() + timeout.min(FOREVER);
             if self.config.acknowledgement == Acknowledgement::Implicit {
-                self.held.iter_mut().for_each(|held| held.in_flight.accept_rest());
+                self.held
+                    .iter_mut()
+                    .for_each(|held| held.in_flight.accept_rest());
             }
             self.hand_over_acknowledgements();
             // A session has one request at a time.
@@ -413,15 +464,22 @@ impl ShareConsumer {
                 self.close_session(node);
             }
             while self.brokers.values().any(|link| link.busy) && self.wait(deadline).await {}
-            self.desired_state.send_modify(|desired| desired.leave = true);
+            self.desired_state
+                .send_modify(|desired| desired.leave = true);
             let left = tokio::time::timeout_at(deadline.into(), &mut self.member).await;
             match left {
                 Ok(_) => Ok(self.outcomes()),
                 Err(_) => {
                     let last = Error::Awaited {
-                        what: format!("the end of the membership in group `{}`", self.config.group_id),
+                        what: format!(
+                            "the end of the membership in group `{}`",
+                            self.config.group_id
+                        ),
                     };
-                    Err(Error::GaveUp { after: timeout, last: Box::new(last) })
+                    Err(Error::GaveUp {
+                        after: timeout,
+                        last: Box::new(last),
+                    })
                 }
             }
         })
@@ -442,8 +500,9 @@ impl ShareConsumer {
     /// Releases waiting records of topics that are no longer read.
     fn give_back_all_but(&mut self, topics: &BTreeSet<String>) {
         let is_read = |chunk: &Chunk| topics.contains(&*chunk.at.topic);
-        let (ready, left): (VecDeque<Chunk>, VecDeque<Chunk>) =
-            std::mem::take(&mut self.ready).into_iter().partition(is_read);
+        let (ready, left): (VecDeque<Chunk>, VecDeque<Chunk>) = std::mem::take(&mut self.ready)
+            .into_iter()
+            .partition(is_read);
         self.ready = ready;
         for chunk in left {
             let link = self.brokers.entry(chunk.node).or_default();
@@ -453,7 +512,11 @@ impl ShareConsumer {
     }
 
     fn send_acknowledgements_now(&mut self) {
-        for link in self.brokers.values_mut().filter(|link| !link.acks.is_empty()) {
+        for link in self
+            .brokers
+            .values_mut()
+            .filter(|link| !link.acks.is_empty())
+        {
             link.is_urgent = true;
         }
     }
@@ -466,14 +529,33 @@ impl ShareConsumer {
                 continue;
             }
             let (batches, unreadable) = self.open(&chunk);
-            let offsets = batches.iter().flat_map(|batch| batch.iter().filter_map(Result::ok));
+            let offsets = batches
+                .iter()
+                .flat_map(|batch| batch.iter().filter_map(Result::ok));
             let offsets = offsets.map(|record| record.offset.0);
             let in_flight = InFlight::new(&chunk.acquired, offsets, &unreadable);
             let gives = in_flight.silent() > 0;
-            let Chunk { node, at, id, acquired, locked_until, .. } = chunk;
-            self.held.push(DeliveredRecords { node, at: at.clone(), id, in_flight });
+            let Chunk {
+                node,
+                at,
+                id,
+                acquired,
+                locked_until,
+                ..
+            } = chunk;
+            self.held.push(DeliveredRecords {
+                node,
+                at: at.clone(),
+                id,
+                in_flight,
+            });
             if gives {
-                return Some(AcquiredBatch { at, locked_until, acquired, batches });
+                return Some(AcquiredBatch {
+                    at,
+                    locked_until,
+                    acquired,
+                    batches,
+                });
             }
             self.hand_over_acknowledgements();
         }
@@ -534,8 +616,13 @@ impl ShareConsumer {
         }
         if !self.refreshing && self.refresh.due_at() <= now {
             self.refreshing = true;
-            let topics: Vec<Arc<str>> =
-                self.desired_state.borrow().topics.iter().map(|topic| topic.as_str().into()).collect();
+            let topics: Vec<Arc<str>> = self
+                .desired_state
+                .borrow()
+                .topics
+                .iter()
+                .map(|topic| topic.as_str().into())
+                .collect();
             let cluster = self.cluster.clone();
             self.jobs.spawn(boxed(async move {
                 JobResult::Refreshed(cluster.refresh(&topics, OnUnknownTopic::Fail).await)
@@ -544,7 +631,9 @@ impl ShareConsumer {
     }
 
     fn work_with(&mut self, now: Instant, node: NodeId, wanted: &BTreeSet<IdPartition>) {
-        let Some(link) = self.brokers.get_mut(&node) else { return };
+        let Some(link) = self.brokers.get_mut(&node) else {
+            return;
+        };
         if link.busy || link.blocked_until.is_some_and(|until| until > now) {
             return;
         }
@@ -594,7 +683,9 @@ impl ShareConsumer {
     }
 
     fn close_session(&mut self, node: NodeId) {
-        let Some(link) = self.brokers.get_mut(&node) else { return };
+        let Some(link) = self.brokers.get_mut(&node) else {
+            return;
+        };
         let acks = std::mem::take(&mut link.acks);
         match link.session.close() {
             Some(epoch) => self.send_heartbeat(node, epoch, acks),
@@ -611,7 +702,12 @@ impl ShareConsumer {
         let link = self.brokers.entry(node).or_default();
         link.busy = true;
         link.sending = acks;
-        self.jobs.spawn(boxed(async move { JobResult::Answered { node, result: request.await } }));
+        self.jobs.spawn(boxed(async move {
+            JobResult::Answered {
+                node,
+                result: request.await,
+            }
+        }));
     }
 
     /// Waits until something happens. Returns `false` if the deadline comes first.
@@ -623,10 +719,21 @@ impl ShareConsumer {
                 tokio::task::yield_now().await;
                 return false;
             }
-            let refresh_at = if self.refreshing { None } else { Some(self.refresh.due_at()) };
-            let blocked =
-                self.brokers.values().filter_map(|link| link.blocked_until).filter(|until| *until > now);
-            let wake_at = blocked.chain(refresh_at).chain([deadline]).min().unwrap_or(deadline);
+            let refresh_at = if self.refreshing {
+                None
+            } else {
+                Some(self.refresh.due_at())
+            };
+            let blocked = self
+                .brokers
+                .values()
+                .filter_map(|link| link.blocked_until)
+                .filter(|until| *until > now);
+            let wake_at = blocked
+                .chain(refresh_at)
+                .chain([deadline])
+                .min()
+                .unwrap_or(deadline);
             tokio::select! {
                 Some(done) = self.jobs.join_next() => self.take(Instant::now(), done),
                 Ok(()) = self.view.changed() => {}
@@ -660,8 +767,13 @@ impl ShareConsumer {
             Err(error) => {
                 tracing::debug!(%node, error = %crate::Chain(&error), "share request failed");
                 link.failures += 1;
-                link.blocked_until =
-                    Some(now + self.cluster.config().backoff.wait(link.failures, rand::random()));
+                link.blocked_until = Some(
+                    now + self
+                        .cluster
+                        .config()
+                        .backoff
+                        .wait(link.failures, rand::random()),
+                );
                 if matches!(error, Error::Encode { .. }) {
                     // Nothing was sent.
                     self.errors.push_back(error.clone());
@@ -683,16 +795,29 @@ impl ShareConsumer {
         self.lock = response.lock.or(self.lock);
         let locked_until = now + self.lock.unwrap_or(Duration::from_secs(30));
         let topics = self.topics();
-        let name = |at: IdPartition| Some(TopicPartition::new(topics.get(&at.0)?.name.clone(), at.1));
+        let name =
+            |at: IdPartition| Some(TopicPartition::new(topics.get(&at.0)?.name.clone(), at.1));
         let mut hints = Vec::new();
         let mut acknowledged: BTreeMap<IdPartition, Result<(), Error>> =
             sent.keys().map(|at| (*at, Ok(()))).collect_map();
         for partition in response.partitions {
-            let Some(at) = name(partition.at) else { continue };
-            let PartitionResponse { at: id, fetched, acknowledged: outcome, leader, acquired, records } =
-                partition;
+            let Some(at) = name(partition.at) else {
+                continue;
+            };
+            let PartitionResponse {
+                at: id,
+                fetched,
+                acknowledged: outcome,
+                leader,
+                acquired,
+                records,
+            } = partition;
             if let Some((leader, leader_epoch)) = leader {
-                hints.push(LeaderHint { at: at.clone(), leader, leader_epoch });
+                hints.push(LeaderHint {
+                    at: at.clone(),
+                    leader,
+                    leader_epoch,
+                });
             }
             if let Some(known) = acknowledged.get_mut(&id) {
                 *known = outcome;
@@ -701,7 +826,14 @@ impl ShareConsumer {
                 Err(error) if error.needs_metadata() || error.is_retriable() => self.refresh.want(),
                 Err(error) => self.errors.push_back(error),
                 Ok(()) if acquired.is_empty() => {}
-                Ok(()) => self.ready.push_back(Chunk { node, at, id, acquired, records, locked_until }),
+                Ok(()) => self.ready.push_back(Chunk {
+                    node,
+                    at,
+                    id,
+                    acquired,
+                    records,
+                    locked_until,
+                }),
             }
         }
         for (id, outcome) in acknowledged {
@@ -720,7 +852,10 @@ impl ShareConsumer {
         let topics = self.topics();
         for (id, partition) in acks.keys() {
             if let Some(topic) = topics.get(id) {
-                self.note(TopicPartition::new(topic.name.clone(), *partition), Err(error.clone()));
+                self.note(
+                    TopicPartition::new(topic.name.clone(), *partition),
+                    Err(error.clone()),
+                );
             }
         }
     }
@@ -737,7 +872,10 @@ impl ShareConsumer {
     fn topics(&self) -> BTreeMap<base::TopicId, Arc<Topic>> {
         let metadata = self.cluster.metadata();
         let desired = self.desired_state.borrow();
-        let known = desired.topics.iter().filter_map(|name| metadata.topics.get(name.as_str()));
+        let known = desired
+            .topics
+            .iter()
+            .filter_map(|name| metadata.topics.get(name.as_str()));
         known.map(|topic| (topic.id, topic.clone())).collect_map()
     }
 
@@ -748,7 +886,9 @@ impl ShareConsumer {
         let mut wanted: BTreeMap<NodeId, BTreeSet<IdPartition>> = BTreeMap::new();
         for (id, partitions) in assignment {
             for partition in partitions {
-                let leader = topics.get(&id).and_then(|topic| topic.partition(partition)?.leader);
+                let leader = topics
+                    .get(&id)
+                    .and_then(|topic| topic.partition(partition)?.leader);
                 match leader {
                     Some(leader) => {
                         wanted.entry(leader).or_default().insert((id, partition));

@@ -59,36 +59,66 @@ struct State {
 impl SilenceDetector {
     pub(crate) fn new(dialer: Arc<Dialer>, metadata: Arc<RwLock<Arc<Metadata>>>) -> Self {
         let witnesses = Witnesses::new(rand::random());
-        let state = State { witnesses, connections: HashMap::new(), gone_at: HashMap::new() };
-        Self { dialer, metadata, state: Mutex::new(state), probed: Notify::new(), removed: Notify::new() }
+        let state = State {
+            witnesses,
+            connections: HashMap::new(),
+            gone_at: HashMap::new(),
+        };
+        Self {
+            dialer,
+            metadata,
+            state: Mutex::new(state),
+            probed: Notify::new(),
+            removed: Notify::new(),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nothing panics while it holds this lock")
+        self.state
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     fn metadata(&self) -> Arc<Metadata> {
-        self.metadata.read().expect("nothing panics while it holds this lock").clone()
+        self.metadata
+            .read()
+            .expect("nothing panics while it holds this lock")
+            .clone()
     }
 
     /// Returns when one of the suspects is gone. `known` is from the time of the request, so it still has their addresses.
-    fn until_gone(self: Arc<Self>, suspects: Vec<NodeId>, known: Arc<Metadata>) -> BoxFuture<'static, ()> {
+    fn until_gone(
+        self: Arc<Self>,
+        suspects: Vec<NodeId>,
+        known: Arc<Metadata>,
+    ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let since = Instant::now();
             loop {
                 let probed = self.probed.notified();
                 let now = Instant::now();
                 let interval = witnesses::interval(now.saturating_duration_since(since));
-                let gone =
-                    suspects.iter().copied().find(|id| self.state().witnesses.is_gone(now, *id, since));
+                let gone = suspects
+                    .iter()
+                    .copied()
+                    .find(|id| self.state().witnesses.is_gone(now, *id, since));
                 if let Some(gone) = gone {
                     let named = self.state().witnesses.named_brokers(since);
                     self.learn_brokers(named);
                     return self.remove(gone, now);
                 }
-                let mut others: Vec<_> =
-                    known.brokers.keys().copied().filter(|id| suspects != [*id]).collect();
-                let doubt = |id: &NodeId| self.state().witnesses.doubting(*id, since).map(|by| (*id, by));
+                let mut others: Vec<_> = known
+                    .brokers
+                    .keys()
+                    .copied()
+                    .filter(|id| suspects != [*id])
+                    .collect();
+                let doubt = |id: &NodeId| {
+                    self.state()
+                        .witnesses
+                        .doubting(*id, since)
+                        .map(|by| (*id, by))
+                };
                 let doubts: Vec<_> = suspects.iter().filter_map(doubt).collect();
                 self.probe_one_of(&others, &known, interval);
                 for (suspect, witness) in doubts {
@@ -104,11 +134,16 @@ impl SilenceDetector {
     /// Adds the brokers that witnesses have named. Otherwise a client that needs no new metadata would lose a witness with each
     /// failover, although that broker has come back.
     fn learn_brokers(&self, named: Vec<Broker>) {
-        let mut metadata = self.metadata.write().expect("nothing panics while it holds this lock");
+        let mut metadata = self
+            .metadata
+            .write()
+            .expect("nothing panics while it holds this lock");
         for broker in named {
             // Without any broker, the client is starting over from the bootstrap addresses.
             if !metadata.brokers.is_empty() && !metadata.brokers.contains_key(&broker.id) {
-                Arc::make_mut(&mut *metadata).brokers.insert(broker.id, broker);
+                Arc::make_mut(&mut *metadata)
+                    .brokers
+                    .insert(broker.id, broker);
             }
         }
     }
@@ -117,7 +152,10 @@ impl SilenceDetector {
     fn remove(&self, node: NodeId, now: Instant) {
         tracing::debug!(%node, "a broker does not respond, and has left the cluster");
         self.state().gone_at.insert(node, now);
-        let mut metadata = self.metadata.write().expect("nothing panics while it holds this lock");
+        let mut metadata = self
+            .metadata
+            .write()
+            .expect("nothing panics while it holds this lock");
         if metadata.brokers.contains_key(&node) {
             Arc::make_mut(&mut *metadata).brokers.remove(&node);
         }
@@ -126,14 +164,31 @@ impl SilenceDetector {
     }
 
     /// Starts a probe if one is due. It has a task of its own, because other requests wait for it as well.
-    fn probe_one_of(self: &Arc<Self>, brokers: &[NodeId], known: &Arc<Metadata>, interval: Duration) {
-        let Some(id) = self.state().witnesses.begin_probe(Instant::now(), brokers, interval) else { return };
+    fn probe_one_of(
+        self: &Arc<Self>,
+        brokers: &[NodeId],
+        known: &Arc<Metadata>,
+        interval: Duration,
+    ) {
+        let Some(id) = self
+            .state()
+            .witnesses
+            .begin_probe(Instant::now(), brokers, interval)
+        else {
+            return;
+        };
         let (detector, known) = (self.clone(), known.clone());
         tokio::spawn(boxed(async move {
-            let response =
-                within(witnesses::PROBE_TIMEOUT, "a witness", detector.request_metadata(id, &known)).await;
+            let response = within(
+                witnesses::PROBE_TIMEOUT,
+                "a witness",
+                detector.request_metadata(id, &known),
+            )
+            .await;
             // Another cluster may have the address of the witness by now.
-            let response = response.ok().filter(|response| response.cluster_id == known.cluster_id);
+            let response = response
+                .ok()
+                .filter(|response| response.cluster_id == known.cluster_id);
             detector.state().witnesses.end_probe(id, response);
             detector.probed.notify_waiters();
         }));
@@ -141,14 +196,30 @@ impl SilenceDetector {
 
     async fn request_metadata(&self, id: NodeId, known: &Metadata) -> Result<Metadata, Error> {
         let witness = known.brokers.get(&id).ok_or(Error::UnknownBroker(id))?;
-        let open = self.state().connections.remove(&witness.id).filter(Connection::is_open);
+        let open = self
+            .state()
+            .connections
+            .remove(&witness.id)
+            .filter(Connection::is_open);
         let connection = match open {
             Some(connection) => connection,
             None => self.dialer.open(&witness.address).await?,
         };
-        let topic = |name: &str| MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
-        let topics = Some(witnesses::sample_topics(known).into_iter().map(topic).collect());
-        let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
+        let topic = |name: &str| MetadataRequestTopic {
+            name: Some(name.into()),
+            ..Default::default()
+        };
+        let topics = Some(
+            witnesses::sample_topics(known)
+                .into_iter()
+                .map(topic)
+                .collect(),
+        );
+        let request = MetadataRequest {
+            topics,
+            allow_auto_topic_creation: false,
+            ..Default::default()
+        };
         let response = connection.request(&request).await?;
         self.state().connections.insert(witness.id, connection);
         Ok(Metadata::default().after(&response).0)
@@ -167,11 +238,17 @@ pub(crate) struct Peer {
 impl Peer {
     pub(crate) fn new(detector: &Arc<SilenceDetector>, id: Option<NodeId>) -> Self {
         let candidates = Mutex::new(id.into_iter().collect());
-        Self { detector: detector.clone(), candidates, connected_at: Instant::now() }
+        Self {
+            detector: detector.clone(),
+            candidates,
+            connected_at: Instant::now(),
+        }
     }
 
     fn candidates(&self) -> MutexGuard<'_, Vec<NodeId>> {
-        self.candidates.lock().expect("nothing panics while it holds this lock")
+        self.candidates
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     /// Looks in the metadata for the broker that has this address.
@@ -180,10 +257,16 @@ impl Peer {
         if self.is_identified() {
             return;
         }
-        let matching = metadata.brokers.values().filter(|broker| broker.address.to_string() == address);
+        let matching = metadata
+            .brokers
+            .values()
+            .filter(|broker| broker.address.to_string() == address);
         let matching: Vec<NodeId> = matching.map(|broker| broker.id).collect();
-        *self.candidates() =
-            if matching.is_empty() { metadata.brokers.keys().copied().collect() } else { matching };
+        *self.candidates() = if matching.is_empty() {
+            metadata.brokers.keys().copied().collect()
+        } else {
+            matching
+        };
     }
 
     pub(crate) fn is_identified(&self) -> bool {
@@ -197,7 +280,10 @@ impl Peer {
 
     fn has_left_since(&self, since: Instant) -> bool {
         let (candidates, state) = (self.candidates(), self.detector.state());
-        candidates.iter().filter_map(|id| state.gone_at.get(id)).any(|at| *at > since)
+        candidates
+            .iter()
+            .filter_map(|id| state.gone_at.get(id))
+            .any(|at| *at > since)
     }
 
     /// Returns when something that is `expected_after` this time is overdue, and a candidate has left the cluster. It returns
@@ -220,9 +306,12 @@ impl Peer {
             let overdue_after = expected_after.saturating_add(OVERDUE_AFTER);
             if expected_after > idle::PROBE_INTERVAL && self.is_identified() {
                 let id = self.candidates()[0];
-                if timeout(overdue_after, Box::pin(idle::until_gone(&self.detector, id, &known)))
-                    .await
-                    .is_ok()
+                if timeout(
+                    overdue_after,
+                    Box::pin(idle::until_gone(&self.detector, id, &known)),
+                )
+                .await
+                .is_ok()
                 {
                     return;
                 }

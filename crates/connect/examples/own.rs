@@ -20,7 +20,11 @@ impl SourceTask for Clock {
             tokio::time::sleep(Duration::from_secs(1)).await;
             let now = format!("{:?}", SystemTime::now());
             let record = Record::new(self.0.string("topic"), Data::schemaless(now.as_str()));
-            Ok(vec![SourceRecord { record, partition: Default::default(), offset: None }])
+            Ok(vec![SourceRecord {
+                record,
+                partition: Default::default(),
+                offset: None,
+            }])
         })
     }
 }
@@ -29,7 +33,9 @@ struct Printer;
 
 impl SinkTask for Printer {
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
-        records.iter().for_each(|record| println!("{}", record.record.value));
+        records
+            .iter()
+            .for_each(|record| println!("{}", record.record.value));
         Box::pin(async { Ok(SinkReply::default()) })
     }
 }

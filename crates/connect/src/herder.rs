@@ -71,13 +71,20 @@ pub struct Status {
 
 impl Status {
     pub(crate) fn failed(trace: String) -> Self {
-        Self { trace: Some(trace), ..State::Failed.into() }
+        Self {
+            trace: Some(trace),
+            ..State::Failed.into()
+        }
     }
 }
 
 impl From<State> for Status {
     fn from(state: State) -> Self {
-        Self { state, trace: None, worker_id: None }
+        Self {
+            state,
+            trace: None,
+            worker_id: None,
+        }
     }
 }
 
@@ -137,9 +144,19 @@ impl Connector {
         tasks: Vec<(Settings, Status)>,
         has_task_configs: bool,
     ) -> Self {
-        let NewConnector { config, kind, version, restarts, limit } = new;
-        let task =
-            |(config, status)| Task { config, status, run: 0, timer: RestartTimer::new(restarts, now) };
+        let NewConnector {
+            config,
+            kind,
+            version,
+            restarts,
+            limit,
+        } = new;
+        let task = |(config, status)| Task {
+            config,
+            status,
+            run: 0,
+            timer: RestartTimer::new(restarts, now),
+        };
         Self {
             config,
             kind,
@@ -157,7 +174,9 @@ impl Connector {
 
     /// Whether it is known which tasks the connector has, or that it has none.
     pub fn is_settled(&self) -> bool {
-        self.has_task_configs || self.target != Target::Running || self.status.state == State::Failed
+        self.has_task_configs
+            || self.target != Target::Running
+            || self.status.state == State::Failed
     }
 }
 
@@ -331,7 +350,10 @@ pub struct Herder {
 
 impl FromIterator<(String, Connector)> for Herder {
     fn from_iter<T: IntoIterator<Item = (String, Connector)>>(connectors: T) -> Self {
-        Self { connectors: connectors.into_iter().collect_map(), run: 0 }
+        Self {
+            connectors: connectors.into_iter().collect_map(),
+            run: 0,
+        }
     }
 }
 
@@ -353,7 +375,9 @@ pub(crate) fn within_limit(
 impl Herder {
     /// Returns all connectors, sorted by name.
     pub fn connectors(&self) -> impl Iterator<Item = (&str, &Connector)> {
-        self.connectors.iter().map(|(name, connector)| (name.as_str(), connector))
+        self.connectors
+            .iter()
+            .map(|(name, connector)| (name.as_str(), connector))
     }
 
     /// Returns the connector with this name.
@@ -362,16 +386,23 @@ impl Herder {
     }
 
     fn known(&mut self, name: &str) -> Result<&mut Connector, Refusal> {
-        self.connectors.get_mut(name).ok_or_else(|| Refusal::UnknownConnector(name.to_owned()))
+        self.connectors
+            .get_mut(name)
+            .ok_or_else(|| Refusal::UnknownConnector(name.to_owned()))
     }
 
     /// Carries out a request, or refuses it without changing anything.
     pub fn request(&mut self, now: Instant, request: Request) -> Result<Vec<Action>, Refusal> {
         match request {
-            Request::Create(name, _, _) if self.connectors.contains_key(&name) => Err(Refusal::Exists(name)),
+            Request::Create(name, _, _) if self.connectors.contains_key(&name) => {
+                Err(Refusal::Exists(name))
+            }
             Request::Create(name, new, target) => Ok(self.put(&name, new, target)),
             Request::Put(name, new) => {
-                let target = self.connectors.get(&name).map_or(Target::Running, |connector| connector.target);
+                let target = self
+                    .connectors
+                    .get(&name)
+                    .map_or(Target::Running, |connector| connector.target);
                 Ok(self.put(&name, new, target))
             }
             Request::Delete(name) => {
@@ -382,9 +413,11 @@ impl Herder {
                 Ok(actions)
             }
             SetTargetState(name, target) => self.set_target(&name, target),
-            Request::Restart { name, includes_tasks, only_failed } => {
-                self.restart(now, &name, includes_tasks, only_failed)
-            }
+            Request::Restart {
+                name,
+                includes_tasks,
+                only_failed,
+            } => self.restart(now, &name, includes_tasks, only_failed),
             Request::RestartTask(id) => {
                 let connector = self.known(&id.connector)?;
                 if id.task >= connector.tasks.len() {
@@ -400,10 +433,18 @@ impl Herder {
     }
 
     fn put(&mut self, name: &str, new: NewConnector, target: Target) -> Vec<Action> {
-        let NewConnector { config, kind, version, restarts, limit } = new;
+        let NewConnector {
+            config,
+            kind,
+            version,
+            restarts,
+            limit,
+        } = new;
         let state = target.initial_state();
-        let (tasks, topics) =
-            self.connectors.remove(name).map_or_else(Default::default, |old| (old.tasks, old.topics));
+        let (tasks, topics) = self
+            .connectors
+            .remove(name)
+            .map_or_else(Default::default, |old| (old.tasks, old.topics));
         let status = state.into();
         let connector = Connector {
             config,
@@ -419,7 +460,11 @@ impl Herder {
             limit,
         };
         self.connectors.insert(name.to_owned(), connector);
-        if target == Target::Running { vec![self.start_connector(name)] } else { Vec::new() }
+        if target == Target::Running {
+            vec![self.start_connector(name)]
+        } else {
+            Vec::new()
+        }
     }
 
     fn start_connector(&mut self, name: &str) -> Action {
@@ -428,7 +473,10 @@ impl Herder {
         if let Some(connector) = self.connectors.get_mut(name) {
             connector.run = run;
         }
-        Action::StartConnector { name: name.to_owned(), run }
+        Action::StartConnector {
+            name: name.to_owned(),
+            run,
+        }
     }
 
     fn start_task(&mut self, now: Instant, id: &TaskId, state: State) -> Action {
@@ -442,7 +490,11 @@ impl Herder {
                 task.timer.note_start(now);
             }
         }
-        Action::StartTask { id: id.clone(), run, is_paused }
+        Action::StartTask {
+            id: id.clone(),
+            run,
+            is_paused,
+        }
     }
 
     /// Stops a connector with all of its tasks.
@@ -451,8 +503,16 @@ impl Herder {
         connector.run = 0;
         connector.has_task_configs = false;
         let count = std::mem::take(&mut connector.tasks).len();
-        let mut actions = vec![Action::StopConnector { name: name.to_owned(), is_deleted }];
-        actions.extend((0..count).map(|task| Action::StopTask(TaskId { connector: name.to_owned(), task })));
+        let mut actions = vec![Action::StopConnector {
+            name: name.to_owned(),
+            is_deleted,
+        }];
+        actions.extend((0..count).map(|task| {
+            Action::StopTask(TaskId {
+                connector: name.to_owned(),
+                task,
+            })
+        }));
         Ok(actions)
     }
 
@@ -462,7 +522,10 @@ impl Herder {
         if before == target {
             return Ok(Vec::new());
         }
-        let ids = (0..connector.tasks.len()).map(|task| TaskId { connector: name.to_owned(), task });
+        let ids = (0..connector.tasks.len()).map(|task| TaskId {
+            connector: name.to_owned(),
+            task,
+        });
         match target {
             Target::Stopped => {
                 connector.status = State::Stopped.into();
@@ -494,14 +557,21 @@ impl Herder {
     ) -> Result<Vec<Action>, Refusal> {
         let connector = self.known(name)?;
         let is_wanted = |status: &Status| !only_failed || status.state == State::Failed;
-        let failed: Vec<_> = connector.tasks.iter().map(|task| is_wanted(&task.status)).collect();
+        let failed: Vec<_> = connector
+            .tasks
+            .iter()
+            .map(|task| is_wanted(&task.status))
+            .collect();
         let mut actions = Vec::new();
         if is_wanted(&connector.status) && connector.target == Target::Running {
             connector.status = State::Restarting.into();
             actions.push(self.start_connector(name));
         }
         for task in (0..failed.len()).filter(|task| includes_tasks && failed[*task]) {
-            let id = TaskId { connector: name.to_owned(), task };
+            let id = TaskId {
+                connector: name.to_owned(),
+                task,
+            };
             actions.push(self.start_task(now, &id, State::Restarting));
         }
         Ok(actions)
@@ -513,12 +583,26 @@ impl Herder {
             TaskConfigs { name, run, tasks } => self.divided(now, &name, run, tasks),
             Report::Started { id, run, is_paused } => {
                 if let Some(task) = self.task(&id, run) {
-                    task.status = if is_paused { State::Paused } else { State::Running }.into();
+                    task.status = if is_paused {
+                        State::Paused
+                    } else {
+                        State::Running
+                    }
+                    .into();
                 }
                 Vec::new()
             }
             Report::Failed { id, run, trace } => {
-                self.task_failed(now, &id, run, Cause { trace, allows_restart: true, restarts: None });
+                self.task_failed(
+                    now,
+                    &id,
+                    run,
+                    Cause {
+                        trace,
+                        allows_restart: true,
+                        restarts: None,
+                    },
+                );
                 Vec::new()
             }
             Report::Topic { connector, topic } => {
@@ -538,7 +622,11 @@ impl Herder {
 
     /// Returns a task if it is still this run of it.
     fn task(&mut self, id: &TaskId, run: u64) -> Option<&mut Task> {
-        let task = self.connectors.get_mut(&id.connector)?.tasks.get_mut(id.task)?;
+        let task = self
+            .connectors
+            .get_mut(&id.connector)?
+            .tasks
+            .get_mut(id.task)?;
         (task.run == run).then_some(task)
     }
 
@@ -549,7 +637,11 @@ impl Herder {
         run: u64,
         tasks: Result<Vec<Settings>, String>,
     ) -> Vec<Action> {
-        let Some(connector) = self.connectors.get_mut(name).filter(|connector| connector.run == run) else {
+        let Some(connector) = self
+            .connectors
+            .get_mut(name)
+            .filter(|connector| connector.run == run)
+        else {
             return Vec::new();
         };
         let tasks = match tasks.and_then(|tasks| within_limit(name, tasks, connector.limit)) {
@@ -563,11 +655,21 @@ impl Herder {
         let is_same_config = std::mem::replace(&mut connector.has_task_configs, true);
         let nothing = "the connector has found no work, so it has no tasks";
         let trace = tasks.is_empty().then(|| nothing.to_owned());
-        let state = if connector.target == Target::Paused { State::Paused } else { State::Running };
-        connector.status = Status { trace, ..state.into() };
+        let state = if connector.target == Target::Paused {
+            State::Paused
+        } else {
+            State::Running
+        };
+        connector.status = Status {
+            trace,
+            ..state.into()
+        };
         let mut actions = Vec::new();
         for task in tasks.len()..connector.tasks.len() {
-            actions.push(Action::StopTask(TaskId { connector: name.to_owned(), task }));
+            actions.push(Action::StopTask(TaskId {
+                connector: name.to_owned(),
+                task,
+            }));
         }
         connector.tasks.truncate(tasks.len());
         let mut new = Vec::new();
@@ -575,7 +677,8 @@ impl Herder {
             match connector.tasks.get_mut(place) {
                 Some(task) if is_same_config && task.config == config => continue,
                 Some(task) => {
-                    (task.config, task.timer) = (config, RestartTimer::new(connector.restarts, now));
+                    (task.config, task.timer) =
+                        (config, RestartTimer::new(connector.restarts, now));
                 }
                 None => connector.tasks.push(Task {
                     config,
@@ -584,9 +687,15 @@ impl Herder {
                     timer: RestartTimer::new(connector.restarts, now),
                 }),
             }
-            new.push(TaskId { connector: name.to_owned(), task: place });
+            new.push(TaskId {
+                connector: name.to_owned(),
+                task: place,
+            });
         }
-        actions.extend(new.iter().map(|id| self.start_task(now, id, State::Unassigned)));
+        actions.extend(
+            new.iter()
+                .map(|id| self.start_task(now, id, State::Unassigned)),
+        );
         actions
     }
 
@@ -597,16 +706,28 @@ impl Herder {
             .connectors
             .iter()
             .flat_map(|(name, connector)| {
-                let due = connector.tasks.iter().enumerate().filter(|(_, task)| is_due(task));
-                due.map(|(task, _)| TaskId { connector: name.clone(), task })
+                let due = connector
+                    .tasks
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, task)| is_due(task));
+                due.map(|(task, _)| TaskId {
+                    connector: name.clone(),
+                    task,
+                })
             })
             .collect();
-        due.iter().map(|id| self.start_task(now, id, State::Restarting)).collect()
+        due.iter()
+            .map(|id| self.start_task(now, id, State::Restarting))
+            .collect()
     }
 
     /// Returns how long the caller can wait until it must call [`Herder::tick`]. `None` if nothing is planned.
     pub fn next_tick(&self, now: Instant) -> Option<Duration> {
-        let tasks = self.connectors.values().flat_map(|connector| &connector.tasks);
+        let tasks = self
+            .connectors
+            .values()
+            .flat_map(|connector| &connector.tasks);
         let next = tasks.filter_map(|task| task.timer.due()).min()?;
         Some(next.saturating_duration_since(now))
     }

@@ -47,8 +47,8 @@ mod settings;
 mod standalone;
 
 pub use connect_api::{
-    Error, Result, config_def, conformance, connector, loss, payload, progress, proxy, record, resources,
-    transactions,
+    Error, Result, config_def, conformance, connector, loss, payload, progress, proxy, record,
+    resources, transactions,
 };
 pub use control::Connect;
 pub use distributed::{balance, state};

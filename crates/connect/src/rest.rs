@@ -48,19 +48,41 @@ pub async fn serve(
     let mut options = options(connect.config());
     options.security = connect.security().clone();
     let error_format = |status, text: &str| ErrorResponse(status, text.to_owned()).into_response();
-    web::serve_routes(listener, options, router(connect, address), error_format, stop).await
+    web::serve_routes(
+        listener,
+        options,
+        router(connect, address),
+        error_format,
+        stop,
+    )
+    .await
 }
 
 fn options(config: &Config) -> web::ServerOptions {
     let mut options = web::ServerOptions::new("Connect");
     options.uploads = Some(("/modules/", wasm::MAX_MODULE_BYTES));
-    let listener =
-        web::Listener::parse(&config.list("listeners").join(",")).ok().map(|(first, _)| first.host);
-    let advertised = config.optional_string("rest.advertised.host.name").map(str::to_owned);
-    options.allowed_hosts = advertised.into_iter().chain(listener).filter(|host| !host.is_empty()).collect();
-    let origins = config.string("access.control.allow.origin").split(',').map(str::trim);
-    options.allowed_origins = origins.filter(|origin| !origin.is_empty()).map(str::to_owned).collect();
-    config.string("access.control.allow.methods").clone_into(&mut options.allowed_methods);
+    let listener = web::Listener::parse(&config.list("listeners").join(","))
+        .ok()
+        .map(|(first, _)| first.host);
+    let advertised = config
+        .optional_string("rest.advertised.host.name")
+        .map(str::to_owned);
+    options.allowed_hosts = advertised
+        .into_iter()
+        .chain(listener)
+        .filter(|host| !host.is_empty())
+        .collect();
+    let origins = config
+        .string("access.control.allow.origin")
+        .split(',')
+        .map(str::trim);
+    options.allowed_origins = origins
+        .filter(|origin| !origin.is_empty())
+        .map(str::to_owned)
+        .collect();
+    config
+        .string("access.control.allow.methods")
+        .clone_into(&mut options.allowed_methods);
     options
 }
 
@@ -73,25 +95,41 @@ fn routes(has_admin: bool) -> Routes<Api> {
     let routes = Routes::with_trailing_slashes()
         .get("/", Need::Login, endpoint(root))
         .get("/health", Need::Nothing, endpoint(health))
-        .get("/metrics", Need::Cluster(Operation::Describe), endpoint(metrics));
+        .get(
+            "/metrics",
+            Need::Cluster(Operation::Describe),
+            endpoint(metrics),
+        );
     let routes = plugins::add_routes(group::add_routes(connectors::add_routes(routes)));
     let routes = iceberg::add_routes(modules::add_routes(routes));
-    if has_admin { loggers::add_routes(routes) } else { routes }
+    if has_admin {
+        loggers::add_routes(routes)
+    } else {
+        routes
+    }
 }
 
 fn router(connect: Connect, address: SocketAddr) -> Routes {
     let config = connect.config();
     let host = config.optional_string("rest.advertised.host.name");
     let host = host.map_or_else(|| address.ip().to_string(), str::to_owned);
-    let port = config.optional_int("rest.advertised.port").unwrap_or(address.port().into());
+    let port = config
+        .optional_int("rest.advertised.port")
+        .unwrap_or(address.port().into());
     // Only the empty value is accepted, which turns `/admin` off.
     let has_admin = !config.settings().contains_key("admin.listeners");
-    let api = Api { worker_id: format!("{host}:{port}").into(), connect };
+    let api = Api {
+        worker_id: format!("{host}:{port}").into(),
+        connect,
+    };
     routes(has_admin).map(|router| {
         router
             .fallback(unknown)
             .method_not_allowed_fallback(async || wrong_method())
-            .layer(middleware::from_fn_with_state(api.clone(), group::forward_request))
+            .layer(middleware::from_fn_with_state(
+                api.clone(),
+                group::forward_request,
+            ))
             .with_state(api)
     })
 }
@@ -108,8 +146,14 @@ async fn root(Call { api, .. }: Call) -> Json<Value> {
 }
 
 async fn health(Call { api, .. }: Call) -> Response {
-    if let Some(group_view) = api.connect.group_view().filter(|group_view| !group_view.is_ready) {
-        let message = group_view.problem.unwrap_or_else(|| "Worker is still starting up.".to_owned());
+    if let Some(group_view) = api
+        .connect
+        .group_view()
+        .filter(|group_view| !group_view.is_ready)
+    {
+        let message = group_view
+            .problem
+            .unwrap_or_else(|| "Worker is still starting up.".to_owned());
         let starting = Json(json!({ "status": "starting", "message": message }));
         return (StatusCode::SERVICE_UNAVAILABLE, starting).into_response();
     }
@@ -118,6 +162,8 @@ async fn health(Call { api, .. }: Call) -> Response {
 }
 
 async fn metrics(Call { api, .. }: Call) -> ApiResult<Response> {
-    let text = api.connect.metrics().await? + &api.connect.security().metrics("connect") + &wasm::metrics();
+    let text = api.connect.metrics().await?
+        + &api.connect.security().metrics("connect")
+        + &wasm::metrics();
     Ok(([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text).into_response())
 }

@@ -38,7 +38,9 @@ pub(crate) async fn run(
     let stored = file.restore(&shared).await;
     let mut worker = Worker::new(shared, Arc::new(LocalSources), reports);
     for request in stored {
-        let actions = herder.request(Instant::now(), request).expect("the stored names differ");
+        let actions = herder
+            .request(Instant::now(), request)
+            .expect("the stored names differ");
         carry_out(&mut worker, &herder, actions, None);
     }
     loop {
@@ -96,8 +98,17 @@ pub(crate) async fn run(
 }
 
 /// Carries out actions. `before` is the configuration of a connector that was deleted.
-fn carry_out(worker: &mut Worker, herder: &Herder, actions: Vec<Action>, before: Option<&Settings>) {
-    let config = |name: &str| herder.connector(name).map(|connector| connector.config.clone());
+fn carry_out(
+    worker: &mut Worker,
+    herder: &Herder,
+    actions: Vec<Action>,
+    before: Option<&Settings>,
+) {
+    let config = |name: &str| {
+        herder
+            .connector(name)
+            .map(|connector| connector.config.clone())
+    };
     for action in actions {
         match action {
             Action::StartConnector { name, run } => {
@@ -109,9 +120,19 @@ fn carry_out(worker: &mut Worker, herder: &Herder, actions: Vec<Action>, before:
                 worker.stop_connector(&name, before.filter(|_| is_deleted).cloned());
             }
             Action::StartTask { id, run, is_paused } => {
-                let Some(connector) = herder.connector(&id.connector) else { continue };
-                let Some(task) = connector.tasks.get(id.task) else { continue };
-                worker.start_task(id, run, is_paused, connector.config.clone(), task.config.clone());
+                let Some(connector) = herder.connector(&id.connector) else {
+                    continue;
+                };
+                let Some(task) = connector.tasks.get(id.task) else {
+                    continue;
+                };
+                worker.start_task(
+                    id,
+                    run,
+                    is_paused,
+                    connector.config.clone(),
+                    task.config.clone(),
+                );
             }
             Action::StopTask(id) => drop(worker.stop_task(&id)),
             Action::PauseTask(id) => worker.set_paused(&id, true),
@@ -131,7 +152,10 @@ impl SourceRunner for LocalSources {
         config: &'a Config,
     ) -> Step<'a, Result<()>> {
         Box::pin(async move {
-            let producer = shared.clients.source_producer(config.settings(), &source.context.policy).await?;
+            let producer = shared
+                .clients
+                .source_producer(config.settings(), &source.context.policy)
+                .await?;
             source.run(producer, shared.offsets.clone()).await
         })
     }

@@ -219,7 +219,10 @@ impl Key {
 
     /// Adds a check of the parsed value. It returns the reason why a value cannot be used.
     #[inline(never)]
-    pub fn check(mut self, check: impl Fn(&Value) -> Result<(), String> + Send + Sync + 'static) -> Self {
+    pub fn check(
+        mut self,
+        check: impl Fn(&Value) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Self {
         self.validators.push(Arc::new(check));
         self
     }
@@ -249,7 +252,11 @@ impl Key {
                 Value::List(items) => items.iter().all(fits),
                 _ => true,
             };
-            if all_fit { Ok(()) } else { Err(format!("String must be one of: {}", allowed.join(", "))) }
+            if all_fit {
+                Ok(())
+            } else {
+                Err(format!("String must be one of: {}", allowed.join(", ")))
+            }
         })
     }
 
@@ -257,7 +264,10 @@ impl Key {
     pub fn one_of_any_case(self, allowed: &'static [&'static str]) -> Self {
         self.check(move |value| match value {
             Value::String(text) if !allowed.iter().any(|word| word.eq_ignore_ascii_case(text)) => {
-                Err(format!("String must be one of (case insensitive): {}", allowed.join(", ")))
+                Err(format!(
+                    "String must be one of (case insensitive): {}",
+                    allowed.join(", ")
+                ))
             }
             _ => Ok(()),
         })
@@ -320,10 +330,18 @@ impl ConfigDef {
     /// # Panics
     /// If there is one of that name, or if its default is not a value that it allows.
     pub fn define(mut self, key: Key) -> Self {
-        assert!(self.get(&key.name).is_none(), "the setting `{}` is defined twice", key.name);
+        assert!(
+            self.get(&key.name).is_none(),
+            "the setting `{}` is defined twice",
+            key.name
+        );
         if let Default::Text(text) = &key.default {
             let parsed = config::parse(&key, text);
-            assert!(parsed.is_ok(), "the default of `{}` is not valid: {parsed:?}", key.name);
+            assert!(
+                parsed.is_ok(),
+                "the default of `{}` is not valid: {parsed:?}",
+                key.name
+            );
         }
         self.keys.push(key);
         self
@@ -347,12 +365,17 @@ impl ConfigDef {
         for (place, key) in (order..).zip(&other.keys) {
             let mut key = key.clone();
             key.name = format!("{prefix}{}", key.name);
-            key.dependents = key.dependents.iter().map(|name| format!("{prefix}{name}")).collect();
+            key.dependents = key
+                .dependents
+                .iter()
+                .map(|name| format!("{prefix}{name}"))
+                .collect();
             key.group = Some((group.to_owned(), place));
             if let Some(recommend) = key.recommender.take() {
                 let prefix = prefix.to_owned();
-                key.recommender =
-                    Some(Arc::new(move |settings: &Settings| recommend(&with_prefix(settings, &prefix))));
+                key.recommender = Some(Arc::new(move |settings: &Settings| {
+                    recommend(&with_prefix(settings, &prefix))
+                }));
             }
             self = self.define(key);
         }
@@ -362,7 +385,11 @@ impl ConfigDef {
     /// Adds the settings of `other` that this does not have yet.
     pub fn merge(mut self, other: Self) -> Self {
         self = self.with_rules_of("", &other);
-        let new: Vec<_> = other.keys.into_iter().filter(|key| self.get(&key.name).is_none()).collect();
+        let new: Vec<_> = other
+            .keys
+            .into_iter()
+            .filter(|key| self.get(&key.name).is_none())
+            .collect();
         self.keys.extend(new);
         self
     }
@@ -386,26 +413,40 @@ impl ConfigDef {
     /// Parses all values. The error is about the first one that cannot be used. Keys that are not defined stay in
     /// [`Config::settings`].
     pub fn parse(&self, settings: &Settings) -> Result<Config, Error> {
-        let values = self.keys.iter().map(|key| Ok((key.name.clone(), config::value_of(key, settings)?)));
-        Ok(Config::new(values.collect::<Result<_, Error>>()?, settings.clone()))
+        let values = self
+            .keys
+            .iter()
+            .map(|key| Ok((key.name.clone(), config::value_of(key, settings)?)));
+        Ok(Config::new(
+            values.collect::<Result<_, Error>>()?,
+            settings.clone(),
+        ))
     }
 }
 
 /// Returns the settings whose keys begin with `prefix`, without it.
 pub fn with_prefix(settings: &Settings, prefix: &str) -> Settings {
-    let strip =
-        |(key, value): (&String, &String)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone()));
+    let strip = |(key, value): (&String, &String)| {
+        Some((key.strip_prefix(prefix)?.to_owned(), value.clone()))
+    };
     settings.iter().filter_map(strip).collect_map()
 }
 
 /// Returns the candidate that somebody who wrote `name` probably meant.
 pub fn nearest<'a>(name: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let similarity = |there: &str| strsim::normalized_damerau_levenshtein(there, name);
-    let rated = candidates.into_iter().map(|there| (similarity(there), there));
-    rated.filter(|(rate, _)| *rate >= 0.8).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, there)| there)
+    let rated = candidates
+        .into_iter()
+        .map(|there| (similarity(there), there));
+    rated
+        .filter(|(rate, _)| *rate >= 0.8)
+        .max_by(|a, b| a.0.total_cmp(&b.0))
+        .map(|(_, there)| there)
 }
 
 /// Returns whether the worker skips the bad records of a connector with these settings (`errors.tolerance=all`).
 pub fn tolerates_errors(settings: &Settings) -> bool {
-    settings.get("errors.tolerance").is_some_and(|value| value.trim().eq_ignore_ascii_case("all"))
+    settings
+        .get("errors.tolerance")
+        .is_some_and(|value| value.trim().eq_ignore_ascii_case("all"))
 }

@@ -42,7 +42,10 @@ struct Random(u64);
 
 impl Random {
     fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % limit
     }
 
@@ -56,13 +59,28 @@ impl Random {
 
     /// How long the next call may take before its task is dropped.
     fn call_timeout(&mut self, task: u32) -> Duration {
-        if task >= MAX_DROPPED_TASKS { TIMEOUT } else { Duration::from_micros(1 << self.below(16)) }
+        if task >= MAX_DROPPED_TASKS {
+            TIMEOUT
+        } else {
+            Duration::from_micros(1 << self.below(16))
+        }
     }
 }
 
 async fn task(plugin: &ConnectorPlugin, settings: &Settings) -> Task {
-    let mut connector = plugin.connector.create(settings).expect("the settings are right");
-    let own = connector.tasks(1).await.expect("the connector divides its work").into_iter().next();
+    let mut connector = plugin
+        .connector
+        .create(settings)
+        .expect("the settings are right");
+    let own = connector
+        .tasks(1)
+        .await
+        .expect("the connector divides its work")
+        .into_iter()
+        .next();
     let own = own.expect("the connector has a task");
-    plugin.task.create(&plugin.connector.definition, &own).expect("the task's settings are right")
+    plugin
+        .task
+        .create(&plugin.connector.definition, &own)
+        .expect("the task's settings are right")
 }

@@ -80,7 +80,10 @@ pub trait Connector: Send {
     }
 
     /// Returns the tables of the Iceberg sink that the worker serves, or only the one with a name.
-    fn served_tables<'a>(&'a mut self, only: Option<&'a str>) -> Step<'a, Result<Vec<ServedTable>>> {
+    fn served_tables<'a>(
+        &'a mut self,
+        only: Option<&'a str>,
+    ) -> Step<'a, Result<Vec<ServedTable>>> {
         let _ = only;
         Box::pin(async { Ok(Vec::new()) })
     }
@@ -104,7 +107,10 @@ pub struct Finding {
 impl Finding {
     /// Creates a finding about the setting `key`.
     pub fn new(key: &str, message: impl Into<String>) -> Self {
-        Self { key: key.to_owned(), message: message.into() }
+        Self {
+            key: key.to_owned(),
+            message: message.into(),
+        }
     }
 }
 

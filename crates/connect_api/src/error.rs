@@ -45,12 +45,18 @@ impl Error {
     #[cold]
     #[inline(never)]
     pub fn retriable(message: impl Into<String>) -> Self {
-        Self { retriable: true, ..Self::new(message) }
+        Self {
+            retriable: true,
+            ..Self::new(message)
+        }
     }
 
     /// Makes the worker wait at least this long before it repeats the call, as the header `Retry-After` asks.
     pub fn retry_after(self, min_backoff: Duration) -> Self {
-        Self { min_backoff_ms: min_backoff.as_millis().try_into().unwrap_or(u32::MAX), ..self }
+        Self {
+            min_backoff_ms: min_backoff.as_millis().try_into().unwrap_or(u32::MAX),
+            ..self
+        }
     }
 
     /// Returns what [`Error::retry_after`] was given, or zero.
@@ -69,7 +75,11 @@ impl Error {
     }
 
     fn into_loss(self, id: &str) -> Self {
-        Self { loss_id: Some(id.into()), retriable: false, ..self.unrelated_to_record().without_restart() }
+        Self {
+            loss_id: Some(id.into()),
+            retriable: false,
+            ..self.unrelated_to_record().without_restart()
+        }
     }
 
     /// Returns the id that [`Error::loss`] was given.
@@ -81,7 +91,10 @@ impl Error {
     ///
     /// The record is then never skipped, whatever `errors.tolerance` says.
     pub fn unrelated_to_record(self) -> Self {
-        Self { is_unrelated_to_record: true, ..self }
+        Self {
+            is_unrelated_to_record: true,
+            ..self
+        }
     }
 
     /// Returns whether [`Error::unrelated_to_record`] was called.
@@ -91,7 +104,10 @@ impl Error {
 
     /// Says that a new task would do harm, so the worker leaves the task failed until somebody restarts it.
     pub fn without_restart(self) -> Self {
-        Self { allows_restart: false, ..self }
+        Self {
+            allows_restart: false,
+            ..self
+        }
     }
 
     /// Returns whether the worker may start a task again by itself after this error.
@@ -104,7 +120,9 @@ impl Error {
     #[inline(never)]
     pub fn because(mut self, source: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
         let source = source.into();
-        self.allows_restart &= source.downcast_ref::<Self>().is_none_or(Self::allows_restart);
+        self.allows_restart &= source
+            .downcast_ref::<Self>()
+            .is_none_or(Self::allows_restart);
         if let Some(id) = source.downcast_ref::<Self>().and_then(Self::loss_id) {
             self = self.into_loss(id);
         }
@@ -129,13 +147,22 @@ impl Error {
     /// Names the setting to blame.
     pub fn for_setting(mut self, key: &str) -> Self {
         let message = self.trace().replace('\n', "; ");
-        self.finding = Some(Finding { key: key.to_owned(), message }.into());
+        self.finding = Some(
+            Finding {
+                key: key.to_owned(),
+                message,
+            }
+            .into(),
+        );
         self
     }
 
     /// Returns the setting to blame, which is the class of the connector if the error names none.
     pub fn into_finding(self) -> Finding {
-        let unnamed = |error: Self| Finding { key: "connector.class".to_owned(), message: error.trace() };
+        let unnamed = |error: Self| Finding {
+            key: "connector.class".to_owned(),
+            message: error.trace(),
+        };
         match self.finding {
             Some(finding) => *finding,
             None => unnamed(self),
@@ -175,7 +202,10 @@ impl From<Finding> for Error {
     /// An error about a setting. A request to create a connector is refused with it.
     fn from(finding: Finding) -> Self {
         let message = format!("{} {}", finding.key, finding.message);
-        Self { finding: Some(finding.into()), ..Self::new(message) }
+        Self {
+            finding: Some(finding.into()),
+            ..Self::new(message)
+        }
     }
 }
 
@@ -211,15 +241,32 @@ mod tests {
     fn a_loss_stays_one_in_any_wrapper() {
         let error = Error::retriable("outer").because(Error::loss("at 7", "inner"));
         assert_eq!(
-            (error.loss_id(), error.is_retriable(), error.allows_restart()),
+            (
+                error.loss_id(),
+                error.is_retriable(),
+                error.allows_restart()
+            ),
             (Some("at 7"), false, false)
         );
     }
 
     #[test]
     fn a_cause_that_forbids_a_restart_forbids_it_for_its_wrapper() {
-        assert!(Error::new("outer").because(Error::new("inner")).allows_restart());
-        assert!(!Error::new("outer").because(Error::new("inner").without_restart()).allows_restart());
-        assert!(!Error::new("outer").without_restart().because("text").allows_restart());
+        assert!(
+            Error::new("outer")
+                .because(Error::new("inner"))
+                .allows_restart()
+        );
+        assert!(
+            !Error::new("outer")
+                .because(Error::new("inner").without_restart())
+                .allows_restart()
+        );
+        assert!(
+            !Error::new("outer")
+                .without_restart()
+                .because("text")
+                .allows_restart()
+        );
     }
 }

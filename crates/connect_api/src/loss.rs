@@ -26,7 +26,11 @@ impl AcceptedLosses {
 
     /// Fails with [`Error::loss`] unless this loss was accepted. After `Ok`, the task goes on behind the gap.
     pub fn check(&self, id: &str, message: &str) -> Result<()> {
-        if self.contains(id) { Ok(()) } else { Err(Error::loss(id, message)) }
+        if self.contains(id) {
+            Ok(())
+        } else {
+            Err(Error::loss(id, message))
+        }
     }
 }
 
@@ -78,11 +82,18 @@ impl Fingerprint {
         for part in [&record.key, &record.value].into_iter().flatten() {
             let (head, rest) = part.split_at(part.len().min(END_BYTES));
             let tail = &rest[rest.len().saturating_sub(END_BYTES)..];
-            for term in [u32::try_from(part.len()).unwrap_or(u32::MAX), murmur2(head), murmur2(tail)] {
+            for term in [
+                u32::try_from(part.len()).unwrap_or(u32::MAX),
+                murmur2(head),
+                murmur2(tail),
+            ] {
                 checksum = checksum.wrapping_mul(31).wrapping_add(term);
             }
         }
-        Self { offset: record.offset, checksum }
+        Self {
+            offset: record.offset,
+            checksum,
+        }
     }
 }
 

@@ -26,15 +26,32 @@ pub struct Parts {
 
 impl Parts {
     /// No part: only the topic, partition, timestamp and names of headers.
-    pub const NONE: Self = Self { key: false, value: false, headers: false };
+    pub const NONE: Self = Self {
+        key: false,
+        value: false,
+        headers: false,
+    };
     /// Only the key.
-    pub const KEY: Self = Self { key: true, ..Self::NONE };
+    pub const KEY: Self = Self {
+        key: true,
+        ..Self::NONE
+    };
     /// Only the value.
-    pub const VALUE: Self = Self { value: true, ..Self::NONE };
+    pub const VALUE: Self = Self {
+        value: true,
+        ..Self::NONE
+    };
     /// Only the values of headers.
-    pub const HEADERS: Self = Self { headers: true, ..Self::NONE };
+    pub const HEADERS: Self = Self {
+        headers: true,
+        ..Self::NONE
+    };
     /// The key, the value and the headers.
-    pub const ALL: Self = Self { key: true, value: true, headers: true };
+    pub const ALL: Self = Self {
+        key: true,
+        value: true,
+        headers: true,
+    };
 }
 
 impl BitOr for Parts {
@@ -49,19 +66,29 @@ impl BitOr for Parts {
     }
 }
 
-static RAW: LazyLock<Arc<Schema>> =
-    LazyLock::new(|| Schema::bytes().optional().with_name("mainstem.connect.Raw").into());
+static RAW: LazyLock<Arc<Schema>> = LazyLock::new(|| {
+    Schema::bytes()
+        .optional()
+        .with_name("mainstem.connect.Raw")
+        .into()
+});
 
 /// Makes data of bytes that are already as a converter would write them. A source connector that copies records can return it,
 /// too.
 pub fn raw(bytes: Option<Bytes>) -> Data {
-    Data { schema: Some(Arc::clone(&RAW)), value: bytes.into() }
+    Data {
+        schema: Some(Arc::clone(&RAW)),
+        value: bytes.into(),
+    }
 }
 
 /// Returns the bytes of data that was never converted, and `None` for all other data. The inner `None` is a record's missing key
 /// or value.
 pub fn raw_bytes(data: &Data) -> Option<Option<Bytes>> {
-    let is_raw = data.schema.as_ref().is_some_and(|schema| Arc::ptr_eq(schema, &RAW));
+    let is_raw = data
+        .schema
+        .as_ref()
+        .is_some_and(|schema| Arc::ptr_eq(schema, &RAW));
     match &data.value {
         Value::Bytes(bytes) if is_raw => Some(Some(bytes.to_bytes())),
         Value::Null if is_raw => Some(None),
@@ -79,7 +106,13 @@ mod tests {
         assert_eq!(raw_bytes(&raw(bytes())), Some(bytes()));
         assert_eq!(raw_bytes(&raw(None)), Some(None));
         assert_eq!(raw_bytes(&Data::null()), None);
-        assert_eq!(raw_bytes(&Data { value: Value::Int64(1), ..raw(None) }), None);
+        assert_eq!(
+            raw_bytes(&Data {
+                value: Value::Int64(1),
+                ..raw(None)
+            }),
+            None
+        );
         assert_eq!(raw_bytes(&Data::schemaless(bytes())), None);
     }
 

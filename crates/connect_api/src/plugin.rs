@@ -68,7 +68,13 @@ impl<T: ?Sized> Plugin<T> {
         create: impl Fn(&Config) -> Result<Box<T>> + Send + Sync + 'static,
     ) -> Self {
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        Self { class: class.into(), version, definition, create: Arc::new(create), declares_resources: false }
+        Self {
+            class: class.into(),
+            version,
+            definition,
+            create: Arc::new(create),
+            declares_resources: false,
+        }
     }
 
     /// Creates one with these settings.
@@ -144,7 +150,10 @@ impl ConnectorPlugin {
         task: impl Fn(&Config) -> Result<T> + Send + Sync + 'static,
     ) -> Self {
         let create: Create<dyn SourceTask> = Arc::new(move |config| Ok(Box::new(task(config)?)));
-        Self { connector: equal_tasks(class.into(), definition, 1), task: TaskPlugin::Source(create) }
+        Self {
+            connector: equal_tasks(class.into(), definition, 1),
+            task: TaskPlugin::Source(create),
+        }
     }
 
     /// Describes a sink connector whose tasks all have its own settings. They share the partitions of the topics.
@@ -155,7 +164,10 @@ impl ConnectorPlugin {
         task: impl Fn(&Config) -> Result<T> + Send + Sync + 'static,
     ) -> Self {
         let create: Create<dyn SinkTask> = Arc::new(move |config| Ok(Box::new(task(config)?)));
-        Self { connector: equal_tasks(class.into(), definition, usize::MAX), task: TaskPlugin::Sink(create) }
+        Self {
+            connector: equal_tasks(class.into(), definition, usize::MAX),
+            task: TaskPlugin::Sink(create),
+        }
     }
 
     /// The earlier name of [`ConnectorPlugin::with_connector`].
@@ -193,12 +205,24 @@ impl ConnectorPlugin {
         settings: &Settings,
         clients: ClientSettings,
     ) -> Result<Box<dyn Connector>> {
-        (self.connector.create)(&self.connector.definition.parse(settings)?.with_clients(clients))
+        (self.connector.create)(
+            &self
+                .connector
+                .definition
+                .parse(settings)?
+                .with_clients(clients),
+        )
     }
 
     /// Creates a task as a worker does. It finds `clients` in [`Config::clients`].
     pub fn create_task(&self, settings: &Settings, clients: ClientSettings) -> Result<Task> {
-        self.task.create_from(&self.connector.definition.parse(settings)?.with_clients(clients))
+        self.task.create_from(
+            &self
+                .connector
+                .definition
+                .parse(settings)?
+                .with_clients(clients),
+        )
     }
 
     /// Returns whether it is a source or a sink.
@@ -212,7 +236,10 @@ impl ConnectorPlugin {
 
 fn equal_tasks(class: String, definition: ConfigDef, limit: usize) -> Plugin<dyn Connector> {
     Plugin::<dyn Connector>::new(class, definition, move |config| {
-        Ok(Box::new(EqualTasks { settings: config.settings().clone(), limit }))
+        Ok(Box::new(EqualTasks {
+            settings: config.settings().clone(),
+            limit,
+        }))
     })
 }
 

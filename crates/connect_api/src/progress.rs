@@ -39,7 +39,12 @@ impl Progress {
     ///
     /// Call it only after a read has timed out, because a task that was paused has not listened.
     pub fn check_silence(&self, now: Instant, peer: &str) -> Result<()> {
-        let Some(silence) = self.silence(now) else { return Ok(()) };
-        Err(Error::retriable(format!("{peer} has sent nothing for {} s", silence.as_secs())))
+        let Some(silence) = self.silence(now) else {
+            return Ok(());
+        };
+        Err(Error::retriable(format!(
+            "{peer} has sent nothing for {} s",
+            silence.as_secs()
+        )))
     }
 }

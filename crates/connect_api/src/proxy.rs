@@ -32,11 +32,15 @@ impl ProxyKeys {
                 self.address,
                 "Host or URL of an HTTP proxy. Default: the worker's `HTTPS_PROXY`.",
             )),
-            self.port.map(|port| optional(port, "The port of the proxy.")),
+            self.port
+                .map(|port| optional(port, "The port of the proxy.")),
             Some(optional(self.user, "The user at the proxy.")),
             Some(secret(self.password, "The password of that user.")),
         ];
-        keys.into_iter().flatten().map(|key| key.importance(Importance::Low)).collect()
+        keys.into_iter()
+            .flatten()
+            .map(|key| key.importance(Importance::Low))
+            .collect()
     }
 
     /// Returns the proxy, if the settings name one.
@@ -46,24 +50,40 @@ impl ProxyKeys {
         let Some(address) = config.non_empty_string(self.address) else {
             return match user {
                 "" => Ok(None),
-                _ => Err(refusal(self.address, &format!("is missing, but {} is set", self.user))),
+                _ => Err(refusal(
+                    self.address,
+                    &format!("is missing, but {} is set", self.user),
+                )),
             };
         };
         if address.contains('@') {
             return Err(refusal(
                 self.address,
-                &format!("has a login, which everybody could read; set {} and {}", self.user, self.password),
+                &format!(
+                    "has a login, which everybody could read; set {} and {}",
+                    self.user, self.password
+                ),
             ));
         }
-        let port = match self.port.and_then(|key| Some((key, config.non_empty_string(key)?))) {
-            Some((key, port)) => {
-                Some(port.parse().map_err(|_| refusal(key, &format!("is `{port}`, which is no port")))?)
-            }
+        let port = match self
+            .port
+            .and_then(|key| Some((key, config.non_empty_string(key)?)))
+        {
+            Some((key, port)) => Some(
+                port.parse()
+                    .map_err(|_| refusal(key, &format!("is `{port}`, which is no port")))?,
+            ),
             None => None,
         };
-        let password = config.password(self.password).map_or("", |password| password.reveal());
-        let invalid =
-            || refusal(self.address, &format!("is `{address}`, but a proxy looks like http://HOST:PORT"));
+        let password = config
+            .password(self.password)
+            .map_or("", |password| password.reveal());
+        let invalid = || {
+            refusal(
+                self.address,
+                &format!("is `{address}`, but a proxy looks like http://HOST:PORT"),
+            )
+        };
         let proxy = Proxy::parse(address, port, (user, password)).ok_or_else(invalid)?;
         resources::require_url(proxy.reveal())?;
         Ok(Some(proxy))

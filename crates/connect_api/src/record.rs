@@ -52,7 +52,10 @@ impl Record {
 
     /// Returns the last header with this name, which is the one that counts.
     pub fn header(&self, key: &str) -> Option<&Data> {
-        self.headers.iter().rfind(|header| &*header.key == key).map(|header| &header.value)
+        self.headers
+            .iter()
+            .rfind(|header| &*header.key == key)
+            .map(|header| &header.value)
     }
 }
 
@@ -61,7 +64,10 @@ pub type Document = BTreeMap<String, serde_json::Value>;
 
 /// Returns a document with these fields.
 pub fn document<'a>(fields: impl IntoIterator<Item = (&'a str, serde_json::Value)>) -> Document {
-    fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_map()
+    fields
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect_map()
 }
 
 /// The part of a source that a record came from, such as a file or a table. Each part has its own position.
@@ -120,7 +126,12 @@ impl WrittenRecord {
         metadata: RecordMetadata,
     ) -> Self {
         let at = TopicPartition::new(metadata.topic, metadata.partition);
-        Self { source_partition, source_offset, at, offset: metadata.offset }
+        Self {
+            source_partition,
+            source_offset,
+            at,
+            offset: metadata.offset,
+        }
     }
 }
 

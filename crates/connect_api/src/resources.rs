@@ -53,7 +53,9 @@ pub fn with_check<T>(check: Check, construct: impl FnOnce() -> T) -> T {
 
 /// Fails if the connector that is being created may not use the resource.
 pub fn require(resource: Resource) -> Result<()> {
-    CHECK.with_borrow(Option::clone).map_or(Ok(()), |check| check(resource))
+    CHECK
+        .with_borrow(Option::clone)
+        .map_or(Ok(()), |check| check(resource))
 }
 
 /// Requires a file or a folder.
@@ -84,7 +86,11 @@ pub fn require_url(url: &str) -> Result<()> {
 pub fn require_cloud(urls: &[String], files: &[String], roles: &[String]) -> Result<()> {
     urls.iter().try_for_each(|url| require_url(url))?;
     files.iter().try_for_each(|file| require_path(file))?;
-    roles.iter().cloned().map(Resource::CloudRole).try_for_each(require)
+    roles
+        .iter()
+        .cloned()
+        .map(Resource::CloudRole)
+        .try_for_each(require)
 }
 
 /// Beginnings of the client settings that change neither where a client connects nor how the worker's login is sent.
@@ -94,8 +100,15 @@ const HARMLESS_CLIENT_SETTINGS: &str = "acks auto.commit. auto.offset.reset batc
 
 /// Requires the settings that a connector lays over those of the worker's Kafka client. Each that is not harmless is a feature of its name.
 pub fn require_client_settings(settings: &Settings) -> Result<()> {
-    let is_harmless = |key: &str| HARMLESS_CLIENT_SETTINGS.split(' ').any(|start| key.starts_with(start));
-    settings.keys().filter(|key| !is_harmless(key)).try_for_each(|key| require_feature(key))
+    let is_harmless = |key: &str| {
+        HARMLESS_CLIENT_SETTINGS
+            .split(' ')
+            .any(|start| key.starts_with(start))
+    };
+    settings
+        .keys()
+        .filter(|key| !is_harmless(key))
+        .try_for_each(|key| require_feature(key))
 }
 
 #[cfg(test)]
@@ -107,9 +120,17 @@ mod tests {
     fn a_check_applies_only_while_the_constructor_runs() {
         let refusal = |key: &str| {
             let settings = [(key.to_owned(), String::new())].into();
-            with_check(Rc::new(|_| Err(Error::new("no"))), || require_client_settings(&settings)).err()
+            with_check(Rc::new(|_| Err(Error::new("no"))), || {
+                require_client_settings(&settings)
+            })
+            .err()
         };
-        for key in ["bootstrap.servers", "metadata.broker.list", "sasl.mechanism", "security.protocol"] {
+        for key in [
+            "bootstrap.servers",
+            "metadata.broker.list",
+            "sasl.mechanism",
+            "security.protocol",
+        ] {
             assert!(refusal(key).is_some(), "{key}");
         }
         assert!(refusal("linger.ms").is_none());

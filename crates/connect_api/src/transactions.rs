@@ -71,8 +71,13 @@ impl TransactionContext {
                 )));
             }
             let before = index.map_or(count, |index| index + 1);
-            if ends.insert(before, end).is_some_and(|earlier| earlier != end) {
-                return Err(Error::new("Connector requested both commit and abort of same transaction"));
+            if ends
+                .insert(before, end)
+                .is_some_and(|earlier| earlier != end)
+            {
+                return Err(Error::new(
+                    "Connector requested both commit and abort of same transaction",
+                ));
             }
         }
         Ok(ends)
@@ -99,14 +104,27 @@ mod tests {
             context.abort_after(0);
             context.commit_after(2);
         };
-        assert_eq!(ends(5, three).unwrap(), [(1, Abort), (3, Commit), (5, Commit)]);
+        assert_eq!(
+            ends(5, three).unwrap(),
+            [(1, Abort), (3, Commit), (5, Commit)]
+        );
         assert_eq!(ends(3, three).unwrap(), [(1, Abort), (3, Commit)]);
-        assert!(ends(2, three).unwrap_err().to_string().contains("index 2, but its poll has 2"));
+        assert!(
+            ends(2, three)
+                .unwrap_err()
+                .to_string()
+                .contains("index 2, but its poll has 2")
+        );
         assert_eq!(ends(0, TransactionContext::abort).unwrap(), [(0, Abort)]);
         let both = |context: &mut TransactionContext| {
             context.commit_after(0);
             context.abort();
         };
-        assert!(ends(1, both).unwrap_err().to_string().contains("both commit and abort"));
+        assert!(
+            ends(1, both)
+                .unwrap_err()
+                .to_string()
+                .contains("both commit and abort")
+        );
     }
 }

@@ -46,7 +46,10 @@ pub fn postgres() -> ConnectorPlugin {
 
 /// Returns the connector for MySQL, and the one for MariaDB. Each reads both kinds of servers.
 pub fn mysql() -> [ConnectorPlugin; 2] {
-    [plugin(Flavor::Mysql, "MySqlConnector"), plugin(Flavor::Mariadb, "MariaDbConnector")]
+    [
+        plugin(Flavor::Mysql, "MySqlConnector"),
+        plugin(Flavor::Mariadb, "MariaDbConnector"),
+    ]
 }
 
 fn plugin(flavor: Flavor, name: &str) -> ConnectorPlugin {

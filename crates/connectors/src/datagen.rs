@@ -74,9 +74,11 @@ pub fn source() -> ConnectorPlugin {
             )
             .without_effect(["generate.timeout"], "a record takes no time to generate"),
     );
-    ConnectorPlugin::source("io.confluent.kafka.connect.datagen.DatagenConnector", definition, |config| {
-        Task::new(config)
-    })
+    ConnectorPlugin::source(
+        "io.confluent.kafka.connect.datagen.DatagenConnector",
+        definition,
+        |config| Task::new(config),
+    )
     .with_connector(|config| Task::new(config).map(|_| DatagenConnector(config.settings().clone())))
 }
 
@@ -108,12 +110,17 @@ enum Records {
 impl Records {
     fn new(config: &Config) -> Result<Self, Finding> {
         const SOURCES: [&str; 3] = ["quickstart", "schema.string", "schema.filename"];
-        let given: Vec<&str> = SOURCES.into_iter().filter(|key| !config.string(key).is_empty()).collect();
+        let given: Vec<&str> = SOURCES
+            .into_iter()
+            .filter(|key| !config.string(key).is_empty())
+            .collect();
         let [key] = given[..] else {
-            let message = "set exactly one of `quickstart`, `schema.string` and `schema.filename`".to_owned();
+            let message =
+                "set exactly one of `quickstart`, `schema.string` and `schema.filename`".to_owned();
             return Err(Finding::new(given.last().unwrap_or(&"quickstart"), message));
         };
-        let of_schema = |text: &str| RandomAvro::new(text).map(|schema| Self::Schema(schema.into()));
+        let of_schema =
+            |text: &str| RandomAvro::new(text).map(|schema| Self::Schema(schema.into()));
         let value = config.string(key);
         let records = match key {
             "quickstart" => Quickstart::named(value).map(Self::Quickstart),
@@ -122,8 +129,12 @@ impl Records {
                 Ok(text) => of_schema(&text),
                 // Confluent's connector also finds the files of its quickstarts by name.
                 Err(error) => {
-                    let name = value.strip_suffix(".avro").map(|name| name.trim_end_matches("_schema"));
-                    name.and_then(|name| Quickstart::named(name).ok()).map(Self::Quickstart).ok_or(error)
+                    let name = value
+                        .strip_suffix(".avro")
+                        .map(|name| name.trim_end_matches("_schema"));
+                    name.and_then(|name| Quickstart::named(name).ok())
+                        .map(Self::Quickstart)
+                        .ok_or(error)
                 }
             },
         };
@@ -135,19 +146,30 @@ impl Records {
         let fields = match self {
             Self::Quickstart(quickstart) => {
                 let index = quickstart.key(name)?;
-                let field =
-                    schema.fields().filter(|_| !quickstart.has_text_key()).map(|it| &it[index].schema);
-                return Ok((Some(index), field.map_or_else(|| Schema::string().into(), Arc::clone)));
+                let field = schema
+                    .fields()
+                    .filter(|_| !quickstart.has_text_key())
+                    .map(|it| &it[index].schema);
+                return Ok((
+                    Some(index),
+                    field.map_or_else(|| Schema::string().into(), Arc::clone),
+                ));
             }
-            Self::Schema(_) if name.is_empty() => return Ok((None, Schema::string().optional().into())),
+            Self::Schema(_) if name.is_empty() => {
+                return Ok((None, Schema::string().optional().into()));
+            }
             Self::Schema(_) => schema.fields(),
         };
         let fields = || fields.into_iter().flatten();
-        let found = fields().enumerate().find(|(_, field)| field.name.as_str() == name);
-        found.map(|(index, field)| (Some(index), Arc::clone(&field.schema))).ok_or_else(|| {
-            let names: Vec<&str> = fields().map(|field| field.name.as_str()).collect();
-            format!("must be one of the fields {}", names.join(", "))
-        })
+        let found = fields()
+            .enumerate()
+            .find(|(_, field)| field.name.as_str() == name);
+        found
+            .map(|(index, field)| (Some(index), Arc::clone(&field.schema)))
+            .ok_or_else(|| {
+                let names: Vec<&str> = fields().map(|field| field.name.as_str()).collect();
+                format!("must be one of the fields {}", names.join(", "))
+            })
     }
 }
 
@@ -170,9 +192,15 @@ struct Task {
 
 impl Task {
     fn new(config: &Config) -> Result<Self> {
-        let number = config.settings().get("task.id").and_then(|number| number.parse().ok()).unwrap_or(0);
+        let number = config
+            .settings()
+            .get("task.id")
+            .and_then(|number| number.parse().ok())
+            .unwrap_or(0);
         let records = Records::new(config)?;
-        let seed = config.optional_int("random.seed").map_or_else(rand::random, |seed| seed.cast_unsigned());
+        let seed = config
+            .optional_int("random.seed")
+            .map_or_else(rand::random, |seed| seed.cast_unsigned());
         let schema = match &records {
             Records::Quickstart(quickstart) => quickstart.schema()?.into(),
             Records::Schema(records) => Arc::clone(records.schema()),
@@ -186,7 +214,9 @@ impl Task {
             records,
             key_schema,
             max_interval: u64::try_from(config.int("max.interval")).unwrap_or(0),
-            count: u64::try_from(config.int("iterations")).ok().filter(|count| *count > 0),
+            count: u64::try_from(config.int("iterations"))
+                .ok()
+                .filter(|count| *count > 0),
             partition: Arc::new([("task.id".to_owned(), number.into())].into()),
             number,
             seed,
@@ -196,14 +226,20 @@ impl Task {
 
     /// Makes the next record. It depends on the seed and the numbers of the task and the record only.
     fn next(&mut self) -> Result<SourceRecord> {
-        let seed = self.seed ^ self.number.rotate_left(48) ^ self.made.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let seed =
+            self.seed ^ self.number.rotate_left(48) ^ self.made.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mut random = StdRng::seed_from_u64(seed);
         let value = match &mut self.records {
-            Records::Quickstart(quickstart) => Value::Struct(quickstart.row(&mut random, self.made)),
+            Records::Quickstart(quickstart) => {
+                Value::Struct(quickstart.row(&mut random, self.made))
+            }
             Records::Schema(records) => records.record(&mut random).map_err(Error::new)?,
         };
         self.made += 1;
-        let key = match (self.key.and_then(|index| value.as_struct()?.get(index)), &self.records) {
+        let key = match (
+            self.key.and_then(|index| value.as_struct()?.get(index)),
+            &self.records,
+        ) {
             (Some(key), Records::Quickstart(quickstart)) if quickstart.has_text_key() => {
                 Value::string(key.to_string())
             }
@@ -211,11 +247,17 @@ impl Task {
         };
         let mut record = Record::new(self.topic.clone(), Data::new(self.schema.clone(), value));
         record.key = Data::new(self.key_schema.clone(), key);
-        Ok(SourceRecord { record, partition: self.partition.clone(), offset: None })
+        Ok(SourceRecord {
+            record,
+            partition: self.partition.clone(),
+            offset: None,
+        })
     }
 
     async fn make(&mut self, room: ByteCount) -> Result<Vec<SourceRecord>> {
-        let left = self.count.map_or(u64::MAX, |count| count.saturating_sub(self.made));
+        let left = self
+            .count
+            .map_or(u64::MAX, |count| count.saturating_sub(self.made));
         if left == 0 {
             sleep(POLL_TIMEOUT).await;
             return Ok(Vec::new());
@@ -236,7 +278,11 @@ impl Task {
         }
         if let Some(last) = records.last_mut() {
             let offset = [("current.iteration", self.made), ("random.seed", self.seed)];
-            last.offset = Some(offset.map(|(key, value)| (key.to_owned(), value.into())).into());
+            last.offset = Some(
+                offset
+                    .map(|(key, value)| (key.to_owned(), value.into()))
+                    .into(),
+            );
         }
         Ok(records)
     }
@@ -245,7 +291,8 @@ impl Task {
 impl SourceTask for Task {
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
         if let Some(offset) = from.get(&self.partition) {
-            let number = |offset: &Document, key: &str| offset.get(key).and_then(|value| value.as_u64());
+            let number =
+                |offset: &Document, key: &str| offset.get(key).and_then(|value| value.as_u64());
             self.made = number(offset, "current.iteration").unwrap_or(0);
             self.seed = number(offset, "random.seed").unwrap_or(self.seed);
         }
@@ -273,8 +320,10 @@ mod tests {
 
     async fn records(more: &[(&str, &str)]) -> Vec<SourceRecord> {
         let pairs = [&[("kafka.topic", "t"), ("max.interval", "0")], more].concat();
-        let settings: Settings =
-            pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        let settings: Settings = pairs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect();
         let mut task = Task::new(&source().connector.definition.parse(&settings).unwrap()).unwrap();
         let records = task.poll(ByteCount(1 << 20)).await.unwrap();
         assert!(records.last().unwrap().offset.is_some());
@@ -297,7 +346,9 @@ mod tests {
             let schema = quickstart.schema().unwrap();
             let mut random = StdRng::seed_from_u64(1);
             for number in 0..100 {
-                schema.validate(&Value::Struct(quickstart.row(&mut random, number))).unwrap();
+                schema
+                    .validate(&Value::Struct(quickstart.row(&mut random, number)))
+                    .unwrap();
             }
         }
     }
@@ -307,10 +358,18 @@ mod tests {
         let users = [("quickstart", "users"), ("random.seed", "1")];
         let first = values(&users, 20).await;
         assert_eq!(first, values(&users, 20).await);
-        assert!(first[0].starts_with("User_") && first[0].contains("Struct{registertime="), "{}", first[0]);
+        assert!(
+            first[0].starts_with("User_") && first[0].contains("Struct{registertime="),
+            "{}",
+            first[0]
+        );
         let pages = values(&[("quickstart", "PAGEVIEWS"), ("iterations", "3")], 20).await;
         assert_eq!(pages.len(), 3);
-        assert!(pages[2].starts_with("21: Struct{viewtime=21,userid=User_"), "{}", pages[2]);
+        assert!(
+            pages[2].starts_with("21: Struct{viewtime=21,userid=User_"),
+            "{}",
+            pages[2]
+        );
     }
 
     #[tokio::test]
@@ -318,7 +377,11 @@ mod tests {
         for (name, schema, key) in [
             ("pageviews", Schema::int64(), Value::Int64(1)),
             ("stores", Schema::int32(), Value::Int32(1)),
-            ("shoes", Schema::string(), "00000001-0000-4000-8000-000000000001".into()),
+            (
+                "shoes",
+                Schema::string(),
+                "00000001-0000-4000-8000-000000000001".into(),
+            ),
             ("shop_customers", Schema::string(), "1".into()),
         ] {
             let records = records(&[("quickstart", name), ("iterations", "1")]).await;
@@ -328,7 +391,11 @@ mod tests {
 
     #[tokio::test]
     async fn the_key_field_can_be_chosen() {
-        let pages = values(&[("quickstart", "pageviews"), ("schema.keyfield", "userid")], 1).await;
+        let pages = values(
+            &[("quickstart", "pageviews"), ("schema.keyfield", "userid")],
+            1,
+        )
+        .await;
         assert!(pages[0].starts_with("User_"), "{}", pages[0]);
     }
 
@@ -346,6 +413,9 @@ mod tests {
 
     #[test]
     fn an_unknown_quickstart_gets_a_suggestion() {
-        assert!(Quickstart::named("pageview").is_err_and(|error| error.contains("did you mean pageviews?")));
+        assert!(
+            Quickstart::named("pageview")
+                .is_err_and(|error| error.contains("did you mean pageviews?"))
+        );
     }
 }

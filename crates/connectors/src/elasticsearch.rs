@@ -154,8 +154,14 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
     ];
     let policy = Policy::new()
         .obey(["elastic.https.*"])
-        .without_effect(["type.name"], "indexes have no mapping types since Elasticsearch 7")
-        .without_effect(["max.retries", "retry.backoff.ms"], "the worker retries as long as an outage lasts")
+        .without_effect(
+            ["type.name"],
+            "indexes have no mapping types since Elasticsearch 7",
+        )
+        .without_effect(
+            ["max.retries", "retry.backoff.ms"],
+            "the worker retries as long as an outage lasts",
+        )
         .without_effect(
             [
                 "linger.ms",
@@ -167,14 +173,26 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
             "each task sends one request at a time, with the records that it has",
         )
         .without_effect(["connection.compression"], "requests are not compressed")
-        .without_effect(["max.connection.idle.time.ms"], "idle connections are closed after two seconds")
-        .without_effect(["auto.create.indices.at.start"], "an index is created for its first record")
+        .without_effect(
+            ["max.connection.idle.time.ms"],
+            "idle connections are closed after two seconds",
+        )
+        .without_effect(
+            ["auto.create.indices.at.start"],
+            "an index is created for its first record",
+        )
         .without_effect(
             ["behavior.on.version.conflict"],
             "a record is skipped if the index has a newer version",
         )
-        .refuse(["kerberos.*"], "Kerberos is not supported; use a password or a client certificate")
-        .refuse(["aws.*", "oauth2.*"], "this login is not supported; use a password or a client certificate")
+        .refuse(
+            ["kerberos.*"],
+            "Kerberos is not supported; use a password or a client certificate",
+        )
+        .refuse(
+            ["aws.*", "oauth2.*"],
+            "this login is not supported; use a password or a client certificate",
+        )
         .refuse_unless(
             "data.stream.enabled",
             &["false"],
@@ -189,11 +207,18 @@ fn definition(on_tombstone: &'static [&'static str]) -> ConfigDef {
 fn review_deletes(settings: &Settings) -> Vec<Verdict> {
     const KEY: &str = "behavior.on.null.values";
     let is = |key: &str, word: &str| {
-        settings.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case(word))
+        settings
+            .get(key)
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case(word))
     };
-    let is_idle =
-        is(KEY, "delete") && is("key.ignore", "true") && !is("key.ignore.id.strategy", "record.key");
-    let notice =
-        || Verdict::NoEffect(Notice::new(KEY, "with `key.ignore`, no document has the id of a tombstone"));
+    let is_idle = is(KEY, "delete")
+        && is("key.ignore", "true")
+        && !is("key.ignore.id.strategy", "record.key");
+    let notice = || {
+        Verdict::NoEffect(Notice::new(
+            KEY,
+            "with `key.ignore`, no document has the id of a tombstone",
+        ))
+    };
     is_idle.then(notice).into_iter().collect()
 }

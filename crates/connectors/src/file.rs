@@ -32,24 +32,35 @@ pub fn source() -> ConnectorPlugin {
         .importance(Low),
     ])
     .with_policy(Policy::new());
-    ConnectorPlugin::source("org.apache.kafka.connect.file.FileStreamSourceConnector", definition, |config| {
-        require_file(config).map(|()| source::Task::new(config))
+    ConnectorPlugin::source(
+        "org.apache.kafka.connect.file.FileStreamSourceConnector",
+        definition,
+        |config| require_file(config).map(|()| source::Task::new(config)),
+    )
+    .with_connector(|config| {
+        require_file(config).map(|()| source::Connector(config.settings().clone()))
     })
-    .with_connector(|config| require_file(config).map(|()| source::Connector(config.settings().clone())))
 }
 
 /// Returns `FileStreamSinkConnector`, which appends records to a file, one a line.
 pub fn sink() -> ConnectorPlugin {
     let definition = ConfigDef::new()
         .define(
-            keys::optional("file", "File to append to. Without it, records go to the standard output.")
-                .importance(High),
+            keys::optional(
+                "file",
+                "File to append to. Without it, records go to the standard output.",
+            )
+            .importance(High),
         )
         .with_policy(Policy::new());
-    ConnectorPlugin::sink("org.apache.kafka.connect.file.FileStreamSinkConnector", definition, |config| {
-        require_file(config).map(|()| sink::Task::new(config))
+    ConnectorPlugin::sink(
+        "org.apache.kafka.connect.file.FileStreamSinkConnector",
+        definition,
+        |config| require_file(config).map(|()| sink::Task::new(config)),
+    )
+    .with_connector(|config| {
+        require_file(config).map(|()| SinkConnector(config.settings().clone()))
     })
-    .with_connector(|config| require_file(config).map(|()| SinkConnector(config.settings().clone())))
 }
 
 struct SinkConnector(Settings);
@@ -61,6 +72,11 @@ impl Connector for SinkConnector {
 }
 
 fn require_file(config: &Config) -> Result<()> {
-    let file = config.optional_string("file").filter(|file| !file.is_empty());
-    file.map_or_else(|| resources::require_feature("stdio"), resources::require_path)
+    let file = config
+        .optional_string("file")
+        .filter(|file| !file.is_empty());
+    file.map_or_else(
+        || resources::require_feature("stdio"),
+        resources::require_path,
+    )
 }

@@ -2,7 +2,9 @@
 
 pub(crate) fn to_hex(bytes: &[u8]) -> String {
     let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+    digits
+        .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
+        .collect()
 }
 
 pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
@@ -14,5 +16,12 @@ pub(crate) fn from_hex(text: &str) -> Option<Vec<u8>> {
 /// Writes 128 bits as a UUID.
 pub(crate) fn uuid(number: u128) -> String {
     let hex = format!("{number:032x}");
-    [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-")
+    [
+        &hex[..8],
+        &hex[8..12],
+        &hex[12..16],
+        &hex[16..20],
+        &hex[20..],
+    ]
+    .join("-")
 }

@@ -36,6 +36,10 @@ pub fn source() -> ConnectorPlugin {
 
 /// Returns the sink with the class name and settings of Aiven's connector.
 pub fn aiven_sink() -> ConnectorPlugin {
-    ConnectorPlugin::sink("io.aiven.kafka.connect.http.HttpSinkConnector", aiven::definition(), aiven::task)
-        .with_connector(aiven::task)
+    ConnectorPlugin::sink(
+        "io.aiven.kafka.connect.http.HttpSinkConnector",
+        aiven::definition(),
+        aiven::task,
+    )
+    .with_connector(aiven::task)
 }

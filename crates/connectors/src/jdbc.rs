@@ -36,16 +36,24 @@ pub fn plugins() -> [ConnectorPlugin; 2] {
         settings::source_definition(),
         source::Task::new,
     );
-    [source.with_connector(source::SourceConnector::new), sink("io.confluent.connect", Vendor::Confluent)]
+    [
+        source.with_connector(source::SourceConnector::new),
+        sink("io.confluent.connect", Vendor::Confluent),
+    ]
 }
 
 /// Returns the sink under the class names of Debezium and Aiven, with their settings.
 pub fn other_sinks() -> [ConnectorPlugin; 2] {
-    [sink("io.debezium.connector", Vendor::Debezium), sink("io.aiven.connect", Vendor::Aiven)]
+    [
+        sink("io.debezium.connector", Vendor::Debezium),
+        sink("io.aiven.connect", Vendor::Aiven),
+    ]
 }
 
 fn sink(package: &str, vendor: Vendor) -> ConnectorPlugin {
     let class = format!("{package}.jdbc.JdbcSinkConnector");
-    ConnectorPlugin::sink(class, vendor.definition(), move |config| sink::Task::new(config, vendor))
-        .with_connector(move |config| sink::SinkConnector::new(config, vendor))
+    ConnectorPlugin::sink(class, vendor.definition(), move |config| {
+        sink::Task::new(config, vendor)
+    })
+    .with_connector(move |config| sink::SinkConnector::new(config, vendor))
 }

@@ -17,10 +17,21 @@ pub(crate) async fn admin(settings: &Settings) -> Result<Admin> {
 /// Returns a producer that waits for its cluster as long as an outage lasts.
 pub(crate) async fn producer(settings: &Settings) -> Result<Producer> {
     let mut config = client::Config::new(Vec::new());
-    let mut own =
-        producer::Config { max_block: Duration::MAX, delivery_timeout: Duration::MAX, ..<_>::default() };
-    properties(settings).apply_to_producer(&mut config, &mut own).map_err(refused)?;
-    Ok(Producer::new(&connect(config).await?, producer::Config { transactional_id: None, ..own }))
+    let mut own = producer::Config {
+        max_block: Duration::MAX,
+        delivery_timeout: Duration::MAX,
+        ..<_>::default()
+    };
+    properties(settings)
+        .apply_to_producer(&mut config, &mut own)
+        .map_err(refused)?;
+    Ok(Producer::new(
+        &connect(config).await?,
+        producer::Config {
+            transactional_id: None,
+            ..own
+        },
+    ))
 }
 
 /// Connects for a consumer without a group. The settings win over `defaults`.
@@ -29,8 +40,16 @@ pub(crate) async fn consumer(
     mut defaults: consumer::Config,
 ) -> Result<(Cluster, consumer::Config)> {
     let mut config = client::Config::new(Vec::new());
-    properties(settings).apply_to_consumer(&mut config, &mut defaults).map_err(refused)?;
-    Ok((connect(config).await?, consumer::Config { group_id: None, ..defaults }))
+    properties(settings)
+        .apply_to_consumer(&mut config, &mut defaults)
+        .map_err(refused)?;
+    Ok((
+        connect(config).await?,
+        consumer::Config {
+            group_id: None,
+            ..defaults
+        },
+    ))
 }
 
 /// Requires what a connector's own client uses. It has the worker's login unless `servers_key` is set, and the settings behind `prefix`.
@@ -52,17 +71,26 @@ pub(crate) fn require_resources(
 pub(crate) fn failure(what: &str, error: client::Error) -> Error {
     let is_outage = error.is_retriable() || error.is_connection() || error.is_timeout();
     let message = format!("cannot {what}");
-    if is_outage && !error.is_authentication() { Error::retriable(message) } else { Error::new(message) }
-        .because(error)
+    if is_outage && !error.is_authentication() {
+        Error::retriable(message)
+    } else {
+        Error::new(message)
+    }
+    .because(error)
 }
 
 fn properties(settings: &Settings) -> Properties {
-    settings.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
+    settings
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.as_str()))
+        .collect()
 }
 
 async fn connect(config: client::Config) -> Result<Cluster> {
     // Boxed, because the future is large.
-    Box::pin(Cluster::connect(config)).await.map_err(|error| failure("connect to the cluster", error))
+    Box::pin(Cluster::connect(config))
+        .await
+        .map_err(|error| failure("connect to the cluster", error))
 }
 
 fn refused(error: client::properties::Error) -> Error {

@@ -49,7 +49,11 @@ pub fn all() -> Vec<ConnectorPlugin> {
     all.extend(jdbc::other_sinks());
     all.push(cdc::postgres());
     all.extend(cdc::mysql());
-    all.extend([mongodb::source(), mongodb::debezium_source(), mongodb::sink()]);
+    all.extend([
+        mongodb::source(),
+        mongodb::debezium_source(),
+        mongodb::sink(),
+    ]);
     all.extend([
         firebase::firestore_sink(),
         firebase::realtime_sink(),
@@ -62,5 +66,8 @@ pub fn all() -> Vec<ConnectorPlugin> {
         http::source(),
     ]);
     // A mirror changes the topics, groups and ACLs of a whole cluster, so no list of resources limits it.
-    all.into_iter().map(ConnectorPlugin::declaring_resources).chain(mirror::plugins()).collect()
+    all.into_iter()
+        .map(ConnectorPlugin::declaring_resources)
+        .chain(mirror::plugins())
+        .collect()
 }

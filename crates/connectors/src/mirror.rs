@@ -36,8 +36,12 @@ const PACKAGE: &str = "org.apache.kafka.connect.mirror";
 pub fn plugins() -> [ConnectorPlugin; 3] {
     let class = |name| format!("{PACKAGE}.{name}");
     [
-        ConnectorPlugin::source(class("MirrorSourceConnector"), settings::source(), source::Task::new)
-            .with_connector(connector::SourceConnector::new),
+        ConnectorPlugin::source(
+            class("MirrorSourceConnector"),
+            settings::source(),
+            source::Task::new,
+        )
+        .with_connector(connector::SourceConnector::new),
         ConnectorPlugin::source(
             class("MirrorCheckpointConnector"),
             settings::checkpoint(),

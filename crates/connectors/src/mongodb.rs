@@ -33,7 +33,13 @@ pub fn source() -> ConnectorPlugin {
         source::definition(),
         source::task,
     )
-    .with_connector(|config| Ok(MongoConnector::source(config, "connection.uri", source::task(config)?)))
+    .with_connector(|config| {
+        Ok(MongoConnector::source(
+            config,
+            "connection.uri",
+            source::task(config)?,
+        ))
+    })
 }
 
 /// Returns the source with the settings and records of Debezium.
@@ -44,12 +50,25 @@ pub fn debezium_source() -> ConnectorPlugin {
         debezium::task,
     )
     .with_connector(|config| {
-        Ok(MongoConnector::source(config, "mongodb.connection.string", debezium::task(config)?))
+        Ok(MongoConnector::source(
+            config,
+            "mongodb.connection.string",
+            debezium::task(config)?,
+        ))
     })
 }
 
 /// Returns the sink.
 pub fn sink() -> ConnectorPlugin {
-    ConnectorPlugin::sink("com.mongodb.kafka.connect.MongoSinkConnector", sink::definition(), sink::Task::new)
-        .with_connector(|config| Ok(MongoConnector::sink(config, sink::Task::new(config)?.client)))
+    ConnectorPlugin::sink(
+        "com.mongodb.kafka.connect.MongoSinkConnector",
+        sink::definition(),
+        sink::Task::new,
+    )
+    .with_connector(|config| {
+        Ok(MongoConnector::sink(
+            config,
+            sink::Task::new(config)?.client,
+        ))
+    })
 }

@@ -18,7 +18,10 @@ pub(crate) async fn send(service: &str, request: Request) -> Result<Response> {
 
 /// Sends a request to `service`, and returns any response.
 pub(crate) async fn attempt(service: &str, request: Request) -> Result<Response> {
-    request.send().await.map_err(|error| failure(service, &error))
+    request
+        .send()
+        .await
+        .map_err(|error| failure(service, &error))
 }
 
 /// Returns the error of a request that got no response.
@@ -33,12 +36,18 @@ pub(crate) fn failure(service: &str, error: &web::Error) -> Error {
 /// Turns the response of a service that is down or overloaded into a retriable error.
 pub(crate) fn unless_outage(service: &str, response: Response) -> Result<Response> {
     let is_outage = response.status.is_server_error()
-        || matches!(response.status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS);
+        || matches!(
+            response.status,
+            StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
+        );
     if is_outage {
         let error = Error::retriable(format!("{service} is unavailable: {}", describe(&response)));
-        return Err(
-            error.retry_after(response.header("Retry-After").and_then(retry_after).unwrap_or_default())
-        );
+        return Err(error.retry_after(
+            response
+                .header("Retry-After")
+                .and_then(retry_after)
+                .unwrap_or_default(),
+        ));
     }
     Ok(response)
 }
@@ -53,14 +62,26 @@ fn retry_after(text: &str) -> Option<Duration> {
             .try_into()
             .ok()
     };
-    text.trim().parse().ok().map(Duration::from_secs).or_else(until_date)
+    text.trim()
+        .parse()
+        .ok()
+        .map(Duration::from_secs)
+        .or_else(until_date)
 }
 
 /// Returns the status of a response and the message in its body.
 pub(crate) fn describe(response: &Response) -> String {
     let body = body(response);
-    let places = ["/error/message", "/error/reason", "/error_description", "/message", "/error"];
-    let message = places.iter().find_map(|place| body.pointer(place)?.as_str());
+    let places = [
+        "/error/message",
+        "/error/reason",
+        "/error_description",
+        "/message",
+        "/error",
+    ];
+    let message = places
+        .iter()
+        .find_map(|place| body.pointer(place)?.as_str());
     let message = message.map_or_else(|| response.text(), str::to_owned);
     let message: String = message.trim().chars().take(MAX_SHOWN).collect();
     format!("{} {message}", response.status.as_u16())

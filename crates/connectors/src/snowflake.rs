@@ -27,12 +27,24 @@ use connect_api::{
 
 /// Returns `SnowflakeStreamingSinkConnector`, with the defaults of version 4 of Snowflake's connector.
 pub fn sink() -> ConnectorPlugin {
-    plugin("SnowflakeStreamingSinkConnector", Defaults { has_columns: true, upper_case: false })
+    plugin(
+        "SnowflakeStreamingSinkConnector",
+        Defaults {
+            has_columns: true,
+            upper_case: false,
+        },
+    )
 }
 
 /// Returns `SnowflakeSinkConnector`, with the defaults of version 3 of Snowflake's connector.
 pub fn classic_sink() -> ConnectorPlugin {
-    plugin("SnowflakeSinkConnector", Defaults { has_columns: false, upper_case: true })
+    plugin(
+        "SnowflakeSinkConnector",
+        Defaults {
+            has_columns: false,
+            upper_case: true,
+        },
+    )
 }
 
 #[derive(Clone, Copy)]
@@ -112,8 +124,12 @@ fn plugin(class: &str, defaults: Defaults) -> ConnectorPlugin {
             .importance(Low),
     ];
     let definition = ConfigDef::of([keys, api::PROXY.keys()].concat()).with_policy(policy());
-    ConnectorPlugin::sink(format!("com.snowflake.kafka.connector.{class}"), definition, sink::Task::new)
-        .with_connector(sink::Task::new)
+    ConnectorPlugin::sink(
+        format!("com.snowflake.kafka.connector.{class}"),
+        definition,
+        sink::Task::new,
+    )
+    .with_connector(sink::Task::new)
 }
 
 fn policy() -> Policy {
@@ -127,7 +143,10 @@ fn policy() -> Policy {
             ],
             "rows are sent after linger.ms, or when a request is full",
         )
-        .without_effect(["snowflake.ingestion.method"], "rows always go through Snowpipe Streaming")
+        .without_effect(
+            ["snowflake.ingestion.method"],
+            "rows always go through Snowpipe Streaming",
+        )
         .without_effect(
             [
                 "jmx",
@@ -143,8 +162,15 @@ fn policy() -> Policy {
             ],
             "it belongs to the Java connector's own machinery",
         )
-        .refuse_unless("snowflake.authenticator", &["snowflake_jwt"], "log in with snowflake.private.key")
-        .refuse(["snowflake.oauth.*", "snowflake.jdbc.map"], "log in with snowflake.private.key")
+        .refuse_unless(
+            "snowflake.authenticator",
+            &["snowflake_jwt"],
+            "log in with snowflake.private.key",
+        )
+        .refuse(
+            ["snowflake.oauth.*", "snowflake.jdbc.map"],
+            "log in with snowflake.private.key",
+        )
         .refuse_unless(
             "snowflake.feature.normalize.time",
             &["true"],
@@ -154,11 +180,19 @@ fn policy() -> Policy {
             ["enable.task.fail.on.authorization.errors"],
             "a login that is refused always fails the task",
         )
-        .refuse_unless("snowflake.streaming.iceberg.enabled", &["false"], "create Iceberg tables yourself")
+        .refuse_unless(
+            "snowflake.streaming.iceberg.enabled",
+            &["false"],
+            "create Iceberg tables yourself",
+        )
         .refuse_unless(
             "snowflake.topic2table.map.regex.replacement",
             &["false"],
             "rename topics with RegexRouter",
         )
-        .refuse_unless("snowflake.feature.structured.headers", &["false"], "headers are written as text")
+        .refuse_unless(
+            "snowflake.feature.structured.headers",
+            &["false"],
+            "headers are written as text",
+        )
 }

@@ -7,7 +7,11 @@ use std::{fs, path::Path};
 fn every_obeyed_setting_is_read() {
     for plugin in crate::all() {
         let policy = plugin.connector.definition.policy();
-        assert!(!policy.knows("no.such.setting"), "{} states no policy", plugin.connector.class);
+        assert!(
+            !policy.knows("no.such.setting"),
+            "{} states no policy",
+            plugin.connector.class
+        );
         // `ProxyKeys` declares and reads its settings from one mention.
         let keys = policy.obeyed().filter(|key| !key.contains("proxy."));
         testkit::check_settings_are_read(keys, concat!(env!("CARGO_MANIFEST_DIR"), "/src"));
@@ -33,7 +37,8 @@ from the URL, too. A refused parameter is accepted with a value that asks for wh
     ] {
         page += &format!("\n### {name}\n\n{}", parameters::to_markdown(dialect));
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/connector-settings.md");
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/connector-settings.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::write(&path, &page).unwrap();
     }

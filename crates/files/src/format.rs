@@ -124,7 +124,10 @@ pub(crate) enum WriteFormat {
 
 impl WriteFormat {
     /// Returns a writer for one file, whose values all have this schema.
-    pub(crate) fn writer(&mut self, schema: Option<&Arc<Schema>>) -> Result<Box<dyn Writer>, String> {
+    pub(crate) fn writer(
+        &mut self,
+        schema: Option<&Arc<Schema>>,
+    ) -> Result<Box<dyn Writer>, String> {
         let needed = |format: &str| {
             schema.ok_or_else(|| {
                 format!(
@@ -136,7 +139,9 @@ impl WriteFormat {
             Self::Bytes(separator) => Box::new(lines::BytesWriter(separator.clone())),
             Self::Text => Box::new(lines::TextWriter(schema.cloned())),
             Self::Csv => Box::new(csv::CsvWriter::new(schema.cloned())),
-            Self::Json { has_numeric_decimals } => Box::new(json::JsonWriter {
+            Self::Json {
+                has_numeric_decimals,
+            } => Box::new(json::JsonWriter {
                 schema: schema.cloned(),
                 has_numeric_decimals: *has_numeric_decimals,
             }),
@@ -186,7 +191,12 @@ pub(crate) fn crc32(bytes: &[u8]) -> u32 {
 /// Takes an unsigned integer of variable length from the front of `bytes`.
 fn split_varint(bytes: &mut &[u8]) -> Option<u64> {
     let last = bytes.iter().take(10).position(|byte| *byte < 0x80)?;
-    Some(bytes.split_off(..=last)?.iter().rfold(0, |value, byte| (value << 7) | u64::from(byte & 0x7f)))
+    Some(
+        bytes
+            .split_off(..=last)?
+            .iter()
+            .rfold(0, |value, byte| (value << 7) | u64::from(byte & 0x7f)),
+    )
 }
 
 fn unzigzag(number: u64) -> i64 {
@@ -195,7 +205,11 @@ fn unzigzag(number: u64) -> i64 {
 
 /// Returns the value that is written for a null: the default of its schema, as the converters do.
 pub(crate) fn or_default<'a>(schema: Option<&'a Schema>, value: &'a Value) -> &'a Value {
-    if value.is_null() { schema.and_then(Schema::default).unwrap_or(value) } else { value }
+    if value.is_null() {
+        schema.and_then(Schema::default).unwrap_or(value)
+    } else {
+        value
+    }
 }
 
 /// Returns the beginning of a text, for a message.

@@ -34,5 +34,7 @@ pub fn all() -> Vec<ConnectorPlugin> {
     let mut all = source::plugins();
     all.extend(sink::plugins());
     all.push(iceberg::plugin());
-    all.into_iter().map(ConnectorPlugin::declaring_resources).collect()
+    all.into_iter()
+        .map(ConnectorPlugin::declaring_resources)
+        .collect()
 }

@@ -9,10 +9,17 @@ use jiff::tz::TimeZone;
 use std::fmt::Display;
 
 /// Settings with these prefixes have an effect only if the setting with this key has one of these values.
-pub(crate) type Condition = (&'static [&'static str], &'static str, &'static [&'static str]);
+pub(crate) type Condition = (
+    &'static [&'static str],
+    &'static str,
+    &'static [&'static str],
+);
 
 /// Names the settings that have no effect beside the others.
-pub(crate) fn with_conditions(definition: ConfigDef, conditions: &'static [Condition]) -> ConfigDef {
+pub(crate) fn with_conditions(
+    definition: ConfigDef,
+    conditions: &'static [Condition],
+) -> ConfigDef {
     let default = |key: &str| match &definition.get(key)?.default {
         connect_api::config_def::Default::Text(text) => Some(text.clone()),
         _ => None,
@@ -21,17 +28,23 @@ pub(crate) fn with_conditions(definition: ConfigDef, conditions: &'static [Condi
     definition.with_review(move |settings| {
         let mut verdicts = Vec::new();
         for ((prefixes, key, values), default) in conditions.iter().zip(&defaults) {
-            let Some(value) = settings.get(*key).or(default.as_ref()).map(|value| simple_name(value.trim()))
+            let Some(value) = settings
+                .get(*key)
+                .or(default.as_ref())
+                .map(|value| simple_name(value.trim()))
             else {
                 continue;
             };
             if values.iter().any(|it| it.eq_ignore_ascii_case(value)) {
                 continue;
             }
-            let unused =
-                settings.keys().filter(|name| prefixes.iter().any(|prefix| name.starts_with(prefix)));
-            verdicts
-                .extend(unused.map(|name| Verdict::NoEffect(Notice::new(name, format!("{key} is {value}")))));
+            let unused = settings
+                .keys()
+                .filter(|name| prefixes.iter().any(|prefix| name.starts_with(prefix)));
+            verdicts.extend(
+                unused
+                    .map(|name| Verdict::NoEffect(Notice::new(name, format!("{key} is {value}")))),
+            );
         }
         verdicts
     })
@@ -58,7 +71,9 @@ pub(crate) fn refusal(key: &str, message: impl Display) -> Error {
 }
 
 pub(crate) fn zone(config: &Config, key: &str) -> Result<TimeZone> {
-    let Some(name) = config.non_empty_string(key) else { return Ok(TimeZone::UTC) };
+    let Some(name) = config.non_empty_string(key) else {
+        return Ok(TimeZone::UTC);
+    };
     java::time::zone(name).map_err(|error| refusal(key, format!("is no time zone: {error}")))
 }
 

@@ -54,9 +54,15 @@ pub(crate) fn plugins() -> Vec<ConnectorPlugin> {
     let classes = [
         ("io.confluent.connect.s3.S3SinkConnector", Target::S3),
         ("io.confluent.connect.gcs.GcsSinkConnector", Target::Gcs),
-        ("io.confluent.connect.azure.blob.AzureBlobStorageSinkConnector", Target::Azure),
+        (
+            "io.confluent.connect.azure.blob.AzureBlobStorageSinkConnector",
+            Target::Azure,
+        ),
         ("io.confluent.connect.hdfs.HdfsSinkConnector", Target::Hdfs),
-        ("io.confluent.connect.hdfs3.Hdfs3SinkConnector", Target::Hdfs),
+        (
+            "io.confluent.connect.hdfs3.Hdfs3SinkConnector",
+            Target::Hdfs,
+        ),
     ];
     classes.map(plugin).into()
 }
@@ -95,7 +101,13 @@ impl Connector for Task {
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async {
-            Vec::from_iter(self.sink.run(|sink| sink.check()).await.err().map(|error| error.into_finding()))
+            Vec::from_iter(
+                self.sink
+                    .run(|sink| sink.check())
+                    .await
+                    .err()
+                    .map(|error| error.into_finding()),
+            )
         })
     }
 
@@ -114,11 +126,9 @@ impl Connector for Task {
             .and(written.map_err(|reason| ("format.class", reason)))
             .err()
             .filter(|_| !value.value.is_null());
-        Vec::from_iter(
-            failure.map(|(key, reason)| {
-                refusal(key, format!("does not fit the records: {reason}")).into_finding()
-            }),
-        )
+        Vec::from_iter(failure.map(|(key, reason)| {
+            refusal(key, format!("does not fit the records: {reason}")).into_finding()
+        }))
     }
 }
 
@@ -148,37 +158,63 @@ impl SinkTask for Task {
     }
 
     fn bookmark(&self, at: &TopicPartition) -> Option<String> {
-        let current = self.sink.try_lock().and_then(|sink| sink.partitions.get(at)?.bookmark());
+        let current = self
+            .sink
+            .try_lock()
+            .and_then(|sink| sink.partitions.get(at)?.bookmark());
         current.or_else(|| self.committed.get(at)?.bookmark.clone())
     }
 
     fn progress(&self) -> Progress {
         let mut progress = Progress::default();
         if let Some(sink) = self.sink.try_lock() {
-            progress.warnings =
-                sink.partitions.values().filter_map(|it| it.warning.clone()).take(MAX_WARNINGS).collect();
+            progress.warnings = sink
+                .partitions
+                .values()
+                .filter_map(|it| it.warning.clone())
+                .take(MAX_WARNINGS)
+                .collect();
         }
         progress
     }
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
         let origin = |run: &[SinkRecord]| Origin {
-            identity: self.identities.get(&*run[0].at.topic).cloned().unwrap_or_default(),
+            identity: self
+                .identities
+                .get(&*run[0].at.topic)
+                .cloned()
+                .unwrap_or_default(),
             committed: self.committed.get(&run[0].at).cloned(),
         };
         let origins: Vec<_> = records.chunk_by(|a, b| a.at == b.at).map(origin).collect();
         let (records, fingerprints) = (records.to_vec(), std::mem::take(&mut self.fingerprints));
-        Box::pin(self.sink.run(move |sink| sink.put(&records, &fingerprints, &origins)))
+        Box::pin(
+            self.sink
+                .run(move |sink| sink.put(&records, &fingerprints, &origins)),
+        )
     }
 
     fn call_again_at(&self) -> Option<Instant> {
-        let due_ms = self.sink.try_lock()?.partitions.values().filter_map(Partition::due_ms).min()?;
-        Some(Instant::now() + Duration::from_millis(due_ms.saturating_sub(now_ms()).try_into().unwrap_or(0)))
+        let due_ms = self
+            .sink
+            .try_lock()?
+            .partitions
+            .values()
+            .filter_map(Partition::due_ms)
+            .min()?;
+        Some(
+            Instant::now()
+                + Duration::from_millis(due_ms.saturating_sub(now_ms()).try_into().unwrap_or(0)),
+        )
     }
 
     fn flush(&mut self) -> Step<'_, Result<Durable>> {
         // A call that took too long may still run.
-        let durable = self.sink.try_lock().map_or(Durable::Before(Offsets::new()), |sink| sink.durable());
+        let durable = self
+            .sink
+            .try_lock()
+            .map_or(Durable::Before(Offsets::new()), |sink| sink.durable());
         Box::pin(async { Ok(durable) })
     }
 
@@ -204,7 +240,10 @@ struct Sink {
 
 impl Sink {
     fn store(&mut self) -> crate::store::Result<Arc<dyn Store>> {
-        let store = self.store.take().map_or_else(|| self.plan.access.connect(&self.plan.root), Ok)?;
+        let store = self
+            .store
+            .take()
+            .map_or_else(|| self.plan.access.connect(&self.plan.root), Ok)?;
         Ok(self.store.insert(store).clone())
     }
 
@@ -212,10 +251,16 @@ impl Sink {
         let store = self.store();
         let plan = &self.plan;
         let listed = store.map_err(Into::into).and_then(|store| {
-            let listed = plan.has_commit_log.then(|| if_found(store.list(&plan.logs.path, false, &mut drop)));
-            listed.transpose().map_err(|error| commit_log::explain(plan, error))
+            let listed = plan
+                .has_commit_log
+                .then(|| if_found(store.list(&plan.logs.path, false, &mut drop)));
+            listed
+                .transpose()
+                .map_err(|error| commit_log::explain(plan, error))
         });
-        listed.map(drop).map_err(|error| refusal(plan.target.root_key(), format!("cannot be used: {error}")))
+        listed
+            .map(drop)
+            .map_err(|error| refusal(plan.target.root_key(), format!("cannot be used: {error}")))
     }
 
     /// Whatever can fail and be retried happens before the first record is taken. Each run of one partition has an origin.
@@ -229,17 +274,26 @@ impl Sink {
         self.commit(&*store)?;
         for (run, origin) in records.chunk_by(|a, b| a.at == b.at).zip(origins) {
             if !self.partitions.contains_key(&run[0].at) {
-                self.partitions
-                    .insert(run[0].at.clone(), Partition::recover(&*store, &self.plan, &run[0], origin)?);
+                self.partitions.insert(
+                    run[0].at.clone(),
+                    Partition::recover(&*store, &self.plan, &run[0], origin)?,
+                );
             }
         }
         self.has_stopped = true;
         let (mut reply, now_ms, mut index) = (SinkReply::default(), now_ms(), 0);
         'batch: for run in records.chunk_by(|a, b| a.at == b.at) {
-            let partition = self.partitions.get_mut(&run[0].at).expect("it was just recovered");
+            let partition = self
+                .partitions
+                .get_mut(&run[0].at)
+                .expect("it was just recovered");
             for record in run {
-                let refusal =
-                    partition.write(&mut self.plan, record, fingerprints.get(index).copied(), now_ms)?;
+                let refusal = partition.write(
+                    &mut self.plan,
+                    record,
+                    fingerprints.get(index).copied(),
+                    now_ms,
+                )?;
                 reply.rejected.extend(refusal.map(|error| (index, error)));
                 index += 1;
                 if !reply.rejected.is_empty() && !self.plan.tolerates_errors {
@@ -251,28 +305,45 @@ impl Sink {
         self.limit_memory()?;
         // Dead letters go first, since a commit passes their records for ever. The timer brings the next call, which shows an outage.
         if reply.rejected.is_empty() || self.has_stopped {
-            self.commit(&*store).or_else(|error| if error.is_retriable() { Ok(()) } else { Err(error) })?;
+            self.commit(&*store).or_else(|error| {
+                if error.is_retriable() {
+                    Ok(())
+                } else {
+                    Err(error)
+                }
+            })?;
         }
-        let rewind =
-            |(at, partition): (&TopicPartition, &mut Partition)| Some((at.clone(), partition.rewind.take()?));
+        let rewind = |(at, partition): (&TopicPartition, &mut Partition)| {
+            Some((at.clone(), partition.rewind.take()?))
+        };
         reply.rewind = self.partitions.iter_mut().filter_map(rewind).collect_map();
         Ok(reply)
     }
 
     fn commit(&mut self, store: &dyn Store) -> Result<()> {
         let now_ms = now_ms();
-        self.partitions.values_mut().try_for_each(|partition| partition.commit(store, &self.plan, now_ms))
+        self.partitions
+            .values_mut()
+            .try_for_each(|partition| partition.commit(store, &self.plan, now_ms))
     }
 
     fn limit_memory(&mut self) -> Result<()> {
         let mut memory: usize = self.partitions.values().map(Partition::memory).sum();
-        while let Some(largest) =
-            self.partitions.values_mut().filter(|_| memory > MAX_MEMORY).max_by_key(|it| it.memory())
+        while let Some(largest) = self
+            .partitions
+            .values_mut()
+            .filter(|_| memory > MAX_MEMORY)
+            .max_by_key(|it| it.memory())
         {
             memory -= largest.memory();
             largest.spill()?;
         }
-        if self.partitions.values().map(Partition::overhead).sum::<usize>() > MAX_OVERHEAD
+        if self
+            .partitions
+            .values()
+            .map(Partition::overhead)
+            .sum::<usize>()
+            > MAX_OVERHEAD
             && let Some(largest) = self.partitions.values_mut().max_by_key(|it| it.overhead())
         {
             largest.close(&self.plan)?;

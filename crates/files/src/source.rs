@@ -49,12 +49,19 @@ fn plugin(class: &str, definition: ConfigDef, plan: MakePlan) -> ConnectorPlugin
     });
     let for_task = plan.clone();
     let task = move |config: &Config| {
-        let share = config.settings().get(SHARE).and_then(|share| share.split_once('/'));
-        let share = share.and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
+        let share = config
+            .settings()
+            .get(SHARE)
+            .and_then(|share| share.split_once('/'));
+        let share =
+            share.and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
         Ok(Task(Blocking::new(Scanner::new(for_task(config)?, share))))
     };
     ConnectorPlugin::source(class, definition, task).with_connector(move |config| {
-        Ok(SourceConnector { plan: Blocking::new(plan(config)?), settings: config.settings().clone() })
+        Ok(SourceConnector {
+            plan: Blocking::new(plan(config)?),
+            settings: config.settings().clone(),
+        })
     })
 }
 
@@ -77,7 +84,13 @@ impl Connector for SourceConnector {
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async {
-            Vec::from_iter(self.plan.run(|plan| plan.check()).await.err().map(|error| error.into_finding()))
+            Vec::from_iter(
+                self.plan
+                    .run(|plan| plan.check())
+                    .await
+                    .err()
+                    .map(|error| error.into_finding()),
+            )
         })
     }
 
@@ -89,7 +102,9 @@ impl Connector for SourceConnector {
             )));
         }
         if offset.is_some_and(|offset| progress::Progress::from_offset(offset).is_none()) {
-            return Err(connect_api::Error::new(r#"an offset must look like {"offset": RECORDS}"#));
+            return Err(connect_api::Error::new(
+                r#"an offset must look like {"offset": RECORDS}"#,
+            ));
         }
         Ok(())
     }
@@ -112,7 +127,10 @@ impl SourceTask for Task {
 
     fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
         Box::pin(async move {
-            let records = self.0.run(move |scanner| scanner.poll(room.as_usize())).await?;
+            let records = self
+                .0
+                .run(move |scanner| scanner.poll(room.as_usize()))
+                .await?;
             let idle = self.0.lock().idle_time();
             if records.is_empty() && !idle.is_zero() {
                 tokio::time::sleep(idle.min(MAX_WAIT)).await;
@@ -138,12 +156,18 @@ impl SourceTask for Task {
     }
 
     fn progress(&self) -> connect_api::progress::Progress {
-        self.0.try_lock().map(|scanner| scanner.report()).unwrap_or_default()
+        self.0
+            .try_lock()
+            .map(|scanner| scanner.report())
+            .unwrap_or_default()
     }
 
     fn delivered<'a>(&'a mut self, up_to: &'a SourceOffsets) -> Step<'a, Result<()>> {
         // A poll that the worker has dropped may still run. The next task then cleans up.
-        self.0.try_lock().into_iter().for_each(|mut scanner| scanner.delivered(up_to));
+        self.0
+            .try_lock()
+            .into_iter()
+            .for_each(|mut scanner| scanner.delivered(up_to));
         Box::pin(async { Ok(()) })
     }
 }

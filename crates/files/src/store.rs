@@ -102,7 +102,10 @@ pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into() }
+        Self {
+            kind,
+            message: message.into(),
+        }
     }
 }
 
@@ -135,25 +138,38 @@ pub(crate) struct Location {
 impl Location {
     /// Parses a URI, or a path in the worker's file system. The error is the rest of a sentence about the setting.
     pub(crate) fn parse(text: &str) -> std::result::Result<Self, String> {
-        let at =
-            |store: &str, path: &str| Ok(Self { store: store.to_owned(), path: String::new() }.join(path));
+        let at = |store: &str, path: &str| {
+            Ok(Self {
+                store: store.to_owned(),
+                path: String::new(),
+            }
+            .join(path))
+        };
         match text.split_once("://") {
             Some(("file", path)) if path.starts_with('/') => at("file:", path),
-            Some(("file", _)) => Err(format!("is {text}; write three slashes, as in file:///data")),
+            Some(("file", _)) => Err(format!(
+                "is {text}; write three slashes, as in file:///data"
+            )),
             Some((scheme @ ("hdfs" | "viewfs" | "s3" | "s3a" | "s3n" | "gs" | "az"), rest)) => {
                 let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
                 if host.contains('@') {
-                    return Err("has a user or a key before the host; give them as settings".to_owned());
+                    return Err(
+                        "has a user or a key before the host; give them as settings".to_owned()
+                    );
                 }
                 at(&format!("{scheme}://{host}"), path)
             }
-            Some((scheme, _)) => {
-                Err(format!("has the scheme {scheme}; use file, hdfs, viewfs, s3a, gs or az"))
-            }
+            Some((scheme, _)) => Err(format!(
+                "has the scheme {scheme}; use file, hdfs, viewfs, s3a, gs or az"
+            )),
             None => {
-                match std::path::absolute(host::fs::from_uri_path(text.strip_prefix("file:").unwrap_or(text)))
-                {
-                    Ok(path) => at("file:", &host::fs::to_uri_path(path.to_string_lossy().into_owned())),
+                match std::path::absolute(host::fs::from_uri_path(
+                    text.strip_prefix("file:").unwrap_or(text),
+                )) {
+                    Ok(path) => at(
+                        "file:",
+                        &host::fs::to_uri_path(path.to_string_lossy().into_owned()),
+                    ),
                     Err(error) => Err(format!("is no path: {error}")),
                 }
             }
@@ -161,13 +177,19 @@ impl Location {
     }
 
     pub(crate) fn bucket(scheme: &str, name: &str) -> Self {
-        Self { store: format!("{scheme}://{name}"), path: String::new() }
+        Self {
+            store: format!("{scheme}://{name}"),
+            path: String::new(),
+        }
     }
 
     #[must_use]
     pub(crate) fn join(&self, relative: &str) -> Self {
         let mut joined = self.clone();
-        for part in relative.split('/').filter(|part| !matches!(*part, "" | ".")) {
+        for part in relative
+            .split('/')
+            .filter(|part| !matches!(*part, "" | "."))
+        {
             joined.path.push('/');
             joined.path.push_str(part);
         }
@@ -180,7 +202,9 @@ impl Location {
     }
 
     pub(crate) fn is_bucket(&self) -> bool {
-        ["s3", "gs:", "az:"].iter().any(|scheme| self.store.starts_with(scheme))
+        ["s3", "gs:", "az:"]
+            .iter()
+            .any(|scheme| self.store.starts_with(scheme))
     }
 }
 
@@ -208,7 +232,9 @@ impl Access {
                 if location.path.contains("${") {
                     resources::require_feature("path.patterns")?;
                 }
-                return resources::require(Resource::Path(host::fs::from_uri_path(&location.path).into()));
+                return resources::require(Resource::Path(
+                    host::fs::from_uri_path(&location.path).into(),
+                ));
             }
             Some(("s3" | "s3a" | "s3n", bucket)) => self.s3.config().usage(bucket),
             Some(("gs", _)) => self.gcs.config.usage(),
@@ -239,7 +265,10 @@ pub(crate) fn temporary(path: &str) -> String {
 /// Logs that a listing leaves something out, once for each reason.
 fn warn_skipped(reason: &str) {
     static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    if LOGGED.lock().is_ok_and(|mut logged| !logged.contains(reason) && logged.insert(reason.to_owned())) {
+    if LOGGED
+        .lock()
+        .is_ok_and(|mut logged| !logged.contains(reason) && logged.insert(reason.to_owned()))
+    {
         tracing::warn!(reason, "skipping part of a listing");
     }
 }
@@ -248,6 +277,11 @@ fn warn_skipped(reason: &str) {
 fn next_part(content: &mut dyn Read, size: usize) -> Result<Vec<u8>> {
     let mut part = Vec::new();
     let read = content.take(size as u64).read_to_end(&mut part);
-    read.map_err(|error| Error::new(ErrorKind::Refused, format!("cannot read a temporary file: {error}")))?;
+    read.map_err(|error| {
+        Error::new(
+            ErrorKind::Refused,
+            format!("cannot read a temporary file: {error}"),
+        )
+    })?;
     Ok(part)
 }

@@ -24,20 +24,35 @@ type Pairs<'a> = &'a [(&'a str, &'a str)];
 fn plugin(class: &str) -> ConnectorPlugin {
     crate::all()
         .into_iter()
-        .find(|plugin| plugin.connector.class.ends_with(&format!(".{class}Connector")))
+        .find(|plugin| {
+            plugin
+                .connector
+                .class
+                .ends_with(&format!(".{class}Connector"))
+        })
         .unwrap()
 }
 
 /// Joins settings, and puts the folder in place of `DIR`.
 fn settings(folder: &Path, parts: &[Pairs<'_>]) -> Settings {
     let pairs = parts.iter().copied().flatten();
-    pairs.map(|(key, value)| ((*key).to_owned(), value.replace("DIR", folder.to_str().unwrap()))).collect()
+    pairs
+        .map(|(key, value)| {
+            (
+                (*key).to_owned(),
+                value.replace("DIR", folder.to_str().unwrap()),
+            )
+        })
+        .collect()
 }
 
 fn task(class: &str, settings: &Settings) -> Task {
     let plugin = plugin(class);
     plugin.connector.definition.review(settings).unwrap();
-    plugin.task.create(&plugin.connector.definition, settings).unwrap()
+    plugin
+        .task
+        .create(&plugin.connector.definition, settings)
+        .unwrap()
 }
 
 /// A source task, and a worker that commits at once.
@@ -50,9 +65,15 @@ struct Source {
 
 impl Source {
     async fn start(class: &str, settings: &Settings, offsets: SourceOffsets) -> Self {
-        let Task::Source(mut task) = task(class, settings) else { panic!("{class} is a source") };
+        let Task::Source(mut task) = task(class, settings) else {
+            panic!("{class} is a source")
+        };
         task.start(&offsets).await.unwrap();
-        Self { task, offsets, seen: Vec::new() }
+        Self {
+            task,
+            offsets,
+            seen: Vec::new(),
+        }
     }
 
     async fn poll(&mut self) {
@@ -61,21 +82,27 @@ impl Source {
             Ok(records) => {
                 for record in records {
                     let value = &record.record.value;
-                    self.seen
-                        .push(crate::format::json::to_text(value.schema.as_deref(), &value.value).unwrap());
+                    self.seen.push(
+                        crate::format::json::to_text(value.schema.as_deref(), &value.value)
+                            .unwrap(),
+                    );
                     offsets.extend(record.offset.map(|offset| (record.partition, offset)));
                 }
                 offsets.extend(self.task.take_positions());
             }
             Err(mut error) => {
                 self.seen.push(format!("!{error}"));
-                offsets
-                    .extend(error.take_record().and_then(|record| Some((record.partition, record.offset?))));
+                offsets.extend(
+                    error
+                        .take_record()
+                        .and_then(|record| Some((record.partition, record.offset?))),
+                );
             }
         }
         self.task.delivered(&offsets).await.unwrap();
         self.offsets.extend(offsets);
-        self.offsets.retain(|_, offset| !is_offset_tombstone(offset));
+        self.offsets
+            .retain(|_, offset| !is_offset_tombstone(offset));
     }
 
     async fn until(&mut self, is_done: impl Fn(&Self) -> bool) {

@@ -71,11 +71,17 @@ impl Avro {
     }
 
     pub(crate) fn new(tree: Arc<tree::Tree>, style: Style) -> Result<Self, Error> {
-        Ok(Self { root: to_connect::convert(&tree, style, false)?, tree })
+        Ok(Self {
+            root: to_connect::convert(&tree, style, false)?,
+            tree,
+        })
     }
 
     pub(crate) fn annotated(tree: Arc<tree::Tree>, style: Style) -> Result<Self, Error> {
-        Ok(Self { root: to_connect::convert(&tree, style, true)?, tree })
+        Ok(Self {
+            root: to_connect::convert(&tree, style, true)?,
+            tree,
+        })
     }
 
     /// Kafka Connect's schema of the values.
@@ -150,8 +156,11 @@ impl Avro {
         defaults: Defaults,
         bytes: &mut Vec<u8>,
     ) -> Option<Result<(), Error>> {
-        let Shape::Record(fields) = &*self.root.shape else { return None };
-        (fields.len() == values.len()).then(|| write::record((&self.root, fields), values, defaults, bytes))
+        let Shape::Record(fields) = &*self.root.shape else {
+            return None;
+        };
+        (fields.len() == values.len())
+            .then(|| write::record((&self.root, fields), values, defaults, bytes))
     }
 
     pub(crate) fn is_bare_bytes(&self) -> bool {
@@ -172,7 +181,11 @@ impl Avro {
     }
 
     /// Reads a key or a value of the version that the resolver was made for.
-    pub(crate) fn read_resolved(&self, resolver: &tree::Resolver, payload: &[u8]) -> Result<Value, Error> {
+    pub(crate) fn read_resolved(
+        &self,
+        resolver: &tree::Resolver,
+        payload: &[u8],
+    ) -> Result<Value, Error> {
         let mut bytes = Vec::with_capacity(2 * payload.len());
         resolver.translate(payload, &mut bytes)?;
         self.read(&Arc::new(bytes.into()), 0)

@@ -21,11 +21,18 @@ impl<K, V, const CAPACITY: usize> Default for Cache<K, V, CAPACITY> {
 
 impl<K: Eq + Hash, V: Clone, const CAPACITY: usize> Cache<K, V, CAPACITY> {
     pub(crate) fn get(&self, key: &K) -> Option<V> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(key)
+            .cloned()
     }
 
     pub(crate) fn retain(&self, keeps: impl Fn(&K) -> bool) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|key, _| keeps(key));
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .retain(|key, _| keeps(key));
     }
 
     pub(crate) fn put(&self, key: K, value: V) {
@@ -51,7 +58,11 @@ impl<V> TopicCache<V> {
     /// Returns the newest value that matches.
     pub(crate) fn find(&self, topic: &str, matches: impl Fn(&V) -> bool) -> Option<Arc<V>> {
         let topics = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        topics.get(topic)?.iter().rfind(|value| matches(value)).cloned()
+        topics
+            .get(topic)?
+            .iter()
+            .rfind(|value| matches(value))
+            .cloned()
     }
 
     pub(crate) fn put(&self, topic: &str, value: V) -> Arc<V> {

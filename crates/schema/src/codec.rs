@@ -133,7 +133,12 @@ struct Writer {
 
 impl Codec {
     /// Returns a codec for the keys or the values of topics in one format.
-    pub fn new(registry: Arc<dyn Registry>, format: Format, is_key: bool, options: Options) -> Self {
+    pub fn new(
+        registry: Arc<dyn Registry>,
+        format: Format,
+        is_key: bool,
+        options: Options,
+    ) -> Self {
         let mapping = Mapping::default();
         Self {
             registry,
@@ -154,7 +159,10 @@ impl Codec {
     /// Returns the codec with another mapping of schemas.
     #[must_use]
     pub fn with_mapping(self, mapping: Mapping) -> Self {
-        Self { mapping, ..self.without_caches() }
+        Self {
+            mapping,
+            ..self.without_caches()
+        }
     }
 
     /// Treats the wrapper types in a Protobuf schema, such as `google.protobuf.StringValue`, as their values.
@@ -162,19 +170,28 @@ impl Codec {
     /// Unlike [`Nulls::Wrapper`], this does not put wrappers into the schemas that the codec generates.
     #[must_use]
     pub fn with_unwrapped_primitives(self, unwraps_primitives: bool) -> Self {
-        Self { unwraps_primitives, ..self.without_caches() }
+        Self {
+            unwraps_primitives,
+            ..self.without_caches()
+        }
     }
 
     /// Gives the schemas of the Avro records that it reads the parameters [`avro::ALIASES`] and [`avro::LOGICAL_TYPE`].
     #[must_use]
     pub fn with_annotations(self) -> Self {
-        Self { annotates: true, ..self.without_caches() }
+        Self {
+            annotates: true,
+            ..self.without_caches()
+        }
     }
 
     /// Reads records of Avro as values of `reader`, by the rules of Avro's schema resolution.
     #[must_use]
     pub fn with_reader(self, reader: Avro) -> Self {
-        Self { reader: Some(reader.into()), ..self.without_caches() }
+        Self {
+            reader: Some(reader.into()),
+            ..self.without_caches()
+        }
     }
 
     fn without_caches(self) -> Self {
@@ -192,14 +209,25 @@ impl Codec {
     }
 
     /// Reads a key or a value whose schema id may be in a header. If there is such a header, it counts.
-    pub fn decode_with_header(&self, bytes: &Bytes, id_header: Option<&[u8]>) -> Result<Data, Error> {
+    pub fn decode_with_header(
+        &self,
+        bytes: &Bytes,
+        id_header: Option<&[u8]>,
+    ) -> Result<Data, Error> {
         let (id, rest) = id_header.map_or_else(|| split_prefix(bytes), SchemaId::split_header)?;
         let (path, rest) = self.split_indexes(rest)?;
-        let start = if id_header.is_some() { 0 } else { bytes.len() - rest.len() };
+        let start = if id_header.is_some() {
+            0
+        } else {
+            bytes.len() - rest.len()
+        };
         let parsed = self.parsed_for_reading(id, path)?;
         let start = start + self.length_to_skip(&parsed, id, &bytes[start..])?;
         let value = parsed.read(&Arc::new(bytes.clone()), start)?;
-        Ok(Data { schema: Some(Arc::clone(parsed.schema())), value })
+        Ok(Data {
+            schema: Some(Arc::clone(parsed.schema())),
+            value,
+        })
     }
 
     /// Takes the id off what this codec has encoded. Returns a header with the schema's GUID, and the rest.
@@ -207,9 +235,14 @@ impl Codec {
         let (id, indexes) = split_prefix(encoded)?;
         let (_, payload) = self.split_indexes(indexes)?;
         let mut header = Vec::with_capacity(18);
-        id.number().map_or(Ok(id), |id| self.registry.guid(id).map(SchemaId::Guid))?.write(&mut header);
+        id.number()
+            .map_or(Ok(id), |id| self.registry.guid(id).map(SchemaId::Guid))?
+            .write(&mut header);
         header.extend(&indexes[..indexes.len() - payload.len()]);
-        Ok((header.into(), encoded.slice(encoded.len() - payload.len()..)))
+        Ok((
+            header.into(),
+            encoded.slice(encoded.len() - payload.len()..),
+        ))
     }
 
     fn split_indexes<'a>(&self, bytes: &'a [u8]) -> Result<(Vec<usize>, &'a [u8]), Error> {
@@ -220,20 +253,31 @@ impl Codec {
     }
 
     /// Writes a key or a value for a topic.
-    pub fn encode(&self, topic: &str, schema: &Arc<Schema>, value: &Value) -> Result<Vec<u8>, Error> {
+    pub fn encode(
+        &self,
+        topic: &str,
+        schema: &Arc<Schema>,
+        value: &Value,
+    ) -> Result<Vec<u8>, Error> {
         let writer = self.writer(topic, schema)?;
         let filled = writer.filler.and_then(|filler| filler.fill(schema, value));
         let value = filled.as_ref().unwrap_or(value);
         if writer.fits {
             return writer.parsed.encode(writer.id, value, self.mapping);
         }
-        let fitted = fit(value, &writer.renamed, writer.parsed.schema(), self.mapping.defaults())?;
+        let fitted = fit(
+            value,
+            &writer.renamed,
+            writer.parsed.schema(),
+            self.mapping.defaults(),
+        )?;
         writer.parsed.encode(writer.id, &fitted, self.mapping)
     }
 
     /// Writes a value of the schema with this id.
     pub fn encode_with(&self, id: i32, value: &Value) -> Result<Vec<u8>, Error> {
-        self.parsed_for_writing(id, None)?.encode(id, value, self.mapping)
+        self.parsed_for_writing(id, None)?
+            .encode(id, value, self.mapping)
     }
 
     /// Registers the schema of values before the first of them comes. Returns its id.
@@ -243,7 +287,8 @@ impl Codec {
 
     /// The schema of Kafka Connect for one in the registry.
     pub fn schema(&self, id: i32) -> Result<Arc<Schema>, Error> {
-        self.parsed_for_reading(SchemaId::Id(id), Vec::new()).map(|parsed| Arc::clone(parsed.schema()))
+        self.parsed_for_reading(SchemaId::Id(id), Vec::new())
+            .map(|parsed| Arc::clone(parsed.schema()))
     }
 
     fn parsed_for_reading(&self, id: SchemaId, path: Vec<usize>) -> Result<Arc<Form>, Error> {
@@ -252,7 +297,13 @@ impl Codec {
 
     fn key_for_reading(&self, id: SchemaId, path: Vec<usize>) -> CacheKey {
         let optional_for_nonrequired = self.mapping.optional_for_nonrequired;
-        CacheKey { id, path, message: None, optional_for_nonrequired, is_for_writing: false }
+        CacheKey {
+            id,
+            path,
+            message: None,
+            optional_for_nonrequired,
+            is_for_writing: false,
+        }
     }
 
     fn parsed_for_writing(&self, id: i32, message: Option<String>) -> Result<Arc<Form>, Error> {
@@ -276,7 +327,9 @@ impl Codec {
         let definition = definition(&*self.registry, id)?;
         if definition.format != self.format {
             let (found, wanted) = (definition.format, self.format);
-            return Err(Error::data(format!("the schema {id} of the record is {found} and not {wanted}")));
+            return Err(Error::data(format!(
+                "the schema {id} of the record is {found} and not {wanted}"
+            )));
         }
         let parsed = Arc::new(self.parse(&definition, &key)?);
         self.parsed.put(key, Arc::clone(&parsed));
@@ -285,7 +338,10 @@ impl Codec {
 
     fn parse(&self, definition: &Definition, key: &CacheKey) -> Result<Form, Error> {
         let used = references(&*self.registry, definition)?;
-        let used: Vec<_> = used.iter().map(|(name, used)| (name.as_str(), used.text.as_str())).collect();
+        let used: Vec<_> = used
+            .iter()
+            .map(|(name, used)| (name.as_str(), used.text.as_str()))
+            .collect();
         match definition.format {
             Format::Avro => {
                 let tree = Arc::new(avro::tree::Tree::parse(&definition.text, &used)?);
@@ -301,7 +357,11 @@ impl Codec {
             Format::Json => {
                 let tree = json_schema::tree::Tree::parse(&definition.text, &used)?;
                 let schema = JsonSchema::new(&tree, key.optional_for_nonrequired)?;
-                Ok(Form::Json(schema, self.options.decimals, self.mapping.validate_json.then_some(tree)))
+                Ok(Form::Json(
+                    schema,
+                    self.options.decimals,
+                    self.mapping.validate_json.then_some(tree),
+                ))
             }
             Format::Protobuf => {
                 let message = match (&self.options.message, &key.path[..]) {
@@ -309,22 +369,35 @@ impl Codec {
                     (None, []) => MessageSelector::At(&[0]),
                     (_, path) => MessageSelector::At(path),
                 };
-                let nulls = if self.unwraps_primitives { Nulls::Wrapper } else { self.options.nulls };
+                let nulls = if self.unwraps_primitives {
+                    Nulls::Wrapper
+                } else {
+                    self.options.nulls
+                };
                 // Values of each mapping can be fitted to the default one.
-                let mapping = if key.is_for_writing { Mapping::default() } else { self.mapping };
+                let mapping = if key.is_for_writing {
+                    Mapping::default()
+                } else {
+                    self.mapping
+                };
                 let message = Protobuf::parse_with_mapping(
                     &definition.text,
                     used,
                     (key.message.as_deref(), message),
                     (nulls, mapping),
                 )?;
-                Ok(Form::Protobuf(message.with_unwrapped_records(self.mapping.wrapper_for_raw_primitives)))
+                Ok(Form::Protobuf(message.with_unwrapped_records(
+                    self.mapping.wrapper_for_raw_primitives,
+                )))
             }
         }
     }
 
     fn writer(&self, topic: &str, schema: &Arc<Schema>) -> Result<Arc<Writer>, Error> {
-        match self.writers.find(topic, |writer| Schema::same(&writer.schema, schema)) {
+        match self
+            .writers
+            .find(topic, |writer| Schema::same(&writer.schema, schema))
+        {
             Some(known) => Ok(known),
             None => Ok(self.writers.put(topic, self.new_writer(topic, schema)?)),
         }
@@ -332,8 +405,11 @@ impl Codec {
 
     #[cold]
     fn new_writer(&self, topic: &str, schema: &Arc<Schema>) -> Result<Writer, Error> {
-        let renamed =
-            if self.scrubs_names() { scrub_schema(schema, self.format)?.into() } else { Arc::clone(schema) };
+        let renamed = if self.scrubs_names() {
+            scrub_schema(schema, self.format)?.into()
+        } else {
+            Arc::clone(schema)
+        };
         let subject = self.subject(topic, schema.name())?;
         let generate = || self.generate(&renamed, self.mapping);
         let id = match self.options.writing {
@@ -350,16 +426,35 @@ impl Codec {
         let is_by_name = is_protobuf
             && self.options.message.is_none()
             && (self.mapping.confluent_text || schema.fields().is_none());
-        let parsed = self.parsed_for_writing(id, protobuf::message_name(&renamed).filter(|_| is_by_name))?;
-        let filler = Some(DefaultFiller(self.mapping.null_defaults, self.options.nulls))
-            .filter(|filler| filler.affects(schema));
+        let parsed =
+            self.parsed_for_writing(id, protobuf::message_name(&renamed).filter(|_| is_by_name))?;
+        let filler = Some(DefaultFiller(
+            self.mapping.null_defaults,
+            self.options.nulls,
+        ))
+        .filter(|filler| filler.affects(schema));
         let fits = fits(&renamed, parsed.schema());
-        let missing = if fits { Vec::new() } else { left_out(&renamed, parsed.schema()) };
+        let missing = if fits {
+            Vec::new()
+        } else {
+            left_out(&renamed, parsed.schema())
+        };
         if !missing.is_empty() {
             let fields = missing.join(", ");
-            tracing::warn!(topic, fields, "these fields are not written, because the schema {id} lacks them");
+            tracing::warn!(
+                topic,
+                fields,
+                "these fields are not written, because the schema {id} lacks them"
+            );
         }
-        Ok(Writer { schema: Arc::clone(schema), renamed, id, parsed, fits, filler })
+        Ok(Writer {
+            schema: Arc::clone(schema),
+            renamed,
+            id,
+            parsed,
+            fits,
+            filler,
+        })
     }
 
     fn generate(&self, schema: &Schema, mapping: Mapping) -> Result<Definition, Error> {
@@ -383,7 +478,9 @@ impl Codec {
             None => Err(Error::data("the schema has no name for its subject")),
         };
         Ok(match self.options.names {
-            SubjectNameStrategy::Topic => format!("{topic}-{}", if self.is_key { "key" } else { "value" }),
+            SubjectNameStrategy::Topic => {
+                format!("{topic}-{}", if self.is_key { "key" } else { "value" })
+            }
             SubjectNameStrategy::Record => name()?,
             SubjectNameStrategy::TopicRecord => format!("{topic}-{}", name()?),
         })
@@ -405,7 +502,8 @@ impl Form {
             Self::Avro(avro) => avro.read_payload(buffer, start),
             Self::Resolved(reader, resolver) => reader.read_resolved(resolver, &buffer[start..]),
             Self::Json(json, _, tree) => {
-                tree.iter().try_for_each(|tree| tree.check(&buffer[start..]))?;
+                tree.iter()
+                    .try_for_each(|tree| tree.check(&buffer[start..]))?;
                 json.read(&buffer[start..])
             }
             Self::Protobuf(message) => message.read(buffer, start),
@@ -420,8 +518,13 @@ impl Form {
             Self::Avro(avro) => avro.write_payload(value, defaults, &mut bytes)?,
             Self::Resolved(..) => unreachable!("a schema for writing is not resolved"),
             Self::Json(json, decimals, tree) => {
-                Encoder { decimals: *decimals, defaults }.encode(json.schema(), value, &mut bytes)?;
-                tree.iter().try_for_each(|tree| tree.check(&bytes[start..]))?;
+                Encoder {
+                    decimals: *decimals,
+                    defaults,
+                }
+                .encode(json.schema(), value, &mut bytes)?;
+                tree.iter()
+                    .try_for_each(|tree| tree.check(&bytes[start..]))?;
             }
             Self::Protobuf(message) => {
                 protobuf::write_indexes(message.path(), &mut bytes);
@@ -437,7 +540,8 @@ impl Form {
 }
 
 fn split_prefix(bytes: &[u8]) -> Result<(SchemaId, &[u8]), Error> {
-    let missing = || Error::data("the record does not begin with the id of a schema (Unknown magic byte!)");
+    let missing =
+        || Error::data("the record does not begin with the id of a schema (Unknown magic byte!)");
     SchemaId::split(bytes).ok_or_else(missing)
 }
 
@@ -447,8 +551,9 @@ mod tests {
     use crate::registry::Memory;
 
     fn person(fields: &[&str]) -> Arc<Schema> {
-        let fields =
-            fields.iter().fold(Schema::structure(), |all, name| all.field(*name, Schema::int32().optional()));
+        let fields = fields.iter().fold(Schema::structure(), |all, name| {
+            all.field(*name, Schema::int32().optional())
+        });
         fields.build().unwrap().with_name("n.Person").into()
     }
 
@@ -459,26 +564,50 @@ mod tests {
         let (schema, value) = (person(&["age"]), Value::Struct([36.into()].into()));
         let bytes = codec.encode("people", &schema, &value).unwrap();
         assert_eq!(bytes, [0, 0, 0, 0, 1, 2, 72]);
-        assert_eq!(codec.decode(&bytes.into()).unwrap(), Data::new(schema, value));
+        assert_eq!(
+            codec.decode(&bytes.into()).unwrap(),
+            Data::new(schema, value)
+        );
         assert_eq!(registry.subjects(), ["people-value"]);
         for bytes in [&b""[..], b"\x01\0\0\0\x01", b"\0\0\0"] {
-            assert!(matches!(codec.decode(&Bytes::from_static(bytes)), Err(Error::Data(_))));
+            assert!(matches!(
+                codec.decode(&Bytes::from_static(bytes)),
+                Err(Error::Data(_))
+            ));
         }
-        assert!(matches!(codec.decode(&Bytes::from_static(b"\0\0\0\0\x09")), Err(Error::NotFound(_))));
+        assert!(matches!(
+            codec.decode(&Bytes::from_static(b"\0\0\0\0\x09")),
+            Err(Error::NotFound(_))
+        ));
     }
 
     #[test]
     fn values_are_fitted_to_a_schema_that_is_there() {
         let registry = Arc::new(Memory::default());
         let codec = |writing| {
-            Codec::new(registry.clone(), Format::Avro, false, Options { writing, ..Options::default() })
+            Codec::new(
+                registry.clone(),
+                Format::Avro,
+                false,
+                Options {
+                    writing,
+                    ..Options::default()
+                },
+            )
         };
         let narrow = person(&["age"]);
-        assert!(matches!(codec(SchemaSource::Lookup).register("t", &narrow), Err(Error::NotFound(_))));
-        let id = codec(SchemaSource::Register).register("t", &person(&["height", "age"])).unwrap();
+        assert!(matches!(
+            codec(SchemaSource::Lookup).register("t", &narrow),
+            Err(Error::NotFound(_))
+        ));
+        let id = codec(SchemaSource::Register)
+            .register("t", &person(&["height", "age"]))
+            .unwrap();
         for writing in [SchemaSource::Latest, SchemaSource::Id(id)] {
             let codec = codec(writing);
-            let bytes = codec.encode("t", &narrow, &Value::Struct([36.into()].into())).unwrap();
+            let bytes = codec
+                .encode("t", &narrow, &Value::Struct([36.into()].into()))
+                .unwrap();
             let read = codec.decode(&bytes.into()).unwrap();
             assert_eq!(read.value, Value::Struct([Value::Null, 36.into()].into()));
         }
@@ -498,23 +627,40 @@ mod tests {
 
     #[test]
     fn messages_of_protobuf_have_indexes() {
-        for (path, bytes) in [(vec![0], vec![0]), (vec![1], vec![2, 2]), (vec![0, 70], vec![4, 0, 0x8c, 1])] {
+        for (path, bytes) in [
+            (vec![0], vec![0]),
+            (vec![1], vec![2, 2]),
+            (vec![0, 70], vec![4, 0, 0x8c, 1]),
+        ] {
             let mut written = Vec::new();
             protobuf::write_indexes(&path, &mut written);
             assert_eq!(written, bytes);
             assert_eq!(protobuf::read_indexes(&written), Ok((path, &[][..])));
         }
-        for bytes in [&[1][..], &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff], &[2], &[2, 1]] {
+        for bytes in [
+            &[1][..],
+            &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff],
+            &[2],
+            &[2, 1],
+        ] {
             assert!(protobuf::read_indexes(bytes).is_err(), "{bytes:?}");
         }
         let registry: Arc<dyn Registry> = Arc::new(Memory::default());
-        let file =
-            "syntax = \"proto3\"; message A { int32 a = 1; } message B { message C { string c = 1; } }";
-        registry.register("t-value", &Definition::new(Format::Protobuf, file)).unwrap();
-        let options =
-            Options { message: Some("B.C".to_owned()), writing: SchemaSource::Latest, ..Options::default() };
+        let file = "syntax = \"proto3\"; message A { int32 a = 1; } message B { message C { string c = 1; } }";
+        registry
+            .register("t-value", &Definition::new(Format::Protobuf, file))
+            .unwrap();
+        let options = Options {
+            message: Some("B.C".to_owned()),
+            writing: SchemaSource::Latest,
+            ..Options::default()
+        };
         let writer = Codec::new(Arc::clone(&registry), Format::Protobuf, false, options);
-        let schema = Schema::structure().field("c", Schema::string()).build().unwrap().into();
+        let schema = Schema::structure()
+            .field("c", Schema::string())
+            .build()
+            .unwrap()
+            .into();
         let value = Value::Struct(["x".into()].into());
         let bytes = writer.encode("t", &schema, &value).unwrap();
         assert_eq!(bytes, [0, 0, 0, 0, 1, 4, 2, 0, 10, 1, b'x']);

@@ -10,9 +10,17 @@ use std::sync::Arc;
 /// Parses a schema, and fetches the schemas that it references.
 pub fn resolve(registry: &dyn Registry, definition: &Definition) -> Result<ParsedSchema, Error> {
     let references = registry::references(registry, definition)?.into_iter();
-    let references: Vec<_> =
-        references.map(|(name, used)| ResolvedReference { name, text: used.text.clone() }).collect();
-    Ok(ParsedSchema::parse(definition.format, &definition.text, &references)?)
+    let references: Vec<_> = references
+        .map(|(name, used)| ResolvedReference {
+            name,
+            text: used.text.clone(),
+        })
+        .collect();
+    Ok(ParsedSchema::parse(
+        definition.format,
+        &definition.text,
+        &references,
+    )?)
 }
 
 /// Turns keys and values into JSON with the schemas that they name. It fetches and parses each schema once.
@@ -36,7 +44,11 @@ pub struct Decoded {
 impl RecordDecoder {
     /// Returns a decoder for the schemas of a registry.
     pub fn new(registry: Arc<dyn Registry>) -> Self {
-        Self { registry, schemas: Cache::default(), shows_dates: false }
+        Self {
+            registry,
+            schemas: Cache::default(),
+            shows_dates: false,
+        }
     }
 
     /// Writes Avro's dates, times and timestamps as ISO 8601 text instead of numbers. [`ParsedSchema::from_json`] takes both.
@@ -58,7 +70,9 @@ impl RecordDecoder {
         out: &mut String,
     ) -> Result<Option<Decoded>, Error> {
         let (id, indexes, payload) = match (id_header, SchemaId::split(bytes)) {
-            (Some(header), _) => SchemaId::split_header(header).map(|(id, indexes)| (id, indexes, bytes))?,
+            (Some(header), _) => {
+                SchemaId::split_header(header).map(|(id, indexes)| (id, indexes, bytes))?
+            }
             (None, Some((id, payload))) => (id, &[][..], payload),
             (None, None) => return Ok(None),
         };
@@ -70,14 +84,20 @@ impl RecordDecoder {
         } else {
             schema.to_json(payload, out)?;
         }
-        Ok(Some(Decoded { id, format: schema.format() }))
+        Ok(Some(Decoded {
+            id,
+            format: schema.format(),
+        }))
     }
 
     fn schema(&self, id: SchemaId) -> Result<ParsedSchema, Error> {
         if let Some(schema) = self.schemas.get(&id) {
             return Ok(schema);
         }
-        let schema = resolve(&*self.registry, &*registry::definition(&*self.registry, id)?)?;
+        let schema = resolve(
+            &*self.registry,
+            &*registry::definition(&*self.registry, id)?,
+        )?;
         self.schemas.put(id, schema.clone());
         Ok(schema)
     }

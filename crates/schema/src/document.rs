@@ -54,7 +54,13 @@ impl Members {
             return;
         }
         if self.list.len() == Self::MAX_LINEAR_SEARCH {
-            self.index = Some(Box::new(self.list.iter().map(|(name, _)| name.clone()).zip(0..).collect()));
+            self.index = Some(Box::new(
+                self.list
+                    .iter()
+                    .map(|(name, _)| name.clone())
+                    .zip(0..)
+                    .collect(),
+            ));
         }
         if let Some(index) = &mut self.index {
             index.insert(name.into(), self.list.len());
@@ -119,12 +125,18 @@ pub(crate) enum Numbers {
 impl Json {
     /// Parses a text. With `allows_comments`, those of Java count as white space.
     pub(crate) fn parse(text: &str, allows_comments: bool) -> Result<Self, ParseError> {
-        let source = if allows_comments { without_comments(text) } else { text.into() };
+        let source = if allows_comments {
+            without_comments(text)
+        } else {
+            text.into()
+        };
         let mut reader = Reader::from_text(&source, &Dialect::SCHEMA);
         let result = read(&mut reader).and_then(|json| reader.finish().map(|()| json));
         result.map_err(|error| {
             // The line and the column replace the offset.
-            let message = error.to_string().replace(&format!(" at byte {}", reader.position()), "");
+            let message = error
+                .to_string()
+                .replace(&format!(" at byte {}", reader.position()), "");
             ParseError::at(text, reader.position(), message)
         })
     }
@@ -138,24 +150,44 @@ impl Json {
     }
 
     pub(crate) fn as_bool(&self) -> Option<bool> {
-        if let Content::Boolean(value) = self.content { Some(value) } else { None }
+        if let Content::Boolean(value) = self.content {
+            Some(value)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn as_str(&self) -> Option<&str> {
-        if let Content::String(text) = &self.content { Some(text) } else { None }
+        if let Content::String(text) = &self.content {
+            Some(text)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn as_array(&self) -> Option<&[Self]> {
-        if let Content::Array(elements) = &self.content { Some(elements) } else { None }
+        if let Content::Array(elements) = &self.content {
+            Some(elements)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn as_object(&self) -> Option<&Members> {
-        if let Content::Object(members) = &self.content { Some(members) } else { None }
+        if let Content::Object(members) = &self.content {
+            Some(members)
+        } else {
+            None
+        }
     }
 
     /// Returns a number if its text is one of the type. So `1.0` is no integer.
     pub(crate) fn as_number<N: std::str::FromStr>(&self) -> Option<N> {
-        if let Content::Number(digits) = &self.content { digits.parse().ok() } else { None }
+        if let Content::Number(digits) = &self.content {
+            digits.parse().ok()
+        } else {
+            None
+        }
     }
 
     /// Returns how much work it is to copy or print the value: 1 for each part, and for each 64 bytes of text.
@@ -164,20 +196,27 @@ impl Json {
             Content::Null | Content::Boolean(_) => 0,
             Content::Number(text) | Content::String(text) => text.len() / 64,
             Content::Array(elements) => elements.iter().map(Self::weight).sum(),
-            Content::Object(members) => {
-                members.iter().map(|(name, value)| name.len() / 64 + value.weight()).sum()
-            }
+            Content::Object(members) => members
+                .iter()
+                .map(|(name, value)| name.len() / 64 + value.weight())
+                .sum(),
         }
     }
 
     /// Returns a text that is the same for equal values, and only for them.
     pub(crate) fn fingerprint(&self) -> String {
-        self.to_text(Layout { sorted: true, numbers: Numbers::ByValue })
+        self.to_text(Layout {
+            sorted: true,
+            numbers: Numbers::ByValue,
+        })
     }
 
     /// Returns the value without white space, as Jackson prints it when it keeps decimals exact.
     pub(crate) fn to_compact_text(&self) -> String {
-        self.to_text(Layout { sorted: false, numbers: Numbers::Decimals })
+        self.to_text(Layout {
+            sorted: false,
+            numbers: Numbers::Decimals,
+        })
     }
 
     pub(crate) fn to_text(&self, layout: Layout) -> String {
@@ -197,7 +236,11 @@ impl Json {
                 Ok::<(), Infallible>(())
             }),
             Content::Object(members) => {
-                let members = if layout.sorted { members.sorted() } else { members.iter().collect() };
+                let members = if layout.sorted {
+                    members.sorted()
+                } else {
+                    members.iter().collect()
+                };
                 out.object(members, |out, (name, value)| {
                     out.key(name);
                     value.write(out, layout);
@@ -212,7 +255,15 @@ impl Json {
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = self.to_compact_text();
-        write!(f, "{text:.60}{}", if text.chars().nth(60).is_some() { "…" } else { "" })
+        write!(
+            f,
+            "{text:.60}{}",
+            if text.chars().nth(60).is_some() {
+                "…"
+            } else {
+                ""
+            }
+        )
     }
 }
 
@@ -253,8 +304,12 @@ fn write_number(digits: &str, numbers: Numbers, out: &mut Writer<'_, String>) {
             match unscaled.trim_end_matches('0') {
                 "" => out.raw("0"),
                 significant => {
-                    let zeros = i64::try_from(unscaled.len() - significant.len()).unwrap_or_default();
-                    out.raw(&format!("{significant}e{}", zeros - i64::from(decimal.scale())));
+                    let zeros =
+                        i64::try_from(unscaled.len() - significant.len()).unwrap_or_default();
+                    out.raw(&format!(
+                        "{significant}e{}",
+                        zeros - i64::from(decimal.scale())
+                    ));
                 }
             }
         }
@@ -265,11 +320,14 @@ fn write_number(digits: &str, numbers: Numbers, out: &mut Writer<'_, String>) {
 
 /// Replaces each byte of a comment with a space, so that offsets stay.
 fn without_comments(text: &str) -> Cow<'_, str> {
-    let (bytes, mut result, mut at, mut in_string) = (text.as_bytes(), Cow::Borrowed(text), 0, false);
+    let (bytes, mut result, mut at, mut in_string) =
+        (text.as_bytes(), Cow::Borrowed(text), 0, false);
     let mut copied = 0;
     while let Some(byte) = bytes.get(at) {
         let length = match (in_string, byte, bytes.get(at + 1)) {
-            (false, b'/', Some(b'/')) => Some(text[at..].find(['\n', '\r']).unwrap_or(text.len() - at)),
+            (false, b'/', Some(b'/')) => {
+                Some(text[at..].find(['\n', '\r']).unwrap_or(text.len() - at))
+            }
             (false, b'/', Some(b'*')) => match text[at + 2..].find("*/") {
                 Some(length) => Some(length + 4),
                 None => break,

@@ -16,7 +16,9 @@ pub(crate) fn fits(from: &Schema, to: &Schema) -> bool {
             fits(keys, to_keys) && fits(values, to_values)
         }
         (Kind::Struct(from), Kind::Struct(to)) => {
-            let same = |(from, to): (&Field, &Field)| from.name == to.name && fits(&from.schema, &to.schema);
+            let same = |(from, to): (&Field, &Field)| {
+                from.name == to.name && fits(&from.schema, &to.schema)
+            };
             from.len() == to.len() && from.iter().zip(to).all(same)
         }
         _ => true,
@@ -36,7 +38,10 @@ fn source_of<'a>(field: &Field, wanted: &Fields, known: &'a Fields) -> Option<&'
                     && (oneof_name(&it.name) == oneof_name(&field.name)
                         || declared_name(&it.schema) == declared_name(&field.schema))
         };
-        known.iter().filter(is_alike).find(|it| wanted.named(&it.name).is_none())
+        known
+            .iter()
+            .filter(is_alike)
+            .find(|it| wanted.named(&it.name).is_none())
     })
 }
 
@@ -50,11 +55,17 @@ fn declared_name(oneof: &Schema) -> Option<&str> {
 
 /// Returns the name of a `oneof` without the index that Connect's field has behind it.
 pub(crate) fn oneof_name(field: &str) -> &str {
-    field.rsplit_once('_').filter(|(_, index)| index.parse::<u32>().is_ok()).map_or(field, |(name, _)| name)
+    field
+        .rsplit_once('_')
+        .filter(|(_, index)| index.parse::<u32>().is_ok())
+        .map_or(field, |(name, _)| name)
 }
 
 /// Returns each field of `known` with the field of `wanted` that gets its value.
-fn places<'a>(known: &'a Fields, wanted: &'a Fields) -> impl Iterator<Item = (&'a Field, Option<&'a Field>)> {
+fn places<'a>(
+    known: &'a Fields,
+    wanted: &'a Fields,
+) -> impl Iterator<Item = (&'a Field, Option<&'a Field>)> {
     let (mut places, mut open) = (vec![None; known.len()], vec![wanted]);
     while let Some(fields) = open.pop() {
         for field in fields {
@@ -70,13 +81,18 @@ fn places<'a>(known: &'a Fields, wanted: &'a Fields) -> impl Iterator<Item = (&'
 /// Returns the paths of the fields that [`fit`] leaves out, because `to` has no place for them.
 pub(crate) fn left_out(from: &Schema, to: &Schema) -> Vec<String> {
     match (from.kind(), to.kind()) {
-        (Kind::Array(from), Kind::Array(to)) | (Kind::Map(_, from), Kind::Map(_, to)) => left_out(from, to),
+        (Kind::Array(from), Kind::Array(to)) | (Kind::Map(_, from), Kind::Map(_, to)) => {
+            left_out(from, to)
+        }
         (Kind::Struct(known), Kind::Struct(wanted)) => {
             let paths = places(known, wanted).flat_map(|(field, place)| match place {
                 None => vec![field.name.to_string()],
                 Some(place) => {
                     let inner = left_out(&field.schema, &place.schema);
-                    inner.iter().map(|path| format!("{}.{path}", field.name)).collect()
+                    inner
+                        .iter()
+                        .map(|path| format!("{}.{path}", field.name))
+                        .collect()
                 }
             });
             paths.collect()
@@ -94,32 +110,50 @@ pub(crate) fn has_place_for(to: &Schema, from: &Schema) -> bool {
         (Kind::Map(keys, values), Kind::Map(to_keys, to_values)) => {
             has_place_for(to_keys, keys) && has_place_for(to_values, values)
         }
-        (Kind::Struct(known), Kind::Struct(wanted)) => places(known, wanted)
-            .all(|(field, place)| place.is_some_and(|place| has_place_for(&place.schema, &field.schema))),
-        (Kind::Int32, Kind::Int8 | Kind::Int16 | Kind::Int64) | (Kind::Float64, Kind::Float32) => true,
+        (Kind::Struct(known), Kind::Struct(wanted)) => {
+            places(known, wanted).all(|(field, place)| {
+                place.is_some_and(|place| has_place_for(&place.schema, &field.schema))
+            })
+        }
+        (Kind::Int32, Kind::Int8 | Kind::Int16 | Kind::Int64) | (Kind::Float64, Kind::Float32) => {
+            true
+        }
         (from, to) => from == to,
     }
 }
 
 /// Rounds a double to a float. Returns `None` if that would make it infinite.
 pub(crate) fn to_float32(number: f64) -> Option<Value> {
-    #[expect(clippy::cast_possible_truncation, reason = "the schema has the smaller type")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "the schema has the smaller type"
+    )]
     let float = number as f32;
     (float.is_finite() == number.is_finite()).then_some(Value::Float32(float))
 }
 
 /// Fields find each other [by name](source_of). Numbers become wider, and decimals get the other scale.
-pub(crate) fn fit(value: &Value, from: &Schema, to: &Schema, defaults: Defaults) -> Result<Value, Error> {
+pub(crate) fn fit(
+    value: &Value,
+    from: &Schema,
+    to: &Schema,
+    defaults: Defaults,
+) -> Result<Value, Error> {
     if value.is_null() {
         // Each format knows what a missing value means.
         return Ok(defaults.apply(to, value).clone());
     }
-    let wrong = || Error::data(format!("a {} cannot be written as {to}", value.java_class()));
+    let wrong = || {
+        Error::data(format!(
+            "a {} cannot be written as {to}",
+            value.java_class()
+        ))
+    };
     Ok(match (value, from.kind(), to.kind()) {
         (Value::Struct(values), Kind::Struct(known), Kind::Struct(wanted)) => {
             let field = |field: &Field| {
-                let found =
-                    source_of(field, wanted, known).and_then(|it| Some((&it.schema, values.get(it.index)?)));
+                let found = source_of(field, wanted, known)
+                    .and_then(|it| Some((&it.schema, values.get(it.index)?)));
                 let fitted = match found {
                     Some((schema, value)) => fit(value, schema, &field.schema, defaults),
                     // Its members can be fields of the struct itself.
@@ -131,11 +165,17 @@ pub(crate) fn fit(value: &Value, from: &Schema, to: &Schema, defaults: Defaults)
             Value::Struct(wanted.iter().map(field).collect::<Result<_, _>>()?)
         }
         (Value::Array(values), Kind::Array(known), Kind::Array(wanted)) => Value::Array(
-            values.iter().map(|value| fit(value, known, wanted, defaults)).collect::<Result<_, _>>()?,
+            values
+                .iter()
+                .map(|value| fit(value, known, wanted, defaults))
+                .collect::<Result<_, _>>()?,
         ),
         (Value::Map(entries), Kind::Map(keys, values), Kind::Map(wanted_keys, wanted_values)) => {
             let entry = |(key, value): &(Value, Value)| {
-                Ok((fit(key, keys, wanted_keys, defaults)?, fit(value, values, wanted_values, defaults)?))
+                Ok((
+                    fit(key, keys, wanted_keys, defaults)?,
+                    fit(value, values, wanted_values, defaults)?,
+                ))
             };
             Value::Map(entries.iter().map(entry).collect::<Result<_, Error>>()?)
         }
@@ -181,9 +221,15 @@ pub(crate) fn fit(value: &Value, from: &Schema, to: &Schema, defaults: Defaults)
         (_, _, kind) => {
             let number = value.as_i64().filter(|_| to.logical().is_none());
             match kind {
-                Kind::Int8 => Value::Int8(number.and_then(|it| it.try_into().ok()).ok_or_else(wrong)?),
-                Kind::Int16 => Value::Int16(number.and_then(|it| it.try_into().ok()).ok_or_else(wrong)?),
-                Kind::Int32 => Value::Int32(number.and_then(|it| it.try_into().ok()).ok_or_else(wrong)?),
+                Kind::Int8 => {
+                    Value::Int8(number.and_then(|it| it.try_into().ok()).ok_or_else(wrong)?)
+                }
+                Kind::Int16 => {
+                    Value::Int16(number.and_then(|it| it.try_into().ok()).ok_or_else(wrong)?)
+                }
+                Kind::Int32 => {
+                    Value::Int32(number.and_then(|it| it.try_into().ok()).ok_or_else(wrong)?)
+                }
                 Kind::Int64 => Value::Int64(number.ok_or_else(wrong)?),
                 Kind::Float64 => Value::Float64(value.as_f64().ok_or_else(wrong)?),
                 Kind::Float32 => value.as_f64().and_then(to_float32).ok_or_else(wrong)?,

@@ -115,12 +115,17 @@ fn unescaped_length(bytes: &[u8]) -> usize {
         let word = u64::from_le_bytes(*word);
         // A byte below 0x80 gets its high bit from a subtraction only if it is smaller, or if an earlier one was.
         let equal = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
-        let found = (equal(b'"') | equal(b'\\') | word.wrapping_sub(ONES * 0x20)) & !word & (ONES * 0x80);
+        let found =
+            (equal(b'"') | equal(b'\\') | word.wrapping_sub(ONES * 0x20)) & !word & (ONES * 0x80);
         if found != 0 {
             return index * 8 + found.trailing_zeros() as usize / 8;
         }
     }
-    words.len() * 8 + rest.iter().take_while(|byte| !matches!(byte, b'"' | b'\\' | 0..=0x1f)).count()
+    words.len() * 8
+        + rest
+            .iter()
+            .take_while(|byte| !matches!(byte, b'"' | b'\\' | 0..=0x1f))
+            .count()
 }
 
 /// The input is not JSON of the reader's dialect. The message has the position.

@@ -51,8 +51,14 @@ pub struct JsonSchema(Arc<Schema>);
 
 impl JsonSchema {
     /// Reads a schema. `used` has the schemas that it refers to, by the names in its references.
-    pub fn parse<'a>(text: &str, used: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self, Error> {
-        Self::new(&tree::Tree::parse(text, &used.into_iter().collect::<Vec<_>>())?, false)
+    pub fn parse<'a>(
+        text: &str,
+        used: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<Self, Error> {
+        Self::new(
+            &tree::Tree::parse(text, &used.into_iter().collect::<Vec<_>>())?,
+            false,
+        )
     }
 
     pub(crate) fn new(tree: &tree::Tree, optional_for_nonrequired: bool) -> Result<Self, Error> {
@@ -70,7 +76,12 @@ impl JsonSchema {
     }
 
     /// Appends a value of [`JsonSchema::schema`] as JSON.
-    pub fn write(&self, value: &Value, decimals: Decimals, bytes: &mut Vec<u8>) -> Result<(), Error> {
+    pub fn write(
+        &self,
+        value: &Value,
+        decimals: Decimals,
+        bytes: &mut Vec<u8>,
+    ) -> Result<(), Error> {
         to_json(&self.0, value, decimals, bytes)
     }
 }

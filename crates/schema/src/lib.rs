@@ -49,7 +49,9 @@ pub use codec::{Codec, FieldReader, Options, SchemaSource, SubjectNameStrategy};
 pub use decoder::{Decoded, RecordDecoder, resolve};
 pub use error::Error;
 pub use mapping::{Mapping, NullDefaults};
-pub use parsed::{Difference, MAX_SCHEMA_BYTES, ParseError, ParsedSchema, Policy, ResolvedReference};
+pub use parsed::{
+    Difference, MAX_SCHEMA_BYTES, ParseError, ParsedSchema, Policy, ResolvedReference,
+};
 pub use schema_id::{Guid, KEY_SCHEMA_ID_HEADER, SchemaId, VALUE_SCHEMA_ID_HEADER};
 
 /// Another name for [`SchemaSource`].

@@ -90,7 +90,11 @@ impl Default for Mapping {
 
 impl Mapping {
     pub(crate) fn defaults(self) -> Defaults {
-        if self.ignore_default_for_nullables { Defaults::RequiredOnly } else { Defaults::Always }
+        if self.ignore_default_for_nullables {
+            Defaults::RequiredOnly
+        } else {
+            Defaults::Always
+        }
     }
 }
 
@@ -118,14 +122,20 @@ impl Defaults {
 pub(crate) fn scrub_schema(schema: &Schema, format: Format) -> Result<Schema, Error> {
     let scrubbed = match schema.kind() {
         Kind::Array(items) => schema.with_kind(Kind::Array(scrub_schema(items, format)?.into())),
-        Kind::Map(keys, values) => schema
-            .with_kind(Kind::Map(scrub_schema(keys, format)?.into(), scrub_schema(values, format)?.into())),
+        Kind::Map(keys, values) => schema.with_kind(Kind::Map(
+            scrub_schema(keys, format)?.into(),
+            scrub_schema(values, format)?.into(),
+        )),
         Kind::Struct(fields) => {
             // The fields of a union are named after their types, and Avro does not write these names.
             let is_union = format == Format::Avro && schema.name() == Some(crate::avro::UNION);
             let mut structure = Schema::structure();
             for field in fields {
-                let name = if is_union { field.name.clone() } else { scrub_name(&field.name, format).into() };
+                let name = if is_union {
+                    field.name.clone()
+                } else {
+                    scrub_name(&field.name, format).into()
+                };
                 structure = structure.field(name, scrub_schema(&field.schema, format)?);
             }
             match (structure.build_like(schema)?, schema.name()) {
@@ -146,13 +156,21 @@ pub(crate) fn scrub_schema(schema: &Schema, format: Format) -> Result<Schema, Er
 
 /// Scrubs each part of a name with a namespace.
 pub(crate) fn scrub_full_name(name: &str, format: Format) -> String {
-    name.split('.').map(|part| scrub_name(part, format)).collect::<Vec<_>>().join(".")
+    name.split('.')
+        .map(|part| scrub_name(part, format))
+        .collect::<Vec<_>>()
+        .join(".")
 }
 
 /// Returns Confluent's replacement for a name: its form encoding, with `_` for all that is no letter or digit.
 fn scrub_name(name: &str, format: Format) -> String {
-    let needs_prefix = |first: char| first.is_ascii_digit() || (first == '_' && format == Format::Protobuf);
-    let mut scrubbed = String::from(if name.starts_with(needs_prefix) { "x" } else { "" });
+    let needs_prefix =
+        |first: char| first.is_ascii_digit() || (first == '_' && format == Format::Protobuf);
+    let mut scrubbed = String::from(if name.starts_with(needs_prefix) {
+        "x"
+    } else {
+        ""
+    });
     for byte in name.bytes() {
         match byte {
             _ if byte.is_ascii_alphanumeric() => scrubbed.push(byte.into()),
@@ -172,7 +190,12 @@ mod tests {
     };
     use std::sync::Arc;
 
-    fn codec(registry: &Arc<Memory>, format: Format, options: Options, change: fn(&mut Mapping)) -> Codec {
+    fn codec(
+        registry: &Arc<Memory>,
+        format: Format,
+        options: Options,
+        change: fn(&mut Mapping),
+    ) -> Codec {
         let mut mapping = Mapping::default();
         change(&mut mapping);
         Codec::new(registry.clone(), format, false, options).with_mapping(mapping)
@@ -203,24 +226,43 @@ mod tests {
 
     #[test]
     fn values_are_written_under_scrubbed_names() {
-        let inner = Schema::structure().field("2nd", Schema::int32()).build().unwrap().with_name("in-ner");
-        let fields =
-            Schema::structure().field("unit price", Schema::int32()).field("a-b", Schema::array(inner));
+        let inner = Schema::structure()
+            .field("2nd", Schema::int32())
+            .build()
+            .unwrap()
+            .with_name("in-ner");
+        let fields = Schema::structure()
+            .field("unit price", Schema::int32())
+            .field("a-b", Schema::array(inner));
         let schema = Arc::new(fields.build().unwrap().with_name("my-shop.order lines"));
         let values = [7.into(), Value::array([Value::Struct([8.into()].into())])];
         for format in [Format::Avro, Format::Protobuf] {
             let registry = Arc::default();
-            let options = Options { names: SubjectNameStrategy::Record, ..Options::default() };
+            let options = Options {
+                names: SubjectNameStrategy::Record,
+                ..Options::default()
+            };
             assert!(
-                round_trip(&codec(&registry, format, options.clone(), |_| {}), &schema, &values).is_err()
+                round_trip(
+                    &codec(&registry, format, options.clone(), |_| {}),
+                    &schema,
+                    &values
+                )
+                .is_err()
             );
-            let scrubbing = codec(&registry, format, options, |mapping| mapping.scrub_invalid_names = true);
+            let scrubbing = codec(&registry, format, options, |mapping| {
+                mapping.scrub_invalid_names = true
+            });
             let read = round_trip(&scrubbing, &schema, &values).unwrap();
             assert_eq!(read, "Struct{unit_price=7,a_b=[Struct{x2nd=8}]}");
             assert_eq!(registry.subjects(), ["my_shop.order_lines"]);
 
-            let same = Schema::structure().field("a b", Schema::int32()).field("a-b", Schema::int32());
-            let error = scrubbing.register("t", &same.build().unwrap().with_name("n").into()).unwrap_err();
+            let same = Schema::structure()
+                .field("a b", Schema::int32())
+                .field("a-b", Schema::int32());
+            let error = scrubbing
+                .register("t", &same.build().unwrap().with_name("n").into())
+                .unwrap_err();
             assert!(error.to_string().contains("duplication a_b"), "{error}");
         }
     }
@@ -228,8 +270,15 @@ mod tests {
     #[test]
     fn a_null_can_stay_null_beside_a_default() {
         let size = Schema::int32().optional().with_default(5).unwrap();
-        let schema = Arc::new(Schema::structure().field("size", size.clone()).build().unwrap());
-        let wider = Schema::structure().field("size", size).field("more", Schema::int32().optional());
+        let schema = Arc::new(
+            Schema::structure()
+                .field("size", size.clone())
+                .build()
+                .unwrap(),
+        );
+        let wider = Schema::structure()
+            .field("size", size)
+            .field("more", Schema::int32().optional());
         let wider = Arc::new(wider.build().unwrap());
         for (format, default, null) in [
             (Format::Avro, &b"\0\x0a"[..], &b"\x02"[..]),
@@ -237,14 +286,28 @@ mod tests {
         ] {
             let registry = Arc::default();
             // The second codec converts its values to the schema that the first one registers.
-            for (writing, schema) in [(SchemaSource::Register, &schema), (SchemaSource::Latest, &wider)] {
+            for (writing, schema) in [
+                (SchemaSource::Register, &schema),
+                (SchemaSource::Latest, &wider),
+            ] {
                 let nulls = Value::Struct(vec![Value::Null; schema.fields().unwrap().len()].into());
                 let written = |change| {
-                    let codec = codec(&registry, format, Options { writing, ..Options::default() }, change);
+                    let codec = codec(
+                        &registry,
+                        format,
+                        Options {
+                            writing,
+                            ..Options::default()
+                        },
+                        change,
+                    );
                     codec.encode("t", schema, &nulls).unwrap()[5..].to_vec()
                 };
                 assert_eq!(written(|_| {}), default);
-                assert_eq!(written(|mapping| mapping.ignore_default_for_nullables = true), null);
+                assert_eq!(
+                    written(|mapping| mapping.ignore_default_for_nullables = true),
+                    null
+                );
             }
         }
     }
@@ -253,18 +316,40 @@ mod tests {
     fn properties_that_are_not_required_can_be_optional() {
         let registry = Arc::<Memory>::default();
         let text = r#"{"type":"object","required":["a"],"properties":{"a":{"type":"string"},"b":{"type":"string"}}}"#;
-        let id = registry.register("t-value", &Definition::new(Format::Json, text)).unwrap();
-        let options = Options { writing: SchemaSource::Latest, ..Options::default() };
-        let optional = |codec: &Codec| {
-            ["a", "b"].map(|name| codec.schema(id).unwrap().field(name).unwrap().schema.is_optional())
+        let id = registry
+            .register("t-value", &Definition::new(Format::Json, text))
+            .unwrap();
+        let options = Options {
+            writing: SchemaSource::Latest,
+            ..Options::default()
         };
-        assert_eq!(optional(&codec(&registry, Format::Json, options.clone(), |_| {})), [false, false]);
-        let codec =
-            codec(&registry, Format::Json, options, |mapping| mapping.optional_for_nonrequired = true);
+        let optional = |codec: &Codec| {
+            ["a", "b"].map(|name| {
+                codec
+                    .schema(id)
+                    .unwrap()
+                    .field(name)
+                    .unwrap()
+                    .schema
+                    .is_optional()
+            })
+        };
+        assert_eq!(
+            optional(&codec(&registry, Format::Json, options.clone(), |_| {})),
+            [false, false]
+        );
+        let codec = codec(&registry, Format::Json, options, |mapping| {
+            mapping.optional_for_nonrequired = true
+        });
         assert_eq!(optional(&codec), [false, true]);
         // The schema does not allow null for `b`, so it is still left out.
         let value = Value::Struct(["x".into(), Value::Null].into());
-        assert_eq!(codec.encode("t", &codec.schema(id).unwrap(), &value).unwrap()[5..], *br#"{"a":"x"}"#);
+        assert_eq!(
+            codec
+                .encode("t", &codec.schema(id).unwrap(), &value)
+                .unwrap()[5..],
+            *br#"{"a":"x"}"#
+        );
     }
 
     const PAYMENT: &str = "syntax = \"proto3\"; package shop;
@@ -276,27 +361,56 @@ mod tests {
     fn protobuf_is_read_as_the_settings_say_and_written_back() {
         type Change = fn(&mut Mapping);
         let cases: [(Change, &str, &str); 5] = [
-            (|_| {}, "Payment", "Struct{paid_by_0=Struct{card=x},state=PAID}"),
-            (|it| it.int_for_enums = true, "Payment", "Struct{paid_by_0=Struct{card=x},state=2}"),
+            (
+                |_| {},
+                "Payment",
+                "Struct{paid_by_0=Struct{card=x},state=PAID}",
+            ),
+            (
+                |it| it.int_for_enums = true,
+                "Payment",
+                "Struct{paid_by_0=Struct{card=x},state=2}",
+            ),
             (
                 |it| it.full_protobuf_names = true,
                 "shop.Payment",
                 "Struct{paid_by_0=Struct{card=x},state=PAID}",
             ),
-            (|it| it.flatten_unions = true, "Payment", "Struct{card=x,state=PAID}"),
-            (|it| it.index_for_unions = false, "Payment", "Struct{paid_by=Struct{card=x},state=PAID}"),
+            (
+                |it| it.flatten_unions = true,
+                "Payment",
+                "Struct{card=x,state=PAID}",
+            ),
+            (
+                |it| it.index_for_unions = false,
+                "Payment",
+                "Struct{paid_by=Struct{card=x},state=PAID}",
+            ),
         ];
         for (change, name, expected) in cases {
             let registry = Arc::<Memory>::default();
-            registry.register("t-value", &Definition::new(Format::Protobuf, PAYMENT)).unwrap();
+            registry
+                .register("t-value", &Definition::new(Format::Protobuf, PAYMENT))
+                .unwrap();
             let codec = |writing| {
-                codec(&registry, Format::Protobuf, Options { writing, ..Options::default() }, change)
+                codec(
+                    &registry,
+                    Format::Protobuf,
+                    Options {
+                        writing,
+                        ..Options::default()
+                    },
+                    change,
+                )
             };
             let data = codec(SchemaSource::Latest)
                 .decode(&[&[0, 0, 0, 0, 1, 0], PAID_BY_CARD].concat().into())
                 .unwrap();
             let schema = data.schema.as_ref().unwrap();
-            assert_eq!((schema.name(), data.to_string().as_str()), (Some(name), expected));
+            assert_eq!(
+                (schema.name(), data.to_string().as_str()),
+                (Some(name), expected)
+            );
             for (topic, writing) in [("t", SchemaSource::Latest), ("new", SchemaSource::Register)] {
                 let written = codec(writing).encode(topic, schema, &data.value).unwrap();
                 assert_eq!(written[6..], *PAID_BY_CARD, "{expected} to {topic}");
@@ -307,8 +421,12 @@ mod tests {
     #[test]
     fn additional_properties_can_be_forbidden() {
         let registry = Arc::default();
-        let codec = codec(&registry, Format::Json, Options::default(), |it| it.additional_properties = false);
-        let id = codec.register("t", &Schema::structure().build().unwrap().into()).unwrap();
+        let codec = codec(&registry, Format::Json, Options::default(), |it| {
+            it.additional_properties = false
+        });
+        let id = codec
+            .register("t", &Schema::structure().build().unwrap().into())
+            .unwrap();
         let expected = r#"{"type":"object","properties":{},"additionalProperties":false}"#;
         assert_eq!(registry.schema(id).unwrap().text, expected);
     }

@@ -29,16 +29,29 @@ pub struct ParseError {
 
 impl ParseError {
     pub(crate) fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), line_and_column: None }
+        Self {
+            message: message.into(),
+            line_and_column: None,
+        }
     }
 
     /// Returns an error at a byte of `text`.
     pub(crate) fn at(text: &str, offset: usize, message: impl Into<String>) -> Self {
         let before = &text[..text.floor_char_boundary(offset)];
-        let last_line = before.rsplit('\n').next().unwrap_or_default().trim_start_matches('\u{feff}');
+        let last_line = before
+            .rsplit('\n')
+            .next()
+            .unwrap_or_default()
+            .trim_start_matches('\u{feff}');
         let from_one = |count: usize| u32::try_from(count + 1).unwrap_or(u32::MAX);
-        let position = (from_one(before.matches('\n').count()), from_one(last_line.chars().count()));
-        Self { message: message.into(), line_and_column: Some(position) }
+        let position = (
+            from_one(before.matches('\n').count()),
+            from_one(last_line.chars().count()),
+        );
+        Self {
+            message: message.into(),
+            line_and_column: Some(position),
+        }
     }
 
     /// Returns the error of a referenced schema as one of the schema that uses it.
@@ -84,8 +97,10 @@ impl Difference {
         Self {
             kind: "SCHEMA_TOO_COMPLEX",
             path: path.to_owned(),
-            description: "the schemas have too many levels or alternatives to be compared".to_owned(),
-            advice: "simplify the schema, or set the compatibility level of the subject to NONE".to_owned(),
+            description: "the schemas have too many levels or alternatives to be compared"
+                .to_owned(),
+            advice: "simplify the schema, or set the compatibility level of the subject to NONE"
+                .to_owned(),
         }
     }
 }
@@ -121,13 +136,19 @@ impl ParsedSchema {
     /// Parses a schema. `references` has all that it uses, directly or not, each after those that it uses itself.
     ///
     /// This accepts what registries may have stored. Call [`ParsedSchema::validate`] for a schema that is new.
-    pub fn parse(format: Format, text: &str, references: &[ResolvedReference]) -> Result<Self, ParseError> {
+    pub fn parse(
+        format: Format,
+        text: &str,
+        references: &[ResolvedReference],
+    ) -> Result<Self, ParseError> {
         check_size(text)?;
         let used: Vec<(&str, &str)> = references.iter().map(|it| (&*it.name, &*it.text)).collect();
         Ok(Self(match format {
             Format::Avro => Tree::Avro(avro::tree::Tree::parse(text, &used)?.into()),
             Format::Json => Tree::Json(json_schema::tree::Tree::parse(text, &used)?.into()),
-            Format::Protobuf => Tree::Protobuf(protobuf::tree::File::parse(text, references)?.into()),
+            Format::Protobuf => {
+                Tree::Protobuf(protobuf::tree::File::parse(text, references)?.into())
+            }
         }))
     }
 
@@ -210,7 +231,11 @@ impl ParsedSchema {
             _ => vec![Difference {
                 kind: "SCHEMA_TYPE_CHANGED",
                 path: "/".to_owned(),
-                description: format!("the reader is {} and the writer is {}", self.format(), writer.format()),
+                description: format!(
+                    "the reader is {} and the writer is {}",
+                    self.format(),
+                    writer.format()
+                ),
                 advice: "register a schema of another format under another subject".to_owned(),
             }],
         }
@@ -232,15 +257,23 @@ impl ParsedSchema {
 
     /// Like [`Self::to_json`], with Avro's dates and times as text.
     pub(crate) fn to_json_with_dates(&self, payload: &[u8], out: &mut String) -> Result<(), Error> {
-        let Tree::Avro(tree) = &self.0 else { return self.to_json(payload, out) };
+        let Tree::Avro(tree) = &self.0 else {
+            return self.to_json(payload, out);
+        };
         let length = out.len();
-        tree.to_json_with_dates(payload, out).inspect_err(|_| out.truncate(length))
+        tree.to_json_with_dates(payload, out)
+            .inspect_err(|_| out.truncate(length))
     }
 
     /// Validates JSON and appends it as a record, without the schema id. After an error, `out` is as before.
     ///
     /// `message` selects a message of a Protobuf schema other than the first one.
-    pub fn from_json(&self, json: &str, message: Option<&str>, out: &mut Vec<u8>) -> Result<(), Error> {
+    pub fn from_json(
+        &self,
+        json: &str,
+        message: Option<&str>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Error> {
         let length = out.len();
         let result = match (&self.0, message) {
             (Tree::Avro(tree), None) => tree.encode_json(json, out),

@@ -113,8 +113,9 @@ impl Protobuf {
     ) -> Result<Self, Error> {
         let file = tree::File::parse_borrowed(text, used)?;
         file.validate()?;
-        let message =
-            preferred.filter(|name| file.message_named(name).is_ok()).map_or(message, MessageSelector::Named);
+        let message = preferred
+            .filter(|name| file.message_named(name).is_ok())
+            .map_or(message, MessageSelector::Named);
         to_connect::convert(&Arc::new(file), message, nulls, mapping)
     }
 
@@ -125,10 +126,12 @@ impl Protobuf {
 
     /// Reads a message from `start` to the end of the buffer.
     pub fn read(&self, buffer: &Arc<Bytes>, start: usize) -> Result<Value, Error> {
-        Ok(match read::read(&self.message, &RecordBuffer::shared(buffer), start)? {
-            Value::Struct(fields) if self.unwrapped.is_some() => fields[0].clone(),
-            value => value,
-        })
+        Ok(
+            match read::read(&self.message, &RecordBuffer::shared(buffer), start)? {
+                Value::Struct(fields) if self.unwrapped.is_some() => fields[0].clone(),
+                value => value,
+            },
+        )
     }
 
     /// Appends a value of [`Protobuf::schema`].
@@ -162,7 +165,10 @@ impl Protobuf {
 
     /// Chooses whether a record that is a wrapper, such as `google.protobuf.StringValue`, is its value or a struct.
     pub(crate) fn with_unwrapped_records(self, unwraps: bool) -> Self {
-        Self { unwrapped: self.wrapped.clone().filter(|_| unwraps), ..self }
+        Self {
+            unwrapped: self.wrapped.clone().filter(|_| unwraps),
+            ..self
+        }
     }
 
     pub(crate) fn full_name(&self) -> &str {
@@ -314,12 +320,14 @@ impl Type {
             Self::Boolean => Value::Boolean(false),
             Self::String => Value::String(Text::default()),
             Self::Bytes => Value::Bytes(crate::data::Blob::default()),
-            Self::Enum(names) if names.is_number => {
-                names.values.first().map_or(Value::Null, |(number, _)| Value::Int32(*number))
-            }
-            Self::Enum(names) => {
-                names.values.first().map_or(Value::Null, |(_, name)| Value::String(name.clone()))
-            }
+            Self::Enum(names) if names.is_number => names
+                .values
+                .first()
+                .map_or(Value::Null, |(number, _)| Value::Int32(*number)),
+            Self::Enum(names) => names
+                .values
+                .first()
+                .map_or(Value::Null, |(_, name)| Value::String(name.clone())),
             Self::Message(message) => Value::Struct(message.empty.clone()),
             Self::Wrapper(_)
             | Self::Json(_)

@@ -69,7 +69,11 @@ pub struct Definition {
 impl Definition {
     /// Returns a schema without references.
     pub fn new(format: Format, text: impl Into<String>) -> Self {
-        Self { format, text: text.into(), references: Vec::new() }
+        Self {
+            format,
+            text: text.into(),
+            references: Vec::new(),
+        }
     }
 }
 
@@ -151,7 +155,9 @@ pub trait Registry: fmt::Debug + Send + Sync {
                 return Ok(number);
             }
         }
-        Err(Error::NotFound(format!("such schema in the subject `{subject}`")))
+        Err(Error::NotFound(format!(
+            "such schema in the subject `{subject}`"
+        )))
     }
 
     /// Fails if the schema with this id has a rule that turns the records of other versions into its own.
@@ -172,7 +178,9 @@ pub trait Registry: fmt::Debug + Send + Sync {
     ///
     /// The default is for registries that cannot delete, and fails.
     fn delete_subject(&self, subject: &str) -> Result<(), Error> {
-        Err(Error::Setting(format!("this registry cannot delete the subject `{subject}`")))
+        Err(Error::Setting(format!(
+            "this registry cannot delete the subject `{subject}`"
+        )))
     }
 }
 
@@ -180,7 +188,12 @@ pub trait Registry: fmt::Debug + Send + Sync {
 pub(crate) fn unless_refused<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
         Err(error) if error.is_retriable() => Err(error),
-        Err(error @ Error::Refused { code: 401 | 403 | 40100..40400, .. }) => {
+        Err(
+            error @ Error::Refused {
+                code: 401 | 403 | 40100..40400,
+                ..
+            },
+        ) => {
             tracing::warn!(%error, "going on without knowing what the subject has");
             Ok(None)
         }
@@ -226,10 +239,15 @@ fn collect(
             continue;
         }
         if open.contains(&reference.name) {
-            return Err(Error::schema(format!("its reference to {} is cyclic", reference.name)));
+            return Err(Error::schema(format!(
+                "its reference to {} is cyclic",
+                reference.name
+            )));
         }
         if found.len() + open.len() >= MAX_REFERENCES {
-            return Err(Error::schema(format!("it uses more than {MAX_REFERENCES} other schemas")));
+            return Err(Error::schema(format!(
+                "it uses more than {MAX_REFERENCES} other schemas"
+            )));
         }
         // A reference that is missing is a fault of the schema, not of a record that names it.
         let used = match registry.version(&reference.subject, reference.version) {

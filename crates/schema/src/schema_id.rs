@@ -18,7 +18,15 @@ pub struct Guid(pub [u8; 16]);
 impl fmt::Display for Guid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hex = format!("{:032x}", u128::from_be_bytes(self.0));
-        write!(f, "{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
+        write!(
+            f,
+            "{}-{}-{}-{}-{}",
+            &hex[..8],
+            &hex[8..12],
+            &hex[12..16],
+            &hex[16..20],
+            &hex[20..]
+        )
     }
 }
 
@@ -26,7 +34,8 @@ impl FromStr for Guid {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let has_groups = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && !text.starts_with('+');
+        let has_groups =
+            text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && !text.starts_with('+');
         match u128::from_str_radix(&text.replace('-', ""), 16) {
             Ok(number) if has_groups => Ok(Self(number.to_be_bytes())),
             _ => Err(Error::Setting(format!(
@@ -49,8 +58,12 @@ impl SchemaId {
     /// Splits bytes into the name of a schema and what follows it. Returns `None` if they do not begin with one.
     pub fn split(bytes: &[u8]) -> Option<(Self, &[u8])> {
         match bytes.split_first()? {
-            (0, rest) => rest.split_first_chunk().map(|(id, rest)| (Self::Id(i32::from_be_bytes(*id)), rest)),
-            (1, rest) => rest.split_first_chunk().map(|(guid, rest)| (Self::Guid(Guid(*guid)), rest)),
+            (0, rest) => rest
+                .split_first_chunk()
+                .map(|(id, rest)| (Self::Id(i32::from_be_bytes(*id)), rest)),
+            (1, rest) => rest
+                .split_first_chunk()
+                .map(|(guid, rest)| (Self::Guid(Guid(*guid)), rest)),
             _ => None,
         }
     }
@@ -58,7 +71,9 @@ impl SchemaId {
     /// Like [`SchemaId::split`] for the value of a header, which must have one.
     pub(crate) fn split_header(header: &[u8]) -> Result<(Self, &[u8]), Error> {
         Self::split(header).ok_or_else(|| {
-            Error::data("the header with the schema id has neither an id nor a GUID (Unknown magic byte!)")
+            Error::data(
+                "the header with the schema id has neither an id nor a GUID (Unknown magic byte!)",
+            )
         })
     }
 

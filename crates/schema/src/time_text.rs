@@ -12,9 +12,15 @@ pub(crate) fn timestamp_text(seconds: i64, nanos: i64) -> Option<String> {
     if !TIMESTAMP_SECONDS.contains(&seconds) || !(0..=MAX_NANOS).contains(&nanos) {
         return None;
     }
-    let ((year, month, day), time) = (date_from_days(seconds.div_euclid(86_400)), seconds.rem_euclid(86_400));
+    let ((year, month, day), time) = (
+        date_from_days(seconds.div_euclid(86_400)),
+        seconds.rem_euclid(86_400),
+    );
     let (hour, minute, second) = (time / 3_600, time / 60 % 60, time % 60);
-    Some(format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{}Z", fraction_text(nanos)))
+    Some(format!(
+        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{}Z",
+        fraction_text(nanos)
+    ))
 }
 
 pub(crate) fn duration_text(seconds: i64, nanos: i64) -> Option<String> {
@@ -27,7 +33,10 @@ pub(crate) fn duration_text(seconds: i64, nanos: i64) -> Option<String> {
 
 /// Returns 0, 3, 6 or 9 digits.
 fn fraction_text(nanos: i64) -> String {
-    format!(".{nanos:09}").trim_end_matches("000").trim_end_matches('.').to_owned()
+    format!(".{nanos:09}")
+        .trim_end_matches("000")
+        .trim_end_matches('.')
+        .to_owned()
 }
 
 /// Reads RFC 3339, such as `2024-02-29T10:00:00.5+01:00`.
@@ -47,7 +56,8 @@ pub(crate) fn timestamp(text: &str) -> Option<(i64, i64)> {
     let ([year, month, day], [hour, minute, second]) = (numbers(date, '-')?, numbers(time, ':')?);
     let days = days_from_date(year, month, day);
     let seconds = days * 86_400 + hour * 3_600 + minute * 60 + second - offset;
-    let is_valid = date_from_days(days) == (year, month, day) && hour < 24 && minute < 60 && second < 60;
+    let is_valid =
+        date_from_days(days) == (year, month, day) && hour < 24 && minute < 60 && second < 60;
     (is_valid && TIMESTAMP_SECONDS.contains(&seconds)).then_some((seconds, nanos))
 }
 
@@ -55,19 +65,29 @@ pub(crate) fn timestamp(text: &str) -> Option<(i64, i64)> {
 pub(crate) fn duration(text: &str) -> Option<(i64, i64)> {
     let (sign, text) = text.strip_prefix('-').map_or((1, text), |text| (-1, text));
     let (seconds, nanos) = split_fraction(text.strip_suffix('s')?)?;
-    digits(seconds).filter(|seconds| DURATION_SECONDS.contains(seconds)).map(|it| (sign * it, sign * nanos))
+    digits(seconds)
+        .filter(|seconds| DURATION_SECONDS.contains(seconds))
+        .map(|it| (sign * it, sign * nanos))
 }
 
 fn split_fraction(text: &str) -> Option<(&str, i64)> {
-    let Some((whole, fraction)) = text.split_once('.') else { return Some((text, 0)) };
-    (1..=9).contains(&fraction.len()).then_some((whole, digits(&format!("{fraction:0<9}"))?))
+    let Some((whole, fraction)) = text.split_once('.') else {
+        return Some((text, 0));
+    };
+    (1..=9)
+        .contains(&fraction.len())
+        .then_some((whole, digits(&format!("{fraction:0<9}"))?))
 }
 
 fn numbers<const N: usize>(text: &str, separator: char) -> Option<[i64; N]> {
-    let parts = text.split(separator).map(|part| digits(part).filter(|number| *number < 10_000));
+    let parts = text
+        .split(separator)
+        .map(|part| digits(part).filter(|number| *number < 10_000));
     parts.collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
 fn digits(text: &str) -> Option<i64> {
-    text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
+    text.parse()
+        .ok()
+        .filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }

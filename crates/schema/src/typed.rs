@@ -40,24 +40,35 @@ pub fn from_value<T: DeserializeOwned>(
     writer: &Schema,
     reader: Option<&Schema>,
 ) -> Result<T, Error> {
-    T::deserialize(de::Deserializer { value, writer, reader })
+    T::deserialize(de::Deserializer {
+        value,
+        writer,
+        reader,
+    })
 }
 
 /// Whether the schema is a struct that stands for a union or a `oneof`.
 fn is_union(schema: &Schema) -> bool {
-    schema.name().is_some_and(|name| name == avro::UNION || name.starts_with(protobuf::UNION))
+    schema
+        .name()
+        .is_some_and(|name| name == avro::UNION || name.starts_with(protobuf::UNION))
 }
 
 /// The name of a field in its own format. Kafka Connect puts a number behind the name of a `oneof`.
 fn field_name(field: &Field) -> &str {
-    let oneof = field.schema.name().and_then(|name| name.strip_prefix(protobuf::UNION)?.strip_prefix('.'));
+    let oneof = field
+        .schema
+        .name()
+        .and_then(|name| name.strip_prefix(protobuf::UNION)?.strip_prefix('.'));
     oneof.unwrap_or(&field.name)
 }
 
 /// Whether a variant stands for a member of a union, such as `CreditCard` for `credit_card`.
 fn names_member(variant: &str, member: &str) -> bool {
     fn letters(name: &str) -> impl Iterator<Item = u8> {
-        name.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
+        name.bytes()
+            .filter(|byte| *byte != b'_')
+            .map(|byte| byte.to_ascii_lowercase())
     }
     letters(variant).eq(letters(member))
 }

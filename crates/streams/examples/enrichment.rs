@@ -58,6 +58,8 @@ pub fn topology() -> Result<Topology, Error> {
 async fn main() -> anyhow::Result<()> {
     let address = std::env::var("BOOTSTRAP").unwrap_or("localhost:9092".to_owned());
     let application = Application::start(&topology()?, Config::new("enrichment", address)?).await?;
-    application.run_until(mainstem_streams::shutdown_signal()).await?;
+    application
+        .run_until(mainstem_streams::shutdown_signal())
+        .await?;
     Ok(())
 }

@@ -56,13 +56,21 @@ async fn main() -> anyhow::Result<()> {
     let options = Options::parse();
     if let (Some(id), Some(folder)) = (&options.second, &options.folder) {
         // Its input ends when the first process does.
-        let orphaned = tokio::task::spawn_blocking(|| std::io::stdin().read_to_end(&mut Vec::new()));
-        return Ok(start(&options, id, folder).await?.run_until(orphaned).await?);
+        let orphaned =
+            tokio::task::spawn_blocking(|| std::io::stdin().read_to_end(&mut Vec::new()));
+        return Ok(start(&options, id, folder)
+            .await?
+            .run_until(orphaned)
+            .await?);
     }
     let id = format!("failover-{}", std::process::id());
     let cluster = Cluster::connect(&options.bootstrap_server).await?;
     let admin = Admin::new(&cluster);
-    let topic = NewTopic { name: id.clone(), partitions: Some(PARTITIONS), ..NewTopic::default() };
+    let topic = NewTopic {
+        name: id.clone(),
+        partitions: Some(PARTITIONS),
+        ..NewTopic::default()
+    };
     admin.create_topic(&topic, CreateOptions::default()).await?;
     let measured = measure(&options, &cluster, &id).await;
     for topic in [format!("{id}-rows-changelog"), id] {
@@ -110,14 +118,21 @@ async fn measure(options: &Options, cluster: &Cluster, id: &str) -> anyhow::Resu
 
     let store = first.store("rows", Str, Raw)?;
     let is_elsewhere = |key: &String| matches!(store.get(key), Err(Error::Elsewhere { .. }));
-    let key = (0..rows).rev().map(key).find(is_elsewhere).context("the second process has no row")?;
+    let key = (0..rows)
+        .rev()
+        .map(key)
+        .find(is_elsewhere)
+        .context("the second process has no row")?;
     second.kill()?;
     let killed = Instant::now();
     second.wait()?;
     while is_elsewhere(&key) {
         sleep(Duration::from_millis(5)).await;
     }
-    let (took, session) = (killed.elapsed().as_secs_f64(), options.session_timeout as f64 / 1000.0);
+    let (took, session) = (
+        killed.elapsed().as_secs_f64(),
+        options.session_timeout as f64 / 1000.0,
+    );
     ensure!(store.get(&key)?.is_some(), "the row `{key}` is lost");
     println!(
         "{} MiB, {} standbys: answered {took:.2} s after the kill, {:.2} s after the session timeout",
@@ -138,12 +153,19 @@ async fn fill(cluster: &Cluster, topic: &str, rows: usize) -> anyhow::Result<()>
     for row in 0..rows {
         // Values that cannot be compressed, so that the state has its full size on disk.
         let word = |_| {
-            noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            noise = noise
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
             noise.to_le_bytes()
         };
         let value: Bytes = (0..VALUE_BYTES / 8).flat_map(word).collect();
         producer
-            .send(Record { topic, key: Some(key(row).as_bytes()), value: Some(&value), ..Record::default() })
+            .send(Record {
+                topic,
+                key: Some(key(row).as_bytes()),
+                value: Some(&value),
+                ..Record::default()
+            })
             .await?;
     }
     Ok(producer.flush().await?)
@@ -154,12 +176,18 @@ async fn wait_for_changelog(cluster: &Cluster, id: &str, rows: usize) -> anyhow:
         TopicPartition,
         client::admin::{IsolationLevel, OffsetSpec},
     };
-    let end =
-        |partition| (TopicPartition::new(format!("{id}-rows-changelog"), partition), OffsetSpec::Latest);
+    let end = |partition| {
+        (
+            TopicPartition::new(format!("{id}-rows-changelog"), partition),
+            OffsetSpec::Latest,
+        )
+    };
     let ends = (0..PARTITIONS).map(end).collect();
     loop {
-        let listed: Vec<_> =
-            Admin::new(cluster).list_offsets(&ends, IsolationLevel::ReadUncommitted).await.all()?;
+        let listed: Vec<_> = Admin::new(cluster)
+            .list_offsets(&ends, IsolationLevel::ReadUncommitted)
+            .await
+            .all()?;
         if listed.iter().filter_map(|(_, end)| end.offset).sum::<i64>() >= i64::try_from(rows)? {
             return Ok(());
         }

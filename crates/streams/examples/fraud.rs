@@ -36,16 +36,30 @@ pub fn topology() -> Result<Topology, Error> {
     let builder = StreamsBuilder::new();
     builder
         .stream("payments", Consumed::with(Raw, Json::<Payment>::new()))
-        .group_by(|_, payment| payment.card.clone(), Grouped::with(Str, Json::new()).name("by-card"))
+        .group_by(
+            |_, payment| payment.card.clone(),
+            Grouped::with(Str, Json::new()).name("by-card"),
+        )
         // Ten minutes, of which a new window begins every minute.
         .windowed_by(Hopping::of(MINUTE * 10, MINUTE).grace(MINUTE))
-        .aggregate(|| 0, |_, payment, sum| sum + payment.cents, Materialized::named("sums").values(I64))
+        .aggregate(
+            || 0,
+            |_, payment, sum| sum + payment.cents,
+            Materialized::named("sums").values(I64),
+        )
         .to_stream()
         .filter(|_, sum| *sum > LIMIT_CENTS)
         .flat_map(|windowed, cents| {
             windowed.map(|windowed| {
                 let window = windowed.window;
-                (windowed.key.clone(), Alert { cents: *cents, from: window.start, to: window.end })
+                (
+                    windowed.key.clone(),
+                    Alert {
+                        cents: *cents,
+                        from: window.start,
+                        to: window.end,
+                    },
+                )
             })
         })
         .to("alerts", Produced::with(Str, Json::new()));
@@ -56,6 +70,8 @@ pub fn topology() -> Result<Topology, Error> {
 async fn main() -> anyhow::Result<()> {
     let address = std::env::var("BOOTSTRAP").unwrap_or("localhost:9092".to_owned());
     let application = Application::start(&topology()?, Config::new("fraud", address)?).await?;
-    application.run_until(mainstem_streams::shutdown_signal()).await?;
+    application
+        .run_until(mainstem_streams::shutdown_signal())
+        .await?;
     Ok(())
 }

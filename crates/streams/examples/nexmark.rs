@@ -64,7 +64,11 @@ impl Serde<Bid> for BidSerde {
 
     fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Bid, SerdeError> {
         let mut bytes = bytes.clone();
-        Ok(Bid { bidder: bytes.try_get_i64()?, price: bytes.try_get_i64()?, text: bytes })
+        Ok(Bid {
+            bidder: bytes.try_get_i64()?,
+            price: bytes.try_get_i64()?,
+            text: bytes,
+        })
     }
 }
 
@@ -74,7 +78,9 @@ async fn main() -> Result<()> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
         ["generate", address, events] => generate(address, events.parse()?).await,
-        ["run", address, events, query, folder] => run(address, events.parse()?, query, folder).await,
+        ["run", address, events, query, folder] => {
+            run(address, events.parse()?, query, folder).await
+        }
         ["calls", address, events] => calls(address, events.parse()?).await,
         _ => bail!("see the first lines of this program for its arguments"),
     }
@@ -92,15 +98,33 @@ async fn generate(address: &str, events: u64) -> Result<()> {
         if number.is_multiple_of(BIDS) {
             let auction = newest.to_be_bytes();
             let (key, value) = (Some(&auction[..]), Some(&auction[..]));
-            producer.send(Record { topic: "auctions", key, value, timestamp, ..Record::default() }).await?;
+            producer
+                .send(Record {
+                    topic: "auctions",
+                    key,
+                    value,
+                    timestamp,
+                    ..Record::default()
+                })
+                .await?;
         }
-        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        random = random
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         let auction = (newest - (random >> 33) % OPEN).to_be_bytes();
         let mut value = [b'x'; 100];
         value[..8].copy_from_slice(&(random >> 40).to_be_bytes());
         value[8..16].copy_from_slice(&(random >> 50).to_be_bytes());
         let (key, value) = (Some(&auction[..]), Some(&value[..]));
-        producer.send(Record { topic: "bids", key, value, timestamp, ..Record::default() }).await?;
+        producer
+            .send(Record {
+                topic: "bids",
+                key,
+                value,
+                timestamp,
+                ..Record::default()
+            })
+            .await?;
     }
     Ok(producer.flush().await?)
 }
@@ -118,7 +142,8 @@ impl Meter {
     fn count(&self) {
         let seen = self.seen.fetch_add(1, Ordering::Relaxed) + 1;
         if seen == self.events / 5 {
-            self.began.store(processor_time().unwrap_or_default(), Ordering::Relaxed);
+            self.began
+                .store(processor_time().unwrap_or_default(), Ordering::Relaxed);
         }
         if seen == self.events {
             self.end.notify_one();
@@ -134,21 +159,39 @@ fn processor_time() -> Option<u64> {
 }
 
 async fn run(address: &str, events: u64, query: &str, folder: &str) -> Result<()> {
-    let meter =
-        Arc::new(Meter { events, seen: AtomicU64::new(0), began: AtomicU64::new(0), end: Notify::new() });
+    let meter = Arc::new(Meter {
+        events,
+        seen: AtomicU64::new(0),
+        began: AtomicU64::new(0),
+        end: Notify::new(),
+    });
     let state = State::new(Disk::open(folder, 64 << 20).map_err(mainstem_streams::Error::State)?);
-    let config = Config { state, ..Config::new(format!("rust-{query}-{}", std::process::id()), address)? };
+    let config = Config {
+        state,
+        ..Config::new(format!("rust-{query}-{}", std::process::id()), address)?
+    };
     let application = Application::start(&topology(query, &meter)?, config).await?;
     application.run_until(meter.end.notified()).await?;
-    let took = processor_time().context("no /proc/self/stat")? - meter.began.load(Ordering::Relaxed);
+    let took =
+        processor_time().context("no /proc/self/stat")? - meter.began.load(Ordering::Relaxed);
     let status = fs::read_to_string("/proc/self/status")?;
-    let memory = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM")?;
-    println!("{} {}", took as f64 / 100.0, memory.trim().trim_end_matches(" kB"));
+    let memory = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))
+        .context("no VmHWM")?;
+    println!(
+        "{} {}",
+        took as f64 / 100.0,
+        memory.trim().trim_end_matches(" kB")
+    );
     Ok(())
 }
 
 async fn calls(address: &str, events: u64) -> Result<()> {
-    let (marks, end) = (Arc::new([OnceLock::new(), OnceLock::new()]), Arc::new(Notify::new()));
+    let (marks, end) = (
+        Arc::new([OnceLock::new(), OnceLock::new()]),
+        Arc::new(Notify::new()),
+    );
     let (seen, times, ended) = (AtomicU64::new(0), Arc::clone(&marks), Arc::clone(&end));
     let builder = StreamsBuilder::new();
     builder
@@ -169,9 +212,18 @@ async fn calls(address: &str, events: u64) -> Result<()> {
         })
         .to("out", Produced::with(I64, I64));
     let config = Config::new(format!("rust-calls-{}", std::process::id()), address)?;
-    Application::start(&builder.build()?, config).await?.run_until(end.notified()).await?;
-    let (began, ended) = marks[0].get().zip(marks[1].get()).context("too few events")?;
-    println!("{:.0}", (events - events / 5) as f64 / ended.duration_since(*began).as_secs_f64());
+    Application::start(&builder.build()?, config)
+        .await?
+        .run_until(end.notified())
+        .await?;
+    let (began, ended) = marks[0]
+        .get()
+        .zip(marks[1].get())
+        .context("too few events")?;
+    println!(
+        "{:.0}",
+        (events - events / 5) as f64 / ended.duration_since(*began).as_secs_f64()
+    );
     Ok(())
 }
 
@@ -187,9 +239,15 @@ impl Processor<i64, Bid> for Raises {
         context: &mut ProcessorContext<'_, '_, i64, i64>,
         record: StreamRecord<i64, Bid>,
     ) -> Result<(), BoxError> {
-        let (Some(auction), Some(Bid { price, .. })) = (record.key, &record.value) else { return Ok(()) };
+        let (Some(auction), Some(Bid { price, .. })) = (record.key, &record.value) else {
+            return Ok(());
+        };
         let price = *price;
-        if self.0.get(context, &auction)?.is_some_and(|highest| highest >= price) {
+        if self
+            .0
+            .get(context, &auction)?
+            .is_some_and(|highest| highest >= price)
+        {
             return Ok(());
         }
         self.0.put(context, &auction, Some(&price))?;
@@ -200,18 +258,24 @@ impl Processor<i64, Bid> for Raises {
 fn topology(query: &str, meter: &Arc<Meter>) -> Result<Topology> {
     let builder = StreamsBuilder::new();
     let meter = Arc::clone(meter);
-    let bids = builder.stream("bids", Consumed::with(I64, BidSerde)).peek(move |_, _| meter.count());
+    let bids = builder
+        .stream("bids", Consumed::with(I64, BidSerde))
+        .peek(move |_, _| meter.count());
     let bids_out = || Produced::with(I64, BidSerde);
     let grouped = || bids.group_by_key(Grouped::with(I64, BidSerde));
     let numbers = |results: KStream<i64, i64>| results.to("out", Produced::with(I64, I64));
     match query {
         "pass" => bids.to("out", bids_out()),
         "convert" => {
-            let converted = bids.map_values(|_, bid| Bid { price: bid.price * 908 / 1000, ..bid.clone() });
+            let converted = bids.map_values(|_, bid| Bid {
+                price: bid.price * 908 / 1000,
+                ..bid.clone()
+            });
             converted.to("out", bids_out());
         }
         "filter" => {
-            bids.filter(|auction, _| auction.is_some_and(|auction| auction % 123 == 0)).to("out", bids_out());
+            bids.filter(|auction, _| auction.is_some_and(|auction| auction % 123 == 0))
+                .to("out", bids_out());
         }
         "highest" => numbers(
             grouped()

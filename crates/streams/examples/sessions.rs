@@ -27,7 +27,10 @@ pub fn topology() -> Result<Topology, Error> {
         .flat_map(|visit, clicks| {
             visit.map(|visit| {
                 let minutes = (visit.window.end - visit.window.start) / 60_000;
-                (visit.key.clone(), format!("{clicks} clicks in {minutes} minutes"))
+                (
+                    visit.key.clone(),
+                    format!("{clicks} clicks in {minutes} minutes"),
+                )
             })
         })
         .to("visits", Produced::with(Str, Str));
@@ -38,6 +41,8 @@ pub fn topology() -> Result<Topology, Error> {
 async fn main() -> anyhow::Result<()> {
     let address = std::env::var("BOOTSTRAP").unwrap_or("localhost:9092".to_owned());
     let application = Application::start(&topology()?, Config::new("visits", address)?).await?;
-    application.run_until(mainstem_streams::shutdown_signal()).await?;
+    application
+        .run_until(mainstem_streams::shutdown_signal())
+        .await?;
     Ok(())
 }

@@ -25,8 +25,8 @@ use axum::{
 use clap::Parser;
 use client::{Cluster, Producer, producer};
 use mainstem_streams::{
-    Application, Config, Error, Guarantee, Handle, Health, Host, QueryError, QueryStore, Settings, State,
-    StoreEntry, Topology,
+    Application, Config, Error, Guarantee, Handle, Health, Host, QueryError, QueryStore, Settings,
+    State, StoreEntry, Topology,
     prelude::*,
     serde::{I64, Str},
     shutdown_signal,
@@ -80,7 +80,11 @@ struct Balance {
 
 impl From<StoreEntry<String, i64>> for Balance {
     fn from(entry: StoreEntry<String, i64>) -> Self {
-        Self { account: entry.key, cents: entry.value, lag: entry.lag }
+        Self {
+            account: entry.key,
+            cents: entry.value,
+            lag: entry.lag,
+        }
     }
 }
 
@@ -97,11 +101,14 @@ type Response<T> = Result<T, (StatusCode, String)>;
 
 fn topology() -> Result<Topology, Error> {
     let builder = StreamsBuilder::new();
-    builder.stream(PAYMENTS, Consumed::with(Str, I64)).group_by_key(Grouped::with(Str, I64)).aggregate(
-        || 0,
-        |_, cents, balance: i64| balance.saturating_add(*cents),
-        Materialized::named("balances").values(I64),
-    );
+    builder
+        .stream(PAYMENTS, Consumed::with(Str, I64))
+        .group_by_key(Grouped::with(Str, I64))
+        .aggregate(
+            || 0,
+            |_, cents, balance: i64| balance.saturating_add(*cents),
+            Materialized::named("balances").values(I64),
+        );
     builder.build()
 }
 
@@ -114,9 +121,17 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     telemetry::start_logging(&telemetry::LogOptions::default())?;
     let listener = TcpListener::bind(options.listen).await?;
     let mut settings = Settings::new(Config {
-        guarantee: if options.exactly_once { Guarantee::ExactlyOnce } else { Guarantee::AtLeastOnce },
+        guarantee: if options.exactly_once {
+            Guarantee::ExactlyOnce
+        } else {
+            Guarantee::AtLeastOnce
+        },
         commit_interval: Some(Duration::from_millis(100)),
-        host: Some(options.advertise.unwrap_or(listener.local_addr()?.to_string().parse()?)),
+        host: Some(
+            options
+                .advertise
+                .unwrap_or(listener.local_addr()?.to_string().parse()?),
+        ),
         state: State::on_disk(options.state, 256 << 20)?,
         session_timeout: Duration::from_millis(options.session_timeout),
         ..Config::new("bank", &options.bootstrap_server)?
@@ -145,8 +160,8 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
 
     // The server ends after the instance, whether a signal has stopped that or it has failed.
     let instance = application.handle();
-    let server =
-        axum::serve(listener, router).with_graceful_shutdown(async move { drop(instance.wait().await) });
+    let server = axum::serve(listener, router)
+        .with_graceful_shutdown(async move { drop(instance.wait().await) });
     let (outcome, served) = tokio::join!(application.run_until(shutdown_signal()), server);
     served?;
     Ok(outcome?)
@@ -159,10 +174,20 @@ async fn pay(
     Json(cents): Json<i64>,
 ) -> Response<StatusCode> {
     let (key, value) = (account.as_bytes(), &cents.to_be_bytes());
-    let payment =
-        producer::Record { topic: PAYMENTS, key: Some(key), value: Some(value), ..Default::default() };
+    let payment = producer::Record {
+        topic: PAYMENTS,
+        key: Some(key),
+        value: Some(value),
+        ..Default::default()
+    };
     let unavailable = |error: client::Error| (StatusCode::SERVICE_UNAVAILABLE, error.to_string());
-    bank.producer.send(payment).await.map_err(unavailable)?.wait().await.map_err(unavailable)?;
+    bank.producer
+        .send(payment)
+        .await
+        .map_err(unavailable)?
+        .wait()
+        .await
+        .map_err(unavailable)?;
     Ok(StatusCode::ACCEPTED)
 }
 
@@ -171,23 +196,50 @@ async fn balance(
     Path(account): Path<String>,
     Query(read): Query<Read>,
 ) -> Response<Json<Balance>> {
-    match bank.balances(&read).key(&account).next().await.map_err(failed)? {
+    match bank
+        .balances(&read)
+        .key(&account)
+        .next()
+        .await
+        .map_err(failed)?
+    {
         Some(entry) => Ok(Json(entry.into())),
-        None => Err((StatusCode::NOT_FOUND, format!("there is no account `{account}`"))),
+        None => Err((
+            StatusCode::NOT_FOUND,
+            format!("there is no account `{account}`"),
+        )),
     }
 }
 
-async fn list(Service(bank): Service<Bank>, Query(read): Query<Read>) -> Response<Json<Vec<Balance>>> {
+async fn list(
+    Service(bank): Service<Bank>,
+    Query(read): Query<Read>,
+) -> Response<Json<Vec<Balance>>> {
     let limit = read.limit.unwrap_or(MAX_LIMIT).min(MAX_LIMIT);
-    let entries = bank.balances(&read).prefix(&read.prefix).take(limit).await.map_err(failed)?;
+    let entries = bank
+        .balances(&read)
+        .prefix(&read.prefix)
+        .take(limit)
+        .await
+        .map_err(failed)?;
     Ok(Json(entries.into_iter().map(Balance::from).collect()))
 }
 
 /// For a readiness probe. An instance that restores or rebalances still answers, with the help of the others.
 async fn health(Service(bank): Service<Bank>) -> (StatusCode, String) {
     let health = bank.instance.health();
-    let is_ready = matches!(health, Health::Running | Health::Restoring | Health::Rebalancing);
-    (if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, health.to_string())
+    let is_ready = matches!(
+        health,
+        Health::Running | Health::Restoring | Health::Rebalancing
+    );
+    (
+        if is_ready {
+            StatusCode::OK
+        } else {
+            StatusCode::SERVICE_UNAVAILABLE
+        },
+        health.to_string(),
+    )
 }
 
 async fn metrics(Service(bank): Service<Bank>) -> String {

@@ -43,7 +43,9 @@ pub fn topology(input: &str, output: &str) -> Result<Topology, Error> {
         .stream(input, Consumed::with(Raw, Str))
         .flat_map_values(|_, line| {
             let line = line.to_lowercase();
-            let words = line.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
+            let words = line
+                .split(|letter: char| !letter.is_alphanumeric())
+                .filter(|word| !word.is_empty());
             words.map(str::to_owned).collect::<Vec<_>>()
         })
         .group_by(|_, word| word.clone(), Grouped::with(Str, Str))
@@ -65,8 +67,14 @@ async fn main() -> anyhow::Result<()> {
     if let Some(folder) = options.state {
         config.state = State::on_disk(folder, 256 << 20)?;
     }
-    let application = Application::start(&topology(&options.input, &options.output)?, config).await?;
-    eprintln!("counting the words of `{}` into `{}`; Ctrl+C ends it", options.input, options.output);
-    application.run_until(mainstem_streams::shutdown_signal()).await?;
+    let application =
+        Application::start(&topology(&options.input, &options.output)?, config).await?;
+    eprintln!(
+        "counting the words of `{}` into `{}`; Ctrl+C ends it",
+        options.input, options.output
+    );
+    application
+        .run_until(mainstem_streams::shutdown_signal())
+        .await?;
     Ok(())
 }

@@ -90,9 +90,9 @@ pub use api::{
     driver::{TestDriver, TestInput, TestOutput},
     dsl::{
         Branches, CogroupWindowing, CogroupedSessions, CogroupedStream, CogroupedWindows, Consumed,
-        GlobalTable, Grouped, GroupedStream, GroupedTable, Joined, KStream, KTable, Materialized, Produced,
-        RecordContext, Repartitioned, SessionStream, StreamJoined, StreamsBuilder, Suppressed,
-        WindowedStream, Windowing,
+        GlobalTable, Grouped, GroupedStream, GroupedTable, Joined, KStream, KTable, Materialized,
+        Produced, RecordContext, Repartitioned, SessionStream, StreamJoined, StreamsBuilder,
+        Suppressed, WindowedStream, Windowing,
     },
 };
 pub use bytes::Bytes;
@@ -110,11 +110,15 @@ pub use model::{
     drops::DropReason,
     error::{BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, FailedResult},
     ids::{Host, InvalidHost, TaskId},
-    record::{Change, Datum, Header, Headers, InputRecord, OutputRecord, Partitioning, Record, StreamRecord},
+    record::{
+        Change, Datum, Header, Headers, InputRecord, OutputRecord, Partitioning, Record,
+        StreamRecord,
+    },
     serde,
     watermark::{TaskWatermark, Watermark},
     windows::{
-        Hopping, JoinWindows, SessionWindows, SlidingWindows, TimeWindows, Tumbling, Window, Windowed,
+        Hopping, JoinWindows, SessionWindows, SlidingWindows, TimeWindows, Tumbling, Window,
+        Windowed,
     },
 };
 pub use operators::{

@@ -22,7 +22,7 @@ mod thread;
 pub use application::Application;
 pub use handle::Handle;
 pub use queries::{
-    KeyLocation, LocalStore, PageFuture, PageTransport, Queries, QueryError, QueryServer, QueryStore, Scan,
-    StoreEntry, StoreType,
+    KeyLocation, LocalStore, PageFuture, PageTransport, Queries, QueryError, QueryServer,
+    QueryStore, Scan, StoreEntry, StoreType,
 };
 pub use signal::shutdown_signal;

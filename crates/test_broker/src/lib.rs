@@ -67,14 +67,20 @@ impl TestBroker {
         let config = server_config(&directory.path().to_string_lossy(), settings)?;
         let (report, started) = mpsc::channel();
         let (stop, stopped) = oneshot::channel();
-        let thread = thread::Builder::new().name("test-broker".to_owned()).spawn(move || {
-            if let Err(error) = serve(config, &report, stopped) {
-                let _ = report.send(Err(error));
-            }
-        })?;
+        let thread = thread::Builder::new()
+            .name("test-broker".to_owned())
+            .spawn(move || {
+                if let Err(error) = serve(config, &report, stopped) {
+                    let _ = report.send(Err(error));
+                }
+            })?;
         let thread = BrokerThread(Some((stop, thread)));
         let bootstrap_servers = started.recv().map_err(io::Error::other)??;
-        Ok(Self { bootstrap_servers, _thread: thread, _directory: directory })
+        Ok(Self {
+            bootstrap_servers,
+            _thread: thread,
+            _directory: directory,
+        })
     }
 
     /// Returns the value for a client's `bootstrap.servers`: the address of the first listener.
@@ -84,8 +90,9 @@ impl TestBroker {
 }
 
 fn server_config(directory: &str, settings: &[(&str, &str)]) -> Result<ServerConfig, Error> {
-    let mut config =
-        ServerConfig::from_properties([&DEFAULTS[..], &[("log.dir", directory)], settings].concat())?;
+    let mut config = ServerConfig::from_properties(
+        [&DEFAULTS[..], &[("log.dir", directory)], settings].concat(),
+    )?;
     if let Some(unknown) = config.unknown.pop() {
         return Err(unknown.into());
     }
@@ -102,15 +109,21 @@ fn serve(
     report: &mpsc::Sender<Result<String, Error>>,
     stopped: oneshot::Receiver<()>,
 ) -> Result<(), Error> {
-    runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let broker = Broker::start(config).await?;
-        let address = broker.kafka_addresses().first().map(|(_, address)| address.to_string());
-        let _ = report.send(address.ok_or_else(|| StartError::NoListener.into()));
-        let _ = stopped.await;
-        // It does not matter whether the logs are closed in order, because they are deleted next.
-        let _ = broker.shutdown().await;
-        Ok(())
-    })
+    runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(async {
+            let broker = Broker::start(config).await?;
+            let address = broker
+                .kafka_addresses()
+                .first()
+                .map(|(_, address)| address.to_string());
+            let _ = report.send(address.ok_or_else(|| StartError::NoListener.into()));
+            let _ = stopped.await;
+            // It does not matter whether the logs are closed in order, because they are deleted next.
+            let _ = broker.shutdown().await;
+            Ok(())
+        })
 }
 
 /// Stops the broker when it is dropped, and waits for that.

@@ -10,14 +10,20 @@ async fn an_order_is_written() -> Result<(), Box<dyn std::error::Error>> {
     let broker = TestBroker::start()?;
     let cluster = Cluster::connect(broker.bootstrap_servers()).await?;
     let producer = Producer::new(&cluster, producer::Config::default());
-    let order = producer::Record { topic: "orders", value: Some(b"tea"), ..Default::default() };
+    let order = producer::Record {
+        topic: "orders",
+        value: Some(b"tea"),
+        ..Default::default()
+    };
     assert_eq!(producer.send(order).await?.wait().await?.partition, 0);
     Ok(())
 }
 
 #[test]
 fn the_manual_has_that_test() {
-    let (_, code) = include_str!("../../../docs/programs/testing.md").split_once("```rust\n").unwrap();
+    let (_, code) = include_str!("../../../docs/programs/testing.md")
+        .split_once("```rust\n")
+        .unwrap();
     assert!(include_str!("broker.rs").contains(code.split_once("```").unwrap().0));
 }
 
@@ -26,7 +32,10 @@ fn each_broker_runs_until_it_is_dropped() {
     let [first, second] = [(); 2].map(|()| TestBroker::start().unwrap());
     let mut connection = TcpStream::connect(first.bootstrap_servers()).unwrap();
     drop(first);
-    assert_eq!(std::io::Read::read(&mut connection, &mut [0]).unwrap_or(0), 0);
+    assert_eq!(
+        std::io::Read::read(&mut connection, &mut [0]).unwrap_or(0),
+        0
+    );
     TcpStream::connect(second.bootstrap_servers()).unwrap();
 }
 

@@ -29,7 +29,9 @@ pub(super) fn all(files: &[File]) -> BTreeMap<PathBuf, String> {
 
 fn index(files: &[File]) -> String {
     let mut page = Page::default();
-    page.line("// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.");
+    page.line(
+        "// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.",
+    );
     page.line("");
     page.line("mod api_keys;");
     page.line("pub mod layouts;");
@@ -39,8 +41,15 @@ fn index(files: &[File]) -> String {
     page.line("");
     page.line("pub use api_keys::ApiKey;");
     page.line("pub(crate) use api_keys::APIS;");
-    for file in files.iter().filter(|file| !file.apis.is_empty() && !file.messages.is_empty()) {
-        let names: Vec<&str> = file.messages.iter().map(|message| message.name.as_str()).collect();
+    for file in files
+        .iter()
+        .filter(|file| !file.apis.is_empty() && !file.messages.is_empty())
+    {
+        let names: Vec<&str> = file
+            .messages
+            .iter()
+            .map(|message| message.name.as_str())
+            .collect();
         page.line(format!("pub use {}::{{{}}};", file.name, names.join(", ")));
     }
     page.line("");
@@ -52,7 +61,11 @@ fn index(files: &[File]) -> String {
         page.depth += 1;
         for file in files {
             for message in &file.messages {
-                page.line(format!("$each!($crate::{}::{name}, \"{name}\");", file.name, name = message.name));
+                page.line(format!(
+                    "$each!($crate::{}::{name}, \"{name}\");",
+                    file.name,
+                    name = message.name
+                ));
             }
         }
         page.depth -= 1;
@@ -65,7 +78,9 @@ fn api_keys(files: &[File]) -> String {
     let mut apis: Vec<&Api> = files.iter().flat_map(|file| &file.apis).collect();
     apis.sort_by_key(|api| api.key);
     let mut page = Page::default();
-    page.line("// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.");
+    page.line(
+        "// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.",
+    );
     page.line("");
     page.line("use crate::api_key::Api;");
     page.line("");
@@ -83,10 +98,16 @@ fn api_keys(files: &[File]) -> String {
     page.depth += 1;
     for api in apis {
         let Some(Versions(first, last)) = api.versions else {
-            page.line(format!("Api::removed(ApiKey::{name}, \"{name}\"),", name = api.name));
+            page.line(format!(
+                "Api::removed(ApiKey::{name}, \"{name}\"),",
+                name = api.name
+            ));
             continue;
         };
-        let mut line = format!("Api::new(ApiKey::{name}, \"{name}\", {first}, {last})", name = api.name);
+        let mut line = format!(
+            "Api::new(ApiKey::{name}, \"{name}\", {first}, {last})",
+            name = api.name
+        );
         if let Some(flexible) = api.flexible {
             write!(line, ".flexible({flexible})").expect("writing to a string");
         }
@@ -115,8 +136,13 @@ fn module(file: &File) -> String {
         if !file.docs.is_empty() {
             page.line("//!");
         }
-        let Some(Versions(first, last)) = api.versions else { continue };
-        page.line(format!("//! API key {}, versions {first} to {last}.", api.key));
+        let Some(Versions(first, last)) = api.versions else {
+            continue;
+        };
+        page.line(format!(
+            "//! API key {}, versions {first} to {last}.",
+            api.key
+        ));
     }
     page.line("");
     let place = |message: &Message| match message.kind {
@@ -127,7 +153,11 @@ fn module(file: &File) -> String {
     for message in &file.messages {
         page.line(format!("pub use {}::{};", place(message), message.name));
     }
-    if file.messages.iter().any(|message| message.kind == Kind::Record) {
+    if file
+        .messages
+        .iter()
+        .any(|message| message.kind == Kind::Record)
+    {
         page.line("");
         records(&mut page, file);
     }
@@ -144,8 +174,14 @@ fn module(file: &File) -> String {
             page.line(format!("message!({}, {first}..={last});", message.name));
             match (message.kind, message.key) {
                 (Kind::Request, Some(_)) => {
-                    let name = message.name.strip_suffix("Request").expect("the parser named it");
-                    page.line(format!("request!({name}, {}, super::{name}Response);", message.name));
+                    let name = message
+                        .name
+                        .strip_suffix("Request")
+                        .expect("the parser named it");
+                    page.line(format!(
+                        "request!({name}, {}, super::{name}Response);",
+                        message.name
+                    ));
                 }
                 (Kind::Record | Kind::Key | Kind::Value, Some(key)) => {
                     page.line(format!("record!({}, {key});", message.name));
@@ -215,9 +251,9 @@ fn field_docs(field: &Field, outer: Versions) -> Vec<String> {
     match (available.is_empty(), field.docs.split_first()) {
         (true, _) => field.docs.clone(),
         (false, None) => vec![available],
-        (false, Some((first, rest))) => {
-            std::iter::once(format!("{available}: {first}")).chain(rest.iter().cloned()).collect()
-        }
+        (false, Some((first, rest))) => std::iter::once(format!("{available}: {first}"))
+            .chain(rest.iter().cloned())
+            .collect(),
     }
 }
 
@@ -231,7 +267,10 @@ fn availability(field: &Field, outer: Versions) -> String {
             () => format!("v{first}-v{last}"),
         });
     }
-    if let Some(nullable) = field.nullable.filter(|&nullable| nullable != field.versions) {
+    if let Some(nullable) = field
+        .nullable
+        .filter(|&nullable| nullable != field.versions)
+    {
         notes.push(format!("null from v{}", nullable.0));
     }
     notes.join(", ")

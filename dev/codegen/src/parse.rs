@@ -47,7 +47,11 @@ impl std::error::Error for ParseError {}
 
 /// `path` is only for errors; `name` is the file's name without folder and extension.
 pub(crate) fn parse(path: &str, name: &str, text: &str) -> Result<File, ParseError> {
-    let fail = |(line, problem): (usize, String)| ParseError { file: path.to_owned(), line, problem };
+    let fail = |(line, problem): (usize, String)| ParseError {
+        file: path.to_owned(),
+        line,
+        problem,
+    };
     let lines = lines(text).map_err(fail)?;
     file(name, &lines).map_err(fail)
 }
@@ -81,7 +85,12 @@ fn lines(text: &str) -> LineResult<Vec<Line<'_>>> {
         let words: Vec<&str> = code.split_whitespace().collect();
         if words.is_empty() {
             if comment.is_none() && !docs.is_empty() {
-                lines.push(Line { number, depth: 0, words, docs: std::mem::take(&mut docs) });
+                lines.push(Line {
+                    number,
+                    depth: 0,
+                    words,
+                    docs: std::mem::take(&mut docs),
+                });
             }
             continue;
         }
@@ -89,13 +98,21 @@ fn lines(text: &str) -> LineResult<Vec<Line<'_>>> {
         if indent % 2 != 0 || code[..indent].contains('\t') {
             return Err((number, "indent with two spaces a step".to_owned()));
         }
-        lines.push(Line { number, depth: indent / 2, words, docs: std::mem::take(&mut docs) });
+        lines.push(Line {
+            number,
+            depth: indent / 2,
+            words,
+            docs: std::mem::take(&mut docs),
+        });
     }
     Ok(lines)
 }
 
 fn file(name: &str, lines: &[Line<'_>]) -> LineResult<File> {
-    let mut file = File { name: name.to_owned(), ..File::default() };
+    let mut file = File {
+        name: name.to_owned(),
+        ..File::default()
+    };
     let mut rest = lines;
     while let Some((head, tail)) = rest.split_first() {
         let body_len = tail.iter().take_while(|line| line.depth > 0).count();
@@ -126,10 +143,15 @@ fn file(name: &str, lines: &[Line<'_>]) -> LineResult<File> {
         file.messages.push(fill(head_message, head, body)?);
     }
     for api in &file.apis {
-        let messages =
-            file.messages.iter().filter(|m| m.key == Some(api.key) && m.name.starts_with(&api.name));
+        let messages = file
+            .messages
+            .iter()
+            .filter(|m| m.key == Some(api.key) && m.name.starts_with(&api.name));
         if messages.count() != if api.versions.is_some() { 2 } else { 0 } {
-            return Err((1, format!("api {} needs one request and one response", api.name)));
+            return Err((
+                1,
+                format!("api {} needs one request and one response", api.name),
+            ));
         }
     }
     Ok(file)
@@ -161,14 +183,23 @@ fn api(head: &Line<'_>, words: &[&str]) -> LineResult<Api> {
         return head.fail(format!("`{key}` is not an api key"));
     };
     let name = (*name).to_owned();
-    let mut api = Api { key, name, versions: None, flexible: None, unstable: false, listeners: Vec::new() };
+    let mut api = Api {
+        key,
+        name,
+        versions: None,
+        flexible: None,
+        unstable: false,
+        listeners: Vec::new(),
+    };
     if rest == ["removed"] {
         return Ok(api);
     }
     let (versions, flexible, rest) = version_words(head, rest)?;
     (api.versions, api.flexible) = (Some(versions), flexible);
     match rest {
-        ["unstable", "on", listeners @ ..] => (api.unstable, api.listeners) = (true, owned(listeners)),
+        ["unstable", "on", listeners @ ..] => {
+            (api.unstable, api.listeners) = (true, owned(listeners))
+        }
         ["on", listeners @ ..] => api.listeners = owned(listeners),
         _ => return head.fail("expected `on LISTENER...`"),
     }
@@ -195,7 +226,14 @@ fn message(head: &Line<'_>, keyword: &str, words: &[&str]) -> LineResult<Message
     let (versions, flexible, []) = version_words(head, rest)? else {
         return head.fail("expected nothing after the versions");
     };
-    Ok(Message { kind, key, name: (*name).to_owned(), versions, flexible, structs: Vec::new() })
+    Ok(Message {
+        kind,
+        key,
+        name: (*name).to_owned(),
+        versions,
+        flexible,
+        structs: Vec::new(),
+    })
 }
 
 fn version_words<'w, 'a>(
@@ -244,7 +282,9 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
     draft(&mut drafts, &message.name, head, false, body, 1)?;
     for (i, draft) in drafts.iter().enumerate() {
         if drafts[..i].iter().any(|earlier| earlier.name == draft.name) {
-            return draft.line.fail(format!("struct {} is described twice", draft.name));
+            return draft
+                .line
+                .fail(format!("struct {} is described twice", draft.name));
         }
     }
     let position = |name: &str| drafts.iter().position(|draft| draft.name == name);
@@ -255,8 +295,12 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
     while let Some(i) = pending.pop() {
         let outer = ranges[i].expect("pending structs have a range");
         for (field, written, ..) in &drafts[i].fields {
-            let Base::Struct(name) = &field.base else { continue };
-            let used = written.and_then(|range| range.within(outer)).unwrap_or(outer);
+            let Base::Struct(name) = &field.base else {
+                continue;
+            };
+            let used = written
+                .and_then(|range| range.within(outer))
+                .unwrap_or(outer);
             let Some(at) = position(name) else { continue };
             let grown = ranges[at].map_or(used, |range| range.union(used));
             if ranges[at] != Some(grown) {
@@ -267,7 +311,9 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
     }
     for (i, range) in ranges.iter().enumerate() {
         let Some(range) = *range else {
-            return drafts[i].line.fail(format!("struct {} is not used", drafts[i].name));
+            return drafts[i]
+                .line
+                .fail(format!("struct {} is not used", drafts[i].name));
         };
         let mut fields: Vec<Field> = Vec::new();
         for (field, written, nullable, line) in &drafts[i].fields {
@@ -279,9 +325,13 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
             }
             field.versions = resolve(line, *written, range, message.versions, drafts[i].shared)?;
             field.nullable = match nullable {
-                Some(nullable) => {
-                    Some(resolve(line, Some(*nullable), field.versions, message.versions, true)?)
-                }
+                Some(nullable) => Some(resolve(
+                    line,
+                    Some(*nullable),
+                    field.versions,
+                    message.versions,
+                    true,
+                )?),
                 None => None,
             };
             if fields.iter().any(|earlier| earlier.name == field.name) {
@@ -300,7 +350,12 @@ fn fill(mut message: Message, head: &Line<'_>, body: &[Line<'_>]) -> LineResult<
             fields.push(field);
         }
         let Draft { name, docs, .. } = &drafts[i];
-        message.structs.push(Struct { name: name.clone(), versions: range, docs: docs.clone(), fields });
+        message.structs.push(Struct {
+            name: name.clone(),
+            versions: range,
+            docs: docs.clone(),
+            fields,
+        });
     }
     Ok(message)
 }
@@ -335,9 +390,19 @@ fn draft<'a>(
     body: &'a [Line<'a>],
     depth: usize,
 ) -> LineResult<()> {
-    let docs = if depth == 1 || shared { head.docs.clone() } else { Vec::new() };
+    let docs = if depth == 1 || shared {
+        head.docs.clone()
+    } else {
+        Vec::new()
+    };
     let at = drafts.len();
-    drafts.push(Draft { name: name.to_owned(), docs, line: head, shared, fields: Vec::new() });
+    drafts.push(Draft {
+        name: name.to_owned(),
+        docs,
+        line: head,
+        shared,
+        fields: Vec::new(),
+    });
     let mut rest = body;
     while let Some((line, tail)) = rest.split_first() {
         if line.depth != depth {
@@ -368,8 +433,12 @@ fn field(line: &Line<'_>) -> LineResult<(Field, Option<Versions>, Option<Version
     let [name, kind, rest @ ..] = &line.words[..] else {
         return line.fail("expected `NAME TYPE ...`");
     };
-    let (kind, everywhere) = kind.strip_suffix('?').map_or((*kind, false), |kind| (kind, true));
-    let (kind, array) = kind.strip_prefix("[]").map_or((kind, false), |kind| (kind, true));
+    let (kind, everywhere) = kind
+        .strip_suffix('?')
+        .map_or((*kind, false), |kind| (kind, true));
+    let (kind, array) = kind
+        .strip_prefix("[]")
+        .map_or((kind, false), |kind| (kind, true));
     let base = match kind {
         "bool" => Base::Bool,
         "int8" => Base::Int8,
@@ -389,7 +458,11 @@ fn field(line: &Line<'_>) -> LineResult<(Field, Option<Versions>, Option<Version
         Some(range) => (Some(range), &rest[1..]),
         None => (None, rest),
     };
-    let default = if base == Base::Records && !array { Initial::Null } else { Initial::Zero };
+    let default = if base == Base::Records && !array {
+        Initial::Null
+    } else {
+        Initial::Zero
+    };
     let mut nullable = everywhere.then_some(versions.unwrap_or(Versions(0, i16::MAX)));
     let mut field = Field {
         name: (*name).to_owned(),

@@ -79,7 +79,10 @@ impl Message {
 
     /// Returns the struct that a field of this message names as its type.
     pub fn find(&self, name: &str) -> &Struct {
-        self.structs.iter().find(|part| part.name == name).expect("the parser has looked up every name")
+        self.structs
+            .iter()
+            .find(|part| part.name == name)
+            .expect("the parser has looked up every name")
     }
 
     pub fn is_flexible(&self, version: i16) -> bool {

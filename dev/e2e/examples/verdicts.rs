@@ -37,9 +37,15 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let differences = compare(&cases, &ask(address, &cases));
-    differences.iter().for_each(|difference| println!("{difference}"));
+    differences
+        .iter()
+        .for_each(|difference| println!("{difference}"));
     println!("{} of {} verdicts differ", differences.len(), cases.len());
-    if differences.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if differences.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 fn random(first: &str, count: &str) -> Vec<Case> {
@@ -51,5 +57,14 @@ fn ask(address: &str, cases: &[Case]) -> Vec<Judged> {
     if address == "here" {
         return judge(TestBroker::start().connect(), cases);
     }
-    judge(Wire::to(address.to_socket_addrs().unwrap().next().expect("an address")), cases)
+    judge(
+        Wire::to(
+            address
+                .to_socket_addrs()
+                .unwrap()
+                .next()
+                .expect("an address"),
+        ),
+        cases,
+    )
 }

@@ -24,11 +24,17 @@ impl Secured {
     fn start(own: &[(&str, &str)]) -> Self {
         let [controller, tools] =
             [free_port(), free_port()].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-        let listeners =
-            format!("PLAINTEXT://127.0.0.1:0,USERS://127.0.0.1:0,CONTROLLER://{controller},TOOLS://{tools}");
-        let settings: Vec<_> =
-            settings().chain([("listeners", &*listeners)]).chain(own.iter().copied()).collect();
-        Self { broker: TestBroker::with(&settings), tools }
+        let listeners = format!(
+            "PLAINTEXT://127.0.0.1:0,USERS://127.0.0.1:0,CONTROLLER://{controller},TOOLS://{tools}"
+        );
+        let settings: Vec<_> = settings()
+            .chain([("listeners", &*listeners)])
+            .chain(own.iter().copied())
+            .collect();
+        Self {
+            broker: TestBroker::with(&settings),
+            tools,
+        }
     }
 
     fn users(&self) -> SocketAddr {
@@ -37,20 +43,38 @@ impl Secured {
 }
 
 fn settings<'a>() -> impl Iterator<Item = (&'a str, &'a str)> {
-    include_str!("acls/server.properties").lines().filter_map(|line| line.split_once('='))
+    include_str!("acls/server.properties")
+        .lines()
+        .filter_map(|line| line.split_once('='))
 }
 
 fn log_in(address: SocketAddr, user: &str) -> Wire {
     let mut wire = Wire::to(address);
-    assert_eq!(wire.ask(1, &SaslHandshakeRequest { mechanism: text("PLAIN") }).error_code, 0);
-    let response = wire.ask(2, &SaslAuthenticateRequest { auth_bytes: format!("\0{user}\0p").into() });
+    assert_eq!(
+        wire.ask(
+            1,
+            &SaslHandshakeRequest {
+                mechanism: text("PLAIN")
+            }
+        )
+        .error_code,
+        0
+    );
+    let response = wire.ask(
+        2,
+        &SaslAuthenticateRequest {
+            auth_bytes: format!("\0{user}\0p").into(),
+        },
+    );
     assert_eq!(response.error_code, 0, "{:?}", response.error_message);
     wire
 }
 
 /// Reads `ALLOW alice READ TOPIC orders`. A name that ends with `+` is a prefix.
 fn acl(line: &str) -> AclCreation {
-    let [permission, user, operation, resource_type, name] = line.split(' ').collect::<Vec<_>>()[..] else {
+    let [permission, user, operation, resource_type, name] =
+        line.split(' ').collect::<Vec<_>>()[..]
+    else {
         panic!("{line}")
     };
     AclCreation {
@@ -63,7 +87,11 @@ fn acl(line: &str) -> AclCreation {
         resource_pattern_type: if name.ends_with('+') { 4 } else { 3 },
         principal: text(&format!("User:{user}")),
         host: text("*"),
-        operation: Operation::VALUES.iter().find(|value| value.name() == operation).unwrap().to_wire(),
+        operation: Operation::VALUES
+            .iter()
+            .find(|value| value.name() == operation)
+            .unwrap()
+            .to_wire(),
         permission_type: Permission::VALUES
             .iter()
             .find(|value| value.name() == permission)
@@ -85,7 +113,11 @@ fn delete_acls(admin: &mut Wire, name: &str) -> usize {
     let filter = add(&mut request.filters);
     (filter.resource_type_filter, filter.resource_name_filter) = (2, Some(text(name)));
     (filter.principal_filter, filter.host_filter) = (None, None);
-    (filter.pattern_type_filter, filter.operation, filter.permission_type) = (1, 1, 1);
+    (
+        filter.pattern_type_filter,
+        filter.operation,
+        filter.permission_type,
+    ) = (1, 1, 1);
     admin.latest(&request).filter_results[0].matching_acls.len()
 }
 

@@ -17,7 +17,11 @@ const RULES: &str = include_str!("../../../packaging/prometheus-rules.yml");
 /// The expressions by the names of their alerts.
 fn documented() -> BTreeMap<&'static str, &'static str> {
     let (of_brokers, _) = RULES.split_once("- name: mainstem-platform").unwrap();
-    let values = |key: &'static str| of_brokers.lines().filter_map(move |line| line.trim().strip_prefix(key));
+    let values = |key: &'static str| {
+        of_brokers
+            .lines()
+            .filter_map(move |line| line.trim().strip_prefix(key))
+    };
     values("- alert: ").zip(values("expr: ")).collect()
 }
 
@@ -25,15 +29,28 @@ fn documented() -> BTreeMap<&'static str, &'static str> {
 fn scrape<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Scrape {
     let mut scrape = Scrape::new();
     for node in nodes {
-        let target = [("job", "mainstem".to_owned()), ("instance", node.address.to_string())];
-        let target: Labels = target.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-        let text = node.get("/metrics").map_or("up 0".to_owned(), |(_, text)| text + "up 1");
-        for (series, value) in
-            text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '))
+        let target = [
+            ("job", "mainstem".to_owned()),
+            ("instance", node.address.to_string()),
+        ];
+        let target: Labels = target
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value))
+            .collect();
+        let text = node
+            .get("/metrics")
+            .map_or("up 0".to_owned(), |(_, text)| text + "up 1");
+        for (series, value) in text
+            .lines()
+            .filter(|line| !line.starts_with('#'))
+            .filter_map(|line| line.rsplit_once(' '))
         {
             let (name, mut labels) = promql::series(series);
             labels.extend(target.clone());
-            scrape.entry(name.to_owned()).or_default().insert(labels, value.parse().unwrap());
+            scrape
+                .entry(name.to_owned())
+                .or_default()
+                .insert(labels, value.parse().unwrap());
         }
     }
     scrape
@@ -49,8 +66,13 @@ impl Alert {
     #[track_caller]
     fn silent<'a>(name: &'static str, nodes: impl IntoIterator<Item = &'a Node>) -> Self {
         let nodes = Vec::from_iter(nodes);
-        let alert = Self { name, earlier: scrape(nodes.clone()) };
-        eventually(&format!("{name} is silent"), || (!alert.fires(nodes.clone())).then_some(()));
+        let alert = Self {
+            name,
+            earlier: scrape(nodes.clone()),
+        };
+        eventually(&format!("{name} is silent"), || {
+            (!alert.fires(nodes.clone())).then_some(())
+        });
         alert
     }
 
@@ -61,7 +83,9 @@ impl Alert {
     #[track_caller]
     fn expect<'a>(&self, nodes: impl IntoIterator<Item = &'a Node>) {
         let nodes = Vec::from_iter(nodes);
-        eventually(&format!("{} fires", self.name), || self.fires(nodes.clone()).then_some(()));
+        eventually(&format!("{} fires", self.name), || {
+            self.fires(nodes.clone()).then_some(())
+        });
     }
 }
 
@@ -101,10 +125,14 @@ fn a_broker_is_lost() {
 fn the_controllers_lose_their_majority() {
     let mut nodes = cluster(3, 3, &[]);
     let alert = Alert::silent("MainstemNoLeadingController", nodes.values());
-    let leads =
-        |id: &i32| nodes[id].metric("kafka_controller_kafkacontroller_activecontrollercount") == Some(1.0);
+    let leads = |id: &i32| {
+        nodes[id].metric("kafka_controller_kafkacontroller_activecontrollercount") == Some(1.0)
+    };
     let leader = eventually("a controller leads", || (1..=3).find(leads));
-    nodes.iter_mut().filter(|(id, _)| **id != leader).for_each(|(_, node)| node.stop());
+    nodes
+        .iter_mut()
+        .filter(|(id, _)| **id != leader)
+        .for_each(|(_, node)| node.stop());
     alert.expect(nodes.values());
 }
 
@@ -156,14 +184,20 @@ fn a_group_works_on_old_records() {
                 ..Default::default()
             };
             let records = batch_of(BatchBuilder::new(Compression::None), &hours.map(record));
-            let produce = || nodes[&leader].connect().produce(topic, partition, records.clone()).error_code;
+            let produce = || {
+                nodes[&leader]
+                    .connect()
+                    .produce(topic, partition, records.clone())
+                    .error_code
+            };
             eventually("the records are written", || (produce() == 0).then_some(()));
         }
         for (group, offsets) in [("late", [1, 1]), ("half", [2, 3]), ("done", [3, 3])] {
             for (partition, offset) in (0..).zip(offsets) {
                 eventually("the offset is committed", || {
-                    let response =
-                        nodes[&1].connect().ask(7, &commit_request(group, topic, partition, offset));
+                    let response = nodes[&1]
+                        .connect()
+                        .ask(7, &commit_request(group, topic, partition, offset));
                     (response.topics[0].partitions[0].error_code == 0).then_some(())
                 });
             }
@@ -173,8 +207,11 @@ fn a_group_works_on_old_records() {
     // In the order of the groups' names.
     let hours = eventually("each group has a lag", || {
         let lags = scrape(nodes.values()).remove("mainstem_consumergroup_lag_seconds")?;
-        (lags.len() == 6)
-            .then(|| lags.into_values().map(|seconds| (seconds / 3600.0).round()).collect::<Vec<_>>())
+        (lags.len() == 6).then(|| {
+            lags.into_values()
+                .map(|seconds| (seconds / 3600.0).round())
+                .collect::<Vec<_>>()
+        })
     });
     assert_eq!(hours, [0.0, 0.0, 1.0, 1.0, 5.0, 5.0]);
 }
@@ -186,12 +223,23 @@ fn a_transaction_hangs() {
     node.create("t", &[&[1]], &[]);
     node.wait_until_writable("t");
     let alert = Alert::silent("MainstemTransactionHangs", [&node]);
-    let builder =
-        BatchBuilder::new(Compression::None).producer(base::ProducerId(7), base::ProducerEpoch(0), 0);
-    let record = NewRecord { timestamp: now_ms() - 3_600_000, value: Some(b"a"), ..Default::default() };
-    let mut request = testkit::produce_request("t", 0, batch_of(builder.transactional(), &[record]));
+    let builder = BatchBuilder::new(Compression::None).producer(
+        base::ProducerId(7),
+        base::ProducerEpoch(0),
+        0,
+    );
+    let record = NewRecord {
+        timestamp: now_ms() - 3_600_000,
+        value: Some(b"a"),
+        ..Default::default()
+    };
+    let mut request =
+        testkit::produce_request("t", 0, batch_of(builder.transactional(), &[record]));
     request.transactional_id = Some("lost".into());
-    assert_eq!(node.connect().ask(11, &request).responses[0].partition_responses[0].error_code, 0);
+    assert_eq!(
+        node.connect().ask(11, &request).responses[0].partition_responses[0].error_code,
+        0
+    );
     // A running broker goes by its own clock. After a start it has only the record's timestamp.
     node.stop();
     node.start();
@@ -203,11 +251,17 @@ fn a_disk_fills_up() {
     let node = Node::single(&[]);
     node.create("t", &[&[1]], &[]);
     node.wait_until_writable("t");
-    node.disk.limit_space(Some(node.disk.used_bytes() + node.disk.reserved_bytes() + (16 << 20)));
+    node.disk.limit_space(Some(
+        node.disk.used_bytes() + node.disk.reserved_bytes() + (16 << 20),
+    ));
     let alert = Alert::silent("MainstemDiskIsFillingUp", [&node]);
     let records = batch(&["x".repeat(200_000).as_str()]);
     while !alert.fires([&node]) {
-        assert_eq!(node.connect().produce("t", 0, records.clone()).error_code, 0, "the alert comes first");
+        assert_eq!(
+            node.connect().produce("t", 0, records.clone()).error_code,
+            0,
+            "the alert comes first"
+        );
     }
 }
 
@@ -216,10 +270,21 @@ fn a_disk_fails() {
     let node = Node::single(&[("log.dirs", "/data,/other")]);
     node.create("t", &[&[1]], &[]);
     node.wait_until_writable("t");
-    let alerts =
-        [Alert::silent("MainstemLogDirectoryOffline", [&node]), Alert::silent("MainstemDown", [&node])];
-    let (suffix, failure) = ("t-0/00000000000000000000.log", Failure::Error(io::ErrorKind::Other));
-    node.disk.inject(Fault { operation: Operation::Sync, suffix, skip: 0, times: 1, failure });
+    let alerts = [
+        Alert::silent("MainstemLogDirectoryOffline", [&node]),
+        Alert::silent("MainstemDown", [&node]),
+    ];
+    let (suffix, failure) = (
+        "t-0/00000000000000000000.log",
+        Failure::Error(io::ErrorKind::Other),
+    );
+    node.disk.inject(Fault {
+        operation: Operation::Sync,
+        suffix,
+        skip: 0,
+        times: 1,
+        failure,
+    });
     assert_eq!(node.produce("t", -1), ErrorCode::KAFKA_STORAGE_ERROR);
     alerts.iter().for_each(|alert| alert.expect([&node]));
 }
@@ -234,17 +299,27 @@ fn a_record_is_damaged() {
     }
     let alert = Alert::silent("MainstemRecordsAreDamaged", [&node]);
     node.damage_second_batch("t");
-    assert_eq!(ErrorCode(node.connect().fetch("t", 0, 1).error_code), ErrorCode::CORRUPT_MESSAGE);
+    assert_eq!(
+        ErrorCode(node.connect().fetch("t", 0, 1).error_code),
+        ErrorCode::CORRUPT_MESSAGE
+    );
     alert.expect([&node]);
 }
 
 /// Lets the next thread panic that uses the disk while the cleaner has a new segment open.
 fn break_cleaner(disk: MemoryFileSystem) {
     disk.clone().interrupt(0, move || {
-        let is_cleaning =
-            disk.files().iter().any(|(path, _)| path.extension().is_some_and(|end| end == "cleaned"));
-        let is_background = thread::current().name().is_some_and(|name| name.starts_with("tokio"));
-        assert!(!(is_cleaning && is_background) || thread::panicking(), "a planted fault of the cleaner");
+        let is_cleaning = disk
+            .files()
+            .iter()
+            .any(|(path, _)| path.extension().is_some_and(|end| end == "cleaned"));
+        let is_background = thread::current()
+            .name()
+            .is_some_and(|name| name.starts_with("tokio"));
+        assert!(
+            !(is_cleaning && is_background) || thread::panicking(),
+            "a planted fault of the cleaner"
+        );
         break_cleaner(disk);
     });
 }
@@ -263,9 +338,19 @@ fn the_cleaner_fails() {
     let mut wire = node.connect();
     eventually("the alert fires", || {
         break_cleaner(node.disk.clone());
-        let record = NewRecord { timestamp: now_ms(), key: Some(b"k"), value: Some(&[0; 500]), headers: &[] };
+        let record = NewRecord {
+            timestamp: now_ms(),
+            key: Some(b"k"),
+            value: Some(&[0; 500]),
+            headers: &[],
+        };
         assert_eq!(
-            wire.produce("t", 0, batch_of(BatchBuilder::new(Compression::None), &[record])).error_code,
+            wire.produce(
+                "t",
+                0,
+                batch_of(BatchBuilder::new(Compression::None), &[record])
+            )
+            .error_code,
             0
         );
         alert.fires([&node]).then_some(())
@@ -286,20 +371,26 @@ fn clients_hold_most_of_their_memory() {
         unfinished.push(wire);
         let expected = (unfinished.len() * 60_000) as f64;
         let used = || node.metric("mainstem_client_memory_used_bytes");
-        eventually("the memory is taken", || used().filter(|used| *used >= expected));
+        eventually("the memory is taken", || {
+            used().filter(|used| *used >= expected)
+        });
     }
 }
 
 #[test]
 fn the_bucket_of_backups_fails() {
     use host::files::FileSystem;
-    let node =
-        Node::single(&[("mainstem.backup.url", "file:///bucket"), ("mainstem.backup.interval.ms", "200")]);
+    let node = Node::single(&[
+        ("mainstem.backup.url", "file:///bucket"),
+        ("mainstem.backup.interval.ms", "200"),
+    ]);
     eventually("there is a restore point", || {
-        node.metric("mainstem_backup_points").filter(|points| *points > 0.0)
+        node.metric("mainstem_backup_points")
+            .filter(|points| *points > 0.0)
     });
     let damaged = Alert::silent("MainstemBackupIsDamaged", [&node]);
-    node.disk.plant("/bucket/backup/damaged/main/1-1", Vec::new());
+    node.disk
+        .plant("/bucket/backup/damaged/main/1-1", Vec::new());
     damaged.expect([&node]);
     let late = Alert::silent("MainstemBackupIsLate", [&node]);
     eventually("the alert fires", || {

@@ -43,7 +43,9 @@ const FIXED: usize = 32 << 10;
 
 /// One frame that asks, in one piece.
 fn frame<R: Request>(request: &R, version: i16) -> Vec<u8> {
-    protocol::encode_request(1, None, request, version).unwrap().concat()
+    protocol::encode_request(1, None, request, version)
+        .unwrap()
+        .concat()
 }
 
 /// The least that was allocated while a frame was sent and answered, over a few attempts, and the answer's length.
@@ -65,13 +67,18 @@ fn cost(socket: &mut TcpStream, frame: &[u8], room: &mut [u8]) -> (usize, usize)
 #[test]
 fn a_batch_is_not_copied_between_socket_and_log() {
     let broker = TestBroker::start();
-    broker.connect().create_with("t", 1, &[("mainstem.durability", "os")]);
+    broker
+        .connect()
+        .create_with("t", 1, &[("mainstem.durability", "os")]);
     let connect = || TcpStream::connect(broker.address()).unwrap();
     let (mut producer, mut consumer) = (connect(), connect());
     let mut room = vec![0; 4 << 20];
     for value_bytes in [40_000, 200_000, 1_000_000] {
         let value = vec![7; value_bytes];
-        let record = NewRecord { value: Some(&value), ..NewRecord::default() };
+        let record = NewRecord {
+            value: Some(&value),
+            ..NewRecord::default()
+        };
         let batch = batch_of(BatchBuilder::new(Compression::None), &[record]);
         let produce = frame(&produce_request("t", 0, batch), 9);
         // The frame's own buffer, and one of the same size for the frame that is expected next: a copy would be a third.
@@ -89,9 +96,15 @@ fn a_batch_is_not_copied_between_socket_and_log() {
         let fetch = frame(&fetch, 12);
 
         let (fetched, answer) = cost(&mut consumer, &fetch, &mut room);
-        assert!(answer > value_bytes, "the answer of {answer} bytes has the batch");
+        assert!(
+            answer > value_bytes,
+            "the answer of {answer} bytes has the batch"
+        );
         // A few read buffers, however long the batch is.
         let allowed = 4 * READ_BUFFER + FIXED;
-        assert!(fetched < allowed, "{fetched} bytes to fetch a batch of {value_bytes}, {allowed} allowed");
+        assert!(
+            fetched < allowed,
+            "{fetched} bytes to fetch a batch of {value_bytes}, {allowed} allowed"
+        );
     }
 }

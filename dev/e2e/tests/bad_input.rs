@@ -1,19 +1,26 @@
 //! Bytes that no client should send. The answer is Kafka's where Kafka has one, else the connection is closed; the
 //! broker goes on either way.
 use protocol::{
-    ApiKey, ErrorCode, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest, MetadataRequest,
-    ProduceRequest,
+    ApiKey, ErrorCode, FetchRequest, FindCoordinatorRequest, InitProducerIdRequest,
+    MetadataRequest, ProduceRequest,
 };
 use records::{BatchBuilder, Compression, HEADER_LEN, NewRecord};
 use std::{
     fs,
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use testkit::{TestBroker, Wire, batch, batch_of, fetch_request, filled, frame, produce_request, tampered};
+use testkit::{
+    TestBroker, Wire, batch, batch_of, fetch_request, filled, frame, produce_request, tampered,
+};
 
 /// A request with header v1, no client id, and this body.
 fn request(key: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
-    let head = [&(key as i16).to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7, 0xff, 0xff]].concat();
+    let head = [
+        &(key as i16).to_be_bytes()[..],
+        &version.to_be_bytes(),
+        &[0, 0, 0, 7, 0xff, 0xff],
+    ]
+    .concat();
     frame(&[&head, body].concat())
 }
 
@@ -31,8 +38,16 @@ fn measuring() -> MutexGuard<'static, ()> {
 /// Resident memory of this process, which the broker shares.
 fn resident_bytes() -> usize {
     let status = fs::read_to_string("/proc/self/status").unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
-    line.split_whitespace().nth(1).unwrap().parse::<usize>().unwrap() << 10
+    let line = status
+        .lines()
+        .find(|line| line.starts_with("VmRSS:"))
+        .unwrap();
+    line.split_whitespace()
+        .nth(1)
+        .unwrap()
+        .parse::<usize>()
+        .unwrap()
+        << 10
 }
 
 #[track_caller]
@@ -55,30 +70,71 @@ fn counts_beyond_the_frame_close() {
     let huge_varint = [0xff, 0xff, 0xff, 0xff, 0x07];
     for (what, bytes) in [
         ("topics of Metadata", request(ApiKey::Metadata, 1, &huge)),
-        ("topics of Metadata, flexible", flexible(ApiKey::Metadata, 9, &huge_varint)),
-        ("topics of Fetch", request(ApiKey::Fetch, 4, &[&[0; 17][..], &huge].concat())),
-        ("a string", request(ApiKey::FindCoordinator, 0, &[0x7f, 0xff])),
-        ("a negative string", request(ApiKey::FindCoordinator, 0, &[0xff, 0xfe])),
-        ("a null where none may be", request(ApiKey::FindCoordinator, 0, &[0xff, 0xff])),
-        ("a negative array", request(ApiKey::DeleteGroups, 0, &(-2i32).to_be_bytes())),
+        (
+            "topics of Metadata, flexible",
+            flexible(ApiKey::Metadata, 9, &huge_varint),
+        ),
+        (
+            "topics of Fetch",
+            request(ApiKey::Fetch, 4, &[&[0; 17][..], &huge].concat()),
+        ),
+        (
+            "a string",
+            request(ApiKey::FindCoordinator, 0, &[0x7f, 0xff]),
+        ),
+        (
+            "a negative string",
+            request(ApiKey::FindCoordinator, 0, &[0xff, 0xfe]),
+        ),
+        (
+            "a null where none may be",
+            request(ApiKey::FindCoordinator, 0, &[0xff, 0xff]),
+        ),
+        (
+            "a negative array",
+            request(ApiKey::DeleteGroups, 0, &(-2i32).to_be_bytes()),
+        ),
         (
             "an array above the limit",
-            request(ApiKey::DeleteGroups, 0, &[&1_000_001i32.to_be_bytes()[..], &[0; 3_000_000]].concat()),
+            request(
+                ApiKey::DeleteGroups,
+                0,
+                &[&1_000_001i32.to_be_bytes()[..], &[0; 3_000_000]].concat(),
+            ),
         ),
-        ("tagged fields", flexible(ApiKey::ListGroups, 3, &huge_varint)),
+        (
+            "tagged fields",
+            flexible(ApiKey::ListGroups, 3, &huge_varint),
+        ),
         (
             "tagged fields above the limit",
-            flexible(ApiKey::ListGroups, 3, &[&[0xff, 0xff, 0x03][..], &[0; 300_000]].concat()),
+            flexible(
+                ApiKey::ListGroups,
+                3,
+                &[&[0xff, 0xff, 0x03][..], &[0; 300_000]].concat(),
+            ),
         ),
-        ("a tagged field that is too long", flexible(ApiKey::ListGroups, 3, &[1, 0, 0x7f])),
-        ("a varint without end", flexible(ApiKey::ListGroups, 3, &[0xff; 12])),
+        (
+            "a tagged field that is too long",
+            flexible(ApiKey::ListGroups, 3, &[1, 0, 0x7f]),
+        ),
+        (
+            "a varint without end",
+            flexible(ApiKey::ListGroups, 3, &[0xff; 12]),
+        ),
         (
             "records",
             request(
                 ApiKey::Produce,
                 3,
-                &[&[0xff, 0xff, 0, 1, 0, 0, 0, 9, 0, 0, 0, 1, 0, 1, b't', 0, 0, 0, 1, 0, 0, 0, 0][..], &huge]
-                    .concat(),
+                &[
+                    &[
+                        0xff, 0xff, 0, 1, 0, 0, 0, 9, 0, 0, 0, 1, 0, 1, b't', 0, 0, 0, 1, 0, 0, 0,
+                        0,
+                    ][..],
+                    &huge,
+                ]
+                .concat(),
             ),
         ),
     ] {
@@ -94,13 +150,23 @@ fn text_in_another_encoding_is_answered() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     const LATIN_1: &[u8] = b"caf\xe9";
-    let head =
-        [&(ApiKey::FindCoordinator as i16).to_be_bytes()[..], &[0, 4, 0, 0, 0, 7, 0, 4], LATIN_1, &[0]];
+    let head = [
+        &(ApiKey::FindCoordinator as i16).to_be_bytes()[..],
+        &[0, 4, 0, 0, 0, 7, 0, 4],
+        LATIN_1,
+        &[0],
+    ];
     // A group, in a list of one.
     let body = [&[0, 2, 5][..], LATIN_1, &[0]];
     wire.send_bytes(&frame(&[head.concat(), body.concat()].concat()));
     let (_, answer) = wire.receive::<FindCoordinatorRequest>(4);
-    assert_eq!((answer.coordinators[0].error_code, &*answer.coordinators[0].key), (0, "caf\u{fffd}"));
+    assert_eq!(
+        (
+            answer.coordinators[0].error_code,
+            &*answer.coordinators[0].key
+        ),
+        (0, "caf\u{fffd}")
+    );
 }
 
 /// A producer that names its id names its epoch too, and the other way round: else INVALID_REQUEST.
@@ -121,7 +187,11 @@ fn a_producers_id_and_epoch_belong_together() {
             ..Default::default()
         };
         let answer = wire.latest(&request);
-        assert_eq!(ErrorCode(answer.error_code), code, "id {producer_id}, epoch {producer_epoch}");
+        assert_eq!(
+            ErrorCode(answer.error_code),
+            code,
+            "id {producer_id}, epoch {producer_epoch}"
+        );
     }
 }
 
@@ -130,7 +200,8 @@ fn a_producers_id_and_epoch_belong_together() {
 fn truncated_requests_close() {
     let broker = TestBroker::start();
     broker.connect().create("t", 1);
-    let segments = protocol::encode_request(1, None, &produce_request("t", 0, batch(&["x"])), 9).unwrap();
+    let segments =
+        protocol::encode_request(1, None, &produce_request("t", 0, batch(&["x"])), 9).unwrap();
     let whole = segments.concat();
     for length in (0..whole.len() - 4).step_by(7) {
         let mut wire = broker.connect();
@@ -148,7 +219,13 @@ fn clients_that_vanish_disturb_nobody() {
     wire.create("t", 1);
     for _ in 0..20 {
         let mut rude = broker.connect();
-        rude.send(12, &FetchRequest { max_wait_ms: 1000, ..fetch_request(&[("t", 0, 0)]) });
+        rude.send(
+            12,
+            &FetchRequest {
+                max_wait_ms: 1000,
+                ..fetch_request(&[("t", 0, 0)])
+            },
+        );
         drop(rude);
         let mut rude = broker.connect();
         rude.send_bytes(&[0, 0, 0, 99, 1, 2, 3]);
@@ -206,8 +283,9 @@ fn answers_that_nobody_reads_are_not_piled_up() {
     broker.restart();
     let (mut greedy, mut other) = (broker.connect(), broker.connect());
     let request = with_room(fetch_request(&[("t", 0, 0)]));
-    let at_once: Vec<_> =
-        (0..100).flat_map(|id| protocol::encode_request(id, None, &request, 12).unwrap()).collect();
+    let at_once: Vec<_> = (0..100)
+        .flat_map(|id| protocol::encode_request(id, None, &request, 12).unwrap())
+        .collect();
     let before = resident_bytes();
     greedy.send_bytes(&at_once.concat());
     other.expect_open();
@@ -235,13 +313,20 @@ fn connections_that_are_stuck_are_closed() {
     let settings = [("connections.max.idle.ms", "200"), ("max.connections", "1")];
     let broker = TestBroker::in_folder(broker.folder(), &settings).unwrap();
     let request = with_room(fetch_request(&[("t", 0, 0)]));
-    let at_once: Vec<_> =
-        (0..10).flat_map(|id| protocol::encode_request(id, None, &request, 12).unwrap()).collect();
+    let at_once: Vec<_> = (0..10)
+        .flat_map(|id| protocol::encode_request(id, None, &request, 12).unwrap())
+        .collect();
     let mut wire = broker.connect();
     wire.try_send_bytes(&at_once.concat());
     // There is no place for a second connection before the first, which reads nothing, has been closed.
     let mut second = broker.connect();
-    second.send(12, &FetchRequest { max_wait_ms: i32::MAX, ..fetch_request(&[("t", 0, 1)]) });
+    second.send(
+        12,
+        &FetchRequest {
+            max_wait_ms: i32::MAX,
+            ..fetch_request(&[("t", 0, 1)])
+        },
+    );
     second.expect_closed();
 }
 
@@ -268,16 +353,24 @@ fn unreadable_records_are_refused() {
     // Each has to look inside what the other's codec made.
     wire.create_with("gzip", 1, &[("compression.type", "gzip")]);
     wire.create_with("zstd", 1, &[("compression.type", "zstd")]);
-    for codec in
-        [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd, Compression::None]
-    {
+    for codec in [
+        Compression::Gzip,
+        Compression::Snappy,
+        Compression::Lz4,
+        Compression::Zstd,
+        Compression::None,
+    ] {
         let mut bytes = filled(BatchBuilder::new(codec), &["some", "values"]).to_vec();
         for byte in &mut bytes[HEADER_LEN..] {
             *byte ^= 0x55;
         }
         // The CRC is right for the garbage.
         let sent = tampered(&bytes.into(), |_| {});
-        let topic = if codec == Compression::Gzip { "zstd" } else { "gzip" };
+        let topic = if codec == Compression::Gzip {
+            "zstd"
+        } else {
+            "gzip"
+        };
         // What a codec cannot read has no code of its own in Kafka.
         let expected = match codec {
             Compression::None => ErrorCode::INVALID_RECORD,
@@ -301,13 +394,23 @@ fn decompression_bombs_are_refused() {
     let mut wire = broker.connect();
     wire.create_with("t", 1, &[("cleanup.policy", "compact")]);
     let large = vec![0; 200 << 20];
-    let record = NewRecord { timestamp: 1, key: Some(b"k"), value: Some(&large), headers: &[] };
+    let record = NewRecord {
+        timestamp: 1,
+        key: Some(b"k"),
+        value: Some(&large),
+        headers: &[],
+    };
     let bomb = batch_of(BatchBuilder::new(Compression::Zstd), &[record]);
     drop(large);
     assert!(bomb.len() < 100_000, "{}", bomb.len());
     let before = resident_bytes();
     let answer = wire.produce("t", 0, bomb);
-    assert_eq!(ErrorCode(answer.error_code), ErrorCode::INVALID_RECORD, "{:?}", answer.error_message);
+    assert_eq!(
+        ErrorCode(answer.error_code),
+        ErrorCode::INVALID_RECORD,
+        "{:?}",
+        answer.error_message
+    );
     let grown = resident_bytes().saturating_sub(before);
     assert!(grown < 180 << 20, "the process grew by {grown} bytes");
     assert_eq!(wire.read("t", 0, 0), []);
@@ -323,14 +426,21 @@ fn names_do_not_leave_the_folder() {
             name: Some(testkit::text(name)),
             ..Default::default()
         };
-        let metadata = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
+        let metadata = MetadataRequest {
+            topics: Some(vec![topic]),
+            ..Default::default()
+        };
         assert_eq!(
             ErrorCode(wire.latest(&metadata).topics[0].error_code),
             ErrorCode::INVALID_TOPIC_EXCEPTION,
             "{name:?}"
         );
         let code = wire.produce(name, 0, batch(&["x"])).error_code;
-        assert_eq!(ErrorCode(code), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "{name:?}");
+        assert_eq!(
+            ErrorCode(code),
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            "{name:?}"
+        );
         assert_eq!(
             ErrorCode(wire.fetch(name, 0, 0).error_code),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -346,7 +456,10 @@ fn absurd_numbers_are_answered() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     for timeout_ms in [-1, i32::MIN, i32::MAX] {
-        let request = ProduceRequest { timeout_ms, ..produce_request("t", 0, batch(&["x"])) };
+        let request = ProduceRequest {
+            timeout_ms,
+            ..produce_request("t", 0, batch(&["x"]))
+        };
         // Without time to wait for the disk nothing can be promised.
         let code = ErrorCode(wire.ask(9, &request).responses[0].partition_responses[0].error_code);
         assert!(
@@ -360,7 +473,10 @@ fn absurd_numbers_are_answered() {
             ..fetch_request(&[("t", 0, 0)])
         };
         request.topics[0].partitions[0].partition_max_bytes = timeout_ms;
-        assert_eq!(wire.ask(12, &request).responses[0].partitions[0].error_code, 0);
+        assert_eq!(
+            wire.ask(12, &request).responses[0].partitions[0].error_code,
+            0
+        );
     }
     for partition in [-1, i32::MIN, i32::MAX] {
         assert_eq!(wire.produce("t", partition, batch(&["x"])).error_code, 3);
@@ -377,7 +493,9 @@ fn noise_does_no_harm() {
         // SplitMix64.
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb).to_be_bytes()
+        (mixed ^ (mixed >> 27))
+            .wrapping_mul(0x94d0_49bb_1331_11eb)
+            .to_be_bytes()
     };
     for _ in 0..500 {
         let mut body: Vec<u8> = (0..8).flat_map(|_| random()).collect();

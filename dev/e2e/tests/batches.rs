@@ -28,7 +28,9 @@ fn what_is_accepted_can_be_read() {
     let broker = TestBroker::start();
     let cases: Vec<Case> = (1_000_000..1_000_300).map(Case::of_seed).collect();
     for (case, judged) in cases.iter().zip(judge(broker.connect(), &cases)) {
-        let Some(stored) = judged.stored else { continue };
+        let Some(stored) = judged.stored else {
+            continue;
+        };
         let batch = RecordBatch::parse(stored).unwrap();
         batch.verify_crc().unwrap();
         let records = batch.records(records::DEFAULT_INFLATED_LIMIT).unwrap();

@@ -48,7 +48,10 @@ fn record<'a>(key: Option<&'a str>, value: Option<&'a str>) -> NewRecord<'a> {
 /// Writes one record and returns its offset.
 #[track_caller]
 pub(crate) fn put(wire: &mut Wire, topic: &str, key: &str, value: Option<&str>) -> i64 {
-    let batch = batch_of(BatchBuilder::new(Compression::None), &[record(Some(key), value)]);
+    let batch = batch_of(
+        BatchBuilder::new(Compression::None),
+        &[record(Some(key), value)],
+    );
     let answer = wire.produce(topic, 0, batch);
     assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
     answer.base_offset
@@ -67,9 +70,20 @@ pub(crate) const BROKER: i8 = 4;
 
 #[track_caller]
 pub(crate) fn set(wire: &mut Wire, resource_type: i8, name: &str, (key, value): (&str, &str)) {
-    let config = AlterableConfig { name: text(key), config_operation: 0, value: Some(text(value)) };
-    let resource = AlterConfigsResource { resource_type, resource_name: text(name), configs: vec![config] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    let config = AlterableConfig {
+        name: text(key),
+        config_operation: 0,
+        value: Some(text(value)),
+    };
+    let resource = AlterConfigsResource {
+        resource_type,
+        resource_name: text(name),
+        configs: vec![config],
+    };
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![resource],
+        validate_only: false,
+    };
     assert_eq!(wire.latest(&request).responses[0].error_code, 0);
 }
 
@@ -78,8 +92,16 @@ pub(crate) fn set(wire: &mut Wire, resource_type: i8, name: &str, (key, value): 
 pub(crate) fn read(wire: &mut Wire, topic: &str, isolation_level: i8) -> Vec<Row> {
     let (mut rows, mut from) = (Vec::new(), 0);
     loop {
-        let request = FetchRequest { isolation_level, ..fetch_request(&[(topic, 0, from)]) };
-        let part = wire.ask(12, &request).responses.remove(0).partitions.remove(0);
+        let request = FetchRequest {
+            isolation_level,
+            ..fetch_request(&[(topic, 0, from)])
+        };
+        let part = wire
+            .ask(12, &request)
+            .responses
+            .remove(0)
+            .partitions
+            .remove(0);
         assert_eq!(part.error_code, 0);
         let mut aborted = part.aborted_transactions.unwrap_or_default();
         let mut skipped = HashSet::new();
@@ -87,7 +109,8 @@ pub(crate) fn read(wire: &mut Wire, topic: &str, isolation_level: i8) -> Vec<Row
         for batch in Batches::new(part.records.unwrap_or_default().into_bytes()) {
             let batch = batch.unwrap();
             batch.verify_crc().unwrap();
-            for begun in aborted.extract_if(.., |entry| entry.first_offset <= batch.last_offset().0) {
+            for begun in aborted.extract_if(.., |entry| entry.first_offset <= batch.last_offset().0)
+            {
                 skipped.insert(begun.producer_id);
             }
             assert!(batch.last_offset().0 >= from, "offsets go up");
@@ -126,7 +149,10 @@ fn rows_of(batch: &RecordBatch) -> Vec<Row> {
 }
 
 pub(crate) fn offsets_of(rows: &[Row], key: &str) -> Vec<i64> {
-    rows.iter().filter(|row| row.key.as_deref() == Some(key)).map(|row| row.offset).collect()
+    rows.iter()
+        .filter(|row| row.key.as_deref() == Some(key))
+        .map(|row| row.offset)
+        .collect()
 }
 
 /// Waits until a key has just one record left, and returns its offset.
@@ -154,7 +180,14 @@ fn producers_and_consumers_go_on() {
                 let key = format!("key {}", offset * 7 % KEYS);
                 let value = format!("{offset} {}", "x".repeat(100));
                 assert_eq!(put(&mut wire, "t", &key, Some(&value)), offset);
-                last.insert(key.clone(), Row { offset, key: Some(key), value: Some(value) });
+                last.insert(
+                    key.clone(),
+                    Row {
+                        offset,
+                        key: Some(key),
+                        value: Some(value),
+                    },
+                );
             }
         });
         // Without a time limit, because the producer waits for the disk with each record.
@@ -162,7 +195,13 @@ fn producers_and_consumers_go_on() {
         while !producer.is_finished() {
             for row in read(&mut consumer, "t", READ_UNCOMMITTED) {
                 // The value tells the offset.
-                assert!(row.value.as_ref().unwrap().starts_with(&format!("{} ", row.offset)), "{row:?}");
+                assert!(
+                    row.value
+                        .as_ref()
+                        .unwrap()
+                        .starts_with(&format!("{} ", row.offset)),
+                    "{row:?}"
+                );
             }
             thread::park_timeout(std::time::Duration::from_millis(2));
         }
@@ -185,7 +224,11 @@ fn deleted_keys_vanish() {
     let broker = TestBroker::with(&SETTINGS);
     let mut wire = broker.connect();
     for (topic, delete_retention) in [("soon", "0"), ("late", "86400000")] {
-        wire.create_with(topic, 1, &[&COMPACTED[..], &[("delete.retention.ms", delete_retention)]].concat());
+        wire.create_with(
+            topic,
+            1,
+            &[&COMPACTED[..], &[("delete.retention.ms", delete_retention)]].concat(),
+        );
         put(&mut wire, topic, "a", Some("1"));
         put(&mut wire, topic, "b", Some("1"));
         assert_eq!(put(&mut wire, topic, "a", None), 2);
@@ -193,7 +236,9 @@ fn deleted_keys_vanish() {
     eventually("the tombstone is gone", || {
         fill(&mut wire, "soon");
         fill(&mut wire, "late");
-        offsets_of(&read(&mut wire, "soon", READ_UNCOMMITTED), "a").is_empty().then_some(())
+        offsets_of(&read(&mut wire, "soon", READ_UNCOMMITTED), "a")
+            .is_empty()
+            .then_some(())
     });
     assert_eq!(only_offset(&mut wire, "late", "a"), 2);
     for topic in ["soon", "late"] {
@@ -208,7 +253,10 @@ fn the_policy_can_change() {
     let mut wire = broker.connect();
     let plain = [&COMPACTED[1..], &[("cleanup.policy", "delete")]].concat();
     wire.create_with("t", 1, &plain);
-    let keyless = batch_of(BatchBuilder::new(Compression::None), &[record(None, Some("no key"))]);
+    let keyless = batch_of(
+        BatchBuilder::new(Compression::None),
+        &[record(None, Some("no key"))],
+    );
     assert_eq!(wire.produce("t", 0, keyless).error_code, 0);
     put(&mut wire, "t", "a", Some("1"));
     put(&mut wire, "t", "a", Some("2"));
@@ -216,7 +264,11 @@ fn the_policy_can_change() {
     assert_eq!(read(&mut wire, "t", READ_UNCOMMITTED).len(), 33);
     set(&mut wire, TOPIC, "t", ("cleanup.policy", "compact"));
     assert_eq!(only_offset(&mut wire, "t", "a"), 2);
-    assert!(read(&mut wire, "t", READ_UNCOMMITTED).iter().all(|row| row.key.is_some()));
+    assert!(
+        read(&mut wire, "t", READ_UNCOMMITTED)
+            .iter()
+            .all(|row| row.key.is_some())
+    );
 
     set(&mut wire, TOPIC, "t", ("cleanup.policy", "delete"));
     let from = put(&mut wire, "t", "b", Some("1"));
@@ -228,7 +280,10 @@ fn the_policy_can_change() {
     put(&mut wire, "witness", "a", Some("2"));
     fill(&mut wire, "witness");
     assert_eq!(only_offset(&mut wire, "witness", "a"), 1);
-    assert_eq!(offsets_of(&read(&mut wire, "t", READ_UNCOMMITTED), "b"), [from, from + 1]);
+    assert_eq!(
+        offsets_of(&read(&mut wire, "t", READ_UNCOMMITTED), "b"),
+        [from, from + 1]
+    );
 }
 
 /// Replaced records stay for `min.compaction.lag.ms`, also after a restart.
@@ -237,16 +292,26 @@ fn nothing_is_compacted_too_early() {
     let mut broker = TestBroker::with(&SETTINGS);
     let mut wire = broker.connect();
     for (topic, lag) in [("now", "0"), ("later", "3600000")] {
-        wire.create_with(topic, 1, &[&COMPACTED[..], &[("min.compaction.lag.ms", lag)]].concat());
+        wire.create_with(
+            topic,
+            1,
+            &[&COMPACTED[..], &[("min.compaction.lag.ms", lag)]].concat(),
+        );
         put(&mut wire, topic, "a", Some("1"));
         put(&mut wire, topic, "a", Some("2"));
         fill(&mut wire, topic);
     }
     assert_eq!(only_offset(&mut wire, "now", "a"), 1);
-    assert_eq!(offsets_of(&read(&mut wire, "later", READ_UNCOMMITTED), "a"), [0, 1]);
+    assert_eq!(
+        offsets_of(&read(&mut wire, "later", READ_UNCOMMITTED), "a"),
+        [0, 1]
+    );
     broker.restart();
     let mut wire = broker.connect();
-    assert_eq!(offsets_of(&read(&mut wire, "later", READ_UNCOMMITTED), "a"), [0, 1]);
+    assert_eq!(
+        offsets_of(&read(&mut wire, "later", READ_UNCOMMITTED), "a"),
+        [0, 1]
+    );
     set(&mut wire, TOPIC, "later", ("min.compaction.lag.ms", "0"));
     assert_eq!(only_offset(&mut wire, "later", "a"), 1);
 }
@@ -263,7 +328,10 @@ fn the_speed_can_change() {
     fill(&mut wire, "t");
     broker.restart();
     let mut wire = broker.connect();
-    assert_eq!(offsets_of(&read(&mut wire, "t", READ_UNCOMMITTED), "a"), [0, 1]);
+    assert_eq!(
+        offsets_of(&read(&mut wire, "t", READ_UNCOMMITTED), "a"),
+        [0, 1]
+    );
     set(&mut wire, BROKER, "", (SPEED, "1000000000"));
     assert_eq!(only_offset(&mut wire, "t", "a"), 1);
 }
@@ -273,7 +341,11 @@ fn log_with_transactions() -> Vec<u8> {
     let (mut log, mut at) = (Vec::new(), 0);
     for round in 0..40 {
         for (producer, committed) in [(1, true), (2, false)] {
-            let value = format!("{} {}", if committed { "committed" } else { "aborted" }, "x".repeat(300));
+            let value = format!(
+                "{} {}",
+                if committed { "committed" } else { "aborted" },
+                "x".repeat(300)
+            );
             let builder = BatchBuilder::new(Compression::None)
                 .base_offset(Offset(at))
                 .partition_leader_epoch(LeaderEpoch(0))
@@ -285,9 +357,14 @@ fn log_with_transactions() -> Vec<u8> {
                 partition_leader_epoch: LeaderEpoch(0),
                 timestamp: now_ms(),
             };
-            let marker = EndTransactionMarker { committed, coordinator_epoch: 0 };
+            let marker = EndTransactionMarker {
+                committed,
+                coordinator_epoch: 0,
+            };
             let (producer, epoch) = (ProducerId(producer), ProducerEpoch(0));
-            log.extend_from_slice(&control::end_transaction(placement, producer, epoch, marker));
+            log.extend_from_slice(&control::end_transaction(
+                placement, producer, epoch, marker,
+            ));
             at += 2;
         }
     }
@@ -301,12 +378,22 @@ fn aborted_records_stay_hidden() {
     let topics: Vec<_> = (0..10).map(|number| format!("t{number}")).collect();
     let mut wire = broker.connect();
     for topic in &topics {
-        wire.create_with(topic, 1, &[&COMPACTED[..], &[("min.compaction.lag.ms", "3600000")]].concat());
+        wire.create_with(
+            topic,
+            1,
+            &[&COMPACTED[..], &[("min.compaction.lag.ms", "3600000")]].concat(),
+        );
     }
     broker.stop();
     let log = log_with_transactions();
     for topic in &topics {
-        fs::write(broker.data().join(format!("{topic}-0/00000000000000000000.log")), &log).unwrap();
+        fs::write(
+            broker
+                .data()
+                .join(format!("{topic}-0/00000000000000000000.log")),
+            &log,
+        )
+        .unwrap();
     }
     // As after a crash, so that the logs are read again.
     for name in [".kafka_cleanshutdown", "recovery-point-offset-checkpoint"] {
@@ -316,7 +403,10 @@ fn aborted_records_stay_hidden() {
     let mut wire = broker.connect();
     for topic in &topics {
         assert_eq!(read(&mut wire, topic, READ_UNCOMMITTED).len(), 80);
-        assert_eq!(offsets_of(&read(&mut wire, topic, READ_COMMITTED), "a").len(), 40);
+        assert_eq!(
+            offsets_of(&read(&mut wire, topic, READ_COMMITTED), "a").len(),
+            40
+        );
         fill(&mut wire, topic);
         set(&mut wire, TOPIC, topic, ("min.compaction.lag.ms", "0"));
         eventually("one committed record is left", || {

@@ -36,7 +36,12 @@ mod operation {
 }
 use operation::{APPEND, DELETE, SET, SUBTRACT};
 
-fn describe(wire: &mut Wire, resource_type: i8, name: &str, keys: Option<&[&str]>) -> DescribeConfigsResult {
+fn describe(
+    wire: &mut Wire,
+    resource_type: i8,
+    name: &str,
+    keys: Option<&[&str]>,
+) -> DescribeConfigsResult {
     let resource = DescribeConfigsResource {
         resource_type,
         resource_name: text(name),
@@ -50,9 +55,19 @@ fn describe(wire: &mut Wire, resource_type: i8, name: &str, keys: Option<&[&str]
     wire.latest(&request).results.remove(0)
 }
 
-fn entry(wire: &mut Wire, resource_type: i8, name: &str, key: &str) -> DescribeConfigsResourceResult {
+fn entry(
+    wire: &mut Wire,
+    resource_type: i8,
+    name: &str,
+    key: &str,
+) -> DescribeConfigsResourceResult {
     let mut found = describe(wire, resource_type, name, Some(&[key]));
-    assert_eq!((found.error_code, found.configs.len()), (0, 1), "{key}: {:?}", found.error_message);
+    assert_eq!(
+        (found.error_code, found.configs.len()),
+        (0, 1),
+        "{key}: {:?}",
+        found.error_message
+    );
     found.configs.remove(0)
 }
 
@@ -62,7 +77,11 @@ fn on_topic(wire: &mut Wire, key: &str) -> (String, i8) {
     (entry.value.unwrap().to_string(), entry.config_source)
 }
 
-fn alteration(resource_type: i8, name: &str, changes: &[(&str, i8, Option<&str>)]) -> AlterConfigsResource {
+fn alteration(
+    resource_type: i8,
+    name: &str,
+    changes: &[(&str, i8, Option<&str>)],
+) -> AlterConfigsResource {
     let config = |(key, config_operation, value): &(&str, i8, Option<&str>)| AlterableConfig {
         name: text(key),
         config_operation: *config_operation,
@@ -75,13 +94,29 @@ fn alteration(resource_type: i8, name: &str, changes: &[(&str, i8, Option<&str>)
     }
 }
 
-fn alter_all(wire: &mut Wire, resources: Vec<AlterConfigsResource>, validate_only: bool) -> Vec<ErrorCode> {
-    let answer = wire.latest(&IncrementalAlterConfigsRequest { resources, validate_only });
-    answer.responses.iter().map(|response| ErrorCode(response.error_code)).collect()
+fn alter_all(
+    wire: &mut Wire,
+    resources: Vec<AlterConfigsResource>,
+    validate_only: bool,
+) -> Vec<ErrorCode> {
+    let answer = wire.latest(&IncrementalAlterConfigsRequest {
+        resources,
+        validate_only,
+    });
+    answer
+        .responses
+        .iter()
+        .map(|response| ErrorCode(response.error_code))
+        .collect()
 }
 
 #[track_caller]
-fn alter(wire: &mut Wire, resource_type: i8, name: &str, changes: &[(&str, i8, Option<&str>)]) -> ErrorCode {
+fn alter(
+    wire: &mut Wire,
+    resource_type: i8,
+    name: &str,
+    changes: &[(&str, i8, Option<&str>)],
+) -> ErrorCode {
     alter_all(wire, vec![alteration(resource_type, name, changes)], false)[0]
 }
 
@@ -99,14 +134,29 @@ fn every_setting_is_described() {
     for (resource_type, name, at_least) in [(TOPIC, "t", 30), (BROKER, "1", 250), (GROUP, "g", 5)] {
         let described = describe(&mut wire, resource_type, name, None);
         assert_eq!(
-            (described.error_code, described.resource_type, &*described.resource_name),
+            (
+                described.error_code,
+                described.resource_type,
+                &*described.resource_name
+            ),
             (0, resource_type, name)
         );
-        assert!(described.configs.len() >= at_least, "type {resource_type}: {}", described.configs.len());
+        assert!(
+            described.configs.len() >= at_least,
+            "type {resource_type}: {}",
+            described.configs.len()
+        );
         for config in &described.configs {
             assert!((1..=9).contains(&config.config_type), "{}", config.name);
             assert!(config.config_source > 0, "{}", config.name);
-            assert!(config.documentation.as_ref().is_some_and(|text| text.len() > 10), "{}", config.name);
+            assert!(
+                config
+                    .documentation
+                    .as_ref()
+                    .is_some_and(|text| text.len() > 10),
+                "{}",
+                config.name
+            );
         }
     }
 }
@@ -116,14 +166,23 @@ fn every_setting_is_described() {
 fn keys_can_be_chosen() {
     let (_broker, mut wire) = start();
     let names = |result: DescribeConfigsResult| {
-        let mut names: Vec<_> = result.configs.iter().map(|config| config.name.to_string()).collect();
+        let mut names: Vec<_> = result
+            .configs
+            .iter()
+            .map(|config| config.name.to_string())
+            .collect();
         names.sort();
         names
     };
     let all = names(describe(&mut wire, TOPIC, "t", None));
     assert!(all.contains(&"retention.ms".to_owned()));
     assert_eq!(names(describe(&mut wire, TOPIC, "t", Some(&[]))), all);
-    let chosen = describe(&mut wire, TOPIC, "t", Some(&["retention.ms", "nonsense", "segment.bytes"]));
+    let chosen = describe(
+        &mut wire,
+        TOPIC,
+        "t",
+        Some(&["retention.ms", "nonsense", "segment.bytes"]),
+    );
     assert_eq!(names(chosen), ["retention.ms", "segment.bytes"]);
 }
 
@@ -136,13 +195,25 @@ fn descriptions_grow_with_the_request() {
         resource_name: text("t"),
         configuration_keys: Some(vec![text("segment.bytes")]),
     };
-    for (version, asked) in [(1, false), (1, true), (2, true), (3, false), (3, true), (4, true)] {
+    for (version, asked) in [
+        (1, false),
+        (1, true),
+        (2, true),
+        (3, false),
+        (3, true),
+        (4, true),
+    ] {
         let request = DescribeConfigsRequest {
             resources: vec![resource.clone()],
             include_synonyms: asked,
             include_documentation: asked && version >= 3,
         };
-        let config = wire.ask(version, &request).results.remove(0).configs.remove(0);
+        let config = wire
+            .ask(version, &request)
+            .results
+            .remove(0)
+            .configs
+            .remove(0);
         assert_eq!(!config.synonyms.is_empty(), asked, "version {version}");
         let is_explained = config.documentation.is_some_and(|text| !text.is_empty());
         assert_eq!(is_explained, asked && version >= 3, "version {version}");
@@ -153,21 +224,69 @@ fn descriptions_grow_with_the_request() {
 /// A value names its source, and its synonyms are the values that would hold without it, nearest first.
 #[test]
 fn values_name_their_sources() {
-    let broker = TestBroker::with(&[("log.retention.hours", "7"), ("log.retention.ms", "18000000")]);
+    let broker = TestBroker::with(&[
+        ("log.retention.hours", "7"),
+        ("log.retention.ms", "18000000"),
+    ]);
     let mut wire = broker.connect();
     wire.create("t", 1);
-    assert_eq!(on_topic(&mut wire, "retention.ms"), ("18000000".to_owned(), source::STATIC_BROKER));
-    assert_eq!(on_topic(&mut wire, "segment.bytes"), ("1073741824".to_owned(), source::DEFAULT));
-    assert_eq!(alter(&mut wire, BROKER, "", &[("log.retention.ms", SET, Some("2000"))]), ErrorCode::NONE);
-    assert_eq!(on_topic(&mut wire, "retention.ms"), ("2000".to_owned(), source::DYNAMIC_DEFAULT_BROKER));
-    assert_eq!(alter(&mut wire, BROKER, "1", &[("log.retention.ms", SET, Some("3000"))]), ErrorCode::NONE);
-    assert_eq!(on_topic(&mut wire, "retention.ms"), ("3000".to_owned(), source::DYNAMIC_BROKER));
-    assert_eq!(alter(&mut wire, TOPIC, "t", &[("retention.ms", SET, Some("1000"))]), ErrorCode::NONE);
-    assert_eq!(on_topic(&mut wire, "retention.ms"), ("1000".to_owned(), source::TOPIC));
+    assert_eq!(
+        on_topic(&mut wire, "retention.ms"),
+        ("18000000".to_owned(), source::STATIC_BROKER)
+    );
+    assert_eq!(
+        on_topic(&mut wire, "segment.bytes"),
+        ("1073741824".to_owned(), source::DEFAULT)
+    );
+    assert_eq!(
+        alter(
+            &mut wire,
+            BROKER,
+            "",
+            &[("log.retention.ms", SET, Some("2000"))]
+        ),
+        ErrorCode::NONE
+    );
+    assert_eq!(
+        on_topic(&mut wire, "retention.ms"),
+        ("2000".to_owned(), source::DYNAMIC_DEFAULT_BROKER)
+    );
+    assert_eq!(
+        alter(
+            &mut wire,
+            BROKER,
+            "1",
+            &[("log.retention.ms", SET, Some("3000"))]
+        ),
+        ErrorCode::NONE
+    );
+    assert_eq!(
+        on_topic(&mut wire, "retention.ms"),
+        ("3000".to_owned(), source::DYNAMIC_BROKER)
+    );
+    assert_eq!(
+        alter(
+            &mut wire,
+            TOPIC,
+            "t",
+            &[("retention.ms", SET, Some("1000"))]
+        ),
+        ErrorCode::NONE
+    );
+    assert_eq!(
+        on_topic(&mut wire, "retention.ms"),
+        ("1000".to_owned(), source::TOPIC)
+    );
     let synonyms = entry(&mut wire, TOPIC, "t", "retention.ms").synonyms;
     let listed: Vec<_> = synonyms
         .iter()
-        .map(|synonym| (&*synonym.name, synonym.value.as_deref().unwrap(), synonym.source))
+        .map(|synonym| {
+            (
+                &*synonym.name,
+                synonym.value.as_deref().unwrap(),
+                synonym.source,
+            )
+        })
         .collect();
     let first_three = [
         ("retention.ms", "1000", source::TOPIC),
@@ -175,8 +294,14 @@ fn values_name_their_sources() {
         ("log.retention.ms", "2000", source::DYNAMIC_DEFAULT_BROKER),
     ];
     assert_eq!(listed[..3], first_three);
-    assert!(listed.contains(&("log.retention.ms", "18000000", source::STATIC_BROKER)), "{listed:?}");
-    assert!(listed.contains(&("log.retention.hours", "7", source::STATIC_BROKER)), "{listed:?}");
+    assert!(
+        listed.contains(&("log.retention.ms", "18000000", source::STATIC_BROKER)),
+        "{listed:?}"
+    );
+    assert!(
+        listed.contains(&("log.retention.hours", "7", source::STATIC_BROKER)),
+        "{listed:?}"
+    );
 }
 
 /// The value of a secret is null, and it is marked as sensitive.
@@ -185,7 +310,13 @@ fn secrets_are_not_told() {
     let broker = TestBroker::with(&[("ssl.keystore.password", "hush")]);
     let secret = entry(&mut broker.connect(), BROKER, "1", "ssl.keystore.password");
     assert!(secret.is_sensitive && secret.value.is_none(), "{secret:?}");
-    assert!(secret.synonyms.iter().all(|synonym| synonym.value.is_none()), "{secret:?}");
+    assert!(
+        secret
+            .synonyms
+            .iter()
+            .all(|synonym| synonym.value.is_none()),
+        "{secret:?}"
+    );
 }
 
 /// What cannot be described has its error.
@@ -217,11 +348,33 @@ fn resources_that_cannot_be_described() {
 fn a_setting_is_set_and_removed() {
     let (_broker, mut wire) = start();
     let large = testkit::batch(&["x".repeat(2000).as_str()]);
-    assert_eq!(alter(&mut wire, TOPIC, "t", &[("max.message.bytes", SET, Some("1000"))]), ErrorCode::NONE);
-    assert_eq!(ErrorCode(wire.produce("t", 0, large.clone()).error_code), ErrorCode::MESSAGE_TOO_LARGE);
-    assert_eq!(alter(&mut wire, TOPIC, "t", &[("max.message.bytes", DELETE, None)]), ErrorCode::NONE);
+    assert_eq!(
+        alter(
+            &mut wire,
+            TOPIC,
+            "t",
+            &[("max.message.bytes", SET, Some("1000"))]
+        ),
+        ErrorCode::NONE
+    );
+    assert_eq!(
+        ErrorCode(wire.produce("t", 0, large.clone()).error_code),
+        ErrorCode::MESSAGE_TOO_LARGE
+    );
+    assert_eq!(
+        alter(
+            &mut wire,
+            TOPIC,
+            "t",
+            &[("max.message.bytes", DELETE, None)]
+        ),
+        ErrorCode::NONE
+    );
     assert_eq!(wire.produce("t", 0, large).error_code, 0);
-    assert_eq!(on_topic(&mut wire, "max.message.bytes"), ("1048588".to_owned(), source::DEFAULT));
+    assert_eq!(
+        on_topic(&mut wire, "max.message.bytes"),
+        ("1048588".to_owned(), source::DEFAULT)
+    );
 }
 
 /// Items are appended to a list and subtracted from it; a setting that is no list refuses both.
@@ -229,14 +382,27 @@ fn a_setting_is_set_and_removed() {
 fn lists_are_appended_to_and_subtracted_from() {
     let (_broker, mut wire) = start();
     let policy = |wire: &mut Wire, operation, value| {
-        assert_eq!(alter(wire, TOPIC, "t", &[("cleanup.policy", operation, Some(value))]), ErrorCode::NONE);
+        assert_eq!(
+            alter(
+                wire,
+                TOPIC,
+                "t",
+                &[("cleanup.policy", operation, Some(value))]
+            ),
+            ErrorCode::NONE
+        );
         on_topic(wire, "cleanup.policy").0
     };
     assert_eq!(policy(&mut wire, APPEND, "compact"), "delete,compact");
     assert_eq!(policy(&mut wire, APPEND, "compact"), "delete,compact");
     assert_eq!(policy(&mut wire, SUBTRACT, "delete"), "compact");
     for operation in [APPEND, SUBTRACT] {
-        let code = alter(&mut wire, TOPIC, "t", &[("retention.ms", operation, Some("1"))]);
+        let code = alter(
+            &mut wire,
+            TOPIC,
+            "t",
+            &[("retention.ms", operation, Some("1"))],
+        );
         assert_eq!(code, ErrorCode::INVALID_CONFIG);
     }
 }
@@ -251,7 +417,11 @@ fn a_doubled_element_counts_once() {
     for topic in ["t", "u"] {
         // A record without a key is refused where the newest of each key is kept.
         let refused = wire.produce(topic, 0, testkit::batch(&["x"]));
-        assert_eq!(ErrorCode(refused.error_code), ErrorCode::INVALID_RECORD, "{topic}");
+        assert_eq!(
+            ErrorCode(refused.error_code),
+            ErrorCode::INVALID_RECORD,
+            "{topic}"
+        );
     }
     drop(broker);
     let broker = TestBroker::with(&[("log.cleanup.policy", "delete,delete")]);
@@ -267,9 +437,17 @@ fn internal_topics_are_made_as_kafka_makes_them() {
         ("share.coordinator.state.topic.num.partitions", "5"),
     ]);
     let mut wire = broker.connect();
-    let named = |name: &&str| MetadataRequestTopic { name: Some(text(name)), ..Default::default() };
+    let named = |name: &&str| MetadataRequestTopic {
+        name: Some(text(name)),
+        ..Default::default()
+    };
     let looked_at = MetadataRequest {
-        topics: Some(["__transaction_state", "__share_group_state"].iter().map(named).collect()),
+        topics: Some(
+            ["__transaction_state", "__share_group_state"]
+                .iter()
+                .map(named)
+                .collect(),
+        ),
         allow_auto_topic_creation: true,
         ..Default::default()
     };
@@ -280,19 +458,46 @@ fn internal_topics_are_made_as_kafka_makes_them() {
         replication_factor: -1,
         ..CreatableTopic::default()
     };
-    let create = CreateTopicsRequest { topics: vec![created], timeout_ms: 30_000, ..Default::default() };
+    let create = CreateTopicsRequest {
+        topics: vec![created],
+        timeout_ms: 30_000,
+        ..Default::default()
+    };
     assert_eq!(wire.latest(&create).topics[0].error_code, 0);
     for (topic, partitions, settings) in [
-        ("__consumer_offsets", 3, ["cleanup.policy=compact", "retention.ms=604800000"]),
-        ("__transaction_state", 4, ["cleanup.policy=compact", "compression.type=uncompressed"]),
-        ("__share_group_state", 5, ["cleanup.policy=delete", "retention.ms=-1"]),
+        (
+            "__consumer_offsets",
+            3,
+            ["cleanup.policy=compact", "retention.ms=604800000"],
+        ),
+        (
+            "__transaction_state",
+            4,
+            ["cleanup.policy=compact", "compression.type=uncompressed"],
+        ),
+        (
+            "__share_group_state",
+            5,
+            ["cleanup.policy=delete", "retention.ms=-1"],
+        ),
     ] {
-        let described = MetadataRequest { topics: Some(vec![named(&topic)]), ..Default::default() };
+        let described = MetadataRequest {
+            topics: Some(vec![named(&topic)]),
+            ..Default::default()
+        };
         let found = wire.latest(&described).topics.remove(0);
-        assert_eq!((found.error_code, found.partitions.len()), (0, partitions), "{topic}");
+        assert_eq!(
+            (found.error_code, found.partitions.len()),
+            (0, partitions),
+            "{topic}"
+        );
         for setting in settings {
             let (key, value) = setting.split_once('=').unwrap();
-            assert_eq!(entry(&mut wire, TOPIC, topic, key).value.as_deref(), Some(value), "{topic} {key}");
+            assert_eq!(
+                entry(&mut wire, TOPIC, topic, key).value.as_deref(),
+                Some(value),
+                "{topic} {key}"
+            );
         }
     }
 }
@@ -303,19 +508,67 @@ fn changes_that_are_refused() {
     let (_broker, mut wire) = start();
     let good = ("retention.ms", SET, Some("1000"));
     for (resource_type, name, bad, code) in [
-        (TOPIC, "t", ("segment.bytes", SET, Some("many")), ErrorCode::INVALID_CONFIG),
-        (TOPIC, "t", ("segment.bytes", SET, Some("-1")), ErrorCode::INVALID_CONFIG),
-        (TOPIC, "t", ("no.such.setting", SET, Some("1")), ErrorCode::INVALID_CONFIG),
-        (TOPIC, "t", ("retention.ms", SET, Some("2")), ErrorCode::INVALID_REQUEST),
-        (TOPIC, "t", ("segment.bytes", SET, None), ErrorCode::INVALID_REQUEST),
-        (TOPIC, "t", ("segment.bytes", 9, Some("1")), ErrorCode::INVALID_REQUEST),
+        (
+            TOPIC,
+            "t",
+            ("segment.bytes", SET, Some("many")),
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            TOPIC,
+            "t",
+            ("segment.bytes", SET, Some("-1")),
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            TOPIC,
+            "t",
+            ("no.such.setting", SET, Some("1")),
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            TOPIC,
+            "t",
+            ("retention.ms", SET, Some("2")),
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            TOPIC,
+            "t",
+            ("segment.bytes", SET, None),
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            TOPIC,
+            "t",
+            ("segment.bytes", 9, Some("1")),
+            ErrorCode::INVALID_REQUEST,
+        ),
         (TOPIC, "none", good, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-        (BROKER, "7", ("log.retention.ms", SET, Some("1")), ErrorCode::INVALID_REQUEST),
-        (BROKER, "1", ("log.dirs", SET, Some("/elsewhere")), ErrorCode::INVALID_REQUEST),
+        (
+            BROKER,
+            "7",
+            ("log.retention.ms", SET, Some("1")),
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            BROKER,
+            "1",
+            ("log.dirs", SET, Some("/elsewhere")),
+            ErrorCode::INVALID_REQUEST,
+        ),
         (77, "x", good, ErrorCode::INVALID_REQUEST),
     ] {
-        let changes = if name == "none" || resource_type != TOPIC { vec![bad] } else { vec![good, bad] };
-        assert_eq!(alter(&mut wire, resource_type, name, &changes), code, "{resource_type} {name} {bad:?}");
+        let changes = if name == "none" || resource_type != TOPIC {
+            vec![bad]
+        } else {
+            vec![good, bad]
+        };
+        assert_eq!(
+            alter(&mut wire, resource_type, name, &changes),
+            code,
+            "{resource_type} {name} {bad:?}"
+        );
     }
     assert_eq!(on_topic(&mut wire, "retention.ms").1, source::DEFAULT);
 }
@@ -326,8 +579,19 @@ fn a_resource_stands_once_in_a_request() {
     let (_broker, mut wire) = start();
     wire.create("u", 1);
     let change = |topic, value| alteration(TOPIC, topic, &[("retention.ms", SET, Some(value))]);
-    let codes = alter_all(&mut wire, vec![change("t", "1"), change("u", "2"), change("t", "3")], false);
-    assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
+    let codes = alter_all(
+        &mut wire,
+        vec![change("t", "1"), change("u", "2"), change("t", "3")],
+        false,
+    );
+    assert_eq!(
+        codes,
+        [
+            ErrorCode::INVALID_REQUEST,
+            ErrorCode::NONE,
+            ErrorCode::INVALID_REQUEST
+        ]
+    );
     assert_eq!(on_topic(&mut wire, "retention.ms").1, source::DEFAULT);
 }
 
@@ -335,7 +599,10 @@ fn a_resource_stands_once_in_a_request() {
 #[test]
 fn a_change_can_be_tried() {
     let (_broker, mut wire) = start();
-    for (value, code) in [("1000", ErrorCode::NONE), ("soon", ErrorCode::INVALID_CONFIG)] {
+    for (value, code) in [
+        ("1000", ErrorCode::NONE),
+        ("soon", ErrorCode::INVALID_CONFIG),
+    ] {
         let change = alteration(TOPIC, "t", &[("retention.ms", SET, Some(value))]);
         assert_eq!(alter_all(&mut wire, vec![change], true), [code]);
     }
@@ -356,18 +623,43 @@ fn other_resources_have_settings() {
             ErrorCode::NONE,
             "{key}"
         );
-        assert_eq!(entry(&mut wire, resource_type, name, key).value.as_deref(), Some(value));
+        assert_eq!(
+            entry(&mut wire, resource_type, name, key).value.as_deref(),
+            Some(value)
+        );
         // Kafka's brokers have their own word for it (KAFKA-13609).
-        let bad =
-            if resource_type == BROKER { ErrorCode::INVALID_REQUEST } else { ErrorCode::INVALID_CONFIG };
-        assert_eq!(alter(&mut wire, resource_type, name, &[(key, SET, Some("x"))]), bad, "{key}");
+        let bad = if resource_type == BROKER {
+            ErrorCode::INVALID_REQUEST
+        } else {
+            ErrorCode::INVALID_CONFIG
+        };
+        assert_eq!(
+            alter(&mut wire, resource_type, name, &[(key, SET, Some("x"))]),
+            bad,
+            "{key}"
+        );
     }
-    assert_eq!(on_topic(&mut wire, "segment.bytes"), ("2000000".to_owned(), source::DYNAMIC_DEFAULT_BROKER));
-    let listed = wire.latest(&ListConfigResourcesRequest::default()).config_resources;
-    let listed: Vec<_> =
-        listed.iter().map(|resource| (resource.resource_type, &*resource.resource_name)).collect();
-    for expected in [(TOPIC, "t"), (BROKER, "1"), (GROUP, "g"), (CLIENT_METRICS, "s")] {
-        assert!(listed.contains(&expected), "{expected:?} is not in {listed:?}");
+    assert_eq!(
+        on_topic(&mut wire, "segment.bytes"),
+        ("2000000".to_owned(), source::DYNAMIC_DEFAULT_BROKER)
+    );
+    let listed = wire
+        .latest(&ListConfigResourcesRequest::default())
+        .config_resources;
+    let listed: Vec<_> = listed
+        .iter()
+        .map(|resource| (resource.resource_type, &*resource.resource_name))
+        .collect();
+    for expected in [
+        (TOPIC, "t"),
+        (BROKER, "1"),
+        (GROUP, "g"),
+        (CLIENT_METRICS, "s"),
+    ] {
+        assert!(
+            listed.contains(&expected),
+            "{expected:?} is not in {listed:?}"
+        );
     }
 }
 
@@ -375,9 +667,19 @@ fn other_resources_have_settings() {
 #[test]
 fn alter_configs_replaces_everything() {
     let (_broker, mut wire) = start();
-    assert_eq!(alter(&mut wire, TOPIC, "t", &[("retention.ms", SET, Some("1000"))]), ErrorCode::NONE);
-    let config =
-        alter_configs::request::AlterableConfig { name: text("segment.ms"), value: Some(text("5000")) };
+    assert_eq!(
+        alter(
+            &mut wire,
+            TOPIC,
+            "t",
+            &[("retention.ms", SET, Some("1000"))]
+        ),
+        ErrorCode::NONE
+    );
+    let config = alter_configs::request::AlterableConfig {
+        name: text("segment.ms"),
+        value: Some(text("5000")),
+    };
     let request = AlterConfigsRequest {
         resources: vec![alter_configs::request::AlterConfigsResource {
             resource_type: TOPIC,
@@ -388,19 +690,36 @@ fn alter_configs_replaces_everything() {
     };
     assert_eq!(wire.latest(&request).responses[0].error_code, 0);
     assert_eq!(on_topic(&mut wire, "retention.ms").1, source::DEFAULT);
-    assert_eq!(on_topic(&mut wire, "segment.ms"), ("5000".to_owned(), source::TOPIC));
+    assert_eq!(
+        on_topic(&mut wire, "segment.ms"),
+        ("5000".to_owned(), source::TOPIC)
+    );
 }
 
 /// Changed settings outlive a restart.
 #[test]
 fn settings_outlive_a_restart() {
     let (mut broker, mut wire) = start();
-    assert_eq!(alter(&mut wire, TOPIC, "t", &[("max.message.bytes", SET, Some("1000"))]), ErrorCode::NONE);
+    assert_eq!(
+        alter(
+            &mut wire,
+            TOPIC,
+            "t",
+            &[("max.message.bytes", SET, Some("1000"))]
+        ),
+        ErrorCode::NONE
+    );
     broker.restart();
     let mut wire = broker.connect();
-    assert_eq!(on_topic(&mut wire, "max.message.bytes"), ("1000".to_owned(), source::TOPIC));
+    assert_eq!(
+        on_topic(&mut wire, "max.message.bytes"),
+        ("1000".to_owned(), source::TOPIC)
+    );
     let large = testkit::batch(&["x".repeat(2000).as_str()]);
-    assert_eq!(ErrorCode(wire.produce("t", 0, large).error_code), ErrorCode::MESSAGE_TOO_LARGE);
+    assert_eq!(
+        ErrorCode(wire.produce("t", 0, large).error_code),
+        ErrorCode::MESSAGE_TOO_LARGE
+    );
 }
 
 #[test]
@@ -410,22 +729,59 @@ fn a_record_may_not_decompress_beyond_the_limit() {
     let produce = |wire: &mut Wire, compression, lengths: &[usize]| {
         let values: Vec<_> = lengths.iter().map(|length| "x".repeat(*length)).collect();
         let values: Vec<_> = values.iter().map(String::as_str).collect();
-        ErrorCode(wire.produce("t", 0, testkit::filled(BatchBuilder::new(compression), &values)).error_code)
+        ErrorCode(
+            wire.produce(
+                "t",
+                0,
+                testkit::filled(BatchBuilder::new(compression), &values),
+            )
+            .error_code,
+        )
     };
-    assert_eq!(on_topic(&mut wire, KEY), ("2147483639".to_owned(), source::DEFAULT));
-    assert_eq!(produce(&mut wire, Compression::Gzip, &[2000]), ErrorCode::NONE);
+    assert_eq!(
+        on_topic(&mut wire, KEY),
+        ("2147483639".to_owned(), source::DEFAULT)
+    );
+    assert_eq!(
+        produce(&mut wire, Compression::Gzip, &[2000]),
+        ErrorCode::NONE
+    );
 
-    assert_eq!(alter(&mut wire, BROKER, "", &[(KEY, SET, Some("1000"))]), ErrorCode::NONE);
+    assert_eq!(
+        alter(&mut wire, BROKER, "", &[(KEY, SET, Some("1000"))]),
+        ErrorCode::NONE
+    );
     // Beside its value, such a record has 7 bytes.
-    assert_eq!(produce(&mut wire, Compression::Gzip, &[993; 10]), ErrorCode::NONE);
-    assert_eq!(produce(&mut wire, Compression::Gzip, &[1, 994]), ErrorCode::INVALID_RECORD);
-    assert_eq!(produce(&mut wire, Compression::None, &[2000]), ErrorCode::NONE);
+    assert_eq!(
+        produce(&mut wire, Compression::Gzip, &[993; 10]),
+        ErrorCode::NONE
+    );
+    assert_eq!(
+        produce(&mut wire, Compression::Gzip, &[1, 994]),
+        ErrorCode::INVALID_RECORD
+    );
+    assert_eq!(
+        produce(&mut wire, Compression::None, &[2000]),
+        ErrorCode::NONE
+    );
 
     // These are decompressed on the pool.
-    assert_eq!(alter(&mut wire, TOPIC, "t", &[(KEY, SET, Some("2000000"))]), ErrorCode::NONE);
-    assert_eq!(produce(&mut wire, Compression::Zstd, &[1_500_000; 2]), ErrorCode::NONE);
-    assert_eq!(produce(&mut wire, Compression::Zstd, &[2_000_000]), ErrorCode::INVALID_RECORD);
-    assert_eq!(alter(&mut wire, TOPIC, "t", &[(KEY, SET, Some("0"))]), ErrorCode::INVALID_CONFIG);
+    assert_eq!(
+        alter(&mut wire, TOPIC, "t", &[(KEY, SET, Some("2000000"))]),
+        ErrorCode::NONE
+    );
+    assert_eq!(
+        produce(&mut wire, Compression::Zstd, &[1_500_000; 2]),
+        ErrorCode::NONE
+    );
+    assert_eq!(
+        produce(&mut wire, Compression::Zstd, &[2_000_000]),
+        ErrorCode::INVALID_RECORD
+    );
+    assert_eq!(
+        alter(&mut wire, TOPIC, "t", &[(KEY, SET, Some("0"))]),
+        ErrorCode::INVALID_CONFIG
+    );
 }
 
 /// Kafka's tools would report a throttle of zero or tiered storage as set. A setting that only tunes something is stored.
@@ -433,12 +789,48 @@ fn a_record_may_not_decompress_beyond_the_limit() {
 fn a_setting_that_changes_results_is_obeyed_or_refused() {
     let (_broker, mut wire) = start();
     for (resource_type, name, key, value, expected) in [
-        (BROKER, "1", "leader.replication.throttled.rate", "100000", ErrorCode::NONE),
-        (BROKER, "1", "leader.replication.throttled.rate", "0", ErrorCode::INVALID_REQUEST),
-        (BROKER, "1", "listeners", "PLAINTEXT://127.0.0.1:1", ErrorCode::INVALID_REQUEST),
-        (TOPIC, "t", "follower.replication.throttled.replicas", "0:1", ErrorCode::NONE),
-        (TOPIC, "t", "remote.storage.enable", "true", ErrorCode::INVALID_CONFIG),
-        (TOPIC, "t", "follower.replication.throttled.replicas", "", ErrorCode::NONE),
+        (
+            BROKER,
+            "1",
+            "leader.replication.throttled.rate",
+            "100000",
+            ErrorCode::NONE,
+        ),
+        (
+            BROKER,
+            "1",
+            "leader.replication.throttled.rate",
+            "0",
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            BROKER,
+            "1",
+            "listeners",
+            "PLAINTEXT://127.0.0.1:1",
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            TOPIC,
+            "t",
+            "follower.replication.throttled.replicas",
+            "0:1",
+            ErrorCode::NONE,
+        ),
+        (
+            TOPIC,
+            "t",
+            "remote.storage.enable",
+            "true",
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            TOPIC,
+            "t",
+            "follower.replication.throttled.replicas",
+            "",
+            ErrorCode::NONE,
+        ),
         (TOPIC, "t", "preallocate", "true", ErrorCode::NONE),
     ] {
         assert_eq!(
@@ -446,7 +838,11 @@ fn a_setting_that_changes_results_is_obeyed_or_refused() {
             expected,
             "{key}={value}"
         );
-        assert_eq!(alter(&mut wire, resource_type, name, &[(key, DELETE, None)]), ErrorCode::NONE, "{key}");
+        assert_eq!(
+            alter(&mut wire, resource_type, name, &[(key, DELETE, None)]),
+            ErrorCode::NONE,
+            "{key}"
+        );
     }
     let tiered = CreatableTopic {
         name: text("tiered"),
@@ -458,17 +854,28 @@ fn a_setting_that_changes_results_is_obeyed_or_refused() {
         }],
         ..Default::default()
     };
-    let request = CreateTopicsRequest { topics: vec![tiered], timeout_ms: 30_000, ..Default::default() };
+    let request = CreateTopicsRequest {
+        topics: vec![tiered],
+        timeout_ms: 30_000,
+        ..Default::default()
+    };
     let refused = wire.latest(&request).topics.remove(0);
     assert_eq!(ErrorCode(refused.error_code), ErrorCode::INVALID_CONFIG);
-    assert!(refused.error_message.unwrap().contains("cannot use `remote.storage.enable=true`"));
+    assert!(
+        refused
+            .error_message
+            .unwrap()
+            .contains("cannot use `remote.storage.enable=true`")
+    );
 }
 
 /// Also a program that embeds the broker gets no server that is open to everybody by surprise.
 #[test]
 fn a_broker_does_not_start_with_a_foreign_authorizer() {
     let folder = std::sync::Arc::new(tempfile::tempdir().unwrap());
-    let error = TestBroker::in_folder(folder, &[("authorizer.class.name", "a.B")]).err().unwrap();
+    let error = TestBroker::in_folder(folder, &[("authorizer.class.name", "a.B")])
+        .err()
+        .unwrap();
     let cause = std::error::Error::source(&error).unwrap().to_string();
     assert!(cause.contains("loads no Java classes"), "{cause}");
 }

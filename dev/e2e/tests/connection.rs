@@ -1,14 +1,22 @@
 //! Frames, headers, versions, and who may connect.
 use protocol::{
-    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, ErrorCode, FetchRequest,
-    FindCoordinatorRequest, MetadataRequest, ProduceRequest, Request,
+    ApiKey, ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest, ErrorCode,
+    FetchRequest, FindCoordinatorRequest, MetadataRequest, ProduceRequest, Request,
 };
 use std::time::Duration;
 use testkit::{TestBroker, Wire, batch, eventually, fetch_request, frame, produce_request, text};
 
 /// Key, version and correlation id 7, and then this.
 fn request(key: ApiKey, version: i16, rest: &[u8]) -> Vec<u8> {
-    frame(&[&(key as i16).to_be_bytes()[..], &version.to_be_bytes(), &7i32.to_be_bytes(), rest].concat())
+    frame(
+        &[
+            &(key as i16).to_be_bytes()[..],
+            &version.to_be_bytes(),
+            &7i32.to_be_bytes(),
+            rest,
+        ]
+        .concat(),
+    )
 }
 
 fn software(name: &str, version: &str) -> ApiVersionsRequest {
@@ -29,7 +37,11 @@ fn a_frame_length_out_of_range_closes() {
         wire.send_bytes(&length.to_be_bytes());
         wire.expect_closed();
     }
-    let mut longest = request(ApiKey::ApiVersions, 3, &[0xff, 0xff, 0, 2, b'x', 2, b'1', 0]);
+    let mut longest = request(
+        ApiKey::ApiVersions,
+        3,
+        &[0xff, 0xff, 0, 2, b'x', 2, b'1', 0],
+    );
     longest.resize(4 + 1000, 0);
     longest[..4].copy_from_slice(&1000i32.to_be_bytes());
     let mut wire = broker.connect();
@@ -43,7 +55,10 @@ fn answers_leave_in_the_order_of_requests() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
-    let slow = FetchRequest { max_wait_ms: 60, ..fetch_request(&[("t", 0, 0)]) };
+    let slow = FetchRequest {
+        max_wait_ms: 60,
+        ..fetch_request(&[("t", 0, 0)])
+    };
     let first = wire.send(12, &slow);
     let second = wire.send(0, &ApiVersionsRequest::default());
     let third = wire.send(9, &produce_request("t", 0, batch(&["x"])));
@@ -51,12 +66,24 @@ fn answers_leave_in_the_order_of_requests() {
     let (id, fetched) = wire.receive::<FetchRequest>(12);
     assert_eq!(id, first);
     // One request at a time: the produce behind it had not happened.
-    assert!(fetched.responses[0].partitions[0].records.as_ref().unwrap().is_empty());
+    assert!(
+        fetched.responses[0].partitions[0]
+            .records
+            .as_ref()
+            .unwrap()
+            .is_empty()
+    );
     assert_eq!(wire.receive::<ApiVersionsRequest>(0).0, second);
     assert_eq!(wire.receive::<ProduceRequest>(9).0, third);
     let (id, fetched) = wire.receive::<FetchRequest>(12);
     assert_eq!(id, fourth);
-    assert!(!fetched.responses[0].partitions[0].records.as_ref().unwrap().is_empty());
+    assert!(
+        !fetched.responses[0].partitions[0]
+            .records
+            .as_ref()
+            .unwrap()
+            .is_empty()
+    );
 }
 
 /// Old versions have request header v1 and response header v0, flexible ones v2 and v1; the client id keeps its
@@ -70,13 +97,27 @@ fn headers_follow_the_version() {
     for client in [&client_id[..], &null_client_id] {
         let mut wire = broker.connect();
         wire.send_bytes(&request(ApiKey::ListGroups, 2, client));
-        assert_eq!(*wire.receive_frame(), [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(
+            *wire.receive_frame(),
+            [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]
+        );
         // v3 is flexible: tagged fields after the header and after the body, on both ways.
         let tags_and_body = [0, 0];
-        wire.send_bytes(&request(ApiKey::ListGroups, 3, &[client, &tags_and_body].concat()));
-        assert_eq!(*wire.receive_frame(), [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 1, 0]);
+        wire.send_bytes(&request(
+            ApiKey::ListGroups,
+            3,
+            &[client, &tags_and_body].concat(),
+        ));
+        assert_eq!(
+            *wire.receive_frame(),
+            [0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 1, 0]
+        );
         // ApiVersions v3: tags, then two names; the answer's error code follows the correlation id at once.
-        wire.send_bytes(&request(ApiKey::ApiVersions, 3, &[client, &[0, 2, b'x', 2, b'1', 0]].concat()));
+        wire.send_bytes(&request(
+            ApiKey::ApiVersions,
+            3,
+            &[client, &[0, 2, b'x', 2, b'1', 0]].concat(),
+        ));
         assert_eq!(wire.receive_frame()[..6], [0, 0, 0, 7, 0, 0]);
     }
 }
@@ -91,8 +132,11 @@ fn an_unknown_version_of_api_versions_is_answered() {
         let (correlation_id, answer) = wire.receive::<ApiVersionsRequest>(0);
         assert_eq!(correlation_id, 7);
         assert_eq!(answer.error_code, ErrorCode::UNSUPPORTED_VERSION.0);
-        let ranges: Vec<_> =
-            answer.api_keys.iter().map(|api| (api.api_key, api.min_version, api.max_version)).collect();
+        let ranges: Vec<_> = answer
+            .api_keys
+            .iter()
+            .map(|api| (api.api_key, api.min_version, api.max_version))
+            .collect();
         assert_eq!(ranges, [(18, 0, 5)]);
     }
     wire.expect_open();
@@ -103,11 +147,25 @@ fn an_unknown_version_of_api_versions_is_answered() {
 fn unknown_keys_and_versions_close() {
     let broker = TestBroker::start();
     let rest = [0xff, 0xff, 0, 0, 0, 0, 0, 0];
-    for (key, version) in
-        [(-1, 0), (1000, 0), (i16::MAX, 0), (4, 0), (3, 14), (3, -1), (1, 3), (0, 14), (2, 0)]
-    {
+    for (key, version) in [
+        (-1, 0),
+        (1000, 0),
+        (i16::MAX, 0),
+        (4, 0),
+        (3, 14),
+        (3, -1),
+        (1, 3),
+        (0, 14),
+        (2, 0),
+    ] {
         let mut wire = broker.connect();
-        let head = [&i16::to_be_bytes(key)[..], &i16::to_be_bytes(version), &[0, 0, 0, 7], &rest].concat();
+        let head = [
+            &i16::to_be_bytes(key)[..],
+            &i16::to_be_bytes(version),
+            &[0, 0, 0, 7],
+            &rest,
+        ]
+        .concat();
         wire.send_bytes(&frame(&head));
         wire.expect_closed();
     }
@@ -128,7 +186,11 @@ fn client_software_names_are_checked() {
         ("x y", "1", ErrorCode::INVALID_REQUEST),
         ("ü", "1", ErrorCode::INVALID_REQUEST),
     ] {
-        assert_eq!(wire.ask(3, &software(name, version)).error_code, code.0, "{name} {version}");
+        assert_eq!(
+            wire.ask(3, &software(name, version)).error_code,
+            code.0,
+            "{name} {version}"
+        );
         // Before version 3 there is no name to be checked.
         assert_eq!(wire.ask(2, &ApiVersionsRequest::default()).error_code, 0);
     }
@@ -140,11 +202,19 @@ fn produce_is_advertised_lower_than_it_is_accepted() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     let served = wire.ask(3, &software("x", "1"));
-    let produce = served.api_keys.iter().find(|api| api.api_key == ApiKey::Produce as i16).unwrap();
+    let produce = served
+        .api_keys
+        .iter()
+        .find(|api| api.api_key == ApiKey::Produce as i16)
+        .unwrap();
     assert_eq!((produce.min_version, produce.max_version), (0, 13));
     for version in 0..3 {
         let mut wire = broker.connect();
-        wire.send_bytes(&request(ApiKey::Produce, version, &[0xff, 0xff, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0]));
+        wire.send_bytes(&request(
+            ApiKey::Produce,
+            version,
+            &[0xff, 0xff, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0],
+        ));
         wire.expect_closed();
     }
 }
@@ -152,15 +222,28 @@ fn produce_is_advertised_lower_than_it_is_accepted() {
 /// Asks in every version that is advertised, and in the one after the last.
 fn every_version<R: Request>(broker: &TestBroker, served: &ApiVersionsResponse, request: &R) {
     let key = R::KEY as i16;
-    let api = served.api_keys.iter().find(|api| api.api_key == key).unwrap_or_else(|| panic!("{}", R::NAME));
-    let first = if R::KEY == ApiKey::Produce { 3 } else { api.min_version };
+    let api = served
+        .api_keys
+        .iter()
+        .find(|api| api.api_key == key)
+        .unwrap_or_else(|| panic!("{}", R::NAME));
+    let first = if R::KEY == ApiKey::Produce {
+        3
+    } else {
+        api.min_version
+    };
     let mut wire = broker.connect();
     for version in first..=api.max_version {
         wire.ask(version, request);
     }
     // ApiVersions steps down instead.
     if R::KEY != ApiKey::ApiVersions {
-        let head = [&key.to_be_bytes()[..], &(api.max_version + 1).to_be_bytes(), &[0; 32]].concat();
+        let head = [
+            &key.to_be_bytes()[..],
+            &(api.max_version + 1).to_be_bytes(),
+            &[0; 32],
+        ]
+        .concat();
         wire.send_bytes(&frame(&head));
         wire.expect_closed();
     }
@@ -183,8 +266,14 @@ fn every_advertised_version_is_served() {
     use protocol::*;
     let broker = TestBroker::start();
     let served = broker.connect().ask(4, &software("x", "1"));
-    let acks_one = ProduceRequest { acks: 1, ..Default::default() };
-    let by_timestamp = FetchRequest { session_epoch: -1, ..Default::default() };
+    let acks_one = ProduceRequest {
+        acks: 1,
+        ..Default::default()
+    };
+    let by_timestamp = FetchRequest {
+        session_epoch: -1,
+        ..Default::default()
+    };
     let mut keys = every_version_of!(&broker, &served;
         acks_one, by_timestamp, ListOffsetsRequest::default(), MetadataRequest::default(),
         OffsetCommitRequest::default(), OffsetFetchRequest::default(), FindCoordinatorRequest::default(),
@@ -221,7 +310,10 @@ fn every_advertised_version_is_served() {
     );
     keys.sort_unstable();
     let advertised: Vec<i16> = served.api_keys.iter().map(|api| api.api_key).collect();
-    assert_eq!(advertised, keys, "an API is advertised that this test does not know");
+    assert_eq!(
+        advertised, keys,
+        "an API is advertised that this test does not know"
+    );
 }
 
 /// From version 3 on the answer names features, with an epoch that is never negative; versions before 4 leave
@@ -231,17 +323,39 @@ fn features_are_named() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     let names = |answer: &ApiVersionsResponse| -> Vec<String> {
-        answer.supported_features.iter().map(|feature| feature.name.to_string()).collect()
+        answer
+            .supported_features
+            .iter()
+            .map(|feature| feature.name.to_string())
+            .collect()
     };
     let third = wire.ask(3, &software("x", "1"));
     assert!(third.finalized_features_epoch >= 0);
     assert_eq!(names(&third), ["metadata.version"]);
-    assert!(third.supported_features.iter().all(|feature| feature.min_version > 0));
+    assert!(
+        third
+            .supported_features
+            .iter()
+            .all(|feature| feature.min_version > 0)
+    );
     let finalized = &third.finalized_features;
-    assert!(finalized.iter().any(|feature| &*feature.name == "metadata.version"));
-    assert!(finalized.iter().all(|feature| feature.max_version_level > 0), "{finalized:?}");
+    assert!(
+        finalized
+            .iter()
+            .any(|feature| &*feature.name == "metadata.version")
+    );
+    assert!(
+        finalized
+            .iter()
+            .all(|feature| feature.max_version_level > 0),
+        "{finalized:?}"
+    );
     let fourth = wire.ask(4, &software("x", "1"));
-    assert!(names(&fourth).contains(&"kraft.version".to_owned()), "{:?}", names(&fourth));
+    assert!(
+        names(&fourth).contains(&"kraft.version".to_owned()),
+        "{:?}",
+        names(&fourth)
+    );
 }
 
 /// Version 5 of ApiVersions that names another cluster or node is told to bootstrap again (KIP-1242).
@@ -258,9 +372,16 @@ fn a_client_of_another_cluster_is_told_to_bootstrap_again() {
         (Some("another"), 1, ErrorCode::REBOOTSTRAP_REQUIRED),
         (Some(own), 2, ErrorCode::REBOOTSTRAP_REQUIRED),
     ] {
-        let request =
-            ApiVersionsRequest { cluster_id: cluster.map(text), node_id: node, ..software("x", "1") };
-        assert_eq!(wire.ask(5, &request).error_code, code.0, "{cluster:?} {node}");
+        let request = ApiVersionsRequest {
+            cluster_id: cluster.map(text),
+            node_id: node,
+            ..software("x", "1")
+        };
+        assert_eq!(
+            wire.ask(5, &request).error_code,
+            code.0,
+            "{cluster:?} {node}"
+        );
     }
 }
 
@@ -269,7 +390,12 @@ fn a_client_of_another_cluster_is_told_to_bootstrap_again() {
 fn telemetry_is_hidden() {
     let broker = TestBroker::start();
     let served = broker.connect().ask(0, &ApiVersionsRequest::default());
-    assert!(served.api_keys.iter().all(|api| ![71, 72].contains(&api.api_key)));
+    assert!(
+        served
+            .api_keys
+            .iter()
+            .all(|api| ![71, 72].contains(&api.api_key))
+    );
 }
 
 /// Tagged fields that nobody knows are passed over, in the header and in the body.
@@ -304,7 +430,8 @@ fn unfinished_requests_are_closed() {
         wire.send_bytes(first);
         eventually("the connection is closed", || {
             wire.try_send_bytes(&[0]);
-            wire.is_closed_within(Duration::from_millis(20)).then_some(())
+            wire.is_closed_within(Duration::from_millis(20))
+                .then_some(())
         });
     }
 }
@@ -313,8 +440,14 @@ fn unfinished_requests_are_closed() {
 #[test]
 fn connections_from_one_address_are_limited() {
     for settings in [
-        [("max.connections.per.ip", "2"), ("max.connections.per.ip.overrides", "10.1.2.3:9")],
-        [("max.connections.per.ip", "100"), ("max.connections.per.ip.overrides", "127.0.0.1:2")],
+        [
+            ("max.connections.per.ip", "2"),
+            ("max.connections.per.ip.overrides", "10.1.2.3:9"),
+        ],
+        [
+            ("max.connections.per.ip", "100"),
+            ("max.connections.per.ip.overrides", "127.0.0.1:2"),
+        ],
     ] {
         let broker = TestBroker::with(&settings);
         let (mut first, mut second) = (broker.connect(), broker.connect());
@@ -340,7 +473,10 @@ fn connections_in_total_are_limited() {
     second.expect_open();
     let mut third = broker.connect();
     let sent = third.send(0, &ApiVersionsRequest::default());
-    assert!(!third.has_bytes_within(Duration::from_millis(30)), "it is served beyond the limit");
+    assert!(
+        !third.has_bytes_within(Duration::from_millis(30)),
+        "it is served beyond the limit"
+    );
     drop(first);
     assert_eq!(third.receive::<ApiVersionsRequest>(0).0, sent);
     second.expect_open();
@@ -374,21 +510,45 @@ fn controller_apis_close() {
 fn endpoints_are_those_of_the_listener() {
     let broker = TestBroker::with(&[
         ("listeners", "INSIDE://127.0.0.1:0,OUTSIDE://127.0.0.1:0"),
-        ("advertised.listeners", "INSIDE://in.example:1111,OUTSIDE://out.example:2222"),
-        ("listener.security.protocol.map", "INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT"),
+        (
+            "advertised.listeners",
+            "INSIDE://in.example:1111,OUTSIDE://out.example:2222",
+        ),
+        (
+            "listener.security.protocol.map",
+            "INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT",
+        ),
         ("inter.broker.listener.name", "INSIDE"),
     ]);
-    for (listener, expected) in [("INSIDE", ("in.example", 1111)), ("OUTSIDE", ("out.example", 2222))] {
+    for (listener, expected) in [
+        ("INSIDE", ("in.example", 1111)),
+        ("OUTSIDE", ("out.example", 2222)),
+    ] {
         let mut wire = Wire::to(broker.address_of(listener));
         let metadata = wire.latest(&MetadataRequest::default());
-        let named: Vec<_> = metadata.brokers.iter().map(|broker| (&*broker.host, broker.port)).collect();
+        let named: Vec<_> = metadata
+            .brokers
+            .iter()
+            .map(|broker| (&*broker.host, broker.port))
+            .collect();
         assert_eq!(named, [expected]);
         let cluster = wire.latest(&DescribeClusterRequest::default());
-        let named: Vec<_> = cluster.brokers.iter().map(|broker| (&*broker.host, broker.port)).collect();
+        let named: Vec<_> = cluster
+            .brokers
+            .iter()
+            .map(|broker| (&*broker.host, broker.port))
+            .collect();
         assert_eq!(named, [expected]);
-        let request = FindCoordinatorRequest { coordinator_keys: vec![text("g")], ..Default::default() };
+        let request = FindCoordinatorRequest {
+            coordinator_keys: vec![text("g")],
+            ..Default::default()
+        };
         let found = wire.latest(&request);
-        let named: Vec<_> = found.coordinators.iter().map(|found| (&*found.host, found.port)).collect();
+        let named: Vec<_> = found
+            .coordinators
+            .iter()
+            .map(|found| (&*found.host, found.port))
+            .collect();
         assert_eq!(named, [expected]);
     }
 }

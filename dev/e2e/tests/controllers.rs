@@ -1,8 +1,8 @@
 //! Clusters with several controllers.
 use protocol::{
-    AddRaftVoterRequest, CreateTopicsRequest, DescribeClusterRequest, DescribeQuorumRequest, ErrorCode,
-    FindCoordinatorRequest, MetadataRequest, OffsetFetchRequest, ProduceRequest, RemoveRaftVoterRequest,
-    UnregisterBrokerRequest,
+    AddRaftVoterRequest, CreateTopicsRequest, DescribeClusterRequest, DescribeQuorumRequest,
+    ErrorCode, FindCoordinatorRequest, MetadataRequest, OffsetFetchRequest, ProduceRequest,
+    RemoveRaftVoterRequest, UnregisterBrokerRequest,
     add_raft_voter::request::Listener,
     create_topics::request::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig},
     describe_quorum::{
@@ -24,7 +24,9 @@ use std::{
     thread,
 };
 use tempfile::TempDir;
-use testkit::{TestBroker, Wire, batch, commit_request, eventually, free_port, produce_request, text};
+use testkit::{
+    TestBroker, Wire, batch, commit_request, eventually, free_port, produce_request, text,
+};
 use uuid::Uuid;
 
 /// What all nodes have. A node that goes says nothing, as if it was killed.
@@ -42,11 +44,18 @@ pub(crate) fn free_ports(count: usize) -> Vec<u16> {
 }
 
 pub(crate) fn key(id: i32) -> VoterKey {
-    VoterKey { id: base::NodeId(id), directory: Uuid::from_u128(1000 + id as u128) }
+    VoterKey {
+        id: base::NodeId(id),
+        directory: Uuid::from_u128(1000 + id as u128),
+    }
 }
 
 pub(crate) fn endpoint(port: u16) -> VoterEndpoint {
-    VoterEndpoint { listener: text("CONTROLLER"), host: text("127.0.0.1"), port }
+    VoterEndpoint {
+        listener: text("CONTROLLER"),
+        host: text("127.0.0.1"),
+        port,
+    }
 }
 
 /// Makes a folder that belongs to the cluster.
@@ -59,7 +68,8 @@ pub(crate) fn formatted_as(VoterKey { id, directory }: VoterKey) -> Arc<TempDir>
     let data = folder.path().join("data");
     fs::create_dir(&data).unwrap();
     let directory = base::TopicId(directory);
-    let properties = format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={id}\ndirectory.id={directory}\n");
+    let properties =
+        format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={id}\ndirectory.id={directory}\n");
     fs::write(data.join("meta.properties"), properties).unwrap();
     folder
 }
@@ -72,18 +82,28 @@ pub(crate) fn start_all(nodes: Vec<NewNode>) -> BTreeMap<i32, TestBroker> {
     let start_node = |id: i32, folder, own: Vec<(&str, String)>| {
         let id_text = id.to_string();
         let own = own.iter().map(|(key, value)| (*key, &**value));
-        let settings: Vec<_> = SETTINGS.into_iter().chain([("node.id", &*id_text)]).chain(own).collect();
+        let settings: Vec<_> = SETTINGS
+            .into_iter()
+            .chain([("node.id", &*id_text)])
+            .chain(own)
+            .collect();
         (id, TestBroker::in_folder(folder, &settings).unwrap())
     };
     thread::scope(|scope| {
         let spawn = |(id, folder, own)| scope.spawn(move || start_node(id, folder, own));
         let starting: Vec<_> = nodes.into_iter().map(spawn).collect();
-        starting.into_iter().map(|node| node.join().unwrap()).collect()
+        starting
+            .into_iter()
+            .map(|node| node.join().unwrap())
+            .collect()
     })
 }
 
 pub(crate) fn listeners(port: u16) -> (&'static str, String) {
-    ("listeners", format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}"))
+    (
+        "listeners",
+        format!("PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{port}"),
+    )
 }
 
 /// Three nodes in folders that were formatted with `--initial-controllers`.
@@ -96,12 +116,20 @@ fn start_with(settings: &[(&'static str, &str)]) -> BTreeMap<i32, TestBroker> {
 }
 
 /// Their controllers listen at these ports.
-pub(crate) fn start_at(ports: &[u16], settings: &[(&'static str, &str)]) -> BTreeMap<i32, TestBroker> {
-    let voters: BTreeMap<_, _> = (1..).map(key).zip(ports.iter().copied().map(endpoint)).collect();
+pub(crate) fn start_at(
+    ports: &[u16],
+    settings: &[(&'static str, &str)],
+) -> BTreeMap<i32, TestBroker> {
+    let voters: BTreeMap<_, _> = (1..)
+        .map(key)
+        .zip(ports.iter().copied().map(endpoint))
+        .collect();
     let node = |(id, port): (i32, u16)| {
         let folder = formatted(id);
         bootstrap::write_voters(&folder.path().join("data"), &voters, 0).unwrap();
-        let settings = settings.iter().map(|(key, value)| (*key, (*value).to_owned()));
+        let settings = settings
+            .iter()
+            .map(|(key, value)| (*key, (*value).to_owned()));
         (id, folder, settings.chain([listeners(port)]).collect())
     };
     start_all((1..).zip(ports.iter().copied()).map(node).collect())
@@ -109,8 +137,14 @@ pub(crate) fn start_at(ports: &[u16], settings: &[(&'static str, &str)]) -> BTre
 
 /// Creates a topic with one partition on these nodes, of which the first leads.
 pub(crate) fn create(wire: &mut Wire, topic: &str, replicas: &[i32]) {
-    let config = CreatableTopicConfig { name: text("min.insync.replicas"), value: Some(text("2")) };
-    let assignment = CreatableReplicaAssignment { partition_index: 0, broker_ids: replicas.to_vec() };
+    let config = CreatableTopicConfig {
+        name: text("min.insync.replicas"),
+        value: Some(text("2")),
+    };
+    let assignment = CreatableReplicaAssignment {
+        partition_index: 0,
+        broker_ids: replicas.to_vec(),
+    };
     let topic = CreatableTopic {
         name: text(topic),
         num_partitions: -1,
@@ -118,24 +152,43 @@ pub(crate) fn create(wire: &mut Wire, topic: &str, replicas: &[i32]) {
         assignments: vec![assignment],
         configs: vec![config],
     };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 30_000,
+        ..Default::default()
+    };
     let created = wire.ask(7, &request).topics.remove(0);
     assert_eq!(created.error_code, 0, "{:?}", created.error_message);
 }
 
 /// Who leads the partition, as this node knows it.
 fn leader(wire: &mut Wire, topic: &str) -> i32 {
-    let named = MetadataRequestTopic { name: Some(text(topic)), ..Default::default() };
-    let request = MetadataRequest { topics: Some(vec![named]), ..Default::default() };
+    let named = MetadataRequestTopic {
+        name: Some(text(topic)),
+        ..Default::default()
+    };
+    let request = MetadataRequest {
+        topics: Some(vec![named]),
+        ..Default::default()
+    };
     let topics = wire.latest(&request).topics;
-    topics.first().and_then(|topic| topic.partitions.first()).map_or(-1, |partition| partition.leader_id)
+    topics
+        .first()
+        .and_then(|topic| topic.partitions.first())
+        .map_or(-1, |partition| partition.leader_id)
 }
 
 /// Produces a value with `acks=all` to whoever leads, until it is acknowledged.
 fn produce(nodes: &BTreeMap<i32, TestBroker>, topic: &str, value: &str) {
     eventually("the value is acknowledged", || {
-        let leader = nodes.values().map(|node| leader(&mut node.connect(), topic)).max()?;
-        let request = ProduceRequest { acks: -1, ..produce_request(topic, 0, batch(&[value])) };
+        let leader = nodes
+            .values()
+            .map(|node| leader(&mut node.connect(), topic))
+            .max()?;
+        let request = ProduceRequest {
+            acks: -1,
+            ..produce_request(topic, 0, batch(&[value]))
+        };
         let answer = nodes.get(&leader)?.connect().ask(12, &request);
         let code = ErrorCode(answer.responses[0].partition_responses[0].error_code);
         (code == ErrorCode::NONE).then_some(())
@@ -155,8 +208,12 @@ fn a_node_goes_and_nothing_is_lost() {
         produce(&nodes, "t", value);
     }
     let leader = leader(&mut nodes[&2].connect(), "t");
-    let mut read: Vec<_> =
-        nodes[&leader].connect().read("t", 0, 0).into_iter().map(|(_, value)| value).collect();
+    let mut read: Vec<_> = nodes[&leader]
+        .connect()
+        .read("t", 0, 0)
+        .into_iter()
+        .map(|(_, value)| value)
+        .collect();
     // A value whose answer did not come is there twice.
     read.dedup();
     assert_eq!(read, values);
@@ -169,9 +226,17 @@ fn requests_are_carried_out_by_the_next_controller() {
     let leader = quorum(&mut nodes[&1].connect()).leader_id;
     let leading = nodes.remove(&leader);
     let is_gone = AtomicBool::new(false);
-    let topic =
-        CreatableTopic { name: text("t"), num_partitions: 1, replication_factor: 1, ..Default::default() };
-    let trial = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: true };
+    let topic = CreatableTopic {
+        name: text("t"),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
+    let trial = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 30_000,
+        validate_only: true,
+    };
     thread::scope(|scope| {
         for node in nodes.values() {
             let (mut wire, trial, is_gone) = (node.connect(), &trial, &is_gone);
@@ -191,9 +256,18 @@ fn requests_are_carried_out_by_the_next_controller() {
 
 /// The coordinator of a group, as any node names it.
 fn coordinator(nodes: &BTreeMap<i32, TestBroker>) -> i32 {
-    let request = FindCoordinatorRequest { coordinator_keys: vec![text("g")], ..Default::default() };
+    let request = FindCoordinatorRequest {
+        coordinator_keys: vec![text("g")],
+        ..Default::default()
+    };
     eventually("the group has a coordinator", || {
-        let found = nodes.values().next()?.connect().latest(&request).coordinators.remove(0);
+        let found = nodes
+            .values()
+            .next()?
+            .connect()
+            .latest(&request)
+            .coordinators
+            .remove(0);
         (found.error_code == 0 && nodes.contains_key(&found.node_id)).then_some(found.node_id)
     })
 }
@@ -209,8 +283,15 @@ fn committed_offsets_outlive_their_coordinator() {
         (answer.topics[0].partitions[0].error_code == 0).then_some(())
     });
     drop(nodes.remove(&before));
-    let topics = vec![OffsetFetchRequestTopic { name: text("t"), partition_indexes: vec![0] }];
-    let fetch = OffsetFetchRequest { group_id: text("g"), topics: Some(topics), ..Default::default() };
+    let topics = vec![OffsetFetchRequestTopic {
+        name: text("t"),
+        partition_indexes: vec![0],
+    }];
+    let fetch = OffsetFetchRequest {
+        group_id: text("g"),
+        topics: Some(topics),
+        ..Default::default()
+    };
     let committed = eventually("another coordinator has loaded the group", || {
         let answer = nodes[&coordinator(&nodes)].connect().ask(7, &fetch);
         (answer.error_code == 0).then(|| answer.topics[0].partitions[0].committed_offset)
@@ -225,7 +306,9 @@ fn each_controller_takes_changes() {
         let topic = format!("by-{id}");
         create(&mut node.connect(), &topic, &[1, 2, 3]);
         for other in nodes.values() {
-            eventually("the topic is known", || (leader(&mut other.connect(), &topic) == 1).then_some(()));
+            eventually("the topic is known", || {
+                (leader(&mut other.connect(), &topic) == 1).then_some(())
+            });
         }
     }
 }
@@ -234,20 +317,41 @@ fn each_controller_takes_changes() {
 #[test]
 fn controllers_may_be_nodes_of_their_own() {
     let ports = free_ports(3);
-    let voters: Vec<_> = (11..).zip(&ports).map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
+    let voters: Vec<_> = (11..)
+        .zip(&ports)
+        .map(|(id, port)| format!("{id}@127.0.0.1:{port}"))
+        .collect();
     let voters = ("controller.quorum.voters", voters.join(","));
-    let features = [("metadata.version", 30), ("transaction.version", 2)]
-        .map(|(name, feature_level)| FeatureLevelRecord { name: text(name), feature_level }.into());
+    let features =
+        [("metadata.version", 30), ("transaction.version", 2)].map(|(name, feature_level)| {
+            FeatureLevelRecord {
+                name: text(name),
+                feature_level,
+            }
+            .into()
+        });
     let controller = |(id, port): (i32, u16)| {
         let listener = ("listeners", format!("CONTROLLER://127.0.0.1:{port}"));
         let folder = formatted(id);
         bootstrap::write_records(&folder.path().join("data"), &features).unwrap();
-        (id, folder, vec![("process.roles", "controller".to_owned()), listener, voters.clone()])
+        (
+            id,
+            folder,
+            vec![
+                ("process.roles", "controller".to_owned()),
+                listener,
+                voters.clone(),
+            ],
+        )
     };
     let mut controllers = start_all((11..).zip(ports).map(controller).collect());
     let broker = |id| {
         let role = ("process.roles", "broker".to_owned());
-        (id, Arc::new(TempDir::new().unwrap()), vec![role, voters.clone()])
+        (
+            id,
+            Arc::new(TempDir::new().unwrap()),
+            vec![role, voters.clone()],
+        )
     };
     let brokers = start_all((1..=3).map(broker).collect());
     assert_eq!(brokers[&1].cluster_id(), CLUSTER_ID);
@@ -256,7 +360,9 @@ fn controllers_may_be_nodes_of_their_own() {
     eventually("a broker says how far all nodes are", || {
         let quorum = quorum(&mut brokers[&1].connect());
         let ids = |nodes: &[describe_quorum::response::ReplicaState]| {
-            let known = nodes.iter().filter(|node| node.log_end_offset > 0 && node.last_fetch_timestamp > 0);
+            let known = nodes
+                .iter()
+                .filter(|node| node.log_end_offset > 0 && node.last_fetch_timestamp > 0);
             known.map(|node| node.replica_id).collect::<Vec<_>>()
         };
         let found = (ids(&quorum.current_voters), ids(&quorum.observers));
@@ -272,9 +378,16 @@ fn a_controller_is_added_and_removed() {
     let ports = free_ports(2);
     let mut nodes = start_all(vec![(1, formatted(1), vec![listeners(ports[0])])]);
     let mut wire = Wire::to(([127, 0, 0, 1], ports[0]).into());
-    let servers = ("controller.quorum.bootstrap.servers", format!("127.0.0.1:{}", ports[0]));
+    let servers = (
+        "controller.quorum.bootstrap.servers",
+        format!("127.0.0.1:{}", ports[0]),
+    );
     // It is a broker before it has a vote, also after a restart.
-    nodes.extend(start_all(vec![(2, formatted(2), vec![listeners(ports[1]), servers])]));
+    nodes.extend(start_all(vec![(
+        2,
+        formatted(2),
+        vec![listeners(ports[1]), servers],
+    )]));
     create(&mut nodes[&2].connect(), "a", &[1, 2]);
     nodes.get_mut(&2).unwrap().stop();
     nodes.get_mut(&2).unwrap().restart();
@@ -285,12 +398,19 @@ fn a_controller_is_added_and_removed() {
         timeout_ms: 30_000,
         voter_id: 2,
         voter_directory_id: key(2).directory,
-        listeners: vec![Listener { name: text("CONTROLLER"), host: text("127.0.0.1"), port: ports[1] }],
+        listeners: vec![Listener {
+            name: text("CONTROLLER"),
+            host: text("127.0.0.1"),
+            port: ports[1],
+        }],
         ack_when_committed: true,
     };
     let added = wire.ask(1, &request);
     assert_eq!(added.error_code, 0, "{:?}", added.error_message);
-    assert_eq!(wire.ask(1, &request).error_code, ErrorCode::DUPLICATE_VOTER.0);
+    assert_eq!(
+        wire.ask(1, &request).error_code,
+        ErrorCode::DUPLICATE_VOTER.0
+    );
     create(&mut nodes[&2].connect(), "c", &[1, 2]);
     assert_eq!(quorum(&mut nodes[&1].connect()).current_voters.len(), 2);
 
@@ -299,12 +419,21 @@ fn a_controller_is_added_and_removed() {
 
 /// Takes the vote of a controller away.
 fn remove_voter(ports: &[u16], id: i32) {
-    let request =
-        RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: key(id).directory };
+    let request = RemoveRaftVoterRequest {
+        cluster_id: None,
+        voter_id: id,
+        voter_directory_id: key(id).directory,
+    };
     eventually("the leader removes a voter", || {
-        let codes =
-            ports.iter().map(|port| Wire::to(([127, 0, 0, 1], *port).into()).ask(0, &request).error_code);
-        codes.into_iter().any(|code| code == ErrorCode::NONE.0).then_some(())
+        let codes = ports.iter().map(|port| {
+            Wire::to(([127, 0, 0, 1], *port).into())
+                .ask(0, &request)
+                .error_code
+        });
+        codes
+            .into_iter()
+            .any(|code| code == ErrorCode::NONE.0)
+            .then_some(())
     });
 }
 
@@ -327,14 +456,26 @@ fn a_removed_controller_stays_a_broker() {
     create(&mut nodes[&removed].connect(), "b", &[removed, other]);
     produce(&nodes, "b", "y");
     let voters = quorum(&mut nodes[&other].connect()).current_voters;
-    assert!(voters.len() == 2 && voters.iter().all(|voter| voter.replica_id != removed), "{voters:?}");
+    assert!(
+        voters.len() == 2 && voters.iter().all(|voter| voter.replica_id != removed),
+        "{voters:?}"
+    );
 }
 
 /// What a node says of the metadata log.
 pub(crate) fn quorum(wire: &mut Wire) -> describe_quorum::response::PartitionData {
     let partitions = vec![PartitionData { partition_index: 0 }];
-    let topic = TopicData { topic_name: text("__cluster_metadata"), partitions };
-    wire.latest(&DescribeQuorumRequest { topics: vec![topic] }).topics.remove(0).partitions.remove(0)
+    let topic = TopicData {
+        topic_name: text("__cluster_metadata"),
+        partitions,
+    };
+    wire.latest(&DescribeQuorumRequest {
+        topics: vec![topic],
+    })
+    .topics
+    .remove(0)
+    .partitions
+    .remove(0)
 }
 
 #[test]
@@ -351,7 +492,10 @@ fn each_node_knows_how_far_the_others_are() {
 /// With this session timeout, a node that waited for controllers that are gone would not stop today.
 #[test]
 fn nodes_that_stop_together_do_not_wait() {
-    let settings = [("broker.session.timeout.ms", "3600000"), ("controlled.shutdown.enable", "true")];
+    let settings = [
+        ("broker.session.timeout.ms", "3600000"),
+        ("controlled.shutdown.enable", "true"),
+    ];
     let nodes = start_with(&settings);
     create(&mut nodes[&1].connect(), "t", &[1, 2, 3]);
     produce(&nodes, "t", "x");
@@ -367,7 +511,9 @@ fn a_node_that_was_away_leads_again_and_one_that_is_gone_is_forgotten() {
     let mut nodes = start_with(&[("leader.imbalance.check.interval.seconds", "1")]);
     create(&mut nodes[&2].connect(), "t", &[1, 2, 3]);
     let leads = |nodes: &BTreeMap<i32, TestBroker>, is_expected: fn(i32) -> bool| {
-        eventually("another node leads", || is_expected(leader(&mut nodes[&2].connect(), "t")).then_some(()));
+        eventually("another node leads", || {
+            is_expected(leader(&mut nodes[&2].connect(), "t")).then_some(())
+        });
     };
     nodes.get_mut(&1).unwrap().stop();
     leads(&nodes, |id| id > 1);
@@ -376,15 +522,28 @@ fn a_node_that_was_away_leads_again_and_one_that_is_gone_is_forgotten() {
 
     drop(nodes.remove(&3));
     let mut wire = nodes[&1].connect();
-    let all = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+    let all = DescribeClusterRequest {
+        include_fenced_brokers: true,
+        ..Default::default()
+    };
     eventually("node 3 is fenced", || {
         let brokers = wire.latest(&all).brokers;
-        brokers.iter().any(|broker| broker.broker_id == 3 && broker.is_fenced).then_some(())
+        brokers
+            .iter()
+            .any(|broker| broker.broker_id == 3 && broker.is_fenced)
+            .then_some(())
     });
     let forget = UnregisterBrokerRequest { broker_id: 3 };
     assert_eq!(ErrorCode(wire.latest(&forget).error_code), ErrorCode::NONE);
     eventually("node 3 is forgotten", || {
-        wire.latest(&all).brokers.iter().all(|broker| broker.broker_id != 3).then_some(())
+        wire.latest(&all)
+            .brokers
+            .iter()
+            .all(|broker| broker.broker_id != 3)
+            .then_some(())
     });
-    assert_eq!(ErrorCode(wire.latest(&forget).error_code), ErrorCode::BROKER_ID_NOT_REGISTERED);
+    assert_eq!(
+        ErrorCode(wire.latest(&forget).error_code),
+        ErrorCode::BROKER_ID_NOT_REGISTERED
+    );
 }

@@ -66,14 +66,21 @@ fn a_damaged_batch_is_an_error_of_its_own() {
         (0, ErrorCode::NONE, &[(0, "a"), (1, "a")][..]),
         (2, ErrorCode::CORRUPT_MESSAGE, &[]),
         (3, ErrorCode::CORRUPT_MESSAGE, &[]),
-        (4, ErrorCode::NONE, &[(4, "c"), (5, "c"), (6, "d"), (7, "d")]),
+        (
+            4,
+            ErrorCode::NONE,
+            &[(4, "c"), (5, "c"), (6, "d"), (7, "d")],
+        ),
     ] {
         // Every time anew.
         for _ in 0..2 {
             let part = wire.fetch("t", 0, offset);
             assert_eq!(ErrorCode(part.error_code), code, "offset {offset}");
             let found = values_in(part.records);
-            let found: Vec<_> = found.iter().map(|(offset, value)| (*offset, value.as_str())).collect();
+            let found: Vec<_> = found
+                .iter()
+                .map(|(offset, value)| (*offset, value.as_str()))
+                .collect();
             assert_eq!(found, expected, "offset {offset}");
         }
     }
@@ -92,13 +99,26 @@ fn a_file_may_be_cut_at_any_time() {
         wire.append("t", 0, &["b".repeat(length).as_str()]);
         let path = broker.data().join("t-0/00000000000000000000.log");
         let cut = positions(&path)[1] + 70;
-        fs::OpenOptions::new().write(true).open(&path).unwrap().set_len(cut as u64).unwrap();
+        fs::OpenOptions::new()
+            .write(true)
+            .open(&path)
+            .unwrap()
+            .set_len(cut as u64)
+            .unwrap();
         // The answer with a long batch has begun when the damage is found, and can only be broken off.
         let first = broker.connect().try_ask(12, &fetch_request(&[("t", 0, 1)]));
         assert_eq!(first.is_ok(), length == 100, "{length}");
         for _ in 0..2 {
-            assert_eq!(ErrorCode(wire.fetch("t", 0, 1).error_code), ErrorCode::CORRUPT_MESSAGE, "{length}");
-            assert_eq!(values_in(wire.fetch("t", 0, 0).records), [(0, "a".to_owned())], "{length}");
+            assert_eq!(
+                ErrorCode(wire.fetch("t", 0, 1).error_code),
+                ErrorCode::CORRUPT_MESSAGE,
+                "{length}"
+            );
+            assert_eq!(
+                values_in(wire.fetch("t", 0, 0).records),
+                [(0, "a".to_owned())],
+                "{length}"
+            );
         }
     }
 }
@@ -106,14 +126,24 @@ fn a_file_may_be_cut_at_any_time() {
 /// Otherwise, a long batch that is still cached would be sent without another check.
 #[test]
 fn a_broker_that_verifies_every_read_notices_a_change_of_a_cached_file() {
-    let broker =
-        TestBroker::with(&[("mainstem.tail.cache.bytes", "0"), ("mainstem.verify.every.read", "true")]);
+    let broker = TestBroker::with(&[
+        ("mainstem.tail.cache.bytes", "0"),
+        ("mainstem.verify.every.read", "true"),
+    ]);
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["a".repeat(100_000).as_str()]);
     flip(&broker.data().join("t-0/00000000000000000000.log"), 50_000);
-    assert!(broker.connect().try_ask(12, &fetch_request(&[("t", 0, 0)])).is_err());
-    assert_eq!(ErrorCode(wire.fetch("t", 0, 0).error_code), ErrorCode::CORRUPT_MESSAGE);
+    assert!(
+        broker
+            .connect()
+            .try_ask(12, &fetch_request(&[("t", 0, 0)]))
+            .is_err()
+    );
+    assert_eq!(
+        ErrorCode(wire.fetch("t", 0, 0).error_code),
+        ErrorCode::CORRUPT_MESSAGE
+    );
 }
 
 /// What is gone is gone, but its offsets are not given out again.
@@ -127,14 +157,30 @@ fn a_missing_segment_costs_no_offsets() {
     fs::remove_file(broker.data().join("t-0/00000000000000000000.log")).unwrap();
     broker.restart();
     let mut wire = broker.connect();
-    assert_eq!((wire.list_offset("t", 0, -2).offset, wire.list_offset("t", 0, -1).offset), (3, 3));
+    assert_eq!(
+        (
+            wire.list_offset("t", 0, -2).offset,
+            wire.list_offset("t", 0, -1).offset
+        ),
+        (3, 3)
+    );
     assert_eq!(wire.append("t", 0, &["d"]), 3);
-    assert_eq!(wire.fetch("t", 0, 1).error_code, ErrorCode::OFFSET_OUT_OF_RANGE.0);
+    assert_eq!(
+        wire.fetch("t", 0, 1).error_code,
+        ErrorCode::OFFSET_OUT_OF_RANGE.0
+    );
 }
 
 fn committed(wire: &mut Wire, group: &str) -> i64 {
-    let topics = vec![OffsetFetchRequestTopic { name: text("t"), partition_indexes: vec![0] }];
-    let request = OffsetFetchRequest { group_id: text(group), topics: Some(topics), ..Default::default() };
+    let topics = vec![OffsetFetchRequestTopic {
+        name: text("t"),
+        partition_indexes: vec![0],
+    }];
+    let request = OffsetFetchRequest {
+        group_id: text(group),
+        topics: Some(topics),
+        ..Default::default()
+    };
     eventually("the group is loaded", || {
         let answer = wire.ask(7, &request);
         (answer.error_code == 0).then(|| answer.topics[0].partitions[0].committed_offset)
@@ -157,7 +203,9 @@ fn a_damaged_batch_costs_other_groups_nothing() {
             }
         }
         broker.stop();
-        let log = broker.data().join("__consumer_offsets-0/00000000000000000000.log");
+        let log = broker
+            .data()
+            .join("__consumer_offsets-0/00000000000000000000.log");
         let positions = positions(&log);
         assert_eq!(positions.len(), 6);
         flip(&log, positions[damaged] + 70);
@@ -168,8 +216,15 @@ fn a_damaged_batch_costs_other_groups_nothing() {
             3 => [1, 2, 2],
             _ => [2, 2, 1],
         };
-        assert_eq!(["a", "b", "c"].map(|group| committed(&mut wire, group)), expected, "batch {damaged}");
-        assert_eq!(wire.ask(9, &commit_request("a", "t", 0, 3)).topics[0].partitions[0].error_code, 0);
+        assert_eq!(
+            ["a", "b", "c"].map(|group| committed(&mut wire, group)),
+            expected,
+            "batch {damaged}"
+        );
+        assert_eq!(
+            wire.ask(9, &commit_request("a", "t", 0, 3)).topics[0].partitions[0].error_code,
+            0
+        );
         assert_eq!(committed(&mut wire, "a"), 3);
     }
 }
@@ -181,7 +236,10 @@ fn deleted_records_stay_deleted_after_a_kill() {
     let mut wire = broker.connect();
     wire.create("t", 20);
     wire.create_with("os", 1, &[("mainstem.durability", "os")]);
-    let logs: Vec<_> = (0..20).map(|index| ("t", index)).chain([("os", 0)]).collect();
+    let logs: Vec<_> = (0..20)
+        .map(|index| ("t", index))
+        .chain([("os", 0)])
+        .collect();
     for (topic, index) in &logs {
         wire.append(topic, *index, &["a", "b", "c"]);
     }
@@ -190,18 +248,33 @@ fn deleted_records_stay_deleted_after_a_kill() {
         partitions: logs
             .iter()
             .filter(|(topic, _)| *topic == name)
-            .map(|(_, index)| DeleteRecordsPartition { partition_index: *index, offset: 2 })
+            .map(|(_, index)| DeleteRecordsPartition {
+                partition_index: *index,
+                offset: 2,
+            })
             .collect(),
     };
-    let request = DeleteRecordsRequest { topics: vec![topic("t"), topic("os")], timeout_ms: 30_000 };
+    let request = DeleteRecordsRequest {
+        topics: vec![topic("t"), topic("os")],
+        timeout_ms: 30_000,
+    };
     let answer = wire.latest(&request);
     let results = answer.topics.iter().flat_map(|topic| &topic.partitions);
-    assert!(results.clone().all(|result| (result.error_code, result.low_watermark) == (0, 2)), "{answer:?}");
+    assert!(
+        results
+            .clone()
+            .all(|result| (result.error_code, result.low_watermark) == (0, 2)),
+        "{answer:?}"
+    );
     assert_eq!(results.count(), 21);
     let after = killed(&broker);
     let mut wire = after.connect();
     for (topic, index) in logs {
-        assert_eq!(wire.list_offset(topic, index, -2).offset, 2, "{topic}-{index}");
+        assert_eq!(
+            wire.list_offset(topic, index, -2).offset,
+            2,
+            "{topic}-{index}"
+        );
         assert_eq!(wire.read(topic, index, 2).len(), 1);
     }
 }
@@ -221,10 +294,18 @@ fn a_flipped_bit_in_a_topic_id_is_corrected() {
     for at in [0, 9, 20] {
         let mut other = id.to_owned().into_bytes();
         other[at] = if other[at] == b'B' { b'C' } else { b'B' };
-        fs::write(&file, format!("{start} {}", String::from_utf8(other).unwrap())).unwrap();
+        fs::write(
+            &file,
+            format!("{start} {}", String::from_utf8(other).unwrap()),
+        )
+        .unwrap();
         broker.restart();
         let read = broker.connect().read("t", 0, 0);
-        assert_eq!(read, [(0, "a".to_owned()), (1, "b".to_owned())], "character {at}");
+        assert_eq!(
+            read,
+            [(0, "a".to_owned()), (1, "b".to_owned())],
+            "character {at}"
+        );
         broker.stop();
         assert_eq!(fs::read_to_string(&file).unwrap(), whole);
     }
@@ -246,7 +327,10 @@ fn a_damaged_batch_hides_nothing_after_a_crash() {
         let after = killed(&broker);
         let mut wire = after.connect();
         assert_eq!(wire.append("t", 0, &["record"]), 10);
-        assert_eq!(ErrorCode(wire.fetch("t", 0, damaged as i64).error_code), ErrorCode::CORRUPT_MESSAGE);
+        assert_eq!(
+            ErrorCode(wire.fetch("t", 0, damaged as i64).error_code),
+            ErrorCode::CORRUPT_MESSAGE
+        );
         assert_eq!(wire.read("t", 0, damaged as i64 + 1).len(), 10 - damaged);
     }
 }
@@ -260,14 +344,33 @@ fn an_empty_batch_covers_the_lost_end_of_a_log() {
     (0..10).for_each(|offset| assert_eq!(wire.append("t", 0, &["record"]), offset));
     broker.stop();
     let log = broker.data().join("t-0/00000000000000000000.log");
-    fs::OpenOptions::new().write(true).open(&log).unwrap().set_len(positions(&log)[3] as u64).unwrap();
+    fs::OpenOptions::new()
+        .write(true)
+        .open(&log)
+        .unwrap()
+        .set_len(positions(&log)[3] as u64)
+        .unwrap();
     broker.restart();
     let mut wire = broker.connect();
-    assert_eq!((wire.read("t", 0, 0).len(), wire.list_offset("t", 0, -1).offset), (3, 10));
+    assert_eq!(
+        (
+            wire.read("t", 0, 0).len(),
+            wire.list_offset("t", 0, -1).offset
+        ),
+        (3, 10)
+    );
     for from in [3, 9] {
         let batch =
-            records::RecordBatch::parse(wire.fetch("t", 0, from).records.unwrap().into_bytes()).unwrap();
-        assert_eq!((batch.base_offset.0, batch.next_offset().0, batch.record_count), (from, 10, 0));
+            records::RecordBatch::parse(wire.fetch("t", 0, from).records.unwrap().into_bytes())
+                .unwrap();
+        assert_eq!(
+            (
+                batch.base_offset.0,
+                batch.next_offset().0,
+                batch.record_count
+            ),
+            (from, 10, 0)
+        );
     }
 }
 
@@ -275,14 +378,16 @@ fn an_empty_batch_covers_the_lost_end_of_a_log() {
 #[test]
 fn records_and_offsets_come_back_from_the_write_ahead_log() {
     for is_enabled in [true, false] {
-        let broker = TestBroker::with(&[("mainstem.write.ahead.log.enable", &is_enabled.to_string())]);
+        let broker =
+            TestBroker::with(&[("mainstem.write.ahead.log.enable", &is_enabled.to_string())]);
         let mut wire = broker.connect();
         wire.create("t", 2);
         wire.find_coordinator("g");
         for offset in 0..4 {
             (0..2).for_each(|partition| assert_eq!(wire.append("t", partition, &["x"]), offset));
             assert_eq!(
-                wire.ask(9, &commit_request("g", "t", 0, offset)).topics[0].partitions[0].error_code,
+                wire.ask(9, &commit_request("g", "t", 0, offset)).topics[0].partitions[0]
+                    .error_code,
                 0
             );
         }
@@ -295,7 +400,11 @@ fn records_and_offsets_come_back_from_the_write_ahead_log() {
         }
         let after = TestBroker::in_folder(folder, &[]).unwrap();
         let mut wire = after.connect();
-        let found = (wire.read("t", 0, 0).len(), wire.read("t", 1, 0).len(), committed(&mut wire, "g"));
+        let found = (
+            wire.read("t", 0, 0).len(),
+            wire.read("t", 1, 0).len(),
+            committed(&mut wire, "g"),
+        );
         assert_eq!(found, if is_enabled { (4, 4, 3) } else { (1, 1, 0) });
     }
 }
@@ -306,7 +415,10 @@ fn a_batch_that_is_sent_again_is_not_acknowledged_if_its_first_copy_is_lost() {
     let send = |wire: &mut Wire, epoch| {
         let builder = records::BatchBuilder::new(records::Compression::None);
         let builder = builder.producer(base::ProducerId(7), base::ProducerEpoch(epoch), 0);
-        ErrorCode(wire.produce("t", 0, testkit::filled(builder, &["a"])).error_code)
+        ErrorCode(
+            wire.produce("t", 0, testkit::filled(builder, &["a"]))
+                .error_code,
+        )
     };
     let mut wire = broker.connect();
     wire.create("t", 1);

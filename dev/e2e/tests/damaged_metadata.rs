@@ -19,7 +19,10 @@ fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
             if path.is_dir() {
                 folders.push(path);
             } else if !path.ends_with(".lock") {
-                found.insert(path.strip_prefix(folder).unwrap().to_owned(), fs::read(&path).unwrap());
+                found.insert(
+                    path.strip_prefix(folder).unwrap().to_owned(),
+                    fs::read(&path).unwrap(),
+                );
             }
         }
     }
@@ -35,7 +38,10 @@ fn write(folder: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) {
 }
 
 fn topics(broker: &TestBroker) -> usize {
-    let request = MetadataRequest { topics: None, ..Default::default() };
+    let request = MetadataRequest {
+        topics: None,
+        ..Default::default()
+    };
     broker.connect().latest(&request).topics.len()
 }
 
@@ -47,10 +53,14 @@ fn the_lines_of_a_damaged_meta_properties_are_given() {
     broker.stop();
     let path = broker.data().join("meta.properties");
     let whole = fs::read_to_string(&path).unwrap();
-    let without_node: String =
-        whole.lines().filter(|line| !line.starts_with("node.id")).map(|line| format!("{line}\n")).collect();
+    let without_node: String = whole
+        .lines()
+        .filter(|line| !line.starts_with("node.id"))
+        .map(|line| format!("{line}\n"))
+        .collect();
     let (before, _) = whole.split_once("directory.id=").unwrap();
-    let other_directory = format!("{before}directory.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\nversion=1\n");
+    let other_directory =
+        format!("{before}directory.id=4L6g3nShT-eMCtK--X86sw\nnode.id=1\nversion=1\n");
     for damaged in [None, Some(""), Some(&without_node), Some(&other_directory)] {
         match damaged {
             Some(text) => fs::write(&path, text).unwrap(),
@@ -59,7 +69,9 @@ fn the_lines_of_a_damaged_meta_properties_are_given() {
         let refused = TestBroker::in_folder(broker.folder(), &[]).unwrap_err();
         assert!(refused.has_advice(), "{refused}");
         let text = refused.to_string();
-        let (_, lines) = text.split_once("with the lines ").unwrap_or_else(|| panic!("{text}"));
+        let (_, lines) = text
+            .split_once("with the lines ")
+            .unwrap_or_else(|| panic!("{text}"));
         fs::write(&path, lines.replace(", ", "\n")).unwrap();
         broker.restart();
         assert_eq!(topics(&broker), 1);
@@ -72,13 +84,23 @@ fn a_folder_from_zookeeper_times_is_named_so() {
     let folder = Arc::new(TempDir::new().unwrap());
     let data = folder.path().join("data");
     let files = [
-        ("meta.properties", "version=0\nbroker.id=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\n"),
+        (
+            "meta.properties",
+            "version=0\nbroker.id=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\n",
+        ),
         ("recovery-point-offset-checkpoint", "0\n0\n"),
     ];
-    let files = files.map(|(name, text)| (PathBuf::from(name), text.as_bytes().to_vec())).into();
+    let files = files
+        .map(|(name, text)| (PathBuf::from(name), text.as_bytes().to_vec()))
+        .into();
     write(&data, &files);
-    let refused = TestBroker::in_folder(folder.clone(), &[]).unwrap_err().to_string();
-    assert!(refused.contains("ZooKeeper") && !refused.contains("backup"), "{refused}");
+    let refused = TestBroker::in_folder(folder.clone(), &[])
+        .unwrap_err()
+        .to_string();
+    assert!(
+        refused.contains("ZooKeeper") && !refused.contains("backup"),
+        "{refused}"
+    );
     assert_eq!(contents(&data), files);
     drop(folder);
 }
@@ -97,15 +119,24 @@ fn a_damaged_meta_properties_gives_no_new_identity() {
     let bytes = whole[meta].clone();
     let length = bytes.len();
     let mut damaged: Vec<Option<Vec<u8>>> = vec![None, Some(Vec::new())];
-    damaged.extend([length / 4, length / 2, length - 2].map(|length| Some(bytes[..length].to_vec())));
+    damaged
+        .extend([length / 4, length / 2, length - 2].map(|length| Some(bytes[..length].to_vec())));
     damaged.extend((0..length).step_by(7).map(|at| {
         let mut flipped = bytes.clone();
         flipped[at] ^= 1 << (at % 5);
         Some(flipped)
     }));
-    damaged.push(Some(String::from_utf8(bytes).unwrap().replace(&cluster_id, "another").into_bytes()));
+    damaged.push(Some(
+        String::from_utf8(bytes)
+            .unwrap()
+            .replace(&cluster_id, "another")
+            .into_bytes(),
+    ));
     for damaged in damaged {
-        let what = damaged.as_deref().map(String::from_utf8_lossy).map(|text| text.into_owned());
+        let what = damaged
+            .as_deref()
+            .map(String::from_utf8_lossy)
+            .map(|text| text.into_owned());
         let folder = Arc::new(TempDir::new().unwrap());
         let data = folder.path().join("data");
         write(&data, &whole);
@@ -116,7 +147,11 @@ fn a_damaged_meta_properties_gives_no_new_identity() {
         let before = contents(&data);
         match TestBroker::in_folder(folder.clone(), &[]) {
             Ok(broker) => {
-                assert_eq!((broker.cluster_id(), topics(&broker)), (&*cluster_id, 3), "{what:?}");
+                assert_eq!(
+                    (broker.cluster_id(), topics(&broker)),
+                    (&*cluster_id, 3),
+                    "{what:?}"
+                );
             }
             Err(error) => {
                 let mut text = error.to_string();

@@ -1,8 +1,8 @@
 //! The controller notices the end of a broker at once. No session times out in these tests.
 use crate::monitored::{ENDLESS_SESSION, Node, cluster, voters};
 use protocol::{
-    BrokerHeartbeatRequest, BrokerRegistrationRequest, DescribeClusterRequest, ErrorCode, OffsetFetchRequest,
-    ProduceRequest,
+    BrokerHeartbeatRequest, BrokerRegistrationRequest, DescribeClusterRequest, ErrorCode,
+    OffsetFetchRequest, ProduceRequest,
     broker_registration::request::{Feature, Listener},
 };
 use std::{
@@ -25,7 +25,9 @@ fn a_broker_that_ends_is_fenced_and_may_come_back_at_once() {
     nodes[&3].wait_until_writable("t");
     nodes.get_mut(&2).unwrap().start();
     nodes[&2].wait_until_ready();
-    eventually("all are in sync", || (nodes[&1].partition("t")?.isr_nodes.len() == 3).then_some(()));
+    eventually("all are in sync", || {
+        (nodes[&1].partition("t")?.isr_nodes.len() == 3).then_some(())
+    });
 }
 
 #[test]
@@ -45,17 +47,32 @@ fn a_new_leading_controller_fences_the_broker_of_the_former_one() {
 #[test]
 fn all_of_many_partitions_take_writes_after_a_failover() {
     const PARTITIONS: usize = 300;
-    let mut nodes = cluster(3, 1, &[ENDLESS_SESSION, ("replica.lag.time.max.ms", "3600000")]);
+    let mut nodes = cluster(
+        3,
+        1,
+        &[ENDLESS_SESSION, ("replica.lag.time.max.ms", "3600000")],
+    );
     nodes[&1].create("t", &[&[2, 3, 1][..]; PARTITIONS], &[]);
-    let mut request = ProduceRequest { timeout_ms: 5000, ..produce_request("t", 0, batch(&["x"])) };
+    let mut request = ProduceRequest {
+        timeout_ms: 5000,
+        ..produce_request("t", 0, batch(&["x"]))
+    };
     for index in 1..PARTITIONS as i32 {
-        let other = produce_request("t", index, batch(&["x"])).topic_data.remove(0);
-        request.topic_data[0].partition_data.extend(other.partition_data);
+        let other = produce_request("t", index, batch(&["x"]))
+            .topic_data
+            .remove(0);
+        request.topic_data[0]
+            .partition_data
+            .extend(other.partition_data);
     }
     let write_all = |node: &Node| {
         eventually("all partitions acknowledge", || {
             let response = node.connect().ask(12, &request).responses.remove(0);
-            response.partition_responses.iter().all(|part| part.error_code == 0).then_some(())
+            response
+                .partition_responses
+                .iter()
+                .all(|part| part.error_code == 0)
+                .then_some(())
         });
     };
     write_all(&nodes[&2]);
@@ -66,16 +83,28 @@ fn all_of_many_partitions_take_writes_after_a_failover() {
 /// The proof that a coordinator still leads comes from a heartbeat, because a follower is gone that could lead.
 #[test]
 fn a_coordinator_need_not_wait_for_the_next_heartbeat() {
-    let mut nodes = cluster(3, 1, &[ENDLESS_SESSION, ("broker.heartbeat.interval.ms", "600000")]);
+    let mut nodes = cluster(
+        3,
+        1,
+        &[ENDLESS_SESSION, ("broker.heartbeat.interval.ms", "600000")],
+    );
     nodes[&1].create("t", &[&[1]], &[]);
-    nodes[&1].create("__consumer_offsets", &[&[2, 3]], &[("min.insync.replicas", "2")]);
+    nodes[&1].create(
+        "__consumer_offsets",
+        &[&[2, 3]],
+        &[("min.insync.replicas", "2")],
+    );
     eventually("the offset is committed", || {
         let response = nodes[&2].connect().ask(7, &commit_request("g", "t", 0, 42));
         (response.topics[0].partitions[0].error_code == 0).then_some(())
     });
     nodes.remove(&3);
     nodes[&2].wait_for_metric("kafka_brokers", 2.0);
-    let request = OffsetFetchRequest { group_id: text("g"), topics: None, ..Default::default() };
+    let request = OffsetFetchRequest {
+        group_id: text("g"),
+        topics: None,
+        ..Default::default()
+    };
     let response = eventually("the offset is read", || {
         Some(nodes[&2].connect().ask(7, &request)).filter(|response| response.error_code == 0)
     });
@@ -101,10 +130,16 @@ impl PlayedBroker {
             client_software_version: text("1"),
             ..Default::default()
         });
-        let names = features.finalized_features.into_iter().map(|feature| feature.name);
+        let names = features
+            .finalized_features
+            .into_iter()
+            .map(|feature| feature.name);
         let registration = BrokerRegistrationRequest {
             broker_id: 2,
-            cluster_id: controller.connect().latest(&DescribeClusterRequest::default()).cluster_id,
+            cluster_id: controller
+                .connect()
+                .latest(&DescribeClusterRequest::default())
+                .cluster_id,
             incarnation_id: Uuid::from_u128(1),
             listeners: vec![Listener {
                 name: text("PLAINTEXT"),
@@ -113,7 +148,11 @@ impl PlayedBroker {
                 security_protocol: 0,
             }],
             features: names
-                .map(|name| Feature { name, min_supported_version: 0, max_supported_version: 99 })
+                .map(|name| Feature {
+                    name,
+                    min_supported_version: 0,
+                    max_supported_version: 99,
+                })
                 .collect(),
             log_dirs: vec![Uuid::from_u128(5000)],
             ..Default::default()
@@ -121,7 +160,12 @@ impl PlayedBroker {
         let mut wire = Wire::to(voters[&1]);
         let registered = wire.ask(4, &registration);
         assert_eq!(ErrorCode(registered.error_code), ErrorCode::NONE);
-        let mut played = Self { controller, wire, registration, epoch: registered.broker_epoch };
+        let mut played = Self {
+            controller,
+            wire,
+            registration,
+            epoch: registered.broker_epoch,
+        };
         assert!(!played.heartbeat(played.epoch));
         played
     }
@@ -172,8 +216,12 @@ fn only_a_closed_connection_and_a_refused_one_fence_a_silent_broker() {
 
 #[test]
 fn a_restarted_broker_replaces_its_registration_and_a_copy_does_not() {
-    let PlayedBroker { controller: _controller, mut wire, registration, epoch } =
-        PlayedBroker::join(free_port());
+    let PlayedBroker {
+        controller: _controller,
+        mut wire,
+        registration,
+        epoch,
+    } = PlayedBroker::join(free_port());
     for (previous_broker_epoch, directory, expected) in [
         (-1, 5000, ErrorCode::DUPLICATE_BROKER_REGISTRATION),
         (epoch, 6000, ErrorCode::DUPLICATE_BROKER_REGISTRATION),

@@ -10,8 +10,12 @@ use protocol::{
 use testkit::{TestBroker, Wire, eventually, text};
 use uuid::Uuid;
 
-const DEFAULTS: [(&str, i16); 4] =
-    [("group.version", 1), ("share.version", 2), ("streams.version", 1), ("transaction.version", 2)];
+const DEFAULTS: [(&str, i16); 4] = [
+    ("group.version", 1),
+    ("share.version", 2),
+    ("streams.version", 1),
+    ("transaction.version", 2),
+];
 
 fn levels(wire: &mut Wire) -> [i16; 4] {
     let request = ApiVersionsRequest {
@@ -21,7 +25,10 @@ fn levels(wire: &mut Wire) -> [i16; 4] {
     };
     let finalized = wire.ask(4, &request).finalized_features;
     DEFAULTS.map(|(name, _)| {
-        finalized.iter().find(|found| *found.name == *name).map_or(0, |found| found.max_version_level)
+        finalized
+            .iter()
+            .find(|found| *found.name == *name)
+            .map_or(0, |found| found.max_version_level)
     })
 }
 
@@ -34,7 +41,10 @@ pub(crate) fn update(wire: &mut Wire, levels: &[(&str, i16)]) -> Result<(), Stri
         ..Default::default()
     };
     let feature_updates = levels.iter().map(update).collect();
-    let response = wire.latest(&UpdateFeaturesRequest { feature_updates, ..Default::default() });
+    let response = wire.latest(&UpdateFeaturesRequest {
+        feature_updates,
+        ..Default::default()
+    });
     match ErrorCode(response.error_code) {
         ErrorCode::NONE => Ok(()),
         _ => Err(response.error_message.unwrap_or_default().to_string()),
@@ -46,8 +56,15 @@ fn a_new_cluster_has_kafkas_levels_and_keeps_those_that_are_set() {
     let mut broker = TestBroker::start();
     let mut wire = broker.connect();
     assert_eq!(levels(&mut wire), [1, 2, 1, 2]);
-    assert!(update(&mut wire, &[("share.version", 3)]).unwrap_err().contains("levels 0 to 2"));
-    assert_eq!(update(&mut wire, &DEFAULTS.map(|(name, _)| (name, 0))), Ok(()));
+    assert!(
+        update(&mut wire, &[("share.version", 3)])
+            .unwrap_err()
+            .contains("levels 0 to 2")
+    );
+    assert_eq!(
+        update(&mut wire, &DEFAULTS.map(|(name, _)| (name, 0))),
+        Ok(())
+    );
     broker.restart();
     let mut wire = broker.connect();
     assert_eq!(levels(&mut wire), [0; 4]);
@@ -62,18 +79,26 @@ fn no_feature_is_raised_while_an_earlier_release_is_registered() {
     node.start();
     node.wait_until_ready();
     let mut wire = node.connect();
-    assert_eq!(update(&mut wire, &DEFAULTS.map(|(name, _)| (name, 0))), Ok(()));
+    assert_eq!(
+        update(&mut wire, &DEFAULTS.map(|(name, _)| (name, 0))),
+        Ok(())
+    );
     let feature = |(name, min_supported_version, max_supported_version)| Feature {
         name: text(name),
         min_supported_version,
         max_supported_version,
     };
-    let features =
-        [("eligible.leader.replicas.version", 0, 1), ("kraft.version", 0, 1), ("metadata.version", 7, 33)];
+    let features = [
+        ("eligible.leader.replicas.version", 0, 1),
+        ("kraft.version", 0, 1),
+        ("metadata.version", 7, 33),
+    ];
     let port = testkit::free_port();
     let registration = BrokerRegistrationRequest {
         broker_id: 2,
-        cluster_id: wire.latest(&protocol::DescribeClusterRequest::default()).cluster_id,
+        cluster_id: wire
+            .latest(&protocol::DescribeClusterRequest::default())
+            .cluster_id,
         incarnation_id: Uuid::from_u128(7),
         listeners: vec![Listener {
             name: text("PLAINTEXT"),
@@ -85,16 +110,26 @@ fn no_feature_is_raised_while_an_earlier_release_is_registered() {
         log_dirs: vec![Uuid::from_u128(1 << 100)],
         ..Default::default()
     };
-    assert_eq!(ErrorCode(Wire::to(voters[&1]).latest(&registration).error_code), ErrorCode::NONE);
+    assert_eq!(
+        ErrorCode(Wire::to(voters[&1]).latest(&registration).error_code),
+        ErrorCode::NONE
+    );
     for default in DEFAULTS {
         let refusal = update(&mut wire, &[default]).unwrap_err();
         assert!(
-            refusal.contains("broker 2 does not support") && refusal.contains("upgrade or unregister"),
+            refusal.contains("broker 2 does not support")
+                && refusal.contains("upgrade or unregister"),
             "{refusal}"
         );
     }
-    assert_eq!(wire.latest(&UnregisterBrokerRequest { broker_id: 2 }).error_code, 0);
-    eventually("the features are raised", || update(&mut wire, &DEFAULTS).ok());
+    assert_eq!(
+        wire.latest(&UnregisterBrokerRequest { broker_id: 2 })
+            .error_code,
+        0
+    );
+    eventually("the features are raised", || {
+        update(&mut wire, &DEFAULTS).ok()
+    });
 }
 
 #[test]
@@ -104,16 +139,41 @@ fn the_settings_of_a_group_must_fit_the_broker() {
     let mut wire = broker.connect();
     for (key, value, expected) in [
         ("share.record.lock.duration.ms", "2000", ErrorCode::NONE),
-        ("share.record.lock.duration.ms", "1999", ErrorCode::INVALID_CONFIG),
-        ("consumer.session.timeout.ms", "60001", ErrorCode::INVALID_CONFIG),
-        ("errors.deadletterqueue.topic.name", "__consumer_offsets", ErrorCode::INVALID_CONFIG),
+        (
+            "share.record.lock.duration.ms",
+            "1999",
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            "consumer.session.timeout.ms",
+            "60001",
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            "errors.deadletterqueue.topic.name",
+            "__consumer_offsets",
+            ErrorCode::INVALID_CONFIG,
+        ),
     ] {
-        let configs =
-            vec![AlterableConfig { name: text(key), config_operation: 0, value: Some(text(value)) }];
-        let resources =
-            vec![AlterConfigsResource { resource_type: GROUP, resource_name: text("g"), configs }];
-        let response = wire.latest(&IncrementalAlterConfigsRequest { resources, validate_only: false });
-        assert_eq!(ErrorCode(response.responses[0].error_code), expected, "{key}={value}");
+        let configs = vec![AlterableConfig {
+            name: text(key),
+            config_operation: 0,
+            value: Some(text(value)),
+        }];
+        let resources = vec![AlterConfigsResource {
+            resource_type: GROUP,
+            resource_name: text("g"),
+            configs,
+        }];
+        let response = wire.latest(&IncrementalAlterConfigsRequest {
+            resources,
+            validate_only: false,
+        });
+        assert_eq!(
+            ErrorCode(response.responses[0].error_code),
+            expected,
+            "{key}={value}"
+        );
     }
 }
 

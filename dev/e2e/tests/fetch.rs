@@ -4,14 +4,20 @@ use protocol::{
     fetch::{request::FetchPartition, response::PartitionData},
 };
 use records::{BatchBuilder, Batches, Compression};
-use testkit::{TIMEOUT, TestBroker, Wire, batch, fetch_request, filled, produce_request, values_in};
+use testkit::{
+    TIMEOUT, TestBroker, Wire, batch, fetch_request, filled, produce_request, values_in,
+};
 use uuid::Uuid;
 
 /// Longer than a test takes: an answer that waits for this has not come.
 const FOR_EVER_MS: i32 = 600_000;
 
 fn parts(response: FetchResponse) -> Vec<PartitionData> {
-    response.responses.into_iter().flat_map(|topic| topic.partitions).collect()
+    response
+        .responses
+        .into_iter()
+        .flat_map(|topic| topic.partitions)
+        .collect()
 }
 
 fn part(response: FetchResponse) -> PartitionData {
@@ -52,7 +58,10 @@ fn a_fetch_waits_for_min_bytes() {
     producer.produce("t", 0, one.clone());
     producer.produce("t", 1, one.clone());
     let parts = parts(consumer.receive::<FetchRequest>(12).1);
-    assert_eq!(parts.iter().map(size).collect::<Vec<_>>(), [one.len(), one.len()]);
+    assert_eq!(
+        parts.iter().map(size).collect::<Vec<_>>(),
+        [one.len(), one.len()]
+    );
 }
 
 /// A fetch without enough to say is answered after `max_wait_ms`.
@@ -63,7 +72,10 @@ fn a_fetch_waits_no_longer_than_max_wait() {
     wire.create("t", 1);
     for max_wait_ms in [0, 20] {
         let begun = std::time::Instant::now();
-        let request = FetchRequest { max_wait_ms, ..fetch_request(&[("t", 0, 0)]) };
+        let request = FetchRequest {
+            max_wait_ms,
+            ..fetch_request(&[("t", 0, 0)])
+        };
         assert_eq!(size(&part(wire.ask(12, &request))), 0);
         assert!(begun.elapsed().as_millis() >= u128::try_from(max_wait_ms).unwrap());
         assert!(begun.elapsed() < TIMEOUT);
@@ -79,9 +91,16 @@ fn a_fetch_gives_what_there_is_in_the_end() {
     let one = batch(&["x"]);
     wire.produce("t", 1, one.clone());
     let wanted = [("t", 0, 0), ("t", 1, 0), ("t", 2, 0)];
-    let request = FetchRequest { max_wait_ms: 20, min_bytes: 1 << 20, ..fetch_request(&wanted) };
+    let request = FetchRequest {
+        max_wait_ms: 20,
+        min_bytes: 1 << 20,
+        ..fetch_request(&wanted)
+    };
     let parts = parts(wire.ask(12, &request));
-    assert_eq!(parts.iter().map(size).collect::<Vec<_>>(), [0, one.len(), 0]);
+    assert_eq!(
+        parts.iter().map(size).collect::<Vec<_>>(),
+        [0, one.len(), 0]
+    );
 }
 
 /// Where one segment ends and another follows, there is more to read, so nobody waits for `min_bytes`.
@@ -100,7 +119,11 @@ fn a_fetch_does_not_wait_at_the_end_of_a_segment() {
         ..fetch_request(&[("t", 0, offset)])
     };
     for offset in [0, 1] {
-        assert_eq!(size(&part(wire.ask(12, &request(offset)))), large.len(), "asked for {offset}");
+        assert_eq!(
+            size(&part(wire.ask(12, &request(offset)))),
+            large.len(),
+            "asked for {offset}"
+        );
     }
     // The last segment can still grow.
     wire.send(12, &request(2));
@@ -114,8 +137,14 @@ fn an_error_does_not_wait() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     for wanted in [("none", 0, 0), ("t", 5, 0), ("t", 0, 99)] {
-        let request = FetchRequest { max_wait_ms: FOR_EVER_MS, ..fetch_request(&[("t", 0, 0), wanted]) };
-        let codes: Vec<_> = parts(wire.ask(12, &request)).iter().map(|part| part.error_code).collect();
+        let request = FetchRequest {
+            max_wait_ms: FOR_EVER_MS,
+            ..fetch_request(&[("t", 0, 0), wanted])
+        };
+        let codes: Vec<_> = parts(wire.ask(12, &request))
+            .iter()
+            .map(|part| part.error_code)
+            .collect();
         assert!(codes[0] == 0 && codes[1] != 0, "{wanted:?}: {codes:?}");
     }
 }
@@ -126,7 +155,13 @@ fn a_deleted_topic_does_not_wait() {
     let broker = TestBroker::start();
     let (mut consumer, mut admin) = (broker.connect(), broker.connect());
     admin.create("t", 1);
-    consumer.send(12, &FetchRequest { max_wait_ms: FOR_EVER_MS, ..fetch_request(&[("t", 0, 0)]) });
+    consumer.send(
+        12,
+        &FetchRequest {
+            max_wait_ms: FOR_EVER_MS,
+            ..fetch_request(&[("t", 0, 0)])
+        },
+    );
     let request = protocol::DeleteTopicsRequest {
         topic_names: vec![testkit::text("t")],
         timeout_ms: 30_000,
@@ -151,11 +186,17 @@ fn one_batch_is_always_returned() {
     }
     let wanted = [("t", 0, 0), ("t", 1, 0), ("t", 2, 0)];
     let sizes = |wire: &mut Wire, max_bytes: i32, partition_max_bytes: i32| {
-        let mut request = FetchRequest { max_bytes, ..fetch_request(&wanted) };
+        let mut request = FetchRequest {
+            max_bytes,
+            ..fetch_request(&wanted)
+        };
         for topic in &mut request.topics {
             topic.partitions[0].partition_max_bytes = partition_max_bytes;
         }
-        parts(wire.ask(12, &request)).iter().map(|part| size(part) / large.len()).collect::<Vec<_>>()
+        parts(wire.ask(12, &request))
+            .iter()
+            .map(|part| size(part) / large.len())
+            .collect::<Vec<_>>()
     };
     let one = i32::try_from(large.len()).unwrap();
     assert_eq!(sizes(&mut wire, 1, 1), [0, 1, 0]);
@@ -186,7 +227,11 @@ fn the_batch_around_an_offset_is_returned_whole() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     for codec in [Compression::None, Compression::Zstd, Compression::None] {
-        wire.produce("t", 0, filled(BatchBuilder::new(codec), &["a", "b", "c", "d"]));
+        wire.produce(
+            "t",
+            0,
+            filled(BatchBuilder::new(codec), &["a", "b", "c", "d"]),
+        );
     }
     for offset in 0..12 {
         let first = values_in(wire.fetch("t", 0, offset).records)[0].0;
@@ -212,9 +257,21 @@ fn offsets_out_of_range() {
         (i64::MAX, ErrorCode::OFFSET_OUT_OF_RANGE, true),
     ] {
         let part = wire.fetch("t", 0, offset);
-        assert_eq!((ErrorCode(part.error_code), size(&part) == 0), (code, is_empty), "asked for {offset}");
-        let expected = if code == ErrorCode::NONE { (3, 2) } else { (-1, -1) };
-        assert_eq!((part.high_watermark, part.log_start_offset), expected, "asked for {offset}");
+        assert_eq!(
+            (ErrorCode(part.error_code), size(&part) == 0),
+            (code, is_empty),
+            "asked for {offset}"
+        );
+        let expected = if code == ErrorCode::NONE {
+            (3, 2)
+        } else {
+            (-1, -1)
+        };
+        assert_eq!(
+            (part.high_watermark, part.log_start_offset),
+            expected,
+            "asked for {offset}"
+        );
     }
 }
 
@@ -225,13 +282,27 @@ fn consumers_read_up_to_the_high_watermark() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
-    let silent = ProduceRequest { acks: 0, ..produce_request("t", 0, batch(&["x"])) };
+    let silent = ProduceRequest {
+        acks: 0,
+        ..produce_request("t", 0, batch(&["x"]))
+    };
     for replica_id in [-1, -2].repeat(10) {
         wire.send(9, &silent);
-        let part = part(wire.ask(12, &FetchRequest { replica_id, ..fetch_request(&[("t", 0, 0)]) }));
-        let seen = values_in(part.records).last().map_or(0, |(offset, _)| offset + 1);
+        let part = part(wire.ask(
+            12,
+            &FetchRequest {
+                replica_id,
+                ..fetch_request(&[("t", 0, 0)])
+            },
+        ));
+        let seen = values_in(part.records)
+            .last()
+            .map_or(0, |(offset, _)| offset + 1);
         assert_eq!(seen, part.high_watermark);
-        assert_eq!(part.last_stable_offset, part.high_watermark, "no transaction is open");
+        assert_eq!(
+            part.last_stable_offset, part.high_watermark,
+            "no transaction is open"
+        );
     }
 }
 
@@ -242,11 +313,19 @@ fn aborted_transactions_are_listed_for_read_committed() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["x"]);
-    for (isolation_level, offset, expected) in [(0, 0, None), (0, 1, None), (1, 0, Some(0)), (1, 1, Some(0))]
+    for (isolation_level, offset, expected) in
+        [(0, 0, None), (0, 1, None), (1, 0, Some(0)), (1, 1, Some(0))]
     {
-        let request = FetchRequest { isolation_level, ..fetch_request(&[("t", 0, offset)]) };
+        let request = FetchRequest {
+            isolation_level,
+            ..fetch_request(&[("t", 0, offset)])
+        };
         let aborted = part(wire.ask(12, &request)).aborted_transactions;
-        assert_eq!(aborted.map(|list| list.len()), expected, "level {isolation_level}, offset {offset}");
+        assert_eq!(
+            aborted.map(|list| list.len()),
+            expected,
+            "level {isolation_level}, offset {offset}"
+        );
     }
 }
 
@@ -258,9 +337,18 @@ fn topics_by_id() {
     let id = wire.create("t", 1);
     wire.append("t", 0, &["x"]);
     for version in 13..=18 {
-        for (id, code) in [(id, ErrorCode::NONE), (Uuid::from_u128(5), ErrorCode::UNKNOWN_TOPIC_ID)] {
+        for (id, code) in [
+            (id, ErrorCode::NONE),
+            (Uuid::from_u128(5), ErrorCode::UNKNOWN_TOPIC_ID),
+        ] {
             let response = wire.ask(version, &by_id(fetch_request(&[("t", 0, 0)]), id));
-            assert_eq!((&*response.responses[0].topic, response.responses[0].topic_id), ("", id));
+            assert_eq!(
+                (
+                    &*response.responses[0].topic,
+                    response.responses[0].topic_id
+                ),
+                ("", id)
+            );
             assert_eq!(ErrorCode(part(response).error_code), code);
         }
     }
@@ -279,15 +367,24 @@ fn leader_epochs_are_checked() {
         (epoch - 1, ErrorCode::FENCED_LEADER_EPOCH),
         (epoch + 1, ErrorCode::UNKNOWN_LEADER_EPOCH),
     ] {
-        let request = with(fetch_request(&[("t", 0, 0)]), |part| part.current_leader_epoch = sent);
-        assert_eq!(ErrorCode(part(wire.ask(12, &request)).error_code), code, "epoch {sent}");
+        let request = with(fetch_request(&[("t", 0, 0)]), |part| {
+            part.current_leader_epoch = sent
+        });
+        assert_eq!(
+            ErrorCode(part(wire.ask(12, &request)).error_code),
+            code,
+            "epoch {sent}"
+        );
     }
 }
 
 /// The leader epoch after a restart, which is a new election.
 fn next_epoch(broker: &mut TestBroker) -> i32 {
     broker.restart();
-    let metadata = broker.connect().latest(&protocol::MetadataRequest { topics: None, ..Default::default() });
+    let metadata = broker.connect().latest(&protocol::MetadataRequest {
+        topics: None,
+        ..Default::default()
+    });
     let epoch = metadata.topics[0].partitions[0].leader_epoch;
     assert!(epoch > 0);
     epoch
@@ -303,14 +400,23 @@ fn diverging_epochs_are_told() {
     let epoch = next_epoch(&mut broker);
     let mut wire = broker.connect();
     wire.append("t", 0, &["c"]);
-    for (last_fetched, offset, diverging) in
-        [(0, 2, None), (epoch, 3, None), (0, 3, Some((0, 2))), (-1, 3, None)]
-    {
-        let request = with(fetch_request(&[("t", 0, offset)]), |part| part.last_fetched_epoch = last_fetched);
+    for (last_fetched, offset, diverging) in [
+        (0, 2, None),
+        (epoch, 3, None),
+        (0, 3, Some((0, 2))),
+        (-1, 3, None),
+    ] {
+        let request = with(fetch_request(&[("t", 0, offset)]), |part| {
+            part.last_fetched_epoch = last_fetched
+        });
         let part = part(wire.ask(12, &request));
         assert_eq!(part.error_code, 0);
         let told = Some((part.diverging_epoch.epoch, part.diverging_epoch.end_offset));
-        assert_eq!(told.filter(|(epoch, _)| *epoch >= 0), diverging, "epoch {last_fetched}, offset {offset}");
+        assert_eq!(
+            told.filter(|(epoch, _)| *epoch >= 0),
+            diverging,
+            "epoch {last_fetched}, offset {offset}"
+        );
     }
 }
 
@@ -326,7 +432,9 @@ fn a_reader_behind_the_start_is_out_of_range_whatever_its_epoch() {
     wire.append("t", 0, &["c", "d"]);
     wire.delete_records("t", 0, 3);
     for last_fetched in [0, epoch] {
-        let request = with(fetch_request(&[("t", 0, 2)]), |part| part.last_fetched_epoch = last_fetched);
+        let request = with(fetch_request(&[("t", 0, 2)]), |part| {
+            part.last_fetched_epoch = last_fetched
+        });
         let part = part(wire.ask(12, &request));
         assert_eq!(
             (ErrorCode(part.error_code), part.diverging_epoch.epoch),
@@ -343,7 +451,10 @@ fn there_is_no_preferred_replica() {
     wire.create("t", 1);
     wire.append("t", 0, &["x"]);
     for rack in ["", "a", "b"] {
-        let request = FetchRequest { rack_id: testkit::text(rack), ..fetch_request(&[("t", 0, 0)]) };
+        let request = FetchRequest {
+            rack_id: testkit::text(rack),
+            ..fetch_request(&[("t", 0, 0)])
+        };
         let part = part(wire.ask(12, &request));
         assert_eq!((part.preferred_read_replica, size(&part) > 0), (-1, true));
     }
@@ -356,9 +467,15 @@ fn strangers_do_not_fetch_as_replicas() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.append("t", 0, &["x"]);
-    let request = FetchRequest { replica_id: 7, ..fetch_request(&[("t", 0, 0)]) };
+    let request = FetchRequest {
+        replica_id: 7,
+        ..fetch_request(&[("t", 0, 0)])
+    };
     let part = part(wire.ask(12, &request));
-    assert_eq!((ErrorCode(part.error_code), size(&part)), (ErrorCode::UNKNOWN_LEADER_EPOCH, 0));
+    assert_eq!(
+        (ErrorCode(part.error_code), size(&part)),
+        (ErrorCode::UNKNOWN_LEADER_EPOCH, 0)
+    );
 }
 
 /// Batches are returned byte for byte as they were stored.
@@ -367,15 +484,24 @@ fn batches_are_returned_as_they_are() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
-    let codecs =
-        [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
-    let sent: Vec<_> =
-        codecs.iter().map(|codec| filled(BatchBuilder::new(*codec), &["some", "values", "values"])).collect();
+    let codecs = [
+        Compression::None,
+        Compression::Gzip,
+        Compression::Snappy,
+        Compression::Lz4,
+        Compression::Zstd,
+    ];
+    let sent: Vec<_> = codecs
+        .iter()
+        .map(|codec| filled(BatchBuilder::new(*codec), &["some", "values", "values"]))
+        .collect();
     for batch in &sent {
         assert_eq!(wire.produce("t", 0, batch.clone()).error_code, 0);
     }
     let fetched = wire.fetch("t", 0, 0).records.unwrap().into_bytes();
-    let stored: Vec<_> = Batches::new(fetched).map(|batch| batch.unwrap().into_bytes()).collect();
+    let stored: Vec<_> = Batches::new(fetched)
+        .map(|batch| batch.unwrap().into_bytes())
+        .collect();
     assert_eq!(stored.len(), sent.len());
     for (stored, sent) in stored.iter().zip(&sent) {
         // Base offset and leader epoch, which are the log's, lie before the magic.
@@ -395,10 +521,14 @@ fn long_batches_leave_their_files_unchanged() {
         ]);
         let mut wire = broker.connect();
         wire.create("t", 2);
-        let values = [40_000, 3, 700_001]
-            .map(|size| (0..size).map(|at| char::from(b'a' + (at % 23) as u8)).collect::<String>());
-        for (partition, value) in
-            [0, 1].into_iter().flat_map(|partition| values.iter().map(move |value| (partition, value)))
+        let values = [40_000, 3, 700_001].map(|size| {
+            (0..size)
+                .map(|at| char::from(b'a' + (at % 23) as u8))
+                .collect::<String>()
+        });
+        for (partition, value) in [0, 1]
+            .into_iter()
+            .flat_map(|partition| values.iter().map(move |value| (partition, value)))
         {
             wire.append("t", partition, &[value]);
         }
@@ -406,9 +536,19 @@ fn long_batches_leave_their_files_unchanged() {
             if round == 1 {
                 broker.restart();
             }
-            let parts = parts(broker.connect().ask(12, &fetch_request(&[("t", 0, 0), ("t", 1, 1)])));
-            let read = parts.into_iter().flat_map(|part| values_in(part.records)).map(|(_, value)| value);
-            assert!(read.eq(values.iter().chain(&values[1..]).cloned()), "{verifies} {round}");
+            let parts = parts(
+                broker
+                    .connect()
+                    .ask(12, &fetch_request(&[("t", 0, 0), ("t", 1, 1)])),
+            );
+            let read = parts
+                .into_iter()
+                .flat_map(|part| values_in(part.records))
+                .map(|(_, value)| value);
+            assert!(
+                read.eq(values.iter().chain(&values[1..]).cloned()),
+                "{verifies} {round}"
+            );
         }
     }
 }
@@ -432,7 +572,11 @@ fn a_damaged_batch_is_told_and_can_be_passed_over() {
             let part = part(wire.ask(version, &fetch_request(&[("t", 0, offset)])));
             (ErrorCode(part.error_code), size(&part) / one.len())
         });
-        let expected = [(ErrorCode::NONE, 1), (ErrorCode::CORRUPT_MESSAGE, 0), (ErrorCode::NONE, 1)];
+        let expected = [
+            (ErrorCode::NONE, 1),
+            (ErrorCode::CORRUPT_MESSAGE, 0),
+            (ErrorCode::NONE, 1),
+        ];
         assert_eq!(codes, expected, "version {version}");
     }
 }
@@ -445,15 +589,26 @@ fn errors_stay_with_their_partition() {
     let id = wire.create("t", 1);
     wire.append("t", 0, &["x"]);
     let wanted = [("none", 0, 0), ("t", 9, 0), ("t", 0, 77), ("t", 0, 0)];
-    let codes =
-        |response| parts(response).iter().map(|part| (part.error_code, size(part) > 0)).collect::<Vec<_>>();
+    let codes = |response| {
+        parts(response)
+            .iter()
+            .map(|part| (part.error_code, size(part) > 0))
+            .collect::<Vec<_>>()
+    };
     for version in 4..=12 {
         let answered = codes(wire.ask(version, &fetch_request(&wanted)));
-        assert_eq!(answered, [(3, false), (3, false), (1, false), (0, true)], "version {version}");
+        assert_eq!(
+            answered,
+            [(3, false), (3, false), (1, false), (0, true)],
+            "version {version}"
+        );
     }
     let mut request = by_id(fetch_request(&wanted), id);
     request.topics[0].topic_id = Uuid::from_u128(1);
-    assert_eq!(codes(wire.ask(18, &request)), [(100, false), (3, false), (1, false), (0, true)]);
+    assert_eq!(
+        codes(wire.ask(18, &request)),
+        [(100, false), (3, false), (1, false), (0, true)]
+    );
 }
 
 /// From version 16 an answer about a stale leader epoch names the leader and where it is (KIP-951).
@@ -463,17 +618,32 @@ fn the_leader_is_named_where_the_client_is_behind() {
     let id = broker.connect().create("t", 1);
     let epoch = next_epoch(&mut broker);
     let mut wire = broker.connect();
-    let request =
-        with(by_id(fetch_request(&[("t", 0, 0)]), id), |part| part.current_leader_epoch = epoch - 1);
+    let request = with(by_id(fetch_request(&[("t", 0, 0)]), id), |part| {
+        part.current_leader_epoch = epoch - 1
+    });
     for (version, named) in [(15, false), (16, true), (18, true)] {
         let response = wire.ask(version, &request);
-        let endpoints: Vec<_> =
-            response.node_endpoints.iter().map(|node| (node.node_id, node.port)).collect();
-        let expected = if named { vec![(1, i32::from(broker.address().port()))] } else { vec![] };
+        let endpoints: Vec<_> = response
+            .node_endpoints
+            .iter()
+            .map(|node| (node.node_id, node.port))
+            .collect();
+        let expected = if named {
+            vec![(1, i32::from(broker.address().port()))]
+        } else {
+            vec![]
+        };
         assert_eq!(endpoints, expected, "version {version}");
         let part = part(response);
         assert_eq!(ErrorCode(part.error_code), ErrorCode::FENCED_LEADER_EPOCH);
-        let leader = (part.current_leader.leader_id, part.current_leader.leader_epoch);
-        assert_eq!(leader, if named { (1, epoch) } else { (-1, -1) }, "version {version}");
+        let leader = (
+            part.current_leader.leader_id,
+            part.current_leader.leader_epoch,
+        );
+        assert_eq!(
+            leader,
+            if named { (1, epoch) } else { (-1, -1) },
+            "version {version}"
+        );
     }
 }

@@ -5,7 +5,8 @@ use crate::{
     reassignments::{arrives, reassign},
 };
 use protocol::{
-    CreateTopicsRequest, DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest, MetadataRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, ErrorCode, IncrementalAlterConfigsRequest,
+    MetadataRequest,
     create_topics::request::CreatableTopic,
     incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig},
 };
@@ -27,7 +28,9 @@ impl SmallDisk {
     fn mount(at: &Path, size: &str) -> Self {
         fs::create_dir_all(at).unwrap();
         let mut command = Command::new("mount");
-        command.args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"]).arg(at);
+        command
+            .args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"])
+            .arg(at);
         let mounted = command.status().is_ok_and(|status| status.success());
         assert!(mounted, "a file system cannot be mounted here");
         Self(at.to_owned())
@@ -88,7 +91,9 @@ fn the_write_ahead_log_gives_way_on_a_full_disk() {
     let data = folder.path().join("data");
     let _disk = SmallDisk::mount(&data, "140m");
     let has_wal = || {
-        let mut paths = fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().path());
+        let mut paths = fs::read_dir(&data)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
         paths.any(|path| path.extension().is_some_and(|extension| extension == "wal"))
     };
     let mut broker = TestBroker::in_folder(folder, &[]).unwrap();
@@ -96,25 +101,42 @@ fn the_write_ahead_log_gives_way_on_a_full_disk() {
     wire.create("t", 2);
     let mut acknowledged = [0, 0];
     let mut produce = |partition: usize| {
-        let code = ErrorCode(wire.produce("t", partition as i32, batch(&[&value])).error_code);
-        assert!([ErrorCode::NONE, ErrorCode::KAFKA_STORAGE_ERROR].contains(&code), "{code:?}");
+        let code = ErrorCode(
+            wire.produce("t", partition as i32, batch(&[&value]))
+                .error_code,
+        );
+        assert!(
+            [ErrorCode::NONE, ErrorCode::KAFKA_STORAGE_ERROR].contains(&code),
+            "{code:?}"
+        );
         acknowledged[partition] += usize::from(code == ErrorCode::NONE);
         code == ErrorCode::NONE
     };
     assert!((0..100).all(|number| produce(number % 2)) && has_wal());
     let ballast = data.join("ballast");
     fill(&ballast);
-    assert!((0..1000).any(|number| !produce(number % 2)), "the disk is never full");
+    assert!(
+        (0..1000).any(|number| !produce(number % 2)),
+        "the disk is never full"
+    );
     // It may have gone while the disk was filled. Then the ballast has its room.
     eventually("it gives up its room", || (!has_wal()).then_some(()));
-    assert!((0..1000).any(|number| !produce(number % 2)), "the disk is never full again");
+    assert!(
+        (0..1000).any(|number| !produce(number % 2)),
+        "the disk is never full again"
+    );
     assert!(!has_wal(), "it takes room while records are refused");
     fs::remove_file(&ballast).unwrap();
-    eventually("it is used again", || (produce(0) && produce(1) && has_wal()).then_some(()));
+    eventually("it is used again", || {
+        (produce(0) && produce(1) && has_wal()).then_some(())
+    });
     broker.stop();
     assert!(!has_wal());
     broker.restart();
-    assert_eq!([0, 1].map(|partition| broker.connect().read("t", partition, 0).len()), acknowledged);
+    assert_eq!(
+        [0, 1].map(|partition| broker.connect().read("t", partition, 0).len()),
+        acknowledged
+    );
 }
 
 /// The other partitions on that disk can still be written.
@@ -127,15 +149,25 @@ fn a_move_pauses_before_its_disk_is_full() {
     let (data, reserve) = (folder.path().join("data"), folder.path().join("reserve"));
     fs::write(&reserve, vec![0; 184 << 20]).unwrap();
     let log_dirs = data.display().to_string();
-    let cluster =
-        Cluster::with(2, move |id| (id == 2).then(|| ("log.dirs", log_dirs.clone())).into_iter().collect());
+    let cluster = Cluster::with(2, move |id| {
+        (id == 2)
+            .then(|| ("log.dirs", log_dirs.clone()))
+            .into_iter()
+            .collect()
+    });
     cluster.create("t", &[1], &[]);
     cluster.create("other", &[2], &[]);
     let (mut wire, value) = (cluster.connect(1), "x".repeat(100_000));
     (0..120).for_each(|_| _ = wire.append("t", 0, &[&value]));
     assert_eq!(reassign(&cluster, 1, Some(&[2])), 0);
-    let free = || rustix::fs::statvfs(folder.path()).map(|space| space.f_bavail * space.f_frsize).unwrap();
-    eventually("the disk is nearly full", || (free() <= (200 << 20) / 20).then_some(()));
+    let free = || {
+        rustix::fs::statvfs(folder.path())
+            .map(|space| space.f_bavail * space.f_frsize)
+            .unwrap()
+    };
+    eventually("the disk is nearly full", || {
+        (free() <= (200 << 20) / 20).then_some(())
+    });
     (0..5).for_each(|_| _ = cluster.connect(2).append("other", 0, &[&value]));
     wire.append("t", 0, &["during the pause"]);
     assert_eq!(cluster.partition(1, "t").unwrap().isr_nodes, [1]);
@@ -144,7 +176,9 @@ fn a_move_pauses_before_its_disk_is_full() {
     fs::remove_file(&reserve).unwrap();
     arrives(&cluster, &[2]);
     let mut wire = cluster.connect(2);
-    eventually("all records have moved", || (wire.list_offset("t", 0, -1).offset == 121).then_some(()));
+    eventually("all records have moved", || {
+        (wire.list_offset("t", 0, -1).offset == 121).then_some(())
+    });
     assert_eq!(wire.read("t", 0, 0).len(), 121);
 }
 
@@ -157,21 +191,40 @@ fn fill(path: &Path) {
 }
 
 fn create(wire: &mut Wire, name: &str) -> ErrorCode {
-    let topic =
-        CreatableTopic { name: text(name), num_partitions: 1, replication_factor: 1, ..Default::default() };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() };
+    let topic = CreatableTopic {
+        name: text(name),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     ErrorCode(wire.ask(7, &request).topics[0].error_code)
 }
 
 fn delete(wire: &mut Wire, name: &str) -> ErrorCode {
-    let request =
-        DeleteTopicsRequest { topic_names: vec![text(name)], timeout_ms: 60_000, ..Default::default() };
+    let request = DeleteTopicsRequest {
+        topic_names: vec![text(name)],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     ErrorCode(wire.ask(4, &request).responses[0].error_code)
 }
 
 fn topics(wire: &mut Wire) -> BTreeSet<String> {
-    let topics = wire.latest(&MetadataRequest { topics: None, ..Default::default() }).topics;
-    topics.into_iter().filter_map(|topic| topic.name.map(|name| name.to_string())).collect()
+    let topics = wire
+        .latest(&MetadataRequest {
+            topics: None,
+            ..Default::default()
+        })
+        .topics;
+    topics
+        .into_iter()
+        .filter_map(|topic| topic.name.map(|name| name.to_string()))
+        .collect()
 }
 
 /// New topics are refused while there is no room, snapshots of metadata wait, and everything else goes on, also after a start on the
@@ -206,7 +259,10 @@ fn a_full_disk_refuses_new_topics_only() {
             // What the topic had is free now, or soon.
             fill(&data.join("more-ballast"));
             assert_eq!(topics(&mut wire), expected);
-            assert_eq!(wire.read(&format!("made-{round}-4"), 0, 0), [(0, "x".to_owned())]);
+            assert_eq!(
+                wire.read(&format!("made-{round}-4"), 0, 0),
+                [(0, "x".to_owned())]
+            );
             if !restarted {
                 broker.restart();
                 wire = broker.connect();
@@ -242,13 +298,32 @@ fn compaction_waits_for_room() {
     wire.create_with("t", 1, &compacted);
     let value = vec![7; 10_000];
     let put = |wire: &mut Wire, key: &str| {
-        let record =
-            NewRecord { timestamp: now_ms(), key: Some(key.as_bytes()), value: Some(&value), headers: &[] };
-        wire.produce("t", 0, batch_of(BatchBuilder::new(Compression::None), &[record])).error_code
+        let record = NewRecord {
+            timestamp: now_ms(),
+            key: Some(key.as_bytes()),
+            value: Some(&value),
+            headers: &[],
+        };
+        wire.produce(
+            "t",
+            0,
+            batch_of(BatchBuilder::new(Compression::None), &[record]),
+        )
+        .error_code
     };
     for number in 0..200 {
         // Every other record is replaced, so half of each segment must be written again.
-        assert_eq!(put(&mut wire, &if number % 2 == 0 { "a".to_owned() } else { number.to_string() }), 0);
+        assert_eq!(
+            put(
+                &mut wire,
+                &if number % 2 == 0 {
+                    "a".to_owned()
+                } else {
+                    number.to_string()
+                }
+            ),
+            0
+        );
     }
     let ballast = data.join("ballast");
     fill(&ballast);
@@ -258,9 +333,15 @@ fn compaction_waits_for_room() {
             config_operation: 0,
             value: Some(text("0")),
         };
-        let topic =
-            AlterConfigsResource { resource_type: 2, resource_name: text("t"), configs: vec![config] };
-        IncrementalAlterConfigsRequest { resources: vec![topic], validate_only: false }
+        let topic = AlterConfigsResource {
+            resource_type: 2,
+            resource_name: text("t"),
+            configs: vec![config],
+        };
+        IncrementalAlterConfigsRequest {
+            resources: vec![topic],
+            validate_only: false,
+        }
     };
     // The metadata log has room that it reserved, or needs some.
     if wire.latest(&request).responses[0].error_code != 0 {
@@ -271,7 +352,9 @@ fn compaction_waits_for_room() {
     assert_eq!(wire.fetch("t", 0, 0).error_code, 0);
     fs::remove_file(&ballast).unwrap();
     eventually("the first record is gone", || {
-        let first = values_in(wire.fetch("t", 0, 0).records).first().map(|(offset, _)| *offset);
+        let first = values_in(wire.fetch("t", 0, 0).records)
+            .first()
+            .map(|(offset, _)| *offset);
         (first == Some(1)).then_some(())
     });
     assert_eq!(put(&mut wire, "a"), 0);

@@ -42,7 +42,11 @@ impl Member {
             protocols: protocols(&["range"]),
             ..Default::default()
         };
-        Self { wire: broker.connect(), request, generation: -1 }
+        Self {
+            wire: broker.connect(),
+            request,
+            generation: -1,
+        }
     }
 
     fn instance(broker: &TestBroker, instance: &str) -> Self {
@@ -131,11 +135,18 @@ impl Member {
     fn leave(&mut self) -> ErrorCode {
         let request = LeaveGroupRequest {
             group_id: text(GROUP),
-            members: vec![MemberIdentity { member_id: self.id(), ..Default::default() }],
+            members: vec![MemberIdentity {
+                member_id: self.id(),
+                ..Default::default()
+            }],
             ..Default::default()
         };
         let left = self.wire.ask(5, &request);
-        ErrorCode(if left.error_code != 0 { left.error_code } else { left.members[0].error_code })
+        ErrorCode(if left.error_code != 0 {
+            left.error_code
+        } else {
+            left.members[0].error_code
+        })
     }
 }
 
@@ -176,11 +187,16 @@ fn another_round(members: &mut [Member]) {
         member.sees_a_round();
         member.begin_join();
     }
-    members.iter_mut().for_each(|member| assert_eq!(member.end_join().error_code, 0));
+    members
+        .iter_mut()
+        .for_each(|member| assert_eq!(member.end_join().error_code, 0));
 }
 
 fn describe(broker: &TestBroker) -> DescribedGroup {
-    let request = DescribeGroupsRequest { groups: vec![text(GROUP)], ..Default::default() };
+    let request = DescribeGroupsRequest {
+        groups: vec![text(GROUP)],
+        ..Default::default()
+    };
     broker.connect().latest(&request).groups.remove(0)
 }
 
@@ -193,14 +209,28 @@ fn a_member_gets_its_id_first() {
     for version in 4..=9 {
         let refused = member.wire.ask(version, &member.request);
         assert_eq!(ErrorCode(refused.error_code), ErrorCode::MEMBER_ID_REQUIRED);
-        assert!(refused.member_id.starts_with("test-"), "{}", refused.member_id);
+        assert!(
+            refused.member_id.starts_with("test-"),
+            "{}",
+            refused.member_id
+        );
         assert_eq!(refused.generation_id, -1);
         member.request.member_id = Text::default();
     }
     let joined = member.join();
-    assert_eq!((joined.error_code, joined.generation_id, joined.leader == joined.member_id), (0, 1, true));
+    assert_eq!(
+        (
+            joined.error_code,
+            joined.generation_id,
+            joined.leader == joined.member_id
+        ),
+        (0, 1, true)
+    );
     let mut stranger = Member::new(&broker).with(|request| request.member_id = text("made-up"));
-    assert_eq!(ErrorCode(stranger.join().error_code), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(
+        ErrorCode(stranger.join().error_code),
+        ErrorCode::UNKNOWN_MEMBER_ID
+    );
 }
 
 /// Before version 4 a member joins at once.
@@ -208,10 +238,14 @@ fn a_member_gets_its_id_first() {
 fn an_old_member_joins_at_once() {
     let broker = broker();
     for version in 0..4 {
-        let mut member =
-            Member::new(&broker).with(|request| request.group_id = Text::from(format!("g{version}")));
+        let mut member = Member::new(&broker)
+            .with(|request| request.group_id = Text::from(format!("g{version}")));
         let joined = member.wire.ask(version, &member.request);
-        assert_eq!((joined.error_code, joined.generation_id), (0, 1), "version {version}");
+        assert_eq!(
+            (joined.error_code, joined.generation_id),
+            (0, 1),
+            "version {version}"
+        );
         assert_eq!(joined.leader, joined.member_id);
         assert_eq!(joined.protocol_name.as_deref(), Some("range"));
     }
@@ -222,13 +256,23 @@ fn an_old_member_joins_at_once() {
 fn a_group_has_a_name() {
     let broker = broker();
     let mut member = Member::new(&broker).with(|request| request.group_id = Text::default());
-    assert_eq!(ErrorCode(member.wire.ask(9, &member.request).error_code), ErrorCode::INVALID_GROUP_ID);
+    assert_eq!(
+        ErrorCode(member.wire.ask(9, &member.request).error_code),
+        ErrorCode::INVALID_GROUP_ID
+    );
     assert_eq!(
         ErrorCode(member.wire.ask(4, &HeartbeatRequest::default()).error_code),
         ErrorCode::INVALID_GROUP_ID
     );
-    let sync = SyncGroupRequest { protocol_type: None, protocol_name: None, ..Default::default() };
-    assert_eq!(ErrorCode(member.wire.ask(5, &sync).error_code), ErrorCode::INVALID_GROUP_ID);
+    let sync = SyncGroupRequest {
+        protocol_type: None,
+        protocol_name: None,
+        ..Default::default()
+    };
+    assert_eq!(
+        ErrorCode(member.wire.ask(5, &sync).error_code),
+        ErrorCode::INVALID_GROUP_ID
+    );
     assert_eq!(
         ErrorCode(member.wire.ask(5, &LeaveGroupRequest::default()).error_code),
         ErrorCode::INVALID_GROUP_ID
@@ -239,7 +283,11 @@ fn a_group_has_a_name() {
 #[test]
 fn the_first_round_waits_for_others() {
     let broker = broker_with(&[("group.initial.rebalance.delay.ms", "300")]);
-    let mut members = [Member::new(&broker), Member::new(&broker), Member::new(&broker)];
+    let mut members = [
+        Member::new(&broker),
+        Member::new(&broker),
+        Member::new(&broker),
+    ];
     members.iter_mut().for_each(Member::begin_join);
     for member in &mut members {
         assert_eq!(member.end_join().generation_id, 1);
@@ -258,8 +306,13 @@ fn session_timeouts_have_bounds() {
         (1_800_001, ErrorCode::INVALID_SESSION_TIMEOUT),
         (-1, ErrorCode::INVALID_SESSION_TIMEOUT),
     ] {
-        let mut member = Member::new(&broker).with(|request| request.session_timeout_ms = timeout_ms);
-        assert_eq!(ErrorCode(member.wire.ask(9, &member.request).error_code), code, "{timeout_ms} ms");
+        let mut member =
+            Member::new(&broker).with(|request| request.session_timeout_ms = timeout_ms);
+        assert_eq!(
+            ErrorCode(member.wire.ask(9, &member.request).error_code),
+            code,
+            "{timeout_ms} ms"
+        );
     }
 }
 
@@ -267,18 +320,31 @@ fn session_timeouts_have_bounds() {
 #[test]
 fn protocols_must_agree() {
     let broker = broker();
-    let mut members =
-        [Member::new(&broker).with(|request| request.protocols = protocols(&["range", "sticky"]))];
+    let mut members = [
+        Member::new(&broker).with(|request| request.protocols = protocols(&["range", "sticky"]))
+    ];
     stable(&mut members);
     let refused = |change: &dyn Fn(&mut JoinGroupRequest)| {
         let mut member = Member::new(&broker).with(change);
         ErrorCode(member.wire.ask(9, &member.request).error_code)
     };
     let inconsistent = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
-    assert_eq!(refused(&|request| request.protocols = protocols(&["roundrobin"])), inconsistent);
-    assert_eq!(refused(&|request| request.protocols = Vec::new()), inconsistent);
-    assert_eq!(refused(&|request| request.protocol_type = text("connect")), inconsistent);
-    assert_eq!(refused(&|request| request.protocol_type = Text::default()), inconsistent);
+    assert_eq!(
+        refused(&|request| request.protocols = protocols(&["roundrobin"])),
+        inconsistent
+    );
+    assert_eq!(
+        refused(&|request| request.protocols = Vec::new()),
+        inconsistent
+    );
+    assert_eq!(
+        refused(&|request| request.protocol_type = text("connect")),
+        inconsistent
+    );
+    assert_eq!(
+        refused(&|request| request.protocol_type = Text::default()),
+        inconsistent
+    );
     assert_eq!(
         refused(&|request| request.protocols = protocols(&["roundrobin", "sticky"])),
         ErrorCode::MEMBER_ID_REQUIRED
@@ -318,7 +384,14 @@ fn a_round_ends_without_those_who_stay_away() {
     let [mut absent] = members;
     let mut second = Member::new(&broker).with(|request| request.rebalance_timeout_ms = 500);
     let joined = second.join();
-    assert_eq!((joined.error_code, joined.generation_id, joined.members.len()), (0, 2, 1));
+    assert_eq!(
+        (
+            joined.error_code,
+            joined.generation_id,
+            joined.members.len()
+        ),
+        (0, 2, 1)
+    );
     assert_eq!(absent.heartbeat(), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
@@ -328,7 +401,9 @@ fn a_silent_member_is_out() {
     let broker = broker_with(&[SHORT_SESSIONS]);
     let mut members = [Member::new(&broker).with(|request| request.session_timeout_ms = 500)];
     stable(&mut members);
-    eventually("the group is empty", || (&*describe(&broker).group_state == "Empty").then_some(()));
+    eventually("the group is empty", || {
+        (&*describe(&broker).group_state == "Empty").then_some(())
+    });
     assert_eq!(members[0].heartbeat(), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
@@ -342,11 +417,20 @@ fn only_the_leader_learns_the_members() {
     second.begin_join();
     first.sees_a_round();
     let (of_first, of_second) = (first.join(), second.end_join());
-    assert_eq!((&of_first.leader, &of_second.leader), (&first.id(), &first.id()));
-    let mut known: Vec<_> =
-        of_first.members.iter().map(|member| (member.member_id.clone(), &member.metadata[..])).collect();
+    assert_eq!(
+        (&of_first.leader, &of_second.leader),
+        (&first.id(), &first.id())
+    );
+    let mut known: Vec<_> = of_first
+        .members
+        .iter()
+        .map(|member| (member.member_id.clone(), &member.metadata[..]))
+        .collect();
     known.sort();
-    let mut expected = [(first.id(), &b"metadata"[..]), (second.id(), &b"metadata"[..])];
+    let mut expected = [
+        (first.id(), &b"metadata"[..]),
+        (second.id(), &b"metadata"[..]),
+    ];
     expected.sort();
     assert_eq!(known, expected);
     assert!(of_second.members.is_empty());
@@ -370,18 +454,34 @@ fn members_vote_for_a_protocol() {
 #[test]
 fn followers_wait_for_the_leader() {
     let broker = broker();
-    let mut members = [Member::new(&broker), Member::new(&broker), Member::new(&broker)];
+    let mut members = [
+        Member::new(&broker),
+        Member::new(&broker),
+        Member::new(&broker),
+    ];
     stable(&mut members);
     another_round(&mut members);
     let [leader, follower, other] = &mut members;
     follower.begin_sync(&[]);
     other.begin_sync(&[]);
-    assert!(!follower.wire.has_bytes_within(Duration::from_millis(20)), "the follower did not wait");
+    assert!(
+        !follower.wire.has_bytes_within(Duration::from_millis(20)),
+        "the follower did not wait"
+    );
     let (leader_id, follower_id) = (leader.id(), follower.id());
-    assert_eq!(*leader.sync(&[(&leader_id, b"one"), (&follower_id, b"two")]).assignment, *b"one");
+    assert_eq!(
+        *leader
+            .sync(&[(&leader_id, b"one"), (&follower_id, b"two")])
+            .assignment,
+        *b"one"
+    );
     assert_eq!(*follower.end_sync().assignment, *b"two");
     assert_eq!(*other.end_sync().assignment, *b"");
-    assert_eq!(*follower.sync(&[]).assignment, *b"two", "a stable group answers again");
+    assert_eq!(
+        *follower.sync(&[]).assignment,
+        *b"two",
+        "a stable group answers again"
+    );
     assert_eq!(&*describe(&broker).group_state, "Stable");
 }
 
@@ -395,7 +495,10 @@ fn a_leader_that_goes_sends_the_group_back() {
     let [leader, follower] = &mut members;
     follower.begin_sync(&[]);
     assert_eq!(leader.leave(), ErrorCode::NONE);
-    assert_eq!(ErrorCode(follower.end_sync().error_code), ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(
+        ErrorCode(follower.end_sync().error_code),
+        ErrorCode::REBALANCE_IN_PROGRESS
+    );
     let joined = follower.join();
     assert_eq!((joined.error_code, joined.leader), (0, follower.id()));
 }
@@ -407,14 +510,24 @@ fn a_sync_must_fit_the_round() {
     let mut member = Member::new(&broker);
     member.join();
     member.generation += 1;
-    assert_eq!(ErrorCode(member.sync(&[]).error_code), ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(
+        ErrorCode(member.sync(&[]).error_code),
+        ErrorCode::ILLEGAL_GENERATION
+    );
     member.generation -= 1;
     let names = std::mem::replace(&mut member.request.protocols, protocols(&["other"]));
-    assert_eq!(ErrorCode(member.sync(&[]).error_code), ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+    assert_eq!(
+        ErrorCode(member.sync(&[]).error_code),
+        ErrorCode::INCONSISTENT_GROUP_PROTOCOL
+    );
     member.request.protocols = names;
     let answer = member.sync(&[]);
     assert_eq!(
-        (answer.error_code, answer.protocol_type.as_deref(), answer.protocol_name.as_deref()),
+        (
+            answer.error_code,
+            answer.protocol_type.as_deref(),
+            answer.protocol_name.as_deref()
+        ),
         (0, Some("consumer"), Some("range"))
     );
 }
@@ -430,14 +543,30 @@ fn a_static_member_comes_back() {
     assert_eq!(*leader.sync(&[(&leader_id, b"mine")]).assignment, *b"mine");
     let mut again = Member::instance(&broker, "i1");
     let joined = again.join();
-    assert_eq!((joined.error_code, joined.generation_id), (0, leader.generation), "there is no new round");
+    assert_eq!(
+        (joined.error_code, joined.generation_id),
+        (0, leader.generation),
+        "there is no new round"
+    );
     assert_ne!(joined.member_id, leader_id);
-    assert!(joined.skip_assignment, "a leader that comes back need not assign again");
+    assert!(
+        joined.skip_assignment,
+        "a leader that comes back need not assign again"
+    );
     let synced = again.sync(&[]);
-    assert_eq!((ErrorCode(synced.error_code), &synced.assignment[..]), (ErrorCode::NONE, &b"mine"[..]));
+    assert_eq!(
+        (ErrorCode(synced.error_code), &synced.assignment[..]),
+        (ErrorCode::NONE, &b"mine"[..])
+    );
     assert_eq!(leader.heartbeat(), ErrorCode::FENCED_INSTANCE_ID);
-    assert_eq!(ErrorCode(leader.sync(&[]).error_code), ErrorCode::FENCED_INSTANCE_ID);
-    assert_eq!(ErrorCode(leader.join().error_code), ErrorCode::FENCED_INSTANCE_ID);
+    assert_eq!(
+        ErrorCode(leader.sync(&[]).error_code),
+        ErrorCode::FENCED_INSTANCE_ID
+    );
+    assert_eq!(
+        ErrorCode(leader.join().error_code),
+        ErrorCode::FENCED_INSTANCE_ID
+    );
     assert_eq!(again.heartbeat(), ErrorCode::NONE);
 }
 
@@ -445,8 +574,11 @@ fn a_static_member_comes_back() {
 #[test]
 fn members_leave_together() {
     let broker = broker();
-    let mut members =
-        [Member::instance(&broker, "i1"), Member::instance(&broker, "i2"), Member::new(&broker)];
+    let mut members = [
+        Member::instance(&broker, "i1"),
+        Member::instance(&broker, "i2"),
+        Member::new(&broker),
+    ];
     stable(&mut members);
     let by = |member_id: Text, instance: Option<&str>| MemberIdentity {
         member_id,
@@ -465,18 +597,35 @@ fn members_leave_together() {
         ..Default::default()
     };
     let answer = broker.connect().latest(&request);
-    let codes: Vec<_> = answer.members.iter().map(|member| ErrorCode(member.error_code)).collect();
+    let codes: Vec<_> = answer
+        .members
+        .iter()
+        .map(|member| ErrorCode(member.error_code))
+        .collect();
     let (fenced, unknown) = (ErrorCode::FENCED_INSTANCE_ID, ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(
         (answer.error_code, codes),
-        (0, vec![ErrorCode::NONE, fenced, unknown, ErrorCode::NONE, unknown])
+        (
+            0,
+            vec![ErrorCode::NONE, fenced, unknown, ErrorCode::NONE, unknown]
+        )
     );
-    let left: Vec<_> =
-        describe(&broker).members.iter().map(|member| member.group_instance_id.clone()).collect();
+    let left: Vec<_> = describe(&broker)
+        .members
+        .iter()
+        .map(|member| member.group_instance_id.clone())
+        .collect();
     assert_eq!(left, [Some(text("i2"))]);
     // Before version 3 there is one, and its error is the answer's.
-    let one = |member_id| LeaveGroupRequest { group_id: text(GROUP), member_id, ..Default::default() };
-    assert_eq!(ErrorCode(broker.connect().ask(2, &one(text("made-up"))).error_code), unknown);
+    let one = |member_id| LeaveGroupRequest {
+        group_id: text(GROUP),
+        member_id,
+        ..Default::default()
+    };
+    assert_eq!(
+        ErrorCode(broker.connect().ask(2, &one(text("made-up"))).error_code),
+        unknown
+    );
     assert_eq!(broker.connect().ask(2, &one(members[1].id())).error_code, 0);
     assert_eq!(&*describe(&broker).group_state, "Empty");
 }
@@ -488,9 +637,16 @@ fn a_group_can_be_full() {
     let mut members = [Member::new(&broker), Member::new(&broker)];
     stable(&mut members);
     let mut third = Member::instance(&broker, "i");
-    assert_eq!(ErrorCode(third.join().error_code), ErrorCode::GROUP_MAX_SIZE_REACHED);
+    assert_eq!(
+        ErrorCode(third.join().error_code),
+        ErrorCode::GROUP_MAX_SIZE_REACHED
+    );
     assert_eq!(describe(&broker).members.len(), 2);
-    assert_eq!(members[0].heartbeat(), ErrorCode::NONE, "nobody is disturbed");
+    assert_eq!(
+        members[0].heartbeat(),
+        ErrorCode::NONE,
+        "nobody is disturbed"
+    );
 }
 
 /// A member whose JoinGroup is waiting counts as alive, however short its session.
@@ -523,10 +679,15 @@ fn a_group_outlives_a_restart() {
     let before = describe(&broker);
     broker.restart();
     broker.connect().find_coordinator(GROUP);
-    let after =
-        eventually("the group is loaded", || Some(describe(&broker)).filter(|group| group.error_code == 0));
+    let after = eventually("the group is loaded", || {
+        Some(describe(&broker)).filter(|group| group.error_code == 0)
+    });
     assert_eq!(
-        (&after.group_state, &after.protocol_data, after.members.len()),
+        (
+            &after.group_state,
+            &after.protocol_data,
+            after.members.len()
+        ),
         (&before.group_state, &before.protocol_data, 2)
     );
     for member in &mut members {
@@ -547,7 +708,13 @@ fn group_state_that_cannot_be_read_is_passed_over() {
     broker.stop();
     // Said to be compressed, which it is not.
     let unreadable = tampered(&batch(&["x"]), |header| header.attributes.0 = 1);
-    std::fs::write(broker.data().join("__consumer_offsets-0/00000000000000000000.log"), unreadable).unwrap();
+    std::fs::write(
+        broker
+            .data()
+            .join("__consumer_offsets-0/00000000000000000000.log"),
+        unreadable,
+    )
+    .unwrap();
     broker.restart();
     member.wire = broker.connect();
     member.wire.find_coordinator(GROUP);
@@ -562,7 +729,10 @@ fn without_an_offsets_topic_nobody_coordinates() {
     let broker = TestBroker::start();
     let mut member = Member::new(&broker);
     let code = ErrorCode::NOT_COORDINATOR;
-    assert_eq!(ErrorCode(member.wire.ask(9, &member.request).error_code), code);
+    assert_eq!(
+        ErrorCode(member.wire.ask(9, &member.request).error_code),
+        code
+    );
     assert_eq!(member.heartbeat(), code);
     assert_eq!(ErrorCode(member.sync(&[]).error_code), code);
     assert_eq!(member.leave(), code);

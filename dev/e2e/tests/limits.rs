@@ -47,7 +47,9 @@ const LIMIT: usize = 8 << 20;
 const CROWD: usize = 30;
 
 fn request<R: Request>(version: i16, request: &R) -> Vec<u8> {
-    protocol::encode_request(1, None, request, version).unwrap().concat()
+    protocol::encode_request(1, None, request, version)
+        .unwrap()
+        .concat()
 }
 
 fn fetch_everything() -> Vec<u8> {
@@ -64,10 +66,15 @@ type Crowd = (&'static str, fn() -> Vec<u8>);
 const CROWDS: [Crowd; 9] = [
     ("never read 40 MB of records", fetch_everything),
     ("read them a byte at a time", fetch_everything),
-    ("ask for them again and again", || fetch_everything().repeat(1000)),
+    ("ask for them again and again", || {
+        fetch_everything().repeat(1000)
+    }),
     ("ask for much that is no records", || {
-        let everything =
-            DescribeConfigsResource { resource_type: 4, resource_name: text("1"), configuration_keys: None };
+        let everything = DescribeConfigsResource {
+            resource_type: 4,
+            resource_name: text("1"),
+            configuration_keys: None,
+        };
         let describe = DescribeConfigsRequest {
             resources: vec![everything],
             include_documentation: true,
@@ -76,14 +83,25 @@ const CROWDS: [Crowd; 9] = [
         request(4, &describe).repeat(300)
     }),
     ("send thousands of small requests at once", || {
-        [request(0, &ApiVersionsRequest::default()), request(12, &MetadataRequest::default())]
-            .concat()
-            .repeat(3000)
+        [
+            request(0, &ApiVersionsRequest::default()),
+            request(12, &MetadataRequest::default()),
+        ]
+        .concat()
+        .repeat(3000)
     }),
-    ("announce a large request and send nothing", || (5_i32 << 20).to_be_bytes().to_vec()),
-    ("send half of a large request", || [&(1_i32 << 20).to_be_bytes()[..], &[0; 500_000]].concat()),
-    ("send half of a small request", || [&60_000_i32.to_be_bytes()[..], &[0; 30_000]].concat()),
-    ("announce more than there is", || i32::MAX.to_be_bytes().to_vec()),
+    ("announce a large request and send nothing", || {
+        (5_i32 << 20).to_be_bytes().to_vec()
+    }),
+    ("send half of a large request", || {
+        [&(1_i32 << 20).to_be_bytes()[..], &[0; 500_000]].concat()
+    }),
+    ("send half of a small request", || {
+        [&60_000_i32.to_be_bytes()[..], &[0; 30_000]].concat()
+    }),
+    ("announce more than there is", || {
+        i32::MAX.to_be_bytes().to_vec()
+    }),
 ];
 
 /// Sends what the broker takes now.
@@ -102,10 +120,18 @@ fn send_some(stream: &mut TcpStream, mut bytes: &[u8]) {
 
 fn used(broker: &TestBroker) -> usize {
     let mut stream = TcpStream::connect(broker.admin_address()).unwrap();
-    write!(stream, "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+    write!(
+        stream,
+        "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+    )
+    .unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
-    let value = |name| answer.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<usize>().ok());
+    let value = |name| {
+        answer
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.trim().parse::<usize>().ok())
+    };
     assert_eq!(value("mainstem_client_memory_limit_bytes "), Some(LIMIT));
     value("mainstem_client_memory_used_bytes ").unwrap()
 }
@@ -167,17 +193,35 @@ fn no_crowd_exhausts_the_broker_or_holds_it_up() {
         for _ in 0..5 {
             check(&broker, &mut good, who);
             // Somebody reads a byte at a time.
-            crowd.iter_mut().skip(CROWD).take(CROWD).for_each(|stream| drop(stream.read(&mut [0; 1])));
+            crowd
+                .iter_mut()
+                .skip(CROWD)
+                .take(CROWD)
+                .for_each(|stream| drop(stream.read(&mut [0; 1])));
             most_used = most_used.max(used(&broker));
         }
         let most_held = PEAK_HELD.load(Relaxed).saturating_sub(before);
         let held = HELD.load(Relaxed).saturating_sub(before);
-        println!("{who}: {most_used} used, {most_held} held, {held} now, {:?}", begun.elapsed());
-        assert!(most_used <= LIMIT + LIMIT / 4, "{most_used} bytes are counted while clients {who}");
-        assert!(most_held <= 2 * LIMIT, "{most_held} bytes are held while clients {who}");
+        println!(
+            "{who}: {most_used} used, {most_held} held, {held} now, {:?}",
+            begun.elapsed()
+        );
+        assert!(
+            most_used <= LIMIT + LIMIT / 4,
+            "{most_used} bytes are counted while clients {who}"
+        );
+        assert!(
+            most_held <= 2 * LIMIT,
+            "{most_held} bytes are held while clients {who}"
+        );
     }
     drop(crowd);
-    testkit::eventually("all is given back", || (used(&broker) < 1 << 20).then_some(()));
-    println!("{} held in the end", HELD.load(Relaxed).saturating_sub(before));
+    testkit::eventually("all is given back", || {
+        (used(&broker) < 1 << 20).then_some(())
+    });
+    println!(
+        "{} held in the end",
+        HELD.load(Relaxed).saturating_sub(before)
+    );
     check(&broker, &mut good, "have gone");
 }

@@ -8,22 +8,45 @@ const HOUR: i64 = 3_600_000;
 const MEBIBYTE: &str = "1048576";
 
 fn broker() -> TestBroker {
-    TestBroker::with(&[("log.initial.task.delay.ms", "0"), ("log.retention.check.interval.ms", "10")])
+    TestBroker::with(&[
+        ("log.initial.task.delay.ms", "0"),
+        ("log.retention.check.interval.ms", "10"),
+    ])
 }
 
 /// Appends a record of this size and time.
 fn append(wire: &mut Wire, size: usize, timestamp: i64) {
     let value = vec![7; size];
-    let record = NewRecord { timestamp, key: Some(b"k"), value: Some(&value), headers: &[] };
-    let answer = wire.produce("t", 0, batch_of(BatchBuilder::new(Compression::None), &[record]));
+    let record = NewRecord {
+        timestamp,
+        key: Some(b"k"),
+        value: Some(&value),
+        headers: &[],
+    };
+    let answer = wire.produce(
+        "t",
+        0,
+        batch_of(BatchBuilder::new(Compression::None), &[record]),
+    );
     assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
 }
 
 fn set(wire: &mut Wire, key: &str, value: &str) {
     use protocol::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
-    let config = AlterableConfig { name: text(key), config_operation: 0, value: Some(text(value)) };
-    let topic = AlterConfigsResource { resource_type: 2, resource_name: text("t"), configs: vec![config] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![topic], validate_only: false };
+    let config = AlterableConfig {
+        name: text(key),
+        config_operation: 0,
+        value: Some(text(value)),
+    };
+    let topic = AlterConfigsResource {
+        resource_type: 2,
+        resource_name: text("t"),
+        configs: vec![config],
+    };
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![topic],
+        validate_only: false,
+    };
     assert_eq!(wire.latest(&request).responses[0].error_code, 0);
 }
 
@@ -53,7 +76,11 @@ fn old_records_go() {
 fn the_newest_record_keeps_its_segment() {
     let broker = broker();
     let mut wire = broker.connect();
-    wire.create_with("t", 1, &[("retention.ms", "-1"), ("segment.bytes", MEBIBYTE)]);
+    wire.create_with(
+        "t",
+        1,
+        &[("retention.ms", "-1"), ("segment.bytes", MEBIBYTE)],
+    );
     append(&mut wire, 600_000, now_ms() - HOUR);
     append(&mut wire, 600_000, now_ms() - HOUR);
     append(&mut wire, 10, now_ms());
@@ -67,7 +94,11 @@ fn the_newest_record_keeps_its_segment() {
 fn large_logs_shrink() {
     let broker = broker();
     let mut wire = broker.connect();
-    wire.create_with("t", 1, &[("retention.bytes", "1500000"), ("segment.bytes", MEBIBYTE)]);
+    wire.create_with(
+        "t",
+        1,
+        &[("retention.bytes", "1500000"), ("segment.bytes", MEBIBYTE)],
+    );
     for _ in 0..5 {
         append(&mut wire, 700_000, now_ms());
     }
@@ -83,14 +114,22 @@ fn deleted_records_free_their_segments() {
     wire.create_with(
         "t",
         1,
-        &[("retention.ms", "-1"), ("segment.bytes", MEBIBYTE), ("file.delete.delay.ms", "0")],
+        &[
+            ("retention.ms", "-1"),
+            ("segment.bytes", MEBIBYTE),
+            ("file.delete.delay.ms", "0"),
+        ],
     );
     for _ in 0..3 {
         append(&mut wire, 700_000, now_ms());
     }
     let segments = || {
-        let files = fs::read_dir(broker.data().join("t-0")).unwrap().map(|entry| entry.unwrap().path());
-        files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).count()
+        let files = fs::read_dir(broker.data().join("t-0"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        files
+            .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
+            .count()
     };
     assert_eq!(segments(), 3);
     let request = protocol::DeleteRecordsRequest {
@@ -116,11 +155,18 @@ fn segments_are_closed_by_age() {
     wire.create_with("t", 1, &[("segment.ms", "1000"), ("retention.ms", "-1")]);
     append(&mut wire, 10, now_ms() - HOUR);
     append(&mut wire, 10, now_ms());
-    let files = fs::read_dir(broker.data().join("t-0")).unwrap().map(|entry| entry.unwrap().file_name());
-    let mut logs: Vec<_> =
-        files.filter_map(|name| name.into_string().ok()).filter(|name| name.ends_with(".log")).collect();
+    let files = fs::read_dir(broker.data().join("t-0"))
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    let mut logs: Vec<_> = files
+        .filter_map(|name| name.into_string().ok())
+        .filter(|name| name.ends_with(".log"))
+        .collect();
     logs.sort();
-    assert_eq!(logs, ["00000000000000000000.log", "00000000000000000001.log"]);
+    assert_eq!(
+        logs,
+        ["00000000000000000000.log", "00000000000000000001.log"]
+    );
 }
 
 /// A compacted topic without `delete` keeps its records for ever.
@@ -131,13 +177,27 @@ fn compacted_topics_do_not_age() {
     wire.create_with(
         "t",
         1,
-        &[("cleanup.policy", "compact"), ("retention.ms", "1"), ("retention.bytes", "1")],
+        &[
+            ("cleanup.policy", "compact"),
+            ("retention.ms", "1"),
+            ("retention.bytes", "1"),
+        ],
     );
     append(&mut wire, 10, now_ms() - HOUR);
     wire.create_with("aging", 1, &[("retention.ms", "60000")]);
-    let old = NewRecord { timestamp: now_ms() - HOUR, value: Some(b"x"), ..NewRecord::default() };
-    wire.produce("aging", 0, batch_of(BatchBuilder::new(Compression::None), &[old]));
-    eventually("retention has passed by", || (wire.list_offset("aging", 0, -2).offset == 1).then_some(()));
+    let old = NewRecord {
+        timestamp: now_ms() - HOUR,
+        value: Some(b"x"),
+        ..NewRecord::default()
+    };
+    wire.produce(
+        "aging",
+        0,
+        batch_of(BatchBuilder::new(Compression::None), &[old]),
+    );
+    eventually("retention has passed by", || {
+        (wire.list_offset("aging", 0, -2).offset == 1).then_some(())
+    });
     assert_eq!(wire.list_offset("t", 0, -2).offset, 0);
 }
 
@@ -146,7 +206,14 @@ fn compacted_topics_do_not_age() {
 fn compact_and_delete_ages() {
     let broker = broker();
     let mut wire = broker.connect();
-    wire.create_with("t", 1, &[("cleanup.policy", "compact,delete"), ("retention.ms", "60000")]);
+    wire.create_with(
+        "t",
+        1,
+        &[
+            ("cleanup.policy", "compact,delete"),
+            ("retention.ms", "60000"),
+        ],
+    );
     append(&mut wire, 10, now_ms() - HOUR);
     starts_at(&mut wire, 1);
 }

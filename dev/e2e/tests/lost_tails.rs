@@ -26,8 +26,11 @@ pub(crate) struct Scene {
 
 impl Scene {
     pub(crate) fn new(loss: Loss, settings: &[(&str, &str)]) -> Self {
-        let (count, replicas): (_, &[i32]) =
-            if loss == Loss::UncleanElection { (3, &[2, 3]) } else { (1, &[1]) };
+        let (count, replicas): (_, &[i32]) = if loss == Loss::UncleanElection {
+            (3, &[2, 3])
+        } else {
+            (1, &[1])
+        };
         let own = [
             ENDLESS_SESSION,
             ("mainstem.durability", "os"),
@@ -36,11 +39,23 @@ impl Scene {
             ("share.coordinator.state.topic.replication.factor", "1"),
         ];
         let nodes = cluster(count, 1, &[settings, &own].concat());
-        for topic in ["__consumer_offsets", "__transaction_state", "__share_group_state"] {
+        for topic in [
+            "__consumer_offsets",
+            "__transaction_state",
+            "__share_group_state",
+        ] {
             nodes[&1].create(topic, &[&[1]], &[]);
         }
-        nodes[&1].create("t", &[replicas], &[("unclean.leader.election.enable", "true")]);
-        Self { nodes, loss, leader: replicas[0] }
+        nodes[&1].create(
+            "t",
+            &[replicas],
+            &[("unclean.leader.election.enable", "true")],
+        );
+        Self {
+            nodes,
+            loss,
+            leader: replicas[0],
+        }
     }
 
     pub(crate) fn coordinator(&self) -> Wire {
@@ -67,16 +82,25 @@ impl Scene {
         if self.loss == Loss::UncleanElection {
             self.nodes.get_mut(&3).unwrap().stop();
             eventually("the follower is out of sync", || {
-                self.nodes[&2].partition("t").filter(|found| found.isr_nodes == [2])
+                self.nodes[&2]
+                    .partition("t")
+                    .filter(|found| found.isr_nodes == [2])
             });
             write(self);
             self.nodes.remove(&2);
-            eventually("nobody leads", || self.nodes[&1].partition("t").filter(|found| found.leader_id < 0));
+            eventually("nobody leads", || {
+                self.nodes[&1]
+                    .partition("t")
+                    .filter(|found| found.leader_id < 0)
+            });
             self.leader = 3;
         } else {
             let folder = Path::new(DATA).join(format!("{topic}-0"));
-            let before =
-                self.nodes[&1].disk.files().into_iter().filter(|(path, _)| path.starts_with(&folder));
+            let before = self.nodes[&1]
+                .disk
+                .files()
+                .into_iter()
+                .filter(|(path, _)| path.starts_with(&folder));
             write(self);
             let node = self.nodes.get_mut(&1).unwrap();
             let disk = node.disk.kill();
@@ -107,7 +131,11 @@ fn commit(wire: &mut Wire, group: &str, offset: i64, leader_epoch: i32) {
 }
 
 fn committed(wire: &mut Wire, group: &str) -> i64 {
-    let request = OffsetFetchRequest { group_id: text(group), topics: None, ..Default::default() };
+    let request = OffsetFetchRequest {
+        group_id: text(group),
+        topics: None,
+        ..Default::default()
+    };
     eventually("the offset is fetched", || {
         Some(wire.ask(7, &request).topics.first()?.partitions[0].committed_offset)
     })
@@ -120,7 +148,9 @@ fn an_offset_without_a_leader_epoch_goes_back_to_the_cut() {
         scene.leader().append("t", 0, &["a", "b"]);
         scene.lose("t", |scene| {
             scene.leader().append("t", 0, &["c", "d"]);
-            for (group, offset, leader_epoch) in [("ahead", 4, -1), ("behind", 1, -1), ("with epoch", 4, 0)] {
+            for (group, offset, leader_epoch) in
+                [("ahead", 4, -1), ("behind", 1, -1), ("with epoch", 4, 0)]
+            {
                 commit(&mut scene.coordinator(), group, offset, leader_epoch);
             }
         });

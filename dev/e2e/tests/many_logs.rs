@@ -15,12 +15,19 @@ fn creation(count: usize, timeout_ms: i32) -> CreateTopicsRequest {
         replication_factor: 1,
         ..Default::default()
     };
-    CreateTopicsRequest { topics: (0..count).map(topic).collect(), timeout_ms, ..Default::default() }
+    CreateTopicsRequest {
+        topics: (0..count).map(topic).collect(),
+        timeout_ms,
+        ..Default::default()
+    }
 }
 
 #[track_caller]
 fn assert_all(response: &CreateTopicsResponse, code: ErrorCode) {
-    let other = response.topics.iter().find(|topic| topic.error_code != code.0);
+    let other = response
+        .topics
+        .iter()
+        .find(|topic| topic.error_code != code.0);
     assert_eq!(other, None);
 }
 
@@ -33,7 +40,9 @@ fn copy(from: &Path, to: &Path) {
 }
 
 fn folders(broker: &TestBroker) -> Vec<String> {
-    let names = fs::read_dir(broker.data()).unwrap().map(|entry| entry.unwrap().file_name());
+    let names = fs::read_dir(broker.data())
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
     let mut names: Vec<_> = names.filter_map(|name| name.into_string().ok()).collect();
     names.retain(|name| name.starts_with("t-") || name.starts_with("v-"));
     names.sort_unstable();
@@ -45,13 +54,26 @@ fn folders(broker: &TestBroker) -> Vec<String> {
 fn a_creation_that_is_sent_again_finds_its_own_topics() {
     let broker = TestBroker::start();
     let connect = |client| broker.connect().as_client(client);
-    assert_all(&connect("a").latest(&creation(300, 0)), ErrorCode::REQUEST_TIMED_OUT);
-    assert_all(&connect("b").latest(&creation(300, 60_000)), ErrorCode::TOPIC_ALREADY_EXISTS);
+    assert_all(
+        &connect("a").latest(&creation(300, 0)),
+        ErrorCode::REQUEST_TIMED_OUT,
+    );
+    assert_all(
+        &connect("b").latest(&creation(300, 60_000)),
+        ErrorCode::TOPIC_ALREADY_EXISTS,
+    );
     let made = connect("a").latest(&creation(300, 60_000));
     assert_all(&made, ErrorCode::NONE);
-    assert!(made.topics.iter().all(|topic| !topic.topic_id.is_nil() && topic.num_partitions == 1));
+    assert!(
+        made.topics
+            .iter()
+            .all(|topic| !topic.topic_id.is_nil() && topic.num_partitions == 1)
+    );
     // Now it has been told.
-    assert_all(&connect("a").latest(&creation(300, 60_000)), ErrorCode::TOPIC_ALREADY_EXISTS);
+    assert_all(
+        &connect("a").latest(&creation(300, 60_000)),
+        ErrorCode::TOPIC_ALREADY_EXISTS,
+    );
 }
 
 /// A thousand topics can be used once they are reported, and go in one request, too.
@@ -66,7 +88,10 @@ fn a_thousand_topics_in_one_request() {
     broker.restart();
     let mut wire = broker.connect();
     assert_eq!(wire.append("t_999", 0, &["b"]), 1);
-    let topic = |i| DeleteTopicState { name: Some(text(&format!("t_{i}"))), ..Default::default() };
+    let topic = |i| DeleteTopicState {
+        name: Some(text(&format!("t_{i}"))),
+        ..Default::default()
+    };
     let deletion = DeleteTopicsRequest {
         topics: (0..1_000).map(topic).collect(),
         timeout_ms: 60_000,
@@ -79,8 +104,15 @@ fn a_thousand_topics_in_one_request() {
 }
 
 fn delete(wire: &mut Wire, topic: &str) {
-    let topics = vec![DeleteTopicState { name: Some(text(topic)), ..Default::default() }];
-    let deletion = DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() };
+    let topics = vec![DeleteTopicState {
+        name: Some(text(topic)),
+        ..Default::default()
+    }];
+    let deletion = DeleteTopicsRequest {
+        topics,
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     assert_eq!(wire.latest(&deletion).responses[0].error_code, 0);
 }
 
@@ -112,12 +144,19 @@ fn only_a_deletion_deletes_a_log() {
     broker.stop();
     copy(&data.join("u-0"), &data.join("v-0"));
     let unknown = TopicId(Uuid::from_u128(7 << 100));
-    fs::write(data.join("v-0/partition.metadata"), format!("version: 0\ntopic_id: {unknown}")).unwrap();
+    fs::write(
+        data.join("v-0/partition.metadata"),
+        format!("version: 0\ntopic_id: {unknown}"),
+    )
+    .unwrap();
     broker.restart();
     let mut wire = broker.connect();
     wire.create("v", 1);
     assert_eq!(wire.read("v", 0, 0), []);
-    let aside = folders(&broker).into_iter().find(|name| name.ends_with("-stray")).expect("v-0 is kept");
+    let aside = folders(&broker)
+        .into_iter()
+        .find(|name| name.ends_with("-stray"))
+        .expect("v-0 is kept");
 
     // What the warning says helps.
     broker.stop();
@@ -126,7 +165,10 @@ fn only_a_deletion_deletes_a_log() {
     fs::remove_file(data.join("v-0/partition.metadata")).unwrap();
     broker.restart();
     let mut wire = broker.connect();
-    assert_eq!(wire.read("v", 0, 0), [(0, "a".to_owned()), (1, "b".to_owned())]);
+    assert_eq!(
+        wire.read("v", 0, 0),
+        [(0, "a".to_owned()), (1, "b".to_owned())]
+    );
     assert_eq!(wire.append("v", 0, &["c"]), 2);
 }
 

@@ -12,7 +12,10 @@ use uuid::Uuid;
 const NOT_ASKED: i32 = i32::MIN;
 
 fn named(names: &[&str]) -> MetadataRequest {
-    let topic = |name: &&str| MetadataRequestTopic { name: Some(text(name)), ..Default::default() };
+    let topic = |name: &&str| MetadataRequestTopic {
+        name: Some(text(name)),
+        ..Default::default()
+    };
     MetadataRequest {
         topics: Some(names.iter().map(topic).collect()),
         allow_auto_topic_creation: false,
@@ -22,15 +25,24 @@ fn named(names: &[&str]) -> MetadataRequest {
 
 /// The same for a version that may be too old to decline creation.
 fn named_in(version: i16, names: &[&str]) -> MetadataRequest {
-    MetadataRequest { allow_auto_topic_creation: version < 4, ..named(names) }
+    MetadataRequest {
+        allow_auto_topic_creation: version < 4,
+        ..named(names)
+    }
 }
 
 fn creating(names: &[&str]) -> MetadataRequest {
-    MetadataRequest { allow_auto_topic_creation: true, ..named(names) }
+    MetadataRequest {
+        allow_auto_topic_creation: true,
+        ..named(names)
+    }
 }
 
 fn all() -> MetadataRequest {
-    MetadataRequest { topics: None, ..Default::default() }
+    MetadataRequest {
+        topics: None,
+        ..Default::default()
+    }
 }
 
 /// Name, error and number of partitions of each topic.
@@ -43,7 +55,10 @@ fn topics(response: &MetadataResponse) -> Vec<(String, ErrorCode, usize)> {
 }
 
 fn names(response: &MetadataResponse) -> Vec<String> {
-    topics(response).into_iter().map(|(name, ..)| name).collect()
+    topics(response)
+        .into_iter()
+        .map(|(name, ..)| name)
+        .collect()
 }
 
 /// Null asks for all topics and an empty list for none; version 0 has no null, and there empty is all.
@@ -55,9 +70,21 @@ fn all_topics_or_none() {
     wire.create("b", 2);
     assert_eq!(names(&wire.ask(0, &named_in(0, &[]))), ["a", "b"]);
     for version in 1..=13 {
-        assert_eq!(names(&wire.ask(version, &all())), ["a", "b"], "version {version}");
-        assert_eq!(names(&wire.ask(version, &named_in(version, &[]))), [""; 0], "version {version}");
-        assert_eq!(names(&wire.ask(version, &named_in(version, &["b"]))), ["b"], "version {version}");
+        assert_eq!(
+            names(&wire.ask(version, &all())),
+            ["a", "b"],
+            "version {version}"
+        );
+        assert_eq!(
+            names(&wire.ask(version, &named_in(version, &[]))),
+            [""; 0],
+            "version {version}"
+        );
+        assert_eq!(
+            names(&wire.ask(version, &named_in(version, &["b"]))),
+            ["b"],
+            "version {version}"
+        );
     }
 }
 
@@ -67,7 +94,10 @@ fn a_topic_is_described_once() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
-    assert_eq!(names(&wire.latest(&named(&["t", "none", "t", "t", "none"]))), ["t", "none"]);
+    assert_eq!(
+        names(&wire.latest(&named(&["t", "none", "t", "t", "none"]))),
+        ["t", "none"]
+    );
 }
 
 /// A topic that is missing is created if both the request and the broker want it, with `num.partitions`.
@@ -82,14 +112,24 @@ fn missing_topics_are_created() {
     let answered = topics(&wire.ask(12, &creating(&["new", "new"])));
     assert!(answered.iter().all(|(name, code, _)| {
         name == "new"
-            && [ErrorCode::NONE, ErrorCode::LEADER_NOT_AVAILABLE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]
-                .contains(code)
+            && [
+                ErrorCode::NONE,
+                ErrorCode::LEADER_NOT_AVAILABLE,
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            ]
+            .contains(code)
     }));
-    assert_eq!(topics(&wire.ask(12, &named(&["new"]))), [("new".to_owned(), ErrorCode::NONE, 4)]);
+    assert_eq!(
+        topics(&wire.ask(12, &named(&["new"]))),
+        [("new".to_owned(), ErrorCode::NONE, 4)]
+    );
     wire.append("new", 3, &["it can be used at once"]);
     // Before version 4 a client cannot decline.
     wire.ask(3, &creating(&["old"]));
-    assert_eq!(topics(&wire.ask(12, &named(&["old"]))), [("old".to_owned(), ErrorCode::NONE, 4)]);
+    assert_eq!(
+        topics(&wire.ask(12, &named(&["old"]))),
+        [("old".to_owned(), ErrorCode::NONE, 4)]
+    );
 }
 
 /// With `auto.create.topics.enable=false` nothing is created.
@@ -99,7 +139,10 @@ fn creation_can_be_turned_off() {
     let mut wire = broker.connect();
     for _ in 0..2 {
         let answered = topics(&wire.ask(12, &creating(&["new"])));
-        assert_eq!(answered, [("new".to_owned(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, 0)]);
+        assert_eq!(
+            answered,
+            [("new".to_owned(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, 0)]
+        );
     }
 }
 
@@ -112,7 +155,10 @@ fn names_that_no_topic_can_have() {
     for name in ["", ".", "..", "a/b", "a b", "ä", "a\0", &long] {
         for request in [named(&[name]), creating(&[name])] {
             let answered = topics(&wire.ask(12, &request));
-            assert_eq!(answered, [(name.to_owned(), ErrorCode::INVALID_TOPIC_EXCEPTION, 0)]);
+            assert_eq!(
+                answered,
+                [(name.to_owned(), ErrorCode::INVALID_TOPIC_EXCEPTION, 0)]
+            );
         }
     }
 }
@@ -139,19 +185,36 @@ fn topics_by_id() {
     let id = wire.create("t", 1);
     for version in 0..=13 {
         let told = wire.ask(version, &named_in(version, &["t"])).topics[0].topic_id;
-        assert_eq!(told, if version < 10 { Uuid::nil() } else { id }, "version {version}");
+        assert_eq!(
+            told,
+            if version < 10 { Uuid::nil() } else { id },
+            "version {version}"
+        );
     }
     let by_id = |topic_id, name: Option<&str>| MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic { topic_id, name: name.map(text) }]),
+        topics: Some(vec![MetadataRequestTopic {
+            topic_id,
+            name: name.map(text),
+        }]),
         ..named(&[])
     };
     let found = wire.ask(12, &by_id(id, None));
-    assert_eq!((topics(&found), found.topics[0].topic_id), (vec![("t".to_owned(), ErrorCode::NONE, 1)], id));
+    assert_eq!(
+        (topics(&found), found.topics[0].topic_id),
+        (vec![("t".to_owned(), ErrorCode::NONE, 1)], id)
+    );
     let unknown = wire.ask(13, &by_id(Uuid::from_u128(3), None));
-    assert_eq!(ErrorCode(unknown.topics[0].error_code), ErrorCode::UNKNOWN_TOPIC_ID);
+    assert_eq!(
+        ErrorCode(unknown.topics[0].error_code),
+        ErrorCode::UNKNOWN_TOPIC_ID
+    );
     for version in [10, 11] {
         let refused = wire.ask(version, &by_id(id, Some("t")));
-        assert_eq!(ErrorCode(refused.topics[0].error_code), ErrorCode::INVALID_REQUEST, "version {version}");
+        assert_eq!(
+            ErrorCode(refused.topics[0].error_code),
+            ErrorCode::INVALID_REQUEST,
+            "version {version}"
+        );
     }
 }
 
@@ -169,11 +232,19 @@ fn authorized_operations_are_told_when_asked() {
         };
         let answer = wire.ask(10, &request);
         assert_eq!(answer.cluster_authorized_operations != NOT_ASKED, cluster);
-        assert_eq!(answer.topics[0].topic_authorized_operations != NOT_ASKED, topic);
+        assert_eq!(
+            answer.topics[0].topic_authorized_operations != NOT_ASKED,
+            topic
+        );
     }
-    let asked =
-        |asked| DescribeClusterRequest { include_cluster_authorized_operations: asked, ..Default::default() };
-    assert_eq!(wire.latest(&asked(false)).cluster_authorized_operations, NOT_ASKED);
+    let asked = |asked| DescribeClusterRequest {
+        include_cluster_authorized_operations: asked,
+        ..Default::default()
+    };
+    assert_eq!(
+        wire.latest(&asked(false)).cluster_authorized_operations,
+        NOT_ASKED
+    );
     assert!(wire.latest(&asked(true)).cluster_authorized_operations > 0);
 }
 
@@ -183,22 +254,39 @@ fn who_is_in_the_cluster() {
     let broker = TestBroker::with(&[("node.id", "5"), ("broker.rack", "r1")]);
     let mut wire = broker.connect();
     wire.create("t", 2);
-    wire.latest(&FindCoordinatorRequest { coordinator_keys: vec![text("g")], ..Default::default() });
+    wire.latest(&FindCoordinatorRequest {
+        coordinator_keys: vec![text("g")],
+        ..Default::default()
+    });
     let answer = wire.latest(&all());
     assert_eq!(answer.controller_id, 5);
-    let nodes: Vec<_> =
-        answer.brokers.iter().map(|node| (node.node_id, &*node.host, node.rack.as_deref())).collect();
+    let nodes: Vec<_> = answer
+        .brokers
+        .iter()
+        .map(|node| (node.node_id, &*node.host, node.rack.as_deref()))
+        .collect();
     assert_eq!(nodes, [(5, "127.0.0.1", Some("r1"))]);
     assert_eq!(answer.brokers[0].port, i32::from(broker.address().port()));
     assert_eq!(answer.cluster_id.as_deref(), Some(broker.cluster_id()));
     assert_eq!(broker.cluster_id().len(), 22);
-    assert!(broker.cluster_id().bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)));
-    let internal: Vec<_> =
-        answer.topics.iter().map(|topic| (topic.name.as_deref().unwrap(), topic.is_internal)).collect();
+    assert!(
+        broker
+            .cluster_id()
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    );
+    let internal: Vec<_> = answer
+        .topics
+        .iter()
+        .map(|topic| (topic.name.as_deref().unwrap(), topic.is_internal))
+        .collect();
     assert_eq!(internal, [("__consumer_offsets", true), ("t", false)]);
     for partition in &answer.topics[1].partitions {
         assert_eq!((partition.leader_id, partition.leader_epoch), (5, 0));
-        assert_eq!((&partition.replica_nodes[..], &partition.isr_nodes[..]), (&[5][..], &[5][..]));
+        assert_eq!(
+            (&partition.replica_nodes[..], &partition.isr_nodes[..]),
+            (&[5][..], &[5][..])
+        );
         assert!(partition.offline_replicas.is_empty());
     }
 }
@@ -208,9 +296,15 @@ type Page = (Vec<(String, Vec<i32>)>, Option<(String, i32)>);
 
 fn page(wire: &mut Wire, topics: &[&str], limit: i32, cursor: Option<(&str, i32)>) -> Page {
     let request = DescribeTopicPartitionsRequest {
-        topics: topics.iter().map(|name| TopicRequest { name: text(name) }).collect(),
+        topics: topics
+            .iter()
+            .map(|name| TopicRequest { name: text(name) })
+            .collect(),
         response_partition_limit: limit,
-        cursor: cursor.map(|(topic, partition_index)| Cursor { topic_name: text(topic), partition_index }),
+        cursor: cursor.map(|(topic, partition_index)| Cursor {
+            topic_name: text(topic),
+            partition_index,
+        }),
     };
     let answer = wire.latest(&request);
     let topic =
@@ -220,7 +314,9 @@ fn page(wire: &mut Wire, topics: &[&str], limit: i32, cursor: Option<(&str, i32)
                 topic.partitions.iter().map(|part| part.partition_index).collect(),
             )
         };
-    let next = answer.next_cursor.map(|cursor| (cursor.topic_name.to_string(), cursor.partition_index));
+    let next = answer
+        .next_cursor
+        .map(|cursor| (cursor.topic_name.to_string(), cursor.partition_index));
     (answer.topics.into_iter().map(topic).collect(), next)
 }
 
@@ -237,13 +333,32 @@ fn partitions_page_by_page() {
         wire.create(topic, partitions);
     }
     let next = |topic: &str, partition| Some((topic.to_owned(), partition));
-    let everything = vec![entry("a", &[0, 1]), entry("b", &[0, 1, 2]), entry("c", &[0])];
+    let everything = vec![
+        entry("a", &[0, 1]),
+        entry("b", &[0, 1, 2]),
+        entry("c", &[0]),
+    ];
     assert_eq!(page(&mut wire, &[], 100, None), (everything, None));
-    assert_eq!(page(&mut wire, &[], 3, None), (vec![entry("a", &[0, 1]), entry("b", &[0])], next("b", 1)));
-    assert_eq!(page(&mut wire, &[], 2, Some(("b", 1))), (vec![entry("b", &[1, 2])], next("c", 0)));
-    assert_eq!(page(&mut wire, &[], 2, Some(("c", 0))), (vec![entry("c", &[0])], None));
-    assert_eq!(page(&mut wire, &["c", "a"], 2, None), (vec![entry("a", &[0, 1])], next("c", 0)));
-    assert_eq!(page(&mut wire, &["c", "none"], 5, None), (vec![entry("c", &[0]), entry("none", &[])], None));
+    assert_eq!(
+        page(&mut wire, &[], 3, None),
+        (vec![entry("a", &[0, 1]), entry("b", &[0])], next("b", 1))
+    );
+    assert_eq!(
+        page(&mut wire, &[], 2, Some(("b", 1))),
+        (vec![entry("b", &[1, 2])], next("c", 0))
+    );
+    assert_eq!(
+        page(&mut wire, &[], 2, Some(("c", 0))),
+        (vec![entry("c", &[0])], None)
+    );
+    assert_eq!(
+        page(&mut wire, &["c", "a"], 2, None),
+        (vec![entry("a", &[0, 1])], next("c", 0))
+    );
+    assert_eq!(
+        page(&mut wire, &["c", "none"], 5, None),
+        (vec![entry("c", &[0]), entry("none", &[])], None)
+    );
 }
 
 /// DescribeCluster knows brokers; controllers are asked elsewhere, and a type that does not exist is refused.
@@ -257,12 +372,22 @@ fn endpoint_types_of_describe_cluster() {
         (2, false, ErrorCode::MISMATCHED_ENDPOINT_TYPE),
         (7, false, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE),
     ] {
-        let request = DescribeClusterRequest { endpoint_type, include_fenced_brokers, ..Default::default() };
+        let request = DescribeClusterRequest {
+            endpoint_type,
+            include_fenced_brokers,
+            ..Default::default()
+        };
         let answer = wire.ask(2, &request);
         assert_eq!(ErrorCode(answer.error_code), code, "type {endpoint_type}");
         if code == ErrorCode::NONE {
-            assert_eq!((&*answer.cluster_id, answer.controller_id), (broker.cluster_id(), 1));
-            assert_eq!((answer.brokers.len(), answer.brokers[0].is_fenced), (1, false));
+            assert_eq!(
+                (&*answer.cluster_id, answer.controller_id),
+                (broker.cluster_id(), 1)
+            );
+            assert_eq!(
+                (answer.brokers.len(), answer.brokers[0].is_fenced),
+                (1, false)
+            );
         }
     }
 }
@@ -283,11 +408,28 @@ fn several_coordinators_at_once() {
     let mut wire = broker.connect();
     let port = i32::from(broker.address().port());
     let found = find(&mut wire, 4, 0, &["g1", "g2"]);
-    let told: Vec<_> =
-        found.iter().map(|at| (&*at.key, at.error_code, at.node_id, &*at.host, at.port)).collect();
-    assert_eq!(told, [("g1", 0, 1, "127.0.0.1", port), ("g2", 0, 1, "127.0.0.1", port)]);
-    let one = wire.ask(3, &FindCoordinatorRequest { key: text("g1"), ..Default::default() });
-    assert_eq!((one.error_code, one.node_id, &*one.host, one.port), (0, 1, "127.0.0.1", port));
+    let told: Vec<_> = found
+        .iter()
+        .map(|at| (&*at.key, at.error_code, at.node_id, &*at.host, at.port))
+        .collect();
+    assert_eq!(
+        told,
+        [
+            ("g1", 0, 1, "127.0.0.1", port),
+            ("g2", 0, 1, "127.0.0.1", port)
+        ]
+    );
+    let one = wire.ask(
+        3,
+        &FindCoordinatorRequest {
+            key: text("g1"),
+            ..Default::default()
+        },
+    );
+    assert_eq!(
+        (one.error_code, one.node_id, &*one.host, one.port),
+        (0, 1, "127.0.0.1", port)
+    );
 }
 
 /// A share key names a group, a topic id and a partition. Types that the version does not know are INVALID_REQUEST.
@@ -305,12 +447,34 @@ fn coordinator_key_types() {
         (6, -1, ErrorCode::INVALID_REQUEST),
     ] {
         let found = find(&mut wire, version, key_type, &["k"]);
-        assert_eq!(ErrorCode(found[0].error_code), code, "type {key_type} in version {version}");
+        assert_eq!(
+            ErrorCode(found[0].error_code),
+            code,
+            "type {key_type} in version {version}"
+        );
     }
-    let found =
-        find(&mut wire, 6, 2, &["a:b:AAAAAAAAAAAAAAAAAAAAAg:0", ":AAAAAAAAAAAAAAAAAAAAAg:0", "g:id:0"]);
-    let codes: Vec<_> = found.iter().map(|found| ErrorCode(found.error_code)).collect();
-    assert_eq!(codes, [ErrorCode::NONE, ErrorCode::INVALID_REQUEST, ErrorCode::INVALID_REQUEST]);
+    let found = find(
+        &mut wire,
+        6,
+        2,
+        &[
+            "a:b:AAAAAAAAAAAAAAAAAAAAAg:0",
+            ":AAAAAAAAAAAAAAAAAAAAAg:0",
+            "g:id:0",
+        ],
+    );
+    let codes: Vec<_> = found
+        .iter()
+        .map(|found| ErrorCode(found.error_code))
+        .collect();
+    assert_eq!(
+        codes,
+        [
+            ErrorCode::NONE,
+            ErrorCode::INVALID_REQUEST,
+            ErrorCode::INVALID_REQUEST
+        ]
+    );
 }
 
 /// Asking for a group's coordinator creates `__consumer_offsets`, compacted, with as many partitions as set.
@@ -320,5 +484,8 @@ fn the_offsets_topic_is_created_when_needed() {
     let mut wire = broker.connect();
     assert_eq!(names(&wire.latest(&all())), [""; 0]);
     assert_eq!(find(&mut wire, 4, 0, &["g"])[0].error_code, 0);
-    assert_eq!(topics(&wire.latest(&all())), [("__consumer_offsets".to_owned(), ErrorCode::NONE, 3)]);
+    assert_eq!(
+        topics(&wire.latest(&all())),
+        [("__consumer_offsets".to_owned(), ErrorCode::NONE, 3)]
+    );
 }

@@ -37,13 +37,23 @@ fn free_address() -> SocketAddr {
 
 impl Node {
     /// A node that is not started yet. It is a controller, too, if its id is among the voters.
-    pub(crate) fn new(id: i32, voters: &BTreeMap<i32, SocketAddr>, settings: &[(&str, &str)]) -> Self {
+    pub(crate) fn new(
+        id: i32,
+        voters: &BTreeMap<i32, SocketAddr>,
+        settings: &[(&str, &str)],
+    ) -> Self {
         let (address, admin) = (free_address(), free_address());
         let (roles, listeners) = match voters.get(&id) {
-            Some(own) => ("broker,controller", format!("PLAINTEXT://{address},CONTROLLER://{own}")),
+            Some(own) => (
+                "broker,controller",
+                format!("PLAINTEXT://{address},CONTROLLER://{own}"),
+            ),
             None => ("broker", format!("PLAINTEXT://{address}")),
         };
-        let voters: Vec<_> = voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
+        let voters: Vec<_> = voters
+            .iter()
+            .map(|(id, address)| format!("{id}@{address}"))
+            .collect();
         let own = [
             ("node.id", &*id.to_string()),
             ("process.roles", roles),
@@ -58,16 +68,27 @@ impl Node {
             ("offsets.topic.num.partitions", "1"),
         ]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let settings = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let settings = settings
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
         let disk = MemoryFileSystem::new();
         if voters.len() > 1 {
             let directory = base::TopicId(uuid::Uuid::from_u128(1000 + id as u128));
             let properties = format!(
                 "version=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id={id}\ndirectory.id={directory}\n"
             );
-            disk.plant(Path::new(DATA).join("meta.properties"), properties.into_bytes());
+            disk.plant(
+                Path::new(DATA).join("meta.properties"),
+                properties.into_bytes(),
+            );
         }
-        Self { disk, address, admin, settings: own.into_iter().chain(settings).collect(), running: None }
+        Self {
+            disk,
+            address,
+            admin,
+            settings: own.into_iter().chain(settings).collect(),
+            running: None,
+        }
     }
 
     /// A cluster of one node that is ready.
@@ -78,7 +99,10 @@ impl Node {
     /// Returns at once.
     pub(crate) fn start(&mut self) {
         let config = ServerConfig::from_properties(self.settings.clone()).unwrap();
-        let host = Host { files: Arc::new(self.disk.clone()), ..Host::default() };
+        let host = Host {
+            files: Arc::new(self.disk.clone()),
+            ..Host::default()
+        };
         let (stop, mut stopped) = oneshot::channel();
         let run = async move {
             let broker = tokio::select! {
@@ -89,7 +113,10 @@ impl Node {
             // A test may have broken the disk.
             let _ = broker.shutdown().await;
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         self.running = Some((stop, thread::spawn(move || runtime.block_on(run))));
     }
 
@@ -106,8 +133,15 @@ impl Node {
     pub(crate) fn damage_second_batch(&mut self, topic: &str) {
         self.stop();
         let path = Path::new(DATA).join(format!("{topic}-0/00000000000000000000.log"));
-        let (_, mut content) = self.disk.files().into_iter().find(|(found, _)| *found == path).unwrap();
-        let second = records::BatchHeader::read(&content).unwrap().size_in_bytes();
+        let (_, mut content) = self
+            .disk
+            .files()
+            .into_iter()
+            .find(|(found, _)| *found == path)
+            .unwrap();
+        let second = records::BatchHeader::read(&content)
+            .unwrap()
+            .size_in_bytes();
         content[second + records::HEADER_LEN + 2] ^= 1;
         self.disk.plant(path, content);
         self.start();
@@ -125,7 +159,8 @@ impl Node {
 
     pub(crate) fn metric(&self, series: &str) -> Option<f64> {
         let (_, text) = self.get("/metrics")?;
-        text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
+        text.lines()
+            .find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())
     }
 
     #[track_caller]
@@ -137,7 +172,9 @@ impl Node {
 
     #[track_caller]
     pub(crate) fn wait_until_ready(&self) {
-        eventually("the node is ready", || self.get("/readyz").filter(|(status, _)| *status == 200));
+        eventually("the node is ready", || {
+            self.get("/readyz").filter(|(status, _)| *status == 200)
+        });
     }
 
     /// Creates a topic with a partition for each list of replicas. The first of them leads.
@@ -157,29 +194,47 @@ impl Node {
             assignments: (0..).zip(partitions).map(assignment).collect(),
             configs: settings.iter().map(setting).collect(),
         };
-        let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+        let request = CreateTopicsRequest {
+            topics: vec![topic],
+            timeout_ms: 30_000,
+            ..Default::default()
+        };
         eventually("the topic is created", || {
             let code = ErrorCode(self.connect().ask(7, &request).topics[0].error_code);
-            [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&code).then_some(())
+            [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS]
+                .contains(&code)
+                .then_some(())
         });
     }
 
     /// What this node tells clients about a topic's first partition.
     pub(crate) fn partition(&self, name: &str) -> Option<MetadataResponsePartition> {
-        let metadata = self.connect().latest(&MetadataRequest { topics: None, ..Default::default() });
-        let topic = metadata.topics.into_iter().find(|topic| topic.name.as_deref() == Some(name));
+        let metadata = self.connect().latest(&MetadataRequest {
+            topics: None,
+            ..Default::default()
+        });
+        let topic = metadata
+            .topics
+            .into_iter()
+            .find(|topic| topic.name.as_deref() == Some(name));
         topic?.partitions.into_iter().next()
     }
 
     /// Writes a record to a topic's first partition.
     pub(crate) fn produce(&self, topic: &str, acks: i16) -> ErrorCode {
-        let request = ProduceRequest { acks, timeout_ms: 1200, ..produce_request(topic, 0, batch(&["x"])) };
+        let request = ProduceRequest {
+            acks,
+            timeout_ms: 1200,
+            ..produce_request(topic, 0, batch(&["x"]))
+        };
         ErrorCode(self.connect().ask(12, &request).responses[0].partition_responses[0].error_code)
     }
 
     #[track_caller]
     pub(crate) fn wait_until_writable(&self, topic: &str) {
-        eventually("a write is acknowledged", || (self.produce(topic, -1) == ErrorCode::NONE).then_some(()));
+        eventually("a write is acknowledged", || {
+            (self.produce(topic, -1) == ErrorCode::NONE).then_some(())
+        });
     }
 }
 
@@ -196,11 +251,20 @@ pub(crate) fn voters(count: i32) -> BTreeMap<i32, SocketAddr> {
 /// Starts nodes, of which the first are controllers, too. Returns when all are ready and each controller watches the others.
 ///
 /// A single controller never lets a session time out, whatever the brokers expect. So a busy machine moves no leaders.
-pub(crate) fn cluster(count: i32, controllers: i32, settings: &[(&str, &str)]) -> BTreeMap<i32, Node> {
+pub(crate) fn cluster(
+    count: i32,
+    controllers: i32,
+    settings: &[(&str, &str)],
+) -> BTreeMap<i32, Node> {
     let voters = voters(controllers);
-    let mut nodes: BTreeMap<_, _> = (1..=count).map(|id| (id, Node::new(id, &voters, settings))).collect();
+    let mut nodes: BTreeMap<_, _> = (1..=count)
+        .map(|id| (id, Node::new(id, &voters, settings)))
+        .collect();
     if controllers == 1 {
-        nodes.insert(1, Node::new(1, &voters, &[settings, &[ENDLESS_SESSION]].concat()));
+        nodes.insert(
+            1,
+            Node::new(1, &voters, &[settings, &[ENDLESS_SESSION]].concat()),
+        );
     }
     nodes.values_mut().for_each(Node::start);
     for (id, node) in &nodes {
@@ -217,7 +281,11 @@ pub(crate) fn cluster(count: i32, controllers: i32, settings: &[(&str, &str)]) -
 pub(crate) fn get(admin: SocketAddr, path: &str) -> Option<(u16, String)> {
     let mut stream = TcpStream::connect(admin).ok()?;
     stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").ok()?;
+    write!(
+        stream,
+        "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+    )
+    .ok()?;
     let mut response = String::new();
     stream.read_to_string(&mut response).ok()?;
     let (head, body) = response.split_once("\r\n\r\n")?;

@@ -16,23 +16,44 @@ fn request(wanted: &[(i32, i64)]) -> ListOffsetsRequest {
         timestamp: *timestamp,
         ..Default::default()
     };
-    let topic = ListOffsetsTopic { name: text("t"), partitions: wanted.iter().map(partition).collect() };
-    ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() }
+    let topic = ListOffsetsTopic {
+        name: text("t"),
+        partitions: wanted.iter().map(partition).collect(),
+    };
+    ListOffsetsRequest {
+        replica_id: -1,
+        topics: vec![topic],
+        ..Default::default()
+    }
 }
 
 fn look_up(wire: &mut Wire, version: i16, timestamp: i64) -> ListOffsetsPartitionResponse {
-    wire.ask(version, &request(&[(0, timestamp)])).topics.remove(0).partitions.remove(0)
+    wire.ask(version, &request(&[(0, timestamp)]))
+        .topics
+        .remove(0)
+        .partitions
+        .remove(0)
 }
 
 /// Error, offset, timestamp.
 fn found(answer: &ListOffsetsPartitionResponse) -> (ErrorCode, i64, i64) {
-    (ErrorCode(answer.error_code), answer.offset, answer.timestamp)
+    (
+        ErrorCode(answer.error_code),
+        answer.offset,
+        answer.timestamp,
+    )
 }
 
 fn stamped(codec: Compression, timestamps: &[i64]) -> bytes::Bytes {
-    let record =
-        |timestamp: &i64| NewRecord { timestamp: *timestamp, value: Some(b"x"), ..Default::default() };
-    batch_of(BatchBuilder::new(codec), &timestamps.iter().map(record).collect::<Vec<_>>())
+    let record = |timestamp: &i64| NewRecord {
+        timestamp: *timestamp,
+        value: Some(b"x"),
+        ..Default::default()
+    };
+    batch_of(
+        BatchBuilder::new(codec),
+        &timestamps.iter().map(record).collect::<Vec<_>>(),
+    )
 }
 
 /// A topic `t` with records at these times, and the first of them deleted.
@@ -66,7 +87,11 @@ fn markers_mean_what_their_version_says() {
         (-7, 99, nothing),
     ] {
         for version in 1..=11 {
-            let expected = if version < from_version { unsupported } else { expected };
+            let expected = if version < from_version {
+                unsupported
+            } else {
+                expected
+            };
             assert_eq!(
                 found(&look_up(&mut wire, version, marker)),
                 expected,
@@ -81,7 +106,10 @@ fn markers_mean_what_their_version_says() {
 fn the_latest_offset_by_isolation() {
     let (_broker, mut wire) = start();
     for isolation_level in [0, 1] {
-        let request = ListOffsetsRequest { isolation_level, ..request(&[(0, -1)]) };
+        let request = ListOffsetsRequest {
+            isolation_level,
+            ..request(&[(0, -1)])
+        };
         assert_eq!(wire.ask(11, &request).topics[0].partitions[0].offset, 7);
     }
 }
@@ -93,7 +121,11 @@ fn an_empty_partition() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     for (timestamp, offset) in [(-1, 0), (-2, 0), (-3, -1), (0, -1)] {
-        assert_eq!(found(&look_up(&mut wire, 11, timestamp)), (ErrorCode::NONE, offset, -1), "{timestamp}");
+        assert_eq!(
+            found(&look_up(&mut wire, 11, timestamp)),
+            (ErrorCode::NONE, offset, -1),
+            "{timestamp}"
+        );
     }
 }
 
@@ -114,7 +146,11 @@ fn a_time_finds_the_first_record_at_or_after_it() {
         (i64::MAX, -1, -1),
     ] {
         let answer = look_up(&mut wire, 11, timestamp);
-        assert_eq!(found(&answer), (ErrorCode::NONE, offset, at), "time {timestamp}");
+        assert_eq!(
+            found(&answer),
+            (ErrorCode::NONE, offset, at),
+            "time {timestamp}"
+        );
         assert_eq!(answer.leader_epoch, if offset < 0 { -1 } else { 0 });
         // Before version 4 nobody asks for epochs.
         assert_eq!(look_up(&mut wire, 3, timestamp).leader_epoch, -1);
@@ -129,8 +165,11 @@ fn a_partition_named_twice() {
     wire.create("t", 2);
     let answer = wire.ask(11, &request(&[(0, -1), (1, -1), (0, -2)]));
     for partition in &answer.topics[0].partitions {
-        let expected =
-            if partition.partition_index == 0 { ErrorCode::INVALID_REQUEST } else { ErrorCode::NONE };
+        let expected = if partition.partition_index == 0 {
+            ErrorCode::INVALID_REQUEST
+        } else {
+            ErrorCode::NONE
+        };
         assert_eq!(ErrorCode(partition.error_code), expected);
     }
 }
@@ -140,7 +179,10 @@ fn a_partition_named_twice() {
 fn any_timeout_will_do() {
     let (_broker, mut wire) = start();
     for timeout_ms in [-1, 0, 30_000] {
-        let request = ListOffsetsRequest { timeout_ms, ..request(&[(0, -1)]) };
+        let request = ListOffsetsRequest {
+            timeout_ms,
+            ..request(&[(0, -1)])
+        };
         assert_eq!(wire.ask(10, &request).topics[0].partitions[0].offset, 7);
     }
 }
@@ -151,21 +193,34 @@ fn errors_belong_to_a_partition() {
     let (_broker, mut wire) = start();
     let mut request = request(&[(0, -1), (5, -1), (0, -1)]);
     request.topics[0].partitions.remove(2);
-    let codes: Vec<_> =
-        wire.ask(11, &request).topics[0].partitions.iter().map(|part| part.error_code).collect();
+    let codes: Vec<_> = wire.ask(11, &request).topics[0]
+        .partitions
+        .iter()
+        .map(|part| part.error_code)
+        .collect();
     assert_eq!(codes, [0, 3]);
     for (epoch, code) in [(0, ErrorCode::NONE), (1, ErrorCode::UNKNOWN_LEADER_EPOCH)] {
         request.topics[0].partitions.truncate(1);
         request.topics[0].partitions[0].current_leader_epoch = epoch;
-        assert_eq!(ErrorCode(wire.ask(11, &request).topics[0].partitions[0].error_code), code);
+        assert_eq!(
+            ErrorCode(wire.ask(11, &request).topics[0].partitions[0].error_code),
+            code
+        );
     }
 }
 
 fn epoch_request(partition: i32, current: i32, asked: i32) -> OffsetForLeaderEpochRequest {
-    let wanted = OffsetForLeaderPartition { partition, current_leader_epoch: current, leader_epoch: asked };
+    let wanted = OffsetForLeaderPartition {
+        partition,
+        current_leader_epoch: current,
+        leader_epoch: asked,
+    };
     OffsetForLeaderEpochRequest {
         replica_id: -1,
-        topics: vec![OffsetForLeaderTopic { topic: text("t"), partitions: vec![wanted] }],
+        topics: vec![OffsetForLeaderTopic {
+            topic: text("t"),
+            partitions: vec![wanted],
+        }],
     }
 }
 
@@ -194,8 +249,17 @@ fn where_a_leader_epoch_ended() {
         (-1, (-1, -1)),
     ] {
         for version in 2..=4 {
-            let end = wire.ask(version, &epoch_request(0, -1, asked)).topics.remove(0).partitions.remove(0);
-            assert_eq!((end.error_code, (end.leader_epoch, end.end_offset)), (0, expected), "epoch {asked}");
+            let end = wire
+                .ask(version, &epoch_request(0, -1, asked))
+                .topics
+                .remove(0)
+                .partitions
+                .remove(0);
+            assert_eq!(
+                (end.error_code, (end.leader_epoch, end.end_offset)),
+                (0, expected),
+                "epoch {asked}"
+            );
         }
     }
     for (partition, current, code) in [
@@ -204,7 +268,16 @@ fn where_a_leader_epoch_ended() {
         (0, third + 1, ErrorCode::UNKNOWN_LEADER_EPOCH),
         (4, -1, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
     ] {
-        let end = wire.ask(4, &epoch_request(partition, current, 0)).topics.remove(0).partitions.remove(0);
-        assert_eq!(ErrorCode(end.error_code), code, "partition {partition}, epoch {current}");
+        let end = wire
+            .ask(4, &epoch_request(partition, current, 0))
+            .topics
+            .remove(0)
+            .partitions
+            .remove(0);
+        assert_eq!(
+            ErrorCode(end.error_code),
+            code,
+            "partition {partition}, epoch {current}"
+        );
     }
 }

@@ -1,7 +1,8 @@
 //! Data folders that earlier versions wrote. They open whole: every record, committed offset and setting.
 use protocol::{
     DescribeConfigsRequest, MetadataRequest, OffsetFetchRequest,
-    describe_configs::request::DescribeConfigsResource, offset_fetch::request::OffsetFetchRequestTopic,
+    describe_configs::request::DescribeConfigsResource,
+    offset_fetch::request::OffsetFetchRequestTopic,
 };
 use records::Batches;
 use serde_json::{Map, Value, json};
@@ -9,13 +10,17 @@ use std::{fmt::Write as _, fs, io::Read, path::Path, sync::Arc};
 use testkit::{TestBroker, Wire, text};
 
 /// As old as they may be, offsets of groups stay; and compaction leaves the records that are compared.
-const SETTINGS: [(&str, &str); 2] =
-    [("offsets.retention.minutes", "2147483647"), ("log.cleaner.enable", "false")];
+const SETTINGS: [(&str, &str); 2] = [
+    ("offsets.retention.minutes", "2147483647"),
+    ("log.cleaner.enable", "false"),
+];
 
 /// Unpacks an archive and starts a broker on one of the folders in it. Also returns what must be found.
 fn open(archive: &str, folder: &str) -> (TestBroker, Value) {
     let unpacked = tempfile::tempdir().unwrap();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/old-data").join(archive);
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/old-data")
+        .join(archive);
     unpack(&archive, unpacked.path());
     let expected = fs::read(unpacked.path().join("expected.json")).unwrap();
     if folder != "data" {
@@ -30,10 +35,19 @@ fn open(archive: &str, folder: &str) -> (TestBroker, Value) {
 fn unpack(archive: &Path, into: &Path) {
     const BLOCK: usize = 512;
     let mut bytes = Vec::new();
-    flate2::read::GzDecoder::new(fs::File::open(archive).unwrap()).read_to_end(&mut bytes).unwrap();
-    let field = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end_matches(['\0', ' ']).to_owned();
+    flate2::read::GzDecoder::new(fs::File::open(archive).unwrap())
+        .read_to_end(&mut bytes)
+        .unwrap();
+    let field = |bytes: &[u8]| {
+        String::from_utf8_lossy(bytes)
+            .trim_end_matches(['\0', ' '])
+            .to_owned()
+    };
     let (mut rest, mut long_name) = (&bytes[..], None);
-    while let Some((header, content)) = rest.split_at_checked(BLOCK).filter(|(header, _)| header[0] != 0) {
+    while let Some((header, content)) = rest
+        .split_at_checked(BLOCK)
+        .filter(|(header, _)| header[0] != 0)
+    {
         let path = into.join(long_name.take().unwrap_or_else(|| field(&header[..100])));
         let size = usize::from_str_radix(&field(&header[124..136]), 8).unwrap();
         match header[156] {
@@ -43,14 +57,21 @@ fn unpack(archive: &Path, into: &Path) {
             }
             b'5' => fs::create_dir_all(path).unwrap(),
             b'L' => long_name = Some(field(&content[..size])),
-            other => panic!("{} has the entry type {}", path.display(), char::from(other)),
+            other => panic!(
+                "{} has the entry type {}",
+                path.display(),
+                char::from(other)
+            ),
         }
         rest = &content[size.next_multiple_of(BLOCK)..];
     }
 }
 
 fn partition(wire: &mut Wire, topic: &str, index: i32) -> Value {
-    let (start, end) = (wire.list_offset(topic, index, -2).offset, wire.list_offset(topic, index, -1).offset);
+    let (start, end) = (
+        wire.list_offset(topic, index, -2).offset,
+        wire.list_offset(topic, index, -1).offset,
+    );
     let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
     let (mut count, mut at) = (0, start);
     while at < end {
@@ -64,7 +85,11 @@ fn partition(wire: &mut Wire, topic: &str, index: i32) -> Value {
         }
     }
     let mut sha256 = String::new();
-    digest.finish().as_ref().iter().for_each(|byte| write!(sha256, "{byte:02x}").unwrap());
+    digest
+        .finish()
+        .as_ref()
+        .iter()
+        .for_each(|byte| write!(sha256, "{byte:02x}").unwrap());
     json!({ "start": start, "end": end, "batches": count, "sha256 of the batches": sha256 })
 }
 
@@ -77,38 +102,72 @@ fn settings(wire: &mut Wire, topic: &str) -> Value {
         resource_name: text(topic),
         configuration_keys: None,
     };
-    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    let request = DescribeConfigsRequest {
+        resources: vec![resource],
+        ..Default::default()
+    };
     let described = wire.latest(&request).results.remove(0).configs.into_iter();
     let set = described.filter(|config| config.config_source == SET_ON_TOPIC);
-    set.map(|config| (config.name.to_string(), json!(config.value.unwrap().to_string())))
-        .collect::<Map<_, _>>()
-        .into()
+    set.map(|config| {
+        (
+            config.name.to_string(),
+            json!(config.value.unwrap().to_string()),
+        )
+    })
+    .collect::<Map<_, _>>()
+    .into()
 }
 
 /// Committed offset, metadata and error code.
 fn committed(wire: &mut Wire, group: &str, topic: &str, index: i32) -> Value {
-    let topics = vec![OffsetFetchRequestTopic { name: text(topic), partition_indexes: vec![index] }];
-    let request = OffsetFetchRequest { group_id: text(group), topics: Some(topics), ..Default::default() };
+    let topics = vec![OffsetFetchRequestTopic {
+        name: text(topic),
+        partition_indexes: vec![index],
+    }];
+    let request = OffsetFetchRequest {
+        group_id: text(group),
+        topics: Some(topics),
+        ..Default::default()
+    };
     let found = wire.ask(7, &request).topics.remove(0).partitions.remove(0);
-    json!([found.committed_offset, found.metadata.unwrap_or_default().to_string(), found.error_code])
+    json!([
+        found.committed_offset,
+        found.metadata.unwrap_or_default().to_string(),
+        found.error_code
+    ])
 }
 
 fn check(archive: &str, folder: &str) {
     let (broker, expected) = open(archive, folder);
     let mut wire = broker.connect();
-    let topics = wire.latest(&MetadataRequest { topics: None, ..Default::default() }).topics;
-    let mut names: Vec<_> =
-        topics.iter().filter_map(|topic| topic.name.as_ref()).map(|name| name.to_string()).collect();
+    let topics = wire
+        .latest(&MetadataRequest {
+            topics: None,
+            ..Default::default()
+        })
+        .topics;
+    let mut names: Vec<_> = topics
+        .iter()
+        .filter_map(|topic| topic.name.as_ref())
+        .map(|name| name.to_string())
+        .collect();
     names.sort();
     let expected_topics = expected["topics"].as_object().unwrap();
-    let mut expected_names: Vec<_> =
-        expected_topics.keys().cloned().chain(["__consumer_offsets".into()]).collect();
+    let mut expected_names: Vec<_> = expected_topics
+        .keys()
+        .cloned()
+        .chain(["__consumer_offsets".into()])
+        .collect();
     expected_names.sort();
     assert_eq!(names, expected_names, "{folder}");
     for (name, topic) in expected_topics {
         assert_eq!(settings(&mut wire, name), topic["set"], "{folder}: {name}");
         for (index, expected) in (0..).zip(topic["partitions"].as_array().unwrap()) {
-            assert_eq!(partition(&mut wire, name, index), *expected, "{folder}: {name}-{index}");
+            assert_eq!(
+                partition(&mut wire, name, index),
+                *expected,
+                "{folder}: {name}-{index}"
+            );
         }
     }
     for (group, topics) in expected["groups"].as_object().unwrap() {

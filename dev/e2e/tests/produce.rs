@@ -8,7 +8,8 @@ use protocol::{
 };
 use records::{BatchBuilder, BatchHeader, Compression, HEADER_LEN, NewRecord, TimestampType};
 use testkit::{
-    TestBroker, Wire, batch, batch_of, eventually, filled, now_ms, produce_request, tampered, text, values_in,
+    TestBroker, Wire, batch, batch_of, eventually, filled, now_ms, produce_request, tampered, text,
+    values_in,
 };
 use wire::RecordBytes;
 
@@ -22,7 +23,12 @@ fn header_of(part: PartitionData) -> BatchHeader {
 
 #[track_caller]
 fn check(answer: &PartitionProduceResponse, code: ErrorCode) {
-    assert_eq!(ErrorCode(answer.error_code), code, "{:?}", answer.error_message);
+    assert_eq!(
+        ErrorCode(answer.error_code),
+        code,
+        "{:?}",
+        answer.error_message
+    );
     if code != ErrorCode::NONE {
         assert_eq!(answer.base_offset, -1);
     }
@@ -31,7 +37,11 @@ fn check(answer: &PartitionProduceResponse, code: ErrorCode) {
 /// What one partition answers to a request in a version.
 #[track_caller]
 fn ask(wire: &mut Wire, version: i16, request: &ProduceRequest) -> PartitionProduceResponse {
-    wire.ask(version, request).responses.remove(0).partition_responses.remove(0)
+    wire.ask(version, request)
+        .responses
+        .remove(0)
+        .partition_responses
+        .remove(0)
 }
 
 /// Any `acks` but -1, 0 and 1 is INVALID_REQUIRED_ACKS, and nothing is appended.
@@ -41,12 +51,24 @@ fn acks_are_checked() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     for acks in [2, -2, i16::MAX] {
-        let request = ProduceRequest { acks, ..produce_request("t", 0, batch(&["x"])) };
-        check(&ask(&mut wire, 9, &request), ErrorCode::INVALID_REQUIRED_ACKS);
+        let request = ProduceRequest {
+            acks,
+            ..produce_request("t", 0, batch(&["x"]))
+        };
+        check(
+            &ask(&mut wire, 9, &request),
+            ErrorCode::INVALID_REQUIRED_ACKS,
+        );
         // What is not there comes first.
         for (topic, partition) in [("none", 0), ("t", 1)] {
-            let request = ProduceRequest { acks, ..produce_request(topic, partition, batch(&["x"])) };
-            check(&ask(&mut wire, 9, &request), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            let request = ProduceRequest {
+                acks,
+                ..produce_request(topic, partition, batch(&["x"]))
+            };
+            check(
+                &ask(&mut wire, 9, &request),
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            );
         }
     }
     assert_eq!(wire.read("t", 0, 0), []);
@@ -58,10 +80,15 @@ fn without_acks_there_is_no_answer() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
-    let request = ProduceRequest { acks: 0, ..produce_request("t", 0, batch(&["x"])) };
+    let request = ProduceRequest {
+        acks: 0,
+        ..produce_request("t", 0, batch(&["x"]))
+    };
     wire.send(9, &request);
     wire.expect_open();
-    let read = eventually("the record", || Some(wire.read("t", 0, 0)).filter(|read| !read.is_empty()));
+    let read = eventually("the record", || {
+        Some(wire.read("t", 0, 0)).filter(|read| !read.is_empty())
+    });
     assert_eq!(read, [(0, "x".to_owned())]);
 }
 
@@ -71,11 +98,19 @@ fn without_acks_an_error_closes() {
     let broker = TestBroker::start();
     broker.connect().create("t", 1);
     let corrupt = tampered_body(&batch(&["x"]));
-    for (topic, partition, records) in
-        [("t", 7, batch(&["x"])), ("none", 0, batch(&["x"])), ("t", 0, corrupt)]
-    {
+    for (topic, partition, records) in [
+        ("t", 7, batch(&["x"])),
+        ("none", 0, batch(&["x"])),
+        ("t", 0, corrupt),
+    ] {
         let mut wire = broker.connect();
-        wire.send(9, &ProduceRequest { acks: 0, ..produce_request(topic, partition, records) });
+        wire.send(
+            9,
+            &ProduceRequest {
+                acks: 0,
+                ..produce_request(topic, partition, records)
+            },
+        );
         wire.expect_closed();
     }
 }
@@ -87,7 +122,10 @@ fn a_timeout_of_nothing_is_enough_for_ones_own_disk() {
     let mut wire = broker.connect();
     wire.create_with("t", 1, &[("mainstem.durability", "flush")]);
     for (base_offset, timeout_ms) in [0, -1, i32::MIN, 1].into_iter().enumerate() {
-        let request = ProduceRequest { timeout_ms, ..produce_request("t", 0, batch(&["x"])) };
+        let request = ProduceRequest {
+            timeout_ms,
+            ..produce_request("t", 0, batch(&["x"]))
+        };
         let answer = ask(&mut wire, 9, &request);
         check(&answer, ErrorCode::NONE);
         assert_eq!(answer.base_offset, base_offset as i64);
@@ -108,7 +146,10 @@ fn any_number_of_requests_may_arrive_together() {
             sent.push(id);
         }
         wire.send_bytes(&bytes);
-        let answered: Vec<_> = sent.iter().map(|_| wire.receive::<ProduceRequest>(9).0).collect();
+        let answered: Vec<_> = sent
+            .iter()
+            .map(|_| wire.receive::<ProduceRequest>(9).0)
+            .collect();
         assert_eq!(answered, sent, "{durability}");
     }
 }
@@ -120,7 +161,10 @@ fn requests_that_arrive_together_are_answered_apart() {
     let mut wire = broker.connect();
     wire.create("t", 2);
     let numbered = |sequence, values: &[&str]| {
-        filled(plain().producer(ProducerId(1_000), ProducerEpoch(0), sequence), values)
+        filled(
+            plain().producer(ProducerId(1_000), ProducerEpoch(0), sequence),
+            values,
+        )
     };
     let requests = [
         produce_request("t", 0, numbered(0, &["a", "b"])),
@@ -129,7 +173,10 @@ fn requests_that_arrive_together_are_answered_apart() {
         produce_request("missing", 0, batch(&["x"])),
         produce_request("t", 0, numbered(9, &["gap"])),
         produce_request("t", 0, numbered(0, &["a", "b"])),
-        ProduceRequest { acks: 0, ..produce_request("t", 1, batch(&["silent"])) },
+        ProduceRequest {
+            acks: 0,
+            ..produce_request("t", 1, batch(&["silent"]))
+        },
         produce_request("t", 0, tampered_body(&batch(&["x"]))),
         produce_request("t", 0, numbered(3, &["d"])),
     ];
@@ -165,7 +212,12 @@ fn requests_that_arrive_together_are_answered_apart() {
             ok(3),
         ]
     );
-    let values = |found: Vec<(i64, String)>| found.into_iter().map(|(_, value)| value).collect::<Vec<_>>();
+    let values = |found: Vec<(i64, String)>| {
+        found
+            .into_iter()
+            .map(|(_, value)| value)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(values(wire.read("t", 0, 0)), ["a", "b", "c", "d"]);
     assert_eq!(values(wire.read("t", 1, 0)), ["other", "silent"]);
 }
@@ -185,7 +237,10 @@ fn acks_one_ignores_min_insync_replicas() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create_with("t", 1, &[("min.insync.replicas", "3")]);
-    let request = ProduceRequest { acks: 1, ..produce_request("t", 0, batch(&["x"])) };
+    let request = ProduceRequest {
+        acks: 1,
+        ..produce_request("t", 0, batch(&["x"]))
+    };
     check(&ask(&mut wire, 9, &request), ErrorCode::NONE);
 }
 
@@ -211,13 +266,22 @@ fn exactly_one_batch_of_the_current_format() {
     for (what, records, code) in [
         ("one", one.clone(), ErrorCode::NONE),
         ("none", Bytes::new(), ErrorCode::INVALID_RECORD),
-        ("two", [&one[..], &one].concat().into(), ErrorCode::INVALID_RECORD),
+        (
+            "two",
+            [&one[..], &one].concat().into(),
+            ErrorCode::INVALID_RECORD,
+        ),
         ("magic 0", with_magic(&one, 0), ErrorCode::INVALID_RECORD),
         ("magic 1", with_magic(&one, 1), ErrorCode::INVALID_RECORD),
         ("magic 3", with_magic(&one, 3), ErrorCode::CORRUPT_MESSAGE),
     ] {
         let answer = wire.produce("t", 0, records);
-        assert_eq!(ErrorCode(answer.error_code), code, "{what}: {:?}", answer.error_message);
+        assert_eq!(
+            ErrorCode(answer.error_code),
+            code,
+            "{what}: {:?}",
+            answer.error_message
+        );
     }
     assert_eq!(wire.read("t", 0, 0).len(), 1);
 }
@@ -233,7 +297,10 @@ fn a_wrong_crc_is_corrupt() {
     for bit in 17 * 8..sound.len() * 8 {
         let mut bytes = sound.to_vec();
         bytes[bit / 8] ^= 1 << (bit % 8);
-        check(&wire.produce("t", 0, bytes.into()), ErrorCode::CORRUPT_MESSAGE);
+        check(
+            &wire.produce("t", 0, bytes.into()),
+            ErrorCode::CORRUPT_MESSAGE,
+        );
     }
     assert_eq!(wire.read("t", 0, 0), []);
 }
@@ -248,8 +315,14 @@ fn offset_and_epoch_are_patched_in_place() {
     let sent = filled(plain().partition_leader_epoch(LeaderEpoch(77)), &["c"]);
     check(&wire.produce("t", 0, sent.clone()), ErrorCode::NONE);
     let stored = wire.fetch("t", 0, 2).records.unwrap().into_bytes();
-    let (before, after) = (BatchHeader::read(&sent).unwrap(), BatchHeader::read(&stored).unwrap());
-    assert_eq!((after.base_offset, after.partition_leader_epoch), (Offset(2), LeaderEpoch(0)));
+    let (before, after) = (
+        BatchHeader::read(&sent).unwrap(),
+        BatchHeader::read(&stored).unwrap(),
+    );
+    assert_eq!(
+        (after.base_offset, after.partition_leader_epoch),
+        (Offset(2), LeaderEpoch(0))
+    );
     assert_eq!((after.crc, &stored[17..]), (before.crc, &sent[17..]));
 }
 
@@ -260,7 +333,15 @@ fn counts_and_deltas_must_agree() {
     let mut wire = broker.connect();
     wire.create("t", 1);
     let two = batch(&["a", "b"]);
-    let record = |offset| (Offset(offset), NewRecord { value: Some(b"x"), ..NewRecord::default() });
+    let record = |offset| {
+        (
+            Offset(offset),
+            NewRecord {
+                value: Some(b"x"),
+                ..NewRecord::default()
+            },
+        )
+    };
     let gap = {
         let mut builder = plain();
         for (offset, record) in [record(0), record(2)] {
@@ -269,16 +350,47 @@ fn counts_and_deltas_must_agree() {
         builder.build()
     };
     for (what, records) in [
-        ("count too high", tampered(&two, |header| header.record_count = 3)),
-        ("count too low", tampered(&two, |header| header.record_count = 1)),
-        ("count zero", tampered(&two, |header| header.record_count = 0)),
-        ("count negative", tampered(&two, |header| header.record_count = -1)),
-        ("last delta too high", tampered(&two, |header| header.last_offset_delta = 2)),
-        ("last delta negative", tampered(&two, |header| header.last_offset_delta = -1)),
-        ("both too high", tampered(&two, |header| (header.record_count, header.last_offset_delta) = (3, 2))),
-        ("both too low", tampered(&two, |header| (header.record_count, header.last_offset_delta) = (1, 0))),
+        (
+            "count too high",
+            tampered(&two, |header| header.record_count = 3),
+        ),
+        (
+            "count too low",
+            tampered(&two, |header| header.record_count = 1),
+        ),
+        (
+            "count zero",
+            tampered(&two, |header| header.record_count = 0),
+        ),
+        (
+            "count negative",
+            tampered(&two, |header| header.record_count = -1),
+        ),
+        (
+            "last delta too high",
+            tampered(&two, |header| header.last_offset_delta = 2),
+        ),
+        (
+            "last delta negative",
+            tampered(&two, |header| header.last_offset_delta = -1),
+        ),
+        (
+            "both too high",
+            tampered(&two, |header| {
+                (header.record_count, header.last_offset_delta) = (3, 2)
+            }),
+        ),
+        (
+            "both too low",
+            tampered(&two, |header| {
+                (header.record_count, header.last_offset_delta) = (1, 0)
+            }),
+        ),
         ("a gap", gap.clone()),
-        ("base offset", tampered(&two, |header| header.base_offset = Offset(5))),
+        (
+            "base offset",
+            tampered(&two, |header| header.base_offset = Offset(5)),
+        ),
     ] {
         let answer = wire.produce("t", 0, records);
         assert_eq!(
@@ -290,9 +402,14 @@ fn counts_and_deltas_must_agree() {
     }
     assert_eq!(wire.read("t", 0, 0), []);
     // Where only the records' own offsets are wrong, they get new ones.
-    let counted = tampered(&gap, |header| (header.record_count, header.last_offset_delta) = (2, 1));
+    let counted = tampered(&gap, |header| {
+        (header.record_count, header.last_offset_delta) = (2, 1)
+    });
     check(&wire.produce("t", 0, counted), ErrorCode::NONE);
-    assert_eq!(wire.read("t", 0, 0), [(0, "x".to_owned()), (1, "x".to_owned())]);
+    assert_eq!(
+        wire.read("t", 0, 0),
+        [(0, "x".to_owned()), (1, "x".to_owned())]
+    );
 }
 
 /// What a header says of compressed records is not believed. Clients that leave the greatest timestamp out would else
@@ -303,10 +420,17 @@ fn the_greatest_timestamp_is_that_of_the_records() {
     let mut wire = broker.connect();
     for (name, codec) in CODECS {
         wire.create(name, 1);
-        let times = [5000, 9000, 7000].map(|timestamp| NewRecord { timestamp, ..NewRecord::default() });
+        let times = [5000, 9000, 7000].map(|timestamp| NewRecord {
+            timestamp,
+            ..NewRecord::default()
+        });
         let good = batch_of(BatchBuilder::new(codec), &times);
         for claimed in [-1, 1, 8999, now_ms() * 1000] {
-            let answer = wire.produce(name, 0, tampered(&good, |header| header.max_timestamp = claimed));
+            let answer = wire.produce(
+                name,
+                0,
+                tampered(&good, |header| header.max_timestamp = claimed),
+            );
             check(&answer, ErrorCode::NONE);
             let header = header_of(wire.fetch(name, 0, answer.base_offset));
             assert_eq!(header.max_timestamp, 9000, "{name}, {claimed}");
@@ -330,25 +454,37 @@ fn compressed_records_are_looked_at() {
             ("garbage", garbage, ErrorCode::UNKNOWN_SERVER_ERROR),
             (
                 "a record too few",
-                tampered(&two, |header| (header.record_count, header.last_offset_delta) = (3, 2)),
+                tampered(&two, |header| {
+                    (header.record_count, header.last_offset_delta) = (3, 2)
+                }),
                 ErrorCode::INVALID_RECORD,
             ),
             (
                 "a record too many",
-                tampered(&two, |header| (header.record_count, header.last_offset_delta) = (1, 0)),
+                tampered(&two, |header| {
+                    (header.record_count, header.last_offset_delta) = (1, 0)
+                }),
                 ErrorCode::INVALID_RECORD,
             ),
             (
                 "ahead of its time",
                 batch_of(
                     BatchBuilder::new(*codec),
-                    &[NewRecord { timestamp: now_ms() + 2 * 24 * 3_600_000, ..NewRecord::default() }],
+                    &[NewRecord {
+                        timestamp: now_ms() + 2 * 24 * 3_600_000,
+                        ..NewRecord::default()
+                    }],
                 ),
                 ErrorCode::INVALID_TIMESTAMP,
             ),
         ] {
             let answer = wire.produce("t", 0, records);
-            assert_eq!(ErrorCode(answer.error_code), code, "{name}, {what}: {:?}", answer.error_message);
+            assert_eq!(
+                ErrorCode(answer.error_code),
+                code,
+                "{name}, {what}: {:?}",
+                answer.error_message
+            );
         }
     }
     assert_eq!(wire.read("t", 0, 0), []);
@@ -387,7 +523,12 @@ fn long_batches_keep_their_place() {
         .map(|id| {
             let (answered, mut response) = wire.receive::<ProduceRequest>(9);
             let part = response.responses.remove(0).partition_responses.remove(0);
-            assert_eq!((answered, part.error_code), (*id, 0), "{:?}", part.error_message);
+            assert_eq!(
+                (answered, part.error_code),
+                (*id, 0),
+                "{:?}",
+                part.error_message
+            );
             part.base_offset
         })
         .collect();
@@ -404,7 +545,14 @@ fn records_that_take_too_much_room_come_back_to_be_divided() {
     let half = "x".repeat(70 << 20);
     let two = filled(BatchBuilder::new(Compression::Zstd), &[&half, &half]);
     check(&wire.produce("t", 0, two), ErrorCode::MESSAGE_TOO_LARGE);
-    check(&wire.produce("t", 0, filled(BatchBuilder::new(Compression::Zstd), &[&half])), ErrorCode::NONE);
+    check(
+        &wire.produce(
+            "t",
+            0,
+            filled(BatchBuilder::new(Compression::Zstd), &[&half]),
+        ),
+        ErrorCode::NONE,
+    );
 }
 
 /// Null instead of a batch is refused.
@@ -429,9 +577,19 @@ fn max_message_bytes_bounds_a_batch() {
     wire.create_with("fits", 1, &[("max.message.bytes", &limit)]);
     check(&wire.produce("fits", 0, large.clone()), ErrorCode::NONE);
     wire.create_with("large", 1, &[("max.message.bytes", &below)]);
-    check(&wire.produce("large", 0, large.clone()), ErrorCode::MESSAGE_TOO_LARGE);
-    wire.create_with("squeezed", 1, &[("max.message.bytes", &below), ("compression.type", "gzip")]);
-    check(&wire.produce("squeezed", 0, large), ErrorCode::MESSAGE_TOO_LARGE);
+    check(
+        &wire.produce("large", 0, large.clone()),
+        ErrorCode::MESSAGE_TOO_LARGE,
+    );
+    wire.create_with(
+        "squeezed",
+        1,
+        &[("max.message.bytes", &below), ("compression.type", "gzip")],
+    );
+    check(
+        &wire.produce("squeezed", 0, large),
+        ErrorCode::MESSAGE_TOO_LARGE,
+    );
 }
 
 /// A batch that is too large only once it is stored is MESSAGE_TOO_LARGE as well, even if it has a single record.
@@ -439,9 +597,22 @@ fn max_message_bytes_bounds_a_batch() {
 fn max_message_bytes_bounds_what_is_stored() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
-    wire.create_with("t", 1, &[("max.message.bytes", "1000000"), ("compression.type", "uncompressed")]);
-    for (size, code) in [(900_000, ErrorCode::NONE), (2_000_000, ErrorCode::MESSAGE_TOO_LARGE)] {
-        let batch = filled(BatchBuilder::new(Compression::Gzip), &["x".repeat(size).as_str()]);
+    wire.create_with(
+        "t",
+        1,
+        &[
+            ("max.message.bytes", "1000000"),
+            ("compression.type", "uncompressed"),
+        ],
+    );
+    for (size, code) in [
+        (900_000, ErrorCode::NONE),
+        (2_000_000, ErrorCode::MESSAGE_TOO_LARGE),
+    ] {
+        let batch = filled(
+            BatchBuilder::new(Compression::Gzip),
+            &["x".repeat(size).as_str()],
+        );
         check(&wire.produce("t", 0, batch), code);
     }
 }
@@ -452,9 +623,19 @@ fn segment_bytes_bounds_a_batch() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     let mebibyte = (1 << 20).to_string();
-    wire.create_with("t", 1, &[("segment.bytes", &mebibyte), ("max.message.bytes", "10000000")]);
+    wire.create_with(
+        "t",
+        1,
+        &[
+            ("segment.bytes", &mebibyte),
+            ("max.message.bytes", "10000000"),
+        ],
+    );
     let large = batch(&["x".repeat(1 << 20).as_str()]);
-    check(&wire.produce("t", 0, large), ErrorCode::RECORD_LIST_TOO_LARGE);
+    check(
+        &wire.produce("t", 0, large),
+        ErrorCode::RECORD_LIST_TOO_LARGE,
+    );
 }
 
 const CODECS: [(&str, Compression); 5] = [
@@ -494,12 +675,27 @@ fn another_codec_compresses_anew() {
             let sent = filled(BatchBuilder::new(codec), &values);
             let answer = wire.produce(name, 0, sent.clone());
             check(&answer, ErrorCode::NONE);
-            let stored = wire.fetch(name, 0, answer.base_offset).records.unwrap().into_bytes();
+            let stored = wire
+                .fetch(name, 0, answer.base_offset)
+                .records
+                .unwrap()
+                .into_bytes();
             let header = BatchHeader::read(&stored).unwrap();
-            assert_eq!(header.compression().unwrap(), wanted, "{sent_as} into {name}");
-            assert_eq!(stored[17..] == sent[17..], codec == wanted, "{sent_as} into {name}");
+            assert_eq!(
+                header.compression().unwrap(),
+                wanted,
+                "{sent_as} into {name}"
+            );
+            assert_eq!(
+                stored[17..] == sent[17..],
+                codec == wanted,
+                "{sent_as} into {name}"
+            );
             let read: Vec<_> = values_in(Some(RecordBytes::from(stored)));
-            assert!(read.iter().map(|(_, value)| value).eq(&values), "{sent_as} into {name}");
+            assert!(
+                read.iter().map(|(_, value)| value).eq(&values),
+                "{sent_as} into {name}"
+            );
         }
     }
 }
@@ -509,12 +705,20 @@ fn another_codec_compresses_anew() {
 fn the_compression_level_counts() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
-    let value: String =
-        (0..20_000u32).map(|i| char::from(b'a' + (i.wrapping_mul(2_654_435_761) >> 27) as u8 % 16)).collect();
+    let value: String = (0..20_000u32)
+        .map(|i| char::from(b'a' + (i.wrapping_mul(2_654_435_761) >> 27) as u8 % 16))
+        .collect();
     let mut sizes = Vec::new();
     for level in ["1", "9"] {
         let topic = format!("level-{level}");
-        wire.create_with(&topic, 1, &[("compression.type", "gzip"), ("compression.gzip.level", level)]);
+        wire.create_with(
+            &topic,
+            1,
+            &[
+                ("compression.type", "gzip"),
+                ("compression.gzip.level", level),
+            ],
+        );
         wire.append(&topic, 0, &[value.as_str()]);
         sizes.push(wire.fetch(&topic, 0, 0).records.unwrap().len());
     }
@@ -529,7 +733,11 @@ fn old_producers_cannot_send_zstd() {
     wire.create("t", 1);
     let request = produce_request("t", 0, filled(BatchBuilder::new(Compression::Zstd), &["x"]));
     for (version, code) in [(3, 76), (6, 76), (7, 0), (9, 0)] {
-        assert_eq!(ask(&mut wire, version, &request).error_code, code, "version {version}");
+        assert_eq!(
+            ask(&mut wire, version, &request).error_code,
+            code,
+            "version {version}"
+        );
     }
 }
 
@@ -541,18 +749,29 @@ fn log_append_time_is_the_brokers() {
     for codec in [Compression::None, Compression::Lz4] {
         let topic = format!("t-{codec:?}");
         wire.create_with(&topic, 1, &[("message.timestamp.type", "LogAppendTime")]);
-        let old = [NewRecord { timestamp: 1000, value: Some(b"x"), ..NewRecord::default() }];
+        let old = [NewRecord {
+            timestamp: 1000,
+            value: Some(b"x"),
+            ..NewRecord::default()
+        }];
         let before = now_ms();
         let answer = wire.produce(&topic, 0, batch_of(BatchBuilder::new(codec), &old));
         let after = now_ms();
         check(&answer, ErrorCode::NONE);
-        assert!((before..=after).contains(&answer.log_append_time_ms), "{answer:?}");
+        assert!(
+            (before..=after).contains(&answer.log_append_time_ms),
+            "{answer:?}"
+        );
         let part = wire.fetch(&topic, 0, 0);
         assert_eq!(values_in(part.records.clone()).len(), 1, "the CRC is right");
         let header = header_of(part);
         assert_eq!(header.timestamp_type(), TimestampType::LogAppendTime);
         assert_eq!(header.max_timestamp, answer.log_append_time_ms);
-        assert_eq!(wire.list_offset(&topic, 0, before).offset, 0, "it is found by the broker's time");
+        assert_eq!(
+            wire.list_offset(&topic, 0, before).offset,
+            0,
+            "it is found by the broker's time"
+        );
     }
 }
 
@@ -563,16 +782,26 @@ fn create_time_is_the_producers() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
-    let old = [NewRecord { timestamp: 1000, value: Some(b"x"), ..NewRecord::default() }];
+    let old = [NewRecord {
+        timestamp: 1000,
+        value: Some(b"x"),
+        ..NewRecord::default()
+    }];
     let answer = wire.produce("t", 0, batch_of(plain(), &old));
     assert_eq!((answer.error_code, answer.log_append_time_ms), (0, -1));
     assert_eq!(header_of(wire.fetch("t", 0, 0)).max_timestamp, 1000);
     let forwarded = filled(plain().log_append_time(2000), &["x"]);
     check(&wire.produce("t", 0, forwarded.clone()), ErrorCode::NONE);
     let stored = header_of(wire.fetch("t", 0, 1));
-    assert_eq!((stored.timestamp_type(), stored.max_timestamp), (TimestampType::CreateTime, 2000));
+    assert_eq!(
+        (stored.timestamp_type(), stored.max_timestamp),
+        (TimestampType::CreateTime, 2000)
+    );
     wire.create_with("stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
-    check(&wire.produce("stamped", 0, forwarded), ErrorCode::INVALID_TIMESTAMP);
+    check(
+        &wire.produce("stamped", 0, forwarded),
+        ErrorCode::INVALID_TIMESTAMP,
+    );
 }
 
 /// A timestamp too far from the broker's clock is INVALID_TIMESTAMP and names the records (KIP-937).
@@ -585,12 +814,18 @@ fn timestamps_out_of_bounds_are_refused() {
     wire.create_with(
         "strict",
         1,
-        &[("message.timestamp.before.max.ms", "1000"), ("message.timestamp.after.max.ms", "1000")],
+        &[
+            ("message.timestamp.before.max.ms", "1000"),
+            ("message.timestamp.after.max.ms", "1000"),
+        ],
     );
     wire.create_with(
         "stamped",
         1,
-        &[("message.timestamp.type", "LogAppendTime"), ("message.timestamp.before.max.ms", "1")],
+        &[
+            ("message.timestamp.type", "LogAppendTime"),
+            ("message.timestamp.before.max.ms", "1"),
+        ],
     );
     let now = now_ms();
     for (topic, timestamp, refused) in [
@@ -609,8 +844,16 @@ fn timestamps_out_of_bounds_are_refused() {
             ..NewRecord::default()
         });
         let answer = wire.produce(topic, 0, batch_of(plain(), &records));
-        let named: Vec<i32> = answer.record_errors.iter().map(|error| error.batch_index).collect();
-        let expected = if refused { (ErrorCode::INVALID_TIMESTAMP.0, vec![1]) } else { (0, vec![]) };
+        let named: Vec<i32> = answer
+            .record_errors
+            .iter()
+            .map(|error| error.batch_index)
+            .collect();
+        let expected = if refused {
+            (ErrorCode::INVALID_TIMESTAMP.0, vec![1])
+        } else {
+            (0, vec![])
+        };
         assert_eq!((answer.error_code, named), expected, "{topic} {timestamp}");
     }
 }
@@ -623,8 +866,16 @@ fn a_compacted_topic_wants_keys() {
     for policy in ["compact", "compact,delete"] {
         let topic = policy.replace(',', ".");
         wire.create_with(&topic, 1, &[("cleanup.policy", policy)]);
-        let record = |key| NewRecord { timestamp: now_ms(), key, value: Some(b"x"), ..NewRecord::default() };
-        let mixed = batch_of(plain(), &[record(None), record(Some(&b"k"[..])), record(None)]);
+        let record = |key| NewRecord {
+            timestamp: now_ms(),
+            key,
+            value: Some(b"x"),
+            ..NewRecord::default()
+        };
+        let mixed = batch_of(
+            plain(),
+            &[record(None), record(Some(&b"k"[..])), record(None)],
+        );
         let answer = wire.produce(&topic, 0, mixed.clone());
         check(&answer, ErrorCode::INVALID_RECORD);
         let named: Vec<_> = answer
@@ -636,7 +887,10 @@ fn a_compacted_topic_wants_keys() {
         // Before version 8 there is no room for them.
         let answer = ask(&mut wire, 7, &produce_request(&topic, 0, mixed));
         assert_eq!((answer.error_code, answer.record_errors.len()), (87, 0));
-        check(&wire.produce(&topic, 0, batch_of(plain(), &[record(Some(b""))])), ErrorCode::NONE);
+        check(
+            &wire.produce(&topic, 0, batch_of(plain(), &[record(Some(b""))])),
+            ErrorCode::NONE,
+        );
     }
 }
 
@@ -646,10 +900,21 @@ fn clients_write_no_control_batches() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
-    let commit = [NewRecord { timestamp: 1, key: Some(&[0, 0, 0, 1]), value: Some(&[0; 6]), headers: &[] }];
+    let commit = [NewRecord {
+        timestamp: 1,
+        key: Some(&[0, 0, 0, 1]),
+        value: Some(&[0; 6]),
+        headers: &[],
+    }];
     let producer = || plain().producer(ProducerId(1), ProducerEpoch(0), 0);
-    check(&wire.produce("t", 0, batch_of(plain().control(), &commit)), ErrorCode::INVALID_RECORD);
-    check(&wire.produce("t", 0, batch_of(producer().control(), &commit)), ErrorCode::INVALID_RECORD);
+    check(
+        &wire.produce("t", 0, batch_of(plain().control(), &commit)),
+        ErrorCode::INVALID_RECORD,
+    );
+    check(
+        &wire.produce("t", 0, batch_of(producer().control(), &commit)),
+        ErrorCode::INVALID_RECORD,
+    );
 }
 
 /// A transactional batch without a transactional id is TRANSACTIONAL_ID_AUTHORIZATION_FAILED.
@@ -658,8 +923,16 @@ fn a_transactional_batch_needs_its_transaction() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     wire.create("t", 1);
-    let sent = filled(plain().producer(ProducerId(1), ProducerEpoch(0), 0).transactional(), &["x"]);
-    check(&wire.produce("t", 0, sent), ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+    let sent = filled(
+        plain()
+            .producer(ProducerId(1), ProducerEpoch(0), 0)
+            .transactional(),
+        &["x"],
+    );
+    check(
+        &wire.produce("t", 0, sent),
+        ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+    );
     wire.append("t", 0, &["y"]);
     assert_eq!(wire.fetch("t", 0, 0).last_stable_offset, 1);
 }
@@ -672,17 +945,25 @@ struct Producer<'a> {
 
 impl Producer<'_> {
     fn new(wire: &mut Wire) -> Producer<'_> {
-        let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
+        let request = InitProducerIdRequest {
+            transactional_id: None,
+            ..Default::default()
+        };
         let given = wire.latest(&request);
         assert_eq!((given.error_code, given.producer_epoch), (0, 0));
-        Producer { wire, id: given.producer_id }
+        Producer {
+            wire,
+            id: given.producer_id,
+        }
     }
 
     /// Sends `count` records from a sequence on: error and base offset.
     #[track_caller]
     fn send(&mut self, epoch: i16, sequence: i32, count: usize) -> (ErrorCode, i64) {
         let builder = plain().producer(ProducerId(self.id), ProducerEpoch(epoch), sequence);
-        let answer = self.wire.produce("t", 0, filled(builder, &vec!["x"; count]));
+        let answer = self
+            .wire
+            .produce("t", 0, filled(builder, &vec!["x"; count]));
         (ErrorCode(answer.error_code), answer.base_offset)
     }
 }
@@ -706,9 +987,17 @@ fn the_last_five_batches_are_recognized() {
         assert_eq!(producer.send(0, i * 2, 2), ok(i64::from(i) * 2));
     }
     for i in (1..6).rev() {
-        assert_eq!(producer.send(0, i * 2, 2), ok(i64::from(i) * 2), "batch {i} again");
+        assert_eq!(
+            producer.send(0, i * 2, 2),
+            ok(i64::from(i) * 2),
+            "batch {i} again"
+        );
     }
-    assert_eq!(producer.send(0, 0, 2), refused(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER), "six batches ago");
+    assert_eq!(
+        producer.send(0, 0, 2),
+        refused(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
+        "six batches ago"
+    );
     assert_eq!(wire.list_offset("t", 0, -1).offset, 12);
 }
 
@@ -726,10 +1015,18 @@ fn sequences_follow_each_other() {
     assert_eq!(producer.send(1, 3, 1), out_of_order, "a new epoch");
     assert_eq!(producer.send(1, 0, 1), ok(3));
     let mut wrapping = Producer::new(&mut wire);
-    assert_eq!(wrapping.send(0, i32::MAX - 1, 2), ok(4), "an unknown producer may begin anywhere");
+    assert_eq!(
+        wrapping.send(0, i32::MAX - 1, 2),
+        ok(4),
+        "an unknown producer may begin anywhere"
+    );
     assert_eq!(wrapping.send(0, 1, 1), out_of_order);
     assert_eq!(wrapping.send(0, 0, 2), ok(6));
-    assert_eq!(wrapping.send(0, i32::MAX - 1, 2), ok(4), "and is recognized");
+    assert_eq!(
+        wrapping.send(0, i32::MAX - 1, 2),
+        ok(4),
+        "and is recognized"
+    );
     let mut across = Producer::new(&mut wire);
     assert_eq!(across.send(0, i32::MAX, 3), ok(8), "a batch across the end");
     assert_eq!(across.send(0, 2, 1), ok(11));
@@ -743,8 +1040,14 @@ fn old_epochs_are_fenced() {
     wire.create("t", 1);
     let mut producer = Producer::new(&mut wire);
     assert_eq!(producer.send(3, 0, 1), ok(0));
-    assert_eq!(producer.send(2, 0, 1), refused(ErrorCode::INVALID_PRODUCER_EPOCH));
-    assert_eq!(producer.send(2, 1, 1), refused(ErrorCode::INVALID_PRODUCER_EPOCH));
+    assert_eq!(
+        producer.send(2, 0, 1),
+        refused(ErrorCode::INVALID_PRODUCER_EPOCH)
+    );
+    assert_eq!(
+        producer.send(2, 1, 1),
+        refused(ErrorCode::INVALID_PRODUCER_EPOCH)
+    );
     assert_eq!(producer.send(3, 1, 1), ok(1));
     assert_eq!(Producer::new(&mut wire).send(0, 41, 1), ok(2));
 }
@@ -761,9 +1064,15 @@ fn producers_outlive_a_restart() {
     assert_eq!(producer.send(0, 3, 1), ok(3));
     broker.restart();
     let mut wire = broker.connect();
-    let mut again = Producer { wire: &mut wire, id };
+    let mut again = Producer {
+        wire: &mut wire,
+        id,
+    };
     assert_eq!(again.send(0, 3, 1), ok(3), "recognized");
-    assert_eq!(again.send(0, 5, 1), refused(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+    assert_eq!(
+        again.send(0, 5, 1),
+        refused(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
+    );
     assert_eq!(again.send(0, 4, 1), ok(4));
     assert!(Producer::new(&mut wire).id > id);
 }
@@ -778,16 +1087,27 @@ fn producers_can_be_described() {
     let id = producer.id;
     producer.send(0, 0, 3);
     let request = DescribeProducersRequest {
-        topics: vec![TopicRequest { name: text("t"), partition_indexes: vec![0, 1] }],
+        topics: vec![TopicRequest {
+            name: text("t"),
+            partition_indexes: vec![0, 1],
+        }],
     };
     let topic = wire.latest(&request).topics.remove(0);
     let known = &topic.partitions[0].active_producers;
     assert_eq!(
-        (known.len(), known[0].producer_id, known[0].producer_epoch, known[0].last_sequence),
+        (
+            known.len(),
+            known[0].producer_id,
+            known[0].producer_epoch,
+            known[0].last_sequence
+        ),
         (1, id, 0, 2)
     );
     assert_eq!(known[0].current_txn_start_offset, -1);
-    assert_eq!(ErrorCode(topic.partitions[1].error_code), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(
+        ErrorCode(topic.partitions[1].error_code),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
 }
 
 /// From version 13 topics are named by id; an id that is not known is UNKNOWN_TOPIC_ID.
@@ -796,19 +1116,26 @@ fn topics_by_id() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
     let id = wire.create("t", 1);
-    for (id, code, base_offset) in
-        [(id, ErrorCode::NONE, 0), (uuid::Uuid::from_u128(7), ErrorCode::UNKNOWN_TOPIC_ID, -1)]
-    {
+    for (id, code, base_offset) in [
+        (id, ErrorCode::NONE, 0),
+        (uuid::Uuid::from_u128(7), ErrorCode::UNKNOWN_TOPIC_ID, -1),
+    ] {
         let mut request = produce_request("", 0, batch(&["x"]));
         request.topic_data[0].topic_id = id;
         let answer = wire.ask(13, &request).responses.remove(0);
         assert_eq!((answer.topic_id, &*answer.name), (id, ""));
         let partition = &answer.partition_responses[0];
-        assert_eq!((ErrorCode(partition.error_code), partition.base_offset), (code, base_offset));
+        assert_eq!(
+            (ErrorCode(partition.error_code), partition.base_offset),
+            (code, base_offset)
+        );
     }
     let unknown = ask(&mut wire, 12, &produce_request("none", 0, batch(&["x"])));
     check(&unknown, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    check(&wire.produce("t", 1, batch(&["x"])), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    check(
+        &wire.produce("t", 1, batch(&["x"])),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+    );
 }
 
 /// The answer has the log start offset from version 5 and a message beside an error from version 8.
@@ -819,7 +1146,10 @@ fn answers_grow_with_the_version() {
     wire.create("t", 1);
     for (version, log_start_offset) in [(4, -1), (5, 0), (12, 0)] {
         let answer = ask(&mut wire, version, &produce_request("t", 0, batch(&["x"])));
-        assert_eq!(answer.log_start_offset, log_start_offset, "version {version}");
+        assert_eq!(
+            answer.log_start_offset, log_start_offset,
+            "version {version}"
+        );
     }
     let corrupt = produce_request("t", 0, tampered_body(&batch(&["x"])));
     for (version, has_message) in [(7, false), (8, true), (12, true)] {
@@ -836,13 +1166,27 @@ fn answers_grow_with_the_version() {
 fn internal_topics_are_not_for_everyone() {
     let broker = TestBroker::start();
     let mut wire = broker.connect();
-    let find = protocol::FindCoordinatorRequest { coordinator_keys: vec![text("g")], ..Default::default() };
+    let find = protocol::FindCoordinatorRequest {
+        coordinator_keys: vec![text("g")],
+        ..Default::default()
+    };
     assert_eq!(wire.latest(&find).coordinators[0].error_code, 0);
-    let record = [NewRecord { timestamp: now_ms(), key: Some(b"k"), value: None, headers: &[] }];
+    let record = [NewRecord {
+        timestamp: now_ms(),
+        key: Some(b"k"),
+        value: None,
+        headers: &[],
+    }];
     let sent = batch_of(plain(), &record);
-    check(&wire.produce("__consumer_offsets", 0, sent.clone()), ErrorCode::INVALID_TOPIC_EXCEPTION);
+    check(
+        &wire.produce("__consumer_offsets", 0, sent.clone()),
+        ErrorCode::INVALID_TOPIC_EXCEPTION,
+    );
     let mut admin = broker.connect().as_client("__admin_client");
-    check(&admin.produce("__consumer_offsets", 0, sent), ErrorCode::NONE);
+    check(
+        &admin.produce("__consumer_offsets", 0, sent),
+        ErrorCode::NONE,
+    );
 }
 
 /// One request may hold many partitions, and each has its own answer.
@@ -852,13 +1196,20 @@ fn one_bad_partition_does_not_fail_the_rest() {
     let mut wire = broker.connect();
     wire.create("t", 2);
     let mut request = produce_request("t", 0, batch(&["x"]));
-    for (partition, records) in [(9, batch(&["x"])), (1, tampered_body(&batch(&["x"]))), (1, batch(&["y"]))] {
+    for (partition, records) in [
+        (9, batch(&["x"])),
+        (1, tampered_body(&batch(&["x"]))),
+        (1, batch(&["y"])),
+    ] {
         let more = produce_request("t", partition, records);
         request.topic_data.extend(more.topic_data);
     }
     let answer = wire.ask(9, &request);
-    let codes: Vec<i16> =
-        answer.responses.iter().map(|topic| topic.partition_responses[0].error_code).collect();
+    let codes: Vec<i16> = answer
+        .responses
+        .iter()
+        .map(|topic| topic.partition_responses[0].error_code)
+        .collect();
     assert_eq!(codes, [0, 3, 2, 0]);
     assert_eq!(wire.read("t", 1, 0), [(0, "y".to_owned())]);
 }
@@ -878,11 +1229,23 @@ fn the_leader_is_named_where_it_is_not_here() {
     let request = produce_request("t", 0, batch(&["x"]));
     for (version, named) in [(9, false), (10, true), (12, true)] {
         let answer = wire.ask(version, &request);
-        let endpoints: Vec<_> = answer.node_endpoints.iter().map(|node| (node.node_id, node.port)).collect();
-        let expected = if named { vec![(1, i32::from(broker.address().port()))] } else { vec![] };
+        let endpoints: Vec<_> = answer
+            .node_endpoints
+            .iter()
+            .map(|node| (node.node_id, node.port))
+            .collect();
+        let expected = if named {
+            vec![(1, i32::from(broker.address().port()))]
+        } else {
+            vec![]
+        };
         assert_eq!(endpoints, expected, "version {version}");
         let part = &answer.responses[0].partition_responses[0];
         check(part, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        assert_eq!(part.current_leader.leader_id, if named { 1 } else { -1 }, "version {version}");
+        assert_eq!(
+            part.current_leader.leader_id,
+            if named { 1 } else { -1 },
+            "version {version}"
+        );
     }
 }

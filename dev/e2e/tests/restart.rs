@@ -21,10 +21,21 @@ fn an_orderly_stop_leaves_its_mark() {
     broker.stop();
     assert!(broker.data().join(CLEAN).exists());
     let read = |name: &str| fs::read_to_string(broker.data().join(name)).unwrap();
-    for checkpoint in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint"] {
-        assert!(read(checkpoint).lines().any(|line| line == "t 0 2"), "{checkpoint}: {}", read(checkpoint));
+    for checkpoint in [
+        "recovery-point-offset-checkpoint",
+        "replication-offset-checkpoint",
+    ] {
+        assert!(
+            read(checkpoint).lines().any(|line| line == "t 0 2"),
+            "{checkpoint}: {}",
+            read(checkpoint)
+        );
     }
-    assert!(read("t-0/leader-epoch-checkpoint").lines().any(|line| line == "0 0"));
+    assert!(
+        read("t-0/leader-epoch-checkpoint")
+            .lines()
+            .any(|line| line == "0 0")
+    );
     broker.restart();
     assert!(!broker.data().join(CLEAN).exists());
 }
@@ -43,10 +54,22 @@ fn everything_is_there_after_a_restart() {
         broker.restart();
         assert_eq!(broker.cluster_id(), cluster_id);
         let mut wire = broker.connect();
-        let topics = wire.latest(&MetadataRequest { topics: None, ..Default::default() }).topics;
-        assert_eq!((topics.len(), topics[0].topic_id, topics[0].partitions.len()), (1, id, 3));
+        let topics = wire
+            .latest(&MetadataRequest {
+                topics: None,
+                ..Default::default()
+            })
+            .topics;
+        assert_eq!(
+            (topics.len(), topics[0].topic_id, topics[0].partitions.len()),
+            (1, id, 3)
+        );
         for partition in 0..=round {
-            let values: Vec<_> = wire.read("t", partition, 0).into_iter().map(|(_, value)| value).collect();
+            let values: Vec<_> = wire
+                .read("t", partition, 0)
+                .into_iter()
+                .map(|(_, value)| value)
+                .collect();
             assert_eq!(values, ["a", "b", "c"]);
         }
     }
@@ -67,7 +90,13 @@ fn a_deleted_topic_stays_deleted() {
     };
     assert_eq!(wire.ask(5, &request).responses[0].error_code, 0);
     broker.restart();
-    let topics = broker.connect().latest(&MetadataRequest { topics: None, ..Default::default() }).topics;
+    let topics = broker
+        .connect()
+        .latest(&MetadataRequest {
+            topics: None,
+            ..Default::default()
+        })
+        .topics;
     assert!(topics.is_empty(), "{topics:?}");
     assert!(!broker.data().join("t-0").exists());
 }
@@ -81,8 +110,10 @@ fn a_topic_with_a_broken_log_can_be_deleted() {
     wire.append("t", 0, &["x"]);
     broker.stop();
     // Longer than positions can say, and it takes no room.
-    let log =
-        fs::File::options().write(true).open(broker.data().join("t-0/00000000000000000000.log")).unwrap();
+    let log = fs::File::options()
+        .write(true)
+        .open(broker.data().join("t-0/00000000000000000000.log"))
+        .unwrap();
     log.set_len(3 << 30).unwrap();
     broker.restart();
     let mut wire = broker.connect();
@@ -102,23 +133,40 @@ fn a_topic_with_a_broken_log_can_be_deleted() {
 #[test]
 fn the_coordinator_is_found_again() {
     let mut broker = TestBroker::with(&[("offsets.topic.num.partitions", "2")]);
-    let find = FindCoordinatorRequest { coordinator_keys: vec![text("g")], ..Default::default() };
+    let find = FindCoordinatorRequest {
+        coordinator_keys: vec![text("g")],
+        ..Default::default()
+    };
     let topics = |broker: &TestBroker| {
         assert_eq!(broker.connect().latest(&find).coordinators[0].error_code, 0);
-        broker.connect().latest(&MetadataRequest { topics: None, ..Default::default() }).topics
+        broker
+            .connect()
+            .latest(&MetadataRequest {
+                topics: None,
+                ..Default::default()
+            })
+            .topics
     };
     let before = topics(&broker)[0].topic_id;
     broker.restart();
     let after = topics(&broker);
-    assert_eq!((after.len(), after[0].topic_id, after[0].partitions.len()), (1, before, 2));
+    assert_eq!(
+        (after.len(), after[0].topic_id, after[0].partitions.len()),
+        (1, before, 2)
+    );
 }
 
 /// A folder has one broker at a time: the second says so in one line.
 #[test]
 fn a_folder_is_locked() {
     let broker = TestBroker::start();
-    let refused = TestBroker::in_folder(broker.folder(), &[]).unwrap_err().to_string();
-    assert!(refused.contains("another") && refused.lines().count() == 1, "{refused}");
+    let refused = TestBroker::in_folder(broker.folder(), &[])
+        .unwrap_err()
+        .to_string();
+    assert!(
+        refused.contains("another") && refused.lines().count() == 1,
+        "{refused}"
+    );
     broker.connect().expect_open();
 }
 
@@ -130,17 +178,28 @@ fn a_folder_of_another_cluster_is_refused() {
     broker.stop();
     let path = broker.data().join("meta.properties");
     let before = fs::read_to_string(&path).unwrap();
-    let refused = TestBroker::in_folder(broker.folder(), &[("node.id", "9")]).unwrap_err().to_string();
-    assert!(refused.contains('9') && refused.contains('1') && refused.lines().count() == 1, "{refused}");
+    let refused = TestBroker::in_folder(broker.folder(), &[("node.id", "9")])
+        .unwrap_err()
+        .to_string();
+    assert!(
+        refused.contains('9') && refused.contains('1') && refused.lines().count() == 1,
+        "{refused}"
+    );
     assert_eq!(fs::read_to_string(&path).unwrap(), before);
     // A second folder that belongs to somebody else.
     let mut other = TestBroker::start();
     let (ours, theirs) = (before, other.cluster_id().to_owned());
     other.stop();
     let both = format!("{},{}", broker.data().display(), other.data().display());
-    let refused = TestBroker::in_folder(Arc::new(tempfile::tempdir().unwrap()), &[("log.dirs", &both)]);
+    let refused = TestBroker::in_folder(
+        Arc::new(tempfile::tempdir().unwrap()),
+        &[("log.dirs", &both)],
+    );
     let refused = refused.unwrap_err().to_string();
-    assert!(refused.contains(&theirs) && refused.lines().count() == 1, "{refused} ({ours})");
+    assert!(
+        refused.contains(&theirs) && refused.lines().count() == 1,
+        "{refused} ({ours})"
+    );
 }
 
 /// Formats a folder for the server that wrote `meta`, as `mainstem storage format` does.
@@ -151,7 +210,11 @@ fn format_again(folder: &Path, meta: &str) {
         _ => format!("{line}\n"),
     };
     fs::create_dir_all(folder).unwrap();
-    fs::write(folder.join("meta.properties"), meta.lines().map(line).collect::<String>()).unwrap();
+    fs::write(
+        folder.join("meta.properties"),
+        meta.lines().map(line).collect::<String>(),
+    )
+    .unwrap();
 }
 
 fn files(folder: &Path) -> usize {
@@ -165,10 +228,14 @@ fn a_folder_that_is_not_mounted_is_missed() {
     let folder = Arc::new(tempfile::tempdir().unwrap());
     let path = |name: &str| folder.path().join(name);
     let log_dirs = |names: &[&str]| {
-        let paths: Vec<_> = names.iter().map(|name| path(name).display().to_string()).collect();
+        let paths: Vec<_> = names
+            .iter()
+            .map(|name| path(name).display().to_string())
+            .collect();
         paths.join(",")
     };
-    let start = |names: &[&str]| TestBroker::in_folder(folder.clone(), &[("log.dirs", &log_dirs(names))]);
+    let start =
+        |names: &[&str]| TestBroker::in_folder(folder.clone(), &[("log.dirs", &log_dirs(names))]);
     // If the controller knew in which folder a lost partition was, that has a leader only after the broker has reported its new one.
     let ends = |broker: &TestBroker| {
         let mut wire = broker.connect();
@@ -197,11 +264,16 @@ fn a_folder_that_is_not_mounted_is_missed() {
             let text = refused.to_string();
             let second = path("2").display().to_string();
             assert!(
-                text.contains(&second) && text.contains("mounted") && text.contains("storage format"),
+                text.contains(&second)
+                    && text.contains("mounted")
+                    && text.contains("storage format"),
                 "{text}"
             );
             assert!(refused.has_advice() && text.lines().count() == 1, "{text}");
-            assert_eq!((path("2").exists(), files(&path("2")), path("3").exists()), (is_there, 0, false));
+            assert_eq!(
+                (path("2").exists(), files(&path("2")), path("3").exists()),
+                (is_there, 0, false)
+            );
         }
     }
     fs::remove_dir(path("2")).unwrap();
@@ -249,7 +321,9 @@ fn logs_in_an_unreadable_folder_are_not_replaced() {
     }
     // Nor does the server forget which folder it lacks.
     fs::remove_file(path("2")).unwrap();
-    let refused = TestBroker::in_folder(folder.clone(), &[("log.dirs", &log_dirs)]).unwrap_err().to_string();
+    let refused = TestBroker::in_folder(folder.clone(), &[("log.dirs", &log_dirs)])
+        .unwrap_err()
+        .to_string();
     assert!(refused.contains("mounted"), "{refused}");
     fs::rename(path("2.disk"), path("2")).unwrap();
     broker.restart();
@@ -258,8 +332,12 @@ fn logs_in_an_unreadable_folder_are_not_replaced() {
 }
 
 fn files_of_topic(folder: &Path) -> usize {
-    let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
-    names.filter(|name| name.to_string_lossy().starts_with("t-")).count()
+    let names = fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    names
+        .filter(|name| name.to_string_lossy().starts_with("t-"))
+        .count()
 }
 
 /// Where the settings forbid it, no empty folder is formatted, and nothing is written to it.
@@ -267,7 +345,9 @@ fn files_of_topic(folder: &Path) -> usize {
 fn empty_folders_can_be_refused() {
     let folder = Arc::new(tempfile::tempdir().unwrap());
     let settings = [("mainstem.format.empty.folders", "false")];
-    let refused = TestBroker::in_folder(folder.clone(), &settings).unwrap_err().to_string();
+    let refused = TestBroker::in_folder(folder.clone(), &settings)
+        .unwrap_err()
+        .to_string();
     assert!(
         refused.contains("mainstem.format.empty.folders") && refused.contains("storage format"),
         "{refused}"
@@ -288,25 +368,49 @@ fn the_metadata_outlives_the_other_folders() {
     for log_dirs in [&["a", "b"][..], &["a"]] {
         let folder = Arc::new(tempfile::tempdir().unwrap());
         let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-        let all = log_dirs.iter().map(|name| path(name)).collect::<Vec<_>>().join(",");
+        let all = log_dirs
+            .iter()
+            .map(|name| path(name))
+            .collect::<Vec<_>>()
+            .join(",");
         let metadata = path("b");
         let settings = [("log.dirs", all.as_str()), ("metadata.log.dir", &metadata)];
         let mut broker = TestBroker::in_folder(folder.clone(), &settings).unwrap();
         let mut wire = broker.connect();
         wire.create("t", 1);
         let partitions = vec![PartitionData { partition_index: 0 }];
-        let topics = vec![TopicData { topic_name: text("__cluster_metadata"), partitions }];
-        let quorum = wire.latest(&DescribeQuorumRequest { topics }).topics.remove(0).partitions.remove(0);
+        let topics = vec![TopicData {
+            topic_name: text("__cluster_metadata"),
+            partitions,
+        }];
+        let quorum = wire
+            .latest(&DescribeQuorumRequest { topics })
+            .topics
+            .remove(0)
+            .partitions
+            .remove(0);
         let voter = TopicId(quorum.current_voters[0].replica_directory_id).to_string();
         let meta = fs::read_to_string(folder.path().join("b/meta.properties")).unwrap();
-        assert!(meta.contains(&format!("directory.id={voter}")), "{voter}: {meta}");
+        assert!(
+            meta.contains(&format!("directory.id={voter}")),
+            "{voter}: {meta}"
+        );
         broker.stop();
         let meta = fs::read_to_string(folder.path().join("a/meta.properties")).unwrap();
         fs::remove_dir_all(folder.path().join("a")).unwrap();
         format_again(&folder.path().join("a"), &meta);
         broker.restart();
-        let topics = broker.connect().latest(&MetadataRequest { topics: None, ..Default::default() }).topics;
-        assert!(topics.iter().any(|topic| topic.name == Some(text("t"))), "{topics:?}");
+        let topics = broker
+            .connect()
+            .latest(&MetadataRequest {
+                topics: None,
+                ..Default::default()
+            })
+            .topics;
+        assert!(
+            topics.iter().any(|topic| topic.name == Some(text("t"))),
+            "{topics:?}"
+        );
     }
 }
 
@@ -315,11 +419,17 @@ fn the_metadata_outlives_the_other_folders() {
 fn a_busy_port_is_named() {
     let busy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = busy.local_addr().unwrap().to_string();
-    for (key, value) in
-        [("listeners", format!("PLAINTEXT://{address}")), ("mainstem.admin.listener", address.clone())]
-    {
+    for (key, value) in [
+        ("listeners", format!("PLAINTEXT://{address}")),
+        ("mainstem.admin.listener", address.clone()),
+    ] {
         let folder = Arc::new(tempfile::tempdir().unwrap());
-        let refused = TestBroker::in_folder(folder, &[(key, &value)]).unwrap_err().to_string();
-        assert!(refused.contains(&address) && refused.lines().count() == 1, "{refused}");
+        let refused = TestBroker::in_folder(folder, &[(key, &value)])
+            .unwrap_err()
+            .to_string();
+        assert!(
+            refused.contains(&address) && refused.lines().count() == 1,
+            "{refused}"
+        );
     }
 }

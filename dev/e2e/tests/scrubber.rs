@@ -16,8 +16,12 @@ fn segment(broker: &TestBroker) -> PathBuf {
 
 /// Changes a byte of the second of five batches.
 fn damage(broker: &TestBroker) {
-    let file = fs::OpenOptions::new().write(true).open(segment(broker)).unwrap();
-    file.write_all_at(b"?", file.metadata().unwrap().len() / 5 + 70).unwrap();
+    let file = fs::OpenOptions::new()
+        .write(true)
+        .open(segment(broker))
+        .unwrap();
+    file.write_all_at(b"?", file.metadata().unwrap().len() / 5 + 70)
+        .unwrap();
 }
 
 #[track_caller]
@@ -29,16 +33,29 @@ fn wait_for(broker: &TestBroker, metric: &str, value: u64) {
 
 #[test]
 fn a_single_node_reports_damage_until_the_records_are_deleted() {
-    let mut broker =
-        TestBroker::with(&[&SETTINGS[..], &[("mainstem.scrubber.bytes.per.second", "0")]].concat());
+    let mut broker = TestBroker::with(
+        &[
+            &SETTINGS[..],
+            &[("mainstem.scrubber.bytes.per.second", "0")],
+        ]
+        .concat(),
+    );
     let mut wire = broker.connect();
     wire.create("t", 1);
     (0..5).for_each(|offset| assert_eq!(wire.append("t", 0, &["record"]), offset));
     damage(&broker);
     wait_for(&broker, "mainstem_scrubber_read_bytes_total", 0);
-    set(&mut wire, "mainstem.scrubber.bytes.per.second", Some("1000000"));
+    set(
+        &mut wire,
+        "mainstem.scrubber.bytes.per.second",
+        Some("1000000"),
+    );
     wait_for(&broker, FOUND, 1);
-    wait_for(&broker, r#"mainstem_log_damaged_places{topic="t",partition="0"}"#, 1);
+    wait_for(
+        &broker,
+        r#"mainstem_log_damaged_places{topic="t",partition="0"}"#,
+        1,
+    );
 
     set(&mut wire, "mainstem.scrubber.bytes.per.second", None);
     broker.restart();
@@ -49,9 +66,14 @@ fn a_single_node_reports_damage_until_the_records_are_deleted() {
 
 #[test]
 fn followers_and_leaders_are_repaired_without_a_consumer() {
-    let own = SETTINGS.into_iter().chain([("broker.session.timeout.ms", "60000")]);
-    let cluster =
-        Cluster::with(2, move |_| own.clone().map(|(key, value)| (key, value.to_owned())).collect());
+    let own = SETTINGS
+        .into_iter()
+        .chain([("broker.session.timeout.ms", "60000")]);
+    let cluster = Cluster::with(2, move |_| {
+        own.clone()
+            .map(|(key, value)| (key, value.to_owned()))
+            .collect()
+    });
     cluster.create("t", &[1, 2], &[]);
     let mut wire = cluster.connect(1);
     (0..5).for_each(|offset| assert_eq!(wire.append("t", 0, &["record"]), offset));
@@ -59,9 +81,13 @@ fn followers_and_leaders_are_repaired_without_a_consumer() {
     for node in cluster.nodes.iter().flatten().rev() {
         damage(node);
         wait_for(node, FOUND, 1);
-        eventually("the segment is whole", || (fs::read(segment(node)).ok()? == whole).then_some(()));
+        eventually("the segment is whole", || {
+            (fs::read(segment(node)).ok()? == whole).then_some(())
+        });
         wait_for(node, "mainstem_damaged_partitions", 0);
-        eventually("both are in sync", || (cluster.partition(1, "t")?.isr_nodes.len() == 2).then_some(()));
+        eventually("both are in sync", || {
+            (cluster.partition(1, "t")?.isr_nodes.len() == 2).then_some(())
+        });
     }
 }
 

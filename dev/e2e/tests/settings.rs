@@ -23,20 +23,33 @@ fn set(wire: &mut Wire, broker: &str, key: &str, value: Option<&str>) -> ErrorCo
         config_operation: i8::from(value.is_none()),
         value: value.map(text),
     };
-    let resource =
-        AlterConfigsResource { resource_type: 4, resource_name: text(broker), configs: vec![config] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    let resource = AlterConfigsResource {
+        resource_type: 4,
+        resource_name: text(broker),
+        configs: vec![config],
+    };
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![resource],
+        validate_only: false,
+    };
     ErrorCode(wire.latest(&request).responses[0].error_code)
 }
 
 #[track_caller]
 fn set_well(wire: &mut Wire, broker: &str, key: &str, value: Option<&str>) {
-    assert_eq!(set(wire, broker, key, value), ErrorCode::NONE, "{key} = {value:?}");
+    assert_eq!(
+        set(wire, broker, key, value),
+        ErrorCode::NONE,
+        "{key} = {value:?}"
+    );
 }
 
 const TWO_LISTENERS: [(&str, &str); 3] = [
     ("listeners", "BROKERS://127.0.0.1:0,CLIENTS://127.0.0.1:0"),
-    ("listener.security.protocol.map", "BROKERS:PLAINTEXT,CLIENTS:PLAINTEXT"),
+    (
+        "listener.security.protocol.map",
+        "BROKERS:PLAINTEXT,CLIENTS:PLAINTEXT",
+    ),
     ("inter.broker.listener.name", "BROKERS"),
 ];
 
@@ -55,8 +68,14 @@ fn is_answered_soon(wire: &mut Wire) -> bool {
 #[test]
 fn connections_come_no_faster_than_allowed() {
     // One window of a second is judged, so ten come at once; each further one waits for about a tenth of a second.
-    let windows = [("quota.window.num", "2"), ("quota.window.size.seconds", "1")];
-    for key in ["max.connection.creation.rate", "listener.name.plaintext.max.connection.creation.rate"] {
+    let windows = [
+        ("quota.window.num", "2"),
+        ("quota.window.size.seconds", "1"),
+    ];
+    for key in [
+        "max.connection.creation.rate",
+        "listener.name.plaintext.max.connection.creation.rate",
+    ] {
         let broker = TestBroker::with(&[&windows[..], &[(key, "10")]].concat());
         let begun = Instant::now();
         let connections: Vec<_> = (0..15)
@@ -67,7 +86,11 @@ fn connections_come_no_faster_than_allowed() {
             })
             .collect();
         let took = begun.elapsed();
-        assert!(took > Duration::from_millis(300), "{key}: {} came in {took:?}", connections.len());
+        assert!(
+            took > Duration::from_millis(300),
+            "{key}: {} came in {took:?}",
+            connections.len()
+        );
     }
 }
 
@@ -85,7 +108,10 @@ fn the_listener_between_brokers_goes_first() {
         busy.expect_open();
     }
     let mut waiting = ask_on(&broker, "CLIENTS");
-    assert!(!is_answered_soon(&mut waiting), "it is served beyond the limit");
+    assert!(
+        !is_answered_soon(&mut waiting),
+        "it is served beyond the limit"
+    );
     Wire::to(broker.address_of("BROKERS")).expect_open();
     silent.expect_closed();
     busy.expect_open();
@@ -95,14 +121,21 @@ fn the_listener_between_brokers_goes_first() {
 /// A listener has a limit of its own, which holds for the one between brokers too.
 #[test]
 fn a_listener_has_its_own_limit() {
-    let limits =
-        [("listener.name.clients.max.connections", "1"), ("listener.name.brokers.max.connections", "2")];
+    let limits = [
+        ("listener.name.clients.max.connections", "1"),
+        ("listener.name.brokers.max.connections", "2"),
+    ];
     let broker = TestBroker::with(&[&TWO_LISTENERS[..], &limits].concat());
     for (listener, count) in [("CLIENTS", 1), ("BROKERS", 2)] {
-        let mut open: Vec<_> = (0..count).map(|_| Wire::to(broker.address_of(listener))).collect();
+        let mut open: Vec<_> = (0..count)
+            .map(|_| Wire::to(broker.address_of(listener)))
+            .collect();
         open.iter_mut().for_each(Wire::expect_open);
         let mut next = ask_on(&broker, listener);
-        assert!(!is_answered_soon(&mut next), "{listener} holds more than {count}");
+        assert!(
+            !is_answered_soon(&mut next),
+            "{listener} holds more than {count}"
+        );
         open.pop();
         next.receive::<ApiVersionsRequest>(0);
     }
@@ -111,8 +144,10 @@ fn a_listener_has_its_own_limit() {
 /// While requests take `queued.max.request.bytes` nothing more is read.
 #[test]
 fn requests_have_a_bound_in_memory() {
-    let broker =
-        TestBroker::with(&[("socket.request.max.bytes", "1000"), ("queued.max.request.bytes", "1000")]);
+    let broker = TestBroker::with(&[
+        ("socket.request.max.bytes", "1000"),
+        ("queued.max.request.bytes", "1000"),
+    ]);
     let mut hog = broker.connect();
     hog.expect_open();
     let announced = frame(&[0; 1000]);
@@ -147,9 +182,19 @@ fn limits_change_while_the_broker_runs() {
     }
     set_well(&mut wire, CLUSTER, "max.connections.per.ip", Some("1"));
     broker.connect().expect_closed();
-    set_well(&mut wire, CLUSTER, "max.connections.per.ip.overrides", Some("localhost:9"));
+    set_well(
+        &mut wire,
+        CLUSTER,
+        "max.connections.per.ip.overrides",
+        Some("localhost:9"),
+    );
     broker.connect().expect_open();
-    set_well(&mut wire, THIS_BROKER, "max.connections.per.ip.overrides", Some("10.1.2.3:9"));
+    set_well(
+        &mut wire,
+        THIS_BROKER,
+        "max.connections.per.ip.overrides",
+        Some("10.1.2.3:9"),
+    );
     broker.connect().expect_closed();
 }
 
@@ -188,14 +233,34 @@ fn changes_that_a_running_broker_refuses() {
         ("log.cleaner.threads", "3", ErrorCode::INVALID_REQUEST),
         ("log.cleaner.threads", "2", ErrorCode::NONE),
         ("max.connections", "0", ErrorCode::INVALID_REQUEST),
-        ("listener.name.plaintext.max.connections", "0", ErrorCode::INVALID_REQUEST),
-        ("max.connection.creation.rate", "0", ErrorCode::INVALID_REQUEST),
+        (
+            "listener.name.plaintext.max.connections",
+            "0",
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            "max.connection.creation.rate",
+            "0",
+            ErrorCode::INVALID_REQUEST,
+        ),
         ("max.connections.per.ip", "0", ErrorCode::INVALID_REQUEST),
-        ("log.cleaner.min.compaction.lag.ms", "9223372036854775807", ErrorCode::NONE),
-        ("log.cleaner.max.compaction.lag.ms", "5", ErrorCode::INVALID_REQUEST),
+        (
+            "log.cleaner.min.compaction.lag.ms",
+            "9223372036854775807",
+            ErrorCode::NONE,
+        ),
+        (
+            "log.cleaner.max.compaction.lag.ms",
+            "5",
+            ErrorCode::INVALID_REQUEST,
+        ),
         ("socket.send.buffer.bytes", "5", ErrorCode::INVALID_REQUEST),
     ] {
-        assert_eq!(set(&mut wire, CLUSTER, key, Some(value)), code, "{key} = {value}");
+        assert_eq!(
+            set(&mut wire, CLUSTER, key, Some(value)),
+            code,
+            "{key} = {value}"
+        );
     }
     broker.connect().expect_open();
 }
@@ -206,30 +271,55 @@ fn producers_expire_sooner_when_told() {
     let broker = TestBroker::with(&[("producer.id.expiration.check.interval.ms", "1")]);
     let mut wire = broker.connect();
     wire.create("t", 1);
-    let producer = wire.latest(&InitProducerIdRequest { transactional_id: None, ..Default::default() });
+    let producer = wire.latest(&InitProducerIdRequest {
+        transactional_id: None,
+        ..Default::default()
+    });
     let builder = BatchBuilder::new(Compression::None).producer(
         base::ProducerId(producer.producer_id),
         base::ProducerEpoch(producer.producer_epoch),
         0,
     );
-    let record = NewRecord { timestamp: now_ms(), key: None, value: Some(b"x"), headers: &[] };
-    assert_eq!(wire.produce("t", 0, batch_of(builder, &[record])).error_code, 0);
+    let record = NewRecord {
+        timestamp: now_ms(),
+        key: None,
+        value: Some(b"x"),
+        headers: &[],
+    };
+    assert_eq!(
+        wire.produce("t", 0, batch_of(builder, &[record]))
+            .error_code,
+        0
+    );
     let known = |wire: &mut Wire| {
-        let topics = vec![TopicRequest { name: text("t"), partition_indexes: vec![0] }];
+        let topics = vec![TopicRequest {
+            name: text("t"),
+            partition_indexes: vec![0],
+        }];
         let mut answer = wire.latest(&DescribeProducersRequest { topics });
-        answer.topics.remove(0).partitions.remove(0).active_producers.len()
+        answer
+            .topics
+            .remove(0)
+            .partitions
+            .remove(0)
+            .active_producers
+            .len()
     };
     assert_eq!(known(&mut wire), 1);
     set_well(&mut wire, CLUSTER, "producer.id.expiration.ms", Some("1"));
-    eventually("the producer is forgotten", || (known(&mut wire) == 0).then_some(()));
+    eventually("the producer is forgotten", || {
+        (known(&mut wire) == 0).then_some(())
+    });
 }
 
 /// The state of groups is written with `offsets.topic.compression.codec`, and read back with any
 ///     `offsets.load.buffer.size`.
 #[test]
 fn the_state_of_groups_is_compressed_and_loaded() {
-    let mut broker =
-        TestBroker::with(&[("offsets.topic.compression.codec", "4"), ("offsets.load.buffer.size", "1")]);
+    let mut broker = TestBroker::with(&[
+        ("offsets.topic.compression.codec", "4"),
+        ("offsets.load.buffer.size", "1"),
+    ]);
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.find_coordinator("g");
@@ -237,7 +327,10 @@ fn the_state_of_groups_is_compressed_and_loaded() {
         let committed = wire.ask(9, &commit_request("g", "t", 0, offset));
         assert_eq!(committed.topics[0].partitions[0].error_code, 0);
     }
-    let records = wire.fetch("__consumer_offsets", 0, 0).records.expect("three commits");
+    let records = wire
+        .fetch("__consumer_offsets", 0, 0)
+        .records
+        .expect("three commits");
     let header = BatchHeader::read(&records.into_bytes()).expect("a batch");
     assert_eq!(header.attributes.compression(), Ok(Compression::Zstd));
     broker.restart();
@@ -248,15 +341,31 @@ fn the_state_of_groups_is_compressed_and_loaded() {
         topics: None,
         ..Default::default()
     };
-    let mut fetched =
-        wire.ask(9, &protocol::OffsetFetchRequest { groups: vec![group], ..Default::default() });
+    let mut fetched = wire.ask(
+        9,
+        &protocol::OffsetFetchRequest {
+            groups: vec![group],
+            ..Default::default()
+        },
+    );
     let topic = fetched.groups.remove(0).topics.remove(0);
     assert_eq!(topic.partitions[0].committed_offset, 3);
 }
 
 fn files(folder: &Path, suffix: &str) -> usize {
-    let Ok(entries) = std::fs::read_dir(folder) else { return 0 };
-    entries.filter(|entry| entry.as_ref().unwrap().file_name().to_string_lossy().ends_with(suffix)).count()
+    let Ok(entries) = std::fs::read_dir(folder) else {
+        return 0;
+    };
+    entries
+        .filter(|entry| {
+            entry
+                .as_ref()
+                .unwrap()
+                .file_name()
+                .to_string_lossy()
+                .ends_with(suffix)
+        })
+        .count()
 }
 
 /// The metadata log lies where `metadata.log.dir` says, and its segments and snapshots are made as told.
@@ -265,13 +374,22 @@ fn the_metadata_log_is_kept_as_told() {
     for (settings, suffix, least) in [
         ([("internal.metadata.log.segment.bytes", "1"); 1], ".log", 4),
         ([("metadata.log.segment.ms", "0")], ".log", 4),
-        ([("metadata.log.max.record.bytes.between.snapshots", "1")], ".checkpoint", 1),
-        ([("metadata.log.max.snapshot.interval.ms", "1")], ".checkpoint", 1),
+        (
+            [("metadata.log.max.record.bytes.between.snapshots", "1")],
+            ".checkpoint",
+            1,
+        ),
+        (
+            [("metadata.log.max.snapshot.interval.ms", "1")],
+            ".checkpoint",
+            1,
+        ),
     ] {
         let folder = Arc::new(tempfile::tempdir().unwrap());
         let elsewhere = folder.path().join("metadata");
         let dir = [("metadata.log.dir", elsewhere.to_str().unwrap())];
-        let broker = TestBroker::in_folder(folder.clone(), &[&dir[..], &settings].concat()).unwrap();
+        let broker =
+            TestBroker::in_folder(folder.clone(), &[&dir[..], &settings].concat()).unwrap();
         let log = elsewhere.join("__cluster_metadata-0");
         let mut wire = broker.connect();
         for number in 0.. {
@@ -297,7 +415,10 @@ fn the_metadata_log_is_one_segment() {
 /// A start that takes longer than it may is an error that says so.
 #[test]
 fn a_start_has_its_time() {
-    for key in ["server.max.startup.time.ms", "initial.broker.registration.timeout.ms"] {
+    for key in [
+        "server.max.startup.time.ms",
+        "initial.broker.registration.timeout.ms",
+    ] {
         let folder = Arc::new(tempfile::tempdir().unwrap());
         let error = TestBroker::in_folder(folder, &[(key, "0")]).expect_err("there is no time");
         assert!(error.to_string().contains(key), "{error}");

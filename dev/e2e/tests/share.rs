@@ -51,12 +51,23 @@ fn start(of_broker: &[(&str, &str)], of_group: &[(&str, &str)]) -> (TestBroker, 
 
 fn configure(wire: &mut Wire, settings: &[(&str, &str)]) {
     const GROUP: i8 = 32;
-    settings.iter().for_each(|setting| crate::compaction::set(wire, GROUP, "g", *setting));
+    settings
+        .iter()
+        .for_each(|setting| crate::compaction::set(wire, GROUP, "g", *setting));
 }
 
 fn topic_id(wire: &mut Wire, name: &str) -> Uuid {
-    let topics = wire.latest(&MetadataRequest { topics: None, ..Default::default() }).topics;
-    topics.iter().find(|topic| topic.name.as_deref() == Some(name)).unwrap().topic_id
+    let topics = wire
+        .latest(&MetadataRequest {
+            topics: None,
+            ..Default::default()
+        })
+        .topics;
+    topics
+        .iter()
+        .find(|topic| topic.name.as_deref() == Some(name))
+        .unwrap()
+        .topic_id
 }
 
 /// Repeats a request while a coordinator is on its way.
@@ -85,7 +96,10 @@ fn heartbeat(wire: &mut Wire, member: &str, member_epoch: i32) -> ShareGroupHear
         rack_id: None,
         subscribed_topic_names,
     };
-    wire.latest(&FindCoordinatorRequest { coordinator_keys: vec![text("g")], ..Default::default() });
+    wire.latest(&FindCoordinatorRequest {
+        coordinator_keys: vec![text("g")],
+        ..Default::default()
+    });
     let response = settled(|| {
         let response = wire.latest(&request);
         (response.error_code, response)
@@ -98,27 +112,47 @@ fn join(wire: &mut Wire, member: &str, partitions: usize) {
     eventually("the member has its partitions", || {
         let response = heartbeat(wire, member, 0);
         assert_eq!(response.error_code, 0, "{:?}", response.error_message);
-        (response.assignment?.topic_partitions.first()?.partitions.len() == partitions).then_some(())
+        (response
+            .assignment?
+            .topic_partitions
+            .first()?
+            .partitions
+            .len()
+            == partitions)
+            .then_some(())
     });
 }
 
 /// Returns the start offset and the lag in each partition of the group.
 fn progress(wire: &mut Wire) -> Vec<(i64, i64)> {
-    let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: text("g"), topics: None }];
+    let groups = vec![DescribeShareGroupOffsetsRequestGroup {
+        group_id: text("g"),
+        topics: None,
+    }];
     let request = DescribeShareGroupOffsetsRequest { groups };
     eventually("the offsets are described", || {
         let group = wire.latest(&request).groups.remove(0);
-        let partitions: Vec<_> = group.topics.iter().flat_map(|topic| &topic.partitions).collect();
+        let partitions: Vec<_> = group
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .collect();
         let is_complete =
             group.error_code == 0 && partitions.iter().all(|partition| partition.error_code == 0);
-        is_complete
-            .then(|| partitions.iter().map(|partition| (partition.start_offset, partition.lag)).collect())
+        is_complete.then(|| {
+            partitions
+                .iter()
+                .map(|partition| (partition.start_offset, partition.lag))
+                .collect()
+        })
     })
 }
 
 #[track_caller]
 fn wait_for_progress(wire: &mut Wire, expected: (i64, i64)) {
-    eventually("the group has got there", || (progress(wire) == [expected]).then_some(()));
+    eventually("the group has got there", || {
+        (progress(wire) == [expected]).then_some(())
+    });
 }
 
 /// A share session on a connection of its own.
@@ -147,7 +181,14 @@ impl Consumer {
             batch_size: 500,
             ..Default::default()
         };
-        Self { topic_id: topic_id(&mut wire, "t"), wire, member, epoch: 0, limits, values: Vec::new() }
+        Self {
+            topic_id: topic_id(&mut wire, "t"),
+            wire,
+            member,
+            epoch: 0,
+            limits,
+            values: Vec::new(),
+        }
     }
 
     fn next_fetch(&mut self) -> ShareFetchRequest {
@@ -157,7 +198,10 @@ impl Consumer {
             group_id: Some(text("g")),
             member_id: Some(text(self.member)),
             share_session_epoch: self.epoch - 1,
-            topics: vec![FetchTopic { topic_id: self.topic_id, partitions }],
+            topics: vec![FetchTopic {
+                topic_id: self.topic_id,
+                partitions,
+            }],
             ..self.limits.clone()
         }
     }
@@ -165,14 +209,22 @@ impl Consumer {
     #[track_caller]
     fn read(&mut self, response: ShareFetchResponse) -> Result<Vec<Acquired>, ErrorCode> {
         assert_eq!(response.error_code, 0, "{:?}", response.error_message);
-        let partition =
-            response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
+        let partition = response
+            .responses
+            .into_iter()
+            .flat_map(|topic| topic.partitions)
+            .next()
+            .unwrap_or_default();
         self.values = values_in(Some(partition.records));
         let acquired = partition
             .acquired_records
             .iter()
             .map(|range| (range.first_offset, range.last_offset, range.delivery_count));
-        if partition.error_code == 0 { Ok(acquired.collect()) } else { Err(ErrorCode(partition.error_code)) }
+        if partition.error_code == 0 {
+            Ok(acquired.collect())
+        } else {
+            Err(ErrorCode(partition.error_code))
+        }
     }
 
     #[track_caller]
@@ -195,18 +247,30 @@ impl Consumer {
     /// Returns the error of the request or of its partition.
     fn acknowledge_in(&mut self, epoch: i32, first_offset: i64, types: &[i8]) -> ErrorCode {
         let last_offset = first_offset + types.len() as i64 - 1;
-        let batch = AcknowledgementBatch { first_offset, last_offset, acknowledge_types: types.to_vec() };
-        let partitions =
-            vec![AcknowledgePartition { partition_index: 0, acknowledgement_batches: vec![batch] }];
+        let batch = AcknowledgementBatch {
+            first_offset,
+            last_offset,
+            acknowledge_types: types.to_vec(),
+        };
+        let partitions = vec![AcknowledgePartition {
+            partition_index: 0,
+            acknowledgement_batches: vec![batch],
+        }];
         let response = self.wire.latest(&ShareAcknowledgeRequest {
             group_id: Some(text("g")),
             member_id: Some(text(self.member)),
             share_session_epoch: epoch,
             is_renew_ack: types.contains(&RENEW),
-            topics: vec![AcknowledgeTopic { topic_id: self.topic_id, partitions }],
+            topics: vec![AcknowledgeTopic {
+                topic_id: self.topic_id,
+                partitions,
+            }],
         });
         ErrorCode(
-            response.responses.first().map_or(response.error_code, |topic| topic.partitions[0].error_code),
+            response
+                .responses
+                .first()
+                .map_or(response.error_code, |topic| topic.partitions[0].error_code),
         )
     }
 

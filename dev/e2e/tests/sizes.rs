@@ -2,11 +2,12 @@
 //! one that looks through the whole list for each of its items takes four hundred times as long, and stops everybody
 //! else meanwhile.
 use protocol::{
-    AlterConfigsRequest, AlterPartitionReassignmentsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteGroupsRequest, DeleteTopicsRequest, DescribeConfigsRequest, DescribeGroupsRequest,
-    DescribeLogDirsRequest, DescribeProducersRequest, DescribeTopicPartitionsRequest, ElectLeadersRequest,
-    FindCoordinatorRequest, IncrementalAlterConfigsRequest, LeaveGroupRequest, ListGroupsRequest,
-    ListOffsetsRequest, MetadataRequest, OffsetDeleteRequest, alter_configs,
+    AlterConfigsRequest, AlterPartitionReassignmentsRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteGroupsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
+    DescribeGroupsRequest, DescribeLogDirsRequest, DescribeProducersRequest,
+    DescribeTopicPartitionsRequest, ElectLeadersRequest, FindCoordinatorRequest,
+    IncrementalAlterConfigsRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest,
+    MetadataRequest, OffsetDeleteRequest, alter_configs,
     alter_partition_reassignments::request::{ReassignablePartition, ReassignableTopic},
     create_partitions::request::CreatePartitionsTopic,
     create_topics::request::CreatableTopic,
@@ -36,7 +37,9 @@ const GROUP: i8 = 32;
 const BROKER: i8 = 4;
 
 fn named<T>(count: usize, make: impl Fn(Text) -> T) -> Vec<T> {
-    (0..count).map(|i| make(Text::from(format!("a.{i}")))).collect()
+    (0..count)
+        .map(|i| make(Text::from(format!("a.{i}"))))
+        .collect()
 }
 
 #[track_caller]
@@ -66,83 +69,167 @@ fn no_request_takes_quadratic_time() {
     wire.find_coordinator("g");
 
     check(wire, "CreateTopics", |wire, count| {
-        let topics =
-            named(count, |name| CreatableTopic { name, replication_factor: 1, ..Default::default() });
-        wire.latest(&CreateTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() });
-    });
-    check(wire, "DeleteTopics", |wire, count| {
-        let topics = named(count, |name| DeleteTopicState { name: Some(name), ..Default::default() });
-        wire.latest(&DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() });
-    });
-    check(wire, "CreatePartitions", |wire, count| {
-        let topics = named(count, |name| CreatePartitionsTopic { name, count: 2, ..Default::default() });
-        wire.latest(&CreatePartitionsRequest { topics, timeout_ms: 60_000, ..Default::default() });
-    });
-    check(wire, "AlterConfigs", |wire, count| {
-        let resources = named(count, |resource_name| alter_configs::request::AlterConfigsResource {
-            resource_type: GROUP,
-            resource_name,
+        let topics = named(count, |name| CreatableTopic {
+            name,
+            replication_factor: 1,
             ..Default::default()
         });
-        wire.latest(&AlterConfigsRequest { resources, validate_only: true });
+        wire.latest(&CreateTopicsRequest {
+            topics,
+            timeout_ms: 60_000,
+            ..Default::default()
+        });
     });
-    check(wire, "IncrementalAlterConfigs", |wire, count| {
-        let resources =
-            named(count, |resource_name| incremental_alter_configs::request::AlterConfigsResource {
+    check(wire, "DeleteTopics", |wire, count| {
+        let topics = named(count, |name| DeleteTopicState {
+            name: Some(name),
+            ..Default::default()
+        });
+        wire.latest(&DeleteTopicsRequest {
+            topics,
+            timeout_ms: 60_000,
+            ..Default::default()
+        });
+    });
+    check(wire, "CreatePartitions", |wire, count| {
+        let topics = named(count, |name| CreatePartitionsTopic {
+            name,
+            count: 2,
+            ..Default::default()
+        });
+        wire.latest(&CreatePartitionsRequest {
+            topics,
+            timeout_ms: 60_000,
+            ..Default::default()
+        });
+    });
+    check(wire, "AlterConfigs", |wire, count| {
+        let resources = named(count, |resource_name| {
+            alter_configs::request::AlterConfigsResource {
                 resource_type: GROUP,
                 resource_name,
                 ..Default::default()
-            });
-        wire.latest(&IncrementalAlterConfigsRequest { resources, validate_only: true });
-    });
-    check(wire, "IncrementalAlterConfigs of one resource", |wire, count| {
-        let configs = named(count, |name| incremental_alter_configs::request::AlterableConfig {
-            name,
-            config_operation: 1,
-            ..Default::default()
+            }
         });
-        let resource = incremental_alter_configs::request::AlterConfigsResource {
-            resource_type: GROUP,
-            resource_name: Text::from("g"),
-            configs,
-        };
-        let resources = vec![resource];
-        wire.latest(&IncrementalAlterConfigsRequest { resources, validate_only: true });
+        wire.latest(&AlterConfigsRequest {
+            resources,
+            validate_only: true,
+        });
     });
+    check(wire, "IncrementalAlterConfigs", |wire, count| {
+        let resources = named(count, |resource_name| {
+            incremental_alter_configs::request::AlterConfigsResource {
+                resource_type: GROUP,
+                resource_name,
+                ..Default::default()
+            }
+        });
+        wire.latest(&IncrementalAlterConfigsRequest {
+            resources,
+            validate_only: true,
+        });
+    });
+    check(
+        wire,
+        "IncrementalAlterConfigs of one resource",
+        |wire, count| {
+            let configs = named(count, |name| {
+                incremental_alter_configs::request::AlterableConfig {
+                    name,
+                    config_operation: 1,
+                    ..Default::default()
+                }
+            });
+            let resource = incremental_alter_configs::request::AlterConfigsResource {
+                resource_type: GROUP,
+                resource_name: Text::from("g"),
+                configs,
+            };
+            let resources = vec![resource];
+            wire.latest(&IncrementalAlterConfigsRequest {
+                resources,
+                validate_only: true,
+            });
+        },
+    );
     check(wire, "DescribeConfigs", |wire, count| {
         let resource = DescribeConfigsResource {
             resource_type: BROKER,
             resource_name: Text::from("1"),
             configuration_keys: Some(named(count, |name| name)),
         };
-        wire.latest(&DescribeConfigsRequest { resources: vec![resource], ..Default::default() });
+        wire.latest(&DescribeConfigsRequest {
+            resources: vec![resource],
+            ..Default::default()
+        });
     });
     check(wire, "ElectLeaders", |wire, count| {
-        let topics = named(count, |topic| TopicPartitions { topic, partitions: vec![0] });
+        let topics = named(count, |topic| TopicPartitions {
+            topic,
+            partitions: vec![0],
+        });
         let topic_partitions = Some(topics);
-        wire.latest(&ElectLeadersRequest { topic_partitions, timeout_ms: 60_000, ..Default::default() });
+        wire.latest(&ElectLeadersRequest {
+            topic_partitions,
+            timeout_ms: 60_000,
+            ..Default::default()
+        });
     });
     check(wire, "AlterPartitionReassignments", |wire, count| {
-        let partitions = vec![ReassignablePartition { replicas: Some(vec![1]), ..Default::default() }];
-        let topics = named(count, |name| ReassignableTopic { name, partitions: partitions.clone() });
-        wire.latest(&AlterPartitionReassignmentsRequest { topics, ..Default::default() });
+        let partitions = vec![ReassignablePartition {
+            replicas: Some(vec![1]),
+            ..Default::default()
+        }];
+        let topics = named(count, |name| ReassignableTopic {
+            name,
+            partitions: partitions.clone(),
+        });
+        wire.latest(&AlterPartitionReassignmentsRequest {
+            topics,
+            ..Default::default()
+        });
     });
     check(wire, "Metadata", |wire, count| {
-        let topics = named(count, |name| MetadataRequestTopic { name: Some(name), ..Default::default() });
-        wire.latest(&MetadataRequest { topics: Some(topics), ..Default::default() });
+        let topics = named(count, |name| MetadataRequestTopic {
+            name: Some(name),
+            ..Default::default()
+        });
+        wire.latest(&MetadataRequest {
+            topics: Some(topics),
+            ..Default::default()
+        });
     });
     check(wire, "DescribeTopicPartitions", |wire, count| {
-        let topics = named(count, |name| describe_topic_partitions::request::TopicRequest { name });
-        wire.latest(&DescribeTopicPartitionsRequest { topics, ..Default::default() });
+        let topics = named(count, |name| {
+            describe_topic_partitions::request::TopicRequest { name }
+        });
+        wire.latest(&DescribeTopicPartitionsRequest {
+            topics,
+            ..Default::default()
+        });
     });
     check(wire, "DescribeLogDirs", |wire, count| {
-        let topics = named(count, |topic| DescribableLogDirTopic { topic, partitions: vec![0] });
-        wire.latest(&DescribeLogDirsRequest { topics: Some(topics) });
+        let topics = named(count, |topic| DescribableLogDirTopic {
+            topic,
+            partitions: vec![0],
+        });
+        wire.latest(&DescribeLogDirsRequest {
+            topics: Some(topics),
+        });
     });
     check(wire, "ListOffsets", |wire, count| {
-        let partitions = vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }];
-        let topic = |name| ListOffsetsTopic { name, partitions: partitions.clone() };
-        wire.latest(&ListOffsetsRequest { topics: named(count, topic), ..Default::default() });
+        let partitions = vec![ListOffsetsPartition {
+            timestamp: -1,
+            ..Default::default()
+        }];
+        let topic = |name| ListOffsetsTopic {
+            name,
+            partitions: partitions.clone(),
+        };
+        wire.latest(&ListOffsetsRequest {
+            topics: named(count, topic),
+            ..Default::default()
+        });
     });
     check(wire, "DescribeProducers", |wire, count| {
         let topics = named(count, |name| describe_producers::request::TopicRequest {
@@ -153,25 +240,49 @@ fn no_request_takes_quadratic_time() {
     });
     check(wire, "OffsetDelete", |wire, count| {
         let partitions = vec![OffsetDeleteRequestPartition::default()];
-        let topic = |name| OffsetDeleteRequestTopic { name, partitions: partitions.clone() };
+        let topic = |name| OffsetDeleteRequestTopic {
+            name,
+            partitions: partitions.clone(),
+        };
         let group_id = Text::from("g");
-        wire.latest(&OffsetDeleteRequest { group_id, topics: named(count, topic) });
+        wire.latest(&OffsetDeleteRequest {
+            group_id,
+            topics: named(count, topic),
+        });
     });
     check(wire, "LeaveGroup", |wire, count| {
-        let members = named(count, |member_id| MemberIdentity { member_id, ..Default::default() });
-        wire.latest(&LeaveGroupRequest { group_id: Text::from("g"), members, ..Default::default() });
+        let members = named(count, |member_id| MemberIdentity {
+            member_id,
+            ..Default::default()
+        });
+        wire.latest(&LeaveGroupRequest {
+            group_id: Text::from("g"),
+            members,
+            ..Default::default()
+        });
     });
     check(wire, "ListGroups", |wire, count| {
-        wire.latest(&ListGroupsRequest { states_filter: named(count, |name| name), ..Default::default() });
+        wire.latest(&ListGroupsRequest {
+            states_filter: named(count, |name| name),
+            ..Default::default()
+        });
     });
     check(wire, "DescribeGroups", |wire, count| {
-        wire.latest(&DescribeGroupsRequest { groups: named(count, |name| name), ..Default::default() });
+        wire.latest(&DescribeGroupsRequest {
+            groups: named(count, |name| name),
+            ..Default::default()
+        });
     });
     check(wire, "DeleteGroups", |wire, count| {
-        wire.latest(&DeleteGroupsRequest { groups_names: named(count, |name| name) });
+        wire.latest(&DeleteGroupsRequest {
+            groups_names: named(count, |name| name),
+        });
     });
     check(wire, "FindCoordinator", |wire, count| {
         let coordinator_keys = named(count, |name| name);
-        wire.latest(&FindCoordinatorRequest { coordinator_keys, ..Default::default() });
+        wire.latest(&FindCoordinatorRequest {
+            coordinator_keys,
+            ..Default::default()
+        });
     });
 }

@@ -11,9 +11,15 @@ fn check<R: Request>(
     expected: &[ErrorCode],
 ) {
     let served = wire.ask(0, &ApiVersionsRequest::default()).api_keys;
-    let api = served.iter().find(|api| api.api_key == R::KEY as i16).unwrap();
+    let api = served
+        .iter()
+        .find(|api| api.api_key == R::KEY as i16)
+        .unwrap();
     for version in api.min_version..=api.max_version {
-        let found: Vec<_> = codes(wire.ask(version, request)).into_iter().map(ErrorCode).collect();
+        let found: Vec<_> = codes(wire.ask(version, request))
+            .into_iter()
+            .map(ErrorCode)
+            .collect();
         assert_eq!(found, expected, "{:?} v{version}", R::KEY);
     }
 }
@@ -52,17 +58,33 @@ fn security_is_off() {
     check(
         wire,
         &alter,
-        |response| response.results.iter().map(|user| user.error_code).collect(),
+        |response| {
+            response
+                .results
+                .iter()
+                .map(|user| user.error_code)
+                .collect()
+        },
         &[ErrorCode::UNACCEPTABLE_CREDENTIAL],
     );
-    for (count, expected) in
-        [(0, &[][..]), (1, &[ErrorCode::RESOURCE_NOT_FOUND]), (2, &[ErrorCode::DUPLICATE_RESOURCE])]
-    {
-        let describe = DescribeUserScramCredentialsRequest { users: Some(vec![Default::default(); count]) };
+    for (count, expected) in [
+        (0, &[][..]),
+        (1, &[ErrorCode::RESOURCE_NOT_FOUND]),
+        (2, &[ErrorCode::DUPLICATE_RESOURCE]),
+    ] {
+        let describe = DescribeUserScramCredentialsRequest {
+            users: Some(vec![Default::default(); count]),
+        };
         check(
             wire,
             &describe,
-            |response| response.results.iter().map(|user| user.error_code).collect(),
+            |response| {
+                response
+                    .results
+                    .iter()
+                    .map(|user| user.error_code)
+                    .collect()
+            },
             expected,
         );
     }

@@ -14,32 +14,60 @@ const RATE: usize = 1_000_000;
 /// Moves `t` from broker 1 to broker 2. `side` is `leader` or `follower`, and `broker` is on that side.
 #[track_caller]
 fn check(side: &str, broker: i32) {
-    let cluster = Cluster::with(2, |_| vec![("broker.session.timeout.ms", "600000".to_owned())]);
-    let (rate, replicas) =
-        (format!("{side}.replication.throttled.rate"), format!("{side}.replication.throttled.replicas"));
+    let cluster = Cluster::with(2, |_| {
+        vec![("broker.session.timeout.ms", "600000".to_owned())]
+    });
+    let (rate, replicas) = (
+        format!("{side}.replication.throttled.rate"),
+        format!("{side}.replication.throttled.replicas"),
+    );
     cluster.create("t", &[1], &[]);
-    cluster.create("in-sync", &[1, 2], &[(&replicas, "*"), ("min.insync.replicas", "2")]);
+    cluster.create(
+        "in-sync",
+        &[1, 2],
+        &[(&replicas, "*"), ("min.insync.replicas", "2")],
+    );
     let mut wire = cluster.connect(1);
     let value = "x".repeat(VALUE_BYTES);
     (0..BATCHES).for_each(|_| _ = wire.append("t", 0, &[&value]));
-    set(&mut cluster.connect(broker), BROKER, &broker.to_string(), (&rate, "1"));
+    set(
+        &mut cluster.connect(broker),
+        BROKER,
+        &broker.to_string(),
+        (&rate, "1"),
+    );
     set(&mut wire, TOPIC, "t", (&replicas, &format!("0:{broker}")));
     assert_eq!(reassign(&cluster, 1, Some(&[2])), 0);
 
     // The first batch uses the rate up for an hour.
-    let path = cluster.nodes[1].as_ref().unwrap().data().join("t-0/00000000000000000000.log");
+    let path = cluster.nodes[1]
+        .as_ref()
+        .unwrap()
+        .data()
+        .join("t-0/00000000000000000000.log");
     let copied = || {
-        std::fs::read(&path).map_or(0, |log| log.iter().filter(|byte| **byte == b'x').count() / VALUE_BYTES)
+        std::fs::read(&path).map_or(0, |log| {
+            log.iter().filter(|byte| **byte == b'x').count() / VALUE_BYTES
+        })
     };
     eventually("the move begins", || (copied() > 0).then_some(()));
     (0..20).for_each(|_| _ = wire.append("in-sync", 0, &[&value]));
     assert_eq!(copied(), 1);
 
     let (expected, began) = (file(cluster.nodes[0].as_ref().unwrap()), Instant::now());
-    set(&mut cluster.connect(broker), BROKER, &broker.to_string(), (&rate, &RATE.to_string()));
+    set(
+        &mut cluster.connect(broker),
+        BROKER,
+        &broker.to_string(),
+        (&rate, &RATE.to_string()),
+    );
     arrives(&cluster, &[2]);
     let at_the_rate = Duration::from_secs_f64((BATCHES * VALUE_BYTES) as f64 / RATE as f64);
-    assert!(began.elapsed() >= at_the_rate * 3 / 4, "{:?}", began.elapsed());
+    assert!(
+        began.elapsed() >= at_the_rate * 3 / 4,
+        "{:?}",
+        began.elapsed()
+    );
     assert_eq!(file(cluster.nodes[1].as_ref().unwrap()), expected);
 }
 
@@ -63,8 +91,18 @@ fn only_the_named_replicas_are_throttled() {
     cluster.create("t", &[1], &lists);
     let mut wire = cluster.connect(1);
     (0..5).for_each(|_| _ = wire.append("t", 0, &["value"]));
-    set(&mut wire, BROKER, "", ("leader.replication.throttled.rate", "1"));
-    set(&mut wire, BROKER, "", ("follower.replication.throttled.rate", "1"));
+    set(
+        &mut wire,
+        BROKER,
+        "",
+        ("leader.replication.throttled.rate", "1"),
+    );
+    set(
+        &mut wire,
+        BROKER,
+        "",
+        ("follower.replication.throttled.rate", "1"),
+    );
     assert_eq!(reassign(&cluster, 1, Some(&[1, 2])), 0);
     let path = cluster.nodes[1].as_ref().unwrap().data().join("t-0");
     eventually("the move begins", || path.exists().then_some(()));

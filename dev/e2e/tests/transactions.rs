@@ -15,7 +15,8 @@ use testkit::{TestBroker, Wire, eventually, fetch_request, text};
 
 /// A broker with the topics `t` and `u`, and one partition for transactional ids.
 fn start(settings: &[(&str, &str)]) -> (TestBroker, Wire) {
-    let broker = TestBroker::with(&[&[("transaction.state.log.num.partitions", "1")], settings].concat());
+    let broker =
+        TestBroker::with(&[&[("transaction.state.log.num.partitions", "1")], settings].concat());
     let mut wire = broker.connect();
     wire.create("t", 1);
     wire.create("u", 1);
@@ -24,15 +25,29 @@ fn start(settings: &[(&str, &str)]) -> (TestBroker, Wire) {
 
 /// The last stable offset of a topic's first partition, from ListOffsets.
 fn last_stable_offset(wire: &mut Wire, topic: &str) -> i64 {
-    let partitions = vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }];
-    let topics = vec![ListOffsetsTopic { name: text(topic), partitions }];
-    let request = ListOffsetsRequest { replica_id: -1, isolation_level: 1, topics, ..Default::default() };
+    let partitions = vec![ListOffsetsPartition {
+        timestamp: -1,
+        ..Default::default()
+    }];
+    let topics = vec![ListOffsetsTopic {
+        name: text(topic),
+        partitions,
+    }];
+    let request = ListOffsetsRequest {
+        replica_id: -1,
+        isolation_level: 1,
+        topics,
+        ..Default::default()
+    };
     wire.latest(&request).topics[0].partitions[0].offset
 }
 
 /// The values that a `read_committed` consumer gets now.
 fn committed(wire: &mut Wire, topic: &str) -> Vec<String> {
-    crate::compaction::read(wire, topic, 1).into_iter().filter_map(|row| row.value).collect()
+    crate::compaction::read(wire, topic, 1)
+        .into_iter()
+        .filter_map(|row| row.value)
+        .collect()
 }
 
 /// The same, once the topic has no open transaction.
@@ -69,7 +84,10 @@ fn consumers_get_what_is_committed_and_nothing_behind_an_open_transaction() {
             producer.write(wire, "u", value);
             producer.finish(wire, end);
         }
-        assert_eq!(producer.epoch - first_epoch, if versions == V2 { 3 } else { 0 });
+        assert_eq!(
+            producer.epoch - first_epoch,
+            if versions == V2 { 3 } else { 0 }
+        );
         producer.write(wire, "t", "d");
         let plain_at = wire.append("t", 0, &["plain"]);
         assert_eq!(committed(wire, "t"), ["a", "c"]);
@@ -88,10 +106,16 @@ fn a_commit_wakes_a_waiting_consumer() {
     let mut consumer = broker.connect();
     consumer.send(
         12,
-        &FetchRequest { isolation_level: 1, max_wait_ms: 600_000, ..fetch_request(&[("t", 0, 0)]) },
+        &FetchRequest {
+            isolation_level: 1,
+            max_wait_ms: 600_000,
+            ..fetch_request(&[("t", 0, 0)])
+        },
     );
     producer.finish(&mut wire, COMMIT);
-    assert!(consumer.receive::<FetchRequest>(12).1.responses[0].partitions[0].last_stable_offset >= 2);
+    assert!(
+        consumer.receive::<FetchRequest>(12).1.responses[0].partitions[0].last_stable_offset >= 2
+    );
 }
 
 #[test]
@@ -99,16 +123,30 @@ fn a_new_producer_aborts_and_fences_the_old_one() {
     for versions in [OLDEST, V1, V2] {
         let (_broker, mut wire) = start(&[]);
         let wire = &mut wire;
-        let fenced =
-            if versions == OLDEST { ErrorCode::INVALID_PRODUCER_EPOCH } else { ErrorCode::PRODUCER_FENCED };
+        let fenced = if versions == OLDEST {
+            ErrorCode::INVALID_PRODUCER_EPOCH
+        } else {
+            ErrorCode::PRODUCER_FENCED
+        };
         let mut zombie = Producer::start(wire, "p", versions);
         zombie.write(wire, "t", "lost");
         let mut successor = Producer::start(wire, "p", versions);
         successor.write(wire, "t", "kept");
         for topic in ["t", "u"] {
-            assert_eq!(zombie.send(wire, topic, "late"), ErrorCode::INVALID_PRODUCER_EPOCH, "{topic}");
+            assert_eq!(
+                zombie.send(wire, topic, "late"),
+                ErrorCode::INVALID_PRODUCER_EPOCH,
+                "{topic}"
+            );
         }
-        assert_eq!([zombie.add(wire, "u"), zombie.end(wire, COMMIT), zombie.end(wire, ABORT)], [fenced; 3]);
+        assert_eq!(
+            [
+                zombie.add(wire, "u"),
+                zombie.end(wire, COMMIT),
+                zombie.end(wire, ABORT)
+            ],
+            [fenced; 3]
+        );
         if versions != OLDEST {
             assert_eq!(zombie.init(wire), fenced);
         }
@@ -132,7 +170,10 @@ fn delayed_requests_do_not_reach_the_next_transaction() {
     assert_eq!(repeated.epoch, producer.epoch);
     producer.write(wire, "t", "b");
     assert_eq!(delayed.end(wire, COMMIT), ErrorCode::PRODUCER_FENCED);
-    assert_eq!(delayed.send(wire, "t", "late"), ErrorCode::INVALID_PRODUCER_EPOCH);
+    assert_eq!(
+        delayed.send(wire, "t", "late"),
+        ErrorCode::INVALID_PRODUCER_EPOCH
+    );
     producer.finish(wire, ABORT);
     assert_eq!(settled(wire, "t"), ["a"]);
 }
@@ -165,16 +206,28 @@ fn requests_in_flight_keep_their_order_behind_the_gate() {
     let mut producer = Producer::start(wire, "p", V2);
     let mut expected = Vec::new();
     for round in 0..10 {
-        let values: Vec<_> = (0..5).map(|sequence| format!("{round}.{sequence}")).collect();
+        let values: Vec<_> = (0..5)
+            .map(|sequence| format!("{round}.{sequence}"))
+            .collect();
         eventually("all batches are acknowledged", || {
             for (sequence, value) in (0..).zip(&values) {
                 wire.send(V2.produce, &producer.request("t", sequence, value));
             }
-            let responses: Vec<_> =
-                values.iter().map(|_| wire.receive::<protocol::ProduceRequest>(V2.produce).1).collect();
+            let responses: Vec<_> = values
+                .iter()
+                .map(|_| wire.receive::<protocol::ProduceRequest>(V2.produce).1)
+                .collect();
             let codes: Vec<_> = responses.iter().map(code_of).collect();
-            assert!(codes.iter().all(|code| *code == ErrorCode::NONE || is_passing(*code)), "{codes:?}");
-            codes.iter().all(|code| *code == ErrorCode::NONE).then_some(())
+            assert!(
+                codes
+                    .iter()
+                    .all(|code| *code == ErrorCode::NONE || is_passing(*code)),
+                "{codes:?}"
+            );
+            codes
+                .iter()
+                .all(|code| *code == ErrorCode::NONE)
+                .then_some(())
         });
         producer.finish(wire, COMMIT);
         expected.extend(values);

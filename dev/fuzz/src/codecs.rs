@@ -26,7 +26,9 @@ fn check(compression: Compression, data: &[u8]) {
             assert!(out.len() - 6 <= LIMIT && out.starts_with(b"before"));
             // The limit is exact.
             let inflated = out.len() - 6;
-            compression.inflate(data, inflated, &mut Vec::new()).expect("as much as it was");
+            compression
+                .inflate(data, inflated, &mut Vec::new())
+                .expect("as much as it was");
             if inflated > 0 {
                 let less = compression.inflate(data, inflated - 1, &mut Vec::new());
                 assert!(matches!(less, Err(Error::TooLarge { .. })), "{less:?}");
@@ -38,6 +40,8 @@ fn check(compression: Compression, data: &[u8]) {
     }
     let (mut compressed, mut again) = (Vec::new(), Vec::new());
     Codec::new(compression).compress(data, &mut compressed);
-    compression.inflate(&compressed, data.len(), &mut again).expect("own data");
+    compression
+        .inflate(&compressed, data.len(), &mut again)
+        .expect("own data");
     assert_eq!(again, data);
 }

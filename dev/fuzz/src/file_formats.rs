@@ -9,10 +9,16 @@ pub(crate) fn csv_seeds() -> Vec<Vec<u8>> {
         "sep=|\na|b\r1|2\r3¦4\t5\r",
     ];
     // Snappy, LZ4 and LZO: the same eight literals, and a copy of the last four.
-    let blocks: [&[u8]; 3] =
-        [b"\x0c\x1ca,b\n1,2\n\x01\x04", b"\x80a,b\n1,2\n\x04\0\0", b"\x19a,b\n1,2\n\x6c\0\x11\0\0"];
-    let of_hadoop =
-        blocks.map(|block| [&[0, 0, 0, 12, 0, 0, 0, block.len() as u8], block].concat().repeat(2));
+    let blocks: [&[u8]; 3] = [
+        b"\x0c\x1ca,b\n1,2\n\x01\x04",
+        b"\x80a,b\n1,2\n\x04\0\0",
+        b"\x19a,b\n1,2\n\x6c\0\x11\0\0",
+    ];
+    let of_hadoop = blocks.map(|block| {
+        [&[0, 0, 0, 12, 0, 0, 0, block.len() as u8], block]
+            .concat()
+            .repeat(2)
+    });
     texts.map(Vec::from).into_iter().chain(of_hadoop).collect()
 }
 
@@ -30,7 +36,18 @@ pub(crate) fn avro_seeds() -> Vec<Vec<u8>> {
     let short = |bytes: &[u8]| [&[2 * bytes.len() as u8][..], bytes].concat();
     let (schema, sync) = (br#"{"type":"map","values":["null","string"]}"#, [7; 16]);
     let block = [&[4][..], &short(b"\x02\x02k\x02\x04ab\x00\x00"), &sync].concat();
-    vec![[&b"Obj\x01\x02"[..], &short(b"avro.schema"), &short(schema), &[0], &sync, &block, &block].concat()]
+    vec![
+        [
+            &b"Obj\x01\x02"[..],
+            &short(b"avro.schema"),
+            &short(schema),
+            &[0],
+            &sync,
+            &block,
+            &block,
+        ]
+        .concat(),
+    ]
 }
 
 pub(crate) fn orc_seeds() -> Vec<Vec<u8>> {

@@ -21,12 +21,18 @@ pub(crate) struct Kind {
 impl Kind {
     const fn of<M: Message>() -> Self {
         let (first, last) = (*M::VERSIONS.start(), *M::VERSIONS.end());
-        Self { first, last, check: check::<M>, default: |version| M::default().to_bytes(version).ok() }
+        Self {
+            first,
+            last,
+            check: check::<M>,
+            default: |version| M::default().to_bytes(version).ok(),
+        }
     }
 
     /// The message with nothing set, in each version that can say it.
     pub(crate) fn defaults(self) -> impl Iterator<Item = (i16, Bytes)> {
-        (self.first..=self.last).filter_map(move |version| Some((version, (self.default)(version)?)))
+        (self.first..=self.last)
+            .filter_map(move |version| Some((version, (self.default)(version)?)))
     }
 
     pub(crate) fn first(self) -> i16 {
@@ -36,17 +42,33 @@ impl Kind {
 
 fn check<M: Message>(bytes: Bytes, version: i16) {
     let mut reader = Reader::new(bytes);
-    let Ok(message) = M::decode(&mut reader, version) else { return };
+    let Ok(message) = M::decode(&mut reader, version) else {
+        return;
+    };
     // A kind has forms that are read and that nobody may write, such as a null in place of a default.
-    let Ok(written) = message.to_bytes(version) else { return };
-    assert_eq!(message.encoded_len(version), Ok(written.len()), "{}", M::NAME);
+    let Ok(written) = message.to_bytes(version) else {
+        return;
+    };
+    assert_eq!(
+        message.encoded_len(version),
+        Ok(written.len()),
+        "{}",
+        M::NAME
+    );
     let again = M::from_bytes(written.clone(), version).expect("what was written is read");
     // Bytes are compared, as a NaN is not equal to itself.
-    assert_eq!(again.to_bytes(version).as_ref(), Ok(&written), "{} v{version}", M::NAME);
+    assert_eq!(
+        again.to_bytes(version).as_ref(),
+        Ok(&written),
+        "{} v{version}",
+        M::NAME
+    );
 }
 
 fn check_one_of(kinds: &[Kind], data: &[u8]) {
-    let [kind, version, body @ ..] = data else { return };
+    let [kind, version, body @ ..] = data else {
+        return;
+    };
     let kind = kinds[usize::from(*kind) % kinds.len()];
     let version = kind.first + i16::from(*version) % (kind.last - kind.first + 1);
     (kind.check)(Bytes::copy_from_slice(body), version);
@@ -75,8 +97,12 @@ pub fn header(data: &[u8]) {
         check::<RequestHeader>(bytes.clone(), version);
     }
     let mut reader = Reader::new(bytes);
-    let Ok((key, header)) = protocol::read_request_header(&mut reader) else { return };
-    let Some(at) = KEYS.iter().position(|of| *of == key) else { return };
+    let Ok((key, header)) = protocol::read_request_header(&mut reader) else {
+        return;
+    };
+    let Some(at) = KEYS.iter().position(|of| *of == key) else {
+        return;
+    };
     if key.versions().contains(&header.request_api_version) {
         (REQUESTS[at].check)(reader.into_remaining(), header.request_api_version);
     }
@@ -91,9 +117,18 @@ pub fn frame(data: &[u8]) {
     if protocol::read_record_kind(&mut key).is_ok() {
         let _ = protocol::from_record_key::<OffsetCommitKey>(&mut key);
     }
-    let Ok(record) = MetadataRecord::from_frame(bytes) else { return };
-    let Ok(written) = record.to_frame(record.latest_version()) else { return };
-    assert_eq!(MetadataRecord::from_frame(written).expect("what was written is read").key(), record.key());
+    let Ok(record) = MetadataRecord::from_frame(bytes) else {
+        return;
+    };
+    let Ok(written) = record.to_frame(record.latest_version()) else {
+        return;
+    };
+    assert_eq!(
+        MetadataRecord::from_frame(written)
+            .expect("what was written is read")
+            .key(),
+        record.key()
+    );
 }
 
 /// Any sequence of reads from any bytes: no read takes more than there is, and one that fails leaves the reader usable.
@@ -131,10 +166,16 @@ fn read_one(reader: &mut Reader, what: usize, flexible: bool) -> Result<usize, D
         11 => reader.read_zigzag_varlong().map(|_| 1)?,
         // What replaces a byte that is no text is longer than that, but it is one character.
         12 => reader.read_string(flexible)?.chars().count(),
-        13 => reader.read_nullable_string(flexible)?.map_or(0, |text| text.chars().count()),
+        13 => reader
+            .read_nullable_string(flexible)?
+            .map_or(0, |text| text.chars().count()),
         14 => reader.read_bytes(flexible)?.len(),
-        15 => reader.read_nullable_bytes(flexible)?.map_or(0, |bytes| bytes.len()),
-        16 => reader.read_nullable_records(flexible)?.map_or(0, |records| records.len()),
+        15 => reader
+            .read_nullable_bytes(flexible)?
+            .map_or(0, |bytes| bytes.len()),
+        16 => reader
+            .read_nullable_records(flexible)?
+            .map_or(0, |records| records.len()),
         17 => reader.read_array_len(flexible)?.unwrap_or(0),
         18 => reader.skip_tagged_fields().map(|()| 0)?,
         _ => reader.skip(3).map(|()| 3)?,
@@ -157,7 +198,9 @@ macro_rules! records {
 
 /// The keys that have versions and no request here: none, or a message was added without its line.
 pub fn missing_requests() -> Vec<protocol::ApiKey> {
-    protocol::ApiKey::all().filter(|key| !key.versions().is_empty() && !KEYS.contains(key)).collect()
+    protocol::ApiKey::all()
+        .filter(|key| !key.versions().is_empty() && !KEYS.contains(key))
+        .collect()
 }
 
 requests! {

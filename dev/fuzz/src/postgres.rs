@@ -1,8 +1,11 @@
 //! Any bytes on a PostgreSQL connection get whole messages in an order that clients can follow, however they are cut into reads.
 use postgres_wire::{
-    Backend, CancelKey, Connection, Database, Description, Event, Login, Next, Relation, Rows, Subscription,
+    Backend, CancelKey, Connection, Database, Description, Event, Login, Next, Relation, Rows,
+    Subscription,
 };
-use query::{Column, Error, Options, Result, Scan, ScanRequest, SqlState, Table, Type, Value, Zone};
+use query::{
+    Column, Error, Options, Result, Scan, ScanRequest, SqlState, Table, Type, Value, Zone,
+};
 use std::{
     sync::{
         Arc,
@@ -30,7 +33,9 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     seeds.push([b"\0\0\0\x08\x04\xd2\x16\x2f", LOGIN, b"S\0\0\0\x04"].concat());
     for kind in Type::all() {
         let value = match kind.element() {
-            Some(element) => [1, 0, element.oid(), 1, 1, 4, 7].map(u32::to_be_bytes).concat(),
+            Some(element) => [1, 0, element.oid(), 1, 1, 4, 7]
+                .map(u32::to_be_bytes)
+                .concat(),
             None => vec![1; kind.length().max(2) as usize],
         };
         let (oid, length) = (kind.oid().to_be_bytes(), (value.len() as u32).to_be_bytes());
@@ -52,16 +57,25 @@ pub fn postgres_connection(data: &[u8]) {
     let mut input = data.to_vec();
     if data.first() != Some(&0) {
         input = LOGIN.to_vec();
-        for (tag, body) in data.split(|byte| *byte == SEPARATOR).filter_map(<[u8]>::split_first) {
+        for (tag, body) in data
+            .split(|byte| *byte == SEPARATOR)
+            .filter_map(<[u8]>::split_first)
+        {
             input.extend([&[*tag], &(body.len() as u32 + 4).to_be_bytes()[..], body].concat());
         }
     }
     let check = move || {
         let output = respond(&input, input.len());
-        assert_eq!(output, respond(&input, 3), "the size of reads changes the response");
+        assert_eq!(
+            output,
+            respond(&input, 3),
+            "the size of reads changes the response"
+        );
         check_messages(&output);
     };
-    let thread = std::thread::Builder::new().stack_size(query::STACK_BYTES).spawn(check);
+    let thread = std::thread::Builder::new()
+        .stack_size(query::STACK_BYTES)
+        .spawn(check);
     thread.expect("a thread").join().expect("no panic");
 }
 
@@ -81,15 +95,33 @@ fn check_messages(output: &[u8]) {
     while let [tag, a, b, c, d, ..] = *rest {
         let message;
         (message, rest) = rest.split_at(1 + u32::from_be_bytes([a, b, c, d]) as usize);
-        let allowed: &[u8] = if is_copying { b"dcNE" } else { b"vRSKZ123tTnDCsIHNE" };
-        assert!(allowed.contains(&tag), "unexpected message {}", message.escape_ascii());
+        let allowed: &[u8] = if is_copying {
+            b"dcNE"
+        } else {
+            b"vRSKZ123tTnDCsIHNE"
+        };
+        assert!(
+            allowed.contains(&tag),
+            "unexpected message {}",
+            message.escape_ascii()
+        );
         is_copying = tag == b'H' || (is_copying && b"dN".contains(&tag));
         if tag == b'E' {
-            let followers: &[u8] = if message[5..].starts_with(b"SFATAL") { b"" } else { b"SZE" };
-            assert!(rest.first().is_none_or(|next| followers.contains(next)), "a response follows an error");
+            let followers: &[u8] = if message[5..].starts_with(b"SFATAL") {
+                b""
+            } else {
+                b"SZE"
+            };
+            assert!(
+                rest.first().is_none_or(|next| followers.contains(next)),
+                "a response follows an error"
+            );
         }
     }
-    assert!(rest.is_empty() && !is_copying, "the output ends in the middle");
+    assert!(
+        rest.is_empty() && !is_copying,
+        "the output ends in the middle"
+    );
 }
 
 #[derive(Default)]
@@ -110,7 +142,13 @@ impl Backend for FakeServer {
 
     fn log_in(&mut self, user: &str, password: Option<&str>) -> Result<Option<Login>> {
         self.database = password.map(|_| Arc::default());
-        Ok(password.map(|_| Login { user: user.to_owned(), key: CancelKey { process_id: 1, secret: 2 } }))
+        Ok(password.map(|_| Login {
+            user: user.to_owned(),
+            key: CancelKey {
+                process_id: 1,
+                secret: 2,
+            },
+        }))
     }
 
     fn cancel(&mut self, _: CancelKey) {}
@@ -124,12 +162,20 @@ impl Backend for FakeServer {
     }
 
     fn database(&mut self) -> Result<Arc<dyn Database>> {
-        Ok(self.database.clone().expect("nothing runs before the login"))
+        Ok(self
+            .database
+            .clone()
+            .expect("nothing runs before the login"))
     }
 
     fn describe(&mut self, statement: &str) -> Result<Description> {
-        let columns = statement.contains("EMIT").then(|| vec![Column::new("n", Type::Int8)]);
-        Ok(Description { is_write: columns.is_none(), columns })
+        let columns = statement
+            .contains("EMIT")
+            .then(|| vec![Column::new("n", Type::Int8)]);
+        Ok(Description {
+            is_write: columns.is_none(),
+            columns,
+        })
     }
 
     fn run(&mut self, statement: &str) -> Result<Rows> {

@@ -9,8 +9,8 @@ use records::{
 };
 use std::sync::Arc;
 use storage::{
-    Append, AppendOrigin, CreateLog, Error, Log, LogConfig, LogManager, Read, StorageOptions, TopicPartition,
-    fs::MemoryFileSystem,
+    Append, AppendOrigin, CreateLog, Error, Log, LogConfig, LogManager, Read, StorageOptions,
+    TopicPartition, fs::MemoryFileSystem,
 };
 
 const NOW: i64 = 1_700_000_000_000;
@@ -30,7 +30,8 @@ const CHECKPOINTS: [&str; 4] = [
 
 /// The files that an input can have, each by its place here.
 fn names() -> Vec<String> {
-    let of_segment = |base: i64| SUFFIXES.map(|suffix| format!("{DIRECTORY}/{LOG}/{base:020}.{suffix}"));
+    let of_segment =
+        |base: i64| SUFFIXES.map(|suffix| format!("{DIRECTORY}/{LOG}/{base:020}.{suffix}"));
     let mut names: Vec<_> = BASES.into_iter().flat_map(of_segment).collect();
     names.extend(OF_LOG.map(|name| format!("{DIRECTORY}/{LOG}/{name}")));
     names.extend(CHECKPOINTS.map(|name| format!("{DIRECTORY}/{name}")));
@@ -46,7 +47,9 @@ pub fn log_recovery(data: &[u8]) {
         let name = &names[rest.below(names.len())];
         let length = usize::from(u16::from_be_bytes([rest.byte(), rest.byte()])).min(rest.0.len());
         let (content, after) = rest.0.split_at(length);
-        trusted |= CHECKPOINTS.iter().any(|checkpoint| name.ends_with(checkpoint));
+        trusted |= CHECKPOINTS
+            .iter()
+            .any(|checkpoint| name.ends_with(checkpoint));
         disk.plant(name, content.to_vec());
         rest = Choices(after);
         if after.is_empty() {
@@ -55,7 +58,9 @@ pub fn log_recovery(data: &[u8]) {
     }
 
     let Ok(manager) = open(&disk) else { return };
-    let Some(log) = manager.get(&partition()) else { return };
+    let Some(log) = manager.get(&partition()) else {
+        return;
+    };
     let read = read_all(&log, trusted);
     query(&log);
     let end = log.log_end_offset();
@@ -64,9 +69,19 @@ pub fn log_recovery(data: &[u8]) {
         return;
     }
     let empty_from = read.expect("all of it was checked when it was opened");
-    assert_eq!(appended.expect("a recovered log takes a batch").first_offset, end);
+    assert_eq!(
+        appended
+            .expect("a recovered log takes a batch")
+            .first_offset,
+        end
+    );
     assert_eq!(log.log_end_offset(), end.next());
-    let read = Read { from: empty_from, max_bytes: 1000, upper_bound: end.next(), min_one_batch: true };
+    let read = Read {
+        from: empty_from,
+        max_bytes: 1000,
+        upper_bound: end.next(),
+        min_one_batch: true,
+    };
     let next = Batches::new(log.read(read).expect("a new batch").chunks.concat().into()).next();
     assert_eq!(
         next.expect("a batch").expect("a new batch").base_offset,
@@ -75,11 +90,23 @@ pub fn log_recovery(data: &[u8]) {
     );
 
     let again = open(&disk.kill()).expect("what was recovered opens");
-    assert_eq!(again.get(&partition()).expect("it is a log").log_end_offset(), end.next());
+    assert_eq!(
+        again
+            .get(&partition())
+            .expect("it is a log")
+            .log_end_offset(),
+        end.next()
+    );
     drop(log);
     let _ = manager.shutdown(BrokerEpoch(2));
     let third = open(&disk.kill()).expect("what was shut down opens");
-    assert_eq!(third.get(&partition()).expect("it is still a log").log_end_offset(), end.next());
+    assert_eq!(
+        third
+            .get(&partition())
+            .expect("it is still a log")
+            .log_end_offset(),
+        end.next()
+    );
 }
 
 /// Reads everything from start to end, which is in order unless a checkpoint said that there is no need to look. Returns the
@@ -88,7 +115,12 @@ fn read_all(log: &Log, trusted: bool) -> Result<Offset, Error> {
     let (mut at, end) = (log.log_start_offset(), log.log_end_offset());
     assert!(Offset::ZERO <= at && at <= end);
     while at < end {
-        let read = Read { from: at, max_bytes: 1000, upper_bound: end, min_one_batch: true };
+        let read = Read {
+            from: at,
+            max_bytes: 1000,
+            upper_bound: end,
+            min_one_batch: true,
+        };
         let fetched = log.read(read)?;
         let mut batches = Batches::new(fetched.chunks.concat().into());
         let mut reached = at;
@@ -137,7 +169,10 @@ fn open(disk: &MemoryFileSystem) -> Result<LogManager, Error> {
 }
 
 fn config() -> LogConfig {
-    LogConfig { index_interval_bytes: ByteCount(100), ..LogConfig::default() }
+    LogConfig {
+        index_interval_bytes: ByteCount(100),
+        ..LogConfig::default()
+    }
 }
 
 fn partition() -> TopicPartition {
@@ -147,7 +182,11 @@ fn partition() -> TopicPartition {
 fn one_record() -> Bytes {
     let mut builder = BatchBuilder::new(Compression::None);
     builder
-        .append(&NewRecord { timestamp: NOW, value: Some(b"after"), ..NewRecord::default() })
+        .append(&NewRecord {
+            timestamp: NOW,
+            value: Some(b"after"),
+            ..NewRecord::default()
+        })
         .expect("it fits");
     builder.build()
 }
@@ -156,10 +195,18 @@ fn one_record() -> Bytes {
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let disk = MemoryFileSystem::new();
     let manager = open(&disk).expect("an empty disk");
-    let create = CreateLog { partition: partition(), topic_id: None, config: config(), directory: None };
+    let create = CreateLog {
+        partition: partition(),
+        topic_id: None,
+        config: config(),
+        directory: None,
+    };
     let log = manager.get_or_create(create, NOW).expect("a new log");
     let append = |epoch, batch, origin| {
-        let append = Append { origin, ..Append::new(batch, LeaderEpoch(epoch), NOW) };
+        let append = Append {
+            origin,
+            ..Append::new(batch, LeaderEpoch(epoch), NOW)
+        };
         log.append_as_leader(append).expect("a good batch");
     };
     append(0, transactional(0, 2), AppendOrigin::Client);
@@ -174,13 +221,23 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
     drop(log);
     manager.shutdown(BrokerEpoch(1)).expect("a healthy disk");
     // In the third, a whole batch lies within a damaged one, so only a scan that checks CRCs meets it.
-    vec![archive(&killed), archive(&disk), include_bytes!("batch_within_damage.bin").to_vec()]
+    vec![
+        archive(&killed),
+        archive(&disk),
+        include_bytes!("batch_within_damage.bin").to_vec(),
+    ]
 }
 
 fn archive(disk: &MemoryFileSystem) -> Vec<u8> {
     let (names, files) = (names(), disk.files());
-    let place = |path: &std::path::Path| names.iter().position(|name| path == std::path::Path::new(name));
-    let known = files.iter().filter_map(|(path, content)| Some((place(path)?, content)));
+    let place = |path: &std::path::Path| {
+        names
+            .iter()
+            .position(|name| path == std::path::Path::new(name))
+    };
+    let known = files
+        .iter()
+        .filter_map(|(path, content)| Some((place(path)?, content)));
     let entry = |(place, content): (usize, &Vec<u8>)| {
         let length = u16::try_from(content.len()).expect("small files");
         [&[place as u8], &length.to_be_bytes()[..], content].concat()
@@ -193,16 +250,25 @@ fn transactional(first_sequence: i32, count: i32) -> Bytes {
         .producer(ProducerId(7), ProducerEpoch(0), first_sequence)
         .transactional();
     for i in 0..count {
-        let record =
-            NewRecord { timestamp: NOW + i64::from(i), value: Some(&[b'x'; 60]), ..NewRecord::default() };
+        let record = NewRecord {
+            timestamp: NOW + i64::from(i),
+            value: Some(&[b'x'; 60]),
+            ..NewRecord::default()
+        };
         builder.append(&record).expect("it fits");
     }
     builder.build()
 }
 
 fn abort() -> Bytes {
-    let placement =
-        Placement { base_offset: Offset::ZERO, partition_leader_epoch: LeaderEpoch(1), timestamp: NOW };
-    let marker = EndTransactionMarker { committed: false, coordinator_epoch: 1 };
+    let placement = Placement {
+        base_offset: Offset::ZERO,
+        partition_leader_epoch: LeaderEpoch(1),
+        timestamp: NOW,
+    };
+    let marker = EndTransactionMarker {
+        committed: false,
+        coordinator_epoch: 1,
+    };
     control::end_transaction(placement, ProducerId(7), ProducerEpoch(0), marker)
 }

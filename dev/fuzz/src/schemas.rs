@@ -55,14 +55,20 @@ impl Known {
     fn new(format: Format, texts: &[&str]) -> Self {
         let registry = Arc::new(Memory::default());
         for text in texts {
-            registry.register("s", &Definition::new(format, *text)).expect("memory takes every schema");
+            registry
+                .register("s", &Definition::new(format, *text))
+                .expect("memory takes every schema");
         }
         let codec = || Codec::new(registry.clone(), format, false, Options::default());
         let reader = Avro::parse(texts[1], [], Style::default()).ok();
-        let parse = |text: &&str| ParsedSchema::parse(format, text, &[]).expect("a seed is a schema");
+        let parse =
+            |text: &&str| ParsedSchema::parse(format, text, &[]).expect("a seed is a schema");
         Self {
             parsed: texts.iter().map(parse).collect(),
-            codecs: [codec()].into_iter().chain(reader.map(|reader| codec().with_reader(reader))).collect(),
+            codecs: [codec()]
+                .into_iter()
+                .chain(reader.map(|reader| codec().with_reader(reader)))
+                .collect(),
         }
     }
 }
@@ -92,7 +98,8 @@ pub fn protobuf_schema(data: &[u8]) {
     for data in [data, quoted.trim_matches('"').as_bytes()] {
         if let Some(text) = check_schema(&KNOWN_PROTOBUF, Format::Protobuf, data) {
             let _ = Protobuf::parse(text, [], MessageSelector::At(&[0]), Nulls::Wrapper);
-            let _ = ParsedSchema::parse(Format::Protobuf, text, &[]).map(|schema| schema.serialized());
+            let _ =
+                ParsedSchema::parse(Format::Protobuf, text, &[]).map(|schema| schema.serialized());
         }
     }
 }
@@ -107,8 +114,9 @@ fn check_schema<'a>(known: &Known, format: Format, data: &'a [u8]) -> Option<&'a
     let _ = schema.from_json(r#"{"a":1,"b":[{"a":null}]}"#, None, &mut Vec::new());
     let _ = schema.to_json(&[0, 2, 0, 0], &mut String::new());
     if schema.validate().is_ok() {
-        let reparse =
-            |text: &str| ParsedSchema::parse(format, text, &[]).expect("what is printed can be parsed");
+        let reparse = |text: &str| {
+            ParsedSchema::parse(format, text, &[]).expect("what is printed can be parsed")
+        };
         reparse(&schema.normalized_text());
         // As in Java, the first printing may lose something, such as the dot of the alias `.A`.
         let canonical = reparse(&schema.canonical_text()).canonical_text();
@@ -133,7 +141,9 @@ pub fn protobuf_record(data: &[u8]) {
 }
 
 fn check_record(known: &Known, data: &[u8]) {
-    let Some((choice, payload)) = data.split_first() else { return };
+    let Some((choice, payload)) = data.split_first() else {
+        return;
+    };
     let index = usize::from(*choice) % known.parsed.len();
     let record = Bytes::from([&[0, 0, 0, 0, index as u8 + 1], payload].concat());
     for codec in &known.codecs {
@@ -146,7 +156,10 @@ fn check_record(known: &Known, data: &[u8]) {
     };
     let write = |json: &str| {
         let mut bytes = Vec::new();
-        schema.from_json(json, None, &mut bytes).ok().map(|()| bytes)
+        schema
+            .from_json(json, None, &mut bytes)
+            .ok()
+            .map(|()| bytes)
     };
     // A map may have a key twice, which the first round removes.
     if let Some(bytes) = show(payload).ok().and_then(|json| write(&json)) {
@@ -165,14 +178,24 @@ pub(crate) fn json_schemas() -> Vec<Vec<u8>> {
 
 pub(crate) fn protobuf_schemas() -> Vec<Vec<u8>> {
     // Protobuf's JSON has bytes in Base64, so a wrapper decodes a descriptor. Index, tag and length come first.
-    let wrapper = r#"syntax = "proto3"; package google.protobuf; message BytesValue { bytes value = 1; }"#;
+    let wrapper =
+        r#"syntax = "proto3"; package google.protobuf; message BytesValue { bytes value = 1; }"#;
     let wrapper = ParsedSchema::parse(Format::Protobuf, wrapper, &[]).expect("a seed is a schema");
     let descriptor = |schema: &ParsedSchema| {
-        let (json, mut bytes) = (format!("\"{}\"", schema.serialized().unwrap_or_default()), Vec::new());
-        wrapper.from_json(&json, None, &mut bytes).expect("a descriptor is in Base64");
+        let (json, mut bytes) = (
+            format!("\"{}\"", schema.serialized().unwrap_or_default()),
+            Vec::new(),
+        );
+        wrapper
+            .from_json(&json, None, &mut bytes)
+            .expect("a descriptor is in Base64");
         bytes.split_off(if bytes[2] < 0x80 { 3 } else { 4 })
     };
-    PROTOBUF.map(Vec::from).into_iter().chain(KNOWN_PROTOBUF.parsed.iter().map(descriptor)).collect()
+    PROTOBUF
+        .map(Vec::from)
+        .into_iter()
+        .chain(KNOWN_PROTOBUF.parsed.iter().map(descriptor))
+        .collect()
 }
 
 pub(crate) fn protobuf_records() -> Vec<Vec<u8>> {
@@ -183,7 +206,10 @@ pub(crate) fn protobuf_records() -> Vec<Vec<u8>> {
                 0,
                 r#"{"a":{"c":"AQ==","k":"a.bC,d"},"b":{"-1":"Y"},"d":{"k":[1,null,"x"]},"f":[1.5],"n":{"value":"AQ==","scale":2}}"#,
             ),
-            (0, r#"{"t":"2024-02-29T10:00:00.5Z","s":"-1.5s","y":{"@type":"t/p.M.N","x":1}}"#),
+            (
+                0,
+                r#"{"t":"2024-02-29T10:00:00.5Z","s":"-1.5s","y":{"@type":"t/p.M.N","x":1}}"#,
+            ),
             (1, r#"{"a":1,"b":[1,300],"c":""}"#),
         ],
     )
@@ -203,14 +229,19 @@ pub(crate) fn avro_records() -> Vec<Vec<u8>> {
 pub(crate) fn json_records() -> Vec<Vec<u8>> {
     records(
         &KNOWN_JSON,
-        &[(0, r#"{"a":1,"b":[{"a":null,"x":"y"}],"c":[1.5e3],"d":"é"}"#), (1, r#"{"a":1,"b":[{}]}"#)],
+        &[
+            (0, r#"{"a":1,"b":[{"a":null,"x":"y"}],"c":[1.5e3],"d":"é"}"#),
+            (1, r#"{"a":1,"b":[{}]}"#),
+        ],
     )
 }
 
 fn records(known: &Known, values: &[(u8, &str)]) -> Vec<Vec<u8>> {
     let record = |(index, json): &(u8, &str)| {
         let mut bytes = vec![*index];
-        known.parsed[usize::from(*index)].from_json(json, None, &mut bytes).expect("a seed is valid");
+        known.parsed[usize::from(*index)]
+            .from_json(json, None, &mut bytes)
+            .expect("a seed is valid");
         bytes
     };
     values.iter().map(record).collect()

@@ -15,20 +15,33 @@ pub fn none() -> Vec<Vec<u8>> {
 
 /// One batch each, and all of them one after another.
 pub fn batches() -> Vec<Vec<u8>> {
-    let mut batches: Vec<_> = BATCHES.iter().flat_map(|file| named(file).map(|(_, batch)| batch)).collect();
+    let mut batches: Vec<_> = BATCHES
+        .iter()
+        .flat_map(|file| named(file).map(|(_, batch)| batch))
+        .collect();
     batches.push(batches.concat());
     // For `produce`, which reads choices first; and records alone, three of them, for `around`.
-    let header = batches.iter().map(|batch| [&[5, 0, 0, 0, 0], &batch[..]].concat()).collect::<Vec<_>>();
+    let header = batches
+        .iter()
+        .map(|batch| [&[5, 0, 0, 0, 0], &batch[..]].concat())
+        .collect::<Vec<_>>();
     let plain = &batches[0][61..];
-    let records = [[&[5, 0, 0, 0, 1, 2, 3], plain].concat(), [&[4, 3], plain].concat()];
+    let records = [
+        [&[5, 0, 0, 0, 1, 2, 3], plain].concat(),
+        [&[4, 3], plain].concat(),
+    ];
     [batches, header, records.to_vec()].concat()
 }
 
 /// What one codec wrote.
 pub fn frames(codec: &str) -> Vec<Vec<u8>> {
     let bodies = BATCHES.iter().flat_map(|file| named(file));
-    let bodies = bodies.filter(|(name, _)| name.ends_with(codec)).map(|(_, batch)| batch[61..].to_vec());
-    let frames = named(FRAMES).filter(|(name, _)| name.starts_with(codec)).map(|(_, frame)| frame);
+    let bodies = bodies
+        .filter(|(name, _)| name.ends_with(codec))
+        .map(|(_, batch)| batch[61..].to_vec());
+    let frames = named(FRAMES)
+        .filter(|(name, _)| name.starts_with(codec))
+        .map(|(_, frame)| frame);
     bodies.chain(frames).collect()
 }
 
@@ -54,9 +67,16 @@ pub fn stored_frames() -> Vec<Vec<u8>> {
 pub fn headers() -> Vec<Vec<u8>> {
     let keys = protocol::ApiKey::all().filter(|key| !key.versions().is_empty());
     let frames = keys.flat_map(|key| {
-        let request = REQUESTS.iter().zip(crate::messages::KEYS).find(|(_, of)| **of == key);
-        let defaults = request.map(|(kind, _)| kind.defaults().collect::<Vec<_>>()).unwrap_or_default();
-        defaults.into_iter().filter_map(move |(version, body)| with_header(key, version, &body))
+        let request = REQUESTS
+            .iter()
+            .zip(crate::messages::KEYS)
+            .find(|(_, of)| **of == key);
+        let defaults = request
+            .map(|(kind, _)| kind.defaults().collect::<Vec<_>>())
+            .unwrap_or_default();
+        defaults
+            .into_iter()
+            .filter_map(move |(version, body)| with_header(key, version, &body))
     });
     frames.collect()
 }
@@ -75,7 +95,8 @@ fn with_header(key: protocol::ApiKey, version: i16, body: &Bytes) -> Option<Vec<
 fn defaults(kinds: &'static [Kind]) -> Vec<Vec<u8>> {
     let of_kind = |(i, kind): (usize, &Kind)| {
         let first = kind.first();
-        kind.defaults().map(move |(version, body)| [&[i as u8, (version - first) as u8], &body[..]].concat())
+        kind.defaults()
+            .map(move |(version, body)| [&[i as u8, (version - first) as u8], &body[..]].concat())
     };
     kinds.iter().enumerate().flat_map(of_kind).collect()
 }

@@ -24,7 +24,12 @@ const STATEMENTS: &[&str] = &[
 
 pub(crate) fn statement_seeds() -> Vec<Vec<u8>> {
     let deep = format!("SELECT {}1{} FROM a;", "(".repeat(100), ")".repeat(100));
-    STATEMENTS.iter().copied().chain([deep.as_str()]).map(Vec::from).collect()
+    STATEMENTS
+        .iter()
+        .copied()
+        .chain([deep.as_str()])
+        .map(Vec::from)
+        .collect()
 }
 
 pub fn sql_statement(data: &[u8]) {
@@ -32,8 +37,12 @@ pub fn sql_statement(data: &[u8]) {
     let script = text::split(&text);
     let _ = text::substitute(&text, &[("v".to_owned(), "a".to_owned())].into());
     let mut bench = None;
-    for parsed in
-        script.statements.iter().chain(&script.unfinished).filter_map(|it| text::parse(it).ok()).flatten()
+    for parsed in script
+        .statements
+        .iter()
+        .chain(&script.unfinished)
+        .filter_map(|it| text::parse(it).ok())
+        .flatten()
     {
         if bench.get_or_insert_with(with_sources).run(&parsed).is_err() {
             continue;
@@ -55,8 +64,7 @@ fn with_sources() -> Bench {
     bench
 }
 
-const SCALARS: &str =
-    "b BOOLEAN, i INT, l BIGINT, f DOUBLE, m DECIMAL(6, 2), s STRING, y BYTES, d DATE, t TIME, z TIMESTAMP";
+const SCALARS: &str = "b BOOLEAN, i INT, l BIGINT, f DOUBLE, m DECIMAL(6, 2), s STRING, y BYTES, d DATE, t TIME, z TIMESTAMP";
 
 /// The format, the columns, and a good record. One column stands without a record around it.
 const RECORDS: &[(Format, &str, &[u8])] = &[
@@ -81,25 +89,45 @@ const RECORDS: &[(Format, &str, &[u8])] = &[
 ];
 
 pub(crate) fn record_seeds() -> Vec<Vec<u8>> {
-    (0..).zip(RECORDS).map(|(choice, (.., record))| [&[choice], *record].concat()).collect()
+    (0..)
+        .zip(RECORDS)
+        .map(|(choice, (.., record))| [&[choice], *record].concat())
+        .collect()
 }
 
 /// The first byte chooses the format and the columns.
 pub fn sql_record(data: &[u8]) {
-    let Some((choice, record)) = data.split_first() else { return };
+    let Some((choice, record)) = data.split_first() else {
+        return;
+    };
     let (format, columns, good) = RECORDS[usize::from(*choice) % RECORDS.len()];
     let columns = text::parse_columns(columns).expect("columns").into_iter();
-    let columns: Vec<Field> = columns.map(|column| Field { name: column.name, kind: column.kind }).collect();
+    let columns: Vec<Field> = columns
+        .map(|column| Field {
+            name: column.name,
+            kind: column.kind,
+        })
+        .collect();
     let width = columns.len();
-    let codec = Codec::new(&FormatInfo::plain(format), &[Feature::UnwrapSingles], columns).expect("a codec");
+    let codec = Codec::new(
+        &FormatInfo::plain(format),
+        &[Feature::UnwrapSingles],
+        columns,
+    )
+    .expect("a codec");
     let read = codec.read(Some(record));
     assert!(read.is_ok() || record != good, "{read:?}");
     let Ok(Some(row)) = read else { return };
     assert_eq!(row.len(), width);
-    let Some(written) = codec.write(Some(&row)).expect("a row that was read") else { return };
+    let Some(written) = codec.write(Some(&row)).expect("a row that was read") else {
+        return;
+    };
     let again = codec.read(Some(&written)).expect("own bytes");
     // DELIMITED has one form for NULL and for an empty string.
     if format != Format::Delimited {
-        assert_eq!(codec.write(again.as_deref()).expect("the same row"), Some(written));
+        assert_eq!(
+            codec.write(again.as_deref()).expect("the same row"),
+            Some(written)
+        );
     }
 }

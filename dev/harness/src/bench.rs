@@ -88,9 +88,13 @@ impl Durability {
     fn settings(self, kind: Kind) -> &'static [(&'static str, &'static str)] {
         match (self, kind) {
             (Self::Os, Kind::Mainstem) => &[("mainstem.durability", "os"), FAST_FILE_DELETION],
-            (Self::Flush, Kind::Mainstem) => &[("mainstem.durability", "flush"), FAST_FILE_DELETION],
+            (Self::Flush, Kind::Mainstem) => {
+                &[("mainstem.durability", "flush"), FAST_FILE_DELETION]
+            }
             (Self::Os, Kind::Kafka) => &[FAST_FILE_DELETION],
-            (Self::Flush, Kind::Kafka) => &[("log.flush.interval.messages", "1"), FAST_FILE_DELETION],
+            (Self::Flush, Kind::Kafka) => {
+                &[("log.flush.interval.messages", "1"), FAST_FILE_DELETION]
+            }
         }
     }
 
@@ -105,10 +109,18 @@ impl Durability {
 impl Options {
     fn parse(arguments: &[String]) -> Result<Self> {
         let kinds = vec![Kind::Mainstem, Kind::Kafka];
-        let mut options = Self { runs: 3, gib: 1, kinds, only: None, durability: Durability::Os };
+        let mut options = Self {
+            runs: 3,
+            gib: 1,
+            kinds,
+            only: None,
+            durability: Durability::Os,
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match word.as_str() {
                 "--runs" => options.runs = value.parse()?,
                 "--gib" => options.gib = value.parse()?,
@@ -124,14 +136,19 @@ impl Options {
     }
 
     fn wants(&self, name: &str) -> bool {
-        self.only.as_ref().is_none_or(|only| name.contains(only.as_str()))
+        self.only
+            .as_ref()
+            .is_none_or(|only| name.contains(only.as_str()))
     }
 }
 
 /// A metric's name and unit, in the order of the page.
 type Metric = (&'static str, &'static str);
 
-const START: Metric = ("start on an empty folder to the first acknowledged record", "ms");
+const START: Metric = (
+    "start on an empty folder to the first acknowledged record",
+    "ms",
+);
 const IDLE: Metric = ("resident memory, idle", "MiB");
 const LOADED: Metric = ("resident memory, after all of it", "MiB");
 const P50: Metric = ("end to end at 1,000 records/s, p50", "ms");
@@ -184,11 +201,19 @@ struct Scoreboard {
 
 impl Scoreboard {
     fn add(&mut self, metric: Metric, kind: Kind, value: f64) {
-        println!("    {:<9} {}: {value:.3} {}", kind.name(), metric.0, metric.1);
+        println!(
+            "    {:<9} {}: {value:.3} {}",
+            kind.name(),
+            metric.0,
+            metric.1
+        );
         if !self.metrics.contains(&metric) {
             self.metrics.push(metric);
         }
-        self.measured.entry((metric.0, kind.name())).or_default().push(value);
+        self.measured
+            .entry((metric.0, kind.name()))
+            .or_default()
+            .push(value);
     }
 
     fn median(&self, metric: Metric, kind: Kind) -> Option<f64> {
@@ -215,8 +240,10 @@ impl Scoreboard {
     fn rows(&self) -> String {
         let mut rows = String::new();
         for &metric in &self.metrics {
-            let [ours, theirs] = [Kind::Mainstem, Kind::Kafka].map(|kind| self.median(metric, kind));
-            let shown = |value: Option<f64>| value.map_or("-".to_owned(), |value| format!("{value:.2}"));
+            let [ours, theirs] =
+                [Kind::Mainstem, Kind::Kafka].map(|kind| self.median(metric, kind));
+            let shown =
+                |value: Option<f64>| value.map_or("-".to_owned(), |value| format!("{value:.2}"));
             let ratio = ours.zip(theirs).map(|(ours, theirs)| ours / theirs);
             rows += &format!(
                 "| {} | {} | {} | {} | {} |\n",
@@ -233,7 +260,10 @@ impl Scoreboard {
 
 /// Runs `cargo xtask bench` with these arguments.
 pub fn run(arguments: &[String]) -> Result<()> {
-    match arguments.split_first().map(|(first, rest)| (first.as_str(), rest)) {
+    match arguments
+        .split_first()
+        .map(|(first, rest)| (first.as_str(), rest))
+    {
         Some(("acls", rest)) => acls::run(&Options::parse(rest)?),
         Some(("adhoc", rest)) => adhoc::run(rest),
         Some(("all", rest)) => all::run(&all::Options::parse(rest)?),
@@ -292,7 +322,10 @@ fn one_node(options: &Options) -> Result<()> {
             }
         }
     }
-    for load in LOADS.iter().filter(|load| options.wants("load") || options.wants(load.batch)) {
+    for load in LOADS
+        .iter()
+        .filter(|load| options.wants("load") || options.wants(load.batch))
+    {
         for run in 0..options.runs {
             for broker in &brokers {
                 measure_throughput(&tools, broker, load, run, options.gib, &mut board)?;
@@ -313,11 +346,21 @@ fn one_node(options: &Options) -> Result<()> {
 }
 
 fn start(tools: &Tools, kind: Kind, durability: Durability) -> Result<(Broker, f64)> {
-    start_in(tools, kind, &tools.run_folder("bench"), durability.settings(kind))
+    start_in(
+        tools,
+        kind,
+        &tools.run_folder("bench"),
+        durability.settings(kind),
+    )
 }
 
 /// Also returns the milliseconds up to the first acknowledged record.
-fn start_in(tools: &Tools, kind: Kind, folder: &Path, settings: &[(&str, &str)]) -> Result<(Broker, f64)> {
+fn start_in(
+    tools: &Tools,
+    kind: Kind,
+    folder: &Path,
+    settings: &[(&str, &str)],
+) -> Result<(Broker, f64)> {
     let folder = folder.join(kind.name());
     let mut first = Duration::ZERO;
     let broker = Broker::start_watched(tools, kind, &folder, settings, |started, address| {
@@ -334,7 +377,19 @@ fn milliseconds(duration: Duration) -> f64 {
 fn restart(tools: &Tools, broker: &mut Broker, board: &mut Scoreboard) -> Result<()> {
     let count = (KILLED_WITH * (1 << 30) / RECORD).to_string();
     let size = RECORD.to_string();
-    let fill = ["-P", "-t", "fill", "-s", &size, "-c", &count, "-a", "-1", "-X", "linger.ms=5"];
+    let fill = [
+        "-P",
+        "-t",
+        "fill",
+        "-s",
+        &size,
+        "-c",
+        &count,
+        "-a",
+        "-1",
+        "-X",
+        "linger.ms=5",
+    ];
     process::capture(&mut perf(tools, broker, &fill), b"", RUN_TIMEOUT)?.ok()?;
     board.add(LOG, broker.kind, disk_usage(&broker.data())? as f64 / GIB);
     broker.kill()?;
@@ -349,7 +404,11 @@ fn restart(tools: &Tools, broker: &mut Broker, board: &mut Scoreboard) -> Result
 
 fn disk_usage(folder: &Path) -> Result<u64> {
     let said = steps::quiet(Command::new("du").arg("-sb").arg(folder))?;
-    Ok(said.split_whitespace().next().context("du says nothing")?.parse()?)
+    Ok(said
+        .split_whitespace()
+        .next()
+        .context("du says nothing")?
+        .parse()?)
 }
 
 fn perf(tools: &Tools, broker: &Broker, arguments: &[&str]) -> Command {
@@ -382,8 +441,17 @@ fn measure_throughput(
     let topic = format!("batch-{}-{run}", load.bytes);
     let count = (gib * (1 << 30) / RECORD).to_string();
     let [batch, size] = [format!("batch.size={}", load.bytes), RECORD.to_string()];
-    let produce = ["-P", "-t", &topic, "-s", &size, "-c", &count, "-a", "-1", "-X", &batch];
-    let large = ["-X", "linger.ms=5", "-X", "batch.num.messages=100000", "-X", "message.max.bytes=2000000"];
+    let produce = [
+        "-P", "-t", &topic, "-s", &size, "-c", &count, "-a", "-1", "-X", &batch,
+    ];
+    let large = [
+        "-X",
+        "linger.ms=5",
+        "-X",
+        "batch.num.messages=100000",
+        "-X",
+        "message.max.bytes=2000000",
+    ];
     let queue = ["-X", "queue.buffering.max.messages=500000"];
     let arguments = [&produce[..], &large, &queue].concat();
     let (cost, rate) = measured(broker, gib, &mut perf(tools, broker, &arguments))?;
@@ -402,12 +470,18 @@ fn measure_throughput(
 /// rest of a write.
 fn delete_topics(broker: &Broker, topics: &[String]) -> Result<()> {
     let mut delete = process::command(broker::binary());
-    delete.args(["topic", "delete", "--bootstrap-server", &broker.address]).args(topics);
+    delete
+        .args(["topic", "delete", "--bootstrap-server", &broker.address])
+        .args(topics);
     process::capture(&mut delete, b"", RUN_TIMEOUT)?.ok()?;
     let deadline = Instant::now() + RUN_TIMEOUT;
     // It fails where a file goes while it looks.
     while !disk_usage(&broker.data()).is_ok_and(|bytes| bytes <= SMALL) {
-        ensure!(Instant::now() < deadline, "the files of {} stay", topics.join(", "));
+        ensure!(
+            Instant::now() < deadline,
+            "the files of {} stay",
+            topics.join(", ")
+        );
         thread::sleep(Duration::from_millis(100));
     }
     Ok(())
@@ -431,7 +505,11 @@ fn processor_seconds(pid: u32) -> Result<f64> {
 /// The same from the file `stat` of a process or a thread.
 fn processor_seconds_in(stat: &str) -> Result<f64> {
     let after_name = stat.rsplit(") ").next().context("an odd stat")?;
-    let fields = after_name.split(' ').skip(11).take(2).map(str::parse::<f64>);
+    let fields = after_name
+        .split(' ')
+        .skip(11)
+        .take(2)
+        .map(str::parse::<f64>);
     let ticks: f64 = fields.sum::<Result<f64, _>>()?;
     Ok(ticks / 100.0)
 }
@@ -439,7 +517,10 @@ fn processor_seconds_in(stat: &str) -> Result<f64> {
 /// MiB of memory of a process.
 fn resident(pid: u32) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:"))
+        .context("no VmRSS")?;
     let kib: f64 = line.trim().trim_end_matches(" kB").parse()?;
     Ok(kib / 1024.0)
 }
@@ -452,22 +533,42 @@ fn latency(tools: &Tools, broker: &Broker, run: u32) -> Result<[f64; 2]> {
     let logs = tools.logs("bench")?;
     let file: PathBuf = logs.join(format!("latency-{}-{run}.txt", broker.kind.name()));
     let shown = file.display().to_string();
-    let consume = ["-C", "-t", &topic, "-o", "100", "-c", "10000", "-l", "-A", &shown];
+    let consume = [
+        "-C", "-t", &topic, "-o", "100", "-c", "10000", "-l", "-A", &shown,
+    ];
     let mut consumer = process::Process::start(
         "consumer",
         &mut perf(tools, broker, &consume),
         &logs.join(format!("latency-{}-{run}.log", broker.kind.name())),
     )?;
     thread::sleep(Duration::from_secs(1));
-    let produce =
-        ["-P", "-t", &topic, "-s", "100", "-c", "10000", "-r", "1000", "-a", "-1", "-l", "-X", "linger.ms=0"];
+    let produce = [
+        "-P",
+        "-t",
+        &topic,
+        "-s",
+        "100",
+        "-c",
+        "10000",
+        "-r",
+        "1000",
+        "-a",
+        "-1",
+        "-l",
+        "-X",
+        "linger.ms=0",
+    ];
     process::capture(&mut perf(tools, broker, &produce), b"", RUN_TIMEOUT)?.ok()?;
     consumer.wait(Duration::from_secs(30))?;
-    let mut micros: Vec<u64> =
-        fs::read_to_string(&file)?.lines().filter_map(|line| line.parse().ok()).collect();
+    let mut micros: Vec<u64> = fs::read_to_string(&file)?
+        .lines()
+        .filter_map(|line| line.parse().ok())
+        .collect();
     micros.sort_unstable();
     let at = |share: f64| {
-        micros.get((micros.len() as f64 * share) as usize).map_or(f64::NAN, |&micros| micros as f64 / 1e3)
+        micros
+            .get((micros.len() as f64 * share) as usize)
+            .map_or(f64::NAN, |&micros| micros as f64 / 1e3)
     };
     Ok([at(0.50), at(0.99)])
 }

@@ -84,7 +84,11 @@ impl Options {
         };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let mut value = || words.next().with_context(|| format!("`{word}` needs a value"));
+            let mut value = || {
+                words
+                    .next()
+                    .with_context(|| format!("`{word}` needs a value"))
+            };
             match word.as_str() {
                 "--episodes" => options.episodes = value()?.parse()?,
                 "--minutes" => options.minutes = Some(value()?.parse()?),
@@ -94,7 +98,8 @@ impl Options {
                 "--table" => options.table = true,
                 "all" => options.rows = ROWS.iter().map(|row| row.name).collect(),
                 name => {
-                    let row = rows::find(name).with_context(|| format!("no row or option `{name}`"))?;
+                    let row =
+                        rows::find(name).with_context(|| format!("no row or option `{name}`"))?;
                     options.rows.push(row.name);
                 }
             }
@@ -113,7 +118,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
         return Ok(());
     }
     if options.rows.is_empty() {
-        ROWS.iter().for_each(|row| println!("{:<4} {}", row.name, row.about));
+        ROWS.iter()
+            .for_each(|row| println!("{:<4} {}", row.name, row.about));
         return Ok(());
     }
     let tools = provision::provision(NEEDS)?;
@@ -123,10 +129,18 @@ pub fn run(arguments: &[String]) -> Result<()> {
     }
     let (mainstem, commit) = match &options.binary {
         // Nobody knows of which commit it is, unless its name says so.
-        Some(named) => (named.clone(), named.file_name().unwrap_or_default().to_string_lossy().into_owned()),
+        Some(named) => (
+            named.clone(),
+            named
+                .file_name()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned(),
+        ),
         None => {
             broker::build()?;
-            let commit = steps::quiet(Command::new("git").args(["rev-parse", "--short=10", "HEAD"]))?;
+            let commit =
+                steps::quiet(Command::new("git").args(["rev-parse", "--short=10", "HEAD"]))?;
             (broker::binary(), commit.trim().to_owned())
         }
     };
@@ -138,10 +152,17 @@ pub fn run(arguments: &[String]) -> Result<()> {
             println!("skipped: {row} needs --from with the binary of an earlier release");
             continue;
         }
-        let programs = Programs { released, ..programs.clone() };
+        let programs = Programs {
+            released,
+            ..programs.clone()
+        };
         let mut seed = options.seed.unwrap_or_else(clock_seed);
         let mut left = options.episodes;
-        while left > 0 && options.minutes.is_none_or(|minutes| started.elapsed().as_secs() < minutes * 60) {
+        while left > 0
+            && options
+                .minutes
+                .is_none_or(|minutes| started.elapsed().as_secs() < minutes * 60)
+        {
             let mut found = round(&programs, row, left.min(ROUND), seed)?;
             found.commit.clone_from(&commit);
             record(&results, &found)?;
@@ -155,7 +176,10 @@ pub fn run(arguments: &[String]) -> Result<()> {
 }
 
 fn clock_seed() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs()
 }
 
 fn record(results: &Path, found: &Run) -> Result<()> {
@@ -175,7 +199,12 @@ pub(crate) fn about(row: &str) -> &'static str {
 /// Runs one round, and fails if it finds anything.
 pub(crate) fn check(programs: &Programs, row: &str, episodes: u64) -> Result<()> {
     let found = round(programs, row, episodes, clock_seed())?;
-    ensure!(found.faults == 0, "{} faults of {row} with seed {}; see above", found.faults, found.seed);
+    ensure!(
+        found.faults == 0,
+        "{} faults of {row} with seed {}; see above",
+        found.faults,
+        found.seed
+    );
     Ok(())
 }
 
@@ -187,9 +216,19 @@ pub(crate) fn check_silence(tools: &Tools) -> Result<()> {
 /// Runs the suite `stalls`. Its clients are commands of the binary.
 pub(crate) fn check_stalls(_: &Tools) -> Result<()> {
     let tools = tools_folder()?;
-    compile(&tools, "stalled_disk.so", "stalled_disk.c", &["-shared", "-fPIC", "-ldl"])?;
+    compile(
+        &tools,
+        "stalled_disk.so",
+        "stalled_disk.c",
+        &["-shared", "-fPIC", "-ldl"],
+    )?;
     check_suite(
-        &Programs { mainstem: broker::binary(), released: None, load: PathBuf::new(), tools },
+        &Programs {
+            mainstem: broker::binary(),
+            released: None,
+            load: PathBuf::new(),
+            tools,
+        },
         "stalls",
     )
 }
@@ -197,8 +236,15 @@ pub(crate) fn check_stalls(_: &Tools) -> Result<()> {
 /// Runs a suite as a round that prints its progress.
 fn check_suite(programs: &Programs, name: &str) -> Result<()> {
     let run = std::process::id().into();
-    let (status, folder) = (round_command(programs, name, 1, run)?.status()?, folder_of(name, run));
-    ensure!(status.success(), "see above; logs are in {}", folder.display());
+    let (status, folder) = (
+        round_command(programs, name, 1, run)?.status()?,
+        folder_of(name, run),
+    );
+    ensure!(
+        status.success(),
+        "see above; logs are in {}",
+        folder.display()
+    );
     Ok(fs::remove_dir_all(folder)?)
 }
 
@@ -216,26 +262,55 @@ pub(crate) fn prepare(tools: &Tools, mainstem: PathBuf) -> Result<Programs> {
     };
     let folder = tools_folder()?;
     let librdkafka = tools.librdkafka().join("src").display().to_string();
-    let (include, library, path) =
-        (format!("-I{librdkafka}"), format!("-L{librdkafka}"), format!("-Wl,-rpath,{librdkafka}"));
-    compile(&folder, "send", "send.c", &[&include, &library, &path, "-lrdkafka"])?;
+    let (include, library, path) = (
+        format!("-I{librdkafka}"),
+        format!("-L{librdkafka}"),
+        format!("-Wl,-rpath,{librdkafka}"),
+    );
+    compile(
+        &folder,
+        "send",
+        "send.c",
+        &[&include, &library, &path, "-lrdkafka"],
+    )?;
     compile(&folder, "cut_power", "cut_power.c", &[])?;
-    compile(&folder, "slow_disk.so", "slow_disk.c", &["-shared", "-fPIC", "-ldl"])?;
-    Ok(Programs { mainstem, released: None, load, tools: folder })
+    compile(
+        &folder,
+        "slow_disk.so",
+        "slow_disk.c",
+        &["-shared", "-fPIC", "-ldl"],
+    )?;
+    Ok(Programs {
+        mainstem,
+        released: None,
+        load,
+        tools: folder,
+    })
 }
 
 fn compile(folder: &Path, name: &str, source: &str, options: &[&str]) -> Result<()> {
     let source = workspace::root().join("interop/chaos").join(source);
     // Another run may use the one that is there.
     let new = folder.join(format!("{name}.{}", std::process::id()));
-    steps::quiet(Command::new("cc").arg("-O1").arg("-o").arg(&new).arg(source).args(options))?;
+    steps::quiet(
+        Command::new("cc")
+            .arg("-O1")
+            .arg("-o")
+            .arg(&new)
+            .arg(source)
+            .args(options),
+    )?;
     Ok(fs::rename(new, folder.join(name))?)
 }
 
 /// Runs a round in a place of its own, and returns what it found. A round that cannot end is a fault, too.
 fn round(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Run> {
     println!("--- {row}: {episodes} episodes, seed {seed}");
-    let ended = process::capture(&mut round_command(programs, row, episodes, seed)?, b"", ROUND_TIMEOUT);
+    let ended = process::capture(
+        &mut round_command(programs, row, episodes, seed)?,
+        b"",
+        ROUND_TIMEOUT,
+    );
     let (said, problem) = match &ended {
         Ok(outcome) if outcome.status.success() => (outcome.stdout.as_str(), None),
         Ok(outcome) => (outcome.stdout.as_str(), Some(outcome.stderr.clone())),
@@ -245,9 +320,18 @@ fn round(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Run
     shown.for_each(|line| println!("    {line}"));
     if let Some(problem) = problem {
         println!("    FAILED: {}", problem.trim_end().replace('\n', "\n    "));
-        return Ok(Run { row: row.to_owned(), episodes, faults: 1, seed, ..Run::default() });
+        return Ok(Run {
+            row: row.to_owned(),
+            episodes,
+            faults: 1,
+            seed,
+            ..Run::default()
+        });
     }
-    let found = said.lines().find_map(|line| line.strip_prefix(FOUND)).context("the round has no result")?;
+    let found = said
+        .lines()
+        .find_map(|line| line.strip_prefix(FOUND))
+        .context("the round has no result")?;
     let found = Run::parse(found)?;
     if found.faults == 0 && found.longest_ms <= LONG_PAUSE_MS {
         fs::remove_dir_all(folder_of(row, seed))?;
@@ -256,15 +340,24 @@ fn round(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Run
 }
 
 fn round_command(programs: &Programs, row: &str, episodes: u64, seed: u64) -> Result<Command> {
-    let mut words = vec!["chaos-round".to_owned(), row.to_owned(), episodes.to_string(), seed.to_string()];
-    let paths = [&programs.mainstem, &programs.load, &programs.tools].into_iter().chain(&programs.released);
+    let mut words = vec![
+        "chaos-round".to_owned(),
+        row.to_owned(),
+        episodes.to_string(),
+        seed.to_string(),
+    ];
+    let paths = [&programs.mainstem, &programs.load, &programs.tools]
+        .into_iter()
+        .chain(&programs.released);
     words.extend(paths.map(|path| path.display().to_string()));
     isolation::command(&words)
 }
 
 /// Settings, logs and histories of a round.
 fn folder_of(row: &str, seed: u64) -> PathBuf {
-    workspace::target().join("chaos").join(format!("{row}-{seed}"))
+    workspace::target()
+        .join("chaos")
+        .join(format!("{row}-{seed}"))
 }
 
 /// The process of a round, which [`run`] starts.
@@ -286,7 +379,17 @@ pub fn run_round(words: &[String]) -> Result<()> {
     let disks = folder.join("disks");
     fs::create_dir_all(&disks)?;
     // In memory, so that syncs of the tests do not slow the machine's disk down, and nothing stays.
-    isolation::run("mount", &["-t", "tmpfs", "-o", DISKS, "tmpfs", &disks.to_string_lossy()])?;
+    isolation::run(
+        "mount",
+        &[
+            "-t",
+            "tmpfs",
+            "-o",
+            DISKS,
+            "tmpfs",
+            &disks.to_string_lossy(),
+        ],
+    )?;
     let row = match row.as_str() {
         "silence" => return silence::run(&programs, &folder),
         "stalls" => return stalls::run(&programs, &folder),
@@ -313,13 +416,27 @@ fn run_episode(row: &Row, cluster: &mut Cluster, random: &mut Random) -> Result<
     Ok(healed)
 }
 
-fn episodes_of(row: &Row, programs: &Programs, (episodes, seed): (u64, u64), folder: &Path) -> Result<Run> {
+fn episodes_of(
+    row: &Row,
+    programs: &Programs,
+    (episodes, seed): (u64, u64),
+    folder: &Path,
+) -> Result<Run> {
     let mut random = Random::new(seed);
     let chosen = Layout::choose(&mut random, row.min_controllers);
     // Earlier releases were tested in this layout only.
-    let layout = if programs.released.is_some() { Layout::COMBINED } else { chosen };
+    let layout = if programs.released.is_some() {
+        Layout::COMBINED
+    } else {
+        chosen
+    };
     println!("{layout}");
-    let setup = Setup { layout, preload: row.preload, disk_size: "400M", settings: SHORT_TIMEOUTS };
+    let setup = Setup {
+        layout,
+        preload: row.preload,
+        disk_size: "400M",
+        settings: SHORT_TIMEOUTS,
+    };
     let mut cluster = Cluster::start(programs, setup, folder)?;
     let load = Load::start(&cluster, row.topics)?;
     let mut slowest = Duration::ZERO;
@@ -332,8 +449,10 @@ fn episodes_of(row: &Row, programs: &Programs, (episodes, seed): (u64, u64), fol
                 return Err(error.context(format!("episode {episode}")));
             }
         };
-        cluster
-            .note(format_args!("episode {episode} is over; it took {} to heal", steps::seconds(healed)))?;
+        cluster.note(format_args!(
+            "episode {episode} is over; it took {} to heal",
+            steps::seconds(healed)
+        ))?;
         slowest = slowest.max(healed);
     }
     sleep(Duration::from_secs(1));
@@ -350,10 +469,17 @@ fn episodes_of(row: &Row, programs: &Programs, (episodes, seed): (u64, u64), fol
     if verdict.longest_ms > LONG_PAUSE_MS {
         let (partition, since) = verdict.longest;
         let since = cluster::time_of_day(Duration::from_millis(since));
-        println!("partition {partition} paused from {since} on; logs are in {}", folder.display());
+        println!(
+            "partition {partition} paused from {since} on; logs are in {}",
+            folder.display()
+        );
     }
     if verdict.violations > 0 {
-        println!("{}\nlogs and data are in {}", verdict.summary, folder.display());
+        println!(
+            "{}\nlogs and data are in {}",
+            verdict.summary,
+            folder.display()
+        );
         cluster.keep_data()?;
     }
     Ok(Run {

@@ -51,7 +51,11 @@ impl Target {
 
     /// Returns the file name of the binary.
     pub fn binary_name(self) -> &'static str {
-        if self == Self::Windows { "mainstem.exe" } else { "mainstem" }
+        if self == Self::Windows {
+            "mainstem.exe"
+        } else {
+            "mainstem"
+        }
     }
 }
 
@@ -59,26 +63,40 @@ impl Target {
 pub fn provision(target: Target) -> Result<()> {
     provision_rust()?;
     match target {
-        Target::Windows => {
-            debian_packages(&[("/usr/bin/x86_64-w64-mingw32-gcc", "gcc-mingw-w64-x86-64-win32")])
-                .context("MinGW is missing; it comes from Debian, and needs root to install")
-        }
-        _ => python_packages(&tool("zig"), &ZIG).context("Zig is missing; it comes from PyPI, through pip"),
+        Target::Windows => debian_packages(&[(
+            "/usr/bin/x86_64-w64-mingw32-gcc",
+            "gcc-mingw-w64-x86-64-win32",
+        )])
+        .context("MinGW is missing; it comes from Debian, and needs root to install"),
+        _ => python_packages(&tool("zig"), &ZIG)
+            .context("Zig is missing; it comes from PyPI, through pip"),
     }
 }
 
 /// Compiles `mainstem` with a profile of `Cargo.toml`, and returns its path.
 pub fn build(target: Target, profile: &str) -> Result<PathBuf> {
     provision(target)?;
-    let mut cargo =
-        cargo(if target == Target::Windows { "build" } else { "zigbuild" }, &["--package", "mainstem"])?;
+    let mut cargo = cargo(
+        if target == Target::Windows {
+            "build"
+        } else {
+            "zigbuild"
+        },
+        &["--package", "mainstem"],
+    )?;
     cargo.args(["--target", target.triple(), "--profile", profile]);
     if target == Target::MacOs {
         let stubs = tool("frameworks");
         frameworks::write_stubs(&stubs)?;
-        cargo.env("CARGO_ENCODED_RUSTFLAGS", format!("-Lframework={}", stubs.display()));
+        cargo.env(
+            "CARGO_ENCODED_RUSTFLAGS",
+            format!("-Lframework={}", stubs.display()),
+        );
         let headers = workspace::root().join("interop/systems");
-        cargo.env(format!("CFLAGS_{}", target.triple()), format!("-I{}", headers.display()));
+        cargo.env(
+            format!("CFLAGS_{}", target.triple()),
+            format!("-I{}", headers.display()),
+        );
     } else {
         cargo.arg(BUILD_STD);
     }
@@ -88,7 +106,10 @@ pub fn build(target: Target, profile: &str) -> Result<PathBuf> {
     }
     steps::run(&mut cargo).with_context(|| format!("cannot build for {}", target.triple()))?;
     let folder = if profile == "dev" { "debug" } else { profile };
-    Ok(output().join(target.triple()).join(folder).join(target.binary_name()))
+    Ok(output()
+        .join(target.triple())
+        .join(folder)
+        .join(target.binary_name()))
 }
 
 /// Type-checks the product for macOS, and for Windows with Microsoft's tool chain, which most users there have.
@@ -116,27 +137,47 @@ pub(crate) fn windows_tests(selection: &[&str]) -> Result<Command> {
 /// Returns the text of `bin\windows\TOOL.bat`, which runs `bin\mainstem.exe` as one of Kafka's tools.
 pub fn batch_file(tool: &str) -> String {
     let template = include_str!("../../../crates/support/host/src/alias.bat").trim_end();
-    template.replace("{program}", r"%~dp0..\mainstem.exe").replace("{name}", tool) + "\r\n"
+    template
+        .replace("{program}", r"%~dp0..\mainstem.exe")
+        .replace("{name}", tool)
+        + "\r\n"
 }
 
 fn provision_rust() -> Result<()> {
-    let (folder, packages) = (tool("rust"), RUST.map(|name| format!("{name}={RUST_VERSION}")));
+    let (folder, packages) = (
+        tool("rust"),
+        RUST.map(|name| format!("{name}={RUST_VERSION}")),
+    );
     let installed = piece(&folder, &packages.join(" "), || {
         fs::remove_dir_all(&folder)?;
         let mut create = Command::new("micromamba");
         // The dependencies are a C compiler, which this machine has.
-        create.args(["create", "--yes", "--quiet", "--no-deps", "--channel", "conda-forge", "--prefix"]);
+        create.args([
+            "create",
+            "--yes",
+            "--quiet",
+            "--no-deps",
+            "--channel",
+            "conda-forge",
+            "--prefix",
+        ]);
         steps::quiet(create.arg(&folder).args(&packages)).map(drop)
     });
-    installed.context("Rust for other systems is missing; it comes from conda-forge, through micromamba")
+    installed
+        .context("Rust for other systems is missing; it comes from conda-forge, through micromamba")
 }
 
 /// Returns a command of the installed cargo for a selection of packages.
 fn cargo(subcommand: &str, selection: &[&str]) -> Result<Command> {
     let path = env::var_os("PATH").unwrap_or_default();
-    let path = [tool("rust/bin"), tool("zig/bin")].into_iter().chain(env::split_paths(&path));
+    let path = [tool("rust/bin"), tool("zig/bin")]
+        .into_iter()
+        .chain(env::split_paths(&path));
     let mut cargo = Command::new(tool("rust/bin/cargo"));
-    cargo.args([subcommand, "--quiet", "--locked"]).args(selection).current_dir(workspace::root());
+    cargo
+        .args([subcommand, "--quiet", "--locked"])
+        .args(selection)
+        .current_dir(workspace::root());
     cargo
         .env("PATH", env::join_paths(path)?)
         .env("PYTHONPATH", tool("zig"))

@@ -39,19 +39,26 @@ pub fn run(arguments: &[String]) -> Result<()> {
     let host = Platform::host()?;
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => pack_all_targets(&output)?,
-        ["--target", "host"] => pack_all_formats(&workspace::build_binary(PROFILE)?, host, &output)?,
+        ["--target", "host"] => {
+            pack_all_formats(&workspace::build_binary(PROFILE)?, host, &output)?
+        }
         ["--target", triple] => {
-            let target = cross::Target::ALL.into_iter().find(|target| target.triple() == triple);
+            let target = cross::Target::ALL
+                .into_iter()
+                .find(|target| target.triple() == triple);
             let known = cross::Target::ALL.map(cross::Target::triple).join(", ");
-            let target =
-                target.with_context(|| format!("cannot compile for `{triple}`; use host, {known}"))?;
+            let target = target
+                .with_context(|| format!("cannot compile for `{triple}`; use host, {known}"))?;
             pack_all_formats(&build(target, PROFILE)?, Platform::named(triple)?, &output)?;
         }
         ["--binary", path] => pack_all_formats(Path::new(path), host, &output)?,
         ["--binary", path, "--target", triple] | ["--target", triple, "--binary", path] => {
             pack_all_formats(Path::new(path), Platform::named(triple)?, &output)?;
         }
-        _ => bail!("only `--target TARGET` and `--binary PATH` may follow, not `{}`", arguments.join(" ")),
+        _ => bail!(
+            "only `--target TARGET` and `--binary PATH` may follow, not `{}`",
+            arguments.join(" ")
+        ),
     }
     Ok(())
 }
@@ -93,7 +100,11 @@ fn pack_all_targets(output: &Path) -> Result<()> {
         println!(
             "dist: the binary for this machine is not static, so it needs a C library as new as this one"
         );
-        pack_all_formats(&workspace::build_binary(PROFILE)?, Platform::host()?, output)?;
+        pack_all_formats(
+            &workspace::build_binary(PROFILE)?,
+            Platform::host()?,
+            output,
+        )?;
     }
     result
 }
@@ -126,7 +137,11 @@ pub(crate) fn write_checksums(output: &Path) -> Result<PathBuf> {
     names.sort();
     let line = |name: &String| Ok(format!("{}  {name}\n", files::sha256(&output.join(name))?));
     let file = output.join("SHA256SUMS");
-    write(&file, names.iter().map(line).collect::<Result<String>>()?, TEXT)?;
+    write(
+        &file,
+        names.iter().map(line).collect::<Result<String>>()?,
+        TEXT,
+    )?;
     Ok(file)
 }
 
@@ -146,15 +161,21 @@ impl Format {
             Self::Archive if platform.system() != System::Windows => return None,
             Self::Archive => ("the archive", &[("/usr/bin/zip", "zip")]),
             Self::Wheel => ("the wheel", &[("/usr/bin/zip", "zip")]),
-            Self::Debian => ("the Debian package", &[("/usr/bin/dpkg-shlibdeps", "dpkg-dev")]),
+            Self::Debian => (
+                "the Debian package",
+                &[("/usr/bin/dpkg-shlibdeps", "dpkg-dev")],
+            ),
             Self::Image if !platform.runs_here() => {
                 return Some("the image needs a machine with that processor".to_owned());
             }
             Self::Image => ("the image", IMAGE_PACKAGES),
         };
-        let missing = packages.iter().filter(|(file, _)| !Path::new(file).exists());
+        let missing = packages
+            .iter()
+            .filter(|(file, _)| !Path::new(file).exists());
         let missing: Vec<&str> = missing.map(|(_, package)| *package).collect();
-        (!missing.is_empty()).then(|| format!("{what} needs Debian's packages {}", missing.join(" ")))
+        (!missing.is_empty())
+            .then(|| format!("{what} needs Debian's packages {}", missing.join(" ")))
     }
 }
 
@@ -178,7 +199,10 @@ impl<'a> Contents<'a> {
         Ok(Self {
             binary,
             platform,
-            licences: [("LICENSE", own), ("THIRD-PARTY-LICENSES", licences::notices(platform)?)],
+            licences: [
+                ("LICENSE", own),
+                ("THIRD-PARTY-LICENSES", licences::notices(platform)?),
+            ],
         })
     }
 
@@ -201,15 +225,32 @@ impl<'a> Contents<'a> {
 
     /// Writes what an archive and a Debian package share into `folder`, which becomes `prefix` on the user's machine.
     fn install(&self, folder: &Path, prefix: &str) -> Result<()> {
-        write(&folder.join("bin").join(self.platform.binary_name()), fs::read(self.binary)?, PROGRAM)?;
+        write(
+            &folder.join("bin").join(self.platform.binary_name()),
+            fs::read(self.binary)?,
+            PROGRAM,
+        )?;
         for name in ["grafana-dashboard.json", "prometheus-rules.yml"] {
-            write(&folder.join("share/mainstem").join(name), packaging(name)?, TEXT)?;
+            write(
+                &folder.join("share/mainstem").join(name),
+                packaging(name)?,
+                TEXT,
+            )?;
         }
         self.write_licences(&folder.join("share/doc/mainstem"))?;
         if self.platform.system() == System::Linux {
-            let unit = packaging("mainstem.service")?.replace("/usr/local/bin/", &format!("{prefix}/bin/"));
-            write(&folder.join("lib/systemd/system/mainstem.service"), unit, TEXT)?;
-            write(&folder.join("share/mainstem/server.properties"), packaging("server.properties")?, TEXT)?;
+            let unit = packaging("mainstem.service")?
+                .replace("/usr/local/bin/", &format!("{prefix}/bin/"));
+            write(
+                &folder.join("lib/systemd/system/mainstem.service"),
+                unit,
+                TEXT,
+            )?;
+            write(
+                &folder.join("share/mainstem/server.properties"),
+                packaging("server.properties")?,
+                TEXT,
+            )?;
         }
         // The binary itself prints them.
         if self.platform.runs_here() {
@@ -222,6 +263,8 @@ impl<'a> Contents<'a> {
     }
 
     fn write_licences(&self, folder: &Path) -> Result<()> {
-        self.licences.iter().try_for_each(|(name, text)| write(&folder.join(name), text, TEXT))
+        self.licences
+            .iter()
+            .try_for_each(|(name, text)| write(&folder.join(name), text, TEXT))
     }
 }

@@ -102,7 +102,9 @@ impl Options {
                 ("--list", _) => options.list = true,
                 ("--provision", _) => options.provision = true,
                 ("--broker" | "--only", _) => {
-                    let Some(value) = words.next() else { bail!("`{word}` needs a value") };
+                    let Some(value) = words.next() else {
+                        bail!("`{word}` needs a value")
+                    };
                     if word == "--broker" {
                         options.kind = Kind::parse(value)?;
                     } else {
@@ -111,7 +113,10 @@ impl Options {
                 }
                 (_, true) => bail!("no option `{word}`"),
                 (name, false) => {
-                    ensure!(SUITES.iter().any(|suite| suite.name == name), "no suite `{name}`; see --list");
+                    ensure!(
+                        SUITES.iter().any(|suite| suite.name == name),
+                        "no suite `{name}`; see --list"
+                    );
                     options.names.push(name.to_owned());
                 }
             }
@@ -122,9 +127,15 @@ impl Options {
     /// The suites that were named, or else all with `--all`, or else the fixed set.
     fn suites(&self) -> Vec<&'static Suite> {
         if !self.names.is_empty() {
-            return SUITES.iter().filter(|suite| self.names.iter().any(|name| name == suite.name)).collect();
+            return SUITES
+                .iter()
+                .filter(|suite| self.names.iter().any(|name| name == suite.name))
+                .collect();
         }
-        SUITES.iter().filter(|suite| suite.always || self.all || self.against_kafka).collect()
+        SUITES
+            .iter()
+            .filter(|suite| suite.always || self.all || self.against_kafka)
+            .collect()
     }
 }
 
@@ -143,7 +154,11 @@ pub fn run(arguments: &[String]) -> Result<()> {
         return Ok(());
     }
     let suites = options.suites();
-    let mut needs: Vec<Need> = suites.iter().flat_map(|suite| suite.needs).copied().collect();
+    let mut needs: Vec<Need> = suites
+        .iter()
+        .flat_map(|suite| suite.needs)
+        .copied()
+        .collect();
     if options.kind == Kind::Kafka || options.against_kafka {
         needs.push(Need::Kafka);
     }
@@ -156,21 +171,34 @@ pub fn run(arguments: &[String]) -> Result<()> {
         broker::archive_classes(&tools)?;
     }
     if options.names.is_empty() && suites.len() < SUITES.len() {
-        let others: Vec<&str> = SUITES.iter().filter(|suite| !suite.always).map(|suite| suite.name).collect();
+        let others: Vec<&str> = SUITES
+            .iter()
+            .filter(|suite| !suite.always)
+            .map(|suite| suite.name)
+            .collect();
         println!("--- only `--all` runs these suites: {}", others.join(", "));
     }
 
     let (waiting, busy): (Vec<_>, Vec<_>) = suites.into_iter().partition(|suite| suite.waits);
     let queue: Mutex<VecDeque<&Suite>> = Mutex::new(waiting.into_iter().chain(busy).collect());
     let run_suite = |suite: &Suite| {
-        println!("=== {}: {} ({})", suite.name, suite.about, options.kind.name());
+        println!(
+            "=== {}: {} ({})",
+            suite.name,
+            suite.about,
+            options.kind.name()
+        );
         let started = Instant::now();
         let mut session = Session::new(&tools, suite.name, options.kind, options.only.as_deref());
         session.against_kafka = options.against_kafka;
         if let Err(error) = (suite.run)(&mut session) {
             session.fail("suite", &error);
         }
-        SuiteResult { session, elapsed: started.elapsed(), allowed_minutes: suite.minutes }
+        SuiteResult {
+            session,
+            elapsed: started.elapsed(),
+            allowed_minutes: suite.minutes,
+        }
     };
     let ran: Vec<SuiteResult<'_>> = thread::scope(|scope| {
         let worker = |next: fn(&mut VecDeque<&'static Suite>) -> Option<&'static Suite>| {
@@ -179,7 +207,10 @@ pub fn run(arguments: &[String]) -> Result<()> {
             scope.spawn(move || std::iter::from_fn(|| take().map(run_suite)).collect::<Vec<_>>())
         };
         let workers = [worker(VecDeque::pop_front), worker(VecDeque::pop_back)];
-        workers.into_iter().flat_map(|worker| worker.join().expect("a suite does not panic")).collect()
+        workers
+            .into_iter()
+            .flat_map(|worker| worker.join().expect("a suite does not panic"))
+            .collect()
     });
     report(&ran, &tools)
 }
@@ -191,8 +222,20 @@ pub fn shared_tests() -> Result<()> {
     let mut session = Session::new(&tools, "shared", Kind::Mainstem, None);
     let obstacle = (!shared.is_dir()).then(|| format!("there is no folder {}", shared.display()));
     let timeout = 5 * Duration::from_secs(60) * MINUTES;
-    built::check_tests_of(&mut session, "cargo xtask shared-tests", obstacle.as_deref(), timeout)?;
-    report(&[SuiteResult { session, elapsed: started.elapsed(), allowed_minutes: MINUTES }], &tools)
+    built::check_tests_of(
+        &mut session,
+        "cargo xtask shared-tests",
+        obstacle.as_deref(),
+        timeout,
+    )?;
+    report(
+        &[SuiteResult {
+            session,
+            elapsed: started.elapsed(),
+            allowed_minutes: MINUTES,
+        }],
+        &tools,
+    )
 }
 
 struct SuiteResult<'a> {
@@ -204,17 +247,35 @@ struct SuiteResult<'a> {
 /// Prints a table and the totals. `.ci/run` reads the last two lines.
 fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
     println!("\nsuite        passed failed skipped second tries  minutes  allowed");
-    for SuiteResult { session, elapsed, allowed_minutes } in results {
-        let Session { suite, passed, skipped, second_tries, .. } = session;
+    for SuiteResult {
+        session,
+        elapsed,
+        allowed_minutes,
+    } in results
+    {
+        let Session {
+            suite,
+            passed,
+            skipped,
+            second_tries,
+            ..
+        } = session;
         let (failed, minutes) = (session.failed.len(), elapsed.as_secs_f64() / 60.0);
-        let note = if minutes > f64::from(*allowed_minutes) { "  too long" } else { "" };
+        let note = if minutes > f64::from(*allowed_minutes) {
+            "  too long"
+        } else {
+            ""
+        };
         println!(
             "{suite:<12} {passed:>6} {failed:>6} {skipped:>7} {second_tries:>12} {minutes:>8.1} {allowed_minutes:>8}{note}"
         );
     }
     let (mut passed, mut failed, mut skipped, mut ignored) = (0, 0, 0, 0);
     for SuiteResult { session, .. } in results {
-        session.failed.iter().for_each(|failure| println!("FAILED {}: {failure}", session.suite));
+        session
+            .failed
+            .iter()
+            .for_each(|failure| println!("FAILED {}: {failure}", session.suite));
         passed += session.passed;
         failed += session.failed.len();
         skipped += session.skipped;
@@ -222,6 +283,10 @@ fn report(results: &[SuiteResult<'_>], tools: &Tools) -> Result<()> {
     }
     println!("{ignored} of these checks are tests that cargo ignores");
     println!("{passed} passed, {failed} failed, {skipped} skipped");
-    ensure!(failed == 0, "checks failed; logs are in {}", tools.logs("")?.display());
+    ensure!(
+        failed == 0,
+        "checks failed; logs are in {}",
+        tools.logs("")?.display()
+    );
     Ok(())
 }

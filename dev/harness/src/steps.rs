@@ -42,7 +42,10 @@ pub fn all(steps: &[Step<'_>]) -> Result<()> {
 /// A command whose output goes to ours.
 pub fn run(command: &mut Command) -> Result<()> {
     let shown = format!("{command:?}");
-    let status = command.stdin(Stdio::null()).status().with_context(|| format!("cannot start {shown}"))?;
+    let status = command
+        .stdin(Stdio::null())
+        .status()
+        .with_context(|| format!("cannot start {shown}"))?;
     if !status.success() {
         bail!("{shown}: {status}");
     }
@@ -52,11 +55,18 @@ pub fn run(command: &mut Command) -> Result<()> {
 /// A command whose output matters only if it fails.
 pub fn quiet(command: &mut Command) -> Result<String> {
     let shown = format!("{command:?}");
-    let output = command.stdin(Stdio::null()).output().with_context(|| format!("cannot start {shown}"))?;
+    let output = command
+        .stdin(Stdio::null())
+        .output()
+        .with_context(|| format!("cannot start {shown}"))?;
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        bail!("{shown}: {}\n{}", output.status, tail(&format!("{stdout}{stderr}"), 30));
+        bail!(
+            "{shown}: {}\n{}",
+            output.status,
+            tail(&format!("{stdout}{stderr}"), 30)
+        );
     }
     Ok(stdout)
 }

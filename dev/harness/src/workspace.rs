@@ -10,7 +10,10 @@ use std::{
 /// Returns the folder that holds the workspace's `Cargo.toml`.
 pub fn root() -> &'static Path {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
-    manifest.ancestors().nth(2).expect("a crate lives two folders below the root")
+    manifest
+        .ancestors()
+        .nth(2)
+        .expect("a crate lives two folders below the root")
 }
 
 /// Returns cargo as whoever runs us would start it. `cargo xtask` names the one that it is; otherwise it is on the path, where
@@ -26,12 +29,21 @@ pub fn target() -> PathBuf {
 
 /// Returns the folder with test data that is not part of the project: `$MAINSTEM_SHARED`, or `shared` beside the checkout.
 pub(crate) fn shared() -> PathBuf {
-    std::env::var_os("MAINSTEM_SHARED").map_or_else(|| root().join("../shared"), |named| root().join(named))
+    std::env::var_os("MAINSTEM_SHARED")
+        .map_or_else(|| root().join("../shared"), |named| root().join(named))
 }
 
 /// Compiles `mainstem` with a profile of `Cargo.toml`, and returns its path.
 pub(crate) fn build_binary(profile: &str) -> Result<PathBuf> {
-    let build = ["build", "--quiet", "--locked", "--package", "mainstem", "--profile", profile];
+    let build = [
+        "build",
+        "--quiet",
+        "--locked",
+        "--package",
+        "mainstem",
+        "--profile",
+        profile,
+    ];
     steps::run(cargo().args(build).current_dir(root()))?;
     Ok(target().join(profile).join("mainstem"))
 }

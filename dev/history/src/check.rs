@@ -16,15 +16,22 @@ pub fn check(history: &History) -> Vec<Violation> {
     for log in &history.logs {
         logs.entry(log.partition).or_default().push(log);
     }
-    for partition in index.partitions.keys().filter(|partition| !logs.contains_key(partition)) {
-        found.add(Violation::NotScanned { partition: *partition });
+    for partition in index
+        .partitions
+        .keys()
+        .filter(|partition| !logs.contains_key(partition))
+    {
+        found.add(Violation::NotScanned {
+            partition: *partition,
+        });
     }
     let unused = Partition::default();
     for (number, replicas) in logs {
         let partition = index.partitions.get(&number).unwrap_or(&unused);
         let mut checked: Vec<&ReplicaLog> = Vec::new();
         for log in replicas {
-            let difference = |other: &&ReplicaLog| first_difference(other, log, partition.deleted_before);
+            let difference =
+                |other: &&ReplicaLog| first_difference(other, log, partition.deleted_before);
             let differences: Vec<_> = checked.iter().map(difference).collect();
             // A copy of a log that has been checked has the same faults.
             if differences.iter().any(Option::is_none) {
@@ -32,7 +39,11 @@ pub fn check(history: &History) -> Vec<Violation> {
             }
             if let (Some(Some(offset)), Some(first)) = (differences.first(), checked.first()) {
                 let replicas = [first.replica, log.replica];
-                found.add(Violation::Diverged { partition: number, offset: *offset, replicas });
+                found.add(Violation::Diverged {
+                    partition: number,
+                    offset: *offset,
+                    replicas,
+                });
             }
             contents(log, partition, &index.sent, &mut found);
             checked.push(log);
@@ -71,10 +82,17 @@ struct Partition {
 
 impl EventIndex {
     fn new(events: &[Event]) -> Self {
-        let mut index = Self { sent: HashMap::new(), partitions: BTreeMap::new() };
+        let mut index = Self {
+            sent: HashMap::new(),
+            partitions: BTreeMap::new(),
+        };
         for event in events {
             match *event {
-                Event::Sent { record, partition, outcome } => {
+                Event::Sent {
+                    record,
+                    partition,
+                    outcome,
+                } => {
                     let before = index.sent.insert(record, (partition, outcome));
                     assert!(
                         before.is_none(),
@@ -85,8 +103,17 @@ impl EventIndex {
                         partition.acknowledged.push((record, offset));
                     }
                 }
-                Event::Read { partition, offset, record } => {
-                    index.partitions.entry(partition).or_default().read.push((offset, record));
+                Event::Read {
+                    partition,
+                    offset,
+                    record,
+                } => {
+                    index
+                        .partitions
+                        .entry(partition)
+                        .or_default()
+                        .read
+                        .push((offset, record));
                 }
                 Event::Deleted { partition, before } => {
                     let partition = index.partitions.entry(partition).or_default();
@@ -124,38 +151,71 @@ fn contents(
     let mut offsets: HashMap<i64, Option<Record>> = HashMap::with_capacity(log.entries.len());
     let mut latest: HashMap<u32, u64> = HashMap::new();
     // A log may begin anywhere in what may be deleted.
-    let mut expected = log.entries.first().map_or(0, |(first, _)| (*first).min(partition.deleted_before));
+    let mut expected = log
+        .entries
+        .first()
+        .map_or(0, |(first, _)| (*first).min(partition.deleted_before));
     for &(offset, record) in &log.entries {
         if offset != expected {
-            found.add(Violation::Gap { partition: number, expected, found: offset });
+            found.add(Violation::Gap {
+                partition: number,
+                expected,
+                found: offset,
+            });
         }
         expected = offset + 1;
         offsets.insert(offset, record);
         let Some(record) = record else { continue };
         if let Some(&first) = records.get(&record) {
-            found.add(Violation::Repeated { record, partition: number, first, again: offset });
+            found.add(Violation::Repeated {
+                record,
+                partition: number,
+                first,
+                again: offset,
+            });
             continue;
         }
         records.insert(record, offset);
         if !matches!(sent.get(&record), Some((to, outcome)) if *to == number && *outcome != Outcome::Refused)
         {
-            found.add(Violation::Phantom { record, partition: number, offset });
+            found.add(Violation::Phantom {
+                record,
+                partition: number,
+                offset,
+            });
         }
         let latest = latest.entry(record.producer).or_insert(record.number);
         if record.number < *latest {
-            found.add(Violation::Reordered { partition: number, record, offset, behind: *latest });
+            found.add(Violation::Reordered {
+                partition: number,
+                record,
+                offset,
+                behind: *latest,
+            });
         }
         *latest = record.number.max(*latest);
     }
 
     let kept = |offset: &i64| *offset >= partition.deleted_before;
     // Nobody knows whether a record without an offset may be deleted, unless nothing may.
-    let wanted = partition.acknowledged.iter().filter(|(_, offset)| kept(&offset.unwrap_or(0)));
+    let wanted = partition
+        .acknowledged
+        .iter()
+        .filter(|(_, offset)| kept(&offset.unwrap_or(0)));
     for &(record, offset) in wanted {
         match (records.get(&record), offset) {
-            (None, _) => found.add(Violation::Lost { record, partition: number, offset }),
+            (None, _) => found.add(Violation::Lost {
+                record,
+                partition: number,
+                offset,
+            }),
             (Some(&at), Some(acknowledged)) if at != acknowledged => {
-                found.add(Violation::Moved { record, partition: number, acknowledged, found: at });
+                found.add(Violation::Moved {
+                    record,
+                    partition: number,
+                    acknowledged,
+                    found: at,
+                });
             }
             (Some(_), _) => {}
         }
@@ -163,7 +223,12 @@ fn contents(
     for &(offset, read) in partition.read.iter().filter(|(offset, _)| kept(offset)) {
         let now = offsets.get(&offset).copied().flatten();
         if now != Some(read) {
-            found.add(Violation::Changed { partition: number, offset, read, now });
+            found.add(Violation::Changed {
+                partition: number,
+                offset,
+                read,
+                now,
+            });
         }
     }
 }
@@ -173,18 +238,39 @@ fn group_offsets(events: &[Event], found: &mut Findings) {
     let mut lowest: HashMap<(u32, u32), i64> = HashMap::new();
     for event in events {
         match *event {
-            Event::OffsetCommitted { group, partition, offset, acknowledged: true } => {
+            Event::OffsetCommitted {
+                group,
+                partition,
+                offset,
+                acknowledged: true,
+            } => {
                 lowest.insert((group, partition), offset);
             }
-            Event::OffsetCommitted { group, partition, offset, acknowledged: false } => {
-                lowest.entry((group, partition)).and_modify(|lowest| *lowest = offset.min(*lowest));
+            Event::OffsetCommitted {
+                group,
+                partition,
+                offset,
+                acknowledged: false,
+            } => {
+                lowest
+                    .entry((group, partition))
+                    .and_modify(|lowest| *lowest = offset.min(*lowest));
             }
-            Event::OffsetFetched { group, partition, offset: fetched } => {
+            Event::OffsetFetched {
+                group,
+                partition,
+                offset: fetched,
+            } => {
                 let committed = lowest.get(&(group, partition)).copied();
                 if let Some(committed) =
                     committed.filter(|committed| fetched.is_none_or(|at| at < *committed))
                 {
-                    found.add(Violation::WentBack { group, partition, committed, fetched });
+                    found.add(Violation::WentBack {
+                        group,
+                        partition,
+                        committed,
+                        fetched,
+                    });
                 }
                 if let Some(fetched) = fetched {
                     lowest.insert((group, partition), fetched);

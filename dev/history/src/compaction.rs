@@ -17,7 +17,10 @@ pub fn wrong_keys(writes: &[Write], log: &[(u8, Option<u64>)]) -> Vec<u8> {
     let is_right = |key: &u8| {
         let value = found.get(key).copied().flatten();
         let own = || writes.iter().filter(|write| write.key == *key);
-        own().rfind(|write| write.is_acknowledged).and_then(|write| write.value) == value
+        own()
+            .rfind(|write| write.is_acknowledged)
+            .and_then(|write| write.value)
+            == value
             || own().any(|write| !write.is_acknowledged && write.value == value)
     };
     (0..=u8::MAX).filter(|key| !is_right(key)).collect()
@@ -36,7 +39,11 @@ mod tests {
             (2, None, true),
             (3, Some(4), false),
         ]
-        .map(|(key, value, is_acknowledged)| Write { key, value, is_acknowledged });
+        .map(|(key, value, is_acknowledged)| Write {
+            key,
+            value,
+            is_acknowledged,
+        });
         assert!(wrong_keys(&writes, &[(1, Some(1)), (1, Some(2)), (3, Some(4))]).is_empty());
         assert_eq!(wrong_keys(&writes, &[(1, Some(1)), (2, Some(3))]), [1, 2]);
         assert_eq!(wrong_keys(&writes, &[]), [1]);

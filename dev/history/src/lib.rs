@@ -62,15 +62,32 @@ pub struct Record {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A producer sent a record, and will hear no more about it than `outcome`.
-    Sent { record: Record, partition: u32, outcome: Outcome },
+    Sent {
+        record: Record,
+        partition: u32,
+        outcome: Outcome,
+    },
     /// A consumer got this record.
-    Read { partition: u32, offset: i64, record: Record },
+    Read {
+        partition: u32,
+        offset: i64,
+        record: Record,
+    },
     /// A group of consumers saved how far it has read. `acknowledged` is `false` if it does not know whether that worked.
     ///
     /// Commits and fetches of one group and partition come from one client, one after the other.
-    OffsetCommitted { group: u32, partition: u32, offset: i64, acknowledged: bool },
+    OffsetCommitted {
+        group: u32,
+        partition: u32,
+        offset: i64,
+        acknowledged: bool,
+    },
     /// A group of consumers asked how far it has read. `None` means that the cluster knows nothing about the group.
-    OffsetFetched { group: u32, partition: u32, offset: Option<i64> },
+    OffsetFetched {
+        group: u32,
+        partition: u32,
+        offset: Option<i64>,
+    },
     /// Records below `before` may be gone: somebody deleted them, or they were too old.
     Deleted { partition: u32, before: i64 },
 }

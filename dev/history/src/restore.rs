@@ -24,10 +24,18 @@ impl Moment {
     }
 
     /// Takes back what was promised since.
-    pub fn go_back(self, history: &mut History, transactions: &mut TransactionHistory, writes: &mut [Write]) {
+    pub fn go_back(
+        self,
+        history: &mut History,
+        transactions: &mut TransactionHistory,
+        writes: &mut [Write],
+    ) {
         for mut event in history.events.split_off(self.events) {
             match &mut event {
-                Event::Sent { outcome: outcome @ Outcome::Acknowledged { .. }, .. } => {
+                Event::Sent {
+                    outcome: outcome @ Outcome::Acknowledged { .. },
+                    ..
+                } => {
                     *outcome = Outcome::Unknown;
                 }
                 Event::OffsetCommitted { acknowledged, .. } => *acknowledged = false,
@@ -42,6 +50,8 @@ impl Moment {
         {
             transaction.end = End::Unknown;
         }
-        writes[self.writes..].iter_mut().for_each(|write| write.is_acknowledged = false);
+        writes[self.writes..]
+            .iter_mut()
+            .for_each(|write| write.is_acknowledged = false);
     }
 }

@@ -12,7 +12,11 @@ pub struct Deliveries {
 
 impl Deliveries {
     pub fn deliver(&mut self, records: &[Record]) {
-        self.repeated.extend(records.iter().filter(|record| self.accepted.contains(record)));
+        self.repeated.extend(
+            records
+                .iter()
+                .filter(|record| self.accepted.contains(record)),
+        );
         self.delivered.extend(records);
     }
 
@@ -34,10 +38,16 @@ impl Deliveries {
     /// Returns the acknowledged records that the group has not got.
     pub fn skipped(&self, history: &History) -> Vec<Record> {
         let acknowledged = history.events.iter().filter_map(|event| match event {
-            Event::Sent { record, outcome: Outcome::Acknowledged { .. }, .. } => Some(*record),
+            Event::Sent {
+                record,
+                outcome: Outcome::Acknowledged { .. },
+                ..
+            } => Some(*record),
             _ => None,
         });
-        acknowledged.filter(|record| !self.delivered.contains(record)).collect()
+        acknowledged
+            .filter(|record| !self.delivered.contains(record))
+            .collect()
     }
 }
 
@@ -47,14 +57,29 @@ mod tests {
 
     #[test]
     fn skipped_and_repeated_records_are_found() {
-        let records @ [first, second, third] = [1, 2, 3].map(|number| Record { producer: 1, number });
+        let records @ [first, second, third] = [1, 2, 3].map(|number| Record {
+            producer: 1,
+            number,
+        });
         let outcome = Outcome::Acknowledged { offset: None };
-        let events = records.map(|record| Event::Sent { record, partition: 0, outcome }).into();
+        let events = records
+            .map(|record| Event::Sent {
+                record,
+                partition: 0,
+                outcome,
+            })
+            .into();
         let mut deliveries = Deliveries::default();
         deliveries.deliver(&[first, second]);
         deliveries.accept(&[first]);
         deliveries.deliver(&[first, second]);
         assert_eq!(deliveries.repeated(), [first]);
-        assert_eq!(deliveries.skipped(&History { events, logs: Vec::new() }), [third]);
+        assert_eq!(
+            deliveries.skipped(&History {
+                events,
+                logs: Vec::new()
+            }),
+            [third]
+        );
     }
 }

@@ -54,7 +54,11 @@ pub struct Transaction {
 impl Transaction {
     /// Returns a transaction that commits no offset.
     pub fn new(records: Vec<Record>, end: End) -> Self {
-        Self { records, offset: None, end }
+        Self {
+            records,
+            offset: None,
+            end,
+        }
     }
 }
 
@@ -83,8 +87,16 @@ pub fn check(history: &TransactionHistory) -> Vec<Anomaly> {
             let is_visible = check_view(transaction, reader, &counts, &mut found);
             let (first, was_visible) = *first_view.get_or_insert((reader, is_visible));
             if transaction.end == End::Unknown && was_visible != is_visible {
-                let [read_by, missed_by] = if is_visible { [reader, first] } else { [first, reader] };
-                found.push(Anomaly::ReadersDisagree { record: transaction.records[0], read_by, missed_by });
+                let [read_by, missed_by] = if is_visible {
+                    [reader, first]
+                } else {
+                    [first, reader]
+                };
+                found.push(Anomaly::ReadersDisagree {
+                    record: transaction.records[0],
+                    read_by,
+                    missed_by,
+                });
             }
         }
     }
@@ -93,12 +105,16 @@ pub fn check(history: &TransactionHistory) -> Vec<Anomaly> {
         return found;
     }
     let took_effect =
-        history.transactions.iter().zip(first_views).filter(|(transaction, view)| match transaction.end {
-            End::Committed => true,
-            End::Aborted => false,
-            End::Unknown => view.is_some_and(|(_, is_visible)| is_visible),
-        });
-    let committed: Vec<(u32, i64)> = took_effect.filter_map(|(transaction, _)| transaction.offset).collect();
+        history.transactions.iter().zip(first_views).filter(
+            |(transaction, view)| match transaction.end {
+                End::Committed => true,
+                End::Aborted => false,
+                End::Unknown => view.is_some_and(|(_, is_visible)| is_visible),
+            },
+        );
+    let committed: Vec<(u32, i64)> = took_effect
+        .filter_map(|(transaction, _)| transaction.offset)
+        .collect();
     check_offsets(history, &committed, &mut found);
     found
 }
@@ -115,7 +131,11 @@ fn check_view(
     let missing = records().find(|record| !counts.contains_key(record));
     found.extend(match (transaction.end, read, missing) {
         (End::Aborted, Some(record), _) => Some(Anomaly::AbortedRead { reader, record }),
-        (_, Some(read), Some(missing)) => Some(Anomaly::Torn { reader, read, missing }),
+        (_, Some(read), Some(missing)) => Some(Anomaly::Torn {
+            reader,
+            read,
+            missing,
+        }),
         (End::Committed, None, Some(record)) => Some(Anomaly::LostCommit { reader, record }),
         _ => None,
     });
@@ -127,14 +147,22 @@ fn check_view(
 /// `committed` has the offsets of the transactions that took effect, in their order.
 fn check_offsets(history: &TransactionHistory, committed: &[(u32, i64)], found: &mut Vec<Anomaly>) {
     let known: HashSet<&(u32, i64)> = committed.iter().collect();
-    for &(group, offset) in history.fetched_offsets.iter().filter(|fetched| !known.contains(fetched)) {
+    for &(group, offset) in history
+        .fetched_offsets
+        .iter()
+        .filter(|fetched| !known.contains(fetched))
+    {
         found.push(Anomaly::AbortedOffset { group, offset });
     }
     let last: HashMap<u32, i64> = committed.iter().copied().collect();
     for (&group, &fetched) in &history.final_offsets {
         let expected = last.get(&group).copied();
         if fetched != expected {
-            found.push(Anomaly::TornOffset { group, expected, fetched });
+            found.push(Anomaly::TornOffset {
+                group,
+                expected,
+                fetched,
+            });
         }
     }
 }

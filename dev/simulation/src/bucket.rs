@@ -24,8 +24,14 @@ pub(crate) struct Bucket {
 impl Bucket {
     pub(crate) fn new() -> Arc<Self> {
         let files = MemoryFileSystem::new();
-        files.create_folder(Path::new(FOLDER)).expect("the disk is empty");
-        Arc::new(Self { files, is_down: false.into(), loses_responses: false.into() })
+        files
+            .create_folder(Path::new(FOLDER))
+            .expect("the disk is empty");
+        Arc::new(Self {
+            files,
+            is_down: false.into(),
+            loses_responses: false.into(),
+        })
     }
 
     /// Returns the names in a folder of the bucket.
@@ -49,7 +55,9 @@ pub(crate) struct Mounts {
 impl Mounts {
     fn of(&self, path: &Path) -> io::Result<&dyn FileSystem> {
         match path.starts_with(FOLDER) {
-            true if self.bucket.is_down.load(Relaxed) => Err(io::Error::other("the bucket is down")),
+            true if self.bucket.is_down.load(Relaxed) => {
+                Err(io::Error::other("the bucket is down"))
+            }
             true => Ok(&self.bucket.files),
             false => Ok(&self.disk),
         }

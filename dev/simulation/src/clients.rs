@@ -18,8 +18,8 @@ pub(crate) use table::TABLE;
 
 use crate::{layout::BROKERS, machine::name, scenario::Scenario};
 use history::{
-    Event, History, Record, compaction::Write, lost_tail::LostTail, restore::Moment, share::Deliveries,
-    transactions::TransactionHistory,
+    Event, History, Record, compaction::Write, lost_tail::LostTail, restore::Moment,
+    share::Deliveries, transactions::TransactionHistory,
 };
 use host::network::{Member, Network};
 use mainstem_simulation::Random;
@@ -109,7 +109,9 @@ pub(crate) struct Shared(Arc<Mutex<Observations>>);
 
 impl Shared {
     pub(crate) fn seen(&self) -> MutexGuard<'_, Observations> {
-        self.0.lock().expect("nothing panics while it holds this lock")
+        self.0
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     fn event(&self, event: Event) {
@@ -230,15 +232,27 @@ impl Client {
         request: &R,
         version: i16,
     ) -> Result<R::Response, Error> {
-        let connection = match self.connections.get(&node).filter(|connection| connection.is_open()) {
+        let connection = match self
+            .connections
+            .get(&node)
+            .filter(|connection| connection.is_open())
+        {
             Some(connection) => connection.clone(),
             None => {
-                let connection = self.dialer.open(&Address { host: name(node), port: 9092 }).await?;
+                let connection = self
+                    .dialer
+                    .open(&Address {
+                        host: name(node),
+                        port: 9092,
+                    })
+                    .await?;
                 self.connections.insert(node, connection.clone());
                 connection
             }
         };
-        let answer = connection.request_in(request, connection.version_of::<R>(version)?).await;
+        let answer = connection
+            .request_in(request, connection.version_of::<R>(version)?)
+            .await;
         if let Err(error) = &answer {
             tracing::debug!(node, api = ?R::KEY, %error, "a client gets no answer");
         }
@@ -257,11 +271,18 @@ impl Client {
 
 /// How a record is written into a partition.
 pub(crate) fn to_value(record: Record) -> Vec<u8> {
-    [&record.producer.to_be_bytes()[..], &record.number.to_be_bytes()[..]].concat()
+    [
+        &record.producer.to_be_bytes()[..],
+        &record.number.to_be_bytes()[..],
+    ]
+    .concat()
 }
 
 pub(crate) fn of_value(value: &[u8]) -> Option<Record> {
     let (producer, number) = value.split_first_chunk()?;
     let number = u64::from_be_bytes(number.try_into().ok()?);
-    Some(Record { producer: u32::from_be_bytes(*producer), number })
+    Some(Record {
+        producer: u32::from_be_bytes(*producer),
+        number,
+    })
 }

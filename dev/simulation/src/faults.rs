@@ -91,22 +91,37 @@ impl Faults {
 
     /// Kills the coordinator of a transaction between its decision and its markers, once. `committing` is the node that is being asked.
     pub(crate) fn interrupt_commit(&mut self, world: &mut World, committing: Option<i32>) {
-        let Some(watch) = &mut self.commit_watch else { return };
-        let Some(id) = watch.prepared_on(&world.machines, committing) else { return };
+        let Some(watch) = &mut self.commit_watch else {
+            return;
+        };
+        let Some(id) = watch.prepared_on(&world.machines, committing) else {
+            return;
+        };
         self.commit_watch = None;
         let length = self.length(MS * 1500);
         for machine in world.machines.iter_mut().filter(|machine| machine.id == id) {
             machine.kill(&world.network, world.now + length);
         }
-        self.note(world, format!("node {id} is killed in a commit, for {} ms", length.as_millis()));
+        self.note(
+            world,
+            format!(
+                "node {id} is killed in a commit, for {} ms",
+                length.as_millis()
+            ),
+        );
     }
 
     /// Changes the state of the bucket, about every two seconds.
     pub(crate) fn harm_bucket(&mut self, world: &World) {
         if self.random.one_in(400) {
-            let state = self.random.pick(&["works", "works", "is down", "loses responses"]);
+            let state = self
+                .random
+                .pick(&["works", "works", "is down", "loses responses"]);
             world.bucket.is_down.store(state == "is down", Relaxed);
-            world.bucket.loses_responses.store(state == "loses responses", Relaxed);
+            world
+                .bucket
+                .loses_responses
+                .store(state == "loses responses", Relaxed);
             self.note(world, format!("the bucket {state}"));
         }
     }
@@ -133,8 +148,11 @@ impl Faults {
 
     fn repair(&mut self, world: &mut World, is_due: impl Fn(Duration) -> bool) {
         let now = world.now;
-        let due: Vec<Repair> =
-            self.repairs.extract_if(.., |(at, _)| is_due(*at)).map(|(_, repair)| repair).collect();
+        let due: Vec<Repair> = self
+            .repairs
+            .extract_if(.., |(at, _)| is_due(*at))
+            .map(|(_, repair)| repair)
+            .collect();
         for repair in due {
             match repair {
                 Repair::Power(place) => world.network.is_back(&world.machines[place].member),
@@ -142,10 +160,14 @@ impl Faults {
                 Repair::Resume(place) => world.machines[place].resume(now),
                 Repair::Links => {
                     for machine in &world.machines {
-                        world.network.delay(&machine.member, world.layout.delay_of(machine.id));
+                        world
+                            .network
+                            .delay(&machine.member, world.layout.delay_of(machine.id));
                     }
                 }
-                Repair::Names(first, second) => world.network.swap_names(&name(first), &name(second)),
+                Repair::Names(first, second) => {
+                    world.network.swap_names(&name(first), &name(second))
+                }
                 Repair::Disk(place) => {
                     let machine = &world.machines[place];
                     machine.disk.limit_space(None);
@@ -190,7 +212,10 @@ impl Faults {
                 let slowest = self.random.pick(&[50_000, 300_000, 1_500_000]);
                 machine.slowness.store(slowest, Relaxed);
                 self.repairs.push((until, Repair::Disk(place)));
-                format!("the disk of machine {id} takes up to {} ms, for {ms} ms", slowest / 1000)
+                format!(
+                    "the disk of machine {id} takes up to {} ms, for {ms} ms",
+                    slowest / 1000
+                )
             }
             8 => {
                 let disk = &world.machines[place].disk;
@@ -202,15 +227,24 @@ impl Faults {
                 let error = Duration::from_secs(self.random.below(3600));
                 let machine = &mut world.machines[place];
                 machine.wall_clock = match self.random.one_in(2) {
-                    true => WallClockError { ahead: error, behind: Duration::ZERO },
-                    false => WallClockError { ahead: Duration::ZERO, behind: error },
+                    true => WallClockError {
+                        ahead: error,
+                        behind: Duration::ZERO,
+                    },
+                    false => WallClockError {
+                        ahead: Duration::ZERO,
+                        behind: error,
+                    },
                 };
                 format!("the clock of machine {id} jumps: {:?}", machine.wall_clock)
             }
             10 if self.broker_for_new_disk(world).is_some() => {
                 let place = self.broker_for_new_disk(world).unwrap_or(place);
                 world.machines[place].replace_disk(&world.network, until);
-                format!("machine {} gets a new disk, which takes {ms} ms", world.machines[place].id)
+                format!(
+                    "machine {} gets a new disk, which takes {ms} ms",
+                    world.machines[place].id
+                )
             }
             11 if self.may_swap_addresses(world) => self.swap_addresses(world, place, until),
             12 => {
@@ -250,26 +284,42 @@ impl Faults {
 
     /// The place of the broker that may lose its whole disk.
     fn broker_for_new_disk(&self, world: &World) -> Option<usize> {
-        let PowerCuts::One(place) = self.power_cuts else { return None };
+        let PowerCuts::One(place) = self.power_cuts else {
+            return None;
+        };
         (!world.machines[place].is_controller).then_some(place)
     }
 
     /// Whether every address has a process, and the name of that one.
     fn may_swap_addresses(&self, world: &World) -> bool {
         !world.machines.iter().any(Machine::is_down)
-            && !self.repairs.iter().any(|(_, repair)| matches!(repair, Repair::Names(..)))
+            && !self
+                .repairs
+                .iter()
+                .any(|(_, repair)| matches!(repair, Repair::Names(..)))
     }
 
     /// Restarts two nodes with each other's addresses, as pods can be. Their names follow later.
     fn swap_addresses(&mut self, world: &mut World, place: usize, until: Duration) -> String {
-        let World { machines, network, now, .. } = world;
-        let other = (place + 1 + self.random.below(machines.len() as u64 - 1) as usize) % machines.len();
-        let [first, second] = machines.get_disjoint_mut([place, other]).expect("they are two machines");
+        let World {
+            machines,
+            network,
+            now,
+            ..
+        } = world;
+        let other =
+            (place + 1 + self.random.below(machines.len() as u64 - 1) as usize) % machines.len();
+        let [first, second] = machines
+            .get_disjoint_mut([place, other])
+            .expect("they are two machines");
         let back_at = *now + (until.saturating_sub(*now)) / 4;
         first.kill(network, back_at);
         second.kill(network, back_at);
         std::mem::swap(&mut first.member, &mut second.member);
-        self.repairs.extend([(until, Repair::Names(first.id, second.id)), (until, Repair::Links)]);
+        self.repairs.extend([
+            (until, Repair::Names(first.id, second.id)),
+            (until, Repair::Links),
+        ]);
         let ms = until.saturating_sub(*now).as_millis();
         format!(
             "nodes {} and {} swap their addresses, and their names follow after {ms} ms",
@@ -278,7 +328,9 @@ impl Faults {
     }
 
     fn turn_off(&mut self, world: &mut World, place: usize, until: Duration) {
-        let World { machines, network, .. } = world;
+        let World {
+            machines, network, ..
+        } = world;
         machines[place].turn_off(network, until);
         self.repairs.push((until, Repair::Power(place)));
     }
@@ -286,7 +338,11 @@ impl Faults {
     fn cut(&mut self, world: &World, place: usize) -> String {
         let cut = |from: &Member, to: &Member| world.network.cut(from, to);
         let own = &world.machines[place];
-        let others: Vec<&Machine> = world.machines.iter().filter(|machine| machine.id != own.id).collect();
+        let others: Vec<&Machine> = world
+            .machines
+            .iter()
+            .filter(|machine| machine.id != own.id)
+            .collect();
         let other = others[self.random.below(others.len() as u64) as usize];
         match self.random.below(5) {
             0 => {
@@ -306,14 +362,22 @@ impl Faults {
                 format!("node {} reaches clients only", own.id)
             }
             3 => {
-                for to in others.iter().map(|other| &other.member).chain([&world.client]) {
+                for to in others
+                    .iter()
+                    .map(|other| &other.member)
+                    .chain([&world.client])
+                {
                     cut(&own.member, to);
                 }
                 format!("nothing comes from node {}", own.id)
             }
             _ => {
                 let next = world.machines.iter().cycle().skip(1);
-                world.machines.iter().zip(next).for_each(|(from, to)| cut(&from.member, &to.member));
+                world
+                    .machines
+                    .iter()
+                    .zip(next)
+                    .for_each(|(from, to)| cut(&from.member, &to.member));
                 "each node hears only one of the others".to_owned()
             }
         }

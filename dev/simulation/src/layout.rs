@@ -32,14 +32,31 @@ impl Layout {
             };
         }
         let is_timed = scenario == Scenario::Silence;
-        let count =
-            if is_timed { random.pick(&[3, 3, 3, 5]) } else { random.pick(&[1, 1, 2, 3, 3, 3, 3, 3, 4, 5]) };
+        let count = if is_timed {
+            random.pick(&[3, 3, 3, 5])
+        } else {
+            random.pick(&[1, 1, 2, 3, 3, 3, 3, 3, 4, 5])
+        };
         // More machines take longer to simulate, so most clusters combine the roles.
         let combined = if random.one_in(3) { 0 } else { BROKERS.len() };
-        let controllers = BROKERS.into_iter().take(combined).chain(FIRST_SEPARATE..).take(count).collect();
-        let mut layout = Self { scenario, controllers, is_tiered: false, late: None, distant: None };
+        let controllers = BROKERS
+            .into_iter()
+            .take(combined)
+            .chain(FIRST_SEPARATE..)
+            .take(count)
+            .collect();
+        let mut layout = Self {
+            scenario,
+            controllers,
+            is_tiered: false,
+            late: None,
+            distant: None,
+        };
         if random.one_in(4) {
-            layout.late = Some((random.pick(&BROKERS), Duration::from_millis(1000 + random.below(3000))));
+            layout.late = Some((
+                random.pick(&BROKERS),
+                Duration::from_millis(1000 + random.below(3000)),
+            ));
         }
         if random.one_in(5) && !is_timed {
             let delay = Duration::from_millis(random.pick(&[30, 80, 150]));
@@ -52,35 +69,64 @@ impl Layout {
     pub(crate) fn machines(&self) -> Vec<i32> {
         BROKERS
             .into_iter()
-            .chain(self.controllers.iter().copied().filter(|id| !BROKERS.contains(id)))
+            .chain(
+                self.controllers
+                    .iter()
+                    .copied()
+                    .filter(|id| !BROKERS.contains(id)),
+            )
             .collect()
     }
 
     /// How much longer everything takes that a machine sends or receives.
     pub(crate) fn delay_of(&self, id: i32) -> Duration {
-        self.distant.filter(|(distant, _)| *distant == id).map_or(Duration::ZERO, |(_, delay)| delay)
+        self.distant
+            .filter(|(distant, _)| *distant == id)
+            .map_or(Duration::ZERO, |(_, delay)| delay)
     }
 
     /// The settings that give a node its roles.
     pub(crate) fn settings_of(&self, id: i32) -> [(&'static str, String); 3] {
         let roles = [
             (BROKERS.contains(&id), "broker", "PLAINTEXT", 9092),
-            (self.controllers.contains(&id), "controller", "CONTROLLER", 9093),
+            (
+                self.controllers.contains(&id),
+                "controller",
+                "CONTROLLER",
+                9093,
+            ),
         ];
         let own = || roles.iter().filter(|(has, ..)| *has);
-        let listeners = own().map(|(_, _, listener, port)| format!("{listener}://{}:{port}", name(id)));
-        let voters = self.controllers.iter().map(|id| format!("{id}@{}:9093", name(*id)));
+        let listeners =
+            own().map(|(_, _, listener, port)| format!("{listener}://{}:{port}", name(id)));
+        let voters = self
+            .controllers
+            .iter()
+            .map(|id| format!("{id}@{}:9093", name(*id)));
         [
-            ("process.roles", own().map(|(_, role, ..)| *role).collect::<Vec<_>>().join(",")),
+            (
+                "process.roles",
+                own()
+                    .map(|(_, role, ..)| *role)
+                    .collect::<Vec<_>>()
+                    .join(","),
+            ),
             ("listeners", listeners.collect::<Vec<_>>().join(",")),
-            ("controller.quorum.voters", voters.collect::<Vec<_>>().join(",")),
+            (
+                "controller.quorum.voters",
+                voters.collect::<Vec<_>>().join(","),
+            ),
         ]
     }
 }
 
 impl fmt::Display for Layout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the brokers are {BROKERS:?}, and the controllers {:?}", self.controllers)?;
+        write!(
+            f,
+            "the brokers are {BROKERS:?}, and the controllers {:?}",
+            self.controllers
+        )?;
         if let Some((id, time)) = self.late {
             write!(f, "; node {id} starts {} ms late", time.as_millis())?;
         }

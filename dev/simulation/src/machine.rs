@@ -82,7 +82,10 @@ impl Machine {
     ) -> Self {
         let member = network.member(&name(id));
         network.delay(&member, layout.delay_of(id));
-        let late = layout.late.filter(|(late, _)| *late == id).map_or(Duration::ZERO, |(_, time)| time);
+        let late = layout
+            .late
+            .filter(|(late, _)| *late == id)
+            .map_or(Duration::ZERO, |(_, time)| time);
         Self {
             id,
             is_controller: layout.controllers.contains(&id),
@@ -148,19 +151,34 @@ impl Machine {
     ) -> Result<Point, backup::Error> {
         (self.disk, self.state) = (MemoryFileSystem::new(), State::Down(back_at));
         let host = self.host();
-        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
-        runtime.expect("a runtime without sockets needs nothing").block_on(async {
-            let repository =
-                Repository::find(&host, &self.config, BUCKET_URL, Some(timeline)).await?.remove(0);
-            let point = repository.point_at(None).await?;
-            Box::pin(backup::restore(&host, &self.config, (&repository, &point), options)).await?;
-            Ok(point)
-        })
+        let runtime = Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build();
+        runtime
+            .expect("a runtime without sockets needs nothing")
+            .block_on(async {
+                let repository = Repository::find(&host, &self.config, BUCKET_URL, Some(timeline))
+                    .await?
+                    .remove(0);
+                let point = repository.point_at(None).await?;
+                Box::pin(backup::restore(
+                    &host,
+                    &self.config,
+                    (&repository, &point),
+                    options,
+                ))
+                .await?;
+                Ok(point)
+            })
     }
 
     fn host(&mut self) -> Host {
         Host {
-            files: Arc::new(Mounts { disk: self.disk.clone(), bucket: self.bucket.clone() }),
+            files: Arc::new(Mounts {
+                disk: self.disk.clone(),
+                bucket: self.bucket.clone(),
+            }),
             network: Network::Simulated(self.member.clone()),
             threads: Threads::Simulated(self.pace()),
         }
@@ -169,25 +187,36 @@ impl Machine {
     fn start(&mut self) -> Process {
         let host = self.host();
         let config = self.config.clone();
-        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
+        let runtime = Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build();
         let runtime = runtime.expect("a runtime without sockets needs nothing");
         let (stop, stopped) = oneshot::channel();
         let main = runtime.spawn(async move {
-            let broker = Broker::start_on(host, config).await.map_err(|error| describe(&error))?;
+            let broker = Broker::start_on(host, config)
+                .await
+                .map_err(|error| describe(&error))?;
             tokio::select! {
                 biased;
                 Ok(()) = stopped => broker.shutdown().await.map_err(|error| describe(&error)),
                 failed = broker.failed() => Err(format!("{failed:?}")),
             }
         });
-        Process { runtime, stop: Some(stop), main }
+        Process {
+            runtime,
+            stop: Some(stop),
+            main,
+        }
     }
 
     fn pace(&mut self) -> Pace {
         let random = Mutex::new(Random::new(self.random.number()));
         let slowness = self.slowness.clone();
         Pace::new(move || {
-            let mut random = random.lock().expect("nothing panics while it holds this lock");
+            let mut random = random
+                .lock()
+                .expect("nothing panics while it holds this lock");
             Duration::from_micros(random.below(slowness.load(Relaxed) + 1))
         })
     }
@@ -235,7 +264,10 @@ impl Machine {
             State::Stopped(process) => {
                 // Its clock has gone on.
                 process.runtime.block_on(async {
-                    advance(system::instant(now).saturating_duration_since(std::time::Instant::now())).await;
+                    advance(
+                        system::instant(now).saturating_duration_since(std::time::Instant::now()),
+                    )
+                    .await;
                 });
                 State::Running(process)
             }
@@ -269,7 +301,8 @@ fn formatted_disk(id: i32, random: &mut Random) -> MemoryFileSystem {
     let disk = MemoryFileSystem::new();
     // The lowest ids are reserved.
     let directory = base::TopicId(uuid::Uuid::from_u64_pair(1, random.number()));
-    let properties = format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={id}\ndirectory.id={directory}\n");
+    let properties =
+        format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={id}\ndirectory.id={directory}\n");
     disk.plant(format!("{DATA}/meta.properties"), properties.into_bytes());
     disk
 }
@@ -296,7 +329,9 @@ const SHORT_TIMEOUTS: &[(&str, &str)] = &[
 
 /// Timers are shorter than usual, so that much happens in little time.
 fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
-    let roles = layout.settings_of(id).map(|(key, value)| (key.to_owned(), value));
+    let roles = layout
+        .settings_of(id)
+        .map(|(key, value)| (key.to_owned(), value));
     [
         ("node.id", id.to_string().as_str()),
         ("controller.listener.names", "CONTROLLER"),
@@ -309,7 +344,10 @@ fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
         ("offsets.topic.num.partitions", "2"),
         ("offsets.topic.replication.factor", "3"),
         ("transaction.state.log.num.partitions", "2"),
-        ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500"),
+        (
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+            "500",
+        ),
         ("group.initial.rebalance.delay.ms", "0"),
         ("replica.fetch.wait.max.ms", "300"),
         ("replica.fetch.backoff.ms", "200"),
@@ -320,7 +358,11 @@ fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
         ("log.flush.offset.checkpoint.interval.ms", "2000"),
     ]
     .iter()
-    .chain(SHORT_TIMEOUTS.iter().filter(|_| layout.scenario != Scenario::Silence))
+    .chain(
+        SHORT_TIMEOUTS
+            .iter()
+            .filter(|_| layout.scenario != Scenario::Silence),
+    )
     // These clusters depend on their replicas alone. The others keep Kafka's timeouts tested.
     .chain(
         [("mainstem.silence.timeout.ms", "1000")]
@@ -329,7 +371,11 @@ fn settings(id: i32, layout: &Layout, syncs: bool) -> Vec<(String, String)> {
     )
     .chain(layout.scenario.settings())
     .chain(layout.scenario.bucket_settings())
-    .chain(crate::tiers::BROKER_SETTINGS.iter().filter(|_| layout.is_tiered))
+    .chain(
+        crate::tiers::BROKER_SETTINGS
+            .iter()
+            .filter(|_| layout.is_tiered),
+    )
     .map(|&(key, value)| (key.to_owned(), value.to_owned()))
     .chain(roles)
     .collect()

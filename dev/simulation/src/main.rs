@@ -40,7 +40,16 @@ const NO_POWER_CUTS: &str = "--no-power-cuts";
 const TIERED: &str = "--tiered";
 const PLANT: &str = "--plant";
 const SCENARIO: &str = "--scenario";
-const OPTIONS: [&str; 8] = ["--seeds", "--jobs", "--seed", "--log", SCENARIO, TIERED, NO_POWER_CUTS, PLANT];
+const OPTIONS: [&str; 8] = [
+    "--seeds",
+    "--jobs",
+    "--seed",
+    "--log",
+    SCENARIO,
+    TIERED,
+    NO_POWER_CUTS,
+    PLANT,
+];
 
 #[derive(Clone, Copy, Debug)]
 enum Bug {
@@ -85,7 +94,10 @@ impl Variant {
     /// Returns the options that choose this variant.
     fn arguments(self) -> Vec<String> {
         let power_cuts = (!self.has_power_cuts).then(|| NO_POWER_CUTS.to_owned());
-        let bug = self.bug.into_iter().flat_map(|bug| [PLANT.to_owned(), bug.name()]);
+        let bug = self
+            .bug
+            .into_iter()
+            .flat_map(|bug| [PLANT.to_owned(), bug.name()]);
         [SCENARIO.to_owned(), self.scenario.name()]
             .into_iter()
             .chain(power_cuts)
@@ -101,7 +113,12 @@ const STACK: usize = 64 << 20;
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let option = |name: &str| words.iter().position(|word| *word == name).and_then(|at| words.get(at + 1));
+    let option = |name: &str| {
+        words
+            .iter()
+            .position(|word| *word == name)
+            .and_then(|at| words.get(at + 1))
+    };
     let bug = Bug::all().find(|bug| option(PLANT).is_some_and(|name| *name == bug.name()));
     if words.contains(&PLANT) && (bug.is_none() || !cfg!(debug_assertions)) {
         eprintln!(
@@ -110,9 +127,13 @@ fn main() -> ExitCode {
         );
         return ExitCode::from(2);
     }
-    let is_chosen = |scenario: &Scenario| option(SCENARIO).is_none_or(|name| *name == scenario.name());
+    let is_chosen =
+        |scenario: &Scenario| option(SCENARIO).is_none_or(|name| *name == scenario.name());
     let is_known = |word: &&str| !word.starts_with('-') || OPTIONS.contains(word);
-    let Some(scenario) = Scenario::ALL.into_iter().find(is_chosen).filter(|_| words.iter().all(is_known))
+    let Some(scenario) = Scenario::ALL
+        .into_iter()
+        .find(is_chosen)
+        .filter(|_| words.iter().all(is_known))
     else {
         eprint!("{USAGE}");
         return ExitCode::from(2);
@@ -124,7 +145,10 @@ fn main() -> ExitCode {
         bug,
     };
     let result = match option("--seed") {
-        Some(seed) => seed.parse().ok().map(|seed| one(seed, variant, option("--log").copied())),
+        Some(seed) => seed
+            .parse()
+            .ok()
+            .map(|seed| one(seed, variant, option("--log").copied())),
         None => seeds::range(option("--seeds").copied().unwrap_or("0..200"))
             .zip(option("--jobs").map_or(Some(0), |jobs| jobs.parse().ok()))
             .map(|(seeds, jobs)| seeds::run(seeds, jobs, variant)),
@@ -143,8 +167,10 @@ fn main() -> ExitCode {
 fn one(seed: u64, variant: Variant, log_level: Option<&str>) -> bool {
     if let Some(level) = log_level.and_then(|level| level.parse::<tracing::Level>().ok()) {
         let own = Targets::new().with_target("mainstem", level);
-        let lines =
-            tracing_subscriber::fmt().with_max_level(level).with_writer(std::io::stderr).with_ansi(false);
+        let lines = tracing_subscriber::fmt()
+            .with_max_level(level)
+            .with_writer(std::io::stderr)
+            .with_ansi(false);
         lines.finish().with(own).init();
     }
     // The standard library and others keep random numbers for each thread.
@@ -154,13 +180,18 @@ fn one(seed: u64, variant: Variant, log_level: Option<&str>) -> bool {
         }
         run::run(seed, variant)
     });
-    let Ok(outcomes) = simulation.expect("the system has room for a thread").join() else { return false };
+    let Ok(outcomes) = simulation.expect("the system has room for a thread").join() else {
+        return false;
+    };
     for (time, what) in &outcomes.log {
         println!("{:>8.3} s  {what}", time.as_secs_f64());
     }
     for violation in &outcomes.violations {
         println!("VIOLATION  {violation}");
     }
-    println!("seed {seed}: trace {:016x}, {}", outcomes.trace, outcomes.summary);
+    println!(
+        "seed {seed}: trace {:016x}, {}",
+        outcomes.trace, outcomes.summary
+    );
     outcomes.violations.is_empty()
 }

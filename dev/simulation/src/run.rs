@@ -38,10 +38,18 @@ pub(crate) struct Outcomes {
 }
 
 pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
-    let Variant { scenario, has_power_cuts, is_tiered, .. } = variant;
+    let Variant {
+        scenario,
+        has_power_cuts,
+        is_tiered,
+        ..
+    } = variant;
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {
-        PANICS.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(panic.to_string());
+        PANICS
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner)
+            .push(panic.to_string());
         print(panic);
     }));
     let threads = threads();
@@ -52,16 +60,28 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
     let shared = Shared::default();
     shared.seen().scenario = scenario;
     shared.seen().is_tiered = is_tiered;
-    clients::spawn(&world.clients, &world.client, &shared, Random::new(random.number()));
+    clients::spawn(
+        &world.clients,
+        &world.client,
+        &shared,
+        Random::new(random.number()),
+    );
 
     let mut violations = Vec::new();
-    let run_until = |world: &mut World, limit: Duration, is_done: &dyn Fn(&Observations) -> bool| {
-        world.run_until(limit, &|_| is_done(&shared.seen()))
-    };
+    let run_until =
+        |world: &mut World, limit: Duration, is_done: &dyn Fn(&Observations) -> bool| {
+            world.run_until(limit, &|_| is_done(&shared.seen()))
+        };
     if !run_until(&mut world, START, &|seen| acknowledged(seen) > 0) {
-        violations.push(format!("a new cluster does not acknowledge a record within {START:?}"));
+        violations.push(format!(
+            "a new cluster does not acknowledge a record within {START:?}"
+        ));
     }
-    if is_tiered && !world.run_until(START, &|world| !world.bucket.names("tier".as_ref()).is_empty()) {
+    if is_tiered
+        && !world.run_until(START, &|world| {
+            !world.bucket.names("tier".as_ref()).is_empty()
+        })
+    {
         violations.push(format!("a new cluster uploads nothing within {START:?}"));
     }
     match scenario {
@@ -88,7 +108,9 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
     shared.seen().is_over = true;
     let recovery = loop {
         let left = (healed + RECOVERY).saturating_sub(world.now);
-        if !run_until(&mut world, left, &|seen| seen.working == 0 && is_whole(seen)) {
+        if !run_until(&mut world, left, &|seen| {
+            seen.working == 0 && is_whole(seen)
+        }) {
             violations.push(format!(
                 "the cluster is not whole {RECOVERY:?} after the last fault: {}",
                 missing(&shared.seen())
@@ -98,8 +120,8 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         shared.seen().is_settled = true;
         world.run_for(QUIET);
         // Right after the last fault, the nodes may not know yet that one of them was away, and a slow disk may still write.
-        let is_equal =
-            replicas::differences(&world.machines, scenario).is_ok_and(|differences| differences.is_empty());
+        let is_equal = replicas::differences(&world.machines, scenario)
+            .is_ok_and(|differences| differences.is_empty());
         let is_late = healed + RECOVERY <= world.now;
         let is_done = is_equal && shared.seen().is_audited;
         if is_whole(&shared.seen()) && (is_done || is_late) || !violations.is_empty() {
@@ -113,7 +135,11 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         Ok(logs) => seen.history.logs = logs,
         Err(damage) => violations.push(damage),
     }
-    violations.extend(history::check(&seen.history).iter().map(ToString::to_string));
+    violations.extend(
+        history::check(&seen.history)
+            .iter()
+            .map(ToString::to_string),
+    );
     if let Some(lost) = seen.lost_tail.take() {
         lost.excuse(&mut seen.transactions);
     }
@@ -123,7 +149,11 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
     // A reader that has not reached the end would miss commits that are not lost.
     if seen.is_audited && seen.working == 0 {
         let anomalies = transactions::check(&seen.transactions);
-        violations.extend(anomalies.iter().map(|anomaly| format!("{}: {anomaly}", anomaly.kind())));
+        violations.extend(
+            anomalies
+                .iter()
+                .map(|anomaly| format!("{}: {anomaly}", anomaly.kind())),
+        );
     } else {
         violations.push(format!(
             "the clients have not ended; the last stable offsets of these partitions do not move: {:?}",
@@ -134,29 +164,46 @@ pub(crate) fn run(seed: u64, variant: Variant) -> Outcomes {
         Ok(differences) => violations.extend(differences),
         Err(damage) => violations.push(damage),
     }
-    violations.append(&mut PANICS.lock().unwrap_or_else(std::sync::PoisonError::into_inner));
+    violations.append(
+        &mut PANICS
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner),
+    );
     if self::threads() != threads {
         violations.push("a node has started a thread, which no seed can repeat".to_owned());
     }
     let summary = format!(
         "{} records acknowledged, {} of {} transactions committed, {} faults, whole after {:.1} s",
         acknowledged(&seen),
-        seen.transactions.transactions.iter().filter(|transaction| transaction.end == End::Committed).count(),
+        seen.transactions
+            .transactions
+            .iter()
+            .filter(|transaction| transaction.end == End::Committed)
+            .count(),
         seen.transactions.transactions.len(),
         faults.log.len() - 1,
         recovery.as_secs_f64()
     );
-    let ends = world.ends.iter().map(|(time, id, reason)| (*time, format!("node {id} has ended: {reason}")));
+    let ends = world
+        .ends
+        .iter()
+        .map(|(time, id, reason)| (*time, format!("node {id} has ended: {reason}")));
     let mut log: Vec<_> = faults.log.iter().cloned().chain(ends).collect();
     log.sort();
     log.insert(0, (Duration::ZERO, world.layout.to_string()));
-    Outcomes { violations, trace: world.network.trace(), summary, log }
+    Outcomes {
+        violations,
+        trace: world.network.trace(),
+        summary,
+        log,
+    }
 }
 
 fn check_table_and_share_group(world: &World, seen: &Observations) -> Vec<String> {
     let skipped = seen.deliveries.skipped(&seen.history).into_iter();
-    let mut violations: Vec<_> =
-        skipped.map(|record| format!("the share group has skipped {record}")).collect();
+    let mut violations: Vec<_> = skipped
+        .map(|record| format!("the share group has skipped {record}"))
+        .collect();
     violations.extend(
         seen.deliveries
             .repeated()
@@ -164,10 +211,13 @@ fn check_table_and_share_group(world: &World, seen: &Observations) -> Vec<String
             .map(|record| format!("the share group got {record} after it had accepted it")),
     );
     for machine in world.machines.iter().filter(|machine| machine.is_broker()) {
-        match replicas::table(machine).map(|log| history::compaction::wrong_keys(&seen.writes, &log)) {
-            Ok(keys) => violations.extend(
-                keys.iter().map(|key| format!("machine {} lacks the last value of key {key}", machine.id)),
-            ),
+        match replicas::table(machine)
+            .map(|log| history::compaction::wrong_keys(&seen.writes, &log))
+        {
+            Ok(keys) => violations
+                .extend(keys.iter().map(|key| {
+                    format!("machine {} lacks the last value of key {key}", machine.id)
+                })),
             Err(damage) => violations.push(damage),
         }
     }
@@ -175,8 +225,15 @@ fn check_table_and_share_group(world: &World, seen: &Observations) -> Vec<String
 }
 
 fn acknowledged(seen: &Observations) -> usize {
-    let is_acknowledged =
-        |event: &&Event| matches!(event, Event::Sent { outcome: Outcome::Acknowledged { .. }, .. });
+    let is_acknowledged = |event: &&Event| {
+        matches!(
+            event,
+            Event::Sent {
+                outcome: Outcome::Acknowledged { .. },
+                ..
+            }
+        )
+    };
     seen.history.events.iter().filter(is_acknowledged).count()
 }
 
@@ -202,12 +259,18 @@ fn missing(seen: &Observations) -> String {
             let (leader, in_sync) = (partition.leader_id, partition.isr_nodes.len());
             if leader < 0 || in_sync < BROKERS.len() {
                 let number = partition.partition_index;
-                return format!("{name}-{number} has leader {leader} and {in_sync} replicas in sync");
+                return format!(
+                    "{name}-{number} has leader {leader} and {in_sync} replicas in sync"
+                );
             }
         }
     }
     for (name, must_exist) in &seen.topics {
-        if first.iter().any(|topic| topic.name.as_deref() == Some(name)) != *must_exist {
+        if first
+            .iter()
+            .any(|topic| topic.name.as_deref() == Some(name))
+            != *must_exist
+        {
             return format!("{name} exists: {}", !must_exist);
         }
     }

@@ -20,7 +20,13 @@ pub(crate) enum Scenario {
 pub(crate) const VICTIM: i32 = 3;
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 5] = [Self::Machines, Self::Files, Self::Tail, Self::Disks, Self::Silence];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Machines,
+        Self::Files,
+        Self::Tail,
+        Self::Disks,
+        Self::Silence,
+    ];
 
     pub(crate) fn name(self) -> String {
         format!("{self:?}").to_lowercase()

@@ -26,28 +26,49 @@ pub(crate) fn run(seeds: Range<u64>, jobs: usize, variant: Variant) -> bool {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let jobs = if jobs == 0 { cores } else { jobs };
     let started = Instant::now();
-    let (count, next, failed) =
-        (seeds.end.saturating_sub(seeds.start), Mutex::new(seeds), Mutex::new(Vec::new()));
-    let take = || next.lock().expect("nothing panics while it holds this lock").next();
+    let (count, next, failed) = (
+        seeds.end.saturating_sub(seeds.start),
+        Mutex::new(seeds),
+        Mutex::new(Vec::new()),
+    );
+    let take = || {
+        next.lock()
+            .expect("nothing panics while it holds this lock")
+            .next()
+    };
     thread::scope(|scope| {
         for _ in 0..jobs {
             scope.spawn(|| {
                 while let Some(seed) = take() {
-                    let arguments =
-                        [vec!["--seed".to_owned(), seed.to_string()], variant.arguments()].concat();
+                    let arguments = [
+                        vec!["--seed".to_owned(), seed.to_string()],
+                        variant.arguments(),
+                    ]
+                    .concat();
                     if let Err(output) = simulate(&arguments) {
-                        let repeat = format!("cargo run -p mainstem-simulation -- {}", arguments.join(" "));
+                        let repeat = format!(
+                            "cargo run -p mainstem-simulation -- {}",
+                            arguments.join(" ")
+                        );
                         println!("{output}\nSeed {seed} failed. To repeat it: {repeat}\n");
-                        failed.lock().expect("nothing panics while it holds this lock").push(seed);
+                        failed
+                            .lock()
+                            .expect("nothing panics while it holds this lock")
+                            .push(seed);
                     }
                 }
             });
         }
     });
-    let mut failed = failed.into_inner().expect("nothing panics while it holds this lock");
+    let mut failed = failed
+        .into_inner()
+        .expect("nothing panics while it holds this lock");
     failed.sort_unstable();
     let seconds = started.elapsed().as_secs_f64();
-    println!("{count} simulations in {seconds:.0} s, {} failed: {failed:?}", failed.len());
+    println!(
+        "{count} simulations in {seconds:.0} s, {} failed: {failed:?}",
+        failed.len()
+    );
     failed.is_empty()
 }
 
@@ -82,5 +103,8 @@ fn run_process(arguments: &[String]) -> io::Result<(String, Option<ExitStatus>)>
     }
     let status = child.wait()?;
     let output = output.join().expect("reading does not panic")?;
-    Ok((String::from_utf8_lossy(&output).into_owned(), (!has_timed_out).then_some(status)))
+    Ok((
+        String::from_utf8_lossy(&output).into_owned(),
+        (!has_timed_out).then_some(status),
+    ))
 }

@@ -41,7 +41,10 @@ pub struct WallClockError {
 
 impl WallClockError {
     /// The clock is exact.
-    pub const NONE: Self = Self { ahead: Duration::ZERO, behind: Duration::ZERO };
+    pub const NONE: Self = Self {
+        ahead: Duration::ZERO,
+        behind: Duration::ZERO,
+    };
 }
 
 /// From now on, this thread has simulated time, which begins at zero, and random bytes that follow from the seed.
@@ -90,7 +93,10 @@ fn wall_clock() -> Duration {
 /// # Safety
 /// `time` must be valid for writes, as for the original.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -> libc::c_int {
+pub unsafe extern "C" fn clock_gettime(
+    clock: libc::clockid_t,
+    time: *mut libc::timespec,
+) -> libc::c_int {
     let shown = match clock {
         _ if !IS_SIMULATED.get() => None,
         libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(wall_clock()),
@@ -104,7 +110,12 @@ pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::
         Some(shown) => {
             let seconds = libc::time_t::try_from(shown.as_secs()).unwrap_or(libc::time_t::MAX);
             // SAFETY: the caller gives a pointer that can be written to.
-            unsafe { time.write(libc::timespec { tv_sec: seconds, tv_nsec: shown.subsec_nanos().into() }) };
+            unsafe {
+                time.write(libc::timespec {
+                    tv_sec: seconds,
+                    tv_nsec: shown.subsec_nanos().into(),
+                })
+            };
             0
         }
         // SAFETY: the arguments are the caller's, and the system call has the contract of this function.
@@ -124,7 +135,9 @@ pub unsafe extern "C" fn getrandom(
 ) -> libc::ssize_t {
     if !IS_SIMULATED.get() {
         // SAFETY: the arguments are the caller's, and the system call has the contract of this function.
-        return unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags) as libc::ssize_t };
+        return unsafe {
+            libc::syscall(libc::SYS_getrandom, buffer, length, flags) as libc::ssize_t
+        };
     }
     let mut random = RANDOM.get();
     for position in 0..length {
@@ -158,7 +171,11 @@ mod tests {
     fn a_seed_repeats_random_numbers_and_the_order_of_hash_maps() {
         let chances = || {
             let map: HashMap<_, _> = (0..100).map(|key| (key, ())).collect();
-            (rand::random::<u64>(), uuid::Uuid::new_v4(), map.into_keys().collect::<Vec<i32>>())
+            (
+                rand::random::<u64>(),
+                uuid::Uuid::new_v4(),
+                map.into_keys().collect::<Vec<i32>>(),
+            )
         };
         let first = simulated(7, chances);
         assert_eq!(first, simulated(7, chances));
@@ -175,21 +192,29 @@ mod tests {
             set_time(Duration::from_secs(5));
             assert_eq!(start.0.elapsed(), Duration::from_secs(5));
             assert_eq!(start.1.elapsed().unwrap(), Duration::from_secs(5));
-            set_wall_clock_error(WallClockError { behind: Duration::from_secs(3), ..WallClockError::NONE });
+            set_wall_clock_error(WallClockError {
+                behind: Duration::from_secs(3),
+                ..WallClockError::NONE
+            });
             assert_eq!(start.1.elapsed().unwrap(), Duration::from_secs(2));
             assert_eq!(start.0.elapsed(), Duration::from_secs(5));
         });
         let now = SystemTime::now();
         thread::sleep(Duration::from_millis(2));
-        assert!(now.elapsed().unwrap() >= Duration::from_millis(2), "other threads have the real time");
+        assert!(
+            now.elapsed().unwrap() >= Duration::from_millis(2),
+            "other threads have the real time"
+        );
     }
 
     #[test]
     fn in_a_runtime_both_clocks_show_its_time() {
         simulated(7, || {
             set_time(Duration::from_secs(5));
-            let runtime =
-                tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_time()
+                .start_paused(true)
+                .build();
             let start = Instant::now();
             runtime.unwrap().block_on(async {
                 assert_eq!(Instant::now(), start);
@@ -197,7 +222,11 @@ mod tests {
                 assert_eq!(start.elapsed(), Duration::from_secs(3600));
                 assert_eq!(tokio::time::Instant::now().into_std(), Instant::now());
             });
-            assert_eq!(start.elapsed(), Duration::ZERO, "outside, it is the scheduler's");
+            assert_eq!(
+                start.elapsed(),
+                Duration::ZERO,
+                "outside, it is the scheduler's"
+            );
         });
     }
 }

@@ -25,7 +25,8 @@ pub(crate) const TOPIC_SETTINGS: &[(&str, &str)] = &[
 /// Returns the batches of the remote tier that lie before a log's first segment.
 pub(crate) fn batches_before(machine: &Machine, segment: &Path) -> Result<Vec<u8>, String> {
     let timelines = machine.bucket.names("tier".as_ref());
-    let Some((topic, partition, end)) = timelines.first().and_then(|_| identify(machine, segment)) else {
+    let Some((topic, partition, end)) = timelines.first().and_then(|_| identify(machine, segment))
+    else {
         return Ok(Vec::new());
     };
     let host = Host {
@@ -34,7 +35,10 @@ pub(crate) fn batches_before(machine: &Machine, segment: &Path) -> Result<Vec<u8
         ..Host::default()
     };
     let store = tier::open_store(BUCKET_URL, &Default::default(), &host)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
     let read = async {
         // The names of later restores come last.
         for timeline in timelines.iter().rev() {
@@ -53,7 +57,8 @@ pub(crate) fn batches_before(machine: &Machine, segment: &Path) -> Result<Vec<u8
 
 fn identify(machine: &Machine, segment: &Path) -> Option<(TopicId, i32, Offset)> {
     let folder = segment.parent()?;
-    let metadata = String::from_utf8(machine.disk.read(&folder.join("partition.metadata")).ok()?).ok()?;
+    let metadata =
+        String::from_utf8(machine.disk.read(&folder.join("partition.metadata")).ok()?).ok()?;
     Some((
         metadata.split_whitespace().last()?.parse().ok()?,
         folder.to_str()?.rsplit('-').next()?.parse().ok()?,
@@ -71,8 +76,18 @@ async fn read(archive: &Archive, manifest: &Manifest, end: Offset) -> Result<Vec
             min_one_batch: true,
         };
         for block in archive.index(&entry).await?.blocks {
-            batches.extend(archive.block(&entry, &block).await?.read(read).chunks.concat());
+            batches.extend(
+                archive
+                    .block(&entry, &block)
+                    .await?
+                    .read(read)
+                    .chunks
+                    .concat(),
+            );
         }
     }
-    manifest.holes.first().map_or(Ok(batches), |hole| Err(tier::Error::Missing(hole.clone())))
+    manifest
+        .holes
+        .first()
+        .map_or(Ok(batches), |hole| Err(tier::Error::Missing(hole.clone())))
 }

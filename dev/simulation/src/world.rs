@@ -31,12 +31,25 @@ impl World {
     pub(crate) fn new(random: &mut Random, variant: Variant, syncs: bool) -> Self {
         let slowest = Duration::from_millis(random.pick(&[2, 10, 40]));
         let network = SimulatedNetwork::new(random.number(), Duration::from_micros(200)..slowest);
-        let layout = Layout { is_tiered: variant.is_tiered, ..Layout::choose(random, variant.scenario) };
+        let layout = Layout {
+            is_tiered: variant.is_tiered,
+            ..Layout::choose(random, variant.scenario)
+        };
         let bucket = Bucket::new();
-        let machine =
-            |id| Machine::new(id, &layout, (&network, &bucket), Random::new(random.number()), syncs);
+        let machine = |id| {
+            Machine::new(
+                id,
+                &layout,
+                (&network, &bucket),
+                Random::new(random.number()),
+                syncs,
+            )
+        };
         let machines = layout.machines().into_iter().map(machine).collect();
-        let clients = Builder::new_current_thread().enable_time().start_paused(true).build();
+        let clients = Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build();
         Self {
             now: Duration::ZERO,
             client: network.member("client"),

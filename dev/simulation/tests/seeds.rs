@@ -3,9 +3,14 @@ use std::process::Command;
 
 /// Returns whether all promises were kept, and what was printed.
 fn run(arguments: &[&str]) -> (bool, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_mainstem-simulation")).args(arguments).output();
+    let output = Command::new(env!("CARGO_BIN_EXE_mainstem-simulation"))
+        .args(arguments)
+        .output();
     let output = output.expect("the program starts");
-    (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&output.stdout).into_owned(),
+    )
 }
 
 #[test]
@@ -41,8 +46,17 @@ fn planted_faults_of_storage_are_found() {
         ("LostMarkerIgnored", "tail", "aborted read: "),
     ] {
         let finds = |seed: &u64| {
-            let (_, output) = run(&["--scenario", scenario, "--seed", &seed.to_string(), "--plant", bug]);
-            output.lines().any(|line| line.starts_with("VIOLATION") && line.contains(violation))
+            let (_, output) = run(&[
+                "--scenario",
+                scenario,
+                "--seed",
+                &seed.to_string(),
+                "--plant",
+                bug,
+            ]);
+            output
+                .lines()
+                .any(|line| line.starts_with("VIOLATION") && line.contains(violation))
         };
         // These seeds have the usual accidents.
         let seed = (0..200).step_by(8).find(finds);
@@ -66,7 +80,10 @@ fn planted_faults_of_transactions_are_found() {
         };
         let seed = (0..300).find(finds);
         println!("{bug}: found by seed {seed:?}");
-        assert!(seed.is_some(), "no simulation with {bug} has found a {anomaly}");
+        assert!(
+            seed.is_some(),
+            "no simulation with {bug} has found a {anomaly}"
+        );
     }
 }
 
@@ -87,9 +104,20 @@ fn a_leader_logs_the_replicas_that_leave_and_join() {
             .output()
             .expect("the program starts");
         let log = String::from_utf8_lossy(&output.stderr);
-        let has = |parts: &[&str]| log.lines().any(|line| parts.iter().all(|part| line.contains(part)));
-        has(&["WARN", "has left the in-sync replicas partition=records-", " replica=", " lag="])
-            && has(&["INFO", "has joined the in-sync replicas partition=records-", " replica="])
+        let has = |parts: &[&str]| {
+            log.lines()
+                .any(|line| parts.iter().all(|part| line.contains(part)))
+        };
+        has(&[
+            "WARN",
+            "has left the in-sync replicas partition=records-",
+            " replica=",
+            " lag=",
+        ]) && has(&[
+            "INFO",
+            "has joined the in-sync replicas partition=records-",
+            " replica=",
+        ])
     };
     assert!((0..50).any(has_both));
 }
@@ -102,7 +130,12 @@ fn a_cluster_that_loses_every_disk_is_restored_without_a_gap_or_a_torn_transacti
 
 #[test]
 fn tiered_topics_keep_the_same_promises() {
-    for (scenario, seeds) in [("machines", "0..4"), ("files", "0..1"), ("tail", "0..1"), ("disks", "1..2")] {
+    for (scenario, seeds) in [
+        ("machines", "0..4"),
+        ("files", "0..1"),
+        ("tail", "0..1"),
+        ("disks", "1..2"),
+    ] {
         let (is_kept, output) = run(&["--tiered", "--scenario", scenario, "--seeds", seeds]);
         assert!(is_kept, "{output}");
     }
@@ -113,8 +146,14 @@ fn tiered_topics_keep_the_same_promises() {
 #[test]
 fn a_restore_point_of_several_moments_is_found() {
     let finds = |seed: u64| {
-        let (_, output) =
-            run(&["--scenario", "disks", "--seed", &seed.to_string(), "--plant", "BackupWithoutHold"]);
+        let (_, output) = run(&[
+            "--scenario",
+            "disks",
+            "--seed",
+            &seed.to_string(),
+            "--plant",
+            "BackupWithoutHold",
+        ]);
         output.contains("torn transaction")
             || output.contains("do not move: {") && !output.contains("do not move: {}")
     };

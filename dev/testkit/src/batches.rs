@@ -6,7 +6,9 @@ use wire::RecordBytes;
 
 /// Returns the milliseconds since 1970.
 pub fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
+    let since = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap();
     i64::try_from(since.as_millis()).unwrap()
 }
 
@@ -20,7 +22,11 @@ pub fn filled(builder: BatchBuilder, values: &[&str]) -> Bytes {
     let timestamp = now_ms();
     let records: Vec<_> = values
         .iter()
-        .map(|value| NewRecord { timestamp, value: Some(value.as_bytes()), ..NewRecord::default() })
+        .map(|value| NewRecord {
+            timestamp,
+            value: Some(value.as_bytes()),
+            ..NewRecord::default()
+        })
         .collect();
     batch_of(builder, &records)
 }
@@ -49,7 +55,11 @@ pub fn values_in(records: Option<RecordBytes>) -> Vec<(i64, String)> {
     for batch in Batches::new(records.unwrap_or_default().into_bytes()) {
         let batch = batch.unwrap();
         batch.verify_crc().unwrap();
-        for record in batch.records(records::DEFAULT_INFLATED_LIMIT).unwrap().iter() {
+        for record in batch
+            .records(records::DEFAULT_INFLATED_LIMIT)
+            .unwrap()
+            .iter()
+        {
             let record = record.unwrap();
             let value = String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned();
             found.push((record.offset.0, value));

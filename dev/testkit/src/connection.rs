@@ -40,7 +40,12 @@ impl Wire {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         let client_id = Some(Text::from_static("test"));
-        Ok(Self { stream, client_id, next_correlation_id: 1, latest: HashMap::new() })
+        Ok(Self {
+            stream,
+            client_id,
+            next_correlation_id: 1,
+            latest: HashMap::new(),
+        })
     }
 
     /// Sets the client id of later requests.
@@ -55,7 +60,10 @@ impl Wire {
     pub fn ask<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let sent = self.send(version, request);
         let (correlation_id, response) = self.receive::<R>(version);
-        assert_eq!(correlation_id, sent, "the answer belongs to another request");
+        assert_eq!(
+            correlation_id, sent,
+            "the answer belongs to another request"
+        );
         response
     }
 
@@ -64,9 +72,16 @@ impl Wire {
     pub fn latest<R: Request>(&mut self, request: &R) -> R::Response {
         if self.latest.is_empty() {
             let served = self.ask(0, &ApiVersionsRequest::default());
-            self.latest = served.api_keys.iter().map(|api| (api.api_key, api.max_version)).collect();
+            self.latest = served
+                .api_keys
+                .iter()
+                .map(|api| (api.api_key, api.max_version))
+                .collect();
         }
-        let version = *self.latest.get(&(R::KEY as i16)).expect("the broker does not have this API");
+        let version = *self
+            .latest
+            .get(&(R::KEY as i16))
+            .expect("the broker does not have this API");
         self.ask(version, request)
     }
 
@@ -82,7 +97,8 @@ impl Wire {
         let correlation_id = self.next_correlation_id;
         self.next_correlation_id += 1;
         let segments =
-            protocol::encode_request(correlation_id, self.client_id.clone(), request, version).unwrap();
+            protocol::encode_request(correlation_id, self.client_id.clone(), request, version)
+                .unwrap();
         (correlation_id, segments.concat())
     }
 
@@ -105,9 +121,13 @@ impl Wire {
 
     /// Asks a broker that may be gone before it has answered.
     pub fn try_ask<R: Request>(&mut self, version: i16, request: &R) -> io::Result<R::Response> {
-        let segments =
-            protocol::encode_request(self.next_correlation_id, self.client_id.clone(), request, version)
-                .unwrap();
+        let segments = protocol::encode_request(
+            self.next_correlation_id,
+            self.client_id.clone(),
+            request,
+            version,
+        )
+        .unwrap();
         self.stream.write_all(&segments.concat())?;
         self.next_correlation_id += 1;
         let frame = self.try_receive_frame()?;

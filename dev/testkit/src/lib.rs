@@ -65,9 +65,16 @@ pub fn free_port() -> u16 {
 
 /// The seed of a test's chances: that of `MAINSTEM_TEST_SEED`, else another each time. It is printed.
 pub fn seed() -> u64 {
-    let chosen =
-        std::env::var("MAINSTEM_TEST_SEED").ok().map(|seed| seed.parse().expect("a seed is a number"));
-    let seed = chosen.unwrap_or_else(|| SystemTime::UNIX_EPOCH.elapsed().unwrap().subsec_nanos().into());
+    let chosen = std::env::var("MAINSTEM_TEST_SEED")
+        .ok()
+        .map(|seed| seed.parse().expect("a seed is a number"));
+    let seed = chosen.unwrap_or_else(|| {
+        SystemTime::UNIX_EPOCH
+            .elapsed()
+            .unwrap()
+            .subsec_nanos()
+            .into()
+    });
     println!("seed {seed}; set MAINSTEM_TEST_SEED to have it again");
     seed
 }

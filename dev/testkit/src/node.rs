@@ -46,7 +46,8 @@ impl TestBroker {
     /// With these settings over those of every test broker.
     pub fn with(settings: &[(&str, &str)]) -> Self {
         let folder = Arc::new(tempfile::tempdir().unwrap());
-        Self::in_folder(folder, settings).unwrap_or_else(|error| panic!("the broker does not start: {error}"))
+        Self::in_folder(folder, settings)
+            .unwrap_or_else(|error| panic!("the broker does not start: {error}"))
     }
 
     /// On a folder that may have been another broker's.
@@ -54,7 +55,11 @@ impl TestBroker {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
         let settings: Vec<_> = SETTINGS.iter().chain(settings).map(owned).collect();
         let running = run(configuration(&folder, &settings))?;
-        Ok(Self { folder, settings, running: Some(running) })
+        Ok(Self {
+            folder,
+            settings,
+            running: Some(running),
+        })
     }
 
     /// Returns the temporary folder. It is removed when its last handle is dropped.
@@ -74,7 +79,12 @@ impl TestBroker {
 
     /// Of a listener by name.
     pub fn address_of(&self, listener: &str) -> SocketAddr {
-        self.running().addresses.iter().find(|(name, _)| name == listener).unwrap().1
+        self.running()
+            .addresses
+            .iter()
+            .find(|(name, _)| name == listener)
+            .unwrap()
+            .1
     }
 
     /// Returns the address of the admin port, which the settings must have turned on.
@@ -132,19 +142,34 @@ fn run(config: ServerConfig) -> Result<Running, StartError> {
     let (stop, stopped) = oneshot::channel();
     let (report, reported) = mpsc::channel();
     let thread = thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
         runtime.block_on(async {
             let broker = match Broker::start(config).await {
                 Ok(broker) => broker,
                 Err(error) => return report.send(Err(error)).unwrap(),
             };
             let addresses = broker.kafka_addresses().to_vec();
-            report.send(Ok((addresses, broker.admin_address(), broker.cluster_id().to_owned()))).unwrap();
+            report
+                .send(Ok((
+                    addresses,
+                    broker.admin_address(),
+                    broker.cluster_id().to_owned(),
+                )))
+                .unwrap();
             // Dropping the other end means the same.
             let _ = stopped.await;
             broker.shutdown().await.unwrap();
         });
     });
     let (addresses, admin, cluster_id) = reported.recv().expect("the broker's thread has died")?;
-    Ok(Running { addresses, admin, cluster_id, stop, thread })
+    Ok(Running {
+        addresses,
+        admin,
+        cluster_id,
+        stop,
+        thread,
+    })
 }

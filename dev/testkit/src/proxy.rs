@@ -81,15 +81,24 @@ impl Proxy {
         let (report, reported) = mpsc::channel();
         let of_thread = shared.clone();
         let thread = thread::spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .unwrap();
             runtime.block_on(async {
-                report.send(of_thread.port_for(&broker.ip().to_string(), broker.port())).unwrap();
+                report
+                    .send(of_thread.port_for(&broker.ip().to_string(), broker.port()))
+                    .unwrap();
                 // Dropping the other end means the same.
                 let _ = stopped.await;
             });
         });
         let port = reported.recv().expect("the proxy's thread has died");
-        Self { address: SocketAddr::from(([127, 0, 0, 1], port)), shared, running: Some((stop, thread)) }
+        Self {
+            address: SocketAddr::from(([127, 0, 0, 1], port)),
+            shared,
+            running: Some((stop, thread)),
+        }
     }
 
     /// Where clients connect.
@@ -154,8 +163,14 @@ struct InFlightRequest {
 impl Shared {
     /// The proxy's port in front of this broker, which is opened when it is first asked for.
     fn port_for(self: &Arc<Self>, host: &str, port: u16) -> u16 {
-        let is_here = host == "localhost" || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
-        assert!(is_here, "the proxy stands in front of brokers of this machine only, not of {host}:{port}");
+        let is_here = host == "localhost"
+            || host
+                .parse()
+                .is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
+        assert!(
+            is_here,
+            "the proxy stands in front of brokers of this machine only, not of {host}:{port}"
+        );
         let mut ports = self.ports.lock().unwrap();
         *ports.entry((host.to_owned(), port)).or_insert_with(|| {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -216,11 +231,13 @@ async fn carry_requests(
     loop {
         let frame = read_frame(&mut from).await?;
         shared.thawed().await;
-        let [k0, k1, v0, v1, id @ ..] = *frame.first_chunk::<8>().ok_or(io::ErrorKind::InvalidData)?;
+        let [k0, k1, v0, v1, id @ ..] =
+            *frame.first_chunk::<8>().ok_or(io::ErrorKind::InvalidData)?;
         let exchange = Exchange {
             connection,
             number: shared.requests.fetch_add(1, Ordering::Relaxed),
-            key: ApiKey::try_from(i16::from_be_bytes([k0, k1])).map_err(|_| io::ErrorKind::InvalidData)?,
+            key: ApiKey::try_from(i16::from_be_bytes([k0, k1]))
+                .map_err(|_| io::ErrorKind::InvalidData)?,
             version: i16::from_be_bytes([v0, v1]),
         };
         let fate = shared.fate_of(&exchange);
@@ -261,7 +278,11 @@ async fn carry_answers(
         }
         shared.thawed().await;
         let port_for = |host: &str, port| shared.port_for(host, port);
-        write_frame(&mut to, &addresses::replaced(exchange.key, exchange.version, frame, port_for)).await?;
+        write_frame(
+            &mut to,
+            &addresses::replaced(exchange.key, exchange.version, frame, port_for),
+        )
+        .await?;
     }
 }
 

@@ -15,7 +15,10 @@ pub fn text(text: &str) -> Text {
 
 /// One batch to one partition, by name (up to version 12), with `acks=-1`.
 pub fn produce_request(topic: &str, partition: i32, batch: Bytes) -> ProduceRequest {
-    let data = PartitionProduceData { index: partition, records: Some(RecordBytes::from(batch)) };
+    let data = PartitionProduceData {
+        index: partition,
+        records: Some(RecordBytes::from(batch)),
+    };
     ProduceRequest {
         acks: -1,
         timeout_ms: 30_000,
@@ -52,7 +55,12 @@ pub fn fetch_request(wanted: &[(&str, i32, i64)]) -> FetchRequest {
 }
 
 /// One offset, by name (up to version 9), from nobody in particular.
-pub fn commit_request(group: &str, topic: &str, partition: i32, offset: i64) -> OffsetCommitRequest {
+pub fn commit_request(
+    group: &str,
+    topic: &str,
+    partition: i32,
+    offset: i64,
+) -> OffsetCommitRequest {
     let committed = OffsetCommitRequestPartition {
         partition_index: partition,
         committed_offset: offset,

@@ -13,26 +13,41 @@ const MAX_MANUAL_WORDS: f64 = 115_000.0;
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let baseline_seconds = match arguments {
         [] => build_baseline()?,
-        [flag, seconds] if flag == "--baseline-seconds" => {
-            seconds.parse().with_context(|| format!("`{seconds}` is no number of seconds"))?
-        }
-        other => bail!("only `--baseline-seconds N` may follow, not `{}`", other.join(" ")),
+        [flag, seconds] if flag == "--baseline-seconds" => seconds
+            .parse()
+            .with_context(|| format!("`{seconds}` is no number of seconds"))?,
+        other => bail!(
+            "only `--baseline-seconds N` may follow, not `{}`",
+            other.join(" ")
+        ),
     };
     steps::run(workspace::cargo().args(["clean", "--quiet", "--release"]))?;
     let seconds = build(&mut workspace::cargo())?;
     let binary_bytes = fs::metadata(workspace::target().join("release/mainstem"))?.len();
-    println!("the build took {seconds:.0} CPU seconds, and that of {BASELINE} {baseline_seconds:.0}");
-    println!("each crate's time is in {}", workspace::target().join("cargo-timings").display());
+    println!(
+        "the build took {seconds:.0} CPU seconds, and that of {BASELINE} {baseline_seconds:.0}"
+    );
+    println!(
+        "each crate's time is in {}",
+        workspace::target().join("cargo-timings").display()
+    );
 
     let rows = [
-        ("build, % of the baseline", 100.0 * seconds / baseline_seconds, MAX_BUILD_PERCENT),
+        (
+            "build, % of the baseline",
+            100.0 * seconds / baseline_seconds,
+            MAX_BUILD_PERCENT,
+        ),
         ("binary, MB", binary_bytes as f64 / 1e6, MAX_BINARY_MB),
         ("manual, words", manual_words()? as f64, MAX_MANUAL_WORDS),
     ];
     for (name, measured, budget) in rows {
         println!("{name:<26}{measured:>8.0} of {budget}");
     }
-    ensure!(rows.iter().all(|(_, measured, budget)| measured <= budget), "a budget is exceeded");
+    ensure!(
+        rows.iter().all(|(_, measured, budget)| measured <= budget),
+        "a budget is exceeded"
+    );
     Ok(())
 }
 
@@ -42,15 +57,28 @@ fn build_baseline() -> Result<f64> {
     if clone.exists() {
         fs::remove_dir_all(&clone)?;
     }
-    steps::quiet(Command::new("git").args(["clone", "--no-checkout", "."]).arg(&clone))?;
-    steps::quiet(Command::new("git").args(["checkout", BASELINE]).current_dir(&clone))?;
-    build(workspace::cargo().current_dir(&clone).env_remove("CARGO_TARGET_DIR"))
+    steps::quiet(
+        Command::new("git")
+            .args(["clone", "--no-checkout", "."])
+            .arg(&clone),
+    )?;
+    steps::quiet(
+        Command::new("git")
+            .args(["checkout", BASELINE])
+            .current_dir(&clone),
+    )?;
+    build(
+        workspace::cargo()
+            .current_dir(&clone)
+            .env_remove("CARGO_TARGET_DIR"),
+    )
 }
 
 /// Returns the CPU seconds of a release build.
 fn build(cargo: &mut Command) -> Result<f64> {
     let cpu_seconds = || {
-        let stat = fs::read_to_string("/proc/self/stat").context("the budget is measured on Linux")?;
+        let stat =
+            fs::read_to_string("/proc/self/stat").context("the budget is measured on Linux")?;
         cpu_seconds_of_children(&stat).with_context(|| format!("no CPU times in `{stat}`"))
     };
     // A compiler cache would make the time meaningless.
@@ -72,8 +100,14 @@ fn cpu_seconds_of_children(stat: &str) -> Option<f64> {
 fn manual_words() -> Result<usize> {
     let mut words = 0;
     for path in tidy::committed_files()? {
-        if path.starts_with("docs/") && path.ends_with(".md") && !path.starts_with("docs/reference/") {
-            words += fs::read_to_string(&path).with_context(|| path.clone())?.split_whitespace().count();
+        if path.starts_with("docs/")
+            && path.ends_with(".md")
+            && !path.starts_with("docs/reference/")
+        {
+            words += fs::read_to_string(&path)
+                .with_context(|| path.clone())?
+                .split_whitespace()
+                .count();
         }
     }
     Ok(words)

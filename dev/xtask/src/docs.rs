@@ -9,20 +9,42 @@ const COMMANDS: &str = "docs/reference/commands";
 /// Each page by where it is, from the workspace root, and what it should say.
 fn pages() -> Result<BTreeMap<String, String>> {
     let mut pages = BTreeMap::new();
-    pages.insert("docs/reference/configuration.md".to_owned(), config::reference_markdown());
+    pages.insert(
+        "docs/reference/configuration.md".to_owned(),
+        config::reference_markdown(),
+    );
     // The commands know the broker, which this program must build without: it also writes the broker's code.
-    let program = ["run", "--quiet", "--package", "mainstem-cli", "--example", "pages"];
-    let printed = steps::quiet(workspace::cargo().args(program).current_dir(workspace::root()))?;
+    let program = [
+        "run",
+        "--quiet",
+        "--package",
+        "mainstem-cli",
+        "--example",
+        "pages",
+    ];
+    let printed = steps::quiet(
+        workspace::cargo()
+            .args(program)
+            .current_dir(workspace::root()),
+    )?;
     let commands: BTreeMap<String, String> =
         serde_json::from_str(&printed).context("the pages of the commands")?;
-    pages.extend(commands.into_iter().map(|(file, text)| (format!("{COMMANDS}/{file}"), text)));
+    pages.extend(
+        commands
+            .into_iter()
+            .map(|(file, text)| (format!("{COMMANDS}/{file}"), text)),
+    );
     Ok(pages)
 }
 
 /// Pages of commands that are no more.
 fn left_over(pages: &BTreeMap<String, String>) -> Vec<String> {
-    let Ok(folder) = fs::read_dir(workspace::root().join(COMMANDS)) else { return Vec::new() };
-    let names = folder.flatten().map(|entry| format!("{COMMANDS}/{}", entry.file_name().to_string_lossy()));
+    let Ok(folder) = fs::read_dir(workspace::root().join(COMMANDS)) else {
+        return Vec::new();
+    };
+    let names = folder
+        .flatten()
+        .map(|entry| format!("{COMMANDS}/{}", entry.file_name().to_string_lossy()));
     names.filter(|path| !pages.contains_key(path)).collect()
 }
 
@@ -38,7 +60,8 @@ pub(crate) fn run() -> Result<()> {
         if fs::read_to_string(&file).is_ok_and(|found| found == *wanted) {
             continue;
         }
-        fs::create_dir_all(file.parent().unwrap_or(Path::new("."))).with_context(|| path.clone())?;
+        fs::create_dir_all(file.parent().unwrap_or(Path::new(".")))
+            .with_context(|| path.clone())?;
         fs::write(&file, wanted).with_context(|| path.clone())?;
         println!("    wrote {path}");
     }

@@ -20,22 +20,45 @@ fn python() -> Result<()> {
     let ruff = folder.join("bin/ruff");
     if !ruff.exists() {
         let mut pip = Command::new("python3");
-        pip.args(["-m", "pip", "install", "--quiet", "--upgrade", &format!("ruff=={RUFF}"), "--target"]);
+        pip.args([
+            "-m",
+            "pip",
+            "install",
+            "--quiet",
+            "--upgrade",
+            &format!("ruff=={RUFF}"),
+            "--target",
+        ]);
         steps::quiet(pip.arg(&folder))?;
     }
     steps::run(
-        Command::new(ruff).args(["check", "--quiet", "--no-cache", "interop"]).current_dir(workspace::root()),
+        Command::new(ruff)
+            .args(["check", "--quiet", "--no-cache", "interop"])
+            .current_dir(workspace::root()),
     )
 }
 
 fn javascript() -> Result<()> {
     let modules = node_modules(&ESLINT, "eslint")?;
     let mut lint = Command::new(modules.join(".bin/eslint"));
-    lint.args(["--max-warnings=0", "--config", "interop/eslint.config.cjs", "interop"]).args(PAGES);
-    steps::run(lint.env("NODE_PATH", modules).current_dir(workspace::root()))?;
+    lint.args([
+        "--max-warnings=0",
+        "--config",
+        "interop/eslint.config.cjs",
+        "interop",
+    ])
+    .args(PAGES);
+    steps::run(
+        lint.env("NODE_PATH", modules)
+            .current_dir(workspace::root()),
+    )?;
     let tsc = node_modules(&[TYPESCRIPT], "tsc")?.join(".bin/tsc");
     PAGES.into_iter().try_for_each(|page| {
-        steps::run(Command::new(&tsc).args(["--checkJs", "--project", page]).current_dir(workspace::root()))
+        steps::run(
+            Command::new(&tsc)
+                .args(["--checkJs", "--project", page])
+                .current_dir(workspace::root()),
+        )
     })
 }
 

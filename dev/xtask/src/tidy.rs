@@ -37,8 +37,16 @@ pub(crate) fn run() -> Result<()> {
         pure.note(&path, &text);
         files.push((path, text));
     }
-    problems.extend(files.iter().flat_map(|(path, text)| sources::problems(path, text, &pure)));
-    problems.extend(files.iter().flat_map(|(path, text)| systems::problems(path, text)));
+    problems.extend(
+        files
+            .iter()
+            .flat_map(|(path, text)| sources::problems(path, text, &pure)),
+    );
+    problems.extend(
+        files
+            .iter()
+            .flat_map(|(path, text)| systems::problems(path, text)),
+    );
     problems.extend(modules::problems(&files));
     problems.extend(sources::unsafe_problems(&workspace));
     problems.extend(documents::problems(&workspace));
@@ -54,7 +62,11 @@ pub(crate) fn run() -> Result<()> {
 
 /// Paths from the root of all files that are, or are about to be, in the repository.
 pub(crate) fn committed_files() -> Result<Vec<String>> {
-    let list =
-        steps::quiet(Command::new("git").args(["ls-files", "--cached", "--others", "--exclude-standard"]))?;
+    let list = steps::quiet(Command::new("git").args([
+        "ls-files",
+        "--cached",
+        "--others",
+        "--exclude-standard",
+    ]))?;
     Ok(list.lines().map(str::to_owned).collect())
 }

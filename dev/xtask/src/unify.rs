@@ -33,11 +33,18 @@ struct Unit {
 
 /// Writes the manifest, or with `check` fails if some crate's tests would compile a dependency again.
 pub(crate) fn run(check: bool) -> Result<()> {
-    let packages: Vec<String> = Workspace::load()?.members.into_iter().map(|member| member.package).collect();
+    let packages: Vec<String> = Workspace::load()?
+        .members
+        .into_iter()
+        .map(|member| member.package)
+        .collect();
     if check {
         let all = units("--workspace")?;
         for package in &packages {
-            let names: Vec<String> = differing(package, &all)?.into_iter().map(|unit| unit.name).collect();
+            let names: Vec<String> = differing(package, &all)?
+                .into_iter()
+                .map(|unit| unit.name)
+                .collect();
             ensure!(
                 names.is_empty(),
                 "the tests of {package} would compile {} again: give it the development dependency `{NAME}`, and run \
@@ -70,7 +77,8 @@ fn differing(package: &str, all: &BTreeSet<Unit>) -> Result<Vec<Unit>> {
     let own = units(&format!("--package={package}"))?;
     let counterpart = |unit: &Unit| {
         let same = |other: &&Unit| {
-            (other.for_host, &other.name, &other.version) == (unit.for_host, &unit.name, &unit.version)
+            (other.for_host, &other.name, &other.version)
+                == (unit.for_host, &unit.name, &unit.version)
         };
         all.iter().find(same).cloned()
     };
@@ -79,8 +87,13 @@ fn differing(package: &str, all: &BTreeSet<Unit>) -> Result<Vec<Unit>> {
 
 /// Returns the dependencies from a registry of a selection of packages, with those of their tests.
 fn units(selection: &str) -> Result<BTreeSet<Unit>> {
-    let arguments =
-        ["tree", selection, "--target=x86_64-unknown-linux-gnu", "--charset=ascii", "--format={p}|{f}"];
+    let arguments = [
+        "tree",
+        selection,
+        "--target=x86_64-unknown-linux-gnu",
+        "--charset=ascii",
+        "--format={p}|{f}",
+    ];
     Ok(parse(&steps::quiet(workspace::cargo().args(arguments))?))
 }
 
@@ -97,15 +110,23 @@ fn parse(tree: &str) -> BTreeSet<Unit> {
             hosts.push(text == "[build-dependencies]");
             continue;
         }
-        let Some((package, features)) = text.trim_end_matches(" (*)").split_once('|') else { continue };
+        let Some((package, features)) = text.trim_end_matches(" (*)").split_once('|') else {
+            continue;
+        };
         hosts.truncate(depth + 1);
         let for_host = hosts[depth] || package.ends_with("(proc-macro)");
         hosts.push(for_host);
         let package = package.trim_end_matches(" (proc-macro)");
         // A crate of ours has its path behind the version.
-        if let Some((name, version)) = package.split_once(" v").filter(|_| !package.ends_with(')')) {
+        if let Some((name, version)) = package.split_once(" v").filter(|_| !package.ends_with(')'))
+        {
             let [name, version, features] = [name, version, features].map(str::to_owned);
-            units.insert(Unit { for_host, name, version, features });
+            units.insert(Unit {
+                for_host,
+                name,
+                version,
+                features,
+            });
         }
     }
     units
@@ -113,22 +134,40 @@ fn parse(tree: &str) -> BTreeSet<Unit> {
 
 fn write(units: &BTreeSet<Unit>) -> Result<()> {
     let manifest = fs::read_to_string(MANIFEST)?;
-    let (head, _) = manifest.split_once(MARK).with_context(|| format!("{MANIFEST} lacks the line {MARK}"))?;
+    let (head, _) = manifest
+        .split_once(MARK)
+        .with_context(|| format!("{MANIFEST} lacks the line {MARK}"))?;
     let mut tables: BTreeMap<bool, String> = BTreeMap::new();
-    for Unit { for_host, name, version, features } in units {
-        let is_one_of_several = units.iter().any(|other| other.name == *name && other.version != *version);
+    for Unit {
+        for_host,
+        name,
+        version,
+        features,
+    } in units
+    {
+        let is_one_of_several = units
+            .iter()
+            .any(|other| other.name == *name && other.version != *version);
         let version = version.split('+').next().unwrap_or(version);
         let key = match is_one_of_several {
-            true => format!("{name}-{} = {{ package = \"{name}\",", version.replace('.', "-")),
+            true => format!(
+                "{name}-{} = {{ package = \"{name}\",",
+                version.replace('.', "-")
+            ),
             false => format!("{name} = {{"),
         };
         let features: Vec<&str> = features.split_terminator(',').collect();
-        *tables.entry(*for_host).or_default() +=
-            &format!("{key} version = \"{version}\", default-features = false, features = {features:?} }}\n");
+        *tables.entry(*for_host).or_default() += &format!(
+            "{key} version = \"{version}\", default-features = false, features = {features:?} }}\n"
+        );
     }
     let mut text = format!("{head}{MARK}");
     for (for_host, lines) in tables {
-        let table = if for_host { "build-dependencies" } else { "dependencies" };
+        let table = if for_host {
+            "build-dependencies"
+        } else {
+            "dependencies"
+        };
         text += &format!("\n[target.'cfg(target_os = \"linux\")'.{table}]\n{lines}");
     }
     Ok(fs::write(MANIFEST, text)?)
@@ -150,10 +189,17 @@ ours v0.1.0 (crates/ours)|
 `-- libc v0.2.0|default,std (*)
 ";
         let units = super::parse(tree);
-        let units: Vec<_> = units.iter().map(|unit| (unit.for_host, &*unit.name, &*unit.features)).collect();
+        let units: Vec<_> = units
+            .iter()
+            .map(|unit| (unit.for_host, &*unit.name, &*unit.features))
+            .collect();
         let for_target = [(false, "libc", "default,std"), (false, "sys", "std")];
-        let for_host =
-            [(true, "cc", "parallel"), (true, "derive", ""), (true, "libc", ""), (true, "syn", "full")];
+        let for_host = [
+            (true, "cc", "parallel"),
+            (true, "derive", ""),
+            (true, "libc", ""),
+            (true, "syn", "full"),
+        ];
         assert_eq!(units, [&for_target[..], &for_host].concat());
     }
 }

@@ -60,8 +60,10 @@ impl Workspace {
 
     fn parse(metadata: &Value) -> Result<Self> {
         let packages = array(metadata, "packages")?;
-        let member_ids: BTreeSet<&str> =
-            array(metadata, "workspace_members")?.iter().filter_map(Value::as_str).collect();
+        let member_ids: BTreeSet<&str> = array(metadata, "workspace_members")?
+            .iter()
+            .filter_map(Value::as_str)
+            .collect();
         let mut names = BTreeMap::new();
         let mut members = Vec::new();
         for package in packages {
@@ -74,10 +76,17 @@ impl Workspace {
 
         let mut graph: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for node in array(metadata.get("resolve").context("no resolution")?, "nodes")? {
-            let from = names.get(text(node, "id")?).context("a node without a package")?;
+            let from = names
+                .get(text(node, "id")?)
+                .context("a node without a package")?;
             let uses = graph.entry((*from).to_owned()).or_default();
-            for dependency in array(node, "deps")?.iter().filter(|dependency| is_normal(dependency)) {
-                let to = names.get(text(dependency, "pkg")?).context("an edge without a package")?;
+            for dependency in array(node, "deps")?
+                .iter()
+                .filter(|dependency| is_normal(dependency))
+            {
+                let to = names
+                    .get(text(dependency, "pkg")?)
+                    .context("an edge without a package")?;
                 uses.insert((*to).to_owned());
             }
         }
@@ -106,12 +115,22 @@ impl Workspace {
 
 fn member(package: &Value) -> Result<Member> {
     let manifest = PathBuf::from(text(package, "manifest_path")?);
-    let folder = manifest.parent().context("a manifest has a folder")?.to_path_buf();
+    let folder = manifest
+        .parent()
+        .context("a manifest has a folder")?
+        .to_path_buf();
     // The root's folder has whatever name somebody gave to the clone.
     let is_root = folder.join("crates").is_dir();
-    let named = || folder.file_name().map(|name| name.to_string_lossy().into_owned());
-    let name =
-        if is_root { text(package, "name")?.to_owned() } else { named().context("a folder has a name")? };
+    let named = || {
+        folder
+            .file_name()
+            .map(|name| name.to_string_lossy().into_owned())
+    };
+    let name = if is_root {
+        text(package, "name")?.to_owned()
+    } else {
+        named().context("a folder has a name")?
+    };
     let mut dependencies = Vec::new();
     for dependency in array(package, "dependencies")? {
         dependencies.push(Dependency {
@@ -124,12 +143,21 @@ fn member(package: &Value) -> Result<Member> {
             },
         });
     }
-    Ok(Member { name, package: text(package, "name")?.to_owned(), folder, dependencies })
+    Ok(Member {
+        name,
+        package: text(package, "name")?.to_owned(),
+        folder,
+        dependencies,
+    })
 }
 
 fn is_normal(dependency: &Value) -> bool {
     let kinds = dependency.get("dep_kinds").and_then(Value::as_array);
-    kinds.is_some_and(|kinds| kinds.iter().any(|kind| kind.get("kind").is_none_or(Value::is_null)))
+    kinds.is_some_and(|kinds| {
+        kinds
+            .iter()
+            .any(|kind| kind.get("kind").is_none_or(Value::is_null))
+    })
 }
 
 fn array<'a>(value: &'a Value, key: &str) -> Result<&'a [Value]> {
@@ -140,5 +168,8 @@ fn array<'a>(value: &'a Value, key: &str) -> Result<&'a [Value]> {
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> Result<&'a str> {
-    value.get(key).and_then(Value::as_str).with_context(|| format!("cargo metadata has no text `{key}`"))
+    value
+        .get(key)
+        .and_then(Value::as_str)
+        .with_context(|| format!("cargo metadata has no text `{key}`"))
 }

@@ -1,9 +1,10 @@
 use crate::cluster::ClusterArguments;
 use crate::{
     commands::{
-        acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev, doctor,
-        dump, group, link, log_dirs, mirror, module, perf, produce, profile, quota, registry, restore,
-        schema, security, server, sql, storage, streams, token, top, topic, txn, user,
+        acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev,
+        doctor, dump, group, link, log_dirs, mirror, module, perf, produce, profile, quota,
+        registry, restore, schema, security, server, sql, storage, streams, token, top, topic, txn,
+        user,
     },
     output,
 };
@@ -95,7 +96,8 @@ pub(crate) enum Command {
 }
 
 /// Order of every help text: description, examples, usage, options. `-h` and `--help` print the same.
-const HELP: &str = "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}";
+const HELP: &str =
+    "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}";
 
 /// Names of our commands in other tools, which work as aliases. An alias is left out where a command has a subcommand of
 /// that name.
@@ -133,8 +135,14 @@ pub(crate) fn command() -> clap::Command {
 }
 
 fn shaped(command: clap::Command) -> clap::Command {
-    let names: Vec<String> = command.get_subcommands().map(|sub| sub.get_name().to_owned()).collect();
-    let help = clap::Arg::new("help").short('h').long("help").help("Print help");
+    let names: Vec<String> = command
+        .get_subcommands()
+        .map(|sub| sub.get_name().to_owned())
+        .collect();
+    let help = clap::Arg::new("help")
+        .short('h')
+        .long("help")
+        .help("Print help");
     let is_taken = |name: &&&str| !names.iter().any(|own| own == *name);
     let shaped = command
         .disable_help_flag(true)
@@ -142,8 +150,10 @@ fn shaped(command: clap::Command) -> clap::Command {
         .help_template(HELP);
     let shaped = with_details(shaped);
     names.iter().fold(shaped, |command, name| {
-        let others =
-            OTHER_NAMES.iter().find(|(known, _)| known == name).map_or(&[][..], |(_, others)| others);
+        let others = OTHER_NAMES
+            .iter()
+            .find(|(known, _)| known == name)
+            .map_or(&[][..], |(_, others)| others);
         let others = others.iter().filter(is_taken).copied().collect::<Vec<_>>();
         command.mut_subcommand(name, |sub| self::shaped(sub).aliases(others))
     })
@@ -152,10 +162,18 @@ fn shaped(command: clap::Command) -> clap::Command {
 /// Moves everything after the first paragraph of a description above the examples.
 fn with_details(command: clap::Command) -> clap::Command {
     let long = command.get_long_about().map(ToString::to_string);
-    let details = long.as_deref().and_then(|long| long.split_once("\n\n")).map(|(_, details)| details);
-    let examples = command.get_before_help().map(ToString::to_string).unwrap_or_default();
+    let details = long
+        .as_deref()
+        .and_then(|long| long.split_once("\n\n"))
+        .map(|(_, details)| details);
+    let examples = command
+        .get_before_help()
+        .map(ToString::to_string)
+        .unwrap_or_default();
     match details {
-        Some(details) => command.before_help(format!("{details}\n\n{examples}")).long_about(None::<&str>),
+        Some(details) => command
+            .before_help(format!("{details}\n\n{examples}"))
+            .long_about(None::<&str>),
         None => command,
     }
 }
@@ -163,10 +181,15 @@ fn with_details(command: clap::Command) -> clap::Command {
 /// Parses the arguments of this process. A usage error is printed, and ends the process with exit code 2.
 pub(crate) fn parse(words: Vec<OsString>) -> Arguments {
     // clap alone would print colours to a dumb terminal if the environment says that this is a CI.
-    let colour = if output::is_colour_unwanted() { ColorChoice::Never } else { ColorChoice::Auto };
+    let colour = if output::is_colour_unwanted() {
+        ColorChoice::Never
+    } else {
+        ColorChoice::Auto
+    };
     let words = with_cluster_options_last(with_default_command(words));
     let matches = command().color(colour).try_get_matches_from(&words);
-    let matches = matches.unwrap_or_else(|error| with_equivalent(without_aliases(error), &words).exit());
+    let matches =
+        matches.unwrap_or_else(|error| with_equivalent(without_aliases(error), &words).exit());
     crate::rights::set_command(&matches);
     let parsed = Arguments::from_arg_matches(&matches);
     parsed.unwrap_or_else(|error| error.format(&mut command()).exit())
@@ -176,11 +199,31 @@ pub(crate) fn parse(words: Vec<OsString>) -> Arguments {
 const EQUIVALENTS: &[(&str, &[&str], &str)] = &[
     ("topic", &["consume", "read", "tail"], "consume TOPIC"),
     ("topic", &["produce", "write"], "produce TOPIC"),
-    ("topic", &["trim-prefix", "trim", "delete-records"], "topic empty TOPIC --before-offset OFFSET"),
-    ("topic", &["purge", "truncate", "clear"], "topic empty TOPIC"),
-    ("topic", &["add-partitions"], "topic alter TOPIC --partitions TOTAL"),
-    ("topic", &["alter-config"], "topic alter TOPIC --config KEY=VALUE"),
-    ("topic", &["describe-storage", "analyze"], "topic describe TOPIC"),
+    (
+        "topic",
+        &["trim-prefix", "trim", "delete-records"],
+        "topic empty TOPIC --before-offset OFFSET",
+    ),
+    (
+        "topic",
+        &["purge", "truncate", "clear"],
+        "topic empty TOPIC",
+    ),
+    (
+        "topic",
+        &["add-partitions"],
+        "topic alter TOPIC --partitions TOTAL",
+    ),
+    (
+        "topic",
+        &["alter-config"],
+        "topic alter TOPIC --config KEY=VALUE",
+    ),
+    (
+        "topic",
+        &["describe-storage", "analyze"],
+        "topic describe TOPIC",
+    ),
     ("cluster", &["health"], "doctor"),
     ("cluster", &["metadata"], "cluster info"),
     ("cluster", &["config"], "config"),
@@ -197,14 +240,24 @@ const EQUIVALENTS: &[(&str, &[&str], &str)] = &[
 
 /// Names the equivalent of another tool's command, in place of one that is only spelled alike.
 fn with_equivalent(mut error: clap::Error, words: &[OsString]) -> clap::Error {
-    let word = |index: usize| words.get(index).and_then(|word| word.to_str()).unwrap_or_default();
-    let found = EQUIVALENTS
-        .iter()
-        .find(|(noun, verbs, _)| *noun == word(1).trim_end_matches('s') && verbs.contains(&word(2)));
-    if let Some((.., ours)) = found.filter(|_| error.kind() == clap::error::ErrorKind::InvalidSubcommand) {
+    let word = |index: usize| {
+        words
+            .get(index)
+            .and_then(|word| word.to_str())
+            .unwrap_or_default()
+    };
+    let found = EQUIVALENTS.iter().find(|(noun, verbs, _)| {
+        *noun == word(1).trim_end_matches('s') && verbs.contains(&word(2))
+    });
+    if let Some((.., ours)) =
+        found.filter(|_| error.kind() == clap::error::ErrorKind::InvalidSubcommand)
+    {
         error.remove(ContextKind::SuggestedSubcommand);
         let tip = format!("use `mainstem {ours}`");
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
     }
     error
 }
@@ -215,7 +268,11 @@ fn without_aliases(mut error: clap::Error) -> clap::Error {
         return error;
     };
     let is_other = |name: &str| OTHER_NAMES.iter().any(|(_, others)| others.contains(&name));
-    let own: Vec<String> = names.iter().filter(|name| !is_other(name)).cloned().collect();
+    let own: Vec<String> = names
+        .iter()
+        .filter(|name| !is_other(name))
+        .cloned()
+        .collect();
     if !own.is_empty() {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(own));
     }
@@ -227,10 +284,20 @@ fn without_aliases(mut error: clap::Error) -> clap::Error {
 fn with_default_command(mut words: Vec<OsString>) -> Vec<OsString> {
     let options = dev::Arguments::augment_args(clap::Command::new("options"));
     let is_of_dev = |word: &str| {
-        let name = word.strip_prefix("--").map(|long| long.split_once('=').map_or(long, |(name, _)| name));
-        name.is_some_and(|name| options.get_arguments().any(|option| option.get_long() == Some(name)))
+        let name = word
+            .strip_prefix("--")
+            .map(|long| long.split_once('=').map_or(long, |(name, _)| name));
+        name.is_some_and(|name| {
+            options
+                .get_arguments()
+                .any(|option| option.get_long() == Some(name))
+        })
     };
-    if words.get(1).and_then(|word| word.to_str()).is_some_and(is_of_dev) {
+    if words
+        .get(1)
+        .and_then(|word| word.to_str())
+        .is_some_and(is_of_dev)
+    {
         words.insert(1, "dev".into());
     }
     words
@@ -241,7 +308,10 @@ fn with_default_command(mut words: Vec<OsString>) -> Vec<OsString> {
 fn with_cluster_options_last(words: Vec<OsString>) -> Vec<OsString> {
     let options = ClusterArguments::augment_args(clap::Command::new("options"));
     let mut first = 1;
-    while let Some(count) = words.get(first).and_then(|word| words_of_option(&options, word.to_str()?)) {
+    while let Some(count) = words
+        .get(first)
+        .and_then(|word| words_of_option(&options, word.to_str()?))
+    {
         first += count;
     }
     let tree = command();
@@ -253,13 +323,21 @@ fn with_cluster_options_last(words: Vec<OsString>) -> Vec<OsString> {
     if end == first {
         return words;
     }
-    [&words[..1], &words[first..end], &words[1..first], &words[end..]].concat()
+    [
+        &words[..1],
+        &words[first..end],
+        &words[1..first],
+        &words[end..],
+    ]
+    .concat()
 }
 
 /// Returns how many words the option takes that begins with `word`: one if its value is attached to it, else two.
 fn words_of_option(options: &clap::Command, word: &str) -> Option<usize> {
     let (name, is_attached) = match word.strip_prefix("--") {
-        Some(long) => long.split_once('=').map_or((long, false), |(name, _)| (name, true)),
+        Some(long) => long
+            .split_once('=')
+            .map_or((long, false), |(name, _)| (name, true)),
         None => {
             let short = word.strip_prefix('-')?;
             let (at, _) = short.char_indices().nth(1).unwrap_or((short.len(), ' '));
@@ -269,11 +347,19 @@ fn words_of_option(options: &clap::Command, word: &str) -> Option<usize> {
     let is_long = word.starts_with("--");
     let is_it = |option: &&clap::Arg| match is_long {
         true => {
-            option.get_long() == Some(name) || option.get_all_aliases().is_some_and(|all| all.contains(&name))
+            option.get_long() == Some(name)
+                || option
+                    .get_all_aliases()
+                    .is_some_and(|all| all.contains(&name))
         }
-        false => option.get_short().is_some_and(|short| name.chars().eq([short])),
+        false => option
+            .get_short()
+            .is_some_and(|short| name.chars().eq([short])),
     };
-    options.get_arguments().find(is_it).map(|_| if is_attached { 1 } else { 2 })
+    options
+        .get_arguments()
+        .find(is_it)
+        .map(|_| if is_attached { 1 } else { 2 })
 }
 
 impl Default for Command {
@@ -304,7 +390,10 @@ mod tests {
                 "mainstem --brokers h:1 --profile p consume t -e",
                 "mainstem consume --brokers h:1 --profile p t -e",
             ),
-            ("mainstem -X a=b produce t -- -x", "mainstem produce -X a=b t -- -x"),
+            (
+                "mainstem -X a=b produce t -- -x",
+                "mainstem produce -X a=b t -- -x",
+            ),
             ("mainstem topic list -b h:1", "mainstem topic list -b h:1"),
             ("mainstem -b h:1 tpoic list", "mainstem -b h:1 tpoic list"),
             ("mainstem -q topic list", "mainstem -q topic list"),
@@ -321,9 +410,15 @@ mod tests {
     fn options_without_a_command_are_those_of_dev() {
         for (typed, read) in [
             ("mainstem --ephemeral", "mainstem dev --ephemeral"),
-            ("mainstem --kafka-port=0 --json", "mainstem dev --kafka-port=0 --json"),
+            (
+                "mainstem --kafka-port=0 --json",
+                "mainstem dev --kafka-port=0 --json",
+            ),
             ("mainstem --help", "mainstem --help"),
-            ("mainstem --brokers h:1 topic list", "mainstem --brokers h:1 topic list"),
+            (
+                "mainstem --brokers h:1 topic list",
+                "mainstem --brokers h:1 topic list",
+            ),
             ("mainstem dev --ephemeral", "mainstem dev --ephemeral"),
         ] {
             let words = typed.split(' ').map(OsString::from).collect();
@@ -349,9 +444,15 @@ mod tests {
             ("dev --data-dir d", true),
             ("dev --ephemeral --data-dir d", false),
             ("server", true),
-            ("server server.properties --override log.dirs=a,b --override node.id=2", true),
+            (
+                "server server.properties --override log.dirs=a,b --override node.id=2",
+                true,
+            ),
             ("server --override log.dirs", false),
-            ("topic create t --partitions 3 --config retention.ms=1 --bootstrap-server h:1", true),
+            (
+                "topic create t --partitions 3 --config retention.ms=1 --bootstrap-server h:1",
+                true,
+            ),
             ("topic create", false),
             ("topic alter t", false),
             ("topic alter t --partitions 4", true),
@@ -396,7 +497,10 @@ mod tests {
             ("consume t -J --output value", false),
             ("consume t -f %q", false),
             ("group list", true),
-            ("group describe g -o json -b h:1 -X client.id=me --profile p", true),
+            (
+                "group describe g -o json -b h:1 -X client.id=me --profile p",
+                true,
+            ),
             ("group reset g --to-earliest --topic t:0,1 --execute", true),
             ("group reset g --shift-by -5", true),
             ("group reset g", false),
@@ -404,7 +508,10 @@ mod tests {
             ("group delete-offsets g", false),
             ("quorum describe -o yaml", true),
             ("storage format", false),
-            ("storage format a b -t 4L6g3nShT-eMCtK--X86sw --node-id 3", true),
+            (
+                "storage format a b -t 4L6g3nShT-eMCtK--X86sw --node-id 3",
+                true,
+            ),
             ("storage format a -c b", false),
             ("storage info -c server.properties", true),
             ("dump", false),
@@ -427,7 +534,10 @@ mod tests {
             ("config describe broker", true),
             ("config set topic t a=b", true),
             ("config unset topic t", false),
-            ("profile create p -b h:1 -X security.protocol=SSL --use", true),
+            (
+                "profile create p -b h:1 -X security.protocol=SSL --use",
+                true,
+            ),
             ("completion powershell", true),
             ("completion tcsh", false),
             ("link-kafka-tools /opt/bin", true),
@@ -458,9 +568,16 @@ mod tests {
         }
     }
 
-    fn each<'a>(command: &'a clap::Command, path: &str, look: &mut impl FnMut(&str, &'a clap::Command)) {
+    fn each<'a>(
+        command: &'a clap::Command,
+        path: &str,
+        look: &mut impl FnMut(&str, &'a clap::Command),
+    ) {
         look(path, command);
-        for sub in command.get_subcommands().filter(|sub| sub.get_name() != "help" && !sub.is_hide_set()) {
+        for sub in command
+            .get_subcommands()
+            .filter(|sub| sub.get_name() != "help" && !sub.is_hide_set())
+        {
             each(sub, &format!("{path} {}", sub.get_name()), look);
         }
     }
@@ -484,21 +601,37 @@ mod tests {
     fn every_command_has_examples_that_parse_and_every_option_its_meaning() {
         let root = command();
         each(&root, "mainstem", &mut |path, command| {
-            let above = command.get_before_help().map(ToString::to_string).unwrap_or_default();
-            let examples = above.split_once("Examples:\n").map_or("", |(_, examples)| examples);
-            let examples: Vec<&str> =
-                examples.lines().filter(|line| line.trim_start().starts_with("mainstem")).collect();
+            let above = command
+                .get_before_help()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            let examples = above
+                .split_once("Examples:\n")
+                .map_or("", |(_, examples)| examples);
+            let examples: Vec<&str> = examples
+                .lines()
+                .filter(|line| line.trim_start().starts_with("mainstem"))
+                .collect();
             assert!(!examples.is_empty(), "`{path}` has no example");
             for example in examples {
                 assert!(example.len() <= 80, "{path}: {example}");
                 let words = words_of(example);
                 let is_kafkas = words.get(1).is_some_and(|word| word.starts_with("kafka-"));
                 let parsed = try_parse(words.iter().map(String::as_str));
-                let is_help = parsed.as_ref().is_err_and(|error| error.kind() == ErrorKind::DisplayHelp);
-                assert!(is_kafkas || is_help || parsed.is_ok(), "{path}: {example}: {parsed:?}");
+                let is_help = parsed
+                    .as_ref()
+                    .is_err_and(|error| error.kind() == ErrorKind::DisplayHelp);
+                assert!(
+                    is_kafkas || is_help || parsed.is_ok(),
+                    "{path}: {example}: {parsed:?}"
+                );
             }
             for argument in command.get_arguments() {
-                assert!(argument.get_help().is_some(), "`{path}` does not say what {} is", argument.get_id());
+                assert!(
+                    argument.get_help().is_some(),
+                    "`{path}` does not say what {} is",
+                    argument.get_id()
+                );
             }
         });
     }
@@ -514,7 +647,10 @@ mod tests {
                 assert!(is_usage || line.chars().count() <= 80, "{path}: {line}");
             }
             let place = |text: &str| help.find(text);
-            assert!(place("Examples:") < place("Usage:") && place("Examples:").is_some(), "{path}: {help}");
+            assert!(
+                place("Examples:") < place("Usage:") && place("Examples:").is_some(),
+                "{path}: {help}"
+            );
         });
     }
 }

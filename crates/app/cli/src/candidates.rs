@@ -11,11 +11,18 @@ pub(crate) fn profiles(typed: &OsStr) -> Vec<CompletionCandidate> {
 
 pub(crate) fn client_properties(typed: &OsStr) -> Vec<CompletionCandidate> {
     let known = client::Properties::known_keys();
-    candidates(known.into_iter().map(|key| format!("{key}=")).collect(), typed)
+    candidates(
+        known.into_iter().map(|key| format!("{key}=")).collect(),
+        typed,
+    )
 }
 
 pub(crate) fn candidates(names: Vec<String>, typed: &OsStr) -> Vec<CompletionCandidate> {
-    let Some(typed) = typed.to_str().map(completed::unquoted) else { return Vec::new() };
-    let names = names.into_iter().filter(|name| name.starts_with(&typed) && completed::is_offered(name));
+    let Some(typed) = typed.to_str().map(completed::unquoted) else {
+        return Vec::new();
+    };
+    let names = names
+        .into_iter()
+        .filter(|name| name.starts_with(&typed) && completed::is_offered(name));
     names.map(CompletionCandidate::new).collect()
 }

@@ -61,11 +61,28 @@ impl Sources<'_> {
     fn merged(self) -> Properties {
         let mut merged: Properties = [(BOOTSTRAP.to_owned(), DEFAULT_BOOTSTRAP.to_owned())].into();
         merged.extend(self.profile);
-        merged.extend(self.environment.map(|addresses| (BOOTSTRAP.to_owned(), addresses)));
+        merged.extend(
+            self.environment
+                .map(|addresses| (BOOTSTRAP.to_owned(), addresses)),
+        );
         // librdkafka's other name for it.
-        let named = |key: &str| if key == "metadata.broker.list" { BOOTSTRAP } else { key }.to_owned();
-        merged.extend(self.properties.iter().map(|(key, value)| (named(key), value.clone())));
-        merged.extend(self.bootstrap.map(|addresses| (BOOTSTRAP.to_owned(), addresses.to_owned())));
+        let named = |key: &str| {
+            if key == "metadata.broker.list" {
+                BOOTSTRAP
+            } else {
+                key
+            }
+            .to_owned()
+        };
+        merged.extend(
+            self.properties
+                .iter()
+                .map(|(key, value)| (named(key), value.clone())),
+        );
+        merged.extend(
+            self.bootstrap
+                .map(|addresses| (BOOTSTRAP.to_owned(), addresses.to_owned())),
+        );
         merged
     }
 }
@@ -91,10 +108,15 @@ impl ClusterArguments {
     /// Those of the default profile do not count for another cluster, whose schema ids mean other schemas.
     pub(crate) fn registry_properties(&self) -> Result<Properties, Failure> {
         let mut sources = self.sources()?;
-        if self.profile.is_none() && sources.profile.get(BOOTSTRAP) != self.merged()?.get(BOOTSTRAP) {
+        if self.profile.is_none() && sources.profile.get(BOOTSTRAP) != self.merged()?.get(BOOTSTRAP)
+        {
             sources.profile.clear();
         }
-        Ok(sources.merged().into_iter().filter(|(key, _)| is_registry_property(key)).collect_map())
+        Ok(sources
+            .merged()
+            .into_iter()
+            .filter(|(key, _)| is_registry_property(key))
+            .collect_map())
     }
 
     /// Whether the cluster is the one that commands use if no source names another.
@@ -105,7 +127,9 @@ impl ClusterArguments {
     /// Returns the settings of a connection that only looks something up.
     pub(crate) fn config(&self) -> Result<Config, Failure> {
         let mut config = interactive_config();
-        client_properties(self.merged()?).apply(&mut config).map_err(|error| unusable(&error))?;
+        client_properties(self.merged()?)
+            .apply(&mut config)
+            .map_err(|error| unusable(&error))?;
         connection::set_bootstrap(&config.bootstrap);
         Ok(config)
     }
@@ -113,16 +137,26 @@ impl ClusterArguments {
     fn sources(&self) -> Result<Sources<'_>, Failure> {
         let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
         let profiles = Profiles::of_user();
-        let chosen = match self.profile.clone().or_else(|| variable("MAINSTEM_PROFILE")) {
+        let chosen = match self
+            .profile
+            .clone()
+            .or_else(|| variable("MAINSTEM_PROFILE"))
+        {
             Some(name) => Some(name),
-            None => profiles.as_ref().map(Profiles::current).transpose()?.flatten(),
+            None => profiles
+                .as_ref()
+                .map(Profiles::current)
+                .transpose()?
+                .flatten(),
         };
         let profile = match (chosen, profiles) {
             (Some(name), Some(profiles)) => profiles.get(&name)?,
             (Some(name), None) => {
                 return Err(Failure::new(
                     Exit::Usage,
-                    format!("there is no directory with profiles, so profile `{name}` cannot be read"),
+                    format!(
+                        "there is no directory with profiles, so profile `{name}` cannot be read"
+                    ),
                 )
                 .next_step("set HOME or XDG_CONFIG_HOME"));
             }
@@ -141,10 +175,17 @@ impl ClusterArguments {
         self.connect_within(Duration::from_millis(2500)).await
     }
 
-    pub(crate) async fn connect_within(&self, connect_timeout: Duration) -> Result<Cluster, Failure> {
+    pub(crate) async fn connect_within(
+        &self,
+        connect_timeout: Duration,
+    ) -> Result<Cluster, Failure> {
         // Short, so that there is time for another broker if the first one does not respond.
         let request_timeout = Duration::from_secs(4);
-        let mut config = Config { connect_timeout, request_timeout, ..interactive_config() };
+        let mut config = Config {
+            connect_timeout,
+            request_timeout,
+            ..interactive_config()
+        };
         let warnings = client_properties(self.merged()?).apply(&mut config);
         self.open(config, warnings).await
     }
@@ -153,7 +194,11 @@ impl ClusterArguments {
     /// that got it twice would refuse the second one.
     pub(crate) async fn connect_to_change(&self) -> Result<Admin, Failure> {
         const TIMEOUT: Duration = Duration::from_secs(30);
-        let mut config = Config { request_timeout: TIMEOUT, api_timeout: TIMEOUT, ..interactive_config() };
+        let mut config = Config {
+            request_timeout: TIMEOUT,
+            api_timeout: TIMEOUT,
+            ..interactive_config()
+        };
         let warnings = client_properties(self.merged()?).apply(&mut config);
         let cluster = self.open(config, warnings).await?;
         reach_brokers(&cluster).await?;
@@ -162,18 +207,27 @@ impl ClusterArguments {
 
     /// Returns whether any source sets one of these properties.
     pub(crate) fn sets(&self, keys: &[&str]) -> Result<bool, Failure> {
-        Ok(self.merged()?.keys().any(|key| keys.contains(&key.as_str())))
+        Ok(self
+            .merged()?
+            .keys()
+            .any(|key| keys.contains(&key.as_str())))
     }
 
     /// Connects to produce. Properties of producers are written to `producer`.
-    pub(crate) async fn connect_producer(&self, producer: &mut producer::Config) -> Result<Cluster, Failure> {
+    pub(crate) async fn connect_producer(
+        &self,
+        producer: &mut producer::Config,
+    ) -> Result<Cluster, Failure> {
         let mut config = interactive_config();
         let warnings = client_properties(self.merged()?).apply_to_producer(&mut config, producer);
         self.open(config, warnings).await
     }
 
     /// Connects to consume. Properties of consumers are written to `consumer`.
-    pub(crate) async fn connect_consumer(&self, consumer: &mut consumer::Config) -> Result<Cluster, Failure> {
+    pub(crate) async fn connect_consumer(
+        &self,
+        consumer: &mut consumer::Config,
+    ) -> Result<Cluster, Failure> {
         let mut config = interactive_config();
         let warnings = client_properties(self.merged()?).apply_to_consumer(&mut config, consumer);
         self.open(config, warnings).await
@@ -185,8 +239,13 @@ impl ClusterArguments {
         warnings: Result<Vec<Warning>, properties::Error>,
     ) -> Result<Cluster, Failure> {
         // A profile is for all commands, so some of its properties do not fit this one. Only `-X` deserves a warning.
-        let is_typed = |warning: &&Warning| self.properties.iter().any(|(key, _)| *key == warning.key);
-        for warning in warnings.map_err(|error| unusable(&error))?.iter().filter(is_typed) {
+        let is_typed =
+            |warning: &&Warning| self.properties.iter().any(|(key, _)| *key == warning.key);
+        for warning in warnings
+            .map_err(|error| unusable(&error))?
+            .iter()
+            .filter(is_typed)
+        {
             note!("warning: {warning}");
         }
         connection::set_bootstrap(&config.bootstrap);
@@ -218,7 +277,9 @@ pub(crate) fn check(properties: &Properties) -> Result<(), Failure> {
 
 /// Whether a client property is for the registry, and not for the cluster.
 pub(crate) fn is_registry_property(key: &str) -> bool {
-    ["schema.registry.", "basic.auth.", "bearer.auth."].iter().any(|prefix| key.starts_with(prefix))
+    ["schema.registry.", "basic.auth.", "bearer.auth."]
+        .iter()
+        .any(|prefix| key.starts_with(prefix))
 }
 
 fn client_properties(properties: Properties) -> client::Properties {
@@ -238,7 +299,13 @@ fn unusable(error: &properties::Error) -> Failure {
 /// would wait until its timeout.
 pub(crate) async fn reach_brokers(cluster: &Cluster) -> Result<(), Failure> {
     const MAX_PROBED_BROKERS: usize = 3;
-    let brokers: Vec<_> = cluster.metadata().brokers.keys().copied().take(MAX_PROBED_BROKERS).collect();
+    let brokers: Vec<_> = cluster
+        .metadata()
+        .brokers
+        .keys()
+        .copied()
+        .take(MAX_PROBED_BROKERS)
+        .collect();
     let mut attempts = tokio::task::JoinSet::new();
     for id in brokers {
         let cluster = cluster.clone();
@@ -264,12 +331,26 @@ mod tests {
     fn the_later_source_counts() {
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         let profile = || [pair(BOOTSTRAP, "profile:1"), pair("client.rack", "a")].into();
-        let typed = [pair("metadata.broker.list", "typed:1"), pair("client.rack", "b")];
+        let typed = [
+            pair("metadata.broker.list", "typed:1"),
+            pair("client.rack", "b"),
+        ];
         for (sources, bootstrap, rack) in [
             (Sources::default(), DEFAULT_BOOTSTRAP, None),
-            (Sources { profile: profile(), ..Default::default() }, "profile:1", Some("a")),
             (
-                Sources { profile: profile(), environment: Some("env:1".to_owned()), ..Default::default() },
+                Sources {
+                    profile: profile(),
+                    ..Default::default()
+                },
+                "profile:1",
+                Some("a"),
+            ),
+            (
+                Sources {
+                    profile: profile(),
+                    environment: Some("env:1".to_owned()),
+                    ..Default::default()
+                },
                 "env:1",
                 Some("a"),
             ),

@@ -32,8 +32,14 @@ pub(crate) fn topics(typed: &OsStr) -> Vec<CompletionCandidate> {
 pub(crate) fn groups(typed: &OsStr) -> Vec<CompletionCandidate> {
     let names = fetch_names(|cluster| {
         Box::pin(async move {
-            let groups = Admin::new(&cluster).list_groups(&GroupFilter::default()).await?;
-            Ok(groups.found.into_iter().map(|group| group.group_id).collect())
+            let groups = Admin::new(&cluster)
+                .list_groups(&GroupFilter::default())
+                .await?;
+            Ok(groups
+                .found
+                .into_iter()
+                .map(|group| group.group_id)
+                .collect())
         })
     });
     candidates(names, typed)
@@ -42,31 +48,54 @@ pub(crate) fn groups(typed: &OsStr) -> Vec<CompletionCandidate> {
 pub(crate) fn subjects(typed: &OsStr) -> Vec<CompletionCandidate> {
     let words = typed_words();
     let is_option = |word: &str| ["--registry", "--url"].contains(&word);
-    let inline = words.iter().filter_map(|word| word.split_once('=')).find(|(name, _)| is_option(name));
-    let separate = words.windows(2).find(|pair| is_option(&pair[0])).map(|pair| pair[1].as_str());
-    let (url, cluster) = (inline.map(|(_, url)| url).or(separate).map(str::to_owned), named_in(&words));
+    let inline = words
+        .iter()
+        .filter_map(|word| word.split_once('='))
+        .find(|(name, _)| is_option(name));
+    let separate = words
+        .windows(2)
+        .find(|pair| is_option(&pair[0]))
+        .map(|pair| pair[1].as_str());
+    let (url, cluster) = (
+        inline.map(|(_, url)| url).or(separate).map(str::to_owned),
+        named_in(&words),
+    );
     let (sender, receiver) = std::sync::mpsc::channel();
     // The calls block, so the thread is left behind after the timeout.
     let _ = std::thread::Builder::new().spawn(move || {
-        let api =
-            crate::schema_registry::Settings::new(url.as_deref(), &cluster).ok()?.find(&cluster).ok()?;
+        let api = crate::schema_registry::Settings::new(url.as_deref(), &cluster)
+            .ok()?
+            .find(&cluster)
+            .ok()?;
         sender.send(api.subjects(false).ok()?).ok()
     });
-    candidates(receiver.recv_timeout(2 * TIMEOUT).unwrap_or_default(), typed)
+    candidates(
+        receiver.recv_timeout(2 * TIMEOUT).unwrap_or_default(),
+        typed,
+    )
 }
 
 pub(crate) fn transactional_ids(typed: &OsStr) -> Vec<CompletionCandidate> {
     let names = fetch_names(|cluster| {
         Box::pin(async move {
-            let listed = Admin::new(&cluster).list_transactions(&TransactionFilter::default()).await?;
-            Ok(listed.found.into_iter().map(|listing| listing.transactional_id).collect())
+            let listed = Admin::new(&cluster)
+                .list_transactions(&TransactionFilter::default())
+                .await?;
+            Ok(listed
+                .found
+                .into_iter()
+                .map(|listing| listing.transactional_id)
+                .collect())
         })
     });
     candidates(names, typed)
 }
 
 pub(crate) fn topic_settings(typed: &OsStr) -> Vec<CompletionCandidate> {
-    candidates(keys(Scope::Topic).map(|key| format!("{key}=")).collect(), typed)
+    candidates(
+        keys(Scope::Topic).map(|key| format!("{key}=")).collect(),
+        typed,
+    )
 }
 
 pub(crate) fn topic_setting_keys(typed: &OsStr) -> Vec<CompletionCandidate> {
@@ -76,9 +105,13 @@ pub(crate) fn topic_setting_keys(typed: &OsStr) -> Vec<CompletionCandidate> {
 /// Completes the words of `config`: names of the kind that was typed, and for a change also settings.
 pub(crate) fn with_settings(typed: &OsStr) -> Vec<CompletionCandidate> {
     let words = typed_words();
-    let Some(kind) = kind_in(&words) else { return Vec::new() };
+    let Some(kind) = kind_in(&words) else {
+        return Vec::new();
+    };
     let settings = keys(kind.scope()).map(|key| format!("{key}=")).collect();
-    let is_change = words.iter().any(|word| ["set", "alter"].contains(&word.as_str()));
+    let is_change = words
+        .iter()
+        .any(|word| ["set", "alter"].contains(&word.as_str()));
     let mut offered = match kind {
         ResourceType::Topic => topics(typed),
         ResourceType::Group => groups(typed),
@@ -92,24 +125,38 @@ pub(crate) fn with_settings(typed: &OsStr) -> Vec<CompletionCandidate> {
 }
 
 pub(crate) fn setting_keys(typed: &OsStr) -> Vec<CompletionCandidate> {
-    let Some(kind) = kind_in(&typed_words()) else { return Vec::new() };
+    let Some(kind) = kind_in(&typed_words()) else {
+        return Vec::new();
+    };
     candidates(keys(kind.scope()).map(str::to_owned).collect(), typed)
 }
 
 fn brokers(typed: &OsStr) -> Vec<CompletionCandidate> {
     let ids = fetch_names(|cluster| {
-        Box::pin(async move { Ok(cluster.metadata().brokers.keys().map(ToString::to_string).collect()) })
+        Box::pin(async move {
+            Ok(cluster
+                .metadata()
+                .brokers
+                .keys()
+                .map(ToString::to_string)
+                .collect())
+        })
     });
     candidates(ids, typed)
 }
 
 fn keys(scope: Scope) -> impl Iterator<Item = &'static str> {
-    config::settings(scope).iter().filter(|setting| !setting.internal).map(|setting| setting.key)
+    config::settings(scope)
+        .iter()
+        .filter(|setting| !setting.internal)
+        .map(|setting| setting.key)
 }
 
 /// Finds the kind of resource, such as `topic`, among the words.
 fn kind_in(words: &[String]) -> Option<ResourceType> {
-    words.iter().find_map(|word| ResourceType::from_str(word, false).ok())
+    words
+        .iter()
+        .find_map(|word| ResourceType::from_str(word, false).ok())
 }
 
 /// Returns the command line that is being typed. In the arguments of this process it follows `--`.
@@ -124,7 +171,9 @@ type Lookup = fn(Cluster) -> Pin<Box<dyn Future<Output = Result<Vec<String>, Err
 /// Requests names from the cluster that the typed words name. Returns none after an error or the timeout.
 fn fetch_names(lookup: Lookup) -> Vec<String> {
     let words = typed_words();
-    let Ok(runtime) = crate::runtime::current_thread() else { return Vec::new() };
+    let Ok(runtime) = crate::runtime::current_thread() else {
+        return Vec::new();
+    };
     let names = runtime.block_on(async {
         let fetch = async {
             let cluster = named_in(&words).connect_within(TIMEOUT).await.ok()?;
@@ -148,7 +197,12 @@ fn named_in(words: &[String]) -> ClusterArguments {
     let mut words = words.iter();
     while let Some(word) = words.next() {
         let name = word.split('=').next().unwrap_or_default();
-        const LONG: [&str; 4] = ["--bootstrap-server", "--bootstrap-servers", "--brokers", "--profile"];
+        const LONG: [&str; 4] = [
+            "--bootstrap-server",
+            "--bootstrap-servers",
+            "--brokers",
+            "--profile",
+        ];
         let takes_next = ["-b", "-X"].contains(&word.as_str()) || LONG.contains(&word.as_str());
         if takes_next {
             kept.extend([word.clone(), words.next().cloned().unwrap_or_default()]);
@@ -156,7 +210,9 @@ fn named_in(words: &[String]) -> ClusterArguments {
             kept.push(word.clone());
         }
     }
-    ClusterOnly::try_parse_from(kept).map(|only| only.cluster).unwrap_or_default()
+    ClusterOnly::try_parse_from(kept)
+        .map(|only| only.cluster)
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -166,14 +222,26 @@ mod tests {
     #[test]
     fn the_cluster_is_read_from_half_a_command() {
         for (line, expected) in [
-            ("mainstem topic describe -b a:1 ", "bootstrap_server: Some(\"a:1\")"),
-            ("mainstem topic describe --bootstrap-server=a:1 or", "bootstrap_server: Some(\"a:1\")"),
+            (
+                "mainstem topic describe -b a:1 ",
+                "bootstrap_server: Some(\"a:1\")",
+            ),
+            (
+                "mainstem topic describe --bootstrap-server=a:1 or",
+                "bootstrap_server: Some(\"a:1\")",
+            ),
             (
                 "mainstem consume --unknown --profile p -X a=b",
                 "profile: Some(\"p\"), properties: [(\"a\", \"b\")]",
             ),
-            ("mainstem consume -ba:1 or", "bootstrap_server: Some(\"a:1\")"),
-            ("mainstem topics ls --brokers a:1", "bootstrap_server: Some(\"a:1\")"),
+            (
+                "mainstem consume -ba:1 or",
+                "bootstrap_server: Some(\"a:1\")",
+            ),
+            (
+                "mainstem topics ls --brokers a:1",
+                "bootstrap_server: Some(\"a:1\")",
+            ),
             ("mainstem consume -b", "bootstrap_server: Some(\"\")"),
             ("mainstem consume", "bootstrap_server: None"),
         ] {
@@ -187,7 +255,10 @@ mod tests {
     fn the_kind_is_found_among_the_words() {
         for (line, kind) in [
             ("mainstem config set topic or", Some(ResourceType::Topic)),
-            ("mainstem config -b h:1 describe client-metrics", Some(ResourceType::ClientMetrics)),
+            (
+                "mainstem config -b h:1 describe client-metrics",
+                Some(ResourceType::ClientMetrics),
+            ),
             ("mainstem config describe", None),
         ] {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
@@ -198,8 +269,19 @@ mod tests {
     #[test]
     fn only_what_begins_so_is_offered() {
         let names = || ["orders", "other", "payments"].map(str::to_owned).to_vec();
-        for (typed, count) in [("", 3), ("o", 2), ("orders", 1), ("'or", 1), (r"or\der", 1), ("x", 0)] {
-            assert_eq!(candidates(names(), OsStr::new(typed)).len(), count, "{typed}");
+        for (typed, count) in [
+            ("", 3),
+            ("o", 2),
+            ("orders", 1),
+            ("'or", 1),
+            (r"or\der", 1),
+            ("x", 0),
+        ] {
+            assert_eq!(
+                candidates(names(), OsStr::new(typed)).len(),
+                count,
+                "{typed}"
+            );
         }
     }
 }

@@ -2,9 +2,10 @@
 use crate::{
     args::Command,
     commands::{
-        acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev, doctor,
-        dump, group, link, log_dirs, mirror, module, perf, produce, profile, quota, registry, restore,
-        schema, security, server, sql, storage, streams, token, top, topic, txn, user,
+        acl, audit, backup, cluster, completion, config, connect, console, consume, container, dev,
+        doctor, dump, group, link, log_dirs, mirror, module, perf, produce, profile, quota,
+        registry, restore, schema, security, server, sql, storage, streams, token, top, topic, txn,
+        user,
     },
     failure::Failure,
     output,

@@ -27,7 +27,13 @@ impl Failure {
     }
 
     fn with_text(exit: Exit, what: &str) -> Self {
-        Self { exit, what: without_numbers(what), next_step: None, missing: None, is_quiet: false }
+        Self {
+            exit,
+            what: without_numbers(what),
+            next_step: None,
+            missing: None,
+            is_quiet: false,
+        }
     }
 
     #[must_use]
@@ -55,7 +61,9 @@ impl Failure {
         if let (Some(missing), Some(cluster)) = (&self.missing, connection::connected())
             && let Some(meant) = missing.nearest(cluster).await
         {
-            let then = self.next_step.map_or(String::new(), |step| format!(" {step}"));
+            let then = self
+                .next_step
+                .map_or(String::new(), |step| format!(" {step}"));
             self.next_step = Some(format!("did you mean `{meant}`?{then}"));
         }
         self
@@ -63,12 +71,17 @@ impl Failure {
 
     /// Fails with the exit code of the signal that interrupted the command, if there was one.
     pub(crate) fn of_signal(interrupt: &Interrupt) -> Result<(), Self> {
-        interrupt.signal().map_or(Ok(()), |exit| Err(Self::ended(exit)))
+        interrupt
+            .signal()
+            .map_or(Ok(()), |exit| Err(Self::ended(exit)))
     }
 
     /// Exits without printing: the command has already shown its message.
     pub(crate) fn ended(exit: Exit) -> Self {
-        Self { is_quiet: true, ..Self::new(exit, "") }
+        Self {
+            is_quiet: true,
+            ..Self::new(exit, "")
+        }
     }
 
     pub(crate) fn exit(&self) -> Exit {
@@ -113,7 +126,10 @@ impl Failure {
         if let Some(diagnosis) = address::diagnosis(error, bootstrap_state) {
             return Self::new(exit, diagnosis.what).next_step(diagnosis.next_step);
         }
-        let failure = Self { missing: UnknownName::of(error), ..Self::new(exit, describe(error)) };
+        let failure = Self {
+            missing: UnknownName::of(error),
+            ..Self::new(exit, describe(error))
+        };
         match next_step(error, exit) {
             None if is_denial(error) => failure.next_step(rights::advice(error)),
             Some(step) => failure.next_step(step),
@@ -136,7 +152,10 @@ impl From<io::Error> for Failure {
         }
         Self::new(
             Exit::Other,
-            format!("cannot write to standard output: {}", without_numbers(&error.to_string())),
+            format!(
+                "cannot write to standard output: {}",
+                without_numbers(&error.to_string())
+            ),
         )
     }
 }
@@ -144,7 +163,9 @@ impl From<io::Error> for Failure {
 /// Returns the message for a panic. It is one line, as for any other failure.
 pub(crate) fn bug(panic: &str) -> String {
     Failure::new(Exit::Other, panic)
-        .next_step("this is a bug in mainstem; please report it, with the output under RUST_BACKTRACE=1")
+        .next_step(
+            "this is a bug in mainstem; please report it, with the output under RUST_BACKTRACE=1",
+        )
         .line()
 }
 
@@ -162,20 +183,32 @@ fn describe(error: &Error) -> String {
             code: ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::TRANSACTIONAL_ID_NOT_FOUND,
             ..
         } => format!("{subject} does not exist"),
-        Error::Refused { subject, code, message: Some(message) } if is_named_in(message, subject) => {
-            without_numbers(&format!("{message} ({code})"))
-        }
-        Error::UnknownPartition { topic, partition, partitions: 1 } => {
+        Error::Refused {
+            subject,
+            code,
+            message: Some(message),
+        } if is_named_in(message, subject) => without_numbers(&format!("{message} ({code})")),
+        Error::UnknownPartition {
+            topic,
+            partition,
+            partitions: 1,
+        } => {
             format!("topic `{topic}` has only partition 0, not {partition}")
         }
-        Error::GaveUp { after, last } => format!("gave up after {}: {}", seconds(*after), describe(last)),
+        Error::GaveUp { after, last } => {
+            format!("gave up after {}: {}", seconds(*after), describe(last))
+        }
         _ => with_causes(error),
     }
 }
 
 /// Whether a broker's message already names its subject, so that the subject need not stand before it.
 fn is_named_in(message: &str, subject: &str) -> bool {
-    let name = subject.split('`').nth(1).or_else(|| subject.split(' ').next_back()).unwrap_or(subject);
+    let name = subject
+        .split('`')
+        .nth(1)
+        .or_else(|| subject.split(' ').next_back())
+        .unwrap_or(subject);
     let is_quoted = |quote: char| message.contains(&format!("{quote}{name}{quote}"));
     message.contains(subject) || ['`', '\'', '"'].into_iter().any(is_quoted)
 }
@@ -247,7 +280,9 @@ fn next_step(error: &Error, exit: Exit) -> Option<&'static str> {
         }
         (Exit::NotFound, _) if matches!(error, Error::UnknownPartition { .. }) => None,
         (Exit::NotFound, _) => Some("`mainstem topic list` shows the existing topics"),
-        (Exit::Exists, _) => Some("`mainstem topic describe` shows it, `mainstem topic alter` changes it"),
+        (Exit::Exists, _) => {
+            Some("`mainstem topic describe` shows it, `mainstem topic alter` changes it")
+        }
         (_, Some(ErrorCode::SECURITY_DISABLED)) => Some(
             "set authorizer.class.name on all nodes, or make a new cluster with `mainstem security init`",
         ),
@@ -262,9 +297,10 @@ fn next_step(error: &Error, exit: Exit) -> Option<&'static str> {
         }
         (Exit::Timeout, _) => Some("try again, or look at the broker's log"),
         _ => match error {
-            Error::UnsupportedApi { api: ApiKey::ConsumerGroupHeartbeat, .. } => {
-                Some("use -X group.protocol=classic, which every broker supports")
-            }
+            Error::UnsupportedApi {
+                api: ApiKey::ConsumerGroupHeartbeat,
+                ..
+            } => Some("use -X group.protocol=classic, which every broker supports"),
             Error::UnsupportedApi { .. } | Error::UnsupportedVersion { .. } => {
                 Some("this command needs a broker that supports it")
             }
@@ -280,7 +316,11 @@ mod tests {
     use std::{sync::Arc, time::Duration};
 
     fn refused(code: ErrorCode, message: Option<&str>) -> Error {
-        Error::Refused { subject: "topic `t`".to_owned(), code, message: message.map(str::to_owned) }
+        Error::Refused {
+            subject: "topic `t`".to_owned(),
+            code,
+            message: message.map(str::to_owned),
+        }
     }
 
     #[test]
@@ -307,23 +347,37 @@ mod tests {
                 "error: topic `t`: bad value (INVALID_CONFIG)",
             ),
             (
-                Error::UnknownPartition { topic: "t".to_owned(), partition: 9, partitions: 3 },
+                Error::UnknownPartition {
+                    topic: "t".to_owned(),
+                    partition: 9,
+                    partitions: 3,
+                },
                 Exit::NotFound,
                 "error: topic `t` has partitions 0 to 2, not 9",
             ),
             (
-                Error::UnknownPartition { topic: "t".to_owned(), partition: 9, partitions: 1 },
+                Error::UnknownPartition {
+                    topic: "t".to_owned(),
+                    partition: 9,
+                    partitions: 1,
+                },
                 Exit::NotFound,
                 "error: topic `t` has only partition 0, not 9",
             ),
             // The name of the topic stands in the line once.
             (
-                refused(ErrorCode::INVALID_CONFIG, Some("invalid setting of topic `t`: no")),
+                refused(
+                    ErrorCode::INVALID_CONFIG,
+                    Some("invalid setting of topic `t`: no"),
+                ),
                 Exit::Usage,
                 "error: invalid setting of topic `t`: no (INVALID_CONFIG)",
             ),
             (
-                refused(ErrorCode::TOPIC_ALREADY_EXISTS, Some("Topic 't' already exists.")),
+                refused(
+                    ErrorCode::TOPIC_ALREADY_EXISTS,
+                    Some("Topic 't' already exists."),
+                ),
                 Exit::Exists,
                 "error: Topic 't' already exists. (TOPIC_ALREADY_EXISTS); `mainstem topic describe` shows it, \
                  `mainstem topic alter` changes it",
@@ -334,7 +388,10 @@ mod tests {
                 "error: topic `t`: topic `tt` has it (INVALID_CONFIG)",
             ),
             (
-                Error::UnsupportedApi { address: "h:1".into(), api: ApiKey::ConsumerGroupHeartbeat },
+                Error::UnsupportedApi {
+                    address: "h:1".into(),
+                    api: ApiKey::ConsumerGroupHeartbeat,
+                },
                 Exit::Other,
                 "error: h:1 does not support ConsumerGroupHeartbeat; use -X group.protocol=classic, which every broker \
                  supports",
@@ -381,7 +438,10 @@ mod tests {
             (ErrorCode::REQUEST_TIMED_OUT, Exit::Timeout),
             (ErrorCode::INVALID_PARTITIONS, Exit::Usage),
             (ErrorCode::SASL_AUTHENTICATION_FAILED, Exit::Authorisation),
-            (ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, Exit::Authorisation),
+            (
+                ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+                Exit::Authorisation,
+            ),
             (ErrorCode::UNKNOWN_SERVER_ERROR, Exit::Other),
         ] {
             assert_eq!(exit_of(&refused(code, None)), exit, "{code}");

@@ -66,20 +66,26 @@ pub fn main_or_exit() -> ExitCode {
 
 fn dispatch() -> Result<ExitCode, Failure> {
     if std::env::var_os("RUST_BACKTRACE").is_none() {
-        std::panic::set_hook(Box::new(|panic| note!("{}", failure::bug(&panic.to_string()))));
+        std::panic::set_hook(Box::new(|panic| {
+            note!("{}", failure::bug(&panic.to_string()))
+        }));
     }
     if let Some((tool, arguments)) = kafka_tools::requested(std::env::args_os()) {
         return Ok(tool.run(&arguments));
     }
     // A shell that wants completions sets the variable `COMPLETE`. Then this call prints them and ends the process.
-    clap_complete::CompleteEnv::with_factory(args::command).shells(completion::shells()).complete();
+    clap_complete::CompleteEnv::with_factory(args::command)
+        .shells(completion::shells())
+        .complete();
     let done = match scripts::requested(&std::env::args_os().collect::<Vec<_>>()) {
         None => run(std::env::args_os().collect()),
         Some(Script::Server(words)) => run(words),
         Some(Script::Background(words, log)) => scripts::run_in_background(&words, log),
-        Some(Script::Instead(step)) => {
-            Err(Failure::new(Exit::Usage, "Mainstem does not need this script of Kafka").next_step(step))
-        }
+        Some(Script::Instead(step)) => Err(Failure::new(
+            Exit::Usage,
+            "Mainstem does not need this script of Kafka",
+        )
+        .next_step(step)),
     };
     done.map(|()| ExitCode::SUCCESS)
 }

@@ -34,7 +34,13 @@ pub(crate) enum Format {
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct OutputArguments {
     /// Output format. `ndjson` prints one JSON object per line, and `name` only names.
-    #[arg(short = 'o', long = "output", value_name = "FORMAT", value_enum, default_value_t)]
+    #[arg(
+        short = 'o',
+        long = "output",
+        value_name = "FORMAT",
+        value_enum,
+        default_value_t
+    )]
     pub(crate) format: Format,
 }
 
@@ -84,11 +90,19 @@ pub(crate) struct Column<T: ?Sized> {
 
 impl<T: ?Sized> Column<T> {
     pub(crate) const fn text(heading: &'static str, cell: fn(&T) -> String) -> Self {
-        Self { heading, alignment: CellAlignment::Left, cell }
+        Self {
+            heading,
+            alignment: CellAlignment::Left,
+            cell,
+        }
     }
 
     pub(crate) const fn number(heading: &'static str, cell: fn(&T) -> String) -> Self {
-        Self { heading, alignment: CellAlignment::Right, cell }
+        Self {
+            heading,
+            alignment: CellAlignment::Right,
+            cell,
+        }
     }
 }
 
@@ -119,7 +133,10 @@ impl Grid {
         let columns = T::COLUMNS.iter().chain(more);
         let cells = |row: &T| columns.clone().map(|column| (column.cell)(row)).collect();
         Self {
-            headings: columns.clone().map(|column| (column.heading, column.alignment)).collect(),
+            headings: columns
+                .clone()
+                .map(|column| (column.heading, column.alignment))
+                .collect(),
             rows: rows.into_iter().map(cells).collect(),
         }
     }
@@ -130,16 +147,26 @@ impl Grid {
         table.load_style(presets::NOTHING);
         table.set_content_arrangement(comfy_table::ContentArrangement::Disabled);
         let cell = |text: &str, alignment| Cell::new(text).set_alignment(alignment);
-        table.set_header(self.headings.iter().map(|(heading, alignment)| cell(heading, *alignment)));
+        table.set_header(
+            self.headings
+                .iter()
+                .map(|(heading, alignment)| cell(heading, *alignment)),
+        );
         for row in &self.rows {
             table.add_row(
-                self.headings.iter().zip(row).map(|((_, alignment), text)| cell(&visible(text), *alignment)),
+                self.headings
+                    .iter()
+                    .zip(row)
+                    .map(|((_, alignment), text)| cell(&visible(text), *alignment)),
             );
         }
         for column in table.column_iter_mut() {
             column.set_padding((0, 2));
         }
-        let mut lines: Vec<String> = table.lines().map(|line| line.trim_end().to_owned()).collect();
+        let mut lines: Vec<String> = table
+            .lines()
+            .map(|line| line.trim_end().to_owned())
+            .collect();
         if let Some(heading) = lines.first_mut().filter(|_| colour) {
             *heading = bold(heading);
         }
@@ -155,7 +182,11 @@ pub(crate) fn list<T: Row>(format: Format, rows: &[T]) -> Result<(), Failure> {
     print(&render_list(format, rows, is_colourful(&io::stdout()))?)
 }
 
-pub(crate) fn wide_list<T: Row>(format: Format, rows: &[T], wide: WideArguments) -> Result<(), Failure> {
+pub(crate) fn wide_list<T: Row>(
+    format: Format,
+    rows: &[T],
+    wide: WideArguments,
+) -> Result<(), Failure> {
     if format == Format::Table && wide.is_wide(format) {
         return print(&(Grid::wide(rows).draw(is_colourful(&io::stdout())) + "\n"));
     }
@@ -178,10 +209,18 @@ pub(crate) fn describe<T: Document>(format: Format, document: &T) -> Result<(), 
 
 /// Prints one document as an object, and several as a list.
 pub(crate) fn describe_all<T: Document>(format: Format, documents: &[T]) -> Result<(), Failure> {
-    print(&render_documents(format, documents, is_colourful(&io::stdout()))?)
+    print(&render_documents(
+        format,
+        documents,
+        is_colourful(&io::stdout()),
+    )?)
 }
 
-fn render_documents<T: Document>(format: Format, documents: &[T], colour: bool) -> Result<String, Failure> {
+fn render_documents<T: Document>(
+    format: Format,
+    documents: &[T],
+    colour: bool,
+) -> Result<String, Failure> {
     let single = match documents {
         [one] => Some(one),
         _ => None,
@@ -189,9 +228,15 @@ fn render_documents<T: Document>(format: Format, documents: &[T], colour: bool) 
     Ok(match (format, single) {
         (Format::Table, _) => {
             let sections = documents.iter().flat_map(|document| document.sections());
-            sections.map(|section| draw(&section, colour)).collect::<Vec<_>>().join("\n")
+            sections
+                .map(|section| draw(&section, colour))
+                .collect::<Vec<_>>()
+                .join("\n")
         }
-        (Format::Name, _) => documents.iter().map(|document| name_line(&document.name())).collect(),
+        (Format::Name, _) => documents
+            .iter()
+            .map(|document| name_line(&document.name()))
+            .collect(),
         (Format::Ndjson, _) => lines(documents)?,
         (Format::Json, Some(one)) => pretty(&value(one)?)?,
         (Format::Json, None) => pretty(&value(documents)?)?,
@@ -215,12 +260,22 @@ impl<T: Row> Stream<T> {
 
     pub(crate) fn new(format: Format) -> Result<Self, Failure> {
         let colour = is_colourful(&io::stdout());
-        Ok(Self { format, colour, out: stdout()?, waiting: Vec::new(), shown: 0 })
+        Ok(Self {
+            format,
+            colour,
+            out: stdout()?,
+            waiting: Vec::new(),
+            shown: 0,
+        })
     }
 
     pub(crate) fn push(&mut self, row: T) -> Result<(), Failure> {
         self.waiting.push(row);
-        if self.waiting.len() == Self::ROWS_AT_ONCE { self.show() } else { Ok(()) }
+        if self.waiting.len() == Self::ROWS_AT_ONCE {
+            self.show()
+        } else {
+            Ok(())
+        }
     }
 
     pub(crate) fn finish(mut self) -> Result<(), Failure> {
@@ -241,7 +296,9 @@ impl<T: Row> Stream<T> {
                 // Only the first part has the heading.
                 match self.shown {
                     0 => drawn,
-                    _ => drawn.split_once('\n').map_or_else(String::new, |(_, rows)| rows.to_owned()),
+                    _ => drawn
+                        .split_once('\n')
+                        .map_or_else(String::new, |(_, rows)| rows.to_owned()),
                 }
             }
             Format::Json => {
@@ -250,7 +307,11 @@ impl<T: Row> Stream<T> {
                     text += if self.shown + nth == 0 { "[\n" } else { ",\n" };
                     text += pretty(&value(row)?)?.trim_end();
                 }
-                if self.waiting.is_empty() { "[".to_owned() } else { text }
+                if self.waiting.is_empty() {
+                    "[".to_owned()
+                } else {
+                    text
+                }
             }
             format => render_list(format, &self.waiting, false)?,
         };
@@ -264,8 +325,11 @@ impl<T: Row> Stream<T> {
 /// Returns the name on one line. A terminal gets control characters as escapes. A pipe gets them as they are, so that other
 /// commands find the name; only a newline stays escaped, because it would make two names of one.
 fn name_line(name: &str) -> String {
-    let name =
-        if io::stdout().is_terminal() { visible(name).into_owned() } else { name.replace('\n', "\\n") };
+    let name = if io::stdout().is_terminal() {
+        visible(name).into_owned()
+    } else {
+        name.replace('\n', "\\n")
+    };
     name + "\n"
 }
 
@@ -273,10 +337,18 @@ fn draw(section: &Section, colour: bool) -> String {
     match section {
         Section::Grid(grid) => grid.draw(colour) + "\n",
         Section::Fields(fields) => {
-            let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
+            let width = fields
+                .iter()
+                .map(|(name, _)| name.len())
+                .max()
+                .unwrap_or_default();
             let mut text = String::new();
             for (name, value) in fields {
-                let _ = writeln!(text, "{}", format!("{name:width$}  {}", visible(value)).trim_end());
+                let _ = writeln!(
+                    text,
+                    "{}",
+                    format!("{name:width$}  {}", visible(value)).trim_end()
+                );
             }
             text
         }
@@ -319,7 +391,9 @@ pub(crate) fn is_colour_unwanted() -> bool {
 
 /// Returns the width in columns if standard output is a terminal.
 pub(crate) fn width() -> Option<usize> {
-    console::size().map(|(columns, _)| columns).filter(|columns| *columns > 0)
+    console::size()
+        .map(|(columns, _)| columns)
+        .filter(|columns| *columns > 0)
 }
 
 const BUFFER: usize = 256 << 10;
@@ -370,7 +444,11 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 
 /// Returns the items with commas between them, for one cell.
 pub(crate) fn joined<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
+    items
+        .into_iter()
+        .map(|item| item.to_string())
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 /// Returns `-` if the value is not known.
@@ -408,7 +486,10 @@ mod tests {
 
         fn sections(&self) -> Vec<Section> {
             vec![
-                Section::Fields(vec![("topic", self.topic.to_owned()), ("id", "x".to_owned())]),
+                Section::Fields(vec![
+                    ("topic", self.topic.to_owned()),
+                    ("id", "x".to_owned()),
+                ]),
                 Section::Grid(Grid::of([self])),
             ]
         }
@@ -416,8 +497,16 @@ mod tests {
 
     fn topics() -> [Topic; 2] {
         [
-            Topic { topic: "a", partitions: 1, note: None },
-            Topic { topic: "longer", partitions: 12, note: Some("x\u{1b}[2J\ny") },
+            Topic {
+                topic: "a",
+                partitions: 1,
+                note: None,
+            },
+            Topic {
+                topic: "longer",
+                partitions: 12,
+                note: Some("x\u{1b}[2J\ny"),
+            },
         ]
     }
 
@@ -440,10 +529,17 @@ mod tests {
                  - topic: longer\n  partitions: 12\n  note: \"x\\u001b[2J\\ny\"\n",
             ),
         ] {
-            assert_eq!(render_list(format, &topics(), false).unwrap(), expected, "{format:?}");
+            assert_eq!(
+                render_list(format, &topics(), false).unwrap(),
+                expected,
+                "{format:?}"
+            );
         }
         let json = render_list(Format::Json, &topics(), false).unwrap();
-        assert!(json.starts_with("[\n  {\n    \"topic\": \"a\"") && json.ends_with("]\n"), "{json}");
+        assert!(
+            json.starts_with("[\n  {\n    \"topic\": \"a\"") && json.ends_with("]\n"),
+            "{json}"
+        );
     }
 
     #[test]
@@ -455,7 +551,11 @@ mod tests {
             (Format::Json, "[]\n"),
             (Format::Yaml, "[]\n"),
         ] {
-            assert_eq!(render_list::<Topic>(format, &[], false).unwrap(), expected, "{format:?}");
+            assert_eq!(
+                render_list::<Topic>(format, &[], false).unwrap(),
+                expected,
+                "{format:?}"
+            );
         }
     }
 
@@ -463,23 +563,52 @@ mod tests {
     fn a_description_is_shown_five_ways() {
         let one = &topics()[..1];
         for (format, expected) in [
-            (Format::Table, "topic  a\nid     x\n\nTOPIC  PARTITIONS  NOTE\na               1  -\n"),
+            (
+                Format::Table,
+                "topic  a\nid     x\n\nTOPIC  PARTITIONS  NOTE\na               1  -\n",
+            ),
             (Format::Name, "a\n"),
-            (Format::Ndjson, "{\"topic\":\"a\",\"partitions\":1,\"note\":null}\n"),
-            (Format::Json, "{\n  \"topic\": \"a\",\n  \"partitions\": 1,\n  \"note\": null\n}\n"),
+            (
+                Format::Ndjson,
+                "{\"topic\":\"a\",\"partitions\":1,\"note\":null}\n",
+            ),
+            (
+                Format::Json,
+                "{\n  \"topic\": \"a\",\n  \"partitions\": 1,\n  \"note\": null\n}\n",
+            ),
             (Format::Yaml, "topic: a\npartitions: 1\nnote: null\n"),
         ] {
-            assert_eq!(render_documents(format, one, false).unwrap(), expected, "{format:?}");
+            assert_eq!(
+                render_documents(format, one, false).unwrap(),
+                expected,
+                "{format:?}"
+            );
         }
-        assert!(render_documents(Format::Json, &topics(), false).unwrap().starts_with("[\n"));
+        assert!(
+            render_documents(Format::Json, &topics(), false)
+                .unwrap()
+                .starts_with("[\n")
+        );
     }
 
     #[test]
     fn wide_characters_keep_columns() {
-        let topics =
-            [Topic { topic: "日本", partitions: 1, note: None }, Topic { topic: "ünïc", ..topics()[0] }];
+        let topics = [
+            Topic {
+                topic: "日本",
+                partitions: 1,
+                note: None,
+            },
+            Topic {
+                topic: "ünïc",
+                ..topics()[0]
+            },
+        ];
         let drawn = Grid::of(&topics).draw(false);
-        assert_eq!(drawn, "TOPIC  PARTITIONS  NOTE\n日本            1  -\nünïc            1  -");
+        assert_eq!(
+            drawn,
+            "TOPIC  PARTITIONS  NOTE\n日本            1  -\nünïc            1  -"
+        );
     }
 
     #[test]

@@ -36,10 +36,16 @@ pub fn pages() -> Vec<(String, String)> {
     let mut pages = Vec::new();
     for command in commands {
         let name = command.get_name();
-        let _ = writeln!(index, "- [`mainstem {name}`]({name}.md): {}", about(command));
+        let _ = writeln!(
+            index,
+            "- [`mainstem {name}`]({name}.md): {}",
+            about(command)
+        );
         pages.push((format!("{name}.md"), page(command)));
     }
-    index.push_str("- [`mainstem kafka-TOOL`](kafka-tools.md): Run Kafka's own command-line tools\n");
+    index.push_str(
+        "- [`mainstem kafka-TOOL`](kafka-tools.md): Run Kafka's own command-line tools\n",
+    );
     index.push_str(EXIT_CODES);
     pages.push(("kafka-tools.md".to_owned(), kafka_tools::page()));
     pages.push(("README.md".to_owned(), index));
@@ -48,16 +54,26 @@ pub fn pages() -> Vec<(String, String)> {
 
 /// Returns the subcommands that have a page.
 fn shown(command: &Command) -> impl Iterator<Item = &Command> {
-    command.get_subcommands().filter(|sub| sub.get_name() != "help" && !sub.is_hide_set())
+    command
+        .get_subcommands()
+        .filter(|sub| sub.get_name() != "help" && !sub.is_hide_set())
 }
 
 fn about(command: &Command) -> String {
-    command.get_about().map(ToString::to_string).unwrap_or_default()
+    command
+        .get_about()
+        .map(ToString::to_string)
+        .unwrap_or_default()
 }
 
 fn page(command: &Command) -> String {
     let mut page = String::new();
-    section(&mut page, command, &format!("mainstem {}", command.get_name()), 1);
+    section(
+        &mut page,
+        command,
+        &format!("mainstem {}", command.get_name()),
+        1,
+    );
     page.truncate(page.trim_end().len());
     page + "\n"
 }
@@ -65,7 +81,10 @@ fn page(command: &Command) -> String {
 fn section(page: &mut String, command: &Command, path: &str, level: usize) {
     let _ = writeln!(page, "{} `{path}`\n", "#".repeat(level));
     let _ = writeln!(page, "{}.\n", about(command));
-    let above = command.get_before_help().map(ToString::to_string).unwrap_or_default();
+    let above = command
+        .get_before_help()
+        .map(ToString::to_string)
+        .unwrap_or_default();
     let (details, examples) = above.split_once("Examples:\n").unwrap_or((&above, ""));
     if !details.trim().is_empty() {
         let _ = writeln!(page, "{}\n", details.trim());
@@ -75,11 +94,19 @@ fn section(page: &mut String, command: &Command, path: &str, level: usize) {
     }
     let usage = command.clone().bin_name(path).render_usage().to_string();
     block(page, &usage);
-    let arguments: Vec<&Arg> = command.get_arguments().filter(|arg| is_described(arg)).collect();
+    let arguments: Vec<&Arg> = command
+        .get_arguments()
+        .filter(|arg| is_described(arg))
+        .collect();
     if !arguments.is_empty() {
         page.push_str("| argument | meaning |\n|---|---|\n");
         for argument in arguments {
-            let _ = writeln!(page, "| {} | {} |", names_of(argument), cell(&meaning(argument)));
+            let _ = writeln!(
+                page,
+                "| {} | {} |",
+                names_of(argument),
+                cell(&meaning(argument))
+            );
         }
         page.push('\n');
     }
@@ -103,9 +130,16 @@ fn block(page: &mut String, text: &str) {
 /// Returns the names of an argument, such as `-t`, `--topic TOPIC`.
 fn names_of(argument: &Arg) -> String {
     let takes_value = !matches!(argument.get_action(), ArgAction::SetTrue | ArgAction::Count);
-    let value = argument.get_value_names().and_then(|names| names.first()).map(ToString::to_string);
+    let value = argument
+        .get_value_names()
+        .and_then(|names| names.first())
+        .map(ToString::to_string);
     let value = value.unwrap_or_else(|| argument.get_id().as_str().to_uppercase());
-    let mut names: Vec<String> = argument.get_short().map(|short| format!("-{short}")).into_iter().collect();
+    let mut names: Vec<String> = argument
+        .get_short()
+        .map(|short| format!("-{short}"))
+        .into_iter()
+        .collect();
     names.extend(argument.get_long().map(|long| format!("--{long}")));
     if names.is_empty() {
         return format!("`{}`", cell(&value));
@@ -113,19 +147,33 @@ fn names_of(argument: &Arg) -> String {
     if takes_value && let Some(last) = names.last_mut() {
         *last = format!("{last} {value}");
     }
-    names.iter().map(|name| format!("`{}`", cell(name))).collect::<Vec<_>>().join(", ")
+    names
+        .iter()
+        .map(|name| format!("`{}`", cell(name)))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn meaning(argument: &Arg) -> String {
-    let mut text = argument.get_help().map(ToString::to_string).unwrap_or_default() + ".";
+    let mut text = argument
+        .get_help()
+        .map(ToString::to_string)
+        .unwrap_or_default()
+        + ".";
     let values = argument.get_possible_values();
-    let values: Vec<&str> =
-        values.iter().filter(|value| !value.is_hide_set()).map(|value| value.get_name()).collect();
+    let values: Vec<&str> = values
+        .iter()
+        .filter(|value| !value.is_hide_set())
+        .map(|value| value.get_name())
+        .collect();
     if !values.is_empty() && argument.get_action().takes_values() {
         let _ = write!(text, " One of {}.", values.join(", "));
     }
-    let defaults: Vec<_> =
-        argument.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
+    let defaults: Vec<_> = argument
+        .get_default_values()
+        .iter()
+        .map(|value| value.to_string_lossy())
+        .collect();
     if !defaults.is_empty() && argument.get_action().takes_values() {
         let _ = write!(text, " Default: {}.", defaults.join(", "));
     }
@@ -148,8 +196,14 @@ mod tests {
         // The last two pages are the index and the one about Kafka's tools.
         for (file, text) in &pages[..pages.len() - 2] {
             assert!(index.contains(&format!("({file})")), "{file}");
-            assert!(text.starts_with(&format!("# `mainstem {}`\n", file.trim_end_matches(".md"))), "{file}");
-            assert!(text.contains("```text\n  mainstem"), "{file} has no example");
+            assert!(
+                text.starts_with(&format!("# `mainstem {}`\n", file.trim_end_matches(".md"))),
+                "{file}"
+            );
+            assert!(
+                text.contains("```text\n  mainstem"),
+                "{file} has no example"
+            );
         }
         let topic = &pages.iter().find(|(file, _)| file == "topic.md").unwrap().1;
         assert!(

@@ -19,7 +19,9 @@ pub(crate) struct Profiles(PathBuf);
 impl Profiles {
     /// Returns the profiles of this user, or `None` if there is neither a configuration directory nor a home.
     pub(crate) fn of_user() -> Option<Self> {
-        UserFolder::Config.path().map(|directory| Self(directory.join("mainstem").join("profiles")))
+        UserFolder::Config
+            .path()
+            .map(|directory| Self(directory.join("mainstem").join("profiles")))
     }
 
     #[cfg(test)]
@@ -38,11 +40,18 @@ impl Profiles {
             entries => entries.map_err(|error| unreadable(&self.0, &error))?,
         };
         let name = |entry: io::Result<fs::DirEntry>| {
-            entry.ok()?.file_name().to_str()?.strip_suffix(".properties").map(str::to_owned)
+            entry
+                .ok()?
+                .file_name()
+                .to_str()?
+                .strip_suffix(".properties")
+                .map(str::to_owned)
         };
         // Skips other files.
-        let mut names: Vec<String> =
-            entries.filter_map(name).filter(|name| check_name(name).is_ok()).collect();
+        let mut names: Vec<String> = entries
+            .filter_map(name)
+            .filter(|name| check_name(name).is_ok())
+            .collect();
         names.cold_sort();
         Ok(names)
     }
@@ -61,8 +70,10 @@ impl Profiles {
     pub(crate) fn create(&self, name: &str, properties: &Properties) -> Result<(), Failure> {
         let path = self.path(name)?;
         if path.exists() {
-            return Err(Failure::new(Exit::Exists, format!("profile `{name}` already exists"))
-                .next_step("remove it with `mainstem profile delete`, or choose another name"));
+            return Err(
+                Failure::new(Exit::Exists, format!("profile `{name}` already exists"))
+                    .next_step("remove it with `mainstem profile delete`, or choose another name"),
+            );
         }
         self.write(&path, &to_text(properties))
     }
@@ -108,8 +119,10 @@ impl Profiles {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
-            let mut file =
-                host::fs::options_with_mode(0o600).write(true).create_new(true).open(&temporary)?;
+            let mut file = host::fs::options_with_mode(0o600)
+                .write(true)
+                .create_new(true)
+                .open(&temporary)?;
             file.write_all(text.as_bytes())?;
             fs::rename(&temporary, path)
         };
@@ -122,7 +135,9 @@ fn check_name(name: &str) -> Result<(), Failure> {
     let is_safe = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if name.is_empty() || name.starts_with('.') || !name.chars().all(is_safe) {
         let what = format!("`{name}` is not allowed as the name of a profile");
-        return Err(Failure::new(Exit::Usage, what).next_step("use letters, digits, `-`, `_` and `.`"));
+        return Err(
+            Failure::new(Exit::Usage, what).next_step("use letters, digits, `-`, `_` and `.`")
+        );
     }
     Ok(())
 }
@@ -133,11 +148,17 @@ fn unknown(name: &str) -> Failure {
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(Exit::Other, format!("cannot read {}: {error}", path.display()))
+    Failure::new(
+        Exit::Other,
+        format!("cannot read {}: {error}", path.display()),
+    )
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(Exit::Other, format!("cannot write {}: {error}", path.display()))
+    Failure::new(
+        Exit::Other,
+        format!("cannot write {}: {error}", path.display()),
+    )
 }
 
 /// Returns the text of a properties file, which `config::parse_properties` and Java read back.
@@ -164,7 +185,11 @@ fn escaped(text: &str, is_key: bool) -> String {
             // Java reads the file as Latin-1.
             c => {
                 let mut units = [0; 2];
-                out.extend(c.encode_utf16(&mut units).iter().map(|unit| format!("\\u{unit:04x}")));
+                out.extend(
+                    c.encode_utf16(&mut units)
+                        .iter()
+                        .map(|unit| format!("\\u{unit:04x}")),
+                );
             }
         }
     }
@@ -176,7 +201,10 @@ mod tests {
     use super::*;
 
     fn properties(pairs: &[(&str, &str)]) -> Properties {
-        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+        pairs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect()
     }
 
     #[test]
@@ -184,12 +212,18 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let profiles = Profiles::at(&directory.path().join("deep/profiles"));
         assert!(profiles.names().unwrap().is_empty() && profiles.current().unwrap().is_none());
-        let staging = properties(&[("bootstrap.servers", "a:1,b:2"), ("sasl.password", "p=: #\\\n ü")]);
+        let staging = properties(&[
+            ("bootstrap.servers", "a:1,b:2"),
+            ("sasl.password", "p=: #\\\n ü"),
+        ]);
         profiles.create("staging", &staging).unwrap();
         profiles.create("dev", &properties(&[])).unwrap();
         assert_eq!(profiles.names().unwrap(), ["dev", "staging"]);
         assert_eq!(profiles.get("staging").unwrap(), staging);
-        assert_eq!(profiles.create("dev", &staging).unwrap_err().exit(), Exit::Exists);
+        assert_eq!(
+            profiles.create("dev", &staging).unwrap_err().exit(),
+            Exit::Exists
+        );
         profiles.choose("staging").unwrap();
         assert_eq!(profiles.current().unwrap().as_deref(), Some("staging"));
         for path in ["staging.properties", "current"] {
@@ -198,9 +232,11 @@ mod tests {
         }
         profiles.delete("staging").unwrap();
         assert_eq!(profiles.current().unwrap(), None);
-        for failed in
-            [profiles.get("staging").map(drop), profiles.choose("staging"), profiles.delete("staging")]
-        {
+        for failed in [
+            profiles.get("staging").map(drop),
+            profiles.choose("staging"),
+            profiles.delete("staging"),
+        ] {
             assert_eq!(failed.unwrap_err().exit(), Exit::NotFound);
         }
     }
@@ -209,7 +245,10 @@ mod tests {
     fn a_file_has_only_ascii_so_that_java_reads_it() {
         let password = properties(&[("p", "ä€😀")]);
         assert_eq!(to_text(&password), "p=\\u00e4\\u20ac\\ud83d\\ude00\n");
-        assert_eq!(config::parse_properties(&to_text(&password)).unwrap(), password);
+        assert_eq!(
+            config::parse_properties(&to_text(&password)).unwrap(),
+            password
+        );
     }
 
     #[test]
@@ -234,7 +273,11 @@ mod tests {
             ("é", "日本"),
         ] {
             let one = properties(&[(key, value)]);
-            assert_eq!(config::parse_properties(&to_text(&one)).unwrap(), one, "{key} {value}");
+            assert_eq!(
+                config::parse_properties(&to_text(&one)).unwrap(),
+                one,
+                "{key} {value}"
+            );
         }
     }
 }

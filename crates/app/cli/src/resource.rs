@@ -18,10 +18,11 @@ impl ResourceType {
         match (self, name) {
             (Self::Topic, Some(name)) => Ok(Resource::Topic(name.to_owned())),
             (Self::Group, Some(name)) => Ok(Resource::Group(name.to_owned())),
-            (Self::Broker, Some(id)) if id.parse::<i32>().is_err() => {
-                Err(Failure::new(Exit::Usage, format!("`{id}` is not the id of a broker"))
-                    .next_step("use its number, or leave it out for the defaults of all brokers"))
-            }
+            (Self::Broker, Some(id)) if id.parse::<i32>().is_err() => Err(Failure::new(
+                Exit::Usage,
+                format!("`{id}` is not the id of a broker"),
+            )
+            .next_step("use its number, or leave it out for the defaults of all brokers")),
             (Self::Broker, id) => Ok(Resource::Broker(id.unwrap_or_default().to_owned())),
             (Self::ClientMetrics, Some(name)) => Ok(Resource::ClientMetrics(name.to_owned())),
             (Self::Topic | Self::Group | Self::ClientMetrics, None) => {
@@ -30,7 +31,10 @@ impl ResourceType {
                     Self::Group => "group",
                     _ => "subscription",
                 };
-                Err(Failure::new(Exit::Usage, format!("the name of the {what} is missing")))
+                Err(Failure::new(
+                    Exit::Usage,
+                    format!("the name of the {what} is missing"),
+                ))
             }
         }
     }
@@ -48,11 +52,15 @@ impl ResourceType {
     /// to another broker's software, so the broker decides about it.
     pub(crate) fn check_keys(self, keys: &[&str]) -> Result<(), Failure> {
         for key in keys {
-            if let Err(config::Error::UnknownKey { nearest: Some(nearest), .. }) =
-                config::lookup(self.scope(), key)
+            if let Err(config::Error::UnknownKey {
+                nearest: Some(nearest),
+                ..
+            }) = config::lookup(self.scope(), key)
             {
-                return Err(Failure::new(Exit::Usage, format!("unknown setting `{key}`"))
-                    .next_step(format!("did you mean `{nearest}`?")));
+                return Err(
+                    Failure::new(Exit::Usage, format!("unknown setting `{key}`"))
+                        .next_step(format!("did you mean `{nearest}`?")),
+                );
             }
         }
         Ok(())

@@ -29,8 +29,19 @@ const RIGHTS: &[(&str, [&str; 4])] = &[
     ("group reset", ["read", "read", "", ""]),
     ("group delete-offsets", ["read", "delete", "", ""]),
     ("group delete", ["", "delete", "", ""]),
-    ("config describe", ["describe-configs", "describe-configs", "", "describe-configs"]),
-    ("config", ["alter-configs", "alter-configs", "", "alter-configs"]),
+    (
+        "config describe",
+        [
+            "describe-configs",
+            "describe-configs",
+            "",
+            "describe-configs",
+        ],
+    ),
+    (
+        "config",
+        ["alter-configs", "alter-configs", "", "alter-configs"],
+    ),
     ("cluster balance", MOVES),
     ("cluster decommission", MOVES),
     ("cluster maintenance", MOVES),
@@ -39,7 +50,10 @@ const RIGHTS: &[(&str, [&str; 4])] = &[
     ("txn find-hanging", ["read", "", "describe", ""]),
     ("streams reset", ["read,delete", "read,delete", "", ""]),
     ("connect dlq", ["read,write", "read", "", ""]),
-    ("registry server", ["read,write,create,describe-configs", "read", "", ""]),
+    (
+        "registry server",
+        ["read,write,create,describe-configs", "read", "", ""],
+    ),
     ("connect run", ["all", "all", "all", ""]),
     ("sql server", ["all", "all", "all", ""]),
     ("user list", DESCRIBE),
@@ -58,9 +72,14 @@ const MOVES: [&str; 4] = ["describe,alter-configs", "", "", "alter,alter-configs
 pub(crate) fn set_command(matches: &clap::ArgMatches) {
     let levels: Vec<_> =
         std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand()).collect();
-    let topic = levels.last().and_then(|(_, own)| own.try_get_one::<String>("topic").ok()?.cloned());
+    let topic = levels
+        .last()
+        .and_then(|(_, own)| own.try_get_one::<String>("topic").ok()?.cloned());
     let words: Vec<_> = levels.iter().map(|(word, _)| *word).collect();
-    let _ = COMMAND.set(Invocation { words: words.join(" "), topic });
+    let _ = COMMAND.set(Invocation {
+        words: words.join(" "),
+        topic,
+    });
 }
 
 /// Returns the next step after a denial.
@@ -69,9 +88,13 @@ pub(crate) fn advice(error: &Error) -> String {
 }
 
 fn advice_for(command: &Invocation, error: &Error) -> String {
-    let fits =
-        |start: &str| start.is_empty() || format!("{} ", command.words).starts_with(&format!("{start} "));
-    let rights = RIGHTS.iter().find(|(start, _)| fits(start)).map_or(DESCRIBE, |(_, rights)| *rights);
+    let fits = |start: &str| {
+        start.is_empty() || format!("{} ", command.words).starts_with(&format!("{start} "))
+    };
+    let rights = RIGHTS
+        .iter()
+        .find(|(start, _)| fits(start))
+        .map_or(DESCRIBE, |(_, rights)| *rights);
     let (column, noun, option) = match error.code() {
         Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => (0, "topic", "--topic"),
         Some(ErrorCode::GROUP_AUTHORIZATION_FAILED) => (1, "group", "--group"),
@@ -85,7 +108,11 @@ fn advice_for(command: &Invocation, error: &Error) -> String {
         Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => (3, "cluster", "--cluster"),
         _ => return "a token for another user needs `create-tokens` on that user".to_owned(),
     };
-    let operations = if rights[column].is_empty() { DESCRIBE[column] } else { rights[column] };
+    let operations = if rights[column].is_empty() {
+        DESCRIBE[column]
+    } else {
+        rights[column]
+    };
     let name = name_of(error, noun).or(command.topic.as_deref().filter(|_| column == 0));
     let resource = match (column, name) {
         (3, _) => option.to_owned(),
@@ -101,9 +128,13 @@ fn advice_for(command: &Invocation, error: &Error) -> String {
 fn name_of<'a>(error: &'a Error, noun: &str) -> Option<&'a str> {
     match error {
         Error::GaveUp { last, .. } => name_of(last, noun),
-        Error::Refused { subject, .. } => {
-            Some(subject.split_once(&format!("{noun} `"))?.1.split_once('`')?.0)
-        }
+        Error::Refused { subject, .. } => Some(
+            subject
+                .split_once(&format!("{noun} `"))?
+                .1
+                .split_once('`')?
+                .0,
+        ),
         _ => None,
     }
 }
@@ -115,17 +146,59 @@ mod tests {
     #[test]
     fn a_denial_names_the_acl_that_is_missing() {
         for (command, subject, code, expected) in [
-            ("produce", "topic `t`", ErrorCode::TOPIC_AUTHORIZATION_FAILED, "USER write --topic t`"),
-            ("consume", "group `a b`", ErrorCode::GROUP_AUTHORIZATION_FAILED, "USER read --group 'a b'`"),
-            ("group delete", "group `g`", ErrorCode::GROUP_AUTHORIZATION_FAILED, "USER delete --group g`"),
-            ("group reset", "group `g`", ErrorCode::TOPIC_AUTHORIZATION_FAILED, "USER read --topic NAME`"),
-            ("produce", "a producer id", ErrorCode::CLUSTER_AUTHORIZATION_FAILED, "USER write --topic NAME`"),
-            ("top", "topic `t`", ErrorCode::TOPIC_AUTHORIZATION_FAILED, "USER describe --topic t`"),
-            ("acl allow", "ACLs", ErrorCode::CLUSTER_AUTHORIZATION_FAILED, "USER alter --cluster`"),
+            (
+                "produce",
+                "topic `t`",
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                "USER write --topic t`",
+            ),
+            (
+                "consume",
+                "group `a b`",
+                ErrorCode::GROUP_AUTHORIZATION_FAILED,
+                "USER read --group 'a b'`",
+            ),
+            (
+                "group delete",
+                "group `g`",
+                ErrorCode::GROUP_AUTHORIZATION_FAILED,
+                "USER delete --group g`",
+            ),
+            (
+                "group reset",
+                "group `g`",
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                "USER read --topic NAME`",
+            ),
+            (
+                "produce",
+                "a producer id",
+                ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+                "USER write --topic NAME`",
+            ),
+            (
+                "top",
+                "topic `t`",
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                "USER describe --topic t`",
+            ),
+            (
+                "acl allow",
+                "ACLs",
+                ErrorCode::CLUSTER_AUTHORIZATION_FAILED,
+                "USER alter --cluster`",
+            ),
         ] {
             let advice = advice_for(
-                &Invocation { words: command.to_owned(), topic: None },
-                &Error::Refused { subject: subject.to_owned(), code, message: None },
+                &Invocation {
+                    words: command.to_owned(),
+                    topic: None,
+                },
+                &Error::Refused {
+                    subject: subject.to_owned(),
+                    code,
+                    message: None,
+                },
             );
             assert!(advice.ends_with(expected), "{command}: {advice}");
         }
@@ -135,8 +208,9 @@ mod tests {
     fn each_line_is_about_a_command() {
         let root = crate::args::command();
         for (words, _) in RIGHTS {
-            let found =
-                words.split_whitespace().try_fold(&root, |command, word| command.find_subcommand(word));
+            let found = words
+                .split_whitespace()
+                .try_fold(&root, |command, word| command.find_subcommand(word));
             assert!(found.is_some(), "{words}");
         }
     }

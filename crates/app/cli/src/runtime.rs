@@ -9,7 +9,9 @@ pub(crate) fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Re
 }
 
 /// Not generic, so that the runtime's code is compiled once for all commands.
-fn block_on_boxed(command: Pin<Box<dyn Future<Output = Result<(), Failure>> + '_>>) -> Result<(), Failure> {
+fn block_on_boxed(
+    command: Pin<Box<dyn Future<Output = Result<(), Failure>> + '_>>,
+) -> Result<(), Failure> {
     let runtime = current_thread()?;
     let result = runtime.block_on(async {
         match command.await {

@@ -44,7 +44,11 @@ pub(crate) struct Settings {
 
 impl Settings {
     pub(crate) fn new(url: Option<&str>, cluster: &ClusterArguments) -> Result<Self, Failure> {
-        let variable = || env::var(URL_VARIABLE).ok().filter(|url| !url.trim().is_empty());
+        let variable = || {
+            env::var(URL_VARIABLE)
+                .ok()
+                .filter(|url| !url.trim().is_empty())
+        };
         Ok(Self {
             named: url.map(str::to_owned).or_else(variable),
             properties: cluster.registry_properties()?,
@@ -58,7 +62,9 @@ impl Settings {
     }
 
     pub(crate) fn url(&self) -> Option<&str> {
-        self.named.as_deref().or(self.properties.get(URL).map(String::as_str))
+        self.named
+            .as_deref()
+            .or(self.properties.get(URL).map(String::as_str))
     }
 
     /// Adds properties. A login among them replaces the one that is there.
@@ -70,7 +76,9 @@ impl Settings {
     }
 
     pub(crate) fn set_default(&mut self, key: &str, value: &str) {
-        self.properties.entry(format!("schema.registry.{key}")).or_insert_with(|| value.to_owned());
+        self.properties
+            .entry(format!("schema.registry.{key}"))
+            .or_insert_with(|| value.to_owned());
     }
 
     /// Returns the registry that the settings name, or else that of the cluster.
@@ -80,42 +88,56 @@ impl Settings {
         }
         // Without any address, all is on this machine. Its registry may run without a broker beside it.
         let is_local = cluster.is_default()?;
-        match cluster.config().and_then(|config| discover(config, Some(DEFAULT_URL))) {
+        match cluster
+            .config()
+            .and_then(|config| discover(config, Some(DEFAULT_URL)))
+        {
             Ok(Some(urls)) => self.open(&urls),
             _ if is_local => self.open(DEFAULT_URL),
-            Ok(None) => Err(Failure::new(Exit::Connection, "no schema registry was found for the cluster")
-                .next_step(CHOOSE)),
+            Ok(None) => Err(Failure::new(
+                Exit::Connection,
+                "no schema registry was found for the cluster",
+            )
+            .next_step(CHOOSE)),
             Err(failure) => Err(failure),
         }
     }
 
     /// Whether the registry has no certificates of its own, and needs those of the Kafka client.
     fn needs_cluster_login(&self, urls: &[String]) -> bool {
-        let applies =
-            |url: &String| Url::parse(url).is_ok_and(|url| http_login::applies(&self.of_cluster, &url));
+        let applies = |url: &String| {
+            Url::parse(url).is_ok_and(|url| http_login::applies(&self.of_cluster, &url))
+        };
         !self.properties.keys().any(|key| key.contains(".ssl.")) && urls.iter().all(applies)
     }
 
     /// Takes the certificates and the password of the Kafka client.
     fn adopt_cluster_login(&mut self) {
-        for (key, value) in
-            self.of_cluster.iter().filter(|(key, _)| key.starts_with("ssl.") && http_login::is_inherited(key))
+        for (key, value) in self
+            .of_cluster
+            .iter()
+            .filter(|(key, _)| key.starts_with("ssl.") && http_login::is_inherited(key))
         {
-            self.properties.insert(format!("schema.registry.{key}"), value.clone());
+            self.properties
+                .insert(format!("schema.registry.{key}"), value.clone());
         }
         // Whoever may join the registry's group chooses a discovered address, so only a named one gets the password.
         if self.url().is_some()
             && !self.properties.keys().any(|key| is_login(key))
             && let Ok(Some(credentials)) = http_login::credentials_of(&self.of_cluster)
         {
-            self.properties.insert(AUTHORIZATION.to_owned(), credentials.to_header());
+            self.properties
+                .insert(AUTHORIZATION.to_owned(), credentials.to_header());
         }
     }
 
     /// Returns the registry at these comma-separated URLs. It is not contacted yet.
     pub(crate) fn open(&self, urls: &str) -> Result<Api, Failure> {
         let mut settings = self.clone();
-        let urls = urls.split(',').map(complete_url).collect::<Result<Vec<_>, _>>()?;
+        let urls = urls
+            .split(',')
+            .map(complete_url)
+            .collect::<Result<Vec<_>, _>>()?;
         if settings.needs_cluster_login(&urls) {
             settings.adopt_cluster_login();
         }
@@ -126,11 +148,20 @@ impl Settings {
         // Somebody waits for the command.
         settings.set_default("http.connect.timeout.ms", "2500");
         settings.set_default("max.retries", "0");
-        let pairs = settings.properties.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        let pairs = settings
+            .properties
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str()));
         let config = Config::read(pairs)?
             .ok_or_else(|| Failure::new(Exit::Usage, "the address of the registry is empty"))?;
-        config.notices().iter().for_each(|notice| note!("warning: {notice}"));
-        Ok(Api { client: Arc::new(Client::new(config)), url: web::without_credentials(&urls[0]) })
+        config
+            .notices()
+            .iter()
+            .for_each(|notice| note!("warning: {notice}"));
+        Ok(Api {
+            client: Arc::new(Client::new(config)),
+            url: web::without_credentials(&urls[0]),
+        })
     }
 }
 
@@ -138,12 +169,18 @@ impl Settings {
 fn complete_url(text: &str) -> Result<String, Failure> {
     let text = text.trim();
     let url = Url::parse_with_default_port(text, DEFAULT_PORT).map_err(|error| {
-        let what = format!("cannot use the address {}: {error}", web::without_credentials(text));
-        Failure::new(Exit::Usage, what).next_step("write it as http://HOST:PORT or https://HOST:PORT")
+        let what = format!(
+            "cannot use the address {}: {error}",
+            web::without_credentials(text)
+        );
+        Failure::new(Exit::Usage, what)
+            .next_step("write it as http://HOST:PORT or https://HOST:PORT")
     })?;
     Ok(match text.rsplit_once('@') {
         _ if text.contains("://") => text.to_owned(),
-        Some((credentials, _)) => url.to_string().replacen("://", &format!("://{credentials}@"), 1),
+        Some((credentials, _)) => url
+            .to_string()
+            .replacen("://", &format!("://{credentials}@"), 1),
         None => url.to_string(),
     })
 }
@@ -184,9 +221,10 @@ impl Api {
         match self.get(path)? {
             Some(Value::Array(items)) => Ok(items),
             None => Ok(Vec::new()),
-            Some(_) => {
-                Err(Error::Setting(format!("{} does not respond as a schema registry does", self.url)))
-            }
+            Some(_) => Err(Error::Setting(format!(
+                "{} does not respond as a schema registry does",
+                self.url
+            ))),
         }
     }
 
@@ -199,35 +237,59 @@ impl Api {
             Err(Error::Refused { .. }) => Vec::new(),
             contexts => contexts?,
         };
-        for context in contexts.iter().filter_map(Value::as_str).filter(|context| *context != ".") {
-            subjects.extend(
-                self.list(&format!("{path}&subjectPrefix={}", percent_encode(&format!(":{context}:"))))?,
-            );
+        for context in contexts
+            .iter()
+            .filter_map(Value::as_str)
+            .filter(|context| *context != ".")
+        {
+            subjects.extend(self.list(&format!(
+                "{path}&subjectPrefix={}",
+                percent_encode(&format!(":{context}:"))
+            ))?);
         }
-        let mut subjects: Vec<String> =
-            subjects.iter().filter_map(|it| Some(it.as_str()?.to_owned())).collect();
+        let mut subjects: Vec<String> = subjects
+            .iter()
+            .filter_map(|it| Some(it.as_str()?.to_owned()))
+            .collect();
         subjects.cold_sort();
         subjects.dedup();
         Ok(subjects)
     }
 
     pub(crate) fn versions(&self, subject: &str, with_deleted: bool) -> Result<Vec<i64>, Error> {
-        let versions = self.list(&format!("{}/versions?deleted={with_deleted}", subject_path(subject)))?;
+        let versions = self.list(&format!(
+            "{}/versions?deleted={with_deleted}",
+            subject_path(subject)
+        ))?;
         Ok(versions.iter().filter_map(Value::as_i64).collect())
     }
 
     /// Returns a version of a subject: a number, or `latest`.
-    pub(crate) fn version(&self, subject: &str, version: &str, with_deleted: bool) -> Result<Value, Failure> {
-        let path = format!("{}/versions/{version}?deleted={with_deleted}", subject_path(subject));
-        self.get(&path)?.ok_or_else(|| self.missing(subject, version))
+    pub(crate) fn version(
+        &self,
+        subject: &str,
+        version: &str,
+        with_deleted: bool,
+    ) -> Result<Value, Failure> {
+        let path = format!(
+            "{}/versions/{version}?deleted={with_deleted}",
+            subject_path(subject)
+        );
+        self.get(&path)?
+            .ok_or_else(|| self.missing(subject, version))
     }
 
     /// Returns the failure for a subject or a version that does not exist.
     pub(crate) fn missing(&self, subject: &str, version: &str) -> Failure {
         let subjects = self.subjects(false).unwrap_or_default();
         if subjects.iter().any(|known| known == subject) {
-            return Failure::new(Exit::NotFound, format!("subject `{subject}` has no version {version}"))
-                .next_step(format!("`mainstem schema list {subject}` shows its versions"));
+            return Failure::new(
+                Exit::NotFound,
+                format!("subject `{subject}` has no version {version}"),
+            )
+            .next_step(format!(
+                "`mainstem schema list {subject}` shows its versions"
+            ));
         }
         let names = || subjects.iter().map(String::as_str);
         let of_topic = names().find(|known| known.strip_suffix("-value") == Some(subject));
@@ -235,7 +297,11 @@ impl Api {
             Some(meant) => format!("did you mean `{meant}`?"),
             None => "`mainstem schema list` shows the existing subjects".to_owned(),
         };
-        Failure::new(Exit::NotFound, format!("subject `{subject}` does not exist")).next_step(step)
+        Failure::new(
+            Exit::NotFound,
+            format!("subject `{subject}` does not exist"),
+        )
+        .next_step(step)
     }
 
     /// Parses a schema of the registry, with its references.
@@ -252,7 +318,12 @@ pub(crate) fn definition(stored: &Value) -> Result<Definition, Error> {
         subject: text(&it["subject"]),
         version: number(&it["version"]),
     };
-    let references = stored["references"].as_array().into_iter().flatten().map(reference).collect();
+    let references = stored["references"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(reference)
+        .collect();
     Ok(Definition {
         format: Format::named(stored["schemaType"].as_str())?,
         text: text(&stored["schema"]),
@@ -262,12 +333,16 @@ pub(crate) fn definition(stored: &Value) -> Result<Definition, Error> {
 
 /// Returns an id or a version.
 pub(crate) fn number(value: &Value) -> i32 {
-    value.as_i64().and_then(|number| number.try_into().ok()).unwrap_or_default()
+    value
+        .as_i64()
+        .and_then(|number| number.try_into().ok())
+        .unwrap_or_default()
 }
 
 /// Returns the body of a request with a schema.
 pub(crate) fn body(definition: &Definition) -> Value {
-    let reference = |it: &Reference| json!({ "name": it.name, "subject": it.subject, "version": it.version });
+    let reference =
+        |it: &Reference| json!({ "name": it.name, "subject": it.subject, "version": it.version });
     let references: Vec<Value> = definition.references.iter().map(reference).collect();
     json!({ "schemaType": definition.format.name(), "schema": definition.text, "references": references })
 }
@@ -277,13 +352,16 @@ impl From<Error> for Failure {
         // The codes of the API are a status of HTTP, or one with two more digits.
         let status = |code: i64| if code >= 1_000 { code / 100 } else { code };
         let (exit, step) = match &error {
-            Error::Unreachable { .. } => {
-                (Exit::Connection, Some("start it, or name another with --registry URL"))
-            }
+            Error::Unreachable { .. } => (
+                Exit::Connection,
+                Some("start it, or name another with --registry URL"),
+            ),
             Error::Refused { code, .. } => match status(*code) {
                 401 => (
                     Exit::Authorisation,
-                    Some("put `basic.auth.user.info=NAME:PASSWORD` into a profile, or log in with --user"),
+                    Some(
+                        "put `basic.auth.user.info=NAME:PASSWORD` into a profile, or log in with --user",
+                    ),
                 ),
                 403 => (Exit::Authorisation, None),
                 422 if matches!(code, 42_201..=42_204 | 42_208) => (Exit::Usage, None),
@@ -292,7 +370,8 @@ impl From<Error> for Failure {
             Error::NotFound(_) => (Exit::NotFound, None),
             Error::Schema(_) | Error::Data(_) | Error::Setting(_) => (Exit::Usage, None),
         };
-        step.into_iter().fold(Self::new(exit, error.to_string()), Self::next_step)
+        step.into_iter()
+            .fold(Self::new(exit, error.to_string()), Self::next_step)
     }
 }
 
@@ -304,13 +383,25 @@ mod tests {
     fn only_a_named_registry_gets_the_password_and_each_must_prove_its_name() {
         let profile = b"sasl.username=a\nsasl.password=b\nssl.ca.location=ca.pem\nssl.endpoint.identification.algorithm=";
         let issuers = "schema.registry.ssl.ca.location";
-        for (named, expected) in
-            [(None, &[issuers][..]), (Some("https://a".to_owned()), &[AUTHORIZATION, issuers])]
-        {
+        for (named, expected) in [
+            (None, &[issuers][..]),
+            (Some("https://a".to_owned()), &[AUTHORIZATION, issuers]),
+        ] {
             let of_cluster = config::read_properties(profile).unwrap();
-            let mut settings = Settings { named, properties: Properties::new(), of_cluster };
+            let mut settings = Settings {
+                named,
+                properties: Properties::new(),
+                of_cluster,
+            };
             settings.adopt_cluster_login();
-            assert_eq!(settings.properties.keys().map(String::as_str).collect::<Vec<_>>(), expected);
+            assert_eq!(
+                settings
+                    .properties
+                    .keys()
+                    .map(String::as_str)
+                    .collect::<Vec<_>>(),
+                expected
+            );
         }
     }
 
@@ -323,6 +414,11 @@ mod tests {
         ] {
             assert_eq!(complete_url(text).unwrap(), expected);
         }
-        assert!(!complete_url("ftp://me:secret@host").unwrap_err().line().contains("secret"));
+        assert!(
+            !complete_url("ftp://me:secret@host")
+                .unwrap_err()
+                .line()
+                .contains("secret")
+        );
     }
 }

@@ -54,7 +54,10 @@ pub(crate) enum Script {
 /// Reads a command line that begins with the name of such a script, or has it as its first argument.
 pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
     let name_of = |word: &OsString| {
-        let name = Path::new(word).file_name().and_then(OsStr::to_str)?.to_owned();
+        let name = Path::new(word)
+            .file_name()
+            .and_then(OsStr::to_str)?
+            .to_owned();
         let name = name.strip_suffix(".sh").map_or(name.clone(), str::to_owned);
         NAMES.into_iter().find(|known| *known == name)
     };
@@ -66,15 +69,19 @@ pub(crate) fn requested(words: &[OsString]) -> Option<Script> {
     Some(match name {
         START => start(arguments, &["server"], "kafkaServer.out"),
         CONNECT => start(arguments, &["connect", "run"], "connectStandalone.out"),
-        CONNECT_GROUP => start(arguments, &["connect", "run", "--in-group"], "connectDistributed.out"),
+        CONNECT_GROUP => start(
+            arguments,
+            &["connect", "run", "--in-group"],
+            "connectDistributed.out",
+        ),
         MIRROR => start(arguments, &["mirror"], "mirrorMaker.out"),
         KSQL => Script::Server(ksql(arguments)),
         KSQL_SERVER => start(arguments, &["sql", "server"], "ksql.out"),
         KSQL_TEST => start(arguments, &["sql", "test"], "ksql-test.out"),
         REGISTRY => start(arguments, &["registry", "server"], "schema-registry.out"),
-        STOP | REGISTRY_STOP => {
-            Script::Instead("stop a server with Ctrl-C, with SIGTERM, or through its service manager")
-        }
+        STOP | REGISTRY_STOP => Script::Instead(
+            "stop a server with Ctrl-C, with SIGTERM, or through its service manager",
+        ),
         _ => Script::Instead(
             "there is no ZooKeeper here, because `mainstem server FILE` stores the cluster's metadata itself",
         ),
@@ -95,29 +102,52 @@ fn ksql(arguments: &[OsString]) -> Vec<OsString> {
 fn start(arguments: &[OsString], command: &[&str], log: &'static str) -> Script {
     let is_background = arguments.iter().any(|word| word == "-daemon");
     // `-loggc` is for a JVM.
-    let rest =
-        arguments.iter().filter(|word| !["-daemon", "-loggc"].iter().any(|option| *word == option)).cloned();
-    let words = ["mainstem"].iter().chain(command).map(OsString::from).chain(rest).collect();
-    if is_background { Script::Background(words, log) } else { Script::Server(words) }
+    let rest = arguments
+        .iter()
+        .filter(|word| !["-daemon", "-loggc"].iter().any(|option| *word == option))
+        .cloned();
+    let words = ["mainstem"]
+        .iter()
+        .chain(command)
+        .map(OsString::from)
+        .chain(rest)
+        .collect();
+    if is_background {
+        Script::Background(words, log)
+    } else {
+        Script::Server(words)
+    }
 }
 
 /// Starts the server in a process group of its own, with its output in the file that Kafka's script has for it.
 pub(crate) fn run_in_background(words: &[OsString], log: &str) -> Result<(), Failure> {
     let folder = env::var_os("LOG_DIR").map_or_else(|| PathBuf::from("."), PathBuf::from);
     let log = folder.join(log);
-    let failed = |what: String, error: std::io::Error| Failure::new(Exit::Other, format!("{what}: {error}"));
+    let failed =
+        |what: String, error: std::io::Error| Failure::new(Exit::Other, format!("{what}: {error}"));
     let opened = std::fs::create_dir_all(&folder).and_then(|()| {
         let out = OpenOptions::new().create(true).append(true).open(&log)?;
         Ok((out.try_clone()?, out))
     });
-    let (out, errors) = opened.map_err(|error| failed(format!("cannot write {}", log.display()), error))?;
+    let (out, errors) =
+        opened.map_err(|error| failed(format!("cannot write {}", log.display()), error))?;
     let program = env::current_exe()
         .map_err(|error| failed("cannot find the path of this program".to_owned(), error))?;
     let mut command = Command::new(program);
-    command.args(&words[1..]).stdin(Stdio::null()).stdout(out).stderr(errors);
+    command
+        .args(&words[1..])
+        .stdin(Stdio::null())
+        .stdout(out)
+        .stderr(errors);
     host::process::in_own_group(&mut command);
-    let child = command.spawn().map_err(|error| failed("cannot start the server".to_owned(), error))?;
-    note!("the server runs as process {}, and writes its output to {}", child.id(), log.display());
+    let child = command
+        .spawn()
+        .map_err(|error| failed("cannot start the server".to_owned(), error))?;
+    note!(
+        "the server runs as process {}, and writes its output to {}",
+        child.id(),
+        log.display()
+    );
     Ok(())
 }
 
@@ -135,15 +165,22 @@ mod tests {
             ),
             (
                 "bin/kafka-server-start.sh -loggc s.properties --override node.id=2",
-                Some(Script::Server(words("mainstem server s.properties --override node.id=2"))),
+                Some(Script::Server(words(
+                    "mainstem server s.properties --override node.id=2",
+                ))),
             ),
             (
                 "kafka-server-start.sh -daemon s",
-                Some(Script::Background(words("mainstem server s"), "kafkaServer.out")),
+                Some(Script::Background(
+                    words("mainstem server s"),
+                    "kafkaServer.out",
+                )),
             ),
             (
                 "connect-standalone.sh worker.properties file.json",
-                Some(Script::Server(words("mainstem connect run worker.properties file.json"))),
+                Some(Script::Server(words(
+                    "mainstem connect run worker.properties file.json",
+                ))),
             ),
             (
                 "connect-distributed.sh -daemon worker.properties",
@@ -154,7 +191,9 @@ mod tests {
             ),
             (
                 "ksql -e a http://localhost:8088",
-                Some(Script::Server(words("mainstem sql -e a --url http://localhost:8088"))),
+                Some(Script::Server(words(
+                    "mainstem sql -e a --url http://localhost:8088",
+                ))),
             ),
             (
                 "ksql-server-start ksql-server.properties --queries-file q.sql",
@@ -172,7 +211,10 @@ mod tests {
             "mainstem zookeeper-shell",
             "kafka-server-stop",
         ] {
-            assert!(matches!(requested(&words(line)), Some(Script::Instead(_))), "{line}");
+            assert!(
+                matches!(requested(&words(line)), Some(Script::Instead(_))),
+                "{line}"
+            );
         }
     }
 }

@@ -20,8 +20,14 @@ pub(crate) fn new_password() -> String {
 
 /// Creates a file that only its owner can read. Never replaces one.
 pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), Failure> {
-    let file = host::fs::options_with_mode(0o600).write(true).create_new(true).open(path);
-    let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
+    let file = host::fs::options_with_mode(0o600)
+        .write(true)
+        .create_new(true)
+        .open(path);
+    let written = file.and_then(|mut file| {
+        file.write_all(text.as_bytes())
+            .and_then(|()| file.sync_all())
+    });
     written.map_err(|error| unwritable(path, &error))
 }
 
@@ -31,7 +37,10 @@ pub(crate) fn unwritable(path: &Path, error: &io::Error) -> Failure {
             Failure::new(Exit::Exists, format!("{} already exists", path.display()))
                 .next_step("remove it, or choose another name")
         }
-        _ => Failure::new(Exit::Other, format!("cannot write {}: {error}", path.display())),
+        _ => Failure::new(
+            Exit::Other,
+            format!("cannot write {}: {error}", path.display()),
+        ),
     }
 }
 
@@ -48,20 +57,38 @@ pub(crate) struct Login<'a> {
 impl Login<'_> {
     /// Returns a client's settings file with this login, and with the address of `connection` and the certificates that it trusts.
     pub(crate) fn settings(self, mut connection: Properties) -> String {
-        const SHARED: [&str; 4] = ["bootstrap.servers", "ssl.truststore.", "ssl.ca.", "ssl.endpoint."];
-        let has_tls =
-            connection.get("security.protocol").is_some_and(|it| it.to_ascii_uppercase().contains("SSL"));
+        const SHARED: [&str; 4] = [
+            "bootstrap.servers",
+            "ssl.truststore.",
+            "ssl.ca.",
+            "ssl.endpoint.",
+        ];
+        let has_tls = connection
+            .get("security.protocol")
+            .is_some_and(|it| it.to_ascii_uppercase().contains("SSL"));
         // The rest may be the identity of whoever runs the command.
         connection.retain(|key, _| SHARED.iter().any(|start| key.starts_with(start)));
-        let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+        let quoted =
+            |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
         let jaas = format!(
             "org.apache.kafka.common.security.scram.ScramLoginModule required username={} password={}{};",
             quoted(self.name),
             quoted(self.password),
-            if self.is_token { " tokenauth=\"true\"" } else { "" }
+            if self.is_token {
+                " tokenauth=\"true\""
+            } else {
+                ""
+            }
         );
         let own = [
-            ("security.protocol", if has_tls { "SASL_SSL" } else { "SASL_PLAINTEXT" }),
+            (
+                "security.protocol",
+                if has_tls {
+                    "SASL_SSL"
+                } else {
+                    "SASL_PLAINTEXT"
+                },
+            ),
             ("sasl.mechanism", self.mechanism.word()),
             ("sasl.jaas.config", &jaas),
         ];
@@ -83,15 +110,25 @@ mod tests {
     fn settings_have_the_new_login_and_no_other() {
         let given = "bootstrap.servers=h:1\nsecurity.protocol=SSL\nssl.truststore.location=ca.pem\n\
                      ssl.keystore.key=hush\nsasl.password=hush\nssl.key.password=hush";
-        let login =
-            Login { mechanism: ScramMechanism::ScramSha512, name: "a\"b", password: "c\\d", is_token: false };
+        let login = Login {
+            mechanism: ScramMechanism::ScramSha512,
+            name: "a\"b",
+            password: "c\\d",
+            is_token: false,
+        };
         let text = login.settings(config::parse_properties(given).unwrap());
         assert!(!text.contains("hush"), "{text}");
         let found = config::parse_properties(&text).unwrap();
         assert_eq!(
-            (&*found["security.protocol"], &*found["ssl.truststore.location"]),
+            (
+                &*found["security.protocol"],
+                &*found["ssl.truststore.location"]
+            ),
             ("SASL_SSL", "ca.pem")
         );
-        assert!(found["sasl.jaas.config"].ends_with(r#"username="a\"b" password="c\\d";"#), "{text}");
+        assert!(
+            found["sasl.jaas.config"].ends_with(r#"username="a\"b" password="c\\d";"#),
+            "{text}"
+        );
     }
 }

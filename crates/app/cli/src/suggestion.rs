@@ -16,7 +16,11 @@ impl UnknownName {
     pub(crate) fn of(error: &Error) -> Option<Self> {
         match error {
             Error::UnknownTopic(name) => Some(Self::Topic(name.clone())),
-            Error::Refused { subject, code: ErrorCode::GROUP_ID_NOT_FOUND, .. } => {
+            Error::Refused {
+                subject,
+                code: ErrorCode::GROUP_ID_NOT_FOUND,
+                ..
+            } => {
                 let name = subject.strip_prefix("group `")?.strip_suffix('`')?;
                 Some(Self::Group(name.to_owned()))
             }
@@ -26,7 +30,9 @@ impl UnknownName {
 
     /// Returns the most similar name. Returns `None` if no name is similar, or if the cluster does not respond in time.
     pub(crate) async fn nearest(&self, cluster: &Cluster) -> Option<String> {
-        tokio::time::timeout(TIMEOUT, self.search(cluster)).await.ok()?
+        tokio::time::timeout(TIMEOUT, self.search(cluster))
+            .await
+            .ok()?
     }
 
     async fn search(&self, cluster: &Cluster) -> Option<String> {
@@ -36,8 +42,14 @@ impl UnknownName {
                 nearest(name, topics.iter().map(|topic| &*topic.name))
             }
             Self::Group(name) => {
-                let groups = Admin::new(cluster).list_groups(&GroupFilter::default()).await.ok()?;
-                nearest(name, groups.found.iter().map(|group| group.group_id.as_str()))
+                let groups = Admin::new(cluster)
+                    .list_groups(&GroupFilter::default())
+                    .await
+                    .ok()?;
+                nearest(
+                    name,
+                    groups.found.iter().map(|group| group.group_id.as_str()),
+                )
             }
         }
     }
@@ -61,7 +73,11 @@ mod tests {
             ("x", None),
             ("clicks", None),
         ] {
-            assert_eq!(nearest(name, existing.into_iter()).as_deref(), meant, "{name}");
+            assert_eq!(
+                nearest(name, existing.into_iter()).as_deref(),
+                meant,
+                "{name}"
+            );
         }
         assert_eq!(nearest("orders", [].into_iter()), None);
     }

@@ -24,16 +24,24 @@ pub(crate) fn escape(text: &str) -> Result<(u8, usize), String> {
         Some(b'\\') => b'\\',
         Some(b'x') => {
             let digits = text.get(2..4).unwrap_or_default();
-            let byte = u8::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'));
+            let byte = u8::from_str_radix(digits, 16)
+                .ok()
+                .filter(|_| !digits.starts_with('+'));
             return byte
                 .map(|byte| (byte, 4))
                 .ok_or_else(|| "expected two hex digits after `\\x`".to_owned());
         }
         Some(_) => {
             let escaped = text.chars().nth(1).unwrap_or_default();
-            return Err(format!("`\\{escaped}` is not an escape; use \\n, \\r, \\t, \\0, \\\\ or \\xNN"));
+            return Err(format!(
+                "`\\{escaped}` is not an escape; use \\n, \\r, \\t, \\0, \\\\ or \\xNN"
+            ));
         }
-        None => return Err("the text ends with a single `\\`; write `\\\\` for a backslash".to_owned()),
+        None => {
+            return Err(
+                "the text ends with a single `\\`; write `\\\\` for a backslash".to_owned(),
+            );
+        }
     };
     Ok((byte, 2))
 }
@@ -41,16 +49,21 @@ pub(crate) fn escape(text: &str) -> Result<(u8, usize), String> {
 /// Reads a delimiter of records, or of key and value. It must not be empty.
 pub(crate) fn delimiter(text: &str) -> Result<Vec<u8>, String> {
     match unescape(text)? {
-        empty if empty.is_empty() => Err("the delimiter is empty; give at least one character".to_owned()),
+        empty if empty.is_empty() => {
+            Err("the delimiter is empty; give at least one character".to_owned())
+        }
         delimiter => Ok(delimiter),
     }
 }
 
 pub(crate) fn hex(out: &mut Vec<u8>, bytes: &[u8]) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    out.extend(
-        bytes.iter().flat_map(|byte| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]),
-    );
+    out.extend(bytes.iter().flat_map(|byte| {
+        [
+            DIGITS[usize::from(byte >> 4)],
+            DIGITS[usize::from(byte & 15)],
+        ]
+    }));
 }
 
 pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
@@ -58,15 +71,19 @@ pub(crate) fn from_hex(text: &[u8]) -> Option<Vec<u8>> {
     if !text.len().is_multiple_of(2) {
         return None;
     }
-    text.chunks(2).map(|pair| Some((digit(pair[0])? << 4 | digit(pair[1])?) as u8)).collect()
+    text.chunks(2)
+        .map(|pair| Some((digit(pair[0])? << 4 | digit(pair[1])?) as u8))
+        .collect()
 }
 
 /// Writes base64 in the usual alphabet, with or without padding.
 pub(crate) fn base64(out: &mut Vec<u8>, bytes: &[u8], padded: bool) {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     for group in bytes.chunks(3) {
-        let bits =
-            group.iter().fold(0u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - group.len()));
+        let bits = group
+            .iter()
+            .fold(0u32, |bits, byte| bits << 8 | u32::from(*byte))
+            << (8 * (3 - group.len()));
         for digit in 0..4 {
             let sextet = (bits >> (18 - 6 * digit)) & 0x3f;
             if digit <= group.len() {
@@ -80,9 +97,13 @@ pub(crate) fn base64(out: &mut Vec<u8>, bytes: &[u8], padded: bool) {
 
 /// Reads base64 in the usual or the URL-safe alphabet, with or without padding. Returns `None` for anything else.
 pub(crate) fn from_base64(text: &[u8]) -> Option<Vec<u8>> {
-    let end = text.iter().rposition(|byte| *byte != b'=').map_or(0, |last| last + 1);
+    let end = text
+        .iter()
+        .rposition(|byte| *byte != b'=')
+        .map_or(0, |last| last + 1);
     let (digits, padding) = text.split_at(end);
-    if digits.len() % 4 == 1 || !(padding.is_empty() || (text.len().is_multiple_of(4) && padding.len() <= 2))
+    if digits.len() % 4 == 1
+        || !(padding.is_empty() || (text.len().is_multiple_of(4) && padding.len() <= 2))
     {
         return None;
     }
@@ -143,7 +164,9 @@ pub(crate) fn decimal(out: &mut Vec<u8>, number: i64) {
 /// Reads `KEY=VALUE`, as `--config` and `--override` take it.
 pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
-        Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
+        Some((key, value)) if !key.trim().is_empty() => {
+            Ok((key.trim().to_owned(), value.to_owned()))
+        }
         _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
@@ -173,14 +196,22 @@ mod tests {
 
     #[test]
     fn base64_goes_both_ways() {
-        for (bytes, text) in
-            [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foobar", "Zm9vYmFy")]
-        {
+        for (bytes, text) in [
+            ("", ""),
+            ("f", "Zg=="),
+            ("fo", "Zm8="),
+            ("foo", "Zm9v"),
+            ("foobar", "Zm9vYmFy"),
+        ] {
             let mut out = Vec::new();
             base64(&mut out, bytes.as_bytes(), true);
             assert_eq!(out, text.as_bytes());
             for read in [text, text.trim_end_matches('=')] {
-                assert_eq!(from_base64(read.as_bytes()).as_deref(), Some(bytes.as_bytes()), "{read}");
+                assert_eq!(
+                    from_base64(read.as_bytes()).as_deref(),
+                    Some(bytes.as_bytes()),
+                    "{read}"
+                );
             }
         }
         for wrong in ["Z", "Zg=", "Zg===", "Z g=", "====", "Zm9v=", "Zm9v===="] {

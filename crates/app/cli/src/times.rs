@@ -21,13 +21,19 @@ pub(crate) fn length(span: Span) -> Result<Duration, String> {
 
 /// Returns the time that was this long before `now`, in milliseconds since 1970. A day ends at the same time of day.
 pub(crate) fn before(now: &Zoned, span: Span) -> Result<i64, String> {
-    let then = now.checked_sub(span).map_err(|_| "expected a span that is not so long".to_owned())?;
+    let then = now
+        .checked_sub(span)
+        .map_err(|_| "expected a span that is not so long".to_owned())?;
     Ok(then.timestamp().as_millisecond())
 }
 
 /// Returns the time that is this long after `ms`, in milliseconds since 1970.
 pub(crate) fn after(ms: i64, span: Span) -> Option<i64> {
-    let then = Timestamp::from_millisecond(ms).ok()?.to_zoned(TimeZone::system()).checked_add(span).ok()?;
+    let then = Timestamp::from_millisecond(ms)
+        .ok()?
+        .to_zoned(TimeZone::system())
+        .checked_add(span)
+        .ok()?;
     Some(then.timestamp().as_millisecond())
 }
 
@@ -35,12 +41,18 @@ pub(crate) fn after(ms: i64, span: Span) -> Option<i64> {
 pub(crate) fn time(text: &str) -> Result<i64, String> {
     if let Ok(number) = text.parse::<i64>() {
         // As in rpk, 9 or 10 digits are seconds. As milliseconds they would be in 1970.
-        return Ok(if (9..=10).contains(&text.len()) { number.saturating_mul(1000) } else { number });
+        return Ok(if (9..=10).contains(&text.len()) {
+            number.saturating_mul(1000)
+        } else {
+            number
+        });
     }
     if let Ok(timestamp) = text.parse::<Timestamp>() {
         return Ok(timestamp.as_millisecond());
     }
-    let local = text.parse::<DateTime>().or_else(|_| text.parse::<Date>().map(|date| date.at(0, 0, 0, 0)));
+    let local = text
+        .parse::<DateTime>()
+        .or_else(|_| text.parse::<Date>().map(|date| date.at(0, 0, 0, 0)));
     if let Ok(local) = local
         && let Ok(zoned) = local.to_zoned(TimeZone::system())
     {
@@ -64,7 +76,10 @@ mod tests {
 
     #[test]
     fn a_span_is_how_long_ago() {
-        let now = "2026-11-22T10:00:00Z".parse::<Timestamp>().unwrap().to_zoned(TimeZone::UTC);
+        let now = "2026-11-22T10:00:00Z"
+            .parse::<Timestamp>()
+            .unwrap()
+            .to_zoned(TimeZone::UTC);
         for (text, ms) in [
             ("30s", Some(30_000)),
             ("15m", Some(HOUR / 4)),
@@ -81,7 +96,11 @@ mod tests {
             ("", None),
         ] {
             let ago = span(text).and_then(|span| before(&now, span)).ok();
-            assert_eq!(ago.map(|then| now.timestamp().as_millisecond() - then), ms, "{text}");
+            assert_eq!(
+                ago.map(|then| now.timestamp().as_millisecond() - then),
+                ms,
+                "{text}"
+            );
         }
         assert!(span("soon").unwrap_err().contains("7d"));
         assert!(before(&now, span("15000y").unwrap()).is_err());
@@ -111,9 +130,12 @@ mod tests {
 
     #[test]
     fn a_span_has_a_length() {
-        for (text, seconds) in
-            [("90s", Some(90)), ("1d", Some(86_400)), ("1w", Some(7 * 86_400)), ("1mo", None)]
-        {
+        for (text, seconds) in [
+            ("90s", Some(90)),
+            ("1d", Some(86_400)),
+            ("1w", Some(7 * 86_400)),
+            ("1mo", None),
+        ] {
             let length = span(text).and_then(length).ok();
             assert_eq!(length, seconds.map(Duration::from_secs), "{text}");
         }

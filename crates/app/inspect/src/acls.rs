@@ -4,13 +4,13 @@
 use client::{
     Admin, Error, ErrorCode,
     admin::{
-        AclBinding, AclFilter, AclOperation, AclResourceType, DescribeClusterOptions, DescribeConfigsOptions,
-        Resource,
+        AclBinding, AclFilter, AclOperation, AclResourceType, DescribeClusterOptions,
+        DescribeConfigsOptions, Resource,
     },
 };
 use security::acl::{
-    ANY_PRINCIPAL, Acl, Acls, Authorizer, GROUP_PREFIX, IDENTITY_FILTER, Identity, Operation, PatternType,
-    Permission, ResourceType, Subject, Verdict, WILDCARD,
+    ANY_PRINCIPAL, Acl, Acls, Authorizer, GROUP_PREFIX, IDENTITY_FILTER, Identity, Operation,
+    PatternType, Permission, ResourceType, Subject, Verdict, WILDCARD,
 };
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -35,13 +35,23 @@ pub fn is_denial(error: &Error) -> bool {
 /// Returns the operations that a type of resource has, with `All` last.
 pub fn operations(resource_type: AclResourceType) -> Vec<AclOperation> {
     let own = resource_type_of(resource_type).map_or(&[][..], ResourceType::operations);
-    own.iter().filter_map(|operation| operation.name().parse().ok()).chain([AclOperation::All]).collect()
+    own.iter()
+        .filter_map(|operation| operation.name().parse().ok())
+        .chain([AclOperation::All])
+        .collect()
 }
 
 /// Whether the brokers match ACLs for `Group:NAME`. Apache Kafka stores them, and never does.
 pub async fn has_groups(admin: &Admin) -> Result<bool, Error> {
-    let filter = AclFilter { host: Some(IDENTITY_FILTER.to_owned()), ..AclFilter::any() };
-    Ok(admin.describe_acls(&filter).await?.iter().any(|acl| Identity::parse(&acl.principal).is_some()))
+    let filter = AclFilter {
+        host: Some(IDENTITY_FILTER.to_owned()),
+        ..AclFilter::any()
+    };
+    Ok(admin
+        .describe_acls(&filter)
+        .await?
+        .iter()
+        .any(|acl| Identity::parse(&acl.principal).is_some()))
 }
 
 /// Says why [`has_login_groups`] is false, and what to do.
@@ -50,17 +60,33 @@ pub const NO_LOGIN_GROUPS: &str = "the brokers take no groups from tokens or cer
 
 /// Whether some listener of the first broker takes groups from tokens or certificates.
 pub async fn has_login_groups(admin: &Admin) -> Result<bool, Error> {
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    let broker = cluster.brokers.first().map(|broker| broker.id.to_string()).unwrap_or_default();
+    let cluster = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?;
+    let broker = cluster
+        .brokers
+        .first()
+        .map(|broker| broker.id.to_string())
+        .unwrap_or_default();
     let entries = admin
-        .describe_configs(&[Resource::Broker(broker)], &DescribeConfigsOptions::default())
+        .describe_configs(
+            &[Resource::Broker(broker)],
+            &DescribeConfigsOptions::default(),
+        )
         .await
         .only()?;
-    let mut set = entries
-        .iter()
-        .filter(|entry| entry.sensitive || entry.value.as_deref().is_some_and(|value| !value.is_empty()));
-    Ok(set
-        .any(|entry| [".groups.claim.name", ".groups.attribute"].iter().any(|end| entry.name.ends_with(end))))
+    let mut set = entries.iter().filter(|entry| {
+        entry.sensitive
+            || entry
+                .value
+                .as_deref()
+                .is_some_and(|value| !value.is_empty())
+    });
+    Ok(set.any(|entry| {
+        [".groups.claim.name", ".groups.attribute"]
+            .iter()
+            .any(|end| entry.name.ends_with(end))
+    }))
 }
 
 /// Whether an ACL makes its principal a member of the group that is its resource.
@@ -110,15 +136,34 @@ impl Rules {
     /// Reads the ACLs, and the settings of one broker. Settings that cannot be read become caveats.
     pub async fn fetch(admin: &Admin) -> Result<Self, Error> {
         let mut bindings = match admin.describe_acls(&AclFilter::any()).await {
-            Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => return Ok(Self::default()),
+            Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
+                return Ok(Self::default());
+            }
             bindings => bindings?,
         };
-        let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-        let broker = cluster.brokers.first().map(|broker| broker.id.to_string()).unwrap_or_default();
-        let names = Some([SUPER_USERS, ALLOW_EVERYONE, AUTHORIZER].map(str::to_owned).to_vec());
-        let options = DescribeConfigsOptions { names, ..DescribeConfigsOptions::default() };
+        let cluster = admin
+            .describe_cluster(DescribeClusterOptions::default())
+            .await?;
+        let broker = cluster
+            .brokers
+            .first()
+            .map(|broker| broker.id.to_string())
+            .unwrap_or_default();
+        let names = Some(
+            [SUPER_USERS, ALLOW_EVERYONE, AUTHORIZER]
+                .map(str::to_owned)
+                .to_vec(),
+        );
+        let options = DescribeConfigsOptions {
+            names,
+            ..DescribeConfigsOptions::default()
+        };
         let mut caveats = Vec::new();
-        let entries = match admin.describe_configs(&[Resource::Broker(broker)], &options).await.only() {
+        let entries = match admin
+            .describe_configs(&[Resource::Broker(broker)], &options)
+            .await
+            .only()
+        {
             Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
                 caveats.push(format!(
                     "{SUPER_USERS} and {ALLOW_EVERYONE} are taken as unset; reading them needs `describe-configs` on the cluster"
@@ -128,27 +173,47 @@ impl Rules {
             entries => entries?,
         };
         // Apache Kafka hides the settings of its authorizer.
-        let hidden = entries.iter().filter(|entry| entry.sensitive && entry.value.is_none());
-        caveats
-            .extend(hidden.map(|entry| format!("the broker hides {}, so it is taken as unset", entry.name)));
-        let value =
-            |name| entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref());
-        if let Some(class) = value(AUTHORIZER).filter(|class| !class.ends_with(".StandardAuthorizer")) {
-            caveats.push(format!("the brokers use {class}, which may have other rules"));
+        let hidden = entries
+            .iter()
+            .filter(|entry| entry.sensitive && entry.value.is_none());
+        caveats.extend(
+            hidden.map(|entry| format!("the broker hides {}, so it is taken as unset", entry.name)),
+        );
+        let value = |name| {
+            entries
+                .iter()
+                .find(|entry| entry.name == name)
+                .and_then(|entry| entry.value.as_deref())
+        };
+        if let Some(class) =
+            value(AUTHORIZER).filter(|class| !class.ends_with(".StandardAuthorizer"))
+        {
+            caveats.push(format!(
+                "the brokers use {class}, which may have other rules"
+            ));
         }
         let allows_everyone =
             value(ALLOW_EVERYONE).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         // No broker starts with a list that cannot be read.
-        let authorizer =
-            Authorizer::new(value(SUPER_USERS).unwrap_or_default(), allows_everyone).unwrap_or_default();
+        let authorizer = Authorizer::new(value(SUPER_USERS).unwrap_or_default(), allows_everyone)
+            .unwrap_or_default();
         let ignores_groups = !has_groups(admin).await?;
         bindings.retain(|binding| !(ignores_groups && is_membership(binding)));
-        Ok(Self { caveats, ignores_groups, ..Self::new(&bindings, authorizer) })
+        Ok(Self {
+            caveats,
+            ignores_groups,
+            ..Self::new(&bindings, authorizer)
+        })
     }
 
     fn new(bindings: &[AclBinding], authorizer: Authorizer) -> Self {
         let acls: Vec<Acl> = bindings.iter().filter_map(acl_of).collect();
-        Self { index: acls.iter().cloned().collect(), acls: Some(acls), authorizer, ..Self::default() }
+        Self {
+            index: acls.iter().cloned().collect(),
+            acls: Some(acls),
+            authorizer,
+            ..Self::default()
+        }
     }
 
     /// Decides as a broker does. Returns `None` for an operation or a type of resource that only filters have.
@@ -158,12 +223,18 @@ impl Rules {
 
     /// Like [`Self::explain`], for a user whose token or certificate names these groups.
     pub fn explain_in_groups(&self, action: Action<'_>, groups: &[&str]) -> Option<Explanation> {
-        let (operation, resource_type) =
-            (operation_of(action.operation)?, resource_type_of(action.resource_type)?);
+        let (operation, resource_type) = (
+            operation_of(action.operation)?,
+            resource_type_of(action.resource_type)?,
+        );
         let mut caveats = self.caveats.clone();
         let Some(acls) = &self.acls else {
             let reason = format!("the cluster has no {AUTHORIZER}, so it allows everything");
-            return Some(Explanation { is_allowed: true, reason, caveats });
+            return Some(Explanation {
+                is_allowed: true,
+                reason,
+                caveats,
+            });
         };
         let address = action.address.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         if self.ignores_groups && action.principal.starts_with(GROUP_PREFIX) {
@@ -173,12 +244,23 @@ impl Rules {
                 caveats,
             });
         }
-        let subject = Subject { principal: action.principal, address };
-        let of_login =
-            Identity::new(action.principal.to_owned(), if self.ignores_groups { &[] } else { groups }).groups;
+        let subject = Subject {
+            principal: action.principal,
+            address,
+        };
+        let of_login = Identity::new(
+            action.principal.to_owned(),
+            if self.ignores_groups { &[] } else { groups },
+        )
+        .groups;
         let (member, kept) = (subject.in_groups(&of_login), self.index.groups_of(subject));
-        let verdict =
-            self.authorizer.authorize_member(&self.index, member, operation, resource_type, action.name);
+        let verdict = self.authorizer.authorize_member(
+            &self.index,
+            member,
+            operation,
+            resource_type,
+            action.name,
+        );
         let is_own = |principal: &str| {
             [action.principal, ANY_PRINCIPAL].contains(&principal)
                 || of_login.contains(principal)
@@ -192,7 +274,9 @@ impl Rules {
         };
         if action.address.is_none() && verdict != Verdict::SuperUser {
             let left_out = acls.iter().filter(depends_on_host);
-            caveats.extend(left_out.map(|acl| format!("the ACL `{acl}` depends on the client's address")));
+            caveats.extend(
+                left_out.map(|acl| format!("the ACL `{acl}` depends on the client's address")),
+            );
         }
         let would_change = |acl: &&Acl| {
             acl.principal.starts_with(GROUP_PREFIX)
@@ -207,7 +291,11 @@ impl Rules {
                 true => "matches nobody, because these brokers have no groups",
                 false => "counts if the user's token or certificate names that group",
             };
-            caveats.extend(acls.iter().filter(would_change).map(|acl| format!("the ACL `{acl}` {effect}")));
+            caveats.extend(
+                acls.iter()
+                    .filter(would_change)
+                    .map(|acl| format!("the ACL `{acl}` {effect}")),
+            );
         }
         let (reason, decisive) = match (verdict, self.authorizer.super_group(&self.index, member)) {
             (_, Some(group)) => (format!("{group} is in {SUPER_USERS}"), group),
@@ -220,19 +308,31 @@ impl Rules {
             group if kept.contains(&group) => {
                 format!("{reason}, and the cluster keeps the user in that group")
             }
-            group if of_login.contains(group) => format!("{reason}, and the user's login names that group"),
+            group if of_login.contains(group) => {
+                format!("{reason}, and the user's login names that group")
+            }
             _ => reason,
         };
-        Some(Explanation { is_allowed: verdict.is_allowed(), reason, caveats })
+        Some(Explanation {
+            is_allowed: verdict.is_allowed(),
+            reason,
+            caveats,
+        })
     }
 }
 
 fn operation_of(operation: AclOperation) -> Option<Operation> {
-    Operation::VALUES.iter().copied().find(|known| known.name() == operation.word())
+    Operation::VALUES
+        .iter()
+        .copied()
+        .find(|known| known.name() == operation.word())
 }
 
 fn resource_type_of(resource_type: AclResourceType) -> Option<ResourceType> {
-    ResourceType::VALUES.iter().copied().find(|known| known.name() == resource_type.word())
+    ResourceType::VALUES
+        .iter()
+        .copied()
+        .find(|known| known.name() == resource_type.word())
 }
 
 /// `None` for what only a newer broker knows.
@@ -247,7 +347,9 @@ fn acl_of(binding: &AclBinding) -> Option<Acl> {
         principal: binding.principal.clone(),
         host: binding.host.clone(),
         operation: operation_of(binding.operation)?,
-        permission: *Permission::VALUES.iter().find(|known| known.name() == binding.permission.word())?,
+        permission: *Permission::VALUES
+            .iter()
+            .find(|known| known.name() == binding.permission.word())?,
     })
 }
 
@@ -277,30 +379,88 @@ mod tests {
 
     #[test]
     fn a_decision_names_its_acl_and_what_it_leaves_out() {
-        let acls =
-            ["allow User:a * read prefixed shop-", "deny User:* 10.0.0.1 all literal shop-pay"].map(binding);
+        let acls = [
+            "allow User:a * read prefixed shop-",
+            "deny User:* 10.0.0.1 all literal shop-pay",
+        ]
+        .map(binding);
         let rules = Rules::new(&acls, Authorizer::new("User:root", false).unwrap());
         for (principal, address, operation, name, is_allowed, reason, caveats) in [
-            ("User:a", None, "describe", "shop-orders", true, "allows it", 0),
-            ("User:a", None, "write", "shop-orders", false, "no ACL of the resource", 0),
+            (
+                "User:a",
+                None,
+                "describe",
+                "shop-orders",
+                true,
+                "allows it",
+                0,
+            ),
+            (
+                "User:a",
+                None,
+                "write",
+                "shop-orders",
+                false,
+                "no ACL of the resource",
+                0,
+            ),
             ("User:a", None, "read", "shop-pay", true, "allows it", 1),
-            ("User:a", Some("10.0.0.1"), "read", "shop-pay", false, "denies it", 0),
+            (
+                "User:a",
+                Some("10.0.0.1"),
+                "read",
+                "shop-pay",
+                false,
+                "denies it",
+                0,
+            ),
             ("User:a", None, "read", "other", false, "has no ACL", 0),
-            ("User:root", None, "read", "shop-pay", true, "super.users", 0),
+            (
+                "User:root",
+                None,
+                "read",
+                "shop-pay",
+                true,
+                "super.users",
+                0,
+            ),
         ] {
-            let (address, operation) =
-                (address.map(|text: &str| text.parse().unwrap()), operation.parse().unwrap());
-            let action =
-                Action { principal, address, operation, resource_type: AclResourceType::Topic, name };
+            let (address, operation) = (
+                address.map(|text: &str| text.parse().unwrap()),
+                operation.parse().unwrap(),
+            );
+            let action = Action {
+                principal,
+                address,
+                operation,
+                resource_type: AclResourceType::Topic,
+                name,
+            };
             let found = rules.explain(action).unwrap();
-            assert_eq!((found.is_allowed, found.caveats.len()), (is_allowed, caveats), "{action:?}");
+            assert_eq!(
+                (found.is_allowed, found.caveats.len()),
+                (is_allowed, caveats),
+                "{action:?}"
+            );
             assert!(found.reason.contains(reason), "{action:?}: {found:?}");
         }
     }
 
     #[test]
     fn client_and_authorizer_have_the_same_names() {
-        assert_eq!(AclOperation::ALL.iter().filter(|it| operation_of(**it).is_none()).count(), 1);
-        assert_eq!(AclResourceType::ALL.iter().filter(|it| resource_type_of(**it).is_none()).count(), 1);
+        assert_eq!(
+            AclOperation::ALL
+                .iter()
+                .filter(|it| operation_of(**it).is_none())
+                .count(),
+            1
+        );
+        assert_eq!(
+            AclResourceType::ALL
+                .iter()
+                .filter(|it| resource_type_of(**it).is_none())
+                .count(),
+            1
+        );
     }
 }

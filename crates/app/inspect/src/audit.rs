@@ -63,7 +63,9 @@ pub struct Entry(Map<String, Value>);
 #[non_exhaustive]
 pub enum Error {
     /// The topic does not exist.
-    #[error("this cluster has no audit topic; set `mainstem.audit.topic.enable=true` on its servers")]
+    #[error(
+        "this cluster has no audit topic; set `mainstem.audit.topic.enable=true` on its servers"
+    )]
     NoTopic,
     /// A request failed.
     #[error(transparent)]
@@ -74,20 +76,30 @@ impl From<client::Error> for Error {
     fn from(error: client::Error) -> Self {
         let is_missing = matches!(error, client::Error::UnknownTopic(_))
             || error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        if is_missing { Self::NoTopic } else { Self::Client(error) }
+        if is_missing {
+            Self::NoTopic
+        } else {
+            Self::Client(error)
+        }
     }
 }
 
 impl Entry {
     fn parse(value: &[u8]) -> Option<Self> {
-        let Value::Object(fields) = serde_json::from_slice(value).ok()? else { return None };
+        let Value::Object(fields) = serde_json::from_slice(value).ok()? else {
+            return None;
+        };
         let entry = Self(fields);
-        (entry.time_ms() >= 0 && entry.sequence() >= 0 && !entry.text("run").is_empty()).then_some(entry)
+        (entry.time_ms() >= 0 && entry.sequence() >= 0 && !entry.text("run").is_empty())
+            .then_some(entry)
     }
 
     /// Returns a field such as `principal`. It is empty if the entry lacks it.
     pub fn text(&self, field: &str) -> &str {
-        self.0.get(field).and_then(Value::as_str).unwrap_or_default()
+        self.0
+            .get(field)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
     }
 
     /// Returns the time on its server, in milliseconds since 1970.
@@ -104,7 +116,15 @@ impl Entry {
 impl Search {
     /// Returns a search without conditions.
     pub fn latest(limit: usize) -> Self {
-        Self { since_ms: None, until_ms: None, user: None, address: None, event: None, text: None, limit }
+        Self {
+            since_ms: None,
+            until_ms: None,
+            user: None,
+            address: None,
+            event: None,
+            text: None,
+            limit,
+        }
     }
 
     /// Reads the topic. That needs Read on it, and no group.
@@ -114,37 +134,58 @@ impl Search {
     ) -> Pin<Box<dyn Future<Output = Result<Report, Error>> + Send + 'a>> {
         Box::pin(async move {
             Admin::new(cluster).describe_topic(TOPIC).await?;
-            let config =
-                consumer::Config { on_out_of_range: OnOutOfRange::Earliest, ..consumer::Config::default() };
+            let config = consumer::Config {
+                on_out_of_range: OnOutOfRange::Earliest,
+                ..consumer::Config::default()
+            };
             let (mut consumer, mut scan) = (Consumer::new(cluster, config), Scan::new(self));
             // Each server that ran at the start of the period has an entry shortly before it.
-            let start = self
-                .since_ms
-                .map_or(Start::Earliest, |ms| Start::Timestamp(ms.saturating_sub(SILENCE_MS).max(0)));
+            let start = self.since_ms.map_or(Start::Earliest, |ms| {
+                Start::Timestamp(ms.saturating_sub(SILENCE_MS).max(0))
+            });
             let now_ms = jiff::Timestamp::now().as_millisecond();
-            consumer.assign(&[(TopicPartition::new(TOPIC, 0), start)], End::Latest).await?;
+            consumer
+                .assign(&[(TopicPartition::new(TOPIC, 0), start)], End::Latest)
+                .await?;
             while let Some(record) = consumer.next().await? {
-                scan.add(record.timestamp, record.value.as_deref().unwrap_or_default());
+                scan.add(
+                    record.timestamp,
+                    record.value.as_deref().unwrap_or_default(),
+                );
             }
             Ok(scan.finish(now_ms))
         })
     }
 
     fn overlaps(&self, from_ms: i64, to_ms: i64) -> bool {
-        self.since_ms.is_none_or(|since| since <= to_ms) && self.until_ms.is_none_or(|until| from_ms <= until)
+        self.since_ms.is_none_or(|since| since <= to_ms)
+            && self.until_ms.is_none_or(|until| from_ms <= until)
     }
 
     fn matches(&self, entry: &Entry) -> bool {
         let principal = entry.text("principal");
-        let is_user =
-            |user: &str| principal == user || principal.split_once(':').is_some_and(|(_, name)| name == user);
+        let is_user = |user: &str| {
+            principal == user
+                || principal
+                    .split_once(':')
+                    .is_some_and(|(_, name)| name == user)
+        };
         let has_text = |text: &str| {
             let text = text.to_lowercase();
-            entry.0.values().filter_map(Value::as_str).any(|value| value.to_lowercase().contains(&text))
+            entry
+                .0
+                .values()
+                .filter_map(Value::as_str)
+                .any(|value| value.to_lowercase().contains(&text))
         };
         self.overlaps(entry.time_ms(), entry.time_ms())
-            && self.event.as_deref().is_none_or(|event| event == entry.text("event"))
-            && self.address.is_none_or(|address| entry.text("address").parse() == Ok(address.to_canonical()))
+            && self
+                .event
+                .as_deref()
+                .is_none_or(|event| event == entry.text("event"))
+            && self
+                .address
+                .is_none_or(|address| entry.text("address").parse() == Ok(address.to_canonical()))
             && self.user.as_deref().is_none_or(is_user)
             && self.text.as_deref().is_none_or(has_text)
     }
@@ -160,11 +201,18 @@ struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     fn new(search: &'a Search) -> Self {
-        Self { search, runs: Runs::default(), entries: VecDeque::new(), matches: 0 }
+        Self {
+            search,
+            runs: Runs::default(),
+            entries: VecDeque::new(),
+            matches: 0,
+        }
     }
 
     fn add(&mut self, timestamp: i64, value: &[u8]) {
-        let Some(entry) = Entry::parse(value) else { return self.runs.add_unreadable(timestamp) };
+        let Some(entry) = Entry::parse(value) else {
+            return self.runs.add_unreadable(timestamp);
+        };
         if self.runs.add(&entry) && self.search.matches(&entry) {
             self.matches += 1;
             self.entries.push_back(entry);
@@ -179,6 +227,10 @@ impl<'a> Scan<'a> {
         entries.cold_sort_by(|left, right| left.time_ms().cmp(&right.time_ms()));
         gaps.retain(|gap| self.search.overlaps(gap.from_ms, gap.to_ms));
         gaps.cold_sort_by(|left, right| left.from_ms.cmp(&right.from_ms));
-        Report { entries, matches: self.matches, gaps }
+        Report {
+            entries,
+            matches: self.matches,
+            gaps,
+        }
     }
 }

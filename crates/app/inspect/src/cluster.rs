@@ -7,9 +7,16 @@ use std::collections::BTreeMap;
 
 /// Describes the cluster, with its fenced brokers. Kafka before 4.0 lists only the others.
 pub async fn all_brokers(admin: &Admin) -> Result<ClusterDescription, Error> {
-    let options = DescribeClusterOptions { fenced_brokers: true, ..DescribeClusterOptions::default() };
+    let options = DescribeClusterOptions {
+        fenced_brokers: true,
+        ..DescribeClusterOptions::default()
+    };
     match admin.describe_cluster(options).await {
-        Err(_) => admin.describe_cluster(DescribeClusterOptions::default()).await,
+        Err(_) => {
+            admin
+                .describe_cluster(DescribeClusterOptions::default())
+                .await
+        }
         described => described,
     }
 }
@@ -43,12 +50,33 @@ impl PartitionSelection {
     /// Returns the selected partitions. Fails if the topic or one of them does not exist.
     pub async fn resolve(&self, admin: &Admin) -> Result<Vec<TopicPartition>, Error> {
         let topic = admin.describe_topic(&self.topic).await?;
-        if let Some(&partition) = self.partitions.iter().find(|index| topic.partition(**index).is_none()) {
+        if let Some(&partition) = self
+            .partitions
+            .iter()
+            .find(|index| topic.partition(**index).is_none())
+        {
             let partitions = topic.partitions.len();
-            return Err(Error::UnknownPartition { topic: self.topic.clone(), partition, partitions });
+            return Err(Error::UnknownPartition {
+                topic: self.topic.clone(),
+                partition,
+                partitions,
+            });
         }
-        let all = || topic.partitions.iter().map(|partition| partition.index).collect();
-        let indexes: Vec<i32> = if self.partitions.is_empty() { all() } else { self.partitions.clone() };
-        Ok(indexes.into_iter().map(|index| TopicPartition::new(topic.name.clone(), index)).collect())
+        let all = || {
+            topic
+                .partitions
+                .iter()
+                .map(|partition| partition.index)
+                .collect()
+        };
+        let indexes: Vec<i32> = if self.partitions.is_empty() {
+            all()
+        } else {
+            self.partitions.clone()
+        };
+        Ok(indexes
+            .into_iter()
+            .map(|index| TopicPartition::new(topic.name.clone(), index))
+            .collect())
     }
 }

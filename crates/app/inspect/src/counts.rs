@@ -44,18 +44,27 @@ pub struct Count {
 impl Count {
     /// Returns the sum, or `None` of no counts. A negative lag makes up for no other.
     pub fn total(counts: impl IntoIterator<Item = Self>) -> Option<Self> {
-        counts.into_iter().map(|count| Self { records: count.records.max(0), ..count }).reduce(
-            |sum, count| Self {
+        counts
+            .into_iter()
+            .map(|count| Self {
+                records: count.records.max(0),
+                ..count
+            })
+            .reduce(|sum, count| Self {
                 records: sum.records.saturating_add(count.records),
                 is_exact: sum.is_exact && count.is_exact,
-            },
-        )
+            })
     }
 }
 
 impl fmt::Display for Count {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.is_exact { "" } else { "~" }, self.records)
+        write!(
+            f,
+            "{}{}",
+            if self.is_exact { "" } else { "~" },
+            self.records
+        )
     }
 }
 
@@ -108,7 +117,10 @@ impl Counter {
         positions: &BTreeMap<TopicPartition, Position>,
         ends: &BTreeMap<TopicPartition, i64>,
     ) -> BTreeMap<TopicPartition, Count> {
-        self.lags_of_groups(cluster, std::slice::from_ref(positions), ends).await.pop().unwrap_or_default()
+        self.lags_of_groups(cluster, std::slice::from_ref(positions), ends)
+            .await
+            .pop()
+            .unwrap_or_default()
     }
 
     /// Returns the [lags](Self::lags) of several groups, in their order and within the same time.
@@ -122,8 +134,16 @@ impl Counter {
             (vec![BTreeMap::new(); groups.len()], Vec::new(), Vec::new());
         for (group, positions) in groups.iter().enumerate() {
             for (at, position) in positions {
-                let Some(records) = position.lag(ends.get(at).copied()) else { continue };
-                lags[group].insert(at.clone(), Count { records, is_exact: true });
+                let Some(records) = position.lag(ends.get(at).copied()) else {
+                    continue;
+                };
+                lags[group].insert(
+                    at.clone(),
+                    Count {
+                        records,
+                        is_exact: true,
+                    },
+                );
                 // A broker counts for a share group.
                 if records > 0 && position.lag(None).is_none() {
                     ranges.push((at.clone(), position.offset..position.offset + records));
@@ -148,14 +168,25 @@ impl Counter {
         let metadata = cluster.metadata();
         self.plan(
             ranges,
-            &|at| metadata.topics.get(&at.topic).map(|topic| topic.id.to_string()),
+            &|at| {
+                metadata
+                    .topics
+                    .get(&at.topic)
+                    .map(|topic| topic.id.to_string())
+            },
             Instant::now(),
         );
         let _ = tokio::time::timeout(timeout, Box::pin(self.read(cluster))).await;
-        let empty = Count { records: 0, is_exact: true };
-        let tallies =
-            ranges.iter().map(|(at, range)| self.tallies.get(&(at.clone(), range.start, range.end)));
-        tallies.map(|tally| tally.map_or(empty, Tally::count)).collect()
+        let empty = Count {
+            records: 0,
+            is_exact: true,
+        };
+        let tallies = ranges
+            .iter()
+            .map(|(at, range)| self.tallies.get(&(at.clone(), range.start, range.end)));
+        tallies
+            .map(|tally| tally.map_or(empty, Tally::count))
+            .collect()
     }
 
     /// Makes a tally for each range, from an earlier one if it can.
@@ -176,24 +207,36 @@ impl Counter {
             }
         }
         for ((at, ..), tally) in &earlier {
-            let overlaps = self.dense.get(at).is_some_and(|(_, start)| tally.next > *start);
+            let overlaps = self
+                .dense
+                .get(at)
+                .is_some_and(|(_, start)| tally.next > *start);
             if overlaps && tally.has_gaps() || tally.topic_id != topic_id(at) {
                 self.dense.remove(at);
             }
         }
-        self.dense.retain(|_, (found, _)| now < *found + DENSE_LIFETIME);
+        self.dense
+            .retain(|_, (found, _)| now < *found + DENSE_LIFETIME);
         for (at, range) in ranges.iter().filter(|(_, range)| !range.is_empty()) {
             let (topic_id, key) = (topic_id(at), (at.clone(), range.start, range.end));
-            let is_dense = self.dense.get(at).is_some_and(|(_, start)| range.start >= *start);
-            let tally = match earlier.range((at.clone(), range.start, range.start)..=key.clone()).next_back()
+            let is_dense = self
+                .dense
+                .get(at)
+                .is_some_and(|(_, start)| range.start >= *start);
+            let tally = match earlier
+                .range((at.clone(), range.start, range.start)..=key.clone())
+                .next_back()
             {
-                Some((_, prefix)) if prefix.topic_id == topic_id && prefix.is_fresh(now) => {
-                    Tally { range: range.clone(), stable: i64::MAX, ..prefix.clone() }
-                }
+                Some((_, prefix)) if prefix.topic_id == topic_id && prefix.is_fresh(now) => Tally {
+                    range: range.clone(),
+                    stable: i64::MAX,
+                    ..prefix.clone()
+                },
                 // The ranges of rates and lags move. Reading them all would copy the traffic of the cluster.
-                None if range.end - range.start > SHORT_RANGE && is_dense => {
-                    Tally { is_abandoned: true, ..Tally::new(range.clone(), topic_id, now) }
-                }
+                None if range.end - range.start > SHORT_RANGE && is_dense => Tally {
+                    is_abandoned: true,
+                    ..Tally::new(range.clone(), topic_id, now)
+                },
                 _ => Tally::new(range.clone(), topic_id, now),
             };
             self.tallies.insert(key, tally);
@@ -204,16 +247,30 @@ impl Counter {
     async fn read(&mut self, cluster: &Cluster) -> Result<(), Error> {
         let starts = self.offsets(cluster, OffsetSpec::Earliest).await;
         let stable = self.offsets(cluster, OffsetSpec::Latest).await;
-        for ((at, ..), tally) in self.tallies.iter_mut().filter(|(_, tally)| tally.wants_more()) {
+        for ((at, ..), tally) in self
+            .tallies
+            .iter_mut()
+            .filter(|(_, tally)| tally.wants_more())
+        {
             // Records that were deleted before a group read them stay part of its lag.
-            let deleted = starts.get(at).map_or(0, |start| (tally.range.end.min(*start) - tally.next).max(0));
+            let deleted = starts
+                .get(at)
+                .map_or(0, |start| (tally.range.end.min(*start) - tally.next).max(0));
             (tally.next, tally.records) = (tally.next + deleted, tally.records + deleted);
-            tally.stable = stable.get(at).copied().filter(|_| starts.contains_key(at)).unwrap_or(tally.next);
+            tally.stable = stable
+                .get(at)
+                .copied()
+                .filter(|_| starts.contains_key(at))
+                .unwrap_or(tally.next);
         }
         let mut budget = MAX_CALL_BYTES;
         loop {
             let mut round = BTreeMap::new();
-            for ((at, ..), tally) in self.tallies.iter_mut().filter(|(_, tally)| tally.wants_more()) {
+            for ((at, ..), tally) in self
+                .tallies
+                .iter_mut()
+                .filter(|(_, tally)| tally.wants_more())
+            {
                 // The last range of a partition is mostly the shortest.
                 round.insert(at.clone(), tally);
             }
@@ -230,8 +287,13 @@ impl Counter {
         if specs.is_empty() {
             return BTreeMap::new();
         }
-        let listed = Admin::new(cluster).list_offsets(&specs, IsolationLevel::ReadCommitted).await;
-        listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?.offset?))).collect_map()
+        let listed = Admin::new(cluster)
+            .list_offsets(&specs, IsolationLevel::ReadCommitted)
+            .await;
+        listed
+            .into_iter()
+            .filter_map(|(at, listed)| Some((at, listed.ok()?.offset?)))
+            .collect_map()
     }
 }
 
@@ -251,14 +313,19 @@ async fn read_round(
         ..consumer::Config::default()
     };
     let mut consumer = Consumer::new(cluster, config);
-    let starts: Vec<_> = open.iter().map(|(at, tally)| (at.clone(), Start::Offset(tally.next))).collect();
+    let starts: Vec<_> = open
+        .iter()
+        .map(|(at, tally)| (at.clone(), Start::Offset(tally.next)))
+        .collect();
     consumer.assign(&starts, End::Latest).await?;
     let mut failures = 0;
     while !open.is_empty() && *budget > 0 {
         match consumer.poll(POLL_TIMEOUT).await {
             Ok(Some(batch)) => {
                 *budget = budget.saturating_sub(batch.batch().bytes().len());
-                let Some(tally) = open.get_mut(&batch.at) else { continue };
+                let Some(tally) = open.get_mut(&batch.at) else {
+                    continue;
+                };
                 tally.add(&batch);
                 if !tally.wants_more() {
                     open.remove(&batch.at);
@@ -271,7 +338,11 @@ async fn read_round(
         }
         let is_over = consumer.is_finished() || failures > starts.len();
         open.retain(|at, tally| {
-            tally.advance(consumer.position(at).map_or(tally.next, |position| position.offset));
+            tally.advance(
+                consumer
+                    .position(at)
+                    .map_or(tally.next, |position| position.offset),
+            );
             tally.is_abandoned |= is_over && tally.wants_more();
             if !tally.wants_more() {
                 consumer.unassign(at);
@@ -304,12 +375,18 @@ impl Tally {
 
     fn is_fresh(&self, now: Instant) -> bool {
         // A refused fetch is a line in the audit log, so it is repeated rarely.
-        let bytes = if self.is_abandoned { MAX_RANGE_BYTES } else { self.bytes };
+        let bytes = if self.is_abandoned {
+            MAX_RANGE_BYTES
+        } else {
+            self.bytes
+        };
         now < self.began + MIN_LIFETIME + Duration::from_secs((bytes / BYTES_PER_SECOND) as u64)
     }
 
     fn wants_more(&self) -> bool {
-        !self.is_abandoned && self.next < self.range.end.min(self.stable) && self.bytes < MAX_RANGE_BYTES
+        !self.is_abandoned
+            && self.next < self.range.end.min(self.stable)
+            && self.bytes < MAX_RANGE_BYTES
     }
 
     fn add(&mut self, batch: &FetchedBatch) {
@@ -341,7 +418,10 @@ impl Tally {
         } else {
             (i128::from(unread) * i128::from(self.records) / i128::from(read)) as i64
         };
-        Count { records: self.records + rest, is_exact: unread == 0 }
+        Count {
+            records: self.records + rest,
+            is_exact: unread == 0,
+        }
     }
 }
 
@@ -360,10 +440,23 @@ mod tests {
             (99, 100..200, 5, true),
         ] {
             let mut counter = Counter::default();
-            let tally = Tally { next: 100, records, bytes: DENSE_BYTES, ..Tally::new(0..100, None, start) };
+            let tally = Tally {
+                next: 100,
+                records,
+                bytes: DENSE_BYTES,
+                ..Tally::new(0..100, None, start)
+            };
             counter.tallies.insert((at.clone(), 0, 100), tally);
-            counter.plan(&[(at.clone(), next_range)], &|_| None, start + Duration::from_secs(seconds));
-            assert_eq!(counter.tallies.values().any(Tally::wants_more), is_read, "{counter:?}");
+            counter.plan(
+                &[(at.clone(), next_range)],
+                &|_| None,
+                start + Duration::from_secs(seconds),
+            );
+            assert_eq!(
+                counter.tallies.values().any(Tally::wants_more),
+                is_read,
+                "{counter:?}"
+            );
         }
     }
 
@@ -402,12 +495,28 @@ mod tests {
             (vec![read(100..200, 100)], 0..200, true),
             (vec![read(0..300, 250), read(100..200, 100)], 300..400, true),
             (vec![read(0..100, 50), read(100..200, 100)], 300..400, false),
-            (vec![Tally { has_transactions: true, ..read(100..200, 100) }], 200..300, true),
+            (
+                vec![Tally {
+                    has_transactions: true,
+                    ..read(100..200, 100)
+                }],
+                200..300,
+                true,
+            ),
         ] {
-            let tallies = earlier.into_iter().map(|it| ((at.clone(), it.range.start, it.range.end), it));
-            let mut counter = Counter { tallies: tallies.collect(), ..Counter::default() };
+            let tallies = earlier
+                .into_iter()
+                .map(|it| ((at.clone(), it.range.start, it.range.end), it));
+            let mut counter = Counter {
+                tallies: tallies.collect(),
+                ..Counter::default()
+            };
             counter.plan(&[(at.clone(), next_range)], &|_| None, now);
-            assert_eq!(counter.tallies.values().any(Tally::wants_more), is_read, "{counter:?}");
+            assert_eq!(
+                counter.tallies.values().any(Tally::wants_more),
+                is_read,
+                "{counter:?}"
+            );
         }
     }
 }

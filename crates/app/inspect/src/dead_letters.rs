@@ -136,12 +136,19 @@ impl History {
     /// Reads the committed offsets of [`GROUP`].
     pub async fn fetch(admin: &Admin) -> Result<Self, client::Error> {
         let committed = committed_offsets(admin, GROUP).await?;
-        Ok(Self(committed.into_iter().map(|(at, it)| (at, Progress::read(Some(&it)))).collect_map()))
+        Ok(Self(
+            committed
+                .into_iter()
+                .map(|(at, it)| (at, Progress::read(Some(&it))))
+                .collect_map(),
+        ))
     }
 
     /// Whether later replays leave out this record of a connector.
     pub fn contains(&self, at: &TopicPartition, offset: i64, connector: Option<&str>) -> bool {
-        self.0.get(at).is_some_and(|progress| progress.contains(offset, connector))
+        self.0
+            .get(at)
+            .is_some_and(|progress| progress.contains(offset, connector))
     }
 }
 
@@ -193,7 +200,10 @@ impl Replay {
             if stored.is_unreadable {
                 // Any record behind the offset may have been sent.
                 let latest = [(at.clone(), OffsetSpec::Latest)].into();
-                let listed = admin.list_offsets(&latest, IsolationLevel::ReadUncommitted).await.only()?;
+                let listed = admin
+                    .list_offsets(&latest, IsolationLevel::ReadUncommitted)
+                    .await
+                    .only()?;
                 if let Some(end) = listed.offset.filter(|end| *end > stored.offset()) {
                     stored.begin(Scope::Queue, stored.offset()..end);
                 }
@@ -229,8 +239,10 @@ impl Replay {
     }
 
     fn consumer(&self) -> Consumer {
-        let config =
-            consumer::Config { on_out_of_range: OnOutOfRange::Earliest, ..consumer::Config::default() };
+        let config = consumer::Config {
+            on_out_of_range: OnOutOfRange::Earliest,
+            ..consumer::Config::default()
+        };
         Consumer::new(&self.cluster, config)
     }
 
@@ -256,8 +268,14 @@ impl Replay {
         at: &TopicPartition,
         mut progress: Progress,
     ) -> Result<(), Error> {
-        let mut start = Some(progress.offset()).filter(|offset| *offset > 0 && !self.options.from_beginning);
-        consumer.assign(&[(at.clone(), start.map_or(Start::Earliest, Start::Offset))], End::Latest).await?;
+        let mut start =
+            Some(progress.offset()).filter(|offset| *offset > 0 && !self.options.from_beginning);
+        consumer
+            .assign(
+                &[(at.clone(), start.map_or(Start::Earliest, Start::Offset))],
+                End::Latest,
+            )
+            .await?;
         // The committed offset stays before the first record that is left for another connector.
         let mut first_left = i64::MAX;
         loop {
@@ -267,7 +285,9 @@ impl Replay {
             {
                 batch.push(record);
             }
-            let Some((first, last)) = batch.first().zip(batch.last()) else { return Ok(()) };
+            let Some((first, last)) = batch.first().zip(batch.last()) else {
+                return Ok(());
+            };
             let (first, last) = (first.offset, last.offset);
             if start.take().is_some_and(|start| first < start) {
                 // The committed offset is beyond the end, so it belongs to another log.
@@ -277,7 +297,9 @@ impl Replay {
                 let wanted = self.connector.as_deref();
                 let connector = connector_of(record);
                 let is_new = !progress.contains(record.offset, connector);
-                let is_wanted = wanted.zip(connector).is_none_or(|(wanted, own)| wanted == own);
+                let is_wanted = wanted
+                    .zip(connector)
+                    .is_none_or(|(wanted, own)| wanted == own);
                 if is_new && !is_wanted {
                     first_left = first_left.min(record.offset);
                 }
@@ -286,7 +308,12 @@ impl Replay {
             let Routing { records, obstacle } = self.route(&batch).await?;
             let end = obstacle.map_or(last + 1, |(offset, _)| offset);
             progress.advance(first.min(first_left));
-            progress.begin(self.connector.clone().map_or(Scope::Queue, Scope::Connector), first..end);
+            progress.begin(
+                self.connector
+                    .clone()
+                    .map_or(Scope::Queue, Scope::Connector),
+                first..end,
+            );
             if !records.is_empty() {
                 self.commit(at, &progress).await?;
                 self.send(&records).await?;
@@ -295,32 +322,48 @@ impl Replay {
             progress.advance(end.min(first_left));
             self.commit(at, &progress).await?;
             if let Some((offset, obstacle)) = obstacle {
-                return Err(Error::NotReplayable { partition: at.clone(), offset, obstacle });
+                return Err(Error::NotReplayable {
+                    partition: at.clone(),
+                    offset,
+                    obstacle,
+                });
             }
         }
     }
 
-    async fn route<'a>(&mut self, batch: &'a [ConsumedRecord]) -> Result<Routing<'a>, client::Error> {
+    async fn route<'a>(
+        &mut self,
+        batch: &'a [ConsumedRecord],
+    ) -> Result<Routing<'a>, client::Error> {
         let mut records = Vec::with_capacity(batch.len());
         for record in batch {
             let mut destination = match (&self.options.destination, origin(record)) {
-                (Some(topic), _) if !is_truncated(record) => {
-                    Destination { topic: topic.clone(), partition: None }
-                }
+                (Some(topic), _) if !is_truncated(record) => Destination {
+                    topic: topic.clone(),
+                    partition: None,
+                },
                 (_, Ok(origin)) => origin,
                 (_, Err(_)) if self.options.skip_not_replayable => {
                     self.report.skipped += 1;
                     continue;
                 }
                 (_, Err(obstacle)) => {
-                    return Ok(Routing { records, obstacle: Some((record.offset, obstacle)) });
+                    return Ok(Routing {
+                        records,
+                        obstacle: Some((record.offset, obstacle)),
+                    });
                 }
             };
             let count = self.partition_count(&destination.topic).await?;
-            destination.partition = destination.partition.filter(|partition| (*partition as usize) < count);
+            destination.partition = destination
+                .partition
+                .filter(|partition| (*partition as usize) < count);
             records.push((destination, record));
         }
-        Ok(Routing { records, obstacle: None })
+        Ok(Routing {
+            records,
+            obstacle: None,
+        })
     }
 
     async fn partition_count(&mut self, topic: &str) -> Result<usize, client::Error> {
@@ -333,17 +376,25 @@ impl Replay {
     }
 
     /// Sends records, waits until all are acknowledged, and counts them. A dry run only counts.
-    async fn send(&mut self, routed: &[(Destination, &ConsumedRecord)]) -> Result<(), client::Error> {
+    async fn send(
+        &mut self,
+        routed: &[(Destination, &ConsumedRecord)],
+    ) -> Result<(), client::Error> {
         let is_kept = |key: &[u8]| {
             let is_context = |prefix: &str| key.starts_with(prefix.as_bytes());
-            self.options.keep_headers || !(is_context(CONTEXT_PREFIX) || is_context(SOURCE_CONTEXT_PREFIX))
+            self.options.keep_headers
+                || !(is_context(CONTEXT_PREFIX) || is_context(SOURCE_CONTEXT_PREFIX))
         };
         let mut deliveries = Vec::with_capacity(routed.len());
         let to_send = if self.options.dry_run { &[] } else { routed };
         for (Destination { topic, partition }, record) in to_send {
             let headers = record.headers.iter().filter(|header| is_kept(&header.key));
-            let headers: Vec<_> =
-                headers.map(|header| Header { key: &header.key, value: header.value.as_deref() }).collect();
+            let headers: Vec<_> = headers
+                .map(|header| Header {
+                    key: &header.key,
+                    value: header.value.as_deref(),
+                })
+                .collect();
             let copy = Record {
                 topic,
                 partition: *partition,
@@ -358,7 +409,11 @@ impl Replay {
             delivery.wait().await?;
         }
         for (destination, _) in routed {
-            *self.report.sent.entry(destination.topic.clone()).or_default() += 1;
+            *self
+                .report
+                .sent
+                .entry(destination.topic.clone())
+                .or_default() += 1;
         }
         Ok(())
     }
@@ -375,8 +430,12 @@ impl Replay {
 
 /// Returns the text of a header. Of several with the same name, the last one counts.
 fn header<'a>(record: &'a ConsumedRecord, name: &str) -> Option<&'a str> {
-    let has_name = |key: &[u8]| key.strip_prefix(CONTEXT_PREFIX.as_bytes()) == Some(name.as_bytes());
-    let found = record.headers.iter().rfind(|header| has_name(&header.key))?;
+    let has_name =
+        |key: &[u8]| key.strip_prefix(CONTEXT_PREFIX.as_bytes()) == Some(name.as_bytes());
+    let found = record
+        .headers
+        .iter()
+        .rfind(|header| has_name(&header.key))?;
     std::str::from_utf8(found.value.as_deref()?).ok()
 }
 
@@ -385,7 +444,10 @@ fn connector_of(record: &ConsumedRecord) -> Option<&str> {
 }
 
 fn is_truncated(record: &ConsumedRecord) -> bool {
-    record.headers.iter().any(|header| header.key == TRUNCATED_HEADER)
+    record
+        .headers
+        .iter()
+        .any(|header| header.key == TRUNCATED_HEADER)
 }
 
 /// Returns where a record came from, or why it cannot go back there.
@@ -400,7 +462,10 @@ fn origin(record: &ConsumedRecord) -> Result<Destination, Obstacle> {
         return Err(Obstacle::UnfinishedSourceRecord);
     }
     let partition = header(record, "partition").and_then(|partition| partition.parse().ok());
-    Ok(Destination { topic: topic.to_owned(), partition: partition.filter(|partition| *partition >= 0) })
+    Ok(Destination {
+        topic: topic.to_owned(),
+        partition: partition.filter(|partition| *partition >= 0),
+    })
 }
 
 #[cfg(test)]
@@ -427,15 +492,41 @@ mod tests {
 
     #[test]
     fn headers_name_the_origin() {
-        let to = |partition| Ok(Destination { topic: "orders".to_owned(), partition });
+        let to = |partition| {
+            Ok(Destination {
+                topic: "orders".to_owned(),
+                partition,
+            })
+        };
         let topic = ("topic", "orders");
         for (headers, expected) in [
-            (&[topic, ("partition", "2"), ("offset", "7"), ("stage", "TASK_PUT")][..], to(Some(2))),
+            (
+                &[
+                    topic,
+                    ("partition", "2"),
+                    ("offset", "7"),
+                    ("stage", "TASK_PUT"),
+                ][..],
+                to(Some(2)),
+            ),
             // A record that failed twice has two of each header.
             (&[("topic", "old"), topic, ("offset", "7")][..], to(None)),
-            (&[topic, ("partition", "-1"), ("offset", "-1"), ("stage", "KAFKA_PRODUCE")][..], to(None)),
             (
-                &[topic, ("partition", "-1"), ("offset", "-1"), ("stage", "TRANSFORMATION")][..],
+                &[
+                    topic,
+                    ("partition", "-1"),
+                    ("offset", "-1"),
+                    ("stage", "KAFKA_PRODUCE"),
+                ][..],
+                to(None),
+            ),
+            (
+                &[
+                    topic,
+                    ("partition", "-1"),
+                    ("offset", "-1"),
+                    ("stage", "TRANSFORMATION"),
+                ][..],
                 Err(Obstacle::UnfinishedSourceRecord),
             ),
             (&[][..], Err(Obstacle::NoOrigin)),
@@ -443,7 +534,10 @@ mod tests {
             assert_eq!(origin(&record(headers)), expected, "{headers:?}");
         }
         let mut truncated = record(&[topic, ("offset", "7")]);
-        truncated.headers.push(ConsumedHeader { key: TRUNCATED_HEADER.into(), value: None });
+        truncated.headers.push(ConsumedHeader {
+            key: TRUNCATED_HEADER.into(),
+            value: None,
+        });
         assert_eq!(origin(&truncated), Err(Obstacle::Truncated));
     }
 
@@ -454,11 +548,20 @@ mod tests {
         wire.create("dlq", 1);
         wire.create("out", 1);
         wire.append("dlq", 0, &["a", "b", "c"]);
-        let cluster = Cluster::connect(broker.address().to_string().as_str()).await.unwrap();
-        let damaged =
-            client::admin::CommittedOffset { offset: 1, leader_epoch: -1, metadata: "{".to_owned() };
+        let cluster = Cluster::connect(broker.address().to_string().as_str())
+            .await
+            .unwrap();
+        let damaged = client::admin::CommittedOffset {
+            offset: 1,
+            leader_epoch: -1,
+            metadata: "{".to_owned(),
+        };
         let offsets = [(TopicPartition::new("dlq", 0), damaged)].into();
-        Admin::new(&cluster).alter_group_offsets(GROUP, &offsets).await.only().unwrap();
+        Admin::new(&cluster)
+            .alter_group_offsets(GROUP, &offsets)
+            .await
+            .only()
+            .unwrap();
         let prepare = |in_doubt| {
             let options = Options {
                 queue: "dlq".to_owned(),
@@ -468,8 +571,24 @@ mod tests {
             };
             Replay::prepare(&cluster, producer::Config::default(), options)
         };
-        assert!(matches!(prepare(None).await, Err(Error::Interrupted { first: 1, last: 2, .. })));
-        assert_eq!(prepare(Some(InDoubt::Send)).await.unwrap().run().await.0.sent["out"], 2);
+        assert!(matches!(
+            prepare(None).await,
+            Err(Error::Interrupted {
+                first: 1,
+                last: 2,
+                ..
+            })
+        ));
+        assert_eq!(
+            prepare(Some(InDoubt::Send))
+                .await
+                .unwrap()
+                .run()
+                .await
+                .0
+                .sent["out"],
+            2
+        );
         assert!(prepare(None).await.is_ok());
     }
 }

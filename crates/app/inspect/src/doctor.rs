@@ -34,8 +34,13 @@ pub(crate) enum Area {
 }
 
 impl Area {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Brokers, Self::Quorum, Self::Partitions, Self::Activity, Self::Rebalances];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Brokers,
+        Self::Quorum,
+        Self::Partitions,
+        Self::Activity,
+        Self::Rebalances,
+    ];
 }
 
 /// How urgent a finding is. The most urgent sorts first.

@@ -5,8 +5,9 @@ use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Error, ErrorCode, TopicPartition,
     admin::{
-        CommittedOffset, DescribeGroupsOptions, GroupDescription, GroupListing, GroupMember, GroupState,
-        GroupType, OffsetsOf, ShareGroupOffsets, StreamsGroupDescription, StreamsMember, Subtopology,
+        CommittedOffset, DescribeGroupsOptions, GroupDescription, GroupListing, GroupMember,
+        GroupState, GroupType, OffsetsOf, ShareGroupOffsets, StreamsGroupDescription,
+        StreamsMember, Subtopology,
     },
 };
 use std::collections::BTreeMap;
@@ -27,19 +28,31 @@ pub async fn describe(admin: &Admin, group_id: &str) -> Result<Group, Error> {
     // Brokers before Kafka 4.0 describe a missing group as `Dead`.
     let exists = |group: &GroupDescription| group.state != GroupState::Dead;
     if let Some(description) = found(admin.describe_group(group_id).await)?.filter(exists) {
-        return Ok(Group { description, streams: None });
+        return Ok(Group {
+            description,
+            streams: None,
+        });
     }
-    if let Some(description) = found(admin.describe_share_groups(&ids, options).await.only())?.filter(exists)
+    if let Some(description) =
+        found(admin.describe_share_groups(&ids, options).await.only())?.filter(exists)
     {
-        return Ok(Group { description, streams: None });
+        return Ok(Group {
+            description,
+            streams: None,
+        });
     }
     match found(admin.describe_streams_groups(&ids, options).await.only())? {
-        Some(streams) if streams.state != GroupState::Dead => {
-            Ok(Group { description: common_parts(&streams), streams: Some(streams) })
-        }
+        Some(streams) if streams.state != GroupState::Dead => Ok(Group {
+            description: common_parts(&streams),
+            streams: Some(streams),
+        }),
         _ => {
             let subject = format!("group `{group_id}`");
-            Err(Error::Refused { subject, code: ErrorCode::GROUP_ID_NOT_FOUND, message: None })
+            Err(Error::Refused {
+                subject,
+                code: ErrorCode::GROUP_ID_NOT_FOUND,
+                message: None,
+            })
         }
     }
 }
@@ -57,21 +70,27 @@ fn found<T>(described: Result<T, Error>) -> Result<Option<T>, Error> {
 }
 
 fn common_parts(group: &StreamsGroupDescription) -> GroupDescription {
-    let subtopologies = group.topology.as_ref().and_then(|topology| topology.subtopologies.as_deref());
+    let subtopologies = group
+        .topology
+        .as_ref()
+        .and_then(|topology| topology.subtopologies.as_deref());
     let partitions = |tasks| partitions_of_tasks(tasks, subtopologies.unwrap_or_default());
-    let members = group.members.iter().map(|member: &StreamsMember| GroupMember {
-        member_id: member.member_id.clone(),
-        instance_id: member.instance_id.clone(),
-        rack_id: member.rack_id.clone(),
-        client_id: member.client_id.clone(),
-        host: member.host.clone(),
-        member_epoch: Some(member.member_epoch),
-        subscribed_topics: Vec::new(),
-        subscribed_pattern: None,
-        assignment: partitions(&member.assignment.active),
-        target_assignment: Some(partitions(&member.target_assignment.active)),
-        upgraded: Some(!member.classic),
-    });
+    let members = group
+        .members
+        .iter()
+        .map(|member: &StreamsMember| GroupMember {
+            member_id: member.member_id.clone(),
+            instance_id: member.instance_id.clone(),
+            rack_id: member.rack_id.clone(),
+            client_id: member.client_id.clone(),
+            host: member.host.clone(),
+            member_epoch: Some(member.member_epoch),
+            subscribed_topics: Vec::new(),
+            subscribed_pattern: None,
+            assignment: partitions(&member.assignment.active),
+            target_assignment: Some(partitions(&member.target_assignment.active)),
+            upgraded: Some(!member.classic),
+        });
     GroupDescription {
         group_id: group.group_id.clone(),
         group_type: GroupType::Streams,
@@ -92,7 +111,10 @@ fn partitions_of_tasks(
 ) -> Vec<TopicPartition> {
     let mut partitions = Vec::new();
     for subtopology in subtopologies {
-        let repartitioned = subtopology.repartition_source_topics.iter().map(|topic| &topic.name);
+        let repartitioned = subtopology
+            .repartition_source_topics
+            .iter()
+            .map(|topic| &topic.name);
         for topic in subtopology.source_topics.iter().chain(repartitioned) {
             let indexes = tasks.get(&subtopology.id).into_iter().flatten();
             partitions.extend(indexes.map(|index| TopicPartition::new(topic.as_str(), *index)));
@@ -118,13 +140,18 @@ impl Position {
     /// Returns the number of records that the group still has to process, if that is known. It is negative if the offset
     /// is beyond the end of the log.
     pub fn lag(&self, log_end_offset: Option<i64>) -> Option<i64> {
-        self.unfinished.or_else(|| Some(log_end_offset? - self.offset))
+        self.unfinished
+            .or_else(|| Some(log_end_offset? - self.offset))
     }
 }
 
 /// Adds two lags. A negative one does not hide records that wait elsewhere, and shows if there are none.
 pub fn add_lags(left: i64, right: i64) -> i64 {
-    if left > 0 || right > 0 { left.max(0).saturating_add(right.max(0)) } else { left.saturating_add(right) }
+    if left > 0 || right > 0 {
+        left.max(0).saturating_add(right.max(0))
+    } else {
+        left.saturating_add(right)
+    }
 }
 
 /// Returns the positions of a group of this type. `None` stands for a broker that is too old to know types.
@@ -136,8 +163,15 @@ pub async fn positions(
     if group_type != Some(GroupType::Share) {
         return admin.group_offsets(group_id).await.map(committed_positions);
     }
-    let all = OffsetsOf { group: group_id.to_owned(), partitions: None };
-    admin.list_share_group_offsets(&[all]).await.only().and_then(share_positions)
+    let all = OffsetsOf {
+        group: group_id.to_owned(),
+        partitions: None,
+    };
+    admin
+        .list_share_group_offsets(&[all])
+        .await
+        .only()
+        .and_then(share_positions)
 }
 
 fn share_positions(listed: ShareGroupOffsets) -> Result<Positions, Error> {
@@ -145,7 +179,14 @@ fn share_positions(listed: ShareGroupOffsets) -> Result<Positions, Error> {
         return Err(error);
     }
     let positions = listed.offsets.into_iter().map(|(at, share)| {
-        (at, Position { offset: share.start_offset, metadata: String::new(), unfinished: share.lag })
+        (
+            at,
+            Position {
+                offset: share.start_offset,
+                metadata: String::new(),
+                unfinished: share.lag,
+            },
+        )
     });
     Ok(positions.collect_map())
 }
@@ -154,7 +195,14 @@ type Positions = BTreeMap<TopicPartition, Position>;
 
 fn committed_positions(committed: BTreeMap<TopicPartition, CommittedOffset>) -> Positions {
     let positions = committed.into_iter().map(|(at, committed)| {
-        (at, Position { offset: committed.offset, metadata: committed.metadata, unfinished: None })
+        (
+            at,
+            Position {
+                offset: committed.offset,
+                metadata: committed.metadata,
+                unfinished: None,
+            },
+        )
     });
     positions.collect_map()
 }
@@ -166,16 +214,21 @@ pub async fn positions_of_all(
 ) -> Vec<(GroupListing, Result<Positions, Error>)> {
     let (mut sharing, mut committing) = (Vec::new(), Vec::new());
     for group in &groups {
-        let requested =
-            if group.group_type == Some(GroupType::Share) { &mut sharing } else { &mut committing };
+        let requested = if group.group_type == Some(GroupType::Share) {
+            &mut sharing
+        } else {
+            &mut committing
+        };
         requested.push(OffsetsOf::from(group.group_id.as_str()));
     }
     let (shared, committed) = tokio::join!(
         Box::pin(admin.list_share_group_offsets(&sharing)),
         Box::pin(admin.list_group_offsets(&committing, false))
     );
-    let mut fetched: BTreeMap<_, _> =
-        shared.into_iter().map(|(id, offsets)| (id, offsets.and_then(share_positions))).collect_map();
+    let mut fetched: BTreeMap<_, _> = shared
+        .into_iter()
+        .map(|(id, offsets)| (id, offsets.and_then(share_positions)))
+        .collect_map();
     for (id, offsets) in committed {
         let found = offsets.and_then(|mut offsets| match offsets.failed.pop() {
             Some((_, error)) => Err(error),
@@ -214,15 +267,27 @@ mod tests {
             state_changelog_topics: Vec::new(),
             repartition_source_topics: vec![repartitioned.clone()],
         };
-        let found =
-            partitions_of_tasks(&[("1".to_owned(), vec![2])].into(), &[subtopology("0"), subtopology("1")]);
-        assert_eq!(found, [TopicPartition::new("in-1", 2), TopicPartition::new("r", 2)]);
+        let found = partitions_of_tasks(
+            &[("1".to_owned(), vec![2])].into(),
+            &[subtopology("0"), subtopology("1")],
+        );
+        assert_eq!(
+            found,
+            [TopicPartition::new("in-1", 2), TopicPartition::new("r", 2)]
+        );
     }
 
     #[test]
     fn a_share_group_lags_by_what_it_has_not_finished() {
-        let position = |unfinished| Position { offset: 4, metadata: String::new(), unfinished };
-        assert_eq!([None, Some(3), Some(9)].map(|end| position(None).lag(end)), [None, Some(-1), Some(5)]);
+        let position = |unfinished| Position {
+            offset: 4,
+            metadata: String::new(),
+            unfinished,
+        };
+        assert_eq!(
+            [None, Some(3), Some(9)].map(|end| position(None).lag(end)),
+            [None, Some(-1), Some(5)]
+        );
         assert_eq!(position(Some(2)).lag(Some(9)), Some(2));
     }
 
@@ -236,7 +301,9 @@ mod tests {
             group_type: Some(GroupType::Share),
         }));
         let proxy = testkit::Proxy::start(broker.address());
-        let cluster = client::Cluster::connect(proxy.address().to_string().as_str()).await.unwrap();
+        let cluster = client::Cluster::connect(proxy.address().to_string().as_str())
+            .await
+            .unwrap();
         let admin = Admin::new(&cluster);
         // The first call repeats requests until the coordinator has loaded.
         positions_of_all(&admin, groups.clone()).await;
@@ -247,7 +314,10 @@ mod tests {
         });
         assert_eq!(positions_of_all(&admin, groups).await.len(), 20);
         assert_eq!(
-            requests.try_iter().filter(|key| *key == protocol::ApiKey::DescribeShareGroupOffsets).count(),
+            requests
+                .try_iter()
+                .filter(|key| *key == protocol::ApiKey::DescribeShareGroupOffsets)
+                .count(),
             1
         );
     }

@@ -31,27 +31,47 @@ impl Mark {
 
     pub(crate) fn of(entries: &[ConfigEntry]) -> Option<Self> {
         let marks = [(Self::Draining, DRAINING), (Self::Maintenance, MAINTENANCE)];
-        marks.into_iter().find(|(_, name)| is_on(entries, name)).map(|(mark, _)| mark)
+        marks
+            .into_iter()
+            .find(|(_, name)| is_on(entries, name))
+            .map(|(mark, _)| mark)
     }
 }
 
 /// Returns the marks of these brokers. A broker that does not respond, or denies the request, is left out.
 pub async fn marks(admin: &Admin, brokers: &[NodeId]) -> BTreeMap<NodeId, Mark> {
     let names = Some([MAINTENANCE, DRAINING].map(str::to_owned).into());
-    let options = &DescribeConfigsOptions { names, ..DescribeConfigsOptions::default() };
+    let options = &DescribeConfigsOptions {
+        names,
+        ..DescribeConfigsOptions::default()
+    };
     let mut marks = BTreeMap::new();
     for id in brokers {
         let resources = [Resource::Broker(id.to_string())];
-        let described =
-            tokio::time::timeout(TIMEOUT, Box::pin(admin.describe_configs(&resources, options))).await;
-        marks.extend(described.ok().and_then(|each| Mark::of(&each.only().ok()?)).map(|mark| (*id, mark)));
+        let described = tokio::time::timeout(
+            TIMEOUT,
+            Box::pin(admin.describe_configs(&resources, options)),
+        )
+        .await;
+        marks.extend(
+            described
+                .ok()
+                .and_then(|each| Mark::of(&each.only().ok()?))
+                .map(|mark| (*id, mark)),
+        );
     }
     marks
 }
 
 /// Apache Kafka stores settings that it does not know, and hides their values.
 pub(crate) fn is_on(entries: &[ConfigEntry], name: &str) -> bool {
-    let mut own =
-        entries.iter().filter(|entry| entry.name == name && entry.source == ConfigSource::DynamicBroker);
-    own.any(|entry| entry.value.as_deref().is_none_or(|value| value.trim().eq_ignore_ascii_case("true")))
+    let mut own = entries
+        .iter()
+        .filter(|entry| entry.name == name && entry.source == ConfigSource::DynamicBroker);
+    own.any(|entry| {
+        entry
+            .value
+            .as_deref()
+            .is_none_or(|value| value.trim().eq_ignore_ascii_case("true"))
+    })
 }

@@ -54,7 +54,12 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         let timeout = Duration::from_secs(600);
-        Self { throttle: None, limits: Limits::default(), allow_fewer_racks: false, timeout }
+        Self {
+            throttle: None,
+            limits: Limits::default(),
+            allow_fewer_racks: false,
+            timeout,
+        }
     }
 }
 
@@ -166,7 +171,9 @@ impl Proposal {
                 observer.draining.clone_from(brokers);
                 Goal::drain(brokers.iter().copied())
             }
-            Operation::Replicate(topics, factor) => Goal::replicate(topics.iter().cloned(), *factor),
+            Operation::Replicate(topics, factor) => {
+                Goal::replicate(topics.iter().cloned(), *factor)
+            }
             Operation::EnterMaintenance(node) => {
                 observer.maintenance = Some((*node, true));
                 Goal::default()
@@ -176,18 +183,29 @@ impl Proposal {
                 Goal::default()
             }
         };
-        (goal.allow_fewer_racks, goal.min_free) = (options.allow_fewer_racks, options.limits.min_free);
+        (goal.allow_fewer_racks, goal.min_free) =
+            (options.allow_fewer_racks, options.limits.min_free);
         let cluster = observer.cluster().await?;
         if let Operation::LeaveMaintenance(node) = operation {
             goal.restore = maintenance::former_orders(&cluster, node);
         }
         let controllers = match operation {
-            Operation::Balance | Operation::BalanceLeaders | Operation::Replicate(..) => BTreeSet::new(),
+            Operation::Balance | Operation::BalanceLeaders | Operation::Replicate(..) => {
+                BTreeSet::new()
+            }
             _ => observer.voters(&cluster).await?.into_keys().collect_set(),
         };
         check(&operation, &cluster, &controllers)?;
         let plan = feasible_plan(&cluster, &goal)?;
-        Ok(Self { observer, operation, options, goal, cluster, plan, controllers })
+        Ok(Self {
+            observer,
+            operation,
+            options,
+            goal,
+            cluster,
+            plan,
+            controllers,
+        })
     }
 
     /// Returns the cluster for which the plan was made. Its brokers have the marks that the operation will set.
@@ -215,11 +233,21 @@ impl Proposal {
     /// Carries the operation out, and returns what has moved. It can be dropped at any time: reassignments that have begun go on
     /// with their throttle.
     pub async fn execute(self, listener: Listener<'_>) -> Result<Progress, Error> {
-        let Self { observer, operation, options, goal, cluster, plan, .. } = self;
+        let Self {
+            observer,
+            operation,
+            options,
+            goal,
+            cluster,
+            plan,
+            ..
+        } = self;
         let mut runner = runner::Runner::new(observer, goal, options, listener);
         match operation {
             Operation::Decommission(_) => decommission::run(&mut runner, &cluster, plan).await?,
-            Operation::EnterMaintenance(node) => maintenance::enter(&mut runner, &cluster, node).await?,
+            Operation::EnterMaintenance(node) => {
+                maintenance::enter(&mut runner, &cluster, node).await?
+            }
             Operation::LeaveMaintenance(node) => maintenance::leave(&mut runner, node).await?,
             Operation::Balance | Operation::BalanceLeaders | Operation::Replicate(..) => {
                 let left = refuse(&plan.obstacles);
@@ -231,19 +259,28 @@ impl Proposal {
     }
 }
 
-fn check(operation: &Operation, cluster: &Cluster, controllers: &BTreeSet<NodeId>) -> Result<(), Error> {
+fn check(
+    operation: &Operation,
+    cluster: &Cluster,
+    controllers: &BTreeSet<NodeId>,
+) -> Result<(), Error> {
     let loads = cluster.loads();
     match operation {
         Operation::Balance => {
             // A balance without this broker would have to be made again when it is back.
-            let away = loads.iter().find(|(id, load)| load.replicas > 0 && !cluster.is_alive(**id));
+            let away = loads
+                .iter()
+                .find(|(id, load)| load.replicas > 0 && !cluster.is_alive(**id));
             away.map_or(Ok(()), |(id, _)| Err(Error::BrokerAway(*id)))
         }
         Operation::BalanceLeaders => Ok(()),
         Operation::Replicate(topics, _) => {
-            let existing: BTreeSet<&Arc<str>> = cluster.partitions.keys().map(|id| &id.topic).collect_set();
+            let existing: BTreeSet<&Arc<str>> =
+                cluster.partitions.keys().map(|id| &id.topic).collect_set();
             let unknown = topics.iter().find(|topic| !existing.contains(topic));
-            unknown.map_or(Ok(()), |topic| Err(client::Error::UnknownTopic(topic.to_string()).into()))
+            unknown.map_or(Ok(()), |topic| {
+                Err(client::Error::UnknownTopic(topic.to_string()).into())
+            })
         }
         Operation::Decommission(brokers) => {
             match brokers
@@ -256,12 +293,18 @@ fn check(operation: &Operation, cluster: &Cluster, controllers: &BTreeSet<NodeId
                 None => Err(Error::LastBroker),
             }
         }
-        Operation::EnterMaintenance(node) if loads.contains_key(node) && !cluster.is_alive(*node) => {
+        Operation::EnterMaintenance(node)
+            if loads.contains_key(node) && !cluster.is_alive(*node) =>
+        {
             Err(Error::BrokerAway(*node))
         }
         Operation::EnterMaintenance(node) | Operation::LeaveMaintenance(node) => {
             let is_known = loads.contains_key(node) || controllers.contains(node);
-            if is_known { Ok(()) } else { Err(Error::UnknownBroker(*node)) }
+            if is_known {
+                Ok(())
+            } else {
+                Err(Error::UnknownBroker(*node))
+            }
         }
     }
 }
@@ -269,14 +312,23 @@ fn check(operation: &Operation, cluster: &Cluster, controllers: &BTreeSet<NodeId
 /// Returns the plan, unless it has obstacles other than offline partitions.
 fn feasible_plan(cluster: &Cluster, goal: &Goal) -> Result<Plan, Error> {
     let plan = balance::plan(cluster, goal);
-    refuse(plan.obstacles.iter().filter(|obstacle| !matches!(obstacle, Obstacle::Offline(_))))?;
+    refuse(
+        plan.obstacles
+            .iter()
+            .filter(|obstacle| !matches!(obstacle, Obstacle::Offline(_))),
+    )?;
     Ok(plan)
 }
 
 fn refuse<'a>(obstacles: impl IntoIterator<Item = &'a Obstacle>) -> Result<(), Error> {
     let mut obstacles = obstacles.into_iter();
     let first = obstacles.next().cloned();
-    first.map_or(Ok(()), |first| Err(Error::Obstacles { first, more: obstacles.count() }))
+    first.map_or(Ok(()), |first| {
+        Err(Error::Obstacles {
+            first,
+            more: obstacles.count(),
+        })
+    })
 }
 
 /// Whether the same request may succeed when a broker or controller is back.

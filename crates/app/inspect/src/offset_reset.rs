@@ -140,19 +140,29 @@ impl Plan {
         target: &Target,
     ) -> Result<Self, Error> {
         let mut current =
-            match groups::positions(admin, group, is_share_group.then_some(GroupType::Share)).await {
-                Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => BTreeMap::new(),
+            match groups::positions(admin, group, is_share_group.then_some(GroupType::Share)).await
+            {
+                Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
+                    BTreeMap::new()
+                }
                 positions => positions?,
             };
         // An application of Streams would process the records in its repartition topics twice, or skip them.
         if selections.is_empty() && !matches!(target, Target::Each(_)) {
             current.retain(|at, _| role_of(group, &at.topic, true) != Some(Role::Repartition));
         }
-        let offsets = new_offsets(&fetch_offsets(admin, &current, selections, target).await?, target);
+        let offsets = new_offsets(
+            &fetch_offsets(admin, &current, selections, target).await?,
+            target,
+        );
         if offsets.is_empty() {
             return Err(Error::NoOffsets(group.to_owned()));
         }
-        Ok(Self { group: group.to_owned(), is_share_group, offsets })
+        Ok(Self {
+            group: group.to_owned(),
+            is_share_group,
+            offsets,
+        })
     }
 
     /// Returns the changes, sorted by topic and partition.
@@ -162,17 +172,32 @@ impl Plan {
 
     /// Commits the new offsets. A share group gets them as its start offsets, and forgets its delivery counts in these partitions.
     pub async fn execute(&self, admin: &Admin) -> Result<(), Error> {
-        let offsets = self
-            .offsets
-            .iter()
-            .map(|new| (TopicPartition::new(new.topic.as_str(), new.partition), new.new_offset));
+        let offsets = self.offsets.iter().map(|new| {
+            (
+                TopicPartition::new(new.topic.as_str(), new.partition),
+                new.new_offset,
+            )
+        });
         let results = match self.is_share_group {
-            true => admin.alter_share_group_offsets(&self.group, &offsets.collect_map()).await,
+            true => {
+                admin
+                    .alter_share_group_offsets(&self.group, &offsets.collect_map())
+                    .await
+            }
             false => {
                 let committed = |(at, offset)| {
-                    (at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() })
+                    (
+                        at,
+                        CommittedOffset {
+                            offset,
+                            leader_epoch: -1,
+                            metadata: String::new(),
+                        },
+                    )
                 };
-                admin.alter_group_offsets(&self.group, &offsets.map(committed).collect_map()).await
+                admin
+                    .alter_group_offsets(&self.group, &offsets.map(committed).collect_map())
+                    .await
             }
         };
         results.all::<Vec<_>>()?;
@@ -191,7 +216,10 @@ struct PartitionOffsets {
 }
 
 /// Returns the new offset of each partition. It is always within the log.
-fn new_offsets(partitions: &BTreeMap<TopicPartition, PartitionOffsets>, target: &Target) -> Vec<NewOffset> {
+fn new_offsets(
+    partitions: &BTreeMap<TopicPartition, PartitionOffsets>,
+    target: &Target,
+) -> Vec<NewOffset> {
     let planned = |(at, known): (&TopicPartition, &PartitionOffsets)| {
         let wanted = match target {
             Target::Earliest => known.earliest,
@@ -229,7 +257,11 @@ async fn check_unused(admin: &Admin, group: &str) -> Result<Option<GroupType>, E
     if matches!(found.state, GroupState::Empty | GroupState::Dead) {
         return Ok(Some(found.group_type));
     }
-    Err(Error::GroupInUse { group: group.to_owned(), members: found.members.len(), state: found.state })
+    Err(Error::GroupInUse {
+        group: group.to_owned(),
+        members: found.members.len(),
+        state: found.state,
+    })
 }
 
 async fn fetch_offsets(
@@ -251,17 +283,31 @@ async fn fetch_offsets(
     let mut offsets: BTreeMap<TopicPartition, PartitionOffsets> = BTreeMap::new();
     for at in &wanted {
         let current = committed.get(at).map(|committed| committed.offset);
-        offsets.insert(at.clone(), PartitionOffsets { current, ..PartitionOffsets::default() });
+        offsets.insert(
+            at.clone(),
+            PartitionOffsets {
+                current,
+                ..PartitionOffsets::default()
+            },
+        );
     }
     let time = match target {
         Target::Time(ms) => Some(OffsetSpec::Timestamp(*ms)),
         _ => None,
     };
-    for spec in [OffsetSpec::Earliest, OffsetSpec::Latest].into_iter().chain(time) {
+    for spec in [OffsetSpec::Earliest, OffsetSpec::Latest]
+        .into_iter()
+        .chain(time)
+    {
         let specs = wanted.iter().map(|at| (at.clone(), spec)).collect_map();
-        let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
+        let listed: Vec<_> = admin
+            .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+            .await
+            .all()?;
         for (at, listed) in listed {
-            let (Some(partition), Some(offset)) = (offsets.get_mut(&at), listed.offset) else { continue };
+            let (Some(partition), Some(offset)) = (offsets.get_mut(&at), listed.offset) else {
+                continue;
+            };
             match spec {
                 OffsetSpec::Earliest => partition.earliest = offset,
                 OffsetSpec::Latest => partition.latest = offset,
@@ -284,7 +330,10 @@ pub struct ParseError {
 pub fn parse_offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, ParseError> {
     let mut offsets = BTreeMap::new();
     let text = text.trim_start_matches('\u{feff}');
-    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
+    for (number, line) in (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.trim().is_empty())
+    {
         let (topic, partition, offset) = offset_of(line).ok_or(ParseError { line: number })?;
         offsets.insert(TopicPartition::new(topic, partition), offset);
     }
@@ -295,11 +344,24 @@ fn offset_of(line: &str) -> Option<(String, i32, i64)> {
     if line.trim_start().starts_with('{') {
         let object: serde_json::Value = serde_json::from_str(line).ok()?;
         let partition = i32::try_from(object["partition"].as_i64()?).ok()?;
-        return Some((object["topic"].as_str()?.to_owned(), partition, object["offset"].as_i64()?));
+        return Some((
+            object["topic"].as_str()?.to_owned(),
+            partition,
+            object["offset"].as_i64()?,
+        ));
     }
-    let cells: Vec<&str> = line.split(',').map(|cell| cell.trim().trim_matches('"')).collect();
-    let [topic, partition, offset] = cells.as_slice() else { return None };
-    Some(((*topic).to_owned(), partition.parse().ok()?, offset.parse().ok()?))
+    let cells: Vec<&str> = line
+        .split(',')
+        .map(|cell| cell.trim().trim_matches('"'))
+        .collect();
+    let [topic, partition, offset] = cells.as_slice() else {
+        return None;
+    };
+    Some((
+        (*topic).to_owned(),
+        partition.parse().ok()?,
+        offset.parse().ok()?,
+    ))
 }
 
 #[cfg(test)]
@@ -312,30 +374,73 @@ mod tests {
 
     #[test]
     fn every_target_has_its_plan() {
-        let known = PartitionOffsets { current: Some(15), earliest: 10, latest: 20, at_time: Some(12) };
+        let known = PartitionOffsets {
+            current: Some(15),
+            earliest: 10,
+            latest: 20,
+            at_time: Some(12),
+        };
         let partitions = BTreeMap::from([
             (at(0), known),
             // This partition has no committed offset, and no record after the requested time.
-            (at(1), PartitionOffsets { current: None, at_time: None, ..known }),
+            (
+                at(1),
+                PartitionOffsets {
+                    current: None,
+                    at_time: None,
+                    ..known
+                },
+            ),
         ]);
         for (target, expected) in [
-            (Target::Earliest, &[(0, 10, Some(-5), None), (1, 10, None, None)][..]),
-            (Target::Latest, &[(0, 20, Some(5), None), (1, 20, None, None)]),
-            (Target::Current, &[(0, 15, Some(0), None), (1, 20, None, None)]),
-            (Target::Offset(11), &[(0, 11, Some(-4), None), (1, 11, None, None)]),
+            (
+                Target::Earliest,
+                &[(0, 10, Some(-5), None), (1, 10, None, None)][..],
+            ),
+            (
+                Target::Latest,
+                &[(0, 20, Some(5), None), (1, 20, None, None)],
+            ),
+            (
+                Target::Current,
+                &[(0, 15, Some(0), None), (1, 20, None, None)],
+            ),
+            (
+                Target::Offset(11),
+                &[(0, 11, Some(-4), None), (1, 11, None, None)],
+            ),
             (
                 Target::Offset(99),
-                &[(0, 20, Some(5), Some("the log ends there")), (1, 20, None, Some("the log ends there"))],
+                &[
+                    (0, 20, Some(5), Some("the log ends there")),
+                    (1, 20, None, Some("the log ends there")),
+                ],
             ),
-            (Target::Time(0), &[(0, 12, Some(-3), None), (1, 20, None, None)]),
+            (
+                Target::Time(0),
+                &[(0, 12, Some(-3), None), (1, 20, None, None)],
+            ),
             (Target::Shift(-2), &[(0, 13, Some(-2), None)]),
-            (Target::Shift(i64::MIN), &[(0, 10, Some(-5), Some("the log begins there"))]),
-            (Target::Each([(at(1), 13), (at(7), 1)].into()), &[(1, 13, None, None)]),
+            (
+                Target::Shift(i64::MIN),
+                &[(0, 10, Some(-5), Some("the log begins there"))],
+            ),
+            (
+                Target::Each([(at(1), 13), (at(7), 1)].into()),
+                &[(1, 13, None, None)],
+            ),
         ] {
             let planned = new_offsets(&partitions, &target);
             let shown: Vec<_> = planned
                 .iter()
-                .map(|p| (p.partition, p.new_offset, p.change, p.clamped_to.map(LogBound::note)))
+                .map(|p| {
+                    (
+                        p.partition,
+                        p.new_offset,
+                        p.change,
+                        p.clamped_to.map(LogBound::note),
+                    )
+                })
                 .collect();
             assert_eq!(shown, expected, "{target:?}");
         }
@@ -345,13 +450,18 @@ mod tests {
     fn files_are_read_in_both_forms() {
         for (text, expected) in [
             ("t,0,5\n\"t\", 1 ,6\n\n", Some(vec![(at(0), 5), (at(1), 6)])),
-            (r#"{"topic":"t","partition":1,"offset":7,"metadata":""}"#, Some(vec![(at(1), 7)])),
+            (
+                r#"{"topic":"t","partition":1,"offset":7,"metadata":""}"#,
+                Some(vec![(at(1), 7)]),
+            ),
             ("\u{feff}t,0,5\r\n", Some(vec![(at(0), 5)])),
             ("t,0", None),
             ("t,zero,5", None),
             ("{\"topic\":\"t\"}", None),
         ] {
-            let read = parse_offsets(text).ok().map(|offsets| offsets.into_iter().collect::<Vec<_>>());
+            let read = parse_offsets(text)
+                .ok()
+                .map(|offsets| offsets.into_iter().collect::<Vec<_>>());
             assert_eq!(read, expected, "{text}");
         }
     }

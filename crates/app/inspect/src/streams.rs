@@ -106,16 +106,30 @@ impl Application {
     /// Looks up the group and the topics of an application. It need not exist; see [`Application::exists`].
     pub async fn describe(admin: &Admin, id: &str) -> Result<Self, client::Error> {
         let groups = admin.list_groups(&GroupFilter::default()).await?.all()?;
-        let mut application =
-            Self { id: id.to_owned(), protocol: None, state: None, members: Vec::new(), topics: Vec::new() };
+        let mut application = Self {
+            id: id.to_owned(),
+            protocol: None,
+            state: None,
+            members: Vec::new(),
+            topics: Vec::new(),
+        };
         let committed = committed_offsets(admin, id).await?;
-        let mut read: BTreeSet<String> = committed.keys().map(|at| at.topic.to_string()).collect_set();
+        let mut read: BTreeSet<String> = committed
+            .keys()
+            .map(|at| at.topic.to_string())
+            .collect_set();
         let mut declared = BTreeMap::new();
-        match groups.iter().find(|group| group.group_id == id).map(|group| group.group_type) {
+        match groups
+            .iter()
+            .find(|group| group.group_id == id)
+            .map(|group| group.group_type)
+        {
             None => {}
             Some(Some(GroupType::Streams)) => {
                 let ids = [id.to_owned()];
-                let described = admin.describe_streams_groups(&ids, DescribeGroupsOptions::default()).await;
+                let described = admin
+                    .describe_streams_groups(&ids, DescribeGroupsOptions::default())
+                    .await;
                 for (_, group) in described {
                     declared = application.add_streams_group(group?);
                 }
@@ -130,13 +144,19 @@ impl Application {
             used.extend(role.map(|role| (role, topic)));
         }
         used.cold_sort_by(|a, b| (a.0, &a.1.name).cmp(&(b.0, &b.1.name)));
-        let consumed = || used.iter().filter(|(role, _)| *role != Role::Changelog).map(|(_, topic)| &**topic);
+        let consumed = || {
+            used.iter()
+                .filter(|(role, _)| *role != Role::Changelog)
+                .map(|(_, topic)| &**topic)
+        };
         let starts = list_offsets(admin, consumed(), OffsetSpec::Earliest).await;
         let ends = list_offsets(admin, consumed(), OffsetSpec::Latest).await;
         for (role, topic) in &used {
             let lag = |at: TopicPartition| {
-                let position =
-                    committed.get(&at).map_or(0, |committed| committed.offset).max(*starts.get(&at)?);
+                let position = committed
+                    .get(&at)
+                    .map_or(0, |committed| committed.offset)
+                    .max(*starts.get(&at)?);
                 Some((ends.get(&at)? - position).max(0))
             };
             let is_certain = read.contains(&*topic.name) || declared.contains_key(&*topic.name);
@@ -173,7 +193,11 @@ impl Application {
                 member: member.member_id,
                 client: member.client_id,
                 host: member.host.trim_start_matches('/').to_owned(),
-                active: member.assignment.iter().map(|at| format!("{}:{}", at.topic, at.partition)).collect(),
+                active: member
+                    .assignment
+                    .iter()
+                    .map(|at| format!("{}:{}", at.topic, at.partition))
+                    .collect(),
                 standby: None,
             });
         }
@@ -183,9 +207,12 @@ impl Application {
     /// Returns the topics of the group's topology.
     fn add_streams_group(&mut self, group: StreamsGroupDescription) -> BTreeMap<String, Role> {
         let names = |tasks: &BTreeMap<String, Vec<i32>>| -> Vec<String> {
-            let tasks =
-                tasks.iter().flat_map(|(id, partitions)| partitions.iter().map(move |index| (id, index)));
-            tasks.map(|(subtopology, partition)| format!("{subtopology}_{partition}")).collect()
+            let tasks = tasks
+                .iter()
+                .flat_map(|(id, partitions)| partitions.iter().map(move |index| (id, index)));
+            tasks
+                .map(|(subtopology, partition)| format!("{subtopology}_{partition}"))
+                .collect()
         };
         (self.protocol, self.state) = (Some(GroupType::Streams.word()), Some(group.state.word()));
         for member in group.members {
@@ -194,33 +221,59 @@ impl Application {
                 client: member.client_id,
                 host: member.host.trim_start_matches('/').to_owned(),
                 active: names(&member.assignment.active),
-                standby: Some([names(&member.assignment.standby), names(&member.assignment.warmup)].concat()),
+                standby: Some(
+                    [
+                        names(&member.assignment.standby),
+                        names(&member.assignment.warmup),
+                    ]
+                    .concat(),
+                ),
             });
         }
-        let parts = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+        let parts = group
+            .topology
+            .and_then(|topology| topology.subtopologies)
+            .unwrap_or_default();
         let mut roles = BTreeMap::new();
         for part in &parts {
             roles.extend(
-                part.state_changelog_topics.iter().map(|topic| (topic.name.clone(), Role::Changelog)),
+                part.state_changelog_topics
+                    .iter()
+                    .map(|topic| (topic.name.clone(), Role::Changelog)),
             );
             roles.extend(
-                part.repartition_source_topics.iter().map(|topic| (topic.name.clone(), Role::Repartition)),
+                part.repartition_source_topics
+                    .iter()
+                    .map(|topic| (topic.name.clone(), Role::Repartition)),
             );
         }
         // The input of a table can also be its changelog, and must never be deleted.
-        roles.extend(parts.into_iter().flat_map(|part| part.source_topics).map(|topic| (topic, Role::Input)));
+        roles.extend(
+            parts
+                .into_iter()
+                .flat_map(|part| part.source_topics)
+                .map(|topic| (topic, Role::Input)),
+        );
         roles
     }
 }
 
 /// Returns a group with a longer id for which the topic would be internal, too.
 fn other_owner<'a>(application: &str, topic: &str, groups: &[&'a str]) -> Option<&'a str> {
-    let owners = groups.iter().copied().filter(|group| role_of(group, topic, false).is_some());
-    owners.filter(|group| group.len() > application.len()).max_by_key(|group| group.len())
+    let owners = groups
+        .iter()
+        .copied()
+        .filter(|group| role_of(group, topic, false).is_some());
+    owners
+        .filter(|group| group.len() > application.len())
+        .max_by_key(|group| group.len())
 }
 
 fn partitions_of(topic: &Topic) -> impl Iterator<Item = TopicPartition> {
-    topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
+    topic
+        .partitions
+        .iter()
+        .map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
 }
 
 /// Partitions without a leader, or without a response, are left out.
@@ -229,10 +282,23 @@ async fn list_offsets(
     topics: impl Iterator<Item = &Topic>,
     spec: OffsetSpec,
 ) -> BTreeMap<TopicPartition, i64> {
-    let led = topics.filter(|topic| topic.partitions.iter().all(|partition| partition.leader.is_some()));
-    let specs = led.flat_map(partitions_of).map(|at| (at, spec)).collect_map();
-    let listed = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await;
-    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?.offset?))).collect_map()
+    let led = topics.filter(|topic| {
+        topic
+            .partitions
+            .iter()
+            .all(|partition| partition.leader.is_some())
+    });
+    let specs = led
+        .flat_map(partitions_of)
+        .map(|at| (at, spec))
+        .collect_map();
+    let listed = admin
+        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+        .await;
+    listed
+        .into_iter()
+        .filter_map(|(at, listed)| Some((at, listed.ok()?.offset?)))
+        .collect_map()
 }
 
 /// What a reset changes.
@@ -271,29 +337,74 @@ impl Reset {
     ) -> Result<Self, Error> {
         let (id, members) = (application.id.clone(), application.members.len());
         if members > 0 && !options.force {
-            return Err(Error::Running { application: id, members });
+            return Err(Error::Running {
+                application: id,
+                members,
+            });
         }
-        let is_input = |topic: &String| options.inputs.iter().any(|(topics, _)| topics.contains(topic));
-        let internal =
-            || application.topics.iter().filter(|it| it.role != Role::Input && !is_input(&it.topic));
+        let is_input = |topic: &String| {
+            options
+                .inputs
+                .iter()
+                .any(|(topics, _)| topics.contains(topic))
+        };
+        let internal = || {
+            application
+                .topics
+                .iter()
+                .filter(|it| it.role != Role::Input && !is_input(&it.topic))
+        };
         let mut deletions = options.internal_topics.clone();
-        if let Some(topic) = deletions.iter().find(|name| !internal().any(|it| it.topic == **name)) {
-            return Err(Error::NotInternal { application: id, topic: topic.clone() });
+        if let Some(topic) = deletions
+            .iter()
+            .find(|name| !internal().any(|it| it.topic == **name))
+        {
+            return Err(Error::NotInternal {
+                application: id,
+                topic: topic.clone(),
+            });
         }
         if deletions.is_empty() {
-            deletions.extend(internal().filter(|it| it.other_owner.is_none()).map(|it| it.topic.clone()));
+            deletions.extend(
+                internal()
+                    .filter(|it| it.other_owner.is_none())
+                    .map(|it| it.topic.clone()),
+            );
         }
         let mut offsets = Vec::new();
-        for (topics, target) in options.inputs.iter().filter(|(topics, _)| !topics.is_empty()) {
-            let whole = |topic: &String| PartitionSelection { topic: topic.clone(), partitions: Vec::new() };
+        for (topics, target) in options
+            .inputs
+            .iter()
+            .filter(|(topics, _)| !topics.is_empty())
+        {
+            let whole = |topic: &String| PartitionSelection {
+                topic: topic.clone(),
+                partitions: Vec::new(),
+            };
             let selections: Vec<PartitionSelection> = topics.iter().map(whole).collect();
             offsets.push(Plan::compute(admin, &id, &selections, target).await?);
         }
         let is_streams_group = application.protocol == Some(GroupType::Streams.word());
-        let kept = application.topics.iter().map(|it| it.topic.clone()).filter(|it| !deletions.contains(it));
-        let kept_offsets = (is_streams_group && options.forget_topology).then(|| kept.collect_set());
-        let members = application.members.iter().map(|member| member.member.clone()).collect();
-        Ok(Self { application: id, members, is_streams_group, kept_offsets, offsets, deletions })
+        let kept = application
+            .topics
+            .iter()
+            .map(|it| it.topic.clone())
+            .filter(|it| !deletions.contains(it));
+        let kept_offsets =
+            (is_streams_group && options.forget_topology).then(|| kept.collect_set());
+        let members = application
+            .members
+            .iter()
+            .map(|member| member.member.clone())
+            .collect();
+        Ok(Self {
+            application: id,
+            members,
+            is_streams_group,
+            kept_offsets,
+            offsets,
+            deletions,
+        })
     }
 
     /// Returns the new offsets of the input partitions.
@@ -322,7 +433,10 @@ impl Reset {
             let mut offsets = committed_offsets(admin, &self.application).await?;
             offsets.retain(|at, _| topics.contains(&*at.topic));
             admin.delete_group(&self.application).await?;
-            admin.alter_group_offsets(&self.application, &offsets).await.all::<Vec<_>>()?;
+            admin
+                .alter_group_offsets(&self.application, &offsets)
+                .await
+                .all::<Vec<_>>()?;
         }
         for plan in &self.offsets {
             plan.execute(admin).await?;
@@ -338,15 +452,21 @@ impl Reset {
 
     async fn remove_members(&self, admin: &Admin) -> Result<(), client::Error> {
         let results: Vec<_> = if self.is_streams_group {
-            let removed = admin.remove_streams_members(&self.application, &self.members).await;
+            let removed = admin
+                .remove_streams_members(&self.application, &self.members)
+                .await;
             removed.into_iter().map(|(_, result)| result).collect()
         } else {
-            let removed = admin.remove_all_members(&self.application, "the application is reset").await?;
+            let removed = admin
+                .remove_all_members(&self.application, "the application is reset")
+                .await?;
             removed.into_iter().map(|(_, result)| result).collect()
         };
         // A session can end by itself meanwhile.
         let mut errors = results.into_iter().filter_map(Result::err);
-        errors.find(|error| error.code() != Some(ErrorCode::UNKNOWN_MEMBER_ID)).map_or(Ok(()), Err)
+        errors
+            .find(|error| error.code() != Some(ErrorCode::UNKNOWN_MEMBER_ID))
+            .map_or(Ok(()), Err)
     }
 }
 
@@ -360,8 +480,16 @@ mod tests {
             ("shop-counts-changelog", false, Some(Role::Changelog)),
             ("shop-prices-changelog", true, Some(Role::Input)),
             ("shop-by-city-repartition", true, Some(Role::Repartition)),
-            ("shop-albums-subscription-response-topic", false, Some(Role::Repartition)),
-            ("shop-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic", true, Some(Role::Repartition)),
+            (
+                "shop-albums-subscription-response-topic",
+                false,
+                Some(Role::Repartition),
+            ),
+            (
+                "shop-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic",
+                true,
+                Some(Role::Repartition),
+            ),
             ("shop-orders", true, Some(Role::Input)),
             ("shop-orders-topic", false, None),
             ("shop-changelog", false, None),
@@ -374,8 +502,14 @@ mod tests {
     #[test]
     fn a_longer_application_id_claims_its_topics() {
         let groups = ["shop", "shop-eu", "shop-counts", "sh"];
-        assert_eq!(other_owner("shop", "shop-eu-counts-changelog", &groups), Some("shop-eu"));
+        assert_eq!(
+            other_owner("shop", "shop-eu-counts-changelog", &groups),
+            Some("shop-eu")
+        );
         assert_eq!(other_owner("shop", "shop-counts-changelog", &groups), None);
-        assert_eq!(other_owner("shop-eu", "shop-eu-counts-changelog", &groups), None);
+        assert_eq!(
+            other_owner("shop-eu", "shop-eu-counts-changelog", &groups),
+            None
+        );
     }
 }

@@ -20,7 +20,8 @@ pub async fn measure(
 ) -> BTreeMap<TopicPartition, i64> {
     let mut ages = BTreeMap::new();
     if !offsets.is_empty() {
-        let _ = tokio::time::timeout(timeout, Box::pin(read_ages(cluster, offsets, &mut ages))).await;
+        let _ =
+            tokio::time::timeout(timeout, Box::pin(read_ages(cluster, offsets, &mut ages))).await;
     }
     ages
 }
@@ -37,7 +38,10 @@ async fn read_ages(
         ..consumer::Config::default()
     };
     let mut consumer = Consumer::new(cluster, config);
-    let starts: Vec<_> = offsets.iter().map(|(at, offset)| (at.clone(), Start::Offset(*offset))).collect();
+    let starts: Vec<_> = offsets
+        .iter()
+        .map(|(at, offset)| (at.clone(), Start::Offset(*offset)))
+        .collect();
     if consumer.assign(&starts, End::Latest).await.is_err() {
         return;
     }
@@ -45,7 +49,9 @@ async fn read_ages(
     while !waiting.is_empty() && !consumer.is_finished() && failures < offsets.len() {
         match consumer.poll(Duration::from_secs(1)).await {
             Ok(Some(batch)) => {
-                let Some(Ok(record)) = batch.records().next() else { continue };
+                let Some(Ok(record)) = batch.records().next() else {
+                    continue;
+                };
                 if waiting.remove(&batch.at).is_some() && record.timestamp >= 0 {
                     let age = jiff::Timestamp::now().as_millisecond() - record.timestamp;
                     ages.insert(batch.at.clone(), age.max(0));

@@ -6,7 +6,9 @@ use crate::groups;
 use base::{ColdSort, CollectOrdered};
 use client::{
     Admin, Cluster, Error, TopicPartition,
-    admin::{GroupFilter, GroupState, IsolationLevel, OffsetSpec, TransactionFilter, TransactionState},
+    admin::{
+        GroupFilter, GroupState, IsolationLevel, OffsetSpec, TransactionFilter, TransactionState,
+    },
 };
 use std::{collections::BTreeMap, time::Instant};
 
@@ -86,9 +88,15 @@ impl Sampler {
         let topics = cluster.all_topics().await?;
         let mut partitions = BTreeMap::new();
         for topic in &topics {
-            for partition in topic.partitions.iter().filter(|partition| partition.leader.is_some()) {
-                partitions
-                    .insert(TopicPartition::new(topic.name.clone(), partition.index), OffsetSpec::Latest);
+            for partition in topic
+                .partitions
+                .iter()
+                .filter(|partition| partition.leader.is_some())
+            {
+                partitions.insert(
+                    TopicPartition::new(topic.name.clone(), partition.index),
+                    OffsetSpec::Latest,
+                );
             }
         }
         // The ends come last. Otherwise a busy group would appear to be beyond them.
@@ -98,46 +106,76 @@ impl Sampler {
             committed.extend(positions.map(|positions| (listed, positions)));
         }
         let at = Instant::now();
-        let listed = admin.list_offsets(&partitions, IsolationLevel::ReadUncommitted).await;
-        let ends: BTreeMap<TopicPartition, i64> =
-            listed.into_iter().filter_map(|(at, end)| Some((at, end.ok()?.offset?))).collect_map();
+        let listed = admin
+            .list_offsets(&partitions, IsolationLevel::ReadUncommitted)
+            .await;
+        let ends: BTreeMap<TopicPartition, i64> = listed
+            .into_iter()
+            .filter_map(|(at, end)| Some((at, end.ok()?.offset?)))
+            .collect_map();
         let (mut groups, mut ranges, mut readers) = (Vec::new(), Vec::new(), Vec::new());
         for (listed, positions) in committed {
             let mut total = None;
             for (at, position) in positions {
-                let Some(mut lag) = position.lag(ends.get(&at).copied()) else { continue };
+                let Some(mut lag) = position.lag(ends.get(&at).copied()) else {
+                    continue;
+                };
                 // A broker counts for a share group.
                 if lag > 0 && position.lag(None).is_none() {
-                    ranges.push((at, position.offset..position.offset + std::mem::take(&mut lag)));
+                    ranges.push((
+                        at,
+                        position.offset..position.offset + std::mem::take(&mut lag),
+                    ));
                     readers.push(groups.len());
                 }
                 total = Some(groups::add_lags(total.unwrap_or(0), lag));
             }
-            groups.push(Group { name: listed.group_id, state: listed.state, lag: total });
+            groups.push(Group {
+                name: listed.group_id,
+                state: listed.state,
+                lag: total,
+            });
         }
         let previous = std::mem::replace(&mut self.ends, ends.clone()).into_iter();
         let previous = previous.filter(|(at, _)| !crate::topics::is_platform_topic(&at.topic));
-        ranges.extend(previous.filter_map(|(at, start)| ends.get(&at).map(|end| (at, start..*end))));
+        ranges
+            .extend(previous.filter_map(|(at, start)| ends.get(&at).map(|end| (at, start..*end))));
         let mut new_records = NewRecords::new();
-        for (index, count) in
-            self.counter.count(cluster, &ranges, COUNT_TIMEOUT).await.into_iter().enumerate()
+        for (index, count) in self
+            .counter
+            .count(cluster, &ranges, COUNT_TIMEOUT)
+            .await
+            .into_iter()
+            .enumerate()
         {
             let total = match readers.get(index) {
                 Some(reader) => groups[*reader].lag.get_or_insert(0),
-                None => new_records.entry(ranges[index].0.topic.to_string()).or_default(),
+                None => new_records
+                    .entry(ranges[index].0.topic.to_string())
+                    .or_default(),
             };
             *total = groups::add_lags(*total, count.records);
         }
         let metadata = cluster.metadata();
         let brokers = metadata.brokers.values().map(|broker| {
-            let led =
-                topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.leader == Some(broker.id));
-            Broker { id: broker.id.0, address: broker.address.to_string(), leader_count: led.count() }
+            let led = topics
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .filter(|p| p.leader == Some(broker.id));
+            Broker {
+                id: broker.id.0,
+                address: broker.address.to_string(),
+                leader_count: led.count(),
+            }
         });
         let summaries = topics.iter().map(|topic| Topic {
             name: topic.name.to_string(),
             partitions: topic.partitions.len(),
-            under_replicated: topic.partitions.iter().filter(|p| p.isr.len() < p.replicas.len()).count(),
+            under_replicated: topic
+                .partitions
+                .iter()
+                .filter(|p| p.isr.len() < p.replicas.len())
+                .count(),
             log_end_offsets: ends
                 .range(TopicPartition::new(topic.name.clone(), 0)..)
                 .take_while(|(at, _)| at.topic == topic.name)
@@ -157,10 +195,24 @@ impl Sampler {
 
 /// Returns the number of transactions that are open or ending. `None` if a broker does not list them.
 pub async fn open_transactions(cluster: &Cluster) -> Option<usize> {
-    let states =
-        vec![TransactionState::Ongoing, TransactionState::PrepareCommit, TransactionState::PrepareAbort];
-    let filter = TransactionFilter { states, ..TransactionFilter::default() };
-    Some(Admin::new(cluster).list_transactions(&filter).await.ok()?.all().ok()?.len())
+    let states = vec![
+        TransactionState::Ongoing,
+        TransactionState::PrepareCommit,
+        TransactionState::PrepareAbort,
+    ];
+    let filter = TransactionFilter {
+        states,
+        ..TransactionFilter::default()
+    };
+    Some(
+        Admin::new(cluster)
+            .list_transactions(&filter)
+            .await
+            .ok()?
+            .all()
+            .ok()?
+            .len(),
+    )
 }
 
 /// How topics and groups are sorted.
@@ -219,18 +271,28 @@ impl Monitor {
     /// Returns the topics of the latest sample with their rates.
     pub fn topics(&self, order: Order) -> Vec<TopicRate<'_>> {
         let previous = self.previous.iter().flat_map(|sample| &sample.topics);
-        let previous: BTreeMap<&str, i64> =
-            previous.map(|t| (t.name.as_str(), t.log_end_offsets)).collect_map();
+        let previous: BTreeMap<&str, i64> = previous
+            .map(|t| (t.name.as_str(), t.log_end_offsets))
+            .collect_map();
         let mut rates = Vec::new();
         for topic in self.latest.iter().flat_map(|sample| &sample.topics) {
             let appended = previous.get(topic.name.as_str()).map_or(0, |end| {
-                self.new_records.get(&topic.name).copied().unwrap_or((topic.log_end_offsets - end).max(0))
+                self.new_records
+                    .get(&topic.name)
+                    .copied()
+                    .unwrap_or((topic.log_end_offsets - end).max(0))
             });
-            rates.push(TopicRate { topic, rate: self.per_second(appended) });
+            rates.push(TopicRate {
+                topic,
+                rate: self.per_second(appended),
+            });
         }
         rates.cold_sort_by(|a, b| match order {
             Order::Name => a.topic.name.cmp(&b.topic.name),
-            Order::Busiest => b.rate.total_cmp(&a.rate).then_with(|| a.topic.name.cmp(&b.topic.name)),
+            Order::Busiest => b
+                .rate
+                .total_cmp(&a.rate)
+                .then_with(|| a.topic.name.cmp(&b.topic.name)),
         });
         rates
     }
@@ -238,25 +300,44 @@ impl Monitor {
     /// Returns the groups of the latest sample with the rates of their lag.
     pub fn groups(&self, order: Order) -> Vec<GroupRate<'_>> {
         let previous = self.previous.iter().flat_map(|sample| &sample.groups);
-        let previous: BTreeMap<&str, i64> =
-            previous.filter_map(|g| Some((g.name.as_str(), g.lag?))).collect_map();
+        let previous: BTreeMap<&str, i64> = previous
+            .filter_map(|g| Some((g.name.as_str(), g.lag?)))
+            .collect_map();
         let mut rates = Vec::new();
         for group in self.latest.iter().flat_map(|sample| &sample.groups) {
-            let change =
-                previous.get(group.name.as_str()).zip(group.lag).map_or(0, |(before, lag)| lag - before);
-            rates.push(GroupRate { group, lag_rate: self.per_second(change) });
+            let change = previous
+                .get(group.name.as_str())
+                .zip(group.lag)
+                .map_or(0, |(before, lag)| lag - before);
+            rates.push(GroupRate {
+                group,
+                lag_rate: self.per_second(change),
+            });
         }
         rates.cold_sort_by(|a, b| match order {
             Order::Name => a.group.name.cmp(&b.group.name),
-            Order::Busiest => b.group.lag.cmp(&a.group.lag).then_with(|| a.group.name.cmp(&b.group.name)),
+            Order::Busiest => b
+                .group
+                .lag
+                .cmp(&a.group.lag)
+                .then_with(|| a.group.name.cmp(&b.group.name)),
         });
         rates
     }
 
     fn per_second(&self, count: i64) -> f64 {
-        let Some((previous, latest)) = self.previous.as_ref().zip(self.latest.as_ref()) else { return 0.0 };
-        let seconds = latest.at.saturating_duration_since(previous.at).as_secs_f64();
-        if seconds > 0.0 { count as f64 / seconds } else { 0.0 }
+        let Some((previous, latest)) = self.previous.as_ref().zip(self.latest.as_ref()) else {
+            return 0.0;
+        };
+        let seconds = latest
+            .at
+            .saturating_duration_since(previous.at)
+            .as_secs_f64();
+        if seconds > 0.0 {
+            count as f64 / seconds
+        } else {
+            0.0
+        }
     }
 }
 
@@ -272,9 +353,22 @@ mod tests {
             under_replicated: 0,
             log_end_offsets,
         };
-        let group = |&(name, lag): &(&str, Option<i64>)| Group { name: name.to_owned(), state: None, lag };
-        let (topics, groups) = (ends.iter().map(topic).collect(), lags.iter().map(group).collect());
-        Sample { at, cluster_id: String::new(), brokers: Vec::new(), topics, groups }
+        let group = |&(name, lag): &(&str, Option<i64>)| Group {
+            name: name.to_owned(),
+            state: None,
+            lag,
+        };
+        let (topics, groups) = (
+            ends.iter().map(topic).collect(),
+            lags.iter().map(group).collect(),
+        );
+        Sample {
+            at,
+            cluster_id: String::new(),
+            brokers: Vec::new(),
+            topics,
+            groups,
+        }
     }
 
     #[test]
@@ -292,12 +386,23 @@ mod tests {
             &ends,
             &[("w", None), ("x", Some(20)), ("y", Some(30))],
         ));
-        let topics =
-            |order| monitor.topics(order).iter().map(|t| (t.topic.name.as_str(), t.rate)).collect::<Vec<_>>();
-        assert_eq!(topics(Order::Busiest), [("b", 20.0), ("a", 5.0), ("new", 0.0), ("recreated", 0.0)]);
+        let topics = |order| {
+            monitor
+                .topics(order)
+                .iter()
+                .map(|t| (t.topic.name.as_str(), t.rate))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            topics(Order::Busiest),
+            [("b", 20.0), ("a", 5.0), ("new", 0.0), ("recreated", 0.0)]
+        );
         assert_eq!(topics(Order::Name)[0], ("a", 5.0));
-        let groups: Vec<_> =
-            monitor.groups(Order::Busiest).iter().map(|g| (g.group.name.as_str(), g.lag_rate)).collect();
+        let groups: Vec<_> = monitor
+            .groups(Order::Busiest)
+            .iter()
+            .map(|g| (g.group.name.as_str(), g.lag_rate))
+            .collect();
         assert_eq!(groups, [("y", 10.0), ("x", -15.0), ("w", 0.0)]);
     }
 }

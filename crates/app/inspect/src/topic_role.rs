@@ -28,12 +28,17 @@ impl Role {
 /// Returns what an application uses a topic for. It never reads a changelog of its own through its group.
 pub(crate) fn role_of(application: &str, topic: &str, is_read: bool) -> Option<Role> {
     let input = is_read.then_some(Role::Input);
-    let Some(name) = topic.strip_prefix(application).and_then(|rest| rest.strip_prefix('-')) else {
+    let Some(name) = topic
+        .strip_prefix(application)
+        .and_then(|rest| rest.strip_prefix('-'))
+    else {
         return input;
     };
     let is_of_foreign_key_join = name.strip_suffix("-topic").is_some_and(|name| {
-        let name =
-            name.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('-').to_ascii_lowercase();
+        let name = name
+            .trim_end_matches(|c: char| c.is_ascii_digit())
+            .trim_end_matches('-')
+            .to_ascii_lowercase();
         name.ends_with("-subscription-registration") || name.ends_with("-subscription-response")
     });
     if name.ends_with("-repartition") || is_of_foreign_key_join {

@@ -4,8 +4,16 @@ use std::collections::BTreeMap;
 
 /// Whether Kafka, SQL, Connect or a registry keeps its own state in the topic, as far as its name says so.
 pub fn is_platform_topic(name: &str) -> bool {
-    ["__", "_confluent", "_mainstem"].iter().any(|prefix| name.starts_with(prefix))
-        || ["_schemas", "connect-configs", "connect-offsets", "connect-status"].contains(&name)
+    ["__", "_confluent", "_mainstem"]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
+        || [
+            "_schemas",
+            "connect-configs",
+            "connect-offsets",
+            "connect-status",
+        ]
+        .contains(&name)
 }
 
 /// Returns the bytes that the replicas of each partition have on disk. A broker that fails or refuses adds nothing.

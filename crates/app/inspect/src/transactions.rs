@@ -40,7 +40,10 @@ impl OpenTransaction {
 }
 
 /// Returns the open transactions of these partitions.
-pub async fn open(admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec<OpenTransaction>, Error> {
+pub async fn open(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> Result<Vec<OpenTransaction>, Error> {
     let producers: BTreeMap<_, _> = admin.describe_producers(partitions, None).await.all()?;
     let of_producer = |at: &TopicPartition, state: &ProducerState| {
         Some(OpenTransaction {
@@ -53,8 +56,12 @@ pub async fn open(admin: &Admin, partitions: &[TopicPartition]) -> Result<Vec<Op
             last_timestamp_ms: state.last_timestamp_ms,
         })
     };
-    let all = producers.iter().flat_map(|(at, states)| states.iter().map(move |state| (at, state)));
-    Ok(all.filter_map(|(at, state)| of_producer(at, state)).collect())
+    let all = producers
+        .iter()
+        .flat_map(|(at, states)| states.iter().map(move |state| (at, state)));
+    Ok(all
+        .filter_map(|(at, state)| of_producer(at, state))
+        .collect())
 }
 
 /// Returns the hanging transactions of these partitions whose last record is not newer than `before_ms`. Fails if a coordinator cannot be
@@ -65,18 +72,28 @@ pub async fn hanging(
     before_ms: i64,
 ) -> Result<Vec<OpenTransaction>, Error> {
     let mut suspects = open(admin, partitions).await?;
-    suspects.retain(|open| open.last_timestamp_ms.is_none_or(|written| written <= before_ms));
+    suspects.retain(|open| {
+        open.last_timestamp_ms
+            .is_none_or(|written| written <= before_ms)
+    });
     let owners = transactional_ids(admin, &suspects).await?;
     suspects.retain(|open| !owners.contains_key(&(open.producer_id, open.at())));
-    let partitions: BTreeSet<TopicPartition> = suspects.iter().map(OpenTransaction::at).collect_set();
+    let partitions: BTreeSet<TopicPartition> =
+        suspects.iter().map(OpenTransaction::at).collect_set();
     let still_open = open(admin, &Vec::from_iter(partitions)).await?;
-    let still_open: BTreeSet<_> = still_open.iter().map(|open| (open.at(), open.start_offset)).collect_set();
+    let still_open: BTreeSet<_> = still_open
+        .iter()
+        .map(|open| (open.at(), open.start_offset))
+        .collect_set();
     suspects.retain(|open| still_open.contains(&(open.at(), open.start_offset)));
     Ok(suspects)
 }
 
 /// Returns the transactional id whose coordinator will end this transaction. `None` if it hangs, or has just ended.
-pub async fn transactional_id(admin: &Admin, open: &OpenTransaction) -> Result<Option<String>, Error> {
+pub async fn transactional_id(
+    admin: &Admin,
+    open: &OpenTransaction,
+) -> Result<Option<String>, Error> {
     let mut owners = transactional_ids(admin, std::slice::from_ref(open)).await?;
     Ok(owners.remove(&(open.producer_id, open.at())))
 }
@@ -91,15 +108,25 @@ async fn transactional_ids(
         return Ok(BTreeMap::new());
     }
     check_coordinators(admin).await?;
-    let filter =
-        TransactionFilter { producer_ids: Vec::from_iter(producer_ids), ..TransactionFilter::default() };
+    let filter = TransactionFilter {
+        producer_ids: Vec::from_iter(producer_ids),
+        ..TransactionFilter::default()
+    };
     let listed = admin.list_transactions(&filter).await?.all()?;
-    let ids: Vec<String> = listed.into_iter().map(|listing| listing.transactional_id).collect();
+    let ids: Vec<String> = listed
+        .into_iter()
+        .map(|listing| listing.transactional_id)
+        .collect();
     let mut owners = BTreeMap::new();
     for (id, described) in admin.describe_transactions(&ids).await {
         match described {
             Ok(found) => {
-                owners.extend(found.partitions.into_iter().map(|at| ((found.producer_id, at), id.clone())));
+                owners.extend(
+                    found
+                        .partitions
+                        .into_iter()
+                        .map(|at| ((found.producer_id, at), id.clone())),
+                );
             }
             // It has expired since it was listed.
             Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => {}
@@ -112,12 +139,14 @@ async fn transactional_ids(
 /// Fails if a partition of the coordinators' topic has no leader. No broker would list its transactions, or say that they are missing.
 async fn check_coordinators(admin: &Admin) -> Result<(), Error> {
     let topics = admin.list_topics().await?;
-    let mut partitions =
-        topics.iter().filter(|topic| *topic.name == *STATE_TOPIC).flat_map(|topic| &topic.partitions);
+    let mut partitions = topics
+        .iter()
+        .filter(|topic| *topic.name == *STATE_TOPIC)
+        .flat_map(|topic| &topic.partitions);
     match partitions.find(|partition| partition.leader.is_none()) {
-        Some(partition) => {
-            Err(Error::NoLeader { subject: TopicPartition::new(STATE_TOPIC, partition.index).to_string() })
-        }
+        Some(partition) => Err(Error::NoLeader {
+            subject: TopicPartition::new(STATE_TOPIC, partition.index).to_string(),
+        }),
         None => Ok(()),
     }
 }

@@ -23,7 +23,11 @@ fn milliseconds(text: &str) -> Option<i64> {
     if text.ends_with('M') || text.contains(',') || has_thousands {
         return None;
     }
-    let duration = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    let duration = text
+        .parse::<Span>()
+        .ok()?
+        .to_duration(SpanRelativeTo::days_are_24_hours())
+        .ok()?;
     let is_whole = !duration.is_negative() && duration.subsec_nanos() % 1_000_000 == 0;
     duration.as_millis().try_into().ok().filter(|_| is_whole)
 }
@@ -36,7 +40,10 @@ fn bytes(text: &str) -> Option<i64> {
         [prefix, b'b'] => (prefix, 1000),
         _ => return None,
     };
-    let (_, power) = b"kmgt".iter().zip(1..).find(|(known, _)| *known == prefix)?;
+    let (_, power) = b"kmgt"
+        .iter()
+        .zip(1..)
+        .find(|(known, _)| *known == prefix)?;
     digits.parse::<i64>().ok()?.checked_mul(base.pow(power))
 }
 
@@ -55,10 +62,26 @@ mod tests {
         ] {
             assert_eq!(expand(key, value), expected);
         }
-        for value in
-            ["-1", "1000", "-1ms", "1mo", "3M", "86,400s", "1.000ms", "1us", "1G", "99999999999TiB", ""]
-        {
-            assert_eq!([expand("retention.ms", value), expand("retention.bytes", value)], [value; 2]);
+        for value in [
+            "-1",
+            "1000",
+            "-1ms",
+            "1mo",
+            "3M",
+            "86,400s",
+            "1.000ms",
+            "1us",
+            "1G",
+            "99999999999TiB",
+            "",
+        ] {
+            assert_eq!(
+                [
+                    expand("retention.ms", value),
+                    expand("retention.bytes", value)
+                ],
+                [value; 2]
+            );
         }
     }
 }

@@ -11,8 +11,11 @@ pub(super) type Pairs = BTreeMap<String, String>;
 
 /// A file of properties; none without a file.
 pub(super) fn read_properties(file: Option<&str>) -> Result<Pairs, Stop> {
-    let Some(file) = file else { return Ok(Pairs::new()) };
-    let bytes = fs::read(file).map_err(|error| Stop::Failed(format!("cannot read {file}: {error}")))?;
+    let Some(file) = file else {
+        return Ok(Pairs::new());
+    };
+    let bytes =
+        fs::read(file).map_err(|error| Stop::Failed(format!("cannot read {file}: {error}")))?;
     config::read_properties(&bytes).map_err(|error| Stop::Failed(format!("{file}: {error}")))
 }
 
@@ -39,7 +42,9 @@ fn apply_known(mut pairs: Pairs, apply: &mut dyn FnMut(&Properties) -> ApplyResu
 /// Whether a key that no client knows is meant to secure the connection. A server's file is a usual `--command-config`, so the
 /// settings of brokers do not count.
 fn is_security_typo(key: &str) -> bool {
-    ["sasl.", "security.", "ssl."].iter().any(|prefix| key.starts_with(prefix))
+    ["sasl.", "security.", "ssl."]
+        .iter()
+        .any(|prefix| key.starts_with(prefix))
         && config::lookup(config::Scope::Broker, key).is_err()
 }
 
@@ -54,7 +59,10 @@ pub(super) fn default_config(client_id: &str) -> Config {
 
 /// Connects. Warns after the first failed attempt, and retries until the bootstrap timeout.
 pub(super) async fn connect(config: Config) -> Result<Cluster, Stop> {
-    let once = Config { bootstrap_timeout: Duration::ZERO, ..config.clone() };
+    let once = Config {
+        bootstrap_timeout: Duration::ZERO,
+        ..config.clone()
+    };
     match Cluster::connect(once).await {
         Ok(cluster) => return Ok(cluster),
         Err(error) if error.is_connection() && !config.bootstrap_timeout.is_zero() => {
@@ -67,7 +75,10 @@ pub(super) async fn connect(config: Config) -> Result<Cluster, Stop> {
 
 /// A client for `--bootstrap-server` or `--bootstrap-controller` with the properties of `--command-config`.
 pub(super) async fn admin(args: &Arguments) -> Result<Admin, Stop> {
-    let (key, address) = match (args.get("bootstrap-server")?, args.get("bootstrap-controller")?) {
+    let (key, address) = match (
+        args.get("bootstrap-server")?,
+        args.get("bootstrap-controller")?,
+    ) {
         (Some(_), Some(_)) => {
             let message = "You cannot specify both --bootstrap-controller and --bootstrap-server.";
             return Err(Stop::failed(message));
@@ -110,15 +121,21 @@ pub(super) fn check_servers(args: &Arguments) -> Outcome {
     let servers = split(servers, ',');
     match !servers.is_empty() && servers.into_iter().all(has_port) {
         true => Ok(()),
-        false => Err(args.usage_error("Please provide valid host:port like host1:9091,host2:9092\n")),
+        false => {
+            Err(args.usage_error("Please provide valid host:port like host1:9091,host2:9092\n"))
+        }
     }
 }
 
 /// A producer of the tool from properties. `id` is its client id unless they have one.
 pub(super) async fn producer(mut pairs: Pairs, id: &str) -> Result<Producer, Stop> {
-    pairs.entry("client.id".to_owned()).or_insert_with(|| id.to_owned());
+    pairs
+        .entry("client.id".to_owned())
+        .or_insert_with(|| id.to_owned());
     let (mut config, mut own) = (default_config(id), producer::Config::default());
-    apply(pairs, |properties| properties.apply_to_producer(&mut config, &mut own))?;
+    apply(pairs, |properties| {
+        properties.apply_to_producer(&mut config, &mut own)
+    })?;
     Ok(Producer::new(&connect(config).await?, own))
 }
 
@@ -153,7 +170,9 @@ mod tests {
             ("security.protocl", false),
         ] {
             let pairs = key_values(["bootstrap.servers=a:1", key].into_iter());
-            let result = apply(pairs, |properties| properties.apply(&mut Config::new(Vec::new())));
+            let result = apply(pairs, |properties| {
+                properties.apply(&mut Config::new(Vec::new()))
+            });
             assert_eq!(result.is_ok(), is_accepted, "{key}: {result:?}");
         }
     }

@@ -13,12 +13,25 @@ use std::io::{self, Write};
 use terminal::ForPeople;
 
 const CONNECTION: &[Opt] = &[
-    value("bootstrap-server", "BOOTSTRAP_SERVER", "Comma-separated bootstrap servers, as HOST:PORT.")
-        .short("b"),
-    value("bootstrap-controller", "BOOTSTRAP_CONTROLLER", "Comma-separated bootstrap controllers.")
-        .short("C"),
+    value(
+        "bootstrap-server",
+        "BOOTSTRAP_SERVER",
+        "Comma-separated bootstrap servers, as HOST:PORT.",
+    )
+    .short("b"),
+    value(
+        "bootstrap-controller",
+        "BOOTSTRAP_CONTROLLER",
+        "Comma-separated bootstrap controllers.",
+    )
+    .short("C"),
     value("config", "CONFIG", "The old name of --command-config."),
-    value("command-config", "COMMAND_CONFIG", "A file of properties for the client.").short("c"),
+    value(
+        "command-config",
+        "COMMAND_CONFIG",
+        "A file of properties for the client.",
+    )
+    .short("c"),
 ];
 const ID: &[Opt] = &[value("id", "ID", "The node's id.").required().short("i")];
 
@@ -28,7 +41,11 @@ pub(super) static PROGRAM: Program = Program {
     about: "The Kafka cluster tool.",
     options: &[],
     commands: &[
-        Command { name: "cluster-id", about: "Show the cluster's id.", options: &[CONNECTION] },
+        Command {
+            name: "cluster-id",
+            about: "Show the cluster's id.",
+            options: &[CONNECTION],
+        },
         Command {
             name: "unregister",
             about: "Unregister a broker that was removed.",
@@ -42,7 +59,10 @@ pub(super) static PROGRAM: Program = Program {
         Command {
             name: "list-endpoints",
             about: "List the endpoints of the nodes.",
-            options: &[CONNECTION, &[flag("include-fenced-brokers", "Include fenced brokers.")]],
+            options: &[
+                CONNECTION,
+                &[flag("include-fenced-brokers", "Include fenced brokers.")],
+            ],
         },
         Command {
             name: "api-versions",
@@ -54,9 +74,13 @@ pub(super) static PROGRAM: Program = Program {
 };
 
 pub(super) fn run(words: &[String]) -> Outcome {
-    let (command, mut args) = PROGRAM.parse(words).map_err(|refusal| refusal.stop(&PROGRAM))?;
+    let (command, mut args) = PROGRAM
+        .parse(words)
+        .map_err(|refusal| refusal.stop(&PROGRAM))?;
     if args.count(&["config", "command-config"]) > 1 {
-        return Err(Stop::failed("--config and --command-config cannot be specified together."));
+        return Err(Stop::failed(
+            "--config and --command-config cannot be specified together.",
+        ));
     }
     for (name, _) in &mut args.found {
         if *name == "config" {
@@ -76,20 +100,32 @@ pub(super) fn run(words: &[String]) -> Outcome {
         let admin = client::admin(&args).await?;
         match command {
             "cluster-id" => {
-                let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
+                let cluster = admin
+                    .describe_cluster(DescribeClusterOptions::default())
+                    .await?;
                 let line = match cluster.cluster_id {
                     Some(id) => format!("Cluster ID: {id}"),
-                    None => "No cluster ID found. The Kafka version is probably too old.".to_owned(),
+                    None => {
+                        "No cluster ID found. The Kafka version is probably too old.".to_owned()
+                    }
                 };
                 Ok(writeln!(ForPeople::stdout(), "{line}")?)
             }
             "unregister" => {
                 let id = NodeId(args.number("id")?.unwrap_or_default());
-                unregistered(&format!("Broker {id}"), "broker", admin.unregister_broker(id).await)
+                unregistered(
+                    &format!("Broker {id}"),
+                    "broker",
+                    admin.unregister_broker(id).await,
+                )
             }
             "unregister-controller" => {
                 let id = NodeId(args.number("id")?.unwrap_or_default());
-                unregistered(&format!("Controller {id}"), "controller", admin.unregister_controller(id).await)
+                unregistered(
+                    &format!("Controller {id}"),
+                    "controller",
+                    admin.unregister_controller(id).await,
+                )
             }
             "api-versions" => broker_api_versions::show(&admin).await,
             _ => list_endpoints(&args, &admin).await,
@@ -111,11 +147,18 @@ fn unregistered(node: &str, kind: &str, answer: Result<(), Error>) -> Outcome {
 async fn list_endpoints(args: &Arguments, admin: &Admin) -> Outcome {
     let is_controllers = args.has("bootstrap-controller");
     let fenced_brokers = args.has("include-fenced-brokers");
-    let options = DescribeClusterOptions { fenced_brokers, ..DescribeClusterOptions::default() };
+    let options = DescribeClusterOptions {
+        fenced_brokers,
+        ..DescribeClusterOptions::default()
+    };
     let mut nodes = match admin.describe_cluster(options).await {
         Ok(cluster) => cluster.brokers,
         Err(error @ (Error::UnsupportedApi { .. } | Error::UnsupportedVersion { .. })) => {
-            return Ok(writeln!(ForPeople::stdout(), "{}", errors::message(&error))?);
+            return Ok(writeln!(
+                ForPeople::stdout(),
+                "{}",
+                errors::message(&error)
+            )?);
         }
         Err(error) => return Err(error.into()),
     };
@@ -124,10 +167,21 @@ async fn list_endpoints(args: &Arguments, admin: &Admin) -> Outcome {
 }
 
 fn print(out: &mut impl Write, nodes: &[ClusterNode], is_controllers: bool) -> io::Result<()> {
-    let host_width = nodes.iter().map(|node| node.address.host.len()).max().unwrap_or(100);
-    let rack_width = nodes.iter().filter_map(|node| Some(node.rack.as_ref()?.len())).max().unwrap_or(10);
+    let host_width = nodes
+        .iter()
+        .map(|node| node.address.host.len())
+        .max()
+        .unwrap_or(100);
+    let rack_width = nodes
+        .iter()
+        .filter_map(|node| Some(node.rack.as_ref()?.len()))
+        .max()
+        .unwrap_or(10);
     let mut row = |id: &str, host: &str, port: &str, rack: &str, state: &str, endpoint: &str| {
-        write!(out, "{id:10} {host:host_width$} {port:10} {rack:rack_width$} ")?;
+        write!(
+            out,
+            "{id:10} {host:host_width$} {port:10} {rack:rack_width$} "
+        )?;
         if !is_controllers {
             write!(out, "{state:10} ")?;
         }
@@ -136,9 +190,20 @@ fn print(out: &mut impl Write, nodes: &[ClusterNode], is_controllers: bool) -> i
     row("ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE")?;
     for node in nodes {
         let state = if node.fenced { "fenced" } else { "unfenced" };
-        let endpoint = if is_controllers { "controller" } else { "broker" };
+        let endpoint = if is_controllers {
+            "controller"
+        } else {
+            "broker"
+        };
         let (id, port) = (node.id.to_string(), node.address.port.to_string());
-        row(&id, &node.address.host, &port, node.rack.as_deref().unwrap_or("null"), state, endpoint)?;
+        row(
+            &id,
+            &node.address.host,
+            &port,
+            node.rack.as_deref().unwrap_or("null"),
+            state,
+            endpoint,
+        )?;
     }
     Ok(())
 }

@@ -2,15 +2,17 @@
 use super::{
     Outcome, Stop, client,
     errors::{self, refused},
-    options::{Arguments, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, value},
+    options::{
+        Arguments, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, value,
+    },
     render::join,
 };
 use ::client::{
     Admin,
     admin::{
-        ConfigChange, ConfigEntry, ConfigSource, DescribeClusterOptions, DescribeConfigsOptions, GroupFilter,
-        QuotaEntity, QuotaEntityType, QuotaFilter, QuotaMatch, Resource, ResourceType, SaltedPassword,
-        ScramChange, ScramMechanism,
+        ConfigChange, ConfigEntry, ConfigSource, DescribeClusterOptions, DescribeConfigsOptions,
+        GroupFilter, QuotaEntity, QuotaEntityType, QuotaFilter, QuotaMatch, Resource, ResourceType,
+        SaltedPassword, ScramChange, ScramMechanism,
     },
 };
 use base::{ColdSort, CollectOrdered};
@@ -37,8 +39,15 @@ pub(super) static OPTIONS: Options = Options {
             "One of topics, clients, users, brokers, broker-loggers, ips, client-metrics, groups.",
         ),
         value("entity-name", "String", "The name of the entity."),
-        flag("entity-default", "The default of clients, users, brokers or ips."),
-        value("add-config", "String", "Settings: 'k1=v1,k2=[v1,v2],k3=v3'."),
+        flag(
+            "entity-default",
+            "The default of clients, users, brokers or ips.",
+        ),
+        value(
+            "add-config",
+            "String",
+            "Settings: 'k1=v1,k2=[v1,v2],k3=v3'.",
+        ),
         value("add-config-file", "String", "A file of settings."),
         value("delete-config", "String", "Keys to remove: 'k1,k2'."),
         value("topic", "String", "A topic."),
@@ -73,10 +82,22 @@ const DEFAULT_FLAGS: &[(&str, &str)] = &[
     ("broker-defaults", "brokers"),
     ("ip-defaults", "ips"),
 ];
-const TYPES: &[&str] =
-    &["broker-loggers", "topics", "clients", "users", "brokers", "ips", "client-metrics", "groups"];
-const USER_QUOTAS: &[&str] =
-    &["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
+const TYPES: &[&str] = &[
+    "broker-loggers",
+    "topics",
+    "clients",
+    "users",
+    "brokers",
+    "ips",
+    "client-metrics",
+    "groups",
+];
+const USER_QUOTAS: &[&str] = &[
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+];
 const IP_QUOTAS: &[&str] = &["connection_creation_rate"];
 
 /// What is described or changed. An empty name is the default.
@@ -95,7 +116,11 @@ impl Entities {
             .filter(|(name, _)| matches!(*name, "entity-name" | "entity-default"))
             .map(|(_, value)| value.clone().unwrap_or_default())
             .collect();
-        for (flag, kind) in FLAGS.iter().chain(DEFAULT_FLAGS).filter(|(flag, _)| args.has(flag)) {
+        for (flag, kind) in FLAGS
+            .iter()
+            .chain(DEFAULT_FLAGS)
+            .filter(|(flag, _)| args.has(flag))
+        {
             types.push((*kind).to_owned());
             names.push(args.get(flag)?.unwrap_or_default().to_owned());
         }
@@ -149,7 +174,9 @@ const EXCEPTION: &str = "org.apache.kafka.common.errors.";
 
 fn check(args: &Arguments) -> Result<Entities, Stop> {
     if args.count(&["alter", "describe"]) != 1 {
-        return Err(args.usage_error("Command must include exactly one action: --describe, --alter"));
+        return Err(
+            args.usage_error("Command must include exactly one action: --describe, --alter")
+        );
     }
     args.forbid("describe", &["alter", "add-config", "delete-config"])?;
     let entities = Entities::of(args)?;
@@ -160,12 +187,21 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
         .filter(|kind| entities.types.iter().filter(|other| other == kind).count() > 1)
         .collect_set();
     if !twice.is_empty() {
-        return fail(format!("Duplicate entity type(s) specified: {}", join(twice, ",")));
+        return fail(format!(
+            "Duplicate entity type(s) specified: {}",
+            join(twice, ",")
+        ));
     }
     if args.count(&["bootstrap-server", "bootstrap-controller"]) == 0 {
-        return fail("Either --bootstrap-server or --bootstrap-controller must be specified.".to_owned());
+        return fail(
+            "Either --bootstrap-server or --bootstrap-controller must be specified.".to_owned(),
+        );
     }
-    if let Some(unknown) = entities.types.iter().find(|kind| !TYPES.contains(&kind.as_str())) {
+    if let Some(unknown) = entities
+        .types
+        .iter()
+        .find(|kind| !TYPES.contains(&kind.as_str()))
+    {
         return fail(format!(
             "Invalid entity type {unknown}, the entity type must be one of {} with a --bootstrap-server or \
              --bootstrap-controller argument",
@@ -178,9 +214,14 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
     if entities.types.len() > 1
         && !(entities.types.len() == 2 && entities.has("users") && entities.has("clients"))
     {
-        return fail("Only 'users' and 'clients' entity types may be specified together".to_owned());
+        return fail(
+            "Only 'users' and 'clients' entity types may be specified together".to_owned(),
+        );
     }
-    let has_flags = FLAGS.iter().chain(DEFAULT_FLAGS).any(|(flag, _)| args.has(flag));
+    let has_flags = FLAGS
+        .iter()
+        .chain(DEFAULT_FLAGS)
+        .any(|(flag, _)| args.has(flag));
     if has_flags && args.count(&["entity-name", "entity-type", "entity-default"]) > 0 {
         return fail(
             "--entity-{type,name,default} should not be used in conjunction with specific entity flags"
@@ -188,7 +229,9 @@ fn check(args: &Arguments) -> Result<Entities, Stop> {
         );
     }
     if args.count(&["bootstrap-server", "bootstrap-controller"]) > 1 {
-        return fail("Only one of --bootstrap-server or --bootstrap-controller can be specified".to_owned());
+        return fail(
+            "Only one of --bootstrap-server or --bootstrap-controller can be specified".to_owned(),
+        );
     }
     check_names(args, &entities)?;
     if args.has("alter") {
@@ -210,7 +253,11 @@ fn check_names(args: &Arguments, entities: &Entities) -> Outcome {
             entities.kind()
         )));
     }
-    let has_address = |name: &str| (name, 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
+    let has_address = |name: &str| {
+        (name, 0)
+            .to_socket_addrs()
+            .is_ok_and(|mut found| found.next().is_some())
+    };
     if let Some(name) = named().find(|name| entities.has("ips") && !has_address(name)) {
         return Err(Stop::Failed(format!(
             "The entity name for ips must be a valid IP or resolvable host, but it is: {name}"
@@ -223,7 +270,9 @@ fn check_names(args: &Arguments, entities: &Entities) -> Outcome {
             )));
         }
         if entities.has("broker-loggers") && named().next().is_none() {
-            return Err(Stop::Failed(format!("An entity name must be specified with --describe of {kinds}")));
+            return Err(Stop::Failed(format!(
+                "An entity name must be specified with --describe of {kinds}"
+            )));
         }
     }
     Ok(())
@@ -239,10 +288,14 @@ fn check_alter(args: &Arguments, entities: &Entities) -> Outcome {
         }
     } else if !has_name {
         let kinds = entities.types.join(",");
-        return Err(Stop::Failed(format!("An entity name must be specified with --alter of {kinds}")));
+        return Err(Stop::Failed(format!(
+            "An entity name must be specified with --alter of {kinds}"
+        )));
     }
     if args.count(&["add-config", "add-config-file"]) > 1 {
-        return Err(Stop::failed("Only one of --add-config or --add-config-file must be specified"));
+        return Err(Stop::failed(
+            "Only one of --add-config or --add-config-file must be specified",
+        ));
     }
     if args.count(&["add-config", "add-config-file", "delete-config"]) == 0 {
         return Err(Stop::failed(
@@ -250,7 +303,9 @@ fn check_alter(args: &Arguments, entities: &Entities) -> Outcome {
         ));
     }
     if entities.types.len() != entities.names.len() {
-        return Err(Stop::failed("An entity name must be specified for every entity type"));
+        return Err(Stop::failed(
+            "An entity name must be specified for every entity type",
+        ));
     }
     Ok(())
 }
@@ -271,13 +326,19 @@ fn parse_added(text: &str) -> Result<BTreeMap<String, String>, Stop> {
     let mut added = BTreeMap::new();
     for part in parts {
         let outside = part.split('[').next().unwrap_or_default();
-        let Some((key, value)) = part.split_once('=').filter(|_| outside.matches('=').count() == 1) else {
+        let Some((key, value)) = part
+            .split_once('=')
+            .filter(|_| outside.matches('=').count() == 1)
+        else {
             return Err(Stop::failed(
                 "Invalid entity config: all configs to be added must be in the format \"key=val\" or  \
                  \"key=[val1,val2]\" to group values which contain commas.",
             ));
         };
-        added.insert(key.trim().to_owned(), value.replace(['[', ']'], "").trim().to_owned());
+        added.insert(
+            key.trim().to_owned(),
+            value.replace(['[', ']'], "").trim().to_owned(),
+        );
     }
     Ok(added)
 }
@@ -287,19 +348,26 @@ fn added(args: &Arguments) -> Result<BTreeMap<String, String>, Stop> {
     if let Some(text) = args.get("add-config")? {
         added.extend(parse_added(text)?);
     }
-    let is_plain = |key: &str| key.chars().all(|c| c.is_ascii_alphanumeric() || "$._-".contains(c));
+    let is_plain = |key: &str| {
+        key.chars()
+            .all(|c| c.is_ascii_alphanumeric() || "$._-".contains(c))
+    };
     match added.keys().find(|key| !is_plain(key)) {
-        Some(key) => Err(Stop::Failed(format!("Invalid character found for config key: {key}"))),
+        Some(key) => Err(Stop::Failed(format!(
+            "Invalid character found for config key: {key}"
+        ))),
         None => Ok(added),
     }
 }
 
 fn deleted(args: &Arguments) -> Vec<String> {
-    let keys = args.all("delete-config").flat_map(|keys| match keys.trim_matches(',') {
-        // Commas alone are a key.
-        "" => vec![keys],
-        _ => keys.split(',').filter(|key| !key.is_empty()).collect(),
-    });
+    let keys = args
+        .all("delete-config")
+        .flat_map(|keys| match keys.trim_matches(',') {
+            // Commas alone are a key.
+            "" => vec![keys],
+            _ => keys.split(',').filter(|key| !key.is_empty()).collect(),
+        });
     keys.map(|key| key.trim().to_owned()).collect()
 }
 
@@ -342,7 +410,10 @@ async fn act(args: &Arguments, entities: &Entities) -> Outcome {
             } else {
                 alter_resource(&admin, entities, added, deleted).await?;
             }
-            let (kind, name) = (entities.kind(), entities.names.first().map_or("", String::as_str));
+            let (kind, name) = (
+                entities.kind(),
+                entities.names.first().map_or("", String::as_str),
+            );
             let line = match name {
                 "" => format!("Completed updating default config for {kind} in the cluster."),
                 name => format!("Completed updating config for {} {name}.", singular(kind)),
@@ -358,7 +429,10 @@ async fn alter_resource(
     added: BTreeMap<String, String>,
     deleted: Vec<String>,
 ) -> Outcome {
-    let resource = resource(entities.kind(), entities.names.first().map_or("", String::as_str));
+    let resource = resource(
+        entities.kind(),
+        entities.names.first().map_or("", String::as_str),
+    );
     if entities.kind() == "broker-loggers" {
         let loggers: Vec<ConfigEntry> = entries(admin, &resource).await?;
         let unknown: Vec<&String> = deleted
@@ -367,36 +441,68 @@ async fn alter_resource(
             .filter(|name| loggers.iter().all(|known| known.name != **name))
             .collect();
         if !unknown.is_empty() {
-            return Err(Stop::Failed(format!("Invalid broker logger(s): {}", join(unknown, ","))));
+            return Err(Stop::Failed(format!(
+                "Invalid broker logger(s): {}",
+                join(unknown, ",")
+            )));
         }
     }
     let mut changes: Vec<ConfigChange> = deleted.into_iter().map(ConfigChange::Delete).collect();
-    changes.extend(added.into_iter().map(|(key, value)| ConfigChange::Set(key, value)));
-    admin.alter_configs(&[(resource, changes)], false).await.only().map_err(|error| refused(&error))
+    changes.extend(
+        added
+            .into_iter()
+            .map(|(key, value)| ConfigChange::Set(key, value)),
+    );
+    admin
+        .alter_configs(&[(resource, changes)], false)
+        .await
+        .only()
+        .map_err(|error| refused(&error))
 }
 
 async fn entries(admin: &Admin, resource: &Resource) -> Result<Vec<ConfigEntry>, Stop> {
-    let options = DescribeConfigsOptions { synonyms: true, ..DescribeConfigsOptions::default() };
-    let described = admin.describe_configs(std::slice::from_ref(resource), &options).await;
+    let options = DescribeConfigsOptions {
+        synonyms: true,
+        ..DescribeConfigsOptions::default()
+    };
+    let described = admin
+        .describe_configs(std::slice::from_ref(resource), &options)
+        .await;
     described.only().map_err(|error| refused(&error))
 }
 
 /// The names of all entities of a type.
 async fn all_names(admin: &Admin, kind: &str) -> Result<Vec<String>, Stop> {
     let names = match kind {
-        "topics" => admin.list_topics().await?.iter().map(|topic| topic.name.to_string()).collect(),
+        "topics" => admin
+            .list_topics()
+            .await?
+            .iter()
+            .map(|topic| topic.name.to_string())
+            .collect(),
         "brokers" | "broker-loggers" => {
-            let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-            let mut names: Vec<String> = cluster.brokers.iter().map(|broker| broker.id.to_string()).collect();
+            let cluster = admin
+                .describe_cluster(DescribeClusterOptions::default())
+                .await?;
+            let mut names: Vec<String> = cluster
+                .brokers
+                .iter()
+                .map(|broker| broker.id.to_string())
+                .collect();
             names.push(String::new());
             names
         }
         "client-metrics" => configured(admin, ResourceType::ClientMetrics).await?,
         _ => {
             let groups = admin.list_groups(&GroupFilter::default()).await?.all()?;
-            let mut names: BTreeSet<String> = groups.into_iter().map(|group| group.group_id).collect_set();
+            let mut names: BTreeSet<String> =
+                groups.into_iter().map(|group| group.group_id).collect_set();
             // Brokers before Kafka 4.1 cannot list them.
-            names.extend(configured(admin, ResourceType::Group).await.unwrap_or_default());
+            names.extend(
+                configured(admin, ResourceType::Group)
+                    .await
+                    .unwrap_or_default(),
+            );
             names.into_iter().collect()
         }
     };
@@ -405,7 +511,10 @@ async fn all_names(admin: &Admin, kind: &str) -> Result<Vec<String>, Stop> {
 
 async fn configured(admin: &Admin, kind: ResourceType) -> Result<Vec<String>, Stop> {
     let found = admin.list_config_resources(&[kind]).await?;
-    Ok(found.iter().map(|resource| resource.name().to_owned()).collect())
+    Ok(found
+        .iter()
+        .map(|resource| resource.name().to_owned())
+        .collect())
 }
 
 async fn describe_resources(args: &Arguments, admin: &Admin, entities: &Entities) -> Outcome {
@@ -451,22 +560,35 @@ fn check_topic(name: &str) -> Outcome {
         "" => "the empty string is not allowed".to_owned(),
         "." | ".." => format!("'{name}' is not allowed"),
         _ if name.encode_utf16().count() > MAX_NAME_LENGTH => {
-            format!("the length of '{name}' is longer than the max allowed length {MAX_NAME_LENGTH}")
+            format!(
+                "the length of '{name}' is longer than the max allowed length {MAX_NAME_LENGTH}"
+            )
         }
-        _ if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) => format!(
-            "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-        ),
+        _ if !name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) =>
+        {
+            format!(
+                "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
+            )
+        }
         _ => return Ok(()),
     };
-    Err(Stop::Failed(format!("{EXCEPTION}InvalidTopicException: Topic name is invalid: {reason}")))
+    Err(Stop::Failed(format!(
+        "{EXCEPTION}InvalidTopicException: Topic name is invalid: {reason}"
+    )))
 }
 
 fn line(entry: &ConfigEntry) -> String {
     let or_null = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
-    let synonyms = entry
-        .synonyms
-        .iter()
-        .map(|synonym| format!("{}:{}={}", synonym.source, synonym.name, or_null(&synonym.value)));
+    let synonyms = entry.synonyms.iter().map(|synonym| {
+        format!(
+            "{}:{}={}",
+            synonym.source,
+            synonym.name,
+            or_null(&synonym.value)
+        )
+    });
     format!(
         "{}={} sensitive={} synonyms={{{}}}",
         entry.name,
@@ -493,12 +615,17 @@ fn filter(entities: &Entities) -> QuotaFilter {
         };
         (quota_type(kind), name)
     });
-    QuotaFilter { matches: matches.collect_map(), strict: true }
+    QuotaFilter {
+        matches: matches.collect_map(),
+        strict: true,
+    }
 }
 
 async fn describe_quotas(admin: &Admin, entities: &Entities) -> Outcome {
     if entities.names.len() > entities.types.len() {
-        return Err(Stop::failed("More entity names specified than entity types"));
+        return Err(Stop::failed(
+            "More entity names specified than entity types",
+        ));
     }
     let out = &mut ForPeople::stdout();
     for (entity, quotas) in admin.describe_quotas(&filter(entities)).await? {
@@ -513,10 +640,20 @@ async fn describe_quotas(admin: &Admin, entities: &Entities) -> Outcome {
                 _ => format!("the default {word}"),
             })
         });
-        let values = quotas.iter().map(|(key, value)| format!("{key}={}", java::double_to_string(*value)));
-        writeln!(out, "Quota configs for {} are {}", join(parts, ", "), join(values, ", "))?;
+        let values = quotas
+            .iter()
+            .map(|(key, value)| format!("{key}={}", java::double_to_string(*value)));
+        writeln!(
+            out,
+            "Quota configs for {} are {}",
+            join(parts, ", "),
+            join(values, ", ")
+        )?;
     }
-    if entities.has("users") && !entities.has("clients") && !entities.names.iter().any(String::is_empty) {
+    if entities.has("users")
+        && !entities.has("clients")
+        && !entities.names.iter().any(String::is_empty)
+    {
         describe_scram(out, admin, &entities.names).await?;
     }
     Ok(())
@@ -524,14 +661,25 @@ async fn describe_quotas(admin: &Admin, entities: &Entities) -> Outcome {
 
 async fn describe_scram(out: &mut impl Write, admin: &Admin, users: &[String]) -> Outcome {
     let described: Vec<_> = if users.is_empty() {
-        admin.list_scram_credentials().await?.into_iter().map(|(user, found)| (user, Ok(found))).collect()
+        admin
+            .list_scram_credentials()
+            .await?
+            .into_iter()
+            .map(|(user, found)| (user, Ok(found)))
+            .collect()
     } else {
-        admin.describe_scram_credentials(users).await.into_iter().collect()
+        admin
+            .describe_scram_credentials(users)
+            .await
+            .into_iter()
+            .collect()
     };
     for (user, answer) in described {
         match answer {
             Ok(credentials) => {
-                let list = credentials.iter().map(|c| format!("{}=iterations={}", c.mechanism, c.iterations));
+                let list = credentials
+                    .iter()
+                    .map(|c| format!("{}=iterations={}", c.mechanism, c.iterations));
                 writeln!(
                     out,
                     "SCRAM credential configs for user-principal '{user}' are {}",
@@ -558,7 +706,11 @@ async fn alter_quotas(
     deleted: Vec<String>,
 ) -> Outcome {
     let is_scram = |key: &str| matches!(key, "SCRAM-SHA-256" | "SCRAM-SHA-512");
-    let known = if entities.has("ips") { IP_QUOTAS } else { USER_QUOTAS };
+    let known = if entities.has("ips") {
+        IP_QUOTAS
+    } else {
+        USER_QUOTAS
+    };
     let of_users = entities.types == ["users"];
     let unknown = |keys: &mut dyn Iterator<Item = &String>| -> Vec<String> {
         let is_known = |key: &String| known.contains(&key.as_str()) || (of_users && is_scram(key));
@@ -570,7 +722,11 @@ async fn alter_quotas(
             "users" if of_users => "quota and SCRAM credential configs",
             _ => "quota configs",
         };
-        let kind = if entities.has("clients") { "clients" } else { entities.kind() };
+        let kind = if entities.has("clients") {
+            "clients"
+        } else {
+            entities.kind()
+        };
         let list = unknown.join(",");
         Stop::Failed(format!(
             "Only {what} can be {verb} for '{kind}' using --bootstrap-server. Unexpected config names: {list}"
@@ -582,7 +738,14 @@ async fn alter_quotas(
     }
     let unknown_deleted = unknown(&mut deleted.iter());
     if !unknown_deleted.is_empty() {
-        return Err(wrong(if entities.has("ips") { "added" } else { "deleted" }, unknown_deleted));
+        return Err(wrong(
+            if entities.has("ips") {
+                "added"
+            } else {
+                "deleted"
+            },
+            unknown_deleted,
+        ));
     }
     let keys = || added.keys().chain(&deleted);
     if keys().any(|key| is_scram(key)) {
@@ -605,19 +768,37 @@ async fn alter_quotas(
             .types
             .iter()
             .zip(&entities.names)
-            .map(|(kind, name)| (quota_type(kind), Some(name.clone()).filter(|name| !name.is_empty())))
+            .map(|(kind, name)| {
+                (
+                    quota_type(kind),
+                    Some(name.clone()).filter(|name| !name.is_empty()),
+                )
+            })
             .collect_map(),
     );
-    let now = admin.describe_quotas(&filter(entities)).await?.remove(&entity).unwrap_or_default();
-    let absent: Vec<&String> = deleted.iter().filter(|key| !now.contains_key(*key)).collect();
+    let now = admin
+        .describe_quotas(&filter(entities))
+        .await?
+        .remove(&entity)
+        .unwrap_or_default();
+    let absent: Vec<&String> = deleted
+        .iter()
+        .filter(|key| !now.contains_key(*key))
+        .collect();
     if !absent.is_empty() {
-        return Err(Stop::Failed(format!("Invalid config(s): {}", join(absent, ","))));
+        return Err(Stop::Failed(format!(
+            "Invalid config(s): {}",
+            join(absent, ",")
+        )));
     }
-    let mut changes: BTreeMap<String, Option<f64>> = deleted.into_iter().map(|key| (key, None)).collect_map();
+    let mut changes: BTreeMap<String, Option<f64>> =
+        deleted.into_iter().map(|key| (key, None)).collect_map();
     for (key, text) in added {
-        let value = text
-            .parse()
-            .map_err(|_| Stop::Failed(format!("Cannot parse quota configuration value for {key}: {text}")))?;
+        let value = text.parse().map_err(|_| {
+            Stop::Failed(format!(
+                "Cannot parse quota configuration value for {key}: {text}"
+            ))
+        })?;
         changes.insert(key, Some(value));
     }
     admin
@@ -654,19 +835,33 @@ async fn alter_scram(
     added: BTreeMap<String, String>,
     deleted: Vec<String>,
 ) -> Outcome {
-    let mechanism =
-        |key: &str| key.parse::<ScramMechanism>().map_err(|error| Stop::failed(error.to_string()));
+    let mechanism = |key: &str| {
+        key.parse::<ScramMechanism>()
+            .map_err(|error| Stop::failed(error.to_string()))
+    };
     let mut changes = Vec::new();
     for key in &deleted {
-        changes.push(ScramChange { user: user.to_owned(), mechanism: mechanism(key)?, password: None });
+        changes.push(ScramChange {
+            user: user.to_owned(),
+            mechanism: mechanism(key)?,
+            password: None,
+        });
     }
     for (key, text) in &added {
         let mechanism = mechanism(key)?;
         let (iterations, password) = parse_password(key, text)?;
         let password = SaltedPassword::of(mechanism, &password, iterations);
-        changes.push(ScramChange { user: user.to_owned(), mechanism, password });
+        changes.push(ScramChange {
+            user: user.to_owned(),
+            mechanism,
+            password,
+        });
     }
-    admin.alter_scram_credentials(&changes).await.only().map_err(|error| refused(&error))
+    admin
+        .alter_scram_credentials(&changes)
+        .await
+        .only()
+        .map_err(|error| refused(&error))
 }
 
 #[cfg(test)]
@@ -680,7 +875,10 @@ mod tests {
                 "SCRAM-SHA-256=[iterations=8192,password=x]",
                 "SCRAM-SHA-256=[iterations=8192,password=[hidden]",
             ),
-            ("ssl.key.password=[a,b],retention.ms=1", "ssl.key.password=[hidden]"),
+            (
+                "ssl.key.password=[a,b],retention.ms=1",
+                "ssl.key.password=[hidden]",
+            ),
             ("retention.ms=1,segment.ms=2", "retention.ms=1,segment.ms=2"),
             ("--alter", "--alter"),
         ] {
@@ -698,7 +896,11 @@ mod tests {
         for (line, types, names) in [
             ("--topic t", &["topics"][..], &["t"][..]),
             ("--entity-type topics --entity-name t", &["topics"], &["t"]),
-            ("--entity-type brokers --entity-default", &["brokers"], &[""]),
+            (
+                "--entity-type brokers --entity-default",
+                &["brokers"],
+                &[""],
+            ),
             ("--broker-defaults", &["brokers"], &[""]),
             ("--entity-type topics", &["topics"], &[]),
             ("--user u --client c", &["clients", "users"], &["c", "u"]),
@@ -727,7 +929,10 @@ mod tests {
                 "--describe --topic t",
                 "Either --bootstrap-server or --bootstrap-controller must be specified.",
             ),
-            ("--describe --bootstrap-server b", "At least one entity type must be specified"),
+            (
+                "--describe --bootstrap-server b",
+                "At least one entity type must be specified",
+            ),
             (
                 "--describe --broker x --bootstrap-server b",
                 "The entity name for brokers must be a valid integer broker id, but it is: x",
@@ -805,9 +1010,12 @@ mod tests {
                 ),
             ),
         ] {
-            let expected = reason
-                .map(|reason| format!("{EXCEPTION}InvalidTopicException: Topic name is invalid: {reason}"));
-            let found = check_topic(name).err().map(|stop| stop.message().to_owned());
+            let expected = reason.map(|reason| {
+                format!("{EXCEPTION}InvalidTopicException: Topic name is invalid: {reason}")
+            });
+            let found = check_topic(name)
+                .err()
+                .map(|stop| stop.message().to_owned());
             assert_eq!(found, expected, "{name}");
         }
         assert!(check_topic(&"a".repeat(249)).is_ok() && check_topic(&"a".repeat(250)).is_err());
@@ -819,7 +1027,10 @@ mod tests {
             ("password=x", Ok((4096, "x".to_owned()))),
             ("iterations=8192,password=x,y", Ok((8192, "x,y".to_owned()))),
             ("iterations=-1,password=x", Ok((4096, "x".to_owned()))),
-            ("iterations=1,password=x", Err("Iterations 1 is less than the minimum 4096 required for M")),
+            (
+                "iterations=1,password=x",
+                Err("Iterations 1 is less than the minimum 4096 required for M"),
+            ),
             ("x", Err("Invalid credential property M=x")),
         ] {
             let found = parse_password("M", text);

@@ -23,14 +23,26 @@ pub(super) static OPTIONS: Options = Options {
     options: &[
         session::COMMON_OPTIONS,
         &[
-            value("include", "String: Java regex (String)", "A regular expression of topics to read."),
+            value(
+                "include",
+                "String: Java regex (String)",
+                "A regular expression of topics to read.",
+            ),
             value(
                 "partition",
                 "Integer: partition",
                 "The partition to read, from its end unless --offset says otherwise.",
             ),
-            value("offset", "String: consume offset", "An offset, earliest or latest. (default: latest)"),
-            value("consumer.config", "String: config file", "The old name of --command-config."),
+            value(
+                "offset",
+                "String: consume offset",
+                "An offset, earliest or latest. (default: latest)",
+            ),
+            value(
+                "consumer.config",
+                "String: config file",
+                "The old name of --command-config.",
+            ),
             value(
                 "formatter-property",
                 "String: prop",
@@ -39,14 +51,25 @@ pub(super) static OPTIONS: Options = Options {
              key.deserializer, value.deserializer, headers.deserializer.",
             ),
             flag("from-beginning", "Begin with the oldest record."),
-            value("timeout-ms", "Long: timeout_ms", "Exit if no record arrives within this timeout."),
-            flag("skip-message-on-error", "Skip a record that cannot be formatted."),
+            value(
+                "timeout-ms",
+                "Long: timeout_ms",
+                "Exit if no record arrives within this timeout.",
+            ),
+            flag(
+                "skip-message-on-error",
+                "Skip a record that cannot be formatted.",
+            ),
             value(
                 "isolation-level",
                 "String",
                 "read_uncommitted or read_committed. (default: read_uncommitted)",
             ),
-            value("group", "String: consumer group id", "The group to read as a member of."),
+            value(
+                "group",
+                "String: consumer group id",
+                "The group to read as a member of.",
+            ),
         ],
     ],
 };
@@ -92,8 +115,13 @@ impl Plan {
         if let Some(level) = args.get("isolation-level")? {
             properties.insert("isolation.level".to_owned(), level.to_owned());
         }
-        properties.insert("bootstrap.servers".to_owned(), args.require("bootstrap-server")?.to_owned());
-        properties.entry("client.id".to_owned()).or_insert_with(|| "console-consumer".to_owned());
+        properties.insert(
+            "bootstrap.servers".to_owned(),
+            args.require("bootstrap-server")?.to_owned(),
+        );
+        properties
+            .entry("client.id".to_owned())
+            .or_insert_with(|| "console-consumer".to_owned());
         let topics = match (args.get("topic")?, partition) {
             (Some(topic), Some(partition)) => {
                 Topics::Partition(TopicPartition::new(topic, partition), start_of(args)?)
@@ -108,7 +136,9 @@ impl Plan {
             properties,
             formatter: session::formatter_of(args)?,
             max_messages,
-            idle_timeout: timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis),
+            idle_timeout: timeout
+                .and_then(|ms| u64::try_from(ms).ok())
+                .map(Duration::from_millis),
             skips_errors: args.has("skip-message-on-error"),
         })
     }
@@ -133,11 +163,15 @@ impl Plan {
     async fn consumer(&mut self) -> Result<Consumer, Stop> {
         let (mut config, mut own) = (client::default_config("mainstem-tools"), Config::default());
         let properties = std::mem::take(&mut self.properties);
-        client::apply(properties, |properties| properties.apply_to_consumer(&mut config, &mut own))?;
+        client::apply(properties, |properties| {
+            properties.apply_to_consumer(&mut config, &mut own)
+        })?;
         let cluster = client::connect(config).await?;
         let mut consumer = Consumer::new(&cluster, own);
         match &self.topics {
-            Topics::Partition(at, start) => consumer.assign(&[(at.clone(), *start)], End::Never).await?,
+            Topics::Partition(at, start) => {
+                consumer.assign(&[(at.clone(), *start)], End::Never).await?
+            }
             Topics::Topic(topic) => consumer.subscribe([topic.as_str()])?,
             Topics::Matching(pattern) => consumer.subscribe_pattern(pattern)?,
         }
@@ -162,7 +196,12 @@ impl Plan {
     }
 
     /// Prints records. Returns whether standard output is still open.
-    fn show(&self, consumer: &mut Consumer, batch: &FetchedBatch, count: &mut u64) -> Result<bool, Stop> {
+    fn show(
+        &self,
+        consumer: &mut Consumer,
+        batch: &FetchedBatch,
+        count: &mut u64,
+    ) -> Result<bool, Stop> {
         let mut text = Vec::new();
         let (mut unread, mut next_offset) = (None, None);
         let mut failed = Ok(());
@@ -172,10 +211,17 @@ impl Plan {
                 unread = record.ok().map(|record| record.offset.0).or(next_offset);
                 break;
             }
-            let shown = record.map_err(|error| super::errors::message(&error)).and_then(|record| {
-                next_offset = Some(record.offset.0 + 1);
-                self.formatter.write(&mut text, batch.at.partition, batch.batch().timestamp_type(), &record)
-            });
+            let shown = record
+                .map_err(|error| super::errors::message(&error))
+                .and_then(|record| {
+                    next_offset = Some(record.offset.0 + 1);
+                    self.formatter.write(
+                        &mut text,
+                        batch.at.partition,
+                        batch.batch().timestamp_type(),
+                        &record,
+                    )
+                });
             *count += 1;
             match shown {
                 Ok(()) => {}
@@ -183,53 +229,80 @@ impl Plan {
                     complain!("ERROR Error processing message, skipping this message: {reason}");
                 }
                 Err(reason) => {
-                    failed =
-                        Err(Stop::Failed(format!("ERROR Unknown error when running consumer: {reason}")));
+                    failed = Err(Stop::Failed(format!(
+                        "ERROR Unknown error when running consumer: {reason}"
+                    )));
                 }
             }
         }
         let is_open = session::print(&text);
         if !is_open {
-            unread = batch.records().next().and_then(Result::ok).map(|record| record.offset.0);
+            unread = batch
+                .records()
+                .next()
+                .and_then(Result::ok)
+                .map(|record| record.offset.0);
         }
         if let Some(offset) = unread {
             // What was not shown is not committed.
             consumer.seek(&batch.at, offset)?;
         }
-        if is_open { failed.map(|()| true) } else { Ok(false) }
+        if is_open {
+            failed.map(|()| true)
+        } else {
+            Ok(false)
+        }
     }
 }
 
 fn check(args: &mut Arguments) -> Outcome {
     if args.count(&["topic", "include"]) != 1 {
-        return Err(
-            args.usage_error("Exactly one of the following arguments is required: [topic], [include]")
-        );
+        return Err(args.usage_error(
+            "Exactly one of the following arguments is required: [topic], [include]",
+        ));
     }
     match (args.has("partition"), args.has("offset")) {
         (true, _) if !args.has("topic") => {
             return Err(args.usage_error("The topic is required when partition is specified."));
         }
         (true, true) if args.has("from-beginning") => {
-            return Err(args.usage_error("Options from-beginning and offset cannot be specified together."));
+            return Err(
+                args.usage_error("Options from-beginning and offset cannot be specified together.")
+            );
         }
-        (false, true) => return Err(args.usage_error("The partition is required when offset is specified.")),
+        (false, true) => {
+            return Err(args.usage_error("The partition is required when offset is specified."));
+        }
         _ => {}
     }
     args.require_all(&["bootstrap-server"])?;
-    session::rename(args, &[("consumer-property", "command-property"), ("consumer.config", "command-config")])
+    session::rename(
+        args,
+        &[
+            ("consumer-property", "command-property"),
+            ("consumer.config", "command-config"),
+        ],
+    )
 }
 
 fn set_group(args: &Arguments, of_file: Option<&String>, properties: &mut Pairs) -> Outcome {
-    let named = session::group_id(args, [of_file, properties.get("group.id")], "consumer.config")?;
+    let named = session::group_id(
+        args,
+        [of_file, properties.get("group.id")],
+        "consumer.config",
+    )?;
     let group = match (named, args.has("partition")) {
         (Some(_), true) => {
-            return Err(args.usage_error("Options group and partition cannot be specified together."));
+            return Err(
+                args.usage_error("Options group and partition cannot be specified together.")
+            );
         }
         (None, true) => return Ok(()),
         (Some(group), false) => group,
         (None, false) => {
-            properties.entry("enable.auto.commit".to_owned()).or_insert_with(|| "false".to_owned());
+            properties
+                .entry("enable.auto.commit".to_owned())
+                .or_insert_with(|| "false".to_owned());
             client::random_group_id("console-consumer")
         }
     };
@@ -240,12 +313,18 @@ fn set_group(args: &Arguments, of_file: Option<&String>, properties: &mut Pairs)
 fn set_reset(args: &Arguments, properties: &mut Pairs) -> Outcome {
     const KEY: &str = "auto.offset.reset";
     match properties.get(KEY) {
-        Some(reset) if args.has("from-beginning") && reset != "earliest" => Err(Stop::Failed(format!(
-            "Can't simultaneously specify --from-beginning and '{KEY}={reset}', please remove one option"
-        ))),
+        Some(reset) if args.has("from-beginning") && reset != "earliest" => {
+            Err(Stop::Failed(format!(
+                "Can't simultaneously specify --from-beginning and '{KEY}={reset}', please remove one option"
+            )))
+        }
         Some(_) => Ok(()),
         None => {
-            let reset = if args.has("from-beginning") { "earliest" } else { "latest" };
+            let reset = if args.has("from-beginning") {
+                "earliest"
+            } else {
+                "latest"
+            };
             properties.insert(KEY.to_owned(), reset.to_owned());
             Ok(())
         }
@@ -254,7 +333,11 @@ fn set_reset(args: &Arguments, properties: &mut Pairs) -> Outcome {
 
 fn start_of(args: &Arguments) -> Result<Start, Stop> {
     let Some(text) = args.get("offset")? else {
-        return Ok(if args.has("from-beginning") { Start::Earliest } else { Start::Latest });
+        return Ok(if args.has("from-beginning") {
+            Start::Earliest
+        } else {
+            Start::Latest
+        });
     };
     match text.to_lowercase().as_str() {
         "earliest" => Ok(Start::Earliest),
@@ -287,7 +370,9 @@ mod tests {
             ("--from-beginning", Start::Earliest),
         ] {
             let line = format!("--topic t --bootstrap-server b --partition 0 {line}");
-            let Topics::Partition(_, found) = plan(line.trim_end()).unwrap().topics else { panic!("{line}") };
+            let Topics::Partition(_, found) = plan(line.trim_end()).unwrap().topics else {
+                panic!("{line}")
+            };
             assert_eq!(found, start, "{line}");
         }
     }
@@ -295,7 +380,10 @@ mod tests {
     #[test]
     fn when_it_ends() {
         for (count, max_messages) in [("5", 5), ("0", 0), ("-1", u64::MAX), ("-2", 0)] {
-            let plan = plan(&format!("--topic t --bootstrap-server b --max-messages {count}")).unwrap();
+            let plan = plan(&format!(
+                "--topic t --bootstrap-server b --max-messages {count}"
+            ))
+            .unwrap();
             assert_eq!(plan.max_messages, max_messages, "{count}");
         }
     }
@@ -305,17 +393,28 @@ mod tests {
         for (line, key, expected) in [
             ("", "group.id", Some("console-consumer-")),
             ("", "enable.auto.commit", Some("false")),
-            ("--command-property enable.auto.commit=true", "enable.auto.commit", Some("true")),
+            (
+                "--command-property enable.auto.commit=true",
+                "enable.auto.commit",
+                Some("true"),
+            ),
             ("--group g", "group.id", Some("g")),
             ("--group g", "enable.auto.commit", None),
             ("--command-property group.id=g", "group.id", Some("g")),
             ("--partition 0", "group.id", None),
             ("", "auto.offset.reset", Some("latest")),
             ("--from-beginning", "auto.offset.reset", Some("earliest")),
-            ("--command-property auto.offset.reset=earliest", "auto.offset.reset", Some("earliest")),
+            (
+                "--command-property auto.offset.reset=earliest",
+                "auto.offset.reset",
+                Some("earliest"),
+            ),
         ] {
             let plan = plan(format!("--topic t --bootstrap-server b {line}").trim_end()).unwrap();
-            let found = plan.properties.get(key).map(|found| found.trim_end_matches(char::is_numeric));
+            let found = plan
+                .properties
+                .get(key)
+                .map(|found| found.trim_end_matches(char::is_numeric));
             assert_eq!(found, expected, "{line}: {key}");
         }
     }
@@ -326,9 +425,18 @@ mod tests {
             ("--topic t --include u", "Exactly one of"),
             ("--include t --partition 0", "The topic is required"),
             ("--topic t --offset 5", "The partition is required"),
-            ("--topic t --partition 0 --offset 5 --from-beginning", "cannot be specified together"),
-            ("--topic t --partition 0 --offset -1", "The provided offset value '-1' is incorrect"),
-            ("--topic t --group g --partition 0", "Options group and partition"),
+            (
+                "--topic t --partition 0 --offset 5 --from-beginning",
+                "cannot be specified together",
+            ),
+            (
+                "--topic t --partition 0 --offset -1",
+                "The provided offset value '-1' is incorrect",
+            ),
+            (
+                "--topic t --group g --partition 0",
+                "Options group and partition",
+            ),
             (
                 "--topic t --group g --command-property group.id=h",
                 "do not match. Detected group ids: 'g', 'h'",

@@ -33,11 +33,31 @@ pub(super) static OPTIONS: Options = Options {
             "String: compression-codec",
             "none, gzip (if none is named), snappy, lz4 or zstd.",
         ),
-        value("batch-size", "Integer: size", "The setting batch.size. (default: 16384)"),
-        value("message-send-max-retries", "Integer", "The setting retries. (default: 3)"),
-        value("retry-backoff-ms", "Long", "The setting retry.backoff.ms. (default: 100)"),
-        value("timeout", "Long: timeout_ms", "The setting linger.ms. (default: 1000)"),
-        value("request-required-acks", "String: request required acks", "The setting acks. (default: -1)"),
+        value(
+            "batch-size",
+            "Integer: size",
+            "The setting batch.size. (default: 16384)",
+        ),
+        value(
+            "message-send-max-retries",
+            "Integer",
+            "The setting retries. (default: 3)",
+        ),
+        value(
+            "retry-backoff-ms",
+            "Long",
+            "The setting retry.backoff.ms. (default: 100)",
+        ),
+        value(
+            "timeout",
+            "Long: timeout_ms",
+            "The setting linger.ms. (default: 1000)",
+        ),
+        value(
+            "request-required-acks",
+            "String: request required acks",
+            "The setting acks. (default: -1)",
+        ),
         value(
             "request-timeout-ms",
             "Integer: request timeout ms",
@@ -48,7 +68,11 @@ pub(super) static OPTIONS: Options = Options {
             "Long: metadata expiration interval",
             "The setting metadata.max.age.ms. (default: 300000)",
         ),
-        value("max-block-ms", "Long: max block on send", "The setting max.block.ms. (default: 60000)"),
+        value(
+            "max-block-ms",
+            "Long: max block on send",
+            "The setting max.block.ms. (default: 60000)",
+        ),
         value(
             "max-memory-bytes",
             "Long: total memory in bytes",
@@ -64,19 +88,47 @@ pub(super) static OPTIONS: Options = Options {
             "String: reader_class",
             "The class that reads lines. Only Kafka's default reader is supported.",
         ),
-        value("socket-buffer-size", "Integer: size", "The setting send.buffer.bytes. (default: 102400)"),
-        value("property", "String: prop", "The old name of --reader-property."),
+        value(
+            "socket-buffer-size",
+            "Integer: size",
+            "The setting send.buffer.bytes. (default: 102400)",
+        ),
+        value(
+            "property",
+            "String: prop",
+            "The old name of --reader-property.",
+        ),
         value(
             "reader-property",
             "String: prop",
             "How lines are read, as KEY=VALUE: parse.key, key.separator, parse.headers, headers.delimiter, \
              headers.separator, headers.key.separator, null.marker, ignore.error; topic, in the place of --topic.",
         ),
-        value("reader-config", "String: config file", "A file of such properties."),
-        value("producer-property", "String: producer_prop", "The old name of --command-property."),
-        value("command-property", "String: producer_prop", "A setting of the producer, as KEY=VALUE."),
-        value("producer.config", "String: config file", "The old name of --command-config."),
-        value("command-config", "String: config file", "A file of settings of the producer."),
+        value(
+            "reader-config",
+            "String: config file",
+            "A file of such properties.",
+        ),
+        value(
+            "producer-property",
+            "String: producer_prop",
+            "The old name of --command-property.",
+        ),
+        value(
+            "command-property",
+            "String: producer_prop",
+            "A setting of the producer, as KEY=VALUE.",
+        ),
+        value(
+            "producer.config",
+            "String: config file",
+            "The old name of --command-config.",
+        ),
+        value(
+            "command-config",
+            "String: config file",
+            "A file of settings of the producer.",
+        ),
     ]],
 };
 
@@ -95,8 +147,10 @@ const SETTINGS: &[(&str, &str, &str)] = &[
     ("max-block-ms", "max.block.ms", "60000"),
 ];
 
-const READERS: &[&str] =
-    &["org.apache.kafka.tools.LineMessageReader", "kafka.tools.ConsoleProducer$LineMessageReader"];
+const READERS: &[&str] = &[
+    "org.apache.kafka.tools.LineMessageReader",
+    "kafka.tools.ConsoleProducer$LineMessageReader",
+];
 
 /// Maximum time after a signal in which lines that were already read are still given to the producer.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -116,7 +170,10 @@ pub(super) fn run(words: &[String]) -> Outcome {
         );
     }
     client::check_servers(&args)?;
-    if let Some(other) = args.get("line-reader")?.filter(|class| !READERS.contains(class)) {
+    if let Some(other) = args
+        .get("line-reader")?
+        .filter(|class| !READERS.contains(class))
+    {
         return Err(Stop::Failed(format!(
             "java.lang.ClassNotFoundException: {other}: only {} is there",
             READERS[0]
@@ -128,7 +185,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
     let properties = producer_properties(&args)?;
     super::block_on(async {
         let producer = client::producer(properties, "console-producer").await?;
-        let mut interrupt = Interrupt::listen().map_err(|error| Stop::Failed(with_causes(&error)))?;
+        let mut interrupt =
+            Interrupt::listen().map_err(|error| Stop::Failed(with_causes(&error)))?;
         let mut sender = LineSender {
             producer: &producer,
             topic: &topic,
@@ -165,8 +223,17 @@ fn producer_properties(args: &Arguments) -> Result<Pairs, Stop> {
     properties.extend(client::key_values(args.all("command-property")));
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
     set("bootstrap.servers", args.require("bootstrap-server")?);
-    let codec = args.get("compression-codec")?.filter(|codec| !codec.is_empty());
-    set("compression.type", codec.unwrap_or(if args.has("compression-codec") { "gzip" } else { "none" }));
+    let codec = args
+        .get("compression-codec")?
+        .filter(|codec| !codec.is_empty());
+    set(
+        "compression.type",
+        codec.unwrap_or(if args.has("compression-codec") {
+            "gzip"
+        } else {
+            "none"
+        }),
+    );
     for (option, key, default) in SETTINGS {
         match args.get(option)? {
             Some(value) => {
@@ -176,7 +243,9 @@ fn producer_properties(args: &Arguments) -> Result<Pairs, Stop> {
                 properties.insert((*key).to_owned(), value.to_owned());
             }
             None => {
-                properties.entry((*key).to_owned()).or_insert_with(|| (*default).to_owned());
+                properties
+                    .entry((*key).to_owned())
+                    .or_insert_with(|| (*default).to_owned());
             }
         }
     }
@@ -198,7 +267,8 @@ impl LineSender<'_> {
             true => write!(io::stdout(), ">").and_then(|()| io::stdout().flush()),
             false => Ok(()),
         };
-        let broken = |error: io::Error| Stop::Failed(format!("cannot read standard input: {error}"));
+        let broken =
+            |error: io::Error| Stop::Failed(format!("cannot read standard input: {error}"));
         let (mut input, mut used) = (Input::new(Arc::new(stdin_file().map_err(broken)?)), 0);
         prompt()?;
         loop {
@@ -238,7 +308,10 @@ impl LineSender<'_> {
         let (key, value) = (parsed.key.map(<[u8]>::len), parsed.value.map(<[u8]>::len));
         match self.producer.send(record).await {
             Ok(delivery) if self.sync => {
-                delivery.wait().await.map_err(|error| Stop::Failed(errors::exception(&error)))?;
+                delivery
+                    .wait()
+                    .await
+                    .map_err(|error| Stop::Failed(errors::exception(&error)))?;
             }
             Ok(delivery) => self.waiting.push_back((delivery, key, value)),
             Err(error) if self.sync => return Err(Stop::Failed(errors::exception(&error))),
@@ -248,7 +321,11 @@ impl LineSender<'_> {
     }
 
     fn print_failures(&mut self) {
-        while let Some(outcome) = self.waiting.front().and_then(|(delivery, _, _)| delivery.outcome()) {
+        while let Some(outcome) = self
+            .waiting
+            .front()
+            .and_then(|(delivery, _, _)| delivery.outcome())
+        {
             let (_, key, value) = self.waiting.pop_front().expect("it is in front");
             if let Err(error) = outcome {
                 print_failure(self.topic, key, value, &error);
@@ -258,8 +335,9 @@ impl LineSender<'_> {
 }
 
 fn print_failure(topic: &str, key: Option<usize>, value: Option<usize>, error: &::client::Error) {
-    let size =
-        |length: Option<usize>| length.map_or_else(|| "null".to_owned(), |length| format!("{length} bytes"));
+    let size = |length: Option<usize>| {
+        length.map_or_else(|| "null".to_owned(), |length| format!("{length} bytes"))
+    };
     let (key, value) = (size(key), size(value));
     complain!(
         "ERROR Error when sending message to topic {topic} with key: {key}, value: {value} with error: {}",
@@ -281,10 +359,22 @@ mod tests {
         for (line, key, expected) in [
             ("", "linger.ms", "1000"),
             ("--command-property linger.ms=7", "linger.ms", "7"),
-            ("--command-property linger.ms=7 --timeout 9", "linger.ms", "9"),
+            (
+                "--command-property linger.ms=7 --timeout 9",
+                "linger.ms",
+                "9",
+            ),
             ("--batch-size 5", "batch.size", "5"),
-            ("--batch-size 5 --max-partition-memory-bytes 6", "batch.size", "6"),
-            ("--command-property compression.type=lz4", "compression.type", "none"),
+            (
+                "--batch-size 5 --max-partition-memory-bytes 6",
+                "batch.size",
+                "6",
+            ),
+            (
+                "--command-property compression.type=lz4",
+                "compression.type",
+                "none",
+            ),
             ("--compression-codec", "compression.type", "gzip"),
             ("--compression-codec zstd", "compression.type", "zstd"),
         ] {

@@ -23,17 +23,38 @@ pub(super) static OPTIONS: Options = Options {
     options: &[
         session::COMMON_OPTIONS,
         &[
-            value("group", "String: share group id", "The share group. (default: console-share-consumer)"),
-            value("consumer-config", "String: config file", "The old name of --command-config."),
+            value(
+                "group",
+                "String: share group id",
+                "The share group. (default: console-share-consumer)",
+            ),
+            value(
+                "consumer-config",
+                "String: config file",
+                "The old name of --command-config.",
+            ),
             value(
                 "formatter-property",
                 "String: prop",
                 "What is shown, as KEY=VALUE: print.delivery for the delivery count, and all that kafka-console-consumer has.",
             ),
-            value("timeout-ms", "Integer: timeout_ms", "Exit if no record arrives within this timeout."),
-            flag("release", "Release each record, so that it is delivered again."),
-            flag("reject", "Reject each record, so that it is not delivered again."),
-            flag("reject-message-on-error", "Reject a record that cannot be formatted, and go on."),
+            value(
+                "timeout-ms",
+                "Integer: timeout_ms",
+                "Exit if no record arrives within this timeout.",
+            ),
+            flag(
+                "release",
+                "Release each record, so that it is delivered again.",
+            ),
+            flag(
+                "reject",
+                "Reject each record, so that it is not delivered again.",
+            ),
+            flag(
+                "reject-message-on-error",
+                "Reject a record that cannot be formatted, and go on.",
+            ),
         ],
     ],
 };
@@ -71,7 +92,9 @@ impl Plan {
         args.require_all(&["bootstrap-server"])?;
         let acknowledgement = match (args.has("reject"), args.has("release")) {
             (true, true) => {
-                return Err(args.usage_error("At most one of --reject and --release may be specified."));
+                return Err(
+                    args.usage_error("At most one of --reject and --release may be specified.")
+                );
             }
             (true, false) => AcknowledgeType::Reject,
             (false, true) => AcknowledgeType::Release,
@@ -79,24 +102,43 @@ impl Plan {
         };
         session::rename(
             args,
-            &[("consumer-property", "command-property"), ("consumer-config", "command-config")],
+            &[
+                ("consumer-property", "command-property"),
+                ("consumer-config", "command-config"),
+            ],
         )?;
         let mut properties = client::read_properties(args.get("command-config")?)?;
         let given = client::key_values(args.all("command-property"));
-        let group =
-            session::group_id(args, [properties.get("group.id"), given.get("group.id")], "consumer-config")?;
+        let group = session::group_id(
+            args,
+            [properties.get("group.id"), given.get("group.id")],
+            "consumer-config",
+        )?;
         properties.extend(given);
-        properties.insert("group.id".to_owned(), group.unwrap_or_else(|| DEFAULT_ID.to_owned()));
-        properties.insert("bootstrap.servers".to_owned(), args.require("bootstrap-server")?.to_owned());
-        properties.insert("share.acknowledgement.mode".to_owned(), "explicit".to_owned());
-        properties.entry("client.id".to_owned()).or_insert_with(|| DEFAULT_ID.to_owned());
+        properties.insert(
+            "group.id".to_owned(),
+            group.unwrap_or_else(|| DEFAULT_ID.to_owned()),
+        );
+        properties.insert(
+            "bootstrap.servers".to_owned(),
+            args.require("bootstrap-server")?.to_owned(),
+        );
+        properties.insert(
+            "share.acknowledgement.mode".to_owned(),
+            "explicit".to_owned(),
+        );
+        properties
+            .entry("client.id".to_owned())
+            .or_insert_with(|| DEFAULT_ID.to_owned());
         let timeout: Option<i32> = args.number("timeout-ms")?;
         Ok(Self {
             topic: args.require("topic")?.to_owned(),
             properties,
             formatter: session::formatter_of(args)?,
             max_messages: session::max_messages(args)?,
-            idle_timeout: timeout.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis),
+            idle_timeout: timeout
+                .and_then(|ms| u64::try_from(ms).ok())
+                .map(Duration::from_millis),
             acknowledgement,
             rejects_on_error: args.has("reject-message-on-error"),
         })
@@ -105,14 +147,19 @@ impl Plan {
     async fn run(mut self) -> Outcome {
         let (mut config, mut own) = (client::default_config(DEFAULT_ID), Config::default());
         let properties = std::mem::take(&mut self.properties);
-        client::apply(properties, |properties| properties.apply_to_share_consumer(&mut config, &mut own))?;
+        client::apply(properties, |properties| {
+            properties.apply_to_share_consumer(&mut config, &mut own)
+        })?;
         let mut consumer = ShareConsumer::new(&client::connect(config).await?, own);
         consumer.subscribe([self.topic.as_str()]);
         let mut count = 0;
         let end = session::until_signal(self.read(&mut consumer, &mut count)).await;
         match consumer.close(session::CLOSE_TIMEOUT).await {
             Ok(outcomes) => {
-                outcomes.into_values().filter_map(Result::err).for_each(|error| warn_lost(&error));
+                outcomes
+                    .into_values()
+                    .filter_map(Result::err)
+                    .for_each(|error| warn_lost(&error));
             }
             Err(error) => warn_lost(&error),
         }
@@ -124,7 +171,11 @@ impl Plan {
         let mut idle = IdleTimer::start(self.idle_timeout);
         while *count < self.max_messages {
             let polled = consumer.poll(idle.poll_timeout()).await;
-            consumer.outcomes().into_values().filter_map(Result::err).for_each(|error| warn_lost(&error));
+            consumer
+                .outcomes()
+                .into_values()
+                .filter_map(Result::err)
+                .for_each(|error| warn_lost(&error));
             let batch = match idle.check(polled) {
                 Next::Batch(batch) => batch,
                 Next::Poll => continue,
@@ -150,15 +201,22 @@ impl Plan {
         for shared in batch.records().take(wanted) {
             *count += 1;
             let (partition, offset) = (batch.at.partition, shared.record.offset.0);
-            let kind = batch.timestamp_type(offset).unwrap_or(TimestampType::CreateTime);
-            match self.formatter.write_delivered(&mut text, partition, kind, &shared) {
+            let kind = batch
+                .timestamp_type(offset)
+                .unwrap_or(TimestampType::CreateTime);
+            match self
+                .formatter
+                .write_delivered(&mut text, partition, kind, &shared)
+            {
                 Ok(()) => acknowledgements.push((offset, self.acknowledgement)),
                 Err(reason) if self.rejects_on_error => {
                     complain!("ERROR Error processing message, rejecting this message: {reason}");
                     acknowledgements.push((offset, AcknowledgeType::Reject));
                 }
                 Err(reason) => {
-                    end = Err(Stop::Failed(format!("ERROR Unknown error when running consumer: {reason}")));
+                    end = Err(Stop::Failed(format!(
+                        "ERROR Unknown error when running consumer: {reason}"
+                    )));
                     break;
                 }
             }
@@ -174,5 +232,8 @@ impl Plan {
 }
 
 fn warn_lost(error: &::client::Error) {
-    complain!("WARN Some records may be delivered again: {}", errors::exception(error));
+    complain!(
+        "WARN Some records may be delivered again: {}",
+        errors::exception(error)
+    );
 }

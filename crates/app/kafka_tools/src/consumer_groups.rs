@@ -37,13 +37,28 @@ pub(super) static OPTIONS: Options = Options {
             flag("all-topics", "All topics that the group has offsets of."),
             flag("describe", "Describe groups, with their offsets and lag."),
             flag("members", "Describe the members."),
-            maybe_value("type", "String", "List types, or groups of some types, with commas."),
-            value("validate-regex", "String: regex", "Check a regular expression."),
+            maybe_value(
+                "type",
+                "String",
+                "List types, or groups of some types, with commas.",
+            ),
+            value(
+                "validate-regex",
+                "String: regex",
+                "Check a regular expression.",
+            ),
         ],
     ],
 };
 
-const ACTIONS: &[&str] = &["list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"];
+const ACTIONS: &[&str] = &[
+    "list",
+    "describe",
+    "delete",
+    "reset-offsets",
+    "delete-offsets",
+    "validate-regex",
+];
 const SCOPE: &str = "[group], [all-groups]";
 
 type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
@@ -54,9 +69,15 @@ pub(super) fn run(words: &[String]) -> Outcome {
     if let Some(regex) = args.get("validate-regex")? {
         let verdict = match regex::Regex::new(regex) {
             Ok(_) => "valid".to_owned(),
-            Err(error) => format!("invalid: {}", error.to_string().lines().last().unwrap_or_default().trim()),
+            Err(error) => format!(
+                "invalid: {}",
+                error.to_string().lines().last().unwrap_or_default().trim()
+            ),
         };
-        return Ok(writeln!(ForPeople::stdout(), "The regular expression `{regex}` is {verdict}.")?);
+        return Ok(writeln!(
+            ForPeople::stdout(),
+            "The regular expression `{regex}` is {verdict}."
+        )?);
     }
     super::block_on(async { group_tools::report("consumer", act(&args).await) })
 }
@@ -70,24 +91,30 @@ fn check(args: &Arguments) -> Outcome {
         return Ok(());
     }
     args.require_all(&["bootstrap-server"])?;
-    if let Some(message) = group_tools::misplaced(args, &["members", "verbose", "offsets", "state", "type"]) {
+    if let Some(message) =
+        group_tools::misplaced(args, &["members", "verbose", "offsets", "state", "type"])
+    {
         return Err(args.usage_error(message));
     }
     let has_scope = args.count(&["group", "all-groups"]) > 0;
     for action in ["describe", "delete", "reset-offsets"] {
         if args.has(action) && !has_scope {
-            return Err(args.usage_error(format!("Option [{action}] takes one of these options: {SCOPE}")));
+            return Err(args.usage_error(format!(
+                "Option [{action}] takes one of these options: {SCOPE}"
+            )));
         }
     }
     if args.has("describe") {
         group_tools::check_view(args)?;
     }
     if args.has("delete") && args.has("topic") {
-        let message = "The consumer does not support topic-specific offset deletion from a consumer group.";
+        let message =
+            "The consumer does not support topic-specific offset deletion from a consumer group.";
         return Err(args.usage_error(message));
     }
     if args.has("delete-offsets") && args.count(&["group", "topic"]) < 2 {
-        return Err(args.usage_error("Option [delete-offsets] takes the following options: [group], [topic]"));
+        return Err(args
+            .usage_error("Option [delete-offsets] takes the following options: [group], [topic]"));
     }
     if args.has("reset-offsets") {
         reset::check(args)?;
@@ -119,15 +146,21 @@ async fn groups(args: &Arguments, admin: &Admin) -> Result<Vec<String>, Stop> {
     if !args.has("all-groups") {
         return Ok(args.all("group").map(str::to_owned).collect());
     }
-    Ok(consuming(admin, GroupFilter::default()).await?.into_iter().map(|group| group.group_id).collect())
+    Ok(consuming(admin, GroupFilter::default())
+        .await?
+        .into_iter()
+        .map(|group| group.group_id)
+        .collect())
 }
 
 /// Consumer groups, classic ones whose members consume, and those that only have offsets.
 async fn consuming(admin: &Admin, filter: GroupFilter) -> Result<Vec<GroupListing>, Stop> {
     let mut groups = admin.list_groups(&filter).await?.all()?;
     groups.retain(|group| {
-        matches!(group.group_type, None | Some(GroupType::Classic | GroupType::Consumer))
-            && matches!(group.protocol_type.as_str(), "consumer" | "")
+        matches!(
+            group.group_type,
+            None | Some(GroupType::Classic | GroupType::Consumer)
+        ) && matches!(group.protocol_type.as_str(), "consumer" | "")
     });
     Ok(groups)
 }
@@ -147,7 +180,13 @@ async fn list(args: &Arguments, admin: &Admin) -> Outcome {
         }
         return Ok(());
     }
-    let width = groups.iter().map(|group| group.group_id.chars().count()).max().unwrap_or(0).max(15) + 10;
+    let width = groups
+        .iter()
+        .map(|group| group.group_id.chars().count())
+        .max()
+        .unwrap_or(0)
+        .max(15)
+        + 10;
     let mut row = |group: &str, group_type: &str, state: &str| -> io::Result<()> {
         write!(out, "{group:width$}")?;
         if with_type {
@@ -179,12 +218,18 @@ const STATES: &[GroupState] = &[
 
 fn types(args: &Arguments) -> Result<Vec<GroupType>, Stop> {
     const TYPES: &[GroupType] = &[GroupType::Classic, GroupType::Consumer];
-    let Some(text) = args.get("type")?.filter(|text| !text.is_empty()) else { return Ok(Vec::new()) };
-    let parsed =
-        split(text, ',').into_iter().map(|kind| kind.trim().parse().ok().filter(|kind| TYPES.contains(kind)));
+    let Some(text) = args.get("type")?.filter(|text| !text.is_empty()) else {
+        return Ok(Vec::new());
+    };
+    let parsed = split(text, ',')
+        .into_iter()
+        .map(|kind| kind.trim().parse().ok().filter(|kind| TYPES.contains(kind)));
     parsed.collect::<Option<Vec<_>>>().ok_or_else(|| {
         let text = text.to_lowercase();
-        args.usage_error(format!("Invalid types list '{text}'. Valid types are: {}", join(TYPES, ", ")))
+        args.usage_error(format!(
+            "Invalid types list '{text}'. Valid types are: {}",
+            join(TYPES, ", ")
+        ))
     })
 }
 
@@ -219,7 +264,10 @@ pub(crate) async fn delete_offsets(
     }
     let out = &mut ForPeople::stdout();
     match first.as_ref().map(|error| (error.code(), error)) {
-        None => writeln!(out, "Request succeeded for deleting offsets from group {group}.")?,
+        None => writeln!(
+            out,
+            "Request succeeded for deleting offsets from group {group}."
+        )?,
         Some((
             Some(
                 ErrorCode::INVALID_GROUP_ID
@@ -236,19 +284,35 @@ pub(crate) async fn delete_offsets(
                 | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             ),
             _,
-        )) => writeln!(out, "\nError: Encountered some partition-level error, see the follow-up details.")?,
+        )) => writeln!(
+            out,
+            "\nError: Encountered some partition-level error, see the follow-up details."
+        )?,
         Some((_, error)) => {
             let reason = errors::message(error);
             writeln!(out, "\nError: Encountered some unknown error: {reason}")?;
         }
     }
-    let width = results.keys().map(|(topic, _)| topic.len()).max().unwrap_or(0).max(15);
+    let width = results
+        .keys()
+        .map(|(topic, _)| topic.len())
+        .max()
+        .unwrap_or(0)
+        .max(15);
     // As text, so that partition 10 comes before partition 2.
     let mut results: Vec<_> = results.into_iter().collect();
     results.sort_by_cached_key(|((topic, partition), _)| format!("{topic}{partition}"));
-    write!(out, "\n{:width$} {:10} {:15}", "TOPIC", "PARTITION", "STATUS")?;
+    write!(
+        out,
+        "\n{:width$} {:10} {:15}",
+        "TOPIC", "PARTITION", "STATUS"
+    )?;
     for ((topic, partition), error) in &results {
-        let partition = if *partition < 0 { "-".to_owned() } else { partition.to_string() };
+        let partition = if *partition < 0 {
+            "-".to_owned()
+        } else {
+            partition.to_string()
+        };
         let status = match error {
             Some(error) => format!("Error: {}", errors::exception(error)),
             None => "Successful".to_owned(),
@@ -269,14 +333,19 @@ mod tests {
             ("--list --state --bootstrap-server b", None),
             ("--describe --all-groups --state --bootstrap-server b", None),
             ("--validate-regex a.*", None),
-            ("--list", Some("Missing required argument \"[bootstrap-server]\"")),
+            (
+                "--list",
+                Some("Missing required argument \"[bootstrap-server]\""),
+            ),
             (
                 "--describe --bootstrap-server b",
                 Some("Option [describe] takes one of these options: [group], [all-groups]"),
             ),
             (
                 "--describe --group g --members --state --bootstrap-server b",
-                Some("Option [describe] takes at most one of these options: [members], [offsets], [state]"),
+                Some(
+                    "Option [describe] takes at most one of these options: [members], [offsets], [state]",
+                ),
             ),
             (
                 "--list --members --bootstrap-server b",

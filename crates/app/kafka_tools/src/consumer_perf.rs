@@ -26,7 +26,11 @@ pub(super) static OPTIONS: Options = Options {
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
         value("topic", "String: topic", "The topic to read."),
-        value("include", "String: Java regex (String)", "A regular expression of topics to read."),
+        value(
+            "include",
+            "String: Java regex (String)",
+            "A regular expression of topics to read.",
+        ),
         value(
             "group",
             "String: gid",
@@ -46,17 +50,32 @@ pub(super) static OPTIONS: Options = Options {
             "from-latest",
             "Where the group has no offset, begin at the end and not with the oldest record.",
         ),
-        value("socket-buffer-size", "Integer: size", "The setting receive.buffer.bytes. (default: 2097152)"),
-        value("consumer.config", "String: config file", "The old name of --command-config."),
+        value(
+            "socket-buffer-size",
+            "Integer: size",
+            "The setting receive.buffer.bytes. (default: 2097152)",
+        ),
+        value(
+            "consumer.config",
+            "String: config file",
+            "The old name of --command-config.",
+        ),
         flag("print-metrics", "Print the consumer's metrics at the end."),
-        flag("show-detailed-stats", "Report in each reporting interval instead of at the end."),
+        flag(
+            "show-detailed-stats",
+            "Report in each reporting interval instead of at the end.",
+        ),
         maybe_value(
             "timeout",
             "Long: milliseconds",
             "Exit if no record arrives within this timeout. (default: 10000)",
         ),
         value("messages", "Long: count", "The old name of --num-records."),
-        value("num-records", "Long: count", "Minimum number of records to read."),
+        value(
+            "num-records",
+            "Long: count",
+            "Minimum number of records to read.",
+        ),
         value(
             "reporting-interval",
             "Long: interval_ms",
@@ -78,7 +97,10 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) fn run(words: &[String]) -> Outcome {
     let args = OPTIONS.parse_or_usage(words)?;
     check(&args)?;
-    for (old, new) in [("messages", "num-records"), ("consumer.config", "command-config")] {
+    for (old, new) in [
+        ("messages", "num-records"),
+        ("consumer.config", "command-config"),
+    ] {
         if args.has(old) {
             tell!("Warning: --{old} is deprecated. Use --{new} instead.");
         }
@@ -96,8 +118,9 @@ fn check(args: &Arguments) -> Outcome {
     args.require_all(&["bootstrap-server"])?;
     for (first, second) in [("topic", "include"), ("messages", "num-records")] {
         if args.count(&[first, second]) != 1 {
-            let message =
-                format!("Exactly one of the following arguments is required: [{first}], [{second}]");
+            let message = format!(
+                "Exactly one of the following arguments is required: [{first}], [{second}]"
+            );
             return Err(args.usage_error(message));
         }
     }
@@ -126,7 +149,11 @@ enum Topics {
 impl Plan {
     fn of(args: &Arguments) -> Result<Self, Stop> {
         let properties = properties(args)?;
-        let count = if args.has("messages") { "messages" } else { "num-records" };
+        let count = if args.has("messages") {
+            "messages"
+        } else {
+            "num-records"
+        };
         let interval: u64 = args.number("reporting-interval")?.unwrap_or(5000);
         let interval_ms = i64::try_from(interval).ok().filter(|ms| *ms > 0);
         let topics = match args.get("topic")? {
@@ -139,8 +166,11 @@ impl Plan {
             timeout_ms: args.number("timeout")?.unwrap_or(10_000),
             interval_ms: interval_ms
                 .ok_or_else(|| Stop::failed("Reporting interval must be greater than 0."))?,
-            dates: SimpleDateFormat::new(args.get("date-format")?.unwrap_or("yyyy-MM-dd HH:mm:ss:SSS"))
-                .map_err(|error| Stop::Failed(error.to_string()))?,
+            dates: SimpleDateFormat::new(
+                args.get("date-format")?
+                    .unwrap_or("yyyy-MM-dd HH:mm:ss:SSS"),
+            )
+            .map_err(|error| Stop::Failed(error.to_string()))?,
             is_detailed: args.has("show-detailed-stats"),
             print_metrics: args.has("print-metrics"),
             client_id: properties.get("client.id").cloned().unwrap_or_default(),
@@ -151,7 +181,9 @@ impl Plan {
     async fn run(mut self) -> Outcome {
         let (mut config, mut own) = (client::default_config("mainstem-tools"), Config::default());
         let properties = std::mem::take(&mut self.properties);
-        client::apply(properties, |properties| properties.apply_to_consumer(&mut config, &mut own))?;
+        client::apply(properties, |properties| {
+            properties.apply_to_consumer(&mut config, &mut own)
+        })?;
         let mut consumer = Consumer::new(&client::connect(config).await?, own);
         let read = self.read(&mut consumer).await;
         let closed = consumer.close(CLOSE_TIMEOUT).await;
@@ -184,7 +216,8 @@ impl Plan {
                         writeln!(
                             ForPeople::stdout(),
                             "{}",
-                            report.line(&self.dates.format_in_zone(now, &TimeZone::system()), joined)
+                            report
+                                .line(&self.dates.format_in_zone(now, &TimeZone::system()), joined)
                         )?;
                     }
                 }
@@ -201,11 +234,16 @@ impl Plan {
         }
         if !self.is_detailed {
             let ended = super::verifiable::now_ms();
-            let times = [started, ended].map(|ms| self.dates.format_in_zone(ms, &TimeZone::system()));
+            let times =
+                [started, ended].map(|ms| self.dates.format_in_zone(ms, &TimeZone::system()));
             writeln!(
                 out,
                 "{}",
-                stats.total_line(&times, ended - started, listener.joins(|joins| joins.total()))
+                stats.total_line(
+                    &times,
+                    ended - started,
+                    listener.joins(|joins| joins.total())
+                )
             )?;
         }
         if self.print_metrics {
@@ -222,24 +260,52 @@ impl Plan {
 }
 
 fn properties(args: &Arguments) -> Result<Pairs, Stop> {
-    let file = if args.has("consumer.config") { "consumer.config" } else { "command-config" };
+    let file = if args.has("consumer.config") {
+        "consumer.config"
+    } else {
+        "command-config"
+    };
     let mut properties = client::read_properties(args.get(file)?)?;
     properties.extend(client::key_values(args.all("command-property")));
-    let (fetch, buffer): (Option<i32>, Option<i32>) =
-        (args.number("fetch-size")?, args.number("socket-buffer-size")?);
+    let (fetch, buffer): (Option<i32>, Option<i32>) = (
+        args.number("fetch-size")?,
+        args.number("socket-buffer-size")?,
+    );
     let group = args.get("group")?.map(str::to_owned);
     properties.extend(
         [
-            ("bootstrap.servers", args.require("bootstrap-server")?.to_owned()),
-            ("group.id", group.unwrap_or_else(|| client::random_group_id("perf-consumer"))),
-            ("receive.buffer.bytes", buffer.unwrap_or(2 << 20).to_string()),
-            ("max.partition.fetch.bytes", fetch.unwrap_or(1 << 20).to_string()),
-            ("auto.offset.reset", if args.has("from-latest") { "latest" } else { "earliest" }.to_owned()),
+            (
+                "bootstrap.servers",
+                args.require("bootstrap-server")?.to_owned(),
+            ),
+            (
+                "group.id",
+                group.unwrap_or_else(|| client::random_group_id("perf-consumer")),
+            ),
+            (
+                "receive.buffer.bytes",
+                buffer.unwrap_or(2 << 20).to_string(),
+            ),
+            (
+                "max.partition.fetch.bytes",
+                fetch.unwrap_or(1 << 20).to_string(),
+            ),
+            (
+                "auto.offset.reset",
+                if args.has("from-latest") {
+                    "latest"
+                } else {
+                    "earliest"
+                }
+                .to_owned(),
+            ),
             ("check.crcs", "false".to_owned()),
         ]
         .map(|(key, value)| (key.to_owned(), value)),
     );
-    properties.entry("client.id".to_owned()).or_insert_with(|| "perf-consumer-client".to_owned());
+    properties
+        .entry("client.id".to_owned())
+        .or_insert_with(|| "perf-consumer-client".to_owned());
     Ok(properties)
 }
 
@@ -299,16 +365,35 @@ mod tests {
             ("--socket-buffer-size 9", "receive.buffer.bytes", "9"),
             ("", "check.crcs", "false"),
         ] {
-            let plan = plan(&format!("--bootstrap-server b:1 --topic t --messages 5 {line}")).unwrap();
-            assert_eq!(plan.properties.get(key).map(String::as_str), Some(expected), "{line}: {key}");
+            let plan = plan(&format!(
+                "--bootstrap-server b:1 --topic t --messages 5 {line}"
+            ))
+            .unwrap();
+            assert_eq!(
+                plan.properties.get(key).map(String::as_str),
+                Some(expected),
+                "{line}: {key}"
+            );
         }
     }
 
     #[test]
     fn how_much_is_read() {
         for (line, topics, records, timeout_ms, interval_ms) in [
-            ("--topic t --num-records 5", Topics::Topic("t".to_owned()), 5, 10_000, 5000),
-            ("--include t.* --messages 5", Topics::Matching("t.*".to_owned()), 5, 10_000, 5000),
+            (
+                "--topic t --num-records 5",
+                Topics::Topic("t".to_owned()),
+                5,
+                10_000,
+                5000,
+            ),
+            (
+                "--include t.* --messages 5",
+                Topics::Matching("t.*".to_owned()),
+                5,
+                10_000,
+                5000,
+            ),
             (
                 "--topic t --num-records -1 --timeout -2 --reporting-interval 7",
                 Topics::Topic("t".to_owned()),
@@ -316,7 +401,13 @@ mod tests {
                 -2,
                 7,
             ),
-            ("--topic t --num-records 5 --timeout", Topics::Topic("t".to_owned()), 5, 10_000, 5000),
+            (
+                "--topic t --num-records 5 --timeout",
+                Topics::Topic("t".to_owned()),
+                5,
+                10_000,
+                5000,
+            ),
         ] {
             let plan = plan(&format!("--bootstrap-server b:1 {line}")).unwrap();
             let found = (plan.topics, plan.records, plan.timeout_ms, plan.interval_ms);
@@ -327,10 +418,22 @@ mod tests {
     #[test]
     fn mistakes() {
         for (line, part) in [
-            ("--topic t --messages 5", "Missing required argument \"[bootstrap-server]\""),
-            ("--bootstrap-server b:1 --messages 5", "required: [topic], [include]"),
-            ("--bootstrap-server b:1 --topic t --include u --messages 5", "required: [topic], [include]"),
-            ("--bootstrap-server b:1 --topic t", "required: [messages], [num-records]"),
+            (
+                "--topic t --messages 5",
+                "Missing required argument \"[bootstrap-server]\"",
+            ),
+            (
+                "--bootstrap-server b:1 --messages 5",
+                "required: [topic], [include]",
+            ),
+            (
+                "--bootstrap-server b:1 --topic t --include u --messages 5",
+                "required: [topic], [include]",
+            ),
+            (
+                "--bootstrap-server b:1 --topic t",
+                "required: [messages], [num-records]",
+            ),
             (
                 "--bootstrap-server b:1 --topic t --messages 5 --num-records 5",
                 "required: [messages], [num-records]",
@@ -343,7 +446,10 @@ mod tests {
                 "--bootstrap-server b:1 --topic t --messages 5 --command-config /no/such",
                 "cannot read /no/such",
             ),
-            ("--bootstrap-server b:1 --topic t --messages many", "Cannot parse argument 'many'"),
+            (
+                "--bootstrap-server b:1 --topic t --messages many",
+                "Cannot parse argument 'many'",
+            ),
             (
                 "--bootstrap-server b:1 --topic t --messages 5 --reporting-interval 0",
                 "must be greater than 0",
@@ -352,7 +458,10 @@ mod tests {
                 "--bootstrap-server b:1 --topic t --messages 5 --reporting-interval -5",
                 "Cannot parse argument",
             ),
-            ("--bootstrap-server b:1 --topic t --messages 5 --fetch-size big", "Cannot parse argument 'big'"),
+            (
+                "--bootstrap-server b:1 --topic t --messages 5 --fetch-size big",
+                "Cannot parse argument 'big'",
+            ),
             (
                 "--bootstrap-server b:1 --topic t --messages 5 --date-format b",
                 "Illegal pattern character 'b'",

@@ -21,7 +21,10 @@ pub(super) static OPTIONS: Options = Options {
         flag("create", "Create a token."),
         flag("renew", "Renew a token."),
         flag("expire", "Let a token expire."),
-        flag("describe", "Show the tokens of the owners, or all that the user may see."),
+        flag(
+            "describe",
+            "Show the tokens of the owners, or all that the user may see.",
+        ),
         maybe_value("owner-principal", "String", "An owner, as User:NAME."),
         maybe_value(
             "renewer-principal",
@@ -33,8 +36,16 @@ pub(super) static OPTIONS: Options = Options {
             "Long",
             "Milliseconds that renewals can reach. -1: the broker's limit.",
         ),
-        maybe_value("renew-time-period", "Long", "Milliseconds until it expires. -1: the broker's default."),
-        maybe_value("expiry-time-period", "Long", "Milliseconds until it expires. -1: at once."),
+        maybe_value(
+            "renew-time-period",
+            "Long",
+            "Milliseconds until it expires. -1: the broker's default.",
+        ),
+        maybe_value(
+            "expiry-time-period",
+            "Long",
+            "Milliseconds until it expires. -1: at once.",
+        ),
         maybe_value("hmac", "String", "The secret of the token."),
     ]],
 };
@@ -61,14 +72,27 @@ fn check(args: &Arguments) -> Outcome {
         ));
     }
     args.require_all(&["bootstrap-server", "command-config"])?;
-    let (lifetime, renewal, expiry) = ("max-life-time-period", "renew-time-period", "expiry-time-period");
+    let (lifetime, renewal, expiry) = (
+        "max-life-time-period",
+        "renew-time-period",
+        "expiry-time-period",
+    );
     let actions: [(&str, &[&str], &[&str]); 4] = [
         ("create", &[lifetime], &["hmac", renewal, expiry]),
-        ("renew", &["hmac", renewal], &["renewer-principal", lifetime, expiry, "owner-principal"]),
-        ("expire", &["hmac", expiry], &[lifetime, renewal, "owner-principal"]),
+        (
+            "renew",
+            &["hmac", renewal],
+            &["renewer-principal", lifetime, expiry, "owner-principal"],
+        ),
+        (
+            "expire",
+            &["hmac", expiry],
+            &[lifetime, renewal, "owner-principal"],
+        ),
         ("describe", &[], &["hmac", lifetime, renewal, expiry]),
     ];
-    for (action, required, forbidden) in actions.into_iter().filter(|(action, ..)| args.has(action)) {
+    for (action, required, forbidden) in actions.into_iter().filter(|(action, ..)| args.has(action))
+    {
         args.require_all(required)?;
         args.forbid(action, forbidden)?;
     }
@@ -77,14 +101,19 @@ fn check(args: &Arguments) -> Outcome {
 
 fn principals(args: &Arguments, option: &str) -> Result<Vec<Principal>, Stop> {
     args.all(option)
-        .map(|text| text.trim().parse().map_err(|error| Stop::Failed(format!("{error}"))))
+        .map(|text| {
+            text.trim()
+                .parse()
+                .map_err(|error| Stop::Failed(format!("{error}")))
+        })
         .collect()
 }
 
 /// Returns the number as it was given, and as the client takes it.
 fn period(args: &Arguments, option: &str) -> Result<(i64, Option<Duration>), Stop> {
-    let ms: i64 =
-        args.number(option)?.ok_or_else(|| Stop::Failed(format!("Option {option} requires an argument")))?;
+    let ms: i64 = args
+        .number(option)?
+        .ok_or_else(|| Stop::Failed(format!("Option {option} requires an argument")))?;
     Ok((ms, u64::try_from(ms).ok().map(Duration::from_millis)))
 }
 
@@ -92,10 +121,17 @@ async fn create(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outcom
     let renewers = principals(args, "renewer-principal")?;
     let (ms, max_lifetime) = period(args, "max-life-time-period")?;
     let names = join(&renewers, ", ");
-    writeln!(out, "Calling create token operation with renewers :[{names}] , max-life-time-period :{ms}")?;
+    writeln!(
+        out,
+        "Calling create token operation with renewers :[{names}] , max-life-time-period :{ms}"
+    )?;
     let owner = principals(args, "owner-principal")?.into_iter().next();
     let token = admin
-        .create_token(&NewToken { owner, renewers, max_lifetime })
+        .create_token(&NewToken {
+            owner,
+            renewers,
+            max_lifetime,
+        })
         .await
         .map_err(|error| refused(&error))?;
     writeln!(out, "Created delegation token with tokenId : {}", token.id)?;
@@ -103,12 +139,20 @@ async fn create(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outcom
 }
 
 async fn change_expiry(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outcome {
-    let (verb, option) =
-        if args.has("renew") { ("renew", "renew-time-period") } else { ("expire", "expiry-time-period") };
+    let (verb, option) = if args.has("renew") {
+        ("renew", "renew-time-period")
+    } else {
+        ("expire", "expiry-time-period")
+    };
     let (text, (ms, period)) = (args.require("hmac")?, period(args, option)?);
-    writeln!(out, "Calling {verb} token operation with hmac :{text} , {verb}-time-period :{ms}")?;
-    let hmac =
-        BASE64_STANDARD.decode(text).map_err(|_| Stop::failed("the value of --hmac is not base64"))?.into();
+    writeln!(
+        out,
+        "Calling {verb} token operation with hmac :{text} , {verb}-time-period :{ms}"
+    )?;
+    let hmac = BASE64_STANDARD
+        .decode(text)
+        .map_err(|_| Stop::failed("the value of --hmac is not base64"))?
+        .into();
     let expires_ms = match args.has("renew") {
         true => admin.renew_token(&hmac, period).await,
         false => admin.expire_token(&hmac, period).await,
@@ -126,17 +170,33 @@ async fn describe(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outc
     if owners.is_empty() {
         writeln!(out, "Calling describe token operation for current user.")?;
     } else {
-        writeln!(out, "Calling describe token operation for owners: [{}]", join(&owners, ", "))?;
+        writeln!(
+            out,
+            "Calling describe token operation for owners: [{}]",
+            join(&owners, ", ")
+        )?;
     }
     // Without owners, the tool of Kafka 4.4 sends an empty list, and so finds no token.
     let owners = Some(&owners[..]).filter(|owners| !owners.is_empty());
-    let tokens = admin.describe_tokens(owners).await.map_err(|error| refused(&error))?;
+    let tokens = admin
+        .describe_tokens(owners)
+        .await
+        .map_err(|error| refused(&error))?;
     write!(out, "Total number of tokens : {}", tokens.len())?;
     print(out, &tokens)
 }
 
 fn print(out: &mut impl Write, tokens: &[DelegationToken]) -> Outcome {
-    let head = ["TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE"];
+    let head = [
+        "TOKENID",
+        "HMAC",
+        "OWNER",
+        "REQUESTER",
+        "RENEWERS",
+        "ISSUEDATE",
+        "EXPIRYDATE",
+        "MAXDATE",
+    ];
     let rows = tokens.iter().map(|token| {
         [
             token.id.clone(),
@@ -150,8 +210,10 @@ fn print(out: &mut impl Write, tokens: &[DelegationToken]) -> Outcome {
         ]
     });
     for row in std::iter::once(head.map(str::to_owned)).chain(rows) {
-        let cells =
-            row.iter().zip([15, 30, 15, 15, 25, 15, 15, 15]).map(|(cell, width)| format!("{cell:width$}"));
+        let cells = row
+            .iter()
+            .zip([15, 30, 15, 15, 25, 15, 15, 15])
+            .map(|(cell, width)| format!("{cell:width$}"));
         writeln!(out, "\n{}", join(cells, " "))?;
     }
     Ok(())
@@ -160,5 +222,7 @@ fn print(out: &mut impl Write, tokens: &[DelegationToken]) -> Outcome {
 /// In the local time zone, to the minute.
 fn date(ms: i64) -> String {
     let time = jiff::Timestamp::from_millisecond(ms).unwrap_or(jiff::Timestamp::MAX);
-    time.to_zoned(jiff::tz::TimeZone::system()).strftime("%Y-%m-%dT%H:%M").to_string()
+    time.to_zoned(jiff::tz::TimeZone::system())
+        .strftime("%Y-%m-%dT%H:%M")
+        .to_string()
 }

@@ -42,8 +42,14 @@ pub(super) fn run(words: &[String]) -> Outcome {
         for (at, answer) in deleted {
             let name = format!("{}-{}", at.topic, at.partition);
             match answer {
-                Ok(low_watermark) => writeln!(out, "partition: {name}\tlow_watermark: {low_watermark}")?,
-                Err(error) => writeln!(out, "partition: {name}\terror: {}", errors::exception(&error))?,
+                Ok(low_watermark) => {
+                    writeln!(out, "partition: {name}\tlow_watermark: {low_watermark}")?
+                }
+                Err(error) => writeln!(
+                    out,
+                    "partition: {name}\terror: {}",
+                    errors::exception(&error)
+                )?,
             }
         }
         Ok(())
@@ -51,13 +57,20 @@ pub(super) fn run(words: &[String]) -> Outcome {
 }
 
 fn offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
-    let json: Value =
-        serde_json::from_str(text).map_err(|_| Stop::failed("The input string is not a valid JSON"))?;
+    let json: Value = serde_json::from_str(text)
+        .map_err(|_| Stop::failed("The input string is not a valid JSON"))?;
     match json.get("version").map(Value::as_i64) {
         None | Some(Some(1)) => {}
-        _ => return Err(Stop::Failed(format!("Not supported version field value {}", json["version"]))),
+        _ => {
+            return Err(Stop::Failed(format!(
+                "Not supported version field value {}",
+                json["version"]
+            )));
+        }
     }
-    let partitions = json.get("partitions").ok_or_else(|| Stop::failed("Missing partitions field"))?;
+    let partitions = json
+        .get("partitions")
+        .ok_or_else(|| Stop::failed("Missing partitions field"))?;
     let partitions = partitions
         .as_array()
         .ok_or_else(|| Stop::Failed(format!("Expected JSON array, received {partitions}")))?;
@@ -72,7 +85,9 @@ fn offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
             ))
         };
         let (at, offset) = read().ok_or_else(|| {
-            Stop::Failed(format!("Expected a topic, a partition and an offset, received {entry}"))
+            Stop::Failed(format!(
+                "Expected a topic, a partition and an offset, received {entry}"
+            ))
         })?;
         if before.insert(at.clone(), offset).is_some() {
             twice.insert(format!("{}-{}", at.topic, at.partition));
@@ -80,7 +95,9 @@ fn offsets(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
     }
     if !twice.is_empty() {
         let list = join(twice, ",");
-        return Err(Stop::Failed(format!("Offset json file contains duplicate topic partitions: {list}")));
+        return Err(Stop::Failed(format!(
+            "Offset json file contains duplicate topic partitions: {list}"
+        )));
     }
     Ok(before)
 }
@@ -92,10 +109,16 @@ mod tests {
     #[test]
     fn files_are_read_or_refused() {
         for (text, expected) in [
-            (r#"{"partitions": [{"topic": "a", "partition": 1, "offset": -1}]}"#, Ok(1)),
+            (
+                r#"{"partitions": [{"topic": "a", "partition": 1, "offset": -1}]}"#,
+                Ok(1),
+            ),
             (r#"{"partitions": [], "version": 1}"#, Ok(0)),
             ("nonsense", Err("The input string is not a valid JSON")),
-            (r#"{"partitions": [], "version": 2}"#, Err("Not supported version field value 2")),
+            (
+                r#"{"partitions": [], "version": 2}"#,
+                Err("Not supported version field value 2"),
+            ),
             ("{}", Err("Missing partitions field")),
             (
                 r#"{"partitions": [{"topic": "a", "partition": 1, "offset": 1}, {"topic": "a", "partition": 1, "offset": 2}]}"#,

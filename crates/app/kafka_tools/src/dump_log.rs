@@ -29,12 +29,30 @@ pub(super) static OPTIONS: Options = Options {
     about: "This tool helps to parse a log file and dump its contents to the console, useful for debugging a \
             seemingly corrupt log segment.",
     options: &[&[
-        flag("print-data-log", "Print keys and values. Every decoder implies it."),
+        flag(
+            "print-data-log",
+            "Print keys and values. Every decoder implies it.",
+        ),
         flag("verify-index-only", "Check indexes without printing them."),
-        flag("index-sanity-check", "Check indexes only as a broker does when it starts."),
-        value("files", "String: file1, file2, ...", "Comma-separated files to dump."),
-        value("max-message-size", "Integer: size", "Maximum size of a batch. (default: 5242880)"),
-        value("max-bytes", "Integer: size", "Maximum number of bytes to read of each log."),
+        flag(
+            "index-sanity-check",
+            "Check indexes only as a broker does when it starts.",
+        ),
+        value(
+            "files",
+            "String: file1, file2, ...",
+            "Comma-separated files to dump.",
+        ),
+        value(
+            "max-message-size",
+            "Integer: size",
+            "Maximum size of a batch. (default: 5242880)",
+        ),
+        value(
+            "max-bytes",
+            "Integer: size",
+            "Maximum number of bytes to read of each log.",
+        ),
         flag("deep-iteration", "Print the records of each batch."),
         maybe_value(
             "value-decoder-class",
@@ -42,13 +60,35 @@ pub(super) static OPTIONS: Options = Options {
             "The class that deserializes values: the StringDecoder, IntegerDecoder, LongDecoder or DefaultDecoder of \
              org.apache.kafka.tools.api.",
         ),
-        maybe_value("key-decoder-class", "String", "The class that deserializes keys."),
-        flag("offsets-decoder", "The records are those of __consumer_offsets."),
-        flag("transaction-log-decoder", "The records are those of __transaction_state."),
-        flag("cluster-metadata-decoder", "The records are those of the cluster's metadata."),
-        flag("remote-log-metadata-decoder", "The records are those of __remote_log_metadata."),
-        flag("share-group-state-decoder", "The records are those of __share_group_state."),
-        flag("skip-record-metadata", "Print keys and values without the metadata of records."),
+        maybe_value(
+            "key-decoder-class",
+            "String",
+            "The class that deserializes keys.",
+        ),
+        flag(
+            "offsets-decoder",
+            "The records are those of __consumer_offsets.",
+        ),
+        flag(
+            "transaction-log-decoder",
+            "The records are those of __transaction_state.",
+        ),
+        flag(
+            "cluster-metadata-decoder",
+            "The records are those of the cluster's metadata.",
+        ),
+        flag(
+            "remote-log-metadata-decoder",
+            "The records are those of __remote_log_metadata.",
+        ),
+        flag(
+            "share-group-state-decoder",
+            "The records are those of __share_group_state.",
+        ),
+        flag(
+            "skip-record-metadata",
+            "Print keys and values without the metadata of records.",
+        ),
     ]],
 };
 
@@ -93,7 +133,10 @@ impl Contents {
     ) -> Result<(Option<String>, Option<String>), Stop> {
         match self {
             Self::InternalTopic(own) => own.show(offset, key, value),
-            Self::Plain { key: key_decoder, value: value_decoder } => {
+            Self::Plain {
+                key: key_decoder,
+                value: value_decoder,
+            } => {
                 let show = |decoder: &Decoder, bytes: Option<&[u8]>| {
                     bytes.map(|bytes| decoder.show(bytes)).transpose()
                 };
@@ -114,21 +157,32 @@ enum Decoder {
 
 impl Decoder {
     fn named(class: Option<&str>) -> Result<Self, Stop> {
-        let Some(class) = class else { return Ok(Self::String) };
+        let Some(class) = class else {
+            return Ok(Self::String);
+        };
         match class.strip_prefix("org.apache.kafka.tools.api.") {
             Some("StringDecoder") => Ok(Self::String),
             Some("IntegerDecoder") => Ok(Self::Integer),
             Some("LongDecoder") => Ok(Self::Long),
             Some("DefaultDecoder") => Ok(Self::Default),
-            _ => Err(Stop::Failed(format!("Failed to load decoder class: {class}"))),
+            _ => Err(Stop::Failed(format!(
+                "Failed to load decoder class: {class}"
+            ))),
         }
     }
 
     fn show(self, bytes: &[u8]) -> Result<String, Stop> {
-        let short = || Stop::Failed(format!("{} bytes are too few for {self:?}Decoder", bytes.len()));
+        let short = || {
+            Stop::Failed(format!(
+                "{} bytes are too few for {self:?}Decoder",
+                bytes.len()
+            ))
+        };
         Ok(match self {
             Self::String => String::from_utf8_lossy(bytes).into_owned(),
-            Self::Integer => i32::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string(),
+            Self::Integer => {
+                i32::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string()
+            }
             Self::Long => i64::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string(),
             Self::Default => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
         })
@@ -147,28 +201,40 @@ struct Problems {
 
 impl Problems {
     fn report(&self) {
-        let each =
-            |all: &BTreeMap<PathBuf, Vec<(i64, i64)>>, head: &str, line: &dyn Fn(i64, i64) -> String| {
-                for (file, pairs) in all {
-                    complain!("{head}{}", file.display());
-                    pairs.iter().for_each(|(first, second)| complain!("  {}", line(*first, *second)));
-                }
-            };
+        let each = |all: &BTreeMap<PathBuf, Vec<(i64, i64)>>,
+                    head: &str,
+                    line: &dyn Fn(i64, i64) -> String| {
+            for (file, pairs) in all {
+                complain!("{head}{}", file.display());
+                pairs
+                    .iter()
+                    .for_each(|(first, second)| complain!("  {}", line(*first, *second)));
+            }
+        };
         each(&self.mismatches, "Mismatches in :", &|index, log| {
             format!("Index offset: {index}, log offset: {log}")
         });
-        each(&self.wrong_times, "Found timestamp mismatch in :", &|index, log| {
-            format!("Index timestamp: {index}, log timestamp: {log}")
-        });
-        each(&self.disordered_times, "Found out of order timestamp in :", &|index, before| {
-            format!("Index timestamp: {index}, Previously indexed timestamp: {before}")
-        });
-        each(&self.absent, "The following indexed offsets are not found in :", &|offset, found| {
-            format!("Indexed offset: {offset}, found log offset: {found}")
-        });
+        each(
+            &self.wrong_times,
+            "Found timestamp mismatch in :",
+            &|index, log| format!("Index timestamp: {index}, log timestamp: {log}"),
+        );
+        each(
+            &self.disordered_times,
+            "Found out of order timestamp in :",
+            &|index, before| {
+                format!("Index timestamp: {index}, Previously indexed timestamp: {before}")
+            },
+        );
+        each(
+            &self.absent,
+            "The following indexed offsets are not found in :",
+            &|offset, found| format!("Indexed offset: {offset}, found log offset: {found}"),
+        );
         for (file, gaps) in &self.gaps {
             complain!("Non-consecutive offsets in {}", file.display());
-            gaps.iter().for_each(|(first, second)| complain!("  {first} is followed by {second}"));
+            gaps.iter()
+                .for_each(|(first, second)| complain!("  {first} is followed by {second}"));
         }
     }
 }
@@ -183,12 +249,18 @@ fn read(file: &Path) -> Result<Vec<u8>, Stop> {
 
 /// As Java prints an `OptionalLong`.
 fn optional(value: Option<i64>) -> String {
-    value.map_or_else(|| "OptionalLong.empty".to_owned(), |value| format!("OptionalLong[{value}]"))
+    value.map_or_else(
+        || "OptionalLong.empty".to_owned(),
+        |value| format!("OptionalLong[{value}]"),
+    )
 }
 
 fn dump(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Problems) -> Outcome {
     writeln!(out, "Dumping {}", file.display())?;
-    let name = file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = file
+        .file_name()
+        .map(|name| name.to_string_lossy().into_owned())
+        .unwrap_or_default();
     match name.rsplit_once('.').map(|(_, suffix)| suffix) {
         Some("log") => {
             let plan = Plan::of(args)?;
@@ -197,7 +269,10 @@ fn dump(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Prob
         }
         Some("checkpoint") => {
             let plan = Plan::of(args)?;
-            match name.strip_suffix(".checkpoint").and_then(|stem| stem.split_once('-')) {
+            match name
+                .strip_suffix(".checkpoint")
+                .and_then(|stem| stem.split_once('-'))
+            {
                 Some((offset, epoch)) => {
                     let number = |text: &str| text.trim_start_matches('0').parse().unwrap_or(0_i64);
                     let (offset, epoch) = (number(offset), number(epoch));
@@ -221,8 +296,8 @@ fn dump(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Prob
 impl Plan {
     fn of(args: &Arguments) -> Result<Self, Stop> {
         let own = InternalTopic::requested(args);
-        let prints_contents =
-            own.is_some() || args.count(&["print-data-log", "value-decoder-class", "key-decoder-class"]) > 0;
+        let prints_contents = own.is_some()
+            || args.count(&["print-data-log", "value-decoder-class", "key-decoder-class"]) > 0;
         Ok(Self {
             prints_records: prints_contents || args.has("deep-iteration"),
             prints_contents,
@@ -240,8 +315,13 @@ impl Plan {
 
     fn log(&self, out: &mut impl Write, file: &Path, problems: &mut Problems) -> Outcome {
         let mut log = Log::open(file)?;
-        let end = u64::try_from(self.max_bytes)
-            .map_err(|_| Stop::Failed(format!("Invalid size: {} of {}", self.max_bytes, file.display())))?;
+        let end = u64::try_from(self.max_bytes).map_err(|_| {
+            Stop::Failed(format!(
+                "Invalid size: {} of {}",
+                self.max_bytes,
+                file.display()
+            ))
+        })?;
         let (mut position, mut last) = (0, -1_i64);
         while let Some(batch) = log.batch_at(position, end)? {
             match &batch {
@@ -251,7 +331,11 @@ impl Plan {
             if self.prints_records {
                 let mut follows = |offset: i64| {
                     if offset != last.wrapping_add(1) {
-                        problems.gaps.entry(absolute(file)).or_default().insert(last, offset);
+                        problems
+                            .gaps
+                            .entry(absolute(file))
+                            .or_default()
+                            .insert(last, offset);
                     }
                     last = offset;
                 };
@@ -264,12 +348,21 @@ impl Plan {
         }
         if log.length > position && self.max_bytes == i32::MAX {
             let name = file.file_name().unwrap_or_default().display();
-            writeln!(out, "Found {} invalid bytes at the end of {name}", log.length - position)?;
+            writeln!(
+                out,
+                "Found {} invalid bytes at the end of {name}",
+                log.length - position
+            )?;
         }
         Ok(())
     }
 
-    fn records(&self, out: &mut impl Write, batch: &RecordBatch, follows: &mut impl FnMut(i64)) -> Outcome {
+    fn records(
+        &self,
+        out: &mut impl Write,
+        batch: &RecordBatch,
+        follows: &mut impl FnMut(i64),
+    ) -> Outcome {
         let unreadable = |error: records::Error| Stop::Failed(terminal::with_causes(&error));
         let records = batch.records(DEFAULT_INFLATED_LIMIT).map_err(unreadable)?;
         for record in records.iter() {
@@ -309,8 +402,10 @@ impl Plan {
                 )?;
             }
             if self.prints_contents {
-                let (key, value) =
-                    (record.key().map_err(Stop::Failed)?, record.value().map_err(Stop::Failed)?);
+                let (key, value) = (
+                    record.key().map_err(Stop::Failed)?,
+                    record.value().map_err(Stop::Failed)?,
+                );
                 self.contents(out, record.offset, key, value)?;
             }
             writeln!(out)?;
@@ -355,14 +450,23 @@ fn index(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Pro
             break;
         }
         let Ok(size) = u64::try_from(max_message_size) else {
-            return Err(Stop::Failed(format!("Invalid size: {max_message_size} of {}", file.display())));
+            return Err(Stop::Failed(format!(
+                "Invalid size: {max_message_size} of {}",
+                file.display()
+            )));
         };
         let batch = log.batch_at(position, position + size)?.ok_or_else(|| {
-            Stop::Failed(format!("no batch of at most {max_message_size} bytes at position {position}"))
+            Stop::Failed(format!(
+                "no batch of at most {max_message_size} bytes at position {position}"
+            ))
         })?;
         let found = batch.last_offset();
         if found != entry.offset {
-            problems.mismatches.entry(absolute(file)).or_default().push((entry.offset, found));
+            problems
+                .mismatches
+                .entry(absolute(file))
+                .or_default()
+                .push((entry.offset, found));
         }
         if !args.has("verify-index-only") {
             writeln!(out, "offset: {} position: {position}", entry.offset)?;
@@ -371,7 +475,12 @@ fn index(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Pro
     Ok(())
 }
 
-fn time_index(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mut Problems) -> Outcome {
+fn time_index(
+    out: &mut impl Write,
+    file: &Path,
+    args: &Arguments,
+    problems: &mut Problems,
+) -> Outcome {
     let base_offset = base_offset(file)?;
     let mut log = Log::open(&sibling_file(file, "log"))?;
     read(&sibling_file(file, "index"))?;
@@ -393,17 +502,31 @@ fn time_index(out: &mut impl Write, file: &Path, args: &Arguments, problems: &mu
         }
         match batches.iter().find(|(last, _)| *last >= offset) {
             Some((last, position)) if *last == offset => {
-                let newest = log.batch_at(*position, u64::MAX)?.map_or(Ok(-1), |batch| newest(&batch))?;
+                let newest = log
+                    .batch_at(*position, u64::MAX)?
+                    .map_or(Ok(-1), |batch| newest(&batch))?;
                 if newest != timestamp {
-                    problems.wrong_times.entry(absolute(file)).or_default().push((timestamp, newest));
+                    problems
+                        .wrong_times
+                        .entry(absolute(file))
+                        .or_default()
+                        .push((timestamp, newest));
                 }
                 if before >= timestamp {
-                    problems.disordered_times.entry(absolute(file)).or_default().push((timestamp, before));
+                    problems
+                        .disordered_times
+                        .entry(absolute(file))
+                        .or_default()
+                        .push((timestamp, before));
                 }
             }
             other => {
                 let found = other.map_or(-1, |(last, _)| *last);
-                problems.absent.entry(absolute(file)).or_default().push((offset, found));
+                problems
+                    .absent
+                    .entry(absolute(file))
+                    .or_default()
+                    .push((offset, found));
             }
         }
         if !args.has("verify-index-only") {
@@ -420,7 +543,9 @@ fn newest(batch: &Batch) -> Result<i64, Stop> {
         Batch::Legacy(message) => {
             let mut records = message.records().map_err(Stop::Failed)?;
             records
-                .try_fold(-1, |newest, record| record.map(|record| record.timestamp.max(newest)))
+                .try_fold(-1, |newest, record| {
+                    record.map(|record| record.timestamp.max(newest))
+                })
                 .map_err(Stop::Failed)
         }
         Batch::Current(batch) => Ok(batch.max_timestamp),
@@ -435,8 +560,12 @@ fn sibling_file(file: &Path, suffix: &str) -> PathBuf {
 }
 
 fn base_offset(file: &Path) -> Result<i64, Stop> {
-    let stem = file.file_name().and_then(|name| name.to_str()?.split('.').next()).unwrap_or_default();
-    stem.parse().map_err(|_| Stop::Failed(format!("For input string: \"{stem}\"")))
+    let stem = file
+        .file_name()
+        .and_then(|name| name.to_str()?.split('.').next())
+        .unwrap_or_default();
+    stem.parse()
+        .map_err(|_| Stop::Failed(format!("For input string: \"{stem}\"")))
 }
 
 /// The sanity check of a broker's start. The entries of a time index begin with a timestamp.
@@ -448,9 +577,15 @@ fn sanity_check(out: &mut impl Write, file: &Path, bytes: &[u8], entry: usize) -
             "Index file {name} is corrupt: its size {size} is no multiple of {entry}"
         )));
     }
-    let timestamp =
-        |bytes: Option<&[u8]>| bytes.and_then(|e| e.first_chunk()).map(|b| i64::from_be_bytes(*b));
-    let (first, last) = (timestamp(bytes.chunks(entry).next()), timestamp(bytes.rchunks(entry).next()));
+    let timestamp = |bytes: Option<&[u8]>| {
+        bytes
+            .and_then(|e| e.first_chunk())
+            .map(|b| i64::from_be_bytes(*b))
+    };
+    let (first, last) = (
+        timestamp(bytes.chunks(entry).next()),
+        timestamp(bytes.rchunks(entry).next()),
+    );
     if entry == TIME_ENTRY && last < first {
         return Err(Stop::Failed(format!(
             "Index file {name} is corrupt: its last timestamp {} is less than its first {}",
@@ -478,7 +613,9 @@ fn batch_line(out: &mut impl Write, position: u64, batch: &RecordBatch) -> io::R
         batch.is_control(),
         optional(batch.delete_horizon()),
     )?;
-    let codec = batch.compression().map_or("unknown".to_owned(), |codec| format!("{codec:?}").to_lowercase());
+    let codec = batch.compression().map_or("unknown".to_owned(), |codec| {
+        format!("{codec:?}").to_lowercase()
+    });
     writeln!(
         out,
         " position: {position} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: {}",
@@ -494,7 +631,10 @@ fn batch_line(out: &mut impl Write, position: u64, batch: &RecordBatch) -> io::R
 fn legacy_line(out: &mut impl Write, position: u64, message: &Message) -> Outcome {
     write!(out, "offset: {}", message.offset)?;
     if !(0..=1).contains(&message.magic) {
-        return Err(Stop::Failed(format!("Invalid magic used in LegacyRecord: {}", message.magic)));
+        return Err(Stop::Failed(format!(
+            "Invalid magic used in LegacyRecord: {}",
+            message.magic
+        )));
     }
     Ok(writeln!(
         out,
@@ -516,14 +656,23 @@ fn timestamp_type(batch: &RecordBatch) -> &'static str {
     }
 }
 
-fn record_metadata(out: &mut impl Write, batch: &RecordBatch, record: &Record<'_>) -> io::Result<()> {
+fn record_metadata(
+    out: &mut impl Write,
+    batch: &RecordBatch,
+    record: &Record<'_>,
+) -> io::Result<()> {
     let size = |bytes: Option<&[u8]>| java_or("-1", bytes.map(<[u8]>::len));
     let sequence = match batch.base_sequence {
         -1 => -1,
         // Sequence numbers wrap around to 0.
-        base => ((i64::from(base) + i64::from(record.offset_delta)) % (i64::from(i32::MAX) + 1)) as i32,
+        base => {
+            ((i64::from(base) + i64::from(record.offset_delta)) % (i64::from(i32::MAX) + 1)) as i32
+        }
     };
-    let keys: Vec<String> = record.headers.map(|header| header.key_text().into_owned()).collect();
+    let keys: Vec<String> = record
+        .headers
+        .map(|header| header.key_text().into_owned())
+        .collect();
     write!(
         out,
         "| offset: {} {}: {} keySize: {} valueSize: {} sequence: {sequence} headerKeys: [{}]",
@@ -540,13 +689,19 @@ fn record_metadata(out: &mut impl Write, batch: &RecordBatch, record: &Record<'_
     match ControlRecord::read(record) {
         Ok(ControlRecord::EndTransaction(marker)) => {
             let kind = if marker.committed { "COMMIT" } else { "ABORT" };
-            write!(out, " endTxnMarker: {kind} coordinatorEpoch: {}", marker.coordinator_epoch)
+            write!(
+                out,
+                " endTxnMarker: {kind} coordinatorEpoch: {}",
+                marker.coordinator_epoch
+            )
         }
-        Ok(ControlRecord::Other(kind)) => match own::control(kind, record.value.unwrap_or_default()) {
-            Some(Ok(shown)) => write!(out, " {shown}"),
-            Some(Err(error)) => write!(out, " {error}"),
-            None => write!(out, " controlType: {kind:?}({})", kind.id()),
-        },
+        Ok(ControlRecord::Other(kind)) => {
+            match own::control(kind, record.value.unwrap_or_default()) {
+                Some(Ok(shown)) => write!(out, " {shown}"),
+                Some(Err(error)) => write!(out, " {error}"),
+                None => write!(out, " controlType: {kind:?}({})", kind.id()),
+            }
+        }
         Err(error) => write!(out, " {error}"),
     }
 }
@@ -572,7 +727,8 @@ fn producers(out: &mut impl Write, file: &Path) -> Outcome {
         // A producer of which only markers are left has no batch.
         if entry.last_offset >= 0 {
             let wrap = i64::from(i32::MAX) + 1;
-            let first = (i64::from(entry.last_sequence) - i64::from(entry.offset_delta)).rem_euclid(wrap);
+            let first =
+                (i64::from(entry.last_sequence) - i64::from(entry.offset_delta)).rem_euclid(wrap);
             write!(
                 out,
                 " firstSequence: {first} lastSequence: {} lastOffset: {} offsetDelta: {} timestamp: {}",
@@ -589,7 +745,11 @@ fn aborted(out: &mut impl Write, file: &Path) -> Outcome {
         writeln!(
             out,
             "version: {} producerId: {} firstOffset: {} lastOffset: {} lastStableOffset: {}",
-            entry.version, entry.producer_id, entry.first_offset, entry.last_offset, entry.last_stable_offset
+            entry.version,
+            entry.producer_id,
+            entry.first_offset,
+            entry.last_offset,
+            entry.last_stable_offset
         )?;
     }
     Ok(())
@@ -603,21 +763,41 @@ mod tests {
     fn decoders_are_known_by_their_class() {
         for (class, bytes, shown) in [
             (None, &b"text"[..], Ok("text")),
-            (Some("org.apache.kafka.tools.api.IntegerDecoder"), &[0, 0, 0, 7], Ok("7")),
-            (Some("org.apache.kafka.tools.api.LongDecoder"), &[0xff; 8], Ok("-1")),
-            (Some("org.apache.kafka.tools.api.DefaultDecoder"), &[0xff, 1], Ok("ff01")),
+            (
+                Some("org.apache.kafka.tools.api.IntegerDecoder"),
+                &[0, 0, 0, 7],
+                Ok("7"),
+            ),
+            (
+                Some("org.apache.kafka.tools.api.LongDecoder"),
+                &[0xff; 8],
+                Ok("-1"),
+            ),
+            (
+                Some("org.apache.kafka.tools.api.DefaultDecoder"),
+                &[0xff, 1],
+                Ok("ff01"),
+            ),
             (
                 Some("org.apache.kafka.tools.api.IntegerDecoder"),
                 &[1],
                 Err("1 bytes are too few for IntegerDecoder"),
             ),
-            (Some("IntegerDecoder"), b"", Err("Failed to load decoder class: IntegerDecoder")),
+            (
+                Some("IntegerDecoder"),
+                b"",
+                Err("Failed to load decoder class: IntegerDecoder"),
+            ),
             (
                 Some("kafka.serializer.StringDecoder"),
                 b"",
                 Err("Failed to load decoder class: kafka.serializer.StringDecoder"),
             ),
-            (Some("no.Such"), b"", Err("Failed to load decoder class: no.Such")),
+            (
+                Some("no.Such"),
+                b"",
+                Err("Failed to load decoder class: no.Such"),
+            ),
         ] {
             let found = Decoder::named(class).and_then(|decoder| decoder.show(bytes));
             assert_eq!(found.as_deref().map_err(Stop::message), shown, "{class:?}");

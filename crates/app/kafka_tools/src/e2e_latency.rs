@@ -21,23 +21,53 @@ pub(super) static OPTIONS: Options = Options {
     about: "This tool measures end-to-end latency in Kafka by sending messages and timing their reception.",
     options: &[&[
         BOOTSTRAP_SERVER,
-        value("topic", "String: topic-name", "The topic to use; it is created if it does not exist."),
+        value(
+            "topic",
+            "String: topic-name",
+            "The topic to use; it is created if it does not exist.",
+        ),
         value("num-records", "Integer: count", "How many records to send."),
-        value("producer-acks", "String: producer-acks", "The setting acks: 1 or all."),
+        value(
+            "producer-acks",
+            "String: producer-acks",
+            "The setting acks: 1 or all.",
+        ),
         value("record-size", "Integer: bytes", "Bytes of each value."),
-        maybe_value("record-key-size", "Integer: bytes", "Bytes of each key. (default: 0)"),
-        maybe_value("record-header-key-size", "Integer: bytes", "Bytes of each header's key. (default: 0)"),
+        maybe_value(
+            "record-key-size",
+            "Integer: bytes",
+            "Bytes of each key. (default: 0)",
+        ),
+        maybe_value(
+            "record-header-key-size",
+            "Integer: bytes",
+            "Bytes of each header's key. (default: 0)",
+        ),
         maybe_value(
             "record-header-size",
             "Integer: bytes",
             "Bytes of each header's value; -1 for none. (default: 0)",
         ),
-        maybe_value("num-headers", "Integer: count", "How many headers a record has. (default: 0)"),
-        maybe_value("command-config", "String: config-file", "A file of settings of the clients."),
+        maybe_value(
+            "num-headers",
+            "Integer: count",
+            "How many headers a record has. (default: 0)",
+        ),
+        maybe_value(
+            "command-config",
+            "String: config-file",
+            "A file of settings of the clients.",
+        ),
     ]],
 };
 
-const REQUIRED: &[&str] = &["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"];
+const REQUIRED: &[&str] = &[
+    "bootstrap-server",
+    "topic",
+    "num-records",
+    "producer-acks",
+    "record-size",
+];
 
 /// Maximum time for a record to come back.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -73,7 +103,11 @@ pub(super) fn run(words: &[String]) -> Outcome {
 
 /// Words by position, as they were before Kafka 4.2, become options.
 fn named(words: &[String]) -> Result<Vec<String>, Stop> {
-    let is_named = words.iter().any(|word| REQUIRED.iter().any(|name| word.strip_prefix("--") == Some(name)));
+    let is_named = words.iter().any(|word| {
+        REQUIRED
+            .iter()
+            .any(|name| word.strip_prefix("--") == Some(name))
+    });
     if words.is_empty() || is_named {
         return Ok(words.to_vec());
     }
@@ -90,7 +124,10 @@ fn named(words: &[String]) -> Result<Vec<String>, Stop> {
          --command-config"
     );
     let names = REQUIRED.iter().chain(&["command-config"]);
-    Ok(names.zip(words).flat_map(|(name, word)| [format!("--{name}"), word.clone()]).collect())
+    Ok(names
+        .zip(words)
+        .flat_map(|(name, word)| [format!("--{name}"), word.clone()])
+        .collect())
 }
 
 impl Plan {
@@ -109,8 +146,11 @@ impl Plan {
         let value = natural("record-size")?;
         let key = natural("record-key-size")?;
         let header_key = natural("record-header-key-size")?;
-        let header_value =
-            number("record-header-size", -1, "non-negative integer or -1 for null header value")?;
+        let header_value = number(
+            "record-header-size",
+            -1,
+            "non-negative integer or -1 for null header value",
+        )?;
         let headers = natural("num-headers")?;
         Ok(Self {
             records,
@@ -125,24 +165,40 @@ impl Plan {
     async fn run(&self, args: &Arguments, acks: Acks) -> Outcome {
         let topic = args.require("topic")?;
         let mut properties = client::read_properties(args.get("command-config")?)?;
-        properties.insert("bootstrap.servers".to_owned(), args.require("bootstrap-server")?.to_owned());
-        let (mut config, mut producer) =
-            (client::default_config("mainstem-tools"), producer::Config::default());
+        properties.insert(
+            "bootstrap.servers".to_owned(),
+            args.require("bootstrap-server")?.to_owned(),
+        );
+        let (mut config, mut producer) = (
+            client::default_config("mainstem-tools"),
+            producer::Config::default(),
+        );
         let mut consumer = consumer::Config::default();
         client::apply(properties.clone(), |properties| {
             properties.apply_to_consumer(&mut config, &mut consumer)
         })?;
-        client::apply(properties, |properties| properties.apply_to_producer(&mut config, &mut producer))?;
+        client::apply(properties, |properties| {
+            properties.apply_to_producer(&mut config, &mut producer)
+        })?;
         (producer.linger, producer.acks) = (Duration::ZERO, acks);
         (consumer.max_wait, consumer.on_out_of_range) = (Duration::ZERO, OnOutOfRange::Latest);
         let cluster = client::connect(config).await?;
         let admin = Admin::new(&cluster);
-        if !admin.list_topics().await?.iter().any(|known| &*known.name == topic) {
+        if !admin
+            .list_topics()
+            .await?
+            .iter()
+            .any(|known| &*known.name == topic)
+        {
             create(&admin, topic).await?;
         }
         let mut consumer = Consumer::new(&cluster, consumer);
-        consumer.assign_topic(topic, &[], Start::Latest, End::Never).await?;
-        let latencies = self.measure(topic, &Producer::new(&cluster, producer), &mut consumer).await?;
+        consumer
+            .assign_topic(topic, &[], Start::Latest, End::Never)
+            .await?;
+        let latencies = self
+            .measure(topic, &Producer::new(&cluster, producer), &mut consumer)
+            .await?;
         report(&mut ForPeople::stdout(), latencies)
     }
 
@@ -156,11 +212,20 @@ impl Plan {
         let mut generator = PayloadGenerator::default();
         for number in 0..self.records {
             let (key, value) = (generator.take(self.key), generator.take(self.value));
-            let header =
-                |_| (generator.take(self.header_key), self.header_value.map(|size| generator.take(size)));
+            let header = |_| {
+                (
+                    generator.take(self.header_key),
+                    self.header_value.map(|size| generator.take(size)),
+                )
+            };
             let headers: Vec<(Vec<u8>, Option<Vec<u8>>)> = (0..self.headers).map(header).collect();
-            let headers: Vec<Header<'_>> =
-                headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+            let headers: Vec<Header<'_>> = headers
+                .iter()
+                .map(|(key, value)| Header {
+                    key,
+                    value: value.as_deref(),
+                })
+                .collect();
             // As Kafka's tool: without bytes it is an empty key, not none.
             let record = Record {
                 topic,
@@ -250,19 +315,30 @@ async fn create(admin: &Admin, topic: &str) -> Outcome {
         assignment: Vec::new(),
         configs: Vec::new(),
     };
-    admin.create_topic(&wanted, CreateOptions::default()).await.map(drop).map_err(|error| {
-        tell!("Creation of topic {topic} failed");
-        error.into()
-    })
+    admin
+        .create_topic(&wanted, CreateOptions::default())
+        .await
+        .map(drop)
+        .map_err(|error| {
+            tell!("Creation of topic {topic} failed");
+            error.into()
+        })
 }
 
 fn report(out: &mut impl Write, mut latencies: Vec<Duration>) -> Outcome {
     let total: Duration = latencies.iter().sum();
-    writeln!(out, "Avg latency: {:.4} ms", total.as_secs_f64() * 1000.0 / latencies.len() as f64)?;
+    writeln!(
+        out,
+        "Avg latency: {:.4} ms",
+        total.as_secs_f64() * 1000.0 / latencies.len() as f64
+    )?;
     latencies.sort_unstable();
     let at = |part: f64| latencies[(latencies.len() as f64 * part) as usize].as_millis();
     let (p50, p99, p999) = (at(0.5), at(0.99), at(0.999));
-    Ok(writeln!(out, "Percentiles: 50th = {p50}, 99th = {p99}, 99.9th = {p999}")?)
+    Ok(writeln!(
+        out,
+        "Percentiles: 50th = {p50}, 99th = {p99}, 99.9th = {p999}"
+    )?)
 }
 
 #[cfg(test)]
@@ -270,7 +346,10 @@ mod tests {
     use super::*;
 
     fn words(line: &str) -> Vec<String> {
-        line.split(' ').filter(|word| !word.is_empty()).map(str::to_owned).collect()
+        line.split(' ')
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect()
     }
 
     #[test]
@@ -278,7 +357,9 @@ mod tests {
         for (line, expected) in [
             (
                 "b t 5 1 9",
-                Ok("--bootstrap-server b --topic t --num-records 5 --producer-acks 1 --record-size 9"),
+                Ok(
+                    "--bootstrap-server b --topic t --num-records 5 --producer-acks 1 --record-size 9",
+                ),
             ),
             (
                 "b t 5 1 9 f",
@@ -309,7 +390,8 @@ mod tests {
     fn latencies_are_reported() {
         let mut out = Vec::new();
         report(&mut out, (1..=1000).map(Duration::from_millis).collect()).unwrap();
-        let expected = "Avg latency: 500.5000 ms\nPercentiles: 50th = 501, 99th = 991, 99.9th = 1000\n";
+        let expected =
+            "Avg latency: 500.5000 ms\nPercentiles: 50th = 501, 99th = 991, 99.9th = 1000\n";
         assert_eq!(String::from_utf8(out).unwrap(), expected);
     }
 }

@@ -4,9 +4,11 @@ use ::client::{Error, ErrorCode};
 /// Returns the message of Kafka's exception, which is the broker's message if it sent one.
 pub(super) fn message(error: &Error) -> String {
     match error {
-        Error::Refused { code, message: said, .. } => {
-            said.clone().unwrap_or_else(|| message_of(*code).to_owned())
-        }
+        Error::Refused {
+            code,
+            message: said,
+            ..
+        } => said.clone().unwrap_or_else(|| message_of(*code).to_owned()),
         Error::UnknownTopic(_) => message_of(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION).to_owned(),
         Error::GaveUp { last, .. } if last.code().is_some() => message(last),
         other => terminal::with_causes(other),
@@ -31,7 +33,11 @@ fn message_of(code: ErrorCode) -> &'static str {
 
 /// Formats the error as a Java exception: its class and its message.
 pub(super) fn exception(error: &Error) -> String {
-    format!("org.apache.kafka.common.errors.{}: {}", class(error), message(error))
+    format!(
+        "org.apache.kafka.common.errors.{}: {}",
+        class(error),
+        message(error)
+    )
 }
 
 /// Ends a tool with the error as a Java exception.
@@ -42,7 +48,11 @@ pub(super) fn refused(error: &Error) -> super::Stop {
 /// As [`exception`], where Kafka's client takes only the code from the response.
 pub(super) fn exception_of_code(error: &Error) -> String {
     match error.code() {
-        Some(code) => format!("org.apache.kafka.common.errors.{}: {}", class(error), message_of(code)),
+        Some(code) => format!(
+            "org.apache.kafka.common.errors.{}: {}",
+            class(error),
+            message_of(code)
+        ),
         None => exception(error),
     }
 }
@@ -51,7 +61,9 @@ pub(super) fn exception_of_code(error: &Error) -> String {
 pub(super) fn class(error: &Error) -> String {
     match error.code().and_then(ErrorCode::name) {
         Some(name) => class_of(name),
-        None if matches!(error, Error::RecordTooLarge { .. }) => "RecordTooLargeException".to_owned(),
+        None if matches!(error, Error::RecordTooLarge { .. }) => {
+            "RecordTooLargeException".to_owned()
+        }
         None if error.is_timeout() || error.is_connection() => "TimeoutException".to_owned(),
         None => "UnsupportedVersionException".to_owned(),
     }
@@ -92,7 +104,10 @@ mod tests {
     #[test]
     fn exceptions_have_kafkas_names() {
         for (name, class) in [
-            ("UNKNOWN_TOPIC_OR_PARTITION", "UnknownTopicOrPartitionException"),
+            (
+                "UNKNOWN_TOPIC_OR_PARTITION",
+                "UnknownTopicOrPartitionException",
+            ),
             ("TOPIC_ALREADY_EXISTS", "TopicExistsException"),
             ("NON_EMPTY_GROUP", "GroupNotEmptyException"),
             ("GROUP_ID_NOT_FOUND", "GroupIdNotFoundException"),

@@ -21,10 +21,22 @@ pub(super) static PROGRAM: Program = Program {
         Command {
             name: "describe",
             about: "Show the supported and finalized feature levels.",
-            options: &[&[value("node-id", "NODE_ID", "The node to send the request to. Default: any node.")]],
+            options: &[&[value(
+                "node-id",
+                "NODE_ID",
+                "The node to send the request to. Default: any node.",
+            )]],
         },
-        Command { name: "upgrade", about: "Upgrade feature levels.", options: &[CHANGE] },
-        Command { name: "downgrade", about: "Downgrade feature levels.", options: &[CHANGE, UNSAFE] },
+        Command {
+            name: "upgrade",
+            about: "Upgrade feature levels.",
+            options: &[CHANGE],
+        },
+        Command {
+            name: "downgrade",
+            about: "Downgrade feature levels.",
+            options: &[CHANGE, UNSAFE],
+        },
         Command {
             name: "disable",
             about: "Turn features off.",
@@ -36,20 +48,33 @@ pub(super) static PROGRAM: Program = Program {
                 UNSAFE,
             ],
         },
-        Command { name: "version-mapping", about: "Show the features of a release.", options: &[&[RELEASE]] },
+        Command {
+            name: "version-mapping",
+            about: "Show the features of a release.",
+            options: &[&[RELEASE]],
+        },
         Command {
             name: "feature-dependencies",
             about: "Show the dependencies of feature levels.",
-            options: &[&[value("feature", "FEATURE", "FEATURE=LEVEL; may be repeated.").required()]],
+            options: &[&[
+                value("feature", "FEATURE", "FEATURE=LEVEL; may be repeated.").required(),
+            ]],
         },
     ],
     exclusive: &[(false, &["bootstrap-server", "bootstrap-controller"])],
 };
 
-const RELEASE: super::options::Opt =
-    value("release-version", "RELEASE_VERSION", "A release, such as 4.3-IV0.");
+const RELEASE: super::options::Opt = value(
+    "release-version",
+    "RELEASE_VERSION",
+    "A release, such as 4.3-IV0.",
+);
 const CHANGE: &[super::options::Opt] = &[
-    value("metadata", "METADATA", "The old name of --feature metadata.version, by release."),
+    value(
+        "metadata",
+        "METADATA",
+        "The old name of --feature metadata.version, by release.",
+    ),
     RELEASE,
     value("feature", "FEATURE", "FEATURE=LEVEL; may be repeated."),
     flag("dry-run", "Only validate the change."),
@@ -57,8 +82,11 @@ const CHANGE: &[super::options::Opt] = &[
 const UNSAFE: &[super::options::Opt] = &[flag("unsafe", "Even where metadata would be lost.")];
 
 pub(super) fn run(words: &[String]) -> Outcome {
-    let wrong =
-        |message: String| Stop::Failed(format!("Command line error: {message}. Type --help for help."));
+    let wrong = |message: String| {
+        Stop::Failed(format!(
+            "Command line error: {message}. Type --help for help."
+        ))
+    };
     let (command, args) = PROGRAM.parse(words).map_err(|refusal| match refusal {
         ParseError::Invalid { message, .. } => wrong(message),
         help @ ParseError::Help(_) => help.stop(&PROGRAM),
@@ -135,31 +163,68 @@ struct Feature {
 }
 
 const FEATURES: &[Feature] = &[
-    Feature { name: KRAFT_VERSION, defaults: &[21], needs: &[None] },
-    Feature { name: "transaction.version", defaults: &[24, 24], needs: &[None, None] },
-    Feature { name: "group.version", defaults: &[22], needs: &[None] },
-    Feature { name: "eligible.leader.replicas.version", defaults: &[26], needs: &[Some(23)] },
-    Feature { name: "share.version", defaults: &[28, 31], needs: &[None, None] },
-    Feature { name: "streams.version", defaults: &[29], needs: &[None] },
+    Feature {
+        name: KRAFT_VERSION,
+        defaults: &[21],
+        needs: &[None],
+    },
+    Feature {
+        name: "transaction.version",
+        defaults: &[24, 24],
+        needs: &[None, None],
+    },
+    Feature {
+        name: "group.version",
+        defaults: &[22],
+        needs: &[None],
+    },
+    Feature {
+        name: "eligible.leader.replicas.version",
+        defaults: &[26],
+        needs: &[Some(23)],
+    },
+    Feature {
+        name: "share.version",
+        defaults: &[28, 31],
+        needs: &[None, None],
+    },
+    Feature {
+        name: "streams.version",
+        defaults: &[29],
+        needs: &[None],
+    },
 ];
 
 impl Feature {
     /// The level of `metadata.version` that this level of the feature needs. No such level is an error.
     fn needs(&self, level: i16) -> Result<Option<i16>, Stop> {
-        match usize::try_from(level).ok().filter(|level| *level <= self.needs.len()) {
+        match usize::try_from(level)
+            .ok()
+            .filter(|level| *level <= self.needs.len())
+        {
             Some(known) => Ok(known.checked_sub(1).and_then(|at| self.needs[at])),
-            None => Err(Stop::Failed(format!("No feature:{} with feature level {level}", self.name))),
+            None => Err(Stop::Failed(format!(
+                "No feature:{} with feature level {level}",
+                self.name
+            ))),
         }
     }
 
     fn default_level(&self, metadata_version: i16) -> i16 {
-        let on = self.defaults.iter().filter(|needed| **needed <= metadata_version).count();
+        let on = self
+            .defaults
+            .iter()
+            .filter(|needed| **needed <= metadata_version)
+            .count();
         i16::try_from(on).unwrap_or(i16::MAX)
     }
 }
 
 pub(super) fn release_name(level: i16) -> Option<&'static str> {
-    RELEASES.iter().find(|(known, _)| *known == level).map(|(_, name)| *name)
+    RELEASES
+        .iter()
+        .find(|(known, _)| *known == level)
+        .map(|(_, name)| *name)
 }
 
 /// Whether the settings of a server allow unstable levels.
@@ -170,7 +235,11 @@ pub(super) fn is_unstable_enabled(server: &config::Properties) -> bool {
 }
 
 const fn newest(is_unstable: bool) -> i16 {
-    if is_unstable { LATEST_TESTING } else { LATEST_PRODUCTION }
+    if is_unstable {
+        LATEST_TESTING
+    } else {
+        LATEST_PRODUCTION
+    }
 }
 
 /// `4.0-IV1`, or `4.0` and `4.0.2` for the last level of that release that is stable.
@@ -180,20 +249,31 @@ pub(super) fn release_level(text: &str, is_unstable: bool) -> Result<i16, Stop> 
         (Some(major), Some(minor), Some(_)) => format!("{major}.{minor}"),
         _ => text.to_owned(),
     };
-    let mut known = RELEASES.iter().rev().filter(|(level, _)| *level <= newest(is_unstable));
+    let mut known = RELEASES
+        .iter()
+        .rev()
+        .filter(|(level, _)| *level <= newest(is_unstable));
     let is_meant = |level: i16, name: &str| {
         name == key
-            || level <= LATEST_PRODUCTION && name.split_once('-').is_some_and(|(release, _)| release == key)
+            || level <= LATEST_PRODUCTION
+                && name
+                    .split_once('-')
+                    .is_some_and(|(release, _)| release == key)
     };
-    known.find(|(level, name)| is_meant(*level, name)).map(|(level, _)| *level).ok_or_else(|| {
-        let known: Vec<&str> = RELEASES
-            .iter()
-            .filter(|(level, _)| *level <= newest(is_unstable))
-            .map(|(_, name)| *name)
-            .collect();
-        let known = known.join(", ");
-        Stop::Failed(format!("Unknown metadata.version '{text}'. Supported metadata.version are: {known}"))
-    })
+    known
+        .find(|(level, name)| is_meant(*level, name))
+        .map(|(level, _)| *level)
+        .ok_or_else(|| {
+            let known: Vec<&str> = RELEASES
+                .iter()
+                .filter(|(level, _)| *level <= newest(is_unstable))
+                .map(|(_, name)| *name)
+                .collect();
+            let known = known.join(", ");
+            Stop::Failed(format!(
+                "Unknown metadata.version '{text}'. Supported metadata.version are: {known}"
+            ))
+        })
 }
 
 /// The level of every feature in a cluster that begins with `release`, or the default; `requested` goes before what the release
@@ -220,15 +300,20 @@ pub(super) fn first_levels<'a>(
     };
     if release > newest(is_unstable) {
         let name = release_name(release).unwrap_or_default();
-        return Err(Stop::Failed(format!("{METADATA_VERSION} {name} is not yet stable.")));
+        return Err(Stop::Failed(format!(
+            "{METADATA_VERSION} {name} is not yet stable."
+        )));
     }
-    let is_known =
-        |name: &str| name == METADATA_VERSION || FEATURES.iter().any(|feature| feature.name == name);
+    let is_known = |name: &str| {
+        name == METADATA_VERSION || FEATURES.iter().any(|feature| feature.name == name)
+    };
     if let Some(name) = requested.keys().find(|name| !is_known(name)) {
         let mut names: Vec<&str> = FEATURES.iter().map(|feature| feature.name).collect();
         names.cold_sort();
         let names = names.join(", ");
-        return Err(Stop::Failed(format!("Unsupported feature: {name}. Supported features are: {names}")));
+        return Err(Stop::Failed(format!(
+            "Unsupported feature: {name}. Supported features are: {names}"
+        )));
     }
     let mut levels = BTreeMap::from([(METADATA_VERSION, release)]);
     for feature in FEATURES {
@@ -236,7 +321,10 @@ pub(super) fn first_levels<'a>(
             KRAFT_VERSION => i16::from(is_dynamic),
             _ => feature.default_level(release),
         };
-        levels.insert(feature.name, requested.get(feature.name).copied().unwrap_or(by_default));
+        levels.insert(
+            feature.name,
+            requested.get(feature.name).copied().unwrap_or(by_default),
+        );
     }
     let level = levels[KRAFT_VERSION];
     if level == 0 && is_dynamic {
@@ -292,7 +380,10 @@ pub(super) fn dependencies(out: &mut impl Write, args: &Arguments) -> Outcome {
             None => writeln!(out, "{name}={level} has no dependencies.")?,
             Some(needed) => {
                 let release = release_name(needed).unwrap_or_default();
-                writeln!(out, "{name}={level} requires:\n    {METADATA_VERSION}={needed} ({release})")?;
+                writeln!(
+                    out,
+                    "{name}={level} requires:\n    {METADATA_VERSION}={needed} ({release})"
+                )?;
             }
         }
     }
@@ -300,23 +391,32 @@ pub(super) fn dependencies(out: &mut impl Write, args: &Arguments) -> Outcome {
 }
 
 pub(super) fn name_and_level(text: &str) -> Result<(&str, i16), Stop> {
-    let wrong = |why: String| Stop::Failed(format!("Can't parse feature=level string {text}: {why}"));
-    let (name, level) = text.split_once('=').ok_or_else(|| wrong("equals sign not found.".to_owned()))?;
+    let wrong =
+        |why: String| Stop::Failed(format!("Can't parse feature=level string {text}: {why}"));
+    let (name, level) = text
+        .split_once('=')
+        .ok_or_else(|| wrong("equals sign not found.".to_owned()))?;
     let level = level.trim();
-    let number = level.parse().map_err(|_| wrong(format!("unable to parse {level} as a short.")))?;
+    let number = level
+        .parse()
+        .map_err(|_| wrong(format!("unable to parse {level} as a short.")))?;
     Ok((name.trim(), number))
 }
 
 async fn describe(out: &mut impl Write, args: &Arguments, admin: &Admin) -> Outcome {
     let node: Option<i32> = args.number("node-id")?;
     if let Some(id) = node.filter(|id| *id < 0) {
-        return Err(Stop::Failed(format!("Invalid node id {id}: must be non-negative.")));
+        return Err(Stop::Failed(format!(
+            "Invalid node id {id}: must be non-negative."
+        )));
     }
     let features = admin.describe_features(node.map(NodeId)).await?;
     let epoch = super::render::or_dash(features.finalized_epoch);
     for (name, range) in &features.supported {
         let shown = |level: i16| match name.as_str() {
-            METADATA_VERSION => release_name(level).map_or_else(|| format!("UNKNOWN {level}"), str::to_owned),
+            METADATA_VERSION => {
+                release_name(level).map_or_else(|| format!("UNKNOWN {level}"), str::to_owned)
+            }
             _ => level.to_string(),
         };
         let level = features.finalized.get(name).copied().unwrap_or(0);
@@ -339,16 +439,28 @@ fn updates(command: &str, args: &Arguments) -> Result<BTreeMap<String, FeatureUp
     let mut updates = BTreeMap::new();
     let mut add = |name: &str, version_level: i16| {
         let feature = name.to_owned();
-        let twice =
-            updates.insert(feature.clone(), FeatureUpdate { feature, version_level, upgrade_type }).is_some();
+        let twice = updates
+            .insert(
+                feature.clone(),
+                FeatureUpdate {
+                    feature,
+                    version_level,
+                    upgrade_type,
+                },
+            )
+            .is_some();
         match twice {
-            true => Err(Stop::Failed(format!("Feature {name} was specified more than once."))),
+            true => Err(Stop::Failed(format!(
+                "Feature {name} was specified more than once."
+            ))),
             false => Ok(()),
         }
     };
     if let Some(release) = args.get("release-version")? {
         if args.count(&["metadata", "feature"]) > 0 {
-            return Err(Stop::failed("Can not specify `release-version` with other feature flags."));
+            return Err(Stop::failed(
+                "Can not specify `release-version` with other feature flags.",
+            ));
         }
         let level = release_level(release, true)?;
         add(METADATA_VERSION, level)?;
@@ -364,11 +476,17 @@ fn updates(command: &str, args: &Arguments) -> Result<BTreeMap<String, FeatureUp
         add(METADATA_VERSION, release_level(release, true)?)?;
     }
     for text in args.all("feature") {
-        let (name, level) = if command == "disable" { (text, 0) } else { name_and_level(text)? };
+        let (name, level) = if command == "disable" {
+            (text, 0)
+        } else {
+            name_and_level(text)?
+        };
         add(name, level)?;
     }
     match updates.is_empty() {
-        true => Err(Stop::Failed(format!("You must specify at least one feature to {command}"))),
+        true => Err(Stop::Failed(format!(
+            "You must specify at least one feature to {command}"
+        ))),
         false => Ok(updates),
     }
 }
@@ -406,20 +524,35 @@ async fn update(
         match answer {
             Err(error) => {
                 let how = if dry_run { "Can not" } else { "Could not" };
-                let to = if is_off { String::new() } else { format!(" to {level}") };
-                writeln!(out, "{how} {command} {name}{to}. {}", errors::message(&error))?;
+                let to = if is_off {
+                    String::new()
+                } else {
+                    format!(" to {level}")
+                };
+                writeln!(
+                    out,
+                    "{how} {command} {name}{to}. {}",
+                    errors::message(&error)
+                )?;
                 failed += 1;
             }
             Ok(()) => {
                 let verb = if dry_run { "can be" } else { "was" };
-                let done = if is_off { "disabled.".to_owned() } else { format!("{command}d to {level}.") };
+                let done = if is_off {
+                    "disabled.".to_owned()
+                } else {
+                    format!("{command}d to {level}.")
+                };
                 writeln!(out, "{name} {verb} {done}")?;
             }
         }
     }
     match failed {
         0 => Ok(()),
-        _ => Err(Stop::Failed(format!("{failed} out of {} operation(s) failed.", updates.len()))),
+        _ => Err(Stop::Failed(format!(
+            "{failed} out of {} operation(s) failed.",
+            updates.len()
+        ))),
     }
 }
 
@@ -446,7 +579,9 @@ mod tests {
             let levels = [false, true].map(|is_unstable| release_level(text, is_unstable).ok());
             assert_eq!(levels, [stable, any], "{text}");
         }
-        let Err(Stop::Failed(why)) = release_level("4.5-IV0", false) else { panic!() };
+        let Err(Stop::Failed(why)) = release_level("4.5-IV0", false) else {
+            panic!()
+        };
         assert!(why.starts_with(
             "Unknown metadata.version '4.5-IV0'. Supported metadata.version are: 3.3-IV3, 3.4-IV0,"
         ));
@@ -479,9 +614,27 @@ mod tests {
         let unstable = format!("{ALL} metadata=34 share=2 streams=1 transaction=2");
         let ahead = format!("{ALL} metadata=30 share=2 streams=1 transaction=2");
         for (release, requested, is_dynamic, is_unstable, expected) in [
-            (Some(25), &[][..], true, false, "group=1 kraft=1 metadata=25 transaction=2"),
-            (Some(25), &[], false, false, "group=1 metadata=25 transaction=2"),
-            (None, &[(METADATA_VERSION, 21)], true, false, "kraft=1 metadata=21"),
+            (
+                Some(25),
+                &[][..],
+                true,
+                false,
+                "group=1 kraft=1 metadata=25 transaction=2",
+            ),
+            (
+                Some(25),
+                &[],
+                false,
+                false,
+                "group=1 metadata=25 transaction=2",
+            ),
+            (
+                None,
+                &[(METADATA_VERSION, 21)],
+                true,
+                false,
+                "kraft=1 metadata=21",
+            ),
             (
                 Some(25),
                 &[("share.version", 1), ("transaction.version", 1)],
@@ -525,7 +678,12 @@ mod tests {
                 true,
                 "No MetadataVersion with feature level 35. Valid feature levels are from 7 to 34.",
             ),
-            (None, &[(METADATA_VERSION, 34)], true, "metadata.version 4.5-IV0 is not yet stable."),
+            (
+                None,
+                &[(METADATA_VERSION, 34)],
+                true,
+                "metadata.version 4.5-IV0 is not yet stable.",
+            ),
             (
                 None,
                 &[("no.such", 1)],
@@ -533,8 +691,18 @@ mod tests {
                 "Unsupported feature: no.such. Supported features are: eligible.leader.replicas.version, group.version, \
                  kraft.version, share.version, streams.version, transaction.version",
             ),
-            (None, &[("group.version", 2)], true, "No feature:group.version with feature level 2"),
-            (None, &[("group.version", -1)], true, "No feature:group.version with feature level -1"),
+            (
+                None,
+                &[("group.version", 2)],
+                true,
+                "No feature:group.version with feature level 2",
+            ),
+            (
+                None,
+                &[("group.version", -1)],
+                true,
+                "No feature:group.version with feature level -1",
+            ),
             (
                 None,
                 &[(KRAFT_VERSION, 0)],
@@ -553,7 +721,11 @@ mod tests {
                  controller.quorum.voters.",
             ),
         ] {
-            assert_eq!(levels(release, requested, is_dynamic, false), expected, "{release:?} {requested:?}");
+            assert_eq!(
+                levels(release, requested, is_dynamic, false),
+                expected,
+                "{release:?} {requested:?}"
+            );
         }
     }
 

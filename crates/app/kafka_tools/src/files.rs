@@ -88,18 +88,26 @@ pub struct Property {
 
 /// Returns the offset in a file's name.
 pub fn base_offset(path: &Path) -> i64 {
-    path.file_stem().and_then(|stem| stem.to_str()).and_then(|stem| stem.parse().ok()).unwrap_or(0)
+    path.file_stem()
+        .and_then(|stem| stem.to_str())
+        .and_then(|stem| stem.parse().ok())
+        .unwrap_or(0)
 }
 
 fn int<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
-    bytes[at..at + N].try_into().expect("the caller has so many bytes")
+    bytes[at..at + N]
+        .try_into()
+        .expect("the caller has so many bytes")
 }
 
 /// Reads an offset index. Kafka fills an index it writes to with zeros behind the last entry; such an entry is the end.
 pub fn offset_index(path: &Path, bytes: &[u8]) -> Vec<OffsetEntry> {
     let base = base_offset(path);
     let entries = bytes.chunks_exact(8).enumerate().map(|(index, entry)| {
-        let (relative, position) = (u32::from_be_bytes(int(entry, 0)), u32::from_be_bytes(int(entry, 4)));
+        let (relative, position) = (
+            u32::from_be_bytes(int(entry, 0)),
+            u32::from_be_bytes(int(entry, 4)),
+        );
         (index, relative, position)
     });
     entries
@@ -114,10 +122,13 @@ pub fn offset_index(path: &Path, bytes: &[u8]) -> Vec<OffsetEntry> {
 /// Reads a time index; like an offset index it ends where zeros begin.
 pub fn time_index(path: &Path, bytes: &[u8]) -> Vec<TimeEntry> {
     let base = base_offset(path);
-    let entries = bytes
-        .chunks_exact(12)
-        .enumerate()
-        .map(|(index, entry)| (index, i64::from_be_bytes(int(entry, 0)), u32::from_be_bytes(int(entry, 8))));
+    let entries = bytes.chunks_exact(12).enumerate().map(|(index, entry)| {
+        (
+            index,
+            i64::from_be_bytes(int(entry, 0)),
+            u32::from_be_bytes(int(entry, 8)),
+        )
+    });
     entries
         .take_while(|(index, timestamp, relative)| *index == 0 || *timestamp != 0 || *relative != 0)
         .map(|(_, timestamp, relative)| TimeEntry {
@@ -146,15 +157,20 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
     const HEADER_LEN: usize = 10;
     const ENTRY_LEN: usize = 46;
     if bytes.len() < HEADER_LEN {
-        return Err(format!("{} bytes are too few for a snapshot of producers", bytes.len()));
+        return Err(format!(
+            "{} bytes are too few for a snapshot of producers",
+            bytes.len()
+        ));
     }
     let version = i16::from_be_bytes(int(bytes, 0));
     if version != 1 {
         let reason = format!("Snapshot contained an unknown file version {version}");
         return Err(format!("Snapshot failed schema validation: {reason}"));
     }
-    let (stored, computed) =
-        (u32::from_be_bytes(int(bytes, 2)), crc_fast::checksum(Crc32Iscsi, &bytes[COUNT_AT..]));
+    let (stored, computed) = (
+        u32::from_be_bytes(int(bytes, 2)),
+        crc_fast::checksum(Crc32Iscsi, &bytes[COUNT_AT..]),
+    );
     if u64::from(stored) != computed {
         return Err(format!(
             "Snapshot is corrupt (CRC is no longer valid). Stored crc: {stored}. Computed crc: {computed}"
@@ -162,8 +178,15 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
     }
     let count = i32::from_be_bytes(int(bytes, COUNT_AT));
     let entries = &bytes[HEADER_LEN..];
-    if usize::try_from(count).ok().and_then(|count| count.checked_mul(ENTRY_LEN)) != Some(entries.len()) {
-        return Err(format!("{count} producers do not fill {} bytes", entries.len()));
+    if usize::try_from(count)
+        .ok()
+        .and_then(|count| count.checked_mul(ENTRY_LEN))
+        != Some(entries.len())
+    {
+        return Err(format!(
+            "{count} producers do not fill {} bytes",
+            entries.len()
+        ));
     }
     let producer = |entry: &[u8]| Producer {
         producer_id: i64::from_be_bytes(int(entry, 0)),
@@ -173,7 +196,8 @@ pub fn producer_snapshot(bytes: &[u8]) -> Result<Vec<Producer>, String> {
         offset_delta: i32::from_be_bytes(int(entry, 22)),
         timestamp: i64::from_be_bytes(int(entry, 26)),
         coordinator_epoch: i32::from_be_bytes(int(entry, 34)),
-        transaction_start_offset: Some(i64::from_be_bytes(int(entry, 38))).filter(|offset| *offset >= 0),
+        transaction_start_offset: Some(i64::from_be_bytes(int(entry, 38)))
+            .filter(|offset| *offset >= 0),
     };
     Ok(entries.chunks_exact(ENTRY_LEN).map(producer).collect())
 }
@@ -186,15 +210,21 @@ fn checkpoint<T>(text: &str, entry: impl Fn(&[&str]) -> Option<T>) -> Result<Vec
         Some("0") => {}
         Some(version) => return Err(format!("version `{version}` of a checkpoint is not 0")),
     }
-    let count: usize =
-        lines.next().unwrap_or("0").parse().map_err(|_| "the number of entries is no number".to_owned())?;
+    let count: usize = lines
+        .next()
+        .unwrap_or("0")
+        .parse()
+        .map_err(|_| "the number of entries is no number".to_owned())?;
     let parse = |line: &str| {
         let words: Vec<&str> = line.split_whitespace().collect();
         entry(&words).ok_or_else(|| format!("`{line}` is no entry"))
     };
     let entries: Vec<T> = lines.map(parse).collect::<Result<_, _>>()?;
     if entries.len() != count {
-        return Err(format!("{count} entries were announced, {} are there", entries.len()));
+        return Err(format!(
+            "{count} entries were announced, {} are there",
+            entries.len()
+        ));
     }
     Ok(entries)
 }
@@ -202,7 +232,10 @@ fn checkpoint<T>(text: &str, entry: impl Fn(&[&str]) -> Option<T>) -> Result<Vec
 /// Reads `leader-epoch-checkpoint`.
 pub fn epoch_checkpoint(text: &str) -> Result<Vec<EpochEntry>, String> {
     checkpoint(text, |words| match words {
-        [epoch, start] => Some(EpochEntry { epoch: epoch.parse().ok()?, start_offset: start.parse().ok()? }),
+        [epoch, start] => Some(EpochEntry {
+            epoch: epoch.parse().ok()?,
+            start_offset: start.parse().ok()?,
+        }),
         _ => None,
     })
 }
@@ -222,7 +255,10 @@ pub fn offset_checkpoint(text: &str) -> Result<Vec<PartitionOffset>, String> {
 /// Reads `meta.properties`; and `partition.metadata`, whose lines have a colon.
 pub fn properties(text: &str) -> Result<Vec<Property>, String> {
     let properties = config::parse_properties(text).map_err(|error| error.to_string())?;
-    Ok(properties.into_iter().map(|(key, value)| Property { key, value }).collect())
+    Ok(properties
+        .into_iter()
+        .map(|(key, value)| Property { key, value })
+        .collect())
 }
 
 #[cfg(test)]
@@ -233,9 +269,21 @@ mod tests {
     fn indexes_end_where_zeros_begin() {
         let path = Path::new("00000000000000000100.index");
         let bytes = [[0, 0, 0, 5, 0, 0, 0, 9].as_slice(), &[0; 16]].concat();
-        assert_eq!(offset_index(path, &bytes), [OffsetEntry { offset: 105, position: 9 }]);
+        assert_eq!(
+            offset_index(path, &bytes),
+            [OffsetEntry {
+                offset: 105,
+                position: 9
+            }]
+        );
         let bytes = [[0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 2].as_slice(), &[0; 12]].concat();
-        assert_eq!(time_index(path, &bytes), [TimeEntry { timestamp: 7, offset: 102 }]);
+        assert_eq!(
+            time_index(path, &bytes),
+            [TimeEntry {
+                timestamp: 7,
+                offset: 102
+            }]
+        );
     }
 
     #[test]
@@ -243,7 +291,13 @@ mod tests {
         for (text, expected) in [
             ("", Some(vec![])),
             ("0\n0\n", Some(vec![])),
-            ("0\n1\n3 42\n", Some(vec![EpochEntry { epoch: 3, start_offset: 42 }])),
+            (
+                "0\n1\n3 42\n",
+                Some(vec![EpochEntry {
+                    epoch: 3,
+                    start_offset: 42,
+                }]),
+            ),
             ("0\n2\n3 42\n", None),
             ("1\n0\n", None),
             ("0\nx\n", None),
@@ -252,20 +306,38 @@ mod tests {
             assert_eq!(epoch_checkpoint(text).ok(), expected, "{text:?}");
         }
         let offsets = offset_checkpoint("0\n1\nt 3 9\n").unwrap();
-        assert_eq!(offsets, [PartitionOffset { topic: "t".to_owned(), partition: 3, offset: 9 }]);
+        assert_eq!(
+            offsets,
+            [PartitionOffset {
+                topic: "t".to_owned(),
+                partition: 3,
+                offset: 9
+            }]
+        );
     }
 
     #[test]
     fn a_snapshot_that_is_cut_is_said() {
         assert!(producer_snapshot(&[0; 9]).unwrap_err().contains("too few"));
-        assert!(producer_snapshot(&[0; 10]).unwrap_err().contains("version 0"));
+        assert!(
+            producer_snapshot(&[0; 10])
+                .unwrap_err()
+                .contains("version 0")
+        );
         let whole = [0, 1, 0x48, 0x67, 0x4b, 0xc7, 0, 0, 0, 0];
         assert_eq!(producer_snapshot(&whole).unwrap(), []);
         let damaged = producer_snapshot(&[0, 1, 0, 0, 0, 7, 0, 0, 0, 0]).unwrap_err();
-        assert!(damaged.ends_with("Stored crc: 7. Computed crc: 1214729159"), "{damaged}");
+        assert!(
+            damaged.ends_with("Stored crc: 7. Computed crc: 1214729159"),
+            "{damaged}"
+        );
         let mut more = [0, 1, 0, 0, 0, 0, 0, 0, 0, 1];
         let crc = crc_fast::checksum(Crc32Iscsi, &more[6..]) as u32;
         more[2..6].copy_from_slice(&crc.to_be_bytes());
-        assert!(producer_snapshot(&more).unwrap_err().contains("1 producers"));
+        assert!(
+            producer_snapshot(&more)
+                .unwrap_err()
+                .contains("1 producers")
+        );
     }
 }

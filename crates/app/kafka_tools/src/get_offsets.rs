@@ -25,8 +25,16 @@ pub(super) static OPTIONS: Options = Options {
             "String: topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
             "Expressions of topics, each with a partition or a range of which the end is exclusive.",
         ),
-        value("topic", "String: topic", "A regular expression of topics. Default: all."),
-        value("partitions", "String: partition ids", "Comma-separated partitions. Default: all."),
+        value(
+            "topic",
+            "String: topic",
+            "A regular expression of topics. Default: all.",
+        ),
+        value(
+            "partitions",
+            "String: partition ids",
+            "Comma-separated partitions. Default: all.",
+        ),
         value(
             "time",
             "String: <timestamp> / -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or \
@@ -73,12 +81,18 @@ impl Rule {
 fn rules(args: &Arguments) -> Result<Vec<Rule>, Stop> {
     if let Some(list) = args.get("topic-partitions")? {
         if args.count(&["topic", "partitions"]) > 0 {
-            return Err(Stop::failed("--topic-partitions cannot be used with --topic or --partitions"));
+            return Err(Stop::failed(
+                "--topic-partitions cannot be used with --topic or --partitions",
+            ));
         }
         return split(list, ',').into_iter().map(rule).collect();
     }
     let text = args.get("partitions")?.unwrap_or_default();
-    let ids = if text.is_empty() { Vec::new() } else { split(text, ',') };
+    let ids = if text.is_empty() {
+        Vec::new()
+    } else {
+        split(text, ',')
+    };
     let these: Result<Vec<i32>, _> = ids.into_iter().map(str::parse).collect();
     let these = these.map_err(|_| {
         Stop::Failed(format!(
@@ -86,7 +100,10 @@ fn rules(args: &Arguments) -> Result<Vec<Rule>, Stop> {
         ))
     })?;
     let topic = pattern(args.get("topic")?.unwrap_or(".*"))?;
-    Ok(vec![Rule { topic, partitions: Partitions::These(these) }])
+    Ok(vec![Rule {
+        topic,
+        partitions: Partitions::These(these),
+    }])
 }
 
 /// `TOPIC`, `TOPIC:1`, `TOPIC:1-3`, `TOPIC:1-`, `TOPIC:-3`; the topic may be empty.
@@ -95,7 +112,9 @@ fn rule(text: &str) -> Result<Rule, Stop> {
     let (topic, partitions) = text.split_once(':').unwrap_or((text, ""));
     let bound = |number: &str, open: i32| match number {
         "" => Ok(open),
-        number if number.bytes().all(|byte| byte.is_ascii_digit()) => number.parse().map_err(|_| invalid()),
+        number if number.bytes().all(|byte| byte.is_ascii_digit()) => {
+            number.parse().map_err(|_| invalid())
+        }
         _ => Err(invalid()),
     };
     let partitions = match partitions.split_once('-') {
@@ -103,7 +122,10 @@ fn rule(text: &str) -> Result<Rule, Stop> {
         None if partitions.is_empty() => Partitions::These(Vec::new()),
         None => Partitions::These(vec![bound(partitions, 0)?]),
     };
-    Ok(Rule { topic: pattern(if topic.is_empty() { ".*" } else { topic })?, partitions })
+    Ok(Rule {
+        topic: pattern(if topic.is_empty() { ".*" } else { topic })?,
+        partitions,
+    })
 }
 
 /// `None` for a negative number that is not one of the special timestamps.
@@ -138,24 +160,33 @@ async fn print(args: &Arguments) -> Outcome {
         }
     }
     if requested.is_empty() {
-        return Err(Stop::failed("Could not match any topic-partitions with the specified filters"));
+        return Err(Stop::failed(
+            "Could not match any topic-partitions with the specified filters",
+        ));
     }
     let skip = |partition: &str, error: &str| {
         complain!("Skip getting offsets for topic-partition {partition} due to error: {error}");
     };
     let Some(spec) = spec else {
         let unsupported = "org.apache.kafka.common.errors.UnsupportedVersionException: The version of API is not supported.";
-        requested.iter().for_each(|at| skip(&format!("{}-{}", at.topic, at.partition), unsupported));
+        requested
+            .iter()
+            .for_each(|at| skip(&format!("{}-{}", at.topic, at.partition), unsupported));
         return Ok(());
     };
     let requested = requested.into_iter().map(|at| (at, spec)).collect_map();
     let mut offsets = BTreeMap::new();
-    for (at, result) in admin.list_offsets(&requested, IsolationLevel::ReadUncommitted).await {
+    for (at, result) in admin
+        .list_offsets(&requested, IsolationLevel::ReadUncommitted)
+        .await
+    {
         let name = format!("{}-{}", at.topic, at.partition);
         match result {
             Ok(found) => {
                 offsets.extend(
-                    found.offset.map(|offset| (name, format!("{}:{}:{offset}", at.topic, at.partition))),
+                    found
+                        .offset
+                        .map(|offset| (name, format!("{}:{}:{offset}", at.topic, at.partition))),
                 );
             }
             Err(error) => skip(&name, &errors::exception(&error)),
@@ -182,12 +213,16 @@ mod tests {
             ("a:-2", &[("a", 0), ("a", 1)], &[("a", 2)]),
         ] {
             let rule = rule(text).unwrap();
-            let matches = |(topic, partition): &(&str, i32)| rule.matches(topic, *partition).unwrap();
+            let matches =
+                |(topic, partition): &(&str, i32)| rule.matches(topic, *partition).unwrap();
             assert!(yes.iter().all(matches), "{text}");
             assert!(!no.iter().any(matches), "{text}");
         }
         assert_eq!(
-            rule("a:x").err().map(|stop| stop.message().to_owned()).as_deref(),
+            rule("a:x")
+                .err()
+                .map(|stop| stop.message().to_owned())
+                .as_deref(),
             Some("Invalid rule specification: a:x")
         );
     }

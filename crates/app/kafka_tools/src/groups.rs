@@ -15,8 +15,16 @@ pub(super) static OPTIONS: Options = Options {
         BOOTSTRAP_SERVER.required(),
         COMMAND_CONFIG,
         flag("list", "List the groups."),
-        value("group-type", "String: type", "Only of this type: classic, consumer, share or streams."),
-        value("protocol", "String: protocol", "Only of this protocol type."),
+        value(
+            "group-type",
+            "String: type",
+            "Only of this type: classic, consumer, share or streams.",
+        ),
+        value(
+            "protocol",
+            "String: protocol",
+            "Only of this protocol type.",
+        ),
         flag("consumer", "Only consumer groups, of either protocol."),
         flag("share", "Only share groups."),
         flag("streams", "Only streams groups."),
@@ -48,14 +56,20 @@ async fn list(args: &Arguments, group_type: Option<GroupType>) -> Outcome {
     let admin = client::admin(args).await?;
     let groups = admin.list_groups(&GroupFilter::default()).await?.all()?;
     let protocol = args.get("protocol")?;
-    let wanted: Vec<&GroupListing> =
-        groups.iter().filter(|group| is_selected(group, args, group_type, protocol)).collect();
+    let wanted: Vec<&GroupListing> = groups
+        .iter()
+        .filter(|group| is_selected(group, args, group_type, protocol))
+        .collect();
     Ok(print(&mut ForPeople::stdout(), &wanted)?)
 }
 
 fn group_type(args: &Arguments) -> Result<Option<GroupType>, Stop> {
-    let Some(text) = args.get("group-type")? else { return Ok(None) };
-    text.parse().map(Some).map_err(|_| Stop::failed("--group-type must be a valid group type."))
+    let Some(text) = args.get("group-type")? else {
+        return Ok(None);
+    };
+    text.parse()
+        .map(Some)
+        .map_err(|_| Stop::failed("--group-type must be a valid group type."))
 }
 
 fn is_selected(
@@ -82,12 +96,29 @@ fn print(out: &mut impl Write, groups: &[&GroupListing]) -> io::Result<()> {
     let rows: Vec<[String; 3]> = groups
         .iter()
         .map(|group| {
-            let group_type = group.group_type.map(|kind| kind.to_string()).unwrap_or_default();
-            [group.group_id.clone(), group_type, group.protocol_type.clone()]
+            let group_type = group
+                .group_type
+                .map(|kind| kind.to_string())
+                .unwrap_or_default();
+            [
+                group.group_id.clone(),
+                group_type,
+                group.protocol_type.clone(),
+            ]
         })
         .collect();
-    let width = rows.iter().flatten().map(|cell| cell.chars().count()).max().unwrap_or(0).max(20);
-    writeln!(out, "{:width$} {:width$} {:width$}", "GROUP", "TYPE", "PROTOCOL")?;
+    let width = rows
+        .iter()
+        .flatten()
+        .map(|cell| cell.chars().count())
+        .max()
+        .unwrap_or(0)
+        .max(20);
+    writeln!(
+        out,
+        "{:width$} {:width$} {:width$}",
+        "GROUP", "TYPE", "PROTOCOL"
+    )?;
     for [group, group_type, protocol] in rows {
         writeln!(out, "{group:width$} {group_type:width$} {protocol:width$} ")?;
     }

@@ -36,7 +36,9 @@ impl Decoder {
     /// Decodes a record. Returns `None` for a type that a later release has added, and the reason if the bytes do not fit their type.
     pub fn decode(self, key: &[u8], value: Option<&[u8]>) -> Result<Option<Decoded>, String> {
         match CoordinatorRecord::read(self.0, key, value) {
-            Ok(CoordinatorRecord { name, key, value, .. }) => Ok(Some(Decoded {
+            Ok(CoordinatorRecord {
+                name, key, value, ..
+            }) => Ok(Some(Decoded {
                 kind: name.strip_suffix("Key").unwrap_or(name),
                 key,
                 value: value.map_or(Value::Null, |value| value.data),

@@ -89,7 +89,11 @@ enum Syntax {
 }
 
 const TOOLS: &[Tool] = &[
-    Tool { name: "kafka-acls", syntax: Syntax::Options(&acls::OPTIONS), run: acls::run },
+    Tool {
+        name: "kafka-acls",
+        syntax: Syntax::Options(&acls::OPTIONS),
+        run: acls::run,
+    },
     Tool {
         name: "kafka-broker-api-versions",
         syntax: Syntax::Options(&broker_api_versions::OPTIONS),
@@ -100,8 +104,16 @@ const TOOLS: &[Tool] = &[
         syntax: Syntax::Options(&client_metrics::OPTIONS),
         run: client_metrics::run,
     },
-    Tool { name: "kafka-cluster", syntax: Syntax::Program(&cluster::PROGRAM), run: cluster::run },
-    Tool { name: "kafka-configs", syntax: Syntax::Options(&configs::OPTIONS), run: configs::run },
+    Tool {
+        name: "kafka-cluster",
+        syntax: Syntax::Program(&cluster::PROGRAM),
+        run: cluster::run,
+    },
+    Tool {
+        name: "kafka-configs",
+        syntax: Syntax::Options(&configs::OPTIONS),
+        run: configs::run,
+    },
     Tool {
         name: "kafka-console-consumer",
         syntax: Syntax::Options(&console_consumer::OPTIONS),
@@ -137,17 +149,41 @@ const TOOLS: &[Tool] = &[
         syntax: Syntax::Options(&delete_records::OPTIONS),
         run: delete_records::run,
     },
-    Tool { name: "kafka-dump-log", syntax: Syntax::Options(&dump_log::OPTIONS), run: dump_log::run },
-    Tool { name: "kafka-e2e-latency", syntax: Syntax::Options(&e2e_latency::OPTIONS), run: e2e_latency::run },
-    Tool { name: "kafka-features", syntax: Syntax::Program(&features::PROGRAM), run: features::run },
-    Tool { name: "kafka-get-offsets", syntax: Syntax::Options(&get_offsets::OPTIONS), run: get_offsets::run },
-    Tool { name: "kafka-groups", syntax: Syntax::Options(&groups::OPTIONS), run: groups::run },
+    Tool {
+        name: "kafka-dump-log",
+        syntax: Syntax::Options(&dump_log::OPTIONS),
+        run: dump_log::run,
+    },
+    Tool {
+        name: "kafka-e2e-latency",
+        syntax: Syntax::Options(&e2e_latency::OPTIONS),
+        run: e2e_latency::run,
+    },
+    Tool {
+        name: "kafka-features",
+        syntax: Syntax::Program(&features::PROGRAM),
+        run: features::run,
+    },
+    Tool {
+        name: "kafka-get-offsets",
+        syntax: Syntax::Options(&get_offsets::OPTIONS),
+        run: get_offsets::run,
+    },
+    Tool {
+        name: "kafka-groups",
+        syntax: Syntax::Options(&groups::OPTIONS),
+        run: groups::run,
+    },
     Tool {
         name: "kafka-leader-election",
         syntax: Syntax::Options(&leader_election::OPTIONS),
         run: leader_election::run,
     },
-    Tool { name: "kafka-log-dirs", syntax: Syntax::Options(&log_dirs::OPTIONS), run: log_dirs::run },
+    Tool {
+        name: "kafka-log-dirs",
+        syntax: Syntax::Options(&log_dirs::OPTIONS),
+        run: log_dirs::run,
+    },
     Tool {
         name: "kafka-metadata-quorum",
         syntax: Syntax::Program(&metadata_quorum::PROGRAM),
@@ -168,7 +204,11 @@ const TOOLS: &[Tool] = &[
         syntax: Syntax::Options(&share_groups::OPTIONS),
         run: share_groups::run,
     },
-    Tool { name: "kafka-storage", syntax: Syntax::Program(&storage::PROGRAM), run: storage::run },
+    Tool {
+        name: "kafka-storage",
+        syntax: Syntax::Program(&storage::PROGRAM),
+        run: storage::run,
+    },
     Tool {
         name: "kafka-streams-application-reset",
         syntax: Syntax::Options(&streams_reset::OPTIONS),
@@ -179,7 +219,11 @@ const TOOLS: &[Tool] = &[
         syntax: Syntax::Options(&streams_groups::OPTIONS),
         run: streams_groups::run,
     },
-    Tool { name: "kafka-topics", syntax: Syntax::Options(&topics::OPTIONS), run: topics::run },
+    Tool {
+        name: "kafka-topics",
+        syntax: Syntax::Options(&topics::OPTIONS),
+        run: topics::run,
+    },
     Tool {
         name: "kafka-transactions",
         syntax: Syntax::Program(&transactions::PROGRAM),
@@ -261,8 +305,12 @@ impl From<io::Error> for Stop {
 }
 
 /// Returns the tool that the program's name or its first argument names, and the tool's arguments.
-pub fn requested(words: impl IntoIterator<Item = OsString>) -> Option<(&'static Tool, Vec<String>)> {
-    let mut words = words.into_iter().map(|word| word.to_string_lossy().into_owned());
+pub fn requested(
+    words: impl IntoIterator<Item = OsString>,
+) -> Option<(&'static Tool, Vec<String>)> {
+    let mut words = words
+        .into_iter()
+        .map(|word| word.to_string_lossy().into_owned());
     let program = words.next()?;
     let tool = find(Path::new(&program).file_name()?.to_str()?).or_else(|| find(&words.next()?))?;
     Some((tool, words.collect()))
@@ -288,7 +336,11 @@ impl Tool {
 pub fn link(program: &Path, folder: &Path, scripts: &[&str]) -> io::Result<Vec<PathBuf>> {
     fs::create_dir_all(folder)?;
     let mut links = Vec::new();
-    for tool in TOOLS.iter().map(|tool| tool.name).chain(scripts.iter().copied()) {
+    for tool in TOOLS
+        .iter()
+        .map(|tool| tool.name)
+        .chain(scripts.iter().copied())
+    {
         links.extend(host::process::create_aliases(program, folder, tool)?);
     }
     Ok(links)
@@ -319,17 +371,30 @@ mod tests {
     #[test]
     fn a_tool_is_found_by_either_name() {
         for (line, expected) in [
-            ("mainstem kafka-topics --list", Some(("kafka-topics", vec!["--list"]))),
-            ("mainstem kafka-topics.sh --list", Some(("kafka-topics", vec!["--list"]))),
-            ("/opt/kafka/bin/kafka-topics.sh --list", Some(("kafka-topics", vec!["--list"]))),
+            (
+                "mainstem kafka-topics --list",
+                Some(("kafka-topics", vec!["--list"])),
+            ),
+            (
+                "mainstem kafka-topics.sh --list",
+                Some(("kafka-topics", vec!["--list"])),
+            ),
+            (
+                "/opt/kafka/bin/kafka-topics.sh --list",
+                Some(("kafka-topics", vec!["--list"])),
+            ),
             ("kafka-topics", Some(("kafka-topics", vec![]))),
             ("mainstem topic list", None),
             ("mainstem", None),
             ("", None),
         ] {
-            let words = line.split(' ').filter(|word| !word.is_empty()).map(OsString::from);
+            let words = line
+                .split(' ')
+                .filter(|word| !word.is_empty())
+                .map(OsString::from);
             let found = requested(words).map(|(tool, rest)| (tool.name, rest));
-            let expected = expected.map(|(name, rest)| (name, rest.into_iter().map(str::to_owned).collect()));
+            let expected =
+                expected.map(|(name, rest)| (name, rest.into_iter().map(str::to_owned).collect()));
             assert_eq!(found, expected, "{line}");
         }
     }

@@ -16,8 +16,16 @@ pub(super) static OPTIONS: Options = Options {
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
         flag("describe", "Show the log directories."),
-        value("topic-list", "String: Topic list", "Comma-separated topics. Default: all."),
-        value("broker-list", "String: Broker list", "Comma-separated broker ids. Default: all."),
+        value(
+            "topic-list",
+            "String: Topic list",
+            "Comma-separated topics. Default: all.",
+        ),
+        value(
+            "broker-list",
+            "String: Broker list",
+            "Comma-separated broker ids. Default: all.",
+        ),
     ]],
 };
 
@@ -28,7 +36,12 @@ pub(super) fn run(words: &[String]) -> Outcome {
 }
 
 fn list<'a>(args: &'a Arguments, name: &str) -> Result<BTreeSet<&'a str>, Stop> {
-    Ok(args.get(name)?.unwrap_or_default().split(',').filter(|item| !item.is_empty()).collect_set())
+    Ok(args
+        .get(name)?
+        .unwrap_or_default()
+        .split(',')
+        .filter(|item| !item.is_empty())
+        .collect_set())
 }
 
 async fn describe(args: &Arguments) -> Outcome {
@@ -37,9 +50,13 @@ async fn describe(args: &Arguments) -> Outcome {
     let mut requested = BTreeSet::new();
     for id in list(args, "broker-list")? {
         requested
-            .insert(NodeId(id.parse().map_err(|_| Stop::Failed(format!("For input string: \"{id}\"")))?));
+            .insert(NodeId(id.parse().map_err(|_| {
+                Stop::Failed(format!("For input string: \"{id}\""))
+            })?));
     }
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
+    let cluster = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?;
     let existing: BTreeSet<NodeId> = cluster.brokers.iter().map(|broker| broker.id).collect_set();
     if !requested.is_subset(&existing) {
         return Err(Stop::Failed(format!(
@@ -48,11 +65,22 @@ async fn describe(args: &Arguments) -> Outcome {
             join(&existing, ",")
         )));
     }
-    let brokers: Vec<NodeId> = if requested.is_empty() { existing } else { requested }.into_iter().collect();
+    let brokers: Vec<NodeId> = if requested.is_empty() {
+        existing
+    } else {
+        requested
+    }
+    .into_iter()
+    .collect();
     let out = &mut ForPeople::stdout();
     writeln!(out, "Querying brokers for log directories information")?;
-    let described: Vec<(NodeId, Vec<LogDir>)> = admin.describe_log_dirs(&brokers, None).await.all()?;
-    writeln!(out, "Received log directory information from brokers {}", join(&brokers, ","))?;
+    let described: Vec<(NodeId, Vec<LogDir>)> =
+        admin.describe_log_dirs(&brokers, None).await.all()?;
+    writeln!(
+        out,
+        "Received log directory information from brokers {}",
+        join(&brokers, ",")
+    )?;
     let brokers: Vec<Value> = described
         .iter()
         .map(|(id, dirs)| {
@@ -60,11 +88,18 @@ async fn describe(args: &Arguments) -> Outcome {
             json!({ "broker": id.0, "logDirs": dirs })
         })
         .collect();
-    Ok(writeln!(out, "{}", json!({ "brokers": brokers, "version": 1 }))?)
+    Ok(writeln!(
+        out,
+        "{}",
+        json!({ "brokers": brokers, "version": 1 })
+    )?)
 }
 
 fn log_dir(dir: &LogDir, topics: &BTreeSet<&str>) -> Value {
-    let wanted = dir.replicas.iter().filter(|(at, _)| topics.is_empty() || topics.contains(&*at.topic));
+    let wanted = dir
+        .replicas
+        .iter()
+        .filter(|(at, _)| topics.is_empty() || topics.contains(&*at.topic));
     let mut partitions = Vec::new();
     for (at, replicas) in wanted {
         let name = format!("{}-{}", at.topic, at.partition);
@@ -78,7 +113,9 @@ fn log_dir(dir: &LogDir, topics: &BTreeSet<&str>) -> Value {
         add(&replicas.current, false);
         add(&replicas.future, true);
     }
-    let error =
-        dir.error.as_ref().map(|error| format!("org.apache.kafka.common.errors.{}", errors::class(error)));
+    let error = dir
+        .error
+        .as_ref()
+        .map(|error| format!("org.apache.kafka.common.errors.{}", errors::class(error)));
     json!({ "partitions": partitions, "error": error, "logDir": dir.path })
 }

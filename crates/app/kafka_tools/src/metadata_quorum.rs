@@ -44,7 +44,9 @@ pub(super) static PROGRAM: Program = Program {
             name: "remove-controller",
             about: "Take a controller out of the voters.",
             options: &[&[
-                value("controller-id", "CONTROLLER_ID", "The controller's id.").required().short("i"),
+                value("controller-id", "CONTROLLER_ID", "The controller's id.")
+                    .required()
+                    .short("i"),
                 value(
                     "controller-directory-id",
                     "CONTROLLER_DIRECTORY_ID",
@@ -61,7 +63,9 @@ pub(super) static PROGRAM: Program = Program {
 };
 
 pub(super) fn run(words: &[String]) -> Outcome {
-    let (command, args) = PROGRAM.parse(words).map_err(|refusal| refusal.stop(&PROGRAM))?;
+    let (command, args) = PROGRAM
+        .parse(words)
+        .map_err(|refusal| refusal.stop(&PROGRAM))?;
     super::block_on(async {
         match command {
             "add-controller" => return add(&args).await,
@@ -76,12 +80,13 @@ pub(super) fn run(words: &[String]) -> Outcome {
             (false, false) => Err(Stop::failed(
                 "One of --status or --replication must be specified with describe sub-command",
             )),
-            (true, false) if args.has("human-readable") => {
-                Err(Stop::failed("The option --human-readable is only supported along with --replication"))
-            }
+            (true, false) if args.has("human-readable") => Err(Stop::failed(
+                "The option --human-readable is only supported along with --replication",
+            )),
             (true, false) => status(&admin).await,
             (false, true) => {
-                let rows = replication(&admin.describe_quorum().await?, args.has("human-readable"))?;
+                let rows =
+                    replication(&admin.describe_quorum().await?, args.has("human-readable"))?;
                 Ok(print_table(&mut ForPeople::stdout(), &rows)?)
             }
         }
@@ -99,18 +104,24 @@ async fn add(args: &Arguments) -> Outcome {
         return Ok(writeln!(ForPeople::stdout(), "DRY RUN of adding {added}")?);
     }
     let admin = client::admin(args).await?;
-    admin.add_voter(added.id, added.directory, &added.endpoints).await?;
+    admin
+        .add_voter(added.id, added.directory, &added.endpoints)
+        .await?;
     Ok(writeln!(ForPeople::stdout(), "Added {added}")?)
 }
 
 async fn remove(args: &Arguments) -> Outcome {
     let id: i32 = args.number("controller-id")?.unwrap_or_default();
     if id < 0 {
-        return Err(Stop::Failed(format!("Invalid negative --controller-id: {id}")));
+        return Err(Stop::Failed(format!(
+            "Invalid negative --controller-id: {id}"
+        )));
     }
     let text = args.require("controller-directory-id")?;
     let directory: DirectoryId = text.parse().map_err(|error: base::InvalidTopicId| {
-        Stop::Failed(format!("Failed to parse --controller-directory-id: {error}"))
+        Stop::Failed(format!(
+            "Failed to parse --controller-directory-id: {error}"
+        ))
     })?;
     let unregister = args.has("unregister");
     if args.has("dry-run") {
@@ -119,24 +130,34 @@ async fn remove(args: &Arguments) -> Outcome {
             "DRY RUN of removing KRaft controller {id} with directory id {directory}"
         )?;
         if unregister {
-            writeln!(ForPeople::stdout(), "DRY RUN of unregistering KRaft controller {id}")?;
+            writeln!(
+                ForPeople::stdout(),
+                "DRY RUN of unregistering KRaft controller {id}"
+            )?;
         }
         return Ok(());
     }
     let admin = client::admin(args).await?;
     if let Err(error) = admin.remove_voter(NodeId(id), directory).await {
         let is_none = error.code() == Some(ErrorCode::VOTER_NOT_FOUND);
-        let is_unsupported = matches!(error, Error::UnsupportedApi { .. } | Error::UnsupportedVersion { .. });
+        let is_unsupported = matches!(
+            error,
+            Error::UnsupportedApi { .. } | Error::UnsupportedVersion { .. }
+        );
         return Err(match unregister && (is_none || is_unsupported) {
             true => unregister_instead(&format!("remove KRaft voter {id}"), id, &error),
             false => error.into(),
         });
     }
-    writeln!(ForPeople::stdout(), "Removed KRaft controller {id} with directory id {directory}")?;
+    writeln!(
+        ForPeople::stdout(),
+        "Removed KRaft controller {id} with directory id {directory}"
+    )?;
     if unregister {
         let unregistered = admin.unregister_controller(NodeId(id)).await;
-        unregistered
-            .map_err(|error| unregister_instead(&format!("unregister controller {id}"), id, &error))?;
+        unregistered.map_err(|error| {
+            unregister_instead(&format!("unregister controller {id}"), id, &error)
+        })?;
         writeln!(ForPeople::stdout(), "Unregistered KRaft controller {id}")?;
     }
     Ok(())
@@ -151,23 +172,34 @@ fn unregister_instead(what: &str, id: i32, error: &Error) -> Stop {
 }
 
 async fn status(admin: &Admin) -> Outcome {
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
+    let cluster = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?;
     let quorum = admin.describe_quorum().await?;
     let leader = leader_of(&quorum)?;
     let end = |replica: &QuorumReplica| replica.log_end_offset.unwrap_or(-1);
-    let behind = quorum.voters.iter().min_by_key(|replica| end(replica)).unwrap_or(leader);
+    let behind = quorum
+        .voters
+        .iter()
+        .min_by_key(|replica| end(replica))
+        .unwrap_or(leader);
     let lag_ms = match (leader.last_caught_up_ms, behind.last_caught_up_ms) {
         _ if behind.id == leader.id => 0,
         (Some(leader), Some(behind)) => leader - behind,
         _ => -1,
     };
     let replicas = |replicas: &[QuorumReplica]| {
-        let list = replicas.iter().map(|replica| replica_json(replica, &quorum));
+        let list = replicas
+            .iter()
+            .map(|replica| replica_json(replica, &quorum));
         format!("[{}]", join(list, ", "))
     };
     let out = &mut ForPeople::stdout();
     for (name, value) in [
-        ("ClusterId:", cluster.cluster_id.unwrap_or_else(|| "null".to_owned())),
+        (
+            "ClusterId:",
+            cluster.cluster_id.unwrap_or_else(|| "null".to_owned()),
+        ),
         ("LeaderId:", leader.id.to_string()),
         ("LeaderEpoch:", quorum.leader_epoch.to_string()),
         ("HighWatermark:", quorum.high_watermark.to_string()),
@@ -182,7 +214,10 @@ async fn status(admin: &Admin) -> Outcome {
 }
 
 fn leader_of(quorum: &Quorum) -> Result<&QuorumReplica, Stop> {
-    let leader = quorum.voters.iter().find(|replica| Some(replica.id) == quorum.leader);
+    let leader = quorum
+        .voters
+        .iter()
+        .find(|replica| Some(replica.id) == quorum.leader);
     leader.ok_or_else(|| {
         Stop::failed(
             "No controller leads the quorum. A majority of the voters must run and reach one another.",
@@ -195,8 +230,14 @@ fn replica_json(replica: &QuorumReplica, quorum: &Quorum) -> String {
     if let Some(directory) = replica.directory {
         text += &format!(", \"directoryId\": \"{directory}\"");
     }
-    if let Some(endpoints) = quorum.endpoints.get(&replica.id).filter(|endpoints| !endpoints.is_empty()) {
-        let list = endpoints.iter().map(|at| format!("\"{}://{}\"", at.listener, at.address));
+    if let Some(endpoints) = quorum
+        .endpoints
+        .get(&replica.id)
+        .filter(|endpoints| !endpoints.is_empty())
+    {
+        let list = endpoints
+            .iter()
+            .map(|at| format!("\"{}://{}\"", at.listener, at.address));
         text += &format!(", \"endpoints\": [{}]", join(list, ", "));
     }
     text + "}"
@@ -204,7 +245,9 @@ fn replica_json(replica: &QuorumReplica, quorum: &Quorum) -> String {
 
 fn replication(quorum: &Quorum, human: bool) -> Result<Vec<[String; 7]>, Stop> {
     let leader = leader_of(quorum)?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64);
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |time| time.as_millis() as i64);
     let time = |ms: Option<i64>| match ms {
         None => "-1".to_owned(),
         Some(ms) if human => format!("{} ms ago", (now - ms).max(0)),
@@ -212,7 +255,9 @@ fn replication(quorum: &Quorum, human: bool) -> Result<Vec<[String; 7]>, Stop> {
     };
     let end = |replica: &QuorumReplica| replica.log_end_offset.unwrap_or(-1);
     let row = |replica: &QuorumReplica, status: &str| {
-        let directory = replica.directory.unwrap_or(DirectoryId(base::TopicId::NONE.0));
+        let directory = replica
+            .directory
+            .unwrap_or(DirectoryId(base::TopicId::NONE.0));
         [
             replica.id.to_string(),
             directory.to_string(),
@@ -223,10 +268,18 @@ fn replication(quorum: &Quorum, human: bool) -> Result<Vec<[String; 7]>, Stop> {
             status.to_owned(),
         ]
     };
-    let followers = quorum.voters.iter().filter(|replica| replica.id != leader.id);
+    let followers = quorum
+        .voters
+        .iter()
+        .filter(|replica| replica.id != leader.id);
     let mut rows = vec![row(leader, "Leader")];
     rows.extend(followers.map(|replica| row(replica, "Follower")));
-    rows.extend(quorum.observers.iter().map(|replica| row(replica, "Observer")));
+    rows.extend(
+        quorum
+            .observers
+            .iter()
+            .map(|replica| row(replica, "Observer")),
+    );
     Ok(rows)
 }
 

@@ -30,25 +30,56 @@ pub(super) enum Arity {
 }
 
 pub(super) const fn flag(name: &'static str, about: &'static str) -> Opt {
-    Opt { name, arity: Arity::Nothing, about, required: false, short: "" }
+    Opt {
+        name,
+        arity: Arity::Nothing,
+        about,
+        required: false,
+        short: "",
+    }
 }
 
 pub(super) const fn value(name: &'static str, called: &'static str, about: &'static str) -> Opt {
-    Opt { name, arity: Arity::One(called), about, required: false, short: "" }
+    Opt {
+        name,
+        arity: Arity::One(called),
+        about,
+        required: false,
+        short: "",
+    }
 }
 
-pub(super) const fn maybe_value(name: &'static str, called: &'static str, about: &'static str) -> Opt {
-    Opt { name, arity: Arity::Maybe(called), about, required: false, short: "" }
+pub(super) const fn maybe_value(
+    name: &'static str,
+    called: &'static str,
+    about: &'static str,
+) -> Opt {
+    Opt {
+        name,
+        arity: Arity::Maybe(called),
+        about,
+        required: false,
+        short: "",
+    }
 }
 
 pub(super) const fn values(name: &'static str, called: &'static str, about: &'static str) -> Opt {
-    Opt { name, arity: Arity::Many(called), about, required: false, short: "" }
+    Opt {
+        name,
+        arity: Arity::Many(called),
+        about,
+        required: false,
+        short: "",
+    }
 }
 
 impl Opt {
     /// Without it the command line is refused at once.
     pub(super) const fn required(self) -> Self {
-        Self { required: true, ..self }
+        Self {
+            required: true,
+            ..self
+        }
     }
 
     pub(super) const fn short(self, short: &'static str) -> Self {
@@ -66,8 +97,11 @@ pub(super) const BOOTSTRAP_CONTROLLER: Opt = value(
     "String: controller to connect to",
     "Comma-separated bootstrap controllers, as HOST:PORT.",
 );
-pub(super) const COMMAND_CONFIG: Opt =
-    value("command-config", "String: property file", "A file of properties for the client.");
+pub(super) const COMMAND_CONFIG: Opt = value(
+    "command-config",
+    "String: property file",
+    "A file of properties for the client.",
+);
 
 /// What a tool is for, and what it takes.
 #[derive(Debug)]
@@ -76,7 +110,10 @@ pub(super) struct Options {
     pub(super) options: &'static [&'static [Opt]],
 }
 
-const COMMON: &[Opt] = &[flag("help", "Print how the tool is used."), flag("version", "Print the version.")];
+const COMMON: &[Opt] = &[
+    flag("help", "Print how the tool is used."),
+    flag("version", "Print the version."),
+];
 
 impl Options {
     /// Reads a command line. Nothing at all is a call for help.
@@ -88,8 +125,14 @@ impl Options {
         if args.has("version") {
             return Err(Stop::Version);
         }
-        match self.all().find(|option| option.required && !args.has(option.name)) {
-            Some(missing) => Err(Stop::Failed(format!("Missing required option(s) [{}]", missing.name))),
+        match self
+            .all()
+            .find(|option| option.required && !args.has(option.name))
+        {
+            Some(missing) => Err(Stop::Failed(format!(
+                "Missing required option(s) [{}]",
+                missing.name
+            ))),
             None => Ok(args),
         }
     }
@@ -103,11 +146,19 @@ impl Options {
     }
 
     fn all(&self) -> impl Iterator<Item = Opt> {
-        self.options.iter().copied().chain([COMMON]).flatten().copied()
+        self.options
+            .iter()
+            .copied()
+            .chain([COMMON])
+            .flatten()
+            .copied()
     }
 
     fn read(&'static self, words: &[String]) -> Result<Arguments, Stop> {
-        let mut args = Arguments { usage: self.text(), ..Arguments::default() };
+        let mut args = Arguments {
+            usage: self.text(),
+            ..Arguments::default()
+        };
         let mut words = words.iter().cloned().peekable();
         while let Some(word) = words.next() {
             if word == "--" {
@@ -120,24 +171,31 @@ impl Options {
                 continue;
             }
             let (name, attached) = match word[dashes..].split_once('=') {
-                Some((name, value)) => (name, Some(value.to_owned()).filter(|value| !value.is_empty())),
+                Some((name, value)) => (
+                    name,
+                    Some(value.to_owned()).filter(|value| !value.is_empty()),
+                ),
                 None => (&word[dashes..], None),
             };
-            let Some(option) = self.all().find(|option| name == option.name || name == option.short) else {
+            let Some(option) = self
+                .all()
+                .find(|option| name == option.name || name == option.short)
+            else {
                 return Err(unrecognised(name, dashes));
             };
             let value = match option.arity {
                 Arity::Nothing => None,
-                Arity::One(_) | Arity::Many(_) => Some(
-                    attached
-                        .or_else(|| words.next())
-                        .ok_or_else(|| Stop::Failed(format!("Option {name} requires an argument")))?,
-                ),
+                Arity::One(_) | Arity::Many(_) => {
+                    Some(attached.or_else(|| words.next()).ok_or_else(|| {
+                        Stop::Failed(format!("Option {name} requires an argument"))
+                    })?)
+                }
                 Arity::Maybe(called) => {
                     // Where a number is wanted, one below zero is no option.
                     let wants_number = called.starts_with("Integer") || called.starts_with("Long");
                     let is_number = |next: &str| wants_number && next.parse::<i64>().is_ok();
-                    attached.or_else(|| words.next_if(|next| !next.starts_with('-') || is_number(next)))
+                    attached
+                        .or_else(|| words.next_if(|next| !next.starts_with('-') || is_number(next)))
                 }
             };
             args.found.push((option.name, value));
@@ -146,7 +204,10 @@ impl Options {
     }
 
     pub(super) fn usage(&self, message: impl Into<String>) -> Stop {
-        Stop::Usage { message: message.into(), usage: self.text() }
+        Stop::Usage {
+            message: message.into(),
+            usage: self.text(),
+        }
     }
 
     /// Two columns, options by name.
@@ -159,7 +220,11 @@ impl Options {
 
 /// After one dash every character is an option of its own.
 fn unrecognised(name: &str, dashes: usize) -> Stop {
-    let name = if dashes == 1 { &name[..name.chars().next().map_or(0, char::len_utf8)] } else { name };
+    let name = if dashes == 1 {
+        &name[..name.chars().next().map_or(0, char::len_utf8)]
+    } else {
+        name
+    };
     Stop::Failed(format!("{name} is not a recognized option"))
 }
 
@@ -178,7 +243,10 @@ pub(super) fn split(list: &str, separator: char) -> Vec<&str> {
 pub(super) fn table(options: &[Opt]) -> String {
     const NAME_WIDTH: usize = 40;
     const DESCRIPTION_WIDTH: usize = 40;
-    let mut text = format!("{:NAME_WIDTH$} Description\n{:NAME_WIDTH$} -----------\n", "Option", "------");
+    let mut text = format!(
+        "{:NAME_WIDTH$} Description\n{:NAME_WIDTH$} -----------\n",
+        "Option", "------"
+    );
     for option in options {
         let left = match option.arity {
             Arity::Nothing => format!("--{}", option.name),
@@ -186,14 +254,20 @@ pub(super) fn table(options: &[Opt]) -> String {
             Arity::Maybe(called) => format!("--{} [{called}]", option.name),
             Arity::Many(called) => format!("--{} <{called}>...", option.name),
         };
-        let (mut left, mut right) =
-            (wrap(&left, NAME_WIDTH).into_iter(), wrap(option.about, DESCRIPTION_WIDTH).into_iter());
+        let (mut left, mut right) = (
+            wrap(&left, NAME_WIDTH).into_iter(),
+            wrap(option.about, DESCRIPTION_WIDTH).into_iter(),
+        );
         loop {
             let (first, second) = (left.next(), right.next());
             if first.is_none() && second.is_none() {
                 break;
             }
-            let line = format!("{:NAME_WIDTH$} {}", first.unwrap_or_default(), second.unwrap_or_default());
+            let line = format!(
+                "{:NAME_WIDTH$} {}",
+                first.unwrap_or_default(),
+                second.unwrap_or_default()
+            );
             let _ = writeln!(text, "{}", line.trim_end());
         }
     }
@@ -234,8 +308,14 @@ impl Arguments {
     }
 
     /// Every value of an option, in order.
-    pub(super) fn all<'a, 'n>(&'a self, name: &'n str) -> impl Iterator<Item = &'a str> + use<'a, 'n> {
-        self.found.iter().filter(move |(found, _)| *found == name).filter_map(|(_, value)| value.as_deref())
+    pub(super) fn all<'a, 'n>(
+        &'a self,
+        name: &'n str,
+    ) -> impl Iterator<Item = &'a str> + use<'a, 'n> {
+        self.found
+            .iter()
+            .filter(move |(found, _)| *found == name)
+            .filter_map(|(_, value)| value.as_deref())
     }
 
     /// The value of an option that has one.
@@ -246,14 +326,17 @@ impl Arguments {
         }
         let first = values.next();
         if values.next().is_some() {
-            let message = format!("Found multiple arguments for option {name}, but you asked for only one");
+            let message =
+                format!("Found multiple arguments for option {name}, but you asked for only one");
             return Err(Stop::Failed(message));
         }
         Ok(first)
     }
 
     pub(super) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Stop> {
-        let Some(text) = self.get(name)? else { return Ok(None) };
+        let Some(text) = self.get(name)? else {
+            return Ok(None);
+        };
         let wrong = || Stop::Failed(format!("Cannot parse argument '{text}' of option {name}"));
         text.parse().map(Some).map_err(|_| wrong())
     }
@@ -277,19 +360,22 @@ impl Arguments {
             return Ok(());
         }
         match others.iter().find(|other| self.has(other)) {
-            Some(other) => {
-                Err(self.usage_error(format!("Option \"[{name}]\" can't be used with option \"[{other}]\"")))
-            }
+            Some(other) => Err(self.usage_error(format!(
+                "Option \"[{name}]\" can't be used with option \"[{other}]\""
+            ))),
             None => Ok(()),
         }
     }
 
     /// Takes options under their old names for the new ones (KIP-1147) and says so; both at once are refused.
     pub(super) fn rename(&mut self, renamed: &[(&'static str, &'static str)]) -> Result<(), Stop> {
-        if let Some((old, new)) = renamed.iter().find(|(old, new)| self.has(old) && self.has(new)) {
-            return Err(
-                self.usage_error(format!("Options --{new} and --{old} cannot be specified together."))
-            );
+        if let Some((old, new)) = renamed
+            .iter()
+            .find(|(old, new)| self.has(old) && self.has(new))
+        {
+            return Err(self.usage_error(format!(
+                "Options --{new} and --{old} cannot be specified together."
+            )));
         }
         for (old, new) in renamed {
             if self.renamed(old, new) {
@@ -303,7 +389,11 @@ impl Arguments {
 
     /// Replaces an old option name by the new one. Returns whether the old one was used.
     pub(super) fn renamed(&mut self, old: &str, new: &'static str) -> bool {
-        let old: Vec<_> = self.found.iter_mut().filter(|(name, _)| *name == old).collect();
+        let old: Vec<_> = self
+            .found
+            .iter_mut()
+            .filter(|(name, _)| *name == old)
+            .collect();
         let found = !old.is_empty();
         old.into_iter().for_each(|(name, _)| *name = new);
         found
@@ -315,7 +405,10 @@ impl Arguments {
 
     /// Returns an error that is printed with the usage text.
     pub(super) fn usage_error(&self, message: impl Into<String>) -> Stop {
-        Stop::Usage { message: message.into(), usage: self.usage.clone() }
+        Stop::Usage {
+            message: message.into(),
+            usage: self.usage.clone(),
+        }
     }
 }
 
@@ -335,7 +428,11 @@ mod tests {
     };
 
     fn parse(line: &str) -> Result<Arguments, Stop> {
-        let words: Vec<String> = line.split(' ').filter(|word| !word.is_empty()).map(str::to_owned).collect();
+        let words: Vec<String> = line
+            .split(' ')
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect();
         TOOL.parse(&words)
     }
 
@@ -351,15 +448,25 @@ mod tests {
             ("--topic --list", &[("topic", Some("--list"))], &[]),
             ("--list=yes", &[("list", None)], &[]),
             ("--state --list", &[("state", None), ("list", None)], &[]),
-            ("--state Empty --list", &[("state", Some("Empty")), ("list", None)], &[]),
-            ("--size -1 --list", &[("size", Some("-1")), ("list", None)], &[]),
+            (
+                "--state Empty --list",
+                &[("state", Some("Empty")), ("list", None)],
+                &[],
+            ),
+            (
+                "--size -1 --list",
+                &[("size", Some("-1")), ("list", None)],
+                &[],
+            ),
             ("a --list b", &[("list", None)], &["a", "b"]),
             ("--list -- --topic", &[("list", None)], &["--topic"]),
             ("--list -", &[("list", None)], &["-"]),
         ] {
             let args = parse(line).unwrap();
-            let expected: Vec<_> =
-                found.iter().map(|(name, value)| (*name, value.map(str::to_owned))).collect();
+            let expected: Vec<_> = found
+                .iter()
+                .map(|(name, value)| (*name, value.map(str::to_owned)))
+                .collect();
             assert_eq!(args.found, expected, "{line}");
             assert_eq!(args.rest, rest, "{line}");
         }
@@ -385,8 +492,14 @@ mod tests {
                 args.get("topic").unwrap_err(),
                 "Found multiple arguments for option topic, but you asked for only one",
             ),
-            (args.number::<i32>("partitions").unwrap_err(), "Cannot parse argument 'x' of option partitions"),
-            (args.require("list-offsets").unwrap_err(), "Missing required argument \"[list-offsets]\""),
+            (
+                args.number::<i32>("partitions").unwrap_err(),
+                "Cannot parse argument 'x' of option partitions",
+            ),
+            (
+                args.require("list-offsets").unwrap_err(),
+                "Missing required argument \"[list-offsets]\"",
+            ),
             (
                 args.forbid("topic", &["list", "partitions"]).unwrap_err(),
                 "Option \"[topic]\" can't be used with option \"[partitions]\"",

@@ -34,7 +34,11 @@ pub fn page() -> String {
                 let _ = writeln!(page, "{}", program.about);
                 table(&mut page, program.options);
                 for command in program.commands {
-                    let _ = writeln!(page, "\n### `{} {}`\n\n{}", tool.name, command.name, command.about);
+                    let _ = writeln!(
+                        page,
+                        "\n### `{} {}`\n\n{}",
+                        tool.name, command.name, command.about
+                    );
                     table(&mut page, command.options);
                 }
             }
@@ -51,7 +55,11 @@ fn table(page: &mut String, options: &[&[Opt]]) {
     }
     page.push_str("\n| option | meaning |\n|---|---|\n");
     for option in options {
-        let short = if option.short.is_empty() { String::new() } else { format!("`-{}`, ", option.short) };
+        let short = if option.short.is_empty() {
+            String::new()
+        } else {
+            format!("`-{}`, ", option.short)
+        };
         let value = match option.arity {
             Arity::Nothing => String::new(),
             Arity::One(called) => format!(" <{called}>"),
@@ -59,7 +67,13 @@ fn table(page: &mut String, options: &[&[Opt]]) {
             Arity::Many(called) => format!(" <{called}>..."),
         };
         let cell = |text: &str| text.replace('|', "\\|");
-        let _ = writeln!(page, "| {short}`--{}{}` | {} |", option.name, cell(&value), cell(option.about));
+        let _ = writeln!(
+            page,
+            "| {short}`--{}{}` | {} |",
+            option.name,
+            cell(&value),
+            cell(option.about)
+        );
     }
 }
 
@@ -79,6 +93,10 @@ mod tests {
         ] {
             assert!(page.contains(expected), "{expected}");
         }
-        assert!(TOOLS.iter().all(|tool| page.contains(&format!("## `{}`", tool.name))));
+        assert!(
+            TOOLS
+                .iter()
+                .all(|tool| page.contains(&format!("## `{}`", tool.name)))
+        );
     }
 }

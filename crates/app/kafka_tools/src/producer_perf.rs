@@ -25,25 +25,62 @@ use tokio::task::JoinSet;
 const CLIENT_ID: &str = "perf-producer-client";
 
 const OPTIONS: &[Opt] = &[
-    value("bootstrap-server", "BOOTSTRAP-SERVER", "Comma-separated bootstrap servers, as HOST:PORT."),
+    value(
+        "bootstrap-server",
+        "BOOTSTRAP-SERVER",
+        "Comma-separated bootstrap servers, as HOST:PORT.",
+    ),
     value("topic", "TOPIC", "The topic to send to.").required(),
     value("num-records", "NUM-RECORDS", "How many records to send.").required(),
     value("record-size", "RECORD-SIZE", "Bytes of each record."),
-    value("payload-file", "PAYLOAD-FILE", "A file of payloads. Each record takes a random one."),
+    value(
+        "payload-file",
+        "PAYLOAD-FILE",
+        "A file of payloads. Each record takes a random one.",
+    ),
     flag("payload-monotonic", "Each record is a number that grows."),
     value(
         "payload-delimiter",
         "PAYLOAD-DELIMITER",
         "The delimiter between the payloads in the file. (default: a newline)",
     ),
-    value("throughput", "THROUGHPUT", "Maximum records per second; -1 for no limit.").required(),
-    values("producer-props", "PROP-NAME=PROP-VALUE", "The old name of --command-property."),
-    values("command-property", "PROP-NAME=PROP-VALUE", "Settings of the producer."),
-    value("producer.config", "CONFIG-FILE", "The old name of --command-config."),
-    value("command-config", "CONFIG-FILE", "A file of settings of the producer."),
+    value(
+        "throughput",
+        "THROUGHPUT",
+        "Maximum records per second; -1 for no limit.",
+    )
+    .required(),
+    values(
+        "producer-props",
+        "PROP-NAME=PROP-VALUE",
+        "The old name of --command-property.",
+    ),
+    values(
+        "command-property",
+        "PROP-NAME=PROP-VALUE",
+        "Settings of the producer.",
+    ),
+    value(
+        "producer.config",
+        "CONFIG-FILE",
+        "The old name of --command-config.",
+    ),
+    value(
+        "command-config",
+        "CONFIG-FILE",
+        "A file of settings of the producer.",
+    ),
     flag("print-metrics", "Print the producer's metrics at the end."),
-    value("transactional-id", "TRANSACTIONAL-ID", "Send in transactions of this id."),
-    value("transaction-duration-ms", "TRANSACTION-DURATION", "Duration of each transaction. (default: 3000)"),
+    value(
+        "transactional-id",
+        "TRANSACTIONAL-ID",
+        "Send in transactions of this id.",
+    ),
+    value(
+        "transaction-duration-ms",
+        "TRANSACTION-DURATION",
+        "Duration of each transaction. (default: 3000)",
+    ),
     value(
         "warmup-records",
         "WARMUP-RECORDS",
@@ -60,7 +97,11 @@ const OPTIONS: &[Opt] = &[
         "KEY-DISTRIBUTION",
         "none, range (one after the other) or random. (default: none)",
     ),
-    value("random-seed", "RANDOM-SEED", "The seed of the random generator. (default: 0)"),
+    value(
+        "random-seed",
+        "RANDOM-SEED",
+        "The seed of the random generator. (default: 0)",
+    ),
 ];
 
 pub(super) static PROGRAM: Program = Program {
@@ -100,7 +141,9 @@ pub(super) fn run(words: &[String]) -> Outcome {
 
 impl Plan {
     fn of(mut args: Arguments) -> Result<Self, Stop> {
-        let wrong = |args: &Arguments, message: &str| Err(ParseError::invalid(args, message).stop(&PROGRAM));
+        let wrong = |args: &Arguments, message: &str| {
+            Err(ParseError::invalid(args, message).stop(&PROGRAM))
+        };
         let records: i64 = args.number("num-records")?.unwrap_or_default();
         let warmup: i64 = args.number("warmup-records")?.unwrap_or(0).max(0);
         let size: Option<i32> = args.number("record-size")?;
@@ -120,8 +163,13 @@ impl Plan {
         if size.is_some_and(|size| size <= 0) {
             return wrong(&args, "--record-size should be greater than zero.");
         }
-        let sources =
-            ["bootstrap-server", "command-property", "producer-props", "producer.config", "command-config"];
+        let sources = [
+            "bootstrap-server",
+            "command-property",
+            "producer-props",
+            "producer.config",
+            "command-config",
+        ];
         if args.count(&sources) == 0 {
             return wrong(
                 &args,
@@ -129,21 +177,34 @@ impl Plan {
                  --command-config must be specified.",
             );
         }
-        for (new, old) in [("command-property", "producer-props"), ("command-config", "producer.config")] {
+        for (new, old) in [
+            ("command-property", "producer-props"),
+            ("command-config", "producer.config"),
+        ] {
             if args.has(new) && args.has(old) {
-                return wrong(&args, &format!("--{new} and --{old} cannot be specified together."));
+                return wrong(
+                    &args,
+                    &format!("--{new} and --{old} cannot be specified together."),
+                );
             }
         }
         if duration.is_some_and(|ms| ms <= 0) {
-            return wrong(&args, "--transaction-duration-ms should be greater than zero.");
+            return wrong(
+                &args,
+                "--transaction-duration-ms should be greater than zero.",
+            );
         }
         if interval <= 0 {
             return wrong(&args, "--reporting-interval should be greater than zero.");
         }
         let seed: i64 = args.number("random-seed")?.unwrap_or(0);
-        let keys = Keys::of(&args)?.map_err(|message| ParseError::invalid(&args, message).stop(&PROGRAM))?;
+        let keys = Keys::of(&args)?
+            .map_err(|message| ParseError::invalid(&args, message).stop(&PROGRAM))?;
         let payloads = Payloads::of(&args, size, seed.cast_unsigned())?;
-        for (old, new) in [("producer-props", "command-property"), ("producer.config", "command-config")] {
+        for (old, new) in [
+            ("producer-props", "command-property"),
+            ("producer.config", "command-config"),
+        ] {
             if args.renamed(old, new) {
                 tell!(
                     "Option --{old} has been deprecated and will be removed in a future version. Use --{new} instead."
@@ -158,7 +219,10 @@ impl Plan {
             warmup: warmup.cast_unsigned(),
             throughput,
             interval_ms: interval.cast_unsigned(),
-            client_id: properties.get("client.id").map_or(CLIENT_ID, String::as_str).to_owned(),
+            client_id: properties
+                .get("client.id")
+                .map_or(CLIENT_ID, String::as_str)
+                .to_owned(),
             properties,
             transaction,
             payloads,
@@ -178,7 +242,8 @@ impl Plan {
         let mut run = Progress::start(&self);
         while run.sent < self.records {
             let transaction = producer.begin().await?;
-            run.send(&mut self, Sink::Transaction(&transaction), Some(duration)).await?;
+            run.send(&mut self, Sink::Transaction(&transaction), Some(duration))
+                .await?;
             transaction.commit().await?;
         }
         run.finish(&self).await
@@ -211,10 +276,19 @@ fn transaction(
     if duration_ms.is_none() && id.is_none() && !properties.contains_key(KEY) {
         return Ok(None);
     }
-    let id = id.map(str::to_owned).or_else(|| properties.get(KEY).cloned());
-    let fresh = || format!("performance-producer-{}", base::TopicId(uuid::Uuid::new_v4()));
+    let id = id
+        .map(str::to_owned)
+        .or_else(|| properties.get(KEY).cloned());
+    let fresh = || {
+        format!(
+            "performance-producer-{}",
+            base::TopicId(uuid::Uuid::new_v4())
+        )
+    };
     properties.insert(KEY.to_owned(), id.unwrap_or_else(fresh));
-    Ok(Some(Duration::from_millis(duration_ms.unwrap_or(DEFAULT_MS).cast_unsigned())))
+    Ok(Some(Duration::from_millis(
+        duration_ms.unwrap_or(DEFAULT_MS).cast_unsigned(),
+    )))
 }
 
 /// Where records are sent: straight to the producer, or into a transaction.
@@ -271,7 +345,12 @@ impl Progress {
     }
 
     /// Sends until all records are sent, or the maximum duration is over.
-    async fn send(&mut self, plan: &mut Plan, door: Sink<'_>, max_duration: Option<Duration>) -> Outcome {
+    async fn send(
+        &mut self,
+        plan: &mut Plan,
+        door: Sink<'_>,
+        max_duration: Option<Duration>,
+    ) -> Outcome {
         let begun = Instant::now();
         while self.sent < plan.records {
             let number = self.sent;
@@ -296,7 +375,13 @@ impl Progress {
                     Ok(delivery) => delivery.wait().await.map(drop),
                     Err(error) => Err(error),
                 };
-                Acknowledgement { number, bytes, sent_at, at: Instant::now(), result }
+                Acknowledgement {
+                    number,
+                    bytes,
+                    sent_at,
+                    at: Instant::now(),
+                    result,
+                }
             });
             while let Some(Ok(done)) = self.waiting.try_join_next() {
                 self.take(plan, done)?;
@@ -361,7 +446,9 @@ mod tests {
 
     fn plan(line: &str) -> Result<Plan, Stop> {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        let (_, args) = PROGRAM.parse(&words).map_err(|refusal| refusal.stop(&PROGRAM))?;
+        let (_, args) = PROGRAM
+            .parse(&words)
+            .map_err(|refusal| refusal.stop(&PROGRAM))?;
         Plan::of(args)
     }
 
@@ -370,26 +457,58 @@ mod tests {
         const GOOD: &str = "--topic t --throughput -1 --bootstrap-server b";
         for (line, mistake) in [
             ("--num-records 1 --record-size 1", None),
-            ("--num-records 0 --record-size 1", Some("--num-records should be greater than zero.")),
-            ("--num-records 1 --record-size 0", Some("--record-size should be greater than zero.")),
+            (
+                "--num-records 0 --record-size 1",
+                Some("--num-records should be greater than zero."),
+            ),
+            (
+                "--num-records 1 --record-size 0",
+                Some("--record-size should be greater than zero."),
+            ),
             ("--num-records 1", Some("is required")),
-            ("--num-records 1 --record-size 1 --payload-monotonic", Some("not allowed with")),
-            ("--num-records 1 --record-size 1 --warmup-records 1", Some("strictly fewer")),
-            ("--num-records 1 --record-size 1 --command-property a", Some("Invalid property: a")),
-            ("--num-records 1 --record-size 1 --command-property a=", Some("Invalid property: a=")),
-            ("--num-records 1 --record-size 1 --command-property a=b c=d=", None),
-            ("--num-records 1 --record-size 1 --command-property a --command-property a=b c=d", None),
+            (
+                "--num-records 1 --record-size 1 --payload-monotonic",
+                Some("not allowed with"),
+            ),
+            (
+                "--num-records 1 --record-size 1 --warmup-records 1",
+                Some("strictly fewer"),
+            ),
+            (
+                "--num-records 1 --record-size 1 --command-property a",
+                Some("Invalid property: a"),
+            ),
+            (
+                "--num-records 1 --record-size 1 --command-property a=",
+                Some("Invalid property: a="),
+            ),
+            (
+                "--num-records 1 --record-size 1 --command-property a=b c=d=",
+                None,
+            ),
+            (
+                "--num-records 1 --record-size 1 --command-property a --command-property a=b c=d",
+                None,
+            ),
             (
                 "--num-records 1 --record-size 1 --key-distribution range",
                 Some("--record-key-range is required"),
             ),
-            ("--num-records 1 --record-size 1 --record-key-range 5", Some("must be 'range' or 'random'")),
+            (
+                "--num-records 1 --record-size 1 --record-key-range 5",
+                Some("must be 'range' or 'random'"),
+            ),
         ] {
-            let found = plan(&format!("{GOOD} {line}")).err().map(|stop| stop.message().to_owned());
+            let found = plan(&format!("{GOOD} {line}"))
+                .err()
+                .map(|stop| stop.message().to_owned());
             match mistake {
                 None => assert_eq!(found, None, "{line}"),
                 Some(part) => {
-                    assert!(found.as_deref().is_some_and(|text| text.contains(part)), "{line}: {found:?}");
+                    assert!(
+                        found.as_deref().is_some_and(|text| text.contains(part)),
+                        "{line}: {found:?}"
+                    );
                 }
             }
         }
@@ -397,15 +516,27 @@ mod tests {
 
     #[test]
     fn transactions_have_an_id_and_a_duration() {
-        const GOOD: &str = "--topic t --throughput -1 --num-records 1 --record-size 1 --bootstrap-server b";
+        const GOOD: &str =
+            "--topic t --throughput -1 --num-records 1 --record-size 1 --bootstrap-server b";
         for (line, id, ms) in [
             ("--transactional-id a", "a", 3000),
-            ("--transactional-id a --command-property transactional.id=b", "a", 3000),
-            ("--command-property transactional.id=b --transaction-duration-ms 7", "b", 7),
+            (
+                "--transactional-id a --command-property transactional.id=b",
+                "a",
+                3000,
+            ),
+            (
+                "--command-property transactional.id=b --transaction-duration-ms 7",
+                "b",
+                7,
+            ),
             ("--transaction-duration-ms 7", "performance-producer-", 7),
         ] {
             let plan = plan(&format!("{GOOD} {line}")).unwrap();
-            assert!(plan.properties["transactional.id"].starts_with(id), "{line}");
+            assert!(
+                plan.properties["transactional.id"].starts_with(id),
+                "{line}"
+            );
             assert_eq!(plan.transaction, Some(Duration::from_millis(ms)), "{line}");
         }
         assert_eq!(plan(GOOD).unwrap().transaction, None);

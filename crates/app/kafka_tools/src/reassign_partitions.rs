@@ -3,7 +3,9 @@
 //! A plan from `--generate` leaves as many replicas as it can where they are ([`plan`]). Kafka's tool spreads all of them anew.
 use super::{
     Outcome, Stop, client, errors,
-    options::{Arguments, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, value},
+    options::{
+        Arguments, BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, Options, flag, value,
+    },
     render::join,
 };
 use ::client::{
@@ -34,10 +36,22 @@ pub(super) static OPTIONS: Options = Options {
         BOOTSTRAP_SERVER,
         BOOTSTRAP_CONTROLLER,
         COMMAND_CONFIG,
-        flag("generate", "Propose where the partitions of some topics could be. Nothing is moved."),
-        flag("execute", "Move the partitions as --reassignment-json-file says."),
-        flag("verify", "Show whether the reassignment is complete, and then remove throttles."),
-        flag("cancel", "Give the partitions of --reassignment-json-file their former replicas back."),
+        flag(
+            "generate",
+            "Propose where the partitions of some topics could be. Nothing is moved.",
+        ),
+        flag(
+            "execute",
+            "Move the partitions as --reassignment-json-file says.",
+        ),
+        flag(
+            "verify",
+            "Show whether the reassignment is complete, and then remove throttles.",
+        ),
+        flag(
+            "cancel",
+            "Give the partitions of --reassignment-json-file their former replicas back.",
+        ),
         flag("list", "Show which partitions are being moved."),
         value(
             "reassignment-json-file",
@@ -50,9 +64,19 @@ pub(super) static OPTIONS: Options = Options {
             "String: topics to reassign json file path",
             "The topics for --generate: {\"topics\": [{\"topic\": \"foo\"}], \"version\": 1}.",
         ),
-        value("broker-list", "String: brokerlist", "The brokers for --generate, with commas."),
-        flag("disable-rack-aware", "Propose replicas without regard to racks."),
-        flag("additional", "Start although other partitions are being moved."),
+        value(
+            "broker-list",
+            "String: brokerlist",
+            "The brokers for --generate, with commas.",
+        ),
+        flag(
+            "disable-rack-aware",
+            "Propose replicas without regard to racks.",
+        ),
+        flag(
+            "additional",
+            "Start although other partitions are being moved.",
+        ),
         flag(
             "disallow-replication-factor-change",
             "Refuse a reassignment that changes the replication factor.",
@@ -78,7 +102,11 @@ pub(super) static OPTIONS: Options = Options {
 
 /// An action, the options that it needs, and those that it can have.
 const ACTIONS: [(&str, &[&str], &[&str]); 5] = [
-    ("generate", &["topics-to-move-json-file", "broker-list"], &["disable-rack-aware"]),
+    (
+        "generate",
+        &["topics-to-move-json-file", "broker-list"],
+        &["disable-rack-aware"],
+    ),
     (
         "execute",
         &["reassignment-json-file"],
@@ -90,8 +118,16 @@ const ACTIONS: [(&str, &[&str], &[&str]); 5] = [
             "timeout",
         ],
     ),
-    ("verify", &["reassignment-json-file"], &["preserve-throttles"]),
-    ("cancel", &["reassignment-json-file"], &["bootstrap-controller", "preserve-throttles", "timeout"]),
+    (
+        "verify",
+        &["reassignment-json-file"],
+        &["preserve-throttles"],
+    ),
+    (
+        "cancel",
+        &["reassignment-json-file"],
+        &["bootstrap-controller", "preserve-throttles", "timeout"],
+    ),
     ("list", &[], &["bootstrap-controller"]),
 ];
 
@@ -110,17 +146,34 @@ pub(super) fn run(words: &[String]) -> Outcome {
                 let topics = files::topics(&read("topics-to-move-json-file")?)?;
                 let brokers = broker_list(args.require("broker-list")?)?;
                 let by_rack = !args.has("disable-rack-aware");
-                generate(&client::admin(&args).await?, out, &topics, &brokers, by_rack).await
+                generate(
+                    &client::admin(&args).await?,
+                    out,
+                    &topics,
+                    &brokers,
+                    by_rack,
+                )
+                .await
             }
             "execute" => {
                 let text = read("reassignment-json-file")?;
-                let (target, directories) = (files::whole_assignment(&text)?, files::directories(&text)?);
-                execute(&client::admin(&args).await?, out, &target, directories, &args).await
+                let (target, directories) =
+                    (files::whole_assignment(&text)?, files::directories(&text)?);
+                execute(
+                    &client::admin(&args).await?,
+                    out,
+                    &target,
+                    directories,
+                    &args,
+                )
+                .await
             }
             "verify" | "cancel" => {
                 let text = read("reassignment-json-file")?;
-                let (target, directories) =
-                    (files::assignment(&text)?.into_iter().collect_map(), files::directories(&text)?);
+                let (target, directories) = (
+                    files::assignment(&text)?.into_iter().collect_map(),
+                    files::directories(&text)?,
+                );
                 let admin = client::admin(&args).await?;
                 let has_ended = if action == "verify" {
                     let is_moving = verify(&admin, out, &target).await?;
@@ -144,14 +197,19 @@ pub(super) fn run(words: &[String]) -> Outcome {
 fn check(args: &Arguments) -> Result<&'static str, Stop> {
     let mut requested = ACTIONS.iter().filter(|(action, ..)| args.has(action));
     let (Some((action, needed, others)), None) = (requested.next(), requested.next()) else {
-        let actions = join(ACTIONS.iter().map(|(action, ..)| format!("--{action}")), ", ");
-        return Err(args.usage_error(format!("Command must include exactly one action: {actions}")));
+        let actions = join(
+            ACTIONS.iter().map(|(action, ..)| format!("--{action}")),
+            ", ",
+        );
+        return Err(args.usage_error(format!(
+            "Command must include exactly one action: {actions}"
+        )));
     };
     match args.count(&["bootstrap-server", "bootstrap-controller"]) {
         0 => {
-            return Err(
-                args.usage_error("Please specify either --bootstrap-server or --bootstrap-controller")
-            );
+            return Err(args.usage_error(
+                "Please specify either --bootstrap-server or --bootstrap-controller",
+            ));
         }
         1 => {}
         _ => {
@@ -190,16 +248,19 @@ fn broker_list(text: &str) -> Result<BTreeSet<NodeId>, Stop> {
     let mut brokers = BTreeSet::new();
     let mut twice = BTreeSet::new();
     for id in text.split(',') {
-        let id = id.parse().map_err(|_| Stop::Failed(format!("For input string: \"{id}\"")))?;
+        let id = id
+            .parse()
+            .map_err(|_| Stop::Failed(format!("For input string: \"{id}\"")))?;
         if !brokers.insert(NodeId(id)) {
             twice.insert(id);
         }
     }
     match twice.is_empty() {
         true => Ok(brokers),
-        false => {
-            Err(Stop::Failed(format!("Broker list contains duplicate entries: [{}]", join(twice, ", "))))
-        }
+        false => Err(Stop::Failed(format!(
+            "Broker list contains duplicate entries: [{}]",
+            join(twice, ", ")
+        ))),
     }
 }
 
@@ -210,11 +271,23 @@ async fn generate(
     brokers: &BTreeSet<NodeId>,
     by_rack: bool,
 ) -> Outcome {
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    check_brokers(&cluster.brokers.iter().map(|broker| broker.id).collect_set(), brokers)?;
-    let chosen = cluster.brokers.into_iter().filter(|broker| brokers.contains(&broker.id));
-    let chosen: Vec<plan::Broker> =
-        chosen.map(|broker| plan::Broker { id: broker.id, rack: broker.rack.filter(|_| by_rack) }).collect();
+    let cluster = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?;
+    check_brokers(
+        &cluster.brokers.iter().map(|broker| broker.id).collect_set(),
+        brokers,
+    )?;
+    let chosen = cluster
+        .brokers
+        .into_iter()
+        .filter(|broker| brokers.contains(&broker.id));
+    let chosen: Vec<plan::Broker> = chosen
+        .map(|broker| plan::Broker {
+            id: broker.id,
+            rack: broker.rack.filter(|_| by_rack),
+        })
+        .collect();
     let with_rack = chosen.iter().filter(|broker| broker.rack.is_some()).count();
     if with_rack != 0 && with_rack != chosen.len() {
         return Err(Stop::failed(
@@ -225,7 +298,8 @@ async fn generate(
     let mut current = Assignment::new();
     for topic in topics {
         let partitions = replicas(admin, topic).await?;
-        let partitions = partitions.ok_or_else(|| Stop::Failed(format!("Topic {topic} not found.")))?;
+        let partitions =
+            partitions.ok_or_else(|| Stop::Failed(format!("Topic {topic} not found.")))?;
         current.extend(partitions);
     }
     // Replicas that are being removed do not count.
@@ -235,11 +309,22 @@ async fn generate(
         }
     }
     let proposed = plan::propose(&current, &chosen)?;
-    writeln!(out, "Current partition replica assignment\n{}\n", files::write(&current))?;
-    Ok(writeln!(out, "Proposed partition reassignment configuration\n{}", files::write(&proposed))?)
+    writeln!(
+        out,
+        "Current partition replica assignment\n{}\n",
+        files::write(&current)
+    )?;
+    Ok(writeln!(
+        out,
+        "Proposed partition reassignment configuration\n{}",
+        files::write(&proposed)
+    )?)
 }
 
-fn check_brokers<'a>(existing: &BTreeSet<NodeId>, wanted: impl IntoIterator<Item = &'a NodeId>) -> Outcome {
+fn check_brokers<'a>(
+    existing: &BTreeSet<NodeId>,
+    wanted: impl IntoIterator<Item = &'a NodeId>,
+) -> Outcome {
     match wanted.into_iter().find(|id| !existing.contains(id)) {
         Some(unknown) => Err(Stop::Failed(format!("Unknown broker id {unknown}"))),
         None => Ok(()),
@@ -249,11 +334,18 @@ fn check_brokers<'a>(existing: &BTreeSet<NodeId>, wanted: impl IntoIterator<Item
 /// The replicas of a topic's partitions. `None` if there is no such topic.
 async fn replicas(admin: &Admin, topic: &str) -> Result<Option<Assignment>, Stop> {
     let wanted = [TopicRef::Name(topic.to_owned())];
-    let described = admin.describe_topics(&wanted, DescribeTopicsOptions::default()).await.only();
+    let described = admin
+        .describe_topics(&wanted, DescribeTopicsOptions::default())
+        .await
+        .only();
     match described {
         Ok(described) => {
             let partitions = described.partitions.into_iter();
-            Ok(Some(partitions.map(|p| (TopicPartition::new(topic, p.index), p.replicas)).collect_map()))
+            Ok(Some(
+                partitions
+                    .map(|p| (TopicPartition::new(topic, p.index), p.replicas))
+                    .collect_map(),
+            ))
         }
         Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Ok(None),
         Err(error) => Err(error.into()),
@@ -275,25 +367,51 @@ async fn execute(
              throttle by resubmitting the current reassignment.",
         ));
     }
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    check_brokers(&cluster.brokers.iter().map(|broker| broker.id).collect_set(), target.values().flatten())?;
+    let cluster = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?;
+    check_brokers(
+        &cluster.brokers.iter().map(|broker| broker.id).collect_set(),
+        target.values().flatten(),
+    )?;
     let mut current = Assignment::new();
     for topic in target.keys().map(|at| &at.topic).collect_set() {
         let partitions = replicas(admin, topic).await?;
-        let partitions = partitions.ok_or_else(|| Stop::Failed(format!("Topic {topic} not found.")))?;
-        current.extend(partitions.into_iter().filter(|(at, _)| target.contains_key(at)));
+        let partitions =
+            partitions.ok_or_else(|| Stop::Failed(format!("Topic {topic} not found.")))?;
+        current.extend(
+            partitions
+                .into_iter()
+                .filter(|(at, _)| target.contains_key(at)),
+        );
     }
-    let missing: Vec<_> = target.keys().filter(|at| !current.contains_key(at)).collect();
+    let missing: Vec<_> = target
+        .keys()
+        .filter(|at| !current.contains_key(at))
+        .collect();
     if !missing.is_empty() {
-        return Err(Stop::Failed(format!("Unable to find partition: {}", join(missing, ", "))));
+        return Err(Stop::Failed(format!(
+            "Unable to find partition: {}",
+            join(missing, ", ")
+        )));
     }
     // A rollback needs the replicas from before an earlier move.
     for (at, replicas) in &mut current {
-        let adding = moving.get(at).map(|moving| &moving.adding[..]).unwrap_or_default();
+        let adding = moving
+            .get(at)
+            .map(|moving| &moving.adding[..])
+            .unwrap_or_default();
         replicas.retain(|id| !adding.contains(id));
     }
-    writeln!(out, "Current partition replica assignment\n\n{}\n", files::write(&current))?;
-    writeln!(out, "Save this to use as the --reassignment-json-file option during rollback")?;
+    writeln!(
+        out,
+        "Current partition replica assignment\n\n{}\n",
+        files::write(&current)
+    )?;
+    writeln!(
+        out,
+        "Save this to use as the --reassignment-json-file option during rollback"
+    )?;
     // A negative rate means none.
     let rate = |option| Ok::<_, Stop>(args.number::<i64>(option)?.filter(|rate| *rate > 0));
     let (between_brokers, between_directories) =
@@ -311,19 +429,40 @@ async fn execute(
     if let Some(rate) = between_directories {
         throttles::limit_log_dirs(
             admin,
-            directories.keys().map(|replica| replica.broker).collect_set(),
+            directories
+                .keys()
+                .map(|replica| replica.broker)
+                .collect_set(),
             rate,
         )
         .await?;
-        writeln!(out, "The replica-alter-dir throttle limit was set to {rate} B/s")?;
+        writeln!(
+            out,
+            "The replica-alter-dir throttle limit was set to {rate} B/s"
+        )?;
     }
-    let wanted = target.iter().map(|(at, replicas)| (at.clone(), Some(replicas.clone()))).collect_map();
-    let failed = alter(admin, &wanted, !args.has("disallow-replication-factor-change")).await;
+    let wanted = target
+        .iter()
+        .map(|(at, replicas)| (at.clone(), Some(replicas.clone())))
+        .collect_map();
+    let failed = alter(
+        admin,
+        &wanted,
+        !args.has("disallow-replication-factor-change"),
+    )
+    .await;
     if !failed.is_empty() {
-        return Err(Stop::Failed(format!("Error reassigning partition(s):\n{}", failed.join("\n"))));
+        return Err(Stop::Failed(format!(
+            "Error reassigning partition(s):\n{}",
+            failed.join("\n")
+        )));
     }
     let partitions = join(target.keys(), ",");
-    writeln!(out, "Successfully started partition reassignment{} for {partitions}", plural(target.len()))?;
+    writeln!(
+        out,
+        "Successfully started partition reassignment{} for {partitions}",
+        plural(target.len())
+    )?;
     log_dirs::start(admin, out, directories, timeout(args)?).await
 }
 
@@ -333,10 +472,17 @@ async fn alter(
     wanted: &BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
     allow_replication_factor_change: bool,
 ) -> Vec<String> {
-    let answers: BTreeMap<_, _> =
-        admin.alter_reassignments(wanted, allow_replication_factor_change).await.into_iter().collect_map();
-    let refused = answers.into_iter().filter_map(|(at, answer)| Some((at, answer.err()?)));
-    refused.map(|(at, error)| format!("{at}: {}", errors::message(&error))).collect()
+    let answers: BTreeMap<_, _> = admin
+        .alter_reassignments(wanted, allow_replication_factor_change)
+        .await
+        .into_iter()
+        .collect_map();
+    let refused = answers
+        .into_iter()
+        .filter_map(|(at, answer)| Some((at, answer.err()?)));
+    refused
+        .map(|(at, error)| format!("{at}: {}", errors::message(&error)))
+        .collect()
 }
 
 fn plural(count: usize) -> &'static str {
@@ -353,12 +499,21 @@ async fn verify(admin: &Admin, out: &mut impl Write, target: &Assignment) -> Res
     }
     writeln!(out, "Status of partition reassignment:")?;
     for (at, wanted) in target {
-        writeln!(out, "{}", status(at, wanted, moving.contains_key(at), current.get(at)))?;
+        writeln!(
+            out,
+            "{}",
+            status(at, wanted, moving.contains_key(at), current.get(at))
+        )?;
     }
     Ok(!moving.is_empty())
 }
 
-fn status(at: &TopicPartition, wanted: &[NodeId], moves: bool, current: Option<&Vec<NodeId>>) -> String {
+fn status(
+    at: &TopicPartition,
+    wanted: &[NodeId],
+    moves: bool,
+    current: Option<&Vec<NodeId>>,
+) -> String {
     let current = current.map(Vec::as_slice).unwrap_or_default();
     match current == wanted {
         _ if moves => format!("Reassignment of partition {at} is still in progress."),
@@ -375,9 +530,17 @@ async fn cancel(admin: &Admin, out: &mut impl Write, target: &Assignment) -> Out
     let named: Vec<TopicPartition> = target.keys().cloned().collect();
     let moving = admin.list_reassignments(Some(&named)).await?;
     if moving.is_empty() {
-        writeln!(out, "None of the specified partition reassignments are active.")?;
+        writeln!(
+            out,
+            "None of the specified partition reassignments are active."
+        )?;
     } else {
-        let failed = alter(admin, &moving.keys().map(|at| (at.clone(), None)).collect_map(), true).await;
+        let failed = alter(
+            admin,
+            &moving.keys().map(|at| (at.clone(), None)).collect_map(),
+            true,
+        )
+        .await;
         if !failed.is_empty() {
             let (plural, failed) = (plural(failed.len()), failed.join("\n"));
             return Err(Stop::Failed(format!(
@@ -428,13 +591,16 @@ mod tests {
     fn check_line(line: &str, expected: Result<&str, &str>) {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let found = OPTIONS.parse(&words).and_then(|args| check(&args));
-        assert_eq!(found.as_ref().map(|action| *action).map_err(Stop::message), expected, "{line}");
+        assert_eq!(
+            found.as_ref().map(|action| *action).map_err(Stop::message),
+            expected,
+            "{line}"
+        );
     }
 
     #[test]
     fn each_action_has_its_options() {
-        let one_action =
-            "Command must include exactly one action: --generate, --execute, --verify, --cancel, --list";
+        let one_action = "Command must include exactly one action: --generate, --execute, --verify, --cancel, --list";
         let both = "Please don't specify both --bootstrap-server and --bootstrap-controller";
         let neither = "Please specify either --bootstrap-server or --bootstrap-controller";
         let missing = "Missing required argument \"[reassignment-json-file]\"";
@@ -446,13 +612,25 @@ mod tests {
                 "--generate --broker-list 1 --topics-to-move-json-file f --bootstrap-server b:1",
                 Ok("generate"),
             ),
-            ("--execute --additional --reassignment-json-file f --bootstrap-server b:1", Ok("execute")),
-            ("--verify --reassignment-json-file f --bootstrap-server b:1", Ok("verify")),
-            ("--cancel --timeout 5 --reassignment-json-file f --bootstrap-controller b:1", Ok("cancel")),
+            (
+                "--execute --additional --reassignment-json-file f --bootstrap-server b:1",
+                Ok("execute"),
+            ),
+            (
+                "--verify --reassignment-json-file f --bootstrap-server b:1",
+                Ok("verify"),
+            ),
+            (
+                "--cancel --timeout 5 --reassignment-json-file f --bootstrap-controller b:1",
+                Ok("cancel"),
+            ),
             ("--bootstrap-server b:1", Err(one_action)),
             ("--execute --verify --bootstrap-server b:1", Err(one_action)),
             ("--list", Err(neither)),
-            ("--list --bootstrap-server b:1 --bootstrap-controller b:1", Err(both)),
+            (
+                "--list --bootstrap-server b:1 --bootstrap-controller b:1",
+                Err(both),
+            ),
             ("--execute --bootstrap-server b:1", Err(missing)),
             (
                 "--verify --broker-list 1 --reassignment-json-file f --bootstrap-server b:1",
@@ -462,8 +640,14 @@ mod tests {
                 "--execute --reassignment-json-file f --bootstrap-controller b:1",
                 Err("Option \"[bootstrap-controller]\" can't be used with action \"[execute]\""),
             ),
-            ("--execute --throttle 100 --reassignment-json-file f --bootstrap-server b:1", Ok("execute")),
-            ("--execute --throttle 0 --reassignment-json-file f --bootstrap-server b:1", Err(throttle)),
+            (
+                "--execute --throttle 100 --reassignment-json-file f --bootstrap-server b:1",
+                Ok("execute"),
+            ),
+            (
+                "--execute --throttle 0 --reassignment-json-file f --bootstrap-server b:1",
+                Err(throttle),
+            ),
         ] {
             check_line(line, expected);
         }
@@ -486,8 +670,14 @@ mod tests {
         let at = TopicPartition::new("foo", 1);
         let (existing, wanted) = (nodes(&[1, 2]), nodes(&[1, 3]));
         for (found, expected) in [
-            (status(&at, &wanted, true, None), "Reassignment of partition foo-1 is still in progress."),
-            (status(&at, &wanted, false, Some(&wanted)), "Reassignment of partition foo-1 is completed."),
+            (
+                status(&at, &wanted, true, None),
+                "Reassignment of partition foo-1 is still in progress.",
+            ),
+            (
+                status(&at, &wanted, false, Some(&wanted)),
+                "Reassignment of partition foo-1 is completed.",
+            ),
             (
                 status(&at, &wanted, false, Some(&existing)),
                 "There is no active reassignment of partition foo-1, but replica set is 1,2 rather than 1,3.",
@@ -495,9 +685,15 @@ mod tests {
         ] {
             assert_eq!(found, expected);
         }
-        let mut moving =
-            Reassignment { replicas: nodes(&[1, 3, 2]), adding: nodes(&[3]), removing: nodes(&[2]) };
-        assert_eq!(describe(&moving), "replicas: 1,3,2. adding: 3. removing: 2.");
+        let mut moving = Reassignment {
+            replicas: nodes(&[1, 3, 2]),
+            adding: nodes(&[3]),
+            removing: nodes(&[2]),
+        };
+        assert_eq!(
+            describe(&moving),
+            "replicas: 1,3,2. adding: 3. removing: 2."
+        );
         moving.removing.clear();
         assert_eq!(describe(&moving), "replicas: 1,3,2. adding: 3.");
     }

@@ -4,7 +4,11 @@ use std::fmt::Display;
 
 /// `1,2,3`.
 pub(super) fn join<T: Display>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+    items
+        .into_iter()
+        .map(|item| item.to_string())
+        .collect::<Vec<_>>()
+        .join(separator)
 }
 
 /// `-` for what is not known.
@@ -27,7 +31,10 @@ pub(super) fn pattern(text: &str) -> Result<TopicPattern, super::Stop> {
 
 /// Returns the width of a column with these cells.
 pub(super) fn width<'a>(minimum: usize, cells: impl IntoIterator<Item = &'a str>) -> usize {
-    cells.into_iter().map(|cell| cell.chars().count()).fold(minimum, usize::max)
+    cells
+        .into_iter()
+        .map(|cell| cell.chars().count())
+        .fold(minimum, usize::max)
 }
 
 /// Columns as wide as their widest cell, the head first, with a tab and a blank line's room as Kafka's tools have it.

@@ -30,10 +30,19 @@ pub(super) static OPTIONS: Options = Options {
             ),
             flag("all-topics", "All topics that the group has offsets of."),
             flag("list", "List the share groups."),
-            flag("describe", "Describe share groups, with their start offsets and lag."),
+            flag(
+                "describe",
+                "Describe share groups, with their start offsets and lag.",
+            ),
             flag("delete", "Delete share groups."),
-            flag("reset-offsets", "Reset the start offsets of a group without members."),
-            flag("delete-offsets", "Delete the offsets of a group without members for topics."),
+            flag(
+                "reset-offsets",
+                "Reset the start offsets of a group without members.",
+            ),
+            flag(
+                "delete-offsets",
+                "Delete the offsets of a group without members for topics.",
+            ),
             flag("execute", "Change the offsets."),
             flag("to-current", "Reset to the start offset, or to the end."),
             flag("members", "Describe the members."),
@@ -41,7 +50,13 @@ pub(super) static OPTIONS: Options = Options {
     ],
 };
 
-const ACTIONS: &[&str] = &["list", "describe", "delete", "reset-offsets", "delete-offsets"];
+const ACTIONS: &[&str] = &[
+    "list",
+    "describe",
+    "delete",
+    "reset-offsets",
+    "delete-offsets",
+];
 const STATES: &[GroupState] = &[GroupState::Stable, GroupState::Dead, GroupState::Empty];
 
 pub(super) fn run(words: &[String]) -> Outcome {
@@ -52,7 +67,8 @@ pub(super) fn run(words: &[String]) -> Outcome {
 
 fn check(args: &Arguments) -> Outcome {
     let refuse = |message: &str| Err(args.usage_error(message));
-    if let Some(message) = group_tools::misplaced(args, &["members", "offsets", "verbose", "state"]) {
+    if let Some(message) = group_tools::misplaced(args, &["members", "offsets", "verbose", "state"])
+    {
         return refuse(&message);
     }
     args.require_all(&["bootstrap-server"])?;
@@ -68,7 +84,9 @@ fn check(args: &Arguments) -> Outcome {
             0 => return refuse("Option [delete] takes the options [group] or [all-groups]."),
             2 => return refuse("Option [delete] takes either [group] or [all-groups], not both."),
             _ if args.count(&["topic", "all-topics"]) > 0 => {
-                return refuse("Option [delete] does not take the options [topic] or [all-topics].");
+                return refuse(
+                    "Option [delete] does not take the options [topic] or [all-topics].",
+                );
             }
             _ => {}
         }
@@ -95,7 +113,11 @@ async fn act(args: &Arguments) -> Outcome {
         group_tools::print_list(args, &share_groups(&admin, states).await?)
     } else if args.has("describe") {
         let groups = match args.has("all-groups") {
-            true => share_groups(&admin, Vec::new()).await?.into_iter().map(|group| group.group_id).collect(),
+            true => share_groups(&admin, Vec::new())
+                .await?
+                .into_iter()
+                .map(|group| group.group_id)
+                .collect(),
             false => Vec::from_iter(args.all("group").map(str::to_owned)),
         };
         describe::describe(args, &admin, &groups).await
@@ -109,7 +131,11 @@ async fn act(args: &Arguments) -> Outcome {
 }
 
 async fn share_groups(admin: &Admin, states: Vec<GroupState>) -> Result<Vec<GroupListing>, Stop> {
-    let filter = GroupFilter { states, types: vec![GroupType::Share], ..GroupFilter::default() };
+    let filter = GroupFilter {
+        states,
+        types: vec![GroupType::Share],
+        ..GroupFilter::default()
+    };
     Ok(admin.list_groups(&filter).await?.all()?)
 }
 
@@ -117,8 +143,9 @@ async fn share_groups(admin: &Admin, states: Vec<GroupState>) -> Result<Vec<Grou
 async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
     const ERRORS: &str = "org.apache.kafka.common.errors";
     let listed = share_groups(admin, Vec::new()).await?.into_iter();
-    let states: BTreeMap<String, Option<GroupState>> =
-        listed.map(|group| (group.group_id, group.state)).collect_map();
+    let states: BTreeMap<String, Option<GroupState>> = listed
+        .map(|group| (group.group_id, group.state))
+        .collect_map();
     let named: BTreeSet<&str> = match args.has("all-groups") {
         true => states.keys().map(String::as_str).collect_set(),
         false => args.all("group").collect_set(),
@@ -126,19 +153,29 @@ async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
     let (mut empty, mut failed) = (Vec::new(), BTreeMap::new());
     for group in named {
         let reason = match states.get(group) {
-            None => format!("{ERRORS}.GroupIdNotFoundException: Group '{group}' is not a share group."),
+            None => {
+                format!("{ERRORS}.GroupIdNotFoundException: Group '{group}' is not a share group.")
+            }
             Some(None | Some(GroupState::Empty)) => {
                 empty.push(group.to_owned());
                 continue;
             }
             Some(Some(GroupState::Dead)) => {
-                format!("java.lang.IllegalStateException: Share group '{group}' group state is DEAD.")
+                format!(
+                    "java.lang.IllegalStateException: Share group '{group}' group state is DEAD."
+                )
             }
-            Some(_) => format!("{ERRORS}.GroupNotEmptyException: Share group '{group}' is not EMPTY."),
+            Some(_) => {
+                format!("{ERRORS}.GroupNotEmptyException: Share group '{group}' is not EMPTY.")
+            }
         };
         failed.insert(group.to_owned(), reason);
     }
     let (deleted, refused) = group_tools::delete(admin, &empty).await;
     failed.extend(refused);
-    Ok(group_tools::print_deletion("share", &deleted, &Vec::from_iter(failed))?)
+    Ok(group_tools::print_deletion(
+        "share",
+        &deleted,
+        &Vec::from_iter(failed),
+    )?)
 }

@@ -18,7 +18,9 @@ use std::{
 };
 use terminal::ForPeople;
 
-const CONFIG: Opt = value("config", "CONFIG", "The server's settings.").required().short("c");
+const CONFIG: Opt = value("config", "CONFIG", "The server's settings.")
+    .required()
+    .short("c");
 
 pub(super) static PROGRAM: Program = Program {
     name: "kafka-storage",
@@ -36,24 +38,38 @@ pub(super) static PROGRAM: Program = Program {
             about: "Format the log directories.",
             options: &[&[
                 CONFIG,
-                value("cluster-id", "CLUSTER_ID", "The cluster they belong to.").required().short("t"),
+                value("cluster-id", "CLUSTER_ID", "The cluster they belong to.")
+                    .required()
+                    .short("t"),
                 value(
                     "add-scram",
                     "ADD_SCRAM",
                     "A first credential: SCRAM-SHA-256=[name=N,password=P]; may be repeated.",
                 )
                 .short("S"),
-                flag("ignore-formatted", "Succeed if the log directories are already formatted.").short("g"),
+                flag(
+                    "ignore-formatted",
+                    "Succeed if the log directories are already formatted.",
+                )
+                .short("g"),
                 value(
                     "release-version",
                     "RELEASE_VERSION",
                     "The release of the metadata. Default: the latest.",
                 )
                 .short("r"),
-                value("feature", "FEATURE", "A feature and its level; may be repeated.").short("f"),
+                value(
+                    "feature",
+                    "FEATURE",
+                    "A feature and its level; may be repeated.",
+                )
+                .short("f"),
                 flag("standalone", "The node is the only controller.").short("s"),
-                flag("no-initial-controllers", "Format for a dynamic quorum without initial controllers.")
-                    .short("N"),
+                flag(
+                    "no-initial-controllers",
+                    "Format for a dynamic quorum without initial controllers.",
+                )
+                .short("N"),
                 value(
                     "initial-controllers",
                     "INITIAL_CONTROLLERS",
@@ -65,20 +81,38 @@ pub(super) static PROGRAM: Program = Program {
         Command {
             name: "version-mapping",
             about: "Show the features of a release.",
-            options: &[&[
-                value("release-version", "RELEASE_VERSION", "The release. Default: the latest.").short("r")
-            ]],
+            options: &[&[value(
+                "release-version",
+                "RELEASE_VERSION",
+                "The release. Default: the latest.",
+            )
+            .short("r")]],
         },
         Command {
             name: "feature-dependencies",
             about: "Show the dependencies of feature levels.",
-            options: &[&[value("feature", "FEATURE", "A feature and its level; may be repeated.")
-                .required()
-                .short("f")]],
+            options: &[&[value(
+                "feature",
+                "FEATURE",
+                "A feature and its level; may be repeated.",
+            )
+            .required()
+            .short("f")]],
         },
-        Command { name: "random-uuid", about: "Print a random id.", options: &[] },
+        Command {
+            name: "random-uuid",
+            about: "Print a random id.",
+            options: &[],
+        },
     ],
-    exclusive: &[(false, &["standalone", "no-initial-controllers", "initial-controllers"])],
+    exclusive: &[(
+        false,
+        &[
+            "standalone",
+            "no-initial-controllers",
+            "initial-controllers",
+        ],
+    )],
 };
 
 pub(super) fn run(words: &[String]) -> Outcome {
@@ -116,11 +150,18 @@ pub fn format_with_records(
     ignore_formatted: bool,
 ) -> Result<(), String> {
     let mut found = vec![("cluster-id", Some(cluster_id.to_owned()))];
-    found.extend(credentials.iter().map(|text| ("add-scram", Some(text.clone()))));
+    found.extend(
+        credentials
+            .iter()
+            .map(|text| ("add-scram", Some(text.clone()))),
+    );
     found.extend(ignore_formatted.then_some(("ignore-formatted", None)));
     let is_alone = server.node.process_roles.controller && server.controller_addresses().is_empty();
     found.extend(is_alone.then_some(("standalone", None)));
-    let args = Arguments { found, ..Arguments::default() };
+    let args = Arguments {
+        found,
+        ..Arguments::default()
+    };
     format::run(&mut io::sink(), &args, server, records).map_err(|stop| stop.message().to_owned())
 }
 
@@ -130,8 +171,11 @@ fn server(args: &Arguments) -> Result<ServerConfig, Stop> {
 }
 
 fn folders(server: &ServerConfig) -> Vec<PathBuf> {
-    let all: BTreeSet<PathBuf> =
-        server.log_dirs().into_iter().chain([server.metadata_log_dir()]).collect_set();
+    let all: BTreeSet<PathBuf> = server
+        .log_dirs()
+        .into_iter()
+        .chain([server.metadata_log_dir()])
+        .collect_set();
     all.into_iter().collect()
 }
 
@@ -145,7 +189,8 @@ pub(super) fn meta(folder: &Path) -> Result<Option<Meta>, String> {
         Ok(text) => {
             let read = config::parse_properties(&text).map_err(|error| error.to_string());
             let read = read.and_then(|properties| known_properties(&properties));
-            read.map(Some).map_err(|error| format!("Error loading {}: {error}", path.display()))
+            read.map(Some)
+                .map_err(|error| format!("Error loading {}: {error}", path.display()))
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(format!("Error loading {}: {error}", path.display())),
@@ -159,7 +204,11 @@ fn known_properties(properties: &Meta) -> Result<Meta, String> {
         Ok(0) => ("0", "broker.id"),
         Ok(1) => ("1", "node.id"),
         Ok(other) => return Err(format!("Unknown meta.properties version number {other}")),
-        Err(_) => return Err(format!("Invalid meta.properties version string '{version}'")),
+        Err(_) => {
+            return Err(format!(
+                "Invalid meta.properties version string '{version}'"
+            ));
+        }
     };
     let mut meta = Meta::from([("version".to_owned(), version.to_owned())]);
     match properties.get(node_key).map(|id| id.parse::<i32>()) {
@@ -194,7 +243,11 @@ impl Findings {
         for folder in folders {
             let name = folder.display().to_string();
             if !folder.is_dir() {
-                let what = if folder.exists() { "is not a directory" } else { "does not exist" };
+                let what = if folder.exists() {
+                    "is not a directory"
+                } else {
+                    "does not exist"
+                };
                 findings.problems.push(format!("{name} {what}"));
                 continue;
             }
@@ -209,12 +262,18 @@ impl Findings {
                         ("node", node_id(&meta) != node_id(first)),
                     ];
                     if let Some((what, _)) = kinds.into_iter().find(|(_, differs)| *differs) {
-                        findings.problems.push(format!("Mismatched {what} IDs between storage directories."));
+                        findings.problems.push(format!(
+                            "Mismatched {what} IDs between storage directories."
+                        ));
                     }
                 }
             }
         }
-        if findings.meta.as_ref().is_some_and(|meta| meta["version"] == "0") {
+        if findings
+            .meta
+            .as_ref()
+            .is_some_and(|meta| meta["version"] == "0")
+        {
             let problem = "The kafka configuration file appears to be for a cluster in KRaft mode, but the directories \
                            are formatted for legacy mode.";
             findings.problems.push(problem.to_owned());
@@ -228,12 +287,17 @@ impl Findings {
                 return Ok(());
             }
             writeln!(out, "{}:", if lines.len() == 1 { one } else { many })?;
-            lines.iter().try_for_each(|line| writeln!(out, "  {line}"))?;
+            lines
+                .iter()
+                .try_for_each(|line| writeln!(out, "  {line}"))?;
             writeln!(out)
         };
         list("Found log directory", "Found log directories", &self.found)?;
         if let Some(meta) = &self.meta {
-            let pairs: Vec<String> = meta.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            let pairs: Vec<String> = meta
+                .iter()
+                .map(|(key, value)| format!("{key}={value}"))
+                .collect();
             writeln!(out, "Found metadata: {{{}}}\n", pairs.join(", "))?;
         }
         let mut list = |one: &str, many: &str, lines: &[String]| {
@@ -241,7 +305,9 @@ impl Findings {
                 return Ok(());
             }
             writeln!(out, "{}:", if lines.len() == 1 { one } else { many })?;
-            lines.iter().try_for_each(|line| writeln!(out, "  {line}"))?;
+            lines
+                .iter()
+                .try_for_each(|line| writeln!(out, "  {line}"))?;
             writeln!(out)
         };
         list("Found problem", "Found problems", &self.problems)
@@ -251,7 +317,11 @@ impl Findings {
 fn info(out: &mut impl Write, server: &ServerConfig) -> Outcome {
     let findings = Findings::of(&folders(server));
     findings.print(out)?;
-    if findings.problems.is_empty() { Ok(()) } else { Err(Stop::Quietly(1)) }
+    if findings.problems.is_empty() {
+        Ok(())
+    } else {
+        Err(Stop::Quietly(1))
+    }
 }
 
 #[cfg(test)]
@@ -275,9 +345,18 @@ mod tests {
         let gone = root.path().join("gone");
         for (folders, problems) in [
             (vec![good.clone()], vec![]),
-            (vec![good.clone(), bare.clone()], vec![format!("{} is not formatted.", bare.display())]),
-            (vec![good, node], vec!["Mismatched node IDs between storage directories.".to_owned()]),
-            (vec![gone.clone()], vec![format!("{} does not exist", gone.display())]),
+            (
+                vec![good.clone(), bare.clone()],
+                vec![format!("{} is not formatted.", bare.display())],
+            ),
+            (
+                vec![good, node],
+                vec!["Mismatched node IDs between storage directories.".to_owned()],
+            ),
+            (
+                vec![gone.clone()],
+                vec![format!("{} does not exist", gone.display())],
+            ),
         ] {
             assert_eq!(Findings::of(&folders).problems, problems);
         }
@@ -286,23 +365,45 @@ mod tests {
     #[test]
     fn a_folder_says_what_kafka_understands() {
         for (text, expected) in [
-            ("broker.id=07\ncluster.id=c\ncolour=red\nnode.id=1", Ok("broker.id=7 cluster.id=c version=0")),
+            (
+                "broker.id=07\ncluster.id=c\ncolour=red\nnode.id=1",
+                Ok("broker.id=7 cluster.id=c version=0"),
+            ),
             ("version=0", Ok("version=0")),
-            ("version= 1\nnode.id=7\ncluster.id=c", Ok("cluster.id=c node.id=7 version=1")),
+            (
+                "version= 1\nnode.id=7\ncluster.id=c",
+                Ok("cluster.id=c node.id=7 version=1"),
+            ),
             (
                 "version=1\nnode.id=7\nbroker.id=8\ncluster.id=c\ndirectory.id=JEXY6aqzQY-32P5TStzaFg",
                 Ok("cluster.id=c directory.id=JEXY6aqzQY-32P5TStzaFg node.id=7 version=1"),
             ),
-            ("version=1\nbroker.id=7\ncluster.id=c", Err("Failed to find node.id")),
-            ("version=1\nnode.id=x\ncluster.id=c", Err("Unable to read node.id as a base-10 number.")),
+            (
+                "version=1\nbroker.id=7\ncluster.id=c",
+                Err("Failed to find node.id"),
+            ),
+            (
+                "version=1\nnode.id=x\ncluster.id=c",
+                Err("Unable to read node.id as a base-10 number."),
+            ),
             ("version=1\nnode.id=7", Err("cluster.id was not found.")),
             ("version=2", Err("Unknown meta.properties version number 2")),
-            ("version=x", Err("Invalid meta.properties version string 'x'")),
+            (
+                "version=x",
+                Err("Invalid meta.properties version string 'x'"),
+            ),
         ] {
             let meta = known_properties(&config::parse_properties(text).unwrap()).map(|meta| {
-                meta.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
+                meta.iter()
+                    .map(|(key, value)| format!("{key}={value}"))
+                    .collect::<Vec<_>>()
+                    .join(" ")
             });
-            assert_eq!(meta, expected.map(str::to_owned).map_err(str::to_owned), "{text}");
+            assert_eq!(
+                meta,
+                expected.map(str::to_owned).map_err(str::to_owned),
+                "{text}"
+            );
         }
     }
 }

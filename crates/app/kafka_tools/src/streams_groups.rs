@@ -16,8 +16,8 @@ use super::{
 use ::client::{
     Admin, Error, TopicPartition,
     admin::{
-        DescribeGroupsOptions, GroupFilter, GroupListing, GroupState, GroupType, StreamsGroupDescription,
-        Subtopology,
+        DescribeGroupsOptions, GroupFilter, GroupListing, GroupState, GroupType,
+        StreamsGroupDescription, Subtopology,
     },
 };
 use base::CollectOrdered;
@@ -35,16 +35,25 @@ pub(super) static OPTIONS: Options = Options {
                 "String: topic",
                 "An input topic, or TOPIC:0,1,2 for some of its partitions; may be repeated.",
             ),
-            flag("all-input-topics", "All input topics of the group's topology."),
+            flag(
+                "all-input-topics",
+                "All input topics of the group's topology.",
+            ),
             flag("describe", "Describe groups, with their lag."),
             value(
                 "delete-internal-topic",
                 "String",
                 "Delete this internal topic after a reset; may be repeated.",
             ),
-            flag("delete-all-internal-topics", "Also delete the group's repartition and changelog topics."),
+            flag(
+                "delete-all-internal-topics",
+                "Also delete the group's repartition and changelog topics.",
+            ),
             flag("members", "Describe the members and their tasks."),
-            flag("topology", "Describe the processors of the topology, if the broker stores them."),
+            flag(
+                "topology",
+                "Describe the processors of the topology, if the broker stores them.",
+            ),
         ],
     ],
 };
@@ -64,7 +73,9 @@ pub(super) fn run(words: &[String]) -> Outcome {
     super::block_on(async {
         match act(&args).await {
             Err(Stop::Failed(message)) => {
-                print_error(&format!("Executing streams group command failed due to {message}"))?;
+                print_error(&format!(
+                    "Executing streams group command failed due to {message}"
+                ))?;
                 Err(Stop::Failed(message))
             }
             other => other,
@@ -73,9 +84,10 @@ pub(super) fn run(words: &[String]) -> Outcome {
 }
 
 fn check(args: &Arguments) -> Outcome {
-    if let Some(message) =
-        group_tools::misplaced(args, &["state", "members", "offsets", "topology", "verbose"])
-    {
+    if let Some(message) = group_tools::misplaced(
+        args,
+        &["state", "members", "offsets", "topology", "verbose"],
+    ) {
         return Err(Stop::Failed(message));
     }
     args.require_all(&["bootstrap-server"])?;
@@ -87,7 +99,14 @@ fn check(args: &Arguments) -> Outcome {
     }
     args.forbid("group", &["all-groups", "list"])?;
     args.forbid("input-topic", &["list", "describe", "delete"])?;
-    if args.count(&["list", "describe", "reset-offsets", "delete", "delete-offsets"]) != 1 {
+    if args.count(&[
+        "list",
+        "describe",
+        "reset-offsets",
+        "delete",
+        "delete-offsets",
+    ]) != 1
+    {
         return Err(args.usage_error(
             "Command must include exactly one action: --list, --describe, --delete, --reset-offsets, or \
              --delete-offsets.",
@@ -100,9 +119,13 @@ fn check(args: &Arguments) -> Outcome {
 fn mistake(args: &Arguments) -> Option<String> {
     let has_topics = args.count(&["input-topic", "all-input-topics"]) > 0;
     let (resets, executes) = (args.has("reset-offsets"), args.has("execute"));
-    let needs_groups = ["describe", "delete", "reset-offsets"].into_iter().find(|action| args.has(action));
+    let needs_groups = ["describe", "delete", "reset-offsets"]
+        .into_iter()
+        .find(|action| args.has(action));
     if let Some(action) = needs_groups.filter(|_| args.count(&["group", "all-groups"]) == 0) {
-        return Some(format!("Option [{action}] takes one of these options: [all-groups], [group]"));
+        return Some(format!(
+            "Option [{action}] takes one of these options: [all-groups], [group]"
+        ));
     }
     if args.has("delete-offsets") && has_topics && args.all("group").count() > 1 {
         let groups = join(args.all("group"), ", ");
@@ -149,7 +172,10 @@ fn mistake(args: &Arguments) -> Option<String> {
             "Only Option [reset-offsets] accepts [execute] or [dry-run]",
         ),
     ];
-    rules.into_iter().find(|(is_broken, _)| *is_broken).map(|(_, message)| message.to_owned())
+    rules
+        .into_iter()
+        .find(|(is_broken, _)| *is_broken)
+        .map(|(_, message)| message.to_owned())
 }
 
 async fn act(args: &Arguments) -> Outcome {
@@ -160,14 +186,23 @@ async fn act(args: &Arguments) -> Outcome {
     }
     if args.has("delete-offsets") {
         if !args.has("all-input-topics") {
-            return consumer_groups::delete_offsets(args, &admin, args.all("input-topic"), BTreeSet::new())
-                .await;
+            return consumer_groups::delete_offsets(
+                args,
+                &admin,
+                args.all("input-topic"),
+                BTreeSet::new(),
+            )
+            .await;
         }
         let partitions = input_partitions(&admin, args.require("group")?).await?;
         return consumer_groups::delete_offsets(args, &admin, [], partitions).await;
     }
     let groups: Vec<String> = match args.has("all-groups") {
-        true => listings(&admin, Vec::new()).await?.into_iter().map(|group| group.group_id).collect(),
+        true => listings(&admin, Vec::new())
+            .await?
+            .into_iter()
+            .map(|group| group.group_id)
+            .collect(),
         false => args.all("group").map(str::to_owned).collect(),
     };
     if args.has("describe") {
@@ -181,25 +216,43 @@ async fn act(args: &Arguments) -> Outcome {
 
 /// Filters the states here, because Kafka's brokers find no group by the name `NotReady`.
 async fn listings(admin: &Admin, states: Vec<GroupState>) -> Result<Vec<GroupListing>, Stop> {
-    let filter = GroupFilter { types: vec![GroupType::Streams], ..GroupFilter::default() };
+    let filter = GroupFilter {
+        types: vec![GroupType::Streams],
+        ..GroupFilter::default()
+    };
     let mut groups = admin.list_groups(&filter).await?.all()?;
-    groups.retain(|group| states.is_empty() || group.state.is_some_and(|state| states.contains(&state)));
+    groups.retain(|group| {
+        states.is_empty() || group.state.is_some_and(|state| states.contains(&state))
+    });
     Ok(groups)
 }
 
 async fn description(admin: &Admin, group: &str) -> Result<StreamsGroupDescription, Error> {
-    admin.describe_streams_groups(&[group.to_owned()], DescribeGroupsOptions::default()).await.only()
+    admin
+        .describe_streams_groups(&[group.to_owned()], DescribeGroupsOptions::default())
+        .await
+        .only()
 }
 
 fn subtopologies(group: &StreamsGroupDescription) -> impl Iterator<Item = &Subtopology> {
-    group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten())
+    group
+        .topology
+        .iter()
+        .flat_map(|topology| topology.subtopologies.iter().flatten())
 }
 
 /// Returns the partitions of the topology's input topics for which the group has an offset.
 async fn input_partitions(admin: &Admin, id: &str) -> Result<BTreeSet<TopicPartition>, Stop> {
-    let group = description(admin, id).await.map_err(|error| execution(&error))?;
-    let inputs: BTreeSet<&str> =
-        subtopologies(&group).flat_map(|part| &part.source_topics).map(String::as_str).collect_set();
+    let group = description(admin, id)
+        .await
+        .map_err(|error| execution(&error))?;
+    let inputs: BTreeSet<&str> = subtopologies(&group)
+        .flat_map(|part| &part.source_topics)
+        .map(String::as_str)
+        .collect_set();
     let committed = admin.group_offsets(id).await?;
-    Ok(committed.into_keys().filter(|at| inputs.contains(&*at.topic)).collect_set())
+    Ok(committed
+        .into_keys()
+        .filter(|at| inputs.contains(&*at.topic))
+        .collect_set())
 }

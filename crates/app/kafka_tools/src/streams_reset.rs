@@ -24,7 +24,11 @@ pub(super) static OPTIONS: Options = Options {
         value("application-id", "String: id", "The id of the application.").required(),
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
-        value("config-file", "String: file name", "The earlier name of --command-config."),
+        value(
+            "config-file",
+            "String: file name",
+            "The earlier name of --command-config.",
+        ),
         value(
             "input-topics",
             "String: list",
@@ -35,11 +39,19 @@ pub(super) static OPTIONS: Options = Options {
             "String: list",
             "Comma-separated topics that the application writes and reads. Their offsets move to the end.",
         ),
-        value("internal-topics", "String: list", "Comma-separated internal topics to delete. Default: all."),
+        value(
+            "internal-topics",
+            "String: list",
+            "Comma-separated internal topics to delete. Default: all.",
+        ),
         flag("to-earliest", "Move to the first record."),
         flag("to-latest", "Move to the end."),
         value("to-offset", "Long", "Move to this offset."),
-        value("to-datetime", "String", "Move to the first record at this time, as YYYY-MM-DDThh:mm:ss.sss."),
+        value(
+            "to-datetime",
+            "String",
+            "Move to the first record at this time, as YYYY-MM-DDThh:mm:ss.sss.",
+        ),
         value(
             "by-duration",
             "String",
@@ -55,19 +67,33 @@ pub(super) static OPTIONS: Options = Options {
             "String",
             "Move to the offsets in this file, whose lines are TOPIC,PARTITION,OFFSET.",
         ),
-        flag("force", "Remove members of stopped instances from the group."),
+        flag(
+            "force",
+            "Remove members of stopped instances from the group.",
+        ),
         flag("dry-run", "Only show the changes."),
     ]],
 };
 
-const SCENARIOS: &[&str] =
-    &["to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file", "shift-by"];
+const SCENARIOS: &[&str] = &[
+    "to-offset",
+    "to-datetime",
+    "by-duration",
+    "to-earliest",
+    "to-latest",
+    "from-file",
+    "shift-by",
+];
 
 pub(super) fn run(words: &[String]) -> Outcome {
     let mut args = OPTIONS.parse(words)?;
     args.forbid("config-file", &["command-config"])?;
     for scenario in SCENARIOS {
-        let others: Vec<&str> = SCENARIOS.iter().copied().filter(|other| other != scenario).collect();
+        let others: Vec<&str> = SCENARIOS
+            .iter()
+            .copied()
+            .filter(|other| other != scenario)
+            .collect();
         args.forbid(scenario, &others)?;
     }
     if args.renamed("config-file", "command-config") {
@@ -82,39 +108,72 @@ pub(super) fn run(words: &[String]) -> Outcome {
 async fn reset(args: &Arguments, target: Target) -> Outcome {
     let id = args.require("application-id")?;
     let properties = client::read_properties(args.get("command-config")?)?;
-    let admin =
-        client::admin_at(args.get("bootstrap-server")?.unwrap_or("localhost:9092"), properties).await?;
+    let admin = client::admin_at(
+        args.get("bootstrap-server")?.unwrap_or("localhost:9092"),
+        properties,
+    )
+    .await?;
     let application = Application::describe(&admin, id).await?;
     let topics = admin.list_topics().await?;
     let exists = |name: &String| topics.iter().any(|topic| *topic.name == **name);
-    let (inputs, intermediates) = (list(args, "input-topics"), list(args, "intermediate-topics"));
-    let existing =
-        |names: &[String]| -> Vec<String> { names.iter().filter(|name| exists(name)).cloned().collect() };
-    let partitions =
-        topics.iter().filter(|topic| inputs.iter().any(|name| **name == *topic.name)).flat_map(|topic| {
-            topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
+    let (inputs, intermediates) = (
+        list(args, "input-topics"),
+        list(args, "intermediate-topics"),
+    );
+    let existing = |names: &[String]| -> Vec<String> {
+        names.iter().filter(|name| exists(name)).cloned().collect()
+    };
+    let partitions = topics
+        .iter()
+        .filter(|topic| inputs.iter().any(|name| **name == *topic.name))
+        .flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
         });
     let goal = Goal::new(&admin, id, partitions.collect(), target).await?;
     let mut skipped = existing(&intermediates);
     skipped.retain(|topic| !inputs.contains(topic));
     let mut options = ResetOptions::default();
-    options.inputs = vec![(existing(&inputs), goal.target.clone()), (skipped, Target::Latest)];
+    options.inputs = vec![
+        (existing(&inputs), goal.target.clone()),
+        (skipped, Target::Latest),
+    ];
     (options.internal_topics, options.force) = (list(args, "internal-topics"), args.has("force"));
-    let reset = Reset::plan(&admin, &application, &options).await.map_err(|error| failed(&error))?;
+    let reset = Reset::plan(&admin, &application, &options)
+        .await
+        .map_err(|error| failed(&error))?;
 
     if !application.members.is_empty() {
         tell!("Force deleting all active members in the group: {id}");
     }
     if args.has("dry-run") {
-        tell!("----Dry run displays the actions which will be performed when running Streams Reset Tool----");
+        tell!(
+            "----Dry run displays the actions which will be performed when running Streams Reset Tool----"
+        );
     } else {
-        reset.execute(&admin).await.map_err(|error| failed(&error))?;
+        reset
+            .execute(&admin)
+            .await
+            .map_err(|error| failed(&error))?;
     }
     print_topics(&inputs, &intermediates, &exists);
     print_offsets(id, &reset, &goal);
-    let how = if options.internal_topics.is_empty() { "inferred" } else { "specified" };
-    tell!("Deleting {how} internal topics [{}]\nDone.", reset.deletions().join(", "));
-    for topic in application.topics.iter().filter(|topic| !reset.deletions().contains(&topic.topic)) {
+    let how = if options.internal_topics.is_empty() {
+        "inferred"
+    } else {
+        "specified"
+    };
+    tell!(
+        "Deleting {how} internal topics [{}]\nDone.",
+        reset.deletions().join(", ")
+    );
+    for topic in application
+        .topics
+        .iter()
+        .filter(|topic| !reset.deletions().contains(&topic.topic))
+    {
         if let Some(other) = &topic.other_owner {
             complain!(
                 "WARN {} is kept, because it could belong to {other}; see --internal-topics",
@@ -122,7 +181,11 @@ async fn reset(args: &Arguments, target: Target) -> Outcome {
             );
         }
     }
-    if inputs.iter().chain(&intermediates).all(exists) { Ok(()) } else { Err(Stop::Quietly(1)) }
+    if inputs.iter().chain(&intermediates).all(exists) {
+        Ok(())
+    } else {
+        Err(Stop::Quietly(1))
+    }
 }
 
 /// Where the offsets of the input partitions go.
@@ -148,12 +211,20 @@ impl Goal {
             }
             Target::Shift(count) => {
                 let committed = match admin.group_offsets(id).await {
-                    Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => BTreeMap::new(),
+                    Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
+                        BTreeMap::new()
+                    }
                     committed => committed?,
                 };
                 // Without a committed offset, the consumer of Kafka's tool is at the end.
                 let shifted = |(at, end): (&TopicPartition, &i64)| {
-                    (at.clone(), committed.get(at).map_or(*end, |it| it.offset).saturating_add(count))
+                    (
+                        at.clone(),
+                        committed
+                            .get(at)
+                            .map_or(*end, |it| it.offset)
+                            .saturating_add(count),
+                    )
                 };
                 Target::Each(ends.iter().map(shifted).collect_map())
             }
@@ -167,18 +238,28 @@ impl Goal {
             }
             other => other,
         };
-        Ok(Self { target, starts, ends })
+        Ok(Self {
+            target,
+            starts,
+            ends,
+        })
     }
 
     /// Returns what Kafka's tool says when a partition goes to an end of its log in place of the target.
     fn remark(&self, offset: &NewOffset) -> Option<String> {
-        let NewOffset { topic, partition, .. } = offset;
+        let NewOffset {
+            topic, partition, ..
+        } = offset;
         let at = TopicPartition::new(topic.as_str(), *partition);
         let (start, end) = (*self.starts.get(&at)?, *self.ends.get(&at)?);
         match &self.target {
             Target::Each(offsets) => {
                 let wanted = *offsets.get(&at)?;
-                let side = if wanted >= end { "higher than latest" } else { "lower than earliest" };
+                let side = if wanted >= end {
+                    "higher than latest"
+                } else {
+                    "lower than earliest"
+                };
                 (wanted >= end || wanted <= start).then(|| {
                     format!(
                         "New offset ({wanted}) is {side} offset. Value will be set to {}",
@@ -200,13 +281,21 @@ async fn list_offsets(
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, Stop> {
     let specs = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
-    let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
-    Ok(listed.into_iter().map(|(at, listed)| (at, listed.offset.unwrap_or(0))).collect_map())
+    let listed: Vec<_> = admin
+        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+        .await
+        .all()?;
+    Ok(listed
+        .into_iter()
+        .map(|(at, listed)| (at, listed.offset.unwrap_or(0)))
+        .collect_map())
 }
 
 fn print_topics(inputs: &[String], intermediates: &[String], exists: &dyn Fn(&String) -> bool) {
     if !intermediates.is_empty() {
-        tell!("WARN: `--intermediate-topics` is deprecated and will be removed in a future release");
+        tell!(
+            "WARN: `--intermediate-topics` is deprecated and will be removed in a future release"
+        );
     }
     if inputs.is_empty() && intermediates.is_empty() {
         tell!("No input or intermediate topics specified. Skipping seek.");
@@ -215,19 +304,30 @@ fn print_topics(inputs: &[String], intermediates: &[String], exists: &dyn Fn(&St
         tell!("Reset-offsets for input topics [{}]", inputs.join(", "));
     }
     if !intermediates.is_empty() {
-        tell!("Seek-to-end for intermediate topics [{}]", intermediates.join(", "));
+        tell!(
+            "Seek-to-end for intermediate topics [{}]",
+            intermediates.join(", ")
+        );
     }
-    for (kind, topics, label) in [("input", inputs, "Topic: "), ("intermediate", intermediates, "Topic:")] {
+    for (kind, topics, label) in [
+        ("input", inputs, "Topic: "),
+        ("intermediate", intermediates, "Topic:"),
+    ] {
         if !topics.iter().all(exists) {
             tell!("Following {kind} topics are not found, skipping them");
-            topics.iter().filter(|topic| !exists(topic)).for_each(|topic| tell!("{label}{topic}"));
+            topics
+                .iter()
+                .filter(|topic| !exists(topic))
+                .for_each(|topic| tell!("{label}{topic}"));
         }
     }
 }
 
 fn print_offsets(id: &str, reset: &Reset, goal: &Goal) {
-    let is_input =
-        |it: &&NewOffset| goal.ends.contains_key(&TopicPartition::new(it.topic.as_str(), it.partition));
+    let is_input = |it: &&NewOffset| {
+        goal.ends
+            .contains_key(&TopicPartition::new(it.topic.as_str(), it.partition))
+    };
     let (of_inputs, of_others): (Vec<_>, Vec<_>) = reset.offsets().partition(is_input);
     if !of_inputs.is_empty() {
         tell!("Following input topics offsets will be reset to (for consumer group {id})");
@@ -236,11 +336,20 @@ fn print_offsets(id: &str, reset: &Reset, goal: &Goal) {
         tell!("{remark}");
     }
     for offset in &of_inputs {
-        tell!("Topic: {} Partition: {} Offset: {}", offset.topic, offset.partition, offset.new_offset);
+        tell!(
+            "Topic: {} Partition: {} Offset: {}",
+            offset.topic,
+            offset.partition,
+            offset.new_offset
+        );
     }
     if !of_others.is_empty() {
-        tell!("Following intermediate topics offsets will be reset to end (for consumer group {id})");
-        of_others.iter().for_each(|offset| tell!("Topic: {}", offset.topic));
+        tell!(
+            "Following intermediate topics offsets will be reset to end (for consumer group {id})"
+        );
+        of_others
+            .iter()
+            .for_each(|offset| tell!("Topic: {}", offset.topic));
     }
     if reset.offsets().next().is_some() {
         tell!("Done.");
@@ -248,7 +357,10 @@ fn print_offsets(id: &str, reset: &Reset, goal: &Goal) {
 }
 
 fn list(args: &Arguments, name: &str) -> Vec<String> {
-    args.all(name).flat_map(|list| split(list, ',')).map(str::to_owned).collect()
+    args.all(name)
+        .flat_map(|list| split(list, ','))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn target(args: &Arguments) -> Result<Target, Stop> {
@@ -281,5 +393,8 @@ fn failed(error: &Error) -> Stop {
         Error::NotInternal { .. } => "; --dry-run without --internal-topics lists them",
         _ => "",
     };
-    Stop::Failed(format!("ERROR: {}{next_step}", terminal::with_causes(error)))
+    Stop::Failed(format!(
+        "ERROR: {}{next_step}",
+        terminal::with_causes(error)
+    ))
 }

@@ -39,7 +39,10 @@ pub(super) enum ParseError {
 impl ParseError {
     /// Returns a usage error about the value of an option.
     pub(super) fn invalid(args: &Arguments, message: impl Into<String>) -> Self {
-        Self::Invalid { message: message.into(), usage: args.usage.clone() }
+        Self::Invalid {
+            message: message.into(),
+            usage: args.usage.clone(),
+        }
     }
 
     /// Help on standard output, or the usage text and the error on standard error.
@@ -58,13 +61,22 @@ impl ParseError {
 
 impl Program {
     /// The command and what was given; of a tool without commands the command is empty.
-    pub(super) fn parse(&'static self, words: &[String]) -> Result<(&'static str, Arguments), ParseError> {
+    pub(super) fn parse(
+        &'static self,
+        words: &[String],
+    ) -> Result<(&'static str, Arguments), ParseError> {
         let mut command: Option<&'static Command> = None;
-        let mut args = Arguments { last_counts: true, ..Arguments::default() };
+        let mut args = Arguments {
+            last_counts: true,
+            ..Arguments::default()
+        };
         let mut words = words.iter().cloned().peekable();
         let mut no_more = false;
         while let Some(word) = words.next() {
-            let mistake = |message: String| ParseError::Invalid { message, usage: self.usage(command) };
+            let mistake = |message: String| ParseError::Invalid {
+                message,
+                usage: self.usage(command),
+            };
             if word == "--" && !no_more {
                 no_more = true;
                 continue;
@@ -101,7 +113,8 @@ impl Program {
                         let is_attached = attached.is_some();
                         let mut last = attached.or_else(&mut following);
                         while let Some(next) = (!is_attached).then(&mut following).flatten() {
-                            args.found.extend(last.replace(next).map(|value| (option.name, Some(value))));
+                            args.found
+                                .extend(last.replace(next).map(|value| (option.name, Some(value))));
                         }
                         Some(last.ok_or_else(|| mistake(one_expected(option.name)))?)
                     }
@@ -110,13 +123,19 @@ impl Program {
             }
         }
         self.check(command, &args)
-            .map_err(|message| ParseError::Invalid { message, usage: self.usage(command) })?;
+            .map_err(|message| ParseError::Invalid {
+                message,
+                usage: self.usage(command),
+            })?;
         args.usage = self.usage(command);
         Ok((command.map_or("", |command| command.name), args))
     }
 
     /// As [`Program::parse`]; nothing at all is a call for help.
-    pub(super) fn parse_or_help(&'static self, words: &[String]) -> Result<(&'static str, Arguments), Stop> {
+    pub(super) fn parse_or_help(
+        &'static self,
+        words: &[String],
+    ) -> Result<(&'static str, Arguments), Stop> {
         if words.is_empty() {
             tell!("{}", self.help(None).trim_end());
             return Err(Stop::Quietly(0));
@@ -132,16 +151,24 @@ impl Program {
             let mut present = names.iter().filter(|name| args.has(name));
             match (present.next(), present.next()) {
                 (Some(first), Some(second)) => {
-                    return Err(format!("argument --{second}: not allowed with argument --{first}"));
+                    return Err(format!(
+                        "argument --{second}: not allowed with argument --{first}"
+                    ));
                 }
                 (None, _) if *needed => {
                     let list: Vec<_> = names.iter().map(|name| format!("--{name}")).collect();
-                    return Err(format!("one of the arguments {} is required", list.join(" ")));
+                    return Err(format!(
+                        "one of the arguments {} is required",
+                        list.join(" ")
+                    ));
                 }
                 _ => {}
             }
         }
-        match self.all(command).find(|option| option.required && !args.has(option.name)) {
+        match self
+            .all(command)
+            .find(|option| option.required && !args.has(option.name))
+        {
             Some(missing) => Err(format!("argument --{} is required", missing.name)),
             None => Ok(()),
         }
@@ -167,18 +194,27 @@ impl Program {
             return Ok(vec![(option, attached)]);
         }
         let unknown = || format!("unrecognized arguments: '{word}'");
-        let letters = word.strip_prefix('-').filter(|letters| !letters.starts_with('-'));
+        let letters = word
+            .strip_prefix('-')
+            .filter(|letters| !letters.starts_with('-'));
         let mut letters = letters.ok_or_else(unknown)?.chars();
         let mut named = Vec::new();
         while let Some(letter) = letters.next() {
             let is_it = |option: &Opt| option.short.chars().eq([letter]);
-            let option = self.all(command).chain([HELP]).find(is_it).ok_or_else(unknown)?;
+            let option = self
+                .all(command)
+                .chain([HELP])
+                .find(is_it)
+                .ok_or_else(unknown)?;
             if option.arity == Arity::Nothing {
                 named.push((option, None));
                 continue;
             }
             let rest = letters.as_str();
-            named.push((option, Some(rest.to_owned()).filter(|rest| !rest.is_empty())));
+            named.push((
+                option,
+                Some(rest.to_owned()).filter(|rest| !rest.is_empty()),
+            ));
             break;
         }
         Ok(named)
@@ -189,27 +225,45 @@ impl Program {
         let short = |option: Opt| (format!("-{}", option.short), option);
         let all = || self.all(command).chain([HELP]);
         let shorts = all().filter(|option| !option.short.is_empty()).map(short);
-        let near: Vec<_> =
-            all().map(long).chain(shorts).filter(|(known, _)| known.starts_with(name)).collect();
+        let near: Vec<_> = all()
+            .map(long)
+            .chain(shorts)
+            .filter(|(known, _)| known.starts_with(name))
+            .collect();
         match (near.iter().find(|(known, _)| known == name), &near[..]) {
             (Some((_, option)), _) | (None, [(_, option)]) => Ok(Some(*option)),
             (None, []) => Ok(None),
             (None, _) => {
                 let names: Vec<_> = near.into_iter().map(|(known, _)| known).collect();
-                Err(format!("ambiguous option: {name} could match {}", names.join(", ")))
+                Err(format!(
+                    "ambiguous option: {name} could match {}",
+                    names.join(", ")
+                ))
             }
         }
     }
 
     fn command(&self, name: &str) -> Result<&'static Command, String> {
         let commands = self.commands;
-        let near: Vec<_> = commands.iter().filter(|command| command.name.starts_with(name)).collect();
-        match (commands.iter().find(|command| command.name == name), &near[..]) {
+        let near: Vec<_> = commands
+            .iter()
+            .filter(|command| command.name.starts_with(name))
+            .collect();
+        match (
+            commands.iter().find(|command| command.name == name),
+            &near[..],
+        ) {
             (Some(found), _) => Ok(found),
             (None, [only]) => Ok(only),
             _ => {
-                let names: Vec<_> = commands.iter().map(|command| format!("'{}'", command.name)).collect();
-                Err(format!("invalid choice: '{name}' (choose from {})", names.join(", ")))
+                let names: Vec<_> = commands
+                    .iter()
+                    .map(|command| format!("'{}'", command.name))
+                    .collect();
+                Err(format!(
+                    "invalid choice: '{name}' (choose from {})",
+                    names.join(", ")
+                ))
             }
         }
     }
@@ -220,7 +274,9 @@ impl Program {
             None if self.commands.is_empty() => "",
             None => "COMMAND",
         };
-        format!("usage: {} [-h] [OPTIONS] {command}", self.name).trim_end().to_owned()
+        format!("usage: {} [-h] [OPTIONS] {command}", self.name)
+            .trim_end()
+            .to_owned()
     }
 
     fn help(&self, command: Option<&'static Command>) -> String {
@@ -244,7 +300,8 @@ const HELP: Opt = flag("help", "Print how the tool is used.").short("h");
 /// `-1` is a number.
 fn is_option(word: &str) -> bool {
     let is_number = |text: &str| text.bytes().all(|b| b.is_ascii_digit() || b == b'.');
-    word.strip_prefix('-').is_some_and(|rest| !rest.is_empty() && !is_number(rest))
+    word.strip_prefix('-')
+        .is_some_and(|rest| !rest.is_empty() && !is_number(rest))
 }
 
 /// Maximum number of arguments. It ends the expansion of files that include each other.
@@ -252,7 +309,10 @@ const MAX_WORDS: usize = 100_000;
 
 /// Command lines with `@FILE`, which stands for the lines of the file, each a word; one of them may be another file.
 pub(super) fn with_files(words: &[String]) -> Result<Vec<String>, ParseError> {
-    let mistake = |message: String| ParseError::Invalid { message, usage: String::new() };
+    let mistake = |message: String| ParseError::Invalid {
+        message,
+        usage: String::new(),
+    };
     let mut all = Vec::new();
     let mut left: Vec<String> = words.iter().rev().cloned().collect();
     let mut files = 0;
@@ -261,12 +321,17 @@ pub(super) fn with_files(words: &[String]) -> Result<Vec<String>, ParseError> {
             all.push(word);
             continue;
         };
-        let text = fs::read_to_string(file)
-            .map_err(|error| mistake(format!("Could not read arguments from file '{file}': {error}")))?;
+        let text = fs::read_to_string(file).map_err(|error| {
+            mistake(format!(
+                "Could not read arguments from file '{file}': {error}"
+            ))
+        })?;
         left.extend(text.lines().rev().map(str::to_owned));
         files += 1;
         if files + all.len() + left.len() > MAX_WORDS {
-            return Err(mistake(format!("more than {MAX_WORDS} arguments with those of file '{file}'")));
+            return Err(mistake(format!(
+                "more than {MAX_WORDS} arguments with those of file '{file}'"
+            )));
         }
     }
     Ok(all)
@@ -307,7 +372,11 @@ mod tests {
     type Found = Vec<(&'static str, Option<String>)>;
 
     fn parse(line: &str) -> Result<(&'static str, Found), String> {
-        let words: Vec<String> = line.split(' ').filter(|word| !word.is_empty()).map(str::to_owned).collect();
+        let words: Vec<String> = line
+            .split(' ')
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect();
         match TOOL.parse(&words) {
             Ok((command, args)) => Ok((command, args.found)),
             Err(ParseError::Help(_)) => Err("help".to_owned()),
@@ -318,14 +387,26 @@ mod tests {
     #[test]
     fn command_lines_are_read() {
         for (line, command, found) in [
-            ("--bootstrap-server a list", "list", &[("bootstrap-server", Some("a"))][..]),
-            ("list --bootstrap-server=a", "list", &[("bootstrap-server", Some("a"))]),
+            (
+                "--bootstrap-server a list",
+                "list",
+                &[("bootstrap-server", Some("a"))][..],
+            ),
+            (
+                "list --bootstrap-server=a",
+                "list",
+                &[("bootstrap-server", Some("a"))],
+            ),
             (
                 "describe -t x --bootstrap-server a",
                 "describe",
                 &[("topic", Some("x")), ("bootstrap-server", Some("a"))],
             ),
-            ("--bootstrap-s a li --verb", "list", &[("bootstrap-server", Some("a")), ("verbose", None)]),
+            (
+                "--bootstrap-s a li --verb",
+                "list",
+                &[("bootstrap-server", Some("a")), ("verbose", None)],
+            ),
             (
                 "describe -at=x --bootstrap-server= --bootstrap-server b",
                 "describe",
@@ -359,18 +440,25 @@ mod tests {
             (
                 "--bootstrap-server a list --ids -1 --verbose",
                 "list",
-                &[("bootstrap-server", Some("a")), ("ids", Some("-1")), ("verbose", None)],
+                &[
+                    ("bootstrap-server", Some("a")),
+                    ("ids", Some("-1")),
+                    ("verbose", None),
+                ],
             ),
         ] {
-            let expected: Vec<_> =
-                found.iter().map(|(name, value)| (*name, value.map(str::to_owned))).collect();
+            let expected: Vec<_> = found
+                .iter()
+                .map(|(name, value)| (*name, value.map(str::to_owned)))
+                .collect();
             assert_eq!(parse(line), Ok((command, expected)), "{line}");
         }
     }
 
     #[test]
     fn the_last_value_of_an_option_counts() {
-        let words = ["--bootstrap-server", "a", "describe", "-tx", "--topic", "y"].map(str::to_owned);
+        let words =
+            ["--bootstrap-server", "a", "describe", "-tx", "--topic", "y"].map(str::to_owned);
         let (_, args) = TOOL.parse(&words).unwrap();
         assert_eq!(args.get("topic"), Ok(Some("y")));
         assert_eq!(args.all("topic").collect::<Vec<_>>(), ["x", "y"]);
@@ -385,9 +473,15 @@ mod tests {
         write("inner", "d\ne".to_owned());
         write("endless", format!("a\n{}\n", at("endless")));
         let words = ["a".to_owned(), at("outer"), "g@x".to_owned()];
-        assert_eq!(with_files(&words).unwrap(), ["a", "b c", "d", "e", "", "f", "g@x"]);
+        assert_eq!(
+            with_files(&words).unwrap(),
+            ["a", "b c", "d", "e", "", "f", "g@x"]
+        );
         for name in ["endless", "gone"] {
-            assert!(matches!(with_files(&[at(name)]), Err(ParseError::Invalid { .. })), "{name}");
+            assert!(
+                matches!(with_files(&[at(name)]), Err(ParseError::Invalid { .. })),
+                "{name}"
+            );
         }
     }
 
@@ -397,8 +491,14 @@ mod tests {
             ("", "too few arguments"),
             ("--help", "help"),
             ("list -h", "help"),
-            ("lst", "invalid choice: 'lst' (choose from 'list', 'describe')"),
-            ("list", "one of the arguments --bootstrap-server --bootstrap-controller is required"),
+            (
+                "lst",
+                "invalid choice: 'lst' (choose from 'list', 'describe')",
+            ),
+            (
+                "list",
+                "one of the arguments --bootstrap-server --bootstrap-controller is required",
+            ),
             (
                 "--bootstrap a list",
                 "ambiguous option: --bootstrap could match --bootstrap-server, --bootstrap-controller",
@@ -407,16 +507,34 @@ mod tests {
                 "--bootstrap-server a --bootstrap-controller b list",
                 "argument --bootstrap-controller: not allowed with argument --bootstrap-server",
             ),
-            ("--bootstrap-server a describe", "argument --topic is required"),
+            (
+                "--bootstrap-server a describe",
+                "argument --topic is required",
+            ),
             ("--bootstrap-server a list x", "unrecognized arguments: 'x'"),
             ("--version", "unrecognized arguments: '--version'"),
-            ("list --bootstrap-server", "argument --bootstrap-server: expected one argument"),
-            ("list --bootstrap-server -- a", "argument --bootstrap-server: expected one argument"),
-            ("list --verbose=yes", "argument --verbose: ignore implicit argument 'yes'"),
+            (
+                "list --bootstrap-server",
+                "argument --bootstrap-server: expected one argument",
+            ),
+            (
+                "list --bootstrap-server -- a",
+                "argument --bootstrap-server: expected one argument",
+            ),
+            (
+                "list --verbose=yes",
+                "argument --verbose: ignore implicit argument 'yes'",
+            ),
             ("list -- --verbose", "unrecognized arguments: '--verbose'"),
             ("-- list", "unrecognized arguments: 'list'"),
-            ("--bootstrap-server a describe -ax", "unrecognized arguments: '-ax'"),
-            ("--bootstrap-server a describe --props=1 2", "unrecognized arguments: '2'"),
+            (
+                "--bootstrap-server a describe -ax",
+                "unrecognized arguments: '-ax'",
+            ),
+            (
+                "--bootstrap-server a describe --props=1 2",
+                "unrecognized arguments: '2'",
+            ),
             ("describe -ah", "help"),
             ("describe --he", "help"),
         ] {

@@ -9,7 +9,10 @@ pub(super) struct Throttler {
 
 impl Throttler {
     pub(super) fn new(started: Instant, per_second: f64) -> Self {
-        Self { started, per_second }
+        Self {
+            started,
+            per_second,
+        }
     }
 
     /// Waits while `sent` records are more than there should be by now.
@@ -27,7 +30,8 @@ impl Throttler {
         if self.per_second < 0.0 {
             return Duration::ZERO;
         }
-        let due = Duration::try_from_secs_f64(sent as f64 / self.per_second).unwrap_or(Duration::MAX);
+        let due =
+            Duration::try_from_secs_f64(sent as f64 / self.per_second).unwrap_or(Duration::MAX);
         due.saturating_sub(elapsed)
     }
 }
@@ -47,7 +51,11 @@ mod tests {
         ] {
             let throttler = Throttler::new(Instant::now(), per_second);
             let found = throttler.early_by(sent, Duration::from_millis(elapsed_ms));
-            assert_eq!(found, Duration::from_millis(wait_ms), "{per_second} {sent} {elapsed_ms}");
+            assert_eq!(
+                found,
+                Duration::from_millis(wait_ms),
+                "{per_second} {sent} {elapsed_ms}"
+            );
         }
     }
 }

@@ -24,17 +24,29 @@ pub(super) static PROGRAM: Program = Program {
     about: "This tool reads a topic as a member of a group, and prints JSON about what happens: partitions that come \
             and go, records that were read, offsets that were committed.",
     options: &[&[
-        value("bootstrap-server", "HOST1:PORT1[,HOST2:PORT2[...]]", "Comma-separated bootstrap servers.")
-            .required(),
+        value(
+            "bootstrap-server",
+            "HOST1:PORT1[,HOST2:PORT2[...]]",
+            "Comma-separated bootstrap servers.",
+        )
+        .required(),
         value("topic", "TOPIC", "The topic to read.").required(),
-        value("group-protocol", "GROUP-PROTOCOL", "classic or consumer. (default: classic)"),
+        value(
+            "group-protocol",
+            "GROUP-PROTOCOL",
+            "classic or consumer. (default: classic)",
+        ),
         value(
             "group-remote-assignor",
             "GROUP-REMOTE-ASSIGNOR",
             "The broker's assignor; of the consumer protocol.",
         ),
         value("group-id", "GROUP-ID", "The group to read as a member of.").required(),
-        value("group-instance-id", "GROUP-INSTANCE-ID", "Makes it a static member of this name."),
+        value(
+            "group-instance-id",
+            "GROUP-INSTANCE-ID",
+            "Makes it a static member of this name.",
+        ),
         value(
             "max-messages",
             "MAX-MESSAGES",
@@ -46,7 +58,10 @@ pub(super) static PROGRAM: Program = Program {
             "The setting session.timeout.ms; not of the consumer protocol.",
         ),
         flag("verbose", "Print an event for each record."),
-        flag("enable-autocommit", "Commit automatically instead of after each poll."),
+        flag(
+            "enable-autocommit",
+            "Commit automatically instead of after each poll.",
+        ),
         value(
             "close-timeout",
             "CLOSE-TIMEOUT-MS",
@@ -62,8 +77,16 @@ pub(super) static PROGRAM: Program = Program {
             "ASSIGNMENT-STRATEGY",
             "The class of the assignor; of the classic protocol. (default: RangeAssignor)",
         ),
-        value("consumer.config", "CONFIG-FILE", "The old name of --command-config."),
-        value("command-config", "CONFIG-FILE", "A file of settings of the consumer."),
+        value(
+            "consumer.config",
+            "CONFIG-FILE",
+            "The old name of --command-config.",
+        ),
+        value(
+            "command-config",
+            "CONFIG-FILE",
+            "A file of settings of the consumer.",
+        ),
     ]],
     commands: &[],
     exclusive: &[],
@@ -90,8 +113,11 @@ impl Plan {
     fn of(args: &mut Arguments) -> Result<Self, Stop> {
         let max_messages: i32 = args.number("max-messages")?.unwrap_or(-1);
         let close_timeout: i32 = args.number("close-timeout")?.unwrap_or(30_000);
-        let close_timeout = u64::try_from(close_timeout)
-            .map_err(|_| Stop::Failed(format!("--close-timeout must not be below 0: {close_timeout}")))?;
+        let close_timeout = u64::try_from(close_timeout).map_err(|_| {
+            Stop::Failed(format!(
+                "--close-timeout must not be below 0: {close_timeout}"
+            ))
+        })?;
         Ok(Self {
             topic: args.require("topic")?.to_owned(),
             max_messages: u64::try_from(max_messages).ok(),
@@ -105,7 +131,9 @@ impl Plan {
     async fn run(mut self) -> Outcome {
         let (mut config, mut own) = (client::default_config("mainstem-tools"), Config::default());
         let properties = std::mem::take(&mut self.properties);
-        client::apply(properties, |properties| properties.apply_to_consumer(&mut config, &mut own))?;
+        client::apply(properties, |properties| {
+            properties.apply_to_consumer(&mut config, &mut own)
+        })?;
         let mut consumer = Consumer::new(&client::connect(config).await?, own);
         print_event("startup_complete", Value::Null)?;
         consumer.on_rebalance(EventPrinter);
@@ -131,7 +159,10 @@ impl Plan {
     /// Consumes up to the maximum. An error is printed on standard error, and does not change the exit code.
     async fn read(&self, consumer: &mut Consumer) -> Outcome {
         let mut count = 0;
-        while self.max_messages.is_none_or(|max_messages| count < max_messages) {
+        while self
+            .max_messages
+            .is_none_or(|max_messages| count < max_messages)
+        {
             let read = match consumer.poll(Duration::from_secs(3600)).await {
                 Ok(Some(batch)) => self.summarize(&batch, count),
                 Ok(None) => continue,
@@ -139,7 +170,10 @@ impl Plan {
             };
             let ended = match read {
                 Ok(summary) => {
-                    summary.events.iter().try_for_each(|(name, fields)| print_event(name, fields.clone()))?;
+                    summary
+                        .events
+                        .iter()
+                        .try_for_each(|(name, fields)| print_event(name, fields.clone()))?;
                     count += summary.count;
                     self.commit(consumer, &summary.at, summary.next).await?
                 }
@@ -159,8 +193,12 @@ impl Plan {
     /// Returns the events of a batch, given the number of records before it.
     fn summarize(&self, batch: &FetchedBatch, before: u64) -> Result<BatchSummary, Error> {
         let records: Vec<_> = batch.records().collect::<Result<_, _>>()?;
-        let room = self.max_messages.map(|max_messages| max_messages.saturating_sub(before));
-        let room = room.and_then(|room| usize::try_from(room).ok()).unwrap_or(usize::MAX);
+        let room = self
+            .max_messages
+            .map(|max_messages| max_messages.saturating_sub(before));
+        let room = room
+            .and_then(|room| usize::try_from(room).ok())
+            .unwrap_or(usize::MAX);
         let counted = &records[..records.len().min(room)];
         let TopicPartition { topic, partition } = &batch.at;
         let mut events = Vec::new();
@@ -173,7 +211,10 @@ impl Plan {
                 ("record_data", fields)
             }));
         }
-        let ends = counted.first().zip(counted.last()).map(|(a, b)| (a.offset.0, b.offset.0));
+        let ends = counted
+            .first()
+            .zip(counted.last())
+            .map(|(a, b)| (a.offset.0, b.offset.0));
         let summary = ends.map(|(first, last)| {
             json!({
                 "topic": &**topic, "partition": partition, "count": counted.len(),
@@ -181,9 +222,17 @@ impl Plan {
             })
         });
         let summaries: Vec<Value> = summary.into_iter().collect();
-        events.push(("records_consumed", json!({ "count": records.len(), "partitions": summaries })));
+        events.push((
+            "records_consumed",
+            json!({ "count": records.len(), "partitions": summaries }),
+        ));
         let next = ends.map(|(_, last)| last + 1);
-        Ok(BatchSummary { at: batch.at.clone(), count: counted.len() as u64, next, events })
+        Ok(BatchSummary {
+            at: batch.at.clone(),
+            count: counted.len() as u64,
+            next,
+            events,
+        })
     }
 
     /// Commits unless auto commit is on, and prints the result. Returns only fatal errors.
@@ -196,8 +245,15 @@ impl Plan {
         if !self.commits {
             return Ok(None);
         }
-        let offset = |offset| CommittedOffset { offset, leader_epoch: -1, metadata: String::new() };
-        let offsets: BTreeMap<_, _> = next.map(|next| (at.clone(), offset(next))).into_iter().collect_map();
+        let offset = |offset| CommittedOffset {
+            offset,
+            leader_epoch: -1,
+            metadata: String::new(),
+        };
+        let offsets: BTreeMap<_, _> = next
+            .map(|next| (at.clone(), offset(next)))
+            .into_iter()
+            .collect_map();
         let result = consumer.commit_offsets(&offsets).await;
         if let Err(error) = &result
             && error.code() == Some(ErrorCode::FENCED_INSTANCE_ID)
@@ -246,20 +302,33 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
     let mut properties = client::read_properties(file)
         .map_err(|stop| ParseError::invalid(args, stop.message()).stop(&PROGRAM))?;
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
-    let protocol = args.get("group-protocol")?.unwrap_or("classic").to_lowercase();
+    let protocol = args
+        .get("group-protocol")?
+        .unwrap_or("classic")
+        .to_lowercase();
     set("group.protocol", &protocol);
     match protocol.as_str() {
         "classic" => {
             let range = "org.apache.kafka.clients.consumer.RangeAssignor";
-            set("partition.assignment.strategy", args.get("assignment-strategy")?.unwrap_or(range));
+            set(
+                "partition.assignment.strategy",
+                args.get("assignment-strategy")?.unwrap_or(range),
+            );
         }
         "consumer" if args.has("session-timeout") => {
-            return Err(Stop::failed("session.timeout.ms cannot be set when group.protocol=CONSUMER"));
+            return Err(Stop::failed(
+                "session.timeout.ms cannot be set when group.protocol=CONSUMER",
+            ));
         }
         "consumer" => {
-            args.get("group-remote-assignor")?.map(|assignor| set("group.remote.assignor", assignor));
+            args.get("group-remote-assignor")?
+                .map(|assignor| set("group.remote.assignor", assignor));
         }
-        other => return Err(Stop::Failed(format!("--group-protocol must be classic or consumer: {other}"))),
+        other => {
+            return Err(Stop::Failed(format!(
+                "--group-protocol must be classic or consumer: {other}"
+            )));
+        }
     }
     for (option, key) in [
         ("session-timeout", "session.timeout.ms"),
@@ -272,8 +341,18 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
     let _: Option<i32> = args.number("session-timeout")?;
     let member = args.get("group-instance-id")?.unwrap_or("1");
     let id = format!("consumer-{}-{member}", args.require("group-id")?);
-    set("enable.auto.commit", if args.has("enable-autocommit") { "true" } else { "false" });
-    set("auto.offset.reset", args.get("reset-policy")?.unwrap_or("earliest"));
+    set(
+        "enable.auto.commit",
+        if args.has("enable-autocommit") {
+            "true"
+        } else {
+            "false"
+        },
+    );
+    set(
+        "auto.offset.reset",
+        args.get("reset-policy")?.unwrap_or("earliest"),
+    );
     properties.entry("client.id".to_owned()).or_insert(id);
     Ok(properties)
 }
@@ -302,8 +381,10 @@ impl RebalanceListener for EventPrinter {
 }
 
 fn print_partitions(name: &str, partitions: &[TopicPartition]) {
-    let list: Vec<Value> =
-        partitions.iter().map(|at| json!({ "topic": &*at.topic, "partition": at.partition })).collect();
+    let list: Vec<Value> = partitions
+        .iter()
+        .map(|at| json!({ "topic": &*at.topic, "partition": at.partition }))
+        .collect();
     // A closed standard output is noticed at the next event.
     let _ = print_event(name, json!({ "partitions": list }));
 }
@@ -327,16 +408,36 @@ mod tests {
             ("", "auto.offset.reset", Some("earliest")),
             ("", "enable.auto.commit", Some("false")),
             ("", "session.timeout.ms", None),
-            ("", "partition.assignment.strategy", Some("org.apache.kafka.clients.consumer.RangeAssignor")),
-            ("--assignment-strategy Other", "partition.assignment.strategy", Some("Other")),
-            ("--group-protocol CONSUMER", "group.protocol", Some("consumer")),
-            ("--group-protocol consumer", "partition.assignment.strategy", None),
+            (
+                "",
+                "partition.assignment.strategy",
+                Some("org.apache.kafka.clients.consumer.RangeAssignor"),
+            ),
+            (
+                "--assignment-strategy Other",
+                "partition.assignment.strategy",
+                Some("Other"),
+            ),
+            (
+                "--group-protocol CONSUMER",
+                "group.protocol",
+                Some("consumer"),
+            ),
+            (
+                "--group-protocol consumer",
+                "partition.assignment.strategy",
+                None,
+            ),
             (
                 "--group-protocol consumer --group-remote-assignor uniform",
                 "group.remote.assignor",
                 Some("uniform"),
             ),
-            ("--group-remote-assignor uniform", "group.remote.assignor", None),
+            (
+                "--group-remote-assignor uniform",
+                "group.remote.assignor",
+                None,
+            ),
             ("--session-timeout 6000", "session.timeout.ms", Some("6000")),
             ("--group-instance-id i", "group.instance.id", Some("i")),
             ("--group-instance-id i", "client.id", Some("consumer-g-i")),
@@ -345,7 +446,11 @@ mod tests {
             ("--reset-policy none", "auto.offset.reset", Some("none")),
         ] {
             let plan = plan(line).unwrap();
-            assert_eq!(plan.properties.get(key).map(String::as_str), expected, "{line}: {key}");
+            assert_eq!(
+                plan.properties.get(key).map(String::as_str),
+                expected,
+                "{line}: {key}"
+            );
         }
     }
 
@@ -354,22 +459,41 @@ mod tests {
         for (line, max_messages, commits, close_timeout_ms) in [
             ("", None, true, 30_000),
             ("--max-messages -1", None, true, 30_000),
-            ("--max-messages 0 --enable-autocommit", Some(0), false, 30_000),
+            (
+                "--max-messages 0 --enable-autocommit",
+                Some(0),
+                false,
+                30_000,
+            ),
             ("--max-messages 5 --close-timeout 7", Some(5), true, 7),
         ] {
             let plan = plan(line).unwrap();
             let found = (plan.max_messages, plan.commits, plan.close_timeout);
-            assert_eq!(found, (max_messages, commits, Duration::from_millis(close_timeout_ms)), "{line}");
+            assert_eq!(
+                found,
+                (
+                    max_messages,
+                    commits,
+                    Duration::from_millis(close_timeout_ms)
+                ),
+                "{line}"
+            );
         }
     }
 
     #[test]
     fn mistakes() {
         for (line, part) in [
-            ("--consumer.config a --command-config b", "mutually exclusive"),
+            (
+                "--consumer.config a --command-config b",
+                "mutually exclusive",
+            ),
             ("--command-config /no/such", "cannot read /no/such"),
             ("--group-protocol none", "must be classic or consumer: none"),
-            ("--group-protocol consumer --session-timeout 1", "session.timeout.ms cannot be set"),
+            (
+                "--group-protocol consumer --session-timeout 1",
+                "session.timeout.ms cannot be set",
+            ),
             ("--session-timeout soon", "Cannot parse argument 'soon'"),
             ("--max-messages many", "Cannot parse argument 'many'"),
             ("--close-timeout -1", "must not be below 0: -1"),

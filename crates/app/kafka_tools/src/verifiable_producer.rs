@@ -22,24 +22,52 @@ pub(super) static PROGRAM: Program = Program {
             which were not.",
     options: &[&[
         value("topic", "TOPIC", "The topic to send to.").required(),
-        value("bootstrap-server", "HOST1:PORT1[,HOST2:PORT2[...]]", "Comma-separated bootstrap servers.")
-            .required(),
+        value(
+            "bootstrap-server",
+            "HOST1:PORT1[,HOST2:PORT2[...]]",
+            "Comma-separated bootstrap servers.",
+        )
+        .required(),
         value(
             "max-messages",
             "MAX-MESSAGES",
             "Maximum number of records to send; -1 for no limit. (default: -1)",
         ),
-        value("throughput", "THROUGHPUT", "Maximum records per second; below 0 for no limit. (default: -1)"),
-        value("acks", "ACKS", "The setting acks: 0, 1 or -1. (default: -1)"),
-        value("producer.config", "CONFIG-FILE", "The old name of --command-config."),
+        value(
+            "throughput",
+            "THROUGHPUT",
+            "Maximum records per second; below 0 for no limit. (default: -1)",
+        ),
+        value(
+            "acks",
+            "ACKS",
+            "The setting acks: 0, 1 or -1. (default: -1)",
+        ),
+        value(
+            "producer.config",
+            "CONFIG-FILE",
+            "The old name of --command-config.",
+        ),
         value(
             "message-create-time",
             "CREATE-TIME",
             "The time of the first record, in milliseconds since 1970.",
         ),
-        value("value-prefix", "VALUE-PREFIX", "A number that stands before each value, with a dot."),
-        value("repeating-keys", "REPEATING-KEYS", "Cycle through the keys from 0 up to this number."),
-        value("command-config", "CONFIG-FILE", "A file of settings of the producer."),
+        value(
+            "value-prefix",
+            "VALUE-PREFIX",
+            "A number that stands before each value, with a dot.",
+        ),
+        value(
+            "repeating-keys",
+            "REPEATING-KEYS",
+            "Cycle through the keys from 0 up to this number.",
+        ),
+        value(
+            "command-config",
+            "CONFIG-FILE",
+            "A file of settings of the producer.",
+        ),
     ]],
     commands: &[],
     exclusive: &[],
@@ -75,7 +103,10 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
         ));
     }
     if args.has("producer.config") && args.has("command-config") {
-        return Err(wrong(args, "Options --producer.config and --command-config are mutually exclusive."));
+        return Err(wrong(
+            args,
+            "Options --producer.config and --command-config are mutually exclusive.",
+        ));
     }
     if args.renamed("producer.config", "command-config") {
         tell!(
@@ -84,7 +115,10 @@ fn properties(args: &mut Arguments) -> Result<Pairs, Stop> {
         );
     }
     let mut properties = Pairs::from([
-        ("bootstrap.servers".to_owned(), args.require("bootstrap-server")?.to_owned()),
+        (
+            "bootstrap.servers".to_owned(),
+            args.require("bootstrap-server")?.to_owned(),
+        ),
         ("acks".to_owned(), acks.to_string()),
         // A failed record is reported, and not retried.
         ("retries".to_owned(), "0".to_owned()),
@@ -110,14 +144,19 @@ impl Plan {
         let producer = client::producer(properties, "producer-1").await?;
         let started = Instant::now();
         print_event("startup_complete", Value::Null)?;
-        let mut run = Progress { sent: 0, acknowledged: 0, waiting: JoinSet::new() };
+        let mut run = Progress {
+            sent: 0,
+            acknowledged: 0,
+            waiting: JoinSet::new(),
+        };
         let code = tokio::select! {
             sent = self.send(&producer, &mut run, started) => sent.map(|()| 0)?,
             stopped = wait_for_signal() => stopped?,
         };
         producer.flush().await.ok();
         while let Some(is_acknowledged) = run.waiting.join_next().await {
-            run.acknowledged += u64::from(is_acknowledged.expect("it neither panics nor is cancelled")?);
+            run.acknowledged +=
+                u64::from(is_acknowledged.expect("it neither panics nor is cancelled")?);
         }
         print_event("shutdown_complete", Value::Null)?;
         let seconds = started.elapsed().as_secs_f64();
@@ -128,7 +167,11 @@ impl Plan {
             "avg_throughput": run.acknowledged as f64 / seconds,
         });
         print_event("tool_data", fields)?;
-        if code == 0 { Ok(()) } else { Err(Stop::Quietly(code)) }
+        if code == 0 {
+            Ok(())
+        } else {
+            Err(Stop::Quietly(code))
+        }
     }
 
     async fn send(&mut self, producer: &Producer, run: &mut Progress, started: Instant) -> Outcome {
@@ -136,9 +179,9 @@ impl Plan {
         while run.sent < self.max_messages {
             let event = Event {
                 topic: self.topic.clone(),
-                key: self
-                    .keys
-                    .map(|keys| (run.sent % u64::try_from(keys).unwrap_or(u64::MAX).max(1)).to_string()),
+                key: self.keys.map(|keys| {
+                    (run.sent % u64::try_from(keys).unwrap_or(u64::MAX).max(1)).to_string()
+                }),
                 value: match self.prefix {
                     Some(prefix) => format!("{prefix}.{}", run.sent),
                     None => run.sent.to_string(),
@@ -198,9 +241,14 @@ impl Event {
                 }),
             ),
             Err(error) => {
-                let exception = format!("class org.apache.kafka.common.errors.{}", errors::class(error));
+                let exception = format!(
+                    "class org.apache.kafka.common.errors.{}",
+                    errors::class(error)
+                );
                 let message = match error.code() {
-                    Some(ErrorCode::INVALID_TOPIC_EXCEPTION) => format!("Invalid topics: [{topic}]"),
+                    Some(ErrorCode::INVALID_TOPIC_EXCEPTION) => {
+                        format!("Invalid topics: [{topic}]")
+                    }
                     _ => errors::message(error),
                 };
                 complain!("WARN {topic}: {message}");

@@ -35,7 +35,11 @@ impl Settings {
     pub fn format(&self, cluster_id: &str) -> Result<Option<String>, Error> {
         let config = &self.config;
         broker::check_empty_folders(config)?;
-        let is_new = config.log_dirs().iter().chain([&config.metadata_log_dir()]).all(|path| is_empty(path));
+        let is_new = config
+            .log_dirs()
+            .iter()
+            .chain([&config.metadata_log_dir()])
+            .all(|path| is_empty(path));
         let mut options = StorageOptions::new(config.log_dirs());
         options.metadata_directory = Some(config.metadata_log_dir());
         let formatted = LogManager::open(options).and_then(|storage| {
@@ -45,7 +49,9 @@ impl Settings {
             Ok(storage.meta_properties())
         });
         match formatted {
-            Ok(found) => Ok(found.map(|found| found.cluster_id).filter(|found| found != cluster_id)),
+            Ok(found) => Ok(found
+                .map(|found| found.cluster_id)
+                .filter(|found| found != cluster_id)),
             Err(error) if is_new => Err(StartError::from(error).into()),
             // The start meets the same error, and says more about it.
             Err(_) => Ok(None),
@@ -57,9 +63,11 @@ impl Settings {
 /// start that failed leaves the file `.lock`.
 fn is_empty(directory: &Path) -> bool {
     match fs::read_dir(directory) {
-        Ok(entries) => entries
-            .flatten()
-            .all(|entry| ["lost+found", ".lock"].iter().any(|name| entry.file_name() == *name)),
+        Ok(entries) => entries.flatten().all(|entry| {
+            ["lost+found", ".lock"]
+                .iter()
+                .any(|name| entry.file_name() == *name)
+        }),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     }
 }
@@ -73,13 +81,21 @@ pub struct Handle {
 /// Binds the listeners of the settings, and starts a broker. It is ready when this returns.
 pub fn start(settings: Settings) -> RoleFuture<'static, Result<Handle, Error>> {
     // The body of an `async fn` would be compiled in each crate that calls it.
-    Box::pin(async move { Ok(Handle { broker: Broker::start(settings.config).await? }) })
+    Box::pin(async move {
+        Ok(Handle {
+            broker: Broker::start(settings.config).await?,
+        })
+    })
 }
 
 impl Handle {
     /// Returns the name and address of each listener: those for clients, then those of the controller.
     pub fn listeners(&self) -> Vec<(String, SocketAddr)> {
-        [self.broker.kafka_addresses(), self.broker.controller_addresses()].concat()
+        [
+            self.broker.kafka_addresses(),
+            self.broker.controller_addresses(),
+        ]
+        .concat()
     }
 
     /// Returns the address for health checks and metrics, unless it is turned off.
@@ -91,7 +107,10 @@ impl Handle {
 impl Role for Handle {
     /// Returns the first listener. A node that is only a controller has none for clients.
     fn address(&self) -> SocketAddr {
-        self.listeners().first().expect("a node that started has a listener").1
+        self.listeners()
+            .first()
+            .expect("a node that started has a listener")
+            .1
     }
 
     fn ready(&mut self) -> RoleFuture<'_, Result<(), Error>> {

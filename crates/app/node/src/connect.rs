@@ -30,7 +30,9 @@ pub struct Settings {
 /// Leaves the values out, because they can be secrets.
 impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settings").field("address", &self.address).finish_non_exhaustive()
+        f.debug_struct("Settings")
+            .field("address", &self.address)
+            .finish_non_exhaustive()
     }
 }
 
@@ -40,7 +42,11 @@ impl Settings {
         let notices = connect::review_settings(&catalogue(), &properties)?;
         // The worker's review has named the listeners that are not served.
         let address = listener::address(&properties, DEFAULT_PORT, &mut Vec::new())?;
-        Ok(Self { properties, address, notices })
+        Ok(Self {
+            properties,
+            address,
+            notices,
+        })
     }
 
     /// Returns the settings of a standalone worker for a broker in the same process. They are constant, so a test reviews
@@ -50,21 +56,34 @@ impl Settings {
     pub fn embedded(kafka: SocketAddr, offsets_file: &Path) -> Self {
         let properties = Properties::from([
             ("bootstrap.servers".to_owned(), kafka.to_string()),
-            ("offset.storage.file.filename".to_owned(), offsets_file.display().to_string()),
+            (
+                "offset.storage.file.filename".to_owned(),
+                offsets_file.display().to_string(),
+            ),
             (
                 "connector.storage.file.filename".to_owned(),
-                offsets_file.with_extension("connectors.json").display().to_string(),
+                offsets_file
+                    .with_extension("connectors.json")
+                    .display()
+                    .to_string(),
             ),
             // After a kill, connectors repeat what they did since the last commit.
             ("offset.flush.interval.ms".to_owned(), "1000".to_owned()),
         ]);
-        Self { properties, address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(), notices: Vec::new() }
+        Self {
+            properties,
+            address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
+            notices: Vec::new(),
+        }
     }
 
     /// Lets converters that name no schema registry use this one.
     #[must_use]
     pub fn with_registry(mut self, registry: SocketAddr) -> Self {
-        self.properties.insert("schema.registry.url".to_owned(), format!("http://{registry}"));
+        self.properties.insert(
+            "schema.registry.url".to_owned(),
+            format!("http://{registry}"),
+        );
         self
     }
 
@@ -90,8 +109,14 @@ impl Settings {
 
 fn catalogue() -> Catalogue {
     let mut catalogue = Catalogue::new([connectors::all(), files::all()].concat());
-    catalogue.transformations.extend(connectors::mongodb::transformations(&catalogue.transformations));
-    catalogue.transformations.extend(connect_sql::transformations());
+    catalogue
+        .transformations
+        .extend(connectors::mongodb::transformations(
+            &catalogue.transformations,
+        ));
+    catalogue
+        .transformations
+        .extend(connect_sql::transformations());
     catalogue.predicates.extend(connect_sql::predicates());
     catalogue
 }
@@ -116,12 +141,20 @@ pub fn start(settings: &Settings, listener: Listener) -> Result<Handle, Error> {
     let service = Service::spawn(NAME, threads, |shutdown| {
         Box::pin(async move {
             let failed = |source| Error::Serve { role: NAME, source };
-            connect::rest::serve(api, listener.into_tokio().map_err(failed)?, shutdown.requested())
-                .await
-                .map_err(failed)
+            connect::rest::serve(
+                api,
+                listener.into_tokio().map_err(failed)?,
+                shutdown.requested(),
+            )
+            .await
+            .map_err(failed)
         })
     });
-    Ok(Handle { worker, address, service })
+    Ok(Handle {
+        worker,
+        address,
+        service,
+    })
 }
 
 impl Handle {
@@ -166,7 +199,8 @@ mod tests {
     #[test]
     fn all_embedded_settings_are_obeyed() {
         let address = (Ipv4Addr::LOCALHOST, 1).into();
-        let embedded = Settings::embedded(address, Path::new("connect.offsets")).with_registry(address);
+        let embedded =
+            Settings::embedded(address, Path::new("connect.offsets")).with_registry(address);
         assert_eq!(Settings::review(embedded.properties).unwrap().notices(), []);
     }
 }

@@ -51,16 +51,32 @@ impl Settings {
     }
 
     /// Returns the settings for a development cluster in the same process. Its console offers a demo.
-    pub fn embedded(Neighbours { kafka, registry, connect, sql }: Neighbours) -> Result<Self, Error> {
+    pub fn embedded(
+        Neighbours {
+            kafka,
+            registry,
+            connect,
+            sql,
+        }: Neighbours,
+    ) -> Result<Self, Error> {
         let properties = [
             ("bootstrap.servers", kafka.to_string()),
             ("schema.registry.url", format!("http://{registry}")),
-            ("mainstem.console.connect.url.default", format!("http://{connect}")),
+            (
+                "mainstem.console.connect.url.default",
+                format!("http://{connect}"),
+            ),
             ("mainstem.console.sql.url", format!("http://{sql}")),
         ];
-        let server =
-            console::Settings::review(&properties.map(|(key, value)| (key.to_owned(), value)).into())?;
-        Ok(Self { server: server.with_demo(), address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into() })
+        let server = console::Settings::review(
+            &properties
+                .map(|(key, value)| (key.to_owned(), value))
+                .into(),
+        )?;
+        Ok(Self {
+            server: server.with_demo(),
+            address: (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into(),
+        })
     }
 
     /// Returns the settings without effect, which the caller must show.
@@ -75,7 +91,9 @@ impl Settings {
 
     /// Whether callers must log in, for each cluster.
     pub fn has_login(&self) -> bool {
-        self.server.security_of_clusters().all(|it| it.login.is_some())
+        self.server
+            .security_of_clusters()
+            .all(|it| it.login.is_some())
     }
 
     /// Opens the port.
@@ -93,7 +111,10 @@ pub struct Handle {
 
 /// Starts a console in the background. It is ready at once, and does nothing until a browser connects.
 pub fn start(settings: Settings, listener: Listener) -> Result<Handle, Error> {
-    let (address, threads) = (listener.address(), Threads::start(NAME, "console", Some(THREADS))?);
+    let (address, threads) = (
+        listener.address(),
+        Threads::start(NAME, "console", Some(THREADS))?,
+    );
     let service = Service::spawn(NAME, threads, |shutdown| {
         Box::pin(async {
             run(settings.server, listener, shutdown)
@@ -104,18 +125,32 @@ pub fn start(settings: Settings, listener: Listener) -> Result<Handle, Error> {
     Ok(Handle { address, service })
 }
 
-async fn run(settings: console::Settings, listener: Listener, shutdown: Shutdown) -> io::Result<()> {
+async fn run(
+    settings: console::Settings,
+    listener: Listener,
+    shutdown: Shutdown,
+) -> io::Result<()> {
     tokio::select! {
         connected = listener.wait_for_client() => connected?,
         () = shutdown.clone().requested() => return Ok(()),
     }
     let settings = settings.with_internal_decoder(decode_internal);
-    Box::pin(console::serve(settings, listener.into_tokio()?, shutdown.requested())).await
+    Box::pin(console::serve(
+        settings,
+        listener.into_tokio()?,
+        shutdown.requested(),
+    ))
+    .await
 }
 
 fn decode_internal(topic: &str, key: &[u8], value: Option<&[u8]>) -> Option<[String; 2]> {
-    let mut record = kafka_tools::internal_topics::Decoder::for_topic(topic)?.decode(key, value).ok()??;
-    record.key.as_object_mut()?.insert("type".to_owned(), record.kind.into());
+    let mut record = kafka_tools::internal_topics::Decoder::for_topic(topic)?
+        .decode(key, value)
+        .ok()??;
+    record
+        .key
+        .as_object_mut()?
+        .insert("type".to_owned(), record.kind.into());
     Some([record.key.to_string(), record.value.to_string()])
 }
 

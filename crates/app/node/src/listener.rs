@@ -19,9 +19,16 @@ impl Listener {
         let bind = || {
             let socket = TcpListener::bind(address)?;
             socket.set_nonblocking(true)?;
-            Ok(Self { address: socket.local_addr()?, socket })
+            Ok(Self {
+                address: socket.local_addr()?,
+                socket,
+            })
         };
-        bind().map_err(|source| Error::Bind { role, address, source })
+        bind().map_err(|source| Error::Bind {
+            role,
+            address,
+            source,
+        })
     }
 
     /// Returns the address, with the port that the system chose.
@@ -51,7 +58,12 @@ pub(crate) fn address(
         return Ok((Ipv4Addr::LOCALHOST, default_port).into());
     };
     let (first, others) = web::Listener::parse(listeners)?;
-    let notice = |other| Notice::new(&format!("listeners={other}"), "only the first listener is served");
+    let notice = |other| {
+        Notice::new(
+            &format!("listeners={other}"),
+            "only the first listener is served",
+        )
+    };
     notices.extend(others.iter().map(notice));
     Ok(first.resolve()?)
 }
@@ -65,15 +77,25 @@ mod tests {
         for (listeners, expected) in [
             (None, Some(("127.0.0.1:8083", 0))),
             (Some("http://:8084"), Some(("0.0.0.0:8084", 0))),
-            (Some("HTTP://127.0.0.1:1,https://x:2"), Some(("127.0.0.1:1", 1))),
-            (Some("http://127.0.0.1:1/,http://x:2"), Some(("127.0.0.1:1", 1))),
+            (
+                Some("HTTP://127.0.0.1:1,https://x:2"),
+                Some(("127.0.0.1:1", 1)),
+            ),
+            (
+                Some("http://127.0.0.1:1/,http://x:2"),
+                Some(("127.0.0.1:1", 1)),
+            ),
             (Some("https://:8084"), Some(("0.0.0.0:8084", 0))),
             (Some("8083"), None),
         ] {
-            let properties =
-                listeners.map(|text| ("listeners".to_owned(), text.to_owned())).into_iter().collect();
+            let properties = listeners
+                .map(|text| ("listeners".to_owned(), text.to_owned()))
+                .into_iter()
+                .collect();
             let mut notices = Vec::new();
-            let found = address(&properties, 8083, &mut notices).ok().map(|found| (found, notices.len()));
+            let found = address(&properties, 8083, &mut notices)
+                .ok()
+                .map(|found| (found, notices.len()));
             assert_eq!(
                 found,
                 expected.map(|(address, count)| (address.parse().unwrap(), count)),

@@ -31,7 +31,8 @@ pub struct Settings {
 impl Settings {
     /// Checks the settings of Kafka's `mm2.properties`, and returns those of each flow that is enabled.
     pub fn review(properties: &Properties) -> Result<Vec<Self>, Error> {
-        let flows = mirror::flows(properties).map_err(|error| Error::ConnectStart(Box::new(error)))?;
+        let flows =
+            mirror::flows(properties).map_err(|error| Error::ConnectStart(Box::new(error)))?;
         let review = |flow: Flow| {
             Ok(Self {
                 notices: connect::review_settings(&catalogue(), &flow.worker)?,
@@ -134,7 +135,9 @@ impl Handle {
                     return Err(Error::ConnectStart(Box::new(connect::Error::new(reason))));
                 }
                 Err(problem) if Instant::now() > deadline => {
-                    return Err(self.failure(name, &format!("{problem}; stop other mirrors of this flow")));
+                    return Err(
+                        self.failure(name, &format!("{problem}; stop other mirrors of this flow"))
+                    );
                 }
                 Err(_) => sleep(STATUS_INTERVAL).await,
             }
@@ -150,9 +153,21 @@ impl Handle {
 
     async fn first_failure(&self, ignored: &[String]) -> Option<Error> {
         let own_id = self.address.to_string();
-        for name in self.flow.connectors.iter().map(|settings| &settings["name"]) {
-            let Ok(connector) = self.worker.connector(name).await else { continue };
-            for status in connector.tasks.iter().map(|task| &task.status).chain([&connector.status]) {
+        for name in self
+            .flow
+            .connectors
+            .iter()
+            .map(|settings| &settings["name"])
+        {
+            let Ok(connector) = self.worker.connector(name).await else {
+                continue;
+            };
+            for status in connector
+                .tasks
+                .iter()
+                .map(|task| &task.status)
+                .chain([&connector.status])
+            {
                 let trace = status.trace.as_deref().unwrap_or("it has failed");
                 let is_current = status.worker_id.as_ref().is_none_or(|id| *id == own_id)
                     && !ignored.iter().any(|loss| trace.contains(loss));
@@ -167,7 +182,9 @@ impl Handle {
 
 /// Adapts the advice in a status to a process that ends, and that has no REST API.
 fn for_command(trace: &str, connector: &str) -> String {
-    let trace = trace.split_once("\nStarts again").map_or(trace, |(reason, _)| reason);
+    let trace = trace
+        .split_once("\nStarts again")
+        .map_or(trace, |(reason, _)| reason);
     let advice = format!("`mainstem connect accept-loss {connector}`, or set its offsets");
     trace.replace(&advice, "the mirror with --accept-loss")
 }
@@ -195,7 +212,11 @@ impl Role for Handle {
             let restarted = Instant::now() + TAKEOVER_TIMEOUT;
             loop {
                 sleep(STATUS_INTERVAL).await;
-                let ignored = if Instant::now() < restarted { &self.accepted[..] } else { &[] };
+                let ignored = if Instant::now() < restarted {
+                    &self.accepted[..]
+                } else {
+                    &[]
+                };
                 if let Some(error) = self.first_failure(ignored).await {
                     return error;
                 }

@@ -31,8 +31,15 @@ impl Settings {
     pub fn review(properties: &Properties) -> Result<Self, Error> {
         let server = registry::Settings::review(properties)?;
         let address = server.listener().resolve()?;
-        server.security().check(address).map_err(|refusal| Refusals(vec![refusal]))?;
-        Ok(Self { server, address, is_embedded: false })
+        server
+            .security()
+            .check(address)
+            .map_err(|refusal| Refusals(vec![refusal]))?;
+        Ok(Self {
+            server,
+            address,
+            is_embedded: false,
+        })
     }
 
     /// Returns the settings for a broker in the same process.
@@ -41,7 +48,11 @@ impl Settings {
     /// wait for it. Until its first write it creates no topic and joins no group.
     pub fn embedded(kafka: SocketAddr) -> Result<Self, Error> {
         let server = registry::Settings::embedded(&kafka.to_string())?;
-        Ok(Self { address: server.listener().resolve()?, server, is_embedded: true })
+        Ok(Self {
+            address: server.listener().resolve()?,
+            server,
+            is_embedded: true,
+        })
     }
 
     /// Returns the settings without effect, which the caller must show.
@@ -70,11 +81,20 @@ pub struct Handle {
 
 /// Starts a server in the background. It is ready when it has read its topic. Writes wait for the election after that.
 pub fn start(settings: Settings, listener: Listener) -> Result<Handle, Error> {
-    let threads = Threads::start(NAME, "registry", settings.is_embedded.then_some(EMBEDDED_THREADS))?;
+    let threads = Threads::start(
+        NAME,
+        "registry",
+        settings.is_embedded.then_some(EMBEDDED_THREADS),
+    )?;
     let (address, (ready, is_ready)) = (listener.address(), watch::channel(settings.is_embedded));
-    let service =
-        Service::spawn(NAME, threads, |shutdown| Box::pin(run(settings, listener, ready, shutdown)));
-    Ok(Handle { address, is_ready, service })
+    let service = Service::spawn(NAME, threads, |shutdown| {
+        Box::pin(run(settings, listener, ready, shutdown))
+    });
+    Ok(Handle {
+        address,
+        is_ready,
+        service,
+    })
 }
 
 async fn run(
@@ -89,7 +109,9 @@ async fn run(
     };
     let listener = listener.into_tokio().map_err(cannot_serve)?;
     ready.send_replace(true);
-    Box::pin(server.serve(listener, shutdown.requested())).await.map_err(failure)
+    Box::pin(server.serve(listener, shutdown.requested()))
+        .await
+        .map_err(failure)
 }
 
 async fn start_server(settings: Settings, listener: &Listener) -> Result<Server, Error> {

@@ -13,18 +13,27 @@ pub(crate) struct Threads(Option<Runtime>);
 
 impl Threads {
     /// Starts `count` threads, or one for each core.
-    pub(crate) fn start(role: &'static str, thread_name: &str, count: Option<usize>) -> Result<Self, Error> {
+    pub(crate) fn start(
+        role: &'static str,
+        thread_name: &str,
+        count: Option<usize>,
+    ) -> Result<Self, Error> {
         let mut builder = Builder::new_multi_thread();
         if let Some(count) = count {
             builder.worker_threads(count);
         }
         let runtime = builder.thread_name(thread_name).enable_all().build();
-        Ok(Self(Some(runtime.map_err(|source| Error::Runtime { role, source })?)))
+        Ok(Self(Some(
+            runtime.map_err(|source| Error::Runtime { role, source })?,
+        )))
     }
 
     /// Makes these threads the current runtime.
     pub(crate) fn enter(&self) -> EnterGuard<'_> {
-        self.0.as_ref().expect("the runtime is only taken when it is dropped").enter()
+        self.0
+            .as_ref()
+            .expect("the runtime is only taken when it is dropped")
+            .enter()
     }
 }
 
@@ -70,7 +79,12 @@ impl Service {
             let _context = threads.enter();
             tokio::spawn(server(Shutdown(receiver)))
         };
-        Self { role, shutdown, task: Some(task), _threads: threads }
+        Self {
+            role,
+            shutdown,
+            task: Some(task),
+            _threads: threads,
+        }
     }
 
     /// Waits until the server fails. It is cancel safe, and returns each failure once.
@@ -82,7 +96,10 @@ impl Service {
     }
 
     /// Waits until the server says that it is ready, or else returns why it has ended.
-    pub(crate) async fn ready(&mut self, is_ready: &mut watch::Receiver<bool>) -> Result<(), Error> {
+    pub(crate) async fn ready(
+        &mut self,
+        is_ready: &mut watch::Receiver<bool>,
+    ) -> Result<(), Error> {
         if is_ready.wait_for(|is_ready| *is_ready).await.is_ok() {
             return Ok(());
         }
@@ -96,9 +113,16 @@ impl Service {
     }
 
     async fn join(&mut self) -> Result<(), Error> {
-        let Some(task) = &mut self.task else { return Ok(()) };
+        let Some(task) = &mut self.task else {
+            return Ok(());
+        };
         let result = task.await;
         self.task = None;
-        result.unwrap_or_else(|panic| Err(Error::Serve { role: self.role, source: io::Error::other(panic) }))
+        result.unwrap_or_else(|panic| {
+            Err(Error::Serve {
+                role: self.role,
+                source: io::Error::other(panic),
+            })
+        })
     }
 }

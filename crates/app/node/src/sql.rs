@@ -42,7 +42,9 @@ pub struct Settings {
 /// Leaves the values out, because they can be secrets.
 impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settings").field("address", &self.address).finish_non_exhaustive()
+        f.debug_struct("Settings")
+            .field("address", &self.address)
+            .finish_non_exhaustive()
     }
 }
 
@@ -93,21 +95,30 @@ impl Settings {
     /// Keeps the state of queries in this directory.
     #[must_use]
     pub fn with_state_dir(mut self, directory: &std::path::Path) -> Self {
-        self.properties.insert("ksql.streams.state.dir".to_owned(), directory.display().to_string());
+        self.properties.insert(
+            "ksql.streams.state.dir".to_owned(),
+            directory.display().to_string(),
+        );
         self
     }
 
     /// Keeps the schemas of Avro, JSON Schema and Protobuf in this registry.
     #[must_use]
     pub fn with_registry(mut self, registry: SocketAddr) -> Self {
-        self.properties.insert("ksql.schema.registry.url".to_owned(), format!("http://{registry}"));
+        self.properties.insert(
+            "ksql.schema.registry.url".to_owned(),
+            format!("http://{registry}"),
+        );
         self
     }
 
     /// Serves PostgreSQL's protocol on this port.
     #[must_use]
     pub fn with_postgres(self, listener: Listener) -> Self {
-        Self { postgres_listener: Some(listener), ..self }
+        Self {
+            postgres_listener: Some(listener),
+            ..self
+        }
     }
 
     /// Adds settings to those of an embedded server, and checks them.
@@ -116,7 +127,10 @@ impl Settings {
             return Ok(self);
         }
         self.properties.extend(overrides);
-        Ok(Self { postgres_listener: self.postgres_listener, ..Self::review(self.properties)? })
+        Ok(Self {
+            postgres_listener: self.postgres_listener,
+            ..Self::review(self.properties)?
+        })
     }
 
     /// Returns the settings without effect, which the caller must show.
@@ -137,12 +151,19 @@ impl Settings {
 
 fn postgres_address(properties: &Properties) -> Result<Option<SocketAddr>, Refusal> {
     const KEY: &str = "mainstem.postgres.listeners";
-    let Some(value) = properties.get(KEY).map(|it| it.trim()).filter(|it| !it.is_empty()) else {
+    let Some(value) = properties
+        .get(KEY)
+        .map(|it| it.trim())
+        .filter(|it| !it.is_empty())
+    else {
         return Ok(None);
     };
-    let address = value.trim_start_matches("postgresql://").trim_start_matches("postgres://");
-    let parsed =
-        web::Listener::parse(&format!("http://{address}")).ok().filter(|(_, others)| others.is_empty());
+    let address = value
+        .trim_start_matches("postgresql://")
+        .trim_start_matches("postgres://");
+    let parsed = web::Listener::parse(&format!("http://{address}"))
+        .ok()
+        .filter(|(_, others)| others.is_empty());
     let resolved = parsed.and_then(|(listener, _)| listener.resolve().ok());
     resolved
         .map(Some)
@@ -193,9 +214,15 @@ pub fn start(mut settings: Settings, listener: Listener, mode: Mode) -> Result<H
     let is_on_demand = mode == Mode::OnDemand;
     let threads = Threads::start(NAME, "sql", is_on_demand.then_some(ON_DEMAND_THREADS))?;
     let (address, (ready, is_ready)) = (listener.address(), watch::channel(is_on_demand));
-    let service =
-        Service::spawn(NAME, threads, |shutdown| Box::pin(run(settings, listener, mode, ready, shutdown)));
-    Ok(Handle { address, is_ready, service, postgres_address })
+    let service = Service::spawn(NAME, threads, |shutdown| {
+        Box::pin(run(settings, listener, mode, ready, shutdown))
+    });
+    Ok(Handle {
+        address,
+        is_ready,
+        service,
+        postgres_address,
+    })
 }
 
 async fn run(
@@ -211,13 +238,21 @@ async fn run(
         () = shutdown.clone().requested() => return Ok(()),
     };
     let listener = listener.into_tokio().map_err(cannot_serve)?;
-    let postgres = postgres.map(Listener::into_tokio).transpose().map_err(cannot_serve)?;
-    let postgres =
-        postgres.map(|it| server.clone().serve_postgres(it, Box::pin(shutdown.clone().requested())));
+    let postgres = postgres
+        .map(Listener::into_tokio)
+        .transpose()
+        .map_err(cannot_serve)?;
+    let postgres = postgres.map(|it| {
+        server
+            .clone()
+            .serve_postgres(it, Box::pin(shutdown.clone().requested()))
+    });
     let postgres = postgres.unwrap_or_else(|| Box::pin(std::future::ready(Ok(()))));
     ready.send_replace(true);
     let rest = Box::pin(sql::rest::serve(server, listener, shutdown.requested()));
-    tokio::try_join!(biased; postgres, rest).map(drop).map_err(cannot_serve)
+    tokio::try_join!(biased; postgres, rest)
+        .map(drop)
+        .map_err(cannot_serve)
 }
 
 async fn start_server(
@@ -225,7 +260,9 @@ async fn start_server(
     (rest, postgres): (&Listener, Option<&Listener>),
     mode: Mode,
 ) -> Result<Server, Error> {
-    let Settings { properties, client, .. } = settings;
+    let Settings {
+        properties, client, ..
+    } = settings;
     if mode == Mode::OnDemand && !has_queries(client.clone()).await? {
         tokio::select! {
             waited = rest.wait_for_client() => waited.map_err(cannot_serve)?,
@@ -235,24 +272,44 @@ async fn start_server(
     let cluster = Cluster::connect(client).await?;
     let host = Host::of_this_machine().with_registry(&properties);
     let host = Arc::new(host.map_err(|error| Error::SqlRegistry(error.message))?);
-    let service_id = properties.get("ksql.service.id").map_or("default_", String::as_str);
-    let queries = Arc::new(Applications::new(cluster.clone(), service_id, Arc::clone(&host)));
-    let parts = Parts { cluster: Arc::new(KafkaCluster::new(cluster)), queries, host, settings: properties };
+    let service_id = properties
+        .get("ksql.service.id")
+        .map_or("default_", String::as_str);
+    let queries = Arc::new(Applications::new(
+        cluster.clone(),
+        service_id,
+        Arc::clone(&host),
+    ));
+    let parts = Parts {
+        cluster: Arc::new(KafkaCluster::new(cluster)),
+        queries,
+        host,
+        settings: properties,
+    };
     let statements = match &mode {
         Mode::Headless(statements) => Some(statements.as_str()),
         Mode::Interactive | Mode::OnDemand => None,
     };
     // The caller has shown the notices.
-    Server::start_with(parts, statements, drop).await.map_err(|failure| match statements {
-        Some(_) => Error::SqlStatement { message: failure.message, statement: failure.statement },
-        None => Error::SqlStart(failure.message),
-    })
+    Server::start_with(parts, statements, drop)
+        .await
+        .map_err(|failure| match statements {
+            Some(_) => Error::SqlStatement {
+                message: failure.message,
+                statement: failure.statement,
+            },
+            None => Error::SqlStart(failure.message),
+        })
 }
 
 /// Whether a SQL server has run in this cluster. The connections are closed afterwards.
 async fn has_queries(config: client::Config) -> Result<bool, Error> {
-    let topics = Admin::new(&Cluster::connect(config).await?).list_topics().await?;
-    Ok(topics.iter().any(|topic| topic.name.starts_with("_confluent-ksql-")))
+    let topics = Admin::new(&Cluster::connect(config).await?)
+        .list_topics()
+        .await?;
+    Ok(topics
+        .iter()
+        .any(|topic| topic.name.starts_with("_confluent-ksql-")))
 }
 
 fn cannot_serve(source: io::Error) -> Error {
@@ -285,7 +342,9 @@ mod tests {
     #[test]
     fn all_embedded_settings_are_obeyed() {
         let address = (Ipv4Addr::LOCALHOST, 1).into();
-        let embedded = Settings::embedded(address, address).unwrap().with_registry(address);
+        let embedded = Settings::embedded(address, address)
+            .unwrap()
+            .with_registry(address);
         assert_eq!(Settings::review(embedded.properties).unwrap().notices(), []);
     }
 }

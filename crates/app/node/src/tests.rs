@@ -24,7 +24,10 @@ struct FakeRole {
 
 impl FakeRole {
     fn error(&self) -> Error {
-        Error::Serve { role: self.name, source: io::ErrorKind::Other.into() }
+        Error::Serve {
+            role: self.name,
+            source: io::ErrorKind::Other.into(),
+        }
     }
 }
 
@@ -38,7 +41,13 @@ impl Role for FakeRole {
     }
 
     fn failed(&mut self) -> RoleFuture<'_, Error> {
-        Box::pin(async { if self.is_broken { self.error() } else { pending().await } })
+        Box::pin(async {
+            if self.is_broken {
+                self.error()
+            } else {
+                pending().await
+            }
+        })
     }
 
     fn stop(self: Box<Self>) -> RoleFuture<'static, Result<(), Error>> {
@@ -51,10 +60,17 @@ impl Role for FakeRole {
 async fn a_failed_role_is_removed_and_the_others_stop_in_reverse_order() {
     let (mut node, (stops, stopped)) = (Node::default(), mpsc::channel());
     for (name, is_broken) in [("first", false), ("broken", true), ("last", false)] {
-        node.add(FakeRole { name, is_broken, stops: stops.clone() });
+        node.add(FakeRole {
+            name,
+            is_broken,
+            stops: stops.clone(),
+        });
     }
     assert_eq!(node.next_failure().await.to_string(), "cannot serve broken");
-    assert_eq!(node.stop().await.unwrap_err().to_string(), "cannot serve first");
+    assert_eq!(
+        node.stop().await.unwrap_err().to_string(),
+        "cannot serve first"
+    );
     assert_eq!(stopped.try_iter().collect::<Vec<_>>(), ["last", "first"]);
 }
 
@@ -65,7 +81,11 @@ async fn start_all(node: &mut Node, log_dir: &tempfile::TempDir) -> [SocketAddr;
         ("mainstem.admin.listener", "127.0.0.1:0"),
         ("log.dirs", log_dir.path().to_str().unwrap()),
     ]);
-    let kafka = node.add(broker::start(broker::Settings::review(config.unwrap()).unwrap()).await.unwrap());
+    let kafka = node.add(
+        broker::start(broker::Settings::review(config.unwrap()).unwrap())
+            .await
+            .unwrap(),
+    );
     let listener = |role| Listener::bind(role, any_port()).unwrap();
     let settings = connect::Settings::embedded(kafka, &log_dir.path().join("connect.offsets"));
     let connect = node.add(connect::start(&settings, listener(connect::NAME)).unwrap());
@@ -79,16 +99,30 @@ async fn start_all(node: &mut Node, log_dir: &tempfile::TempDir) -> [SocketAddr;
 async fn sql_starts_with_its_first_client() {
     let (mut node, log_dir) = (Node::default(), tempfile::tempdir().unwrap());
     let [kafka, _, sql] = start_all(&mut node, &log_dir).await;
-    let cluster =
-        Cluster::connect(client::Config::new(vec![kafka.to_string().parse().unwrap()])).await.unwrap();
+    let cluster = Cluster::connect(client::Config::new(vec![
+        kafka.to_string().parse().unwrap(),
+    ]))
+    .await
+    .unwrap();
     let admin = Admin::new(&cluster);
     assert!(admin.list_topics().await.unwrap().is_empty());
     let url = web::Url::parse(&format!("http://{sql}")).unwrap();
     assert!(
-        web::Client::new().request(web::Method::GET, &url, "/info").send().await.unwrap().status.is_success()
+        web::Client::new()
+            .request(web::Method::GET, &url, "/info")
+            .send()
+            .await
+            .unwrap()
+            .status
+            .is_success()
     );
     let topics = admin.list_topics().await.unwrap();
-    assert!(topics.iter().any(|topic| topic.name.ends_with("_command_topic")), "{topics:?}");
+    assert!(
+        topics
+            .iter()
+            .any(|topic| topic.name.ends_with("_command_topic")),
+        "{topics:?}"
+    );
     node.stop().await.unwrap();
 }
 
@@ -98,6 +132,9 @@ async fn a_stop_closes_the_ports_of_roles_that_no_client_used() {
     let addresses = start_all(&mut node, &log_dir).await;
     node.stop().await.unwrap();
     for address in addresses {
-        assert!(TcpStream::connect(address).is_err(), "{address} is still open");
+        assert!(
+            TcpStream::connect(address).is_err(),
+            "{address} is still open"
+        );
     }
 }

@@ -224,7 +224,11 @@ impl Admin {
                 permission_type: filter.permission.code(),
             },
             |response| {
-                check("ACLs", response.error_code, response.error_message.as_deref())?;
+                check(
+                    "ACLs",
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )?;
                 let mut acls = Vec::new();
                 for resource in &response.resources {
                     let pattern = ResourcePattern {
@@ -252,13 +256,24 @@ impl Admin {
     pub async fn create_acls(&self, acls: &[AclBinding]) -> Each<AclBinding, ()> {
         self.each(
             Call::new(acls.iter().cloned(), |_| Target::Any),
-            |acls, _| CreateAclsRequest { creations: acls.iter().map(write_creation).collect() },
+            |acls, _| CreateAclsRequest {
+                creations: acls.iter().map(write_creation).collect(),
+            },
             |requested, response| {
                 // The responses have the same order.
-                let responses = requested.keys.iter().zip(&response.results).map(|(acl, result)| {
-                    let outcome = check(acl.to_string(), result.error_code, result.error_message.as_deref());
-                    (acl.clone(), outcome)
-                });
+                let responses =
+                    requested
+                        .keys
+                        .iter()
+                        .zip(&response.results)
+                        .map(|(acl, result)| {
+                            let outcome = check(
+                                acl.to_string(),
+                                result.error_code,
+                                result.error_message.as_deref(),
+                            );
+                            (acl.clone(), outcome)
+                        });
                 Ok(responses.collect())
             },
         )
@@ -273,18 +288,29 @@ impl Admin {
     ) -> Each<AclFilter, Vec<(AclBinding, Result<(), Error>)>> {
         self.each(
             Call::new(filters.iter().cloned(), |_| Target::Any),
-            |filters, _| DeleteAclsRequest { filters: filters.iter().map(write_filter).collect() },
+            |filters, _| DeleteAclsRequest {
+                filters: filters.iter().map(write_filter).collect(),
+            },
             |requested, response| {
                 // The responses have the same order.
                 let responses =
-                    requested.keys.iter().zip(&response.filter_results).map(|(filter, result)| {
-                        let outcome =
-                            check(filter.to_string(), result.error_code, result.error_message.as_deref());
-                        (
-                            filter.clone(),
-                            outcome.map(|()| result.matching_acls.iter().map(read_deleted).collect()),
-                        )
-                    });
+                    requested
+                        .keys
+                        .iter()
+                        .zip(&response.filter_results)
+                        .map(|(filter, result)| {
+                            let outcome = check(
+                                filter.to_string(),
+                                result.error_code,
+                                result.error_message.as_deref(),
+                            );
+                            (
+                                filter.clone(),
+                                outcome.map(|()| {
+                                    result.matching_acls.iter().map(read_deleted).collect()
+                                }),
+                            )
+                        });
                 Ok(responses.collect())
             },
         )
@@ -328,7 +354,11 @@ fn read_deleted(acl: &DeleteAclsMatchingAcl) -> (AclBinding, Result<(), Error>) 
         operation: AclOperation::from_code(acl.operation),
         permission: AclPermission::from_code(acl.permission_type),
     };
-    let response = check(binding.to_string(), acl.error_code, acl.error_message.as_deref());
+    let response = check(
+        binding.to_string(),
+        acl.error_code,
+        acl.error_message.as_deref(),
+    );
     (binding, response)
 }
 
@@ -338,7 +368,10 @@ pub(super) fn authorized_operations(bits: i32) -> Option<BTreeSet<AclOperation>>
     if bits == i32::MIN {
         return None;
     }
-    let operations = AclOperation::ALL.iter().copied().filter(|operation| bits >> operation.code() & 1 == 1);
+    let operations = AclOperation::ALL
+        .iter()
+        .copied()
+        .filter(|operation| bits >> operation.code() & 1 == 1);
     Some(operations.collect_set())
 }
 

@@ -1,6 +1,6 @@
 use super::{
-    AclOperation, Admin, Each, acls::authorized_operations, check, fanout::Target, read_node, route::Call,
-    words::codes,
+    AclOperation, Admin, Each, acls::authorized_operations, check, fanout::Target, read_node,
+    route::Call, words::codes,
 };
 use crate::{Address, Error, OnUnknownTopic, cluster::CONTROLLERS, future::boxed};
 use base::{CollectOrdered, NodeId};
@@ -116,7 +116,11 @@ impl Admin {
                     include_fenced_brokers: options.fenced_brokers,
                 },
                 |response| {
-                    check("cluster", response.error_code, response.error_message.as_deref())?;
+                    check(
+                        "cluster",
+                        response.error_code,
+                        response.error_message.as_deref(),
+                    )?;
                     Ok(read_cluster(&response))
                 },
             )
@@ -148,7 +152,13 @@ impl Admin {
             Target::Any,
             format!("broker {id}"),
             |_| UnregisterBrokerRequest { broker_id: id.0 },
-            |response| check(format!("broker {id}"), response.error_code, response.error_message.as_deref()),
+            |response| {
+                check(
+                    format!("broker {id}"),
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )
+            },
         )
         .await
     }
@@ -159,9 +169,15 @@ impl Admin {
         self.one(
             Target::Any,
             format!("controller {id}"),
-            |_| UnregisterControllerRequest { controller_id: id.0 },
+            |_| UnregisterControllerRequest {
+                controller_id: id.0,
+            },
             |response| {
-                check(format!("controller {id}"), response.error_code, response.error_message.as_deref())
+                check(
+                    format!("controller {id}"),
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )
             },
         )
         .await
@@ -180,7 +196,10 @@ impl Admin {
             |response| {
                 check("features", response.error_code, None)?;
                 let supported = response.supported_features.iter().map(|feature| {
-                    let versions = SupportedVersions { min: feature.min_version, max: feature.max_version };
+                    let versions = SupportedVersions {
+                        min: feature.min_version,
+                        max: feature.max_version,
+                    };
                     (feature.name.to_string(), versions)
                 });
                 let finalized = response
@@ -202,11 +221,19 @@ impl Admin {
     ///
     /// `validate_only` only checks whether the change is allowed. If this call is dropped, the features may still
     /// change.
-    pub async fn update_features(&self, updates: &[FeatureUpdate], validate_only: bool) -> Each<String, ()> {
-        let by_name: BTreeMap<&str, &FeatureUpdate> =
-            updates.iter().map(|update| (update.feature.as_str(), update)).collect_map();
+    pub async fn update_features(
+        &self,
+        updates: &[FeatureUpdate],
+        validate_only: bool,
+    ) -> Each<String, ()> {
+        let by_name: BTreeMap<&str, &FeatureUpdate> = updates
+            .iter()
+            .map(|update| (update.feature.as_str(), update))
+            .collect_map();
         self.each(
-            Call::new(updates.iter().map(|update| update.feature.clone()), |_| Target::Controller),
+            Call::new(updates.iter().map(|update| update.feature.clone()), |_| {
+                Target::Controller
+            }),
             |names, version| {
                 let named = names.iter().filter_map(|name| by_name.get(name.as_str()));
                 UpdateFeaturesRequest {
@@ -220,7 +247,10 @@ impl Admin {
                     .results
                     .iter()
                     .map(|result| {
-                        (result.feature.to_string(), (result.error_code, result.error_message.as_deref()))
+                        (
+                            result.feature.to_string(),
+                            (result.error_code, result.error_message.as_deref()),
+                        )
                     })
                     .collect_map();
                 let whole = (response.error_code, response.error_message.as_deref());
@@ -231,7 +261,10 @@ impl Admin {
                         }
                         whole => whole,
                     };
-                    (name.clone(), check(format!("feature `{name}`"), code, message))
+                    (
+                        name.clone(),
+                        check(format!("feature `{name}`"), code, message),
+                    )
                 });
                 Ok(responses.collect())
             },
@@ -247,8 +280,14 @@ fn write_update(update: &FeatureUpdate, version: i16) -> FeatureUpdateKey {
         ..Default::default()
     };
     match version {
-        0 => FeatureUpdateKey { allow_downgrade: update.upgrade_type != UpgradeType::Upgrade, ..key },
-        _ => FeatureUpdateKey { upgrade_type: update.upgrade_type.code(), ..key },
+        0 => FeatureUpdateKey {
+            allow_downgrade: update.upgrade_type != UpgradeType::Upgrade,
+            ..key
+        },
+        _ => FeatureUpdateKey {
+            upgrade_type: update.upgrade_type.code(),
+            ..key
+        },
     }
 }
 
@@ -256,7 +295,11 @@ fn read_cluster(response: &DescribeClusterResponse) -> ClusterDescription {
     ClusterDescription {
         cluster_id: Some(response.cluster_id.to_string()),
         controller: read_node(response.controller_id),
-        brokers: response.brokers.iter().filter_map(read_cluster_node).collect(),
+        brokers: response
+            .brokers
+            .iter()
+            .filter_map(read_cluster_node)
+            .collect(),
         authorized_operations: authorized_operations(response.cluster_authorized_operations),
     }
 }
@@ -264,10 +307,15 @@ fn read_cluster(response: &DescribeClusterResponse) -> ClusterDescription {
 /// Returns `None` if the port is not valid.
 fn read_cluster_node(broker: &DescribeClusterBroker) -> Option<ClusterNode> {
     // In some versions, a fenced broker has no address.
-    let port = u16::try_from(broker.port).ok().or(broker.is_fenced.then_some(0))?;
+    let port = u16::try_from(broker.port)
+        .ok()
+        .or(broker.is_fenced.then_some(0))?;
     Some(ClusterNode {
         id: NodeId(broker.broker_id),
-        address: Address { host: broker.host.to_string(), port },
+        address: Address {
+            host: broker.host.to_string(),
+            port,
+        },
         rack: broker.rack.as_ref().map(String::from),
         fenced: broker.is_fenced,
     })

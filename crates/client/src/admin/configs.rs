@@ -183,9 +183,9 @@ impl Resource {
     /// Only the broker itself knows its file and its loggers.
     fn target(&self) -> Target {
         match self {
-            Self::Broker(id) | Self::BrokerLogger(id) => {
-                id.parse().map_or(Target::Any, |id| Target::Broker(NodeId(id)))
-            }
+            Self::Broker(id) | Self::BrokerLogger(id) => id
+                .parse()
+                .map_or(Target::Any, |id| Target::Broker(NodeId(id))),
             Self::Topic(_) | Self::ClientMetrics(_) | Self::Group(_) => Target::Any,
         }
     }
@@ -246,10 +246,16 @@ impl Admin {
         boxed(async move {
             let mut by_resource: BTreeMap<&Resource, Vec<AlterableConfig>> = BTreeMap::new();
             for (resource, changes) in changes {
-                by_resource.entry(resource).or_default().extend(changes.iter().map(write));
+                by_resource
+                    .entry(resource)
+                    .or_default()
+                    .extend(changes.iter().map(write));
             }
             self.each(
-                Call::new(changes.iter().map(|(resource, _)| resource.clone()), Resource::target),
+                Call::new(
+                    changes.iter().map(|(resource, _)| resource.clone()),
+                    Resource::target,
+                ),
                 |resources, _| IncrementalAlterConfigsRequest {
                     resources: resources
                         .iter()
@@ -263,8 +269,10 @@ impl Admin {
                 },
                 |_, response| {
                     let responses = response.responses.iter().filter_map(|result| {
-                        let resource =
-                            Resource::from_wire(result.resource_type, result.resource_name.to_string())?;
+                        let resource = Resource::from_wire(
+                            result.resource_type,
+                            result.resource_name.to_string(),
+                        )?;
                         let message = result.error_message.as_deref();
                         let result = check(resource.to_string(), result.error_code, message);
                         Some((resource, result))
@@ -278,14 +286,19 @@ impl Admin {
 
     /// Returns the resources that have settings, of these types or of all types (KIP-1142). Brokers before Kafka 4.1
     /// return only client metrics. It can be dropped at any time.
-    pub async fn list_config_resources(&self, types: &[ResourceType]) -> Result<Vec<Resource>, Error> {
+    pub async fn list_config_resources(
+        &self,
+        types: &[ResourceType],
+    ) -> Result<Vec<Resource>, Error> {
         self.one(
             Target::Any,
             "configuration resources",
             |version| {
                 let only_client_metrics = version < 1 && types == [ResourceType::ClientMetrics];
                 let types = if only_client_metrics { &[] } else { types };
-                ListConfigResourcesRequest { resource_types: types.iter().map(|kind| kind.code()).collect() }
+                ListConfigResourcesRequest {
+                    resource_types: types.iter().map(|kind| kind.code()).collect(),
+                }
             },
             |response| {
                 check("configuration resources", response.error_code, None)?;
@@ -304,14 +317,20 @@ impl Admin {
     }
 }
 
-fn read_resource(result: &DescribeConfigsResult) -> Option<(Resource, Result<Vec<ConfigEntry>, Error>)> {
+fn read_resource(
+    result: &DescribeConfigsResult,
+) -> Option<(Resource, Result<Vec<ConfigEntry>, Error>)> {
     let resource = Resource::from_wire(result.resource_type, result.resource_name.to_string())?;
-    let response =
-        check(resource.to_string(), result.error_code, result.error_message.as_deref()).map(|()| {
-            let mut entries: Vec<ConfigEntry> = result.configs.iter().map(read).collect();
-            entries.cold_sort_by(|a, b| a.name.cmp(&b.name));
-            entries
-        });
+    let response = check(
+        resource.to_string(),
+        result.error_code,
+        result.error_message.as_deref(),
+    )
+    .map(|()| {
+        let mut entries: Vec<ConfigEntry> = result.configs.iter().map(read).collect();
+        entries.cold_sort_by(|a, b| a.name.cmp(&b.name));
+        entries
+    });
     Some((resource, response))
 }
 
@@ -354,5 +373,9 @@ fn write(change: &ConfigChange) -> AlterableConfig {
         ConfigChange::Append(name, value) => (2, name, Some(value)),
         ConfigChange::Subtract(name, value) => (3, name, Some(value)),
     };
-    AlterableConfig { name: name.into(), config_operation: operation, value: value.map(Into::into) }
+    AlterableConfig {
+        name: name.into(),
+        config_operation: operation,
+        value: value.map(Into::into),
+    }
 }

@@ -78,13 +78,26 @@ enum State {
 
 impl Fanout {
     pub(super) fn new(targets: Vec<Target>) -> Self {
-        Self { slots: targets.into_iter().map(|target| Slot { target, state: State::Open(None) }).collect() }
+        Self {
+            slots: targets
+                .into_iter()
+                .map(|target| Slot {
+                    target,
+                    state: State::Open(None),
+                })
+                .collect(),
+        }
     }
 
     /// Returns the open items, in their order.
     pub(super) fn open(&self) -> Vec<(usize, Target)> {
-        let open = self.slots.iter().enumerate().filter(|(_, slot)| matches!(slot.state, State::Open(_)));
-        open.map(|(item, slot)| (item, slot.target.clone())).collect()
+        let open = self
+            .slots
+            .iter()
+            .enumerate()
+            .filter(|(_, slot)| matches!(slot.state, State::Open(_)));
+        open.map(|(item, slot)| (item, slot.target.clone()))
+            .collect()
     }
 
     /// Records the outcomes of a request about `items`, or the error of the whole request.
@@ -116,7 +129,10 @@ impl Fanout {
             State::Open(last) => {
                 let last = last.expect("each item is tried before a call ends");
                 Err(match after {
-                    Some(after) => Error::GaveUp { after, last: Box::new(last) },
+                    Some(after) => Error::GaveUp {
+                        after,
+                        last: Box::new(last),
+                    },
                     None => last,
                 })
             }
@@ -135,7 +151,11 @@ pub(super) struct Items<K, V> {
 impl<K: Ord + Clone + fmt::Display, V> Items<K, V> {
     /// Returns the items and their targets.
     pub(super) fn new(requested: Vec<(K, Target)>) -> (Self, Vec<Target>) {
-        let mut items = Self { keys: Vec::new(), indexes: BTreeMap::new(), values: Vec::new() };
+        let mut items = Self {
+            keys: Vec::new(),
+            indexes: BTreeMap::new(),
+            values: Vec::new(),
+        };
         let mut targets = Vec::new();
         for (key, target) in requested {
             if !items.indexes.contains_key(&key) {
@@ -156,9 +176,13 @@ impl<K: Ord + Clone + fmt::Display, V> Items<K, V> {
     pub(super) fn accept(&mut self, items: &[usize], results: ItemResults<K, V>) -> Outcomes {
         let mut outcomes = vec![None; items.len()];
         for (key, result) in results {
-            let position = self.indexes.get(&key).and_then(|item| items.binary_search(item).ok());
+            let position = self
+                .indexes
+                .get(&key)
+                .and_then(|item| items.binary_search(item).ok());
             if let Some(position) = position.filter(|position| outcomes[*position].is_none()) {
-                outcomes[position] = Some(result.map(|value| self.values[items[position]] = Some(value)));
+                outcomes[position] =
+                    Some(result.map(|value| self.values[items[position]] = Some(value)));
             }
         }
         or_missing(outcomes, &|position| self.keys[items[position]].to_string())
@@ -168,17 +192,25 @@ impl<K: Ord + Clone + fmt::Display, V> Items<K, V> {
     pub(super) fn finish(self, outcomes: Outcomes) -> ItemResults<K, V> {
         let mut results = Vec::with_capacity(outcomes.len());
         for ((key, value), outcome) in self.keys.into_iter().zip(self.values).zip(outcomes) {
-            results.push((key, outcome.map(|()| value.expect("an item succeeds only with a value"))));
+            results.push((
+                key,
+                outcome.map(|()| value.expect("an item succeeds only with a value")),
+            ));
         }
         results
     }
 }
 
 /// Makes an error of each item that a response has left out.
-fn or_missing(outcomes: Vec<Option<Result<(), Error>>>, name: &dyn Fn(usize) -> String) -> Outcomes {
+fn or_missing(
+    outcomes: Vec<Option<Result<(), Error>>>,
+    name: &dyn Fn(usize) -> String,
+) -> Outcomes {
     let outcomes = outcomes.into_iter().enumerate();
     outcomes
-        .map(|(position, outcome)| outcome.unwrap_or_else(|| Err(super::missing_result(name(position)))))
+        .map(|(position, outcome)| {
+            outcome.unwrap_or_else(|| Err(super::missing_result(name(position))))
+        })
         .collect()
 }
 

@@ -19,7 +19,8 @@ use protocol::{
 };
 use std::fmt;
 pub use streams::{
-    StreamsGroupDescription, StreamsMember, StreamsTasks, StreamsTopology, Subtopology, TaskOffset, TopicInfo,
+    StreamsGroupDescription, StreamsMember, StreamsTasks, StreamsTopology, Subtopology, TaskOffset,
+    TopicInfo,
 };
 
 words! {
@@ -121,17 +122,27 @@ impl Admin {
             let mut gathered = self
                 .gather(
                     |_| ListGroupsRequest {
-                        states_filter: filter.states.iter().map(|state| state.word().into()).collect(),
+                        states_filter: filter
+                            .states
+                            .iter()
+                            .map(|state| state.word().into())
+                            .collect(),
                         types_filter: filter.types.iter().map(|kind| kind.word().into()).collect(),
                     },
                     |broker, response| {
-                        check(format!("groups of broker {broker}"), response.error_code, None)?;
+                        check(
+                            format!("groups of broker {broker}"),
+                            response.error_code,
+                            None,
+                        )?;
                         Ok(response.groups.iter().map(read_listing).collect())
                     },
                 )
                 .await?;
             if !filter.protocol_types.is_empty() {
-                gathered.found.retain(|group| filter.protocol_types.contains(&group.protocol_type));
+                gathered
+                    .found
+                    .retain(|group| filter.protocol_types.contains(&group.protocol_type));
             }
             gathered.found.cold_sort();
             gathered.found.dedup();
@@ -147,12 +158,17 @@ impl Admin {
         boxed(async move {
             self.each(
                 Call::new(groups.iter().cloned(), |group| coordinator(group)),
-                |groups, _| DeleteGroupsRequest { groups_names: groups.iter().map(Into::into).collect() },
+                |groups, _| DeleteGroupsRequest {
+                    groups_names: groups.iter().map(Into::into).collect(),
+                },
                 |_, response| {
                     let responses = response.results.iter().map(|result| {
                         let group = result.group_id.to_string();
-                        let outcome =
-                            check(subject(&group), result.error_code, result.error_message.as_deref());
+                        let outcome = check(
+                            subject(&group),
+                            result.error_code,
+                            result.error_message.as_deref(),
+                        );
                         (group, outcome)
                     });
                     Ok(responses.collect())
@@ -184,7 +200,11 @@ impl Admin {
     }
 
     /// Removes all present members of a classic group.
-    pub async fn remove_all_members(&self, group: &str, reason: &str) -> Result<Each<MemberRef, ()>, Error> {
+    pub async fn remove_all_members(
+        &self,
+        group: &str,
+        reason: &str,
+    ) -> Result<Each<MemberRef, ()>, Error> {
         let description = self.describe_group(group).await?;
         let members: Vec<MemberRef> = description
             .members
@@ -214,19 +234,36 @@ fn members_in_one(version: i16) -> usize {
     if version < 3 { 1 } else { usize::MAX }
 }
 
-fn leave_request(group: &str, members: &[MemberRef], reason: &str, version: i16) -> LeaveGroupRequest {
+fn leave_request(
+    group: &str,
+    members: &[MemberRef],
+    reason: &str,
+    version: i16,
+) -> LeaveGroupRequest {
     let group_id = group.into();
     if let ([MemberRef::Member(id)], true) = (members, version < 3) {
-        return LeaveGroupRequest { group_id, member_id: id.into(), ..Default::default() };
+        return LeaveGroupRequest {
+            group_id,
+            member_id: id.into(),
+            ..Default::default()
+        };
     }
     let members = members.iter().map(|member| {
         let (member_id, group_instance_id) = match member {
             MemberRef::Member(id) => (id.into(), None),
             MemberRef::Instance(id) => ("".into(), Some(id.into())),
         };
-        MemberIdentity { member_id, group_instance_id, reason: Some(reason.into()) }
+        MemberIdentity {
+            member_id,
+            group_instance_id,
+            reason: Some(reason.into()),
+        }
     });
-    LeaveGroupRequest { group_id, members: members.collect(), ..Default::default() }
+    LeaveGroupRequest {
+        group_id,
+        members: members.collect(),
+        ..Default::default()
+    }
 }
 
 fn read_left(
@@ -239,11 +276,18 @@ fn read_left(
         return Ok(vec![(member.clone(), Ok(()))]);
     }
     let responses = response.members.iter().map(|left| {
-        let by_instance = left.group_instance_id.as_ref().map(|id| MemberRef::Instance(id.to_string()));
+        let by_instance = left
+            .group_instance_id
+            .as_ref()
+            .map(|id| MemberRef::Instance(id.to_string()));
         let member = by_instance
             .filter(|member| requested.contains(member))
             .unwrap_or_else(|| MemberRef::Member(left.member_id.to_string()));
-        let result = check(format!("{member} of {}", subject(group)), left.error_code, None);
+        let result = check(
+            format!("{member} of {}", subject(group)),
+            left.error_code,
+            None,
+        );
         (member, result)
     });
     Ok(responses.collect())
@@ -256,26 +300,52 @@ mod tests {
 
     #[test]
     fn members_leave_one_by_one_or_together_by_version() {
-        let members = [MemberRef::Member("m".to_owned()), MemberRef::Instance("i".to_owned())];
+        let members = [
+            MemberRef::Member("m".to_owned()),
+            MemberRef::Instance("i".to_owned()),
+        ];
         let old = leave_request("g", &members[..1], "why", 2);
         assert_eq!((old.member_id.as_str(), old.members.len()), ("m", 0));
         let new = leave_request("g", &members, "why", 5);
         let left: Vec<_> = new
             .members
             .iter()
-            .map(|m| (m.member_id.to_string(), m.group_instance_id.as_ref().map(String::from)))
+            .map(|m| {
+                (
+                    m.member_id.to_string(),
+                    m.group_instance_id.as_ref().map(String::from),
+                )
+            })
             .collect();
-        assert_eq!(left, [("m".to_owned(), None), (String::new(), Some("i".to_owned()))]);
+        assert_eq!(
+            left,
+            [
+                ("m".to_owned(), None),
+                (String::new(), Some("i".to_owned()))
+            ]
+        );
         assert_eq!((members_in_one(2), members_in_one(3)), (1, usize::MAX));
 
         let said = LeaveGroupResponse::default();
-        assert!(matches!(read_left("g", &members[..1], &said).unwrap().as_slice(), [(_, Ok(()))]));
+        assert!(matches!(
+            read_left("g", &members[..1], &said).unwrap().as_slice(),
+            [(_, Ok(()))]
+        ));
         // A static member is told by both of its names.
-        let gone =
-            MemberResponse { member_id: "x".into(), group_instance_id: Some("i".into()), error_code: 0 };
-        let said = LeaveGroupResponse { members: vec![gone], ..Default::default() };
+        let gone = MemberResponse {
+            member_id: "x".into(),
+            group_instance_id: Some("i".into()),
+            error_code: 0,
+        };
+        let said = LeaveGroupResponse {
+            members: vec![gone],
+            ..Default::default()
+        };
         assert_eq!(read_left("g", &members, &said).unwrap()[0].0, members[1]);
-        let said = LeaveGroupResponse { error_code: 16, ..Default::default() };
+        let said = LeaveGroupResponse {
+            error_code: 16,
+            ..Default::default()
+        };
         assert!(read_left("g", &members, &said).is_err());
     }
 }

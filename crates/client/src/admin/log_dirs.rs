@@ -82,14 +82,25 @@ impl Admin {
         only: Option<&[TopicPartition]>,
     ) -> Each<NodeId, Vec<LogDir>> {
         let responses = self.each(
-            Call::new(brokers.iter().copied().map(BrokerKey), |broker| Target::Broker(broker.0)),
+            Call::new(brokers.iter().copied().map(BrokerKey), |broker| {
+                Target::Broker(broker.0)
+            }),
             |_, _| describe_request(only),
             |requested, response| {
                 let broker = BrokerKey(requested.broker);
-                Ok(vec![(broker, read_log_dirs(&broker.to_string(), &response))])
+                Ok(vec![(
+                    broker,
+                    read_log_dirs(&broker.to_string(), &response),
+                )])
             },
         );
-        Each(responses.await.into_iter().map(|(BrokerKey(broker), result)| (broker, result)).collect())
+        Each(
+            responses
+                .await
+                .into_iter()
+                .map(|(BrokerKey(broker), result)| (broker, result))
+                .collect(),
+        )
     }
 
     /// Returns the data folders of replicas. It can be dropped at any time.
@@ -98,10 +109,14 @@ impl Admin {
         replicas: &[PartitionReplica],
     ) -> Each<PartitionReplica, ReplicaLogDirs> {
         self.each(
-            Call::new(replicas.iter().cloned(), |replica| Target::Broker(replica.broker)),
+            Call::new(replicas.iter().cloned(), |replica| {
+                Target::Broker(replica.broker)
+            }),
             |replicas, _| {
-                let partitions: Vec<TopicPartition> =
-                    replicas.iter().map(|replica| replica.partition.clone()).collect();
+                let partitions: Vec<TopicPartition> = replicas
+                    .iter()
+                    .map(|replica| replica.partition.clone())
+                    .collect();
                 describe_request(Some(&partitions))
             },
             |requested, response| {
@@ -123,7 +138,9 @@ impl Admin {
         moves: &BTreeMap<PartitionReplica, String>,
     ) -> Each<PartitionReplica, ()> {
         self.each(
-            Call::new(moves.keys().cloned(), |replica| Target::Broker(replica.broker)),
+            Call::new(moves.keys().cloned(), |replica| {
+                Target::Broker(replica.broker)
+            }),
             |replicas, _| {
                 let mut by_path: BTreeMap<&str, Vec<&TopicPartition>> = BTreeMap::new();
                 for replica in replicas {
@@ -131,21 +148,34 @@ impl Admin {
                         by_path.entry(path).or_default().push(&replica.partition);
                     }
                 }
-                let dirs = by_path.into_iter().map(|(path, partitions)| AlterReplicaLogDir {
-                    path: path.into(),
-                    topics: by_topic(
-                        partitions.into_iter().map(|at| (at.topic.as_ref(), at.partition)),
-                        |name, partitions| AlterReplicaLogDirTopic { name: name.into(), partitions },
-                    ),
-                });
-                AlterReplicaLogDirsRequest { dirs: dirs.collect() }
+                let dirs = by_path
+                    .into_iter()
+                    .map(|(path, partitions)| AlterReplicaLogDir {
+                        path: path.into(),
+                        topics: by_topic(
+                            partitions
+                                .into_iter()
+                                .map(|at| (at.topic.as_ref(), at.partition)),
+                            |name, partitions| AlterReplicaLogDirTopic {
+                                name: name.into(),
+                                partitions,
+                            },
+                        ),
+                    });
+                AlterReplicaLogDirsRequest {
+                    dirs: dirs.collect(),
+                }
             },
             |requested, response| {
                 let mut responses = Vec::new();
                 for topic in &response.results {
                     for p in &topic.partitions {
-                        let partition = TopicPartition::new(topic.topic_name.as_str(), p.partition_index);
-                        let replica = PartitionReplica { partition, broker: requested.broker };
+                        let partition =
+                            TopicPartition::new(topic.topic_name.as_str(), p.partition_index);
+                        let replica = PartitionReplica {
+                            partition,
+                            broker: requested.broker,
+                        };
                         let result = check(replica.to_string(), p.error_code, None);
                         responses.push((replica, result));
                     }
@@ -159,9 +189,15 @@ impl Admin {
 
 fn describe_request(only: Option<&[TopicPartition]>) -> DescribeLogDirsRequest {
     let topics = only.map(|partitions| {
-        by_topic(partitions.iter().map(|at| (at.topic.as_ref(), at.partition)), |topic, partitions| {
-            DescribableLogDirTopic { topic: topic.into(), partitions }
-        })
+        by_topic(
+            partitions
+                .iter()
+                .map(|at| (at.topic.as_ref(), at.partition)),
+            |topic, partitions| DescribableLogDirTopic {
+                topic: topic.into(),
+                partitions,
+            },
+        )
     });
     DescribeLogDirsRequest { topics }
 }
@@ -170,7 +206,11 @@ fn read_log_dirs(subject: &str, response: &DescribeLogDirsResponse) -> Result<Ve
     check(subject, response.error_code, None)?;
     if response.results.is_empty() {
         // Brokers before Kafka 3.0 refuse the request in this way.
-        return Err(Error::refused(subject, ErrorCode::CLUSTER_AUTHORIZATION_FAILED.0, None));
+        return Err(Error::refused(
+            subject,
+            ErrorCode::CLUSTER_AUTHORIZATION_FAILED.0,
+            None,
+        ));
     }
     Ok(response.results.iter().map(read_log_dir).collect())
 }
@@ -182,7 +222,10 @@ fn read_log_dir(dir: &DescribeLogDirsResult) -> LogDir {
         for p in &topic.partitions {
             let at = TopicPartition::new(topic.name.as_str(), p.partition_index);
             let size = bytes(p.partition_size).unwrap_or(ByteCount(0));
-            let found = Some(LogDirReplica { size, offset_lag: p.offset_lag });
+            let found = Some(LogDirReplica {
+                size,
+                offset_lag: p.offset_lag,
+            });
             let replica = replicas.entry(at).or_default();
             if p.is_future_key {
                 replica.future = found;
@@ -193,7 +236,12 @@ fn read_log_dir(dir: &DescribeLogDirsResult) -> LogDir {
     }
     LogDir {
         path: dir.log_dir.to_string(),
-        error: check(format!("log directory `{}`", dir.log_dir), dir.error_code, None).err(),
+        error: check(
+            format!("log directory `{}`", dir.log_dir),
+            dir.error_code,
+            None,
+        )
+        .err(),
         total: bytes(dir.total_bytes),
         usable: bytes(dir.usable_bytes),
         cordoned: dir.is_cordoned,
@@ -204,7 +252,9 @@ fn read_log_dir(dir: &DescribeLogDirsResult) -> LogDir {
 fn locate(replica: &PartitionReplica, dirs: &[LogDir]) -> ReplicaLogDirs {
     let mut located = ReplicaLogDirs::default();
     for dir in dirs {
-        let Some(found) = dir.replicas.get(&replica.partition) else { continue };
+        let Some(found) = dir.replicas.get(&replica.partition) else {
+            continue;
+        };
         let place = |replica: LogDirReplica| (dir.path.clone(), replica.offset_lag);
         located.current = located.current.or(found.current.map(place));
         located.future = located.future.or(found.future.map(place));

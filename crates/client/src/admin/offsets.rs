@@ -94,16 +94,25 @@ impl FromStr for OffsetSpec {
     type Err = UnknownWord;
 
     fn from_str(text: &str) -> Result<Self, UnknownWord> {
-        let by_name = NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(text)).map(|(_, spec)| *spec);
+        let by_name = NAMES
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(text))
+            .map(|(_, spec)| *spec);
         let by_number = || {
             let number: i64 = text.parse().ok()?;
-            let place = NAMES.iter().map(|(_, spec)| *spec).find(|spec| spec.to_wire() == number);
+            let place = NAMES
+                .iter()
+                .map(|(_, spec)| *spec)
+                .find(|spec| spec.to_wire() == number);
             place.or((number >= 0).then_some(Self::Timestamp(number)))
         };
         by_name.or_else(by_number).ok_or_else(|| UnknownWord {
             given: text.to_owned(),
             what: "an offset",
-            valid: format!("{}, milliseconds since 1970", NAMES.map(|(name, _)| name).join(", ")),
+            valid: format!(
+                "{}, milliseconds since 1970",
+                NAMES.map(|(name, _)| name).join(", ")
+            ),
         })
     }
 }
@@ -118,13 +127,20 @@ impl Admin {
     ) -> impl Future<Output = Each<TopicPartition, ListedOffset>> + Send + 'a {
         boxed(async move {
             // Send one request for each version, so that an old leader can answer the others.
-            let mut by_version: BTreeMap<i16, BTreeMap<TopicPartition, OffsetSpec>> = BTreeMap::new();
+            let mut by_version: BTreeMap<i16, BTreeMap<TopicPartition, OffsetSpec>> =
+                BTreeMap::new();
             for (at, spec) in requested {
-                by_version.entry(spec.since_version()).or_default().insert(at.clone(), *spec);
+                by_version
+                    .entry(spec.since_version())
+                    .or_default()
+                    .insert(at.clone(), *spec);
             }
             let mut listed = BTreeMap::new();
             for (version, requested) in by_version {
-                listed.extend(self.list_offsets_since(version, &requested, isolation).await);
+                listed.extend(
+                    self.list_offsets_since(version, &requested, isolation)
+                        .await,
+                );
             }
             Each(listed.into_iter().collect())
         })
@@ -137,7 +153,8 @@ impl Admin {
         isolation: IsolationLevel,
     ) -> Each<TopicPartition, ListedOffset> {
         self.each(
-            Call::new(requested.keys().cloned(), |at| Target::Leader(at.clone())).min_version(version),
+            Call::new(requested.keys().cloned(), |at| Target::Leader(at.clone()))
+                .min_version(version),
             |partitions, _| ListOffsetsRequest {
                 replica_id: -1,
                 isolation_level: i8::from(isolation == IsolationLevel::ReadCommitted),
@@ -150,7 +167,10 @@ impl Admin {
                         };
                         Some((at.topic.as_ref(), partition))
                     }),
-                    |topic, partitions| ListOffsetsTopic { name: topic.into(), partitions },
+                    |topic, partitions| ListOffsetsTopic {
+                        name: topic.into(),
+                        partitions,
+                    },
                 ),
                 timeout_ms: self.timeout_ms(),
             },
@@ -159,11 +179,12 @@ impl Admin {
                 for topic in &response.topics {
                     for p in &topic.partitions {
                         let at = TopicPartition::new(topic.name.as_str(), p.partition_index);
-                        let result = check(at.to_string(), p.error_code, None).map(|()| ListedOffset {
-                            offset: (p.offset >= 0).then_some(p.offset),
-                            timestamp: (p.timestamp >= 0).then_some(p.timestamp),
-                            leader_epoch: (p.leader_epoch >= 0).then_some(p.leader_epoch),
-                        });
+                        let result =
+                            check(at.to_string(), p.error_code, None).map(|()| ListedOffset {
+                                offset: (p.offset >= 0).then_some(p.offset),
+                                timestamp: (p.timestamp >= 0).then_some(p.timestamp),
+                                leader_epoch: (p.leader_epoch >= 0).then_some(p.leader_epoch),
+                            });
                         responses.push((at, result));
                     }
                 }
@@ -186,7 +207,10 @@ mod tests {
             ("-2", Some(OffsetSpec::Earliest)),
             ("-6", Some(OffsetSpec::EarliestPendingUpload)),
             ("max-timestamp", Some(OffsetSpec::MaxTimestamp)),
-            ("1700000000000", Some(OffsetSpec::Timestamp(1_700_000_000_000))),
+            (
+                "1700000000000",
+                Some(OffsetSpec::Timestamp(1_700_000_000_000)),
+            ),
             ("-7", None),
             ("soon", None),
             ("", None),

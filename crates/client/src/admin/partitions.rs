@@ -1,5 +1,7 @@
 //! Leaders and replicas of partitions.
-use super::{Admin, Each, check, fanout::Target, nodes, records::by_topic, route::Call, words::words};
+use super::{
+    Admin, Each, check, fanout::Target, nodes, records::by_topic, route::Call, words::words,
+};
 use crate::{Error, TopicPartition};
 use base::NodeId;
 use protocol::{
@@ -52,7 +54,10 @@ impl Admin {
 
     /// As [`Admin::elect_leaders`], for all partitions that need an election. The result has only those. If this call
     /// is dropped, leaders may still be elected.
-    pub async fn elect_all_leaders(&self, election: ElectionType) -> Result<Each<TopicPartition, ()>, Error> {
+    pub async fn elect_all_leaders(
+        &self,
+        election: ElectionType,
+    ) -> Result<Each<TopicPartition, ()>, Error> {
         self.one(
             Target::Controller,
             "election",
@@ -71,12 +76,22 @@ impl Admin {
         partitions: Option<&[TopicPartition]>,
     ) -> ElectLeadersRequest {
         let topic_partitions = partitions.map(|partitions| {
-            by_topic(partitions.iter().map(|at| (at.topic.as_ref(), at.partition)), |topic, partitions| {
-                TopicPartitions { topic: topic.into(), partitions }
-            })
+            by_topic(
+                partitions
+                    .iter()
+                    .map(|at| (at.topic.as_ref(), at.partition)),
+                |topic, partitions| TopicPartitions {
+                    topic: topic.into(),
+                    partitions,
+                },
+            )
         });
         let election_type = i8::from(election == ElectionType::Unclean);
-        ElectLeadersRequest { election_type, topic_partitions, timeout_ms: self.timeout_ms() }
+        ElectLeadersRequest {
+            election_type,
+            topic_partitions,
+            timeout_ms: self.timeout_ms(),
+        }
     }
 
     /// Begins to move partitions to other replicas. The preferred leader comes first. `None` cancels a move.
@@ -98,20 +113,29 @@ impl Admin {
                         let replicas = moves.get(at)?.as_ref();
                         let partition = ReassignablePartition {
                             partition_index: at.partition,
-                            replicas: replicas.map(|replicas| replicas.iter().map(|node| node.0).collect()),
+                            replicas: replicas
+                                .map(|replicas| replicas.iter().map(|node| node.0).collect()),
                         };
                         Some((at.topic.as_ref(), partition))
                     }),
-                    |name, partitions| ReassignableTopic { name: name.into(), partitions },
+                    |name, partitions| ReassignableTopic {
+                        name: name.into(),
+                        partitions,
+                    },
                 ),
             },
             |_, response| {
-                check("reassignment", response.error_code, response.error_message.as_deref())?;
+                check(
+                    "reassignment",
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )?;
                 let mut responses = Vec::new();
                 for topic in &response.responses {
                     for p in &topic.partitions {
                         let at = TopicPartition::new(topic.name.as_str(), p.partition_index);
-                        let result = check(at.to_string(), p.error_code, p.error_message.as_deref());
+                        let result =
+                            check(at.to_string(), p.error_code, p.error_message.as_deref());
                         responses.push((at, result));
                     }
                 }
@@ -133,7 +157,9 @@ impl Admin {
                 timeout_ms: self.timeout_ms(),
                 topics: only.map(|partitions| {
                     by_topic(
-                        partitions.iter().map(|at| (at.topic.as_ref(), at.partition)),
+                        partitions
+                            .iter()
+                            .map(|at| (at.topic.as_ref(), at.partition)),
                         |name, partition_indexes| ListPartitionReassignmentsTopics {
                             name: name.into(),
                             partition_indexes,
@@ -142,7 +168,11 @@ impl Admin {
                 }),
             },
             |response| {
-                check("reassignments", response.error_code, response.error_message.as_deref())?;
+                check(
+                    "reassignments",
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )?;
                 let mut moving = BTreeMap::new();
                 for topic in &response.topics {
                     for p in &topic.partitions {

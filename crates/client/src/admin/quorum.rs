@@ -82,7 +82,10 @@ impl Admin {
             |_| {
                 let partitions = vec![PartitionData { partition_index: 0 }];
                 DescribeQuorumRequest {
-                    topics: vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions }],
+                    topics: vec![TopicData {
+                        topic_name: METADATA_TOPIC.into(),
+                        partitions,
+                    }],
                 }
             },
             |response| read_quorum(&response),
@@ -110,7 +113,11 @@ impl Admin {
                 ..Default::default()
             },
             |response| {
-                check(format!("controller {id}"), response.error_code, response.error_message.as_deref())
+                check(
+                    format!("controller {id}"),
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )
             },
         )
         .await
@@ -128,7 +135,11 @@ impl Admin {
                 voter_directory_id: directory.0,
             },
             |response| {
-                check(format!("controller {id}"), response.error_code, response.error_message.as_deref())
+                check(
+                    format!("controller {id}"),
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )
             },
         )
         .await
@@ -137,7 +148,12 @@ impl Admin {
 
 /// Returns the cluster id, so that the request fails if the address now belongs to another cluster.
 fn cluster_id(admin: &Admin) -> Option<wire::Text> {
-    admin.cluster.metadata().cluster_id.as_deref().map(Into::into)
+    admin
+        .cluster
+        .metadata()
+        .cluster_id
+        .as_deref()
+        .map(Into::into)
 }
 
 fn write_listener(endpoint: &QuorumEndpoint) -> add_raft_voter::request::Listener {
@@ -150,14 +166,29 @@ fn write_listener(endpoint: &QuorumEndpoint) -> add_raft_voter::request::Listene
 
 fn read_quorum(response: &DescribeQuorumResponse) -> Result<Quorum, Error> {
     let subject = "metadata quorum";
-    check(subject, response.error_code, response.error_message.as_deref())?;
-    let partition = response.topics.iter().flat_map(|topic| &topic.partitions).next();
+    check(
+        subject,
+        response.error_code,
+        response.error_message.as_deref(),
+    )?;
+    let partition = response
+        .topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .next();
     let partition = partition.ok_or_else(|| missing_result(subject.to_owned()))?;
-    check(subject, partition.error_code, partition.error_message.as_deref())?;
+    check(
+        subject,
+        partition.error_code,
+        partition.error_message.as_deref(),
+    )?;
     let endpoints = response.nodes.iter().map(|node| {
         let listeners = node.listeners.iter().map(|listener| QuorumEndpoint {
             listener: listener.name.to_string(),
-            address: Address { host: listener.host.to_string(), port: listener.port },
+            address: Address {
+                host: listener.host.to_string(),
+                port: listener.port,
+            },
         });
         (NodeId(node.node_id), listeners.collect())
     });

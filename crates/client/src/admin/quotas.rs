@@ -78,7 +78,11 @@ impl Admin {
                 strict: filter.strict,
             },
             |response| {
-                check("quotas", response.error_code, response.error_message.as_deref())?;
+                check(
+                    "quotas",
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )?;
                 Ok(read_quotas(&response))
             },
         )
@@ -105,12 +109,18 @@ impl Admin {
             },
             |_, response| {
                 let responses = response.entries.iter().map(|entry| {
-                    let parts = entry
-                        .entity
-                        .iter()
-                        .map(|part| (part.entity_type.as_str(), part.entity_name.as_ref().map(String::from)));
+                    let parts = entry.entity.iter().map(|part| {
+                        (
+                            part.entity_type.as_str(),
+                            part.entity_name.as_ref().map(String::from),
+                        )
+                    });
                     let entity = read_entity(parts);
-                    let result = check(entity.to_string(), entry.error_code, entry.error_message.as_deref());
+                    let result = check(
+                        entity.to_string(),
+                        entry.error_code,
+                        entry.error_message.as_deref(),
+                    );
                     (entity, result)
                 });
                 Ok(responses.collect())
@@ -126,32 +136,47 @@ fn write_match((kind, wanted): (&QuotaEntityType, &QuotaMatch)) -> ComponentData
         QuotaMatch::Default => (1, None),
         QuotaMatch::Any => (2, None),
     };
-    ComponentData { entity_type: kind.word().into(), match_type, r#match: name.map(Into::into) }
+    ComponentData {
+        entity_type: kind.word().into(),
+        match_type,
+        r#match: name.map(Into::into),
+    }
 }
 
 fn write_change(
     entity: &QuotaEntity,
     values: &BTreeMap<String, Option<f64>>,
 ) -> alter_client_quotas::request::EntryData {
-    let parts = entity.0.iter().map(|(kind, name)| alter_client_quotas::request::EntityData {
-        entity_type: kind.word().into(),
-        entity_name: name.as_ref().map(Into::into),
-    });
+    let parts = entity
+        .0
+        .iter()
+        .map(|(kind, name)| alter_client_quotas::request::EntityData {
+            entity_type: kind.word().into(),
+            entity_name: name.as_ref().map(Into::into),
+        });
     let ops = values.iter().map(|(key, value)| OpData {
         key: key.into(),
         value: value.unwrap_or(0.0),
         remove: value.is_none(),
     });
-    alter_client_quotas::request::EntryData { entity: parts.collect(), ops: ops.collect() }
+    alter_client_quotas::request::EntryData {
+        entity: parts.collect(),
+        ops: ops.collect(),
+    }
 }
 
 fn read_quotas(response: &DescribeClientQuotasResponse) -> BTreeMap<QuotaEntity, Quotas> {
     let entries = response.entries.iter().flatten().map(|entry| {
-        let parts = entry
-            .entity
+        let parts = entry.entity.iter().map(|part| {
+            (
+                part.entity_type.as_str(),
+                part.entity_name.as_ref().map(String::from),
+            )
+        });
+        let values = entry
+            .values
             .iter()
-            .map(|part| (part.entity_type.as_str(), part.entity_name.as_ref().map(String::from)));
-        let values = entry.values.iter().map(|value| (value.key.to_string(), value.value));
+            .map(|value| (value.key.to_string(), value.value));
         (read_entity(parts), values.collect_map())
     });
     entries.collect_map()
@@ -159,6 +184,8 @@ fn read_quotas(response: &DescribeClientQuotasResponse) -> BTreeMap<QuotaEntity,
 
 fn read_entity<'a>(parts: impl Iterator<Item = (&'a str, Option<String>)>) -> QuotaEntity {
     QuotaEntity(
-        parts.map(|(kind, name)| (kind.parse().unwrap_or(QuotaEntityType::Unknown), name)).collect_map(),
+        parts
+            .map(|(kind, name)| (kind.parse().unwrap_or(QuotaEntityType::Unknown), name))
+            .collect_map(),
     )
 }

@@ -28,7 +28,10 @@ impl Admin {
                             };
                             Some((at.topic.as_ref(), partition))
                         }),
-                        |topic, partitions| DeleteRecordsTopic { name: topic.into(), partitions },
+                        |topic, partitions| DeleteRecordsTopic {
+                            name: topic.into(),
+                            partitions,
+                        },
                     ),
                     timeout_ms: self.timeout_ms(),
                 },
@@ -37,7 +40,8 @@ impl Admin {
                     for topic in &response.topics {
                         for p in &topic.partitions {
                             let at = TopicPartition::new(topic.name.as_str(), p.partition_index);
-                            let result = check(at.to_string(), p.error_code, None).map(|()| p.low_watermark);
+                            let result =
+                                check(at.to_string(), p.error_code, None).map(|()| p.low_watermark);
                             responses.push((at, result));
                         }
                     }
@@ -58,5 +62,8 @@ pub(super) fn by_topic<'a, P, T>(
     for (topic, partition) in partitions {
         topics.entry(topic).or_default().push(partition);
     }
-    topics.into_iter().map(|(topic, partitions)| make(topic, partitions)).collect()
+    topics
+        .into_iter()
+        .map(|(topic, partitions)| make(topic, partitions))
+        .collect()
 }

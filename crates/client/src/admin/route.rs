@@ -49,25 +49,43 @@ impl<K> Call<K> {
         });
         Self {
             requested: requested.collect(),
-            form: RequestFormat { versions: 0..=i16::MAX, batch: |_| usize::MAX },
+            form: RequestFormat {
+                versions: 0..=i16::MAX,
+                batch: |_| usize::MAX,
+            },
             retry: None,
         }
     }
 
     pub(super) fn max_version(self, version_cap: i16) -> Self {
         let versions = *self.form.versions.start()..=version_cap;
-        Self { form: RequestFormat { versions, ..self.form }, ..self }
+        Self {
+            form: RequestFormat {
+                versions,
+                ..self.form
+            },
+            ..self
+        }
     }
 
     /// Sets the lowest version. In an older one, the request would have another meaning.
     pub(super) fn min_version(self, version_floor: i16) -> Self {
         let versions = version_floor..=*self.form.versions.end();
-        Self { form: RequestFormat { versions, ..self.form }, ..self }
+        Self {
+            form: RequestFormat {
+                versions,
+                ..self.form
+            },
+            ..self
+        }
     }
 
     /// Sets how many items a request can have, by version.
     pub(super) fn batch(self, batch: fn(i16) -> usize) -> Self {
-        Self { form: RequestFormat { batch, ..self.form }, ..self }
+        Self {
+            form: RequestFormat { batch, ..self.form },
+            ..self
+        }
     }
 }
 
@@ -89,7 +107,10 @@ struct KnownBrokers {
 impl KnownBrokers {
     /// Forgets a broker if the error says that it is no longer the right one.
     fn forget(&mut self, target: &Target, error: &Error) {
-        let has_moved = matches!(error, Error::RequestTimeout { .. } | Error::UnknownBroker(_));
+        let has_moved = matches!(
+            error,
+            Error::RequestTimeout { .. } | Error::UnknownBroker(_)
+        );
         self.stale_brokers |=
             has_moved || error.is_connection() || error.code() == Some(ErrorCode::NOT_CONTROLLER);
         match target {
@@ -111,10 +132,20 @@ trait Exchange: Send + Sync {
     fn api(&self) -> ApiKey;
 
     /// Sends a request about these items.
-    fn send(&self, connection: &Connection, items: &[usize], version: i16) -> Result<PendingFrame, Error>;
+    fn send(
+        &self,
+        connection: &Connection,
+        items: &[usize],
+        version: i16,
+    ) -> Result<PendingFrame, Error>;
 
     /// Reads the response to a request about these items.
-    fn read(&mut self, items: &[usize], broker: NodeId, frame: ResponseFrame) -> Result<Outcomes, Error>;
+    fn read(
+        &mut self,
+        items: &[usize],
+        broker: NodeId,
+        frame: ResponseFrame,
+    ) -> Result<Outcomes, Error>;
 }
 
 struct TypedExchange<K, V, Build, Read> {
@@ -135,13 +166,30 @@ where
         R::KEY
     }
 
-    fn send(&self, connection: &Connection, items: &[usize], version: i16) -> Result<PendingFrame, Error> {
-        Ok(connection.send(&(self.request)(&self.items.keys(items), version), version)?.untyped())
+    fn send(
+        &self,
+        connection: &Connection,
+        items: &[usize],
+        version: i16,
+    ) -> Result<PendingFrame, Error> {
+        Ok(connection
+            .send(&(self.request)(&self.items.keys(items), version), version)?
+            .untyped())
     }
 
-    fn read(&mut self, items: &[usize], broker: NodeId, frame: ResponseFrame) -> Result<Outcomes, Error> {
-        let results =
-            (self.read)(RequestedItems { keys: &self.items.keys(items), broker }, frame.decode::<R>()?)?;
+    fn read(
+        &mut self,
+        items: &[usize],
+        broker: NodeId,
+        frame: ResponseFrame,
+    ) -> Result<Outcomes, Error> {
+        let results = (self.read)(
+            RequestedItems {
+                keys: &self.items.keys(items),
+                broker,
+            },
+            frame.decode::<R>()?,
+        )?;
         Ok(self.items.accept(items, results))
     }
 }
@@ -155,7 +203,9 @@ struct Reply {
 
 impl Reply {
     fn record(self, exchange: &mut dyn Exchange, fanout: &mut Fanout) {
-        let outcomes = self.frame.and_then(|frame| exchange.read(&self.items, self.broker, frame));
+        let outcomes = self
+            .frame
+            .and_then(|frame| exchange.read(&self.items, self.broker, frame));
         fanout.record(&self.items, outcomes);
     }
 }
@@ -166,7 +216,9 @@ impl Admin {
         &self,
         call: Call<K>,
         request: impl Fn(&[K], i16) -> R + Send + Sync,
-        read: impl Fn(RequestedItems<'_, K>, R::Response) -> Result<ItemResults<K, V>, Error> + Send + Sync,
+        read: impl Fn(RequestedItems<'_, K>, R::Response) -> Result<ItemResults<K, V>, Error>
+        + Send
+        + Sync,
     ) -> Each<K, V>
     where
         K: Ord + Clone + fmt::Display + Send + Sync,
@@ -174,8 +226,14 @@ impl Admin {
         R: Request,
     {
         let (items, targets) = Items::new(call.requested);
-        let mut exchange = TypedExchange { items, request, read };
-        let outcomes = self.run(call.retry, targets, call.form, &mut exchange).await;
+        let mut exchange = TypedExchange {
+            items,
+            request,
+            read,
+        };
+        let outcomes = self
+            .run(call.retry, targets, call.form, &mut exchange)
+            .await;
         Each(exchange.items.finish(outcomes))
     }
 
@@ -192,7 +250,8 @@ impl Admin {
             let mut fanout = Fanout::new(targets);
             let mut known = KnownBrokers::default();
             loop {
-                self.attempt(&mut fanout, &mut known, &form, &retry, exchange).await;
+                self.attempt(&mut fanout, &mut known, &form, &retry, exchange)
+                    .await;
                 let failures = fanout.failures();
                 for (target, error) in &failures {
                     known.forget(target, error);
@@ -250,12 +309,23 @@ impl Admin {
             Destination::Broker(id) => id,
             Destination::Any | Destination::Controller => NodeId::NONE,
         };
-        let connected =
-            within(retry.remaining(), "a connection to a broker", self.connection(destination)).await;
-        let agreed = connected.and_then(|it| Ok((it.version_for(exchange.api(), &form.versions)?, it)));
+        let connected = within(
+            retry.remaining(),
+            "a connection to a broker",
+            self.connection(destination),
+        )
+        .await;
+        let agreed =
+            connected.and_then(|it| Ok((it.version_for(exchange.api(), &form.versions)?, it)));
         let (version, connection) = match agreed {
             Ok(agreed) => agreed,
-            Err(error) => return vec![Reply { items, broker, frame: Err(error) }],
+            Err(error) => {
+                return vec![Reply {
+                    items,
+                    broker,
+                    frame: Err(error),
+                }];
+            }
         };
         let mut pending = Vec::new();
         for items in items.chunks((form.batch)(version).max(1)) {
@@ -267,12 +337,17 @@ impl Admin {
                 Ok(pending) => {
                     pending.limit_timeout(retry.remaining());
                     let frame = pending.frame().await;
-                    self.lost_responses.fetch_add(frame.is_err().into(), Ordering::Relaxed);
+                    self.lost_responses
+                        .fetch_add(frame.is_err().into(), Ordering::Relaxed);
                     frame
                 }
                 Err(error) => Err(error),
             };
-            replies.push(Reply { items, broker, frame });
+            replies.push(Reply {
+                items,
+                broker,
+                frame,
+            });
         }
         replies
     }
@@ -280,7 +355,9 @@ impl Admin {
     async fn connection(&self, destination: Destination) -> Result<Connection, Error> {
         match destination {
             // Among controllers, only the active one answers these requests.
-            Destination::Any if self.cluster.config().controllers => self.cluster.controller().await,
+            Destination::Any if self.cluster.config().controllers => {
+                self.cluster.controller().await
+            }
             Destination::Any => self.cluster.any().await,
             Destination::Controller => self.cluster.controller().await,
             Destination::Broker(id) => self.cluster.node(id).await,
@@ -316,23 +393,39 @@ impl Admin {
     ) -> Result<BrokerResults<T>, Error> {
         let mut retry = self.cluster.retry();
         let brokers = self.fresh_brokers(&mut retry).await?;
-        let call = Call::new(brokers.into_iter().map(BrokerKey), |broker| Target::Broker(broker.0));
+        let call = Call::new(brokers.into_iter().map(BrokerKey), |broker| {
+            Target::Broker(broker.0)
+        });
         let responses = self.each(
-            Call { retry: Some(retry), ..call },
+            Call {
+                retry: Some(retry),
+                ..call
+            },
             |_, version| request(version),
             |requested, response| {
-                Ok(vec![(BrokerKey(requested.broker), Ok(read(requested.broker, response)?))])
+                Ok(vec![(
+                    BrokerKey(requested.broker),
+                    Ok(read(requested.broker, response)?),
+                )])
             },
         );
         Ok(BrokerResults::from(responses.await))
     }
 
-    fn fresh_brokers<'a>(&'a self, retry: &'a mut Retry) -> BoxFuture<'a, Result<Vec<NodeId>, Error>> {
+    fn fresh_brokers<'a>(
+        &'a self,
+        retry: &'a mut Retry,
+    ) -> BoxFuture<'a, Result<Vec<NodeId>, Error>> {
         Box::pin(async move {
             loop {
-                match self.cluster.refresh_within(retry.remaining(), &[], OnUnknownTopic::Fail).await {
+                match self
+                    .cluster
+                    .refresh_within(retry.remaining(), &[], OnUnknownTopic::Fail)
+                    .await
+                {
                     Ok(_) => {
-                        let brokers: Vec<NodeId> = self.cluster.metadata().brokers.keys().copied().collect();
+                        let brokers: Vec<NodeId> =
+                            self.cluster.metadata().brokers.keys().copied().collect();
                         if !brokers.is_empty() {
                             return Ok(brokers);
                         }
@@ -361,7 +454,11 @@ impl Admin {
             Target::Broker(id) if metadata.brokers.contains_key(id) => Ok(Destination::Broker(*id)),
             Target::Broker(id) => Err(broker_failure.clone().unwrap_or_else(|| {
                 let code = ErrorCode::BROKER_ID_NOT_REGISTERED;
-                Error::Refused { subject: format!("broker {id}"), code, message: None }
+                Error::Refused {
+                    subject: format!("broker {id}"),
+                    code,
+                    message: None,
+                }
             })),
             Target::Leader(at) => match topic_failures.get(&at.topic) {
                 Some(error) => Err(error.clone()),
@@ -370,10 +467,14 @@ impl Admin {
             Target::Coordinator(kind, key) => match known.coordinators.get(&(*kind, key.clone())) {
                 Some(id) if metadata.brokers.contains_key(id) => Ok(Destination::Broker(*id)),
                 // The coordinator is a new broker that is not in the metadata yet.
-                Some(_) => Err(Error::NoLeader { subject: kind.subject(key) }),
+                Some(_) => Err(Error::NoLeader {
+                    subject: kind.subject(key),
+                }),
                 None => {
                     let failure = coordinator_failures.get(&(*kind, key.clone()));
-                    Err(failure.cloned().unwrap_or_else(|| missing_result(kind.subject(key))))
+                    Err(failure
+                        .cloned()
+                        .unwrap_or_else(|| missing_result(kind.subject(key))))
                 }
             },
         };
@@ -385,7 +486,9 @@ impl Admin {
         let topic = metadata.topics.get(&at.topic);
         let topic = topic.ok_or_else(|| Error::UnknownTopic(at.topic.to_string()))?;
         let leader = self.cluster.partition_of(topic, at.partition)?.leader;
-        leader.ok_or_else(|| Error::NoLeader { subject: at.to_string() })
+        leader.ok_or_else(|| Error::NoLeader {
+            subject: at.to_string(),
+        })
     }
 
     async fn look_up_topics(
@@ -402,7 +505,8 @@ impl Admin {
                 _ => None,
             })
             .filter(|at| {
-                known.stale_topics.contains(&at.topic) || metadata.leader(&at.topic, at.partition).is_none()
+                known.stale_topics.contains(&at.topic)
+                    || metadata.leader(&at.topic, at.partition).is_none()
             })
             .map(|at| at.topic.clone())
             .collect_set();
@@ -410,14 +514,23 @@ impl Admin {
             return BTreeMap::new();
         }
         let wanted: Vec<Arc<str>> = wanted.into_iter().collect();
-        match self.cluster.refresh_within(retry.remaining(), &wanted, OnUnknownTopic::Fail).await {
-            Err(error) => wanted.into_iter().map(|topic| (topic, error.clone())).collect_map(),
+        match self
+            .cluster
+            .refresh_within(retry.remaining(), &wanted, OnUnknownTopic::Fail)
+            .await
+        {
+            Err(error) => wanted
+                .into_iter()
+                .map(|topic| (topic, error.clone()))
+                .collect_map(),
             Ok(responses) => {
                 known.stale_topics.clear();
                 known.stale_brokers = false;
                 let failed = responses.into_iter().filter_map(|(topic, response)| {
                     let error = match response.err()? {
-                        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Error::UnknownTopic(topic.to_string()),
+                        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+                            Error::UnknownTopic(topic.to_string())
+                        }
                         code => Error::refused(format!("topic `{topic}`"), code.0, None),
                     };
                     Some((topic, error))
@@ -465,14 +578,25 @@ impl Admin {
         retry: &Retry,
     ) -> ItemResults<String, NodeId> {
         let request = |keys: &[String], version| coordinator_request(kind, keys, version);
-        let read = |requested: RequestedItems<'_, String>, response: protocol::FindCoordinatorResponse| {
+        let read = |requested: RequestedItems<'_, String>,
+                    response: protocol::FindCoordinatorResponse| {
             Ok(read_coordinators(kind, requested.keys, &response))
         };
-        let form = RequestFormat { versions: 0..=i16::MAX, batch: coordinators_in_one };
+        let form = RequestFormat {
+            versions: 0..=i16::MAX,
+            batch: coordinators_in_one,
+        };
         let (items, targets) = Items::new(Call::new(keys.to_vec(), |_| Target::Any).requested);
         let (all, mut fanout) = ((0..targets.len()).collect(), Fanout::new(targets));
-        let mut exchange = TypedExchange { items, request, read };
-        for reply in self.send_to(Destination::Any, all, &form, retry, &exchange).await {
+        let mut exchange = TypedExchange {
+            items,
+            request,
+            read,
+        };
+        for reply in self
+            .send_to(Destination::Any, all, &form, retry, &exchange)
+            .await
+        {
             reply.record(&mut exchange, &mut fanout);
         }
         exchange.items.finish(fanout.finish(None))
@@ -495,14 +619,20 @@ impl Admin {
             _ => false,
         };
         if known.stale_brokers || targets.iter().any(is_missing) {
-            self.cluster.refresh_within(retry.remaining(), &[], OnUnknownTopic::Fail).await?;
+            self.cluster
+                .refresh_within(retry.remaining(), &[], OnUnknownTopic::Fail)
+                .await?;
             known.stale_brokers = false;
         }
         Ok(())
     }
 
     /// Returns the brokers that coordinate groups or transactions. It can be dropped at any time.
-    pub async fn find_coordinators(&self, kind: CoordinatorKind, keys: &[String]) -> Each<String, NodeId> {
+    pub async fn find_coordinators(
+        &self,
+        kind: CoordinatorKind,
+        keys: &[String],
+    ) -> Each<String, NodeId> {
         let call = Call::new(keys.iter().cloned(), |_| Target::Any).batch(coordinators_in_one);
         self.each(
             call,
@@ -514,13 +644,16 @@ impl Admin {
 
     /// Returns the broker that coordinates a group. It can be dropped at any time.
     pub async fn find_coordinator(&self, group: &str) -> Result<NodeId, Error> {
-        self.find_coordinators(CoordinatorKind::Group, &[group.to_owned()]).await.only()
+        self.find_coordinators(CoordinatorKind::Group, &[group.to_owned()])
+            .await
+            .only()
     }
 
     /// Returns how long a broker may take for the work, in milliseconds.
     pub(super) fn timeout_ms(&self) -> i32 {
         let config = self.cluster.config();
-        i32::try_from(config.request_timeout.min(config.api_timeout).as_millis()).unwrap_or(i32::MAX)
+        i32::try_from(config.request_timeout.min(config.api_timeout).as_millis())
+            .unwrap_or(i32::MAX)
     }
 }
 
@@ -529,10 +662,18 @@ fn coordinators_in_one(version: i16) -> usize {
     if version < 4 { 1 } else { usize::MAX }
 }
 
-fn coordinator_request(kind: CoordinatorKind, keys: &[String], version: i16) -> FindCoordinatorRequest {
+fn coordinator_request(
+    kind: CoordinatorKind,
+    keys: &[String],
+    version: i16,
+) -> FindCoordinatorRequest {
     let key_type = kind.code();
     match keys {
-        [key] if version < 4 => FindCoordinatorRequest { key: key.into(), key_type, ..Default::default() },
+        [key] if version < 4 => FindCoordinatorRequest {
+            key: key.into(),
+            key_type,
+            ..Default::default()
+        },
         keys => FindCoordinatorRequest {
             coordinator_keys: keys.iter().map(Into::into).collect(),
             key_type,
@@ -551,11 +692,19 @@ fn read_coordinators(
     };
     if let ([key], true) = (keys, response.coordinators.is_empty()) {
         let message = response.error_message.as_deref();
-        return vec![(key.clone(), node(key, response.node_id, response.error_code, message))];
+        return vec![(
+            key.clone(),
+            node(key, response.node_id, response.error_code, message),
+        )];
     }
     let responded = response.coordinators.iter().map(|found| {
         let key = found.key.to_string();
-        let result = node(&key, found.node_id, found.error_code, found.error_message.as_deref());
+        let result = node(
+            &key,
+            found.node_id,
+            found.error_code,
+            found.error_message.as_deref(),
+        );
         (key, result)
     });
     responded.collect()
@@ -582,7 +731,10 @@ impl<T> BrokerResults<T> {
 
 impl<T> From<Each<BrokerKey, Vec<T>>> for BrokerResults<T> {
     fn from(responses: Each<BrokerKey, Vec<T>>) -> Self {
-        let mut gathered = Self { found: Vec::new(), failed: Vec::new() };
+        let mut gathered = Self {
+            found: Vec::new(),
+            failed: Vec::new(),
+        };
         for (BrokerKey(broker), response) in responses {
             match response {
                 Ok(part) => gathered.found.extend(part),
@@ -617,7 +769,11 @@ async fn together<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Out
                 }
             }
         }
-        if waiting { Poll::Pending } else { Poll::Ready(()) }
+        if waiting {
+            Poll::Pending
+        } else {
+            Poll::Ready(())
+        }
     })
     .await;
     outputs.into_iter().flatten().collect()

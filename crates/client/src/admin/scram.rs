@@ -5,7 +5,9 @@ use bytes::Bytes;
 use protocol::{
     AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
     alter_user_scram_credentials::request::{ScramCredentialDeletion, ScramCredentialUpsertion},
-    describe_user_scram_credentials::{request::UserName, response::DescribeUserScramCredentialsResult},
+    describe_user_scram_credentials::{
+        request::UserName, response::DescribeUserScramCredentialsResult,
+    },
 };
 use security::scram::Hash;
 use std::{collections::BTreeMap, fmt, num::NonZeroU32};
@@ -50,15 +52,23 @@ impl SaltedPassword {
             ScramMechanism::Unknown => return None,
         };
         let salt: [u8; 16] = rand::random();
-        let salted_password = hash.salted(password, &salt, NonZeroU32::new(iterations)?).into();
-        Some(Self { iterations, salt: Bytes::copy_from_slice(&salt), salted_password })
+        let salted_password = hash
+            .salted(password, &salt, NonZeroU32::new(iterations)?)
+            .into();
+        Some(Self {
+            iterations,
+            salt: Bytes::copy_from_slice(&salt),
+            salted_password,
+        })
     }
 }
 
 /// Does not show the secret.
 impl fmt::Debug for SaltedPassword {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SaltedPassword").field("iterations", &self.iterations).finish_non_exhaustive()
+        f.debug_struct("SaltedPassword")
+            .field("iterations", &self.iterations)
+            .finish_non_exhaustive()
     }
 }
 
@@ -76,14 +86,26 @@ pub struct ScramChange {
 impl Admin {
     /// Returns which passwords users have. The error RESOURCE_NOT_FOUND means that a user has none. It can be dropped
     /// at any time.
-    pub async fn describe_scram_credentials(&self, users: &[String]) -> Each<String, Vec<ScramCredential>> {
+    pub async fn describe_scram_credentials(
+        &self,
+        users: &[String],
+    ) -> Each<String, Vec<ScramCredential>> {
         self.each(
             Call::new(users.iter().cloned(), |_| Target::Any),
             |users, _| DescribeUserScramCredentialsRequest {
-                users: Some(users.iter().map(|name| UserName { name: name.into() }).collect()),
+                users: Some(
+                    users
+                        .iter()
+                        .map(|name| UserName { name: name.into() })
+                        .collect(),
+                ),
             },
             |_, response| {
-                check("SCRAM credentials", response.error_code, response.error_message.as_deref())?;
+                check(
+                    "SCRAM credentials",
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )?;
                 Ok(response.results.iter().map(read_user).collect())
             },
         )
@@ -91,13 +113,19 @@ impl Admin {
     }
 
     /// Returns which passwords exist, for all users. It can be dropped at any time.
-    pub async fn list_scram_credentials(&self) -> Result<BTreeMap<String, Vec<ScramCredential>>, Error> {
+    pub async fn list_scram_credentials(
+        &self,
+    ) -> Result<BTreeMap<String, Vec<ScramCredential>>, Error> {
         self.one(
             Target::Any,
             "SCRAM credentials",
             |_| DescribeUserScramCredentialsRequest { users: None },
             |response| {
-                check("SCRAM credentials", response.error_code, response.error_message.as_deref())?;
+                check(
+                    "SCRAM credentials",
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )?;
                 response
                     .results
                     .iter()
@@ -113,13 +141,17 @@ impl Admin {
     /// call is dropped, the passwords may still be changed.
     pub async fn alter_scram_credentials(&self, changes: &[ScramChange]) -> Each<String, ()> {
         self.each(
-            Call::new(changes.iter().map(|change| change.user.clone()), |_| Target::Controller),
+            Call::new(changes.iter().map(|change| change.user.clone()), |_| {
+                Target::Controller
+            }),
             |users, _| {
                 let mut request = AlterUserScramCredentialsRequest::default();
                 for change in changes.iter().filter(|change| users.contains(&change.user)) {
                     let (name, mechanism) = (change.user.as_str().into(), change.mechanism.code());
                     match &change.password {
-                        None => request.deletions.push(ScramCredentialDeletion { name, mechanism }),
+                        None => request
+                            .deletions
+                            .push(ScramCredentialDeletion { name, mechanism }),
                         Some(password) => request.upsertions.push(ScramCredentialUpsertion {
                             name,
                             mechanism,
@@ -134,8 +166,11 @@ impl Admin {
             |_, response| {
                 let responses = response.results.iter().map(|result| {
                     let user = result.user.to_string();
-                    let outcome =
-                        check(format!("user `{user}`"), result.error_code, result.error_message.as_deref());
+                    let outcome = check(
+                        format!("user `{user}`"),
+                        result.error_code,
+                        result.error_message.as_deref(),
+                    );
                     (user, outcome)
                 });
                 Ok(responses.collect())
@@ -145,9 +180,15 @@ impl Admin {
     }
 }
 
-fn read_user(result: &DescribeUserScramCredentialsResult) -> (String, Result<Vec<ScramCredential>, Error>) {
+fn read_user(
+    result: &DescribeUserScramCredentialsResult,
+) -> (String, Result<Vec<ScramCredential>, Error>) {
     let user = result.user.to_string();
-    let response = check(format!("user `{user}`"), result.error_code, result.error_message.as_deref());
+    let response = check(
+        format!("user `{user}`"),
+        result.error_code,
+        result.error_message.as_deref(),
+    );
     let credentials = result.credential_infos.iter().map(|info| ScramCredential {
         mechanism: ScramMechanism::from_code(info.mechanism),
         iterations: u32::try_from(info.iterations).unwrap_or(0),
@@ -166,15 +207,27 @@ mod tests {
     #[test]
     fn credentials_come_in_the_order_of_their_mechanisms() {
         let expected = [
-            ScramCredential { mechanism: ScramMechanism::ScramSha256, iterations: 8192 },
-            ScramCredential { mechanism: ScramMechanism::ScramSha512, iterations: 4096 },
+            ScramCredential {
+                mechanism: ScramMechanism::ScramSha256,
+                iterations: 8192,
+            },
+            ScramCredential {
+                mechanism: ScramMechanism::ScramSha512,
+                iterations: 4096,
+            },
         ];
         for responded in [[(1, 8192), (2, 4096)], [(2, 4096), (1, 8192)]] {
             let credential_infos = responded
-                .map(|(mechanism, iterations)| CredentialInfo { mechanism, iterations })
+                .map(|(mechanism, iterations)| CredentialInfo {
+                    mechanism,
+                    iterations,
+                })
                 .into_iter()
                 .collect();
-            let result = DescribeUserScramCredentialsResult { credential_infos, ..Default::default() };
+            let result = DescribeUserScramCredentialsResult {
+                credential_infos,
+                ..Default::default()
+            };
             assert_eq!(read_user(&result).1.unwrap(), expected);
         }
     }

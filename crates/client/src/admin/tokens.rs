@@ -5,7 +5,9 @@ use protocol::{
     CreateDelegationTokenRequest, DescribeDelegationTokenRequest, ExpireDelegationTokenRequest,
     RenewDelegationTokenRequest,
     create_delegation_token::request::CreatableRenewers,
-    describe_delegation_token::{request::DescribeDelegationTokenOwner, response::DescribedDelegationToken},
+    describe_delegation_token::{
+        request::DescribeDelegationTokenOwner, response::DescribedDelegationToken,
+    },
 };
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -34,9 +36,10 @@ impl FromStr for Principal {
 
     fn from_str(text: &str) -> Result<Self, InvalidPrincipal> {
         match text.split_once(':') {
-            Some((kind, name)) if !kind.is_empty() && !name.is_empty() => {
-                Ok(Self { kind: kind.to_owned(), name: name.to_owned() })
-            }
+            Some((kind, name)) if !kind.is_empty() && !name.is_empty() => Ok(Self {
+                kind: kind.to_owned(),
+                name: name.to_owned(),
+            }),
             _ => Err(InvalidPrincipal(text.to_owned())),
         }
     }
@@ -163,7 +166,10 @@ impl Admin {
     }
 
     /// Returns the tokens of these owners, or all that the caller is allowed to see. It can be dropped at any time.
-    pub async fn describe_tokens(&self, owners: Option<&[Principal]>) -> Result<Vec<DelegationToken>, Error> {
+    pub async fn describe_tokens(
+        &self,
+        owners: Option<&[Principal]>,
+    ) -> Result<Vec<DelegationToken>, Error> {
         self.one(
             Target::Any,
             "delegation tokens",
@@ -187,11 +193,16 @@ impl Admin {
 
 /// -1 leaves the period to the broker. When a token expires, it means now.
 fn millis_or_default(period: Option<Duration>) -> i64 {
-    period.map_or(-1, |period| i64::try_from(period.as_millis()).unwrap_or(i64::MAX))
+    period.map_or(-1, |period| {
+        i64::try_from(period.as_millis()).unwrap_or(i64::MAX)
+    })
 }
 
 fn principal(kind: &str, name: &str) -> Principal {
-    Principal { kind: kind.to_owned(), name: name.to_owned() }
+    Principal {
+        kind: kind.to_owned(),
+        name: name.to_owned(),
+    }
 }
 
 fn requester(kind: &str, name: &str) -> Option<Principal> {
@@ -199,12 +210,17 @@ fn requester(kind: &str, name: &str) -> Option<Principal> {
 }
 
 fn read_token(token: &DescribedDelegationToken) -> DelegationToken {
-    let renewers =
-        token.renewers.iter().map(|renewer| principal(&renewer.principal_type, &renewer.principal_name));
+    let renewers = token
+        .renewers
+        .iter()
+        .map(|renewer| principal(&renewer.principal_type, &renewer.principal_name));
     DelegationToken {
         id: token.token_id.to_string(),
         owner: principal(&token.principal_type, &token.principal_name),
-        requester: requester(&token.token_requester_principal_type, &token.token_requester_principal_name),
+        requester: requester(
+            &token.token_requester_principal_type,
+            &token.token_requester_principal_name,
+        ),
         renewers: renewers.collect(),
         issued_ms: token.issue_timestamp,
         expires_ms: token.expiry_timestamp,
@@ -228,7 +244,11 @@ mod tests {
             ("", None),
         ] {
             let read = text.parse::<Principal>().ok();
-            assert_eq!(read, expected.map(|(kind, name)| principal(kind, name)), "{text}");
+            assert_eq!(
+                read,
+                expected.map(|(kind, name)| principal(kind, name)),
+                "{text}"
+            );
             assert!(read.is_none_or(|read| read.to_string() == text));
         }
     }

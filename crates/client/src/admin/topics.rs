@@ -93,7 +93,10 @@ pub struct DescribeTopicsOptions {
 impl Default for DescribeTopicsOptions {
     /// The page size is that of Kafka's client.
     fn default() -> Self {
-        Self { authorized_operations: false, page_size: 2000 }
+        Self {
+            authorized_operations: false,
+            page_size: 2000,
+        }
     }
 }
 
@@ -189,20 +192,31 @@ impl Admin {
     ) -> impl Future<Output = Each<TopicRef, TopicDescription>> + Send + 'a {
         boxed(async move {
             // A request has either names or ids, so that each response belongs to one of the topics.
-            let (named, by_id): (Vec<TopicRef>, Vec<TopicRef>) =
-                topics.iter().cloned().partition(|topic| matches!(topic, TopicRef::Name(_)));
+            let (named, by_id): (Vec<TopicRef>, Vec<TopicRef>) = topics
+                .iter()
+                .cloned()
+                .partition(|topic| matches!(topic, TopicRef::Name(_)));
             let mut described: BTreeMap<TopicRef, _> =
                 match self.cluster.has(ApiKey::DescribeTopicPartitions).await {
                     Ok(true) if !named.is_empty() => {
                         let names = named.iter().filter_map(TopicRef::name).collect();
-                        self.describe_by_page(names, options.page_size).await.into_iter().collect_map()
+                        self.describe_by_page(names, options.page_size)
+                            .await
+                            .into_iter()
+                            .collect_map()
                     }
-                    _ => self.describe_from_metadata(&named, options).await.into_iter().collect_map(),
+                    _ => self
+                        .describe_from_metadata(&named, options)
+                        .await
+                        .into_iter()
+                        .collect_map(),
                 };
             described.extend(self.describe_from_metadata(&by_id, options).await);
-            let ordered = topics
-                .iter()
-                .filter_map(|topic| described.remove(topic).map(|response| (topic.clone(), response)));
+            let ordered = topics.iter().filter_map(|topic| {
+                described
+                    .remove(topic)
+                    .map(|response| (topic.clone(), response))
+            });
             Each(ordered.collect())
         })
     }
@@ -236,7 +250,10 @@ impl Admin {
                 Target::Any,
                 "topic partitions",
                 |_| DescribeTopicPartitionsRequest {
-                    topics: names.iter().map(|name| TopicRequest { name: name.into() }).collect(),
+                    topics: names
+                        .iter()
+                        .map(|name| TopicRequest { name: name.into() })
+                        .collect(),
                     response_partition_limit: page_size.max(1),
                     cursor: cursor.clone(),
                 },
@@ -257,10 +274,14 @@ impl Admin {
         options: CreateOptions,
     ) -> impl Future<Output = Each<String, CreatedTopic>> + Send + 'a {
         boxed(async move {
-            let by_name: BTreeMap<&str, &NewTopic> =
-                topics.iter().map(|topic| (topic.name.as_str(), topic)).collect_map();
+            let by_name: BTreeMap<&str, &NewTopic> = topics
+                .iter()
+                .map(|topic| (topic.name.as_str(), topic))
+                .collect_map();
             self.each(
-                Call::new(topics.iter().map(|topic| topic.name.clone()), |_| Target::Controller),
+                Call::new(topics.iter().map(|topic| topic.name.clone()), |_| {
+                    Target::Controller
+                }),
                 |names, _| CreateTopicsRequest {
                     topics: names
                         .iter()
@@ -288,7 +309,9 @@ impl Admin {
         topic: &NewTopic,
         options: CreateOptions,
     ) -> Result<CreatedTopic, Error> {
-        self.create_topics(std::slice::from_ref(topic), options).await.only()
+        self.create_topics(std::slice::from_ref(topic), options)
+            .await
+            .only()
     }
 
     /// Deletes topics. Those by id need Kafka 2.8 (KIP-516). If this call is dropped, the topics may still be
@@ -303,7 +326,11 @@ impl Admin {
                 |topics, version| self.delete_request(topics, version),
                 |requested, response| {
                     let ids = ids_of(requested.keys);
-                    Ok(response.responses.iter().map(|result| read_deleted(&ids, result)).collect())
+                    Ok(response
+                        .responses
+                        .iter()
+                        .map(|result| read_deleted(&ids, result))
+                        .collect())
                 },
             )
             .await
@@ -318,24 +345,50 @@ impl Admin {
     /// Before version 6, topics are a list of names. Later, each has a name or an id.
     fn delete_request(&self, topics: &[TopicRef], version: i16) -> DeleteTopicsRequest {
         let timeout_ms = self.timeout_ms();
-        let names = topics.iter().map_while(TopicRef::name).map(Into::into).collect::<Vec<_>>();
+        let names = topics
+            .iter()
+            .map_while(TopicRef::name)
+            .map(Into::into)
+            .collect::<Vec<_>>();
         if version < 6 && names.len() == topics.len() {
-            return DeleteTopicsRequest { topic_names: names, timeout_ms, ..Default::default() };
+            return DeleteTopicsRequest {
+                topic_names: names,
+                timeout_ms,
+                ..Default::default()
+            };
         }
         let topics = topics.iter().map(|topic| match topic {
-            TopicRef::Name(name) => DeleteTopicState { name: Some(name.into()), ..Default::default() },
-            TopicRef::Id(id) => DeleteTopicState { topic_id: id.0, ..Default::default() },
+            TopicRef::Name(name) => DeleteTopicState {
+                name: Some(name.into()),
+                ..Default::default()
+            },
+            TopicRef::Id(id) => DeleteTopicState {
+                topic_id: id.0,
+                ..Default::default()
+            },
         });
-        DeleteTopicsRequest { topics: topics.collect(), timeout_ms, ..Default::default() }
+        DeleteTopicsRequest {
+            topics: topics.collect(),
+            timeout_ms,
+            ..Default::default()
+        }
     }
 
     /// Adds partitions to topics. `validate_only` only checks whether that is possible. If this call is dropped, the
     /// partitions may still be added.
-    pub async fn create_partitions(&self, topics: &[NewPartitions], validate_only: bool) -> Each<String, ()> {
-        let by_name: BTreeMap<&str, &NewPartitions> =
-            topics.iter().map(|topic| (topic.topic.as_str(), topic)).collect_map();
+    pub async fn create_partitions(
+        &self,
+        topics: &[NewPartitions],
+        validate_only: bool,
+    ) -> Each<String, ()> {
+        let by_name: BTreeMap<&str, &NewPartitions> = topics
+            .iter()
+            .map(|topic| (topic.topic.as_str(), topic))
+            .collect_map();
         self.each(
-            Call::new(topics.iter().map(|topic| topic.topic.clone()), |_| Target::Controller),
+            Call::new(topics.iter().map(|topic| topic.topic.clone()), |_| {
+                Target::Controller
+            }),
             |names, _| CreatePartitionsRequest {
                 topics: names
                     .iter()
@@ -348,7 +401,11 @@ impl Admin {
             |_, response| {
                 let responses = response.results.iter().map(|result| {
                     let name = result.name.to_string();
-                    let outcome = check(subject(&name), result.error_code, result.error_message.as_deref());
+                    let outcome = check(
+                        subject(&name),
+                        result.error_code,
+                        result.error_message.as_deref(),
+                    );
                     (name, outcome)
                 });
                 Ok(responses.collect())
@@ -372,15 +429,21 @@ pub(super) fn subject(topic: &str) -> String {
 }
 
 fn creatable(topic: &NewTopic) -> CreatableTopic {
-    let assignments =
-        topic.assignment.iter().zip(0..).map(|(replicas, partition_index)| CreatableReplicaAssignment {
+    let assignments = topic
+        .assignment
+        .iter()
+        .zip(0..)
+        .map(|(replicas, partition_index)| CreatableReplicaAssignment {
             partition_index,
             broker_ids: replicas.iter().map(|node| node.0).collect(),
         });
     let configs = topic
         .configs
         .iter()
-        .map(|(name, value)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) });
+        .map(|(name, value)| CreatableTopicConfig {
+            name: name.into(),
+            value: Some(value.into()),
+        });
     CreatableTopic {
         name: topic.name.as_str().into(),
         num_partitions: topic.partitions.unwrap_or(-1),
@@ -394,15 +457,31 @@ fn growing(topic: &NewPartitions) -> CreatePartitionsTopic {
     let of_partition = |replicas: &Vec<NodeId>| CreatePartitionsAssignment {
         broker_ids: replicas.iter().map(|node| node.0).collect(),
     };
-    let assignments = topic.assignment.as_ref().map(|all| all.iter().map(of_partition).collect());
-    CreatePartitionsTopic { name: topic.topic.as_str().into(), count: topic.total, assignments }
+    let assignments = topic
+        .assignment
+        .as_ref()
+        .map(|all| all.iter().map(of_partition).collect());
+    CreatePartitionsTopic {
+        name: topic.topic.as_str().into(),
+        count: topic.total,
+        assignments,
+    }
 }
 
 fn read_created(result: &CreatableTopicResult) -> Result<CreatedTopic, Error> {
-    check(subject(&result.name), result.error_code, result.error_message.as_deref())?;
+    check(
+        subject(&result.name),
+        result.error_code,
+        result.error_message.as_deref(),
+    )?;
     let of_configs = format!("configuration of topic `{}`", result.name);
     let configs = check(of_configs.as_str(), result.topic_config_error_code, None)
-        .and_then(|()| result.configs.as_ref().ok_or_else(|| missing_result(of_configs)))
+        .and_then(|()| {
+            result
+                .configs
+                .as_ref()
+                .ok_or_else(|| missing_result(of_configs))
+        })
         .map(|configs| configs.iter().map(configs::read_created).collect());
     Ok(CreatedTopic {
         id: TopicId(result.topic_id),
@@ -428,7 +507,10 @@ fn as_asked(ids: &BTreeSet<TopicId>, name: Option<&str>, id: TopicId) -> TopicRe
     }
 }
 
-fn read_deleted(ids: &BTreeSet<TopicId>, result: &DeletableTopicResult) -> (TopicRef, Result<(), Error>) {
+fn read_deleted(
+    ids: &BTreeSet<TopicId>,
+    result: &DeletableTopicResult,
+) -> (TopicRef, Result<(), Error>) {
     let key = as_asked(ids, result.name.as_deref(), TopicId(result.topic_id));
     let response = refuse_topic(&key, result.error_code, result.error_message.as_deref());
     (key, response)
@@ -436,8 +518,14 @@ fn read_deleted(ids: &BTreeSet<TopicId>, result: &DeletableTopicResult) -> (Topi
 
 fn asked_of_metadata(topic: &TopicRef) -> MetadataRequestTopic {
     match topic {
-        TopicRef::Name(name) => MetadataRequestTopic { name: Some(name.into()), ..Default::default() },
-        TopicRef::Id(id) => MetadataRequestTopic { topic_id: id.0, name: None },
+        TopicRef::Name(name) => MetadataRequestTopic {
+            name: Some(name.into()),
+            ..Default::default()
+        },
+        TopicRef::Id(id) => MetadataRequestTopic {
+            topic_id: id.0,
+            name: None,
+        },
     }
 }
 
@@ -449,7 +537,11 @@ fn read_metadata(
     let read = |topic: &MetadataResponseTopic| {
         let key = as_asked(&ids, topic.name.as_deref(), TopicId(topic.topic_id));
         let result = refuse_topic(&key, topic.error_code, None).map(|()| TopicDescription {
-            name: topic.name.as_ref().map(ToString::to_string).unwrap_or_default(),
+            name: topic
+                .name
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
             id: TopicId(topic.topic_id),
             internal: topic.is_internal,
             partitions: topic
@@ -483,7 +575,9 @@ fn refuse_topic(topic: &TopicRef, code: i16, message: Option<&str>) -> Result<()
 }
 
 fn ordered(mut topic: TopicDescription) -> TopicDescription {
-    topic.partitions.cold_sort_by_key(|partition| partition.index);
+    topic
+        .partitions
+        .cold_sort_by_key(|partition| partition.index);
     topic.partitions.dedup_by_key(|partition| partition.index);
     topic
 }
@@ -503,7 +597,12 @@ struct Pages {
 impl Pages {
     fn new(names: Vec<String>) -> Self {
         let names: BTreeSet<String> = names.into_iter().collect_set();
-        Self { done: names.is_empty(), names, cursor: None, described: BTreeMap::new() }
+        Self {
+            done: names.is_empty(),
+            names,
+            cursor: None,
+            described: BTreeMap::new(),
+        }
     }
 
     fn next_request(&self) -> Option<(Vec<String>, Option<Cursor>)> {
@@ -511,22 +610,32 @@ impl Pages {
             return None;
         }
         let from = self.cursor.as_ref().map_or("", |(topic, _)| topic.as_str());
-        let names = self.names.iter().filter(|name| name.as_str() >= from).cloned().collect();
-        let cursor = self
-            .cursor
-            .as_ref()
-            .map(|(topic, partition)| Cursor { topic_name: topic.into(), partition_index: *partition });
+        let names = self
+            .names
+            .iter()
+            .filter(|name| name.as_str() >= from)
+            .cloned()
+            .collect();
+        let cursor = self.cursor.as_ref().map(|(topic, partition)| Cursor {
+            topic_name: topic.into(),
+            partition_index: *partition,
+        });
         Some((names, cursor))
     }
 
     fn read(&mut self, response: &DescribeTopicPartitionsResponse) {
         for topic in &response.topics {
-            let Some(name) = topic.name.as_ref().map(ToString::to_string) else { continue };
+            let Some(name) = topic.name.as_ref().map(ToString::to_string) else {
+                continue;
+            };
             if self.names.contains(&name) {
                 self.add(name, topic);
             }
         }
-        let next = response.next_cursor.as_ref().map(|at| (at.topic_name.to_string(), at.partition_index));
+        let next = response
+            .next_cursor
+            .as_ref()
+            .map(|at| (at.topic_name.to_string(), at.partition_index));
         match next {
             None => self.done = true,
             Some(next) if self.cursor.as_ref().is_some_and(|current| next <= *current) => {
@@ -572,7 +681,11 @@ impl Pages {
 
     /// Fails the topics that are not complete.
     fn fail(&mut self, error: &Error) {
-        let from = self.cursor.take().map(|(topic, _)| topic).unwrap_or_default();
+        let from = self
+            .cursor
+            .take()
+            .map(|(topic, _)| topic)
+            .unwrap_or_default();
         for name in self.names.iter().filter(|name| **name >= from) {
             self.described.insert(name.clone(), Err(error.clone()));
         }
@@ -581,8 +694,10 @@ impl Pages {
 
     fn finish(mut self) -> Vec<(TopicRef, Result<TopicDescription, Error>)> {
         let response = |name: String| {
-            let response =
-                self.described.remove(&name).unwrap_or_else(|| Err(missing_result(subject(&name))));
+            let response = self
+                .described
+                .remove(&name)
+                .unwrap_or_else(|| Err(missing_result(subject(&name))));
             (TopicRef::Name(name), response.map(ordered))
         };
         self.names.into_iter().map(response).collect()

@@ -8,8 +8,8 @@ use super::{
 use crate::{Error, TopicPartition};
 use base::{ColdSort, CollectOrdered, NodeId};
 use protocol::{
-    DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
-    WriteTxnMarkersRequest,
+    DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest,
+    ListTransactionsRequest, WriteTxnMarkersRequest,
     describe_producers::{request::TopicRequest, response::PartitionResponse},
     describe_transactions::response::TransactionState as DescribedState,
     write_txn_markers::request::{WritableTxnMarker, WritableTxnMarkerTopic},
@@ -137,24 +137,43 @@ impl Admin {
         &self,
         filter: &TransactionFilter,
     ) -> Result<BrokerResults<TransactionListing>, Error> {
-        let longer_than =
-            filter.longer_than.map_or(-1, |age| i64::try_from(age.as_millis()).unwrap_or(i64::MAX));
+        let longer_than = filter
+            .longer_than
+            .map_or(-1, |age| i64::try_from(age.as_millis()).unwrap_or(i64::MAX));
         let mut gathered = self
             .gather(
                 |_| ListTransactionsRequest {
-                    state_filters: filter.states.iter().map(|state| state.word().into()).collect(),
+                    state_filters: filter
+                        .states
+                        .iter()
+                        .map(|state| state.word().into())
+                        .collect(),
                     producer_id_filters: filter.producer_ids.clone(),
                     duration_filter: longer_than,
-                    transactional_id_pattern: filter.transactional_id_pattern.as_ref().map(Into::into),
+                    transactional_id_pattern: filter
+                        .transactional_id_pattern
+                        .as_ref()
+                        .map(Into::into),
                 },
                 |broker, response| {
-                    check(format!("transactions of broker {broker}"), response.error_code, None)?;
-                    let listed = response.transaction_states.iter().map(|listed| TransactionListing {
-                        transactional_id: listed.transactional_id.to_string(),
-                        coordinator: broker,
-                        producer_id: listed.producer_id,
-                        state: listed.transaction_state.parse().unwrap_or(TransactionState::Unknown),
-                    });
+                    check(
+                        format!("transactions of broker {broker}"),
+                        response.error_code,
+                        None,
+                    )?;
+                    let listed =
+                        response
+                            .transaction_states
+                            .iter()
+                            .map(|listed| TransactionListing {
+                                transactional_id: listed.transactional_id.to_string(),
+                                coordinator: broker,
+                                producer_id: listed.producer_id,
+                                state: listed
+                                    .transaction_state
+                                    .parse()
+                                    .unwrap_or(TransactionState::Unknown),
+                            });
                     Ok(listed.collect())
                 },
             )
@@ -170,7 +189,9 @@ impl Admin {
     ) -> Each<String, TransactionDescription> {
         self.each(
             Call::new(transactional_ids.iter().cloned(), |id| coordinator(id)),
-            |ids, _| DescribeTransactionsRequest { transactional_ids: ids.iter().map(Into::into).collect() },
+            |ids, _| DescribeTransactionsRequest {
+                transactional_ids: ids.iter().map(Into::into).collect(),
+            },
             |requested, response| {
                 let described = response.transaction_states.iter().map(|state| {
                     let id = state.transactional_id.to_string();
@@ -198,8 +219,13 @@ impl Admin {
             }),
             |partitions, _| DescribeProducersRequest {
                 topics: by_topic(
-                    partitions.iter().map(|at| (at.topic.as_ref(), at.partition)),
-                    |name, partition_indexes| TopicRequest { name: name.into(), partition_indexes },
+                    partitions
+                        .iter()
+                        .map(|at| (at.topic.as_ref(), at.partition)),
+                    |name, partition_indexes| TopicRequest {
+                        name: name.into(),
+                        partition_indexes,
+                    },
                 ),
             },
             |_, response| {
@@ -207,7 +233,8 @@ impl Admin {
                 for topic in &response.topics {
                     for p in &topic.partitions {
                         let at = TopicPartition::new(topic.name.as_str(), p.partition_index);
-                        let result = check(at.to_string(), p.error_code, p.error_message.as_deref());
+                        let result =
+                            check(at.to_string(), p.error_code, p.error_message.as_deref());
                         responses.push((at, result.map(|()| read_producers(p))));
                     }
                 }
@@ -237,11 +264,15 @@ impl Admin {
                     coordinator_epoch: abort.coordinator_epoch,
                     ..Default::default()
                 };
-                WriteTxnMarkersRequest { markers: vec![marker] }
+                WriteTxnMarkersRequest {
+                    markers: vec![marker],
+                }
             },
             |_, response| {
-                let markers =
-                    response.markers.iter().filter(|marker| marker.producer_id == abort.producer_id);
+                let markers = response
+                    .markers
+                    .iter()
+                    .filter(|marker| marker.producer_id == abort.producer_id);
                 let mut responses = Vec::new();
                 for topic in markers.flat_map(|marker| &marker.topics) {
                     for p in &topic.partitions {
@@ -258,7 +289,10 @@ impl Admin {
 
     /// Stops all producers with these transactional ids, and aborts their open transactions. Kafka's tools call this
     /// a forced termination (KIP-939). If this call is dropped, the producers may still be stopped.
-    pub async fn fence_producers(&self, transactional_ids: &[String]) -> Each<String, FencedProducer> {
+    pub async fn fence_producers(
+        &self,
+        transactional_ids: &[String],
+    ) -> Each<String, FencedProducer> {
         self.each(
             Call::new(transactional_ids.iter().cloned(), |id| coordinator(id)).batch(|_| 1),
             |ids, _| InitProducerIdRequest {
@@ -283,31 +317,41 @@ impl Admin {
 }
 
 fn read_transaction(coordinator: NodeId, state: &DescribedState) -> TransactionDescription {
-    let partitions = state
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|p| TopicPartition::new(topic.topic.as_str(), *p)));
+    let partitions = state.topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(|p| TopicPartition::new(topic.topic.as_str(), *p))
+    });
     TransactionDescription {
         transactional_id: state.transactional_id.to_string(),
         coordinator,
-        state: state.transaction_state.parse().unwrap_or(TransactionState::Unknown),
+        state: state
+            .transaction_state
+            .parse()
+            .unwrap_or(TransactionState::Unknown),
         producer_id: state.producer_id,
         producer_epoch: state.producer_epoch,
         timeout: Duration::from_millis(u64::try_from(state.transaction_timeout_ms).unwrap_or(0)),
-        start_time_ms: (state.transaction_start_time_ms >= 0).then_some(state.transaction_start_time_ms),
+        start_time_ms: (state.transaction_start_time_ms >= 0)
+            .then_some(state.transaction_start_time_ms),
         partitions: partitions.collect_set(),
     }
 }
 
 fn read_producers(partition: &PartitionResponse) -> Vec<ProducerState> {
-    let producers = partition.active_producers.iter().map(|producer| ProducerState {
-        producer_id: producer.producer_id,
-        producer_epoch: producer.producer_epoch,
-        last_sequence: (producer.last_sequence >= 0).then_some(producer.last_sequence),
-        last_timestamp_ms: (producer.last_timestamp >= 0).then_some(producer.last_timestamp),
-        coordinator_epoch: (producer.coordinator_epoch >= 0).then_some(producer.coordinator_epoch),
-        transaction_start_offset: (producer.current_txn_start_offset >= 0)
-            .then_some(producer.current_txn_start_offset),
-    });
+    let producers = partition
+        .active_producers
+        .iter()
+        .map(|producer| ProducerState {
+            producer_id: producer.producer_id,
+            producer_epoch: producer.producer_epoch,
+            last_sequence: (producer.last_sequence >= 0).then_some(producer.last_sequence),
+            last_timestamp_ms: (producer.last_timestamp >= 0).then_some(producer.last_timestamp),
+            coordinator_epoch: (producer.coordinator_epoch >= 0)
+                .then_some(producer.coordinator_epoch),
+            transaction_start_offset: (producer.current_txn_start_offset >= 0)
+                .then_some(producer.current_txn_start_offset),
+        });
     producers.collect()
 }

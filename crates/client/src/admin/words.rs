@@ -101,17 +101,26 @@ pub(super) fn find<T: Copy>(
     all: &[T],
     word: impl Fn(T) -> &'static str,
 ) -> Result<T, UnknownWord> {
-    let found = all.iter().copied().find(|&known| plain(word(known)).eq(plain(text)));
+    let found = all
+        .iter()
+        .copied()
+        .find(|&known| plain(word(known)).eq(plain(text)));
     found.ok_or_else(|| UnknownWord {
         given: text.to_owned(),
         what,
-        valid: all.iter().map(|&known| word(known)).collect::<Vec<_>>().join(", "),
+        valid: all
+            .iter()
+            .map(|&known| word(known))
+            .collect::<Vec<_>>()
+            .join(", "),
     })
 }
 
 /// Returns only the letters and digits, in lower case.
 fn plain(text: &str) -> impl Iterator<Item = char> {
-    text.chars().filter(|c| !matches!(c, '_' | '-' | ' ')).flat_map(char::to_lowercase)
+    text.chars()
+        .filter(|c| !matches!(c, '_' | '-' | ' '))
+        .flat_map(char::to_lowercase)
 }
 
 #[cfg(test)]
@@ -155,17 +164,28 @@ mod tests {
 
     #[test]
     fn flags_are_read_in_the_forms_that_tools_take() {
-        for text in ["DESCRIBE_CONFIGS", "DescribeConfigs", "describe-configs", "describe configs"] {
+        for text in [
+            "DESCRIBE_CONFIGS",
+            "DescribeConfigs",
+            "describe-configs",
+            "describe configs",
+        ] {
             assert_eq!(text.parse(), Ok(AclOperation::DescribeConfigs), "{text}");
         }
         assert_eq!("scram-sha-512".parse(), Ok(ScramMechanism::ScramSha512));
         assert_eq!("client-id".parse(), Ok(QuotaEntityType::ClientId));
-        assert_eq!("preparing_rebalance".parse(), Ok(GroupState::PreparingRebalance));
+        assert_eq!(
+            "preparing_rebalance".parse(),
+            Ok(GroupState::PreparingRebalance)
+        );
     }
 
     #[test]
     fn a_wrong_word_is_told_the_right_ones() {
         let error = "prefix".parse::<PatternType>().unwrap_err().to_string();
-        assert_eq!(error, "`prefix` is not a pattern type; use one of ANY, MATCH, LITERAL, PREFIXED");
+        assert_eq!(
+            error,
+            "`prefix` is not a pattern type; use one of ANY, MATCH, LITERAL, PREFIXED"
+        );
     }
 }

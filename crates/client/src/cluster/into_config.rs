@@ -51,7 +51,10 @@ mod tests {
 
     #[test]
     fn an_address_is_a_configuration() {
-        let at = |port| Address { host: "a".to_owned(), port };
+        let at = |port| Address {
+            host: "a".to_owned(),
+            port,
+        };
         for (config, expected) in [
             ("a:1".into_config(), vec![at(1)]),
             ("a:1,a:2".to_owned().into_config(), vec![at(1), at(2)]),

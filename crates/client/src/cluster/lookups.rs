@@ -43,13 +43,19 @@ enum Progress {
 
 impl LookupKey {
     pub(super) fn new(topic: &str, partitions: usize, on_unknown: OnUnknownTopic) -> Self {
-        Self { topic: topic.into(), partitions, on_unknown }
+        Self {
+            topic: topic.into(),
+            partitions,
+            on_unknown,
+        }
     }
 }
 
 impl Lookups {
     fn lock(&self) -> MutexGuard<'_, HashMap<LookupKey, Lookup>> {
-        self.0.lock().expect("nothing panics while it holds this lock")
+        self.0
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 }
 
@@ -62,7 +68,9 @@ pub(super) fn wait(
     Box::pin(async move {
         let mut progress = join(cluster, &wanted);
         let ended = progress.wait_for(|progress| matches!(progress, Progress::Ended(_)));
-        let seen = tokio::time::timeout(timeout, ended).await.map(|seen| seen.map(|seen| seen.clone()));
+        let seen = tokio::time::timeout(timeout, ended)
+            .await
+            .map(|seen| seen.map(|seen| seen.clone()));
         let last = match seen {
             Ok(Ok(Progress::Ended(result))) => return result,
             _ => match &*progress.borrow() {
@@ -74,8 +82,13 @@ pub(super) fn wait(
             // This error needs no context.
             Some(missing @ Error::UnknownPartition { .. }) => missing,
             last => {
-                let nothing = || Error::Awaited { what: format!("metadata of topic `{}`", wanted.topic) };
-                Error::GaveUp { after: timeout, last: Box::new(last.unwrap_or_else(nothing)) }
+                let nothing = || Error::Awaited {
+                    what: format!("metadata of topic `{}`", wanted.topic),
+                };
+                Error::GaveUp {
+                    after: timeout,
+                    last: Box::new(last.unwrap_or_else(nothing)),
+                }
             }
         })
     })
@@ -91,7 +104,13 @@ fn join(cluster: &Cluster, wanted: &LookupKey) -> watch::Receiver<Progress> {
         return lookup.progress.clone();
     }
     let (report, progress) = watch::channel(Progress::Looking(None));
-    lookups.insert(wanted.clone(), Lookup { progress: progress.clone(), is_wanted: false });
+    lookups.insert(
+        wanted.clone(),
+        Lookup {
+            progress: progress.clone(),
+            is_wanted: false,
+        },
+    );
     tokio::spawn(boxed(look(cluster.clone(), wanted.clone(), report)));
     progress
 }
@@ -100,7 +119,11 @@ async fn look(cluster: Cluster, wanted: LookupKey, report: watch::Sender<Progres
     let mut failures = 0;
     loop {
         let error = match attempt(&cluster, &wanted).await {
-            Err(error) if error.is_retriable() || matches!(error, Error::UnknownPartition { .. }) => error,
+            Err(error)
+                if error.is_retriable() || matches!(error, Error::UnknownPartition { .. }) =>
+            {
+                error
+            }
             ended => {
                 cluster.0.lookups.lock().remove(&wanted);
                 report.send_replace(Progress::Ended(ended));
@@ -112,7 +135,9 @@ async fn look(cluster: Cluster, wanted: LookupKey, report: watch::Sender<Progres
         failures += 1;
         tokio::time::sleep(cluster.config().backoff.wait(failures, rand::random())).await;
         let mut lookups = cluster.0.lookups.lock();
-        let Some(lookup) = lookups.get_mut(&wanted) else { return };
+        let Some(lookup) = lookups.get_mut(&wanted) else {
+            return;
+        };
         // One receiver belongs to the map.
         if !std::mem::take(&mut lookup.is_wanted) && report.receiver_count() <= 1 {
             lookups.remove(&wanted);
@@ -122,7 +147,9 @@ async fn look(cluster: Cluster, wanted: LookupKey, report: watch::Sender<Progres
 }
 
 async fn attempt(cluster: &Cluster, wanted: &LookupKey) -> Result<Arc<Topic>, Error> {
-    let topic = cluster.request_topic(Duration::MAX, &wanted.topic, wanted.on_unknown).await?;
+    let topic = cluster
+        .request_topic(Duration::MAX, &wanted.topic, wanted.on_unknown)
+        .await?;
     if topic.partitions.len() < wanted.partitions {
         let partition = i32::try_from(wanted.partitions - 1).unwrap_or(i32::MAX);
         cluster.partition_of(&topic, partition)?;

@@ -15,9 +15,20 @@ pub(crate) struct RefreshClock {
 
 impl RefreshClock {
     pub(crate) fn new(now: Instant, config: &Config) -> Self {
-        let Config { metadata_max_age, backoff, .. } = *config;
+        let Config {
+            metadata_max_age,
+            backoff,
+            ..
+        } = *config;
         let max_age = metadata_max_age.min(FOREVER);
-        Self { last: now, wanted: false, max_age, backoff, pause: backoff.initial, failures: 0 }
+        Self {
+            last: now,
+            wanted: false,
+            max_age,
+            backoff,
+            pause: backoff.initial,
+            failures: 0,
+        }
     }
 
     pub(crate) fn want(&mut self) {
@@ -30,7 +41,12 @@ impl RefreshClock {
     }
 
     pub(crate) fn due_at(&self) -> Instant {
-        self.last + if self.wanted { self.pause } else { self.max_age }
+        self.last
+            + if self.wanted {
+                self.pause
+            } else {
+                self.max_age
+            }
     }
 
     /// Records the end of a request. Without a response, metadata is still needed. `random_fraction` is a random number in
@@ -54,9 +70,15 @@ mod tests {
     #[test]
     fn metadata_is_asked_for_on_demand_and_less_often_while_nobody_answers() {
         let start = Instant::now();
-        let backoff = Backoff { initial: Duration::from_millis(100), max: Duration::from_millis(300) };
-        let config =
-            Config { backoff, metadata_max_age: Duration::from_millis(1000), ..Config::new(Vec::new()) };
+        let backoff = Backoff {
+            initial: Duration::from_millis(100),
+            max: Duration::from_millis(300),
+        };
+        let config = Config {
+            backoff,
+            metadata_max_age: Duration::from_millis(1000),
+            ..Config::new(Vec::new())
+        };
         let mut clock = RefreshClock::new(start, &config);
         let due = |clock: &RefreshClock| (clock.due_at() - start).as_millis();
         assert_eq!(due(&clock), 1000);

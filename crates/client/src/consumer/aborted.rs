@@ -19,16 +19,24 @@ pub(super) struct AbortedTransactions {
 impl AbortedTransactions {
     /// Takes the producers and first offsets from a response.
     pub(super) fn new(transactions: impl IntoIterator<Item = (i64, i64)>) -> Self {
-        let mut ahead: Vec<_> =
-            transactions.into_iter().map(|(producer, first_offset)| (first_offset, producer)).collect();
+        let mut ahead: Vec<_> = transactions
+            .into_iter()
+            .map(|(producer, first_offset)| (first_offset, producer))
+            .collect();
         ahead.sort_unstable_by(|a, b| b.cmp(a));
-        Self { ahead, open: BTreeSet::new() }
+        Self {
+            ahead,
+            open: BTreeSet::new(),
+        }
     }
 
     /// Whether the next batch of the response was aborted.
     pub(super) fn hides(&mut self, batch: &RecordBatch) -> bool {
         let producer = batch.producer_id.0;
-        while let Some((_, begun)) = self.ahead.pop_if(|(first, _)| *first <= batch.last_offset().0) {
+        while let Some((_, begun)) = self
+            .ahead
+            .pop_if(|(first, _)| *first <= batch.last_offset().0)
+        {
             self.open.insert(begun);
         }
         if self.open.is_empty() || !batch.attributes.is_transactional() {
@@ -70,8 +78,10 @@ mod tests {
     use Lies::*;
 
     fn batch(lies: Lies) -> RecordBatch {
-        let (Data(base, producer) | Plain(base, producer) | Abort(base, producer) | Commit(base, producer)) =
-            lies;
+        let (Data(base, producer)
+        | Plain(base, producer)
+        | Abort(base, producer)
+        | Commit(base, producer)) = lies;
         let (id, epoch) = (ProducerId(producer), ProducerEpoch(0));
         let bytes = match lies {
             Data(..) | Plain(..) => {
@@ -91,8 +101,10 @@ mod tests {
                     partition_leader_epoch: LeaderEpoch(0),
                     timestamp: 0,
                 };
-                let marker =
-                    EndTransactionMarker { committed: matches!(lies, Commit(..)), coordinator_epoch: 0 };
+                let marker = EndTransactionMarker {
+                    committed: matches!(lies, Commit(..)),
+                    coordinator_epoch: 0,
+                };
                 end_transaction(placement, id, epoch, marker)
             }
         };
@@ -104,16 +116,30 @@ mod tests {
     fn check(aborted: &[(i64, i64)], log: &[Lies], hidden: &[i64]) {
         let mut aborted = AbortedTransactions::new(aborted.iter().copied());
         let batches = log.iter().map(|lies| batch(*lies));
-        let seen = batches.filter(|batch| aborted.hides(batch)).map(|batch| batch.base_offset.0);
+        let seen = batches
+            .filter(|batch| aborted.hides(batch))
+            .map(|batch| batch.base_offset.0);
         assert_eq!(seen.collect::<Vec<_>>(), hidden);
     }
 
     #[test]
     fn hides_a_producer_from_its_first_offset_to_its_marker() {
         check(&[], &[Data(0, 1), Commit(2, 1)], &[]);
-        check(&[(1, 0)], &[Data(0, 1), Abort(2, 1), Data(3, 1), Commit(5, 1)], &[0]);
-        check(&[(1, 3)], &[Data(0, 1), Commit(2, 1), Data(3, 1), Abort(5, 1)], &[3]);
-        check(&[(1, 0), (1, 3)], &[Data(0, 1), Abort(2, 1), Data(3, 1), Abort(5, 1), Data(6, 1)], &[0, 3]);
+        check(
+            &[(1, 0)],
+            &[Data(0, 1), Abort(2, 1), Data(3, 1), Commit(5, 1)],
+            &[0],
+        );
+        check(
+            &[(1, 3)],
+            &[Data(0, 1), Commit(2, 1), Data(3, 1), Abort(5, 1)],
+            &[3],
+        );
+        check(
+            &[(1, 0), (1, 3)],
+            &[Data(0, 1), Abort(2, 1), Data(3, 1), Abort(5, 1), Data(6, 1)],
+            &[0, 3],
+        );
     }
 
     #[test]

@@ -84,7 +84,12 @@ pub struct UnknownAssignor(String);
 
 impl Assignor {
     /// All assignors.
-    pub const ALL: [Self; 4] = [Self::Range, Self::RoundRobin, Self::Sticky, Self::CooperativeSticky];
+    pub const ALL: [Self; 4] = [
+        Self::Range,
+        Self::RoundRobin,
+        Self::Sticky,
+        Self::CooperativeSticky,
+    ];
 
     /// Returns the name in JoinGroup and in `partition.assignment.strategy`.
     pub fn name(self) -> &'static str {
@@ -101,7 +106,9 @@ impl Assignor {
             Self::Range => "org.apache.kafka.clients.consumer.RangeAssignor",
             Self::RoundRobin => "org.apache.kafka.clients.consumer.RoundRobinAssignor",
             Self::Sticky => "org.apache.kafka.clients.consumer.StickyAssignor",
-            Self::CooperativeSticky => "org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
+            Self::CooperativeSticky => {
+                "org.apache.kafka.clients.consumer.CooperativeStickyAssignor"
+            }
         }
     }
 
@@ -148,7 +155,9 @@ impl Assignor {
             Self::Range => range::assign(&members, &topics),
             Self::RoundRobin => round_robin::assign(&members, &topics),
             Self::Sticky => sticky::assign(&members, &topics, Claim::of_sticky, false),
-            Self::CooperativeSticky => sticky::assign(&members, &topics, Claim::of_cooperative, true),
+            Self::CooperativeSticky => {
+                sticky::assign(&members, &topics, Claim::of_cooperative, true)
+            }
         }
     }
 }
@@ -165,7 +174,10 @@ impl FromStr for Assignor {
     fn from_str(text: &str) -> Result<Self, UnknownAssignor> {
         let text = text.trim();
         let is_meant = |assignor: &Self| [assignor.name(), assignor.java_class()].contains(&text);
-        Self::ALL.into_iter().find(is_meant).ok_or_else(|| UnknownAssignor(text.to_owned()))
+        Self::ALL
+            .into_iter()
+            .find(is_meant)
+            .ok_or_else(|| UnknownAssignor(text.to_owned()))
     }
 }
 
@@ -173,7 +185,8 @@ impl RebalanceProtocol {
     /// Returns the protocol of a member with these assignors. It is cooperative only if all of them are, because the
     /// group can choose any.
     pub fn of(assignors: &[Assignor]) -> Self {
-        let is_cooperative = |assignor: &Assignor| assignor.rebalance_protocol() == Self::Cooperative;
+        let is_cooperative =
+            |assignor: &Assignor| assignor.rebalance_protocol() == Self::Cooperative;
         match !assignors.is_empty() && assignors.iter().all(is_cooperative) {
             true => Self::Cooperative,
             false => Self::Eager,
@@ -190,7 +203,11 @@ impl Member {
     ) -> Result<Self, Error> {
         let id = id.into();
         let subscription = Subscription::decode(&id, metadata)?;
-        Ok(Self { id, instance_id, subscription })
+        Ok(Self {
+            id,
+            instance_id,
+            subscription,
+        })
     }
 
     fn subscribes_to(&self, topic: &str) -> bool {
@@ -198,13 +215,20 @@ impl Member {
     }
 
     fn rack(&self) -> Option<&str> {
-        self.subscription.rack.as_deref().filter(|rack| !rack.is_empty())
+        self.subscription
+            .rack
+            .as_deref()
+            .filter(|rack| !rack.is_empty())
     }
 
     /// Returns the order of the member. Static members come first, by instance id. So a restart, which changes the
     /// member id, changes nothing.
     fn place(&self) -> (bool, Option<&str>, &str) {
-        (self.instance_id.is_none(), self.instance_id.as_deref(), &self.id)
+        (
+            self.instance_id.is_none(),
+            self.instance_id.as_deref(),
+            &self.id,
+        )
     }
 }
 
@@ -216,19 +240,34 @@ pub fn topics_of(metadata: &Metadata) -> Topics {
         .filter_map(|broker| Some((broker.id, broker.rack.as_deref()?.into())))
         .collect_map();
     let racks = |partition: &crate::Partition| {
-        partition.replicas.iter().filter_map(|node| rack_by_node.get(node).cloned()).collect_set()
+        partition
+            .replicas
+            .iter()
+            .filter_map(|node| rack_by_node.get(node).cloned())
+            .collect_set()
     };
     let topics = metadata.topics.values();
-    topics.map(|topic| (topic.name.clone(), topic.partitions.iter().map(racks).collect())).collect_map()
+    topics
+        .map(|topic| {
+            (
+                topic.name.clone(),
+                topic.partitions.iter().map(racks).collect(),
+            )
+        })
+        .collect_map()
 }
 
 /// The topics that have subscribers and partitions.
 type SubscribedTopics<'a> = BTreeMap<&'a Arc<str>, &'a [Racks]>;
 
 fn subscribed<'a>(members: &[&'a Member], topics: &'a Topics) -> SubscribedTopics<'a> {
-    let names: BTreeSet<&Arc<str>> =
-        members.iter().flat_map(|member| &member.subscription.topics).collect_set();
-    let known = names.into_iter().filter_map(|name| topics.get_key_value(name));
+    let names: BTreeSet<&Arc<str>> = members
+        .iter()
+        .flat_map(|member| &member.subscription.topics)
+        .collect_set();
+    let known = names
+        .into_iter()
+        .filter_map(|name| topics.get_key_value(name));
     known
         .filter(|(_, partitions)| !partitions.is_empty())
         .map(|(name, all)| (name, all.as_slice()))
@@ -237,7 +276,10 @@ fn subscribed<'a>(members: &[&'a Member], topics: &'a Topics) -> SubscribedTopic
 
 /// Returns a plan without partitions.
 fn nothing(members: &[&Member]) -> Plan {
-    members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect_map()
+    members
+        .iter()
+        .map(|member| (member.id.clone(), BTreeSet::new()))
+        .collect_map()
 }
 
 /// Converts a number to Kafka's `int32`.
@@ -247,8 +289,12 @@ fn index(partition: usize) -> i32 {
 
 /// Whether racks can make a difference: some partition is not in all racks, and some member is in one of them.
 fn racks_matter<'a>(members: impl Iterator<Item = &'a Member>, partitions: &[&Racks]) -> bool {
-    let all: BTreeSet<&str> =
-        partitions.iter().flat_map(|racks| racks.iter().map(AsRef::as_ref)).collect_set();
-    let is_near = members.filter_map(Member::rack).any(|rack| all.contains(rack));
+    let all: BTreeSet<&str> = partitions
+        .iter()
+        .flat_map(|racks| racks.iter().map(AsRef::as_ref))
+        .collect_set();
+    let is_near = members
+        .filter_map(Member::rack)
+        .any(|rack| all.contains(rack));
     is_near && partitions.iter().any(|racks| racks.len() < all.len())
 }

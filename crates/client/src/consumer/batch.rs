@@ -92,12 +92,19 @@ impl FetchedBatch {
 /// Returns the position after a batch, or the first offset that is not wanted.
 pub(super) fn behind(batch: &RecordBatch, until: Option<i64>) -> Position {
     let behind = Position::after(batch);
-    Position { offset: behind.offset.min(until.unwrap_or(i64::MAX)), ..behind }
+    Position {
+        offset: behind.offset.min(until.unwrap_or(i64::MAX)),
+        ..behind
+    }
 }
 
 pub(super) fn unreadable(at: &TopicPartition, offset: i64, error: &records::Error) -> Error {
     let reason = crate::Chain(error).to_string();
-    Error::Records { partition: at.to_string(), offset, reason }
+    Error::Records {
+        partition: at.to_string(),
+        offset,
+        reason,
+    }
 }
 
 /// Prepares a batch for reading. `None` if it has no records for the program.
@@ -106,8 +113,8 @@ pub(super) fn open(
     batch: RecordBatch,
     config: &Config,
 ) -> Result<Option<FetchedBatch>, Error> {
-    let is_wanted =
-        batch.last_offset().0 >= chunk.from && chunk.until.is_none_or(|end| batch.base_offset.0 < end);
+    let is_wanted = batch.last_offset().0 >= chunk.from
+        && chunk.until.is_none_or(|end| batch.base_offset.0 < end);
     if chunk.aborted.hides(&batch) || batch.is_control() || !is_wanted {
         return Ok(None);
     }

@@ -11,7 +11,9 @@ use super::{
     member::MemberStatus,
     membership::{Identity, Partitions},
 };
-use crate::{Cluster, Error, TopicPartition, admin::CommittedOffset, future::BoxFuture, retry::Retry};
+use crate::{
+    Cluster, Error, TopicPartition, admin::CommittedOffset, future::BoxFuture, retry::Retry,
+};
 use base::TopicId;
 use protocol::ErrorCode;
 use std::{
@@ -48,15 +50,32 @@ struct LastCommit {
 
 impl CommitSequence {
     /// Creates a commit that comes after all others, for the present member.
-    pub(super) fn desired(&self, member: Identity, offsets: Offsets, topic_ids: TopicIds) -> PendingCommit {
+    pub(super) fn desired(
+        &self,
+        member: Identity,
+        offsets: Offsets,
+        topic_ids: TopicIds,
+    ) -> PendingCommit {
         let mut newest = self.newest();
         newest.last += 1;
         let number = newest.last;
         for at in offsets.keys() {
-            newest.of.insert(at.clone(), LastCommit { number, is_past: false });
+            newest.of.insert(
+                at.clone(),
+                LastCommit {
+                    number,
+                    is_past: false,
+                },
+            );
             newest.stored.remove(at);
         }
-        PendingCommit { number, member, offsets, topic_ids, order: self.clone() }
+        PendingCommit {
+            number,
+            member,
+            offsets,
+            topic_ids,
+            order: self.clone(),
+        }
     }
 
     /// Whether the group has stored this offset. The commit or look-up must not be older than `longest`.
@@ -68,7 +87,8 @@ impl CommitSequence {
         longest: Option<Duration>,
     ) -> bool {
         self.newest().stored.get(at).is_some_and(|(known, since)| {
-            known == offset && longest.is_none_or(|longest| now.saturating_duration_since(*since) < longest)
+            known == offset
+                && longest.is_none_or(|longest| now.saturating_duration_since(*since) < longest)
         })
     }
 
@@ -87,7 +107,9 @@ impl CommitSequence {
     }
 
     fn newest(&self) -> MutexGuard<'_, CommitHistory> {
-        self.0.lock().expect("nothing panics while it holds this lock")
+        self.0
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 }
 
@@ -110,14 +132,18 @@ impl PendingCommit {
         let is_same = *member == self.member;
         let newest = self.order.newest();
         let is_left = |last: &LastCommit| last.number == self.number && (is_same || !last.is_past);
-        self.offsets.retain(|at, _| newest.of.get(at).is_some_and(is_left));
+        self.offsets
+            .retain(|at, _| newest.of.get(at).is_some_and(is_left));
         send(&self.offsets)
     }
 
     /// Returns the ids of all topics in the commit. `None` if one is not known.
     pub(super) fn all_ids(&self) -> Option<TopicIds> {
         let is_known = |at: &TopicPartition| self.topic_ids.contains_key(&at.topic);
-        self.offsets.keys().all(is_known).then(|| self.topic_ids.clone())
+        self.offsets
+            .keys()
+            .all(is_known)
+            .then(|| self.topic_ids.clone())
     }
 
     /// Records the coordinator's response. Returns a final error if there is one.
@@ -131,13 +157,18 @@ impl PendingCommit {
         for (at, response) in responses {
             match response {
                 Ok(()) => {
-                    let is_last =
-                        newest.of.get(&at) == Some(&LastCommit { number: self.number, is_past: false });
+                    let is_last = newest.of.get(&at)
+                        == Some(&LastCommit {
+                            number: self.number,
+                            is_past: false,
+                        });
                     if let Some((at, offset)) = self.offsets.remove_entry(&at).filter(|_| is_last) {
                         newest.stored.insert(at, (offset, now));
                     }
                 }
-                Err(error) if failed.as_ref().is_none_or(Error::is_retriable) => failed = Some(error),
+                Err(error) if failed.as_ref().is_none_or(Error::is_retriable) => {
+                    failed = Some(error)
+                }
                 Err(_) => {}
             }
         }
@@ -155,20 +186,29 @@ pub(super) struct Committer {
 
 impl Committer {
     pub(super) fn identity(&self) -> Identity {
-        self.view.as_ref().map(|view| view.borrow().identity.clone()).unwrap_or_default()
+        self.view
+            .as_ref()
+            .map(|view| view.borrow().identity.clone())
+            .unwrap_or_default()
     }
 
     /// Returns the identity for commits. Without a generation it is an error. The broker would not check the member
     /// in an empty group, and otherwise would delay the commit until a join has ended.
     pub(super) fn commits_as(&self) -> Result<Identity, Error> {
-        let Some(view) = &self.view else { return Ok(Identity::default()) };
+        let Some(view) = &self.view else {
+            return Ok(Identity::default());
+        };
         let view = view.borrow();
         let code = match view.identity.generation {
             _ if view.is_stable => return Ok(view.identity.clone()),
             0.. => ErrorCode::REBALANCE_IN_PROGRESS,
             _ => ErrorCode::UNKNOWN_MEMBER_ID,
         };
-        Err(Error::refused(format!("group `{}`", self.coordinator.terms().group), code.0, None))
+        Err(Error::refused(
+            format!("group `{}`", self.coordinator.terms().group),
+            code.0,
+            None,
+        ))
     }
 
     /// Makes one attempt. It is for commits that nobody waits for: at a second attempt, another member may own the
@@ -185,7 +225,11 @@ impl Committer {
     }
 
     /// Commits, and repeats what is not stored yet. Errors with one of the codes in `unless` are returned at once.
-    pub(super) async fn commit(&self, wanted: &mut PendingCommit, unless: &[ErrorCode]) -> Result<(), Error> {
+    pub(super) async fn commit(
+        &self,
+        wanted: &mut PendingCommit,
+        unless: &[ErrorCode],
+    ) -> Result<(), Error> {
         let mut retry = self.cluster.retry();
         while let Err(error) = self.commit_once(&self.commits_as()?, wanted).await {
             if error.code().is_some_and(|code| unless.contains(&code)) {
@@ -203,11 +247,18 @@ impl Committer {
         partitions: &'a Partitions,
     ) -> BoxFuture<'a, Result<Offsets, Error>> {
         Box::pin(async move {
-            let passing =
-                [ErrorCode::STALE_MEMBER_EPOCH, ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION];
+            let passing = [
+                ErrorCode::STALE_MEMBER_EPOCH,
+                ErrorCode::UNKNOWN_MEMBER_ID,
+                ErrorCode::ILLEGAL_GENERATION,
+            ];
             let mut retry = self.cluster.retry();
             loop {
-                match self.coordinator.committed(&self.identity(), partitions).await {
+                match self
+                    .coordinator
+                    .committed(&self.identity(), partitions)
+                    .await
+                {
                     Ok(committed) => return Ok(committed),
                     Err(error) => {
                         self.note(&error);
@@ -220,7 +271,10 @@ impl Committer {
 
     /// Looks for the coordinator again if it may have moved.
     fn note(&self, error: &Error) {
-        let moved = [ErrorCode::NOT_COORDINATOR, ErrorCode::COORDINATOR_NOT_AVAILABLE];
+        let moved = [
+            ErrorCode::NOT_COORDINATOR,
+            ErrorCode::COORDINATOR_NOT_AVAILABLE,
+        ];
         if error.code().is_none_or(|code| moved.contains(&code)) {
             self.coordinator.group().forget();
         }
@@ -231,7 +285,9 @@ impl Committer {
 /// a newer epoch with its next heartbeat (KIP-848).
 async fn again(retry: &mut Retry, error: Error, passing: &[ErrorCode]) -> Result<(), Error> {
     if error.code().is_some_and(|code| passing.contains(&code)) {
-        let passing = Error::Awaited { what: "the member's newest epoch".to_owned() };
+        let passing = Error::Awaited {
+            what: "the member's newest epoch".to_owned(),
+        };
         return retry.after(passing).await.map_err(|_| error);
     }
     retry.after(error).await
@@ -246,17 +302,26 @@ mod tests {
     }
 
     fn committed(offset: i64) -> CommittedOffset {
-        CommittedOffset { offset, leader_epoch: -1, metadata: String::new() }
+        CommittedOffset {
+            offset,
+            leader_epoch: -1,
+            metadata: String::new(),
+        }
     }
 
     /// The partitions that a commit of two names to the coordinator, after the first was given up.
     fn sent(asked_by: i32, sent_by: i32) -> Vec<i32> {
-        let member = |generation| Identity { generation, member_id: "m".to_owned() };
+        let member = |generation| Identity {
+            generation,
+            member_id: "m".to_owned(),
+        };
         let order = CommitSequence::default();
         let offsets = [0, 1].map(|partition| (at(partition), committed(100)));
         let mut wanted = order.desired(member(asked_by), offsets.into(), TopicIds::new());
         order.forget(&at(0));
-        wanted.send(&member(sent_by), |offsets| offsets.keys().map(|at| at.partition).collect())
+        wanted.send(&member(sent_by), |offsets| {
+            offsets.keys().map(|at| at.partition).collect()
+        })
     }
 
     #[test]

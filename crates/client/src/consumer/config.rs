@@ -85,7 +85,9 @@ impl OnOutOfRange {
             Self::Earliest => Some(Start::Earliest),
             Self::Latest => Some(Start::Latest),
             Self::ByDuration(age) => {
-                let since_1970 = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+                let since_1970 = now
+                    .duration_since(SystemTime::UNIX_EPOCH)
+                    .unwrap_or_default();
                 let ms = since_1970.saturating_sub(age).as_millis();
                 Some(Start::Timestamp(i64::try_from(ms).unwrap_or(i64::MAX)))
             }
@@ -133,27 +135,47 @@ impl Config {
 
 pub(crate) const SETTINGS: &[Setting<Config>] = &[
     setting("group.id", &[], |c, v| v.optional_text(&mut c.group_id)),
-    setting("group.instance.id", &[], |c, v| v.optional_text(&mut c.group_instance_id)),
+    setting("group.instance.id", &[], |c, v| {
+        v.optional_text(&mut c.group_instance_id)
+    }),
     setting("group.protocol", &[], |c, v| {
-        let words = [("classic", GroupProtocol::Classic), ("consumer", GroupProtocol::Consumer)];
+        let words = [
+            ("classic", GroupProtocol::Classic),
+            ("consumer", GroupProtocol::Consumer),
+        ];
         v.choice(&mut c.group_protocol, &words)
     }),
     setting("partition.assignment.strategy", &[], |c, v| {
         let found: Result<Vec<Assignor>, _> = v.list().map(str::parse).collect();
         let expected = || {
-            format!("at least one of {}, separated by commas", Assignor::ALL.map(Assignor::name).join(", "))
+            format!(
+                "at least one of {}, separated by commas",
+                Assignor::ALL.map(Assignor::name).join(", ")
+            )
         };
-        c.assignors = found.ok().filter(|assignors| !assignors.is_empty()).ok_or_else(expected)?;
+        c.assignors = found
+            .ok()
+            .filter(|assignors| !assignors.is_empty())
+            .ok_or_else(expected)?;
         Ok(())
     }),
-    setting("group.remote.assignor", &[], |c, v| v.optional_text(&mut c.remote_assignor)),
-    setting("session.timeout.ms", &[], |c, v| v.millis(&mut c.session_timeout, POSITIVE)),
-    setting("heartbeat.interval.ms", &[], |c, v| v.millis(&mut c.heartbeat_interval, POSITIVE)),
-    setting("max.poll.interval.ms", &[], |c, v| v.millis(&mut c.max_poll_interval, POSITIVE)),
+    setting("group.remote.assignor", &[], |c, v| {
+        v.optional_text(&mut c.remote_assignor)
+    }),
+    setting("session.timeout.ms", &[], |c, v| {
+        v.millis(&mut c.session_timeout, POSITIVE)
+    }),
+    setting("heartbeat.interval.ms", &[], |c, v| {
+        v.millis(&mut c.heartbeat_interval, POSITIVE)
+    }),
+    setting("max.poll.interval.ms", &[], |c, v| {
+        v.millis(&mut c.max_poll_interval, POSITIVE)
+    }),
     setting("enable.auto.commit", &["auto.commit.enable"], |c, v| {
         let mut commits = true;
         v.flag(&mut commits)?;
-        c.auto_commit_interval = commits.then(|| c.auto_commit_interval.unwrap_or(AUTO_COMMIT_INTERVAL));
+        c.auto_commit_interval =
+            commits.then(|| c.auto_commit_interval.unwrap_or(AUTO_COMMIT_INTERVAL));
         Ok(())
     }),
     setting("auto.commit.interval.ms", &[], |c, v| {
@@ -162,25 +184,38 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
         c.auto_commit_interval = c.auto_commit_interval.map(|_| interval);
         Ok(())
     }),
-    setting("allow.auto.create.topics", &[], |c, v| v.flag(&mut c.allow_auto_create_topics)),
-    setting("client.rack", &[], |c, v| v.optional_text(&mut c.rack)),
-    setting("fetch.max.wait.ms", &["fetch.wait.max.ms"], |c, v| v.millis(&mut c.max_wait, INT)),
-    setting("fetch.min.bytes", &[], |c, v| v.number(&mut c.min_bytes, INT)),
-    setting("fetch.max.bytes", &[], |c, v| v.number(&mut c.max_bytes, INT)),
-    setting("max.partition.fetch.bytes", &["fetch.message.max.bytes"], |c, v| {
-        v.number(&mut c.max_partition_bytes, INT)
+    setting("allow.auto.create.topics", &[], |c, v| {
+        v.flag(&mut c.allow_auto_create_topics)
     }),
+    setting("client.rack", &[], |c, v| v.optional_text(&mut c.rack)),
+    setting("fetch.max.wait.ms", &["fetch.wait.max.ms"], |c, v| {
+        v.millis(&mut c.max_wait, INT)
+    }),
+    setting("fetch.min.bytes", &[], |c, v| {
+        v.number(&mut c.min_bytes, INT)
+    }),
+    setting("fetch.max.bytes", &[], |c, v| {
+        v.number(&mut c.max_bytes, INT)
+    }),
+    setting(
+        "max.partition.fetch.bytes",
+        &["fetch.message.max.bytes"],
+        |c, v| v.number(&mut c.max_partition_bytes, INT),
+    ),
     setting("check.crcs", &[], |c, v| v.flag(&mut c.check_crcs)),
-    setting("queued.max.messages.kbytes", &[], |c, v| v.kibibytes(&mut c.prefetch, POSITIVE)),
+    setting("queued.max.messages.kbytes", &[], |c, v| {
+        v.kibibytes(&mut c.prefetch, POSITIVE)
+    }),
     setting("auto.offset.reset", &[], |c, v| {
-        let earliest = ["earliest", "smallest", "beginning"].map(|word| (word, OnOutOfRange::Earliest));
+        let earliest =
+            ["earliest", "smallest", "beginning"].map(|word| (word, OnOutOfRange::Earliest));
         let latest = ["latest", "largest", "end"].map(|word| (word, OnOutOfRange::Latest));
         let fail = ["none", "error"].map(|word| (word, OnOutOfRange::Fail));
         if let Some(duration) = v.as_str().strip_prefix("by_duration:") {
             let age = parse_duration(duration);
-            c.on_out_of_range = OnOutOfRange::ByDuration(
-                age.ok_or("by_duration: and a time in the form of ISO 8601, such as PT1H or P7DT12H")?,
-            );
+            c.on_out_of_range = OnOutOfRange::ByDuration(age.ok_or(
+                "by_duration: and a time in the form of ISO 8601, such as PT1H or P7DT12H",
+            )?);
             return Ok(());
         }
         let words = [&earliest[..], &latest, &fail].concat();
@@ -202,7 +237,9 @@ fn parse_duration(text: &str) -> Option<Duration> {
     const TIME: &[(char, u32)] = &[('H', 3600), ('M', 60), ('S', 1)];
     let text = text.to_ascii_uppercase();
     let text = text.strip_prefix('P')?;
-    let (days, time) = text.split_once('T').map_or((text, None), |(days, time)| (days, Some(time)));
+    let (days, time) = text
+        .split_once('T')
+        .map_or((text, None), |(days, time)| (days, Some(time)));
     if time.map_or(days, |time| time).is_empty() {
         return None;
     }
@@ -222,7 +259,9 @@ fn parse_parts(mut text: &str, units: &[(char, u32)]) -> Option<Duration> {
         }
         let nanos: u32 = format!("{fraction:0<9}").parse().ok()?;
         let part = Duration::from_secs(whole.parse::<u64>().ok()?.checked_mul((*seconds).into())?);
-        sum = sum.checked_add(part)?.checked_add(Duration::from_nanos(nanos.into()))?;
+        sum = sum
+            .checked_add(part)?
+            .checked_add(Duration::from_nanos(nanos.into()))?;
         text = &text[end + 1..];
     }
     Some(sum)
@@ -255,7 +294,11 @@ mod tests {
             ("P99999999999999999999D", None),
             ("P9999999999999999D", None),
         ] {
-            assert_eq!(parse_duration(text).map(|age| age.as_millis()), ms, "{text}");
+            assert_eq!(
+                parse_duration(text).map(|age| age.as_millis()),
+                ms,
+                "{text}"
+            );
         }
     }
 
@@ -268,8 +311,17 @@ mod tests {
             (0, 50 << 20, 1 << 20, 1 << 20),
             (usize::MAX, 50 << 20, 1 << 20, 50 << 20),
         ] {
-            let config = Config { prefetch, max_bytes, max_partition_bytes, ..Default::default() };
-            assert_eq!(config.max_response_bytes(), expected, "{prefetch} {max_bytes} {max_partition_bytes}");
+            let config = Config {
+                prefetch,
+                max_bytes,
+                max_partition_bytes,
+                ..Default::default()
+            };
+            assert_eq!(
+                config.max_response_bytes(),
+                expected,
+                "{prefetch} {max_bytes} {max_partition_bytes}"
+            );
         }
     }
 
@@ -280,8 +332,14 @@ mod tests {
             (OnOutOfRange::Fail, None),
             (OnOutOfRange::Earliest, Some(Start::Earliest)),
             (OnOutOfRange::Latest, Some(Start::Latest)),
-            (OnOutOfRange::ByDuration(Duration::from_secs(1)), Some(Start::Timestamp(99_000))),
-            (OnOutOfRange::ByDuration(Duration::from_secs(101)), Some(Start::Timestamp(0))),
+            (
+                OnOutOfRange::ByDuration(Duration::from_secs(1)),
+                Some(Start::Timestamp(99_000)),
+            ),
+            (
+                OnOutOfRange::ByDuration(Duration::from_secs(101)),
+                Some(Start::Timestamp(0)),
+            ),
         ] {
             assert_eq!(policy.start(now), start, "{policy:?}");
         }

@@ -12,7 +12,10 @@ impl Consumer {
     /// Returns the assigned partitions. After a rebalance, they change when the listener has returned.
     pub fn assignment(&self) -> Vec<TopicPartition> {
         let state = self.state();
-        let group = state.group.as_ref().filter(|_| !self.is_of_listener && !self.is_program_notified);
+        let group = state
+            .group
+            .as_ref()
+            .filter(|_| !self.is_of_listener && !self.is_program_notified);
         let is_here = |at: &&TopicPartition| !group.is_some_and(|group| group.is_coming(at));
         state.fetcher.assigned().filter(is_here).cloned().collect()
     }
@@ -30,7 +33,11 @@ impl Consumer {
 
     /// Returns all known positions.
     pub fn positions(&self) -> BTreeMap<TopicPartition, Position> {
-        self.state().fetcher.all_consumed().map(|(at, position)| (at.clone(), position)).collect_map()
+        self.state()
+            .fetcher
+            .all_consumed()
+            .map(|(at, position)| (at.clone(), position))
+            .collect_map()
     }
 
     /// Returns how many offsets the consumer is behind the end, according to the last response. If only committed
@@ -42,7 +49,10 @@ impl Consumer {
             IsolationLevel::ReadUncommitted => ends.high_watermark,
             IsolationLevel::ReadCommitted => ends.last_stable_offset,
         };
-        Some(end.saturating_sub(state.fetcher.consumed(at)?.offset).max(0))
+        Some(
+            end.saturating_sub(state.fetcher.consumed(at)?.offset)
+                .max(0),
+        )
     }
 
     /// Returns the replica that a partition is read from because it is nearer (`client.rack`, KIP-392). `None` if
@@ -54,12 +64,20 @@ impl Consumer {
     /// Continues reading a partition at this position. Records that were already fetched are dropped. If the position
     /// has a leader epoch, the consumer first checks that the log still has it.
     pub fn seek(&mut self, at: &TopicPartition, to: impl Into<Position>) -> Result<(), Error> {
-        if self.state().seek(at, to.into()) { Ok(()) } else { Err(not_assigned(at)) }
+        if self.state().seek(at, to.into()) {
+            Ok(())
+        } else {
+            Err(not_assigned(at))
+        }
     }
 
     /// Continues reading partitions at a start whose offset must be looked up first. If this call is dropped, no
     /// position changes.
-    pub async fn seek_to(&mut self, partitions: &[TopicPartition], start: Start) -> Result<(), Error> {
+    pub async fn seek_to(
+        &mut self,
+        partitions: &[TopicPartition],
+        start: Start,
+    ) -> Result<(), Error> {
         self.seek_to_boxed(partitions, start).await
     }
 
@@ -113,7 +131,9 @@ impl Consumer {
     fn set_paused(&mut self, partitions: &[TopicPartition], is_paused: bool) -> Result<(), Error> {
         self.check_assigned(partitions)?;
         let mut state = self.state();
-        partitions.iter().for_each(|at| state.set_paused(at, is_paused));
+        partitions
+            .iter()
+            .for_each(|at| state.set_paused(at, is_paused));
         Ok(())
     }
 
@@ -128,5 +148,7 @@ impl Consumer {
 }
 
 fn not_assigned(at: &TopicPartition) -> Error {
-    Error::NotAssigned { partition: at.to_string() }
+    Error::NotAssigned {
+        partition: at.to_string(),
+    }
 }

@@ -20,7 +20,9 @@ use protocol::{
     ConsumerGroupHeartbeatRequest, OffsetCommitRequest, OffsetFetchRequest,
     consumer_group_heartbeat::request::TopicPartitions,
     offset_commit::request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
-    offset_fetch::request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics},
+    offset_fetch::request::{
+        OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+    },
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -58,12 +60,18 @@ impl Coordinator {
             leaves_because: "the consumer was closed or has unsubscribed",
         };
         let group = group::Coordinator::new(&cluster.with_own_connections(), of_group);
-        Self { group, terms: Arc::new(terms) }
+        Self {
+            group,
+            terms: Arc::new(terms),
+        }
     }
 
     /// See [`group::Coordinator::over`].
     pub(super) fn over(&self, cluster: &Cluster) -> Self {
-        Self { group: self.group.over(cluster), terms: self.terms.clone() }
+        Self {
+            group: self.group.over(cluster),
+            terms: self.terms.clone(),
+        }
     }
 
     pub(super) fn terms(&self) -> &MemberSettings {
@@ -77,14 +85,25 @@ impl Coordinator {
 
     fn unreadable(&self, error: &assignor::Error) -> Error {
         let reason = crate::Chain(error).to_string();
-        Error::Group { group: self.terms.group.to_string(), reason }
+        Error::Group {
+            group: self.terms.group.to_string(),
+            reason,
+        }
     }
 
     pub(super) async fn join(&self, join: &Join) -> Result<classic::MemberResponse, Error> {
-        Ok(match self.group.join(&join.joining, self.protocols(join)?).await? {
-            group::JoinOutcome::Round(round) => classic::MemberResponse::Joined(round),
-            group::JoinOutcome::MemberId(member_id) => classic::MemberResponse::MemberId(member_id),
-        })
+        Ok(
+            match self
+                .group
+                .join(&join.joining, self.protocols(join)?)
+                .await?
+            {
+                group::JoinOutcome::Round(round) => classic::MemberResponse::Joined(round),
+                group::JoinOutcome::MemberId(member_id) => {
+                    classic::MemberResponse::MemberId(member_id)
+                }
+            },
+        )
     }
 
     fn protocols(&self, join: &Join) -> Result<Vec<(String, Bytes)>, Error> {
@@ -99,7 +118,8 @@ impl Coordinator {
             };
             Ok((assignor.name().to_owned(), wanted.encode()?))
         };
-        let protocols: Result<_, assignor::Error> = self.terms.assignors.iter().map(protocol).collect();
+        let protocols: Result<_, assignor::Error> =
+            self.terms.assignors.iter().map(protocol).collect();
         protocols.map_err(|error| self.unreadable(&error))
     }
 
@@ -125,7 +145,8 @@ impl Coordinator {
         const FIRST_WITH_PATTERNS: i16 = 1;
         let connection = self.group.connection().await?;
         let version = connection.version_of::<ConsumerGroupHeartbeatRequest>(i16::MAX)?;
-        let is_full = heartbeat.epoch == 0 || (heartbeat.subscription.is_some() && heartbeat.owned.is_some());
+        let is_full =
+            heartbeat.epoch == 0 || (heartbeat.subscription.is_some() && heartbeat.owned.is_some());
         let mut request = ConsumerGroupHeartbeatRequest {
             group_id: self.terms.group.as_ref().into(),
             member_id: heartbeat.member_id.as_str().into(),
@@ -155,21 +176,30 @@ impl Coordinator {
         }
         request.topic_partitions = heartbeat.owned.as_ref().map(|owned| {
             let topics = owned.iter();
-            let topic = |(id, partitions): (&TopicId, &std::collections::BTreeSet<i32>)| TopicPartitions {
-                topic_id: id.0,
-                partitions: partitions.iter().copied().collect(),
-            };
+            let topic =
+                |(id, partitions): (&TopicId, &std::collections::BTreeSet<i32>)| TopicPartitions {
+                    topic_id: id.0,
+                    partitions: partitions.iter().copied().collect(),
+                };
             topics.map(topic).collect()
         });
         let response = connection.request_in(&request, version).await?;
-        self.group.check(response.error_code, response.error_message.as_deref())?;
+        self.group
+            .check(response.error_code, response.error_message.as_deref())?;
         let assignment = response.assignment.map(|assignment| -> ById {
             let topics = assignment.topic_partitions.into_iter();
             topics
-                .map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect_set()))
+                .map(|topic| {
+                    (
+                        TopicId(topic.topic_id),
+                        topic.partitions.into_iter().collect_set(),
+                    )
+                })
                 .collect_map()
         });
-        let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
+        let interval = u64::try_from(response.heartbeat_interval_ms)
+            .unwrap_or(0)
+            .max(1);
         Ok(HeartbeatReply {
             epoch: response.member_epoch,
             interval: Duration::from_millis(interval),
@@ -185,18 +215,29 @@ impl Coordinator {
     ) -> Result<BTreeMap<TopicPartition, Result<(), Error>>, Error> {
         let connection = self.group.connection().await?;
         let ids = wanted.all_ids();
-        let newest = if ids.is_some() { i16::MAX } else { LAST_WITH_NAMES };
+        let newest = if ids.is_some() {
+            i16::MAX
+        } else {
+            LAST_WITH_NAMES
+        };
         let version = connection.version_of::<OffsetCommitRequest>(newest)?;
         let ids = ids.filter(|_| version > LAST_WITH_NAMES);
         let sent = wanted.send(identity, |offsets| {
             let has_any = !offsets.is_empty();
             let request = || self.offset_commit(identity, offsets, ids.as_ref());
-            has_any.then(|| connection.send(&request(), version)).transpose()
+            has_any
+                .then(|| connection.send(&request(), version))
+                .transpose()
         });
-        let Some(pending) = sent? else { return Ok(BTreeMap::new()) };
+        let Some(pending) = sent? else {
+            return Ok(BTreeMap::new());
+        };
         let response = pending.response().await?;
-        let named =
-            |id: TopicId| ids.iter().flatten().find_map(|(name, known)| (*known == id).then_some(name));
+        let named = |id: TopicId| {
+            ids.iter()
+                .flatten()
+                .find_map(|(name, known)| (*known == id).then_some(name))
+        };
         let mut responses = BTreeMap::new();
         for topic in &response.topics {
             let name = named(TopicId(topic.topic_id)).map_or(topic.name.as_str(), |name| &**name);
@@ -218,23 +259,34 @@ impl Coordinator {
     ) -> OffsetCommitRequest {
         let mut topics: BTreeMap<&Arc<str>, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
         for (at, committed) in offsets {
-            topics.entry(&at.topic).or_default().push(OffsetCommitRequestPartition {
-                partition_index: at.partition,
-                committed_offset: committed.offset,
-                committed_leader_epoch: committed.leader_epoch,
-                committed_metadata: Some(committed.metadata.as_str().into()),
-            });
+            topics
+                .entry(&at.topic)
+                .or_default()
+                .push(OffsetCommitRequestPartition {
+                    partition_index: at.partition,
+                    committed_offset: committed.offset,
+                    committed_leader_epoch: committed.leader_epoch,
+                    committed_metadata: Some(committed.metadata.as_str().into()),
+                });
         }
         let topic = |(name, partitions): (&Arc<str>, _)| OffsetCommitRequestTopic {
             name: name.as_ref().into(),
-            topic_id: ids.and_then(|ids| ids.get(name)).copied().unwrap_or(TopicId::NONE).0,
+            topic_id: ids
+                .and_then(|ids| ids.get(name))
+                .copied()
+                .unwrap_or(TopicId::NONE)
+                .0,
             partitions,
         };
         OffsetCommitRequest {
             group_id: self.terms.group.as_ref().into(),
             generation_id_or_member_epoch: identity.generation,
             member_id: identity.member_id.as_str().into(),
-            group_instance_id: if identity.generation < 0 { None } else { self.group.instance_id() },
+            group_instance_id: if identity.generation < 0 {
+                None
+            } else {
+                self.group.instance_id()
+            },
             topics: topics.into_iter().map(topic).collect(),
             ..Default::default()
         }
@@ -287,7 +339,13 @@ impl Coordinator {
                 for p in &topic.partitions {
                     let at = TopicPartition::new(topic.name.as_str(), p.partition_index);
                     let metadata = p.metadata.as_deref();
-                    found.push((at, p.error_code, p.committed_offset, p.committed_leader_epoch, metadata));
+                    found.push((
+                        at,
+                        p.error_code,
+                        p.committed_offset,
+                        p.committed_leader_epoch,
+                        metadata,
+                    ));
                 }
             }
         } else {
@@ -310,10 +368,21 @@ impl Coordinator {
         }
         let mut committed = BTreeMap::new();
         for (at, code, offset, leader_epoch, metadata) in found {
-            check(format!("offset of {at} in {}", self.group.subject()), code, None)?;
+            check(
+                format!("offset of {at} in {}", self.group.subject()),
+                code,
+                None,
+            )?;
             if offset >= 0 {
                 let metadata = metadata.unwrap_or_default().to_owned();
-                committed.insert(at, CommittedOffset { offset, leader_epoch, metadata });
+                committed.insert(
+                    at,
+                    CommittedOffset {
+                        offset,
+                        leader_epoch,
+                        metadata,
+                    },
+                );
             }
         }
         Ok(committed)

@@ -84,8 +84,11 @@ impl Consumer {
         const LONG: Duration = Duration::from_secs(3600);
         let next = |state: &mut State| state.next_batch().map(Event::Records);
         loop {
-            let wanted =
-                WaitCondition { find: next, change: Some(Event::of as _), has_ended: State::is_finished };
+            let wanted = WaitCondition {
+                find: next,
+                change: Some(Event::of as _),
+                has_ended: State::is_finished,
+            };
             if let Some(event) = self.wait_for(LONG, wanted).await? {
                 return Ok(Some(event));
             }

@@ -174,11 +174,23 @@ pub(super) struct Chunk {
 impl Fetcher {
     /// `detour` is how long a nearby follower is asked before the leader is asked again.
     pub(super) fn new(backoff: Backoff, detour: Duration) -> Self {
-        Self { backoff, detour, partitions: BTreeMap::new(), busy: BTreeSet::new(), served: 0, numbers: 0 }
+        Self {
+            backoff,
+            detour,
+            partitions: BTreeMap::new(),
+            busy: BTreeSet::new(),
+            served: 0,
+            numbers: 0,
+        }
     }
 
     /// Adds a partition, or replaces its earlier assignment. Without a position, it waits for [`Fetcher::seek`].
-    pub(super) fn assign(&mut self, at: TopicPartition, position: Option<Position>, stop_at: Option<i64>) {
+    pub(super) fn assign(
+        &mut self,
+        at: TopicPartition,
+        position: Option<Position>,
+        stop_at: Option<i64>,
+    ) {
         let partition = Partition {
             number: self.take_number(),
             fetched: position,
@@ -205,7 +217,9 @@ impl Fetcher {
     pub(super) fn seek(&mut self, at: &TopicPartition, position: Position) -> bool {
         let number = self.take_number();
         let state = self.partitions.get_mut(at);
-        state.map(|state| state.move_to(number, Some(position))).is_some()
+        state
+            .map(|state| state.move_to(number, Some(position)))
+            .is_some()
     }
 
     /// Removes the position of a partition, until [`Fetcher::seek`]. The consumed position stays, with the id of its
@@ -220,7 +234,12 @@ impl Fetcher {
     }
 
     /// As [`Fetcher::seek`], but only if the partition still has this number.
-    pub(super) fn seek_from(&mut self, at: &TopicPartition, number: u64, position: Position) -> bool {
+    pub(super) fn seek_from(
+        &mut self,
+        at: &TopicPartition,
+        number: u64,
+        position: Position,
+    ) -> bool {
         self.number(at) == Some(number) && self.seek(at, position)
     }
 
@@ -249,7 +268,9 @@ impl Fetcher {
     /// Returns `false` if the partition is not assigned.
     pub(super) fn set_paused(&mut self, at: &TopicPartition, is_paused: bool) -> bool {
         let partition = self.partitions.get_mut(at);
-        partition.map(|partition| partition.is_paused = is_paused).is_some()
+        partition
+            .map(|partition| partition.is_paused = is_paused)
+            .is_some()
     }
 
     /// Returns no more records of a partition, even if it is not paused.
@@ -260,7 +281,9 @@ impl Fetcher {
     }
 
     pub(super) fn is_withheld(&self, at: &TopicPartition) -> bool {
-        self.partitions.get(at).is_some_and(|partition| partition.is_withheld)
+        self.partitions
+            .get(at)
+            .is_some_and(|partition| partition.is_withheld)
     }
 
     /// Whether records of the partition must not be returned now.
@@ -269,14 +292,23 @@ impl Fetcher {
     }
 
     pub(super) fn paused(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.partitions.iter().filter(|(_, partition)| partition.is_paused).map(|(at, _)| at)
+        self.partitions
+            .iter()
+            .filter(|(_, partition)| partition.is_paused)
+            .map(|(at, _)| at)
     }
 
     /// Whether a paused partition has records that were not fetched yet.
     pub(super) fn has_paused_backlog(&self) -> bool {
-        self.partitions.values().filter(|state| state.is_paused).any(|state| {
-            state.fetched.zip(state.ends).is_some_and(|(fetched, ends)| fetched.offset < ends.high_watermark)
-        })
+        self.partitions
+            .values()
+            .filter(|state| state.is_paused)
+            .any(|state| {
+                state
+                    .fetched
+                    .zip(state.ends)
+                    .is_some_and(|(fetched, ends)| fetched.offset < ends.high_watermark)
+            })
     }
 
     pub(super) fn assigned(&self) -> impl Iterator<Item = &TopicPartition> {
@@ -289,12 +321,18 @@ impl Fetcher {
 
     /// Returns the partitions that an error has stopped.
     pub(super) fn halted(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.partitions.iter().filter(|(_, partition)| partition.is_halted).map(|(at, _)| at)
+        self.partitions
+            .iter()
+            .filter(|(_, partition)| partition.is_halted)
+            .map(|(at, _)| at)
     }
 
     /// Returns the partitions without a position.
     pub(super) fn without_position(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.partitions.iter().filter(|(_, partition)| partition.consumed.is_none()).map(|(at, _)| at)
+        self.partitions
+            .iter()
+            .filter(|(_, partition)| partition.consumed.is_none())
+            .map(|(at, _)| at)
     }
 
     /// Returns the number that identifies the present assignment and position.
@@ -304,8 +342,13 @@ impl Fetcher {
 
     /// Records that everything up to this position was returned to the program, or is not for it.
     pub(super) fn consume(&mut self, at: &TopicPartition, position: Position) {
-        let Some(partition) = self.partitions.get_mut(at) else { return };
-        if partition.consumed.is_none_or(|known| known.offset < position.offset) {
+        let Some(partition) = self.partitions.get_mut(at) else {
+            return;
+        };
+        if partition
+            .consumed
+            .is_none_or(|known| known.offset < position.offset)
+        {
             partition.consumed = Some(position);
         }
     }
@@ -315,22 +358,35 @@ impl Fetcher {
     }
 
     pub(super) fn all_consumed(&self) -> impl Iterator<Item = (&TopicPartition, Position)> {
-        self.partitions.iter().filter_map(|(at, partition)| Some((at, partition.consumed?)))
+        self.partitions
+            .iter()
+            .filter_map(|(at, partition)| Some((at, partition.consumed?)))
     }
 
     /// Whether the position was found in the log of the present leader.
     pub(super) fn is_checked(&self, at: &TopicPartition, metadata: &Metadata) -> bool {
-        let leader = metadata.topics.get(&at.topic).and_then(|topic| topic.partition(at.partition));
-        let checked_under = self.partitions.get(at).and_then(|partition| partition.checked_under);
-        let is_under = checked_under.is_some() && checked_under == leader.map(|leader| leader.leader_epoch);
+        let leader = metadata
+            .topics
+            .get(&at.topic)
+            .and_then(|topic| topic.partition(at.partition));
+        let checked_under = self
+            .partitions
+            .get(at)
+            .and_then(|partition| partition.checked_under);
+        let is_under =
+            checked_under.is_some() && checked_under == leader.map(|leader| leader.leader_epoch);
         is_under && !self.is_of_former_topic(at, metadata)
     }
 
     /// Whether a partition belongs to a deleted topic whose name another one has now.
     pub(super) fn is_of_former_topic(&self, at: &TopicPartition, metadata: &Metadata) -> bool {
-        let read = self.partitions.get(at).and_then(|partition| partition.topic_id);
+        let read = self
+            .partitions
+            .get(at)
+            .and_then(|partition| partition.topic_id);
         let known = metadata.topics.get(&at.topic).map(|topic| topic.id);
-        read.zip(known).is_some_and(|(read, known)| !read.is_none() && !known.is_none() && read != known)
+        read.zip(known)
+            .is_some_and(|(read, known)| !read.is_none() && !known.is_none() && read != known)
     }
 
     /// Returns the ids of the topics of these partitions, if they are known.
@@ -339,7 +395,10 @@ impl Fetcher {
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
     ) -> BTreeMap<Arc<str>, TopicId> {
         let id = |at: &TopicPartition| self.partitions.get(at)?.topic_id.filter(|id| !id.is_none());
-        partitions.into_iter().filter_map(|at| Some((at.topic.clone(), id(at)?))).collect_map()
+        partitions
+            .into_iter()
+            .filter_map(|at| Some((at.topic.clone(), id(at)?)))
+            .collect_map()
     }
 
     pub(super) fn ends(&self, at: &TopicPartition) -> Option<Ends> {
@@ -358,12 +417,16 @@ impl Fetcher {
 
     /// Whether there are partitions, and all have reached their end.
     pub(super) fn has_ended(&self) -> bool {
-        let has_ended = |partition: &Partition| partition.stop_at.is_some() && partition.is_finished();
+        let has_ended =
+            |partition: &Partition| partition.stop_at.is_some() && partition.is_finished();
         !self.partitions.is_empty() && self.partitions.values().all(has_ended)
     }
 
     pub(super) fn topics(&self) -> BTreeSet<Arc<str>> {
-        self.partitions.keys().map(|at| at.topic.clone()).collect_set()
+        self.partitions
+            .keys()
+            .map(|at| at.topic.clone())
+            .collect_set()
     }
 
     /// Whether each partition is in a fetch, or needs none.
@@ -380,25 +443,36 @@ impl Fetcher {
         let mut plan = Plan::default();
         let mut by_node: BTreeMap<NodeId, Vec<(u64, Target)>> = BTreeMap::new();
         for (at, state) in &mut self.partitions {
-            let Some(position) = state.fetched.filter(|_| state.is_wanted()) else { continue };
+            let Some(position) = state.fetched.filter(|_| state.is_wanted()) else {
+                continue;
+            };
             if state.under_way.is_some() || state.blocked_until.is_some_and(|t| t > now) {
                 continue;
             }
             let topic = metadata.topics.get(&at.topic);
             let known = topic.and_then(|topic| Some((topic.id, topic.partition(at.partition)?)));
-            let known =
-                known.and_then(|(id, partition)| Some((id, partition.leader?, partition.leader_epoch)));
+            let known = known
+                .and_then(|(id, partition)| Some((id, partition.leader?, partition.leader_epoch)));
             let Some((topic_id, leader, leader_epoch)) = known else {
                 plan.is_stale = true;
                 continue;
             };
             // A broker without topic ids cannot tell that the topic is another one.
-            let named = if topic_id.is_none() { state.topic_id } else { Some(topic_id) };
+            let named = if topic_id.is_none() {
+                state.topic_id
+            } else {
+                Some(topic_id)
+            };
             if state.topic_id.is_some() && state.topic_id != named {
                 // First return what was fetched of the old topic.
                 if state.is_consumed() {
                     let (number, offset) = (state.number, position.offset);
-                    plan.lost.push(Event::Truncated { at: at.clone(), number, offset, divergent: None });
+                    plan.lost.push(Event::Truncated {
+                        at: at.clone(),
+                        number,
+                        offset,
+                        divergent: None,
+                    });
                 }
                 continue;
             }
@@ -413,13 +487,23 @@ impl Fetcher {
                 PositionCheck::Position { epoch } => {
                     state.under_way = Some(RequestKind::Position);
                     let (number, offset) = (state.number, position.offset);
-                    let request = EpochRequest { at: at.clone(), number, offset, epoch, leader_epoch };
+                    let request = EpochRequest {
+                        at: at.clone(),
+                        number,
+                        offset,
+                        epoch,
+                        leader_epoch,
+                    };
                     plan.epoch_requests.entry(leader).or_default().push(request);
                     continue;
                 }
             }
             state.preferred.take_if(|(_, until)| *until <= now);
-            if state.preferred.take_if(|(node, _)| !metadata.brokers.contains_key(node)).is_some() {
+            if state
+                .preferred
+                .take_if(|(node, _)| !metadata.brokers.contains_key(node))
+                .is_some()
+            {
                 // The follower may have left, or may not be known yet. If the leader were asked at once, it would
                 // name it again.
                 plan.is_stale = true;
@@ -431,22 +515,38 @@ impl Fetcher {
                 continue;
             }
             state.under_way = Some(RequestKind::Records(node));
-            let target = Target { at: at.clone(), topic_id, offset: position.offset, leader_epoch };
-            by_node.entry(node).or_default().push((state.served, target));
+            let target = Target {
+                at: at.clone(),
+                topic_id,
+                offset: position.offset,
+                leader_epoch,
+            };
+            by_node
+                .entry(node)
+                .or_default()
+                .push((state.served, target));
         }
         for (node, mut targets) in by_node {
             self.busy.insert(node);
             targets.sort_by_key(|(served, _)| *served);
-            plan.requests.push((node, targets.into_iter().map(|(_, target)| target).collect()));
+            plan.requests.push((
+                node,
+                targets.into_iter().map(|(_, target)| target).collect(),
+            ));
         }
         plan
     }
 
     /// Returns when a waiting partition can be asked for again, after the plan of `now`.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        let waiting = self.partitions.values().filter(|state| state.is_wanted() && state.under_way.is_none());
+        let waiting = self
+            .partitions
+            .values()
+            .filter(|state| state.is_wanted() && state.under_way.is_none());
         // A partition whose time has come, but which was not planned, waits for something else.
-        waiting.filter_map(|state| state.blocked_until.filter(|until| *until > now)).min()
+        waiting
+            .filter_map(|state| state.blocked_until.filter(|until| *until > now))
+            .min()
     }
 
     /// Records that a whole request has failed.
@@ -460,7 +560,9 @@ impl Fetcher {
         self.busy.remove(&node);
         for target in targets {
             let state = self.partitions.get_mut(&target.at);
-            if let Some(state) = state.filter(|state| state.under_way == Some(RequestKind::Records(node))) {
+            if let Some(state) =
+                state.filter(|state| state.under_way == Some(RequestKind::Records(node)))
+            {
                 state.preferred = None;
                 state.block(now, self.backoff);
             }
@@ -478,7 +580,9 @@ impl Fetcher {
         self.busy.remove(&node);
         let mut events = Vec::new();
         for response in responses {
-            let Some(state) = self.partitions.get_mut(&response.at) else { continue };
+            let Some(state) = self.partitions.get_mut(&response.at) else {
+                continue;
+            };
             if response.code == ErrorCode::NONE {
                 // This is true for the partition even if the response is not used.
                 state.ends = Some(response.ends);
@@ -491,7 +595,9 @@ impl Fetcher {
         }
         for target in targets {
             if let Some(state) = self.partitions.get_mut(&target.at) {
-                state.under_way.take_if(|requested| *requested == RequestKind::Records(node));
+                state
+                    .under_way
+                    .take_if(|requested| *requested == RequestKind::Records(node));
             }
         }
         events
@@ -528,18 +634,30 @@ impl Fetcher {
             return None;
         }
         let at = request.at.clone();
-        if let Some(consumed) = state.consumed.filter(|consumed| consumed.offset < request.offset) {
+        if let Some(consumed) = state
+            .consumed
+            .filter(|consumed| consumed.offset < request.offset)
+        {
             state.move_to(rewound, Some(consumed));
             return Some(Event::Rewound(at));
         }
-        Some(Event::Truncated { at, number: state.number, offset: request.offset, divergent: end.position() })
+        Some(Event::Truncated {
+            at,
+            number: state.number,
+            offset: request.offset,
+            divergent: end.position(),
+        })
     }
 
     /// Records new metadata about the leaders of these partitions. If a leader had refused, they can be asked for
     /// again at once.
     pub(super) fn unblock<'a>(&mut self, partitions: impl IntoIterator<Item = &'a TopicPartition>) {
         for at in partitions {
-            if let Some(state) = self.partitions.get_mut(at).filter(|state| !state.was_refused_nearby) {
+            if let Some(state) = self
+                .partitions
+                .get_mut(at)
+                .filter(|state| !state.was_refused_nearby)
+            {
                 state.blocked_until = None;
             }
         }
@@ -565,8 +683,11 @@ enum PositionCheck {
 
 impl Partition {
     fn is_finished(&self) -> bool {
-        let is_at_end =
-            || self.fetched.zip(self.stop_at).is_some_and(|(position, end)| position.offset >= end);
+        let is_at_end = || {
+            self.fetched
+                .zip(self.stop_at)
+                .is_some_and(|(position, end)| position.offset >= end)
+        };
         self.is_halted || is_at_end()
     }
 
@@ -594,7 +715,9 @@ impl Partition {
 
     /// Whether everything that was fetched was also returned.
     fn is_consumed(&self) -> bool {
-        self.consumed.zip(self.fetched).is_some_and(|(consumed, fetched)| consumed.offset >= fetched.offset)
+        self.consumed
+            .zip(self.fetched)
+            .is_some_and(|(consumed, fetched)| consumed.offset >= fetched.offset)
     }
 
     fn pending_check(&mut self, now: Instant, leader_epoch: i32) -> PositionCheck {
@@ -634,7 +757,8 @@ impl Partition {
         match response.code {
             ErrorCode::NONE if response.records.is_empty() && response.preferred.is_some() => {
                 let node = response.preferred?;
-                let is_news = self.preferred.is_none() && requested != Some(RequestKind::Records(node));
+                let is_news =
+                    self.preferred.is_none() && requested != Some(RequestKind::Records(node));
                 // A follower knows no nearer replica, and none is nearer than itself.
                 self.preferred = is_news.then_some((node, now + detour));
                 if !is_news {
@@ -650,7 +774,11 @@ impl Partition {
                     }
                     self.block(now, backoff);
                     let reason = "the response has no complete batch".to_owned();
-                    let error = Error::Records { partition: at.to_string(), offset: from, reason };
+                    let error = Error::Records {
+                        partition: at.to_string(),
+                        offset: from,
+                        reason,
+                    };
                     // First return what was fetched before.
                     return self.is_consumed().then_some(Event::Unreadable(at, error));
                 };
@@ -659,7 +787,14 @@ impl Partition {
                 self.served = served;
                 let (until, high_watermark) = (self.stop_at, response.ends.high_watermark);
                 let (aborted, records) = (response.aborted, response.records);
-                Some(Event::Records(Chunk { at, from, until, high_watermark, aborted, records }))
+                Some(Event::Records(Chunk {
+                    at,
+                    from,
+                    until,
+                    high_watermark,
+                    aborted,
+                    records,
+                }))
             }
             ErrorCode::OFFSET_OUT_OF_RANGE => {
                 self.block(now, backoff);
@@ -667,12 +802,21 @@ impl Partition {
                 let is_of_leader = self.preferred.take().is_none();
                 // Earlier records may not be returned yet, so it can be too early to change the position.
                 let number = self.number;
-                (is_of_leader && self.is_consumed()).then_some(Event::OutOfRange { at, number, offset: from })
+                (is_of_leader && self.is_consumed()).then_some(Event::OutOfRange {
+                    at,
+                    number,
+                    offset: from,
+                })
             }
             code => {
                 self.block(now, backoff);
                 self.was_refused_nearby = self.preferred.take().is_some();
-                if [ErrorCode::FENCED_LEADER_EPOCH, ErrorCode::UNKNOWN_LEADER_EPOCH].contains(&code) {
+                if [
+                    ErrorCode::FENCED_LEADER_EPOCH,
+                    ErrorCode::UNKNOWN_LEADER_EPOCH,
+                ]
+                .contains(&code)
+                {
                     self.checked_under = None;
                 }
                 failure(Error::refused(at.to_string(), code.0, None))
@@ -720,7 +864,10 @@ fn end_of(records: &[u8]) -> Option<Position> {
         } else {
             return end;
         };
-        debug_assert!(size > LOG_OVERHEAD, "a batch is longer than its length field");
+        debug_assert!(
+            size > LOG_OVERHEAD,
+            "a batch is longer than its length field"
+        );
         if rest.len() < size {
             return end;
         }

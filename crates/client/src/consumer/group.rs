@@ -85,7 +85,10 @@ pub(super) struct ChangeNotification {
 #[derive(Debug)]
 pub(super) enum GroupDone {
     /// The committed offsets of partitions, with their number at the time of the request.
-    LookedUp(BTreeMap<TopicPartition, u64>, Result<BTreeMap<TopicPartition, CommittedOffset>, Error>),
+    LookedUp(
+        BTreeMap<TopicPartition, u64>,
+        Result<BTreeMap<TopicPartition, CommittedOffset>, Error>,
+    ),
     Committed {
         /// The number of the commit that a revocation waits for.
         before_revoking: Option<u64>,
@@ -110,7 +113,10 @@ impl Group {
         };
         let auto_commit = config.auto_commit_interval.map(|interval| {
             let interval = interval.min(FOREVER);
-            AutoCommit { interval, due_at: Instant::now() + interval }
+            AutoCommit {
+                interval,
+                due_at: Instant::now() + interval,
+            }
         });
         Some(Self {
             coordinator: Coordinator::new(cluster, terms),
@@ -151,13 +157,20 @@ impl Group {
 
     pub(super) fn enforce_rebalance(&self) {
         if let Some(link) = &self.link {
-            link.desired_state.send_modify(|desired| desired.rebalances += 1);
+            link.desired_state
+                .send_modify(|desired| desired.rebalances += 1);
         }
     }
 
     pub(super) fn metadata(&self) -> GroupMetadata {
-        let joined = self.link.as_ref().map(|link| link.view.borrow().joined.clone());
-        let Identity { generation, member_id } = joined.unwrap_or_default();
+        let joined = self
+            .link
+            .as_ref()
+            .map(|link| link.view.borrow().joined.clone());
+        let Identity {
+            generation,
+            member_id,
+        } = joined.unwrap_or_default();
         let terms = self.coordinator.terms();
         GroupMetadata {
             group_id: terms.group.to_string(),
@@ -169,7 +182,10 @@ impl Group {
 
     /// Returns when something must be done even if nothing else happens.
     pub(super) fn wake_at(&self) -> Option<Instant> {
-        let auto = self.auto_commit.as_ref().filter(|_| self.commits_under_way == 0)?;
+        let auto = self
+            .auto_commit
+            .as_ref()
+            .filter(|_| self.commits_under_way == 0)?;
         if !auto.interval.is_zero() {
             return Some(auto.due_at);
         }
@@ -178,7 +194,11 @@ impl Group {
     }
 
     fn is_commit_due(&self, now: Instant) -> bool {
-        self.commits_under_way == 0 && self.auto_commit.as_ref().is_some_and(|auto| auto.due_at <= now)
+        self.commits_under_way == 0
+            && self
+                .auto_commit
+                .as_ref()
+                .is_some_and(|auto| auto.due_at <= now)
     }
 
     /// Whether a rebalance can continue.
@@ -195,7 +215,11 @@ impl Group {
         Committer {
             cluster: cluster.clone(),
             coordinator: self.coordinator.clone(),
-            view: self.link.as_ref().filter(|_| self.is_subscribed).map(|link| link.view.clone()),
+            view: self
+                .link
+                .as_ref()
+                .filter(|_| self.is_subscribed)
+                .map(|link| link.view.clone()),
         }
     }
 
@@ -204,7 +228,9 @@ impl Group {
         if self.link.is_none() && !self.is_subscribed {
             return;
         }
-        let link = self.link.get_or_insert_with(|| Link::start(cluster, config, &self.coordinator));
+        let link = self
+            .link
+            .get_or_insert_with(|| Link::start(cluster, config, &self.coordinator));
         link.polled.at(Instant::now());
         link.desired_state.send_modify(|desired| {
             desired.reads = reads;
@@ -216,14 +242,16 @@ impl Group {
     /// Chooses what happens in the group when this member ends.
     pub(super) fn choose(&self, choice: Leave) {
         if let Some(link) = &self.link {
-            link.desired_state.send_modify(|desired| desired.choice = Some(choice));
+            link.desired_state
+                .send_modify(|desired| desired.choice = Some(choice));
         }
     }
 
     /// Leaves the group. Returns its name, and the task to wait for.
     pub(super) fn end(&mut self) -> (Arc<str>, Option<JoinHandle<()>>) {
         let member = self.link.take().map(|link| {
-            link.desired_state.send_modify(|desired| desired.leave = true);
+            link.desired_state
+                .send_modify(|desired| desired.leave = true);
             link.member
         });
         (self.coordinator.terms().group.clone(), member)
@@ -249,21 +277,40 @@ impl Link {
                 Membership::Classic(Classic::new(settings, now))
             }
             GroupProtocol::Consumer => {
-                let settings = modern::Settings { max_poll_interval, instance_id, backoff };
+                let settings = modern::Settings {
+                    max_poll_interval,
+                    instance_id,
+                    backoff,
+                };
                 let member_id = base::TopicId(uuid::Uuid::new_v4()).to_string();
                 Membership::Modern(Modern::new(settings, member_id, now))
             }
         };
         let polled = LastPoll::new(now);
-        let on_unknown =
-            if config.allow_auto_create_topics { OnUnknownTopic::Create } else { OnUnknownTopic::Fail };
+        let on_unknown = if config.allow_auto_create_topics {
+            OnUnknownTopic::Create
+        } else {
+            OnUnknownTopic::Fail
+        };
         let cluster = cluster.for_members();
         let coordinator = coordinator.over(&cluster);
-        let member = Member::new(&cluster, coordinator, membership, polled.clone(), on_unknown);
+        let member = Member::new(
+            &cluster,
+            coordinator,
+            membership,
+            polled.clone(),
+            on_unknown,
+        );
         let (desired_state, wished) = watch::channel(DesiredState::default());
         let (seen, view) = watch::channel(MemberStatus::default());
         let member = member_thread::spawn(member.run(wished, seen));
-        Self { desired_state, view, polled, last_error: None, member }
+        Self {
+            desired_state,
+            view,
+            polled,
+            last_error: None,
+            member,
+        }
     }
 
     /// Records that the program polls. Fails as long as the member cannot continue. Other errors are returned once.
@@ -314,7 +361,9 @@ impl State {
 
     /// Begins to end the subscription. Returns `false` if there is none.
     pub(super) fn begin_leaving(&mut self) -> bool {
-        let Some(group) = self.group.as_mut().filter(|group| group.is_subscribed) else { return false };
+        let Some(group) = self.group.as_mut().filter(|group| group.is_subscribed) else {
+            return false;
+        };
         tracing::debug!(group = %group.coordinator.terms().group, "ending the subscription");
         group.then = None;
         group.rebalance.part();
@@ -322,7 +371,9 @@ impl State {
     }
 
     pub(super) fn is_leaving(&self) -> bool {
-        self.group.as_ref().is_some_and(|group| group.rebalance.is_leaving())
+        self.group
+            .as_ref()
+            .is_some_and(|group| group.rebalance.is_leaving())
     }
 
     /// Drops all partitions and leaves the group.
@@ -341,8 +392,13 @@ impl State {
     /// Does the work of a poll for the group. The caller must tell the returned change, and then call
     /// [`State::finish_change`]. Without a listener, changes are returned only if the program `wants_changes`. A final
     /// error is returned by each poll until the program subscribes again.
-    pub(super) fn follow_group(&mut self, wants_changes: bool) -> Result<Option<ChangeNotification>, Error> {
-        let Some(group) = &self.group else { return Ok(None) };
+    pub(super) fn follow_group(
+        &mut self,
+        wants_changes: bool,
+    ) -> Result<Option<ChangeNotification>, Error> {
+        let Some(group) = &self.group else {
+            return Ok(None);
+        };
         let now = Instant::now();
         if group.is_commit_due(now) {
             self.commit_soon(now);
@@ -388,7 +444,9 @@ impl State {
                     is_member: is_current && view.identity.generation >= 0,
                 };
                 let fetcher = &self.fetcher;
-                group.rebalance.next(standing, || fetcher.assigned().cloned().collect_set())?
+                group
+                    .rebalance
+                    .next(standing, || fetcher.assigned().cloned().collect_set())?
             };
             match step {
                 Step::Commit(commit, partitions) => {
@@ -438,7 +496,9 @@ impl State {
         if group.listener.is_none() {
             group.listener = listener;
         }
-        let Some(CompletedChange { number, change }) = group.rebalance.listener_notified() else { return };
+        let Some(CompletedChange { number, change }) = group.rebalance.listener_notified() else {
+            return;
+        };
         self.stats.changes += 1;
         match change {
             Change::Assign(_) => self.refresh.want(),
@@ -451,7 +511,8 @@ impl State {
             (None, _) => self.leave_group(),
             (Some(number), Some(link)) => {
                 link.polled.at(Instant::now());
-                link.desired_state.send_modify(|desired| desired.complete_change = Some(number));
+                link.desired_state
+                    .send_modify(|desired| desired.complete_change = Some(number));
             }
             (Some(_), None) => {}
         }

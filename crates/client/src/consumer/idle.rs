@@ -26,13 +26,18 @@ pub(super) type LongWait = (Duration, oneshot::Receiver<()>);
 
 impl IdleFetches {
     pub(super) fn new(now: Instant) -> Self {
-        Self { max_wait: None, active_at: now, waiting: BTreeMap::new() }
+        Self {
+            max_wait: None,
+            active_at: now,
+            waiting: BTreeMap::new(),
+        }
     }
 
     /// Returns the wait for the next fetch from a broker, if the consumer is idle.
     pub(super) fn begin(&mut self, now: Instant, node: NodeId) -> Option<LongWait> {
-        let max_wait =
-            self.max_wait.filter(|_| now.saturating_duration_since(self.active_at) >= IDLE_AFTER)?;
+        let max_wait = self
+            .max_wait
+            .filter(|_| now.saturating_duration_since(self.active_at) >= IDLE_AFTER)?;
         let (sender, ended) = oneshot::channel();
         self.waiting.insert(node, sender);
         Some((max_wait, ended))
@@ -69,7 +74,10 @@ mod tests {
         idle.on_response(at(4), NodeId(1), false);
         assert!(idle.begin(at(6), NodeId(1)).is_none());
         assert_eq!((wait, ended.try_recv()), (long, Err(TryRecvError::Empty)));
-        assert_eq!((idle.interrupt(at(8)), ended.try_recv()), (vec![NodeId(2)], Err(TryRecvError::Closed)));
+        assert_eq!(
+            (idle.interrupt(at(8)), ended.try_recv()),
+            (vec![NodeId(2)], Err(TryRecvError::Closed))
+        );
         assert!(idle.begin(at(10), NodeId(2)).is_none());
         assert!(idle.begin(at(11), NodeId(2)).is_some());
     }

@@ -105,7 +105,10 @@ impl Future for ListenerCall {
     type Output = Listener;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Listener> {
-        let telling = self.0.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let telling = self
+            .0
+            .get_mut()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
         telling.as_mut().poll(context)
     }
 }

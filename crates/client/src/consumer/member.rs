@@ -11,8 +11,8 @@ use super::{
     },
 };
 use crate::{
-    Cluster, Error, ErrorCode, Metadata, OnUnknownTopic, TopicPattern, cluster::RefreshClock, future::boxed,
-    group::Leave, metadata::TopicAnswer,
+    Cluster, Error, ErrorCode, Metadata, OnUnknownTopic, TopicPattern, cluster::RefreshClock,
+    future::boxed, group::Leave, metadata::TopicAnswer,
 };
 use base::{CollectOrdered, TopicId};
 use bytes::Bytes;
@@ -98,12 +98,16 @@ pub(super) struct LastPoll {
 
 impl LastPoll {
     pub(super) fn new(now: Instant) -> Self {
-        Self { since: now, nanos: Arc::default() }
+        Self {
+            since: now,
+            nanos: Arc::default(),
+        }
     }
 
     pub(super) fn at(&self, now: Instant) {
         let nanos = now.saturating_duration_since(self.since).as_nanos();
-        self.nanos.store(u64::try_from(nanos).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.nanos
+            .store(u64::try_from(nanos).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     pub(super) fn last(&self) -> Instant {
@@ -210,7 +214,12 @@ impl Member {
                 return;
             }
             let refresh_at = (!self.refreshing && self.wants_topics()).then(|| self.looks_at());
-            let wake_at = self.membership.wake_at(now).into_iter().chain(refresh_at).min();
+            let wake_at = self
+                .membership
+                .wake_at(now)
+                .into_iter()
+                .chain(refresh_at)
+                .min();
             tokio::select! {
                 _ = desired_state.changed(), if !is_gone => {}
                 Some(done) = self.jobs.join_next() => {
@@ -255,7 +264,8 @@ impl Member {
                     self.membership.subscribe(Subscription::Topics(topics));
                 }
                 TopicSelection::Pattern(pattern) => {
-                    self.membership.subscribe(Subscription::Pattern(pattern.clone()));
+                    self.membership
+                        .subscribe(Subscription::Pattern(pattern.clone()));
                 }
                 TopicSelection::Matching(pattern) => self.look_for_matching(pattern.clone()),
             }
@@ -269,7 +279,11 @@ impl Member {
     fn show(&self, view: &watch::Sender<MemberStatus>) {
         let now = MemberStatus {
             ended: self.ended,
-            change: self.membership.ownership().change().map(|(number, change)| (number, change.clone())),
+            change: self
+                .membership
+                .ownership()
+                .change()
+                .map(|(number, change)| (number, change.clone())),
             identity: self.membership.identity(),
             is_stable: self.membership.is_stable(),
             joined: self.membership.joined().clone(),
@@ -288,10 +302,14 @@ impl Member {
 
     fn ask(&mut self, request: MemberRequest) {
         tracing::debug!(group = %self.coordinator.terms().group, ?request, "request to the coordinator");
-        let Some(number) = self.membership.in_flight_request() else { return };
+        let Some(number) = self.membership.in_flight_request() else {
+            return;
+        };
         let waits_for_others = matches!(
             request,
-            MemberRequest::Classic(classic::MemberRequest::Join(_) | classic::MemberRequest::Sync { .. })
+            MemberRequest::Classic(
+                classic::MemberRequest::Join(_) | classic::MemberRequest::Sync { .. }
+            )
         );
         let (coordinator, cluster) = (self.coordinator.clone(), self.cluster.clone());
         let on_unknown = self.on_unknown;
@@ -313,23 +331,33 @@ impl Member {
                     classic::MemberRequest::Sync { round, assignments } => {
                         coordinator.sync(round, assignments.clone()).await
                     }
-                    classic::MemberRequest::Heartbeat(identity) => {
-                        coordinator.group().alive(identity).await.map(|()| classic::MemberResponse::Alive)
-                    }
-                    classic::MemberRequest::Leave(member_id) => {
-                        coordinator.group().leave(member_id).await.map(|()| classic::MemberResponse::Left)
-                    }
+                    classic::MemberRequest::Heartbeat(identity) => coordinator
+                        .group()
+                        .alive(identity)
+                        .await
+                        .map(|()| classic::MemberResponse::Alive),
+                    classic::MemberRequest::Leave(member_id) => coordinator
+                        .group()
+                        .leave(member_id)
+                        .await
+                        .map(|()| classic::MemberResponse::Left),
                 }),
             };
             JobResult::Answered(number, request, response)
         }));
-        self.requested = Some(OpenRequest { number, job, waits_for_others });
+        self.requested = Some(OpenRequest {
+            number,
+            job,
+            waits_for_others,
+        });
     }
 
     /// Cancels the request that the membership no longer needs, if there is one.
     fn cancel_request(&mut self) {
         let in_flight_request = self.membership.in_flight_request();
-        let Some(requested) = self.requested.take_if(|requested| in_flight_request != Some(requested.number))
+        let Some(requested) = self
+            .requested
+            .take_if(|requested| in_flight_request != Some(requested.number))
         else {
             return;
         };
@@ -343,11 +371,14 @@ impl Member {
     fn take(&mut self, now: Instant, done: JobResult) {
         match done {
             JobResult::Answered(number, request, response) => {
-                self.requested.take_if(|requested| requested.number == number);
+                self.requested
+                    .take_if(|requested| requested.number == number);
                 tracing::debug!(group = %self.coordinator.terms().group, ?response, "response of the coordinator");
                 let then = self.membership.on_response(now, number, &request, response);
-                if matches!(request, MemberRequest::Classic(classic::MemberRequest::Assign(_)))
-                    && self.lacks_topics()
+                if matches!(
+                    request,
+                    MemberRequest::Classic(classic::MemberRequest::Assign(_))
+                ) && self.lacks_topics()
                 {
                     self.retry_missing_topics(now);
                 }
@@ -383,7 +414,9 @@ impl Member {
                         self.report_topics();
                     }
                     Err(error @ Error::Pattern { .. }) => self.notify(error),
-                    Err(error) => tracing::debug!(error = %crate::Chain(&error), "cannot list topics"),
+                    Err(error) => {
+                        tracing::debug!(error = %crate::Chain(&error), "cannot list topics")
+                    }
                 }
             }
         }
@@ -402,7 +435,9 @@ impl Member {
             }),
             Membership::Modern(_) => self.report_topics(),
         }
-        let failed = responses.iter().filter_map(|(topic, response)| Some((topic, response.as_ref().err()?)));
+        let failed = responses
+            .iter()
+            .filter_map(|(topic, response)| Some((topic, response.as_ref().err()?)));
         let (passing, refused): (Vec<_>, Vec<_>) = failed.partition(|(_, code)| code.retriable());
         // One of them is enough for an error message.
         if let Some((topic, code)) = refused.first() {
@@ -423,16 +458,22 @@ impl Member {
     fn lacks_topics(&self) -> bool {
         let metadata = self.cluster.metadata();
         match &self.membership {
-            Membership::Classic(classic) => {
-                classic.watched().any(|topic| !metadata.topics.contains_key(topic))
-            }
+            Membership::Classic(classic) => classic
+                .watched()
+                .any(|topic| !metadata.topics.contains_key(topic)),
             Membership::Modern(_) => false,
         }
     }
 
     fn retry_missing_topics(&mut self, now: Instant) {
         self.misses += 1;
-        self.look_again_at = Some(now + self.cluster.config().backoff.wait(self.misses, rand::random()));
+        self.look_again_at = Some(
+            now + self
+                .cluster
+                .config()
+                .backoff
+                .wait(self.misses, rand::random()),
+        );
     }
 
     fn looks_at(&self) -> Instant {
@@ -453,7 +494,8 @@ impl Member {
         }
         match &self.membership {
             Membership::Classic(classic) => {
-                matches!(self.reads, TopicSelection::Matching(_)) || classic.watched().next().is_some()
+                matches!(self.reads, TopicSelection::Matching(_))
+                    || classic.watched().next().is_some()
             }
             Membership::Modern(modern) => modern.nameless().next().is_some(),
         }
@@ -487,7 +529,9 @@ impl Member {
                 let ids: Vec<TopicId> = modern.nameless().collect();
                 let cluster = self.cluster.clone();
                 self.refreshing = true;
-                self.jobs.spawn(boxed(async move { JobResult::Topics(cluster.refresh_ids(&ids).await) }));
+                self.jobs.spawn(boxed(async move {
+                    JobResult::Topics(cluster.refresh_ids(&ids).await)
+                }));
             }
         }
     }
@@ -495,14 +539,17 @@ impl Member {
     fn look_up(&mut self, topics: Vec<Arc<str>>, on_unknown: OnUnknownTopic) {
         let cluster = self.cluster.clone();
         self.refreshing = true;
-        self.jobs.spawn(boxed(async move { JobResult::Topics(cluster.refresh(&topics, on_unknown).await) }));
+        self.jobs.spawn(boxed(async move {
+            JobResult::Topics(cluster.refresh(&topics, on_unknown).await)
+        }));
     }
 
     fn look_for_matching(&mut self, pattern: Arc<TopicPattern>) {
         self.refreshing = true;
         let (cluster, subscribed) = (self.cluster.clone(), self.subscribed);
-        self.jobs
-            .spawn(boxed(async move { JobResult::Matching(subscribed, matching(&cluster, &pattern).await) }));
+        self.jobs.spawn(boxed(async move {
+            JobResult::Matching(subscribed, matching(&cluster, &pattern).await)
+        }));
     }
 
     fn report_topics(&mut self) {
@@ -512,7 +559,10 @@ impl Member {
                 classic.topics_are(|topic| Some(metadata.topics.get(topic)?.partitions.len()));
             }
             Membership::Modern(modern) => {
-                let names = metadata.topics.values().map(|topic| (topic.id, topic.name.clone()));
+                let names = metadata
+                    .topics
+                    .values()
+                    .map(|topic| (topic.id, topic.name.clone()));
                 modern.learn(names);
             }
         }
@@ -521,7 +571,12 @@ impl Member {
 
 async fn matching(cluster: &Cluster, pattern: &TopicPattern) -> Result<BTreeSet<Arc<str>>, Error> {
     let mut matching = BTreeSet::new();
-    for topic in cluster.all_topics().await?.iter().filter(|topic| !topic.internal) {
+    for topic in cluster
+        .all_topics()
+        .await?
+        .iter()
+        .filter(|topic| !topic.internal)
+    {
         if pattern.is_match(&topic.name)? {
             matching.insert(topic.name.clone());
         }
@@ -537,8 +592,14 @@ async fn assign(
     on_unknown: OnUnknownTopic,
 ) -> Result<classic::MemberResponse, Error> {
     let group = &coordinator.terms().group;
-    let unusable = |reason: String| Error::Group { group: group.to_string(), reason };
-    let assignor: Assignor = round.protocol.parse().map_err(|error| unusable(format!("{error}")))?;
+    let unusable = |reason: String| Error::Group {
+        group: group.to_string(),
+        reason,
+    };
+    let assignor: Assignor = round
+        .protocol
+        .parse()
+        .map_err(|error| unusable(format!("{error}")))?;
     let members = round.members.iter().flatten().map(|member| {
         assignor::Member::decode(
             member.member_id.as_str(),
@@ -546,32 +607,51 @@ async fn assign(
             member.metadata.clone(),
         )
     });
-    let members: Vec<assignor::Member> =
-        members.collect::<Result<_, _>>().map_err(|error| unusable(crate::Chain(&error).to_string()))?;
-    let wanted: BTreeSet<Arc<str>> =
-        members.iter().flat_map(|member| &member.subscription.topics).cloned().collect_set();
+    let members: Vec<assignor::Member> = members
+        .collect::<Result<_, _>>()
+        .map_err(|error| unusable(crate::Chain(&error).to_string()))?;
+    let wanted: BTreeSet<Arc<str>> = members
+        .iter()
+        .flat_map(|member| &member.subscription.topics)
+        .cloned()
+        .collect_set();
     let requested: Vec<Arc<str>> = wanted.iter().cloned().collect();
     let responses = cluster.refresh(&requested, on_unknown).await?;
     // The responses count, also if the client has begun anew since and knows no topic.
     let mut metadata = Metadata::clone(&cluster.metadata());
-    metadata.topics.extend(responses.into_iter().filter_map(|(name, topic)| Some((name, topic.ok()?))));
+    metadata.topics.extend(
+        responses
+            .into_iter()
+            .filter_map(|(name, topic)| Some((name, topic.ok()?))),
+    );
     let mut topics = assignor::topics_of(&metadata);
     topics.retain(|topic, _| wanted.contains(topic));
-    let watched: PartitionCounts =
-        wanted.iter().map(|topic| (topic.clone(), topics.get(topic).map_or(0, Vec::len))).collect_map();
+    let watched: PartitionCounts = wanted
+        .iter()
+        .map(|topic| (topic.clone(), topics.get(topic).map_or(0, Vec::len)))
+        .collect_map();
     if round.keeps_assignment {
-        return Ok(classic::MemberResponse::Assigned { assignments: Vec::new(), watched });
+        return Ok(classic::MemberResponse::Assigned {
+            assignments: Vec::new(),
+            watched,
+        });
     }
     let plan = assignor.assign(&members, &topics);
     tracing::debug!(%group, ?plan, "assigned partitions as the leader of the group");
     let encoded = plan.into_iter().map(|(member, partitions)| {
-        let assignment = Assignment { partitions, user_data: None };
+        let assignment = Assignment {
+            partitions,
+            user_data: None,
+        };
         Ok((member.to_string(), assignment.encode()?))
     });
     let assignments: Vec<(String, Bytes)> = encoded
         .collect::<Result<_, assignor::Error>>()
         .map_err(|error| unusable(crate::Chain(&error).to_string()))?;
-    Ok(classic::MemberResponse::Assigned { assignments, watched })
+    Ok(classic::MemberResponse::Assigned {
+        assignments,
+        watched,
+    })
 }
 
 async fn sleep_until(at: Option<Instant>) {

@@ -94,7 +94,9 @@ impl Ownership {
 
 fn apply(owned: &mut Partitions, change: &Change) {
     match change {
-        Change::Revoke(partitions) | Change::Lose(partitions) => owned.retain(|at| !partitions.contains(at)),
+        Change::Revoke(partitions) | Change::Lose(partitions) => {
+            owned.retain(|at| !partitions.contains(at))
+        }
         Change::Assign(partitions) => owned.extend(partitions.iter().cloned()),
     }
 }
@@ -292,7 +294,9 @@ mod tests {
     use super::*;
 
     pub(super) fn partitions(of: &[i32]) -> Partitions {
-        of.iter().map(|&partition| TopicPartition::new("t", partition)).collect()
+        of.iter()
+            .map(|&partition| TopicPartition::new("t", partition))
+            .collect()
     }
 
     #[test]
@@ -313,25 +317,37 @@ mod tests {
     /// After `changes`, of which the consumer may be at the first, it hears of one loss.
     #[track_caller]
     fn loses(owned: &[i32], changes: &[Change], lost: &[i32]) {
-        let mut ownership = Ownership { owned: partitions(owned), ..Ownership::default() };
-        changes.iter().for_each(|change| ownership.push(change.clone()));
+        let mut ownership = Ownership {
+            owned: partitions(owned),
+            ..Ownership::default()
+        };
+        changes
+            .iter()
+            .for_each(|change| ownership.push(change.clone()));
         let begun = ownership.change().map(|(number, _)| number);
         ownership.lose();
         // That it carried out the first change says nothing of the loss.
-        begun.into_iter().for_each(|number| ownership.complete_change(number));
+        begun
+            .into_iter()
+            .for_each(|number| ownership.complete_change(number));
         let expected = Change::Lose(partitions(lost));
         assert_eq!(
             ownership.change().map(|(_, change)| change),
             Some(&expected).filter(|_| !lost.is_empty())
         );
         let number = ownership.change().map(|(number, _)| number);
-        number.into_iter().for_each(|number| ownership.complete_change(number));
+        number
+            .into_iter()
+            .for_each(|number| ownership.complete_change(number));
         assert!(ownership.is_settled() && ownership.owned().is_empty());
     }
 
     #[test]
     fn what_may_be_others_is_lost_at_once_whatever_was_to_change() {
-        let [revoke, assign] = [Change::Revoke(partitions(&[1])), Change::Assign(partitions(&[3]))];
+        let [revoke, assign] = [
+            Change::Revoke(partitions(&[1])),
+            Change::Assign(partitions(&[3])),
+        ];
         loses(&[], &[], &[]);
         loses(&[0, 1], &[], &[0, 1]);
         loses(&[0, 1], std::slice::from_ref(&revoke), &[0, 1]);

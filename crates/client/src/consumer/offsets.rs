@@ -59,12 +59,17 @@ pub(super) async fn look_up(
             Start::Earliest => other,
             Start::Latest => latest,
             Start::Offset(offset) => Some(offset),
-            Start::BeforeLatest(count) => latest.map(|end| end.saturating_sub(count).max(other.unwrap_or(0))),
+            Start::BeforeLatest(count) => {
+                latest.map(|end| end.saturating_sub(count).max(other.unwrap_or(0)))
+            }
             Start::Timestamp(_) => other.or(latest),
         };
         Ok((first.unwrap_or(0), latest.filter(|_| end == End::Latest)))
     };
-    partitions.iter().map(|(at, start)| (at.clone(), span(at, *start))).collect()
+    partitions
+        .iter()
+        .map(|(at, start)| (at.clone(), span(at, *start)))
+        .collect()
 }
 
 /// Returns the first offset of the log, and the one after the last record that can be read.
@@ -74,8 +79,13 @@ pub(super) async fn bounds(
     at: &TopicPartition,
 ) -> Result<(i64, i64), Error> {
     let mut found = [0; 2];
-    for (bound, spec) in found.iter_mut().zip([OffsetSpec::Earliest, OffsetSpec::Latest]) {
-        let listed = admin.list_offsets(&[(at.clone(), spec)].into(), isolation).await;
+    for (bound, spec) in found
+        .iter_mut()
+        .zip([OffsetSpec::Earliest, OffsetSpec::Latest])
+    {
+        let listed = admin
+            .list_offsets(&[(at.clone(), spec)].into(), isolation)
+            .await;
         *bound = listed.only()?.offset.unwrap_or(0);
     }
     Ok((found[0], found[1]))
@@ -89,19 +99,33 @@ async fn listed(
     partitions: &[(TopicPartition, Start)],
     spec: impl Fn(Start) -> Option<OffsetSpec>,
 ) -> ListedOffsets {
-    let requested: BTreeMap<_, _> =
-        partitions.iter().filter_map(|(at, start)| Some((at.clone(), spec(*start)?))).collect_map();
+    let requested: BTreeMap<_, _> = partitions
+        .iter()
+        .filter_map(|(at, start)| Some((at.clone(), spec(*start)?)))
+        .collect_map();
     if requested.is_empty() {
         return ListedOffsets::new();
     }
     let listed = admin.list_offsets(&requested, isolation).await;
-    listed.into_iter().map(|(at, listed)| (at, listed.map(|listed| listed.offset))).collect_map()
+    listed
+        .into_iter()
+        .map(|(at, listed)| (at, listed.map(|listed| listed.offset)))
+        .collect_map()
 }
 
 fn offset_of(listed: &ListedOffsets, at: &TopicPartition) -> Result<Option<i64>, Error> {
     listed.get(at).cloned().unwrap_or(Ok(None))
 }
 
-pub(super) fn out_of_range(at: &TopicPartition, offset: i64, (earliest, latest): (i64, i64)) -> Error {
-    Error::OffsetOutOfRange { partition: at.to_string(), offset, earliest, latest }
+pub(super) fn out_of_range(
+    at: &TopicPartition,
+    offset: i64,
+    (earliest, latest): (i64, i64),
+) -> Error {
+    Error::OffsetOutOfRange {
+        partition: at.to_string(),
+        offset,
+        earliest,
+        latest,
+    }
 }

@@ -19,7 +19,11 @@ impl OldMessages {
     /// Returns the old messages at the beginning of `records`. `None` if there is something else.
     pub(super) fn at_front_of(records: &[u8]) -> Option<Self> {
         let (magic, ..) = message(records)?;
-        let mut found = Self { magic, next_offset: 0, size: 0 };
+        let mut found = Self {
+            magic,
+            next_offset: 0,
+            size: 0,
+        };
         while let Some((_, next_offset, size)) = message(&records[found.size..]) {
             if records.len() - found.size < size {
                 break;
@@ -31,7 +35,9 @@ impl OldMessages {
     }
 
     pub(super) fn reason(self) -> String {
-        let Self { magic, next_offset, .. } = self;
+        let Self {
+            magic, next_offset, ..
+        } = self;
         format!(
             "they have the format of Kafka before 0.11 (magic {magic}), which this client cannot read; newer records begin at offset {next_offset}"
         )
@@ -43,7 +49,9 @@ fn message(bytes: &[u8]) -> Option<(i8, i64, usize)> {
     const MAGIC_AT: usize = 16;
     /// CRC, magic, attributes, and the lengths of key and value.
     const SHORTEST: usize = 14;
-    let magic @ (0 | 1) = bytes.get(MAGIC_AT)?.cast_signed() else { return None };
+    let magic @ (0 | 1) = bytes.get(MAGIC_AT)?.cast_signed() else {
+        return None;
+    };
     let offset = i64::from_be_bytes(*bytes.first_chunk()?);
     let length = usize::try_from(i32::from_be_bytes(*bytes[8..].first_chunk()?)).ok()?;
     let is_one = offset >= 0 && length >= SHORTEST;
@@ -66,7 +74,10 @@ pub(super) mod tests {
     #[track_caller]
     fn check(records: &[u8], expected: Option<(i8, i64, usize)>) {
         let found = OldMessages::at_front_of(records);
-        assert_eq!(found.map(|found| (found.magic, found.next_offset, found.size)), expected);
+        assert_eq!(
+            found.map(|found| (found.magic, found.next_offset, found.size)),
+            expected
+        );
     }
 
     #[test]
@@ -76,7 +87,10 @@ pub(super) mod tests {
         check(&two[..159], Some((0, 6, 26)));
         check(&two[..17], Some((0, 0, 0)));
         check(&two[..16], None);
-        check(&[&two[..], &message_of(2, 9, 0)].concat(), Some((0, 8, 26 + 134)));
+        check(
+            &[&two[..], &message_of(2, 9, 0)].concat(),
+            Some((0, 8, 26 + 134)),
+        );
         check(&message_of(2, 9, 0), None);
         check(&message_of(1, -1, 0), None);
         check(&message_of(1, i64::MAX, 0), None);

@@ -25,13 +25,17 @@ pub(super) async fn until_leader_changes(
         let metadata = cluster.metadata();
         let has_moved = |target: &&Target| {
             let topic = metadata.topics.get(&target.at.topic);
-            topic.and_then(|topic| topic.partition(target.at.partition)).is_some_and(|partition| {
-                partition.leader_epoch > target.leader_epoch
-                    && partition.leader.is_some_and(|leader| leader != node)
-            })
+            topic
+                .and_then(|topic| topic.partition(target.at.partition))
+                .is_some_and(|partition| {
+                    partition.leader_epoch > target.leader_epoch
+                        && partition.leader.is_some_and(|leader| leader != node)
+                })
         };
         if let Some(target) = targets.iter().find(has_moved) {
-            return Error::Awaited { what: format!("a response of the former leader of {}", target.at) };
+            return Error::Awaited {
+                what: format!("a response of the former leader of {}", target.at),
+            };
         }
     }
 }
@@ -43,7 +47,11 @@ async fn refresh(cluster: &Cluster) {
         return;
     }
     let topics: Vec<_> = metadata.topics.keys().cloned().collect();
-    if cluster.refresh_within(CHECK_INTERVAL, &topics, OnUnknownTopic::Fail).await.is_err() {
+    if cluster
+        .refresh_within(CHECK_INTERVAL, &topics, OnUnknownTopic::Fail)
+        .await
+        .is_err()
+    {
         // The silent broker may be the one that is asked for metadata.
         cluster.mark_stale();
     }

@@ -13,13 +13,19 @@ pub struct Position {
 impl Position {
     /// The position after this batch.
     pub(super) fn after(batch: &BatchHeader) -> Self {
-        Self { offset: batch.next_offset().0, leader_epoch: known(batch.partition_leader_epoch.0) }
+        Self {
+            offset: batch.next_offset().0,
+            leader_epoch: known(batch.partition_leader_epoch.0),
+        }
     }
 }
 
 impl From<i64> for Position {
     fn from(offset: i64) -> Self {
-        Self { offset, leader_epoch: None }
+        Self {
+            offset,
+            leader_epoch: None,
+        }
     }
 }
 
@@ -45,7 +51,9 @@ impl EpochEnd {
 
     pub(super) fn position(self) -> Option<Position> {
         let leader_epoch = known(self.leader_epoch)?;
-        (self.end_offset >= 0)
-            .then_some(Position { offset: self.end_offset, leader_epoch: Some(leader_epoch) })
+        (self.end_offset >= 0).then_some(Position {
+            offset: self.end_offset,
+            leader_epoch: Some(leader_epoch),
+        })
     }
 }

@@ -31,7 +31,9 @@ impl OpenChunk {
             Ok(batch) => return Some(Ok(batch)),
             Err(error) => error,
         };
-        let Chunk { at, from, until, .. } = &self.chunk;
+        let Chunk {
+            at, from, until, ..
+        } = &self.chunk;
         let rest = self.batches.remaining();
         let Some(old) = OldMessages::at_front_of(rest) else {
             return Some(Err((unreadable(at, *from, &error), None)));
@@ -39,7 +41,11 @@ impl OpenChunk {
         if old.size == 0 {
             return None;
         }
-        let error = Error::Records { partition: at.to_string(), offset: *from, reason: old.reason() };
+        let error = Error::Records {
+            partition: at.to_string(),
+            offset: *from,
+            reason: old.reason(),
+        };
         let behind = old.next_offset.max(*from).min(until.unwrap_or(i64::MAX));
         Some(Err((error, Some(behind.into()))))
     }
@@ -47,7 +53,10 @@ impl OpenChunk {
 
 impl Queue {
     pub(super) fn push(&mut self, chunk: Chunk, is_paused: bool) {
-        let opened = OpenChunk { batches: Batches::new(chunk.records.clone()), chunk };
+        let opened = OpenChunk {
+            batches: Batches::new(chunk.records.clone()),
+            chunk,
+        };
         if is_paused {
             self.aside.push(opened);
         } else {
@@ -69,7 +78,9 @@ impl Queue {
     /// Continues with the next chunk. Returns `false` if there is none.
     pub(super) fn advance(&mut self) -> bool {
         self.current = self.ready.pop_front();
-        let Some(current) = &self.current else { return false };
+        let Some(current) = &self.current else {
+            return false;
+        };
         self.bytes -= current.chunk.records.len();
         true
     }
@@ -90,15 +101,20 @@ impl Queue {
     }
 
     pub(super) fn pause(&mut self, at: &TopicPartition) {
-        self.aside.extend(self.current.take_if(|opened| opened.chunk.at == *at));
-        let (paused, ready) = self.ready.drain(..).partition::<Vec<_>, _>(|opened| opened.chunk.at == *at);
+        self.aside
+            .extend(self.current.take_if(|opened| opened.chunk.at == *at));
+        let (paused, ready) = self
+            .ready
+            .drain(..)
+            .partition::<Vec<_>, _>(|opened| opened.chunk.at == *at);
         self.ready = ready.into();
         self.aside.extend(paused);
         self.count();
     }
 
     pub(super) fn resume(&mut self, at: &TopicPartition) {
-        self.ready.extend(self.aside.extract_if(.., |opened| opened.chunk.at == *at));
+        self.ready
+            .extend(self.aside.extract_if(.., |opened| opened.chunk.at == *at));
         self.count();
     }
 
@@ -110,7 +126,11 @@ impl Queue {
     }
 
     fn count(&mut self) {
-        self.bytes = self.ready.iter().map(|opened| opened.chunk.records.len()).sum();
+        self.bytes = self
+            .ready
+            .iter()
+            .map(|opened| opened.chunk.records.len())
+            .sum();
     }
 }
 
@@ -144,7 +164,14 @@ mod tests {
             let records = Bytes::from(vec![0; length]);
             let at = at(partition);
             let aborted = AbortedTransactions::default();
-            Chunk { at, from: 0, until: None, high_watermark: 0, aborted, records }
+            Chunk {
+                at,
+                from: 0,
+                until: None,
+                high_watermark: 0,
+                aborted,
+                records,
+            }
         };
         for step in steps {
             match step {
@@ -158,8 +185,10 @@ mod tests {
                 Forget(partition) => queue.forget(&at(*partition)),
             }
         }
-        let name = |one: &OpenChunk| format!("{}:{}", one.chunk.at.partition, one.chunk.records.len());
-        let names = |all: &mut dyn Iterator<Item = &OpenChunk>| all.map(name).collect::<Vec<_>>().join(" ");
+        let name =
+            |one: &OpenChunk| format!("{}:{}", one.chunk.at.partition, one.chunk.records.len());
+        let names =
+            |all: &mut dyn Iterator<Item = &OpenChunk>| all.map(name).collect::<Vec<_>>().join(" ");
         let shown = format!(
             "{} | {} | {}, {}",
             names(&mut queue.current.iter()),
@@ -180,14 +209,26 @@ mod tests {
 
     #[test]
     fn keeps_what_is_paused_aside() {
-        check(&[Push(0), Push(1), Push(0), Advance, Pause(0)], " | 1:2 | 0:1 0:3, 2");
-        check(&[Push(0), Push(1), Pause(0), PushPaused(0), Resume(1)], " | 1:2 | 0:1 0:3, 2");
-        check(&[Push(0), Push(1), Pause(0), PushPaused(0), Resume(0)], " | 1:2 0:1 0:3 | , 6");
+        check(
+            &[Push(0), Push(1), Push(0), Advance, Pause(0)],
+            " | 1:2 | 0:1 0:3, 2",
+        );
+        check(
+            &[Push(0), Push(1), Pause(0), PushPaused(0), Resume(1)],
+            " | 1:2 | 0:1 0:3, 2",
+        );
+        check(
+            &[Push(0), Push(1), Pause(0), PushPaused(0), Resume(0)],
+            " | 1:2 0:1 0:3 | , 6",
+        );
     }
 
     #[test]
     fn forgets_a_partition_wherever_it_waits() {
-        check(&[Push(0), Push(1), Push(0), Advance, Forget(0)], " | 1:2 | , 2");
+        check(
+            &[Push(0), Push(1), Push(0), Advance, Forget(0)],
+            " | 1:2 | , 2",
+        );
         check(&[Push(0), Push(1), Pause(0), Forget(0)], " | 1:2 | , 2");
     }
 }

@@ -94,13 +94,21 @@ impl Rebalance {
 
     /// Whether [`Rebalance::next`] has something to do even without news from the group.
     pub(super) fn is_due(&self) -> bool {
-        self.under_way.as_ref().is_some_and(|current| matches!(current.stage, Stage::Committed(_)))
+        self.under_way
+            .as_ref()
+            .is_some_and(|current| matches!(current.stage, Stage::Committed(_)))
     }
 
     /// Returns the next step. `owned` returns the partitions of the consumer.
-    pub(super) fn next(&mut self, group: GroupState<'_>, owned: impl Fn() -> Partitions) -> Option<Step> {
+    pub(super) fn next(
+        &mut self,
+        group: GroupState<'_>,
+        owned: impl Fn() -> Partitions,
+    ) -> Option<Step> {
         let complete_change = self.complete_change;
-        let offered = group.change.filter(|(number, _)| complete_change != Some(*number));
+        let offered = group
+            .change
+            .filter(|(number, _)| complete_change != Some(*number));
         let loses_all = matches!(offered, Some((_, Change::Lose(_))));
         if let Some(current) = &mut self.under_way {
             let is_replaced = current.number.is_some()
@@ -149,7 +157,11 @@ impl Rebalance {
             }
             (change, _) => Step::Tell(change.clone()),
         };
-        self.under_way = Some(ActiveChange { number, change, stage });
+        self.under_way = Some(ActiveChange {
+            number,
+            change,
+            stage,
+        });
         Some(step)
     }
 

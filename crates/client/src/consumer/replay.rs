@@ -10,7 +10,8 @@
 //! A log can be truncated. Then the position is of no use until it was found in the log of the new leader. And the log
 //! may never reach an end that was looked up before, so ends are looked up again while nothing comes.
 use super::{
-    Config, ConsumedRecord, Consumer, End, OnOutOfRange, Position, Start, WaitCondition, state::State,
+    Config, ConsumedRecord, Consumer, End, OnOutOfRange, Position, Start, WaitCondition,
+    state::State,
 };
 use crate::{
     Admin, Cluster, Error, OnUnknownTopic, TopicPartition,
@@ -63,9 +64,17 @@ impl Replay {
         config: Config,
     ) -> Result<Self, Error> {
         let isolation = config.isolation;
-        let config = Config { group_id: None, on_out_of_range: OnOutOfRange::Earliest, ..config };
+        let config = Config {
+            group_id: None,
+            on_out_of_range: OnOutOfRange::Earliest,
+            ..config
+        };
         let topics = topics.into_iter().map(Into::into).collect();
-        let mut replay = Self { consumer: Consumer::new(cluster, config), topics, isolation };
+        let mut replay = Self {
+            consumer: Consumer::new(cluster, config),
+            topics,
+            isolation,
+        };
         replay.add_partitions().await?;
         Ok(replay)
     }
@@ -83,7 +92,11 @@ impl Replay {
         let mut ends = self.ends().await?;
         while !self.has_reached(&mut ends) {
             let has_ended = |state: &State| ends.last().is_some_and(|end| is_reached(state, end));
-            let wanted = WaitCondition { find: State::next_record, change: None, has_ended };
+            let wanted = WaitCondition {
+                find: State::next_record,
+                change: None,
+                has_ended,
+            };
             if let Some(record) = self.consumer.wait_for(IDLE_TIMEOUT, wanted).await? {
                 apply(record);
             } else if !self.has_reached(&mut ends) {
@@ -128,18 +141,33 @@ impl Replay {
                     .partitions
                     .iter()
                     .map(|partition| TopicPartition::new(name.clone(), partition.index));
-                new.extend(all.filter(|at| !assigned.contains(at)).map(|at| (at, Start::Earliest)));
+                new.extend(
+                    all.filter(|at| !assigned.contains(at))
+                        .map(|at| (at, Start::Earliest)),
+                );
             }
-            if new.is_empty() { Ok(()) } else { self.consumer.assign(&new, End::Never).await }
+            if new.is_empty() {
+                Ok(())
+            } else {
+                self.consumer.assign(&new, End::Never).await
+            }
         })
     }
 
     fn ends(&self) -> BoxFuture<'_, Result<Ends, Error>> {
         Box::pin(async move {
-            let requested =
-                self.consumer.assignment().into_iter().map(|at| (at, OffsetSpec::Latest)).collect_map();
-            let listed = Admin::new(&self.consumer.cluster()).list_offsets(&requested, self.isolation).await;
-            let ends = listed.into_iter().map(|(at, listed)| Ok((at, listed?.offset.unwrap_or(0))));
+            let requested = self
+                .consumer
+                .assignment()
+                .into_iter()
+                .map(|at| (at, OffsetSpec::Latest))
+                .collect_map();
+            let listed = Admin::new(&self.consumer.cluster())
+                .list_offsets(&requested, self.isolation)
+                .await;
+            let ends = listed
+                .into_iter()
+                .map(|(at, listed)| Ok((at, listed?.offset.unwrap_or(0))));
             ends.rev().collect()
         })
     }
@@ -153,6 +181,9 @@ impl Replay {
 }
 
 fn is_reached(state: &State, (at, end): &(TopicPartition, i64)) -> bool {
-    state.fetcher.consumed(at).is_some_and(|position| position.offset >= *end)
+    state
+        .fetcher
+        .consumed(at)
+        .is_some_and(|position| position.offset >= *end)
         && state.fetcher.is_checked(at, &state.cluster.metadata())
 }

@@ -7,7 +7,9 @@ use super::{
     position::EpochEnd,
     session::{Fetch, Session},
 };
-use crate::{Address, Broker, Cluster, Error, TopicPartition, admin::IsolationLevel, metadata::LeaderHint};
+use crate::{
+    Address, Broker, Cluster, Error, TopicPartition, admin::IsolationLevel, metadata::LeaderHint,
+};
 use base::{CollectOrdered, NodeId, TopicId};
 use protocol::{
     ErrorCode, FetchRequest, FetchResponse, OffsetForLeaderEpochRequest,
@@ -40,11 +42,18 @@ pub(super) async fn fetch(
     const LAST_WITH_NAMES: i16 = 12;
     let all_have_ids = targets.iter().all(|target| !target.topic_id.is_none());
     let connection = cluster.node(node).await?;
-    let version =
-        connection.version_of::<FetchRequest>(if all_have_ids { i16::MAX } else { LAST_WITH_NAMES })?;
+    let version = connection.version_of::<FetchRequest>(if all_have_ids {
+        i16::MAX
+    } else {
+        LAST_WITH_NAMES
+    })?;
     let mut may_repeat = true;
     loop {
-        let request = request(config, version, &session.fetch(targets, version > LAST_WITH_NAMES));
+        let request = request(
+            config,
+            version,
+            &session.fetch(targets, version > LAST_WITH_NAMES),
+        );
         let response = match connection.send(&request, version) {
             Ok(pending) => pending.expected_after(config.max_wait).response().await,
             Err(error) => Err(error),
@@ -74,7 +83,10 @@ pub(super) async fn fetch_long(
     targets: &[Target],
     session: &mut Session,
 ) -> Result<FetchResult, Error> {
-    let config = Config { max_wait, ..config.clone() };
+    let config = Config {
+        max_wait,
+        ..config.clone()
+    };
     let fetched = tokio::select! {
         biased;
         _ = ended => None,
@@ -106,17 +118,31 @@ fn request(config: &Config, version: i16, fetch: &Fetch<'_>) -> FetchRequest {
         session_epoch: fetch.epoch,
         ..Default::default()
     };
-    if let Some(rack) = config.rack.as_deref().filter(|_| version >= FIRST_WITH_RACKS) {
+    if let Some(rack) = config
+        .rack
+        .as_deref()
+        .filter(|_| version >= FIRST_WITH_RACKS)
+    {
         request.rack_id = rack.into();
     }
     // Keep the order of the partitions. It says whose turn it is.
     for target in &fetch.said {
         let name = target.at.topic.as_ref();
-        if request.topics.last().is_none_or(|topic| *topic.topic != *name) {
+        if request
+            .topics
+            .last()
+            .is_none_or(|topic| *topic.topic != *name)
+        {
             let topic_id = target.topic_id.0;
-            request.topics.push(FetchTopic { topic: name.into(), topic_id, partitions: Vec::new() });
+            request.topics.push(FetchTopic {
+                topic: name.into(),
+                topic_id,
+                partitions: Vec::new(),
+            });
         }
-        let Some(topic) = request.topics.last_mut() else { continue };
+        let Some(topic) = request.topics.last_mut() else {
+            continue;
+        };
         topic.partitions.push(FetchPartition {
             partition: target.at.partition,
             current_leader_epoch: target.leader_epoch,
@@ -128,14 +154,19 @@ fn request(config: &Config, version: i16, fetch: &Fetch<'_>) -> FetchRequest {
     for (at, topic_id) in &fetch.forgotten {
         let name = at.topic.as_ref();
         let forgotten = &mut request.forgotten_topics_data;
-        if forgotten.last().is_none_or(|topic| *topic.topic != *name || topic.topic_id != topic_id.0) {
+        if forgotten
+            .last()
+            .is_none_or(|topic| *topic.topic != *name || topic.topic_id != topic_id.0)
+        {
             forgotten.push(ForgottenTopic {
                 topic: name.into(),
                 topic_id: topic_id.0,
                 partitions: Vec::new(),
             });
         }
-        let Some(topic) = forgotten.last_mut() else { continue };
+        let Some(topic) = forgotten.last_mut() else {
+            continue;
+        };
         topic.partitions.push(at.partition);
     }
     request
@@ -143,8 +174,12 @@ fn request(config: &Config, version: i16, fetch: &Fetch<'_>) -> FetchRequest {
 
 fn read(response: FetchResponse, session: &mut Session) -> FetchResult {
     let throttled = Duration::from_millis(u64::try_from(response.throttle_time_ms).unwrap_or(0));
-    let mut fetched =
-        FetchResult { responses: Vec::new(), leaders: Vec::new(), brokers: Vec::new(), throttled };
+    let mut fetched = FetchResult {
+        responses: Vec::new(),
+        leaders: Vec::new(),
+        brokers: Vec::new(),
+        throttled,
+    };
     let mut has_strangers = false;
     for topic in response.responses {
         let topic_id = TopicId(topic.topic_id);
@@ -156,22 +191,36 @@ fn read(response: FetchResponse, session: &mut Session) -> FetchResult {
             let leader = NodeId(p.current_leader.leader_id);
             if leader.0 >= 0 {
                 let leader_epoch = p.current_leader.leader_epoch;
-                fetched.leaders.push(LeaderHint { at: at.clone(), leader, leader_epoch });
+                fetched.leaders.push(LeaderHint {
+                    at: at.clone(),
+                    leader,
+                    leader_epoch,
+                });
             }
             let aborted = p.aborted_transactions.unwrap_or_default();
             fetched.responses.push(PartitionResponse {
                 at,
                 code: ErrorCode(p.error_code),
-                ends: Ends { high_watermark: p.high_watermark, last_stable_offset: p.last_stable_offset },
-                preferred: (p.preferred_read_replica >= 0).then_some(NodeId(p.preferred_read_replica)),
+                ends: Ends {
+                    high_watermark: p.high_watermark,
+                    last_stable_offset: p.last_stable_offset,
+                },
+                preferred: (p.preferred_read_replica >= 0)
+                    .then_some(NodeId(p.preferred_read_replica)),
                 aborted: AbortedTransactions::new(
-                    aborted.iter().map(|one| (one.producer_id, one.first_offset)),
+                    aborted
+                        .iter()
+                        .map(|one| (one.producer_id, one.first_offset)),
                 ),
                 records: p.records.unwrap_or_default().into_bytes(),
             });
         }
     }
-    let named: BTreeSet<&TopicPartition> = fetched.responses.iter().map(|result| &result.at).collect_set();
+    let named: BTreeSet<&TopicPartition> = fetched
+        .responses
+        .iter()
+        .map(|result| &result.at)
+        .collect_set();
     session.on_response(response.session_id, &named, has_strangers);
     fetched.brokers = response.node_endpoints.iter().filter_map(broker).collect();
     fetched
@@ -179,8 +228,15 @@ fn read(response: FetchResponse, session: &mut Session) -> FetchResult {
 
 fn broker(endpoint: &protocol::fetch::response::NodeEndpoint) -> Option<Broker> {
     let port = u16::try_from(endpoint.port).ok()?;
-    let address = Address { host: endpoint.host.as_str().to_owned(), port };
-    Some(Broker { id: NodeId(endpoint.node_id), address, rack: endpoint.rack.as_ref().map(String::from) })
+    let address = Address {
+        host: endpoint.host.as_str().to_owned(),
+        port,
+    };
+    Some(Broker {
+        id: NodeId(endpoint.node_id),
+        address,
+        rack: endpoint.rack.as_ref().map(String::from),
+    })
 }
 
 /// Asks the leader of these partitions where the leader epochs of their positions end.
@@ -191,10 +247,11 @@ pub(super) async fn epoch_ends(
 ) -> Vec<(EpochRequest, Result<EpochEnd, Error>)> {
     let responses = request_epoch_ends(cluster, node, &requests).await;
     let response = |request: &EpochRequest| match &responses {
-        Ok(responses) => responses
-            .get(&request.at)
-            .cloned()
-            .unwrap_or_else(|| Err(Error::NoLeader { subject: request.at.to_string() })),
+        Ok(responses) => responses.get(&request.at).cloned().unwrap_or_else(|| {
+            Err(Error::NoLeader {
+                subject: request.at.to_string(),
+            })
+        }),
         Err(error) => Err(error.clone()),
     };
     let responded = requests.into_iter().map(|request| {
@@ -213,22 +270,33 @@ async fn request_epoch_ends(
     for next_request in requests {
         let name = next_request.at.topic.as_ref();
         if topics.last().is_none_or(|topic| *topic.topic != *name) {
-            topics.push(OffsetForLeaderTopic { topic: name.into(), partitions: Vec::new() });
+            topics.push(OffsetForLeaderTopic {
+                topic: name.into(),
+                partitions: Vec::new(),
+            });
         }
-        let Some(topic) = topics.last_mut() else { continue };
+        let Some(topic) = topics.last_mut() else {
+            continue;
+        };
         topic.partitions.push(OffsetForLeaderPartition {
             partition: next_request.at.partition,
             current_leader_epoch: next_request.leader_epoch,
             leader_epoch: next_request.epoch,
         });
     }
-    let request = OffsetForLeaderEpochRequest { replica_id: -1, topics };
+    let request = OffsetForLeaderEpochRequest {
+        replica_id: -1,
+        topics,
+    };
     let response = cluster.node(node).await?.request(&request).await?;
     let mut responses = BTreeMap::new();
     for topic in response.topics {
         for p in topic.partitions {
             let at = TopicPartition::new(topic.topic.as_str(), p.partition);
-            let end = EpochEnd { leader_epoch: p.leader_epoch, end_offset: p.end_offset };
+            let end = EpochEnd {
+                leader_epoch: p.leader_epoch,
+                end_offset: p.end_offset,
+            };
             let result = crate::admin::check(at.to_string(), p.error_code, None).map(|()| end);
             responses.insert(at, result);
         }

@@ -17,8 +17,10 @@ impl State {
 
     /// As [`State::begin`], after this many failures. The pause grows with them.
     fn begin_after(&mut self, failures: u32, partitions: Vec<(TopicPartition, Start)>) {
-        let numbered = |(at, start): (TopicPartition, Start)| Some((self.fetcher.number(&at)?, (at, start)));
-        let (numbers, requested): (Vec<u64>, Vec<_>) = partitions.into_iter().filter_map(numbered).unzip();
+        let numbered =
+            |(at, start): (TopicPartition, Start)| Some((self.fetcher.number(&at)?, (at, start)));
+        let (numbers, requested): (Vec<u64>, Vec<_>) =
+            partitions.into_iter().filter_map(numbered).unzip();
         let (admin, isolation) = (Admin::new(&self.cluster), self.config.isolation);
         let backoff = self.cluster.config().backoff;
         self.jobs.spawn(boxed(async move {
@@ -27,8 +29,9 @@ impl State {
             }
             let found = look_up(&admin, isolation, &requested, End::Never).await;
             let numbered = requested.into_iter().zip(numbers).zip(found);
-            let found =
-                numbered.map(|(((at, start), number), (_, span))| (at, start, number, span)).collect();
+            let found = numbered
+                .map(|(((at, start), number), (_, span))| (at, start, number, span))
+                .collect();
             JobResult::Starts { failures, found }
         }));
     }
@@ -63,7 +66,12 @@ impl State {
         let (cluster, isolation) = (self.cluster.clone(), self.config.isolation);
         self.jobs.spawn(boxed(async move {
             let result = bounds(&Admin::new(&cluster), isolation, &at).await;
-            JobResult::Bounds { at, number, offset, result }
+            JobResult::Bounds {
+                at,
+                number,
+                offset,
+                result,
+            }
         }));
     }
 
@@ -108,7 +116,14 @@ impl State {
         match (self.on_gap(), divergent) {
             (OnOutOfRange::Fail, _) => {
                 let divergent = divergent.map(|position| position.offset);
-                self.fail(at, Error::LogTruncated { partition: at.to_string(), offset, divergent });
+                self.fail(
+                    at,
+                    Error::LogTruncated {
+                        partition: at.to_string(),
+                        offset,
+                        divergent,
+                    },
+                );
             }
             (_, Some(position)) => self.seek_from(at, number, position),
             (_, None) => self.reset(at),
@@ -116,7 +131,11 @@ impl State {
     }
 
     fn on_gap(&self) -> OnOutOfRange {
-        if self.reports_gaps { OnOutOfRange::Fail } else { self.config.on_out_of_range }
+        if self.reports_gaps {
+            OnOutOfRange::Fail
+        } else {
+            self.config.on_out_of_range
+        }
     }
 
     /// Moves a partition as `auto.offset.reset` says, which is not `none`.
@@ -150,6 +169,9 @@ impl State {
 
 /// Whether to ask the leader again. The topic or the partition may still be created.
 fn is_transient(error: &Error) -> bool {
-    let is_missing = matches!(error, Error::UnknownTopic(_) | Error::UnknownPartition { .. });
+    let is_missing = matches!(
+        error,
+        Error::UnknownTopic(_) | Error::UnknownPartition { .. }
+    );
     is_missing || error.is_retriable() || error.is_timeout()
 }

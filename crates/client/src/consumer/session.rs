@@ -75,8 +75,9 @@ impl Session {
             match self.partitions.get_mut(&target.at) {
                 Some(known) => {
                     let is_replaced = known.topic_id != now.topic_id;
-                    let is_same =
-                        !is_replaced && known.offset == now.offset && known.leader_epoch == now.leader_epoch;
+                    let is_same = !is_replaced
+                        && known.offset == now.offset
+                        && known.leader_epoch == now.leader_epoch;
                     // With names, it is the same partition for the broker.
                     if is_replaced && with_ids {
                         forgotten.push((target.at.clone(), known.topic_id));
@@ -95,17 +96,35 @@ impl Session {
             said.push(target);
         }
         if self.partitions.len() > targets.len() {
-            let gone = self.partitions.extract_if(|_, known| known.round != self.rounds);
+            let gone = self
+                .partitions
+                .extract_if(|_, known| known.round != self.rounds);
             forgotten.extend(gone.map(|(at, known)| (at, known.topic_id)));
         }
         forgotten.cold_sort();
-        Fetch { id: self.id, epoch: self.epoch, said, forgotten }
+        Fetch {
+            id: self.id,
+            epoch: self.epoch,
+            said,
+            forgotten,
+        }
     }
 
     /// Returns the partition that a response names. `None` if it is not in the session.
-    pub(super) fn named(&self, topic_id: TopicId, name: &str, partition: i32) -> Option<TopicPartition> {
-        let topic = if self.with_ids { self.topics.get(&topic_id)?.clone() } else { name.into() };
-        let (at, known) = self.partitions.get_key_value(&TopicPartition { topic, partition })?;
+    pub(super) fn named(
+        &self,
+        topic_id: TopicId,
+        name: &str,
+        partition: i32,
+    ) -> Option<TopicPartition> {
+        let topic = if self.with_ids {
+            self.topics.get(&topic_id)?.clone()
+        } else {
+            name.into()
+        };
+        let (at, known) = self
+            .partitions
+            .get_key_value(&TopicPartition { topic, partition })?;
         (!self.with_ids || known.topic_id == topic_id).then(|| at.clone())
     }
 
@@ -127,7 +146,11 @@ impl Session {
         } else if is_full {
             (self.id, self.epoch) = (session_id, 1);
         } else {
-            self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
+            self.epoch = if self.epoch == i32::MAX {
+                1
+            } else {
+                self.epoch + 1
+            };
         }
     }
 
@@ -179,12 +202,21 @@ mod tests {
 
     impl Play {
         fn new() -> Self {
-            Self { session: Session::default(), topic_id: id(1) }
+            Self {
+                session: Session::default(),
+                topic_id: id(1),
+            }
         }
 
         /// Fetches `(partition, offset)` and shows `id/epoch partition@offset ... -forgotten ...`.
         #[track_caller]
-        fn fetches_by(&mut self, with_ids: bool, wanted: &[(i32, i64)], expected: &str, says: Says) {
+        fn fetches_by(
+            &mut self,
+            with_ids: bool,
+            wanted: &[(i32, i64)],
+            expected: &str,
+            says: Says,
+        ) {
             let target = |&(partition, offset): &(i32, i64)| Target {
                 at: at(partition),
                 topic_id: self.topic_id,
@@ -206,11 +238,15 @@ mod tests {
             assert_eq!(shown, expected);
             match says {
                 Responds(session_id, partitions) => {
-                    let named = |&partition| self.session.named(self.topic_id, "t", partition).unwrap();
+                    let named =
+                        |&partition| self.session.named(self.topic_id, "t", partition).unwrap();
                     let named: Vec<_> = partitions.iter().map(named).collect();
-                    self.session.on_response(session_id, &named.iter().collect(), false);
+                    self.session
+                        .on_response(session_id, &named.iter().collect(), false);
                 }
-                Stranger(session_id) => self.session.on_response(session_id, &BTreeSet::new(), true),
+                Stranger(session_id) => {
+                    self.session.on_response(session_id, &BTreeSet::new(), true)
+                }
                 Nothing => self.session.begin_anew(),
                 NotFound => self.session.lose(),
             }
@@ -226,7 +262,12 @@ mod tests {
     fn says_only_what_changed() {
         for with_ids in [true, false] {
             let mut play = Play::new();
-            play.fetches_by(with_ids, &[(0, 0), (1, 5)], "0/0 0@0 1@5", Responds(7, &[0, 1]));
+            play.fetches_by(
+                with_ids,
+                &[(0, 0), (1, 5)],
+                "0/0 0@0 1@5",
+                Responds(7, &[0, 1]),
+            );
             play.fetches_by(with_ids, &[(0, 0), (1, 5)], "7/1", Responds(7, &[]));
             play.fetches_by(with_ids, &[(1, 6), (0, 0)], "7/2 1@6", Responds(7, &[0]));
             play.fetches_by(with_ids, &[(1, 6), (2, 0)], "7/3 2@0 -0", Responds(7, &[]));
@@ -300,7 +341,12 @@ mod tests {
     #[test]
     fn epochs_wrap_past_the_one_that_opens() {
         let mut play = Play::new();
-        play.session = Session { id: 7, epoch: i32::MAX, with_ids: true, ..Default::default() };
+        play.session = Session {
+            id: 7,
+            epoch: i32::MAX,
+            with_ids: true,
+            ..Default::default()
+        };
         play.fetches(&[], &format!("7/{}", i32::MAX), Responds(7, &[]));
         play.fetches(&[], "7/1", Responds(7, &[]));
     }

@@ -16,7 +16,11 @@ pub(super) struct Sessions {
 
 impl Sessions {
     pub(super) fn new(cluster: &Cluster) -> Self {
-        Self { cluster: cluster.clone(), idle: BTreeMap::new(), ids: BTreeMap::new() }
+        Self {
+            cluster: cluster.clone(),
+            idle: BTreeMap::new(),
+            ids: BTreeMap::new(),
+        }
     }
 
     pub(super) fn take(&mut self, node: NodeId) -> Session {
@@ -35,7 +39,9 @@ impl Sessions {
 impl Drop for Sessions {
     fn drop(&mut self) {
         let ids = std::mem::take(&mut self.ids);
-        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else {
+            return;
+        };
         for (node, id) in ids {
             let cluster = self.cluster.clone();
             runtime.spawn(boxed(async move {
@@ -49,7 +55,11 @@ impl Drop for Sessions {
 }
 
 async fn close(cluster: &Cluster, node: NodeId, session_id: i32) -> Result<(), Error> {
-    let request = FetchRequest { session_id, session_epoch: CLOSES, ..Default::default() };
+    let request = FetchRequest {
+        session_id,
+        session_epoch: CLOSES,
+        ..Default::default()
+    };
     cluster.node(node).await?.request(&request).await?;
     Ok(())
 }

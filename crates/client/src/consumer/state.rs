@@ -91,7 +91,11 @@ pub(super) enum JobResult {
 
 impl State {
     pub(super) fn new(cluster: &Cluster, config: Config) -> Self {
-        let crate::Config { backoff, metadata_max_age, .. } = *cluster.config();
+        let crate::Config {
+            backoff,
+            metadata_max_age,
+            ..
+        } = *cluster.config();
         // A broker holds a fetch back until it has records, so fetches need their own connections.
         let own = cluster.with_own_connections();
         Self {
@@ -119,12 +123,21 @@ impl State {
     }
 
     pub(super) fn check_not_subscribed(&self) -> Result<(), Error> {
-        if self.is_subscribed() { Err(Error::SubscribedAndAssigned) } else { Ok(()) }
+        if self.is_subscribed() {
+            Err(Error::SubscribedAndAssigned)
+        } else {
+            Ok(())
+        }
     }
 
     /// Adds a partition, or replaces its earlier assignment. Without a position, it waits for [`State::seek`] or
     /// [`State::begin`].
-    pub(super) fn place(&mut self, at: TopicPartition, position: Option<Position>, stop_at: Option<i64>) {
+    pub(super) fn place(
+        &mut self,
+        at: TopicPartition,
+        position: Option<Position>,
+        stop_at: Option<i64>,
+    ) {
         self.forget_assignment(&at);
         self.fetcher.assign(at, position, stop_at);
     }
@@ -251,8 +264,15 @@ impl State {
     }
 
     /// Handles a batch that cannot be read. `behind` is the position after it, if that is known.
-    pub(super) fn cannot_read(&mut self, at: &TopicPartition, error: Error, behind: Option<Position>) {
-        let Some(position) = self.fetcher.consumed(at) else { return };
+    pub(super) fn cannot_read(
+        &mut self,
+        at: &TopicPartition,
+        error: Error,
+        behind: Option<Position>,
+    ) {
+        let Some(position) = self.fetcher.consumed(at) else {
+            return;
+        };
         self.drop_fetched(at);
         let warned = crate::Chain(&error).to_string();
         match self.unreadable.add(at, position.offset, error, behind) {
@@ -266,13 +286,18 @@ impl State {
 
     /// Returns the error of a batch that cannot be read, until the program has moved on.
     pub(super) fn unreadable(&self) -> Option<Error> {
-        let mut errors = self.unreadable.errors().filter(|(at, _)| !self.fetcher.is_held_back(at));
+        let mut errors = self
+            .unreadable
+            .errors()
+            .filter(|(at, _)| !self.fetcher.is_held_back(at));
         errors.next().map(|(_, error)| error.clone())
     }
 
     /// Whether the partition has a batch that cannot be read.
     pub(super) fn is_unreadable(&self, at: &TopicPartition) -> bool {
-        self.unreadable.errors().any(|(unreadable, _)| unreadable == at)
+        self.unreadable
+            .errors()
+            .any(|(unreadable, _)| unreadable == at)
     }
 
     /// See [`super::Consumer::skip_unreadable`].
@@ -328,11 +353,22 @@ impl State {
 
     /// Returns when something must be done even if nothing else happens. [`Group::wake_at`] does so for commits.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        let refresh_at = if self.refreshing { None } else { Some(self.refresh.due_at()) };
+        let refresh_at = if self.refreshing {
+            None
+        } else {
+            Some(self.refresh.due_at())
+        };
         // A waiting call counts as polling. Tell the group long before it would remove this member.
-        let polls_at = self.group.as_ref().map(|_| now + self.config.max_poll_interval.min(FOREVER) / 3);
+        let polls_at = self
+            .group
+            .as_ref()
+            .map(|_| now + self.config.max_poll_interval.min(FOREVER) / 3);
         let fetches_at = self.fetcher.wake_at(now);
-        fetches_at.into_iter().chain(refresh_at).chain(polls_at).min()
+        fetches_at
+            .into_iter()
+            .chain(refresh_at)
+            .chain(polls_at)
+            .min()
     }
 
     /// Ready when a job has ended and its result was taken over.
@@ -349,14 +385,18 @@ impl State {
 
     /// Frees the connections for other requests.
     pub(super) fn interrupt_long_fetches(&mut self, now: Instant) {
-        self.idle.interrupt(now).into_iter().for_each(|node| self.cluster.disconnect(node));
+        self.idle
+            .interrupt(now)
+            .into_iter()
+            .for_each(|node| self.cluster.disconnect(node));
     }
 
     fn fetch(&mut self, now: Instant, node: NodeId, targets: Vec<Target>) {
         let long_wait = self.idle.begin(now, node);
         let (cluster, mut config) = (self.cluster.clone(), self.config.clone());
-        let may_resume =
-            self.paused_at.is_some_and(|at| now.saturating_duration_since(at) < SHORT_WAITS_END_AFTER);
+        let may_resume = self
+            .paused_at
+            .is_some_and(|at| now.saturating_duration_since(at) < SHORT_WAITS_END_AFTER);
         if may_resume
             && config.min_bytes <= 1
             && config.max_wait > SHORT_WAIT
@@ -367,10 +407,14 @@ impl State {
         let mut session = self.sessions.take(node);
         self.jobs.spawn(boxed(async move {
             let sent_at = Instant::now();
-            let max_wait = long_wait.as_ref().map_or(config.max_wait, |(wait, _)| *wait);
+            let max_wait = long_wait
+                .as_ref()
+                .map_or(config.max_wait, |(wait, _)| *wait);
             let fetching = async {
                 match long_wait {
-                    Some(wait) => fetch_long(&cluster, (&config, wait), node, &targets, &mut session).await,
+                    Some(wait) => {
+                        fetch_long(&cluster, (&config, wait), node, &targets, &mut session).await
+                    }
                     None => fetch(&cluster, &config, node, &targets, &mut session).await,
                 }
             };
@@ -383,7 +427,13 @@ impl State {
                     Err(error)
                 }
             };
-            JobResult::Fetched { node, targets, session, result, latency: sent_at.elapsed() }
+            JobResult::Fetched {
+                node,
+                targets,
+                session,
+                result,
+                latency: sent_at.elapsed(),
+            }
         }));
     }
 
@@ -398,15 +448,29 @@ impl State {
         // A job ends early only if the runtime does.
         let Ok(done) = done else { return };
         match done {
-            JobResult::Fetched { node, targets, session, result, latency } => {
-                self.stats.fetched(latency, result.as_ref().ok().map(|fetched| fetched.throttled));
+            JobResult::Fetched {
+                node,
+                targets,
+                session,
+                result,
+                latency,
+            } => {
+                self.stats.fetched(
+                    latency,
+                    result.as_ref().ok().map(|fetched| fetched.throttled),
+                );
                 self.sessions.give_back(node, session);
                 let events = match result {
                     Ok(fetched) => {
-                        let events = self.fetcher.on_response(now, node, &targets, fetched.responses);
+                        let events =
+                            self.fetcher
+                                .on_response(now, node, &targets, fetched.responses);
                         if !fetched.leaders.is_empty() {
-                            let elsewhere =
-                                self.cluster.learn_leaders(node, &fetched.leaders, &fetched.brokers);
+                            let elsewhere = self.cluster.learn_leaders(
+                                node,
+                                &fetched.leaders,
+                                &fetched.brokers,
+                            );
                             self.fetcher.unblock(&elsewhere);
                         }
                         events
@@ -425,7 +489,12 @@ impl State {
                     event.into_iter().for_each(|event| self.handle(event));
                 }
             }
-            JobResult::Bounds { at, number, offset, result } => self.take_bounds(&at, number, offset, result),
+            JobResult::Bounds {
+                at,
+                number,
+                offset,
+                result,
+            } => self.take_bounds(&at, number, offset, result),
             JobResult::Starts { failures, found } => self.take_starts(failures, found),
             JobResult::Group(done) => self.take_group(now, done),
             JobResult::Refreshed(result) => {
@@ -446,7 +515,8 @@ impl State {
             if let Err(code) = response
                 && !code.retriable()
             {
-                self.errors.push_back(Error::refused(format!("topic `{name}`"), code.0, None));
+                self.errors
+                    .push_back(Error::refused(format!("topic `{name}`"), code.0, None));
             }
         }
     }
@@ -460,7 +530,12 @@ impl State {
             Event::Unreadable(at, error) => self.cannot_read(&at, error, None),
             Event::OutOfRange { at, number, offset } => self.out_of_range(at, number, offset),
             Event::Rewound(at) => self.forget(&at),
-            Event::Truncated { at, number, offset, divergent } => {
+            Event::Truncated {
+                at,
+                number,
+                offset,
+                divergent,
+            } => {
                 self.truncated(&at, number, offset, divergent);
             }
             Event::Failed(error) => self.errors.push_back(error),

@@ -57,6 +57,9 @@ impl Consumer {
     pub fn stats(&self) -> Stats {
         let assigned = self.assignment();
         let most_lag = assigned.iter().filter_map(|at| self.current_lag(at)).max();
-        Stats { most_lag, ..self.state().stats }
+        Stats {
+            most_lag,
+            ..self.state().stats
+        }
     }
 }

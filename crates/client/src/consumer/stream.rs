@@ -51,14 +51,20 @@ impl ConsumedRecord {
             timestamp_type: batch.batch().timestamp_type(),
             key: record.key.map(share),
             value: record.value.map(share),
-            headers: record.headers.map(|header| ConsumedHeader::new(records, header)).collect(),
+            headers: record
+                .headers
+                .map(|header| ConsumedHeader::new(records, header))
+                .collect(),
         }
     }
 }
 
 impl ConsumedHeader {
     fn new(records: &Records, header: Header<'_>) -> Self {
-        Self { key: records.share(header.key), value: header.value.map(|value| records.share(value)) }
+        Self {
+            key: records.share(header.key),
+            value: header.value.map(|value| records.share(value)),
+        }
     }
 }
 
@@ -72,7 +78,11 @@ pub(super) struct StartedBatch {
 
 impl StartedBatch {
     pub(super) fn new(batch: FetchedBatch) -> Self {
-        Self { batch, is_paused: false, cursor: Cursor::default() }
+        Self {
+            batch,
+            is_paused: false,
+            cursor: Cursor::default(),
+        }
     }
 
     /// Returns the next record, and the position after it. For the last one, that is the position after the batch.
@@ -117,7 +127,9 @@ impl Consumer {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn stream(&mut self) -> impl Stream<Item = Result<ConsumedRecord, Error>> + Send + Unpin + '_ {
+    pub fn stream(
+        &mut self,
+    ) -> impl Stream<Item = Result<ConsumedRecord, Error>> + Send + Unpin + '_ {
         let records = unfold(self, async |consumer| {
             let next = consumer.next().await.transpose()?;
             Some((next, consumer))
@@ -132,8 +144,11 @@ impl Consumer {
     pub async fn next(&mut self) -> Result<Option<ConsumedRecord>, Error> {
         /// After this time, the wait simply begins again.
         const LONG: Duration = Duration::from_secs(3600);
-        let wanted =
-            || WaitCondition { find: State::next_record, change: None, has_ended: State::is_finished };
+        let wanted = || WaitCondition {
+            find: State::next_record,
+            change: None,
+            has_ended: State::is_finished,
+        };
         loop {
             if let Some(record) = self.wait_for(LONG, wanted()).await? {
                 return Ok(Some(record));
@@ -229,7 +244,9 @@ mod tests {
             records: bytes.clone(),
         };
         let batch = RecordBatch::parse(bytes).unwrap();
-        open(&mut chunk, batch, &Config::default()).unwrap().expect("some of it is wanted")
+        open(&mut chunk, batch, &Config::default())
+            .unwrap()
+            .expect("some of it is wanted")
     }
 
     #[test]
@@ -237,10 +254,25 @@ mod tests {
         let batch = batch(11..100, 3, 0);
         let first = batch.records().next().unwrap().unwrap();
         let shared = batch.shared(&first.value.unwrap()[..1]);
-        assert_eq!(batch.position_behind(), Position { offset: 13, leader_epoch: Some(4) });
+        assert_eq!(
+            batch.position_behind(),
+            Position {
+                offset: 13,
+                leader_epoch: Some(4)
+            }
+        );
         let records: Vec<_> = batch.into_records().map(Result::unwrap).collect();
-        assert_eq!(records.iter().map(|record| record.offset).collect::<Vec<_>>(), [11, 12]);
-        assert_eq!((shared, records[1].value.as_deref()), (Bytes::from_static(b"1"), Some(&b"2"[..])));
+        assert_eq!(
+            records
+                .iter()
+                .map(|record| record.offset)
+                .collect::<Vec<_>>(),
+            [11, 12]
+        );
+        assert_eq!(
+            (shared, records[1].value.as_deref()),
+            (Bytes::from_static(b"1"), Some(&b"2"[..]))
+        );
     }
 
     #[test]
@@ -255,9 +287,15 @@ mod tests {
             let mut begun = StartedBatch::new(batch(range, count, gone));
             let seen = std::iter::from_fn(|| begun.next()).map(|next| {
                 let (record, behind) = next.unwrap();
-                assert_eq!((record.leader_epoch, behind.leader_epoch), (Some(4), Some(4)));
+                assert_eq!(
+                    (record.leader_epoch, behind.leader_epoch),
+                    (Some(4), Some(4))
+                );
                 assert_eq!(record.value.unwrap(), (record.offset - 10).to_string());
-                assert_eq!((record.key.unwrap(), record.timestamp), (Bytes::from_static(b"k"), 7));
+                assert_eq!(
+                    (record.key.unwrap(), record.timestamp),
+                    (Bytes::from_static(b"k"), 7)
+                );
                 (record.offset, behind.offset)
             });
             assert_eq!(seen.collect::<Vec<_>>(), expected);

@@ -7,8 +7,8 @@ use super::{
     membership::Change,
 };
 use crate::{
-    Error, FOREVER, GroupMetadata, TopicPartition, TopicPattern, admin::CommittedOffset, future::BoxFuture,
-    group::Leave,
+    Error, FOREVER, GroupMetadata, TopicPartition, TopicPattern, admin::CommittedOffset,
+    future::BoxFuture, group::Leave,
 };
 use base::CollectOrdered;
 use std::{
@@ -23,7 +23,10 @@ impl Consumer {
     ///
     /// If the program has no permission for one of the topics, a poll fails once, and the consumer continues with the
     /// others.
-    pub fn subscribe<T: Into<Arc<str>>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<(), Error> {
+    pub fn subscribe<T: Into<Arc<str>>>(
+        &mut self,
+        topics: impl IntoIterator<Item = T>,
+    ) -> Result<(), Error> {
         let topics: BTreeSet<Arc<str>> = topics.into_iter().map(Into::into).collect_set();
         self.state().read(TopicSelection::Topics(topics))
     }
@@ -35,7 +38,9 @@ impl Consumer {
     pub fn subscribe_pattern(&mut self, pattern: &str) -> Result<(), Error> {
         let reads = match self.config().group_protocol {
             GroupProtocol::Consumer => TopicSelection::Pattern(pattern.into()),
-            GroupProtocol::Classic => TopicSelection::Matching(Arc::new(TopicPattern::new(pattern)?)),
+            GroupProtocol::Classic => {
+                TopicSelection::Matching(Arc::new(TopicPattern::new(pattern)?))
+            }
         };
         self.state().read(reads)
     }
@@ -146,33 +151,52 @@ impl Consumer {
     fn end(&mut self, timeout: Duration) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
             let deadline = Instant::now() + timeout.min(FOREVER);
-            let mut in_time = self.finish_notification(deadline).await && self.finish_commits(deadline).await;
+            let mut in_time =
+                self.finish_notification(deadline).await && self.finish_commits(deadline).await;
             if in_time {
                 in_time = if self.state().begin_leaving() {
                     self.finish_leaving(deadline).await
                 } else {
                     let commit = self.state().commit_all();
-                    tokio::time::timeout_at(deadline.into(), commit.logged()).await.is_ok()
+                    tokio::time::timeout_at(deadline.into(), commit.logged())
+                        .await
+                        .is_ok()
                 };
             }
             let Some((group, link)) = self.state().group.as_mut().map(Group::end) else {
                 return Ok(());
             };
-            let late = |last| Error::GaveUp { after: timeout, last: Box::new(last) };
-            let awaited = || Error::Awaited { what: format!("the end of the membership in group `{group}`") };
+            let late = |last| Error::GaveUp {
+                after: timeout,
+                last: Box::new(last),
+            };
+            let awaited = || Error::Awaited {
+                what: format!("the end of the membership in group `{group}`"),
+            };
             if let Some(member) = link
-                && tokio::time::timeout_at(deadline.into(), member).await.is_err()
+                && tokio::time::timeout_at(deadline.into(), member)
+                    .await
+                    .is_err()
             {
                 return Err(late(awaited()));
             }
-            if in_time { Ok(()) } else { Err(late(awaited())) }
+            if in_time {
+                Ok(())
+            } else {
+                Err(late(awaited()))
+            }
         })
     }
 
     /// Begins to tell the listener of a change.
     pub(super) fn notify(&mut self, listener: Listener, change: Change) {
         let state = self.state.clone();
-        let own = Self { state, listener_call: None, is_program_notified: false, is_of_listener: true };
+        let own = Self {
+            state,
+            listener_call: None,
+            is_program_notified: false,
+            is_of_listener: true,
+        };
         self.listener_call = Some(ListenerCall::new(listener, own, change));
     }
 
@@ -183,7 +207,9 @@ impl Consumer {
             if std::mem::take(&mut self.is_program_notified) {
                 self.state().finish_change(None);
             }
-            let Some(telling) = &mut self.listener_call else { return true };
+            let Some(telling) = &mut self.listener_call else {
+                return true;
+            };
             let Ok(listener) = tokio::time::timeout_at(deadline.into(), telling).await else {
                 // It may wait for a task, which must be able to run even if no poll waits.
                 tokio::task::yield_now().await;
@@ -204,11 +230,16 @@ impl Consumer {
                     (state.continue_leaving(), state.is_leaving())
                 };
                 match news {
-                    Some(ChangeNotification { listener: Some(listener), change }) => {
+                    Some(ChangeNotification {
+                        listener: Some(listener),
+                        change,
+                    }) => {
                         self.notify(listener, change);
                     }
                     // The program has ended the subscription itself.
-                    Some(ChangeNotification { listener: None, .. }) => self.is_program_notified = true,
+                    Some(ChangeNotification { listener: None, .. }) => {
+                        self.is_program_notified = true
+                    }
                     None if !is_leaving => return true,
                     None if Instant::now() >= deadline => return false,
                     None => self.wait(deadline).await,
@@ -220,7 +251,12 @@ impl Consumer {
 
     /// Waits for all pending commits. Returns `false` if some are not done by the deadline.
     async fn finish_commits(&mut self, deadline: Instant) -> bool {
-        while self.state().group.as_ref().is_some_and(Group::has_commits_under_way) {
+        while self
+            .state()
+            .group
+            .as_ref()
+            .is_some_and(Group::has_commits_under_way)
+        {
             let job = poll_fn(|context| self.state().poll_jobs(context));
             if tokio::time::timeout_at(deadline.into(), job).await.is_err() {
                 return false;

@@ -5,8 +5,8 @@ use base::{LeaderEpoch, Offset, TopicId};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use protocol::{
-    ApiKey, ErrorCode, FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse, Message as _,
-    MetadataRequest, MetadataResponse, OffsetForLeaderEpochResponse,
+    ApiKey, ErrorCode, FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse,
+    Message as _, MetadataRequest, MetadataResponse, OffsetForLeaderEpochResponse,
     fetch::response::{FetchableTopicResponse, LeaderIdAndEpoch, PartitionData},
     list_offsets::response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
     metadata::response::{MetadataResponsePartition, MetadataResponseTopic},
@@ -79,7 +79,8 @@ async fn broker(script: Shared, fetch_version: i16) -> Address {
                     (ApiKey::ListOffsets, 7),
                 ])),
                 ApiKey::Metadata => {
-                    let request = MetadataRequest::decode(&mut requested.body, requested.version).unwrap();
+                    let request =
+                        MetadataRequest::decode(&mut requested.body, requested.version).unwrap();
                     let mut response = metadata(port, script.leader_epoch);
                     if request.topics.is_some_and(|topics| !topics.is_empty())
                         && let Some(error) = script.topic_errors.pop_front()
@@ -89,7 +90,8 @@ async fn broker(script: Shared, fetch_version: i16) -> Address {
                     Some(requested.respond(&response))
                 }
                 ApiKey::ListOffsets => {
-                    let request = ListOffsetsRequest::decode(&mut requested.body, requested.version).unwrap();
+                    let request =
+                        ListOffsetsRequest::decode(&mut requested.body, requested.version).unwrap();
                     let mut response = bounds(&request, &mut script.ends);
                     let error = script.offset_errors.pop_front().unwrap_or(ErrorCode::NONE);
                     response.topics[0].partitions[0].error_code = error.0;
@@ -97,17 +99,23 @@ async fn broker(script: Shared, fetch_version: i16) -> Address {
                 }
                 ApiKey::OffsetForLeaderEpoch => {
                     script.requested.push("epoch end".to_owned());
-                    let end = EpochEndOffset { leader_epoch: 1, end_offset: 3, ..Default::default() };
-                    let topic = OffsetForLeaderTopicResult { topic: "t".into(), partitions: vec![end] };
-                    Some(
-                        requested.respond(&OffsetForLeaderEpochResponse {
-                            topics: vec![topic],
-                            ..Default::default()
-                        }),
-                    )
+                    let end = EpochEndOffset {
+                        leader_epoch: 1,
+                        end_offset: 3,
+                        ..Default::default()
+                    };
+                    let topic = OffsetForLeaderTopicResult {
+                        topic: "t".into(),
+                        partitions: vec![end],
+                    };
+                    Some(requested.respond(&OffsetForLeaderEpochResponse {
+                        topics: vec![topic],
+                        ..Default::default()
+                    }))
                 }
                 ApiKey::Fetch => {
-                    let request = FetchRequest::decode(&mut requested.body, requested.version).unwrap();
+                    let request =
+                        FetchRequest::decode(&mut requested.body, requested.version).unwrap();
                     if !script.log.is_empty() {
                         return Some(requested.respond(&read_log(&mut script, &request)));
                     }
@@ -155,13 +163,25 @@ fn bounds(request: &ListOffsetsRequest, ends: &mut VecDeque<i64>) -> ListOffsets
         _ => LAST_STABLE_OFFSET,
     };
     let partition = |requested: &protocol::list_offsets::request::ListOffsetsPartition| {
-        let (partition_index, offset) =
-            (requested.partition_index, offset(requested.partition_index, requested.timestamp));
-        ListOffsetsPartitionResponse { partition_index, offset, ..Default::default() }
+        let (partition_index, offset) = (
+            requested.partition_index,
+            offset(requested.partition_index, requested.timestamp),
+        );
+        ListOffsetsPartitionResponse {
+            partition_index,
+            offset,
+            ..Default::default()
+        }
     };
     let partitions = request.topics[0].partitions.iter().map(partition).collect();
-    let topic = ListOffsetsTopicResponse { name: "t".into(), partitions };
-    ListOffsetsResponse { topics: vec![topic], ..Default::default() }
+    let topic = ListOffsetsTopicResponse {
+        name: "t".into(),
+        partitions,
+    };
+    ListOffsetsResponse {
+        topics: vec![topic],
+        ..Default::default()
+    }
 }
 
 /// `id/epoch partition@offset ... -forgotten ...`
@@ -204,28 +224,59 @@ fn response(reply: Reply, script: &mut Script) -> FetchResponse {
         Reply::Nothing(id) => (id, Vec::new()),
         Reply::Records(id, offset) => {
             let records = Some(batch(offset).into());
-            (id, vec![PartitionData { records, ..partition(0) }])
+            (
+                id,
+                vec![PartitionData {
+                    records,
+                    ..partition(0)
+                }],
+            )
         }
         Reply::Refused(code) => {
-            return FetchResponse { error_code: code.0, ..Default::default() };
+            return FetchResponse {
+                error_code: code.0,
+                ..Default::default()
+            };
         }
         Reply::Moved(id, code) => {
             script.leader_epoch += 1;
-            let current_leader = LeaderIdAndEpoch { leader_id: 1, leader_epoch: script.leader_epoch };
-            (id, vec![PartitionData { error_code: code.0, current_leader, ..partition(0) }])
+            let current_leader = LeaderIdAndEpoch {
+                leader_id: 1,
+                leader_epoch: script.leader_epoch,
+            };
+            (
+                id,
+                vec![PartitionData {
+                    error_code: code.0,
+                    current_leader,
+                    ..partition(0)
+                }],
+            )
         }
     };
-    let topic = FetchableTopicResponse { topic: "t".into(), topic_id: ID.0, partitions };
-    let responses = if topic.partitions.is_empty() { Vec::new() } else { vec![topic] };
-    FetchResponse { session_id, responses, ..Default::default() }
+    let topic = FetchableTopicResponse {
+        topic: "t".into(),
+        topic_id: ID.0,
+        partitions,
+    };
+    let responses = if topic.partitions.is_empty() {
+        Vec::new()
+    } else {
+        vec![topic]
+    };
+    FetchResponse {
+        session_id,
+        responses,
+        ..Default::default()
+    }
 }
 
 /// In no session, so that each request says where it reads.
 fn read_log(script: &mut Script, request: &FetchRequest) -> FetchResponse {
     let requested = request.topics.iter().flat_map(|topic| &topic.partitions);
     let partition = |requested: &protocol::fetch::request::FetchPartition| {
-        let part =
-            (requested.partition == 0).then(|| script.log.range_mut(..=requested.fetch_offset).next_back());
+        let part = (requested.partition == 0)
+            .then(|| script.log.range_mut(..=requested.fetch_offset).next_back());
         let records = part.flatten().and_then(|(_, results)| match results.len() {
             0 | 1 => results.front().cloned(),
             _ => results.pop_front(),
@@ -239,18 +290,41 @@ fn read_log(script: &mut Script, request: &FetchRequest) -> FetchResponse {
         }
     };
     let partitions = requested.map(partition).collect();
-    let topic = FetchableTopicResponse { topic: "t".into(), topic_id: ID.0, partitions };
-    FetchResponse { responses: vec![topic], ..Default::default() }
+    let topic = FetchableTopicResponse {
+        topic: "t".into(),
+        topic_id: ID.0,
+        partitions,
+    };
+    FetchResponse {
+        responses: vec![topic],
+        ..Default::default()
+    }
 }
 
 /// Reads both partitions from offset 0 on.
 async fn consumer(script: &Shared, fetch_version: i16, on_out_of_range: OnOutOfRange) -> Consumer {
     let address = broker(script.clone(), fetch_version).await;
-    let backoff = crate::Backoff { initial: Duration::from_millis(1), max: Duration::from_millis(1) };
-    let cluster =
-        Cluster::connect(ClientConfig { backoff, ..ClientConfig::new(vec![address]) }).await.unwrap();
-    cluster.fresh_topic("t", OnUnknownTopic::Fail).await.unwrap();
-    let consumer = Consumer::new(&cluster, Config { on_out_of_range, ..Default::default() });
+    let backoff = crate::Backoff {
+        initial: Duration::from_millis(1),
+        max: Duration::from_millis(1),
+    };
+    let cluster = Cluster::connect(ClientConfig {
+        backoff,
+        ..ClientConfig::new(vec![address])
+    })
+    .await
+    .unwrap();
+    cluster
+        .fresh_topic("t", OnUnknownTopic::Fail)
+        .await
+        .unwrap();
+    let consumer = Consumer::new(
+        &cluster,
+        Config {
+            on_out_of_range,
+            ..Default::default()
+        },
+    );
     for partition in [0, 1] {
         consumer.state().place(at(partition), Some(0.into()), None);
     }
@@ -260,15 +334,23 @@ async fn consumer(script: &Shared, fetch_version: i16, on_out_of_range: OnOutOfR
 /// Plays the replies and shows what was asked meanwhile, and at the consumer's end.
 #[track_caller]
 fn check(fetch_version: i16, replies: &[Reply], expected: &[&str]) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let script = Shared::default();
         script.lock().unwrap().replies.extend(replies);
         let mut consumer = consumer(&script, fetch_version, OnOutOfRange::Earliest).await;
-        let until = |count: usize| move |script: &Shared| script.lock().unwrap().requested.len() >= count;
+        let until =
+            |count: usize| move |script: &Shared| script.lock().unwrap().requested.len() >= count;
         let deadline = Instant::now() + Duration::from_secs(30);
         while !until(replies.len())(&script) {
-            assert!(Instant::now() < deadline, "{:?}", script.lock().unwrap().requested);
+            assert!(
+                Instant::now() < deadline,
+                "{:?}",
+                script.lock().unwrap().requested
+            );
             consumer.poll(Duration::from_millis(5)).await.unwrap();
         }
         drop(consumer);
@@ -286,7 +368,12 @@ fn fetches_go_on_in_a_session_which_is_closed_in_the_end() {
     for version in [NAMES_ONLY, LATEST] {
         check(
             version,
-            &[Reply::Full(7), Reply::Nothing(7), Reply::Records(7, 0), Reply::Nothing(7)],
+            &[
+                Reply::Full(7),
+                Reply::Nothing(7),
+                Reply::Records(7, 0),
+                Reply::Nothing(7),
+            ],
             &["0/0 0@0 1@0", "7/1", "7/2", "7/3 0@5", "7/-1"],
         );
     }
@@ -299,8 +386,17 @@ fn a_session_that_is_refused_is_opened_anew_at_once() {
         (ErrorCode::INVALID_FETCH_SESSION_EPOCH, "7/0 0@0 1@0"),
         (ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR, "7/0 0@0 1@0"),
     ] {
-        let replies = [Reply::Full(7), Reply::Refused(code), Reply::Full(8), Reply::Nothing(8)];
-        check(LATEST, &replies, &["0/0 0@0 1@0", "7/1", again, "8/1", "8/-1"]);
+        let replies = [
+            Reply::Full(7),
+            Reply::Refused(code),
+            Reply::Full(8),
+            Reply::Nothing(8),
+        ];
+        check(
+            LATEST,
+            &replies,
+            &["0/0 0@0 1@0", "7/1", again, "8/1", "8/-1"],
+        );
     }
 }
 
@@ -308,32 +404,53 @@ fn a_session_that_is_refused_is_opened_anew_at_once() {
 fn another_error_opens_the_session_anew_after_a_while() {
     let refused = Reply::Refused(ErrorCode::KAFKA_STORAGE_ERROR);
     let replies = [Reply::Full(7), refused, Reply::Full(8), Reply::Nothing(8)];
-    check(LATEST, &replies, &["0/0 0@0 1@0", "7/1", "7/0 0@0 1@0", "8/1", "8/-1"]);
+    check(
+        LATEST,
+        &replies,
+        &["0/0 0@0 1@0", "7/1", "7/0 0@0 1@0", "8/1", "8/-1"],
+    );
 }
 
 #[test]
 fn an_old_broker_has_no_sessions() {
     const BEFORE_SESSIONS: i16 = 6;
     let replies = [Reply::Full(0), Reply::Records(0, 0), Reply::Full(0)];
-    check(BEFORE_SESSIONS, &replies, &["0/-1 0@0 1@0", "0/-1 0@0 1@0", "0/-1 1@0 0@5"]);
+    check(
+        BEFORE_SESSIONS,
+        &replies,
+        &["0/-1 0@0 1@0", "0/-1 0@0 1@0", "0/-1 1@0 0@5"],
+    );
 }
 
 /// Of a log that was cut at offset 3, by a leader that a response named.
 #[tokio::test]
 async fn a_cut_log_is_reset_or_an_error() {
-    for (policy, expected) in [(OnOutOfRange::Earliest, Ok(3)), (OnOutOfRange::Fail, Err((5, Some(3))))] {
+    for (policy, expected) in [
+        (OnOutOfRange::Earliest, Ok(3)),
+        (OnOutOfRange::Fail, Err((5, Some(3)))),
+    ] {
         let script = Shared::default();
         let moved = Reply::Moved(7, ErrorCode::FENCED_LEADER_EPOCH);
         script.lock().unwrap().leader_epoch = 1;
-        script.lock().unwrap().replies.extend([Reply::Full(7), Reply::Records(7, 0), moved]);
+        script
+            .lock()
+            .unwrap()
+            .replies
+            .extend([Reply::Full(7), Reply::Records(7, 0), moved]);
         let mut consumer = consumer(&script, LATEST, policy).await;
         let deadline = Instant::now() + Duration::from_secs(30);
         let outcome = loop {
-            assert!(Instant::now() < deadline, "{:?}", script.lock().unwrap().requested);
+            assert!(
+                Instant::now() < deadline,
+                "{:?}",
+                script.lock().unwrap().requested
+            );
             match consumer.poll(Duration::from_millis(5)).await {
                 Ok(_) if consumer.position(&at(0)).unwrap().offset == 3 => break Ok(3),
                 Ok(_) => {}
-                Err(Error::LogTruncated { offset, divergent, .. }) => break Err((offset, divergent)),
+                Err(Error::LogTruncated {
+                    offset, divergent, ..
+                }) => break Err((offset, divergent)),
                 Err(error) => panic!("{error}"),
             }
         };
@@ -346,7 +463,11 @@ async fn a_cut_log_is_reset_or_an_error() {
 #[tokio::test]
 async fn the_longest_time_is_no_limit() {
     let script = Shared::default();
-    script.lock().unwrap().replies.extend([Reply::Full(7), Reply::Records(7, 0)]);
+    script
+        .lock()
+        .unwrap()
+        .replies
+        .extend([Reply::Full(7), Reply::Records(7, 0)]);
     let longest = Duration::MAX;
     let client = ClientConfig {
         connect_timeout: longest,
@@ -358,14 +479,23 @@ async fn the_longest_time_is_no_limit() {
         ..ClientConfig::new(vec![broker(script, LATEST).await])
     };
     let cluster = Cluster::connect(client).await.unwrap();
-    cluster.fresh_topic("t", OnUnknownTopic::Fail).await.unwrap();
-    let config =
-        Config { group_id: Some("g".to_owned()), auto_commit_interval: Some(longest), ..Default::default() };
+    cluster
+        .fresh_topic("t", OnUnknownTopic::Fail)
+        .await
+        .unwrap();
+    let config = Config {
+        group_id: Some("g".to_owned()),
+        auto_commit_interval: Some(longest),
+        ..Default::default()
+    };
     let mut consumer = Consumer::new(&cluster, config);
     consumer.state().place(at(0), Some(0.into()), None);
     assert!(consumer.poll(longest).await.unwrap().is_some());
     drop(consumer);
-    Consumer::new(&cluster, Config::default()).close(longest).await.unwrap();
+    Consumer::new(&cluster, Config::default())
+        .close(longest)
+        .await
+        .unwrap();
     let mut sharing = crate::ShareConsumer::new(&cluster, crate::share::Config::default());
     let polled = tokio::time::timeout(Duration::from_millis(1), sharing.poll(longest)).await;
     assert!(polled.is_err());
@@ -374,10 +504,20 @@ async fn the_longest_time_is_no_limit() {
 #[tokio::test]
 async fn without_room_to_fetch_ahead_one_answer_is_had_at_a_time() {
     let script = Shared::default();
-    script.lock().unwrap().replies.extend([Reply::Full(7), Reply::Records(7, 0)]);
+    script
+        .lock()
+        .unwrap()
+        .replies
+        .extend([Reply::Full(7), Reply::Records(7, 0)]);
     let mut consumer = consumer(&script, LATEST, OnOutOfRange::Earliest).await;
     Arc::make_mut(&mut consumer.state().config).prefetch = 0;
-    assert!(consumer.poll(Duration::from_secs(5)).await.unwrap().is_some());
+    assert!(
+        consumer
+            .poll(Duration::from_secs(5))
+            .await
+            .unwrap()
+            .is_some()
+    );
 }
 
 #[tokio::test]
@@ -392,7 +532,11 @@ async fn what_is_committed_with_each_poll_wakes_none_soon() {
             ..Default::default()
         };
         let group = Group::new(&cluster, &config).unwrap();
-        assert_eq!(group.wake_at().is_some_and(|at| at < soon), wakes, "{interval:?}");
+        assert_eq!(
+            group.wake_at().is_some_and(|at| at < soon),
+            wakes,
+            "{interval:?}"
+        );
     }
 }
 
@@ -400,7 +544,11 @@ async fn what_is_committed_with_each_poll_wakes_none_soon() {
 #[tokio::test]
 async fn polls_that_do_not_wait_come_to_read() {
     let script = Shared::default();
-    script.lock().unwrap().replies.extend([Reply::Full(7), Reply::Records(7, 0)]);
+    script
+        .lock()
+        .unwrap()
+        .replies
+        .extend([Reply::Full(7), Reply::Records(7, 0)]);
     let mut consumer = consumer(&script, LATEST, OnOutOfRange::Earliest).await;
     for _ in 0..100_000 {
         if consumer.poll(Duration::ZERO).await.unwrap().is_some() {
@@ -414,12 +562,27 @@ async fn polls_that_do_not_wait_come_to_read() {
 async fn a_poll_waits_unless_the_end_is_reached() {
     type Change = fn(&mut Consumer, i32);
     let changes: &[(Change, bool)] = &[
-        (|consumer, partition| consumer.state().fetcher.halt(&at(partition)), true),
-        (|consumer, partition| consumer.unassign(&at(partition)), true),
-        (|consumer, partition| consumer.state().place(at(partition), Some(5.into()), Some(5)), false),
+        (
+            |consumer, partition| consumer.state().fetcher.halt(&at(partition)),
+            true,
+        ),
+        (
+            |consumer, partition| consumer.unassign(&at(partition)),
+            true,
+        ),
         (
             |consumer, partition| {
-                consumer.state().place(at(partition), Some(0.into()), Some(5));
+                consumer
+                    .state()
+                    .place(at(partition), Some(5.into()), Some(5))
+            },
+            false,
+        ),
+        (
+            |consumer, partition| {
+                consumer
+                    .state()
+                    .place(at(partition), Some(0.into()), Some(5));
                 consumer.state().fetcher.halt(&at(partition));
             },
             false,
@@ -427,7 +590,9 @@ async fn a_poll_waits_unless_the_end_is_reached() {
     ];
     for (number, (change, waits)) in changes.iter().enumerate() {
         let mut consumer = consumer(&Shared::default(), LATEST, OnOutOfRange::Fail).await;
-        [0, 1].into_iter().for_each(|partition| change(&mut consumer, partition));
+        [0, 1]
+            .into_iter()
+            .for_each(|partition| change(&mut consumer, partition));
         assert!(consumer.is_finished(), "{number}");
         let timeout = Duration::from_millis(if *waits { 5 } else { 30_000 });
         let began = Instant::now();
@@ -442,15 +607,32 @@ async fn a_poll_waits_unless_the_end_is_reached() {
 /// Also where only what is committed is read, which may be less: the rest is waited for.
 #[tokio::test]
 async fn an_offset_to_begin_with_may_be_any_in_the_log() {
-    for isolation in [IsolationLevel::ReadUncommitted, IsolationLevel::ReadCommitted] {
+    for isolation in [
+        IsolationLevel::ReadUncommitted,
+        IsolationLevel::ReadCommitted,
+    ] {
         let mut consumer = consumer(&Shared::default(), LATEST, OnOutOfRange::Fail).await;
         Arc::make_mut(&mut consumer.state().config).isolation = isolation;
-        for (offset, expected) in [(-1, None), (0, Some(0)), (95, Some(95)), (100, Some(100)), (101, None)] {
+        for (offset, expected) in [
+            (-1, None),
+            (0, Some(0)),
+            (95, Some(95)),
+            (100, Some(100)),
+            (101, None),
+        ] {
             consumer.unassign(&at(0));
-            let assigned = consumer.assign(&[(at(0), Start::Offset(offset))], End::Never).await;
+            let assigned = consumer
+                .assign(&[(at(0), Start::Offset(offset))], End::Never)
+                .await;
             let error = format!("offset {offset} of t-0 is outside 0 to 100");
-            assert_eq!(assigned.err().map(|error| error.to_string()), expected.is_none().then_some(error));
-            assert_eq!(consumer.position(&at(0)).map(|position| position.offset), expected);
+            assert_eq!(
+                assigned.err().map(|error| error.to_string()),
+                expected.is_none().then_some(error)
+            );
+            assert_eq!(
+                consumer.position(&at(0)).map(|position| position.offset),
+                expected
+            );
         }
     }
 }
@@ -459,17 +641,32 @@ async fn an_offset_to_begin_with_may_be_any_in_the_log() {
 #[tokio::test]
 async fn a_beginning_is_asked_for_until_it_is_known() {
     const PAUSE: Duration = Duration::from_millis(50);
-    let [storage, unknown] = [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
-    for (topic_errors, offset_errors) in
-        [(vec![], vec![storage; 3]), (vec![], vec![unknown; 3]), (vec![unknown; 3], vec![])]
-    {
+    let [storage, unknown] = [
+        ErrorCode::KAFKA_STORAGE_ERROR,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+    ];
+    for (topic_errors, offset_errors) in [
+        (vec![], vec![storage; 3]),
+        (vec![], vec![unknown; 3]),
+        (vec![unknown; 3], vec![]),
+    ] {
         let script = Shared::default();
         let address = broker(script.clone(), LATEST).await;
-        let backoff = crate::Backoff { initial: PAUSE, max: PAUSE };
-        let cluster =
-            Cluster::connect(ClientConfig { backoff, ..ClientConfig::new(vec![address]) }).await.unwrap();
+        let backoff = crate::Backoff {
+            initial: PAUSE,
+            max: PAUSE,
+        };
+        let cluster = Cluster::connect(ClientConfig {
+            backoff,
+            ..ClientConfig::new(vec![address])
+        })
+        .await
+        .unwrap();
         if topic_errors.is_empty() {
-            cluster.fresh_topic("t", OnUnknownTopic::Fail).await.unwrap();
+            cluster
+                .fresh_topic("t", OnUnknownTopic::Fail)
+                .await
+                .unwrap();
         }
         script.lock().unwrap().topic_errors.extend(&topic_errors);
         script.lock().unwrap().offset_errors.extend(&offset_errors);
@@ -478,20 +675,30 @@ async fn a_beginning_is_asked_for_until_it_is_known() {
         let began = Instant::now();
         consumer.state().begin(vec![(at(0), Start::Earliest)]);
         while consumer.position(&at(0)).is_none() {
-            assert!(began.elapsed() < Duration::from_secs(30), "{:?}", script.lock().unwrap());
+            assert!(
+                began.elapsed() < Duration::from_secs(30),
+                "{:?}",
+                script.lock().unwrap()
+            );
             consumer.poll(Duration::from_millis(5)).await.unwrap();
         }
         assert_eq!(consumer.position(&at(0)).unwrap().offset, 0);
         assert!(script.lock().unwrap().offset_errors.is_empty());
         // A pause may be shorter by a fifth.
-        assert!(topic_errors.len() == 3 || began.elapsed() >= PAUSE * 3 * 4 / 5, "{:?}", began.elapsed());
+        assert!(
+            topic_errors.len() == 3 || began.elapsed() >= PAUSE * 3 * 4 / 5,
+            "{:?}",
+            began.elapsed()
+        );
     }
 }
 
 #[tokio::test]
 async fn a_stream_may_be_asked_again_after_its_end() {
     let mut consumer = consumer(&Shared::default(), LATEST, OnOutOfRange::Fail).await;
-    [0, 1].into_iter().for_each(|partition| consumer.unassign(&at(partition)));
+    [0, 1]
+        .into_iter()
+        .for_each(|partition| consumer.unassign(&at(partition)));
     let mut records = consumer.stream();
     for _ in 0..3 {
         assert!(records.next().await.is_none());

@@ -48,7 +48,13 @@ impl UnreadableBatches {
                 Verdict::Stop
             }
             _ => {
-                self.0.insert(at.clone(), BatchPosition { offset, failed: None });
+                self.0.insert(
+                    at.clone(),
+                    BatchPosition {
+                        offset,
+                        failed: None,
+                    },
+                );
                 Verdict::FetchAgain
             }
         }
@@ -61,7 +67,9 @@ impl UnreadableBatches {
 
     /// Returns the failures that remain.
     pub(super) fn errors(&self) -> impl Iterator<Item = (&TopicPartition, &Error)> {
-        self.0.iter().filter_map(|(at, place)| Some((at, &place.failed.as_ref()?.error)))
+        self.0
+            .iter()
+            .filter_map(|(at, place)| Some((at, &place.failed.as_ref()?.error)))
     }
 
     /// Returns the positions behind these failures, if they are known.
@@ -92,11 +100,21 @@ mod tests {
         ] {
             let behind = (partition == 0).then(|| Position::from(offset + 1));
             let verdict = unreadable.add(&at(partition), offset, Error::Closed, behind);
-            assert_eq!((verdict, unreadable.errors().count()), (expected, failed), "{partition} {offset}");
+            assert_eq!(
+                (verdict, unreadable.errors().count()),
+                (expected, failed),
+                "{partition} {offset}"
+            );
         }
         assert_eq!(unreadable.ways_on(), [(at(0), Position::from(6))]);
         unreadable.forget(&at(0));
-        assert_eq!(unreadable.errors().map(|(at, _)| at.partition).collect::<Vec<_>>(), [1]);
+        assert_eq!(
+            unreadable
+                .errors()
+                .map(|(at, _)| at.partition)
+                .collect::<Vec<_>>(),
+            [1]
+        );
         assert_eq!(unreadable.add(&at(0), 5, Error::Closed, None), FetchAgain);
     }
 }

@@ -152,7 +152,10 @@ impl Classic {
 
     /// Asks for another round.
     pub(crate) fn rejoin(&mut self, reason: impl Into<Reason>) {
-        if matches!(self.state, State::Joining | State::Assigning | State::Syncing | State::Stable) {
+        if matches!(
+            self.state,
+            State::Joining | State::Assigning | State::Syncing | State::Stable
+        ) {
             self.rejoin.get_or_insert(reason.into());
         }
     }
@@ -192,7 +195,10 @@ impl Classic {
     }
 
     pub(crate) fn identity(&self) -> Identity {
-        Identity { generation: self.generation, member_id: self.member_id.clone() }
+        Identity {
+            generation: self.generation,
+            member_id: self.member_id.clone(),
+        }
     }
 
     /// Returns the last identity in the group. It stays after the group has removed the member.
@@ -237,8 +243,14 @@ impl Classic {
     pub(crate) fn join(&mut self) -> JoinParameters {
         self.state = State::Joining;
         self.in_flight_request.begin();
-        let reason = self.rejoin.take().unwrap_or(Cow::Borrowed("the member is new"));
-        JoinParameters { identity: self.identity(), reason }
+        let reason = self
+            .rejoin
+            .take()
+            .unwrap_or(Cow::Borrowed("the member is new"));
+        JoinParameters {
+            identity: self.identity(),
+            reason,
+        }
     }
 
     /// Returns what to do now, apart from joining.
@@ -250,7 +262,10 @@ impl Classic {
             State::Assigning => MemberRequest::Assign(self.round.clone()?),
             State::Syncing => {
                 let assignments = std::mem::take(&mut self.assignments);
-                MemberRequest::Sync { round: self.round.clone()?, assignments }
+                MemberRequest::Sync {
+                    round: self.round.clone()?,
+                    assignments,
+                }
             }
             State::Stable if self.heartbeat_at <= now => {
                 self.heartbeat_at = now + self.settings.heartbeat_interval;
@@ -268,7 +283,11 @@ impl Classic {
     /// Members with the same origin then wake up together, which costs a program with many of them much less.
     pub(crate) fn align_heartbeat(&mut self, origin: Instant) {
         let step = (self.settings.heartbeat_interval / 4).as_nanos().max(1);
-        let excess = self.heartbeat_at.saturating_duration_since(origin).as_nanos() % step;
+        let excess = self
+            .heartbeat_at
+            .saturating_duration_since(origin)
+            .as_nanos()
+            % step;
         self.heartbeat_at -= Duration::from_nanos(u64::try_from(excess).unwrap_or(0));
     }
 
@@ -294,7 +313,11 @@ impl Classic {
     pub(crate) fn is_named(&mut self, member_id: String) {
         self.timeout.succeeded();
         self.member_id = member_id;
-        self.state = if self.state == State::AwaitingId { State::Leaving } else { State::Outside };
+        self.state = if self.state == State::AwaitingId {
+            State::Leaving
+        } else {
+            State::Outside
+        };
     }
 
     pub(crate) fn has_joined(&mut self, round: Round) {
@@ -304,7 +327,11 @@ impl Classic {
         self.timeout.succeeded();
         self.generation = round.generation;
         self.member_id.clone_from(&round.member_id);
-        self.state = if round.members.is_some() { State::Assigning } else { State::Syncing };
+        self.state = if round.members.is_some() {
+            State::Assigning
+        } else {
+            State::Syncing
+        };
         self.round = Some(round);
     }
 
@@ -336,13 +363,22 @@ impl Classic {
     }
 
     fn finish_leaving(&mut self) {
-        self.state = if self.comes_back { State::Outside } else { State::Away };
+        self.state = if self.comes_back {
+            State::Outside
+        } else {
+            State::Away
+        };
         self.in_flight_request.close();
         self.forget_member();
     }
 
     /// Takes an error in place of a response.
-    pub(crate) fn failed<J>(&mut self, now: Instant, requested: &MemberRequest<J>, error: Error) -> NextStep {
+    pub(crate) fn failed<J>(
+        &mut self,
+        now: Instant,
+        requested: &MemberRequest<J>,
+        error: Error,
+    ) -> NextStep {
         if self.state == State::AwaitingId {
             self.finish_leaving();
             return NextStep::Nothing;
@@ -374,7 +410,9 @@ impl Classic {
         }
         let kind = match (requested, error.code()) {
             // Like no response, this says nothing about the member.
-            (MemberRequest::Heartbeat(_), Some(ErrorCode::UNKNOWN_SERVER_ERROR)) => Failure::Passing,
+            (MemberRequest::Heartbeat(_), Some(ErrorCode::UNKNOWN_SERVER_ERROR)) => {
+                Failure::Passing
+            }
             _ => failure(&error),
         };
         let then = match kind {
@@ -401,7 +439,8 @@ impl Classic {
     fn again(&mut self) {
         self.state = State::Outside;
         self.round = None;
-        self.rejoin.get_or_insert(Cow::Borrowed("the group rebalances"));
+        self.rejoin
+            .get_or_insert(Cow::Borrowed("the group rebalances"));
     }
 
     fn fall_out(&mut self) -> NextStep {

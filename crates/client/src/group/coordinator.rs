@@ -65,7 +65,10 @@ impl Coordinator {
     /// Returns a handle for the same coordinator with the connections of `cluster`. Neither waits for requests of the
     /// other.
     pub(crate) fn over(&self, cluster: &Cluster) -> Self {
-        Self { cluster: cluster.clone(), ..self.clone() }
+        Self {
+            cluster: cluster.clone(),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn terms(&self) -> &GroupSettings {
@@ -77,7 +80,9 @@ impl Coordinator {
     }
 
     fn found(&self) -> MutexGuard<'_, Option<NodeId>> {
-        self.found.lock().expect("nothing panics while it holds this lock")
+        self.found
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     /// Forgets the coordinator, because it is not one or cannot be reached. The broker that named it may have old
@@ -104,7 +109,9 @@ impl Coordinator {
         let node = match known {
             Some(node) => node,
             None => {
-                let found = Admin::new(&self.cluster).find_coordinator(&self.terms.group).await?;
+                let found = Admin::new(&self.cluster)
+                    .find_coordinator(&self.terms.group)
+                    .await?;
                 *self.found().insert(found)
             }
         };
@@ -146,7 +153,10 @@ impl Coordinator {
             group_instance_id: self.instance_id(),
             protocol_type: self.terms.protocol_type.as_ref().into(),
             protocols: protocols
-                .map(|(name, metadata)| JoinGroupRequestProtocol { name: name.into(), metadata })
+                .map(|(name, metadata)| JoinGroupRequestProtocol {
+                    name: name.into(),
+                    metadata,
+                })
                 .collect(),
             reason: Some(joining.reason.as_ref().into()),
         };
@@ -156,9 +166,14 @@ impl Coordinator {
             && joining.identity.member_id.is_empty()
             && request.group_instance_id.is_none();
         self.owes_member_id.store(asks_for_id, Ordering::Relaxed);
-        let response = pending.waiting_also(self.terms.rebalance_timeout).response().await?;
+        let response = pending
+            .waiting_also(self.terms.rebalance_timeout)
+            .response()
+            .await?;
         if response.error_code == ErrorCode::MEMBER_ID_REQUIRED.0 {
-            return Ok(JoinOutcome::MemberId(response.member_id.as_str().to_owned()));
+            return Ok(JoinOutcome::MemberId(
+                response.member_id.as_str().to_owned(),
+            ));
         }
         self.check(response.error_code, None)?;
         let leads = response.leader == response.member_id;
@@ -179,11 +194,18 @@ impl Coordinator {
 
     /// Returns what the leader gave to this member. That is empty if the leader has left it out. `assignments` is empty
     /// except for the leader.
-    pub(crate) async fn sync(&self, round: &Round, assignments: Assignments) -> Result<Bytes, Error> {
-        let assignments = assignments.into_iter().map(|(member_id, assignment)| SyncGroupRequestAssignment {
-            member_id: member_id.into(),
-            assignment,
-        });
+    pub(crate) async fn sync(
+        &self,
+        round: &Round,
+        assignments: Assignments,
+    ) -> Result<Bytes, Error> {
+        let assignments =
+            assignments
+                .into_iter()
+                .map(|(member_id, assignment)| SyncGroupRequestAssignment {
+                    member_id: member_id.into(),
+                    assignment,
+                });
         let request = SyncGroupRequest {
             group_id: self.terms.group.as_ref().into(),
             generation_id: round.generation,
@@ -196,7 +218,10 @@ impl Coordinator {
         let connection = self.connection().await?;
         let version = connection.version_of::<SyncGroupRequest>(i16::MAX)?;
         let pending = connection.send(&request, version)?;
-        let response = pending.waiting_also(self.terms.rebalance_timeout).response().await?;
+        let response = pending
+            .waiting_also(self.terms.rebalance_timeout)
+            .response()
+            .await?;
         self.check(response.error_code, None)?;
         Ok(response.assignment)
     }
@@ -213,13 +238,20 @@ impl Coordinator {
         // Nothing else uses this connection meanwhile. If the coordinator is silent for longer, look for another one
         // while the session still lasts.
         let in_time = self.terms.session_timeout / 3 * 2;
-        let response = connection.send(&request, version)?.within(in_time).response().await?;
+        let response = connection
+            .send(&request, version)?
+            .within(in_time)
+            .response()
+            .await?;
         self.check(response.error_code, None)
     }
 
     /// Sends heartbeats while the leader decides what the members get. Errors appear in the next request as well.
     pub(crate) async fn stay_alive(&self, round: &Round) -> std::convert::Infallible {
-        let identity = Identity { generation: round.generation, member_id: round.member_id.clone() };
+        let identity = Identity {
+            generation: round.generation,
+            member_id: round.member_id.clone(),
+        };
         loop {
             tokio::time::sleep(self.terms.session_timeout / 3).await;
             if let Err(error) = self.alive(&identity).await {
@@ -232,8 +264,10 @@ impl Coordinator {
         const FIRST_OF_MANY: i16 = 3;
         let connection = self.connection().await?;
         let version = connection.version_of::<LeaveGroupRequest>(i16::MAX)?;
-        let mut request =
-            LeaveGroupRequest { group_id: self.terms.group.as_ref().into(), ..Default::default() };
+        let mut request = LeaveGroupRequest {
+            group_id: self.terms.group.as_ref().into(),
+            ..Default::default()
+        };
         if version < FIRST_OF_MANY {
             request.member_id = member_id.into();
         } else {

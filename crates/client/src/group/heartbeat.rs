@@ -83,7 +83,11 @@ impl Heartbeats {
 
     /// Returns the member epoch for commits: -1 unless the member is stable.
     pub(crate) fn generation(&self) -> i32 {
-        if self.phase == Phase::Stable { self.epoch } else { -1 }
+        if self.phase == Phase::Stable {
+            self.epoch
+        } else {
+            -1
+        }
     }
 
     /// Returns the number of the heartbeat in flight.
@@ -97,7 +101,14 @@ impl Heartbeats {
 
     /// Leaves with a last heartbeat, which waits for nothing.
     pub(crate) fn leave(&mut self, epoch: i32) {
-        self.enter(if self.phase == Phase::Outside { Phase::Outside } else { Phase::Leaving }, epoch);
+        self.enter(
+            if self.phase == Phase::Outside {
+                Phase::Outside
+            } else {
+                Phase::Leaving
+            },
+            epoch,
+        );
         self.backoff.succeeded();
     }
 
@@ -132,7 +143,10 @@ impl Heartbeats {
         if self.phase == Phase::Outside || self.in_flight().is_some() {
             return None;
         }
-        self.backoff.until.filter(|until| *until > now).or(self.due_at)
+        self.backoff
+            .until
+            .filter(|until| *until > now)
+            .or(self.due_at)
     }
 
     /// Takes the result of the heartbeat with this number.
@@ -151,9 +165,14 @@ impl Heartbeats {
             return Outcome::Left;
         }
         match result {
-            Ok(Response { epoch, interval, assignment }) => {
+            Ok(Response {
+                epoch,
+                interval,
+                assignment,
+            }) => {
                 self.backoff.succeeded();
-                (self.phase, self.epoch, self.due_at) = (Phase::Stable, epoch, Some(now + interval));
+                (self.phase, self.epoch, self.due_at) =
+                    (Phase::Stable, epoch, Some(now + interval));
                 Outcome::Accepted(assignment)
             }
             Err(error) => self.fail(now, error),
@@ -162,7 +181,9 @@ impl Heartbeats {
 
     fn fail<A>(&mut self, now: Instant, error: Error) -> Outcome<A> {
         if let Some(
-            ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH | ErrorCode::GROUP_ID_NOT_FOUND,
+            ErrorCode::UNKNOWN_MEMBER_ID
+            | ErrorCode::FENCED_MEMBER_EPOCH
+            | ErrorCode::GROUP_ID_NOT_FOUND,
         ) = error.code()
         {
             self.backoff.failed_once(now);
@@ -190,11 +211,25 @@ mod tests {
 
     /// Returns a member in epoch 7 with a heartbeat in flight, and the number of that.
     fn stable(now: Instant) -> (Heartbeats, u64) {
-        let mut member = Heartbeats::new(Backoff { initial: Duration::from_millis(100), max: INTERVAL });
+        let mut member = Heartbeats::new(Backoff {
+            initial: Duration::from_millis(100),
+            max: INTERVAL,
+        });
         member.join();
         assert_eq!(member.send(), JOIN_EPOCH);
-        member.receive(now, 1, Ok(Response { epoch: 7, interval: INTERVAL, assignment: () }));
-        assert_eq!((member.generation(), member.wake_at(now)), (7, Some(now + INTERVAL)));
+        member.receive(
+            now,
+            1,
+            Ok(Response {
+                epoch: 7,
+                interval: INTERVAL,
+                assignment: (),
+            }),
+        );
+        assert_eq!(
+            (member.generation(), member.wake_at(now)),
+            (7, Some(now + INTERVAL))
+        );
         assert_eq!(member.send(), 7);
         assert!(!member.can_send(now));
         (member, 2)
@@ -212,7 +247,11 @@ mod tests {
             let now = Instant::now();
             let (mut member, number) = stable(now);
             member.receive::<()>(now, number, Err(Error::refused("group", code.0, None)));
-            assert_eq!((member.phase(), member.can_send(now)), (phase, can_send), "{code}");
+            assert_eq!(
+                (member.phase(), member.can_send(now)),
+                (phase, can_send),
+                "{code}"
+            );
         }
     }
 
@@ -222,9 +261,22 @@ mod tests {
         let (mut member, number) = stable(now);
         member.leave(STATIC_LEAVE_EPOCH);
         assert_eq!(member.send(), STATIC_LEAVE_EPOCH);
-        let late = Response { epoch: 8, interval: INTERVAL, assignment: () };
-        assert!(matches!(member.receive(now, number, Ok(late)), Outcome::Stale));
-        assert!(matches!(member.receive::<()>(now, number + 1, Err(Error::Closed)), Outcome::Left));
-        assert_eq!((member.phase(), member.wake_at(now)), (Phase::Outside, None));
+        let late = Response {
+            epoch: 8,
+            interval: INTERVAL,
+            assignment: (),
+        };
+        assert!(matches!(
+            member.receive(now, number, Ok(late)),
+            Outcome::Stale
+        ));
+        assert!(matches!(
+            member.receive::<()>(now, number + 1, Err(Error::Closed)),
+            Outcome::Left
+        ));
+        assert_eq!(
+            (member.phase(), member.wake_at(now)),
+            (Phase::Outside, None)
+        );
     }
 }

@@ -13,7 +13,10 @@ pub(crate) struct Identity {
 
 impl Default for Identity {
     fn default() -> Self {
-        Self { generation: -1, member_id: String::new() }
+        Self {
+            generation: -1,
+            member_id: String::new(),
+        }
     }
 }
 
@@ -37,7 +40,11 @@ pub(crate) struct RetryBackoff {
 
 impl RetryBackoff {
     pub(crate) fn new(backoff: Backoff) -> Self {
-        Self { backoff, failures: 0, until: None }
+        Self {
+            backoff,
+            failures: 0,
+            until: None,
+        }
     }
 
     pub(crate) fn is_over(&self, now: Instant) -> bool {
@@ -139,11 +146,28 @@ mod tests {
         let refused = |code: ErrorCode| Error::refused("group", code.0, None);
         for (error, expected) in [
             (refused(ErrorCode::NOT_COORDINATOR), Failure::Coordinator),
-            (refused(ErrorCode::REBOOTSTRAP_REQUIRED), Failure::Coordinator),
-            (refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS), Failure::Passing),
-            (refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED), Failure::Report),
-            (refused(ErrorCode::GROUP_AUTHORIZATION_FAILED), Failure::Final),
-            (Error::NoLeader { subject: "group".to_owned() }, Failure::Coordinator),
+            (
+                refused(ErrorCode::REBOOTSTRAP_REQUIRED),
+                Failure::Coordinator,
+            ),
+            (
+                refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
+                Failure::Passing,
+            ),
+            (
+                refused(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+                Failure::Report,
+            ),
+            (
+                refused(ErrorCode::GROUP_AUTHORIZATION_FAILED),
+                Failure::Final,
+            ),
+            (
+                Error::NoLeader {
+                    subject: "group".to_owned(),
+                },
+                Failure::Coordinator,
+            ),
             (Error::Closed, Failure::Final),
         ] {
             assert_eq!(failure(&error), expected, "{error}");

@@ -44,7 +44,11 @@ impl Session {
     /// Waits until [`is_alive`](Self::is_alive) is true.
     pub async fn alive(&self) {
         let mut expiry = self.0.clone();
-        if expiry.wait_for(|expiry| expiry.is_some_and(Expiry::is_ahead)).await.is_err() {
+        if expiry
+            .wait_for(|expiry| expiry.is_some_and(Expiry::is_ahead))
+            .await
+            .is_err()
+        {
             // The member has left.
             std::future::pending::<()>().await;
         }
@@ -54,8 +58,12 @@ impl Session {
     pub async fn lapsed(&self) {
         let mut expiry = self.0.clone();
         loop {
-            let Some(end) = expiry.borrow_and_update().filter(|end| end.is_ahead()) else { return };
-            if let Ok(Err(_)) = tokio::time::timeout_at(end.monotonic.into(), expiry.changed()).await {
+            let Some(end) = expiry.borrow_and_update().filter(|end| end.is_ahead()) else {
+                return;
+            };
+            if let Ok(Err(_)) =
+                tokio::time::timeout_at(end.monotonic.into(), expiry.changed()).await
+            {
                 return;
             }
         }
@@ -108,7 +116,10 @@ mod tests {
     #[test]
     fn either_clock_ends_a_lease() {
         let (monotonic, wall) = (Instant::now(), SystemTime::now());
-        let expiry = Expiry { monotonic: monotonic + HOUR, wall: wall + HOUR };
+        let expiry = Expiry {
+            monotonic: monotonic + HOUR,
+            wall: wall + HOUR,
+        };
         assert!(expiry.is_after(monotonic, wall));
         assert!(!expiry.is_after(monotonic + HOUR, wall));
         assert!(!expiry.is_after(monotonic, wall + HOUR));

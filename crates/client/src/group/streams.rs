@@ -233,7 +233,11 @@ impl StreamsMember {
     /// As [`StreamsMember::join`], and the first heartbeat already says which state the member has. So its first
     /// assignment can have the tasks of that state, and warm-up tasks for others. The program must then keep calling
     /// [`StreamsMember::report_progress`], or these never become active.
-    pub fn join_with_progress(cluster: &Cluster, config: StreamsConfig, tasks: Vec<TaskProgress>) -> Self {
+    pub fn join_with_progress(
+        cluster: &Cluster,
+        config: StreamsConfig,
+        tasks: Vec<TaskProgress>,
+    ) -> Self {
         Self::start(cluster, config, Some(tasks))
     }
 
@@ -255,7 +259,11 @@ impl StreamsMember {
         let (seen, identity) = watch::channel(machine.identity());
         let coordinator = Coordinator::new(&cluster.for_members(), terms);
         let (progress, reported) = watch::channel(tasks);
-        let requests = Requests { coordinator, config: Arc::new(config), progress: reported };
+        let requests = Requests {
+            coordinator,
+            config: Arc::new(config),
+            progress: reported,
+        };
         let (lease, session) = Lease::new();
         let task = Task {
             requests,
@@ -267,7 +275,16 @@ impl StreamsMember {
             jobs: JoinSet::new(),
         };
         let task = member_thread::spawn(task.run());
-        Self { commands, news, identity, session, progress, task, group, pending_change: None }
+        Self {
+            commands,
+            news,
+            identity,
+            session,
+            progress,
+            task,
+            group,
+            pending_change: None,
+        }
     }
 
     /// Waits until something happens to this member. If this call is dropped, nothing is lost, so it can be a branch
@@ -287,8 +304,16 @@ impl StreamsMember {
     /// Returns the present identity of this member, for [`Admin::commit_as`](crate::Admin::commit_as) and for
     /// transactions. The epoch grows with each change of the group.
     pub fn metadata(&self) -> GroupMetadata {
-        let Identity { generation, member_id } = self.identity.borrow().clone();
-        GroupMetadata { group_id: self.group.to_string(), generation, member_id, instance_id: None }
+        let Identity {
+            generation,
+            member_id,
+        } = self.identity.borrow().clone();
+        GroupMetadata {
+            group_id: self.group.to_string(),
+            generation,
+            member_id,
+            instance_id: None,
+        }
     }
 
     /// Returns the session, which tells at any time whether other members may have taken over. It lasts for three
@@ -310,7 +335,12 @@ impl StreamsMember {
 
     /// Leaves the group, and waits until the coordinator knows. If this call is dropped, the member still leaves.
     pub async fn leave(self) {
-        let Self { commands, news, task, .. } = self;
+        let Self {
+            commands,
+            news,
+            task,
+            ..
+        } = self;
         drop((commands, news));
         // It fails only if its runtime has ended.
         let _ = task.await;
@@ -425,40 +455,59 @@ impl Requests {
             request.client_tags = Some(key_values(&config.tags));
             request.topology = Some(request::Topology {
                 epoch: config.topology.epoch,
-                subtopologies: config.topology.subtopologies.iter().map(subtopology).collect(),
+                subtopologies: config
+                    .topology
+                    .subtopologies
+                    .iter()
+                    .map(subtopology)
+                    .collect(),
             });
         }
         /// Brokers without this version refuse a heartbeat with offsets.
         const FIRST_WITH_OFFSETS: i16 = 1;
         let version = connection.version_of::<StreamsGroupHeartbeatRequest>(i16::MAX)?;
-        if let Some(tasks) = self.progress.borrow().as_ref().filter(|_| version >= FIRST_WITH_OFFSETS) {
+        if let Some(tasks) = self
+            .progress
+            .borrow()
+            .as_ref()
+            .filter(|_| version >= FIRST_WITH_OFFSETS)
+        {
             request.task_offsets = Some(task_offsets(tasks, |task| Some(task.offset_sum)));
             request.task_end_offsets = Some(task_offsets(tasks, |task| task.end_offset_sum));
         }
         let response = connection.request_in(&request, version).await?;
-        self.coordinator.check(response.error_code, response.error_message.as_deref())?;
+        self.coordinator
+            .check(response.error_code, response.error_message.as_deref())?;
         let tasks = response.active_tasks.map(|active| StreamsTasks {
             active: read_task_ids(active),
             standby: read_task_ids(response.standby_tasks.unwrap_or_default()),
             warmup: read_task_ids(response.warmup_tasks.unwrap_or_default()),
         });
-        let statuses = response.status.unwrap_or_default().into_iter().map(|status| StreamsStatus {
-            kind: StreamsStatusKind::of(status.status_code),
-            detail: status.status_detail.to_string(),
-        });
+        let statuses = response
+            .status
+            .unwrap_or_default()
+            .into_iter()
+            .map(|status| StreamsStatus {
+                kind: StreamsStatusKind::of(status.status_code),
+                detail: status.status_detail.to_string(),
+            });
         let endpoints = response.partitions_by_user_endpoint.map(|endpoints| {
-            let partitions = |topics: Vec<protocol::streams_group_heartbeat::response::TopicPartition>| {
-                let each = topics.into_iter().flat_map(|topic| {
-                    let name: Arc<str> = topic.topic.as_str().into();
-                    topic
-                        .partitions
-                        .into_iter()
-                        .map(move |partition| TopicPartition::new(name.clone(), partition))
-                });
-                each.collect()
-            };
+            let partitions =
+                |topics: Vec<protocol::streams_group_heartbeat::response::TopicPartition>| {
+                    let each = topics.into_iter().flat_map(|topic| {
+                        let name: Arc<str> = topic.topic.as_str().into();
+                        topic
+                            .partitions
+                            .into_iter()
+                            .map(move |partition| TopicPartition::new(name.clone(), partition))
+                    });
+                    each.collect()
+                };
             let endpoints = endpoints.into_iter().map(|one| EndpointPartitions {
-                endpoint: Address { host: one.user_endpoint.host.to_string(), port: one.user_endpoint.port },
+                endpoint: Address {
+                    host: one.user_endpoint.host.to_string(),
+                    port: one.user_endpoint.port,
+                },
                 active: partitions(one.active_partitions),
                 standby: partitions(one.standby_partitions),
             });
@@ -467,7 +516,9 @@ impl Requests {
         Ok(Reply {
             epoch: response.member_epoch,
             interval: Duration::from_millis(
-                u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1),
+                u64::try_from(response.heartbeat_interval_ms)
+                    .unwrap_or(0)
+                    .max(1),
             ),
             assignment: Assignment {
                 tasks,
@@ -493,7 +544,11 @@ fn task_offsets(
 ) -> Vec<request::TaskOffset> {
     let of = |task: &TaskProgress| {
         let subtopology_id = task.subtopology.as_str().into();
-        Some(request::TaskOffset { subtopology_id, partition: task.partition, offset: offset(task)? })
+        Some(request::TaskOffset {
+            subtopology_id,
+            partition: task.partition,
+            offset: offset(task)?,
+        })
     };
     tasks.iter().filter_map(of).collect()
 }
@@ -505,7 +560,10 @@ fn read_task_ids(
         partitions.cold_sort();
         partitions
     };
-    tasks.into_iter().map(|ids| (ids.subtopology_id.to_string(), sorted(ids.partitions))).collect_map()
+    tasks
+        .into_iter()
+        .map(|ids| (ids.subtopology_id.to_string(), sorted(ids.partitions)))
+        .collect_map()
 }
 
 fn key_values(pairs: &BTreeMap<String, String>) -> Vec<request::KeyValue> {
@@ -533,16 +591,31 @@ fn subtopology(subtopology: &Subtopology) -> request::Subtopology {
     let repartition_source_topics = infos(&subtopology.repartition_source_topics);
     // Groups name topics by their place in the two lists of sources.
     let places = |group: &BTreeSet<String>, is_in: &dyn Fn(&str) -> Option<usize>| -> Vec<i16> {
-        group.iter().filter_map(|topic| i16::try_from(is_in(topic)?).ok()).collect()
+        group
+            .iter()
+            .filter_map(|topic| i16::try_from(is_in(topic)?).ok())
+            .collect()
     };
-    let source = |topic: &str| subtopology.source_topics.iter().position(|source| source == topic);
-    let repartition =
-        |topic: &str| repartition_source_topics.iter().position(|source| source.name.as_str() == topic);
-    let copartition_groups = subtopology.copartition_groups.iter().map(|group| request::CopartitionGroup {
-        source_topics: places(group, &source),
-        repartition_source_topics: places(group, &repartition),
-        ..Default::default()
-    });
+    let source = |topic: &str| {
+        subtopology
+            .source_topics
+            .iter()
+            .position(|source| source == topic)
+    };
+    let repartition = |topic: &str| {
+        repartition_source_topics
+            .iter()
+            .position(|source| source.name.as_str() == topic)
+    };
+    let copartition_groups =
+        subtopology
+            .copartition_groups
+            .iter()
+            .map(|group| request::CopartitionGroup {
+                source_topics: places(group, &source),
+                repartition_source_topics: places(group, &repartition),
+                ..Default::default()
+            });
     request::Subtopology {
         subtopology_id: subtopology.id.as_str().into(),
         source_topics: names(&subtopology.source_topics),

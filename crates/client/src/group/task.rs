@@ -102,7 +102,17 @@ impl Task {
         let mut member = Classic::new(settings, Instant::now());
         member.enter();
         let (preparation, jobs) = (Preparation::None, JoinSet::new());
-        Self { coordinator, member, lease, stable_at: None, orders, news, preparation, jobs, requested: None }
+        Self {
+            coordinator,
+            member,
+            lease,
+            stable_at: None,
+            orders,
+            news,
+            preparation,
+            jobs,
+            requested: None,
+        }
     }
 
     pub(super) async fn run(mut self) {
@@ -152,7 +162,9 @@ impl Task {
     /// Cancels the request that the member no longer needs, if there is one.
     fn cancel_request(&mut self) {
         let in_flight_request = self.member.in_flight_request();
-        let Some(requested) = self.requested.take_if(|requested| in_flight_request != Some(requested.number))
+        let Some(requested) = self
+            .requested
+            .take_if(|requested| in_flight_request != Some(requested.number))
         else {
             return;
         };
@@ -188,31 +200,43 @@ impl Task {
     /// Begins to answer a question of the state machine. `protocols` is for a join.
     fn begin(&mut self, request: MemberRequest, protocols: Protocols) {
         tracing::debug!(group = %self.coordinator.group(), ?request, "request to the coordinator");
-        let Some(number) = self.member.in_flight_request() else { return };
-        let waits_for_others = matches!(request, MemberRequest::Join(_) | MemberRequest::Sync { .. });
+        let Some(number) = self.member.in_flight_request() else {
+            return;
+        };
+        let waits_for_others =
+            matches!(request, MemberRequest::Join(_) | MemberRequest::Sync { .. });
         let (coordinator, news) = (self.coordinator.clone(), self.news.clone());
         let sent = Instant::now();
         let job = self.jobs.spawn(boxed(async move {
             let response = match &request {
-                MemberRequest::Join(joining) => {
-                    coordinator.join(joining, protocols).await.map(MemberResponse::Joined)
-                }
-                MemberRequest::Assign(round) => {
-                    Ok(MemberResponse::Assigned(assign(&coordinator, &news, round).await))
-                }
-                MemberRequest::Sync { round, assignments } => {
-                    coordinator.sync(round, assignments.clone()).await.map(MemberResponse::Synced)
-                }
-                MemberRequest::Heartbeat(identity) => {
-                    coordinator.alive(identity).await.map(|()| MemberResponse::Alive)
-                }
-                MemberRequest::Leave(member_id) => {
-                    coordinator.leave(member_id).await.map(|()| MemberResponse::Left)
-                }
+                MemberRequest::Join(joining) => coordinator
+                    .join(joining, protocols)
+                    .await
+                    .map(MemberResponse::Joined),
+                MemberRequest::Assign(round) => Ok(MemberResponse::Assigned(
+                    assign(&coordinator, &news, round).await,
+                )),
+                MemberRequest::Sync { round, assignments } => coordinator
+                    .sync(round, assignments.clone())
+                    .await
+                    .map(MemberResponse::Synced),
+                MemberRequest::Heartbeat(identity) => coordinator
+                    .alive(identity)
+                    .await
+                    .map(|()| MemberResponse::Alive),
+                MemberRequest::Leave(member_id) => coordinator
+                    .leave(member_id)
+                    .await
+                    .map(|()| MemberResponse::Left),
             };
             (number, request, response)
         }));
-        self.requested = Some(OpenRequest { number, job, sent, waits_for_others });
+        self.requested = Some(OpenRequest {
+            number,
+            job,
+            sent,
+            waits_for_others,
+        });
     }
 
     fn take(
@@ -222,7 +246,9 @@ impl Task {
         requested: &MemberRequest,
         response: Result<MemberResponse, Error>,
     ) {
-        let open = self.requested.take_if(|requested| requested.number == number);
+        let open = self
+            .requested
+            .take_if(|requested| requested.number == number);
         tracing::debug!(group = %self.coordinator.group(), ?response, "response of the coordinator");
         if let MemberRequest::Leave(_) = requested {
             return self.member.has_left();
@@ -237,8 +263,12 @@ impl Task {
             Ok(MemberResponse::Joined(JoinOutcome::MemberId(member_id))) => {
                 return self.member.is_named(member_id);
             }
-            Ok(MemberResponse::Joined(JoinOutcome::Round(round))) => return self.member.has_joined(round),
-            Ok(MemberResponse::Assigned(assignments)) => return self.member.has_assigned(assignments),
+            Ok(MemberResponse::Joined(JoinOutcome::Round(round))) => {
+                return self.member.has_joined(round);
+            }
+            Ok(MemberResponse::Assigned(assignments)) => {
+                return self.member.has_assigned(assignments);
+            }
             Ok(MemberResponse::Synced(assignment)) => {
                 if let Some(round) = self.member.has_synced(now) {
                     let _ = self.news.send(Notification::Joined { round, assignment });
@@ -271,8 +301,17 @@ impl Task {
     }
 
     /// Extends the lease if the response shows that the coordinator has counted the request as a heartbeat.
-    fn renew(&mut self, sent: Instant, requested: &MemberRequest, response: &Result<MemberResponse, Error>) {
-        let GroupSettings { session_timeout, rebalance_timeout, .. } = *self.coordinator.terms();
+    fn renew(
+        &mut self,
+        sent: Instant,
+        requested: &MemberRequest,
+        response: &Result<MemberResponse, Error>,
+    ) {
+        let GroupSettings {
+            session_timeout,
+            rebalance_timeout,
+            ..
+        } = *self.coordinator.terms();
         match (requested, response) {
             (_, Ok(MemberResponse::Synced(_) | MemberResponse::Alive)) => {
                 self.stable_at = Some(sent);
@@ -282,8 +321,12 @@ impl Task {
             (MemberRequest::Heartbeat(_), Err(error))
                 if error.code() == Some(ErrorCode::REBALANCE_IN_PROGRESS) =>
             {
-                let Some(stable_at) = self.stable_at else { return };
-                let left = rebalance_timeout.max(session_timeout).saturating_sub(sent - stable_at);
+                let Some(stable_at) = self.stable_at else {
+                    return;
+                };
+                let left = rebalance_timeout
+                    .max(session_timeout)
+                    .saturating_sub(sent - stable_at);
                 self.lease.renew(sent, session_timeout.min(left));
             }
             _ => {}
@@ -307,7 +350,11 @@ async fn assign(
         protocol: round.protocol.clone(),
     };
     let members = round.members.clone().unwrap_or_default();
-    let _ = news.send(Notification::Assign { round: led, members, response });
+    let _ = news.send(Notification::Assign {
+        round: led,
+        members,
+        response,
+    });
     tokio::select! {
         // Without a response, the program is gone, and the member leaves.
         response = responded => response.unwrap_or_default(),

@@ -32,10 +32,17 @@ impl Play {
         let settings = Settings {
             heartbeat_interval: ms(100),
             instance_id: instance_id.map(str::to_owned),
-            backoff: Backoff { initial: ms(50), max: ms(200) },
+            backoff: Backoff {
+                initial: ms(50),
+                max: ms(200),
+            },
         };
         let start = Instant::now();
-        Self { member: Classic::new(settings, start), start, requested: None }
+        Self {
+            member: Classic::new(settings, start),
+            start,
+            requested: None,
+        }
     }
 
     fn at(&self, ms: u64) -> Instant {
@@ -52,7 +59,10 @@ impl Play {
         };
         let shown = request.as_ref().map(|request| match request {
             MemberRequest::Join(JoinParameters { identity, reason }) => {
-                format!("join {}@{}: {reason}", identity.member_id, identity.generation)
+                format!(
+                    "join {}@{}: {reason}",
+                    identity.member_id, identity.generation
+                )
             }
             MemberRequest::Assign(round) => format!("assign {}", round.generation),
             MemberRequest::Sync { round, assignments } => {
@@ -62,7 +72,11 @@ impl Play {
             MemberRequest::Leave(member_id) => format!("leave {member_id}"),
         });
         assert_eq!(shown.unwrap_or_default(), expected, "at {ms} ms");
-        self.requested = self.member.in_flight_request().zip(request).or(self.requested.take());
+        self.requested = self
+            .member
+            .in_flight_request()
+            .zip(request)
+            .or(self.requested.take());
     }
 
     /// Takes a response of the kind that `take` does.
@@ -77,7 +91,11 @@ impl Play {
     fn is_refused(&mut self, ms: u64, code: ErrorCode) -> NextStep {
         let (number, requested) = self.requested.take().expect("something was asked");
         assert!(self.member.is_awaited(number));
-        self.member.failed(self.at(ms), &requested, Error::refused("group", code.0, None))
+        self.member.failed(
+            self.at(ms),
+            &requested,
+            Error::refused("group", code.0, None),
+        )
     }
 
     /// Follows a leader in generation 1.
@@ -100,7 +118,13 @@ impl Play {
 #[test]
 fn a_member_joins_syncs_and_shows_that_it_is_alive() {
     let mut play = Play::settled(None);
-    assert_eq!(*play.member.joined(), Identity { generation: 1, member_id: "m".to_owned() });
+    assert_eq!(
+        *play.member.joined(),
+        Identity {
+            generation: 1,
+            member_id: "m".to_owned()
+        }
+    );
     play.sends(99, "");
     assert_eq!(play.member.wake_at(play.at(99)), Some(play.at(100)));
     play.sends(100, "alive 1");
@@ -131,15 +155,24 @@ fn a_leader_decides_before_it_syncs() {
     play.receives(|member| member.has_assigned(vec![("m".to_owned(), Bytes::new())]));
     play.sends(0, "sync 1 1");
     // The round is over before all have synced.
-    assert!(matches!(play.is_refused(0, ErrorCode::REBALANCE_IN_PROGRESS), NextStep::Nothing));
+    assert!(matches!(
+        play.is_refused(0, ErrorCode::REBALANCE_IN_PROGRESS),
+        NextStep::Nothing
+    ));
     play.sends(0, "join m@1: the group rebalances");
 }
 
 #[test]
 fn a_member_that_the_group_forgot_says_so_and_comes_back() {
     for (code, join) in [
-        (ErrorCode::UNKNOWN_MEMBER_ID, "join @-1: it was taken for gone"),
-        (ErrorCode::ILLEGAL_GENERATION, "join m@-1: it was taken for gone"),
+        (
+            ErrorCode::UNKNOWN_MEMBER_ID,
+            "join @-1: it was taken for gone",
+        ),
+        (
+            ErrorCode::ILLEGAL_GENERATION,
+            "join m@-1: it was taken for gone",
+        ),
     ] {
         let mut play = Play::settled(None);
         play.sends(100, "alive 1");
@@ -195,7 +228,10 @@ fn a_member_that_leaves_during_its_first_join_waits_for_its_id() {
     play.sends(0, "leave m");
 
     let mut play = leaving(None);
-    assert!(matches!(play.is_refused(0, ErrorCode::NOT_COORDINATOR), NextStep::Nothing));
+    assert!(matches!(
+        play.is_refused(0, ErrorCode::NOT_COORDINATOR),
+        NextStep::Nothing
+    ));
     assert!(play.member.is_away());
 
     let mut play = leaving(None);
@@ -216,7 +252,10 @@ fn a_member_that_leaves_during_its_first_join_waits_for_its_id() {
 fn a_final_error_ends_the_membership_until_the_caller_enters_again() {
     let mut play = Play::settled(None);
     play.sends(100, "alive 1");
-    assert!(matches!(play.is_refused(100, ErrorCode::GROUP_AUTHORIZATION_FAILED), NextStep::Failed(_)));
+    assert!(matches!(
+        play.is_refused(100, ErrorCode::GROUP_AUTHORIZATION_FAILED),
+        NextStep::Failed(_)
+    ));
     play.sends(1000, "");
     play.member.enter();
     play.sends(1000, "join @-1: the member is new");

@@ -147,7 +147,8 @@ impl Accumulator {
     }
 
     pub(super) fn use_topic_codecs(&mut self, codecs: TopicCodecs) {
-        self.codecs = Some(codecs).filter(|_| self.config.compression == Codec::new(Compression::None));
+        self.codecs =
+            Some(codecs).filter(|_| self.config.compression == Codec::new(Compression::None));
     }
 
     pub(super) fn allow_batches_up_to(&mut self, bytes: usize) {
@@ -162,7 +163,11 @@ impl Accumulator {
     }
 
     pub(super) fn stats(&self) -> Stats {
-        Stats { buffered: self.memory.used(), waiting: self.memory.waiting(), ..self.stats }
+        Stats {
+            buffered: self.memory.used(),
+            waiting: self.memory.waiting(),
+            ..self.stats
+        }
     }
 
     /// Takes over the metadata of a topic.
@@ -172,21 +177,33 @@ impl Accumulator {
             None => {
                 let at = self.topics.len();
                 self.by_name.insert(topic.name.clone(), at);
-                let chooser =
-                    Chooser::new(self.config.partitioner.clone(), self.seed.wrapping_add(at as u64));
+                let chooser = Chooser::new(
+                    self.config.partitioner.clone(),
+                    self.seed.wrapping_add(at as u64),
+                );
                 let partitions = Vec::new();
-                self.topics.push(TopicQueues { topic: topic.clone(), partitions, chooser, last_used: None });
+                self.topics.push(TopicQueues {
+                    topic: topic.clone(),
+                    partitions,
+                    chooser,
+                    last_used: None,
+                });
                 at
             }
         };
         let queues = &mut self.topics[at];
         if queues.topic.id != topic.id {
             // The topic was deleted and created again. Its brokers do not know the producer.
-            queues.partitions.iter_mut().for_each(|queue| queue.is_known_to_broker = false);
+            queues
+                .partitions
+                .iter_mut()
+                .for_each(|queue| queue.is_known_to_broker = false);
         }
         // Keep the queues of partitions that are gone. They may have batches.
         let count = queues.partitions.len().max(topic.partitions.len());
-        queues.partitions.resize_with(count, PartitionQueue::default);
+        queues
+            .partitions
+            .resize_with(count, PartitionQueue::default);
         queues.topic = topic;
     }
 
@@ -194,7 +211,10 @@ impl Accumulator {
     pub(super) fn follow(&mut self, metadata: &Metadata) {
         for at in 0..self.topics.len() {
             let known = &self.topics[at].topic;
-            let news = metadata.topics.get(&known.name).filter(|topic| !Arc::ptr_eq(topic, known));
+            let news = metadata
+                .topics
+                .get(&known.name)
+                .filter(|topic| !Arc::ptr_eq(topic, known));
             if let Some(topic) = news.cloned() {
                 self.set_topic(topic);
             }
@@ -205,16 +225,29 @@ impl Accumulator {
     pub(super) fn topics(&self, now: Instant) -> Vec<Arc<str>> {
         let in_use = self.topics_in_use();
         let is_used = |queues: &&TopicQueues| {
-            queues.last_used.is_some_and(|last| now < last + MAX_IDLE) || in_use.contains(&queues.topic.name)
+            queues.last_used.is_some_and(|last| now < last + MAX_IDLE)
+                || in_use.contains(&queues.topic.name)
         };
-        self.topics.iter().filter(is_used).map(|queues| queues.topic.name.clone()).collect()
+        self.topics
+            .iter()
+            .filter(is_used)
+            .map(|queues| queues.topic.name.clone())
+            .collect()
     }
 
     /// Returns the topics with records without an outcome.
     pub(super) fn topics_in_use(&self) -> Vec<Arc<str>> {
         let is_busy = |entry: &&(usize, usize)| !self.topics[entry.0].partitions[entry.1].is_idle();
-        let topics: BTreeSet<usize> = self.busy.iter().filter(is_busy).map(|(topic, _)| *topic).collect_set();
-        topics.into_iter().map(|topic| self.topics[topic].topic.name.clone()).collect()
+        let topics: BTreeSet<usize> = self
+            .busy
+            .iter()
+            .filter(is_busy)
+            .map(|(topic, _)| *topic)
+            .collect_set();
+        topics
+            .into_iter()
+            .map(|topic| self.topics[topic].topic.name.clone())
+            .collect()
     }
 
     /// Returns the number of partitions of a topic, if it is known.
@@ -257,8 +290,10 @@ impl Accumulator {
             return Err(AppendError::Failed(error.clone()));
         }
         if self.config.transactional_id.is_some() {
-            let open =
-                self.transactions.as_ref().map_or(Err(Error::NotInTransaction), Transactions::check_open);
+            let open = self
+                .transactions
+                .as_ref()
+                .map_or(Err(Error::NotInTransaction), Transactions::check_open);
             open.map_err(AppendError::Failed)?;
         }
         let size = BatchBuilder::size_of_record(&addressed.record);
@@ -278,10 +313,17 @@ impl Accumulator {
             && queue.transaction != transactions.number()
         {
             queue.transaction = transactions.number();
-            transactions.add_partition(TopicPartition::new(queues.topic.name.clone(), partition as i32));
+            transactions.add_partition(TopicPartition::new(
+                queues.topic.name.clone(),
+                partition as i32,
+            ));
             wake = true;
         }
-        if queue.open.as_ref().is_some_and(|open| open.size() + size > self.max_batch_size) {
+        if queue
+            .open
+            .as_ref()
+            .is_some_and(|open| open.size() + size > self.max_batch_size)
+        {
             queue.close_open();
             wake = true;
         }
@@ -289,8 +331,12 @@ impl Accumulator {
             let delivery = BatchDelivery::new(queues.topic.name.clone(), partition as i32);
             let order = queue.take_order();
             let memory = queue.next_capacity(self.max_batch_size);
-            let codec = self.codecs.as_ref().and_then(|codecs| codecs.get(addressed.topic));
-            let mut empty = BatchBuilder::new(codec.unwrap_or(self.config.compression)).with_room_for(memory);
+            let codec = self
+                .codecs
+                .as_ref()
+                .and_then(|codecs| codecs.get(addressed.topic));
+            let mut empty =
+                BatchBuilder::new(codec.unwrap_or(self.config.compression)).with_room_for(memory);
             if self.transactions.is_some() {
                 empty = empty.transactional();
             }
@@ -307,7 +353,11 @@ impl Accumulator {
         let delivery = open
             .append(&addressed.record)
             .map_err(|_| AppendError::Failed(Error::RecordTooLarge { size, limit }))?;
-        self.memory.take(if open.record_count() == 1 { open.size() } else { open.size() - before });
+        self.memory.take(if open.record_count() == 1 {
+            open.size()
+        } else {
+            open.size() - before
+        });
         if open.size() >= self.max_batch_size {
             queue.close_open();
             wake = true;
@@ -328,7 +378,9 @@ impl Accumulator {
     }
 
     fn busy_queues(&self) -> impl Iterator<Item = &PartitionQueue> {
-        self.busy.iter().map(|&(topic, partition)| &self.topics[topic].partitions[partition])
+        self.busy
+            .iter()
+            .map(|&(topic, partition)| &self.topics[topic].partitions[partition])
     }
 
     fn each_busy_queue(&mut self, mut doing: impl FnMut(&mut PartitionQueue)) {
@@ -346,7 +398,10 @@ impl Accumulator {
 
     /// Returns all batches without an outcome.
     pub(super) fn outstanding(&self) -> Vec<Arc<BatchDelivery>> {
-        self.busy_queues().flat_map(PartitionQueue::outstanding).cloned().collect()
+        self.busy_queues()
+            .flat_map(PartitionQueue::outstanding)
+            .cloned()
+            .collect()
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -367,7 +422,10 @@ impl Accumulator {
     /// Whether a closed producer has nothing left to do.
     pub(super) fn is_finished(&self, now: Instant) -> bool {
         let is_late = self.closes_at.is_some_and(|until| until <= now);
-        let ends_transaction = self.transactions.as_ref().is_some_and(|transactions| !transactions.is_over());
+        let ends_transaction = self
+            .transactions
+            .as_ref()
+            .is_some_and(|transactions| !transactions.is_over());
         self.closes_at.is_some() && self.is_idle() && (is_late || !ends_transaction)
     }
 
@@ -386,7 +444,11 @@ impl Accumulator {
 
     /// Ends the transaction. A commit sends all waiting batches first, and an abort drops them.
     pub(super) fn end_transaction(&mut self, commit: bool) -> Result<Promise, Error> {
-        let promise = self.transactions.as_mut().ok_or(Error::NotInTransaction)?.end(commit)?;
+        let promise = self
+            .transactions
+            .as_mut()
+            .ok_or(Error::NotInTransaction)?
+            .end(commit)?;
         self.close_open();
         Ok(promise)
     }
@@ -399,10 +461,17 @@ impl Accumulator {
             transactions.abort_unheld();
         }
         if let Some(reason) = transactions.gives_up() {
-            let all = self.transactions.as_ref().is_some_and(Transactions::is_fatal);
+            let all = self
+                .transactions
+                .as_ref()
+                .is_some_and(Transactions::is_fatal);
             let mut abandoned = Vec::new();
             self.each_busy_queue(|queue| {
-                abandoned.extend(if all { queue.take_all() } else { queue.take_abandoned() });
+                abandoned.extend(if all {
+                    queue.take_all()
+                } else {
+                    queue.take_abandoned()
+                });
             });
             for batch in abandoned {
                 self.end(batch, Err(reason.clone()));
@@ -418,7 +487,9 @@ impl Accumulator {
         request: &CoordinatorRequest,
         response: Result<CoordinatorResponse, Error>,
     ) {
-        let Some(transactions) = &mut self.transactions else { return };
+        let Some(transactions) = &mut self.transactions else {
+            return;
+        };
         transactions.on_response(now, request, response);
         if let Some(identity) = transactions.identity()
             && self.identity != Some(identity)
@@ -484,9 +555,15 @@ impl TopicQueues {
                     if !silent.is_empty() && silent.contains(&leader) {
                         return None;
                     }
-                    Some(if config.adaptive_partitioning { queues[index].waiting() } else { 0 })
+                    Some(if config.adaptive_partitioning {
+                        queues[index].waiting()
+                    } else {
+                        0
+                    })
                 };
-                Ok(self.chooser.choose(&unplaced, load, size, config.batch_size))
+                Ok(self
+                    .chooser
+                    .choose(&unplaced, load, size, config.batch_size))
             }
         }
     }

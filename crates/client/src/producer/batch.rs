@@ -3,7 +3,8 @@ use crate::Error;
 use base::{ProducerEpoch, ProducerId};
 use bytes::Bytes;
 use records::{
-    BatchBuilder, BatchHeader, Codec, HEADER_LEN, NewRecord, OutOfRange, RecordBatch, sequence_after,
+    BatchBuilder, BatchHeader, Codec, HEADER_LEN, NewRecord, OutOfRange, RecordBatch,
+    sequence_after,
 };
 use std::{sync::Arc, time::Instant};
 use wire::RecordBytes;
@@ -123,7 +124,11 @@ impl Batch {
                 empty = empty.transactional();
             }
             let attempts = self.attempts;
-            Self { attempts, entries, ..Self::new(delivery, order, self.created, empty) }
+            Self {
+                attempts,
+                entries,
+                ..Self::new(delivery, order, self.created, empty)
+            }
         };
         let half = self.entries / 2;
         let mut parts = [part(self.order, half), part(self.order + half, half)];
@@ -133,7 +138,8 @@ impl Batch {
             headers.clear();
             headers.extend(record.headers);
             let is_last = nth + 1 == self.record_count as usize;
-            let first_is_full = parts[0].record_count > 0 && (is_last || parts[0].size >= self.size / 2);
+            let first_is_full =
+                parts[0].record_count > 0 && (is_last || parts[0].size >= self.size / 2);
             let part = &mut parts[usize::from(first_is_full || parts[1].record_count > 0)];
             let record = NewRecord {
                 timestamp: record.timestamp,
@@ -146,11 +152,20 @@ impl Batch {
         if let Some(stamp) = self.stamp {
             let behind = sequence_after(stamp.base_sequence, parts[0].record_count);
             parts[0].stamp = Some(stamp);
-            parts[1].stamp = Some(Stamp { base_sequence: behind, ..stamp });
+            parts[1].stamp = Some(Stamp {
+                base_sequence: behind,
+                ..stamp
+            });
         }
         self.delivery.split(vec![
-            Part { first: 0, delivery: parts[0].delivery.clone() },
-            Part { first: parts[0].record_count, delivery: parts[1].delivery.clone() },
+            Part {
+                first: 0,
+                delivery: parts[0].delivery.clone(),
+            },
+            Part {
+                first: parts[0].record_count,
+                delivery: parts[1].delivery.clone(),
+            },
         ]);
         parts
     }
@@ -158,16 +173,21 @@ impl Batch {
     /// Returns the encoded batch. Only the first call compresses it. Another identity changes only the header.
     pub(super) fn encode(&mut self) -> RecordBytes {
         if let Contents::Open(_) = self.contents {
-            let Contents::Open(builder) = std::mem::replace(&mut self.contents, Contents::Taken) else {
+            let Contents::Open(builder) = std::mem::replace(&mut self.contents, Contents::Taken)
+            else {
                 unreachable!("it was open a line above")
             };
             let builder = match self.stamp {
-                Some(stamp) => builder.producer(stamp.identity.id, stamp.identity.epoch, stamp.base_sequence),
+                Some(stamp) => {
+                    builder.producer(stamp.identity.id, stamp.identity.epoch, stamp.base_sequence)
+                }
                 None => builder,
             };
             self.contents = Contents::Built(builder.build(), self.stamp);
         }
-        let Contents::Built(bytes, built_with) = &self.contents else { unreachable!("it was built above") };
+        let Contents::Built(bytes, built_with) = &self.contents else {
+            unreachable!("it was built above")
+        };
         match self.stamp {
             Some(stamp) if *built_with != Some(stamp) => restamped(bytes, stamp),
             _ => RecordBytes::from(bytes.clone()),
@@ -182,7 +202,9 @@ fn restamped(batch: &Bytes, stamp: Stamp) -> RecordBytes {
     header.producer_epoch = stamp.identity.epoch;
     header.base_sequence = stamp.base_sequence;
     header.set_crc(&body);
-    [Bytes::copy_from_slice(&header.to_bytes()), body].into_iter().collect()
+    [Bytes::copy_from_slice(&header.to_bytes()), body]
+        .into_iter()
+        .collect()
 }
 
 #[cfg(test)]
@@ -193,13 +215,25 @@ mod tests {
     #[test]
     fn a_new_stamp_changes_nothing_but_the_header() {
         let stamp = |epoch, base_sequence| Stamp {
-            identity: Identity { id: ProducerId(7), epoch: ProducerEpoch(epoch) },
+            identity: Identity {
+                id: ProducerId(7),
+                epoch: ProducerEpoch(epoch),
+            },
             base_sequence,
         };
         let delivery = BatchDelivery::new("t".into(), 0);
-        let mut batch = Batch::new(delivery, 0, Instant::now(), BatchBuilder::new(Compression::Lz4));
+        let mut batch = Batch::new(
+            delivery,
+            0,
+            Instant::now(),
+            BatchBuilder::new(Compression::Lz4),
+        );
         for _ in 0..10 {
-            let record = NewRecord { timestamp: 5, value: Some(b"same same"), ..Default::default() };
+            let record = NewRecord {
+                timestamp: 5,
+                value: Some(b"same same"),
+                ..Default::default()
+            };
             batch.append(&record).unwrap();
         }
         for expected in [stamp(0, 40), stamp(1, 0), stamp(1, 0)] {
@@ -210,7 +244,14 @@ mod tests {
                 (sent.producer_epoch, sent.base_sequence),
                 (expected.identity.epoch, expected.base_sequence)
             );
-            assert_eq!(sent.records(1 << 20).unwrap().iter().filter(|r| r.is_ok()).count(), 10);
+            assert_eq!(
+                sent.records(1 << 20)
+                    .unwrap()
+                    .iter()
+                    .filter(|r| r.is_ok())
+                    .count(),
+                10
+            );
         }
     }
 }

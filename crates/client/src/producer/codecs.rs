@@ -13,10 +13,18 @@ pub struct TopicCodecs(Arc<Mutex<HashMap<Arc<str>, Compression>>>);
 impl TopicCodecs {
     /// Sets the compression of the batches that begin from now on.
     pub fn set(&self, topic: Arc<str>, compression: Compression) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(topic, compression);
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(topic, compression);
     }
 
     pub(super) fn get(&self, topic: &str) -> Option<Codec> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(topic).copied().map(Codec::new)
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(topic)
+            .copied()
+            .map(Codec::new)
     }
 }

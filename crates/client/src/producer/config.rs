@@ -108,7 +108,9 @@ impl Config {
         self.batch_size = self.batch_size.clamp(1, self.max_request_size);
         self.linger = self.linger.min(FOREVER);
         self.delivery_timeout = self.delivery_timeout.min(FOREVER);
-        self.availability_timeout = self.availability_timeout.map(|timeout| timeout.min(FOREVER));
+        self.availability_timeout = self
+            .availability_timeout
+            .map(|timeout| timeout.min(FOREVER));
         self
     }
 }
@@ -117,20 +119,33 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
     setting("acks", &["request.required.acks"], |c, v| {
         v.choice(
             &mut c.acks,
-            &[("all", Acks::All), ("-1", Acks::All), ("0", Acks::None), ("1", Acks::Leader)],
+            &[
+                ("all", Acks::All),
+                ("-1", Acks::All),
+                ("0", Acks::None),
+                ("1", Acks::Leader),
+            ],
         )
     }),
     setting("enable.idempotence", &[], |c, v| v.flag(&mut c.idempotent)),
     setting("batch.size", &[], |c, v| v.number(&mut c.batch_size, INT)),
-    setting("linger.ms", &["queue.buffering.max.ms"], |c, v| v.fractional_millis(&mut c.linger)),
+    setting("linger.ms", &["queue.buffering.max.ms"], |c, v| {
+        v.fractional_millis(&mut c.linger)
+    }),
     setting("compression.type", &["compression.codec"], |c, v| {
-        v.choice(&mut c.compression, &Compression::ALL.map(|codec| (codec.name(), Codec::new(codec))))
+        v.choice(
+            &mut c.compression,
+            &Compression::ALL.map(|codec| (codec.name(), Codec::new(codec))),
+        )
     }),
     setting("compression.level", &[], |c, v| {
         let compression = c.compression.compression();
         let mut level = -1;
         let levels = compression.levels().unwrap_or(-1..=12);
-        v.number(&mut level, i64::from(*levels.start()).min(-1)..=i64::from(*levels.end()))?;
+        v.number(
+            &mut level,
+            i64::from(*levels.start()).min(-1)..=i64::from(*levels.end()),
+        )?;
         if level == -1 {
             c.compression = Codec::new(compression);
         } else {
@@ -156,21 +171,35 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
         set_level(c, Compression::Zstd, level);
         Ok(())
     }),
-    setting("buffer.memory", &[], |c, v| v.number(&mut c.buffer_memory, 0..=i64::MAX)),
-    setting("queue.buffering.max.kbytes", &[], |c, v| v.kibibytes(&mut c.buffer_memory, POSITIVE)),
-    setting("max.block.ms", &[], |c, v| v.millis(&mut c.max_block, 0..=i64::MAX)),
+    setting("buffer.memory", &[], |c, v| {
+        v.number(&mut c.buffer_memory, 0..=i64::MAX)
+    }),
+    setting("queue.buffering.max.kbytes", &[], |c, v| {
+        v.kibibytes(&mut c.buffer_memory, POSITIVE)
+    }),
+    setting("max.block.ms", &[], |c, v| {
+        v.millis(&mut c.max_block, 0..=i64::MAX)
+    }),
     setting("delivery.timeout.ms", &["message.timeout.ms"], |c, v| {
         let mut timeout = None;
         v.millis_or_off(&mut timeout, 0, POSITIVE)?;
         c.delivery_timeout = timeout.unwrap_or(Duration::MAX);
         Ok(())
     }),
-    setting("retries", &["message.send.max.retries"], |c, v| v.number(&mut c.retries, INT)),
-    setting("max.request.size", &["message.max.bytes"], |c, v| v.number(&mut c.max_request_size, POSITIVE)),
-    setting("max.in.flight.requests.per.connection", &["max.in.flight"], |c, v| {
-        v.number(&mut c.max_in_flight, POSITIVE)
+    setting("retries", &["message.send.max.retries"], |c, v| {
+        v.number(&mut c.retries, INT)
     }),
-    setting("partitioner.class", &["partitioner"], |c, v| v.choice(&mut c.partitioner, &PARTITIONERS)),
+    setting("max.request.size", &["message.max.bytes"], |c, v| {
+        v.number(&mut c.max_request_size, POSITIVE)
+    }),
+    setting(
+        "max.in.flight.requests.per.connection",
+        &["max.in.flight"],
+        |c, v| v.number(&mut c.max_in_flight, POSITIVE),
+    ),
+    setting("partitioner.class", &["partitioner"], |c, v| {
+        v.choice(&mut c.partitioner, &PARTITIONERS)
+    }),
     setting("partitioner.ignore.keys", &[], |c, v| {
         let mut ignores = false;
         v.flag(&mut ignores)?;
@@ -180,17 +209,26 @@ pub(crate) const SETTINGS: &[Setting<Config>] = &[
         }
         Ok(())
     }),
-    setting("partitioner.adaptive.partitioning.enable", &[], |c, v| v.flag(&mut c.adaptive_partitioning)),
+    setting("partitioner.adaptive.partitioning.enable", &[], |c, v| {
+        v.flag(&mut c.adaptive_partitioning)
+    }),
     setting("partitioner.availability.timeout.ms", &[], |c, v| {
         v.millis_or_off(&mut c.availability_timeout, 0, POSITIVE)
     }),
-    setting("transactional.id", &[], |c, v| v.optional_text(&mut c.transactional_id)),
-    setting("transaction.timeout.ms", &[], |c, v| v.millis(&mut c.transaction_timeout, POSITIVE)),
+    setting("transactional.id", &[], |c, v| {
+        v.optional_text(&mut c.transactional_id)
+    }),
+    setting("transaction.timeout.ms", &[], |c, v| {
+        v.millis(&mut c.transaction_timeout, POSITIVE)
+    }),
 ];
 
 /// The names of Java's classes and of librdkafka.
 const PARTITIONERS: [(&str, Partitioner); 8] = [
-    ("org.apache.kafka.clients.producer.RoundRobinPartitioner", Partitioner::RoundRobin),
+    (
+        "org.apache.kafka.clients.producer.RoundRobinPartitioner",
+        Partitioner::RoundRobin,
+    ),
     ("random", Partitioner::Random),
     ("consistent", Partitioner::Consistent),
     ("consistent_random", Partitioner::ConsistentRandom),
@@ -228,7 +266,11 @@ mod tests {
         let address = fake::listen("127.0.0.1", |socket| {
             let port = socket.local_addr().unwrap().port();
             fake::converse(socket, move |requested| {
-                let offered = [(ApiKey::ApiVersions, 4), (ApiKey::Metadata, 12), (ApiKey::Produce, 9)];
+                let offered = [
+                    (ApiKey::ApiVersions, 4),
+                    (ApiKey::Metadata, 12),
+                    (ApiKey::Produce, 9),
+                ];
                 match requested.key {
                     ApiKey::ApiVersions => Some(requested.offer(&offered)),
                     ApiKey::Metadata => Some(requested.respond(&led_by_one(port))),
@@ -238,7 +280,9 @@ mod tests {
             })
         })
         .await;
-        let cluster = Cluster::connect(ClientConfig::new(vec![address])).await.unwrap();
+        let cluster = Cluster::connect(ClientConfig::new(vec![address]))
+            .await
+            .unwrap();
         let timeout = Duration::from_millis(20);
         let config = Config {
             idempotent: false,
@@ -247,14 +291,28 @@ mod tests {
             ..Config::default()
         };
         let producer = Producer::new(&cluster, config);
-        let sent = producer.send(Record { topic: "t", ..Default::default() }).await.unwrap();
-        let ended = tokio::time::timeout(Duration::from_secs(5), sent.wait()).await.expect("it ends in time");
-        assert!(matches!(ended, Err(Error::DeliveryTimeout { after, .. }) if after == timeout), "{ended:?}");
+        let sent = producer
+            .send(Record {
+                topic: "t",
+                ..Default::default()
+            })
+            .await
+            .unwrap();
+        let ended = tokio::time::timeout(Duration::from_secs(5), sent.wait())
+            .await
+            .expect("it ends in time");
+        assert!(
+            matches!(ended, Err(Error::DeliveryTimeout { after, .. }) if after == timeout),
+            "{ended:?}"
+        );
     }
 
     /// One topic of one partition.
     fn led_by_one(port: u16) -> MetadataResponse {
-        let partition = MetadataResponsePartition { leader_id: 1, ..Default::default() };
+        let partition = MetadataResponsePartition {
+            leader_id: 1,
+            ..Default::default()
+        };
         let topic = MetadataResponseTopic {
             name: Some("t".into()),
             partitions: vec![partition],
@@ -275,7 +333,11 @@ mod tests {
         let resolved = config.resolved();
         assert_eq!((resolved.max_request_size, resolved.batch_size), (1, 1));
         let now = Instant::now();
-        for time in [resolved.linger, resolved.delivery_timeout, resolved.availability_timeout.unwrap()] {
+        for time in [
+            resolved.linger,
+            resolved.delivery_timeout,
+            resolved.availability_timeout.unwrap(),
+        ] {
             assert!(now.checked_add(time).is_some(), "{time:?}");
         }
     }

@@ -9,8 +9,8 @@ use crate::{
 };
 use base::{NodeId, ProducerEpoch, ProducerId};
 use protocol::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, ErrorCode, FindCoordinatorRequest,
-    InitProducerIdRequest, TxnOffsetCommitRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, ErrorCode,
+    FindCoordinatorRequest, InitProducerIdRequest, TxnOffsetCommitRequest,
     add_partitions_to_txn::request::AddPartitionsToTxnTopic,
     txn_offset_commit::request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
 };
@@ -47,19 +47,41 @@ impl RequestContext {
                 self.init(&connection, *before).await
             }
             CoordinatorRequest::AddPartitions(node, identity, partitions) => {
-                self.add_partitions(&self.node(*node).await?, *identity, partitions).await
+                self.add_partitions(&self.node(*node).await?, *identity, partitions)
+                    .await
             }
             CoordinatorRequest::AddOffsets(node, identity, group) => {
-                self.add_offsets(&self.node(*node).await?, *identity, group).await
+                self.add_offsets(&self.node(*node).await?, *identity, group)
+                    .await
             }
-            CoordinatorRequest::CommitOffsets { node, identity, group, offsets, second } => {
-                let cap = if *second { LAST_BY_NAME } else { LAST_FIRST_PROTOCOL };
-                self.commit_offsets(&self.node(*node).await?, *identity, group, offsets, cap).await
+            CoordinatorRequest::CommitOffsets {
+                node,
+                identity,
+                group,
+                offsets,
+                second,
+            } => {
+                let cap = if *second {
+                    LAST_BY_NAME
+                } else {
+                    LAST_FIRST_PROTOCOL
+                };
+                self.commit_offsets(&self.node(*node).await?, *identity, group, offsets, cap)
+                    .await
             }
-            CoordinatorRequest::End { node, identity, commit, second } => {
+            CoordinatorRequest::End {
+                node,
+                identity,
+                commit,
+                second,
+            } => {
                 let connection = self.node(*node).await?;
                 *learned = Some(features(&connection));
-                let cap = if *second { i16::MAX } else { LAST_FIRST_PROTOCOL };
+                let cap = if *second {
+                    i16::MAX
+                } else {
+                    LAST_FIRST_PROTOCOL
+                };
                 self.end(&connection, *identity, *commit, cap).await
             }
         }
@@ -77,7 +99,10 @@ impl RequestContext {
         const FIRST_OF_MANY: i16 = 4;
         let connection = self.cluster.any().await?;
         let version = connection.version_of::<FindCoordinatorRequest>(i16::MAX)?;
-        let mut request = FindCoordinatorRequest { key_type, ..Default::default() };
+        let mut request = FindCoordinatorRequest {
+            key_type,
+            ..Default::default()
+        };
         if version >= FIRST_OF_MANY {
             request.coordinator_keys = vec![key.into()];
         } else {
@@ -87,7 +112,11 @@ impl RequestContext {
         let subject = || format!("coordinator of `{key}`");
         // Before version 4, the response has one response and no list.
         let Some(found) = response.coordinators.first() else {
-            check(subject(), response.error_code, response.error_message.as_deref())?;
+            check(
+                subject(),
+                response.error_code,
+                response.error_message.as_deref(),
+            )?;
             return Ok(CoordinatorResponse::Coordinator(NodeId(response.node_id)));
         };
         check(subject(), found.error_code, found.error_message.as_deref())?;
@@ -124,7 +153,10 @@ impl RequestContext {
         let by_topic = by_topic(partitions.iter().map(|at| (at, at.partition)));
         let topics = by_topic
             .into_iter()
-            .map(|(name, partitions)| AddPartitionsToTxnTopic { name: name.as_ref().into(), partitions });
+            .map(|(name, partitions)| AddPartitionsToTxnTopic {
+                name: name.as_ref().into(),
+                partitions,
+            });
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.transactional_id.as_ref().into(),
             v3_and_below_producer_id: identity.id.0,
@@ -138,7 +170,10 @@ impl RequestContext {
         let responses = topics.flat_map(|topic| {
             let name: Arc<str> = topic.name.as_str().into();
             topic.results_by_partition.iter().map(move |partition| {
-                let at = TopicPartition { topic: name.clone(), partition: partition.partition_index };
+                let at = TopicPartition {
+                    topic: name.clone(),
+                    partition: partition.partition_index,
+                };
                 (at, ErrorCode(partition.partition_error_code))
             })
         });
@@ -158,7 +193,11 @@ impl RequestContext {
             group_id: group.into(),
         };
         let response = connection.request(&request).await?;
-        check(format!("group `{group}` in a transaction"), response.error_code, None)?;
+        check(
+            format!("group `{group}` in a transaction"),
+            response.error_code,
+            None,
+        )?;
         Ok(CoordinatorResponse::OffsetsAdded)
     }
 
@@ -179,11 +218,13 @@ impl RequestContext {
             };
             (at, partition)
         }));
-        let topics = by_topic.into_iter().map(|(name, partitions)| TxnOffsetCommitRequestTopic {
-            name: name.as_ref().into(),
-            partitions,
-            ..Default::default()
-        });
+        let topics = by_topic
+            .into_iter()
+            .map(|(name, partitions)| TxnOffsetCommitRequestTopic {
+                name: name.as_ref().into(),
+                partitions,
+                ..Default::default()
+            });
         let request = TxnOffsetCommitRequest {
             transactional_id: self.transactional_id.as_ref().into(),
             group_id: group.group_id.as_str().into(),
@@ -199,7 +240,10 @@ impl RequestContext {
         let responses = response.topics.iter().flat_map(|topic| {
             let name: Arc<str> = topic.name.as_str().into();
             topic.partitions.iter().map(move |partition| {
-                let at = TopicPartition { topic: name.clone(), partition: partition.partition_index };
+                let at = TopicPartition {
+                    topic: name.clone(),
+                    partition: partition.partition_index,
+                };
                 (at, ErrorCode(partition.error_code))
             })
         });
@@ -222,9 +266,13 @@ impl RequestContext {
         let version = connection.version_of::<EndTxnRequest>(cap)?;
         let response = connection.request_in(&request, version).await?;
         check(self.subject(), response.error_code, None)?;
-        let next =
-            Identity { id: ProducerId(response.producer_id), epoch: ProducerEpoch(response.producer_epoch) };
-        Ok(CoordinatorResponse::Ended((response.producer_id >= 0).then_some(next)))
+        let next = Identity {
+            id: ProducerId(response.producer_id),
+            epoch: ProducerEpoch(response.producer_epoch),
+        };
+        Ok(CoordinatorResponse::Ended(
+            (response.producer_id >= 0).then_some(next),
+        ))
     }
 
     fn subject(&self) -> String {

@@ -86,17 +86,28 @@ impl Delivery {
 
 /// Returns the part that has the record, and the record's place there.
 fn part_of(parts: &[Part], index: i32) -> (&Arc<BatchDelivery>, i32) {
-    let part = parts.iter().rev().find(|part| part.first <= index).expect("the first part begins at zero");
+    let part = parts
+        .iter()
+        .rev()
+        .find(|part| part.first <= index)
+        .expect("the first part begins at zero");
     (&part.delivery, index - part.first)
 }
 
 impl BatchDelivery {
     pub(super) fn new(topic: Arc<str>, partition: i32) -> Arc<Self> {
-        Arc::new(Self { topic, partition, outcome: SetOnce::new() })
+        Arc::new(Self {
+            topic,
+            partition,
+            outcome: SetOnce::new(),
+        })
     }
 
     pub(super) fn of_record(self: &Arc<Self>, index: i32) -> Delivery {
-        Delivery { batch: self.clone(), index }
+        Delivery {
+            batch: self.clone(),
+            index,
+        }
     }
 
     /// Sets the outcome. Returns `false` if it was already known; then the first one counts.
@@ -105,7 +116,9 @@ impl BatchDelivery {
     }
 
     pub(super) fn split(&self, parts: Vec<Part>) {
-        self.outcome.set(Outcome::Split(parts)).expect("a batch ends once");
+        self.outcome
+            .set(Outcome::Split(parts))
+            .expect("a batch ends once");
     }
 
     /// Waits until the whole batch is delivered or has failed.
@@ -114,7 +127,9 @@ impl BatchDelivery {
         let mut all = Ok(());
         while let Some(batch) = left.pop() {
             match batch.outcome.wait().await {
-                Outcome::Split(parts) => left.extend(parts.iter().map(|part| part.delivery.clone())),
+                Outcome::Split(parts) => {
+                    left.extend(parts.iter().map(|part| part.delivery.clone()))
+                }
                 Outcome::Ended(outcome) => all = all.and(outcome.clone().map(drop)),
             }
         }

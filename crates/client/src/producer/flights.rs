@@ -30,13 +30,29 @@ struct Flight {
 
 impl Flights {
     pub(super) fn new(timeout: Duration) -> Self {
-        Self { requests: BTreeMap::new(), next: 0, timeout }
+        Self {
+            requests: BTreeMap::new(),
+            next: 0,
+            timeout,
+        }
     }
 
     /// Returns the number of this request for [`Flights::ended`].
-    pub(super) fn sent(&mut self, now: Instant, node: NodeId, partitions: Vec<(Arc<str>, i32)>) -> u64 {
+    pub(super) fn sent(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        partitions: Vec<(Arc<str>, i32)>,
+    ) -> u64 {
         self.next += 1;
-        self.requests.insert(self.next, Flight { node, sent_at: now, partitions });
+        self.requests.insert(
+            self.next,
+            Flight {
+                node,
+                sent_at: now,
+                partitions,
+            },
+        );
         self.next
     }
 
@@ -53,13 +69,20 @@ impl Flights {
 
     /// Returns the brokers that have not answered late requests for partitions that another broker leads now.
     pub(super) fn deposed(&self, now: Instant, metadata: &Metadata) -> BTreeSet<NodeId> {
-        let late = self.requests.values().take_while(|flight| flight.sent_at + self.timeout <= now);
+        let late = self
+            .requests
+            .values()
+            .take_while(|flight| flight.sent_at + self.timeout <= now);
         let is_deposed = |flight: &&Flight| {
             let mut partitions = flight.partitions.iter();
             partitions.any(|(topic, partition)| {
-                metadata.leader(topic, *partition).is_some_and(|leader| leader != flight.node)
+                metadata
+                    .leader(topic, *partition)
+                    .is_some_and(|leader| leader != flight.node)
             })
         };
-        late.filter(is_deposed).map(|flight| flight.node).collect_set()
+        late.filter(is_deposed)
+            .map(|flight| flight.node)
+            .collect_set()
     }
 }

@@ -36,7 +36,13 @@ pub(super) struct Ticket {
 
 impl MemoryPool {
     pub(super) fn new(limit: usize) -> Self {
-        Self { limit, used: 0, promised: 0, queue: VecDeque::new(), next_number: 0 }
+        Self {
+            limit,
+            used: 0,
+            promised: 0,
+            queue: VecDeque::new(),
+            next_number: 0,
+        }
     }
 
     pub(super) fn used(&self) -> usize {
@@ -52,7 +58,10 @@ impl MemoryPool {
     /// must be empty.
     pub(super) fn admits(&self, size: usize, entry: Option<u64>) -> bool {
         match entry {
-            Some(number) => self.queue.iter().any(|entry| entry.number == number && entry.is_promised),
+            Some(number) => self
+                .queue
+                .iter()
+                .any(|entry| entry.number == number && entry.is_promised),
             None => self.queue.is_empty() && self.fits(size),
         }
     }
@@ -74,17 +83,27 @@ impl MemoryPool {
 
     /// Takes a place at the end of the queue.
     pub(super) fn join(&mut self, size: usize) -> Ticket {
-        let ticket = Ticket { number: self.next_number, called: Arc::default() };
+        let ticket = Ticket {
+            number: self.next_number,
+            called: Arc::default(),
+        };
         self.next_number += 1;
         let called = ticket.called.clone();
-        self.queue.push_back(QueueEntry { number: ticket.number, size, is_promised: false, called });
+        self.queue.push_back(QueueEntry {
+            number: ticket.number,
+            size,
+            is_promised: false,
+            called,
+        });
         self.call();
         ticket
     }
 
     /// Gives up a place and its memory. Giving it up twice has no effect.
     pub(super) fn leave(&mut self, number: u64) {
-        let Some(at) = self.queue.iter().position(|entry| entry.number == number) else { return };
+        let Some(at) = self.queue.iter().position(|entry| entry.number == number) else {
+            return;
+        };
         if let Some(entry) = self.queue.remove(at)
             && entry.is_promised
         {
@@ -100,7 +119,9 @@ impl MemoryPool {
 
     /// Wakes those whose turn has come.
     fn call(&mut self) {
-        let Some(first) = self.queue.iter().position(|entry| !entry.is_promised) else { return };
+        let Some(first) = self.queue.iter().position(|entry| !entry.is_promised) else {
+            return;
+        };
         if !self.fits(self.queue[first].size.max(self.limit / 8)) {
             return;
         }

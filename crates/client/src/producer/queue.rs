@@ -133,9 +133,19 @@ impl PartitionQueue {
         }
         let is_full = self.in_flight.len() >= rules.max_in_flight;
         if let Some(again) = self.retry.front() {
-            let later_is_out = self.in_flight.last().is_some_and(|flying| flying.order > again.order);
-            let may_go = !later_is_out && !is_full && self.overtaking.is_none() && !self.is_behind_gap(again);
-            return if may_go { SendReadiness::Now } else { SendReadiness::No };
+            let later_is_out = self
+                .in_flight
+                .last()
+                .is_some_and(|flying| flying.order > again.order);
+            let may_go = !later_is_out
+                && !is_full
+                && self.overtaking.is_none()
+                && !self.is_behind_gap(again);
+            return if may_go {
+                SendReadiness::Now
+            } else {
+                SendReadiness::No
+            };
         }
         let follows = rules.identity.is_none() || rules.identity == self.identity;
         if self.gap != Gap::None || !follows || is_full {
@@ -162,12 +172,16 @@ impl PartitionQueue {
             Some(again) => again,
             None => {
                 let mut batch = self.closed.pop_front().or_else(|| self.take_open())?;
-                batch.stamp = self.identity.map(|identity| self.stamp(identity, batch.record_count()));
+                batch.stamp = self
+                    .identity
+                    .map(|identity| self.stamp(identity, batch.record_count()));
                 batch
             }
         };
         batch.attempts += 1;
-        let at = self.in_flight.partition_point(|flying| flying.order < batch.order);
+        let at = self
+            .in_flight
+            .partition_point(|flying| flying.order < batch.order);
         self.in_flight.insert(
             at,
             InFlight {
@@ -183,7 +197,10 @@ impl PartitionQueue {
     fn stamp(&mut self, identity: Identity, records: i32) -> Stamp {
         let base_sequence = self.next_sequence;
         self.next_sequence = sequence_after(base_sequence, records);
-        Stamp { identity, base_sequence }
+        Stamp {
+            identity,
+            base_sequence,
+        }
     }
 
     /// Records that a batch is no longer in flight. Returns whether it had expired before.
@@ -191,18 +208,31 @@ impl PartitionQueue {
         if self.overtaking == Some(order) {
             self.overtaking = None;
         }
-        let Some(at) = self.in_flight.iter().position(|flying| flying.order == order) else { return false };
+        let Some(at) = self
+            .in_flight
+            .iter()
+            .position(|flying| flying.order == order)
+        else {
+            return false;
+        };
         self.in_flight.remove(at).is_given_up
     }
 
     /// Whether no older batch is without an outcome.
     pub(super) fn is_oldest(&self, order: u64) -> bool {
-        self.in_flight.first().is_none_or(|flying| flying.order > order)
-            && self.retry.front().is_none_or(|waiting| waiting.order > order)
+        self.in_flight
+            .first()
+            .is_none_or(|flying| flying.order > order)
+            && self
+                .retry
+                .front()
+                .is_none_or(|waiting| waiting.order > order)
     }
 
     pub(super) fn again(&mut self, batch: Batch, blocked_until: Option<Instant>) {
-        let at = self.retry.partition_point(|waiting| waiting.order < batch.order);
+        let at = self
+            .retry
+            .partition_point(|waiting| waiting.order < batch.order);
         self.retry.insert(at, batch);
         if let Some(until) = blocked_until {
             self.blocked_until = Some(self.blocked_until.map_or(until, |known| known.max(until)));
@@ -221,7 +251,9 @@ impl PartitionQueue {
     /// expired ones before it.
     pub(super) fn acknowledged(&mut self, stamp: Stamp, records: i32) {
         self.is_known_to_broker = true;
-        if self.gap == Gap::Unresolved && sequence_after(stamp.base_sequence, records) == self.next_sequence {
+        if self.gap == Gap::Unresolved
+            && sequence_after(stamp.base_sequence, records) == self.next_sequence
+        {
             self.gap = Gap::None;
         }
     }
@@ -242,7 +274,11 @@ impl PartitionQueue {
     /// Sends a batch again that was refused because an earlier one is missing. If that is still in flight to another
     /// leader, nothing is sent until it has landed.
     pub(super) fn again_behind(&mut self, batch: Batch) {
-        let older = self.in_flight.iter().rev().find(|flying| flying.order < batch.order);
+        let older = self
+            .in_flight
+            .iter()
+            .rev()
+            .find(|flying| flying.order < batch.order);
         self.overtaking = older.map(|flying| flying.order).or(self.overtaking);
         self.again(batch, None);
     }
@@ -254,7 +290,11 @@ impl PartitionQueue {
 
     /// Whether all batches with a sequence number have an outcome.
     fn is_quiet(&self) -> bool {
-        self.in_flight.is_empty() && self.retry.front().is_none_or(|again| self.is_behind_gap(again))
+        self.in_flight.is_empty()
+            && self
+                .retry
+                .front()
+                .is_none_or(|again| self.is_behind_gap(again))
     }
 
     /// Changes to the producer's identity as soon as the batches of the old one are done. Batches that must be sent
@@ -278,11 +318,18 @@ impl PartitionQueue {
     pub(super) fn take_expired(&mut self, deadline: Instant) -> Vec<Batch> {
         let mut expired = Vec::new();
         for waiting in [&mut self.retry, &mut self.closed] {
-            while waiting.front().is_some_and(|batch| batch.created <= deadline) {
+            while waiting
+                .front()
+                .is_some_and(|batch| batch.created <= deadline)
+            {
                 expired.extend(waiting.pop_front());
             }
         }
-        if self.open.as_ref().is_some_and(|batch| batch.created <= deadline) {
+        if self
+            .open
+            .as_ref()
+            .is_some_and(|batch| batch.created <= deadline)
+        {
             expired.extend(self.open.take());
         }
         expired.iter().for_each(|batch| self.record_expired(batch));
@@ -292,8 +339,10 @@ impl PartitionQueue {
     /// Fails the batches that are in flight and were created at `deadline` or before. They keep their place, sequence
     /// number and memory until the response arrives.
     pub(super) fn give_up_in_flight(&mut self, deadline: Instant) -> Vec<Arc<BatchDelivery>> {
-        let late =
-            self.in_flight.iter_mut().filter(|flying| !flying.is_given_up && flying.created <= deadline);
+        let late = self
+            .in_flight
+            .iter_mut()
+            .filter(|flying| !flying.is_given_up && flying.created <= deadline);
         late.map(|flying| {
             flying.is_given_up = true;
             flying.delivery.clone()
@@ -304,7 +353,11 @@ impl PartitionQueue {
     /// Returns when the oldest batch without an outcome was created.
     pub(super) fn oldest(&self) -> Option<Instant> {
         let waiting = self.next().map(|batch| batch.created);
-        let flying = self.in_flight.iter().filter(|flying| !flying.is_given_up).map(|flying| flying.created);
+        let flying = self
+            .in_flight
+            .iter()
+            .filter(|flying| !flying.is_given_up)
+            .map(|flying| flying.created);
         waiting.into_iter().chain(flying).min()
     }
 
@@ -318,17 +371,32 @@ impl PartitionQueue {
     /// Removes and returns the batches that need not be sent if the transaction is aborted: those without a sequence
     /// number, and, after a gap, all that cannot be delivered.
     pub(super) fn take_abandoned(&mut self) -> Vec<Batch> {
-        let lost = if self.gap == Gap::None { 0 } else { self.retry.len() };
-        self.retry.drain(..lost).chain(self.closed.drain(..)).chain(self.open.take()).collect()
+        let lost = if self.gap == Gap::None {
+            0
+        } else {
+            self.retry.len()
+        };
+        self.retry
+            .drain(..lost)
+            .chain(self.closed.drain(..))
+            .chain(self.open.take())
+            .collect()
     }
 
     pub(super) fn take_all(&mut self) -> Vec<Batch> {
-        self.retry.drain(..).chain(self.closed.drain(..)).chain(self.open.take()).collect()
+        self.retry
+            .drain(..)
+            .chain(self.closed.drain(..))
+            .chain(self.open.take())
+            .collect()
     }
 
     /// Returns the oldest batch that is not in flight.
     fn next(&self) -> Option<&Batch> {
-        self.retry.front().or(self.closed.front()).or(self.open.as_ref())
+        self.retry
+            .front()
+            .or(self.closed.front())
+            .or(self.open.as_ref())
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -337,7 +405,12 @@ impl PartitionQueue {
 
     /// Returns all batches without an outcome.
     pub(super) fn outstanding(&self) -> impl Iterator<Item = &Arc<BatchDelivery>> {
-        let waiting = self.retry.iter().chain(&self.closed).chain(&self.open).map(Batch::delivery);
+        let waiting = self
+            .retry
+            .iter()
+            .chain(&self.closed)
+            .chain(&self.open)
+            .map(Batch::delivery);
         waiting.chain(self.in_flight.iter().map(|flying| &flying.delivery))
     }
 }

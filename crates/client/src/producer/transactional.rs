@@ -92,7 +92,12 @@ impl Producer {
     /// producer is closed, and earlier ones may already be stopped.
     pub async fn init_transactions(self) -> Result<TransactionalProducer, Error> {
         let promise = Promise::default();
-        let id = self.shared.config.transactional_id.clone().ok_or(Error::NotInTransaction)?;
+        let id = self
+            .shared
+            .config
+            .transactional_id
+            .clone()
+            .ok_or(Error::NotInTransaction)?;
         self.shared.lock().init_transactions(id, promise.clone());
         self.shared.wake.notify_one();
         self.confirmed(&promise).await?;
@@ -101,7 +106,9 @@ impl Producer {
 
     fn begin_if_settled(&self) -> Option<Result<(), Error>> {
         let mut accumulator = self.shared.lock();
-        let transactions = accumulator.transactions().expect("init_transactions made it so");
+        let transactions = accumulator
+            .transactions()
+            .expect("init_transactions made it so");
         if transactions.is_settled() {
             return Some(transactions.begin());
         }
@@ -117,7 +124,8 @@ impl Producer {
     }
 
     fn try_send_all_in_transaction(&self, records: &[Record<'_>]) -> Result<usize, Error> {
-        self.try_send_all(records).inspect_err(|error| self.refuse(error))
+        self.try_send_all(records)
+            .inspect_err(|error| self.refuse(error))
     }
 
     /// Makes sure that the transaction is not committed without a record.
@@ -133,8 +141,11 @@ impl Producer {
     ) -> Result<(), Error> {
         let promise = {
             let mut accumulator = self.shared.lock();
-            let transactions = accumulator.transactions().expect("init_transactions made it so");
-            let promise = transactions.send_offsets(offsets.into_iter().collect_map(), group.clone())?;
+            let transactions = accumulator
+                .transactions()
+                .expect("init_transactions made it so");
+            let promise =
+                transactions.send_offsets(offsets.into_iter().collect_map(), group.clone())?;
             // The commit usually follows, and would wait for these batches.
             accumulator.close_open();
             promise
@@ -176,7 +187,10 @@ impl TransactionalProducer {
     /// If this call is dropped, no transaction is open, and you can call it again.
     pub async fn begin(&mut self) -> Result<Transaction<'_>, Error> {
         let open = self.open().await?;
-        Ok(Transaction { producer: &self.producer, open })
+        Ok(Transaction {
+            producer: &self.producer,
+            open,
+        })
     }
 
     /// Begins a transaction that has the producer until it ends. It works like [`TransactionalProducer::begin`], and an
@@ -185,7 +199,10 @@ impl TransactionalProducer {
     /// If this call is dropped, the producer is closed.
     pub async fn begin_owned(self) -> Result<OwnedTransaction, (Self, Error)> {
         match self.open().await {
-            Ok(open) => Ok(OwnedTransaction { open, producer: self }),
+            Ok(open) => Ok(OwnedTransaction {
+                open,
+                producer: self,
+            }),
             Err(error) => Err((self, error)),
         }
     }
@@ -208,7 +225,10 @@ impl TransactionalProducer {
             let after = producer.shared.config.max_block;
             let begun = tokio::time::timeout(after, settled).await;
             begun.unwrap_or(Err(Error::TransactionUnconfirmed { after }))?;
-            Ok(TransactionGuard { shared: producer.shared.clone(), has_ended: false })
+            Ok(TransactionGuard {
+                shared: producer.shared.clone(),
+                has_ended: false,
+            })
         })
     }
 

@@ -220,7 +220,10 @@ impl Transactions {
     /// Begins a transaction. Fails once if [`Transactions::abort_unheld`] has aborted the last one.
     pub(super) fn begin(&mut self) -> Result<(), Error> {
         self.refuse_if_failed()?;
-        assert!(matches!(self.state, State::Ready), "a transaction begins when the one before has ended");
+        assert!(
+            matches!(self.state, State::Ready),
+            "a transaction begins when the one before has ended"
+        );
         if let Some(error) = self.unreported.take() {
             return Err(error);
         }
@@ -265,7 +268,12 @@ impl Transactions {
         } else {
             self.started |= self.second;
             let added = self.second;
-            self.offsets.push_back(Offsets { group, left: offsets, added, promise: promise.clone() });
+            self.offsets.push_back(Offsets {
+                group,
+                left: offsets,
+                added,
+                promise: promise.clone(),
+            });
         }
         Ok(promise)
     }
@@ -294,7 +302,9 @@ impl Transactions {
     /// Aborts a failed transaction whose commit was dropped. Returns whether there was one. Call it only if no handle
     /// for the transaction is left.
     pub(super) fn abort_unheld(&mut self) -> bool {
-        let State::Abortable(error) = &self.state else { return false };
+        let State::Abortable(error) = &self.state else {
+            return false;
+        };
         self.unreported = Some(error.clone());
         self.end(false).expect("what is abortable can be aborted");
         true
@@ -333,7 +343,11 @@ impl Transactions {
                 )
             }),
         };
-        let verdict = if fatal { Verdict::Fatal } else { Verdict::NewEpoch };
+        let verdict = if fatal {
+            Verdict::Fatal
+        } else {
+            Verdict::NewEpoch
+        };
         self.fail(verdict, error.clone());
     }
 
@@ -357,7 +371,10 @@ impl Transactions {
 
     /// Whether no transaction is open or being ended.
     pub(super) fn is_over(&self) -> bool {
-        matches!(self.state, State::Initializing | State::Ready | State::Fatal(_))
+        matches!(
+            self.state,
+            State::Initializing | State::Ready | State::Fatal(_)
+        )
     }
 
     /// Fails everything, because the task of the producer has ended.
@@ -367,7 +384,8 @@ impl Transactions {
 
     /// Returns the next request, if one can be sent. `undelivered` says whether there are batches without an outcome.
     pub(super) fn next(&mut self, now: Instant, undelivered: bool) -> Option<CoordinatorRequest> {
-        if self.is_asking || self.is_fatal() || self.blocked_until.is_some_and(|until| until > now) {
+        if self.is_asking || self.is_fatal() || self.blocked_until.is_some_and(|until| until > now)
+        {
             return None;
         }
         let request = self.pick(undelivered)?;
@@ -391,27 +409,40 @@ impl Transactions {
                 }
                 if !self.pending_partitions.is_empty() {
                     let partitions = self.pending_partitions.iter().cloned().collect();
-                    return Some(CoordinatorRequest::AddPartitions(node, identity, partitions));
+                    return Some(CoordinatorRequest::AddPartitions(
+                        node, identity, partitions,
+                    ));
                 }
                 if let Some(offsets) = self.offsets.front() {
                     return Some(self.offsets_request(node, identity, offsets));
                 }
                 let commits = matches!(self.state, State::Committing);
-                (commits && !undelivered).then(|| self.end_request(node, identity, true)).flatten()
+                (commits && !undelivered)
+                    .then(|| self.end_request(node, identity, true))
+                    .flatten()
             }
             // The coordinator refuses to end a transaction that it does not know. So repeat the addition first.
-            State::Aborting if !undelivered => match self.in_doubt.clone().filter(|_| !self.started) {
-                Some(Addition::Partitions(added)) => {
-                    Some(CoordinatorRequest::AddPartitions(node, identity, added))
+            State::Aborting if !undelivered => {
+                match self.in_doubt.clone().filter(|_| !self.started) {
+                    Some(Addition::Partitions(added)) => {
+                        Some(CoordinatorRequest::AddPartitions(node, identity, added))
+                    }
+                    Some(Addition::Group(group)) => {
+                        Some(CoordinatorRequest::AddOffsets(node, identity, group))
+                    }
+                    None => self.end_request(node, identity, false),
                 }
-                Some(Addition::Group(group)) => Some(CoordinatorRequest::AddOffsets(node, identity, group)),
-                None => self.end_request(node, identity, false),
-            },
+            }
             _ => None,
         }
     }
 
-    fn offsets_request(&self, node: NodeId, identity: Identity, offsets: &Offsets) -> CoordinatorRequest {
+    fn offsets_request(
+        &self,
+        node: NodeId,
+        identity: Identity,
+        offsets: &Offsets,
+    ) -> CoordinatorRequest {
         let group = offsets.group.group_id.clone();
         if !offsets.added {
             return CoordinatorRequest::AddOffsets(node, identity, group);
@@ -437,9 +468,19 @@ impl Transactions {
 
     /// Returns the request that ends the transaction, or the one for the new epoch after it. A transaction that the
     /// coordinator does not know needs no end.
-    fn end_request(&mut self, node: NodeId, identity: Identity, commit: bool) -> Option<CoordinatorRequest> {
+    fn end_request(
+        &mut self,
+        node: NodeId,
+        identity: Identity,
+        commit: bool,
+    ) -> Option<CoordinatorRequest> {
         if self.started && !self.ended {
-            return Some(CoordinatorRequest::End { node, identity, commit, second: self.second });
+            return Some(CoordinatorRequest::End {
+                node,
+                identity,
+                commit,
+                second: self.second,
+            });
         }
         if self.needs_epoch {
             return Some(CoordinatorRequest::Identity(node, Some(identity)));
@@ -450,7 +491,8 @@ impl Transactions {
 
     /// Returns when the next request can be sent, if only time is missing.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        self.blocked_until.filter(|until| !self.is_asking && *until > now)
+        self.blocked_until
+            .filter(|until| !self.is_asking && *until > now)
     }
 
     /// Records what the cluster supports, as the coordinator's connection shows it.
@@ -483,12 +525,19 @@ impl Transactions {
     }
 
     /// Applies a response. Returns the error that it contains, if there is one.
-    fn take(&mut self, request: &CoordinatorRequest, response: CoordinatorResponse) -> Option<Error> {
+    fn take(
+        &mut self,
+        request: &CoordinatorRequest,
+        response: CoordinatorResponse,
+    ) -> Option<Error> {
         match (request, response) {
             (CoordinatorRequest::Coordinator, CoordinatorResponse::Coordinator(node)) => {
                 self.coordinator = Some(node);
             }
-            (CoordinatorRequest::GroupCoordinator(group), CoordinatorResponse::Coordinator(node)) => {
+            (
+                CoordinatorRequest::GroupCoordinator(group),
+                CoordinatorResponse::Coordinator(node),
+            ) => {
                 self.group_coordinators.insert(group.clone(), node);
             }
             (CoordinatorRequest::Identity(..), CoordinatorResponse::Identity(identity)) => {
@@ -521,7 +570,9 @@ impl Transactions {
                 let requested: Vec<TopicPartition> = offsets.keys().cloned().collect();
                 let refusal = first_refusal(&requested, &responses);
                 // It may have been dropped with the transaction.
-                let Some(front) = self.offsets.front_mut() else { return refusal };
+                let Some(front) = self.offsets.front_mut() else {
+                    return refusal;
+                };
                 for (at, code) in &responses {
                     if code.is_ok() {
                         front.left.remove(at);
@@ -594,22 +645,32 @@ impl Transactions {
         if verdict == Verdict::NewEpoch && !self.second {
             self.needs_epoch = true;
         }
-        let cannot_recover = verdict == Verdict::NewEpoch && !self.second && !self.cluster.raises_epochs;
+        let cannot_recover =
+            verdict == Verdict::NewEpoch && !self.second && !self.cluster.raises_epochs;
         let nothing_to_abort = matches!(self.state, State::Initializing | State::Ready);
         if verdict == Verdict::Fatal || cannot_recover || nothing_to_abort {
-            let is_fencing =
-                matches!(error.code(), Some(ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH));
+            let is_fencing = matches!(
+                error.code(),
+                Some(ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH)
+            );
             let error = if is_fencing {
-                Error::ProducerFenced { transactional_id: self.id.clone() }
+                Error::ProducerFenced {
+                    transactional_id: self.id.clone(),
+                }
             } else {
-                Error::ProducerFailed { transactional_id: self.id.clone(), cause: Box::new(error) }
+                Error::ProducerFailed {
+                    transactional_id: self.id.clone(),
+                    cause: Box::new(error),
+                }
             };
             self.drop_offsets(&error);
             self.settle(&Err(error.clone()));
             self.state = State::Fatal(error);
             return;
         }
-        let error = Error::TransactionAborted { cause: Some(Box::new(error)) };
+        let error = Error::TransactionAborted {
+            cause: Some(Box::new(error)),
+        };
         self.failures = 0;
         self.blocked_until = None;
         match self.state {
@@ -661,21 +722,34 @@ impl Transactions {
 
 /// Returns the most important error of a response: one that ends the transaction comes before one that only delays
 /// it.
-fn first_refusal(requested: &[TopicPartition], responses: &[(TopicPartition, ErrorCode)]) -> Option<Error> {
+fn first_refusal(
+    requested: &[TopicPartition],
+    responses: &[(TopicPartition, ErrorCode)],
+) -> Option<Error> {
     let refusals = requested.iter().filter_map(|at| {
         let response = responses.iter().find(|(responded, _)| responded == at);
         let code = response.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |(_, code)| *code);
-        code.is_err().then(|| (code, Error::refused(at.to_string(), code.0, None)))
+        code.is_err()
+            .then(|| (code, Error::refused(at.to_string(), code.0, None)))
     });
     refusals
-        .min_by_key(|(code, _)| (code.retriable(), *code == ErrorCode::OPERATION_NOT_ATTEMPTED))
+        .min_by_key(|(code, _)| {
+            (
+                code.retriable(),
+                *code == ErrorCode::OPERATION_NOT_ATTEMPTED,
+            )
+        })
         .map(|(_, error)| error)
 }
 
 fn judge(request: &CoordinatorRequest, error: &Error) -> Verdict {
     use ErrorCode as E;
     let Some(code) = error.code() else {
-        return if error.is_retriable() || error.is_timeout() { Verdict::Elsewhere } else { Verdict::Fatal };
+        return if error.is_retriable() || error.is_timeout() {
+            Verdict::Elsewhere
+        } else {
+            Verdict::Fatal
+        };
     };
     let adds_partitions = matches!(request, CoordinatorRequest::AddPartitions(..));
     let commits_offsets = matches!(request, CoordinatorRequest::CommitOffsets { .. });

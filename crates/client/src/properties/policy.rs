@@ -19,10 +19,15 @@ pub fn admin_policy() -> &'static Policy {
                 keys(producer::SETTINGS).chain(REFUSED_BY_PRODUCERS.iter().map(key)),
                 "it is for producers",
             )
-            .without_effect(INTERCEPTORS.iter().map(key), "it is for producers and consumers");
+            .without_effect(
+                INTERCEPTORS.iter().map(key),
+                "it is for producers and consumers",
+            );
         let policy = WITHOUT_EFFECT
             .iter()
-            .fold(of_others, |policy, (keys, reason)| policy.without_effect(keys.iter().copied(), reason));
+            .fold(of_others, |policy, (keys, reason)| {
+                policy.without_effect(keys.iter().copied(), reason)
+            });
         refusing(policy, REFUSED_BY_ALL)
             .include("", transport::settings::policy())
             .obey(keys(config::SETTINGS))
@@ -32,15 +37,17 @@ pub fn admin_policy() -> &'static Policy {
 
 /// Returns the policy of [`Properties::apply_to_producer`](super::Properties::apply_to_producer).
 pub fn producer_policy() -> &'static Policy {
-    static POLICY: LazyLock<Policy> =
-        LazyLock::new(|| refusing(record_policy(), REFUSED_BY_PRODUCERS).obey(keys(producer::SETTINGS)));
+    static POLICY: LazyLock<Policy> = LazyLock::new(|| {
+        refusing(record_policy(), REFUSED_BY_PRODUCERS).obey(keys(producer::SETTINGS))
+    });
     &POLICY
 }
 
 /// Returns the policy of [`Properties::apply_to_consumer`](super::Properties::apply_to_consumer).
 pub fn consumer_policy() -> &'static Policy {
-    static POLICY: LazyLock<Policy> =
-        LazyLock::new(|| refusing(record_policy(), REFUSED_BY_CONSUMERS).obey(keys(consumer::SETTINGS)));
+    static POLICY: LazyLock<Policy> = LazyLock::new(|| {
+        refusing(record_policy(), REFUSED_BY_CONSUMERS).obey(keys(consumer::SETTINGS))
+    });
     &POLICY
 }
 
@@ -52,8 +59,11 @@ pub fn share_consumer_policy() -> &'static Policy {
 
 /// Returns the rules of all clients that handle records.
 fn record_policy() -> Policy {
-    let only_monitors =
-        |classes: &str| classes.split(',').all(|class| class.trim().starts_with("io.confluent.monitoring."));
+    let only_monitors = |classes: &str| {
+        classes
+            .split(',')
+            .all(|class| class.trim().starts_with("io.confluent.monitoring."))
+    };
     refusing(admin_policy().clone(), INTERCEPTORS).without_effect_if(
         "interceptor.classes",
         only_monitors,
@@ -69,29 +79,61 @@ fn key(refusal: &Refusal) -> &'static str {
 }
 
 fn refusing(policy: Policy, refusals: &[Refusal]) -> Policy {
-    refusals.iter().fold(policy, |policy, &(key, allowed, reason)| policy.refuse_unless(key, allowed, reason))
+    refusals
+        .iter()
+        .fold(policy, |policy, &(key, allowed, reason)| {
+            policy.refuse_unless(key, allowed, reason)
+        })
 }
 
 const NO_CALLBACKS: &str = "callbacks of librdkafka cannot be called; remove it";
 
 const REFUSED_BY_ALL: &[Refusal] = &[
-    ("config.providers", &[], "variables in values are not replaced; write the values themselves"),
-    ("metadata.cluster.check.enable", &["false"], "the client does not compare cluster ids; remove it"),
-    ("topic.blacklist", &[], "the client hides no topics; remove it, and leave them out of subscriptions"),
+    (
+        "config.providers",
+        &[],
+        "variables in values are not replaced; write the values themselves",
+    ),
+    (
+        "metadata.cluster.check.enable",
+        &["false"],
+        "the client does not compare cluster ids; remove it",
+    ),
+    (
+        "topic.blacklist",
+        &[],
+        "the client hides no topics; remove it, and leave them out of subscriptions",
+    ),
 ];
 
 /// They can change or encrypt records.
 const INTERCEPTORS: &[Refusal] = &[
-    ("interceptor.classes", &[], "interceptors are Java classes, which cannot be loaded; remove it"),
+    (
+        "interceptor.classes",
+        &[],
+        "interceptors are Java classes, which cannot be loaded; remove it",
+    ),
     ("interceptors", &[], NO_CALLBACKS),
-    ("plugin.library.paths", &[], "plugins of librdkafka cannot be loaded; remove it"),
+    (
+        "plugin.library.paths",
+        &[],
+        "plugins of librdkafka cannot be loaded; remove it",
+    ),
 ];
 
 const REFUSED_BY_PRODUCERS: &[Refusal] = &[
-    ("enable.gapless.guarantee", &["false"], "the producer continues after a record has failed; remove it"),
+    (
+        "enable.gapless.guarantee",
+        &["false"],
+        "the producer continues after a record has failed; remove it",
+    ),
     ("msg_order_cmp", &[], NO_CALLBACKS),
     ("partitioner_cb", &[], NO_CALLBACKS),
-    ("queuing.strategy", &["fifo"], "records are always sent in order; remove it"),
+    (
+        "queuing.strategy",
+        &["fifo"],
+        "records are always sent in order; remove it",
+    ),
     (
         "transaction.two.phase.commit.enable",
         &["false"],
@@ -100,9 +142,21 @@ const REFUSED_BY_PRODUCERS: &[Refusal] = &[
 ];
 
 const REFUSED_BY_CONSUMERS: &[Refusal] = &[
-    ("exclude.internal.topics", &["true"], "patterns never match internal topics; subscribe to them by name"),
-    ("group.protocol.type", &["consumer"], "the protocol type is always `consumer`; remove it"),
-    ("offset.store.method", &["broker"], "offsets are always stored in the cluster; remove it"),
+    (
+        "exclude.internal.topics",
+        &["true"],
+        "patterns never match internal topics; subscribe to them by name",
+    ),
+    (
+        "group.protocol.type",
+        &["consumer"],
+        "the protocol type is always `consumer`; remove it",
+    ),
+    (
+        "offset.store.method",
+        &["broker"],
+        "offsets are always stored in the cluster; remove it",
+    ),
 ];
 
 /// Keys that change neither results nor who can see data, with the reason why they do nothing.
@@ -163,8 +217,14 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         ],
         "`batch.size` limits batches, and `buffer.memory` limits memory",
     ),
-    (&["broker.address.family"], "the client tries all addresses of a host, IPv4 and IPv6"),
-    (&["broker.address.ttl"], "the client looks up the host for every connection"),
+    (
+        &["broker.address.family"],
+        "the client tries all addresses of a host, IPv4 and IPv6",
+    ),
+    (
+        &["broker.address.ttl"],
+        "the client looks up the host for every connection",
+    ),
     (&["builtin.features"], "it describes a build of librdkafka"),
     (
         &[
@@ -178,27 +238,65 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         "the client refreshes metadata by its age and after failures",
     ),
     (
-        &["debug", "log.connection.close", "log.queue", "log.thread.name", "log_level"],
+        &[
+            "debug",
+            "log.connection.close",
+            "log.queue",
+            "log.thread.name",
+            "log_level",
+        ],
         "your program configures its logging",
     ),
-    (&["enable.auto.offset.store"], "the next poll marks the records of the last one as read"),
-    (&["enable.partition.eof"], "`Consumer::is_finished` tells whether the end was reached"),
-    (&["enable.random.seed"], "random numbers come from the operating system"),
-    (&["fetch.error.backoff.ms"], "`retry.backoff.ms` is used instead"),
+    (
+        &["enable.auto.offset.store"],
+        "the next poll marks the records of the last one as read",
+    ),
+    (
+        &["enable.partition.eof"],
+        "`Consumer::is_finished` tells whether the end was reached",
+    ),
+    (
+        &["enable.random.seed"],
+        "random numbers come from the operating system",
+    ),
+    (
+        &["fetch.error.backoff.ms"],
+        "`retry.backoff.ms` is used instead",
+    ),
     (
         &["fetch.queue.backoff.ms", "queued.min.messages"],
         "`queued.max.messages.kbytes` limits the records that are fetched ahead",
     ),
-    (&["internal.termination.signal"], "the client uses no signals"),
-    (&["internal.throw.on.fetch.stable.offset.unsupported"], "all supported brokers have stable offsets"),
     (
-        &["key.deserializer", "key.serializer", "value.deserializer", "value.serializer"],
+        &["internal.termination.signal"],
+        "the client uses no signals",
+    ),
+    (
+        &["internal.throw.on.fetch.stable.offset.unsupported"],
+        "all supported brokers have stable offsets",
+    ),
+    (
+        &[
+            "key.deserializer",
+            "key.serializer",
+            "value.deserializer",
+            "value.serializer",
+        ],
         "keys and values are bytes; your program converts its types",
     ),
     (&["message.copy.max.bytes"], "each record is copied once"),
-    (&["offset.store.path", "offset.store.sync.interval.ms"], "offsets are always stored in the cluster"),
-    (&["partitioner.rack.aware"], "the client does not choose partitions by rack"),
-    (&["produce.offset.report", "socket.nagle.disable"], "it is always on"),
+    (
+        &["offset.store.path", "offset.store.sync.interval.ms"],
+        "offsets are always stored in the cluster",
+    ),
+    (
+        &["partitioner.rack.aware"],
+        "the client does not choose partitions by rack",
+    ),
+    (
+        &["produce.offset.report", "socket.nagle.disable"],
+        "it is always on",
+    ),
     (
         &[
             "receive.buffer.bytes",
@@ -208,15 +306,27 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         ],
         "the operating system sizes the buffers of connections",
     ),
-    (&["reconnect.backoff.jitter.ms"], "pauses always vary by a fifth"),
+    (
+        &["reconnect.backoff.jitter.ms"],
+        "pauses always vary by a fifth",
+    ),
     (&["socket.blocking.max.ms"], "no call blocks on a socket"),
     (
         &["socket.connection.setup.timeout.max.ms"],
         "each attempt can take `socket.connection.setup.timeout.ms`",
     ),
-    (&["socket.keepalive.enable"], "the client closes connections that are idle or do not respond"),
-    (&["socket.max.fails"], "a connection is closed at its first failure"),
-    (&["sticky.partitioning.linger.ms"], "the client changes the partition after `batch.size` bytes"),
+    (
+        &["socket.keepalive.enable"],
+        "the client closes connections that are idle or do not respond",
+    ),
+    (
+        &["socket.max.fails"],
+        "a connection is closed at its first failure",
+    ),
+    (
+        &["sticky.partitioning.linger.ms"],
+        "the client changes the partition after `batch.size` bytes",
+    ),
 ];
 
 #[cfg(test)]
@@ -226,8 +336,18 @@ mod tests {
 
     #[test]
     fn no_key_has_two_rules() {
-        let refused = [REFUSED_BY_ALL, INTERCEPTORS, REFUSED_BY_PRODUCERS, REFUSED_BY_CONSUMERS].concat();
-        for policy in [producer_policy(), consumer_policy(), share_consumer_policy()] {
+        let refused = [
+            REFUSED_BY_ALL,
+            INTERCEPTORS,
+            REFUSED_BY_PRODUCERS,
+            REFUSED_BY_CONSUMERS,
+        ]
+        .concat();
+        for policy in [
+            producer_policy(),
+            consumer_policy(),
+            share_consumer_policy(),
+        ] {
             let mut names: Vec<&str> = policy.obeyed().chain(refused.iter().map(key)).collect();
             names.extend(WITHOUT_EFFECT.iter().flat_map(|(keys, _)| keys.iter()));
             names.sort_unstable();

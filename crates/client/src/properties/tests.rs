@@ -39,7 +39,10 @@ fn both_families_name_the_same_fields() {
             "partition.assignment.strategy=roundrobin",
         ),
         ("request.timeout.ms=11", "socket.timeout.ms=11"),
-        ("metadata.max.age.ms=12", "topic.metadata.refresh.interval.ms=12"),
+        (
+            "metadata.max.age.ms=12",
+            "topic.metadata.refresh.interval.ms=12",
+        ),
     ];
     for (java, librdkafka) in pairs {
         let shown = |text| {
@@ -64,19 +67,32 @@ fn settings_of_a_group() {
     assert!(warnings.is_empty(), "{warnings:?}");
     assert_eq!(config.group_id.as_deref(), Some("g"));
     assert_eq!(config.group_protocol, GroupProtocol::Classic);
-    assert_eq!(config.assignors, [Assignor::CooperativeSticky, Assignor::Range]);
+    assert_eq!(
+        config.assignors,
+        [Assignor::CooperativeSticky, Assignor::Range]
+    );
     assert_eq!(config.auto_commit_interval, Some(Duration::from_millis(7)));
-    let (_, config, warnings) = consumer("group.protocol=CONSUMER\ngroup.remote.assignor=range").unwrap();
+    let (_, config, warnings) =
+        consumer("group.protocol=CONSUMER\ngroup.remote.assignor=range").unwrap();
     assert!(warnings.is_empty(), "{warnings:?}");
     assert_eq!(config.group_protocol, GroupProtocol::Consumer);
     assert_eq!(config.remote_assignor.as_deref(), Some("range"));
     let (_, config, _) = consumer("auto.commit.interval.ms=7\nenable.auto.commit=false").unwrap();
     assert_eq!(config.auto_commit_interval, None);
     for (text, named) in [
-        ("partition.assignment.strategy=best", "at least one of range, roundrobin"),
-        ("partition.assignment.strategy=", "at least one of range, roundrobin"),
+        (
+            "partition.assignment.strategy=best",
+            "at least one of range, roundrobin",
+        ),
+        (
+            "partition.assignment.strategy=",
+            "at least one of range, roundrobin",
+        ),
         ("group.protocol=new", "one of classic, consumer"),
-        ("session.timeout.ms=6000\nheartbeat.interval.ms=6000", "`heartbeat.interval.ms`"),
+        (
+            "session.timeout.ms=6000\nheartbeat.interval.ms=6000",
+            "`heartbeat.interval.ms`",
+        ),
     ] {
         let error = consumer(text).unwrap_err().to_string();
         assert!(error.contains(named), "{text}: {error}");
@@ -89,15 +105,32 @@ fn settings_of_a_share_group() {
     let (mut client, mut config) = (Config::new(Vec::new()), share::Config::default());
     let text = "group.id=g\nshare.acknowledgement.mode=explicit\nshare.acquire.mode=record_limit\nmax.poll.records=7\n\
                 fetch.max.bytes=9\nauto.offset.reset=latest";
-    let warnings = properties(text).apply_to_share_consumer(&mut client, &mut config).unwrap();
-    assert_eq!((config.group_id.as_str(), config.max_poll_records, config.max_bytes), ("g", 7, 9));
+    let warnings = properties(text)
+        .apply_to_share_consumer(&mut client, &mut config)
+        .unwrap();
+    assert_eq!(
+        (
+            config.group_id.as_str(),
+            config.max_poll_records,
+            config.max_bytes
+        ),
+        ("g", 7, 9)
+    );
     assert_eq!(config.acknowledgement, Acknowledgement::Explicit);
     assert_eq!(config.acquire, AcquireMode::RecordLimit);
     let shown: Vec<String> = warnings.iter().map(ToString::to_string).collect();
-    assert!(shown.iter().all(|line| line.contains("for consumers")), "{shown:?}");
-    let error =
-        properties("group.id=g\nshare.acquire.mode=some").apply_to_share_consumer(&mut client, &mut config);
-    assert!(error.unwrap_err().to_string().contains("batch_optimized, record_limit"));
+    assert!(
+        shown.iter().all(|line| line.contains("for consumers")),
+        "{shown:?}"
+    );
+    let error = properties("group.id=g\nshare.acquire.mode=some")
+        .apply_to_share_consumer(&mut client, &mut config);
+    assert!(
+        error
+            .unwrap_err()
+            .to_string()
+            .contains("batch_optimized, record_limit")
+    );
 }
 
 #[test]
@@ -105,11 +138,23 @@ fn a_file_becomes_the_fields() {
     let text = "# a producer\nbootstrap.servers = one:9092,two\nacks: all\nlinger.ms 20\ncompression.type=gzip\n\
                 compression.gzip.level=9\nclient.id=a\\u0062c\nkey.serializer=org.apache.Some\n";
     let (client, producer, warnings) = producer(text).unwrap();
-    assert_eq!(client.bootstrap, crate::Address::parse_list("one:9092,two:9092").unwrap());
-    assert_eq!((client.client_id.as_str(), producer.acks), ("abc", Acks::All));
+    assert_eq!(
+        client.bootstrap,
+        crate::Address::parse_list("one:9092,two:9092").unwrap()
+    );
+    assert_eq!(
+        (client.client_id.as_str(), producer.acks),
+        ("abc", Acks::All)
+    );
     assert_eq!(producer.linger, Duration::from_millis(20));
-    assert_eq!(producer.compression, Codec::with_level(Compression::Gzip, 9));
-    let keys: Vec<_> = warnings.iter().map(|warning| warning.key.as_str()).collect();
+    assert_eq!(
+        producer.compression,
+        Codec::with_level(Compression::Gzip, 9)
+    );
+    let keys: Vec<_> = warnings
+        .iter()
+        .map(|warning| warning.key.as_str())
+        .collect();
     assert_eq!(keys, ["key.serializer"]);
 }
 
@@ -122,16 +167,27 @@ fn what_does_nothing_says_why() {
         ("send.buffer.bytes", "operating system"),
     ] {
         let (_, _, warnings) = consumer(&format!("{key}=1")).unwrap();
-        let [warning] = &warnings[..] else { panic!("{key}: {warnings:?}") };
-        assert!(warning.to_string().contains(key) && warning.reason.contains(because), "{warning}");
+        let [warning] = &warnings[..] else {
+            panic!("{key}: {warnings:?}")
+        };
+        assert!(
+            warning.to_string().contains(key) && warning.reason.contains(because),
+            "{warning}"
+        );
     }
 }
 
 #[test]
 fn faults_name_key_value_and_bounds() {
     for (text, said) in [
-        ("lingr.ms=1", "unknown setting `lingr.ms`, did you mean `linger.ms`?"),
-        ("bootstrap.server=a", "unknown setting `bootstrap.server`, did you mean `bootstrap.servers`?"),
+        (
+            "lingr.ms=1",
+            "unknown setting `lingr.ms`, did you mean `linger.ms`?",
+        ),
+        (
+            "bootstrap.server=a",
+            "unknown setting `bootstrap.server`, did you mean `bootstrap.servers`?",
+        ),
         ("qqq=1", "unknown setting `qqq`"),
         (
             "linger.ms=-1",
@@ -141,7 +197,10 @@ fn faults_name_key_value_and_bounds() {
             "queue.buffering.max.ms=x",
             "`queue.buffering.max.ms` cannot be `x`: expected a number from 0 to 2147483647, in milliseconds",
         ),
-        ("acks=2", "`acks` cannot be `2`: expected one of all, -1, 0, 1"),
+        (
+            "acks=2",
+            "`acks` cannot be `2`: expected one of all, -1, 0, 1",
+        ),
         (
             "compression.type=brotli",
             "`compression.type` cannot be `brotli`: expected one of none, gzip, snappy, lz4, zstd",
@@ -163,7 +222,10 @@ fn faults_name_key_value_and_bounds() {
             "linger.ms=1\nqueue.buffering.max.ms=2",
             "`linger.ms` and `queue.buffering.max.ms` are names of the same setting, but have different values",
         ),
-        ("enable.idempotence=yes", "`enable.idempotence` cannot be `yes`: expected one of true, false"),
+        (
+            "enable.idempotence=yes",
+            "`enable.idempotence` cannot be `yes`: expected one of true, false",
+        ),
     ] {
         assert_eq!(producer(text).unwrap_err().to_string(), said);
     }
@@ -175,19 +237,31 @@ fn faults_name_key_value_and_bounds() {
 fn what_contradicts_itself_is_refused_only_if_both_were_meant() {
     for (text, refused) in [
         ("enable.idempotence=true\nacks=1", Some("acks")),
-        ("enable.idempotence=true\nmax.in.flight=6", Some("max.in.flight.requests.per.connection")),
+        (
+            "enable.idempotence=true\nmax.in.flight=6",
+            Some("max.in.flight.requests.per.connection"),
+        ),
         ("delivery.timeout.ms=30004", Some("request.timeout.ms")),
         ("delivery.timeout.ms=30005", None),
         ("delivery.timeout.ms=100\nrequest.timeout.ms=95", None),
         ("message.timeout.ms=5000", None),
         ("message.timeout.ms=5", Some("linger.ms")),
         ("message.timeout.ms=20\nlinger.ms=20", Some("linger.ms")),
-        ("delivery.timeout.ms=5000\nmessage.timeout.ms=5000", Some("request.timeout.ms")),
+        (
+            "delivery.timeout.ms=5000\nmessage.timeout.ms=5000",
+            Some("request.timeout.ms"),
+        ),
         ("retries=0", None),
         ("retries=0\nacks=1", None),
-        ("retries=0\nenable.idempotence=true", Some("enable.idempotence")),
+        (
+            "retries=0\nenable.idempotence=true",
+            Some("enable.idempotence"),
+        ),
         ("retries=0\nenable.idempotence=false", None),
-        ("message.send.max.retries=0\nenable.idempotence=true", Some("enable.idempotence")),
+        (
+            "message.send.max.retries=0\nenable.idempotence=true",
+            Some("enable.idempotence"),
+        ),
         ("retries=1\nenable.idempotence=false", None),
         ("acks=1", None),
         ("enable.idempotence=false\nacks=1", None),
@@ -205,12 +279,24 @@ fn what_contradicts_itself_is_refused_only_if_both_were_meant() {
 #[test]
 fn what_would_weaken_a_guarantee_of_a_consumer_is_refused() {
     for (text, refused) in [
-        ("group.id=g\nenable.auto.offset.store=false", Some("enable.auto.offset.store")),
-        ("group.id=g\nenable.auto.offset.store=false\nenable.auto.commit=false", None),
+        (
+            "group.id=g\nenable.auto.offset.store=false",
+            Some("enable.auto.offset.store"),
+        ),
+        (
+            "group.id=g\nenable.auto.offset.store=false\nenable.auto.commit=false",
+            None,
+        ),
         ("group.id=g\nenable.auto.offset.store=true", None),
         ("enable.auto.offset.store=false", None),
-        ("group.protocol=consumer\nsession.timeout.ms=45000", Some("session.timeout.ms")),
-        ("group.protocol=consumer\nheartbeat.interval.ms=3000", Some("heartbeat.interval.ms")),
+        (
+            "group.protocol=consumer\nsession.timeout.ms=45000",
+            Some("session.timeout.ms"),
+        ),
+        (
+            "group.protocol=consumer\nheartbeat.interval.ms=3000",
+            Some("heartbeat.interval.ms"),
+        ),
         (
             "group.protocol=consumer\npartition.assignment.strategy=range",
             Some("partition.assignment.strategy"),
@@ -229,7 +315,8 @@ fn what_would_weaken_a_guarantee_of_a_consumer_is_refused() {
 #[test]
 fn values_mean_what_their_family_makes_of_them() {
     let reads = |text: &str, check: fn(&Config, &producer::Config) -> bool| {
-        let (client, producer, warnings) = producer(text).unwrap_or_else(|error| panic!("{text}: {error}"));
+        let (client, producer, warnings) =
+            producer(text).unwrap_or_else(|error| panic!("{text}: {error}"));
         assert!(check(&client, &producer.resolved()), "{text}");
         warnings
     };
@@ -238,34 +325,53 @@ fn values_mean_what_their_family_makes_of_them() {
     }
     type Check = fn(&Config, &producer::Config) -> bool;
     let rows: &[(&str, Check)] = &[
-        ("message.timeout.ms=5000", |_, p| p.delivery_timeout == seconds(5)),
-        ("message.timeout.ms=0", |_, p| p.delivery_timeout > seconds(1 << 29)),
-        ("request.timeout.ms=200000", |_, p| p.delivery_timeout == seconds(200) + p.linger),
-        ("request.timeout.ms=200000\nlinger.ms=1000", |_, p| p.delivery_timeout == seconds(201)),
-        ("linger.ms=0.5", |_, p| p.linger == Duration::from_micros(500)),
-        ("topic.metadata.refresh.interval.ms=-1", |c, _| c.metadata_max_age > seconds(1 << 29)),
-        ("reconnect.backoff.ms=5000", |c, _| c.reconnect_backoff.max == seconds(5)),
-        ("reconnect.backoff.max.ms=9000\nreconnect.backoff.ms=5000", |c, _| {
-            c.reconnect_backoff.max == seconds(9)
+        ("message.timeout.ms=5000", |_, p| {
+            p.delivery_timeout == seconds(5)
         }),
-        ("reconnect.backoff.ms=5000\nreconnect.backoff.max.ms=9000", |c, _| {
-            c.reconnect_backoff.max == seconds(9)
+        ("message.timeout.ms=0", |_, p| {
+            p.delivery_timeout > seconds(1 << 29)
         }),
+        ("request.timeout.ms=200000", |_, p| {
+            p.delivery_timeout == seconds(200) + p.linger
+        }),
+        ("request.timeout.ms=200000\nlinger.ms=1000", |_, p| {
+            p.delivery_timeout == seconds(201)
+        }),
+        ("linger.ms=0.5", |_, p| {
+            p.linger == Duration::from_micros(500)
+        }),
+        ("topic.metadata.refresh.interval.ms=-1", |c, _| {
+            c.metadata_max_age > seconds(1 << 29)
+        }),
+        ("reconnect.backoff.ms=5000", |c, _| {
+            c.reconnect_backoff.max == seconds(5)
+        }),
+        (
+            "reconnect.backoff.max.ms=9000\nreconnect.backoff.ms=5000",
+            |c, _| c.reconnect_backoff.max == seconds(9),
+        ),
+        (
+            "reconnect.backoff.ms=5000\nreconnect.backoff.max.ms=9000",
+            |c, _| c.reconnect_backoff.max == seconds(9),
+        ),
         ("compression.type=zstd\ncompression.level=-1", |_, p| {
             p.compression == Codec::new(Compression::Zstd)
         }),
-        ("compression.type=zstd\ncompression.zstd.level=-1", |_, p| {
-            p.compression == Codec::with_level(Compression::Zstd, -1)
-        }),
+        (
+            "compression.type=zstd\ncompression.zstd.level=-1",
+            |_, p| p.compression == Codec::with_level(Compression::Zstd, -1),
+        ),
     ];
     for (text, check) in rows {
         assert_eq!(reads(text, *check), [], "{text}");
     }
     // Two settings of librdkafka, for which there is one here.
     let rows: &[(&str, &str, Check)] = &[
-        ("socket.timeout.ms=60000\nrequest.timeout.ms=5000", "request.timeout.ms", |c, _| {
-            c.request_timeout == seconds(60)
-        }),
+        (
+            "socket.timeout.ms=60000\nrequest.timeout.ms=5000",
+            "request.timeout.ms",
+            |c, _| c.request_timeout == seconds(60),
+        ),
         (
             "topic.metadata.refresh.interval.ms=7000\nmetadata.max.age.ms=21000",
             "metadata.max.age.ms",
@@ -274,11 +380,15 @@ fn values_mean_what_their_family_makes_of_them() {
     ];
     for (text, overruled, check) in rows {
         let warnings = reads(text, *check);
-        let [warning] = &warnings[..] else { panic!("{text}: {warnings:?}") };
+        let [warning] = &warnings[..] else {
+            panic!("{text}: {warnings:?}")
+        };
         assert_eq!(warning.key, *overruled, "{text}");
     }
     assert_eq!(
-        reads("socket.timeout.ms=7000\nrequest.timeout.ms=7000", |c, _| c.request_timeout == seconds(7)),
+        reads("socket.timeout.ms=7000\nrequest.timeout.ms=7000", |c, _| c
+            .request_timeout
+            == seconds(7)),
         []
     );
 }
@@ -290,7 +400,10 @@ fn a_setting_that_changes_results_is_refused_by_the_clients_that_it_is_for() {
         ("interceptor.classes=a.Encrypt", [false, true, true]),
         ("interceptor.classes=", [false; 3]),
         ("partitioner.class=a.Partitioner", [false, true, false]),
-        ("transaction.two.phase.commit.enable=true", [false, true, false]),
+        (
+            "transaction.two.phase.commit.enable=true",
+            [false, true, false],
+        ),
         ("transaction.two.phase.commit.enable=false", [false; 3]),
         ("exclude.internal.topics=false", [false, false, true]),
         ("config.providers=file", [true; 3]),
@@ -302,7 +415,11 @@ fn a_setting_that_changes_results_is_refused_by_the_clients_that_it_is_for() {
     ] {
         let admin = properties(text).apply(&mut Config::new(Vec::new())).err();
         let errors = [admin, producer(text).err(), consumer(text).err()];
-        assert_eq!(errors.map(|error| matches!(error, Some(Error::BadValue { .. }))), expected, "{text}");
+        assert_eq!(
+            errors.map(|error| matches!(error, Some(Error::BadValue { .. }))),
+            expected,
+            "{text}"
+        );
     }
     assert_eq!(
         producer("interceptor.classes=a.B").unwrap_err().to_string(),
@@ -314,13 +431,23 @@ fn a_setting_that_changes_results_is_refused_by_the_clients_that_it_is_for() {
 #[test]
 fn values_are_not_shown_by_debug() {
     let shown = format!("{:?}", properties("sasl.password=secret"));
-    assert!(shown.contains("sasl.password") && !shown.contains("secret"), "{shown}");
+    assert!(
+        shown.contains("sasl.password") && !shown.contains("secret"),
+        "{shown}"
+    );
 }
 
 #[test]
 fn every_key_of_both_families_is_known() {
-    for policy in [admin_policy(), producer_policy(), consumer_policy(), share_consumer_policy()] {
-        let keys = include_str!("kafka_keys.txt").lines().filter(|line| !line.starts_with('#'));
+    for policy in [
+        admin_policy(),
+        producer_policy(),
+        consumer_policy(),
+        share_consumer_policy(),
+    ] {
+        let keys = include_str!("kafka_keys.txt")
+            .lines()
+            .filter(|line| !line.starts_with('#'));
         let unknown: Vec<_> = keys.filter(|key| !policy.knows(key)).collect();
         assert!(unknown.is_empty(), "{unknown:?}");
     }
@@ -329,10 +456,17 @@ fn every_key_of_both_families_is_known() {
 /// By their names in Java's properties.
 #[test]
 fn stores_of_java_are_opened() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../support/transport/src/tls/stores");
+    let folder = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../support/transport/src/tls/stores"
+    );
     for (trust, key, more) in [
         ("trust.jks", "key.jks", "ssl.key.password=keypass"),
-        ("trust.p12", "key.p12", "ssl.keystore.type=PKCS12\nssl.truststore.type=PKCS12"),
+        (
+            "trust.p12",
+            "key.p12",
+            "ssl.keystore.type=PKCS12\nssl.truststore.type=PKCS12",
+        ),
         ("old-trust.p12", "old-key.p12", "ssl.keystore.type=JKS"),
     ] {
         let text = format!(
@@ -346,7 +480,12 @@ fn stores_of_java_are_opened() {
             Dialer::new(config).map(drop)
         };
         open(&text).unwrap();
-        let refused = open(&text.replace("=storepass", "=other")).unwrap_err().to_string();
-        assert!(refused.contains(trust) && refused.contains("password"), "{refused}");
+        let refused = open(&text.replace("=storepass", "=other"))
+            .unwrap_err()
+            .to_string();
+        assert!(
+            refused.contains(trust) && refused.contains("password"),
+            "{refused}"
+        );
     }
 }

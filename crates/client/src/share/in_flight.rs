@@ -65,7 +65,9 @@ pub(super) fn disjoint(mut acquired: Vec<AcquiredRange>) -> Vec<AcquiredRange> {
 /// Returns the range with this offset. The ranges must be [disjoint].
 pub(super) fn range_of(acquired: &[AcquiredRange], offset: i64) -> Option<&AcquiredRange> {
     let behind = acquired.partition_point(|range| range.first <= offset);
-    acquired[..behind].last().filter(|range| offset <= range.last)
+    acquired[..behind]
+        .last()
+        .filter(|range| offset <= range.last)
 }
 
 /// A range of offsets with the same acknowledgement, including `last`.
@@ -79,7 +81,11 @@ pub(super) struct Run {
 
 /// Releases a whole locked range.
 pub(super) fn released(acquired: &AcquiredRange) -> Run {
-    Run { first: acquired.first, last: acquired.last, kind: AcknowledgeType::Release.to_wire() }
+    Run {
+        first: acquired.first,
+        last: acquired.last,
+        kind: AcknowledgeType::Release.to_wire(),
+    }
 }
 
 impl Run {
@@ -107,8 +113,11 @@ impl InFlight {
         unreadable: &[(i64, i64)],
     ) -> Self {
         let is_acquired = |offset: &i64| range_of(acquired, *offset).is_some();
-        let records: BTreeMap<i64, Option<AcknowledgeType>> =
-            present.into_iter().filter(is_acquired).map(|offset| (offset, None)).collect_map();
+        let records: BTreeMap<i64, Option<AcknowledgeType>> = present
+            .into_iter()
+            .filter(is_acquired)
+            .map(|offset| (offset, None))
+            .collect_map();
         let mut untold = Vec::new();
         for range in acquired {
             let mut next = range.first;
@@ -116,16 +125,25 @@ impl InFlight {
                 push_missing(&mut untold, next, offset - 1, unreadable);
                 next = offset.saturating_add(1);
             }
-            if records.last_key_value().is_none_or(|(&last, _)| last != i64::MAX) {
+            if records
+                .last_key_value()
+                .is_none_or(|(&last, _)| last != i64::MAX)
+            {
                 push_missing(&mut untold, next, range.last, unreadable);
             }
         }
-        Self { records, renewed: 0, untold }
+        Self {
+            records,
+            renewed: 0,
+            untold,
+        }
     }
 
     /// Acknowledges a record. Returns `false` if the program does not hold it.
     pub(super) fn acknowledge(&mut self, offset: i64, kind: AcknowledgeType) -> bool {
-        let Some(said) = self.records.get_mut(&offset) else { return false };
+        let Some(said) = self.records.get_mut(&offset) else {
+            return false;
+        };
         *said = Some(kind);
         true
     }
@@ -139,7 +157,11 @@ impl InFlight {
 
     /// Returns the number of records without an acknowledgement. Renewed ones do not count.
     pub(super) fn silent(&self) -> usize {
-        self.records.values().filter(|said| said.is_none()).count().saturating_sub(self.renewed)
+        self.records
+            .values()
+            .filter(|said| said.is_none())
+            .count()
+            .saturating_sub(self.renewed)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -152,7 +174,11 @@ impl InFlight {
         let mut renewed = 0;
         self.records.retain(|&offset, said| {
             let Some(kind) = *said else { return true };
-            runs.push(Run { first: offset, last: offset, kind: kind.to_wire() });
+            runs.push(Run {
+                first: offset,
+                last: offset,
+                kind: kind.to_wire(),
+            });
             let stays = kind == AcknowledgeType::Renew;
             if stays {
                 *said = None;
@@ -160,7 +186,11 @@ impl InFlight {
             }
             stays
         });
-        self.renewed = if renewed > 0 { renewed } else { self.renewed.min(self.records.len()) };
+        self.renewed = if renewed > 0 {
+            renewed
+        } else {
+            self.renewed.min(self.records.len())
+        };
         runs.sort_unstable_by_key(|run| run.first);
         joined(runs)
     }
@@ -179,14 +209,28 @@ fn push_missing(runs: &mut Vec<Run>, first: i64, last: i64, unreadable: &[(i64, 
             continue;
         }
         if next < from {
-            runs.push(Run { first: next, last: from - 1, kind: GAP });
+            runs.push(Run {
+                first: next,
+                last: from - 1,
+                kind: GAP,
+            });
         }
-        runs.push(Run { first: from, last: to, kind: AcknowledgeType::Reject.to_wire() });
-        let Some(behind) = to.checked_add(1) else { return };
+        runs.push(Run {
+            first: from,
+            last: to,
+            kind: AcknowledgeType::Reject.to_wire(),
+        });
+        let Some(behind) = to.checked_add(1) else {
+            return;
+        };
         next = behind;
     }
     if next <= last {
-        runs.push(Run { first: next, last, kind: GAP });
+        runs.push(Run {
+            first: next,
+            last,
+            kind: GAP,
+        });
     }
 }
 
@@ -197,9 +241,16 @@ pub(super) fn merge(runs: &mut Vec<Run>, later: Vec<Run>) {
     for run in runs.drain(..) {
         let mut next = Some(run.first);
         let reaches = later.partition_point(|over| over.last < run.first);
-        for over in later[reaches..].iter().take_while(|over| over.first <= run.last) {
+        for over in later[reaches..]
+            .iter()
+            .take_while(|over| over.first <= run.last)
+        {
             if let Some(first) = next.filter(|first| *first < over.first) {
-                merged.push(Run { first, last: over.first - 1, ..run });
+                merged.push(Run {
+                    first,
+                    last: over.first - 1,
+                    ..run
+                });
             }
             next = over.last.checked_add(1);
         }
@@ -216,7 +267,9 @@ fn joined(runs: Vec<Run>) -> Vec<Run> {
     let mut out: Vec<Run> = Vec::new();
     for run in runs {
         match out.last_mut() {
-            Some(before) if before.kind == run.kind && before.last.checked_add(1) == Some(run.first) => {
+            Some(before)
+                if before.kind == run.kind && before.last.checked_add(1) == Some(run.first) =>
+            {
                 before.last = run.last;
             }
             _ => out.push(run),

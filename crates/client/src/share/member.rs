@@ -109,7 +109,9 @@ impl Member {
         let node = match self.coordinator {
             Some(node) => node,
             None => {
-                let found = Admin::new(&self.cluster).find_coordinator(&self.group).await?;
+                let found = Admin::new(&self.cluster)
+                    .find_coordinator(&self.group)
+                    .await?;
                 *self.coordinator.insert(found)
             }
         };
@@ -120,7 +122,11 @@ impl Member {
             group_id: self.group.as_str().into(),
             member_id: self.member_id.as_str().into(),
             member_epoch: heartbeat.epoch,
-            rack_id: heartbeat.topics.as_ref().and(self.rack.as_deref()).map(Into::into),
+            rack_id: heartbeat
+                .topics
+                .as_ref()
+                .and(self.rack.as_deref())
+                .map(Into::into),
             subscribed_topic_names: heartbeat
                 .topics
                 .as_ref()
@@ -135,13 +141,20 @@ impl Member {
         let assignment = response.assignment.map(|assignment| {
             let topics = assignment.topic_partitions.into_iter();
             topics
-                .map(|topic| (TopicId(topic.topic_id), topic.partitions.into_iter().collect_set()))
+                .map(|topic| {
+                    (
+                        TopicId(topic.topic_id),
+                        topic.partitions.into_iter().collect_set(),
+                    )
+                })
                 .collect_map()
         });
         Ok(HeartbeatReply {
             epoch: response.member_epoch,
             interval: Duration::from_millis(
-                u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1),
+                u64::try_from(response.heartbeat_interval_ms)
+                    .unwrap_or(0)
+                    .max(1),
             ),
             assignment,
         })

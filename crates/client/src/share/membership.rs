@@ -81,12 +81,16 @@ impl Membership {
     }
 
     pub(super) fn next(&mut self, now: Instant) -> Option<Heartbeat> {
-        let has_changed = self.phase() != Phase::Leaving && self.reported.as_ref() != Some(&self.topics);
+        let has_changed =
+            self.phase() != Phase::Leaving && self.reported.as_ref() != Some(&self.topics);
         if !self.heartbeats.can_send(now) || !(has_changed || self.heartbeats.is_due(now)) {
             return None;
         }
         let topics = has_changed.then(|| self.reported.insert(self.topics.clone()).clone());
-        Some(Heartbeat { epoch: self.heartbeats.send(), topics })
+        Some(Heartbeat {
+            epoch: self.heartbeats.send(),
+            topics,
+        })
     }
 
     /// Returns when to call [`Membership::next`] again, after the call at `now`. `None` means at once, unless the member
@@ -96,8 +100,14 @@ impl Membership {
     }
 
     /// Takes the result of the last heartbeat.
-    pub(super) fn on_response(&mut self, now: Instant, response: Result<HeartbeatReply, Error>) -> NextStep {
-        let Some(number) = self.heartbeats.in_flight() else { return NextStep::Nothing };
+    pub(super) fn on_response(
+        &mut self,
+        now: Instant,
+        response: Result<HeartbeatReply, Error>,
+    ) -> NextStep {
+        let Some(number) = self.heartbeats.in_flight() else {
+            return NextStep::Nothing;
+        };
         match self.heartbeats.receive(now, number, response) {
             Outcome::Accepted(Some(assignment)) => self.assignment = assignment,
             Outcome::Accepted(None) | Outcome::Left | Outcome::Stale => {}

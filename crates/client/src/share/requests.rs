@@ -8,8 +8,8 @@ use crate::{Address, Broker, Error, admin::check};
 use base::{NodeId, TopicId};
 use bytes::Bytes;
 use protocol::{
-    ErrorCode, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
-    share_acknowledge, share_fetch,
+    ErrorCode, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest,
+    ShareFetchResponse, share_acknowledge, share_fetch,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -44,7 +44,11 @@ pub(super) fn fetch_request(
     use share_fetch::request::{AcknowledgementBatch, FetchPartition, FetchTopic, ForgottenTopic};
     let mut topics: BTreeMap<TopicId, BTreeMap<i32, Vec<AcknowledgementBatch>>> = BTreeMap::new();
     for (topic, partition) in &fetch.added {
-        topics.entry(*topic).or_default().entry(*partition).or_default();
+        topics
+            .entry(*topic)
+            .or_default()
+            .entry(*partition)
+            .or_default();
     }
     for ((topic, partition), runs) in acks {
         let batches = runs.iter().map(|run| AcknowledgementBatch {
@@ -52,16 +56,23 @@ pub(super) fn fetch_request(
             last_offset: run.last,
             acknowledge_types: vec![run.kind],
         });
-        topics.entry(*topic).or_default().entry(*partition).or_default().extend(batches);
+        topics
+            .entry(*topic)
+            .or_default()
+            .entry(*partition)
+            .or_default()
+            .extend(batches);
     }
     let topics = topics.into_iter().map(|(id, partitions)| FetchTopic {
         topic_id: id.0,
         partitions: partitions
             .into_iter()
-            .map(|(partition_index, acknowledgement_batches)| FetchPartition {
-                partition_index,
-                acknowledgement_batches,
-            })
+            .map(
+                |(partition_index, acknowledgement_batches)| FetchPartition {
+                    partition_index,
+                    acknowledgement_batches,
+                },
+            )
             .collect(),
     });
     let mut forgotten: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
@@ -81,7 +92,10 @@ pub(super) fn fetch_request(
         topics: topics.collect(),
         forgotten_topics_data: forgotten
             .into_iter()
-            .map(|(id, partitions)| ForgottenTopic { topic_id: id.0, partitions })
+            .map(|(id, partitions)| ForgottenTopic {
+                topic_id: id.0,
+                partitions,
+            })
             .collect(),
         ..Default::default()
     }
@@ -93,7 +107,9 @@ pub(super) fn acknowledge_request(
     epoch: i32,
     acks: &Acks,
 ) -> ShareAcknowledgeRequest {
-    use share_acknowledge::request::{AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch};
+    use share_acknowledge::request::{
+        AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch,
+    };
     let mut topics: BTreeMap<TopicId, Vec<AcknowledgePartition>> = BTreeMap::new();
     for ((topic, partition), runs) in acks {
         let batches = runs.iter().map(|run| AcknowledgementBatch {
@@ -101,12 +117,18 @@ pub(super) fn acknowledge_request(
             last_offset: run.last,
             acknowledge_types: vec![run.kind],
         });
-        topics.entry(*topic).or_default().push(AcknowledgePartition {
-            partition_index: *partition,
-            acknowledgement_batches: batches.collect(),
-        });
+        topics
+            .entry(*topic)
+            .or_default()
+            .push(AcknowledgePartition {
+                partition_index: *partition,
+                acknowledgement_batches: batches.collect(),
+            });
     }
-    let topics = topics.into_iter().map(|(id, partitions)| AcknowledgeTopic { topic_id: id.0, partitions });
+    let topics = topics.into_iter().map(|(id, partitions)| AcknowledgeTopic {
+        topic_id: id.0,
+        partitions,
+    });
     ShareAcknowledgeRequest {
         group_id: Some(config.group_id.as_str().into()),
         member_id: Some(member_id.into()),
@@ -124,7 +146,11 @@ pub(super) fn renews(acks: &Acks) -> bool {
 const SUBJECT: &str = "share group";
 
 pub(super) fn read_fetch(response: ShareFetchResponse) -> Result<ShareResponse, Error> {
-    check(SUBJECT, response.error_code, response.error_message.as_deref())?;
+    check(
+        SUBJECT,
+        response.error_code,
+        response.error_message.as_deref(),
+    )?;
     let mut partitions = Vec::new();
     for topic in response.responses {
         for p in topic.partitions {
@@ -147,10 +173,14 @@ pub(super) fn read_fetch(response: ShareFetchResponse) -> Result<ShareResponse, 
             });
         }
     }
-    let brokers = response
-        .node_endpoints
-        .iter()
-        .filter_map(|e| broker(e.node_id, &e.host, e.port, e.rack.as_ref().map(String::from)));
+    let brokers = response.node_endpoints.iter().filter_map(|e| {
+        broker(
+            e.node_id,
+            &e.host,
+            e.port,
+            e.rack.as_ref().map(String::from),
+        )
+    });
     Ok(ShareResponse {
         partitions,
         brokers: brokers.collect(),
@@ -159,7 +189,11 @@ pub(super) fn read_fetch(response: ShareFetchResponse) -> Result<ShareResponse, 
 }
 
 pub(super) fn read_acknowledge(response: ShareAcknowledgeResponse) -> Result<ShareResponse, Error> {
-    check(SUBJECT, response.error_code, response.error_message.as_deref())?;
+    check(
+        SUBJECT,
+        response.error_code,
+        response.error_message.as_deref(),
+    )?;
     let mut partitions = Vec::new();
     for topic in response.responses {
         for p in topic.partitions {
@@ -173,10 +207,14 @@ pub(super) fn read_acknowledge(response: ShareAcknowledgeResponse) -> Result<Sha
             });
         }
     }
-    let brokers = response
-        .node_endpoints
-        .iter()
-        .filter_map(|e| broker(e.node_id, &e.host, e.port, e.rack.as_ref().map(String::from)));
+    let brokers = response.node_endpoints.iter().filter_map(|e| {
+        broker(
+            e.node_id,
+            &e.host,
+            e.port,
+            e.rack.as_ref().map(String::from),
+        )
+    });
     Ok(ShareResponse {
         partitions,
         brokers: brokers.collect(),
@@ -185,8 +223,15 @@ pub(super) fn read_acknowledge(response: ShareAcknowledgeResponse) -> Result<Sha
 }
 
 fn broker(id: i32, host: &str, port: i32, rack: Option<String>) -> Option<Broker> {
-    let address = Address { host: host.to_owned(), port: u16::try_from(port).ok()? };
-    Some(Broker { id: NodeId(id), address, rack })
+    let address = Address {
+        host: host.to_owned(),
+        port: u16::try_from(port).ok()?,
+    };
+    Some(Broker {
+        id: NodeId(id),
+        address,
+        rack,
+    })
 }
 
 fn leader(id: i32, epoch: i32) -> Option<(NodeId, i32)> {
@@ -194,7 +239,10 @@ fn leader(id: i32, epoch: i32) -> Option<(NodeId, i32)> {
 }
 
 fn lock(ms: i32) -> Option<Duration> {
-    u64::try_from(ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis)
+    u64::try_from(ms)
+        .ok()
+        .filter(|ms| *ms > 0)
+        .map(Duration::from_millis)
 }
 
 /// Whether the error means that the broker does not have the session.

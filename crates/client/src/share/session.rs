@@ -58,7 +58,11 @@ impl Session {
 
     /// Records that the broker has responded.
     pub(super) fn on_response(&mut self) {
-        self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
+        self.epoch = if self.epoch == i32::MAX {
+            1
+        } else {
+            self.epoch + 1
+        };
     }
 
     /// Starts a new session next time. The broker does not know this one, or may not have received a request.
@@ -80,9 +84,17 @@ mod tests {
     fn fetches(session: &mut Session, wanted: &[i32], expected: &str) {
         let fetch = session.fetch(&wanted.iter().map(|&partition| at(partition)).collect());
         let names = |sign: &str, partitions: &[IdPartition]| -> String {
-            partitions.iter().map(|(_, partition)| format!(" {sign}{partition}")).collect()
+            partitions
+                .iter()
+                .map(|(_, partition)| format!(" {sign}{partition}"))
+                .collect()
         };
-        let shown = format!("{}{}{}", fetch.epoch, names("+", &fetch.added), names("-", &fetch.forgotten));
+        let shown = format!(
+            "{}{}{}",
+            fetch.epoch,
+            names("+", &fetch.added),
+            names("-", &fetch.forgotten)
+        );
         assert_eq!(shown, expected);
     }
 
@@ -116,7 +128,10 @@ mod tests {
 
     #[test]
     fn epochs_wrap_past_the_one_that_opens() {
-        let mut session = Session { epoch: i32::MAX, ..Default::default() };
+        let mut session = Session {
+            epoch: i32::MAX,
+            ..Default::default()
+        };
         session.on_response();
         assert_eq!(session.acknowledge(), Some(1));
     }

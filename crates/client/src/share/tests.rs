@@ -30,12 +30,14 @@ async fn consumer_told(codes: &'static [ErrorCode], epochs: &Epochs) -> ShareCon
                 (ApiKey::ShareGroupHeartbeat, 1),
             ])),
             ApiKey::Metadata => Some(requested.respond(&fake::metadata(port, Vec::new()))),
-            ApiKey::FindCoordinator => {
-                Some(requested.respond(&FindCoordinatorResponse { node_id: 1, ..Default::default() }))
-            }
+            ApiKey::FindCoordinator => Some(requested.respond(&FindCoordinatorResponse {
+                node_id: 1,
+                ..Default::default()
+            })),
             ApiKey::ShareGroupHeartbeat => {
                 let request =
-                    ShareGroupHeartbeatRequest::decode(&mut requested.body, requested.version).unwrap();
+                    ShareGroupHeartbeatRequest::decode(&mut requested.body, requested.version)
+                        .unwrap();
                 let mut received = received.lock().unwrap();
                 let error_code = codes.get(received.len()).map_or(0, |code| code.0);
                 received.push(request.member_epoch);
@@ -50,7 +52,9 @@ async fn consumer_told(codes: &'static [ErrorCode], epochs: &Epochs) -> ShareCon
         })
     })
     .await;
-    let cluster = Cluster::connect(ClientConfig::new(vec![address])).await.unwrap();
+    let cluster = Cluster::connect(ClientConfig::new(vec![address]))
+        .await
+        .unwrap();
     ShareConsumer::new(&cluster, Config::default())
 }
 
@@ -60,7 +64,11 @@ fn chunk(topic: &str) -> Chunk {
         node: NODE,
         at: TopicPartition::new(topic, 0),
         id: (TopicId::METADATA, 0),
-        acquired: vec![AcquiredRange { first: 0, last: 9, delivery_count: 1 }],
+        acquired: vec![AcquiredRange {
+            first: 0,
+            last: 9,
+            delivery_count: 1,
+        }],
         records: bytes::Bytes::new(),
         locked_until: Instant::now() + Duration::from_secs(30),
     }
@@ -71,7 +79,11 @@ async fn what_waits_of_a_topic_that_is_left_goes_back() {
     let mut consumer = consumer().await;
     consumer.ready.extend([chunk("a"), chunk("b")]);
     consumer.subscribe(["b"]);
-    let waits: Vec<&str> = consumer.ready.iter().map(|chunk| &*chunk.at.topic).collect();
+    let waits: Vec<&str> = consumer
+        .ready
+        .iter()
+        .map(|chunk| &*chunk.at.topic)
+        .collect();
     assert_eq!(waits, ["b"]);
     let runs = consumer.brokers[&NODE].acks.values().flatten();
     let runs: Vec<(i64, i64, i8)> = runs.map(|run| (run.first, run.last, run.kind)).collect();
@@ -89,7 +101,10 @@ async fn what_could_not_be_sent_leaves_the_session_as_it_is() {
     };
     consumer.take_response(Instant::now(), NODE, Err(error));
     assert_eq!(consumer.brokers[&NODE].session.acknowledge(), Some(1));
-    assert!(matches!(consumer.errors.front(), Some(Error::Encode { .. })));
+    assert!(matches!(
+        consumer.errors.front(),
+        Some(Error::Encode { .. })
+    ));
 }
 
 #[tokio::test]
@@ -99,7 +114,11 @@ async fn who_cannot_go_on_may_subscribe_again() {
     let mut consumer = consumer_told(&[ErrorCode::GROUP_AUTHORIZATION_FAILED], &epochs).await;
     consumer.subscribe(["a"]);
     let error = consumer.poll(LIMIT).await.unwrap_err();
-    assert_eq!(error.code(), Some(ErrorCode::GROUP_AUTHORIZATION_FAILED), "{error}");
+    assert_eq!(
+        error.code(),
+        Some(ErrorCode::GROUP_AUTHORIZATION_FAILED),
+        "{error}"
+    );
     consumer.poll(LIMIT).await.unwrap_err();
     consumer.subscribe(["a"]);
     let deadline = Instant::now() + LIMIT;

@@ -44,14 +44,23 @@ fn subscribe(
     id: NodeId,
     known: &Arc<Metadata>,
 ) -> watch::Receiver<Vec<Broker>> {
-    let mut watches = WATCHES.lock().expect("nothing panics while it holds this lock");
+    let mut watches = WATCHES
+        .lock()
+        .expect("nothing panics while it holds this lock");
     watches.retain(|it| it.strong_count() > 0);
-    if let Some(found) = watches.iter().filter_map(Weak::upgrade).find(|it| it.id == id && it.matches(known))
+    if let Some(found) = watches
+        .iter()
+        .filter_map(Weak::upgrade)
+        .find(|it| it.id == id && it.matches(known))
     {
         return found.remaining.subscribe();
     }
     let (remaining, receiver) = watch::channel(Vec::new());
-    let new = Arc::new(BrokerWatch { id, known: known.clone(), remaining });
+    let new = Arc::new(BrokerWatch {
+        id,
+        known: known.clone(),
+        remaining,
+    });
     watches.push(Arc::downgrade(&new));
     drop(watches);
     tokio::spawn(boxed(new.run(Arc::downgrade(detector))));
@@ -61,7 +70,8 @@ fn subscribe(
 impl BrokerWatch {
     /// Whether this metadata is of the same cluster, and has the broker at the same address.
     fn matches(&self, other: &Metadata) -> bool {
-        let [ours, theirs] = [&*self.known, other].map(|it| it.brokers.get(&self.id).map(|it| &it.address));
+        let [ours, theirs] =
+            [&*self.known, other].map(|it| it.brokers.get(&self.id).map(|it| &it.address));
         self.known.cluster_id == other.cluster_id && ours == theirs
     }
 
@@ -70,12 +80,19 @@ impl BrokerWatch {
         let mut known = self.known.clone();
         loop {
             sleep(OVERDUE_AFTER).await;
-            let Some(detector) = detector.upgrade().filter(|_| !self.remaining.is_closed()) else { return };
-            known = Some(detector.metadata()).filter(|it| self.matches(it)).unwrap_or(known);
+            let Some(detector) = detector.upgrade().filter(|_| !self.remaining.is_closed()) else {
+                return;
+            };
+            known = Some(detector.metadata())
+                .filter(|it| self.matches(it))
+                .unwrap_or(known);
             let is_suspect = || {
                 detector.probe_one_of(&[self.id], &known, PROBE_INTERVAL);
                 !self.remaining.is_closed()
-                    && detector.state().witnesses.is_unresponsive(Instant::now(), self.id)
+                    && detector
+                        .state()
+                        .witnesses
+                        .is_unresponsive(Instant::now(), self.id)
             };
             let cleared = async {
                 while is_suspect() {

@@ -20,7 +20,10 @@ const MAX_PARTITIONS: usize = 500;
 pub(super) fn sample_topics(metadata: &Metadata) -> Vec<&str> {
     let mut names = Vec::new();
     for id in metadata.brokers.keys() {
-        let small = metadata.topics.values().filter(|topic| topic.partitions.len() <= MAX_PARTITIONS);
+        let small = metadata
+            .topics
+            .values()
+            .filter(|topic| topic.partitions.len() <= MAX_PARTITIONS);
         let replicated = small.filter(|topic| replicated_on(topic, *id).next().is_some());
         if let Some(topic) = replicated.min_by_key(|topic| topic.partitions.len())
             && !names.contains(&&*topic.name)
@@ -61,7 +64,10 @@ enum Probe {
 
 impl Witnesses {
     pub(super) fn new(rotation: u16) -> Self {
-        Self { rotation, probes: HashMap::new() }
+        Self {
+            rotation,
+            probes: HashMap::new(),
+        }
     }
 
     /// Returns the one of these brokers that must be asked now. That is always the same one while it responds in time.
@@ -71,7 +77,8 @@ impl Witnesses {
         brokers: &[NodeId],
         interval: Duration,
     ) -> Option<NodeId> {
-        let (last, first) = brokers.split_at(usize::from(self.rotation).checked_rem(brokers.len())?);
+        let (last, first) =
+            brokers.split_at(usize::from(self.rotation).checked_rem(brokers.len())?);
         for id in first.iter().chain(last) {
             match self.probes.get(id) {
                 Some((at, Probe::Failed)) if now < *at + RETRY_AFTER => {}
@@ -112,30 +119,40 @@ impl Witnesses {
             self.probes.get(&id),
             Some((at, Probe::Pending)) if (*at + SUSPECT_TIMEOUT..*at + PROBE_TIMEOUT).contains(&now)
         );
-        let missing = self.responses(since).filter(|(_, response)| !response.brokers.contains_key(&id));
+        let missing = self
+            .responses(since)
+            .filter(|(_, response)| !response.brokers.contains_key(&id));
         missing.count() >= 2 || (is_silent && self.doubting(id, since).is_some())
     }
 
     /// Returns a witness that misses the broker, or says that all its partitions go on without it.
     pub(super) fn doubting(&self, id: NodeId, since: Instant) -> Option<NodeId> {
         self.responses(since).find_map(|(witness, response)| {
-            let mut partitions =
-                response.topics.values().flat_map(|topic| replicated_on(topic, id)).peekable();
-            let is_out_of_sync = partitions.peek().is_some() && partitions.all(|it| !it.isr.contains(&id));
+            let mut partitions = response
+                .topics
+                .values()
+                .flat_map(|topic| replicated_on(topic, id))
+                .peekable();
+            let is_out_of_sync =
+                partitions.peek().is_some() && partitions.all(|it| !it.isr.contains(&id));
             (is_out_of_sync || !response.brokers.contains_key(&id)).then_some(witness)
         })
     }
 
     /// Returns the brokers in the responses of all witnesses.
     pub(super) fn named_brokers(&self, since: Instant) -> Vec<Broker> {
-        self.responses(since).flat_map(|(_, response)| response.brokers.values().cloned()).collect()
+        self.responses(since)
+            .flat_map(|(_, response)| response.brokers.values().cloned())
+            .collect()
     }
 
     /// Earlier probes do not count, because the broker may have come back.
     fn responses(&self, since: Instant) -> impl Iterator<Item = (NodeId, &Metadata)> {
-        self.probes.iter().filter_map(move |(witness, (at, probe))| match probe {
-            Probe::Responded(response) if *at >= since => Some((*witness, response)),
-            _ => None,
-        })
+        self.probes
+            .iter()
+            .filter_map(move |(witness, (at, probe))| match probe {
+                Probe::Responded(response) if *at >= since => Some((*witness, response)),
+                _ => None,
+            })
     }
 }

@@ -24,7 +24,9 @@ async fn admin() -> (Cluster, Admin) {
 fn refusal<T>(answer: Result<T, Error>) -> ErrorCode {
     match answer {
         Ok(_) => panic!("not refused"),
-        Err(error) => error.code().unwrap_or_else(|| panic!("no refusal: {error:?}")),
+        Err(error) => error
+            .code()
+            .unwrap_or_else(|| panic!("no refusal: {error:?}")),
     }
 }
 
@@ -36,7 +38,10 @@ async fn until<T, F: Future<Output = Option<T>>>(what: &str, ask: impl Fn() -> F
         if let Some(found) = ask().await {
             return found;
         }
-        assert!(began.elapsed() < TIMEOUT, "{what}: not seen within {TIMEOUT:?}");
+        assert!(
+            began.elapsed() < TIMEOUT,
+            "{what}: not seen within {TIMEOUT:?}"
+        );
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

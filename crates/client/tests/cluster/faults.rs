@@ -20,11 +20,23 @@ const RECORDS: u32 = 5;
 /// A proxy in front of the cluster under test, and a client behind it.
 async fn behind_proxy() -> (Proxy, Cluster) {
     let config = environment::config();
-    let broker = config.bootstrap[0].to_string().to_socket_addrs().unwrap().find(|at| at.is_ipv4()).unwrap();
+    let broker = config.bootstrap[0]
+        .to_string()
+        .to_socket_addrs()
+        .unwrap()
+        .find(|at| at.is_ipv4())
+        .unwrap();
     let proxy = Proxy::start(broker);
-    let front = Address { host: "127.0.0.1".to_owned(), port: proxy.address().port() };
+    let front = Address {
+        host: "127.0.0.1".to_owned(),
+        port: proxy.address().port(),
+    };
     // So that a silent connection is soon given up.
-    let config = Config { bootstrap: vec![front], request_timeout: Duration::from_secs(1), ..config };
+    let config = Config {
+        bootstrap: vec![front],
+        request_timeout: Duration::from_secs(1),
+        ..config
+    };
     let cluster = Cluster::connect(config).await.unwrap();
     (proxy, cluster)
 }
@@ -38,10 +50,20 @@ enum Fate {
     Unknown,
 }
 
-async fn write(transaction: &producer::Transaction<'_>, topic: &str, number: u32) -> Result<(), Error> {
+async fn write(
+    transaction: &producer::Transaction<'_>,
+    topic: &str,
+    number: u32,
+) -> Result<(), Error> {
     for nth in 0..RECORDS {
         let value = format!("{number}-{nth}");
-        transaction.send(Record { topic, value: Some(value.as_bytes()), ..Default::default() }).await?;
+        transaction
+            .send(Record {
+                topic,
+                value: Some(value.as_bytes()),
+                ..Default::default()
+            })
+            .await?;
     }
     Ok(())
 }
@@ -50,15 +72,27 @@ async fn write(transaction: &producer::Transaction<'_>, topic: &str, number: u32
 async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
     const END: &str = "end";
     let producer = Producer::new(cluster, producer::Config::default());
-    let record = Record { topic, value: Some(END.as_bytes()), ..Default::default() };
+    let record = Record {
+        topic,
+        value: Some(END.as_bytes()),
+        ..Default::default()
+    };
     producer.send(record).await.unwrap().wait().await.unwrap();
-    let config = consumer::Config { isolation: IsolationLevel::ReadCommitted, ..Default::default() };
+    let config = consumer::Config {
+        isolation: IsolationLevel::ReadCommitted,
+        ..Default::default()
+    };
     let mut consumer = Consumer::new(cluster, config);
-    consumer.assign_topic(topic, &[], Start::Earliest, End::Never).await.unwrap();
+    consumer
+        .assign_topic(topic, &[], Start::Earliest, End::Never)
+        .await
+        .unwrap();
     let mut values = Vec::new();
     loop {
         // A transaction that nobody ends times out after a minute.
-        let next = tokio::time::timeout(TIMEOUT, consumer.next()).await.expect("each transaction is ended");
+        let next = tokio::time::timeout(TIMEOUT, consumer.next())
+            .await
+            .expect("each transaction is ended");
         let value = next.unwrap().unwrap().value.unwrap();
         match std::str::from_utf8(&value).unwrap() {
             END => return values,
@@ -106,21 +140,39 @@ async fn transactions_are_whole_once_and_in_order() {
             break;
         }
         let written = write(&transaction, &topic, number).await;
-        let ended = if number % 4 == 3 { transaction.abort().await } else { transaction.commit().await };
+        let ended = if number % 4 == 3 {
+            transaction.abort().await
+        } else {
+            transaction.commit().await
+        };
         fates.push(match ended {
             Ok(()) if number % 4 == 3 => Fate::Aborted,
             Ok(()) => Fate::Committed,
             Err(Error::TransactionUnconfirmed { .. }) if number % 4 != 3 => Fate::Unknown,
-            Err(Error::TransactionUnconfirmed { .. } | Error::TransactionAborted { .. }) => Fate::Aborted,
+            Err(Error::TransactionUnconfirmed { .. } | Error::TransactionAborted { .. }) => {
+                Fate::Aborted
+            }
             Err(error) => panic!("seed {seed}: {error}"),
         });
-        assert!(written.is_ok() || fates.last() != Some(&Fate::Committed), "seed {seed}: {written:?}");
+        assert!(
+            written.is_ok() || fates.last() != Some(&Fate::Committed),
+            "seed {seed}: {written:?}"
+        );
     }
     let whole = |number| (0..RECORDS).map(move |nth| format!("{number}-{nth}"));
-    let are_committed = (0..).zip(&fates).filter(|(_, fate)| **fate == Fate::Committed);
-    let expected: Vec<String> = are_committed.flat_map(|(number, _)| whole(number)).collect();
+    let are_committed = (0..)
+        .zip(&fates)
+        .filter(|(_, fate)| **fate == Fate::Committed);
+    let expected: Vec<String> = are_committed
+        .flat_map(|(number, _)| whole(number))
+        .collect();
     let found = committed(&environment::cluster().await, &topic).await;
-    println!("{} transactions, {} records, {} requests harmed", fates.len(), found.len(), proxy.faults());
+    println!(
+        "{} transactions, {} records, {} requests harmed",
+        fates.len(),
+        found.len(),
+        proxy.faults()
+    );
     assert!(found == expected, "seed {seed}: {fates:?}\n{found:?}");
     assert!(!found.is_empty() && proxy.faults() > 0);
 }
@@ -133,8 +185,18 @@ async fn transactions_of_a_dropped_producer_are_aborted() {
     let topic = topic(&cluster, "dropped").await;
     let mut left = producer(&cluster, &topic).await;
     let transaction = left.begin().await.unwrap();
-    let record = Record { topic: &topic, value: Some(b"left"), ..Default::default() };
-    transaction.send(record).await.unwrap().wait().await.unwrap();
+    let record = Record {
+        topic: &topic,
+        value: Some(b"left"),
+        ..Default::default()
+    };
+    transaction
+        .send(record)
+        .await
+        .unwrap()
+        .wait()
+        .await
+        .unwrap();
     drop(transaction);
     drop(left);
     assert!(committed(&cluster, &topic).await.is_empty());
@@ -149,10 +211,19 @@ async fn transactions_with_a_refused_record_are_not_committed() {
     let transaction = producer.begin().await.unwrap();
     write(&transaction, &topic, 0).await.unwrap();
     let large = vec![0; 2 << 20];
-    let error = transaction.send(Record { topic: &topic, value: Some(&large), ..Default::default() }).await;
+    let error = transaction
+        .send(Record {
+            topic: &topic,
+            value: Some(&large),
+            ..Default::default()
+        })
+        .await;
     assert!(matches!(error, Err(Error::RecordTooLarge { .. })));
     let error = transaction.commit().await.unwrap_err();
-    assert!(matches!(error, Error::TransactionAborted { cause: Some(_) }), "{error:?}");
+    assert!(
+        matches!(error, Error::TransactionAborted { cause: Some(_) }),
+        "{error:?}"
+    );
     let transaction = producer.begin().await.unwrap();
     write(&transaction, &topic, 1).await.unwrap();
     transaction.commit().await.unwrap();

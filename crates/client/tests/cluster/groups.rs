@@ -23,12 +23,20 @@ async fn topic(cluster: &Cluster, name: &str, partitions: i32) -> String {
         replication_factor: Some(1),
         ..Default::default()
     };
-    Admin::new(cluster).create_topic(&topic, Default::default()).await.unwrap();
+    Admin::new(cluster)
+        .create_topic(&topic, Default::default())
+        .await
+        .unwrap();
     topic.name
 }
 
 /// So many records, numbered, one after the other over the partitions.
-pub(crate) async fn fill(cluster: &Cluster, topic: &str, partitions: i32, numbers: std::ops::Range<i32>) {
+pub(crate) async fn fill(
+    cluster: &Cluster,
+    topic: &str,
+    partitions: i32,
+    numbers: std::ops::Range<i32>,
+) {
     let producer = Producer::new(cluster, producer::Config::default());
     for number in numbers {
         let value = number.to_string();
@@ -69,12 +77,18 @@ pub(crate) async fn poll_until(
                 }
             }
         }
-        let assigned: Vec<_> =
-            members.iter().map(|member| member.assignment().into_iter().collect::<BTreeSet<_>>()).collect();
+        let assigned: Vec<_> = members
+            .iter()
+            .map(|member| member.assignment().into_iter().collect::<BTreeSet<_>>())
+            .collect();
         if is_done(&assigned, &read) {
             return read;
         }
-        assert!(started.elapsed() < LIMIT, "they have {assigned:?} and read {}", read.len());
+        assert!(
+            started.elapsed() < LIMIT,
+            "they have {assigned:?} and read {}",
+            read.len()
+        );
     }
 }
 
@@ -83,7 +97,10 @@ pub(crate) fn sizes(assigned: &[BTreeSet<TopicPartition>]) -> Vec<usize> {
 }
 
 pub(crate) fn sorted(mut read: Vec<String>) -> Vec<i32> {
-    let mut numbers: Vec<i32> = read.drain(..).map(|number| number.parse().unwrap()).collect();
+    let mut numbers: Vec<i32> = read
+        .drain(..)
+        .map(|number| number.parse().unwrap())
+        .collect();
     numbers.sort_unstable();
     numbers
 }
@@ -99,7 +116,12 @@ async fn sharing(config: impl Fn(&str) -> Config) {
     let mut read = poll_until(&mut [&mut first], |_, read| read.len() == 100).await;
     let mut second = Consumer::new(&cluster, config(&group));
     second.subscribe([topic.as_str()]).unwrap();
-    read.extend(poll_until(&mut [&mut first, &mut second], |assigned, _| sizes(assigned) == [2, 2]).await);
+    read.extend(
+        poll_until(&mut [&mut first, &mut second], |assigned, _| {
+            sizes(assigned) == [2, 2]
+        })
+        .await,
+    );
     fill(&cluster, &topic, 4, 100..200).await;
     read.extend(poll_until(&mut [&mut first, &mut second], |_, read| read.len() == 100).await);
     first.close(LIMIT).await.unwrap();
@@ -110,12 +132,19 @@ async fn sharing(config: impl Fn(&str) -> Config) {
     assert_eq!(sorted(read), (0..300).collect::<Vec<_>>());
     // The last one's commit stands.
     let committed = Admin::new(&cluster).group_offsets(&group).await.unwrap();
-    let offsets: Vec<i64> = committed.values().map(|committed| committed.offset).collect();
+    let offsets: Vec<i64> = committed
+        .values()
+        .map(|committed| committed.offset)
+        .collect();
     assert_eq!(offsets, [75; 4]);
 }
 
 async fn sharing_by(assignor: Assignor) {
-    sharing(|group| Config { assignors: vec![assignor], ..member(group, GroupProtocol::Classic) }).await;
+    sharing(|group| Config {
+        assignors: vec![assignor],
+        ..member(group, GroupProtocol::Classic)
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -147,7 +176,10 @@ pub(crate) struct Log(Arc<Mutex<Vec<String>>>);
 
 impl Log {
     fn note(&self, what: &str, partitions: &[TopicPartition]) {
-        let numbers: String = partitions.iter().map(|at| format!(" {}", at.partition)).collect();
+        let numbers: String = partitions
+            .iter()
+            .map(|at| format!(" {}", at.partition))
+            .collect();
         self.0.lock().unwrap().push(format!("{what}{numbers}"));
     }
 
@@ -175,7 +207,11 @@ impl RebalanceListener for Log {
         Box::pin(async {})
     }
 
-    fn lost<'a>(&'a mut self, _: &'a mut Consumer, partitions: &'a [TopicPartition]) -> ListenerFuture<'a> {
+    fn lost<'a>(
+        &'a mut self,
+        _: &'a mut Consumer,
+        partitions: &'a [TopicPartition],
+    ) -> ListenerFuture<'a> {
         self.note("lost", partitions);
         Box::pin(async {})
     }
@@ -193,32 +229,58 @@ async fn heard(config: impl Fn(&str) -> Config) -> Vec<String> {
     poll_until(&mut [&mut first], |assigned, _| sizes(assigned) == [2]).await;
     let mut second = Consumer::new(&cluster, config(&group));
     second.subscribe([topic.as_str()]).unwrap();
-    poll_until(&mut [&mut first, &mut second], |assigned, _| sizes(assigned) == [1, 1]).await;
+    poll_until(&mut [&mut first, &mut second], |assigned, _| {
+        sizes(assigned) == [1, 1]
+    })
+    .await;
     second.close(LIMIT).await.unwrap();
     poll_until(&mut [&mut first], |assigned, _| sizes(assigned) == [2]).await;
     first.close(LIMIT).await.unwrap();
     // A round that moves nothing for this member is of no interest here.
-    log.take().into_iter().filter(|line| line != "assigned").collect()
+    log.take()
+        .into_iter()
+        .filter(|line| line != "assigned")
+        .collect()
 }
 
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn an_eager_listener_hears_of_all_partitions_each_time() {
-    let range =
-        |group: &str| Config { assignors: vec![Assignor::Range], ..member(group, GroupProtocol::Classic) };
+    let range = |group: &str| Config {
+        assignors: vec![Assignor::Range],
+        ..member(group, GroupProtocol::Classic)
+    };
     let heard = heard(range).await;
-    let expected = ["assigned 0 1", "revoked 0 1", "assigned 0", "revoked 0", "assigned 0 1", "revoked 0 1"];
+    let expected = [
+        "assigned 0 1",
+        "revoked 0 1",
+        "assigned 0",
+        "revoked 0",
+        "assigned 0 1",
+        "revoked 0 1",
+    ];
     // Which of the two partitions it keeps depends on the ids that the broker gave.
     let heard: Vec<String> = heard
         .into_iter()
-        .map(|line| if line.ends_with("ed 1") { line.replace('1', "0") } else { line })
+        .map(|line| {
+            if line.ends_with("ed 1") {
+                line.replace('1', "0")
+            } else {
+                line
+            }
+        })
         .collect();
     assert_eq!(heard, expected);
 }
 
 fn hears_of_changes(heard: &[String]) {
-    let [first, gone, back, all] = heard else { panic!("{heard:?}") };
-    assert_eq!((first.as_str(), all.as_str()), ("assigned 0 1", "revoked 0 1"));
+    let [first, gone, back, all] = heard else {
+        panic!("{heard:?}")
+    };
+    assert_eq!(
+        (first.as_str(), all.as_str()),
+        ("assigned 0 1", "revoked 0 1")
+    );
     let moved = gone.strip_prefix("revoked ").unwrap();
     assert_eq!(back.strip_prefix("assigned "), Some(moved), "{heard:?}");
 }
@@ -239,9 +301,14 @@ async fn a_cooperative_listener_hears_of_what_changes() {
 async fn who_has_nothing_hears_of_nothing_at_the_end() {
     let cluster = environment::cluster().await;
     let log = Log::default();
-    let mut consumer = Consumer::new(&cluster, member(&environment::unique("group"), GroupProtocol::Classic));
+    let mut consumer = Consumer::new(
+        &cluster,
+        member(&environment::unique("group"), GroupProtocol::Classic),
+    );
     consumer.on_rebalance(log.clone());
-    consumer.subscribe([environment::unique("nothing")]).unwrap();
+    consumer
+        .subscribe([environment::unique("nothing")])
+        .unwrap();
     consumer.unsubscribe().await.unwrap();
     consumer.close(LIMIT).await.unwrap();
     assert_eq!(log.take(), [""; 0]);
@@ -264,7 +331,11 @@ impl RebalanceListener for Busy {
         })
     }
 
-    fn revoked<'a>(&'a mut self, consumer: &'a mut Consumer, _: &'a [TopicPartition]) -> ListenerFuture<'a> {
+    fn revoked<'a>(
+        &'a mut self,
+        consumer: &'a mut Consumer,
+        _: &'a [TopicPartition],
+    ) -> ListenerFuture<'a> {
         Box::pin(async move {
             consumer.commit().await.unwrap();
             consumer.unsubscribe().await.unwrap();
@@ -278,7 +349,10 @@ async fn a_listener_may_use_its_consumer() {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "busy", 2).await;
     let told = Arc::new(Mutex::new(0));
-    let mut consumer = Consumer::new(&cluster, member(&environment::unique("group"), GroupProtocol::Classic));
+    let mut consumer = Consumer::new(
+        &cluster,
+        member(&environment::unique("group"), GroupProtocol::Classic),
+    );
     consumer.on_rebalance(Busy(told.clone()));
     consumer.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut consumer], |assigned, _| sizes(assigned) == [2]).await;
@@ -292,14 +366,23 @@ async fn offsets_of_ones_own(protocol: GroupProtocol) {
     let group = environment::unique("group");
     fill(&cluster, &topic, 1, 0..10).await;
     let at = TopicPartition::new(topic.as_str(), 0);
-    let by_hand = || Config { auto_commit_interval: None, ..member(&group, protocol) };
+    let by_hand = || Config {
+        auto_commit_interval: None,
+        ..member(&group, protocol)
+    };
     let mut consumer = Consumer::new(&cluster, by_hand());
     consumer.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut consumer], |_, read| read.len() == 10).await;
     assert!(consumer.committed([at.clone()]).await.unwrap().is_empty());
-    let mine =
-        CommittedOffset { offset: 4, leader_epoch: -1, metadata: "as far as it made sense".to_owned() };
-    consumer.commit_offsets(&BTreeMap::from([(at.clone(), mine.clone())])).await.unwrap();
+    let mine = CommittedOffset {
+        offset: 4,
+        leader_epoch: -1,
+        metadata: "as far as it made sense".to_owned(),
+    };
+    consumer
+        .commit_offsets(&BTreeMap::from([(at.clone(), mine.clone())]))
+        .await
+        .unwrap();
     assert_eq!(consumer.committed([at.clone()]).await.unwrap()[&at], mine);
     consumer.close(LIMIT).await.unwrap();
     // Another goes on from there, and what it commits without waiting arrives as well.
@@ -307,7 +390,10 @@ async fn offsets_of_ones_own(protocol: GroupProtocol) {
     consumer.subscribe([topic.as_str()]).unwrap();
     let read = poll_until(&mut [&mut consumer], |_, read| read.len() == 6).await;
     assert_eq!(sorted(read), [4, 5, 6, 7, 8, 9]);
-    assert_eq!(consumer.position(&at).map(|position| position.offset), Some(10));
+    assert_eq!(
+        consumer.position(&at).map(|position| position.offset),
+        Some(10)
+    );
     consumer.commit_soon();
     let started = Instant::now();
     while consumer.committed([at.clone()]).await.unwrap()[&at].offset != 10 {
@@ -335,7 +421,10 @@ async fn partitions_can_be_chosen_and_still_be_committed() {
     consumer.assign_committed([at.clone()]).unwrap();
     let read = poll_until(&mut [&mut consumer], |_, read| read.len() == 5).await;
     assert_eq!(sorted(read), [1, 3, 5, 7, 9]);
-    assert!(matches!(consumer.subscribe(["t"]), Err(Error::SubscribedAndAssigned)));
+    assert!(matches!(
+        consumer.subscribe(["t"]),
+        Err(Error::SubscribedAndAssigned)
+    ));
     consumer.close(LIMIT).await.unwrap();
     let committed = Admin::new(&cluster).group_offsets(&group).await.unwrap();
     assert_eq!(committed[&at].offset, 5);
@@ -356,13 +445,19 @@ async fn static_member(protocol: GroupProtocol) {
     first.subscribe([topic.as_str()]).unwrap();
     let mut second = Consumer::new(&cluster, instance("b"));
     second.subscribe([topic.as_str()]).unwrap();
-    poll_until(&mut [&mut first, &mut second], |assigned, _| sizes(assigned) == [2, 2]).await;
+    poll_until(&mut [&mut first, &mut second], |assigned, _| {
+        sizes(assigned) == [2, 2]
+    })
+    .await;
     let had: BTreeSet<_> = second.assignment().into_iter().collect();
     log.take();
     second.close(LIMIT).await.unwrap();
     let mut again = Consumer::new(&cluster, instance("b"));
     again.subscribe([topic.as_str()]).unwrap();
-    poll_until(&mut [&mut first, &mut again], |assigned, _| assigned[1] == had).await;
+    poll_until(&mut [&mut first, &mut again], |assigned, _| {
+        assigned[1] == had
+    })
+    .await;
     assert_eq!(log.take(), [""; 0], "nobody else notices");
     first.close(LIMIT).await.unwrap();
     again.close(LIMIT).await.unwrap();
@@ -380,8 +475,10 @@ async fn a_second_instance_fences_the_first() {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "fenced", 1).await;
     let group = environment::unique("group");
-    let config =
-        || Config { group_instance_id: Some("a".to_owned()), ..member(&group, GroupProtocol::Classic) };
+    let config = || Config {
+        group_instance_id: Some("a".to_owned()),
+        ..member(&group, GroupProtocol::Classic)
+    };
     let mut first = Consumer::new(&cluster, config());
     first.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut first], |assigned, _| sizes(assigned) == [1]).await;
@@ -407,19 +504,36 @@ async fn pattern(protocol: GroupProtocol) {
     let prefix = environment::unique("pattern");
     let admin = Admin::new(&cluster);
     let create = async |name: String| {
-        let topic = NewTopic { name, partitions: Some(1), replication_factor: Some(1), ..Default::default() };
-        admin.create_topic(&topic, Default::default()).await.unwrap();
+        let topic = NewTopic {
+            name,
+            partitions: Some(1),
+            replication_factor: Some(1),
+            ..Default::default()
+        };
+        admin
+            .create_topic(&topic, Default::default())
+            .await
+            .unwrap();
     };
     create(format!("{prefix}-one")).await;
     create(format!("not-{prefix}-one")).await;
     let mut consumer = Consumer::new(&cluster, member(&environment::unique("group"), protocol));
     consumer.subscribe_pattern(&format!("{prefix}-.*")).unwrap();
     let names = |assigned: &[BTreeSet<TopicPartition>]| -> Vec<String> {
-        assigned[0].iter().map(|at| at.topic.replace(&prefix, "")).collect()
+        assigned[0]
+            .iter()
+            .map(|at| at.topic.replace(&prefix, ""))
+            .collect()
     };
-    poll_until(&mut [&mut consumer], |assigned, _| names(assigned) == ["-one"]).await;
+    poll_until(&mut [&mut consumer], |assigned, _| {
+        names(assigned) == ["-one"]
+    })
+    .await;
     create(format!("{prefix}-two")).await;
-    poll_until(&mut [&mut consumer], |assigned, _| names(assigned) == ["-one", "-two"]).await;
+    poll_until(&mut [&mut consumer], |assigned, _| {
+        names(assigned) == ["-one", "-two"]
+    })
+    .await;
     consumer.close(LIMIT).await.unwrap();
 }
 
@@ -434,19 +548,28 @@ async fn stuck(protocol: GroupProtocol) {
     let topic = topic(&cluster, "stuck", 2).await;
     let group = environment::unique("group");
     let log = Log::default();
-    let config = || Config { max_poll_interval: Duration::from_secs(2), ..member(&group, protocol) };
+    let config = || Config {
+        max_poll_interval: Duration::from_secs(2),
+        ..member(&group, protocol)
+    };
     let mut first = Consumer::new(&cluster, config());
     first.on_rebalance(log.clone());
     first.subscribe([topic.as_str()]).unwrap();
     let mut second = Consumer::new(&cluster, config());
     second.subscribe([topic.as_str()]).unwrap();
-    poll_until(&mut [&mut first, &mut second], |assigned, _| sizes(assigned) == [1, 1]).await;
+    poll_until(&mut [&mut first, &mut second], |assigned, _| {
+        sizes(assigned) == [1, 1]
+    })
+    .await;
     // The first does not poll any more.
     poll_until(&mut [&mut second], |assigned, _| sizes(assigned) == [2]).await;
     // A transaction of before must not pass for one of nobody, which is not checked.
     assert!(first.group_metadata().unwrap().generation >= 0);
     log.take();
-    poll_until(&mut [&mut first, &mut second], |assigned, _| sizes(assigned) == [1, 1]).await;
+    poll_until(&mut [&mut first, &mut second], |assigned, _| {
+        sizes(assigned) == [1, 1]
+    })
+    .await;
     assert_eq!(log.take()[0].split(' ').next(), Some("lost"));
     first.close(LIMIT).await.unwrap();
     second.close(LIMIT).await.unwrap();
@@ -464,7 +587,10 @@ async fn too_late(protocol: GroupProtocol) {
     let topic = topic(&cluster, "late", 2).await;
     let group = environment::unique("group");
     let log = Log::default();
-    let config = || Config { max_poll_interval: Duration::from_secs(2), ..member(&group, protocol) };
+    let config = || Config {
+        max_poll_interval: Duration::from_secs(2),
+        ..member(&group, protocol)
+    };
     let mut first = Consumer::new(&cluster, config());
     first.on_rebalance(log.clone());
     first.subscribe([topic.as_str()]).unwrap();
@@ -473,7 +599,10 @@ async fn too_late(protocol: GroupProtocol) {
     let mut second = Consumer::new(&cluster, config());
     second.subscribe([topic.as_str()]).unwrap();
     poll_until(&mut [&mut second], |assigned, _| sizes(assigned) == [2]).await;
-    poll_until(&mut [&mut first, &mut second], |assigned, _| sizes(assigned) == [1, 1]).await;
+    poll_until(&mut [&mut first, &mut second], |assigned, _| {
+        sizes(assigned) == [1, 1]
+    })
+    .await;
     assert_eq!(log.take()[0], "lost 0 1");
     first.close(LIMIT).await.unwrap();
     second.close(LIMIT).await.unwrap();
@@ -508,8 +637,10 @@ async fn made_again(protocol: GroupProtocol) {
         assert!(started.elapsed() < LIMIT, "{error}");
     }
     fill(&cluster, &again.name, 2, 1000..1400).await;
-    let read =
-        poll_until(&mut [&mut consumer], |assigned, read| sizes(assigned) == [2] && read.len() >= 400).await;
+    let read = poll_until(&mut [&mut consumer], |assigned, read| {
+        sizes(assigned) == [2] && read.len() >= 400
+    })
+    .await;
     assert_eq!(sorted(read), (1000..1400).collect::<Vec<_>>());
     consumer.close(LIMIT).await.unwrap();
 }
@@ -534,10 +665,21 @@ async fn given_up(protocol: GroupProtocol) {
     second.subscribe([topic.as_str()]).unwrap();
     let started = Instant::now();
     while [&first, &second].map(|member| member.assignment().len()) != [1, 1] {
-        assert!(started.elapsed() < LIMIT, "{:?} and {:?}", first.assignment(), second.assignment());
+        assert!(
+            started.elapsed() < LIMIT,
+            "{:?} and {:?}",
+            first.assignment(),
+            second.assignment()
+        );
         let record = tokio::time::timeout(Duration::ZERO, first.next()).await;
         assert!(record.is_err(), "all was read and committed: {record:?}");
-        assert!(second.poll(Duration::from_millis(1)).await.unwrap().is_none());
+        assert!(
+            second
+                .poll(Duration::from_millis(1))
+                .await
+                .unwrap()
+                .is_none()
+        );
     }
     first.close(LIMIT).await.unwrap();
     second.close(LIMIT).await.unwrap();
@@ -551,17 +693,28 @@ async fn a_rebalance_goes_on_through_calls_that_are_given_up() {
 
 async fn unsubscribing(protocol: GroupProtocol) {
     let cluster = environment::cluster().await;
-    let (one, two) = (topic(&cluster, "one", 1).await, topic(&cluster, "two", 1).await);
+    let (one, two) = (
+        topic(&cluster, "one", 1).await,
+        topic(&cluster, "two", 1).await,
+    );
     let group = environment::unique("group");
     let mut consumer = Consumer::new(&cluster, member(&group, protocol));
     let has = |consumer: &Consumer, topic: &str| {
-        consumer.assignment().iter().map(|at| at.topic.to_string()).collect::<Vec<_>>() == [topic]
+        consumer
+            .assignment()
+            .iter()
+            .map(|at| at.topic.to_string())
+            .collect::<Vec<_>>()
+            == [topic]
     };
     consumer.subscribe([one.as_str()]).unwrap();
     poll_until(&mut [&mut consumer], |assigned, _| sizes(assigned) == [1]).await;
     assert!(has(&consumer, &one));
     consumer.subscribe([two.as_str()]).unwrap();
-    poll_until(&mut [&mut consumer], |assigned, _| assigned[0].iter().all(|at| *at.topic == *two)).await;
+    poll_until(&mut [&mut consumer], |assigned, _| {
+        assigned[0].iter().all(|at| *at.topic == *two)
+    })
+    .await;
     poll_until(&mut [&mut consumer], |assigned, _| sizes(assigned) == [1]).await;
     assert!(has(&consumer, &two));
     consumer.unsubscribe().await.unwrap();
@@ -602,7 +755,10 @@ async fn a_topic_that_comes_later_is_read_soon() {
     while consumer.group_metadata().unwrap().generation < 0 {
         consumer.poll(STEP).await.unwrap();
     }
-    Admin::new(&cluster).create_topic(&topic, Default::default()).await.unwrap();
+    Admin::new(&cluster)
+        .create_topic(&topic, Default::default())
+        .await
+        .unwrap();
     poll_until(&mut [&mut consumer], |assigned, _| sizes(assigned) == [1]).await;
     consumer.close(LIMIT).await.unwrap();
 }
@@ -616,7 +772,10 @@ async fn what_cannot_be_is_said_at_once() {
     assert!(matches!(consumer.commit().await, Err(Error::NoGroup)));
     let mut consumer = Consumer::new(&cluster, member("g", GroupProtocol::Classic));
     let error = consumer.subscribe_pattern("a(").unwrap_err();
-    assert!(matches!(&error, Error::Pattern { pattern, .. } if pattern == "a("), "{error}");
+    assert!(
+        matches!(&error, Error::Pattern { pattern, .. } if pattern == "a("),
+        "{error}"
+    );
     let topic = topic(&cluster, "nowhere", 1).await;
     let config = Config {
         on_out_of_range: consumer::OnOutOfRange::Fail,
@@ -630,7 +789,10 @@ async fn what_cannot_be_is_said_at_once() {
             Err(error) => break error,
         }
     };
-    assert!(matches!(&error, Error::NoOffset { partition } if partition.starts_with(&topic)), "{error}");
+    assert!(
+        matches!(&error, Error::NoOffset { partition } if partition.starts_with(&topic)),
+        "{error}"
+    );
     consumer.close(LIMIT).await.unwrap();
 }
 
@@ -708,14 +870,21 @@ mod modern {
             consumer
         };
         let (mut first, mut second) = (join(), join());
-        poll_until(&mut [&mut first, &mut second], |assigned, _| sizes(assigned) == [1, 1]).await;
+        poll_until(&mut [&mut first, &mut second], |assigned, _| {
+            sizes(assigned) == [1, 1]
+        })
+        .await;
         let id = first.group_metadata().unwrap().member_id;
         let admin = Admin::new(&cluster);
         let gets_both = async {
             let started = Instant::now();
             loop {
                 let described = admin.describe_group(&group).await.unwrap();
-                let member = described.members.iter().find(|member| member.member_id == id).unwrap();
+                let member = described
+                    .members
+                    .iter()
+                    .find(|member| member.member_id == id)
+                    .unwrap();
                 if member.assignment.len() == 2 {
                     break;
                 }
@@ -730,8 +899,14 @@ mod modern {
         for _ in 0..20 {
             third.poll(STEP).await.unwrap();
         }
-        assert!(third.assignment().is_empty(), "the first did not give anything back");
-        poll_until(&mut [&mut first, &mut third], |assigned, _| sizes(assigned) == [1, 1]).await;
+        assert!(
+            third.assignment().is_empty(),
+            "the first did not give anything back"
+        );
+        poll_until(&mut [&mut first, &mut third], |assigned, _| {
+            sizes(assigned) == [1, 1]
+        })
+        .await;
         first.close(LIMIT).await.unwrap();
         third.close(LIMIT).await.unwrap();
     }
@@ -759,6 +934,10 @@ mod modern {
                 Err(error) => break error,
             }
         };
-        assert_eq!(error.code(), Some(ErrorCode::UNSUPPORTED_ASSIGNOR), "{error}");
+        assert_eq!(
+            error.code(),
+            Some(ErrorCode::UNSUPPORTED_ASSIGNOR),
+            "{error}"
+        );
     }
 }

@@ -21,7 +21,10 @@ async fn wide_topic(cluster: &Cluster, name: &str) -> String {
         replication_factor: Some(1),
         ..Default::default()
     };
-    Admin::new(cluster).create_topic(&topic, Default::default()).await.unwrap();
+    Admin::new(cluster)
+        .create_topic(&topic, Default::default())
+        .await
+        .unwrap();
     topic.name
 }
 
@@ -31,9 +34,18 @@ async fn keys_headers_and_timestamps_come_back() {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "whole").await;
     let headers = [
-        Header { key: b"a", value: Some(b"1") },
-        Header { key: b"a", value: None },
-        Header { key: "ü".as_bytes(), value: Some(b"") },
+        Header {
+            key: b"a",
+            value: Some(b"1"),
+        },
+        Header {
+            key: b"a",
+            value: None,
+        },
+        Header {
+            key: "ü".as_bytes(),
+            value: Some(b""),
+        },
     ];
     let records = [
         Record {
@@ -43,7 +55,12 @@ async fn keys_headers_and_timestamps_come_back() {
             headers: &headers,
             ..Default::default()
         },
-        Record { topic: &topic, timestamp: Some(1_600_000_000_000), value: Some(b""), ..Default::default() },
+        Record {
+            topic: &topic,
+            timestamp: Some(1_600_000_000_000),
+            value: Some(b""),
+            ..Default::default()
+        },
         Record {
             topic: &topic,
             timestamp: Some(0),
@@ -60,10 +77,15 @@ async fn keys_headers_and_timestamps_come_back() {
     producer.flush().await.unwrap();
 
     let mut consumer = Consumer::new(&cluster, consumer::Config::default());
-    consumer.assign_topic(&topic, &[], Start::Earliest, End::Latest).await.unwrap();
+    consumer
+        .assign_topic(&topic, &[], Start::Earliest, End::Latest)
+        .await
+        .unwrap();
     let mut nth = 0;
     while !consumer.is_finished() {
-        let Some(batch) = consumer.poll(SOON).await.unwrap() else { continue };
+        let Some(batch) = consumer.poll(SOON).await.unwrap() else {
+            continue;
+        };
         for found in batch.records() {
             let (found, sent) = (found.unwrap(), records[nth]);
             assert_eq!((found.key, found.value), (sent.key, sent.value));
@@ -89,21 +111,63 @@ async fn records_go_where_their_partitioner_says() {
         (Partitioner::custom(|record| record.partitions - 1), last),
     ] {
         let shown = format!("{partitioner:?}");
-        let producer = Producer::new(&cluster, Config { partitioner, ..Default::default() });
+        let producer = Producer::new(
+            &cluster,
+            Config {
+                partitioner,
+                ..Default::default()
+            },
+        );
         for key in [&b""[..], b"a", b"foobar", b"another key"] {
-            let record = Record { topic: &topic, key: Some(key), ..Default::default() };
+            let record = Record {
+                topic: &topic,
+                key: Some(key),
+                ..Default::default()
+            };
             let delivered = producer.send(record).await.unwrap().wait().await.unwrap();
-            assert_eq!(delivered.partition as usize, expected(key), "{shown} {key:?}");
+            assert_eq!(
+                delivered.partition as usize,
+                expected(key),
+                "{shown} {key:?}"
+            );
         }
         // Whoever names a partition gets it.
-        let record = Record { topic: &topic, partition: Some(2), key: Some(b"a"), ..Default::default() };
-        assert_eq!(producer.send(record).await.unwrap().wait().await.unwrap().partition, 2);
+        let record = Record {
+            topic: &topic,
+            partition: Some(2),
+            key: Some(b"a"),
+            ..Default::default()
+        };
+        assert_eq!(
+            producer
+                .send(record)
+                .await
+                .unwrap()
+                .wait()
+                .await
+                .unwrap()
+                .partition,
+            2
+        );
     }
     // One that does not exist may come into being, so it is waited for.
-    let config = Config { max_block: Duration::from_secs(1), ..Default::default() };
-    let record = Record { topic: &topic, partition: Some(PARTITIONS as i32), ..Default::default() };
-    let error = Producer::new(&cluster, config).send(record).await.unwrap_err();
-    assert!(matches!(error, Error::UnknownPartition { .. } | Error::GaveUp { .. }), "{error}");
+    let config = Config {
+        max_block: Duration::from_secs(1),
+        ..Default::default()
+    };
+    let record = Record {
+        topic: &topic,
+        partition: Some(PARTITIONS as i32),
+        ..Default::default()
+    };
+    let error = Producer::new(&cluster, config)
+        .send(record)
+        .await
+        .unwrap_err();
+    assert!(
+        matches!(error, Error::UnknownPartition { .. } | Error::GaveUp { .. }),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -112,13 +176,24 @@ async fn deliveries_name_the_place_of_each_record() {
     let cluster = environment::cluster().await;
     let topic = wide_topic(&cluster, "delivered").await;
     // Batches of few records, so that many requests are under way.
-    let config = Config { batch_size: 200, partitioner: Partitioner::RoundRobin, ..Default::default() };
+    let config = Config {
+        batch_size: 200,
+        partitioner: Partitioner::RoundRobin,
+        ..Default::default()
+    };
     let producer = Producer::new(&cluster, config);
     let mut deliveries = Vec::new();
     for number in 0..2000_u32 {
         let value = number.to_be_bytes();
         deliveries.push(
-            producer.send(Record { topic: &topic, value: Some(&value), ..Default::default() }).await.unwrap(),
+            producer
+                .send(Record {
+                    topic: &topic,
+                    value: Some(&value),
+                    ..Default::default()
+                })
+                .await
+                .unwrap(),
         );
     }
     producer.flush().await.unwrap();
@@ -130,10 +205,15 @@ async fn deliveries_name_the_place_of_each_record() {
     assert_eq!(values.len(), 2000);
 
     let mut consumer = Consumer::new(&cluster, consumer::Config::default());
-    consumer.assign_topic(&topic, &[], Start::Earliest, End::Latest).await.unwrap();
+    consumer
+        .assign_topic(&topic, &[], Start::Earliest, End::Latest)
+        .await
+        .unwrap();
     let mut before = [None; PARTITIONS];
     while !consumer.is_finished() {
-        let Some(batch) = consumer.poll(SOON).await.unwrap() else { continue };
+        let Some(batch) = consumer.poll(SOON).await.unwrap() else {
+            continue;
+        };
         let partition = batch.at.partition;
         for record in batch.records() {
             let record = record.unwrap();
@@ -151,9 +231,11 @@ async fn deliveries_name_the_place_of_each_record() {
 async fn a_full_buffer_holds_the_sender_back_and_loses_nothing() {
     let cluster = environment::cluster().await;
     let expected: Vec<String> = (0..5000).map(|number| format!("{number:0>100}")).collect();
-    for (acks, idempotent, max_in_flight) in
-        [(Acks::All, true, 5), (Acks::All, false, 5), (Acks::Leader, false, 1)]
-    {
+    for (acks, idempotent, max_in_flight) in [
+        (Acks::All, true, 5),
+        (Acks::All, false, 5),
+        (Acks::Leader, false, 1),
+    ] {
         let topic = topic(&cluster, "narrow").await;
         let config = Config {
             acks,
@@ -165,11 +247,19 @@ async fn a_full_buffer_holds_the_sender_back_and_loses_nothing() {
         };
         let producer = Producer::new(&cluster, config);
         for value in &expected {
-            let record = Record { topic: &topic, value: Some(value.as_bytes()), ..Default::default() };
+            let record = Record {
+                topic: &topic,
+                value: Some(value.as_bytes()),
+                ..Default::default()
+            };
             drop(producer.send(record).await.unwrap());
         }
         producer.flush().await.unwrap();
-        assert_eq!(read(&cluster, &topic).await, expected, "{acks:?} {idempotent} {max_in_flight}");
+        assert_eq!(
+            read(&cluster, &topic).await,
+            expected,
+            "{acks:?} {idempotent} {max_in_flight}"
+        );
     }
 }
 
@@ -187,9 +277,16 @@ async fn a_record_that_finds_no_room_in_time_is_refused() {
     // The limit is also that of the wait for metadata, so the topic must be known.
     cluster.topic(&topic, OnUnknownTopic::Fail).await.unwrap();
     let producer = Producer::new(&cluster, config);
-    let record = Record { topic: &topic, value: Some(&[b'x'; 200]), ..Default::default() };
+    let record = Record {
+        topic: &topic,
+        value: Some(&[b'x'; 200]),
+        ..Default::default()
+    };
     drop(producer.send(record).await.unwrap());
-    assert!(matches!(producer.send(record).await, Err(Error::GaveUp { .. })));
+    assert!(matches!(
+        producer.send(record).await,
+        Err(Error::GaveUp { .. })
+    ));
     producer.flush().await.unwrap();
     drop(producer.send(record).await.unwrap());
     producer.flush().await.unwrap();

@@ -10,10 +10,16 @@ use std::time::{Duration, Instant};
 fn config(listener: &str, settings: &str) -> Config {
     let address = variable(&format!("MAINSTEM_TEST_{listener}"));
     let folder = variable("MAINSTEM_TEST_CERTIFICATES");
-    let text = format!("bootstrap.servers={address}\n{}", settings.replace("CERTIFICATES", &folder));
+    let text = format!(
+        "bootstrap.servers={address}\n{}",
+        settings.replace("CERTIFICATES", &folder)
+    );
     let mut config = Config::new(Vec::new());
     config.bootstrap_timeout = Duration::from_secs(10);
-    let warnings = Properties::parse(&text).unwrap().apply(&mut config).unwrap();
+    let warnings = Properties::parse(&text)
+        .unwrap()
+        .apply(&mut config)
+        .unwrap();
     assert!(warnings.is_empty(), "{warnings:?}");
     config
 }
@@ -33,8 +39,15 @@ async fn refused(listener: &str, settings: &str) -> Error {
     let config = config(listener, settings);
     let started = Instant::now();
     let error = Cluster::connect(config).await.unwrap_err();
-    assert!(error.is_authentication() && !error.is_retriable(), "{listener} with {settings}: {error:?}");
-    assert!(started.elapsed() < Duration::from_secs(8), "tried again for {:?}", started.elapsed());
+    assert!(
+        error.is_authentication() && !error.is_retriable(),
+        "{listener} with {settings}: {error:?}"
+    );
+    assert!(
+        started.elapsed() < Duration::from_secs(8),
+        "tried again for {:?}",
+        started.elapsed()
+    );
     assert!(!error.to_string().contains('\n'), "{error}");
     error
 }
@@ -46,7 +59,11 @@ const TRUSTED: &str =
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn tls_by_the_names_of_both_families() {
     works("TLS", TRUSTED).await;
-    works("TLS", "security.protocol=ssl\nssl.ca.location=CERTIFICATES/ca.pem").await;
+    works(
+        "TLS",
+        "security.protocol=ssl\nssl.ca.location=CERTIFICATES/ca.pem",
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -92,32 +109,66 @@ async fn mutual_tls_refuses_a_client_without_the_right_certificate() {
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_broker_that_is_not_to_be_believed_is_refused() {
     let error = refused("MISNAMED", TRUSTED).await;
-    assert!(matches!(&error, Error::Tls(tls::Error::OtherName { .. })), "{error:?}");
-    assert!(error.to_string().contains("`broker.example`, not for `localhost`"), "{error}");
+    assert!(
+        matches!(&error, Error::Tls(tls::Error::OtherName { .. })),
+        "{error:?}"
+    );
+    assert!(
+        error
+            .to_string()
+            .contains("`broker.example`, not for `localhost`"),
+        "{error}"
+    );
     let error = refused("EXPIRED", TRUSTED).await;
-    assert!(matches!(error, Error::Tls(tls::Error::Expired { .. })), "{error:?}");
-    let error = refused("TLS", "security.protocol=SSL\nssl.ca.location=CERTIFICATES/stranger-ca.pem").await;
-    assert!(matches!(error, Error::Tls(tls::Error::UnknownIssuer { .. })), "{error:?}");
+    assert!(
+        matches!(error, Error::Tls(tls::Error::Expired { .. })),
+        "{error:?}"
+    );
+    let error = refused(
+        "TLS",
+        "security.protocol=SSL\nssl.ca.location=CERTIFICATES/stranger-ca.pem",
+    )
+    .await;
+    assert!(
+        matches!(error, Error::Tls(tls::Error::UnknownIssuer { .. })),
+        "{error:?}"
+    );
     // The system's issuers do not know ours either.
     let error = refused("TLS", "security.protocol=SSL").await;
-    let unknown = matches!(error, Error::Tls(tls::Error::UnknownIssuer { .. } | tls::Error::NoSystemRoots));
+    let unknown = matches!(
+        error,
+        Error::Tls(tls::Error::UnknownIssuer { .. } | tls::Error::NoSystemRoots)
+    );
     assert!(unknown, "{error:?}");
 }
 
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn the_check_of_the_name_can_be_turned_off() {
-    works("MISNAMED", &format!("{TRUSTED}ssl.endpoint.identification.algorithm=")).await;
+    works(
+        "MISNAMED",
+        &format!("{TRUSTED}ssl.endpoint.identification.algorithm="),
+    )
+    .await;
 }
 
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn the_wrong_protocol_is_told_apart() {
     let error = refused("TLS", "").await;
-    assert!(matches!(error, Error::Tls(tls::Error::OnlyTls { .. })), "{error:?}");
-    let sasl = format!("security.protocol=SASL_SSL\nssl.ca.location=CERTIFICATES/ca.pem\n{}", user("PLAIN"));
+    assert!(
+        matches!(error, Error::Tls(tls::Error::OnlyTls { .. })),
+        "{error:?}"
+    );
+    let sasl = format!(
+        "security.protocol=SASL_SSL\nssl.ca.location=CERTIFICATES/ca.pem\n{}",
+        user("PLAIN")
+    );
     let error = refused("TLS", &sasl).await;
-    assert!(matches!(error, Error::Sasl(sasl::Error::NotSasl { .. })), "{error:?}");
+    assert!(
+        matches!(error, Error::Sasl(sasl::Error::NotSasl { .. })),
+        "{error:?}"
+    );
     let mut config = config("SASL", TRUSTED);
     config.bootstrap_timeout = Duration::ZERO;
     let error = Cluster::connect(config).await.unwrap_err();
@@ -135,11 +186,18 @@ const UNSECURED: &str = "sasl.mechanism=OAUTHBEARER\n\
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn plain_authenticates_over_both_transports() {
-    works("SASL", &format!("security.protocol=SASL_PLAINTEXT\n{}", user("PLAIN"))).await;
+    works(
+        "SASL",
+        &format!("security.protocol=SASL_PLAINTEXT\n{}", user("PLAIN")),
+    )
+    .await;
     let jaas = "sasl.mechanism=PLAIN\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
                 required username=\"alice\" password=\"alice-secret\";";
-    works("SASLTLS", &format!("security.protocol=SASL_SSL\nssl.ca.location=CERTIFICATES/ca.pem\n{jaas}"))
-        .await;
+    works(
+        "SASLTLS",
+        &format!("security.protocol=SASL_SSL\nssl.ca.location=CERTIFICATES/ca.pem\n{jaas}"),
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -163,7 +221,10 @@ async fn unsigned_tokens_authenticate_with_extensions_until_they_expire() {
         "unsecuredLoginNumberClaim_exp=\"1000\" unsecuredLoginStringClaim_sub",
     );
     let error = refused("SASL", &expired).await;
-    assert!(matches!(error, Error::Sasl(sasl::Error::Refused { .. })), "{error:?}");
+    assert!(
+        matches!(error, Error::Sasl(sasl::Error::Refused { .. })),
+        "{error:?}"
+    );
     outlives_its_sessions(UNSECURED).await;
 }
 
@@ -172,10 +233,13 @@ async fn unsigned_tokens_authenticate_with_extensions_until_they_expire() {
 async fn wrong_credentials_are_told_at_once() {
     for mechanism in ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] {
         for (right, wrong) in [("=alice-secret", "=other"), ("=alice\n", "=bob\n")] {
-            let settings =
-                format!("security.protocol=SASL_PLAINTEXT\n{}", user(mechanism)).replace(right, wrong);
+            let settings = format!("security.protocol=SASL_PLAINTEXT\n{}", user(mechanism))
+                .replace(right, wrong);
             let error = refused("SASL", &settings).await;
-            assert!(matches!(error, Error::Sasl(sasl::Error::Refused { .. })), "{error:?}");
+            assert!(
+                matches!(error, Error::Sasl(sasl::Error::Refused { .. })),
+                "{error:?}"
+            );
             assert_eq!(error.code(), Some(ErrorCode::SASL_AUTHENTICATION_FAILED));
         }
     }
@@ -184,7 +248,8 @@ async fn wrong_credentials_are_told_at_once() {
 #[tokio::test]
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_missing_mechanism_names_those_that_there_are() {
-    let settings = format!("security.protocol=SASL_SSL\nssl.ca.location=CERTIFICATES/ca.pem\n{UNSECURED}");
+    let settings =
+        format!("security.protocol=SASL_SSL\nssl.ca.location=CERTIFICATES/ca.pem\n{UNSECURED}");
     let error = refused("SASLTLS", &settings).await;
     let Error::Sasl(sasl::Error::UnsupportedMechanism { mut offered, .. }) = error else {
         panic!("{error:?}")
@@ -211,7 +276,9 @@ async fn outlives_its_sessions(settings: &str) {
     let mut asked = 0;
     while Instant::now() < until {
         // The broker ends a connection that is used after its session.
-        let answer = connection.request(&protocol::DescribeClusterRequest::default()).await;
+        let answer = connection
+            .request(&protocol::DescribeClusterRequest::default())
+            .await;
         answer.unwrap_or_else(|error| panic!("request {asked} of {settings}: {error}"));
         asked += 1;
     }

@@ -33,7 +33,9 @@ const NODES: [i32; 3] = [1, 2, 3];
 
 /// A handle of the cluster, once every partition has all its replicas.
 async fn cluster() -> Cluster {
-    let cluster = Cluster::connect(config()).await.expect("the cluster under test answers");
+    let cluster = Cluster::connect(config())
+        .await
+        .expect("the cluster under test answers");
     whole(&cluster).await;
     cluster
 }
@@ -42,15 +44,23 @@ fn config() -> Config {
     let mut config = Config::new(Vec::new());
     let bootstrap = environment::variable("MAINSTEM_TEST_SEVERAL");
     let properties = Properties::from_iter([("bootstrap.servers", bootstrap)]);
-    properties.apply(&mut config).expect("the environment names addresses");
+    properties
+        .apply(&mut config)
+        .expect("the environment names addresses");
     config
 }
 
 /// Gives a broker that says nothing up sooner than others would.
 async fn impatient_cluster() -> Cluster {
     let soon = Duration::from_secs(2);
-    let config = Config { request_timeout: soon, connect_timeout: soon, ..config() };
-    let cluster = Cluster::connect(config).await.expect("the cluster under test answers");
+    let config = Config {
+        request_timeout: soon,
+        connect_timeout: soon,
+        ..config()
+    };
+    let cluster = Cluster::connect(config)
+        .await
+        .expect("the cluster under test answers");
     whole(&cluster).await;
     cluster
 }
@@ -58,11 +68,18 @@ async fn impatient_cluster() -> Cluster {
 /// Has the suite carry out `kill N`, `stop N`, `start N`, `freeze N` or `thaw N`.
 async fn order(line: &str) {
     let control = environment::variable("MAINSTEM_TEST_CONTROL");
-    let mut socket = TcpStream::connect(control).await.expect("the suite listens");
-    socket.write_all(format!("{line}\n").as_bytes()).await.unwrap();
+    let mut socket = TcpStream::connect(control)
+        .await
+        .expect("the suite listens");
+    socket
+        .write_all(format!("{line}\n").as_bytes())
+        .await
+        .unwrap();
     let mut answer = String::new();
     let heard = tokio::time::timeout(LIMIT, socket.read_to_string(&mut answer)).await;
-    heard.unwrap_or_else(|_| panic!("no answer to `{line}` within {LIMIT:?}")).unwrap();
+    heard
+        .unwrap_or_else(|_| panic!("no answer to `{line}` within {LIMIT:?}"))
+        .unwrap();
     assert_eq!(answer.trim_end(), "ok", "`{line}`");
 }
 
@@ -112,15 +129,26 @@ async fn whole(cluster: &Cluster) {
 }
 
 /// Of partitions with these replicas, the preferred leader first.
-async fn topic(cluster: &Cluster, name: &str, assignment: &[&[i32]], configs: &[(&str, &str)]) -> String {
+async fn topic(
+    cluster: &Cluster,
+    name: &str,
+    assignment: &[&[i32]],
+    configs: &[(&str, &str)],
+) -> String {
     let nodes = |replicas: &&[i32]| replicas.iter().copied().map(NodeId).collect();
     let topic = NewTopic {
         name: environment::unique(name),
         assignment: assignment.iter().map(nodes).collect(),
-        configs: configs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+        configs: configs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect(),
         ..Default::default()
     };
-    Admin::new(cluster).create_topic(&topic, Default::default()).await.unwrap();
+    Admin::new(cluster)
+        .create_topic(&topic, Default::default())
+        .await
+        .unwrap();
     // Every broker is asked for it sooner or later.
     let at = TopicPartition::new(topic.name.as_str(), 0);
     leader(cluster, &at, |_| true).await;
@@ -128,10 +156,17 @@ async fn topic(cluster: &Cluster, name: &str, assignment: &[&[i32]], configs: &[
 }
 
 /// Waits until the partition has such a leader.
-async fn leader(cluster: &Cluster, at: &TopicPartition, is_right: impl Fn(NodeId) -> bool) -> NodeId {
+async fn leader(
+    cluster: &Cluster,
+    at: &TopicPartition,
+    is_right: impl Fn(NodeId) -> bool,
+) -> NodeId {
     until(&format!("a leader of {at}"), async || {
         let topic = Admin::new(cluster).describe_topic(&at.topic).await.ok()?;
-        topic.partition(at.partition)?.leader.filter(|leader| is_right(*leader))
+        topic
+            .partition(at.partition)?
+            .leader
+            .filter(|leader| is_right(*leader))
     })
     .await
 }
@@ -139,16 +174,24 @@ async fn leader(cluster: &Cluster, at: &TopicPartition, is_right: impl Fn(NodeId
 /// Everything a topic holds, by partition: offset and value.
 async fn read_all(cluster: &Cluster, topic: &str) -> BTreeMap<i32, Vec<(i64, String)>> {
     let mut consumer = Consumer::new(cluster, consumer::Config::default());
-    consumer.assign_topic(topic, &[], Start::Earliest, End::Latest).await.unwrap();
+    consumer
+        .assign_topic(topic, &[], Start::Earliest, End::Latest)
+        .await
+        .unwrap();
     let mut found: BTreeMap<i32, Vec<(i64, String)>> = BTreeMap::new();
     let began = Instant::now();
     while !consumer.is_finished() {
         assert!(began.elapsed() < LIMIT, "the end of {topic} is not reached");
-        let Some(batch) = consumer.poll(LIMIT).await.unwrap() else { continue };
+        let Some(batch) = consumer.poll(LIMIT).await.unwrap() else {
+            continue;
+        };
         for record in batch.records() {
             let record = record.unwrap();
             let value = String::from_utf8(record.value.unwrap().to_vec()).unwrap();
-            found.entry(batch.at.partition).or_default().push((record.offset.0, value));
+            found
+                .entry(batch.at.partition)
+                .or_default()
+                .push((record.offset.0, value));
         }
     }
     found

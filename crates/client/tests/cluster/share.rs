@@ -23,10 +23,17 @@ async fn filled(cluster: &Cluster, name: &str, partitions: i32, count: u32) -> S
         ..Default::default()
     };
     let admin = Admin::new(cluster);
-    admin.create_topic(&topic, Default::default()).await.unwrap();
-    let from_the_beginning = ConfigChange::Set("share.auto.offset.reset".to_owned(), "earliest".to_owned());
+    admin
+        .create_topic(&topic, Default::default())
+        .await
+        .unwrap();
+    let from_the_beginning =
+        ConfigChange::Set("share.auto.offset.reset".to_owned(), "earliest".to_owned());
     let group = Resource::Group(topic.name.clone());
-    for (_, outcome) in admin.alter_configs(&[(group, vec![from_the_beginning])], false).await {
+    for (_, outcome) in admin
+        .alter_configs(&[(group, vec![from_the_beginning])], false)
+        .await
+    {
         outcome.unwrap();
     }
     send(cluster, producer::Config::default(), &topic.name, count).await;
@@ -34,7 +41,11 @@ async fn filled(cluster: &Cluster, name: &str, partitions: i32, count: u32) -> S
 }
 
 fn member(cluster: &Cluster, topic: &str, acknowledgement: Acknowledgement) -> ShareConsumer {
-    let config = Config { group_id: topic.to_owned(), acknowledgement, ..Default::default() };
+    let config = Config {
+        group_id: topic.to_owned(),
+        acknowledgement,
+        ..Default::default()
+    };
     let mut consumer = ShareConsumer::new(cluster, config);
     consumer.subscribe([topic]);
     consumer
@@ -50,7 +61,11 @@ fn values(batch: &AcquiredBatch) -> Vec<(String, i64, i16)> {
 }
 
 async fn next(consumer: &mut ShareConsumer) -> AcquiredBatch {
-    consumer.poll(SOON).await.unwrap().expect("records come in time")
+    consumer
+        .poll(SOON)
+        .await
+        .unwrap()
+        .expect("records come in time")
 }
 
 #[tokio::test]
@@ -64,7 +79,9 @@ async fn two_members_share_the_records_of_a_topic() {
     while seen.len() < 500 {
         assert!(Instant::now() < deadline, "{} of 500 were seen", seen.len());
         for member in &mut members {
-            let Some(batch) = member.poll(MOMENT).await.unwrap() else { continue };
+            let Some(batch) = member.poll(MOMENT).await.unwrap() else {
+                continue;
+            };
             for (value, ..) in values(&batch) {
                 *seen.entry(value).or_default() += 1;
             }
@@ -86,14 +103,29 @@ async fn two_members_share_the_records_of_a_topic() {
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_limit_of_records_is_kept_when_it_is_asked_for() {
     let cluster = environment::cluster().await;
-    for (acquire, count) in [(AcquireMode::RecordLimit, 3), (AcquireMode::BatchOptimized, 20)] {
+    for (acquire, count) in [
+        (AcquireMode::RecordLimit, 3),
+        (AcquireMode::BatchOptimized, 20),
+    ] {
         let topic = filled(&cluster, "limited", 1, 0).await;
-        let in_one_batch = producer::Config { linger: SOON, ..Default::default() };
+        let in_one_batch = producer::Config {
+            linger: SOON,
+            ..Default::default()
+        };
         send(&cluster, in_one_batch, &topic, 20).await;
-        let config = Config { group_id: topic.clone(), acquire, max_poll_records: 3, ..Default::default() };
+        let config = Config {
+            group_id: topic.clone(),
+            acquire,
+            max_poll_records: 3,
+            ..Default::default()
+        };
         let mut consumer = ShareConsumer::new(&cluster, config);
         consumer.subscribe([topic.as_str()]);
-        assert_eq!(values(&next(&mut consumer).await).len(), count, "{acquire:?}");
+        assert_eq!(
+            values(&next(&mut consumer).await).len(),
+            count,
+            "{acquire:?}"
+        );
         consumer.close(SOON).await.unwrap();
     }
 }
@@ -115,21 +147,46 @@ async fn a_record_is_accepted_released_or_rejected() {
     let batch = next(&mut consumer).await;
     let at = TopicPartition::new(topic.as_str(), 0);
     assert_eq!(batch.at, at);
-    assert_eq!(values(&batch), [("0", 0, 1), ("1", 1, 1), ("2", 2, 1)].map(|(v, o, c)| (v.to_owned(), o, c)));
-    consumer.acknowledge(&at, 0, AcknowledgeType::Accept).unwrap();
+    assert_eq!(
+        values(&batch),
+        [("0", 0, 1), ("1", 1, 1), ("2", 2, 1)].map(|(v, o, c)| (v.to_owned(), o, c))
+    );
+    consumer
+        .acknowledge(&at, 0, AcknowledgeType::Accept)
+        .unwrap();
     let error = consumer.poll(MOMENT).await.unwrap_err();
-    assert!(matches!(error, Error::Unacknowledged { records: 2 }), "{error}");
-    consumer.acknowledge(&at, 1, AcknowledgeType::Release).unwrap();
-    consumer.acknowledge(&at, 2, AcknowledgeType::Reject).unwrap();
+    assert!(
+        matches!(error, Error::Unacknowledged { records: 2 }),
+        "{error}"
+    );
+    consumer
+        .acknowledge(&at, 1, AcknowledgeType::Release)
+        .unwrap();
+    consumer
+        .acknowledge(&at, 2, AcknowledgeType::Reject)
+        .unwrap();
     let outcomes = consumer.commit().await.unwrap();
     assert!(matches!(outcomes.get(&at), Some(Ok(()))), "{outcomes:?}");
-    let error = consumer.acknowledge(&at, 0, AcknowledgeType::Accept).unwrap_err();
-    assert!(matches!(error, Error::NotAcquired { offset: 0, .. }), "{error}");
+    let error = consumer
+        .acknowledge(&at, 0, AcknowledgeType::Accept)
+        .unwrap_err();
+    assert!(
+        matches!(error, Error::NotAcquired { offset: 0, .. }),
+        "{error}"
+    );
 
     let again = next(&mut consumer).await;
     assert_eq!(values(&again), [("1".to_owned(), 1, 2)]);
-    consumer.acknowledge(&at, 1, AcknowledgeType::Accept).unwrap();
-    assert!(consumer.poll(Duration::from_secs(1)).await.unwrap().is_none());
+    consumer
+        .acknowledge(&at, 1, AcknowledgeType::Accept)
+        .unwrap();
+    assert!(
+        consumer
+            .poll(Duration::from_secs(1))
+            .await
+            .unwrap()
+            .is_none()
+    );
     let outcomes = consumer.close(SOON).await.unwrap();
     assert!(outcomes.values().all(Result::is_ok), "{outcomes:?}");
 }
@@ -143,14 +200,26 @@ async fn a_lock_is_renewed_and_the_record_accepted_later() {
     let batch = next(&mut consumer).await;
     assert!(batch.locked_until > Instant::now());
     let at = batch.at.clone();
-    consumer.acknowledge(&at, 0, AcknowledgeType::Renew).unwrap();
-    consumer.acknowledge(&at, 1, AcknowledgeType::Accept).unwrap();
+    consumer
+        .acknowledge(&at, 0, AcknowledgeType::Renew)
+        .unwrap();
+    consumer
+        .acknowledge(&at, 1, AcknowledgeType::Accept)
+        .unwrap();
     let outcomes = consumer.commit().await.unwrap();
     assert!(matches!(outcomes.get(&at), Some(Ok(()))), "{outcomes:?}");
     assert!(consumer.lock_duration().is_some());
     // A renewed record does not stand in the way of polling, and is not given out twice.
-    assert!(consumer.poll(Duration::from_secs(1)).await.unwrap().is_none());
-    consumer.acknowledge(&at, 0, AcknowledgeType::Accept).unwrap();
+    assert!(
+        consumer
+            .poll(Duration::from_secs(1))
+            .await
+            .unwrap()
+            .is_none()
+    );
+    consumer
+        .acknowledge(&at, 0, AcknowledgeType::Accept)
+        .unwrap();
     let outcomes = consumer.commit().await.unwrap();
     assert!(matches!(outcomes.get(&at), Some(Ok(()))), "{outcomes:?}");
     consumer.close(SOON).await.unwrap();
@@ -164,13 +233,22 @@ async fn a_member_that_closes_gives_its_records_back() {
     let mut first = member(&cluster, &topic, Acknowledgement::Explicit);
     let batch = next(&mut first).await;
     assert_eq!(values(&batch).len(), 4);
-    first.acknowledge(&batch.at, 0, AcknowledgeType::Accept).unwrap();
+    first
+        .acknowledge(&batch.at, 0, AcknowledgeType::Accept)
+        .unwrap();
     let outcomes = first.close(SOON).await.unwrap();
-    assert!(matches!(outcomes.get(&batch.at), Some(Ok(()))), "{outcomes:?}");
+    assert!(
+        matches!(outcomes.get(&batch.at), Some(Ok(()))),
+        "{outcomes:?}"
+    );
     let mut second = member(&cluster, &topic, Acknowledgement::Implicit);
     let mut offsets = Vec::new();
     while offsets.len() < 3 {
-        offsets.extend(values(&next(&mut second).await).into_iter().map(|(_, offset, _)| offset));
+        offsets.extend(
+            values(&next(&mut second).await)
+                .into_iter()
+                .map(|(_, offset, _)| offset),
+        );
     }
     assert_eq!(offsets, [1, 2, 3]);
     second.close(SOON).await.unwrap();

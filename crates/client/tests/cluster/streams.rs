@@ -26,7 +26,10 @@ pub(crate) fn topology(source: &str, changelog: &str) -> Topology {
         state_changelog_topics: vec![changelog],
         ..Default::default()
     };
-    Topology { epoch: 0, subtopologies: vec![subtopology] }
+    Topology {
+        epoch: 0,
+        subtopologies: vec![subtopology],
+    }
 }
 
 pub(crate) async fn create(cluster: &Cluster, name: &str, partitions: i32) {
@@ -36,7 +39,10 @@ pub(crate) async fn create(cluster: &Cluster, name: &str, partitions: i32) {
         replication_factor: Some(1),
         ..Default::default()
     };
-    Admin::new(cluster).create_topic(&topic, Default::default()).await.unwrap();
+    Admin::new(cluster)
+        .create_topic(&topic, Default::default())
+        .await
+        .unwrap();
 }
 
 fn active(tasks: &StreamsTasks) -> Vec<i32> {
@@ -50,8 +56,9 @@ pub(crate) async fn share(
 ) -> BTreeMap<usize, Vec<i32>> {
     let (began, mut owned) = (Instant::now(), BTreeMap::new());
     loop {
-        let sizes: Vec<usize> =
-            (0..members.len()).map(|at| owned.get(&at).map_or(usize::MAX, Vec::len)).collect();
+        let sizes: Vec<usize> = (0..members.len())
+            .map(|at| owned.get(&at).map_or(usize::MAX, Vec::len))
+            .collect();
         if sizes == expected {
             return owned;
         }
@@ -73,16 +80,37 @@ async fn members_share_the_tasks_of_an_application() {
     let (group, source) = (unique("counts"), unique("words"));
     let changelog = format!("{group}-store-changelog");
     create(&cluster, &source, 4).await;
-    let member = || StreamsMember::join(&cluster, StreamsConfig::new(&group, topology(&source, &changelog)));
+    let member = || {
+        StreamsMember::join(
+            &cluster,
+            StreamsConfig::new(&group, topology(&source, &changelog)),
+        )
+    };
     let mut first = member();
     assert_eq!(share(&mut [&mut first], &[4]).await[&0], [0, 1, 2, 3]);
     // The broker creates what the topology needs.
     let admin = Admin::new(&cluster);
-    assert_eq!(admin.describe_topic(&changelog).await.unwrap().partitions.len(), 4);
+    assert_eq!(
+        admin
+            .describe_topic(&changelog)
+            .await
+            .unwrap()
+            .partitions
+            .len(),
+        4
+    );
 
-    let offset = CommittedOffset { offset: 7, leader_epoch: -1, metadata: String::new() };
+    let offset = CommittedOffset {
+        offset: 7,
+        leader_epoch: -1,
+        metadata: String::new(),
+    };
     let offsets = [(TopicPartition::new(source.as_str(), 0), offset)].into();
-    admin.commit_as(&first.metadata(), &offsets).await.only().unwrap();
+    admin
+        .commit_as(&first.metadata(), &offsets)
+        .await
+        .only()
+        .unwrap();
     assert_eq!(admin.group_offsets(&group).await.unwrap(), offsets);
 
     let mut second = member();
@@ -108,12 +136,21 @@ async fn members_share_the_tasks_of_an_application() {
             }
         }
     };
-    assert!(given.iter().all(|partition| !kept.contains(partition)), "{kept:?} {given:?}");
+    assert!(
+        given.iter().all(|partition| !kept.contains(partition)),
+        "{kept:?} {given:?}"
+    );
     first.leave().await;
     assert_eq!(share(&mut [&mut second], &[4]).await[&0], [0, 1, 2, 3]);
     second.leave().await;
     assert!(
-        admin.describe_streams_groups(&[group], Default::default()).await.only().unwrap().members.is_empty()
+        admin
+            .describe_streams_groups(&[group], Default::default())
+            .await
+            .only()
+            .unwrap()
+            .members
+            .is_empty()
     );
 }
 
@@ -130,7 +167,9 @@ async fn a_member_learns_what_its_application_lacks() {
         assert!(began.elapsed() < LIMIT, "created: {is_created}");
         match tokio::time::timeout(LIMIT, member.next()).await.unwrap() {
             StreamsEvent::Statuses(statuses)
-                if statuses.iter().any(|status| status.kind == StreamsStatusKind::MissingSourceTopics) =>
+                if statuses
+                    .iter()
+                    .any(|status| status.kind == StreamsStatusKind::MissingSourceTopics) =>
             {
                 create(&cluster, &source, 1).await;
                 is_created = true;

@@ -18,14 +18,24 @@ use std::{
 };
 
 pub(crate) async fn producer(cluster: &Cluster, id: &str) -> TransactionalProducer {
-    let config = Config { transactional_id: Some(id.to_owned()), ..Default::default() };
-    Producer::new(cluster, config).init_transactions().await.unwrap()
+    let config = Config {
+        transactional_id: Some(id.to_owned()),
+        ..Default::default()
+    };
+    Producer::new(cluster, config)
+        .init_transactions()
+        .await
+        .unwrap()
 }
 
 pub(crate) async fn send(transaction: &Transaction<'_>, topic: &str, values: &[&str]) {
     for value in values {
         transaction
-            .send(Record { topic, value: Some(value.as_bytes()), ..Default::default() })
+            .send(Record {
+                topic,
+                value: Some(value.as_bytes()),
+                ..Default::default()
+            })
             .await
             .unwrap();
     }
@@ -35,8 +45,15 @@ pub(crate) async fn send(transaction: &Transaction<'_>, topic: &str, values: &[&
 pub(crate) async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
     const LAST_BY_NAME: i16 = 12;
     let leader = cluster.leader(topic, 0).await.unwrap();
-    let partition = FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() };
-    let fetched = FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() };
+    let partition = FetchPartition {
+        partition_max_bytes: 1 << 20,
+        ..Default::default()
+    };
+    let fetched = FetchTopic {
+        topic: topic.into(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
     let request = FetchRequest {
         replica_id: -1,
         isolation_level: 1,
@@ -61,18 +78,21 @@ pub(crate) async fn committed(cluster: &Cluster, topic: &str) -> Vec<String> {
     for batch in Batches::new(answer.records.unwrap_or_default().into_bytes()) {
         let batch = batch.unwrap();
         // Each producer of these tests has an epoch, or an end, between one of its transactions and the next.
-        let of = aborted.iter().filter(|one| one.producer_id == batch.producer_id.0);
-        let open =
-            of.filter(|one| one.first_offset <= batch.base_offset.0 && !ended.contains(&one.first_offset));
+        let of = aborted
+            .iter()
+            .filter(|one| one.producer_id == batch.producer_id.0);
+        let open = of.filter(|one| {
+            one.first_offset <= batch.base_offset.0 && !ended.contains(&one.first_offset)
+        });
         let open: Vec<i64> = open.map(|one| one.first_offset).collect();
         if batch.attributes.is_control() {
             ended.extend(open);
         } else if open.is_empty() {
             let records = batch.records(1 << 20).unwrap();
             values.extend(
-                records
-                    .iter()
-                    .map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap()),
+                records.iter().map(|record| {
+                    String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap()
+                }),
             );
         }
     }
@@ -92,7 +112,11 @@ async fn see_what_is_committed(cluster: &Cluster, name: &str) {
     transaction.abort().await.unwrap();
 
     let transaction = producer.begin().await.unwrap();
-    let record = Record { topic: &topic, value: Some(b"dropped"), ..Default::default() };
+    let record = Record {
+        topic: &topic,
+        value: Some(b"dropped"),
+        ..Default::default()
+    };
     let delivery = transaction.send(record).await.unwrap();
     delivery.wait().await.unwrap();
     drop(transaction);
@@ -121,22 +145,37 @@ async fn a_transaction_can_outlive_the_call_that_began_it() {
     let topic = topic(&cluster, "owned").await;
     let mut producer = Some(producer(&cluster, &topic).await);
     let mut open = None;
-    for step in ["begin", "a", "b", "commit", "begin", "c", "abort", "begin", "d", "drop"] {
+    for step in [
+        "begin", "a", "b", "commit", "begin", "c", "abort", "begin", "d", "drop",
+    ] {
         match step {
             "begin" => open = Some(producer.take().unwrap().begin_owned().await.unwrap()),
             "commit" | "abort" => {
                 let transaction: OwnedTransaction = open.take().unwrap();
-                let ended =
-                    if step == "commit" { transaction.commit().await } else { transaction.abort().await };
+                let ended = if step == "commit" {
+                    transaction.commit().await
+                } else {
+                    transaction.abort().await
+                };
                 ended.1.unwrap();
                 producer = Some(ended.0);
             }
             "drop" => drop(open.take()),
             value => {
-                let record = Record { topic: &topic, value: Some(value.as_bytes()), ..Default::default() };
+                let record = Record {
+                    topic: &topic,
+                    value: Some(value.as_bytes()),
+                    ..Default::default()
+                };
                 let transaction = open.as_ref().unwrap();
                 let before = transaction.stats().records;
-                transaction.send(record).await.unwrap().wait().await.unwrap();
+                transaction
+                    .send(record)
+                    .await
+                    .unwrap()
+                    .wait()
+                    .await
+                    .unwrap();
                 assert_eq!(transaction.stats().records, before + 1);
             }
         }
@@ -148,11 +187,21 @@ async fn a_transaction_can_outlive_the_call_that_began_it() {
     let mut new = self::producer(&cluster, &topic).await;
     new.begin().await.unwrap().commit().await.unwrap();
     let transaction = old.begin_owned().await.unwrap();
-    let offset = CommittedOffset { offset: 1, leader_epoch: -1, metadata: String::new() };
+    let offset = CommittedOffset {
+        offset: 1,
+        leader_epoch: -1,
+        metadata: String::new(),
+    };
     let at = TopicPartition::new(topic.as_str(), 0);
-    transaction.send_offsets([(at, offset)], &GroupMetadata::of_group(&topic)).await.unwrap_err();
+    transaction
+        .send_offsets([(at, offset)], &GroupMetadata::of_group(&topic))
+        .await
+        .unwrap_err();
     let (old, committed) = transaction.commit().await;
-    assert!(matches!(committed, Err(Error::ProducerFenced { .. })), "{committed:?}");
+    assert!(
+        matches!(committed, Err(Error::ProducerFenced { .. })),
+        "{committed:?}"
+    );
     let (_, error) = old.begin_owned().await.unwrap_err();
     assert!(matches!(error, Error::ProducerFenced { .. }), "{error}");
 }
@@ -166,7 +215,11 @@ async fn many_records_are_sent_at_once_in_a_transaction() {
     let values: Vec<String> = (0..500).map(|number| number.to_string()).collect();
     let records: Vec<Record<'_>> = values
         .iter()
-        .map(|value| Record { topic: &topic, value: Some(value.as_bytes()), ..Default::default() })
+        .map(|value| Record {
+            topic: &topic,
+            value: Some(value.as_bytes()),
+            ..Default::default()
+        })
         .collect();
     let transaction = producer.begin().await.unwrap();
     let mut left = &records[..];
@@ -182,7 +235,11 @@ async fn many_records_are_sent_at_once_in_a_transaction() {
     let transaction = producer.begin().await.unwrap();
     transaction.try_send_all(&records[..3]).unwrap();
     let large = vec![0; 2 << 20];
-    let record = Record { topic: &topic, value: Some(&large), ..Default::default() };
+    let record = Record {
+        topic: &topic,
+        value: Some(&large),
+        ..Default::default()
+    };
     transaction.try_send_all(&[record]).unwrap_err();
     let error = transaction.commit().await.unwrap_err();
     assert!(matches!(error, Error::TransactionAborted { .. }), "{error}");
@@ -199,7 +256,12 @@ async fn many_transactions_follow_each_other() {
     for number in 0..20 {
         let transaction = producer.begin().await.unwrap();
         let values: Vec<String> = (0..50).map(|value| format!("{number}-{value}")).collect();
-        send(&transaction, &topic, &values.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        send(
+            &transaction,
+            &topic,
+            &values.iter().map(String::as_str).collect::<Vec<_>>(),
+        )
+        .await;
         if number % 3 == 1 {
             transaction.abort().await.unwrap();
         } else {
@@ -218,8 +280,18 @@ async fn a_later_producer_of_the_same_id_fences_the_earlier() {
     let topic = topic(&cluster, "fenced").await;
     let mut old = producer(&cluster, &topic).await;
     let transaction = old.begin().await.unwrap();
-    let record = Record { topic: &topic, value: Some(b"old"), ..Default::default() };
-    transaction.send(record).await.unwrap().wait().await.unwrap();
+    let record = Record {
+        topic: &topic,
+        value: Some(b"old"),
+        ..Default::default()
+    };
+    transaction
+        .send(record)
+        .await
+        .unwrap()
+        .wait()
+        .await
+        .unwrap();
 
     let mut new = producer(&cluster, &topic).await;
     let error = transaction.commit().await.unwrap_err();
@@ -238,18 +310,35 @@ async fn a_later_producer_of_the_same_id_fences_the_earlier() {
 async fn a_flush_and_offsets_send_the_records_that_linger() {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "linger").await;
-    let config =
-        Config { transactional_id: Some(topic.clone()), linger: Duration::MAX, ..Default::default() };
-    let mut producer = Producer::new(&cluster, config).init_transactions().await.unwrap();
+    let config = Config {
+        transactional_id: Some(topic.clone()),
+        linger: Duration::MAX,
+        ..Default::default()
+    };
+    let mut producer = Producer::new(&cluster, config)
+        .init_transactions()
+        .await
+        .unwrap();
     let transaction = producer.begin().await.unwrap();
-    let record = Record { topic: &topic, value: Some(b"x"), ..Default::default() };
+    let record = Record {
+        topic: &topic,
+        value: Some(b"x"),
+        ..Default::default()
+    };
     let first = transaction.send(record).await.unwrap();
     transaction.flush().await;
     first.outcome().unwrap().unwrap();
     let second = transaction.send(record).await.unwrap();
-    let offset = CommittedOffset { offset: 1, leader_epoch: -1, metadata: String::new() };
+    let offset = CommittedOffset {
+        offset: 1,
+        leader_epoch: -1,
+        metadata: String::new(),
+    };
     let offsets = [(TopicPartition::new(topic.as_str(), 0), offset)];
-    transaction.send_offsets(offsets, &GroupMetadata::of_group(&topic)).await.unwrap();
+    transaction
+        .send_offsets(offsets, &GroupMetadata::of_group(&topic))
+        .await
+        .unwrap();
     second.wait().await.unwrap();
     transaction.commit().await.unwrap();
     assert_eq!(committed(&cluster, &topic).await, ["x", "x"]);
@@ -266,8 +355,15 @@ async fn offsets_are_committed_with_the_records() {
     for (offset, commits) in [(3, true), (7, false)] {
         let transaction = producer.begin().await.unwrap();
         send(&transaction, &topic, &["x"]).await;
-        let committed = CommittedOffset { offset, leader_epoch: -1, metadata: "m".to_owned() };
-        transaction.send_offsets([(at.clone(), committed)], &group).await.unwrap();
+        let committed = CommittedOffset {
+            offset,
+            leader_epoch: -1,
+            metadata: "m".to_owned(),
+        };
+        transaction
+            .send_offsets([(at.clone(), committed)], &group)
+            .await
+            .unwrap();
         if commits {
             transaction.commit().await.unwrap();
         } else {
@@ -277,10 +373,21 @@ async fn offsets_are_committed_with_the_records() {
         assert_eq!(found, Some(3), "after {offset}");
     }
     // A member that the group does not have.
-    let stranger = GroupMetadata { generation: 5, member_id: "stranger".to_owned(), ..group };
+    let stranger = GroupMetadata {
+        generation: 5,
+        member_id: "stranger".to_owned(),
+        ..group
+    };
     let transaction = producer.begin().await.unwrap();
-    let committed = CommittedOffset { offset: 9, leader_epoch: -1, metadata: String::new() };
-    let error = transaction.send_offsets([(at.clone(), committed)], &stranger).await.unwrap_err();
+    let committed = CommittedOffset {
+        offset: 9,
+        leader_epoch: -1,
+        metadata: String::new(),
+    };
+    let error = transaction
+        .send_offsets([(at.clone(), committed)], &stranger)
+        .await
+        .unwrap_err();
     assert!(matches!(error, Error::TransactionAborted { .. }), "{error}");
     assert!(error.code().is_some_and(|code| code.is_err()), "{error}");
     drop(transaction);
@@ -290,12 +397,23 @@ async fn offsets_are_committed_with_the_records() {
 
 /// What the group has committed, once nothing of it is uncertain. Asked by partition: of a group as a whole a broker
 /// leaves out what is uncertain and was never committed before.
-pub(crate) async fn group_offset(cluster: &Cluster, group: &str, at: &TopicPartition) -> Option<i64> {
+pub(crate) async fn group_offset(
+    cluster: &Cluster,
+    group: &str,
+    at: &TopicPartition,
+) -> Option<i64> {
     let admin = Admin::new(cluster);
-    let of = OffsetsOf { group: group.to_owned(), partitions: Some(vec![at.clone()]) };
+    let of = OffsetsOf {
+        group: group.to_owned(),
+        partitions: Some(vec![at.clone()]),
+    };
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
-        let offsets = admin.list_group_offsets(std::slice::from_ref(&of), true).await.only().unwrap();
+        let offsets = admin
+            .list_group_offsets(std::slice::from_ref(&of), true)
+            .await
+            .only()
+            .unwrap();
         let Some((_, error)) = offsets.failed.first() else {
             return offsets.committed.get(at).map(|committed| committed.offset);
         };
@@ -308,11 +426,23 @@ pub(crate) async fn group_offset(cluster: &Cluster, group: &str, at: &TopicParti
 async fn a_producer_with_an_id_sends_in_transactions_only() {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "only").await;
-    let config = Config { transactional_id: Some(topic.clone()), ..Default::default() };
+    let config = Config {
+        transactional_id: Some(topic.clone()),
+        ..Default::default()
+    };
     let producer = Producer::new(&cluster, config);
-    let error = producer.send(Record { topic: &topic, ..Default::default() }).await.unwrap_err();
+    let error = producer
+        .send(Record {
+            topic: &topic,
+            ..Default::default()
+        })
+        .await
+        .unwrap_err();
     assert!(matches!(error, Error::NotInTransaction), "{error}");
-    let error = Producer::new(&cluster, Config::default()).init_transactions().await.unwrap_err();
+    let error = Producer::new(&cluster, Config::default())
+        .init_transactions()
+        .await
+        .unwrap_err();
     assert!(matches!(error, Error::NotInTransaction), "{error}");
 }
 
@@ -326,9 +456,16 @@ async fn a_refused_record_aborts_its_transaction() {
     let transaction = producer.begin().await.unwrap();
     send(&transaction, &topic, &["lost"]).await;
     let long_ago_in_the_future = Some(i64::MAX / 2);
-    let record = Record { topic: &topic, timestamp: long_ago_in_the_future, ..Default::default() };
+    let record = Record {
+        topic: &topic,
+        timestamp: long_ago_in_the_future,
+        ..Default::default()
+    };
     let delivery = transaction.send(record).await.unwrap();
-    assert_eq!(delivery.wait().await.unwrap_err().code(), Some(ErrorCode::INVALID_TIMESTAMP));
+    assert_eq!(
+        delivery.wait().await.unwrap_err().code(),
+        Some(ErrorCode::INVALID_TIMESTAMP)
+    );
     let error = transaction.commit().await.unwrap_err();
     assert!(matches!(error, Error::TransactionAborted { .. }), "{error}");
     let transaction = producer.begin().await.unwrap();
@@ -338,8 +475,16 @@ async fn a_refused_record_aborts_its_transaction() {
 }
 
 async fn set_transaction_version(cluster: &Cluster, version_level: i16) {
-    let upgrade_type = if version_level < 2 { UpgradeType::SafeDowngrade } else { UpgradeType::Upgrade };
-    let update = FeatureUpdate { feature: "transaction.version".to_owned(), version_level, upgrade_type };
+    let upgrade_type = if version_level < 2 {
+        UpgradeType::SafeDowngrade
+    } else {
+        UpgradeType::Upgrade
+    };
+    let update = FeatureUpdate {
+        feature: "transaction.version".to_owned(),
+        version_level,
+        upgrade_type,
+    };
     for (feature, outcome) in Admin::new(cluster).update_features(&[update], false).await {
         outcome.unwrap_or_else(|error| panic!("{feature}: {error}"));
     }
@@ -353,7 +498,10 @@ async fn connect_at_transaction_version(level: i16) -> Cluster {
         if cluster.any().await.unwrap().feature("transaction.version") == level {
             return cluster;
         }
-        assert!(Instant::now() < deadline, "the broker does not reach level {level}");
+        assert!(
+            Instant::now() < deadline,
+            "the broker does not reach level {level}"
+        );
     }
 }
 
@@ -387,7 +535,11 @@ async fn a_consumer_sees_what_is_committed() {
         let two = second.begin().await.unwrap();
         for number in 0..6 {
             let value = format!("{round}-{number}");
-            let record = Record { topic: &topic, value: Some(value.as_bytes()), ..Default::default() };
+            let record = Record {
+                topic: &topic,
+                value: Some(value.as_bytes()),
+                ..Default::default()
+            };
             let (is_seen, delivery) = match number % 3 {
                 0 => (round % 2 == 0, one.send(record).await.unwrap()),
                 1 => (round % 4 < 2, two.send(record).await.unwrap()),
@@ -400,39 +552,77 @@ async fn a_consumer_sees_what_is_committed() {
             }
         }
         for (transaction, commits) in [(two, round % 4 < 2), (one, round % 2 == 0)] {
-            let ended = if commits { transaction.commit().await } else { transaction.abort().await };
+            let ended = if commits {
+                transaction.commit().await
+            } else {
+                transaction.abort().await
+            };
             ended.unwrap();
         }
     }
     let open = first.begin().await.unwrap();
-    let record = Record { topic: &topic, value: Some(b"open"), ..Default::default() };
+    let record = Record {
+        topic: &topic,
+        value: Some(b"open"),
+        ..Default::default()
+    };
     open.send(record).await.unwrap().wait().await.unwrap();
-    plain.send(Record { topic: &topic, ..Default::default() }).await.unwrap().wait().await.unwrap();
+    plain
+        .send(Record {
+            topic: &topic,
+            ..Default::default()
+        })
+        .await
+        .unwrap()
+        .wait()
+        .await
+        .unwrap();
 
-    let committed = consumer::Config { isolation: IsolationLevel::ReadCommitted, ..Default::default() };
+    let committed = consumer::Config {
+        isolation: IsolationLevel::ReadCommitted,
+        ..Default::default()
+    };
     let mut consumer = Consumer::new(&cluster, committed.clone());
-    consumer.assign_topic(&topic, &[], Start::Earliest, End::Latest).await.unwrap();
+    consumer
+        .assign_topic(&topic, &[], Start::Earliest, End::Latest)
+        .await
+        .unwrap();
     assert_eq!(values(&mut consumer).await, expected);
     let stable = consumer.position(&at).unwrap().offset;
     let mut consumer = Consumer::new(&cluster, consumer::Config::default());
-    consumer.assign_topic(&topic, &[], Start::Earliest, End::Latest).await.unwrap();
+    consumer
+        .assign_topic(&topic, &[], Start::Earliest, End::Latest)
+        .await
+        .unwrap();
     assert_eq!(values(&mut consumer).await.len(), 8 * 6 + 2);
     // What is open and what came behind it.
     assert_eq!(consumer.position(&at).unwrap().offset, stable + 2);
 
     // The end is where the open transaction begins, and moves when that is decided.
     let mut consumer = Consumer::new(&cluster, committed);
-    consumer.assign_topic(&topic, &[], Start::Latest, End::Never).await.unwrap();
+    consumer
+        .assign_topic(&topic, &[], Start::Latest, End::Never)
+        .await
+        .unwrap();
     assert_eq!(consumer.position(&at).unwrap().offset, stable);
     let deadline = Instant::now() + Duration::from_secs(30);
     while consumer.current_lag(&at).is_none() {
         assert!(Instant::now() < deadline, "the broker says nothing");
-        assert!(consumer.poll(Duration::from_millis(100)).await.unwrap().is_none());
+        assert!(
+            consumer
+                .poll(Duration::from_millis(100))
+                .await
+                .unwrap()
+                .is_none()
+        );
     }
     assert_eq!(consumer.current_lag(&at), Some(0));
     open.commit().await.unwrap();
     let record = consumer.next().await.unwrap().unwrap();
-    assert_eq!((record.offset, record.value.as_deref()), (stable, Some(&b"open"[..])));
+    assert_eq!(
+        (record.offset, record.value.as_deref()),
+        (stable, Some(&b"open"[..]))
+    );
     let record = consumer.next().await.unwrap().unwrap();
     assert_eq!((record.offset, record.value), (stable + 1, None));
 }
@@ -444,26 +634,56 @@ async fn a_replay_reads_what_is_committed() {
     let cluster = environment::cluster().await;
     let topic = topic(&cluster, "replay").await;
     let mut producer = producer(&cluster, &topic).await;
-    let config = consumer::Config { isolation: IsolationLevel::ReadCommitted, ..Default::default() };
-    let mut replay = Replay::open(&cluster, [topic.as_str()], config).await.unwrap();
+    let config = consumer::Config {
+        isolation: IsolationLevel::ReadCommitted,
+        ..Default::default()
+    };
+    let mut replay = Replay::open(&cluster, [topic.as_str()], config)
+        .await
+        .unwrap();
     let mut values = Vec::new();
     for (value, commits) in [("a", true), ("b", false), ("c", true)] {
         let transaction = producer.begin().await.unwrap();
-        let record = Record { topic: &topic, value: Some(value.as_bytes()), ..Default::default() };
-        transaction.send(record).await.unwrap().wait().await.unwrap();
+        let record = Record {
+            topic: &topic,
+            value: Some(value.as_bytes()),
+            ..Default::default()
+        };
+        transaction
+            .send(record)
+            .await
+            .unwrap()
+            .wait()
+            .await
+            .unwrap();
         // It does not wait for what is open.
         let caught_up = replay.catch_up(|record| values.push(record.value.unwrap()));
-        tokio::time::timeout(Duration::from_secs(30), caught_up).await.expect("it has an end").unwrap();
-        let ended = if commits { transaction.commit().await } else { transaction.abort().await };
+        tokio::time::timeout(Duration::from_secs(30), caught_up)
+            .await
+            .expect("it has an end")
+            .unwrap();
+        let ended = if commits {
+            transaction.commit().await
+        } else {
+            transaction.abort().await
+        };
         ended.unwrap();
     }
     assert_eq!(committed(&cluster, &topic).await, ["a", "c"]);
-    replay.catch_up(|record| values.push(record.value.unwrap())).await.unwrap();
+    replay
+        .catch_up(|record| values.push(record.value.unwrap()))
+        .await
+        .unwrap();
     assert_eq!(values, ["a", "c"]);
 }
 
 /// Up to the end, tombstones as nothing.
 async fn values(consumer: &mut Consumer) -> Vec<String> {
-    let records = consumer.stream().map(|record| record.unwrap().value.unwrap_or_default());
-    records.map(|value| String::from_utf8(value.to_vec()).unwrap()).collect().await
+    let records = consumer
+        .stream()
+        .map(|record| record.unwrap().value.unwrap_or_default());
+    records
+        .map(|value| String::from_utf8(value.to_vec()).unwrap())
+        .collect()
+        .await
 }

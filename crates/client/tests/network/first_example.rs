@@ -21,13 +21,25 @@ mod program {
 fn the_first_example_reads_what_it_wrote() {
     let broker = TestBroker::start();
     let mut program = Command::new(std::env::current_exe().unwrap());
-    program.args(["--exact", "first_example::program::runs", "--ignored", "--nocapture"]);
+    program.args([
+        "--exact",
+        "first_example::program::runs",
+        "--ignored",
+        "--nocapture",
+    ]);
     program.env(BOOTSTRAP, broker.address().to_string());
     let said = program.output().unwrap();
     let text = String::from_utf8_lossy(&said.stdout).into_owned();
-    assert!(said.status.success(), "{text}{}", String::from_utf8_lossy(&said.stderr));
+    assert!(
+        said.status.success(),
+        "{text}{}",
+        String::from_utf8_lossy(&said.stderr)
+    );
     for line in ["written to partition 0", "read 42 apples at offset 0"] {
         // The harness writes before the first line.
-        assert!(text.lines().any(|said| said.ends_with(line)), "{line:?} is not in {text:?}");
+        assert!(
+            text.lines().any(|said| said.ends_with(line)),
+            "{line:?} is not in {text:?}"
+        );
     }
 }

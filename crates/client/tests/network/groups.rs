@@ -37,7 +37,10 @@ impl RebalanceListener for Last {
         _: &'a mut Consumer,
         partitions: &'a [TopicPartition],
     ) -> ListenerFuture<'a> {
-        self.0.lock().unwrap().retain(|at, _| !partitions.contains(at));
+        self.0
+            .lock()
+            .unwrap()
+            .retain(|at, _| !partitions.contains(at));
         Box::pin(async {})
     }
 }
@@ -71,7 +74,11 @@ async fn read(cluster: Cluster, seen: Arc<Mutex<Seen>>, stop: Arc<tokio::sync::S
         for record in batch.records() {
             let record = record.unwrap();
             let number = number(std::str::from_utf8(record.value.unwrap()).unwrap());
-            let before = last.0.lock().unwrap().insert(batch.at.clone(), record.offset.0);
+            let before = last
+                .0
+                .lock()
+                .unwrap()
+                .insert(batch.at.clone(), record.offset.0);
             let mut seen = seen.lock().unwrap();
             seen.reordered += usize::from(before.is_some_and(|before| record.offset.0 <= before));
             seen.repeated += usize::from(!seen.numbers.insert(number));
@@ -88,9 +95,13 @@ async fn a_group_misses_nothing() {
     let network = Network::new(TOPIC, PARTITIONS);
     let cluster = network.cluster().await;
     network.proxy.follow(FaultPlan::new(seed));
-    let (seen, stop) = (Arc::new(Mutex::new(Seen::default())), Arc::new(tokio::sync::SetOnce::new()));
-    let members: Vec<_> =
-        (0..MEMBERS).map(|_| tokio::spawn(read(cluster.clone(), seen.clone(), stop.clone()))).collect();
+    let (seen, stop) = (
+        Arc::new(Mutex::new(Seen::default())),
+        Arc::new(tokio::sync::SetOnce::new()),
+    );
+    let members: Vec<_> = (0..MEMBERS)
+        .map(|_| tokio::spawn(read(cluster.clone(), seen.clone(), stop.clone())))
+        .collect();
     let until = Instant::now() + STORM;
     let mut wire = network.broker.connect();
     let mut written = 0;
@@ -130,7 +141,10 @@ async fn a_group_misses_nothing() {
         seen.reordered,
         network.proxy.faults()
     );
-    assert!(is_complete && lost.is_empty(), "seed {seed}: nobody read {lost:?}");
+    assert!(
+        is_complete && lost.is_empty(),
+        "seed {seed}: nobody read {lost:?}"
+    );
     assert_eq!(seen.reordered, 0, "seed {seed}");
     assert!(network.proxy.faults() > 0);
 }

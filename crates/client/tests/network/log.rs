@@ -28,8 +28,16 @@ pub(crate) struct Faults {
 
 impl fmt::Display for Faults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { lost, repeated, reordered, misplaced } = self;
-        write!(f, "{lost} lost, {repeated} repeated, {reordered} reordered, {misplaced} misplaced")
+        let Self {
+            lost,
+            repeated,
+            reordered,
+            misplaced,
+        } = self;
+        write!(
+            f,
+            "{lost} lost, {repeated} repeated, {reordered} reordered, {misplaced} misplaced"
+        )
     }
 }
 
@@ -45,7 +53,8 @@ pub(crate) fn compare(
         let mut last = BTreeMap::new();
         for &(offset, number @ (writer, nth)) in records {
             faults.repeated += usize::from(places.insert(number, (partition, offset)).is_some());
-            faults.reordered += usize::from(last.insert(writer, nth).is_some_and(|before| before > nth));
+            faults.reordered +=
+                usize::from(last.insert(writer, nth).is_some_and(|before| before > nth));
         }
     }
     for (number, place) in acknowledged {
@@ -58,7 +67,10 @@ pub(crate) fn compare(
 }
 
 /// Those of `expected` that are not among `seen`.
-pub(crate) fn missing(expected: impl Iterator<Item = Number>, seen: &BTreeSet<Number>) -> Vec<Number> {
+pub(crate) fn missing(
+    expected: impl Iterator<Item = Number>,
+    seen: &BTreeSet<Number>,
+) -> Vec<Number> {
     expected.filter(|number| !seen.contains(number)).collect()
 }
 
@@ -66,17 +78,43 @@ pub(crate) fn missing(expected: impl Iterator<Item = Number>, seen: &BTreeSet<Nu
 fn each_fault_is_counted() {
     let acknowledged = BTreeMap::from([((0, 0), (0, 0)), ((0, 1), (0, 1)), ((0, 2), (0, 2))]);
     for (log, expected) in [
-        (vec![(0, (0, 0)), (1, (0, 1)), (2, (0, 2)), (3, (0, 3))], Faults::default()),
-        (vec![(0, (0, 0)), (1, (0, 1))], Faults { lost: 1, ..Faults::default() }),
         (
-            vec![(0, (0, 0)), (1, (0, 1)), (2, (0, 2)), (3, (0, 9)), (4, (0, 9))],
-            Faults { repeated: 1, ..Faults::default() },
+            vec![(0, (0, 0)), (1, (0, 1)), (2, (0, 2)), (3, (0, 3))],
+            Faults::default(),
+        ),
+        (
+            vec![(0, (0, 0)), (1, (0, 1))],
+            Faults {
+                lost: 1,
+                ..Faults::default()
+            },
+        ),
+        (
+            vec![
+                (0, (0, 0)),
+                (1, (0, 1)),
+                (2, (0, 2)),
+                (3, (0, 9)),
+                (4, (0, 9)),
+            ],
+            Faults {
+                repeated: 1,
+                ..Faults::default()
+            },
         ),
         (
             vec![(0, (0, 0)), (1, (0, 2)), (2, (0, 1))],
-            Faults { reordered: 1, misplaced: 2, ..Faults::default() },
+            Faults {
+                reordered: 1,
+                misplaced: 2,
+                ..Faults::default()
+            },
         ),
     ] {
-        assert_eq!(compare(&acknowledged, std::slice::from_ref(&log)), expected, "{log:?}");
+        assert_eq!(
+            compare(&acknowledged, std::slice::from_ref(&log)),
+            expected,
+            "{log:?}"
+        );
     }
 }

@@ -42,11 +42,18 @@ impl Network {
     async fn cluster(&self) -> Cluster {
         let request_timeout = Duration::from_secs(1);
         let front = self.proxy.address().to_string().parse().unwrap();
-        Cluster::connect(Config { request_timeout, ..Config::new(vec![front]) }).await.unwrap()
+        Cluster::connect(Config {
+            request_timeout,
+            ..Config::new(vec![front])
+        })
+        .await
+        .unwrap()
     }
 }
 
 /// Long for a test, so that it ends where something hangs.
 async fn soon<T>(what: impl Future<Output = T>) -> T {
-    tokio::time::timeout(TIMEOUT, what).await.expect("it happens soon")
+    tokio::time::timeout(TIMEOUT, what)
+        .await
+        .expect("it happens soon")
 }

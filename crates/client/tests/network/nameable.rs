@@ -21,11 +21,24 @@ struct Kept {
 }
 
 /// A request in Kafka's own words.
-async fn topics(connection: &Connection, name: wire::Text) -> Result<Vec<ErrorCode>, client::Error> {
-    let topic = protocol::metadata::request::MetadataRequestTopic { name: Some(name), ..Default::default() };
-    let request = protocol::MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
+async fn topics(
+    connection: &Connection,
+    name: wire::Text,
+) -> Result<Vec<ErrorCode>, client::Error> {
+    let topic = protocol::metadata::request::MetadataRequestTopic {
+        name: Some(name),
+        ..Default::default()
+    };
+    let request = protocol::MetadataRequest {
+        topics: Some(vec![topic]),
+        ..Default::default()
+    };
     let response = connection.request(&request).await?;
-    Ok(response.topics.iter().map(|topic| ErrorCode(topic.error_code)).collect())
+    Ok(response
+        .topics
+        .iter()
+        .map(|topic| ErrorCode(topic.error_code))
+        .collect())
 }
 
 #[tokio::test]
@@ -35,7 +48,9 @@ async fn a_program_writes_what_it_is_given() {
     for cluster in [
         Cluster::connect(address.as_str()).await.unwrap(),
         Cluster::connect(&address).await.unwrap(),
-        Cluster::connect(Config::new(vec![address.parse().unwrap()])).await.unwrap(),
+        Cluster::connect(Config::new(vec![address.parse().unwrap()]))
+            .await
+            .unwrap(),
     ] {
         let connection = cluster.any().await.unwrap();
         let answer = topics(&connection, "missing".into()).await.unwrap();

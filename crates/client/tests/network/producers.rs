@@ -19,7 +19,12 @@ const PARTITIONS: i32 = 3;
 const PRODUCERS: u32 = 3;
 
 /// Sends numbered records to all partitions in turn, until it is time to stop.
-async fn write(cluster: &Cluster, writer: u32, config: Config, until: Instant) -> Vec<(Number, Delivery)> {
+async fn write(
+    cluster: &Cluster,
+    writer: u32,
+    config: Config,
+    until: Instant,
+) -> Vec<(Number, Delivery)> {
     let producer = Producer::new(cluster, config);
     let mut deliveries = Vec::new();
     for nth in 0.. {
@@ -82,11 +87,16 @@ async fn storm(config: Config) {
     let partitions: Vec<Vec<(i64, Number)>> = (0..PARTITIONS)
         .map(|partition| {
             let records = wire.read(TOPIC, partition, 0).into_iter();
-            records.map(|(offset, value)| (offset, number(&value))).collect()
+            records
+                .map(|(offset, value)| (offset, number(&value)))
+                .collect()
         })
         .collect();
-    let found: BTreeMap<Number, i64> =
-        partitions.iter().flatten().map(|(offset, number)| (*number, *offset)).collect();
+    let found: BTreeMap<Number, i64> = partitions
+        .iter()
+        .flatten()
+        .map(|(offset, number)| (*number, *offset))
+        .collect();
     let told = acknowledged.iter().map(|(number, (partition, offset))| {
         let offset = offset.or(found.get(number).copied()).unwrap_or(-1);
         (*number, (*partition, offset))
@@ -103,7 +113,11 @@ async fn storm(config: Config) {
 
 /// Small batches, so that many are under way.
 fn config() -> Config {
-    Config { linger: Duration::ZERO, batch_size: 200, ..Default::default() }
+    Config {
+        linger: Duration::ZERO,
+        batch_size: 200,
+        ..Default::default()
+    }
 }
 
 #[tokio::test]
@@ -114,5 +128,9 @@ async fn nothing_is_lost_repeated_or_reordered() {
 /// So that many batches are given up whose outcome nobody knows yet.
 #[tokio::test]
 async fn nor_where_records_have_little_time() {
-    storm(Config { delivery_timeout: Duration::from_millis(300), ..config() }).await;
+    storm(Config {
+        delivery_timeout: Duration::from_millis(300),
+        ..config()
+    })
+    .await;
 }

@@ -40,14 +40,21 @@ impl Place {
     async fn new(partitions: i32) -> Self {
         let broker = TestBroker::with(&[("group.min.session.timeout.ms", "100")]);
         let proxy = Proxy::start(broker.address());
-        let backoff = Backoff { initial: Duration::from_millis(5), max: Duration::from_millis(50) };
+        let backoff = Backoff {
+            initial: Duration::from_millis(5),
+            max: Duration::from_millis(50),
+        };
         let config = client::Config {
             backoff,
             reconnect_backoff: backoff,
             request_timeout: Duration::from_secs(2),
             ..client::Config::new(vec![proxy.address().to_string().parse().unwrap()])
         };
-        let place = Self { cluster: Cluster::connect(config).await.unwrap(), broker, proxy };
+        let place = Self {
+            cluster: Cluster::connect(config).await.unwrap(),
+            broker,
+            proxy,
+        };
         place.create(partitions).await;
         place
     }
@@ -55,7 +62,9 @@ impl Place {
     /// Not through the proxy.
     async fn direct(&self) -> Cluster {
         let address = self.broker.address().to_string().parse().unwrap();
-        Cluster::connect(client::Config::new(vec![address])).await.unwrap()
+        Cluster::connect(client::Config::new(vec![address]))
+            .await
+            .unwrap()
     }
 
     async fn create(&self, partitions: i32) {
@@ -65,7 +74,10 @@ impl Place {
             replication_factor: Some(1),
             ..Default::default()
         };
-        Admin::new(&self.direct().await).create_topic(&topic, Default::default()).await.unwrap();
+        Admin::new(&self.direct().await)
+            .create_topic(&topic, Default::default())
+            .await
+            .unwrap();
     }
 
     /// Numbered records, one after the other over the partitions.
@@ -105,7 +117,10 @@ fn config(assignor: Assignor) -> Config {
 }
 
 fn sizes(members: &[&Consumer]) -> Vec<usize> {
-    members.iter().map(|member| member.assignment().len()).collect()
+    members
+        .iter()
+        .map(|member| member.assignment().len())
+        .collect()
 }
 
 /// Polls until so many records have come, and returns their numbers.
@@ -120,8 +135,16 @@ async fn read(member: &mut Consumer, count: usize) -> BTreeSet<i32> {
 
 async fn poll(member: &mut Consumer) -> Vec<i32> {
     let batch = member.poll(TICK * 10).await.unwrap();
-    let number = |value: Option<&[u8]>| std::str::from_utf8(value.unwrap()).unwrap().parse().unwrap();
-    batch.iter().flat_map(|batch| batch.records().map(|record| number(record.unwrap().value))).collect()
+    let number = |value: Option<&[u8]>| {
+        std::str::from_utf8(value.unwrap())
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    batch
+        .iter()
+        .flat_map(|batch| batch.records().map(|record| number(record.unwrap().value)))
+        .collect()
 }
 
 /// What a listener heard: partitions by number. It commits before partitions go, which is a round trip.
@@ -130,7 +153,10 @@ struct Log(Arc<Mutex<Vec<String>>>);
 
 impl Log {
     fn note(&self, what: &str, partitions: &[TopicPartition]) {
-        let numbers: String = partitions.iter().map(|at| format!(" {}", at.partition)).collect();
+        let numbers: String = partitions
+            .iter()
+            .map(|at| format!(" {}", at.partition))
+            .collect();
         self.0.lock().unwrap().push(format!("{what}{numbers}"));
     }
 
@@ -161,7 +187,11 @@ impl RebalanceListener for Log {
         })
     }
 
-    fn lost<'a>(&'a mut self, _: &'a mut Consumer, partitions: &'a [TopicPartition]) -> ListenerFuture<'a> {
+    fn lost<'a>(
+        &'a mut self,
+        _: &'a mut Consumer,
+        partitions: &'a [TopicPartition],
+    ) -> ListenerFuture<'a> {
         self.note("lost", partitions);
         Box::pin(async {})
     }

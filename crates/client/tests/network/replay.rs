@@ -21,7 +21,9 @@ fn text(record: &ConsumedRecord) -> String {
 
 async fn catch_up(replay: &mut Replay) -> Vec<String> {
     let mut values = Vec::new();
-    soon(replay.catch_up(|record| values.push(text(&record)))).await.unwrap();
+    soon(replay.catch_up(|record| values.push(text(&record))))
+        .await
+        .unwrap();
     values.sort();
     values
 }
@@ -34,24 +36,41 @@ async fn a_replay_has_all_that_was_written_before_it_was_asked() {
     wire.append("state", 0, &["a", "b"]);
     wire.append("state", 1, &["c"]);
     let cluster = network.cluster().await;
-    let mut replay = Replay::open(&cluster, ["state", "other"], Config::default()).await.unwrap();
+    let mut replay = Replay::open(&cluster, ["state", "other"], Config::default())
+        .await
+        .unwrap();
     assert_eq!(catch_up(&mut replay).await, ["a", "b", "c"]);
     assert!(catch_up(&mut replay).await.is_empty());
 
     // It follows.
     wire.append("other", 0, &["d"]);
     assert_eq!(text(&soon(replay.next()).await.unwrap()), "d");
-    assert!(tokio::time::timeout(Duration::from_millis(50), replay.next()).await.is_err());
+    assert!(
+        tokio::time::timeout(Duration::from_millis(50), replay.next())
+            .await
+            .is_err()
+    );
 
     // Some are deleted before they are read.
     wire.append("state", 0, &["e", "f"]);
     wire.append("state", 1, &["g"]);
     wire.delete_records("state", 0, 3);
     let read = catch_up(&mut replay).await;
-    assert!(read.ends_with(&["f".to_owned(), "g".to_owned()]), "{read:?}");
+    assert!(
+        read.ends_with(&["f".to_owned(), "g".to_owned()]),
+        "{read:?}"
+    );
 
-    let more = NewPartitions { topic: "other".to_owned(), total: 2, assignment: None };
-    Admin::new(&cluster).create_partitions(&[more], false).await.only().unwrap();
+    let more = NewPartitions {
+        topic: "other".to_owned(),
+        total: 2,
+        assignment: None,
+    };
+    Admin::new(&cluster)
+        .create_partitions(&[more], false)
+        .await
+        .only()
+        .unwrap();
     wire.append("other", 1, &["h"]);
     assert_eq!(catch_up(&mut replay).await, ["h"]);
 }
@@ -62,7 +81,9 @@ async fn a_replay_misses_and_repeats_nothing() {
     let seed = seed();
     let network = Network::new("storm", PARTITIONS);
     let cluster = network.cluster().await;
-    let mut replay = Replay::open(&cluster, ["storm"], Config::default()).await.unwrap();
+    let mut replay = Replay::open(&cluster, ["storm"], Config::default())
+        .await
+        .unwrap();
     network.proxy.follow(FaultPlan::new(seed));
     let until = Instant::now() + STORM;
     let mut wire = network.broker.connect();
@@ -78,20 +99,32 @@ async fn a_replay_misses_and_repeats_nothing() {
         }
         // A call that fails or is dropped is made up for by the next.
         let keep = |record: ConsumedRecord| {
-            read.entry(record.at.partition).or_default().push(number(&text(&record)).1);
+            read.entry(record.at.partition)
+                .or_default()
+                .push(number(&text(&record)).1);
         };
         let _ = tokio::time::timeout(Duration::from_millis(10), replay.catch_up(keep)).await;
     }
     network.proxy.behave();
     network.proxy.cut();
-    let mut keep =
-        |record: ConsumedRecord| read.entry(record.at.partition).or_default().push(number(&text(&record)).1);
+    let mut keep = |record: ConsumedRecord| {
+        read.entry(record.at.partition)
+            .or_default()
+            .push(number(&text(&record)).1)
+    };
     while let Err(error) = soon(replay.catch_up(&mut keep)).await {
         println!("a call failed: {error}");
     }
-    println!("{written} written, {} requests harmed", network.proxy.faults());
+    println!(
+        "{written} written, {} requests harmed",
+        network.proxy.faults()
+    );
     for partition in 0..PARTITIONS {
-        assert_eq!(read[&partition], (0..written).collect::<Vec<_>>(), "seed {seed}, partition {partition}");
+        assert_eq!(
+            read[&partition],
+            (0..written).collect::<Vec<_>>(),
+            "seed {seed}, partition {partition}"
+        );
     }
     assert!(network.proxy.faults() > 0);
 }

@@ -32,9 +32,23 @@ async fn a_producer_counts_what_it_delivers_repeats_and_gives_up() {
     }
     soon(producer.flush()).await.unwrap();
     let stats = producer.stats();
-    assert_eq!((stats.records, stats.failed_records, stats.buffered, stats.waiting), (5, 0, 0, 0));
-    assert!(stats.bytes > 50 && stats.batches > 0 && stats.requests > 0, "{stats:?}");
-    assert!(stats.longest_latency > Duration::ZERO && stats.latency >= stats.longest_latency, "{stats:?}");
+    assert_eq!(
+        (
+            stats.records,
+            stats.failed_records,
+            stats.buffered,
+            stats.waiting
+        ),
+        (5, 0, 0, 0)
+    );
+    assert!(
+        stats.bytes > 50 && stats.batches > 0 && stats.requests > 0,
+        "{stats:?}"
+    );
+    assert!(
+        stats.longest_latency > Duration::ZERO && stats.latency >= stats.longest_latency,
+        "{stats:?}"
+    );
 
     // One request is lost.
     let count = AtomicU64::new(0);
@@ -45,13 +59,27 @@ async fn a_producer_counts_what_it_delivers_repeats_and_gives_up() {
     producer.send(RECORD).await.unwrap();
     soon(producer.flush()).await.unwrap();
     let repeated = producer.stats();
-    assert_eq!((repeated.records, repeated.repeated_records, repeated.failed_requests), (6, 1, 1));
+    assert_eq!(
+        (
+            repeated.records,
+            repeated.repeated_records,
+            repeated.failed_requests
+        ),
+        (6, 1, 1)
+    );
 
     // No request is answered.
-    network
-        .proxy
-        .set_rule(|exchange| if exchange.key == ApiKey::Produce { Fate::Silence } else { Fate::Pass });
-    let config = producer::Config { delivery_timeout: Duration::from_millis(300), ..Default::default() };
+    network.proxy.set_rule(|exchange| {
+        if exchange.key == ApiKey::Produce {
+            Fate::Silence
+        } else {
+            Fate::Pass
+        }
+    });
+    let config = producer::Config {
+        delivery_timeout: Duration::from_millis(300),
+        ..Default::default()
+    };
     let producer = Producer::new(&cluster, config);
     producer.send(RECORD).await.unwrap();
     soon(producer.flush()).await.unwrap_err();
@@ -72,7 +100,10 @@ async fn until(what: &str, has_happened: impl Fn() -> bool) {
 #[tokio::test]
 async fn a_consumer_counts_what_it_reads_and_commits() {
     let network = Network::new("counted", 1);
-    network.broker.connect().append("counted", 0, &["a", "b", "c"]);
+    network
+        .broker
+        .connect()
+        .append("counted", 0, &["a", "b", "c"]);
     let config = consumer::Config {
         group_id: Some("g".to_owned()),
         on_out_of_range: OnOutOfRange::Earliest,
@@ -92,10 +123,25 @@ async fn a_consumer_counts_what_it_reads_and_commits() {
     while consumer.stats().commits == 0 {
         assert!(began.elapsed() < TIMEOUT, "{:?}", consumer.stats());
         // A poll takes over what has ended in the background.
-        assert!(consumer.poll(Duration::from_millis(5)).await.unwrap().is_none());
+        assert!(
+            consumer
+                .poll(Duration::from_millis(5))
+                .await
+                .unwrap()
+                .is_none()
+        );
     }
     let stats = consumer.stats();
-    assert_eq!((stats.records, stats.batches, stats.most_lag), (3, 1, Some(0)));
-    assert_eq!((stats.commits, stats.failed_commits, stats.changes), (1, 0, 1));
-    assert!(stats.bytes > 0 && stats.fetches > 0 && stats.fetch_latency > Duration::ZERO, "{stats:?}");
+    assert_eq!(
+        (stats.records, stats.batches, stats.most_lag),
+        (3, 1, Some(0))
+    );
+    assert_eq!(
+        (stats.commits, stats.failed_commits, stats.changes),
+        (1, 0, 1)
+    );
+    assert!(
+        stats.bytes > 0 && stats.fetches > 0 && stats.fetch_latency > Duration::ZERO,
+        "{stats:?}"
+    );
 }

@@ -33,8 +33,18 @@ async fn a_producer_that_may_not_wait_sends_and_harms_nobody() {
     let cluster = network.cluster().await;
     let admin = Admin::new(&cluster);
     for max_block in [0, 1, 5].map(Duration::from_millis) {
-        let producer = Producer::new(&cluster, Config { max_block, ..Default::default() });
-        let record = Record { topic: "t", value: Some(b"1"), ..Default::default() };
+        let producer = Producer::new(
+            &cluster,
+            Config {
+                max_block,
+                ..Default::default()
+            },
+        );
+        let record = Record {
+            topic: "t",
+            value: Some(b"1"),
+            ..Default::default()
+        };
         let sent = async {
             loop {
                 if let Ok(delivery) = producer.send(record).await {
@@ -56,17 +66,27 @@ async fn a_send_that_is_dropped_leaves_what_it_learned() {
     let connections = slow(&network);
     let cluster = network.cluster().await;
     let producer = Producer::new(&cluster, Config::default());
-    let record = Record { topic: "t", value: Some(b"1"), ..Default::default() };
+    let record = Record {
+        topic: "t",
+        value: Some(b"1"),
+        ..Default::default()
+    };
     let taken = async {
         loop {
-            if let Ok(sent) = tokio::time::timeout(Duration::from_millis(1), producer.send(record)).await {
+            if let Ok(sent) =
+                tokio::time::timeout(Duration::from_millis(1), producer.send(record)).await
+            {
                 return sent.unwrap();
             }
         }
     };
     soon(soon(taken).await.wait()).await.unwrap();
     assert!(connections.load(Relaxed) <= 2, "{connections:?}");
-    assert_eq!(network.broker.connect().read("t", 0, 0).len(), 1, "what was dropped is not sent");
+    assert_eq!(
+        network.broker.connect().read("t", 0, 0).len(),
+        1,
+        "what was dropped is not sent"
+    );
 }
 
 /// Also when the client has forgotten the cluster, to begin anew.
@@ -74,13 +94,29 @@ async fn a_send_that_is_dropped_leaves_what_it_learned() {
 async fn a_record_that_expires_names_the_broker_that_is_gone() {
     let network = Network::new("t", 1);
     let cluster = network.cluster().await;
-    let config = Config { delivery_timeout: Duration::from_secs(3), ..Default::default() };
+    let config = Config {
+        delivery_timeout: Duration::from_secs(3),
+        ..Default::default()
+    };
     let producer = Producer::new(&cluster, config);
-    let record = Record { topic: "t", value: Some(b"1"), ..Default::default() };
-    soon(producer.send(record).await.unwrap().wait()).await.unwrap();
+    let record = Record {
+        topic: "t",
+        value: Some(b"1"),
+        ..Default::default()
+    };
+    soon(producer.send(record).await.unwrap().wait())
+        .await
+        .unwrap();
     drop(network);
-    let error = soon(producer.send(record).await.unwrap().wait()).await.unwrap_err();
-    let Error::DeliveryTimeout { last: Some(last), .. } = &error else { panic!("{error:?}") };
+    let error = soon(producer.send(record).await.unwrap().wait())
+        .await
+        .unwrap_err();
+    let Error::DeliveryTimeout {
+        last: Some(last), ..
+    } = &error
+    else {
+        panic!("{error:?}")
+    };
     assert!(last.is_connection(), "{error:?}");
 }
 
@@ -90,11 +126,22 @@ async fn records_reach_partitions_that_their_topic_gains() {
     let cluster = network.cluster().await;
     let producer = Producer::new(&cluster, Config::default());
     let send = async |partition| {
-        let record = Record { topic: "t", partition: Some(partition), ..Default::default() };
-        soon(async { producer.send(record).await?.wait().await }).await.unwrap().partition
+        let record = Record {
+            topic: "t",
+            partition: Some(partition),
+            ..Default::default()
+        };
+        soon(async { producer.send(record).await?.wait().await })
+            .await
+            .unwrap()
+            .partition
     };
     assert_eq!(send(0).await, 0);
-    let grown = [NewPartitions { topic: "t".to_owned(), total: 3, assignment: None }];
+    let grown = [NewPartitions {
+        topic: "t".to_owned(),
+        total: 3,
+        assignment: None,
+    }];
     soon(Admin::new(&cluster).create_partitions(&grown, false)).await;
     assert_eq!(send(2).await, 2);
 }
@@ -104,13 +151,20 @@ async fn records_reach_partitions_that_their_topic_gains() {
 async fn a_large_record_gets_room_among_small_ones() {
     let network = Network::new("t", 1);
     let cluster = network.cluster().await;
-    let config = Config { buffer_memory: 100_000, ..Default::default() };
+    let config = Config {
+        buffer_memory: 100_000,
+        ..Default::default()
+    };
     let producer = Arc::new(Producer::new(&cluster, config));
     let small: Vec<_> = (0..8)
         .map(|_| {
             let producer = producer.clone();
             tokio::spawn(async move {
-                let record = Record { topic: "t", value: Some(&[0; 1000]), ..Default::default() };
+                let record = Record {
+                    topic: "t",
+                    value: Some(&[0; 1000]),
+                    ..Default::default()
+                };
                 loop {
                     drop(producer.send(record).await.unwrap());
                 }
@@ -118,7 +172,11 @@ async fn a_large_record_gets_room_among_small_ones() {
         })
         .collect();
     for _ in 0..5 {
-        let record = Record { topic: "t", value: Some(&[0; 80_000]), ..Default::default() };
+        let record = Record {
+            topic: "t",
+            value: Some(&[0; 80_000]),
+            ..Default::default()
+        };
         soon(producer.send(record)).await.unwrap();
     }
     small.iter().for_each(tokio::task::JoinHandle::abort);

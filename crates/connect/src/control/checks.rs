@@ -46,7 +46,10 @@ fn sql_findings(catalogue: &Catalogue, settings: &Settings) -> Vec<Finding> {
             "predicates" => catalogue.predicate(class).ok()?.create(&own).err()?,
             _ => return None,
         };
-        (!error.is_unrelated_to_record()).then(|| Finding { key: key.clone(), message: error.to_string() })
+        (!error.is_unrelated_to_record()).then(|| Finding {
+            key: key.clone(),
+            message: error.to_string(),
+        })
     };
     settings.iter().filter_map(finding).collect()
 }
@@ -54,7 +57,11 @@ fn sql_findings(catalogue: &Catalogue, settings: &Settings) -> Vec<Finding> {
 impl Connect {
     /// Returns what is wrong with a configuration. If nothing is, the connector tries to reach its other system.
     pub async fn validate(&self, settings: &Settings) -> Result<ConfigInfos, Problem> {
-        let Validation { mut infos, resolved, secrets } = self.check(&self.restored(settings).await).await?;
+        let Validation {
+            mut infos,
+            resolved,
+            secrets,
+        } = self.check(&self.restored(settings).await).await?;
         if infos.error_count > 0 {
             return Ok(infos);
         }
@@ -62,10 +69,18 @@ impl Connect {
         let tried = Box::pin(async move {
             let mut connector = shared.connector(&resolved)?;
             let late = |_| {
-                Error::new(format!("the connector does not reach its other system within {CHECK_TIMEOUT:?}"))
+                Error::new(format!(
+                    "the connector does not reach its other system within {CHECK_TIMEOUT:?}"
+                ))
             };
-            let findings = timeout(CHECK_TIMEOUT, connector.check()).await.map_err(late)?;
-            if findings.is_empty() { preview::findings(&shared, &resolved).await } else { Ok(findings) }
+            let findings = timeout(CHECK_TIMEOUT, connector.check())
+                .await
+                .map_err(late)?;
+            if findings.is_empty() {
+                preview::findings(&shared, &resolved).await
+            } else {
+                Ok(findings)
+            }
         });
         let findings = isolated(tried)
             .await
@@ -77,16 +92,28 @@ impl Connect {
     }
 
     /// Returns the first records that a connector would move, without moving them.
-    pub async fn preview(&self, settings: &Settings, count: usize) -> Result<PreviewResult, Problem> {
-        let Validation { infos, resolved, secrets } = self.check(&self.restored(settings).await).await?;
+    pub async fn preview(
+        &self,
+        settings: &Settings,
+        count: usize,
+    ) -> Result<PreviewResult, Problem> {
+        let Validation {
+            infos,
+            resolved,
+            secrets,
+        } = self.check(&self.restored(settings).await).await?;
         if let Some(refusal) = infos.refusal() {
             return Err(Problem::Invalid(refusal));
         }
         let shared = self.shared.clone();
         let preview = Box::pin(async move { preview::preview(&shared, &resolved, count).await });
-        let mut previewed =
-            isolated(preview).await.map_err(|error| Problem::Failed(secrets.hide(&error.trace())))?;
-        previewed.warnings.iter_mut().for_each(|warning| *warning = secrets.hide(warning));
+        let mut previewed = isolated(preview)
+            .await
+            .map_err(|error| Problem::Failed(secrets.hide(&error.trace())))?;
+        previewed
+            .warnings
+            .iter_mut()
+            .for_each(|warning| *warning = secrets.hide(warning));
         Ok(previewed)
     }
 
@@ -109,7 +136,10 @@ impl Connect {
                 Some(_) => "a connector stays on its worker; delete it, and create it again",
                 None => "this worker has no `mainstem.java.worker.url`; set that",
             };
-            return Err(Problem::Invalid(format!("`{}` is true, but {advice}", java::CHOICE)));
+            return Err(Problem::Invalid(format!(
+                "`{}` is true, but {advice}",
+                java::CHOICE
+            )));
         }
         let invalid = |error: Error| Problem::Invalid(error.to_string());
         let resolved = self.shared.resolve(settings).await.map_err(invalid)?;
@@ -119,10 +149,18 @@ impl Connect {
             validation::validate(&self.shared.catalogue, &self.shared.defaults, &resolved)
                 .map_err(|error| Problem::Invalid(secrets.hide(&error.to_string())))?;
         for notice in notices {
-            tracing::warn!(connector = settings.get("name"), "{}", secrets.hide(&notice.to_string()));
+            tracing::warn!(
+                connector = settings.get("name"),
+                "{}",
+                secrets.hide(&notice.to_string())
+            );
         }
         for value in infos.configs.iter_mut().map(|info| &mut info.value) {
-            value.value.iter_mut().chain(&mut value.errors).for_each(|text| *text = secrets.hide(text));
+            value
+                .value
+                .iter_mut()
+                .chain(&mut value.errors)
+                .for_each(|text| *text = secrets.hide(text));
         }
         for key in secrets::unknown(definition.as_ref(), &resolved) {
             let error = "the password is `[hidden]`, which stands for a known one, but no connector of this name has one; write the password";
@@ -130,7 +168,8 @@ impl Connect {
         }
         if infos.error_count == 0 {
             // The connector knows which settings do not fit each other.
-            let (shared, written, settings) = (self.shared.clone(), settings.clone(), resolved.clone());
+            let (shared, written, settings) =
+                (self.shared.clone(), settings.clone(), resolved.clone());
             let create = async move {
                 let plugin = lookup::connector(&shared.catalogue, &settings)?;
                 admit(&shared, &written).await?;
@@ -140,13 +179,17 @@ impl Connect {
                     return Ok::<_, Error>(of_sql);
                 }
                 let config = shared.parse(&settings)?;
-                Ok(exactly_once::findings(shared.defaults.exactly_once, &config, &*connector))
+                Ok(exactly_once::findings(
+                    shared.defaults.exactly_once,
+                    &config,
+                    &*connector,
+                ))
             };
             match isolated(Box::pin(create)).await {
                 Ok(findings) => {
-                    findings
-                        .into_iter()
-                        .for_each(|finding| infos.add_error(&finding.key, secrets.hide(&finding.message)));
+                    findings.into_iter().for_each(|finding| {
+                        infos.add_error(&finding.key, secrets.hide(&finding.message))
+                    });
                 }
                 Err(error) => {
                     // The response to a request shows errors without their keys.
@@ -155,7 +198,11 @@ impl Connect {
                 }
             }
         }
-        Ok(Validation { infos, resolved, secrets })
+        Ok(Validation {
+            infos,
+            resolved,
+            secrets,
+        })
     }
 
     pub(super) async fn new_connector(
@@ -168,14 +215,20 @@ impl Connect {
         if let Some(known) = known.filter(|_| !settings.contains_key(TEAM_MARK)) {
             secrets::restore(&mut settings, &known.config);
         }
-        let own = settings.entry("name".to_owned()).or_insert_with(|| name.to_owned());
+        let own = settings
+            .entry("name".to_owned())
+            .or_insert_with(|| name.to_owned());
         if own != name {
             let text = format!(
                 "Connector name configuration ({own}) doesn't match connector name in the URL ({name})"
             );
             return Err(Problem::Invalid(text));
         }
-        let Validation { mut infos, resolved, secrets } = self.check(&settings).await?;
+        let Validation {
+            mut infos,
+            resolved,
+            secrets,
+        } = self.check(&settings).await?;
         if infos.error_count == 0 {
             let (shared, tried) = (self.shared.clone(), resolved.clone());
             let masks = Box::pin(async move { preview::misspelled_masks(&shared, &tried).await });

@@ -75,17 +75,24 @@ impl Connect {
 
     /// Like [`Connect::start`], for a caller that shows the result of [`review_settings`] itself.
     pub fn start_without_notices(catalogue: Catalogue, settings: &Settings) -> Result<Self> {
-        review_settings(&catalogue, settings).map_err(|refusals| Error::new(refusals.to_string()))?;
+        review_settings(&catalogue, settings)
+            .map_err(|refusals| Error::new(refusals.to_string()))?;
         let providers = Providers::new(settings)?;
         let config = worker::definition().parse(&providers.resolve(settings)?)?;
-        let path = config.optional_string("offset.storage.file.filename").map(Into::into);
+        let path = config
+            .optional_string("offset.storage.file.filename")
+            .map(Into::into);
         let group = GroupConfig::new(&config)?;
         let clients = Clients::new(&config);
         // Invalid settings of the clients are reported when one connects. They leave no users.
         let security = security::open(&config, clients.connection_config().ok())?;
         let library = clients.connection_config().ok().map(wasm::open);
         // A SQL server in this process shares the limits, so a default must not replace its setting.
-        let given = |key: &str| settings.contains_key(key).then(|| config.int(key).unsigned_abs());
+        let given = |key: &str| {
+            settings
+                .contains_key(key)
+                .then(|| config.int(key).unsigned_abs())
+        };
         wasm::FUEL.set(given("mainstem.wasm.fuel"));
         wasm::INSTANCE_MEMORY.set(given("mainstem.wasm.instance.memory.bytes"));
         wasm::MEMORY.set(given("mainstem.wasm.memory.bytes"));
@@ -93,19 +100,25 @@ impl Connect {
         let (messages, inbox) = mpsc::channel(64);
         let (group_view, seen) = watch::channel(GroupView::default());
         let group = group.map(|group| {
-            let offsets = Arc::new(TopicOffsets::new(group.offsets.name.clone(), Clients::new(&config)));
+            let offsets = Arc::new(TopicOffsets::new(
+                group.offsets.name.clone(),
+                Clients::new(&config),
+            ));
             Arc::new(GroupLink::new(group, offsets, to_group, seen))
         });
         let offsets: Arc<dyn OffsetStore> = match &group {
             Some(link) => link.offsets.clone(),
             None => Arc::new(FileOffsets::open(path)?),
         };
-        let memory = ByteCount(u64::try_from(config.int("connect.memory.bytes")).unwrap_or_default());
+        let memory =
+            ByteCount(u64::try_from(config.int("connect.memory.bytes")).unwrap_or_default());
         let shared = Arc::new(WorkerContext {
             defaults: validation::defaults(&catalogue, &config),
             authorizer: Authorizer::new(
                 &config,
-                clients.connection_config().unwrap_or_else(|_| client::Config::new(Vec::new())),
+                clients
+                    .connection_config()
+                    .unwrap_or_else(|_| client::Config::new(Vec::new())),
             ),
             java: JavaWorker::new(&config)?,
             providers,
@@ -122,18 +135,39 @@ impl Connect {
             spawn(actor::run(
                 shared.clone(),
                 link.clone(),
-                Channels { requests, changed, group_view },
+                Channels {
+                    requests,
+                    changed,
+                    group_view,
+                },
                 inbox,
             ));
         } else {
-            let file =
-                ConnectorFile::open(shared.config.optional_string(connector_file::SETTING).map(Into::into))?;
+            let file = ConnectorFile::open(
+                shared
+                    .config
+                    .optional_string(connector_file::SETTING)
+                    .map(Into::into),
+            )?;
             spawn(standalone::run(shared.clone(), file, inbox, changed));
         }
         if let Some(java) = shared.java.clone() {
-            spawn(Supervisor { shared: shared.clone(), java, group: group.clone() }.run(changes.clone()));
+            spawn(
+                Supervisor {
+                    shared: shared.clone(),
+                    java,
+                    group: group.clone(),
+                }
+                .run(changes.clone()),
+            );
         }
-        Ok(Self { shared, messages, changes, group, library })
+        Ok(Self {
+            shared,
+            messages,
+            changes,
+            group,
+            library,
+        })
     }
 
     /// Returns the plug-ins of the worker.
@@ -143,21 +177,30 @@ impl Connect {
 
     /// Returns the worker's place in its group. `None` if it works alone.
     pub(crate) fn group_view(&self) -> Option<GroupView> {
-        self.group.as_ref().map(|group| group.group_view.borrow().clone())
+        self.group
+            .as_ref()
+            .map(|group| group.group_view.borrow().clone())
     }
 
     /// Waits until the worker can carry out requests. In a group, it must have joined.
     pub async fn ready(&self) {
         if let Some(group) = &self.group {
-            let _ = group.group_view.clone().wait_for(|group_view| group_view.is_ready).await;
+            let _ = group
+                .group_view
+                .clone()
+                .wait_for(|group_view| group_view.is_ready)
+                .await;
         }
     }
 
     /// Returns as soon as the worker knows why it cannot join its group. A worker that can join never returns.
     pub(crate) async fn cannot_join(&self) -> String {
         if let Some(group) = &self.group
-            && let Ok(group_view) =
-                group.group_view.clone().wait_for(|group_view| group_view.problem.is_some()).await
+            && let Ok(group_view) = group
+                .group_view
+                .clone()
+                .wait_for(|group_view| group_view.problem.is_some())
+                .await
         {
             return group_view.problem.clone().unwrap_or_default();
         }
@@ -178,9 +221,16 @@ impl Connect {
     pub async fn cluster_id(&self) -> Option<String> {
         let described = async {
             let admin = self.shared.clients.admin(&Settings::new()).await.ok()?;
-            admin.describe_cluster(DescribeClusterOptions::default()).await.ok()?.cluster_id
+            admin
+                .describe_cluster(DescribeClusterOptions::default())
+                .await
+                .ok()?
+                .cluster_id
         };
-        timeout(Duration::from_secs(5), described).await.ok().flatten()
+        timeout(Duration::from_secs(5), described)
+            .await
+            .ok()
+            .flatten()
     }
 
     /// Looks at the connectors.
@@ -199,7 +249,9 @@ impl Connect {
     /// Returns a connector.
     pub async fn connector(&self, name: &str) -> Result<Connector, Problem> {
         let key = name.to_owned();
-        let found = self.look(move |herder| herder.connector(&key).cloned()).await?;
+        let found = self
+            .look(move |herder| herder.connector(&key).cloned())
+            .await?;
         found.ok_or_else(|| Refusal::UnknownConnector(name.to_owned()).into())
     }
 
@@ -215,7 +267,10 @@ impl Connect {
 
     /// Waits until a connector has started again.
     pub(crate) async fn restarted(&self, name: &str) -> Result<Connector, Problem> {
-        self.until(name, |connector| connector.status.state != State::Restarting).await
+        self.until(name, |connector| {
+            connector.status.state != State::Restarting
+        })
+        .await
     }
 
     async fn until(&self, name: &str, is_so: fn(&Connector) -> bool) -> Result<Connector, Problem> {
@@ -229,15 +284,26 @@ impl Connect {
                 }
             }
         };
-        let late =
-            || Err(Problem::Failed("Request timed out. The connector does not divide its work".to_owned()));
-        timeout(REQUEST_TIMEOUT, seen).await.unwrap_or_else(|_| late())
+        let late = || {
+            Err(Problem::Failed(
+                "Request timed out. The connector does not divide its work".to_owned(),
+            ))
+        };
+        timeout(REQUEST_TIMEOUT, seen)
+            .await
+            .unwrap_or_else(|_| late())
     }
 
     /// Creates a connector. Fails if there is one of that name.
-    pub async fn create(&self, name: &str, settings: Settings, target: Target) -> Result<Connector, Problem> {
+    pub async fn create(
+        &self,
+        name: &str,
+        settings: Settings,
+        target: Target,
+    ) -> Result<Connector, Problem> {
         let new = self.new_connector(name, settings, None).await?;
-        self.request(Request::Create(name.to_owned(), new, target)).await?;
+        self.request(Request::Create(name.to_owned(), new, target))
+            .await?;
         self.settled(name).await
     }
 
@@ -252,18 +318,27 @@ impl Connect {
 
     /// Like [`Connect::put`], but gives a connector that this worker cannot run to the one in `mainstem.java.worker.url`.
     pub async fn put_or_forward(&self, name: &str, settings: Settings) -> Result<(), Problem> {
-        let is_foreign = java::is_needed(self.catalogue(), &settings) && self.connector(name).await.is_err();
+        let is_foreign =
+            java::is_needed(self.catalogue(), &settings) && self.connector(name).await.is_err();
         let Some(worker) = self.shared.java.as_ref().filter(|_| is_foreign) else {
             return self.put(name, settings).await.map(drop);
         };
         let failed = |error: Error| Problem::Failed(error.to_string());
-        let (path, body) = (connector_path(name, "/config").map_err(failed)?, serde_json::json!(settings));
+        let (path, body) = (
+            connector_path(name, "/config").map_err(failed)?,
+            serde_json::json!(settings),
+        );
         let passwords = worker.passwords(&settings).await.map_err(failed)?;
-        let (status, body) = worker.send(web::Method::PUT, &path, &body).await.map_err(failed)?;
+        let (status, body) = worker
+            .send(web::Method::PUT, &path, &body)
+            .await
+            .map_err(failed)?;
         if status.is_success() {
             return Ok(());
         }
-        Err(Problem::Invalid(Secrets::new(Some(&passwords), &settings, &settings).hide(message_of(&body))))
+        Err(Problem::Invalid(
+            Secrets::new(Some(&passwords), &settings, &settings).hide(message_of(&body)),
+        ))
     }
 
     /// Returns settings as they can be shown.
@@ -289,8 +364,13 @@ impl Connect {
     /// Returns the metrics of the worker for Prometheus.
     pub async fn metrics(&self) -> Result<String, Problem> {
         let shared = self.shared.clone();
-        let of_java = shared.java.as_ref().map(|java| java.metrics()).unwrap_or_default();
-        self.look(move |herder| shared.metrics.page(herder, &shared.budget) + &of_java).await
+        let of_java = shared
+            .java
+            .as_ref()
+            .map(|java| java.metrics())
+            .unwrap_or_default();
+        self.look(move |herder| shared.metrics.page(herder, &shared.budget) + &of_java)
+            .await
     }
 
     /// Stops all connectors, and waits until their positions are committed.

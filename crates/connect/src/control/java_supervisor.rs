@@ -57,7 +57,12 @@ impl Supervisor {
                 Ok(()) if failures > 0 => {
                     let restarts = self.shared.restarts_as_written(&connector.config);
                     if schedule.is_due(Instant::now(), name, restarts) {
-                        self.act(Method::POST, name, "/restart?includeTasks=true&onlyFailed=true").await;
+                        self.act(
+                            Method::POST,
+                            name,
+                            "/restart?includeTasks=true&onlyFailed=true",
+                        )
+                        .await;
                     }
                 }
                 _ => {}
@@ -68,8 +73,13 @@ impl Supervisor {
 
     /// Sends a request if this worker leads. A later round repeats one that fails.
     async fn act(&self, method: Method, connector: &str, action: &str) {
-        let leads = self.group.as_ref().is_none_or(|group| group.group_view.borrow().is_leader);
-        let (true, Ok(path)) = (leads, connector_path(connector, action)) else { return };
+        let leads = self
+            .group
+            .as_ref()
+            .is_none_or(|group| group.group_view.borrow().is_leader);
+        let (true, Ok(path)) = (leads, connector_path(connector, action)) else {
+            return;
+        };
         let result = match self.java.send(method, &path, &Value::Null).await {
             Ok((status, _)) => status.to_string(),
             Err(error) => error.to_string(),
@@ -94,11 +104,18 @@ struct RestartSchedule(BTreeMap<String, RestartTimer>);
 impl RestartSchedule {
     /// Notes that a connector has a failure, and returns whether to restart it now.
     fn is_due(&mut self, now: Instant, name: &str, restarts: Restarts) -> bool {
-        let timer = self.0.entry(name.to_owned()).or_insert_with(|| RestartTimer::new(restarts, now));
+        let timer = self
+            .0
+            .entry(name.to_owned())
+            .or_insert_with(|| RestartTimer::new(restarts, now));
         if timer.due().is_none() {
             timer.note_failure(
                 now,
-                Cause { trace: String::new(), allows_restart: true, restarts: Some(restarts) },
+                Cause {
+                    trace: String::new(),
+                    allows_restart: true,
+                    restarts: Some(restarts),
+                },
             );
         }
         let is_due = timer.due().is_some_and(|due| due <= now);
@@ -124,8 +141,12 @@ mod tests {
             ];
             let restarts = Restarts::new(&ConfigDef::of(keys).parse(&Settings::new()).unwrap());
             let (start, mut schedule) = (Instant::now(), RestartSchedule::default());
-            let is_due = |second: &u64| schedule.is_due(start + Duration::from_secs(*second), "a", restarts);
-            assert_eq!((0..100).step_by(5).filter(is_due).collect::<Vec<_>>(), expected);
+            let is_due =
+                |second: &u64| schedule.is_due(start + Duration::from_secs(*second), "a", restarts);
+            assert_eq!(
+                (0..100).step_by(5).filter(is_due).collect::<Vec<_>>(),
+                expected
+            );
         }
     }
 }

@@ -67,7 +67,14 @@ pub(crate) async fn run(
     shared.metrics.membership().worker_id = Some(config.worker_id().to_owned());
     let (reports, mut reported) = mpsc::unbounded_channel();
     let mut waiting = Vec::new();
-    let GroupClients { cluster, configs, statuses, producer, member, known } = {
+    let GroupClients {
+        cluster,
+        configs,
+        statuses,
+        producer,
+        member,
+        known,
+    } = {
         let opened = open(&shared, &config, &channels.group_view);
         tokio::pin!(opened);
         loop {
@@ -204,12 +211,28 @@ impl Actor {
     /// Returns how long nothing happens by itself.
     fn pause(&self) -> Duration {
         let now = Instant::now();
-        let due = self.member.protocol().membership.due().map(|due| due.saturating_duration_since(now));
+        let due = self
+            .member
+            .protocol()
+            .membership
+            .due()
+            .map(|due| due.saturating_duration_since(now));
         let leads = self.is_leader && self.protocol == Protocol::Sessioned;
-        let key = self.key_age().map_or(RETRY_BACKOFF, |age| self.config.key_lifetime.saturating_sub(age));
+        let key = self.key_age().map_or(RETRY_BACKOFF, |age| {
+            self.config.key_lifetime.saturating_sub(age)
+        });
         let key = Some(key).filter(|_| leads);
-        let pauses = [due.filter(|_| !self.is_rejoining), self.assigned.next_tick(now), key];
-        pauses.into_iter().flatten().min().unwrap_or(Duration::from_secs(3600)).max(Duration::from_millis(1))
+        let pauses = [
+            due.filter(|_| !self.is_rejoining),
+            self.assigned.next_tick(now),
+            key,
+        ];
+        pauses
+            .into_iter()
+            .flatten()
+            .min()
+            .unwrap_or(Duration::from_secs(3600))
+            .max(Duration::from_millis(1))
     }
 
     async fn tick(&mut self) {
@@ -274,7 +297,9 @@ impl Actor {
             GroupMessage::CompleteFencing(round, response) => {
                 drop(response.send(self.complete_round(round).await));
             }
-            GroupMessage::VerifyTask(id, run, response) => _ = response.send(self.may_write(&id, run).await),
+            GroupMessage::VerifyTask(id, run, response) => {
+                _ = response.send(self.may_write(&id, run).await)
+            }
         }
         // All of them read the topic of configurations.
         self.step().await;
@@ -283,7 +308,9 @@ impl Actor {
     /// Stops everything and leaves the group, so that others get the work at once.
     async fn stop(mut self, done: oneshot::Sender<()>) {
         self.submissions.values().for_each(JoinHandle::abort);
-        let actions = self.assigned.give_up(|_| true, &self.member.protocol().configs);
+        let actions = self
+            .assigned
+            .give_up(|_| true, &self.member.protocol().configs);
         self.carry_out(actions).await;
         self.publish().await;
         self.worker.stop().await;
@@ -295,6 +322,8 @@ impl Actor {
 
 /// Returns milliseconds since 1970.
 fn now_millis() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     now.as_millis().try_into().unwrap_or(i64::MAX)
 }

@@ -42,21 +42,31 @@ pub(crate) struct GroupTopic {
 impl GroupTopic {
     /// Returns the worker's setting for the replication factor. A connector's own topic has that of the worker's offsets.
     pub(super) fn replication_key(&self) -> String {
-        self.key.replace("offsets.", "offset.").replace(".topic", ".replication.factor")
+        self.key
+            .replace("offsets.", "offset.")
+            .replace(".topic", ".replication.factor")
     }
 }
 
 impl GroupConfig {
     /// Returns `None` if the worker works alone.
     pub(crate) fn new(worker: &Config) -> Result<Option<Self>> {
-        let Some(group) = worker.optional_string("group.id") else { return Ok(None) };
+        let Some(group) = worker.optional_string("group.id") else {
+            return Ok(None);
+        };
         let millis = |key: &str| worker.millis(key).unwrap_or_default();
         let topic = |key: &'static str, prefix: &str, partitions: Option<i64>| {
-            let name = worker.optional_string(key).filter(|name| !name.trim().is_empty());
-            let name = name
-                .ok_or_else(|| Error::new(format!("a worker with `group.id` needs the setting `{key}`")))?;
-            let is_own =
-                |key: &str| ["topic", "partitions", "replication.factor", "file.filename"].contains(&key);
+            let name = worker
+                .optional_string(key)
+                .filter(|name| !name.trim().is_empty());
+            let name = name.ok_or_else(|| {
+                Error::new(format!(
+                    "a worker with `group.id` needs the setting `{key}`"
+                ))
+            })?;
+            let is_own = |key: &str| {
+                ["topic", "partitions", "replication.factor", "file.filename"].contains(&key)
+            };
             let configs = worker
                 .with_prefix(prefix)
                 .into_iter()
@@ -67,9 +77,13 @@ impl GroupConfig {
                 name: name.trim().to_owned(),
                 key,
                 may_create: worker.boolean("internal.topics.automatic.creation.enable"),
-                partitions: partitions.and_then(positive).and_then(|number| number.try_into().ok()),
+                partitions: partitions
+                    .and_then(positive)
+                    .and_then(|number| number.try_into().ok()),
                 replication_factor: replicas.and_then(|number| number.try_into().ok()),
-                configs: configs.chain([("cleanup.policy".to_owned(), "compact".to_owned())]).collect(),
+                configs: configs
+                    .chain([("cleanup.policy".to_owned(), "compact".to_owned())])
+                    .collect(),
             })
         };
         let partitions = |key: &str| Some(worker.int(key));
@@ -112,17 +126,23 @@ impl GroupConfig {
 
 /// Returns the name in statuses of the worker whose REST API has this address.
 pub(super) fn worker_id(url: &str) -> &str {
-    url.split_once("://").map_or(url, |(_, address)| address).trim_end_matches('/')
+    url.split_once("://")
+        .map_or(url, |(_, address)| address)
+        .trim_end_matches('/')
 }
 
 /// Returns the address under which other workers find this one.
 fn url(worker: &Config) -> Result<String> {
     let listeners = worker.list("listeners").join(",");
-    let (listener, _) = web::Listener::parse(&listeners).map_err(|error| Error::new(error.to_string()))?;
+    let (listener, _) =
+        web::Listener::parse(&listeners).map_err(|error| Error::new(error.to_string()))?;
     let host = worker
         .optional_string("rest.advertised.host.name")
         .map_or_else(|| listener.advertised_host(), str::to_owned);
-    match worker.optional_int("rest.advertised.port").unwrap_or(listener.port.into()) {
+    match worker
+        .optional_int("rest.advertised.port")
+        .unwrap_or(listener.port.into())
+    {
         port @ 1..=65_535 => Ok(format!("{}://{host}:{port}/", listener.scheme())),
         _ => Err(Error::new(format!(
             "the port of `listeners={listeners}` is not known; set `rest.advertised.port`"

@@ -30,9 +30,18 @@ pub(crate) async fn store(
     settings: &Settings,
 ) -> Result<Arc<dyn OffsetStore>> {
     let worker = shared.offsets.clone();
-    let Some(own) = own_topic(shared, group, settings).await? else { return Ok(worker) };
-    let copy_timeout = shared.config.millis("offset.flush.timeout.ms").unwrap_or_default();
-    Ok(Arc::new(LayeredOffsets { own, worker, copy_timeout }))
+    let Some(own) = own_topic(shared, group, settings).await? else {
+        return Ok(worker);
+    };
+    let copy_timeout = shared
+        .config
+        .millis("offset.flush.timeout.ms")
+        .unwrap_or_default();
+    Ok(Arc::new(LayeredOffsets {
+        own,
+        worker,
+        copy_timeout,
+    }))
 }
 
 /// Returns the connector's own topic, which it creates if necessary.
@@ -41,7 +50,9 @@ async fn own_topic(
     group: &GroupLink,
     settings: &Settings,
 ) -> Result<Option<TopicOffsets>> {
-    let named = settings.get("offsets.storage.topic").map(|name| name.trim());
+    let named = settings
+        .get("offsets.storage.topic")
+        .map(|name| name.trim());
     if named.is_none() && !group.is_exactly_once() {
         return Ok(None);
     }
@@ -56,9 +67,18 @@ async fn own_topic(
     if id(admin.cluster()) != id(&cluster) {
         admin = Admin::new(&cluster);
     }
-    let topic = GroupTopic { name, key: "offsets.storage.topic", may_create: true, ..of_worker.clone() };
+    let topic = GroupTopic {
+        name,
+        key: "offsets.storage.topic",
+        may_create: true,
+        ..of_worker.clone()
+    };
     topics::prepare(&admin, &topic).await?;
-    Ok(Some(TopicOffsets::of_connector(topic.name, shared.clients.clone(), settings.clone())))
+    Ok(Some(TopicOffsets::of_connector(
+        topic.name,
+        shared.clients.clone(),
+        settings.clone(),
+    )))
 }
 
 /// A connector's own topic over the worker's.
@@ -90,9 +110,15 @@ impl OffsetStore for LayeredOffsets {
 
 /// Writes the deletions among the changes, and returns the others. They come first, because an offset that stayed in the worker's topic
 /// would count again.
-async fn delete_in_worker(worker: &dyn OffsetStore, connector: &str, changes: &Changes) -> Result<Changes> {
-    let (deletions, others): (Changes, Changes) =
-        changes.iter().cloned().partition(|(_, offset)| offset.is_none());
+async fn delete_in_worker(
+    worker: &dyn OffsetStore,
+    connector: &str,
+    changes: &Changes,
+) -> Result<Changes> {
+    let (deletions, others): (Changes, Changes) = changes
+        .iter()
+        .cloned()
+        .partition(|(_, offset)| offset.is_none());
     if !deletions.is_empty() {
         worker.write(connector, deletions).await?;
     }
@@ -106,7 +132,11 @@ async fn copy(worker: &dyn OffsetStore, connector: &str, changes: Changes, limit
         Ok(Err(error)) => error.trace(),
         Err(_) => format!("no response within {limit:?}"),
     };
-    tracing::warn!(connector, error, "cannot copy source offsets to the worker's topic");
+    tracing::warn!(
+        connector,
+        error,
+        "cannot copy source offsets to the worker's topic"
+    );
 }
 
 /// The offsets of a connector for a producer that writes them in its transactions.
@@ -138,7 +168,13 @@ impl TransactionalOffsets {
         let topic = own.as_ref().unwrap_or(&group.offsets);
         let (offsets, stored) = topic.snapshot(connector).await?;
         initial.0.extend(offsets.0);
-        Ok(Self { connector: connector.to_owned(), topic: topic.name().to_owned(), stored, initial, worker })
+        Ok(Self {
+            connector: connector.to_owned(),
+            topic: topic.name().to_owned(),
+            stored,
+            initial,
+            worker,
+        })
     }
 
     pub(crate) fn topic(&self) -> &str {
@@ -157,7 +193,10 @@ impl TransactionalOffsets {
         offset: Option<&SourceOffset>,
     ) -> Result<(), client::Error> {
         let record = self.stored.write(&self.connector, partition, offset);
-        transaction.send(topics::addressed(&self.topic, &record)).await.map(drop)
+        transaction
+            .send(topics::addressed(&self.topic, &record))
+            .await
+            .map(drop)
     }
 
     /// Copies committed offsets to the worker's topic, if the connector has its own.
@@ -175,7 +214,10 @@ impl TransactionalOffsets {
         limit: Duration,
     ) -> Result<()> {
         let copies = match &self.worker {
-            Some(worker) => Some((worker, delete_in_worker(&**worker, &self.connector, changes).await?)),
+            Some(worker) => Some((
+                worker,
+                delete_in_worker(&**worker, &self.connector, changes).await?,
+            )),
             None => None,
         };
         for (partition, offset) in changes {

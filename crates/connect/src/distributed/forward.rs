@@ -58,10 +58,17 @@ impl GroupView {
         };
         match path {
             _ if reads => Destination::Here,
-            ["connectors", _, "pause" | "resume"] | ["connectors", _, "topics", "reset"] => Destination::Here,
+            ["connectors", _, "pause" | "resume"] | ["connectors", _, "topics", "reset"] => {
+                Destination::Here
+            }
             ["connectors", connector, "tasks", task, "restart"] => {
-                let Ok(task) = task.parse() else { return Destination::Here };
-                let part = Part::Task(TaskId { connector: (*connector).to_owned(), task });
+                let Ok(task) = task.parse() else {
+                    return Destination::Here;
+                };
+                let part = Part::Task(TaskId {
+                    connector: (*connector).to_owned(),
+                    task,
+                });
                 match self.owners.get(&part) {
                     _ if self.parts.contains(&part) => Destination::Here,
                     Some(url) if self.is_leader => other(url),
@@ -90,7 +97,9 @@ impl GroupView {
             return Err(SignatureError::Missing);
         };
         let key = self.key.as_ref().ok_or(SignatureError::NoKey)?;
-        let signature = BASE64.decode(signature).map_err(|_| SignatureError::Missing)?;
+        let signature = BASE64
+            .decode(signature)
+            .map_err(|_| SignatureError::Missing)?;
         let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &key.key);
         match ring::hmac::verify(&key, body, &signature) {
             Ok(()) if algorithm == HMAC => Ok(()),
@@ -115,8 +124,14 @@ pub(crate) enum SignatureError {
 /// Returns the headers that sign a body.
 pub(crate) fn signed(key: Option<&SessionKey>, body: &[u8]) -> Vec<(&'static str, String)> {
     let Some(key) = key else { return Vec::new() };
-    let signature = ring::hmac::sign(&ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &key.key), body);
-    vec![(SIGNATURE, BASE64.encode(signature)), (ALGORITHM, HMAC.to_owned())]
+    let signature = ring::hmac::sign(
+        &ring::hmac::Key::new(ring::hmac::HMAC_SHA256, &key.key),
+        body,
+    );
+    vec![
+        (SIGNATURE, BASE64.encode(signature)),
+        (ALGORITHM, HMAC.to_owned()),
+    ]
 }
 
 /// Sends a request to the worker with this URL. `path` includes the query.
@@ -127,13 +142,19 @@ pub(crate) async fn send(
     headers: Vec<(&'static str, String)>,
     body: Bytes,
 ) -> Result<web::Response> {
-    let url = web::Url::parse(url)
-        .map_err(|error| Error::retriable(format!("the worker at {url} has a wrong URL: {error}")))?;
+    let url = web::Url::parse(url).map_err(|error| {
+        Error::retriable(format!("the worker at {url} has a wrong URL: {error}"))
+    })?;
     let mut client = web::Client::new();
     (client.timeout, client.tls) = (Some(RESPONSE_TIMEOUT), tls);
     let request = client.request(method, &url, path).body(body);
-    let request = headers.iter().fold(request, |request, (name, value)| request.header(name, value));
-    request.send().await.map_err(|error| Error::retriable(format!("the worker at {error}")))
+    let request = headers.iter().fold(request, |request, (name, value)| {
+        request.header(name, value)
+    });
+    request
+        .send()
+        .await
+        .map_err(|error| Error::retriable(format!("the worker at {error}")))
 }
 
 /// Sends a signed request of this worker to the leader, which does not pass it on.
@@ -147,15 +168,27 @@ pub(super) async fn send_to_leader(
         return Err(Error::retriable("the group has no leader"));
     }
     let mut headers = vec![("Content-Type", "application/json".to_owned())];
-    headers.extend(signed(group_view.key.as_ref().filter(|_| group_view.is_sessioned), &body));
+    headers.extend(signed(
+        group_view.key.as_ref().filter(|_| group_view.is_sessioned),
+        &body,
+    ));
     let path = format!("{path}?forward=false");
-    let response =
-        send((&group_view.leader_url, group_view.tls.clone()), method, &path, headers, body.into()).await?;
+    let response = send(
+        (&group_view.leader_url, group_view.tls.clone()),
+        method,
+        &path,
+        headers,
+        body.into(),
+    )
+    .await?;
     if response.status.is_success() {
         return Ok(());
     }
     let text = response.text();
-    Err(Error::retriable(format!("the leader has responded with {}: {text}", response.status)))
+    Err(Error::retriable(format!(
+        "the leader has responded with {}: {text}",
+        response.status
+    )))
 }
 
 #[cfg(test)]
@@ -164,40 +197,85 @@ mod tests {
 
     #[test]
     fn requests_go_to_who_can_carry_them_out() {
-        let task = |task| Part::Task(TaskId { connector: "a".to_owned(), task });
+        let task = |task| {
+            Part::Task(TaskId {
+                connector: "a".to_owned(),
+                task,
+            })
+        };
         let (leader, other) = ("http://leader:1/", "http://other:1/");
-        let follower =
-            GroupView { leader_url: leader.to_owned(), parts: [task(0)].into(), ..GroupView::default() };
+        let follower = GroupView {
+            leader_url: leader.to_owned(),
+            parts: [task(0)].into(),
+            ..GroupView::default()
+        };
         let owners = [(task(0), other.to_owned())].into();
-        let leads =
-            GroupView { is_leader: true, leader_url: leader.to_owned(), owners, ..GroupView::default() };
+        let leads = GroupView {
+            is_leader: true,
+            leader_url: leader.to_owned(),
+            owners,
+            ..GroupView::default()
+        };
         let to = |url: &str| Destination::Other(url.to_owned());
         let path = |text: &'static str| text.split('/').collect::<Vec<_>>();
         for (text, from_follower, from_leader) in [
             ("connectors", to(leader), Destination::Here),
             ("connectors/a/pause", Destination::Here, Destination::Here),
             ("connectors/a/tasks/0/restart", Destination::Here, to(other)),
-            ("connectors/a/tasks/1/restart", to(leader), Destination::Here),
-            ("connector-plugins/x/config/validate", Destination::Here, Destination::Here),
+            (
+                "connectors/a/tasks/1/restart",
+                to(leader),
+                Destination::Here,
+            ),
+            (
+                "connector-plugins/x/config/validate",
+                Destination::Here,
+                Destination::Here,
+            ),
         ] {
-            assert_eq!(follower.destination(false, &path(text)), from_follower, "{text}");
+            assert_eq!(
+                follower.destination(false, &path(text)),
+                from_follower,
+                "{text}"
+            );
             assert_eq!(leads.destination(false, &path(text)), from_leader, "{text}");
-            assert_eq!(follower.destination(true, &path(text)), Destination::Here, "{text}");
+            assert_eq!(
+                follower.destination(true, &path(text)),
+                Destination::Here,
+                "{text}"
+            );
         }
-        assert_eq!(GroupView::default().destination(false, &["connectors"]), Destination::Nobody);
+        assert_eq!(
+            GroupView::default().destination(false, &["connectors"]),
+            Destination::Nobody
+        );
     }
 
     #[test]
     fn only_workers_of_the_group_can_sign() {
-        let key = |byte| SessionKey { key: vec![byte; 32], algorithm: HMAC.to_owned(), created: 0 };
-        let group_view = GroupView { key: Some(key(1)), is_sessioned: true, ..GroupView::default() };
+        let key = |byte| SessionKey {
+            key: vec![byte; 32],
+            algorithm: HMAC.to_owned(),
+            created: 0,
+        };
+        let group_view = GroupView {
+            key: Some(key(1)),
+            is_sessioned: true,
+            ..GroupView::default()
+        };
         let check = |headers: &[(&str, String)], body: &[u8]| {
             let header = |place: usize| headers.get(place).map(|(_, value)| value.as_str());
             group_view.verify(header(0), header(1), body)
         };
         assert_eq!(check(&signed(Some(&key(1)), b"[]"), b"[]"), Ok(()));
-        assert_eq!(check(&signed(Some(&key(1)), b"[]"), b"[1]"), Err(SignatureError::Wrong));
-        assert_eq!(check(&signed(Some(&key(2)), b"[]"), b"[]"), Err(SignatureError::Wrong));
+        assert_eq!(
+            check(&signed(Some(&key(1)), b"[]"), b"[1]"),
+            Err(SignatureError::Wrong)
+        );
+        assert_eq!(
+            check(&signed(Some(&key(2)), b"[]"), b"[]"),
+            Err(SignatureError::Wrong)
+        );
         assert_eq!(check(&[], b"[]"), Err(SignatureError::Missing));
     }
 }

@@ -84,7 +84,13 @@ impl GroupLink {
         messages: mpsc::Sender<GroupMessage>,
         group_view: watch::Receiver<GroupView>,
     ) -> Self {
-        Self { config, offsets, messages, group_view, rounds: Mutex::default() }
+        Self {
+            config,
+            offsets,
+            messages,
+            group_view,
+            rounds: Mutex::default(),
+        }
     }
 
     pub(crate) fn transactional_id(&self, connector: &str, task: usize) -> String {
@@ -96,13 +102,23 @@ impl GroupLink {
     }
 
     /// Writes as the leader how a connector has divided its work.
-    pub(crate) async fn put_tasks(&self, connector: String, tasks: Vec<Settings>) -> Result<(), Problem> {
-        ask(&self.messages, |sender| GroupMessage::Tasks(connector, tasks, sender)).await?
+    pub(crate) async fn put_tasks(
+        &self,
+        connector: String,
+        tasks: Vec<Settings>,
+    ) -> Result<(), Problem> {
+        ask(&self.messages, |sender| {
+            GroupMessage::Tasks(connector, tasks, sender)
+        })
+        .await?
     }
 
     /// Sets the level of a logger in all workers (KIP-976).
     pub(crate) async fn set_log_level(&self, logger: String, level: String) -> Result<(), Problem> {
-        ask(&self.messages, |sender| GroupMessage::LogLevel(logger, level, sender)).await?
+        ask(&self.messages, |sender| {
+            GroupMessage::LogLevel(logger, level, sender)
+        })
+        .await?
     }
 
     /// Returns the producer of a task that is the only one to write its source partitions. A task that was replaced waits here until
@@ -114,22 +130,36 @@ impl GroupLink {
         settings: &Settings,
         transaction_timeout: Duration,
     ) -> Result<TransactionalProducer> {
-        let Context { id, run, metrics, stall, .. } = task;
+        let Context {
+            id,
+            run,
+            metrics,
+            stall,
+            ..
+        } = task;
         let is_current = async || {
-            let verified =
-                ask(&self.messages, |sender| GroupMessage::VerifyTask(id.clone(), *run, sender)).await;
+            let verified = ask(&self.messages, |sender| {
+                GroupMessage::VerifyTask(id.clone(), *run, sender)
+            })
+            .await;
             verified.map_err(|problem| Error::new(problem.to_string()))
         };
         loop {
-            metrics.waits(Some("the leader, which fences the connector's earlier tasks".to_owned()));
+            metrics.waits(Some(
+                "the leader, which fences the connector's earlier tasks".to_owned(),
+            ));
             self.request_fencing(shared, &id.connector).await?;
             // Without the first check, a replaced task would fence its successor.
             if is_current().await? {
                 metrics.waits(Some("the transaction coordinator".to_owned()));
                 let transactional_id = self.transactional_id(&id.connector, id.task);
+                let producer = shared.clients.transactional_producer(
+                    settings,
+                    transactional_id,
+                    transaction_timeout,
+                );
                 let producer =
-                    shared.clients.transactional_producer(settings, transactional_id, transaction_timeout);
-                let producer = Context::within(*stall, "the transaction coordinator", producer).await?;
+                    Context::within(*stall, "the transaction coordinator", producer).await?;
                 if is_current().await? {
                     return Ok(producer);
                 }
@@ -139,12 +169,18 @@ impl GroupLink {
     }
 
     /// Has the leader fence the earlier tasks of a connector, if that is still necessary.
-    pub(crate) async fn request_fencing(&self, shared: &Arc<WorkerContext>, connector: &str) -> Result<()> {
+    pub(crate) async fn request_fencing(
+        &self,
+        shared: &Arc<WorkerContext>,
+        connector: &str,
+    ) -> Result<()> {
         let (started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
         loop {
             let group_view = self.group_view.borrow().clone();
             let fenced = if group_view.is_leader {
-                self.fence(shared, connector).await.map_err(|problem| Error::new(problem.to_string()))
+                self.fence(shared, connector)
+                    .await
+                    .map_err(|problem| Error::new(problem.to_string()))
             } else {
                 let path = format!("/connectors/{}/fence", web::percent_encode(connector));
                 forward::send_to_leader(&group_view, web::Method::PUT, &path, Vec::new()).await
@@ -152,10 +188,16 @@ impl GroupLink {
             match fenced {
                 Ok(()) => return Ok(()),
                 Err(error) if started.elapsed() >= FENCING_TIMEOUT => {
-                    return Err(Error::new("Failed to perform round of zombie fencing").because(error));
+                    return Err(
+                        Error::new("Failed to perform round of zombie fencing").because(error)
+                    );
                 }
                 Err(error) => {
-                    tracing::info!(connector, error = error.trace(), "earlier tasks are not fenced yet");
+                    tracing::info!(
+                        connector,
+                        error = error.trace(),
+                        "earlier tasks are not fenced yet"
+                    );
                 }
             }
             sleep(backoff).await;
@@ -164,36 +206,53 @@ impl GroupLink {
     }
 
     /// Fences the earlier tasks of a connector. Only the leader can.
-    pub(crate) async fn fence(&self, shared: &Arc<WorkerContext>, connector: &str) -> Result<(), Problem> {
+    pub(crate) async fn fence(
+        &self,
+        shared: &Arc<WorkerContext>,
+        connector: &str,
+    ) -> Result<(), Problem> {
         let lock = self.lock_of(connector);
         let _only_round = lock.lock().await;
-        let planned =
-            ask(&self.messages, |sender| GroupMessage::PlanFencing(connector.to_owned(), sender)).await??;
+        let planned = ask(&self.messages, |sender| {
+            GroupMessage::PlanFencing(connector.to_owned(), sender)
+        })
+        .await??;
         let Some(round) = planned else { return Ok(()) };
         if round.zombies > 0 {
             let fenced = self.fence_producers(shared, &round).await;
             fenced.map_err(|error| Problem::Failed(error.trace()))?;
-            tracing::info!(connector, tasks = round.zombies, "fenced the producers of earlier tasks");
+            tracing::info!(
+                connector,
+                tasks = round.zombies,
+                "fenced the producers of earlier tasks"
+            );
         }
-        ask(&self.messages, |sender| GroupMessage::CompleteFencing(round, sender)).await?
+        ask(&self.messages, |sender| {
+            GroupMessage::CompleteFencing(round, sender)
+        })
+        .await?
     }
 
     /// Uses the connection of the tasks' producers, which is sure to reach their cluster and to have the permission for their ids.
     async fn fence_producers(&self, shared: &Arc<WorkerContext>, round: &Round) -> Result<()> {
         let settings = shared.resolve(&round.settings).await?;
         let admin = Admin::new(&shared.clients.producer_cluster(&settings).await?);
-        let ids: Vec<_> =
-            (0..round.zombies).map(|task| self.transactional_id(&round.connector, task)).collect();
+        let ids: Vec<_> = (0..round.zombies)
+            .map(|task| self.transactional_id(&round.connector, task))
+            .collect();
         let fenced = admin.fence_producers(&ids).await.all::<Vec<_>>();
-        fenced
-            .map(drop)
-            .map_err(|error| Error::new("cannot fence the producers of earlier tasks").because(error))
+        fenced.map(drop).map_err(|error| {
+            Error::new("cannot fence the producers of earlier tasks").because(error)
+        })
     }
 
     fn lock_of(&self, connector: &str) -> Arc<AsyncMutex<()>> {
         let mut rounds = self.rounds.lock().unwrap_or_else(PoisonError::into_inner);
         rounds.retain(|_, lock| lock.strong_count() > 0);
-        let lock = rounds.get(connector).and_then(Weak::upgrade).unwrap_or_default();
+        let lock = rounds
+            .get(connector)
+            .and_then(Weak::upgrade)
+            .unwrap_or_default();
         rounds.insert(connector.to_owned(), Arc::downgrade(&lock));
         lock
     }

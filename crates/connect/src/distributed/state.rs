@@ -26,7 +26,10 @@ pub struct TopicRecord {
 
 impl TopicRecord {
     fn new(key: impl Into<Vec<u8>>, value: Option<Value>) -> Self {
-        Self { key: key.into(), value: value.map(|value| value.to_string().into_bytes()) }
+        Self {
+            key: key.into(),
+            value: value.map(|value| value.to_string().into_bytes()),
+        }
     }
 }
 
@@ -50,23 +53,35 @@ fn json(value: Option<&[u8]>) -> Result<Option<Value>, String> {
 }
 
 fn text(value: &Value, field: &str) -> Result<String, String> {
-    value[field].as_str().map(str::to_owned).ok_or_else(|| format!("its field `{field}` is no text"))
+    value[field]
+        .as_str()
+        .map(str::to_owned)
+        .ok_or_else(|| format!("its field `{field}` is no text"))
 }
 
 /// Returns a text that may be missing.
 fn optional_text(value: &Value, field: &str) -> Result<Option<String>, String> {
-    if value[field].is_null() { Ok(None) } else { text(value, field).map(Some) }
+    if value[field].is_null() {
+        Ok(None)
+    } else {
+        text(value, field).map(Some)
+    }
 }
 
 fn number<T: TryFrom<i64>>(value: &Value, field: &str) -> Result<T, String> {
-    let number = value[field].as_i64().and_then(|number| T::try_from(number).ok());
+    let number = value[field]
+        .as_i64()
+        .and_then(|number| T::try_from(number).ok());
     number.ok_or_else(|| format!("its field `{field}` is no number that can be used"))
 }
 
 /// Splits `CONNECTOR-NUMBER`. The connector's name may contain more of these dashes.
 fn task_id(text: &str) -> Result<TaskId, String> {
     let id = text.rsplit_once('-').and_then(|(connector, task)| {
-        Some(TaskId { connector: connector.to_owned(), task: task.parse::<u32>().ok()? as usize })
+        Some(TaskId {
+            connector: connector.to_owned(),
+            task: task.parse::<u32>().ok()? as usize,
+        })
     });
     id.ok_or_else(|| "its key does not end in the number of a task".to_owned())
 }

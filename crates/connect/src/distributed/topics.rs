@@ -31,21 +31,36 @@ pub(crate) async fn prepare(admin: &Admin, topic: &GroupTopic) -> Result<()> {
     }
     let GroupTopic { name, key, .. } = topic;
     let names = Some(vec!["cleanup.policy".to_owned()]);
-    let options = DescribeConfigsOptions { names, ..<_>::default() };
-    let described = admin.describe_configs(&[Resource::Topic(name.clone())], &options).await.only();
+    let options = DescribeConfigsOptions {
+        names,
+        ..<_>::default()
+    };
+    let described = admin
+        .describe_configs(&[Resource::Topic(name.clone())], &options)
+        .await
+        .only();
     // Somebody who may not ask may still use the topic.
-    let policy = described.ok().and_then(|entries| entries.into_iter().next()?.value);
+    let policy = described
+        .ok()
+        .and_then(|entries| entries.into_iter().next()?.value);
     if policy.as_deref().is_some_and(|policy| policy != "compact") {
         return Err(Error::new(format!(
             "the topic {name} for `{key}` must have `cleanup.policy=compact`, or it forgets what the workers need"
         )));
     }
-    let missing =
-        |error| Error::retriable(format!("cannot find the topic {name} for `{key}`")).because(error);
+    let missing = |error| {
+        Error::retriable(format!("cannot find the topic {name} for `{key}`")).because(error)
+    };
     let found = admin.describe_topic(name).await.map_err(missing)?;
-    let replicas = found.partitions.iter().map(|partition| partition.replicas.len()).min().unwrap_or(0);
-    if let Some(configured) =
-        topic.replication_factor.filter(|configured| replicas < usize::from(configured.unsigned_abs()))
+    let replicas = found
+        .partitions
+        .iter()
+        .map(|partition| partition.replicas.len())
+        .min()
+        .unwrap_or(0);
+    if let Some(configured) = topic
+        .replication_factor
+        .filter(|configured| replicas < usize::from(configured.unsigned_abs()))
     {
         let factor = topic.replication_key();
         tracing::warn!(
@@ -93,12 +108,22 @@ pub(crate) async fn send(
 
 pub(crate) fn addressed<'a>(topic: &'a str, record: &'a TopicRecord) -> producer::Record<'a> {
     let (key, value) = (Some(&record.key[..]), record.value.as_deref());
-    producer::Record { topic, partition: None, timestamp: None, key, value, headers: &[] }
+    producer::Record {
+        topic,
+        partition: None,
+        timestamp: None,
+        key,
+        value,
+        headers: &[],
+    }
 }
 
 /// Returns the settings with which the worker reads its topics.
 pub(super) fn committed() -> consumer::Config {
-    consumer::Config { isolation: IsolationLevel::ReadCommitted, ..consumer::Config::default() }
+    consumer::Config {
+        isolation: IsolationLevel::ReadCommitted,
+        ..consumer::Config::default()
+    }
 }
 
 /// Takes the records of a topic. With one type for that, the client's code for reading is compiled once.
@@ -120,13 +145,25 @@ pub(super) async fn read_to_end(
     replay.catch_up(&mut *apply).await?;
     loop {
         let positions = replay.positions();
-        let latest = positions.keys().map(|at| (at.clone(), OffsetSpec::Latest)).collect_map();
-        for (at, listed) in admin.list_offsets(&latest, IsolationLevel::ReadUncommitted).await {
+        let latest = positions
+            .keys()
+            .map(|at| (at.clone(), OffsetSpec::Latest))
+            .collect_map();
+        for (at, listed) in admin
+            .list_offsets(&latest, IsolationLevel::ReadUncommitted)
+            .await
+        {
             // Later records do not count, and a truncated log may never reach its earlier end.
             let present = listed?.offset.unwrap_or(0);
-            ends.entry(at).and_modify(|end: &mut i64| *end = present.min(*end)).or_insert(present);
+            ends.entry(at)
+                .and_modify(|end: &mut i64| *end = present.min(*end))
+                .or_insert(present);
         }
-        if ends.iter().all(|(at, end)| positions.get(at).is_some_and(|position| position.offset >= *end)) {
+        if ends.iter().all(|(at, end)| {
+            positions
+                .get(at)
+                .is_some_and(|position| position.offset >= *end)
+        }) {
             return Ok(());
         }
         sleep(backoff).await;
@@ -157,12 +194,21 @@ struct OffsetClients {
 
 impl TopicOffsets {
     pub(crate) fn new(topic: String, clients: Clients) -> Self {
-        Self { topic, clients, connector: None, open: Mutex::new(None), losses: Mutex::new(None) }
+        Self {
+            topic,
+            clients,
+            connector: None,
+            open: Mutex::new(None),
+            losses: Mutex::new(None),
+        }
     }
 
     /// Uses the cluster that a connector writes to.
     pub(crate) fn of_connector(topic: String, clients: Clients, connector: Settings) -> Self {
-        Self { connector: Some(connector), ..Self::new(topic, clients) }
+        Self {
+            connector: Some(connector),
+            ..Self::new(topic, clients)
+        }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -177,21 +223,38 @@ impl TopicOffsets {
     }
 
     /// Returns everything that the topic has now.
-    async fn newest<'a>(&self, open: &'a mut Option<OffsetClients>) -> Result<&'a mut OffsetClients> {
+    async fn newest<'a>(
+        &self,
+        open: &'a mut Option<OffsetClients>,
+    ) -> Result<&'a mut OffsetClients> {
         if open.is_none() {
             let cluster = match &self.connector {
                 Some(connector) => self.clients.producer_cluster(connector).await?,
                 None => self.clients.cluster().await?,
             };
             let replay = Replay::open(&cluster, [self.topic.as_str()], committed()).await?;
-            let producer = self.clients.producer(self.connector.as_ref().unwrap_or(&Settings::new())).await?;
-            *open = Some(OffsetClients { cluster, replay, producer, offsets: Offsets::default() });
+            let producer = self
+                .clients
+                .producer(self.connector.as_ref().unwrap_or(&Settings::new()))
+                .await?;
+            *open = Some(OffsetClients {
+                cluster,
+                replay,
+                producer,
+                offsets: Offsets::default(),
+            });
         }
-        let OffsetClients { cluster, replay, offsets, .. } = open.as_mut().expect("it was opened above");
+        let OffsetClients {
+            cluster,
+            replay,
+            offsets,
+            ..
+        } = open.as_mut().expect("it was opened above");
         read_to_end(cluster, replay, &mut |record| {
-            if let Err(error) =
-                offsets.read(record.key.as_deref().unwrap_or_default(), record.value.as_deref())
-            {
+            if let Err(error) = offsets.read(
+                record.key.as_deref().unwrap_or_default(),
+                record.value.as_deref(),
+            ) {
                 tracing::warn!(topic = self.topic, "{error}");
             }
         })
@@ -216,8 +279,12 @@ impl OffsetStore for TopicOffsets {
                     isolation: IsolationLevel::ReadUncommitted,
                     ..consumer::Config::default()
                 };
-                let replay =
-                    Replay::open(&self.clients.cluster().await?, [self.topic.as_str()], config).await?;
+                let replay = Replay::open(
+                    &self.clients.cluster().await?,
+                    [self.topic.as_str()],
+                    config,
+                )
+                .await?;
                 *reader = Some((replay, Offsets::default()));
             }
             let (replay, losses) = reader.as_mut().expect("it was opened above");
@@ -242,7 +309,9 @@ impl OffsetStore for TopicOffsets {
                 if open.is_none() {
                     self.newest(&mut open).await?;
                 }
-                let OffsetClients { producer, offsets, .. } = open.as_mut().expect("it was opened above");
+                let OffsetClients {
+                    producer, offsets, ..
+                } = open.as_mut().expect("it was opened above");
                 for (partition, offset) in changes {
                     let record = offsets.write(connector, &partition, offset.as_ref());
                     deliveries.push(send(producer, &self.topic, &record).await?);

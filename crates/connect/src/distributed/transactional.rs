@@ -60,23 +60,49 @@ impl SourceRunner for GroupLink {
             return Box::pin(run(shared, self, source, config));
         }
         Box::pin(async move {
-            let producer = shared.clients.source_producer(config.settings(), &source.context.policy).await?;
+            let producer = shared
+                .clients
+                .source_producer(config.settings(), &source.context.policy)
+                .await?;
             let offsets = connector_offsets::store(shared, self, config.settings()).await?;
             source.run(producer, offsets).await
         })
     }
 }
 
-async fn run(shared: &Arc<WorkerContext>, group: &GroupLink, source: Source, config: &Config) -> Result<()> {
-    let Source { mut context, mut task, topics, dead_letters, support } = source;
-    let (boundary, settings) = (Boundary::new(config, context.flush_interval), config.settings());
+async fn run(
+    shared: &Arc<WorkerContext>,
+    group: &GroupLink,
+    source: Source,
+    config: &Config,
+) -> Result<()> {
+    let Source {
+        mut context,
+        mut task,
+        topics,
+        dead_letters,
+        support,
+    } = source;
+    let (boundary, settings) = (
+        Boundary::new(config, context.flush_interval),
+        config.settings(),
+    );
     // The worker waits for the end of a task that it stops, and does not answer it meanwhile.
     let stop = stop_requested(context.commands.clone());
     let start = async {
-        let producer =
-            group.start_producer(shared, &mut context, settings, boundary.transaction_timeout()).await?;
-        context.metrics.waits(Some("the end of open transactions in the topic of source offsets".to_owned()));
-        let offsets = TransactionalOffsets::read(shared, group, &context.id.connector, settings).await?;
+        let producer = group
+            .start_producer(
+                shared,
+                &mut context,
+                settings,
+                boundary.transaction_timeout(),
+            )
+            .await?;
+        context.metrics.waits(Some(
+            "the end of open transactions in the topic of source offsets".to_owned(),
+        ));
+        let offsets =
+            TransactionalOffsets::read(shared, group, &context.id.connector, settings).await?;
         context.metrics.waits(None);
         Ok::<_, Error>((producer, offsets))
     };
@@ -93,7 +119,10 @@ async fn run(shared: &Arc<WorkerContext>, group: &GroupLink, source: Source, con
     }
     let mut sender = Sender {
         context,
-        writer: Writer { idle: Some(producer), open: None },
+        writer: Writer {
+            idle: Some(producer),
+            open: None,
+        },
         topics,
         offsets,
         dead_letters,
@@ -127,14 +156,18 @@ impl Writer {
     }
 
     async fn commit(&mut self) -> Result<(), client::Error> {
-        let Some(transaction) = self.open.take() else { return Ok(()) };
+        let Some(transaction) = self.open.take() else {
+            return Ok(());
+        };
         let (producer, outcome) = transaction.commit().await;
         self.idle = Some(producer);
         outcome
     }
 
     async fn abort(&mut self) -> Result<(), client::Error> {
-        let Some(transaction) = self.open.take() else { return Ok(()) };
+        let Some(transaction) = self.open.take() else {
+            return Ok(());
+        };
         let (producer, outcome) = transaction.abort().await;
         self.idle = Some(producer);
         outcome
@@ -169,14 +202,20 @@ impl Sender {
         while self.may_go_on(task).await? {
             self.confirm(task).await?;
             let budget = self.context.budget.clone();
-            let Some(room) = self.meanwhile(budget.room()).await? else { break };
+            let Some(room) = self.meanwhile(budget.room()).await? else {
+                break;
+            };
             let started = Instant::now();
-            let Some(polled) = self.meanwhile(task.poll(room)).await? else { break };
+            let Some(polled) = self.meanwhile(task.poll(room)).await? else {
+                break;
+            };
             self.context.note_poll(task, polled.as_ref().err());
             match polled {
                 Ok(records) => {
                     attempts = 0;
-                    self.context.metrics.polled(records.len(), started.elapsed());
+                    self.context
+                        .metrics
+                        .polled(records.len(), started.elapsed());
                     let is_empty = records.is_empty();
                     let positions = task.take_positions();
                     let ends = self.requested_ends(task, &records)?;
@@ -192,7 +231,12 @@ impl Sender {
                 Err(mut error) => match error.take_record() {
                     Some(record) => {
                         let letters = self.dead_letters.as_ref();
-                        self.refused.extend(preparation::unreadable(&self.context, letters, &record, error)?);
+                        self.refused.extend(preparation::unreadable(
+                            &self.context,
+                            letters,
+                            &record,
+                            error,
+                        )?);
                         self.boundaries.add(&record.partition, record.offset);
                         self.end_poll().await?;
                     }
@@ -203,8 +247,11 @@ impl Sender {
                     }
                     // The records before a gap may not be there to be read again.
                     None if error.loss_id().is_some() => {
-                        let _ =
-                            tokio::time::timeout(self.context.flush_timeout, self.commit_if_possible()).await;
+                        let _ = tokio::time::timeout(
+                            self.context.flush_timeout,
+                            self.commit_if_possible(),
+                        )
+                        .await;
                         return Err(error);
                     }
                     None => return Err(error),
@@ -263,8 +310,10 @@ impl Sender {
         let mut wait = std::pin::pin!(wait);
         let mut commands = self.context.commands.clone();
         loop {
-            let (deadline, first) =
-                (self.boundaries.deadline(), self.in_flight.front().map(|(last, _)| last.clone()));
+            let (deadline, first) = (
+                self.boundaries.deadline(),
+                self.in_flight.front().map(|(last, _)| last.clone()),
+            );
             let interval = async {
                 match deadline {
                     Some(deadline) => sleep_until(deadline.into()).await,
@@ -310,16 +359,21 @@ impl Sender {
             if let Some((delivery, size)) = self.send(record).await? {
                 (last, bytes) = (Some(delivery), bytes + OVERHEAD + size);
             }
-            let due = self.boundaries.must_commit().then_some(TransactionEnd::Commit);
+            let due = self
+                .boundaries
+                .must_commit()
+                .then_some(TransactionEnd::Commit);
             if let Some(end) = ends.get(&count).copied().or(due) {
                 self.end_transaction(end).await?;
                 (last, bytes) = (None, 0);
             }
         }
-        self.in_flight.extend(last.map(|last| (last, self.context.budget.take(bytes as u64))));
+        self.in_flight
+            .extend(last.map(|last| (last, self.context.budget.take(bytes as u64))));
         self.context.metrics.active.set(self.size);
         // Between two transactions of the connector, nothing else would commit them.
-        let alone = (self.is_defined_by_task && self.boundaries.is_empty()).then_some(TransactionEnd::Commit);
+        let alone = (self.is_defined_by_task && self.boundaries.is_empty())
+            .then_some(TransactionEnd::Commit);
         for (partition, offset) in positions {
             self.boundaries.add(&partition, Some(offset));
         }
@@ -331,7 +385,11 @@ impl Sender {
 
     /// Adds a record to the transaction. Returns its delivery and size, unless it was dropped or skipped.
     async fn send(&mut self, record: SourceRecord) -> Result<Option<(Delivery, usize)>> {
-        let SourceRecord { record, partition, offset } = record;
+        let SourceRecord {
+            record,
+            partition,
+            offset,
+        } = record;
         let (letters, from) = (self.dead_letters.as_ref(), (&partition, offset.as_ref()));
         let sent = match preparation::prepare(&mut self.context, letters, record, from).await? {
             Preparation::Ready(record) => {
@@ -344,8 +402,12 @@ impl Sender {
                     self.context.report_topic(&record.topic);
                 }
                 let headers: Vec<_> = record.encoded.headers.iter().map(header).collect();
-                let sent =
-                    self.writer.transaction().await.map_err(failed)?.send(record.for_producer(&headers));
+                let sent = self
+                    .writer
+                    .transaction()
+                    .await
+                    .map_err(failed)?
+                    .send(record.for_producer(&headers));
                 let refused = |error| {
                     let what = place(&partition, offset.as_ref());
                     Error::new(format!("cannot send {what}, so its transaction is aborted"))
@@ -376,8 +438,12 @@ impl Sender {
     }
 
     async fn send_dead_letters(&mut self) -> Result<()> {
-        let Some(dead_letters) = &self.dead_letters else { return Ok(()) };
-        dead_letters.send(std::mem::take(&mut self.refused), &self.context.metrics).await
+        let Some(dead_letters) = &self.dead_letters else {
+            return Ok(());
+        };
+        dead_letters
+            .send(std::mem::take(&mut self.refused), &self.context.metrics)
+            .await
     }
 
     async fn commit_if_possible(&mut self) -> Result<()> {
@@ -401,19 +467,30 @@ impl Sender {
         let started = Instant::now();
         let positions = self.boundaries.take(started);
         let changes = changes(&positions);
-        let Self { context, writer, offsets, .. } = self;
+        let Self {
+            context,
+            writer,
+            offsets,
+            ..
+        } = self;
         let write = async {
             if end == TransactionEnd::Abort {
                 writer.abort().await?;
             }
             for (partition, offset) in &changes {
-                offsets.send(writer.transaction().await?, partition, offset.as_ref()).await?;
+                offsets
+                    .send(writer.transaction().await?, partition, offset.as_ref())
+                    .await?;
             }
             writer.commit().await
         };
-        let written =
-            Context::within(context.stall, "the commit", async { write.await.map_err(failed) }).await;
-        context.metrics.committed(written.is_ok(), started.elapsed());
+        let written = Context::within(context.stall, "the commit", async {
+            write.await.map_err(failed)
+        })
+        .await;
+        context
+            .metrics
+            .committed(written.is_ok(), started.elapsed());
         written?;
         let size = std::mem::take(&mut self.size);
         let sent = self.sent.as_mut().map(std::mem::take).unwrap_or_default();
@@ -429,7 +506,9 @@ impl Sender {
         }
         self.context.metrics.active.set(0);
         self.in_flight.clear();
-        self.offsets.copy_to_worker(changes, self.context.flush_timeout).await;
+        self.offsets
+            .copy_to_worker(changes, self.context.flush_timeout)
+            .await;
         self.committed.extend(positions);
         Ok(())
     }
@@ -437,7 +516,11 @@ impl Sender {
     /// Tells the task where its records are, and which offsets were committed.
     async fn confirm(&mut self, task: &mut dyn SourceTask) -> Result<()> {
         self.context
-            .confirm(task, &std::mem::take(&mut self.written), &std::mem::take(&mut self.committed))
+            .confirm(
+                task,
+                &std::mem::take(&mut self.written),
+                &std::mem::take(&mut self.committed),
+            )
             .await
     }
 }

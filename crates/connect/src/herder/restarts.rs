@@ -18,15 +18,25 @@ pub struct Restarts {
 impl Restarts {
     /// Reads `errors.restart.delay.ms` and `errors.restart.delay.max.ms` of a connector.
     pub fn new(config: &Config) -> Self {
-        let max_delay = config.millis("errors.restart.delay.max.ms").unwrap_or(Duration::MAX);
-        Self { first_delay: config.millis("errors.restart.delay.ms"), max_delay, failures: 0 }
+        let max_delay = config
+            .millis("errors.restart.delay.max.ms")
+            .unwrap_or(Duration::MAX);
+        Self {
+            first_delay: config.millis("errors.restart.delay.ms"),
+            max_delay,
+            failures: 0,
+        }
     }
 
     /// Counts a failure, and returns the pause before the next start. A task that ran longer than the longest pause had
     /// recovered, so it begins with the shortest one again.
     pub fn failed_after(&mut self, ran: Duration) -> Option<Duration> {
         let first = self.first_delay?;
-        self.failures = if ran > self.max_delay { 1 } else { self.failures.saturating_add(1) };
+        self.failures = if ran > self.max_delay {
+            1
+        } else {
+            self.failures.saturating_add(1)
+        };
         Some(doubled(first, self.failures, self.max_delay))
     }
 }
@@ -41,7 +51,11 @@ pub(crate) struct RestartTimer {
 
 impl RestartTimer {
     pub(crate) fn new(restarts: Restarts, now: Instant) -> Self {
-        Self { restarts, started: now, due: None }
+        Self {
+            restarts,
+            started: now,
+            due: None,
+        }
     }
 
     pub(crate) fn note_start(&mut self, now: Instant) {
@@ -52,9 +66,16 @@ impl RestartTimer {
     pub(crate) fn note_failure(
         &mut self,
         now: Instant,
-        Cause { trace, allows_restart, restarts }: Cause,
+        Cause {
+            trace,
+            allows_restart,
+            restarts,
+        }: Cause,
     ) -> String {
-        self.restarts = Restarts { failures: self.restarts.failures, ..restarts.unwrap_or(self.restarts) };
+        self.restarts = Restarts {
+            failures: self.restarts.failures,
+            ..restarts.unwrap_or(self.restarts)
+        };
         let pause = self
             .restarts
             .failed_after(now.saturating_duration_since(self.started))
@@ -82,13 +103,19 @@ pub(crate) struct Cause {
 
 impl From<Error> for Cause {
     fn from(error: Error) -> Self {
-        Self { trace: error.trace(), allows_restart: error.allows_restart(), restarts: None }
+        Self {
+            trace: error.trace(),
+            allows_restart: error.allows_restart(),
+            restarts: None,
+        }
     }
 }
 
 /// Returns `first`, doubled for each attempt after the first one, but at most `longest`.
 pub(crate) fn doubled(first: Duration, attempts: u32, longest: Duration) -> Duration {
-    first.saturating_mul(2_u32.saturating_pow(attempts.saturating_sub(1))).min(longest)
+    first
+        .saturating_mul(2_u32.saturating_pow(attempts.saturating_sub(1)))
+        .min(longest)
 }
 
 #[cfg(test)]

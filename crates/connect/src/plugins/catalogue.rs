@@ -62,47 +62,89 @@ impl Catalogue {
 
     /// Finds a connector by its class name or a short form. The error suggests a similar name.
     pub fn connector(&self, name: &str) -> Result<&ConnectorPlugin> {
-        find(&self.connectors, name, Kind::Source, |plugin| &plugin.connector.class)
+        find(&self.connectors, name, Kind::Source, |plugin| {
+            &plugin.connector.class
+        })
     }
 
     /// Finds a converter for keys and values by its class name or a short form.
     pub fn converter(&self, name: &str) -> Result<&Plugin<dyn Converter>> {
-        find(&self.converters, name, Kind::Converter, |plugin| &plugin.class)
+        find(&self.converters, name, Kind::Converter, |plugin| {
+            &plugin.class
+        })
     }
 
     /// Finds a converter for headers by its class name or a short form.
     pub fn header_converter(&self, name: &str) -> Result<&Plugin<dyn HeaderConverter>> {
-        find(&self.header_converters, name, Kind::HeaderConverter, |plugin| &plugin.class)
+        find(
+            &self.header_converters,
+            name,
+            Kind::HeaderConverter,
+            |plugin| &plugin.class,
+        )
     }
 
     /// Finds a transformation by its class name or a short form.
     pub fn transformation(&self, name: &str) -> Result<&Plugin<dyn Transformation>> {
-        find(&self.transformations, name, Kind::Transformation, |plugin| &plugin.class)
+        find(
+            &self.transformations,
+            name,
+            Kind::Transformation,
+            |plugin| &plugin.class,
+        )
     }
 
     /// Finds a predicate by its class name or a short form.
     pub fn predicate(&self, name: &str) -> Result<&Plugin<dyn Predicate>> {
-        find(&self.predicates, name, Kind::Predicate, |plugin| &plugin.class)
+        find(&self.predicates, name, Kind::Predicate, |plugin| {
+            &plugin.class
+        })
     }
 
     /// Lists the plug-ins by kind and name.
     pub fn list(&self) -> Vec<PluginInfo> {
         fn info<T: ?Sized>(plugin: &Plugin<T>, kind: Kind) -> PluginInfo {
-            PluginInfo { class: plugin.class.clone(), kind, version: plugin.version.clone() }
+            PluginInfo {
+                class: plugin.class.clone(),
+                kind,
+                version: plugin.version.clone(),
+            }
         }
-        let mut all: Vec<_> =
-            self.connectors.iter().map(|plugin| info(&plugin.connector, plugin.kind())).collect();
-        all.extend(self.converters.iter().map(|plugin| info(plugin, Kind::Converter)));
-        all.extend(self.header_converters.iter().map(|plugin| info(plugin, Kind::HeaderConverter)));
-        all.extend(self.transformations.iter().map(|plugin| info(plugin, Kind::Transformation)));
-        all.extend(self.predicates.iter().map(|plugin| info(plugin, Kind::Predicate)));
+        let mut all: Vec<_> = self
+            .connectors
+            .iter()
+            .map(|plugin| info(&plugin.connector, plugin.kind()))
+            .collect();
+        all.extend(
+            self.converters
+                .iter()
+                .map(|plugin| info(plugin, Kind::Converter)),
+        );
+        all.extend(
+            self.header_converters
+                .iter()
+                .map(|plugin| info(plugin, Kind::HeaderConverter)),
+        );
+        all.extend(
+            self.transformations
+                .iter()
+                .map(|plugin| info(plugin, Kind::Transformation)),
+        );
+        all.extend(
+            self.predicates
+                .iter()
+                .map(|plugin| info(plugin, Kind::Predicate)),
+        );
         all.cold_sort_by(|a, b| (a.kind, &a.class).cmp(&(b.kind, &b.class)));
         all
     }
 
     /// Returns the settings of any plug-in.
     pub fn definition(&self, name: &str) -> Option<&ConfigDef> {
-        let connector = || self.connector(name).map(|plugin| &plugin.connector.definition);
+        let connector = || {
+            self.connector(name)
+                .map(|plugin| &plugin.connector.definition)
+        };
         let converter = || self.converter(name).map(|plugin| &plugin.definition);
         let header_converter = || self.header_converter(name).map(|plugin| &plugin.definition);
         let transformation = || self.transformation(name).map(|plugin| &plugin.definition);
@@ -130,7 +172,9 @@ fn suffix(kind: Kind) -> &'static str {
 /// Returns the names by which people can ask for a class, the longest first.
 pub(crate) fn names(class: &str, kind: Kind) -> [&str; 3] {
     let simple = class.rsplit('.').next().unwrap_or(class);
-    let short = simple.strip_suffix(suffix(kind)).filter(|short| !short.is_empty());
+    let short = simple
+        .strip_suffix(suffix(kind))
+        .filter(|short| !short.is_empty());
     [class, simple, short.unwrap_or(simple)]
 }
 
@@ -140,11 +184,21 @@ const OTHER_NAMES: [(&str, &str); 1] = [(
     "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
 )];
 
-fn find<'a, P>(plugins: &'a [P], name: &str, kind: Kind, class: fn(&P) -> &String) -> Result<&'a P> {
+fn find<'a, P>(
+    plugins: &'a [P],
+    name: &str,
+    kind: Kind,
+    class: fn(&P) -> &String,
+) -> Result<&'a P> {
     // Iceberg's sink and its transformations had this package before they moved to Apache.
     let name = &*name.replace("io.tabular.iceberg.", "org.apache.iceberg.");
-    let name = OTHER_NAMES.iter().find(|(other, _)| *other == name).map_or(name, |(_, known)| known);
-    let found = plugins.iter().find(|plugin| names(class(plugin), kind).contains(&name));
+    let name = OTHER_NAMES
+        .iter()
+        .find(|(other, _)| *other == name)
+        .map_or(name, |(_, known)| known);
+    let found = plugins
+        .iter()
+        .find(|plugin| names(class(plugin), kind).contains(&name));
     found.ok_or_else(|| {
         let known = || plugins.iter().map(|plugin| names(class(plugin), kind));
         let word = suffix(kind);

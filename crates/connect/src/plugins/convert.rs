@@ -25,7 +25,12 @@ use std::sync::{Arc, LazyLock};
 /// Returns the converters for keys and values, for a worker's catalogue.
 pub fn all() -> Vec<Plugin<dyn Converter>> {
     let plugin = |(class, definition, create)| Plugin::new(class, definition, create);
-    each().into_iter().chain(registry::each()).chain(snowflake::each()).map(plugin).collect()
+    each()
+        .into_iter()
+        .chain(registry::each())
+        .chain(snowflake::each())
+        .map(plugin)
+        .collect()
 }
 
 /// Returns the converters for headers, for a worker's catalogue.
@@ -49,23 +54,51 @@ type Create<T> = fn(&Config) -> Result<Box<T>>;
 
 fn each() -> [(&'static str, ConfigDef, Create<dyn Converter>); 9] {
     [
-        ("org.apache.kafka.connect.converters.BooleanConverter", definition(), |_| Ok(Box::new(Boolean))),
-        ("org.apache.kafka.connect.converters.ByteArrayConverter", definition(), |_| Ok(Box::new(ByteArray))),
-        ("org.apache.kafka.connect.converters.DoubleConverter", definition(), |_| {
-            Ok(Box::new(number::DOUBLE))
-        }),
-        ("org.apache.kafka.connect.converters.FloatConverter", definition(), |_| Ok(Box::new(number::FLOAT))),
-        ("org.apache.kafka.connect.converters.IntegerConverter", definition(), |_| {
-            Ok(Box::new(number::INTEGER))
-        }),
-        ("org.apache.kafka.connect.converters.LongConverter", definition(), |_| Ok(Box::new(number::LONG))),
-        ("org.apache.kafka.connect.converters.ShortConverter", definition(), |_| Ok(Box::new(number::SHORT))),
-        ("org.apache.kafka.connect.json.JsonConverter", json::definition(), |config| {
-            Ok(Box::new(json::Json::new(config)?))
-        }),
-        ("org.apache.kafka.connect.storage.StringConverter", text::definition(), |config| {
-            Ok(Box::new(text::Strings::new(config)?))
-        }),
+        (
+            "org.apache.kafka.connect.converters.BooleanConverter",
+            definition(),
+            |_| Ok(Box::new(Boolean)),
+        ),
+        (
+            "org.apache.kafka.connect.converters.ByteArrayConverter",
+            definition(),
+            |_| Ok(Box::new(ByteArray)),
+        ),
+        (
+            "org.apache.kafka.connect.converters.DoubleConverter",
+            definition(),
+            |_| Ok(Box::new(number::DOUBLE)),
+        ),
+        (
+            "org.apache.kafka.connect.converters.FloatConverter",
+            definition(),
+            |_| Ok(Box::new(number::FLOAT)),
+        ),
+        (
+            "org.apache.kafka.connect.converters.IntegerConverter",
+            definition(),
+            |_| Ok(Box::new(number::INTEGER)),
+        ),
+        (
+            "org.apache.kafka.connect.converters.LongConverter",
+            definition(),
+            |_| Ok(Box::new(number::LONG)),
+        ),
+        (
+            "org.apache.kafka.connect.converters.ShortConverter",
+            definition(),
+            |_| Ok(Box::new(number::SHORT)),
+        ),
+        (
+            "org.apache.kafka.connect.json.JsonConverter",
+            json::definition(),
+            |config| Ok(Box::new(json::Json::new(config)?)),
+        ),
+        (
+            "org.apache.kafka.connect.storage.StringConverter",
+            text::definition(),
+            |config| Ok(Box::new(text::Strings::new(config)?)),
+        ),
     ]
 }
 
@@ -75,14 +108,17 @@ fn common_definition() -> ConfigDef {
         .one_of(&["key", "value", "header"])
         .importance(Importance::Low);
     ConfigDef::new()
-        .define(kind.doc("What the converter is used for: key, value or header. The worker sets it."))
+        .define(
+            kind.doc("What the converter is used for: key, value or header. The worker sets it."),
+        )
         .with_policy(Policy::new())
 }
 
 /// The settings that every converter but `JsonConverter` has.
 fn definition() -> ConfigDef {
-    common_definition()
-        .with_policy(Policy::new().without_effect(["schemas.enable"], "only JsonConverter has this setting"))
+    common_definition().with_policy(
+        Policy::new().without_effect(["schemas.enable"], "only JsonConverter has this setting"),
+    )
 }
 
 /// A schema that is the same for all records of a converter.
@@ -92,7 +128,10 @@ static OPTIONAL_BYTES: Fixed = LazyLock::new(|| Schema::bytes().optional().into(
 static OPTIONAL_BOOLEAN: Fixed = LazyLock::new(|| Schema::boolean().optional().into());
 
 fn fixed(schema: &Fixed, value: Value) -> Data {
-    Data { schema: Some(Arc::clone(schema)), value }
+    Data {
+        schema: Some(Arc::clone(schema)),
+        value,
+    }
 }
 
 /// Passes bytes on as they are.
@@ -104,7 +143,9 @@ impl Converter for ByteArray {
             && *schema.kind() != Kind::Bytes
         {
             let kind = schema.kind().name();
-            return Err(Error::new(format!("Invalid schema type for ByteArrayConverter: {kind}")));
+            return Err(Error::new(format!(
+                "Invalid schema type for ByteArrayConverter: {kind}"
+            )));
         }
         match &data.value {
             Value::Null => Ok(None),
@@ -132,7 +173,9 @@ impl Converter for Boolean {
             && *schema.kind() != Kind::Boolean
         {
             let kind = schema.kind().name();
-            return Err(Error::new(format!("Invalid schema type for BooleanConverter: {kind}")));
+            return Err(Error::new(format!(
+                "Invalid schema type for BooleanConverter: {kind}"
+            )));
         }
         match &data.value {
             Value::Null => Ok(None),
@@ -174,11 +217,17 @@ struct Simple;
 impl HeaderConverter for Simple {
     fn encode(&self, _: &str, header: &Header) -> Result<Option<Bytes>> {
         let data = &header.value;
-        Ok(if data.value.is_null() { None } else { Some(literal::format(data).into()) })
+        Ok(if data.value.is_null() {
+            None
+        } else {
+            Some(literal::format(data).into())
+        })
     }
 
     fn decode(&self, _: &str, _: &str, bytes: Option<&Bytes>) -> Result<Data> {
-        Ok(bytes.map_or_else(Data::null, |bytes| literal::parse(&String::from_utf8_lossy(bytes))))
+        Ok(bytes.map_or_else(Data::null, |bytes| {
+            literal::parse(&String::from_utf8_lossy(bytes))
+        }))
     }
 }
 

@@ -10,7 +10,8 @@ const MAP: &[u8] =
     b"\xac\xed\x00\x05\x73\x72\x00\x11java.util.HashMap\x05\x07\xda\xc1\xc3\x16\x60\xd1\x03\x00\x02\
     F\x00\x0aloadFactorI\x00\x09thresholdxp";
 /// An array of a class that follows: `byte[]`.
-const FIRST_ARRAY: &[u8] = b"\x75\x72\x00\x02[B\xac\xf3\x17\xf8\x06\x08\x54\xe0\x02\x00\x00\x78\x70";
+const FIRST_ARRAY: &[u8] =
+    b"\x75\x72\x00\x02[B\xac\xf3\x17\xf8\x06\x08\x54\xe0\x02\x00\x00\x78\x70";
 /// An array of the class that was written as the third thing in the stream: `byte[]` again.
 const NEXT_ARRAY: &[u8] = b"\x75\x71\x00\x7e\x00\x02";
 /// A null.
@@ -26,7 +27,11 @@ type Entry = (Vec<u8>, Option<Vec<u8>>);
 
 /// Returns the entries of a map.
 pub(crate) fn read(bytes: &[u8]) -> Result<Vec<Entry>> {
-    let mut reader = Reader { rest: bytes, has_class: false, ends_early: false };
+    let mut reader = Reader {
+        rest: bytes,
+        has_class: false,
+        ends_early: false,
+    };
     let entries = reader.map();
     entries.ok_or_else(|| {
         if reader.ends_early {
@@ -68,7 +73,11 @@ impl<'a> Reader<'a> {
             self.rest = &self.rest[1..];
             return Some(None);
         }
-        self.skip(if self.has_class { NEXT_ARRAY } else { FIRST_ARRAY })?;
+        self.skip(if self.has_class {
+            NEXT_ARRAY
+        } else {
+            FIRST_ARRAY
+        })?;
         self.has_class = true;
         let length = self.number()?;
         Some(Some(self.take(length)?.to_vec()))
@@ -95,8 +104,11 @@ impl<'a> Reader<'a> {
 
 /// Writes a map as Java does.
 pub(crate) fn write<'a>(entries: impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])>) -> Vec<u8> {
-    let number =
-        |number: usize| i32::try_from(number).expect("the offsets of a source are few").to_be_bytes();
+    let number = |number: usize| {
+        i32::try_from(number)
+            .expect("the offsets of a source are few")
+            .to_be_bytes()
+    };
     let size = entries.len();
     // The smallest capacity that Java chooses for so many entries.
     let capacity = (size + size / 3 + 1).next_power_of_two().max(16);
@@ -128,15 +140,25 @@ mod tests {
     fn kafkas_file_is_understood_and_written_alike() {
         let entries = read(WRITTEN_BY_KAFKA).unwrap();
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-        let texts: Vec<_> =
-            entries.iter().map(|(key, value)| (text(key), text(value.as_ref().unwrap()))).collect();
+        let texts: Vec<_> = entries
+            .iter()
+            .map(|(key, value)| (text(key), text(value.as_ref().unwrap())))
+            .collect();
         assert_eq!(texts.len(), 3);
         assert_eq!(
             texts[1],
-            ("[\"s2\",{\"filename\":\"/data/in.txt\"}]".to_owned(), "{\"position\":13}".to_owned())
+            (
+                "[\"s2\",{\"filename\":\"/data/in.txt\"}]".to_owned(),
+                "{\"position\":13}".to_owned()
+            )
         );
-        let entries = entries.iter().map(|(key, value)| (&key[..], value.as_deref().unwrap()));
-        assert_eq!(write(entries.collect::<Vec<_>>().into_iter()), WRITTEN_BY_KAFKA);
+        let entries = entries
+            .iter()
+            .map(|(key, value)| (&key[..], value.as_deref().unwrap()));
+        assert_eq!(
+            write(entries.collect::<Vec<_>>().into_iter()),
+            WRITTEN_BY_KAFKA
+        );
     }
 
     #[test]

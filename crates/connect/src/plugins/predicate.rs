@@ -17,7 +17,11 @@ pub fn all() -> Vec<Plugin<dyn Predicate>> {
     vec![
         plugin(
             "HasHeaderKey",
-            ConfigDef::new().define(Key::new("name", Type::String).non_empty().doc("Name of the header.")),
+            ConfigDef::new().define(
+                Key::new("name", Type::String)
+                    .non_empty()
+                    .doc("Name of the header."),
+            ),
             |config| Ok(HasHeader(config.string("name").into())),
         ),
         plugin("RecordIsTombstone", ConfigDef::new(), |_| Ok(IsTombstone)),
@@ -40,10 +44,14 @@ fn plugin<T: Predicate + 'static>(
     create: fn(&Config) -> Result<T>,
 ) -> Plugin<dyn Predicate> {
     let class = format!("org.apache.kafka.connect.transforms.predicates.{name}");
-    Plugin::new(class, definition.with_policy(Policy::new()), move |config| {
-        let predicate: Box<dyn Predicate> = Box::new(create(config)?);
-        Ok(predicate)
-    })
+    Plugin::new(
+        class,
+        definition.with_policy(Policy::new()),
+        move |config| {
+            let predicate: Box<dyn Predicate> = Box::new(create(config)?);
+            Ok(predicate)
+        },
+    )
 }
 
 struct HasHeader(Text);

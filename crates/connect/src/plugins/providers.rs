@@ -33,7 +33,11 @@ enum Provider {
     Environment(Option<TopicPattern>),
 }
 
-const CLASSES: [&str; 3] = ["FileConfigProvider", "DirectoryConfigProvider", "EnvVarConfigProvider"];
+const CLASSES: [&str; 3] = [
+    "FileConfigProvider",
+    "DirectoryConfigProvider",
+    "EnvVarConfigProvider",
+];
 
 /// Returns `settings` with their references to the config providers of a worker resolved. It can read files.
 pub fn resolve_references(worker: &Settings, settings: &Settings) -> Result<Settings> {
@@ -47,18 +51,25 @@ impl Providers {
         for name in &list(worker, "config.providers") {
             let own = with_prefix(worker, &format!("config.providers.{name}."));
             let class = own.get("class").ok_or_else(|| {
-                Error::new(format!("the configuration provider {name} needs config.providers.{name}.class"))
+                Error::new(format!(
+                    "the configuration provider {name} needs config.providers.{name}.class"
+                ))
             })?;
             let paths = || {
                 let list = own.get("param.allowed.paths").map_or("", String::as_str);
-                list.split(',').map(str::trim).filter(|path| !path.is_empty()).map(PathBuf::from).collect()
+                list.split(',')
+                    .map(str::trim)
+                    .filter(|path| !path.is_empty())
+                    .map(PathBuf::from)
+                    .collect()
             };
             let provider = match class.rsplit('.').next().unwrap_or(class) {
                 "FileConfigProvider" => Provider::File(paths()),
                 "DirectoryConfigProvider" => Provider::Directory(paths()),
                 "EnvVarConfigProvider" => {
-                    let pattern =
-                        own.get("param.allowlist.pattern").map(|pattern| TopicPattern::new(pattern));
+                    let pattern = own
+                        .get("param.allowlist.pattern")
+                        .map(|pattern| TopicPattern::new(pattern));
                     Provider::Environment(pattern.transpose()?)
                 }
                 other => {
@@ -66,7 +77,9 @@ impl Providers {
                         Some(meant) => format!("did you mean {meant}?"),
                         None => format!("available are: {}", CLASSES.join(", ")),
                     };
-                    return Err(Error::new(format!("there is no configuration provider {class}, {advice}")));
+                    return Err(Error::new(format!(
+                        "there is no configuration provider {class}, {advice}"
+                    )));
                 }
             };
             providers.insert(name.clone(), provider);
@@ -79,8 +92,9 @@ impl Providers {
     pub(crate) fn resolve(&self, settings: &Settings) -> Result<Settings> {
         let resolved = settings.iter().map(|(key, value)| {
             let value = self.resolve_value(value);
-            let value =
-                value.map_err(|error| Error::new(format!("cannot look up the value of {key}: {error}")))?;
+            let value = value.map_err(|error| {
+                Error::new(format!("cannot look up the value of {key}: {error}"))
+            })?;
             Ok((key.clone(), value))
         });
         resolved.try_collect_map()
@@ -119,15 +133,17 @@ impl Provider {
                 if let Some(allowed) = allowed
                     && !allowed.is_match(key)?
                 {
-                    return Err(Error::new(format!("`allowlist.pattern` does not allow the variable {key}")));
+                    return Err(Error::new(format!(
+                        "`allowlist.pattern` does not allow the variable {key}"
+                    )));
                 }
                 std::env::var(key).map_err(|_| Error::new(format!("the variable {key} is not set")))
             }
             Self::File(allowed) => {
                 let path = allowed_path(Path::new(path), allowed)?;
                 let properties = Properties::read(&read(&path)?);
-                let properties =
-                    properties.map_err(|error| Error::new(format!("{}: {error}", path.display())))?;
+                let properties = properties
+                    .map_err(|error| Error::new(format!("{}: {error}", path.display())))?;
                 let value = properties.get(key).map(str::to_owned);
                 value.ok_or_else(|| Error::new(format!("{} has no key {key}", path.display())))
             }
@@ -152,10 +168,14 @@ fn read(path: &Path) -> Result<Vec<u8>> {
 fn allowed_path(path: &Path, allowed: &[PathBuf]) -> Result<PathBuf> {
     let real = fs::canonicalize(path)
         .map_err(|error| Error::new(format!("cannot read {}: {error}", path.display())))?;
-    let is_allowed = |folder: &PathBuf| fs::canonicalize(folder).is_ok_and(|folder| real.starts_with(folder));
+    let is_allowed =
+        |folder: &PathBuf| fs::canonicalize(folder).is_ok_and(|folder| real.starts_with(folder));
     if allowed.is_empty() || allowed.iter().any(is_allowed) {
         Ok(real)
     } else {
-        Err(Error::new(format!("`allowed.paths` does not have {}", path.display())))
+        Err(Error::new(format!(
+            "`allowed.paths` does not have {}",
+            path.display()
+        )))
     }
 }

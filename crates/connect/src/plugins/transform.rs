@@ -39,24 +39,72 @@ use std::{mem, sync::Arc};
 /// Returns all transformations, for a worker's catalogue.
 pub fn all() -> Vec<Plugin<dyn Transformation>> {
     let mut all = vec![
-        one("DropHeaders", headers::drop_definition(), headers::DropHeaders::new),
+        one(
+            "DropHeaders",
+            headers::drop_definition(),
+            headers::DropHeaders::new,
+        ),
         one("Filter", ConfigDef::new(), |_| Ok(Filter)),
-        one("InsertHeader", headers::insert_definition(), headers::InsertHeader::new),
-        one("RegexRouter", route::regex_definition(), route::ByRegex::new),
-        one("TimestampRouter", route::timestamp_definition(), route::ByTimestamp::new),
-        one("ValueToKey", value_to_key::definition(), value_to_key::ValueToKey::new),
+        one(
+            "InsertHeader",
+            headers::insert_definition(),
+            headers::InsertHeader::new,
+        ),
+        one(
+            "RegexRouter",
+            route::regex_definition(),
+            route::ByRegex::new,
+        ),
+        one(
+            "TimestampRouter",
+            route::timestamp_definition(),
+            route::ByTimestamp::new,
+        ),
+        one(
+            "ValueToKey",
+            value_to_key::definition(),
+            value_to_key::ValueToKey::new,
+        ),
     ];
     let mut both = |pair: [Plugin<dyn Transformation>; 2]| all.extend(pair);
     both(pair("Cast", &cast::definition(), cast::Cast::new));
-    both(pair("ExtractField", &extract::definition(), extract::Extract::new));
-    both(pair("Flatten", &flatten::definition(), flatten::Flatten::new));
-    both(pair("HeaderFrom", &headers::from_definition(), headers::HeaderFrom::new));
+    both(pair(
+        "ExtractField",
+        &extract::definition(),
+        extract::Extract::new,
+    ));
+    both(pair(
+        "Flatten",
+        &flatten::definition(),
+        flatten::Flatten::new,
+    ));
+    both(pair(
+        "HeaderFrom",
+        &headers::from_definition(),
+        headers::HeaderFrom::new,
+    ));
     both(pair("HoistField", &hoist::definition(), hoist::Hoist::new));
-    both(pair("InsertField", &insert::definition(), insert::Insert::new));
+    both(pair(
+        "InsertField",
+        &insert::definition(),
+        insert::Insert::new,
+    ));
     both(pair("MaskField", &mask::definition(), mask::Mask::new));
-    both(pair("ReplaceField", &replace::definition(), replace::Replace::new));
-    both(pair("SetSchemaMetadata", &metadata::definition(), metadata::SetMetadata::new));
-    both(pair("TimestampConverter", &convert_timestamp::definition(), convert_timestamp::Convert::new));
+    both(pair(
+        "ReplaceField",
+        &replace::definition(),
+        replace::Replace::new,
+    ));
+    both(pair(
+        "SetSchemaMetadata",
+        &metadata::definition(),
+        metadata::SetMetadata::new,
+    ));
+    both(pair(
+        "TimestampConverter",
+        &convert_timestamp::definition(),
+        convert_timestamp::Convert::new,
+    ));
     all.extend(debezium::all());
     all.extend(confluent::all());
     all.extend(iceberg::all());
@@ -70,9 +118,11 @@ fn one<T: Transformation + 'static>(
     definition: ConfigDef,
     create: fn(&Config) -> Result<T>,
 ) -> Plugin<dyn Transformation> {
-    Plugin::new(format!("{PACKAGE}.{name}"), with_common_policy(definition), move |config| {
-        boxed(create(config)?)
-    })
+    Plugin::new(
+        format!("{PACKAGE}.{name}"),
+        with_common_policy(definition),
+        move |config| boxed(create(config)?),
+    )
 }
 
 fn pair<T: Transformation + 'static>(
@@ -82,7 +132,11 @@ fn pair<T: Transformation + 'static>(
 ) -> [Plugin<dyn Transformation>; 2] {
     [(Part::Key, "Key"), (Part::Value, "Value")].map(|(part, ending)| {
         let class = format!("{PACKAGE}.{name}${ending}");
-        Plugin::new(class, with_common_policy(definition.clone()), move |config| boxed(create(config, part)?))
+        Plugin::new(
+            class,
+            with_common_policy(definition.clone()),
+            move |config| boxed(create(config, part)?),
+        )
     })
 }
 
@@ -151,7 +205,9 @@ impl<P> PerSchema<P> {
 
     fn get(&mut self, schema: &Arc<Schema>, make: impl FnOnce() -> Result<P>) -> Result<&P> {
         let known = &mut self.0;
-        let found = known.iter().position(|(known, _)| Arc::ptr_eq(known, schema));
+        let found = known
+            .iter()
+            .position(|(known, _)| Arc::ptr_eq(known, schema));
         let found = found.or_else(|| known.iter().position(|(known, _)| known == schema));
         let index = match found {
             Some(index) => index,
@@ -187,19 +243,28 @@ fn field_syntax() -> Key {
 }
 
 fn path_syntax(config: &Config) -> PathSyntax {
-    if config.string(FIELD_SYNTAX).eq_ignore_ascii_case("V2") { PathSyntax::V2 } else { PathSyntax::V1 }
+    if config.string(FIELD_SYNTAX).eq_ignore_ascii_case("V2") {
+        PathSyntax::V2
+    } else {
+        PathSyntax::V1
+    }
 }
 
 /// Fails if a path into data without a schema leads through a value that is no map.
 fn check_parents(path: &FieldPath, mut data: View<'_>) -> Result<()> {
-    for step in path.steps().split_last().map_or(&[][..], |(_, parents)| parents) {
+    for step in path
+        .steps()
+        .split_last()
+        .map_or(&[][..], |(_, parents)| parents)
+    {
         match data.get(step) {
             None => break,
             Some(inner) if inner.value.is_null() => break,
             Some(inner) if inner.value.as_map().is_some() => data = inner,
             Some(inner) => {
                 let found = inner.value.java_class();
-                let needed = "Only Map objects supported in absence of schema for [nested field access]";
+                let needed =
+                    "Only Map objects supported in absence of schema for [nested field access]";
                 return Err(Error::new(format!("{needed}, found: {found}")));
             }
         }
@@ -252,7 +317,10 @@ fn take_struct(
         (Value::Struct(values), Some(fields)) => {
             let mut values = values.into_vec();
             if defaults {
-                fields.iter().zip(&mut values).for_each(|(field, value)| replace_with_default(field, value));
+                fields
+                    .iter()
+                    .zip(&mut values)
+                    .for_each(|(field, value)| replace_with_default(field, value));
             }
             Ok(values)
         }

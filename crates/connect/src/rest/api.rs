@@ -34,7 +34,11 @@ pub(super) struct ErrorResponse(pub(super) StatusCode, pub(super) String);
 
 impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
-        (self.0, Json(json!({ "error_code": self.0.as_u16(), "message": self.1 }))).into_response()
+        (
+            self.0,
+            Json(json!({ "error_code": self.0.as_u16(), "message": self.1 })),
+        )
+            .into_response()
     }
 }
 
@@ -61,7 +65,10 @@ pub(super) fn bad_request(text: impl Into<String>) -> ErrorResponse {
 }
 
 pub(super) fn wrong_method() -> ErrorResponse {
-    ErrorResponse(StatusCode::METHOD_NOT_ALLOWED, "HTTP 405 Method Not Allowed".to_owned())
+    ErrorResponse(
+        StatusCode::METHOD_NOT_ALLOWED,
+        "HTTP 405 Method Not Allowed".to_owned(),
+    )
 }
 
 pub(super) type ApiResult<T> = Result<T, ErrorResponse>;
@@ -91,7 +98,10 @@ impl Call {
         let Ok(caller) = Caller::from_request_parts(&mut parts, &()).await;
         let path = Path::<Vec<String>>::from_request_parts(&mut parts, &()).await;
         let mut names = path.map_err(IntoResponse::into_response)?.0.into_iter();
-        let (name, task) = (names.next().unwrap_or_default(), names.next().unwrap_or_default());
+        let (name, task) = (
+            names.next().unwrap_or_default(),
+            names.next().unwrap_or_default(),
+        );
         let (headers, query) = (parts.headers.clone(), parts.uri.query().map(str::to_owned));
         let (method, path) = (parts.method.clone(), parts.uri.path().to_owned());
         let bytes = Bytes::from_request(Request::from_parts(parts, body), &()).await;
@@ -116,10 +126,21 @@ impl Call {
             return Json(info).into_response();
         }
         let Self { api, headers, .. } = self;
-        let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or(&api.worker_id);
-        let location =
-            format!("{}://{host}/connectors/{}", api.connect.security().scheme(), web::percent_encode(name));
-        (StatusCode::CREATED, [(header::LOCATION, location)], Json(info)).into_response()
+        let host = headers
+            .get(header::HOST)
+            .and_then(|host| host.to_str().ok())
+            .unwrap_or(&api.worker_id);
+        let location = format!(
+            "{}://{host}/connectors/{}",
+            api.connect.security().scheme(),
+            web::percent_encode(name)
+        );
+        (
+            StatusCode::CREATED,
+            [(header::LOCATION, location)],
+            Json(info),
+        )
+            .into_response()
     }
 
     /// Reads a JSON body.
@@ -130,11 +151,18 @@ impl Call {
 
     fn json_text(&self) -> ApiResult<&[u8]> {
         let Self { headers, bytes, .. } = self;
-        let kind = headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+        let kind = headers
+            .get(header::CONTENT_TYPE)
+            .and_then(|kind| kind.to_str().ok())
+            .unwrap_or_default();
         let kind = kind.split(';').next().unwrap_or_default().trim();
         if !kind.eq_ignore_ascii_case("application/json") && !bytes.is_empty() {
-            let text = "HTTP 415 Unsupported Media Type: send the header `Content-Type: application/json`";
-            return Err(ErrorResponse(StatusCode::UNSUPPORTED_MEDIA_TYPE, text.to_owned()));
+            let text =
+                "HTTP 415 Unsupported Media Type: send the header `Content-Type: application/json`";
+            return Err(ErrorResponse(
+                StatusCode::UNSUPPORTED_MEDIA_TYPE,
+                text.to_owned(),
+            ));
         }
         // Editors on Windows put a byte-order mark in front.
         let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
@@ -150,7 +178,8 @@ impl Call {
 
     /// Whether a query parameter has this value, in any case.
     pub(super) fn has_parameter(&self, name: &str, value: &str) -> bool {
-        self.parameters(name).any(|given| given.eq_ignore_ascii_case(value))
+        self.parameters(name)
+            .any(|given| given.eq_ignore_ascii_case(value))
     }
 }
 
@@ -158,8 +187,12 @@ impl Call {
 #[derive(Clone)]
 pub(super) struct Endpoint(pub(super) Arc<dyn Fn(Call) -> Step<'static, Response> + Send + Sync>);
 
-pub(super) fn endpoint<F: Future<Output: IntoResponse> + Send + 'static>(handler: fn(Call) -> F) -> Endpoint {
-    Endpoint(Arc::new(move |call| Box::pin(async move { handler(call).await.into_response() })))
+pub(super) fn endpoint<F: Future<Output: IntoResponse> + Send + 'static>(
+    handler: fn(Call) -> F,
+) -> Endpoint {
+    Endpoint(Arc::new(move |call| {
+        Box::pin(async move { handler(call).await.into_response() })
+    }))
 }
 
 impl Handler<(), Api> for Endpoint {
@@ -179,7 +212,9 @@ impl Handler<(), Api> for Endpoint {
 pub(super) fn settings(values: serde_json::Map<String, Value>) -> ApiResult<Settings> {
     let text = |(key, value): (String, Value)| {
         let value = text(&key, value)?.ok_or_else(|| {
-            bad_request(format!("Null value can not be supplied as the configuration value of {key}"))
+            bad_request(format!(
+                "Null value can not be supplied as the configuration value of {key}"
+            ))
         })?;
         Ok((key, value))
     };
@@ -199,7 +234,10 @@ pub(super) fn text(key: &str, value: Value) -> ApiResult<Option<String>> {
 }
 
 /// Returns the values of a query parameter.
-pub(super) fn parameters<'a>(query: Option<&'a str>, name: &'a str) -> impl Iterator<Item = &'a str> {
+pub(super) fn parameters<'a>(
+    query: Option<&'a str>,
+    name: &'a str,
+) -> impl Iterator<Item = &'a str> {
     let pairs = query.unwrap_or_default().split('&');
     pairs.filter_map(move |pair| pair.strip_prefix(name)?.strip_prefix('='))
 }
@@ -211,9 +249,12 @@ mod tests {
     #[test]
     fn settings_are_texts() {
         let settings = |text: &str| settings(serde_json::from_str(text).unwrap());
-        let expected =
-            [("a", "1"), ("b", "true"), ("c", "x")].map(|(key, value)| (key.to_owned(), value.to_owned()));
-        assert_eq!(settings(r#"{"a":1,"b":true,"c":"x"}"#).unwrap(), expected.into());
+        let expected = [("a", "1"), ("b", "true"), ("c", "x")]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()));
+        assert_eq!(
+            settings(r#"{"a":1,"b":true,"c":"x"}"#).unwrap(),
+            expected.into()
+        );
         assert!(settings(r#"{"a":null}"#).is_err() && settings(r#"{"a":["x"]}"#).is_err());
     }
 }

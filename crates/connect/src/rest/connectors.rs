@@ -9,7 +9,9 @@ use super::{
 use crate::{
     config_def::Settings,
     control::Position,
-    herder::{Connector, Refusal, Request, ResetTopics, SetTargetState, State, Status, Target, TaskId},
+    herder::{
+        Connector, Refusal, Request, ResetTopics, SetTargetState, State, Status, Target, TaskId,
+    },
     runtime::{guard::owner_of, messages::Problem},
 };
 use axum::{
@@ -34,23 +36,50 @@ pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
         .put("/connectors/{name}/owner", HAND_OVER, endpoint(hand_over))
         .get("/connectors/{name}/status", DESCRIBE, relayed(status))
         .post("/connectors/{name}/restart", OPERATE, relayed(restart))
-        .post("/connectors/{name}/accept-loss", OPERATE, relayed(accept_loss))
+        .post(
+            "/connectors/{name}/accept-loss",
+            OPERATE,
+            relayed(accept_loss),
+        )
         .put("/connectors/{name}/pause", OPERATE, relayed(pause))
         .put("/connectors/{name}/resume", OPERATE, relayed(resume))
         .put("/connectors/{name}/stop", OPERATE, relayed(stop))
         .get("/connectors/{name}/tasks", READ_CONFIG, relayed(tasks))
-        .get("/connectors/{name}/tasks/{task}/status", DESCRIBE, relayed(task_status))
-        .post("/connectors/{name}/tasks/{task}/restart", OPERATE, relayed(restart_task))
+        .get(
+            "/connectors/{name}/tasks/{task}/status",
+            DESCRIBE,
+            relayed(task_status),
+        )
+        .post(
+            "/connectors/{name}/tasks/{task}/restart",
+            OPERATE,
+            relayed(restart_task),
+        )
         .get("/connectors/{name}/offsets", DESCRIBE, relayed(offsets))
-        .patch("/connectors/{name}/offsets", OPERATE, relayed(alter_offsets))
-        .delete("/connectors/{name}/offsets", OPERATE, relayed(reset_offsets))
+        .patch(
+            "/connectors/{name}/offsets",
+            OPERATE,
+            relayed(alter_offsets),
+        )
+        .delete(
+            "/connectors/{name}/offsets",
+            OPERATE,
+            relayed(reset_offsets),
+        )
         .get("/connectors/{name}/topics", DESCRIBE, relayed(topics))
-        .put("/connectors/{name}/topics/reset", OPERATE, relayed(reset_topics))
+        .put(
+            "/connectors/{name}/topics/reset",
+            OPERATE,
+            relayed(reset_topics),
+        )
 }
 
 impl Api {
     fn info(&self, name: &str, connector: &Connector) -> Value {
-        let tasks = (0..connector.tasks.len()).map(|task| TaskId { connector: name.to_owned(), task });
+        let tasks = (0..connector.tasks.len()).map(|task| TaskId {
+            connector: name.to_owned(),
+            task,
+        });
         json!({
             "name": name,
             "config": self.connect.shown(&connector.config),
@@ -75,8 +104,15 @@ impl Api {
         let task = |(id, task): (usize, &crate::herder::Task)| {
             let mut state = Map::from_iter([("id".to_owned(), json!(id))]);
             state.extend(self.state(&task.status, connector));
-            let is_here = task.status.worker_id.as_deref().is_none_or(|worker| worker == &*self.worker_id);
-            let id = TaskId { connector: name.to_owned(), task: id };
+            let is_here = task
+                .status
+                .worker_id
+                .as_deref()
+                .is_none_or(|worker| worker == &*self.worker_id);
+            let id = TaskId {
+                connector: name.to_owned(),
+                task: id,
+            };
             let is_healthy = if is_here {
                 self.add_progress(&id, &mut state)
             } else {
@@ -106,15 +142,23 @@ impl Api {
     fn add_progress(&self, id: &TaskId, state: &mut Map<String, Value>) -> Option<bool> {
         let (metrics, now) = (self.connect.shared.metrics.find(id)?, Instant::now());
         let health = metrics.health().clone();
-        let numbers =
-            health.numbers(now).into_iter().chain([("dropped_records", metrics.errors.skipped.get())]);
-        let numbers =
-            numbers.chain(Some(("last_error_ms", metrics.errors.last_ms.get())).filter(|(_, at)| *at > 0));
+        let numbers = health
+            .numbers(now)
+            .into_iter()
+            .chain([("dropped_records", metrics.errors.skipped.get())]);
+        let numbers = numbers
+            .chain(Some(("last_error_ms", metrics.errors.last_ms.get())).filter(|(_, at)| *at > 0));
         let fields = [
             ("last_progress_ms", json!(self.connect.last_progress_ms(id))),
             ("waits_for", json!(health.awaited(now))),
-            ("warnings", json!(Some(health.warnings()).filter(|warnings| !warnings.is_empty()))),
-            ("past_warnings", json!(Some(health.past_warnings(now)).filter(|past| !past.is_empty()))),
+            (
+                "warnings",
+                json!(Some(health.warnings()).filter(|warnings| !warnings.is_empty())),
+            ),
+            (
+                "past_warnings",
+                json!(Some(health.past_warnings(now)).filter(|past| !past.is_empty())),
+            ),
             ("progress", numbers.collect()),
         ];
         state.extend(
@@ -130,7 +174,12 @@ impl Api {
 impl Call {
     /// Returns the status as the caller may see it.
     async fn status(&self, name: &str, connector: &Connector) -> ApiResult<Value> {
-        self.redacted(connector.kind, &connector.config, self.api.status(name, connector)).await
+        self.redacted(
+            connector.kind,
+            &connector.config,
+            self.api.status(name, connector),
+        )
+        .await
     }
 
     /// Gives the connector in the path this configuration, on the worker that was chosen.
@@ -146,16 +195,28 @@ impl Call {
 
 async fn list(call: Call) -> ApiResult<Json<Value>> {
     let all = call.api.connect.look(|herder| {
-        herder.connectors().map(|(name, connector)| (name.to_owned(), connector.clone())).collect::<Vec<_>>()
+        herder
+            .connectors()
+            .map(|(name, connector)| (name.to_owned(), connector.clone()))
+            .collect::<Vec<_>>()
     });
     let mut all = all.await?;
     let rights = |all: &[(String, Connector)], operation| {
-        all.iter().map(|(name, _)| on_connector(operation, name)).collect::<Vec<_>>()
+        all.iter()
+            .map(|(name, _)| on_connector(operation, name))
+            .collect::<Vec<_>>()
     };
-    let mut is_visible = call.caller.has(&rights(&all, Operation::Describe)).await?.into_iter();
+    let mut is_visible = call
+        .caller
+        .has(&rights(&all, Operation::Describe))
+        .await?
+        .into_iter();
     all.retain(|_| is_visible.next() == Some(true));
     let expanded: Vec<_> = call.parameters("expand").collect();
-    let shows_config = call.caller.has(&rights(&all, Operation::DescribeConfigs)).await?;
+    let shows_config = call
+        .caller
+        .has(&rights(&all, Operation::DescribeConfigs))
+        .await?;
     let mut listing = Map::new();
     for ((name, connector), shows_config) in all.into_iter().zip(shows_config) {
         let mut parts = Map::new();
@@ -168,7 +229,11 @@ async fn list(call: Call) -> ApiResult<Json<Value>> {
         listing.insert(name, parts.into());
     }
     Box::pin(call.list_java(&mut listing)).await?;
-    Ok(Json(if expanded.is_empty() { listing.keys().cloned().collect() } else { listing.into() }))
+    Ok(Json(if expanded.is_empty() {
+        listing.keys().cloned().collect()
+    } else {
+        listing.into()
+    }))
 }
 
 #[derive(Deserialize)]
@@ -180,11 +245,25 @@ struct Create {
 }
 
 async fn create(mut call: Call) -> ApiResult<Response> {
-    let Create { name, config, initial_state } = call.body()?;
+    let Create {
+        name,
+        config,
+        initial_state,
+    } = call.body()?;
     let config = settings(config.ok_or_else(|| bad_request("The request has no `config`"))?)?;
-    let name = name.or_else(|| config.get("name").cloned()).unwrap_or_default().trim().to_owned();
-    call.caller.require(&[on_connector(Operation::AlterConfigs, &name)]).await?;
-    let target = match initial_state.as_deref().map(str::to_ascii_uppercase).as_deref() {
+    let name = name
+        .or_else(|| config.get("name").cloned())
+        .unwrap_or_default()
+        .trim()
+        .to_owned();
+    call.caller
+        .require(&[on_connector(Operation::AlterConfigs, &name)])
+        .await?;
+    let target = match initial_state
+        .as_deref()
+        .map(str::to_ascii_uppercase)
+        .as_deref()
+    {
         None | Some("RUNNING") => Target::Running,
         Some("PAUSED") => Target::Paused,
         Some("STOPPED") => Target::Stopped,
@@ -241,9 +320,10 @@ async fn status(call: Call) -> ApiResult<Json<Value>> {
     let name = &call.name;
     match call.api.connect.connector(name).await {
         Ok(connector) => Ok(Json(call.status(name, &connector).await?)),
-        Err(Problem::Unknown(_)) => {
-            Err(ErrorResponse(StatusCode::NOT_FOUND, format!("No status found for connector {name}")))
-        }
+        Err(Problem::Unknown(_)) => Err(ErrorResponse(
+            StatusCode::NOT_FOUND,
+            format!("No status found for connector {name}"),
+        )),
         Err(problem) => Err(problem.into()),
     }
 }
@@ -257,20 +337,27 @@ async fn tasks(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
 /// Reads the number of a task in a path.
 fn task_id(connector: String, task: &str) -> ApiResult<TaskId> {
     let unknown = |_| ErrorResponse(StatusCode::NOT_FOUND, "HTTP 404 Not Found".to_owned());
-    Ok(TaskId { connector, task: task.parse().map_err(unknown)? })
+    Ok(TaskId {
+        connector,
+        task: task.parse().map_err(unknown)?,
+    })
 }
 
 async fn task_status(call: Call) -> ApiResult<Json<Value>> {
     let id = task_id(call.name.clone(), &call.task)?;
     let status = match call.api.connect.connector(&id.connector).await {
-        Ok(connector) => {
-            call.status(&id.connector, &connector).await?["tasks"].get(id.task).cloned().unwrap_or_default()
-        }
+        Ok(connector) => call.status(&id.connector, &connector).await?["tasks"]
+            .get(id.task)
+            .cloned()
+            .unwrap_or_default(),
         Err(Problem::Unknown(_)) => Value::Null,
         Err(problem) => return Err(problem.into()),
     };
     match status {
-        Value::Null => Err(ErrorResponse(StatusCode::NOT_FOUND, format!("No status found for task {id}"))),
+        Value::Null => Err(ErrorResponse(
+            StatusCode::NOT_FOUND,
+            format!("No status found for task {id}"),
+        )),
         status => Ok(Json(status)),
     }
 }
@@ -278,12 +365,18 @@ async fn task_status(call: Call) -> ApiResult<Json<Value>> {
 async fn restart(call: Call) -> ApiResult<Response> {
     let includes_tasks = call.has_parameter("includeTasks", "true");
     let only_failed = call.has_parameter("onlyFailed", "true");
-    let request = Request::Restart { name: call.name.clone(), includes_tasks, only_failed };
+    let request = Request::Restart {
+        name: call.name.clone(),
+        includes_tasks,
+        only_failed,
+    };
     let connector = call.api.connect.request(request).await?;
     match connector.filter(|_| includes_tasks || only_failed) {
-        Some(connector) => {
-            Ok((StatusCode::ACCEPTED, Json(call.status(&call.name, &connector).await?)).into_response())
-        }
+        Some(connector) => Ok((
+            StatusCode::ACCEPTED,
+            Json(call.status(&call.name, &connector).await?),
+        )
+            .into_response()),
         None => {
             call.api.connect.restarted(&call.name).await?;
             Ok(StatusCode::NO_CONTENT.into_response())
@@ -294,11 +387,20 @@ async fn restart(call: Call) -> ApiResult<Response> {
 async fn accept_loss(call: Call) -> ApiResult<Json<Value>> {
     let connector = call.api.connect.connector(&call.name).await?;
     let accepted = json!({ "accepted": call.api.connect.accept_loss(&call.name).await? });
-    Ok(Json(call.redacted(connector.kind, &connector.config, accepted).await?))
+    Ok(Json(
+        call.redacted(connector.kind, &connector.config, accepted)
+            .await?,
+    ))
 }
 
-async fn restart_task(Call { api, name, task, .. }: Call) -> ApiResult<StatusCode> {
-    api.connect.request(Request::RestartTask(task_id(name, &task)?)).await?;
+async fn restart_task(
+    Call {
+        api, name, task, ..
+    }: Call,
+) -> ApiResult<StatusCode> {
+    api.connect
+        .request(Request::RestartTask(task_id(name, &task)?))
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -308,11 +410,16 @@ async fn set_target_state(
     target: Target,
     done: StatusCode,
 ) -> ApiResult<StatusCode> {
-    match api.connect.request(SetTargetState(name.clone(), target)).await {
+    match api
+        .connect
+        .request(SetTargetState(name.clone(), target))
+        .await
+    {
         Ok(_) => Ok(done),
-        Err(Problem::Unknown(_)) => {
-            Err(ErrorResponse(StatusCode::NOT_FOUND, format!("Unknown connector {name}")))
-        }
+        Err(Problem::Unknown(_)) => Err(ErrorResponse(
+            StatusCode::NOT_FOUND,
+            format!("Unknown connector {name}"),
+        )),
         Err(problem) => Err(problem.into()),
     }
 }
@@ -335,7 +442,9 @@ async fn delete(Call { api, name, .. }: Call) -> ApiResult<StatusCode> {
 }
 
 async fn offsets(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
-    Ok(Json(json!({ "offsets": api.connect.offsets(&name).await? })))
+    Ok(Json(
+        json!({ "offsets": api.connect.offsets(&name).await? }),
+    ))
 }
 
 #[derive(Deserialize)]
@@ -347,13 +456,20 @@ struct Offsets {
 
 async fn alter_offsets(call: Call) -> ApiResult<Json<Value>> {
     let Offsets { offsets } = call.body()?;
-    call.api.connect.alter_offsets(&call.name, Some(offsets)).await?;
-    Ok(Json(json!({ "message": "The offsets for this connector have been altered successfully" })))
+    call.api
+        .connect
+        .alter_offsets(&call.name, Some(offsets))
+        .await?;
+    Ok(Json(
+        json!({ "message": "The offsets for this connector have been altered successfully" }),
+    ))
 }
 
 async fn reset_offsets(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     api.connect.alter_offsets(&name, None).await?;
-    Ok(Json(json!({ "message": "The offsets for this connector have been reset successfully" })))
+    Ok(Json(
+        json!({ "message": "The offsets for this connector have been reset successfully" }),
+    ))
 }
 
 /// Fails if the worker's settings forbid something about topics.
@@ -368,14 +484,23 @@ fn check_topics(api: &Api, key: &str, text: &str) -> ApiResult<()> {
 async fn topics(Call { api, name, .. }: Call) -> ApiResult<Json<Value>> {
     check_topics(&api, "topic.tracking.enable", "Topic tracking is disabled.")?;
     let key = name.clone();
-    let topics =
-        api.connect.look(move |herder| herder.connector(&key).map(|connector| connector.topics.clone()));
-    Ok(Json(json!({ name: { "topics": topics.await?.unwrap_or_default() } })))
+    let topics = api.connect.look(move |herder| {
+        herder
+            .connector(&key)
+            .map(|connector| connector.topics.clone())
+    });
+    Ok(Json(
+        json!({ name: { "topics": topics.await?.unwrap_or_default() } }),
+    ))
 }
 
 async fn reset_topics(Call { api, name, .. }: Call) -> ApiResult<StatusCode> {
     check_topics(&api, "topic.tracking.enable", "Topic tracking is disabled.")?;
-    check_topics(&api, "topic.tracking.allow.reset", "Topic tracking reset is disabled.")?;
+    check_topics(
+        &api,
+        "topic.tracking.allow.reset",
+        "Topic tracking reset is disabled.",
+    )?;
     match api.connect.request(ResetTopics(name.clone())).await {
         Err(problem) if problem != Refusal::UnknownConnector(name).into() => Err(problem.into()),
         _ => Ok(StatusCode::ACCEPTED),

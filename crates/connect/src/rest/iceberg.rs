@@ -21,9 +21,21 @@ pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
     routes
         .get("/iceberg/v1/config", Need::Login, endpoint(config))
         .get("/iceberg/v1/namespaces", Need::Login, endpoint(namespaces))
-        .get("/iceberg/v1/namespaces/{namespace}", Need::Login, endpoint(namespace))
-        .get("/iceberg/v1/namespaces/{namespace}/tables", Need::Login, endpoint(tables))
-        .get("/iceberg/v1/namespaces/{namespace}/tables/{table}", Need::Login, endpoint(table))
+        .get(
+            "/iceberg/v1/namespaces/{namespace}",
+            Need::Login,
+            endpoint(namespace),
+        )
+        .get(
+            "/iceberg/v1/namespaces/{namespace}/tables",
+            Need::Login,
+            endpoint(tables),
+        )
+        .get(
+            "/iceberg/v1/namespaces/{namespace}/tables/{table}",
+            Need::Login,
+            endpoint(table),
+        )
 }
 
 /// An error as Iceberg's clients read it, with the name of its exception.
@@ -38,7 +50,10 @@ impl From<ErrorResponse> for CatalogError {
 impl IntoResponse for CatalogError {
     fn into_response(self) -> Response {
         let Self(kind, ErrorResponse(status, message)) = self;
-        (status, Json(json!({ "error": { "message": message, "type": kind, "code": status.as_u16() } })))
+        (
+            status,
+            Json(json!({ "error": { "message": message, "type": kind, "code": status.as_u16() } })),
+        )
             .into_response()
     }
 }
@@ -46,16 +61,28 @@ impl IntoResponse for CatalogError {
 type CatalogResult = Result<Json<Value>, CatalogError>;
 
 async fn config(_: Call) -> Json<Value> {
-    let paths = ["", "/{namespace}", "/{namespace}/tables", "/{namespace}/tables/{table}"];
+    let paths = [
+        "",
+        "/{namespace}",
+        "/{namespace}/tables",
+        "/{namespace}/tables/{table}",
+    ];
     Json(
         json!({ "defaults": {}, "overrides": {}, "endpoints": paths.map(|path| format!("GET /v1/{{prefix}}/namespaces{path}")) }),
     )
 }
 
 async fn namespaces(call: Call) -> CatalogResult {
-    let parent = call.parameters("parent").next().map(percent_decode).unwrap_or_default();
+    let parent = call
+        .parameters("parent")
+        .next()
+        .map(percent_decode)
+        .unwrap_or_default();
     let names = names_below(&call, &parent).await?;
-    let children = names.iter().filter_map(|name| Some(name.split_once('.')?.0)).collect_set();
+    let children = names
+        .iter()
+        .filter_map(|name| Some(name.split_once('.')?.0))
+        .collect_set();
     Ok(Json(
         json!({ "namespaces": Vec::from_iter(children.into_iter().map(|child| [levels(&parent), vec![child]].concat())) }),
     ))
@@ -63,7 +90,9 @@ async fn namespaces(call: Call) -> CatalogResult {
 
 async fn namespace(call: Call) -> CatalogResult {
     names_below(&call, &call.name).await?;
-    Ok(Json(json!({ "namespace": levels(&call.name), "properties": {} })))
+    Ok(Json(
+        json!({ "namespace": levels(&call.name), "properties": {} }),
+    ))
 }
 
 async fn tables(call: Call) -> CatalogResult {
@@ -78,8 +107,13 @@ async fn tables(call: Call) -> CatalogResult {
 async fn table(call: Call) -> CatalogResult {
     let name = format!("{}.{}", levels(&call.name).join("."), call.task);
     let mut found = Box::pin(visible(&call, Some(&name))).await?;
-    let table = found.pop().ok_or_else(|| not_found("NoSuchTableException", &name))?;
-    if found.iter().any(|other| other.metadata["location"] != table.metadata["location"]) {
+    let table = found
+        .pop()
+        .ok_or_else(|| not_found("NoSuchTableException", &name))?;
+    if found
+        .iter()
+        .any(|other| other.metadata["location"] != table.metadata["location"])
+    {
         let text = format!("Several warehouses have a table {name}; give them different names");
         return Err(ErrorResponse(StatusCode::CONFLICT, text).into());
     }
@@ -97,18 +131,29 @@ fn not_found(kind: &'static str, name: &str) -> CatalogError {
         kind,
         ErrorResponse(
             StatusCode::NOT_FOUND,
-            format!("{name} does not exist, has no commit yet, or has topics that you may not read"),
+            format!(
+                "{name} does not exist, has no commit yet, or has topics that you may not read"
+            ),
         ),
     )
 }
 
 /// Returns the rest of the name of each table below a namespace.
 async fn names_below(call: &Call, namespace: &str) -> Result<Vec<String>, CatalogError> {
-    let prefix: String = levels(namespace).into_iter().flat_map(|level| [level, "."]).collect();
+    let prefix: String = levels(namespace)
+        .into_iter()
+        .flat_map(|level| [level, "."])
+        .collect();
     let tables = Box::pin(visible(call, None)).await?;
-    let names = tables.iter().filter_map(|table| table.name.strip_prefix(&prefix)).collect_set();
+    let names = tables
+        .iter()
+        .filter_map(|table| table.name.strip_prefix(&prefix))
+        .collect_set();
     if names.is_empty() && !prefix.is_empty() {
-        return Err(not_found("NoSuchNamespaceException", prefix.trim_end_matches('.')));
+        return Err(not_found(
+            "NoSuchNamespaceException",
+            prefix.trim_end_matches('.'),
+        ));
     }
     Ok(names.into_iter().map(str::to_owned).collect())
 }
@@ -117,7 +162,12 @@ async fn names_below(call: &Call, namespace: &str) -> Result<Vec<String>, Catalo
 async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>> {
     let connect = &call.api.connect;
     let mut configs: Vec<Settings> = connect
-        .look(|herder| herder.connectors().map(|(_, connector)| connector.config.clone()).collect())
+        .look(|herder| {
+            herder
+                .connectors()
+                .map(|(_, connector)| connector.config.clone())
+                .collect()
+        })
         .await?;
     configs.retain(|config| {
         lookup::connector(connect.catalogue(), config)
@@ -131,12 +181,16 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
             let mut connector = shared.connector(&settings)?;
             connector.served_tables(only.as_deref()).await
         }));
-        let served = served
-            .await
-            .inspect_err(|error| tracing::warn!(%error, "cannot read a warehouse of Iceberg tables"));
+        let served = served.await.inspect_err(
+            |error| tracing::warn!(%error, "cannot read a warehouse of Iceberg tables"),
+        );
         has_failed |= served.is_err();
         for table in served.unwrap_or_default() {
-            let rights: Vec<_> = table.topics.iter().map(|topic| Operation::Read.on_topic(topic)).collect();
+            let rights: Vec<_> = table
+                .topics
+                .iter()
+                .map(|topic| Operation::Read.on_topic(topic))
+                .collect();
             if !rights.is_empty() && !call.caller.has(&rights).await?.contains(&false) {
                 tables.push(table);
             }
@@ -144,7 +198,10 @@ async fn visible(call: &Call, only: Option<&str>) -> ApiResult<Vec<ServedTable>>
     }
     if tables.is_empty() && has_failed {
         let text = "A warehouse cannot be read; the status of its connector says why";
-        return Err(ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, text.to_owned()));
+        return Err(ErrorResponse(
+            StatusCode::SERVICE_UNAVAILABLE,
+            text.to_owned(),
+        ));
     }
     Ok(tables)
 }

@@ -14,7 +14,8 @@ use crate::{
         admission::readmit_to_java,
         guard::{DENIAL, owner_of},
         java_worker::{
-            FORWARDED, JavaConnector, JavaWorker, Reservation, connector_path, items, message_of, settings_of,
+            FORWARDED, JavaConnector, JavaWorker, Reservation, connector_path, items, message_of,
+            settings_of,
         },
         messages::Problem,
     },
@@ -34,7 +35,9 @@ use web::{Method, Operation, StatusCode, percent_encode};
 const SAME_NAME: &str = "the Java worker has a connector of the same name, which is not shown; delete one, and give each worker its own `group.id` and storage topics";
 
 /// Like [`endpoint`], for a request that the Java worker gets if it has the connector in the path.
-pub(super) fn relayed<F: Future<Output: IntoResponse> + Send + 'static>(handler: fn(Call) -> F) -> Endpoint {
+pub(super) fn relayed<F: Future<Output: IntoResponse> + Send + 'static>(
+    handler: fn(Call) -> F,
+) -> Endpoint {
     with_relay(endpoint(handler))
 }
 
@@ -76,12 +79,19 @@ impl Call {
     }
 
     fn java(&self) -> &JavaWorker {
-        self.api.connect.shared.java.as_deref().expect("only a worker with a Java worker forwards")
+        self.api
+            .connect
+            .shared
+            .java
+            .as_deref()
+            .expect("only a worker with a Java worker forwards")
     }
 
     /// Finds out which worker has a connector. Returns whether there are two workers, and neither has it.
     pub(super) async fn locate(&mut self, name: &str) -> ApiResult<bool> {
-        let Some(java) = self.java_worker()? else { return Ok(false) };
+        let Some(java) = self.java_worker()? else {
+            return Ok(false);
+        };
         match self.api.connect.connector(name).await {
             Ok(_) => return Ok(false),
             Err(Problem::Unknown(_)) => {}
@@ -100,16 +110,23 @@ impl Call {
     ) -> Step<'a, ApiResult<()>> {
         Box::pin(async move {
             if self.locate(name).await? && is_needed(self.api.connect.catalogue(), settings) {
-                self.is_forwarded = is_chosen(settings) || self.java().has_class(class_of(settings)).await?;
+                self.is_forwarded =
+                    is_chosen(settings) || self.java().has_class(class_of(settings)).await?;
             }
             Ok(())
         })
     }
 
     pub(super) fn reserve(&self, name: &str) -> ApiResult<Option<Reservation>> {
-        let busy =
-            || ErrorResponse(StatusCode::CONFLICT, format!("Another request configures {name}; try again"));
-        self.java_worker()?.map(|java| java.reserve(name).ok_or_else(busy)).transpose()
+        let busy = || {
+            ErrorResponse(
+                StatusCode::CONFLICT,
+                format!("Another request configures {name}; try again"),
+            )
+        };
+        self.java_worker()?
+            .map(|java| java.reserve(name).ok_or_else(busy))
+            .transpose()
     }
 
     /// Returns the configuration of a connector that was located.
@@ -144,29 +161,53 @@ impl Call {
         Box::pin(async move {
             let path = connector_path(&self.name, "/config")?;
             let (settings, mask) = self.with_passwords(&self.name, settings).await?;
-            let (status, info) = mask.check(self.java().send(Method::PUT, &path, &json!(settings)).await?)?;
-            Ok(self.configured(&self.name, self.shown_info(&mask, info), status == StatusCode::CREATED))
+            let (status, info) = mask.check(
+                self.java()
+                    .send(Method::PUT, &path, &json!(settings))
+                    .await?,
+            )?;
+            Ok(self.configured(
+                &self.name,
+                self.shown_info(&mask, info),
+                status == StatusCode::CREATED,
+            ))
         })
     }
 
     pub(super) async fn validate_in_java(&self, settings: Settings) -> ApiResult<Value> {
         let name = settings.get("name").cloned().unwrap_or_default();
         let (settings, mask) = self.with_passwords(&name, settings).await?;
-        let path = format!("/connector-plugins/{}/config/validate", percent_encode(class_of(&settings)));
-        let (_, mut result) = mask.check(self.java().send(Method::PUT, &path, &json!(settings)).await?)?;
+        let path = format!(
+            "/connector-plugins/{}/config/validate",
+            percent_encode(class_of(&settings))
+        );
+        let (_, mut result) = mask.check(
+            self.java()
+                .send(Method::PUT, &path, &json!(settings))
+                .await?,
+        )?;
         let shown = secrets::hide(Some(&mask.passwords), &settings);
-        for entry in items_mut(&mut result, "configs").iter_mut().filter_map(|entry| entry.get_mut("value")) {
+        for entry in items_mut(&mut result, "configs")
+            .iter_mut()
+            .filter_map(|entry| entry.get_mut("value"))
+        {
             // Java returns the values with their references resolved.
             if let Some(value) = entry["name"].as_str().and_then(|key| shown.get(key)) {
                 entry["value"] = value.as_str().into();
             }
-            items_mut(entry, "errors").iter_mut().for_each(|error| mask.hide(error));
+            items_mut(entry, "errors")
+                .iter_mut()
+                .for_each(|error| mask.hide(error));
         }
         Ok(result)
     }
 
     /// Replaces `[hidden]` by the stored passwords. The caller has been admitted as the owner.
-    async fn with_passwords(&self, name: &str, mut settings: Settings) -> ApiResult<(Settings, Mask)> {
+    async fn with_passwords(
+        &self,
+        name: &str,
+        mut settings: Settings,
+    ) -> ApiResult<(Settings, Mask)> {
         if let Some(known) = self.java_connectors.get(name) {
             secrets::restore(&mut settings, &known.config);
         }
@@ -181,11 +222,21 @@ impl Call {
 
     async fn relay(&self) -> ApiResult<Response> {
         let (java, connector) = (self.java(), &self.java_connectors[&self.name]);
-        let route: Vec<_> = self.path.split('/').skip(3).filter(|segment| !segment.is_empty()).collect();
-        let mut rest = route.iter().fold(String::new(), |path, segment| path + "/" + segment);
+        let route: Vec<_> = self
+            .path
+            .split('/')
+            .skip(3)
+            .filter(|segment| !segment.is_empty())
+            .collect();
+        let mut rest = route
+            .iter()
+            .fold(String::new(), |path, segment| path + "/" + segment);
         match route[..] {
             ["tasks", task, _] if task.parse::<u32>().is_err() => {
-                return Err(ErrorResponse(StatusCode::NOT_FOUND, "HTTP 404 Not Found".to_owned()));
+                return Err(ErrorResponse(
+                    StatusCode::NOT_FOUND,
+                    "HTTP 404 Not Found".to_owned(),
+                ));
             }
             ["accept-loss"] => {
                 return Err(bad_request(
@@ -198,18 +249,33 @@ impl Call {
             _ => {}
         }
         if route == ["restart"] {
-            let [tasks, failed] = ["includeTasks", "onlyFailed"].map(|name| self.has_parameter(name, "true"));
+            let [tasks, failed] =
+                ["includeTasks", "onlyFailed"].map(|name| self.has_parameter(name, "true"));
             rest += &format!("?includeTasks={tasks}&onlyFailed={failed}");
         }
-        let body = if self.method == Method::PATCH { self.body()? } else { Value::Null };
-        let method = if self.method == Method::HEAD { Method::GET } else { self.method.clone() };
-        let (path, mask) = (connector_path(&self.name, &rest)?, Mask::new(java, &connector.config).await?);
+        let body = if self.method == Method::PATCH {
+            self.body()?
+        } else {
+            Value::Null
+        };
+        let method = if self.method == Method::HEAD {
+            Method::GET
+        } else {
+            self.method.clone()
+        };
+        let (path, mask) = (
+            connector_path(&self.name, &rest)?,
+            Mask::new(java, &connector.config).await?,
+        );
         let (status, body) = mask.check(java.send(method, &path, &body).await?)?;
         let body = match route[..] {
             _ if body.is_null() => return Ok(status.into_response()),
             [] => self.shown_info(&mask, body),
             ["config"] => self.shown_config(&mask, &body),
-            ["tasks"] => items(&body).iter().map(|task| self.shown_task(&mask, task.clone())).collect(),
+            ["tasks"] => items(&body)
+                .iter()
+                .map(|task| self.shown_task(&mask, task.clone()))
+                .collect(),
             [.., "status" | "restart"] => self.shown_status(&mask, connector, body).await?,
             _ => body,
         };
@@ -218,13 +284,20 @@ impl Call {
 
     /// Adds the connectors that the caller may see to a listing, with the parts that `expand` asks for.
     pub(super) async fn list_java(&self, listing: &mut Map<String, Value>) -> ApiResult<()> {
-        let Some(java) = self.java_worker()?.filter(|_| !self.has_parameter("java", "false")) else {
+        let Some(java) = self
+            .java_worker()?
+            .filter(|_| !self.has_parameter("java", "false"))
+        else {
             return Ok(());
         };
         let connectors = java.connectors().await?;
         let statuses = java.statuses(&connectors).await?;
-        let rights =
-            |operation| connectors.keys().map(|name| on_connector(operation, name)).collect::<Vec<_>>();
+        let rights = |operation| {
+            connectors
+                .keys()
+                .map(|name| on_connector(operation, name))
+                .collect::<Vec<_>>()
+        };
         let is_visible = self.caller.has(&rights(Operation::Describe)).await?;
         let shows_config = self.caller.has(&rights(Operation::DescribeConfigs)).await?;
         for (index, ((name, connector), status)) in connectors.iter().zip(statuses).enumerate() {
@@ -235,10 +308,16 @@ impl Call {
             } else if is_visible[index] {
                 let (mask, mut parts) = (Mask::new(&java, &connector.config).await?, Map::new());
                 if self.has_parameter("expand", "status") {
-                    parts.insert("status".to_owned(), self.shown_status(&mask, connector, status).await?);
+                    parts.insert(
+                        "status".to_owned(),
+                        self.shown_status(&mask, connector, status).await?,
+                    );
                 }
                 if self.has_parameter("expand", "info") && shows_config[index] {
-                    parts.insert("info".to_owned(), self.shown_info(&mask, connector.info.clone()));
+                    parts.insert(
+                        "info".to_owned(),
+                        self.shown_info(&mask, connector.info.clone()),
+                    );
                 }
                 listing.insert(name.clone(), parts.into());
             }
@@ -251,7 +330,11 @@ impl Call {
 /// What the caller sees of a response.
 impl Call {
     fn shown_config(&self, mask: &Mask, config: &Value) -> Value {
-        json!(self.api.connect.shown_by(Some(&mask.passwords), &settings_of(config)))
+        json!(
+            self.api
+                .connect
+                .shown_by(Some(&mask.passwords), &settings_of(config))
+        )
     }
 
     fn shown_info(&self, mask: &Mask, mut info: Value) -> Value {
@@ -277,10 +360,15 @@ impl Call {
         connector: &JavaConnector,
         mut status: Value,
     ) -> ApiResult<Value> {
-        items_mut(&mut status, "tasks").iter_mut().for_each(|task| mask.annotate(task));
+        items_mut(&mut status, "tasks")
+            .iter_mut()
+            .for_each(|task| mask.annotate(task));
         if status["connector"].is_object() {
             mask.annotate(&mut status["connector"]);
-            if let Some(denial) = status["name"].as_str().and_then(|name| self.java().denial(name)) {
+            if let Some(denial) = status["name"]
+                .as_str()
+                .and_then(|name| self.java().denial(name))
+            {
                 status["connector"]["trace"] = denial.into();
                 status["connector"]["health"] = "unhealthy".into();
             }
@@ -290,7 +378,8 @@ impl Call {
         } else {
             mask.annotate(&mut status);
         }
-        self.redacted(connector.kind(), &connector.config, status).await
+        self.redacted(connector.kind(), &connector.config, status)
+            .await
     }
 }
 
@@ -303,7 +392,10 @@ struct Mask {
 impl Mask {
     async fn new(java: &JavaWorker, settings: &Settings) -> ApiResult<Self> {
         let passwords = Box::pin(java.passwords(settings)).await?;
-        Ok(Self { secrets: Secrets::new(Some(&passwords), settings, settings), passwords })
+        Ok(Self {
+            secrets: Secrets::new(Some(&passwords), settings, settings),
+            passwords,
+        })
     }
 
     fn hide(&self, value: &mut Value) {
@@ -322,19 +414,33 @@ impl Mask {
             StatusCode::UNAUTHORIZED => StatusCode::BAD_GATEWAY,
             other => other,
         };
-        Err(ErrorResponse(status, format!("{message} (from the Java worker)")))
+        Err(ErrorResponse(
+            status,
+            format!("{message} (from the Java worker)"),
+        ))
     }
 
     /// Marks the state of a connector or a task. Java does not say whether one that runs gets work done.
     fn annotate(&self, state: &mut Value) {
-        let health = if state["state"] == "FAILED" { "unhealthy" } else { "unknown" };
+        let health = if state["state"] == "FAILED" {
+            "unhealthy"
+        } else {
+            "unknown"
+        };
         let Value::Object(fields) = state else { return };
-        fields.get_mut("trace").into_iter().for_each(|trace| self.hide(trace));
+        fields
+            .get_mut("trace")
+            .into_iter()
+            .for_each(|trace| self.hide(trace));
         fields.insert("health".to_owned(), health.into());
         fields.insert("runtime".to_owned(), "java".into());
     }
 }
 
 fn items_mut<'a>(object: &'a mut Value, field: &str) -> &'a mut [Value] {
-    object.get_mut(field).and_then(Value::as_array_mut).map(Vec::as_mut_slice).unwrap_or_default()
+    object
+        .get_mut(field)
+        .and_then(Value::as_array_mut)
+        .map(Vec::as_mut_slice)
+        .unwrap_or_default()
 }

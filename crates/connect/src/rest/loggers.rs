@@ -12,9 +12,21 @@ use web::{Need, Operation, Routes};
 
 pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
     routes
-        .get("/admin/loggers", Need::Cluster(Operation::Describe), endpoint(list))
-        .get("/admin/loggers/{logger}", Need::Cluster(Operation::Describe), endpoint(level))
-        .put("/admin/loggers/{logger}", Need::Cluster(Operation::Alter), endpoint(set_level))
+        .get(
+            "/admin/loggers",
+            Need::Cluster(Operation::Describe),
+            endpoint(list),
+        )
+        .get(
+            "/admin/loggers/{logger}",
+            Need::Cluster(Operation::Describe),
+            endpoint(level),
+        )
+        .put(
+            "/admin/loggers/{logger}",
+            Need::Cluster(Operation::Alter),
+            endpoint(set_level),
+        )
 }
 
 fn shown(level: LogLevel) -> Value {
@@ -23,7 +35,12 @@ fn shown(level: LogLevel) -> Value {
 
 async fn list(_: Call) -> Json<Value> {
     let levels = telemetry::log_levels().into_iter();
-    Json(levels.map(|(name, level)| (name, shown(level))).collect::<Map<_, _>>().into())
+    Json(
+        levels
+            .map(|(name, level)| (name, shown(level)))
+            .collect::<Map<_, _>>()
+            .into(),
+    )
 }
 
 fn unknown(name: &str) -> ErrorResponse {
@@ -31,20 +48,31 @@ fn unknown(name: &str) -> ErrorResponse {
 }
 
 async fn level(Call { name, .. }: Call) -> ApiResult<Json<Value>> {
-    telemetry::log_levels().get(&name).map(|level| Json(shown(*level))).ok_or_else(|| unknown(&name))
+    telemetry::log_levels()
+        .get(&name)
+        .map(|level| Json(shown(*level)))
+        .ok_or_else(|| unknown(&name))
 }
 
 async fn set_level(call: Call) -> ApiResult<Response> {
     let request: Map<String, Value> = call.body()?;
     let Some(level) = request.get("level").and_then(Value::as_str) else {
-        return Err(bad_request("Desired 'level' parameter was not specified in request."));
+        return Err(bad_request(
+            "Desired 'level' parameter was not specified in request.",
+        ));
     };
-    let level = LogLevel::parse(&level.to_ascii_uppercase())
-        .ok_or_else(|| ErrorResponse(StatusCode::NOT_FOUND, format!("invalid log level '{level}'.")))?;
+    let level = LogLevel::parse(&level.to_ascii_uppercase()).ok_or_else(|| {
+        ErrorResponse(
+            StatusCode::NOT_FOUND,
+            format!("invalid log level '{level}'."),
+        )
+    })?;
     let is_for_all = call.has_parameter("scope", "cluster");
     if is_for_all && let Some(group) = &call.api.connect.group {
         // Other workers may have loggers that this one has not.
-        group.set_log_level(call.name, level.name().to_owned()).await?;
+        group
+            .set_log_level(call.name, level.name().to_owned())
+            .await?;
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     telemetry::alter_log_levels(&[(call.name.clone(), Some(level))], false)

@@ -42,7 +42,11 @@ impl Call {
     }
 
     /// Returns a configuration for the connector `name` with its owner, if that may run it.
-    pub(super) async fn with_owner(&self, name: &str, mut settings: Settings) -> ApiResult<Settings> {
+    pub(super) async fn with_owner(
+        &self,
+        name: &str,
+        mut settings: Settings,
+    ) -> ApiResult<Settings> {
         let known = match self.stored_config(name).await {
             Ok(known) => known,
             Err(Problem::Unknown(_)) => Settings::new(),
@@ -58,19 +62,32 @@ impl Call {
         }
         let (caller, is_team) = (self.caller.owner().await?, !self.is_administrator().await?);
         if !is_team && known.contains_key(TEAM_MARK) {
-            settings.extend(known.clone().into_iter().filter(|(key, _)| OWNER_KEYS.contains(&key.as_str())));
+            settings.extend(
+                known
+                    .clone()
+                    .into_iter()
+                    .filter(|(key, _)| OWNER_KEYS.contains(&key.as_str())),
+            );
         } else {
             set_owner(&mut settings, caller.as_ref(), is_team);
         }
         if is_team {
-            let nameless = || forbidden(format!("{} needs the right Alter on the cluster", self.caller));
-            self.check_new_owner(&caller.ok_or_else(nameless)?, known.clone()).await?;
+            let nameless = || {
+                forbidden(format!(
+                    "{} needs the right Alter on the cluster",
+                    self.caller
+                ))
+            };
+            self.check_new_owner(&caller.ok_or_else(nameless)?, known.clone())
+                .await?;
         }
         if settings.contains_key(TEAM_MARK) {
             secrets::restore(&mut settings, &known);
         }
         let mut named = settings.clone();
-        named.entry("name".to_owned()).or_insert_with(|| name.to_owned());
+        named
+            .entry("name".to_owned())
+            .or_insert_with(|| name.to_owned());
         self.admit(named).await?;
         Ok(settings)
     }
@@ -93,11 +110,17 @@ impl Call {
         }
         let (connect, principal) = (&self.api.connect, caller.principal().to_owned());
         let count = connect.look(move |herder| {
-            herder.connectors().filter(|(_, connector)| belongs_to(&connector.config, &principal)).count()
+            herder
+                .connectors()
+                .filter(|(_, connector)| belongs_to(&connector.config, &principal))
+                .count()
         });
         let limit = connect.config().count("mainstem.teams.max.connectors");
-        let in_java =
-            self.java_connectors.values().filter(|it| belongs_to(&it.config, caller.principal())).count();
+        let in_java = self
+            .java_connectors
+            .values()
+            .filter(|it| belongs_to(&it.config, caller.principal()))
+            .count();
         if count.await? + in_java >= limit {
             return Err(forbidden(format!(
                 "{caller} may own {limit} connectors, which is the worker's `mainstem.teams.max.connectors`"
@@ -118,11 +141,15 @@ impl Call {
             admit_to_java(&shared, &settings).await?;
             return Ok(true);
         }
-        let admitted = isolated(Box::pin(async move { admit(&shared, &settings).await.map(drop) })).await;
+        let admitted = isolated(Box::pin(async move {
+            admit(&shared, &settings).await.map(drop)
+        }))
+        .await;
         match admitted {
-            Err(error) if error.is_retriable() => {
-                Err(ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))
-            }
+            Err(error) if error.is_retriable() => Err(ErrorResponse(
+                StatusCode::SERVICE_UNAVAILABLE,
+                error.to_string(),
+            )),
             // Constructors pass a denial on as text.
             Err(error) if error.trace().contains(DENIAL) => Err(forbidden(error.trace())),
             other => Ok(other.is_ok()),
@@ -143,13 +170,19 @@ pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
     let (HandOver { owner }, connect) = (call.body()?, &call.api.connect);
     let mut settings = call.stored_config(&name).await?;
     let Some(caller) = call.caller.owner().await? else {
-        return Err(bad_request("Connectors have owners only with `mainstem.http.authentication=cluster`"));
+        return Err(bad_request(
+            "Connectors have owners only with `mainstem.http.authentication=cluster`",
+        ));
     };
     let authorizer = &connect.shared.authorizer;
-    let owner = authorizer.owners.named(&owner).await.map_err(|error| match error {
-        LoginError::Forbidden(reason) => bad_request(reason),
-        other => web::Denial::from(other).into(),
-    })?;
+    let owner = authorizer
+        .owners
+        .named(&owner)
+        .await
+        .map_err(|error| match error {
+            LoginError::Forbidden(reason) => bad_request(reason),
+            other => web::Denial::from(other).into(),
+        })?;
     // Only a login shows that somebody is a super user of Apache Kafka.
     let is_caller = owner.principal() == caller.principal();
     let owner = if is_caller { caller } else { owner };
@@ -159,13 +192,20 @@ pub(super) async fn hand_over(mut call: Call) -> ApiResult<Json<Value>> {
         .await
         .map_err(web::Denial::from)?
         .check(&owner, &[Operation::Alter.on_cluster()]);
-    set_owner(&mut settings, Some(&owner), !is_caller && !matches!(judgement, Judgement::Allowed));
+    set_owner(
+        &mut settings,
+        Some(&owner),
+        !is_caller && !matches!(judgement, Judgement::Allowed),
+    );
     call.admit(settings.clone()).await?;
     if call.is_forwarded {
         call.put_in_java(settings).await?;
     } else {
         connect.put(&name, settings).await?;
     }
-    call.caller.audit_step(true, || format!("the new owner is {owner}"));
-    Ok(Json(json!({ "name": call.name, "owner": owner.principal() })))
+    call.caller
+        .audit_step(true, || format!("the new owner is {owner}"));
+    Ok(Json(
+        json!({ "name": call.name, "owner": owner.principal() }),
+    ))
 }

@@ -21,9 +21,21 @@ use web::{Need, Operation, Routes};
 pub(super) fn add_routes(routes: Routes<Api>) -> Routes<Api> {
     routes
         .get("/connector-plugins", Need::Login, endpoint(list))
-        .get("/connector-plugins/{plugin}/config", Need::Login, endpoint(definition))
-        .put("/connector-plugins/{plugin}/config/validate", Need::Login, endpoint(validate))
-        .put("/connector-plugins/{plugin}/config/preview", Need::Login, endpoint(preview))
+        .get(
+            "/connector-plugins/{plugin}/config",
+            Need::Login,
+            endpoint(definition),
+        )
+        .put(
+            "/connector-plugins/{plugin}/config/validate",
+            Need::Login,
+            endpoint(validate),
+        )
+        .put(
+            "/connector-plugins/{plugin}/config/preview",
+            Need::Login,
+            endpoint(preview),
+        )
 }
 
 async fn list(call: Call) -> ApiResult<Json<Value>> {
@@ -32,7 +44,9 @@ async fn list(call: Call) -> ApiResult<Json<Value>> {
     plugins.retain(|plugin| all || matches!(plugin.kind, Kind::Source | Kind::Sink));
     let mut listing: Vec<_> = plugins.iter().map(|plugin| json!(plugin)).collect();
     if let Some(worker) = call.java_worker()? {
-        let others = worker.get(&format!("/connector-plugins?connectorsOnly={}", !all)).await?;
+        let others = worker
+            .get(&format!("/connector-plugins?connectorsOnly={}", !all))
+            .await?;
         let is_new = |other: &&Value| !plugins.iter().any(|own| other["class"] == own.class);
         listing.extend(items(&others).iter().filter(is_new).cloned());
     }
@@ -46,7 +60,12 @@ async fn definition(call: Call) -> ApiResult<Json<Value>> {
         && worker.has_class(name).await?
     {
         return Ok(Json(
-            worker.get(&format!("/connector-plugins/{}/config", web::percent_encode(name))).await?,
+            worker
+                .get(&format!(
+                    "/connector-plugins/{}/config",
+                    web::percent_encode(name)
+                ))
+                .await?,
         ));
     }
     let definition = match catalogue.connector(name) {
@@ -55,11 +74,18 @@ async fn definition(call: Call) -> ApiResult<Json<Value>> {
             plugin.connector.definition.clone().merge(common)
         }
         Err(_) => {
-            let unknown = || ErrorResponse(StatusCode::NOT_FOUND, format!("Unknown plugin {name}."));
+            let unknown =
+                || ErrorResponse(StatusCode::NOT_FOUND, format!("Unknown plugin {name}."));
             catalogue.definition(name).ok_or_else(unknown)?.clone()
         }
     };
-    Ok(Json(definition.keys().iter().map(|key| json!(key.info())).collect()))
+    Ok(Json(
+        definition
+            .keys()
+            .iter()
+            .map(|key| json!(key.info()))
+            .collect(),
+    ))
 }
 
 async fn validate(mut call: Call) -> ApiResult<Json<Value>> {
@@ -73,7 +99,9 @@ async fn validate(mut call: Call) -> ApiResult<Json<Value>> {
 
 /// Reads a configuration, whose class must be that of the path.
 async fn requested(call: &mut Call) -> ApiResult<Settings> {
-    let Call { api, caller, name, .. } = &*call;
+    let Call {
+        api, caller, name, ..
+    } = &*call;
     let settings = settings(call.body()?)?;
     // `[hidden]` stands for the passwords of the connector with this name.
     let connector = settings.get("name").cloned();
@@ -83,11 +111,19 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
         );
         return Err(ErrorResponse(StatusCode::FORBIDDEN, text));
     }
-    let right = connector.as_ref().map(|name| on_connector(Operation::AlterConfigs, name));
-    caller.require(&[right.unwrap_or_else(|| Operation::Alter.on_cluster())]).await?;
+    let right = connector
+        .as_ref()
+        .map(|name| on_connector(Operation::AlterConfigs, name));
+    caller
+        .require(&[right.unwrap_or_else(|| Operation::Alter.on_cluster())])
+        .await?;
     let catalogue = api.connect.catalogue();
     if let Some(class) = settings.get("connector.class") {
-        let find = |name: &str| catalogue.connector(name.trim()).map(|plugin| &plugin.connector.class);
+        let find = |name: &str| {
+            catalogue
+                .connector(name.trim())
+                .map(|plugin| &plugin.connector.class)
+        };
         if let (Ok(included), Ok(requested)) = (find(class), find(name))
             && included != requested
         {
@@ -96,7 +132,10 @@ async fn requested(call: &mut Call) -> ApiResult<Settings> {
             )));
         }
     }
-    let (connector, needs_java) = (connector.unwrap_or_default(), java::is_needed(catalogue, &settings));
+    let (connector, needs_java) = (
+        connector.unwrap_or_default(),
+        java::is_needed(catalogue, &settings),
+    );
     // Nothing is stored, so a built-in class can be tried while the Java worker is down.
     let chosen = call.choose_worker(&connector, &settings).await;
     if needs_java {
@@ -112,9 +151,19 @@ const MAX_PREVIEW_RECORDS: usize = 1000;
 async fn preview(mut call: Call) -> ApiResult<Json<Value>> {
     let settings = requested(&mut call).await?;
     if call.is_forwarded {
-        return Err(bad_request("The Java worker has no preview; validate the configuration instead"));
+        return Err(bad_request(
+            "The Java worker has no preview; validate the configuration instead",
+        ));
     }
-    let count = call.parameters("count").next().map_or(Ok(10), str::parse::<usize>);
+    let count = call
+        .parameters("count")
+        .next()
+        .map_or(Ok(10), str::parse::<usize>);
     let count = count.map_err(|_| bad_request("`count` must be a number"))?;
-    Ok(Json(json!(call.api.connect.preview(&settings, count.min(MAX_PREVIEW_RECORDS)).await?)))
+    Ok(Json(json!(
+        call.api
+            .connect
+            .preview(&settings, count.min(MAX_PREVIEW_RECORDS))
+            .await?
+    )))
 }

@@ -17,21 +17,34 @@ const HIDDEN: &str = "[hidden: this can quote a record, so it needs Read on the 
 
 impl Call {
     /// Returns a response about a connector as the caller may see it.
-    pub(super) async fn redacted(&self, kind: Kind, config: &Settings, response: Value) -> ApiResult<Value> {
+    pub(super) async fn redacted(
+        &self,
+        kind: Kind,
+        config: &Settings,
+        response: Value,
+    ) -> ApiResult<Value> {
         let mut redacted = response.clone();
         redact(&mut redacted);
-        Ok(if redacted == response || self.may_see_records(kind, config).await? {
-            response
-        } else {
-            redacted
-        })
+        Ok(
+            if redacted == response || self.may_see_records(kind, config).await? {
+                response
+            } else {
+                redacted
+            },
+        )
     }
 
     /// Whether the caller may see the records that a connector moves.
     async fn may_see_records(&self, kind: Kind, config: &Settings) -> ApiResult<bool> {
         let topics = lookup::list(config, "topics");
-        if kind == Kind::Sink && !topics.is_empty() && !topics.iter().any(|topic| topic.contains("${")) {
-            let rights: Vec<_> = topics.into_iter().map(|topic| Operation::Read.on_topic(topic)).collect();
+        if kind == Kind::Sink
+            && !topics.is_empty()
+            && !topics.iter().any(|topic| topic.contains("${"))
+        {
+            let rights: Vec<_> = topics
+                .into_iter()
+                .map(|topic| Operation::Read.on_topic(topic))
+                .collect();
             return Ok(!self.caller.has(&rights).await?.contains(&false));
         }
         // The topic of a bad record is not known here, and may have got no record yet.
@@ -43,7 +56,10 @@ impl Call {
         };
         let authorizer = &self.api.connect.shared.authorizer;
         Ok(authorizer.refresh().await.is_ok()
-            && authorizer.principals(&caller).iter().any(|principal| principal == owner.principal()))
+            && authorizer
+                .principals(&caller)
+                .iter()
+                .any(|principal| principal == owner.principal()))
     }
 }
 
@@ -67,8 +83,8 @@ fn hide(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(hide),
         Value::String(text) if !text.starts_with(DENIAL) => {
-            *text =
-                without_record(text).map_or_else(|| HIDDEN.to_owned(), |stage| format!("{stage}\n{HIDDEN}"));
+            *text = without_record(text)
+                .map_or_else(|| HIDDEN.to_owned(), |stage| format!("{stage}\n{HIDDEN}"));
         }
         _ => {}
     }
@@ -88,7 +104,9 @@ mod tests {
         redact(&mut status);
         let text = status.to_string();
         assert!(
-            !text.contains("salary") && text.contains("FAILED") && text.contains("TRANSFORMATION in Cast"),
+            !text.contains("salary")
+                && text.contains("FAILED")
+                && text.contains("TRANSFORMATION in Cast"),
             "{text}"
         );
     }

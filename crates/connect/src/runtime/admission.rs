@@ -14,7 +14,9 @@ use crate::{
     config_def::{Settings, with_prefix},
     connector::Step,
     plugins::lookup::{self, CONVERTERS},
-    settings::{clients::ClientType, connector::REGISTRY_URL, java, secrets::Secrets, teams::TEAM_MARK},
+    settings::{
+        clients::ClientType, connector::REGISTRY_URL, java, secrets::Secrets, teams::TEAM_MARK,
+    },
 };
 use connect_api::resources::{self, Resource};
 use std::sync::Arc;
@@ -26,7 +28,10 @@ pub(crate) fn on_connector(operation: Operation, name: &str) -> Right {
 }
 
 /// Returns the guard for a configuration as it was written, if its owner may run it. It creates the connector, which can panic.
-pub(crate) fn admit<'a>(shared: &'a Arc<WorkerContext>, written: &'a Settings) -> Step<'a, Result<Guard>> {
+pub(crate) fn admit<'a>(
+    shared: &'a Arc<WorkerContext>,
+    written: &'a Settings,
+) -> Step<'a, Result<Guard>> {
     Box::pin(async move {
         let guard = shared.authorizer.guard(written)?;
         if guard.has_owner() {
@@ -38,13 +43,25 @@ pub(crate) fn admit<'a>(shared: &'a Arc<WorkerContext>, written: &'a Settings) -
         if !guard.has_owner() {
             return Ok(guard);
         }
-        guard.around(|| require_all(shared, &guard, &settings)).map_err(|error| {
-            let secrets = Secrets::new(shared.definition(&settings).ok().as_ref(), written, &settings);
-            let text = secrets.hide(&error.trace());
-            if text == error.trace() { error } else { Error::new(text) }
-        })?;
+        guard
+            .around(|| require_all(shared, &guard, &settings))
+            .map_err(|error| {
+                let secrets = Secrets::new(
+                    shared.definition(&settings).ok().as_ref(),
+                    written,
+                    &settings,
+                );
+                let text = secrets.hide(&error.trace());
+                if text == error.trace() {
+                    error
+                } else {
+                    Error::new(text)
+                }
+            })?;
         for topic in guard.output_topics() {
-            guard.require_topic(&shared.clients.admin(&settings).await?, &topic).await?;
+            guard
+                .require_topic(&shared.clients.admin(&settings).await?, &topic)
+                .await?;
         }
         Ok(guard)
     })
@@ -97,11 +114,17 @@ pub(crate) fn readmit_to_java<'a>(
                 "the connector of a team needs `topic.tracking.enable=true` on the Java worker",
             ));
         }
-        let operation = if connector.kind() == Kind::Sink { Operation::Read } else { Operation::Write };
+        let operation = if connector.kind() == Kind::Sink {
+            Operation::Read
+        } else {
+            Operation::Write
+        };
         for topic in topics.unwrap_or_default() {
             // The name can come from a record, so it is only in the cause, which a status can hide.
             let text = "the owner lacks a right on a topic that the connector has used; if it uses that no more, send `PUT /connectors/NAME/topics/reset`";
-            guard.require(operation.on_topic(topic)).map_err(|error| Error::new(text).because(error))?;
+            guard
+                .require(operation.on_topic(topic))
+                .map_err(|error| Error::new(text).because(error))?;
         }
         Ok(())
     })
@@ -114,7 +137,11 @@ fn name_of(settings: &Settings) -> &str {
 fn require_own_topics(guard: &Guard, settings: &Settings) -> Result<()> {
     let own_topics =
         ["errors.deadletterqueue.topic.name", "offsets.storage.topic"].map(|key| settings.get(key));
-    for topic in own_topics.into_iter().flatten().map(|topic| topic.trim()).filter(|topic| !topic.is_empty())
+    for topic in own_topics
+        .into_iter()
+        .flatten()
+        .map(|topic| topic.trim())
+        .filter(|topic| !topic.is_empty())
     {
         guard.require(Operation::Write.on_topic(topic))?;
     }
@@ -131,17 +158,25 @@ fn require_all(shared: &WorkerContext, guard: &Guard, settings: &Settings) -> Re
     for key in CONVERTERS {
         require_registry(shared, &with_prefix(settings, &format!("{key}.")))?;
     }
-    plugin.create_connector(settings, shared.clients.settings(settings)).map(drop)
+    plugin
+        .create_connector(settings, shared.clients.settings(settings))
+        .map(drop)
 }
 
 /// Judges the settings that connectors of all classes have.
 fn require_common(shared: &WorkerContext, guard: &Guard, settings: &Settings) -> Result<()> {
-    let value = |key: &str| settings.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
+    let value = |key: &str| {
+        settings
+            .get(key)
+            .map(|value| value.trim())
+            .filter(|value| !value.is_empty())
+    };
     let (name, (kind, _)) = (name_of(settings), shared.kind_and_version(settings));
     if settings.contains_key(TEAM_MARK) {
         let limit = shared.config.int("mainstem.teams.max.tasks");
-        if let Some(tasks) =
-            value("tasks.max").and_then(|tasks| tasks.parse::<i64>().ok()).filter(|tasks| *tasks > limit)
+        if let Some(tasks) = value("tasks.max")
+            .and_then(|tasks| tasks.parse::<i64>().ok())
+            .filter(|tasks| *tasks > limit)
         {
             return Err(denial(&format!(
                 "`tasks.max` is {tasks}, but the worker's `mainstem.teams.max.tasks` is {limit}"
@@ -160,23 +195,43 @@ fn require_common(shared: &WorkerContext, guard: &Guard, settings: &Settings) ->
         resources::require_client_settings(&with_prefix(settings, client.override_prefix()))?;
     }
     // All plug-ins name key stores and trust stores as Kafka does, behind prefixes of their own.
-    let stores = settings.keys().filter(|key| key.contains("ssl.") && key.trim_end().ends_with(".location"));
-    stores.filter_map(|key| value(key)).try_for_each(resources::require_path)
+    let stores = settings
+        .keys()
+        .filter(|key| key.contains("ssl.") && key.trim_end().ends_with(".location"));
+    stores
+        .filter_map(|key| value(key))
+        .try_for_each(resources::require_path)
 }
 
 /// With the worker's login to a registry, a converter must keep to the subjects of its topics, and show that login to no proxy.
 fn require_registry(shared: &WorkerContext, converter: &Settings) -> Result<()> {
-    let of_worker = shared.config.optional_string(REGISTRY_URL).unwrap_or_default();
-    let chooses_subject = |key: &String| key.ends_with("subject.name.strategy") || key == "use.schema.id";
-    let own = converter.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    let of_worker = shared
+        .config
+        .optional_string(REGISTRY_URL)
+        .unwrap_or_default();
+    let chooses_subject =
+        |key: &String| key.ends_with("subject.name.strategy") || key == "use.schema.id";
+    let own = converter
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.as_str()));
     // Settings that cannot be read fail when the converter is created.
-    let client =
-        schema::registry::Config::read([(REGISTRY_URL, of_worker)].into_iter().chain(own)).ok().flatten();
-    let other_urls = client.as_ref().map(schema::registry::Config::other_urls).unwrap_or_default();
-    other_urls.iter().try_for_each(|url| resources::require_url(url))?;
+    let client = schema::registry::Config::read([(REGISTRY_URL, of_worker)].into_iter().chain(own))
+        .ok()
+        .flatten();
+    let other_urls = client
+        .as_ref()
+        .map(schema::registry::Config::other_urls)
+        .unwrap_or_default();
+    other_urls
+        .iter()
+        .try_for_each(|url| resources::require_url(url))?;
     match converter.get(REGISTRY_URL) {
-        Some(urls) if urls.trim() != of_worker => urls.split(',').try_for_each(resources::require_url),
-        _ if of_worker.contains('@') && (!other_urls.is_empty() || converter.keys().any(chooses_subject)) => {
+        Some(urls) if urls.trim() != of_worker => {
+            urls.split(',').try_for_each(resources::require_url)
+        }
+        _ if of_worker.contains('@')
+            && (!other_urls.is_empty() || converter.keys().any(chooses_subject)) =>
+        {
             resources::require_feature("registry.login")
         }
         _ => Ok(()),

@@ -61,7 +61,10 @@ impl Budget {
     /// Counts what was read. It can be more than there was room for, as a record cannot be divided.
     pub(crate) fn take(&self, bytes: u64) -> Permit {
         self.0.used.fetch_add(bytes, SeqCst);
-        Permit { budget: self.clone(), bytes }
+        Permit {
+            budget: self.clone(),
+            bytes,
+        }
     }
 
     /// The memory in use.
@@ -88,7 +91,11 @@ mod tests {
         let budget = Budget::new(ByteCount(1 << 20));
         assert_eq!(budget.room().await, ByteCount(1 << 20));
         let permit = budget.take(2 << 20);
-        assert!(timeout(Duration::from_millis(10), budget.room()).await.is_err());
+        assert!(
+            timeout(Duration::from_millis(10), budget.room())
+                .await
+                .is_err()
+        );
         let waiting = budget.room();
         drop(permit);
         assert_eq!(waiting.await, ByteCount(1 << 20));

@@ -54,7 +54,11 @@ fn hides(class: &str, setting: &str) -> bool {
 impl Step {
     /// The part of a record whose fields the transformation names.
     fn named_part<'a>(&self, record: &'a Record) -> &'a Data {
-        if self.transformation.plugin.looks_at().value { &record.value } else { &record.key }
+        if self.transformation.plugin.looks_at().value {
+            &record.value
+        } else {
+            &record.key
+        }
     }
 
     /// Searches a record for the fields that the transformation names.
@@ -66,7 +70,10 @@ impl Step {
     }
 
     fn looks_at(&self) -> Parts {
-        let predicate = self.predicate.as_ref().map(|(predicate, _)| predicate.plugin.looks_at());
+        let predicate = self
+            .predicate
+            .as_ref()
+            .map(|(predicate, _)| predicate.plugin.looks_at());
         self.transformation.plugin.looks_at() | predicate.unwrap_or_default()
     }
 }
@@ -92,22 +99,38 @@ impl PluginInstance<dyn Converter> {
         if let Some(bytes) = payload::raw_bytes(data) {
             return Ok(bytes);
         }
-        let Some(encoded) = self.plugin.encode(topic, data)? else { return Ok(None) };
+        let Some(encoded) = self.plugin.encode(topic, data)? else {
+            return Ok(None);
+        };
         let split = self.plugin.split_schema_id(&encoded)?;
         if split.is_some() || self.plugin.reads_schema_id_header() {
             headers.retain(|(key, _)| key != id_header);
         }
-        let Some((id, rest)) = split else { return Ok(Some(encoded)) };
+        let Some((id, rest)) = split else {
+            return Ok(Some(encoded));
+        };
         headers.push((id_header.into(), Some(id)));
         Ok(Some(rest))
     }
 
     /// `id` is the value of the header that may name the schema.
-    fn decode(&self, topic: &str, bytes: Option<&Bytes>, id: Option<&Bytes>, is_exact: bool) -> Result<Data> {
+    fn decode(
+        &self,
+        topic: &str,
+        bytes: Option<&Bytes>,
+        id: Option<&Bytes>,
+        is_exact: bool,
+    ) -> Result<Data> {
         let id = id.filter(|_| self.plugin.reads_schema_id_header());
-        let joined = id.zip(bytes).map(|(id, bytes)| Bytes::from([&id[..], bytes].concat()));
+        let joined = id
+            .zip(bytes)
+            .map(|(id, bytes)| Bytes::from([&id[..], bytes].concat()));
         let bytes = joined.as_ref().or(bytes);
-        if is_exact { self.plugin.decode_exactly(topic, bytes) } else { self.plugin.decode(topic, bytes) }
+        if is_exact {
+            self.plugin.decode_exactly(topic, bytes)
+        } else {
+            self.plugin.decode(topic, bytes)
+        }
     }
 
     /// Decodes a key or a value of a consumed record, if somebody looks at it.
@@ -118,13 +141,24 @@ impl PluginInstance<dyn Converter> {
         is_wanted: bool,
         is_exact: bool,
     ) -> Result<Data> {
-        let (bytes, name) =
-            if is_key { (&raw.key, KEY_SCHEMA_ID_HEADER) } else { (&raw.value, VALUE_SCHEMA_ID_HEADER) };
+        let (bytes, name) = if is_key {
+            (&raw.key, KEY_SCHEMA_ID_HEADER)
+        } else {
+            (&raw.value, VALUE_SCHEMA_ID_HEADER)
+        };
         if !is_wanted {
             return Ok(payload::raw(bytes.clone()));
         }
-        let id = raw.headers.iter().rfind(|header| header.key[..] == *name.as_bytes());
-        self.decode(&raw.at.topic, bytes.as_ref(), id.and_then(|header| header.value.as_ref()), is_exact)
+        let id = raw
+            .headers
+            .iter()
+            .rfind(|header| header.key[..] == *name.as_bytes());
+        self.decode(
+            &raw.at.topic,
+            bytes.as_ref(),
+            id.and_then(|header| header.value.as_ref()),
+            is_exact,
+        )
     }
 }
 
@@ -136,7 +170,11 @@ impl PluginInstance<dyn HeaderConverter> {
 
 impl<T: ?Sized> PluginInstance<T> {
     fn failed(&self, stage: Stage) -> impl FnOnce(crate::Error) -> Failure {
-        move |error| Failure { stage, class: self.class.clone(), error }
+        move |error| Failure {
+            stage,
+            class: self.class.clone(),
+            error,
+        }
     }
 }
 
@@ -153,7 +191,11 @@ impl EncodedRecord {
         let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
         length(&self.key)
             + length(&self.value)
-            + self.headers.iter().map(|(_, value)| length(value)).sum::<usize>()
+            + self
+                .headers
+                .iter()
+                .map(|(_, value)| length(value))
+                .sum::<usize>()
     }
 }
 
@@ -176,29 +218,49 @@ impl Chain {
             let predicate = predicate.map(|alias| {
                 let mut own = with_prefix(settings, &format!("predicates.{alias}."));
                 let plugin = catalogue.predicate(own.remove("type").unwrap_or_default().trim())?;
-                let named = PluginInstance { class: plugin.class.clone(), plugin: plugin.create(&own)? };
-                let negate = negate.is_some_and(|negate| negate.trim().eq_ignore_ascii_case("true"));
+                let named = PluginInstance {
+                    class: plugin.class.clone(),
+                    plugin: plugin.create(&own)?,
+                };
+                let negate =
+                    negate.is_some_and(|negate| negate.trim().eq_ignore_ascii_case("true"));
                 Ok::<_, crate::Error>((named, !negate))
             });
-            let named =
-                PluginInstance { class: transformation.class.clone(), plugin: transformation.create(&own)? };
+            let named = PluginInstance {
+                class: transformation.class.clone(),
+                plugin: transformation.create(&own)?,
+            };
             let (prefix, fields) = (format!("transforms.{alias}."), named.plugin.named_fields());
-            let hidden = fields.iter().copied().filter(|(setting, _)| hides(&named.class, setting));
+            let hidden = fields
+                .iter()
+                .copied()
+                .filter(|(setting, _)| hides(&named.class, setting));
             let hidden = HiddenFields::new(prefix.clone(), hidden);
             let names = NamedFields::new(prefix, fields);
-            Ok(Step { transformation: named, predicate: predicate.transpose()?, names, hidden })
+            Ok(Step {
+                transformation: named,
+                predicate: predicate.transpose()?,
+                names,
+                hidden,
+            })
         });
         let steps = steps.collect::<Result<Vec<_>>>()?;
-        let looks_at = steps.iter().map(Step::looks_at).fold(Parts::NONE, Parts::bitor);
+        let looks_at = steps
+            .iter()
+            .map(Step::looks_at)
+            .fold(Parts::NONE, Parts::bitor);
         let converter = |kind: &str| {
             let (class, mut own) = converter(worker, settings, kind);
             let plugin = catalogue.converter(&class)?;
             let registry = worker.optional_string(connector::REGISTRY_URL);
             connector::inherit_registry(&plugin.definition, &mut own, registry);
             if let Some(issuers) = worker.optional_string(connector::REGISTRY_ISSUERS)
-                && own.get(connector::REGISTRY_URL).is_some_and(|url| Some(url.as_str()) == registry)
+                && own
+                    .get(connector::REGISTRY_URL)
+                    .is_some_and(|url| Some(url.as_str()) == registry)
             {
-                own.entry(connector::REGISTRY_ISSUERS.to_owned()).or_insert_with(|| issuers.to_owned());
+                own.entry(connector::REGISTRY_ISSUERS.to_owned())
+                    .or_insert_with(|| issuers.to_owned());
             }
             Ok::<_, crate::Error>(PluginInstance {
                 class: plugin.class.clone(),
@@ -207,7 +269,10 @@ impl Chain {
         };
         let (class, own) = self::converter(worker, settings, "header");
         let header = catalogue.header_converter(&class)?;
-        let header = PluginInstance { class: header.class.clone(), plugin: header.create(&own)? };
+        let header = PluginInstance {
+            class: header.class.clone(),
+            plugin: header.create(&own)?,
+        };
         let (key, value) = (converter("key")?, converter("value")?);
         Ok(Self {
             steps,
@@ -238,11 +303,16 @@ impl Chain {
 
     /// Returns fields that transformations name and that no record had so far.
     pub(crate) fn missing_fields(&self) -> Vec<Finding> {
-        self.steps.iter().flat_map(|step| step.names.missing()).collect()
+        self.steps
+            .iter()
+            .flat_map(|step| step.names.missing())
+            .collect()
     }
 
     fn masks(&self) -> impl Iterator<Item = &Step> {
-        self.steps.iter().filter(|step| step.transformation.class.contains(".MaskField"))
+        self.steps
+            .iter()
+            .filter(|step| step.transformation.class.contains(".MaskField"))
     }
 
     pub(crate) fn has_masks(&self) -> bool {
@@ -251,15 +321,19 @@ impl Chain {
 
     /// Returns fields that a `MaskField` names, and that the schemas of the first records have under a similar name.
     pub(crate) fn misspelled_masks(&self) -> Vec<Finding> {
-        self.masks().flat_map(|step| step.names.misspelled()).collect()
+        self.masks()
+            .flat_map(|step| step.names.misspelled())
+            .collect()
     }
 
     /// Applies the transformations. `None` if one of them dropped the record.
     pub(crate) fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Failure> {
         for step in &mut self.steps {
             if let Some((predicate, expected)) = &step.predicate {
-                let holds =
-                    predicate.plugin.test(&record).map_err(predicate.failed(Stage::Transformation))?;
+                let holds = predicate
+                    .plugin
+                    .test(&record)
+                    .map_err(predicate.failed(Stage::Transformation))?;
                 if holds != *expected {
                     continue;
                 }
@@ -281,13 +355,24 @@ impl Chain {
         let topic = &*record.topic;
         let headers = record.headers.iter().map(|header| {
             let value = self.header.encode(topic, header);
-            Ok((header.key.clone(), value.map_err(self.header.failed(Stage::HeaderConverter))?))
+            Ok((
+                header.key.clone(),
+                value.map_err(self.header.failed(Stage::HeaderConverter))?,
+            ))
         });
         let mut headers = headers.collect::<Result<_, Failure>>()?;
-        let key = self.key.encode_beside(topic, &record.key, KEY_SCHEMA_ID_HEADER, &mut headers);
+        let key = self
+            .key
+            .encode_beside(topic, &record.key, KEY_SCHEMA_ID_HEADER, &mut headers);
         let key = key.map_err(self.key.failed(Stage::KeyConverter))?;
-        let value = self.value.encode_beside(topic, &record.value, VALUE_SCHEMA_ID_HEADER, &mut headers);
-        Ok(EncodedRecord { key, value: value.map_err(self.value.failed(Stage::ValueConverter))?, headers })
+        let value =
+            self.value
+                .encode_beside(topic, &record.value, VALUE_SCHEMA_ID_HEADER, &mut headers);
+        Ok(EncodedRecord {
+            key,
+            value: value.map_err(self.value.failed(Stage::ValueConverter))?,
+            headers,
+        })
     }
 
     /// Encodes a record for people who look for an error: what cannot be converted is there as text.
@@ -296,7 +381,10 @@ impl Chain {
         let text = |data: &Data| (!data.value.is_null()).then(|| Bytes::from(data.to_string()));
         let header = |header: &Header| {
             let value = self.header.encode(topic, header);
-            (header.key.clone(), value.unwrap_or_else(|_| text(&header.value)))
+            (
+                header.key.clone(),
+                value.unwrap_or_else(|_| text(&header.value)),
+            )
         };
         let part = |converter: &PluginInstance<dyn Converter>, data: &Data| {
             converter.encode(topic, data).unwrap_or_else(|_| text(data))
@@ -310,23 +398,40 @@ impl Chain {
 
     /// Converts what the steps look at in a record of a source that copies records.
     pub(crate) fn open(&self, record: &mut Record) -> Result<(), Failure> {
-        let Parts { key, value, headers } = self.looks_at;
+        let Parts {
+            key,
+            value,
+            headers,
+        } = self.looks_at;
         let topic = record.topic.clone();
         let id = |name: &str| {
-            payload::raw_bytes(&record.headers.iter().rfind(|header| header.key == name)?.value)?
+            payload::raw_bytes(
+                &record
+                    .headers
+                    .iter()
+                    .rfind(|header| header.key == name)?
+                    .value,
+            )?
         };
         let (key_id, value_id) = (id(KEY_SCHEMA_ID_HEADER), id(VALUE_SCHEMA_ID_HEADER));
         if let Some(bytes) = payload::raw_bytes(&record.key).filter(|_| key) {
-            let key = self.key.decode(&topic, bytes.as_ref(), key_id.as_ref(), false);
+            let key = self
+                .key
+                .decode(&topic, bytes.as_ref(), key_id.as_ref(), false);
             record.key = key.map_err(self.key.failed(Stage::KeyConverter))?;
         }
         if let Some(bytes) = payload::raw_bytes(&record.value).filter(|_| value) {
-            let value = self.value.decode(&topic, bytes.as_ref(), value_id.as_ref(), false);
+            let value = self
+                .value
+                .decode(&topic, bytes.as_ref(), value_id.as_ref(), false);
             record.value = value.map_err(self.value.failed(Stage::ValueConverter))?;
         }
         for header in record.headers.iter_mut().filter(|_| headers) {
             if let Some(bytes) = payload::raw_bytes(&header.value) {
-                let value = self.header.plugin.decode(&topic, &header.key, bytes.as_ref());
+                let value = self
+                    .header
+                    .plugin
+                    .decode(&topic, &header.key, bytes.as_ref());
                 header.value = value.map_err(self.header.failed(Stage::HeaderConverter))?;
             }
         }
@@ -337,15 +442,28 @@ impl Chain {
     pub(crate) fn decode(&self, raw: &ConsumedRecord, reader: Parts) -> Result<Record, Failure> {
         let topic = &raw.at.topic;
         let wanted = self.looks_at | reader;
-        let key = self.key.decode_part(raw, true, wanted.key, self.has_exact_numbers);
-        let value = self.value.decode_part(raw, false, wanted.value, self.has_exact_numbers);
+        let key = self
+            .key
+            .decode_part(raw, true, wanted.key, self.has_exact_numbers);
+        let value = self
+            .value
+            .decode_part(raw, false, wanted.value, self.has_exact_numbers);
         let headers = raw.headers.iter().map(|header| {
             let key = Text::from(String::from_utf8_lossy(&header.key));
             if !wanted.headers {
-                return Ok(Header { key, value: payload::raw(header.value.clone()) });
+                return Ok(Header {
+                    key,
+                    value: payload::raw(header.value.clone()),
+                });
             }
-            let value = self.header.plugin.decode(topic, &key, header.value.as_ref());
-            Ok(Header { key, value: value.map_err(self.header.failed(Stage::HeaderConverter))? })
+            let value = self
+                .header
+                .plugin
+                .decode(topic, &key, header.value.as_ref());
+            Ok(Header {
+                key,
+                value: value.map_err(self.header.failed(Stage::HeaderConverter))?,
+            })
         });
         Ok(Record {
             topic: topic.clone(),
@@ -378,8 +496,13 @@ mod tests {
     use client::{TopicPartition, consumer::TimestampType};
 
     fn chain(settings: &[(&str, &str)]) -> Chain {
-        let settings = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        let worker = crate::settings::worker::definition().parse(&Settings::new()).unwrap();
+        let settings = settings
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect();
+        let worker = crate::settings::worker::definition()
+            .parse(&Settings::new())
+            .unwrap();
         Chain::new(&Catalogue::new(Vec::new()), &worker, &settings).unwrap()
     }
 
@@ -410,8 +533,16 @@ mod tests {
         let record = chain.decode(&broken(), Parts::NONE).unwrap();
         let record = chain.transform(record).unwrap().unwrap();
         let encoded = chain.encode(&record).unwrap();
-        assert_eq!((&*record.topic, encoded.key, encoded.value), ("u", broken().key, broken().value));
-        let stage = |reader| chain.decode(&broken(), reader).map_err(|failure| failure.stage).err();
+        assert_eq!(
+            (&*record.topic, encoded.key, encoded.value),
+            ("u", broken().key, broken().value)
+        );
+        let stage = |reader| {
+            chain
+                .decode(&broken(), reader)
+                .map_err(|failure| failure.stage)
+                .err()
+        };
         assert_eq!(stage(Parts::KEY), Some(Stage::KeyConverter));
         assert_eq!(stage(Parts::VALUE), Some(Stage::ValueConverter));
     }
@@ -426,7 +557,12 @@ mod tests {
             ("MaskField$Value", "fields", "id,emial", "emial"),
             ("Cast$Value", "spec", "emial:string", "emial"),
             ("ReplaceField$Value", "exclude", "emial", "emial"),
-            ("ReplaceField$Value", "renames", "id:number,emial:mail", "emial"),
+            (
+                "ReplaceField$Value",
+                "renames",
+                "id:number,emial:mail",
+                "emial",
+            ),
             ("ExtractField$Value", "field", "emial", "emial"),
             ("ValueToKey", "fields", "emial", "emial"),
         ] {
@@ -438,7 +574,9 @@ mod tests {
                 ("value.converter", "JsonConverter"),
                 ("value.converter.schemas.enable", "false"),
             ]);
-            let record = chain.decode(&json(r#"{"id":1,"email":"a@b"}"#), Parts::VALUE).unwrap();
+            let record = chain
+                .decode(&json(r#"{"id":1,"email":"a@b"}"#), Parts::VALUE)
+                .unwrap();
             let _ = chain.transform(record);
             let found = chain.take_warnings();
             assert_eq!(found.len(), 1, "{class}: {found:?}");
@@ -452,16 +590,25 @@ mod tests {
 
     #[test]
     fn what_a_transformation_looks_at_is_converted() {
-        let hoist =
-            [("transforms", "a"), ("transforms.a.type", "HoistField$Key"), ("transforms.a.field", "f")];
+        let hoist = [
+            ("transforms", "a"),
+            ("transforms.a.type", "HoistField$Key"),
+            ("transforms.a.field", "f"),
+        ];
         let chain = chain(&hoist);
-        assert_eq!(chain.decode(&broken(), Parts::NONE).unwrap_err().stage, Stage::KeyConverter);
+        assert_eq!(
+            chain.decode(&broken(), Parts::NONE).unwrap_err().stage,
+            Stage::KeyConverter
+        );
         // A source can return records as they are.
         let copied = |key: &'static [u8]| Record {
             key: payload::raw(Some(Bytes::from_static(key))),
             ..Record::new("t", payload::raw(broken().value))
         };
-        assert_eq!(chain.open(&mut copied(b"{ key")).unwrap_err().stage, Stage::KeyConverter);
+        assert_eq!(
+            chain.open(&mut copied(b"{ key")).unwrap_err().stage,
+            Stage::KeyConverter
+        );
         let mut record = copied(br#"{"schema":null,"payload":1}"#);
         chain.open(&mut record).unwrap();
         assert_eq!(record.key, Data::schemaless(schema::data::Value::Int64(1)));

@@ -37,15 +37,21 @@ impl Clients {
         settings
             .entry("bootstrap.servers".to_owned())
             .or_insert_with(|| worker.list("bootstrap.servers").join(","));
-        Self { worker: settings, shared: Arc::default() }
+        Self {
+            worker: settings,
+            shared: Arc::default(),
+        }
     }
 
     /// Returns the settings that count for all clients.
     fn common(&self) -> Properties {
-        let is_common =
-            |key: &str| is_client_setting(key) && !web::Dialect::Connect.is_only_for_port(key, &self.worker);
+        let is_common = |key: &str| {
+            is_client_setting(key) && !web::Dialect::Connect.is_only_for_port(key, &self.worker)
+        };
         let common = self.worker.iter().filter(|(key, _)| is_common(key));
-        common.map(|(key, value)| (key.as_str(), value.as_str())).collect()
+        common
+            .map(|(key, value)| (key.as_str(), value.as_str()))
+            .collect()
     }
 
     /// Returns the settings that only one kind of client of a connector has.
@@ -59,9 +65,19 @@ impl Clients {
 
     /// Returns what a connector needs to make clients of its own.
     pub(crate) fn settings(&self, connector: &Settings) -> ClientSettings {
-        let common = self.worker.clone().into_iter().filter(|(key, _)| is_client_setting(key));
+        let common = self
+            .worker
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| is_client_setting(key));
         let common: Settings = common.collect_map();
-        let of = |client| common.clone().into_iter().chain(self.own(client, connector)).collect_map();
+        let of = |client| {
+            common
+                .clone()
+                .into_iter()
+                .chain(self.own(client, connector))
+                .collect_map()
+        };
         let mut settings = ClientSettings::default();
         [settings.producer, settings.consumer, settings.admin] = ClientType::ALL.map(of);
         settings
@@ -71,7 +87,8 @@ impl Clients {
     fn properties(&self, client: ClientType, connector: &Settings) -> (Properties, bool) {
         let own = self.own(client, connector);
         let mut properties = self.common();
-        own.iter().for_each(|(key, value)| properties.set(key, value));
+        own.iter()
+            .for_each(|(key, value)| properties.set(key, value));
         (properties, !own.is_empty())
     }
 
@@ -81,7 +98,11 @@ impl Clients {
         }
         match own {
             Some(_) => Cluster::connect(config).await,
-            None => self.shared.get_or_try_init(|| Cluster::connect(config)).await.cloned(),
+            None => self
+                .shared
+                .get_or_try_init(|| Cluster::connect(config))
+                .await
+                .cloned(),
         }
         .map_err(away)
     }
@@ -102,7 +123,11 @@ impl Clients {
         let (properties, is_own) = self.properties(ClientType::Admin, connector);
         let mut config = client::Config::new(Vec::new());
         warn(properties.apply(&mut config))?;
-        Ok(Admin::new(&self.connect(config, is_own.then_some("connect-admin")).await?))
+        Ok(Admin::new(
+            &self
+                .connect(config, is_own.then_some("connect-admin"))
+                .await?,
+        ))
     }
 
     /// Returns the settings of a producer that waits for its cluster as long as it takes, as Kafka Connect's do.
@@ -113,27 +138,51 @@ impl Clients {
     ) -> Result<(Cluster, producer::Config)> {
         let (properties, is_own) = self.properties(ClientType::Producer, connector);
         let mut config = client::Config::new(Vec::new());
-        let mut own =
-            producer::Config { max_block: Duration::MAX, delivery_timeout: Duration::MAX, ..defaults };
+        let mut own = producer::Config {
+            max_block: Duration::MAX,
+            delivery_timeout: Duration::MAX,
+            ..defaults
+        };
         warn(properties.apply_to_producer(&mut config, &mut own))?;
-        Ok((self.connect(config, is_own.then_some("connector-producer")).await?, own))
+        Ok((
+            self.connect(config, is_own.then_some("connector-producer"))
+                .await?,
+            own,
+        ))
     }
 
     /// Connects to the cluster that a connector's producers write to.
     pub(crate) async fn producer_cluster(&self, connector: &Settings) -> Result<Cluster> {
-        Ok(self.producer_config(connector, producer::Config::default()).await?.0)
+        Ok(self
+            .producer_config(connector, producer::Config::default())
+            .await?
+            .0)
     }
 
     pub(crate) async fn producer(&self, connector: &Settings) -> Result<Producer> {
-        let (cluster, config) = self.producer_config(connector, producer::Config::default()).await?;
-        Ok(Producer::new(&cluster, producer::Config { transactional_id: None, ..config }))
+        let (cluster, config) = self
+            .producer_config(connector, producer::Config::default())
+            .await?;
+        Ok(Producer::new(
+            &cluster,
+            producer::Config {
+                transactional_id: None,
+                ..config
+            },
+        ))
     }
 
     /// Creates the producer of a source task without transactions.
-    pub(crate) async fn source_producer(&self, connector: &Settings, errors: &Policy) -> Result<Producer> {
+    pub(crate) async fn source_producer(
+        &self,
+        connector: &Settings,
+        errors: &Policy,
+    ) -> Result<Producer> {
         let producer = self.producer(connector).await?;
         // A broker refuses a whole batch for one invalid record, so a larger batch would have more records skipped.
-        if !errors.skips && has_default_batching(&self.properties(ClientType::Producer, connector).0) {
+        if !errors.skips
+            && has_default_batching(&self.properties(ClientType::Producer, connector).0)
+        {
             producer.allow_batches_up_to(SOURCE_BATCH_BYTES);
         }
         Ok(producer)
@@ -146,9 +195,18 @@ impl Clients {
         id: String,
         transaction_timeout: Duration,
     ) -> Result<TransactionalProducer> {
-        let defaults = producer::Config { transaction_timeout, ..<_>::default() };
+        let defaults = producer::Config {
+            transaction_timeout,
+            ..<_>::default()
+        };
         let (cluster, config) = self.producer_config(connector, defaults).await?;
-        let producer = Producer::new(&cluster, producer::Config { transactional_id: Some(id), ..config });
+        let producer = Producer::new(
+            &cluster,
+            producer::Config {
+                transactional_id: Some(id),
+                ..config
+            },
+        );
         producer
             .init_transactions()
             .await
@@ -174,7 +232,9 @@ impl Clients {
         };
         warn(properties.apply_to_consumer(&mut config, &mut own))?;
         own.auto_commit_interval = None;
-        let cluster = self.connect(config, is_own.then_some("connector-consumer")).await?;
+        let cluster = self
+            .connect(config, is_own.then_some("connector-consumer"))
+            .await?;
         Ok((cluster, own))
     }
 }
@@ -187,7 +247,13 @@ pub(crate) fn group(name: &str, connector: &Settings) -> String {
 
 /// Whether the user has left the size and the delay of batches open, and the retries that splitting one takes.
 fn has_default_batching(producer: &Properties) -> bool {
-    let keys = ["batch.size", "linger.ms", "queue.buffering.max.ms", "retries", "message.send.max.retries"];
+    let keys = [
+        "batch.size",
+        "linger.ms",
+        "queue.buffering.max.ms",
+        "retries",
+        "message.send.max.retries",
+    ];
     keys.iter().all(|key| producer.get(key).is_none())
 }
 
@@ -196,8 +262,12 @@ fn away(error: client::Error) -> Error {
 }
 
 /// The review has named the settings without effect. Here they come again for each client that a common setting is not for.
-fn warn(applied: Result<Vec<client::properties::Warning>, client::properties::Error>) -> Result<()> {
+fn warn(
+    applied: Result<Vec<client::properties::Warning>, client::properties::Error>,
+) -> Result<()> {
     let warnings = applied.map_err(|error| Error::new(error.to_string()))?;
-    warnings.iter().for_each(|warning| tracing::debug!("{warning}"));
+    warnings
+        .iter()
+        .for_each(|warning| tracing::debug!("{warning}"));
     Ok(())
 }

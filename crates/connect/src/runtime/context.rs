@@ -46,7 +46,8 @@ pub(crate) struct WorkerContext {
 impl WorkerContext {
     /// Looks up the references in a configuration.
     pub(crate) async fn resolve(self: &Arc<Self>, settings: &Settings) -> Result<Settings> {
-        self.resolve_for(&self.authorizer.guard(settings)?, settings).await
+        self.resolve_for(&self.authorizer.guard(settings)?, settings)
+            .await
     }
 
     /// Looks up the references that a guard allows.
@@ -61,8 +62,9 @@ impl WorkerContext {
         let (shared, guard, mut settings) = (self.clone(), guard.clone(), settings.clone());
         // The name of a user can look like a reference.
         let owner = settings.remove_entry(OWNER);
-        let mut resolved =
-            joined(spawn_blocking(move || guard.around(|| shared.providers.resolve(&settings))).await)?;
+        let mut resolved = joined(
+            spawn_blocking(move || guard.around(|| shared.providers.resolve(&settings))).await,
+        )?;
         resolved.extend(owner);
         super::oauth_allowlist::check(&self.config, &resolved)?;
         Ok(resolved)
@@ -78,7 +80,10 @@ impl WorkerContext {
         written: &Settings,
     ) -> Result<(Secrets, Settings)> {
         let resolved = self.resolve(written).await?;
-        Ok((Secrets::new(self.definition(&resolved).ok().as_ref(), written, &resolved), resolved))
+        Ok((
+            Secrets::new(self.definition(&resolved).ok().as_ref(), written, &resolved),
+            resolved,
+        ))
     }
 
     pub(crate) fn parse(&self, settings: &Settings) -> Result<Config> {
@@ -98,7 +103,9 @@ impl WorkerContext {
 
     /// Returns when a connector and its tasks start again. With invalid settings, they never do.
     pub(crate) fn restarts(&self, settings: &Settings) -> Restarts {
-        self.parse(settings).map(|config| Restarts::new(&config)).unwrap_or_default()
+        self.parse(settings)
+            .map(|config| Restarts::new(&config))
+            .unwrap_or_default()
     }
 
     /// Returns when a task starts again whose references cannot be looked up. A delay that is a reference has its default.
@@ -109,13 +116,17 @@ impl WorkerContext {
                 || key.starts_with("errors.restart.") && !value.contains("${")
         });
         let config = connector::definition(Kind::Source, &self.defaults).parse(&own);
-        config.map(|config| Restarts::new(&config)).unwrap_or_default()
+        config
+            .map(|config| Restarts::new(&config))
+            .unwrap_or_default()
     }
 
     /// Returns `tasks.max`, if it is enforced.
     pub(crate) fn task_limit(&self, settings: &Settings) -> Option<usize> {
         let config = self.parse(settings).ok()?;
-        config.boolean("tasks.max.enforce").then(|| config.count("tasks.max"))
+        config
+            .boolean("tasks.max.enforce")
+            .then(|| config.count("tasks.max"))
     }
 
     /// Describes a connector to the herder.
@@ -141,18 +152,25 @@ impl WorkerContext {
     /// Creates a task of that connector with its `own` settings.
     pub(crate) fn task(&self, settings: &Settings, own: &Settings) -> Result<Task> {
         let plugin = lookup::connector(&self.catalogue, settings)?;
-        self.authorizer.guard(settings)?.around(|| plugin.create_task(own, self.clients.settings(settings)))
+        self.authorizer
+            .guard(settings)?
+            .around(|| plugin.create_task(own, self.clients.settings(settings)))
     }
 }
 
 /// Returns the text of a panic.
 fn panic_message(error: JoinError) -> String {
-    let Ok(panic) = error.try_into_panic() else { return "the task was cancelled".to_owned() };
+    let Ok(panic) = error.try_into_panic() else {
+        return "the task was cancelled".to_owned();
+    };
     let text = |panic: &Box<dyn Any + Send>| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         text.or_else(|| panic.downcast_ref::<String>().cloned())
     };
-    format!("panicked: {}", text(&panic).unwrap_or_else(|| "for an unknown reason".to_owned()))
+    format!(
+        "panicked: {}",
+        text(&panic).unwrap_or_else(|| "for an unknown reason".to_owned())
+    )
 }
 
 /// Runs a future in the background. All such futures share one instance of tokio's code for tasks.

@@ -61,8 +61,9 @@ pub(crate) struct DeadLetter {
 impl DeadLetter {
     /// Leaves out the largest part that is still there. Returns whether there was one.
     fn shorten(&mut self) -> bool {
-        let is_context =
-            |key: &Bytes| key.starts_with(b"__connect.errors.") || key.starts_with(b"mainstem.errors.");
+        let is_context = |key: &Bytes| {
+            key.starts_with(b"__connect.errors.") || key.starts_with(b"mainstem.errors.")
+        };
         let left_out = if let Some(value) = self.value.take() {
             format!("the value of {} bytes", value.len())
         } else if let Some(key) = self.key.take() {
@@ -73,7 +74,10 @@ impl DeadLetter {
         } else {
             return false;
         };
-        self.headers.push((Bytes::from_static(LEFT_OUT.as_bytes()), Some(left_out.into())));
+        self.headers.push((
+            Bytes::from_static(LEFT_OUT.as_bytes()),
+            Some(left_out.into()),
+        ));
         true
     }
 }
@@ -81,7 +85,14 @@ impl DeadLetter {
 /// Whether a record is too large for the producer or for its topic.
 pub(crate) fn is_too_large(error: &client::Error) -> bool {
     use client::Error::{RecordTooLarge, Refused};
-    matches!(error, RecordTooLarge { .. } | Refused { code: ErrorCode::MESSAGE_TOO_LARGE, .. })
+    matches!(
+        error,
+        RecordTooLarge { .. }
+            | Refused {
+                code: ErrorCode::MESSAGE_TOO_LARGE,
+                ..
+            }
+    )
 }
 
 /// A record of a source that may become a dead letter.
@@ -98,13 +109,21 @@ impl DeadLetters {
     /// Returns `None` if the connector has no topic for them.
     pub(crate) async fn open(clients: &Clients, config: &Config) -> Result<Option<Self>> {
         let settings = config.settings();
-        let topic = config.string("errors.deadletterqueue.topic.name").to_owned();
+        let topic = config
+            .string("errors.deadletterqueue.topic.name")
+            .to_owned();
         if topic.is_empty() {
             return Ok(None);
         }
         let key = "errors.deadletterqueue.topic.replication.factor";
         let replicas = i16::try_from(config.int(key)).unwrap_or(-1);
-        create(&clients.admin(settings).await?, &topic, replicas, settings.contains_key(key)).await?;
+        create(
+            &clients.admin(settings).await?,
+            &topic,
+            replicas,
+            settings.contains_key(key),
+        )
+        .await?;
         let has_context = config.boolean("errors.deadletterqueue.context.headers.enable");
         Ok(Some(Self {
             topic,
@@ -115,37 +134,75 @@ impl DeadLetters {
     }
 
     /// Makes a dead letter of a record that a sink read.
-    pub(crate) fn of_sink(&self, task: &TaskId, raw: &ConsumedRecord, failure: &Failure) -> DeadLetter {
-        let mut headers: Vec<_> =
-            raw.headers.iter().map(|header| (header.key.clone(), header.value.clone())).collect();
+    pub(crate) fn of_sink(
+        &self,
+        task: &TaskId,
+        raw: &ConsumedRecord,
+        failure: &Failure,
+    ) -> DeadLetter {
+        let mut headers: Vec<_> = raw
+            .headers
+            .iter()
+            .map(|header| (header.key.clone(), header.value.clone()))
+            .collect();
         if self.has_context {
             headers.extend(context(task, &raw.at, raw.offset, failure));
         }
         let timestamp = (raw.timestamp >= 0).then_some(raw.timestamp);
-        DeadLetter { timestamp, key: raw.key.clone(), value: raw.value.clone(), headers }
+        DeadLetter {
+            timestamp,
+            key: raw.key.clone(),
+            value: raw.value.clone(),
+            headers,
+        }
     }
 
     /// Makes a dead letter of a record that a source returned.
-    pub(crate) fn of_source(&self, task: &TaskId, record: &RetainedRecord, failure: &Failure) -> DeadLetter {
+    pub(crate) fn of_source(
+        &self,
+        task: &TaskId,
+        record: &RetainedRecord,
+        failure: &Failure,
+    ) -> DeadLetter {
         let RetainedRecord {
             topic,
             partition,
             timestamp,
-            encoded: EncodedRecord { key, value, headers },
+            encoded:
+                EncodedRecord {
+                    key,
+                    value,
+                    headers,
+                },
             from,
         } = record;
-        let own = headers.iter().map(|(key, value)| (Bytes::copy_from_slice(key.as_utf8()), value.clone()));
+        let own = headers
+            .iter()
+            .map(|(key, value)| (Bytes::copy_from_slice(key.as_utf8()), value.clone()));
         let mut headers: Vec<_> = own.collect();
         if self.has_context {
             let at = TopicPartition::new(topic.clone(), partition.unwrap_or(-1));
             headers.extend(context(task, &at, -1, failure));
             let json = |document: &Document| -> Bytes {
-                serde_json::to_vec(document).expect("documents can be written as JSON").into()
+                serde_json::to_vec(document)
+                    .expect("documents can be written as JSON")
+                    .into()
             };
-            headers.push((Bytes::from_static(SOURCE_PARTITION.as_bytes()), Some(json(&from.0))));
-            headers.push((Bytes::from_static(SOURCE_OFFSET.as_bytes()), from.1.as_ref().map(json)));
+            headers.push((
+                Bytes::from_static(SOURCE_PARTITION.as_bytes()),
+                Some(json(&from.0)),
+            ));
+            headers.push((
+                Bytes::from_static(SOURCE_OFFSET.as_bytes()),
+                from.1.as_ref().map(json),
+            ));
         }
-        DeadLetter { timestamp: *timestamp, key: key.clone(), value: value.clone(), headers }
+        DeadLetter {
+            timestamp: *timestamp,
+            key: key.clone(),
+            value: value.clone(),
+            headers,
+        }
     }
 
     /// Sends dead letters, and waits until they are there. Their records may only be committed then.
@@ -165,7 +222,9 @@ impl DeadLetters {
                 };
                 match outcome {
                     Ok(()) => {}
-                    Err(error) if is_too_large(&error) && letter.shorten() => too_large.push(letter),
+                    Err(error) if is_too_large(&error) && letter.shorten() => {
+                        too_large.push(letter)
+                    }
                     Err(error) => {
                         metrics.errors.lost_letters.increment();
                         return Err(self.not_written().because(error));
@@ -178,15 +237,25 @@ impl DeadLetters {
     }
 
     /// Sends dead letters of records that count as done already.
-    pub(crate) async fn send_late(&self, letters: Vec<DeadLetter>, metrics: &TaskMetrics) -> Result<()> {
+    pub(crate) async fn send_late(
+        &self,
+        letters: Vec<DeadLetter>,
+        metrics: &TaskMetrics,
+    ) -> Result<()> {
         let sent = self.send(letters, metrics).await;
         self.has_lost.fetch_or(sent.is_err(), Relaxed);
         sent
     }
 
     async fn produce(&self, letter: &DeadLetter) -> Result<Delivery, client::Error> {
-        let headers: Vec<_> =
-            letter.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+        let headers: Vec<_> = letter
+            .headers
+            .iter()
+            .map(|(key, value)| Header {
+                key,
+                value: value.as_deref(),
+            })
+            .collect();
         let record = Record {
             topic: &self.topic,
             partition: None,
@@ -200,7 +269,11 @@ impl DeadLetters {
 
     /// Fails if a dead letter was lost whose record counts as done. Then offsets must not be committed.
     pub(crate) fn check(&self) -> Result<()> {
-        if self.has_lost.load(Relaxed) { Err(self.not_written()) } else { Ok(()) }
+        if self.has_lost.load(Relaxed) {
+            Err(self.not_written())
+        } else {
+            Ok(())
+        }
     }
 
     fn not_written(&self) -> Error {
@@ -216,7 +289,9 @@ fn context(
     failure: &Failure,
 ) -> impl Iterator<Item = (Bytes, Option<Bytes>)> {
     let headers = context_headers(&task.connector, task.task, at, offset, failure);
-    headers.into_iter().map(|(key, value)| (Bytes::from_static(key.as_bytes()), Some(value.into())))
+    headers
+        .into_iter()
+        .map(|(key, value)| (Bytes::from_static(key.as_bytes()), Some(value.into())))
 }
 
 /// Creates the topic if there is none. A small cluster cannot have the three replicas that are the default.
@@ -224,22 +299,33 @@ async fn create(admin: &Admin, topic: &str, replicas: i16, is_configured: bool) 
     if admin.describe_topic(topic).await.is_ok() {
         return Ok(());
     }
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
+    let cluster = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?;
     let brokers = i16::try_from(cluster.brokers.len()).unwrap_or(i16::MAX);
-    let replicas = if is_configured { replicas } else { replicas.min(brokers) };
+    let replicas = if is_configured {
+        replicas
+    } else {
+        replicas.min(brokers)
+    };
     let new = NewTopic {
         name: topic.to_owned(),
         partitions: Some(1),
         replication_factor: Some(replicas).filter(|replicas| *replicas > 0),
         ..NewTopic::default()
     };
-    let advice =
-        "set `errors.deadletterqueue.topic.replication.factor` to the number of brokers if it is smaller";
+    let advice = "set `errors.deadletterqueue.topic.replication.factor` to the number of brokers if it is smaller";
     let failed = |error: client::Error| {
         let advice = super::topics::creation_advice(&error, advice);
-        Error::new(format!("cannot create the dead letter queue {topic}; {advice}")).because(error)
+        Error::new(format!(
+            "cannot create the dead letter queue {topic}; {advice}"
+        ))
+        .because(error)
     };
-    create_unless_exists(admin, &new).await.map(drop).map_err(failed)
+    create_unless_exists(admin, &new)
+        .await
+        .map(drop)
+        .map_err(failed)
 }
 
 #[cfg(test)]
@@ -257,15 +343,29 @@ mod tests {
         };
         let mut shapes = Vec::new();
         while letter.shorten() {
-            let headers = letter.headers.iter().filter(|(key, _)| key != LEFT_OUT).count();
+            let headers = letter
+                .headers
+                .iter()
+                .filter(|(key, _)| key != LEFT_OUT)
+                .count();
             shapes.push((letter.value.is_some(), letter.key.is_some(), headers));
         }
-        assert_eq!(shapes, [(false, true, 2), (false, false, 2), (false, false, 1)]);
-        let said =
-            letter.headers.iter().filter(|(key, _)| key == LEFT_OUT).map(|(_, value)| value.clone().unwrap());
+        assert_eq!(
+            shapes,
+            [(false, true, 2), (false, false, 2), (false, false, 1)]
+        );
+        let said = letter
+            .headers
+            .iter()
+            .filter(|(key, _)| key == LEFT_OUT)
+            .map(|(_, value)| value.clone().unwrap());
         assert_eq!(
             said.collect::<Vec<_>>(),
-            ["the value of 5 bytes", "the key of 3 bytes", "the headers of the record"]
+            [
+                "the value of 5 bytes",
+                "the key of 3 bytes",
+                "the headers of the record"
+            ]
         );
     }
 }

@@ -41,7 +41,13 @@ struct Entry<D> {
 
 impl<D> Default for Deliveries<D> {
     fn default() -> Self {
-        Self { parts: Vec::new(), places: HashMap::new(), last: 0, pending: 0, safe: SourceOffsets::new() }
+        Self {
+            parts: Vec::new(),
+            places: HashMap::new(),
+            last: 0,
+            pending: 0,
+            safe: SourceOffsets::new(),
+        }
     }
 }
 
@@ -53,12 +59,19 @@ impl<D> Deliveries<D> {
         offset: Option<SourceOffset>,
         delivery: Option<D>,
     ) {
-        let is_last = self.parts.get(self.last).is_some_and(|part| Arc::ptr_eq(&part.partition, partition));
+        let is_last = self
+            .parts
+            .get(self.last)
+            .is_some_and(|part| Arc::ptr_eq(&part.partition, partition));
         if !is_last {
             self.last = match self.places.get(partition) {
                 Some(place) => *place,
                 None => {
-                    let part = Part { partition: partition.clone(), entries: VecDeque::new(), safe: None };
+                    let part = Part {
+                        partition: partition.clone(),
+                        entries: VecDeque::new(),
+                        safe: None,
+                    };
                     self.parts.push(part);
                     self.places.insert(partition.clone(), self.parts.len() - 1);
                     self.parts.len() - 1
@@ -66,7 +79,9 @@ impl<D> Deliveries<D> {
             };
         }
         self.pending += 1;
-        self.parts[self.last].entries.push_back(Entry { delivery, offset });
+        self.parts[self.last]
+            .entries
+            .push_back(Entry { delivery, offset });
     }
 
     /// Lets go of the records that were delivered, in order. `outcome` gets each with its origin, and returns `None` for one
@@ -100,19 +115,33 @@ impl<D> Deliveries<D> {
     /// Keeps time and memory flat for a source with many parts, such as one for each file.
     fn forget_finished(&mut self) {
         let count = self.parts.len();
-        for Part { partition, safe, .. } in self.parts.extract_if(.., |part| part.entries.is_empty()) {
+        for Part {
+            partition, safe, ..
+        } in self.parts.extract_if(.., |part| part.entries.is_empty())
+        {
             self.places.remove(&partition);
             self.safe.extend(safe.map(|safe| (partition, safe)));
         }
         if self.parts.len() < count {
-            self.places.extend(self.parts.iter().map(|part| part.partition.clone()).zip(0..));
+            self.places.extend(
+                self.parts
+                    .iter()
+                    .map(|part| part.partition.clone())
+                    .zip(0..),
+            );
         }
     }
 
     /// Returns the positions that became safe since the last call.
     pub(crate) fn take_safe(&mut self) -> SourceOffsets {
-        let safe = self.parts.iter_mut().filter_map(|part| Some((part.partition.clone(), part.safe.take()?)));
-        std::mem::take(&mut self.safe).into_iter().chain(safe).collect()
+        let safe = self
+            .parts
+            .iter_mut()
+            .filter_map(|part| Some((part.partition.clone(), part.safe.take()?)));
+        std::mem::take(&mut self.safe)
+            .into_iter()
+            .chain(safe)
+            .collect()
     }
 
     /// The number of parts without records under way whose safe positions were not taken.
@@ -127,6 +156,8 @@ impl<D> Deliveries<D> {
 
     /// Returns a delivery that others wait for.
     pub(crate) fn first(&self) -> Option<&D> {
-        self.parts.iter().find_map(|part| part.entries.front()?.delivery.as_ref())
+        self.parts
+            .iter()
+            .find_map(|part| part.entries.front()?.delivery.as_ref())
     }
 }

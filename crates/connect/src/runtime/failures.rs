@@ -63,7 +63,9 @@ impl Failure {
     pub(crate) fn into_error(self, place: &str) -> Error {
         let (stage, class) = (self.stage.name(), self.class);
         let what = format!("{TOLERANCE_EXCEEDED}{stage} in {class} failed for {place}");
-        Error::new(what).because(self.error).for_setting(self.stage.setting())
+        Error::new(what)
+            .because(self.error)
+            .for_setting(self.stage.setting())
     }
 }
 
@@ -91,7 +93,9 @@ impl Policy {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
             retry_timeout: config.millis("errors.retry.timeout"),
-            max_delay: config.millis("errors.retry.delay.max.ms").unwrap_or(Duration::MAX),
+            max_delay: config
+                .millis("errors.retry.delay.max.ms")
+                .unwrap_or(Duration::MAX),
             skips: config.string("errors.tolerance") == "all",
             logs: config.boolean("errors.log.enable"),
             logs_records: config.boolean("errors.log.include.messages"),
@@ -100,9 +104,16 @@ impl Policy {
 
     /// Returns how long to wait before an operation is repeated that has failed `attempts` times within `elapsed`. `None`
     /// gives up.
-    pub(crate) fn retry_after(&self, error: &Error, attempts: u32, elapsed: Duration) -> Option<Duration> {
+    pub(crate) fn retry_after(
+        &self,
+        error: &Error,
+        attempts: u32,
+        elapsed: Duration,
+    ) -> Option<Duration> {
         let delay = self.delay(attempts);
-        let fits = self.retry_timeout.is_none_or(|limit| elapsed + delay <= limit);
+        let fits = self
+            .retry_timeout
+            .is_none_or(|limit| elapsed + delay <= limit);
         (error.is_retriable() && fits).then_some(delay)
     }
 
@@ -136,8 +147,17 @@ pub(crate) fn context_headers(
         ("__connect.errors.task.id", task.to_string()),
         ("__connect.errors.stage", failure.stage.name().to_owned()),
         ("__connect.errors.class.name", failure.class.clone()),
-        ("__connect.errors.exception.class.name", exception.to_owned()),
-        ("__connect.errors.exception.message", failure.error.to_string()),
-        ("__connect.errors.exception.stacktrace", failure.error.trace()),
+        (
+            "__connect.errors.exception.class.name",
+            exception.to_owned(),
+        ),
+        (
+            "__connect.errors.exception.message",
+            failure.error.to_string(),
+        ),
+        (
+            "__connect.errors.exception.stacktrace",
+            failure.error.trace(),
+        ),
     ]
 }

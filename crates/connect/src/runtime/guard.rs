@@ -31,7 +31,9 @@ pub(crate) fn denial(reason: &str) -> Error {
 
 /// Wraps the denial of a record's topic. Its name can come from a field, so a status must not show it to everybody.
 pub(crate) fn of_record(denial: Error) -> Error {
-    Error::new("cannot write to the topic of a record").because(denial).unrelated_to_record()
+    Error::new("cannot write to the topic of a record")
+        .because(denial)
+        .unrelated_to_record()
 }
 
 /// Returns the owner in a stored configuration.
@@ -67,16 +69,23 @@ impl Authorizer {
     /// Reads the ACLs, unless that was just done.
     pub(crate) async fn refresh(&self) -> Result<()> {
         let rules = Box::pin(self.owners.rules()).await;
-        let rules =
-            rules.map_err(|error| Error::retriable("cannot read the rights of the owner").because(error))?;
+        let rules = rules.map_err(|error| {
+            Error::retriable("cannot read the rights of the owner").because(error)
+        })?;
         *lock(&self.rules) = Some(rules);
         Ok(())
     }
 
     /// Returns the principal of an owner, and those of its groups.
     pub(crate) fn principals(&self, owner: &Owner) -> Vec<String> {
-        let groups = lock(&self.rules).as_ref().map(|rules| rules.groups_of(owner)).unwrap_or_default();
-        groups.into_iter().chain([owner.principal().to_owned()]).collect()
+        let groups = lock(&self.rules)
+            .as_ref()
+            .map(|rules| rules.groups_of(owner))
+            .unwrap_or_default();
+        groups
+            .into_iter()
+            .chain([owner.principal().to_owned()])
+            .collect()
     }
 
     pub(crate) fn check(&self, owner: &Owner, rights: &[Right]) -> Judgement {
@@ -128,7 +137,9 @@ impl Guard {
 
     /// Whether the owner has a right that is needed only now.
     pub(crate) fn has(&self, right: Right) -> bool {
-        self.0.as_ref().is_none_or(|ownership| ownership.check_rights(&[right]).is_ok())
+        self.0
+            .as_ref()
+            .is_none_or(|ownership| ownership.check_rights(&[right]).is_ok())
     }
 
     /// Fails unless the owner has a right. If it is lost later, [`Guard::revoked`] returns.
@@ -137,7 +148,9 @@ impl Guard {
         if right == Operation::Write.on_topic(telemetry::audit::TOPIC) {
             return Err(denial("only servers write the audit topic"));
         }
-        let Some(ownership) = &self.0 else { return Ok(()) };
+        let Some(ownership) = &self.0 else {
+            return Ok(());
+        };
         ownership.check_rights(std::slice::from_ref(&right))?;
         lock(&ownership.usage).rights.insert(right);
         Ok(())
@@ -145,12 +158,13 @@ impl Guard {
 
     /// Requires Read on a topic that a pattern may have found. The error names it only if the owner may see it.
     pub(crate) fn require_subscribed(&self, topic: &str) -> Result<()> {
-        self.require(Operation::Read.on_topic(topic)).map_err(|error| {
-            if self.has(Operation::Describe.on_topic(topic)) {
-                return error;
-            }
-            denial("the owner may not read a topic of the subscription; narrow `topics.regex`")
-        })
+        self.require(Operation::Read.on_topic(topic))
+            .map_err(|error| {
+                if self.has(Operation::Describe.on_topic(topic)) {
+                    return error;
+                }
+                denial("the owner may not read a topic of the subscription; narrow `topics.regex`")
+            })
     }
 
     fn require_resource(&self, resource: Resource) -> Result<()> {
@@ -158,7 +172,9 @@ impl Guard {
             Resource::InputTopic(topic) => self.require(Operation::Read.on_topic(topic)),
             Resource::OutputTopic(topic) => self.require(Operation::Write.on_topic(topic)),
             resource => {
-                let Some(ownership) = &self.0 else { return Ok(()) };
+                let Some(ownership) = &self.0 else {
+                    return Ok(());
+                };
                 ownership.check_resource(&resource)?;
                 lock(&ownership.usage).resources.push(resource);
                 Ok(())
@@ -178,30 +194,44 @@ impl Guard {
 
     /// Returns the topics for which Write was required.
     pub(crate) fn output_topics(&self) -> Vec<String> {
-        let Some(ownership) = &self.0 else { return Vec::new() };
+        let Some(ownership) = &self.0 else {
+            return Vec::new();
+        };
         let topic = |right: &Right| match (right.operation, &right.resource) {
             (Operation::Write, web::Resource::Topic(name)) => Some(name.clone()),
             _ => None,
         };
-        lock(&ownership.usage).rights.iter().filter_map(topic).collect()
+        lock(&ownership.usage)
+            .rights
+            .iter()
+            .filter_map(topic)
+            .collect()
     }
 
     /// Fails if a topic is missing and the owner may not create it. The broker would do that for the worker's producer.
     pub(crate) async fn require_topic(&self, admin: &Admin, topic: &str) -> Result<()> {
-        let Some(ownership) = &self.0 else { return Ok(()) };
+        let Some(ownership) = &self.0 else {
+            return Ok(());
+        };
         let Err(refusal) = ownership.check_rights(&[Operation::Create.on_topic(topic)]) else {
             return Ok(());
         };
         match Box::pin(admin.describe_topic(topic)).await {
             Ok(_) => Ok(()),
-            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => Err(refusal),
-            Err(error) => Err(Error::retriable(format!("cannot describe the topic {topic}")).because(error)),
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                Err(refusal)
+            }
+            Err(error) => {
+                Err(Error::retriable(format!("cannot describe the topic {topic}")).because(error))
+            }
         }
     }
 
     /// Waits until the owner has lost something that was required.
     pub(crate) async fn revoked(&self) -> Error {
-        let Some(ownership) = &self.0 else { return pending().await };
+        let Some(ownership) = &self.0 else {
+            return pending().await;
+        };
         loop {
             tokio::time::sleep(Owners::INTERVAL).await;
             if ownership.authorizer.refresh().await.is_ok()
@@ -216,21 +246,28 @@ impl Guard {
 
     /// Whether [`Guard::revoked`] has returned.
     pub(crate) fn is_revoked(&self) -> bool {
-        self.0.as_ref().is_some_and(|ownership| ownership.is_revoked.load(Relaxed))
+        self.0
+            .as_ref()
+            .is_some_and(|ownership| ownership.is_revoked.load(Relaxed))
     }
 }
 
 impl Ownership {
     /// If the worker cannot judge the ACLs, an owner stays the administrator that the cluster has confirmed.
     fn is_administrator(&self) -> bool {
-        let judge = || self.authorizer.check(&self.owner, &[Operation::Alter.on_cluster()]);
+        let judge = || {
+            self.authorizer
+                .check(&self.owner, &[Operation::Alter.on_cluster()])
+        };
         !self.is_team && matches!(judge(), Judgement::Allowed | Judgement::Unknown(_))
     }
 
     fn check_usage(&self) -> Result<()> {
         let Usage { rights, resources } = lock(&self.usage).clone();
         self.check_rights(&Vec::from_iter(rights))?;
-        resources.iter().try_for_each(|resource| self.check_resource(resource))
+        resources
+            .iter()
+            .try_for_each(|resource| self.check_resource(resource))
     }
 
     fn check_rights(&self, rights: &[Right]) -> Result<()> {
@@ -251,9 +288,15 @@ impl Ownership {
             Resource::Address(_) => teams::allows_address(entry, &name),
             _ => teams::allows_name(entry, &name),
         };
-        let Self { authorizer, owner, .. } = self;
+        let Self {
+            authorizer, owner, ..
+        } = self;
         if self.is_administrator()
-            || authorizer.teams.entries(&authorizer.principals(owner), list).iter().any(allows)
+            || authorizer
+                .teams
+                .entries(&authorizer.principals(owner), list)
+                .iter()
+                .any(allows)
         {
             return Ok(());
         }
@@ -264,15 +307,27 @@ impl Ownership {
 }
 
 fn is_below(path: &Path, folder: &Path) -> bool {
-    let climbs = path.components().any(|component| component == Component::ParentDir);
-    !climbs && real_path(path).zip(real_path(folder)).is_some_and(|(path, folder)| path.starts_with(folder))
+    let climbs = path
+        .components()
+        .any(|component| component == Component::ParentDir);
+    !climbs
+        && real_path(path)
+            .zip(real_path(folder))
+            .is_some_and(|(path, folder)| path.starts_with(folder))
 }
 
 /// Follows the links in the part of a path that exists. `None` if one leads nowhere.
 fn real_path(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
-    let existing = path.ancestors().find(|ancestor| ancestor.symlink_metadata().is_ok())?;
-    Some(existing.canonicalize().ok()?.join(path.strip_prefix(existing).ok()?))
+    let existing = path
+        .ancestors()
+        .find(|ancestor| ancestor.symlink_metadata().is_ok())?;
+    Some(
+        existing
+            .canonicalize()
+            .ok()?
+            .join(path.strip_prefix(existing).ok()?),
+    )
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -289,12 +344,17 @@ pub(crate) struct WritableTopics {
 impl WritableTopics {
     pub(crate) fn require(&mut self, guard: &Guard, topic: &Arc<str>) -> Result<()> {
         if !guard.has_owner()
-            || self.last.as_ref().is_some_and(|last| Arc::ptr_eq(last, topic) || last == topic)
+            || self
+                .last
+                .as_ref()
+                .is_some_and(|last| Arc::ptr_eq(last, topic) || last == topic)
         {
             return Ok(());
         }
         if !self.known.contains(topic) {
-            guard.require(Operation::Write.on_topic(&**topic)).map_err(of_record)?;
+            guard
+                .require(Operation::Write.on_topic(&**topic))
+                .map_err(of_record)?;
             self.known.insert(topic.clone());
         }
         self.last = Some(topic.clone());
@@ -311,10 +371,17 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let folder = root.path().join("shop");
         std::fs::create_dir(&folder).unwrap();
-        for (path, expected) in
-            [("shop", true), ("shop/new/file", true), ("shop2/file", false), ("shop/new/../../hr", false)]
-        {
-            assert_eq!(is_below(&root.path().join(path), &folder), expected, "{path}");
+        for (path, expected) in [
+            ("shop", true),
+            ("shop/new/file", true),
+            ("shop2/file", false),
+            ("shop/new/../../hr", false),
+        ] {
+            assert_eq!(
+                is_below(&root.path().join(path), &folder),
+                expected,
+                "{path}"
+            );
         }
     }
 }

@@ -54,11 +54,17 @@ impl Health {
     /// Notes a turn of the task's loop.
     pub(crate) fn step(&mut self, now: Instant, is_paused: bool) {
         let since = self.activity.map_or(now, |activity| activity.since);
-        self.activity = (!is_paused).then_some(Activity { since, last_step: now });
+        self.activity = (!is_paused).then_some(Activity {
+            since,
+            last_step: now,
+        });
     }
 
     pub(crate) fn end(&mut self) {
-        *self = Self { warnings: std::mem::take(&mut self.warnings), ..Self::default() };
+        *self = Self {
+            warnings: std::mem::take(&mut self.warnings),
+            ..Self::default()
+        };
     }
 
     /// Notes how a call has ended.
@@ -84,7 +90,11 @@ impl Health {
     }
 
     pub(crate) fn warnings(&self) -> Vec<&String> {
-        self.warnings.iter().map(|warning| &warning.text).chain(&self.progress.warnings).collect()
+        self.warnings
+            .iter()
+            .map(|warning| &warning.text)
+            .chain(&self.progress.warnings)
+            .collect()
     }
 
     /// Returns what a task has been waiting for too long.
@@ -94,26 +104,41 @@ impl Health {
         if self.is_kafka_silent {
             return Some("the Kafka cluster, which does not respond".to_owned());
         }
-        if let Some((_, error)) = self.failures.iter().flatten().find(|(at, _)| now >= *at + FAILURE_TIMEOUT)
+        if let Some((_, error)) = self
+            .failures
+            .iter()
+            .flatten()
+            .find(|(at, _)| now >= *at + FAILURE_TIMEOUT)
         {
             return Some(format!("another attempt: {error}"));
         }
         // A task that was paused has not listened.
-        let is_silent =
-            now.saturating_duration_since(last_step).saturating_sub(self.progress.contact_interval)
-                >= SILENCE_TIMEOUT
-                || is_long(since) && self.progress.silence(now).is_some();
+        let is_silent = now
+            .saturating_duration_since(last_step)
+            .saturating_sub(self.progress.contact_interval)
+            >= SILENCE_TIMEOUT
+            || is_long(since) && self.progress.silence(now).is_some();
         is_silent.then(|| {
             let what = self.waits_for.as_deref().unwrap_or("its other system");
-            format!("{what}; it has been silent or busy for more than {} s", SILENCE_TIMEOUT.as_secs())
+            format!(
+                "{what}; it has been silent or busy for more than {} s",
+                SILENCE_TIMEOUT.as_secs()
+            )
         })
     }
 
     /// Returns what the status shows as `waits_for`.
     pub(crate) fn awaited(&self, now: Instant) -> Option<String> {
-        let attempt =
-            || self.failures.iter().flatten().next().map(|(_, error)| format!("another attempt: {error}"));
-        self.problem(now).or_else(attempt).or_else(|| self.waits_for.clone())
+        let attempt = || {
+            self.failures
+                .iter()
+                .flatten()
+                .next()
+                .map(|(_, error)| format!("another attempt: {error}"))
+        };
+        self.problem(now)
+            .or_else(attempt)
+            .or_else(|| self.waits_for.clone())
     }
 
     /// `None` if the task is paused or does not run here.
@@ -125,11 +150,16 @@ impl Health {
     pub(crate) fn numbers(&self, now: Instant) -> Vec<(&'static str, u64)> {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let contact = self.progress.last_contact.or(self.last_records);
-        let mut numbers =
-            vec![("last_contact_age_ms", contact.map(|at| millis(now.saturating_duration_since(at))))];
+        let mut numbers = vec![(
+            "last_contact_age_ms",
+            contact.map(|at| millis(now.saturating_duration_since(at))),
+        )];
         if self.is_healthy(now) == Some(true) && self.failures.iter().all(Option::is_none) {
             numbers.extend([
-                ("lag_records", self.progress.lag_records.or(self.consumer_lag)),
+                (
+                    "lag_records",
+                    self.progress.lag_records.or(self.consumer_lag),
+                ),
                 ("lag_bytes", self.progress.lag_bytes),
                 ("lag_ms", self.progress.lag_time.map(millis)),
             ]);
@@ -148,20 +178,35 @@ mod tests {
 
     #[test]
     fn a_call_that_does_not_return_makes_the_lag_unknown() {
-        let (start, mut health) = (Instant::now(), Health { consumer_lag: Some(0), ..Health::default() });
+        let (start, mut health) = (
+            Instant::now(),
+            Health {
+                consumer_lag: Some(0),
+                ..Health::default()
+            },
+        );
         health.step(start, false);
-        assert_eq!((health.is_healthy(start), health.numbers(start)), (Some(true), vec![("lag_records", 0)]));
+        assert_eq!(
+            (health.is_healthy(start), health.numbers(start)),
+            (Some(true), vec![("lag_records", 0)])
+        );
         let later = start + SILENCE_TIMEOUT;
-        assert_eq!((health.is_healthy(later), health.numbers(later)), (Some(false), vec![]));
+        assert_eq!(
+            (health.is_healthy(later), health.numbers(later)),
+            (Some(false), vec![])
+        );
     }
 
     #[test]
     fn empty_polls_without_contact_are_silence_but_a_pause_is_not() {
         let (start, mut health) = (Instant::now(), Health::default());
         health.progress.last_contact = Some(start);
-        for (second, is_paused, expected) in
-            [(0, false, Some(true)), (20, false, Some(false)), (21, true, None), (90, false, Some(true))]
-        {
+        for (second, is_paused, expected) in [
+            (0, false, Some(true)),
+            (20, false, Some(false)),
+            (21, true, None),
+            (90, false, Some(true)),
+        ] {
             let now = start + Duration::from_secs(second);
             health.step(now, is_paused);
             assert_eq!(health.is_healthy(now), expected, "{second}");
@@ -174,6 +219,9 @@ mod tests {
         health.step(start, false);
         health.note_call(start, Call::Flush, Some("full".to_owned()));
         health.note_call(start, Call::Records, None);
-        assert_eq!(health.problem(start + FAILURE_TIMEOUT).unwrap(), "another attempt: full");
+        assert_eq!(
+            health.problem(start + FAILURE_TIMEOUT).unwrap(),
+            "another attempt: full"
+        );
     }
 }

@@ -63,7 +63,11 @@ pub(crate) type JavaConnectors = BTreeMap<String, JavaConnector>;
 
 impl JavaConnector {
     pub(crate) fn kind(&self) -> Kind {
-        if self.info["type"] == "sink" { Kind::Sink } else { Kind::Source }
+        if self.info["type"] == "sink" {
+            Kind::Sink
+        } else {
+            Kind::Source
+        }
     }
 }
 
@@ -85,9 +89,13 @@ impl std::fmt::Debug for JavaWorker {
 impl JavaWorker {
     /// Returns `None` if the worker's settings name none.
     pub(crate) fn new(config: &Config) -> Result<Option<Arc<Self>>> {
-        let Some(url) = config.non_empty_string("mainstem.java.worker.url") else { return Ok(None) };
+        let Some(url) = config.non_empty_string("mainstem.java.worker.url") else {
+            return Ok(None);
+        };
         let url = Url::parse(url).map_err(|error| {
-            Error::new(format!("mainstem.java.worker.url must look like http://HOST:PORT, but {error}"))
+            Error::new(format!(
+                "mainstem.java.worker.url must look like http://HOST:PORT, but {error}"
+            ))
         })?;
         let mut tls = config.with_prefix("mainstem.java.worker.");
         tls.retain(|key, _| key.starts_with("ssl."));
@@ -98,7 +106,11 @@ impl JavaWorker {
         }
         let mut client = web::Client::new().with_pool();
         (client.timeout, client.tls) = (Some(REQUEST_TIMEOUT), tls);
-        Ok(Some(Arc::new(Self { url, client, state: Mutex::default() })))
+        Ok(Some(Arc::new(Self {
+            url,
+            client,
+            state: Mutex::default(),
+        })))
     }
 
     /// Returns the status and the JSON of any response. Null stands for no body, in both directions.
@@ -113,15 +125,27 @@ impl JavaWorker {
             request = request.json(body.to_string());
         }
         Box::pin(async move {
-            let sent = request.header("Accept", "application/json").header(FORWARDED, "true").send().await;
+            let sent = request
+                .header("Accept", "application/json")
+                .header(FORWARDED, "true")
+                .send()
+                .await;
             let response = sent.map_err(|error| self.outage(error.reason()))?;
-            Ok((response.status, serde_json::from_slice(&response.body).unwrap_or_default()))
+            Ok((
+                response.status,
+                serde_json::from_slice(&response.body).unwrap_or_default(),
+            ))
         })
     }
 
     async fn look_up(&self, path: &str) -> Result<(StatusCode, Value)> {
-        let limit = if self.state().is_silent { SILENT_LOOKUP_TIMEOUT } else { LOOKUP_TIMEOUT };
-        let response = tokio::time::timeout(limit, self.send(Method::GET, path, &Value::Null)).await;
+        let limit = if self.state().is_silent {
+            SILENT_LOOKUP_TIMEOUT
+        } else {
+            LOOKUP_TIMEOUT
+        };
+        let response =
+            tokio::time::timeout(limit, self.send(Method::GET, path, &Value::Null)).await;
         self.state().is_silent = response.is_err();
         response.unwrap_or_else(|_| Err(self.outage("does not respond")))
     }
@@ -130,9 +154,12 @@ impl JavaWorker {
     pub(crate) async fn probe(&self) {
         let is_silent = self.state().is_silent;
         if is_silent
-            && tokio::time::timeout(LOOKUP_TIMEOUT, self.send(Method::GET, "/health", &Value::Null))
-                .await
-                .is_ok()
+            && tokio::time::timeout(
+                LOOKUP_TIMEOUT,
+                self.send(Method::GET, "/health", &Value::Null),
+            )
+            .await
+            .is_ok()
         {
             self.state().is_silent = false;
         }
@@ -185,7 +212,9 @@ impl JavaWorker {
     /// Whether the worker has a plug-in with this name or short name.
     pub(crate) async fn has_class(&self, name: &str) -> Result<bool> {
         let plugins = self.get("/connector-plugins?connectorsOnly=false").await?;
-        let mut classes = items(&plugins).iter().filter_map(|plugin| plugin["class"].as_str());
+        let mut classes = items(&plugins)
+            .iter()
+            .filter_map(|plugin| plugin["class"].as_str());
         Ok(classes.any(|class| names(class, Kind::Source).contains(&name)))
     }
 
@@ -200,8 +229,15 @@ impl JavaWorker {
                     .map(str::to_owned)
                     .collect()
             };
-            for name in self.passwords_of(class).await?.unwrap_or_else(every_setting) {
-                all = all.merge(ConfigDef::of(vec![keys::secret(&format!("{prefix}{name}"), "")]));
+            for name in self
+                .passwords_of(class)
+                .await?
+                .unwrap_or_else(every_setting)
+            {
+                all = all.merge(ConfigDef::of(vec![keys::secret(
+                    &format!("{prefix}{name}"),
+                    "",
+                )]));
             }
         }
         Ok(all)
@@ -213,8 +249,12 @@ impl JavaWorker {
         if known.is_some() {
             return Ok(known);
         }
-        let (status, all) =
-            self.look_up(&format!("/connector-plugins/{}/config", percent_encode(class))).await?;
+        let (status, all) = self
+            .look_up(&format!(
+                "/connector-plugins/{}/config",
+                percent_encode(class)
+            ))
+            .await?;
         if status == StatusCode::INTERNAL_SERVER_ERROR {
             return Ok(None);
         }
@@ -222,9 +262,14 @@ impl JavaWorker {
             return Err(self.unexpected(status, &all));
         }
         let passwords = items(&all).iter().filter(|key| key["type"] == "PASSWORD");
-        let passwords: Vec<_> = passwords.filter_map(|key| key["name"].as_str()).map(str::to_owned).collect();
+        let passwords: Vec<_> = passwords
+            .filter_map(|key| key["name"].as_str())
+            .map(str::to_owned)
+            .collect();
         if status.is_success() {
-            self.state().passwords.insert(class.to_owned(), passwords.clone());
+            self.state()
+                .passwords
+                .insert(class.to_owned(), passwords.clone());
         }
         Ok(Some(passwords))
     }
@@ -232,7 +277,10 @@ impl JavaWorker {
     /// Returns the topics that a connector has used. `None` if the worker does not track them.
     pub(crate) async fn topics(&self, name: &str) -> Result<Option<Vec<String>>> {
         let (status, body) = self.look_up(&connector_path(name, "/topics")?).await?;
-        let topics = items(&body[name]["topics"]).iter().filter_map(Value::as_str).map(str::to_owned);
+        let topics = items(&body[name]["topics"])
+            .iter()
+            .filter_map(Value::as_str)
+            .map(str::to_owned);
         match status {
             StatusCode::OK => Ok(Some(topics.collect())),
             StatusCode::FORBIDDEN => Ok(None),
@@ -262,9 +310,18 @@ impl JavaWorker {
     pub(crate) fn metrics(&self) -> String {
         let (state, mut page) = (self.state(), telemetry::Encoder::default());
         let is_up = u64::from(state.report.is_some());
-        page.gauge("mainstem_connect_java_worker_up", "Whether the Java worker responds.", is_up);
-        let help = "Failed tasks of a connector on the Java worker. A failed connector counts as one.";
-        let mut family = page.family("mainstem_connect_java_failed_tasks", telemetry::Kind::Gauge, help);
+        page.gauge(
+            "mainstem_connect_java_worker_up",
+            "Whether the Java worker responds.",
+            is_up,
+        );
+        let help =
+            "Failed tasks of a connector on the Java worker. A failed connector counts as one.";
+        let mut family = page.family(
+            "mainstem_connect_java_failed_tasks",
+            telemetry::Kind::Gauge,
+            help,
+        );
         for (name, count) in state.report.iter().flat_map(|report| &report.failures) {
             family.sample(&[("connector", name.as_str())], *count);
         }
@@ -307,5 +364,7 @@ pub(crate) fn items(array: &Value) -> &[Value] {
 
 pub(crate) fn settings_of(object: &Value) -> Settings {
     let entries = object.as_object().into_iter().flatten();
-    entries.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect_map()
+    entries
+        .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
+        .collect_map()
 }

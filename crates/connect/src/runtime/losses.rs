@@ -40,7 +40,11 @@ impl<'a> Losses<'a> {
                 open.push(loss.message);
             }
         }
-        if open.is_empty() { Ok(accepted) } else { Err(self.failure(&open.join("; "))) }
+        if open.is_empty() {
+            Ok(accepted)
+        } else {
+            Err(self.failure(&open.join("; ")))
+        }
     }
 
     /// Stores a loss, and returns the error for the status of its task. `trace` has no secrets.
@@ -53,7 +57,9 @@ impl<'a> Losses<'a> {
         let failure = self.failure(&loss.message);
         let losses = [loss];
         for _ in 0..MAX_ATTEMPTS {
-            let Err(error) = self.write(&losses).await else { return failure };
+            let Err(error) = self.write(&losses).await else {
+                return failure;
+            };
             tracing::error!(
                 connector = self.connector,
                 loss = trace,
@@ -67,15 +73,31 @@ impl<'a> Losses<'a> {
 
     /// Accepts all open losses, and returns their messages.
     pub(crate) async fn accept(&self) -> Result<Vec<String>> {
-        let open = self.read().await?.into_iter().filter(|loss| !loss.is_accepted);
-        let accepted: Vec<_> = open.map(|loss| Loss { is_accepted: true, ..loss }).collect();
+        let open = self
+            .read()
+            .await?
+            .into_iter()
+            .filter(|loss| !loss.is_accepted);
+        let accepted: Vec<_> = open
+            .map(|loss| Loss {
+                is_accepted: true,
+                ..loss
+            })
+            .collect();
         self.write(&accepted).await?;
         Ok(accepted.into_iter().map(|loss| loss.message).collect())
     }
 
     /// Forgets all losses and topics, because the offsets that they were about have been replaced.
     pub(crate) async fn forget(&self) -> Result<()> {
-        self.change(self.entries().await?.into_keys().map(|key| (key, None)).collect()).await
+        self.change(
+            self.entries()
+                .await?
+                .into_keys()
+                .map(|key| (key, None))
+                .collect(),
+        )
+        .await
     }
 
     /// Returns the topics that a sink has read, by their names.
@@ -97,9 +119,18 @@ impl<'a> Losses<'a> {
 
     pub(crate) async fn store_topics(&self, topics: &[(Arc<str>, TopicIdentity)]) -> Result<()> {
         let mut changes = Changes::new();
-        for (topic, TopicIdentity { cluster_id, topic_id }) in topics {
-            let ids =
-                document([("cluster_id", cluster_id.clone().into()), ("topic_id", topic_id.clone().into())]);
+        for (
+            topic,
+            TopicIdentity {
+                cluster_id,
+                topic_id,
+            },
+        ) in topics
+        {
+            let ids = document([
+                ("cluster_id", cluster_id.clone().into()),
+                ("topic_id", topic_id.clone().into()),
+            ]);
             changes.push((document([("topic", (&**topic).into())]).into(), Some(ids)));
         }
         self.change(changes).await
@@ -121,9 +152,17 @@ impl<'a> Losses<'a> {
     async fn read(&self) -> Result<Vec<Loss>> {
         let mut losses = Vec::new();
         for (key, value) in self.entries().await? {
-            let Some(id) = text(&key, "loss") else { continue };
-            let is_accepted = value.get("accepted").is_some_and(|accepted| *accepted == true);
-            losses.push(Loss { id, message: text(&value, "message").unwrap_or_default(), is_accepted });
+            let Some(id) = text(&key, "loss") else {
+                continue;
+            };
+            let is_accepted = value
+                .get("accepted")
+                .is_some_and(|accepted| *accepted == true);
+            losses.push(Loss {
+                id,
+                message: text(&value, "message").unwrap_or_default(),
+                is_accepted,
+            });
         }
         losses.cold_sort_by(|a, b| a.id.cmp(&b.id));
         Ok(losses)
@@ -132,19 +171,31 @@ impl<'a> Losses<'a> {
     async fn write(&self, losses: &[Loss]) -> Result<()> {
         let changes = losses
             .iter()
-            .map(|loss| (document([("loss", loss.id.as_str().into())]).into(), Some(loss.value())))
+            .map(|loss| {
+                (
+                    document([("loss", loss.id.as_str().into())]).into(),
+                    Some(loss.value()),
+                )
+            })
             .collect();
         self.change(changes).await
     }
 
     async fn change(&self, changes: Changes) -> Result<()> {
-        if changes.is_empty() { Ok(()) } else { self.store.write(&self.name(), changes).await }
+        if changes.is_empty() {
+            Ok(())
+        } else {
+            self.store.write(&self.name(), changes).await
+        }
     }
 }
 
 impl Loss {
     fn value(&self) -> Document {
-        document([("message", self.message.as_str().into()), ("accepted", self.is_accepted.into())])
+        document([
+            ("message", self.message.as_str().into()),
+            ("accepted", self.is_accepted.into()),
+        ])
     }
 }
 
@@ -154,6 +205,14 @@ fn text(document: &Document, key: &str) -> Option<String> {
 
 /// Returns the first error of a task's work and of its last commit. A loss goes before any other.
 pub(crate) fn worse(work: Result<()>, commit: Result<()>) -> Result<()> {
-    let is_loss = |result: &Result<()>| result.as_ref().is_err_and(|error| error.loss_id().is_some());
-    if is_loss(&commit) && !is_loss(&work) { commit } else { work.and(commit) }
+    let is_loss = |result: &Result<()>| {
+        result
+            .as_ref()
+            .is_err_and(|error| error.loss_id().is_some())
+    };
+    if is_loss(&commit) && !is_loss(&work) {
+        commit
+    } else {
+        work.and(commit)
+    }
 }

@@ -64,7 +64,9 @@ impl SampledGauge {
 
 /// Returns milliseconds since 1970.
 fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     now.as_millis().try_into().unwrap_or(u64::MAX)
 }
 
@@ -125,7 +127,11 @@ impl Times {
     /// Returns the times up to now.
     fn at(mut self, now: Instant) -> Self {
         if let Some((is_paused, since)) = &mut self.present {
-            let time = if *is_paused { &mut self.paused } else { &mut self.running };
+            let time = if *is_paused {
+                &mut self.paused
+            } else {
+                &mut self.running
+            };
             *time += now.saturating_duration_since(*since);
             *since = now;
         }
@@ -154,12 +160,22 @@ struct Change {
 impl Change {
     fn rate(&self, count: u64) -> Number {
         let seconds = self.time.as_secs_f64();
-        (if seconds > 0.0 { count as f64 / seconds } else { 0.0 }).into()
+        (if seconds > 0.0 {
+            count as f64 / seconds
+        } else {
+            0.0
+        })
+        .into()
     }
 
     fn share_of_time(&self, part: Duration) -> Number {
         let all = self.time.as_secs_f64();
-        (if all > 0.0 { (part.as_secs_f64() / all).min(1.0) } else { 0.0 }).into()
+        (if all > 0.0 {
+            (part.as_secs_f64() / all).min(1.0)
+        } else {
+            0.0
+        })
+        .into()
     }
 }
 
@@ -236,11 +252,16 @@ impl TaskMetrics {
     /// Notes that the task runs or is paused from now on. `None` notes its end.
     pub(crate) fn enters(&self, is_paused: Option<bool>) {
         let (mut times, now) = (self.times(), Instant::now());
-        *times = Times { present: is_paused.map(|is_paused| (is_paused, now)), ..times.at(now) };
+        *times = Times {
+            present: is_paused.map(|is_paused| (is_paused, now)),
+            ..times.at(now)
+        };
     }
 
     fn totals(&self, now: Instant) -> Totals {
-        let Times { running, paused, .. } = self.times().at(now);
+        let Times {
+            running, paused, ..
+        } = self.times().at(now);
         Totals {
             read: self.read.get(),
             written: self.written.get(),
@@ -301,12 +322,19 @@ pub(crate) struct Startup {
 
 impl Startup {
     pub(crate) fn new(all: &Arc<Startups>) -> Arc<Self> {
-        Arc::new(Self { all: all.clone(), is_over: AtomicBool::new(false) })
+        Arc::new(Self {
+            all: all.clone(),
+            is_over: AtomicBool::new(false),
+        })
     }
 
     pub(crate) fn end(&self, succeeded: bool) {
         if !self.is_over.swap(true, Relaxed) {
-            let count = if succeeded { &self.all.succeeded } else { &self.all.failed };
+            let count = if succeeded {
+                &self.all.succeeded
+            } else {
+                &self.all.failed
+            };
             count.fetch_add(1, Relaxed);
         }
     }
@@ -321,7 +349,10 @@ struct TaskWindow {
 
 impl Default for TaskWindow {
     fn default() -> Self {
-        Self { metrics: Arc::default(), recent: Recent::since(Instant::now()) }
+        Self {
+            metrics: Arc::default(),
+            recent: Recent::since(Instant::now()),
+        }
     }
 }
 
@@ -356,11 +387,17 @@ impl Metrics {
     }
 
     pub(crate) fn membership(&self) -> MutexGuard<'_, Membership> {
-        self.membership.lock().unwrap_or_else(PoisonError::into_inner)
+        self.membership
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn of(&self, task: &TaskId) -> Arc<TaskMetrics> {
-        self.tasks().entry(task.clone()).or_default().metrics.clone()
+        self.tasks()
+            .entry(task.clone())
+            .or_default()
+            .metrics
+            .clone()
     }
 
     /// Returns when a task made its last step on this worker, in milliseconds since 1970.
@@ -389,7 +426,9 @@ impl Metrics {
         let membership = self.membership().clone();
         // A task that has moved is in the metrics of its new worker.
         tasks.retain(|(id, ..)| {
-            let task = herder.connector(&id.connector).and_then(|connector| connector.tasks.get(id.task));
+            let task = herder
+                .connector(&id.connector)
+                .and_then(|connector| connector.tasks.get(id.task));
             task.is_none_or(|task| membership.reports(&task.status))
         });
         membership.write(&mut page, herder, now);
@@ -403,10 +442,15 @@ impl Metrics {
         for Metric(group, kind, name, type_, help, value) in METRICS {
             let mut family = page.family(&format!("kafka_connect_{group}_{name}"), *type_, help);
             for (id, metrics, change) in &tasks {
-                let Some(connector) = herder.connector(&id.connector) else { continue };
+                let Some(connector) = herder.connector(&id.connector) else {
+                    continue;
+                };
                 if kind.is_none_or(|kind| kind == connector.kind) {
                     let task = id.task.to_string();
-                    family.sample(&[("connector", &id.connector), ("task", &task)], value(metrics, change));
+                    family.sample(
+                        &[("connector", &id.connector), ("task", &task)],
+                        value(metrics, change),
+                    );
                 }
             }
         }
@@ -420,11 +464,18 @@ impl Metrics {
 fn with_strimzi_names(page: String) -> String {
     let mut copies = String::new();
     for line in page.lines() {
-        let start = if line.starts_with('#') { "# HELP ".len() } else { 0 };
-        let Some((comment, rest)) = line.split_at_checked(start) else { continue };
+        let start = if line.starts_with('#') {
+            "# HELP ".len()
+        } else {
+            0
+        };
+        let Some((comment, rest)) = line.split_at_checked(start) else {
+            continue;
+        };
         let (name, rest) = rest.split_at(rest.find([' ', '{']).unwrap_or(0));
-        if let Some((group, metric)) =
-            name.strip_prefix("kafka_connect_").and_then(|it| it.split_once("_metrics_"))
+        if let Some((group, metric)) = name
+            .strip_prefix("kafka_connect_")
+            .and_then(|it| it.split_once("_metrics_"))
         {
             copies.extend([
                 comment,
@@ -441,15 +492,26 @@ fn with_strimzi_names(page: String) -> String {
 }
 
 /// Writes what is known about the health of each task. What is unknown has no sample.
-fn health(page: &mut Encoder, herder: &Herder, tasks: &[(TaskId, Arc<TaskMetrics>, Change)], now: Instant) {
+fn health(
+    page: &mut Encoder,
+    herder: &Herder,
+    tasks: &[(TaskId, Arc<TaskMetrics>, Change)],
+    now: Instant,
+) {
     let mut families: BTreeMap<&str, Vec<(&TaskId, u64)>> = BTreeMap::new();
     for (id, metrics, _) in tasks {
-        let Some(task) = herder.connector(&id.connector).and_then(|connector| connector.tasks.get(id.task))
+        let Some(task) = herder
+            .connector(&id.connector)
+            .and_then(|connector| connector.tasks.get(id.task))
         else {
             continue;
         };
         let (health, has_failed) = (metrics.health(), task.status.state == State::Failed);
-        let is_healthy = if has_failed { Some(false) } else { health.is_healthy(now) };
+        let is_healthy = if has_failed {
+            Some(false)
+        } else {
+            health.is_healthy(now)
+        };
         let mut numbers = health.numbers(now);
         numbers.extend(is_healthy.map(|is_healthy| ("healthy", is_healthy.into())));
         numbers.extend([
@@ -469,7 +531,10 @@ fn health(page: &mut Encoder, herder: &Herder, tasks: &[(TaskId, Arc<TaskMetrics
         };
         let mut family = page.family(&format!("mainstem_connect_task_{name}"), Present, help);
         for (id, number) in samples {
-            family.sample(&[("connector", &id.connector), ("task", &id.task.to_string())], number);
+            family.sample(
+                &[("connector", &id.connector), ("task", &id.task.to_string())],
+                number,
+            );
         }
     }
 }
@@ -477,7 +542,11 @@ fn health(page: &mut Encoder, herder: &Herder, tasks: &[(TaskId, Arc<TaskMetrics
 fn starts(page: &mut Encoder, what: &str, starts: &Startups) {
     let (succeeded, failed) = (starts.succeeded.load(Relaxed), starts.failed.load(Relaxed));
     let name = |rest: &str| format!("kafka_connect_connect_worker_metrics_{what}_startup_{rest}");
-    page.counter(&name("attempts_total"), "Starts on this worker.", succeeded + failed);
+    page.counter(
+        &name("attempts_total"),
+        "Starts on this worker.",
+        succeeded + failed,
+    );
     page.counter(&name("success_total"), "Starts that succeeded.", succeeded);
     page.counter(&name("failure_total"), "Starts that failed.", failed);
     let help = "Share of the starts, from 0 to 1.";
@@ -553,17 +622,35 @@ mod tests {
     fn times_and_rates_are_about_the_recent_past() {
         let start = Instant::now();
         let at = |second: u64| start + Duration::from_secs(second);
-        let mut task = TaskWindow { metrics: Arc::default(), recent: Recent::since(start) };
-        *task.metrics.times() = Times { present: Some((false, start)), ..Times::default() };
+        let mut task = TaskWindow {
+            metrics: Arc::default(),
+            recent: Recent::since(start),
+        };
+        *task.metrics.times() = Times {
+            present: Some((false, start)),
+            ..Times::default()
+        };
         task.metrics.read.add(40);
         let change = task.change(at(20));
         assert_eq!(change.rate(change.totals.read), Number::Float(2.0));
-        assert_eq!(change.share_of_time(change.totals.running), Number::Float(1.0));
+        assert_eq!(
+            change.share_of_time(change.totals.running),
+            Number::Float(1.0)
+        );
         let times = task.metrics.times().at(at(30));
-        *task.metrics.times() = Times { present: Some((true, at(30))), ..times };
+        *task.metrics.times() = Times {
+            present: Some((true, at(30))),
+            ..times
+        };
         let change = task.change(at(40));
-        assert_eq!(change.share_of_time(change.totals.running), Number::Float(0.75));
-        assert_eq!(change.share_of_time(change.totals.paused), Number::Float(0.25));
+        assert_eq!(
+            change.share_of_time(change.totals.running),
+            Number::Float(0.75)
+        );
+        assert_eq!(
+            change.share_of_time(change.totals.paused),
+            Number::Float(0.25)
+        );
         assert_eq!(share(3, 1), Number::Float(0.75));
         assert_eq!(share(0, 0), Number::Float(0.0));
     }

@@ -12,10 +12,15 @@ use client::properties::oauth_locations;
 pub(crate) fn check(worker: &Config, settings: &Settings) -> Result<()> {
     const KEY: &str = "mainstem.connector.oauth.allowlist";
     let allowlist = worker.list(KEY);
-    let is_allowed =
-        |location: &String| allowlist.iter().any(|allowed| allowed == "*" || allowed == location);
+    let is_allowed = |location: &String| {
+        allowlist
+            .iter()
+            .any(|allowed| allowed == "*" || allowed == location)
+    };
     // A sign in front turns a setting into a comment.
-    let mut active = settings.iter().filter(|(key, _)| !key.starts_with(['_', '#', '/']));
+    let mut active = settings
+        .iter()
+        .filter(|(key, _)| !key.starts_with(['_', '#', '/']));
     match active.find(|(key, value)| !oauth_locations(key, value).iter().all(is_allowed)) {
         // The value can come from a provider of secrets.
         Some((key, _)) => Err(Error::new(format!(

@@ -33,7 +33,10 @@ const RESTORED_AT_ONCE: usize = 1000;
 /// Returns the changes that commit these positions of a task.
 pub(crate) fn changes(offsets: &SourceOffsets) -> Changes {
     let change = |(partition, offset): (&SourcePartition, &SourceOffset)| {
-        (partition.clone(), (!is_offset_tombstone(offset)).then(|| offset.clone()))
+        (
+            partition.clone(),
+            (!is_offset_tombstone(offset)).then(|| offset.clone()),
+        )
     };
     offsets.iter().map(change).collect()
 }
@@ -65,7 +68,10 @@ fn parse(pairs: &[(Box<str>, Box<str>)]) -> Result<SourceOffsets> {
     for (partition, offset) in pairs {
         let document = |text: &str| {
             serde_json::from_str::<Document>(text).map_err(|error| {
-                Error::new(format!("the position {offset} of {partition} cannot be read")).because(error)
+                Error::new(format!(
+                    "the position {offset} of {partition} cannot be read"
+                ))
+                .because(error)
             })
         };
         offsets.insert(document(partition)?.into(), document(offset)?);
@@ -119,7 +125,10 @@ impl Contents {
         };
         if bytes.is_empty() {
             // What this worker remembers of the others' positions can be old.
-            bytes = fs::read(copy_of(path)).ok().filter(|copy| decode(copy).is_ok()).unwrap_or_default();
+            bytes = fs::read(copy_of(path))
+                .ok()
+                .filter(|copy| decode(copy).is_ok())
+                .unwrap_or_default();
         }
         let found = checksum(&bytes);
         if found != self.checksum && !bytes.is_empty() {
@@ -140,11 +149,14 @@ impl Contents {
     /// Writes this worker's changes into the file. A file that cannot be read stays as it is.
     fn save(&mut self, path: &Path) -> io::Result<()> {
         // Without a lock, as on some network drives, only two writes at the same moment are unsafe.
-        let _lock =
-            fs::File::create(path.with_added_extension("lock")).and_then(|file| file.lock().map(|()| file));
+        let _lock = fs::File::create(path.with_added_extension("lock"))
+            .and_then(|file| file.lock().map(|()| file));
         self.refresh(path)?;
-        let bytes =
-            java_map::write(self.positions.iter().map(|(key, value)| (key.as_bytes(), value.as_bytes())));
+        let bytes = java_map::write(
+            self.positions
+                .iter()
+                .map(|(key, value)| (key.as_bytes(), value.as_bytes())),
+        );
         replace(path, &bytes, 0o666)?;
         // Only running workers read the copy, so it need not survive a crash.
         // It is created anew, because it may belong to another user.
@@ -161,9 +173,14 @@ impl Contents {
 impl FileOffsets {
     /// Reads the file, if there is one.
     pub(crate) fn open(path: Option<PathBuf>) -> Result<Self> {
-        let Some(path) = path else { return Ok(Self::default()) };
+        let Some(path) = path else {
+            return Ok(Self::default());
+        };
         let failed = |error: &dyn fmt::Display| {
-            Error::new(format!("cannot read `offset.storage.file.filename` {}: {error}", path.display()))
+            Error::new(format!(
+                "cannot read `offset.storage.file.filename` {}: {error}",
+                path.display()
+            ))
         };
         let bytes = match fs::read(&path) {
             Ok(bytes) => {
@@ -184,8 +201,16 @@ impl FileOffsets {
         }
         let positions = decode(&bytes).map_err(|error| failed(&error))?;
         let count = positions.len().into();
-        let contents = Contents { positions, unsaved: BTreeSet::new(), checksum: checksum(&bytes) };
-        Ok(Self { path: Some(path), count, contents: Arc::new(Mutex::new(contents)) })
+        let contents = Contents {
+            positions,
+            unsaved: BTreeSet::new(),
+            checksum: checksum(&bytes),
+        };
+        Ok(Self {
+            path: Some(path),
+            count,
+            contents: Arc::new(Mutex::new(contents)),
+        })
     }
 }
 
@@ -194,10 +219,16 @@ fn copy_of(path: &Path) -> PathBuf {
     path.with_added_extension("last-write")
 }
 
-fn decode(bytes: &[u8]) -> std::result::Result<BTreeMap<String, String>, Box<dyn std::error::Error>> {
+fn decode(
+    bytes: &[u8],
+) -> std::result::Result<BTreeMap<String, String>, Box<dyn std::error::Error>> {
     let mut positions = BTreeMap::new();
     // Kafka Connect creates an empty file before it writes the first positions.
-    let entries = if bytes.is_empty() { Vec::new() } else { java_map::read(bytes)? };
+    let entries = if bytes.is_empty() {
+        Vec::new()
+    } else {
+        java_map::read(bytes)?
+    };
     for (key, value) in entries {
         let Some(value) = value else { continue };
         let (connector, partition): (String, Document) = serde_json::from_slice(&key)?;
@@ -233,9 +264,15 @@ impl OffsetStore for FileOffsets {
                 }
             }
             let contents = self.contents.lock().await;
-            let own = contents.positions.range(start.clone()..).map_while(|(key, value)| {
-                Some((key.strip_prefix(&start)?.strip_suffix(']')?.into(), value.as_str().into()))
-            });
+            let own = contents
+                .positions
+                .range(start.clone()..)
+                .map_while(|(key, value)| {
+                    Some((
+                        key.strip_prefix(&start)?.strip_suffix(']')?.into(),
+                        value.as_str().into(),
+                    ))
+                });
             Ok(StoredOffsets(own.collect()))
         })
     }
@@ -244,7 +281,9 @@ impl OffsetStore for FileOffsets {
         Box::pin(async move {
             // Held while the file is written, so that a later state never loses to an earlier one.
             let mut contents = self.contents.clone().lock_owned().await;
-            let Contents { positions, unsaved, .. } = &mut *contents;
+            let Contents {
+                positions, unsaved, ..
+            } = &mut *contents;
             for (partition, offset) in changes {
                 let key = key_of(connector, &partition);
                 unsaved.extend(self.path.is_some().then(|| key.clone()));
@@ -256,13 +295,18 @@ impl OffsetStore for FileOffsets {
                     None => drop(positions.remove(&key)),
                 }
             }
-            let Some(path) = self.path.clone() else { return Ok(()) };
+            let Some(path) = self.path.clone() else {
+                return Ok(());
+            };
             self.count.store(positions.len(), Ordering::Relaxed);
             let shown = path.display().to_string();
             let written = spawn_blocking(move || contents.save(&path)).await;
-            let failed =
-                |error: &dyn fmt::Display| Error::retriable(format!("cannot write {shown}: {error}"));
-            written.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+            let failed = |error: &dyn fmt::Display| {
+                Error::retriable(format!("cannot write {shown}: {error}"))
+            };
+            written
+                .map_err(|error| failed(&error))?
+                .map_err(|error| failed(&error))
         })
     }
 
@@ -275,7 +319,11 @@ impl OffsetStore for FileOffsets {
 pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
-    let mut file = host::fs::options_with_mode(mode).write(true).create(true).truncate(true).open(&name)?;
+    let mut file = host::fs::options_with_mode(mode)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(&name)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&name, path)
@@ -299,15 +347,33 @@ mod tests {
         let open = || FileOffsets::open(Some(folder.path().join("connect.offsets"))).unwrap();
         let offsets = open();
         offsets
-            .write("a", vec![(part("x"), Some(position(1))), (part("y"), Some(position(2)))])
+            .write(
+                "a",
+                vec![
+                    (part("x"), Some(position(1))),
+                    (part("y"), Some(position(2))),
+                ],
+            )
             .await
             .unwrap();
-        offsets.write("b", vec![(part("x"), Some(position(3)))]).await.unwrap();
+        offsets
+            .write("b", vec![(part("x"), Some(position(3)))])
+            .await
+            .unwrap();
         offsets.write("a", vec![(part("y"), None)]).await.unwrap();
         let offsets = open();
-        assert_eq!(offsets.read("a").await.unwrap().parse().unwrap(), [(part("x"), position(1))].into());
-        assert_eq!(offsets.read("b").await.unwrap().parse().unwrap(), [(part("x"), position(3))].into());
-        assert_eq!(offsets.read("c").await.unwrap().parse().unwrap(), SourceOffsets::new());
+        assert_eq!(
+            offsets.read("a").await.unwrap().parse().unwrap(),
+            [(part("x"), position(1))].into()
+        );
+        assert_eq!(
+            offsets.read("b").await.unwrap().parse().unwrap(),
+            [(part("x"), position(3))].into()
+        );
+        assert_eq!(
+            offsets.read("c").await.unwrap().parse().unwrap(),
+            SourceOffsets::new()
+        );
     }
 
     #[tokio::test]
@@ -315,13 +381,37 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let open = || FileOffsets::open(Some(folder.path().join("connect.offsets"))).unwrap();
         let first = open();
-        first.write("a", vec![(part("x"), Some(position(1))), (part("y"), Some(position(1)))]).await.unwrap();
+        first
+            .write(
+                "a",
+                vec![
+                    (part("x"), Some(position(1))),
+                    (part("y"), Some(position(1))),
+                ],
+            )
+            .await
+            .unwrap();
         let second = open();
-        first.write("a", vec![(part("x"), Some(position(2))), (part("y"), None)]).await.unwrap();
-        second.write("b", vec![(part("x"), Some(position(3)))]).await.unwrap();
-        assert_eq!(open().read("a").await.unwrap().parse().unwrap(), [(part("x"), position(2))].into());
-        first.write("a", vec![(part("x"), Some(position(4)))]).await.unwrap();
-        assert_eq!(open().read("b").await.unwrap().parse().unwrap(), [(part("x"), position(3))].into());
+        first
+            .write("a", vec![(part("x"), Some(position(2))), (part("y"), None)])
+            .await
+            .unwrap();
+        second
+            .write("b", vec![(part("x"), Some(position(3)))])
+            .await
+            .unwrap();
+        assert_eq!(
+            open().read("a").await.unwrap().parse().unwrap(),
+            [(part("x"), position(2))].into()
+        );
+        first
+            .write("a", vec![(part("x"), Some(position(4)))])
+            .await
+            .unwrap();
+        assert_eq!(
+            open().read("b").await.unwrap().parse().unwrap(),
+            [(part("x"), position(3))].into()
+        );
     }
 
     #[tokio::test]
@@ -329,11 +419,26 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let open = || FileOffsets::open(Some(folder.path().join("connect.offsets"))).unwrap();
         let (first, second) = (open(), open());
-        first.write("a", vec![(part("x"), Some(position(1)))]).await.unwrap();
-        assert_eq!(second.read("a").await.unwrap().parse().unwrap(), [(part("x"), position(1))].into());
-        second.write("a", vec![(part("x"), None), (part("y"), Some(position(2)))]).await.unwrap();
-        first.write("b", vec![(part("x"), Some(position(3)))]).await.unwrap();
-        assert_eq!(open().read("a").await.unwrap().parse().unwrap(), [(part("y"), position(2))].into());
+        first
+            .write("a", vec![(part("x"), Some(position(1)))])
+            .await
+            .unwrap();
+        assert_eq!(
+            second.read("a").await.unwrap().parse().unwrap(),
+            [(part("x"), position(1))].into()
+        );
+        second
+            .write("a", vec![(part("x"), None), (part("y"), Some(position(2)))])
+            .await
+            .unwrap();
+        first
+            .write("b", vec![(part("x"), Some(position(3)))])
+            .await
+            .unwrap();
+        assert_eq!(
+            open().read("a").await.unwrap().parse().unwrap(),
+            [(part("y"), position(2))].into()
+        );
     }
 
     #[tokio::test]
@@ -342,10 +447,19 @@ mod tests {
         let path = folder.path().join("connect.offsets");
         let open = || FileOffsets::open(Some(path.clone())).unwrap();
         let offsets = open();
-        open().write("a", vec![(part("x"), Some(position(1)))]).await.unwrap();
+        open()
+            .write("a", vec![(part("x"), Some(position(1)))])
+            .await
+            .unwrap();
         let whole = fs::read(&path).unwrap();
         fs::write(&path, "no map").unwrap();
-        assert!(offsets.write("a", vec![(part("y"), Some(position(2)))]).await.unwrap_err().is_retriable());
+        assert!(
+            offsets
+                .write("a", vec![(part("y"), Some(position(2)))])
+                .await
+                .unwrap_err()
+                .is_retriable()
+        );
         assert_eq!(fs::read(&path).unwrap(), b"no map");
         fs::write(&path, whole).unwrap();
         offsets.write("a", Vec::new()).await.unwrap();
@@ -358,7 +472,11 @@ mod tests {
     async fn a_file_of_kafka_connect_is_continued() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("connect.offsets");
-        fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/connect.offsets"), &path).unwrap();
+        fs::copy(
+            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/connect.offsets"),
+            &path,
+        )
+        .unwrap();
         let offsets = FileOffsets::open(Some(path.clone())).unwrap();
         assert_eq!(
             offsets.read("s1").await.unwrap().parse().unwrap(),
@@ -367,12 +485,20 @@ mod tests {
         let whole = fs::read(&path).unwrap();
         for length in 1..whole.len() {
             fs::write(&path, &whole[..length]).unwrap();
-            let error = FileOffsets::open(Some(path.clone())).unwrap_err().to_string();
-            assert!(error.contains(&format!("was cut off after {length} bytes")), "{error}");
+            let error = FileOffsets::open(Some(path.clone()))
+                .unwrap_err()
+                .to_string();
+            assert!(
+                error.contains(&format!("was cut off after {length} bytes")),
+                "{error}"
+            );
         }
         fs::write(&path, "no map").unwrap();
         let error = FileOffsets::open(Some(path)).unwrap_err().to_string();
-        assert!(error.contains("connect.offsets: this is no file of "), "{error}");
+        assert!(
+            error.contains("connect.offsets: this is no file of "),
+            "{error}"
+        );
     }
 
     #[tokio::test]
@@ -381,18 +507,42 @@ mod tests {
         let path = folder.path().join("connect.offsets");
         let open = || FileOffsets::open(Some(path.clone())).unwrap();
         let first = open();
-        first.write("a", vec![(part("x"), Some(position(1))), (part("y"), Some(position(1)))]).await.unwrap();
+        first
+            .write(
+                "a",
+                vec![
+                    (part("x"), Some(position(1))),
+                    (part("y"), Some(position(1))),
+                ],
+            )
+            .await
+            .unwrap();
         let second = open();
-        first.write("a", vec![(part("x"), Some(position(2))), (part("y"), None)]).await.unwrap();
+        first
+            .write("a", vec![(part("x"), Some(position(2))), (part("y"), None)])
+            .await
+            .unwrap();
         fs::write(&path, "no map").unwrap();
-        second.write("b", vec![(part("x"), Some(position(3)))]).await.unwrap_err();
+        second
+            .write("b", vec![(part("x"), Some(position(3)))])
+            .await
+            .unwrap_err();
         fs::remove_file(&path).unwrap();
         second.write("b", Vec::new()).await.unwrap();
         for worker in [first, second, open()] {
-            assert_eq!(worker.read("a").await.unwrap().parse().unwrap(), [(part("x"), position(2))].into());
-            assert_eq!(worker.read("b").await.unwrap().parse().unwrap(), [(part("x"), position(3))].into());
+            assert_eq!(
+                worker.read("a").await.unwrap().parse().unwrap(),
+                [(part("x"), position(2))].into()
+            );
+            assert_eq!(
+                worker.read("b").await.unwrap().parse().unwrap(),
+                [(part("x"), position(3))].into()
+            );
         }
         fs::remove_file(&path).unwrap();
-        assert_eq!(open().read("a").await.unwrap().parse().unwrap(), SourceOffsets::new());
+        assert_eq!(
+            open().read("a").await.unwrap().parse().unwrap(),
+            SourceOffsets::new()
+        );
     }
 }

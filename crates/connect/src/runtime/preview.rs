@@ -78,7 +78,11 @@ pub(crate) async fn preview(
                 // A converter can register a schema for the topic.
                 guard.require(web::Operation::Write.on_topic(&*record.topic))?;
             }
-            records.push(if is_source { sent(chain, &record)? } else { shown(&record) });
+            records.push(if is_source {
+                sent(chain, &record)?
+            } else {
+                shown(&record)
+            });
         }
         Ok(records.len() >= count)
     };
@@ -87,10 +91,16 @@ pub(crate) async fn preview(
     } else {
         Vec::new()
     };
-    let fate =
-        if tolerates_errors(settings) { "a record is skipped" } else { "the connector fails at a record" };
+    let fate = if tolerates_errors(settings) {
+        "a record is skipped"
+    } else {
+        "the connector fails at a record"
+    };
     let one_line = |error: &Error| error.trace().replace('\n', "; ");
-    let mut warnings: Vec<_> = errors.iter().map(|error| format!("{fate}: {}", one_line(error))).collect();
+    let mut warnings: Vec<_> = errors
+        .iter()
+        .map(|error| format!("{fate}: {}", one_line(error)))
+        .collect();
     if records.is_empty()
         && !tolerates_errors(settings)
         && let Some(first) = errors.into_iter().next()
@@ -104,7 +114,10 @@ pub(crate) async fn preview(
 
 /// Returns what the first records show to be wrong with a configuration: fields that transformations name and no record has, and records
 /// that a sink cannot take. There is nothing if no record can be read.
-pub(crate) async fn findings(shared: &Arc<WorkerContext>, settings: &Settings) -> Result<Vec<Finding>> {
+pub(crate) async fn findings(
+    shared: &Arc<WorkerContext>,
+    settings: &Settings,
+) -> Result<Vec<Finding>> {
     let plugin = lookup::connector(&shared.catalogue, settings)?;
     let mut chain = Chain::new(&shared.catalogue, &shared.config, settings)?;
     let is_sink = plugin.kind() == Kind::Sink;
@@ -131,16 +144,23 @@ pub(crate) async fn findings(shared: &Arc<WorkerContext>, settings: &Settings) -
             Ok((*has_good || *looked == MAX_CHECKED_RECORDS) && chain.has_searched())
         }
     };
-    let errors =
-        read(shared, settings, &mut chain, VALIDATION_TIMEOUT, &mut take).await.unwrap_or_else(|error| {
-            tracing::debug!(error = error.trace(), "cannot read records to check a configuration");
+    let errors = read(shared, settings, &mut chain, VALIDATION_TIMEOUT, &mut take)
+        .await
+        .unwrap_or_else(|error| {
+            tracing::debug!(
+                error = error.trace(),
+                "cannot read records to check a configuration"
+            );
             Vec::new()
         });
     let mut findings = chain.missing_fields();
     // One good record shows that the settings are right. The connector may have passed the bad ones long ago.
     if !has_good {
         findings.extend(misfits);
-        let first = errors.into_iter().next().filter(|_| looked == 0 && !tolerates_errors(settings));
+        let first = errors
+            .into_iter()
+            .next()
+            .filter(|_| looked == 0 && !tolerates_errors(settings));
         findings.extend(first.map(Error::into_finding));
     }
     Ok(findings)
@@ -156,7 +176,14 @@ pub(crate) async fn misspelled_masks(
     if !is_source || !chain.has_masks() {
         return Ok(Vec::new());
     }
-    read(shared, settings, &mut chain, VALIDATION_TIMEOUT, &mut |chain, _| Ok(chain.has_searched())).await?;
+    read(
+        shared,
+        settings,
+        &mut chain,
+        VALIDATION_TIMEOUT,
+        &mut |chain, _| Ok(chain.has_searched()),
+    )
+    .await?;
     Ok(chain.misspelled_masks())
 }
 
@@ -173,7 +200,10 @@ async fn read(
     take: RecordHandler<'_>,
 ) -> Result<Vec<Error>> {
     let mut connector = shared.connector(settings)?;
-    let mut bad = BadRecords { may_skip: tolerates_errors(settings), errors: Vec::new() };
+    let mut bad = BadRecords {
+        may_skip: tolerates_errors(settings),
+        errors: Vec::new(),
+    };
     let deadline = Instant::now() + max_wait;
     let own = connector.tasks(1).await?.into_iter().next();
     let own = own.ok_or_else(|| Error::new("the connector has found no work"))?;
@@ -183,7 +213,10 @@ async fn read(
             task.start(&SourceOffsets::new()).await?;
             if !chain.has_searched() {
                 // A table without rows has columns, too.
-                let examples = timeout_at(deadline, task.examples()).await.ok().and_then(Result::ok);
+                let examples = timeout_at(deadline, task.examples())
+                    .await
+                    .ok()
+                    .and_then(Result::ok);
                 for example in examples.unwrap_or_default() {
                     let _ = chain.transform(example);
                 }
@@ -210,10 +243,16 @@ async fn read(
                     break;
                 }
                 has_some |= !records.is_empty();
-                for SourceRecord { mut record, partition, offset } in records {
+                for SourceRecord {
+                    mut record,
+                    partition,
+                    offset,
+                } in records
+                {
                     let opened = chain.open(&mut record);
                     let done = opened.and_then(|()| chain.transform(record));
-                    let failed = |failure: Failure| failure.into_error(&place(&partition, offset.as_ref()));
+                    let failed =
+                        |failure: Failure| failure.into_error(&place(&partition, offset.as_ref()));
                     if bad.is_enough(done.map_err(failed).and_then(|record| take(chain, record))) {
                         return Ok(bad.errors);
                     }
@@ -227,15 +266,19 @@ async fn read(
             let looks_at = task.looks_at();
             chain.has_exact_numbers = task.wants_exact_numbers();
             let opened = timeout_at(deadline, open(shared, settings)).await;
-            let mut consumer = opened.map_err(|_| Error::new("the Kafka cluster does not respond"))??;
+            let mut consumer =
+                opened.map_err(|_| Error::new("the Kafka cluster does not respond"))??;
             while Instant::now() < deadline
                 && let Ok(next) = timeout_at(deadline, consumer.next()).await
             {
                 let Some(raw) = next? else { break };
                 // A part that the connector does not look at may be anything.
-                let decoded = chain.decode(&raw, Parts::ALL).or_else(|_| chain.decode(&raw, looks_at));
+                let decoded = chain
+                    .decode(&raw, Parts::ALL)
+                    .or_else(|_| chain.decode(&raw, looks_at));
                 let done = decoded.and_then(|record| chain.transform(record));
-                let failed = |failure: Failure| failure.into_error(&crate::runtime::sink::place(&raw));
+                let failed =
+                    |failure: Failure| failure.into_error(&crate::runtime::sink::place(&raw));
                 if bad.is_enough(done.map_err(failed).and_then(|record| take(chain, record))) {
                     break;
                 }
@@ -268,8 +311,13 @@ impl BadRecords {
 
 /// Shows a record as a source would send it.
 fn sent(chain: &Chain, record: &Record) -> Result<Preview> {
-    let encoded = chain.encode(record).map_err(|failure| failure.into_error("a record of the source"))?;
-    let headers = encoded.headers.iter().map(|(key, value)| (key.to_string(), text(value.as_ref())));
+    let encoded = chain
+        .encode(record)
+        .map_err(|failure| failure.into_error("a record of the source"))?;
+    let headers = encoded
+        .headers
+        .iter()
+        .map(|(key, value)| (key.to_string(), text(value.as_ref())));
     Ok(Preview {
         topic: record.topic.to_string(),
         headers: headers.collect_map(),
@@ -296,18 +344,27 @@ fn shown(record: &Record) -> Preview {
 /// Opens the topics of a sink at their beginning, with the login of its tasks.
 async fn open(shared: &WorkerContext, settings: &Settings) -> Result<Consumer> {
     let (cluster, of_task) = shared.clients.consumer_config("", settings).await?;
-    let config = consumer::Config { isolation: of_task.isolation, ..<_>::default() };
+    let config = consumer::Config {
+        isolation: of_task.isolation,
+        ..<_>::default()
+    };
     let guard = shared.authorizer.guard(settings)?;
     let mut consumer = Consumer::new(&cluster, config);
     for topic in topics(&cluster, shared, settings).await? {
         guard.require_subscribed(&topic)?;
-        consumer.assign_topic(&topic, &[], Start::Earliest, End::Latest).await?;
+        consumer
+            .assign_topic(&topic, &[], Start::Earliest, End::Latest)
+            .await?;
     }
     Ok(consumer)
 }
 
 /// Returns the topics that a sink reads.
-async fn topics(cluster: &Cluster, shared: &WorkerContext, settings: &Settings) -> Result<Vec<String>> {
+async fn topics(
+    cluster: &Cluster,
+    shared: &WorkerContext,
+    settings: &Settings,
+) -> Result<Vec<String>> {
     let config = connector::definition(Kind::Sink, &shared.defaults).parse(settings)?;
     let pattern = config.string("topics.regex");
     if pattern.is_empty() {

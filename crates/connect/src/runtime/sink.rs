@@ -179,8 +179,9 @@ impl Sink {
                 _ => POLL_TIMEOUT,
             };
             let timer = self.timer().map(|at| at.max(not_before));
-            let max_wait =
-                timer.map_or(max_wait, |at| max_wait.min(at.saturating_duration_since(Instant::now())));
+            let max_wait = timer.map_or(max_wait, |at| {
+                max_wait.min(at.saturating_duration_since(Instant::now()))
+            });
             let mut commands = self.context.commands.clone();
             // A fetched batch can be many times larger than a task's. A poll for each call would fill the worker's memory.
             let has_backlog = !is_paused && self.has_full_batches(2);
@@ -198,7 +199,9 @@ impl Sink {
             };
             let is_more = event.is_some();
             self.handle(consumer, event).await?;
-            let is_due = self.timer().is_some_and(|at| at.max(not_before) <= Instant::now());
+            let is_due = self
+                .timer()
+                .is_some_and(|at| at.max(not_before) <= Instant::now());
             if is_due || !is_paused && (!is_more || self.has_full_batches(1)) {
                 if !is_paused && self.batch.is_empty() {
                     self.convert().await?;
@@ -209,7 +212,11 @@ impl Sink {
                     Next::Retry(error) => {
                         attempts += 1;
                         not_before = Instant::now()
-                            + self.context.tries_again("the task cannot take records", &error, attempts);
+                            + self.context.tries_again(
+                                "the task cannot take records",
+                                &error,
+                                attempts,
+                            );
                     }
                 }
                 let deferred = self.deferred.take();
@@ -229,7 +236,8 @@ impl Sink {
         mut event: Option<Result<Event, client::Error>>,
     ) -> Result<()> {
         // The consumer is already behind these records. They may be of either topic of a name that was created again.
-        if let Some(Ok(Event::Records(batch))) = event.take_if(|event| matches!(event, Ok(Event::Records(_))))
+        if let Some(Ok(Event::Records(batch))) =
+            event.take_if(|event| matches!(event, Ok(Event::Records(_))))
             && !self.logs.is_recreated(&batch.at.topic)
         {
             add(&self.context, &mut self.read, batch)?;
@@ -263,7 +271,10 @@ impl Sink {
 
     /// Returns when the task wants a call. A batch that it could not take yet comes first, and waits for the end of a pause.
     fn timer(&self) -> Option<Instant> {
-        let at = self.task.call_again_at().filter(|_| self.batch.is_empty())?;
+        let at = self
+            .task
+            .call_again_at()
+            .filter(|_| self.batch.is_empty())?;
         Some(at.max(self.last_put + MIN_TIMER_INTERVAL))
     }
 
@@ -283,15 +294,26 @@ impl Sink {
     async fn put(&mut self, consumer: &mut Consumer, is_due: bool, ahead: usize) -> Result<Next> {
         if self.batch.is_empty() && !is_due {
             // The records of a failed call may have been revoked.
-            self.context.metrics.health().note_call(Instant::now(), Call::Records, None);
+            self.context
+                .metrics
+                .health()
+                .note_call(Instant::now(), Call::Records, None);
             self.send_dead_letters().await?;
             self.note_taken(consumer);
             return Ok(Next::Continue);
         }
         let started = Instant::now();
         self.last_put = started;
-        self.task.identify_records(&mut self.raw.iter().map(|raw| Fingerprint::of(&raw.record)));
-        let Self { context, task, batch, read, deferred, .. } = self;
+        self.task
+            .identify_records(&mut self.raw.iter().map(|raw| Fingerprint::of(&raw.record)));
+        let Self {
+            context,
+            task,
+            batch,
+            read,
+            deferred,
+            ..
+        } = self;
         let (stall, wanted) = (context.stall, (self.looks_at, ahead));
         let outcome = select! {
             biased;
@@ -311,13 +333,19 @@ impl Sink {
             self.context.metrics.waits(None);
         }
         if !self.batch.is_empty() {
-            self.context.metrics.put(self.batch.len(), started.elapsed());
+            self.context
+                .metrics
+                .put(self.batch.len(), started.elapsed());
         }
         self.uncommitted += self.batch.len() as u64;
         self.context.metrics.active.set(self.uncommitted);
         let first = reply.rejected.iter().map(|(place, _)| *place).min();
         for (place, error) in reply.rejected {
-            let failure = Failure { stage: Stage::TaskPut, class: "the task".to_owned(), error };
+            let failure = Failure {
+                stage: Stage::TaskPut,
+                class: "the task".to_owned(),
+                error,
+            };
             let raw = self.raw.get(place).map(|raw| raw.record.clone());
             if let Err(error) = self.reject(raw.as_ref(), failure) {
                 self.note_taken_before(first.unwrap_or(0));
@@ -344,7 +372,9 @@ impl Sink {
 
     /// Makes the next batch out of what was read.
     async fn convert(&mut self) -> Result<()> {
-        let fitting = self.read.partition_point(|entry| bytes_up_to(&self.read, entry) < MAX_BATCH_BYTES);
+        let fitting = self
+            .read
+            .partition_point(|entry| bytes_up_to(&self.read, entry) < MAX_BATCH_BYTES);
         let count = fitting.min(self.max_batch_records);
         let raw: Vec<_> = self.read.drain(..count).collect();
         // Each batch names its topics again, because a user may have reset the list.
@@ -353,7 +383,11 @@ impl Sink {
             let (raw, looks_at) = (&read.record, self.looks_at);
             let decoded = match read.decoded.take() {
                 Some(record) => Ok(*record),
-                None => self.context.repeat(|chain| chain.decode(raw, looks_at)).await,
+                None => {
+                    self.context
+                        .repeat(|chain| chain.decode(raw, looks_at))
+                        .await
+                }
             };
             match decoded.and_then(|record| self.context.transform(record)) {
                 Ok(Some(record)) => {
@@ -361,7 +395,11 @@ impl Sink {
                         self.context.report_topic(&raw.at.topic);
                         topics.insert(raw.at.topic.clone());
                     }
-                    self.batch.push(SinkRecord { record, at: raw.at.clone(), offset: raw.offset });
+                    self.batch.push(SinkRecord {
+                        record,
+                        at: raw.at.clone(),
+                        offset: raw.offset,
+                    });
                     self.raw.push(read);
                 }
                 Ok(None) => {}
@@ -375,15 +413,21 @@ impl Sink {
     fn reject(&mut self, raw: Option<&ConsumedRecord>, failure: Failure) -> Result<()> {
         let is_skipped = self.context.policy.skips && !failure.error.is_unrelated_to_record();
         if let (true, Some(dead_letters), Some(raw)) = (is_skipped, &self.dead_letters, raw) {
-            self.refused.push((raw.at.clone(), dead_letters.of_sink(&self.context.id, raw, &failure)));
+            self.refused.push((
+                raw.at.clone(),
+                dead_letters.of_sink(&self.context.id, raw, &failure),
+            ));
         }
-        self.context.skip(failure, &raw.map_or_else(|| "a record".to_owned(), place))
+        self.context
+            .skip(failure, &raw.map_or_else(|| "a record".to_owned(), place))
     }
 
     async fn send_dead_letters(&mut self) -> Result<()> {
         if let Some(dead_letters) = &self.dead_letters {
             let refused = self.refused.drain(..).map(|(_, letter)| letter).collect();
-            dead_letters.send_late(refused, &self.context.metrics).await?;
+            dead_letters
+                .send_late(refused, &self.context.metrics)
+                .await?;
         }
         Ok(())
     }
@@ -405,8 +449,9 @@ impl Sink {
             }
             self.taken.insert(at, next);
         }
-        self.context.metrics.health().consumer_lag =
-            u64::try_from(total).ok().filter(|_| known >= self.partitions.len().max(1));
+        self.context.metrics.health().consumer_lag = u64::try_from(total)
+            .ok()
+            .filter(|_| known >= self.partitions.len().max(1));
         self.context.metrics.lag.set(lag.try_into().unwrap_or(0));
         self.context.metrics.partitions.set(self.taken.len() as u64);
     }
@@ -414,20 +459,28 @@ impl Sink {
     /// Notes the records of the batch before the first rejected one, at which the task fails.
     fn note_taken_before(&mut self, place: usize) {
         let before = self.batch.iter().take(place);
-        self.taken.extend(before.map(|record| (record.at.clone(), record.offset + 1)));
+        self.taken
+            .extend(before.map(|record| (record.at.clone(), record.offset + 1)));
     }
 
     fn seek(&mut self, consumer: &mut Consumer, at: &TopicPartition, offset: i64) -> Result<()> {
         self.read.retain(|read| read.record.at != *at);
         self.taken.insert(at.clone(), offset);
-        Ok(consumer.seek(at, Position { offset, leader_epoch: None })?)
+        Ok(consumer.seek(
+            at,
+            Position {
+                offset,
+                leader_epoch: None,
+            },
+        )?)
     }
 
     /// Flushes the task, and commits what is durable.
     async fn commit(&mut self, consumer: &mut Consumer) -> Result<()> {
         let started = Instant::now();
         let flushed = Context::within(self.context.stall, "`flush`", self.task.flush()).await;
-        self.context.note_call(Call::Flush, self.task.progress(), flushed.as_ref().err());
+        self.context
+            .note_call(Call::Flush, self.task.progress(), flushed.as_ref().err());
         let durable = match flushed {
             Ok(Durable::Everything) => self.taken.clone(),
             Ok(Durable::Before(offsets)) => offsets,
@@ -444,29 +497,44 @@ impl Sink {
         }
         let is_new = |(at, offset): &(&TopicPartition, &i64)| {
             // An offset from the other system counts only after `check_skips`.
-            self.taken.get(*at).is_some_and(|taken| *offset <= taken || self.task.last_written(at).is_none())
+            self.taken
+                .get(*at)
+                .is_some_and(|taken| *offset <= taken || self.task.last_written(at).is_none())
                 && self.committed.get(*at) != Some(*offset)
                 && !self.logs.is_recreated(&at.topic)
         };
-        let new: Offsets =
-            durable.iter().filter(is_new).map(|(at, offset)| (at.clone(), *offset)).collect_map();
+        let new: Offsets = durable
+            .iter()
+            .filter(is_new)
+            .map(|(at, offset)| (at.clone(), *offset))
+            .collect_map();
         if new.is_empty() {
             return Ok(());
         }
         let commit = |(at, &offset): (&TopicPartition, &i64)| {
-            let position = consumer.position(at).filter(|position| position.offset >= offset);
-            let position =
-                Position { offset, leader_epoch: position.and_then(|position| position.leader_epoch) };
-            let bookmark = self.task.bookmark(at).map(|bookmark| (logs::BOOKMARK, bookmark.into()));
+            let position = consumer
+                .position(at)
+                .filter(|position| position.offset >= offset);
+            let position = Position {
+                offset,
+                leader_epoch: position.and_then(|position| position.leader_epoch),
+            };
+            let bookmark = self
+                .task
+                .bookmark(at)
+                .map(|bookmark| (logs::BOOKMARK, bookmark.into()));
             (at.clone(), self.logs.commit(at, position, bookmark))
         };
         let commit = new.iter().map(commit).collect_map();
         let committed = consumer.commit_offsets(&commit).await;
-        self.context.metrics.committed(committed.is_ok(), started.elapsed());
+        self.context
+            .metrics
+            .committed(committed.is_ok(), started.elapsed());
         match committed {
             Ok(()) => {
                 let behind = |(at, taken): (&TopicPartition, &i64)| {
-                    new.get(at).map_or(0, |committed| u64::try_from(taken - committed).unwrap_or(0))
+                    new.get(at)
+                        .map_or(0, |committed| u64::try_from(taken - committed).unwrap_or(0))
                 };
                 self.uncommitted = self.taken.iter().map(behind).sum();
                 self.context.metrics.active.set(self.uncommitted);
@@ -478,7 +546,11 @@ impl Sink {
         Ok(())
     }
 
-    async fn assigned(&mut self, consumer: &mut Consumer, partitions: &[TopicPartition]) -> Result<()> {
+    async fn assigned(
+        &mut self,
+        consumer: &mut Consumer,
+        partitions: &[TopicPartition],
+    ) -> Result<()> {
         for of_topic in partitions.chunk_by(|a, b| a.topic == b.topic) {
             self.context.guard.require_subscribed(&of_topic[0].topic)?;
             let identity = self.logs.identify(&of_topic[0].topic).await?;
@@ -494,7 +566,12 @@ impl Sink {
             }
         }
         self.partitions.extend(partitions.iter().cloned());
-        let begin = Context::within(self.context.stall, "`assigned`", self.task.assigned(partitions)).await?;
+        let begin = Context::within(
+            self.context.stall,
+            "`assigned`",
+            self.task.assigned(partitions),
+        )
+        .await?;
         Box::pin(self.check_skips(consumer, &begin)).await?;
         for (at, offset) in begin.iter().filter(|(at, _)| partitions.contains(at)) {
             // The commit also has the leader epoch, by which the consumer checks it.
@@ -515,7 +592,12 @@ impl Sink {
         self.partitions.retain(|at| !is_gone(at));
         self.taken.retain(|at, _| !is_gone(at));
         self.committed.retain(|at, _| !is_gone(at));
-        Context::within(self.context.stall, "`revoked`", self.task.revoked(partitions)).await
+        Context::within(
+            self.context.stall,
+            "`revoked`",
+            self.task.revoked(partitions),
+        )
+        .await
     }
 }
 
@@ -526,20 +608,27 @@ fn add(
 ) -> Result<(), client::Error> {
     let records = batch.into_records().collect::<Result<Vec<_>, _>>()?;
     let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, bytes::Bytes::len);
-    let size = |record: &ConsumedRecord| (length(&record.key) + length(&record.value) + OVERHEAD) as u64;
+    let size =
+        |record: &ConsumedRecord| (length(&record.key) + length(&record.value) + OVERHEAD) as u64;
     let memory = Arc::new(context.budget.take(records.iter().map(size).sum()));
     context.metrics.read.add(records.len() as u64);
     let mut total_bytes = read.back().map_or(0, |last| last.total_bytes);
     read.extend(records.into_iter().map(|record| {
         total_bytes += size(&record);
-        ConsumedEntry { record, decoded: None, total_bytes, _memory: memory.clone() }
+        ConsumedEntry {
+            record,
+            decoded: None,
+            total_bytes,
+            _memory: memory.clone(),
+        }
     }));
     Ok(())
 }
 
 /// Does not count the first record, so that one of any size fits into a batch.
 fn bytes_up_to(read: &VecDeque<ConsumedEntry>, entry: &ConsumedEntry) -> u64 {
-    read.front().map_or(0, |first| entry.total_bytes - first.total_bytes)
+    read.front()
+        .map_or(0, |first| entry.total_bytes - first.total_bytes)
 }
 
 /// Reads and decodes the next `count` records while the task waits for the other system.
@@ -575,7 +664,9 @@ async fn read_ahead(
         }
         let entry = &mut read[place];
         if entry.decoded.is_none() {
-            let Ok(record) = context.chain.decode(&entry.record, looks_at) else { break };
+            let Ok(record) = context.chain.decode(&entry.record, looks_at) else {
+                break;
+            };
             entry.decoded = Some(record.into());
         }
     }

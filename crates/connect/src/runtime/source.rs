@@ -67,8 +67,19 @@ struct InFlightRecord {
 
 impl Source {
     pub(crate) async fn run(self, producer: Producer, offsets: Arc<dyn OffsetStore>) -> Result<()> {
-        let Self { context, mut task, topics, dead_letters, .. } = self;
-        start(context.stall, &mut *task, offsets.read(&context.id.connector).await?).await?;
+        let Self {
+            context,
+            mut task,
+            topics,
+            dead_letters,
+            ..
+        } = self;
+        start(
+            context.stall,
+            &mut *task,
+            offsets.read(&context.id.connector).await?,
+        )
+        .await?;
         let commit_at = Instant::now() + context.flush_interval;
         if let Some(codecs) = task.topic_codecs() {
             producer.use_topic_codecs(codecs);
@@ -129,8 +140,11 @@ impl Sender {
         let mut attempts = 0;
         while self.may_go_on(task).await? {
             let polled = self.poll(task).await;
-            let positions =
-                if let Ok(Some(_)) = polled { task.take_positions() } else { SourceOffsets::new() };
+            let positions = if let Ok(Some(_)) = polled {
+                task.take_positions()
+            } else {
+                SourceOffsets::new()
+            };
             // A task whose polls never wait gives `meanwhile` no turn.
             if self.commit_at <= Instant::now() {
                 self.commit().await?;
@@ -180,13 +194,20 @@ impl Sender {
     /// Polls the task. `None` if it must stop first.
     async fn poll(&mut self, task: &mut dyn SourceTask) -> Result<Option<Vec<SourceRecord>>> {
         let budget = self.context.budget.clone();
-        let Some(room) = self.meanwhile(budget.room()).await? else { return Ok(None) };
+        let Some(room) = self.meanwhile(budget.room()).await? else {
+            return Ok(None);
+        };
         let started = Instant::now();
         // A pause does not end the call, because its records would be lost.
         let polled = self.meanwhile(task.poll(room)).await?;
-        self.context.note_poll(task, polled.as_ref().and_then(|polled| polled.as_ref().err()));
+        self.context.note_poll(
+            task,
+            polled.as_ref().and_then(|polled| polled.as_ref().err()),
+        );
         if let Some(Ok(records)) = &polled {
-            self.context.metrics.polled(records.len(), started.elapsed());
+            self.context
+                .metrics
+                .polled(records.len(), started.elapsed());
         }
         polled.transpose()
     }
@@ -229,12 +250,16 @@ impl Sender {
             &record,
             error,
         )?);
-        self.pass(&mut vec![(record.partition, record.offset)]).await?;
+        self.pass(&mut vec![(record.partition, record.offset)])
+            .await?;
         self.advance()
     }
 
     /// Notes that records will not come, once their dead letters are there.
-    async fn pass(&mut self, passed: &mut Vec<(SourcePartition, Option<SourceOffset>)>) -> Result<()> {
+    async fn pass(
+        &mut self,
+        passed: &mut Vec<(SourcePartition, Option<SourceOffset>)>,
+    ) -> Result<()> {
         self.send_dead_letters().await?;
         for (partition, offset) in passed.drain(..) {
             self.deliveries.push(&partition, offset, None);
@@ -242,13 +267,26 @@ impl Sender {
         Ok(())
     }
 
-    async fn send_all(&mut self, records: Vec<SourceRecord>, positions: SourceOffsets) -> Result<()> {
+    async fn send_all(
+        &mut self,
+        records: Vec<SourceRecord>,
+        positions: SourceOffsets,
+    ) -> Result<()> {
         let mut prepared = Vec::with_capacity(records.len());
         let mut size = 0;
-        for SourceRecord { record, partition, offset } in records {
+        for SourceRecord {
+            record,
+            partition,
+            offset,
+        } in records
+        {
             let (letters, from) = (self.dead_letters.as_ref(), (&partition, offset.as_ref()));
             let done = preparation::prepare(&mut self.context, letters, record, from).await?;
-            let own = if let Preparation::Ready(record) = &done { record.encoded.size() } else { 0 };
+            let own = if let Preparation::Ready(record) = &done {
+                record.encoded.size()
+            } else {
+                0
+            };
             size += OVERHEAD + own;
             prepared.push((done, partition, offset));
         }
@@ -258,7 +296,8 @@ impl Sender {
             let delivery = match done {
                 Preparation::Ready(record) => {
                     self.pass(&mut passed).await?;
-                    self.send(record, (&partition, offset.as_ref()), &memory).await?
+                    self.send(record, (&partition, offset.as_ref()), &memory)
+                        .await?
                 }
                 Preparation::Dropped => None,
                 Preparation::Refused(letter) => {
@@ -272,10 +311,17 @@ impl Sender {
             }
         }
         if !positions.is_empty() {
-            let delay = position_commit_delay(self.deliveries.finished(), self.offsets.rewritten_positions());
+            let delay = position_commit_delay(
+                self.deliveries.finished(),
+                self.offsets.rewritten_positions(),
+            );
             self.commit_at = self.commit_at.min(Instant::now() + delay);
         }
-        passed.extend(positions.into_iter().map(|(partition, offset)| (partition, Some(offset))));
+        passed.extend(
+            positions
+                .into_iter()
+                .map(|(partition, offset)| (partition, Some(offset))),
+        );
         self.pass(&mut passed).await?;
         self.advance()
     }
@@ -297,12 +343,17 @@ impl Sender {
         match sent {
             Ok(delivery) => {
                 self.context.sent(offset.is_some());
-                Ok(Some(InFlightRecord { delivery, record: unsent.map(Box::new), _memory: memory.clone() }))
+                Ok(Some(InFlightRecord {
+                    delivery,
+                    record: unsent.map(Box::new),
+                    _memory: memory.clone(),
+                }))
             }
             Err(error) => {
                 let failure = not_sent(&error);
-                let letter = unsent
-                    .and_then(|unsent| letter(&self.context, self.dead_letters.as_ref(), &unsent, &failure));
+                let letter = unsent.and_then(|unsent| {
+                    letter(&self.context, self.dead_letters.as_ref(), &unsent, &failure)
+                });
                 self.context.skip(failure, &place(partition, offset))?;
                 self.refused.extend(letter);
                 Ok(None)
@@ -312,31 +363,47 @@ impl Sender {
 
     async fn send_dead_letters(&mut self) -> Result<()> {
         if let Some(dead_letters) = &self.dead_letters {
-            dead_letters.send_late(std::mem::take(&mut self.late), &self.context.metrics).await?;
-            dead_letters.send(std::mem::take(&mut self.refused), &self.context.metrics).await?;
+            dead_letters
+                .send_late(std::mem::take(&mut self.late), &self.context.metrics)
+                .await?;
+            dead_letters
+                .send(std::mem::take(&mut self.refused), &self.context.metrics)
+                .await?;
         }
         Ok(())
     }
 
     /// Notes what was delivered.
     fn advance(&mut self) -> Result<()> {
-        let Self { context, deliveries, dead_letters, late, written, .. } = self;
+        let Self {
+            context,
+            deliveries,
+            dead_letters,
+            late,
+            written,
+            ..
+        } = self;
         let dead_letters = dead_letters.as_ref().filter(|_| context.policy.skips);
-        let advanced = deliveries.advance(|sent, partition, offset| match sent.delivery.outcome()? {
-            Ok(metadata) => {
-                if let Some(written) = written {
-                    written.push(WrittenRecord::new(partition.clone(), offset.cloned(), metadata));
+        let advanced =
+            deliveries.advance(|sent, partition, offset| match sent.delivery.outcome()? {
+                Ok(metadata) => {
+                    if let Some(written) = written {
+                        written.push(WrittenRecord::new(
+                            partition.clone(),
+                            offset.cloned(),
+                            metadata,
+                        ));
+                    }
+                    Some(Ok(()))
                 }
-                Some(Ok(()))
-            }
-            Err(error) => {
-                let failure = not_sent(&error);
-                if let (Some(dead_letters), Some(record)) = (dead_letters, &sent.record) {
-                    late.push(dead_letters.of_source(&context.id, record, &failure));
+                Err(error) => {
+                    let failure = not_sent(&error);
+                    if let (Some(dead_letters), Some(record)) = (dead_letters, &sent.record) {
+                        late.push(dead_letters.of_source(&context.id, record, &failure));
+                    }
+                    Some(context.skip(failure, "a record that was sent"))
                 }
-                Some(context.skip(failure, "a record that was sent"))
-            }
-        });
+            });
         context.metrics.active.set(deliveries.pending() as u64);
         advanced
     }
@@ -358,8 +425,13 @@ impl Sender {
             return Ok(());
         }
         let started = Instant::now();
-        let written = self.offsets.write(&self.context.id.connector, changes(&self.unsaved)).await;
-        self.context.metrics.committed(written.is_ok(), started.elapsed());
+        let written = self
+            .offsets
+            .write(&self.context.id.connector, changes(&self.unsaved))
+            .await;
+        self.context
+            .metrics
+            .committed(written.is_ok(), started.elapsed());
         match written {
             Ok(()) => self.saved.extend(self.unsaved.drain()),
             Err(error) if error.is_retriable() => {
@@ -372,13 +444,22 @@ impl Sender {
 
     /// Tells the task where its records are, and which positions were committed.
     async fn confirm(&mut self, task: &mut dyn SourceTask) -> Result<()> {
-        let written = self.written.as_mut().map(std::mem::take).unwrap_or_default();
-        self.context.confirm(task, &written, &std::mem::take(&mut self.saved)).await
+        let written = self
+            .written
+            .as_mut()
+            .map(std::mem::take)
+            .unwrap_or_default();
+        self.context
+            .confirm(task, &written, &std::mem::take(&mut self.saved))
+            .await
     }
 
     /// Waits for what is under way, and commits for the last time.
     async fn finish(mut self, task: &mut dyn SourceTask) -> Result<()> {
-        if timeout(self.context.flush_timeout, self.producer.flush()).await.is_err() {
+        if timeout(self.context.flush_timeout, self.producer.flush())
+            .await
+            .is_err()
+        {
             tracing::warn!(task = %self.context.id, "some records were not delivered in time and will be sent again");
         }
         self.commit().await?;
@@ -397,13 +478,17 @@ fn position_commit_delay(uncommitted: usize, rewritten: usize) -> Duration {
 }
 
 pub(crate) fn header((key, value): &(schema::data::Text, Option<bytes::Bytes>)) -> Header<'_> {
-    Header { key: key.as_utf8(), value: value.as_deref() }
+    Header {
+        key: key.as_utf8(),
+        value: value.as_deref(),
+    }
 }
 
 /// Names a record as people look for it.
 pub(crate) fn place(partition: &SourcePartition, offset: Option<&SourceOffset>) -> String {
-    let json =
-        |document: &Document| serde_json::to_string(document).expect("documents can be written as JSON");
+    let json = |document: &Document| {
+        serde_json::to_string(document).expect("documents can be written as JSON")
+    };
     match offset {
         Some(offset) => format!("the record before {} of {}", json(offset), json(partition)),
         None => format!("a record of {}", json(partition)),
@@ -422,5 +507,9 @@ pub(crate) fn not_sent(error: &client::Error) -> Failure {
     if std::error::Error::source(error).is_some() {
         said = said.because(error.clone());
     }
-    Failure { stage: Stage::KafkaProduce, class: "the producer".to_owned(), error: said }
+    Failure {
+        stage: Stage::KafkaProduce,
+        class: "the producer".to_owned(),
+        error: said,
+    }
 }

@@ -91,12 +91,16 @@ impl Context {
         } else {
             command
         };
-        self.metrics.health().step(Instant::now().into_std(), command == Command::Pause);
+        self.metrics
+            .health()
+            .step(Instant::now().into_std(), command == Command::Pause);
         if command != Command::Stop && self.reported.replace(command) != Some(command) {
             let (id, run, is_paused) = (self.id.clone(), self.run, command == Command::Pause);
             self.startup.end(true);
             self.metrics.enters(Some(is_paused));
-            let _ = self.reports.send(Event::Report(Report::Started { id, run, is_paused }));
+            let _ = self
+                .reports
+                .send(Event::Report(Report::Started { id, run, is_paused }));
         }
         command
     }
@@ -152,13 +156,18 @@ impl Context {
             .filter(|error| error.is_retriable())
             .map(|error| self.secrets.hide(&error.trace()).replace("\nCaused by", ""));
         let mut health = self.metrics.health();
-        self.metrics.errors.dropped(progress.dropped_records.saturating_sub(health.progress.dropped_records));
+        self.metrics.errors.dropped(
+            progress
+                .dropped_records
+                .saturating_sub(health.progress.dropped_records),
+        );
         health.progress = progress;
         health.note_call(Instant::now().into_std(), call, error);
     }
 
     pub(crate) fn note_poll(&self, task: &dyn SourceTask, error: Option<&Error>) {
-        self.metrics.waits(task.waits_for().map(|what| self.secrets.hide(&what)));
+        self.metrics
+            .waits(task.waits_for().map(|what| self.secrets.hide(&what)));
         self.note_call(Call::Records, task.progress(), error);
     }
 
@@ -166,7 +175,9 @@ impl Context {
     pub(crate) fn tries_again(&self, what: &str, error: &Error, attempts: u32) -> Duration {
         tracing::warn!(task = %self.id, error = self.secrets.hide(&error.trace()), "{what}, trying again");
         self.metrics.errors.retries.increment();
-        self.policy.delay(attempts).max(error.min_backoff().min(MAX_REQUESTED_BACKOFF))
+        self.policy
+            .delay(attempts)
+            .max(error.min_backoff().min(MAX_REQUESTED_BACKOFF))
     }
 
     /// Counts a record that a source has handed to its producer.
@@ -177,7 +188,9 @@ impl Context {
 
     pub(crate) fn report_topic(&self, topic: &str) {
         let (connector, topic) = (self.id.connector.clone(), topic.to_owned());
-        let _ = self.reports.send(Event::Report(Report::Topic { connector, topic }));
+        let _ = self
+            .reports
+            .send(Event::Report(Report::Topic { connector, topic }));
     }
 
     /// Fails if a call of the task takes too long. A connector that hangs then does not look as if it worked.
@@ -186,14 +199,18 @@ impl Context {
         what: &str,
         call: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let Some(limit) = stall else { return call.await };
+        let Some(limit) = stall else {
+            return call.await;
+        };
         let stalled = || {
             let limit = limit.as_millis();
             Error::new(format!(
                 "{what} has made no progress for {limit} ms, which is `task.stall.timeout.ms`"
             ))
         };
-        timeout(limit, call).await.unwrap_or_else(|_| Err(stalled()))
+        timeout(limit, call)
+            .await
+            .unwrap_or_else(|_| Err(stalled()))
     }
 
     /// Tells a source where its records are, and which positions were committed.

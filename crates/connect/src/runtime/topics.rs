@@ -27,11 +27,17 @@ struct Rule {
 
 impl TopicRules {
     pub(crate) fn new(connector: &Settings) -> Result<Self> {
-        let groups = connector.get("topic.creation.groups").map_or("", String::as_str);
-        let groups = groups.split(',').map(str::trim).filter(|name| !name.is_empty() && *name != "default");
+        let groups = connector
+            .get("topic.creation.groups")
+            .map_or("", String::as_str);
+        let groups = groups
+            .split(',')
+            .map(str::trim)
+            .filter(|name| !name.is_empty() && *name != "default");
         let mut rules = Vec::new();
         for group in groups.chain(["default"]) {
-            let own = crate::config_def::with_prefix(connector, &format!("topic.creation.{group}."));
+            let own =
+                crate::config_def::with_prefix(connector, &format!("topic.creation.{group}."));
             if own.is_empty() && group == "default" {
                 continue;
             }
@@ -39,7 +45,10 @@ impl TopicRules {
             let config = definition.parse(&own)?;
             let patterns = |key: &str| {
                 let known = definition.get(key).map_or(&[][..], |_| config.list(key));
-                known.iter().map(|pattern| TopicPattern::new(pattern)).collect::<Result<Vec<_>, _>>()
+                known
+                    .iter()
+                    .map(|pattern| TopicPattern::new(pattern))
+                    .collect::<Result<Vec<_>, _>>()
             };
             let positive = |key: &str| Some(config.int(key)).filter(|number| *number > 0);
             let is_config = |key: &&String| definition.get(key).is_none();
@@ -47,8 +56,13 @@ impl TopicRules {
                 include: patterns("include")?,
                 exclude: patterns("exclude")?,
                 partitions: positive("partitions").and_then(|number| number.try_into().ok()),
-                replication_factor: positive("replication.factor").and_then(|number| number.try_into().ok()),
-                configs: own.keys().filter(is_config).map(|key| (key.clone(), own[key].clone())).collect(),
+                replication_factor: positive("replication.factor")
+                    .and_then(|number| number.try_into().ok()),
+                configs: own
+                    .keys()
+                    .filter(is_config)
+                    .map(|key| (key.clone(), own[key].clone()))
+                    .collect(),
             });
         }
         Ok(Self(rules))
@@ -83,7 +97,11 @@ pub(crate) struct Topics {
 
 impl Topics {
     /// Connects only if the connector has an owner, or rules for its topics.
-    pub(crate) async fn open(shared: &WorkerContext, connector: &Settings, guard: &Guard) -> Result<Self> {
+    pub(crate) async fn open(
+        shared: &WorkerContext,
+        connector: &Settings,
+        guard: &Guard,
+    ) -> Result<Self> {
         let rules = if shared.defaults.is_topic_creation_disabled {
             TopicRules::default()
         } else {
@@ -92,25 +110,41 @@ impl Topics {
         let admin = if !rules.0.is_empty() {
             Some(shared.clients.admin(connector).await?)
         } else if guard.has_owner() {
-            Some(Admin::new(&shared.clients.producer_cluster(connector).await?))
+            Some(Admin::new(
+                &shared.clients.producer_cluster(connector).await?,
+            ))
         } else {
             None
         };
-        Ok(Self { guard: guard.clone(), rules, admin, known: BTreeSet::new(), last: None })
+        Ok(Self {
+            guard: guard.clone(),
+            rules,
+            admin,
+            known: BTreeSet::new(),
+            last: None,
+        })
     }
 
     /// Creates a topic before its first record, if there is a rule for it. Returns whether the topic is new to this task.
     pub(crate) async fn prepare(&mut self, topic: &Arc<str>) -> Result<bool> {
-        if self.last.as_ref().is_some_and(|last| Arc::ptr_eq(last, topic) || last == topic) {
+        if self
+            .last
+            .as_ref()
+            .is_some_and(|last| Arc::ptr_eq(last, topic) || last == topic)
+        {
             return Ok(false);
         }
         self.last = Some(topic.clone());
         if self.known.contains(topic) {
             return Ok(false);
         }
-        self.guard.require(web::Operation::Write.on_topic(&**topic))?;
+        self.guard
+            .require(web::Operation::Write.on_topic(&**topic))?;
         if let Some(admin) = &self.admin {
-            self.guard.require_topic(admin, topic).await.map_err(of_record)?;
+            self.guard
+                .require_topic(admin, topic)
+                .await
+                .map_err(of_record)?;
             if let Some(rule) = self.rules.rule(topic)? {
                 create(admin, topic, rule).await?;
             }
@@ -132,7 +166,9 @@ async fn create(admin: &Admin, topic: &str, rule: &Rule) -> Result<()> {
         ..NewTopic::default()
     };
     let created = create_unless_exists(admin, &new).await;
-    created.map(drop).map_err(|error| Error::new(format!("cannot create the topic {topic}")).because(error))
+    created
+        .map(drop)
+        .map_err(|error| Error::new(format!("cannot create the topic {topic}")).because(error))
 }
 
 /// Returns the next step after a failure to create a topic, which is `otherwise` unless a right is missing.
@@ -146,13 +182,19 @@ pub(crate) fn creation_advice<'a>(error: &client::Error, otherwise: &'a str) -> 
 }
 
 /// Creates a topic. Returns `false` if it exists, for example because another task was faster.
-pub(crate) async fn create_unless_exists(admin: &Admin, topic: &NewTopic) -> Result<bool, client::Error> {
+pub(crate) async fn create_unless_exists(
+    admin: &Admin,
+    topic: &NewTopic,
+) -> Result<bool, client::Error> {
     match admin.create_topic(topic, CreateOptions::default()).await {
         Ok(_) => {
             tracing::info!(topic = topic.name, "created the topic");
             Ok(true)
         }
-        Err(client::Error::Refused { code: client::ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => Ok(false),
+        Err(client::Error::Refused {
+            code: client::ErrorCode::TOPIC_ALREADY_EXISTS,
+            ..
+        }) => Ok(false),
         Err(error) => Err(error),
     }
 }
@@ -172,15 +214,30 @@ mod tests {
             ("topic.creation.default.partitions", "1"),
             ("topic.creation.default.replication.factor", "-1"),
         ];
-        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let settings = settings
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into();
         let rules = TopicRules::new(&settings).unwrap();
-        for (topic, partitions, configs) in
-            [("log-a", 3, 1), ("trace", 3, 1), ("log-x", 1, 0), ("other", 1, 0)]
-        {
+        for (topic, partitions, configs) in [
+            ("log-a", 3, 1),
+            ("trace", 3, 1),
+            ("log-x", 1, 0),
+            ("other", 1, 0),
+        ] {
             let rule = rules.rule(topic).unwrap().unwrap();
-            assert_eq!((rule.partitions, rule.configs.len()), (Some(partitions), configs), "{topic}");
+            assert_eq!(
+                (rule.partitions, rule.configs.len()),
+                (Some(partitions), configs),
+                "{topic}"
+            );
             assert_eq!(rule.replication_factor, None);
         }
-        assert!(TopicRules::new(&Settings::new()).unwrap().rule("other").unwrap().is_none());
+        assert!(
+            TopicRules::new(&Settings::new())
+                .unwrap()
+                .rule("other")
+                .unwrap()
+                .is_none()
+        );
     }
 }

@@ -70,9 +70,20 @@ impl EndSignal {
 }
 
 impl Worker {
-    pub(crate) fn new(shared: Arc<WorkerContext>, sources: Arc<dyn SourceRunner>, reports: Reports) -> Self {
+    pub(crate) fn new(
+        shared: Arc<WorkerContext>,
+        sources: Arc<dyn SourceRunner>,
+        reports: Reports,
+    ) -> Self {
         let (connectors, tasks, ending) = Default::default();
-        Self { sources, shared, reports, connectors, tasks, ending }
+        Self {
+            sources,
+            shared,
+            reports,
+            connectors,
+            tasks,
+            ending,
+        }
     }
 
     pub(crate) fn start_connector(&mut self, name: &str, run: u64, written: Settings) {
@@ -114,15 +125,23 @@ impl Worker {
                 Ok::<_, Error>(shared.connector(&resolved)?.removed().await)
             };
             match stays.await {
-                Ok(stays) => stays.iter().for_each(|what| tracing::warn!(connector = name, "{what}")),
-                Err(error) => tracing::warn!(connector = name, error = error.trace(), "cannot clean up"),
+                Ok(stays) => stays
+                    .iter()
+                    .for_each(|what| tracing::warn!(connector = name, "{what}")),
+                Err(error) => {
+                    tracing::warn!(connector = name, error = error.trace(), "cannot clean up")
+                }
             }
         });
     }
 
     /// Returns the ends of a connector's tasks that were told to stop.
     pub(crate) fn ends(&self, connector: &str) -> Vec<EndSignal> {
-        self.ending.iter().filter(|(id, _)| id.connector == connector).map(|(_, end)| end.clone()).collect()
+        self.ending
+            .iter()
+            .filter(|(id, _)| id.connector == connector)
+            .map(|(_, end)| end.clone())
+            .collect()
     }
 
     pub(crate) fn start_task(
@@ -135,13 +154,29 @@ impl Worker {
     ) {
         self.stop_task(&id);
         let before = self.ending.get(&id).cloned();
-        let (commands, command) = watch::channel(if is_paused { Command::Pause } else { Command::Run });
+        let (commands, command) = watch::channel(if is_paused {
+            Command::Pause
+        } else {
+            Command::Run
+        });
         let (running, end) = EndSignal::channel();
         let (shared, reports) = (self.shared.clone(), self.reports.clone());
         self.tasks.insert(id.clone(), TaskHandle { commands, end });
-        let (sources, startup) = (self.sources.clone(), Startup::new(&shared.metrics.task_starts));
-        let task =
-            Arc::new(TaskRun { shared, sources, id, run, written, own, commands: command, reports, startup });
+        let (sources, startup) = (
+            self.sources.clone(),
+            Startup::new(&shared.metrics.task_starts),
+        );
+        let task = Arc::new(TaskRun {
+            shared,
+            sources,
+            id,
+            run,
+            written,
+            own,
+            commands: command,
+            reports,
+            startup,
+        });
         spawn(async move {
             if let Some(before) = before {
                 before.wait().await;
@@ -162,7 +197,11 @@ impl Worker {
 
     pub(crate) fn set_paused(&self, id: &TaskId, is_paused: bool) {
         if let Some(task) = self.tasks.get(id) {
-            task.commands.send_replace(if is_paused { Command::Pause } else { Command::Run });
+            task.commands.send_replace(if is_paused {
+                Command::Pause
+            } else {
+                Command::Run
+            });
         }
     }
 

@@ -45,9 +45,13 @@ impl ClientType {
     /// Returns the rule for a consumer's automatic commits, if the settings behind `prefix` ask for them.
     pub(crate) fn auto_commit(prefix: &str, settings: &Settings) -> Policy {
         let enable = format!("{prefix}enable.auto.commit");
-        let is_enabled = settings.get(&enable).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
-        let keys =
-            is_enabled.then_some(enable).into_iter().chain([format!("{prefix}auto.commit.interval.ms")]);
+        let is_enabled = settings
+            .get(&enable)
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        let keys = is_enabled
+            .then_some(enable)
+            .into_iter()
+            .chain([format!("{prefix}auto.commit.interval.ms")]);
         Policy::new().without_effect(
             keys,
             "the worker commits what a sink has flushed, every `offset.flush.interval.ms`",
@@ -63,27 +67,31 @@ impl ClientType {
     /// Returns the rules for the settings behind `prefix` of a producer that writes transactions.
     pub(crate) fn for_transactions(prefix: &str) -> Policy {
         let reason = "exactly-once sources need an idempotent producer with `acks=all`; remove it";
-        Policy::new().refuse_unless(format!("{prefix}acks"), &["all", "-1"], reason).refuse_unless(
-            format!("{prefix}enable.idempotence"),
-            &["true"],
-            reason,
-        )
+        Policy::new()
+            .refuse_unless(format!("{prefix}acks"), &["all", "-1"], reason)
+            .refuse_unless(format!("{prefix}enable.idempotence"), &["true"], reason)
     }
 
     /// Checks one setting by itself.
     pub(crate) fn check(self, key: &str, value: &str) -> Result<(), properties::Error> {
-        let (properties, mut client) =
-            (Properties::from_iter([(key, value)]), client::Config::new(Vec::new()));
+        let (properties, mut client) = (
+            Properties::from_iter([(key, value)]),
+            client::Config::new(Vec::new()),
+        );
         let checked = match self {
-            Self::Producer => properties.apply_to_producer(&mut client, &mut producer::Config::default()),
-            Self::Consumer => properties.apply_to_consumer(&mut client, &mut consumer::Config::default()),
+            Self::Producer => {
+                properties.apply_to_producer(&mut client, &mut producer::Config::default())
+            }
+            Self::Consumer => {
+                properties.apply_to_consumer(&mut client, &mut consumer::Config::default())
+            }
             Self::Admin => properties.apply(&mut client),
         };
         // Whether settings fit together can only be said of all of them.
         match checked {
-            Err(error @ (properties::Error::BadValue { .. } | properties::Error::UnknownKey { .. })) => {
-                Err(error)
-            }
+            Err(
+                error @ (properties::Error::BadValue { .. } | properties::Error::UnknownKey { .. }),
+            ) => Err(error),
             _ => Ok(()),
         }
     }

@@ -30,7 +30,9 @@ pub(crate) const REGISTRY_ISSUERS: &str = "schema.registry.ssl.truststore.locati
 /// Gives the worker's schema registry to a converter that needs one and names none.
 pub(crate) fn inherit_registry(converter: &ConfigDef, settings: &mut Settings, url: Option<&str>) {
     if let Some(url) = url.filter(|_| converter.get(REGISTRY_URL).is_some()) {
-        settings.entry(REGISTRY_URL.to_owned()).or_insert_with(|| url.to_owned());
+        settings
+            .entry(REGISTRY_URL.to_owned())
+            .or_insert_with(|| url.to_owned());
     }
 }
 
@@ -54,22 +56,35 @@ pub(crate) struct Defaults {
 
 /// Returns the settings of all source or sink connectors.
 pub(crate) fn definition(kind: Kind, defaults: &Defaults) -> ConfigDef {
-    let converter = |name: &str, order, default: &Option<String>, offers: &Vec<String>, what: &str| {
-        let offers = offers.clone();
-        let key = Key::new(name, Type::Class)
-            .importance(Low)
-            .group(COMMON, order)
-            .width(Short)
-            .display_name(format!("{what} converter class"))
-            .doc(format!("Converts {} between Connect's format and bytes.", plural(what)))
-            .recommend(move |_| Recommendation { values: offers.clone(), visible: true });
-        match default {
-            Some(class) => key.default(class),
-            None => key.optional(),
-        }
-    };
-    let Defaults { key_converter, value_converter, header_converter, converters, header_converters, .. } =
-        defaults;
+    let converter =
+        |name: &str, order, default: &Option<String>, offers: &Vec<String>, what: &str| {
+            let offers = offers.clone();
+            let key = Key::new(name, Type::Class)
+                .importance(Low)
+                .group(COMMON, order)
+                .width(Short)
+                .display_name(format!("{what} converter class"))
+                .doc(format!(
+                    "Converts {} between Connect's format and bytes.",
+                    plural(what)
+                ))
+                .recommend(move |_| Recommendation {
+                    values: offers.clone(),
+                    visible: true,
+                });
+            match default {
+                Some(class) => key.default(class),
+                None => key.optional(),
+            }
+        };
+    let Defaults {
+        key_converter,
+        value_converter,
+        header_converter,
+        converters,
+        header_converters,
+        ..
+    } = defaults;
     let common = ConfigDef::of(vec![
         Key::new("name", Type::String)
             .importance(High)
@@ -128,7 +143,10 @@ pub(crate) fn definition(kind: Kind, defaults: &Defaults) -> ConfigDef {
                 "no configuration provider of this worker lets values expire",
             )
             .without_effect(["connector.plugin.version"], ONE_VERSION)
-            .without_effect(CONFLUENT_LICENSE, "only Confluent's commercial connectors read it"),
+            .without_effect(
+                CONFLUENT_LICENSE,
+                "only Confluent's commercial connectors read it",
+            ),
     );
     match kind {
         Kind::Sink => sink(definition),
@@ -155,9 +173,15 @@ fn name(value: &Value) -> Result<(), String> {
 }
 
 fn unique(value: &Value) -> Result<(), String> {
-    let Value::List(names) = value else { return Ok(()) };
+    let Value::List(names) = value else {
+        return Ok(());
+    };
     let is_twice = |place: usize| names[..place].contains(&names[place]);
-    if (0..names.len()).any(is_twice) { Err("Duplicate alias provided.".to_owned()) } else { Ok(()) }
+    if (0..names.len()).any(is_twice) {
+        Err("Duplicate alias provided.".to_owned())
+    } else {
+        Ok(())
+    }
 }
 
 fn errors(definition: ConfigDef) -> ConfigDef {
@@ -392,14 +416,28 @@ pub(crate) fn topic_creation(group: &str) -> ConfigDef {
         "Replication factor of the topics. -1 is the broker's default.",
     )
     .check(positive_or_default);
-    let partitions = key("partitions", Type::Int, "Partitions of the topics. -1 is the broker's default.")
-        .check(positive_or_default);
+    let partitions = key(
+        "partitions",
+        Type::Int,
+        "Partitions of the topics. -1 is the broker's default.",
+    )
+    .check(positive_or_default);
     if group == "default" {
         return ConfigDef::new().define(factor).define(partitions);
     }
     ConfigDef::of(vec![
-        key("include", Type::List, "Regular expressions for the names of the topics.").non_empty(),
-        key("exclude", Type::List, "Regular expressions for topics that are left out.").default(""),
+        key(
+            "include",
+            Type::List,
+            "Regular expressions for the names of the topics.",
+        )
+        .non_empty(),
+        key(
+            "exclude",
+            Type::List,
+            "Regular expressions for topics that are left out.",
+        )
+        .default(""),
         factor.default("-1"),
         partitions.default("-1"),
     ])

@@ -19,7 +19,11 @@ pub(crate) enum SourceSupport {
 
 impl SourceSupport {
     pub(crate) fn new(worker: &Config) -> Self {
-        match worker.string("exactly.once.source.support").to_lowercase().as_str() {
+        match worker
+            .string("exactly.once.source.support")
+            .to_lowercase()
+            .as_str()
+        {
             "enabled" => Self::Enabled,
             "preparing" => Self::Preparing,
             _ => Self::Disabled,
@@ -38,13 +42,17 @@ pub(crate) enum Boundary {
 impl Boundary {
     /// `default_interval` is the worker's `offset.flush.interval.ms`.
     pub(crate) fn new(connector: &Config, default_interval: Duration) -> Self {
-        match connector.string("transaction.boundary").to_lowercase().as_str() {
+        match connector
+            .string("transaction.boundary")
+            .to_lowercase()
+            .as_str()
+        {
             "connector" => Self::Connector,
             "interval" => {
                 let millis = connector.optional_int("transaction.boundary.interval.ms");
-                Self::Interval(
-                    millis.map_or(default_interval, |millis| Duration::from_millis(millis.unsigned_abs())),
-                )
+                Self::Interval(millis.map_or(default_interval, |millis| {
+                    Duration::from_millis(millis.unsigned_abs())
+                }))
             }
             _ => Self::Poll,
         }
@@ -71,11 +79,17 @@ pub(crate) fn leader_transactional_id(group: &str) -> String {
 }
 
 pub(crate) fn is_required(connector: &Config) -> bool {
-    connector.string("exactly.once.support").eq_ignore_ascii_case("required")
+    connector
+        .string("exactly.once.support")
+        .eq_ignore_ascii_case("required")
 }
 
 /// Returns what a source's settings ask for that the worker or the connector cannot do.
-pub(crate) fn findings(support: SourceSupport, config: &Config, connector: &dyn Connector) -> Vec<Finding> {
+pub(crate) fn findings(
+    support: SourceSupport,
+    config: &Config,
+    connector: &dyn Connector,
+) -> Vec<Finding> {
     let is_enabled = support == SourceSupport::Enabled;
     let mut findings = Vec::new();
     let mut add = |key: &str, message: &str| findings.push(Finding::new(key, message));

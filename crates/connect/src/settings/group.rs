@@ -11,9 +11,9 @@ pub(crate) const HMAC: &str = "HmacSHA256";
 /// Returns the settings of distributed mode.
 pub(crate) fn definition() -> ConfigDef {
     let replicas = |name: &str| {
-        Key::new(name, Type::Short)
-            .default("3")
-            .doc("Replication factor of the topic, if it must be created. -1 is the broker's default.")
+        Key::new(name, Type::Short).default("3").doc(
+            "Replication factor of the topic, if it must be created. -1 is the broker's default.",
+        )
     };
     let partitions = |name: &str, default: &str| {
         Key::new(name, Type::Int)
@@ -77,10 +77,14 @@ pub(crate) fn definition() -> ConfigDef {
 }
 
 fn policy() -> Policy {
-    const SIGNATURES: &str = "workers sign their requests with HmacSHA256 and keys of 256 bits; remove it";
+    const SIGNATURES: &str =
+        "workers sign their requests with HmacSHA256 and keys of 256 bits; remove it";
     Policy::new()
         .obey(["config.storage.*", "offset.storage.*", "status.storage.*"])
-        .without_effect(["config.storage.partitions"], "the topic of configurations has one partition")
+        .without_effect(
+            ["config.storage.partitions"],
+            "the topic of configurations has one partition",
+        )
         .without_effect(
             [
                 "config.storage.cleanup.policy",

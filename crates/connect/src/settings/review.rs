@@ -27,7 +27,10 @@ pub(super) struct Review {
 
 impl Review {
     pub(super) fn new(settings: &Settings) -> Self {
-        Self { rest: settings.clone(), verdicts: Vec::new() }
+        Self {
+            rest: settings.clone(),
+            verdicts: Vec::new(),
+        }
     }
 
     pub(super) fn add(&mut self, verdicts: impl IntoIterator<Item = Verdict>) {
@@ -35,7 +38,9 @@ impl Review {
     }
 
     fn take(&mut self, is_taken: &dyn Fn(&str) -> bool) -> Settings {
-        self.rest.extract_if(.., |key, _| is_taken(key)).collect_map()
+        self.rest
+            .extract_if(.., |key, _| is_taken(key))
+            .collect_map()
     }
 
     /// Takes and judges the settings that the policy knows.
@@ -46,22 +51,30 @@ impl Review {
 
     /// Takes all settings behind a prefix, and lets a plug-in judge them.
     fn by_plugin(&mut self, prefix: &str, definition: Option<&ConfigDef>) {
-        self.by_policy(&Policy::new().without_effect([format!("{prefix}plugin.version")], ONE_VERSION));
+        self.by_policy(
+            &Policy::new().without_effect([format!("{prefix}plugin.version")], ONE_VERSION),
+        );
         let own = self.take(&|key| key.starts_with(prefix));
         match definition {
             Some(definition) => self.add(definition.verdicts(prefix, &own)),
-            None => self
-                .add(own.keys().map(|key| Verdict::NoEffect(Notice::new(key, "its plug-in does not exist")))),
+            None => self.add(
+                own.keys()
+                    .map(|key| Verdict::NoEffect(Notice::new(key, "its plug-in does not exist"))),
+            ),
         }
     }
 
     /// Takes the settings of `key.converter`, `value.converter` or `header.converter`.
     pub(super) fn converter(&mut self, catalogue: &Catalogue, key: &str, class: &str) {
-        let (prefix, definition) = (format!("{key}."), lookup::converter(catalogue, key, class).ok());
+        let (prefix, definition) = (
+            format!("{key}."),
+            lookup::converter(catalogue, key, class).ok(),
+        );
         // People often keep these when they change to a converter without a registry. There they protect nothing.
         let registry = ["schema.registry.*", "basic.auth.*", "bearer.auth.*"];
         if definition.is_some_and(|definition| !definition.policy().knows("schema.registry.url")) {
-            let policy = Policy::new().without_effect(registry, "this converter uses no schema registry");
+            let policy =
+                Policy::new().without_effect(registry, "this converter uses no schema registry");
             self.by_policy(&Policy::new().include(&prefix, &policy));
         }
         self.by_plugin(&prefix, definition);
@@ -93,16 +106,25 @@ pub(crate) fn connector(
             Some(class) => review.converter(catalogue, key, class.trim()),
             // As in Kafka Connect, the worker's converter comes with the worker's settings.
             None => {
-                let unused =
-                    review.take(&|given| given.strip_prefix(key).is_some_and(|rest| rest.starts_with('.')));
-                let notice = |given: &String| Notice::new(given, format!("the connector does not set {key}"));
+                let unused = review.take(&|given| {
+                    given
+                        .strip_prefix(key)
+                        .is_some_and(|rest| rest.starts_with('.'))
+                });
+                let notice = |given: &String| {
+                    Notice::new(given, format!("the connector does not set {key}"))
+                };
                 review.add(unused.keys().map(notice).map(Verdict::NoEffect));
             }
         }
     }
-    stages(&mut review, settings, "transforms", &["type", "predicate", "negate"], |class| {
-        Ok(&catalogue.transformation(class)?.definition)
-    });
+    stages(
+        &mut review,
+        settings,
+        "transforms",
+        &["type", "predicate", "negate"],
+        |class| Ok(&catalogue.transformation(class)?.definition),
+    );
     stages(&mut review, settings, "predicates", &["type"], |class| {
         Ok(&catalogue.predicate(class)?.definition)
     });
@@ -116,9 +138,14 @@ pub(crate) fn connector(
 }
 
 /// Fails for a configuration that is refused, and returns its notices. It may have been stored by a worker with other rules.
-pub(crate) fn stored(catalogue: &Catalogue, defaults: &Defaults, settings: &Settings) -> Result<Vec<Notice>> {
+pub(crate) fn stored(
+    catalogue: &Catalogue,
+    defaults: &Defaults,
+    settings: &Settings,
+) -> Result<Vec<Notice>> {
     let plugin = lookup::connector(catalogue, settings)?;
-    connector(catalogue, defaults, plugin, settings).map_err(|refusals| Error::new(refusals.to_string()))
+    connector(catalogue, defaults, plugin, settings)
+        .map_err(|refusals| Error::new(refusals.to_string()))
 }
 
 /// Takes the settings of transformations or predicates. The worker itself reads `common`.
@@ -134,8 +161,12 @@ fn stages<'a>(
     aliases.cold_sort_by_key(|alias| std::cmp::Reverse(alias.len()));
     for alias in aliases {
         let prefix = format!("{list_key}.{alias}.");
-        let class = settings.get(&format!("{prefix}type")).map_or("", |class| class.trim());
-        review.by_policy(&Policy::new().include(&prefix, &Policy::new().obey(common.iter().copied())));
+        let class = settings
+            .get(&format!("{prefix}type"))
+            .map_or("", |class| class.trim());
+        review.by_policy(
+            &Policy::new().include(&prefix, &Policy::new().obey(common.iter().copied())),
+        );
         review.by_plugin(&prefix, find(class).ok());
     }
 }
@@ -145,11 +176,9 @@ fn overrides(review: &mut Review, defaults: &Defaults, kind: Kind, settings: &Se
         let prefix = client.override_prefix();
         let forbids = |key: &str| defaults.overrides.forbids(key.strip_prefix(prefix)?);
         let forbidden = review.take(&|key| forbids(key).is_some());
-        review.add(
-            forbidden
-                .iter()
-                .filter_map(|(key, value)| Some(Verdict::Refused(Refusal::new(key, value, forbids(key)?)))),
-        );
+        review.add(forbidden.iter().filter_map(|(key, value)| {
+            Some(Verdict::Refused(Refusal::new(key, value, forbids(key)?)))
+        }));
         if client == ClientType::Producer {
             review.by_policy(&ClientType::transactional_id(prefix));
             if kind == Kind::Source && defaults.exactly_once == SourceSupport::Enabled {
@@ -165,8 +194,10 @@ fn overrides(review: &mut Review, defaults: &Defaults, kind: Kind, settings: &Se
             }
             review.by_policy(&ClientType::auto_commit(prefix, settings));
         }
-        let (own, policy) =
-            (review.take(&|key| key.starts_with(prefix)), Policy::new().include(prefix, client.policy()));
+        let (own, policy) = (
+            review.take(&|key| key.starts_with(prefix)),
+            Policy::new().include(prefix, client.policy()),
+        );
         review.add(own.iter().map(|(key, value)| policy.judge(key, value)));
     }
 }
@@ -177,7 +208,8 @@ fn transaction_interval(review: &mut Review, settings: &Settings) {
         .is_some_and(|boundary| boundary.trim().eq_ignore_ascii_case("interval"))
     {
         let reason = "`transaction.boundary` is not `interval`";
-        review.by_policy(&Policy::new().without_effect(["transaction.boundary.interval.ms"], reason));
+        review
+            .by_policy(&Policy::new().without_effect(["transaction.boundary.interval.ms"], reason));
     }
 }
 
@@ -187,7 +219,9 @@ fn topic_creation(review: &mut Review, defaults: &Defaults, settings: &Settings)
     review.by_policy(&if defaults.is_topic_creation_disabled {
         Policy::new().without_effect(all, "the worker has `topic.creation.enable=false`")
     } else {
-        let groups = list(settings, "topic.creation.groups").into_iter().chain(["default".to_owned()]);
+        let groups = list(settings, "topic.creation.groups")
+            .into_iter()
+            .chain(["default".to_owned()]);
         Policy::new()
             .without_effect(all, "`topic.creation.groups` does not list such a group")
             .obey(["topic.creation.groups"])

@@ -32,7 +32,9 @@ const SECRET_WORDS: &[&str] = &["password", "passphrase", "secret", "credentials
 /// Whether a part of a key is nearly one of [`SECRET_WORDS`].
 fn resembles_secret(key: &str) -> bool {
     let is_near = |part: &str| {
-        SECRET_WORDS.iter().any(|word| strsim::normalized_damerau_levenshtein(word, part) >= 0.75)
+        SECRET_WORDS
+            .iter()
+            .any(|word| strsim::normalized_damerau_levenshtein(word, part) >= 0.75)
     };
     key.split(['.', '-', '_']).any(is_near)
 }
@@ -69,15 +71,21 @@ pub(crate) fn hide(definition: Option<&ConfigDef>, settings: &Settings) -> Setti
 
 /// Puts the passwords of `known` where `settings` have `[hidden]`.
 pub(crate) fn restore(settings: &mut Settings, known: &Settings) {
-    for (key, value) in settings.iter_mut().filter(|(_, value)| value.contains(Password::HIDDEN)) {
-        let Some(known) = known.get(key) else { continue };
+    for (key, value) in settings
+        .iter_mut()
+        .filter(|(_, value)| value.contains(Password::HIDDEN))
+    {
+        let Some(known) = known.get(key) else {
+            continue;
+        };
         if value == Password::HIDDEN {
             value.clone_from(known);
         } else {
             let known_parts = in_url(known);
             *value = replace_in_url(value, |hidden| {
                 let same = known_parts.iter().find(|part| part.name == hidden.name)?;
-                (value[hidden.place.clone()] == *Password::HIDDEN).then(|| &known[same.place.clone()])
+                (value[hidden.place.clone()] == *Password::HIDDEN)
+                    .then(|| &known[same.place.clone()])
             });
         }
     }
@@ -90,7 +98,9 @@ pub(crate) fn unknown<'a>(
 ) -> impl Iterator<Item = &'a String> {
     let is_unknown = move |(key, value): &(&String, &String)| {
         value.as_str() == Password::HIDDEN && is_secret(definition, key)
-            || in_url(value).iter().any(|hidden| value[hidden.place.clone()] == *Password::HIDDEN)
+            || in_url(value)
+                .iter()
+                .any(|hidden| value[hidden.place.clone()] == *Password::HIDDEN)
     };
     settings.iter().filter(is_unknown).map(|(key, _)| key)
 }
@@ -162,14 +172,21 @@ struct HiddenRange<'a> {
 fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     // Oracle's login is `user/password@`, before any scheme.
     let is_oracle = value.starts_with("jdbc:oracle:");
-    let start = value.find("://").map(|place| place + 3).filter(|_| !is_oracle);
-    let Some(start) = start.or_else(|| value.starts_with("jdbc:").then_some(5)) else { return Vec::new() };
+    let start = value
+        .find("://")
+        .map(|place| place + 3)
+        .filter(|_| !is_oracle);
+    let Some(start) = start.or_else(|| value.starts_with("jdbc:").then_some(5)) else {
+        return Vec::new();
+    };
     // Text that only contains an address, such as a query, has other things behind `?`.
     let is_address = !value.trim().contains(char::is_whitespace);
     let rest = &value[start..];
     let mut hidden = Vec::new();
     // These have a colon before their parameters. As with SQL Server, an `@` in a parameter ends no login.
-    let has_colon = ["jdbc:db2:", "jdbc:informix"].iter().any(|start| value.starts_with(start));
+    let has_colon = ["jdbc:db2:", "jdbc:informix"]
+        .iter()
+        .any(|start| value.starts_with(start));
     let authority = if has_colon || value.starts_with("jdbc:sqlserver:") {
         authority(rest.split([';', '=']).next().unwrap_or(rest), false)
     } else {
@@ -187,17 +204,28 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
     let host = authority.rfind('@').unwrap_or(0);
     // Some forget the `?` before the parameters.
     let question = rest[host..].find(['?', ';', '&']).map(|found| host + found);
-    let colon =
-        rest.split_once('=').filter(|_| has_colon && host == 0).and_then(|(before, _)| before.rfind(':'));
-    let Some(question) = colon.or(question) else { return hidden };
-    let separator = if rest[question..].starts_with([';', ':']) { ';' } else { '&' };
+    let colon = rest
+        .split_once('=')
+        .filter(|_| has_colon && host == 0)
+        .and_then(|(before, _)| before.rfind(':'));
+    let Some(question) = colon.or(question) else {
+        return hidden;
+    };
+    let separator = if rest[question..].starts_with([';', ':']) {
+        ';'
+    } else {
+        '&'
+    };
     let mut place = start + question + 1;
     for pair in value[place..].split(separator) {
         if let Some((name, text)) = pair.split_once('=') {
             let known = name.to_ascii_lowercase();
-            let is_secret =
-                is_secret(None, &known) || ["passw", "pasw", "pwd"].iter().any(|part| known.contains(part));
-            let is_harmless = HARMLESS.contains(&known.as_str()) || matches!(text, "true" | "false");
+            let is_secret = is_secret(None, &known)
+                || ["passw", "pasw", "pwd"]
+                    .iter()
+                    .any(|part| known.contains(part));
+            let is_harmless =
+                HARMLESS.contains(&known.as_str()) || matches!(text, "true" | "false");
             if is_secret || is_address && !is_harmless {
                 hidden.push(HiddenRange {
                     name,
@@ -205,8 +233,9 @@ fn in_url(value: &str) -> Vec<HiddenRange<'_>> {
                     is_secret,
                 });
             }
-        } else if let Some(last) =
-            hidden.last_mut().filter(|last| last.is_secret && last.place.end + 1 == place)
+        } else if let Some(last) = hidden
+            .last_mut()
+            .filter(|last| last.is_secret && last.place.end + 1 == place)
         {
             // The rest of a password that has the separator.
             last.place.end = place + pair.len();
@@ -223,12 +252,17 @@ fn authority(text: &str, is_jdbc: bool) -> &str {
     if !is_jdbc || regular.contains('@') || !regular.contains(':') {
         return regular;
     }
-    let has_port = regular
-        .rsplit(':')
-        .next()
-        .is_some_and(|port| port.split([';', '&']).next().is_some_and(|port| port.parse::<u16>().is_ok()));
+    let has_port = regular.rsplit(':').next().is_some_and(|port| {
+        port.split([';', '&'])
+            .next()
+            .is_some_and(|port| port.parse::<u16>().is_ok())
+    });
     // Behind a port, an `@` can belong to a parameter.
-    let searched = if has_port { text.split(['?', ';', '&']).next().unwrap_or(text) } else { text };
+    let searched = if has_port {
+        text.split(['?', ';', '&']).next().unwrap_or(text)
+    } else {
+        text
+    };
     searched.rfind('@').map_or(regular, |at| &text[..=at])
 }
 
@@ -257,25 +291,36 @@ impl std::fmt::Debug for Secrets {
 impl Secrets {
     /// Collects the secrets of a configuration after its references were resolved. `written` is the configuration as
     /// people wrote it: what a reference brought counts as a secret.
-    pub(crate) fn new(definition: Option<&ConfigDef>, written: &Settings, resolved: &Settings) -> Self {
+    pub(crate) fn new(
+        definition: Option<&ConfigDef>,
+        written: &Settings,
+        resolved: &Settings,
+    ) -> Self {
         let secret = |(key, value): (&String, &String)| {
             let was_brought = written.get(key).is_some_and(|before| before != value);
             if was_brought || is_secret(definition, key) {
                 return vec![value.clone()];
             }
             let secrets = in_url(value).into_iter().filter(|hidden| hidden.is_secret);
-            secrets.map(|hidden| value[hidden.place].to_owned()).collect()
+            secrets
+                .map(|hidden| value[hidden.place].to_owned())
+                .collect()
         };
         // Taking out very short texts would make others unreadable.
-        let mut secrets: Vec<_> =
-            resolved.iter().flat_map(secret).filter(|secret| secret.len() >= 4).collect();
+        let mut secrets: Vec<_> = resolved
+            .iter()
+            .flat_map(secret)
+            .filter(|secret| secret.len() >= 4)
+            .collect();
         secrets.cold_sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         Self(secrets)
     }
 
     /// Returns the text without the secrets.
     pub(crate) fn hide(&self, text: &str) -> String {
-        self.0.iter().fold(text.to_owned(), |text, secret| text.replace(secret, Password::HIDDEN))
+        self.0.iter().fold(text.to_owned(), |text, secret| {
+            text.replace(secret, Password::HIDDEN)
+        })
     }
 }
 
@@ -285,7 +330,10 @@ mod tests {
     use crate::config_def::Key;
 
     fn settings(pairs: &[(&str, &str)]) -> Settings {
-        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+        pairs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect()
     }
 
     #[test]
@@ -313,7 +361,10 @@ mod tests {
             ("pin", "secret-1"),
             ("producer.override.sasl.jaas.config", "secret-2"),
             ("connection.url", "jdbc:postgresql://u:secret-3@host/db"),
-            ("other.url", "jdbc:postgresql://host/db?user=u&password=secret-4&ssl=true"),
+            (
+                "other.url",
+                "jdbc:postgresql://host/db?user=u&password=secret-4&ssl=true",
+            ),
             ("connection.password", "${file:/etc/p:password}"),
             ("short.url", "jdbc:postgresql:db?password=secret-5"),
             ("wrong.url", "jdbc:mysql://host/db?pasword=secret-6"),
@@ -328,11 +379,19 @@ mod tests {
             ("topic", "t"),
         ]);
         let mut shown = hide(Some(&definition), &known);
-        assert!(shown.values().all(|value| !value.contains("secret-")), "{shown:?}");
-        assert_eq!(shown["other.url"], "jdbc:postgresql://host/db?user=u&password=[hidden]&ssl=true");
-        let expected =
-            "jdbc:postgresql://u:[hidden]@host/db?pin=[hidden]&sslmode=require&key=[hidden]&ssl=true";
-        assert_eq!((&shown["two.url"], &shown["sql"]), (&expected.to_owned(), &known["sql"]));
+        assert!(
+            shown.values().all(|value| !value.contains("secret-")),
+            "{shown:?}"
+        );
+        assert_eq!(
+            shown["other.url"],
+            "jdbc:postgresql://host/db?user=u&password=[hidden]&ssl=true"
+        );
+        let expected = "jdbc:postgresql://u:[hidden]@host/db?pin=[hidden]&sslmode=require&key=[hidden]&ssl=true";
+        assert_eq!(
+            (&shown["two.url"], &shown["sql"]),
+            (&expected.to_owned(), &known["sql"])
+        );
         assert_eq!(shown["connection.password"], "${file:/etc/p:password}");
         assert_eq!(shown["security.protocol"], "SSL");
         let without_password = [
@@ -346,21 +405,40 @@ mod tests {
             "two.url",
             "wrong.url",
         ];
-        assert_eq!(unknown(Some(&definition), &shown).collect::<Vec<_>>(), without_password);
+        assert_eq!(
+            unknown(Some(&definition), &shown).collect::<Vec<_>>(),
+            without_password
+        );
         restore(&mut shown, &known);
         assert_eq!(shown, known);
         let masked = settings(&[("transforms.mask.replacement", "[hidden]")]);
-        assert_eq!(unknown(Some(&definition), &masked).count(), 0, "it is no password");
+        assert_eq!(
+            unknown(Some(&definition), &masked).count(),
+            0,
+            "it is no password"
+        );
     }
 
     #[test]
     fn urls_with_mistakes_show_no_password() {
         for (url, expected) in [
             ("//shop:Hunter22/x9@host:1/db", "//shop:[hidden]@host:1/db"),
-            ("//shop:22/Hunter@host/db?ssl=true", "//shop:[hidden]@host/db?ssl=true"),
-            ("//shop:Hun?ter&2;2@host/db?pin=1", "//shop:[hidden]@host/db?pin=[hidden]"),
-            ("//host/db&user=shop&password=Hunter22", "//host/db&user=shop&password=[hidden]"),
-            ("//host/db?password=a&Hunter&22&ssl=true", "//host/db?password=[hidden]&ssl=true"),
+            (
+                "//shop:22/Hunter@host/db?ssl=true",
+                "//shop:[hidden]@host/db?ssl=true",
+            ),
+            (
+                "//shop:Hun?ter&2;2@host/db?pin=1",
+                "//shop:[hidden]@host/db?pin=[hidden]",
+            ),
+            (
+                "//host/db&user=shop&password=Hunter22",
+                "//host/db&user=shop&password=[hidden]",
+            ),
+            (
+                "//host/db?password=a&Hunter&22&ssl=true",
+                "//host/db?password=[hidden]&ssl=true",
+            ),
             ("//host:1/db?user=me@example", "//host:1/db?user=me@example"),
         ] {
             let known = settings(&[("url", &format!("jdbc:mysql:{url}"))]);
@@ -373,7 +451,11 @@ mod tests {
 
     #[test]
     fn texts_of_others_lose_the_passwords() {
-        let written = settings(&[("user", "${env:DB_USER}"), ("password", "pass-word"), ("topic", "orders")]);
+        let written = settings(&[
+            ("user", "${env:DB_USER}"),
+            ("password", "pass-word"),
+            ("topic", "orders"),
+        ]);
         let mut resolved = written.clone();
         resolved.insert("user".to_owned(), "alice".to_owned());
         let secrets = Secrets::new(None, &written, &resolved);

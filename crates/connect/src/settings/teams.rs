@@ -15,7 +15,14 @@ pub(crate) const TEAM_MARK: &str = "mainstem.owner.is.team";
 pub(crate) const OWNER_KEYS: [&str; 2] = [OWNER, TEAM_MARK];
 
 pub(crate) const PREFIX: &str = "mainstem.team.";
-const LISTS: [&str; 6] = ["members", "paths", "addresses", "secrets", "cloud.roles", "features"];
+const LISTS: [&str; 6] = [
+    "members",
+    "paths",
+    "addresses",
+    "secrets",
+    "cloud.roles",
+    "features",
+];
 
 /// The settings of all teams, without [`PREFIX`].
 #[derive(Debug)]
@@ -30,8 +37,13 @@ impl Teams {
     pub(crate) fn entries(&self, principals: &[String], name: &str) -> Vec<String> {
         let is_member = |member: &String| member == "User:*" || principals.contains(member);
         let teams = self.0.keys().filter_map(|key| key.strip_suffix(".members"));
-        let own = teams.filter(|team| list(&self.0, &format!("{team}.members")).iter().any(is_member));
-        own.flat_map(|team| list(&self.0, &format!("{team}.{name}"))).collect()
+        let own = teams.filter(|team| {
+            list(&self.0, &format!("{team}.members"))
+                .iter()
+                .any(is_member)
+        });
+        own.flat_map(|team| list(&self.0, &format!("{team}.{name}")))
+            .collect()
     }
 }
 
@@ -50,18 +62,26 @@ pub(crate) fn entry_for(resource: &Resource) -> (&'static str, String) {
 /// Whether a name is the entry, or begins with what the entry has before a final `*`.
 pub(crate) fn allows_name(entry: &str, name: &str) -> bool {
     entry == name
-        || entry.strip_suffix('*').is_some_and(|start| name.starts_with(start) && !name.contains(".."))
+        || entry
+            .strip_suffix('*')
+            .is_some_and(|start| name.starts_with(start) && !name.contains(".."))
 }
 
 /// Compares names and never looks them up, so that nobody reaches a host by pointing a name of their own at it.
 pub(crate) fn allows_address(entry: &str, address: &str) -> bool {
     let (entry, address) = (entry.to_ascii_lowercase(), address.to_ascii_lowercase());
-    let (Some((hosts, ports)), Some((host, port))) = (entry.rsplit_once(':'), address.rsplit_once(':'))
+    let (Some((hosts, ports)), Some((host, port))) =
+        (entry.rsplit_once(':'), address.rsplit_once(':'))
     else {
         return false;
     };
-    let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
-    let is_in_domain = is_name && hosts.strip_prefix('*').is_some_and(|domain| host.ends_with(domain));
+    let is_name = host
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+    let is_in_domain = is_name
+        && hosts
+            .strip_prefix('*')
+            .is_some_and(|domain| host.ends_with(domain));
     (hosts == host || hosts == "*" || is_in_domain)
         && (ports == port || ports == "*" && port.parse::<u16>().is_ok())
 }
@@ -69,7 +89,10 @@ pub(crate) fn allows_address(entry: &str, address: &str) -> bool {
 /// Refuses the settings of teams that would allow nothing, or not what they seem to.
 pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
     let refusal = |(key, value): (&String, &String)| {
-        let (team, name) = key.strip_prefix(PREFIX)?.split_once('.').unwrap_or_default();
+        let (team, name) = key
+            .strip_prefix(PREFIX)?
+            .split_once('.')
+            .unwrap_or_default();
         let entries = list(settings, key);
         let has_only = |is_valid: fn(&str) -> bool| entries.iter().all(|entry| is_valid(entry));
         let reason = match name {
@@ -80,7 +103,9 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
                 format!("set `{PREFIX}{team}.members`, too")
             }
             _ if value.contains("${") => "write the entries without `${` and `}`".to_owned(),
-            "members" if !has_only(|entry| entry.starts_with("User:") || entry.starts_with("Group:")) => {
+            "members"
+                if !has_only(|entry| entry.starts_with("User:") || entry.starts_with("Group:")) =>
+            {
                 "expected User:NAME or Group:NAME".to_owned()
             }
             "addresses" if !has_only(is_address_entry) => {
@@ -120,14 +145,21 @@ mod tests {
             ("*.shop.test:443", "other.test/.shop.test:443", false),
             ("[::1]:80", "[::1]:80", true),
         ] {
-            assert_eq!(allows_address(entry, address), expected, "{entry} {address}");
+            assert_eq!(
+                allows_address(entry, address),
+                expected,
+                "{entry} {address}"
+            );
         }
     }
 
     #[test]
     fn a_secret_stays_below_its_entry() {
         assert!(allows_name("file:/s/shop/*", "file:/s/shop/db:password"));
-        assert!(!allows_name("file:/s/shop/*", "file:/s/shop/../hr/db:password"));
+        assert!(!allows_name(
+            "file:/s/shop/*",
+            "file:/s/shop/../hr/db:password"
+        ));
         assert!(!allows_name("env:SHOP", "env:SHOP_KEY"));
     }
 
@@ -143,7 +175,9 @@ mod tests {
             ("hr.members", "hr", 1),
         ] {
             let settings = [("shop.members", "Group:shop"), (key, value)];
-            let settings = settings.map(|(key, value)| (format!("{PREFIX}{key}"), value.to_owned())).into();
+            let settings = settings
+                .map(|(key, value)| (format!("{PREFIX}{key}"), value.to_owned()))
+                .into();
             assert_eq!(review(&settings).len(), refusals, "{key}={value}");
         }
     }

@@ -16,8 +16,8 @@ use crate::{
     Result,
     catalogue::{Catalogue, Kind, Plugin},
     config_def::{
-        Config, ConfigDef, ConfigInfo, ConfigInfos, Importance::High, Key, Notice, Recommendation, Refusals,
-        Settings, Type, Width, keys, with_prefix,
+        Config, ConfigDef, ConfigInfo, ConfigInfos, Importance::High, Key, Notice, Recommendation,
+        Refusals, Settings, Type, Width, keys, with_prefix,
     },
     plugins::lookup::{self, CONVERTERS, list},
 };
@@ -29,14 +29,19 @@ const STAGES: [&str; 2] = ["transforms", "predicates"];
 pub(crate) fn defaults(catalogue: &Catalogue, worker: &Config) -> Defaults {
     let class = |key| Some(worker.string(key).to_owned());
     let classes = |kind| {
-        let of_kind = catalogue.list().into_iter().filter(|info| info.kind == kind);
+        let of_kind = catalogue
+            .list()
+            .into_iter()
+            .filter(|info| info.kind == kind);
         of_kind.map(|info| info.class).collect::<Vec<_>>()
     };
     Defaults {
         key_converter: class("key.converter"),
         value_converter: class("value.converter"),
         header_converter: class("header.converter"),
-        registry_url: worker.optional_string(connector::REGISTRY_URL).map(str::to_owned),
+        registry_url: worker
+            .optional_string(connector::REGISTRY_URL)
+            .map(str::to_owned),
         converters: classes(Kind::Converter),
         header_converters: classes(Kind::HeaderConverter),
         overrides: OverridePolicy::new(worker),
@@ -55,13 +60,31 @@ pub(crate) fn definition(
 ) -> Result<ConfigDef> {
     let plugin = lookup::connector(catalogue, settings)?;
     let mut definition = connector::definition(plugin.kind(), defaults);
-    definition =
-        stages(definition, settings, "transforms", "Transformation", &catalogue.transformations, |name| {
-            Some(catalogue.transformation(name).ok()?.definition.clone().merge(conditional()))
-        });
-    definition = stages(definition, settings, "predicates", "Predicate", &catalogue.predicates, |name| {
-        Some(catalogue.predicate(name).ok()?.definition.clone())
-    });
+    definition = stages(
+        definition,
+        settings,
+        "transforms",
+        "Transformation",
+        &catalogue.transformations,
+        |name| {
+            Some(
+                catalogue
+                    .transformation(name)
+                    .ok()?
+                    .definition
+                    .clone()
+                    .merge(conditional()),
+            )
+        },
+    );
+    definition = stages(
+        definition,
+        settings,
+        "predicates",
+        "Predicate",
+        &catalogue.predicates,
+        |name| Some(catalogue.predicate(name).ok()?.definition.clone()),
+    );
     if plugin.kind() == Kind::Source {
         definition = topic_groups(definition, settings);
     }
@@ -75,7 +98,11 @@ fn conditional() -> ConfigDef {
             "predicate",
             "Name of a predicate. The transformation applies only to its records.",
         ))
-        .define(keys::flag("negate", false, "Whether it applies to the other records instead."))
+        .define(keys::flag(
+            "negate",
+            false,
+            "Whether it applies to the other records instead.",
+        ))
 }
 
 /// Adds the settings of each transformation or predicate.
@@ -88,8 +115,15 @@ fn stages<T: ?Sized>(
     inner: impl Fn(&str) -> Option<ConfigDef>,
 ) -> ConfigDef {
     for alias in list(settings, list_key) {
-        let heading = if list_key == "transforms" { "Transforms" } else { "Predicates" };
-        let (prefix, group) = (format!("{list_key}.{alias}."), format!("{heading}: {alias}"));
+        let heading = if list_key == "transforms" {
+            "Transforms"
+        } else {
+            "Predicates"
+        };
+        let (prefix, group) = (
+            format!("{list_key}.{alias}."),
+            format!("{heading}: {alias}"),
+        );
         let classes: Vec<_> = plugins.iter().map(|plugin| plugin.class.clone()).collect();
         let key = Key::new(format!("{prefix}type"), Type::Class)
             .importance(High)
@@ -97,7 +131,10 @@ fn stages<T: ?Sized>(
             .width(Width::Long)
             .display_name(format!("{word} type for {alias}"))
             .doc(format!("Class for `{alias}`."))
-            .recommend(move |_| Recommendation { values: classes.clone(), visible: true });
+            .recommend(move |_| Recommendation {
+                values: classes.clone(),
+                visible: true,
+            });
         if definition.get(&key.name).is_some() {
             continue;
         }
@@ -113,7 +150,11 @@ fn stages<T: ?Sized>(
 fn topic_groups(mut definition: ConfigDef, settings: &Settings) -> ConfigDef {
     let mut groups = list(settings, "topic.creation.groups");
     groups.retain(|group| group != "default");
-    if settings.keys().any(|key| key.starts_with("topic.creation.default.")) || !groups.is_empty() {
+    if settings
+        .keys()
+        .any(|key| key.starts_with("topic.creation.default."))
+        || !groups.is_empty()
+    {
         groups.push("default".to_owned());
     }
     for group in groups {
@@ -148,16 +189,22 @@ pub(crate) fn validate(
     if plugin.kind() == Kind::Sink {
         topics(settings, &mut infos);
     }
-    let notices =
-        review::connector(catalogue, defaults, plugin, settings).unwrap_or_else(|Refusals(mut refusals)| {
+    let notices = review::connector(catalogue, defaults, plugin, settings).unwrap_or_else(
+        |Refusals(mut refusals)| {
             // One error for a setting is enough.
             let has_error = |key: &str| {
-                infos.configs.iter().any(|info| info.value.name == key && !info.value.errors.is_empty())
+                infos
+                    .configs
+                    .iter()
+                    .any(|info| info.value.name == key && !info.value.errors.is_empty())
             };
             refusals.retain(|refusal| !has_error(&refusal.key));
-            refusals.iter().for_each(|refusal| infos.add_error(&refusal.key, refusal.to_string()));
+            refusals
+                .iter()
+                .for_each(|refusal| infos.add_error(&refusal.key, refusal.to_string()));
             Vec::new()
-        });
+        },
+    );
     Ok((infos, notices))
 }
 
@@ -172,10 +219,13 @@ fn misspelled_in_stages(catalogue: &Catalogue, settings: &Settings, infos: &mut 
                 "transforms" => catalogue
                     .transformation(class)
                     .map(|plugin| plugin.definition.clone().merge(conditional())),
-                _ => catalogue.predicate(class).map(|plugin| plugin.definition.clone()),
+                _ => catalogue
+                    .predicate(class)
+                    .map(|plugin| plugin.definition.clone()),
             };
-            let definition =
-                definition.unwrap_or_default().merge(ConfigDef::new().define(Key::new("type", Type::Class)));
+            let definition = definition
+                .unwrap_or_default()
+                .merge(ConfigDef::new().define(Key::new("type", Type::Class)));
             add_errors(&prefix, definition.misspelled(&own), infos);
         }
     }
@@ -193,11 +243,13 @@ fn add_errors(prefix: &str, found: Vec<ConfigInfo>, infos: &mut ConfigInfos) {
 fn own(settings: &Settings) -> Settings {
     let is_foreign = |key: &str| {
         key.starts_with("topic.creation.")
-            || ClientType::ALL.iter().any(|client| key.starts_with(client.override_prefix()))
-            || CONVERTERS
+            || ClientType::ALL
                 .iter()
-                .chain(&STAGES)
-                .any(|name| key.strip_prefix(name).is_some_and(|rest| rest.starts_with('.')))
+                .any(|client| key.starts_with(client.override_prefix()))
+            || CONVERTERS.iter().chain(&STAGES).any(|name| {
+                key.strip_prefix(name)
+                    .is_some_and(|rest| rest.starts_with('.'))
+            })
     };
     settings
         .iter()
@@ -210,8 +262,13 @@ fn own(settings: &Settings) -> Settings {
 fn unlisted(list_key: &str, settings: &Settings, infos: &mut ConfigInfos) {
     let (mut listed, prefix) = (list(settings, list_key), format!("{list_key}."));
     for key in settings.keys() {
-        let Some(rest) = key.strip_prefix(&prefix) else { continue };
-        if listed.iter().any(|alias| rest.strip_prefix(alias).is_some_and(|rest| rest.starts_with('.'))) {
+        let Some(rest) = key.strip_prefix(&prefix) else {
+            continue;
+        };
+        if listed.iter().any(|alias| {
+            rest.strip_prefix(alias)
+                .is_some_and(|rest| rest.starts_with('.'))
+        }) {
             continue;
         }
         let alias = rest.split('.').next().unwrap_or(rest);
@@ -229,7 +286,10 @@ fn classes(catalogue: &Catalogue, settings: &Settings, infos: &mut ConfigInfos) 
     let predicates = list(settings, "predicates");
     for alias in list(settings, "transforms") {
         let key = format!("transforms.{alias}.type");
-        if let Some(Err(error)) = settings.get(&key).map(|class| catalogue.transformation(class.trim())) {
+        if let Some(Err(error)) = settings
+            .get(&key)
+            .map(|class| catalogue.transformation(class.trim()))
+        {
             infos.add_error(&key, error.to_string());
         }
         let key = format!("transforms.{alias}.predicate");
@@ -246,14 +306,22 @@ fn classes(catalogue: &Catalogue, settings: &Settings, infos: &mut ConfigInfos) 
     }
     for alias in &predicates {
         let key = format!("predicates.{alias}.type");
-        if let Some(Err(error)) = settings.get(&key).map(|class| catalogue.predicate(class.trim())) {
+        if let Some(Err(error)) = settings
+            .get(&key)
+            .map(|class| catalogue.predicate(class.trim()))
+        {
             infos.add_error(&key, error.to_string());
         }
     }
 }
 
 /// Checks the converters that the connector names, and settings for them. It may have some although it names none.
-fn converters(catalogue: &Catalogue, defaults: &Defaults, settings: &Settings, infos: &mut ConfigInfos) {
+fn converters(
+    catalogue: &Catalogue,
+    defaults: &Defaults,
+    settings: &Settings,
+    infos: &mut ConfigInfos,
+) {
     for key in CONVERTERS {
         let named = settings.get(key).map(|class| class.trim());
         let default = match key {
@@ -261,7 +329,9 @@ fn converters(catalogue: &Catalogue, defaults: &Defaults, settings: &Settings, i
             "value.converter" => &defaults.value_converter,
             _ => &defaults.header_converter,
         };
-        let Some(class) = named.or(default.as_deref()) else { continue };
+        let Some(class) = named.or(default.as_deref()) else {
+            continue;
+        };
         let definition = match lookup::converter(catalogue, key, class) {
             Ok(definition) => definition,
             Err(error) if named.is_some() => {
@@ -277,7 +347,11 @@ fn converters(catalogue: &Catalogue, defaults: &Defaults, settings: &Settings, i
             .entry("converter.type".to_owned())
             .or_insert_with(|| key.trim_end_matches(".converter").to_owned());
         connector::inherit_registry(definition, &mut inner, defaults.registry_url.as_deref());
-        let mut found = if named.is_some() { definition.validate(&inner) } else { Vec::new() };
+        let mut found = if named.is_some() {
+            definition.validate(&inner)
+        } else {
+            Vec::new()
+        };
         found.extend(definition.misspelled(&inner));
         add_errors(&prefix, found, infos);
     }
@@ -297,11 +371,15 @@ fn overrides(settings: &Settings, infos: &mut ConfigInfos) {
 
 fn topics(settings: &Settings, infos: &mut ConfigInfos) {
     let topics = list(settings, "topics");
-    let pattern =
-        settings.get("topics.regex").map(|pattern| pattern.trim()).filter(|pattern| !pattern.is_empty());
+    let pattern = settings
+        .get("topics.regex")
+        .map(|pattern| pattern.trim())
+        .filter(|pattern| !pattern.is_empty());
     let error = match (topics.is_empty(), pattern) {
         (true, None) => Some("Must configure one of topics or topics.regex"),
-        (false, Some(_)) => Some("topics and topics.regex are mutually exclusive options, but both are set."),
+        (false, Some(_)) => {
+            Some("topics and topics.regex are mutually exclusive options, but both are set.")
+        }
         _ => None,
     };
     if let Some(error) = error {
@@ -315,14 +393,17 @@ fn topics(settings: &Settings, infos: &mut ConfigInfos) {
             None
         }
     };
-    let Some(queue) = settings.get("errors.deadletterqueue.topic.name").filter(|name| !name.is_empty())
+    let Some(queue) = settings
+        .get("errors.deadletterqueue.topic.name")
+        .filter(|name| !name.is_empty())
     else {
         return;
     };
-    let reads_own_queue =
-        topics.contains(queue) || pattern.is_some_and(|pattern| pattern.is_match(queue).unwrap_or(false));
+    let reads_own_queue = topics.contains(queue)
+        || pattern.is_some_and(|pattern| pattern.is_match(queue).unwrap_or(false));
     if reads_own_queue {
-        let error = format!("The connector reads {queue}, so it cannot also be its dead letter queue");
+        let error =
+            format!("The connector reads {queue}, so it cannot also be its dead letter queue");
         infos.add_error("errors.deadletterqueue.topic.name", error);
     }
 }

@@ -14,7 +14,9 @@ use super::{
 };
 use crate::{
     catalogue::Catalogue,
-    config_def::{ConfigDef, Default, Key, Notice, Policy, Refusal, Refusals, Settings, Type, Verdict, keys},
+    config_def::{
+        ConfigDef, Default, Key, Notice, Policy, Refusal, Refusals, Settings, Type, Verdict, keys,
+    },
     plugins::lookup::{CONVERTERS, list},
 };
 use client::{Properties, properties::admin_policy};
@@ -147,11 +149,17 @@ fn policy() -> Policy {
 /// Judges the settings of a worker, with those of its clients, converters and configuration providers.
 ///
 /// Returns the settings without effect, which the caller must show, or all that are refused.
-pub fn review_settings(catalogue: &Catalogue, settings: &Settings) -> Result<Vec<Notice>, Refusals> {
+pub fn review_settings(
+    catalogue: &Catalogue,
+    settings: &Settings,
+) -> Result<Vec<Notice>, Refusals> {
     let definition = definition();
     let mut review = Review::new(settings);
     for key in CONVERTERS {
-        let class = match (settings.get(key), definition.get(key).map(|key| &key.default)) {
+        let class = match (
+            settings.get(key),
+            definition.get(key).map(|key| &key.default),
+        ) {
             (Some(class), _) | (None, Some(Default::Text(class))) => class.trim(),
             (None, _) => unreachable!("every converter of the worker has a default"),
         };
@@ -165,39 +173,57 @@ pub fn review_settings(catalogue: &Catalogue, settings: &Settings) -> Result<Vec
     review.by_policy(&Policy::new().obey([format!("{}*", teams::PREFIX)]));
     review.by_policy(&Policy::new().obey(["mainstem.java.worker.ssl.*"]));
     review.add(security::review(settings));
-    let of_port = settings.keys().filter(|key| web::Dialect::Connect.is_only_for_port(key, settings));
+    let of_port = settings
+        .keys()
+        .filter(|key| web::Dialect::Connect.is_only_for_port(key, settings));
     review.by_policy(&Policy::new().obey(of_port.cloned()));
     review.add(OverridePolicy::review(settings));
-    let mut policy = Policy::new().include("", admin_policy()).obey(Properties::known_keys());
+    let mut policy = Policy::new()
+        .include("", admin_policy())
+        .obey(Properties::known_keys());
     for client in ClientType::ALL {
         policy = policy.include(client.worker_prefix(), client.policy());
         review.add(client_values(client, settings));
     }
     let policy = policy.include("", &definition.policy());
-    review.by_policy(&ClientType::auto_commit(ClientType::Consumer.worker_prefix(), settings));
-    review.by_policy(&ClientType::transactional_id(ClientType::Producer.worker_prefix()));
-    review.finish(|rest| rest.iter().map(|(key, value)| policy.judge(key, value)).collect())
+    review.by_policy(&ClientType::auto_commit(
+        ClientType::Consumer.worker_prefix(),
+        settings,
+    ));
+    review.by_policy(&ClientType::transactional_id(
+        ClientType::Producer.worker_prefix(),
+    ));
+    review.finish(|rest| {
+        rest.iter()
+            .map(|(key, value)| policy.judge(key, value))
+            .collect()
+    })
 }
 
 /// A misspelled parameter of a provider would let connectors read every file or variable, so unknown ones are refused.
 fn providers(review: &mut Review, settings: &Settings) {
     for name in list(settings, "config.providers") {
-        let own = Policy::new().obey(["class", "param.allowed.paths", "param.allowlist.pattern"]).refuse(
-            ["param.*"],
-            "a provider has the parameters `allowed.paths` and `allowlist.pattern`; correct it",
-        );
+        let own = Policy::new()
+            .obey(["class", "param.allowed.paths", "param.allowlist.pattern"])
+            .refuse(
+                ["param.*"],
+                "a provider has the parameters `allowed.paths` and `allowlist.pattern`; correct it",
+            );
         review.by_policy(&Policy::new().include(&format!("config.providers.{name}."), &own));
     }
-    review.by_policy(
-        &Policy::new()
-            .without_effect(["config.providers.*"], "`config.providers` does not list this provider"),
-    );
+    review.by_policy(&Policy::new().without_effect(
+        ["config.providers.*"],
+        "`config.providers` does not list this provider",
+    ));
 }
 
 /// Refuses what rules out transactions, if the worker is to use them.
 fn exactly_once(review: &mut Review, settings: &Settings) {
     const KEY: &str = "exactly.once.source.support";
-    if settings.get(KEY).is_none_or(|value| value.trim().eq_ignore_ascii_case("disabled")) {
+    if settings
+        .get(KEY)
+        .is_none_or(|value| value.trim().eq_ignore_ascii_case("disabled"))
+    {
         return;
     }
     if !settings.contains_key("group.id") {
@@ -215,7 +241,8 @@ fn other_mode(review: &mut Review, settings: &Settings) {
         let reason = "in distributed mode, source offsets are in `offset.storage.topic`";
         let policy = Policy::new().without_effect(["offset.storage.file.filename"], reason);
         let reason = "in distributed mode, connectors are in `config.storage.topic`";
-        return review.by_policy(&policy.without_effect(["connector.storage.file.filename"], reason));
+        return review
+            .by_policy(&policy.without_effect(["connector.storage.file.filename"], reason));
     }
     let distributed = group::definition().policy();
     let is_unused = |key: &str, value: &str| {
@@ -224,10 +251,14 @@ fn other_mode(review: &mut Review, settings: &Settings) {
             && distributed.knows(key)
             && !matches!(distributed.judge(key, value), Verdict::Refused(_))
     };
-    let unused = settings.iter().filter(|(key, value)| is_unused(key, value)).map(|(key, _)| key.clone());
-    review.by_policy(
-        &Policy::new().without_effect(unused, "without `group.id`, the worker runs in standalone mode"),
-    );
+    let unused = settings
+        .iter()
+        .filter(|(key, value)| is_unused(key, value))
+        .map(|(key, _)| key.clone());
+    review.by_policy(&Policy::new().without_effect(
+        unused,
+        "without `group.id`, the worker runs in standalone mode",
+    ));
 }
 
 fn listeners(settings: &Settings) -> Option<Verdict> {
@@ -247,13 +278,20 @@ fn listeners(settings: &Settings) -> Option<Verdict> {
 
 /// Refuses values with which every task would fail. References to configuration providers are not resolved yet.
 fn client_values(client: ClientType, settings: &Settings) -> impl Iterator<Item = Verdict> {
-    settings.iter().filter(|(_, value)| !value.contains("${")).filter_map(move |(key, value)| {
-        let own = key.strip_prefix(client.worker_prefix())?;
-        match (client.policy().judge(own, value), client.check(own, value)) {
-            (Verdict::Obeyed, Err(client::properties::Error::BadValue { expected, .. })) => {
-                Some(Verdict::Refused(Refusal::new(key, value, format!("expected {expected}"))))
+    settings
+        .iter()
+        .filter(|(_, value)| !value.contains("${"))
+        .filter_map(move |(key, value)| {
+            let own = key.strip_prefix(client.worker_prefix())?;
+            match (client.policy().judge(own, value), client.check(own, value)) {
+                (Verdict::Obeyed, Err(client::properties::Error::BadValue { expected, .. })) => {
+                    Some(Verdict::Refused(Refusal::new(
+                        key,
+                        value,
+                        format!("expected {expected}"),
+                    )))
+                }
+                _ => None,
             }
-            _ => None,
-        }
-    })
+        })
 }

@@ -40,7 +40,9 @@ enum StoredTarget {
 impl ConnectorFile {
     /// Reads the file, if there is one.
     pub(crate) fn open(path: Option<PathBuf>) -> Result<Self> {
-        let Some(path) = path else { return Ok(Self::default()) };
+        let Some(path) = path else {
+            return Ok(Self::default());
+        };
         let failed = |error: &dyn fmt::Display| {
             let path = path.display();
             Error::new(format!(
@@ -52,7 +54,10 @@ impl ConnectorFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
             Err(error) => return Err(failed(&error)),
         };
-        Ok(Self { path: Some(path), connectors })
+        Ok(Self {
+            path: Some(path),
+            connectors,
+        })
     }
 
     /// Returns the requests that create the stored connectors. They are not checked: one that no longer works fails when it starts,
@@ -61,29 +66,42 @@ impl ConnectorFile {
         let mut requests = Vec::new();
         for (name, StoredConnector { state, config }) in &self.connectors {
             // This only finds the class and the limits, so it need not wait for the cluster to judge the owner.
-            let resolved =
-                shared.resolve_for(&Guard::default(), config).await.unwrap_or_else(|_| config.clone());
-            requests.push(Request::Create(name.clone(), shared.describe(config.clone(), &resolved), *state));
+            let resolved = shared
+                .resolve_for(&Guard::default(), config)
+                .await
+                .unwrap_or_else(|_| config.clone());
+            requests.push(Request::Create(
+                name.clone(),
+                shared.describe(config.clone(), &resolved),
+                *state,
+            ));
         }
         requests
     }
 
     /// Writes what the request will change. A request that the herder refuses changes nothing here either.
     pub(crate) async fn record(&mut self, request: &Request) -> Result<(), Refusal> {
-        let Some(path) = self.path.clone() else { return Ok(()) };
+        let Some(path) = self.path.clone() else {
+            return Ok(());
+        };
         let name = request.connector();
         let known = self.connectors.get(name);
         let next = match (request, known) {
-            (Request::Create(_, new, state), None) => {
-                Some(StoredConnector { state: *state, config: new.config.clone() })
-            }
+            (Request::Create(_, new, state), None) => Some(StoredConnector {
+                state: *state,
+                config: new.config.clone(),
+            }),
             (Request::Put(_, new), _) => {
                 let state = known.map_or(Target::Running, |known| known.state);
-                Some(StoredConnector { state, config: new.config.clone() })
+                Some(StoredConnector {
+                    state,
+                    config: new.config.clone(),
+                })
             }
-            (SetTargetState(_, state), Some(known)) => {
-                Some(StoredConnector { state: *state, ..known.clone() })
-            }
+            (SetTargetState(_, state), Some(known)) => Some(StoredConnector {
+                state: *state,
+                ..known.clone()
+            }),
             (Request::Delete(_), _) => None,
             _ => return Ok(()),
         };
@@ -100,8 +118,9 @@ impl ConnectorFile {
         let written = spawn_blocking(move || replace(&path, &bytes, 0o600))
             .await
             .unwrap_or_else(|error| Err(error.into()));
-        written
-            .map_err(|error| Refusal::Failed(format!("cannot write the connectors to {shown}: {error}")))?;
+        written.map_err(|error| {
+            Refusal::Failed(format!("cannot write the connectors to {shown}: {error}"))
+        })?;
         self.connectors = connectors;
         Ok(())
     }

@@ -11,15 +11,27 @@ use serde_json::{Value as Json, json};
 use std::{collections::BTreeSet, env, fs};
 
 /// For these, Confluent's converter registers a schema that only some of the values fit.
-const REFUSALS: [&str; 2] = ["directly inside a list", "have the name io.confluent.connect.avro.MapEntry"];
+const REFUSALS: [&str; 2] = [
+    "directly inside a list",
+    "have the name io.confluent.connect.avro.MapEntry",
+];
 
 #[test]
 #[ignore = "needs Confluent's converters; run by cargo xtask interop converters"]
 fn converters_agree_with_confluents() {
     let answers = fs::read_to_string(env::var("MAINSTEM_CONVERTER_ANSWERS").unwrap()).unwrap();
-    let cases: Vec<Json> = answers.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let answered: Vec<_> = cases.iter().filter(|case| case["read"].is_object()).collect();
-    assert!(answered.len() * 10 > cases.len() * 8, "Confluent's converters have failed in too many cases");
+    let cases: Vec<Json> = answers
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect();
+    let answered: Vec<_> = cases
+        .iter()
+        .filter(|case| case["read"].is_object())
+        .collect();
+    assert!(
+        answered.len() * 10 > cases.len() * 8,
+        "Confluent's converters have failed in too many cases"
+    );
     let plugins = convert::all();
     let create = |class: &str, given: &Json| {
         let mut all = settings(given);
@@ -32,36 +44,61 @@ fn converters_agree_with_confluents() {
     );
     let mut problems = Vec::new();
     for case in &answered {
-        let found = compare(case, &*create(text(&case["class"]), &case["settings"]), &*envelopes);
-        let found = found.unwrap_or_else(|error| vec![error.trace()]);
-        problems.extend(
-            found
-                .iter()
-                .map(|problem| format!("{} {}: {problem}", text(&case["format"]), text(&case["topic"]))),
+        let found = compare(
+            case,
+            &*create(text(&case["class"]), &case["settings"]),
+            &*envelopes,
         );
+        let found = found.unwrap_or_else(|error| vec![error.trace()]);
+        problems.extend(found.iter().map(|problem| {
+            format!(
+                "{} {}: {problem}",
+                text(&case["format"]),
+                text(&case["topic"])
+            )
+        }));
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
     println!("{} cases agree", answered.len());
 }
 
-fn compare(case: &Json, converter: &dyn Converter, envelopes: &dyn Converter) -> Result<Vec<String>> {
-    let (topic, theirs) =
-        (text(&case["topic"]), Bytes::from(BASE64_STANDARD.decode(text(&case["bytes"])).unwrap()));
-    let read = |bytes: &Bytes| converter.decode(topic, Some(bytes)).map(|data| facts(&data));
+fn compare(
+    case: &Json,
+    converter: &dyn Converter,
+    envelopes: &dyn Converter,
+) -> Result<Vec<String>> {
+    let (topic, theirs) = (
+        text(&case["topic"]),
+        Bytes::from(BASE64_STANDARD.decode(text(&case["bytes"])).unwrap()),
+    );
+    let read = |bytes: &Bytes| {
+        converter
+            .decode(topic, Some(bytes))
+            .map(|data| facts(&data))
+    };
     let (expected, found) = (&case["read"], read(&theirs)?);
-    let keys: BTreeSet<_> = [expected, &found].iter().flat_map(|it| it.as_object().unwrap().keys()).collect();
-    let differing =
-        keys.into_iter().filter(|key| expected[key] != found[key] && !is_documented(case, key, &found[key]));
-    let mut problems: Vec<_> =
-        differing.map(|key| format!("{key} is {}, not {}", found[key], expected[key])).collect();
+    let keys: BTreeSet<_> = [expected, &found]
+        .iter()
+        .flat_map(|it| it.as_object().unwrap().keys())
+        .collect();
+    let differing = keys
+        .into_iter()
+        .filter(|key| expected[key] != found[key] && !is_documented(case, key, &found[key]));
+    let mut problems: Vec<_> = differing
+        .map(|key| format!("{key} is {}, not {}", found[key], expected[key]))
+        .collect();
     if let Some(envelope) = case["envelope"].as_str() {
         let data = envelopes.decode(topic, Some(&envelope.to_owned().into()))?;
         let ours = match converter.encode(&format!("{topic}-ours"), &data) {
-            Err(error) if REFUSALS.iter().any(|it| error.trace().contains(it)) => return Ok(problems),
+            Err(error) if REFUSALS.iter().any(|it| error.trace().contains(it)) => {
+                return Ok(problems);
+            }
             encoded => encoded?.unwrap(),
         };
         // The entries of a map have no order, and Confluent's converter gives an unsigned wrapper more bytes than it needs.
-        let has_one_form = !["\"map\"", "\"uint32\"", "\"fixed32\""].iter().any(|it| envelope.contains(it));
+        let has_one_form = !["\"map\"", "\"uint32\"", "\"fixed32\""]
+            .iter()
+            .any(|it| envelope.contains(it));
         if ours[..5] != theirs[..5] {
             problems.push("the generated schema differs".to_owned());
         } else if read(&ours)? != found || has_one_form && ours != theirs {
@@ -73,21 +110,36 @@ fn compare(case: &Json, converter: &dyn Converter, envelopes: &dyn Converter) ->
 
 /// Whether `docs/reference/converter-settings.md` names the difference.
 fn is_documented(case: &Json, key: &str, ours: &Json) -> bool {
-    let (ours, theirs) = (ours.as_str().unwrap_or_default(), case["read"][key].as_str().unwrap_or_default());
-    let number = |text: &str| text.split_once(' ')?.1.parse::<Decimal>().ok()?.with_scale(9);
+    let (ours, theirs) = (
+        ours.as_str().unwrap_or_default(),
+        case["read"][key].as_str().unwrap_or_default(),
+    );
+    let number = |text: &str| {
+        text.split_once(' ')?
+            .1
+            .parse::<Decimal>()
+            .ok()?
+            .with_scale(9)
+    };
     let (fact, path) = key.split_once(' ').unwrap();
     match (text(&case["format"]), fact) {
         (_, "version") if path.is_empty() => {
             case["read"][key].is_null() || case["settings"]["use.latest.version"] == "true"
         }
         ("PROTOBUF", "optional" | "parameter") => true,
-        ("PROTOBUF", "name") => theirs.replace('_', "").to_lowercase().starts_with("connectdefault"),
+        ("PROTOBUF", "name") => theirs
+            .replace('_', "")
+            .to_lowercase()
+            .starts_with("connectdefault"),
         ("PROTOBUF", "type") => theirs == "INT32" && ["INT8", "INT16"].contains(&ours),
-        ("PROTOBUF", "value") if ours == "null" => {
-            path.rsplit('/').next().is_some_and(|key| key.contains(['"', ' ']))
-        }
+        ("PROTOBUF", "value") if ours == "null" => path
+            .rsplit('/')
+            .next()
+            .is_some_and(|key| key.contains(['"', ' '])),
         ("PROTOBUF", "value") if theirs.starts_with("int32") => number(ours) == number(theirs),
-        ("JSON", "default" | "value") if theirs.starts_with("decimal") => number(ours) == number(theirs),
+        ("JSON", "default" | "value") if theirs.starts_with("decimal") => {
+            number(ours) == number(theirs)
+        }
         ("AVRO", "default") => has_lost_default(&case["read"], path),
         _ => false,
     }
@@ -96,10 +148,14 @@ fn is_documented(case: &Json, key: &str, ours: &Json) -> bool {
 /// Whether a path is in the default of a map or an array that Confluent's converter cannot read back.
 fn has_lost_default(theirs: &Json, path: &str) -> bool {
     match theirs[format!("type {path}")].as_str() {
-        Some(kind) => ["MAP", "ARRAY"].contains(&kind) && theirs[format!("default {path}")] == "null",
+        Some(kind) => {
+            ["MAP", "ARRAY"].contains(&kind) && theirs[format!("default {path}")] == "null"
+        }
         // It reads optional items as null.
         None if theirs[format!("default {path}")] == "null" => true,
-        None => path.rsplit_once('/').is_some_and(|(parent, _)| has_lost_default(theirs, parent)),
+        None => path
+            .rsplit_once('/')
+            .is_some_and(|(parent, _)| has_lost_default(theirs, parent)),
     }
 }
 
@@ -120,30 +176,48 @@ fn describe_schema(facts: &mut Json, path: &str, schema: &Schema) {
     for (name, value) in schema.parameters() {
         facts[format!("parameter {path} {name}")] = value.as_str().into();
     }
-    describe_value(facts, &format!("default {path}"), schema, schema.default().unwrap_or(&Value::Null));
+    describe_value(
+        facts,
+        &format!("default {path}"),
+        schema,
+        schema.default().unwrap_or(&Value::Null),
+    );
     match schema.kind() {
         Kind::Struct(fields) => {
-            fields.iter().for_each(|it| describe_schema(facts, &format!("{path}/{}", it.name), &it.schema));
+            fields
+                .iter()
+                .for_each(|it| describe_schema(facts, &format!("{path}/{}", it.name), &it.schema));
         }
-        Kind::Array(inner) | Kind::Map(_, inner) => describe_schema(facts, &format!("{path}/*"), inner),
+        Kind::Array(inner) | Kind::Map(_, inner) => {
+            describe_schema(facts, &format!("{path}/*"), inner)
+        }
         _ => {}
     }
 }
 
 fn describe_value(facts: &mut Json, path: &str, schema: &Schema, value: &Value) {
-    let mut inner =
-        |step: &str, schema: &Schema, value| describe_value(facts, &format!("{path}/{step}"), schema, value);
+    let mut inner = |step: &str, schema: &Schema, value| {
+        describe_value(facts, &format!("{path}/{step}"), schema, value)
+    };
     let fact = match (schema.kind(), value) {
         (Kind::Struct(fields), Value::Struct(values)) => {
-            fields.iter().zip(values).for_each(|(field, value)| inner(&field.name, &field.schema, value));
+            fields
+                .iter()
+                .zip(values)
+                .for_each(|(field, value)| inner(&field.name, &field.schema, value));
             "struct".into()
         }
         (Kind::Map(_, schema), Value::Map(entries)) => {
-            entries.iter().for_each(|(key, value)| inner(&show_value(key), schema, value));
+            entries
+                .iter()
+                .for_each(|(key, value)| inner(&show_value(key), schema, value));
             entries.len().into()
         }
         (Kind::Array(schema), Value::Array(values)) => {
-            values.iter().enumerate().for_each(|(index, value)| inner(&index.to_string(), schema, value));
+            values
+                .iter()
+                .enumerate()
+                .for_each(|(index, value)| inner(&index.to_string(), schema, value));
             values.len().into()
         }
         _ => show_value(value).into(),

@@ -11,19 +11,25 @@ fn plain(json: &Json) -> Value {
     match json {
         Json::Null => Value::Null,
         Json::Bool(truth) => (*truth).into(),
-        Json::Number(number) => number.as_i64().map_or_else(|| number.as_f64().into(), Value::Int64),
+        Json::Number(number) => number
+            .as_i64()
+            .map_or_else(|| number.as_f64().into(), Value::Int64),
         Json::String(text) => text.as_str().into(),
         Json::Array(items) => Value::array(items.iter().map(plain)),
-        Json::Object(members) => {
-            Value::map(members.iter().map(|(name, value)| (name.as_str(), plain(value))))
-        }
+        Json::Object(members) => Value::map(
+            members
+                .iter()
+                .map(|(name, value)| (name.as_str(), plain(value))),
+        ),
     }
 }
 
 /// Returns the new topic of a record in `t`, or `dropped`, or the error.
 fn apply(class: &str, settings: Json, value: Data) -> String {
     let catalogue = Catalogue::new(Vec::new());
-    let plugin = catalogue.transformation(&format!("io.confluent.connect.transforms.{class}")).unwrap();
+    let plugin = catalogue
+        .transformation(&format!("io.confluent.connect.transforms.{class}"))
+        .unwrap();
     let created = plugin.create(&serde_json::from_value(settings).unwrap());
     match created.and_then(|mut it| it.apply(Record::new("t", value))) {
         Ok(record) => record.map_or("dropped".to_owned(), |record| record.topic.to_string()),
@@ -57,16 +63,39 @@ fn a_path_decides_which_records_stay() {
 
 #[test]
 fn a_filter_reads_structs_and_drops_nothing_by_mistake() {
-    let schema =
-        Schema::structure().field("at", Schema::timestamp()).field("f", Schema::float32()).build().unwrap();
-    let row = Data::new(schema, Value::Struct([Value::Timestamp(5), Value::Float32(0.1)].into()));
-    assert_eq!(apply("Filter$Value", including("$[?(@.at < 6 && @.f == 0.1)]"), row.clone()), "t");
-    assert!(apply("Filter$Key", including("$.at"), row.clone()).contains("missing.or.null.behavior"));
-    assert!(apply("Filter$Value", including("$.at"), Data::schemaless("{}")).contains("JsonConverter"));
+    let schema = Schema::structure()
+        .field("at", Schema::timestamp())
+        .field("f", Schema::float32())
+        .build()
+        .unwrap();
+    let row = Data::new(
+        schema,
+        Value::Struct([Value::Timestamp(5), Value::Float32(0.1)].into()),
+    );
+    assert_eq!(
+        apply(
+            "Filter$Value",
+            including("$[?(@.at < 6 && @.f == 0.1)]"),
+            row.clone()
+        ),
+        "t"
+    );
+    assert!(
+        apply("Filter$Key", including("$.at"), row.clone()).contains("missing.or.null.behavior")
+    );
+    assert!(
+        apply("Filter$Value", including("$.at"), Data::schemaless("{}")).contains("JsonConverter")
+    );
     let deep = format!("$[?{}", "(".repeat(100_000));
-    for path in
-        ["$.at == 5", "$[?(@.at = 5)]", "$[?(@.at == x)]", "$[?(@.at == 'é", "$[0:2]", "$..a..b", &deep]
-    {
+    for path in [
+        "$.at == 5",
+        "$[?(@.at = 5)]",
+        "$[?(@.at == x)]",
+        "$[?(@.at == 'é",
+        "$[0:2]",
+        "$..a..b",
+        &deep,
+    ] {
         assert!(
             apply("Filter$Value", including(path), row.clone()).contains("the JSONPath needs"),
             "{path:.30}"
@@ -80,10 +109,20 @@ fn a_time_in_the_value_names_the_topic() {
         ("", "yyyy.MM.dd", Value::from("2024-02-29"), "t-2024.02.29"),
         ("", "dd-HH", "2024-02-29T23:30:00".into(), "t-29-23"),
         ("", "dd-HH", "2024-02-29T23:30:00.5-02:00".into(), "t-01-01"),
-        ("EEE MMM dd HH:mm:ss zzz yyyy", "YYYY-MM", "Thu Feb 29 10:00:00 GMT 2024".into(), "t-2024-02"),
+        (
+            "EEE MMM dd HH:mm:ss zzz yyyy",
+            "YYYY-MM",
+            "Thu Feb 29 10:00:00 GMT 2024".into(),
+            "t-2024-02",
+        ),
         ("yyyyMMdd", "yyyy", Value::Int64(20_240_229), "t-2024"),
         ("", "yyyy.MM.dd", Value::Date(1), "t-1970.01.02"),
-        ("yyyy-MM-dd", "yyyy", "2024-13-01".into(), "`2024-13-01` is no time"),
+        (
+            "yyyy-MM-dd",
+            "yyyy",
+            "2024-13-01".into(),
+            "`2024-13-01` is no time",
+        ),
         ("", "yyyy", Value::Int64(5), "`5` is no time"),
         ("", "yyyy", Value::Null, "the value has none"),
     ] {

@@ -11,10 +11,13 @@ use connect::{
         messages::{Assignment, Malformed, Metadata, Protocol},
     },
     catalogue::{Catalogue, ConnectorPlugin, Kind, Plugin, PluginInfo, TaskPlugin},
-    config_def::{Config, ConfigDef, ConfigInfos, Key, Password, Settings, Type, nearest, with_prefix},
+    config_def::{
+        Config, ConfigDef, ConfigInfos, Key, Password, Settings, Type, nearest, with_prefix,
+    },
     conformance::{check_sink, check_source},
     connector::{
-        Connector, Converter, Finding, HeaderConverter, Predicate, SinkTask, SourceTask, Step, Transformation,
+        Connector, Converter, Finding, HeaderConverter, Predicate, SinkTask, SourceTask, Step,
+        Transformation,
     },
     control::{Position, Problem},
     convert,
@@ -30,13 +33,32 @@ use connect::{
 
 #[test]
 fn earlier_names_are_the_same_items() {
-    assert!(matches!(Request::Aim("a".to_owned(), Target::Paused), SetTargetState(_, Target::Paused)));
-    assert!(matches!(ResetTopics("a".to_owned()), Request::ForgetTopics(_)));
     assert!(matches!(
-        TaskConfigs { name: "a".to_owned(), run: 1, tasks: Ok(Vec::new()) },
+        Request::Aim("a".to_owned(), Target::Paused),
+        SetTargetState(_, Target::Paused)
+    ));
+    assert!(matches!(
+        ResetTopics("a".to_owned()),
+        Request::ForgetTopics(_)
+    ));
+    assert!(matches!(
+        TaskConfigs {
+            name: "a".to_owned(),
+            run: 1,
+            tasks: Ok(Vec::new())
+        },
         Report::Divided { .. }
     ));
-    assert!(matches!(Metadata::decode(bytes::Bytes::new()), Err(Malformed)));
-    assert_eq!(Previewed { records: Vec::new(), warnings: Vec::new() }, Previewed::default());
+    assert!(matches!(
+        Metadata::decode(bytes::Bytes::new()),
+        Err(Malformed)
+    ));
+    assert_eq!(
+        Previewed {
+            records: Vec::new(),
+            warnings: Vec::new()
+        },
+        Previewed::default()
+    );
     assert_eq!(ConfigInfos::default().refusal(), None);
 }

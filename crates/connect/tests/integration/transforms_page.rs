@@ -75,24 +75,48 @@ backtracking steps fails.
 
 /// What each does, in the order of the page.
 const TRANSFORMATIONS: &[(&str, &str)] = &[
-    ("InsertField", "Adds fields: a fixed string, or the record's topic, partition, offset or timestamp."),
-    ("MaskField", "Replaces the values of fields by a neutral value. Nulls stay null."),
+    (
+        "InsertField",
+        "Adds fields: a fixed string, or the record's topic, partition, offset or timestamp.",
+    ),
+    (
+        "MaskField",
+        "Replaces the values of fields by a neutral value. Nulls stay null.",
+    ),
     ("ReplaceField", "Removes and renames fields."),
     (
         "Cast",
         "Gives fields, or the whole key or value, another type. A number that does not fit loses its highest bits.",
     ),
-    ("ExtractField", "Puts one field in place of the whole key or value."),
-    ("HoistField", "Wraps the whole key or value into a struct or map with one field."),
-    ("Flatten", "Brings nested fields to the top: `address.city`."),
-    ("TimestampConverter", "Turns points in time into strings, numbers, dates or times, and back."),
+    (
+        "ExtractField",
+        "Puts one field in place of the whole key or value.",
+    ),
+    (
+        "HoistField",
+        "Wraps the whole key or value into a struct or map with one field.",
+    ),
+    (
+        "Flatten",
+        "Brings nested fields to the top: `address.city`.",
+    ),
+    (
+        "TimestampConverter",
+        "Turns points in time into strings, numbers, dates or times, and back.",
+    ),
     ("ValueToKey", "Makes the key out of fields of the value."),
     ("HeaderFrom", "Moves or copies fields into headers."),
     ("InsertHeader", "Adds a header with a fixed value."),
     ("DropHeaders", "Removes headers."),
     ("RegexRouter", "Renames the topic by a regular expression."),
-    ("TimestampRouter", "Puts the record's timestamp into the name of the topic."),
-    ("SetSchemaMetadata", "Changes the name or version of the schema."),
+    (
+        "TimestampRouter",
+        "Puts the record's timestamp into the name of the topic.",
+    ),
+    (
+        "SetSchemaMetadata",
+        "Changes the name or version of the schema.",
+    ),
     ("Filter", "Drops every record. Use it with a predicate."),
     (
         "Filter by content",
@@ -126,7 +150,10 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
         "ExtractChangedRecordState",
         "`io.debezium.transforms.ExtractChangedRecordState` names in headers the fields that an update has changed. The event must have `before`.",
     ),
-    ("HeaderToValue", "`io.debezium.transforms.HeaderToValue` moves or copies headers into fields."),
+    (
+        "HeaderToValue",
+        "`io.debezium.transforms.HeaderToValue` moves or copies headers into fields.",
+    ),
     (
         "TimezoneConverter",
         "`io.debezium.transforms.TimezoneConverter` gives the times in a change event another zone.",
@@ -162,8 +189,14 @@ const TRANSFORMATIONS: &[(&str, &str)] = &[
 ];
 
 const PREDICATES: &[(&str, &str)] = &[
-    ("TopicNameMatches", "Is true for records whose topic matches a regular expression."),
-    ("HasHeaderKey", "Is true for records with at least one header of this name."),
+    (
+        "TopicNameMatches",
+        "Is true for records whose topic matches a regular expression.",
+    ),
+    (
+        "HasHeaderKey",
+        "Is true for records with at least one header of this name.",
+    ),
     ("RecordIsTombstone", "Is true for records without a value."),
 ];
 
@@ -180,7 +213,13 @@ fn section(page: &mut String, (name, what): (&str, &str), definition: &ConfigDef
             Default::Text(text) if text.is_empty() => "empty".to_owned(),
             Default::Text(text) => format!("`{text}`"),
         };
-        writeln!(page, "| `{}` | {default} | {} |", key.name, key.documentation.replace('|', "\\|")).unwrap();
+        writeln!(
+            page,
+            "| `{}` | {default} | {} |",
+            key.name,
+            key.documentation.replace('|', "\\|")
+        )
+        .unwrap();
     }
 }
 
@@ -190,11 +229,23 @@ fn the_page_is_fresh() {
         .into_iter()
         .map(|plugin| {
             let name = plugin.class.rsplit('.').next().unwrap();
-            let name = if name.starts_with("Filter$") { "Filter by content" } else { name };
-            (name.split('$').next().unwrap().to_owned(), plugin.definition)
+            let name = if name.starts_with("Filter$") {
+                "Filter by content"
+            } else {
+                name
+            };
+            (
+                name.split('$').next().unwrap().to_owned(),
+                plugin.definition,
+            )
         })
         .collect();
-    assert_eq!(transformations.len(), TRANSFORMATIONS.len(), "{:?}", transformations.keys());
+    assert_eq!(
+        transformations.len(),
+        TRANSFORMATIONS.len(),
+        "{:?}",
+        transformations.keys()
+    );
     let mut page = INTRODUCTION.to_owned();
     for described in TRANSFORMATIONS {
         section(&mut page, *described, &transformations[described.0]);
@@ -203,7 +254,10 @@ fn the_page_is_fresh() {
     let predicates = predicate::all();
     assert_eq!(predicates.len(), PREDICATES.len());
     for described in PREDICATES {
-        let plugin = predicates.iter().find(|plugin| plugin.class.ends_with(described.0)).unwrap();
+        let plugin = predicates
+            .iter()
+            .find(|plugin| plugin.class.ends_with(described.0))
+            .unwrap();
         section(&mut page, *described, &plugin.definition);
     }
 

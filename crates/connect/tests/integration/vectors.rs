@@ -21,7 +21,9 @@ use std::{collections::BTreeMap, fmt::Write, fs, path::PathBuf};
 const TRANSFORMS: &str = "org.apache.kafka.connect.transforms.";
 
 fn file(name: &str) -> String {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/vectors").join(name);
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/vectors")
+        .join(name);
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
@@ -46,7 +48,8 @@ impl Answer {
         match self {
             Self::Good(_) => self.text() == kafka,
             Self::Error(_) => {
-                kafka.starts_with("error: ") && self.text().starts_with(kafka.trim_end_matches([':', ' ']))
+                kafka.starts_with("error: ")
+                    && self.text().starts_with(kafka.trim_end_matches([':', ' ']))
             }
             Self::Refused(_) => kafka.starts_with("refused: "),
         }
@@ -73,10 +76,15 @@ fn answers_are_those_of_kafka() {
         .collect();
     let mut problems = String::new();
     for (case, answer) in answers(&cases) {
-        let line = recorded.next().expect("there is an answer for each case: record them again");
+        let line = recorded
+            .next()
+            .expect("there is an answer for each case: record them again");
         let case = case.replace('\n', "\\n");
-        let kafka = line.strip_prefix(&case).and_then(|rest| rest.strip_prefix('\t'));
-        let kafka = kafka.unwrap_or_else(|| panic!("record the answers again: {line} is not about {case}"));
+        let kafka = line
+            .strip_prefix(&case)
+            .and_then(|rest| rest.strip_prefix('\t'));
+        let kafka =
+            kafka.unwrap_or_else(|| panic!("record the answers again: {line} is not about {case}"));
         let ours = answer.text();
         let problem = match (differences.remove(case.as_str()), answer.agrees_with(kafka)) {
             (None, true) => continue,
@@ -85,21 +93,41 @@ fn answers_are_those_of_kafka() {
             (Some(listed), false) if listed == ours => continue,
             (Some(_), false) => "differ in another way than in differences.txt",
         };
-        writeln!(problems, "{case}\n  {problem}\n  kafka {kafka}\n  ours  {ours}").unwrap();
+        writeln!(
+            problems,
+            "{case}\n  {problem}\n  kafka {kafka}\n  ours  {ours}"
+        )
+        .unwrap();
     }
-    assert!(recorded.next().is_none(), "Kafka was asked more: record the answers again");
-    assert!(differences.is_empty(), "no such cases: {:?}", differences.keys());
+    assert!(
+        recorded.next().is_none(),
+        "Kafka was asked more: record the answers again"
+    );
+    assert!(
+        differences.is_empty(),
+        "no such cases: {:?}",
+        differences.keys()
+    );
     assert!(problems.is_empty(), "{problems}");
 }
 
 /// Runs all cases, in the order of `Vectors.java`.
 fn answers(cases: &Json) -> Vec<(String, Answer)> {
     let converters = convert::for_headers();
-    let records = Records { cases: &cases["records"], json: create_json() };
+    let records = Records {
+        cases: &cases["records"],
+        json: create_json(),
+    };
     let mut answers = Vec::new();
     let mut add = |class: &str, settings: &Settings, name: &str, answer| {
-        let settings: Vec<_> = settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        answers.push((format!("{class} {{{}}} {name}", settings.join(", ")), answer));
+        let settings: Vec<_> = settings
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"))
+            .collect();
+        answers.push((
+            format!("{class} {{{}}} {name}", settings.join(", ")),
+            answer,
+        ));
     };
 
     for step in list(&cases["transformations"]) {
@@ -112,7 +140,11 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
                 name,
                 transformed(class, &settings, record).map_or_else(
                     |error| error,
-                    |record| Answer::Good(record.map_or("dropped".to_owned(), |record| show_record(&record))),
+                    |record| {
+                        Answer::Good(
+                            record.map_or("dropped".to_owned(), |record| show_record(&record)),
+                        )
+                    },
                 ),
             );
         }
@@ -123,7 +155,9 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
             let predicates = predicate::all();
             let plugin = find(&predicates, &format!("{TRANSFORMS}predicates.{class}"));
             let answer = match plugin.create(&settings) {
-                Ok(predicate) => Answer::Good(predicate.test(&records.get(name)).unwrap().to_string()),
+                Ok(predicate) => {
+                    Answer::Good(predicate.test(&records.get(name)).unwrap().to_string())
+                }
                 Err(error) => Answer::Refused(error.to_string()),
             };
             add(class, &settings, name, answer);
@@ -131,18 +165,30 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
     }
     let mut convert_timestamp = |target: &str, format: &Json, name: &str, value: Value| {
         let settings = [("target.type", target), ("format", text(format))];
-        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let settings = settings
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into();
         let class = "TimestampConverter$Value";
         let record = Record::new("orders", Data::schemaless(value));
         let answer = transformed(class, &settings, record);
         let shown = |record: Option<Record>| {
             Answer::Good(show_value(&record.expect("it is not dropped").value.value))
         };
-        add(class, &settings, name, answer.map_or_else(|error| error, shown));
+        add(
+            class,
+            &settings,
+            name,
+            answer.map_or_else(|error| error, shown),
+        );
     };
     for pattern in list(&cases["dates"]["write"]) {
         for moment in list(&cases["dates"]["moments"]) {
-            convert_timestamp("string", pattern, &moment.to_string(), moment.as_i64().unwrap().into());
+            convert_timestamp(
+                "string",
+                pattern,
+                &moment.to_string(),
+                moment.as_i64().unwrap().into(),
+            );
         }
     }
     for read in list(&cases["dates"]["read"]) {
@@ -155,7 +201,11 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
         let plugin = find(&converters, &format!("org.apache.kafka.connect.{class}"));
         let mut all = settings.clone();
         all.insert("converter.type".to_owned(), "header".to_owned());
-        let converter = || plugin.create(&all).map_err(|error| Answer::Refused(error.to_string()));
+        let converter = || {
+            plugin
+                .create(&all)
+                .map_err(|error| Answer::Refused(error.to_string()))
+        };
         for input in list(&step[2]).iter().map(text) {
             let answer = converter().map_or_else(
                 |error| error,
@@ -167,11 +217,16 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
             add(class, &settings, &format!("reads {input}"), answer);
         }
         for (index, envelope) in list(&step[3]).iter().enumerate() {
-            let header = Header { key: "name".into(), value: records.data(Some(envelope)) };
+            let header = Header {
+                key: "name".into(),
+                value: records.data(Some(envelope)),
+            };
             let answer = converter().map_or_else(
                 |error| error,
                 |converter: Box<dyn HeaderConverter>| match converter.encode("orders", &header) {
-                    Ok(bytes) => Answer::Good(bytes.map_or("null".to_owned(), |bytes| readable(&bytes))),
+                    Ok(bytes) => {
+                        Answer::Good(bytes.map_or("null".to_owned(), |bytes| readable(&bytes)))
+                    }
                     Err(error) => Answer::Error(error.to_string()),
                 },
             );
@@ -184,12 +239,19 @@ fn answers(cases: &Json) -> Vec<(String, Answer)> {
 fn transformed(class: &str, settings: &Settings, record: Record) -> Result<Option<Record>, Answer> {
     let transformations = transform::all();
     let plugin = find(&transformations, &format!("{TRANSFORMS}{class}"));
-    let mut transformation = plugin.create(settings).map_err(|error| Answer::Refused(error.to_string()))?;
-    transformation.apply(record).map_err(|error| Answer::Error(error.to_string()))
+    let mut transformation = plugin
+        .create(settings)
+        .map_err(|error| Answer::Refused(error.to_string()))?;
+    transformation
+        .apply(record)
+        .map_err(|error| Answer::Error(error.to_string()))
 }
 
 pub(crate) fn find<'a, T: ?Sized>(plugins: &'a [Plugin<T>], class: &str) -> &'a Plugin<T> {
-    plugins.iter().find(|plugin| plugin.class == class).unwrap_or_else(|| panic!("there is no {class}"))
+    plugins
+        .iter()
+        .find(|plugin| plugin.class == class)
+        .unwrap_or_else(|| panic!("there is no {class}"))
 }
 
 fn list(json: &Json) -> &[Json] {
@@ -202,13 +264,18 @@ pub(crate) fn text(json: &Json) -> &str {
 
 pub(crate) fn settings(json: &Json) -> Settings {
     let settings = json.as_object().expect("settings");
-    settings.iter().map(|(key, value)| (key.clone(), text(value).to_owned())).collect()
+    settings
+        .iter()
+        .map(|(key, value)| (key.clone(), text(value).to_owned()))
+        .collect()
 }
 
 fn create_json() -> Box<dyn Converter> {
     let converters = convert::all();
     let settings = [("converter.type".to_owned(), "value".to_owned())].into();
-    find(&converters, "org.apache.kafka.connect.json.JsonConverter").create(&settings).unwrap()
+    find(&converters, "org.apache.kafka.connect.json.JsonConverter")
+        .create(&settings)
+        .unwrap()
 }
 
 struct Records<'a> {
@@ -223,18 +290,28 @@ impl Records<'_> {
     }
 
     fn get(&self, name: &str) -> Record {
-        let case = self.cases.get(name).unwrap_or_else(|| panic!("there is no record `{name}`"));
+        let case = self
+            .cases
+            .get(name)
+            .unwrap_or_else(|| panic!("there is no record `{name}`"));
         let headers = case.get("headers").map_or(&[][..], list);
         Record {
             topic: case.get("topic").map_or("orders", text).into(),
             partition: Some(1),
             offset: Some(7),
-            timestamp: if case.get("timestamp").is_some() { None } else { Some(1_700_000_000_123) },
+            timestamp: if case.get("timestamp").is_some() {
+                None
+            } else {
+                Some(1_700_000_000_123)
+            },
             key: self.data(case.get("key")),
             value: self.data(case.get("value")),
             headers: headers
                 .iter()
-                .map(|header| Header { key: text(&header[0]).into(), value: self.data(Some(&header[1])) })
+                .map(|header| Header {
+                    key: text(&header[0]).into(),
+                    value: self.data(Some(&header[1])),
+                })
                 .collect(),
         }
     }
@@ -246,7 +323,10 @@ fn bytes(text: &str) -> Bytes {
     if digits.len() == text.len() {
         return text.to_owned().into();
     }
-    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()).collect()
+    (0..digits.len())
+        .step_by(2)
+        .map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap())
+        .collect()
 }
 
 fn hexadecimal(bytes: &[u8]) -> String {
@@ -273,7 +353,10 @@ fn show_record(record: &Record) -> String {
 }
 
 fn show(data: &Data) -> String {
-    let schema = data.schema.as_ref().map_or("-".to_owned(), |schema| show_schema(schema));
+    let schema = data
+        .schema
+        .as_ref()
+        .map_or("-".to_owned(), |schema| show_schema(schema));
     format!("{schema} {}", show_value(&data.value))
 }
 
@@ -281,7 +364,9 @@ fn show_schema(schema: &Schema) -> String {
     let mut text = schema.kind().name().to_lowercase();
     match schema.kind() {
         Kind::Array(items) => write!(text, "<{}>", show_schema(items)).unwrap(),
-        Kind::Map(keys, values) => write!(text, "<{}, {}>", show_schema(keys), show_schema(values)).unwrap(),
+        Kind::Map(keys, values) => {
+            write!(text, "<{}, {}>", show_schema(keys), show_schema(values)).unwrap()
+        }
         Kind::Struct(fields) => {
             let fields: Vec<_> = fields
                 .iter()
@@ -292,16 +377,31 @@ fn show_schema(schema: &Schema) -> String {
         _ => {}
     }
     text.push_str(if schema.is_optional() { "?" } else { "" });
-    schema.name().iter().for_each(|name| write!(text, " {name}").unwrap());
-    schema.version().iter().for_each(|version| write!(text, " v{version}").unwrap());
-    schema.doc().iter().for_each(|doc| write!(text, " ({doc})").unwrap());
+    schema
+        .name()
+        .iter()
+        .for_each(|name| write!(text, " {name}").unwrap());
+    schema
+        .version()
+        .iter()
+        .for_each(|version| write!(text, " v{version}").unwrap());
+    schema
+        .doc()
+        .iter()
+        .for_each(|doc| write!(text, " ({doc})").unwrap());
     if !schema.parameters().is_empty() {
-        let mut parameters: Vec<_> =
-            schema.parameters().iter().map(|(name, value)| format!("{name}={value}")).collect();
+        let mut parameters: Vec<_> = schema
+            .parameters()
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
         parameters.sort();
         write!(text, " {{{}}}", parameters.join(", ")).unwrap();
     }
-    schema.default().iter().for_each(|default| write!(text, " = {}", show_value(default)).unwrap());
+    schema
+        .default()
+        .iter()
+        .for_each(|default| write!(text, " = {}", show_value(default)).unwrap());
     text
 }
 

@@ -28,7 +28,10 @@ struct Fixture {
 }
 
 fn settings(pairs: &[(&str, &str)]) -> Settings {
-    pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    pairs
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
 }
 
 impl Fixture {
@@ -52,7 +55,13 @@ impl Fixture {
         ]);
         let world = Arc::new(World::default());
         let connect = Connect::start(plugins::catalogue(&world), &settings).unwrap();
-        Self { _broker: broker, folder, settings, world, connect }
+        Self {
+            _broker: broker,
+            folder,
+            settings,
+            world,
+            connect,
+        }
     }
 
     /// Stops the worker and starts another one in its place.
@@ -65,7 +74,11 @@ impl Fixture {
     async fn serve(&self) -> u16 {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        tokio::spawn(connect::rest::serve(self.connect.clone(), listener, std::future::pending()));
+        tokio::spawn(connect::rest::serve(
+            self.connect.clone(),
+            listener,
+            std::future::pending(),
+        ));
         port
     }
 
@@ -77,11 +90,19 @@ impl Fixture {
 
     /// Starts a source of the numbers from 0 on, and waits for nothing.
     async fn numbers(&self, topic: &str, count: u64) {
-        self.put("numbers", "Numbers", &[("topic", topic), ("count", &count.to_string())]).await.unwrap();
+        self.put(
+            "numbers",
+            "Numbers",
+            &[("topic", topic), ("count", &count.to_string())],
+        )
+        .await
+        .unwrap();
     }
 
     async fn collect(&self, topic: &str, more: &[(&str, &str)]) {
-        self.put("collect", "Collect", &[&[("topics", topic)], more].concat()).await.unwrap();
+        self.put("collect", "Collect", &[&[("topics", topic)], more].concat())
+            .await
+            .unwrap();
     }
 
     /// Waits until the first task of a connector is in a state, and returns the reason for it.
@@ -96,7 +117,10 @@ impl Fixture {
 }
 
 /// Looks until there is something.
-async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut look: impl FnMut() -> F) -> T {
+async fn eventually<T, F: Future<Output = Option<T>>>(
+    what: &str,
+    mut look: impl FnMut() -> F,
+) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(seen) = look().await {

@@ -84,7 +84,9 @@ pub(super) fn understood(key: &Key, settings: &Settings) -> Option<String> {
         (Some(text), _) | (None, Default::Text(text)) => text,
         (None, Default::Null | Default::Required) => return None,
     };
-    parse_as(key.kind, text.trim()).ok().map(|value| value.to_string())
+    parse_as(key.kind, text.trim())
+        .ok()
+        .map(|value| value.to_string())
 }
 
 pub(super) fn parse(key: &Key, text: &str) -> Result<Value, Error> {
@@ -94,15 +96,28 @@ pub(super) fn parse(key: &Key, text: &str) -> Result<Value, Error> {
         Ok(value)
     });
     value.map_err(|reason| {
-        let value = if key.kind == Type::Password { Password::HIDDEN } else { text };
-        Error::Invalid { key: key.name.clone(), value: value.to_owned(), reason }
+        let value = if key.kind == Type::Password {
+            Password::HIDDEN
+        } else {
+            text
+        };
+        Error::Invalid {
+            key: key.name.clone(),
+            value: value.to_owned(),
+            reason,
+        }
     })
 }
 
 fn parse_as(kind: Type, text: &str) -> Result<Value, String> {
     let integer = |min: i64, max: i64, name: &str| {
-        let number = text.parse().ok().filter(|number| (min..=max).contains(number));
-        number.map(Value::Int).ok_or_else(|| format!("Not a number of type {name}"))
+        let number = text
+            .parse()
+            .ok()
+            .filter(|number| (min..=max).contains(number));
+        number
+            .map(Value::Int)
+            .ok_or_else(|| format!("Not a number of type {name}"))
     };
     Ok(match kind {
         Type::Boolean if text.eq_ignore_ascii_case("true") => Value::Boolean(true),
@@ -111,7 +126,10 @@ fn parse_as(kind: Type, text: &str) -> Result<Value, String> {
         Type::Short => integer(i16::MIN.into(), i16::MAX.into(), "SHORT")?,
         Type::Int => integer(i32::MIN.into(), i32::MAX.into(), "INT")?,
         Type::Long => integer(i64::MIN, i64::MAX, "LONG")?,
-        Type::Double => Value::Double(text.parse().map_err(|_| "Not a number of type DOUBLE".to_owned())?),
+        Type::Double => Value::Double(
+            text.parse()
+                .map_err(|_| "Not a number of type DOUBLE".to_owned())?,
+        ),
         Type::String | Type::Class => Value::String(text.to_owned()),
         Type::List if text.is_empty() => Value::List(Vec::new()),
         Type::List => Value::List(text.split(',').map(|item| item.trim().to_owned()).collect()),
@@ -138,11 +156,18 @@ impl fmt::Debug for Config {
 
 impl Config {
     pub(super) fn new(values: BTreeMap<String, Value>, settings: Settings) -> Self {
-        Self { values, settings, clients: None }
+        Self {
+            values,
+            settings,
+            clients: None,
+        }
     }
 
     pub(crate) fn with_clients(self, clients: ClientSettings) -> Self {
-        Self { clients: Some(Box::new(clients)), ..self }
+        Self {
+            clients: Some(Box::new(clients)),
+            ..self
+        }
     }
 
     /// Returns the settings for clients of the worker's Kafka cluster. A worker gives them to each connector and task that it creates.
@@ -152,12 +177,15 @@ impl Config {
 
     /// Returns the value of a key.
     pub fn get(&self, key: &str) -> &Value {
-        self.values.get(key).unwrap_or_else(|| panic!("the definition has no setting `{key}`"))
+        self.values
+            .get(key)
+            .unwrap_or_else(|| panic!("the definition has no setting `{key}`"))
     }
 
     /// Returns a text that is always there: the setting is required or has a default.
     pub fn string(&self, key: &str) -> &str {
-        self.optional_string(key).unwrap_or_else(|| panic!("the setting `{key}` can be absent"))
+        self.optional_string(key)
+            .unwrap_or_else(|| panic!("the setting `{key}` can be absent"))
     }
 
     /// Returns a text, or `None` if the setting is absent.
@@ -194,7 +222,8 @@ impl Config {
 
     /// Returns an integer that is always there.
     pub fn int(&self, key: &str) -> i64 {
-        self.optional_int(key).unwrap_or_else(|| panic!("the setting `{key}` can be absent"))
+        self.optional_int(key)
+            .unwrap_or_else(|| panic!("the setting `{key}` can be absent"))
     }
 
     /// Returns an integer, or `None` if the setting is absent.
@@ -239,7 +268,9 @@ impl Config {
 
     /// Returns the text of a password that is set and not empty.
     pub fn non_empty_secret(&self, key: &str) -> Option<&str> {
-        self.password(key).map(Password::reveal).filter(|text| !text.is_empty())
+        self.password(key)
+            .map(Password::reveal)
+            .filter(|text| !text.is_empty())
     }
 
     /// Returns all settings as they were written, those that the plug-in does not define too. They can have secrets.

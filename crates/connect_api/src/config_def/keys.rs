@@ -4,7 +4,10 @@ use super::{Importance, Key, Type};
 
 /// Declares a text that must be given, and must not be empty.
 pub fn required(name: &str, doc: &str) -> Key {
-    Key::new(name, Type::String).non_empty().importance(Importance::High).doc(doc)
+    Key::new(name, Type::String)
+        .non_empty()
+        .importance(Importance::High)
+        .doc(doc)
 }
 
 /// Declares a text that can be absent.
@@ -29,17 +32,23 @@ pub fn list(name: &str, default: &str, doc: &str) -> Key {
 
 /// Declares a boolean.
 pub fn flag(name: &str, default: bool, doc: &str) -> Key {
-    Key::new(name, Type::Boolean).default(default.to_string()).doc(doc)
+    Key::new(name, Type::Boolean)
+        .default(default.to_string())
+        .doc(doc)
 }
 
 /// Declares a 32-bit integer with a default.
 pub fn int(name: &str, default: i32, doc: &str) -> Key {
-    Key::new(name, Type::Int).default(default.to_string()).doc(doc)
+    Key::new(name, Type::Int)
+        .default(default.to_string())
+        .doc(doc)
 }
 
 /// Declares a 64-bit integer with a default.
 pub fn long(name: &str, default: i64, doc: &str) -> Key {
-    Key::new(name, Type::Long).default(default.to_string()).doc(doc)
+    Key::new(name, Type::Long)
+        .default(default.to_string())
+        .doc(doc)
 }
 
 /// Declares a text that is one of these words, in any case. The first is the default.

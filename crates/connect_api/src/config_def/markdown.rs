@@ -10,7 +10,12 @@ impl ConfigDef {
         let policy = self.policy();
         let cell = |text: &str| text.replace('|', "\\|");
         let (mut obeyed, mut not_obeyed) = (String::new(), Vec::<(Vec<String>, String)>::new());
-        for name in self.keys.iter().map(|key| key.name.as_str()).chain(others.iter().copied()) {
+        for name in self
+            .keys
+            .iter()
+            .map(|key| key.name.as_str())
+            .chain(others.iter().copied())
+        {
             // No rule allows this value.
             let treatment = match (policy.judge(name, "?"), self.get(name)) {
                 (Verdict::NoEffect(notice), _) => format!("no effect | {}", cell(&notice.reason)),
@@ -32,13 +37,20 @@ impl ConfigDef {
                 None => not_obeyed.push((vec![format!("`{name}`")], treatment)),
             }
         }
-        let row =
-            |(names, treatment): &(Vec<String>, String)| format!("| {} | {treatment} |\n", names.join(", "));
+        let row = |(names, treatment): &(Vec<String>, String)| {
+            format!("| {} | {treatment} |\n", names.join(", "))
+        };
         let tables = [
             ("| setting | default | what it does |", obeyed),
-            ("| setting | treatment | why |", not_obeyed.iter().map(row).collect()),
+            (
+                "| setting | treatment | why |",
+                not_obeyed.iter().map(row).collect(),
+            ),
         ];
         let filled = tables.iter().filter(|(_, rows)| !rows.is_empty());
-        filled.map(|(header, rows)| format!("{header}\n|---|---|---|\n{rows}")).collect::<Vec<_>>().join("\n")
+        filled
+            .map(|(header, rows)| format!("{header}\n|---|---|---|\n{rows}"))
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 }

@@ -35,14 +35,22 @@ impl ConfigDef {
 
     /// Adds a check of what depends on several settings, or on a part of a value. It gets values that are not validated yet.
     #[must_use]
-    pub fn with_review(mut self, judge: impl Fn(&Settings) -> Vec<Verdict> + Send + Sync + 'static) -> Self {
-        self.reviews.push(Review { prefix: String::new(), judge: Arc::new(judge) });
+    pub fn with_review(
+        mut self,
+        judge: impl Fn(&Settings) -> Vec<Verdict> + Send + Sync + 'static,
+    ) -> Self {
+        self.reviews.push(Review {
+            prefix: String::new(),
+            judge: Arc::new(judge),
+        });
         self
     }
 
     pub(super) fn with_rules_of(mut self, prefix: &str, other: &Self) -> Self {
-        let prefixed =
-            |review: &Review| Review { prefix: format!("{prefix}{}", review.prefix), ..review.clone() };
+        let prefixed = |review: &Review| Review {
+            prefix: format!("{prefix}{}", review.prefix),
+            ..review.clone()
+        };
         self.reviews.extend(other.reviews.iter().map(prefixed));
         match &other.policy {
             Some(policy) => self.with_policy(Policy::new().include(prefix, policy)),
@@ -67,11 +75,21 @@ impl ConfigDef {
     /// Judges the settings whose keys begin with `prefix`. The verdicts have the whole keys.
     pub fn verdicts(&self, prefix: &str, settings: &Settings) -> Vec<Verdict> {
         let (own, policy) = (with_prefix(settings, prefix), self.policy());
-        let mut verdicts: Vec<_> = own.iter().map(|(key, value)| policy.judge(key, value)).collect();
+        let mut verdicts: Vec<_> = own
+            .iter()
+            .map(|(key, value)| policy.judge(key, value))
+            .collect();
         for Review { prefix, judge } in &self.reviews {
-            verdicts.extend(judge(&with_prefix(&own, prefix)).into_iter().map(|it| prefixed(prefix, it)));
+            verdicts.extend(
+                judge(&with_prefix(&own, prefix))
+                    .into_iter()
+                    .map(|it| prefixed(prefix, it)),
+            );
         }
-        verdicts.into_iter().map(|verdict| prefixed(prefix, verdict)).collect()
+        verdicts
+            .into_iter()
+            .map(|verdict| prefixed(prefix, verdict))
+            .collect()
     }
 }
 
@@ -85,7 +103,11 @@ pub fn summarize(verdicts: Vec<Verdict>) -> Result<Vec<Notice>, Refusals> {
             Verdict::Refused(refusal) => refusals.push(refusal),
         }
     }
-    if refusals.is_empty() { Ok(notices) } else { Err(Refusals(refusals)) }
+    if refusals.is_empty() {
+        Ok(notices)
+    } else {
+        Err(Refusals(refusals))
+    }
 }
 
 fn prefixed(prefix: &str, mut verdict: Verdict) -> Verdict {

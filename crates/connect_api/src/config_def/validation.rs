@@ -1,6 +1,8 @@
 //! What is right and wrong with settings, in the form in which Kafka Connect's REST API answers.
 
-use super::{ConfigDef, Default, Importance, Key, Recommendation, Settings, Type, Width, config, nearest};
+use super::{
+    ConfigDef, Default, Importance, Key, Recommendation, Settings, Type, Width, config, nearest,
+};
 use serde::Serialize;
 
 /// The definition of a setting.
@@ -72,13 +74,21 @@ impl ConfigInfos {
     /// Collects the results for the settings of a connector class.
     pub fn new(name: &str, configs: Vec<ConfigInfo>) -> Self {
         let mut groups = Vec::new();
-        for group in configs.iter().filter_map(|info| info.definition.as_ref()?.group.as_ref()) {
+        for group in configs
+            .iter()
+            .filter_map(|info| info.definition.as_ref()?.group.as_ref())
+        {
             if !groups.contains(group) {
                 groups.push(group.clone());
             }
         }
         let error_count = configs.iter().map(|info| info.value.errors.len()).sum();
-        Self { name: name.to_owned(), error_count, groups, configs }
+        Self {
+            name: name.to_owned(),
+            error_count,
+            groups,
+            configs,
+        }
     }
 
     /// Adds an error about a key.
@@ -92,7 +102,10 @@ impl ConfigInfos {
 
     /// Returns all errors, in the order of the settings.
     pub fn errors(&self) -> impl Iterator<Item = &str> {
-        self.configs.iter().flat_map(|info| &info.value.errors).map(String::as_str)
+        self.configs
+            .iter()
+            .flat_map(|info| &info.value.errors)
+            .map(String::as_str)
     }
 
     /// Returns the text with which a request to create a connector is refused. `None` if nothing is wrong.
@@ -110,9 +123,16 @@ impl ConfigInfos {
 
 /// What is said about a key that nothing defines.
 fn undefined(key: &str, error: String) -> ConfigInfo {
-    let value =
-        ConfigValueInfo { name: key.to_owned(), errors: vec![error], visible: true, ..<_>::default() };
-    ConfigInfo { definition: None, value }
+    let value = ConfigValueInfo {
+        name: key.to_owned(),
+        errors: vec![error],
+        visible: true,
+        ..<_>::default()
+    };
+    ConfigInfo {
+        definition: None,
+        value,
+    }
 }
 
 impl Key {
@@ -127,7 +147,9 @@ impl Key {
             kind: self.kind,
             required: self.default == Default::Required,
             default_value: match &self.default {
-                Default::Text(_) if self.kind == Type::Password => Some(super::Password::HIDDEN.to_owned()),
+                Default::Text(_) if self.kind == Type::Password => {
+                    Some(super::Password::HIDDEN.to_owned())
+                }
                 Default::Text(text) => Some(text.clone()),
                 Default::Required | Default::Null => None,
             },
@@ -142,19 +164,38 @@ impl Key {
     }
 
     fn validate(&self, settings: &Settings) -> ConfigValueInfo {
-        let errors = config::value_of(self, settings).err().map(|error| error.to_string());
-        let (value, errors) = (config::understood(self, settings), errors.into_iter().collect());
-        let recommended = self.recommender.as_ref().map(|recommend| recommend(settings));
-        let Recommendation { values, visible } =
-            recommended.unwrap_or(Recommendation { values: Vec::new(), visible: true });
-        ConfigValueInfo { name: self.name.clone(), value, recommended_values: values, errors, visible }
+        let errors = config::value_of(self, settings)
+            .err()
+            .map(|error| error.to_string());
+        let (value, errors) = (
+            config::understood(self, settings),
+            errors.into_iter().collect(),
+        );
+        let recommended = self
+            .recommender
+            .as_ref()
+            .map(|recommend| recommend(settings));
+        let Recommendation { values, visible } = recommended.unwrap_or(Recommendation {
+            values: Vec::new(),
+            visible: true,
+        });
+        ConfigValueInfo {
+            name: self.name.clone(),
+            value,
+            recommended_values: values,
+            errors,
+            visible,
+        }
     }
 }
 
 impl ConfigDef {
     /// Checks every setting that is defined.
     pub fn validate(&self, settings: &Settings) -> Vec<ConfigInfo> {
-        let info = |key: &Key| ConfigInfo { definition: Some(key.info()), value: key.validate(settings) };
+        let info = |key: &Key| ConfigInfo {
+            definition: Some(key.info()),
+            value: key.validate(settings),
+        };
         self.keys.iter().map(info).collect()
     }
 
@@ -166,14 +207,18 @@ impl ConfigDef {
     pub fn misspelled(&self, settings: &Settings) -> Vec<ConfigInfo> {
         let names = || self.keys.iter().map(|key| key.name.as_str());
         let is_stated = |key: &str| self.policy.as_ref().is_some_and(|policy| policy.knows(key));
-        let unknown = settings
-            .keys()
-            .filter(|key| self.get(key).is_none() && !is_stated(key) && !key.starts_with(['_', '#']));
+        let unknown = settings.keys().filter(|key| {
+            self.get(key).is_none() && !is_stated(key) && !key.starts_with(['_', '#'])
+        });
         let suggest = |key: &String| {
             let unset = nearest(key, names().filter(|name| !settings.contains_key(*name)));
-            let one_letter_off = || names().find(|name| strsim::damerau_levenshtein(name, key) == 1);
+            let one_letter_off =
+                || names().find(|name| strsim::damerau_levenshtein(name, key) == 1);
             let meant = unset.or_else(one_letter_off)?;
-            Some(undefined(key, format!("Configuration is not defined: {key}, did you mean {meant}?")))
+            Some(undefined(
+                key,
+                format!("Configuration is not defined: {key}, did you mean {meant}?"),
+            ))
         };
         unknown.filter_map(suggest).collect()
     }

@@ -81,12 +81,16 @@ impl Supervisor {
     /// Returns how the run ends, or `None` if there is another attempt.
     fn judge(&mut self, error: &Error) -> Option<Outcome> {
         if let Some(id) = error.loss_id() {
-            assert!(!self.accepted.contains(id), "the task reports a loss that was accepted: {error}");
+            assert!(
+                !self.accepted.contains(id),
+                "the task reports a loss that was accepted: {error}"
+            );
             self.accepted.insert(id);
             return Some(Outcome::Loss(error.trace()));
         }
         self.failures += 1;
-        (self.failures >= MAX_FAILURES || !error.allows_restart()).then(|| Outcome::Stopped(error.trace()))
+        (self.failures >= MAX_FAILURES || !error.allows_restart())
+            .then(|| Outcome::Stopped(error.trace()))
     }
 }
 

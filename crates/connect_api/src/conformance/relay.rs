@@ -20,7 +20,9 @@ pub struct Relay {
 impl Relay {
     /// Listens on a free port.
     pub async fn start(server: SocketAddr) -> Self {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a port is free");
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+            .await
+            .expect("a port is free");
         let address = listener.local_addr().expect("the listener has an address");
         let (silence, receiver) = watch::channel(false);
         let listener = tokio::spawn(async move {
@@ -29,7 +31,11 @@ impl Relay {
                 connections.spawn(relay(client, server, receiver.clone()));
             }
         });
-        Self { address, silence, listener }
+        Self {
+            address,
+            silence,
+            listener,
+        }
     }
 
     /// Returns the address for the connector.
@@ -56,7 +62,9 @@ impl Drop for Relay {
 
 async fn relay(mut client: TcpStream, server: SocketAddr, mut silence: watch::Receiver<bool>) {
     let is_silent = *silence.borrow_and_update();
-    let Ok(mut server) = TcpStream::connect(server).await else { return };
+    let Ok(mut server) = TcpStream::connect(server).await else {
+        return;
+    };
     if !is_silent {
         tokio::select! {
             biased;

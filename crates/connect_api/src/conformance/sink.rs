@@ -48,14 +48,20 @@ pub async fn check_sink(
         let run = check.run(durable..check.records.len());
         let limit = random.call_timeout(number);
         let mut task = check.task().await;
-        if let Ok(outcome) =
-            timeout(limit.saturating_mul(4).min(TIMEOUT), run.write(&mut *task, random.fork())).await
+        if let Ok(outcome) = timeout(
+            limit.saturating_mul(4).min(TIMEOUT),
+            run.write(&mut *task, random.fork()),
+        )
+        .await
         {
             outcome.expect("the task takes records");
         }
         drop(task);
         durable = run.durable.load(Relaxed);
-        assert!(holds(&check.records[..durable]).await, "a record before offset {durable} was lost");
+        assert!(
+            holds(&check.records[..durable]).await,
+            "a record before offset {durable} was lost"
+        );
         if durable == check.records.len() {
             return;
         }
@@ -89,7 +95,9 @@ pub async fn check_sink_exactly_once(
     }
     let last = check.run(committed..count);
     let written = timeout(TIMEOUT, last.write(&mut *check.task().await, random)).await;
-    written.expect("the sink takes all records").expect("a task that runs alone does not fail");
+    written
+        .expect("the sink takes all records")
+        .expect("a task that runs alone does not fail");
     judge(stored().await, count);
 }
 
@@ -105,7 +113,10 @@ fn judge(mut stored: Vec<i64>, durable: usize) {
     if let Some(pair) = stored.windows(2).find(|pair| pair[0] == pair[1]) {
         panic!("the record at offset {} was written twice", pair[0]);
     }
-    if let Some(lost) = (0..).take(durable).find(|offset| stored.binary_search(offset).is_err()) {
+    if let Some(lost) = (0..)
+        .take(durable)
+        .find(|offset| stored.binary_search(offset).is_err())
+    {
         panic!("the record at offset {lost} was lost");
     }
 }
@@ -120,9 +131,18 @@ struct Check<'a> {
 impl<'a> Check<'a> {
     fn new(plugin: &'a ConnectorPlugin, settings: &'a Settings, records: Vec<Record>) -> Self {
         let at = TopicPartition::new("conformance", 0);
-        let record = |(offset, record)| SinkRecord { record, at: at.clone(), offset };
+        let record = |(offset, record)| SinkRecord {
+            record,
+            at: at.clone(),
+            offset,
+        };
         let records = (0..).zip(records).map(record).collect();
-        Self { plugin, settings, at, records }
+        Self {
+            plugin,
+            settings,
+            at,
+            records,
+        }
     }
 
     async fn task(&self) -> Box<dyn SinkTask> {
@@ -130,7 +150,12 @@ impl<'a> Check<'a> {
     }
 
     fn run(&self, range: Range<usize>) -> Run<'_> {
-        Run { check: self, next: range.start.into(), durable: range.start.into(), end: range.end }
+        Run {
+            check: self,
+            next: range.start.into(),
+            durable: range.start.into(),
+            end: range.end,
+        }
     }
 
     /// Freezes a task, also within a call, and starts its successor. Then both go on, and the successor may be dropped.
@@ -142,7 +167,8 @@ impl<'a> Check<'a> {
         let mut new = Box::pin(async move { successor.write(&mut *new_task, new_random).await });
         let frozen = timeout(TIMEOUT, zombie.partly(old.as_mut(), random)).await;
         let has_old_ended = frozen.expect("the sink takes records");
-        let has_new_ended = timeout(HEAD_START, successor.partly(new.as_mut(), random)).await == Ok(true);
+        let has_new_ended =
+            timeout(HEAD_START, successor.partly(new.as_mut(), random)).await == Ok(true);
         let is_dropped = random.below(4) == 0;
         let old = async move {
             if !has_old_ended {
@@ -206,7 +232,11 @@ impl Run<'_> {
                 reply => break reply?,
             }
         };
-        assert!(reply.rejected.is_empty(), "the sink rejects a record: {:?}", reply.rejected[0]);
+        assert!(
+            reply.rejected.is_empty(),
+            "the sink rejects a record: {:?}",
+            reply.rejected[0]
+        );
         self.next.fetch_add(batch.len(), Relaxed);
         if let Some(offset) = reply.rewind.get(&self.check.at) {
             self.next.store(self.index(*offset), Relaxed);
@@ -220,7 +250,9 @@ impl Run<'_> {
     async fn flush(&self, task: &mut dyn SinkTask) -> Result<()> {
         let durable = match task.flush().await {
             Ok(Durable::Everything) => Some(self.next.load(Relaxed)),
-            Ok(Durable::Before(offsets)) => offsets.get(&self.check.at).map(|offset| self.index(*offset)),
+            Ok(Durable::Before(offsets)) => offsets
+                .get(&self.check.at)
+                .map(|offset| self.index(*offset)),
             Err(error) if error.is_retriable() => None,
             Err(error) => return Err(error),
         };
@@ -242,7 +274,9 @@ impl Run<'_> {
                 return Poll::Ready(true);
             }
             if self.next.load(Relaxed) >= goal {
-                let Some(left) = further.checked_sub(1) else { return Poll::Ready(false) };
+                let Some(left) = further.checked_sub(1) else {
+                    return Poll::Ready(false);
+                };
                 further = left;
             }
             Poll::Pending
@@ -251,7 +285,11 @@ impl Run<'_> {
     }
 
     fn index(&self, offset: i64) -> usize {
-        let index = usize::try_from(offset).ok().filter(|index| *index <= self.check.records.len());
-        index.unwrap_or_else(|| panic!("the sink names the offset {offset}, which is outside its partition"))
+        let index = usize::try_from(offset)
+            .ok()
+            .filter(|index| *index <= self.check.records.len());
+        index.unwrap_or_else(|| {
+            panic!("the sink names the offset {offset}, which is outside its partition")
+        })
     }
 }

@@ -32,7 +32,11 @@ struct Appender {
 
 impl Appender {
     fn position(&self) -> Offsets {
-        [(TopicPartition::new("conformance", 0), self.length.try_into().unwrap())].into()
+        [(
+            TopicPartition::new("conformance", 0),
+            self.length.try_into().unwrap(),
+        )]
+        .into()
     }
 }
 
@@ -44,7 +48,8 @@ impl SinkTask for Appender {
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
         Box::pin(async move {
-            self.buffer.extend(records.iter().map(|record| record.offset));
+            self.buffer
+                .extend(records.iter().map(|record| record.offset));
             self.due = Some(Instant::now() + Duration::from_millis(1));
             if records.is_empty() || self.buffer.len() >= 20 {
                 let mut log = self.log.lock().unwrap();
@@ -65,9 +70,13 @@ impl SinkTask for Appender {
 
     fn flush(&mut self) -> Step<'_, Result<Durable>> {
         let is_early = self.fault == Fault::ConfirmsEarly;
-        Box::pin(
-            async move { Ok(if is_early { Durable::Everything } else { Durable::Before(self.position()) }) },
-        )
+        Box::pin(async move {
+            Ok(if is_early {
+                Durable::Everything
+            } else {
+                Durable::Before(self.position())
+            })
+        })
     }
 }
 
@@ -75,15 +84,27 @@ fn appender(fault: Fault) -> (ConnectorPlugin, Vec<Record>, Arc<Mutex<Vec<i64>>>
     let log = Arc::new(Mutex::new(Vec::new()));
     let shared = log.clone();
     let plugin = ConnectorPlugin::sink("Appender", ConfigDef::new(), move |_| {
-        Ok(Appender { log: shared.clone(), fault, length: 0, buffer: Vec::new(), due: None })
+        Ok(Appender {
+            log: shared.clone(),
+            fault,
+            length: 0,
+            buffer: Vec::new(),
+            due: None,
+        })
     });
     (plugin, vec![Record::new("t", Data::null()); 1000], log)
 }
 
 async fn check_appender(fault: Fault, seed: u64) {
     let (plugin, records, log) = appender(fault);
-    check_sink_exactly_once(&plugin, &Settings::new(), records, async || log.lock().unwrap().clone(), seed)
-        .await;
+    check_sink_exactly_once(
+        &plugin,
+        &Settings::new(),
+        records,
+        async || log.lock().unwrap().clone(),
+        seed,
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -98,12 +119,20 @@ async fn a_sink_with_a_timer_that_refuses_zombies_passes() {
 
 #[tokio::test]
 async fn faults_of_sinks_are_found_with_every_seed() {
-    for (fault, message) in [(Fault::AcceptsZombies, "was written twice"), (Fault::ConfirmsEarly, "was lost")]
-    {
+    for (fault, message) in [
+        (Fault::AcceptsZombies, "was written twice"),
+        (Fault::ConfirmsEarly, "was lost"),
+    ] {
         for seed in 0..10 {
             let tasks = tokio::task::LocalSet::new();
-            let ended = tasks.run_until(tasks.spawn_local(check_appender(fault, seed))).await;
-            let panic = ended.expect_err(message).into_panic().downcast::<String>().unwrap();
+            let ended = tasks
+                .run_until(tasks.spawn_local(check_appender(fault, seed)))
+                .await;
+            let panic = ended
+                .expect_err(message)
+                .into_panic()
+                .downcast::<String>()
+                .unwrap();
             assert!(panic.contains(message), "{panic}");
         }
     }
@@ -117,16 +146,28 @@ struct Counter {
 
 impl SourceTask for Counter {
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
-        self.next = from.values().next().map_or(0, |offset| offset["next"].as_i64().unwrap());
+        self.next = from
+            .values()
+            .next()
+            .map_or(0, |offset| offset["next"].as_i64().unwrap());
         Box::pin(async { Ok(()) })
     }
 
     fn poll(&mut self, _: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
         Box::pin(async {
-            tokio::time::sleep(Duration::from_millis(if self.next % 5 == 4 { 20 } else { 0 })).await;
+            tokio::time::sleep(Duration::from_millis(if self.next % 5 == 4 {
+                20
+            } else {
+                0
+            }))
+            .await;
             let record = Record::new("t", Data::schemaless(self.next));
             self.next += 1;
-            Ok(vec![SourceRecord { record, partition: SourcePartition::default(), offset: None }])
+            Ok(vec![SourceRecord {
+                record,
+                partition: SourcePartition::default(),
+                offset: None,
+            }])
         })
     }
 
@@ -137,8 +178,9 @@ impl SourceTask for Counter {
 }
 
 async fn check_counter(ahead: i64) {
-    let plugin =
-        ConnectorPlugin::source("Counter", ConfigDef::new(), move |_| Ok(Counter { next: 0, ahead }));
+    let plugin = ConnectorPlugin::source("Counter", ConfigDef::new(), move |_| {
+        Ok(Counter { next: 0, ahead })
+    });
     check_source(&plugin, &Settings::new(), 30, 1).await;
 }
 

@@ -21,7 +21,9 @@ impl CaptureConnector {
         if let Some(topic) = &settings.signal_topic {
             SignalChannel::new(config, &settings.prefix, topic).require_resources()?;
         }
-        Ok(Self { settings: Arc::new(settings) })
+        Ok(Self {
+            settings: Arc::new(settings),
+        })
     }
 }
 
@@ -33,7 +35,9 @@ impl Connector for CaptureConnector {
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async {
             let checked = async { database::connect(&self.settings).await?.check().await };
-            checked.await.unwrap_or_else(|error| vec![error.into_finding()])
+            checked
+                .await
+                .unwrap_or_else(|error| vec![error.into_finding()])
         })
     }
 
@@ -62,7 +66,9 @@ impl Connector for CaptureConnector {
         Box::pin(async {
             let removed = async { database::connect(&self.settings).await?.remove().await };
             removed.await.unwrap_or_else(|error| {
-                vec![format!("the database may keep its log for the connector: {error}")]
+                vec![format!(
+                    "the database may keep its log for the connector: {error}"
+                )]
             })
         })
     }

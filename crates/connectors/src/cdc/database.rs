@@ -130,7 +130,11 @@ pub(super) trait Database: Send + Sync {
     fn commit_time(&self) -> i64;
 
     /// Goes to an offset, or to the beginning if there is none. With `snapshot`, queries see one state until [`Database::end_snapshot`].
-    fn start<'a>(&'a mut self, offset: Option<&'a Document>, snapshot: bool) -> Step<'a, Result<()>>;
+    fn start<'a>(
+        &'a mut self,
+        offset: Option<&'a Document>,
+        snapshot: bool,
+    ) -> Step<'a, Result<()>>;
 
     /// Whether the database itself remembers where a connector without an offset began.
     fn remembers_start(&self) -> bool;
@@ -186,15 +190,21 @@ pub(super) trait Database: Send + Sync {
 pub(super) async fn connect(settings: &Arc<Settings>) -> Result<Box<dyn Database>> {
     let mut database: Box<dyn Database> = match settings.flavor {
         #[cfg(feature = "postgres")]
-        Flavor::Postgres => Box::new(super::postgres::connection::Postgres::connect(settings).await?),
+        Flavor::Postgres => {
+            Box::new(super::postgres::connection::Postgres::connect(settings).await?)
+        }
         #[cfg(feature = "mariadb")]
         Flavor::Mysql | Flavor::Mariadb => {
             Box::new(super::mysql::connection::Mysql::connect(settings).await?)
         }
-        #[allow(unreachable_patterns, reason = "every database has its driver when all features are on")]
-        missing => {
-            Err(Error::new(format!("this program was built without the driver for {}", missing.name())))?
-        }
+        #[allow(
+            unreachable_patterns,
+            reason = "every database has its driver when all features are on"
+        )]
+        missing => Err(Error::new(format!(
+            "this program was built without the driver for {}",
+            missing.name()
+        )))?,
     };
     for statement in &settings.initial_statements {
         rows(&mut *database, statement)
@@ -209,7 +219,8 @@ pub(super) async fn rows(database: &mut dyn Database, sql: &str) -> Result<Vec<V
     database.query(sql).await?;
     let mut rows = Vec::new();
     while let Some(row) = database.next_row().await? {
-        let text = |value: Option<Bytes>| String::from_utf8_lossy(&value.unwrap_or_default()).into_owned();
+        let text =
+            |value: Option<Bytes>| String::from_utf8_lossy(&value.unwrap_or_default()).into_owned();
         rows.push(row.into_iter().map(text).collect());
     }
     Ok(rows)
@@ -217,7 +228,12 @@ pub(super) async fn rows(database: &mut dyn Database, sql: &str) -> Result<Vec<V
 
 /// Runs a query for one value. No row and a null become an empty text.
 pub(super) async fn scalar(database: &mut dyn Database, sql: &str) -> Result<String> {
-    Ok(rows(database, sql).await?.into_iter().flatten().next().unwrap_or_default())
+    Ok(rows(database, sql)
+        .await?
+        .into_iter()
+        .flatten()
+        .next()
+        .unwrap_or_default())
 }
 
 /// Runs a query with a short result of `N` columns.
@@ -235,7 +251,9 @@ pub(super) async fn records<const N: usize>(
 pub(super) fn explain(error: driver::Error) -> Error {
     match error.class {
         ErrorClass::Authentication => Error::new(error.message).for_setting("database.password"),
-        _ if error.is_retriable() => Error::retriable(error.message).for_setting("database.hostname"),
+        _ if error.is_retriable() => {
+            Error::retriable(error.message).for_setting("database.hostname")
+        }
         _ => Error::new(error.message),
     }
 }

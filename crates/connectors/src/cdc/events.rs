@@ -59,8 +59,17 @@ impl Events {
         let (flavor, prefix) = (settings.flavor.name(), settings.prefix.as_str());
         Self {
             partition: settings.partition(),
-            connector: [concat!("mainstem-", env!("CARGO_PKG_VERSION")), flavor, prefix].map(Value::string),
-            headers: if settings.context_headers { context_headers(flavor, prefix) } else { Vec::new() },
+            connector: [
+                concat!("mainstem-", env!("CARGO_PKG_VERSION")),
+                flavor,
+                prefix,
+            ]
+            .map(Value::string),
+            headers: if settings.context_headers {
+                context_headers(flavor, prefix)
+            } else {
+                Vec::new()
+            },
             schemas: Schemas::new(settings),
             transaction: None,
             ready: VecDeque::new(),
@@ -80,7 +89,13 @@ impl Events {
         let source = self.source(database.origin(table.id(), true), Value::string(marker));
         match table.key(row).and_then(|key| Ok((key, table.value(row)?))) {
             Ok((key, after)) => {
-                self.push_row(table, key, [Value::Null, after, source, Value::Null], "r", None);
+                self.push_row(
+                    table,
+                    key,
+                    [Value::Null, after, source, Value::Null],
+                    "r",
+                    None,
+                );
             }
             Err(reason) => self.fail(table, source, reason),
         }
@@ -99,11 +114,16 @@ impl Events {
         if self.settings.skipped.contains(&operation) {
             return Ok(());
         }
-        before.into_iter().chain(after).try_for_each(|row| table.admit(row))?;
+        before
+            .into_iter()
+            .chain(after)
+            .try_for_each(|row| table.admit(row))?;
         let source = self.source(database.origin(table.id(), false), Value::Null);
         let converted = || {
             let value = |row: Option<&Row>| row.map_or(Ok(Value::Null), |row| table.value(row));
-            let key = after.or(before).map_or(Ok(Data::null()), |row| table.key(row))?;
+            let key = after
+                .or(before)
+                .map_or(Ok(Data::null()), |row| table.key(row))?;
             Ok((key, value(before)?, value(after)?))
         };
         let (key, old, new) = match converted() {
@@ -117,11 +137,28 @@ impl Events {
             self.push_change(database, table, key, [old, new, source], None);
             return Ok(());
         }
-        match before.and_then(|row| table.key(row).ok()).filter(|old_key| old_key.value != key.value) {
+        match before
+            .and_then(|row| table.key(row).ok())
+            .filter(|old_key| old_key.value != key.value)
+        {
             Some(old_key) => {
-                let header = |name: &str, key: &Data| Some(Header { key: name.into(), value: key.clone() });
-                let (to, from) = (header("__debezium.newkey", &key), header("__debezium.oldkey", &old_key));
-                self.push_change(database, table, old_key, [old, Value::Null, source.clone()], to);
+                let header = |name: &str, key: &Data| {
+                    Some(Header {
+                        key: name.into(),
+                        value: key.clone(),
+                    })
+                };
+                let (to, from) = (
+                    header("__debezium.newkey", &key),
+                    header("__debezium.oldkey", &old_key),
+                );
+                self.push_change(
+                    database,
+                    table,
+                    old_key,
+                    [old, Value::Null, source.clone()],
+                    to,
+                );
                 self.push_change(database, table, key, [Value::Null, new, source], from);
             }
             None if self.settings.skip_unchanged && old == new && !is_partial(before) => {}
@@ -143,7 +180,8 @@ impl Events {
         header: Option<Header>,
     ) {
         let (transaction, is_delete) = (self.count(database, Some(table.id())), after.is_null());
-        let tombstone = (is_delete && self.settings.tombstones).then(|| (key.clone(), header.clone()));
+        let tombstone =
+            (is_delete && self.settings.tombstones).then(|| (key.clone(), header.clone()));
         self.push_row(
             table,
             key,
@@ -152,8 +190,18 @@ impl Events {
             header,
         );
         if let Some((key, header)) = tombstone {
-            let headers = header.into_iter().chain(self.headers.iter().cloned()).collect();
-            self.push(Record { key, headers, ..Record::new(Arc::clone(&table.topic), Data::null()) }, None);
+            let headers = header
+                .into_iter()
+                .chain(self.headers.iter().cloned())
+                .collect();
+            self.push(
+                Record {
+                    key,
+                    headers,
+                    ..Record::new(Arc::clone(&table.topic), Data::null())
+                },
+                None,
+            );
         }
     }
 
@@ -161,7 +209,13 @@ impl Events {
         if !self.settings.skipped.contains(&Operation::Truncate) {
             let source = self.source(database.origin(table.id(), false), Value::Null);
             let transaction = self.count(database, Some(table.id()));
-            self.push_row(table, Data::null(), [Value::Null, Value::Null, source, transaction], "t", None);
+            self.push_row(
+                table,
+                Data::null(),
+                [Value::Null, Value::Null, source, transaction],
+                "t",
+                None,
+            );
         } else if !database.is_repeated() {
             self.settings.report.count_dropped();
             self.settings.report.note_divergence(format!(
@@ -180,10 +234,29 @@ impl Events {
         header: Option<Header>,
     ) {
         let ([before, after, source, transaction], [millis, micros, nanos]) = (parts, times(now()));
-        let fields = [before, after, source, transaction, Value::string(operation), millis, micros, nanos];
+        let fields = [
+            before,
+            after,
+            source,
+            transaction,
+            Value::string(operation),
+            millis,
+            micros,
+            nanos,
+        ];
         let value = Data::new(Arc::clone(&table.envelope), Value::Struct(fields.into()));
-        let headers = header.into_iter().chain(self.headers.iter().cloned()).collect();
-        self.push(Record { key, headers, ..Record::new(Arc::clone(&table.topic), value) }, None);
+        let headers = header
+            .into_iter()
+            .chain(self.headers.iter().cloned())
+            .collect();
+        self.push(
+            Record {
+                key,
+                headers,
+                ..Record::new(Arc::clone(&table.topic), value)
+            },
+            None,
+        );
     }
 
     fn fail(&mut self, table: &Table, source: Value, reason: String) {
@@ -200,64 +273,121 @@ impl Events {
     }
 
     fn push(&mut self, record: Record, failure: Option<String>) {
-        let record = SourceRecord { record, partition: Arc::clone(&self.partition), offset: None };
+        let record = SourceRecord {
+            record,
+            partition: Arc::clone(&self.partition),
+            offset: None,
+        };
         self.ready.push_back(Event { record, failure });
     }
 
     /// Adds a record whose key has one field.
-    fn push_other(&mut self, topic: &str, schemas: [Arc<Schema>; 2], key: &str, fields: Vec<Value>) {
+    fn push_other(
+        &mut self,
+        topic: &str,
+        schemas: [Arc<Schema>; 2],
+        key: &str,
+        fields: Vec<Value>,
+    ) {
         let [key_schema, schema] = schemas;
         let key = Data::new(key_schema, Value::Struct([Value::string(key)].into()));
         self.push(
-            Record { key, ..Record::new(topic, Data::new(schema, Value::Struct(fields.into()))) },
+            Record {
+                key,
+                ..Record::new(topic, Data::new(schema, Value::Struct(fields.into())))
+            },
             None,
         );
     }
 
     fn source(&self, origin: Origin, snapshot: Value) -> Value {
-        let Origin { micros, database, sequence, rest } = origin;
+        let Origin {
+            micros,
+            database,
+            sequence,
+            rest,
+        } = origin;
         let [millis, micros, nanos] = times(micros);
-        let own = if self.settings.flavor == Flavor::Postgres { 7 } else { 8 };
+        let own = if self.settings.flavor == Flavor::Postgres {
+            7
+        } else {
+            8
+        };
         let mut fields = Vec::with_capacity(9 + own);
         fields.extend_from_slice(&self.connector);
-        fields.extend([millis, snapshot, Value::String(database), sequence, micros, nanos]);
+        fields.extend([
+            millis,
+            snapshot,
+            Value::String(database),
+            sequence,
+            micros,
+            nanos,
+        ]);
         fields.extend(rest.into_iter().take(own));
         Value::Struct(fields.into())
     }
 
     pub(super) fn begin(&mut self, database: &mut dyn Database) {
-        self.transaction = self.settings.transaction_topic.is_some().then(|| Transaction {
-            began: (database.transaction_id(), database.origin(&TableId::default(), false).micros / 1000),
-            count: 0,
-            by_table: HashMap::new(),
-        });
+        self.transaction = self
+            .settings
+            .transaction_topic
+            .is_some()
+            .then(|| Transaction {
+                began: (
+                    database.transaction_id(),
+                    database.origin(&TableId::default(), false).micros / 1000,
+                ),
+                count: 0,
+                by_table: HashMap::new(),
+            });
     }
 
     /// Counts an event of the transaction, and returns its field `transaction`. `BEGIN` is sent with the first one.
     fn count(&mut self, database: &dyn Database, table: Option<&TableId>) -> Value {
-        let Some(transaction) = &mut self.transaction else { return Value::Null };
+        let Some(transaction) = &mut self.transaction else {
+            return Value::Null;
+        };
         transaction.count += 1;
         let of_table = table.map_or(1, |id| {
-            *transaction.by_table.entry(id.clone()).and_modify(|count| *count += 1).or_insert(1)
+            *transaction
+                .by_table
+                .entry(id.clone())
+                .and_modify(|count| *count += 1)
+                .or_insert(1)
         });
         let total = transaction.count;
         if total == 1 {
             let (id, millis) = transaction.began.clone();
             self.push_transaction(&id, "BEGIN", [Value::Null, Value::Null], millis);
         }
-        Value::Struct([database.transaction_id().into(), total.into(), of_table.into()].into())
+        Value::Struct(
+            [
+                database.transaction_id().into(),
+                total.into(),
+                of_table.into(),
+            ]
+            .into(),
+        )
     }
 
     pub(super) fn commit(&mut self, database: &dyn Database) {
-        let Some(Transaction { began, count, by_table }) = self.transaction.take().filter(|it| it.count > 0)
+        let Some(Transaction {
+            began,
+            count,
+            by_table,
+        }) = self.transaction.take().filter(|it| it.count > 0)
         else {
             return;
         };
-        let mut tables: Vec<_> = by_table.into_iter().map(|(id, count)| (id.to_string(), count)).collect();
+        let mut tables: Vec<_> = by_table
+            .into_iter()
+            .map(|(id, count)| (id.to_string(), count))
+            .collect();
         tables.cold_sort();
         java::sort_in_hash_order(&mut tables, |(name, _)| name);
-        let tables =
-            tables.into_iter().map(|(name, count)| Value::Struct([name.into(), count.into()].into()));
+        let tables = tables
+            .into_iter()
+            .map(|(name, count)| Value::Struct([name.into(), count.into()].into()));
         self.push_transaction(
             &database.transaction_id(),
             "END",
@@ -266,7 +396,13 @@ impl Events {
         );
     }
 
-    fn push_transaction(&mut self, id: &str, status: &str, [count, tables]: [Value; 2], millis: i64) {
+    fn push_transaction(
+        &mut self,
+        id: &str,
+        status: &str,
+        [count, tables]: [Value; 2],
+        millis: i64,
+    ) {
         let topic = self.settings.transaction_topic.clone().unwrap_or_default();
         let fields = vec![status.into(), id.into(), count, tables, millis.into()];
         self.push_other(&topic, self.schemas.transaction.clone(), id, fields);
@@ -276,23 +412,47 @@ impl Events {
         let source = self.source(database.origin(&TableId::default(), false), Value::Null);
         let content = Kind::Bytes.value(content, &self.settings.modes);
         let message = Value::Struct([prefix.into(), content.into()].into());
-        let fields = vec!["m".into(), (now() / 1000).into(), source, self.count(database, None), message];
-        let topic = names::topic(&[&self.settings.prefix, "message"], &self.settings.delimiter);
+        let fields = vec![
+            "m".into(),
+            (now() / 1000).into(),
+            source,
+            self.count(database, None),
+            message,
+        ];
+        let topic = names::topic(
+            &[&self.settings.prefix, "message"],
+            &self.settings.delimiter,
+        );
         self.push_other(&topic, self.schemas.message.clone(), prefix, fields);
     }
 
-    pub(super) fn schema_change(&mut self, database: &mut dyn Database, table: &TableId, ddl: &str) {
+    pub(super) fn schema_change(
+        &mut self,
+        database: &mut dyn Database,
+        table: &TableId,
+        ddl: &str,
+    ) {
         let source = self.source(database.origin(table, false), Value::Null);
         let name = Value::String(Text::clone(&table.namespace));
         let fields = vec![source, (now() / 1000).into(), name, Value::Null, ddl.into()];
         let topic = self.settings.prefix.clone();
-        self.push_other(&topic, self.schemas.schema_change.clone(), &table.namespace, fields);
+        self.push_other(
+            &topic,
+            self.schemas.schema_change.clone(),
+            &table.namespace,
+            fields,
+        );
     }
 
     pub(super) fn heartbeat(&mut self) {
         let settings = Arc::clone(&self.settings);
         let fields = vec![(now() / 1000).into()];
-        self.push_other(&settings.heartbeat_topic, self.schemas.heartbeat.clone(), &settings.prefix, fields);
+        self.push_other(
+            &settings.heartbeat_topic,
+            self.schemas.heartbeat.clone(),
+            &settings.prefix,
+            fields,
+        );
     }
 }
 
@@ -308,16 +468,38 @@ impl Schemas {
     fn new(settings: &Settings) -> Self {
         let flavor = settings.flavor;
         let pair = |package: &str, names: [&str; 2], key, value: Vec<(&'static str, Schema)>| {
-            let name = |schema, name| Arc::new(named(schema, &format!("connector.{package}.{name}")));
-            [name(structure([key]), names[0]), name(structure(value), names[1])]
+            let name =
+                |schema, name| Arc::new(named(schema, &format!("connector.{package}.{name}")));
+            [
+                name(structure([key]), names[0]),
+                name(structure(value), names[1]),
+            ]
         };
-        let (text, optional_text) =
-            (|name| (name, Schema::string()), |name| (name, Schema::string().optional()));
-        let (time, source) = (("ts_ms", Schema::int64()), ("source", flavor.source_schema()));
+        let (text, optional_text) = (
+            |name| (name, Schema::string()),
+            |name| (name, Schema::string().optional()),
+        );
+        let (time, source) = (
+            ("ts_ms", Schema::int64()),
+            ("source", flavor.source_schema()),
+        );
         let table = structure([text("data_collection"), ("event_count", Schema::int64())]);
-        let tables = Schema::array(table.with_name("event.collection").with_version(1).optional());
-        let counts = [("event_count", Schema::int64().optional()), ("data_collections", tables.optional())];
-        let transaction = [&[text("status"), text("id")][..], &counts, std::slice::from_ref(&time)].concat();
+        let tables = Schema::array(
+            table
+                .with_name("event.collection")
+                .with_version(1)
+                .optional(),
+        );
+        let counts = [
+            ("event_count", Schema::int64().optional()),
+            ("data_collections", tables.optional()),
+        ];
+        let transaction = [
+            &[text("status"), text("id")][..],
+            &counts,
+            std::slice::from_ref(&time),
+        ]
+        .concat();
         let content = Kind::Bytes.schema(&settings.modes).optional();
         let message = structure([optional_text("prefix"), ("content", content)]);
         let message = vec![
@@ -332,10 +514,25 @@ impl Schemas {
         let transaction_names = ["TransactionMetadataKey", "TransactionMetadataValue"];
         let change_names = ["SchemaChangeKey", "SchemaChangeValue"];
         Self {
-            heartbeat: pair("common", ["ServerNameKey", "Heartbeat"], text("serverName"), vec![time]),
+            heartbeat: pair(
+                "common",
+                ["ServerNameKey", "Heartbeat"],
+                text("serverName"),
+                vec![time],
+            ),
             transaction: pair("common", transaction_names, text("id"), transaction),
-            message: pair("postgresql", ["MessageKey", "MessageValue"], optional_text("prefix"), message),
-            schema_change: pair(flavor.name(), change_names, text("databaseName"), schema_change),
+            message: pair(
+                "postgresql",
+                ["MessageKey", "MessageValue"],
+                optional_text("prefix"),
+                message,
+            ),
+            schema_change: pair(
+                flavor.name(),
+                change_names,
+                text("databaseName"),
+                schema_change,
+            ),
         }
     }
 }
@@ -343,8 +540,12 @@ impl Schemas {
 /// Returns the headers that name the connector and this run of it.
 pub(crate) fn context_headers(flavor: &str, prefix: &str) -> Vec<Header> {
     let run = uuid(rand::random());
-    let context =
-        [("connectorLogicalName", prefix), ("taskId", "0"), ("connectorName", flavor), ("runId", &run)];
+    let context = [
+        ("connectorLogicalName", prefix),
+        ("taskId", "0"),
+        ("connectorName", flavor),
+        ("runId", &run),
+    ];
     let header = |(name, value): (&str, &str)| Header {
         key: format!("__debezium.context.{name}").into(),
         value: Data::new(Schema::string(), value),

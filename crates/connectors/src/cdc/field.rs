@@ -99,12 +99,18 @@ pub(super) enum BinaryMode {
 }
 
 pub(crate) fn named(schema: Schema, name: &str) -> Schema {
-    schema.with_name(format!("io.debezium.{name}")).with_version(1)
+    schema
+        .with_name(format!("io.debezium.{name}"))
+        .with_version(1)
 }
 
 /// Builds a struct whose field names are known to differ.
 pub(crate) fn structure(fields: impl IntoIterator<Item = (&'static str, Schema)>) -> Schema {
-    let builder = fields.into_iter().fold(Schema::structure(), |all, (name, schema)| all.field(name, schema));
+    let builder = fields
+        .into_iter()
+        .fold(Schema::structure(), |all, (name, schema)| {
+            all.field(name, schema)
+        });
     builder.build().expect("the names of the fields differ")
 }
 
@@ -122,7 +128,9 @@ impl Kind {
             Self::Int64 | Self::Unsigned64 => Schema::int64(),
             Self::Float32 => Schema::float32(),
             Self::Float64 => Schema::float64(),
-            Self::Decimal { .. } | Self::VariableDecimal | Self::Money(_) => self.decimal_schema(modes),
+            Self::Decimal { .. } | Self::VariableDecimal | Self::Money(_) => {
+                self.decimal_schema(modes)
+            }
             Self::BitDigits(length) | Self::BitBytes(length) => {
                 named(Schema::bytes(), "data.Bits").with_parameter("length", length.to_string())
             }
@@ -142,11 +150,15 @@ impl Kind {
             Self::ZonedTime => named(Schema::string(), "time.ZonedTime"),
             Self::Interval if modes.interval_as_text => named(Schema::string(), "time.Interval"),
             Self::Interval => named(Schema::int64(), "time.MicroDuration"),
-            Self::Hstore if modes.hstore_as_map => Schema::map(Schema::string(), Schema::string().optional()),
+            Self::Hstore if modes.hstore_as_map => {
+                Schema::map(Schema::string(), Schema::string().optional())
+            }
             Self::Hstore => named(Schema::string(), "data.Json"),
             Self::Shape(shape) => shape.schema(),
             Self::Vector(vector) => vector.schema(),
-            Self::Array(item) => Schema::array(item.schema(modes).with_optional(item.can_be_null_item())),
+            Self::Array(item) => {
+                Schema::array(item.schema(modes).with_optional(item.can_be_null_item()))
+            }
         }
     }
 
@@ -154,9 +166,8 @@ impl Kind {
         match (modes.decimal, self) {
             (DecimalMode::Double, _) => Schema::float64(),
             (DecimalMode::Text, _) => Schema::string(),
-            (_, Self::Decimal { precision, scale }) => {
-                Schema::decimal(*scale).with_parameter("connect.decimal.precision", precision.to_string())
-            }
+            (_, Self::Decimal { precision, scale }) => Schema::decimal(*scale)
+                .with_parameter("connect.decimal.precision", precision.to_string()),
             (_, Self::Money(_)) => Schema::decimal(modes.money_scale),
             _ => {
                 let parts = structure([("scale", Schema::int32()), ("value", Schema::bytes())]);
@@ -182,23 +193,35 @@ impl Kind {
         }
         let text = str::from_utf8(raw).ok()?;
         Some(match self {
-            Self::Boolean | Self::BitDigits(1) => Value::Boolean(matches!(text, "t" | "true" | "1")),
+            Self::Boolean | Self::BitDigits(1) => {
+                Value::Boolean(matches!(text, "t" | "true" | "1"))
+            }
             Self::Int8 => Value::Int8(text.parse().ok()?),
             Self::Int16 => Value::Int16(text.parse().ok()?),
             Self::Int32 | Self::Year => Value::Int32(text.parse().ok()?),
-            Self::Unsigned64 if modes.unsigned_as_decimal => decimal(Decimal::new(text.parse().ok()?, 0)),
+            Self::Unsigned64 if modes.unsigned_as_decimal => {
+                decimal(Decimal::new(text.parse().ok()?, 0))
+            }
             Self::Int64 | Self::Unsigned64 => Value::Int64(text.parse().ok()?),
             Self::Float32 => Value::Float32(text.parse().ok()?),
             Self::Float64 => Value::Float64(text.parse().ok()?),
             Self::Decimal { scale, .. } => modes.decimal.value(text, Some(*scale))?,
             Self::VariableDecimal => modes.decimal.value(text, None)?,
             Self::Money(shown) => {
-                let scale = if modes.decimal == DecimalMode::Precise { modes.money_scale } else { *shown };
-                modes.decimal.value(&text::money(text, *shown)?.to_plain_string(), Some(scale))?
+                let scale = if modes.decimal == DecimalMode::Precise {
+                    modes.money_scale
+                } else {
+                    *shown
+                };
+                modes
+                    .decimal
+                    .value(&text::money(text, *shown)?.to_plain_string(), Some(scale))?
             }
             Self::BitDigits(_) => bytes(text::bits(text)),
             Self::HexBytes => modes.binary.value(&from_hex(text.strip_prefix("\\x")?)?),
-            Self::Date | Self::Timestamp(_) | Self::ZonedTimestamp(_) if time::is_zero_date(text) => {
+            Self::Date | Self::Timestamp(_) | Self::ZonedTimestamp(_)
+                if time::is_zero_date(text) =>
+            {
                 Value::Null
             }
             Self::Date => modes.time.date(text)?,
@@ -213,7 +236,12 @@ impl Kind {
                     Some(text) => item.value(text.as_bytes(), modes),
                     None => item.can_be_null_item().then_some(Value::Null),
                 };
-                Value::Array(text::array(text)?.into_iter().map(convert).collect::<Option<_>>()?)
+                Value::Array(
+                    text::array(text)?
+                        .into_iter()
+                        .map(convert)
+                        .collect::<Option<_>>()?,
+                )
             }
             _ => Value::string(text),
         })
@@ -237,7 +265,9 @@ impl Kind {
     /// Returns how to capture a value that [`Kind::value`] refuses.
     pub(super) fn advice(&self) -> &'static str {
         match self {
-            Self::Decimal { .. } | Self::VariableDecimal => "set decimal.handling.mode to string or double",
+            Self::Decimal { .. } | Self::VariableDecimal => {
+                "set decimal.handling.mode to string or double"
+            }
             Self::Money(_) => "raise money.fraction.digits",
             Self::Unsigned64 => "set bigint.unsigned.handling.mode=precise",
             Self::Time(_) | Self::Timestamp(_) => "choose another time.precision.mode",
@@ -261,16 +291,26 @@ fn hstore(mut entries: Vec<(String, Option<String>)>, modes: &Modes) -> Value {
         return Value::map(entries);
     }
     let entry = |(key, value): (String, Option<String>)| {
-        format!("{}:{}", serde_json::Value::from(key), serde_json::Value::from(value))
+        format!(
+            "{}:{}",
+            serde_json::Value::from(key),
+            serde_json::Value::from(value)
+        )
     };
-    Value::string(format!("{{{}}}", entries.into_iter().map(entry).collect::<Vec<_>>().join(",")))
+    Value::string(format!(
+        "{{{}}}",
+        entries.into_iter().map(entry).collect::<Vec<_>>().join(",")
+    ))
 }
 
 impl DecimalMode {
     fn value(self, text: &str, scale: Option<i32>) -> Option<Value> {
         let number = |text: &str| {
             // No database writes an exponent, and a large one would take much memory.
-            let number: Decimal = Some(text).filter(|text| !text.contains(['e', 'E']))?.parse().ok()?;
+            let number: Decimal = Some(text)
+                .filter(|text| !text.contains(['e', 'E']))?
+                .parse()
+                .ok()?;
             match scale {
                 Some(scale) if scale != number.scale() => number.with_scale(scale),
                 _ => Some(number),
@@ -284,9 +324,17 @@ impl DecimalMode {
             (Self::Text, _) => Value::string(number(text)?.to_plain_string()),
             (Self::Precise, _) if scale.is_some() => decimal(number(text)?),
             (Self::Precise, _) => {
-                let short = text.contains('.').then(|| text.trim_end_matches('0').trim_end_matches('.'));
+                let short = text
+                    .contains('.')
+                    .then(|| text.trim_end_matches('0').trim_end_matches('.'));
                 let number = number(short.unwrap_or(text))?;
-                Value::Struct([Value::Int32(number.scale()), bytes(number.to_signed_bytes())].into())
+                Value::Struct(
+                    [
+                        Value::Int32(number.scale()),
+                        bytes(number.to_signed_bytes()),
+                    ]
+                    .into(),
+                )
             }
         })
     }

@@ -28,7 +28,10 @@ impl Flavor {
 
     /// Returns the schema of the field `source`.
     pub(super) fn source_schema(self) -> Schema {
-        let (text, number) = (|name| (name, Schema::string()), |name| (name, Schema::int64()));
+        let (text, number) = (
+            |name| (name, Schema::string()),
+            |name| (name, Schema::int64()),
+        );
         let optional = |(name, schema): (&'static str, Schema)| (name, schema.optional());
         let mut fields = common_source_fields();
         if self == Self::Postgres {
@@ -36,11 +39,18 @@ impl Flavor {
             fields.extend(["txId", "lsn", "xmin"].map(number).map(optional));
             fields.extend([text("origin"), number("origin_lsn")].map(optional));
         } else {
-            fields.extend([optional(text("table")), number("server_id"), optional(text("gtid"))]);
+            fields.extend([
+                optional(text("table")),
+                number("server_id"),
+                optional(text("gtid")),
+            ]);
             fields.extend([text("file"), number("pos"), ("row", Schema::int32())]);
             fields.extend([number("thread"), text("query")].map(optional));
         }
-        named(structure(fields), &format!("connector.{}.Source", self.name()))
+        named(
+            structure(fields),
+            &format!("connector.{}.Source", self.name()),
+        )
     }
 
     pub(super) fn quote(self, name: &str) -> String {
@@ -70,7 +80,10 @@ impl Flavor {
 
     pub(super) fn missing_signal_table(self, id: &TableId) -> Finding {
         let columns = "id varchar(42) PRIMARY KEY, type varchar(32) NOT NULL, data varchar(2048)";
-        let message = format!("names no table; run: CREATE TABLE {} ({columns});", self.table(id));
+        let message = format!(
+            "names no table; run: CREATE TABLE {} ({columns});",
+            self.table(id)
+        );
         Finding::new("signal.data.collection", message)
     }
 
@@ -85,22 +98,29 @@ impl Flavor {
     /// Returns the condition for the rows that follow the one with these values in the columns `order`.
     pub(super) fn after(self, table: &Description, order: &[usize], values: &[Vec<u8>]) -> String {
         let columns = order.iter().map(|index| &table.columns[*index]);
-        let pair = |(column, raw): (&Column, &Vec<u8>)| (self.quote(&column.name), self.literal(column, raw));
+        let pair = |(column, raw): (&Column, &Vec<u8>)| {
+            (self.quote(&column.name), self.literal(column, raw))
+        };
         let (names, literals): (Vec<_>, Vec<_>) = columns.zip(values).map(pair).unzip();
         if self == Self::Postgres {
             return format!("({}) > ({})", names.join(", "), literals.join(", "));
         }
         // MySQL uses no index for a comparison of rows.
-        names.iter().zip(&literals).rev().fold(String::new(), |rest, (name, literal)| match &*rest {
-            "" => format!("{name} > {literal}"),
-            _ => format!("({name} > {literal} OR {name} = {literal} AND {rest})"),
-        })
+        names.iter().zip(&literals).rev().fold(
+            String::new(),
+            |rest, (name, literal)| match &*rest {
+                "" => format!("{name} > {literal}"),
+                _ => format!("({name} > {literal} OR {name} = {literal} AND {rest})"),
+            },
+        )
     }
 
     fn literal(self, column: &Column, raw: &[u8]) -> String {
         use Kind::{Bytes, Decimal, Int8, Int16, Int32, Int64, Unsigned64, Year};
         let text = String::from_utf8_lossy(raw);
-        let is_number = raw.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'.'));
+        let is_number = raw
+            .iter()
+            .all(|byte| matches!(byte, b'0'..=b'9' | b'-' | b'.'));
         let index = |label: &str| column.labels.iter().position(|known| known == label);
         match column.kind {
             _ if self == Self::Postgres => self.text(&text),
@@ -111,9 +131,10 @@ impl Flavor {
                 .filter_map(index)
                 .fold(0_u64, |bits, index| bits | 1 << (index % 64))
                 .to_string(),
-            Kind::BitBytes(_) => {
-                raw.iter().fold(0_u64, |bits, byte| bits << 8 | u64::from(*byte)).to_string()
-            }
+            Kind::BitBytes(_) => raw
+                .iter()
+                .fold(0_u64, |bits, byte| bits << 8 | u64::from(*byte))
+                .to_string(),
             Bytes => format!("X'{}'", to_hex(raw)),
             // MySQL would compare a text with them as doubles.
             Int8 | Int16 | Int32 | Int64 | Unsigned64 | Year | Decimal { .. } if is_number => {
@@ -142,8 +163,14 @@ impl Flavor {
             }
             Kind::Timestamp(_) | Kind::ZonedTimestamp(_) | Kind::Time(_) | Kind::Date => raw,
             _ => {
-                let exact = Modes { unsigned_as_decimal: true, ..Modes::default() };
-                column.kind.value(&raw, &exact).map_or(raw, |value| format!("{value:?}").into())
+                let exact = Modes {
+                    unsigned_as_decimal: true,
+                    ..Modes::default()
+                };
+                column
+                    .kind
+                    .value(&raw, &exact)
+                    .map_or(raw, |value| format!("{value:?}").into())
             }
         }
     }
@@ -162,14 +189,20 @@ impl Flavor {
 
 /// Returns the fields with which `source` begins for every database.
 pub(crate) fn common_source_fields() -> Vec<(&'static str, Schema)> {
-    let allowed = "true,first,first_in_data_collection,last_in_data_collection,last,false,incremental";
-    let snapshot = named(Schema::string(), "data.Enum").with_parameter("allowed", allowed).optional();
+    let allowed =
+        "true,first,first_in_data_collection,last_in_data_collection,last,false,incremental";
+    let snapshot = named(Schema::string(), "data.Enum")
+        .with_parameter("allowed", allowed)
+        .optional();
     vec![
         ("version", Schema::string()),
         ("connector", Schema::string()),
         ("name", Schema::string()),
         ("ts_ms", Schema::int64()),
-        ("snapshot", snapshot.with_default("false").expect("it is a string")),
+        (
+            "snapshot",
+            snapshot.with_default("false").expect("it is a string"),
+        ),
         ("db", Schema::string()),
         ("sequence", Schema::string().optional()),
         ("ts_us", Schema::int64().optional()),

@@ -22,7 +22,9 @@ pub fn pgoutput_seeds() -> Vec<Vec<u8>> {
         b"R\0\0\0\x07s\0t\0d\0\x01\x01id\0\0\0\0\x17\xff\xff\xff\xff",
         b"U\0\0\0\x07K\0\x02t\0\0\0\x011nN\0\x02t\0\0\0\x012u",
     ];
-    messages.map(|message| [&b"w"[..], &[0; 24], message].concat()).into()
+    messages
+        .map(|message| [&b"w"[..], &[0; 24], message].concat())
+        .into()
 }
 
 /// Converts a text as each type of column. What is converted fits the schema of its field.
@@ -33,7 +35,13 @@ pub fn column_text(data: &[u8]) {
         interval_as_text: true,
         ..Modes::default()
     };
-    let shapes = [Shape::Polygon, Shape::Circle, Shape::PostgisGeometry, Shape::MysqlPoint].map(Kind::Shape);
+    let shapes = [
+        Shape::Polygon,
+        Shape::Circle,
+        Shape::PostgisGeometry,
+        Shape::MysqlPoint,
+    ]
+    .map(Kind::Shape);
     let times = [
         Kind::Date,
         Kind::Time(3),
@@ -42,18 +50,32 @@ pub fn column_text(data: &[u8]) {
         Kind::ZonedTime,
         Kind::Interval,
     ];
-    let others =
-        [Kind::Money(2), Kind::BitDigits(9), Kind::HexBytes, Kind::Hstore, Kind::Array(Box::new(Kind::Text))];
+    let others = [
+        Kind::Money(2),
+        Kind::BitDigits(9),
+        Kind::HexBytes,
+        Kind::Hstore,
+        Kind::Array(Box::new(Kind::Text)),
+    ];
     for kind in shapes
         .into_iter()
         .chain(times)
         .chain(others)
         .chain([Vector::Doubles, Vector::Sparse, Vector::Binary].map(Kind::Vector))
-        .chain([Kind::Decimal { precision: 9, scale: 2 }, Kind::VariableDecimal])
+        .chain([
+            Kind::Decimal {
+                precision: 9,
+                scale: 2,
+            },
+            Kind::VariableDecimal,
+        ])
     {
         for modes in [&Modes::default(), &text] {
             if let Some(value) = kind.value(data, modes) {
-                assert!(kind.schema(modes).optional().validate(&value).is_ok(), "{kind:?} became {value:?}");
+                assert!(
+                    kind.schema(modes).optional().validate(&value).is_ok(),
+                    "{kind:?} became {value:?}"
+                );
             }
         }
     }
@@ -79,14 +101,25 @@ pub fn binlog(mut data: &[u8]) {
     static SETTINGS: LazyLock<Arc<Settings>> = LazyLock::new(|| {
         let given = ["topic.prefix", "database.hostname", "database.user"]
             .map(|key| (key.to_owned(), "a".to_owned()));
-        let config = definition(Flavor::Mysql).parse(&given.into()).expect("it has the required settings");
+        let config = definition(Flavor::Mysql)
+            .parse(&given.into())
+            .expect("it has the required settings");
         Arc::new(Settings::new(&config, Flavor::Mysql).expect("they are valid"))
     });
-    let (mut log, mut widths) = (Log::new(&SETTINGS, Server::default()), std::collections::HashMap::new());
+    let (mut log, mut widths) = (
+        Log::new(&SETTINGS, Server::default()),
+        std::collections::HashMap::new(),
+    );
     while let [kind, length, rest @ ..] = data {
         let body;
         (body, data) = rest.split_at(rest.len().min((*length).into()));
-        let mut entry = log.read(Header { kind: *kind, ..Header::default() }, body);
+        let mut entry = log.read(
+            Header {
+                kind: *kind,
+                ..Header::default()
+            },
+            body,
+        );
         loop {
             match entry {
                 Ok(Entry::Table(number, description)) => {
@@ -120,7 +153,8 @@ pub fn binlog_seeds() -> Vec<Vec<u8>> {
         (30, b"\x01\0\0\0\0\0\0\0\x02\0\x04\x0f\0\x07\0\0\0\x8c\x22\x80\x10\x83\x04\xce\x0d\0\x01\0\x0c\0\x0b\0\x01\0\x05\x01\0k"),
         (16, &[0; 8]),
     ];
-    let event =
-        |(kind, body): (u8, &[u8])| [&[kind, u8::try_from(body.len()).unwrap_or(u8::MAX)], body].concat();
+    let event = |(kind, body): (u8, &[u8])| {
+        [&[kind, u8::try_from(body.len()).unwrap_or(u8::MAX)], body].concat()
+    };
     vec![events.map(event).concat()]
 }

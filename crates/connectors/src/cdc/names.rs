@@ -14,7 +14,10 @@ pub(super) struct TableId {
 
 impl TableId {
     pub(super) fn new(namespace: &str, name: &str) -> Self {
-        Self { namespace: namespace.into(), name: name.into() }
+        Self {
+            namespace: namespace.into(),
+            name: name.into(),
+        }
     }
 }
 
@@ -44,10 +47,16 @@ impl Patterns {
         };
         let compile = |text: &str| {
             AnchoredPattern::new(&format!("(?i){}", text.replace("\\,", ","))).map_err(|error| {
-                Finding::new(key, format!("has `{text}`, which is not a regular expression: {error}"))
+                Finding::new(
+                    key,
+                    format!("has `{text}`, which is not a regular expression: {error}"),
+                )
             })
         };
-        let texts = list.split(separates).map(str::trim).filter(|text| !text.is_empty());
+        let texts = list
+            .split(separates)
+            .map(str::trim)
+            .filter(|text| !text.is_empty());
         texts.map(compile).collect::<Result<_, _>>().map(Self)
     }
 
@@ -57,20 +66,32 @@ impl Patterns {
 
     /// Returns one expression that matches the same names, for a server that filters.
     pub(crate) fn to_regex(&self) -> String {
-        format!("^(?:{})$", self.0.iter().map(AnchoredPattern::as_str).collect::<Vec<_>>().join("|"))
+        format!(
+            "^(?:{})$",
+            self.0
+                .iter()
+                .map(AnchoredPattern::as_str)
+                .collect::<Vec<_>>()
+                .join("|")
+        )
     }
 
     /// Whether an expression spells out this name.
     pub(super) fn names(&self, name: &str) -> bool {
-        self.0
-            .iter()
-            .any(|it| it.as_str().trim_start_matches("(?i)").replace('\\', "").eq_ignore_ascii_case(name))
+        self.0.iter().any(|it| {
+            it.as_str()
+                .trim_start_matches("(?i)")
+                .replace('\\', "")
+                .eq_ignore_ascii_case(name)
+        })
     }
 
     /// Returns the expressions that match none of these names.
     pub(super) fn unmatched<'a>(&'a self, names: &'a [String]) -> impl Iterator<Item = &'a str> {
-        let unmatched =
-            self.0.iter().filter(|it| !names.iter().any(|name| it.matches(name).unwrap_or(false)));
+        let unmatched = self
+            .0
+            .iter()
+            .filter(|it| !names.iter().any(|name| it.matches(name).unwrap_or(false)));
         unmatched.map(|pattern| pattern.as_str().trim_start_matches("(?i)"))
     }
 
@@ -78,8 +99,11 @@ impl Patterns {
     fn may_match_below(&self, prefix: &str) -> bool {
         let matches = |head: &str| {
             // The cut can lie within groups, or within a counted repetition.
-            let head = head.strip_suffix('{').map_or_else(|| head.to_owned(), |it| format!("{it}*"));
-            let close = |groups| AnchoredPattern::new(&format!("{head}{}", ")".repeat(groups))).ok();
+            let head = head
+                .strip_suffix('{')
+                .map_or_else(|| head.to_owned(), |it| format!("{it}*"));
+            let close =
+                |groups| AnchoredPattern::new(&format!("{head}{}", ")".repeat(groups))).ok();
             (0..head.matches('(').count())
                 .find_map(close)
                 .is_some_and(|it| it.matches(prefix).unwrap_or(true))
@@ -94,14 +118,19 @@ impl Patterns {
     /// Whether each name that begins with `prefix` is sure to match.
     fn matches_all_below(&self, prefix: &str) -> bool {
         self.0.iter().any(|it| {
-            it.as_str().ends_with(".*") && !looks_ahead(it.as_str()) && it.matches(prefix).unwrap_or(false)
+            it.as_str().ends_with(".*")
+                && !looks_ahead(it.as_str())
+                && it.matches(prefix).unwrap_or(false)
         })
     }
 
     pub(crate) fn matches(&self, name: &str) -> bool {
         self.0.iter().any(|pattern| {
             pattern.matches(name).unwrap_or_else(|error| {
-                tracing::warn!("the pattern `{}` counts as not matching `{name}`: {error}", pattern.as_str());
+                tracing::warn!(
+                    "the pattern `{}` counts as not matching `{name}`: {error}",
+                    pattern.as_str()
+                );
                 false
             })
         })
@@ -126,7 +155,10 @@ impl Filter {
     }
 
     /// Whether it can allow a table of this namespace.
-    #[cfg_attr(not(feature = "mariadb"), allow(dead_code, reason = "only MySQL logs a dropped namespace"))]
+    #[cfg_attr(
+        not(feature = "mariadb"),
+        allow(dead_code, reason = "only MySQL logs a dropped namespace")
+    )]
     pub(super) fn may_allow_in(&self, namespace: &str) -> bool {
         let prefix = format!("{namespace}.");
         (self.include.is_empty() || self.include.may_match_below(&prefix))
@@ -148,7 +180,10 @@ pub(crate) enum Adjustment {
 
 impl Adjustment {
     pub(crate) fn schema_name(self, name: &str) -> String {
-        name.split('.').map(|part| self.field_name(part)).collect::<Vec<_>>().join(".")
+        name.split('.')
+            .map(|part| self.field_name(part))
+            .collect::<Vec<_>>()
+            .join(".")
     }
 
     pub(crate) fn field_name(self, name: &str) -> String {
@@ -160,7 +195,9 @@ impl Adjustment {
             let character = u8::try_from(unit).map_or('?', char::from);
             let is_leading_digit = adjusted.is_empty() && character.is_ascii_digit();
             match self {
-                _ if character.is_ascii_alphanumeric() && !is_leading_digit => adjusted.push(character),
+                _ if character.is_ascii_alphanumeric() && !is_leading_digit => {
+                    adjusted.push(character)
+                }
                 Self::Unicode => drop(write!(adjusted, "_u{unit:04x}")),
                 _ if is_leading_digit => adjusted.extend(['_', character]),
                 _ => adjusted.push('_'),
@@ -176,7 +213,11 @@ pub(crate) fn is_topic_character(character: char) -> bool {
 
 /// Joins the parts of a topic's name, with `_` for each character that Kafka does not allow.
 pub(crate) fn topic(parts: &[&str], delimiter: &str) -> String {
-    parts.join(delimiter).chars().map(|it| if is_topic_character(it) { it } else { '_' }).collect()
+    parts
+        .join(delimiter)
+        .chars()
+        .map(|it| if is_topic_character(it) { it } else { '_' })
+        .collect()
 }
 
 #[cfg(test)]
@@ -195,10 +236,13 @@ mod tests {
             (r".*\.orders", r"tmp\..*,shop.a.*", "shop shop_2"),
             ("", r"shop\.(?!orders).*", "shop shop_2 tmp"),
         ] {
-            let [include, exclude] = [include, exclude].map(|list| Patterns::parse("", list).unwrap());
+            let [include, exclude] =
+                [include, exclude].map(|list| Patterns::parse("", list).unwrap());
             let filter = Filter { include, exclude };
-            let allowed: Vec<_> =
-                ["shop", "shop_2", "tmp"].into_iter().filter(|it| filter.may_allow_in(it)).collect();
+            let allowed: Vec<_> = ["shop", "shop_2", "tmp"]
+                .into_iter()
+                .filter(|it| filter.may_allow_in(it))
+                .collect();
             assert_eq!(allowed.join(" "), expected);
         }
     }

@@ -64,9 +64,15 @@ impl Reader {
         occasion: Occasion,
     ) -> Result<Self> {
         let (mode, mut database) = (settings.snapshot_mode, database::connect(settings).await?);
-        let topic = settings.signal_topic.as_ref().filter(|_| settings.follows_log());
+        let topic = settings
+            .signal_topic
+            .as_ref()
+            .filter(|_| settings.follows_log());
         let signals = topic.map(|topic| {
-            SignalTopic::open(SignalChannel::new(&settings.config, &settings.prefix, topic), offset)
+            SignalTopic::open(
+                SignalChannel::new(&settings.config, &settings.prefix, topic),
+                offset,
+            )
         });
         if let Occasion::Recovery { skips_log } = occasion {
             offset = None;
@@ -81,7 +87,9 @@ impl Reader {
         }
         let progress = match (mode, offset) {
             (SnapshotMode::NoData, _) => None,
-            (_, None) if matches!(occasion, Occasion::Recovery { .. }) => Some(Progress::after_loss()),
+            (_, None) if matches!(occasion, Occasion::Recovery { .. }) => {
+                Some(Progress::after_loss())
+            }
             (_, None) => Some(Progress::default()),
             (SnapshotMode::Always, Some(offset)) if occasion == Occasion::Start => {
                 Some(Progress::of(offset).unwrap_or_default())
@@ -133,7 +141,9 @@ impl Reader {
             snapshot.store(&mut offset);
         }
         self.incremental.store(&mut offset);
-        self.signals.iter().for_each(|signals| signals.store(&mut offset));
+        self.signals
+            .iter()
+            .for_each(|signals| signals.store(&mut offset));
         Some(offset)
     }
 
@@ -150,9 +160,16 @@ impl Reader {
                 self.snapshot.as_ref().map_or(0, Snapshot::remaining_tables) as u64,
             ),
             ("snapshot_rows", self.snapshot_rows),
-            ("incremental_snapshot_remaining_tables", self.incremental.remaining_tables() as u64),
+            (
+                "incremental_snapshot_remaining_tables",
+                self.incremental.remaining_tables() as u64,
+            ),
         ]);
-        progress.gauges.extend(self.review.retained_bytes.map(|bytes| ("retained_log_bytes", bytes)));
+        progress.gauges.extend(
+            self.review
+                .retained_bytes
+                .map(|bytes| ("retained_log_bytes", bytes)),
+        );
     }
 
     async fn review_if_due(&mut self) -> Result<()> {
@@ -160,7 +177,8 @@ impl Reader {
         if self.snapshot.is_none() && self.review_at <= began {
             self.review = self.database.review().await?;
             self.settings.report.set_findings(&self.review.findings);
-            self.review_at = Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);
+            self.review_at =
+                Instant::now() + REVIEW_INTERVAL.max(began.elapsed() * REVIEW_PAUSE_FACTOR);
         }
         Ok(())
     }
@@ -180,19 +198,28 @@ impl Reader {
         self.review_if_due().await?;
         self.beat().await?;
         while let Some(signal) = self.signals.as_mut().and_then(SignalTopic::next) {
-            self.incremental.signal(&mut *self.database, &mut self.events, signal).await?;
+            self.incremental
+                .signal(&mut *self.database, &mut self.events, signal)
+                .await?;
         }
-        let deadline =
-            self.heartbeat_at.filter(|_| self.snapshot.is_none()).map_or(deadline, |at| at.min(deadline));
+        let deadline = self
+            .heartbeat_at
+            .filter(|_| self.snapshot.is_none())
+            .map_or(deadline, |at| at.min(deadline));
         let mut has_changes = false;
         for _ in 0..MAX_ENTRIES {
-            if self.is_full(max_bytes) || self.snapshot.is_some() && !self.database.is_before_snapshot() {
+            if self.is_full(max_bytes)
+                || self.snapshot.is_some() && !self.database.is_before_snapshot()
+            {
                 break;
             }
             if self.snapshot.is_none() && self.incremental.wants_chunk() {
                 self.incremental.select_chunk(&mut *self.database).await?;
             }
-            if self.incremental.send_if_due(&mut *self.database, &mut self.events)? {
+            if self
+                .incremental
+                .send_if_due(&mut *self.database, &mut self.events)?
+            {
                 break;
             }
             let arrived = match self.database.wait().now_or_never() {
@@ -235,7 +262,11 @@ impl Reader {
             if let Some(snapshot) = &mut self.snapshot {
                 snapshot.advance(successor);
             }
-            if self.snapshot.take_if(|snapshot| snapshot.is_finished()).is_some() {
+            if self
+                .snapshot
+                .take_if(|snapshot| snapshot.is_finished())
+                .is_some()
+            {
                 tracing::info!(connector = self.settings.name, "the snapshot is complete");
                 self.database.end_snapshot().await?;
             }
@@ -245,18 +276,29 @@ impl Reader {
 
     /// Gives the first `count` events an offset if a failure follows them. Otherwise each restart would send them again.
     fn cover_before_failure(&mut self, count: usize) {
-        if count > 0 && self.events.ready.get(count).is_some_and(|event| event.failure.is_some()) {
+        if count > 0
+            && self
+                .events
+                .ready
+                .get(count)
+                .is_some_and(|event| event.failure.is_some())
+        {
             self.events.ready[count - 1].record.offset = self.offset();
         }
     }
 
     async fn beat(&mut self) -> Result<()> {
         if self.snapshot.is_none() && self.heartbeat_at.is_some_and(|at| at <= Instant::now()) {
-            self.heartbeat_at = self.settings.heartbeat_interval.map(|interval| Instant::now() + interval);
+            self.heartbeat_at = self
+                .settings
+                .heartbeat_interval
+                .map(|interval| Instant::now() + interval);
             if let Some(sql) = &self.settings.heartbeat_query {
-                rows(&mut *self.database, sql).await.map_err(|error| match error.is_retriable() {
-                    true => error,
-                    false => Error::new(format!("heartbeat.action.query has failed: {error}")),
+                rows(&mut *self.database, sql).await.map_err(|error| {
+                    match error.is_retriable() {
+                        true => error,
+                        false => Error::new(format!("heartbeat.action.query has failed: {error}")),
+                    }
                 })?;
             }
             self.events.heartbeat();
@@ -271,18 +313,24 @@ impl Reader {
             Entry::Nothing => {}
             Entry::Table(number, description) => {
                 if !self.tables.contains_key(&number)
-                    && self.tables.values().any(|known| *known.id() == description.id)
+                    && self
+                        .tables
+                        .values()
+                        .any(|known| *known.id() == description.id)
                 {
                     self.settings.report.note_moved_rows(&description.id);
                 }
-                self.tables.insert(number, Table::new(*description, &self.settings)?);
+                self.tables
+                    .insert(number, Table::new(*description, &self.settings)?);
             }
             Entry::Begin => self.events.begin(database),
             Entry::Commit => self.events.commit(database),
             Entry::Change(change) => self.change(change).await?,
             Entry::Truncate(number) => {
-                if let Some(table) =
-                    self.tables.get(&number).filter(|table| self.settings.captures(table.id()))
+                if let Some(table) = self
+                    .tables
+                    .get(&number)
+                    .filter(|table| self.settings.captures(table.id()))
                 {
                     self.incremental.truncate(table.id());
                     self.events.truncate(database, table);
@@ -300,10 +348,23 @@ impl Reader {
     }
 
     async fn change(&mut self, change: Change) -> Result<()> {
-        let Change { table: number, operation, before, mut after } = change;
-        let unknown = || Error::new(format!("the log has a row of the table {number} without its columns"));
+        let Change {
+            table: number,
+            operation,
+            before,
+            mut after,
+        } = change;
+        let unknown = || {
+            Error::new(format!(
+                "the log has a row of the table {number} without its columns"
+            ))
+        };
         let table = self.tables.get_mut(&number).ok_or_else(unknown)?;
-        if before.iter().chain(&after).any(|row| row.len() != table.description.columns.len()) {
+        if before
+            .iter()
+            .chain(&after)
+            .any(|row| row.len() != table.description.columns.len())
+        {
             return Err(unknown());
         }
         for (new, old) in after.iter_mut().flatten().zip(before.iter().flatten()) {
@@ -315,29 +376,42 @@ impl Reader {
         self.bytes += before.into_iter().chain(after).map(size).sum::<usize>();
         let is_signal = self.settings.signal_table.as_ref() == Some(table.id());
         // Without a key, nobody could tell that the snapshot's row is the same one.
-        let is_in_snapshot =
-            !table.has_key() && self.snapshot.as_ref().is_some_and(|it| it.will_read(table.id()));
+        let is_in_snapshot = !table.has_key()
+            && self
+                .snapshot
+                .as_ref()
+                .is_some_and(|it| it.will_read(table.id()));
         // The row may have been deleted in the gap, and would then stay in the copy for good.
         let is_stale = after.is_some()
             && self.snapshot.as_ref().is_some_and(|it| {
-                it.follows_loss && self.database.is_before_gap(table.id()) && it.will_read_whole(table.id())
+                it.follows_loss
+                    && self.database.is_before_gap(table.id())
+                    && it.will_read_whole(table.id())
             });
         if is_stale && !self.database.is_repeated() {
             self.settings.report.note_skipped_before_gap(table.id());
         }
-        let is_hidden =
-            is_signal && (!self.settings.captures(table.id()) || after.or(before).is_some_and(is_watermark));
+        let is_hidden = is_signal
+            && (!self.settings.captures(table.id()) || after.or(before).is_some_and(is_watermark));
         if !is_hidden && !is_in_snapshot && !is_stale {
-            self.events.change(&mut *self.database, table, before, after, operation)?;
-            self.incremental.replace(&table.description, before, after, self.events.ready.len() > count);
+            self.events
+                .change(&mut *self.database, table, before, after, operation)?;
+            self.incremental.replace(
+                &table.description,
+                before,
+                after,
+                self.events.ready.len() > count,
+            );
             self.cover_before_failure(count);
         }
-        if let Some(row) =
-            after.filter(|_| is_signal && operation == Operation::Create && !self.database.is_repeated())
+        if let Some(row) = after
+            .filter(|_| is_signal && operation == Operation::Create && !self.database.is_repeated())
         {
             let signal = Signal::of_row(row);
             if self.settings.obeys_signal_table || is_watermark(row) {
-                self.incremental.signal(&mut *self.database, &mut self.events, signal).await?;
+                self.incremental
+                    .signal(&mut *self.database, &mut self.events, signal)
+                    .await?;
             } else {
                 let id = signal.id;
                 tracing::warn!(

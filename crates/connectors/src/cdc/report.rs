@@ -24,7 +24,10 @@ struct State {
 
 impl Report {
     pub(super) fn new(connector: String) -> Self {
-        Self { connector, state: Mutex::default() }
+        Self {
+            connector,
+            state: Mutex::default(),
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -45,7 +48,9 @@ impl Report {
 
     /// Warns that a copy may differ from its table although the events are Debezium's.
     pub(super) fn note_divergence(&self, reason: String) {
-        self.state().divergence.get_or_insert_with(|| reason.clone());
+        self.state()
+            .divergence
+            .get_or_insert_with(|| reason.clone());
         self.warn(reason);
     }
 
@@ -65,8 +70,11 @@ impl Report {
 
     /// Replaces the findings of the last review, and logs the new ones.
     pub(super) fn set_findings(&self, findings: &[Finding]) {
-        let texts: Vec<_> =
-            findings.iter().take(MAX_WARNINGS).map(|it| format!("{} {}", it.key, it.message)).collect();
+        let texts: Vec<_> = findings
+            .iter()
+            .take(MAX_WARNINGS)
+            .map(|it| format!("{} {}", it.key, it.message))
+            .collect();
         let mut state = self.state();
         for text in texts.iter().filter(|text| !state.findings.contains(text)) {
             tracing::warn!(connector = self.connector, "{text}");
@@ -81,6 +89,8 @@ impl Report {
     pub(super) fn add_to(&self, progress: &mut Progress) {
         let state = self.state();
         progress.dropped_records = state.dropped;
-        progress.warnings.extend(state.findings.iter().chain(&state.incidents).cloned());
+        progress
+            .warnings
+            .extend(state.findings.iter().chain(&state.incidents).cloned());
     }
 }

@@ -42,7 +42,11 @@ pub(super) enum OnFailure {
 
 impl OnFailure {
     pub(super) fn log(self, message: &str) {
-        if self == Self::Skip { tracing::debug!("{message}") } else { tracing::warn!("{message}") }
+        if self == Self::Skip {
+            tracing::debug!("{message}")
+        } else {
+            tracing::warn!("{message}")
+        }
     }
 }
 
@@ -112,23 +116,48 @@ impl Settings {
         let is_postgres = flavor == Flavor::Postgres;
         let prefix = renamed(config, "topic.prefix", "database.server.name")?;
         if prefix.is_empty() || !prefix.chars().all(names::is_topic_character) {
-            return Err(Finding::new("topic.prefix", "must be a name of letters, digits, `.`, `_` and `-`"));
+            return Err(Finding::new(
+                "topic.prefix",
+                "must be a name of letters, digits, `.`, `_` and `-`",
+            ));
         }
         let delimiter = config.string("topic.delimiter");
         let heartbeat_prefix = optional(config, "heartbeat.topics.prefix");
-        let heartbeat_prefix = heartbeat_prefix.as_deref().unwrap_or(config.string("topic.heartbeat.prefix"));
+        let heartbeat_prefix = heartbeat_prefix
+            .as_deref()
+            .unwrap_or(config.string("topic.heartbeat.prefix"));
         let patterns = |key| Patterns::parse(key, config.string(key));
         let namespaces = match is_postgres {
-            true => ["schema.include.list", "schema.whitelist", "schema.exclude.list", "schema.blacklist"],
-            false => {
-                ["database.include.list", "database.whitelist", "database.exclude.list", "database.blacklist"]
-            }
+            true => [
+                "schema.include.list",
+                "schema.whitelist",
+                "schema.exclude.list",
+                "schema.blacklist",
+            ],
+            false => [
+                "database.include.list",
+                "database.whitelist",
+                "database.exclude.list",
+                "database.blacklist",
+            ],
         };
-        let statements = config.string("database.initial.statements").replace(";;", "\0");
-        let statements =
-            statements.split(';').filter(|it| !it.trim().is_empty()).map(|it| it.replace('\0', ";"));
-        let skipped = config.list("skipped.operations").iter().filter_map(|code| Operation::parse(code));
-        let has_channel = |name: &str| config.list("signal.enabled.channels").iter().any(|it| it == name);
+        let statements = config
+            .string("database.initial.statements")
+            .replace(";;", "\0");
+        let statements = statements
+            .split(';')
+            .filter(|it| !it.trim().is_empty())
+            .map(|it| it.replace('\0', ";"));
+        let skipped = config
+            .list("skipped.operations")
+            .iter()
+            .filter_map(|code| Operation::parse(code));
+        let has_channel = |name: &str| {
+            config
+                .list("signal.enabled.channels")
+                .iter()
+                .any(|it| it == name)
+        };
         let gtid_sources = match is_postgres {
             true => Filter::default(),
             false => Filter {
@@ -148,11 +177,21 @@ impl Settings {
             namespaces: filter(config, namespaces)?,
             tables: filter(
                 config,
-                ["table.include.list", "table.whitelist", "table.exclude.list", "table.blacklist"],
+                [
+                    "table.include.list",
+                    "table.whitelist",
+                    "table.exclude.list",
+                    "table.blacklist",
+                ],
             )?,
             columns: filter(
                 config,
-                ["column.include.list", "column.whitelist", "column.exclude.list", "column.blacklist"],
+                [
+                    "column.include.list",
+                    "column.whitelist",
+                    "column.exclude.list",
+                    "column.blacklist",
+                ],
             )?,
             key_columns: key_columns(config.string("message.key.columns"))?,
             masks: mask::parse(config.settings())?,
@@ -178,9 +217,13 @@ impl Settings {
                 .then(|| names::topic(&[&prefix, config.string("topic.transaction")], delimiter)),
             heartbeat_topic: optional(config, "topic.heartbeat.name")
                 .unwrap_or_else(|| names::topic(&[heartbeat_prefix, &prefix], delimiter)),
-            heartbeat_interval: config.millis("heartbeat.interval.ms").filter(|interval| !interval.is_zero()),
+            heartbeat_interval: config
+                .millis("heartbeat.interval.ms")
+                .filter(|interval| !interval.is_zero()),
             heartbeat_query: optional(config, "heartbeat.action.query"),
-            position_interval: config.millis("status.update.interval.ms").unwrap_or_default(),
+            position_interval: config
+                .millis("status.update.interval.ms")
+                .unwrap_or_default(),
             batch_records: config.count("max.batch.size"),
             snapshot_mode: match &*config.lowercase("snapshot.mode") {
                 "initial" | "exported" => SnapshotMode::Initial,
@@ -201,7 +244,11 @@ impl Settings {
             is_read_only: config.boolean("read.only"),
             gtid_sources,
             filters_sources: !is_postgres && config.boolean("gtid.source.filter.dml.events"),
-            identities: if is_postgres { identities(config)? } else { Vec::new() },
+            identities: if is_postgres {
+                identities(config)?
+            } else {
+                Vec::new()
+            },
             chunk_rows: config.count("incremental.snapshot.chunk.size"),
             deletes_watermarks: config.lowercase("incremental.snapshot.watermarking.strategy")
                 == "insert_delete",
@@ -221,20 +268,30 @@ impl Settings {
 
     pub(super) fn captures(&self, id: &TableId) -> bool {
         let is_system = self.flavor != Flavor::Postgres
-            && matches!(id.namespace.as_str(), "mysql" | "sys" | "information_schema" | "performance_schema");
+            && matches!(
+                id.namespace.as_str(),
+                "mysql" | "sys" | "information_schema" | "performance_schema"
+            );
         !is_system && self.namespaces.allows(&id.namespace) && self.tables.allows(&id.to_string())
     }
 
     /// Returns the converter's setting without which a null becomes the default of its field, unless the connector has it.
     pub(super) fn missing_null_setting(&self) -> Option<&'static str> {
-        let given = |key: &str| self.config.settings().get(key).map_or("", |value| value.trim());
+        let given = |key: &str| {
+            self.config
+                .settings()
+                .get(key)
+                .map_or("", |value| value.trim())
+        };
         let setting = match given("value.converter") {
             "" => {
                 return Some(
                     "the converter has replace.null.with.default=false or ignore.default.for.nullables=true",
                 );
             }
-            class if class.ends_with("JsonConverter") => "value.converter.replace.null.with.default=false",
+            class if class.ends_with("JsonConverter") => {
+                "value.converter.replace.null.with.default=false"
+            }
             _ => "value.converter.ignore.default.for.nullables=true",
         };
         let (key, value) = setting.split_once('=')?;
@@ -253,7 +310,10 @@ impl Settings {
 }
 
 pub(super) fn optional(config: &Config, key: &str) -> Option<String> {
-    config.optional_string(key).filter(|text| !text.is_empty()).map(str::to_owned)
+    config
+        .optional_string(key)
+        .filter(|text| !text.is_empty())
+        .map(str::to_owned)
 }
 
 /// Returns a setting that had another name in Debezium 1.
@@ -282,24 +342,40 @@ fn address(config: &Config, flavor: Flavor) -> Address {
     let is_postgres = flavor == Flavor::Postgres;
     if is_postgres {
         let name = config.settings().get("name").map_or("", String::as_str);
-        parameters.entry("ApplicationName".to_owned()).or_insert_with(|| format!("mainstem {name}"));
+        parameters
+            .entry("ApplicationName".to_owned())
+            .or_insert_with(|| format!("mainstem {name}"));
     } else {
-        parameters.extend(optional(config, "database.ssl.mode").map(|mode| ("sslMode".to_owned(), mode)));
+        parameters
+            .extend(optional(config, "database.ssl.mode").map(|mode| ("sslMode".to_owned(), mode)));
         parameters.extend(
-            optional(config, "connect.timeout.ms").map(|millis| ("connectTimeout".to_owned(), millis)),
+            optional(config, "connect.timeout.ms")
+                .map(|millis| ("connectTimeout".to_owned(), millis)),
         );
     }
     let port = u16::try_from(config.int("database.port")).unwrap_or_default();
-    let hosts =
-        config.string("database.hostname").split(',').map(|host| host.trim().trim_matches(['[', ']']));
+    let hosts = config
+        .string("database.hostname")
+        .split(',')
+        .map(|host| host.trim().trim_matches(['[', ']']));
     Address {
-        dialect: if is_postgres { Dialect::Postgres } else { Dialect::Mysql },
+        dialect: if is_postgres {
+            Dialect::Postgres
+        } else {
+            Dialect::Mysql
+        },
         is_mariadb: false,
         hosts: hosts.map(|host| (host.to_owned(), port)).collect(),
-        database: if is_postgres { config.string("database.dbname").to_owned() } else { String::new() },
+        database: if is_postgres {
+            config.string("database.dbname").to_owned()
+        } else {
+            String::new()
+        },
         parameters,
         user: optional(config, "database.user"),
-        password: config.password("database.password").map(|secret| secret.reveal().to_owned()),
+        password: config
+            .password("database.password")
+            .map(|secret| secret.reveal().to_owned()),
     }
 }
 
@@ -329,7 +405,9 @@ fn modes(config: &Config, flavor: Flavor) -> Result<Modes, Finding> {
     if flavor == Flavor::Postgres {
         const KEY: &str = "unavailable.value.placeholder";
         let text = config.string(KEY);
-        let placeholder = text.strip_prefix("hex:").map_or(Some(text.into()), from_hex);
+        let placeholder = text
+            .strip_prefix("hex:")
+            .map_or(Some(text.into()), from_hex);
         modes.placeholder = placeholder
             .ok_or_else(|| Finding::new(KEY, "needs pairs of hexadecimal digits behind `hex:`"))?;
         modes.hstore_as_map = config.lowercase("hstore.handling.mode") == "map";
@@ -360,11 +438,24 @@ fn on_failure(word: &str) -> OnFailure {
 fn key_columns(text: &str) -> Result<Vec<(Patterns, String, Patterns)>, Finding> {
     const KEY: &str = "message.key.columns";
     let mut all = Vec::new();
-    for entry in text.split(';').map(str::trim).filter(|entry| !entry.is_empty()) {
-        let wrong = || Finding::new(KEY, format!("has `{entry}`; write it as in public.orders:shop,number"));
+    for entry in text
+        .split(';')
+        .map(str::trim)
+        .filter(|entry| !entry.is_empty())
+    {
+        let wrong = || {
+            Finding::new(
+                KEY,
+                format!("has `{entry}`; write it as in public.orders:shop,number"),
+            )
+        };
         let (tables, columns) = entry.split_once(':').ok_or_else(wrong)?;
         for column in columns.split(',').map(str::trim) {
-            all.push((Patterns::parse(KEY, tables)?, column.to_owned(), Patterns::parse(KEY, column)?));
+            all.push((
+                Patterns::parse(KEY, tables)?,
+                column.to_owned(),
+                Patterns::parse(KEY, column)?,
+            ));
         }
     }
     Ok(all)
@@ -373,9 +464,17 @@ fn key_columns(text: &str) -> Result<Vec<(Patterns, String, Patterns)>, Finding>
 fn identities(config: &Config) -> Result<Vec<(Patterns, String)>, Finding> {
     const KEY: &str = "replica.identity.autoset.values";
     let identity = |entry: &String| {
-        let wrong = || Finding::new(KEY, format!("has `{entry}`; write it as in public.orders:FULL"));
+        let wrong = || {
+            Finding::new(
+                KEY,
+                format!("has `{entry}`; write it as in public.orders:FULL"),
+            )
+        };
         let (tables, identity) = entry.rsplit_once(':').ok_or_else(wrong)?;
-        let (word, index) = identity.trim().split_once(' ').unwrap_or((identity.trim(), ""));
+        let (word, index) = identity
+            .trim()
+            .split_once(' ')
+            .unwrap_or((identity.trim(), ""));
         let clause = match (word.to_ascii_uppercase(), index.trim()) {
             (word, "") if matches!(&*word, "DEFAULT" | "FULL" | "NOTHING") => word,
             (word, index) if word == "INDEX" && !index.is_empty() => {
@@ -391,18 +490,37 @@ fn identities(config: &Config) -> Result<Vec<(Patterns, String)>, Finding> {
 fn snapshot_queries(config: &Config) -> Result<HashMap<String, String>, Finding> {
     const KEY: &str = "snapshot.select.statement.overrides";
     let queries = config.with_prefix("snapshot.select.statement.overrides.");
-    if let Some(table) = queries.keys().find(|table| !config.list(KEY).contains(table)) {
-        return Err(Finding::new(KEY, format!("must name `{table}`, or its query is not used")));
+    if let Some(table) = queries
+        .keys()
+        .find(|table| !config.list(KEY).contains(table))
+    {
+        return Err(Finding::new(
+            KEY,
+            format!("must name `{table}`, or its query is not used"),
+        ));
     }
     let query = |table: &String| {
-        let missing = || Finding::new(KEY, format!("names `{table}`; put its query into {KEY}.{table}"));
-        Ok((table.replace('"', ""), queries.get(table).ok_or_else(missing)?.clone()))
+        let missing = || {
+            Finding::new(
+                KEY,
+                format!("names `{table}`; put its query into {KEY}.{table}"),
+            )
+        };
+        Ok((
+            table.replace('"', ""),
+            queries.get(table).ok_or_else(missing)?.clone(),
+        ))
     };
     config.list(KEY).iter().map(query).collect()
 }
 
 fn signal_table(name: &str) -> Result<TableId, Finding> {
-    let wrong = || Finding::new("signal.data.collection", "must have two parts, as in public.signals");
+    let wrong = || {
+        Finding::new(
+            "signal.data.collection",
+            "must have two parts, as in public.signals",
+        )
+    };
     name.replace('"', "")
         .split_once('.')
         .map(|(namespace, name)| TableId::new(namespace, name))

@@ -41,11 +41,16 @@ impl Signal {
             Some(Raw::Text(text)) => String::from_utf8_lossy(text).into_owned(),
             _ => String::new(),
         });
-        Self { id, kind, data: serde_json::from_str(if data.trim().is_empty() { "{}" } else { &data }).ok() }
+        Self {
+            id,
+            kind,
+            data: serde_json::from_str(if data.trim().is_empty() { "{}" } else { &data }).ok(),
+        }
     }
 
     fn of_record(record: &consumer::ConsumedRecord) -> Self {
-        let json: Option<Json> = serde_json::from_slice(record.value.as_deref().unwrap_or_default()).ok();
+        let json: Option<Json> =
+            serde_json::from_slice(record.value.as_deref().unwrap_or_default()).ok();
         let text = |name: &str| Some(json.as_ref()?[name].as_str()?.to_owned());
         Self {
             id: text("id").unwrap_or_else(|| format!("{}@{}", record.at, record.offset)),
@@ -67,12 +72,21 @@ pub(crate) struct SignalChannel {
 impl SignalChannel {
     pub(crate) fn new(config: &Config, prefix: &str, topic: &str) -> Self {
         let name = config.settings().get("name").cloned().unwrap_or_default();
-        Self { config: config.clone(), name, prefix: prefix.to_owned(), topic: topic.to_owned() }
+        Self {
+            config: config.clone(),
+            name,
+            prefix: prefix.to_owned(),
+            topic: topic.to_owned(),
+        }
     }
 
     pub(crate) fn require_resources(&self) -> Result<()> {
         let topics = vec![Resource::InputTopic(self.topic.clone())];
-        kafka::require_resources(&self.config, ("signal.kafka.bootstrap.servers", "signal.consumer."), topics)
+        kafka::require_resources(
+            &self.config,
+            ("signal.kafka.bootstrap.servers", "signal.consumer."),
+            topics,
+        )
     }
 }
 
@@ -87,9 +101,15 @@ pub(crate) struct SignalTopic {
 
 impl SignalTopic {
     pub(crate) fn open(channel: SignalChannel, offset: Option<&Document>) -> Self {
-        let stored = offset.and_then(|offset| serde_json::from_str(offset.get(POSITIONS)?.as_str()?).ok());
-        let (handled, (sender, received)): (Positions, _) = (stored.unwrap_or_default(), mpsc::channel(16));
-        let mut follower = Follower { channel, next: handled.clone(), sender: sender.clone() };
+        let stored =
+            offset.and_then(|offset| serde_json::from_str(offset.get(POSITIONS)?.as_str()?).ok());
+        let (handled, (sender, received)): (Positions, _) =
+            (stored.unwrap_or_default(), mpsc::channel(16));
+        let mut follower = Follower {
+            channel,
+            next: handled.clone(),
+            sender: sender.clone(),
+        };
         tokio::spawn(async move {
             select! {
                 () = sender.closed() => {}
@@ -108,7 +128,10 @@ impl SignalTopic {
 
     pub(crate) fn store(&self, offset: &mut Document) {
         if !self.handled.is_empty() {
-            offset.insert(POSITIONS.to_owned(), serde_json::json!(self.handled).to_string().into());
+            offset.insert(
+                POSITIONS.to_owned(),
+                serde_json::json!(self.handled).to_string().into(),
+            );
         }
     }
 }
@@ -127,7 +150,10 @@ impl Follower {
                 && error.trace() != reported
             {
                 reported = error.trace();
-                tracing::warn!(connector = self.channel.name, "no signals arrive from Kafka: {reported}");
+                tracing::warn!(
+                    connector = self.channel.name,
+                    "no signals arrive from Kafka: {reported}"
+                );
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -135,11 +161,16 @@ impl Follower {
 
     /// Returns when the topic must be read from its beginning again.
     async fn follow(&mut self) -> Result<()> {
-        let defaults = consumer::Config { isolation: IsolationLevel::ReadCommitted, ..<_>::default() };
-        let (cluster, config) = kafka::consumer(&client_settings(&self.channel.config), defaults).await?;
+        let defaults = consumer::Config {
+            isolation: IsolationLevel::ReadCommitted,
+            ..<_>::default()
+        };
+        let (cluster, config) =
+            kafka::consumer(&client_settings(&self.channel.config), defaults).await?;
         let what = format!("read the topic {}", self.channel.topic);
-        let mut replay =
-            Replay::open(&cluster, [&*self.channel.topic], config).await.map_err(|it| failure(&what, it))?;
+        let mut replay = Replay::open(&cluster, [&*self.channel.topic], config)
+            .await
+            .map_err(|it| failure(&what, it))?;
         if self.next.is_empty() {
             self.next = self.positions_of_debezium(&Admin::new(&cluster)).await;
         }
@@ -154,7 +185,9 @@ impl Follower {
             // A topic that is shorter than before was created again.
             let (known, ends) = (self.next.len(), replay.positions());
             self.next.retain(|partition, next| {
-                !ends.iter().any(|(at, end)| at.partition == *partition && end.offset < *next)
+                !ends
+                    .iter()
+                    .any(|(at, end)| at.partition == *partition && end.offset < *next)
             });
             if self.next.len() < known {
                 return Ok(());
@@ -165,23 +198,39 @@ impl Follower {
 
     /// Debezium commits its position for a group.
     async fn positions_of_debezium(&self, admin: &Admin) -> Positions {
-        let committed = admin.group_offsets(self.channel.config.string("signal.kafka.groupId")).await;
-        let own = committed.into_iter().flatten().filter(|(at, _)| *at.topic == *self.channel.topic);
-        own.map(|(at, committed)| (at.partition, committed.offset)).collect_map()
+        let committed = admin
+            .group_offsets(self.channel.config.string("signal.kafka.groupId"))
+            .await;
+        let own = committed
+            .into_iter()
+            .flatten()
+            .filter(|(at, _)| *at.topic == *self.channel.topic);
+        own.map(|(at, committed)| (at.partition, committed.offset))
+            .collect_map()
     }
 
     fn accept(&mut self, record: &consumer::ConsumedRecord) -> Option<Received> {
-        let (next, SignalChannel { name, prefix, .. }) =
-            (self.next.entry(record.at.partition).or_default(), &self.channel);
+        let (next, SignalChannel { name, prefix, .. }) = (
+            self.next.entry(record.at.partition).or_default(),
+            &self.channel,
+        );
         if record.offset < *next {
             return None;
         }
         *next = record.offset + 1;
         if record.key.as_deref() != Some(prefix.as_bytes()) {
-            tracing::info!(connector = name, offset = record.offset, "the key of a signal is not `{prefix}`");
+            tracing::info!(
+                connector = name,
+                offset = record.offset,
+                "the key of a signal is not `{prefix}`"
+            );
             return None;
         }
-        Some((record.at.partition, record.offset, Signal::of_record(record)))
+        Some((
+            record.at.partition,
+            record.offset,
+            Signal::of_record(record),
+        ))
     }
 }
 
@@ -189,7 +238,10 @@ impl Follower {
 fn client_settings(config: &Config) -> config_def::Settings {
     let mut own = match optional(config, "signal.kafka.bootstrap.servers") {
         Some(servers) => [("bootstrap.servers".to_owned(), servers)].into(),
-        None => config.clients().map(|clients| clients.consumer.clone()).unwrap_or_default(),
+        None => config
+            .clients()
+            .map(|clients| clients.consumer.clone())
+            .unwrap_or_default(),
     };
     let given = config.with_prefix("signal.consumer.");
     if given.contains_key("bootstrap.servers") {

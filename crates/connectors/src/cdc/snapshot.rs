@@ -34,19 +34,30 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn after_loss() -> Self {
-        Self { follows_loss: true, ..Self::default() }
+        Self {
+            follows_loss: true,
+            ..Self::default()
+        }
     }
 
     /// Returns `None` if the offset lies behind the snapshot. One that Debezium left unfinished begins again.
     pub(super) fn of(offset: &Document) -> Option<Self> {
-        let is_true = |key: &str| offset.get(key).is_some_and(|value| value == true || value == "true");
-        let runs = is_true("snapshot") || offset.get("snapshot").is_some_and(|kind| kind == "INITIAL");
+        let is_true = |key: &str| {
+            offset
+                .get(key)
+                .is_some_and(|value| value == true || value == "true")
+        };
+        let runs =
+            is_true("snapshot") || offset.get("snapshot").is_some_and(|kind| kind == "INITIAL");
         if !runs || is_true("snapshot_completed") || is_true("last_snapshot_record") {
             return None;
         }
         let table = list_from_json(offset.get(TABLE)).unwrap_or_default();
         let part = |index: usize| table.get(index).map_or("", String::as_str);
-        let finished = offset.get(FINISHED).and_then(Json::as_str).map(str::to_owned);
+        let finished = offset
+            .get(FINISHED)
+            .and_then(Json::as_str)
+            .map(str::to_owned);
         Some(Self {
             table: TableId::new(part(0), part(1)),
             after: key_from_json(offset.get(KEY)),
@@ -61,7 +72,11 @@ impl Progress {
             return TableSet::of(tables.iter().filter(|id| listed.contains(id)));
         }
         let earlier = TableSet::of(tables.iter().filter(|id| **id < self.table));
-        if self.finished.as_ref().is_none_or(|text| *text == earlier.to_string()) {
+        if self
+            .finished
+            .as_ref()
+            .is_none_or(|text| *text == earlier.to_string())
+        {
             earlier
         } else {
             TableSet::default()
@@ -97,7 +112,11 @@ pub(super) struct Snapshot {
 }
 
 impl Snapshot {
-    pub(super) fn new(settings: &Arc<Settings>, mut tables: Vec<TableId>, progress: Progress) -> Self {
+    pub(super) fn new(
+        settings: &Arc<Settings>,
+        mut tables: Vec<TableId>,
+        progress: Progress,
+    ) -> Self {
         let finished = progress.finished_among(&tables);
         tables.retain(|id| !finished.contains(id) && settings.snapshots(id));
         tables.cold_sort_by_key(|id| (*id != progress.table, id.clone()));
@@ -119,8 +138,14 @@ impl Snapshot {
 
     pub(super) fn will_read_whole(&self, table: &TableId) -> bool {
         self.will_read(table)
-            && !self.settings.snapshot_queries.contains_key(&table.to_string())
-            && self.progress.as_ref().is_some_and(|it| it.table != *table || it.after.is_none())
+            && !self
+                .settings
+                .snapshot_queries
+                .contains_key(&table.to_string())
+            && self
+                .progress
+                .as_ref()
+                .is_some_and(|it| it.table != *table || it.after.is_none())
     }
 
     pub(super) fn remaining_tables(&self) -> usize {
@@ -133,21 +158,40 @@ impl Snapshot {
 
     /// Returns the table of which some rows were sent, if the snapshot cannot be resumed among them.
     pub(super) fn indivisible_table(&self) -> Option<&TableId> {
-        let open = self.open.as_ref().filter(|open| !open.is_first_row && open.scan.order.is_empty());
+        let open = self
+            .open
+            .as_ref()
+            .filter(|open| !open.is_first_row && open.scan.order.is_empty());
         open.map(|open| open.scan.table.id())
     }
 
     pub(super) fn store(&self, offset: &mut Document) {
-        let Some(Progress { table, after, .. }) = &self.progress else { return };
-        let sent = self.open.as_ref().zip(self.sent.as_ref()).map(|(open, row)| open.scan.key(row));
+        let Some(Progress { table, after, .. }) = &self.progress else {
+            return;
+        };
+        let sent = self
+            .open
+            .as_ref()
+            .zip(self.sent.as_ref())
+            .map(|(open, row)| open.scan.key(row));
         let table = list_to_json([table.namespace.as_str(), table.name.as_str()]);
-        let key = sent.as_ref().or(after.as_ref()).map_or(Json::Null, key_to_json);
+        let key = sent
+            .as_ref()
+            .or(after.as_ref())
+            .map_or(Json::Null, key_to_json);
         let entries = [
             ("snapshot", json!("INITIAL")),
             ("snapshot_completed", json!(false)),
             (TABLE, table),
             (KEY, key),
-            (FOLLOWS_LOSS, if self.follows_loss { json!(true) } else { Json::Null }),
+            (
+                FOLLOWS_LOSS,
+                if self.follows_loss {
+                    json!(true)
+                } else {
+                    Json::Null
+                },
+            ),
             (FINISHED, self.finished.to_string().into()),
         ];
         offset.extend(
@@ -167,11 +211,16 @@ impl Snapshot {
         if self.open.is_none() {
             self.open = self.open_next(database).await?;
         }
-        let Some(open) = &self.open else { return Ok((0, Successor::End)) };
+        let Some(open) = &self.open else {
+            return Ok((0, Successor::End));
+        };
         let is_first = open.is_first_row && self.is_first_table;
         let successor = match open.scan.next(database).await? {
             Some(row) => Successor::Row(row),
-            None => self.open_next(database).await?.map_or(Successor::End, Successor::Table),
+            None => self
+                .open_next(database)
+                .await?
+                .map_or(Successor::End, Successor::Table),
         };
         let open = self.open.as_mut().expect("it was just read");
         let marker = match successor {
@@ -187,8 +236,10 @@ impl Snapshot {
 
     /// Moves the progress behind the row that was just read.
     pub(super) fn advance(&mut self, successor: Successor) {
-        let start_of =
-            |open: &OpenTable| Progress { table: open.scan.table.id().clone(), ..Progress::default() };
+        let start_of = |open: &OpenTable| Progress {
+            table: open.scan.table.id().clone(),
+            ..Progress::default()
+        };
         match successor {
             Successor::Row(next) => {
                 let open = self.open.as_mut().expect("the row is of the open table");
@@ -212,20 +263,36 @@ impl Snapshot {
     async fn open_next(&mut self, database: &mut dyn Database) -> Result<Option<Box<OpenTable>>> {
         let flavor = self.settings.flavor;
         while let Some(id) = self.tables.pop_front() {
-            let Some(description) = database.describe(&id).await? else { continue };
-            tracing::info!(connector = self.settings.name, "the snapshot reads the table `{id}`");
+            let Some(description) = database.describe(&id).await? else {
+                continue;
+            };
+            tracing::info!(
+                connector = self.settings.name,
+                "the snapshot reads the table `{id}`"
+            );
             let mut scan = Scan::new(Table::new(description, &self.settings)?, flavor);
-            let resumed = self.progress.as_ref().filter(|progress| progress.table == id);
+            let resumed = self
+                .progress
+                .as_ref()
+                .filter(|progress| progress.table == id);
             let sql = match self.settings.snapshot_queries.get(&id.to_string()) {
                 Some(sql) => {
                     scan.order.clear();
                     sql.clone()
                 }
-                None => scan.select(flavor, resumed.and_then(|progress| progress.after.as_ref()), None),
+                None => scan.select(
+                    flavor,
+                    resumed.and_then(|progress| progress.after.as_ref()),
+                    None,
+                ),
             };
             scan.begin(database, &sql).await?;
             if let Some(row) = scan.next(database).await? {
-                return Ok(Some(Box::new(OpenTable { scan, row, is_first_row: true })));
+                return Ok(Some(Box::new(OpenTable {
+                    scan,
+                    row,
+                    is_first_row: true,
+                })));
             }
             self.is_first_table = false;
             self.finished.insert(&id);

@@ -84,23 +84,38 @@ pub(super) struct Table {
 pub(crate) fn transaction_block() -> Schema {
     let orders = ["total_order", "data_collection_order"].map(|name| (name, Schema::int64()));
     let fields = [("id", Schema::string())].into_iter().chain(orders);
-    structure(fields).with_name("event.block").with_version(1).optional()
+    structure(fields)
+        .with_name("event.block")
+        .with_version(1)
+        .optional()
 }
 
 impl Table {
     pub(super) fn new(description: Description, settings: &Arc<Settings>) -> Result<Self> {
         let Description { id, columns, .. } = &description;
-        let topic = names::topic(&[&settings.prefix, &id.namespace, &id.name], &settings.delimiter);
-        let name = |suffix| settings.schema_names.schema_name(&format!("{topic}.{suffix}"));
+        let topic = names::topic(
+            &[&settings.prefix, &id.namespace, &id.name],
+            &settings.delimiter,
+        );
+        let name = |suffix| {
+            settings
+                .schema_names
+                .schema_name(&format!("{topic}.{suffix}"))
+        };
         let build = |indexes: &[usize], is_key| {
             let (mut builder, mut fields) = (Schema::structure(), Vec::new());
             for index in indexes {
                 let (field, schema) = field(&description, *index, is_key, settings);
-                builder = builder.field(settings.field_names.field_name(&columns[*index].name), schema);
+                builder = builder.field(
+                    settings.field_names.field_name(&columns[*index].name),
+                    schema,
+                );
                 fields.push(field);
             }
             let schema = builder.build().map_err(|error| {
-                Error::new(format!("table `{id}`: {error}; choose another field.name.adjustment.mode"))
+                Error::new(format!(
+                    "table `{id}`: {error}; choose another field.name.adjustment.mode"
+                ))
             })?;
             Ok::<_, Error>((fields, schema))
         };
@@ -114,11 +129,19 @@ impl Table {
             .field("transaction", transaction_block())
             .field("op", Schema::string());
         let times = ["ts_ms", "ts_us", "ts_ns"].into_iter();
-        let envelope =
-            times.fold(envelope, |all, name| all.field(name, Schema::int64().optional())).build()?;
-        let has_default = |index: &usize| columns[*index].optional && columns[*index].default.is_some();
+        let envelope = times
+            .fold(envelope, |all, name| {
+                all.field(name, Schema::int64().optional())
+            })
+            .build()?;
+        let has_default =
+            |index: &usize| columns[*index].optional && columns[*index].default.is_some();
         Ok(Self {
-            defaulted: fields.iter().map(|field| field.column).filter(has_default).collect(),
+            defaulted: fields
+                .iter()
+                .map(|field| field.column)
+                .filter(has_default)
+                .collect(),
             envelope: envelope.with_name(name("Envelope")).with_version(2).into(),
             key_schema: (!key.is_empty()).then(|| key_schema.with_name(name("Key")).into()),
             topic: topic.into(),
@@ -139,30 +162,44 @@ impl Table {
 
     /// Whether events have this column.
     pub(super) fn uses(&self, column: usize) -> bool {
-        self.fields.iter().chain(&self.key).any(|field| field.column == column)
+        self.fields
+            .iter()
+            .chain(&self.key)
+            .any(|field| field.column == column)
     }
 
     /// Makes each column optional that is null in this row. The catalog can be newer than the log, and then says `NOT NULL` too early.
     pub(super) fn admit(&mut self, row: &Row) -> Result<()> {
         let columns = &self.description.columns;
-        for index in self.defaulted.extract_if(.., |index| row[*index] == Raw::Null) {
+        for index in self
+            .defaulted
+            .extract_if(.., |index| row[*index] == Raw::Null)
+        {
             if let Some(setting) = self.settings.missing_null_setting() {
                 let (id, name) = (&self.description.id, &columns[index].name);
-                self.settings
-                    .report
-                    .warn(format!("a null in `{id}.{name}` becomes the column's default, unless {setting}"));
+                self.settings.report.warn(format!(
+                    "a null in `{id}.{name}` becomes the column's default, unless {setting}"
+                ));
             }
         }
         let is_lenient = self.settings.on_bad_value != OnFailure::Fail;
         let is_null = |index: &usize| {
             !columns[*index].optional
-                && (row[*index] == Raw::Null || is_lenient && self.convert(*index, &row[*index]).is_err())
+                && (row[*index] == Raw::Null
+                    || is_lenient && self.convert(*index, &row[*index]).is_err())
         };
-        let nulls: Vec<usize> =
-            self.fields.iter().chain(&self.key).map(|it| it.column).filter(is_null).collect();
+        let nulls: Vec<usize> = self
+            .fields
+            .iter()
+            .chain(&self.key)
+            .map(|it| it.column)
+            .filter(is_null)
+            .collect();
         if !nulls.is_empty() {
             let mut description = self.description.clone();
-            nulls.into_iter().for_each(|index| description.columns[index].optional = true);
+            nulls
+                .into_iter()
+                .for_each(|index| description.columns[index].optional = true);
             *self = Self::new(description, &self.settings)?;
         }
         Ok(())
@@ -170,10 +207,14 @@ impl Table {
 
     /// Returns the key of a row. The error says why it has none.
     pub(super) fn key(&self, row: &Row) -> Result<Data, String> {
-        let Some(schema) = &self.key_schema else { return Ok(Data::null()) };
+        let Some(schema) = &self.key_schema else {
+            return Ok(Data::null());
+        };
         let value = |field: &Field| match &row[field.column] {
             Raw::Absent | Raw::Unchanged => Err(self.left_out(field.column)),
-            raw => self.convert(field.column, raw).map(|value| field.or_fallback(value)),
+            raw => self
+                .convert(field.column, raw)
+                .map(|value| field.or_fallback(value)),
         };
         let values = self.key.iter().map(value).collect::<Result<_, _>>()?;
         Ok(Data::new(Arc::clone(schema), Value::Struct(values)))
@@ -197,9 +238,10 @@ impl Table {
                 }
             };
             values.push(match &field.mask {
-                Some(mask) if *raw != Raw::Unchanged => {
-                    mask.apply(field.or_fallback(value), self.description.columns[field.column].length)
-                }
+                Some(mask) if *raw != Raw::Unchanged => mask.apply(
+                    field.or_fallback(value),
+                    self.description.columns[field.column].length,
+                ),
                 _ => field.or_fallback(value),
             });
         }
@@ -210,7 +252,10 @@ impl Table {
         let (column, modes) = (&self.description.columns[index], &self.settings.modes);
         match raw {
             Raw::Null | Raw::Absent => Ok(Value::Null),
-            Raw::Unchanged => column.kind.placeholder(modes).ok_or_else(|| self.left_out(index)),
+            Raw::Unchanged => column
+                .kind
+                .placeholder(modes)
+                .ok_or_else(|| self.left_out(index)),
             Raw::Text(text) => column.kind.value(text, modes).ok_or_else(|| {
                 let shown = String::from_utf8_lossy(&text[..text.len().min(60)]);
                 let (id, name, advice) = (self.id(), &column.name, column.kind.advice());
@@ -230,29 +275,52 @@ impl Table {
 
 impl Field {
     fn or_fallback(&self, value: Value) -> Value {
-        if value.is_null() { self.fallback.clone() } else { value }
+        if value.is_null() {
+            self.fallback.clone()
+        } else {
+            value
+        }
     }
 }
 
 fn key_columns(description: &Description, settings: &Settings) -> Vec<usize> {
     let id = description.id.to_string();
     let mut chosen = Vec::new();
-    for (_, name, pattern) in settings.key_columns.iter().filter(|(tables, ..)| tables.matches(&id)) {
+    for (_, name, pattern) in settings
+        .key_columns
+        .iter()
+        .filter(|(tables, ..)| tables.matches(&id))
+    {
         let columns = &description.columns;
-        let found: Vec<_> =
-            (0..columns.len()).filter(|index| pattern.matches(&columns[*index].name)).collect();
+        let found: Vec<_> = (0..columns.len())
+            .filter(|index| pattern.matches(&columns[*index].name))
+            .collect();
         if found.is_empty() {
-            tracing::warn!("message.key.columns names `{name}`, which the table `{id}` does not have");
+            tracing::warn!(
+                "message.key.columns names `{name}`, which the table `{id}` does not have"
+            );
         }
-        let new: Vec<_> = found.into_iter().filter(|index| !chosen.contains(index)).collect();
+        let new: Vec<_> = found
+            .into_iter()
+            .filter(|index| !chosen.contains(index))
+            .collect();
         chosen.extend(new);
     }
-    if chosen.is_empty() { description.primary_key.clone() } else { chosen }
+    if chosen.is_empty() {
+        description.primary_key.clone()
+    } else {
+        chosen
+    }
 }
 
 fn value_columns(description: &Description, settings: &Settings) -> Vec<usize> {
     let is_wanted = |index: &usize| {
-        let Column { name, kind, type_name, .. } = &description.columns[*index];
+        let Column {
+            name,
+            kind,
+            type_name,
+            ..
+        } = &description.columns[*index];
         // MariaDB's log has a hidden column for each unique index on a long text.
         let is_hidden = settings.flavor != Flavor::Postgres && name.starts_with("DB_ROW_HASH_");
         let name = format!("{}.{name}", description.id);
@@ -270,19 +338,38 @@ fn value_columns(description: &Description, settings: &Settings) -> Vec<usize> {
     (0..description.columns.len()).filter(is_wanted).collect()
 }
 
-fn field(description: &Description, index: usize, is_key: bool, settings: &Settings) -> (Field, Schema) {
+fn field(
+    description: &Description,
+    index: usize,
+    is_key: bool,
+    settings: &Settings,
+) -> (Field, Schema) {
     let (column, modes) = (&description.columns[index], &settings.modes);
     let name = format!("{}.{}", description.id, column.name);
     let mut schema = column.kind.schema(modes).with_optional(column.optional);
-    let default = column.default.as_ref().and_then(|text| column.kind.value(text, modes));
+    let default = column
+        .default
+        .as_ref()
+        .and_then(|text| column.kind.value(text, modes));
     let default = default.filter(|value| !value.is_null() && schema.kind().is_primitive());
-    let mask = settings.masks.iter().find(|(columns, _)| columns.matches(&name)).map(|(_, mask)| mask);
+    let mask = settings
+        .masks
+        .iter()
+        .find(|(columns, _)| columns.matches(&name))
+        .map(|(_, mask)| mask);
     let mask = mask.filter(|mask| {
-        let is_text = matches!(column.kind, Kind::Text | Kind::Named(_) | Kind::Enum(_) | Kind::Set(_));
+        let is_text = matches!(
+            column.kind,
+            Kind::Text | Kind::Named(_) | Kind::Enum(_) | Kind::Set(_)
+        );
         let is_bytes = matches!(column.kind, Kind::Bytes | Kind::HexBytes | Kind::Unknown);
         let applies = !is_key && (is_text || is_bytes && matches!(mask, Mask::Truncate(_)));
         if !applies {
-            let what = if is_key { "in the key of events" } else { "since it is no text" };
+            let what = if is_key {
+                "in the key of events"
+            } else {
+                "since it is no text"
+            };
             tracing::warn!("the column `{name}` is not masked or truncated {what}");
         }
         applies
@@ -291,31 +378,64 @@ fn field(description: &Description, index: usize, is_key: bool, settings: &Setti
         schema = mask.mark(schema);
     }
     let typed = format!("{}.{}", description.id, column.type_name);
-    if !is_key && (settings.propagated_columns.matches(&name) || settings.propagated_types.matches(&typed)) {
+    if !is_key
+        && (settings.propagated_columns.matches(&name) || settings.propagated_types.matches(&typed))
+    {
         schema = with_source_type(schema, column);
     }
     if let Some(default) = &default {
-        schema = schema.clone().with_default(default.clone()).unwrap_or(schema);
+        schema = schema
+            .clone()
+            .with_default(default.clone())
+            .unwrap_or(schema);
     }
-    let fallback =
-        default.or_else(|| column.kind.value(column.kind.zero(), modes)).filter(|_| !column.optional);
-    (Field { column: index, mask: mask.cloned(), fallback: fallback.unwrap_or_default() }, schema)
+    let fallback = default
+        .or_else(|| column.kind.value(column.kind.zero(), modes))
+        .filter(|_| !column.optional);
+    (
+        Field {
+            column: index,
+            mask: mask.cloned(),
+            fallback: fallback.unwrap_or_default(),
+        },
+        schema,
+    )
 }
 
 fn with_source_type(schema: Schema, column: &Column) -> Schema {
     let (length, scale) = match column.kind {
-        Kind::Decimal { precision, scale } => (Some(precision.to_string()), Some(scale.to_string())),
+        Kind::Decimal { precision, scale } => {
+            (Some(precision.to_string()), Some(scale.to_string()))
+        }
         _ => (column.length.map(|length| length.to_string()), None),
     };
-    let (kind, name) = (Some(column.type_name.to_uppercase()), Some(column.name.clone()));
-    let parameters = [("type", kind), ("length", length), ("scale", scale), ("name", name)];
-    parameters.into_iter().fold(schema, |schema, (key, value)| match value {
-        Some(value) => schema.with_parameter(format!("__debezium.source.column.{key}"), value),
-        None => schema,
-    })
+    let (kind, name) = (
+        Some(column.type_name.to_uppercase()),
+        Some(column.name.clone()),
+    );
+    let parameters = [
+        ("type", kind),
+        ("length", length),
+        ("scale", scale),
+        ("name", name),
+    ];
+    parameters
+        .into_iter()
+        .fold(schema, |schema, (key, value)| match value {
+            Some(value) => schema.with_parameter(format!("__debezium.source.column.{key}"), value),
+            None => schema,
+        })
 }
 
 /// Returns about how many bytes the record of a row takes.
 pub(super) fn size(row: &Row) -> usize {
-    row.iter().map(|raw| if let Raw::Text(text) = raw { text.len() + 24 } else { 24 }).sum()
+    row.iter()
+        .map(|raw| {
+            if let Raw::Text(text) = raw {
+                text.len() + 24
+            } else {
+                24
+            }
+        })
+        .sum()
 }

@@ -11,7 +11,10 @@ pub(super) const MAX_LISTED: usize = 500;
 pub(super) struct TableSet(BTreeSet<u64>);
 
 pub(super) fn hash(id: &TableId) -> u64 {
-    checksum(Crc64Nvme, format!("{}\0{}", id.namespace, id.name).as_bytes()) >> 16
+    checksum(
+        Crc64Nvme,
+        format!("{}\0{}", id.namespace, id.name).as_bytes(),
+    ) >> 16
 }
 
 impl TableSet {
@@ -42,7 +45,13 @@ impl TableSet {
 impl fmt::Display for TableSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.len() > MAX_LISTED {
-            return write!(f, "*{:x}", self.0.iter().fold(0_u64, |sum, hash| sum.wrapping_add(*hash)));
+            return write!(
+                f,
+                "*{:x}",
+                self.0
+                    .iter()
+                    .fold(0_u64, |sum, hash| sum.wrapping_add(*hash))
+            );
         }
         self.0.iter().try_for_each(|hash| write!(f, "{hash:x},"))
     }

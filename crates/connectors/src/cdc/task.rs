@@ -104,8 +104,10 @@ impl Task {
                 }
                 check_divergence(&self.settings)?;
                 self.last_contact = Instant::now().checked_sub(reader.silence);
-                *uncovered =
-                    reader.snapshot.as_ref().and_then(|snapshot| snapshot.indivisible_table().cloned());
+                *uncovered = reader
+                    .snapshot
+                    .as_ref()
+                    .and_then(|snapshot| snapshot.indivisible_table().cloned());
                 if let Some(offset) = reader.offset() {
                     if let Some(last) = reader.events.ready.back_mut() {
                         last.record.offset = Some(offset.clone());
@@ -135,11 +137,16 @@ impl Task {
         }
         let is_first_snapshot = self.offset.is_none() && reader.snapshot.is_some();
         self.offset = reader.offset();
-        self.phase = if is_first_snapshot && self.settings.follows_log() && !reader.database.remembers_start()
+        self.phase = if is_first_snapshot
+            && self.settings.follows_log()
+            && !reader.database.remembers_start()
         {
             Phase::AwaitingFirstCommit(reader)
         } else {
-            Phase::Reading { reader, uncovered: None }
+            Phase::Reading {
+                reader,
+                uncovered: None,
+            }
         };
         Ok(())
     }
@@ -150,7 +157,9 @@ impl Task {
 
     fn recover(&mut self, kind: &str) {
         self.settings.report.take_divergence();
-        self.phase = Phase::Connecting(Occasion::Recovery { skips_log: kind == IMPASSABLE_GAP });
+        self.phase = Phase::Connecting(Occasion::Recovery {
+            skips_log: kind == IMPASSABLE_GAP,
+        });
     }
 
     /// Fails for good, unless the settings ask for a new snapshot.
@@ -188,11 +197,21 @@ impl Task {
         match std::mem::replace(&mut self.phase, next) {
             _ if !error.is_retriable() => error,
             // Only a new task aborts the transaction that has the table's first rows.
-            Phase::Reading { uncovered: Some(table), .. } => {
-                Error::new(format!("{error}; restart the task, which reads `{table}` from its beginning"))
-            }
-            _ if self.settings.max_retries.is_some_and(|max| self.failures > max) => {
-                Error::new(format!("{error}; gave up after {} attempts (errors.max.retries)", self.failures))
+            Phase::Reading {
+                uncovered: Some(table),
+                ..
+            } => Error::new(format!(
+                "{error}; restart the task, which reads `{table}` from its beginning"
+            )),
+            _ if self
+                .settings
+                .max_retries
+                .is_some_and(|max| self.failures > max) =>
+            {
+                Error::new(format!(
+                    "{error}; gave up after {} attempts (errors.max.retries)",
+                    self.failures
+                ))
             }
             _ => error,
         }
@@ -201,7 +220,10 @@ impl Task {
 
 /// The loss is impassable, because the log would bring the same statement again.
 fn check_divergence(settings: &Settings) -> Result<()> {
-    let reason = settings.report.take_divergence().filter(|_| settings.fails_on_divergence);
+    let reason = settings
+        .report
+        .take_divergence()
+        .filter(|_| settings.fails_on_divergence);
     reason.map_or(Ok(()), |reason| Err(Error::loss(IMPASSABLE_GAP, reason)))
 }
 
@@ -211,8 +233,16 @@ fn new_generation() -> String {
 
 /// An offset of Debezium or of an earlier release gets the same generation at each start.
 fn generation_of(offset: &Document) -> String {
-    let derived = || format!("{:x}", checksum(Crc64Nvme, &serde_json::to_vec(offset).unwrap_or_default()));
-    offset.get(GENERATION).and_then(|it| it.as_str()).map_or_else(derived, str::to_owned)
+    let derived = || {
+        format!(
+            "{:x}",
+            checksum(Crc64Nvme, &serde_json::to_vec(offset).unwrap_or_default())
+        )
+    };
+    offset
+        .get(GENERATION)
+        .and_then(|it| it.as_str())
+        .map_or_else(derived, str::to_owned)
 }
 
 impl SourceTask for Task {
@@ -234,9 +264,13 @@ impl SourceTask for Task {
 
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
         self.offset = from.get(&self.settings.partition()).cloned();
-        self.generation = self.offset.as_ref().map_or_else(new_generation, generation_of);
-        if let Some(kind) =
-            [IMPASSABLE_GAP, GAP].into_iter().find(|kind| self.accepted.contains(&self.loss_id(kind)))
+        self.generation = self
+            .offset
+            .as_ref()
+            .map_or_else(new_generation, generation_of);
+        if let Some(kind) = [IMPASSABLE_GAP, GAP]
+            .into_iter()
+            .find(|kind| self.accepted.contains(&self.loss_id(kind)))
         {
             self.recover(kind);
         }
@@ -245,13 +279,20 @@ impl SourceTask for Task {
 
     fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
         Box::pin(async move {
-            self.step(room).await.map_err(|error| self.disconnect(error))?;
-            let Phase::Reading { reader, .. } = &mut self.phase else { return Ok(Vec::new()) };
+            self.step(room)
+                .await
+                .map_err(|error| self.disconnect(error))?;
+            let Phase::Reading { reader, .. } = &mut self.phase else {
+                return Ok(Vec::new());
+            };
             let ready = &mut reader.events.ready;
             if let Some(bad) = ready.pop_front_if(|event| event.failure.is_some()) {
                 return Err(Error::new(bad.failure.unwrap_or_default()).about(bad.record));
             }
-            let good = ready.iter().take_while(|event| event.failure.is_none()).count();
+            let good = ready
+                .iter()
+                .take_while(|event| event.failure.is_none())
+                .count();
             Ok(ready.drain(..good).map(|event| event.record).collect())
         })
     }
@@ -261,13 +302,23 @@ impl SourceTask for Task {
         let is_idle = match &self.phase {
             Phase::Connecting(_) => false,
             Phase::AwaitingFirstCommit(_) => true,
-            Phase::Reading { reader, uncovered } => uncovered.is_none() && reader.events.ready.is_empty(),
+            Phase::Reading { reader, uncovered } => {
+                uncovered.is_none() && reader.events.ready.is_empty()
+            }
         };
         let is_due = |offset: &&Document| {
             let last = self.reported.as_ref();
-            last.is_none_or(|(last, at)| at.elapsed() >= self.settings.position_interval && last != *offset)
+            last.is_none_or(|(last, at)| {
+                at.elapsed() >= self.settings.position_interval && last != *offset
+            })
         };
-        let Some(offset) = self.offset.as_ref().filter(|_| is_idle).filter(is_due).cloned() else {
+        let Some(offset) = self
+            .offset
+            .as_ref()
+            .filter(|_| is_idle)
+            .filter(is_due)
+            .cloned()
+        else {
             return SourceOffsets::new();
         };
         self.reported = Some((offset.clone(), Instant::now()));
@@ -282,32 +333,55 @@ impl SourceTask for Task {
 
     fn examples(&mut self) -> Step<'_, Result<Vec<Record>>> {
         Box::pin(async {
-            let (mut database, mut events) =
-                (database::connect(&self.settings).await?, Events::new(&self.settings));
+            let (mut database, mut events) = (
+                database::connect(&self.settings).await?,
+                Events::new(&self.settings),
+            );
             for id in database.tables().await? {
-                let Some(description) = database.describe(&id).await? else { continue };
-                let row =
-                    description.columns.iter().map(|column| Raw::Text(column.kind.zero().into())).collect();
-                events.read(&mut *database, &mut Table::new(description, &self.settings)?, &row, "true")?;
+                let Some(description) = database.describe(&id).await? else {
+                    continue;
+                };
+                let row = description
+                    .columns
+                    .iter()
+                    .map(|column| Raw::Text(column.kind.zero().into()))
+                    .collect();
+                events.read(
+                    &mut *database,
+                    &mut Table::new(description, &self.settings)?,
+                    &row,
+                    "true",
+                )?;
             }
-            Ok(events.ready.into_iter().map(|event| event.record.record).collect())
+            Ok(events
+                .ready
+                .into_iter()
+                .map(|event| event.record.record)
+                .collect())
         })
     }
 
     fn is_at_end(&self) -> bool {
-        let Phase::Reading { reader, .. } = &self.phase else { return false };
+        let Phase::Reading { reader, .. } = &self.phase else {
+            return false;
+        };
         self.is_preview && reader.snapshot.is_none() && reader.events.ready.is_empty()
     }
 
     fn delivered<'a>(&'a mut self, up_to: &'a SourceOffsets) -> Step<'a, Result<()>> {
-        if let Some(offset) =
-            up_to.get(&self.settings.partition()).filter(|it| generation_of(it) == self.generation)
+        if let Some(offset) = up_to
+            .get(&self.settings.partition())
+            .filter(|it| generation_of(it) == self.generation)
         {
             self.committed = Some(offset.clone());
-            self.phase = match std::mem::replace(&mut self.phase, Phase::Connecting(Occasion::Reconnect)) {
-                Phase::AwaitingFirstCommit(reader) => Phase::Reading { reader, uncovered: None },
-                unchanged => unchanged,
-            };
+            self.phase =
+                match std::mem::replace(&mut self.phase, Phase::Connecting(Occasion::Reconnect)) {
+                    Phase::AwaitingFirstCommit(reader) => Phase::Reading {
+                        reader,
+                        uncovered: None,
+                    },
+                    unchanged => unchanged,
+                };
             if let Phase::Reading { reader, .. } = &mut self.phase {
                 reader.database.confirm(offset);
             }

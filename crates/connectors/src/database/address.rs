@@ -87,48 +87,82 @@ impl Address {
                 password: None,
             });
         }
-        if place.rsplit('@').next().is_some_and(|rest| rest.contains('=')) || place.contains("password=") {
+        if place
+            .rsplit('@')
+            .next()
+            .is_some_and(|rest| rest.contains('='))
+            || place.contains("password=")
+        {
             return Err(Error::Parameters);
         }
         let mut user = parameters.remove("user");
         let mut password = parameters.remove("password");
         // Drivers for MySQL have a failover mode before the hosts.
-        let (max_hosts, place) = match place.split_once("://").filter(|_| !place.starts_with("//")) {
+        let (max_hosts, place) = match place.split_once("://").filter(|_| !place.starts_with("//"))
+        {
             None => (usize::MAX, place),
             Some((mode, _)) => (hosts_in_mode(dialect, mode)?, &place[mode.len() + 1..]),
         };
         let Some(place) = place.strip_prefix("//") else {
             // `jdbc:postgresql:shop` is a database on this machine.
-            let (hosts, database) =
-                (vec![("localhost".to_owned(), port)], decode(place.trim_start_matches('/')));
-            return Ok(Self { dialect, is_mariadb, hosts, database, parameters, user, password });
+            let (hosts, database) = (
+                vec![("localhost".to_owned(), port)],
+                decode(place.trim_start_matches('/')),
+            );
+            return Ok(Self {
+                dialect,
+                is_mariadb,
+                hosts,
+                database,
+                parameters,
+                user,
+                password,
+            });
         };
         let (hosts, database) = place.split_once('/').unwrap_or((place, ""));
         let hosts = match hosts.rsplit_once('@') {
             Some((login, hosts)) => {
-                let (name, secret) =
-                    login.split_once(':').map_or((login, None), |(name, secret)| (name, Some(secret)));
+                let (name, secret) = login
+                    .split_once(':')
+                    .map_or((login, None), |(name, secret)| (name, Some(secret)));
                 user = user.or_else(|| Some(decode(name)));
                 password = password.or_else(|| secret.map(decode));
                 hosts
             }
             None => hosts,
         };
-        let hosts =
-            hosts.split(',').take(max_hosts).map(|host| parse_host(host, port)).collect::<Result<_, _>>()?;
-        Ok(Self { dialect, is_mariadb, hosts, database: decode(database), parameters, user, password })
+        let hosts = hosts
+            .split(',')
+            .take(max_hosts)
+            .map(|host| parse_host(host, port))
+            .collect::<Result<_, _>>()?;
+        Ok(Self {
+            dialect,
+            is_mariadb,
+            hosts,
+            database: decode(database),
+            parameters,
+            user,
+            password,
+        })
     }
 
     /// The value of a parameter, whatever the case of its name.
     pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
-        let found = self.parameters.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
+        let found = self
+            .parameters
+            .iter()
+            .find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
     }
 
     /// Returns whether a parameter is on. `None` if it is not there.
     pub(crate) fn flag(&self, name: &str) -> Option<bool> {
-        let is_off =
-            |value: &str| ["false", "no", "off", "0"].iter().any(|off| value.eq_ignore_ascii_case(off));
+        let is_off = |value: &str| {
+            ["false", "no", "off", "0"]
+                .iter()
+                .any(|off| value.eq_ignore_ascii_case(off))
+        };
         self.parameter(name).map(|value| !is_off(value))
     }
 }
@@ -136,7 +170,9 @@ impl Address {
 /// Returns how many of the hosts a failover mode may use. They are tried in their order.
 fn hosts_in_mode(dialect: Dialect, mode: &str) -> Result<usize, Error> {
     match (dialect, mode.to_ascii_lowercase().as_str()) {
-        (Dialect::Mysql, "sequential" | "failover" | "loadbalance" | "load-balance") => Ok(usize::MAX),
+        (Dialect::Mysql, "sequential" | "failover" | "loadbalance" | "load-balance") => {
+            Ok(usize::MAX)
+        }
         // The other hosts are replicas, which the drivers use only for connections that are read-only.
         (Dialect::Mysql, "replication") => Ok(1),
         _ => Err(Error::Mode),
@@ -146,18 +182,29 @@ fn hosts_in_mode(dialect: Dialect, mode: &str) -> Result<usize, Error> {
 fn parse_host(text: &str, default_port: u16) -> Result<(String, u16), Error> {
     let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, port)) => (host, port.strip_prefix(':')),
-        None => text.split_once(':').map_or((text, None), |(host, port)| (host, Some(port))),
+        None => text
+            .split_once(':')
+            .map_or((text, None), |(host, port)| (host, Some(port))),
     };
     let port = match port.filter(|port| !port.is_empty()) {
         Some(port) => port.parse().map_err(|_| Error::Port)?,
         None => default_port,
     };
-    Ok((if host.is_empty() { "localhost".to_owned() } else { decode(host) }, port))
+    Ok((
+        if host.is_empty() {
+            "localhost".to_owned()
+        } else {
+            decode(host)
+        },
+        port,
+    ))
 }
 
 /// Replaces `%20` and the like. What is no such code stays.
 fn decode(text: &str) -> String {
-    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
+    percent_encoding::percent_decode_str(text)
+        .decode_utf8_lossy()
+        .into_owned()
 }
 
 impl fmt::Display for Address {
@@ -171,7 +218,11 @@ impl fmt::Display for Address {
         if let Some((_, rest)) = self.database.rsplit_once('@') {
             return write!(f, "jdbc:{kind}...@{rest}");
         }
-        let hosts: Vec<String> = self.hosts.iter().map(|(host, port)| format!("{host}:{port}")).collect();
+        let hosts: Vec<String> = self
+            .hosts
+            .iter()
+            .map(|(host, port)| format!("{host}:{port}"))
+            .collect();
         write!(f, "jdbc:{kind}{}/{}", hosts.join(","), self.database)
     }
 }
@@ -190,15 +241,39 @@ mod tests {
     fn check(text: &str, shown: &str, user: Option<&str>, password: Option<&str>) {
         let address = Address::parse(text).expect("it is an address");
         assert_eq!(address.to_string(), shown);
-        assert_eq!((address.user.as_deref(), address.password.as_deref()), (user, password), "{text}");
+        assert_eq!(
+            (address.user.as_deref(), address.password.as_deref()),
+            (user, password),
+            "{text}"
+        );
     }
 
     #[test]
     fn addresses_are_read_as_the_drivers_do() {
-        check("jdbc:postgresql://db:5433/shop", "jdbc:postgresql://db:5433/shop", None, None);
-        check("jdbc:postgresql:shop", "jdbc:postgresql://localhost:5432/shop", None, None);
-        check("jdbc:postgresql://a,b:1/x", "jdbc:postgresql://a:5432,b:1/x", None, None);
-        check("jdbc:postgresql://[::1]:5/x", "jdbc:postgresql://::1:5/x", None, None);
+        check(
+            "jdbc:postgresql://db:5433/shop",
+            "jdbc:postgresql://db:5433/shop",
+            None,
+            None,
+        );
+        check(
+            "jdbc:postgresql:shop",
+            "jdbc:postgresql://localhost:5432/shop",
+            None,
+            None,
+        );
+        check(
+            "jdbc:postgresql://a,b:1/x",
+            "jdbc:postgresql://a:5432,b:1/x",
+            None,
+            None,
+        );
+        check(
+            "jdbc:postgresql://[::1]:5/x",
+            "jdbc:postgresql://::1:5/x",
+            None,
+            None,
+        );
         check(
             "jdbc:mariadb://db/shop?user=me&password=s%26t",
             "jdbc:mysql://db:3306/shop",
@@ -211,7 +286,12 @@ mod tests {
             Some("me"),
             Some("se:cret"),
         );
-        check("jdbc:sqlite:/data/a b.db", "jdbc:sqlite:/data/a b.db", None, None);
+        check(
+            "jdbc:sqlite:/data/a b.db",
+            "jdbc:sqlite:/data/a b.db",
+            None,
+            None,
+        );
         check("jdbc:sqlite::memory:", "jdbc:sqlite::memory:", None, None);
     }
 
@@ -219,16 +299,40 @@ mod tests {
     fn parameters_are_found_in_any_case() {
         let address = Address::parse("jdbc:mysql://db/x?useSSL=true&requireSSL=false&verify")
             .expect("it is an address");
-        assert_eq!((address.flag("usessl"), address.flag("requireSSL")), (Some(true), Some(false)));
-        assert_eq!((address.flag("verify"), address.flag("other")), (Some(true), None));
+        assert_eq!(
+            (address.flag("usessl"), address.flag("requireSSL")),
+            (Some(true), Some(false))
+        );
+        assert_eq!(
+            (address.flag("verify"), address.flag("other")),
+            (Some(true), None)
+        );
     }
 
     #[test]
     fn a_failover_mode_is_no_database() {
-        check("jdbc:mariadb:sequential://a:1,b:2/shop", "jdbc:mysql://a:1,b:2/shop", None, None);
-        check("jdbc:mysql:loadbalance://a,b/shop", "jdbc:mysql://a:3306,b:3306/shop", None, None);
-        check("jdbc:mysql:replication://me@a,b/shop", "jdbc:mysql://a:3306/shop", Some("me"), None);
-        for text in ["jdbc:mariadb:aurora://a/shop", "jdbc:postgresql:sequential://a/shop"] {
+        check(
+            "jdbc:mariadb:sequential://a:1,b:2/shop",
+            "jdbc:mysql://a:1,b:2/shop",
+            None,
+            None,
+        );
+        check(
+            "jdbc:mysql:loadbalance://a,b/shop",
+            "jdbc:mysql://a:3306,b:3306/shop",
+            None,
+            None,
+        );
+        check(
+            "jdbc:mysql:replication://me@a,b/shop",
+            "jdbc:mysql://a:3306/shop",
+            Some("me"),
+            None,
+        );
+        for text in [
+            "jdbc:mariadb:aurora://a/shop",
+            "jdbc:postgresql:sequential://a/shop",
+        ] {
             assert_eq!(Address::parse(text), Err(Error::Mode));
         }
     }
@@ -244,11 +348,13 @@ mod tests {
             "jdbc:mysql://h/x&user=u&password=secret",
             "jdbc:mysql://h:1;pwd=secret",
         ] {
-            let error = Address::parse(text).expect_err("it is no address of ours").to_string();
+            let error = Address::parse(text)
+                .expect_err("it is no address of ours")
+                .to_string();
             assert!(!error.contains("secret"), "{error}");
         }
-        let address =
-            Address::parse("jdbc:postgresql://u:secret@h/x?password=secret").expect("it is an address");
+        let address = Address::parse("jdbc:postgresql://u:secret@h/x?password=secret")
+            .expect("it is an address");
         assert!(!format!("{address:?} {address}").contains("secret"));
     }
 }

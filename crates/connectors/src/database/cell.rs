@@ -73,7 +73,8 @@ impl Cell {
 
     /// Whether it is a day without a time.
     pub(crate) fn is_day(&self) -> bool {
-        matches!(self, Self::Date(_)) || matches!(self, Self::Text(text) if text.len() == "2026-12-23".len())
+        matches!(self, Self::Date(_))
+            || matches!(self, Self::Text(text) if text.len() == "2026-12-23".len())
     }
 
     /// An instant in the form that a column has for its times, of which `self` is one.
@@ -89,13 +90,21 @@ impl Cell {
             }
             Self::Text(sample) => {
                 let zoned = sample.ends_with('Z');
-                let at = if zoned { instant } else { zone.to_local(instant) };
+                let at = if zoned {
+                    instant
+                } else {
+                    zone.to_local(instant)
+                };
                 let mut text = Self::Local(at.div_euclid(SECOND) * SECOND).to_string();
                 if sample.contains('T') {
                     text = text.replace(' ', "T");
                 }
                 if let Some((_, fraction)) = sample.split_once('.') {
-                    let digits = fraction.bytes().take_while(u8::is_ascii_digit).count().min(6);
+                    let digits = fraction
+                        .bytes()
+                        .take_while(u8::is_ascii_digit)
+                        .count()
+                        .min(6);
                     let micros = format!("{:06}", at.rem_euclid(SECOND));
                     text = format!("{text}.{}", &micros[..digits]);
                 }
@@ -113,9 +122,11 @@ impl fmt::Display for Cell {
             Self::Null => f.write_str("NULL"),
             Self::Boolean(value) => write!(f, "{value}"),
             Self::Integer(value) => write!(f, "{value}"),
-            Self::Float(value) if value.is_infinite() => {
-                f.write_str(if *value < 0.0 { "-Infinity" } else { "Infinity" })
-            }
+            Self::Float(value) if value.is_infinite() => f.write_str(if *value < 0.0 {
+                "-Infinity"
+            } else {
+                "Infinity"
+            }),
             Self::Float(value) => write!(f, "{value:?}"),
             Self::Decimal(value) => f.write_str(&plain(value)),
             Self::Text(text) => f.write_str(text),
@@ -123,7 +134,9 @@ impl fmt::Display for Cell {
                 f.write_str("\\x")?;
                 bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
             }
-            Self::Local(i64::MAX) | Self::Instant(i64::MAX) | Self::Date(i32::MAX) => f.write_str("infinity"),
+            Self::Local(i64::MAX) | Self::Instant(i64::MAX) | Self::Date(i32::MAX) => {
+                f.write_str("infinity")
+            }
             Self::Local(i64::MIN) | Self::Instant(i64::MIN) | Self::Date(i32::MIN) => {
                 f.write_str("-infinity")
             }
@@ -136,7 +149,11 @@ impl fmt::Display for Cell {
                 let end = date(f, micros.div_euclid(DAY))?;
                 f.write_char(' ')?;
                 time(f, micros.rem_euclid(DAY))?;
-                f.write_str(if matches!(self, Self::Instant(_)) { "+00" } else { "" })?;
+                f.write_str(if matches!(self, Self::Instant(_)) {
+                    "+00"
+                } else {
+                    ""
+                })?;
                 f.write_str(end)
             }
         }
@@ -158,7 +175,11 @@ pub(crate) const UNDECLARED_SCALE: i32 = 127;
 /// Writes a day, and returns what follows after the time: PostgreSQL counts years before the first one with `BC`.
 fn date(f: &mut impl Write, days: i64) -> Result<&'static str, fmt::Error> {
     let (year, month, day) = date_from_days(days);
-    let (year, end) = if year > 0 { (year, "") } else { (1 - year, " BC") };
+    let (year, end) = if year > 0 {
+        (year, "")
+    } else {
+        (1 - year, " BC")
+    };
     write!(f, "{year:04}-{month:02}-{day:02}")?;
     Ok(end)
 }
@@ -166,17 +187,31 @@ fn date(f: &mut impl Write, days: i64) -> Result<&'static str, fmt::Error> {
 fn time(f: &mut impl Write, micros: i64) -> fmt::Result {
     f.write_str(if micros < 0 { "-" } else { "" })?;
     let (seconds, rest) = ((micros / SECOND).abs(), (micros % SECOND).abs());
-    write!(f, "{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)?;
-    if rest == 0 { Ok(()) } else { write!(f, ".{rest:06}") }
+    write!(
+        f,
+        "{:02}:{:02}:{:02}",
+        seconds / 3600,
+        seconds / 60 % 60,
+        seconds % 60
+    )?;
+    if rest == 0 {
+        Ok(())
+    } else {
+        write!(f, ".{rest:06}")
+    }
 }
 
 /// Reads `2026-12-23 10:00:00.5`, with `T`, a zone or without a time too.
 pub(crate) fn parse_time(text: &str) -> Option<Cell> {
     let pieces = Pieces::parse(text).ok()?;
     let shown = pieces.date().to_datetime(pieces.time().unwrap_or_default());
-    let micros =
-        i64::try_from(shown.duration_since(civil::date(1970, 1, 1).into()).as_nanos().div_euclid(1000))
-            .ok()?;
+    let micros = i64::try_from(
+        shown
+            .duration_since(civil::date(1970, 1, 1).into())
+            .as_nanos()
+            .div_euclid(1000),
+    )
+    .ok()?;
     Some(match pieces.to_numeric_offset() {
         Some(offset) => Cell::Instant(micros - i64::from(offset.seconds()) * SECOND),
         None => Cell::Local(micros),
@@ -198,6 +233,9 @@ impl TypeMismatch {
         if value.len() < text.len() {
             value.push('…');
         }
-        Self { value, kind: kind.to_owned() }
+        Self {
+            value,
+            kind: kind.to_owned(),
+        }
     }
 }

@@ -88,7 +88,12 @@ pub(crate) enum NumericMapping {
 }
 
 impl NumericMapping {
-    pub(crate) const NAMES: &[&str] = &["none", "precision_only", "best_fit", "best_fit_eager_double"];
+    pub(crate) const NAMES: &[&str] = &[
+        "none",
+        "precision_only",
+        "best_fit",
+        "best_fit_eager_double",
+    ];
 
     pub(crate) fn parse(name: &str) -> Self {
         match name {
@@ -164,8 +169,13 @@ pub(crate) struct RowSchema {
 }
 
 impl RowSchema {
-    pub(crate) fn new(name: Option<&str>, columns: &[Column], mapping: &Mapping) -> Result<Self, Error> {
-        let (mut fields, mut positions, mut left_out) = (Schema::structure(), Vec::new(), Vec::new());
+    pub(crate) fn new(
+        name: Option<&str>,
+        columns: &[Column],
+        mapping: &Mapping,
+    ) -> Result<Self, Error> {
+        let (mut fields, mut positions, mut left_out) =
+            (Schema::structure(), Vec::new(), Vec::new());
         for (position, column) in columns.iter().enumerate() {
             match column.schema(mapping) {
                 Some(schema) => {
@@ -180,7 +190,11 @@ impl RowSchema {
             Some(name) => schema.with_name(name),
             None => schema,
         };
-        Ok(Self { schema: schema.into(), columns: positions, left_out })
+        Ok(Self {
+            schema: schema.into(),
+            columns: positions,
+            left_out,
+        })
     }
 
     /// Makes the record's value of a row.
@@ -191,13 +205,22 @@ impl RowSchema {
             let cell = row.get(position).unwrap_or(&Cell::Null);
             if matches!(row.get(position), Some(Cell::Null)) && !field.schema.is_optional() {
                 let mismatch = TypeMismatch::new(cell, "that it declares, which is NOT NULL");
-                return Err(FieldMismatch { column: field.name.to_string(), mismatch });
+                return Err(FieldMismatch {
+                    column: field.name.to_string(),
+                    mismatch,
+                });
             }
-            let instant = if timestamp { cell.instant(&mapping.zone).map(Cell::Instant) } else { None };
+            let instant = if timestamp {
+                cell.instant(&mapping.zone).map(Cell::Instant)
+            } else {
+                None
+            };
             let cell = instant.as_ref().unwrap_or(cell);
             let value = cell::to_value(cell, &field.schema, mapping.granularity, &mapping.zone);
-            values
-                .push(value.map_err(|mismatch| FieldMismatch { column: field.name.to_string(), mismatch })?);
+            values.push(value.map_err(|mismatch| FieldMismatch {
+                column: field.name.to_string(),
+                mismatch,
+            })?);
         }
         Ok(Value::Struct(values.into()))
     }
@@ -229,8 +252,10 @@ mod tests {
         let check = |precision, scale, expected: [&str; 4]| {
             for (name, expected) in NumericMapping::NAMES.iter().zip(expected) {
                 let schema = mapping(name).numeric.schema(precision, scale);
-                let parameter =
-                    schema.parameter("scale").map(|scale| format!("({scale})")).unwrap_or_default();
+                let parameter = schema
+                    .parameter("scale")
+                    .map(|scale| format!("({scale})"))
+                    .unwrap_or_default();
                 let found = format!("{}{parameter}", schema.kind().name());
                 assert_eq!(found, expected, "numeric({precision},{scale}) with {name}");
             }
@@ -246,20 +271,54 @@ mod tests {
 
     #[test]
     fn rows_get_a_schema() {
-        let column = |name: &str, kind, optional| Column { name: name.to_owned(), kind, optional };
+        let column = |name: &str, kind, optional| Column {
+            name: name.to_owned(),
+            kind,
+            optional,
+        };
         let columns = [
             column("id", Kind::Int32, false),
             column("place", Kind::Other("point".to_owned()), true),
-            column("price", Kind::Numeric { precision: 6, scale: 2 }, true),
+            column(
+                "price",
+                Kind::Numeric {
+                    precision: 6,
+                    scale: 2,
+                },
+                true,
+            ),
         ];
         let mapping = mapping("none");
         let rows = RowSchema::new(Some("orders"), &columns, &mapping).expect("the names differ");
         assert_eq!(rows.left_out, ["place (point)"]);
-        let field = |name| rows.schema.field(name).expect("it is there").schema.is_optional();
+        let field = |name| {
+            rows.schema
+                .field(name)
+                .expect("it is there")
+                .schema
+                .is_optional()
+        };
         assert_eq!((field("id"), field("price")), (false, true));
-        let value = rows.value(&[Cell::Integer(1), Cell::Null, Cell::Decimal(Decimal::new(5, 0))], &mapping);
-        assert_eq!(value, Ok(Value::Struct([1.into(), Decimal::new(500, 2).into()].into())));
-        let mismatch = rows.value(&[Cell::Text("x".into())], &mapping).map_err(|error| error.to_string());
-        assert_eq!(mismatch, Err("column `id`: the value `x` does not fit the type INT32".to_owned()));
+        let value = rows.value(
+            &[
+                Cell::Integer(1),
+                Cell::Null,
+                Cell::Decimal(Decimal::new(5, 0)),
+            ],
+            &mapping,
+        );
+        assert_eq!(
+            value,
+            Ok(Value::Struct(
+                [1.into(), Decimal::new(500, 2).into()].into()
+            ))
+        );
+        let mismatch = rows
+            .value(&[Cell::Text("x".into())], &mapping)
+            .map_err(|error| error.to_string());
+        assert_eq!(
+            mismatch,
+            Err("column `id`: the value `x` does not fit the type INT32".to_owned())
+        );
     }
 }

@@ -77,7 +77,11 @@ pub(crate) struct Write {
 
 impl Write {
     pub(crate) fn new(sql: String, parameters: Row) -> Self {
-        Self { sql, parameters: vec![parameters], arrays: Vec::new() }
+        Self {
+            sql,
+            parameters: vec![parameters],
+            arrays: Vec::new(),
+        }
     }
 }
 
@@ -91,7 +95,10 @@ pub(crate) async fn connect(address: &Address, create: bool) -> Result<Box<dyn D
         Dialect::Mysql => Ok(Box::new(mysql::Connection::open(address).await?)),
         #[cfg(feature = "sqlite")]
         Dialect::Sqlite => Ok(Box::new(sqlite::Connection::open(address, create).await?)),
-        #[allow(unreachable_patterns, reason = "every dialect has its driver when all features are on")]
+        #[allow(
+            unreachable_patterns,
+            reason = "every dialect has its driver when all features are on"
+        )]
         missing => {
             let message = format!("this program was built without the driver for {missing:?}");
             Err(Error::permanent(message))
@@ -103,14 +110,22 @@ pub(crate) async fn connect(address: &Address, create: bool) -> Result<Box<dyn D
 async fn dial((host, port): &(String, u16)) -> std::io::Result<tokio::net::TcpStream> {
     let socket = tokio::net::TcpStream::connect((host.as_str(), *port)).await?;
     socket.set_nodelay(true)?;
-    socket2::SockRef::from(&socket).set_tcp_keepalive(&socket2::TcpKeepalive::new().with_time(KEEPALIVE))?;
+    socket2::SockRef::from(&socket)
+        .set_tcp_keepalive(&socket2::TcpKeepalive::new().with_time(KEEPALIVE))?;
     Ok(socket)
 }
 
 /// Returns the columns of each index. The rows have an index and a column, and are ordered by the index.
 fn unique_keys(rows: &[Row]) -> Vec<Vec<String>> {
     let indexes = rows.chunk_by(|a, b| a.first() == b.first());
-    indexes.map(|index| index.iter().filter_map(|row| Some(row.get(1)?.to_string())).collect()).collect()
+    indexes
+        .map(|index| {
+            index
+                .iter()
+                .filter_map(|row| Some(row.get(1)?.to_string()))
+                .collect()
+        })
+        .collect()
 }
 
 fn unless_missing(described: Result<Table, Error>) -> Result<Option<Table>, Error> {
@@ -154,16 +169,25 @@ pub(crate) struct Error {
 impl Error {
     /// Returns an error that the next attempt would have, too.
     pub(crate) fn permanent(message: String) -> Self {
-        Self { class: ErrorClass::Statement, message }
+        Self {
+            class: ErrorClass::Statement,
+            message,
+        }
     }
 
     fn unreachable(place: impl Display, reason: impl Display) -> Self {
-        Self { class: ErrorClass::Unavailable, message: format!("{place} cannot be reached: {reason}") }
+        Self {
+            class: ErrorClass::Unavailable,
+            message: format!("{place} cannot be reached: {reason}"),
+        }
     }
 
     /// Returns an error of the settings for TLS or authentication.
     fn refused(message: String) -> Self {
-        Self { class: ErrorClass::Authentication, message }
+        Self {
+            class: ErrorClass::Authentication,
+            message,
+        }
     }
 
     fn changed(table: &TableName) -> Self {
@@ -181,7 +205,10 @@ impl Error {
     }
 
     pub(crate) fn is_retriable(&self) -> bool {
-        matches!(self.class, ErrorClass::Unavailable | ErrorClass::Busy | ErrorClass::Changed)
+        matches!(
+            self.class,
+            ErrorClass::Unavailable | ErrorClass::Busy | ErrorClass::Changed
+        )
     }
 
     /// By the first characters of SQL's standard codes.
@@ -211,7 +238,12 @@ pub(crate) struct RowStream {
 impl RowStream {
     #[cfg(any(feature = "mariadb", feature = "postgres", feature = "sqlite"))]
     fn new(columns: Vec<Column>, parts: mpsc::Receiver<Result<Vec<Row>, Error>>) -> Self {
-        Self { columns, parts, ready: VecDeque::new(), ended: false }
+        Self {
+            columns,
+            parts,
+            ready: VecDeque::new(),
+            ended: false,
+        }
     }
 
     /// Returns the next row, or `None` at the end.

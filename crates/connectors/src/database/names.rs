@@ -26,8 +26,14 @@ impl fmt::Display for TableName {
 impl TableName {
     /// All parts in quotes. [`TableName::parse`] reads it.
     pub(crate) fn quoted(&self) -> String {
-        let parts = [&self.catalog, &self.schema].into_iter().flatten().chain([&self.name]);
-        parts.map(|part| format!("\"{}\"", part.replace('"', "\"\""))).collect::<Vec<_>>().join(".")
+        let parts = [&self.catalog, &self.schema]
+            .into_iter()
+            .flatten()
+            .chain([&self.name]);
+        parts
+            .map(|part| format!("\"{}\"", part.replace('"', "\"\"")))
+            .collect::<Vec<_>>()
+            .join(".")
     }
 
     /// Reads `table`, `schema.table` or `catalog.schema.table`. Parts can be quoted.
@@ -41,7 +47,11 @@ impl TableName {
             Dialect::Sqlite => parts.len() > 2 || !matches!(parts[0].as_str(), "main" | "temp"),
         };
         if is_one {
-            return Self { catalog: None, schema: None, name: parts.join(".") };
+            return Self {
+                catalog: None,
+                schema: None,
+                name: parts.join("."),
+            };
         }
         let name = parts.pop().unwrap_or_default();
         let (mut schema, mut catalog) = (parts.pop(), parts.pop());
@@ -49,7 +59,11 @@ impl TableName {
             // MySQL's databases are catalogs to JDBC.
             (catalog, schema) = (schema, None);
         }
-        Self { catalog, schema, name }
+        Self {
+            catalog,
+            schema,
+            name,
+        }
     }
 }
 
@@ -91,9 +105,16 @@ pub(crate) fn split_list(text: &str) -> Vec<String> {
             }
             _ => {}
         }
-        items.last_mut().expect("there is always one").push(character);
+        items
+            .last_mut()
+            .expect("there is always one")
+            .push(character);
     }
-    items.iter().map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect()
+    items
+        .iter()
+        .map(|item| item.trim().to_owned())
+        .filter(|item| !item.is_empty())
+        .collect()
 }
 
 /// Writes identifiers for SQL.
@@ -109,27 +130,46 @@ impl Quoting {
         if !self.always && is_simple(name) {
             return name.to_owned();
         }
-        let quote = if self.dialect == Dialect::Mysql { '`' } else { '"' };
+        let quote = if self.dialect == Dialect::Mysql {
+            '`'
+        } else {
+            '"'
+        };
         let doubled = name.replace(quote, &format!("{quote}{quote}"));
         format!("{quote}{doubled}{quote}")
     }
 
     pub(crate) fn table(self, table: &TableName) -> String {
         // PostgreSQL takes the name of the connected database only, so it says nothing.
-        let catalog = table.catalog.as_ref().filter(|_| self.dialect != Dialect::Postgres);
-        let parts = catalog.into_iter().chain(&table.schema).chain([&table.name]);
-        parts.map(|part| self.identifier(part)).collect::<Vec<_>>().join(".")
+        let catalog = table
+            .catalog
+            .as_ref()
+            .filter(|_| self.dialect != Dialect::Postgres);
+        let parts = catalog
+            .into_iter()
+            .chain(&table.schema)
+            .chain([&table.name]);
+        parts
+            .map(|part| self.identifier(part))
+            .collect::<Vec<_>>()
+            .join(".")
     }
 
     pub(crate) fn list<'a>(self, names: impl IntoIterator<Item = &'a str>) -> String {
-        names.into_iter().map(|name| self.identifier(name)).collect::<Vec<_>>().join(",")
+        names
+            .into_iter()
+            .map(|name| self.identifier(name))
+            .collect::<Vec<_>>()
+            .join(",")
     }
 }
 
 /// Whether a name needs no quotes, unless it is a keyword.
 pub(crate) fn is_simple(name: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// Which tables a source copies.
@@ -146,12 +186,14 @@ pub(crate) struct Selection {
 impl Selection {
     /// Fails if a pattern cannot be evaluated, so that an exclude list never lets a table through by accident.
     pub(crate) fn contains(&self, dialect: Dialect, table: &TableName) -> Result<bool, String> {
-        let named =
-            |list: &[String]| list.iter().any(|name| same_table(&TableName::parse(dialect, name), table));
+        let named = |list: &[String]| {
+            list.iter()
+                .any(|name| same_table(&TableName::parse(dialect, name), table))
+        };
         let fits = |patterns: &[AnchoredPattern]| {
-            patterns
-                .iter()
-                .try_fold(false, |found, pattern| Ok::<_, String>(found || matches(pattern, table)?))
+            patterns.iter().try_fold(false, |found, pattern| {
+                Ok::<_, String>(found || matches(pattern, table)?)
+            })
         };
         Ok((self.whitelist.is_empty() || named(&self.whitelist))
             && !named(&self.blacklist)
@@ -162,7 +204,8 @@ impl Selection {
 
 /// Whether `written` names the table. Parts that were not written fit any.
 fn same_table(written: &TableName, table: &TableName) -> bool {
-    let fits = |written: &Option<String>, part: &Option<String>| written.is_none() || written == part;
+    let fits =
+        |written: &Option<String>, part: &Option<String>| written.is_none() || written == part;
     written.name == table.name
         && fits(&written.schema, &table.schema)
         && fits(&written.catalog, &table.catalog)
@@ -170,11 +213,17 @@ fn same_table(written: &TableName, table: &TableName) -> bool {
 
 /// Whether a pattern fits the whole of `catalog.schema.table` or `schema.table`.
 pub(crate) fn matches(pattern: &AnchoredPattern, table: &TableName) -> Result<bool, String> {
-    let short = TableName { catalog: None, ..table.clone() };
+    let short = TableName {
+        catalog: None,
+        ..table.clone()
+    };
     let matches = |table: &TableName| {
-        pattern
-            .matches(&table.to_string())
-            .map_err(|error| format!("cannot match `{table}` with `{}`: {error}", pattern.as_str()))
+        pattern.matches(&table.to_string()).map_err(|error| {
+            format!(
+                "cannot match `{table}` with `{}`: {error}",
+                pattern.as_str()
+            )
+        })
     };
     Ok(matches(table)? || matches(&short)?)
 }
@@ -186,13 +235,20 @@ pub(crate) fn pattern(text: &str) -> Result<AnchoredPattern, String> {
 
 /// Tables that share their last name, which is the name of their topic. They would mix in one topic.
 pub(crate) fn duplicates(tables: &[TableName]) -> Vec<&TableName> {
-    let shared = |table: &&TableName| tables.iter().filter(|other| other.name == table.name).count() > 1;
+    let shared = |table: &&TableName| {
+        tables
+            .iter()
+            .filter(|other| other.name == table.name)
+            .count()
+            > 1
+    };
     tables.iter().filter(shared).collect()
 }
 
 /// Whether a name fits a pattern of JDBC: `%` is any text, `_` any character.
 pub(crate) fn like(pattern: &str, name: &str) -> bool {
-    let (pattern, name): (Vec<char>, Vec<char>) = (pattern.chars().collect(), name.chars().collect());
+    let (pattern, name): (Vec<char>, Vec<char>) =
+        (pattern.chars().collect(), name.chars().collect());
     // `fits[i]`: the pattern read so far fits the first `i` characters.
     let mut fits = vec![false; name.len() + 1];
     fits[0] = true;
@@ -223,18 +279,38 @@ mod tests {
         let check = |dialect, text, parts: (Option<&str>, Option<&str>, &str)| {
             let found = TableName::parse(dialect, text);
             assert_eq!(
-                (found.catalog.as_deref(), found.schema.as_deref(), found.name.as_str()),
+                (
+                    found.catalog.as_deref(),
+                    found.schema.as_deref(),
+                    found.name.as_str()
+                ),
                 parts,
                 "{text}"
             );
         };
         check(Dialect::Postgres, "users", (None, None, "users"));
-        check(Dialect::Postgres, "public.users", (None, Some("public"), "users"));
-        check(Dialect::Postgres, r#""shop"."public"."a.""b""#, (Some("shop"), Some("public"), r#"a."b"#));
+        check(
+            Dialect::Postgres,
+            "public.users",
+            (None, Some("public"), "users"),
+        );
+        check(
+            Dialect::Postgres,
+            r#""shop"."public"."a.""b""#,
+            (Some("shop"), Some("public"), r#"a."b"#),
+        );
         check(Dialect::Mysql, "shop.users", (Some("shop"), None, "users"));
         check(Dialect::Mysql, "`shop.users`", (None, None, "shop.users"));
-        check(Dialect::Mysql, "eu.shop.users", (None, None, "eu.shop.users"));
-        check(Dialect::Postgres, "a.eu.shop.users", (None, None, "a.eu.shop.users"));
+        check(
+            Dialect::Mysql,
+            "eu.shop.users",
+            (None, None, "eu.shop.users"),
+        );
+        check(
+            Dialect::Postgres,
+            "a.eu.shop.users",
+            (None, None, "a.eu.shop.users"),
+        );
         check(Dialect::Sqlite, "shop.users", (None, None, "shop.users"));
         check(Dialect::Sqlite, "main.users", (None, Some("main"), "users"));
         let table = TableName::parse(Dialect::Postgres, r#""a.b"."c""d,""#);
@@ -248,7 +324,12 @@ mod tests {
             assert_eq!(Quoting { dialect, always }.identifier(name), expected);
         };
         check(Dialect::Postgres, true, "id", r#""id""#);
-        check(Dialect::Postgres, true, r#"a"; DROP TABLE x; --"#, r#""a""; DROP TABLE x; --""#);
+        check(
+            Dialect::Postgres,
+            true,
+            r#"a"; DROP TABLE x; --"#,
+            r#""a""; DROP TABLE x; --""#,
+        );
         check(Dialect::Mysql, true, "a`b", "`a``b`");
         check(Dialect::Sqlite, false, "id", "id");
         check(Dialect::Sqlite, false, "id; DROP", r#""id; DROP""#);
@@ -257,29 +338,62 @@ mod tests {
     #[test]
     fn lists_select_tables() {
         let names = |list: &[&str]| list.iter().map(|name| (*name).to_owned()).collect();
-        let patterns = |list: &[&str]| list.iter().map(|text| pattern(text).expect("it is right")).collect();
+        let patterns = |list: &[&str]| {
+            list.iter()
+                .map(|text| pattern(text).expect("it is right"))
+                .collect()
+        };
         let check = |selection: &Selection, expected: &[&str]| {
             let all = ["public.users", "public.orders", "audit.users"].map(table);
-            let found = all.iter().filter(|table| selection.contains(Dialect::Postgres, table).unwrap());
+            let found = all
+                .iter()
+                .filter(|table| selection.contains(Dialect::Postgres, table).unwrap());
             assert_eq!(found.map(ToString::to_string).collect::<Vec<_>>(), expected);
         };
-        check(&Selection::default(), &["public.users", "public.orders", "audit.users"]);
         check(
-            &Selection { whitelist: names(&["users"]), ..Default::default() },
+            &Selection::default(),
+            &["public.users", "public.orders", "audit.users"],
+        );
+        check(
+            &Selection {
+                whitelist: names(&["users"]),
+                ..Default::default()
+            },
             &["public.users", "audit.users"],
         );
-        check(&Selection { whitelist: names(&["audit.users"]), ..Default::default() }, &["audit.users"]);
-        check(&Selection { blacklist: names(&["users"]), ..Default::default() }, &["public.orders"]);
         check(
-            &Selection { include: patterns(&[r"public\..*"]), ..Default::default() },
+            &Selection {
+                whitelist: names(&["audit.users"]),
+                ..Default::default()
+            },
+            &["audit.users"],
+        );
+        check(
+            &Selection {
+                blacklist: names(&["users"]),
+                ..Default::default()
+            },
+            &["public.orders"],
+        );
+        check(
+            &Selection {
+                include: patterns(&[r"public\..*"]),
+                ..Default::default()
+            },
             &["public.users", "public.orders"],
         );
         check(
-            &Selection { exclude: patterns(&[r"public\.u.*"]), ..Default::default() },
+            &Selection {
+                exclude: patterns(&[r"public\.u.*"]),
+                ..Default::default()
+            },
             &["public.orders", "audit.users"],
         );
         check(
-            &Selection { include: patterns(&[r"(?!audit\.).*(?<!orders)"]), ..Default::default() },
+            &Selection {
+                include: patterns(&[r"(?!audit\.).*(?<!orders)"]),
+                ..Default::default()
+            },
             &["public.users"],
         );
     }

@@ -35,7 +35,10 @@ const POSTGRES: Parameters = Parameters {
             TUNING,
         ),
         ("queryTimeout socketTimeout", TIMEOUT),
-        ("stringtype", "the server always reads a text as the type of its column"),
+        (
+            "stringtype",
+            "the server always reads a text as the type of its column",
+        ),
         (
             "gsslib jaasApplicationName jaasLogin kerberosServerName sspiServiceClass useSpnego",
             "the connector has no Kerberos",
@@ -52,7 +55,11 @@ const POSTGRES: Parameters = Parameters {
             &["org.postgresql.ssl.LibPQFactory"],
             "the connector cannot load Java classes; use `sslmode` in its place",
         ),
-        ("sslpassword", &[], "`sslkey` must be a file without encryption; remove it"),
+        (
+            "sslpassword",
+            &[],
+            "`sslkey` must be a file without encryption; remove it",
+        ),
         (
             "ssl*",
             &[],
@@ -70,7 +77,11 @@ const POSTGRES: Parameters = Parameters {
         ),
         ("requireAuth", &[], AUTHENTICATION),
         ("PGDBNAME PGHOST PGPORT replication service", &[], ELSEWHERE),
-        ("convertBooleanToNumeric hideUnprivilegedObjects", &["false"], ONLY_FALSE),
+        (
+            "convertBooleanToNumeric hideUnprivilegedObjects",
+            &["false"],
+            ONLY_FALSE,
+        ),
         ("logServerErrorDetail", &["true"], ONLY_TRUE),
     ],
 };
@@ -86,7 +97,10 @@ const MYSQL: Parameters = Parameters {
             TUNING,
         ),
         ("socketTimeout", TIMEOUT),
-        ("characterEncoding characterSetResults useUnicode", "the connector always asks for UTF-8"),
+        (
+            "characterEncoding characterSetResults useUnicode",
+            "the connector always asks for UTF-8",
+        ),
         (
             "connectionTimeZone preserveInstants serverTimezone useJDBCCompliantTimezoneShift useLegacyDatetimeCode useTimezone",
             "the setting `db.timezone` is the time zone in which times are read and written",
@@ -114,24 +128,45 @@ const MYSQL: Parameters = Parameters {
         ),
         (
             "enabledSslProtocolSuites enabledTLSProtocols tlsVersions",
-            &["TLSv1.2", "TLSv1.2,TLSv1.3", "TLSv1.3,TLSv1.2", "TLSv1,TLSv1.1,TLSv1.2"],
+            &[
+                "TLSv1.2",
+                "TLSv1.2,TLSv1.3",
+                "TLSv1.3,TLSv1.2",
+                "TLSv1,TLSv1.1,TLSv1.2",
+            ],
             "the connector uses TLS 1.2 or 1.3; remove it",
         ),
-        ("enabledSslCipherSuites tlsCiphersuites", &[], "the cipher suites cannot be chosen; remove it"),
-        ("ssl*", &[], "no such parameter for TLS exists; use `sslMode` and `serverSslCert`"),
+        (
+            "enabledSslCipherSuites tlsCiphersuites",
+            &[],
+            "the cipher suites cannot be chosen; remove it",
+        ),
+        (
+            "ssl*",
+            &[],
+            "no such parameter for TLS exists; use `sslMode` and `serverSslCert`",
+        ),
         (
             "authenticationPlugins defaultAuthenticationPlugin disabledAuthenticationPlugins password1 password2 password3 restrictedAuth \
              serverRsaPublicKeyFile",
             &[],
             AUTHENTICATION,
         ),
-        ("database dbname host localSocket pipe port socksProxyHost", &[], ELSEWHERE),
+        (
+            "database dbname host localSocket pipe port socksProxyHost",
+            &[],
+            ELSEWHERE,
+        ),
         (
             "connectionCollation maxRows transactionIsolation",
             &[],
             "the connector does not set it; use `sessionVariables` in its place",
         ),
-        ("timezone", &["disable", "UTC"], "set `time_zone` in `sessionVariables` in its place"),
+        (
+            "timezone",
+            &["disable", "UTC"],
+            "set `time_zone` in `sessionVariables` in its place",
+        ),
         (
             "blobsAreStrings dnsSrv forceConnectionTimeZoneToSession functionsNeverReturnBlobs noDatetimeStringSync padCharsWithSpace \
              paranoid transformedBitIsBoolean useOldAliasMetadataBehavior",
@@ -153,7 +188,11 @@ const SQLITE: Parameters = Parameters {
         "SQLite's defaults apply, and what is stored in the file",
     )],
     refused: &[
-        ("cipher hexkey_mode key password", &[], "the connector cannot open encrypted files; remove it"),
+        (
+            "cipher hexkey_mode key password",
+            &[],
+            "the connector cannot open encrypted files; remove it",
+        ),
         (
             "date_class date_precision date_string_format",
             &[],
@@ -164,7 +203,11 @@ const SQLITE: Parameters = Parameters {
             &["rw", "rwc"],
             "the file is opened for writing; use `query_only=true` in its place",
         ),
-        ("case_sensitive_like recursive_triggers secure_delete", &["false"], ONLY_FALSE),
+        (
+            "case_sensitive_like recursive_triggers secure_delete",
+            &["false"],
+            ONLY_FALSE,
+        ),
     ],
 };
 
@@ -180,7 +223,11 @@ impl Parameters {
     fn names(&self) -> impl Iterator<Item = &'static str> {
         let named = self.without_effect.iter().map(|(names, _)| *names);
         let refused = self.refused.iter().map(|(names, ..)| *names);
-        [self.obeyed].into_iter().chain(named).chain(refused).flat_map(str::split_whitespace)
+        [self.obeyed]
+            .into_iter()
+            .chain(named)
+            .chain(refused)
+            .flat_map(str::split_whitespace)
     }
 
     fn policy(&self) -> Policy {
@@ -189,9 +236,9 @@ impl Parameters {
             policy = policy.without_effect(names.split_whitespace(), reason);
         }
         for (names, allowed, reason) in self.refused {
-            policy = names
-                .split_whitespace()
-                .fold(policy, |policy, name| policy.refuse_unless(name, allowed, reason));
+            policy = names.split_whitespace().fold(policy, |policy, name| {
+                policy.refuse_unless(name, allowed, reason)
+            });
         }
         policy
     }
@@ -199,12 +246,17 @@ impl Parameters {
 
 /// Returns the name of a parameter as its driver spells it. `None` if it is unknown.
 pub(crate) fn spelling(dialect: Dialect, name: &str) -> Option<&'static str> {
-    Parameters::of(dialect).names().find(|known| known.eq_ignore_ascii_case(name))
+    Parameters::of(dialect)
+        .names()
+        .find(|known| known.eq_ignore_ascii_case(name))
 }
 
 /// Judges one parameter.
 pub(crate) fn judge(dialect: Dialect, name: &str, value: &str) -> Verdict {
-    let (policy, name) = (Parameters::of(dialect).policy(), spelling(dialect, name).unwrap_or(name));
+    let (policy, name) = (
+        Parameters::of(dialect).policy(),
+        spelling(dialect, name).unwrap_or(name),
+    );
     policy.judge(name, value)
 }
 
@@ -223,7 +275,11 @@ pub(crate) fn judge_setting(dialect: Dialect, key: &str, name: &str, value: &str
 #[cfg(test)]
 pub(crate) fn to_markdown(dialect: Dialect) -> String {
     let parameters = Parameters::of(dialect);
-    let obeyed: Vec<_> = parameters.obeyed.split_whitespace().map(|name| format!("`{name}`")).collect();
+    let obeyed: Vec<_> = parameters
+        .obeyed
+        .split_whitespace()
+        .map(|name| format!("`{name}`"))
+        .collect();
     let definition = connect_api::config_def::ConfigDef::new().with_policy(parameters.policy());
     format!(
         "Obeyed: {}.\n\n{}",
@@ -238,12 +294,21 @@ mod tests {
 
     #[test]
     fn every_obeyed_parameter_is_read_by_its_driver() {
-        let postgres =
-            [include_str!("driver/postgres.rs"), include_str!("driver/postgres/login.rs")].concat();
-        let mysql = [include_str!("driver/mysql/login.rs"), include_str!("driver/mysql/columns.rs")].concat();
-        for (parameters, code) in
-            [(POSTGRES, &*postgres), (MYSQL, &*mysql), (SQLITE, include_str!("driver/sqlite.rs"))]
-        {
+        let postgres = [
+            include_str!("driver/postgres.rs"),
+            include_str!("driver/postgres/login.rs"),
+        ]
+        .concat();
+        let mysql = [
+            include_str!("driver/mysql/login.rs"),
+            include_str!("driver/mysql/columns.rs"),
+        ]
+        .concat();
+        for (parameters, code) in [
+            (POSTGRES, &*postgres),
+            (MYSQL, &*mysql),
+            (SQLITE, include_str!("driver/sqlite.rs")),
+        ] {
             for name in parameters.obeyed.split_whitespace() {
                 assert!(code.contains(&format!("\"{name}\"")), "{name}");
             }

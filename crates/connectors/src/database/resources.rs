@@ -16,10 +16,16 @@ impl Address {
             return resources::require_feature("sqlite");
         }
         for (host, port) in &self.hosts {
-            let address =
-                if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+            let address = if host.contains(':') {
+                format!("[{host}]:{port}")
+            } else {
+                format!("{host}:{port}")
+            };
             resources::require(Resource::Address(address))?;
         }
-        FILES.iter().filter_map(|name| self.parameter(name)).try_for_each(resources::require_path)
+        FILES
+            .iter()
+            .filter_map(|name| self.parameter(name))
+            .try_for_each(resources::require_path)
     }
 }

@@ -34,7 +34,10 @@ impl Table {
         let name = &name[..name.floor_char_boundary(self.max_name_bytes.unwrap_or(usize::MAX))];
         let exact = self.columns.iter().find(|column| column.name == name);
         exact.or_else(|| {
-            let mut alike = self.columns.iter().filter(|column| column.name.eq_ignore_ascii_case(name));
+            let mut alike = self
+                .columns
+                .iter()
+                .filter(|column| column.name.eq_ignore_ascii_case(name));
             alike.next().filter(|_| alike.next().is_none())
         })
     }

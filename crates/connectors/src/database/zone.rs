@@ -25,7 +25,11 @@ impl Zone {
             return Some(local);
         }
         let alike = within_range(local);
-        let instant = self.0.to_ambiguous_timestamp(TimeZone::UTC.to_datetime(alike)).compatible().ok()?;
+        let instant = self
+            .0
+            .to_ambiguous_timestamp(TimeZone::UTC.to_datetime(alike))
+            .compatible()
+            .ok()?;
         local.checked_add(instant.as_microsecond() - alike.as_microsecond())
     }
 
@@ -34,7 +38,8 @@ impl Zone {
         if self.is_utc() || matches!(instant, i64::MIN | i64::MAX) {
             return instant;
         }
-        instant.saturating_add(i64::from(self.0.to_offset(within_range(instant)).seconds()) * SECOND)
+        instant
+            .saturating_add(i64::from(self.0.to_offset(within_range(instant)).seconds()) * SECOND)
     }
 }
 

@@ -63,8 +63,8 @@ enum Generator {
 }
 
 use Generator::{
-    Address, Array, Cents, Count, CountDouble, CountInt, Day, Double, Id, InTurn, Int, Lists, Long, Maps,
-    Money, NumberInTurn, Numbered, OneOf, Pattern, Round, Struct, Text, Timestamp,
+    Address, Array, Cents, Count, CountDouble, CountInt, Day, Double, Id, InTurn, Int, Lists, Long,
+    Maps, Money, NumberInTurn, Numbered, OneOf, Pattern, Round, Struct, Text, Timestamp,
 };
 
 fn all() -> impl Iterator<Item = &'static Quickstart> {
@@ -82,17 +82,25 @@ impl Quickstart {
     /// Finds a quickstart. Its name can be in capitals.
     pub(super) fn named(name: &str) -> std::result::Result<&'static Self, String> {
         let name = name.to_ascii_lowercase();
-        all().find(|quickstart| quickstart.name == name).ok_or_else(|| match nearest(&name, names()) {
-            Some(meant) => format!("there is no such quickstart, did you mean {meant}?"),
-            None => format!("there is no such quickstart; available are: {}", names().join(", ")),
-        })
+        all()
+            .find(|quickstart| quickstart.name == name)
+            .ok_or_else(|| match nearest(&name, names()) {
+                Some(meant) => format!("there is no such quickstart, did you mean {meant}?"),
+                None => format!(
+                    "there is no such quickstart; available are: {}",
+                    names().join(", ")
+                ),
+            })
     }
 
     /// Returns the index of the field that becomes the key. An empty name means the usual one.
     pub(super) fn key(&self, name: &str) -> Result<usize, String> {
         let names: Vec<_> = self.fields.iter().map(|(name, _)| *name).collect();
-        let index =
-            if name.is_empty() { Some(self.key) } else { names.iter().position(|known| *known == name) };
+        let index = if name.is_empty() {
+            Some(self.key)
+        } else {
+            names.iter().position(|known| *known == name)
+        };
         index.ok_or_else(|| format!("must be one of the fields {}", names.join(", ")))
     }
 
@@ -107,7 +115,10 @@ impl Quickstart {
 
     /// Makes a record's values by position.
     pub(super) fn row(&self, random: &mut StdRng, number: u64) -> Box<[Value]> {
-        self.fields.iter().map(|(_, make)| make.value(random, number)).collect()
+        self.fields
+            .iter()
+            .map(|(_, make)| make.value(random, number))
+            .collect()
     }
 }
 
@@ -125,7 +136,9 @@ impl Generator {
             Count(..) | Long(..) => Schema::int64(),
             Round(..) | Int(..) | NumberInTurn(_) | CountInt(..) => Schema::int32(),
             Double(..) | Cents(..) | CountDouble => Schema::float64(),
-            Numbered(..) | OneOf(_) | Address | InTurn(_) | Text(_) | Id(..) | Pattern(_) => Schema::string(),
+            Numbered(..) | OneOf(_) | Address | InTurn(_) | Text(_) | Id(..) | Pattern(_) => {
+                Schema::string()
+            }
             Money(..) => Schema::decimal(2).with_parameter("connect.decimal.precision", "4"),
             Day(..) => Schema::date(),
             Timestamp(_) => Schema::timestamp(),
@@ -139,37 +152,52 @@ impl Generator {
     fn value(&self, random: &mut StdRng, number: u64) -> Value {
         let turn = |count: usize| usize::try_from(number % count as u64).unwrap_or(0);
         match self {
-            Count(first, step) => Value::Int64(first.wrapping_add(step.wrapping_mul(number.cast_signed()))),
-            Round(first, count) => {
-                Value::Int32(first + i32::try_from(number % u64::from(count.unsigned_abs())).unwrap_or(0))
+            Count(first, step) => {
+                Value::Int64(first.wrapping_add(step.wrapping_mul(number.cast_signed())))
             }
+            Round(first, count) => Value::Int32(
+                first + i32::try_from(number % u64::from(count.unsigned_abs())).unwrap_or(0),
+            ),
             Int(min, max) => Value::Int32(random.random_range(*min..=*max)),
             Long(min, max) => Value::Int64(random.random_range(*min..=*max)),
             Double(min, max) => Value::Float64(random.random_range(*min..*max)),
             Cents(min, max) => Value::Float64(f64::from(random.random_range(*min..=*max)) / 100.0),
-            Numbered(text, min, max) => Value::string(format!("{text}{}", random.random_range(*min..=*max))),
+            Numbered(text, min, max) => {
+                Value::string(format!("{text}{}", random.random_range(*min..=*max)))
+            }
             OneOf(texts) => Value::string(texts[random.random_range(0..texts.len())]),
             Lists(lists) => Value::array(
-                lists[random.random_range(0..lists.len())].iter().map(|text| Value::string(*text)),
+                lists[random.random_range(0..lists.len())]
+                    .iter()
+                    .map(|text| Value::string(*text)),
             ),
             Maps(keys, rows) => {
                 let row = rows[random.random_range(0..rows.len())];
                 Value::map(
-                    keys.iter().zip(row).map(|(key, value)| (Value::string(*key), Value::string(*value))),
+                    keys.iter()
+                        .zip(row)
+                        .map(|(key, value)| (Value::string(*key), Value::string(*value))),
                 )
             }
-            Struct(_, fields) => {
-                Value::Struct(fields.iter().map(|(_, make)| make.value(random, number)).collect())
-            }
+            Struct(_, fields) => Value::Struct(
+                fields
+                    .iter()
+                    .map(|(_, make)| make.value(random, number))
+                    .collect(),
+            ),
             // Addresses that are meant for examples (RFC 5737).
             Address => Value::string(format!("192.0.2.{}", random.random_range(1..255))),
             InTurn(texts) => Value::string(texts[turn(texts.len())]),
             NumberInTurn(numbers) => Value::Int32(numbers[turn(numbers.len())]),
-            CountInt(first, step) => Value::Int32(first.wrapping_add(step.wrapping_mul(low_bits(number)))),
+            CountInt(first, step) => {
+                Value::Int32(first.wrapping_add(step.wrapping_mul(low_bits(number))))
+            }
             CountDouble => Value::Float64(low_bits(number).into()),
             Money(min, max) => Decimal::new(random.random_range(*min..=*max).into(), 2).into(),
             Day(min, max) => Value::Date(random.random_range(*min..=*max)),
-            Timestamp(inner) => Value::Timestamp(inner.value(random, number).as_i64().unwrap_or_default()),
+            Timestamp(inner) => {
+                Value::Timestamp(inner.value(random, number).as_i64().unwrap_or_default())
+            }
             Text(inner) => Value::string(inner.value(random, number).to_string()),
             Id(kind, inner) => {
                 let number = inner.value(random, number).as_i64().unwrap_or_default();

@@ -99,12 +99,18 @@ impl RandomAvro {
         let parsed = schema::ParsedSchema::parse(schema::registry::Format::Avro, text, &[]);
         // The canonical text has no comments, which Avro allows and JSON does not.
         let canonical = parsed.map_err(|error| error.to_string())?.canonical_text();
-        let json: serde_json::Value = serde_json::from_str(&canonical).map_err(|error| error.to_string())?;
+        let json: serde_json::Value =
+            serde_json::from_str(&canonical).map_err(|error| error.to_string())?;
         if json["type"] != "record" || avro.schema().fields().is_none() {
             return Err("the schema must be a record".to_owned());
         }
         let nodes = annotations::nodes(&json)?;
-        Ok(Self { avro, counts: vec![0; nodes.len()], nodes, last_size: 0 })
+        Ok(Self {
+            avro,
+            counts: vec![0; nodes.len()],
+            nodes,
+            last_size: 0,
+        })
     }
 
     pub(super) fn schema(&self) -> &Arc<Schema> {
@@ -123,11 +129,20 @@ impl RandomAvro {
 
     pub(super) fn record(&mut self, random: &mut StdRng) -> Result<Value, String> {
         let (nodes, counts) = (&self.nodes[..], &mut self.counts[..]);
-        let mut generator =
-            Generator { nodes, counts, random, out: Vec::new(), values: 0, depth: 0, recursion: 0 };
+        let mut generator = Generator {
+            nodes,
+            counts,
+            random,
+            out: Vec::new(),
+            values: 0,
+            depth: 0,
+            recursion: 0,
+        };
         generator.value(0)?;
         self.last_size = generator.out.len() + generator.values;
-        self.avro.read(&Arc::new(generator.out.into()), 0).map_err(|error| error.to_string())
+        self.avro
+            .read(&Arc::new(generator.out.into()), 0)
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -140,7 +155,10 @@ pub(super) fn read_file(path: &str) -> Result<String, String> {
             return Err(std::io::Error::other("it is not a file"));
         }
         let mut text = String::new();
-        File::open(path)?.take(MAX_SCHEMA_BYTES as u64 + 1).read_to_string(&mut text).map(|_| text)
+        File::open(path)?
+            .take(MAX_SCHEMA_BYTES as u64 + 1)
+            .read_to_string(&mut text)
+            .map(|_| text)
     };
     match read() {
         Ok(text) if text.len() > MAX_SCHEMA_BYTES => {
@@ -185,18 +203,31 @@ impl Generator<'_> {
                 out.extend((0..length).map(|_| self.random.random::<u8>()));
             }
             Node::Fixed(size) => out.extend((0..*size).map(|_| self.random.random::<u8>())),
-            Node::Decimal(range, size) => put_decimal(self.random.random_range(range.clone()), *size, out),
-            Node::Options(options) => out.extend(&options[self.random.random_range(0..options.len())]),
+            Node::Decimal(range, size) => {
+                put_decimal(self.random.random_range(range.clone()), *size, out)
+            }
+            Node::Options(options) => {
+                out.extend(&options[self.random.random_range(0..options.len())])
+            }
             Node::Iteration(iteration) => {
                 iteration.put(self.counts[index], out);
                 self.counts[index] += 1;
             }
             Node::Array { items, length } => self.collection(length, None, *items)?,
-            Node::Map { keys, values, length } => self.collection(length, Some(*keys), *values)?,
+            Node::Map {
+                keys,
+                values,
+                length,
+            } => self.collection(length, Some(*keys), *values)?,
             Node::Record(fields) => fields.iter().try_for_each(|field| self.value(*field))?,
             Node::Union(members) => {
-                let is_end = |member: &usize| !matches!(nodes[*member], Node::Record(_) | Node::Recursion(_));
-                let end = members.iter().position(is_end).filter(|_| self.recursion >= MAX_RECURSION);
+                let is_end = |member: &usize| {
+                    !matches!(nodes[*member], Node::Record(_) | Node::Recursion(_))
+                };
+                let end = members
+                    .iter()
+                    .position(is_end)
+                    .filter(|_| self.recursion >= MAX_RECURSION);
                 let member = end.unwrap_or_else(|| self.random.random_range(0..members.len()));
                 put_long(member as i128, out);
                 self.value(members[member])?;
@@ -218,8 +249,11 @@ impl Generator<'_> {
         keys: Option<usize>,
         values: usize,
     ) -> Result<(), String> {
-        let length =
-            if self.recursion < MAX_RECURSION { self.random.random_range(length.clone()) } else { 0 };
+        let length = if self.recursion < MAX_RECURSION {
+            self.random.random_range(length.clone())
+        } else {
+            0
+        };
         let mut seen = std::collections::HashSet::new();
         for _ in 0..length {
             let start = self.out.len();
@@ -259,15 +293,31 @@ impl Iteration {
     fn put(&self, count: u64, out: &mut Vec<u8>) {
         match self {
             Self::Boolean(start) => out.push((*start ^ (count % 2 == 1)).into()),
-            Self::Integer(Steps { start, restart, step, initial }, affixes) => {
-                let number =
-                    start + (initial - start + step.saturating_mul(count.into())) % (restart - start);
+            Self::Integer(
+                Steps {
+                    start,
+                    restart,
+                    step,
+                    initial,
+                },
+                affixes,
+            ) => {
+                let number = start
+                    + (initial - start + step.saturating_mul(count.into())) % (restart - start);
                 match affixes {
                     Some(affixes) => affixes.put(&number.to_string(), out),
                     None => put_long(number, out),
                 }
             }
-            Self::Real(real, Steps { start, restart, step, initial }) => {
+            Self::Real(
+                real,
+                Steps {
+                    start,
+                    restart,
+                    step,
+                    initial,
+                },
+            ) => {
                 // Rounded, so that steps of 0.1 give 0.3 and reach 1, as decimal arithmetic would.
                 let rounded = |number: f64| format!("{number:.14e}").parse().unwrap_or(number);
                 let offset = rounded(initial - start + step * count as f64);
@@ -312,7 +362,12 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 
 fn put_decimal(unscaled: i128, size: Option<usize>, out: &mut Vec<u8>) {
     let bytes = Decimal::new(unscaled, 0).to_signed_bytes();
-    let Some(size) = size else { return put_bytes(&bytes, out) };
-    out.extend(std::iter::repeat_n(if unscaled < 0 { 0xff } else { 0 }, size.saturating_sub(bytes.len())));
+    let Some(size) = size else {
+        return put_bytes(&bytes, out);
+    };
+    out.extend(std::iter::repeat_n(
+        if unscaled < 0 { 0xff } else { 0 },
+        size.saturating_sub(bytes.len()),
+    ));
     out.extend(&bytes[bytes.len().saturating_sub(size)..]);
 }

@@ -22,14 +22,25 @@ impl Indexes {
         let is = |word| choice::is(config, "external.resource.usage", word);
         let are_external = !is("DISABLED");
         if are_external == config.list(MAPPING).is_empty() {
-            return Err(refusal(MAPPING, "and `external.resource.usage` need each other; set both"));
+            return Err(refusal(
+                MAPPING,
+                "and `external.resource.usage` need each other; set both",
+            ));
         }
-        let key = if are_external { "topic.to.external.resource.mapping" } else { "topic.index.map" };
+        let key = if are_external {
+            "topic.to.external.resource.mapping"
+        } else {
+            "topic.index.map"
+        };
         let pair = |pair: &String| match pair.split_once(':') {
             Some((topic, name)) => Ok((topic.trim().to_owned(), name.trim().to_owned())),
-            None => Err(refusal(key, format!("has `{pair}`, but a pair looks like `TOPIC:NAME`"))),
+            None => Err(refusal(
+                key,
+                format!("has `{pair}`, but a pair looks like `TOPIC:NAME`"),
+            )),
         };
-        let kind = endpoint::text(config, "data.stream.type").filter(|it| !it.eq_ignore_ascii_case("none"));
+        let kind = endpoint::text(config, "data.stream.type")
+            .filter(|it| !it.eq_ignore_ascii_case("none"));
         let data_stream = match (kind, endpoint::text(config, "data.stream.dataset")) {
             (Some(kind), Some(dataset)) => Some((
                 format!("{}-{dataset}", kind.to_lowercase()),
@@ -54,12 +65,17 @@ impl Indexes {
             return Ok(name.clone());
         }
         if self.are_external {
-            return Err(Error::new(format!("{MAPPING} does not name the topic {topic}; add it")));
+            return Err(Error::new(format!(
+                "{MAPPING} does not name the topic {topic}; add it"
+            )));
         }
         let topic = topic.to_lowercase();
         if let Some((prefix, namespace)) = &self.data_stream {
-            let namespace: String =
-                namespace.replace("${topic}", &topic).chars().take(MAX_NAMESPACE).collect();
+            let namespace: String = namespace
+                .replace("${topic}", &topic)
+                .chars()
+                .take(MAX_NAMESPACE)
+                .collect();
             return Ok(format!("{prefix}-{namespace}"));
         }
         let name: String = topic.chars().take(MAX_INDEX_NAME).collect();

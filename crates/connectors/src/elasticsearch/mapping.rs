@@ -35,7 +35,9 @@ impl Mapping {
                 return json!({"properties": {"key": self.of(keys), "value": self.of(values)}});
             }
             (_, Kind::Struct(fields)) => {
-                let fields = fields.iter().map(|field| (field.name.to_string(), self.of(&field.schema)));
+                let fields = fields
+                    .iter()
+                    .map(|field| (field.name.to_string(), self.of(&field.schema)));
                 return json!({"properties": fields.collect::<serde_json::Map<_, _>>()});
             }
         };
@@ -48,25 +50,39 @@ impl Mapping {
 
     pub(super) fn write(self, out: &mut Json<'_>, view: View<'_>) -> Result<()> {
         match (view.value, view.schema.map(|schema| schema.kind())) {
-            (Value::Map(entries), Some(Kind::Map(keys, values))) if !self.is_object(keys) => {
-                out.array(entries.iter(), |out, (key, value)| {
+            (Value::Map(entries), Some(Kind::Map(keys, values))) if !self.is_object(keys) => out
+                .array(entries.iter(), |out, (key, value)| {
                     let entry = [
-                        ("key", View { schema: Some(keys), value: key }),
-                        ("value", View { schema: Some(values), value }),
+                        (
+                            "key",
+                            View {
+                                schema: Some(keys),
+                                value: key,
+                            },
+                        ),
+                        (
+                            "value",
+                            View {
+                                schema: Some(values),
+                                value,
+                            },
+                        ),
                     ];
                     out.object(entry, |out, (name, part)| {
                         out.key(name);
                         self.write(out, part)
                     })
-                })
-            }
-            (Value::Struct(_) | Value::Map(_), _) => {
-                out.object(json::members(view).unwrap_or_default(), |out, (name, member)| {
+                }),
+            (Value::Struct(_) | Value::Map(_), _) => out.object(
+                json::members(view).unwrap_or_default(),
+                |out, (name, member)| {
                     out.key(&name);
                     self.write(out, member)
-                })
-            }
-            (Value::Array(_), _) => out.array(json::elements(view), |out, element| self.write(out, element)),
+                },
+            ),
+            (Value::Array(_), _) => out.array(json::elements(view), |out, element| {
+                self.write(out, element)
+            }),
             // A field of the type `date` reads every number as milliseconds.
             (Value::Date(days), _) => {
                 out.scalar(&Value::Int64(i64::from(*days) * MILLIS_PER_DAY));

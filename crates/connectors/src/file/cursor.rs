@@ -67,15 +67,22 @@ impl Cursor {
 
     /// Kafka's connector reads `position`, and ignores the rest.
     pub(super) fn to_offset(&self) -> SourceOffset {
-        let fingerprint = self.fingerprint.map(|fingerprint| ("fingerprint".to_owned(), fingerprint.into()));
-        [("position".to_owned(), self.position.into())].into_iter().chain(fingerprint).collect_map()
+        let fingerprint = self
+            .fingerprint
+            .map(|fingerprint| ("fingerprint".to_owned(), fingerprint.into()));
+        [("position".to_owned(), self.position.into())]
+            .into_iter()
+            .chain(fingerprint)
+            .collect_map()
     }
 
     /// Reads the next lines. A file that does not exist yet has none.
     pub(super) fn read(mut self, name: &str, limits: Limits) -> Result<(Self, Lines)> {
         match self.next_lines(name, limits) {
             Ok(lines) => Ok((self, lines)),
-            Err(error) if error.kind() == ErrorKind::IsADirectory => Err(Error::new(is_folder(name))),
+            Err(error) if error.kind() == ErrorKind::IsADirectory => {
+                Err(Error::new(is_folder(name)))
+            }
             Err(error) if error.kind() == ErrorKind::FileTooLarge => Err(Error::new(format!(
                 "{name} has a line of more than {MAX_LINE_BYTES} bytes at {}",
                 self.position
@@ -87,7 +94,10 @@ impl Cursor {
     fn next_lines(&mut self, name: &str, limits: Limits) -> io::Result<Lines> {
         let Some(file) = self.file(name)? else {
             if std::mem::replace(&mut self.state, State::NoFile) != State::NoFile {
-                tracing::warn!(file = name, "there is no such file; its lines are sent when it is there");
+                tracing::warn!(
+                    file = name,
+                    "there is no such file; its lines are sent when it is there"
+                );
             }
             return Ok(Lines::default());
         };
@@ -95,8 +105,13 @@ impl Cursor {
         // A writer goes on with a renamed file until it opens the new one. So this is asked before the old one is read.
         let is_superseded = matches!(host::fs::is_same_file(&file, name.as_ref()), Ok(false))
             && fs::metadata(name).is_ok_and(|named| named.len() > 0);
-        let quiet = found.modified().ok().and_then(|at| at.elapsed().ok()).unwrap_or_default();
-        let is_finished = is_superseded || limits.last_line_delay.is_some_and(|delay| quiet >= delay);
+        let quiet = found
+            .modified()
+            .ok()
+            .and_then(|at| at.elapsed().ok())
+            .unwrap_or_default();
+        let is_finished =
+            is_superseded || limits.last_line_delay.is_some_and(|delay| quiet >= delay);
         let (encoding, mark) = Encoding::detect(&read_at(&file, 0, 3)?);
         let (position, mut chunk) = (self.position.max(mark as u64), limits.bytes);
         let (lines, is_all, length) = loop {
@@ -123,8 +138,15 @@ impl Cursor {
         } else if is_superseded {
             // An editor saves a new file that begins as the old one did.
             let is_continued = self.fingerprint.is_some() && self.fits(&File::open(name)?)?;
-            *self =
-                if is_continued { Self { open: None, state: State::More, ..*self } } else { Self::default() };
+            *self = if is_continued {
+                Self {
+                    open: None,
+                    state: State::More,
+                    ..*self
+                }
+            } else {
+                Self::default()
+            };
         }
         Ok(lines)
     }
@@ -168,7 +190,10 @@ impl Cursor {
     /// Looks for the file under a name such as `app.log.1` or `app-2026-12-23.log`.
     fn rotated(&self, path: &Path) -> Option<File> {
         self.fingerprint?;
-        let folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
+        let folder = path
+            .parent()
+            .filter(|folder| *folder != Path::new(""))
+            .unwrap_or(Path::new("."));
         let stem = path.file_stem()?.as_encoded_bytes();
         let mut similar = fs::read_dir(folder).ok()?.flatten().filter(|entry| {
             entry.file_name().as_encoded_bytes().starts_with(stem)
@@ -185,7 +210,10 @@ impl Cursor {
 fn fingerprint(file: &File, position: u64) -> io::Result<u64> {
     let length = position.min(FINGERPRINT_BYTES);
     let part = |from| read_at(file, from, usize::try_from(length).unwrap_or(0));
-    Ok(checksum(Crc32IsoHdlc, &[part(0)?, part(position - length)?].concat()))
+    Ok(checksum(
+        Crc32IsoHdlc,
+        &[part(0)?, part(position - length)?].concat(),
+    ))
 }
 
 /// Reads up to `length` bytes, fewer only at the end of the file.
@@ -209,7 +237,10 @@ mod tests {
     impl Log {
         /// Returns a log whose first lines were read.
         fn new(text: &str) -> Self {
-            let mut log = Self { folder: tempfile::tempdir().unwrap(), cursor: Cursor::default() };
+            let mut log = Self {
+                folder: tempfile::tempdir().unwrap(),
+                cursor: Cursor::default(),
+            };
             log.append("app.log", text);
             assert_eq!(log.lines(), text.lines().collect::<Vec<_>>());
             log
@@ -240,8 +271,16 @@ mod tests {
         fn lines(&mut self) -> Vec<String> {
             let mut all = Vec::new();
             for _ in 0..4 {
-                let limits = Limits { bytes: 100, lines: 100, last_line_delay: None };
-                let (cursor, lines) = self.cursor.clone().read(&self.path("app.log"), limits).unwrap();
+                let limits = Limits {
+                    bytes: 100,
+                    lines: 100,
+                    last_line_delay: None,
+                };
+                let (cursor, lines) = self
+                    .cursor
+                    .clone()
+                    .read(&self.path("app.log"), limits)
+                    .unwrap();
                 self.cursor = cursor;
                 all.extend(lines.texts.iter().map(ToString::to_string));
             }
@@ -300,7 +339,10 @@ mod tests {
     fn the_encoding_is_that_of_the_first_bytes_whenever_they_come() {
         let mut log = Log::new("");
         let mut all = Vec::new();
-        for byte in "\u{feff}één\r\ntwo\r\n".encode_utf16().flat_map(u16::to_le_bytes) {
+        for byte in "\u{feff}één\r\ntwo\r\n"
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+        {
             log.append("app.log", [byte]);
             all.extend(log.lines());
         }

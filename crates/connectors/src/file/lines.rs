@@ -21,8 +21,18 @@ impl Encoding {
     pub(super) fn detect(start: &[u8]) -> (Self, usize) {
         match start {
             [0xef, 0xbb, 0xbf, ..] => (Self::Bytes, 3),
-            [0xff, 0xfe, ..] => (Self::Utf16 { is_little_endian: true }, 2),
-            [0xfe, 0xff, ..] => (Self::Utf16 { is_little_endian: false }, 2),
+            [0xff, 0xfe, ..] => (
+                Self::Utf16 {
+                    is_little_endian: true,
+                },
+                2,
+            ),
+            [0xfe, 0xff, ..] => (
+                Self::Utf16 {
+                    is_little_endian: false,
+                },
+                2,
+            ),
             _ => (Self::Bytes, 0),
         }
     }
@@ -41,7 +51,12 @@ impl Encoding {
         let unit = |place: usize| -> Option<u16> {
             let unit = bytes.get(place..place + width)?;
             Some(match (self, unit) {
-                (Self::Utf16 { is_little_endian: false }, [high, low]) => u16::from_be_bytes([*high, *low]),
+                (
+                    Self::Utf16 {
+                        is_little_endian: false,
+                    },
+                    [high, low],
+                ) => u16::from_be_bytes([*high, *low]),
                 (_, [low, high]) => u16::from_le_bytes([*low, *high]),
                 (_, unit) => unit[0].into(),
             })
@@ -69,19 +84,25 @@ impl Encoding {
                 _ => 0xfffd,
             };
             let units = bytes.chunks(2).map(unit);
-            let text: String =
-                char::decode_utf16(units).map(|unit| unit.unwrap_or(char::REPLACEMENT_CHARACTER)).collect();
+            let text: String = char::decode_utf16(units)
+                .map(|unit| unit.unwrap_or(char::REPLACEMENT_CHARACTER))
+                .collect();
             return text.into();
         }
-        Text::shared(buffer, line)
-            .unwrap_or_else(|| bytes.iter().map(|byte| windows_1252(*byte)).collect::<String>().into())
+        Text::shared(buffer, line).unwrap_or_else(|| {
+            bytes
+                .iter()
+                .map(|byte| windows_1252(*byte))
+                .collect::<String>()
+                .into()
+        })
     }
 }
 
 /// The characters of Windows-1252 that Latin-1 does not have.
 const WINDOWS_1252: [char; 32] = [
-    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}',
-    '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
+    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
+    '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
 ];
 
 fn windows_1252(byte: u8) -> char {
@@ -103,13 +124,17 @@ pub(super) fn cut(buffer: Bytes, encoding: Encoding, most: usize, is_end: bool) 
     let buffer = Arc::new(buffer);
     let (mut texts, mut length) = (Vec::new(), 0);
     while texts.len() < most {
-        let Some((end, width)) = encoding.line_end(&buffer, length) else { break };
+        let Some((end, width)) = encoding.line_end(&buffer, length) else {
+            break;
+        };
         texts.push(encoding.text(&buffer, length..end));
         length = end + width;
     }
     if is_end && texts.len() < most && length < buffer.len() {
         // A single `\r` at the end of the file is the end of its last line.
-        let rest = buffer[length..].strip_suffix(b"\r").filter(|_| encoding == Encoding::Bytes);
+        let rest = buffer[length..]
+            .strip_suffix(b"\r")
+            .filter(|_| encoding == Encoding::Bytes);
         let end = rest.map_or(buffer.len(), |rest| length + rest.len());
         texts.push(encoding.text(&buffer, length..end));
         length = buffer.len();
@@ -125,7 +150,8 @@ mod tests {
     #[track_caller]
     fn check(file: &[u8], is_end: bool, expected: &[&str], left: usize) {
         let (encoding, mark) = Encoding::detect(file);
-        let Lines { texts, length } = cut(Bytes::copy_from_slice(&file[mark..]), encoding, 100, is_end);
+        let Lines { texts, length } =
+            cut(Bytes::copy_from_slice(&file[mark..]), encoding, 100, is_end);
         assert_eq!(texts.iter().map(Text::as_str).collect::<Vec<_>>(), expected);
         assert_eq!(file.len() - mark - length, left);
     }
@@ -146,9 +172,24 @@ mod tests {
     #[test]
     fn files_are_read_in_their_encoding() {
         check("\u{feff}größe\n€\n".as_bytes(), false, &["größe", "€"], 0);
-        check(b"gr\xf6\xdfe \x80\nplain\n", false, &["größe €", "plain"], 0);
-        check(&utf16("\u{feff}größe\r\nend", u16::to_le_bytes), false, &["größe"], 6);
-        check(&utf16("\u{feff}größe\r\nend", u16::to_be_bytes), true, &["größe", "end"], 0);
+        check(
+            b"gr\xf6\xdfe \x80\nplain\n",
+            false,
+            &["größe €", "plain"],
+            0,
+        );
+        check(
+            &utf16("\u{feff}größe\r\nend", u16::to_le_bytes),
+            false,
+            &["größe"],
+            6,
+        );
+        check(
+            &utf16("\u{feff}größe\r\nend", u16::to_be_bytes),
+            true,
+            &["größe", "end"],
+            0,
+        );
     }
 
     #[test]

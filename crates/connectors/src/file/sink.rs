@@ -23,20 +23,34 @@ pub(super) struct Task {
 
 impl Task {
     pub(super) fn new(config: &Config) -> Self {
-        let name = config.optional_string("file").filter(|file| !file.is_empty()).map(str::to_owned);
+        let name = config
+            .optional_string("file")
+            .filter(|file| !file.is_empty())
+            .map(str::to_owned);
         Self { name, file: None }
     }
 
     /// Opens the file that has the name now.
     async fn open(&mut self) -> Result<()> {
-        let Some(name) = &self.name else { return Ok(()) };
+        let Some(name) = &self.name else {
+            return Ok(());
+        };
         let (path, old) = (name.clone(), self.file.clone());
         let open = spawn_blocking(move || {
             old.as_deref().map_or(Ok(()), File::sync_data)?;
-            OpenOptions::new().append(true).create(true).open(path).map(Arc::new)
+            OpenOptions::new()
+                .append(true)
+                .create(true)
+                .open(path)
+                .map(Arc::new)
         });
-        let failed = |error: std::io::Error| Error::new(format!("cannot open {name}")).because(error);
-        self.file = Some(open.await.map_err(|error| failed(error.into()))?.map_err(failed)?);
+        let failed =
+            |error: std::io::Error| Error::new(format!("cannot open {name}")).because(error);
+        self.file = Some(
+            open.await
+                .map_err(|error| failed(error.into()))?
+                .map_err(failed)?,
+        );
         Ok(())
     }
 
@@ -48,7 +62,8 @@ impl Task {
         let file = self.file.clone();
         let done = spawn_blocking(move || work(file.as_deref())).await;
         let name = || self.name.as_deref().unwrap_or("the standard output");
-        let done = done.map_err(|error| Error::new(format!("cannot write {}", name())).because(error))?;
+        let done =
+            done.map_err(|error| Error::new(format!("cannot write {}", name())).because(error))?;
         done.map_err(|error| Error::retriable(format!("cannot write {}", name())).because(error))
     }
 }
@@ -68,7 +83,12 @@ impl SinkTask for Task {
             let is_open = |(file, name): (&Arc<File>, &String)| {
                 host::fs::is_same_file(file, name.as_ref()).unwrap_or(false)
             };
-            if !self.file.as_ref().zip(self.name.as_ref()).is_some_and(is_open) {
+            if !self
+                .file
+                .as_ref()
+                .zip(self.name.as_ref())
+                .is_some_and(is_open)
+            {
                 self.open().await?;
             }
             let mut text = String::new();
@@ -87,7 +107,8 @@ impl SinkTask for Task {
 
     fn flush(&mut self) -> Step<'_, Result<Durable>> {
         Box::pin(async {
-            self.with(|file| file.map_or_else(|| std::io::stdout().flush(), File::sync_data)).await?;
+            self.with(|file| file.map_or_else(|| std::io::stdout().flush(), File::sync_data))
+                .await?;
             Ok(Durable::Everything)
         })
     }

@@ -34,7 +34,10 @@ impl connector::Connector for Connector {
     }
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
-        let name = self.0.get("file").filter(|name| std::path::Path::new(name).is_dir());
+        let name = self
+            .0
+            .get("file")
+            .filter(|name| std::path::Path::new(name).is_dir());
         let finding = name.map(|name| Finding::new("file", is_folder(name)));
         Box::pin(async move { finding.into_iter().collect() })
     }
@@ -49,11 +52,15 @@ impl connector::Connector for Connector {
 
     fn check_offset(&self, partition: &Document, offset: Option<&Document>) -> Result<()> {
         if !partition.contains_key("filename") {
-            return Err(Error::new("Partition objects should contain the key 'filename'"));
+            return Err(Error::new(
+                "Partition objects should contain the key 'filename'",
+            ));
         }
         let Some(offset) = offset else { return Ok(()) };
         let Some(position) = offset.get("position") else {
-            return Err(Error::new("Offset objects should either be null or contain the key 'position'"));
+            return Err(Error::new(
+                "Offset objects should either be null or contain the key 'position'",
+            ));
         };
         match position.as_i64() {
             None => Err(Error::new(
@@ -88,7 +95,9 @@ pub(super) struct Task {
 
 impl Task {
     pub(super) fn new(config: &Config) -> Self {
-        let file = config.optional_string("file").filter(|file| !file.is_empty());
+        let file = config
+            .optional_string("file")
+            .filter(|file| !file.is_empty());
         let partition = Document::from([("filename".to_owned(), file.into())]);
         Self {
             input: file.map_or(Input::Standard, |file| Input::File(file.into())),
@@ -119,7 +128,9 @@ impl Task {
                 Input::File(name) => place.read(&name, limits),
                 Input::Standard => read_standard_input(),
             });
-            let (place, lines) = read.await.map_err(|error| Error::new("cannot read").because(error))??;
+            let (place, lines) = read
+                .await
+                .map_err(|error| Error::new("cannot read").because(error))??;
             self.place = place;
             if !lines.texts.is_empty() {
                 return Ok(self.records(lines));
@@ -133,9 +144,13 @@ impl Task {
     fn records(&self, lines: Lines) -> Vec<SourceRecord> {
         let last = lines.texts.len() - 1;
         let record = |(place, text)| SourceRecord {
-            record: Record::new(self.topic.clone(), Data::new(self.schema.clone(), Value::String(text))),
+            record: Record::new(
+                self.topic.clone(),
+                Data::new(self.schema.clone(), Value::String(text)),
+            ),
             partition: self.partition.clone(),
-            offset: (place == last && matches!(self.input, Input::File(_))).then(|| self.place.to_offset()),
+            offset: (place == last && matches!(self.input, Input::File(_)))
+                .then(|| self.place.to_offset()),
         };
         lines.texts.into_iter().enumerate().map(record).collect()
     }
@@ -143,7 +158,10 @@ impl Task {
 
 impl connector::SourceTask for Task {
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
-        self.place = from.get(&self.partition).map(Cursor::from_offset).unwrap_or_default();
+        self.place = from
+            .get(&self.partition)
+            .map(Cursor::from_offset)
+            .unwrap_or_default();
         Box::pin(async { Ok(()) })
     }
 
@@ -167,11 +185,14 @@ impl connector::SourceTask for Task {
     }
 
     fn is_at_end(&self) -> bool {
-        matches!(self.place.state, State::End | State::NoFile) || matches!(self.input, Input::Standard)
+        matches!(self.place.state, State::End | State::NoFile)
+            || matches!(self.input, Input::Standard)
     }
 
     fn waits_for(&self) -> Option<String> {
-        let Input::File(name) = &self.input else { return None };
+        let Input::File(name) = &self.input else {
+            return None;
+        };
         match self.place.state {
             State::NoFile => Some(format!("the file {name}, which does not exist")),
             State::OpenLine if self.last_line_delay.is_none() => Some(format!(
@@ -186,7 +207,10 @@ impl connector::SourceTask for Task {
 fn read_standard_input() -> Result<(Cursor, Lines)> {
     let mut line = Vec::new();
     std::io::stdin().lock().read_until(b'\n', &mut line)?;
-    Ok((Cursor::default(), cut(Bytes::from(line), Encoding::Bytes, 1, true)))
+    Ok((
+        Cursor::default(),
+        cut(Bytes::from(line), Encoding::Bytes, 1, true),
+    ))
 }
 
 #[cfg(test)]
@@ -198,9 +222,17 @@ mod tests {
     fn task(path: &Path, more: &[(&str, &str)]) -> Task {
         let path = path.display().to_string();
         let pairs = [&[("file", path.as_str()), ("topic", "t")], more].concat();
-        let settings: Settings =
-            pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        Task::new(&super::super::source().connector.definition.parse(&settings).unwrap())
+        let settings: Settings = pairs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect();
+        Task::new(
+            &super::super::source()
+                .connector
+                .definition
+                .parse(&settings)
+                .unwrap(),
+        )
     }
 
     /// Polls until there are lines, and returns them with the last position.
@@ -209,7 +241,13 @@ mod tests {
             let records = task.poll(ByteCount(1 << 20)).await.unwrap();
             if let Some(last) = records.last() {
                 let position = last.offset.as_ref().unwrap()["position"].as_u64().unwrap();
-                return (records.iter().map(|record| record.record.value.to_string()).collect(), position);
+                return (
+                    records
+                        .iter()
+                        .map(|record| record.record.value.to_string())
+                        .collect(),
+                    position,
+                );
             }
         }
     }
@@ -219,25 +257,57 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("log");
         let mut first = task(&path, &[]);
-        assert!(first.poll(ByteCount(1000)).await.unwrap().is_empty(), "the file does not exist yet");
-        assert!(first.waits_for().unwrap().ends_with("log, which does not exist"));
+        assert!(
+            first.poll(ByteCount(1000)).await.unwrap().is_empty(),
+            "the file does not exist yet"
+        );
+        assert!(
+            first
+                .waits_for()
+                .unwrap()
+                .ends_with("log, which does not exist")
+        );
         fs::write(&path, "\u{feff}one\ntwo\nthr").unwrap();
-        assert_eq!(lines(&mut first).await, (vec!["one".to_owned(), "two".to_owned()], 11));
+        assert_eq!(
+            lines(&mut first).await,
+            (vec!["one".to_owned(), "two".to_owned()], 11)
+        );
         assert_eq!(first.waits_for(), None);
-        assert!(first.poll(ByteCount(1000)).await.unwrap().is_empty(), "a writer can pause within a line");
-        assert!(first.waits_for().unwrap().starts_with("the end of the last line"));
+        assert!(
+            first.poll(ByteCount(1000)).await.unwrap().is_empty(),
+            "a writer can pause within a line"
+        );
+        assert!(
+            first
+                .waits_for()
+                .unwrap()
+                .starts_with("the end of the last line")
+        );
         fs::write(&path, "\u{feff}one\ntwo\nthree\n").unwrap();
         assert_eq!(lines(&mut first).await, (vec!["three".to_owned()], 17));
         let mut next = task(&path, &[]);
-        next.start(&[(next.partition.clone(), [("position".to_owned(), 7.into())].into())].into())
-            .await
-            .unwrap();
+        next.start(
+            &[(
+                next.partition.clone(),
+                [("position".to_owned(), 7.into())].into(),
+            )]
+            .into(),
+        )
+        .await
+        .unwrap();
         assert_eq!(lines(&mut next).await.0, ["two", "three"]);
         fs::write(&path, "new\n").unwrap();
-        assert_eq!(lines(&mut next).await, (vec!["new".to_owned()], 4), "the file became shorter");
+        assert_eq!(
+            lines(&mut next).await,
+            (vec!["new".to_owned()], 4),
+            "the file became shorter"
+        );
         fs::rename(&path, folder.path().join("log.1")).unwrap();
         fs::write(&path, "after the rotation\n").unwrap();
-        assert_eq!(lines(&mut next).await, (vec!["after the rotation".to_owned()], 19));
+        assert_eq!(
+            lines(&mut next).await,
+            (vec!["after the rotation".to_owned()], 19)
+        );
     }
 
     #[tokio::test]
@@ -257,7 +327,11 @@ mod tests {
     async fn what_is_only_shown_ends_with_the_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("file");
-        for (content, expected) in [("one\ntwo", &["one", "two"][..]), ("one\n", &["one"]), ("", &[])] {
+        for (content, expected) in [
+            ("one\ntwo", &["one", "two"][..]),
+            ("one\n", &["one"]),
+            ("", &[]),
+        ] {
             fs::write(&path, content).unwrap();
             let mut task = task(&path, &[]);
             task.will_be_shown();
@@ -274,8 +348,14 @@ mod tests {
     async fn a_folder_is_no_file() {
         use connect_api::connector::Connector as _;
         let folder = tempfile::tempdir().unwrap();
-        let error = task(folder.path(), &[]).poll(ByteCount(1000)).await.unwrap_err();
-        assert!(error.to_string().contains("is a folder") && !error.is_retriable(), "{error}");
+        let error = task(folder.path(), &[])
+            .poll(ByteCount(1000))
+            .await
+            .unwrap_err();
+        assert!(
+            error.to_string().contains("is a folder") && !error.is_retriable(),
+            "{error}"
+        );
         let name = folder.path().display().to_string();
         let found = Connector([("file".to_owned(), name)].into()).check().await;
         assert_eq!(found.len(), 1);
@@ -284,7 +364,13 @@ mod tests {
     #[tokio::test]
     async fn showing_the_standard_input_takes_nothing_from_it() {
         let settings = [("topic".to_owned(), "t".to_owned())].into();
-        let mut task = Task::new(&super::super::source().connector.definition.parse(&settings).unwrap());
+        let mut task = Task::new(
+            &super::super::source()
+                .connector
+                .definition
+                .parse(&settings)
+                .unwrap(),
+        );
         task.will_be_shown();
         assert!(task.is_at_end(), "nothing needs to be read");
         assert!(task.poll(ByteCount(1000)).await.unwrap().is_empty());

@@ -37,18 +37,26 @@ impl Layout {
             None => names::of_place(record),
         };
         names::check_length(&id, MAX_NAME_BYTES)?;
-        let collection = self.collection.replace("${topic}", &self::id(&record.record.topic));
+        let collection = self
+            .collection
+            .replace("${topic}", &self::id(&record.record.topic));
         let name = format!("{}/{collection}/{id}", self.root);
         if value.value.is_null() {
             return Ok(serde_json::json!({"delete": name}).to_string());
         }
         let members = json::top_members(value)?;
-        let mut encoder = Encoder { bytes: 0, converts_timestamps: self.converts_timestamps };
+        let mut encoder = Encoder {
+            bytes: 0,
+            converts_timestamps: self.converts_timestamps,
+        };
         let write = json::text(|json| {
             json.raw("{");
             if self.merges {
                 let paths: Vec<String> = members.iter().map(|(name, _)| field_path(name)).collect();
-                json.raw(&format!(r#""updateMask":{},"#, serde_json::json!({"fieldPaths": paths})));
+                json.raw(&format!(
+                    r#""updateMask":{},"#,
+                    serde_json::json!({"fieldPaths": paths})
+                ));
             }
             json.raw(r#""update":{"name":"#);
             json.string(&name);
@@ -70,7 +78,9 @@ impl Layout {
 /// Returns a text as the id of a document or a collection. With a slash in it, it would name a document in another collection.
 pub(super) fn id(text: &str) -> String {
     let is_reserved = matches!(text, "." | "..") || is_reserved(text);
-    names::escape(text, |index, character| character == '/' || is_reserved && index == 0)
+    names::escape(text, |index, character| {
+        character == '/' || is_reserved && index == 0
+    })
 }
 
 fn is_reserved(name: &str) -> bool {
@@ -98,7 +108,12 @@ struct Encoder {
 }
 
 impl Encoder {
-    fn fields(&mut self, json: &mut Json<'_>, members: Vec<Member<'_>>, depth: usize) -> Result<()> {
+    fn fields(
+        &mut self,
+        json: &mut Json<'_>,
+        members: Vec<Member<'_>>,
+        depth: usize,
+    ) -> Result<()> {
         json.object(members, |json, (name, value)| {
             if name.is_empty() || is_reserved(&name) {
                 return Err(Error::new(format!(
@@ -116,7 +131,11 @@ impl Encoder {
     }
 
     fn value(&mut self, json: &mut Json<'_>, view: View<'_>, depth: usize) -> Result<()> {
-        if matches!(view.value, Value::Array(_) | Value::Map(_) | Value::Struct(_)) && depth >= MAX_DEPTH {
+        if matches!(
+            view.value,
+            Value::Array(_) | Value::Map(_) | Value::Struct(_)
+        ) && depth >= MAX_DEPTH
+        {
             return Err(Error::new(format!(
                 "Firestore allows at most {MAX_DEPTH} levels of maps and arrays"
             )));
@@ -127,7 +146,9 @@ impl Encoder {
         } else if view.value.as_array().is_some() {
             json.raw(r#"{"arrayValue":{"values":"#);
             json.array(json::elements(view), |json, element| match element.value {
-                Value::Array(_) => Err(Error::new("Firestore allows no array directly in an array")),
+                Value::Array(_) => {
+                    Err(Error::new("Firestore allows no array directly in an array"))
+                }
                 _ => self.value(json, element, depth + 1),
             })?;
         } else if self.converts_timestamps
@@ -159,9 +180,16 @@ impl Encoder {
             Value::Date(_) | Value::Time(_) => ("stringValue", json::iso_text(value)?),
             // Firestore has no exact fractions.
             Value::Decimal(number) => ("stringValue", Some(number.to_plain_string())),
-            _ => ("integerValue", value.as_i64().map(|number| number.to_string())),
+            _ => (
+                "integerValue",
+                value.as_i64().map(|number| number.to_string()),
+            ),
         };
-        self.bytes += value.as_str().map(str::len).or(value.as_bytes().map(<[u8]>::len)).unwrap_or(1);
+        self.bytes += value
+            .as_str()
+            .map(str::len)
+            .or(value.as_bytes().map(<[u8]>::len))
+            .unwrap_or(1);
         json.raw("{");
         json.key(kind);
         match text {

@@ -64,10 +64,15 @@ impl Task {
             .or(session.project())
             .or(of_environment.as_deref());
         let project = project.ok_or_else(|| refusal("gcp.firebase.project.id", "is missing"))?;
-        let root = format!("projects/{project}/databases/{}/documents", config.string("firestore.database"));
+        let root = format!(
+            "projects/{project}/databases/{}/documents",
+            config.string("firestore.database")
+        );
         let connector = document::id(config.settings().get("name").map_or("", String::as_str));
-        let positions =
-            format!("{root}/{}/{connector}:", collection(config, "firestore.positions.collection")?);
+        let positions = format!(
+            "{root}/{}/{connector}:",
+            collection(config, "firestore.positions.collection")?
+        );
         let merges = config.string("insert.mode") == "update";
         let layout = Layout {
             root,
@@ -122,8 +127,11 @@ impl Task {
         let response = self.session.send(Method::POST, &path, body + "]}").await?;
         if response.status.is_success() {
             let answer = service::body(&response);
-            let time = answer.pointer("/writeResults/0/updateTime").and_then(Value::as_str);
-            let time = time.ok_or_else(|| Error::new("firestore.url does not answer as Firestore does"))?;
+            let time = answer
+                .pointer("/writeResults/0/updateTime")
+                .and_then(Value::as_str);
+            let time =
+                time.ok_or_else(|| Error::new("firestore.url does not answer as Firestore does"))?;
             self.fences.insert(at.clone(), time.to_owned());
             *self.revisions.entry(at.clone()).or_default() += 1;
         }
@@ -144,15 +152,23 @@ impl Task {
             self.warn("a restore of Firestore may go unnoticed; give the account the right to read firestore.positions.collection");
         }
         let response = self.commit(at, None, &[]).await?;
-        if response.status.is_success() { Ok(()) } else { Err(failure(&response)) }
+        if response.status.is_success() {
+            Ok(())
+        } else {
+            Err(failure(&response))
+        }
     }
 
     /// Reads a position document, and warns if it is older than the last one that was written.
     async fn read_position(&mut self, at: &TopicPartition) -> Result<Response> {
-        let response = self.session.send(Method::GET, &path(&self.position_name(at)), String::new()).await?;
+        let response = self
+            .session
+            .send(Method::GET, &path(&self.position_name(at)), String::new())
+            .await?;
         let document = service::body(&response);
-        let revision =
-            document["fields"]["revision"]["integerValue"].as_str().and_then(|text| text.parse::<u64>().ok());
+        let revision = document["fields"]["revision"]["integerValue"]
+            .as_str()
+            .and_then(|text| text.parse::<u64>().ok());
         if !response.status.is_success() && response.status != StatusCode::NOT_FOUND {
             return Err(failure(&response));
         }
@@ -179,9 +195,9 @@ impl Task {
                 self.fences.insert(at.clone(), time.to_owned());
                 Ok(())
             }
-            Some(_) if is_own => {
-                Err(Error::retriable("Firestore has refused a commit although its condition holds"))
-            }
+            Some(_) if is_own => Err(Error::retriable(
+                "Firestore has refused a commit although its condition holds",
+            )),
             Some(_) => Err(Error::new(format!(
                 "another task writes {at} to Firestore now; if this one was not replaced, two connectors have the same name"
             ))),
@@ -208,7 +224,9 @@ impl Task {
                 MAX_COMMIT_BYTES,
             );
             let (batch, rest) = writes.split_at(count);
-            let response = self.commit(at, Some(records[batch[count - 1].index].offset + 1), batch).await?;
+            let response = self
+                .commit(at, Some(records[batch[count - 1].index].offset + 1), batch)
+                .await?;
             match service::body(&response)["error"]["status"].as_str() {
                 _ if response.status.is_success() => {
                     (writes, max_writes) = (rest, MAX_WRITES.min(max_writes * 2));
@@ -232,7 +250,11 @@ impl SinkTask for Task {
     }
 
     fn restore(&mut self, at: &TopicPartition, committed: &CommittedPosition) {
-        if let Some(revision) = committed.bookmark.as_ref().and_then(|text| text.parse().ok()) {
+        if let Some(revision) = committed
+            .bookmark
+            .as_ref()
+            .and_then(|text| text.parse().ok())
+        {
             self.revisions.insert(at.clone(), revision);
         }
     }
@@ -264,7 +286,10 @@ impl SinkTask for Task {
             let mut by_partition: BTreeMap<&TopicPartition, Vec<Write>> = BTreeMap::new();
             for (index, record) in records.iter().enumerate() {
                 match self.layout.write(record) {
-                    Ok(json) => by_partition.entry(&record.at).or_default().push(Write { index, json }),
+                    Ok(json) => by_partition
+                        .entry(&record.at)
+                        .or_default()
+                        .push(Write { index, json }),
                     Err(error) => reply.rejected.push((index, error)),
                 }
             }
@@ -291,7 +316,11 @@ impl Connector for Task {
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async {
             let path = format!("{}:commit", path(&self.layout.root));
-            let error = match self.session.send(Method::POST, &path, "{}".to_owned()).await {
+            let error = match self
+                .session
+                .send(Method::POST, &path, "{}".to_owned())
+                .await
+            {
                 Ok(response) if response.status.is_success() => return Vec::new(),
                 Ok(response) => failure(&response).for_setting("firestore.database"),
                 Err(error) if error.is_retriable() => error.for_setting("firestore.url"),
@@ -314,8 +343,9 @@ impl Connector for Task {
 /// Returns the path of a collection in a setting.
 fn collection(config: &Config, key: &str) -> Result<String> {
     let path = config.string(key).trim_matches('/');
-    let is_valid =
-        |part: &str| !part.is_empty() && document::id(&part.replace('%', "")) == part.replace('%', "");
+    let is_valid = |part: &str| {
+        !part.is_empty() && document::id(&part.replace('%', "")) == part.replace('%', "")
+    };
     if path.split('/').count().is_multiple_of(2) || !path.split('/').all(is_valid) {
         return Err(refusal(
             key,
@@ -327,11 +357,20 @@ fn collection(config: &Config, key: &str) -> Result<String> {
 
 /// Returns the path of the REST resource with this name.
 fn path(name: &str) -> String {
-    name.split('/').fold("/v1".to_owned(), |path, part| format!("{path}/{}", percent_encode(part)))
+    name.split('/').fold("/v1".to_owned(), |path, part| {
+        format!("{path}/{}", percent_encode(part))
+    })
 }
 
 fn failure(response: &Response) -> Error {
-    let message = format!("Firestore refuses the request: {}", service::describe(response));
+    let message = format!(
+        "Firestore refuses the request: {}",
+        service::describe(response)
+    );
     // 409 says that another commit has touched the same documents.
-    if response.status == StatusCode::CONFLICT { Error::retriable(message) } else { Error::new(message) }
+    if response.status == StatusCode::CONFLICT {
+        Error::retriable(message)
+    } else {
+        Error::new(message)
+    }
 }

@@ -8,16 +8,21 @@ use std::fmt::Write;
 
 /// Returns a record's key as text, or `None` if it has none. A struct with one field counts as that field.
 pub(super) fn key_text(key: View<'_>) -> Result<Option<String>> {
-    let only_field = json::members(key).filter(|members| members.len() == 1).map(|members| members[0].1);
+    let only_field = json::members(key)
+        .filter(|members| members.len() == 1)
+        .map(|members| members[0].1);
     let text = match (key.value, only_field) {
         (Value::Null, _) => return Ok(None),
-        (Value::Bytes(bytes), _) => String::from_utf8(bytes.as_slice().to_vec())
-            .map_err(|_| Error::new("the key is not text; choose a key.converter that can read it"))?,
+        (Value::Bytes(bytes), _) => String::from_utf8(bytes.as_slice().to_vec()).map_err(|_| {
+            Error::new("the key is not text; choose a key.converter that can read it")
+        })?,
         (_, Some(field)) => return key_text(field),
         _ => json::name(key).into_owned(),
     };
     if text.is_empty() {
-        return Err(Error::new("the key is empty, so it cannot be a name; set another one with ValueToKey"));
+        return Err(Error::new(
+            "the key is empty, so it cannot be a name; set another one with ValueToKey",
+        ));
     }
     Ok(Some(text))
 }
@@ -26,7 +31,10 @@ pub(super) fn key_text(key: View<'_>) -> Result<Option<String>> {
 ///
 /// The timestamp keeps a topic that was created again from overwriting the records of the old one.
 pub(super) fn of_place(record: &SinkRecord) -> String {
-    let place = format!("{} {} {:?}", record.at, record.offset, record.record.timestamp);
+    let place = format!(
+        "{} {} {:?}",
+        record.at, record.offset, record.record.timestamp
+    );
     to_hex(&digest(&SHA256, place.as_bytes()).as_ref()[..16])
 }
 
@@ -49,5 +57,7 @@ pub(super) fn check_length(name: &str, max_bytes: usize) -> Result<()> {
         return Ok(());
     }
     let (start, length) = (&name[..name.floor_char_boundary(40)], name.len());
-    Err(Error::new(format!("the name `{start}…` has {length} bytes, but at most {max_bytes} are allowed")))
+    Err(Error::new(format!(
+        "the name `{start}…` has {length} bytes, but at most {max_bytes} are allowed"
+    )))
 }

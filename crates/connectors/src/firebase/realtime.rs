@@ -18,8 +18,7 @@ use connect_api::{
 use web::{Method, Response, StatusCode, Url};
 
 const REFERENCE: &str = "gcp.firebase.database.reference";
-const SCOPES: &str =
-    "https://www.googleapis.com/auth/firebase.database https://www.googleapis.com/auth/userinfo.email";
+const SCOPES: &str = "https://www.googleapis.com/auth/firebase.database https://www.googleapis.com/auth/userinfo.email";
 /// An update takes no further record beyond this size. The database does nothing else while it writes one.
 const MAX_UPDATE_BYTES: usize = 1 << 20;
 
@@ -37,13 +36,19 @@ impl Task {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let reference = config.string(REFERENCE);
         let (address, query) = reference.split_once('?').unwrap_or((reference, ""));
-        let invalid =
-            |error| refusal(REFERENCE, format!("must look like https://NAME.firebaseio.com/PATH: {error}"));
+        let invalid = |error| {
+            refusal(
+                REFERENCE,
+                format!("must look like https://NAME.firebaseio.com/PATH: {error}"),
+            )
+        };
         let url = Url::parse(address).map_err(invalid)?;
         let scheme = if url.is_https() { "https" } else { "http" };
         let server = Url::parse(&format!("{scheme}://{}", url.authority())).map_err(invalid)?;
         let parts = url.path().split('/').filter(|part| !part.is_empty());
-        let parts: Vec<_> = parts.map(|part| web::percent_encode(&web::percent_decode(part))).collect();
+        let parts: Vec<_> = parts
+            .map(|part| web::percent_encode(&web::percent_decode(part)))
+            .collect();
         let separator = if query.is_empty() { "" } else { "&" };
         let mode = match config.string("insert.mode") {
             "set" => Mode::Set,
@@ -60,14 +65,20 @@ impl Task {
     }
 
     /// Writes changes in order. If the database finds an update invalid, halves of it show which record is to blame.
-    async fn write(&mut self, mut changes: &[(usize, Change)], reply: &mut SinkReply) -> Result<()> {
+    async fn write(
+        &mut self,
+        mut changes: &[(usize, Change)],
+        reply: &mut SinkReply,
+    ) -> Result<()> {
         let mut max_changes = changes.len();
         while let Some((first, _)) = changes.first() {
             let next = changes.iter().take(max_changes).map(|(_, change)| change);
             let fitting = service::leading(next.clone().map(Change::size), MAX_UPDATE_BYTES);
             let (body, count) = tree::update(next.take(fitting));
-            let response =
-                self.session.send(Method::PATCH, &format!("{}print=silent", self.target), body).await?;
+            let response = self
+                .session
+                .send(Method::PATCH, &format!("{}print=silent", self.target), body)
+                .await?;
             match response.status {
                 status if status.is_success() => max_changes = max_changes.saturating_mul(2),
                 StatusCode::BAD_REQUEST if count > 1 => {
@@ -90,9 +101,17 @@ impl Task {
     async fn probe(&mut self) -> Result<()> {
         let response = self
             .session
-            .send(Method::PATCH, &format!("{}print=silent", self.target), "{}".to_owned())
+            .send(
+                Method::PATCH,
+                &format!("{}print=silent", self.target),
+                "{}".to_owned(),
+            )
             .await?;
-        if response.status.is_success() { Ok(()) } else { Err(failure(&response).for_setting(REFERENCE)) }
+        if response.status.is_success() {
+            Ok(())
+        } else {
+            Err(failure(&response).for_setting(REFERENCE))
+        }
     }
 }
 
@@ -123,18 +142,35 @@ impl Connector for Task {
     }
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
-        let blame = |error: Error| if error.is_retriable() { error.for_setting(REFERENCE) } else { error };
+        let blame = |error: Error| {
+            if error.is_retriable() {
+                error.for_setting(REFERENCE)
+            } else {
+                error
+            }
+        };
         Box::pin(async move {
-            self.probe().await.err().map(|error| blame(error).into_finding()).into_iter().collect()
+            self.probe()
+                .await
+                .err()
+                .map(|error| blame(error).into_finding())
+                .into_iter()
+                .collect()
         })
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
         let error = Change::new(record, self.mode, self.depth).err();
-        error.map(|error| error.for_setting("value.converter").into_finding()).into_iter().collect()
+        error
+            .map(|error| error.for_setting("value.converter").into_finding())
+            .into_iter()
+            .collect()
     }
 }
 
 fn failure(response: &Response) -> Error {
-    Error::new(format!("the Realtime Database refuses the request: {}", service::describe(response)))
+    Error::new(format!(
+        "the Realtime Database refuses the request: {}",
+        service::describe(response)
+    ))
 }

@@ -32,7 +32,10 @@ enum Node {
     /// The JSON that replaces the node. `null` deletes it.
     Value(String),
     /// The JSON of children. The others are kept, unless `replaces` is set.
-    Children { children: BTreeMap<String, String>, replaces: bool },
+    Children {
+        children: BTreeMap<String, String>,
+        replaces: bool,
+    },
 }
 
 impl Change {
@@ -47,18 +50,31 @@ impl Change {
         let is_child = key.is_none() || mode == Mode::Push && !value.value.is_null();
         let child = is_child.then(|| {
             let time = record.record.timestamp.unwrap_or(0).max(0);
-            format!("{time:013}-{:019}-{}", record.offset, &names::of_place(record)[..8])
+            format!(
+                "{time:013}-{:019}-{}",
+                record.offset,
+                &names::of_place(record)[..8]
+            )
         });
-        let parts: Vec<String> =
-            [Some(escape(&record.record.topic)), key, child].into_iter().flatten().collect();
-        parts.iter().try_for_each(|part| names::check_length(part, MAX_KEY_BYTES))?;
+        let parts: Vec<String> = [Some(escape(&record.record.topic)), key, child]
+            .into_iter()
+            .flatten()
+            .collect();
+        parts
+            .iter()
+            .try_for_each(|part| names::check_length(part, MAX_KEY_BYTES))?;
         let (path, depth) = (parts.join("/"), depth + parts.len());
         check(value, depth)?;
         let encode = |view| json::text(|json| json::write(json, view, &scalar));
         let node = match json::members(value).filter(|_| mode == Mode::Update) {
             Some(members) => {
-                let children = members.into_iter().map(|(name, view)| Ok((name.into_owned(), encode(view)?)));
-                Node::Children { children: children.collect::<Result<_>>()?, replaces: false }
+                let children = members
+                    .into_iter()
+                    .map(|(name, view)| Ok((name.into_owned(), encode(view)?)));
+                Node::Children {
+                    children: children.collect::<Result<_>>()?,
+                    replaces: false,
+                }
             }
             None => Node::Value(encode(value)?),
         };
@@ -69,7 +85,10 @@ impl Change {
         match &self.node {
             Node::Value(json) => self.path.len() + json.len(),
             Node::Children { children, .. } => {
-                children.iter().map(|(name, json)| self.path.len() + name.len() + json.len()).sum::<usize>()
+                children
+                    .iter()
+                    .map(|(name, json)| self.path.len() + name.len() + json.len())
+                    .sum::<usize>()
                     + 1
             }
         }
@@ -85,19 +104,34 @@ pub(super) fn update<'a>(changes: impl Iterator<Item = &'a Change>) -> (String, 
     let mut count = 0;
     for Change { path, node } in changes {
         let below = format!("{path}/");
-        let has_child =
-            nodes.range(below.as_str()..).next().is_some_and(|(other, _)| other.starts_with(&below));
-        if has_child || path.rsplit_once('/').is_some_and(|(parent, _)| nodes.contains_key(parent)) {
+        let has_child = nodes
+            .range(below.as_str()..)
+            .next()
+            .is_some_and(|(other, _)| other.starts_with(&below));
+        if has_child
+            || path
+                .rsplit_once('/')
+                .is_some_and(|(parent, _)| nodes.contains_key(parent))
+        {
             break;
         }
         let merged = match (nodes.remove(path.as_str()), node.clone()) {
-            (Some(Node::Children { mut children, replaces }), Node::Children { children: newer, .. }) => {
+            (
+                Some(Node::Children {
+                    mut children,
+                    replaces,
+                }),
+                Node::Children {
+                    children: newer, ..
+                },
+            ) => {
                 children.extend(newer);
                 Node::Children { children, replaces }
             }
-            (Some(Node::Value(_)), Node::Children { children, .. }) => {
-                Node::Children { children, replaces: true }
-            }
+            (Some(Node::Value(_)), Node::Children { children, .. }) => Node::Children {
+                children,
+                replaces: true,
+            },
             (_, node) => node,
         };
         nodes.insert(path, merged);
@@ -107,11 +141,21 @@ pub(super) fn update<'a>(changes: impl Iterator<Item = &'a Change>) -> (String, 
     for (path, node) in nodes {
         match node {
             Node::Value(json) => paths.extend([(path.to_owned(), json)]),
-            Node::Children { children, replaces: true } => {
+            Node::Children {
+                children,
+                replaces: true,
+            } => {
                 paths.extend([(path.to_owned(), object(&children))]);
             }
-            Node::Children { children, replaces: false } => {
-                paths.extend(children.into_iter().map(|(name, json)| (format!("{path}/{name}"), json)));
+            Node::Children {
+                children,
+                replaces: false,
+            } => {
+                paths.extend(
+                    children
+                        .into_iter()
+                        .map(|(name, json)| (format!("{path}/{name}"), json)),
+                );
             }
         }
     }
@@ -119,9 +163,13 @@ pub(super) fn update<'a>(changes: impl Iterator<Item = &'a Change>) -> (String, 
 }
 
 fn object(members: &BTreeMap<String, String>) -> String {
-    let member =
-        |(name, json): (&String, &String)| format!("{}:{json}", serde_json::Value::from(name.as_str()));
-    format!("{{{}}}", members.iter().map(member).collect::<Vec<_>>().join(","))
+    let member = |(name, json): (&String, &String)| {
+        format!("{}:{json}", serde_json::Value::from(name.as_str()))
+    };
+    format!(
+        "{{{}}}",
+        members.iter().map(member).collect::<Vec<_>>().join(",")
+    )
 }
 
 fn is_forbidden(character: char) -> bool {
@@ -135,9 +183,16 @@ fn escape(key: &str) -> String {
 /// Checks the limits of the database for a value at this depth.
 fn check(view: View<'_>, depth: usize) -> Result<()> {
     if depth > MAX_DEPTH {
-        return Err(Error::new(format!("the Realtime Database allows at most {MAX_DEPTH} levels")));
+        return Err(Error::new(format!(
+            "the Realtime Database allows at most {MAX_DEPTH} levels"
+        )));
     }
-    if let Some(length) = view.value.as_str().map(str::len).filter(|length| *length > MAX_TEXT_BYTES) {
+    if let Some(length) = view
+        .value
+        .as_str()
+        .map(str::len)
+        .filter(|length| *length > MAX_TEXT_BYTES)
+    {
         return Err(Error::new(format!(
             "a text has {length} bytes, but the Realtime Database allows {MAX_TEXT_BYTES}"
         )));
@@ -157,7 +212,9 @@ fn check(view: View<'_>, depth: usize) -> Result<()> {
 /// Writes numbers that a double would change as text.
 fn scalar(json: &mut Json<'_>, value: &Value) -> Result<()> {
     match value {
-        Value::Int64(number) if number.unsigned_abs() > MAX_EXACT_INTEGER => json.string(&number.to_string()),
+        Value::Int64(number) if number.unsigned_abs() > MAX_EXACT_INTEGER => {
+            json.string(&number.to_string())
+        }
         Value::Decimal(number) => json.string(&number.to_plain_string()),
         Value::Date(_) | Value::Time(_) => json.string(&json::iso_text(value)?.unwrap_or_default()),
         _ => json.scalar(value),

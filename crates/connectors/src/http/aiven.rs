@@ -26,7 +26,10 @@ pub(super) fn definition() -> ConfigDef {
             &["none", "static", "oauth2"],
             "The login. `oauth2` is the grant `client_credentials`.",
         ),
-        secret("http.headers.authorization", "The header `Authorization`, for `static`."),
+        secret(
+            "http.headers.authorization",
+            "The header `Authorization`, for `static`.",
+        ),
         optional("http.headers.content.type", "The header `Content-Type`."),
         secret(
             "http.headers.additional",
@@ -46,7 +49,11 @@ pub(super) fn definition() -> ConfigDef {
             "access_token",
             "The field of the response that has the token.",
         ),
-        flag("batching.enabled", false, "Whether a request has several records."),
+        flag(
+            "batching.enabled",
+            false,
+            "Whether a request has several records.",
+        ),
         int(
             "batch.max.size",
             500,
@@ -54,15 +61,27 @@ pub(super) fn definition() -> ConfigDef {
         )
         .at_least(1),
         optional("batch.prefix", "The text before its records."),
-        optional("batch.suffix", "The text behind them. Default: a line break."),
-        optional("batch.separator", "The text between them. Default: a line break."),
+        optional(
+            "batch.suffix",
+            "The text behind them. Default: a line break.",
+        ),
+        optional(
+            "batch.separator",
+            "The text between them. Default: a line break.",
+        ),
         choice(
             "decimal.format",
             &["BASE64", "NUMERIC"],
             "Whether decimals are Base64 or numbers, as with `JsonConverter`.",
         ),
         settings::max_retries(),
-        int("http.timeout", 30, "Maximum time for a request, in seconds.").at_least(1).at_most(86_400),
+        int(
+            "http.timeout",
+            30,
+            "Maximum time for a request, in seconds.",
+        )
+        .at_least(1)
+        .at_most(86_400),
     ];
     let mut policy = Policy::new()
         .obey(["http.ssl.*"])
@@ -81,13 +100,19 @@ pub(super) fn definition() -> ConfigDef {
         ("oauth2.request.client.id.property", &["client_id"]),
         ("oauth2.request.client.secret.property", &["client_secret"]),
     ] {
-        policy = policy.refuse_unless(key, allowed, "tokens are requested as RFC 6749 says; remove it");
+        policy = policy.refuse_unless(
+            key,
+            allowed,
+            "tokens are requested as RFC 6749 says; remove it",
+        );
     }
-    ConfigDef::of([keys, settings::PROXY.keys()].concat()).with_policy(policy).with_review(|settings| {
-        let mut tls = settings.clone();
-        tls.retain(|key, _| is_of_tls(key));
-        endpoint::review_tls(TLS_PREFIX, &tls)
-    })
+    ConfigDef::of([keys, settings::PROXY.keys()].concat())
+        .with_policy(policy)
+        .with_review(|settings| {
+            let mut tls = settings.clone();
+            tls.retain(|key, _| is_of_tls(key));
+            endpoint::review_tls(TLS_PREFIX, &tls)
+        })
 }
 
 fn is_of_tls(key: &str) -> bool {
@@ -112,7 +137,11 @@ fn translate(config: &Config) -> Result<Settings> {
                 ),
             )
         };
-        given.get(key).map(|value| value.trim()).filter(|value| !value.is_empty()).ok_or_else(missing)
+        given
+            .get(key)
+            .map(|value| value.trim())
+            .filter(|value| !value.is_empty())
+            .ok_or_else(missing)
     };
     Target::parse("http.url", config.string("http.url"))?;
     let mut headers: Vec<String> = endpoint::secret(config, "http.headers.additional")
@@ -120,17 +149,30 @@ fn translate(config: &Config) -> Result<Settings> {
         .map(str::to_owned)
         .collect();
     if headers.iter().any(|header| !header.contains(':')) {
-        return Err(refusal("http.headers.additional", "has a header that does not look like `NAME:VALUE`"));
+        return Err(refusal(
+            "http.headers.additional",
+            "has a header that does not look like `NAME:VALUE`",
+        ));
     }
     headers.extend(
-        endpoint::text(config, "http.headers.content.type").map(|kind| format!("Content-Type:{kind}")),
+        endpoint::text(config, "http.headers.content.type")
+            .map(|kind| format!("Content-Type:{kind}")),
     );
     if login("static") {
-        headers.push(format!("Authorization:{}", for_login("http.headers.authorization")?));
+        headers.push(format!(
+            "Authorization:{}",
+            for_login("http.headers.authorization")?
+        ));
     } else if !endpoint::secret(config, "http.headers.authorization").is_empty() {
-        return Err(refusal("http.headers.authorization", "is set; choose http.authorization.type=static"));
+        return Err(refusal(
+            "http.headers.authorization",
+            "is set; choose http.authorization.type=static",
+        ));
     }
-    let (headers, timeout) = (headers.join(SEPARATOR), (config.int("http.timeout") * 1000).to_string());
+    let (headers, timeout) = (
+        headers.join(SEPARATOR),
+        (config.int("http.timeout") * 1000).to_string(),
+    );
     let exact = |key: &str, default| given.get(key).map_or(default, String::as_str);
     let mut own = vec![
         ("http.api.url", config.string("http.url")),
@@ -149,21 +191,40 @@ fn translate(config: &Config) -> Result<Settings> {
         own.extend(defaults.map(|(key, default)| (key, exact(key, default))));
     }
     if login("oauth2") {
-        Target::parse("oauth2.access.token.url", for_login("oauth2.access.token.url")?)?;
+        Target::parse(
+            "oauth2.access.token.url",
+            for_login("oauth2.access.token.url")?,
+        )?;
         own.extend([
             ("auth.type", "OAUTH2"),
             ("oauth2.token.url", for_login("oauth2.access.token.url")?),
             ("oauth2.client.id", for_login("oauth2.client.id")?),
             ("oauth2.client.secret", for_login("oauth2.client.secret")?),
             ("oauth2.client.scope", exact("oauth2.client.scope", "")),
-            ("oauth2.client.auth.mode", config.string("oauth2.client.authorization.mode")),
-            ("oauth2.token.property", config.string("oauth2.response.token.property")),
+            (
+                "oauth2.client.auth.mode",
+                config.string("oauth2.client.authorization.mode"),
+            ),
+            (
+                "oauth2.token.property",
+                config.string("oauth2.response.token.property"),
+            ),
         ]);
     }
-    let same =
-        given.iter().filter(|(key, _)| key.starts_with("http.proxy.") || *key == "status.500.max.retries");
+    let same = given
+        .iter()
+        .filter(|(key, _)| key.starts_with("http.proxy.") || *key == "status.500.max.retries");
     own.extend(same.map(|(key, value)| (key.as_str(), value.as_str())));
     let tls = given.iter().filter(|(key, _)| is_of_tls(key));
-    let tls = tls.map(|(key, value)| (key.replacen(TLS_PREFIX, settings::TLS_PREFIX, 1), value.clone()));
-    Ok(own.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).chain(tls).collect_map())
+    let tls = tls.map(|(key, value)| {
+        (
+            key.replacen(TLS_PREFIX, settings::TLS_PREFIX, 1),
+            value.clone(),
+        )
+    });
+    Ok(own
+        .into_iter()
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .chain(tls)
+        .collect_map())
 }

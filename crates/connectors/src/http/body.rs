@@ -19,36 +19,56 @@ impl Format {
         let is_json = choice::is(config, "request.body.format", "json");
         // White space counts here: a line break is a common separator.
         let exact = |key: &str| config.settings().get(key).map(String::as_str);
-        let [open, close] =
-            if is_json && config.boolean("batch.json.as.array") { ["[", "]"] } else { [""; 2] };
+        let [open, close] = if is_json && config.boolean("batch.json.as.array") {
+            ["[", "]"]
+        } else {
+            [""; 2]
+        };
         let list = |key| {
-            endpoint::text(config, key)
-                .map_or_else(Vec::new, |text| text.split(config.string("regex.separator")).collect())
+            endpoint::text(config, key).map_or_else(Vec::new, |text| {
+                text.split(config.string("regex.separator")).collect()
+            })
         };
         let (patterns, mut replacements) = (list("regex.patterns"), list("regex.replacements"));
         if replacements.is_empty() && patterns.len() == 1 {
             replacements.push("");
         }
         if patterns.len() != replacements.len() {
-            let message = format!("has {} replacements for {} patterns", replacements.len(), patterns.len());
+            let message = format!(
+                "has {} replacements for {} patterns",
+                replacements.len(),
+                patterns.len()
+            );
             return Err(refusal("regex.replacements", message));
         }
         let replacement = |(pattern, replacement): (&str, &str)| match Pattern::new(pattern) {
             Ok(pattern) => Ok((pattern, replacement.to_owned())),
-            Err(error) => Err(refusal("regex.patterns", format!("has `{pattern}`: {error}"))),
+            Err(error) => Err(refusal(
+                "regex.patterns",
+                format!("has `{pattern}`: {error}"),
+            )),
         };
         Ok(Self {
             is_json,
             has_base64_decimals: false,
             prefix: format!("{}{open}", exact("batch.prefix").unwrap_or_default()),
-            separator: exact("batch.separator").filter(|_| open.is_empty()).unwrap_or(",").to_owned(),
+            separator: exact("batch.separator")
+                .filter(|_| open.is_empty())
+                .unwrap_or(",")
+                .to_owned(),
             suffix: format!("{close}{}", exact("batch.suffix").unwrap_or_default()),
-            replacements: patterns.into_iter().zip(replacements).map(replacement).collect::<Result<_>>()?,
+            replacements: patterns
+                .into_iter()
+                .zip(replacements)
+                .map(replacement)
+                .collect::<Result<_>>()?,
         })
     }
 
     pub(super) fn reads_keys(&self) -> bool {
-        self.replacements.iter().any(|(_, replacement)| replacement.contains("${key}"))
+        self.replacements
+            .iter()
+            .any(|(_, replacement)| replacement.contains("${key}"))
     }
 
     /// Returns a record's part of a body.
@@ -58,7 +78,8 @@ impl Format {
             Value::String(text) => Some(text.as_bytes()),
             _ => value.as_bytes(),
         };
-        let is_json = |bytes: &&[u8]| serde_json::from_slice::<&serde_json::value::RawValue>(bytes).is_ok();
+        let is_json =
+            |bytes: &&[u8]| serde_json::from_slice::<&serde_json::value::RawValue>(bytes).is_ok();
         let scalar = |out: &mut json::Json<'_>, value: &Value| {
             match value {
                 Value::Decimal(number) if self.has_base64_decimals => {
@@ -80,15 +101,24 @@ impl Format {
         for (pattern, replacement) in &self.replacements {
             let mut replacement = replacement.replace("${topic}", &record.topic);
             if replacement.contains("${key}") {
-                let key = json::name(record.key.view()).replace('\\', "\\\\").replace('$', "\\$");
+                let key = json::name(record.key.view())
+                    .replace('\\', "\\\\")
+                    .replace('$', "\\$");
                 replacement = replacement.replace("${key}", &key);
             }
-            text = pattern.replace_all(&text, &replacement).map_err(|error| Error::new(error.to_string()))?;
+            text = pattern
+                .replace_all(&text, &replacement)
+                .map_err(|error| Error::new(error.to_string()))?;
         }
         Ok(text.into_bytes())
     }
 
     pub(super) fn body(&self, parts: &[&[u8]]) -> Vec<u8> {
-        [self.prefix.as_bytes(), &parts.join(self.separator.as_bytes()), self.suffix.as_bytes()].concat()
+        [
+            self.prefix.as_bytes(),
+            &parts.join(self.separator.as_bytes()),
+            self.suffix.as_bytes(),
+        ]
+        .concat()
     }
 }

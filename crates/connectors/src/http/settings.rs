@@ -23,8 +23,17 @@ pub(super) fn definition() -> ConfigDef {
             "http.api.url",
             "The URL. In its path and query, `${topic}` and `${key}` stand for the record's. Certificates are set with Kafka's `ssl.*` settings behind `https.`.",
         ),
-        flag("ssl.enabled", false, "`true` demands a URL with `https://`.").importance(Low),
-        choice("request.method", &["POST", "PUT", "PATCH"], "The method of the requests."),
+        flag(
+            "ssl.enabled",
+            false,
+            "`true` demands a URL with `https://`.",
+        )
+        .importance(Low),
+        choice(
+            "request.method",
+            &["POST", "PUT", "PATCH"],
+            "The method of the requests.",
+        ),
         secret(
             "headers",
             "Headers of each request, as `NAME:VALUE`. They are hidden, because they often have a token.",
@@ -50,13 +59,20 @@ pub(super) fn definition() -> ConfigDef {
         optional("batch.prefix", "The text before the records of a request."),
         optional("batch.suffix", "The text behind them."),
         text("batch.separator", ",", "The text between them.").importance(Low),
-        optional("regex.patterns", "Regular expressions that are replaced in the text of each record."),
+        optional(
+            "regex.patterns",
+            "Regular expressions that are replaced in the text of each record.",
+        ),
         optional(
             "regex.replacements",
             "Their replacements, in which `${topic}` and `${key}` stand for the record's.",
         ),
-        text("regex.separator", "~", "The text between two patterns, and between two replacements.")
-            .importance(Low),
+        text(
+            "regex.separator",
+            "~",
+            "The text between two patterns, and between two replacements.",
+        )
+        .importance(Low),
         choice(
             "behavior.on.null.values",
             &["ignore", "delete", "log", "fail"],
@@ -77,27 +93,51 @@ pub(super) fn definition() -> ConfigDef {
         optional("oauth2.token.url", "The URL that issues tokens."),
         optional("oauth2.client.id", "The client's id."),
         secret("oauth2.client.secret", "The client's secret."),
-        text("oauth2.client.scope", "any", "The scope of the token. It may be empty.").importance(Low),
+        text(
+            "oauth2.client.scope",
+            "any",
+            "The scope of the token. It may be empty.",
+        )
+        .importance(Low),
         choice(
             "oauth2.client.auth.mode",
             &["header", "url"],
             "Whether id and secret are sent with Basic authentication, or in the form.",
         )
         .importance(Low),
-        text("oauth2.token.property", "access_token", "The field of the response that has the token.")
-            .importance(Low),
+        text(
+            "oauth2.token.property",
+            "access_token",
+            "The field of the response that has the token.",
+        )
+        .importance(Low),
         optional(
             "reporter.result.topic.name",
             "Topic for the responses to records that were taken. `${connector}` is the connector's name.",
         ),
-        optional("reporter.error.topic.name", "Topic for the responses to records that were refused."),
+        optional(
+            "reporter.error.topic.name",
+            "Topic for the responses to records that were refused.",
+        ),
         optional(
             "reporter.bootstrap.servers",
             "The cluster of these topics, with its settings behind `reporter.producer.`. Default: the worker's.",
         ),
         max_retries(),
-        int("http.connect.timeout.ms", 30_000, "Maximum time to connect.").at_least(1).importance(Low),
-        int("http.request.timeout.ms", 30_000, "Maximum time for a request.").at_least(1).importance(Low),
+        int(
+            "http.connect.timeout.ms",
+            30_000,
+            "Maximum time to connect.",
+        )
+        .at_least(1)
+        .importance(Low),
+        int(
+            "http.request.timeout.ms",
+            30_000,
+            "Maximum time for a request.",
+        )
+        .at_least(1)
+        .importance(Low),
     ];
     let policy = Policy::new()
         .obey(["https.*", "reporter.producer.*"])
@@ -125,7 +165,11 @@ pub(super) fn client(config: &Config) -> Result<web::Client> {
     Ok(client)
 }
 
-pub(super) fn headers(config: &Config, keys: [&str; 2], separator: &str) -> Result<Vec<(String, String)>> {
+pub(super) fn headers(
+    config: &Config,
+    keys: [&str; 2],
+    separator: &str,
+) -> Result<Vec<(String, String)>> {
     let mut headers = Vec::new();
     for key in keys {
         let all = endpoint::secret(config, key).split(separator);

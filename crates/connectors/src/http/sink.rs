@@ -64,7 +64,11 @@ impl Task {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let client = settings::client(config)?;
         let format = Format::new(config)?;
-        let kind = if format.is_json { "application/json" } else { "text/plain; charset=UTF-8" };
+        let kind = if format.is_json {
+            "application/json"
+        } else {
+            "text/plain; charset=UTF-8"
+        };
         let mut headers = vec![("Content-Type".to_owned(), kind.to_owned())];
         headers.extend(settings::headers(
             config,
@@ -76,7 +80,10 @@ impl Task {
             .find(|it| choice::is(config, "request.method", it.as_str()));
         let target = Target::parse("http.api.url", config.string("http.api.url"))?;
         if config.boolean("ssl.enabled") && !target.server.is_https() {
-            return Err(refusal("http.api.url", "must begin with `https://`, since ssl.enabled is true"));
+            return Err(refusal(
+                "http.api.url",
+                "must begin with `https://`, since ssl.enabled is true",
+            ));
         }
         let skips = !choice::is(config, "behavior.on.error", "fail");
         Ok(Self {
@@ -103,15 +110,25 @@ impl Task {
     /// For a task that was made from a translation of these settings.
     pub(super) fn configured_by(mut self, config: &Config, has_base64_decimals: bool) -> Self {
         self.format.has_base64_decimals = has_base64_decimals;
-        Self { settings: config.settings().clone(), ..self }
+        Self {
+            settings: config.settings().clone(),
+            ..self
+        }
     }
 
     fn part(&self, SinkRecord { record, at, offset }: &SinkRecord) -> Result<Part> {
         if !record.value.value.is_null() {
-            return Ok(Part::Send { path: self.target.path(record)?, body: self.format.part(record)? });
+            return Ok(Part::Send {
+                path: self.target.path(record)?,
+                body: self.format.part(record)?,
+            });
         }
         match self.on_tombstone.as_str() {
-            "delete" => return Ok(Part::Delete { path: self.target.path(record)? }),
+            "delete" => {
+                return Ok(Part::Delete {
+                    path: self.target.path(record)?,
+                });
+            }
             "fail" => {
                 return Err(Error::new(
                     "the value is null; set behavior.on.null.values to `delete` or `ignore`",
@@ -126,18 +143,25 @@ impl Task {
     /// Returns the body for the first record and those behind it that can share its request, and their number.
     fn batch(&self, records: &[SinkRecord], path: &str, first: Vec<u8>) -> (Vec<u8>, usize) {
         let (mut bytes, mut parts) = (first.len(), vec![first]);
-        let next =
-            records[1..].iter().take_while(|it| it.at == records[0].at && !it.record.value.value.is_null());
+        let next = records[1..]
+            .iter()
+            .take_while(|it| it.at == records[0].at && !it.record.value.value.is_null());
         for record in next {
             match self.part(record) {
-                Ok(Part::Send { path: own, body }) if own == path && bytes + body.len() <= MAX_BODY_BYTES => {
+                Ok(Part::Send { path: own, body })
+                    if own == path && bytes + body.len() <= MAX_BODY_BYTES =>
+                {
                     bytes += body.len();
                     parts.push(body);
                 }
                 _ => break,
             }
         }
-        (self.format.body(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>()), parts.len())
+        (
+            self.format
+                .body(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>()),
+            parts.len(),
+        )
     }
 
     async fn send(
@@ -149,7 +173,10 @@ impl Task {
     ) -> Result<Response> {
         let mut may_renew = true;
         loop {
-            let request = self.client.request(method.clone(), &self.target.server, path).body(body.clone());
+            let request = self
+                .client
+                .request(method.clone(), &self.target.server, path)
+                .body(body.clone());
             let offsets: Vec<_> = [records.first(), records[1..].last()]
                 .into_iter()
                 .flatten()
@@ -185,7 +212,9 @@ impl Task {
         match status.as_u16() {
             500 => {
                 self.blamed < MAX_BLAMED_RECORDS
-                    && self.max_retries.is_some_and(|max| self.batch.failures > max)
+                    && self
+                        .max_retries
+                        .is_some_and(|max| self.batch.failures > max)
             }
             404 | 410 => self.target.has_key(),
             401 | 402 | 403 | 405 | 406 | 407 | 415 => false,
@@ -206,18 +235,24 @@ impl Task {
             unsent => {
                 if let Err(error) = unsent {
                     self.progress.dropped_records +=
-                        self.on_error.apply(&mut self.batch.reply, records, index, error);
+                        self.on_error
+                            .apply(&mut self.batch.reply, records, index, error);
                 }
                 self.batch.done += 1;
                 return Ok(());
             }
         };
-        let response = self.send(&method, &path, body.into(), &next[..count]).await?;
-        let is_gone =
-            method == Method::DELETE && response.status == StatusCode::NOT_FOUND && self.target.has_key();
+        let response = self
+            .send(&method, &path, body.into(), &next[..count])
+            .await?;
+        let is_gone = method == Method::DELETE
+            && response.status == StatusCode::NOT_FOUND
+            && self.target.has_key();
         if !response.status.is_success() && !is_gone {
-            let error =
-                Error::new(format!("the service refuses the request: {}", service::describe(&response)));
+            let error = Error::new(format!(
+                "the service refuses the request: {}",
+                service::describe(&response)
+            ));
             if !self.blames_records(response.status) {
                 return Err(error);
             }
@@ -226,11 +261,16 @@ impl Task {
                 return Ok(());
             }
             self.progress.dropped_records +=
-                self.on_error.apply(&mut self.batch.reply, records, index, error);
+                self.on_error
+                    .apply(&mut self.batch.reply, records, index, error);
         }
         self.batch.done += count;
         self.batch.failures = 0;
-        self.blamed = if response.status.is_server_error() { self.blamed + 1 } else { 0 };
+        self.blamed = if response.status.is_server_error() {
+            self.blamed + 1
+        } else {
+            0
+        };
         *max_records = self.max_records.min(max_records.saturating_mul(2));
         for record in &next[..count] {
             self.reporter.report(record, &response).await?;
@@ -245,7 +285,10 @@ impl SinkTask for Task {
     }
 
     fn looks_at(&self) -> Parts {
-        Parts { key: self.target.has_key() || self.format.reads_keys(), ..Parts::VALUE }
+        Parts {
+            key: self.target.has_key() || self.format.reads_keys(),
+            ..Parts::VALUE
+        }
     }
 
     fn wants_exact_numbers(&self) -> bool {
@@ -255,9 +298,14 @@ impl SinkTask for Task {
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
         Box::pin(async move {
-            let first = records.first().map(|record| (record.at.clone(), record.offset));
+            let first = records
+                .first()
+                .map(|record| (record.at.clone(), record.offset));
             if self.batch.first != first {
-                self.batch = BatchState { first, ..BatchState::default() };
+                self.batch = BatchState {
+                    first,
+                    ..BatchState::default()
+                };
             }
             self.reporter.connect().await?;
             let mut max_records = self.max_records;
@@ -283,15 +331,28 @@ impl Connector for Task {
 
     /// Tries only the login, because any request to the service may change something.
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
-        let blame =
-            |error: Error| if error.is_retriable() { error.for_setting("oauth2.token.url") } else { error };
+        let blame = |error: Error| {
+            if error.is_retriable() {
+                error.for_setting("oauth2.token.url")
+            } else {
+                error
+            }
+        };
         Box::pin(async move {
             let login = self.login.authorization(&self.client).await;
-            login.err().map(|error| blame(error).into_finding()).into_iter().collect()
+            login
+                .err()
+                .map(|error| blame(error).into_finding())
+                .into_iter()
+                .collect()
         })
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
-        self.part(record).err().map(Error::into_finding).into_iter().collect()
+        self.part(record)
+            .err()
+            .map(Error::into_finding)
+            .into_iter()
+            .collect()
     }
 }

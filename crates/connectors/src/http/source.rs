@@ -117,20 +117,25 @@ impl Task {
     }
 
     fn interval(&self) -> Duration {
-        self.config.millis("request.interval.ms").unwrap_or_default()
+        self.config
+            .millis("request.interval.ms")
+            .unwrap_or_default()
     }
 
     fn page_interval(&self) -> Duration {
         let is_set = self.config.settings().contains_key("request.interval.ms");
-        self.config.millis("mainstem.page.interval.ms").unwrap_or(if is_set {
-            self.interval()
-        } else {
-            PAGE_INTERVAL
-        })
+        self.config
+            .millis("mainstem.page.interval.ms")
+            .unwrap_or(if is_set {
+                self.interval()
+            } else {
+                PAGE_INTERVAL
+            })
     }
 
     fn page(&self, response: &Response) -> Result<Page> {
-        self.paging.page(request::body_of(response)?, response.header("Link"))
+        self.paging
+            .page(request::body_of(response)?, response.header("Link"))
     }
 
     /// Reads the next page of an entity into the queue.
@@ -154,20 +159,26 @@ impl Task {
         let Some(earlier) = self.check_history(index, &page).await? else {
             return self.enqueue(index, page, response.body.len());
         };
-        self.positions.insert(self.entities[index].partition.clone(), earlier.to_offset());
+        self.positions
+            .insert(self.entities[index].partition.clone(), earlier.to_offset());
         self.entities[index].position = earlier;
         Ok(())
     }
 
     /// Looks for the last record. Returns a position if the entity must go back to it.
     async fn check_history(&mut self, index: usize, page: &Page) -> Result<Option<Position>> {
-        let (entity, mode) = (&self.entities[index], self.config.lowercase("mainstem.history.check"));
+        let (entity, mode) = (
+            &self.entities[index],
+            self.config.lowercase("mainstem.history.check"),
+        );
         let is_strict = mode == "fail";
         let is_due = is_strict
             || mode == "warn"
                 && entity.check_due <= Instant::now()
                 && self.paging.checks_history(&entity.position);
-        let Some(last) = entity.position.last.as_ref().filter(|_| is_due) else { return Ok(None) };
+        let Some(last) = entity.position.last.as_ref().filter(|_| is_due) else {
+            return Ok(None);
+        };
         let mut earlier = None;
         if last.request != entity.position.offset {
             let response = self.service.send(&entity.name, &last.request).await;
@@ -185,7 +196,10 @@ impl Task {
                 }
             }
         }
-        match self.paging.history(&entity.position, last, earlier.as_ref().unwrap_or(page))? {
+        match self
+            .paging
+            .history(&entity.position, last, earlier.as_ref().unwrap_or(page))?
+        {
             History::Intact => Ok(None),
             History::Shifted(position) => Ok(Some(position)),
             History::Changed if is_strict => {
@@ -193,7 +207,8 @@ impl Task {
                 let text = format!(
                     "{place}, the last record has changed or moved, so others may be skipped. To accept that reads all pages again"
                 );
-                self.accepted.check(&format!("http {place} {}", last.checksum), &text)?;
+                self.accepted
+                    .check(&format!("http {place} {}", last.checksum), &text)?;
                 Ok(Some(self.paging.start()))
             }
             History::Changed => {
@@ -206,24 +221,43 @@ impl Task {
     /// Only the last record of a page has a position, because a service may order the page differently the next time.
     fn enqueue(&mut self, index: usize, page: Page, bytes: usize) -> Result<()> {
         let batch = self.paging.advance(&self.entities[index].position, page)?;
-        let pause = if batch.has_more { self.page_interval() } else { self.interval() };
+        let pause = if batch.has_more {
+            self.page_interval()
+        } else {
+            self.interval()
+        };
         let (entity, count) = (&mut self.entities[index], batch.items.len());
         if count == 0 && batch.end != entity.position {
-            self.positions.insert(entity.partition.clone(), batch.end.to_offset());
+            self.positions
+                .insert(entity.partition.clone(), batch.end.to_offset());
         }
-        (entity.position, entity.due, entity.notice) = (batch.end, Instant::now() + pause, batch.notice);
+        (entity.position, entity.due, entity.notice) =
+            (batch.end, Instant::now() + pause, batch.notice);
         if let Some(warning) = batch.warning {
             entity.warn(warning);
         }
-        let topic = self.config.string("topic.name.pattern").replace(ENTITY, &entity.name);
+        let topic = self
+            .config
+            .string("topic.name.pattern")
+            .replace(ENTITY, &entity.name);
         let has_schema = choice::is(&self.config, "mainstem.value.type", "struct");
         entity.schemas.learn(&batch.items);
         for (number, value) in (1..).zip(batch.items) {
-            let value = if has_schema { entity.schemas.apply(value) } else { Data::schemaless(value) };
-            let (record, offset) =
-                (Record::new(topic.as_str(), value), (number == count).then(|| entity.position.to_offset()));
+            let value = if has_schema {
+                entity.schemas.apply(value)
+            } else {
+                Data::schemaless(value)
+            };
+            let (record, offset) = (
+                Record::new(topic.as_str(), value),
+                (number == count).then(|| entity.position.to_offset()),
+            );
             self.queue.push_back((
-                SourceRecord { record, partition: entity.partition.clone(), offset },
+                SourceRecord {
+                    record,
+                    partition: entity.partition.clone(),
+                    offset,
+                },
                 bytes / count,
             ));
         }
@@ -250,22 +284,32 @@ impl SourceTask for Task {
     fn poll(&mut self, room: ByteCount) -> Step<'_, Result<Vec<SourceRecord>>> {
         Box::pin(async move {
             if self.queue.is_empty() {
-                let next =
-                    (0..self.entities.len()).min_by_key(|index| self.entities[*index].due).unwrap_or(0);
-                let wait = self.entities[next].due.saturating_duration_since(Instant::now());
+                let next = (0..self.entities.len())
+                    .min_by_key(|index| self.entities[*index].due)
+                    .unwrap_or(0);
+                let wait = self.entities[next]
+                    .due
+                    .saturating_duration_since(Instant::now());
                 tokio::time::sleep(wait.min(MAX_WAIT)).await;
                 if wait <= MAX_WAIT
                     && let Err(error) = self.read(next).await
                 {
                     // The others get their turns. Their success must not hide this failure.
                     self.entities[next].due = Instant::now();
-                    self.entities[next].notice =
-                        (self.entities.len() > 1).then_some("the last request has failed; see the log");
+                    self.entities[next].notice = (self.entities.len() > 1)
+                        .then_some("the last request has failed; see the log");
                     return Err(error);
                 }
             }
-            let count = crate::service::leading(self.queue.iter().map(|(_, bytes)| *bytes), room.as_usize());
-            Ok(self.queue.drain(..count).map(|(record, _)| record).collect())
+            let count = crate::service::leading(
+                self.queue.iter().map(|(_, bytes)| *bytes),
+                room.as_usize(),
+            );
+            Ok(self
+                .queue
+                .drain(..count)
+                .map(|(record, _)| record)
+                .collect())
         })
     }
 
@@ -274,7 +318,11 @@ impl SourceTask for Task {
     }
 
     fn is_at_end(&self) -> bool {
-        self.queue.is_empty() && self.entities.iter().all(|entity| entity.due > Instant::now() + MAX_WAIT)
+        self.queue.is_empty()
+            && self
+                .entities
+                .iter()
+                .all(|entity| entity.due > Instant::now() + MAX_WAIT)
     }
 
     fn progress(&self) -> Progress {
@@ -282,8 +330,17 @@ impl SourceTask for Task {
         (progress.last_contact, progress.contact_interval) =
             (self.last_contact, self.interval().max(self.page_interval()));
         for entity in &self.entities {
-            progress.warnings.extend(entity.warnings.iter().map(|(text, place)| format!("{place}, {text}")));
-            progress.warnings.extend(entity.notice.map(|text| format!("{}, {text}", entity.place())));
+            progress.warnings.extend(
+                entity
+                    .warnings
+                    .iter()
+                    .map(|(text, place)| format!("{place}, {text}")),
+            );
+            progress.warnings.extend(
+                entity
+                    .notice
+                    .map(|text| format!("{}, {text}", entity.place())),
+            );
         }
         progress.warnings.dedup();
         progress
@@ -294,8 +351,13 @@ impl Connector for Task {
     fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
         let count = max_tasks.clamp(1, self.entities.len());
         let task = |number: usize| {
-            let names: Vec<_> =
-                self.entities.iter().skip(number).step_by(count).map(|it| it.name.as_str()).collect();
+            let names: Vec<_> = self
+                .entities
+                .iter()
+                .skip(number)
+                .step_by(count)
+                .map(|it| it.name.as_str())
+                .collect();
             let mut settings = self.config.settings().clone();
             settings.insert("entity.names".to_owned(), names.join(","));
             settings
@@ -305,13 +367,22 @@ impl Connector for Task {
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async move {
-            self.read(0).await.err().map(|error| Finding::new("url", error.trace())).into_iter().collect()
+            self.read(0)
+                .await
+                .err()
+                .map(|error| Finding::new("url", error.trace()))
+                .into_iter()
+                .collect()
         })
     }
 
     fn check_offset(&self, partition: &Document, offset: Option<&Document>) -> Result<()> {
         let Some(offset) = offset else { return Ok(()) };
-        if !self.entities.iter().any(|entity| *entity.partition == *partition) {
+        if !self
+            .entities
+            .iter()
+            .any(|entity| *entity.partition == *partition)
+        {
             return Err(Error::new(
                 r#"the partition must be {"entity": NAME}, with one of entity.names or else "" as the name"#,
             ));

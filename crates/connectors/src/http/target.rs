@@ -14,15 +14,24 @@ impl Target {
     /// Reads the value of the setting `key`. A record cannot choose the server.
     pub(super) fn parse(key: &str, text: &str) -> Result<Self> {
         let authority = text.find("://").map_or(0, |scheme| scheme + 3);
-        let end = text[authority..].find(['/', '?']).map_or(text.len(), |end| authority + end);
+        let end = text[authority..]
+            .find(['/', '?'])
+            .map_or(text.len(), |end| authority + end);
         let (server, path) = text.split_at(end);
         if server.contains("${") {
-            return Err(refusal(key, "has a placeholder in its host; only the path and the query can"));
+            return Err(refusal(
+                key,
+                "has a placeholder in its host; only the path and the query can",
+            ));
         }
-        let server = Url::parse(server).map_err(|error| refusal(key, format!("is no URL: {error}")))?;
+        let server =
+            Url::parse(server).map_err(|error| refusal(key, format!("is no URL: {error}")))?;
         resources::require_server(&server)?;
         let slash = if path.starts_with('/') { "" } else { "/" };
-        Ok(Self { server, path: format!("{slash}{path}") })
+        Ok(Self {
+            server,
+            path: format!("{slash}{path}"),
+        })
     }
 
     pub(super) fn has_key(&self) -> bool {
@@ -35,7 +44,9 @@ impl Target {
     }
 
     pub(super) fn path(&self, record: &Record) -> Result<String> {
-        let path = self.path.replace("${topic}", &percent_encode(&record.topic));
+        let path = self
+            .path
+            .replace("${topic}", &percent_encode(&record.topic));
         if !self.has_key() {
             return Ok(path);
         }

@@ -40,10 +40,16 @@ impl Default for Transactions {
 impl fmt::Display for Transactions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Named(names) => {
-                f.write_str(&names.iter().map(String::as_str).collect::<Vec<_>>().join(", "))
+            Self::Named(names) => f.write_str(
+                &names
+                    .iter()
+                    .map(String::as_str)
+                    .collect::<Vec<_>>()
+                    .join(", "),
+            ),
+            Self::Numbered(numbers) => {
+                write!(f, "transaction {} on the primary server", numbers.start)
             }
-            Self::Numbered(numbers) => write!(f, "transaction {} on the primary server", numbers.start),
         }
     }
 }
@@ -67,7 +73,9 @@ impl Transactions {
     fn keep_open(&mut self, open: &Self) {
         match (&mut *self, open) {
             (Self::Named(known), Self::Named(open)) => known.retain(|name| open.contains(name)),
-            (Self::Numbered(known), Self::Numbered(open)) => known.start = known.start.max(open.start),
+            (Self::Numbered(known), Self::Numbered(open)) => {
+                known.start = known.start.max(open.start)
+            }
             // The standby has become a primary. The transactions of the one before have ended with it.
             _ => *self = Self::default(),
         }
@@ -110,14 +118,26 @@ const STANDBY_DELAY: Duration = Duration::from_secs(1);
 impl Gate {
     /// Records the newest value that is visible, and the transactions that were open after it had been read.
     pub(crate) fn look(&mut self, now: Instant, newest: Cell, open: Transactions, delay: Duration) {
-        let delay = if matches!(open, Transactions::Numbered(_)) { delay.max(STANDBY_DELAY) } else { delay };
+        let delay = if matches!(open, Transactions::Numbered(_)) {
+            delay.max(STANDBY_DELAY)
+        } else {
+            delay
+        };
         let until = now + delay;
-        self.waiting = Some(PendingRow { newest, transactions: open, until, since: now, is_complete: false });
+        self.waiting = Some(PendingRow {
+            newest,
+            transactions: open,
+            until,
+            since: now,
+            is_complete: false,
+        });
     }
 
     /// `open` has the transactions that are open now; it may have those of [`Gate::look`].
     pub(crate) fn next(&mut self, now: Instant, open: &Transactions) -> Next {
-        let Some(waiting) = &mut self.waiting else { return Next::Look };
+        let Some(waiting) = &mut self.waiting else {
+            return Next::Look;
+        };
         if !waiting.is_complete {
             waiting.transactions.add_later(open);
             waiting.is_complete = waiting.until <= now;
@@ -138,7 +158,10 @@ impl Gate {
 
     /// Whether the gate waits for transactions, and has done so for this long.
     pub(crate) fn held_back(&self, now: Instant) -> Option<(Duration, &Transactions)> {
-        let waiting = self.waiting.as_ref().filter(|waiting| !waiting.transactions.is_empty())?;
+        let waiting = self
+            .waiting
+            .as_ref()
+            .filter(|waiting| !waiting.transactions.is_empty())?;
         Some((now - waiting.since, &waiting.transactions))
     }
 
@@ -158,7 +181,11 @@ pub(crate) fn rest_of_unit(newest: i64, now: i64) -> Duration {
         milli if milli % 1_000 == 0 => 1_000,
         _ => 1,
     };
-    if now.saturating_sub(newest) < SKEW { Duration::from_micros(unit) } else { Duration::ZERO }
+    if now.saturating_sub(newest) < SKEW {
+        Duration::from_micros(unit)
+    } else {
+        Duration::ZERO
+    }
 }
 
 #[cfg(test)]
@@ -189,9 +216,15 @@ mod tests {
         let start = Instant::now();
         let mut gate = Gate::default();
         assert_eq!(gate.next(start, &open(&[])), Next::Look);
-        gate.look(start, Cell::Integer(6), open(at_first), Duration::from_millis(delay_ms));
+        gate.look(
+            start,
+            Cell::Integer(6),
+            open(at_first),
+            Duration::from_millis(delay_ms),
+        );
         let reads = |(ms, names): &&(u64, &[&str])| {
-            gate.next(start + Duration::from_millis(*ms), &open(names)) == Next::Read(Cell::Integer(6))
+            gate.next(start + Duration::from_millis(*ms), &open(names))
+                == Next::Read(Cell::Integer(6))
         };
         later.iter().find(reads).map(|(ms, _)| *ms)
     }
@@ -199,13 +232,19 @@ mod tests {
     #[test]
     fn rows_are_held_back_until_earlier_transactions_have_ended() {
         assert_eq!(play(&[], 0, &[(0, &[])]), Some(0));
-        assert_eq!(play(&["3/7"], 0, &[(0, &["3/7"]), (50, &["3/7"]), (100, &[])]), Some(100));
+        assert_eq!(
+            play(&["3/7"], 0, &[(0, &["3/7"]), (50, &["3/7"]), (100, &[])]),
+            Some(100)
+        );
         assert_eq!(
             play(&["3/7"], 0, &[(0, &["3/7"]), (50, &["3/8", "4/1"])]),
             Some(50),
             "newer ones do not count"
         );
-        assert_eq!(play(&["3/7", "4/1"], 0, &[(0, &["3/7", "4/1"]), (50, &["4/1"])]), None);
+        assert_eq!(
+            play(&["3/7", "4/1"], 0, &[(0, &["3/7", "4/1"]), (50, &["4/1"])]),
+            None
+        );
         assert_eq!(play(&["3/7"], 0, &[(50, &[]), (100, &["3/7"])]), Some(50));
     }
 
@@ -220,19 +259,41 @@ mod tests {
         let start = Instant::now();
         let check = |at_first: Range<i64>, later: &[(u64, Range<i64>)], expected: Option<u64>| {
             let mut gate = Gate::default();
-            gate.look(start, Cell::Integer(6), Transactions::Numbered(at_first), Duration::ZERO);
+            gate.look(
+                start,
+                Cell::Integer(6),
+                Transactions::Numbered(at_first),
+                Duration::ZERO,
+            );
             let reads = |(ms, open): &&(u64, Range<i64>)| {
                 let open = Transactions::Numbered(open.clone());
                 gate.next(start + Duration::from_millis(*ms), &open) == Next::Read(Cell::Integer(6))
             };
-            assert_eq!(later.iter().find(reads).map(|(ms, _)| *ms), expected, "{later:?}");
+            assert_eq!(
+                later.iter().find(reads).map(|(ms, _)| *ms),
+                expected,
+                "{later:?}"
+            );
         };
         check(7..7, &[(0, 7..7), (999, 7..7), (1000, 7..7)], Some(1000));
-        check(7..9, &[(0, 7..9), (1000, 7..9), (2000, 8..12), (3000, 9..12)], Some(3000));
+        check(
+            7..9,
+            &[(0, 7..9), (1000, 7..9), (2000, 8..12), (3000, 9..12)],
+            Some(3000),
+        );
         // One that showed itself during the delay counts, and later ones do not.
-        check(7..7, &[(0, 7..7), (1000, 7..8), (2000, 7..9), (3000, 8..9)], Some(3000));
+        check(
+            7..7,
+            &[(0, 7..7), (1000, 7..8), (2000, 7..9), (3000, 8..9)],
+            Some(3000),
+        );
         let mut gate = Gate::default();
-        gate.look(start, Cell::Integer(6), Transactions::Numbered(7..9), Duration::ZERO);
+        gate.look(
+            start,
+            Cell::Integer(6),
+            Transactions::Numbered(7..9),
+            Duration::ZERO,
+        );
         let promoted = gate.next(start + Duration::from_secs(1), &open(&["3/7"]));
         assert_eq!(promoted, Next::Read(Cell::Integer(6)));
     }
@@ -242,12 +303,18 @@ mod tests {
         let start = Instant::now();
         let mut gate = Gate::default();
         gate.look(start, Cell::Null, open(&["3/7"]), Duration::ZERO);
-        let mut wait = |ms: u64| match gate.next(start + Duration::from_millis(ms), &open(&["3/7"])) {
+        let mut wait = |ms: u64| match gate.next(start + Duration::from_millis(ms), &open(&["3/7"]))
+        {
             Next::Wait(at) => at - start - Duration::from_millis(ms),
             other => panic!("{other:?}"),
         };
-        assert_eq!([wait(0), wait(2_000), wait(60_000)], [50, 500, 1_000].map(Duration::from_millis));
-        let held_back = gate.held_back(start + Duration::from_secs(9)).map(|(time, _)| time);
+        assert_eq!(
+            [wait(0), wait(2_000), wait(60_000)],
+            [50, 500, 1_000].map(Duration::from_millis)
+        );
+        let held_back = gate
+            .held_back(start + Duration::from_secs(9))
+            .map(|(time, _)| time);
         assert_eq!(held_back, Some(Duration::from_secs(9)));
     }
 }

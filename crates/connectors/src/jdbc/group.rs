@@ -16,7 +16,10 @@ pub(crate) struct Group {
 /// Puts a row behind the others: with the last ones, or into a new group if it has a shape of its own.
 pub(crate) fn append(groups: &mut Vec<Group>, shape: Option<Shape>, parameters: Vec<Cell>) {
     match (shape, groups.last_mut()) {
-        (Some(shape), _) => groups.push(Group { shape, rows: vec![parameters] }),
+        (Some(shape), _) => groups.push(Group {
+            shape,
+            rows: vec![parameters],
+        }),
         (None, Some(group)) => group.rows.push(parameters),
         (None, None) => unreachable!("the first row has a shape"),
     }
@@ -29,7 +32,12 @@ impl Group {
             return;
         }
         let mut seen = HashSet::with_capacity(self.rows.len());
-        let mut is_last: Vec<bool> = self.rows.iter().rev().map(|row| seen.insert(self.key(row))).collect();
+        let mut is_last: Vec<bool> = self
+            .rows
+            .iter()
+            .rev()
+            .map(|row| seen.insert(self.key(row)))
+            .collect();
         self.rows.retain(|_| is_last.pop().unwrap_or(true));
     }
 
@@ -41,7 +49,10 @@ impl Group {
         let (mut last_places, mut lengths, mut start) =
             (HashMap::with_capacity(self.rows.len()), Vec::new(), 0);
         for (place, row) in self.rows.iter().enumerate() {
-            if last_places.insert(self.key(row), place).is_some_and(|last| last >= start) {
+            if last_places
+                .insert(self.key(row), place)
+                .is_some_and(|last| last >= start)
+            {
                 lengths.push(place - std::mem::replace(&mut start, place));
             }
         }

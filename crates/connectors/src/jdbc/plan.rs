@@ -105,9 +105,15 @@ impl Table {
         // The database gives new numbers to new rows.
         let is_numbered = |unique: &Vec<String>| {
             unique.iter().eq(self.generated.as_ref())
-                && !keys.iter().chain(others).any(|name| Some(name) == self.generated.as_ref())
+                && !keys
+                    .iter()
+                    .chain(others)
+                    .any(|name| Some(name) == self.generated.as_ref())
         };
-        self.unique.iter().filter(is_other).any(|unique| !is_numbered(unique))
+        self.unique
+            .iter()
+            .filter(is_other)
+            .any(|unique| !is_numbered(unique))
     }
 }
 
@@ -123,14 +129,21 @@ pub(crate) enum Reason {
     NoTable(TableName),
     /// The table has no columns for these fields.
     #[error("table `{table}` has no column for {}", list(.missing))]
-    NoColumns { table: TableName, missing: Vec<String> },
+    NoColumns {
+        table: TableName,
+        missing: Vec<String>,
+    },
     /// All records of the table fail for it.
     #[error("{0}")]
     Table(String),
 }
 
 fn list(names: &[String]) -> String {
-    names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
+    names
+        .iter()
+        .map(|name| format!("`{name}`"))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// A field of a record, or a part of its place in Kafka.
@@ -166,7 +179,11 @@ impl Coordinates {
     pub(crate) fn new(record: &SinkRecord, key_mode: KeyMode) -> Self {
         let SinkRecord { at, offset, .. } = record;
         // Only this mode is worth a copy of the name.
-        let topic = if key_mode == KeyMode::Kafka { Value::string(&*at.topic) } else { Value::Null };
+        let topic = if key_mode == KeyMode::Kafka {
+            Value::string(&*at.topic)
+        } else {
+            Value::Null
+        };
         Self([topic, Value::Int32(at.partition), Value::Int64(*offset)])
     }
 }
@@ -174,59 +191,116 @@ impl Coordinates {
 impl Rules {
     /// The table for the records of a topic.
     pub(crate) fn table(&self, topic: &str) -> Result<TableName, Reason> {
-        let mut name = match self.tables_of_topics.iter().find(|(known, _)| known == topic) {
+        let mut name = match self
+            .tables_of_topics
+            .iter()
+            .find(|(known, _)| known == topic)
+        {
             Some((_, table)) => table.clone(),
-            None if self.is_debezium => self.table_format.replace("${topic}", &topic.replace('.', "_")),
+            None if self.is_debezium => self
+                .table_format
+                .replace("${topic}", &topic.replace('.', "_")),
             None => self.table_format.replace("${topic}", topic),
         };
         if self.normalize {
             name = name
                 .chars()
                 .filter(|character| !matches!(character, '"' | '`'))
-                .map(|character| if character.is_ascii_alphanumeric() { character } else { '_' })
+                .map(|character| {
+                    if character.is_ascii_alphanumeric() {
+                        character
+                    } else {
+                        '_'
+                    }
+                })
                 .collect();
         }
         if name.is_empty() {
-            return Err(Reason::Record("table.name.format makes an empty name".to_owned()));
+            return Err(Reason::Record(
+                "table.name.format makes an empty name".to_owned(),
+            ));
         }
         let mut table = TableName::parse(self.dialect, &name);
         if self.folds_case {
-            let parts = table.catalog.iter_mut().chain(&mut table.schema).chain([&mut table.name]);
-            parts.filter(|part| is_simple(part)).for_each(|part| part.make_ascii_lowercase());
+            let parts = table
+                .catalog
+                .iter_mut()
+                .chain(&mut table.schema)
+                .chain([&mut table.name]);
+            parts
+                .filter(|part| is_simple(part))
+                .for_each(|part| part.make_ascii_lowercase());
         }
         // PostgreSQL reaches no other database, so what is before the schema belongs to the name, too.
         let is_elsewhere = self.dialect == Dialect::Postgres
             && !self.database.is_empty()
-            && table.catalog.as_ref().is_some_and(|catalog| *catalog != self.database);
+            && table
+                .catalog
+                .as_ref()
+                .is_some_and(|catalog| *catalog != self.database);
         if is_elsewhere {
-            return Ok(TableName { catalog: None, schema: None, name: table.to_string() });
+            return Ok(TableName {
+                catalog: None,
+                schema: None,
+                name: table.to_string(),
+            });
         }
         Ok(table)
     }
 
     /// Returns what is wrong with a table, as far as it can be known before there are records.
-    pub(crate) fn mismatches(&self, name: &TableName, table: &Table) -> impl Iterator<Item = Finding> {
-        let keys = if self.key_mode == KeyMode::None { &[][..] } else { self.key_fields.as_slice() };
-        let missing = |key: &str, names: &[String]| {
-            let missing: Vec<String> =
-                names.iter().filter(|name| table.column(name).is_none()).cloned().collect();
-            (!missing.is_empty())
-                .then(|| Finding::new(key, format!("the table `{name}` has no column {}", list(&missing))))
+    pub(crate) fn mismatches(
+        &self,
+        name: &TableName,
+        table: &Table,
+    ) -> impl Iterator<Item = Finding> {
+        let keys = if self.key_mode == KeyMode::None {
+            &[][..]
+        } else {
+            self.key_fields.as_slice()
         };
-        [missing("pk.fields", keys), missing("fields.whitelist", &self.fields)].into_iter().flatten()
+        let missing = |key: &str, names: &[String]| {
+            let missing: Vec<String> = names
+                .iter()
+                .filter(|name| table.column(name).is_none())
+                .cloned()
+                .collect();
+            (!missing.is_empty()).then(|| {
+                Finding::new(
+                    key,
+                    format!("the table `{name}` has no column {}", list(&missing)),
+                )
+            })
+        };
+        [
+            missing("pk.fields", keys),
+            missing("fields.whitelist", &self.fields),
+        ]
+        .into_iter()
+        .flatten()
     }
 
     /// Returns the change event in a record, unless the table is one that stores whole events.
-    pub(crate) fn event<'a>(&self, record: &'a SinkRecord, table: Option<&Table>) -> Option<ChangeEvent<'a>> {
+    pub(crate) fn event<'a>(
+        &self,
+        record: &'a SinkRecord,
+        table: Option<&Table>,
+    ) -> Option<ChangeEvent<'a>> {
         let is_stored = |name: &str| self.fields.iter().any(|field| field == name);
         let stores_events = table
             .is_some_and(|table| table.column("after").is_some() && table.column("op").is_some())
-            || ["op", "after", "before", "source"].into_iter().any(is_stored);
+            || ["op", "after", "before", "source"]
+                .into_iter()
+                .any(is_stored);
         ChangeEvent::of(record.record.value.view()).filter(|_| self.is_debezium || !stores_events)
     }
 
     /// Returns the setting because of which a record is skipped, as Debezium's sink skips it.
-    pub(crate) fn skips(&self, record: &SinkRecord, event: Option<ChangeEvent<'_>>) -> Option<&'static str> {
+    pub(crate) fn skips(
+        &self,
+        record: &SinkRecord,
+        event: Option<ChangeEvent<'_>>,
+    ) -> Option<&'static str> {
         let operation = event.map(|event| event.operation);
         let is_delete = operation == Some(Operation::Delete) || record.record.value.value.is_null();
         match operation {
@@ -237,12 +311,17 @@ impl Rules {
     }
 
     fn is_written(&self, topic: &str, name: &str) -> bool {
-        let of_topic =
-            |(scope, _): &&(Option<String>, String)| scope.as_ref().is_none_or(|scope| scope == topic);
+        let of_topic = |(scope, _): &&(Option<String>, String)| {
+            scope.as_ref().is_none_or(|scope| scope == topic)
+        };
         let mut included = self.included.iter().filter(of_topic).peekable();
         (self.fields.is_empty() || self.fields.iter().any(|field| field == name))
             && (included.peek().is_none() || included.any(|(_, field)| field == name))
-            && !self.excluded.iter().filter(of_topic).any(|(_, field)| field == name)
+            && !self
+                .excluded
+                .iter()
+                .filter(of_topic)
+                .any(|(_, field)| field == name)
     }
 
     /// Decides what a record does to the table of its topic.
@@ -254,12 +333,21 @@ impl Rules {
         place: &'a Coordinates,
     ) -> Result<Row<'a>, Reason> {
         let (key, value) = (record.record.key.view(), record.record.value.view());
-        let (operation, is_event) = (event.map(|event| event.operation), event.is_some() || self.is_debezium);
+        let (operation, is_event) = (
+            event.map(|event| event.operation),
+            event.is_some() || self.is_debezium,
+        );
         let refuse = |text: &str| Reason::Record(text.to_owned());
-        let row = |change, keys, others| Row { table, rules: self, change, is_event, keys, others };
+        let row = |change, keys, others| Row {
+            table,
+            rules: self,
+            change,
+            is_event,
+            keys,
+            others,
+        };
         if operation == Some(Operation::Truncate) {
-            let advice =
-                "the record is a truncate event; use Debezium's sink class with truncate.enabled=true";
+            let advice = "the record is a truncate event; use Debezium's sink class with truncate.enabled=true";
             return self
                 .truncate
                 .then(|| row(Change::Delete, Vec::new(), Vec::new()))
@@ -285,31 +373,46 @@ impl Rules {
             };
         }
         // In a change event, a null is what the source has.
-        let mut others =
-            event.map_or_else(|| self.fields_of_value(value), |event| fields(event.row, "value"))?;
+        let mut others = event.map_or_else(
+            || self.fields_of_value(value),
+            |event| fields(event.row, "value"),
+        )?;
         let keys: Vec<FieldValue<'_>> = match self.key_mode {
             KeyMode::None => Vec::new(),
             KeyMode::Kafka => {
-                let names =
-                    (0..3).map(|index| self.key_fields.get(index).map_or(COORDINATES[index], String::as_str));
+                let names = (0..3).map(|index| {
+                    self.key_fields
+                        .get(index)
+                        .map_or(COORDINATES[index], String::as_str)
+                });
                 let values = COORDINATE_SCHEMAS.iter().zip(&place.0);
-                let values = values.map(|(schema, value)| View { schema: Some(schema), value });
-                names.zip(values).map(|(name, value)| FieldValue { name, value }).collect()
+                let values = values.map(|(schema, value)| View {
+                    schema: Some(schema),
+                    value,
+                });
+                names
+                    .zip(values)
+                    .map(|(name, value)| FieldValue { name, value })
+                    .collect()
             }
             KeyMode::RecordKey => self.keys_of_record(key)?,
             KeyMode::RecordValue => self.chosen(&others, "value")?,
         };
-        let is_chosen = !(self.fields.is_empty() && self.included.is_empty() && self.excluded.is_empty());
+        let is_chosen =
+            !(self.fields.is_empty() && self.included.is_empty() && self.excluded.is_empty());
         others.retain(|field| {
             (!is_chosen || self.is_written(&record.record.topic, field.name))
                 && keys.iter().all(|key| key.name != field.name)
         });
         let is_unchanged = |field: &mut FieldValue<'_>| is_placeholder(field.value);
-        let unchanged = if is_event { others.extract_if(.., is_unchanged).collect() } else { Vec::new() };
-        if let Some(field) = unchanged
-            .first()
-            .filter(|_| operation == Some(Operation::Create) && self.insert_mode != InsertMode::Insert)
-        {
+        let unchanged = if is_event {
+            others.extract_if(.., is_unchanged).collect()
+        } else {
+            Vec::new()
+        };
+        if let Some(field) = unchanged.first().filter(|_| {
+            operation == Some(Operation::Create) && self.insert_mode != InsertMode::Insert
+        }) {
             return Err(Reason::Record(format!(
                 "the key of a row has changed, and its event lacks the large value of `{}`; give the source table REPLICA IDENTITY FULL",
                 field.name
@@ -317,7 +420,9 @@ impl Rules {
         }
         let change = match self.insert_mode {
             // The row is there, and keeps the values that the event lacks.
-            InsertMode::Upsert if !unchanged.is_empty() && !others.is_empty() && event.is_some() => {
+            InsertMode::Upsert
+                if !unchanged.is_empty() && !others.is_empty() && event.is_some() =>
+            {
                 Change::Update
             }
             InsertMode::Insert if self.key_mode == KeyMode::Kafka => Change::InsertOnce,
@@ -332,15 +437,22 @@ impl Rules {
     }
 
     fn fields_of_value<'a>(&'a self, value: View<'a>) -> Result<Vec<FieldValue<'a>>, Reason> {
-        if let (Some(name), false) =
-            (&self.plain_column, matches!(value.value, Value::Struct(_) | Value::Map(_)))
-        {
+        if let (Some(name), false) = (
+            &self.plain_column,
+            matches!(value.value, Value::Struct(_) | Value::Map(_)),
+        ) {
             return Ok(vec![FieldValue { name, value }]);
         }
         let mut fields = fields(value, "value")?;
-        for field in fields.iter_mut().filter(|field| self.replace_null && field.value.value.is_null()) {
-            field.value.value =
-                field.value.schema.and_then(|schema| schema.default()).unwrap_or(field.value.value);
+        for field in fields
+            .iter_mut()
+            .filter(|field| self.replace_null && field.value.value.is_null())
+        {
+            field.value.value = field
+                .value
+                .schema
+                .and_then(|schema| schema.default())
+                .unwrap_or(field.value.value);
         }
         Ok(fields)
     }
@@ -348,9 +460,9 @@ impl Rules {
     fn keys_of_record<'a>(&'a self, key: View<'a>) -> Result<Vec<FieldValue<'a>>, Reason> {
         let refuse = |text: &str| Reason::Record(text.to_owned());
         match key.value {
-            Value::Null => {
-                Err(refuse("the record has no key, and pk.mode=record_key needs one; set it with ValueToKey"))
-            }
+            Value::Null => Err(refuse(
+                "the record has no key, and pk.mode=record_key needs one; set it with ValueToKey",
+            )),
             Value::Struct(_) | Value::Map(_) => self.chosen(&fields(key, "key")?, "key"),
             _ => match self.key_fields.as_slice() {
                 [name] => Ok(vec![FieldValue { name, value: key }]),
@@ -361,14 +473,20 @@ impl Rules {
         }
     }
 
-    fn chosen<'a>(&self, fields: &[FieldValue<'a>], part: &str) -> Result<Vec<FieldValue<'a>>, Reason> {
+    fn chosen<'a>(
+        &self,
+        fields: &[FieldValue<'a>],
+        part: &str,
+    ) -> Result<Vec<FieldValue<'a>>, Reason> {
         if self.key_fields.is_empty() {
             return Ok(fields.to_vec());
         }
         let find = |name: &String| {
             let found = fields.iter().find(|field| field.name == name).copied();
             found.ok_or_else(|| {
-                Reason::Record(format!("the record's {part} has no field `{name}`, which pk.fields names"))
+                Reason::Record(format!(
+                    "the record's {part} has no field `{name}`, which pk.fields names"
+                ))
             })
         };
         self.key_fields.iter().map(find).collect()
@@ -378,13 +496,22 @@ impl Rules {
 /// The fields of a struct or a map.
 fn fields<'a>(data: View<'a>, part: &str) -> Result<Vec<FieldValue<'a>>, Reason> {
     match data.value {
-        Value::Struct(_) => Ok(data.fields().map(|(name, value)| FieldValue { name, value }).collect()),
+        Value::Struct(_) => Ok(data
+            .fields()
+            .map(|(name, value)| FieldValue { name, value })
+            .collect()),
         Value::Map(entries) => {
             let entries = entries.iter().map(|(name, value)| {
                 let name = name
                     .as_str()
                     .ok_or_else(|| Reason::Record(format!("a field of the {part} has no name")))?;
-                Ok(FieldValue { name, value: View { schema: None, value } })
+                Ok(FieldValue {
+                    name,
+                    value: View {
+                        schema: None,
+                        value,
+                    },
+                })
             });
             entries.collect()
         }
@@ -415,7 +542,8 @@ impl<'a> Row<'a> {
             })
         };
         let keys = self.keys.iter().map(|field| column(field, true));
-        keys.chain(self.others.iter().map(|field| column(field, false))).collect()
+        keys.chain(self.others.iter().map(|field| column(field, false)))
+            .collect()
     }
 
     /// Makes the parameters for a table that the database has. The shape is `None` if it is that of the last row.
@@ -429,17 +557,26 @@ impl<'a> Row<'a> {
         let fields = || self.keys.iter().chain(&self.others);
         // Fields mostly have the order of the columns, so a wide table needs no search for each of them.
         let mut rest = table.columns.iter();
-        let (mut columns, mut missing) =
-            (Vec::with_capacity(self.keys.len() + self.others.len()), Vec::new());
+        let (mut columns, mut missing) = (
+            Vec::with_capacity(self.keys.len() + self.others.len()),
+            Vec::new(),
+        );
         for field in fields() {
-            let next = rest.as_slice().iter().take(self.keys.len() + 1).position(|it| it.name == field.name);
+            let next = rest
+                .as_slice()
+                .iter()
+                .take(self.keys.len() + 1)
+                .position(|it| it.name == field.name);
             match next.map_or_else(|| table.column(field.name), |skipped| rest.nth(skipped)) {
                 Some(column) => columns.push(column),
                 None => missing.push(field.name.to_owned()),
             }
         }
         if !missing.is_empty() {
-            return Err(Reason::NoColumns { table: self.table.clone(), missing });
+            return Err(Reason::NoColumns {
+                table: self.table.clone(),
+                missing,
+            });
         }
         let (keys, others) = columns.split_at(self.keys.len());
         let same_names = |names: &[String], columns: &[&Column]| {
@@ -451,8 +588,12 @@ impl<'a> Row<'a> {
                 && same_names(&last.keys, keys)
                 && same_names(&last.others, others)
         });
-        let names =
-            |columns: &[&Column]| columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>();
+        let names = |columns: &[&Column]| {
+            columns
+                .iter()
+                .map(|column| column.name.clone())
+                .collect::<Vec<_>>()
+        };
         if !same && self.change == Change::Upsert && !table.is_unique(&names(keys)) {
             let keys = list(&names(keys));
             return Err(Reason::Table(format!(
@@ -461,7 +602,12 @@ impl<'a> Row<'a> {
                 self.table
             )));
         }
-        let target = Target { table, dialect: self.rules.dialect, zone, is_event: self.is_event };
+        let target = Target {
+            table,
+            dialect: self.rules.dialect,
+            zone,
+            is_event: self.is_event,
+        };
         let cell = |(field, column): (&FieldValue<'_>, &&Column)| {
             let epoch = &self.rules.epoch_fields;
             let is_plain = !self.is_event && column.kind == Kind::String;
@@ -489,7 +635,13 @@ impl<'a> Row<'a> {
             let has_other_key = matches!(self.change, Change::Upsert | Change::InsertOnce)
                 && table.is_unique(&keys)
                 && table.has_other_key(&keys, &others);
-            Shape { table: self.table.clone(), change: self.change, keys, others, has_other_key }
+            Shape {
+                table: self.table.clone(),
+                change: self.change,
+                keys,
+                others,
+                has_other_key,
+            }
         };
         Ok(((!same).then(shape), parameters))
     }

@@ -51,22 +51,31 @@ impl Order {
         validate_non_null: bool,
     ) -> Result<Self, String> {
         let find = |name: &String| {
-            let column = table.column(name).ok_or_else(|| format!("has no column `{name}`"))?;
+            let column = table
+                .column(name)
+                .ok_or_else(|| format!("has no column `{name}`"))?;
             Ok::<_, String>((column.name.clone(), column.optional))
         };
-        let timestamps = self.timestamps.iter().map(find).collect::<Result<Vec<_>, _>>()?;
+        let timestamps = self
+            .timestamps
+            .iter()
+            .map(find)
+            .collect::<Result<Vec<_>, _>>()?;
         let named = match (&self.incrementing, &table.generated) {
             _ if !incrementing => None,
             (Some(name), _) | (None, Some(name)) => Some(find(name)?),
             (None, None) => {
                 return Err(
-                    "has no column that numbers its rows; name one in incrementing.column.name".to_owned()
+                    "has no column that numbers its rows; name one in incrementing.column.name"
+                        .to_owned(),
                 );
             }
         };
         let can_be_null = match &named {
             Some((name, true)) => Some(name),
-            _ if timestamps.iter().all(|(_, optional)| *optional) => timestamps.first().map(|(name, _)| name),
+            _ if timestamps.iter().all(|(_, optional)| *optional) => {
+                timestamps.first().map(|(name, _)| name)
+            }
             _ => None,
         };
         if let Some(name) = can_be_null.filter(|_| validate_non_null) {
@@ -86,7 +95,13 @@ impl Order {
     pub(crate) fn mismatches(&self, table: &Table) -> Vec<(&'static str, String)> {
         let mismatch = |key, name: &String, wanted: &str, fits: fn(&Kind) -> bool| {
             let column = table.column(name).filter(|column| !fits(&column.kind))?;
-            Some((key, format!("has the type {} in its column `{name}`, which needs {wanted}", column.kind)))
+            Some((
+                key,
+                format!(
+                    "has the type {} in its column `{name}`, which needs {wanted}",
+                    column.kind
+                ),
+            ))
         };
         let times = self.timestamps.iter().filter_map(|name| {
             let fits = |kind: &Kind| matches!(kind, Kind::Timestamp { .. } | Kind::Date);
@@ -94,8 +109,12 @@ impl Order {
         });
         let number = self.incrementing.iter().filter_map(|name| {
             use Kind::{Int8, Int16, Int32, Int64, Numeric, UnsignedInt64};
-            let fits =
-                |kind: &Kind| matches!(kind, Int8 | Int16 | Int32 | Int64 | UnsignedInt64 | Numeric { .. });
+            let fits = |kind: &Kind| {
+                matches!(
+                    kind,
+                    Int8 | Int16 | Int32 | Int64 | UnsignedInt64 | Numeric { .. }
+                )
+            };
             mismatch("incrementing.column.name", name, "whole numbers", fits)
         });
         times.chain(number).collect()
@@ -130,7 +149,10 @@ impl Select {
 
     /// Reads no row, and so tells only the columns.
     pub(crate) fn columns(&self) -> Statement {
-        Statement { sql: format!("SELECT * FROM {} WHERE 1 = 0", self.from()), parameters: Vec::new() }
+        Statement {
+            sql: format!("SELECT * FROM {} WHERE 1 = 0", self.from()),
+            parameters: Vec::new(),
+        }
     }
 
     /// Asks for the greatest value of the column that orders rows first, if it is beyond the last row. Values above
@@ -143,7 +165,11 @@ impl Select {
             builder.add(|place| format!("{column} <= {place}"), limit);
         }
         Statement {
-            sql: format!("SELECT MAX({column}) FROM {}{}", self.from(), builder.conditions()),
+            sql: format!(
+                "SELECT MAX({column}) FROM {}{}",
+                self.from(),
+                builder.conditions()
+            ),
             parameters: builder.parameters,
         }
     }
@@ -155,8 +181,15 @@ impl Select {
         self.after(&mut builder, last);
         builder.add(|place| format!("{column} <= {place}"), newest);
         if self.may_cut_a_time() {
-            let sql = format!("SELECT * FROM {}{} ORDER BY {column}", self.from(), builder.conditions());
-            return Statement { sql, parameters: builder.parameters };
+            let sql = format!(
+                "SELECT * FROM {}{} ORDER BY {column}",
+                self.from(),
+                builder.conditions()
+            );
+            return Statement {
+                sql,
+                parameters: builder.parameters,
+            };
         }
         let mut order = column;
         if !self.order.timestamps.is_empty()
@@ -164,7 +197,11 @@ impl Select {
         {
             order = format!("{order}, {}", self.quoting.identifier(id));
         }
-        let sql = format!("SELECT * FROM {}{} ORDER BY {order}", self.from(), builder.conditions());
+        let sql = format!(
+            "SELECT * FROM {}{} ORDER BY {order}",
+            self.from(),
+            builder.conditions()
+        );
         self.finish(sql, builder.parameters)
     }
 
@@ -178,11 +215,15 @@ impl Select {
         let column = self.leading_column();
         self.after(&mut builder, last);
         builder.add(|place| format!("{column} <= {place}"), newest);
-        let (from, conditions, suffix) = (self.from(), builder.conditions(), without_end(&self.suffix));
+        let (from, conditions, suffix) =
+            (self.from(), builder.conditions(), without_end(&self.suffix));
         let sql = format!(
             "SELECT MAX(time_) FROM (SELECT {column} AS time_ FROM {from}{conditions} ORDER BY {column} {suffix}) AS times_"
         );
-        Some(Statement { sql, parameters: builder.parameters })
+        Some(Statement {
+            sql,
+            parameters: builder.parameters,
+        })
     }
 
     /// Reads the two rows with the greatest values up to this one.
@@ -203,12 +244,19 @@ impl Select {
 
     fn after(&self, builder: &mut Builder, last: &Last) {
         let column = self.leading_column();
-        let id = self.order.incrementing.as_ref().map(|id| self.quoting.identifier(id));
+        let id = self
+            .order
+            .incrementing
+            .as_ref()
+            .map(|id| self.quoting.identifier(id));
         match (&last.timestamp, &last.incrementing, id) {
             (Some(time), Some(number), Some(id)) if !self.order.timestamps.is_empty() => {
                 builder.add(|place| format!("{column} >= {place}"), time.clone());
                 let later = builder.place(time.clone());
-                builder.add(|place| format!("({column} > {later} OR {id} > {place})"), number.clone());
+                builder.add(
+                    |place| format!("({column} > {later} OR {id} > {place})"),
+                    number.clone(),
+                );
             }
             (Some(time), ..) if !self.order.timestamps.is_empty() => {
                 builder.add(|place| format!("{column} > {place}"), time.clone());
@@ -225,14 +273,21 @@ impl Select {
         match (self.order.timestamps.as_slice(), &self.order.incrementing) {
             ([], Some(id)) => self.quoting.identifier(id),
             ([one], _) => self.quoting.identifier(one),
-            (several, _) => format!("COALESCE({})", self.quoting.list(several.iter().map(String::as_str))),
+            (several, _) => format!(
+                "COALESCE({})",
+                self.quoting.list(several.iter().map(String::as_str))
+            ),
         }
     }
 
     fn from(&self) -> String {
         match &self.rows {
             Rows::Table(table) => self.quoting.table(table),
-            Rows::Query(query) => format!("({}) AS {}", without_end(query), self.quoting.identifier("rows_")),
+            Rows::Query(query) => format!(
+                "({}) AS {}",
+                without_end(query),
+                self.quoting.identifier("rows_")
+            ),
         }
     }
 
@@ -252,8 +307,15 @@ fn has_word(sql: &str, words: &[&str]) -> bool {
 /// The query without `;`, so that something can follow. What follows a comment begins a line.
 fn without_end(query: &str) -> String {
     let query = query.trim().trim_end_matches(';').trim_end();
-    let has_comment = query.lines().last().is_some_and(|line| line.contains("--") || line.contains('#'));
-    if has_comment { format!("{query}\n") } else { query.to_owned() }
+    let has_comment = query
+        .lines()
+        .last()
+        .is_some_and(|line| line.contains("--") || line.contains('#'));
+    if has_comment {
+        format!("{query}\n")
+    } else {
+        query.to_owned()
+    }
 }
 
 /// Collects conditions and their parameters.
@@ -265,7 +327,11 @@ struct Builder {
 
 impl Builder {
     fn new(dialect: Dialect) -> Self {
-        Self { dialect, conditions: Vec::new(), parameters: Vec::new() }
+        Self {
+            dialect,
+            conditions: Vec::new(),
+            parameters: Vec::new(),
+        }
     }
 
     fn place(&mut self, value: Cell) -> String {
@@ -304,7 +370,15 @@ mod tests {
             incrementing: incrementing.map(str::to_owned),
         };
         let rows = Rows::Table(TableName::parse(dialect, "public.users"));
-        Select { quoting: Quoting { dialect, always: true }, rows, order, suffix: String::new() }
+        Select {
+            quoting: Quoting {
+                dialect,
+                always: true,
+            },
+            rows,
+            order,
+            suffix: String::new(),
+        }
     }
 
     #[track_caller]
@@ -319,7 +393,10 @@ mod tests {
 
     #[test]
     fn statements_by_mode() {
-        let last = Last { timestamp: Some(Cell::Instant(5)), incrementing: Some(Cell::Integer(7)) };
+        let last = Last {
+            timestamp: Some(Cell::Instant(5)),
+            incrementing: Some(Cell::Integer(7)),
+        };
         let by_id = select(Dialect::Postgres, &[], Some("id"));
         check(
             &by_id,
@@ -334,7 +411,10 @@ mod tests {
             r#"SELECT * FROM "public"."users" WHERE "id" > $1 AND "id" <= $2 ORDER BY "id""#,
         );
         let limited = by_id.newest(&Last::default(), Some(Cell::Integer(9))).sql;
-        assert_eq!(limited, r#"SELECT MAX("id") FROM "public"."users" WHERE "id" <= $1"#);
+        assert_eq!(
+            limited,
+            r#"SELECT MAX("id") FROM "public"."users" WHERE "id" <= $1"#
+        );
         check(
             &select(Dialect::Mysql, &["changed", "created"], None),
             &last,
@@ -353,27 +433,42 @@ mod tests {
     #[test]
     fn ordering_columns_are_found() {
         use crate::database::column::{Column, Kind};
-        let column = |name: &str, optional| Column { name: name.to_owned(), kind: Kind::Int64, optional };
+        let column = |name: &str, optional| Column {
+            name: name.to_owned(),
+            kind: Kind::Int64,
+            optional,
+        };
         let table = |generated: Option<&str>| Table {
-            columns: vec![column("ID", false), column("changed", true), column("created", false)],
+            columns: vec![
+                column("ID", false),
+                column("changed", true),
+                column("created", false),
+            ],
             generated: generated.map(str::to_owned),
             ..Table::default()
         };
-        let check = |timestamps: &[&str], id: Option<&str>, generated, expected: Result<&str, &str>| {
-            let order = select(Dialect::Postgres, timestamps, id).order;
-            let found = order.resolve(true, &table(generated), true);
-            let found = found.map(|order| format!("{:?} {:?}", order.timestamps, order.incrementing));
-            match (&found, expected) {
-                (Err(found), Err(expected)) => assert!(found.contains(expected), "{found}"),
-                (Ok(found), Ok(expected)) => assert_eq!(found, expected),
-                _ => panic!("{found:?}, expected {expected:?}"),
-            }
-        };
+        let check =
+            |timestamps: &[&str], id: Option<&str>, generated, expected: Result<&str, &str>| {
+                let order = select(Dialect::Postgres, timestamps, id).order;
+                let found = order.resolve(true, &table(generated), true);
+                let found =
+                    found.map(|order| format!("{:?} {:?}", order.timestamps, order.incrementing));
+                match (&found, expected) {
+                    (Err(found), Err(expected)) => assert!(found.contains(expected), "{found}"),
+                    (Ok(found), Ok(expected)) => assert_eq!(found, expected),
+                    _ => panic!("{found:?}, expected {expected:?}"),
+                }
+            };
         check(&[], Some("id"), None, Ok(r#"[] Some("ID")"#));
         check(&[], None, Some("ID"), Ok(r#"[] Some("ID")"#));
         check(&[], None, None, Err("numbers its rows"));
         check(&["changed"], Some("id"), None, Err("`changed` is null"));
-        check(&["changed", "created"], Some("id"), None, Ok(r#"["changed", "created"] Some("ID")"#));
+        check(
+            &["changed", "created"],
+            Some("id"),
+            None,
+            Ok(r#"["changed", "created"] Some("ID")"#),
+        );
         check(&["updated"], Some("id"), None, Err("no column `updated`"));
     }
 
@@ -382,8 +477,14 @@ mod tests {
         let mut select = select(Dialect::Postgres, &[], Some("id"));
         select.rows = Rows::Query("SELECT * FROM users WHERE active ; ".to_owned());
         select.suffix = "LIMIT 10".to_owned();
-        assert_eq!(select.all().sql, "SELECT * FROM users WHERE active LIMIT 10");
-        let commented = Select { rows: Rows::Query("SELECT 1 -- one".to_owned()), ..select.clone() };
+        assert_eq!(
+            select.all().sql,
+            "SELECT * FROM users WHERE active LIMIT 10"
+        );
+        let commented = Select {
+            rows: Rows::Query("SELECT 1 -- one".to_owned()),
+            ..select.clone()
+        };
         assert_eq!(commented.all().sql, "SELECT 1 -- one\n LIMIT 10");
         let next = select.next(&Last::default(), Cell::Integer(1)).sql;
         let expected = r#"SELECT * FROM (SELECT * FROM users WHERE active) AS "rows_" WHERE "id" <= $1 ORDER BY "id" LIMIT 10"#;

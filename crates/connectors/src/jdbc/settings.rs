@@ -31,9 +31,14 @@ pub(crate) struct Access {
 impl Access {
     fn new(config: &Config) -> Result<Self, Finding> {
         let address = Address::parse(config.string("connection.url"));
-        let mut address = address.map_err(|error| Finding::new("connection.url", error.to_string()))?;
-        address.parameters.extend(driver_settings(config.settings()));
-        address.require_resources().map_err(|error| Finding::new("connection.url", error.to_string()))?;
+        let mut address =
+            address.map_err(|error| Finding::new("connection.url", error.to_string()))?;
+        address
+            .parameters
+            .extend(driver_settings(config.settings()));
+        address
+            .require_resources()
+            .map_err(|error| Finding::new("connection.url", error.to_string()))?;
         address.user = optional(config, "connection.user").or(address.user);
         address.password = config
             .password("connection.password")
@@ -42,9 +47,12 @@ impl Access {
         Ok(Self {
             quoting: Quoting {
                 dialect: address.dialect,
-                always: config.string("quote.sql.identifiers").eq_ignore_ascii_case("always"),
+                always: config
+                    .string("quote.sql.identifiers")
+                    .eq_ignore_ascii_case("always"),
             },
-            zone: zone(config.string("db.timezone")).map_err(|reason| Finding::new("db.timezone", reason))?,
+            zone: zone(config.string("db.timezone"))
+                .map_err(|reason| Finding::new("db.timezone", reason))?,
             attempts: u32::try_from(config.int("connection.attempts")).unwrap_or(1),
             backoff: config.millis("connection.backoff.ms").unwrap_or_default(),
             address,
@@ -57,10 +65,15 @@ const CONNECTION: [&str; 5] = ["url", "user", "password", "attempts", "backoff.m
 
 /// Returns the parameters for the driver that are settings of the connector.
 fn driver_settings(settings: &Settings) -> impl Iterator<Item = (String, String)> {
-    let is_debezium = settings.get("connector.class").is_some_and(|class| class.starts_with("io.debezium."));
-    let is_own =
-        move |key: &str| CONNECTION.contains(&key) || is_debezium && vendors::is_own_connection_setting(key);
-    with_prefix(settings, "connection.").into_iter().filter(move |(key, _)| !is_own(key))
+    let is_debezium = settings
+        .get("connector.class")
+        .is_some_and(|class| class.starts_with("io.debezium."));
+    let is_own = move |key: &str| {
+        CONNECTION.contains(&key) || is_debezium && vendors::is_own_connection_setting(key)
+    };
+    with_prefix(settings, "connection.")
+        .into_iter()
+        .filter(move |(key, _)| !is_own(key))
 }
 
 fn zone(name: &str) -> Result<Zone, String> {
@@ -73,5 +86,9 @@ fn zone(name: &str) -> Result<Zone, String> {
 }
 
 fn optional(config: &Config, key: &str) -> Option<String> {
-    config.optional_string(key).map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned)
+    config
+        .optional_string(key)
+        .map(str::trim)
+        .filter(|text| !text.is_empty())
+        .map(str::to_owned)
 }

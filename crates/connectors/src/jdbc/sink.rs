@@ -54,17 +54,30 @@ pub(crate) struct SinkConnector {
 
 impl SinkConnector {
     pub(crate) fn new(config: &Config, vendor: Vendor) -> Result<Self> {
-        Ok(Self { settings: vendor.sink(config)?, written: config.settings().clone() })
+        Ok(Self {
+            settings: vendor.sink(config)?,
+            written: config.settings().clone(),
+        })
     }
 
     /// Connects, and looks for the tables that the topics need.
     async fn examine(&self) -> Result<Vec<Finding>, DatabaseError> {
-        let mut database = driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
+        let mut database =
+            driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
         let mut findings = Vec::new();
         // Transformations can change the topic, and so the table.
-        let topics = self.written.get("topics").filter(|_| !self.written.contains_key("transforms"));
-        for topic in topics.into_iter().flat_map(|topics| topics.split(',')).map(str::trim) {
-            let Ok(table) = self.settings.rules.table(topic) else { continue };
+        let topics = self
+            .written
+            .get("topics")
+            .filter(|_| !self.written.contains_key("transforms"));
+        for topic in topics
+            .into_iter()
+            .flat_map(|topics| topics.split(','))
+            .map(str::trim)
+        {
+            let Ok(table) = self.settings.rules.table(topic) else {
+                continue;
+            };
             match database.describe(&table).await? {
                 // Columns that are missing come with the first record.
                 Some(_) if self.settings.auto_evolve => {}
@@ -78,7 +91,10 @@ impl SinkConnector {
 }
 
 fn no_table(table: &TableName) -> String {
-    format!("there is no table `{table}`; create it, or set auto.create=true{}", advice_on_dots(table))
+    format!(
+        "there is no table `{table}`; create it, or set auto.create=true{}",
+        advice_on_dots(table)
+    )
 }
 
 /// Topics often have dots in their names, which divide names of tables.
@@ -95,19 +111,33 @@ impl Connector for SinkConnector {
     }
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
-        Box::pin(async { self.examine().await.unwrap_or_else(|error| vec![finding(&error)]) })
+        Box::pin(async {
+            self.examine()
+                .await
+                .unwrap_or_else(|error| vec![finding(&error)])
+        })
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {
-        let (rules, place) = (&self.settings.rules, Coordinates::new(record, self.settings.rules.key_mode));
-        let Ok(table) = rules.table(&record.record.topic) else { return Vec::new() };
+        let (rules, place) = (
+            &self.settings.rules,
+            Coordinates::new(record, self.settings.rules.key_mode),
+        );
+        let Ok(table) = rules.table(&record.record.topic) else {
+            return Vec::new();
+        };
         let event = rules.event(record, None);
         // Without the table, it is not known whether an event is stored whole.
-        let fits = rules.skips(record, event).is_some() || rules.row(&table, record, None, &place).is_ok();
+        let fits =
+            rules.skips(record, event).is_some() || rules.row(&table, record, None, &place).is_ok();
         let (Err(reason), false) = (rules.row(&table, record, event, &place), fits) else {
             return Vec::new();
         };
-        let key = if rules.key_mode == KeyMode::None { "topics" } else { "pk.fields" };
+        let key = if rules.key_mode == KeyMode::None {
+            "topics"
+        } else {
+            "pk.fields"
+        };
         vec![Finding::new(key, reason.to_string())]
     }
 }
@@ -183,19 +213,23 @@ impl Task {
     }
 
     async fn connect(&mut self) -> Result<Box<dyn Database>, Failure> {
-        let mut database = driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
+        let mut database =
+            driver::connect(&self.settings.access.address, self.settings.auto_create).await?;
         let mut tables = Vec::new();
         for row in self.last_rows.values() {
             if row.compare(&mut *database, &[]).await? == Comparison::Missing {
                 tables.push(row.table.clone());
             }
         }
-        tables.iter().for_each(|table| self.warn_of_lost_rows(table));
+        tables
+            .iter()
+            .for_each(|table| self.warn_of_lost_rows(table));
         Ok(database)
     }
 
     fn warn(&mut self, message: String) {
-        if !self.progress.warnings.contains(&message) && self.progress.warnings.len() < MAX_WARNINGS {
+        if !self.progress.warnings.contains(&message) && self.progress.warnings.len() < MAX_WARNINGS
+        {
             tracing::warn!("{message}");
             self.progress.warnings.push(message);
         }
@@ -214,8 +248,15 @@ impl Task {
         shape: &Shape,
         parameters: &[Cell],
     ) -> Result<(), Failure> {
-        let left = self.comparisons.get(&record.at).copied().unwrap_or(MAX_COMPARISONS);
-        let table = self.tables.get(&shape.table).filter(|table| left > 0 && table.is_unique(&shape.keys));
+        let left = self
+            .comparisons
+            .get(&record.at)
+            .copied()
+            .unwrap_or(MAX_COMPARISONS);
+        let table = self
+            .tables
+            .get(&shape.table)
+            .filter(|table| left > 0 && table.is_unique(&shape.keys));
         let Some(table) = table else { return Ok(()) };
         let Some(row) = StoredRow::new(self.settings.access.quoting, shape, parameters) else {
             return Ok(());
@@ -238,8 +279,14 @@ impl Task {
             }
             self.warn(format!("{problem}; such rows are replaced"));
         }
-        self.comparisons
-            .insert(record.at.clone(), if comparison == Comparison::Equal { left - 1 } else { 0 });
+        self.comparisons.insert(
+            record.at.clone(),
+            if comparison == Comparison::Equal {
+                left - 1
+            } else {
+                0
+            },
+        );
         Ok(())
     }
 
@@ -248,8 +295,11 @@ impl Task {
             Some(database) => database,
             None => self.connect().await?,
         };
-        let is_new =
-            |record: &&SinkRecord| self.written.get(&record.at).is_none_or(|next| record.offset >= *next);
+        let is_new = |record: &&SinkRecord| {
+            self.written
+                .get(&record.at)
+                .is_none_or(|next| record.offset >= *next)
+        };
         let new: Vec<&SinkRecord> = records.iter().filter(is_new).collect();
         for batch in new.chunks(self.settings.batch_rows) {
             self.write_batch(&mut *database, batch).await?;
@@ -266,7 +316,10 @@ impl Task {
                 rejected.extend(refused.map(|error| (index, error)));
             }
         }
-        Ok(SinkReply { rejected, ..SinkReply::default() })
+        Ok(SinkReply {
+            rejected,
+            ..SinkReply::default()
+        })
     }
 
     /// Writes records in one transaction. If some cannot be written, it finds them by halves.
@@ -280,13 +333,20 @@ impl Task {
     ) -> Result<(), Failure> {
         let (mut parts, mut compared, mut changes) = (vec![batch], BTreeSet::new(), 0);
         while let Some(part) = parts.pop() {
-            let Plan { mut groups, tables, refused, skipped } = self.plan(database, part).await?;
+            let Plan {
+                mut groups,
+                tables,
+                refused,
+                skipped,
+            } = self.plan(database, part).await?;
             if std::mem::take(&mut self.has_changed) {
                 parts.push(part);
                 continue;
             }
-            let mut tables: Vec<_> =
-                tables.iter().filter_map(|name| self.tables.get_key_value(name)).collect();
+            let mut tables: Vec<_> = tables
+                .iter()
+                .filter_map(|name| self.tables.get_key_value(name))
+                .collect();
             // What a failed attempt has written would stay, and be written again.
             if part.len() > 1 && tables.iter().any(|(_, table)| table.cannot_roll_back) {
                 parts.extend(part.chunks(1).rev());
@@ -298,18 +358,28 @@ impl Task {
             }
             let last_row = groups.last().and_then(|group| {
                 // Without an index, the lookup would read the whole table.
-                self.tables.get(&group.shape.table).filter(|table| table.is_unique(&group.shape.keys))?;
-                StoredRow::new(self.settings.access.quoting, &group.shape, group.rows.last()?)
+                self.tables
+                    .get(&group.shape.table)
+                    .filter(|table| table.is_unique(&group.shape.keys))?;
+                StoredRow::new(
+                    self.settings.access.quoting,
+                    &group.shape,
+                    group.rows.last()?,
+                )
             });
-            let writes =
-                statements(groups, self.settings.access.quoting, self.uses_arrays.then_some(&self.tables));
+            let writes = statements(
+                groups,
+                self.settings.access.quoting,
+                self.uses_arrays.then_some(&self.tables),
+            );
             let written = database.write(&tables, &writes).await;
             let refused = match (written, part) {
                 (Ok(()), _) => {
                     for run in part.chunk_by(|a, b| a.at == b.at) {
                         self.last_rows.remove(&run[0].at);
                     }
-                    self.last_rows.extend(part.last().map(|record| record.at.clone()).zip(last_row));
+                    self.last_rows
+                        .extend(part.last().map(|record| record.at.clone()).zip(last_row));
                     self.progress.dropped_records += skipped;
                     refused
                 }
@@ -337,14 +407,19 @@ impl Task {
                     parts.push(part);
                     continue;
                 }
-                (Err(error), _) if !matches!(error.class, ErrorClass::Data | ErrorClass::Duplicate) => {
+                (Err(error), _)
+                    if !matches!(error.class, ErrorClass::Data | ErrorClass::Duplicate) =>
+                {
                     return Err(error.into());
                 }
                 (Err(error), [record]) => {
                     let is_repeated = error.class == ErrorClass::Duplicate
                         && self.settings.rules.insert_mode == InsertMode::Insert;
-                    let advice =
-                        if is_repeated { "; insert.mode=upsert replaces rows that are there" } else { "" };
+                    let advice = if is_repeated {
+                        "; insert.mode=upsert replaces rows that are there"
+                    } else {
+                        ""
+                    };
                     vec![(*record, format!("{error}{advice}"))]
                 }
                 (Err(_), _) => {
@@ -353,12 +428,15 @@ impl Task {
                     continue;
                 }
             };
-            refused.iter().for_each(|(record, reason)| self.refuse(record, reason));
+            refused
+                .iter()
+                .for_each(|(record, reason)| self.refuse(record, reason));
             if self.ends_here() {
                 break;
             }
             let last = part.chunk_by(|a, b| a.at == b.at).filter_map(<[_]>::last);
-            self.written.extend(last.map(|record| (record.at.clone(), record.offset + 1)));
+            self.written
+                .extend(last.map(|record| (record.at.clone(), record.offset + 1)));
         }
         Ok(())
     }
@@ -370,7 +448,10 @@ impl Task {
 
     fn refuse(&mut self, record: &SinkRecord, reason: &str) {
         let SinkRecord { at, offset, .. } = record;
-        let error = Error::new(format!("record {offset} of {}-{}: {reason}", at.topic, at.partition));
+        let error = Error::new(format!(
+            "record {offset} of {}-{}: {reason}",
+            at.topic, at.partition
+        ));
         self.refused.insert((at.clone(), *offset), error);
     }
 
@@ -387,16 +468,30 @@ impl Task {
             let topic = &*record.record.topic;
             let table = &*match names.entry(topic) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => {
-                    new.insert(rules.table(topic).map_err(|reason| Failure::Settings(reason.to_string()))?)
-                }
+                Entry::Vacant(new) => new.insert(
+                    rules
+                        .table(topic)
+                        .map_err(|reason| Failure::Settings(reason.to_string()))?,
+                ),
             };
-            let (coordinates, value) = (Coordinates::new(record, rules.key_mode), record.record.value.view());
+            let (coordinates, value) = (
+                Coordinates::new(record, rules.key_mode),
+                record.record.value.view(),
+            );
             let is_event = ChangeEvent::of(value).is_some();
             if (value.value.is_null() || is_event) && !self.tables.contains_key(table) {
-                self.tables.extend(database.describe(table).await?.map(|found| (table.clone(), found)));
+                self.tables.extend(
+                    database
+                        .describe(table)
+                        .await?
+                        .map(|found| (table.clone(), found)),
+                );
             }
-            let event = if is_event { rules.event(record, self.tables.get(table)) } else { None };
+            let event = if is_event {
+                rules.event(record, self.tables.get(table))
+            } else {
+                None
+            };
             if let Some(setting) = rules.skips(record, event) {
                 skipped += 1;
                 if self.skipping.insert(setting) {
@@ -409,19 +504,26 @@ impl Task {
             let fitted = match rules.row(table, record, event, &coordinates) {
                 // A table that the sink has yet to create has no rows. The key of a delete does not say which columns it needs.
                 Ok(row)
-                    if row.is_delete() && self.settings.auto_create && !self.tables.contains_key(table) =>
+                    if row.is_delete()
+                        && self.settings.auto_create
+                        && !self.tables.contains_key(table) =>
                 {
                     continue;
                 }
-                Ok(row) => self.fit(database, &row, groups.last().map(|group| &group.shape)).await?,
+                Ok(row) => {
+                    self.fit(database, &row, groups.last().map(|group| &group.shape))
+                        .await?
+                }
                 Err(reason) => Err(reason),
             };
             match fitted {
                 Ok((shape, parameters)) => {
                     if rules.key_mode == KeyMode::Kafka
-                        && let Some(shape) = shape.as_ref().or(groups.last().map(|group| &group.shape))
+                        && let Some(shape) =
+                            shape.as_ref().or(groups.last().map(|group| &group.shape))
                     {
-                        self.compare_offset(database, record, shape, &parameters).await?;
+                        self.compare_offset(database, record, shape, &parameters)
+                            .await?;
                     }
                     append(&mut groups, shape, parameters);
                 }
@@ -431,7 +533,12 @@ impl Task {
                 break;
             }
         }
-        Ok(Plan { groups, tables: names.into_values().collect_set(), refused, skipped })
+        Ok(Plan {
+            groups,
+            tables: names.into_values().collect_set(),
+            refused,
+            skipped,
+        })
     }
 
     /// Fits a row to its table. The inner error is about this record alone.
@@ -443,22 +550,30 @@ impl Task {
     ) -> Result<Result<(Option<Shape>, Vec<Cell>), Reason>, Failure> {
         let zone = &self.settings.rules.zone;
         let fitted = row.fit(self.tables.get(row.table), zone, last);
-        if !matches!(fitted, Err(Reason::NoTable(_) | Reason::NoColumns { .. } | Reason::Table(_))) {
+        if !matches!(
+            fitted,
+            Err(Reason::NoTable(_) | Reason::NoColumns { .. } | Reason::Table(_))
+        ) {
             return Ok(fitted);
         }
         // What is known of the table may be old.
         let mut table = database.describe(row.table).await?;
-        self.has_changed |= self.tables.get(row.table).is_some_and(|known| Some(known) != table.as_ref());
+        self.has_changed |= self
+            .tables
+            .get(row.table)
+            .is_some_and(|known| Some(known) != table.as_ref());
         let fitted = row.fit(table.as_ref(), zone, last);
         if matches!(fitted, Err(Reason::NoTable(_) | Reason::NoColumns { .. })) {
             table = self.define(database, row, table).await?;
         }
         self.tables.remove(row.table);
-        self.tables.extend(table.map(|table| (row.table.clone(), table)));
+        self.tables
+            .extend(table.map(|table| (row.table.clone(), table)));
         match row.fit(self.tables.get(row.table), zone, last) {
             Err(Reason::NoTable(table)) => Err(Failure::Settings(no_table(&table))),
             Err(reason @ Reason::NoColumns { .. }) => {
-                let advice = "add them, or set auto.evolve=true, or choose fields with fields.whitelist";
+                let advice =
+                    "add them, or set auto.evolve=true, or choose fields with fields.whitelist";
                 Ok(Err(Reason::Record(format!("{reason}; {advice}"))))
             }
             Err(reason @ Reason::Table(_)) => Err(Failure::Settings(reason.to_string())),
@@ -473,7 +588,11 @@ impl Task {
         row: &Row<'_>,
         table: Option<Table>,
     ) -> Result<Option<Table>, Failure> {
-        let allowed = if table.is_none() { self.settings.auto_create } else { self.settings.auto_evolve };
+        let allowed = if table.is_none() {
+            self.settings.auto_create
+        } else {
+            self.settings.auto_evolve
+        };
         if !allowed {
             return Ok(table);
         }
@@ -482,7 +601,11 @@ impl Task {
                 "table `{}` cannot be {}, as the records have no schema that tells the types; do it by hand, or use a converter \
                  with schemas",
                 row.table,
-                if table.is_none() { "created" } else { "extended" },
+                if table.is_none() {
+                    "created"
+                } else {
+                    "extended"
+                },
             )));
         };
         let quoting = self.settings.access.quoting;
@@ -492,7 +615,11 @@ impl Task {
             Some(table) => {
                 let missing = |column: &&NewColumn<'_>| table.column(column.name).is_none();
                 let add = |column| add_column(quoting, row.table, column).map_err(refused);
-                columns.iter().filter(missing).map(add).collect::<Result<_, _>>()?
+                columns
+                    .iter()
+                    .filter(missing)
+                    .map(add)
+                    .collect::<Result<_, _>>()?
             }
         };
         let mut failure = None;
@@ -533,7 +660,11 @@ impl SinkTask for Task {
 
     fn looks_at(&self) -> Parts {
         let has_key = self.settings.rules.key_mode == KeyMode::RecordKey;
-        Parts { key: has_key, value: true, headers: false }
+        Parts {
+            key: has_key,
+            value: true,
+            headers: false,
+        }
     }
 
     fn wants_exact_numbers(&self) -> bool {
@@ -571,7 +702,9 @@ impl SinkTask for Task {
             self.failures += 1;
             if self.failures > self.settings.retries {
                 let attempts = std::mem::take(&mut self.failures);
-                return Err(Error::new(format!("{error}; gave up after {attempts} attempts (max.retries)")));
+                return Err(Error::new(format!(
+                    "{error}; gave up after {attempts} attempts (max.retries)"
+                )));
             }
             self.pause = Some(Instant::now() + self.settings.retry_backoff);
             Err(explain(error))
@@ -579,10 +712,14 @@ impl SinkTask for Task {
     }
 
     fn revoked<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<()>> {
-        self.last_rows.retain(|partition, _| !partitions.contains(partition));
-        self.comparisons.retain(|partition, _| !partitions.contains(partition));
-        self.written.retain(|partition, _| !partitions.contains(partition));
-        self.refused.retain(|(partition, _), _| !partitions.contains(partition));
+        self.last_rows
+            .retain(|partition, _| !partitions.contains(partition));
+        self.comparisons
+            .retain(|partition, _| !partitions.contains(partition));
+        self.written
+            .retain(|partition, _| !partitions.contains(partition));
+        self.refused
+            .retain(|(partition, _), _| !partitions.contains(partition));
         Box::pin(async { Ok(()) })
     }
 }

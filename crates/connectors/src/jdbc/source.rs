@@ -35,17 +35,30 @@ use std::{
 use tokio::time::sleep;
 
 pub(crate) fn explain(error: DatabaseError) -> Error {
-    if error.is_retriable() { Error::retriable(error.message) } else { Error::new(error.message) }
+    if error.is_retriable() {
+        Error::retriable(error.message)
+    } else {
+        Error::new(error.message)
+    }
 }
 
 /// The setting to blame for an error while connecting.
 pub(crate) fn finding(error: &DatabaseError) -> Finding {
-    let key = if error.class == ErrorClass::Authentication { "connection.user" } else { "connection.url" };
+    let key = if error.class == ErrorClass::Authentication {
+        "connection.user"
+    } else {
+        "connection.url"
+    };
     Finding::new(key, error.message.clone())
 }
 
 fn select(settings: &Source, rows: Rows, order: Order) -> Select {
-    Select { quoting: settings.access.quoting, rows, order, suffix: settings.suffix.clone() }
+    Select {
+        quoting: settings.access.quoting,
+        rows,
+        order,
+        suffix: settings.suffix.clone(),
+    }
 }
 
 /// Reads some of the tables.
@@ -110,7 +123,9 @@ impl Task {
         // A response is read to its end before the connection does anything else.
         let reading = self.readers.iter().position(Reader::is_reading);
         let next = || (0..self.readers.len()).min_by_key(|&index| self.readers[index].due);
-        let Some(index) = reading.or_else(next) else { return Ok(now + self.settings.poll_interval) };
+        let Some(index) = reading.or_else(next) else {
+            return Ok(now + self.settings.poll_interval);
+        };
         if reading.is_none() && self.readers[index].due > now {
             return Ok(self.readers[index].due);
         }
@@ -123,8 +138,11 @@ impl Task {
             },
         };
         let reader = &mut self.readers[index];
-        let mut outcome =
-            if reading.is_none() { reader.open(database, &self.settings).await } else { Ok(()) };
+        let mut outcome = if reading.is_none() {
+            reader.open(database, &self.settings).await
+        } else {
+            Ok(())
+        };
         if outcome.is_ok() {
             outcome = reader.take(&self.settings, room, &mut self.ready).await;
         }
@@ -152,13 +170,21 @@ impl Task {
         };
         reader.failed(reason, is_permanent, &self.settings);
         (self.database, self.outage) = (None, None);
-        let is_stuck = |reader: &Reader| reader.retry.as_ref().is_some_and(|retry| retry.is_permanent);
+        let is_stuck = |reader: &Reader| {
+            reader
+                .retry
+                .as_ref()
+                .is_some_and(|retry| retry.is_permanent)
+        };
         match &self.readers[index] {
-            Reader { name, retry: Some(retry), .. }
-                if self.is_preview || self.readers.iter().all(is_stuck) =>
-            {
-                Err(Error::new(format!("{name} cannot be read: {}", retry.reason)))
-            }
+            Reader {
+                name,
+                retry: Some(retry),
+                ..
+            } if self.is_preview || self.readers.iter().all(is_stuck) => Err(Error::new(format!(
+                "{name} cannot be read: {}",
+                retry.reason
+            ))),
             _ => Ok(now),
         }
     }
@@ -193,19 +219,29 @@ impl SourceTask for Task {
         progress.contact_interval = self.settings.poll_interval.max(self.settings.delay);
         progress.lag_records =
             (self.outage.is_none() && self.readers.iter().all(Reader::is_caught_up)).then_some(0);
-        progress
-            .warnings
-            .extend(self.readers.iter().filter_map(|reader| reader.history.as_ref()?.warning.clone()));
+        progress.warnings.extend(
+            self.readers
+                .iter()
+                .filter_map(|reader| reader.history.as_ref()?.warning.clone()),
+        );
         progress
     }
 
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
         let rows = match &self.settings.query {
             Some(query) => vec![Rows::Query(query.clone())],
-            None => self.settings.tables.iter().cloned().map(Rows::Table).collect(),
+            None => self
+                .settings
+                .tables
+                .iter()
+                .cloned()
+                .map(Rows::Table)
+                .collect(),
         };
-        self.readers =
-            rows.into_iter().map(|rows| Reader::new(&self.settings, rows, from, &self.accepted)).collect();
+        self.readers = rows
+            .into_iter()
+            .map(|rows| Reader::new(&self.settings, rows, from, &self.accepted))
+            .collect();
         Box::pin(async { Ok(()) })
     }
 
@@ -259,19 +295,33 @@ impl SourceTask for Task {
 
     fn examples(&mut self) -> Step<'_, Result<Vec<Record>>> {
         Box::pin(async {
-            let Self { settings, readers, .. } = self;
-            let mut database = driver::connect(&settings.access.address, false).await.map_err(explain)?;
+            let Self {
+                settings, readers, ..
+            } = self;
+            let mut database = driver::connect(&settings.access.address, false)
+                .await
+                .map_err(explain)?;
             let mut examples = Vec::new();
             for Reader { rows, topic, .. } in readers {
                 let select = select(settings, rows.clone(), Order::default());
                 // The status names a table that cannot be read.
-                let Ok(mut stream) = database.read(&select.columns()).await else { continue };
+                let Ok(mut stream) = database.read(&select.columns()).await else {
+                    continue;
+                };
                 stream.next().await.map_err(explain)?;
                 let wrong = |error: &dyn std::fmt::Display| Error::new(error.to_string());
                 let schema = RowSchema::new(rows.schema_name(), &stream.columns, &settings.mapping);
                 let schema = schema.map_err(|error| wrong(&error))?;
-                let value = schema.value(&[], &settings.mapping).map_err(|error| wrong(&error))?;
-                examples.push(Record::new(Arc::clone(topic), Data { schema: Some(schema.schema), value }));
+                let value = schema
+                    .value(&[], &settings.mapping)
+                    .map_err(|error| wrong(&error))?;
+                examples.push(Record::new(
+                    Arc::clone(topic),
+                    Data {
+                        schema: Some(schema.schema),
+                        value,
+                    },
+                ));
             }
             Ok(examples)
         })
@@ -288,8 +338,12 @@ impl SourceTask for Task {
         if let Some((error, _)) = &self.outage {
             return Some(format!("the database: {error}"));
         }
-        let awaited: Vec<_> =
-            self.readers.iter().flat_map(Reader::waits_for).chain(self.settings.awaited.clone()).collect();
+        let awaited: Vec<_> = self
+            .readers
+            .iter()
+            .flat_map(Reader::waits_for)
+            .chain(self.settings.awaited.clone())
+            .collect();
         (!awaited.is_empty()).then(|| awaited.join("; "))
     }
 }

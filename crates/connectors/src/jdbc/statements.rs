@@ -20,14 +20,22 @@ const MIN_ARRAY_ROWS: usize = 16;
 const MAX_ARRAY_ROWS: usize = 512;
 
 /// Returns the statements for these rows. With `tables`, it uses arrays where a table takes them, which PostgreSQL reads faster.
-pub(super) fn statements(groups: Vec<Group>, quoting: Quoting, tables: Option<&Tables>) -> Vec<Write> {
+pub(super) fn statements(
+    groups: Vec<Group>,
+    quoting: Quoting,
+    tables: Option<&Tables>,
+) -> Vec<Write> {
     let mut writes = Vec::new();
     for group in groups {
         if let Some(steps) = group.shape.steps(quoting) {
             in_steps(&steps, &group.rows, &mut writes);
             continue;
         }
-        let runs = if quoting.dialect == Dialect::Postgres { group.runs() } else { vec![group.rows.len()] };
+        let runs = if quoting.dialect == Dialect::Postgres {
+            group.runs()
+        } else {
+            vec![group.rows.len()]
+        };
         let (shape, mut rows) = (&group.shape, group.rows.into_iter());
         let arrays = tables.and_then(|tables| element_types(shape, tables));
         let arrays = arrays.map(|arrays| (shape.array_statement(quoting, &arrays), arrays));
@@ -39,7 +47,9 @@ pub(super) fn statements(groups: Vec<Group>, quoting: Quoting, tables: Option<&T
                     as_arrays(sql, arrays, run.collect(), &mut writes);
                 }
                 // Short runs would each need a statement for their length.
-                _ if runs.len() > 1 && length < MIN_ARRAY_ROWS => one_by_one(&single, run, &mut writes),
+                _ if runs.len() > 1 && length < MIN_ARRAY_ROWS => {
+                    one_by_one(&single, run, &mut writes)
+                }
                 _ => as_values(shape, quoting, run.collect(), &mut writes),
             }
         }
@@ -50,19 +60,29 @@ pub(super) fn statements(groups: Vec<Group>, quoting: Quoting, tables: Option<&T
 fn one_by_one(sql: &str, rows: impl Iterator<Item = Row>, writes: &mut Vec<Write>) {
     match writes.last_mut().filter(|write| write.sql == sql) {
         Some(write) => write.parameters.extend(rows),
-        None => writes.push(Write { sql: sql.to_owned(), parameters: rows.collect(), arrays: Vec::new() }),
+        None => writes.push(Write {
+            sql: sql.to_owned(),
+            parameters: rows.collect(),
+            arrays: Vec::new(),
+        }),
     }
 }
 
 fn element_types(shape: &Shape, tables: &Tables) -> Option<Vec<ElementType>> {
     let table = tables.get(&shape.table).filter(|_| shape.takes_several())?;
-    shape.columns().map(|name| table.element_types.get(name).copied()).collect()
+    shape
+        .columns()
+        .map(|name| table.element_types.get(name).copied())
+        .collect()
 }
 
 fn in_steps(steps: &[(String, Vec<usize>)], rows: &[Row], writes: &mut Vec<Write>) {
     for row in rows {
         for (sql, places) in steps {
-            writes.push(Write::new(sql.clone(), places.iter().map(|&place| row[place].clone()).collect()));
+            writes.push(Write::new(
+                sql.clone(),
+                places.iter().map(|&place| row[place].clone()).collect(),
+            ));
         }
     }
 }
@@ -83,8 +103,11 @@ fn as_values(shape: &Shape, quoting: Quoting, rows: Vec<Row>, writes: &mut Vec<W
     let columns = shape.columns().count();
     let (mut rows, mut last_count) = (rows.into_iter(), 0);
     while rows.len() > 0 {
-        let limit =
-            if shape.takes_several() { rows_at_once(quoting.dialect, rows.len(), columns) } else { 1 };
+        let limit = if shape.takes_several() {
+            rows_at_once(quoting.dialect, rows.len(), columns)
+        } else {
+            1
+        };
         let count = fitting(rows.as_slice(), limit);
         let parameters = rows.by_ref().take(count).flatten().collect();
         match writes.last_mut() {
@@ -97,7 +120,12 @@ fn as_values(shape: &Shape, quoting: Quoting, rows: Vec<Row>, writes: &mut Vec<W
 
 /// Halves a number of rows until they fit into one statement.
 fn fitting(rows: &[Row], mut count: usize) -> usize {
-    while count > 1 && rows[..count].iter().map(|row| driver::size(row)).sum::<usize>() > MAX_STATEMENT_BYTES
+    while count > 1
+        && rows[..count]
+            .iter()
+            .map(|row| driver::size(row))
+            .sum::<usize>()
+            > MAX_STATEMENT_BYTES
     {
         count /= 2;
     }

@@ -31,13 +31,18 @@ impl StoredRow {
     /// Returns `None` unless the row is sure to be there after its write, and can be found by its key.
     pub(crate) fn new(quoting: Quoting, shape: &Shape, parameters: &[Cell]) -> Option<Self> {
         let (key, values) = parameters.split_at_checked(shape.keys.len())?;
-        let is_exact =
-            key.iter().all(|cell| matches!(cell, Cell::Integer(_) | Cell::Text(_) | Cell::Bytes(_)));
+        let is_exact = key
+            .iter()
+            .all(|cell| matches!(cell, Cell::Integer(_) | Cell::Text(_) | Cell::Bytes(_)));
         if key.is_empty() || !is_exact || matches!(shape.change, Change::Delete | Change::Update) {
             return None;
         }
         let condition = |(name, number): (&String, usize)| {
-            format!("{} = {}", quoting.identifier(name), placeholder(quoting.dialect, number))
+            format!(
+                "{} = {}",
+                quoting.identifier(name),
+                placeholder(quoting.dialect, number)
+            )
         };
         let conditions: Vec<_> = shape.keys.iter().zip(1..).map(condition).collect();
         let columns = quoting.list(shape.others.iter().chain(&shape.keys).map(String::as_str));
@@ -49,7 +54,10 @@ impl StoredRow {
         Some(Self {
             table: shape.table.clone(),
             keys: shape.keys.clone(),
-            select: Statement { sql, parameters: key.to_vec() },
+            select: Statement {
+                sql,
+                parameters: key.to_vec(),
+            },
             values: values.to_vec(),
         })
     }
@@ -61,31 +69,53 @@ impl StoredRow {
             Cell::Text(text) if text.as_str() == topic => Some(json!(topic)),
             _ => None,
         };
-        let TableName { catalog, schema, name } = &self.table;
+        let TableName {
+            catalog,
+            schema,
+            name,
+        } = &self.table;
         Some(
             json!([
                 catalog,
                 schema,
                 name,
                 self.keys,
-                self.select.parameters.iter().map(value).collect::<Option<Vec<_>>>()?
+                self.select
+                    .parameters
+                    .iter()
+                    .map(value)
+                    .collect::<Option<Vec<_>>>()?
             ])
             .to_string(),
         )
     }
 
     pub(crate) fn of_bookmark(quoting: Quoting, bookmark: &str) -> Option<Self> {
-        let (parts, text) =
-            (serde_json::from_str::<Json>(bookmark).ok()?, |json: &Json| json.as_str().map(str::to_owned));
-        let table = TableName { catalog: text(&parts[0]), schema: text(&parts[1]), name: text(&parts[2])? };
+        let (parts, text) = (
+            serde_json::from_str::<Json>(bookmark).ok()?,
+            |json: &Json| json.as_str().map(str::to_owned),
+        );
+        let table = TableName {
+            catalog: text(&parts[0]),
+            schema: text(&parts[1]),
+            name: text(&parts[2])?,
+        };
         let keys = parts[3].as_array()?.iter().filter_map(text).collect();
         let cell = |json: &Json| {
-            json.as_i64().map(Cell::Integer).or_else(|| Some(Cell::Text(json.as_str()?.into())))
+            json.as_i64()
+                .map(Cell::Integer)
+                .or_else(|| Some(Cell::Text(json.as_str()?.into())))
         };
         let key: Vec<_> = parts[4].as_array()?.iter().filter_map(cell).collect();
         Self::new(
             quoting,
-            &Shape { table, change: Change::Insert, keys, others: Vec::new(), has_other_key: false },
+            &Shape {
+                table,
+                change: Change::Insert,
+                keys,
+                others: Vec::new(),
+                has_other_key: false,
+            },
             &key,
         )
     }
@@ -101,12 +131,19 @@ impl StoredRow {
             Err(error) if !error.is_retriable() => return Ok(Comparison::Unknown),
             rows => rows?,
         };
-        let Some(row) = rows.first() else { return Ok(Comparison::Missing) };
+        let Some(row) = rows.first() else {
+            return Ok(Comparison::Missing);
+        };
         // Columns round other values, and some pad a text or change its case.
-        let letters = |text: &str| text.replace(|it: char| !it.is_alphanumeric(), "").to_lowercase();
+        let letters = |text: &str| {
+            text.replace(|it: char| !it.is_alphanumeric(), "")
+                .to_lowercase()
+        };
         let differs = |(pair, has_text): ((&Cell, &Cell), &bool)| match pair {
             (Cell::Text(ours), Cell::Text(stored)) => *has_text && letters(ours) != letters(stored),
-            (Cell::Integer(_), Cell::Integer(_)) | (Cell::Boolean(_), Cell::Boolean(_)) => pair.0 != pair.1,
+            (Cell::Integer(_), Cell::Integer(_)) | (Cell::Boolean(_), Cell::Boolean(_)) => {
+                pair.0 != pair.1
+            }
             _ => false,
         };
         Ok(if self.values.iter().zip(row).zip(has_text).any(differs) {

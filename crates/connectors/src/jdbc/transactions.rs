@@ -23,9 +23,10 @@ impl Writers {
     /// the next one.
     pub(crate) fn statement(&self) -> Statement {
         let (condition, parameters) = match self {
-            Self::OfTable(table) => {
-                (format!("{WRITING} AND l.relation IN ({RELATIVES})"), vec![Cell::Text(table.into())])
-            }
+            Self::OfTable(table) => (
+                format!("{WRITING} AND l.relation IN ({RELATIVES})"),
+                vec![Cell::Text(table.into())],
+            ),
             Self::OfDatabase => (WRITING.to_owned(), Vec::new()),
             Self::Any => {
                 let readers = format!(
@@ -39,7 +40,10 @@ impl Writers {
                 )
             }
         };
-        Statement { sql: format!("{OTHERS} AND {condition} UNION ALL {STANDBY}"), parameters }
+        Statement {
+            sql: format!("{OTHERS} AND {condition} UNION ALL {STANDBY}"),
+            parameters,
+        }
     }
 }
 
@@ -48,7 +52,9 @@ pub(crate) fn transactions(rows: Vec<Row>) -> Transactions {
     let mut names = BTreeSet::new();
     for row in rows {
         match row.as_slice() {
-            [_, Cell::Integer(oldest), Cell::Integer(next)] => return Transactions::Numbered(*oldest..*next),
+            [_, Cell::Integer(oldest), Cell::Integer(next)] => {
+                return Transactions::Numbered(*oldest..*next);
+            }
             [name, ..] => drop(names.insert(name.to_string())),
             [] => {}
         }

@@ -5,7 +5,9 @@
 //! restored or created again. What an update can explain only gives a warning, and a delete gives none.
 
 use super::select::{Rows, Select};
-use crate::database::{address::Dialect, cell::Cell, column::Column, driver::Statement, names::TableName};
+use crate::database::{
+    address::Dialect, cell::Cell, column::Column, driver::Statement, names::TableName,
+};
 use connect_api::record::SourceOffset;
 use crc_fast::{CrcAlgorithm::Crc32IsoHdlc, checksum};
 
@@ -39,7 +41,11 @@ pub(crate) enum Verdict {
 }
 
 fn hash(texts: impl Iterator<Item = String>) -> i64 {
-    checksum(Crc32IsoHdlc, texts.collect::<Vec<_>>().join("\0").as_bytes()).cast_signed()
+    checksum(
+        Crc32IsoHdlc,
+        texts.collect::<Vec<_>>().join("\0").as_bytes(),
+    )
+    .cast_signed()
 }
 
 pub(crate) fn hash_row(row: &[Cell]) -> i64 {
@@ -48,7 +54,9 @@ pub(crate) fn hash_row(row: &[Cell]) -> i64 {
 
 /// Rows can be compared only while this hash stays the same.
 pub(crate) fn hash_columns(select: &Select, columns: &[Column]) -> i64 {
-    let columns = columns.iter().map(|column| format!("{} {}", column.name, column.kind));
+    let columns = columns
+        .iter()
+        .map(|column| format!("{} {}", column.name, column.kind));
     hash(columns.chain([select.last_two_up_to(Cell::Null).sql]))
 }
 
@@ -60,7 +68,10 @@ fn text(text: &str) -> Cell {
 }
 
 fn mysql_names(table: &TableName) -> Vec<Cell> {
-    vec![table.catalog.as_deref().map_or(Cell::Null, text), text(&table.name)]
+    vec![
+        table.catalog.as_deref().map_or(Cell::Null, text),
+        text(&table.name),
+    ]
 }
 
 /// Asks for what changes when the server starts or the table is created.
@@ -70,15 +81,21 @@ pub(crate) fn epoch_query(select: &Select) -> Statement {
         /*!80000 performance_schema.global_status */ WHERE variable_name = 'UPTIME'";
     let (sql, parameters) = match (select.quoting.dialect, &select.rows) {
         (Dialect::Postgres, Rows::Table(table)) => (
-            format!("{POSTGRES_START}, $1::regclass::oid, pg_catalog.pg_relation_filenode($1::regclass)"),
+            format!(
+                "{POSTGRES_START}, $1::regclass::oid, pg_catalog.pg_relation_filenode($1::regclass)"
+            ),
             vec![text(&select.quoting.table(table))],
         ),
         (Dialect::Postgres, Rows::Query(_)) => (POSTGRES_START.to_owned(), Vec::new()),
-        (Dialect::Mysql, Rows::Table(table)) => {
-            (format!("SELECT create_time, ({MYSQL_START}) FROM {MYSQL_TABLE}"), mysql_names(table))
-        }
+        (Dialect::Mysql, Rows::Table(table)) => (
+            format!("SELECT create_time, ({MYSQL_START}) FROM {MYSQL_TABLE}"),
+            mysql_names(table),
+        ),
         (Dialect::Mysql, Rows::Query(_)) => (MYSQL_START.to_owned(), Vec::new()),
-        (Dialect::Sqlite, _) => ("SELECT schema_version FROM pragma_schema_version".to_owned(), Vec::new()),
+        (Dialect::Sqlite, _) => (
+            "SELECT schema_version FROM pragma_schema_version".to_owned(),
+            Vec::new(),
+        ),
     };
     Statement { sql, parameters }
 }
@@ -92,7 +109,9 @@ pub(crate) fn counter_setup(select: &Select) -> Option<&'static str> {
 /// Asks for the last number that the table has given out for the incrementing column.
 /// MySQL before 8 returns null, because it forgets that number at a restart.
 pub(crate) fn counter_query(select: &Select) -> Option<Statement> {
-    let Rows::Table(table) = &select.rows else { return None };
+    let Rows::Table(table) = &select.rows else {
+        return None;
+    };
     let column = text(select.order.incrementing.as_deref()?);
     let (sql, parameters) = match select.quoting.dialect {
         Dialect::Postgres => (
@@ -122,7 +141,11 @@ pub(crate) fn counter_query(select: &Select) -> Option<Statement> {
 impl Witness {
     /// Returns `None` if the offset has no witness, or if its position was set by hand.
     pub(crate) fn of(offset: &SourceOffset) -> Option<Self> {
-        let numbers = offset.get(KEY)?.as_str()?.split(':').map(|number| number.parse().ok());
+        let numbers = offset
+            .get(KEY)?
+            .as_str()?
+            .split(':')
+            .map(|number| number.parse().ok());
         let [position, epoch, number, columns, last, previous, is_mutable] =
             numbers.collect::<Option<Vec<i64>>>()?[..]
         else {
@@ -140,16 +163,29 @@ impl Witness {
     }
 
     pub(crate) fn to_text(self) -> String {
-        let Self { position, epoch, number, columns, values: [last, previous], is_mutable } = self;
-        format!("{position}:{epoch}:{number}:{columns}:{last}:{previous}:{}", u8::from(is_mutable))
+        let Self {
+            position,
+            epoch,
+            number,
+            columns,
+            values: [last, previous],
+            is_mutable,
+        } = self;
+        format!(
+            "{position}:{epoch}:{number}:{columns}:{last}:{previous}:{}",
+            u8::from(is_mutable)
+        )
     }
 
     /// Compares this witness with what is at its position now. Also returns the witness to keep.
     pub(crate) fn compare(self, found: Self) -> (Verdict, Self) {
         let (has_row, has_appeared) = (found.number == self.position, found.number > self.number);
-        let (is_new_epoch, is_comparable) =
-            (found.epoch != self.epoch, found.columns == self.columns && self.columns != 0);
-        let [last_differs, previous_differs] = [0, 1].map(|index| found.values[index] != self.values[index]);
+        let (is_new_epoch, is_comparable) = (
+            found.epoch != self.epoch,
+            found.columns == self.columns && self.columns != 0,
+        );
+        let [last_differs, previous_differs] =
+            [0, 1].map(|index| found.values[index] != self.values[index]);
         let is_updated = has_row && !has_appeared && is_comparable && last_differs;
         let verdict = match is_new_epoch {
             _ if has_row && !last_differs => Verdict::Continuous,
@@ -158,11 +194,26 @@ impl Witness {
             _ if has_appeared => Verdict::Uncertain,
             true if is_updated && previous_differs && !self.is_mutable => Verdict::Replaced,
             _ if is_updated && (is_new_epoch || !self.is_mutable) => Verdict::Uncertain,
-            true if !has_row && self.number == self.position && found.number != NO_ROW => Verdict::Shortened,
+            true if !has_row && self.number == self.position && found.number != NO_ROW => {
+                Verdict::Shortened
+            }
             _ => Verdict::Continuous,
         };
         let is_mutable = self.is_mutable || is_updated && !is_new_epoch;
-        (verdict, if has_row { Self { is_mutable, ..found } } else { Self { number: found.number, ..self } })
+        (
+            verdict,
+            if has_row {
+                Self {
+                    is_mutable,
+                    ..found
+                }
+            } else {
+                Self {
+                    number: found.number,
+                    ..self
+                }
+            },
+        )
     }
 
     /// Decides [`Verdict::Shortened`] by the result of [`counter_query`].
@@ -183,11 +234,21 @@ mod tests {
     /// Plays `(epoch, number of the last row, hashes)` after row 9 was read.
     #[track_caller]
     fn check(steps: &[(i64, i64, [i64; 2])], expected: &[Verdict]) {
-        let first = Witness { position: 9, number: 9, columns: 1, ..Witness::default() };
+        let first = Witness {
+            position: 9,
+            number: 9,
+            columns: 1,
+            ..Witness::default()
+        };
         let mut last = first;
         let verdicts = steps.iter().map(|&(epoch, number, values)| {
             let verdict;
-            (verdict, last) = last.compare(Witness { epoch, number, values, ..first });
+            (verdict, last) = last.compare(Witness {
+                epoch,
+                number,
+                values,
+                ..first
+            });
             verdict
         });
         assert_eq!(verdicts.collect::<Vec<_>>(), expected);
@@ -197,15 +258,27 @@ mod tests {
     fn other_rows_in_a_new_epoch_are_a_loss() {
         check(&[(1, 9, [0, 0]), (2, 9, [1, 1])], &[Continuous, Replaced]);
         check(&[(1, 5, [5, 4]), (1, 6, [6, 5])], &[Shortened, Replaced]);
-        check(&[(1, NO_ROW, [0, 0]), (1, 1, [1, 0])], &[Continuous, Replaced]);
+        check(
+            &[(1, NO_ROW, [0, 0]), (1, 1, [1, 0])],
+            &[Continuous, Replaced],
+        );
     }
 
     #[test]
     fn deletes_updates_and_the_same_rows_are_no_loss() {
-        check(&[(0, 8, [8, 7]), (1, 7, [7, 6]), (2, NO_ROW, [0, 0])], &[Continuous; 3]);
-        check(&[(0, NO_ROW, [0, 0]), (0, 8, [8, 0])], &[Continuous, Uncertain]);
+        check(
+            &[(0, 8, [8, 7]), (1, 7, [7, 6]), (2, NO_ROW, [0, 0])],
+            &[Continuous; 3],
+        );
+        check(
+            &[(0, NO_ROW, [0, 0]), (0, 8, [8, 0])],
+            &[Continuous, Uncertain],
+        );
         check(&[(1, NO_ROW, [0, 0]), (1, 9, [0, 0])], &[Continuous; 2]);
         check(&[(1, 9, [1, 0])], &[Uncertain]);
-        check(&[(0, 9, [1, 0]), (0, 9, [2, 0]), (1, 9, [3, 3])], &[Uncertain, Continuous, Uncertain]);
+        check(
+            &[(0, 9, [1, 0]), (0, 9, [2, 0]), (1, 9, [3, 3])],
+            &[Uncertain, Continuous, Uncertain],
+        );
     }
 }

@@ -44,13 +44,23 @@ impl Shape {
         let dialect = quoting.dialect;
         let equals = |names: &[String], first: usize, between: &str| {
             let pairs = names.iter().zip(first..);
-            let pairs = pairs
-                .map(|(name, at)| format!("{} = {}", quoting.identifier(name), placeholder(dialect, at)));
+            let pairs = pairs.map(|(name, at)| {
+                format!(
+                    "{} = {}",
+                    quoting.identifier(name),
+                    placeholder(dialect, at)
+                )
+            });
             pairs.collect::<Vec<_>>().join(between)
         };
         match self.change {
             Change::Delete if self.keys.is_empty() => return format!("DELETE FROM {table}"),
-            Change::Delete => return format!("DELETE FROM {table} WHERE {}", equals(&self.keys, 1, " AND ")),
+            Change::Delete => {
+                return format!(
+                    "DELETE FROM {table} WHERE {}",
+                    equals(&self.keys, 1, " AND ")
+                );
+            }
             Change::Update => {
                 let set = equals(&self.others, 1, ", ");
                 let keys = equals(&self.keys, self.others.len() + 1, " AND ");
@@ -63,7 +73,13 @@ impl Shape {
             let places = (1..=columns).map(|column| placeholder(dialect, row * columns + column));
             format!("({})", places.collect::<Vec<_>>().join(","))
         };
-        self.insert(quoting, &format!("VALUES {}", (0..rows).map(row).collect::<Vec<_>>().join(",")))
+        self.insert(
+            quoting,
+            &format!(
+                "VALUES {}",
+                (0..rows).map(row).collect::<Vec<_>>().join(",")
+            ),
+        )
     }
 
     /// Writes PostgreSQL's statement for any number of rows, with an array for each column.
@@ -73,7 +89,15 @@ impl Shape {
         };
         self.insert(
             quoting,
-            &format!("SELECT {}", elements.iter().zip(1..).map(column).collect::<Vec<_>>().join(",")),
+            &format!(
+                "SELECT {}",
+                elements
+                    .iter()
+                    .zip(1..)
+                    .map(column)
+                    .collect::<Vec<_>>()
+                    .join(",")
+            ),
         )
     }
 
@@ -84,7 +108,10 @@ impl Shape {
 
     fn insert(&self, quoting: Quoting, rows: &str) -> String {
         let (table, columns) = (quoting.table(&self.table), quoting.list(self.columns()));
-        format!("INSERT INTO {table} ({columns}) {rows}{}", self.on_conflict(quoting))
+        format!(
+            "INSERT INTO {table} ({columns}) {rows}{}",
+            self.on_conflict(quoting)
+        )
     }
 
     /// The statements that write a row one after the other, each with the places of its parameters in the row. `None` if
@@ -96,10 +123,17 @@ impl Shape {
         if quoting.dialect != Dialect::Mysql || !self.has_other_key {
             return None;
         }
-        let (table, count) = (quoting.table(&self.table), self.keys.len() + self.others.len());
+        let (table, count) = (
+            quoting.table(&self.table),
+            self.keys.len() + self.others.len(),
+        );
         let (keys, others) = (0..self.keys.len(), self.keys.len()..count);
         let names = quoting.list(self.columns());
-        let same: Vec<_> = self.keys.iter().map(|key| format!("{} = ?", quoting.identifier(key))).collect();
+        let same: Vec<_> = self
+            .keys
+            .iter()
+            .map(|key| format!("{} = ?", quoting.identifier(key)))
+            .collect();
         let insert = format!(
             "INSERT INTO {table} ({names}) SELECT {} FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM {table} WHERE {})",
             vec!["?"; count].join(","),
@@ -107,7 +141,11 @@ impl Shape {
         );
         let mut steps = vec![(insert, (0..count).chain(keys.clone()).collect())];
         if self.change == Change::Upsert && !self.others.is_empty() {
-            let update = Self { change: Change::Update, ..self.clone() }.statement(quoting, 1);
+            let update = Self {
+                change: Change::Update,
+                ..self.clone()
+            }
+            .statement(quoting, 1);
             steps.insert(0, (update, others.chain(keys).collect()));
         }
         Some(steps)
@@ -120,12 +158,22 @@ impl Shape {
             return String::new();
         }
         if mysql {
-            let changed = if once || self.others.is_empty() { &self.keys[..1] } else { &self.others[..] };
-            let sets = changed.iter().map(|name| quoting.identifier(name)).map(|name| match once {
-                true => format!("{name}={name}"),
-                false => format!("{name}=VALUES({name})"),
-            });
-            return format!(" ON DUPLICATE KEY UPDATE {}", sets.collect::<Vec<_>>().join(","));
+            let changed = if once || self.others.is_empty() {
+                &self.keys[..1]
+            } else {
+                &self.others[..]
+            };
+            let sets = changed
+                .iter()
+                .map(|name| quoting.identifier(name))
+                .map(|name| match once {
+                    true => format!("{name}={name}"),
+                    false => format!("{name}=VALUES({name})"),
+                });
+            return format!(
+                " ON DUPLICATE KEY UPDATE {}",
+                sets.collect::<Vec<_>>().join(",")
+            );
         }
         if once && !self.has_other_key {
             return " ON CONFLICT DO NOTHING".to_owned();
@@ -139,7 +187,10 @@ impl Shape {
             .iter()
             .map(|name| quoting.identifier(name))
             .map(|name| format!("{name}=EXCLUDED.{name}"));
-        format!(" ON CONFLICT ({keys}) DO UPDATE SET {}", sets.collect::<Vec<_>>().join(","))
+        format!(
+            " ON CONFLICT ({keys}) DO UPDATE SET {}",
+            sets.collect::<Vec<_>>().join(",")
+        )
     }
 }
 
@@ -148,8 +199,14 @@ pub(crate) fn rows_at_once(dialect: Dialect, left: usize, columns: usize) -> usi
     /// PostgreSQL, MySQL and SQLite all take this many parameters.
     const MAX_PARAMETERS: usize = 32_000;
     // PostgreSQL plans a statement anew for its first five runs, and takes many runs without a round trip.
-    let max_rows = if dialect == Dialect::Postgres { 32 } else { 256 };
-    let limit = (MAX_PARAMETERS / columns.max(1)).clamp(1, max_rows).min(left.max(1));
+    let max_rows = if dialect == Dialect::Postgres {
+        32
+    } else {
+        256
+    };
+    let limit = (MAX_PARAMETERS / columns.max(1))
+        .clamp(1, max_rows)
+        .min(left.max(1));
     1 << limit.ilog2()
 }
 
@@ -181,18 +238,37 @@ pub(crate) fn create_table(
     columns: &[NewColumn<'_>],
 ) -> Result<String, NoType> {
     let mut parts = Vec::new();
-    let texts = columns.iter().filter(|column| column.key && column.schema.kind() == &Kind::String).count();
+    let texts = columns
+        .iter()
+        .filter(|column| column.key && column.schema.kind() == &Kind::String)
+        .count();
     for column in columns {
         let kind = type_name(quoting.dialect, column, texts)?;
-        let null = if column.key || !can_be_null(column.schema) { "NOT NULL" } else { "NULL" };
+        let null = if column.key || !can_be_null(column.schema) {
+            "NOT NULL"
+        } else {
+            "NULL"
+        };
         parts.push(format!("{} {kind} {null}", quoting.identifier(column.name)));
     }
-    let keys: Vec<&str> = columns.iter().filter(|column| column.key).map(|column| column.name).collect();
+    let keys: Vec<&str> = columns
+        .iter()
+        .filter(|column| column.key)
+        .map(|column| column.name)
+        .collect();
     if !keys.is_empty() {
         parts.push(format!("PRIMARY KEY({})", quoting.list(keys)));
     }
-    let characters = if quoting.dialect == Dialect::Mysql { " CHARACTER SET utf8mb4" } else { "" };
-    Ok(format!("CREATE TABLE {} ({}){characters}", quoting.table(table), parts.join(", ")))
+    let characters = if quoting.dialect == Dialect::Mysql {
+        " CHARACTER SET utf8mb4"
+    } else {
+        ""
+    };
+    Ok(format!(
+        "CREATE TABLE {} ({}){characters}",
+        quoting.table(table),
+        parts.join(", ")
+    ))
 }
 
 /// The rows that are there have no value for a new column, so it can always be null.
@@ -202,7 +278,11 @@ pub(crate) fn add_column(
     column: &NewColumn<'_>,
 ) -> Result<String, NoType> {
     let kind = type_name(quoting.dialect, column, 1)?;
-    Ok(format!("ALTER TABLE {} ADD {} {kind} NULL", quoting.table(table), quoting.identifier(column.name)))
+    Ok(format!(
+        "ALTER TABLE {} ADD {} {kind} NULL",
+        quoting.table(table),
+        quoting.identifier(column.name)
+    ))
 }
 
 fn can_be_null(schema: &Schema) -> bool {
@@ -217,7 +297,10 @@ fn can_be_null(schema: &Schema) -> bool {
 fn type_name(dialect: Dialect, column: &NewColumn<'_>, texts: usize) -> Result<String, NoType> {
     use Dialect::{Mysql, Postgres, Sqlite};
     let schema = column.schema;
-    let no_type = || NoType { name: column.name.to_owned(), kind: schema.kind().name() };
+    let no_type = || NoType {
+        name: column.name.to_owned(),
+        kind: schema.kind().name(),
+    };
     if let Some(name) = change_event::column_type(schema, dialect).filter(|_| column.is_event) {
         return Ok(name.to_owned());
     }
@@ -250,7 +333,9 @@ fn type_name(dialect: Dialect, column: &NewColumn<'_>, texts: usize) -> Result<S
             (Kind::String, Mysql) if column.key => {
                 // All columns of a key share 3072 bytes, and a character can have four.
                 let length = (700 / texts.max(1)).min(255);
-                return Ok(format!("VARCHAR({length}) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"));
+                return Ok(format!(
+                    "VARCHAR({length}) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"
+                ));
             }
             (Kind::String, Mysql) => "LONGTEXT CHARACTER SET utf8mb4",
             (Kind::String, _) => "TEXT",
@@ -261,7 +346,11 @@ fn type_name(dialect: Dialect, column: &NewColumn<'_>, texts: usize) -> Result<S
             (Kind::Array(items), Postgres) => {
                 let items = type_name(
                     dialect,
-                    &NewColumn { schema: items, is_epoch: false, ..column.clone() },
+                    &NewColumn {
+                        schema: items,
+                        is_epoch: false,
+                        ..column.clone()
+                    },
                     texts,
                 )?;
                 return Ok(format!("{items}[]"));
@@ -278,22 +367,44 @@ mod tests {
     use crate::database::cell::UNDECLARED_SCALE;
 
     fn quoting(dialect: Dialect) -> Quoting {
-        Quoting { dialect, always: true }
+        Quoting {
+            dialect,
+            always: true,
+        }
     }
 
     fn shape(change: Change, others: &[&str]) -> Shape {
         let others = others.iter().map(|name| (*name).to_owned()).collect();
-        let table = TableName { catalog: None, schema: None, name: "t".to_owned() };
-        Shape { table, change, keys: vec!["id".to_owned()], others, has_other_key: false }
+        let table = TableName {
+            catalog: None,
+            schema: None,
+            name: "t".to_owned(),
+        };
+        Shape {
+            table,
+            change,
+            keys: vec!["id".to_owned()],
+            others,
+            has_other_key: false,
+        }
     }
 
     #[test]
     fn statements_by_change() {
         let check = |dialect, change, others: &[&str], rows, expected: &str| {
-            assert_eq!(shape(change, others).statement(quoting(dialect), rows), expected);
+            assert_eq!(
+                shape(change, others).statement(quoting(dialect), rows),
+                expected
+            );
         };
         use Dialect::{Mysql, Postgres, Sqlite};
-        check(Postgres, Change::Insert, &["a"], 2, r#"INSERT INTO "t" ("id","a") VALUES ($1,$2),($3,$4)"#);
+        check(
+            Postgres,
+            Change::Insert,
+            &["a"],
+            2,
+            r#"INSERT INTO "t" ("id","a") VALUES ($1,$2),($3,$4)"#,
+        );
         check(
             Postgres,
             Change::Upsert,
@@ -336,25 +447,50 @@ mod tests {
             1,
             r#"UPDATE "t" SET "a" = $1, "b" = $2 WHERE "id" = $3"#,
         );
-        check(Postgres, Change::Delete, &[], 1, r#"DELETE FROM "t" WHERE "id" = $1"#);
+        check(
+            Postgres,
+            Change::Delete,
+            &[],
+            1,
+            r#"DELETE FROM "t" WHERE "id" = $1"#,
+        );
     }
 
     #[test]
     fn rows_with_another_unique_value_are_left_alone() {
         let check = |dialect, change, others: &[&str], expected: Option<&[(&str, &[usize])]>| {
-            let shape = Shape { has_other_key: true, ..shape(change, others) };
+            let shape = Shape {
+                has_other_key: true,
+                ..shape(change, others)
+            };
             let steps = shape.steps(quoting(dialect));
-            let steps: Option<Vec<(&str, &[usize])>> = steps
-                .as_ref()
-                .map(|steps| steps.iter().map(|(sql, places)| (sql.as_str(), places.as_slice())).collect());
+            let steps: Option<Vec<(&str, &[usize])>> = steps.as_ref().map(|steps| {
+                steps
+                    .iter()
+                    .map(|(sql, places)| (sql.as_str(), places.as_slice()))
+                    .collect()
+            });
             assert_eq!(steps.as_deref(), expected);
         };
         let insert = "INSERT INTO `t` (`id`,`a`) SELECT ?,? FROM DUAL WHERE NOT EXISTS (SELECT 1 FROM `t` WHERE `id` = ?)";
         let update = "UPDATE `t` SET `a` = ? WHERE `id` = ?";
-        check(Dialect::Mysql, Change::Upsert, &["a"], Some(&[(update, &[1, 0]), (insert, &[0, 1, 0])]));
-        check(Dialect::Mysql, Change::InsertOnce, &["a"], Some(&[(insert, &[0, 1, 0])]));
+        check(
+            Dialect::Mysql,
+            Change::Upsert,
+            &["a"],
+            Some(&[(update, &[1, 0]), (insert, &[0, 1, 0])]),
+        );
+        check(
+            Dialect::Mysql,
+            Change::InsertOnce,
+            &["a"],
+            Some(&[(insert, &[0, 1, 0])]),
+        );
         check(Dialect::Postgres, Change::Upsert, &["a"], None);
-        let once = Shape { has_other_key: true, ..shape(Change::InsertOnce, &[]) };
+        let once = Shape {
+            has_other_key: true,
+            ..shape(Change::InsertOnce, &[])
+        };
         assert_eq!(
             once.statement(quoting(Dialect::Postgres), 1),
             r#"INSERT INTO "t" ("id") VALUES ($1) ON CONFLICT ("id") DO NOTHING"#
@@ -363,10 +499,19 @@ mod tests {
 
     #[test]
     fn batches_are_powers_of_two() {
-        for (left, columns, rows) in
-            [(1, 3, 1), (3, 3, 2), (3_000, 3, 256), (300, 200, 128), (5, 100_000, 1), (0, 0, 1)]
-        {
-            assert_eq!(rows_at_once(Dialect::Mysql, left, columns), rows, "{left} {columns}");
+        for (left, columns, rows) in [
+            (1, 3, 1),
+            (3, 3, 2),
+            (3_000, 3, 256),
+            (300, 200, 128),
+            (5, 100_000, 1),
+            (0, 0, 1),
+        ] {
+            assert_eq!(
+                rows_at_once(Dialect::Mysql, left, columns),
+                rows,
+                "{left} {columns}"
+            );
         }
         assert_eq!(rows_at_once(Dialect::Postgres, 3_000, 3), 32);
     }
@@ -375,12 +520,31 @@ mod tests {
     fn tables_are_made_from_schemas() {
         let (id, name) = (Schema::string(), Schema::decimal(2).optional());
         let columns = [
-            NewColumn { name: "id", schema: &id, key: true, is_epoch: false, is_event: false },
-            NewColumn { name: "price", schema: &name, key: false, is_epoch: false, is_event: false },
+            NewColumn {
+                name: "id",
+                schema: &id,
+                key: true,
+                is_epoch: false,
+                is_event: false,
+            },
+            NewColumn {
+                name: "price",
+                schema: &name,
+                key: false,
+                is_epoch: false,
+                is_event: false,
+            },
         ];
-        let table = TableName { catalog: None, schema: None, name: "t".to_owned() };
+        let table = TableName {
+            catalog: None,
+            schema: None,
+            name: "t".to_owned(),
+        };
         let check = |dialect, expected: &str| {
-            assert_eq!(create_table(quoting(dialect), &table, &columns).as_deref(), Ok(expected));
+            assert_eq!(
+                create_table(quoting(dialect), &table, &columns).as_deref(),
+                Ok(expected)
+            );
         };
         check(
             Dialect::Postgres,
@@ -397,24 +561,47 @@ mod tests {
         );
         for (scale, expected) in [(15, "NUMERIC"), (16, "TEXT"), (UNDECLARED_SCALE, "TEXT")] {
             let decimal = Schema::decimal(scale);
-            let decimal =
-                NewColumn { name: "a", schema: &decimal, key: false, is_epoch: false, is_event: false };
+            let decimal = NewColumn {
+                name: "a",
+                schema: &decimal,
+                key: false,
+                is_epoch: false,
+                is_event: false,
+            };
             let added = add_column(quoting(Dialect::Sqlite), &table, &decimal);
-            assert_eq!(added, Ok(format!(r#"ALTER TABLE "t" ADD "a" {expected} NULL"#)));
+            assert_eq!(
+                added,
+                Ok(format!(r#"ALTER TABLE "t" ADD "a" {expected} NULL"#))
+            );
         }
         let inner = Schema::structure().build().expect("it is empty");
         let error = add_column(
             quoting(Dialect::Postgres),
             &table,
-            &NewColumn { name: "a", schema: &inner, key: false, is_epoch: false, is_event: false },
+            &NewColumn {
+                name: "a",
+                schema: &inner,
+                key: false,
+                is_epoch: false,
+                is_event: false,
+            },
         );
         assert!(error.is_err_and(|error| error.to_string().contains("`a` has the type STRUCT")));
         let list = Schema::array(Schema::int32());
         let added = add_column(
             quoting(Dialect::Postgres),
             &table,
-            &NewColumn { name: "a", schema: &list, key: false, is_epoch: false, is_event: false },
+            &NewColumn {
+                name: "a",
+                schema: &list,
+                key: false,
+                is_epoch: false,
+                is_event: false,
+            },
         );
-        assert_eq!(added.as_deref(), Ok(r#"ALTER TABLE "t" ADD "a" INT[] NULL"#));
+        assert_eq!(
+            added.as_deref(),
+            Ok(r#"ALTER TABLE "t" ADD "a" INT[] NULL"#)
+        );
     }
 }

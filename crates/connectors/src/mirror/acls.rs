@@ -1,7 +1,9 @@
 //! Pure: which ACLs of the source the target gets. An allow never comes without the denies that limit it.
 
 use base::CollectOrdered;
-use client::admin::{AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern};
+use client::admin::{
+    AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern,
+};
 use std::collections::BTreeSet;
 
 const WILDCARD: &str = "*";
@@ -21,11 +23,19 @@ pub(super) fn while_copying(
             name: remote_name(name)?,
             pattern_type: PatternType::Literal,
         };
-        Some(AclBinding { pattern, ..acl.clone() })
+        Some(AclBinding {
+            pattern,
+            ..acl.clone()
+        })
     };
-    let of_topics = source.iter().filter(|acl| acl.pattern.resource_type == AclResourceType::Topic);
+    let of_topics = source
+        .iter()
+        .filter(|acl| acl.pattern.resource_type == AclResourceType::Topic);
     let (mut copies, mut names) = (BTreeSet::new(), topics.iter().copied().collect_set());
-    for acl in of_topics.clone().filter(|acl| acl.pattern.pattern_type == PatternType::Literal) {
+    for acl in of_topics
+        .clone()
+        .filter(|acl| acl.pattern.pattern_type == PatternType::Literal)
+    {
         let operation = match (acl.permission, acl.operation) {
             (AclPermission::Allow, AclOperation::Write) => continue,
             (AclPermission::Allow, AclOperation::All) => AclOperation::Read,
@@ -34,16 +44,25 @@ pub(super) fn while_copying(
         copies.extend(renamed(acl, &acl.pattern.name).map(|copy| AclBinding { operation, ..copy }));
         names.insert(&acl.pattern.name);
     }
-    let allows_all = copies.iter().any(|acl| !is_deny(acl) && acl.pattern.name == WILDCARD);
+    let allows_all = copies
+        .iter()
+        .any(|acl| !is_deny(acl) && acl.pattern.name == WILDCARD);
     for deny in of_topics.filter(|acl| is_deny(acl) && acl.operation != AclOperation::Write) {
         copies.extend(allows_all.then(|| deny.clone()));
         let is_copied = copies.contains(deny);
-        let narrowed =
-            names.iter().filter(|name| covers(&deny.pattern, name)).filter_map(|name| renamed(deny, name));
-        copies.extend(narrowed.filter(|copy| !(is_copied && covers(&deny.pattern, &copy.pattern.name))));
+        let narrowed = names
+            .iter()
+            .filter(|name| covers(&deny.pattern, name))
+            .filter_map(|name| renamed(deny, name));
+        copies.extend(
+            narrowed.filter(|copy| !(is_copied && covers(&deny.pattern, &copy.pattern.name))),
+        );
     }
-    let for_members: Vec<_> =
-        copies.iter().filter(|acl| is_deny(acl)).flat_map(|deny| for_members(deny, source)).collect();
+    let for_members: Vec<_> = copies
+        .iter()
+        .filter(|acl| is_deny(acl))
+        .flat_map(|deny| for_members(deny, source))
+        .collect();
     copies.extend(for_members);
     copies
 }
@@ -59,7 +78,10 @@ fn for_members(acl: &AclBinding, source: &[AclBinding]) -> Vec<AclBinding> {
     source
         .iter()
         .filter(is_membership)
-        .map(|it| AclBinding { principal: it.principal.clone(), ..acl.clone() })
+        .map(|it| AclBinding {
+            principal: it.principal.clone(),
+            ..acl.clone()
+        })
         .collect()
 }
 
@@ -70,9 +92,17 @@ pub(super) fn after_move(
 ) -> BTreeSet<AclBinding> {
     let (moved, others): (Vec<_>, Vec<_>) = source.iter().partition(|acl| is_moved(&acl.pattern));
     let limits_an_allow = |deny: &&AclBinding| {
-        is_deny(deny) && moved.iter().any(|acl| !is_deny(acl) && overlaps(&acl.pattern, &deny.pattern))
+        is_deny(deny)
+            && moved
+                .iter()
+                .any(|acl| !is_deny(acl) && overlaps(&acl.pattern, &deny.pattern))
     };
-    others.into_iter().filter(limits_an_allow).chain(moved.iter().copied()).cloned().collect_set()
+    others
+        .into_iter()
+        .filter(limits_an_allow)
+        .chain(moved.iter().copied())
+        .cloned()
+        .collect_set()
 }
 
 /// Whether one ACL denies something that another allows.
@@ -100,7 +130,8 @@ pub(super) fn covers(pattern: &ResourcePattern, name: &str) -> bool {
 }
 
 fn overlaps(one: &ResourcePattern, other: &ResourcePattern) -> bool {
-    one.resource_type == other.resource_type && (covers(one, &other.name) || covers(other, &one.name))
+    one.resource_type == other.resource_type
+        && (covers(one, &other.name) || covers(other, &one.name))
 }
 
 #[cfg(test)]
@@ -113,12 +144,20 @@ mod tests {
             pattern: ResourcePattern {
                 resource_type: AclResourceType::Topic,
                 name: word[1..].trim_end_matches("..").to_owned(),
-                pattern_type: if word.ends_with("..") { PatternType::Prefixed } else { PatternType::Literal },
+                pattern_type: if word.ends_with("..") {
+                    PatternType::Prefixed
+                } else {
+                    PatternType::Literal
+                },
             },
             principal: "User:reader".to_owned(),
             host: "*".to_owned(),
             operation: AclOperation::Read,
-            permission: if word.starts_with('+') { AclPermission::Allow } else { AclPermission::Deny },
+            permission: if word.starts_with('+') {
+                AclPermission::Allow
+            } else {
+                AclPermission::Deny
+            },
         };
         text.split(' ').map(acl).collect()
     }
@@ -128,7 +167,10 @@ mod tests {
         let mut source = acls("+* -pay +Group:guests");
         source[1].principal = "Group:guests".to_owned();
         source[2].pattern.resource_type = AclResourceType::User;
-        assert!(while_copying(&source, &["pay"], &|name| Some(name.to_owned())).contains(&acls("-pay")[0]));
+        assert!(
+            while_copying(&source, &["pay"], &|name| Some(name.to_owned()))
+                .contains(&acls("-pay")[0])
+        );
     }
 
     #[test]
@@ -137,13 +179,20 @@ mod tests {
             ("+* -pay..", "", "", "+* -pay.."),
             ("+* -secret", "secret", "", "+* -secret"),
             ("+payments -*", "*", "", "+payments -payments"),
-            ("+payroll -pay..", "", "a.", "+a.payroll -a.payroll -a.payments"),
+            (
+                "+payroll -pay..",
+                "",
+                "a.",
+                "+a.payroll -a.payroll -a.payments",
+            ),
         ] {
             let remote_name = |name: &str| (name != excluded).then(|| format!("{alias}{name}"));
             let copies = while_copying(&acls(source), &["payments"], &remote_name);
             assert_eq!(copies, BTreeSet::from_iter(acls(expected)), "{source}");
         }
-        let needed = after_move(&acls("+pay.. -payroll +orders -orders"), &|it| covers(it, "payments"));
+        let needed = after_move(&acls("+pay.. -payroll +orders -orders"), &|it| {
+            covers(it, "payments")
+        });
         assert_eq!(needed, BTreeSet::from_iter(acls("+pay.. -payroll")));
     }
 }

@@ -13,8 +13,8 @@ use base::CollectOrdered;
 use client::{
     Admin, ByteCount, Replay, TopicPartition,
     admin::{
-        CommittedOffset, GroupFilter, GroupListing, GroupState, GroupType, IsolationLevel, OffsetSpec,
-        OffsetsOf,
+        CommittedOffset, GroupFilter, GroupListing, GroupState, GroupType, IsolationLevel,
+        OffsetSpec, OffsetsOf,
     },
     consumer,
 };
@@ -60,7 +60,11 @@ impl Task {
             policy: ReplicationPolicy::new(config),
             topics: Filter::topics(config)?,
             groups: Filter::groups(config)?,
-            emit: Schedule::new(config, "emit.checkpoints.enabled", "emit.checkpoints.interval.seconds"),
+            emit: Schedule::new(
+                config,
+                "emit.checkpoints.enabled",
+                "emit.checkpoints.interval.seconds",
+            ),
             commit: Schedule::new(
                 config,
                 "sync.group.offsets.enabled",
@@ -76,7 +80,10 @@ impl Task {
 
     async fn replay(&self, side: Side, topic: &str) -> Result<Replay> {
         let settings = clusters::settings(&self.config, side, ClientType::Consumer)?;
-        let defaults = consumer::Config { isolation: IsolationLevel::ReadCommitted, ..<_>::default() };
+        let defaults = consumer::Config {
+            isolation: IsolationLevel::ReadCommitted,
+            ..<_>::default()
+        };
         let (cluster, config) = kafka::consumer(&settings, defaults).await?;
         Replay::open(&cluster, [topic], config)
             .await
@@ -84,22 +91,41 @@ impl Task {
     }
 
     async fn connect(&mut self) -> Result<Clients> {
-        let (source, target) =
-            (clusters::admin(&self.config, Side::Source).await?, clusters::target(&self.config).await?);
+        let (source, target) = (
+            clusters::admin(&self.config, Side::Source).await?,
+            clusters::target(&self.config).await?,
+        );
         let topic = self.policy.checkpoints_topic();
-        clusters::create_internal(&target, &self.config, &topic, "checkpoints.topic.replication.factor")
-            .await?;
+        clusters::create_internal(
+            &target,
+            &self.config,
+            &topic,
+            "checkpoints.topic.replication.factor",
+        )
+        .await?;
         let mut replay = self.replay(Side::Target, &topic).await?;
         let read = replay.catch_up(|record| match records::read_checkpoint(&record) {
             Some((group, at, checkpoint)) => {
-                drop(self.checkpoints.entry(group).or_default().insert(at, checkpoint));
+                drop(
+                    self.checkpoints
+                        .entry(group)
+                        .or_default()
+                        .insert(at, checkpoint),
+                );
             }
             None => tracing::warn!(topic, offset = record.offset, "a record is no checkpoint"),
         });
-        read.await.map_err(|error| failure(&format!("read {topic}"), error))?;
+        read.await
+            .map_err(|error| failure(&format!("read {topic}"), error))?;
         let topic = clusters::create_offset_syncs(&self.config).await?;
-        let syncs = self.replay(Side::of_offset_syncs(&self.config), &topic).await?;
-        Ok(Clients { source, target, syncs })
+        let syncs = self
+            .replay(Side::of_offset_syncs(&self.config), &topic)
+            .await?;
+        Ok(Clients {
+            source,
+            target,
+            syncs,
+        })
     }
 
     /// Returns the checkpoints that have changed, with their groups and partitions.
@@ -111,8 +137,13 @@ impl Task {
         groups.retain(|group| {
             group.group_type != Some(GroupType::Share) && self.groups.allows(&group.group_id)
         });
-        let groups: Vec<_> =
-            groups.into_iter().map(|it| OffsetsOf { group: it.group_id, partitions: None }).collect();
+        let groups: Vec<_> = groups
+            .into_iter()
+            .map(|it| OffsetsOf {
+                group: it.group_id,
+                partitions: None,
+            })
+            .collect();
         let committed = clients.source.list_group_offsets(&groups, false).await;
         let read = clients.syncs.catch_up(|record| match records::read_offset_sync(&record) {
             Some((at, run)) => self.runs.entry(at).or_default().add(run),
@@ -120,7 +151,8 @@ impl Task {
                 tracing::warn!(topic = %record.at.topic, offset = record.offset, "a record is no offset sync");
             }
         });
-        read.await.map_err(|error| failure("read the offset syncs", error))?;
+        read.await
+            .map_err(|error| failure("read the offset syncs", error))?;
 
         let (mut changed, mut untranslated) = (Vec::new(), Vec::new());
         for (group, offsets) in committed {
@@ -131,7 +163,15 @@ impl Task {
                     continue;
                 }
             };
-            for (at, CommittedOffset { offset: upstream, metadata, .. }) in offsets {
+            for (
+                at,
+                CommittedOffset {
+                    offset: upstream,
+                    metadata,
+                    ..
+                },
+            ) in offsets
+            {
                 if upstream < 0 || !self.topics.allows(&at.topic) {
                     continue;
                 }
@@ -142,7 +182,11 @@ impl Task {
                     .and_then(|of| of.get(&remote))
                     .filter(|last| last.upstream <= upstream);
                 let Some(runs) = self.runs.get(&at) else {
-                    let first = Checkpoint { upstream, downstream: 0, metadata };
+                    let first = Checkpoint {
+                        upstream,
+                        downstream: 0,
+                        metadata,
+                    };
                     untranslated.extend(last.is_none().then(|| (group.clone(), remote, first)));
                     continue;
                 };
@@ -154,22 +198,43 @@ impl Task {
                 };
                 // Thinned runs give a lower offset than before, and the earlier one is still right. It is not if the copy
                 // was created again.
-                if last.is_none_or(|last| !runs.right_offsets(upstream).contains(&last.downstream)) {
-                    changed.push((group.clone(), remote, Checkpoint { upstream, downstream, metadata }));
+                if last.is_none_or(|last| !runs.right_offsets(upstream).contains(&last.downstream))
+                {
+                    changed.push((
+                        group.clone(),
+                        remote,
+                        Checkpoint {
+                            upstream,
+                            downstream,
+                            metadata,
+                        },
+                    ));
                 }
             }
         }
         // A partition whose records have all expired has no offset syncs. Its groups must not miss the first ones in the target.
-        let unused =
-            never_written(&clients.target, untranslated.iter().map(|(_, at, _)| at.clone()).collect_set())
-                .await?;
-        changed.extend(untranslated.into_iter().filter(|(_, at, _)| unused.contains(at)));
+        let unused = never_written(
+            &clients.target,
+            untranslated
+                .iter()
+                .map(|(_, at, _)| at.clone())
+                .collect_set(),
+        )
+        .await?;
+        changed.extend(
+            untranslated
+                .into_iter()
+                .filter(|(_, at, _)| unused.contains(at)),
+        );
         Ok(changed)
     }
 
     /// Commits offsets that are ahead of those in the target.
     async fn commit(&self, target: &Admin) -> Result<()> {
-        let active = list_groups(target, "target").await?.into_iter().filter(has_members);
+        let active = list_groups(target, "target")
+            .await?
+            .into_iter()
+            .filter(has_members);
         let active = active.map(|group| group.group_id).collect_set();
         for (group, checkpoints) in &self.checkpoints {
             if !active.contains(group)
@@ -190,7 +255,10 @@ impl Task {
         if self.emit.wait().await {
             for (group, at, checkpoint) in self.translate(clients).await? {
                 records.push(records::checkpoint(&topic, &group, &at, &checkpoint));
-                self.checkpoints.entry(group).or_default().insert(at, checkpoint);
+                self.checkpoints
+                    .entry(group)
+                    .or_default()
+                    .insert(at, checkpoint);
             }
             self.last_contact = Some(Instant::now());
         }
@@ -199,20 +267,32 @@ impl Task {
 }
 
 pub(super) async fn list_groups(admin: &Admin, side: &str) -> Result<Vec<GroupListing>> {
-    let listed = admin.list_groups(&GroupFilter::default()).await.and_then(|listed| listed.all());
+    let listed = admin
+        .list_groups(&GroupFilter::default())
+        .await
+        .and_then(|listed| listed.all());
     listed.map_err(|error| failure(&format!("list the groups of the {side}"), error))
 }
 
 pub(super) fn has_members(group: &GroupListing) -> bool {
-    !matches!(group.state, Some(GroupState::Empty | GroupState::Dead) | None)
+    !matches!(
+        group.state,
+        Some(GroupState::Empty | GroupState::Dead) | None
+    )
 }
 
 async fn earliest(admin: &Admin, at: &TopicPartition) -> Result<i64> {
     let listed = admin
-        .list_offsets(&[(at.clone(), OffsetSpec::Earliest)].into(), IsolationLevel::default())
+        .list_offsets(
+            &[(at.clone(), OffsetSpec::Earliest)].into(),
+            IsolationLevel::default(),
+        )
         .await
         .only();
-    Ok(listed.map_err(|error| failure(&format!("find the first offset of {at}"), error))?.offset.unwrap_or(0))
+    Ok(listed
+        .map_err(|error| failure(&format!("find the first offset of {at}"), error))?
+        .offset
+        .unwrap_or(0))
 }
 
 /// Returns those of these partitions that exist, and have never had a record.
@@ -222,11 +302,23 @@ async fn never_written(
 ) -> Result<BTreeSet<TopicPartition>> {
     if !partitions.is_empty() {
         let counts = partition_counts(admin, "list the topics of the target").await?;
-        partitions.retain(|at| counts.get(&*at.topic).is_some_and(|count| at.partition < *count));
+        partitions.retain(|at| {
+            counts
+                .get(&*at.topic)
+                .is_some_and(|count| at.partition < *count)
+        });
     }
-    let wanted = partitions.into_iter().map(|at| (at, OffsetSpec::Latest)).collect_map();
-    let ends = admin.list_offsets(&wanted, IsolationLevel::ReadUncommitted).await.into_iter();
-    Ok(ends.filter_map(|(at, end)| (end.ok()?.offset == Some(0)).then_some(at)).collect_set())
+    let wanted = partitions
+        .into_iter()
+        .map(|at| (at, OffsetSpec::Latest))
+        .collect_map();
+    let ends = admin
+        .list_offsets(&wanted, IsolationLevel::ReadUncommitted)
+        .await
+        .into_iter();
+    Ok(ends
+        .filter_map(|(at, end)| (end.ok()?.offset == Some(0)).then_some(at))
+        .collect_set())
 }
 
 async fn commit_group(
@@ -235,18 +327,27 @@ async fn commit_group(
     checkpoints: &BTreeMap<TopicPartition, Checkpoint>,
 ) -> Result<(), client::Error> {
     let present = target.group_offsets(group).await?;
-    let ahead =
-        checkpoints.iter().filter(|(at, it)| present.get(*at).is_none_or(|own| own.offset < it.downstream));
+    let ahead = checkpoints.iter().filter(|(at, it)| {
+        present
+            .get(*at)
+            .is_none_or(|own| own.offset < it.downstream)
+    });
     let offset = |it: &Checkpoint| CommittedOffset {
         offset: it.downstream,
         leader_epoch: -1,
         metadata: it.metadata.clone(),
     };
-    let ahead: BTreeMap<_, _> = ahead.map(|(at, checkpoint)| (at.clone(), offset(checkpoint))).collect_map();
+    let ahead: BTreeMap<_, _> = ahead
+        .map(|(at, checkpoint)| (at.clone(), offset(checkpoint)))
+        .collect_map();
     if ahead.is_empty() {
         Ok(())
     } else {
-        target.alter_group_offsets(group, &ahead).await.all::<Vec<_>>().map(drop)
+        target
+            .alter_group_offsets(group, &ahead)
+            .await
+            .all::<Vec<_>>()
+            .map(drop)
     }
 }
 

@@ -18,8 +18,12 @@ use connect_api::{
 use std::time::Duration;
 
 /// Settings of the connectors that begin like those of clients.
-const OWN: [&str; 4] =
-    ["source.cluster.alias", "target.cluster.alias", "consumer.poll.timeout.ms", "admin.timeout.ms"];
+const OWN: [&str; 4] = [
+    "source.cluster.alias",
+    "target.cluster.alias",
+    "consumer.poll.timeout.ms",
+    "admin.timeout.ms",
+];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Side {
@@ -37,24 +41,35 @@ pub(super) enum ClientType {
 impl Side {
     /// Returns the cluster that holds the offset syncs.
     pub(super) fn of_offset_syncs(config: &Config) -> Self {
-        if choice::is(config, "offset-syncs.topic.location", "source") { Self::Source } else { Self::Target }
+        if choice::is(config, "offset-syncs.topic.location", "source") {
+            Self::Source
+        } else {
+            Self::Target
+        }
     }
 }
 
 /// A setting of clients, with the cluster and the type of client that it is for, if it names them.
 fn parse(key: &str) -> Option<(Option<Side>, Option<ClientType>, &str)> {
     let sides = [("source.", Side::Source), ("target.", Side::Target)];
-    let side = sides.into_iter().find_map(|(prefix, side)| Some((side, key.strip_prefix(prefix)?)));
-    let rest = side.map_or(key, |(_, rest)| rest.strip_prefix("cluster.").unwrap_or(rest));
+    let side = sides
+        .into_iter()
+        .find_map(|(prefix, side)| Some((side, key.strip_prefix(prefix)?)));
+    let rest = side.map_or(key, |(_, rest)| {
+        rest.strip_prefix("cluster.").unwrap_or(rest)
+    });
     let types = [
         ("producer.", ClientType::Producer),
         ("consumer.", ClientType::Consumer),
         ("admin.", ClientType::Admin),
     ];
-    let client = types.into_iter().find_map(|(prefix, client)| Some((client, rest.strip_prefix(prefix)?)));
+    let client = types
+        .into_iter()
+        .find_map(|(prefix, client)| Some((client, rest.strip_prefix(prefix)?)));
     let name = client.map_or(rest, |(_, name)| name);
-    let is_setting =
-        (side.is_some() || client.is_some()) && !OWN.contains(&key) && !name.starts_with("override.");
+    let is_setting = (side.is_some() || client.is_some())
+        && !OWN.contains(&key)
+        && !name.starts_with("override.");
     is_setting.then_some((side.map(|it| it.0), client.map(|it| it.0), name))
 }
 
@@ -71,8 +86,13 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
     let judge = |(key, value): (&String, &String)| {
         let (_, client, name) = parse(key)?;
         // A setting of a cluster reaches each type of client that has it.
-        let types = [ClientType::Admin, ClientType::Consumer, ClientType::Producer];
-        let obeys = |client: &ClientType| policy(Some(*client)).judge(name, value) == Verdict::Obeyed;
+        let types = [
+            ClientType::Admin,
+            ClientType::Consumer,
+            ClientType::Producer,
+        ];
+        let obeys =
+            |client: &ClientType| policy(Some(*client)).judge(name, value) == Verdict::Obeyed;
         let client = client.or_else(|| types.into_iter().find(obeys));
         if client == Some(ClientType::Producer)
             && !admin_policy().knows(name)
@@ -83,28 +103,42 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
             );
             return Some(Verdict::NoEffect(Notice::new(key, reason)));
         }
-        Some(Policy::new().include(&key[..key.len() - name.len()], policy(client)).judge(key, value))
+        Some(
+            Policy::new()
+                .include(&key[..key.len() - name.len()], policy(client))
+                .judge(key, value),
+        )
     };
     settings.iter().filter_map(judge).collect()
 }
 
 /// Returns the settings of a client. Those for its type win over those for its cluster, and those for both win over all.
 pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Result<Settings> {
-    let mut own: Vec<_> =
-        config.settings().iter().filter_map(|(key, value)| Some((parse(key)?, value))).collect();
+    let mut own: Vec<_> = config
+        .settings()
+        .iter()
+        .filter_map(|(key, value)| Some((parse(key)?, value)))
+        .collect();
     own.retain(|((of, kind, name), _)| {
         of.is_none_or(|of| of == side)
             && kind.is_none_or(|kind| kind == client)
             && policy(Some(client)).knows(name)
     });
     own.cold_sort_by_key(|((of, kind, _), _)| (kind.is_some(), of.is_some()));
-    let own: Settings =
-        own.into_iter().map(|((.., name), value)| (name.to_owned(), value.clone())).collect_map();
-    match (own.contains_key("bootstrap.servers"), side, config.clients()) {
+    let own: Settings = own
+        .into_iter()
+        .map(|((.., name), value)| (name.to_owned(), value.clone()))
+        .collect_map();
+    match (
+        own.contains_key("bootstrap.servers"),
+        side,
+        config.clients(),
+    ) {
         (true, ..) => Ok(own),
-        (_, Side::Target, Some(worker)) => {
-            Ok(connection(&worker.producer).into_iter().chain(own).collect_map())
-        }
+        (_, Side::Target, Some(worker)) => Ok(connection(&worker.producer)
+            .into_iter()
+            .chain(own)
+            .collect_map()),
         (_, Side::Target, None) => Err(refusal("target.cluster.bootstrap.servers", "is missing")),
         (_, Side::Source, _) => Err(refusal("source.cluster.bootstrap.servers", "is missing")),
     }
@@ -112,7 +146,11 @@ pub(super) fn settings(config: &Config, side: Side, client: ClientType) -> Resul
 
 /// Returns those settings of a client that say how it connects.
 fn connection(settings: &Settings) -> Settings {
-    settings.clone().into_iter().filter(|(key, _)| admin_policy().knows(key)).collect_map()
+    settings
+        .clone()
+        .into_iter()
+        .filter(|(key, _)| admin_policy().knows(key))
+        .collect_map()
 }
 
 pub(super) async fn admin(config: &Config, side: Side) -> Result<Admin> {
@@ -121,7 +159,9 @@ pub(super) async fn admin(config: &Config, side: Side) -> Result<Admin> {
     } else {
         "target.cluster.bootstrap.servers"
     };
-    kafka::admin(&settings(config, side, ClientType::Admin)?).await.map_err(|error| error.for_setting(key))
+    kafka::admin(&settings(config, side, ClientType::Admin)?)
+        .await
+        .map_err(|error| error.for_setting(key))
 }
 
 pub(super) fn cluster_id(admin: &Admin) -> Option<String> {
@@ -152,7 +192,12 @@ pub(super) fn replicas(config: &Config, key: &str, default: i16, admin: &Admin) 
 }
 
 /// Creates a compacted topic with one partition, unless it exists. `key` is the setting with its replication factor.
-pub(super) async fn create_internal(admin: &Admin, config: &Config, name: &str, key: &str) -> Result<()> {
+pub(super) async fn create_internal(
+    admin: &Admin,
+    config: &Config,
+    name: &str,
+    key: &str,
+) -> Result<()> {
     if admin.describe_topic(name).await.is_ok() {
         return Ok(());
     }
@@ -176,8 +221,13 @@ pub(super) async fn create_internal(admin: &Admin, config: &Config, name: &str, 
 pub(super) async fn create_offset_syncs(config: &Config) -> Result<String> {
     let side = Side::of_offset_syncs(config);
     let name = ReplicationPolicy::new(config).offset_syncs_topic(side == Side::Source);
-    create_internal(&admin(config, side).await?, config, &name, "offset-syncs.topic.replication.factor")
-        .await?;
+    create_internal(
+        &admin(config, side).await?,
+        config,
+        &name,
+        "offset-syncs.topic.replication.factor",
+    )
+    .await?;
     Ok(name)
 }
 
@@ -185,6 +235,8 @@ pub(super) async fn create_offset_syncs(config: &Config) -> Result<String> {
 pub(super) fn interval(config: &Config, enabled: &str, seconds: &str) -> Option<Duration> {
     /// Keeps a sum with the present time in range.
     const YEAR: u64 = 365 * 86_400;
-    let seconds = u64::try_from(config.int(seconds)).ok().filter(|_| config.boolean(enabled))?;
+    let seconds = u64::try_from(config.int(seconds))
+        .ok()
+        .filter(|_| config.boolean(enabled))?;
     Some(Duration::from_secs(seconds.clamp(1, YEAR)))
 }

@@ -90,7 +90,11 @@ pub struct Finding {
 
 #[derive(Debug)]
 enum Repair {
-    Setting { topic: String, key: String, value: String },
+    Setting {
+        topic: String,
+        key: String,
+        value: String,
+    },
     Acl(AclBinding),
 }
 
@@ -116,9 +120,17 @@ impl Report {
     fn add_left_out(&mut self, names: &[&str]) {
         const MAX_NAMES: usize = 20;
         let (named, more) = names.split_at(names.len().min(MAX_NAMES));
-        let more = if more.is_empty() { String::new() } else { format!(" and {} more", more.len()) };
+        let more = if more.is_empty() {
+            String::new()
+        } else {
+            format!(" and {} more", more.len())
+        };
         if !named.is_empty() {
-            self.add(Severity::Note, "", &format!("left out: {}{more}", named.join(", ")));
+            self.add(
+                Severity::Note,
+                "",
+                &format!("left out: {}{more}", named.join(", ")),
+            );
         }
     }
 }
@@ -153,12 +165,21 @@ impl Comparison {
         let [records, checkpoints, ..] = &flow.connectors[..] else {
             return Err(Error::new("the flow has no connectors"));
         };
-        let (config, checkpoints) =
-            (settings::source().parse(records)?, settings::checkpoint().parse(checkpoints)?);
+        let (config, checkpoints) = (
+            settings::source().parse(records)?,
+            settings::checkpoint().parse(checkpoints)?,
+        );
         let topics = Topics::connect(&config).await?;
         let source = LogReader::connect(&config, Side::Source).await?;
         let target = LogReader::connect(&config, Side::Target).await?;
-        Ok(Self { flow, config, checkpoints, topics, source, target })
+        Ok(Self {
+            flow,
+            config,
+            checkpoints,
+            topics,
+            source,
+            target,
+        })
     }
 
     /// Returns the differences that the mirror will not remove.
@@ -176,8 +197,14 @@ impl Comparison {
     /// Gives the target the settings and ACLs that had to wait for the last record, and returns them.
     pub async fn finish(&self) -> Result<Vec<Finding>> {
         let mut findings = self.status().await;
-        if let Some(open) = findings.iter().find(|it| it.area == Area::Records && !it.severity.is_safe()) {
-            return Err(Error::new(format!("the copy is not complete: {} {}", open.name, open.message)));
+        if let Some(open) = findings
+            .iter()
+            .find(|it| it.area == Area::Records && !it.severity.is_safe())
+        {
+            return Err(Error::new(format!(
+                "the copy is not complete: {} {}",
+                open.name, open.message
+            )));
         }
         if self.is_running().await? {
             return Err(Error::new(
@@ -203,7 +230,10 @@ impl Comparison {
         Box::pin(async move {
             let mut findings = Vec::new();
             for area in [Area::Records, Area::Groups, Area::Settings, Area::Acls] {
-                let mut report = Report { area, findings: Vec::new() };
+                let mut report = Report {
+                    area,
+                    findings: Vec::new(),
+                };
                 let summary = match area {
                     Area::Records => self.compare_records(stage, &mut report).await,
                     Area::Groups => self.compare_groups(stage, &mut report).await,
@@ -213,7 +243,9 @@ impl Comparison {
                 match summary {
                     Ok(_) if report.findings.iter().any(|it| !it.severity.is_safe()) => {}
                     Ok(summary) => _ = report.add(Severity::Ok, "", &summary),
-                    Err(error) => _ = report.add(Severity::Conflict, "", &error.trace().replace('\n', "; ")),
+                    Err(error) => {
+                        _ = report.add(Severity::Conflict, "", &error.trace().replace('\n', "; "))
+                    }
                 }
                 findings.append(&mut report.findings);
             }

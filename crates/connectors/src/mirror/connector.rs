@@ -26,7 +26,10 @@ pub(super) struct Schedule {
 
 impl Schedule {
     pub(super) fn new(config: &Config, enabled: &str, seconds: &str) -> Self {
-        Self { interval: clusters::interval(config, enabled, seconds), next: Instant::now() }
+        Self {
+            interval: clusters::interval(config, enabled, seconds),
+            next: Instant::now(),
+        }
     }
 
     pub(super) fn next(&self) -> Option<Instant> {
@@ -35,7 +38,9 @@ impl Schedule {
 
     /// Whether it is time. If so, the next interval begins.
     pub(super) fn is_due(&mut self) -> bool {
-        let Some(interval) = self.interval.filter(|_| self.next <= Instant::now()) else { return false };
+        let Some(interval) = self.interval.filter(|_| self.next <= Instant::now()) else {
+            return false;
+        };
         self.next = Instant::now() + interval;
         true
     }
@@ -67,13 +72,21 @@ impl SourceConnector {
             config: config.clone(),
             topics: None,
             known: PartitionCounts::new(),
-            refresh: Schedule::new(config, "refresh.topics.enabled", "refresh.topics.interval.seconds"),
+            refresh: Schedule::new(
+                config,
+                "refresh.topics.enabled",
+                "refresh.topics.interval.seconds",
+            ),
             settings: Schedule::new(
                 config,
                 "sync.topic.configs.enabled",
                 "sync.topic.configs.interval.seconds",
             ),
-            acls: Schedule::new(config, "sync.topic.acls.enabled", "sync.topic.acls.interval.seconds"),
+            acls: Schedule::new(
+                config,
+                "sync.topic.acls.enabled",
+                "sync.topic.acls.interval.seconds",
+            ),
         })
     }
 
@@ -96,7 +109,10 @@ impl SourceConnector {
 }
 
 fn report(problem: &Error) {
-    tracing::error!(error = problem.trace(), "the mirror is not complete, and tries again later");
+    tracing::error!(
+        error = problem.trace(),
+        "the mirror is not complete, and tries again later"
+    );
 }
 
 impl Connector for SourceConnector {
@@ -111,8 +127,12 @@ impl Connector for SourceConnector {
                 .flat_map(|(topic, count)| (0..*count).map(move |it| format!("{topic}-{it}")));
             let partitions: Vec<String> = partitions.collect();
             let task = |index| {
-                let own: Vec<&str> =
-                    partitions.iter().skip(index).step_by(max_tasks).map(String::as_str).collect();
+                let own: Vec<&str> = partitions
+                    .iter()
+                    .skip(index)
+                    .step_by(max_tasks)
+                    .map(String::as_str)
+                    .collect();
                 self.config
                     .settings()
                     .clone()
@@ -127,19 +147,31 @@ impl Connector for SourceConnector {
     fn changed(&mut self) -> Step<'_, Result<()>> {
         Box::pin(async move {
             loop {
-                let next =
-                    [&self.refresh, &self.settings, &self.acls].into_iter().filter_map(Schedule::next).min();
+                let next = [&self.refresh, &self.settings, &self.acls]
+                    .into_iter()
+                    .filter_map(Schedule::next)
+                    .min();
                 let (Some(topics), Some(next)) = (&self.topics, next) else {
                     return std::future::pending().await;
                 };
                 sleep_until(next).await;
                 if self.acls.is_due() {
-                    topics.copy_acls(&self.known).await.err().iter().for_each(report);
+                    topics
+                        .copy_acls(&self.known)
+                        .await
+                        .err()
+                        .iter()
+                        .for_each(report);
                 }
                 if self.settings.is_due() {
                     for (topic, count) in &self.known {
                         if *count > 0 {
-                            topics.copy_settings(topic).await.err().iter().for_each(report);
+                            topics
+                                .copy_settings(topic)
+                                .await
+                                .err()
+                                .iter()
+                                .for_each(report);
                         }
                     }
                 }
@@ -161,23 +193,31 @@ impl Connector for SourceConnector {
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async {
             let check = async {
-                let consumer = clusters::settings(&self.config, Side::Source, ClientType::Consumer)?;
+                let consumer =
+                    clusters::settings(&self.config, Side::Source, ClientType::Consumer)?;
                 Topics::connect(&self.config).await?;
                 kafka::consumer(&consumer, <_>::default()).await
             };
-            check.await.err().map(Error::into_finding).into_iter().collect()
+            check
+                .await
+                .err()
+                .map(Error::into_finding)
+                .into_iter()
+                .collect()
         })
     }
 
     fn check_offset(&self, partition: &Document, offset: Option<&Document>) -> Result<()> {
-        let has =
-            |key: &str, is_right: fn(&serde_json::Value) -> bool| partition.get(key).is_some_and(is_right);
+        let has = |key: &str, is_right: fn(&serde_json::Value) -> bool| {
+            partition.get(key).is_some_and(is_right)
+        };
         let is_partition = has("cluster", |it| it.is_string())
             && has("topic", |it| it.is_string())
             && has("partition", |it| it.is_u64());
         match offset {
             Some(offset)
-                if !is_partition || offset.get("offset").and_then(serde_json::Value::as_i64) < Some(-1) =>
+                if !is_partition
+                    || offset.get("offset").and_then(serde_json::Value::as_i64) < Some(-1) =>
             {
                 Err(Error::new(
                     "a partition needs `cluster`, `topic` and `partition`, and an offset needs `offset`, that of the last copied record",
@@ -188,12 +228,16 @@ impl Connector for SourceConnector {
     }
 
     fn exactly_once_support(&self) -> ExactlyOnceSupport {
-        let consumer =
-            clusters::settings(&self.config, Side::Source, ClientType::Consumer).unwrap_or_default();
+        let consumer = clusters::settings(&self.config, Side::Source, ClientType::Consumer)
+            .unwrap_or_default();
         let reads_aborted = consumer
             .get("isolation.level")
             .is_some_and(|it| it.trim().eq_ignore_ascii_case("read_uncommitted"));
-        if reads_aborted { ExactlyOnceSupport::Unsupported } else { ExactlyOnceSupport::Supported }
+        if reads_aborted {
+            ExactlyOnceSupport::Unsupported
+        } else {
+            ExactlyOnceSupport::Supported
+        }
     }
 }
 
@@ -205,18 +249,32 @@ pub(super) struct SingleTask {
 
 impl SingleTask {
     pub(super) fn new(config: &Config, enabled: &str) -> Result<Self> {
-        Ok(Self { config: config.clone(), is_enabled: config.boolean("enabled") && config.boolean(enabled) })
+        Ok(Self {
+            config: config.clone(),
+            is_enabled: config.boolean("enabled") && config.boolean(enabled),
+        })
     }
 }
 
 impl Connector for SingleTask {
     fn tasks(&mut self, _: usize) -> Step<'_, Result<Vec<Settings>>> {
-        Box::pin(async { Ok(self.is_enabled.then(|| self.config.settings().clone()).into_iter().collect()) })
+        Box::pin(async {
+            Ok(self
+                .is_enabled
+                .then(|| self.config.settings().clone())
+                .into_iter()
+                .collect())
+        })
     }
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async {
-            clusters::target(&self.config).await.err().map(Error::into_finding).into_iter().collect()
+            clusters::target(&self.config)
+                .await
+                .err()
+                .map(Error::into_finding)
+                .into_iter()
+                .collect()
         })
     }
 }

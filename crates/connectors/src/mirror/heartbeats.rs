@@ -26,7 +26,11 @@ impl Task {
         Ok(Self {
             config: config.clone(),
             policy: ReplicationPolicy::new(config),
-            schedule: Schedule::new(config, "emit.heartbeats.enabled", "emit.heartbeats.interval.seconds"),
+            schedule: Schedule::new(
+                config,
+                "emit.heartbeats.enabled",
+                "emit.heartbeats.interval.seconds",
+            ),
             has_topic: false,
         })
     }
@@ -54,7 +58,12 @@ impl SourceTask for Task {
                 return Ok(Vec::new());
             }
             let now = jiff::Timestamp::now().as_millisecond();
-            Ok(vec![records::heartbeat(HEARTBEATS, &self.policy.source, &self.policy.target, now)])
+            Ok(vec![records::heartbeat(
+                HEARTBEATS,
+                &self.policy.source,
+                &self.policy.target,
+                now,
+            )])
         })
     }
 }

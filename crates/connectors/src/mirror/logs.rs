@@ -44,36 +44,85 @@ pub(super) struct LogReader {
 impl LogReader {
     pub(super) async fn connect(config: &Config, side: Side) -> Result<Self> {
         // A connector's settings for consumers are meant for the source.
-        let client = if side == Side::Source { ClientType::Consumer } else { ClientType::Admin };
-        let defaults = consumer::Config { isolation: IsolationLevel::ReadCommitted, ..<_>::default() };
-        let (cluster, own) = kafka::consumer(&clusters::settings(config, side, client)?, defaults).await?;
-        let consumer = consumer::Config { on_out_of_range: OnOutOfRange::Earliest, min_bytes: 1, ..own };
-        Ok(Self { cluster, consumer, side })
+        let client = if side == Side::Source {
+            ClientType::Consumer
+        } else {
+            ClientType::Admin
+        };
+        let defaults = consumer::Config {
+            isolation: IsolationLevel::ReadCommitted,
+            ..<_>::default()
+        };
+        let (cluster, own) =
+            kafka::consumer(&clusters::settings(config, side, client)?, defaults).await?;
+        let consumer = consumer::Config {
+            on_out_of_range: OnOutOfRange::Earliest,
+            min_bytes: 1,
+            ..own
+        };
+        Ok(Self {
+            cluster,
+            consumer,
+            side,
+        })
     }
 
     fn failure(&self, error: client::Error) -> Error {
-        failure(if self.side == Side::Source { "read the source" } else { "read the target" }, error)
+        failure(
+            if self.side == Side::Source {
+                "read the source"
+            } else {
+                "read the target"
+            },
+            error,
+        )
     }
 
     pub(super) async fn topic_ids(&self) -> Result<BTreeMap<Arc<str>, TopicId>> {
-        let topics = self.cluster.all_topics().await.map_err(|error| self.failure(error))?;
-        Ok(topics.iter().filter(|it| !it.id.is_none()).map(|it| (it.name.clone(), it.id)).collect_map())
+        let topics = self
+            .cluster
+            .all_topics()
+            .await
+            .map_err(|error| self.failure(error))?;
+        Ok(topics
+            .iter()
+            .filter(|it| !it.id.is_none())
+            .map(|it| (it.name.clone(), it.id))
+            .collect_map())
     }
 
-    pub(super) async fn logs(&self, is_wanted: &(dyn Fn(&TopicPartition) -> bool + Sync)) -> Result<Logs> {
+    pub(super) async fn logs(
+        &self,
+        is_wanted: &(dyn Fn(&TopicPartition) -> bool + Sync),
+    ) -> Result<Logs> {
         let mut logs = Logs::new();
-        for topic in self.cluster.all_topics().await.map_err(|error| self.failure(error))? {
-            let log = Log { topic_id: Some(topic.id).filter(|id| !id.is_none()), start: 0, end: 0 };
-            let partitions =
-                topic.partitions.iter().map(|it| TopicPartition::new(topic.name.clone(), it.index));
+        for topic in self
+            .cluster
+            .all_topics()
+            .await
+            .map_err(|error| self.failure(error))?
+        {
+            let log = Log {
+                topic_id: Some(topic.id).filter(|id| !id.is_none()),
+                start: 0,
+                end: 0,
+            };
+            let partitions = topic
+                .partitions
+                .iter()
+                .map(|it| TopicPartition::new(topic.name.clone(), it.index));
             logs.extend(partitions.filter(is_wanted).map(|at| (at, log)));
         }
         for spec in [OffsetSpec::Earliest, OffsetSpec::Latest] {
             let wanted = logs.keys().map(|at| (at.clone(), spec)).collect_map();
-            for (at, listed) in
-                Admin::new(&self.cluster).list_offsets(&wanted, IsolationLevel::ReadUncommitted).await
+            for (at, listed) in Admin::new(&self.cluster)
+                .list_offsets(&wanted, IsolationLevel::ReadUncommitted)
+                .await
             {
-                let offset = listed.map_err(|error| self.failure(error))?.offset.unwrap_or(0);
+                let offset = listed
+                    .map_err(|error| self.failure(error))?
+                    .offset
+                    .unwrap_or(0);
                 match logs.get_mut(&at) {
                     Some(log) if spec == OffsetSpec::Earliest => log.start = offset,
                     Some(log) => log.end = offset,
@@ -89,10 +138,15 @@ impl LogReader {
         &self,
         samples: &BTreeMap<TopicPartition, Sample>,
     ) -> Result<Vec<TopicPartition>> {
-        let starts: Vec<_> = samples.iter().map(|(at, it)| (at.clone(), Start::Offset(it.offset))).collect();
+        let starts: Vec<_> = samples
+            .iter()
+            .map(|(at, it)| (at.clone(), Start::Offset(it.offset)))
+            .collect();
         let mut found = self.first_records(&starts).await?;
         found.retain(|at, found| {
-            samples.get(at).is_some_and(|it| it.offset == found.sample.offset && *it != found.sample)
+            samples
+                .get(at)
+                .is_some_and(|it| it.offset == found.sample.offset && *it != found.sample)
         });
         Ok(found.into_keys().collect())
     }
@@ -105,7 +159,10 @@ impl LogReader {
         self.read(starts, Extent::FirstRecord, &mut |record| {
             found.insert(
                 record.at.clone(),
-                FirstRecord { sample: Sample::of(record), timestamp: record.timestamp },
+                FirstRecord {
+                    sample: Sample::of(record),
+                    timestamp: record.timestamp,
+                },
             );
         })
         .await?;
@@ -134,7 +191,10 @@ impl LogReader {
             config.max_partition_bytes = SAMPLE_BYTES;
         }
         let mut consumer = Consumer::new(&self.cluster, config);
-        consumer.assign(starts, End::Latest).await.map_err(|error| self.failure(error))?;
+        consumer
+            .assign(starts, End::Latest)
+            .await
+            .map_err(|error| self.failure(error))?;
         let (mut remaining, mut last_batch) = (starts.len(), Instant::now());
         while remaining > 0 && !consumer.is_finished() {
             if last_batch.elapsed() > READ_TIMEOUT {
@@ -142,7 +202,11 @@ impl LogReader {
                     "a broker has returned no records for {READ_TIMEOUT:?}"
                 )));
             }
-            let Some(batch) = consumer.poll(POLL_TIMEOUT).await.map_err(|error| self.failure(error))? else {
+            let Some(batch) = consumer
+                .poll(POLL_TIMEOUT)
+                .await
+                .map_err(|error| self.failure(error))?
+            else {
                 continue;
             };
             last_batch = Instant::now();

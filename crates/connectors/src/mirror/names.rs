@@ -13,9 +13,15 @@ pub(super) struct Patterns(Vec<AnchoredPattern>);
 impl Patterns {
     pub(super) fn new(config: &Config, key: &str) -> Result<Self> {
         let compile = |text: &String| {
-            AnchoredPattern::new(text).map_err(|error| refusal(key, format!("has `{text}`: {error}")))
+            AnchoredPattern::new(text)
+                .map_err(|error| refusal(key, format!("has `{text}`: {error}")))
         };
-        config.list(key).iter().map(compile).collect::<Result<_>>().map(Self)
+        config
+            .list(key)
+            .iter()
+            .map(compile)
+            .collect::<Result<_>>()
+            .map(Self)
     }
 
     /// Reads a setting that had another name.
@@ -46,12 +52,18 @@ pub(super) struct Filter {
 impl Filter {
     pub(super) fn topics(config: &Config) -> Result<Self> {
         let exclude = Patterns::renamed(config, "topics.exclude", "topics.blacklist")?;
-        Ok(Self { include: Patterns::new(config, "topics")?, exclude })
+        Ok(Self {
+            include: Patterns::new(config, "topics")?,
+            exclude,
+        })
     }
 
     pub(super) fn groups(config: &Config) -> Result<Self> {
         let exclude = Patterns::renamed(config, "groups.exclude", "groups.blacklist")?;
-        Ok(Self { include: Patterns::new(config, "groups")?, exclude })
+        Ok(Self {
+            include: Patterns::new(config, "groups")?,
+            exclude,
+        })
     }
 
     pub(super) fn allows(&self, name: &str) -> bool {
@@ -75,7 +87,9 @@ impl ReplicationPolicy {
         Self {
             source: config.string("source.cluster.alias").to_owned(),
             target: config.string("target.cluster.alias").to_owned(),
-            keeps_names: config.string("replication.policy.class").ends_with("IdentityReplicationPolicy"),
+            keeps_names: config
+                .string("replication.policy.class")
+                .ends_with("IdentityReplicationPolicy"),
             is_move: config.boolean("mainstem.move"),
             separator: separator.to_owned(),
             internal_separator: if is_internal { separator } else { "." }.to_owned(),
@@ -130,7 +144,9 @@ impl ReplicationPolicy {
     }
 
     fn internal(&self, parts: &[&str]) -> String {
-        [parts, &["internal"]].concat().join(&self.internal_separator)
+        [parts, &["internal"]]
+            .concat()
+            .join(&self.internal_separator)
     }
 
     pub(super) fn checkpoints_topic(&self) -> String {
@@ -139,7 +155,14 @@ impl ReplicationPolicy {
 
     /// The name has the alias of the cluster that does not hold the topic.
     pub(super) fn offset_syncs_topic(&self, is_in_source: bool) -> String {
-        self.internal(&["mm2-offset-syncs", if is_in_source { &self.target } else { &self.source }])
+        self.internal(&[
+            "mm2-offset-syncs",
+            if is_in_source {
+                &self.target
+            } else {
+                &self.source
+            },
+        ])
     }
 }
 
@@ -148,8 +171,16 @@ mod tests {
     use super::*;
 
     fn policy(keeps_names: bool) -> ReplicationPolicy {
-        let [source, target, separator, internal_separator] = ["a", "b", ".", "."].map(str::to_owned);
-        ReplicationPolicy { source, target, keeps_names, is_move: false, separator, internal_separator }
+        let [source, target, separator, internal_separator] =
+            ["a", "b", ".", "."].map(str::to_owned);
+        ReplicationPolicy {
+            source,
+            target,
+            keeps_names,
+            is_move: false,
+            separator,
+            internal_separator,
+        }
     }
 
     #[test]
@@ -163,7 +194,13 @@ mod tests {
         ] {
             assert!(policy(false).excludes(topic), "{topic}");
         }
-        for topic in ["orders", "c.orders", "orders.b", "orders.internal", "_schemas"] {
+        for topic in [
+            "orders",
+            "c.orders",
+            "orders.b",
+            "orders.internal",
+            "_schemas",
+        ] {
             assert!(!policy(false).excludes(topic), "{topic}");
         }
         assert!(!policy(true).excludes("b.orders") && policy(true).excludes("b.heartbeats"));
@@ -171,8 +208,9 @@ mod tests {
 
     #[test]
     fn heartbeats_get_the_alias_with_both_policies() {
-        let names =
-            |keeps_names| ["orders", "heartbeats"].map(|topic| policy(keeps_names).remote_topic(topic));
+        let names = |keeps_names| {
+            ["orders", "heartbeats"].map(|topic| policy(keeps_names).remote_topic(topic))
+        };
         assert_eq!(names(false), ["a.orders", "a.heartbeats"]);
         assert_eq!(names(true), ["orders", "a.heartbeats"]);
     }

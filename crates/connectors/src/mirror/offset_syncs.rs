@@ -48,10 +48,15 @@ impl OffsetSyncs {
     /// Connects the first time, and flushes when that is due.
     pub(super) async fn tick(&mut self, config: &Config) -> Result<()> {
         if self.producer.is_none() {
-            let settings = clusters::settings(config, Side::of_offset_syncs(config), ClientType::Producer)?;
+            let settings =
+                clusters::settings(config, Side::of_offset_syncs(config), ClientType::Producer)?;
             self.producer = Some(kafka::producer(&settings).await?);
         }
-        if self.last_flush.elapsed() >= INTERVAL { self.flush().await } else { Ok(()) }
+        if self.last_flush.elapsed() >= INTERVAL {
+            self.flush().await
+        } else {
+            Ok(())
+        }
     }
 
     /// Notes the records of a partition. A transformation can send some elsewhere, where their offsets mean nothing for a group.
@@ -63,8 +68,13 @@ impl OffsetSyncs {
     ) -> Result<()> {
         let (runs, mut due) = (self.runs.entry(at.clone()).or_default(), Vec::new());
         for record in records.iter().filter(|record| record.at == *remote) {
-            let upstream = record.source_offset.as_ref().and_then(|offset| offset.get("offset")?.as_i64());
-            let (Some(upstream), Some(downstream)) = (upstream, record.offset) else { continue };
+            let upstream = record
+                .source_offset
+                .as_ref()
+                .and_then(|offset| offset.get("offset")?.as_i64());
+            let (Some(upstream), Some(downstream)) = (upstream, record.offset) else {
+                continue;
+            };
             due.extend(runs.record(upstream, downstream, self.max_lag));
         }
         due.extend(runs.take(self.max_lag));
@@ -95,8 +105,11 @@ impl OffsetSyncs {
     /// Sends the runs that have grown since their last sync.
     async fn flush(&mut self) -> Result<()> {
         self.last_flush = Instant::now();
-        let due: Vec<_> =
-            self.runs.iter_mut().filter_map(|(at, runs)| runs.take(0).map(|run| (at.clone(), run))).collect();
+        let due: Vec<_> = self
+            .runs
+            .iter_mut()
+            .filter_map(|(at, runs)| runs.take(0).map(|run| (at.clone(), run)))
+            .collect();
         for (at, run) in due {
             self.send(&at, run).await?;
         }
@@ -109,9 +122,14 @@ impl OffsetSyncs {
     }
 
     async fn send(&mut self, at: &TopicPartition, run: Run) -> Result<()> {
-        let Some(producer) = &self.producer else { return Ok(()) };
+        let Some(producer) = &self.producer else {
+            return Ok(());
+        };
         let ([key, value], first) = (records::offset_sync(at, run), run.first.to_be_bytes());
-        let headers = [producer::Header { key: RUN_START, value: Some(&first) }];
+        let headers = [producer::Header {
+            key: RUN_START,
+            value: Some(&first),
+        }];
         let (key, value) = (Some(&key[..]), Some(&value[..]));
         let record = producer::Record {
             topic: &self.topic,

@@ -54,16 +54,27 @@ impl Sample {
     pub(super) fn of(record: &ConsumedRecord) -> Self {
         let mut digest = Digest::new(Crc32Iscsi);
         digest.update(&record.timestamp.to_be_bytes());
-        [&record.key, &record.value].into_iter().flatten().for_each(|bytes| digest.update(bytes));
-        Self { offset: record.offset, checksum: digest.finalize() }
+        [&record.key, &record.value]
+            .into_iter()
+            .flatten()
+            .for_each(|bytes| digest.update(bytes));
+        Self {
+            offset: record.offset,
+            checksum: digest.finalize(),
+        }
     }
 }
 
 impl Position {
     pub(super) fn read(offset: &Document) -> Option<Self> {
         let next = offset.get("offset")?.as_i64()?.saturating_add(1).max(0);
-        let history = offset.get(HISTORY).and_then(|text| History::parse(text.as_str()?));
-        (next > 0 || history.is_some()).then(|| Self { next, history: history.unwrap_or_default() })
+        let history = offset
+            .get(HISTORY)
+            .and_then(|text| History::parse(text.as_str()?));
+        (next > 0 || history.is_some()).then(|| Self {
+            next,
+            history: history.unwrap_or_default(),
+        })
     }
 
     /// Whether it counts for the topic that gets the copies now. Releases that stored no history renamed some topics in a move.
@@ -81,8 +92,9 @@ impl Position {
     }
 
     fn recreation(&self, source: &Log, target_id: Option<TopicId>) -> Option<Gap> {
-        let differs =
-            |old: Option<TopicId>, new| self.next > 0 && old.zip(new).is_some_and(|(old, new)| old != new);
+        let differs = |old: Option<TopicId>, new| {
+            self.next > 0 && old.zip(new).is_some_and(|(old, new)| old != new)
+        };
         if differs(self.history.source_id, source.topic_id) {
             return Some(Gap::SourceRecreated);
         }
@@ -97,7 +109,8 @@ pub(super) fn source_offset(offset: i64, history: &str) -> Document {
 
 impl History {
     fn parse(text: &str) -> Option<Self> {
-        let [source, target, epoch, offset, checksum] = text.split(':').collect::<Vec<_>>()[..] else {
+        let [source, target, epoch, offset, checksum] = text.split(':').collect::<Vec<_>>()[..]
+        else {
             return None;
         };
         let sample = offset.parse().ok().zip(checksum.parse().ok());
@@ -116,7 +129,9 @@ impl fmt::Display for History {
             id.iter().try_for_each(|id| write!(f, "{id}"))?;
             f.write_str(":")?;
         }
-        self.leader_epoch.iter().try_for_each(|epoch| write!(f, "{epoch}"))?;
+        self.leader_epoch
+            .iter()
+            .try_for_each(|epoch| write!(f, "{epoch}"))?;
         match self.sample {
             Some(Sample { offset, checksum }) => write!(f, ":{offset}:{checksum}"),
             None => f.write_str("::"),
@@ -132,7 +147,9 @@ impl Gap {
                 source.start, source.end
             ),
             Self::Diverged => "the source has lost records before it, as after a restore",
-            Self::SourceRecreated => "the topic was created again, or the source is another cluster",
+            Self::SourceRecreated => {
+                "the topic was created again, or the source is another cluster"
+            }
             Self::TargetRecreated => "its copy was deleted in the target",
         };
         format!("the next offset to copy from {at} is {next}, but {reason}")
@@ -149,12 +166,28 @@ mod tests {
 
     #[test]
     fn a_position_holds_only_in_its_own_logs() {
-        let sample = Some(Sample { offset: 3, checksum: 9 });
-        let history = History { source_id: id("a"), target_id: id("b"), leader_epoch: Some(2), sample };
+        let sample = Some(Sample {
+            offset: 3,
+            checksum: 9,
+        });
+        let history = History {
+            source_id: id("a"),
+            target_id: id("b"),
+            leader_epoch: Some(2),
+            sample,
+        };
         let position = Position::read(&source_offset(4, &history.to_string())).unwrap();
         assert_eq!(position, Position { next: 5, history });
-        let gap =
-            |source, start, end, target| position.gap(&Log { topic_id: id(source), start, end }, id(target));
+        let gap = |source, start, end, target| {
+            position.gap(
+                &Log {
+                    topic_id: id(source),
+                    start,
+                    end,
+                },
+                id(target),
+            )
+        };
         assert_eq!(gap("a", 5, 5, "b"), None);
         assert_eq!(gap("a", 6, 9, "b"), Some(Gap::Deleted));
         assert_eq!(gap("a", 0, 4, "b"), Some(Gap::Diverged));
@@ -165,6 +198,16 @@ mod tests {
     #[test]
     fn an_offset_without_a_history_is_trusted() {
         let position = Position::read(&document([("offset", 4.into())])).unwrap();
-        assert_eq!(position.gap(&Log { topic_id: id("a"), start: 0, end: 9 }, id("b")), None);
+        assert_eq!(
+            position.gap(
+                &Log {
+                    topic_id: id("a"),
+                    start: 0,
+                    end: 9
+                },
+                id("b")
+            ),
+            None
+        );
     }
 }

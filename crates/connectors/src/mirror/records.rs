@@ -15,24 +15,40 @@ const VERSION: i16 = 0;
 
 /// Returns the partition that the key of a source offset names.
 pub(super) fn source_partition(key: &Document) -> Option<TopicPartition> {
-    Some(TopicPartition::new(key.get("topic")?.as_str()?, key.get("partition")?.as_i64()?.try_into().ok()?))
+    Some(TopicPartition::new(
+        key.get("topic")?.as_str()?,
+        key.get("partition")?.as_i64()?.try_into().ok()?,
+    ))
 }
 
 /// Returns the key and the value of the offset sync for the last record of a run.
 pub(super) fn offset_sync(at: &TopicPartition, run: Run) -> [Vec<u8>; 2] {
     let mut key = Vec::new();
     put_partition(&mut key, at);
-    [key, [run.last.to_be_bytes(), run.downstream_last.to_be_bytes()].concat()]
+    [
+        key,
+        [run.last.to_be_bytes(), run.downstream_last.to_be_bytes()].concat(),
+    ]
 }
 
 pub(super) fn read_offset_sync(record: &ConsumedRecord) -> Option<(TopicPartition, Run)> {
     let (mut key, mut value) = (record.key.clone()?, record.value.clone()?);
     let (last, downstream_last) = (value.try_get_i64().ok()?, value.try_get_i64().ok()?);
     let header = record.headers.iter().find(|header| header.key == RUN_START);
-    let first = header.and_then(|header| header.value.clone()?.try_get_i64().ok()).unwrap_or(last);
-    let is_possible =
-        (0..=last).contains(&first) && last < i64::MAX && (last - first..i64::MAX).contains(&downstream_last);
-    is_possible.then_some((partition(&mut key)?, Run { first, last, downstream_last }))
+    let first = header
+        .and_then(|header| header.value.clone()?.try_get_i64().ok())
+        .unwrap_or(last);
+    let is_possible = (0..=last).contains(&first)
+        && last < i64::MAX
+        && (last - first..i64::MAX).contains(&downstream_last);
+    is_possible.then_some((
+        partition(&mut key)?,
+        Run {
+            first,
+            last,
+            downstream_last,
+        },
+    ))
 }
 
 /// The offset of a group in the source, and the offset in the target from which it misses no record.
@@ -56,19 +72,31 @@ pub(super) fn checkpoint(
     value.put_i64(checkpoint.upstream);
     value.put_i64(checkpoint.downstream);
     put_string(&mut value, &checkpoint.metadata);
-    let partition =
-        [("group", group.into()), ("topic", (*at.topic).into()), ("partition", at.partition.into())];
+    let partition = [
+        ("group", group.into()),
+        ("topic", (*at.topic).into()),
+        ("partition", at.partition.into()),
+    ];
     internal_record(topic, document(partition), key, value)
 }
 
-pub(super) fn read_checkpoint(record: &ConsumedRecord) -> Option<(String, TopicPartition, Checkpoint)> {
+pub(super) fn read_checkpoint(
+    record: &ConsumedRecord,
+) -> Option<(String, TopicPartition, Checkpoint)> {
     let (mut key, mut value) = (record.key.clone()?, record.value.clone()?);
-    value.try_get_i16().ok().filter(|version| *version == VERSION)?;
+    value
+        .try_get_i16()
+        .ok()
+        .filter(|version| *version == VERSION)?;
     let (upstream, downstream) = (value.try_get_i64().ok()?, value.try_get_i64().ok()?);
     Some((
         string(&mut key)?,
         partition(&mut key)?,
-        Checkpoint { upstream, downstream, metadata: string(&mut value)? },
+        Checkpoint {
+            upstream,
+            downstream,
+            metadata: string(&mut value)?,
+        },
     ))
 }
 
@@ -77,14 +105,25 @@ pub(super) fn heartbeat(topic: &str, source: &str, target: &str, now_ms: i64) ->
     put_string(&mut key, source);
     put_string(&mut key, target);
     value.put_i64(now_ms);
-    let partition = [("sourceClusterAlias", source.into()), ("targetClusterAlias", target.into())];
+    let partition = [
+        ("sourceClusterAlias", source.into()),
+        ("targetClusterAlias", target.into()),
+    ];
     internal_record(topic, document(partition), key, value)
 }
 
 fn internal_record(topic: &str, partition: Document, key: Vec<u8>, value: Vec<u8>) -> SourceRecord {
     let [key, value] = [key, value].map(|bytes| payload::raw(Some(bytes.into())));
-    let record = Record { key, partition: Some(0), ..Record::new(topic, value) };
-    SourceRecord { record, partition: Arc::new(partition), offset: Some(document([("offset", 0.into())])) }
+    let record = Record {
+        key,
+        partition: Some(0),
+        ..Record::new(topic, value)
+    };
+    SourceRecord {
+        record,
+        partition: Arc::new(partition),
+        offset: Some(document([("offset", 0.into())])),
+    }
 }
 
 fn put_string(out: &mut Vec<u8>, text: &str) {
@@ -100,10 +139,15 @@ fn put_partition(out: &mut Vec<u8>, at: &TopicPartition) {
 }
 
 fn string(bytes: &mut Bytes) -> Option<String> {
-    let length = usize::try_from(bytes.try_get_i16().ok()?).ok().filter(|length| *length <= bytes.len())?;
+    let length = usize::try_from(bytes.try_get_i16().ok()?)
+        .ok()
+        .filter(|length| *length <= bytes.len())?;
     String::from_utf8(bytes.split_to(length).into()).ok()
 }
 
 fn partition(bytes: &mut Bytes) -> Option<TopicPartition> {
-    Some(TopicPartition::new(string(bytes)?, bytes.try_get_i32().ok()?))
+    Some(TopicPartition::new(
+        string(bytes)?,
+        bytes.try_get_i32().ok()?,
+    ))
 }

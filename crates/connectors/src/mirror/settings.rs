@@ -9,15 +9,24 @@ use connect_api::config_def::{
 };
 
 pub(super) fn source() -> ConfigDef {
-    definition([common(), topic_keys(), source_keys()], [checkpoint_keys(), heartbeat_keys()])
+    definition(
+        [common(), topic_keys(), source_keys()],
+        [checkpoint_keys(), heartbeat_keys()],
+    )
 }
 
 pub(super) fn checkpoint() -> ConfigDef {
-    definition([common(), topic_keys(), checkpoint_keys()], [source_keys(), heartbeat_keys()])
+    definition(
+        [common(), topic_keys(), checkpoint_keys()],
+        [source_keys(), heartbeat_keys()],
+    )
 }
 
 pub(super) fn heartbeat() -> ConfigDef {
-    definition([common(), heartbeat_keys()], [topic_keys(), source_keys(), checkpoint_keys()])
+    definition(
+        [common(), heartbeat_keys()],
+        [topic_keys(), source_keys(), checkpoint_keys()],
+    )
 }
 
 fn definition(
@@ -26,20 +35,47 @@ fn definition(
 ) -> ConfigDef {
     let others = others.into_iter().flatten().map(|key| key.name);
     let mut policy = Policy::new()
-        .obey(["source.*", "target.*", "producer.*", "consumer.*", "admin.*"])
+        .obey([
+            "source.*",
+            "target.*",
+            "producer.*",
+            "consumer.*",
+            "admin.*",
+        ])
         .without_effect(others, "it belongs to another connector of MirrorMaker")
-        .without_effect(["refresh.groups.*"], "groups are listed for each checkpoint")
-        .without_effect(["consumer.poll.timeout.ms", "admin.timeout.ms"], "the timeouts of the clients apply")
+        .without_effect(
+            ["refresh.groups.*"],
+            "groups are listed for each checkpoint",
+        )
+        .without_effect(
+            ["consumer.poll.timeout.ms", "admin.timeout.ms"],
+            "the timeouts of the clients apply",
+        )
         .without_effect(
             ["metric.*", "add.source.alias.to.metrics"],
             "the worker has the metrics of all tasks",
         )
-        .without_effect(["use.incremental.alter.configs"], "settings are always changed one by one");
+        .without_effect(
+            ["use.incremental.alter.configs"],
+            "settings are always changed one by one",
+        );
     for (key, classes) in [
-        ("topic.filter.class", &["org.apache.kafka.connect.mirror.DefaultTopicFilter"]),
-        ("group.filter.class", &["org.apache.kafka.connect.mirror.DefaultGroupFilter"]),
-        ("config.property.filter.class", &["org.apache.kafka.connect.mirror.DefaultConfigPropertyFilter"]),
-        ("forwarding.admin.class", &["org.apache.kafka.clients.admin.ForwardingAdmin"]),
+        (
+            "topic.filter.class",
+            &["org.apache.kafka.connect.mirror.DefaultTopicFilter"],
+        ),
+        (
+            "group.filter.class",
+            &["org.apache.kafka.connect.mirror.DefaultGroupFilter"],
+        ),
+        (
+            "config.property.filter.class",
+            &["org.apache.kafka.connect.mirror.DefaultConfigPropertyFilter"],
+        ),
+        (
+            "forwarding.admin.class",
+            &["org.apache.kafka.clients.admin.ForwardingAdmin"],
+        ),
     ] {
         policy = policy.refuse_unless(key, classes, "Java classes are not loaded; remove it");
     }
@@ -54,7 +90,9 @@ fn interval(name: &str, default: &str, doc: &str) -> Key {
     Key::new(name, Type::Long)
         .default(default)
         .importance(Low)
-        .doc(format!("Seconds between {doc}. A negative number turns them off."))
+        .doc(format!(
+            "Seconds between {doc}. A negative number turns them off."
+        ))
 }
 
 fn patterns(name: &str, default: &str, doc: &str) -> Key {
@@ -62,7 +100,10 @@ fn patterns(name: &str, default: &str, doc: &str) -> Key {
 }
 
 fn old_name(name: &str, new: &str) -> Key {
-    Key::new(name, Type::List).optional().importance(Low).doc(format!("The earlier name of `{new}`."))
+    Key::new(name, Type::List)
+        .optional()
+        .importance(Low)
+        .doc(format!("The earlier name of `{new}`."))
 }
 
 fn replicas(name: &str, of: &str, default: u8) -> Key {
@@ -114,7 +155,11 @@ fn common() -> Vec<Key> {
 fn topic_keys() -> Vec<Key> {
     vec![
         patterns("topics", ".*", "the topics to copy").importance(High),
-        patterns("topics.exclude", r"mm2.*\.internal, .*\.replica, __.*", "the topics to leave out"),
+        patterns(
+            "topics.exclude",
+            r"mm2.*\.internal, .*\.replica, __.*",
+            "the topics to leave out",
+        ),
         old_name("topics.blacklist", "topics.exclude"),
         choice(
             "offset-syncs.topic.location",
@@ -173,7 +218,11 @@ fn source_keys() -> Vec<Key> {
 fn checkpoint_keys() -> Vec<Key> {
     vec![
         patterns("groups", ".*", "the groups whose offsets are translated").importance(High),
-        patterns("groups.exclude", "console-consumer-.*, connect-.*, __.*", "the groups to leave out"),
+        patterns(
+            "groups.exclude",
+            "console-consumer-.*, connect-.*, __.*",
+            "the groups to leave out",
+        ),
         old_name("groups.blacklist", "groups.exclude"),
         flag(
             "emit.checkpoints.enabled",
@@ -188,7 +237,11 @@ fn checkpoint_keys() -> Vec<Key> {
         )
         .importance(High),
         interval("sync.group.offsets.interval.seconds", "60", "these commits"),
-        replicas("checkpoints.topic.replication.factor", "the topic of checkpoints", 3),
+        replicas(
+            "checkpoints.topic.replication.factor",
+            "the topic of checkpoints",
+            3,
+        ),
     ]
 }
 

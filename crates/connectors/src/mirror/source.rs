@@ -86,7 +86,9 @@ impl Task {
             accepted: AcceptedLosses::default(),
             connection: None,
             error: None,
-            syncs: config.boolean("emit.offset-syncs.enabled").then(|| OffsetSyncs::new(config)),
+            syncs: config
+                .boolean("emit.offset-syncs.enabled")
+                .then(|| OffsetSyncs::new(config)),
             codecs: TopicCodecs::default(),
             progress,
             reported_lag: (Instant::now(), None),
@@ -97,9 +99,15 @@ impl Task {
         let settings = clusters::settings(&self.config, Side::Source, ClientType::Consumer)?;
         // An aborted record would become a visible one in the target.
         let (isolation, on_out_of_range) = (IsolationLevel::ReadCommitted, OnOutOfRange::Fail);
-        let (cluster, config) =
-            kafka::consumer(&settings, consumer::Config { isolation, on_out_of_range, ..<_>::default() })
-                .await?;
+        let (cluster, config) = kafka::consumer(
+            &settings,
+            consumer::Config {
+                isolation,
+                on_out_of_range,
+                ..<_>::default()
+            },
+        )
+        .await?;
         let source = LogReader::connect(&self.config, Side::Source).await?;
         let target = LogReader::connect(&self.config, Side::Target).await?;
         let monitor = Monitor {
@@ -110,12 +118,21 @@ impl Task {
         let now = monitor.snapshot().await?;
 
         self.require_verification();
-        self.verify(&source, &|at| now.source.contains_key(at)).await?;
+        self.verify(&source, &|at| now.source.contains_key(at))
+            .await?;
         let reset = config.on_out_of_range;
         self.progress.dropped_records +=
             partitions::pass_gaps(&mut self.partitions, &now, &self.accepted, reset)?;
-        let mut consumer = Consumer::new(&cluster, consumer::Config { on_out_of_range, ..config });
-        self.assign(&mut consumer, &now, reset).await.map_err(|error| failure("read the source", error))?;
+        let mut consumer = Consumer::new(
+            &cluster,
+            consumer::Config {
+                on_out_of_range,
+                ..config
+            },
+        );
+        self.assign(&mut consumer, &now, reset)
+            .await
+            .map_err(|error| failure("read the source", error))?;
 
         let unidentified = self.identify(&now);
         let (sender, mut snapshots) = watch::channel(now);
@@ -139,11 +156,21 @@ impl Task {
         let first = reset.start(SystemTime::now()).unwrap_or(Start::Earliest);
         // Only a seek takes a leader epoch.
         let start = |at| self.partitions[at].next.map_or(first, |_| Start::Latest);
-        let starts: Vec<_> = now.source.keys().map(|at| (at.clone(), start(at))).collect();
+        let starts: Vec<_> = now
+            .source
+            .keys()
+            .map(|at| (at.clone(), start(at)))
+            .collect();
         consumer.assign(&starts, End::Never).await?;
         for at in now.source.keys() {
             if let Some(Position { next, history }) = self.partitions[at].position() {
-                consumer.seek(at, consumer::Position { offset: next, leader_epoch: history.leader_epoch })?;
+                consumer.seek(
+                    at,
+                    consumer::Position {
+                        offset: next,
+                        leader_epoch: history.leader_epoch,
+                    },
+                )?;
             }
         }
         Ok(())
@@ -158,19 +185,36 @@ impl Task {
                 continue;
             };
             let old = partition.history;
-            let target_id = now.target_ids.get(&partition.remote.topic).copied().or(old.target_id);
-            partition.history = History { source_id: log.topic_id, target_id, ..old };
+            let target_id = now
+                .target_ids
+                .get(&partition.remote.topic)
+                .copied()
+                .or(old.target_id);
+            partition.history = History {
+                source_id: log.topic_id,
+                target_id,
+                ..old
+            };
             changed.extend((partition.history != old).then(|| at.clone()));
         }
         // The connector takes such a topic away when it next looks at the source. Until then the others go on.
-        self.progress.warnings =
-            missing.iter().map(|topic| format!("the source no longer has the topic {topic}")).collect();
-        self.progress.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        self.progress.warnings = missing
+            .iter()
+            .map(|topic| format!("the source no longer has the topic {topic}"))
+            .collect();
+        self.progress
+            .warnings
+            .iter()
+            .for_each(|warning| tracing::warn!("{warning}"));
         changed
     }
 
     fn require_verification(&mut self) {
-        for partition in self.partitions.values_mut().filter(|it| it.verification == Verification::Passed) {
+        for partition in self
+            .partitions
+            .values_mut()
+            .filter(|it| it.verification == Verification::Passed)
+        {
             partition.verification = Verification::Due;
         }
     }
@@ -186,12 +230,17 @@ impl Task {
             .iter_mut()
             .filter(|(at, it)| it.verification == Verification::Due && is_wanted(at))
             .collect();
-        let samples =
-            due.iter().filter_map(|(at, it)| Some(((*at).clone(), it.history.sample?))).collect_map();
+        let samples = due
+            .iter()
+            .filter_map(|(at, it)| Some(((*at).clone(), it.history.sample?)))
+            .collect_map();
         let diverged = Box::pin(source.diverged(&samples)).await?;
         for (at, partition) in due {
-            partition.verification =
-                if diverged.contains(at) { Verification::Failed } else { Verification::Passed };
+            partition.verification = if diverged.contains(at) {
+                Verification::Failed
+            } else {
+                Verification::Passed
+            };
         }
         Ok(diverged.is_empty())
     }
@@ -208,9 +257,16 @@ impl Task {
         let mut lag = 0;
         for (at, log) in &now.source {
             let partition = &self.partitions[at];
-            let History { source_id, target_id, .. } = partition.history;
+            let History {
+                source_id,
+                target_id,
+                ..
+            } = partition.history;
             if log.topic_id != source_id
-                || now.target_ids.get(&partition.remote.topic).is_some_and(|id| Some(*id) != target_id)
+                || now
+                    .target_ids
+                    .get(&partition.remote.topic)
+                    .is_some_and(|id| Some(*id) != target_id)
             {
                 return Err(Interruption::PossibleGap);
             }
@@ -225,8 +281,11 @@ impl Task {
         connection: &mut Connection,
         timeout: Duration,
     ) -> Result<Option<FetchedBatch>, Interruption> {
-        let Some(batch) =
-            connection.consumer.poll(timeout).await.map_err(|error| self.interruption(error))?
+        let Some(batch) = connection
+            .consumer
+            .poll(timeout)
+            .await
+            .map_err(|error| self.interruption(error))?
         else {
             return Ok(None);
         };
@@ -235,9 +294,15 @@ impl Task {
         }
         if self.partitions[&batch.at].verification == Verification::Due {
             // Those whose batches are about to come need no request of their own.
-            let has_records =
-                |at: &&TopicPartition| **at == batch.at || connection.consumer.current_lag(at) > Some(0);
-            let wanted = self.partitions.keys().filter(has_records).cloned().collect_set();
+            let has_records = |at: &&TopicPartition| {
+                **at == batch.at || connection.consumer.current_lag(at) > Some(0)
+            };
+            let wanted = self
+                .partitions
+                .keys()
+                .filter(has_records)
+                .cloned()
+                .collect_set();
             if !self
                 .verify(&connection.source, &|at| wanted.contains(at))
                 .await
@@ -253,14 +318,21 @@ impl Task {
     fn interruption(&mut self, error: client::Error) -> Interruption {
         let diverged = match error {
             client::Error::LogTruncated { partition, .. } => partition,
-            client::Error::OffsetOutOfRange { partition, offset, latest, .. } if offset > latest => partition,
+            client::Error::OffsetOutOfRange {
+                partition,
+                offset,
+                latest,
+                ..
+            } if offset > latest => partition,
             client::Error::OffsetOutOfRange { .. } | client::Error::UnknownTopic(_) => {
                 return Interruption::PossibleGap;
             }
             error => return Interruption::Failure(failure("read the source", error)),
         };
-        if let Some((_, partition)) =
-            self.partitions.iter_mut().find(|(at, it)| it.next > Some(0) && at.to_string() == diverged)
+        if let Some((_, partition)) = self
+            .partitions
+            .iter_mut()
+            .find(|(at, it)| it.next > Some(0) && at.to_string() == diverged)
         {
             partition.verification = Verification::Failed;
         }
@@ -276,14 +348,19 @@ impl Task {
         self.observe(connection)?;
         let (mut timeout, mut bytes) = (POLL_TIMEOUT, 0);
         while let Some(batch) = self.fetch(connection, timeout).await? {
-            let partition = self.partitions.get_mut(&batch.at).expect("the consumer has no other partitions");
+            let partition = self
+                .partitions
+                .get_mut(&batch.at)
+                .expect("the consumer has no other partitions");
             // Some producers leave small batches uncompressed, so those change nothing.
             if let Ok(compression) = batch.batch().header().compression()
                 && compression != Compression::None
             {
                 self.codecs.set(partition.remote.topic.clone(), compression);
             }
-            bytes += partition.copy(batch, records).map_err(Interruption::Failure)?;
+            bytes += partition
+                .copy(batch, records)
+                .map_err(Interruption::Failure)?;
             timeout = Duration::ZERO;
             if bytes >= room.0 || records.len() >= MAX_RECORDS {
                 break;
@@ -293,7 +370,10 @@ impl Task {
     }
 
     fn lag(&self) -> Option<u64> {
-        let is_fresh = self.progress.last_contact.is_some_and(|at| at.elapsed() < 2 * monitor::INTERVAL);
+        let is_fresh = self
+            .progress
+            .last_contact
+            .is_some_and(|at| at.elapsed() < 2 * monitor::INTERVAL);
         self.progress.lag_records.filter(|_| is_fresh)
     }
 
@@ -305,7 +385,11 @@ impl Task {
         match lag {
             None => tracing::warn!(partitions, lag = "unknown", "a cluster does not respond"),
             Some(_) if lag == self.reported_lag.1 => {}
-            Some(lag) => tracing::info!(partitions, lag, "offsets of the source that are not copied yet"),
+            Some(lag) => tracing::info!(
+                partitions,
+                lag,
+                "offsets of the source that are not copied yet"
+            ),
         }
         self.reported_lag = (Instant::now(), lag);
     }
@@ -320,8 +404,11 @@ impl SourceTask for Task {
         let policy = ReplicationPolicy::new(&self.config);
         for (at, partition) in &mut self.partitions {
             let stored = from.get(&partition.source).and_then(Position::read);
-            if let Some(Position { next, history }) = stored.filter(|it| it.is_of_copy(&at.topic, &policy)) {
-                (partition.next, partition.history, partition.committed) = (Some(next), history, next);
+            if let Some(Position { next, history }) =
+                stored.filter(|it| it.is_of_copy(&at.topic, &policy))
+            {
+                (partition.next, partition.history, partition.committed) =
+                    (Some(next), history, next);
             }
         }
         Box::pin(async { Ok(()) })
@@ -351,9 +438,13 @@ impl SourceTask for Task {
     /// Passes the markers at the end of a partition. Otherwise their deletion would look like a gap.
     fn take_positions(&mut self) -> SourceOffsets {
         let mut passed = SourceOffsets::new();
-        let Some(connection) = &mut self.connection else { return passed };
+        let Some(connection) = &mut self.connection else {
+            return passed;
+        };
         for (at, position) in connection.consumer.positions() {
-            let Some(partition) = self.partitions.get_mut(&at) else { continue };
+            let Some(partition) = self.partitions.get_mut(&at) else {
+                continue;
+            };
             if connection.unidentified.remove(&at) || partition.next < Some(position.offset) {
                 passed.insert(partition.source.clone(), partition.advance(position));
             }
@@ -377,10 +468,15 @@ impl SourceTask for Task {
 
     fn written<'a>(&'a mut self, records: &'a [WrittenRecord]) -> Step<'a, Result<()>> {
         Box::pin(async move {
-            let Some(syncs) = &mut self.syncs else { return Ok(()) };
-            for records in records.chunk_by(|a, b| Arc::ptr_eq(&a.source_partition, &b.source_partition)) {
+            let Some(syncs) = &mut self.syncs else {
+                return Ok(());
+            };
+            for records in
+                records.chunk_by(|a, b| Arc::ptr_eq(&a.source_partition, &b.source_partition))
+            {
                 let at = source_partition(&records[0].source_partition);
-                if let Some((at, partition)) = at.and_then(|at| self.partitions.get_key_value(&at)) {
+                if let Some((at, partition)) = at.and_then(|at| self.partitions.get_key_value(&at))
+                {
                     syncs.note(at, &partition.remote, records).await?;
                 }
             }
@@ -397,7 +493,9 @@ impl SourceTask for Task {
         }
         // Records before a committed position are not read again, so their syncs must not wait.
         Box::pin(async {
-            let Some(syncs) = &mut self.syncs else { return Ok(()) };
+            let Some(syncs) = &mut self.syncs else {
+                return Ok(());
+            };
             syncs.deliver().await
         })
     }

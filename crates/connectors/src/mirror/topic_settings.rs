@@ -52,15 +52,28 @@ impl Rules {
         } else {
             Defaults::Target
         };
-        let excluded = Patterns::renamed(config, "config.properties.exclude", "config.properties.blacklist")?;
-        Ok(Self { excluded, defaults, is_move })
+        let excluded = Patterns::renamed(
+            config,
+            "config.properties.exclude",
+            "config.properties.blacklist",
+        )?;
+        Ok(Self {
+            excluded,
+            defaults,
+            is_move,
+        })
     }
 
     /// Returns the changes before records are copied. `target` is empty for a topic that does not exist yet.
-    pub(super) fn while_copying(&self, source: &[ConfigEntry], target: &[ConfigEntry]) -> Vec<Change> {
+    pub(super) fn while_copying(
+        &self,
+        source: &[ConfigEntry],
+        target: &[ConfigEntry],
+    ) -> Vec<Change> {
         let mut changes = self.copied(source, target);
         for (key, value) in FOR_OLD_RECORDS {
-            let is_managed = self.is_move || key != "message.timestamp.type" && !self.excluded.matches(key);
+            let is_managed =
+                self.is_move || key != "message.timestamp.type" && !self.excluded.matches(key);
             if is_managed {
                 changes.retain(|(other, _)| other != key);
                 let differs = value_of(target, key).is_some_and(|present| present != value);
@@ -71,15 +84,23 @@ impl Rules {
     }
 
     /// Returns the values that the target lacks for behaving as the source does.
-    pub(super) fn after_move(&self, source: &[ConfigEntry], target: &[ConfigEntry]) -> Vec<(String, String)> {
+    pub(super) fn after_move(
+        &self,
+        source: &[ConfigEntry],
+        target: &[ConfigEntry],
+    ) -> Vec<(String, String)> {
         let copied = self.copied(source, target);
         let lacking = |entry: &ConfigEntry| {
             let (key, value) = (entry.name.as_str(), entry.value.as_deref()?);
             let present = value_of(target, key);
-            let is_lacking = if copied.iter().any(|(other, new)| other == key && new.is_some()) {
+            let is_lacking = if copied
+                .iter()
+                .any(|(other, new)| other == key && new.is_some())
+            {
                 present != Some(value)
             } else {
-                (protects_records(key) || key == MIN_INSYNC_REPLICAS) && !suffices(key, present?, value)
+                (protects_records(key) || key == MIN_INSYNC_REPLICAS)
+                    && !suffices(key, present?, value)
             };
             is_lacking.then(|| (key.to_owned(), value.to_owned()))
         };
@@ -89,14 +110,23 @@ impl Rules {
     fn copied(&self, source: &[ConfigEntry], target: &[ConfigEntry]) -> Vec<Change> {
         let change = |entry: &ConfigEntry| {
             let key = entry.name.as_str();
-            let is_default = matches!(entry.source, ConfigSource::Default | ConfigSource::StaticBroker);
+            let is_default = matches!(
+                entry.source,
+                ConfigSource::Default | ConfigSource::StaticBroker
+            );
             if is_default && self.defaults == Defaults::Safer && protects_records(key) {
                 let is_enough = suffices(key, value_of(target, key)?, entry.value.as_deref()?);
                 return (!is_enough).then(|| (key.to_owned(), entry.value.clone()));
             }
-            let wanted = entry.value.clone().filter(|_| !is_default || self.defaults == Defaults::Source);
-            let own = target.iter().find(|it| it.name == key && it.source == ConfigSource::Topic);
-            (own.and_then(|it| it.value.as_ref()) != wanted.as_ref()).then(|| (key.to_owned(), wanted))
+            let wanted = entry
+                .value
+                .clone()
+                .filter(|_| !is_default || self.defaults == Defaults::Source);
+            let own = target
+                .iter()
+                .find(|it| it.name == key && it.source == ConfigSource::Topic);
+            (own.and_then(|it| it.value.as_ref()) != wanted.as_ref())
+                .then(|| (key.to_owned(), wanted))
         };
         let is_copied = |entry: &&ConfigEntry| {
             !entry.read_only && !entry.sensitive && !self.excluded.matches(&entry.name)
@@ -107,17 +137,27 @@ impl Rules {
 
 /// Returns the settings of a topic that could hinder the copying.
 pub(super) fn deferred(source: &[ConfigEntry]) -> impl Iterator<Item = &'static str> {
-    let harmless = FOR_OLD_RECORDS.into_iter().chain([(MIN_INSYNC_REPLICAS, "1")]);
-    harmless.filter(|(key, value)| value_of(source, key).is_some_and(|own| own != *value)).map(|(key, _)| key)
+    let harmless = FOR_OLD_RECORDS
+        .into_iter()
+        .chain([(MIN_INSYNC_REPLICAS, "1")]);
+    harmless
+        .filter(|(key, value)| value_of(source, key).is_some_and(|own| own != *value))
+        .map(|(key, _)| key)
 }
 
 /// Whether records are lost or changed if a setting is wrong.
 pub(super) fn protects_records(key: &str) -> bool {
-    key == CLEANUP_POLICY || LIMITS.contains(&key) || FOR_OLD_RECORDS.iter().any(|(other, _)| *other == key)
+    key == CLEANUP_POLICY
+        || LIMITS.contains(&key)
+        || FOR_OLD_RECORDS.iter().any(|(other, _)| *other == key)
 }
 
 pub(super) fn value_of<'a>(entries: &'a [ConfigEntry], key: &str) -> Option<&'a str> {
-    entries.iter().find(|entry| entry.name == key)?.value.as_deref()
+    entries
+        .iter()
+        .find(|entry| entry.name == key)?
+        .value
+        .as_deref()
 }
 
 fn suffices(key: &str, present: &str, wanted: &str) -> bool {

@@ -41,12 +41,13 @@ pub(super) struct Topics {
 
 impl Topics {
     pub(super) async fn connect(config: &Config) -> Result<Self> {
-        let (source, target) =
-            (clusters::admin(config, Side::Source).await?, clusters::target(config).await?);
+        let (source, target) = (
+            clusters::admin(config, Side::Source).await?,
+            clusters::target(config).await?,
+        );
         let policy = ReplicationPolicy::new(config);
         if policy.keeps_names && clusters::cluster_id(&source) == clusters::cluster_id(&target) {
-            let message =
-                "has the id of the target, so each record would be copied to its own topic without end";
+            let message = "has the id of the target, so each record would be copied to its own topic without end";
             return Err(refusal("source.cluster.bootstrap.servers", message));
         }
         Ok(Self {
@@ -61,18 +62,25 @@ impl Topics {
 
     pub(super) fn is_copied(&self, topic: &str) -> bool {
         (self.filter.allows(topic)
-            || self.config.boolean("heartbeats.replication.enabled") && self.policy.is_heartbeats(topic))
+            || self.config.boolean("heartbeats.replication.enabled")
+                && self.policy.is_heartbeats(topic))
             && !self.policy.excludes(topic)
     }
 
     /// Creates what the target lacks. Returns the partitions that can be copied, and why the others cannot.
-    pub(super) async fn refresh(&self, known: &PartitionCounts) -> Result<(PartitionCounts, Vec<Error>)> {
+    pub(super) async fn refresh(
+        &self,
+        known: &PartitionCounts,
+    ) -> Result<(PartitionCounts, Vec<Error>)> {
         let mut wanted = list(&self.source, "list the topics of the source").await?;
         wanted.retain(|topic| self.is_copied(&topic.name));
         let there = partition_counts(&self.target, "list the topics of the target").await?;
         let (mut ready, mut problems) = (PartitionCounts::new(), Vec::new());
         for topic in wanted {
-            let (remote, count) = (self.policy.remote_topic(&topic.name), partition_count(&topic));
+            let (remote, count) = (
+                self.policy.remote_topic(&topic.name),
+                partition_count(&topic),
+            );
             let existing = there.get(&remote).copied();
             let is_running = known.get(&*topic.name).is_some_and(|count| *count > 0);
             let prepared = match existing {
@@ -89,7 +97,11 @@ impl Topics {
             let mut usable = if prepared.is_ok() { count } else { 0 };
             problems.extend(prepared.err());
             if let Some(existing) = existing.filter(|existing| *existing < usable) {
-                let more = [NewPartitions { topic: remote.clone(), total: count, assignment: None }];
+                let more = [NewPartitions {
+                    topic: remote.clone(),
+                    total: count,
+                    assignment: None,
+                }];
                 if let Err(error) = self.target.create_partitions(&more, false).await.only() {
                     problems.push(failure(&format!("add partitions to {remote}"), error));
                     usable = existing;
@@ -101,8 +113,14 @@ impl Topics {
     }
 
     async fn create(&self, topic: &Topic, remote: &str) -> Result<()> {
-        let own = self.rules.while_copying(&settings(&self.source, &topic.name).await?, &[]);
-        let replicas = if self.policy.is_move { replication_factor(topic).max(2) } else { 2 };
+        let own = self
+            .rules
+            .while_copying(&settings(&self.source, &topic.name).await?, &[]);
+        let replicas = if self.policy.is_move {
+            replication_factor(topic).max(2)
+        } else {
+            2
+        };
         let mut new = NewTopic {
             name: remote.to_owned(),
             partitions: Some(partition_count(topic)),
@@ -112,19 +130,32 @@ impl Topics {
                 replicas,
                 &self.target,
             ),
-            configs: own.into_iter().filter_map(|(key, value)| Some((key, value?))).collect(),
+            configs: own
+                .into_iter()
+                .filter_map(|(key, value)| Some((key, value?)))
+                .collect(),
             ..NewTopic::default()
         };
-        let mut created = self.target.create_topic(&new, CreateOptions::default()).await;
-        let is_refused = created.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::INVALID_CONFIG));
+        let mut created = self
+            .target
+            .create_topic(&new, CreateOptions::default())
+            .await;
+        let is_refused = created
+            .as_ref()
+            .is_err_and(|error| error.code() == Some(ErrorCode::INVALID_CONFIG));
         if is_refused {
             // The source may be another product, with settings of its own. The cleanup policy cannot wait.
             new.configs.retain(|(key, _)| key == "cleanup.policy");
-            created = self.target.create_topic(&new, CreateOptions::default()).await;
+            created = self
+                .target
+                .create_topic(&new, CreateOptions::default())
+                .await;
         }
         match created {
             Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(failure(
-                &format!("create the topic {remote}; look at replication.factor and the rights of the user"),
+                &format!(
+                    "create the topic {remote}; look at replication.factor and the rights of the user"
+                ),
                 error,
             )),
             _ if is_refused || self.policy.is_move => self.copy_settings(&topic.name).await,
@@ -135,14 +166,19 @@ impl Topics {
     /// Changes the settings that differ, one by one, so that one that the target refuses does not hold up the others.
     pub(super) async fn copy_settings(&self, topic: &str) -> Result<()> {
         let (remote, mut result) = (self.policy.remote_topic(topic), Ok(()));
-        let (wanted, present) =
-            (settings(&self.source, topic).await?, settings(&self.target, &remote).await?);
+        let (wanted, present) = (
+            settings(&self.source, topic).await?,
+            settings(&self.target, &remote).await?,
+        );
         for change in self.rules.while_copying(&wanted, &present) {
             let is_needed = self.policy.is_move && protects_records(&change.0);
             match self.alter(&remote, change).await {
                 Err(error) if is_needed => result = Err(error),
                 Err(error) => {
-                    tracing::warn!(error = error.trace(), "the target does not take a setting of the source");
+                    tracing::warn!(
+                        error = error.trace(),
+                        "the target does not take a setting of the source"
+                    );
                 }
                 Ok(()) => {}
             }
@@ -156,20 +192,34 @@ impl Topics {
             Some(value) => ConfigChange::Set(key, value),
             None => ConfigChange::Delete(key),
         };
-        let altered =
-            self.target.alter_configs(&[(Resource::Topic(remote.to_owned()), vec![change])], false).await;
+        let altered = self
+            .target
+            .alter_configs(&[(Resource::Topic(remote.to_owned()), vec![change])], false)
+            .await;
         altered.only().map_err(|error| failure(&what, error))
     }
 
     pub(super) async fn copy_acls(&self, topics: &PartitionCounts) -> Result<()> {
-        let source = all_acls(&self.source, "read the ACLs of the source").await?.unwrap_or_default();
+        let source = all_acls(&self.source, "read the ACLs of the source")
+            .await?
+            .unwrap_or_default();
         let topics: Vec<&str> = topics.keys().map(String::as_str).collect();
-        self.create_acls(self.acls_while_copying(&source, &topics).into_iter().collect()).await
+        self.create_acls(
+            self.acls_while_copying(&source, &topics)
+                .into_iter()
+                .collect(),
+        )
+        .await
     }
 
-    pub(super) fn acls_while_copying(&self, source: &[AclBinding], topics: &[&str]) -> BTreeSet<AclBinding> {
+    pub(super) fn acls_while_copying(
+        &self,
+        source: &[AclBinding],
+        topics: &[&str],
+    ) -> BTreeSet<AclBinding> {
         acls::while_copying(source, topics, &|topic| {
-            self.is_copied(topic).then(|| self.policy.remote_topic(topic))
+            self.is_copied(topic)
+                .then(|| self.policy.remote_topic(topic))
         })
     }
 
@@ -195,9 +245,16 @@ pub(super) async fn all_acls(admin: &Admin, what: &str) -> Result<Option<Vec<Acl
 }
 
 pub(super) async fn settings(admin: &Admin, topic: &str) -> Result<Vec<ConfigEntry>> {
-    let (resource, deadline) = ([Resource::Topic(topic.to_owned())], Instant::now() + PROPAGATION_TIMEOUT);
+    let (resource, deadline) = (
+        [Resource::Topic(topic.to_owned())],
+        Instant::now() + PROPAGATION_TIMEOUT,
+    );
     loop {
-        match admin.describe_configs(&resource, &DescribeConfigsOptions::default()).await.only() {
+        match admin
+            .describe_configs(&resource, &DescribeConfigsOptions::default())
+            .await
+            .only()
+        {
             Err(error)
                 if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
                     && Instant::now() < deadline =>
@@ -205,18 +262,26 @@ pub(super) async fn settings(admin: &Admin, topic: &str) -> Result<Vec<ConfigEnt
                 sleep(BACKOFF).await;
             }
             entries => {
-                return entries.map_err(|error| failure(&format!("read the settings of {topic}"), error));
+                return entries
+                    .map_err(|error| failure(&format!("read the settings of {topic}"), error));
             }
         }
     }
 }
 
 pub(super) async fn list(admin: &Admin, what: &str) -> Result<Vec<Arc<Topic>>> {
-    admin.list_topics().await.map_err(|error| failure(what, error))
+    admin
+        .list_topics()
+        .await
+        .map_err(|error| failure(what, error))
 }
 
 pub(super) async fn partition_counts(admin: &Admin, what: &str) -> Result<PartitionCounts> {
-    Ok(list(admin, what).await?.iter().map(|it| (it.name.to_string(), partition_count(it))).collect_map())
+    Ok(list(admin, what)
+        .await?
+        .iter()
+        .map(|it| (it.name.to_string(), partition_count(it)))
+        .collect_map())
 }
 
 fn partition_count(topic: &Topic) -> i32 {
@@ -225,6 +290,10 @@ fn partition_count(topic: &Topic) -> i32 {
 
 /// A partition that is being moved has more replicas than it keeps.
 pub(super) fn replication_factor(topic: &Topic) -> i16 {
-    let fewest = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
+    let fewest = topic
+        .partitions
+        .iter()
+        .map(|partition| partition.replicas.len())
+        .min();
     fewest.and_then(|count| count.try_into().ok()).unwrap_or(1)
 }

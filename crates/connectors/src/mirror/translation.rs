@@ -29,11 +29,20 @@ pub(super) struct RunTracker {
 impl RunTracker {
     /// Notes where a record has landed. Returns the run that it ends, if that is worth a sync.
     pub(super) fn record(&mut self, upstream: i64, downstream: i64, max_lag: i64) -> Option<Run> {
-        let continued =
-            self.run.filter(|run| (run.last + 1, run.downstream_last + 1) == (upstream, downstream));
-        let ended = if continued.is_none() { self.take(max_lag) } else { None };
+        let continued = self
+            .run
+            .filter(|run| (run.last + 1, run.downstream_last + 1) == (upstream, downstream));
+        let ended = if continued.is_none() {
+            self.take(max_lag)
+        } else {
+            None
+        };
         let first = continued.map_or(upstream, |run| run.first);
-        self.run = Some(Run { first, last: upstream, downstream_last: downstream });
+        self.run = Some(Run {
+            first,
+            last: upstream,
+            downstream_last: downstream,
+        });
         self.unsynced += 1;
         ended
     }
@@ -56,7 +65,11 @@ impl Runs {
         // The topic in the target was created again if its offsets go back.
         let downstream_first = run.downstream_last - (run.last - run.first);
         while self.0.pop_if(|old| old.first >= run.first).is_some() {}
-        if self.0.last().is_some_and(|old| old.downstream_last >= downstream_first) {
+        if self
+            .0
+            .last()
+            .is_some_and(|old| old.downstream_last >= downstream_first)
+        {
             self.0.clear();
         }
         if let Some(old) = self.0.last_mut() {
@@ -66,7 +79,11 @@ impl Runs {
         self.0.push(run);
         if self.0.len() > MAX_RUNS {
             let mut indexes = 0_usize..;
-            self.0.retain(|_| indexes.next().is_some_and(|index| index >= MAX_RUNS / 2 || index % 2 == 0));
+            self.0.retain(|_| {
+                indexes
+                    .next()
+                    .is_some_and(|index| index >= MAX_RUNS / 2 || index % 2 == 0)
+            });
         }
     }
 
@@ -78,8 +95,12 @@ impl Runs {
 
     /// Returns the offsets in the target that can stand for one of the source. Between two runs, there are several.
     pub(super) fn right_offsets(&self, upstream: i64) -> RangeInclusive<i64> {
-        let next = self.0.get(self.0.partition_point(|run| run.last < upstream));
-        let highest = next.map_or(i64::MAX, |run| run.downstream_last - (run.last - upstream.max(run.first)));
+        let next = self
+            .0
+            .get(self.0.partition_point(|run| run.last < upstream));
+        let highest = next.map_or(i64::MAX, |run| {
+            run.downstream_last - (run.last - upstream.max(run.first))
+        });
         self.translate(upstream).unwrap_or(0)..=highest
     }
 }
@@ -98,7 +119,10 @@ mod tests {
             [9, 10, 500, 1000, 2000].map(|it| runs.translate(it)),
             [None, Some(3), Some(493), Some(993), Some(993)]
         );
-        assert_eq!([9, 500, 1000].map(|it| runs.right_offsets(it)), [0..=3, 493..=493, 993..=i64::MAX]);
+        assert_eq!(
+            [9, 500, 1000].map(|it| runs.right_offsets(it)),
+            [0..=3, 493..=493, 993..=i64::MAX]
+        );
     }
 
     /// The target is a list of the upstream offsets that it holds, with `None` for a marker.
@@ -112,8 +136,10 @@ mod tests {
             while let Some(&upstream) = source.get(next) {
                 match random.random_range(0..200) {
                     0 => {
-                        (tracker, next) =
-                            (RunTracker::default(), next.saturating_sub(random.random_range(0..50)));
+                        (tracker, next) = (
+                            RunTracker::default(),
+                            next.saturating_sub(random.random_range(0..50)),
+                        );
                     }
                     1..10 => target.push(None),
                     10..15 => tracker.take(0).into_iter().for_each(|run| runs.add(run)),

@@ -49,11 +49,19 @@ pub(super) struct Document(pub(super) Vec<(Text, Bson)>);
 
 impl Bson {
     pub(super) fn as_str(&self) -> Option<&str> {
-        if let Self::String(text) = self { Some(text.as_str()) } else { None }
+        if let Self::String(text) = self {
+            Some(text.as_str())
+        } else {
+            None
+        }
     }
 
     pub(super) fn as_document(&self) -> Option<&Document> {
-        if let Self::Document(document) = self { Some(document) } else { None }
+        if let Self::Document(document) = self {
+            Some(document)
+        } else {
+            None
+        }
     }
 
     /// Returns a whole number of any binary type.
@@ -72,7 +80,9 @@ impl Bson {
     pub(super) fn for_each_document(&mut self, visit: &mut dyn FnMut(&mut Document)) {
         match self {
             Self::Document(document) => visit(document),
-            Self::Array(items) => items.iter_mut().for_each(|item| item.for_each_document(visit)),
+            Self::Array(items) => items
+                .iter_mut()
+                .for_each(|item| item.for_each_document(visit)),
             _ => {}
         }
     }
@@ -101,7 +111,11 @@ impl Document {
     }
 
     pub(super) fn take_document(&mut self, name: &str) -> Option<Self> {
-        if let Bson::Document(document) = self.remove(name)? { Some(document) } else { None }
+        if let Bson::Document(document) = self.remove(name)? {
+            Some(document)
+        } else {
+            None
+        }
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&Bson> {
@@ -129,7 +143,11 @@ impl Document {
     }
 
     pub(super) fn timestamp(&self, path: &str) -> Option<u64> {
-        if let Bson::Timestamp(time) = self.find(path)? { Some(*time) } else { None }
+        if let Bson::Timestamp(time) = self.find(path)? {
+            Some(*time)
+        } else {
+            None
+        }
     }
 
     pub(super) fn is_true(&self, path: &str) -> bool {
@@ -138,11 +156,17 @@ impl Document {
 
     /// Returns the items of an array. Anything else has none.
     pub(super) fn items(&self, path: &str) -> &[Bson] {
-        if let Some(Bson::Array(items)) = self.find(path) { items } else { &[] }
+        if let Some(Bson::Array(items)) = self.find(path) {
+            items
+        } else {
+            &[]
+        }
     }
 
     fn position(&self, name: &str) -> Option<usize> {
-        self.0.iter().position(|(field, _)| field.as_utf8() == name.as_bytes())
+        self.0
+            .iter()
+            .position(|(field, _)| field.as_utf8() == name.as_bytes())
     }
 }
 
@@ -160,7 +184,9 @@ from!(String: &str, String: String, Document: Document, Array: Vec<Bson>, Boolea
 
 fn check_depth(depth: usize) -> Result<()> {
     if depth > MAX_DEPTH {
-        Err(Error::new(format!("the document has more than {MAX_DEPTH} levels")))
+        Err(Error::new(format!(
+            "the document has more than {MAX_DEPTH} levels"
+        )))
     } else {
         Ok(())
     }

@@ -43,8 +43,8 @@ const MAX_HOSTS: usize = 100;
 const DISCOVERY: &str = "mongodb.discovery";
 /// Codes of network errors, elections, shutdowns, timeouts, stale routing, lost cursors and a full disk.
 const OUTAGES: &[i64] = &[
-    6, 7, 24, 43, 46, 50, 63, 64, 89, 91, 112, 133, 134, 136, 150, 175, 189, 202, 234, 237, 262, 9001, 10107,
-    11600, 11601, 11602, 13388, 13435, 13436, 14031, 16500,
+    6, 7, 24, 43, 46, 50, 63, 64, 89, 91, 112, 133, 134, 136, 150, 175, 189, 202, 234, 237, 262,
+    9001, 10107, 11600, 11601, 11602, 13388, 13435, 13436, 14031, 16500,
 ];
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +55,10 @@ pub(super) struct Namespace {
 
 impl Namespace {
     pub(super) fn new(database: &str, collection: &str) -> Self {
-        Self { database: database.to_owned(), collection: collection.to_owned() }
+        Self {
+            database: database.to_owned(),
+            collection: collection.to_owned(),
+        }
     }
 
     pub(super) fn parse(name: &str) -> Self {
@@ -79,7 +82,10 @@ pub(super) struct Request<'a> {
 
 impl Request<'_> {
     pub(super) fn new(database: &str, command: Document) -> Self {
-        Self { command: command.with("$db", database), sequence: None }
+        Self {
+            command: command.with("$db", database),
+            sequence: None,
+        }
     }
 
     pub(super) fn admin(command: &str) -> Self {
@@ -88,7 +94,10 @@ impl Request<'_> {
 
     pub(super) fn find_one(namespace: &Namespace, filter: Document) -> Self {
         let command = Document::of("find", namespace.collection.as_str()).with("filter", filter);
-        Self::new(&namespace.database, command.with("limit", 1).with("singleBatch", true))
+        Self::new(
+            &namespace.database,
+            command.with("limit", 1).with("singleBatch", true),
+        )
     }
 
     pub(super) fn with(mut self, name: &str, value: impl Into<Bson>) -> Self {
@@ -123,18 +132,33 @@ impl Client {
             resources::require_feature(DISCOVERY)?;
         }
         let file = |path: &str| resources::require_path(path).map(|()| Pem::File(path.into()));
-        let roots = trust_store.0.or(uri.option("tlscafile")).map(file).transpose()?;
-        let identity = key_store.0.or(uri.option("tlscertificatekeyfile")).map(file).transpose()?;
-        let has_tls = uri.flag("tls").unwrap_or(uri.is_srv || roots.is_some() || identity.is_some());
+        let roots = trust_store
+            .0
+            .or(uri.option("tlscafile"))
+            .map(file)
+            .transpose()?;
+        let identity = key_store
+            .0
+            .or(uri.option("tlscertificatekeyfile"))
+            .map(file)
+            .transpose()?;
+        let has_tls = uri
+            .flag("tls")
+            .unwrap_or(uri.is_srv || roots.is_some() || identity.is_some());
         let mut tls = Tls {
             roots: roots.map_or(Roots::System, Roots::Pem),
-            identity: identity.map(|key| Identity { certificates: key.clone(), key }),
+            identity: identity.map(|key| Identity {
+                certificates: key.clone(),
+                key,
+            }),
             check_host_name: uri.flag("tlsallowinvalidhostnames") != Some(true),
             ..Tls::default()
         };
         tls.roots_opening.password = trust_store.1.map(str::to_owned);
         tls.identity_opening.password = key_store.1.map(str::to_owned);
-        tls.identity_opening.key_password = uri.option("tlscertificatekeyfilepassword").map(str::to_owned);
+        tls.identity_opening.key_password = uri
+            .option("tlscertificatekeyfilepassword")
+            .map(str::to_owned);
         let may_discover = !uri.is_direct() && resources::require_feature(DISCOVERY).is_ok();
         Ok(Self {
             uri,
@@ -161,17 +185,26 @@ impl Client {
             let mut connection = self.take_connection().await?;
             if connection.hello.is_true("secondary") {
                 request = request.with("$readPreference", Document::of("mode", "primaryPreferred"));
-            } else if self.preference.mode != Mode::Primary && request.command.get("aggregate").is_some() {
+            } else if self.preference.mode != Mode::Primary
+                && request.command.get("aggregate").is_some()
+            {
                 request = request.with("$readPreference", self.preference.document());
             }
             let longer = self
                 .last_timeout
                 .filter(|(at, _)| at.elapsed() < SLOW_PERIOD)
                 .map(|(_, limit)| SLOW_PERIOD.min(limit * 2));
-            let limit = self.uri.timeout("sockettimeoutms").or(longer).unwrap_or(REQUEST_TIMEOUT);
+            let limit = self
+                .uri
+                .timeout("sockettimeoutms")
+                .or(longer)
+                .unwrap_or(REQUEST_TIMEOUT);
             // A write without a session must not go on behind its repetition, or it would overwrite later records.
             if request.sequence.is_some() && request.command.get("lsid").is_none() {
-                request = request.with("maxTimeMS", i32::try_from(limit.as_millis()).unwrap_or(i32::MAX));
+                request = request.with(
+                    "maxTimeMS",
+                    i32::try_from(limit.as_millis()).unwrap_or(i32::MAX),
+                );
             }
             let Ok(response) = timeout(limit, connection.send(&request)).await else {
                 self.last_timeout = Some((Instant::now(), limit));
@@ -212,9 +245,14 @@ impl Client {
     /// Fails as in an outage if the server does not fit any more. A cursor outlives an election, also on a member that is cut off.
     pub(super) async fn check_server(&mut self) -> Result<()> {
         let hello = self.run(Request::admin("isMaster")).await?;
-        let Err(reason) = self.rank(&hello) else { return Ok(()) };
+        let Err(reason) = self.rank(&hello) else {
+            return Ok(());
+        };
         self.connection = None;
-        Err(Error::retriable(format!("MongoDB at {} {reason}", hello.text("me").unwrap_or("its address"))))
+        Err(Error::retriable(format!(
+            "MongoDB at {} {reason}",
+            hello.text("me").unwrap_or("its address")
+        )))
     }
 
     /// Whether the server is part of a replica set or a sharded cluster.
@@ -236,12 +274,21 @@ impl Client {
 
     pub(super) fn write_concern(&self) -> Document {
         let members = self.uri.option("w").unwrap_or("majority");
-        let mut concern =
-            Document::of("w", members.parse().map_or_else(|_| Bson::from(members), Bson::Int32));
+        let mut concern = Document::of(
+            "w",
+            members
+                .parse()
+                .map_or_else(|_| Bson::from(members), Bson::Int32),
+        );
         if let Some(journal) = self.uri.flag("journal") {
             concern.set("j", journal.into());
         }
-        concern.with("wtimeout", self.uri.timeout("wtimeoutms").map_or(0, |limit| limit.as_millis() as i64))
+        concern.with(
+            "wtimeout",
+            self.uri
+                .timeout("wtimeoutms")
+                .map_or(0, |limit| limit.as_millis() as i64),
+        )
     }
 
     async fn hello(&mut self) -> Result<&Document> {
@@ -263,12 +310,18 @@ impl Client {
         }
         let mut connection = self.select_server(&uri).await?;
         if connection.hello.int("maxWireVersion") < Some(MIN_WIRE_VERSION) {
-            return Err(Error::new(format!("MongoDB at {} is older than version 4.2", connection.address)));
+            return Err(Error::new(format!(
+                "MongoDB at {} is older than version 4.2",
+                connection.address
+            )));
         }
         let login = timeout(REQUEST_TIMEOUT, login::log_in(&mut connection, &uri)).await;
         login.map_err(|_| Error::retriable("MongoDB does not respond to the login"))??;
-        connection.compressor =
-            connection.hello.items("compression").iter().find_map(|name| Compressor::parse(name.as_str()?));
+        connection.compressor = connection
+            .hello
+            .items("compression")
+            .iter()
+            .find_map(|name| Compressor::parse(name.as_str()?));
         self.members = self.members_in(&connection.hello);
         Ok(connection)
     }
@@ -276,11 +329,14 @@ impl Client {
     /// Asks all hosts at once, so that a silent one delays nothing.
     async fn select_server(&self, uri: &Uri) -> Result<Connection> {
         let config = self.tls.as_ref().map(Tls::client_config).transpose();
-        let config = config.map_err(|error| Error::new("the files for TLS cannot be used").because(error))?;
+        let config = config
+            .map_err(|error| Error::new("the files for TLS cannot be used").because(error))?;
         let tls = config.map(|config| TlsConnector::from(Arc::new(config)));
-        let mut candidates: Vec<String> = uri.hosts.iter().map(|host| uri::with_port(host)).collect();
+        let mut candidates: Vec<String> =
+            uri.hosts.iter().map(|host| uri::with_port(host)).collect();
         candidates.extend_from_slice(&self.members);
-        let (mut known, mut reasons, mut handshakes) = (Vec::new(), Vec::new(), FuturesUnordered::new());
+        let (mut known, mut reasons, mut handshakes) =
+            (Vec::new(), Vec::new(), FuturesUnordered::new());
         let mut best = None::<(usize, Connection)>;
         loop {
             for address in candidates.drain(..) {
@@ -294,7 +350,11 @@ impl Client {
                     candidates = self.members_in(&connection.hello);
                     match self.rank(&connection.hello) {
                         Ok(0) => return Ok(connection),
-                        Ok(rank) => best = best.filter(|best| best.0 <= rank).or(Some((rank, connection))),
+                        Ok(rank) => {
+                            best = best
+                                .filter(|best| best.0 <= rank)
+                                .or(Some((rank, connection)))
+                        }
                         Err(reason) => reasons.push(format!("{} {reason}", connection.address)),
                     }
                 }
@@ -302,8 +362,9 @@ impl Client {
                 None => break,
             }
         }
-        best.map(|(_, connection)| connection)
-            .ok_or_else(|| Error::retriable(format!("MongoDB is not available: {}", reasons.join("; "))))
+        best.map(|(_, connection)| connection).ok_or_else(|| {
+            Error::retriable(format!("MongoDB is not available: {}", reasons.join("; ")))
+        })
     }
 
     fn rank(&self, hello: &Document) -> Result<usize, &'static str> {
@@ -314,7 +375,11 @@ impl Client {
                 "is in no replica set yet; run rs.initiate()"
             });
         }
-        if self.uri.is_direct() { Ok(0) } else { self.preference.rank(hello) }
+        if self.uri.is_direct() {
+            Ok(0)
+        } else {
+            self.preference.rank(hello)
+        }
     }
 
     fn members_in(&self, hello: &Document) -> Vec<String> {
@@ -329,29 +394,48 @@ impl Client {
     }
 }
 
-async fn handshake(address: String, uri: &Uri, tls: Option<&TlsConnector>) -> Result<Connection, String> {
-    let client =
-        Document::of("application", Document::of("name", uri.option("appname").unwrap_or("mainstem")))
-            .with("driver", Document::of("name", "mainstem").with("version", env!("CARGO_PKG_VERSION")))
-            .with("os", Document::of("type", "unknown"));
+async fn handshake(
+    address: String,
+    uri: &Uri,
+    tls: Option<&TlsConnector>,
+) -> Result<Connection, String> {
+    let client = Document::of(
+        "application",
+        Document::of("name", uri.option("appname").unwrap_or("mainstem")),
+    )
+    .with(
+        "driver",
+        Document::of("name", "mainstem").with("version", env!("CARGO_PKG_VERSION")),
+    )
+    .with("os", Document::of("type", "unknown"));
     let mut request = Request::admin("isMaster").with("client", client);
     if !uri.user.is_empty() {
-        request = request.with("saslSupportedMechs", format!("{}.{}", login::source(uri), uri.user));
+        request = request.with(
+            "saslSupportedMechs",
+            format!("{}.{}", login::source(uri), uri.user),
+        );
     }
     if let Some(names) = uri.option("compressors") {
-        request = request.with("compression", Bson::Array(names.split(',').map(Bson::from).collect()));
+        request = request.with(
+            "compression",
+            Bson::Array(names.split(',').map(Bson::from).collect()),
+        );
     }
     let greet = async {
         let mut connection = Connection::open(&address, tls).await?;
         connection.hello = check(connection.send(&request).await?)?;
         match uri.option("replicaset") {
-            Some(name) if connection.hello.text("setName") != Some(name) => {
-                Err(Error::new(format!("it is no member of the replica set `{name}`")))
-            }
+            Some(name) if connection.hello.text("setName") != Some(name) => Err(Error::new(
+                format!("it is no member of the replica set `{name}`"),
+            )),
             _ => Ok(connection),
         }
     };
-    let greeted = timeout(uri.timeout("connecttimeoutms").unwrap_or(CONNECT_TIMEOUT), greet).await;
+    let greeted = timeout(
+        uri.timeout("connecttimeoutms").unwrap_or(CONNECT_TIMEOUT),
+        greet,
+    )
+    .await;
     greeted
         .map_err(|_| format!("{address} does not respond"))?
         .map_err(|error: Error| format!("{address}: {error}"))
@@ -381,9 +465,15 @@ fn find_outage(response: &Document) -> Option<Error> {
         )
     };
     let has_label = response.items("errorLabels").iter().any(is_label);
-    let inner = response.items("writeErrors").iter().chain(response.get("writeConcernError"));
+    let inner = response
+        .items("writeErrors")
+        .iter()
+        .chain(response.get("writeConcernError"));
     let mut errors = inner.filter_map(Bson::as_document).chain([response]);
-    let outage =
-        errors.find(|error| error.int("code").is_some_and(|code| has_label || OUTAGES.contains(&code)))?;
+    let outage = errors.find(|error| {
+        error
+            .int("code")
+            .is_some_and(|code| has_label || OUTAGES.contains(&code))
+    })?;
     Some(Error::retriable(describe(outage)))
 }

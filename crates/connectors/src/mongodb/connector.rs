@@ -23,11 +23,21 @@ pub(super) struct MongoConnector {
 
 impl MongoConnector {
     pub(super) fn source(config: &Config, key: &'static str, task: capture::Task) -> Self {
-        Self { settings: config.settings().clone(), key, client: task.client, plan: Some(task.plan) }
+        Self {
+            settings: config.settings().clone(),
+            key,
+            client: task.client,
+            plan: Some(task.plan),
+        }
     }
 
     pub(super) fn sink(config: &Config, client: Client) -> Self {
-        Self { settings: config.settings().clone(), key: "connection.uri", client, plan: None }
+        Self {
+            settings: config.settings().clone(),
+            key: "connection.uri",
+            client,
+            plan: None,
+        }
     }
 }
 
@@ -43,12 +53,18 @@ impl Connector for MongoConnector {
                 Some(plan) => capture::present_token(&mut self.client, plan).await.err(),
                 None => self.client.run(Request::admin("ping")).await.err(),
             };
-            error.iter().map(|error| Finding::new(self.key, error.trace())).collect()
+            error
+                .iter()
+                .map(|error| Finding::new(self.key, error.trace()))
+                .collect()
         })
     }
 
     fn check_offset(&self, _: &Document, offset: Option<&Document>) -> Result<()> {
-        self.plan.as_ref().zip(offset).map_or(Ok(()), |(plan, offset)| plan.offsets.read(offset).map(drop))
+        self.plan
+            .as_ref()
+            .zip(offset)
+            .map_or(Ok(()), |(plan, offset)| plan.offsets.read(offset).map(drop))
     }
 
     /// An interrupted copy begins again.

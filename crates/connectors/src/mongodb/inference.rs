@@ -46,18 +46,30 @@ impl Naming {
             let path = match self {
                 Self::MongoDb if name == ROOT || field == "_id" => field.to_owned(),
                 Self::MongoDb => format!("{name}_{field}"),
-                Self::Debezium => format!("{}.{field}", if name.is_empty() { "null" } else { name }),
+                Self::Debezium => {
+                    format!("{}.{field}", if name.is_empty() { "null" } else { name })
+                }
             };
             builder = builder.field(field, self.common(&path, values)?.optional());
         }
         let schema = builder.build()?;
-        Ok(if name.is_empty() { schema } else { schema.with_name(name) })
+        Ok(if name.is_empty() {
+            schema
+        } else {
+            schema.with_name(name)
+        })
     }
 
     fn common(self, name: &str, mut values: Vec<&Bson>) -> Result<Schema> {
         values.retain(|value| !matches!(value, Bson::Null));
-        let Some(first) = values.first().map(|value| primitive(value)) else { return Ok(Schema::string()) };
-        if let Some(documents) = values.iter().map(|value| value.as_document()).collect::<Option<Vec<_>>>() {
+        let Some(first) = values.first().map(|value| primitive(value)) else {
+            return Ok(Schema::string());
+        };
+        if let Some(documents) = values
+            .iter()
+            .map(|value| value.as_document())
+            .collect::<Option<Vec<_>>>()
+        {
             let name = match (self, documents[0].0.as_slice()) {
                 (Self::Debezium, []) if documents.len() == 1 => "",
                 (Self::Debezium, [(a, Bson::String(_)), (b, Bson::String(_))])
@@ -69,13 +81,31 @@ impl Naming {
             };
             return self.structure(name, &documents);
         }
-        let arrays =
-            values.iter().map(|value| if let Bson::Array(items) = value { Some(items) } else { None });
+        let arrays = values.iter().map(|value| {
+            if let Bson::Array(items) = value {
+                Some(items)
+            } else {
+                None
+            }
+        });
         if let Some(arrays) = arrays.collect::<Option<Vec<_>>>() {
-            let array = Schema::array(self.common(name, arrays.into_iter().flatten().collect())?.optional());
-            return Ok(if self == Self::MongoDb { array.with_name(name) } else { array });
+            let array = Schema::array(
+                self.common(name, arrays.into_iter().flatten().collect())?
+                    .optional(),
+            );
+            return Ok(if self == Self::MongoDb {
+                array.with_name(name)
+            } else {
+                array
+            });
         }
-        Ok(if values[1..].iter().all(|value| primitive(value) == first) { first } else { Schema::string() })
+        Ok(
+            if values[1..].iter().all(|value| primitive(value) == first) {
+                first
+            } else {
+                Schema::string()
+            },
+        )
     }
 }
 

@@ -101,7 +101,9 @@ impl Task {
     }
 
     fn plan(&mut self, records: &[SinkRecord]) -> Result<()> {
-        let identity = records.first().map(|first| (first.at.clone(), first.offset, records.len()));
+        let identity = records
+            .first()
+            .map(|first| (first.at.clone(), first.offset, records.len()));
         if identity == self.pending.records {
             return Ok(());
         }
@@ -129,17 +131,31 @@ impl Task {
         }
         let batches = &mut self.pending.batches;
         for (command, statement) in statements {
-            if !batches.back().is_some_and(|batch| batch.takes(topic, &namespace, command)) {
+            if !batches
+                .back()
+                .is_some_and(|batch| batch.takes(topic, &namespace, command))
+            {
                 batches.push_back(Batch::new(topic, &namespace, command));
             }
-            batches.back_mut().expect("there is a batch").push(index, statement);
+            batches
+                .back_mut()
+                .expect("there is a batch")
+                .push(index, statement);
         }
         Ok(())
     }
 
     /// Fails unless the record may be skipped, so that no later one overtakes it.
-    fn reject(&mut self, topic: &Topic, (index, record): (usize, &SinkRecord), error: Error) -> Result<()> {
-        let message = format!("the record at offset {} of {} cannot be written", record.offset, record.at);
+    fn reject(
+        &mut self,
+        topic: &Topic,
+        (index, record): (usize, &SinkRecord),
+        error: Error,
+    ) -> Result<()> {
+        let message = format!(
+            "the record at offset {} of {} cannot be written",
+            record.offset, record.at
+        );
         match (
             topic.config.lowercase("mongo.errors.tolerance").as_str(),
             tolerates_errors(self.config.settings()),
@@ -147,7 +163,10 @@ impl Task {
             ("none", _) | ("", false) => return Err(Error::new(message).because(error)),
             (_, true) => self.pending.reply.rejected.push((index, error)),
             (_, false) => {
-                report::count_dropped(&mut self.progress, format!("{message}, and is skipped: {error}"));
+                report::count_dropped(
+                    &mut self.progress,
+                    format!("{message}, and is skipped: {error}"),
+                );
             }
         }
         Ok(())
@@ -183,7 +202,8 @@ impl Task {
                          cluster; the sink would overwrite those documents",
                         record.offset
                     );
-                    self.accepted.check(&format!("ids of {} {topic_id}", at.topic), &message)?;
+                    self.accepted
+                        .check(&format!("ids of {} {topic_id}", at.topic), &message)?;
                 }
             }
             self.begun.insert(at.clone());
@@ -200,15 +220,23 @@ impl Task {
         while let Some(batch) = self.pending.batches.front_mut() {
             let (topic, namespace) = (Arc::clone(&batch.topic), Arc::clone(&batch.namespace));
             collections::prepare(&mut self.client, &namespace, &topic.config).await?;
-            let mut request = batch.request().with("writeConcern", self.client.write_concern());
+            let mut request = batch
+                .request()
+                .with("writeConcern", self.client.write_concern());
             if self.client.has_retryable_writes().await? {
-                request =
-                    request.with("lsid", self.session.clone()).with("txnNumber", self.transaction_number);
+                request = request
+                    .with("lsid", self.session.clone())
+                    .with("txnNumber", self.transaction_number);
             }
-            let partitions: Vec<&TopicPartition> =
-                batch.records.iter().map(|index| &records[*index].at).collect();
+            let partitions: Vec<&TopicPartition> = batch
+                .records
+                .iter()
+                .map(|index| &records[*index].at)
+                .collect();
             if batch.deletes() {
-                partitions.iter().for_each(|at| self.history.forget_document(at));
+                partitions
+                    .iter()
+                    .for_each(|at| self.history.forget_document(at));
             }
             let response = self.client.send(request).await?;
             let refused = batch.settle(&response)?;
@@ -243,7 +271,10 @@ impl SinkTask for Task {
     }
 
     fn identify_topic(&mut self, topic: &str, identity: &TopicIdentity) {
-        self.topic_ids.insert(topic.to_owned(), identity.topic_id.clone().unwrap_or_default());
+        self.topic_ids.insert(
+            topic.to_owned(),
+            identity.topic_id.clone().unwrap_or_default(),
+        );
     }
 
     fn progress(&self) -> Progress {
@@ -260,7 +291,8 @@ impl SinkTask for Task {
         if committed.offset > 0 {
             self.begun.insert(at.clone());
         }
-        self.history.restore(at, committed.bookmark.as_deref().unwrap_or_default());
+        self.history
+            .restore(at, committed.bookmark.as_deref().unwrap_or_default());
     }
 
     fn bookmark(&self, at: &TopicPartition) -> Option<String> {
@@ -268,7 +300,11 @@ impl SinkTask for Task {
     }
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
-        Box::pin(async move { self.write(records).await.map_err(Error::unrelated_to_record) })
+        Box::pin(async move {
+            self.write(records)
+                .await
+                .map_err(Error::unrelated_to_record)
+        })
     }
 
     fn call_again_at(&self) -> Option<Instant> {

@@ -28,16 +28,33 @@ pub(super) fn definition() -> ConfigDef {
     let stream = vec![
         text("database", "", "The database to watch. Empty for all."),
         text("collection", "", "The collection to watch. Empty for all."),
-        text("pipeline", "[]", "Aggregation stages for the events, also those of a copy."),
+        text(
+            "pipeline",
+            "[]",
+            "Aggregation stages for the events, also those of a copy.",
+        ),
         optional("collation", "The collation of the change stream, as JSON."),
-        choice("change.stream.full.document", AFTER_IMAGES, "Whether an update has the whole document."),
+        choice(
+            "change.stream.full.document",
+            AFTER_IMAGES,
+            "Whether an update has the whole document.",
+        ),
         choice(
             "change.stream.full.document.before.change",
             BEFORE_IMAGES,
             "Whether an event has the document before it.",
         ),
-        flag("change.stream.show.expanded.events", false, "Whether new collections and indexes give events."),
-        int("batch.size", 0, "Documents in one response. 0 lets the server choose.").at_least(0),
+        flag(
+            "change.stream.show.expanded.events",
+            false,
+            "Whether new collections and indexes give events.",
+        ),
+        int(
+            "batch.size",
+            0,
+            "Documents in one response. 0 lets the server choose.",
+        )
+        .at_least(0),
         int("poll.max.batch.size", 1000, "The most records in one poll.").at_least(1),
         optional(
             "offset.partition.name",
@@ -54,7 +71,11 @@ pub(super) fn definition() -> ConfigDef {
             "startup.mode.timestamp.start.at.operation.time",
             "Seconds since 1970, a date of ISO 8601, or a BSON timestamp as JSON.",
         ),
-        text("startup.mode.copy.existing.pipeline", "", "Aggregation stages for the documents of a copy."),
+        text(
+            "startup.mode.copy.existing.pipeline",
+            "",
+            "Aggregation stages for the documents of a copy.",
+        ),
         text(
             "startup.mode.copy.existing.namespace.regex",
             "",
@@ -65,15 +86,35 @@ pub(super) fn definition() -> ConfigDef {
             true,
             "Whether the server may use temporary files for a copy.",
         ),
-        flag("copy.existing", false, "The old form of `startup.mode=copy_existing`."),
-        text("copy.existing.pipeline", "", "An old name, without `startup.mode.`."),
-        text("copy.existing.namespace.regex", "", "An old name, without `startup.mode.`."),
-        flag("copy.existing.allow.disk.use", true, "An old name, without `startup.mode.`."),
+        flag(
+            "copy.existing",
+            false,
+            "The old form of `startup.mode=copy_existing`.",
+        ),
+        text(
+            "copy.existing.pipeline",
+            "",
+            "An old name, without `startup.mode.`.",
+        ),
+        text(
+            "copy.existing.namespace.regex",
+            "",
+            "An old name, without `startup.mode.`.",
+        ),
+        flag(
+            "copy.existing.allow.disk.use",
+            true,
+            "An old name, without `startup.mode.`.",
+        ),
     ];
     let records = vec![
         text("topic.prefix", "", "Begins the names of topics."),
         text("topic.suffix", "", "Ends the names of topics."),
-        text("topic.separator", ".", "Stands between the parts of a topic's name."),
+        text(
+            "topic.separator",
+            ".",
+            "Stands between the parts of a topic's name.",
+        ),
         optional(
             "topic.namespace.map",
             "A JSON object from `DATABASE.COLLECTION`, `DATABASE`, `/PATTERN` or `*` to a topic.",
@@ -98,7 +139,11 @@ pub(super) fn definition() -> ConfigDef {
             false,
             "Whether each value in the form `schema` gets a schema of its own.",
         ),
-        flag("publish.full.document.only", false, "Whether values are documents in place of events."),
+        flag(
+            "publish.full.document.only",
+            false,
+            "Whether values are documents in place of events.",
+        ),
         flag(
             "publish.full.document.only.tombstone.on.delete",
             false,
@@ -115,13 +160,20 @@ pub(super) fn definition() -> ConfigDef {
             "The time between heartbeats. 0 for none; the offset moves without them.",
         )
         .at_least(0),
-        text("heartbeat.topic.name", "__mongodb_heartbeats", "The topic for heartbeats."),
+        text(
+            "heartbeat.topic.name",
+            "__mongodb_heartbeats",
+            "The topic for heartbeats.",
+        ),
         choice(
             "mongo.errors.tolerance",
             &["", "none", "all"],
             "Replaces `errors.tolerance` for events that do not fit their schema.",
         ),
-        optional("mongo.errors.deadletterqueue.topic.name", "The topic for such events."),
+        optional(
+            "mongo.errors.deadletterqueue.topic.name",
+            "The topic for such events.",
+        ),
     ];
     let policy = Policy::new()
         .without_effect(["poll.await.time.ms"], "changes are read as they come")
@@ -152,7 +204,11 @@ pub(super) fn task(config: &Config) -> Result<Task> {
     if scope.database.is_empty() && !scope.collection.is_empty() {
         return Err(invalid("collection", &"it needs `database`"));
     }
-    let scheme = if client.uri.is_srv { "mongodb+srv" } else { "mongodb" };
+    let scheme = if client.uri.is_srv {
+        "mongodb+srv"
+    } else {
+        "mongodb"
+    };
     let mut hosts = client.uri.hosts.clone();
     hosts.cold_sort();
     let name = format!("{scheme}://{}/{scope}", hosts.join(","));
@@ -162,39 +218,67 @@ pub(super) fn task(config: &Config) -> Result<Task> {
         stream_options: stream_options(config),
         pipeline: settings::objects(config, "pipeline")?,
         collation: settings::object(config, "collation")?,
-        copy: if copies { CopyMode::Initial } else { CopyMode::Never },
+        copy: if copies {
+            CopyMode::Initial
+        } else {
+            CopyMode::Never
+        },
         allows_disk_use: config.boolean(copy_key(
             config,
             "startup.mode.copy.existing.allow.disk.use",
             "copy.existing.allow.disk.use",
         )),
-        start_time: if mode == "timestamp" { start_time(config)? } else { None },
+        start_time: if mode == "timestamp" {
+            start_time(config)?
+        } else {
+            None
+        },
         fetch_size: config.int("batch.size"),
         max_poll_records: config.count("poll.max.batch.size"),
-        heartbeat_interval: config.millis("heartbeat.interval.ms").filter(|interval| !interval.is_zero()),
+        heartbeat_interval: config
+            .millis("heartbeat.interval.ms")
+            .filter(|interval| !interval.is_zero()),
         partition: document([(
             "ns",
-            config.non_empty_string("offset.partition.name").unwrap_or(&name).into(),
+            config
+                .non_empty_string("offset.partition.name")
+                .unwrap_or(&name)
+                .into(),
         )])
         .into(),
         offsets: OffsetFormat::MongoDb,
         signal_channel: None,
     };
-    Ok(Task::new(client, plan, Box::new(records::Records::new(config)?)))
+    Ok(Task::new(
+        client,
+        plan,
+        Box::new(records::Records::new(config)?),
+    ))
 }
 
 fn copy_key(config: &Config, key: &'static str, old_key: &'static str) -> &'static str {
-    if config.settings().contains_key(key) { key } else { old_key }
+    if config.settings().contains_key(key) {
+        key
+    } else {
+        old_key
+    }
 }
 
 fn stream_options(config: &Config) -> Document {
     let mut options = Document::default();
     for (option, key, words) in [
         ("fullDocument", "change.stream.full.document", AFTER_IMAGES),
-        ("fullDocumentBeforeChange", "change.stream.full.document.before.change", BEFORE_IMAGES),
+        (
+            "fullDocumentBeforeChange",
+            "change.stream.full.document.before.change",
+            BEFORE_IMAGES,
+        ),
     ] {
         // The first two words ask for the server's default.
-        if let Some(word) = words[2..].iter().find(|word| word.eq_ignore_ascii_case(config.string(key))) {
+        if let Some(word) = words[2..]
+            .iter()
+            .find(|word| word.eq_ignore_ascii_case(config.string(key)))
+        {
             options.set(option, (*word).into());
         }
     }
@@ -209,10 +293,21 @@ fn stream_options(config: &Config) -> Document {
 
 fn start_time(config: &Config) -> Result<Option<u64>> {
     const KEY: &str = "startup.mode.timestamp.start.at.operation.time";
-    let Some(text) = config.non_empty_string(KEY) else { return Ok(None) };
-    let seconds = text.parse::<i64>().ok().or_else(|| Some(read_json::date(text)? / 1000));
-    match seconds.map_or_else(|| read_json::value(text).ok(), |seconds| read_json::timestamp(seconds, 0)) {
+    let Some(text) = config.non_empty_string(KEY) else {
+        return Ok(None);
+    };
+    let seconds = text
+        .parse::<i64>()
+        .ok()
+        .or_else(|| Some(read_json::date(text)? / 1000));
+    match seconds.map_or_else(
+        || read_json::value(text).ok(),
+        |seconds| read_json::timestamp(seconds, 0),
+    ) {
         Some(Bson::Timestamp(time)) => Ok(Some(time)),
-        _ => Err(invalid(KEY, &format!("`{text}` is not a time such as 2026-01-31T12:00:00Z"))),
+        _ => Err(invalid(
+            KEY,
+            &format!("`{text}` is not a time such as 2026-01-31T12:00:00Z"),
+        )),
     }
 }

@@ -14,16 +14,24 @@ pub(super) fn structure(document: &Document, schema: &Schema, style: JsonStyle) 
         };
         converted.map_err(|error| Error::new(format!("field `{}`: {error}", field.name)))
     };
-    schema.fields().into_iter().flatten().map(convert).collect::<Result<_>>().map(Value::Struct)
+    schema
+        .fields()
+        .into_iter()
+        .flatten()
+        .map(convert)
+        .collect::<Result<_>>()
+        .map(Value::Struct)
 }
 
 pub(super) fn value(bson: &Bson, schema: &Schema, style: JsonStyle) -> Result<Value> {
     match (schema.kind(), bson) {
         (_, Bson::Null) if schema.is_optional() => Ok(Value::Null),
         (Kind::Struct(_), Bson::Document(document)) => structure(document, schema, style),
-        (Kind::Array(inner), Bson::Array(items)) => {
-            items.iter().map(|item| value(item, inner, style)).collect::<Result<_>>().map(Value::Array)
-        }
+        (Kind::Array(inner), Bson::Array(items)) => items
+            .iter()
+            .map(|item| value(item, inner, style))
+            .collect::<Result<_>>()
+            .map(Value::Array),
         (Kind::Map(_, inner), Bson::Document(document)) => {
             let entries = document
                 .0
@@ -32,7 +40,11 @@ pub(super) fn value(bson: &Bson, schema: &Schema, style: JsonStyle) -> Result<Va
             entries.collect::<Result<_>>().map(Value::Map)
         }
         _ => primitive(bson, schema, style).ok_or_else(|| {
-            Error::new(format!("{:.100} does not fit the type {}", style.value(bson), schema.kind().name()))
+            Error::new(format!(
+                "{:.100} does not fit the type {}",
+                style.value(bson),
+                schema.kind().name()
+            ))
         }),
     }
 }
@@ -47,7 +59,11 @@ fn primitive(bson: &Bson, schema: &Schema, style: JsonStyle) -> Option<Value> {
         (Kind::String, Bson::String(text)) => Value::String(text.clone()),
         (Kind::String, _) => {
             let json = style.value(bson);
-            if json.starts_with('"') { Value::string(&json[1..json.len() - 1]) } else { json.into() }
+            if json.starts_with('"') {
+                Value::string(&json[1..json.len() - 1])
+            } else {
+                json.into()
+            }
         }
         (Kind::Boolean, Bson::Boolean(truth)) => Value::Boolean(*truth),
         (Kind::Int64, _) if matches!(schema.logical(), Some(Logical::Timestamp)) => {

@@ -25,7 +25,11 @@ impl OnBadRecord {
     /// `skips` says that a setting of the sink asks to skip. If the worker skips, too, it does so, since it counts the record and
     /// keeps it in the dead letter queue.
     pub(crate) fn new(config: &Config, skips: bool) -> Self {
-        if skips && !tolerates_errors(config.settings()) { Self::Warn } else { Self::Reject }
+        if skips && !tolerates_errors(config.settings()) {
+            Self::Warn
+        } else {
+            Self::Reject
+        }
     }
 
     /// Treats `records[index]`. Returns how many records the sink has dropped by that.

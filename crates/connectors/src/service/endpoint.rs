@@ -39,5 +39,7 @@ pub(crate) fn text<'a>(config: &'a Config, key: &str) -> Option<&'a str> {
 
 /// Returns a secret, which is empty if it is not set.
 pub(crate) fn secret<'a>(config: &'a Config, key: &str) -> &'a str {
-    config.password(key).map_or("", |password| password.reveal())
+    config
+        .password(key)
+        .map_or("", |password| password.reveal())
 }

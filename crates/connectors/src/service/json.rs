@@ -23,15 +23,25 @@ pub(crate) fn text(write: impl FnOnce(&mut Json<'_>) -> Result<()>) -> Result<St
 /// Returns the members of a struct or a map, and `None` for every other value.
 pub(crate) fn members(view: View<'_>) -> Option<Vec<Member<'_>>> {
     match view.value {
-        Value::Struct(_) => Some(view.fields().map(|(name, field)| (name.as_str().into(), field)).collect()),
+        Value::Struct(_) => Some(
+            view.fields()
+                .map(|(name, field)| (name.as_str().into(), field))
+                .collect(),
+        ),
         Value::Map(entries) => {
             let (keys, schema) = match view.schema.map(|schema| schema.kind()) {
                 Some(Kind::Map(keys, values)) => (Some(keys), Some(values)),
                 _ => (None, None),
             };
-            let members = entries
-                .iter()
-                .map(|(key, value)| (name(View { schema: keys, value: key }), View { schema, value }));
+            let members = entries.iter().map(|(key, value)| {
+                (
+                    name(View {
+                        schema: keys,
+                        value: key,
+                    }),
+                    View { schema, value },
+                )
+            });
             Some(members.collect())
         }
         _ => None,
@@ -54,7 +64,11 @@ pub(crate) fn elements(view: View<'_>) -> impl Iterator<Item = View<'_>> {
         Some(Kind::Array(elements)) => Some(elements),
         _ => None,
     };
-    view.value.as_array().unwrap_or_default().iter().map(move |value| View { schema, value })
+    view.value
+        .as_array()
+        .unwrap_or_default()
+        .iter()
+        .map(move |value| View { schema, value })
 }
 
 /// Returns a value as a name: a text as it is, and everything else as JSON.
@@ -62,7 +76,9 @@ pub(crate) fn name(view: View<'_>) -> Cow<'_, str> {
     match view.value {
         Value::String(text) => text.as_str().into(),
         Value::Decimal(number) => number.to_plain_string().into(),
-        _ => text(|json| write_plain(json, view)).unwrap_or_default().into(),
+        _ => text(|json| write_plain(json, view))
+            .unwrap_or_default()
+            .into(),
     }
 }
 
@@ -100,9 +116,13 @@ pub(crate) fn iso_text(value: &Value) -> Result<Option<String>> {
         Value::Timestamp(millis) => (millis, "%Y-%m-%dT%H:%M:%S%.3fZ"),
         _ => return Ok(None),
     };
-    let time = civil::date(1970, 1, 1).at(0, 0, 0, 0).checked_add(SignedDuration::from_millis(millis));
+    let time = civil::date(1970, 1, 1)
+        .at(0, 0, 0, 0)
+        .checked_add(SignedDuration::from_millis(millis));
     match time {
         Ok(time) if time.year() > 0 => Ok(Some(time.strftime(format).to_string())),
-        _ => Err(Error::new(format!("the time {millis} ms after 1970 is not in the years 1 to 9999"))),
+        _ => Err(Error::new(format!(
+            "the time {millis} ms after 1970 is not in the years 1 to 9999"
+        ))),
     }
 }

@@ -8,7 +8,9 @@ use super::{
 };
 use crate::service::{self, choice, refusal};
 use base::CollectOrdered;
-use connect_api::{Error, Result, config_def::Config, connector::Finding, proxy::ProxyKeys, resources};
+use connect_api::{
+    Error, Result, config_def::Config, connector::Finding, proxy::ProxyKeys, resources,
+};
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -86,16 +88,32 @@ pub(super) struct ChannelStatus {
 impl Api {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let address = config.string(URL);
-        let address = if address.contains("://") { address.to_owned() } else { format!("https://{address}") };
-        let account = Url::parse(&address).map_err(|error| refusal(URL, format!("is no URL: {error}")))?;
+        let address = if address.contains("://") {
+            address.to_owned()
+        } else {
+            format!("https://{address}")
+        };
+        let account =
+            Url::parse(&address).map_err(|error| refusal(URL, format!("is no URL: {error}")))?;
         resources::require_server(&account)?;
-        let name = account.authority().split(['.', ':']).next().unwrap_or_default().to_owned();
+        let name = account
+            .authority()
+            .split(['.', ':'])
+            .next()
+            .unwrap_or_default()
+            .to_owned();
         let secret = |key: &str| config.non_empty_secret(key);
-        let direct = config.non_empty_string("jvm.nonProxy.hosts").unwrap_or_default();
-        let key =
-            SigningKey::parse(secret(KEY).unwrap_or_default(), secret("snowflake.private.key.passphrase"));
+        let direct = config
+            .non_empty_string("jvm.nonProxy.hosts")
+            .unwrap_or_default();
+        let key = SigningKey::parse(
+            secret(KEY).unwrap_or_default(),
+            secret("snowflake.private.key.passphrase"),
+        );
         Ok(Self {
-            client: Client::new().with_pool().through(PROXY.read(config)?.map(|proxy| proxy.except(direct))),
+            client: Client::new()
+                .with_pool()
+                .through(PROXY.read(config)?.map(|proxy| proxy.except(direct))),
             account,
             user: format!("{name}.{}", config.string("snowflake.user.name")).to_uppercase(),
             key: key.map_err(|error| refusal(KEY, error.to_string()))?,
@@ -115,10 +133,18 @@ impl Api {
 
     /// Logs in, and looks for the schema.
     pub(super) async fn check(&mut self) -> Result<()> {
-        self.login()
-            .await
-            .map_err(|error| if error.is_retriable() { error.for_setting(URL) } else { error })?;
-        let schema = format!("{}.{}", names::quote(&self.database), names::quote(&self.schema));
+        self.login().await.map_err(|error| {
+            if error.is_retriable() {
+                error.for_setting(URL)
+            } else {
+                error
+            }
+        })?;
+        let schema = format!(
+            "{}.{}",
+            names::quote(&self.database),
+            names::quote(&self.schema)
+        );
         let response = self.execute(&format!("describe schema {schema}")).await?;
         success(&response, &format!("use the schema {schema}"))
             .map_err(|error| error.for_setting("snowflake.schema.name"))
@@ -129,7 +155,9 @@ impl Api {
     ///
     /// Also looks for a pipe of the table's name. Rows then go through it, since it can transform or mask them.
     pub(super) async fn prepare_table(&mut self, table: &str, columns: &[&str]) -> Result<()> {
-        let name = [&self.database, &self.schema, table].map(names::quote).join(".");
+        let name = [&self.database, &self.schema, table]
+            .map(names::quote)
+            .join(".");
         if self.exists(&format!("pipe {name}")).await? {
             self.own_pipes.insert(table.to_owned());
         } else {
@@ -141,26 +169,47 @@ impl Api {
         } else if !self.creates_tables {
             return Err(refusal(
                 TABLE_TYPE,
-                format!("is none, and the table {name} does not exist or is not granted; create it"),
+                format!(
+                    "is none, and the table {name} does not exist or is not granted; create it"
+                ),
             ));
         }
-        let columns: Vec<_> = columns.iter().map(|column| format!("{column} variant")).collect();
+        let columns: Vec<_> = columns
+            .iter()
+            .map(|column| format!("{column} variant"))
+            .collect();
         let statement = format!(
             "create table if not exists {name} ({}) enable_schema_evolution = true error_logging = true",
             columns.join(", ")
         );
-        success(&self.execute(&statement).await?, &format!("create the table {name}")).map(drop)
+        success(
+            &self.execute(&statement).await?,
+            &format!("create the table {name}"),
+        )
+        .map(drop)
     }
 
     /// Returns the columns and the options of a table, as far as the role may see them.
     pub(super) async fn describe_table(&mut self, table: &str) -> Result<Table> {
-        let schema = format!("{}.{}", names::quote(&self.database), names::quote(&self.schema));
-        let shown =
-            self.execute(&format!("show tables like {} in schema {schema}", names::literal(table))).await?;
+        let schema = format!(
+            "{}.{}",
+            names::quote(&self.database),
+            names::quote(&self.schema)
+        );
+        let shown = self
+            .execute(&format!(
+                "show tables like {} in schema {schema}",
+                names::literal(table)
+            ))
+            .await?;
         let described = if self.own_pipes.contains(table) {
             Value::Null
         } else {
-            service::body(&self.execute(&format!("describe table {schema}.{}", names::quote(table))).await?)
+            service::body(
+                &self
+                    .execute(&format!("describe table {schema}.{}", names::quote(table)))
+                    .await?,
+            )
         };
         let mut described = Table::new(table, &described, &service::body(&shown));
         if described.has_binary_column() {
@@ -174,17 +223,22 @@ impl Api {
         if self.binary_format.is_some() {
             return Ok(self.binary_format);
         }
-        let (path, body) =
-            (format!("/v2/streaming{}:pipe-info", self.pipe(table)), json!({"generate_new_token": false}));
+        let (path, body) = (
+            format!("/v2/streaming{}:pipe-info", self.pipe(table)),
+            json!({"generate_new_token": false}),
+        );
         let response = service::unless_outage(
             "Snowflake",
-            self.streaming(Method::POST, &path, "application/json", body.to_string()).await?,
+            self.streaming(Method::POST, &path, "application/json", body.to_string())
+                .await?,
         )?;
         if !response.status.is_success() {
             return Ok(None);
         }
         let info = service::body(&response);
-        let name = info["parameter_overrides"]["binary_input_format"].as_str().unwrap_or("BASE64");
+        let name = info["parameter_overrides"]["binary_input_format"]
+            .as_str()
+            .unwrap_or("BASE64");
         let unknown = || {
             Error::new(format!(
                 "the pipe of {table} reads bytes as {name}; set its BINARY_INPUT_FORMAT to BASE64 or HEX"
@@ -194,20 +248,35 @@ impl Api {
     }
 
     /// Gives a channel the offset of one of Snowpipe Streaming Classic. Returns whether that one exists, and its offset.
-    pub(super) async fn migrate(&self, channel: &Channel, classic: &str) -> Result<(bool, Option<i64>)> {
-        let arguments =
-            [&names::quote(&channel.table), classic, &channel.name, &self.pipe_name(&channel.table)];
+    pub(super) async fn migrate(
+        &self,
+        channel: &Channel,
+        classic: &str,
+    ) -> Result<(bool, Option<i64>)> {
+        let arguments = [
+            &names::quote(&channel.table),
+            classic,
+            &channel.name,
+            &self.pipe_name(&channel.table),
+        ];
         let statement = format!(
             "select system$migrate_ssv1_channel_offset({})",
             arguments.map(names::literal).join(", ")
         );
-        let response =
-            self.execute_in(json!({"database": self.database, "schema": self.schema}), &statement).await?;
+        let response = self
+            .execute_in(
+                json!({"database": self.database, "schema": self.schema}),
+                &statement,
+            )
+            .await?;
         let body = success(&response, &format!("migrate the channel {classic}"))?;
-        let result: Value =
-            serde_json::from_str(body["data"][0][0].as_str().unwrap_or_default()).unwrap_or_default();
+        let result: Value = serde_json::from_str(body["data"][0][0].as_str().unwrap_or_default())
+            .unwrap_or_default();
         let offset = &result["migrated_offset"];
-        Ok((result["ssv1_channel_found"] == true, offset.as_i64().or_else(|| offset.as_str()?.parse().ok())))
+        Ok((
+            result["ssv1_channel_found"] == true,
+            offset.as_i64().or_else(|| offset.as_str()?.parse().ok()),
+        ))
     }
 
     async fn exists(&self, object: &str) -> Result<bool> {
@@ -221,11 +290,21 @@ impl Api {
     /// Opens a channel, which fences whoever has it. `options` is the body of the request. Returns the continuation token.
     pub(super) async fn open(
         &mut self,
-        Channel { table, name: channel, .. }: &Channel,
+        Channel {
+            table,
+            name: channel,
+            ..
+        }: &Channel,
         options: &Value,
     ) -> Result<(String, ChannelStatus)> {
-        let path = format!("/v2/streaming{}/channels/{}", self.pipe(table), percent_encode(channel));
-        let response = self.streaming(Method::PUT, &path, "application/json", options.to_string()).await?;
+        let path = format!(
+            "/v2/streaming{}/channels/{}",
+            self.pipe(table),
+            percent_encode(channel)
+        );
+        let response = self
+            .streaming(Method::PUT, &path, "application/json", options.to_string())
+            .await?;
         let action = format!("open the channel {channel} of the table {table}");
         let body = success(&response, &action)?;
         let status = ChannelStatus::parse(&body["channel_status"])?;
@@ -233,7 +312,9 @@ impl Api {
             (Some(token), None) => Ok((token.to_owned(), status)),
             (_, fault) => Err(Error::new(format!(
                 "Snowflake cannot {action}: {} {}",
-                fault.as_deref().unwrap_or("the response has no continuation token"),
+                fault
+                    .as_deref()
+                    .unwrap_or("the response has no continuation token"),
                 status.last_error
             ))),
         }
@@ -246,23 +327,34 @@ impl Api {
         Rows { lines, first, last }: Rows,
     ) -> Result<Append> {
         let [first, last] = [first, last].map(|offset| percent_encode(&channel.token(offset)));
-        let Channel { table, name: channel, .. } = channel;
+        let Channel {
+            table,
+            name: channel,
+            ..
+        } = channel;
         let path = format!(
             "/v2/streaming/data{}/channels/{}/rows?continuationToken={}&startOffsetToken={first}&endOffsetToken={last}",
             self.pipe(table),
             percent_encode(channel),
             percent_encode(continuation)
         );
-        let response = self.streaming(Method::POST, &path, "application/x-ndjson", lines).await?;
-        let is_throttled =
-            matches!(response.status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
+        let response = self
+            .streaming(Method::POST, &path, "application/x-ndjson", lines)
+            .await?;
+        let is_throttled = matches!(
+            response.status,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
+        );
         let response = match service::unless_outage("Snowflake", response) {
             Err(error) if is_throttled => return Ok(Append::Throttled(error)),
             response => response?,
         };
         let body = service::body(&response);
         match body["next_continuation_token"].as_str() {
-            Some(token) if response.status.is_success() && body["status_code"].as_i64().unwrap_or(0) == 0 => {
+            Some(token)
+                if response.status.is_success()
+                    && body["status_code"].as_i64().unwrap_or(0) == 0 =>
+            {
                 Ok(Append::Accepted(token.to_owned()))
             }
             // Most causes end when the channel is opened again. The others make that fail.
@@ -281,13 +373,20 @@ impl Api {
     ) -> Result<BTreeMap<String, ChannelStatus>> {
         let path = format!("/v2/streaming{}:bulk-channel-status", self.pipe(table));
         let body = json!({"channel_names": channels}).to_string();
-        let response = self.streaming(Method::POST, &path, "application/json", body).await?;
+        let response = self
+            .streaming(Method::POST, &path, "application/json", body)
+            .await?;
         if response.status == StatusCode::NOT_FOUND {
             return Ok(BTreeMap::new());
         }
-        let body = success(&response, &format!("report on the channels of the table {table}"))?;
+        let body = success(
+            &response,
+            &format!("report on the channels of the table {table}"),
+        )?;
         let statuses = body["channel_statuses"].as_object().into_iter().flatten();
-        statuses.map(|(name, status)| Ok((name.clone(), ChannelStatus::parse(status)?))).try_collect_map()
+        statuses
+            .map(|(name, status)| Ok((name.clone(), ChannelStatus::parse(status)?)))
+            .try_collect_map()
     }
 
     /// Returns the path of a table's pipe. Snowflake reads each name in it as an identifier, so only quotes keep lower case.
@@ -299,7 +398,11 @@ impl Api {
     }
 
     fn pipe_name(&self, table: &str) -> String {
-        if self.own_pipes.contains(table) { table.to_owned() } else { format!("{table}-STREAMING") }
+        if self.own_pipes.contains(table) {
+            table.to_owned()
+        } else {
+            format!("{table}-STREAMING")
+        }
     }
 
     async fn execute(&self, statement: &str) -> Result<Response> {
@@ -312,10 +415,15 @@ impl Api {
         if let Some(role) = &self.role {
             body["role"] = names::identifier(role).into();
         }
-        let request = self.signed(Method::POST, "/api/v2/statements")?.header("Accept", "application/json");
-        let response = self.logged_in(service::send("Snowflake", request.json(body.to_string())).await?)?;
+        let request = self
+            .signed(Method::POST, "/api/v2/statements")?
+            .header("Accept", "application/json");
+        let response =
+            self.logged_in(service::send("Snowflake", request.json(body.to_string())).await?)?;
         if response.status == StatusCode::ACCEPTED {
-            return Err(Error::retriable(format!("Snowflake is still running `{statement}`")));
+            return Err(Error::retriable(format!(
+                "Snowflake is still running `{statement}`"
+            )));
         }
         Ok(response)
     }
@@ -328,10 +436,16 @@ impl Api {
         body: String,
     ) -> Result<Response> {
         let (host, token) = self.login().await?;
-        let request =
-            self.client.request(method, &host, path).header("Authorization", &format!("Bearer {token}"));
-        let request = request.header(TOKEN_TYPE, "OAUTH").header("Content-Type", content_type).body(body);
-        let response = service::attempt("Snowflake", request.header("User-Agent", USER_AGENT)).await?;
+        let request = self
+            .client
+            .request(method, &host, path)
+            .header("Authorization", &format!("Bearer {token}"));
+        let request = request
+            .header(TOKEN_TYPE, "OAUTH")
+            .header("Content-Type", content_type)
+            .body(body);
+        let response =
+            service::attempt("Snowflake", request.header("User-Agent", USER_AGENT)).await?;
         // The token has expired, or the account has moved to another host.
         let is_refused = matches!(response.status, StatusCode::UNAUTHORIZED | StatusCode::GONE);
         if !std::mem::replace(&mut self.was_refused, is_refused) && is_refused {
@@ -353,7 +467,10 @@ impl Api {
                 LoginError::Refusal(error.into_finding())
             }
         };
-        let session = self.session.get(Box::pin(async { self.new_session().await.map_err(cached) })).await;
+        let session = self
+            .session
+            .get(Box::pin(async { self.new_session().await.map_err(cached) }))
+            .await;
         session.map_err(|error| match error {
             LoginError::Outage(message) => Error::retriable(message),
             LoginError::Refusal(finding) => finding.into(),
@@ -361,37 +478,68 @@ impl Api {
     }
 
     async fn new_session(&self) -> Result<AccessToken<(Url, String)>> {
-        let host = self.ask(self.signed(Method::GET, "/v2/streaming/hostname")?, "hostname").await?;
+        let host = self
+            .ask(
+                self.signed(Method::GET, "/v2/streaming/hostname")?,
+                "hostname",
+            )
+            .await?;
         // Certificates are not valid for names with underscores.
-        let (host, scheme) = (host.replace('_', "-"), if self.account.is_https() { "https" } else { "http" });
+        let (host, scheme) = (
+            host.replace('_', "-"),
+            if self.account.is_https() {
+                "https"
+            } else {
+                "http"
+            },
+        );
         let url = Url::parse(&format!("{scheme}://{host}"))
             .map_err(|_| refusal(URL, "is not the address of a Snowflake account".to_owned()))?;
-        let scope =
-            self.role.as_ref().map_or_else(|| host.clone(), |role| format!("session:role:{role} {host}"));
-        let request = self
-            .signed(Method::POST, "/oauth/token")?
-            .form(&[("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer"), ("scope", &scope)]);
+        let scope = self.role.as_ref().map_or_else(
+            || host.clone(),
+            |role| format!("session:role:{role} {host}"),
+        );
+        let request = self.signed(Method::POST, "/oauth/token")?.form(&[
+            ("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer"),
+            ("scope", &scope),
+        ]);
         let token = self.ask(request, "token").await?;
-        Ok(AccessToken::until((url, token), now_ms() + SCOPED_TOKEN_LIFETIME_MS))
+        Ok(AccessToken::until(
+            (url, token),
+            now_ms() + SCOPED_TOKEN_LIFETIME_MS,
+        ))
     }
 
     /// Returns the text of a response. The manual shows it as a member of an object, and Snowflake sends it bare.
     async fn ask(&self, request: Request, member: &str) -> Result<String> {
-        let response = self
-            .logged_in(service::send("Snowflake", request).await.map_err(|error| error.for_setting(URL))?)?;
+        let response = self.logged_in(
+            service::send("Snowflake", request)
+                .await
+                .map_err(|error| error.for_setting(URL))?,
+        )?;
         let text = response.text();
-        let body = success(&response, &format!("give a {member} for Snowpipe Streaming"))
-            .map_err(|error| error.for_setting(URL))?;
+        let body = success(
+            &response,
+            &format!("give a {member} for Snowpipe Streaming"),
+        )
+        .map_err(|error| error.for_setting(URL))?;
         Ok(body[member].as_str().unwrap_or(text.trim()).to_owned())
     }
 
     /// Begins a request to the account, with a token that the user's key has signed.
     fn signed(&self, method: Method, path: &str) -> Result<Request> {
-        let claims =
-            json!({"iss": format!("{}.SHA256:{}", self.user, self.key.fingerprint()), "sub": self.user});
-        let token = self.key.sign(claims, JWT_LIFETIME).map_err(|error| refusal(KEY, error.to_string()))?;
-        let request = self.client.request(method, &self.account, path).header("User-Agent", USER_AGENT);
-        Ok(request.header("Authorization", &format!("Bearer {token}")).header(TOKEN_TYPE, "KEYPAIR_JWT"))
+        let claims = json!({"iss": format!("{}.SHA256:{}", self.user, self.key.fingerprint()), "sub": self.user});
+        let token = self
+            .key
+            .sign(claims, JWT_LIFETIME)
+            .map_err(|error| refusal(KEY, error.to_string()))?;
+        let request = self
+            .client
+            .request(method, &self.account, path)
+            .header("User-Agent", USER_AGENT);
+        Ok(request
+            .header("Authorization", &format!("Bearer {token}"))
+            .header(TOKEN_TYPE, "KEYPAIR_JWT"))
     }
 
     fn logged_in(&self, response: Response) -> Result<Response> {
@@ -404,7 +552,11 @@ impl Api {
                 format!("is refused: {}", service::describe(&response)),
             ));
         }
-        let (user, fingerprint, reason) = (&self.user, self.key.fingerprint(), service::describe(&response));
+        let (user, fingerprint, reason) = (
+            &self.user,
+            self.key.fingerprint(),
+            service::describe(&response),
+        );
         Err(refusal(
             KEY,
             format!(
@@ -436,9 +588,14 @@ impl ChannelStatus {
             fault: text("channel_status_code")
                 .filter(|code| !["SUCCESS", "ACTIVE"].contains(code))
                 .map(str::to_owned),
-            committed: text("last_committed_offset_token").map(offset).transpose()?,
+            committed: text("last_committed_offset_token")
+                .map(offset)
+                .transpose()?,
             // The manual has both names.
-            refused_rows: status["rows_error_count"].as_u64().or(status["rows_errors"].as_u64()).unwrap_or(0),
+            refused_rows: status["rows_error_count"]
+                .as_u64()
+                .or(status["rows_errors"].as_u64())
+                .unwrap_or(0),
             last_error: text("last_error_message").unwrap_or_default().to_owned(),
         })
     }

@@ -83,15 +83,25 @@ impl Channel {
     }
 
     pub(super) fn token(&self, offset: i64) -> String {
-        let index = self.queue.binary_search_by_key(&offset, |row| row.offset).ok();
+        let index = self
+            .queue
+            .binary_search_by_key(&offset, |row| row.offset)
+            .ok();
         let checksum = index.and_then(|index| self.queue[index].checksum);
-        OffsetToken { offset, checksum, refused_rows: self.refused_rows, topic: self.topic.clone() }
-            .to_string()
+        OffsetToken {
+            offset,
+            checksum,
+            refused_rows: self.refused_rows,
+            topic: self.topic.clone(),
+        }
+        .to_string()
     }
 
     /// Returns the offset in a token, unless it belongs to another topic.
     pub(super) fn own_offset(&self, token: Option<&OffsetToken>) -> Option<i64> {
-        token.filter(|token| self.topic.change_since(&token.topic).is_none()).map(|token| token.offset)
+        token
+            .filter(|token| self.topic.change_since(&token.topic).is_none())
+            .map(|token| token.offset)
     }
 
     /// Notes an attempt to open the channel. Returns whether it must spare rows that are not committed.
@@ -101,7 +111,9 @@ impl Channel {
 
     /// Goes on after the last committed row.
     pub(super) fn opened(&mut self, continuation: String, committed: Option<i64>) {
-        self.durable = self.durable.max(committed.map_or(i64::MIN, |offset| offset.saturating_add(1)));
+        self.durable = self
+            .durable
+            .max(committed.map_or(i64::MIN, |offset| offset.saturating_add(1)));
         self.last_committed = committed;
         // A channel that is new to the task goes on with the records at hand.
         self.must_rewind |= self.next != self.durable;
@@ -129,7 +141,11 @@ impl Channel {
     pub(super) fn push(&mut self, offset: i64, checksum: Option<u32>, line: String) {
         self.next = offset + 1;
         self.queued_bytes += line.len();
-        self.queue.push_back(Row { offset, checksum, line });
+        self.queue.push_back(Row {
+            offset,
+            checksum,
+            line,
+        });
     }
 
     pub(super) fn queued_bytes(&self) -> usize {
@@ -138,10 +154,22 @@ impl Channel {
 
     /// Returns the rows for one request. They stay queued until they are accepted. All are before the offset `end`.
     pub(super) fn next_rows(&self, end: i64) -> Option<Rows> {
-        let sizes = self.queue.iter().take_while(|row| row.offset < end).map(|row| row.line.len());
+        let sizes = self
+            .queue
+            .iter()
+            .take_while(|row| row.offset < end)
+            .map(|row| row.line.len());
         let count = service::leading(sizes, self.max_request_bytes);
-        let (first, last) = (self.queue.front()?.offset, self.queue.get(count.checked_sub(1)?)?.offset);
-        let lines: String = self.queue.iter().take(count).map(|row| row.line.as_str()).collect();
+        let (first, last) = (
+            self.queue.front()?.offset,
+            self.queue.get(count.checked_sub(1)?)?.offset,
+        );
+        let lines: String = self
+            .queue
+            .iter()
+            .take(count)
+            .map(|row| row.line.as_str())
+            .collect();
         Some(Rows { lines, first, last })
     }
 
@@ -153,7 +181,11 @@ impl Channel {
 
     pub(super) fn accepted(&mut self, continuation: String, last: i64, now: Instant) {
         let count = self.queue.partition_point(|row| row.offset <= last);
-        self.queued_bytes -= self.queue.drain(..count).map(|row| row.line.len()).sum::<usize>();
+        self.queued_bytes -= self
+            .queue
+            .drain(..count)
+            .map(|row| row.line.len())
+            .sum::<usize>();
         self.max_request_bytes = (self.max_request_bytes * 2).min(MAX_REQUEST_BYTES);
         self.continuation = Some(continuation);
         self.accepted = Some((last + 1, self.accepted.map_or(now, |(_, since)| since)));
@@ -161,8 +193,12 @@ impl Channel {
 
     /// Takes note of the channel's status.
     pub(super) fn committed(&mut self, committed: Option<i64>, now: Instant) {
-        let Some((end, since)) = self.accepted else { return };
-        let durable = committed.map_or(self.durable, |offset| offset.saturating_add(1).max(self.durable));
+        let Some((end, since)) = self.accepted else {
+            return;
+        };
+        let durable = committed.map_or(self.durable, |offset| {
+            offset.saturating_add(1).max(self.durable)
+        });
         if durable >= end {
             self.accepted = None;
         } else if durable > self.durable {
@@ -209,7 +245,10 @@ mod tests {
         for (committed, next) in [(None, 5), (Some(2), 5), (Some(6), 7), (Some(20), 21)] {
             let mut channel = with_accepted_rows(Instant::now());
             channel.opened("c".to_owned(), committed);
-            assert_eq!((channel.take_rewind(), channel.queued_bytes()), (Some(next), 0));
+            assert_eq!(
+                (channel.take_rewind(), channel.queued_bytes()),
+                (Some(next), 0)
+            );
         }
     }
 
@@ -219,7 +258,10 @@ mod tests {
         let mut channel = with_accepted_rows(start);
         channel.committed(Some(5), start + COMMIT_TIMEOUT);
         channel.committed(Some(5), start + COMMIT_TIMEOUT * 2);
-        assert_eq!((channel.continuation.as_deref(), channel.durable_offset()), (Some("b"), 6));
+        assert_eq!(
+            (channel.continuation.as_deref(), channel.durable_offset()),
+            (Some("b"), 6)
+        );
         channel.committed(Some(5), start + COMMIT_TIMEOUT * 3);
         assert_eq!(channel.continuation, None);
     }

@@ -42,13 +42,25 @@ impl ColumnType {
     pub(super) fn parse(text: &str) -> Self {
         let mut parts = text.split(['(', ',', ')']).map(str::trim);
         let name = parts.next().unwrap_or_default();
-        let mut number = |default| parts.next().and_then(|part| part.parse().ok()).unwrap_or(default);
+        let mut number = |default| {
+            parts
+                .next()
+                .and_then(|part| part.parse().ok())
+                .unwrap_or(default)
+        };
         match name {
             "BOOLEAN" => Self::Boolean,
-            "NUMBER" => Self::Number { precision: number(38), scale: number(0) },
+            "NUMBER" => Self::Number {
+                precision: number(38),
+                scale: number(0),
+            },
             "FLOAT" => Self::Float,
-            "VARCHAR" => Self::Text { length: number(usize::MAX) },
-            "BINARY" => Self::Binary { length: number(usize::MAX) },
+            "VARCHAR" => Self::Text {
+                length: number(usize::MAX),
+            },
+            "BINARY" => Self::Binary {
+                length: number(usize::MAX),
+            },
             "DATE" => Self::Date,
             "TIME" => Self::Time,
             "TIMESTAMP_NTZ" | "TIMESTAMP_LTZ" | "TIMESTAMP_TZ" => Self::Timestamp,
@@ -61,7 +73,12 @@ impl ColumnType {
     /// Returns `None` if the value does not fit.
     pub(super) fn fit(self, view: View<'_>) -> Option<Form> {
         let (value, unchanged_if) = (view.value, |fits: bool| fits.then_some(Form::Unchanged));
-        let text = || json::iso_text(value).ok().flatten().map_or_else(|| json::name(view), Into::into);
+        let text = || {
+            json::iso_text(value)
+                .ok()
+                .flatten()
+                .map_or_else(|| json::name(view), Into::into)
+        };
         match (self, value) {
             (Self::Variant | Self::Object, Value::String(text)) => {
                 let parsed: serde_json::Value = serde_json::from_str(text.as_str()).ok()?;
@@ -78,7 +95,9 @@ impl ColumnType {
                 "false" | "f" | "no" | "n" | "off" | "0" => Some(Form::Json("false".to_owned())),
                 _ => None,
             },
-            (Self::Number { precision, scale }, _) => unchanged_if(is_in_range(&text(), precision, scale)?),
+            (Self::Number { precision, scale }, _) => {
+                unchanged_if(is_in_range(&text(), precision, scale)?)
+            }
             (Self::Float, _) => unchanged_if(text().trim().parse::<f64>().is_ok()),
             (Self::Text { length }, Value::Bytes(bytes)) => {
                 unchanged_if(bytes.as_slice().len() * 2 <= length)
@@ -87,8 +106,10 @@ impl ColumnType {
                 .filter(|text| text.chars().count() <= length)
                 .map(|text| Form::Text(text.into_owned())),
             (Self::Binary { length }, _) => {
-                let bytes =
-                    value.as_bytes().map(<[u8]>::to_vec).or_else(|| from_hex(value.as_str()?.trim()))?;
+                let bytes = value
+                    .as_bytes()
+                    .map(<[u8]>::to_vec)
+                    .or_else(|| from_hex(value.as_str()?.trim()))?;
                 (bytes.len() <= length).then_some(Form::Bytes(bytes))
             }
             (Self::Date | Self::Time | Self::Timestamp, _) => self.fit_time(text().trim()),
@@ -102,7 +123,10 @@ impl ColumnType {
             (_, Ok(_)) => Some(Form::Unchanged),
             // Snowflake drops a row whose time has an offset.
             (Self::Time, _) => Some(Form::Text(local.parse::<civil::Time>().ok()?.to_string())),
-            _ => local.parse::<civil::DateTime>().is_ok().then_some(Form::Unchanged),
+            _ => local
+                .parse::<civil::DateTime>()
+                .is_ok()
+                .then_some(Form::Unchanged),
         }
     }
 }
@@ -110,17 +134,28 @@ impl ColumnType {
 /// Whether a number has at most `precision` digits after it was rounded to `scale`. `None` if it is no number.
 fn is_in_range(text: &str, precision: usize, scale: usize) -> Option<bool> {
     let text = text.trim();
-    let magnitude: Decimal =
-        text.strip_prefix('-').filter(|rest| !rest.starts_with(['-', '+'])).unwrap_or(text).parse().ok()?;
-    let limit: Decimal =
-        format!("{}5E-{}", "9".repeat(precision.min(38)), scale.saturating_add(1)).parse().ok()?;
+    let magnitude: Decimal = text
+        .strip_prefix('-')
+        .filter(|rest| !rest.starts_with(['-', '+']))
+        .unwrap_or(text)
+        .parse()
+        .ok()?;
+    let limit: Decimal = format!(
+        "{}5E-{}",
+        "9".repeat(precision.min(38)),
+        scale.saturating_add(1)
+    )
+    .parse()
+    .ok()?;
     Some(magnitude.compare(&limit).is_lt())
 }
 
 /// Snowflake's rule for an integer: it has the largest unit that gives less than 1,000 years.
 fn since_1970(number: i64) -> Option<Timestamp> {
     const LIMIT_NANOS: i128 = 1000 * 365 * 86_400 * 1_000_000_000;
-    let mut readings = [1_000_000_000, 1_000_000, 1000, 1].into_iter().map(|unit| i128::from(number) * unit);
+    let mut readings = [1_000_000_000, 1_000_000, 1000, 1]
+        .into_iter()
+        .map(|unit| i128::from(number) * unit);
     Timestamp::from_nanosecond(readings.find(|nanos| nanos.abs() < LIMIT_NANOS)?).ok()
 }
 
@@ -156,13 +191,32 @@ mod tests {
             ("DATE", "2024-02-29", Some(Form::Unchanged)),
             ("DATE", "2023-02-29", None),
             ("TIME(9)", "10:00:00+02:00", text("10:00:00")),
-            ("TIMESTAMP_TZ(9)", "2024-05-01T10:00:00.5Z", Some(Form::Unchanged)),
-            ("TIMESTAMP_NTZ(9)", "1700000000123", text("2023-11-14T22:13:20.123Z")),
-            ("VARIANT", "[1.10,\n2]", Some(Form::Json("[1.10, 2]".to_owned()))),
+            (
+                "TIMESTAMP_TZ(9)",
+                "2024-05-01T10:00:00.5Z",
+                Some(Form::Unchanged),
+            ),
+            (
+                "TIMESTAMP_NTZ(9)",
+                "1700000000123",
+                text("2023-11-14T22:13:20.123Z"),
+            ),
+            (
+                "VARIANT",
+                "[1.10,\n2]",
+                Some(Form::Json("[1.10, 2]".to_owned())),
+            ),
             ("OBJECT", "[]", None),
         ] {
-            let view = View { schema: None, value: &Value::string(value) };
-            assert_eq!(ColumnType::parse(column).fit(view), expected, "{value} in {column}");
+            let view = View {
+                schema: None,
+                value: &Value::string(value),
+            };
+            assert_eq!(
+                ColumnType::parse(column).fit(view),
+                expected,
+                "{value} in {column}"
+            );
         }
     }
 }

@@ -23,16 +23,28 @@ impl Tables {
                     Ok((topic.to_owned(), pattern, identifier(table)))
                 }
                 Ok(_) => Err(format!("has `{pair}`, which is not TOPIC:TABLE")),
-                Err(_) => Err(format!("has the topic `{topic}`, which is no regular expression")),
+                Err(_) => Err(format!(
+                    "has the topic `{topic}`, which is no regular expression"
+                )),
             }
         };
-        let mapping = split(mapping, ',').into_iter().filter(|pair| !pair.is_empty()).map(pair);
-        Ok(Self { mapping: mapping.collect::<Result<_, _>>()?, sanitizes })
+        let mapping = split(mapping, ',')
+            .into_iter()
+            .filter(|pair| !pair.is_empty())
+            .map(pair);
+        Ok(Self {
+            mapping: mapping.collect::<Result<_, _>>()?,
+            sanitizes,
+        })
     }
 
     pub(super) fn of(&self, topic: &str) -> String {
         let named = self.mapping.iter().find(|(name, ..)| name == topic);
-        match named.or_else(|| self.mapping.iter().find(|(_, pattern, _)| pattern.is_match(topic))) {
+        match named.or_else(|| {
+            self.mapping
+                .iter()
+                .find(|(_, pattern, _)| pattern.is_match(topic))
+        }) {
             Some((.., table)) => table.clone(),
             None if self.sanitizes => sanitize(topic),
             None => topic.to_owned(),
@@ -52,7 +64,10 @@ fn split(text: &str, separator: char) -> Vec<&str> {
 
 /// Returns the name that SQL means by an identifier: upper case, unless it is in double quotes.
 pub(super) fn identifier(text: &str) -> String {
-    match text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+    match text
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+    {
         Some(quoted) => quoted.replace("\"\"", "\""),
         None => text.to_uppercase(),
     }
@@ -75,13 +90,19 @@ pub(super) fn channel(connector: &str, at: &TopicPartition) -> String {
 /// Returns an identifier that needs no quotes. A hash keeps names apart that differ only in the replaced characters.
 pub(super) fn sanitize(name: &str) -> String {
     let is_start = |character: char| character == '_' || character.is_ascii_alphabetic();
-    let is_part = |character: char| is_start(character) || character == '$' || character.is_ascii_digit();
+    let is_part =
+        |character: char| is_start(character) || character == '$' || character.is_ascii_digit();
     if name.len() > 1 && name.starts_with(is_start) && name.chars().all(is_part) {
         return name.to_ascii_uppercase();
     }
     let prefix = if name.starts_with(is_start) { "" } else { "_" };
-    let replaced = name.replace(|character| !is_part(character), "_").to_ascii_uppercase();
-    format!("{prefix}{replaced}_{}", java::hash_code(name).wrapping_abs())
+    let replaced = name
+        .replace(|character| !is_part(character), "_")
+        .to_ascii_uppercase();
+    format!(
+        "{prefix}{replaced}_{}",
+        java::hash_code(name).wrapping_abs()
+    )
 }
 
 #[cfg(test)]
@@ -90,15 +111,28 @@ mod tests {
 
     #[test]
     fn topics_find_their_tables() {
-        let tables = Tables::parse(r#" orders:all_orders, "logs-\d{1,3}":"Logs, old" ,"#, true).unwrap();
+        let tables =
+            Tables::parse(r#" orders:all_orders, "logs-\d{1,3}":"Logs, old" ,"#, true).unwrap();
         let topics = ["orders", "logs-12", "orders2", "a.b", "1st"];
         assert_eq!(
             topics.map(|topic| tables.of(topic)),
-            ["ALL_ORDERS", "Logs, old", "ORDERS2", "A_B_94741", "_1ST_50770"]
+            [
+                "ALL_ORDERS",
+                "Logs, old",
+                "ORDERS2",
+                "A_B_94741",
+                "_1ST_50770"
+            ]
         );
         assert_eq!(Tables::parse("", false).unwrap().of("a.b"), "a.b");
-        assert_eq!(Tables::parse("a.*:rest,a.b:own", false).unwrap().of("a.b"), "OWN");
-        assert_eq!(channel("a.b", &TopicPartition::new("orders", 3)), "A_B_94741_orders_3");
+        assert_eq!(
+            Tables::parse("a.*:rest,a.b:own", false).unwrap().of("a.b"),
+            "OWN"
+        );
+        assert_eq!(
+            channel("a.b", &TopicPartition::new("orders", 3)),
+            "A_B_94741_orders_3"
+        );
     }
 
     #[test]

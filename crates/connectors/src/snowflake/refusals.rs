@@ -27,8 +27,10 @@ impl Refusals {
                 let message = format!(
                     "the channel {name} is back from offset {known} at {committed}, so {table} lacks the rows between them"
                 );
-                self.accepted
-                    .check(&format!("{name} from {known} back at {}", channel.token(committed)), &message)?;
+                self.accepted.check(
+                    &format!("{name} from {known} back at {}", channel.token(committed)),
+                    &message,
+                )?;
                 message
             }
             // Snowflake also drops a channel that has been idle for long.
@@ -48,26 +50,40 @@ impl Refusals {
         status: &ChannelStatus,
         table: Option<&Table>,
     ) -> Result<()> {
-        let known = channel.refused_rows.or_else(|| status.committed.as_ref()?.refused_rows);
+        let known = channel
+            .refused_rows
+            .or_else(|| status.committed.as_ref()?.refused_rows);
         let count = status.refused_rows.saturating_sub(known.unwrap_or(0));
         if count > 0 {
-            let (name, last_error, quoted) =
-                (&channel.name, &status.last_error, names::quote(&channel.table));
+            let (name, last_error, quoted) = (
+                &channel.name,
+                &status.last_error,
+                names::quote(&channel.table),
+            );
             let place = if table.is_some_and(|table| table.has_error_logging) {
                 format!("`SELECT * FROM ERROR_TABLE({quoted})` shows them")
             } else {
                 format!("the table {quoted} has no ERROR_LOGGING, so they are only in Kafka")
             };
-            let message =
-                format!("Snowflake has refused {count} rows of the channel {name}: {last_error}; {place}");
+            let message = format!(
+                "Snowflake has refused {count} rows of the channel {name}: {last_error}; {place}"
+            );
             let id = format!("{} refused rows of {name} in {quoted}", status.refused_rows);
             // A token without a count says nothing about the rows for which an earlier task has failed.
-            let is_past = channel.refused_rows.is_none() && (known.is_none() || self.accepted.contains(&id));
+            let is_past =
+                channel.refused_rows.is_none() && (known.is_none() || self.accepted.contains(&id));
             if !self.are_tolerated && !is_past {
-                return Err(Error::loss(&id, format!("{message}; the sink would go on without them")));
+                return Err(Error::loss(
+                    &id,
+                    format!("{message}; the sink would go on without them"),
+                ));
             }
             tracing::warn!("{message}");
-            self.count += if channel.refused_rows.is_some() { count } else { 0 };
+            self.count += if channel.refused_rows.is_some() {
+                count
+            } else {
+                0
+            };
             self.last = Some(message);
         }
         channel.refused_rows = Some(status.refused_rows);

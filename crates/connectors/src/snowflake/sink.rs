@@ -79,7 +79,9 @@ impl Task {
         });
         let migration = Migration {
             is_strict: config.lowercase(MIGRATION) == "strict",
-            prefix: name.map(|name| format!("{}_", names::sanitize(name))).unwrap_or_default(),
+            prefix: name
+                .map(|name| format!("{}_", names::sanitize(name)))
+                .unwrap_or_default(),
         };
         Ok(Self {
             settings: config.settings().clone(),
@@ -96,7 +98,10 @@ impl Task {
             bookmarks: BTreeMap::new(),
             fingerprints: Vec::new(),
             migration: (config.lowercase(MIGRATION) != "skip").then_some(migration),
-            refusals: Refusals { are_tolerated: tolerates_errors(config.settings()), ..Refusals::default() },
+            refusals: Refusals {
+                are_tolerated: tolerates_errors(config.settings()),
+                ..Refusals::default()
+            },
             rejected: BTreeMap::new(),
             send_at: None,
             status_at: Instant::now(),
@@ -110,7 +115,14 @@ impl Task {
             let SinkRecord { record, at, offset } = &run[0];
             let table = self.tables.of(&record.topic);
             let topic = || self.topics.get(&*at.topic).cloned().unwrap_or_default();
-            let new = || Channel::new(table.clone(), names::channel(connector, at), topic(), *offset);
+            let new = || {
+                Channel::new(
+                    table.clone(),
+                    names::channel(connector, at),
+                    topic(),
+                    *offset,
+                )
+            };
             let known = &self.channels.entry(at.clone()).or_insert_with(new).table;
             if *known != table {
                 return Err(Error::new(format!(
@@ -131,7 +143,12 @@ impl Task {
         for Channel { table: name, .. } in self.channels.values() {
             if !self.known.contains_key(name) {
                 let columns = [row::METADATA, row::CONTENT];
-                self.api.prepare_table(name, &columns[..if self.format.has_columns { 1 } else { 2 }]).await?;
+                self.api
+                    .prepare_table(
+                        name,
+                        &columns[..if self.format.has_columns { 1 } else { 2 }],
+                    )
+                    .await?;
                 let table = self.api.describe_table(name).await?;
                 if !table.has_error_logging {
                     tracing::warn!("{}", without_error_logging(name));
@@ -143,8 +160,13 @@ impl Task {
     }
 
     async fn open_channels(&mut self) -> Result<()> {
-        for (at, channel) in self.channels.iter_mut().filter(|(_, channel)| channel.continuation.is_none()) {
-            let options = json!({"fail_on_uncommitted_rows": channel.begin_opening(Instant::now())});
+        for (at, channel) in self
+            .channels
+            .iter_mut()
+            .filter(|(_, channel)| channel.continuation.is_none())
+        {
+            let options =
+                json!({"fail_on_uncommitted_rows": channel.begin_opening(Instant::now())});
             let (mut continuation, status) = self.api.open(channel, &options).await?;
             channel.name = status.name.clone().unwrap_or_else(|| channel.name.clone());
             if status.committed.as_ref().is_some_and(|token| {
@@ -157,7 +179,8 @@ impl Task {
                 // Each start would fence the channel's owner.
                 return Err(Error::new(message).without_restart());
             }
-            self.refusals.check(channel, &status, self.known.get(&channel.table))?;
+            self.refusals
+                .check(channel, &status, self.known.get(&channel.table))?;
             let mut committed = channel.own_offset(status.committed.as_ref());
             if self.truncated.contains(at) {
                 let options = json!({"offset_token": channel.token(channel.durable_offset() - 1)});
@@ -166,20 +189,34 @@ impl Task {
             } else if let (None, Some(migration)) = (&status.committed, &self.migration) {
                 committed = migration.offset(&self.api, at, channel).await?;
             }
-            let bookmark =
-                || self.bookmarks.get(at)?.strip_suffix(&channel.table)?.strip_suffix(':')?.parse().ok();
-            if let Some(known) =
-                channel.last_committed.or_else(bookmark).filter(|known| committed < Some(*known))
+            let bookmark = || {
+                self.bookmarks
+                    .get(at)?
+                    .strip_suffix(&channel.table)?
+                    .strip_suffix(':')?
+                    .parse()
+                    .ok()
+            };
+            if let Some(known) = channel
+                .last_committed
+                .or_else(bookmark)
+                .filter(|known| committed < Some(*known))
             {
                 self.refusals.note_setback(channel, known, committed)?;
             }
             self.bookmarks.remove(at);
             if let Some(last) = committed.filter(|last| *last >= channel.next_offset()) {
                 let (channel, from) = (&channel.name, channel.next_offset());
-                tracing::warn!(channel, from, last, "skipping records that the channel has already");
+                tracing::warn!(
+                    channel,
+                    from,
+                    last,
+                    "skipping records that the channel has already"
+                );
             }
-            channel.last_written =
-                committed.and(status.committed.as_ref()).and_then(OffsetToken::fingerprint);
+            channel.last_written = committed
+                .and(status.committed.as_ref())
+                .and_then(OffsetToken::fingerprint);
             channel.opened(continuation, committed);
         }
         Ok(())
@@ -188,10 +225,17 @@ impl Task {
     /// Sends the queued rows. Returns Snowflake's refusal if it has no room for some of them.
     async fn send(&mut self) -> Result<Option<Error>> {
         let mut back_pressure = None;
-        for (at, channel) in self.channels.iter_mut().filter(|(_, channel)| channel.continuation.is_some()) {
-            while let Some(rows) = channel.next_rows(self.rejected.get(at).copied().unwrap_or(i64::MAX)) {
+        for (at, channel) in self
+            .channels
+            .iter_mut()
+            .filter(|(_, channel)| channel.continuation.is_some())
+        {
+            while let Some(rows) =
+                channel.next_rows(self.rejected.get(at).copied().unwrap_or(i64::MAX))
+            {
                 // Without a response, nobody knows what has arrived. The channel is then opened again.
-                let (continuation, last) = (channel.continuation.take().unwrap_or_default(), rows.last);
+                let (continuation, last) =
+                    (channel.continuation.take().unwrap_or_default(), rows.last);
                 match self.api.append(channel, &continuation, rows).await? {
                     Append::Accepted(next) => channel.accepted(next, last, Instant::now()),
                     Append::Throttled(error) => {
@@ -208,19 +252,35 @@ impl Task {
 
     async fn read_statuses(&mut self) -> Result<()> {
         let mut by_table: BTreeMap<String, Vec<&mut Channel>> = BTreeMap::new();
-        for channel in self.channels.values_mut().filter(|channel| channel.awaits_commit()) {
-            by_table.entry(channel.table.clone()).or_default().push(channel);
+        for channel in self
+            .channels
+            .values_mut()
+            .filter(|channel| channel.awaits_commit())
+        {
+            by_table
+                .entry(channel.table.clone())
+                .or_default()
+                .push(channel);
         }
         for (table, channels) in by_table {
-            let names: Vec<&str> = channels.iter().map(|channel| channel.name.as_str()).collect();
+            let names: Vec<&str> = channels
+                .iter()
+                .map(|channel| channel.name.as_str())
+                .collect();
             let statuses = self.api.statuses(&table, &names).await?;
             for channel in channels {
                 let status = statuses.get(&channel.name);
                 if let Some(status) = status {
-                    self.refusals.check(channel, status, self.known.get(&table))?;
-                    channel.committed(channel.own_offset(status.committed.as_ref()), Instant::now());
+                    self.refusals
+                        .check(channel, status, self.known.get(&table))?;
+                    channel.committed(
+                        channel.own_offset(status.committed.as_ref()),
+                        Instant::now(),
+                    );
                 }
-                if let Some(fault) = status.map_or(Some("it is gone"), |status| status.fault.as_deref()) {
+                if let Some(fault) =
+                    status.map_or(Some("it is gone"), |status| status.fault.as_deref())
+                {
                     tracing::warn!(
                         channel = channel.name,
                         table,
@@ -237,9 +297,15 @@ impl Task {
     }
 
     fn queue(&mut self, records: &[SinkRecord]) -> Result<SinkReply> {
-        let (mut reply, now_ms) = (SinkReply::default(), jiff::Timestamp::now().as_millisecond());
+        let (mut reply, now_ms) = (
+            SinkReply::default(),
+            jiff::Timestamp::now().as_millisecond(),
+        );
         for (index, record) in records.iter().enumerate() {
-            let Some(channel) = self.channels.get_mut(&record.at).filter(|channel| !channel.must_rewind())
+            let Some(channel) = self
+                .channels
+                .get_mut(&record.at)
+                .filter(|channel| !channel.must_rewind())
             else {
                 continue;
             };
@@ -252,18 +318,27 @@ impl Task {
                     channel.next_offset()
                 )));
             }
-            let checksum = self.fingerprints.get(index).map(|fingerprint| fingerprint.checksum);
-            match self.format.encode(record, &self.known[&channel.table], now_ms) {
+            let checksum = self
+                .fingerprints
+                .get(index)
+                .map(|fingerprint| fingerprint.checksum);
+            match self
+                .format
+                .encode(record, &self.known[&channel.table], now_ms)
+            {
                 Ok(Some(row)) => channel.push(record.offset, checksum, row),
                 Ok(None) => {}
                 Err(error) => {
-                    self.rejected.entry(record.at.clone()).or_insert(record.offset);
+                    self.rejected
+                        .entry(record.at.clone())
+                        .or_insert(record.offset);
                     reply.rejected.push((index, error));
                 }
             }
         }
         if self.queued_bytes() > 0 {
-            self.send_at.get_or_insert_with(|| Instant::now() + self.linger);
+            self.send_at
+                .get_or_insert_with(|| Instant::now() + self.linger);
         }
         reply.rewind = self
             .channels
@@ -280,7 +355,12 @@ impl Task {
 
 impl Migration {
     /// Returns the last offset of a partition that version 3 has written.
-    async fn offset(&self, api: &Api, at: &TopicPartition, channel: &Channel) -> Result<Option<i64>> {
+    async fn offset(
+        &self,
+        api: &Api,
+        at: &TopicPartition,
+        channel: &Channel,
+    ) -> Result<Option<i64>> {
         let classic = format!("{}{}_{}", self.prefix, at.topic, at.partition).to_uppercase();
         match api.migrate(channel, &classic).await? {
             (false, _) if self.is_strict => Err(refusal(
@@ -320,8 +400,14 @@ impl SinkTask for Task {
     }
 
     fn restore(&mut self, at: &TopicPartition, committed: &CommittedPosition) {
-        self.truncated.extend(committed.is_truncated.then(|| at.clone()));
-        self.bookmarks.extend(committed.bookmark.clone().map(|bookmark| (at.clone(), bookmark)));
+        self.truncated
+            .extend(committed.is_truncated.then(|| at.clone()));
+        self.bookmarks.extend(
+            committed
+                .bookmark
+                .clone()
+                .map(|bookmark| (at.clone(), bookmark)),
+        );
     }
 
     fn bookmark(&self, at: &TopicPartition) -> Option<String> {
@@ -335,12 +421,19 @@ impl SinkTask for Task {
     fn progress(&self) -> Progress {
         let mut progress = Progress::default();
         // Rows that Snowflake accepts and never commits are no sign of life.
-        (progress.last_contact, progress.contact_interval) =
-            (self.channels.values().filter_map(Channel::waits_since).min(), STATUS_INTERVAL);
+        (progress.last_contact, progress.contact_interval) = (
+            self.channels
+                .values()
+                .filter_map(Channel::waits_since)
+                .min(),
+            STATUS_INTERVAL,
+        );
         progress.dropped_records = self.refusals.count;
         progress.warnings.extend(self.refusals.last.clone());
         for (name, table) in &self.known {
-            progress.warnings.extend((!table.has_error_logging).then(|| without_error_logging(name)));
+            progress
+                .warnings
+                .extend((!table.has_error_logging).then(|| without_error_logging(name)));
             if table.binary_format.is_none() && table.has_binary_column() {
                 progress.warnings.push(format!("bytes for {name} are sent as hex, which some accounts read as Base64; set snowflake.binary.format"));
             }
@@ -370,10 +463,18 @@ impl SinkTask for Task {
     }
 
     fn call_again_at(&self) -> Option<Instant> {
-        if self.channels.values().any(|channel| channel.continuation.is_none()) {
+        if self
+            .channels
+            .values()
+            .any(|channel| channel.continuation.is_none())
+        {
             return Some(Instant::now());
         }
-        let status_at = self.channels.values().any(Channel::awaits_commit).then_some(self.status_at);
+        let status_at = self
+            .channels
+            .values()
+            .any(Channel::awaits_commit)
+            .then_some(self.status_at);
         [self.send_at, status_at].into_iter().flatten().min()
     }
 
@@ -409,7 +510,15 @@ impl Connector for Task {
     }
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
-        Box::pin(async { self.api.check().await.err().map(Error::into_finding).into_iter().collect() })
+        Box::pin(async {
+            self.api
+                .check()
+                .await
+                .err()
+                .map(Error::into_finding)
+                .into_iter()
+                .collect()
+        })
     }
 
     fn check_record(&self, record: &SinkRecord) -> Vec<Finding> {

@@ -53,14 +53,22 @@ impl Table {
             columns.insert(text(0).to_uppercase(), column);
         }
         let index = |column: &str| {
-            shown["resultSetMetaData"]["rowType"].as_array()?.iter().position(|it| it["name"] == column)
+            shown["resultSetMetaData"]["rowType"]
+                .as_array()?
+                .iter()
+                .position(|it| it["name"] == column)
         };
         let row = shown["data"]
             .as_array()
             .into_iter()
             .flatten()
             .find(|row| index("name").is_some_and(|index| row[index] == name));
-        let flag = |column| Some(matches!(row?[index(column)?].as_str()?, "Y" | "ON" | "true"));
+        let flag = |column| {
+            Some(matches!(
+                row?[index(column)?].as_str()?,
+                "Y" | "ON" | "true"
+            ))
+        };
         Self {
             columns,
             binary_format: None,
@@ -75,7 +83,9 @@ impl Table {
     }
 
     pub(super) fn has_binary_column(&self) -> bool {
-        self.columns.values().any(|column| matches!(column.kind, ColumnType::Binary { .. }))
+        self.columns
+            .values()
+            .any(|column| matches!(column.kind, ColumnType::Binary { .. }))
     }
 
     /// Checks the names of a row's fields, in upper case. Each comes with whether its value is null.
@@ -83,12 +93,19 @@ impl Table {
         if self.evolves || self.columns.is_empty() {
             return Ok(());
         }
-        if let Some((name, _)) = fields.iter().find(|(name, _)| !self.columns.contains_key(name)) {
+        if let Some((name, _)) = fields
+            .iter()
+            .find(|(name, _)| !self.columns.contains_key(name))
+        {
             return Err(Error::new(format!(
                 "the table has no column {name}; add it, or set ENABLE_SCHEMA_EVOLUTION"
             )));
         }
-        for (name, column) in self.columns.iter().filter(|(_, column)| !column.is_nullable) {
+        for (name, column) in self
+            .columns
+            .iter()
+            .filter(|(_, column)| !column.is_nullable)
+        {
             if fields
                 .iter()
                 .find(|(field, _)| field == name)

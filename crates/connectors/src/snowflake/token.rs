@@ -19,28 +19,49 @@ pub(super) struct OffsetToken {
 impl OffsetToken {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(5, ':');
-        let (offset, refused_rows) =
-            (parts.next()?.parse().ok()?, parts.next().map(str::parse).transpose().ok()?);
-        let checksum = parts.next().filter(|part| !part.is_empty()).map(str::parse).transpose().ok()?;
+        let (offset, refused_rows) = (
+            parts.next()?.parse().ok()?,
+            parts.next().map(str::parse).transpose().ok()?,
+        );
+        let checksum = parts
+            .next()
+            .filter(|part| !part.is_empty())
+            .map(str::parse)
+            .transpose()
+            .ok()?;
         let mut id = || parts.next().filter(|id| !id.is_empty()).map(str::to_owned);
         Some(Self {
             offset,
             refused_rows,
             checksum,
-            topic: TopicIdentity { topic_id: id(), cluster_id: id() },
+            topic: TopicIdentity {
+                topic_id: id(),
+                cluster_id: id(),
+            },
         })
     }
 
     pub(super) fn fingerprint(&self) -> Option<Fingerprint> {
-        Some(Fingerprint { offset: self.offset, checksum: self.checksum? })
+        Some(Fingerprint {
+            offset: self.offset,
+            checksum: self.checksum?,
+        })
     }
 }
 
 impl fmt::Display for OffsetToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [topic, cluster] =
-            [&self.topic.topic_id, &self.topic.cluster_id].map(|id| id.as_deref().unwrap_or_default());
-        let checksum = self.checksum.map(|checksum| checksum.to_string()).unwrap_or_default();
-        write!(f, "{}:{}:{checksum}:{topic}:{cluster}", self.offset, self.refused_rows.unwrap_or(0))
+        let [topic, cluster] = [&self.topic.topic_id, &self.topic.cluster_id]
+            .map(|id| id.as_deref().unwrap_or_default());
+        let checksum = self
+            .checksum
+            .map(|checksum| checksum.to_string())
+            .unwrap_or_default();
+        write!(
+            f,
+            "{}:{}:{checksum}:{topic}:{cluster}",
+            self.offset,
+            self.refused_rows.unwrap_or(0)
+        )
     }
 }

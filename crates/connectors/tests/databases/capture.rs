@@ -33,7 +33,8 @@ use std::{
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| Catalogue::new(mainstem_connectors::all()));
+static CATALOGUE: LazyLock<Catalogue> =
+    LazyLock::new(|| Catalogue::new(mainstem_connectors::all()));
 static POSTGRES: LazyLock<Server> = LazyLock::new(|| start(Kind::Postgres));
 static MYSQL: LazyLock<Server> = LazyLock::new(|| start(Kind::Mariadb));
 
@@ -43,25 +44,47 @@ fn start(kind: Kind) -> Server {
 
 /// Returns a database on a server that no other test uses.
 async fn own_database(which: Which, options: &[&'static str]) -> Database {
-    let kind = if which == Which::Postgres { Kind::Postgres } else { Kind::Mariadb };
+    let kind = if which == Which::Postgres {
+        Kind::Postgres
+    } else {
+        Kind::Mariadb
+    };
     Database::on(Box::leak(Box::new(start_with(kind, options)))).await
 }
 
 fn start_with(kind: Kind, options: &[&'static str]) -> Server {
     let own: &[&str] = match (kind, setup::mysqld()) {
-        (Kind::Postgres, _) => &["--wal_level=logical", "--max_replication_slots=99", "--max_wal_senders=40"],
-        (Kind::Mariadb, None) => {
-            &["--log-bin=binlog", "--server-id=1", "--binlog-format=ROW", "--binlog-row-metadata=FULL"]
-        }
-        (Kind::Mariadb, Some(_)) => {
-            &["--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--binlog-row-metadata=FULL"]
-        }
+        (Kind::Postgres, _) => &[
+            "--wal_level=logical",
+            "--max_replication_slots=99",
+            "--max_wal_senders=40",
+        ],
+        (Kind::Mariadb, None) => &[
+            "--log-bin=binlog",
+            "--server-id=1",
+            "--binlog-format=ROW",
+            "--binlog-row-metadata=FULL",
+        ],
+        (Kind::Mariadb, Some(_)) => &[
+            "--gtid-mode=ON",
+            "--enforce-gtid-consistency=ON",
+            "--binlog-row-metadata=FULL",
+        ],
     };
-    Server::start_with(kind, [&setup::unusual(kind)[..], own, options].concat(), None)
+    Server::start_with(
+        kind,
+        [&setup::unusual(kind)[..], own, options].concat(),
+        None,
+    )
 }
 
 async fn database(which: Which) -> Database {
-    Database::on(if which == Which::Postgres { &POSTGRES } else { &MYSQL }).await
+    Database::on(if which == Which::Postgres {
+        &POSTGRES
+    } else {
+        &MYSQL
+    })
+    .await
 }
 
 fn cases_factor() -> usize {
@@ -69,18 +92,27 @@ fn cases_factor() -> usize {
 }
 
 fn pairs(pairs: &[(&str, &str)]) -> Settings {
-    pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    pairs
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
 }
 
 fn parts(database: &Database) -> (&'static Server, &str) {
-    let Database::Server { server, name } = database else { panic!("it is no server") };
+    let Database::Server { server, name } = database else {
+        panic!("it is no server")
+    };
     (server, name)
 }
 
 /// Returns what stands before the names of the database's tables.
 fn namespace(database: &Database) -> &str {
     let (server, name) = parts(database);
-    if server.kind == Kind::Postgres { "public" } else { name }
+    if server.kind == Kind::Postgres {
+        "public"
+    } else {
+        name
+    }
 }
 
 /// Returns the settings of a connector for the whole database. `NS` in a value becomes its [`namespace`].
@@ -100,20 +132,28 @@ fn settings(database: &Database, more: &[(&str, &str)]) -> Settings {
         (Kind::Mariadb, None) => "mariadb.MariaDbConnector",
         (Kind::Mariadb, Some(_)) => "mysql.MySqlConnector",
     };
-    settings.insert("connector.class".to_owned(), format!("io.debezium.connector.{class}"));
+    settings.insert(
+        "connector.class".to_owned(),
+        format!("io.debezium.connector.{class}"),
+    );
     let server_id = name.replace("test_", "100");
     settings.extend(match server.kind {
-        Kind::Postgres => {
-            pairs(&[("plugin.name", "pgoutput"), ("database.dbname", name), ("slot.name", name)])
-        }
+        Kind::Postgres => pairs(&[
+            ("plugin.name", "pgoutput"),
+            ("database.dbname", name),
+            ("slot.name", name),
+        ]),
         Kind::Mariadb => pairs(&[
             ("database.include.list", name),
             ("database.server.id", &server_id),
             ("include.schema.changes", "false"),
         ]),
     });
-    settings
-        .extend(pairs(more).into_iter().map(|(key, value)| (key, value.replace("NS", namespace(database)))));
+    settings.extend(
+        pairs(more)
+            .into_iter()
+            .map(|(key, value)| (key, value.replace("NS", namespace(database)))),
+    );
     settings
 }
 
@@ -140,14 +180,25 @@ impl Capture {
         Self::accepting(settings, from, &AcceptedLosses::default()).await
     }
 
-    async fn accepting(settings: &Settings, from: &SourceOffsets, accepted: &AcceptedLosses) -> Self {
+    async fn accepting(
+        settings: &Settings,
+        from: &SourceOffsets,
+        accepted: &AcceptedLosses,
+    ) -> Self {
         let plugin = plugin(settings);
         plugin.connector.definition.review(settings).unwrap();
-        let TaskPlugin::Source(create) = &plugin.task else { panic!("it is a source") };
+        let TaskPlugin::Source(create) = &plugin.task else {
+            panic!("it is a source")
+        };
         let mut task = create(&plugin.connector.definition.parse(settings).unwrap()).unwrap();
         task.accept_losses(accepted);
         task.start(from).await.unwrap();
-        Self { task, offsets: from.clone(), commits: true, ahead: Vec::new() }
+        Self {
+            task,
+            offsets: from.clone(),
+            commits: true,
+            ahead: Vec::new(),
+        }
     }
 
     /// Starts a task without an offset, and returns when it has found its place in the log.
@@ -159,9 +210,17 @@ impl Capture {
 
     async fn poll(&mut self) -> Result<(), Error> {
         let records = self.task.poll(ByteCount::mib(1)).await?;
-        self.offsets.extend(runner::offsets(&records).into_iter().chain(self.task.take_positions()));
+        self.offsets.extend(
+            runner::offsets(&records)
+                .into_iter()
+                .chain(self.task.take_positions()),
+        );
         self.ahead.extend(records);
-        if self.commits { self.task.delivered(&self.offsets).await } else { Ok(()) }
+        if self.commits {
+            self.task.delivered(&self.offsets).await
+        } else {
+            Ok(())
+        }
     }
 
     /// Polls once, and waits after an error that may pass.
@@ -172,7 +231,9 @@ impl Capture {
             lines(&self.ahead)
         );
         match self.poll().await {
-            Err(error) if error.is_retriable() => tokio::time::sleep(Duration::from_millis(20)).await,
+            Err(error) if error.is_retriable() => {
+                tokio::time::sleep(Duration::from_millis(20)).await
+            }
             polled => polled?,
         }
         Ok(())
@@ -222,11 +283,22 @@ impl Capture {
 /// Returns a record in short: its table, its operation, and the values of its row.
 fn line(SourceRecord { record, .. }: &SourceRecord) -> String {
     let table = record.topic.rsplit('.').next().unwrap();
-    let row = ["after", "before"].into_iter().find_map(|name| record.value.get(name)?.value.as_struct());
-    let values: Vec<_> = row.unwrap_or_default().iter().map(ToString::to_string).collect();
-    let operation =
-        record.value.get("op").or(record.value.get("status")).map_or("-".to_owned(), |it| it.to_string());
-    format!("{table} {operation} {}", values.join(",")).trim_end().to_owned()
+    let row = ["after", "before"]
+        .into_iter()
+        .find_map(|name| record.value.get(name)?.value.as_struct());
+    let values: Vec<_> = row
+        .unwrap_or_default()
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    let operation = record
+        .value
+        .get("op")
+        .or(record.value.get("status"))
+        .map_or("-".to_owned(), |it| it.to_string());
+    format!("{table} {operation} {}", values.join(","))
+        .trim_end()
+        .to_owned()
 }
 
 fn lines(records: &[SourceRecord]) -> Vec<String> {

@@ -15,17 +15,40 @@ const COUNT: usize = 2_000;
 
 async fn conformance(which: Which) {
     let database = Database::new(which).await;
-    database.run("CREATE TABLE numbers (id int not null primary key, changed int not null)").await;
+    database
+        .run("CREATE TABLE numbers (id int not null primary key, changed int not null)")
+        .await;
     for from in (0..COUNT).step_by(500) {
-        let rows: Vec<String> = (from..from + 500).map(|id| format!("({id}, {})", id / 7)).collect();
-        database.run(&format!("INSERT INTO numbers VALUES {}", rows.join(","))).await;
+        let rows: Vec<String> = (from..from + 500)
+            .map(|id| format!("({id}, {})", id / 7))
+            .collect();
+        database
+            .run(&format!("INSERT INTO numbers VALUES {}", rows.join(",")))
+            .await;
     }
-    let mode = [("mode", "incrementing"), ("incrementing.column.name", "id"), ("batch.max.rows", "70")];
-    check_source(&source_plugin(), &settings(&database, &mode), COUNT, testkit::seed()).await;
+    let mode = [
+        ("mode", "incrementing"),
+        ("incrementing.column.name", "id"),
+        ("batch.max.rows", "70"),
+    ];
+    check_source(
+        &source_plugin(),
+        &settings(&database, &mode),
+        COUNT,
+        testkit::seed(),
+    )
+    .await;
 
-    let schema: Arc<Schema> = Schema::structure().field("number", Schema::int64()).build().unwrap().into();
+    let schema: Arc<Schema> = Schema::structure()
+        .field("number", Schema::int64())
+        .build()
+        .unwrap()
+        .into();
     let record = |number: i64| {
-        Record::new("written", Data::new(Arc::clone(&schema), Value::Struct([number.into()].into())))
+        Record::new(
+            "written",
+            Data::new(Arc::clone(&schema), Value::Struct([number.into()].into())),
+        )
     };
     let records = (0..2_000).map(record).collect();
     let more = [
@@ -34,22 +57,42 @@ async fn conformance(which: Which) {
         ("pk.fields", "number"),
         ("insert.mode", "upsert"),
     ];
-    database.run("CREATE TABLE written (number bigint not null primary key)").await;
+    database
+        .run("CREATE TABLE written (number bigint not null primary key)")
+        .await;
     let holds = async |records: &[SinkRecord]| {
-        let rows: HashSet<String> = database.rows("SELECT number FROM written").await.into_iter().collect();
-        records
-            .iter()
-            .all(|record| rows.contains(&record.record.value.get("number").unwrap().value.to_string()))
+        let rows: HashSet<String> = database
+            .rows("SELECT number FROM written")
+            .await
+            .into_iter()
+            .collect();
+        records.iter().all(|record| {
+            rows.contains(&record.record.value.get("number").unwrap().value.to_string())
+        })
     };
-    check_sink(&sink_plugin(), &settings(&database, &more), records, holds, testkit::seed()).await;
+    check_sink(
+        &sink_plugin(),
+        &settings(&database, &more),
+        records,
+        holds,
+        testkit::seed(),
+    )
+    .await;
 
     // Rows that are named after their records take a zombie's repeats without effect.
-    let columns =
-        "__connect_topic varchar(20), __connect_partition int, __connect_offset bigint, number bigint";
+    let columns = "__connect_topic varchar(20), __connect_partition int, __connect_offset bigint, number bigint";
     database.run(&format!("CREATE TABLE once ({columns}, PRIMARY KEY (__connect_topic, __connect_partition, __connect_offset))")).await;
-    let settings = settings(&database, &[("pk.mode", "kafka"), ("table.name.format", "once")]);
+    let settings = settings(
+        &database,
+        &[("pk.mode", "kafka"), ("table.name.format", "once")],
+    );
     let stored = async || {
-        database.rows("SELECT number FROM once").await.iter().map(|number| number.parse().unwrap()).collect()
+        database
+            .rows("SELECT number FROM once")
+            .await
+            .iter()
+            .map(|number| number.parse().unwrap())
+            .collect()
     };
     check_sink_exactly_once(
         &sink_plugin(),

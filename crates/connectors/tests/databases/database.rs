@@ -12,8 +12,13 @@ pub(crate) enum Which {
 }
 
 pub(crate) enum Database {
-    Server { server: &'static Server, name: String },
-    File { folder: tempfile::TempDir },
+    Server {
+        server: &'static Server,
+        name: String,
+    },
+    File {
+        folder: tempfile::TempDir,
+    },
 }
 
 impl Database {
@@ -22,7 +27,11 @@ impl Database {
         let server: &'static Server = match which {
             Which::Postgres => &POSTGRES,
             Which::Mariadb => &MARIADB,
-            Which::Sqlite => return Self::File { folder: tempfile::tempdir().unwrap() },
+            Which::Sqlite => {
+                return Self::File {
+                    folder: tempfile::tempdir().unwrap(),
+                };
+            }
         };
         Self::on(server).await
     }
@@ -34,7 +43,12 @@ impl Database {
             Kind::Postgres => "postgres",
             Kind::Mariadb => "mysql",
         };
-        Self::Server { server, name: home.to_owned() }.run(&format!("CREATE DATABASE {name}")).await;
+        Self::Server {
+            server,
+            name: home.to_owned(),
+        }
+        .run(&format!("CREATE DATABASE {name}"))
+        .await;
         Self::Server { server, name }
     }
 
@@ -68,8 +82,10 @@ impl Database {
         match self {
             Self::Server { server, name } if server.kind == Kind::Postgres => {
                 let client = postgres(server, name).await;
-                let messages =
-                    client.simple_query(sql).await.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
+                let messages = client
+                    .simple_query(sql)
+                    .await
+                    .unwrap_or_else(|error| panic!("{sql}: {error:?}"));
                 let row = |message| match message {
                     tokio_postgres::SimpleQueryMessage::Row(row) => Some(
                         (0..row.len())
@@ -83,22 +99,36 @@ impl Database {
             }
             Self::Server { server, name } => {
                 let mut connection = mariadb(server, name).await;
-                let rows: Vec<mysql_async::Row> =
-                    connection.query(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
+                let rows: Vec<mysql_async::Row> = connection
+                    .query(sql)
+                    .await
+                    .unwrap_or_else(|error| panic!("{sql}: {error}"));
                 let text = |value: mysql_async::Value| match value {
                     mysql_async::Value::NULL => "NULL".to_owned(),
-                    mysql_async::Value::Bytes(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+                    mysql_async::Value::Bytes(bytes) => {
+                        String::from_utf8_lossy(&bytes).into_owned()
+                    }
                     other => other.as_sql(true),
                 };
                 rows.into_iter()
-                    .map(|row| row.unwrap().into_iter().map(text).collect::<Vec<_>>().join("|"))
+                    .map(|row| {
+                        row.unwrap()
+                            .into_iter()
+                            .map(text)
+                            .collect::<Vec<_>>()
+                            .join("|")
+                    })
                     .collect()
             }
             Self::File { .. } => {
                 let connection = rusqlite::Connection::open(self.file()).unwrap();
-                connection.busy_timeout(std::time::Duration::from_secs(10)).unwrap();
+                connection
+                    .busy_timeout(std::time::Duration::from_secs(10))
+                    .unwrap();
                 if !sql.trim_start().to_ascii_uppercase().starts_with("SELECT") {
-                    connection.execute_batch(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+                    connection
+                        .execute_batch(sql)
+                        .unwrap_or_else(|error| panic!("{sql}: {error}"));
                     return Vec::new();
                 }
                 let mut statement = connection.prepare(sql).unwrap();
@@ -111,9 +141,16 @@ impl Database {
                     rusqlite::types::Value::Blob(value) => format!("{value:?}"),
                 };
                 let row = |row: &rusqlite::Row<'_>| {
-                    Ok((0..count).map(|index| text(row.get(index).unwrap())).collect::<Vec<_>>().join("|"))
+                    Ok((0..count)
+                        .map(|index| text(row.get(index).unwrap()))
+                        .collect::<Vec<_>>()
+                        .join("|"))
                 };
-                statement.query_map([], row).unwrap().map(Result::unwrap).collect()
+                statement
+                    .query_map([], row)
+                    .unwrap()
+                    .map(Result::unwrap)
+                    .collect()
             }
         }
     }
@@ -167,7 +204,12 @@ async fn try_postgres(
     database: &str,
 ) -> Result<tokio_postgres::Client, tokio_postgres::Error> {
     let mut config = tokio_postgres::Config::new();
-    config.host("127.0.0.1").port(server.port).user(USER).password(PASSWORD).dbname(database);
+    config
+        .host("127.0.0.1")
+        .port(server.port)
+        .user(USER)
+        .password(PASSWORD)
+        .dbname(database);
     config.options("-c timezone=UTC -c datestyle=ISO -c idle_session_timeout=0 -c default_transaction_isolation=read\\ committed");
     let (client, connection) = config.connect(tokio_postgres::NoTls).await?;
     tokio::spawn(connection);
@@ -178,14 +220,19 @@ async fn mariadb(server: &Server, database: &str) -> mysql_async::Conn {
     try_mariadb(server, database).await.unwrap()
 }
 
-async fn try_mariadb(server: &Server, database: &str) -> Result<mysql_async::Conn, mysql_async::Error> {
+async fn try_mariadb(
+    server: &Server,
+    database: &str,
+) -> Result<mysql_async::Conn, mysql_async::Error> {
     let options = mysql_async::OptsBuilder::default()
         .ip_or_hostname("127.0.0.1")
         .tcp_port(server.port)
         .user(Some(USER))
         .pass(Some(PASSWORD))
         .prefer_socket(false)
-        .setup(vec!["SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', wait_timeout = 600"])
+        .setup(vec![
+            "SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', wait_timeout = 600",
+        ])
         .db_name(Some(database));
     mysql_async::Conn::new(options).await
 }

@@ -68,13 +68,28 @@ async fn a_source_loses_no_row(kind: Kind, number: &str, delay: &str) {
     let server = server(kind);
     let database = Database::on(server).await;
     database
-        .run(&format!("CREATE TABLE events (id {number}, writer int not null, number int not null)"))
+        .run(&format!(
+            "CREATE TABLE events (id {number}, writer int not null, number int not null)"
+        ))
         .await;
-    let Database::Server { name, .. } = &database else { unreachable!("it is on a server") };
+    let Database::Server { name, .. } = &database else {
+        unreachable!("it is on a server")
+    };
     let writing = Arc::new(AtomicBool::new(true));
-    let write = |writer| tokio::spawn(write_events(server, name.clone(), writer, Arc::clone(&writing)));
+    let write = |writer| {
+        tokio::spawn(write_events(
+            server,
+            name.clone(),
+            writer,
+            Arc::clone(&writing),
+        ))
+    };
     let writers = [0, 1, 2, 3].map(write);
-    let more = [("mode", "incrementing"), ("batch.max.rows", "100"), ("timestamp.delay.interval.ms", delay)];
+    let more = [
+        ("mode", "incrementing"),
+        ("batch.max.rows", "100"),
+        ("timestamp.delay.interval.ms", delay),
+    ];
     let settings = divide(&settings(&database, &more), 1).await.remove(0);
     let striking = tokio::spawn(strike(server, 3, Duration::from_millis(1_500)));
 
@@ -92,11 +107,16 @@ async fn a_source_loses_no_row(kind: Kind, number: &str, delay: &str) {
             Ok(records) => {
                 quiet = Instant::now();
                 stored.extend(offsets(&records[..records.len().div_ceil(2)]));
-                seen.extend(
-                    records
-                        .iter()
-                        .map(|record| record.record.value.get("id").unwrap().value.as_i64().unwrap()),
-                );
+                seen.extend(records.iter().map(|record| {
+                    record
+                        .record
+                        .value
+                        .get("id")
+                        .unwrap()
+                        .value
+                        .as_i64()
+                        .unwrap()
+                }));
                 if !replaced && seen.len() > 150 {
                     // A worker dies: the next task begins at the last offsets that were committed.
                     replaced = true;
@@ -113,8 +133,12 @@ async fn a_source_loses_no_row(kind: Kind, number: &str, delay: &str) {
     let committed = database.rows("SELECT id FROM events ORDER BY id").await;
     let committed: Vec<i64> = committed.iter().map(|id| id.parse().unwrap()).collect();
     let mut times: HashMap<i64, usize> = HashMap::new();
-    seen.iter().for_each(|id| *times.entry(*id).or_default() += 1);
-    let lost = committed.iter().filter(|id| !times.contains_key(id)).count();
+    seen.iter()
+        .for_each(|id| *times.entry(*id).or_default() += 1);
+    let lost = committed
+        .iter()
+        .filter(|id| !times.contains_key(id))
+        .count();
     let repeated: usize = times.values().map(|times| times - 1).sum();
     let reordered = seen.windows(2).filter(|pair| pair[1] < pair[0]).count();
     let count = committed.len();
@@ -144,21 +168,33 @@ async fn a_sink_writes_each_record_once(kind: Kind) {
     const COUNT: i64 = 20_000;
     let server = server(kind);
     let database = Database::on(server).await;
-    let schema: Arc<Schema> = Schema::structure().field("number", Schema::int64()).build().unwrap().into();
-    let more =
-        [("pk.mode", "kafka"), ("auto.create", "true"), ("batch.size", "200"), ("max.retries", "1000")];
+    let schema: Arc<Schema> = Schema::structure()
+        .field("number", Schema::int64())
+        .build()
+        .unwrap()
+        .into();
+    let more = [
+        ("pk.mode", "kafka"),
+        ("auto.create", "true"),
+        ("batch.size", "200"),
+        ("max.retries", "1000"),
+    ];
     let mut task = sink(&settings(&database, &more)).await;
     let striking = tokio::spawn(strike(server, 3, Duration::from_millis(300)));
     let mut offset = 0;
     while offset < COUNT || !striking.is_finished() {
-        let value = |number: i64| Data::new(Arc::clone(&schema), Value::Struct([number.into()].into()));
-        let records: Vec<_> =
-            (offset..offset + 1_000).map(|at| record("events", at, Data::null(), value(at))).collect();
+        let value =
+            |number: i64| Data::new(Arc::clone(&schema), Value::Struct([number.into()].into()));
+        let records: Vec<_> = (offset..offset + 1_000)
+            .map(|at| record("events", at, Data::null(), value(at)))
+            .collect();
         let reply = put(&mut *task, &records).await.unwrap();
         assert!(reply.rejected.is_empty(), "{:?}", reply.rejected);
         offset += 1_000;
     }
-    let found = database.rows("SELECT count(*), count(DISTINCT number), max(number) FROM events").await;
+    let found = database
+        .rows("SELECT count(*), count(DISTINCT number), max(number) FROM events")
+        .await;
     println!("{offset} records written; rows, different ones, greatest: {found:?}");
     assert_eq!(found, [format!("{offset}|{offset}|{}", offset - 1)]);
 }
@@ -189,7 +225,10 @@ async fn a_sink_gives_up_after_its_retries() {
         assert!(task.put(&records).await.unwrap_err().is_retriable());
     }
     let error = task.put(&records).await.unwrap_err();
-    assert!(!error.is_retriable() && error.to_string().contains("gave up after 3 attempts"), "{error}");
+    assert!(
+        !error.is_retriable() && error.to_string().contains("gave up after 3 attempts"),
+        "{error}"
+    );
     server.begin();
     put(&mut *task, &records).await.unwrap();
     assert_eq!(database.rows("SELECT count(*) FROM events").await, ["1"]);

@@ -59,18 +59,30 @@ const ON_POSTGRES: &[Published] = &[
         ("value.converter", JSON),
         ("value.converter.schemas.enable", "false"),
         ("transforms", "createKey,extractInt"),
-        ("transforms.createKey.type", "org.apache.kafka.connect.transforms.ValueToKey"),
+        (
+            "transforms.createKey.type",
+            "org.apache.kafka.connect.transforms.ValueToKey",
+        ),
         ("transforms.createKey.fields", "id"),
-        ("transforms.extractInt.type", "org.apache.kafka.connect.transforms.ExtractField$Key"),
+        (
+            "transforms.extractInt.type",
+            "org.apache.kafka.connect.transforms.ExtractField$Key",
+        ),
         ("transforms.extractInt.field", "id"),
     ],
     &[
         ("connector.class", SOURCE),
         ("tasks.max", "1"),
         ("connection.url", "{url}?{login}"),
-        ("query", "SELECT 1::INT AS a, '2026-01-02 03:04:05'::TIMESTAMP AS b"),
+        (
+            "query",
+            "SELECT 1::INT AS a, '2026-01-02 03:04:05'::TIMESTAMP AS b",
+        ),
         ("transforms", "Cast"),
-        ("transforms.Cast.type", "org.apache.kafka.connect.transforms.Cast$Value"),
+        (
+            "transforms.Cast.type",
+            "org.apache.kafka.connect.transforms.Cast$Value",
+        ),
         ("transforms.Cast.spec", "a:boolean"),
         ("mode", "bulk"),
         ("topic.prefix", "clients"),
@@ -93,7 +105,10 @@ const ON_POSTGRES: &[Published] = &[
         ("key.converter", STRINGS),
         ("key.converter.schemas.enable", "false"),
         ("transforms", "dropTopicPrefix"),
-        ("transforms.dropTopicPrefix.type", "org.apache.kafka.connect.transforms.RegexRouter"),
+        (
+            "transforms.dropTopicPrefix.type",
+            "org.apache.kafka.connect.transforms.RegexRouter",
+        ),
         ("transforms.dropTopicPrefix.regex", r"postgres\.(.*)"),
         ("transforms.dropTopicPrefix.replacement", "$1"),
     ],
@@ -122,7 +137,10 @@ const ON_POSTGRES: &[Published] = &[
         ("pk.mode", "record_value"),
         ("pk.fields", "symbol,exchange,date"),
         ("transforms", "InsertField"),
-        ("transforms.InsertField.type", "org.apache.kafka.connect.transforms.InsertField$Value"),
+        (
+            "transforms.InsertField.type",
+            "org.apache.kafka.connect.transforms.InsertField$Value",
+        ),
         ("transforms.InsertField.timestamp.field", "created_ts"),
     ],
     &[
@@ -177,7 +195,10 @@ const ON_MARIADB: &[Published] = &[
         ("validate.non.null", "false"),
         ("numeric.mapping", "best_fit"),
         ("table.whitelist", ""),
-        ("query", "SELECT * FROM (SELECT id, created_at FROM orders) AS recent"),
+        (
+            "query",
+            "SELECT * FROM (SELECT id, created_at FROM orders) AS recent",
+        ),
         ("topic.prefix", "db_"),
     ],
     &[
@@ -232,18 +253,30 @@ async fn validate(which: Which, all: &[Published]) {
         database.run(table).await;
     }
     let own = database.settings();
-    let url = own.iter().find(|(key, _)| *key == "connection.url").map(|(_, url)| url.clone()).unwrap();
-    let login = format!("user={}&password={}", in_address(USER), in_address(PASSWORD));
+    let url = own
+        .iter()
+        .find(|(key, _)| *key == "connection.url")
+        .map(|(_, url)| url.clone())
+        .unwrap();
+    let login = format!(
+        "user={}&password={}",
+        in_address(USER),
+        in_address(PASSWORD)
+    );
     // A check of a sink looks for records.
     let broker = testkit::TestBroker::with(&[]);
     let settings = [("bootstrap.servers".to_owned(), broker.address().to_string())].into();
     let worker = Connect::start(Catalogue::new(mainstem_connectors::all()), &settings).unwrap();
     for published in all {
         let fill = |value: &str| value.replace("{url}", &url).replace("{login}", &login);
-        let mut settings: Settings =
-            published.iter().map(|(key, value)| ((*key).to_owned(), fill(value))).collect();
+        let mut settings: Settings = published
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), fill(value)))
+            .collect();
         // Many have it outside of `config`.
-        settings.entry("name".to_owned()).or_insert_with(|| "published".to_owned());
+        settings
+            .entry("name".to_owned())
+            .or_insert_with(|| "published".to_owned());
         let infos = worker.validate(&settings).await.unwrap();
         assert_eq!(infos.refusal(), None, "{published:?}");
     }

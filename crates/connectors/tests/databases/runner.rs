@@ -22,8 +22,16 @@ pub(crate) fn settings(database: &Database, more: &[(&str, &str)]) -> Settings {
     ]
     .map(|(key, value)| (key.to_owned(), value.to_owned()))
     .into();
-    settings.extend(database.settings().into_iter().map(|(key, value)| (key.to_owned(), value)));
-    settings.extend(more.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+    settings.extend(
+        database
+            .settings()
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value)),
+    );
+    settings.extend(
+        more.iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned())),
+    );
     settings
 }
 
@@ -39,7 +47,13 @@ pub(crate) fn sink_plugin() -> ConnectorPlugin {
 
 /// The settings of each task of a source.
 pub(crate) async fn divide(settings: &Settings, most: usize) -> Vec<Settings> {
-    source_plugin().connector.create(settings).unwrap().tasks(most).await.unwrap()
+    source_plugin()
+        .connector
+        .create(settings)
+        .unwrap()
+        .tasks(most)
+        .await
+        .unwrap()
 }
 
 pub(crate) async fn check(plugin: &ConnectorPlugin, settings: &Settings) -> Vec<String> {
@@ -53,7 +67,9 @@ pub(crate) async fn check(plugin: &ConnectorPlugin, settings: &Settings) -> Vec<
 /// Starts a task of a source.
 pub(crate) async fn source_task(settings: &Settings, from: &SourceOffsets) -> Box<dyn SourceTask> {
     let plugin = source_plugin();
-    let TaskPlugin::Source(create) = &plugin.task else { panic!("it is a source") };
+    let TaskPlugin::Source(create) = &plugin.task else {
+        panic!("it is a source")
+    };
     let mut task = create(&plugin.connector.definition.parse(settings).unwrap()).unwrap();
     task.start(from).await.unwrap();
     task
@@ -71,7 +87,11 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) async fn poll(task: &mut dyn SourceTask, count: usize) -> Vec<SourceRecord> {
     let (mut records, deadline) = (Vec::new(), Instant::now() + TIMEOUT);
     while records.len() < count {
-        assert!(Instant::now() < deadline, "{} of {count} records came", records.len());
+        assert!(
+            Instant::now() < deadline,
+            "{} of {count} records came",
+            records.len()
+        );
         match task.poll(ByteCount::mib(1)).await {
             Ok(more) => records.extend(more),
             Err(error) => assert!(error.is_retriable(), "{error}"),
@@ -83,35 +103,74 @@ pub(crate) async fn poll(task: &mut dyn SourceTask, count: usize) -> Vec<SourceR
 /// Polls until nothing has come for a while.
 pub(crate) async fn nothing(task: &mut dyn SourceTask) {
     let records = task.poll(ByteCount::mib(1)).await.unwrap();
-    assert_eq!(records.iter().map(|record| record.record.value.to_string()).collect::<Vec<_>>(), [""; 0]);
+    assert_eq!(
+        records
+            .iter()
+            .map(|record| record.record.value.to_string())
+            .collect::<Vec<_>>(),
+        [""; 0]
+    );
 }
 
 pub(crate) fn values(records: &[SourceRecord], field: &str) -> Vec<String> {
-    records.iter().map(|record| record.record.value.get(field).unwrap().value.to_string()).collect()
+    records
+        .iter()
+        .map(|record| record.record.value.get(field).unwrap().value.to_string())
+        .collect()
 }
 
 pub(crate) fn offsets(records: &[SourceRecord]) -> SourceOffsets {
-    let known = records.iter().filter_map(|record| Some((record.partition.clone(), record.offset.clone()?)));
+    let known = records
+        .iter()
+        .filter_map(|record| Some((record.partition.clone(), record.offset.clone()?)));
     known.collect()
 }
 
 pub(crate) async fn sink(settings: &Settings) -> Box<dyn SinkTask> {
     let plugin = sink_plugin();
-    let settings = plugin.connector.create(settings).unwrap().tasks(1).await.unwrap().remove(0);
-    let TaskPlugin::Sink(create) = &plugin.task else { panic!("it is a sink") };
+    let settings = plugin
+        .connector
+        .create(settings)
+        .unwrap()
+        .tasks(1)
+        .await
+        .unwrap()
+        .remove(0);
+    let TaskPlugin::Sink(create) = &plugin.task else {
+        panic!("it is a sink")
+    };
     let mut task = create(&plugin.connector.definition.parse(&settings).unwrap()).unwrap();
     task.start().await.unwrap();
     task
 }
 
 pub(crate) fn record(topic: &str, offset: i64, key: Data, value: Data) -> SinkRecord {
-    let record = Record { key, ..Record::new(topic, value) };
-    SinkRecord { record, at: TopicPartition { topic: topic.into(), partition: 0 }, offset }
+    let record = Record {
+        key,
+        ..Record::new(topic, value)
+    };
+    SinkRecord {
+        record,
+        at: TopicPartition {
+            topic: topic.into(),
+            partition: 0,
+        },
+        offset,
+    }
 }
 
 /// Returns a record of plain JSON.
-pub(crate) fn json<const N: usize>(topic: &str, offset: i64, fields: [(&str, Value); N]) -> SinkRecord {
-    record(topic, offset, Data::null(), Data::schemaless(Value::map(fields)))
+pub(crate) fn json<const N: usize>(
+    topic: &str,
+    offset: i64,
+    fields: [(&str, Value); N],
+) -> SinkRecord {
+    record(
+        topic,
+        offset,
+        Data::null(),
+        Data::schemaless(Value::map(fields)),
+    )
 }
 
 pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
@@ -150,7 +209,10 @@ macro_rules! on_each {
 pub(crate) use on_each;
 
 /// Writes records, again if they failed for a reason that may pass.
-pub(crate) async fn put(task: &mut dyn SinkTask, records: &[SinkRecord]) -> Result<SinkReply, Error> {
+pub(crate) async fn put(
+    task: &mut dyn SinkTask,
+    records: &[SinkRecord],
+) -> Result<SinkReply, Error> {
     loop {
         match task.put(records).await {
             Err(error) if error.is_retriable() => {}

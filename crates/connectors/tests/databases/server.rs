@@ -63,7 +63,10 @@ fn is_root() -> bool {
 /// Where Debian has PostgreSQL's programs.
 fn postgres_program(name: &str) -> PathBuf {
     let versions = fs::read_dir("/usr/lib/postgresql").expect("PostgreSQL is installed");
-    let newest = versions.map(|entry| entry.unwrap().path()).max().expect("there is a version");
+    let newest = versions
+        .map(|entry| entry.unwrap().path())
+        .max()
+        .expect("there is a version");
     newest.join("bin").join(name)
 }
 
@@ -72,9 +75,15 @@ impl Server {
         Self::start_with(kind, setup::options(kind), setup::pool_mode())
     }
 
-    pub(crate) fn start_with(kind: Kind, options: Vec<&'static str>, pool_mode: Option<String>) -> Self {
+    pub(crate) fn start_with(
+        kind: Kind,
+        options: Vec<&'static str>,
+        pool_mode: Option<String>,
+    ) -> Self {
         let server = Self::start_as(kind, options, None);
-        let pooler = pool_mode.filter(|_| kind == Kind::Postgres).map(|mode| server.start_pooler(&mode));
+        let pooler = pool_mode
+            .filter(|_| kind == Kind::Postgres)
+            .map(|mode| server.start_pooler(&mode));
         Self { pooler, ..server }
     }
 
@@ -82,8 +91,11 @@ impl Server {
     fn start_pooler(&self, mode: &str) -> u16 {
         let (port, folder) = (testkit::free_port(), self.file("pooler"));
         fs::create_dir(&folder).unwrap();
-        fs::write(folder.join("users"), format!("\"{USER}\" \"{}\"\n", PASSWORD.replace('"', "\"\"")))
-            .unwrap();
+        fs::write(
+            folder.join("users"),
+            format!("\"{USER}\" \"{}\"\n", PASSWORD.replace('"', "\"\"")),
+        )
+        .unwrap();
         let settings = format!(
             "[databases]\n* = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
              auth_type = scram-sha-256\nauth_file = users\nauth_user = {USER}\npool_mode = {mode}\nserver_round_robin = 1\n\
@@ -92,8 +104,14 @@ impl Server {
         );
         fs::write(folder.join("settings"), settings).unwrap();
         #[expect(clippy::zombie_processes, reason = "it ends with the test program")]
-        let _ = start(self.command(Path::new("/usr/sbin/pgbouncer")).arg("settings").current_dir(&folder));
-        testkit::eventually("PgBouncer listens", || TcpStream::connect(("127.0.0.1", port)).ok());
+        let _ = start(
+            self.command(Path::new("/usr/sbin/pgbouncer"))
+                .arg("settings")
+                .current_dir(&folder),
+        );
+        testkit::eventually("PgBouncer listens", || {
+            TcpStream::connect(("127.0.0.1", port)).ok()
+        });
         port
     }
 
@@ -153,10 +171,15 @@ impl Server {
             params.distinguished_name.push(DnType::CommonName, name);
             CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
         };
-        let (issuer, stranger, key) =
-            (authority("issuer"), authority("stranger"), KeyPair::generate().unwrap());
-        let certificate =
-            CertificateParams::new(vec!["localhost".to_owned()]).unwrap().signed_by(&key, &issuer).unwrap();
+        let (issuer, stranger, key) = (
+            authority("issuer"),
+            authority("stranger"),
+            KeyPair::generate().unwrap(),
+        );
+        let certificate = CertificateParams::new(vec!["localhost".to_owned()])
+            .unwrap()
+            .signed_by(&key, &issuer)
+            .unwrap();
         fs::write(self.file(ISSUER), issuer.pem()).unwrap();
         fs::write(self.file(STRANGER), stranger.pem()).unwrap();
         fs::write(self.file(CERTIFICATE), certificate.pem()).unwrap();
@@ -170,9 +193,16 @@ impl Server {
         command.args(["--pdeathsig", "KILL"]);
         if is_root() {
             let user = self.user();
-            command.args([&format!("--reuid={user}"), &format!("--regid={user}"), "--clear-groups"]);
+            command.args([
+                &format!("--reuid={user}"),
+                &format!("--regid={user}"),
+                "--clear-groups",
+            ]);
         }
-        command.arg("--").arg(program).current_dir(self.folder.path());
+        command
+            .arg("--")
+            .arg(program)
+            .current_dir(self.folder.path());
         command.env("HOME", self.folder.path()).stdin(Stdio::null());
         command
     }
@@ -182,11 +212,19 @@ impl Server {
         let mut said = String::new();
         for _ in 0..3 {
             let command = primary.map(|primary| self.copying(primary));
-            let output = command.unwrap_or_else(|| self.initialisation()).output().unwrap();
+            let output = command
+                .unwrap_or_else(|| self.initialisation())
+                .output()
+                .unwrap();
             if output.status.success() {
                 return;
             }
-            said += &format!("{}: {}{}\n", output.status, text(&output.stdout), text(&output.stderr));
+            said += &format!(
+                "{}: {}{}\n",
+                output.status,
+                text(&output.stdout),
+                text(&output.stderr)
+            );
             let _ = fs::remove_dir_all(self.data());
         }
         panic!("the server's data folder cannot be made. The three attempts said:\n{said}");
@@ -196,8 +234,16 @@ impl Server {
     fn copying(&self, primary: &Self) -> Command {
         let mut command = self.command(&postgres_program("pg_basebackup"));
         command.env("PGPASSWORD", PASSWORD);
-        command.args(["--host=127.0.0.1", "--username", USER, "--checkpoint=fast", "--no-sync"]);
-        command.arg("--write-recovery-conf").arg(format!("--port={}", primary.port));
+        command.args([
+            "--host=127.0.0.1",
+            "--username",
+            USER,
+            "--checkpoint=fast",
+            "--no-sync",
+        ]);
+        command
+            .arg("--write-recovery-conf")
+            .arg(format!("--port={}", primary.port));
         command.arg("-D").arg(self.data());
         command
     }
@@ -227,7 +273,8 @@ impl Server {
                     "CREATE USER IF NOT EXISTS {USER}@'%' IDENTIFIED BY '{quoted}';\nGRANT ALL ON *.* TO {USER}@'%' WITH GRANT OPTION;\n"
                 );
                 fs::write(&secret, user).unwrap();
-                let mut command = self.command(&setup::mysqld().unwrap_or("mariadb-install-db".into()));
+                let mut command =
+                    self.command(&setup::mysqld().unwrap_or("mariadb-install-db".into()));
                 command.arg("--no-defaults").args(match setup::mysqld() {
                     Some(_) => ["--initialize-insecure", "--innodb-flush-method=nosync"],
                     None => ["--skip-test-db", "--auth-root-authentication-method=normal"],
@@ -245,19 +292,31 @@ impl Server {
         let mut command = match self.kind {
             Kind::Postgres => {
                 let mut command = self.command(&postgres_program("postgres"));
-                command.arg("-D").arg(self.data()).args(["-p", &self.port.to_string()]);
+                command
+                    .arg("-D")
+                    .arg(self.data())
+                    .args(["-p", &self.port.to_string()]);
                 // The machine itself does not fail in these tests, so nothing need reach the disk.
-                for setting in
-                    ["listen_addresses=127.0.0.1", "unix_socket_directories=", "fsync=off", "ssl=on"]
-                {
+                for setting in [
+                    "listen_addresses=127.0.0.1",
+                    "unix_socket_directories=",
+                    "fsync=off",
+                    "ssl=on",
+                ] {
                     command.args(["-c", setting]);
                 }
-                command.arg("-c").arg(format!("ssl_cert_file={}", self.file(CERTIFICATE).display()));
-                command.arg("-c").arg(format!("ssl_key_file={}", self.file(KEY).display()));
+                command.arg("-c").arg(format!(
+                    "ssl_cert_file={}",
+                    self.file(CERTIFICATE).display()
+                ));
+                command
+                    .arg("-c")
+                    .arg(format!("ssl_key_file={}", self.file(KEY).display()));
                 command
             }
             Kind::Mariadb => {
-                let mut command = self.command(&setup::mysqld().unwrap_or("/usr/sbin/mariadbd".into()));
+                let mut command =
+                    self.command(&setup::mysqld().unwrap_or("/usr/sbin/mariadbd".into()));
                 command.args([
                     "--no-defaults",
                     "--bind-address=127.0.0.1",
@@ -266,14 +325,18 @@ impl Server {
                     NO_NATIVE_AIO,
                 ]);
                 command.arg(format!("--datadir={}", self.data().display()));
-                command.arg(format!("--port={}", self.port)).arg(self.temporary_folder());
+                command
+                    .arg(format!("--port={}", self.port))
+                    .arg(self.temporary_folder());
                 let files = [
                     ("socket", "socket"),
                     ("init-file", "secret"),
                     ("ssl-cert", CERTIFICATE),
                     ("ssl-key", KEY),
                 ];
-                command.args(files.map(|(option, name)| format!("--{option}={}", self.file(name).display())));
+                command.args(
+                    files.map(|(option, name)| format!("--{option}={}", self.file(name).display())),
+                );
                 command
             }
         };
@@ -359,8 +422,16 @@ impl Server {
 fn remove_at_exit(folder: &Path) -> Child {
     let mut command = Command::new("sh");
     // The server can still write while it ends.
-    command.args(["-c", r#"read _; rm -rf "$0"; sleep 2; rm -rf "$0""#]).arg(folder).process_group(0);
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+    command
+        .args(["-c", r#"read _; rm -rf "$0"; sleep 2; rm -rf "$0""#])
+        .arg(folder)
+        .process_group(0);
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap()
 }
 
 /// Starts a process from a thread that lives as long as the program: the kernel ends it together with that thread.
@@ -389,7 +460,10 @@ fn start(command: &mut Command) -> Child {
 
 fn number_of(user: &str) -> u32 {
     let output = Command::new("id").args(["-u", user]).output().unwrap();
-    text(&output.stdout).trim().parse().unwrap_or_else(|_| panic!("there is no user `{user}`"))
+    text(&output.stdout)
+        .trim()
+        .parse()
+        .unwrap_or_else(|_| panic!("there is no user `{user}`"))
 }
 
 fn text(bytes: &[u8]) -> String {

@@ -29,15 +29,26 @@ async fn rows_go_through_a_pooler_that_forgets_each_transaction() {
         .await;
     let mut writer = sink(&settings(
         &database,
-        &[("insert.mode", "upsert"), ("pk.mode", "record_value"), ("pk.fields", "id")],
+        &[
+            ("insert.mode", "upsert"),
+            ("pk.mode", "record_value"),
+            ("pk.fields", "id"),
+        ],
     ))
     .await;
-    let mut reader = source(&settings(&database, &[("mode", "incrementing")]), &SourceOffsets::new()).await;
+    let mut reader = source(
+        &settings(&database, &[("mode", "incrementing")]),
+        &SourceOffsets::new(),
+    )
+    .await;
     for round in 0..3 {
         let row = |id: i64| json("users", id, [("id", id.into()), ("mood", "müde".into())]);
         let rows: Vec<_> = (round * 400..round * 400 + 400).map(row).collect();
         assert!(put(&mut *writer, &rows).await.unwrap().rejected.is_empty());
-        assert_eq!(values(&poll(&mut *reader, 400).await, "mood"), ["müde"; 400]);
+        assert_eq!(
+            values(&poll(&mut *reader, 400).await, "mood"),
+            ["müde"; 400]
+        );
     }
 }
 
@@ -45,7 +56,8 @@ async fn rows_go_through_a_pooler_that_forgets_each_transaction() {
 #[ignore = "needs PostgreSQL; run by cargo xtask interop databases"]
 async fn a_query_may_take_longer_than_the_statement_timeout() {
     let database = Database::new(Which::Postgres).await;
-    let role = "CREATE ROLE hurried LOGIN PASSWORD 'x'; ALTER ROLE hurried SET statement_timeout = '3s'";
+    let role =
+        "CREATE ROLE hurried LOGIN PASSWORD 'x'; ALTER ROLE hurried SET statement_timeout = '3s'";
     database.run(role).await;
     let query = "SELECT id, pg_sleep(0.001)::text AS slow FROM generate_series(1, 3000) id";
     let more = [
@@ -68,27 +80,43 @@ async fn a_session_relies_on_no_default_of_the_server() {
     let database = Database::on(&UNUSUAL).await;
     let columns = "id int primary key, name varchar(6) CHARACTER SET utf8mb4, loaded datetime DEFAULT CURRENT_TIMESTAMP";
     database
-        .run(&format!("CREATE TABLE users ({columns}); CREATE TABLE old ({columns}) ENGINE=MyISAM"))
+        .run(&format!(
+            "CREATE TABLE users ({columns}); CREATE TABLE old ({columns}) ENGINE=MyISAM"
+        ))
         .await;
-    let more = [("mode", "incrementing"), ("incrementing.column.name", "id"), ("table.whitelist", "users")];
+    let more = [
+        ("mode", "incrementing"),
+        ("incrementing.column.name", "id"),
+        ("table.whitelist", "users"),
+    ];
     let mut reader = source(&settings(&database, &more), &SourceOffsets::new()).await;
-    let mut writer = sink(&settings(&database, &[("errors.tolerance", "all"), ("max.retries", "0")])).await;
-    let user = |table, id: i64, name: &str| json(table, id, [("id", id.into()), ("name", name.into())]);
+    let mut writer = sink(&settings(
+        &database,
+        &[("errors.tolerance", "all"), ("max.retries", "0")],
+    ))
+    .await;
+    let user =
+        |table, id: i64, name: &str| json(table, id, [("id", id.into()), ("name", name.into())]);
     for id in [1, 2] {
         writer.put(&[user("users", id, "Zürich")]).await.unwrap();
         assert_eq!(values(&poll(&mut *reader, 1).await, "name"), ["Zürich"]);
     }
     assert_eq!(
-        database.rows("SELECT name, timestampdiff(hour, loaded, now()) FROM users").await,
+        database
+            .rows("SELECT name, timestampdiff(hour, loaded, now()) FROM users")
+            .await,
         ["Zürich|0"; 2]
     );
 
     // An idle connection that was closed costs no attempt.
-    let others =
-        "SELECT id FROM information_schema.processlist WHERE db = database() AND id <> connection_id()";
+    let others = "SELECT id FROM information_schema.processlist WHERE db = database() AND id <> connection_id()";
     for id in database.rows(others).await {
         // One of those that looked for tables may have ended by now.
-        let _ = database.mariadb().await.query_drop(format!("KILL {id}")).await;
+        let _ = database
+            .mariadb()
+            .await
+            .query_drop(format!("KILL {id}"))
+            .await;
     }
     until(async || database.rows(others).await.is_empty()).await;
     let reply = writer
@@ -104,7 +132,10 @@ async fn a_session_relies_on_no_default_of_the_server() {
         matches!(&reply.rejected[..], [(1, error)] if error.to_string().contains("too long")),
         "{reply:?}"
     );
-    assert_eq!(database.rows("SELECT id, name FROM old ORDER BY id").await, ["3|a", "5|b"]);
+    assert_eq!(
+        database.rows("SELECT id, name FROM old ORDER BY id").await,
+        ["3|a", "5|b"]
+    );
     assert_eq!(values(&poll(&mut *reader, 1).await, "name"), ["c"]);
 }
 
@@ -112,24 +143,41 @@ async fn a_session_relies_on_no_default_of_the_server() {
 #[ignore = "needs MariaDB; run by cargo xtask interop databases"]
 async fn statements_fit_the_largest_packet() {
     let database = Database::on(&UNUSUAL).await;
-    database.run("CREATE TABLE pages (id int, text longtext)").await;
+    database
+        .run("CREATE TABLE pages (id int, text longtext)")
+        .await;
     let page = |id: i64| {
         json(
             "pages",
             id,
             [
                 ("id", id.into()),
-                ("text", Value::string("x".repeat(if id == 7 { 2_000_000 } else { 100_000 }))),
+                (
+                    "text",
+                    Value::string("x".repeat(if id == 7 { 2_000_000 } else { 100_000 })),
+                ),
             ],
         )
     };
-    let mut task = sink(&settings(&database, &[("errors.tolerance", "all"), ("max.retries", "0")])).await;
-    let reply = task.put(&(0..32).map(page).collect::<Vec<_>>()).await.unwrap();
+    let mut task = sink(&settings(
+        &database,
+        &[("errors.tolerance", "all"), ("max.retries", "0")],
+    ))
+    .await;
+    let reply = task
+        .put(&(0..32).map(page).collect::<Vec<_>>())
+        .await
+        .unwrap();
     assert!(
         matches!(&reply.rejected[..], [(7, error)] if error.to_string().contains("max_allowed_packet")),
         "{reply:?}"
     );
-    assert_eq!(database.rows("SELECT count(*), count(DISTINCT id) FROM pages").await, ["31|31"]);
+    assert_eq!(
+        database
+            .rows("SELECT count(*), count(DISTINCT id) FROM pages")
+            .await,
+        ["31|31"]
+    );
 }
 
 /// The first row has 12:00 on the server's clock. Confluent's connector stores that as 12:00 in UTC, and earlier releases stored the instant.
@@ -139,10 +187,18 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
     const NOON: i64 = 1_714_564_800_000;
     const HOUR: i64 = 3_600_000;
     let database = Database::on(&UNUSUAL).await;
-    database.run("CREATE TABLE users (id int, changed timestamp not null)").await;
-    let Database::Server { name, .. } = &database else { unreachable!("it is on a server") };
+    database
+        .run("CREATE TABLE users (id int, changed timestamp not null)")
+        .await;
+    let Database::Server { name, .. } = &database else {
+        unreachable!("it is on a server")
+    };
     let partition = Arc::new(
-        [("protocol".to_owned(), "1".into()), ("table".to_owned(), format!("{name}.users").into())].into(),
+        [
+            ("protocol".to_owned(), "1".into()),
+            ("table".to_owned(), format!("{name}.users").into()),
+        ]
+        .into(),
     );
     for (zone, stored, expected) in [
         ("-05:00", NOON + 5 * HOUR, &["2", "3"][..]),
@@ -150,9 +206,12 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
         ("+09:00", NOON, &["2", "3"]),
         ("+09:00", NOON - 9 * HOUR, &["1", "2", "3"]),
     ] {
-        let rows = "(1, '2024-05-01 12:00:00'), (2, '2024-05-01 15:00:00'), (3, '2024-05-01 16:00:00')";
+        let rows =
+            "(1, '2024-05-01 12:00:00'), (2, '2024-05-01 15:00:00'), (3, '2024-05-01 16:00:00')";
         database
-            .run(&format!("SET time_zone = '{zone}'; DELETE FROM users; INSERT INTO users VALUES {rows}"))
+            .run(&format!(
+                "SET time_zone = '{zone}'; DELETE FROM users; INSERT INTO users VALUES {rows}"
+            ))
             .await;
         let session = format!("time_zone='{zone}'");
         let settings = settings(
@@ -163,16 +222,31 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
                 ("connection.sessionVariables", &session),
             ],
         );
-        let from = [(Arc::clone(&partition), [("timestamp".to_owned(), stored.into())].into())].into();
+        let from = [(
+            Arc::clone(&partition),
+            [("timestamp".to_owned(), stored.into())].into(),
+        )]
+        .into();
         let records = poll(&mut *source(&settings, &from).await, expected.len()).await;
         assert_eq!(values(&records, "id"), expected, "{zone} {stored}");
-        assert_eq!(values(&records, "changed").last().unwrap(), "2024-05-01T16:00:00.000Z");
+        assert_eq!(
+            values(&records, "changed").last().unwrap(),
+            "2024-05-01T16:00:00.000Z"
+        );
         assert_eq!(offsets(&records)[&partition]["timestamp"], NOON + 4 * HOUR);
         // Its own positions repeat nothing.
         database
-            .run(&format!("SET time_zone = '{zone}'; INSERT INTO users VALUES (4, '2024-05-01 16:00:01')"))
+            .run(&format!(
+                "SET time_zone = '{zone}'; INSERT INTO users VALUES (4, '2024-05-01 16:00:01')"
+            ))
             .await;
-        assert_eq!(values(&poll(&mut *source(&settings, &offsets(&records)).await, 1).await, "id"), ["4"]);
+        assert_eq!(
+            values(
+                &poll(&mut *source(&settings, &offsets(&records)).await, 1).await,
+                "id"
+            ),
+            ["4"]
+        );
     }
 }
 
@@ -180,7 +254,9 @@ async fn positions_on_a_timestamp_of_mysql_go_on_without_a_gap() {
 #[ignore = "needs MariaDB; run by cargo xtask interop databases"]
 async fn local_times_do_not_wait_for_utc() {
     let database = Database::on(&UNUSUAL).await;
-    database.run("CREATE TABLE users (id int, changed datetime(6) not null)").await;
+    database
+        .run("CREATE TABLE users (id int, changed datetime(6) not null)")
+        .await;
     database
         .run("SET time_zone = '+09:00'; INSERT INTO users VALUES (1, now(6)), (2, now(6) + INTERVAL 1 HOUR)")
         .await;

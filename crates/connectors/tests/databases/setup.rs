@@ -18,8 +18,16 @@ pub(crate) fn mysqld() -> Option<PathBuf> {
 }
 
 pub(crate) fn options(kind: Kind) -> Vec<&'static str> {
-    let idle_timeout = if kind == Kind::Postgres { "--idle_session_timeout=2s" } else { "--wait-timeout=2" };
-    if setup() == "unusual" { [unusual(kind), vec![idle_timeout]].concat() } else { Vec::new() }
+    let idle_timeout = if kind == Kind::Postgres {
+        "--idle_session_timeout=2s"
+    } else {
+        "--wait-timeout=2"
+    };
+    if setup() == "unusual" {
+        [unusual(kind), vec![idle_timeout]].concat()
+    } else {
+        Vec::new()
+    }
 }
 
 /// Returns settings that servers have in production, and that a client must not rely on.

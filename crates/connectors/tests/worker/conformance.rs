@@ -3,8 +3,8 @@
 use connect::{
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink, check_sink_disruption,
-        check_source, check_source_disruption,
+        Disruption, Moment, Outcome, SinkSystem, SourceSystem, System, check_sink,
+        check_sink_disruption, check_source, check_source_disruption,
     },
     record::{Record, SinkRecord},
 };
@@ -14,7 +14,10 @@ use std::{collections::BTreeSet, fs, io::Write, ops::Range, path::PathBuf};
 use testkit::seed;
 
 fn settings(pairs: &[(&str, &str)]) -> Settings {
-    pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    pairs
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,12 +46,14 @@ async fn made_up_records_are_the_same_again() {
 async fn a_file_gets_all_lines() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let settings = settings(&[("file", &file.path().display().to_string())]);
-    let records =
-        (0..2000).map(|number| Record::new("t", Data::schemaless(format!("line {number}").as_str())));
+    let records = (0..2000)
+        .map(|number| Record::new("t", Data::schemaless(format!("line {number}").as_str())));
     let holds = async |records: &[SinkRecord]| {
         let text = fs::read_to_string(file.path()).unwrap();
         let lines: BTreeSet<_> = text.lines().collect();
-        records.iter().all(|record| lines.contains(record.record.value.value.as_str().unwrap()))
+        records
+            .iter()
+            .all(|record| lines.contains(record.record.value.value.as_str().unwrap()))
     };
     check_sink(&file::sink(), &settings, records.collect(), holds, seed()).await;
 }
@@ -63,7 +68,11 @@ struct Lines {
 
 impl Lines {
     fn new() -> Self {
-        Self { folder: tempfile::tempdir().unwrap(), backup: Vec::new(), skipped: None }
+        Self {
+            folder: tempfile::tempdir().unwrap(),
+            backup: Vec::new(),
+            skipped: None,
+        }
     }
 
     fn path(&self) -> PathBuf {
@@ -91,12 +100,22 @@ impl System for Lines {
 
 impl SourceSystem for Lines {
     async fn write(&mut self, numbers: Range<u64>) {
-        let mut file = fs::File::options().append(true).create(true).open(self.path()).unwrap();
+        let mut file = fs::File::options()
+            .append(true)
+            .create(true)
+            .open(self.path())
+            .unwrap();
         numbers.for_each(|number| writeln!(file, "{number}").unwrap());
     }
 
     fn number(&self, record: &Record) -> Option<u64> {
-        record.value.value.as_str()?.parse().ok().filter(|number| Some(*number) != self.skipped)
+        record
+            .value
+            .value
+            .as_str()?
+            .parse()
+            .ok()
+            .filter(|number| Some(*number) != self.skipped)
     }
 }
 
@@ -120,7 +139,8 @@ async fn files_that_are_restored_or_created_again_lose_no_new_line() {
     for moment in [Moment::Running, Moment::Stopped] {
         for disruption in [Restore, Recreate] {
             assert_eq!(
-                check_source_disruption(&file::source(), &mut Lines::new(), disruption, moment).await,
+                check_source_disruption(&file::source(), &mut Lines::new(), disruption, moment)
+                    .await,
                 Outcome::Complete
             );
         }
@@ -136,13 +156,31 @@ async fn files_that_are_restored_or_created_again_lose_no_new_line() {
 #[tokio::test(start_paused = true)]
 #[should_panic = "looks healthy without the records [12]"]
 async fn the_check_finds_a_silent_gap_of_a_source() {
-    let mut lines = Lines { skipped: Some(12), ..Lines::new() };
-    check_source_disruption(&file::source(), &mut lines, Disruption::Restore, Moment::Stopped).await;
+    let mut lines = Lines {
+        skipped: Some(12),
+        ..Lines::new()
+    };
+    check_source_disruption(
+        &file::source(),
+        &mut lines,
+        Disruption::Restore,
+        Moment::Stopped,
+    )
+    .await;
 }
 
 #[tokio::test]
 #[should_panic = "looks healthy without the records [12]"]
 async fn the_check_finds_a_silent_gap_of_a_sink() {
-    let mut lines = Lines { skipped: Some(12), ..Lines::new() };
-    check_sink_disruption(&file::sink(), &mut lines, Disruption::Restore, Moment::Stopped).await;
+    let mut lines = Lines {
+        skipped: Some(12),
+        ..Lines::new()
+    };
+    check_sink_disruption(
+        &file::sink(),
+        &mut lines,
+        Disruption::Restore,
+        Moment::Stopped,
+    )
+    .await;
 }

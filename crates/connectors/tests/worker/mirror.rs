@@ -25,7 +25,13 @@ impl Clusters {
         let listener = format!("PLAINTEXT://127.0.0.1:{}", testkit::free_port());
         let source = start_source(&listener);
         let proxy = Proxy::start(source.address());
-        Self { listener, source, proxy, target: TestBroker::start(), backup: TempDir::new().unwrap() }
+        Self {
+            listener,
+            source,
+            proxy,
+            target: TestBroker::start(),
+            backup: TempDir::new().unwrap(),
+        }
     }
 }
 
@@ -39,15 +45,25 @@ fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
         let (from, to) = (entry.path(), to.join(entry.file_name()));
-        if from.is_dir() { copy(&from, &to) } else { _ = fs::copy(from, to).unwrap() }
+        if from.is_dir() {
+            copy(&from, &to)
+        } else {
+            _ = fs::copy(from, to).unwrap()
+        }
     }
 }
 
 impl System for Clusters {
     fn settings(&self) -> Settings {
         let settings = [
-            ("source.cluster.bootstrap.servers", self.proxy.address().to_string()),
-            ("target.cluster.bootstrap.servers", self.target.address().to_string()),
+            (
+                "source.cluster.bootstrap.servers",
+                self.proxy.address().to_string(),
+            ),
+            (
+                "target.cluster.bootstrap.servers",
+                self.target.address().to_string(),
+            ),
             ("offset-syncs.topic.location", "target".to_owned()),
         ];
         settings.map(|(key, value)| (key.to_owned(), value)).into()
@@ -75,7 +91,9 @@ impl System for Clusters {
             }
             Disruption::Silence => self.proxy.freeze(),
             Disruption::Recreate | Disruption::RecreateTopic => {
-                let cluster = Cluster::connect(self.source.address().to_string().as_str()).await.unwrap();
+                let cluster = Cluster::connect(self.source.address().to_string().as_str())
+                    .await
+                    .unwrap();
                 Admin::new(&cluster).delete_topic("t").await.unwrap();
                 self.source.connect().create("t", 1);
             }
@@ -86,19 +104,33 @@ impl System for Clusters {
 impl SourceSystem for Clusters {
     async fn write(&mut self, numbers: Range<u64>) {
         let values: Vec<_> = numbers.map(|number| number.to_string()).collect();
-        self.source.connect().append("t", 0, &values.iter().map(String::as_str).collect::<Vec<_>>());
+        self.source.connect().append(
+            "t",
+            0,
+            &values.iter().map(String::as_str).collect::<Vec<_>>(),
+        );
     }
 
     fn number(&self, record: &Record) -> Option<u64> {
-        let Value::Bytes(bytes) = &record.value.value else { return None };
+        let Value::Bytes(bytes) = &record.value.value else {
+            return None;
+        };
         str::from_utf8(bytes).ok()?.parse().ok()
     }
 }
 
 fn check(disruption: Disruption, moment: Moment, expected: &str) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let ([plugin, ..], mut clusters) = (connectors::mirror::plugins(), Clusters::new());
-    let outcome = runtime.block_on(check_source_disruption(&plugin, &mut clusters, disruption, moment));
+    let outcome = runtime.block_on(check_source_disruption(
+        &plugin,
+        &mut clusters,
+        disruption,
+        moment,
+    ));
     assert!(
         matches!(&outcome, Outcome::Loss(reason) | Outcome::Stopped(reason) if reason.contains(expected)),
         "{disruption:?} while {moment:?}: {outcome:?}"

@@ -3,8 +3,8 @@
 use connect_api::{
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_disruption,
-        check_source_disruption,
+        Disruption, Moment, Outcome, Relay, SinkSystem, SourceSystem, System,
+        check_sink_disruption, check_source_disruption,
     },
     plugin::ConnectorPlugin,
     record::Record,
@@ -24,14 +24,21 @@ impl Script {
     fn ask(&mut self, command: &str) -> Vec<u64> {
         writeln!(self.0.stdin.as_mut().unwrap(), "{command}").unwrap();
         serde_json::from_str(
-            &BufReader::new(self.0.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap(),
+            &BufReader::new(self.0.stdout.as_mut().unwrap())
+                .lines()
+                .next()
+                .unwrap()
+                .unwrap(),
         )
         .unwrap()
     }
 
     async fn relay(&mut self) -> Relay {
-        Relay::start(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), self.ask("port")[0].try_into().unwrap()))
-            .await
+        Relay::start(SocketAddr::new(
+            Ipv4Addr::LOCALHOST.into(),
+            self.ask("port")[0].try_into().unwrap(),
+        ))
+        .await
     }
 }
 
@@ -51,7 +58,10 @@ struct ReplicaSet {
 
 impl ReplicaSet {
     async fn start() -> Self {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../interop/mongodb/system.py");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../interop/mongodb/system.py"
+        );
         let mut script = Script(
             Command::new("python3")
                 .args(["-B", path])
@@ -60,7 +70,11 @@ impl ReplicaSet {
                 .spawn()
                 .unwrap(),
         );
-        Self { relay: script.relay().await, script, is_source: false }
+        Self {
+            relay: script.relay().await,
+            script,
+            is_source: false,
+        }
     }
 }
 
@@ -99,14 +113,16 @@ impl System for ReplicaSet {
 impl SourceSystem for ReplicaSet {
     async fn write(&mut self, numbers: Range<u64>) {
         self.is_source = true;
-        self.script.ask(&format!("write {} {}", numbers.start, numbers.end));
+        self.script
+            .ask(&format!("write {} {}", numbers.start, numbers.end));
     }
 
     fn number(&self, record: &Record) -> Option<u64> {
         match record.key.get("id") {
             Some(id) => id.value.as_str()?.parse().ok(),
             None => {
-                serde_json::from_str::<serde_json::Value>(record.key.value.as_str()?).ok()?["_id"].as_u64()
+                serde_json::from_str::<serde_json::Value>(record.key.value.as_str()?).ok()?["_id"]
+                    .as_u64()
             }
         }
     }
@@ -122,16 +138,23 @@ impl SinkSystem for ReplicaSet {
     }
 }
 
-const DISRUPTIONS: [Disruption; 4] =
-    [Disruption::Restore, Disruption::Recreate, Disruption::Silence, Disruption::OtherCluster];
+const DISRUPTIONS: [Disruption; 4] = [
+    Disruption::Restore,
+    Disruption::Recreate,
+    Disruption::Silence,
+    Disruption::OtherCluster,
+];
 
 async fn check_source(plugin: &ConnectorPlugin) {
     for disruption in DISRUPTIONS {
         for moment in [Moment::Running, Moment::Stopped] {
             let outcome =
-                check_source_disruption(plugin, &mut ReplicaSet::start().await, disruption, moment).await;
+                check_source_disruption(plugin, &mut ReplicaSet::start().await, disruption, moment)
+                    .await;
             let is_right = match disruption {
-                Disruption::Restore | Disruption::OtherCluster => matches!(outcome, Outcome::Loss(_)),
+                Disruption::Restore | Disruption::OtherCluster => {
+                    matches!(outcome, Outcome::Loss(_))
+                }
                 _ => outcome == Outcome::Complete,
             };
             assert!(is_right, "{disruption:?} while {moment:?}: {outcome:?}");
@@ -156,9 +179,13 @@ async fn debeziums_source_reports_each_gap() {
 async fn the_sink_skips_nothing() {
     for disruption in DISRUPTIONS.into_iter().chain([Disruption::RecreateTopic]) {
         for moment in [Moment::Running, Moment::Stopped] {
-            let outcome =
-                check_sink_disruption(&mongodb::sink(), &mut ReplicaSet::start().await, disruption, moment)
-                    .await;
+            let outcome = check_sink_disruption(
+                &mongodb::sink(),
+                &mut ReplicaSet::start().await,
+                disruption,
+                moment,
+            )
+            .await;
             let is_loss = matches!(outcome, Outcome::Loss(_));
             let is_right = match (disruption, moment) {
                 (Disruption::Restore, _) | (Disruption::Recreate, Moment::Stopped) => is_loss,

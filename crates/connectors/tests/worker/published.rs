@@ -11,7 +11,11 @@ const SINK: &str = "org.apache.kafka.connect.file.FileStreamSinkConnector";
 const STRINGS: &str = "org.apache.kafka.connect.storage.StringConverter";
 
 const PUBLISHED: &[&[(&str, &str)]] = &[
-    &[("connector.class", SOURCE), ("file", "{dir}/in.txt"), ("topic", "agent-log")],
+    &[
+        ("connector.class", SOURCE),
+        ("file", "{dir}/in.txt"),
+        ("topic", "agent-log"),
+    ],
     &[
         ("name", "local-file-source"),
         ("connector.class", "FileStreamSource"),
@@ -19,9 +23,15 @@ const PUBLISHED: &[&[(&str, &str)]] = &[
         ("file", "{dir}/in.txt"),
         ("topic", "connect-test"),
         ("transforms", "MakeMap, InsertSource"),
-        ("transforms.MakeMap.type", "org.apache.kafka.connect.transforms.HoistField$Value"),
+        (
+            "transforms.MakeMap.type",
+            "org.apache.kafka.connect.transforms.HoistField$Value",
+        ),
         ("transforms.MakeMap.field", "line"),
-        ("transforms.InsertSource.type", "org.apache.kafka.connect.transforms.InsertField$Value"),
+        (
+            "transforms.InsertSource.type",
+            "org.apache.kafka.connect.transforms.InsertField$Value",
+        ),
         ("transforms.InsertSource.static.field", "data_source"),
         ("transforms.InsertSource.static.value", "a-file"),
     ],
@@ -31,11 +41,19 @@ const PUBLISHED: &[&[(&str, &str)]] = &[
         ("topic", "orders.staging.v1"),
         ("value.converter", STRINGS),
         ("transforms", "route"),
-        ("transforms.route.type", "org.apache.kafka.connect.transforms.RegexRouter"),
+        (
+            "transforms.route.type",
+            "org.apache.kafka.connect.transforms.RegexRouter",
+        ),
         ("transforms.route.regex", r"orders\.staging\.v1"),
         ("transforms.route.replacement", "orders.copy.v1"),
     ],
-    &[("connector.class", SINK), ("tasks.max", "4"), ("topics", "taxis,posts"), ("file", "/dev/null")],
+    &[
+        ("connector.class", SINK),
+        ("tasks.max", "4"),
+        ("topics", "taxis,posts"),
+        ("file", "/dev/null"),
+    ],
     &[
         ("name", "local-file-sink"),
         ("connector.class", SINK),
@@ -57,13 +75,21 @@ async fn published_configurations_are_valid() {
     // A check of a sink looks for records.
     let broker = testkit::TestBroker::with(&[]);
     let settings = [("bootstrap.servers".to_owned(), broker.address().to_string())].into();
-    let worker = Connect::start(Catalogue::new(vec![file::source(), file::sink()]), &settings).unwrap();
+    let worker = Connect::start(
+        Catalogue::new(vec![file::source(), file::sink()]),
+        &settings,
+    )
+    .unwrap();
     for published in PUBLISHED {
         let fill = |value: &str| value.replace("{dir}", &place);
-        let mut settings: Settings =
-            published.iter().map(|(key, value)| ((*key).to_owned(), fill(value))).collect();
+        let mut settings: Settings = published
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), fill(value)))
+            .collect();
         // Many have it outside of `config`.
-        settings.entry("name".to_owned()).or_insert_with(|| "published".to_owned());
+        settings
+            .entry("name".to_owned())
+            .or_insert_with(|| "published".to_owned());
         let infos = worker.validate(&settings).await.unwrap();
         assert_eq!(infos.refusal(), None, "{published:?}");
     }

@@ -45,23 +45,37 @@ struct Answer {
 
 fn ask(address: SocketAddr, call: &str, body: Option<&str>) -> Answer {
     let mut stream = TcpStream::connect(address).unwrap();
-    let kind = if body.is_some() { "Content-Type: application/json\r\n" } else { "" };
+    let kind = if body.is_some() {
+        "Content-Type: application/json\r\n"
+    } else {
+        ""
+    };
     let body = body.unwrap_or_default();
     let length = body.len();
-    write!(stream, "{call} HTTP/1.0\r\nHost: {address}\r\n{kind}Content-Length: {length}\r\n\r\n{body}")
-        .unwrap();
+    write!(
+        stream,
+        "{call} HTTP/1.0\r\nHost: {address}\r\n{kind}Content-Length: {length}\r\n\r\n{body}"
+    )
+    .unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    Answer { status, head: head.to_owned(), body: body.to_owned() }
+    Answer {
+        status,
+        head: head.to_owned(),
+        body: body.to_owned(),
+    }
 }
 
 /// Returns the places where `ours` lacks something that `theirs` has, or has another value.
 fn differences(place: &str, theirs: &Value, ours: &Value, found: &mut Vec<String>) {
     match (theirs, ours) {
         (Value::Object(theirs), Value::Object(ours)) => {
-            for (key, value) in theirs.iter().filter(|(key, _)| !NOT_COMPARED.contains(&key.as_str())) {
+            for (key, value) in theirs
+                .iter()
+                .filter(|(key, _)| !NOT_COMPARED.contains(&key.as_str()))
+            {
                 let ours = ours.get(key).unwrap_or(&Value::Null);
                 differences(&format!("{place}.{key}"), value, ours, found);
             }
@@ -69,12 +83,23 @@ fn differences(place: &str, theirs: &Value, ours: &Value, found: &mut Vec<String
         (Value::Array(theirs), Value::Array(ours)) => {
             // Lists of settings are compared by name, all others by place.
             let name = |entry: &Value| {
-                let definition = if entry["definition"].is_object() { &entry["definition"] } else { entry };
-                definition.get("importance").and(definition["name"].as_str()).map(str::to_owned)
+                let definition = if entry["definition"].is_object() {
+                    &entry["definition"]
+                } else {
+                    entry
+                };
+                definition
+                    .get("importance")
+                    .and(definition["name"].as_str())
+                    .map(str::to_owned)
             };
             let is_by_name = theirs.first().is_some_and(|first| name(first).is_some());
             if !is_by_name && theirs.len() != ours.len() {
-                found.push(format!("{place}: {} entries instead of {}", ours.len(), theirs.len()));
+                found.push(format!(
+                    "{place}: {} entries instead of {}",
+                    ours.len(),
+                    theirs.len()
+                ));
             }
             for (number, entry) in theirs.iter().enumerate() {
                 let (label, ours) = match name(entry).filter(|_| is_by_name) {
@@ -85,7 +110,12 @@ fn differences(place: &str, theirs: &Value, ours: &Value, found: &mut Vec<String
                     }
                     None => (number.to_string(), ours.get(number)),
                 };
-                differences(&format!("{place}[{label}]"), entry, ours.unwrap_or(&Value::Null), found);
+                differences(
+                    &format!("{place}[{label}]"),
+                    entry,
+                    ours.unwrap_or(&Value::Null),
+                    found,
+                );
             }
         }
         _ if theirs == ours => {}
@@ -95,7 +125,10 @@ fn differences(place: &str, theirs: &Value, ours: &Value, found: &mut Vec<String
 
 /// Returns what is different in our answer.
 fn compare(entry: &Value, answer: &Answer, folder: &str, address: SocketAddr) -> Vec<String> {
-    let body = answer.body.replace(folder, "{dir}").replace(&address.to_string(), "{address}");
+    let body = answer
+        .body
+        .replace(folder, "{dir}")
+        .replace(&address.to_string(), "{address}");
     let ours: Value = serde_json::from_str(&body).unwrap_or_default();
     let mut found = Vec::new();
     let expected = match &entry["ours"] {
@@ -116,7 +149,10 @@ fn compare(entry: &Value, answer: &Answer, folder: &str, address: SocketAddr) ->
         status => status.as_u64(),
     };
     if Some(answer.status) != expected {
-        found.push(format!("status {} instead of {expected:?}: {body:.300}", answer.status));
+        found.push(format!(
+            "status {} instead of {expected:?}: {body:.300}",
+            answer.status
+        ));
     }
     found
 }
@@ -126,15 +162,25 @@ fn answers_are_those_of_kafka_connect() {
     let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0")]);
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("in.txt"), "first\nsecond\n").unwrap();
-    let settings =
-        [("bootstrap.servers", broker.address().to_string()), ("offset.flush.interval.ms", "50".to_owned())];
+    let settings = [
+        ("bootstrap.servers", broker.address().to_string()),
+        ("offset.flush.interval.ms", "50".to_owned()),
+    ];
     let settings: Settings = settings.map(|(key, value)| (key.to_owned(), value)).into();
     let runtime = Runtime::new().unwrap();
     let (connect, address) = runtime.block_on(async {
-        let connect = Connect::start(Catalogue::new(vec![file::source(), file::sink()]), &settings).unwrap();
+        let connect = Connect::start(
+            Catalogue::new(vec![file::source(), file::sink()]),
+            &settings,
+        )
+        .unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tokio::spawn(connect::rest::serve(connect.clone(), listener, std::future::pending()));
+        tokio::spawn(connect::rest::serve(
+            connect.clone(),
+            listener,
+            std::future::pending(),
+        ));
         (connect, address)
     });
 
@@ -143,7 +189,9 @@ fn answers_are_those_of_kafka_connect() {
     for line in include_str!("rest/kafka.jsonl").lines() {
         let entry: Value = serde_json::from_str(line).unwrap();
         let call = entry["call"].as_str().unwrap();
-        let body = entry["body"].as_str().map(|body| body.replace("{dir}", &place));
+        let body = entry["body"]
+            .as_str()
+            .map(|body| body.replace("{dir}", &place));
         let begun = Instant::now();
         let found = loop {
             let answer = ask(address, call, body.as_deref());
@@ -154,9 +202,18 @@ fn answers_are_those_of_kafka_connect() {
             std::thread::sleep(Duration::from_millis(5));
         };
         if !found.is_empty() {
-            failures.push(format!("{call} {}\n  {}", entry["body"], found.join("\n  ")));
+            failures.push(format!(
+                "{call} {}\n  {}",
+                entry["body"],
+                found.join("\n  ")
+            ));
         }
     }
     runtime.block_on(connect.stop());
-    assert!(failures.is_empty(), "{} calls differ:\n{}", failures.len(), failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "{} calls differ:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
 }

@@ -49,10 +49,11 @@ impl Codec {
                 encoder.write_all(block)?;
                 encoder.finish()
             }
-            Self::Snappy => {
-                Ok([&snap::raw::Encoder::new().compress_vec(block)?[..], &crc32(block).to_be_bytes()]
-                    .concat())
-            }
+            Self::Snappy => Ok([
+                &snap::raw::Encoder::new().compress_vec(block)?[..],
+                &crc32(block).to_be_bytes(),
+            ]
+            .concat()),
             Self::Zstandard => zstd::bulk::compress(block, 0),
         }
     }
@@ -64,7 +65,9 @@ type Decompress = fn(&[u8], &mut Vec<u8>) -> io::Result<()>;
 fn decompressor(name: &str) -> Option<Decompress> {
     Some(match name {
         "null" => |block, out| out.write_all(block),
-        "deflate" => |block, out| codec::read_bounded(&mut DeflateDecoder::new(block), MAX_BLOCK_SIZE, out),
+        "deflate" => {
+            |block, out| codec::read_bounded(&mut DeflateDecoder::new(block), MAX_BLOCK_SIZE, out)
+        }
         "zstandard" => |block, out| codec::Codec::Zstandard.decompress(block, MAX_BLOCK_SIZE, out),
         "bzip2" => |block, out| codec::Codec::Bzip2.decompress(block, MAX_BLOCK_SIZE, out),
         "xz" => |block, out| codec::Codec::Xz.decompress(block, MAX_BLOCK_SIZE, out),
@@ -94,19 +97,29 @@ pub(super) struct AvroReader {
 impl AvroReader {
     pub(super) fn open(input: &Input) -> Result<Self, Fault> {
         let invalid = |reason: &str| Fault::Invalid(reason.to_owned());
-        let outer = if *input.read(0..4)? == *MAGIC { None } else { codec::Codec::detect(input)? };
+        let outer = if *input.read(0..4)? == *MAGIC {
+            None
+        } else {
+            codec::Codec::detect(input)?
+        };
         let mut source = codec::open(input, outer)?;
         if read_array(&mut source)? != *MAGIC {
             return Err(invalid("the file is no Avro container file"));
         }
-        let (mut schema, mut codec, mut entries) = (String::new(), "null".to_owned(), 0..MAX_HEADER_ENTRIES);
+        let (mut schema, mut codec, mut entries) =
+            (String::new(), "null".to_owned(), 0..MAX_HEADER_ENTRIES);
         while let count @ (..=-1 | 1..) = read_long(&mut source)? {
             if count < 0 {
                 read_long(&mut source)?;
             }
             for _ in 0..count.unsigned_abs() {
-                entries.next().ok_or_else(|| invalid("the header has too many entries"))?;
-                match (&read_bytes(&mut source)?[..], String::from_utf8_lossy(&read_bytes(&mut source)?)) {
+                entries
+                    .next()
+                    .ok_or_else(|| invalid("the header has too many entries"))?;
+                match (
+                    &read_bytes(&mut source)?[..],
+                    String::from_utf8_lossy(&read_bytes(&mut source)?),
+                ) {
                     (b"avro.schema", text) => schema = text.into_owned(),
                     (b"avro.codec", text) => codec = text.into_owned(),
                     _ => {}
@@ -120,7 +133,8 @@ impl AvroReader {
                 super::excerpt(&codec)
             ))
         })?;
-        let avro = Avro::parse(&schema, [], Style::default()).map_err(|error| invalid(&error.to_string()))?;
+        let avro = Avro::parse(&schema, [], Style::default())
+            .map_err(|error| invalid(&error.to_string()))?;
         Ok(Self {
             source,
             decompress,
@@ -150,8 +164,12 @@ impl AvroReader {
         }
         let mut bytes = Vec::new();
         (self.decompress)(&compressed, &mut bytes).map_err(|error| damaged(&error))?;
-        self.block =
-            Block::decode(&self.avro, Arc::new(bytes.into()), count.unsigned_abs(), self.max_memory)?;
+        self.block = Block::decode(
+            &self.avro,
+            Arc::new(bytes.into()),
+            count.unsigned_abs(),
+            self.max_memory,
+        )?;
         for _ in 0..std::mem::take(&mut self.skipped) {
             self.block.take(&self.avro)?;
         }
@@ -171,9 +189,15 @@ struct Block {
 
 impl Block {
     /// Checks all records first, since damage may show only at the end of the block.
-    fn decode(avro: &Avro, bytes: Arc<Bytes>, count: u64, max_memory: usize) -> Result<Self, Fault> {
+    fn decode(
+        avro: &Avro,
+        bytes: Arc<Bytes>,
+        count: u64,
+        max_memory: usize,
+    ) -> Result<Self, Fault> {
         // A value can take no bytes in a file, so values are counted.
-        let (max_values, max_record_values) = (Avro::max_values(&bytes), max_memory / size_of::<Value>());
+        let (max_values, max_record_values) =
+            (Avro::max_values(&bytes), max_memory / size_of::<Value>());
         let (mut decoded, mut at, mut end, mut total) = (Vec::new(), 0, 0, 0);
         for _ in 0..count {
             let limit = max_record_values.min(max_values - total);
@@ -194,7 +218,12 @@ impl Block {
         if end != bytes.len() {
             return Err(damaged(&"its records do not have its length"));
         }
-        Ok(Self { remaining: count - decoded.len() as u64, decoded: decoded.into_iter(), bytes, at })
+        Ok(Self {
+            remaining: count - decoded.len() as u64,
+            decoded: decoded.into_iter(),
+            bytes,
+            at,
+        })
     }
 
     fn take(&mut self, avro: &Avro) -> Result<Option<Value>, Fault> {
@@ -217,7 +246,10 @@ impl Reader for AvroReader {
     fn next(&mut self) -> Result<Option<Item>, Fault> {
         loop {
             if let Some(value) = self.block.take(&self.avro)? {
-                return Ok(Some(Item::Record(Data::new(self.avro.schema().clone(), value))));
+                return Ok(Some(Item::Record(Data::new(
+                    self.avro.schema().clone(),
+                    value,
+                ))));
             }
             if !self.read_block()? {
                 return Ok(None);
@@ -249,8 +281,11 @@ pub(crate) fn read_long(source: &mut dyn Read) -> io::Result<i64> {
 }
 
 fn read_bytes(source: &mut dyn Read) -> io::Result<Vec<u8>> {
-    let length = usize::try_from(read_long(source)?).ok().filter(|length| *length <= MAX_BLOCK_SIZE);
-    let length = length.ok_or_else(|| io::Error::other("a block is damaged, or larger than 64 MiB"))?;
+    let length = usize::try_from(read_long(source)?)
+        .ok()
+        .filter(|length| *length <= MAX_BLOCK_SIZE);
+    let length =
+        length.ok_or_else(|| io::Error::other("a block is damaged, or larger than 64 MiB"))?;
     codec::read_exactly(source, length)
 }
 
@@ -271,7 +306,9 @@ pub(crate) fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 fn write_header(entries: &[(&str, String)], codec: Codec, sync: [u8; 16], out: &mut Vec<u8>) {
     out.extend_from_slice(MAGIC);
     write_long(entries.len() as i64 + 1, out);
-    let texts = entries.iter().flat_map(|(key, value)| [*key, value.as_str()]);
+    let texts = entries
+        .iter()
+        .flat_map(|(key, value)| [*key, value.as_str()]);
     texts
         .chain(["avro.codec", Codec::NAMES[codec as usize]])
         .for_each(|text| write_bytes(text.as_bytes(), out));
@@ -295,7 +332,12 @@ pub(crate) fn container(
     let mut out = Vec::new();
     write_header(header, Codec::Deflate, sync, &mut out);
     for block in records.chunks(BLOCK_RECORDS) {
-        write_block(block.len() as i64, &Codec::Deflate.compress(&block.concat())?, sync, &mut out);
+        write_block(
+            block.len() as i64,
+            &Codec::Deflate.compress(&block.concat())?,
+            sync,
+            &mut out,
+        );
     }
     Ok(out)
 }
@@ -314,15 +356,26 @@ pub(crate) struct Encoding {
 
 impl Encoding {
     pub(crate) fn new(codec: Codec, style: Style) -> Self {
-        Self { codec, style, last: None }
+        Self {
+            codec,
+            style,
+            last: None,
+        }
     }
 
     pub(super) fn writer(&mut self, schema: &Arc<Schema>) -> Result<AvroWriter, String> {
-        let avro = match self.last.take().filter(|(last, _)| Schema::same(last, schema)) {
+        let avro = match self
+            .last
+            .take()
+            .filter(|(last, _)| Schema::same(last, schema))
+        {
             Some((_, avro)) => avro,
             None => {
                 let text = from_connect(schema, self.style).map_err(|error| error.to_string())?;
-                Arc::new((Avro::parse(&text, [], self.style).map_err(|error| error.to_string())?, text))
+                Arc::new((
+                    Avro::parse(&text, [], self.style).map_err(|error| error.to_string())?,
+                    text,
+                ))
             }
         };
         self.last = Some((schema.clone(), avro.clone()));
@@ -354,7 +407,11 @@ impl Writer for AvroWriter {
             return Err(error.to_string());
         }
         self.count += 1;
-        if self.block.len() >= BLOCK_SIZE { self.flush(out) } else { Ok(()) }
+        if self.block.len() >= BLOCK_SIZE {
+            self.flush(out)
+        } else {
+            Ok(())
+        }
     }
 
     fn buffered(&self) -> usize {
@@ -363,11 +420,18 @@ impl Writer for AvroWriter {
 
     fn flush(&mut self, out: &mut Vec<u8>) -> Result<(), String> {
         if !std::mem::replace(&mut self.has_header, true) {
-            write_header(&[("avro.schema", self.avro.1.clone())], self.codec, self.sync, out);
+            write_header(
+                &[("avro.schema", self.avro.1.clone())],
+                self.codec,
+                self.sync,
+                out,
+            );
         }
         if self.count > 0 {
-            let block =
-                self.codec.compress(&std::mem::take(&mut self.block)).map_err(|error| error.to_string())?;
+            let block = self
+                .codec
+                .compress(&std::mem::take(&mut self.block))
+                .map_err(|error| error.to_string())?;
             write_block(std::mem::take(&mut self.count), &block, self.sync, out);
         }
         Ok(())
@@ -381,13 +445,21 @@ mod tests {
     /// Decodes arrays of nulls with these lengths, each with so many bytes behind it.
     fn decode(lengths: &[i64], padding: usize, count: u64) -> (Avro, Result<Block, Fault>) {
         let schema = r#"{"type":"record","name":"r","fields":[{"name":"a","type":{"type":"array","items":"null"}},{"name":"b","type":"bytes"}]}"#;
-        let (avro, mut bytes) = (Avro::parse(schema, [], Style::default()).unwrap(), Vec::new());
+        let (avro, mut bytes) = (
+            Avro::parse(schema, [], Style::default()).unwrap(),
+            Vec::new(),
+        );
         for length in lengths {
             write_long(*length, &mut bytes);
             write_long(0, &mut bytes);
             write_bytes(&vec![0; padding], &mut bytes);
         }
-        let block = Block::decode(&avro, Arc::new(bytes.into()), count, (1 << 23) * size_of::<Value>());
+        let block = Block::decode(
+            &avro,
+            Arc::new(bytes.into()),
+            count,
+            (1 << 23) * size_of::<Value>(),
+        );
         (avro, block)
     }
 
@@ -399,10 +471,14 @@ mod tests {
         assert_eq!(block.decoded.len(), 1);
         for length in lengths {
             let record = block.take(&avro).unwrap().unwrap();
-            assert!(matches!(&record.as_struct().unwrap()[0], Value::Array(it) if it.len() as i64 == length));
+            assert!(
+                matches!(&record.as_struct().unwrap()[0], Value::Array(it) if it.len() as i64 == length)
+            );
         }
         assert!(block.take(&avro).unwrap().is_none());
         assert!(format!("{:?}", decode(&lengths, 100, 2).1.err()).contains("its length"));
-        assert!(format!("{:?}", decode(&[1 << 23], 1 << 20, 1).1.err()).contains("too many values"));
+        assert!(
+            format!("{:?}", decode(&[1 << 23], 1 << 20, 1).1.err()).contains("too many values")
+        );
     }
 }

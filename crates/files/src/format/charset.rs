@@ -36,17 +36,32 @@ impl Charset {
     }
 
     fn parse(name: &str) -> Option<Self> {
-        let short = name.to_ascii_lowercase().trim_start_matches("x-").replace(['-', '_'], "");
-        let number =
-            ["cp", "ibm", "ms", "windows"].iter().find_map(|it| short.strip_prefix(it)?.parse().ok());
-        if let Some((_, page)) = code_pages::CODE_PAGES.iter().find(|(known, _)| Some(*known) == number) {
+        let short = name
+            .to_ascii_lowercase()
+            .trim_start_matches("x-")
+            .replace(['-', '_'], "");
+        let number = ["cp", "ibm", "ms", "windows"]
+            .iter()
+            .find_map(|it| short.strip_prefix(it)?.parse().ok());
+        if let Some((_, page)) = code_pages::CODE_PAGES
+            .iter()
+            .find(|(known, _)| Some(*known) == number)
+        {
             return Some(Self::CodePage(page));
         }
         let label = match (short.as_str(), number) {
             ("utf8" | "usascii" | "ascii", _) => return Some(Self::Utf8),
             ("iso88591" | "latin1" | "l1", _) | (_, Some(819)) => return Some(Self::CodePage("")),
-            ("utf32" | "utf32be", _) => return Some(Self::Utf32 { is_big_endian: true }),
-            ("utf32le", _) => return Some(Self::Utf32 { is_big_endian: false }),
+            ("utf32" | "utf32be", _) => {
+                return Some(Self::Utf32 {
+                    is_big_endian: true,
+                });
+            }
+            ("utf32le", _) => {
+                return Some(Self::Utf32 {
+                    is_big_endian: false,
+                });
+            }
             ("shiftjis" | "sjis", _) => return Some(Self::Jis(encoding_rs::SHIFT_JIS)),
             ("eucjp", _) => return Some(Self::Jis(encoding_rs::EUC_JP)),
             ("iso2022jp", _) => return Some(Self::Jis(encoding_rs::ISO_2022_JP)),
@@ -71,14 +86,29 @@ impl Charset {
         match head {
             _ if self == Self::Binary => (self, 0),
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
-            [0xff, 0xfe, 0, 0, ..] => (Self::Utf32 { is_big_endian: false }, 4),
-            [0, 0, 0xfe, 0xff, ..] => (Self::Utf32 { is_big_endian: true }, 4),
+            [0xff, 0xfe, 0, 0, ..] => (
+                Self::Utf32 {
+                    is_big_endian: false,
+                },
+                4,
+            ),
+            [0, 0, 0xfe, 0xff, ..] => (
+                Self::Utf32 {
+                    is_big_endian: true,
+                },
+                4,
+            ),
             [0xff, 0xfe, ..] => (Self::Standard(encoding_rs::UTF_16LE), 2),
             [0xfe, 0xff, ..] => (Self::Standard(encoding_rs::UTF_16BE), 2),
             _ if matches!(self, Self::Utf32 { .. }) => (self, 0),
             [9..=255, 0, 9..=255, 0, ..] => (Self::Standard(encoding_rs::UTF_16LE), 0),
             [0, 9..=255, 0, 9..=255, ..] => (Self::Standard(encoding_rs::UTF_16BE), 0),
-            [1..=255, 0, 0, 0, 1..=255, 0, 0, 0, ..] => (Self::Utf32 { is_big_endian: false }, 0),
+            [1..=255, 0, 0, 0, 1..=255, 0, 0, 0, ..] => (
+                Self::Utf32 {
+                    is_big_endian: false,
+                },
+                0,
+            ),
             _ => (self, 0),
         }
     }
@@ -91,18 +121,27 @@ impl Charset {
                 is_jis: matches!(self, Self::Jis(_)),
             },
             Self::CodePage(last) => {
-                let first = (0..=255_u8).map(char::from).take(256 - last.chars().count());
+                let first = (0..=255_u8)
+                    .map(char::from)
+                    .take(256 - last.chars().count());
                 Decoder::Table(first.chain(last.chars()).collect())
             }
-            Self::Utf32 { is_big_endian: true } => Decoder::Utf32(u32::from_be_bytes),
-            Self::Utf32 { is_big_endian: false } => Decoder::Utf32(u32::from_le_bytes),
+            Self::Utf32 {
+                is_big_endian: true,
+            } => Decoder::Utf32(u32::from_be_bytes),
+            Self::Utf32 {
+                is_big_endian: false,
+            } => Decoder::Utf32(u32::from_le_bytes),
         }
     }
 }
 
 pub(super) enum Decoder {
     Identity,
-    Standard { decoder: encoding_rs::Decoder, is_jis: bool },
+    Standard {
+        decoder: encoding_rs::Decoder,
+        is_jis: bool,
+    },
     Table(Vec<char>),
     Utf32(fn([u8; 4]) -> u32),
 }
@@ -112,9 +151,14 @@ impl Decoder {
     pub(super) fn decode(&mut self, raw: &mut Vec<u8>, out: &mut Vec<u8>) {
         match self {
             Self::Identity => out.append(raw),
-            Self::Table(table) => raw.drain(..).for_each(|byte| push(Some(table[usize::from(byte)]), out)),
+            Self::Table(table) => raw
+                .drain(..)
+                .for_each(|byte| push(Some(table[usize::from(byte)]), out)),
             Self::Utf32(number) => {
-                raw.as_chunks().0.iter().for_each(|bytes| push(char::from_u32(number(*bytes)), out));
+                raw.as_chunks()
+                    .0
+                    .iter()
+                    .for_each(|bytes| push(char::from_u32(number(*bytes)), out));
                 raw.drain(..raw.len() / 4 * 4);
             }
             Self::Standard { decoder, is_jis } => {
@@ -125,7 +169,8 @@ impl Decoder {
                         decoder.decode_to_string_without_replacement(rest, &mut text, false);
                     rest = &rest[length..];
                     if *is_jis {
-                        text.chars().for_each(|character| push(Some(to_jis(character)), out));
+                        text.chars()
+                            .for_each(|character| push(Some(to_jis(character)), out));
                     } else {
                         out.extend_from_slice(text.as_bytes());
                     }
@@ -141,8 +186,13 @@ impl Decoder {
 
     /// Ends the text. Returns `false` if the decoder holds part of a character.
     pub(super) fn finish(&mut self) -> bool {
-        let Self::Standard { mut decoder, .. } = std::mem::replace(self, Self::Identity) else { return true };
-        decoder.decode_to_utf8_without_replacement(&[], &mut [0; 16], true).0 == DecoderResult::InputEmpty
+        let Self::Standard { mut decoder, .. } = std::mem::replace(self, Self::Identity) else {
+            return true;
+        };
+        decoder
+            .decode_to_utf8_without_replacement(&[], &mut [0; 16], true)
+            .0
+            == DecoderResult::InputEmpty
     }
 }
 

@@ -71,7 +71,9 @@ impl Codec {
         let (stem, named) = split_ending(&input.name);
         let decodes = |codec: &Self| {
             let start = codec.decoder(Box::new(input.stream(0)));
-            start.and_then(|it| io::copy(&mut it.take(HEAD_SIZE), &mut io::sink())).is_ok_and(|it| it > 0)
+            start
+                .and_then(|it| io::copy(&mut it.take(HEAD_SIZE), &mut io::sink()))
+                .is_ok_and(|it| it > 0)
         };
         let found = match (&head[..], named) {
             ([b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, 0x59, ..], _)
@@ -106,9 +108,15 @@ impl Codec {
             Self::Zlib => Box::new(ZlibStreams(ZlibDecoder::new(io::BufReader::new(packed)))),
             Self::Bzip2 => Box::new(bzip2::read::MultiBzDecoder::new(packed)),
             Self::Zstandard => Box::new(zstd::Decoder::new(packed)?),
-            Self::Xz => Box::new(lzma_rust2::XzReader::new_mem_limit(packed, true, MAX_XZ_MEMORY_KIB)),
+            Self::Xz => Box::new(lzma_rust2::XzReader::new_mem_limit(
+                packed,
+                true,
+                MAX_XZ_MEMORY_KIB,
+            )),
             Self::Brotli => Box::new(brotli_decompressor::Decompressor::new(packed, 16 << 10)),
-            Self::Lz4Frames => Box::new(Lz4Frames(FrameDecoder::new(StrictEnd(io::BufReader::new(packed))))),
+            Self::Lz4Frames => Box::new(Lz4Frames(FrameDecoder::new(StrictEnd(
+                io::BufReader::new(packed),
+            )))),
             Self::SnappyFrames => Box::new(snap::read::FrameDecoder::new(packed)),
             Self::Lzop => Box::new(Blocks::lzop(packed)),
             Self::Hadoop(codec) => Box::new(Blocks::hadoop(packed, codec)),
@@ -116,7 +124,12 @@ impl Codec {
     }
 
     /// Appends the decompressed bytes of one block.
-    pub(super) fn decompress(self, packed: &[u8], max_size: usize, out: &mut Vec<u8>) -> io::Result<()> {
+    pub(super) fn decompress(
+        self,
+        packed: &[u8],
+        max_size: usize,
+        out: &mut Vec<u8>,
+    ) -> io::Result<()> {
         read_bounded(&mut self.decoder(Box::new(packed))?, max_size, out)
     }
 }
@@ -133,13 +146,23 @@ pub(super) fn open(input: &Input, codec: Option<Codec>) -> io::Result<Source<'st
 /// Returns a name without the ending of a codec, and that codec.
 pub(crate) fn split_ending(name: &str) -> (&str, Option<Codec>) {
     let (stem, ending) = name.rsplit_once('.').unwrap_or_default();
-    let known = ENDINGS.iter().find(|(known, _)| known.eq_ignore_ascii_case(ending));
+    let known = ENDINGS
+        .iter()
+        .find(|(known, _)| known.eq_ignore_ascii_case(ending));
     known.map_or((name, None), |(_, codec)| (stem, Some(*codec)))
 }
 
-pub(super) fn read_bounded(source: &mut dyn Read, max_size: usize, out: &mut Vec<u8>) -> io::Result<()> {
+pub(super) fn read_bounded(
+    source: &mut dyn Read,
+    max_size: usize,
+    out: &mut Vec<u8>,
+) -> io::Result<()> {
     let length = source.take(max_size as u64 + 1).read_to_end(out)?;
-    if length > max_size { Err(too_large(max_size)) } else { Ok(()) }
+    if length > max_size {
+        Err(too_large(max_size))
+    } else {
+        Ok(())
+    }
 }
 
 /// Reads as many bytes as a file claims to have. Beyond the size of a usual block, memory grows only with those that it has.
@@ -152,12 +175,18 @@ pub(super) fn read_exactly(source: &mut dyn Read, length: usize) -> io::Result<V
 }
 
 fn too_large(max_size: usize) -> io::Error {
-    io::Error::other(format!("a compressed block is damaged, or has more than {max_size} bytes"))
+    io::Error::other(format!(
+        "a compressed block is damaged, or has more than {max_size} bytes"
+    ))
 }
 
 fn is_plain_text(head: &[u8]) -> bool {
-    str::from_utf8(head).err().is_none_or(|error| error.error_len().is_none())
-        && head.iter().all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace())
+    str::from_utf8(head)
+        .err()
+        .is_none_or(|error| error.error_len().is_none())
+        && head
+            .iter()
+            .all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace())
 }
 
 /// Streams that follow each other, as `hdfs dfs -getmerge` and appending writers leave them.
@@ -170,7 +199,9 @@ impl Read for ZlibStreams<'_> {
             if length > 0 || out.is_empty() || self.0.get_mut().fill_buf()?.is_empty() {
                 return Ok(length);
             }
-            let rest = self.0.reset(io::BufReader::with_capacity(0, Box::new(io::empty())));
+            let rest = self
+                .0
+                .reset(io::BufReader::with_capacity(0, Box::new(io::empty())));
             *self.0.get_mut() = rest;
         }
     }

@@ -54,7 +54,10 @@ impl CsvReader {
         let mut text = TextInput::open(input, options.charset)?;
         let form = preamble::pass(&mut text, &options)?;
         let quoting_note = (options.detects_quoting && form.fallback.is_some()).then(|| {
-            format!("quotes around values are removed (an empty {} keeps them)", options.names.quote)
+            format!(
+                "quotes around values are removed (an empty {} keeps them)",
+                options.names.quote
+            )
         });
         let escape_note = options.notes_escapes.then_some(ESCAPE_NOTE);
         let mut reader = Self {
@@ -73,21 +76,30 @@ impl CsvReader {
     }
 
     fn read_layout(&mut self) -> Result<(), Fault> {
-        let Some(row) = self.next_row()? else { return Ok(()) };
+        let Some(row) = self.next_row()? else {
+            return Ok(());
+        };
         let line = self.text.lines + 1;
         let invalid = |reason: &str| Fault::Invalid(format!("line {line}: {reason}"));
         let mut first = vec![String::new(); self.cells.len()];
         if self.options.has_header {
             if row.is_malformed {
-                return Err(invalid("the header has a quote that is not closed, or text behind one"));
+                return Err(invalid(
+                    "the header has a quote that is not closed, or text behind one",
+                ));
             }
-            let text = str::from_utf8(&self.text.rest()[..row.length]).map_err(|_| invalid(NOT_UTF8))?;
+            let text =
+                str::from_utf8(&self.text.rest()[..row.length]).map_err(|_| invalid(NOT_UTF8))?;
             if text.contains('\0') && self.dialect().separator != [0] {
                 return Err(invalid(
                     "the header has zero bytes, so the file is damaged or in another character set",
                 ));
             }
-            first = self.cells.iter().map(|cell| self.dialect().text(text, cell).trim().to_owned()).collect();
+            first = self
+                .cells
+                .iter()
+                .map(|cell| self.dialect().text(text, cell).trim().to_owned())
+                .collect();
             self.pass(&row);
         }
         let layout = Layout::new(&self.options, first).map_err(|reason| invalid(&reason))?;
@@ -102,7 +114,11 @@ impl CsvReader {
     }
 
     fn dialect(&self) -> &Dialect {
-        self.form.fallback.as_ref().filter(|_| self.uses_fallback).unwrap_or(&self.form.dialect)
+        self.form
+            .fallback
+            .as_ref()
+            .filter(|_| self.uses_fallback)
+            .unwrap_or(&self.form.dialect)
     }
 
     /// Finds the next row that is neither empty nor a comment, and leaves it in the window.
@@ -118,12 +134,20 @@ impl CsvReader {
 
     fn is_skipped(&self, row: &[u8]) -> bool {
         let (cells, input) = (self.cells.len(), &self.text.input);
-        if row.first().is_some_and(|first| Some(*first) == self.options.comment) {
+        if row
+            .first()
+            .is_some_and(|first| Some(*first) == self.options.comment)
+        {
             return true;
-        } else if self.form.commented_width.is_some_and(|width| width != cells)
+        } else if self
+            .form
+            .commented_width
+            .is_some_and(|width| width != cells)
             && detect::looks_like_comment(row, cells)
         {
-            input.note("comments with # are skipped (an empty format.comment makes them bad records)");
+            input.note(
+                "comments with # are skipped (an empty format.comment makes them bad records)",
+            );
             return true;
         } else if !row
             .iter()
@@ -134,7 +158,9 @@ impl CsvReader {
         let is_record = self
             .layout
             .as_ref()
-            .map_or(!self.options.has_header && cells > 1, |it| it.targets.len() <= cells);
+            .map_or(!self.options.has_header && cells > 1, |it| {
+                it.targets.len() <= cells
+            });
         if is_record && self.options.skips_empty_rows {
             input.note("rows without any value are skipped (csv.skip.empty.rows)");
         }
@@ -165,10 +191,17 @@ impl CsvReader {
                         self.options.names.quote
                     ),
                 });
-                (split, self.uses_fallback) = (fallback.split(rest, is_final, &mut self.cells), true);
+                (split, self.uses_fallback) =
+                    (fallback.split(rest, is_final, &mut self.cells), true);
             }
             let searched = match split {
-                Split::Row(length, total) => return Ok(Some(Row { length, total, is_malformed: false })),
+                Split::Row(length, total) => {
+                    return Ok(Some(Row {
+                        length,
+                        total,
+                        is_malformed: false,
+                    }));
+                }
                 Split::Malformed(searched) => Some(searched),
                 Split::NeedsMore => Some(rest.len()).filter(|length| *length >= MAX_RECORD_SIZE),
             };
@@ -182,7 +215,11 @@ impl CsvReader {
                         self.text.lines + 1
                     )));
                 }
-                return Ok(Some(Row { length, total, is_malformed: true }));
+                return Ok(Some(Row {
+                    length,
+                    total,
+                    is_malformed: true,
+                }));
             }
             if !self.text.extend()? {
                 return Ok(None);
@@ -195,11 +232,17 @@ impl CsvReader {
         if let Some(note) = self.quoting_note.take_if(|_| has_quotes) {
             self.text.input.note(&note);
         }
-        if let Some(note) = self.escape_note.take_if(|_| detect::has_escape(&self.text.rest()[..row.length]))
+        if let Some(note) = self
+            .escape_note
+            .take_if(|_| detect::has_escape(&self.text.rest()[..row.length]))
         {
             self.text.input.note(note);
         }
-        let lines = if has_quotes { count_lines(&self.text.rest()[..row.length]) } else { 0 };
+        let lines = if has_quotes {
+            count_lines(&self.text.rest()[..row.length])
+        } else {
+            0
+        };
         self.text.consume(row.total, lines + 1);
     }
 
@@ -224,10 +267,14 @@ impl CsvReader {
                 self.options.names.skipped_lines
             ));
         }
-        let (fields, mut values) =
-            (layout.schema.fields().expect("a layout has a struct"), layout.blank.clone());
+        let (fields, mut values) = (
+            layout.schema.fields().expect("a layout has a struct"),
+            layout.blank.clone(),
+        );
         for (cell, target) in self.cells.iter().zip(&layout.targets) {
-            let Some(field) = target.map(|index| &fields[index]) else { continue };
+            let Some(field) = target.map(|index| &fields[index]) else {
+                continue;
+            };
             values[field.index] = match self.value(&field.schema, dialect.text(text, cell), cell) {
                 Err(_) if self.options.nulls_wrong_types => Value::Null,
                 Err(reason) if dialect.text(text, cell) == "\\N" => {
@@ -244,7 +291,9 @@ impl CsvReader {
 
     fn value(&self, schema: &Schema, text: Cow<'_, str>, cell: &Cell) -> Result<Value, String> {
         match &self.options.empty[usize::from(cell.is_quoted)] {
-            _ if !cell.is_quoted && self.options.null_text.as_deref() == Some(&text) => typed::absent(schema),
+            _ if !cell.is_quoted && self.options.null_text.as_deref() == Some(&text) => {
+                typed::absent(schema)
+            }
             Empty::Null if text.is_empty() => typed::absent(schema),
             Empty::Text(replacement) if text.is_empty() => {
                 typed::from_text(schema, replacement, &self.options.dates)
@@ -259,9 +308,12 @@ impl CsvReader {
 
 impl Reader for CsvReader {
     fn next(&mut self) -> Result<Option<Item>, Fault> {
-        let (Some(row), Some(layout)) = (self.next_row()?, &self.layout) else { return Ok(None) };
-        let item =
-            self.record(&row, layout).map_or_else(|reason| self.text.bad(row.length, &reason), Item::Record);
+        let (Some(row), Some(layout)) = (self.next_row()?, &self.layout) else {
+            return Ok(None);
+        };
+        let item = self
+            .record(&row, layout)
+            .map_or_else(|reason| self.text.bad(row.length, &reason), Item::Record);
         self.text.is_unterminated = row.length == row.total;
         self.pass(&row);
         Ok(Some(item))

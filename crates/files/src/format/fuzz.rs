@@ -1,6 +1,8 @@
 //! Lets fuzz targets read any bytes as a file.
 
-use super::{Fault, Input, Item, Precision, ReadFormat, Reader, charset::Charset, csv, json, lines};
+use super::{
+    Fault, Input, Item, Precision, ReadFormat, Reader, charset::Charset, csv, json, lines,
+};
 use bytes::Bytes;
 use schema::data::Schema;
 
@@ -18,8 +20,12 @@ pub fn csv(bytes: &[u8]) {
     );
     read(
         &ReadFormat::Csv(
-            csv::Options { detects_quoting: true, tolerates_comments: true, ..csv::Options::default() }
-                .into(),
+            csv::Options {
+                detects_quoting: true,
+                tolerates_comments: true,
+                ..csv::Options::default()
+            }
+            .into(),
         ),
         bytes,
     );
@@ -29,17 +35,31 @@ pub fn csv(bytes: &[u8]) {
         comment: Some(b'#'),
         ..csv::Options::default()
     };
-    (other.detects_separator, other.dialect.separator, other.dialect.trims_end) = (false, "¦".into(), true);
+    (
+        other.detects_separator,
+        other.dialect.separator,
+        other.dialect.trims_end,
+    ) = (false, "¦".into(), true);
     read(&ReadFormat::Csv(other.into()), bytes);
 }
 
 /// Reads the bytes as JSON.
 pub fn json(bytes: &[u8]) {
     let inferred = |evolves| json::Typing::Inferred(json::TypeHistory::new(evolves).into());
-    for typing in
-        [inferred(false), inferred(true), json::Typing::Text, json::Typing::Strings("Value".to_owned())]
-    {
-        read(&ReadFormat::Json(json::Options { charset: Charset::Utf8, has_lines: false, typing }), bytes);
+    for typing in [
+        inferred(false),
+        inferred(true),
+        json::Typing::Text,
+        json::Typing::Strings("Value".to_owned()),
+    ] {
+        read(
+            &ReadFormat::Json(json::Options {
+                charset: Charset::Utf8,
+                has_lines: false,
+                typing,
+            }),
+            bytes,
+        );
     }
 }
 
@@ -68,7 +88,9 @@ pub(crate) fn open(format: &ReadFormat, input: Input) -> Result<Box<dyn Reader>,
 /// Checks that each value fits its schema, and that a reader which goes on after the first record returns the same.
 fn read(format: &ReadFormat, bytes: &[u8]) {
     let open = || open(format, Input::from_bytes(Bytes::copy_from_slice(bytes))).ok();
-    let (Some(mut whole), Some(mut resumed)) = (open(), open()) else { return };
+    let (Some(mut whole), Some(mut resumed)) = (open(), open()) else {
+        return;
+    };
     if !matches!(whole.next(), Ok(Some(_)))
         || resumed.skip(1, whole.bookmark()) == 0 && resumed.next().is_err()
     {
@@ -78,7 +100,10 @@ fn read(format: &ReadFormat, bytes: &[u8]) {
         match (whole.next(), resumed.next()) {
             (Ok(Some(Item::Record(data))), Ok(Some(Item::Record(same)))) => {
                 assert_eq!(data, same);
-                assert!(data.schema.is_none_or(|schema| schema.validate(&data.value).is_ok()));
+                assert!(
+                    data.schema
+                        .is_none_or(|schema| schema.validate(&data.value).is_ok())
+                );
             }
             (Ok(Some(Item::Bad { .. })), Ok(Some(Item::Bad { .. }))) => {}
             (Ok(None), Ok(None)) | (Err(_), _) => return,

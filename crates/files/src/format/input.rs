@@ -101,12 +101,20 @@ impl Input {
     }
 
     pub(crate) fn take_notes(&self) -> Vec<String> {
-        self.notes.lock().map(|mut notes| std::mem::take(&mut *notes)).unwrap_or_default()
+        self.notes
+            .lock()
+            .map(|mut notes| std::mem::take(&mut *notes))
+            .unwrap_or_default()
     }
 
     /// Reads on from a position, in pieces that grow.
     pub(crate) fn stream(&self, position: u64) -> Stream {
-        Stream { input: self.clone(), position, chunk: Bytes::new(), chunk_size: 16 << 10 }
+        Stream {
+            input: self.clone(),
+            position,
+            chunk: Bytes::new(),
+            chunk_size: 16 << 10,
+        }
     }
 }
 
@@ -121,7 +129,9 @@ pub(crate) struct Stream {
 impl Read for Stream {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         if self.chunk.is_empty() {
-            self.chunk = self.input.read(self.position..self.position.saturating_add(self.chunk_size))?;
+            self.chunk = self
+                .input
+                .read(self.position..self.position.saturating_add(self.chunk_size))?;
             self.position += self.chunk.len() as u64;
             self.chunk_size = CHUNK_SIZE.min(self.chunk_size * 16);
         }

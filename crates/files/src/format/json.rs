@@ -47,7 +47,11 @@ impl Options {
     }
 
     pub(crate) fn new(config: &Config, charset: Charset, typing: Typing) -> Self {
-        Self { charset, has_lines: config.boolean("json.lines"), typing }
+        Self {
+            charset,
+            has_lines: config.boolean("json.lines"),
+            typing,
+        }
     }
 }
 
@@ -74,10 +78,16 @@ pub(super) struct JsonReader {
 
 impl JsonReader {
     pub(super) fn open(input: Input, options: Options) -> Result<Self, Fault> {
-        let strings = if let Typing::Strings(name) = &options.typing { Some(name.clone()) } else { None };
+        let strings = if let Typing::Strings(name) = &options.typing {
+            Some(name.clone())
+        } else {
+            None
+        };
         let infers = matches!(options.typing, Typing::Inferred(_) | Typing::Strings(_));
         Ok(Self {
-            ahead: infers.then(|| Frames::open(input.clone(), &options)).transpose()?,
+            ahead: infers
+                .then(|| Frames::open(input.clone(), &options))
+                .transpose()?,
             frames: Frames::open(input, &options)?,
             typing: options.typing,
             inference: Inference::new(strings),
@@ -90,13 +100,16 @@ impl JsonReader {
         let json = str::from_utf8(&text.rest()[..length]).map_err(|_| NOT_UTF8)?;
         let parse = |is_exact| value::parse(json, &text.window, is_exact);
         let typed = |value: &Value, schema: Arc<Schema>, dates: &Dates| {
-            let value =
-                typed::from_json(&schema, value, dates).map_err(|reason| format!("the value {reason}"))?;
+            let value = typed::from_json(&schema, value, dates)
+                .map_err(|reason| format!("the value {reason}"))?;
             Ok(Data::new(schema, value))
         };
         match &self.typing {
             Typing::Schemaless => Ok(Data::schemaless(parse(false)?)),
-            Typing::Text => Ok(Data::new(self.string.clone(), to_text(None, &parse(true)?)?)),
+            Typing::Text => Ok(Data::new(
+                self.string.clone(),
+                to_text(None, &parse(true)?)?,
+            )),
             Typing::Declared(schema, dates) => typed(&parse(true)?, schema.clone(), dates),
             Typing::Inferred(_) => {
                 let decode = |schema| infer::decode(json, &text.window, schema);
@@ -112,8 +125,14 @@ impl JsonReader {
                 let value @ Value::Map(_) = parse(true)? else {
                     return Err("the value is no object".to_owned());
                 };
-                let schema = inference.common_schema(json).or_else(|| inference.own_schema(json));
-                typed(&value, schema.ok_or("the object has too many members")?, &Dates::default())
+                let schema = inference
+                    .common_schema(json)
+                    .or_else(|| inference.own_schema(json));
+                typed(
+                    &value,
+                    schema.ok_or("the object has too many members")?,
+                    &Dates::default(),
+                )
             }
         }
     }
@@ -121,7 +140,9 @@ impl JsonReader {
 
 impl Reader for JsonReader {
     fn survey(&mut self, survey: &mut Survey, deadline: Instant) -> Result<bool, Fault> {
-        let Some(ahead) = &mut self.ahead else { return Ok(true) };
+        let Some(ahead) = &mut self.ahead else {
+            return Ok(true);
+        };
         if ahead.bookmark() != survey.bookmark {
             ahead.seek(survey.bookmark);
         }
@@ -154,9 +175,12 @@ impl Reader for JsonReader {
     }
 
     fn next(&mut self) -> Result<Option<Item>, Fault> {
-        let Some(length) = self.frames.next()? else { return Ok(None) };
-        let item =
-            self.record(length).map_or_else(|reason| self.frames.text.bad(length, &reason), Item::Record);
+        let Some(length) = self.frames.next()? else {
+            return Ok(None);
+        };
+        let item = self
+            .record(length)
+            .map_or_else(|reason| self.frames.text.bad(length, &reason), Item::Record);
         self.frames.consume(length);
         Ok(Some(item))
     }
@@ -166,6 +190,10 @@ impl Reader for JsonReader {
     }
 
     fn skip(&mut self, records: u64, bookmark: Option<Bookmark>) -> u64 {
-        if self.frames.seek(bookmark) { records } else { 0 }
+        if self.frames.seek(bookmark) {
+            records
+        } else {
+            0
+        }
     }
 }

@@ -22,18 +22,31 @@ pub(super) struct LineReader {
 
 impl LineReader {
     pub(super) fn open(input: Input, options: Options) -> Result<Self, Fault> {
-        Ok(Self { text: TextInput::open(input, options.charset)?, schema: options.schema })
+        Ok(Self {
+            text: TextInput::open(input, options.charset)?,
+            schema: options.schema,
+        })
     }
 }
 
 impl Reader for LineReader {
     fn next(&mut self) -> Result<Option<Item>, Fault> {
         // The sink ends bytes with LF alone, so a CR belongs to them.
-        let find = if *self.schema.kind() == Kind::Bytes { until_line_feed } else { first_line };
-        let Some((length, total)) = self.text.find_line(find)? else { return Ok(None) };
+        let find = if *self.schema.kind() == Kind::Bytes {
+            until_line_feed
+        } else {
+            first_line
+        };
+        let Some((length, total)) = self.text.find_line(find)? else {
+            return Ok(None);
+        };
         let line = &self.text.rest()[..length];
-        let string =
-            |line| Value::String(Text::borrowed_from(&self.text.window, std::borrow::Cow::Borrowed(line)));
+        let string = |line| {
+            Value::String(Text::borrowed_from(
+                &self.text.window,
+                std::borrow::Cow::Borrowed(line),
+            ))
+        };
         let value = match (self.schema.kind(), str::from_utf8(line)) {
             (Kind::Bytes, _) => Some(Value::Bytes(Blob::from(line))),
             (_, Err(_)) => None,
@@ -64,7 +77,9 @@ impl Reader for LineReader {
 
 fn until_line_feed(bytes: &[u8], is_final: bool) -> Option<(usize, usize)> {
     let last = (is_final && !bytes.is_empty()).then_some((bytes.len(), bytes.len()));
-    memchr::memchr(b'\n', bytes).map(|end| (end, end + 1)).or(last)
+    memchr::memchr(b'\n', bytes)
+        .map(|end| (end, end + 1))
+        .or(last)
 }
 
 /// Writes bytes, each with a separator behind it.
@@ -75,7 +90,11 @@ impl Writer for BytesWriter {
         match value {
             Value::Bytes(bytes) => out.extend_from_slice(bytes),
             Value::String(text) => out.extend_from_slice(text.as_utf8()),
-            _ => return Err("ByteArrayFormat needs bytes or strings; use ByteArrayConverter".to_owned()),
+            _ => {
+                return Err(
+                    "ByteArrayFormat needs bytes or strings; use ByteArrayConverter".to_owned(),
+                );
+            }
         }
         out.extend_from_slice(&self.0);
         Ok(())
@@ -89,8 +108,15 @@ impl Writer for TextWriter {
     fn write(&mut self, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
         match value {
             Value::Bytes(bytes) => out.extend_from_slice(bytes),
-            _ => write!(out, "{}", View { schema: self.0.as_ref(), value })
-                .map_err(|error| error.to_string())?,
+            _ => write!(
+                out,
+                "{}",
+                View {
+                    schema: self.0.as_ref(),
+                    value
+                }
+            )
+            .map_err(|error| error.to_string())?,
         }
         out.push(b'\n');
         Ok(())

@@ -44,7 +44,8 @@ impl Container {
 
 /// Text can begin with `ORC` too, but not go on with zeros or the tags of Protobuf.
 fn is_orc(head: &[u8]) -> bool {
-    head.strip_prefix(b"ORC").is_some_and(|rest| rest.iter().any(|byte| is_binary(*byte)))
+    head.strip_prefix(b"ORC")
+        .is_some_and(|rest| rest.iter().any(|byte| is_binary(*byte)))
 }
 
 /// Fails if the first bytes of a file are those of another format than text.
@@ -52,7 +53,12 @@ pub(super) fn refuse_known(head: &[u8]) -> Result<(), Fault> {
     let name = match SIGNATURES.iter().find(|(magic, _)| head.starts_with(magic)) {
         Some((_, name)) => name,
         None if is_orc(head) => "ORC",
-        None if head.get(TAR_OFFSET - 1..).is_some_and(|rest| rest.starts_with(b"\0ustar")) => "tar",
+        None if head
+            .get(TAR_OFFSET - 1..)
+            .is_some_and(|rest| rest.starts_with(b"\0ustar")) =>
+        {
+            "tar"
+        }
         None => return Ok(()),
     };
     Err(Fault::Invalid(format!(
@@ -64,9 +70,14 @@ pub(super) fn refuse_known(head: &[u8]) -> Result<(), Fault> {
 pub(super) fn refuse_binary(text: &[u8]) -> Result<(), Fault> {
     let sample = &text[..text.len().min(8 << 10)];
     let controls = sample.iter().filter(|byte| is_binary(**byte));
-    let (count, kinds) = controls.fold((0, 0_u32), |(count, kinds), byte| (count + 1, kinds | (1 << byte)));
+    let (count, kinds) = controls.fold((0, 0_u32), |(count, kinds), byte| {
+        (count + 1, kinds | (1 << byte))
+    });
     // A log that was truncated under its writer has one long run of zeros.
-    let runs_of_zeros = sample.windows(2).filter(|pair| pair[0] == 0 && pair[1] != 0).count();
+    let runs_of_zeros = sample
+        .windows(2)
+        .filter(|pair| pair[0] == 0 && pair[1] != 0)
+        .count();
     if runs_of_zeros > 4 && 3 * runs_of_zeros > sample.len() {
         return Err(Fault::Invalid(
             "the text has many zero bytes; set its character set, such as UTF-16LE".to_owned(),
@@ -74,7 +85,9 @@ pub(super) fn refuse_binary(text: &[u8]) -> Result<(), Fault> {
     } else if kinds.count_ones() < 3 || 100 * count < sample.len() {
         return Ok(());
     }
-    Err(Fault::Invalid("the file is not text, but binary data of an unknown format or codec".to_owned()))
+    Err(Fault::Invalid(
+        "the file is not text, but binary data of an unknown format or codec".to_owned(),
+    ))
 }
 
 /// Whether a control character is neither white space nor in use as a separator or an escape.

@@ -73,18 +73,36 @@ impl OrcReader {
                 "has the changes of a transactional table of Hive, and not its rows; copy the table into an external one",
             ));
         }
-        let stripes: Vec<_> = footer.parts(STRIPES).map(StripeInfo::parse).collect::<Result<_>>()?;
+        let stripes: Vec<_> = footer
+            .parts(STRIPES)
+            .map(StripeInfo::parse)
+            .collect::<Result<_>>()?;
         // Not all writers give the total.
         let total = footer.number(ROWS);
-        if total > 0 && stripes.iter().try_fold(0, |sum, it| it.rows.checked_add(sum)) != Some(total) {
+        if total > 0
+            && stripes
+                .iter()
+                .try_fold(0, |sum, it| it.rows.checked_add(sum))
+                != Some(total)
+        {
             return Err(damaged("its stripes do not have its number of rows"));
         }
         if !root.has_data() && stripes.iter().any(|it| it.rows > 0) {
             return Err(damaged("it has rows, but no columns"));
         }
         let calendar = Calendar::new(footer.number(WRITER), footer.number(CALENDAR));
-        let file = File { input, compression, calendar, precision };
-        Ok(Self { file, root, stripes: stripes.into_iter(), current: None })
+        let file = File {
+            input,
+            compression,
+            calendar,
+            precision,
+        };
+        Ok(Self {
+            file,
+            root,
+            stripes: stripes.into_iter(),
+            current: None,
+        })
     }
 }
 
@@ -95,24 +113,38 @@ impl Reader for OrcReader {
                 *rows -= 1;
                 let mut row = Row::default();
                 let value = column.next(&mut row)?;
-                let problem =
-                    row.problem.or((value.is_null() && !self.root.schema.is_optional())
+                let problem = row
+                    .problem
+                    .or((value.is_null() && !self.root.schema.is_optional())
                         .then_some("the whole row is null"));
                 let data = Data::new(self.root.schema.clone(), value);
                 return Ok(Some(match problem {
                     None => Item::Record(data),
-                    Some(reason) => Item::Bad { reason: reason.to_owned(), bytes: data.to_string().into() },
+                    Some(reason) => Item::Bad {
+                        reason: reason.to_owned(),
+                        bytes: data.to_string().into(),
+                    },
                 }));
             }
             self.current = None;
-            let Some(info) = self.stripes.find(|info| info.rows > 0) else { return Ok(None) };
-            self.current = Some((Column::open(&self.root, &Stripe::open(&self.file, &info)?)?, info.rows));
+            let Some(info) = self.stripes.find(|info| info.rows > 0) else {
+                return Ok(None);
+            };
+            self.current = Some((
+                Column::open(&self.root, &Stripe::open(&self.file, &info)?)?,
+                info.rows,
+            ));
         }
     }
 
     fn skip(&mut self, records: u64, _: Option<Bookmark>) -> u64 {
         let mut passed = 0;
-        while let Some(info) = self.stripes.as_slice().first().filter(|it| it.rows <= records - passed) {
+        while let Some(info) = self
+            .stripes
+            .as_slice()
+            .first()
+            .filter(|it| it.rows <= records - passed)
+        {
             passed += info.rows;
             self.stripes.next();
         }
@@ -125,24 +157,36 @@ fn read_footer(input: &Input) -> Result<(Compression, Vec<u8>)> {
     if !b"ORC".starts_with(&input.read(0..3)?) {
         return Err(Fault::Invalid("the file is no ORC file".to_owned()));
     }
-    let truncated = || Fault::Incomplete("the ORC file has no footer, so it is truncated".to_owned());
+    let truncated =
+        || Fault::Incomplete("the ORC file has no footer, so it is truncated".to_owned());
     let tail = input.read(input.size.saturating_sub(256)..input.size)?;
     let Some((length, rest)) = tail.split_last() else {
         // Hive leaves an empty file for a bucket without rows. This footer has a struct without fields.
         return Ok((Compression::new(0, 0)?, vec![0x22, 2, 0x08, 12]));
     };
-    let start = rest.len().checked_sub(usize::from(*length)).ok_or_else(truncated)?;
+    let start = rest
+        .len()
+        .checked_sub(usize::from(*length))
+        .ok_or_else(truncated)?;
     let postscript = Message::parse(&rest[start..]).map_err(|_| truncated())?;
     // Hive 0.11 wrote no magic number here.
-    if postscript.parts(MAGIC).any(|magic| magic != b"ORC") || postscript.number(FOOTER_LENGTH) == 0 {
+    if postscript.parts(MAGIC).any(|magic| magic != b"ORC") || postscript.number(FOOTER_LENGTH) == 0
+    {
         return Err(truncated());
     }
     if let Some([1..=255, ..]) = postscript.parts(VERSION).next() {
-        return Err(invalid("has a version of the format after 0.12; write it with orc.write.format=0.12"));
+        return Err(invalid(
+            "has a version of the format after 0.12; write it with orc.write.format=0.12",
+        ));
     }
-    let compression = Compression::new(postscript.number(COMPRESSION), postscript.number(CHUNK_SIZE))?;
+    let compression = Compression::new(
+        postscript.number(COMPRESSION),
+        postscript.number(CHUNK_SIZE),
+    )?;
     let end = input.size - 1 - u64::from(*length);
-    let start = end.checked_sub(postscript.number(FOOTER_LENGTH)).ok_or_else(truncated)?;
+    let start = end
+        .checked_sub(postscript.number(FOOTER_LENGTH))
+        .ok_or_else(truncated)?;
     let footer = Stream::new(input.clone(), start..end, compression, Default::default());
     Ok((compression, footer.into_vec(MAX_BLOCK_SIZE)?))
 }

@@ -46,7 +46,10 @@ impl TextInput {
             Codec::detect(&input)?
         };
         let (mut source, mut raw) = (codec::open(&input, codec)?, Vec::new());
-        source.by_ref().take(magic::HEAD_SIZE).read_to_end(&mut raw)?;
+        source
+            .by_ref()
+            .take(magic::HEAD_SIZE)
+            .read_to_end(&mut raw)?;
         if !is_binary {
             magic::refuse_known(&raw)?;
         }
@@ -117,7 +120,12 @@ impl TextInput {
         let wanted = WINDOW_SIZE.max(kept);
         let expected = wanted.min(self.input.size as usize);
         self.raw.reserve(expected);
-        match self.source.by_ref().take(wanted as u64).read_to_end(&mut self.raw) {
+        match self
+            .source
+            .by_ref()
+            .take(wanted as u64)
+            .read_to_end(&mut self.raw)
+        {
             Ok(length) => self.is_drained = length < wanted,
             Err(error) => self.fault = Some(error.into()),
         }
@@ -125,8 +133,12 @@ impl TextInput {
         window.extend_from_slice(self.rest());
         self.decoder.decode(&mut self.raw, &mut window);
         if self.is_drained && !(self.raw.is_empty() && self.decoder.finish()) {
-            (self.is_drained, self.fault) =
-                (false, Some(Fault::Incomplete("the file ends within a character".to_owned())));
+            (self.is_drained, self.fault) = (
+                false,
+                Some(Fault::Incomplete(
+                    "the file ends within a character".to_owned(),
+                )),
+            );
         }
         self.start = self.start.map(|start| start + self.at as u64);
         (self.window, self.at) = (Arc::new(window.into()), 0);
@@ -158,17 +170,24 @@ impl TextInput {
     /// Returns the first bytes of the rest as a bad record.
     pub(super) fn bad(&self, length: usize, reason: &str) -> Item {
         let bytes = self.window.slice(self.at..self.at + length);
-        Item::Bad { reason: format!("line {}: {reason}", self.lines + 1), bytes }
+        Item::Bad {
+            reason: format!("line {}: {reason}", self.lines + 1),
+            bytes,
+        }
     }
 
     pub(super) fn bookmark(&self) -> Option<Bookmark> {
         let position = self.start.filter(|_| !self.is_unterminated)? + self.at as u64;
-        Some(Bookmark { position, lines: self.lines })
+        Some(Bookmark {
+            position,
+            lines: self.lines,
+        })
     }
 
     /// Goes on at a bookmark. Returns `false` if that is not possible.
     pub(super) fn seek(&mut self, bookmark: Option<Bookmark>) -> bool {
-        let Some(bookmark) = bookmark.filter(|it| self.start.is_some() && it.position <= self.input.size)
+        let Some(bookmark) =
+            bookmark.filter(|it| self.start.is_some() && it.position <= self.input.size)
         else {
             return false;
         };

@@ -13,26 +13,52 @@ pub(crate) struct Dates {
 
 impl Default for Dates {
     fn default() -> Self {
-        Self { formats: Vec::new(), zone: TimeZone::UTC }
+        Self {
+            formats: Vec::new(),
+            zone: TimeZone::UTC,
+        }
     }
 }
 
 impl Dates {
     fn timestamp(&self, text: &str) -> Option<i64> {
-        let declared = self.formats.iter().find_map(|format| format.parse_timestamp(text, &self.zone).ok());
-        let local = || self.zone.to_timestamp(text.parse::<civil::DateTime>().ok()?).ok();
-        declared.or_else(|| Some(text.parse::<Timestamp>().ok().or_else(local)?.as_millisecond()))
+        let declared = self
+            .formats
+            .iter()
+            .find_map(|format| format.parse_timestamp(text, &self.zone).ok());
+        let local = || {
+            self.zone
+                .to_timestamp(text.parse::<civil::DateTime>().ok()?)
+                .ok()
+        };
+        declared.or_else(|| {
+            Some(
+                text.parse::<Timestamp>()
+                    .ok()
+                    .or_else(local)?
+                    .as_millisecond(),
+            )
+        })
     }
 
     fn date(&self, text: &str) -> Option<i32> {
-        let declared = self.formats.iter().find_map(|format| format.parse_date(text).ok());
+        let declared = self
+            .formats
+            .iter()
+            .find_map(|format| format.parse_date(text).ok());
         declared.or_else(|| text.parse().ok().map(java::time::days))
     }
 
     fn time(&self, text: &str) -> Option<i32> {
-        let declared = self.formats.iter().find_map(|format| format.parse_time(text).ok());
-        let since_midnight =
-            || text.parse::<civil::Time>().ok().map(|time| time.duration_since(civil::Time::MIN));
+        let declared = self
+            .formats
+            .iter()
+            .find_map(|format| format.parse_time(text).ok());
+        let since_midnight = || {
+            text.parse::<civil::Time>()
+                .ok()
+                .map(|time| time.duration_since(civil::Time::MIN))
+        };
         declared.or_else(|| since_midnight()?.as_millis().try_into().ok())
     }
 }
@@ -55,9 +81,14 @@ pub(crate) fn from_text(schema: &Schema, whole: &str, dates: &Dates) -> Result<V
         (_, Kind::String) => Some(Value::string(whole)),
         _ if text.is_empty() => return absent(schema),
         (Some(Logical::Decimal { scale }), _) => {
-            let is_short =
-                text.len() <= 1000 && text.split_once(['e', 'E']).is_none_or(|(_, power)| power.len() <= 4);
-            is_short.then(|| text.parse::<Decimal>().ok()?.with_scale(scale)).flatten().map(Value::from)
+            let is_short = text.len() <= 1000
+                && text
+                    .split_once(['e', 'E'])
+                    .is_none_or(|(_, power)| power.len() <= 4);
+            is_short
+                .then(|| text.parse::<Decimal>().ok()?.with_scale(scale))
+                .flatten()
+                .map(Value::from)
         }
         (Some(Logical::Date), _) => dates.date(text).map(Value::Date),
         (Some(Logical::Time), _) => dates.time(text).map(Value::Time),
@@ -66,12 +97,16 @@ pub(crate) fn from_text(schema: &Schema, whole: &str, dates: &Dates) -> Result<V
         (_, Kind::Int16) => text.parse().ok().map(Value::Int16),
         (_, Kind::Int32) => text.parse().ok().map(Value::Int32),
         (_, Kind::Int64) => text.parse().ok().map(Value::Int64),
-        (_, Kind::Float32) => {
-            text.parse().ok().filter(|it: &f32| it.is_finite() || is_special).map(Value::Float32)
-        }
-        (_, Kind::Float64) => {
-            text.parse().ok().filter(|it: &f64| it.is_finite() || is_special).map(Value::Float64)
-        }
+        (_, Kind::Float32) => text
+            .parse()
+            .ok()
+            .filter(|it: &f32| it.is_finite() || is_special)
+            .map(Value::Float32),
+        (_, Kind::Float64) => text
+            .parse()
+            .ok()
+            .filter(|it: &f64| it.is_finite() || is_special)
+            .map(Value::Float64),
         (_, Kind::Boolean) => match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "1" => Some(true.into()),
             "false" | "no" | "0" => Some(false.into()),
@@ -95,16 +130,23 @@ pub(super) fn from_json(schema: &Schema, value: &Value, dates: &Dates) -> Result
                 }
             }
             let values = fields.iter().zip(found).map(|(field, member)| {
-                from_json(&field.schema, member, dates).map_err(|reason| format!("{} {reason}", field.name))
+                from_json(&field.schema, member, dates)
+                    .map_err(|reason| format!("{} {reason}", field.name))
             });
             Value::Struct(values.collect::<Result<_, _>>()?)
         }
-        (Kind::Array(items), Value::Array(values)) => {
-            Value::Array(values.iter().map(|value| from_json(items, value, dates)).collect::<Result<_, _>>()?)
-        }
+        (Kind::Array(items), Value::Array(values)) => Value::Array(
+            values
+                .iter()
+                .map(|value| from_json(items, value, dates))
+                .collect::<Result<_, _>>()?,
+        ),
         (Kind::Map(keys, values), Value::Map(members)) => {
             let entry = |(key, value): &(Value, Value)| {
-                Ok((from_json(keys, key, dates)?, from_json(values, value, dates)?))
+                Ok((
+                    from_json(keys, key, dates)?,
+                    from_json(values, value, dates)?,
+                ))
             };
             Value::Map(members.iter().map(entry).collect::<Result<_, String>>()?)
         }
@@ -120,8 +162,12 @@ pub(super) fn from_json(schema: &Schema, value: &Value, dates: &Dates) -> Result
 
 fn type_name(schema: &Schema) -> String {
     match schema.logical() {
-        Some(Logical::Decimal { scale }) => format!("decimal with at most {scale} digits after the point"),
-        Some(logical) => format!("{logical:?} in ISO 8601 or in one of parser.timestamp.date.formats"),
+        Some(Logical::Decimal { scale }) => {
+            format!("decimal with at most {scale} digits after the point")
+        }
+        Some(logical) => {
+            format!("{logical:?} in ISO 8601 or in one of parser.timestamp.date.formats")
+        }
         None => schema.kind().name().to_owned(),
     }
 }

@@ -60,14 +60,20 @@ impl Batch {
         let number = known.copied().unwrap_or_else(|| self.open_file(partition));
         let file = &mut self.open[number - self.uploaded.len()];
         file.write(row)?;
-        Ok(RowAddress { file: number, position: file.rows - 1 })
+        Ok(RowAddress {
+            file: number,
+            position: file.rows - 1,
+        })
     }
 
     fn open_file(&mut self, partition: &Partition) -> usize {
-        let partition =
-            Partition { spec_id: partition.spec_id, values: partition.values.iter().map(detached).collect() };
+        let partition = Partition {
+            spec_id: partition.spec_id,
+            values: partition.values.iter().map(detached).collect(),
+        };
         let number = self.uploaded.len() + self.open.len();
-        self.open.push_back(OpenFile::new(&self.layout, partition.clone()));
+        self.open
+            .push_back(OpenFile::new(&self.layout, partition.clone()));
         self.numbers.insert(partition, number);
         number
     }

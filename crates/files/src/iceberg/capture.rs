@@ -29,27 +29,47 @@ impl CaptureChecks {
         cursors: &BTreeMap<TopicPartition, Cursor>,
         (table, plan): (&Table, &Plan),
     ) -> Result<()> {
-        let Change::Write(row) = event.change else { return Ok(()) };
+        let Change::Write(row) = event.change else {
+            return Ok(());
+        };
         // Debezium names the rows of relational databases so.
-        let Some(schema) = row.schema.filter(|it| it.name().is_some_and(|name| name.ends_with(".Value")))
+        let Some(schema) = row
+            .schema
+            .filter(|it| it.name().is_some_and(|name| name.ends_with(".Value")))
         else {
             return Ok(());
         };
-        if self.sources.get(topic).is_some_and(|source| source.knows(schema)) {
+        if self
+            .sources
+            .get(topic)
+            .is_some_and(|source| source.knows(schema))
+        {
             return Ok(());
         }
         let stored = || {
-            table.metadata().property(&property(topic, table)).map(SourceColumns::parse).unwrap_or_default()
+            table
+                .metadata()
+                .property(&property(topic, table))
+                .map(SourceColumns::parse)
+                .unwrap_or_default()
         };
         let source = self.sources.entry(topic.to_owned()).or_insert_with(stored);
-        if let Some(types) = event.record.key.schema.as_ref().and_then(|key| source.observe_key(key))
-            && cursors.keys().any(|at| *at.topic == *topic && at.partition > 0)
+        if let Some(types) = event
+            .record
+            .key
+            .schema
+            .as_ref()
+            .and_then(|key| source.observe_key(key))
+            && cursors
+                .keys()
+                .any(|at| *at.topic == *topic && at.partition > 0)
         {
             let message = format!(
                 "{topic} has keys of the types {types}, so the events of a row are in different partitions, and an older one can win; \
                  accept the loss, and if the sink was behind at that change, take an incremental snapshot"
             );
-            plan.accepted.check(&format!("keys {types} in {topic}"), &message)?;
+            plan.accepted
+                .check(&format!("keys {types} in {topic}"), &message)?;
         }
         source.observe(schema, event.position(), &|column, cause| {
             if !plan.evolves_schemas && table.metadata().schema.named(column).is_none() {
@@ -65,7 +85,10 @@ impl CaptureChecks {
     }
 
     pub(super) fn warning(&self, plan: &Plan) -> Option<String> {
-        let column = self.sources.values().find_map(SourceColumns::nullable_with_default)?;
+        let column = self
+            .sources
+            .values()
+            .find_map(SourceColumns::nullable_with_default)?;
         (!plan.has_null_setting).then(|| {
             format!(
                 "the converter can turn nulls in {column} into its default; give this connector \
@@ -75,8 +98,11 @@ impl CaptureChecks {
     }
 
     pub(super) fn add_properties(&self, table: &Table, properties: &mut Settings) {
-        properties
-            .extend(self.sources.iter().map(|(topic, source)| (property(topic, table), source.to_text())));
+        properties.extend(
+            self.sources
+                .iter()
+                .map(|(topic, source)| (property(topic, table), source.to_text())),
+        );
     }
 }
 
@@ -86,12 +112,18 @@ fn property(topic: &str, table: &Table) -> String {
 
 /// Returns whether the id columns are known to be the event's key. Otherwise an update can change the id.
 pub(super) fn check_key(event: &Event<'_>, ids: &Ids, table: &Table, plan: &Plan) -> Result<bool> {
-    let (Change::Write(row) | Change::Delete(row)) = event.change else { return Ok(true) };
+    let (Change::Write(row) | Change::Delete(row)) = event.change else {
+        return Ok(true);
+    };
     // A transform may have renamed a field on one side only.
-    let names =
-        || members(event.record.key.view()).map(|(name, _)| name).filter(|name| row.get(name).is_some());
+    let names = || {
+        members(event.record.key.view())
+            .map(|(name, _)| name)
+            .filter(|name| row.get(name).is_some())
+    };
     let count = names().count();
-    if count == ids.columns.len() && names().all(|name| plan.rules.position(&ids.columns, name, 0).is_some())
+    if count == ids.columns.len()
+        && names().all(|name| plan.rules.position(&ids.columns, name, 0).is_some())
     {
         return Ok(true);
     }
@@ -103,7 +135,8 @@ pub(super) fn check_key(event: &Event<'_>, ids: &Ids, table: &Table, plan: &Plan
             table.name,
             Vec::from_iter(names().map(|name| name.as_str())).join(", ")
         );
-        plan.accepted.check(&format!("id columns of {}", table.name), &message)?;
+        plan.accepted
+            .check(&format!("id columns of {}", table.name), &message)?;
     }
     Ok(false)
 }
@@ -116,10 +149,11 @@ pub(super) fn check_truncate(
     (table, plan): (&Table, &Plan),
 ) -> Result<bool> {
     let source = event.source_table().unwrap_or_default();
-    let is_alone = cursors
+    let is_alone = cursors.iter().all(|(other, cursor)| {
+        other == at || (other.topic != at.topic && cursor.pending.is_none())
+    }) && offsets::topics(table.metadata())
         .iter()
-        .all(|(other, cursor)| other == at || (other.topic != at.topic && cursor.pending.is_none()))
-        && offsets::topics(table.metadata()).iter().all(|topic| **topic == *at.topic)
+        .all(|topic| **topic == *at.topic)
         && at.topic.ends_with(&source);
     if !is_alone {
         let message = format!(
@@ -128,7 +162,10 @@ pub(super) fn check_truncate(
             table.name
         );
         plan.accepted.check(
-            &format!("truncate in {at} at offset {}", event.record.offset.unwrap_or_default()),
+            &format!(
+                "truncate in {at} at offset {}",
+                event.record.offset.unwrap_or_default()
+            ),
             &message,
         )?;
     }

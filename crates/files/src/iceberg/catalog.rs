@@ -49,30 +49,43 @@ pub(super) struct Version {
 /// Creates the client of a catalog. It sends no request yet.
 pub(super) fn open(config: &Config) -> Result<Arc<dyn Catalog>> {
     let keys = ["iceberg.catalog.catalog-impl", "iceberg.catalog.type"];
-    let default = if config.non_empty_string(URI).is_some() { "rest" } else { "hadoop" };
+    let default = if config.non_empty_string(URI).is_some() {
+        "rest"
+    } else {
+        "hadoop"
+    };
     let (key, kind) = keys
         .into_iter()
         .find_map(|key| Some((key, config.non_empty_string(key)?)))
         .unwrap_or((keys[1], default));
-    Ok(match simple_name(kind).to_ascii_lowercase().trim_end_matches("catalog") {
-        "hadoop" => Arc::new(folder::FolderCatalog::new(config)?),
-        "rest" => Arc::new(rest::RestCatalog::new(config.settings().clone())?),
-        "glue" => Arc::new(rest::RestCatalog::glue(config)?),
-        _ => {
-            return Err(refusal(
-                key,
-                format!(
-                    "is {kind}; use rest, glue or hadoop. Hive, Nessie and BigQuery also have REST endpoints"
-                ),
-            ));
-        }
-    })
+    Ok(
+        match simple_name(kind)
+            .to_ascii_lowercase()
+            .trim_end_matches("catalog")
+        {
+            "hadoop" => Arc::new(folder::FolderCatalog::new(config)?),
+            "rest" => Arc::new(rest::RestCatalog::new(config.settings().clone())?),
+            "glue" => Arc::new(rest::RestCatalog::glue(config)?),
+            _ => {
+                return Err(refusal(
+                    key,
+                    format!(
+                        "is {kind}; use rest, glue or hadoop. Hive, Nessie and BigQuery also have REST endpoints"
+                    ),
+                ));
+            }
+        },
+    )
 }
 
 /// Fails unless a name is safe as a path and in a URL. A record can choose it.
 pub(super) fn check_name(name: &str, catalog: &dyn Catalog) -> Result<(), String> {
-    let is_plain =
-        |part: &str| !part.is_empty() && part.chars().all(|it| it.is_alphanumeric() || "_-".contains(it));
+    let is_plain = |part: &str| {
+        !part.is_empty()
+            && part
+                .chars()
+                .all(|it| it.is_alphanumeric() || "_-".contains(it))
+    };
     if name.len() <= MAX_NAME_LENGTH
         && name.split('.').all(is_plain)
         && (name.contains('.') || !catalog.is_service())

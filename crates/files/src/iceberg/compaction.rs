@@ -27,10 +27,15 @@ type Files = Vec<Arc<ContentFile>>;
 /// Compacts one partition, and more until the deadline.
 pub(super) fn run(table: &mut Table, overrides: &Settings, deadline: Instant) -> Result<()> {
     if table.metadata().version != 2 {
-        return Err(Error::new("only tables of format version 2 are compacted; let a query engine do it"));
+        return Err(Error::new(
+            "only tables of format version 2 are compacted; let a query engine do it",
+        ));
     }
     let live = table.live_files()?;
-    if live.iter().any(|file| file.content == Content::EqualityDeletes || file.format != PARQUET) {
+    if live
+        .iter()
+        .any(|file| file.content == Content::EqualityDeletes || file.format != PARQUET)
+    {
         return Err(Error::new(
             "it has equality deletes, or files that are not Parquet; let a query engine rewrite those",
         ));
@@ -47,7 +52,11 @@ pub(super) fn run(table: &mut Table, overrides: &Settings, deadline: Instant) ->
             break;
         }
     }
-    if rewrite.removed.is_empty() { Ok(()) } else { rewrite.commit(table, &live) }
+    if rewrite.removed.is_empty() {
+        Ok(())
+    } else {
+        rewrite.commit(table, &live)
+    }
 }
 
 struct Rewrite {
@@ -60,8 +69,9 @@ struct Rewrite {
 impl Rewrite {
     fn add_partition(&mut self, table: &mut Table, files: Files) -> Result<()> {
         let (partition, layout) = (files[0].partition.clone(), &self.data_layout);
-        let (data, delete_files): (Files, Files) =
-            files.into_iter().partition(|file| file.content == Content::Data);
+        let (data, delete_files): (Files, Files) = files
+            .into_iter()
+            .partition(|file| file.content == Content::Data);
         let rows = |files: &Files| files.iter().map(|file| file.rows).sum::<i64>();
         let has_many_deletes =
             delete_files.len() >= MIN_FILES || rows(&delete_files) * DELETED_RATIO > rows(&data);
@@ -69,13 +79,23 @@ impl Rewrite {
             return Ok(());
         }
         let mut deletes = scan::deletes(table, &delete_files)?;
-        let (inputs, mut output) =
-            (choose(&data, &deletes, layout.target_size), OpenFile::new(layout, partition.clone()));
-        let (sparse, mut whole): (Files, Files) =
-            inputs.iter().cloned().partition(|it| deletes.contains_key(&it.path));
+        let (inputs, mut output) = (
+            choose(&data, &deletes, layout.target_size),
+            OpenFile::new(layout, partition.clone()),
+        );
+        let (sparse, mut whole): (Files, Files) = inputs
+            .iter()
+            .cloned()
+            .partition(|it| deletes.contains_key(&it.path));
         self.added.extend(splice::merge(table, layout, &mut whole)?);
         for input in whole.iter().chain(&sparse) {
-            scan::rows(table, input, layout.schema.children(), &deletes, &mut |_, row| output.write(&row))?;
+            scan::rows(
+                table,
+                input,
+                layout.schema.children(),
+                &deletes,
+                &mut |_, row| output.write(&row),
+            )?;
             deletes.remove(&input.path);
         }
         if output.rows > 0 {
@@ -84,7 +104,12 @@ impl Rewrite {
         let paths = data.iter().map(|file| file.path.as_str()).collect_set();
         deletes.retain(|path, _| paths.contains(path.as_str()));
         if !deletes.is_empty() {
-            self.added.push(upload_deletes(table, &self.delete_layout, &partition, &deletes)?);
+            self.added.push(upload_deletes(
+                table,
+                &self.delete_layout,
+                &partition,
+                &deletes,
+            )?);
         }
         self.removed.extend(inputs.into_iter().chain(delete_files));
         Ok(())
@@ -92,7 +117,10 @@ impl Rewrite {
 
     /// Gives up if an input is gone, or if there are new deletes, whose rows would come back. `seen` has the files that it began with.
     fn commit(&self, table: &mut Table, seen: &[Arc<ContentFile>]) -> Result<()> {
-        let (id, seen) = (snapshot::new_id(), seen.iter().map(|file| file.path.as_str()).collect_set());
+        let (id, seen) = (
+            snapshot::new_id(),
+            seen.iter().map(|file| file.path.as_str()).collect_set(),
+        );
         for _ in 0..ATTEMPTS {
             let live = table.live_files()?;
             let paths = live.iter().map(|file| file.path.as_str()).collect_set();
@@ -107,7 +135,10 @@ impl Rewrite {
             // The inputs are also gone when the last attempt has landed.
             if has_new_deletes
                 || table.metadata().version != 2
-                || !self.removed.iter().all(|file| paths.contains(file.path.as_str()))
+                || !self
+                    .removed
+                    .iter()
+                    .all(|file| paths.contains(file.path.as_str()))
             {
                 return Ok(());
             }
@@ -135,10 +166,16 @@ fn choose(files: &[Arc<ContentFile>], deletes: &Deletes, target_size: i64) -> Fi
         {
             sparse.push(file);
         } else if file.size < target_size / 4 {
-            tiers.entry((file.size / TINY_SIZE).checked_ilog(MIN_FILES as i64)).or_default().push(file);
+            tiers
+                .entry((file.size / TINY_SIZE).checked_ilog(MIN_FILES as i64))
+                .or_default()
+                .push(file);
         }
     }
-    let small = tiers.into_values().filter(|tier| tier.len() >= MIN_FILES).flatten();
+    let small = tiers
+        .into_values()
+        .filter(|tier| tier.len() >= MIN_FILES)
+        .flatten();
     let (mut chosen, mut size) = (Vec::new(), 0);
     for file in small.chain(sparse).take(MAX_FILES) {
         if size >= target_size {

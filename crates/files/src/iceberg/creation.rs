@@ -23,21 +23,30 @@ const UPKEEP_PROPERTIES: [(&str, &str); 3] = [
 /// An error is one of the record.
 pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> Result<Definition> {
     let options = plan.options(name);
-    let mut evolution =
-        Evolution { rules: plan.rules, last_id: 0, last_stored_id: 0, identifier_ids: Vec::new() };
+    let mut evolution = Evolution {
+        rules: plan.rules,
+        last_id: 0,
+        last_stored_id: 0,
+        identifier_ids: Vec::new(),
+    };
     let mut columns = evolution.create(row).map_err(Error::new)?;
     let (mut id_names, mut field_ids) = (options.id_columns.clone(), Vec::new());
     if id_names.is_empty() && plan.has_upserts {
         id_names.extend(members(key).map(|(name, _)| name.to_string()));
         // Debezium's key of a document has `_id` as `id`.
-        if id_names == ["id"] && key.get("id").map(|it| it.value) == row.get("_id").map(|it| it.value) {
+        if id_names == ["id"]
+            && key.get("id").map(|it| it.value) == row.get("_id").map(|it| it.value)
+        {
             id_names = vec!["_id".to_owned()];
         }
     }
     for name in id_names {
         let column = columns.iter_mut().find(|column| column.name == name);
-        let column = column
-            .ok_or_else(|| Error::new(format!("the id column {name} is null or missing in the value")))?;
+        let column = column.ok_or_else(|| {
+            Error::new(format!(
+                "the id column {name} is null or missing in the value"
+            ))
+        })?;
         column.is_required = true;
         field_ids.push(column.id);
     }
@@ -53,9 +62,14 @@ pub(super) fn define(plan: &Plan, name: &str, key: View<'_>, row: View<'_>) -> R
         .map(|(index, term)| term.to_json(index, &schema))
         .collect::<Result<_>>()?;
     let mut properties = plan.creation_properties.clone();
-    let version = properties.remove("format-version").and_then(|it| it.trim().parse().ok()).unwrap_or(2);
+    let version = properties
+        .remove("format-version")
+        .and_then(|it| it.trim().parse().ok())
+        .unwrap_or(2);
     for (key, value) in UPKEEP_PROPERTIES.into_iter().filter(|_| plan.has_upkeep) {
-        properties.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        properties
+            .entry(key.to_owned())
+            .or_insert_with(|| value.to_owned());
     }
     let mut schema = schema.to_json();
     schema["schema-id"] = 0.into();

@@ -88,9 +88,15 @@ impl Layout {
             text.parse()
                 .ok()
                 .filter(|size: &i64| *size > 0)
-                .ok_or_else(|| Error::new(format!("{TARGET_SIZE} is {text}; give a number of bytes")))
+                .ok_or_else(|| {
+                    Error::new(format!("{TARGET_SIZE} is {text}; give a number of bytes"))
+                })
         })?;
-        let schema = if content == Content::Data { table.metadata().schema.clone() } else { delete_schema() };
+        let schema = if content == Content::Data {
+            table.metadata().schema.clone()
+        } else {
+            delete_schema()
+        };
         let bound_length = |name: &str| match property(&format!("{METRICS}column{name}"))
             .or_else(|| property(&format!("{METRICS}default")))
             .as_deref()
@@ -99,17 +105,29 @@ impl Layout {
             None => Some(16),
             Some("counts") => Some(0),
             Some("full") => Some(usize::MAX),
-            Some(mode) => mode.strip_prefix("truncate(")?.strip_suffix(')')?.parse().ok(),
+            Some(mode) => mode
+                .strip_prefix("truncate(")?
+                .strip_suffix(')')?
+                .parse()
+                .ok(),
         };
         let mut leaves = Vec::new();
         add_leaves(&schema, "", &bound_length, &mut leaves);
         if leaves.len() > MAX_COLUMNS {
-            return Err(Error::new(format!("the table {} has more than {MAX_COLUMNS} columns", table.name)));
+            return Err(Error::new(format!(
+                "the table {} has more than {MAX_COLUMNS} columns",
+                table.name
+            )));
         }
-        let message = schema
-            .parquet_fields()
-            .and_then(|fields| ParquetType::group_type_builder("table").with_fields(fields).build());
-        let properties = WriterProperties::builder().set_compression(codec).build().into();
+        let message = schema.parquet_fields().and_then(|fields| {
+            ParquetType::group_type_builder("table")
+                .with_fields(fields)
+                .build()
+        });
+        let properties = WriterProperties::builder()
+            .set_compression(codec)
+            .build()
+            .into();
         Ok(Arc::new(Self {
             schema,
             target_size,
@@ -139,7 +157,10 @@ impl Layout {
                 || bounds.lower(1).is_some())
             .then_some(bounds)
         };
-        self.leaves.iter().map(|leaf| leaf.as_ref().map_or(Some(Bounds::default()), restore)).collect()
+        self.leaves
+            .iter()
+            .map(|leaf| leaf.as_ref().map_or(Some(Bounds::default()), restore))
+            .collect()
     }
 
     pub(super) fn upload(
@@ -153,24 +174,48 @@ impl Layout {
         let path = table.new_path(
             "data",
             "",
-            if content == Content::Data { ".parquet" } else { "-deletes.parquet" },
+            if content == Content::Data {
+                ".parquet"
+            } else {
+                "-deletes.parquet"
+            },
         );
         let size = table.version.storage.write(&path, bytes)?;
-        Ok(ContentFile { content, path, format, partition, rows, size, details: self.details(bounds) })
+        Ok(ContentFile {
+            content,
+            path,
+            format,
+            partition,
+            rows,
+            size,
+            details: self.details(bounds),
+        })
     }
 
     fn details(&self, bounds: &[Bounds]) -> Vec<u8> {
         let mut columns = Vec::new();
         for (leaf, bounds) in self.leaves.iter().zip(bounds) {
-            let Some(Leaf { id, ref kind, bound_length }) = *leaf else { continue };
+            let Some(Leaf {
+                id,
+                ref kind,
+                bound_length,
+            }) = *leaf
+            else {
+                continue;
+            };
             // Some readers order NaN above all numbers, and still trust the upper bound.
             let is_bounded = bound_length > 0 && bounds.nans == 0;
-            let (lower, upper) =
-                bounds.lower(bound_length).zip(bounds.upper(bound_length)).filter(|_| is_bounded).unzip();
+            let (lower, upper) = bounds
+                .lower(bound_length)
+                .zip(bounds.upper(bound_length))
+                .filter(|_| is_bounded)
+                .unzip();
             let metrics: [Value; 5] = [
                 bounds.values.into(),
                 bounds.nulls.into(),
-                matches!(kind, Type::Float | Type::Double).then_some(bounds.nans).into(),
+                matches!(kind, Type::Float | Type::Double)
+                    .then_some(bounds.nans)
+                    .into(),
                 lower.into(),
                 upper.into(),
             ];
@@ -195,7 +240,11 @@ fn add_leaves(
                 id: *id,
                 kind: kind.clone(),
                 // Readers disagree on the order of UUIDs, and expect fixed values whole.
-                bound_length: if matches!(kind, Type::Uuid | Type::Fixed(_)) { 0 } else { length },
+                bound_length: if matches!(kind, Type::Uuid | Type::Fixed(_)) {
+                    0
+                } else {
+                    length
+                },
             })),
         }
     }
@@ -237,7 +286,11 @@ impl OpenFile {
     pub(super) fn write(&mut self, row: &[Value]) -> Result<()> {
         let start = self.buffer.len();
         self.buffer.extend_from_slice(&[0; 4]);
-        let mut shredder = Shredder { out: &mut self.buffer, bounds: &mut self.bounds, leaf: 0 };
+        let mut shredder = Shredder {
+            out: &mut self.buffer,
+            bounds: &mut self.bounds,
+            leaf: 0,
+        };
         for (column, value) in self.layout.schema.children().iter().zip(row) {
             shredder.column(column, value, Levels::default())?;
         }
@@ -247,7 +300,8 @@ impl OpenFile {
         self.rows += 1;
         if self.buffer.len() >= BUFFER_SIZE {
             self.spill().map_err(|error| {
-                Error::new("cannot write a temporary file; check the space in TMPDIR").because(error)
+                Error::new("cannot write a temporary file; check the space in TMPDIR")
+                    .because(error)
             })?;
         }
         Ok(())
@@ -276,7 +330,12 @@ impl OpenFile {
         };
         let mut encoder = Encoder::new(rows, self.layout.writer()?);
         encoder.row_group_size = ROW_GROUP_SIZE;
-        self.layout.upload(table, &self.partition, (self.rows, &self.bounds), &mut encoder)
+        self.layout.upload(
+            table,
+            &self.partition,
+            (self.rows, &self.bounds),
+            &mut encoder,
+        )
     }
 }
 
@@ -290,7 +349,9 @@ pub(super) fn upload_deletes(
     let mut file = OpenFile::new(layout, partition.clone());
     for (path, positions) in deletes {
         let path = Value::from(path);
-        positions.iter().try_for_each(|position| file.write(&[path.clone(), (*position).into()]))?;
+        positions
+            .iter()
+            .try_for_each(|position| file.write(&[path.clone(), (*position).into()]))?;
     }
     file.upload(table)
 }
@@ -314,10 +375,17 @@ struct Shredder<'a> {
 impl Shredder<'_> {
     fn column(&mut self, column: &Column, value: &Value, parent: Levels) -> Result<()> {
         let (kind, first) = (&column.kind, self.leaf);
-        let levels = Levels { definition: parent.definition + i16::from(!column.is_required), ..parent };
+        let levels = Levels {
+            definition: parent.definition + i16::from(!column.is_required),
+            ..parent
+        };
         let element = |index: usize| Levels {
             definition: levels.definition + 1,
-            repetition: if index == 0 { levels.repetition } else { levels.depth + 1 },
+            repetition: if index == 0 {
+                levels.repetition
+            } else {
+                levels.depth + 1
+            },
             depth: levels.depth + 1,
         };
         match (kind, value) {
@@ -325,11 +393,18 @@ impl Shredder<'_> {
             (_, Value::Boolean(flag)) => self.cell(value, Cell::Word((*flag).into()), levels),
             (_, Value::Int32(number)) => self.cell(value, Cell::Word(*number as u64), levels),
             (_, Value::Int64(number)) => self.cell(value, Cell::Word(*number as u64), levels),
-            (_, Value::Float32(number)) => self.cell(value, Cell::Word(number.to_bits().into()), levels),
+            (_, Value::Float32(number)) => {
+                self.cell(value, Cell::Word(number.to_bits().into()), levels)
+            }
             (_, Value::Float64(number)) => self.cell(value, Cell::Word(number.to_bits()), levels),
             (_, Value::String(text)) => self.cell(value, Cell::Bytes(text.as_utf8()), levels),
             (_, Value::Bytes(bytes)) => self.cell(value, Cell::Bytes(bytes), levels),
-            (Type::Decimal { precision: ..=18, .. }, Value::Decimal(number)) => {
+            (
+                Type::Decimal {
+                    precision: ..=18, ..
+                },
+                Value::Decimal(number),
+            ) => {
                 self.cell(value, Cell::Word(unscaled(number) as u64), levels);
             }
             (Type::Decimal { precision, .. }, Value::Decimal(number)) => {
@@ -373,11 +448,18 @@ impl Shredder<'_> {
         if kind.is_primitive() {
             self.cell(&Value::Null, Cell::Absent, levels);
         }
-        kind.children().iter().for_each(|child| self.absent(&child.kind, levels));
+        kind.children()
+            .iter()
+            .for_each(|child| self.absent(&child.kind, levels));
     }
 
     fn cell(&mut self, value: &Value, cell: Cell<'_>, levels: Levels) {
-        spool(self.leaf, (levels.definition, levels.repetition), cell, self.out);
+        spool(
+            self.leaf,
+            (levels.definition, levels.repetition),
+            cell,
+            self.out,
+        );
         if levels.depth == 0 {
             self.bounds[self.leaf].add(value);
         }

@@ -17,7 +17,10 @@ const MAX_DELETED_ORPHANS: usize = 1000;
 const EXPIRED_RATIO: usize = 8;
 
 pub(super) fn expire_snapshots(table: &mut Table, now_ms: i64) -> Result<()> {
-    let (mut ids, count) = (table.metadata().expired(now_ms), table.metadata().snapshots.len());
+    let (mut ids, count) = (
+        table.metadata().expired(now_ms),
+        table.metadata().snapshots.len(),
+    );
     ids.truncate(MAX_EXPIRED_SNAPSHOTS);
     if ids.len() < (count / EXPIRED_RATIO).clamp(1, MAX_EXPIRED_SNAPSHOTS) || !owns_files(table) {
         return Ok(());
@@ -26,10 +29,13 @@ pub(super) fn expire_snapshots(table: &mut Table, now_ms: i64) -> Result<()> {
     table.propose(&Update::Expiry(ids))?;
     // If the update was not applied, all candidates are still needed.
     let needed = needed_names(table)?;
-    let folders: Vec<_> =
-        ["data", "metadata"].into_iter().filter_map(|kind| locate(&table.folder(kind)).ok()).collect();
-    let is_inside =
-        |uri: &str| locate(uri).is_ok_and(|file| folders.iter().any(|folder| is_within(&file, folder)));
+    let folders: Vec<_> = ["data", "metadata"]
+        .into_iter()
+        .filter_map(|kind| locate(&table.folder(kind)).ok())
+        .collect();
+    let is_inside = |uri: &str| {
+        locate(uri).is_ok_and(|file| folders.iter().any(|folder| is_within(&file, folder)))
+    };
     candidates
         .iter()
         .filter(|uri| !needed.contains(name(uri)) && is_inside(uri))
@@ -66,7 +72,10 @@ fn owns_files(table: &Table) -> bool {
 
 /// Files are compared by their names, because writers spell the same folder in different ways.
 fn needed_names(table: &Table) -> Result<BTreeSet<String>> {
-    Ok(reachable(table, &|_| true)?.iter().map(|uri| name(uri).to_owned()).collect_set())
+    Ok(reachable(table, &|_| true)?
+        .iter()
+        .map(|uri| name(uri).to_owned())
+        .collect_set())
 }
 
 fn name(uri: &str) -> &str {
@@ -76,11 +85,21 @@ fn name(uri: &str) -> &str {
 /// Returns all files of some snapshots.
 fn reachable(table: &Table, is_wanted: &dyn Fn(i64) -> bool) -> Result<BTreeSet<String>> {
     let mut files = BTreeSet::new();
-    for snapshot in table.metadata().snapshots.values().filter(|snapshot| is_wanted(snapshot.id)) {
+    for snapshot in table
+        .metadata()
+        .snapshots
+        .values()
+        .filter(|snapshot| is_wanted(snapshot.id))
+    {
         files.insert(snapshot.manifest_list.clone());
         for manifest in table.read_list(&snapshot.manifest_list)? {
             if files.insert(manifest.path.clone()) {
-                files.extend(table.live_entries(&manifest)?.into_iter().map(|entry| entry.file.path));
+                files.extend(
+                    table
+                        .live_entries(&manifest)?
+                        .into_iter()
+                        .map(|entry| entry.file.path),
+                );
             }
         }
     }

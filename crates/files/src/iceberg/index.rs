@@ -57,7 +57,11 @@ pub(super) fn key<'a>(ids: impl Iterator<Item = &'a Value>) -> Result<Key, Strin
             &mut key,
         );
     }
-    if key.len() > MAX_KEY_SIZE { Err(format!("the id has more than {MAX_KEY_SIZE} bytes")) } else { Ok(key) }
+    if key.len() > MAX_KEY_SIZE {
+        Err(format!("the id has more than {MAX_KEY_SIZE} bytes"))
+    } else {
+        Ok(key)
+    }
 }
 
 /// A row, by the number of its file.
@@ -96,14 +100,26 @@ impl IndexStore {
                 .filter_block_partitioning_policy(PartitioningPolicy::new([true]))
         };
         let entries = database.keyspace("entries", options).map_err(failed)?;
-        Ok(Self { entries, _database: database, _lock: lock, _folder: folder })
+        Ok(Self {
+            entries,
+            _database: database,
+            _lock: lock,
+            _folder: folder,
+        })
     }
 }
 
 /// Removes the stores of workers that were killed.
 fn remove_abandoned() {
-    for entry in fs::read_dir(std::env::temp_dir()).into_iter().flatten().flatten() {
-        if entry.file_name().to_string_lossy().starts_with(FOLDER_PREFIX)
+    for entry in fs::read_dir(std::env::temp_dir())
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
+        if entry
+            .file_name()
+            .to_string_lossy()
+            .starts_with(FOLDER_PREFIX)
             && File::open(entry.path().join(LOCK_FILE)).is_ok_and(|lock| lock.try_lock().is_ok())
         {
             // It may be another user's.
@@ -128,7 +144,13 @@ pub(super) struct Index {
 
 impl Index {
     pub(super) fn new(store: Arc<IndexStore>) -> Self {
-        Self { store, prefix: rand::random(), snapshot_id: None, files: BTreeMap::new(), next_file: 0 }
+        Self {
+            store,
+            prefix: rand::random(),
+            snapshot_id: None,
+            files: BTreeMap::new(),
+            next_file: 0,
+        }
     }
 
     /// Moves the index to the table's newest snapshot. After a retriable error, the next call goes on.
@@ -136,7 +158,11 @@ impl Index {
         let started = Instant::now();
         let head = table.head()?.map(|head| head.id);
         // A rollback brings deleted rows back.
-        if !table.metadata().ancestors(head).any(|it| [Some(it.id), it.parent].contains(&self.snapshot_id)) {
+        if !table
+            .metadata()
+            .ancestors(head)
+            .any(|it| [Some(it.id), it.parent].contains(&self.snapshot_id))
+        {
             self.files.clear();
         }
         self.snapshot_id = head;
@@ -146,9 +172,13 @@ impl Index {
             .filter(|file| file.content == Content::Data)
             .map(|file| file.path.as_str())
             .collect_set();
-        self.files.retain(|_, file| unknown.remove(file.path.as_str()));
+        self.files
+            .retain(|_, file| unknown.remove(file.path.as_str()));
         let is_unknown = |file: &Arc<ContentFile>| unknown.contains(file.path.as_str());
-        for files in scan::by_partition(&live).iter().filter(|files| files.iter().any(is_unknown)) {
+        for files in scan::by_partition(&live)
+            .iter()
+            .filter(|files| files.iter().any(is_unknown))
+        {
             let deletes = scan::deletes(table, files)?;
             for file in files.iter().filter(|file| is_unknown(file)) {
                 let number = self.add_file(file.clone());
@@ -168,7 +198,11 @@ impl Index {
 
     /// Returns the rows with this key. A table that had plain appends can have several.
     pub(super) fn find(&self, key: &[u8]) -> Result<Vec<(&ContentFile, i64)>> {
-        Ok(self.addresses(key)?.iter().map(|row| (&*self.files[&row.file], row.position)).collect())
+        Ok(self
+            .addresses(key)?
+            .iter()
+            .map(|row| (&*self.files[&row.file], row.position))
+            .collect())
     }
 
     /// Takes over a commit of this task. The addresses of `changes` count in `files`.
@@ -180,11 +214,23 @@ impl Index {
     ) -> Result<()> {
         let first = self.next_file;
         for file in files {
-            self.add_file(Arc::new(ContentFile { details: Vec::new(), ..file.clone() }));
+            self.add_file(Arc::new(ContentFile {
+                details: Vec::new(),
+                ..file.clone()
+            }));
         }
         self.snapshot_id = Some(snapshot_id);
         self.store(&mut changes.iter().map(|(key, row)| {
-            (key.as_slice(), encode(row.map(|row| RowAddress { file: first + row.file, ..row }).as_slice()))
+            (
+                key.as_slice(),
+                encode(
+                    row.map(|row| RowAddress {
+                        file: first + row.file,
+                        ..row
+                    })
+                    .as_slice(),
+                ),
+            )
         }))
     }
 
@@ -196,17 +242,25 @@ impl Index {
         deletes: &scan::Deletes,
     ) -> Result<()> {
         let (mut chunk, mut memory) = (Vec::new(), 0);
-        scan::rows(table, &self.files[&file], id_columns, deletes, &mut |position, ids| {
-            // No record can name a row without an id.
-            let Ok(key) = key(ids.iter()) else { return Ok(()) };
-            memory += key.len() + CHUNK_ENTRY_SIZE;
-            chunk.push((key, position));
-            if memory >= MAX_CHUNK_MEMORY {
-                memory = 0;
-                self.add_rows(file, std::mem::take(&mut chunk))?;
-            }
-            Ok(())
-        })?;
+        scan::rows(
+            table,
+            &self.files[&file],
+            id_columns,
+            deletes,
+            &mut |position, ids| {
+                // No record can name a row without an id.
+                let Ok(key) = key(ids.iter()) else {
+                    return Ok(());
+                };
+                memory += key.len() + CHUNK_ENTRY_SIZE;
+                chunk.push((key, position));
+                if memory >= MAX_CHUNK_MEMORY {
+                    memory = 0;
+                    self.add_rows(file, std::mem::take(&mut chunk))?;
+                }
+                Ok(())
+            },
+        )?;
         self.add_rows(file, chunk)
     }
 
@@ -215,7 +269,10 @@ impl Index {
         let mut entries = Vec::new();
         for run in rows.chunk_by(|a, b| a.0 == b.0) {
             let mut addresses = self.addresses(&run[0].0)?;
-            addresses.extend(run.iter().map(|(_, position)| RowAddress { file, position: *position }));
+            addresses.extend(run.iter().map(|(_, position)| RowAddress {
+                file,
+                position: *position,
+            }));
             entries.push((run[0].0.as_slice(), encode(&addresses)));
         }
         self.store(&mut entries.into_iter())
@@ -228,11 +285,23 @@ impl Index {
     }
 
     fn addresses(&self, key: &[u8]) -> Result<Vec<RowAddress>> {
-        let value = self.store.entries.get([&self.prefix[..], key].concat()).map_err(failed)?;
-        let decode =
-            |mut bytes: &[u8]| RowAddress { file: bytes.get_u64() as usize, position: bytes.get_i64() };
-        let rows = value.as_deref().unwrap_or_default().chunks_exact(16).map(decode);
-        Ok(rows.filter(|row| self.files.contains_key(&row.file)).collect())
+        let value = self
+            .store
+            .entries
+            .get([&self.prefix[..], key].concat())
+            .map_err(failed)?;
+        let decode = |mut bytes: &[u8]| RowAddress {
+            file: bytes.get_u64() as usize,
+            position: bytes.get_i64(),
+        };
+        let rows = value
+            .as_deref()
+            .unwrap_or_default()
+            .chunks_exact(16)
+            .map(decode);
+        Ok(rows
+            .filter(|row| self.files.contains_key(&row.file))
+            .collect())
     }
 
     /// Takes keys in ascending order. An empty value removes its key.

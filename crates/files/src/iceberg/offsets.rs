@@ -42,7 +42,8 @@ impl Position {
                 checksum: json["checksum"].as_u64().and_then(|it| it.try_into().ok()),
                 sequence: json["sequence"].as_i64()?,
                 truncation: json["truncation"].as_i64(),
-                last_delete: [0, 1].map(|index: usize| json["last-delete"][index].as_i64().unwrap_or(0)),
+                last_delete: [0, 1]
+                    .map(|index: usize| json["last-delete"][index].as_i64().unwrap_or(0)),
             })
         };
         let invalid = || {
@@ -50,11 +51,21 @@ impl Position {
                 "the table's property {key} is damaged; remove it to go on at the offset of the consumer group"
             ))
         };
-        metadata.property(key).map(|text| parse(text).ok_or_else(invalid)).transpose()
+        metadata
+            .property(key)
+            .map(|text| parse(text).ok_or_else(invalid))
+            .transpose()
     }
 
     pub(super) fn to_text(self, sequence: i64) -> String {
-        let Self { first, next, checksum, truncation, last_delete, .. } = self;
+        let Self {
+            first,
+            next,
+            checksum,
+            truncation,
+            last_delete,
+            ..
+        } = self;
         json!({
             "first": first, "next": next, "checksum": checksum, "sequence": sequence,
             "truncation": truncation, "last-delete": last_delete,
@@ -63,14 +74,22 @@ impl Position {
     }
 
     pub(super) fn fingerprint(self) -> Option<Fingerprint> {
-        self.checksum.map(|checksum| Fingerprint { offset: self.next - 1, checksum })
+        self.checksum.map(|checksum| Fingerprint {
+            offset: self.next - 1,
+            checksum,
+        })
     }
 }
 
 /// Returns the topics whose records any connector has written to a table.
 pub(super) fn topics(metadata: &Metadata) -> Vec<String> {
-    let keys = metadata.json["properties"].as_object().into_iter().flatten();
-    let topics = keys.filter_map(|(key, _)| key.strip_prefix(PREFIX)?.split('/').next()).collect_set();
+    let keys = metadata.json["properties"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    let topics = keys
+        .filter_map(|(key, _)| key.strip_prefix(PREFIX)?.split('/').next())
+        .collect_set();
     topics.into_iter().map(str::to_owned).collect()
 }
 
@@ -88,18 +107,35 @@ pub(super) struct Cursor {
 
 impl Cursor {
     pub(super) fn new(metadata: &Metadata, branch: &str, assignment: &Assignment) -> Result<Self> {
-        let (key, truncation) = (format!("{}/{branch}", assignment.key), assignment.truncation);
+        let (key, truncation) = (
+            format!("{}/{branch}", assignment.key),
+            assignment.truncation,
+        );
         let stored = Position::read(metadata, &key)?;
         let overtaken = stored
             .zip(truncation)
             .filter(|(stored, offset)| stored.next > *offset && stored.truncation != truncation);
-        let pending = overtaken.map(|(stored, next)| Position { next, checksum: None, truncation, ..stored });
+        let pending = overtaken.map(|(stored, next)| Position {
+            next,
+            checksum: None,
+            truncation,
+            ..stored
+        });
         let last_delete = stored.map_or([0; 2], |it| it.last_delete);
-        Ok(Self { key, stored, pending, truncation, last_delete, follows_delete: last_delete != [0; 2] })
+        Ok(Self {
+            key,
+            stored,
+            pending,
+            truncation,
+            last_delete,
+            follows_delete: last_delete != [0; 2],
+        })
     }
 
     pub(super) fn has(&self, offset: i64) -> bool {
-        self.pending.or(self.stored).is_some_and(|position| offset < position.next)
+        self.pending
+            .or(self.stored)
+            .is_some_and(|position| offset < position.next)
     }
 
     pub(super) fn note_delete(&mut self, position: LogPosition) {
@@ -112,7 +148,10 @@ impl Cursor {
     }
 
     pub(super) fn advance(&mut self, offset: i64, checksum: Option<u32>) {
-        let first = self.pending.or(self.stored).map_or(offset, |position| position.first);
+        let first = self
+            .pending
+            .or(self.stored)
+            .map_or(offset, |position| position.first);
         self.pending = Some(Position {
             first,
             next: offset + 1,
@@ -147,12 +186,23 @@ impl Assignment {
         identity: &TopicIdentity,
         committed: &CommittedPosition,
     ) -> Self {
-        let id = identity.topic_id.as_deref().or(identity.cluster_id.as_deref()).unwrap_or_default();
+        let id = identity
+            .topic_id
+            .as_deref()
+            .or(identity.cluster_id.as_deref())
+            .unwrap_or_default();
         let entry = |text: &str| -> Option<(u32, Range<i64>)> {
             let mut parts = text.split(':');
-            Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?..parts.next()?.parse().ok()?))
+            Some((
+                parts.next()?.parse().ok()?,
+                parts.next()?.parse().ok()?..parts.next()?.parse().ok()?,
+            ))
         };
-        let bookmark = committed.bookmark.as_deref().filter(|_| !committed.is_truncated).unwrap_or_default();
+        let bookmark = committed
+            .bookmark
+            .as_deref()
+            .filter(|_| !committed.is_truncated)
+            .unwrap_or_default();
         Self {
             key: format!("{PREFIX}{}/{id}/{}/{connector}", at.topic, at.partition),
             truncation: committed.is_truncated.then_some(committed.offset),
@@ -166,16 +216,21 @@ impl Assignment {
 
     pub(super) fn bookmark(&self) -> Option<String> {
         let entries = self.written.iter().take(MAX_BOOKMARKED_TABLES);
-        let entries: Vec<_> =
-            entries.map(|(table, Range { start, end })| format!("{table}:{start}:{end}")).collect();
+        let entries: Vec<_> = entries
+            .map(|(table, Range { start, end })| format!("{table}:{start}:{end}"))
+            .collect();
         (!entries.is_empty()).then(|| entries.join(" "))
     }
 
     /// Notes what a table has. If it once had more, this plans a rewind and returns its offset.
     pub(super) fn observe(&mut self, table: &str, cursor: Option<&Cursor>) -> Option<i64> {
-        let (table, position) = (crc32(table.as_bytes()), cursor.and_then(|it| it.pending.or(it.stored)));
+        let (table, position) = (
+            crc32(table.as_bytes()),
+            cursor.and_then(|it| it.pending.or(it.stored)),
+        );
         let earlier = self.written.remove(&table);
-        self.written.extend(position.map(|position| (table, position.first..position.next)));
+        self.written
+            .extend(position.map(|position| (table, position.first..position.next)));
         let earlier = earlier?;
         let missing = Some(position.map_or(earlier.start, |position| position.next))
             .filter(|next| *next < earlier.end)?;

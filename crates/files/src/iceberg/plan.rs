@@ -54,8 +54,11 @@ pub(super) struct TableOptions {
 
 impl Plan {
     pub(super) fn new(config: &Config) -> Result<Self> {
-        let cdc_field = config.non_empty_string("iceberg.tables.cdc-field").map(str::to_owned);
-        let has_upserts = config.boolean("iceberg.tables.upsert-mode-enabled") || cdc_field.is_some();
+        let cdc_field = config
+            .non_empty_string("iceberg.tables.cdc-field")
+            .map(str::to_owned);
+        let has_upserts =
+            config.boolean("iceberg.tables.upsert-mode-enabled") || cdc_field.is_some();
         let plan = Self {
             catalog: catalog::open(config)?,
             tables: config.list(TABLES).to_vec(),
@@ -74,8 +77,14 @@ impl Plan {
             tolerates_errors: tolerates_errors(config.settings()),
             has_null_setting: ["replace.null.with.default", "ignore.default.for.nullables"]
                 .iter()
-                .any(|key| config.settings().contains_key(&format!("value.converter.{key}"))),
-            commit_interval: config.millis("iceberg.control.commit.interval-ms").unwrap_or_default(),
+                .any(|key| {
+                    config
+                        .settings()
+                        .contains_key(&format!("value.converter.{key}"))
+                }),
+            commit_interval: config
+                .millis("iceberg.control.commit.interval-ms")
+                .unwrap_or_default(),
             max_tables: config.count("iceberg.tables.max-count"),
             max_open_files: config.count("iceberg.tables.max-open-files"),
             creation_properties: config.with_prefix("iceberg.tables.auto-create-props."),
@@ -87,10 +96,21 @@ impl Plan {
             options: TableOptions::all(config)?,
         };
         if plan.is_dynamic() != config.boolean("iceberg.tables.dynamic-enabled") {
-            return Err(refusal(TABLES, "or iceberg.tables.dynamic-enabled must be set, and not both"));
+            return Err(refusal(
+                TABLES,
+                "or iceberg.tables.dynamic-enabled must be set, and not both",
+            ));
         }
-        if plan.has_upserts && plan.creation_properties.get("format-version").is_some_and(|it| it == "3") {
-            return Err(refusal("iceberg.tables.auto-create-props.format-version", "is 3; upserts need 2"));
+        if plan.has_upserts
+            && plan
+                .creation_properties
+                .get("format-version")
+                .is_some_and(|it| it == "3")
+        {
+            return Err(refusal(
+                "iceberg.tables.auto-create-props.format-version",
+                "is 3; upserts need 2",
+            ));
         }
         plan.check_routes().map(|()| plan)
     }
@@ -99,7 +119,10 @@ impl Plan {
         if self.route_field.is_none()
             && (self.is_dynamic() || self.options.values().any(|it| it.route.is_some()))
         {
-            return Err(refusal(ROUTE_FIELD, "is missing; dynamic tables and route-regex need it"));
+            return Err(refusal(
+                ROUTE_FIELD,
+                "is missing; dynamic tables and route-regex need it",
+            ));
         }
         for name in &self.tables {
             catalog::check_name(name, &*self.catalog)
@@ -107,7 +130,9 @@ impl Plan {
             if self.route_field.is_some() && self.options(name).route.is_none() {
                 return Err(refusal(
                     ROUTE_FIELD,
-                    format!("is set, so {name} would get no records; set iceberg.table.{name}.route-regex"),
+                    format!(
+                        "is set, so {name} would get no records; set iceberg.table.{name}.route-regex"
+                    ),
                 ));
             }
         }
@@ -116,7 +141,10 @@ impl Plan {
             .keys()
             .find(|name| !name.is_empty() && !self.is_dynamic() && !self.tables.contains(name))
         {
-            Some(name) => Err(refusal(TABLES, format!("lacks {name}, for which there are settings"))),
+            Some(name) => Err(refusal(
+                TABLES,
+                format!("lacks {name}, for which there are settings"),
+            )),
             None => Ok(()),
         }
     }
@@ -132,7 +160,9 @@ impl Plan {
 
     /// A tombstone has no field that could route it. With `_cdc.op`, it only repeats a delete.
     pub(super) fn applies_tombstones(&self) -> bool {
-        self.has_upserts && self.route_field.is_none() && self.cdc_field.as_deref() != Some("_cdc.op")
+        self.has_upserts
+            && self.route_field.is_none()
+            && self.cdc_field.as_deref() != Some("_cdc.op")
     }
 
     pub(super) fn options(&self, table: &str) -> &TableOptions {
@@ -148,10 +178,14 @@ impl Plan {
     }
 
     pub(super) fn tables_of(&self, record: &Record) -> Result<Cow<'_, [String]>, String> {
-        let Some(field) = &self.route_field else { return Ok(Cow::Borrowed(&self.tables)) };
+        let Some(field) = &self.route_field else {
+            return Ok(Cow::Borrowed(&self.tables));
+        };
         let route = lookup(record.value.view(), field).filter(|route| !route.value.is_null());
-        let route =
-            route.ok_or_else(|| format!("the route field {field} is null or missing"))?.to_data().to_string();
+        let route = route
+            .ok_or_else(|| format!("the route field {field} is null or missing"))?
+            .to_data()
+            .to_string();
         if self.is_dynamic() {
             let name = route.to_lowercase();
             return catalog::check_name(&name, &*self.catalog).map(|()| Cow::Owned(vec![name]));

@@ -25,19 +25,30 @@ impl Rules {
             return Some(index);
         }
         let is_alias = |column: &Column| column.aliases.iter().any(|alias| alias == name.as_str());
-        columns.iter().position(is_same).or_else(|| columns.iter().position(is_alias)).or_else(|| {
-            let name = self.ignores_case.then(|| name.to_lowercase())?;
-            columns.iter().position(|column| column.name.to_lowercase() == name)
-        })
+        columns
+            .iter()
+            .position(is_same)
+            .or_else(|| columns.iter().position(is_alias))
+            .or_else(|| {
+                let name = self.ignores_case.then(|| name.to_lowercase())?;
+                columns
+                    .iter()
+                    .position(|column| column.name.to_lowercase() == name)
+            })
     }
 }
 
 /// Returns the fields of a struct, or the entries of a JSON object.
 pub(super) fn members<'a>(view: View<'a>) -> impl Iterator<Item = (&'a Text, View<'a>)> {
-    let entries = view.value.as_map().unwrap_or_default().iter().filter_map(move |(key, value)| match key {
-        Value::String(name) => Some((name, part(view, 1, value))),
-        _ => None,
-    });
+    let entries = view
+        .value
+        .as_map()
+        .unwrap_or_default()
+        .iter()
+        .filter_map(move |(key, value)| match key {
+            Value::String(name) => Some((name, part(view, 1, value))),
+            _ => None,
+        });
     view.fields().chain(entries)
 }
 
@@ -53,10 +64,13 @@ fn part<'a>(parent: View<'a>, index: usize, value: &'a Value) -> View<'a> {
 
 /// Finds a field by its name, with dots between nested ones.
 pub(super) fn lookup<'a>(view: View<'a>, path: &str) -> Option<View<'a>> {
-    view.get(path).or_else(|| path.split('.').try_fold(view, View::get))
+    view.get(path)
+        .or_else(|| path.split('.').try_fold(view, View::get))
 }
 
 /// Returns the name of one of Debezium's types, such as `time.MicroTimestamp`.
 fn debezium_name(view: View<'_>) -> &str {
-    view.schema.and_then(|schema| schema.name()?.strip_prefix("io.debezium.")).unwrap_or_default()
+    view.schema
+        .and_then(|schema| schema.name()?.strip_prefix("io.debezium."))
+        .unwrap_or_default()
 }

@@ -31,21 +31,31 @@ pub(super) fn rows(
 ) -> Result<()> {
     let input = table.version.storage.open(&file.path)?;
     let invalid = |reason: &str| unreadable(&input, Fault::Invalid(reason.to_owned()));
-    let mut reader =
-        ParquetReader::open(input.clone(), Precision::Exact).map_err(|fault| unreadable(&input, fault))?;
+    let mut reader = ParquetReader::open(input.clone(), Precision::Exact)
+        .map_err(|fault| unreadable(&input, fault))?;
     let ids: Vec<_> = columns.iter().map(|column| column.id).collect();
     let message = reader.select(&ids).map_err(|reason| invalid(&reason))?;
     // A file that was imported from Hive lacks the columns that its partition has.
-    let is_stored = |id: i32| message.get_fields().iter().any(|field| field.get_basic_info().id() == id);
+    let is_stored = |id: i32| {
+        message
+            .get_fields()
+            .iter()
+            .any(|field| field.get_basic_info().id() == id)
+    };
     let spec = table.metadata().spec(file.partition.spec_id)?;
     let constant = |at: usize| Some((at, spec.identity_value(ids[at], &file.partition)?));
-    let constants: Vec<_> = (0..ids.len()).filter(|at| !is_stored(ids[*at])).filter_map(constant).collect();
+    let constants: Vec<_> = (0..ids.len())
+        .filter(|at| !is_stored(ids[*at]))
+        .filter_map(constant)
+        .collect();
     let (mut deleted, mut position) = (deletes.get(&file.path).into_iter().flatten().peekable(), 0);
     read_all(&input, &mut reader, &mut |data| {
         if deleted.next_if(|next| **next == position).is_none() {
             let mut row = project_struct(data.value, &message, columns)
                 .ok_or_else(|| invalid("its types are not the table's"))?;
-            constants.iter().for_each(|(at, value)| row[*at] = value.clone());
+            constants
+                .iter()
+                .for_each(|(at, value)| row[*at] = value.clone());
             visit(position, row)?;
         }
         position += 1;
@@ -61,13 +71,22 @@ pub(super) fn rows(
 /// Reads the position deletes among these files.
 pub(super) fn deletes(table: &Table, files: &[Arc<ContentFile>]) -> Result<Deletes> {
     let mut deletes = Deletes::new();
-    for file in files.iter().filter(|file| file.content == Content::PositionDeletes) {
-        rows(table, file, delete_schema().children(), &Deletes::new(), &mut |_, row| {
-            if let Some(position) = row[1].as_i64().filter(|position| *position >= 0) {
-                add_delete(&mut deletes, row[0].as_str().unwrap_or_default(), position);
-            }
-            Ok(())
-        })?;
+    for file in files
+        .iter()
+        .filter(|file| file.content == Content::PositionDeletes)
+    {
+        rows(
+            table,
+            file,
+            delete_schema().children(),
+            &Deletes::new(),
+            &mut |_, row| {
+                if let Some(position) = row[1].as_i64().filter(|position| *position >= 0) {
+                    add_delete(&mut deletes, row[0].as_str().unwrap_or_default(), position);
+                }
+                Ok(())
+            },
+        )?;
     }
     sort(&mut deletes);
     Ok(deletes)
@@ -91,18 +110,28 @@ pub(super) fn sort(deletes: &mut Deletes) {
 pub(super) fn by_partition(files: &[Arc<ContentFile>]) -> Vec<Vec<Arc<ContentFile>>> {
     let mut groups = std::collections::HashMap::<_, Vec<_>>::new();
     for file in files {
-        groups.entry(&file.partition).or_default().push(file.clone());
+        groups
+            .entry(&file.partition)
+            .or_default()
+            .push(file.clone());
     }
     groups.into_values().collect()
 }
 
 fn project_struct(value: Value, group: &ParquetType, columns: &[Column]) -> Option<Vec<Value>> {
-    let Value::Struct(values) = value else { return None };
+    let Value::Struct(values) = value else {
+        return None;
+    };
     let mut row = Vec::from_iter(columns.iter().map(|_| Value::Null));
     for (index, value) in values.into_vec().into_iter().enumerate() {
         let field = child(group, index)?;
-        let id = Some(field.get_basic_info()).filter(|info| info.has_id())?.id();
-        if let Some(at) = (index..columns.len()).chain(0..columns.len()).find(|at| columns[*at].id == id) {
+        let id = Some(field.get_basic_info())
+            .filter(|info| info.has_id())?
+            .id();
+        if let Some(at) = (index..columns.len())
+            .chain(0..columns.len())
+            .find(|at| columns[*at].id == id)
+        {
             row[at] = project(value, field, &columns[at].kind)?;
         }
     }
@@ -110,15 +139,24 @@ fn project_struct(value: Value, group: &ParquetType, columns: &[Column]) -> Opti
 }
 
 fn project(value: Value, field: &ParquetType, kind: &Type) -> Option<Value> {
-    let part =
-        |index: usize, value| project(value, child(child(field, 0)?, index)?, &kind.children()[index].kind);
+    let part = |index: usize, value| {
+        project(
+            value,
+            child(child(field, 0)?, index)?,
+            &kind.children()[index].kind,
+        )
+    };
     Some(match (kind, value) {
         (Type::Struct(columns), value @ Value::Struct(_)) => {
             Value::Struct(project_struct(value, field, columns)?.into())
         }
-        (Type::List(_), Value::Array(items)) => {
-            Value::Array(items.into_vec().into_iter().map(|item| part(0, item)).collect::<Option<_>>()?)
-        }
+        (Type::List(_), Value::Array(items)) => Value::Array(
+            items
+                .into_vec()
+                .into_iter()
+                .map(|item| part(0, item))
+                .collect::<Option<_>>()?,
+        ),
         (Type::Map(_), Value::Map(entries)) => Value::Map(
             entries
                 .into_vec()
@@ -131,5 +169,9 @@ fn project(value: Value, field: &ParquetType, kind: &Type) -> Option<Value> {
 }
 
 fn child(group: &ParquetType, index: usize) -> Option<&ParquetType> {
-    group.is_group().then(|| group.get_fields())?.get(index).map(|field| &**field)
+    group
+        .is_group()
+        .then(|| group.get_fields())?
+        .get(index)
+        .map(|field| &**field)
 }

@@ -23,7 +23,12 @@ pub(super) fn definition() -> ConfigDef {
 
 fn table_keys() -> Vec<Key> {
     vec![
-        list("iceberg.tables", "", "The tables, each as `NAMESPACE.TABLE`.").importance(Importance::High),
+        list(
+            "iceberg.tables",
+            "",
+            "The tables, each as `NAMESPACE.TABLE`.",
+        )
+        .importance(Importance::High),
         flag(
             "iceberg.tables.dynamic-enabled",
             false,
@@ -96,7 +101,12 @@ fn table_keys() -> Vec<Key> {
             true,
             "Whether the sink compacts files, merges manifests, expires snapshots and deletes its orphans.",
         ),
-        number("iceberg.tables.max-count", 100, 1, "Maximum number of dynamic tables in a task."),
+        number(
+            "iceberg.tables.max-count",
+            100,
+            1,
+            "Maximum number of dynamic tables in a task.",
+        ),
         number(
             "iceberg.tables.max-open-files",
             500,
@@ -127,12 +137,18 @@ fn catalog_keys() -> Vec<Key> {
             "The part of its paths behind `/v1`. Default: what the catalog names.",
         ),
         secret("iceberg.catalog.token", "A bearer token."),
-        secret("iceberg.catalog.credential", "`CLIENT_ID:SECRET` for OAuth2."),
+        secret(
+            "iceberg.catalog.credential",
+            "`CLIENT_ID:SECRET` for OAuth2.",
+        ),
         optional(
             "iceberg.catalog.oauth2-server-uri",
             "URL of the token endpoint. Default: the catalog's own.",
         ),
-        optional("iceberg.catalog.scope", "The scope of tokens. Default: `catalog`."),
+        optional(
+            "iceberg.catalog.scope",
+            "The scope of tokens. Default: `catalog`.",
+        ),
         optional("iceberg.catalog.audience", "The audience of tokens."),
         optional("iceberg.catalog.resource", "The resource of tokens."),
         choice(
@@ -140,7 +156,11 @@ fn catalog_keys() -> Vec<Key> {
             &["oauth2", "sigv4", "none"],
             "`sigv4` signs requests for AWS. A token or a credential is always used.",
         ),
-        flag("iceberg.catalog.rest.sigv4-enabled", false, "The older form of `sigv4`."),
+        flag(
+            "iceberg.catalog.rest.sigv4-enabled",
+            false,
+            "The older form of `sigv4`.",
+        ),
         optional(
             "iceberg.catalog.rest.signing-name",
             "The service in signatures, such as `glue` or `s3tables`. Default: `execute-api`.",
@@ -155,39 +175,79 @@ fn catalog_keys() -> Vec<Key> {
         ),
         secret("iceberg.catalog.rest.secret-access-key", "Its secret key."),
         secret("iceberg.catalog.rest.session-token", "Its session token."),
-        optional("iceberg.catalog.glue.id", "The id of a catalog in Glue. Default: that of the account."),
-        optional("iceberg.catalog.glue.endpoint", "URL of Glue. Default: that of the region."),
+        optional(
+            "iceberg.catalog.glue.id",
+            "The id of a catalog in Glue. Default: that of the account.",
+        ),
+        optional(
+            "iceberg.catalog.glue.endpoint",
+            "URL of Glue. Default: that of the region.",
+        ),
     ]
 }
 
 fn policy() -> Policy {
-    let pattern = |name: &str| if name.ends_with('.') { format!("{name}*") } else { name.to_owned() };
+    let pattern = |name: &str| {
+        if name.ends_with('.') {
+            format!("{name}*")
+        } else {
+            name.to_owned()
+        }
+    };
     let only_parquet = "the sink writes Parquet; remove it";
     Policy::new()
-        .obey(["iceberg.table.*", "iceberg.tables.auto-create-props.*", "iceberg.catalog.header.*"])
+        .obey([
+            "iceberg.table.*",
+            "iceberg.tables.auto-create-props.*",
+            "iceberg.catalog.header.*",
+        ])
         .obey(ALIASES.map(|(alias, _)| pattern(alias)))
         .obey(
-            [CODEC, TARGET_SIZE, METRICS].map(|name| pattern(&format!("iceberg.tables.write-props.{name}"))),
+            [CODEC, TARGET_SIZE, METRICS]
+                .map(|name| pattern(&format!("iceberg.tables.write-props.{name}"))),
         )
         .without_effect(
             ["iceberg.tables.write-props.*"],
             "only the codec, the target size and the metrics can be chosen",
         )
         .without_effect(
-            ["iceberg.control.*", "iceberg.coordinator*", "iceberg.kafka.*", "iceberg.connect.group-id"],
+            [
+                "iceberg.control.*",
+                "iceberg.coordinator*",
+                "iceberg.kafka.*",
+                "iceberg.connect.group-id",
+            ],
             "each task commits by itself, without a control topic",
         )
-        .without_effect(["iceberg.catalog", "iceberg.catalog.name"], "a catalog needs no name")
         .without_effect(
-            ["iceberg.catalog.io-impl", "iceberg.catalog.client.factory", "iceberg.hadoop.fs.s3a.impl"],
+            ["iceberg.catalog", "iceberg.catalog.name"],
+            "a catalog needs no name",
+        )
+        .without_effect(
+            [
+                "iceberg.catalog.io-impl",
+                "iceberg.catalog.client.factory",
+                "iceberg.hadoop.fs.s3a.impl",
+            ],
             "the scheme of a location chooses its client",
         )
         .without_effect(
-            ["iceberg.catalog.token-refresh-enabled", "iceberg.catalog.token-exchange-enabled"],
+            [
+                "iceberg.catalog.token-refresh-enabled",
+                "iceberg.catalog.token-exchange-enabled",
+            ],
             "tokens are renewed with the credential",
         )
-        .refuse_unless("iceberg.tables.write-props.write.format.default", &["parquet"], only_parquet)
-        .refuse_unless("iceberg.tables.auto-create-props.write.format.default", &["parquet"], only_parquet)
+        .refuse_unless(
+            "iceberg.tables.write-props.write.format.default",
+            &["parquet"],
+            only_parquet,
+        )
+        .refuse_unless(
+            "iceberg.tables.auto-create-props.write.format.default",
+            &["parquet"],
+            only_parquet,
+        )
         .refuse_unless(
             "iceberg.tables.auto-create-props.format-version",
             &["2", "3"],
@@ -197,7 +257,10 @@ fn policy() -> Policy {
             ["iceberg.hadoop.fs.s3a.connection.ssl.enabled"],
             "the scheme of the endpoint decides",
         )
-        .refuse(["iceberg.catalog.s3.acl"], "give the bucket a policy instead")
+        .refuse(
+            ["iceberg.catalog.s3.acl"],
+            "give the bucket a policy instead",
+        )
         .refuse_unless(
             "iceberg.catalog.s3.remote-signing-enabled",
             &["false"],

@@ -77,7 +77,12 @@ impl Sink {
     ) -> Result<SinkReply> {
         match self.try_put(plan, records, fingerprints) {
             Err(error)
-                if error.is_retriable() && self.writers.open.values().any(|writer| writer.table.is_stale) =>
+                if error.is_retriable()
+                    && self
+                        .writers
+                        .open
+                        .values()
+                        .any(|writer| writer.table.is_stale) =>
             {
                 tracing::info!(%error, "reading the uncommitted records again");
                 self.reset();
@@ -102,9 +107,15 @@ impl Sink {
         }
         for run in records.chunk_by(|a, b| a.at == b.at) {
             let unassigned = || {
-                Error::new(format!("the task has got records of {}, which is not assigned to it", run[0].at))
+                Error::new(format!(
+                    "the task has got records of {}, which is not assigned to it",
+                    run[0].at
+                ))
             };
-            let assignment = self.assignments.get_mut(&run[0].at).ok_or_else(unassigned)?;
+            let assignment = self
+                .assignments
+                .get_mut(&run[0].at)
+                .ok_or_else(unassigned)?;
             assignment.uncommitted.get_or_insert(run[0].offset);
             self.commit_at = self.commit_at.min(Instant::now() + plan.commit_interval);
         }
@@ -114,7 +125,9 @@ impl Sink {
                 Some(Obstacle::Rewind) => return Ok(self.reply(records, index)),
                 Some(Obstacle::Comparison(last)) => return Ok(self.compare(records, index, last)),
                 Some(Obstacle::Rejection(reason)) if plan.tolerates_errors => {
-                    _ = self.rejected.insert((record.at.clone(), record.offset), reason);
+                    _ = self
+                        .rejected
+                        .insert((record.at.clone(), record.offset), reason);
                 }
                 Some(Obstacle::Rejection(reason)) => {
                     // The task is going to fail. The records before this one become visible first.
@@ -135,7 +148,12 @@ impl Sink {
         Ok(self.reply(records, records.len()))
     }
 
-    fn route(&mut self, plan: &Plan, record: &SinkRecord, checksum: Option<u32>) -> Result<Option<Obstacle>> {
+    fn route(
+        &mut self,
+        plan: &Plan,
+        record: &SinkRecord,
+        checksum: Option<u32>,
+    ) -> Result<Option<Obstacle>> {
         let is_tombstone = record.record.value.value.is_null();
         // A table without a primary key has tombstones without a key.
         if is_tombstone && (!plan.applies_tombstones() || record.record.key.value.is_null()) {
@@ -155,7 +173,9 @@ impl Sink {
             match self.write(plan, name, (record, checksum), &event)? {
                 None => {}
                 Some(Obstacle::Rejection(reason)) => {
-                    rejection = Some(Obstacle::Rejection(format!("cannot write to {name}: {reason}")));
+                    rejection = Some(Obstacle::Rejection(format!(
+                        "cannot write to {name}: {reason}"
+                    )));
                 }
                 obstacle => return Ok(obstacle),
             }
@@ -183,19 +203,29 @@ impl Sink {
                 return Ok(Some(Obstacle::Rewind));
             }
         }
-        let Some(writer) = self.writers.open.get_mut(name) else { return Ok(None) };
+        let Some(writer) = self.writers.open.get_mut(name) else {
+            return Ok(None);
+        };
         let cursor = &writer.cursors[&record.at];
         if cursor.has(record.offset) {
-            let last =
-                cursor.stored.filter(|_| cursor.pending.is_none()).and_then(|stored| stored.fingerprint());
+            let last = cursor
+                .stored
+                .filter(|_| cursor.pending.is_none())
+                .and_then(|stored| stored.fingerprint());
             let compared = self.assignments[&record.at].compared.map(|it| it.offset);
-            return Ok(last.filter(|last| Some(last.offset) > compared).map(Obstacle::Comparison));
+            return Ok(last
+                .filter(|last| Some(last.offset) > compared)
+                .map(Obstacle::Comparison));
         }
         let rejection = writer.write(event, &record.at, plan)?;
         if rejection.is_none() {
-            let cursor = writer.cursors.get_mut(&record.at).expect("each assignment has a cursor");
+            let cursor = writer
+                .cursors
+                .get_mut(&record.at)
+                .expect("each assignment has a cursor");
             cursor.advance(record.offset, checksum);
-            cursor.follows_delete = event.source.is_some() && matches!(event.change, Change::Delete(_));
+            cursor.follows_delete =
+                event.source.is_some() && matches!(event.change, Change::Delete(_));
         }
         Ok(rejection.map(Obstacle::Rejection))
     }
@@ -203,7 +233,10 @@ impl Sink {
     /// Seeks behind `last`, and back with the next call, since another table may lack the records in between.
     fn compare(&mut self, records: &[SinkRecord], index: usize, last: Fingerprint) -> SinkReply {
         let (mut reply, at) = (self.reply(records, index), &records[index].at);
-        let assignment = self.assignments.get_mut(at).expect("the batch has only assigned partitions");
+        let assignment = self
+            .assignments
+            .get_mut(at)
+            .expect("the batch has only assigned partitions");
         assignment.compared = Some(last);
         assignment.rewind = reply.rewind.insert(at.clone(), last.offset + 1);
         reply
@@ -211,8 +244,15 @@ impl Sink {
 
     /// Returns the reply to a batch whose first `taken` records are done. The others are read again.
     fn reply(&mut self, records: &[SinkRecord], taken: usize) -> SinkReply {
-        for last in records[..taken].chunk_by(|a, b| a.at == b.at).filter_map(<[_]>::last) {
-            if let Some(assignment) = self.assignments.get_mut(&last.at).filter(|it| it.rewind.is_none()) {
+        for last in records[..taken]
+            .chunk_by(|a, b| a.at == b.at)
+            .filter_map(<[_]>::last)
+        {
+            if let Some(assignment) = self
+                .assignments
+                .get_mut(&last.at)
+                .filter(|it| it.rewind.is_none())
+            {
                 assignment.taken = Some(last.offset + 1);
             }
         }
@@ -232,40 +272,53 @@ impl Sink {
                 );
             }
         }
-        reply.rewind.extend(
-            self.assignments
-                .iter_mut()
-                .filter_map(|(at, assignment)| assignment.rewind.take().map(|offset| (at.clone(), offset))),
-        );
+        reply
+            .rewind
+            .extend(self.assignments.iter_mut().filter_map(|(at, assignment)| {
+                assignment.rewind.take().map(|offset| (at.clone(), offset))
+            }));
         reply
     }
 
     fn commit(&mut self, plan: &Plan) -> Result<()> {
         self.writers.commit(plan, &mut self.assignments)?;
-        self.assignments.values_mut().for_each(|assignment| assignment.uncommitted = assignment.rewind);
+        self.assignments
+            .values_mut()
+            .for_each(|assignment| assignment.uncommitted = assignment.rewind);
         if plan.runs_upkeep() {
             self.writers.run_upkeep(plan);
         }
-        plan.tables.iter().try_for_each(|name| self.writers.load(name, plan, &mut self.assignments))?;
+        plan.tables
+            .iter()
+            .try_for_each(|name| self.writers.load(name, plan, &mut self.assignments))?;
         self.commit_at =
             *self.last_commit.insert(Instant::now()) + plan.commit_interval.max(MIN_IDLE_INTERVAL);
         Ok(())
     }
 
     fn needs_rewind(&self) -> bool {
-        self.assignments.values().any(|assignment| assignment.rewind.is_some())
+        self.assignments
+            .values()
+            .any(|assignment| assignment.rewind.is_some())
     }
 
     pub(super) fn call_again_at(&self) -> Instant {
-        if self.needs_rewind() { Instant::now() } else { self.commit_at }
+        if self.needs_rewind() {
+            Instant::now()
+        } else {
+            self.commit_at
+        }
     }
 
     pub(super) fn durable(&self) -> Durable {
-        let offsets = self
+        let offsets = self.assignments.iter().filter_map(|(at, assignment)| {
+            Some((at.clone(), assignment.uncommitted.or(assignment.taken)?))
+        });
+        if self
             .assignments
-            .iter()
-            .filter_map(|(at, assignment)| Some((at.clone(), assignment.uncommitted.or(assignment.taken)?)));
-        if self.assignments.values().all(|assignment| assignment.uncommitted.is_none()) {
+            .values()
+            .all(|assignment| assignment.uncommitted.is_none())
+        {
             Durable::Everything
         } else {
             Durable::Before(offsets.collect_map())

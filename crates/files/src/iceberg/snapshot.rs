@@ -37,7 +37,10 @@ pub(super) fn next_sequence(table: &Table) -> i64 {
 
 impl Draft<'_> {
     pub(super) fn propose(self, table: &mut Table) -> Result<()> {
-        let stamp = Stamp { snapshot_id: self.id, sequence: next_sequence(table) };
+        let stamp = Stamp {
+            snapshot_id: self.id,
+            sequence: next_sequence(table),
+        };
         let mut manifests = self.write_manifests(table, stamp)?;
         let (metadata, parent, list) = (
             table.metadata(),
@@ -60,11 +63,15 @@ impl Draft<'_> {
             snapshot["first-row-id"] = first.into();
             snapshot["added-rows"] = assign_row_ids(&mut manifests, first).into();
         }
-        table
-            .version
-            .storage
-            .write(&list, &mut encode_list(&manifests, metadata.version, stamp)?.as_slice())?;
-        let update = Update::Snapshot { branch: table.branch.clone(), snapshot, properties: self.properties };
+        table.version.storage.write(
+            &list,
+            &mut encode_list(&manifests, metadata.version, stamp)?.as_slice(),
+        )?;
+        let update = Update::Snapshot {
+            branch: table.branch.clone(),
+            snapshot,
+            properties: self.properties,
+        };
         table.propose(&update)
     }
 
@@ -83,11 +90,18 @@ impl Draft<'_> {
         } else {
             Vec::new()
         };
-        let removed = self.removed.iter().map(|file| file.path.as_str()).collect_set();
+        let removed = self
+            .removed
+            .iter()
+            .map(|file| file.path.as_str())
+            .collect_set();
         let is_removed = |file: &ContentFile| removed.contains(file.path.as_str());
         for (index, manifest) in earlier.into_iter().enumerate() {
-            let is_changed =
-                !removed.is_empty() && table.files_of(&manifest)?.iter().any(|file| is_removed(file));
+            let is_changed = !removed.is_empty()
+                && table
+                    .files_of(&manifest)?
+                    .iter()
+                    .any(|file| is_removed(file));
             if !is_changed && !merged.contains(&index) {
                 manifests.push(manifest);
                 continue;
@@ -98,24 +112,37 @@ impl Draft<'_> {
                 } else {
                     (Status::Existing, entry.snapshot_id)
                 };
-                entries.push(Entry { status, snapshot_id, ..entry });
+                entries.push(Entry {
+                    status,
+                    snapshot_id,
+                    ..entry
+                });
             }
         }
         let mut groups = BTreeMap::<_, Vec<Entry>>::new();
         for entry in entries {
             groups
-                .entry((entry.file.partition.spec_id, entry.file.content == Content::Data))
+                .entry((
+                    entry.file.partition.spec_id,
+                    entry.file.content == Content::Data,
+                ))
                 .or_default()
                 .push(entry);
         }
-        for entries in groups.values().flat_map(|group| group.chunks(MAX_MANIFEST_FILES)) {
+        for entries in groups
+            .values()
+            .flat_map(|group| group.chunks(MAX_MANIFEST_FILES))
+        {
             let (manifest, bytes) = Manifest::encode(
                 table.new_path("metadata", "", "-m0.avro"),
                 entries,
                 table.metadata(),
                 stamp,
             )?;
-            table.version.storage.write(&manifest.path, &mut bytes.as_slice())?;
+            table
+                .version
+                .storage
+                .write(&manifest.path, &mut bytes.as_slice())?;
             manifests.push(manifest);
         }
         Ok(manifests)
@@ -125,9 +152,15 @@ impl Draft<'_> {
         /// The name of a count, the word for its decrease, and what a file adds to it.
         type Count = (&'static str, &'static str, fn(&ContentFile) -> i64);
         const COUNTS: [Count; 6] = [
-            ("data-files", "deleted", |file| i64::from(file.content == Content::Data)),
-            ("records", "deleted", |file| i64::from(file.content == Content::Data) * file.rows),
-            ("delete-files", "removed", |file| i64::from(file.content != Content::Data)),
+            ("data-files", "deleted", |file| {
+                i64::from(file.content == Content::Data)
+            }),
+            ("records", "deleted", |file| {
+                i64::from(file.content == Content::Data) * file.rows
+            }),
+            ("delete-files", "removed", |file| {
+                i64::from(file.content != Content::Data)
+            }),
             ("position-deletes", "removed", |file| {
                 i64::from(file.content == Content::PositionDeletes) * file.rows
             }),
@@ -143,13 +176,22 @@ impl Draft<'_> {
         };
         let mut summary = json!({ "operation": operation });
         for (name, decrease, count) in COUNTS {
-            let (added, removed): (i64, i64) =
-                (self.added.iter().map(count).sum(), self.removed.iter().map(|file| count(file)).sum());
-            let before = parent
-                .map_or(Some(0), |parent| parent[format!("total-{name}")].as_str()?.parse::<i64>().ok());
-            let changes =
-                [("added", added), (decrease, removed)].into_iter().filter(|(_, number)| *number > 0);
-            for (word, number) in changes.chain(before.map(|before| ("total", before + added - removed))) {
+            let (added, removed): (i64, i64) = (
+                self.added.iter().map(count).sum(),
+                self.removed.iter().map(|file| count(file)).sum(),
+            );
+            let before = parent.map_or(Some(0), |parent| {
+                parent[format!("total-{name}")]
+                    .as_str()?
+                    .parse::<i64>()
+                    .ok()
+            });
+            let changes = [("added", added), (decrease, removed)]
+                .into_iter()
+                .filter(|(_, number)| *number > 0);
+            for (word, number) in
+                changes.chain(before.map(|before| ("total", before + added - removed)))
+            {
                 summary[format!("{word}-{name}")] = number.to_string().into();
             }
         }
@@ -160,18 +202,31 @@ impl Draft<'_> {
 /// Returns the indexes of small manifests that can become one.
 fn mergeable(manifests: &[Manifest]) -> Vec<usize> {
     let mut groups = BTreeMap::<_, Vec<usize>>::new();
-    for (index, manifest) in
-        manifests.iter().enumerate().filter(|(_, it)| it.live_files() < MAX_MANIFEST_FILES as i64 / 2)
+    for (index, manifest) in manifests
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| it.live_files() < MAX_MANIFEST_FILES as i64 / 2)
     {
-        groups.entry((manifest.spec_id, manifest.has_deletes)).or_default().push(index);
+        groups
+            .entry((manifest.spec_id, manifest.has_deletes))
+            .or_default()
+            .push(index);
     }
-    groups.values().filter_map(|group| group.get(..MERGED_MANIFESTS)).flatten().copied().collect()
+    groups
+        .values()
+        .filter_map(|group| group.get(..MERGED_MANIFESTS))
+        .flatten()
+        .copied()
+        .collect()
 }
 
 /// Gives row ids to the data manifests that have none, and returns how many it has used.
 fn assign_row_ids(manifests: &mut [Manifest], first: i64) -> i64 {
     let mut used = 0;
-    for manifest in manifests.iter_mut().filter(|it| !it.has_deletes && it.first_row_id.is_none()) {
+    for manifest in manifests
+        .iter_mut()
+        .filter(|it| !it.has_deletes && it.first_row_id.is_none())
+    {
         manifest.first_row_id = Some(first + used);
         used += manifest.live_rows();
     }

@@ -28,7 +28,10 @@ impl SourceColumns {
         let json: Json = serde_json::from_str(text).unwrap_or_default();
         Self {
             columns: items(&json["columns"]).to_vec(),
-            position: json["position"][0].as_i64().zip(json["position"][1].as_i64()).map(Into::into),
+            position: json["position"][0]
+                .as_i64()
+                .zip(json["position"][1].as_i64())
+                .map(Into::into),
             dropped: items(&json["dropped"]).to_vec(),
             key: items(&json["key"]).to_vec(),
             last_schema: None,
@@ -40,16 +43,19 @@ impl SourceColumns {
     }
 
     pub(super) fn knows(&self, schema: &Arc<Schema>) -> bool {
-        self.last_schema.as_ref().is_some_and(|last| Schema::same(last, schema))
+        self.last_schema
+            .as_ref()
+            .is_some_and(|last| Schema::same(last, schema))
     }
 
     /// Takes the schema of a key. If it differs from the last, this returns both types in a fixed order.
     pub(super) fn observe_key(&mut self, schema: &Schema) -> Option<String> {
         let types = Vec::from_iter(describe(schema).iter().map(|column| column["type"].clone()));
         let old = std::mem::replace(&mut self.key, types);
-        let [a, b] =
-            [&old, &self.key].map(|key| Vec::from_iter(key.iter().filter_map(Json::as_str)).join(","));
-        (!a.is_empty() && a != b).then(|| format!("{} and {}", a.as_str().min(&b), a.as_str().max(&b)))
+        let [a, b] = [&old, &self.key]
+            .map(|key| Vec::from_iter(key.iter().filter_map(Json::as_str)).join(","));
+        (!a.is_empty() && a != b)
+            .then(|| format!("{} and {}", a.as_str().min(&b), a.as_str().max(&b)))
     }
 
     /// Returns a column in which a converter can replace nulls.
@@ -68,11 +74,22 @@ impl SourceColumns {
         position: Option<LogPosition>,
         report: &dyn Fn(&str, &str) -> Result<()>,
     ) -> Result<()> {
-        let (columns, is_late) = (describe(schema), position.is_some() && position < self.position);
-        let (old, new) = if is_late { (&columns, &self.columns) } else { (&self.columns, &columns) };
+        let (columns, is_late) = (
+            describe(schema),
+            position.is_some() && position < self.position,
+        );
+        let (old, new) = if is_late {
+            (&columns, &self.columns)
+        } else {
+            (&self.columns, &columns)
+        };
         let (added, removed) = (difference(new, old), difference(old, new));
         for column in added.iter().filter(|_| !old.is_empty()) {
-            let drops = self.dropped.iter().filter(|name| **name == column["name"]).count();
+            let drops = self
+                .dropped
+                .iter()
+                .filter(|name| **name == column["name"])
+                .count();
             let again = format!("was dropped and added again (drop {drops})");
             let cause = match drops > 0 {
                 // Without a position, this may be an old event.

@@ -21,7 +21,10 @@ fn invalid(part: &str) -> Error {
 }
 
 fn id(json: &Json, key: &str) -> Result<i32, Error> {
-    json[key].as_i64().and_then(|id| id.try_into().ok()).ok_or_else(|| invalid(key))
+    json[key]
+        .as_i64()
+        .and_then(|id| id.try_into().ok())
+        .ok_or_else(|| invalid(key))
 }
 
 fn text<'a>(json: &'a Json, key: &str) -> Result<&'a str, Error> {

@@ -39,17 +39,24 @@ pub(super) fn merge(
     let (mut writer, mut spool) = (layout.writer()?, tempfile::tempfile()?);
     let (mut bounds, mut rows) = (layout.empty_bounds(), 0);
     for file in &candidates {
-        let Some(own) = decode_details(&file.details).and_then(|metrics| layout.bounds_of(&metrics)) else {
+        let Some(own) =
+            decode_details(&file.details).and_then(|metrics| layout.bounds_of(&metrics))
+        else {
             continue;
         };
         let input = table.version.storage.open(&file.path)?;
         // This checks the footer before the library trusts it.
-        ParquetReader::open(input.clone(), Precision::Exact).map_err(|fault| unreadable(&input, fault))?;
-        let bytes =
-            input.read(0..file.size.cast_unsigned()).map_err(|error| unreadable(&input, error.into()))?;
+        ParquetReader::open(input.clone(), Precision::Exact)
+            .map_err(|fault| unreadable(&input, fault))?;
+        let bytes = input
+            .read(0..file.size.cast_unsigned())
+            .map_err(|error| unreadable(&input, error.into()))?;
         if append(&bytes, file.rows, &mut writer).map_err(failed)? {
             spool.write_all(&std::mem::take(writer.inner_mut()))?;
-            bounds.iter_mut().zip(own).for_each(|(all, own)| Bounds::merge(all, &own));
+            bounds
+                .iter_mut()
+                .zip(own)
+                .for_each(|(all, own)| Bounds::merge(all, &own));
             rows += file.rows;
             inputs.retain(|other| other.path != file.path);
         }
@@ -64,23 +71,39 @@ pub(super) fn merge(
 /// Returns the inputs of a fitting size that this sink has written, with their metrics.
 fn with_details(table: &mut Table, inputs: &[Arc<ContentFile>]) -> Result<Vec<ContentFile>> {
     let (marker, mut found) = (table.file_marker(), Vec::new());
-    let fitting =
-        Vec::from_iter(inputs.iter().filter(|it| FILE_SIZES.contains(&it.size) && it.path.contains(&marker)));
+    let fitting = Vec::from_iter(
+        inputs
+            .iter()
+            .filter(|it| FILE_SIZES.contains(&it.size) && it.path.contains(&marker)),
+    );
     if fitting.is_empty() {
         return Ok(found);
     }
     let is_wanted = |file: &ContentFile| fitting.iter().any(|it| it.path == file.path);
     for manifest in table.manifests()? {
-        if table.files_of(&manifest)?.iter().any(|file| is_wanted(file)) {
-            found
-                .extend(table.live_entries(&manifest)?.into_iter().map(|entry| entry.file).filter(is_wanted));
+        if table
+            .files_of(&manifest)?
+            .iter()
+            .any(|file| is_wanted(file))
+        {
+            found.extend(
+                table
+                    .live_entries(&manifest)?
+                    .into_iter()
+                    .map(|entry| entry.file)
+                    .filter(is_wanted),
+            );
         }
     }
     Ok(found)
 }
 
 /// Returns `false` if the file has another schema or another number of rows.
-fn append(file: &Bytes, rows: i64, writer: &mut SerializedFileWriter<Vec<u8>>) -> Result<bool, ParquetError> {
+fn append(
+    file: &Bytes,
+    rows: i64,
+    writer: &mut SerializedFileWriter<Vec<u8>>,
+) -> Result<bool, ParquetError> {
     let footer = ParquetMetaDataReader::new().parse_and_finish(file)?;
     let summary = footer.file_metadata();
     if summary.num_rows() != rows

@@ -22,18 +22,33 @@ use std::{
 /// Other names of the stores' settings. One that ends in a dot is followed by an account.
 pub(super) const ALIASES: [(&str, &str); 15] = [
     ("iceberg.catalog.s3.region", s3::ICEBERG.region),
-    ("iceberg.catalog.client.assume-role.region", s3::ICEBERG.region),
+    (
+        "iceberg.catalog.client.assume-role.region",
+        s3::ICEBERG.region,
+    ),
     ("iceberg.hadoop.fs.s3a.endpoint", s3::ICEBERG.endpoint),
     ("iceberg.hadoop.fs.s3a.access.key", s3::ICEBERG.keys[0]),
     ("iceberg.hadoop.fs.s3a.secret.key", s3::ICEBERG.keys[1]),
-    ("iceberg.hadoop.fs.s3a.path.style.access", s3::ICEBERG.path_style),
+    (
+        "iceberg.hadoop.fs.s3a.path.style.access",
+        s3::ICEBERG.path_style,
+    ),
     ("iceberg.hadoop.fs.s3a.session.token", s3::ICEBERG.keys[2]),
     ("iceberg.hadoop.fs.s3a.endpoint.region", s3::ICEBERG.region),
-    ("iceberg.hadoop.fs.s3a.aws.credentials.provider", s3::ICEBERG.provider),
+    (
+        "iceberg.hadoop.fs.s3a.aws.credentials.provider",
+        s3::ICEBERG.provider,
+    ),
     ("iceberg.hadoop-conf-dir", "hadoop.conf.dir"),
     ("iceberg.catalog.gcs.service.host", "gcs.endpoint"),
-    ("iceberg.catalog.adls.auth.shared-key.account.name", "azblob.account.name"),
-    ("iceberg.catalog.adls.auth.shared-key.account.key", "azblob.account.key"),
+    (
+        "iceberg.catalog.adls.auth.shared-key.account.name",
+        "azblob.account.name",
+    ),
+    (
+        "iceberg.catalog.adls.auth.shared-key.account.key",
+        "azblob.account.key",
+    ),
     ("iceberg.catalog.adls.sas-token.", "azblob.sas.token"),
     ("iceberg.catalog.adls.connection-string.", "azblob.endpoint"),
 ];
@@ -78,10 +93,19 @@ impl Storage {
                 name.strip_prefix(alias)
                     .is_some_and(|rest| rest.is_empty() || rest.split('.').next() == account)
             };
-            suggest(key, given.iter().find(|(name, _)| is_alias(name)).map(|(_, value)| value.clone()));
+            suggest(
+                key,
+                given
+                    .iter()
+                    .find(|(name, _)| is_alias(name))
+                    .map(|(_, value)| value.clone()),
+            );
         }
         suggest("azblob.account.name", account.map(str::to_owned));
-        suggest(s3::ICEBERG.region, bucket::process_environment("AWS_REGION"));
+        suggest(
+            s3::ICEBERG.region,
+            bucket::process_environment("AWS_REGION"),
+        );
         let config = ConfigDef::of(Self::keys()).parse(&settings)?;
         let mut access = Access {
             hdfs: hdfs::Settings::new(&config)?,
@@ -90,13 +114,22 @@ impl Storage {
             azure: azure::Settings::new(&config)?,
         };
         access.s3.encryption = encryption(&config)?;
-        Ok(Self { access, root, stores: Mutex::default() })
+        Ok(Self {
+            access,
+            root,
+            stores: Mutex::default(),
+        })
     }
 
     /// Returns the store of a file, and its path there.
     pub(super) fn resolve(&self, uri: &str) -> Result<(Arc<dyn Store>, String)> {
-        let location = locate(uri).map_err(|reason| Error::new(format!("the location {uri} {reason}")))?;
-        if let Some(root) = self.root.as_ref().filter(|root| !is_within(&location, root)) {
+        let location =
+            locate(uri).map_err(|reason| Error::new(format!("the location {uri} {reason}")))?;
+        if let Some(root) = self
+            .root
+            .as_ref()
+            .filter(|root| !is_within(&location, root))
+        {
             return Err(Error::new(format!(
                 "{uri} is outside the warehouse {root}; a table that was moved needs its paths rewritten"
             )));
@@ -123,15 +156,21 @@ impl Storage {
 
     pub(super) fn open_if_found(&self, uri: &str) -> Result<Option<Input>> {
         let (store, path) = self.resolve(uri)?;
-        let mut entry = Entry { path, size: 0, modified_ms: 0 };
-        let input =
-            store.open(&mut entry).and_then(|reader| Input::new(reader, entry.size, uri.into(), true));
+        let mut entry = Entry {
+            path,
+            size: 0,
+            modified_ms: 0,
+        };
+        let input = store
+            .open(&mut entry)
+            .and_then(|reader| Input::new(reader, entry.size, uri.into(), true));
         Ok(store::if_found(input)?)
     }
 
     pub(super) fn open(&self, uri: &str) -> Result<Input> {
         // Its snapshot may just have expired.
-        self.open_if_found(uri)?.ok_or_else(|| Error::retriable(format!("the table's file {uri} is missing")))
+        self.open_if_found(uri)?
+            .ok_or_else(|| Error::retriable(format!("the table's file {uri} is missing")))
     }
 
     pub(super) fn exists(&self, uri: &str) -> Result<bool> {
@@ -147,24 +186,39 @@ impl Storage {
     /// Calls `found` for each file below a folder, with the rest of its path.
     pub(super) fn list(&self, uri: &str, found: &mut dyn FnMut(&str, &Entry)) -> Result<()> {
         let (store, path) = self.resolve(uri)?;
-        let mut relay = |entry: Entry| found(entry.path.get(path.len() + 1..).unwrap_or_default(), &entry);
+        let mut relay =
+            |entry: Entry| found(entry.path.get(path.len() + 1..).unwrap_or_default(), &entry);
         store::if_found(store.list(&path, true, &mut relay))?;
         Ok(())
     }
 
-    pub(super) fn read_avro(&self, uri: &str, found: &mut dyn FnMut(Data) -> Result<()>) -> Result<()> {
+    pub(super) fn read_avro(
+        &self,
+        uri: &str,
+        found: &mut dyn FnMut(Data) -> Result<()>,
+    ) -> Result<()> {
         let input = self.open(uri)?;
-        let mut reader = ReadFormat::Avro.open(input.clone()).map_err(|fault| unreadable(&input, fault))?;
+        let mut reader = ReadFormat::Avro
+            .open(input.clone())
+            .map_err(|fault| unreadable(&input, fault))?;
         read_all(&input, &mut *reader, found)
     }
 }
 
 fn encryption(config: &Config) -> Result<Vec<(&'static str, String)>> {
     let key = config.non_empty_secret("iceberg.catalog.s3.sse.key");
-    let name = match (config.lowercase("iceberg.catalog.s3.sse.type").as_str(), key) {
+    let name = match (
+        config.lowercase("iceberg.catalog.s3.sse.type").as_str(),
+        key,
+    ) {
         ("kms", _) => "aws:kms",
         ("dsse-kms", _) => "aws:kms:dsse",
-        (_, Some(_)) => return Err(refusal("iceberg.catalog.s3.sse.key", "needs the type kms or dsse-kms")),
+        (_, Some(_)) => {
+            return Err(refusal(
+                "iceberg.catalog.s3.sse.key",
+                "needs the type kms or dsse-kms",
+            ));
+        }
         ("s3", None) => "AES256",
         _ => return Ok(Vec::new()),
     };
@@ -190,7 +244,10 @@ pub(super) fn read_all(
 /// Tells an outage of the store from a damaged file.
 pub(super) fn unreadable(input: &Input, fault: Fault) -> Error {
     let (Fault::Incomplete(reason) | Fault::Invalid(reason)) = fault;
-    input.outage().map_or_else(|| Error::new(format!("cannot read {}: {reason}", input.name)), Error::from)
+    input.outage().map_or_else(
+        || Error::new(format!("cannot read {}: {reason}", input.name)),
+        Error::from,
+    )
 }
 
 /// Parses a URI. All names of a store give the same location.
@@ -212,7 +269,9 @@ pub(super) fn is_within(location: &Location, folder: &Location) -> bool {
 
 /// Splits `abfss://CONTAINER@ACCOUNT.HOST/PATH`.
 fn split_azure(uri: &str) -> Option<[&str; 3]> {
-    let ("abfs" | "abfss" | "wasb" | "wasbs", rest) = uri.split_once("://")? else { return None };
+    let ("abfs" | "abfss" | "wasb" | "wasbs", rest) = uri.split_once("://")? else {
+        return None;
+    };
     let (container, rest) = rest.split_once('@')?;
     let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
     Some([container, host.split('.').next()?, path])

@@ -27,7 +27,11 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn load(catalog: &Arc<dyn Catalog>, name: &str, branch: &str) -> Result<Option<Self>> {
+    pub(super) fn load(
+        catalog: &Arc<dyn Catalog>,
+        name: &str,
+        branch: &str,
+    ) -> Result<Option<Self>> {
         Ok(catalog.load(name)?.map(|version| Self {
             name: name.to_owned(),
             branch: branch.to_owned(),
@@ -47,8 +51,10 @@ impl Table {
     }
 
     pub(super) fn refresh(&mut self) -> Result<()> {
-        let Some(version) =
-            self.catalog.load(&self.name)?.filter(|it| it.metadata.uuid == self.metadata().uuid)
+        let Some(version) = self
+            .catalog
+            .load(&self.name)?
+            .filter(|it| it.metadata.uuid == self.metadata().uuid)
         else {
             return Err(self.mark_stale("was dropped"));
         };
@@ -68,7 +74,9 @@ impl Table {
     /// Offers an update, and loads the table again. Only the new metadata tells for sure whether it was applied.
     pub(super) fn propose(&mut self, update: &Update) -> Result<()> {
         if !self.catalog.commit(&self.name, &self.version, update)? {
-            std::thread::sleep(Duration::from_millis(rand::random::<u64>() % MAX_BACKOFF_MS));
+            std::thread::sleep(Duration::from_millis(
+                rand::random::<u64>() % MAX_BACKOFF_MS,
+            ));
         }
         self.refresh()
     }
@@ -98,30 +106,37 @@ impl Table {
     /// Names a file as the Java library does, with a UUID in the middle. Some table buckets refuse other names.
     pub(super) fn new_path(&self, kind: &str, prefix: &str, suffix: &str) -> String {
         let (marker, random) = (self.file_marker(), uuid::Uuid::new_v4().to_string());
-        format!("{}/{prefix}{marker}{}{suffix}", self.folder(kind), &random[marker.len()..])
+        format!(
+            "{}/{prefix}{marker}{}{suffix}",
+            self.folder(kind),
+            &random[marker.len()..]
+        )
     }
 
     pub(super) fn read_list(&self, uri: &str) -> Result<Vec<Manifest>> {
         let mut manifests = Vec::new();
-        self.version
-            .storage
-            .read_avro(uri, &mut |record| Manifest::parse(record.view()).map(|it| manifests.push(it)))?;
+        self.version.storage.read_avro(uri, &mut |record| {
+            Manifest::parse(record.view()).map(|it| manifests.push(it))
+        })?;
         Ok(manifests)
     }
 
     /// Returns the manifests of the newest snapshot that have live files.
     pub(super) fn manifests(&self) -> Result<Vec<Manifest>> {
-        let mut manifests =
-            self.head()?.map_or(Ok(Vec::new()), |head| self.read_list(&head.manifest_list))?;
+        let mut manifests = self
+            .head()?
+            .map_or(Ok(Vec::new()), |head| self.read_list(&head.manifest_list))?;
         manifests.retain(|manifest| manifest.live_files() > 0);
         Ok(manifests)
     }
 
     pub(super) fn live_entries(&self, manifest: &Manifest) -> Result<Vec<Entry>> {
         let (spec, mut entries) = (self.metadata().spec(manifest.spec_id)?, Vec::new());
-        self.version.storage.read_avro(&manifest.path, &mut |record| {
-            Entry::parse(record.view(), manifest, &spec).map(|it| entries.push(it))
-        })?;
+        self.version
+            .storage
+            .read_avro(&manifest.path, &mut |record| {
+                Entry::parse(record.view(), manifest, &spec).map(|it| entries.push(it))
+            })?;
         entries.retain(|entry| entry.status != Status::Deleted);
         if entries.len() as i64 != manifest.live_files() {
             return Err(Error::new(format!(
@@ -136,8 +151,17 @@ impl Table {
 
     pub(super) fn files_of(&mut self, manifest: &Manifest) -> Result<&[Arc<ContentFile>]> {
         if !self.files.contains_key(&manifest.path) {
-            let brief = |entry: Entry| Arc::new(ContentFile { details: Vec::new(), ..entry.file });
-            let files = self.live_entries(manifest)?.into_iter().map(brief).collect();
+            let brief = |entry: Entry| {
+                Arc::new(ContentFile {
+                    details: Vec::new(),
+                    ..entry.file
+                })
+            };
+            let files = self
+                .live_entries(manifest)?
+                .into_iter()
+                .map(brief)
+                .collect();
             self.files.insert(manifest.path.clone(), files);
         }
         Ok(&self.files[&manifest.path])
@@ -146,7 +170,8 @@ impl Table {
     /// Returns the files of the newest snapshot, without their details.
     pub(super) fn live_files(&mut self) -> Result<Vec<Arc<ContentFile>>> {
         let (manifests, mut files) = (self.manifests()?, Vec::new());
-        self.files.retain(|path, _| manifests.iter().any(|manifest| manifest.path == *path));
+        self.files
+            .retain(|path, _| manifests.iter().any(|manifest| manifest.path == *path));
         for manifest in &manifests {
             files.extend_from_slice(self.files_of(manifest)?);
         }

@@ -43,7 +43,10 @@ impl Task {
         let plan = Plan::new(config)?;
         Ok(Self {
             has_upserts: plan.has_upserts,
-            state: Blocking::new(State { plan, sink: Sink::new() }),
+            state: Blocking::new(State {
+                plan,
+                sink: Sink::new(),
+            }),
             settings: config.settings().clone(),
             identities: BTreeMap::new(),
             committed: BTreeMap::new(),
@@ -64,13 +67,25 @@ impl Connector for Task {
 
     fn check(&mut self) -> Step<'_, Vec<Finding>> {
         Box::pin(async {
-            Vec::from_iter(self.state.run(|state| check(&state.plan)).await.err().map(Error::into_finding))
+            Vec::from_iter(
+                self.state
+                    .run(|state| check(&state.plan))
+                    .await
+                    .err()
+                    .map(Error::into_finding),
+            )
         })
     }
 
-    fn served_tables<'a>(&'a mut self, only: Option<&'a str>) -> Step<'a, Result<Vec<ServedTable>>> {
+    fn served_tables<'a>(
+        &'a mut self,
+        only: Option<&'a str>,
+    ) -> Step<'a, Result<Vec<ServedTable>>> {
         let only = only.map(str::to_owned);
-        Box::pin(self.state.run(move |state| served_tables(&state.plan, only)))
+        Box::pin(
+            self.state
+                .run(move |state| served_tables(&state.plan, only)),
+        )
     }
 }
 
@@ -80,7 +95,10 @@ impl SinkTask for Task {
     }
 
     fn looks_at(&self) -> Parts {
-        Parts { key: self.has_upserts, ..Parts::VALUE }
+        Parts {
+            key: self.has_upserts,
+            ..Parts::VALUE
+        }
     }
 
     fn wants_exact_numbers(&self) -> bool {
@@ -108,16 +126,27 @@ impl SinkTask for Task {
     }
 
     fn progress(&self) -> Progress {
-        self.state.try_lock().map(|state| state.sink.progress(&state.plan)).unwrap_or_default()
+        self.state
+            .try_lock()
+            .map(|state| state.sink.progress(&state.plan))
+            .unwrap_or_default()
     }
 
     fn assigned<'a>(&'a mut self, partitions: &'a [TopicPartition]) -> Step<'a, Result<Offsets>> {
-        let (connector, mut added) = (self.settings.get("name").map_or("", String::as_str), Vec::new());
+        let (connector, mut added) = (
+            self.settings.get("name").map_or("", String::as_str),
+            Vec::new(),
+        );
         for at in partitions {
             let identity = self.identities.get(&*at.topic).cloned().unwrap_or_default();
             added.push((
                 at.clone(),
-                Assignment::new(connector, at, &identity, &self.committed.remove(at).unwrap_or_default()),
+                Assignment::new(
+                    connector,
+                    at,
+                    &identity,
+                    &self.committed.remove(at).unwrap_or_default(),
+                ),
             ));
         }
         Box::pin(self.state.run(move |state| {
@@ -131,17 +160,26 @@ impl SinkTask for Task {
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
         let (records, fingerprints) = (records.to_vec(), std::mem::take(&mut self.fingerprints));
-        Box::pin(self.state.run(move |state| state.sink.put(&state.plan, &records, &fingerprints)))
+        Box::pin(
+            self.state
+                .run(move |state| state.sink.put(&state.plan, &records, &fingerprints)),
+        )
     }
 
     fn call_again_at(&self) -> Option<Instant> {
-        self.state.try_lock().map(|state| state.sink.call_again_at())
+        self.state
+            .try_lock()
+            .map(|state| state.sink.call_again_at())
     }
 
     fn flush(&mut self) -> Step<'_, Result<Durable>> {
         // A call that took too long may still run.
-        let durable =
-            self.state.try_lock().map_or(Durable::Before(Offsets::new()), |state| state.sink.durable());
+        let durable = self
+            .state
+            .try_lock()
+            .map_or(Durable::Before(Offsets::new()), |state| {
+                state.sink.durable()
+            });
         Box::pin(async { Ok(durable) })
     }
 
@@ -157,7 +195,11 @@ impl SinkTask for Task {
 }
 
 fn check(plan: &Plan) -> Result<()> {
-    let key = if plan.catalog.is_service() { URI } else { WAREHOUSE };
+    let key = if plan.catalog.is_service() {
+        URI
+    } else {
+        WAREHOUSE
+    };
     for name in &plan.tables {
         let table = Table::load(&plan.catalog, name, &plan.options(name).branch)
             .map_err(|error| error.for_setting(key))?;
@@ -174,12 +216,17 @@ fn check(plan: &Plan) -> Result<()> {
 fn served_tables(plan: &Plan, only: Option<String>) -> Result<Vec<ServedTable>> {
     let names = match only {
         _ if plan.catalog.is_service() => Vec::new(),
-        Some(name) => Vec::from_iter((plan.is_dynamic() || plan.tables.contains(&name)).then_some(name)),
+        Some(name) => {
+            Vec::from_iter((plan.is_dynamic() || plan.tables.contains(&name)).then_some(name))
+        }
         None if plan.is_dynamic() => plan.catalog.names()?,
         None => plan.tables.clone(),
     };
     let mut tables = Vec::new();
-    for name in names.into_iter().filter(|name| catalog::check_name(name, &*plan.catalog).is_ok()) {
+    for name in names
+        .into_iter()
+        .filter(|name| catalog::check_name(name, &*plan.catalog).is_ok())
+    {
         if let Some(version) = plan.catalog.load(&name)? {
             let topics = offsets::topics(&version.metadata);
             tables.push(ServedTable {

@@ -17,7 +17,14 @@ pub(crate) fn rows(settings: &Settings) -> Vec<Vec<Value>> {
             rows.push(row);
             Ok(())
         };
-        scan::rows(&table, file, table.metadata().schema.children(), &deletes, &mut keep).unwrap();
+        scan::rows(
+            &table,
+            file,
+            table.metadata().schema.children(),
+            &deletes,
+            &mut keep,
+        )
+        .unwrap();
     }
     rows.sort_by_key(|row| row[0].as_i64());
     rows

@@ -25,15 +25,25 @@ impl Upkeep {
         }
         let mut outcome = Ok(());
         if sequence != self.compacted {
-            outcome = compaction::run(table, overrides, deadline).map(|()| self.compacted = sequence);
+            outcome =
+                compaction::run(table, overrides, deadline).map(|()| self.compacted = sequence);
         }
         outcome = outcome.and(expiry::expire_snapshots(table, now_ms));
         if self.orphans_due_ms <= now_ms {
             self.orphans_due_ms = now_ms + ORPHAN_INTERVAL_MS;
-            outcome = outcome.and(table.refresh().and_then(|()| expiry::delete_orphans(table, now_ms)));
+            outcome = outcome.and(
+                table
+                    .refresh()
+                    .and_then(|()| expiry::delete_orphans(table, now_ms)),
+            );
         }
-        self.due_ms = if outcome.is_ok() { now_ms } else { now_ms + BACKOFF_MS };
-        self.failure =
-            outcome.err().map(|error| format!("the upkeep of {} is incomplete: {error}", table.name));
+        self.due_ms = if outcome.is_ok() {
+            now_ms
+        } else {
+            now_ms + BACKOFF_MS
+        };
+        self.failure = outcome
+            .err()
+            .map(|error| format!("the upkeep of {} is incomplete: {error}", table.name));
     }
 }

@@ -35,13 +35,19 @@ pub(super) struct Ids {
 impl Ids {
     pub(super) fn new(schema: &Type, field_ids: &[i32]) -> Result<Self> {
         let all = schema.children();
-        let is_exact = |kind: &Type| kind.is_primitive() && !matches!(kind, Type::Float | Type::Double);
-        let indexes: Option<Vec<_>> =
-            field_ids.iter().map(|id| all.iter().position(|it| it.id == *id && is_exact(&it.kind))).collect();
+        let is_exact =
+            |kind: &Type| kind.is_primitive() && !matches!(kind, Type::Float | Type::Double);
+        let indexes: Option<Vec<_>> = field_ids
+            .iter()
+            .map(|id| all.iter().position(|it| it.id == *id && is_exact(&it.kind)))
+            .collect();
         let indexes = indexes.filter(|indexes| !indexes.is_empty()).ok_or_else(|| {
             Error::new("upserts need id columns at the top level, of primitive types other than float and double; set iceberg.tables.default-id-columns")
         })?;
-        Ok(Self { columns: indexes.iter().map(|index| all[*index].clone()).collect(), indexes })
+        Ok(Self {
+            columns: indexes.iter().map(|index| all[*index].clone()).collect(),
+            indexes,
+        })
     }
 
     pub(super) fn field_ids(&self) -> Vec<i32> {
@@ -92,7 +98,9 @@ impl PartialRow {
     fn inherit(&mut self, mut older: Self) {
         if !older.row.values.is_empty() {
             fill(&mut self.row, &mut older.row.values);
-            self.row.unchanged.retain(|index| older.row.unchanged.contains(index));
+            self.row
+                .unchanged
+                .retain(|index| older.row.unchanged.contains(index));
         }
         (self.earlier, self.key_change) = (older.earlier, older.key_change);
         self.is_repeated &= older.is_repeated;
@@ -138,12 +146,16 @@ impl Upserts {
     pub(super) fn set(&mut self, key: Key, row: Option<RowAddress>) {
         self.memory += key.len() + CHANGE_SIZE;
         self.partial.remove(&key);
-        self.replaced.extend(self.changes.insert(key, row).flatten());
+        self.replaced
+            .extend(self.changes.insert(key, row).flatten());
     }
 
     pub(super) fn delete(&mut self, key: Key, key_change: Option<LogPosition>) {
         if let Some(position) = key_change {
-            let last = self.partial.remove(&key).unwrap_or_else(|| self.partial_row(&key, Row::default()));
+            let last = self
+                .partial
+                .remove(&key)
+                .unwrap_or_else(|| self.partial_row(&key, Row::default()));
             self.memory += key.len() + 2 * size_of::<PartialRow>();
             self.moved.insert(position, last);
         }
@@ -156,15 +168,26 @@ impl Upserts {
     }
 
     /// Keeps an update with unchanged values, so that each file is read only once for all of them.
-    pub(super) fn defer(&mut self, key: Key, row: Row, key_change: Option<LogPosition>, is_repeated: bool) {
-        self.memory += 2 * (key.len() + size_of::<PartialRow>()) + row.values.iter().map(size).sum::<usize>();
+    pub(super) fn defer(
+        &mut self,
+        key: Key,
+        row: Row,
+        key_change: Option<LogPosition>,
+        is_repeated: bool,
+    ) {
+        self.memory +=
+            2 * (key.len() + size_of::<PartialRow>()) + row.values.iter().map(size).sum::<usize>();
         let row = Row {
             values: row.values.iter().map(detached).collect(),
             unchanged: row.unchanged,
             unknown: Vec::new(),
         };
         let is_repeated = is_repeated && key_change.is_none();
-        let mut partial = PartialRow { key_change, is_repeated, ..self.partial_row(&key, row) };
+        let mut partial = PartialRow {
+            key_change,
+            is_repeated,
+            ..self.partial_row(&key, row)
+        };
         if let Some(older) = self.partial.remove(&key) {
             partial.inherit(older);
         }
@@ -177,7 +200,12 @@ impl Upserts {
             None if !self.is_truncated => Earlier::Table(key.clone()),
             _ => Earlier::Absent,
         };
-        PartialRow { row, earlier, key_change: None, is_repeated: false }
+        PartialRow {
+            row,
+            earlier,
+            key_change: None,
+            is_repeated: false,
+        }
     }
 
     /// Completes the deferred updates from the earlier rows of their keys, and adds them to the batch.
@@ -190,9 +218,18 @@ impl Upserts {
         if !self.partial.is_empty() {
             self.read_earlier_rows(table, batch)?;
         }
-        self.partial.retain(|_, it| !it.is_repeated || it.row.unchanged.is_empty());
-        if let Some(index) = self.partial.values().find_map(|it| it.row.unchanged.first()) {
-            let column = format!("{}.{}", table.name, batch.layout.schema.children()[*index].name);
+        self.partial
+            .retain(|_, it| !it.is_repeated || it.row.unchanged.is_empty());
+        if let Some(index) = self
+            .partial
+            .values()
+            .find_map(|it| it.row.unchanged.first())
+        {
+            let column = format!(
+                "{}.{}",
+                table.name,
+                batch.layout.schema.children()[*index].name
+            );
             let message = format!(
                 "an update leaves out the value of {column}, and the table has no earlier row with its id; set REPLICA IDENTITY FULL \
                  in the database. If you accept the loss, such values become null"
@@ -211,7 +248,11 @@ impl Upserts {
         for (key, partial) in &mut self.partial {
             let earlier = loop {
                 let found = partial.earlier.find(&batch.uploaded, &self.index)?;
-                match partial.key_change.filter(|_| found.is_none()).and_then(|it| self.moved.remove(&it)) {
+                match partial
+                    .key_change
+                    .filter(|_| found.is_none())
+                    .and_then(|it| self.moved.remove(&it))
+                {
                     Some(older) => partial.inherit(older),
                     None => break found,
                 }
@@ -232,8 +273,9 @@ impl Upserts {
                 layout.schema.children(),
                 &Deletes::new(),
                 &mut |position, mut earlier| {
-                    let Some((key, PartialRow { mut row, .. })) =
-                        keys.remove(&position).and_then(|key| self.partial.remove_entry(&key))
+                    let Some((key, PartialRow { mut row, .. })) = keys
+                        .remove(&position)
+                        .and_then(|key| self.partial.remove_entry(&key))
                     else {
                         return Ok(());
                     };
@@ -259,13 +301,21 @@ impl Upserts {
         new: &[ContentFile],
     ) -> Result<Vec<ContentFile>> {
         self.index.catch_up(table, &self.ids.columns)?;
-        let mut rows: Vec<_> = self.replaced.iter().map(|row| (&new[row.file], row.position)).collect();
+        let mut rows: Vec<_> = self
+            .replaced
+            .iter()
+            .map(|row| (&new[row.file], row.position))
+            .collect();
         for key in self.changes.keys().filter(|_| !self.is_truncated) {
             rows.extend(self.index.find(key)?);
         }
         let mut partitions = HashMap::<&Partition, Deletes>::new();
         for (file, position) in rows {
-            scan::add_delete(partitions.entry(&file.partition).or_default(), &file.path, position);
+            scan::add_delete(
+                partitions.entry(&file.partition).or_default(),
+                &file.path,
+                position,
+            );
         }
         partitions.values_mut().for_each(scan::sort);
         partitions
@@ -281,10 +331,12 @@ impl Upserts {
         }
         for PartialRow { earlier, .. } in self.moved.values_mut() {
             let found = earlier.find(new, &self.index)?;
-            *earlier = found
-                .map_or(Earlier::Absent, |(file, position)| Earlier::Deleted(file.clone().into(), position));
+            *earlier = found.map_or(Earlier::Absent, |(file, position)| {
+                Earlier::Deleted(file.clone().into(), position)
+            });
         }
-        self.index.apply(snapshot_id, new, &std::mem::take(&mut self.changes))
+        self.index
+            .apply(snapshot_id, new, &std::mem::take(&mut self.changes))
     }
 }
 
@@ -299,7 +351,10 @@ fn size(value: &Value) -> usize {
         Value::String(text) => text.as_utf8().len(),
         Value::Bytes(bytes) => bytes.len(),
         Value::Struct(values) | Value::Array(values) => values.iter().map(size).sum(),
-        Value::Map(entries) => entries.iter().map(|(key, value)| size(key) + size(value)).sum(),
+        Value::Map(entries) => entries
+            .iter()
+            .map(|(key, value)| size(key) + size(value))
+            .sum(),
         _ => 0,
     };
     size_of::<Value>() + content

@@ -60,7 +60,10 @@ impl Writer {
     ) -> Result<Self> {
         let mut cursors = BTreeMap::new();
         for (at, assignment) in assignments {
-            cursors.insert(at.clone(), Cursor::new(table.metadata(), &table.branch, assignment)?);
+            cursors.insert(
+                at.clone(),
+                Cursor::new(table.metadata(), &table.branch, assignment)?,
+            );
         }
         Ok(Self {
             cursors,
@@ -79,36 +82,64 @@ impl Writer {
     }
 
     /// After a retriable error or a rejection, nothing of the change was taken.
-    pub(super) fn write(&mut self, event: &Event<'_>, at: &TopicPartition, plan: &Plan) -> Result<Rejection> {
+    pub(super) fn write(
+        &mut self,
+        event: &Event<'_>,
+        at: &TopicPartition,
+        plan: &Plan,
+    ) -> Result<Rejection> {
         let mut has_stable_id = true;
         if let Some(upserts) = &self.upserts {
-            self.checks.check_columns(event, &at.topic, &self.cursors, (&self.table, plan))?;
-            has_stable_id =
-                event.source.is_none() || capture::check_key(event, &upserts.ids, &self.table, plan)?;
+            self.checks
+                .check_columns(event, &at.topic, &self.cursors, (&self.table, plan))?;
+            has_stable_id = event.source.is_none()
+                || capture::check_key(event, &upserts.ids, &self.table, plan)?;
         }
         let view = match event.change {
             Change::Write(view) => view,
             Change::Delete(view) => {
-                let rejection = self.key_of(view, plan).map(|key| self.delete(key, event, at)).err();
+                let rejection = self
+                    .key_of(view, plan)
+                    .map(|key| self.delete(key, event, at))
+                    .err();
                 // The tombstone behind a delete event needs no id.
-                return Ok(rejection
-                    .filter(|_| !(event.record.value.value.is_null() && self.cursors[at].follows_delete)));
+                return Ok(rejection.filter(|_| {
+                    !(event.record.value.value.is_null() && self.cursors[at].follows_delete)
+                }));
             }
             Change::Truncate => return self.truncate(event, at, plan).map(|()| None),
         };
-        let mut row = Row::new(&self.batch.layout.schema, view, plan.rules, plan.has_upserts);
-        let is_known = view
-            .schema
-            .is_none_or(|schema| self.known_schema.as_ref().is_some_and(|known| Schema::same(known, schema)));
-        if plan.evolves_schemas && !(is_known && row.as_ref().is_ok_and(|row| row.unknown.is_empty())) {
+        let mut row = Row::new(
+            &self.batch.layout.schema,
+            view,
+            plan.rules,
+            plan.has_upserts,
+        );
+        let is_known = view.schema.is_none_or(|schema| {
+            self.known_schema
+                .as_ref()
+                .is_some_and(|known| Schema::same(known, schema))
+        });
+        if plan.evolves_schemas
+            && !(is_known && row.as_ref().is_ok_and(|row| row.unknown.is_empty()))
+        {
             if let Some(reason) = self.evolve(view, plan)? {
                 return Ok(Some(reason));
             }
             self.known_schema = view.schema.cloned();
-            row = Row::new(&self.batch.layout.schema, view, plan.rules, plan.has_upserts);
+            row = Row::new(
+                &self.batch.layout.schema,
+                view,
+                plan.rules,
+                plan.has_upserts,
+            );
         }
         let prepared = row.and_then(|row| {
-            let key = self.upserts.as_ref().map(|upserts| upserts.ids.key(&row.values)).transpose()?;
+            let key = self
+                .upserts
+                .as_ref()
+                .map(|upserts| upserts.ids.key(&row.values))
+                .transpose()?;
             Ok((key, self.batch.spec.partition_of(&row.values)?, row))
         });
         let (key, partition, row) = match prepared {
@@ -116,18 +147,30 @@ impl Writer {
             Err(reason) => return Ok(Some(reason)),
         };
         let room = MAX_NAMED_FIELDS - self.omitted.len();
-        self.omitted.extend(row.unknown.iter().take(room).map(|name| format!("{:.100}", name.as_str())));
+        self.omitted.extend(
+            row.unknown
+                .iter()
+                .take(room)
+                .map(|name| format!("{:.100}", name.as_str())),
+        );
         if let Some(before) = event.before.filter(|_| !has_stable_id)
-            && let Some(old) = self.key_of(before, plan).ok().filter(|old| Some(old) != key.as_ref())
+            && let Some(old) = self
+                .key_of(before, plan)
+                .ok()
+                .filter(|old| Some(old) != key.as_ref())
         {
             self.upserts().delete(old, None);
         }
         match self.upserts.as_mut().zip(key) {
             Some((upserts, key)) if !row.unchanged.is_empty() => {
-                let is_repeated = event.position().is_some_and(|it| self.cursors[at].is_repeated(it));
+                let is_repeated = event
+                    .position()
+                    .is_some_and(|it| self.cursors[at].is_repeated(it));
                 upserts.defer(key, row, event.key_change(), is_repeated);
             }
-            Some((upserts, key)) => upserts.set(key, Some(self.batch.write(&partition, &row.values)?)),
+            Some((upserts, key)) => {
+                upserts.set(key, Some(self.batch.write(&partition, &row.values)?))
+            }
             None => _ = self.batch.write(&partition, &row.values)?,
         }
         Ok(None)
@@ -143,7 +186,9 @@ impl Writer {
 
     fn delete(&mut self, key: Key, event: &Event<'_>, at: &TopicPartition) {
         // When a delete is repeated, its key may belong to a newer row.
-        let key_change = event.key_change().filter(|it| !self.cursors[at].is_repeated(*it));
+        let key_change = event
+            .key_change()
+            .filter(|it| !self.cursors[at].is_repeated(*it));
         self.upserts().delete(key, key_change);
         self.note_delete(event, at);
     }
@@ -198,7 +243,9 @@ impl Writer {
     }
 
     fn complete_updates(&mut self, plan: &Plan) -> Result<()> {
-        let Some(upserts) = &mut self.upserts else { return Ok(()) };
+        let Some(upserts) = &mut self.upserts else {
+            return Ok(());
+        };
         upserts.complete(&mut self.table, &mut self.batch, &plan.accepted)
     }
 
@@ -207,7 +254,9 @@ impl Writer {
         if *schema != self.batch.layout.schema {
             self.omitted.clear();
             self.known_schema = None;
-            self.upserts.as_mut().map_or(Ok(()), |upserts| upserts.follow(schema))?;
+            self.upserts
+                .as_mut()
+                .map_or(Ok(()), |upserts| upserts.follow(schema))?;
         }
         self.batch.follow(&self.table, &plan.write_properties)
     }
@@ -216,8 +265,12 @@ impl Writer {
     pub(super) fn commit(&mut self, plan: &Plan) -> Result<()> {
         self.table.refresh()?;
         for _ in 0..ATTEMPTS {
-            if let Some(sequence) =
-                self.table.metadata().snapshots.get(&self.snapshot_id).map(|it| it.sequence)
+            if let Some(sequence) = self
+                .table
+                .metadata()
+                .snapshots
+                .get(&self.snapshot_id)
+                .map(|it| it.sequence)
             {
                 self.finish(sequence)?;
             }
@@ -238,20 +291,24 @@ impl Writer {
         }
         for (at, cursor) in &self.cursors {
             if Position::read(self.table.metadata(), &cursor.key)? != cursor.stored {
-                return Err(self
-                    .table
-                    .mark_stale(&format!("has another offset for {at} than this task has stored")));
+                return Err(self.table.mark_stale(&format!(
+                    "has another offset for {at} than this task has stored"
+                )));
             }
         }
         let (name, head) = (&self.table.name, self.table.head()?.map(|head| head.id));
         for stored in self.cursors.values().filter_map(|cursor| cursor.stored) {
-            let Some([before, after]) = self.table.metadata().gap_around(head, stored.sequence) else {
+            let Some([before, after]) = self.table.metadata().gap_around(head, stored.sequence)
+            else {
                 continue;
             };
             let message = format!(
                 "the table {name} was rolled back to the sequence number {before}, so it lacks records that its offsets cover"
             );
-            plan.accepted.check(&format!("{name} rolled back to {before} before {after}"), &message)?;
+            plan.accepted.check(
+                &format!("{name} rolled back to {before} before {after}"),
+                &message,
+            )?;
         }
         Ok(())
     }
@@ -262,7 +319,11 @@ impl Writer {
         let (mut added, mut removed) = (self.batch.uploaded.clone(), Vec::new());
         if let Some(upserts) = &mut self.upserts {
             check_version(&self.table)?;
-            let layout = Layout::new(&self.table, Content::PositionDeletes, &plan.write_properties)?;
+            let layout = Layout::new(
+                &self.table,
+                Content::PositionDeletes,
+                &plan.write_properties,
+            )?;
             added.extend(upserts.upload_deletes(&mut self.table, &layout, &self.batch.uploaded)?);
             if upserts.is_truncated {
                 removed = self.table.live_files()?;
@@ -296,7 +357,9 @@ impl Writer {
             std::mem::replace(&mut self.snapshot_id, snapshot::new_id()),
             std::mem::take(&mut self.batch.uploaded),
         );
-        self.upserts.as_mut().map_or(Ok(()), |upserts| upserts.finish(id, &files))
+        self.upserts
+            .as_mut()
+            .map_or(Ok(()), |upserts| upserts.finish(id, &files))
     }
 }
 
@@ -305,9 +368,16 @@ pub(super) fn id_columns(table: &Table, plan: &Plan) -> Result<Ids> {
     check_version(table)?;
     let (metadata, names) = (table.metadata(), &plan.options(&table.name).id_columns);
     let field_id = |name: &String| {
-        metadata.schema.named(name).map(|column| column.id).ok_or_else(|| {
-            Error::new(format!("the table {} has no column {name}; correct id-columns", table.name))
-        })
+        metadata
+            .schema
+            .named(name)
+            .map(|column| column.id)
+            .ok_or_else(|| {
+                Error::new(format!(
+                    "the table {} has no column {name}; correct id-columns",
+                    table.name
+                ))
+            })
     };
     let field_ids = if names.is_empty() {
         metadata.identifier_ids()

@@ -39,7 +39,12 @@ pub(super) struct Writers {
 
 impl Writers {
     /// Opens a table if it exists. If it has lost records, their partitions are rewound.
-    pub(super) fn load(&mut self, name: &str, plan: &Plan, assignments: &mut Assignments) -> Result<()> {
+    pub(super) fn load(
+        &mut self,
+        name: &str,
+        plan: &Plan,
+        assignments: &mut Assignments,
+    ) -> Result<()> {
         if self.open.contains_key(name) || self.missing.contains(name) {
             return Ok(());
         }
@@ -55,7 +60,12 @@ impl Writers {
         if plan.has_upserts && self.index_store.is_none() {
             self.index_store = Some(IndexStore::create()?.into());
         }
-        let writer = Writer::new(table, plan, assignments, self.index_store.clone().map(Index::new))?;
+        let writer = Writer::new(
+            table,
+            plan,
+            assignments,
+            self.index_store.clone().map(Index::new),
+        )?;
         self.rewind_for(name, Some(&writer), assignments);
         self.open.insert(name.to_owned(), writer);
         Ok(())
@@ -93,19 +103,26 @@ impl Writers {
         }
         if !plan.creates_tables {
             let error = missing_table(name);
-            return if plan.is_dynamic() { Ok(Some(error.to_string())) } else { Err(error) };
+            return if plan.is_dynamic() {
+                Ok(Some(error.to_string()))
+            } else {
+                Err(error)
+            };
         }
-        let Change::Write(row) = change else { return Ok(None) };
+        let Change::Write(row) = change else {
+            return Ok(None);
+        };
         match creation::define(plan, name, key, row) {
             Ok(definition) => plan.catalog.create(name, &definition)?,
             Err(error) => return Ok(Some(error.to_string())),
         }
         self.missing.remove(name);
         self.load(name, plan, assignments)?;
-        self.open
-            .get(name)
-            .map(|_| None)
-            .ok_or_else(|| Error::retriable(format!("the catalog does not show the new table {name} yet")))
+        self.open.get(name).map(|_| None).ok_or_else(|| {
+            Error::retriable(format!(
+                "the catalog does not show the new table {name} yet"
+            ))
+        })
     }
 
     pub(super) fn commit(&mut self, plan: &Plan, assignments: &mut Assignments) -> Result<()> {
@@ -121,10 +138,18 @@ impl Writers {
 
     /// Gives upkeep to the tables that have waited longest.
     pub(super) fn run_upkeep(&mut self, plan: &Plan) {
-        let (mut writers, deadline) = (Vec::from_iter(self.open.values_mut()), Instant::now() + UPKEEP_TIME);
+        let (mut writers, deadline) = (
+            Vec::from_iter(self.open.values_mut()),
+            Instant::now() + UPKEEP_TIME,
+        );
         writers.cold_sort_by_key(|writer| writer.upkeep.due_ms);
-        for writer in writers.into_iter().take_while(|_| Instant::now() < deadline) {
-            writer.upkeep.run(&mut writer.table, &plan.write_properties, deadline);
+        for writer in writers
+            .into_iter()
+            .take_while(|_| Instant::now() < deadline)
+        {
+            writer
+                .upkeep
+                .run(&mut writer.table, &plan.write_properties, deadline);
         }
     }
 
@@ -137,7 +162,9 @@ impl Writers {
             .filter_map(|writer| writer.upserts.as_ref())
             .map(|upserts| upserts.memory)
             .sum();
-        memory > MAX_CHANGE_MEMORY || files().count() > plan.max_open_files || files().any(OpenFile::is_full)
+        memory > MAX_CHANGE_MEMORY
+            || files().count() > plan.max_open_files
+            || files().any(OpenFile::is_full)
     }
 
     pub(super) fn warnings(&self, plan: &Plan) -> Vec<String> {

@@ -77,9 +77,17 @@ impl Listing {
         let last = commits
             .filter_map(|entry| Some((number(entry)?, entry.clone())))
             .max_by_key(|(number, _)| *number);
-        let Some((sequence, mut entry)) = last else { return Ok(Self { entries, last: None }) };
+        let Some((sequence, mut entry)) = last else {
+            return Ok(Self {
+                entries,
+                last: None,
+            });
+        };
         let bytes = store.open(&mut entry)?.read(0..entry.size.max(1))?;
-        Ok(Self { entries, last: Some((sequence, serde_json::from_slice(&bytes).unwrap_or_default())) })
+        Ok(Self {
+            entries,
+            last: Some((sequence, serde_json::from_slice(&bytes).unwrap_or_default())),
+        })
     }
 }
 
@@ -93,7 +101,9 @@ impl CommitLog {
         identity: TopicIdentity,
     ) -> Result<Self> {
         let topics_dir = plan.topics_dir().to_owned();
-        let outer = plan.logs.join(&format!("{}/{}", first.at.topic, first.at.partition));
+        let outer = plan
+            .logs
+            .join(&format!("{}/{}", first.at.topic, first.at.partition));
         let folder = outer.join(&format!("topics.dir={topics_dir}")).path;
         let place = format!("{}{folder}", outer.store);
         let mut log = Self {
@@ -109,12 +119,17 @@ impl CommitLog {
         if !plan.has_commit_log {
             return Ok(log);
         }
-        let mut listing = Listing::read(store, &log.folder).map_err(|error| explain(plan, error))?;
+        let mut listing =
+            Listing::read(store, &log.folder).map_err(|error| explain(plan, error))?;
         if listing.last.is_none() {
             let found = Listing::read(store, &outer.path)?;
-            if found.last.as_ref().map_or(log.topics_dir == "topics", |(_, last)| {
-                has_our_folder(last, plan, &first.record.topic)
-            }) {
+            if found
+                .last
+                .as_ref()
+                .map_or(log.topics_dir == "topics", |(_, last)| {
+                    has_our_folder(last, plan, &first.record.topic)
+                })
+            {
                 (log.folder, listing) = (outer.path, found);
             }
         }
@@ -132,7 +147,11 @@ impl CommitLog {
         store: &dyn Store,
         plan: &Plan,
         files: &mut [ClosedFile],
-        End { next_offset, max_timestamp, last_record }: End,
+        End {
+            next_offset,
+            max_timestamp,
+            last_record,
+        }: End,
     ) -> Result<Outcome> {
         if !plan.has_commit_log {
             for file in files.iter_mut().filter(|file| file.staged.is_none()) {
@@ -142,24 +161,31 @@ impl CommitLog {
             self.next_offset = Some(next_offset);
             return Ok(Outcome::Committed);
         }
-        let (path, before, mut success) = (self.path(self.sequence), self.sequence, Outcome::Committed);
+        let (path, before, mut success) =
+            (self.path(self.sequence), self.sequence, Outcome::Committed);
         if before > 0 && if_found(store.stat(&self.path(before - 1)))?.is_none() {
             let listing = Listing::read(store, &self.folder)?;
             match listing.last {
                 None => success = Outcome::CommittedToEmptyLog,
                 Some((last, _)) if last + 1 < before => {
-                    return self.recover(store, plan, listing).map(|_| Outcome::RolledBack);
+                    return self
+                        .recover(store, plan, listing)
+                        .map(|_| Outcome::RolledBack);
                 }
                 Some(_) => {}
             }
         }
         for file in files.iter_mut().filter(|file| file.staged.is_none()) {
             let staged = store::temporary(&format!("{}/{:020}", self.folder, self.sequence));
-            store.write(&staged, &mut file.content.reader()).map_err(|error| explain(plan, error))?;
+            store
+                .write(&staged, &mut file.content.reader())
+                .map_err(|error| explain(plan, error))?;
             file.staged = Some(staged);
         }
-        let moves: Vec<_> =
-            files.iter().map(|file| json!({"staged": file.staged, "path": file.path})).collect();
+        let moves: Vec<_> = files
+            .iter()
+            .map(|file| json!({"staged": file.staged, "path": file.path}))
+            .collect();
         let commit = json!({
             "cluster_id": self.identity.cluster_id,
             "topic_id": self.identity.topic_id,
@@ -184,7 +210,11 @@ impl CommitLog {
             };
             return Err(taken.unwrap_or_else(lost).into());
         }
-        Ok(if last == commit { success } else { Outcome::Overtaken })
+        Ok(if last == commit {
+            success
+        } else {
+            Outcome::Overtaken
+        })
     }
 
     fn path(&self, sequence: u64) -> String {
@@ -194,12 +224,20 @@ impl CommitLog {
     /// Fails if the offset of a commit belongs to another topic. Its files have the names that ours would get.
     fn check_identity(&self, commit: &Json) -> Result<()> {
         let id = |key: &str| commit[key].as_str().map(str::to_owned);
-        let stored = TopicIdentity { cluster_id: id("cluster_id"), topic_id: id("topic_id") };
+        let stored = TopicIdentity {
+            cluster_id: id("cluster_id"),
+            topic_id: id("topic_id"),
+        };
         let origin = match self.identity.change_since(&stored) {
             None => return Ok(()),
-            Some(TopicChange::OtherCluster) => format!("another Kafka cluster, {}", commit["cluster_id"]),
+            Some(TopicChange::OtherCluster) => {
+                format!("another Kafka cluster, {}", commit["cluster_id"])
+            }
             Some(TopicChange::Recreated) => {
-                format!("the topic id {}, so the topic was created anew", commit["topic_id"])
+                format!(
+                    "the topic id {}, so the topic was created anew",
+                    commit["topic_id"]
+                )
             }
         };
         Err(Error::new(format!(
@@ -210,7 +248,13 @@ impl CommitLog {
 
     /// Finishes the last commit and returns it, and deletes what is left of earlier ones.
     fn recover(&mut self, store: &dyn Store, plan: &Plan, listing: Listing) -> Result<Json> {
-        let Listing { entries, last: Some((sequence, commit)) } = listing else { return Ok(Json::Null) };
+        let Listing {
+            entries,
+            last: Some((sequence, commit)),
+        } = listing
+        else {
+            return Ok(Json::Null);
+        };
         self.check_identity(&commit)?;
         let damaged = || {
             Error::new(format!(
@@ -220,8 +264,10 @@ impl CommitLog {
         };
         let next_offset = commit["next_offset"].as_i64().ok_or_else(damaged)?;
         // Older commits lack these members. One of another type would turn its check off.
-        let last_record = serde_json::from_value(commit["last_record"].clone()).map_err(|_| damaged())?;
-        let max_timestamp = serde_json::from_value(commit["max_timestamp"].clone()).map_err(|_| damaged())?;
+        let last_record =
+            serde_json::from_value(commit["last_record"].clone()).map_err(|_| damaged())?;
+        let max_timestamp =
+            serde_json::from_value(commit["max_timestamp"].clone()).map_err(|_| damaged())?;
         if ["cluster_id", "topic_id", "topics_dir"]
             .into_iter()
             .any(|key| !matches!(commit[key], Json::Null | Json::String(_)))
@@ -230,7 +276,10 @@ impl CommitLog {
         }
         let mut moved = std::collections::HashSet::new();
         for file in commit["files"].as_array().ok_or_else(damaged)? {
-            let (staged, path) = file["staged"].as_str().zip(file["path"].as_str()).ok_or_else(damaged)?;
+            let (staged, path) = file["staged"]
+                .as_str()
+                .zip(file["path"].as_str())
+                .ok_or_else(damaged)?;
             // A file that is gone was moved by another task, or by an earlier attempt.
             if let Err(error) = store.rename(staged, path)
                 && (error.kind != ErrorKind::NotFound || if_found(store.stat(staged))?.is_some())
@@ -239,7 +288,10 @@ impl CommitLog {
             }
             moved.insert(staged);
         }
-        for entry in entries.iter().filter(|entry| !moved.contains(entry.path.as_str())) {
+        for entry in entries
+            .iter()
+            .filter(|entry| !moved.contains(entry.path.as_str()))
+        {
             let kept = if is_commit(entry) { KEPT_COMMITS } else { 0 };
             if number(entry).is_some_and(|number| number.saturating_add(kept) <= sequence) {
                 store.delete(&entry.path)?;
@@ -253,11 +305,15 @@ impl CommitLog {
 
 /// A commit without `topics_dir` shows it in the paths of its files, in which the folder of a topic follows it.
 fn has_our_folder(commit: &Json, plan: &Plan, topic: &str) -> bool {
-    match (commit["topics_dir"].as_str(), commit["files"][0]["path"].as_str()) {
+    match (
+        commit["topics_dir"].as_str(),
+        commit["files"][0]["path"].as_str(),
+    ) {
         (Some(folder), _) => folder == plan.topics_dir(),
-        (None, Some(path)) => {
-            plan.topics.relative(path).is_some_and(|rest| rest.split('/').skip(1).all(|it| it != topic))
-        }
+        (None, Some(path)) => plan
+            .topics
+            .relative(path)
+            .is_some_and(|rest| rest.split('/').skip(1).all(|it| it != topic)),
         (None, None) => true,
     }
 }
@@ -273,9 +329,18 @@ pub(super) fn explain(plan: &Plan, error: store::Error) -> Error {
 }
 
 fn is_commit(entry: &Entry) -> bool {
-    entry.name().split_once('.').is_some_and(|(_, rest)| rest == "json")
+    entry
+        .name()
+        .split_once('.')
+        .is_some_and(|(_, rest)| rest == "json")
 }
 
 fn number(entry: &Entry) -> Option<u64> {
-    entry.name().split_once('.').filter(|(number, _)| number.len() == 20)?.0.parse().ok()
+    entry
+        .name()
+        .split_once('.')
+        .filter(|(number, _)| number.len() == 20)?
+        .0
+        .parse()
+        .ok()
 }

@@ -29,7 +29,12 @@ struct Extent {
 
 impl Content {
     pub(super) fn new(writer: Box<dyn Writer>, gzip: Option<Compression>) -> Self {
-        Self { writer, spilled: Vec::new(), tail: Vec::new(), gzip }
+        Self {
+            writer,
+            spilled: Vec::new(),
+            tail: Vec::new(),
+            gzip,
+        }
     }
 
     /// Moves the values that the writer holds to the tail.
@@ -79,7 +84,9 @@ struct Spilled(Vec<Extent>);
 
 impl Read for Spilled {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let Some(Extent { file, range }) = self.0.last_mut() else { return Ok(0) };
+        let Some(Extent { file, range }) = self.0.last_mut() else {
+            return Ok(0);
+        };
         let length = out.len().min((range.end - range.start) as usize);
         host::fs::read_exact_at(file, &mut out[..length], range.start)?;
         range.start += length as u64;

@@ -13,7 +13,13 @@ pub(super) struct Origin {
 impl Origin {
     /// Returns where this log ended when the worker last committed an offset.
     pub(super) fn known_end(&self, log: &CommitLog) -> Option<i64> {
-        self.committed.as_ref()?.bookmark.as_ref()?.strip_prefix(&prefix(log))?.parse().ok()
+        self.committed
+            .as_ref()?
+            .bookmark
+            .as_ref()?
+            .strip_prefix(&prefix(log))?
+            .parse()
+            .ok()
     }
 
     /// Whether the topic has lost records whose offsets new ones have taken.

@@ -81,8 +81,8 @@ impl Partition {
         };
         let mut rewind = (first.offset < floor).then_some(floor);
         // A record that is newer than all that were written cannot be one of them.
-        let is_new =
-            origin.is_truncated() || max_timestamp.is_some_and(|max| first.record.timestamp > Some(max));
+        let is_new = origin.is_truncated()
+            || max_timestamp.is_some_and(|max| first.record.timestamp > Some(max));
         if rewind.is_some() && is_new {
             return Err(created_anew(&log, floor, first));
         } else if rewind.is_some() {
@@ -122,7 +122,10 @@ impl Partition {
         now_ms: i64,
     ) -> Result<Option<Error>> {
         let data = &record.record.value;
-        self.max_timestamp = self.max_timestamp.max(now_ms).max(record.record.timestamp.unwrap_or(0));
+        self.max_timestamp = self
+            .max_timestamp
+            .max(now_ms)
+            .max(record.record.timestamp.unwrap_or(0));
         if self.rewind.is_some() || data.value.is_null() && plan.ignores_tombstones {
             return Ok(None);
         } else if record.offset < self.floor {
@@ -132,19 +135,27 @@ impl Partition {
                 "the value is null; behavior.on.null.values=ignore skips tombstones",
             )));
         }
-        assert!(!self.is_committing, "a task takes no records before its commit has ended");
+        assert!(
+            !self.is_committing,
+            "a task takes no records before its commit has ended"
+        );
         let is_same = match (&self.schema, &data.schema) {
             (Some(current), Some(schema)) => Schema::same(current, schema),
             (current, schema) => current.is_none() && schema.is_none(),
         };
-        let projected =
-            if is_same { None } else { projection::project(plan.compatibility, data, self.schema.as_ref()) };
+        let projected = if is_same {
+            None
+        } else {
+            projection::project(plan.compatibility, data, self.schema.as_ref())
+        };
         let value = projected.as_ref().unwrap_or(&data.value);
         let (folder, time_ms) = match plan.partitioner.folder(&record.record, now_ms) {
             Ok(found) => found,
             Err(reason) => return Ok(Some(Error::new(reason))),
         };
-        if !is_same && projected.is_none() || self.open.must_close_before(plan, &folder, time_ms, value) {
+        if !is_same && projected.is_none()
+            || self.open.must_close_before(plan, &folder, time_ms, value)
+        {
             self.close(plan)?;
         }
         // Converters share a schema among records, so the next comparison is one of pointers.
@@ -153,7 +164,10 @@ impl Partition {
         {
             self.schema.clone_from(&data.schema);
         }
-        if let Err(reason) = self.open.write(plan, folder, self.schema.as_ref(), value, record.offset) {
+        if let Err(reason) =
+            self.open
+                .write(plan, folder, self.schema.as_ref(), value, record.offset)
+        {
             return Ok(Some(Error::new(reason)));
         }
         self.open.last_record = fingerprint;
@@ -170,13 +184,26 @@ impl Partition {
         // A failure must leave the partition unclean, since its records are gone.
         self.is_committing = true;
         self.last_closed = self.open.last_record.or(self.last_closed);
-        for OpenFile { folder, mut content, first_offset, last_offset } in
-            std::mem::take(&mut self.open).files
+        for OpenFile {
+            folder,
+            mut content,
+            first_offset,
+            last_offset,
+        } in std::mem::take(&mut self.open).files
         {
-            content.flush().map_err(|reason| Error::new(format!("cannot end a file: {reason}")))?;
-            let path =
-                plan.topics.join(&folder).join(&plan.file_name(&self.at, first_offset, last_offset)).path;
-            self.closed.push(ClosedFile { path, content, staged: None });
+            content
+                .flush()
+                .map_err(|reason| Error::new(format!("cannot end a file: {reason}")))?;
+            let path = plan
+                .topics
+                .join(&folder)
+                .join(&plan.file_name(&self.at, first_offset, last_offset))
+                .path;
+            self.closed.push(ClosedFile {
+                path,
+                content,
+                staged: None,
+            });
             self.closed_end = self.closed_end.max(last_offset + 1);
         }
         self.is_committing = false;
@@ -205,7 +232,9 @@ impl Partition {
         let warning = match outcome {
             Outcome::Committed => return Ok(()),
             Outcome::CommittedToEmptyLog => emptied(at, offset),
-            Outcome::Overtaken => format!("another task has written {at}; going on at offset {offset}"),
+            Outcome::Overtaken => {
+                format!("another task has written {at}; going on at offset {offset}")
+            }
             Outcome::RolledBack => rolled_back(at, offset),
         };
         tracing::warn!("{warning}");
@@ -220,7 +249,11 @@ impl Partition {
 
     /// Returns when [`Partition::commit`] has something to do.
     pub(super) fn due_ms(&self) -> Option<i64> {
-        if self.closed.is_empty() && self.rewind.is_none() { self.open.due_ms } else { Some(0) }
+        if self.closed.is_empty() && self.rewind.is_none() {
+            self.open.due_ms
+        } else {
+            Some(0)
+        }
     }
 
     pub(super) fn bookmark(&self) -> Option<String> {
@@ -237,15 +270,26 @@ impl Partition {
 
     /// Whether all records that it took are in the store.
     pub(super) fn is_clean(&self) -> bool {
-        self.open.files.is_empty() && self.closed.is_empty() && self.rewind.is_none() && !self.is_committing
+        self.open.files.is_empty()
+            && self.closed.is_empty()
+            && self.rewind.is_none()
+            && !self.is_committing
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.open.files.iter().map(|file| file.content.buffered()).sum()
+        self.open
+            .files
+            .iter()
+            .map(|file| file.content.buffered())
+            .sum()
     }
 
     pub(super) fn overhead(&self) -> usize {
-        self.open.files.iter().map(|file| file.content.overhead()).sum()
+        self.open
+            .files
+            .iter()
+            .map(|file| file.content.overhead())
+            .sum()
     }
 
     pub(super) fn spill(&mut self) -> Result<()> {
@@ -266,8 +310,15 @@ impl Partition {
 
 impl Segment {
     fn find(&self, folder: &str) -> Option<usize> {
-        let is_current = self.files.get(self.current).is_some_and(|file| *file.folder == *folder);
-        if is_current { Some(self.current) } else { self.folders.get(folder).copied() }
+        let is_current = self
+            .files
+            .get(self.current)
+            .is_some_and(|file| *file.folder == *folder);
+        if is_current {
+            Some(self.current)
+        } else {
+            self.folders.get(folder).copied()
+        }
     }
 
     fn must_close_before(&self, plan: &Plan, folder: &str, time_ms: i64, value: &Value) -> bool {
@@ -300,7 +351,12 @@ impl Segment {
             content.writer.write(value, &mut content.tail)?;
             self.current = self.files.len();
             self.folders.insert(folder.clone(), self.current);
-            self.files.push(OpenFile { folder, content, first_offset: offset, last_offset: offset });
+            self.files.push(OpenFile {
+                folder,
+                content,
+                first_offset: offset,
+                last_offset: offset,
+            });
         }
         self.records += 1;
         Ok(())
@@ -330,16 +386,31 @@ fn created_anew(log: &CommitLog, floor: i64, record: &SinkRecord) -> Error {
 
 /// Returns the offset behind the files that Confluent's sink for HDFS has written, which keeps its position in their names.
 /// Also returns a time that none of their records can be later than.
-fn offset_in_names(store: &dyn Store, plan: &Plan, first: &SinkRecord) -> Result<(i64, Option<i64>)> {
+fn offset_in_names(
+    store: &dyn Store,
+    plan: &Plan,
+    first: &SinkRecord,
+) -> Result<(i64, Option<i64>)> {
     let (delimiter, mut next, mut modified_ms) = (&plan.file_delimiter, 0, None);
-    let prefix = format!("{}{delimiter}{}{delimiter}", first.at.topic, first.at.partition);
-    if_found(store.list(&plan.topics.join(&escape(&first.record.topic, true)).path, true, &mut |entry| {
-        let last = entry
-            .name()
-            .strip_prefix(&prefix)
-            .and_then(|rest| rest.split_once(delimiter)?.1.split('.').next()?.parse::<i64>().ok());
-        next = next.max(last.map_or(0, |last| last.saturating_add(1)));
-        modified_ms = modified_ms.max(last.map(|_| entry.modified_ms));
-    }))?;
+    let prefix = format!(
+        "{}{delimiter}{}{delimiter}",
+        first.at.topic, first.at.partition
+    );
+    if_found(store.list(
+        &plan.topics.join(&escape(&first.record.topic, true)).path,
+        true,
+        &mut |entry| {
+            let last = entry.name().strip_prefix(&prefix).and_then(|rest| {
+                rest.split_once(delimiter)?
+                    .1
+                    .split('.')
+                    .next()?
+                    .parse::<i64>()
+                    .ok()
+            });
+            next = next.max(last.map_or(0, |last| last.saturating_add(1)));
+            modified_ms = modified_ms.max(last.map(|_| entry.modified_ms));
+        },
+    ))?;
     Ok((next, modified_ms))
 }

@@ -31,7 +31,10 @@ pub(super) struct Partitioner {
 enum Scheme {
     Partition,
     Fields(Vec<String>),
-    Time { period_ms: i64, format: SimpleDateFormat },
+    Time {
+        period_ms: i64,
+        format: SimpleDateFormat,
+    },
 }
 
 enum Clock {
@@ -48,10 +51,26 @@ impl Partitioner {
                 "DefaultPartitioner",
                 "The folders below a topic: `DefaultPartitioner` (`partition=N`), `FieldPartitioner` (`FIELD=VALUE`), `TimeBasedPartitioner`, `HourlyPartitioner` or `DailyPartitioner`, with or without its package.",
             ),
-            list("partition.field.name", "", "The fields for `FieldPartitioner`."),
-            number("partition.duration.ms", -1, -1, "The period of one folder of `TimeBasedPartitioner`."),
-            optional("path.format", "Its folders, such as `'year'=YYYY/'month'=MM/'day'=dd`."),
-            text("timezone", "UTC", "The zone of those folders, and of `rotate.schedule.interval.ms`."),
+            list(
+                "partition.field.name",
+                "",
+                "The fields for `FieldPartitioner`.",
+            ),
+            number(
+                "partition.duration.ms",
+                -1,
+                -1,
+                "The period of one folder of `TimeBasedPartitioner`.",
+            ),
+            optional(
+                "path.format",
+                "Its folders, such as `'year'=YYYY/'month'=MM/'day'=dd`.",
+            ),
+            text(
+                "timezone",
+                "UTC",
+                "The zone of those folders, and of `rotate.schedule.interval.ms`.",
+            ),
             optional(
                 "locale",
                 "Names of months and days are always English, so another language is refused beside them.",
@@ -76,20 +95,30 @@ impl Partitioner {
         let scheme = match simple_name(config.string("partitioner.class")) {
             "DefaultPartitioner" => Scheme::Partition,
             "FieldPartitioner" => match config.list("partition.field.name") {
-                [] => return Err(refusal("partition.field.name", "is needed for FieldPartitioner")),
+                [] => {
+                    return Err(refusal(
+                        "partition.field.name",
+                        "is needed for FieldPartitioner",
+                    ));
+                }
                 fields => Scheme::Fields(fields.to_vec()),
             },
             "HourlyPartitioner" => time(HOUR_MS, &format!("{DAILY}/'hour'=HH"))?,
             "DailyPartitioner" => time(24 * HOUR_MS, DAILY)?,
             "TimeBasedPartitioner" => {
-                match (config.int("partition.duration.ms"), config.non_empty_string("path.format")) {
+                match (
+                    config.int("partition.duration.ms"),
+                    config.non_empty_string("path.format"),
+                ) {
                     (..1, _) => {
                         return Err(refusal(
                             "partition.duration.ms",
                             "must be positive for TimeBasedPartitioner",
                         ));
                     }
-                    (_, None) => return Err(refusal("path.format", "is needed for TimeBasedPartitioner")),
+                    (_, None) => {
+                        return Err(refusal("path.format", "is needed for TimeBasedPartitioner"));
+                    }
                     (period_ms, Some(pattern)) => time(period_ms, pattern)?,
                 }
             }
@@ -106,7 +135,13 @@ impl Partitioner {
             "recordfield" => Clock::Field(config.string("timestamp.field").to_owned()),
             _ => Clock::Wall,
         };
-        Ok(Self { scheme, clock, zone: zone(config, "timezone")?, escapes_colons, last: None })
+        Ok(Self {
+            scheme,
+            clock,
+            zone: zone(config, "timezone")?,
+            escapes_colons,
+            last: None,
+        })
     }
 
     pub(super) fn is_by_time(&self) -> bool {
@@ -118,7 +153,11 @@ impl Partitioner {
     }
 
     /// Returns the folder of a record below `topics.dir`, and its time.
-    pub(super) fn folder(&mut self, record: &Record, now_ms: i64) -> Result<(Arc<str>, i64), String> {
+    pub(super) fn folder(
+        &mut self,
+        record: &Record,
+        now_ms: i64,
+    ) -> Result<(Arc<str>, i64), String> {
         let time_ms = self.time_ms(record, now_ms)?;
         let key = match &self.scheme {
             Scheme::Partition => record.partition.unwrap_or(0).into(),
@@ -133,8 +172,10 @@ impl Partitioner {
                 0
             }
         };
-        if let Some((_, _, folder)) =
-            self.last.as_ref().filter(|(topic, last, _)| *last == key && *topic == record.topic)
+        if let Some((_, _, folder)) = self
+            .last
+            .as_ref()
+            .filter(|(topic, last, _)| *last == key && *topic == record.topic)
         {
             return Ok((folder.clone(), time_ms));
         }
@@ -145,9 +186,9 @@ impl Partitioner {
             Scheme::Fields(names) => {
                 for name in names {
                     let text = match field(record, name)?.value {
-                        Value::Date(days) => {
-                            java::time::date(*days).map_err(|error| error.to_string())?.to_string()
-                        }
+                        Value::Date(days) => java::time::date(*days)
+                            .map_err(|error| error.to_string())?
+                            .to_string(),
                         Value::Timestamp(millis) => millis.to_string(),
                         Value::Struct(_) | Value::Map(_) | Value::Array(_) | Value::Bytes(_) => {
                             return Err(format!(
@@ -156,31 +197,52 @@ impl Partitioner {
                         }
                         value => value.to_string(),
                     };
-                    folder += &format!("/{}", escape(&format!("{name}={text}"), self.escapes_colons));
+                    folder += &format!(
+                        "/{}",
+                        escape(&format!("{name}={text}"), self.escapes_colons)
+                    );
                 }
             }
         }
-        if folder.len() > MAX_FOLDER || folder.split('/').any(|name| name.len() > MAX_NAME || name == "..") {
+        if folder.len() > MAX_FOLDER
+            || folder
+                .split('/')
+                .any(|name| name.len() > MAX_NAME || name == "..")
+        {
             return Err(format!(
                 "the folder {}… is too long, or no valid path",
                 folder.chars().take(80).collect::<String>()
             ));
         }
-        Ok((self.last.insert((record.topic.clone(), key, folder.into())).2.clone(), time_ms))
+        Ok((
+            self.last
+                .insert((record.topic.clone(), key, folder.into()))
+                .2
+                .clone(),
+            time_ms,
+        ))
     }
 
     /// Returns what clocks in the zone show, as milliseconds since their 1970.
     pub(super) fn local_ms(&self, time_ms: i64) -> Option<i64> {
         Some(
             time_ms
-                + i64::from(self.zone.to_offset(Timestamp::from_millisecond(time_ms).ok()?).seconds()) * 1000,
+                + i64::from(
+                    self.zone
+                        .to_offset(Timestamp::from_millisecond(time_ms).ok()?)
+                        .seconds(),
+                ) * 1000,
         )
     }
 
     fn time_ms(&self, record: &Record, now_ms: i64) -> Result<i64, String> {
         let name = match &self.clock {
             Clock::Wall => return Ok(now_ms),
-            Clock::Record => return record.timestamp.ok_or_else(|| "the record has no timestamp".to_owned()),
+            Clock::Record => {
+                return record
+                    .timestamp
+                    .ok_or_else(|| "the record has no timestamp".to_owned());
+            }
             Clock::Field(name) => name,
         };
         let View { schema, value } = field(record, name)?;
@@ -193,14 +255,17 @@ impl Partitioner {
                 Some(nanos.div_euclid(1_000_000))
             }
             Value::Float64(millis) => millis.is_finite().then_some(*millis as i64),
-            Value::Decimal(millis) => millis.with_scale(0).and_then(|it| it.unscaled_i128()?.try_into().ok()),
+            Value::Decimal(millis) => millis
+                .with_scale(0)
+                .and_then(|it| it.unscaled_i128()?.try_into().ok()),
             Value::Timestamp(millis) | Value::Int64(millis) => Some(*millis),
             Value::Int32(millis) => Some((*millis).into()),
             Value::Date(days) => Some(i64::from(*days) * 24 * HOUR_MS),
             Value::String(text) => {
                 let local = || self.zone.to_timestamp(text.parse().ok()?).ok();
                 let iso = text.parse::<Timestamp>().ok().or_else(local);
-                iso.map(Timestamp::as_millisecond).or_else(|| text.trim().parse().ok())
+                iso.map(Timestamp::as_millisecond)
+                    .or_else(|| text.trim().parse().ok())
             }
             _ => None,
         };
@@ -210,7 +275,11 @@ impl Partitioner {
 
 fn field<'a>(record: &'a Record, name: &str) -> Result<View<'a>, String> {
     let nested = || name.split('.').try_fold(record.value.view(), View::get);
-    record.value.get(name).or_else(nested).ok_or_else(|| format!("the value has no field {name}"))
+    record
+        .value
+        .get(name)
+        .or_else(nested)
+        .ok_or_else(|| format!("the value has no field {name}"))
 }
 
 /// Takes a pattern of Joda-Time, in which `Y` is the year of the calendar.
@@ -220,8 +289,15 @@ fn time_format(config: &Config, pattern: &str) -> connect_api::Result<SimpleDate
         .non_empty_string("locale")
         .is_none_or(|locale| locale.to_ascii_lowercase().starts_with("en") || locale == "US");
     for unquoted in parts.iter_mut().step_by(2) {
-        if !is_english && ["MMM", "E", "a"].iter().any(|letters| unquoted.contains(letters)) {
-            return Err(refusal("locale", "must be English beside names of months or days in path.format"));
+        if !is_english
+            && ["MMM", "E", "a"]
+                .iter()
+                .any(|letters| unquoted.contains(letters))
+        {
+            return Err(refusal(
+                "locale",
+                "must be English beside names of months or days in path.format",
+            ));
         }
         if unquoted.contains(['w', 'x', 'z', 'Z']) {
             return Err(refusal(
@@ -232,7 +308,10 @@ fn time_format(config: &Config, pattern: &str) -> connect_api::Result<SimpleDate
         *unquoted = unquoted.replace('Y', "y");
     }
     SimpleDateFormat::new(&parts.join("'")).map_err(|error| {
-        refusal("path.format", format!("is no pattern: {error}; put text into single quotes"))
+        refusal(
+            "path.format",
+            format!("is no pattern: {error}; put text into single quotes"),
+        )
     })
 }
 

@@ -27,11 +27,28 @@ const MAX_OPEN_FILES: usize = 2000;
 const FORMATS: &str = "`JsonFormat`, `AvroFormat`, `ParquetFormat`, `ByteArrayFormat`, `StringFormat` or `CsvFormat`, with or without a package.";
 
 const CONDITIONS: &[Condition] = &[
-    (&["partition.field.name"], "partitioner.class", &["FieldPartitioner"]),
-    (&["partition.duration.ms", "path.format"], "partitioner.class", &["TimeBasedPartitioner"]),
-    (&["timestamp.field"], "timestamp.extractor", &["RecordField"]),
     (
-        &["avro.codec", "enhanced.avro.", "connect.meta.data", "allow.optional.map.keys"],
+        &["partition.field.name"],
+        "partitioner.class",
+        &["FieldPartitioner"],
+    ),
+    (
+        &["partition.duration.ms", "path.format"],
+        "partitioner.class",
+        &["TimeBasedPartitioner"],
+    ),
+    (
+        &["timestamp.field"],
+        "timestamp.extractor",
+        &["RecordField"],
+    ),
+    (
+        &[
+            "avro.codec",
+            "enhanced.avro.",
+            "connect.meta.data",
+            "allow.optional.map.keys",
+        ],
         "format.class",
         &["AvroFormat"],
     ),
@@ -39,7 +56,11 @@ const CONDITIONS: &[Condition] = &[
     (&["json.decimal.format"], "format.class", &["JsonFormat"]),
     (&["format.bytearray."], "format.class", &["ByteArrayFormat"]),
     (&["s3.compression.level"], "s3.compression.type", &["gzip"]),
-    (&["logs.dir", "enable.conditional.writes"], "commit.log.enabled", &["true"]),
+    (
+        &["logs.dir", "enable.conditional.writes"],
+        "commit.log.enabled",
+        &["true"],
+    ),
 ];
 
 pub(super) struct Plan {
@@ -134,13 +155,20 @@ pub(super) fn definition(target: Target) -> ConfigDef {
         ]);
     }
     let policy = Target::policy()
-        .without_effect(["s3.send.digest"], "the signature of each request covers its content")
+        .without_effect(
+            ["s3.send.digest"],
+            "the signature of each request covers its content",
+        )
         .without_effect(
             ["max.files.scan.limit", "max.write.duration.ms"],
             "the commit log says where to go on",
         )
         .without_effect(
-            ["keys.format.class", "headers.format.class", "tombstone.encoded.partition"],
+            [
+                "keys.format.class",
+                "headers.format.class",
+                "tombstone.encoded.partition",
+            ],
             "only values are written",
         )
         .without_effect(["hive.*"], "no tables are created in Hive")
@@ -156,7 +184,11 @@ pub(super) fn definition(target: Target) -> ConfigDef {
         )
         .refuse_unless("store.kafka.headers", &["false"], "only values are written")
         .refuse_unless("s3.object.tagging", &["false"], "objects get no tags")
-        .refuse_unless("s3.acl.canned", &["", "private"], "grant access with a policy of the bucket")
+        .refuse_unless(
+            "s3.acl.canned",
+            &["", "private"],
+            "grant access with a policy of the bucket",
+        )
         .refuse_unless(
             "s3.schema.partition.affix.type",
             &["NONE"],
@@ -167,14 +199,20 @@ pub(super) fn definition(target: Target) -> ConfigDef {
             &["false"],
             "use behavior.on.null.values=fail with errors.tolerance=all",
         )
-        .refuse(["topic.capture.groups.regex"], "rename topics with RegexRouter");
+        .refuse(
+            ["topic.capture.groups.regex"],
+            "rename topics with RegexRouter",
+        );
     with_conditions(ConfigDef::of(keys).with_policy(policy), CONDITIONS)
 }
 
 pub(crate) fn unknown_format(name: &str) -> Error {
     refusal(
         "format.class",
-        format!("is {name}, which is not available; use {}", FORMATS.trim_end_matches('.').replace('`', "")),
+        format!(
+            "is {name}, which is not available; use {}",
+            FORMATS.trim_end_matches('.').replace('`', "")
+        ),
     )
 }
 
@@ -183,8 +221,8 @@ impl Plan {
         let (root, mut access) = target.locate(config)?;
         access.require(&root)?;
         let (format, mut extension) = format(config, target)?;
-        let mut gzip =
-            (config.lowercase(compression_key(target)) == "gzip").then(flate2::Compression::default);
+        let mut gzip = (config.lowercase(compression_key(target)) == "gzip")
+            .then(flate2::Compression::default);
         if gzip.is_some() && matches!(format, WriteFormat::Avro(_) | WriteFormat::Parquet(_)) {
             return Err(refusal(
                 compression_key(target),
@@ -194,17 +232,29 @@ impl Plan {
         extension += gzip.map_or("", |_| ".gz");
         if target == Target::S3 {
             gzip = gzip.map(|default| {
-                config.int("s3.compression.level").try_into().map_or(default, flate2::Compression::new)
+                config
+                    .int("s3.compression.level")
+                    .try_into()
+                    .map_or(default, flate2::Compression::new)
             });
             access.s3.has_conditional_writes = config.boolean("enable.conditional.writes");
             access.s3.encryption = encryption(config)?;
         }
         if let Some(size) = part_size_key(target).map(|key| config.count(key)) {
-            (access.s3.part_size, access.gcs.part_size, access.azure.part_size) = (size, size, size);
+            (
+                access.s3.part_size,
+                access.gcs.part_size,
+                access.azure.part_size,
+            ) = (size, size, size);
         }
         for key in ["topics.dir", "logs.dir"] {
-            if config.string(key).contains("${") || config.string(key).split('/').any(|part| part == "..") {
-                return Err(refusal(key, "must be a plain path, without `..` or variables"));
+            if config.string(key).contains("${")
+                || config.string(key).split('/').any(|part| part == "..")
+            {
+                return Err(refusal(
+                    key,
+                    "must be a plain path, without `..` or variables",
+                ));
             }
         }
         if let Some(key) = ["file.delim", "format.bytearray.extension"]
@@ -213,11 +263,17 @@ impl Plan {
         {
             return Err(refusal(key, "must have no slash"));
         }
-        let (topics, logs) = (root.join(config.string("topics.dir")), root.join(config.string("logs.dir")));
+        let (topics, logs) = (
+            root.join(config.string("topics.dir")),
+            root.join(config.string("logs.dir")),
+        );
         if topics == logs {
             return Err(refusal("logs.dir", "must not be topics.dir"));
         }
-        let name = config.settings().get("name").map_or("connector", String::as_str);
+        let name = config
+            .settings()
+            .get("name")
+            .map_or("connector", String::as_str);
         let partitioner = Partitioner::new(config, target == Target::Hdfs)?;
         let positive = |key| Some(config.int(key)).filter(|number| *number > 0);
         let rotate_interval_ms = positive("rotate.interval.ms");
@@ -259,21 +315,38 @@ impl Plan {
     }
 
     /// Names a file by the topic that was read, since only that makes it unique.
-    pub(super) fn file_name(&self, at: &TopicPartition, first_offset: i64, last_offset: i64) -> String {
-        let Self { file_delimiter: delimiter, offset_width: width, extension, .. } = self;
+    pub(super) fn file_name(
+        &self,
+        at: &TopicPartition,
+        first_offset: i64,
+        last_offset: i64,
+    ) -> String {
+        let Self {
+            file_delimiter: delimiter,
+            offset_width: width,
+            extension,
+            ..
+        } = self;
         let last = if self.target == Target::Hdfs {
             format!("{delimiter}{last_offset:0width$}")
         } else {
             String::new()
         };
-        format!("{}{delimiter}{}{delimiter}{first_offset:0width$}{last}{extension}", at.topic, at.partition)
+        format!(
+            "{}{delimiter}{}{delimiter}{first_offset:0width$}{last}{extension}",
+            at.topic, at.partition
+        )
     }
 
     /// Returns when the clock closes files that are opened now.
     pub(super) fn due_ms(&self, now_ms: i64) -> Option<i64> {
         let since_midnight = self.partitioner.local_ms(now_ms)?.rem_euclid(DAY_MS);
-        let scheduled = self.schedule_ms.map(|interval| interval - since_midnight % interval);
-        let rotated = self.rotate_interval_ms.filter(|_| self.partitioner.uses_wall_clock());
+        let scheduled = self
+            .schedule_ms
+            .map(|interval| interval - since_midnight % interval);
+        let rotated = self
+            .rotate_interval_ms
+            .filter(|_| self.partitioner.uses_wall_clock());
         Some(now_ms.saturating_add(scheduled.into_iter().chain(rotated).min()?))
     }
 }
@@ -282,16 +355,27 @@ impl Plan {
 fn format(config: &Config, target: Target) -> Result<(WriteFormat, String)> {
     let (format, extension) = match simple_name(config.string("format.class")) {
         "JsonFormat" => (
-            WriteFormat::Json { has_numeric_decimals: config.lowercase("json.decimal.format") == "numeric" },
+            WriteFormat::Json {
+                has_numeric_decimals: config.lowercase("json.decimal.format") == "numeric",
+            },
             ".json",
         ),
         "CsvFormat" => (WriteFormat::Csv, ".csv"),
         "StringFormat" => (WriteFormat::Text, ".txt"),
         "ByteArrayFormat" => {
             // A parsed value has lost its white space.
-            let separator = config.settings().get("format.bytearray.separator").map_or("\n", String::as_str);
-            let separator = separator.replace("\\n", "\n").replace("\\r", "\r").replace("\\t", "\t");
-            (WriteFormat::Bytes(separator.into()), config.string("format.bytearray.extension"))
+            let separator = config
+                .settings()
+                .get("format.bytearray.separator")
+                .map_or("\n", String::as_str);
+            let separator = separator
+                .replace("\\n", "\n")
+                .replace("\\r", "\r")
+                .replace("\\t", "\t");
+            (
+                WriteFormat::Bytes(separator.into()),
+                config.string("format.bytearray.extension"),
+            )
         }
         "AvroFormat" => {
             let style = Style {
@@ -301,7 +385,10 @@ fn format(config: &Config, target: Target) -> Result<(WriteFormat, String)> {
             };
             let codec = avro::Codec::parse(&config.lowercase("avro.codec"))
                 .expect("the setting has one of the names");
-            (WriteFormat::Avro(avro::Encoding::new(codec, style)), ".avro")
+            (
+                WriteFormat::Avro(avro::Encoding::new(codec, style)),
+                ".avro",
+            )
         }
         "ParquetFormat" => {
             let (codec, extension) = match config.lowercase("parquet.codec").as_str() {
@@ -313,7 +400,11 @@ fn format(config: &Config, target: Target) -> Result<(WriteFormat, String)> {
             };
             (
                 WriteFormat::Parquet(Encoding::new(codec)),
-                if target == Target::Hdfs { ".parquet" } else { extension },
+                if target == Target::Hdfs {
+                    ".parquet"
+                } else {
+                    extension
+                },
             )
         }
         other => return Err(unknown_format(other)),
@@ -322,7 +413,10 @@ fn format(config: &Config, target: Target) -> Result<(WriteFormat, String)> {
 }
 
 fn encryption(config: &Config) -> Result<Vec<(&'static str, String)>> {
-    match (config.non_empty_string("s3.ssea.name"), config.non_empty_string("s3.sse.kms.key.id")) {
+    match (
+        config.non_empty_string("s3.ssea.name"),
+        config.non_empty_string("s3.sse.kms.key.id"),
+    ) {
         (None, None) => Ok(Vec::new()),
         (Some(name @ ("AES256" | "aws:kms")), None) => {
             Ok(vec![("aws_server_side_encryption", name.to_owned())])
@@ -331,6 +425,9 @@ fn encryption(config: &Config) -> Result<Vec<(&'static str, String)>> {
             ("aws_server_side_encryption", "aws:kms".to_owned()),
             ("aws_sse_kms_key_id", key.to_owned()),
         ]),
-        _ => Err(refusal("s3.ssea.name", "must be AES256 or aws:kms, and aws:kms beside s3.sse.kms.key.id")),
+        _ => Err(refusal(
+            "s3.ssea.name",
+            "must be AES256 or aws:kms, and aws:kms beside s3.sse.kms.key.id",
+        )),
     }
 }

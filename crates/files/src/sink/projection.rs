@@ -25,11 +25,17 @@ pub(super) fn project(
         Compatibility::Backward => schema.version()? < current.version()?,
         Compatibility::Forward => schema.version()? > current.version()?,
     };
-    (is_projected && schema.name() == current.name()).then(|| convert(&data.value, schema, current))?
+    (is_projected && schema.name() == current.name())
+        .then(|| convert(&data.value, schema, current))?
 }
 
 fn convert(value: &Value, from: &Schema, to: &Schema) -> Option<Value> {
-    let absent = |schema: &Schema| schema.default().cloned().or(schema.is_optional().then_some(Value::Null));
+    let absent = |schema: &Schema| {
+        schema
+            .default()
+            .cloned()
+            .or(schema.is_optional().then_some(Value::Null))
+    };
     Some(match (value, from.kind(), to.kind()) {
         (Value::Null, ..) if to.is_optional() => Value::Null,
         (Value::Null, ..) => absent(to)?,
@@ -41,9 +47,12 @@ fn convert(value: &Value, from: &Schema, to: &Schema) -> Option<Value> {
             });
             Value::Struct(values.collect::<Option<_>>()?)
         }
-        (Value::Array(values), Kind::Array(from), Kind::Array(to)) => {
-            Value::Array(values.iter().map(|value| convert(value, from, to)).collect::<Option<_>>()?)
-        }
+        (Value::Array(values), Kind::Array(from), Kind::Array(to)) => Value::Array(
+            values
+                .iter()
+                .map(|value| convert(value, from, to))
+                .collect::<Option<_>>()?,
+        ),
         (Value::Map(entries), Kind::Map(from_keys, from), Kind::Map(to_keys, to)) => {
             let entry = |(key, value): &(Value, Value)| {
                 Some((convert(key, from_keys, to_keys)?, convert(value, from, to)?))
@@ -51,7 +60,9 @@ fn convert(value: &Value, from: &Schema, to: &Schema) -> Option<Value> {
             Value::Map(entries.iter().map(entry).collect::<Option<_>>()?)
         }
         (_, from, to) if from == to => value.clone(),
-        (_, Kind::Int8 | Kind::Int16, Kind::Int32) => Value::Int32(value.as_i64()?.try_into().ok()?),
+        (_, Kind::Int8 | Kind::Int16, Kind::Int32) => {
+            Value::Int32(value.as_i64()?.try_into().ok()?)
+        }
         (_, Kind::Int8 | Kind::Int16 | Kind::Int32, Kind::Int64) => Value::Int64(value.as_i64()?),
         (_, Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Float32, Kind::Float64) => {
             Value::Float64(value.as_f64()?)

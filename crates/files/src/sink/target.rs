@@ -25,9 +25,11 @@ pub(crate) enum Target {
 impl Target {
     pub(crate) fn keys(self) -> Vec<Key> {
         match self {
-            Self::S3 => {
-                [vec![required("s3.bucket.name", "The bucket.")], s3::Settings::keys(&s3::CONFLUENT)].concat()
-            }
+            Self::S3 => [
+                vec![required("s3.bucket.name", "The bucket.")],
+                s3::Settings::keys(&s3::CONFLUENT),
+            ]
+            .concat(),
             Self::Gcs => {
                 let own = vec![
                     required("gcs.bucket.name", "The bucket."),
@@ -87,7 +89,10 @@ impl Target {
                 "the name node names its principal, and each connection logs in",
             )
             .refuse_unless("directory.delim", &["/"], "folders are separated by /")
-            .refuse(["s3.sse.customer.key"], "keys of the customer are not supported; use s3.sse.kms.key.id")
+            .refuse(
+                ["s3.sse.customer.key"],
+                "keys of the customer are not supported; use s3.sse.kms.key.id",
+            )
     }
 
     /// Returns the setting to blame if the store cannot be used.
@@ -102,27 +107,60 @@ impl Target {
 
     pub(crate) fn locate(self, config: &Config) -> Result<(Location, Access)> {
         let (scheme, access) = match self {
-            Self::S3 => {
-                ("s3", Access { s3: s3::Settings::new(config, &s3::CONFLUENT)?, ..Access::default() })
-            }
-            Self::Gcs => ("gs", Access { gcs: gcs::Settings::new(config)?, ..Access::default() }),
-            Self::Azure => ("az", Access { azure: azure::Settings::new(config)?, ..Access::default() }),
+            Self::S3 => (
+                "s3",
+                Access {
+                    s3: s3::Settings::new(config, &s3::CONFLUENT)?,
+                    ..Access::default()
+                },
+            ),
+            Self::Gcs => (
+                "gs",
+                Access {
+                    gcs: gcs::Settings::new(config)?,
+                    ..Access::default()
+                },
+            ),
+            Self::Azure => (
+                "az",
+                Access {
+                    azure: azure::Settings::new(config)?,
+                    ..Access::default()
+                },
+            ),
             Self::Hdfs => return Self::locate_url(config),
         };
-        Ok((Location::bucket(scheme, config.string(self.root_key())), access))
+        Ok((
+            Location::bucket(scheme, config.string(self.root_key())),
+            access,
+        ))
     }
 
     fn locate_url(config: &Config) -> Result<(Location, Access)> {
-        let url = config.non_empty_string("store.url").or(config.non_empty_string("hdfs.url"));
-        let url =
-            url.ok_or_else(|| refusal("store.url", "is needed, such as hdfs://HOST:8020 or file:///data"))?;
+        let url = config
+            .non_empty_string("store.url")
+            .or(config.non_empty_string("hdfs.url"));
+        let url = url.ok_or_else(|| {
+            refusal(
+                "store.url",
+                "is needed, such as hdfs://HOST:8020 or file:///data",
+            )
+        })?;
         let root = Location::parse(url).map_err(|reason| refusal("store.url", reason))?;
         if root.is_bucket() || !url.starts_with(['/', '.']) && !url.contains(":/") {
             return Err(refusal(
                 "store.url",
-                format!("is {url}; begin it with hdfs:// or file://, or use the connector for that store"),
+                format!(
+                    "is {url}; begin it with hdfs:// or file://, or use the connector for that store"
+                ),
             ));
         }
-        Ok((root, Access { hdfs: hdfs::Settings::new(config)?, ..Access::default() }))
+        Ok((
+            root,
+            Access {
+                hdfs: hdfs::Settings::new(config)?,
+                ..Access::default()
+            },
+        ))
     }
 }

@@ -22,18 +22,38 @@ use schema::data::Schema;
 use std::sync::Arc;
 
 const CONDITIONS: &[Condition] = &[
-    (&["file.partition.columns", "json.", "csv."], "mode", &["GENERIC"]),
-    (&["json."], "format.class", &["JsonFormat", "CloudStorageJsonFormat"]),
+    (
+        &["file.partition.columns", "json.", "csv."],
+        "mode",
+        &["GENERIC"],
+    ),
+    (
+        &["json."],
+        "format.class",
+        &["JsonFormat", "CloudStorageJsonFormat"],
+    ),
     (&["csv."], "format.class", &["CsvFormat"]),
 ];
 
 pub(super) fn plugins() -> Vec<ConnectorPlugin> {
     vec![
-        plugin("io.confluent.connect.s3.source.S3SourceConnector", Target::S3),
+        plugin(
+            "io.confluent.connect.s3.source.S3SourceConnector",
+            Target::S3,
+        ),
         plugin("io.confluent.connect.gcs.GcsSourceConnector", Target::Gcs),
-        plugin("io.confluent.connect.azure.blob.storage.AzureBlobStorageSourceConnector", Target::Azure),
-        plugin("io.confluent.connect.hdfs2.Hdfs2SourceConnector", Target::Hdfs),
-        plugin("io.confluent.connect.hdfs3.Hdfs3SourceConnector", Target::Hdfs),
+        plugin(
+            "io.confluent.connect.azure.blob.storage.AzureBlobStorageSourceConnector",
+            Target::Azure,
+        ),
+        plugin(
+            "io.confluent.connect.hdfs2.Hdfs2SourceConnector",
+            Target::Hdfs,
+        ),
+        plugin(
+            "io.confluent.connect.hdfs3.Hdfs3SourceConnector",
+            Target::Hdfs,
+        ),
     ]
 }
 
@@ -83,12 +103,27 @@ fn plugin(class: &str, target: Target) -> ConnectorPlugin {
             "all folders are read, and the names of the files give their order",
         )
         .without_effect(
-            ["task.batch.size", "file.discovery.*", "format.bytearray.extension"],
+            [
+                "task.batch.size",
+                "file.discovery.*",
+                "format.bytearray.extension",
+            ],
             "all files are listed each time",
         )
-        .without_effect(["behavior.on.error"], "the other files go on after a bad one; see errors.tolerance")
-        .refuse_unless("format.bytearray.separator", &["", "\\n"], "only lines can be read")
-        .refuse_unless("format.json.schema.enable", &["false"], "JSON is read without schemas");
+        .without_effect(
+            ["behavior.on.error"],
+            "the other files go on after a bad one; see errors.tolerance",
+        )
+        .refuse_unless(
+            "format.bytearray.separator",
+            &["", "\\n"],
+            "only lines can be read",
+        )
+        .refuse_unless(
+            "format.json.schema.enable",
+            &["false"],
+            "JSON is read without schemas",
+        );
     super::plugin(
         class,
         with_conditions(ConfigDef::of(keys).with_policy(policy), CONDITIONS),
@@ -102,13 +137,26 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
         (true, []) => Selection::Backup(config.string("file.delim").to_owned()),
         (true, _) => return Err(refusal("topic.regex.list", "needs mode=GENERIC")),
         (false, []) => {
-            return Err(refusal("topic.regex.list", "is needed for mode=GENERIC, such as orders:.*"));
+            return Err(refusal(
+                "topic.regex.list",
+                "is needed for mode=GENERIC, such as orders:.*",
+            ));
         }
-        (false, pairs) => Selection::Topics(pairs.iter().map(|pair| topic(pair)).collect::<Result<_>>()?),
+        (false, pairs) => Selection::Topics(
+            pairs
+                .iter()
+                .map(|pair| topic(pair))
+                .collect::<Result<_>>()?,
+        ),
     };
-    let lines =
-        |charset, schema: Schema| ReadFormat::Lines(lines::Options { charset, schema: schema.into() });
-    let format = match simple_name(config.string("format.class")).trim_start_matches("CloudStorage") {
+    let lines = |charset, schema: Schema| {
+        ReadFormat::Lines(lines::Options {
+            charset,
+            schema: schema.into(),
+        })
+    };
+    let format = match simple_name(config.string("format.class")).trim_start_matches("CloudStorage")
+    {
         "JsonFormat" => ReadFormat::Json(json::Options {
             charset: Charset::Utf8,
             has_lines: is_backup || config.boolean("json.lines"),
@@ -119,7 +167,14 @@ fn plan(config: &Config, target: Target) -> Result<Plan> {
         "ParquetFormat" => ReadFormat::Parquet(Precision::new(config)),
         "ByteArrayFormat" => lines(Charset::Binary, Schema::bytes()),
         "StringFormat" => lines(Charset::Utf8, Schema::string()),
-        "CsvFormat" => ReadFormat::Csv(if is_backup { csv_of_sink() } else { csv_options(config) }.into()),
+        "CsvFormat" => ReadFormat::Csv(
+            if is_backup {
+                csv_of_sink()
+            } else {
+                csv_options(config)
+            }
+            .into(),
+        ),
         other => return Err(crate::sink::unknown_format(other)),
     };
     let (root, access) = target.locate(config)?;
@@ -146,17 +201,34 @@ fn csv_of_sink() -> csv::Options {
 }
 
 fn csv_options(config: &Config) -> csv::Options {
-    let given = |key: &str| config.settings().contains_key(key).then(|| config.count(key));
-    let mut options = csv::Options { skipped_lines: given("csv.skip.lines"), ..csv::Options::new(config) };
+    let given = |key: &str| {
+        config
+            .settings()
+            .contains_key(key)
+            .then(|| config.count(key))
+    };
+    let mut options = csv::Options {
+        skipped_lines: given("csv.skip.lines"),
+        ..csv::Options::new(config)
+    };
     if let Some(code) = given("csv.separator.char") {
         (options.detects_separator, options.dialect.separator) = (false, vec![code as u8]);
     }
-    options.dialect.escape = given("csv.escape.char").filter(|code| *code > 0).map(|code| code as u8);
+    options.dialect.escape = given("csv.escape.char")
+        .filter(|code| *code > 0)
+        .map(|code| code as u8);
     options
 }
 
 fn topic(pair: &str) -> Result<(Arc<str>, AnchoredPattern)> {
-    let wrong = |reason: &dyn std::fmt::Display| refusal("topic.regex.list", format!("has {pair}: {reason}"));
-    let (topic, pattern) = pair.split_once(':').ok_or_else(|| wrong(&"write TOPIC:REGEX"))?;
-    Ok((topic.trim().into(), AnchoredPattern::new(pattern.trim()).map_err(|error| wrong(&error))?))
+    let wrong = |reason: &dyn std::fmt::Display| {
+        refusal("topic.regex.list", format!("has {pair}: {reason}"))
+    };
+    let (topic, pattern) = pair
+        .split_once(':')
+        .ok_or_else(|| wrong(&"write TOPIC:REGEX"))?;
+    Ok((
+        topic.trim().into(),
+        AnchoredPattern::new(pattern.trim()).map_err(|error| wrong(&error))?,
+    ))
 }

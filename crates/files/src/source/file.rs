@@ -60,9 +60,12 @@ impl OpenFile {
     /// Adds records to the batch.
     pub(super) fn read(&mut self, plan: &Plan, batch: &mut Batch) -> Option<Stop> {
         let before = batch.records.len();
-        let stop = self.read_records(plan, batch).unwrap_or_else(|fault| Some(Stop::Fault(fault)));
-        if let Some(last) =
-            batch.records[before..].last_mut().filter(|_| !matches!(stop, Some(Stop::BadRecord(_))))
+        let stop = self
+            .read_records(plan, batch)
+            .unwrap_or_else(|fault| Some(Stop::Fault(fault)));
+        if let Some(last) = batch.records[before..]
+            .last_mut()
+            .filter(|_| !matches!(stop, Some(Stop::BadRecord(_))))
         {
             last.offset = Some(self.progress.to_offset());
         }
@@ -74,10 +77,15 @@ impl OpenFile {
             Some(reader) => reader,
             None => {
                 self.input.max_memory = plan.max_memory;
-                let (mut reader, records) =
-                    (plan.format_of(&self.input)?.open(self.input.clone())?, self.progress.records);
-                self.behind =
-                    if records > 0 { records - reader.skip(records, self.progress.bookmark) } else { 0 };
+                let (mut reader, records) = (
+                    plan.format_of(&self.input)?.open(self.input.clone())?,
+                    self.progress.records,
+                );
+                self.behind = if records > 0 {
+                    records - reader.skip(records, self.progress.bookmark)
+                } else {
+                    0
+                };
                 reader
             }
         };
@@ -85,7 +93,9 @@ impl OpenFile {
             self.reader = Some(reader);
             return Ok(None);
         }
-        while self.behind > 0 && (!self.behind.is_multiple_of(1024) || Instant::now() < batch.deadline) {
+        while self.behind > 0
+            && (!self.behind.is_multiple_of(1024) || Instant::now() < batch.deadline)
+        {
             if reader.next()?.is_none() {
                 return Ok(Some(Stop::End));
             }
@@ -93,14 +103,18 @@ impl OpenFile {
         }
         let mut stop = None;
         while self.behind == 0 && stop.is_none() && !batch.is_full() {
-            let Some(item) = reader.next()? else { return Ok(Some(Stop::End)) };
+            let Some(item) = reader.next()? else {
+                return Ok(Some(Stop::End));
+            };
             let number = self.progress.records + 1;
             let record = match item {
                 Item::Record(value) => self.record(plan, value, number),
                 Item::Bad { reason, bytes } => Err((reason, Data::new(Schema::bytes(), bytes))),
             };
             if let (Err((reason, _)), false) = (&record, plan.tolerates_errors) {
-                return Err(Fault::Invalid(format!("{reason} (errors.tolerance=all skips such records)")));
+                return Err(Fault::Invalid(format!(
+                    "{reason} (errors.tolerance=all skips such records)"
+                )));
             }
             (self.progress.records, self.progress.bookmark) = (number, reader.bookmark());
             self.progress.is_unterminated = reader.is_unterminated();
@@ -108,18 +122,35 @@ impl OpenFile {
             match record {
                 Ok(record) => {
                     batch.room = batch.room.saturating_sub(size(&record.value.value));
-                    let offset = batch.has_all_offsets.then(|| self.progress.to_short_offset());
-                    batch.records.push(SourceRecord { record, partition: self.partition.clone(), offset });
+                    let offset = batch
+                        .has_all_offsets
+                        .then(|| self.progress.to_short_offset());
+                    batch.records.push(SourceRecord {
+                        record,
+                        partition: self.partition.clone(),
+                        offset,
+                    });
                 }
-                Err((reason, value)) => stop = Some(Stop::BadRecord(self.dead_letter(&reason, value))),
+                Err((reason, value)) => {
+                    stop = Some(Stop::BadRecord(self.dead_letter(&reason, value)))
+                }
             }
         }
         self.reader = Some(reader);
         Ok(stop)
     }
 
-    fn record(&mut self, plan: &Plan, mut value: Data, number: u64) -> Result<Record, (String, Data)> {
-        if self.columns.as_mut().is_some_and(|columns| !columns.add_to(&mut value)) {
+    fn record(
+        &mut self,
+        plan: &Plan,
+        mut value: Data,
+        number: u64,
+    ) -> Result<Record, (String, Data)> {
+        if self
+            .columns
+            .as_mut()
+            .is_some_and(|columns| !columns.add_to(&mut value))
+        {
             self.input.note(
                 "records without fields get no partition columns (file.path.header gives them the path)",
             );
@@ -127,7 +158,11 @@ impl OpenFile {
         let mut record = Record::new(self.route.topic.clone(), value);
         record.partition = self.route.origin.map(|(partition, _)| partition);
         record.headers.clone_from(&self.headers);
-        match plan.envelope.as_ref().map(|envelope| envelope.fill(&mut record, &self.entry, number)) {
+        match plan
+            .envelope
+            .as_ref()
+            .map(|envelope| envelope.fill(&mut record, &self.entry, number))
+        {
             Some(Err(reason)) => Err((format!("record {number}: {reason}"), record.value)),
             _ => Ok(record),
         }
@@ -150,7 +185,10 @@ fn size(value: &Value) -> usize {
         Value::String(text) => text.as_utf8().len(),
         Value::Bytes(bytes) => bytes.len(),
         Value::Array(values) | Value::Struct(values) => values.iter().map(size).sum(),
-        Value::Map(entries) => entries.iter().map(|(key, value)| size(key) + size(value)).sum(),
+        Value::Map(entries) => entries
+            .iter()
+            .map(|(key, value)| size(key) + size(value))
+            .sum(),
         _ => 0,
     }
 }

@@ -61,16 +61,32 @@ const CONDITIONS: &[Condition] = &[
         "file_reader.class",
         &["CsvFileReader", "TsvFileReader", "AgnosticFileReader"],
     ),
-    (&["file_reader.json.", "json."], "file_reader.class", &["JsonFileReader", "AgnosticFileReader"]),
-    (&["file_reader.text."], "file_reader.class", &["TextFileReader", "AgnosticFileReader"]),
+    (
+        &["file_reader.json.", "json."],
+        "file_reader.class",
+        &["JsonFileReader", "AgnosticFileReader"],
+    ),
+    (
+        &["file_reader.text."],
+        "file_reader.class",
+        &["TextFileReader", "AgnosticFileReader"],
+    ),
     (
         &["time.precision.mode"],
         "file_reader.class",
         &["ParquetFileReader", "OrcFileReader", "AgnosticFileReader"],
     ),
-    (&["file_reader.agnostic."], "file_reader.class", &["AgnosticFileReader"]),
+    (
+        &["file_reader.agnostic."],
+        "file_reader.class",
+        &["AgnosticFileReader"],
+    ),
     (&["policy.sleepy."], "policy.class", &["SleepyPolicy"]),
-    (&["policy.hdfs_file_watcher."], "policy.class", &["HdfsFileWatcherPolicy"]),
+    (
+        &["policy.hdfs_file_watcher."],
+        "policy.class",
+        &["HdfsFileWatcherPolicy"],
+    ),
     (&["policy.cleanup.move"], "policy.cleanup", &["move"]),
 ];
 
@@ -129,7 +145,11 @@ fn reader_keys() -> Vec<Key> {
             false,
             "Whether the first row has the names of the columns. Otherwise they are `column_1` and so on.",
         ),
-        list(&delimited("header_names"), "", "Names of the columns, in place of those."),
+        list(
+            &delimited("header_names"),
+            "",
+            "Names of the columns, in place of those.",
+        ),
         list(
             &delimited("schema"),
             "",
@@ -145,8 +165,14 @@ fn reader_keys() -> Vec<Key> {
             true,
             "Whether a cell of the wrong type makes a bad record. Otherwise it is null.",
         ),
-        optional(&delimited("null_value"), "The text that an empty cell stands for."),
-        optional(&delimited("empty_value"), "The text that `\"\"` stands for."),
+        optional(
+            &delimited("null_value"),
+            "The text that an empty cell stands for.",
+        ),
+        optional(
+            &delimited("empty_value"),
+            "The text that `\"\"` stands for.",
+        ),
         number(
             &delimited("rows_to_skip"),
             0,
@@ -184,8 +210,16 @@ fn reader_keys() -> Vec<Key> {
             true,
             "Whether blanks before a value without quotes are removed.",
         ),
-        flag(&delimited("ignore_trailing_whitespaces"), true, "Whether blanks behind it are removed."),
-        text("file_reader.text.field_name.value", "value", "The field that has the line."),
+        flag(
+            &delimited("ignore_trailing_whitespaces"),
+            true,
+            "Whether blanks behind it are removed.",
+        ),
+        text(
+            "file_reader.text.field_name.value",
+            "value",
+            "The field that has the line.",
+        ),
         optional(
             "file_reader.json.schema",
             "One schema for all JSON files, written as SpoolDir's `value.schema`. Members that it lacks are left out. Default: each file has its own.",
@@ -200,7 +234,11 @@ fn reader_keys() -> Vec<Key> {
     ];
     keys.extend(csv::Options::keys());
     for reader in ["delimited", "json", "text"] {
-        keys.push(text(&format!("file_reader.{reader}.encoding"), "UTF-8", Charset::DOC));
+        keys.push(text(
+            &format!("file_reader.{reader}.encoding"),
+            "UTF-8",
+            Charset::DOC,
+        ));
     }
     for (extension, reader) in EXTENSIONS {
         keys.push(list(
@@ -214,10 +252,17 @@ fn reader_keys() -> Vec<Key> {
 
 fn policy() -> Policy {
     let mut policy = Policy::new()
-        .refuse(["policy.fs.*"], "this property of Hadoop is not supported; remove it")
+        .refuse(
+            ["policy.fs.*"],
+            "this property of Hadoop is not supported; remove it",
+        )
         .obey(HADOOP)
         .without_effect(
-            ["policy.fs.fs.s3a.impl", "policy.fs.fs.hdfs.impl", "policy.fs.fs.file.impl"],
+            [
+                "policy.fs.fs.s3a.impl",
+                "policy.fs.fs.hdfs.impl",
+                "policy.fs.fs.file.impl",
+            ],
             "the clients are built in",
         )
         .without_effect(
@@ -229,29 +274,57 @@ fn policy() -> Policy {
             ],
             "records are read as Kafka takes them, and the worker retries",
         )
-        .without_effect(["max_columns", "max_chars_per_column"].map(delimited), "a row may have 16 MiB")
-        .without_effect([delimited("line_separator_detection")], "LF, CRLF and CR all end a line")
+        .without_effect(
+            ["max_columns", "max_chars_per_column"].map(delimited),
+            "a row may have 16 MiB",
+        )
+        .without_effect(
+            [delimited("line_separator_detection")],
+            "LF, CRLF and CR all end a line",
+        )
         .refuse_unless(
             delimited("format.line_separator"),
             &["", "\\n", "\\r\\n", "\\r"],
             "only LF, CRLF and CR end a line",
         )
-        .refuse_unless(delimited("escape_unquoted"), &["false"], "put such values into quotes")
-        .refuse_unless(delimited("line_joining"), &["false"], "write line breaks within a value as \\n")
-        .without_effect(["file_reader.json.record_per_line"], "the form of a JSON file is detected")
-        .without_effect(["file_reader.orc.use_zerocopy"], "it belongs to the Java connector's own machinery")
+        .refuse_unless(
+            delimited("escape_unquoted"),
+            &["false"],
+            "put such values into quotes",
+        )
+        .refuse_unless(
+            delimited("line_joining"),
+            &["false"],
+            "write line breaks within a value as \\n",
+        )
+        .without_effect(
+            ["file_reader.json.record_per_line"],
+            "the form of a JSON file is detected",
+        )
+        .without_effect(
+            ["file_reader.orc.use_zerocopy"],
+            "it belongs to the Java connector's own machinery",
+        )
         .refuse_unless(
             "file_reader.orc.skip_corrupt_records",
             &["false"],
             "a damaged file is named in the status; see errors.tolerance",
         )
-        .refuse_unless("file_reader.text.record_per_line", &["true"], "each line is a record")
+        .refuse_unless(
+            "file_reader.text.record_per_line",
+            &["true"],
+            "each line is a record",
+        )
         .refuse(
             ["file_reader.json.deserialization.*"],
             "Jackson's features are not supported; convert fields with Cast",
         )
         .refuse(
-            ["file_reader.avro.schema", "file_reader.parquet.schema", "file_reader.parquet.projection"],
+            [
+                "file_reader.avro.schema",
+                "file_reader.parquet.schema",
+                "file_reader.parquet.projection",
+            ],
             "a file is read with its own schema; choose fields with ReplaceField",
         );
     for reader in ["delimited", "json", "text"] {
@@ -271,8 +344,12 @@ fn policy() -> Policy {
 }
 
 fn plan(config: &Config) -> Result<Plan> {
-    let pattern = Pattern::new(config.string("policy.regexp"))
-        .map_err(|error| refusal("policy.regexp", format!("is no regular expression: {error}")))?;
+    let pattern = Pattern::new(config.string("policy.regexp")).map_err(|error| {
+        refusal(
+            "policy.regexp",
+            format!("is no regular expression: {error}"),
+        )
+    })?;
     let selection = Selection::Containing(pattern, config.string("topic").into());
     let reader = simple_name(config.string("file_reader.class"));
     let is_agnostic = reader == "AgnosticFileReader";
@@ -280,11 +357,19 @@ fn plan(config: &Config) -> Result<Plan> {
         config,
         "fs.uris",
         selection,
-        format(config, if is_agnostic { "TextFileReader" } else { reader })?,
+        format(
+            config,
+            if is_agnostic {
+                "TextFileReader"
+            } else {
+                reader
+            },
+        )?,
     );
     for (extension, reader) in EXTENSIONS.into_iter().filter(|_| is_agnostic) {
         for extension in config.list(&format!("file_reader.agnostic.extensions.{extension}")) {
-            plan.formats.push((extension.to_ascii_lowercase(), format(config, reader)?));
+            plan.formats
+                .push((extension.to_ascii_lowercase(), format(config, reader)?));
         }
     }
     if is_agnostic {
@@ -296,11 +381,15 @@ fn plan(config: &Config) -> Result<Plan> {
         ];
     }
     for uri in config.list("fs.uris").iter().filter(|uri| !uri.is_empty()) {
-        plan.roots.push(Location::parse(uri).map_err(|reason| refusal("fs.uris", reason))?);
+        plan.roots
+            .push(Location::parse(uri).map_err(|reason| refusal("fs.uris", reason))?);
         expand(&plan.roots[plan.roots.len() - 1], 0)?;
     }
     let (interval, max_scans) = match simple_name(config.string("policy.class")) {
-        "SleepyPolicy" => ("policy.sleepy.sleep", config.int("policy.sleepy.max_execs").try_into().ok()),
+        "SleepyPolicy" => (
+            "policy.sleepy.sleep",
+            config.int("policy.sleepy.max_execs").try_into().ok(),
+        ),
         "SimplePolicy" => ("policy.sleepy.sleep", Some(1)),
         "HdfsFileWatcherPolicy" => ("policy.hdfs_file_watcher.poll", None),
         other => {
@@ -326,9 +415,14 @@ fn plan(config: &Config) -> Result<Plan> {
         gcs: gcs::Settings::new(config)?,
         azure: azure::Settings::new(config)?,
     };
-    plan.access.hdfs.properties.extend(config.with_prefix("policy.fs."));
+    plan.access
+        .hdfs
+        .properties
+        .extend(config.with_prefix("policy.fs."));
     if !config.boolean("policy.fs.fs.s3a.connection.ssl.enabled")
-        && config.non_empty_string(S3.endpoint).is_some_and(|it| !it.contains("://"))
+        && config
+            .non_empty_string(S3.endpoint)
+            .is_some_and(|it| !it.contains("://"))
     {
         plan.access.s3.endpoint = Some(format!("http://{}", config.string(S3.endpoint)));
     }
@@ -344,15 +438,22 @@ fn cleanup(config: &Config, roots: &[Location]) -> Result<Cleanup> {
                 .non_empty_string(KEY)
                 .ok_or_else(|| refusal(KEY, "is needed for policy.cleanup=move"))?;
             let folder = match roots.first() {
-                Some(root) if folder.starts_with('/') => {
-                    Location { store: root.store.clone(), path: String::new() }.join(folder)
+                Some(root) if folder.starts_with('/') => Location {
+                    store: root.store.clone(),
+                    path: String::new(),
                 }
+                .join(folder),
                 _ => Location::parse(folder).map_err(|reason| refusal(KEY, reason))?,
             };
-            if roots.iter().any(|root| root.store != folder.store || *root == folder) {
+            if roots
+                .iter()
+                .any(|root| root.store != folder.store || *root == folder)
+            {
                 return Err(refusal(
                     KEY,
-                    format!("is {folder}, but must be another folder in the file system of fs.uris"),
+                    format!(
+                        "is {folder}, but must be another folder in the file system of fs.uris"
+                    ),
                 ));
             }
             Cleanup::Move(Destination {
@@ -372,7 +473,8 @@ fn format(config: &Config, reader: &str) -> Result<ReadFormat> {
         "JsonFileReader" => {
             let charset = Charset::from_setting(config, "file_reader.json.encoding")?;
             let declared = spooldir_schema::from_setting(config, "file_reader.json.schema")?;
-            let history = json::TypeHistory::new(config.boolean("file_reader.json.schema.evolution"));
+            let history =
+                json::TypeHistory::new(config.boolean("file_reader.json.schema.evolution"));
             let typing = declared.map_or(json::Typing::Inferred(history.into()), |it| {
                 json::Typing::Declared(it, Arc::default())
             });
@@ -380,7 +482,10 @@ fn format(config: &Config, reader: &str) -> Result<ReadFormat> {
         }
         "TextFileReader" => {
             let schema = Schema::structure()
-                .field(config.string("file_reader.text.field_name.value"), Schema::string())
+                .field(
+                    config.string("file_reader.text.field_name.value"),
+                    Schema::string(),
+                )
                 .build()?;
             ReadFormat::Lines(lines::Options {
                 charset: Charset::from_setting(config, "file_reader.text.encoding")?,
@@ -403,7 +508,8 @@ fn format(config: &Config, reader: &str) -> Result<ReadFormat> {
 fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
     let is_set = |name: &str| config.boolean(&delimited(name));
     let is_given = |name: &str| config.settings().contains_key(&delimited(name));
-    let character = |name: &str| match config.non_empty_string(&delimited(name)).map(str::as_bytes) {
+    let character = |name: &str| match config.non_empty_string(&delimited(name)).map(str::as_bytes)
+    {
         None => Ok(None),
         Some([byte]) => Ok(Some(*byte)),
         Some(_) => Err(refusal(&delimited(name), "must be one character of ASCII")),
@@ -413,20 +519,40 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
         None if is_optional => Empty::Null,
         text => Empty::Text(text.unwrap_or_default().to_owned()),
     };
-    let types =
-        config.list(&delimited("schema")).iter().map(|name| column_type(name)).collect::<Result<_>>()?;
-    let (names, numbered) =
-        (config.list(&delimited("header_names")).to_vec(), |number| format!("column_{number}"));
+    let types = config
+        .list(&delimited("schema"))
+        .iter()
+        .map(|name| column_type(name))
+        .collect::<Result<_>>()?;
+    let (names, numbered) = (config.list(&delimited("header_names")).to_vec(), |number| {
+        format!("column_{number}")
+    });
     // A parsed value has lost its white space, and so a tab.
-    let separator = config.settings().get(&delimited("format.delimiter")).filter(|text| !text.is_empty());
+    let separator = config
+        .settings()
+        .get(&delimited("format.delimiter"))
+        .filter(|text| !text.is_empty());
     let separator = separator
-        .map(|text| text.replace("\\t", "\t").replace("\\u0001", "\x01").replace("\\001", "\x01"))
+        .map(|text| {
+            text.replace("\\t", "\t")
+                .replace("\\u0001", "\x01")
+                .replace("\\001", "\x01")
+        })
         .or(is_tsv.then(|| "\t".to_owned()));
-    if separator.as_ref().is_some_and(|text| text.contains(['\n', '\r', '"'])) {
-        return Err(refusal(&delimited("format.delimiter"), "must have no line break and no quote"));
+    if separator
+        .as_ref()
+        .is_some_and(|text| text.contains(['\n', '\r', '"']))
+    {
+        return Err(refusal(
+            &delimited("format.delimiter"),
+            "must have no line break and no quote",
+        ));
     }
     let comment = character("format.comment")?;
-    let (escape, common) = (character("format.escape")?.filter(|_| is_tsv), csv::Options::new(config));
+    let (escape, common) = (
+        character("format.escape")?.filter(|_| is_tsv),
+        csv::Options::new(config),
+    );
     let quote = character("format.quote")?.filter(|_| escape.is_none());
     let is_optional = is_optional || common.null_text.is_some();
     Ok(csv::Options {
@@ -443,7 +569,11 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
         dialect: csv::Dialect {
             separator: separator.as_deref().unwrap_or(",").into(),
             quote,
-            escape: if quote.is_some() { character("format.quote_escape")? } else { escape },
+            escape: if quote.is_some() {
+                character("format.quote_escape")?
+            } else {
+                escape
+            },
             trims_start: is_set("ignore_leading_whitespaces"),
             trims_end: is_set("ignore_trailing_whitespaces"),
             keeps_carriage_returns: false,
@@ -452,7 +582,13 @@ fn csv_options(config: &Config, is_tsv: bool) -> Result<csv::Options> {
         has_header: is_set("header"),
         comment,
         tolerates_comments: !is_given("format.comment"),
-        columns: Columns::Found { names, types, schema_name: None, numbered, is_optional },
+        columns: Columns::Found {
+            names,
+            types,
+            schema_name: None,
+            numbered,
+            is_optional,
+        },
         empty: [empty("null_value"), empty("empty_value")],
         nulls_wrong_types: !is_set("data_type_mapping_error"),
         ..common
@@ -472,7 +608,10 @@ fn column_type(name: &str) -> Result<Schema> {
         "string" => Schema::string(),
         _ => {
             let known = "byte, short, int, long, float, double, boolean, bytes or string";
-            return Err(refusal(&delimited("schema"), format!("has the type {name}; use {known}")));
+            return Err(refusal(
+                &delimited("schema"),
+                format!("has the type {name}; use {known}"),
+            ));
         }
     })
 }

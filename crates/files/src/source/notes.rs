@@ -18,6 +18,9 @@ impl Notes {
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
-        self.0.iter().map(|(text, file)| format!("{text}, most recently in {file}")).collect()
+        self.0
+            .iter()
+            .map(|(text, file)| format!("{text}, most recently in {file}"))
+            .collect()
     }
 }

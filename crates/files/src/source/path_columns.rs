@@ -27,7 +27,11 @@ impl Scope {
     pub(super) fn key(is_on: bool) -> Key {
         choice(
             KEY,
-            if is_on { &["below", "all", "none"] } else { &["none", "below", "all"] },
+            if is_on {
+                &["below", "all", "none"]
+            } else {
+                &["none", "below", "all"]
+            },
             "Which folders of the form `NAME=VALUE` add a field to the records of their files: those `below` the folder that is read, `all` of the path, or `none`. If it is not given, a connector that cleans up, or has read such files without these fields, adds none.",
         )
     }
@@ -73,15 +77,30 @@ impl PathColumns {
             Scope::Default | Scope::Withheld | Scope::BelowRoot => root.relative(path)?,
             Scope::WholePath => path,
         };
-        let unescape = |text| Text::from(percent_decode_str(text).decode_utf8().unwrap_or(text.into()));
+        let unescape = |text| {
+            Text::from(
+                percent_decode_str(text)
+                    .decode_utf8()
+                    .unwrap_or(text.into()),
+            )
+        };
         let mut columns: Vec<(Text, Value)> = Vec::new();
-        for (name, value) in path.rsplit_once('/')?.0.split('/').filter_map(|folder| folder.split_once('=')) {
+        for (name, value) in path
+            .rsplit_once('/')?
+            .0
+            .split('/')
+            .filter_map(|folder| folder.split_once('='))
+        {
             let name = unescape(name);
             columns.retain(|(earlier, _)| *earlier != name);
-            columns
-                .extend((!name.is_empty()).then(|| (name, (value != NULL).then(|| unescape(value)).into())));
+            columns.extend(
+                (!name.is_empty()).then(|| (name, (value != NULL).then(|| unescape(value)).into())),
+            );
         }
-        (!columns.is_empty()).then_some(Self { columns, last: None })
+        (!columns.is_empty()).then_some(Self {
+            columns,
+            last: None,
+        })
     }
 
     /// Adds the columns that a struct or a map without a schema lacks. Returns `false` for other values.
@@ -89,9 +108,14 @@ impl PathColumns {
         match (&mut data.schema, &mut data.value) {
             (Some(schema), Value::Struct(values)) => {
                 self.last.take_if(|last| !Schema::same(&last.own, schema));
-                let last = self.last.get_or_insert_with(|| Extension::new(schema, &self.columns));
+                let last = self
+                    .last
+                    .get_or_insert_with(|| Extension::new(schema, &self.columns));
                 *schema = last.extended.clone();
-                *values = std::mem::take(values).into_iter().chain(last.values.iter().cloned()).collect();
+                *values = std::mem::take(values)
+                    .into_iter()
+                    .chain(last.values.iter().cloned())
+                    .collect();
             }
             (None, Value::Map(entries)) => {
                 let mut all = std::mem::take(entries).into_vec();
@@ -113,15 +137,19 @@ impl Extension {
         let fields = own.fields().expect("a struct has fields");
         let (mut builder, mut values) = (Schema::structure().fields(fields), Vec::new());
         // Hive writes the names of folders in lower case.
-        for (name, value) in
-            columns.iter().filter(|(name, _)| !fields.iter().any(|it| it.name.eq_ignore_ascii_case(name)))
+        for (name, value) in columns
+            .iter()
+            .filter(|(name, _)| !fields.iter().any(|it| it.name.eq_ignore_ascii_case(name)))
         {
             builder = builder.field(name.clone(), Schema::string().optional());
             values.push(value.clone());
         }
         Self {
             own: own.clone(),
-            extended: builder.build_like(own).expect("each name is there once").into(),
+            extended: builder
+                .build_like(own)
+                .expect("each name is there once")
+                .into(),
             values,
         }
     }

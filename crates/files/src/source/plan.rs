@@ -82,21 +82,37 @@ pub(super) struct Destination {
 
 impl Destination {
     pub(super) fn new(folder: Location) -> Self {
-        Self { folder, prefix: String::new(), has_date_folders: false, keeps_relative_path: false }
+        Self {
+            folder,
+            prefix: String::new(),
+            has_date_folders: false,
+            keeps_relative_path: false,
+        }
     }
 
     /// Returns the path that a file below `root` is moved to.
     pub(super) fn path(&self, root: &Location, entry: &Entry, columns: Scope) -> String {
         let mut folder = self.folder.clone();
-        if let Some(time) =
-            jiff::Timestamp::from_millisecond(entry.modified_ms).ok().filter(|_| self.has_date_folders)
+        if let Some(time) = jiff::Timestamp::from_millisecond(entry.modified_ms)
+            .ok()
+            .filter(|_| self.has_date_folders)
         {
-            folder = folder.join(&time.to_zoned(jiff::tz::TimeZone::system()).date().to_string());
+            folder = folder.join(
+                &time
+                    .to_zoned(jiff::tz::TimeZone::system())
+                    .date()
+                    .to_string(),
+            );
         }
-        let parent = root.relative(&entry.path).and_then(|it| it.rsplit_once('/')).unwrap_or_default().0;
+        let parent = root
+            .relative(&entry.path)
+            .and_then(|it| it.rsplit_once('/'))
+            .unwrap_or_default()
+            .0;
         // The values of partition columns are nowhere else.
-        for part in
-            parent.split('/').filter(|it| self.keeps_relative_path || columns.is_on() && it.contains('='))
+        for part in parent
+            .split('/')
+            .filter(|it| self.keeps_relative_path || columns.is_on() && it.contains('='))
         {
             folder = folder.join(part);
         }
@@ -119,7 +135,10 @@ impl Plan {
             for cleanup in [&self.cleanup, &self.error_cleanup] {
                 if let Cleanup::Move(Destination { folder, prefix, .. }) = cleanup {
                     // A file moves within its store.
-                    self.access.require(&Location { store: root.store.clone(), ..folder.join(prefix) })?;
+                    self.access.require(&Location {
+                        store: root.store.clone(),
+                        ..folder.join(prefix)
+                    })?;
                 }
             }
         }
@@ -169,7 +188,9 @@ impl Plan {
             formats: Vec::new(),
             containers: Vec::new(),
             path_columns: Scope::new(config),
-            path_header: config.non_empty_string("file.path.header").map(str::to_owned),
+            path_header: config
+                .non_empty_string("file.path.header")
+                .map(str::to_owned),
             order: Vec::new(),
             scan_interval: Duration::ZERO,
             max_scans: None,
@@ -194,13 +215,20 @@ impl Plan {
     }
 
     pub(super) fn partition_key(&self) -> &'static str {
-        if self.envelope.is_some() { "fileName" } else { "path" }
+        if self.envelope.is_some() {
+            "fileName"
+        } else {
+            "path"
+        }
     }
 
     /// Returns the name of a file in its source partition.
     pub(super) fn name(&self, root: &Location, entry: &Entry) -> String {
         match self.envelope {
-            Some(_) => root.relative(&entry.path).unwrap_or(entry.name()).to_owned(),
+            Some(_) => root
+                .relative(&entry.path)
+                .unwrap_or(entry.name())
+                .to_owned(),
             None => format!("{}{}", root.store, entry.path),
         }
     }
@@ -209,7 +237,10 @@ impl Plan {
     pub(super) fn path(&self, root: &Location, name: &str) -> Option<String> {
         match self.envelope {
             Some(_) => Some(root.join(name).path),
-            None => name.strip_prefix(&root.store).filter(|path| path.starts_with('/')).map(str::to_owned),
+            None => name
+                .strip_prefix(&root.store)
+                .filter(|path| path.starts_with('/'))
+                .map(str::to_owned),
         }
     }
 
@@ -218,7 +249,8 @@ impl Plan {
         let (name, relative) = (entry.name(), root.relative(&entry.path).unwrap_or_default());
         let is_hidden = |part: &str| {
             part.starts_with('.')
-                || part.starts_with('_') && (part == name || !part.contains('=') || part.starts_with("_tmp."))
+                || part.starts_with('_')
+                    && (part == name || !part.contains('=') || part.starts_with("_tmp."))
                 || part == "+tmp"
                 || part.ends_with("._COPYING_")
         };
@@ -229,29 +261,52 @@ impl Plan {
         {
             return None;
         }
-        let matches = |pattern: &AnchoredPattern, text: &str| pattern.matches(text).unwrap_or(false);
+        let matches =
+            |pattern: &AnchoredPattern, text: &str| pattern.matches(text).unwrap_or(false);
         let topic = match &self.selection {
             Selection::Containing(pattern, topic) => pattern.find(name).ok()?.map(|_| topic)?,
-            Selection::Matching(pattern, marker, topic) => {
-                (matches(pattern, name) && (marker.is_empty() || !name.ends_with(marker))).then_some(topic)?
-            }
+            Selection::Matching(pattern, marker, topic) => (matches(pattern, name)
+                && (marker.is_empty() || !name.ends_with(marker)))
+            .then_some(topic)?,
             Selection::Topics(topics) => {
                 &topics
                     .iter()
-                    .find(|(_, pattern)| matches(pattern, &entry.path[1..]) || matches(pattern, name))?
+                    .find(|(_, pattern)| {
+                        matches(pattern, &entry.path[1..]) || matches(pattern, name)
+                    })?
                     .0
             }
             Selection::Backup(delimiter) => return backup(relative, name, delimiter),
         };
-        Some(Route { topic: topic.clone(), origin: None })
+        Some(Route {
+            topic: topic.clone(),
+            origin: None,
+        })
     }
 
     pub(super) fn format_of(&self, input: &Input) -> std::result::Result<&ReadFormat, Fault> {
-        let container = if self.containers.is_empty() { None } else { Container::detect(input)? };
-        let extension = codec::split_ending(&input.name).0.rsplit(['.', '/']).next().unwrap_or_default();
-        let by_content = self.containers.iter().find(|(known, _)| Some(*known) == container);
-        let by_name = self.formats.iter().find(|(known, _)| known.eq_ignore_ascii_case(extension));
-        Ok(by_content.map(|(_, format)| format).or(by_name.map(|(_, format)| format)).unwrap_or(&self.format))
+        let container = if self.containers.is_empty() {
+            None
+        } else {
+            Container::detect(input)?
+        };
+        let extension = codec::split_ending(&input.name)
+            .0
+            .rsplit(['.', '/'])
+            .next()
+            .unwrap_or_default();
+        let by_content = self
+            .containers
+            .iter()
+            .find(|(known, _)| Some(*known) == container);
+        let by_name = self
+            .formats
+            .iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(extension));
+        Ok(by_content
+            .map(|(_, format)| format)
+            .or(by_name.map(|(_, format)| format))
+            .unwrap_or(&self.format))
     }
 
     /// Whether a file must not be deleted, because its bad records are nowhere else, or so many that it was probably misread.
@@ -266,10 +321,18 @@ impl Plan {
         for root in &self.roots {
             let root = expand(root, now_ms())?;
             let probe = root.join("_mainstem_check");
-            let listed = self.access.connect(&root).and_then(|store| match root.is_bucket() {
-                true => store.list(&probe.path, false, &mut drop),
-                false => if_found(store.stat(if root.path.is_empty() { "/" } else { &root.path })).map(drop),
-            });
+            let listed = self
+                .access
+                .connect(&root)
+                .and_then(|store| match root.is_bucket() {
+                    true => store.list(&probe.path, false, &mut drop),
+                    false => if_found(store.stat(if root.path.is_empty() {
+                        "/"
+                    } else {
+                        &root.path
+                    }))
+                    .map(drop),
+                });
             listed.map_err(|error| refusal(self.root_key, format!("cannot be read: {error}")))?;
         }
         Ok(())
@@ -279,37 +342,57 @@ impl Plan {
 /// Parses `TOPIC/…/TOPIC+PARTITION+OFFSET[+OFFSET].EXTENSION`. The first topic is the one behind transformations.
 fn backup(relative: &str, name: &str, delimiter: &str) -> Option<Route> {
     let (topic, _) = relative.split_once('/')?;
-    let rest = name.strip_prefix(topic).and_then(|rest| rest.strip_prefix(delimiter));
-    let mut numbers = rest.or_else(|| Some(name.split_once(delimiter)?.1))?.split(delimiter);
+    let rest = name
+        .strip_prefix(topic)
+        .and_then(|rest| rest.strip_prefix(delimiter));
+    let mut numbers = rest
+        .or_else(|| Some(name.split_once(delimiter)?.1))?
+        .split(delimiter);
     let partition = numbers.next()?.parse().ok()?;
     let offset = numbers.next()?.split('.').next()?.parse().ok()?;
     let is_value = !name.contains(".keys.") && !name.contains(".headers.")
         || topic.contains(".keys")
         || topic.contains(".headers");
-    is_value.then(|| Route { topic: topic.into(), origin: Some((partition, offset)) })
+    is_value.then(|| Route {
+        topic: topic.into(),
+        origin: Some((partition, offset)),
+    })
 }
 
 /// Returns the folder that a path with patterns stood for before its current one.
 pub(super) fn expand_previous(root: &Location, now_ms: i64) -> Option<Location> {
-    let current = expand(root, now_ms).ok().filter(|current| current != root)?;
+    let current = expand(root, now_ms)
+        .ok()
+        .filter(|current| current != root)?;
     // The steps grow by a quarter, to more than a year, so none passes over a whole period.
     let mut steps = std::iter::successors(Some(1000), |ms| Some(ms + ms / 4)).take(80);
-    steps.find_map(|ms: i64| expand(root, now_ms - ms).ok().filter(|earlier| *earlier != current))
+    steps.find_map(|ms: i64| {
+        expand(root, now_ms - ms)
+            .ok()
+            .filter(|earlier| *earlier != current)
+    })
 }
 
 /// Replaces each `${PATTERN}` in a path by a time in the worker's zone.
 pub(super) fn expand(root: &Location, time_ms: i64) -> Result<Location> {
     let (mut path, mut rest) = (String::new(), root.path.as_str());
-    while let Some((before, (pattern, after))) =
-        rest.split_once("${").and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
+    while let Some((before, (pattern, after))) = rest
+        .split_once("${")
+        .and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
     {
         let time = DateTimeFormatter::new(pattern)
             .and_then(|it| it.format_timestamp(time_ms, &jiff::tz::TimeZone::system()));
         path += before;
         path += &time.map_err(|error| {
-            refusal("fs.uris", format!("has ${{{pattern}}}, which is no pattern for a time: {error}"))
+            refusal(
+                "fs.uris",
+                format!("has ${{{pattern}}}, which is no pattern for a time: {error}"),
+            )
         })?;
         rest = after;
     }
-    Ok(Location { store: root.store.clone(), path: path + rest })
+    Ok(Location {
+        store: root.store.clone(),
+        path: path + rest,
+    })
 }

@@ -60,8 +60,14 @@ impl Progress {
         let mut offset = SourceOffset::new();
         offset.insert("offset".to_owned(), self.records.into());
         offset.extend(self.size.map(|size| ("file-size".to_owned(), size.into())));
-        offset.extend(self.fingerprint.map(|fingerprint| ("fingerprint".to_owned(), fingerprint.into())));
-        offset.extend(self.has_columns.then(|| ("columns".to_owned(), true.into())));
+        offset.extend(
+            self.fingerprint
+                .map(|fingerprint| ("fingerprint".to_owned(), fingerprint.into())),
+        );
+        offset.extend(
+            self.has_columns
+                .then(|| ("columns".to_owned(), true.into())),
+        );
         offset.extend((self.bad_records > 0).then(|| ("bad".to_owned(), self.bad_records.into())));
         offset
     }
@@ -77,19 +83,31 @@ impl Progress {
             ("failed", self.has_failed.then_some(true.into())),
         ];
         let mut offset = self.to_short_offset();
-        offset.extend(more.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
+        offset.extend(
+            more.into_iter()
+                .filter_map(|(key, value)| Some((key.to_owned(), value?))),
+        );
         offset
     }
 
     /// Whether a listing shows the file as it was when it was read.
     pub(super) fn describes(&self, entry: &Entry) -> bool {
-        self.size == Some(entry.size) && self.modified_ms.is_none_or(|modified| modified == entry.modified_ms)
+        self.size == Some(entry.size)
+            && self
+                .modified_ms
+                .is_none_or(|modified| modified == entry.modified_ms)
     }
 
     /// Returns how much of a file is left. One without bookmarks counts as unread until its end.
     pub(super) fn unread_bytes(&self, entry: &Entry) -> u64 {
-        let position = if self.is_complete { self.size } else { self.bookmark.map(|it| it.position) };
-        position.and_then(|position| entry.size.checked_sub(position)).unwrap_or(entry.size)
+        let position = if self.is_complete {
+            self.size
+        } else {
+            self.bookmark.map(|it| it.position)
+        };
+        position
+            .and_then(|position| entry.size.checked_sub(position))
+            .unwrap_or(entry.size)
     }
 
     /// Returns where to go on in the file that is there now. One that has only grown goes on; any other begins anew.
@@ -107,14 +125,17 @@ impl Progress {
         let size = self.size.unwrap_or(0);
         // A large file that grows in small steps must not be read whole for each.
         let has_grown_little = entry.size > size.max(CHUNK_SIZE) && entry.size - size < size / 4;
-        let whole = if self.describes(entry) && size > CHUNK_SIZE && self.fingerprint == Some(current) {
-            self.checksum
-        } else if entry.size > 2 * FINGERPRINT_BYTES && entry.size <= max_checksum_bytes && !has_grown_little
-        {
-            Some(checksum(input, entry.size)?)
-        } else {
-            None
-        };
+        let whole =
+            if self.describes(entry) && size > CHUNK_SIZE && self.fingerprint == Some(current) {
+                self.checksum
+            } else if entry.size > 2 * FINGERPRINT_BYTES
+                && entry.size <= max_checksum_bytes
+                && !has_grown_little
+            {
+                Some(checksum(input, entry.size)?)
+            } else {
+                None
+            };
         let start = Self {
             size: Some(entry.size),
             fingerprint: Some(current),
@@ -125,14 +146,21 @@ impl Progress {
         let is_same = match self.fingerprint {
             _ if self.records == 0 => return Ok(start),
             _ if entry.size < size
-                || is_consumed && self.is_complete && entry.size == size && !self.describes(entry) =>
+                || is_consumed
+                    && self.is_complete
+                    && entry.size == size
+                    && !self.describes(entry) =>
             {
                 false
             }
-            _ if self.checksum.is_some() && whole.is_some() && entry.size == size => self.checksum == whole,
+            _ if self.checksum.is_some() && whole.is_some() && entry.size == size => {
+                self.checksum == whole
+            }
             _ if self.checksum.is_some() => self.checksum == Some(checksum(input, size)?),
             // Only the time shows a change in the middle.
-            _ if entry.size == size && size > 2 * FINGERPRINT_BYTES && !self.describes(entry) => false,
+            _ if entry.size == size && size > 2 * FINGERPRINT_BYTES && !self.describes(entry) => {
+                false
+            }
             Some(earlier) if entry.size > size => earlier == fingerprint(input, size)?,
             earlier => earlier.is_none_or(|earlier| earlier == current),
         };
@@ -149,18 +177,32 @@ impl Progress {
             input.note("a binary file that was taken for text is read again from its start");
             return Ok(start);
         }
-        let start = Self { bad_records: self.bad_records, ..start };
+        let start = Self {
+            bad_records: self.bad_records,
+            ..start
+        };
         if self.is_unterminated
-            && input.read(size..size + 1)?.iter().any(|byte| !matches!(byte, b'\n' | b'\r'))
+            && input
+                .read(size..size + 1)?
+                .iter()
+                .any(|byte| !matches!(byte, b'\n' | b'\r'))
         {
             tracing::warn!(
                 file = &*input.name,
                 "the last line was not whole when it was read, so it is read again; raise file.settle.ms"
             );
-            return Ok(Self { records: self.records - 1, ..start });
+            return Ok(Self {
+                records: self.records - 1,
+                ..start
+            });
         }
         let is_unterminated = self.is_unterminated && entry.size == size;
-        Ok(Self { records: self.records, bookmark: self.bookmark, is_unterminated, ..start })
+        Ok(Self {
+            records: self.records,
+            bookmark: self.bookmark,
+            is_unterminated,
+            ..start
+        })
     }
 }
 

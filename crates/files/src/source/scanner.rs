@@ -17,7 +17,9 @@ use crate::{
 };
 use connect_api::{
     Error, Result,
-    record::{Document, Header, Record, SourceOffsets, SourcePartition, SourceRecord, offset_tombstone},
+    record::{
+        Document, Header, Record, SourceOffsets, SourcePartition, SourceRecord, offset_tombstone,
+    },
 };
 use schema::data::{Data, Schema};
 use std::{
@@ -110,7 +112,11 @@ impl FileState {
 
     /// Returns how long the file has been seen as it is now.
     fn watched(&self, entry: &Entry) -> Duration {
-        if self.progress.describes(entry) { self.seen_at.elapsed() } else { Duration::ZERO }
+        if self.progress.describes(entry) {
+            self.seen_at.elapsed()
+        } else {
+            Duration::ZERO
+        }
     }
 
     fn cleanup<'a>(&self, plan: &'a Plan) -> &'a Cleanup {
@@ -152,25 +158,37 @@ impl Scanner {
         let is_backup = matches!(self.plan.selection, Selection::Backup(_));
         for (partition, offset) in from {
             // All tasks must agree, so the files of the others count too.
-            if self.name_in(partition).is_some_and(|name| name.contains('='))
+            if self
+                .name_in(partition)
+                .is_some_and(|name| name.contains('='))
                 && Progress::from_offset(offset)
                     .is_some_and(|it| it.records > 0 && it.size.is_some() && !it.has_columns)
             {
                 self.plan.path_columns.withhold();
             }
-            let Some(name) =
-                self.name_in(partition).filter(|name| is_backup || self.owns(java::hash_code(name)))
+            let Some(name) = self
+                .name_in(partition)
+                .filter(|name| is_backup || self.owns(java::hash_code(name)))
             else {
                 continue;
             };
             let progress = Progress::from_offset(offset).ok_or_else(|| {
-                Error::new(format!("the offset of {name} has no number `offset`; reset it"))
+                Error::new(format!(
+                    "the offset of {name} has no number `offset`; reset it"
+                ))
             })?;
             if progress.is_complete && self.plan.must_keep(&progress) {
-                self.problems.insert(name.to_owned(), status::kept(&progress));
+                self.problems
+                    .insert(name.to_owned(), status::kept(&progress));
             }
             // The settings may have changed, so a bad file gets another attempt.
-            self.files.insert(name.to_owned(), FileState::new(Progress { has_failed: false, ..progress }));
+            self.files.insert(
+                name.to_owned(),
+                FileState::new(Progress {
+                    has_failed: false,
+                    ..progress
+                }),
+            );
         }
         Ok(())
     }
@@ -184,8 +202,12 @@ impl Scanner {
 
     pub(super) fn delivered(&mut self, offsets: &SourceOffsets) {
         for (partition, offset) in offsets {
-            if let Some(tracked) = self.name_in(partition).and_then(|name| self.files.get_mut(name)) {
-                tracked.is_committed = Progress::from_offset(offset).as_ref() == Some(&tracked.progress);
+            if let Some(tracked) = self
+                .name_in(partition)
+                .and_then(|name| self.files.get_mut(name))
+            {
+                tracked.is_committed =
+                    Progress::from_offset(offset).as_ref() == Some(&tracked.progress);
             }
         }
     }
@@ -193,7 +215,11 @@ impl Scanner {
     /// Returns how long there is nothing to do.
     pub(super) fn idle_time(&self) -> Duration {
         let has_work = self.open.is_some() || !self.queue.is_empty() || self.error.is_some();
-        if has_work { Duration::ZERO } else { self.scan_at.saturating_duration_since(Instant::now()) }
+        if has_work {
+            Duration::ZERO
+        } else {
+            self.scan_at.saturating_duration_since(Instant::now())
+        }
     }
 
     pub(super) fn poll(&mut self, room: usize) -> Result<Vec<SourceRecord>> {
@@ -217,7 +243,10 @@ impl Scanner {
         while self.error.is_none() && !batch.is_full() && Instant::now() < deadline {
             if let Some((root, mut file)) = self.open.take() {
                 let stop = file.read(&self.plan, &mut batch);
-                file.input.take_notes().into_iter().for_each(|note| self.notes.add(&file.name, note));
+                file.input
+                    .take_notes()
+                    .into_iter()
+                    .for_each(|note| self.notes.add(&file.name, note));
                 if file.input.outage().is_none() {
                     self.last_contact = Some(Instant::now());
                 }
@@ -231,7 +260,9 @@ impl Scanner {
                 }
                 continue;
             }
-            let Some(queued) = self.queue.pop_front() else { break };
+            let Some(queued) = self.queue.pop_front() else {
+                break;
+            };
             self.queued_bytes -= queued.unread_bytes;
             let name = self.plan.name(&self.roots[queued.root], &queued.entry);
             if let Err(error) = if_found(self.open_or_clean_up(&name, queued)) {
@@ -250,7 +281,9 @@ impl Scanner {
             }));
         }
         self.has_returned_records |= !batch.records.is_empty();
-        self.error.take_if(|_| batch.records.is_empty()).map_or(Ok(batch.records), Err)
+        self.error
+            .take_if(|_| batch.records.is_empty())
+            .map_or(Ok(batch.records), Err)
     }
 
     fn name_in<'a>(&self, partition: &'a Document) -> Option<&'a str> {
@@ -271,7 +304,9 @@ impl Scanner {
                 && self.is_settled(Some(tracked), root, entry)
                 && *tracked.cleanup(&self.plan) != Cleanup::Keep;
         }
-        self.is_whole(Some(tracked), root, entry) || !tracked.is_waiting || !tracked.progress.describes(entry)
+        self.is_whole(Some(tracked), root, entry)
+            || !tracked.is_waiting
+            || !tracked.progress.describes(entry)
     }
 
     /// Whether the end of a file also ends its last record.
@@ -301,7 +336,12 @@ impl Scanner {
     fn open_or_clean_up(
         &mut self,
         name: &str,
-        QueuedFile { root, mut entry, route, .. }: QueuedFile,
+        QueuedFile {
+            root,
+            mut entry,
+            route,
+            ..
+        }: QueuedFile,
     ) -> store::Result<()> {
         let tracked = self.files.get(name);
         // Roots can overlap, so the file may have been read since it was listed.
@@ -316,33 +356,65 @@ impl Scanner {
         }
         let reader = self.stores[root].open(&mut entry)?;
         let is_open = self.is_open_for_writing(root, &entry);
-        let input =
-            Input::new(reader, entry.size, name.into(), !is_open && self.is_whole(tracked, root, &entry))?;
-        let tracked =
-            self.files.entry(name.to_owned()).or_insert_with(|| FileState::new(Progress::default()));
+        let input = Input::new(
+            reader,
+            entry.size,
+            name.into(),
+            !is_open && self.is_whole(tracked, root, &entry),
+        )?;
+        let tracked = self
+            .files
+            .entry(name.to_owned())
+            .or_insert_with(|| FileState::new(Progress::default()));
         let is_consumed = self.plan.cleanup != Cleanup::Keep;
-        let may_be_touched = !(is_consumed || self.is_preview || self.stores[root].has_atomic_writes());
-        let max_checksum_bytes = if may_be_touched { MAX_CHECKSUM_BYTES } else { CHUNK_SIZE };
-        let progress = tracked.progress.resume(&entry, &input, is_consumed, max_checksum_bytes);
-        let mut progress =
-            progress.map_err(|error| store::Error::new(ErrorKind::Unavailable, error.to_string()))?;
+        let may_be_touched =
+            !(is_consumed || self.is_preview || self.stores[root].has_atomic_writes());
+        let max_checksum_bytes = if may_be_touched {
+            MAX_CHECKSUM_BYTES
+        } else {
+            CHUNK_SIZE
+        };
+        let progress = tracked
+            .progress
+            .resume(&entry, &input, is_consumed, max_checksum_bytes);
+        let mut progress = progress
+            .map_err(|error| store::Error::new(ErrorKind::Unavailable, error.to_string()))?;
         // The file gets another time when it is closed, and must not count as a new delivery then.
         progress.modified_ms.take_if(|_| is_open);
         if !tracked.progress.describes(&entry) {
             tracked.seen_at = Instant::now();
         }
-        let survey = tracked.survey.take().filter(|_| progress.records > 0).unwrap_or_default();
+        let survey = tracked
+            .survey
+            .take()
+            .filter(|_| progress.records > 0)
+            .unwrap_or_default();
         let (name, partition) = (name.to_owned(), self.partition(name));
         // An earlier position would count as lying behind the records that come now.
         self.positions.remove(&partition);
         self.halt_at = None;
-        let mut headers =
-            self.plan.envelope.as_ref().map(|it| it.headers(&self.roots[root], &entry)).unwrap_or_default();
-        let uri = || Data::new(Schema::string(), format!("{}{}", self.roots[root].store, entry.path));
-        headers.extend(self.plan.path_header.as_deref().map(|key| Header { key: key.into(), value: uri() }));
+        let mut headers = self
+            .plan
+            .envelope
+            .as_ref()
+            .map(|it| it.headers(&self.roots[root], &entry))
+            .unwrap_or_default();
+        let uri = || {
+            Data::new(
+                Schema::string(),
+                format!("{}{}", self.roots[root].store, entry.path),
+            )
+        };
+        headers.extend(self.plan.path_header.as_deref().map(|key| Header {
+            key: key.into(),
+            value: uri(),
+        }));
         let mut columns = PathColumns::new(self.plan.path_columns, &self.roots[root], &entry.path);
         progress.has_columns = self.plan.path_columns.is_on() && name.contains('=');
-        if columns.take_if(|_| !self.plan.path_columns.is_on()).is_some() {
+        if columns
+            .take_if(|_| !self.plan.path_columns.is_on())
+            .is_some()
+        {
             input.note("the records lack the partition columns of their path (file.partition.columns=below adds them)");
         }
         self.open = Some((
@@ -365,13 +437,20 @@ impl Scanner {
     }
 
     fn close(&mut self, mut file: OpenFile, fault: Option<Fault>) {
-        let (outage, is_waiting) =
-            (file.input.outage(), matches!(fault, Some(Fault::Incomplete(_))) && !file.input.is_settled);
+        let (outage, is_waiting) = (
+            file.input.outage(),
+            matches!(fault, Some(Fault::Incomplete(_))) && !file.input.is_settled,
+        );
         if outage.is_none() && !is_waiting {
-            (file.progress.is_complete, file.progress.has_failed) = (fault.is_none(), fault.is_some());
-            self.positions.insert(file.partition.clone(), file.progress.to_offset());
+            (file.progress.is_complete, file.progress.has_failed) =
+                (fault.is_none(), fault.is_some());
+            self.positions
+                .insert(file.partition.clone(), file.progress.to_offset());
         }
-        let tracked = self.files.get_mut(&file.name).expect("an open file is tracked");
+        let tracked = self
+            .files
+            .get_mut(&file.name)
+            .expect("an open file is tracked");
         tracked.survey = (tracked.progress.records > 0).then(|| std::mem::take(&mut file.survey));
         (tracked.progress, tracked.is_committed, tracked.is_waiting) =
             (file.progress.clone(), false, is_waiting);
@@ -387,8 +466,10 @@ impl Scanner {
             }
             None => drop(self.problems.remove(&file.name)),
             Some(Fault::Incomplete(reason)) if is_waiting => {
-                self.problems
-                    .insert(file.name, format!("{reason}, and may still be written (file.settle.ms)"));
+                self.problems.insert(
+                    file.name,
+                    format!("{reason}, and may still be written (file.settle.ms)"),
+                );
             }
             Some(Fault::Incomplete(reason) | Fault::Invalid(reason)) => {
                 tracing::error!(
@@ -398,9 +479,11 @@ impl Scanner {
                     "cannot read the rest of a file"
                 );
                 if self.plan.tolerates_errors && !self.is_preview {
-                    self.error = Some(file.dead_letter(&reason, Data::new(Schema::string(), &file.name)));
+                    self.error =
+                        Some(file.dead_letter(&reason, Data::new(Schema::string(), &file.name)));
                 }
-                self.halt_at = (self.plan.halts_on_error && !self.is_preview).then(|| file.name.clone());
+                self.halt_at =
+                    (self.plan.halts_on_error && !self.is_preview).then(|| file.name.clone());
                 self.problems.insert(file.name, reason);
             }
         }
@@ -408,13 +491,20 @@ impl Scanner {
 
     /// Begins anew with a listing, so that an outage keeps the order of the files.
     fn attempt_failed(&mut self, name: &str, error: &store::Error) {
-        let tracked =
-            self.files.entry(name.to_owned()).or_insert_with(|| FileState::new(Progress::default()));
+        let tracked = self
+            .files
+            .entry(name.to_owned())
+            .or_insert_with(|| FileState::new(Progress::default()));
         tracked.attempts = tracked.attempts.saturating_add(1);
         if tracked.attempts <= MAX_ATTEMPTS && error.kind != ErrorKind::Refused {
             self.queue.clear();
-            (self.scan_at, self.error) = (Instant::now(), Some(Error::retriable(error.to_string())));
-        } else if self.problems.insert(name.to_owned(), error.to_string()).is_none() {
+            (self.scan_at, self.error) =
+                (Instant::now(), Some(Error::retriable(error.to_string())));
+        } else if self
+            .problems
+            .insert(name.to_owned(), error.to_string())
+            .is_none()
+        {
             tracing::error!(file = name, %error, "going on with the other files");
         }
     }
@@ -447,7 +537,8 @@ impl Scanner {
         }
         self.files.remove(name);
         // The next file of this name is another one.
-        self.positions.insert(self.partition(name), offset_tombstone());
+        self.positions
+            .insert(self.partition(name), offset_tombstone());
         if let (Some(reason), Some(_)) = (self.problems.remove(name), self.halt_at.take()) {
             self.error = Some(Error::new(format!(
                 "{name}: {reason}; the file is in error.path now, and halt.on.error is true"
@@ -458,5 +549,10 @@ impl Scanner {
 }
 
 fn age(entry: &Entry) -> Duration {
-    Duration::from_millis(now_ms().saturating_sub(entry.modified_ms).try_into().unwrap_or(0))
+    Duration::from_millis(
+        now_ms()
+            .saturating_sub(entry.modified_ms)
+            .try_into()
+            .unwrap_or(0),
+    )
 }

@@ -40,31 +40,57 @@ enum Class {
 }
 
 const CONDITIONS: &[Condition] = &[
-    (&["finished.path"], "cleanup.policy", &["MOVE", "MOVEBYDATE"]),
+    (
+        &["finished.path"],
+        "cleanup.policy",
+        &["MOVE", "MOVEBYDATE"],
+    ),
     (&["timestamp.field"], "timestamp.mode", &["FIELD"]),
-    (&["csv.escape.char"], "csv.rfc.4180.parser.enabled", &["false"]),
+    (
+        &["csv.escape.char"],
+        "csv.rfc.4180.parser.enabled",
+        &["false"],
+    ),
 ];
 
 pub(super) fn plugins() -> Vec<ConnectorPlugin> {
     let plugin = |class: Class| {
-        let name =
-            format!("com.github.jcustenborder.kafka.connect.spooldir.SpoolDir{class:?}SourceConnector");
+        let name = format!(
+            "com.github.jcustenborder.kafka.connect.spooldir.SpoolDir{class:?}SourceConnector"
+        );
         super::plugin(
             &name,
             with_conditions(ConfigDef::of(keys(class)).with_policy(policy()), CONDITIONS),
             Arc::new(move |config| plan(config, class)),
         )
     };
-    [Class::Csv, Class::Json, Class::SchemaLessJson, Class::LineDelimited, Class::Avro].map(plugin).into()
+    [
+        Class::Csv,
+        Class::Json,
+        Class::SchemaLessJson,
+        Class::LineDelimited,
+        Class::Avro,
+    ]
+    .map(plugin)
+    .into()
 }
 
 fn keys(class: Class) -> Vec<Key> {
     let mut keys = vec![
         required("topic", "The topic for the records."),
         required("input.path", "The folder into which files are dropped."),
-        required("input.file.pattern", "A regular expression for the whole name of a file."),
-        required("error.path", "The folder to which files are moved that cannot be read."),
-        optional("finished.path", "The folder to which files are moved whose records are all in Kafka."),
+        required(
+            "input.file.pattern",
+            "A regular expression for the whole name of a file.",
+        ),
+        required(
+            "error.path",
+            "The folder to which files are moved that cannot be read.",
+        ),
+        optional(
+            "finished.path",
+            "The folder to which files are moved whose records are all in Kafka.",
+        ),
         choice(
             "cleanup.policy",
             &["MOVE", "MOVEBYDATE", "DELETE", "NONE"],
@@ -75,9 +101,22 @@ fn keys(class: Class) -> Vec<Key> {
             false,
             "Whether a moved file keeps its path below `input.path`.",
         ),
-        flag("input.path.walk.recursively", false, "Whether the folders below are read too."),
-        flag("halt.on.error", false, "Whether the task fails after a bad file. Java's default is `true`."),
-        number("file.minimum.age.ms", 0, 0, "How long after its last change a file is read at the earliest."),
+        flag(
+            "input.path.walk.recursively",
+            false,
+            "Whether the folders below are read too.",
+        ),
+        flag(
+            "halt.on.error",
+            false,
+            "Whether the task fails after a bad file. Java's default is `true`.",
+        ),
+        number(
+            "file.minimum.age.ms",
+            0,
+            0,
+            "How long after its last change a file is read at the earliest.",
+        ),
         list(
             "files.sort.attributes",
             "NameAsc",
@@ -88,14 +127,27 @@ fn keys(class: Class) -> Vec<Key> {
             ".PROCESSING",
             "Files with this ending are not read. No such markers are written.",
         ),
-        number("batch.size", 1000, 1, "Maximum number of records in one poll."),
-        number("empty.poll.wait.ms", 500, 1, "Milliseconds between two listings."),
+        number(
+            "batch.size",
+            1000,
+            1,
+            "Maximum number of records in one poll.",
+        ),
+        number(
+            "empty.poll.wait.ms",
+            500,
+            1,
+            "Milliseconds between two listings.",
+        ),
         choice(
             "timestamp.mode",
             &["PROCESS_TIME", "FILE_TIME", "FIELD"],
             "The timestamp of a record: `PROCESS_TIME`, `FILE_TIME` or `FIELD`.",
         ),
-        optional("timestamp.field", "For `FIELD`, a field of the type Timestamp."),
+        optional(
+            "timestamp.field",
+            "For `FIELD`, a field of the type Timestamp.",
+        ),
     ];
     keys.extend(Plan::keys());
     keys.push(Scope::key(false));
@@ -138,7 +190,11 @@ fn keys(class: Class) -> Vec<Key> {
 }
 
 fn charset_key(class: Class) -> &'static str {
-    if class == Class::Csv { "csv.file.charset" } else { "file.charset" }
+    if class == Class::Csv {
+        "csv.file.charset"
+    } else {
+        "file.charset"
+    }
 }
 
 fn policy() -> Policy {
@@ -151,14 +207,26 @@ fn policy() -> Policy {
             ["task.partitioner", "task.index", "task.count"],
             "tasks share the files by their names",
         )
-        .refuse_unless("csv.strict.quotes", &["false"], "it would drop the text outside of quotes; remove it")
+        .refuse_unless(
+            "csv.strict.quotes",
+            &["false"],
+            "it would drop the text outside of quotes; remove it",
+        )
         .refuse_unless("csv.ignore.quotations", &["false"], "set csv.quote.char=0")
-        .refuse_unless("csv.ignore.leading.whitespace", &["true"], "blanks before a quote are always ignored")
+        .refuse_unless(
+            "csv.ignore.leading.whitespace",
+            &["true"],
+            "blanks before a quote are always ignored",
+        )
 }
 
 fn plan(config: &Config, class: Class) -> Result<Plan> {
-    let pattern = AnchoredPattern::new(config.string("input.file.pattern"))
-        .map_err(|error| refusal("input.file.pattern", format!("is no regular expression: {error}")))?;
+    let pattern = AnchoredPattern::new(config.string("input.file.pattern")).map_err(|error| {
+        refusal(
+            "input.file.pattern",
+            format!("is no regular expression: {error}"),
+        )
+    })?;
     let selection = Selection::Matching(
         pattern,
         config.string("processing.file.extension").to_owned(),
@@ -180,7 +248,10 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
     };
     let input = folder("input.path")?;
     if !host::fs::from_uri_path(&input.path).is_dir() {
-        return Err(refusal("input.path", format!("is {}, which is no folder on this worker", input.path)));
+        return Err(refusal(
+            "input.path",
+            format!("is {}, which is no folder on this worker", input.path),
+        ));
     }
     let moved = |key: &str, has_date_folders| match folder(key)? {
         folder if folder == input => Err(refusal(key, "must not be input.path")),
@@ -206,9 +277,15 @@ fn plan(config: &Config, class: Class) -> Result<Plan> {
     plan.min_age = config.millis("file.minimum.age.ms").unwrap_or_default();
     plan.scan_interval = config.millis("empty.poll.wait.ms").unwrap_or_default();
     plan.batch_size = config.count("batch.size");
-    plan.order =
-        config.list("files.sort.attributes").iter().map(|name| order(name)).collect::<Result<_>>()?;
-    plan.envelope = Some(Envelope::new(config, matches!(class, Class::Csv | Class::Json))?);
+    plan.order = config
+        .list("files.sort.attributes")
+        .iter()
+        .map(|name| order(name))
+        .collect::<Result<_>>()?;
+    plan.envelope = Some(Envelope::new(
+        config,
+        matches!(class, Class::Csv | Class::Json),
+    )?);
     Ok(plan)
 }
 
@@ -234,10 +311,17 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
         return Ok(ReadFormat::Avro);
     }
     let charset = Charset::from_setting(config, charset_key(class))?;
-    let json = |typing| Ok(ReadFormat::Json(json::Options::new(config, charset, typing)));
+    let json = |typing| {
+        Ok(ReadFormat::Json(json::Options::new(
+            config, charset, typing,
+        )))
+    };
     match class {
         Class::LineDelimited => {
-            return Ok(ReadFormat::Lines(lines::Options { charset, schema: Schema::string().into() }));
+            return Ok(ReadFormat::Lines(lines::Options {
+                charset,
+                schema: Schema::string().into(),
+            }));
         }
         Class::SchemaLessJson => return json(Typing::Text),
         _ => {}
@@ -247,21 +331,38 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
         config.string("schema.generation.value.name").to_owned(),
     );
     if declared.is_none() && !config.boolean("schema.generation.enabled") {
-        return Err(refusal("value.schema", "is needed, unless schema.generation.enabled is true"));
+        return Err(refusal(
+            "value.schema",
+            "is needed, unless schema.generation.enabled is true",
+        ));
     }
     let pattern = |text: &String| {
-        DateTimeFormatter::new(text)
-            .map_err(|error| refusal("parser.timestamp.date.formats", format!("has {text}: {error}")))
+        DateTimeFormatter::new(text).map_err(|error| {
+            refusal(
+                "parser.timestamp.date.formats",
+                format!("has {text}: {error}"),
+            )
+        })
     };
-    let formats = config.list("parser.timestamp.date.formats").iter().map(pattern).collect::<Result<_>>()?;
-    let dates = Dates { formats, zone: zone(config, "parser.timestamp.timezone")? };
+    let formats = config
+        .list("parser.timestamp.date.formats")
+        .iter()
+        .map(pattern)
+        .collect::<Result<_>>()?;
+    let dates = Dates {
+        formats,
+        zone: zone(config, "parser.timestamp.timezone")?,
+    };
     if class == Class::Json {
-        return json(declared.map_or(Typing::Strings(name), |schema| Typing::Declared(schema, dates.into())));
+        return json(declared.map_or(Typing::Strings(name), |schema| {
+            Typing::Declared(schema, dates.into())
+        }));
     }
     let columns = match declared {
-        Some(schema) => {
-            Columns::Declared { schema, ignores_case: !config.boolean("csv.case.sensitive.field.names") }
-        }
+        Some(schema) => Columns::Declared {
+            schema,
+            ignores_case: !config.boolean("csv.case.sensitive.field.names"),
+        },
         None => {
             let numbered = |number| format!("column{number:02}");
             Columns::Found {
@@ -273,22 +374,36 @@ fn format(config: &Config, class: Class) -> Result<ReadFormat> {
             }
         }
     };
-    Ok(ReadFormat::Csv(csv::Options { charset, columns, dates, ..csv_options(config) }.into()))
+    Ok(ReadFormat::Csv(
+        csv::Options {
+            charset,
+            columns,
+            dates,
+            ..csv_options(config)
+        }
+        .into(),
+    ))
 }
 
 fn csv_options(config: &Config) -> csv::Options {
     let character = |key| u8::try_from(config.int(key)).ok().filter(|code| *code != 0);
     let is_given = |key: &str| config.settings().contains_key(key);
     let nulls = config.lowercase("csv.null.field.indicator");
-    let empty =
-        |kind: &str| if nulls == kind || nulls == "both" { Empty::Null } else { Empty::Text(String::new()) };
+    let empty = |kind: &str| {
+        if nulls == kind || nulls == "both" {
+            Empty::Null
+        } else {
+            Empty::Text(String::new())
+        }
+    };
     let quote = character("csv.quote.char");
     let has_escape = quote.is_some() && !config.boolean("csv.rfc.4180.parser.enabled");
     csv::Options {
         dialect: csv::Dialect {
             separator: vec![character("csv.separator.char").unwrap_or(0)],
             quote,
-            escape: character("csv.escape.char").filter(|_| has_escape && is_given("csv.escape.char")),
+            escape: character("csv.escape.char")
+                .filter(|_| has_escape && is_given("csv.escape.char")),
             trims_start: false,
             trims_end: false,
             keeps_carriage_returns: config.boolean("csv.keep.carriage.return"),

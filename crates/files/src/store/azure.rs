@@ -33,7 +33,10 @@ pub(crate) struct Settings {
 impl Settings {
     pub(crate) fn keys() -> Vec<Key> {
         let own = vec![
-            optional("azblob.account.name", "The storage account. Default: `$AZURE_STORAGE_ACCOUNT`."),
+            optional(
+                "azblob.account.name",
+                "The storage account. Default: `$AZURE_STORAGE_ACCOUNT`.",
+            ),
             secret(
                 KEY,
                 "A key of the account. Default: the login in the environment, then the managed identity.",
@@ -48,22 +51,36 @@ impl Settings {
     }
 
     pub(crate) fn new(config: &Config) -> connect_api::Result<Self> {
-        let [key, sas_token] = [KEY, SAS_TOKEN].map(|key| config.non_empty_secret(key).map(Into::into));
+        let [key, sas_token] =
+            [KEY, SAS_TOKEN].map(|key| config.non_empty_secret(key).map(Into::into));
         if key.is_some() && sas_token.is_some() {
-            return Err(refusal(SAS_TOKEN, format!("is set beside {KEY}; remove one of them")));
+            return Err(refusal(
+                SAS_TOKEN,
+                format!("is set beside {KEY}; remove one of them"),
+            ));
         }
         let connection = Connection {
             endpoint: endpoint(config, &["azblob.endpoint", "store.url"])?,
             proxy: PROXY.read(config)?,
         };
-        let account = config.non_empty_string("azblob.account.name").map(str::to_owned);
+        let account = config
+            .non_empty_string("azblob.account.name")
+            .map(str::to_owned);
         Ok(Self {
-            config: azure::Config { connection, account, key, sas_token },
+            config: azure::Config {
+                connection,
+                account,
+                key,
+                sas_token,
+            },
             part_size: DEFAULT_PART_SIZE,
         })
     }
 
     pub(super) fn connect(&self, name: &str) -> Result<Arc<dyn Store>> {
-        Ok(Arc::new(Objects::new(self.config.open(name, &process_environment)?, self.part_size)))
+        Ok(Arc::new(Objects::new(
+            self.config.open(name, &process_environment)?,
+            self.part_size,
+        )))
     }
 }

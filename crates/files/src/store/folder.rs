@@ -1,6 +1,8 @@
 //! The worker's own file system.
 
-use super::{Entry, Error, ErrorKind, RangeReader, Result, Store, if_found, temporary, warn_skipped};
+use super::{
+    Entry, Error, ErrorKind, RangeReader, Result, Store, if_found, temporary, warn_skipped,
+};
 use bytes::Bytes;
 use host::fs::{from_uri_path as native, to_uri_path};
 use std::{
@@ -36,13 +38,19 @@ impl Store for Folder {
     }
 
     fn stat(&self, path: &str) -> Result<Entry> {
-        Ok(entry(path.to_owned(), &fs::metadata(native(path)).map_err(failed("find", path))?))
+        Ok(entry(
+            path.to_owned(),
+            &fs::metadata(native(path)).map_err(failed("find", path))?,
+        ))
     }
 
     fn open(&self, listed: &mut Entry) -> Result<Box<dyn RangeReader>> {
         let path = listed.path.clone();
         let file = File::open(native(&path)).map_err(failed("open", &path))?;
-        *listed = entry(path.clone(), &file.metadata().map_err(failed("open", &path))?);
+        *listed = entry(
+            path.clone(),
+            &file.metadata().map_err(failed("open", &path))?,
+        );
         Ok(Box::new(OpenFile { file, path }))
     }
 
@@ -50,7 +58,10 @@ impl Store for Folder {
         let mut write = || {
             create_parent(native(path))?;
             let mut file = File::create(native(path))?;
-            io::copy(&mut io::BufReader::with_capacity(1 << 18, &mut *content), &mut file)?;
+            io::copy(
+                &mut io::BufReader::with_capacity(1 << 18, &mut *content),
+                &mut file,
+            )?;
             file.sync_all()
         };
         write().map_err(failed("write", path))
@@ -59,7 +70,8 @@ impl Store for Folder {
     fn create(&self, path: &str, mut content: &[u8]) -> Result<()> {
         let draft = temporary(path);
         self.write(&draft, &mut content)?;
-        let linked = fs::hard_link(native(&draft), native(path)).and_then(|()| sync_parent(native(path)));
+        let linked =
+            fs::hard_link(native(&draft), native(path)).and_then(|()| sync_parent(native(path)));
         self.delete(&draft)?;
         linked.map_err(failed("create", path))
     }
@@ -69,7 +81,10 @@ impl Store for Folder {
         match fs::rename(native(from), native(to)) {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
                 let draft = temporary(to);
-                self.write(&draft, &mut File::open(native(from)).map_err(failed("open", from))?)?;
+                self.write(
+                    &draft,
+                    &mut File::open(native(from)).map_err(failed("open", from))?,
+                )?;
                 self.rename(&draft, to)?;
                 self.delete(from)
             }
@@ -85,7 +100,11 @@ impl Store for Folder {
 }
 
 /// Links to files count as files. Links to folders are not followed, since they can form a circle.
-fn list_one(folder: &Path, folders: &mut Vec<PathBuf>, found: &mut dyn FnMut(Entry)) -> io::Result<()> {
+fn list_one(
+    folder: &Path,
+    folders: &mut Vec<PathBuf>,
+    found: &mut dyn FnMut(Entry),
+) -> io::Result<()> {
     for child in fs::read_dir(folder)? {
         let child = child?;
         let path = child.path();
@@ -94,7 +113,9 @@ fn list_one(folder: &Path, folders: &mut Vec<PathBuf>, found: &mut dyn FnMut(Ent
             continue;
         }
         // The file may be gone already, or be a link to nothing.
-        let Some(metadata) = fs::metadata(&path).ok().filter(Metadata::is_file) else { continue };
+        let Some(metadata) = fs::metadata(&path).ok().filter(Metadata::is_file) else {
+            continue;
+        };
         match path.into_os_string().into_string() {
             Ok(path) => found(entry(to_uri_path(path), &metadata)),
             Err(path) => warn_skipped(&format!("the name {path:?} is not UTF-8")),
@@ -105,16 +126,26 @@ fn list_one(folder: &Path, folders: &mut Vec<PathBuf>, found: &mut dyn FnMut(Ent
 
 fn entry(path: String, metadata: &Metadata) -> Entry {
     let millis = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
-    let modified_ms = match metadata.modified().unwrap_or(UNIX_EPOCH).duration_since(UNIX_EPOCH) {
+    let modified_ms = match metadata
+        .modified()
+        .unwrap_or(UNIX_EPOCH)
+        .duration_since(UNIX_EPOCH)
+    {
         Ok(after) => millis(after),
         // Rounded down, too.
         Err(before) => -millis(before.duration() + Duration::from_nanos(999_999)),
     };
-    Entry { path, size: metadata.len(), modified_ms }
+    Entry {
+        path,
+        size: metadata.len(),
+        modified_ms,
+    }
 }
 
 fn create_parent(path: &Path) -> io::Result<()> {
-    let Some(parent) = path.parent().filter(|parent| !parent.is_dir()) else { return Ok(()) };
+    let Some(parent) = path.parent().filter(|parent| !parent.is_dir()) else {
+        return Ok(());
+    };
     create_parent(parent)?;
     match fs::create_dir(parent) {
         Err(_) if parent.is_dir() => Ok(()),
@@ -152,7 +183,8 @@ struct OpenFile {
 impl RangeReader for OpenFile {
     fn read(&self, range: Range<u64>) -> Result<Bytes> {
         let mut bytes = vec![0; (range.end - range.start) as usize];
-        host::fs::read_exact_at(&self.file, &mut bytes, range.start).map_err(failed("read", &self.path))?;
+        host::fs::read_exact_at(&self.file, &mut bytes, range.start)
+            .map_err(failed("read", &self.path))?;
         Ok(bytes.into())
     }
 }

@@ -50,24 +50,42 @@ impl Settings {
 
     pub(crate) fn new(config: &Config) -> connect_api::Result<Self> {
         let unusable = |key, error| refusal(key, format!("cannot be used: {error}"));
-        config.non_empty_string(PATH).map(resources::require_path).transpose()?;
+        config
+            .non_empty_string(PATH)
+            .map(resources::require_path)
+            .transpose()?;
         let credentials = match (config.non_empty_string(PATH), config.non_empty_secret(JSON)) {
             (Some(_), Some(_)) => {
-                return Err(refusal(JSON, format!("is set beside {PATH}; remove one of them")));
+                return Err(refusal(
+                    JSON,
+                    format!("is set beside {PATH}; remove one of them"),
+                ));
             }
-            (Some(path), None) => Some(Credentials::read(path).map_err(|error| unusable(PATH, error))?),
-            (None, text) => {
-                text.map(Credentials::parse).transpose().map_err(|error| unusable(JSON, error))?
+            (Some(path), None) => {
+                Some(Credentials::read(path).map_err(|error| unusable(PATH, error))?)
             }
+            (None, text) => text
+                .map(Credentials::parse)
+                .transpose()
+                .map_err(|error| unusable(JSON, error))?,
         };
         let connection = Connection {
             endpoint: endpoint(config, &["gcs.endpoint", "store.url"])?,
             proxy: PROXY.read(config)?,
         };
-        Ok(Self { config: google::Config { connection, credentials }, part_size: DEFAULT_PART_SIZE })
+        Ok(Self {
+            config: google::Config {
+                connection,
+                credentials,
+            },
+            part_size: DEFAULT_PART_SIZE,
+        })
     }
 
     pub(super) fn connect(&self, name: &str) -> Result<Arc<dyn Store>> {
-        Ok(Arc::new(Objects::new(self.config.open(name, &process_environment)?, self.part_size)))
+        Ok(Arc::new(Objects::new(
+            self.config.open(name, &process_environment)?,
+            self.part_size,
+        )))
     }
 }

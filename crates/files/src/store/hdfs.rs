@@ -1,7 +1,8 @@
 //! HDFS, through its own protocol. The library loads `libgssapi_krb5` only if Kerberos is configured.
 
 use super::{
-    Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store, next_part, temporary, warn_skipped,
+    Entry, Error, ErrorKind, REQUEST_TIMEOUT, RangeReader, Result, Store, next_part, temporary,
+    warn_skipped,
 };
 use crate::settings::{flag, refusal};
 use bytes::Bytes;
@@ -9,7 +10,9 @@ use connect_api::{
     config_def::{Config, Key, keys::optional},
     connector::Step,
 };
-use hdfs_native::{Client, ClientBuilder, HdfsError, WriteOptions, client::FileStatus, file::FileReader};
+use hdfs_native::{
+    Client, ClientBuilder, HdfsError, WriteOptions, client::FileStatus, file::FileReader,
+};
 use std::{collections::BTreeMap, io::Read, net::ToSocketAddrs, ops::Range, path::Path};
 use tokio::runtime::Handle;
 
@@ -35,7 +38,10 @@ impl Settings {
                 "hadoop.conf.dir",
                 "Folder with `core-site.xml` and `hdfs-site.xml`. Default: `$HADOOP_CONF_DIR`.",
             ),
-            optional("hadoop.home", "Hadoop's folder, whose `etc/hadoop` is read without `hadoop.conf.dir`."),
+            optional(
+                "hadoop.home",
+                "Hadoop's folder, whose `etc/hadoop` is read without `hadoop.conf.dir`.",
+            ),
             optional(
                 "hadoop.user.name",
                 "The user in HDFS. Default: `$HADOOP_USER_NAME`, then the worker's user.",
@@ -62,17 +68,29 @@ impl Settings {
             principal: text("connect.hdfs.principal"),
             keytab: text("connect.hdfs.keytab"),
         };
-        settings.config_folder.as_deref().map(connect_api::resources::require_path).transpose()?;
-        if let Some(folder) = settings.config_folder.as_ref().filter(|folder| !Path::new(folder).is_dir()) {
+        settings
+            .config_folder
+            .as_deref()
+            .map(connect_api::resources::require_path)
+            .transpose()?;
+        if let Some(folder) = settings
+            .config_folder
+            .as_ref()
+            .filter(|folder| !Path::new(folder).is_dir())
+        {
             return Err(refusal(
                 "hadoop.conf.dir",
                 format!("is {folder}, which is no folder on this worker"),
             ));
         }
-        settings.config_folder =
-            settings.config_folder.or(text("hadoop.home").map(|home| home + "/etc/hadoop"));
+        settings.config_folder = settings
+            .config_folder
+            .or(text("hadoop.home").map(|home| home + "/etc/hadoop"));
         if config.boolean("hdfs.authentication.kerberos") {
-            settings.properties.insert("hadoop.security.authentication".to_owned(), "kerberos".to_owned());
+            settings.properties.insert(
+                "hadoop.security.authentication".to_owned(),
+                "kerberos".to_owned(),
+            );
         } else if settings.principal.is_some() || settings.keytab.is_some() {
             return Err(refusal(
                 "hdfs.authentication.kerberos",
@@ -90,10 +108,15 @@ pub(super) struct Hdfs {
 
 impl Hdfs {
     pub(super) fn new(url: &str, settings: &Settings) -> Result<Self> {
-        let caller = Caller { runtime: Handle::current(), url: url.to_owned() };
+        let caller = Caller {
+            runtime: Handle::current(),
+            url: url.to_owned(),
+        };
         let mut properties = settings.properties.clone();
         // The worker retries, and shows meanwhile what is wrong.
-        properties.entry("dfs.client.failover.max.attempts".to_owned()).or_insert_with(|| "3".to_owned());
+        properties
+            .entry("dfs.client.failover.max.attempts".to_owned())
+            .or_insert_with(|| "3".to_owned());
         // The client of the key management server takes the provider of the process. An error means that there is one.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder = ClientBuilder::new()
@@ -123,12 +146,18 @@ impl Hdfs {
                     "cannot use {KEY_PROVIDER}, so encryption zones cannot be read or written"
                 );
                 let mut settings = settings.clone();
-                settings.properties.insert(KEY_PROVIDER.to_owned(), String::new());
+                settings
+                    .properties
+                    .insert(KEY_PROVIDER.to_owned(), String::new());
                 return Self::new(url, &settings);
             }
             Err(error) => {
-                let advice = "give the name node's port, or the name service's files in hadoop.conf.dir";
-                return Err(Error::new(ErrorKind::Refused, format!("cannot use {url}: {error}; {advice}")));
+                let advice =
+                    "give the name node's port, or the name service's files in hadoop.conf.dir";
+                return Err(Error::new(
+                    ErrorKind::Refused,
+                    format!("cannot use {url}: {error}; {advice}"),
+                ));
             }
         };
         Ok(Self { client, caller })
@@ -142,8 +171,11 @@ impl Store for Hdfs {
             let listing = self.client.list_status_iter(&folder, false);
             let is_below = folder.len() > path.len().max(1);
             loop {
-                match self.caller.call("list", &folder, Box::pin(async { listing.next().await.transpose() }))
-                {
+                match self.caller.call(
+                    "list",
+                    &folder,
+                    Box::pin(async { listing.next().await.transpose() }),
+                ) {
                     Ok(None) => break,
                     Ok(Some(status)) if !status.isdir => found(entry(status)),
                     Ok(Some(status)) => folders.extend(is_recursive.then_some(status.path)),
@@ -160,43 +192,65 @@ impl Store for Hdfs {
     }
 
     fn stat(&self, path: &str) -> Result<Entry> {
-        let status = self.caller.call("find", path, Box::pin(self.client.get_file_info(path)))?;
+        let status = self
+            .caller
+            .call("find", path, Box::pin(self.client.get_file_info(path)))?;
         Ok(entry(status))
     }
 
     fn open(&self, listed: &mut Entry) -> Result<Box<dyn RangeReader>> {
         let path = listed.path.clone();
-        let reader = self.caller.call("open", &path, Box::pin(self.client.read(&path)))?;
+        let reader = self
+            .caller
+            .call("open", &path, Box::pin(self.client.read(&path)))?;
         *listed = self.stat(&path)?;
-        Ok(Box::new(OpenFile { reader, path, caller: self.caller.clone() }))
+        Ok(Box::new(OpenFile {
+            reader,
+            path,
+            caller: self.caller.clone(),
+        }))
     }
 
     fn write(&self, path: &str, content: &mut dyn Read) -> Result<()> {
-        let create = self.client.create(path, WriteOptions::default().overwrite(true));
+        let create = self
+            .client
+            .create(path, WriteOptions::default().overwrite(true));
         let mut writer = self.caller.call("create", path, Box::pin(create))?;
         loop {
             let part = next_part(content, PART_SIZE)?;
             if part.is_empty() {
                 return self.caller.call("close", path, Box::pin(writer.close()));
             }
-            self.caller.call("write", path, Box::pin(writer.write_bytes(part.into())))?;
+            self.caller
+                .call("write", path, Box::pin(writer.write_bytes(part.into())))?;
         }
     }
 
     fn create(&self, path: &str, mut content: &[u8]) -> Result<()> {
         let draft = temporary(path);
         self.write(&draft, &mut content)?;
-        self.caller.call("create", path, Box::pin(self.client.rename(&draft, path, false)))
+        self.caller.call(
+            "create",
+            path,
+            Box::pin(self.client.rename(&draft, path, false)),
+        )
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
         if let Some((folder, _)) = to.rsplit_once('/').filter(|(folder, _)| !folder.is_empty()) {
-            self.caller.call("create", folder, Box::pin(self.client.mkdirs(folder, 0o755, true)))?;
+            self.caller.call(
+                "create",
+                folder,
+                Box::pin(self.client.mkdirs(folder, 0o755, true)),
+            )?;
         }
-        let moved = self.caller.call("move", from, Box::pin(self.client.rename(from, to, true)));
+        let moved = self
+            .caller
+            .call("move", from, Box::pin(self.client.rename(from, to, true)));
         moved.map_err(|mut error| {
             if error.message.contains(ZONE) {
-                error.message += " Put logs.dir, or policy.cleanup.move, into the same zone as the files";
+                error.message +=
+                    " Put logs.dir, or policy.cleanup.move, into the same zone as the files";
             }
             error
         })
@@ -206,7 +260,9 @@ impl Store for Hdfs {
     fn is_being_written(&self, path: &str) -> Result<bool> {
         let create = async {
             match self.client.create(path, WriteOptions::default()).await {
-                Err(HdfsError::AlreadyExists(reason)) => Ok(reason.starts_with("Failed to CREATE_FILE")),
+                Err(HdfsError::AlreadyExists(reason)) => {
+                    Ok(reason.starts_with("Failed to CREATE_FILE"))
+                }
                 // It was gone, and is an empty file now, which is cleaned up in its turn.
                 created => Box::pin(created?.close()).await.map(|()| true),
             }
@@ -220,19 +276,28 @@ impl Store for Hdfs {
     }
 
     fn delete(&self, path: &str) -> Result<()> {
-        self.caller.call("delete", path, Box::pin(self.client.delete(path, false))).map(drop)
+        self.caller
+            .call("delete", path, Box::pin(self.client.delete(path, false)))
+            .map(drop)
     }
 }
 
 /// Puts the full name of the machine in place of `_HOST`, as Hadoop does.
 fn with_host(principal: &str) -> String {
-    let Some((service, realm)) = principal.split_once("/_HOST") else { return principal.to_owned() };
+    let Some((service, realm)) = principal.split_once("/_HOST") else {
+        return principal.to_owned();
+    };
     let name = host::machine::name();
     let canonical = || {
         let address = (name.as_str(), 0).to_socket_addrs().ok()?.next()?;
-        dns_lookup::lookup_addr(&address.ip()).ok().filter(|found| !found.starts_with("localhost"))
+        dns_lookup::lookup_addr(&address.ip())
+            .ok()
+            .filter(|found| !found.starts_with("localhost"))
     };
-    format!("{service}/{}{realm}", canonical().unwrap_or(name).to_lowercase())
+    format!(
+        "{service}/{}{realm}",
+        canonical().unwrap_or(name).to_lowercase()
+    )
 }
 
 fn entry(status: FileStatus) -> Entry {
@@ -250,16 +315,29 @@ struct Caller {
 }
 
 impl Caller {
-    fn call<T>(&self, action: &str, path: &str, request: Step<'_, hdfs_native::Result<T>>) -> Result<T> {
-        let (kind, reason) =
-            match self.runtime.block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await }) {
-                Ok(Ok(response)) => return Ok(response),
-                Ok(Err(error)) => (kind_of(&error), error.to_string()),
-                Err(_) => (ErrorKind::Unavailable, format!("no response within {REQUEST_TIMEOUT:?}")),
-            };
+    fn call<T>(
+        &self,
+        action: &str,
+        path: &str,
+        request: Step<'_, hdfs_native::Result<T>>,
+    ) -> Result<T> {
+        let (kind, reason) = match self
+            .runtime
+            .block_on(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await })
+        {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(error)) => (kind_of(&error), error.to_string()),
+            Err(_) => (
+                ErrorKind::Unavailable,
+                format!("no response within {REQUEST_TIMEOUT:?}"),
+            ),
+        };
         // The other lines are a stack trace of Java.
         let reason = reason.lines().next().unwrap_or_default();
-        Err(Error::new(kind, format!("cannot {action} {}{path}: {reason}", self.url)))
+        Err(Error::new(
+            kind,
+            format!("cannot {action} {}{path}: {reason}", self.url),
+        ))
     }
 }
 
@@ -300,8 +378,12 @@ struct OpenFile {
 
 impl RangeReader for OpenFile {
     fn read(&self, range: Range<u64>) -> Result<Bytes> {
-        let changed =
-            || Error::new(ErrorKind::Unavailable, format!("{} has changed while it was read", self.path));
+        let changed = || {
+            Error::new(
+                ErrorKind::Unavailable,
+                format!("{} has changed while it was read", self.path),
+            )
+        };
         if range.end > self.reader.file_length() as u64 {
             return Err(changed());
         }

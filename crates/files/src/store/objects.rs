@@ -51,7 +51,10 @@ impl Store for Objects {
             }
         }
         if is_empty && !path.is_empty() {
-            if_found(self.stat(path))?.into_iter().filter(|entry| entry.size > 0).for_each(found);
+            if_found(self.stat(path))?
+                .into_iter()
+                .filter(|entry| entry.size > 0)
+                .for_each(found);
         }
         Ok(())
     }
@@ -63,7 +66,10 @@ impl Store for Objects {
     fn open(&self, listed: &mut Entry) -> Result<Box<dyn RangeReader>> {
         let object = self.call(self.bucket.head(&listed.path))?;
         *listed = entry(object.clone());
-        Ok(Box::new(OpenObject { store: self.clone(), object }))
+        Ok(Box::new(OpenObject {
+            store: self.clone(),
+            object,
+        }))
     }
 
     fn write(&self, path: &str, content: &mut dyn Read) -> Result<()> {
@@ -88,7 +94,10 @@ impl Store for Objects {
             return self.call(self.bucket.create(path, content));
         }
         if if_found(self.stat(path))?.is_some() {
-            return Err(Error::new(ErrorKind::Exists, format!("{}{path} exists", self.bucket)));
+            return Err(Error::new(
+                ErrorKind::Exists,
+                format!("{}{path} exists", self.bucket),
+            ));
         }
         self.call(self.bucket.put(path, content))
     }
@@ -107,8 +116,19 @@ impl Store for Objects {
     }
 }
 
-fn entry(Object { path, size, modified_ms, .. }: Object) -> Entry {
-    Entry { path, size, modified_ms }
+fn entry(
+    Object {
+        path,
+        size,
+        modified_ms,
+        ..
+    }: Object,
+) -> Entry {
+    Entry {
+        path,
+        size,
+        modified_ms,
+    }
 }
 
 struct OpenObject {
@@ -136,11 +156,22 @@ impl From<bucket::Error> for Error {
 
 /// Returns the URL in the first of these settings that is given. Its default scheme is `https`.
 pub(super) fn endpoint(config: &Config, keys: &[&str]) -> connect_api::Result<Option<String>> {
-    let mut given = keys.iter().filter_map(|key| Some((key, config.settings().get(*key)?.trim())));
-    let Some((key, url)) = given.find(|(_, url)| !url.is_empty()) else { return Ok(None) };
-    let url = if url.contains("://") { url.to_owned() } else { format!("https://{url}") };
+    let mut given = keys
+        .iter()
+        .filter_map(|key| Some((key, config.settings().get(*key)?.trim())));
+    let Some((key, url)) = given.find(|(_, url)| !url.is_empty()) else {
+        return Ok(None);
+    };
+    let url = if url.contains("://") {
+        url.to_owned()
+    } else {
+        format!("https://{url}")
+    };
     if !["http://", "https://"].iter().any(|it| url.starts_with(it)) || url.contains([' ', '@']) {
-        return Err(refusal(key, "must be a URL such as https://HOST:PORT, without a user"));
+        return Err(refusal(
+            key,
+            "must be a URL such as https://HOST:PORT, without a user",
+        ));
     }
     Ok(Some(url))
 }

@@ -22,14 +22,22 @@ pub(super) struct Folder {
 impl Folder {
     pub(super) fn new(parts: &[Pairs<'_>]) -> Self {
         let live = tempdir().unwrap();
-        Self { settings: settings(live.path(), parts), live, backup: tempdir().unwrap() }
+        Self {
+            settings: settings(live.path(), parts),
+            live,
+            backup: tempdir().unwrap(),
+        }
     }
 }
 
 fn copy(from: &Path, to: &Path) {
-    let Ok(children) = fs::read_dir(from) else { return fs::copy(from, to).map(drop).unwrap() };
+    let Ok(children) = fs::read_dir(from) else {
+        return fs::copy(from, to).map(drop).unwrap();
+    };
     fs::create_dir_all(to).unwrap();
-    children.flatten().for_each(|child| copy(&child.path(), &to.join(child.file_name())));
+    children
+        .flatten()
+        .for_each(|child| copy(&child.path(), &to.join(child.file_name())));
 }
 
 impl System for Folder {
@@ -54,8 +62,18 @@ impl System for Folder {
 impl SourceSystem for Folder {
     async fn write(&mut self, numbers: Range<u64>) {
         fs::create_dir_all(self.live.path().join("in")).unwrap();
-        let file = fs::File::options().create(true).append(true).open(self.live.path().join("in/a.log"));
-        file.unwrap().write_all(numbers.map(|it| format!("{it}\n")).collect::<String>().as_bytes()).unwrap();
+        let file = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(self.live.path().join("in/a.log"));
+        file.unwrap()
+            .write_all(
+                numbers
+                    .map(|it| format!("{it}\n"))
+                    .collect::<String>()
+                    .as_bytes(),
+            )
+            .unwrap();
     }
 
     fn number(&self, record: &Record) -> Option<u64> {
@@ -79,10 +97,15 @@ impl SinkSystem for Folder {
 
 #[tokio::test]
 async fn a_source_reads_another_file_of_the_same_name_from_its_start() {
-    for disruption in [Disruption::Restore, Disruption::Recreate, Disruption::OtherCluster] {
+    for disruption in [
+        Disruption::Restore,
+        Disruption::Recreate,
+        Disruption::OtherCluster,
+    ] {
         for moment in [Moment::Running, Moment::Stopped] {
             let mut folder = Folder::new(&[source::FS]);
-            let outcome = check_source_disruption(&plugin("FsSource"), &mut folder, disruption, moment).await;
+            let outcome =
+                check_source_disruption(&plugin("FsSource"), &mut folder, disruption, moment).await;
             assert_eq!(outcome, Outcome::Complete, "{disruption:?} {moment:?}");
         }
     }
@@ -98,8 +121,12 @@ async fn a_sink_takes_no_offset_of_another_topic() {
     ] {
         for moment in [Moment::Running, Moment::Stopped] {
             let mut folder = Folder::new(&[sink::SINK, &[("flush.size", "5")]]);
-            let outcome = check_sink_disruption(&plugin("HdfsSink"), &mut folder, disruption, moment).await;
-            assert!(format!("{outcome:?}").contains(expected), "{disruption:?} {moment:?}: {outcome:?}");
+            let outcome =
+                check_sink_disruption(&plugin("HdfsSink"), &mut folder, disruption, moment).await;
+            assert!(
+                format!("{outcome:?}").contains(expected),
+                "{disruption:?} {moment:?}: {outcome:?}"
+            );
             if disruption == Disruption::Restore {
                 assert_eq!(folder.stored().await, Vec::from_iter(0..40));
             }

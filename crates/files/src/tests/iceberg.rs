@@ -4,7 +4,8 @@ use client::TopicPartition;
 use connect_api::{
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, SinkSystem, System, check_sink_disruption, check_sink_exactly_once,
+        Disruption, Moment, Outcome, SinkSystem, System, check_sink_disruption,
+        check_sink_exactly_once,
     },
     connector::{SinkReply, SinkTask},
     loss::Fingerprint,
@@ -26,16 +27,29 @@ const TABLE: Pairs<'_> = &[
 const UPSERTS: Pairs<'_> = &[("iceberg.tables.upsert-mode-enabled", "true")];
 
 fn record(id: i64, fields: &[(&str, Value)]) -> Record {
-    let value = Value::map([("id", Value::from(id))].into_iter().chain(fields.iter().cloned()));
-    Record { key: Data::schemaless(Value::map([("id", id)])), ..Record::new("t", Data::schemaless(value)) }
+    let value = Value::map(
+        [("id", Value::from(id))]
+            .into_iter()
+            .chain(fields.iter().cloned()),
+    );
+    Record {
+        key: Data::schemaless(Value::map([("id", id)])),
+        ..Record::new("t", Data::schemaless(value))
+    }
 }
 
 fn tombstone(id: i64) -> Record {
-    Record { value: Data::null(), ..record(id, &[]) }
+    Record {
+        value: Data::null(),
+        ..record(id, &[])
+    }
 }
 
 fn ids(settings: &Settings) -> Vec<i64> {
-    rows(settings).iter().map(|row| row[0].as_i64().unwrap()).collect()
+    rows(settings)
+        .iter()
+        .map(|row| row[0].as_i64().unwrap())
+        .collect()
 }
 
 fn at() -> TopicPartition {
@@ -43,7 +57,9 @@ fn at() -> TopicPartition {
 }
 
 async fn start(settings: &Settings) -> Box<dyn SinkTask> {
-    let Task::Sink(mut task) = task("IcebergSink", settings) else { panic!("it is a sink") };
+    let Task::Sink(mut task) = task("IcebergSink", settings) else {
+        panic!("it is a sink")
+    };
     task.assigned(&[at()]).await.unwrap();
     task
 }
@@ -59,18 +75,30 @@ impl Lake {
     async fn new(parts: &[Pairs<'_>]) -> Self {
         let folder = tempdir().unwrap();
         let settings = settings(folder.path(), parts);
-        Self { task: start(&settings).await, folder, settings, offset: 0 }
+        Self {
+            task: start(&settings).await,
+            folder,
+            settings,
+            offset: 0,
+        }
     }
 
     /// Puts a batch, and commits it.
     async fn write(&mut self, records: Vec<Record>) -> connect_api::Result<SinkReply> {
         let batch: Vec<_> = (self.offset..)
             .zip(records)
-            .map(|(offset, record)| SinkRecord { record, at: at(), offset })
+            .map(|(offset, record)| SinkRecord {
+                record,
+                at: at(),
+                offset,
+            })
             .collect();
         self.offset += batch.len() as i64;
         self.task
-            .identify_records(&mut batch.iter().map(|it| Fingerprint { offset: it.offset, checksum: 7 }));
+            .identify_records(&mut batch.iter().map(|it| Fingerprint {
+                offset: it.offset,
+                checksum: 7,
+            }));
         let reply = self.task.put(&batch).await?;
         self.task.put(&[]).await.map(|_| reply)
     }
@@ -87,10 +115,18 @@ impl Lake {
 async fn zombies_write_no_record_twice() {
     for (seed, mode) in [(1, &[][..]), (2, UPSERTS)] {
         let folder = tempdir().unwrap();
-        let (settings, records) =
-            (settings(folder.path(), &[TABLE, mode]), (0..90).map(|id| record(id, &[])).collect());
-        check_sink_exactly_once(&plugin("IcebergSink"), &settings, records, async || ids(&settings), seed)
-            .await;
+        let (settings, records) = (
+            settings(folder.path(), &[TABLE, mode]),
+            (0..90).map(|id| record(id, &[])).collect(),
+        );
+        check_sink_exactly_once(
+            &plugin("IcebergSink"),
+            &settings,
+            records,
+            async || ids(&settings),
+            seed,
+        )
+        .await;
     }
 }
 
@@ -116,19 +152,26 @@ impl SinkSystem for Warehouse {
     }
 
     async fn stored(&mut self) -> Vec<u64> {
-        ids(&self.settings()).into_iter().map(i64::cast_unsigned).collect()
+        ids(&self.settings())
+            .into_iter()
+            .map(i64::cast_unsigned)
+            .collect()
     }
 }
 
 #[tokio::test]
 async fn a_table_has_each_record_once_after_any_disruption() {
-    for disruption in
-        [Disruption::Restore, Disruption::Recreate, Disruption::OtherCluster, Disruption::RecreateTopic]
-    {
+    for disruption in [
+        Disruption::Restore,
+        Disruption::Recreate,
+        Disruption::OtherCluster,
+        Disruption::RecreateTopic,
+    ] {
         for moment in [Moment::Running, Moment::Stopped] {
             let mut warehouse = Warehouse(Folder::new(&[TABLE]));
             let outcome =
-                check_sink_disruption(&plugin("IcebergSink"), &mut warehouse, disruption, moment).await;
+                check_sink_disruption(&plugin("IcebergSink"), &mut warehouse, disruption, moment)
+                    .await;
             assert_eq!(
                 (outcome, warehouse.stored().await),
                 (Outcome::Complete, Vec::from_iter(0..40)),
@@ -142,9 +185,18 @@ async fn a_table_has_each_record_once_after_any_disruption() {
 async fn upserts_stay_right_and_compact_through_restarts() {
     let brief: Pairs<'_> = &[
         ("iceberg.tables.default-partition-by", "bucket(n, 2)"),
-        ("iceberg.tables.auto-create-props.history.expire.max-snapshot-age-ms", "0"),
-        ("iceberg.tables.auto-create-props.history.expire.min-snapshots-to-keep", "1"),
-        ("iceberg.tables.auto-create-props.write.metadata.previous-versions-max", "2"),
+        (
+            "iceberg.tables.auto-create-props.history.expire.max-snapshot-age-ms",
+            "0",
+        ),
+        (
+            "iceberg.tables.auto-create-props.history.expire.min-snapshots-to-keep",
+            "1",
+        ),
+        (
+            "iceberg.tables.auto-create-props.write.metadata.previous-versions-max",
+            "2",
+        ),
     ];
     let (mut lake, mut model) = (Lake::new(&[TABLE, UPSERTS, brief]).await, BTreeMap::new());
     for round in 0..40_i64 {
@@ -160,7 +212,11 @@ async fn upserts_stay_right_and_compact_through_restarts() {
             }
         }
         lake.write(batch).await.unwrap();
-        assert_eq!(rows(&lake.settings), Vec::from_iter(model.values().cloned()), "round {round}");
+        assert_eq!(
+            rows(&lake.settings),
+            Vec::from_iter(model.values().cloned()),
+            "round {round}"
+        );
         assert_eq!(lake.task.progress().warnings, [""; 0]);
         if round % 15 == 14 {
             lake.task = start(&lake.settings).await;
@@ -171,12 +227,24 @@ async fn upserts_stay_right_and_compact_through_restarts() {
 
 #[tokio::test]
 async fn small_and_large_commits_share_the_index() {
-    let mut lake = Lake::new(&[TABLE, UPSERTS, &[("iceberg.tables.upkeep-enabled", "false")]]).await;
+    let mut lake = Lake::new(&[
+        TABLE,
+        UPSERTS,
+        &[("iceberg.tables.upkeep-enabled", "false")],
+    ])
+    .await;
     for (round, count) in [3, 5100, 3, 5100, 3, 3].into_iter().enumerate() {
         if round == 5 {
             lake.task = start(&lake.settings).await;
         }
-        lake.write((-1..count).map(|id| record(id, &[])).chain([tombstone(-1)]).collect()).await.unwrap();
+        lake.write(
+            (-1..count)
+                .map(|id| record(id, &[]))
+                .chain([tombstone(-1)])
+                .collect(),
+        )
+        .await
+        .unwrap();
     }
     assert_eq!(ids(&lake.settings), Vec::from_iter(0..5100));
 }
@@ -202,76 +270,136 @@ async fn a_placeholder_keeps_the_earlier_value_or_is_a_loss() {
             text.into()
         ])
     );
-    assert!(lake.write(vec![row(3, 5, PLACEHOLDER)]).await.unwrap_err().loss_id().is_some());
+    assert!(
+        lake.write(vec![row(3, 5, PLACEHOLDER)])
+            .await
+            .unwrap_err()
+            .loss_id()
+            .is_some()
+    );
 }
 
 /// Returns a change event of Debezium. `header` marks a half of a changed key.
 fn event(lsn: i64, operation: &str, (id, text): (i64, &str), header: Option<&str>) -> Record {
     let row = record(id, &[("text", text.into())]);
-    let source =
-        Value::map([("connector", Value::from("postgresql")), ("ts_ms", lsn.into()), ("lsn", lsn.into())]);
-    let value =
-        Value::map([("op", operation.into()), ("source", source), ("after", row.value.value.clone())]);
-    let headers = Vec::from_iter(header.map(|name| Header { key: name.into(), value: Data::null() }));
-    Record { value: Data::schemaless(value), headers, ..row }
+    let source = Value::map([
+        ("connector", Value::from("postgresql")),
+        ("ts_ms", lsn.into()),
+        ("lsn", lsn.into()),
+    ]);
+    let value = Value::map([
+        ("op", operation.into()),
+        ("source", source),
+        ("after", row.value.value.clone()),
+    ]);
+    let headers = Vec::from_iter(header.map(|name| Header {
+        key: name.into(),
+        value: Data::null(),
+    }));
+    Record {
+        value: Data::schemaless(value),
+        headers,
+        ..row
+    }
 }
 
 #[tokio::test]
 async fn a_large_value_follows_its_key_wherever_the_commits_are() {
-    let mut events = vec![event(1, "c", (1, "large"), None), event(2, "u", (1, PLACEHOLDER), None)];
+    let mut events = vec![
+        event(1, "c", (1, "large"), None),
+        event(2, "u", (1, PLACEHOLDER), None),
+    ];
     for id in 1..3 {
         events.push(event(id + 2, "d", (id, ""), Some("__debezium.newkey")));
         events.push(tombstone(id));
-        events.push(event(id + 2, "c", (id + 1, PLACEHOLDER), Some("__debezium.oldkey")));
+        events.push(event(
+            id + 2,
+            "c",
+            (id + 1, PLACEHOLDER),
+            Some("__debezium.oldkey"),
+        ));
     }
     for size in 1..=events.len() {
         let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
         for batch in events.chunks(size) {
             lake.write(batch.to_vec()).await.unwrap();
         }
-        assert_eq!(rows(&lake.settings), [[Value::from(3_i64), "large".into()]], "{size}");
+        assert_eq!(
+            rows(&lake.settings),
+            [[Value::from(3_i64), "large".into()]],
+            "{size}"
+        );
     }
 }
 
 #[tokio::test]
 async fn a_repeated_update_of_a_deleted_row_is_no_loss() {
-    let (mut lake, update) =
-        (Lake::new(&[TABLE, UPSERTS]).await, |lsn| event(lsn, "u", (1, PLACEHOLDER), None));
-    lake.write(vec![event(1, "c", (1, "large"), None), update(2), event(3, "d", (1, ""), None)])
-        .await
-        .unwrap();
+    let (mut lake, update) = (Lake::new(&[TABLE, UPSERTS]).await, |lsn| {
+        event(lsn, "u", (1, PLACEHOLDER), None)
+    });
+    lake.write(vec![
+        event(1, "c", (1, "large"), None),
+        update(2),
+        event(3, "d", (1, ""), None),
+    ])
+    .await
+    .unwrap();
     lake.task = start(&lake.settings).await;
     lake.write(vec![update(2)]).await.unwrap();
     assert!(rows(&lake.settings).is_empty());
-    assert!(lake.write(vec![update(4)]).await.unwrap_err().loss_id().is_some());
+    assert!(
+        lake.write(vec![update(4)])
+            .await
+            .unwrap_err()
+            .loss_id()
+            .is_some()
+    );
 }
 
 #[tokio::test]
 async fn keys_that_move_to_other_partitions_are_a_loss_and_replaced_nulls_a_warning() {
     let typed = |kind: Schema, id: Value| {
         let fields = || Schema::structure().field("id", kind.clone());
-        let row =
-            fields().field("n", Schema::int32().optional().with_default(7_i32).unwrap()).build().unwrap();
-        let value = Data::new(row.with_name("t.Value"), Value::Struct([id.clone(), Value::Null].into()));
+        let row = fields()
+            .field("n", Schema::int32().optional().with_default(7_i32).unwrap())
+            .build()
+            .unwrap();
+        let value = Data::new(
+            row.with_name("t.Value"),
+            Value::Struct([id.clone(), Value::Null].into()),
+        );
         vec![Record {
             key: Data::new(fields().build().unwrap(), Value::Struct([id].into())),
             ..Record::new("t", value)
         }]
     };
     let mut lake = Lake::new(&[TABLE, UPSERTS]).await;
-    lake.write(typed(Schema::int32(), 1_i32.into())).await.unwrap();
+    lake.write(typed(Schema::int32(), 1_i32.into()))
+        .await
+        .unwrap();
     assert!(lake.task.progress().warnings[0].contains("nulls in n"));
-    lake.task.assigned(&[TopicPartition::new("t", 1)]).await.unwrap();
-    let error = lake.write(typed(Schema::int64(), 1_i64.into())).await.unwrap_err();
+    lake.task
+        .assigned(&[TopicPartition::new("t", 1)])
+        .await
+        .unwrap();
+    let error = lake
+        .write(typed(Schema::int64(), 1_i64.into()))
+        .await
+        .unwrap_err();
     assert!(error.loss_id().unwrap().starts_with("keys"));
 }
 
 #[tokio::test]
 async fn a_bad_record_is_rejected_and_adds_no_column() {
     let mut lake = Lake::new(&[TABLE]).await;
-    lake.settings.insert("errors.tolerance".to_owned(), "all".to_owned());
+    lake.settings
+        .insert("errors.tolerance".to_owned(), "all".to_owned());
     lake.task = start(&lake.settings).await;
-    let list = Value::array([Value::array([1_i64.into(), Value::Null]), Value::array([]), Value::Null]);
+    let list = Value::array([
+        Value::array([1_i64.into(), Value::Null]),
+        Value::array([]),
+        Value::Null,
+    ]);
     let batch = vec![
         record(1, &[("n", 1_i64.into())]),
         record(2, &[("n", "x".into()), ("other", true.into())]),
@@ -284,7 +412,10 @@ async fn a_bad_record_is_rejected_and_adds_no_column() {
     );
     assert_eq!(
         rows(&lake.settings),
-        [[1_i64.into(), 1_i64.into(), Value::Null], [3_i64.into(), Value::Null, list]]
+        [
+            [1_i64.into(), 1_i64.into(), Value::Null],
+            [3_i64.into(), Value::Null, list]
+        ]
     );
 }
 
@@ -292,9 +423,15 @@ async fn a_bad_record_is_rejected_and_adds_no_column() {
 async fn names_that_readers_cannot_tell_apart_are_rejected() {
     for name in ["a.b", "A", ""] {
         let mut lake = Lake::new(&[TABLE]).await;
-        let batch = vec![record(1, &[("a", Value::map([("b", true)]))]), record(2, &[(name, true.into())])];
+        let batch = vec![
+            record(1, &[("a", Value::map([("b", true)]))]),
+            record(2, &[(name, true.into())]),
+        ];
         let rejected = lake.write(batch).await.unwrap().rejected;
-        assert!(matches!(&rejected[..], [(1, error)] if error.to_string().contains("ambiguous")), "{name}");
+        assert!(
+            matches!(&rejected[..], [(1, error)] if error.to_string().contains("ambiguous")),
+            "{name}"
+        );
     }
 }
 
@@ -311,10 +448,21 @@ async fn an_idle_task_fills_a_dropped_table_again() {
 #[tokio::test]
 async fn no_record_is_skipped_before_the_worker_has_compared_the_last_stored_one() {
     let mut lake = Lake::new(&[TABLE]).await;
-    lake.write(vec![record(0, &[]), record(1, &[])]).await.unwrap();
+    lake.write(vec![record(0, &[]), record(1, &[])])
+        .await
+        .unwrap();
     (lake.task, lake.offset) = (start(&lake.settings).await, 0);
-    assert_eq!(lake.write(vec![record(0, &[])]).await.unwrap().rewind[&at()], 2);
-    assert_eq!(lake.task.last_written(&at()), Some(Fingerprint { offset: 1, checksum: 7 }));
+    assert_eq!(
+        lake.write(vec![record(0, &[])]).await.unwrap().rewind[&at()],
+        2
+    );
+    assert_eq!(
+        lake.task.last_written(&at()),
+        Some(Fingerprint {
+            offset: 1,
+            checksum: 7
+        })
+    );
 }
 
 #[tokio::test]
@@ -324,7 +472,8 @@ async fn a_rollback_is_a_loss_also_behind_the_commit_of_another_writer() {
         lake.write(vec![record(id, &[])]).await.unwrap();
     }
     let file = lake.folder.path().join("db/t/metadata/v3.metadata.json");
-    let mut metadata: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    let mut metadata: serde_json::Value =
+        serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
     metadata["snapshots"][1]["sequence-number"] = 3.into();
     metadata["last-sequence-number"] = 3.into();
     fs::write(file, metadata.to_string()).unwrap();
@@ -370,6 +519,9 @@ fn what_cannot_be_obeyed_is_refused_by_its_name() {
         ("iceberg.table.db.t.partition", "id"),
     ] {
         let reason = super::settings::refusal("IcebergSink", &[TABLE, &[pair]]);
-        assert!(reason.is_some_and(|reason| reason.contains(pair.0)), "{pair:?}");
+        assert!(
+            reason.is_some_and(|reason| reason.contains(pair.0)),
+            "{pair:?}"
+        );
     }
 }

@@ -11,19 +11,31 @@ use schema::data::{Data, Schema, Value};
 use std::{fs, ops::Range, path::Path};
 use tempfile::tempdir;
 
-pub(super) const SINK: Pairs<'_> =
-    &[("store.url", "file://DIR"), ("format.class", "JsonFormat"), ("flush.size", "2")];
+pub(super) const SINK: Pairs<'_> = &[
+    ("store.url", "file://DIR"),
+    ("format.class", "JsonFormat"),
+    ("flush.size", "2"),
+];
 
 fn sink(folder: &Path, more: Pairs<'_>) -> Box<dyn SinkTask> {
-    let Task::Sink(task) = task("HdfsSink", &settings(folder, &[SINK, more])) else { panic!("it is a sink") };
+    let Task::Sink(task) = task("HdfsSink", &settings(folder, &[SINK, more])) else {
+        panic!("it is a sink")
+    };
     task
 }
 
 fn records(first: i64, values: impl IntoIterator<Item = Data>) -> Vec<SinkRecord> {
     let record = |(offset, value)| {
-        let record =
-            Record { partition: Some(0), timestamp: Some(offset * 1_800_000), ..Record::new("t", value) };
-        SinkRecord { record, at: TopicPartition::new("t", 0), offset }
+        let record = Record {
+            partition: Some(0),
+            timestamp: Some(offset * 1_800_000),
+            ..Record::new("t", value)
+        };
+        SinkRecord {
+            record,
+            at: TopicPartition::new("t", 0),
+            offset,
+        }
     };
     (first..).zip(values).map(record).collect()
 }
@@ -39,7 +51,13 @@ pub(super) fn files(folder: &Path) -> Vec<(String, String)> {
         match (fs::read_dir(&path), fs::read_to_string(&path)) {
             (Ok(children), _) => paths.extend(children.map(|child| child.unwrap().path())),
             (_, Ok(text)) => {
-                found.push((path.strip_prefix(folder.join("topics")).unwrap().display().to_string(), text));
+                found.push((
+                    path.strip_prefix(folder.join("topics"))
+                        .unwrap()
+                        .display()
+                        .to_string(),
+                    text,
+                ));
             }
             _ => {}
         }
@@ -51,7 +69,13 @@ pub(super) fn files(folder: &Path) -> Vec<(String, String)> {
 fn listing(folder: &Path) -> String {
     files(folder)
         .iter()
-        .map(|(path, text)| format!("{}: {}", path.replace("000000000", ""), text.replace('\n', " ")))
+        .map(|(path, text)| {
+            format!(
+                "{}: {}",
+                path.replace("000000000", ""),
+                text.replace('\n', " ")
+            )
+        })
         .collect()
 }
 
@@ -68,9 +92,16 @@ async fn records_are_written_once_beside_a_replaced_task() {
         .map(|n| Record::new("t", Data::schemaless(Value::map([("n", n), ("k", n % 2)]))))
         .collect();
     let stored = async || {
-        let text: String = files(folder.path()).into_iter().map(|(_, text)| text).collect();
+        let text: String = files(folder.path())
+            .into_iter()
+            .map(|(_, text)| text)
+            .collect();
         text.lines()
-            .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["n"].as_i64().unwrap())
+            .map(|line| {
+                serde_json::from_str::<serde_json::Value>(line).unwrap()["n"]
+                    .as_i64()
+                    .unwrap()
+            })
             .collect()
     };
     check_sink_exactly_once(
@@ -86,28 +117,58 @@ async fn records_are_written_once_beside_a_replaced_task() {
 #[tokio::test]
 async fn a_task_that_slept_through_many_commits_adds_nothing() {
     let folder = tempdir().unwrap();
-    let (mut zombie, mut successor) = (sink(folder.path(), &[("flush.size", "3")]), sink(folder.path(), &[]));
+    let (mut zombie, mut successor) = (
+        sink(folder.path(), &[("flush.size", "3")]),
+        sink(folder.path(), &[]),
+    );
     zombie.put(&numbers(0..2)).await.unwrap();
     for first in [0, 2, 4, 6, 8] {
         successor.put(&numbers(first..first + 2)).await.unwrap();
     }
     let before = files(folder.path());
-    assert_eq!(zombie.put(&numbers(2..4)).await.unwrap().rewind.into_values().collect::<Vec<_>>(), [10]);
+    assert_eq!(
+        zombie
+            .put(&numbers(2..4))
+            .await
+            .unwrap()
+            .rewind
+            .into_values()
+            .collect::<Vec<_>>(),
+        [10]
+    );
     assert_eq!(files(folder.path()), before);
-    assert_eq!(fs::read_dir(folder.path().join("logs/connector/t/0")).unwrap().count(), 3);
-    assert!(zombie.put(&numbers(0..1)).await.unwrap_err().to_string().contains("the topic was created anew"));
+    assert_eq!(
+        fs::read_dir(folder.path().join("logs/connector/t/0"))
+            .unwrap()
+            .count(),
+        3
+    );
+    assert!(
+        zombie
+            .put(&numbers(0..1))
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("the topic was created anew")
+    );
 }
 
 #[tokio::test]
 async fn a_commit_that_was_interrupted_is_finished_by_the_next_task() {
     let folder = tempdir().unwrap();
-    let (mut first, obstacle) = (sink(folder.path(), &[]), folder.path().join("topics/t/partition=0"));
+    let (mut first, obstacle) = (
+        sink(folder.path(), &[]),
+        folder.path().join("topics/t/partition=0"),
+    );
     fs::create_dir_all(obstacle.parent().unwrap()).unwrap();
     fs::write(&obstacle, "").unwrap();
     assert!(first.put(&numbers(0..2)).await.is_err());
     assert_eq!(first.flush().await.unwrap(), Durable::Before([].into()));
     fs::remove_file(obstacle).unwrap();
-    let reply = sink(folder.path(), &[("flush.size", "1")]).put(&numbers(0..2)).await.unwrap();
+    let reply = sink(folder.path(), &[("flush.size", "1")])
+        .put(&numbers(0..2))
+        .await
+        .unwrap();
     assert_eq!(reply.rewind.into_values().collect::<Vec<_>>(), [2]);
     assert_eq!(listing(folder.path()), "t/partition=0/t+0+0+1.json: 0 1 ");
 }
@@ -118,16 +179,31 @@ async fn records_of_a_topic_that_was_created_again_are_not_taken_for_written_one
     sink(folder.path(), &[]).put(&numbers(0..2)).await.unwrap();
     new[0].record.timestamp = Some(crate::settings::now_ms() + 60_000);
     let error = sink(folder.path(), &[]).put(&new).await.unwrap_err();
-    assert!(!error.is_retriable() && error.to_string().contains("the topic was created anew"), "{error}");
+    assert!(
+        !error.is_retriable() && error.to_string().contains("the topic was created anew"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
 async fn files_of_confluents_sink_are_continued() {
     let folder = tempdir().unwrap();
     fs::create_dir_all(folder.path().join("topics/t/partition=0")).unwrap();
-    fs::write(folder.path().join("topics/t/partition=0/t+0+0000000000+0000000004.json"), "").unwrap();
+    fs::write(
+        folder
+            .path()
+            .join("topics/t/partition=0/t+0+0000000000+0000000004.json"),
+        "",
+    )
+    .unwrap();
     assert_eq!(
-        sink(folder.path(), &[]).put(&numbers(0..2)).await.unwrap().rewind.into_values().collect::<Vec<_>>(),
+        sink(folder.path(), &[])
+            .put(&numbers(0..2))
+            .await
+            .unwrap()
+            .rewind
+            .into_values()
+            .collect::<Vec<_>>(),
         [5]
     );
 }
@@ -152,12 +228,20 @@ async fn partitioners_and_rotation_cut_and_name_files() {
             r#"t/year=2024/month=03/day=01/t+0+0+0.json: {"k":"1709294400000"} "#,
         ),
         (
-            &[&hourly[..], &[("flush.size", "9"), ("rotate.interval.ms", "99999999")]].concat(),
+            &[
+                &hourly[..],
+                &[("flush.size", "9"), ("rotate.interval.ms", "99999999")],
+            ]
+            .concat(),
             numbers(0..4),
             "t/year=1970/month=01/day=01/hour=05/t+0+0+0.json: 0 t/year=1970/month=01/day=01/hour=06/t+0+1+2.json: 1 2 ",
         ),
         (
-            &[("timestamp.extractor", "Record"), ("flush.size", "9"), ("rotate.interval.ms", "5400000")],
+            &[
+                ("timestamp.extractor", "Record"),
+                ("flush.size", "9"),
+                ("rotate.interval.ms", "5400000"),
+            ],
             numbers(0..5),
             "t/partition=0/t+0+0+2.json: 0 1 2 ",
         ),
@@ -183,7 +267,9 @@ async fn a_change_of_the_schema_follows_the_compatibility() {
     let version = |fields: &[&str]| {
         let schema = fields
             .iter()
-            .fold(Schema::structure(), |it, name| it.field(*name, Schema::int32().optional()))
+            .fold(Schema::structure(), |it, name| {
+                it.field(*name, Schema::int32().optional())
+            })
             .build()
             .unwrap();
         Data::new(
@@ -196,13 +282,19 @@ async fn a_change_of_the_schema_follows_the_compatibility() {
         ("BACKWARD", r#"{"a":1}|{"a":1,"b":1}{"a":1,"b":null}|"#),
         ("FORWARD", r#"{"a":1}{"a":1}|"#),
     ] {
-        let (folder, values) = (tempdir().unwrap(), [version(&["a"]), version(&["a", "b"]), version(&["a"])]);
+        let (folder, values) = (
+            tempdir().unwrap(),
+            [version(&["a"]), version(&["a", "b"]), version(&["a"])],
+        );
         sink(folder.path(), &[("schema.compatibility", compatibility)])
             .put(&records(0, values))
             .await
             .unwrap();
         assert_eq!(
-            files(folder.path()).iter().map(|(_, text)| text.replace('\n', "") + "|").collect::<String>(),
+            files(folder.path())
+                .iter()
+                .map(|(_, text)| text.replace('\n', "") + "|")
+                .collect::<String>(),
             expected
         );
     }
@@ -214,7 +306,10 @@ async fn no_commit_passes_a_bad_record_before_the_worker_has_it() {
     for (tolerance, expected) in [("none", ""), ("all", "t/partition=0/t+0+0+2.json: 0 2 ")] {
         let folder = tempdir().unwrap();
         let mut sink = sink(folder.path(), &[("errors.tolerance", tolerance)]);
-        assert_eq!(sink.put(&records(0, values())).await.unwrap().rejected[0].0, 1);
+        assert_eq!(
+            sink.put(&records(0, values())).await.unwrap().rejected[0].0,
+            1
+        );
         assert_eq!(
             (listing(folder.path()), sink.flush().await.unwrap()),
             (String::new(), Durable::Before([].into()))
@@ -227,12 +322,18 @@ async fn no_commit_passes_a_bad_record_before_the_worker_has_it() {
 #[tokio::test]
 async fn files_beyond_the_memory_limit_are_whole() {
     let (folder, line) = (tempdir().unwrap(), |n: u8| vec![b'a' + n; 24 << 20]);
-    let mut sink = sink(folder.path(), &[("format.class", "ByteArrayFormat"), ("flush.size", "4")]);
+    let mut sink = sink(
+        folder.path(),
+        &[("format.class", "ByteArrayFormat"), ("flush.size", "4")],
+    );
     for n in 0..4 {
-        sink.put(&records(n.into(), [Data::schemaless(line(n))])).await.unwrap();
+        sink.put(&records(n.into(), [Data::schemaless(line(n))]))
+            .await
+            .unwrap();
     }
     assert!(
-        files(folder.path())[0].1.as_bytes() == [line(0), line(1), line(2), line(3), Vec::new()].join(&b'\n')
+        files(folder.path())[0].1.as_bytes()
+            == [line(0), line(1), line(2), line(3), Vec::new()].join(&b'\n')
     );
 }
 
@@ -241,14 +342,20 @@ async fn sinks_of_one_name_with_other_folders_do_not_take_each_others_offsets() 
     let folder = tempdir().unwrap();
     let log = folder.path().join("logs/connector/t/0");
     let path = folder.path().join("topics/eu/t/partition=0/t+0+0+5.json");
-    let without_ids =
-        serde_json::json!({"next_offset": 6, "files": [{"staged": log.join("gone"), "path": path}]});
+    let without_ids = serde_json::json!({"next_offset": 6, "files": [{"staged": log.join("gone"), "path": path}]});
     fs::create_dir_all(&log).unwrap();
     fs::write(log.join(format!("{:020}.json", 0)), without_ids.to_string()).unwrap();
-    for (topics_dir, rewind) in
-        [("us", None), ("topics", None), ("asia", None), ("topics/eu", Some(6)), ("/us/", Some(2))]
-    {
-        let reply = sink(folder.path(), &[("topics.dir", topics_dir)]).put(&numbers(0..2)).await.unwrap();
+    for (topics_dir, rewind) in [
+        ("us", None),
+        ("topics", None),
+        ("asia", None),
+        ("topics/eu", Some(6)),
+        ("/us/", Some(2)),
+    ] {
+        let reply = sink(folder.path(), &[("topics.dir", topics_dir)])
+            .put(&numbers(0..2))
+            .await
+            .unwrap();
         assert_eq!(reply.rewind.into_values().next(), rewind, "{topics_dir}");
     }
 }
@@ -267,7 +374,10 @@ async fn a_deleted_commit_log_shows_in_the_status() {
 async fn a_task_that_skips_records_names_the_last_one_in_a_file() {
     let (folder, at) = (tempdir().unwrap(), TopicPartition::new("t", 0));
     let (mut first, mut second) = (sink(folder.path(), &[]), sink(folder.path(), &[]));
-    let fingerprint = |offset| Fingerprint { offset, checksum: 7 };
+    let fingerprint = |offset| Fingerprint {
+        offset,
+        checksum: 7,
+    };
     first.identify_records(&mut (0..5).map(fingerprint));
     first.put(&numbers(0..5)).await.unwrap();
     assert_eq!(second.put(&numbers(0..1)).await.unwrap().rewind[&at], 4);
@@ -276,17 +386,28 @@ async fn a_task_that_skips_records_names_the_last_one_in_a_file() {
 
 #[tokio::test]
 async fn a_commit_with_a_malformed_member_is_refused() {
-    for key in ["last_record", "max_timestamp", "cluster_id", "topic_id", "topics_dir"] {
+    for key in [
+        "last_record",
+        "max_timestamp",
+        "cluster_id",
+        "topic_id",
+        "topics_dir",
+    ] {
         let folder = tempdir().unwrap();
         sink(folder.path(), &[]).put(&numbers(0..2)).await.unwrap();
         let mut path = folder.path().join("logs");
         while let Ok(mut children) = fs::read_dir(&path) {
             path = children.next().unwrap().unwrap().path();
         }
-        let mut commit: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        let mut commit: serde_json::Value =
+            serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         commit[key] = true.into();
         fs::write(&path, commit.to_string()).unwrap();
-        let error = sink(folder.path(), &[]).put(&numbers(2..4)).await.map(drop).unwrap_err();
+        let error = sink(folder.path(), &[])
+            .put(&numbers(2..4))
+            .await
+            .map(drop)
+            .unwrap_err();
         assert!(error.to_string().contains("is damaged"), "{key}: {error}");
     }
 }

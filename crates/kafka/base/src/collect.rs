@@ -56,7 +56,15 @@ mod tests {
         let pairs = [(2, 'a'), (1, 'b'), (2, 'c'), (1, 'b')].into_iter();
         assert_eq!(pairs.clone().collect_map(), pairs.clone().collect());
         assert_eq!(pairs.clone().collect_set(), pairs.clone().collect());
-        assert_eq!(pairs.clone().map(Ok::<_, ()>).try_collect_map(), Ok(pairs.collect()));
-        assert_eq!([Ok((1, 1)), Err("first"), Err("second")].into_iter().try_collect_map(), Err("first"));
+        assert_eq!(
+            pairs.clone().map(Ok::<_, ()>).try_collect_map(),
+            Ok(pairs.collect())
+        );
+        assert_eq!(
+            [Ok((1, 1)), Err("first"), Err("second")]
+                .into_iter()
+                .try_collect_map(),
+            Err("first")
+        );
     }
 }

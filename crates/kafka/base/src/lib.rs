@@ -16,7 +16,9 @@ mod topic_id;
 
 pub use byte_count::ByteCount;
 pub use collect::CollectOrdered;
-pub use identifiers::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, ProducerEpoch, ProducerId};
+pub use identifiers::{
+    BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, ProducerEpoch, ProducerId,
+};
 pub use offset::Offset;
 pub use sort::ColdSort;
 pub use topic_id::{InvalidTopicId, TopicId};

@@ -18,7 +18,11 @@ impl Offset {
     /// If the sum leaves the range of `i64`, which takes 292,000 years at a million records per millisecond.
     #[must_use]
     pub fn plus(self, count: i64) -> Self {
-        Self(self.0.checked_add(count).expect("an offset stays below i64::MAX"))
+        Self(
+            self.0
+                .checked_add(count)
+                .expect("an offset stays below i64::MAX"),
+        )
     }
 
     /// Returns the offset after this one.

@@ -26,12 +26,17 @@ pub trait ColdSort<T> {
 
 impl<T> ColdSort<T> for [T] {
     fn cold_sort_by(&mut self, mut compare: impl FnMut(&T, &T) -> Ordering) {
-        let order = sorted_positions(self.len(), &mut |left, right| compare(&self[left], &self[right]));
+        let order = sorted_positions(self.len(), &mut |left, right| {
+            compare(&self[left], &self[right])
+        });
         permute(order, &mut |left, right| self.swap(left, right));
     }
 }
 
-fn sorted_positions(length: usize, compare: &mut dyn FnMut(usize, usize) -> Ordering) -> Vec<usize> {
+fn sorted_positions(
+    length: usize,
+    compare: &mut dyn FnMut(usize, usize) -> Ordering,
+) -> Vec<usize> {
     let mut positions: Vec<usize> = (0..length).collect();
     positions.sort_by(|left, right| compare(*left, *right));
     positions
@@ -60,7 +65,9 @@ mod tests {
     fn all_short_lists_end_as_after_a_stable_sort() {
         for length in 0..=6 {
             for digits in 0..4_u32.pow(length) {
-                let mut items: Vec<_> = (0..length).map(|index| (digits >> (2 * index) & 3, index)).collect();
+                let mut items: Vec<_> = (0..length)
+                    .map(|index| (digits >> (2 * index) & 3, index))
+                    .collect();
                 let mut expected = items.clone();
                 expected.sort_by_key(|item| item.0);
                 items.cold_sort_by_key(|item| item.0);

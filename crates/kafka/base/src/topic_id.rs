@@ -28,7 +28,11 @@ impl fmt::Display for TopicId {
         let bits = self.0.as_u128();
         let mut text = [0u8; TEXT_LENGTH];
         for (i, slot) in text.iter_mut().enumerate() {
-            let sextet = if i < 21 { bits >> (122 - 6 * i) } else { bits << 4 };
+            let sextet = if i < 21 {
+                bits >> (122 - 6 * i)
+            } else {
+                bits << 4
+            };
             *slot = ALPHABET[(sextet & 0x3f) as usize];
         }
         f.write_str(std::str::from_utf8(&text).expect("the alphabet is ASCII"))
@@ -58,7 +62,10 @@ impl FromStr for TopicId {
         }
         let mut bits = 0u128;
         for (i, digit) in digits.iter().enumerate() {
-            let sextet = ALPHABET.iter().position(|c| c == digit).ok_or_else(invalid)? as u128;
+            let sextet = ALPHABET
+                .iter()
+                .position(|c| c == digit)
+                .ok_or_else(invalid)? as u128;
             match i {
                 0..21 => bits |= sextet << (122 - 6 * i),
                 _ if sextet & 0xf == 0 => bits |= sextet >> 4,
@@ -77,7 +84,9 @@ mod tests {
     fn text_form_is_kafkas() {
         assert_eq!(TopicId::NONE.to_string(), "AAAAAAAAAAAAAAAAAAAAAA");
         assert_eq!(TopicId::METADATA.to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");
-        let id = TopicId(Uuid::from_bytes([0xfb, 0xff, 0xbf, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 0xff]));
+        let id = TopicId(Uuid::from_bytes([
+            0xfb, 0xff, 0xbf, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 0xff,
+        ]));
         assert_eq!(id.to_string(), "-_-_AAECAwQFBgcICQoL_w");
         assert_eq!("-_-_AAECAwQFBgcICQoL_w".parse(), Ok(id));
         assert_eq!("-_-_AAECAwQFBgcICQoL_w==".parse(), Ok(id));
@@ -85,10 +94,17 @@ mod tests {
 
     #[test]
     fn refuses_what_is_no_id() {
-        for text in
-            ["", "AAAA", "AAAAAAAAAAAAAAAAAAAA/A", "AAAAAAAAAAAAAAAAAAAAAB", "AAAAAAAAAAAAAAAAAAAAAAA"]
-        {
-            assert_eq!(text.parse::<TopicId>(), Err(InvalidTopicId(text.to_owned())));
+        for text in [
+            "",
+            "AAAA",
+            "AAAAAAAAAAAAAAAAAAAA/A",
+            "AAAAAAAAAAAAAAAAAAAAAB",
+            "AAAAAAAAAAAAAAAAAAAAAAA",
+        ] {
+            assert_eq!(
+                text.parse::<TopicId>(),
+                Err(InvalidTopicId(text.to_owned()))
+            );
         }
     }
 }

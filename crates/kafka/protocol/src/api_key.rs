@@ -21,7 +21,16 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) const fn new(key: ApiKey, name: &'static str, first: i16, last: i16) -> Self {
         let first_flexible = i16::MAX;
-        Self { key, name, first, last, first_flexible, unstable: false, broker: false, controller: false }
+        Self {
+            key,
+            name,
+            first,
+            last,
+            first_flexible,
+            unstable: false,
+            broker: false,
+            controller: false,
+        }
     }
 
     pub(crate) const fn removed(key: ApiKey, name: &'static str) -> Self {
@@ -29,19 +38,31 @@ impl Api {
     }
 
     pub(crate) const fn flexible(self, first_flexible: i16) -> Self {
-        Self { first_flexible, ..self }
+        Self {
+            first_flexible,
+            ..self
+        }
     }
 
     pub(crate) const fn unstable(self) -> Self {
-        Self { unstable: true, ..self }
+        Self {
+            unstable: true,
+            ..self
+        }
     }
 
     pub(crate) const fn broker(self) -> Self {
-        Self { broker: true, ..self }
+        Self {
+            broker: true,
+            ..self
+        }
     }
 
     pub(crate) const fn controller(self) -> Self {
-        Self { controller: true, ..self }
+        Self {
+            controller: true,
+            ..self
+        }
     }
 }
 
@@ -109,7 +130,11 @@ impl TryFrom<i16> for ApiKey {
     type Error = UnknownApiKey;
 
     fn try_from(key: i16) -> Result<Self, UnknownApiKey> {
-        usize::try_from(key).ok().and_then(|at| APIS.get(at)).map(|api| api.key).ok_or(UnknownApiKey(key))
+        usize::try_from(key)
+            .ok()
+            .and_then(|at| APIS.get(at))
+            .map(|api| api.key)
+            .ok_or(UnknownApiKey(key))
     }
 }
 

@@ -183,14 +183,20 @@ pub(crate) use {message, record, record_enum, request, tagged};
 pub(crate) fn decodable<M: Message>(version: i16) -> Result<(), DecodeError> {
     match M::VERSIONS.contains(&version) {
         true => Ok(()),
-        false => Err(DecodeError::UnsupportedVersion { message: M::NAME, version }),
+        false => Err(DecodeError::UnsupportedVersion {
+            message: M::NAME,
+            version,
+        }),
     }
 }
 
 pub(crate) fn encodable<M: Message>(version: i16) -> Result<(), EncodeError> {
     match M::VERSIONS.contains(&version) {
         true => Ok(()),
-        false => Err(EncodeError::UnsupportedVersion { message: M::NAME, version }),
+        false => Err(EncodeError::UnsupportedVersion {
+            message: M::NAME,
+            version,
+        }),
     }
 }
 
@@ -200,7 +206,11 @@ pub(crate) fn not_in_version(
     field: &'static str,
     version: i16,
 ) -> Result<(), EncodeError> {
-    Err(EncodeError::FieldNotInVersion { message, field, version })
+    Err(EncodeError::FieldNotInVersion {
+        message,
+        field,
+        version,
+    })
 }
 
 #[cold]
@@ -209,18 +219,33 @@ pub(crate) fn null_in_version(
     field: &'static str,
     version: i16,
 ) -> Result<(), EncodeError> {
-    Err(EncodeError::NullInVersion { message, field, version })
+    Err(EncodeError::NullInVersion {
+        message,
+        field,
+        version,
+    })
 }
 
 /// Null came where only some versions have it.
 pub(crate) fn null_if<T>(allowed: bool, value: Option<T>) -> Result<Option<T>, DecodeError> {
-    if value.is_none() && !allowed { Err(DecodeError::UnexpectedNull) } else { Ok(value) }
+    if value.is_none() && !allowed {
+        Err(DecodeError::UnexpectedNull)
+    } else {
+        Ok(value)
+    }
 }
 
 // Structs one by one: a nullable one has a byte before it, -1 or 1; as a tagged field a varint, 0 or 1.
 
-pub(crate) fn read_nullable_struct<T: Fields>(r: &mut Reader, v: i16) -> Result<Option<T>, DecodeError> {
-    if r.read_i8()? < 0 { Ok(None) } else { T::read(r, v).map(Some) }
+pub(crate) fn read_nullable_struct<T: Fields>(
+    r: &mut Reader,
+    v: i16,
+) -> Result<Option<T>, DecodeError> {
+    if r.read_i8()? < 0 {
+        Ok(None)
+    } else {
+        T::read(r, v).map(Some)
+    }
 }
 
 pub(crate) fn put_nullable_struct<S: Sink, T: Fields>(
@@ -236,7 +261,11 @@ pub(crate) fn read_tagged_nullable_struct<T: Fields>(
     r: &mut Reader,
     v: i16,
 ) -> Result<Option<T>, DecodeError> {
-    if r.read_varint()? == 0 { Ok(None) } else { T::read(r, v).map(Some) }
+    if r.read_varint()? == 0 {
+        Ok(None)
+    } else {
+        T::read(r, v).map(Some)
+    }
 }
 
 pub(crate) fn put_tagged_nullable_struct<S: Sink, T: Fields>(
@@ -250,7 +279,11 @@ pub(crate) fn put_tagged_nullable_struct<S: Sink, T: Fields>(
 
 // Arrays.
 
-pub(crate) fn read_structs<T: Fields>(r: &mut Reader, flexible: bool, v: i16) -> Result<Vec<T>, DecodeError> {
+pub(crate) fn read_structs<T: Fields>(
+    r: &mut Reader,
+    flexible: bool,
+    v: i16,
+) -> Result<Vec<T>, DecodeError> {
     r.read_array(flexible, |r| T::read(r, v))
 }
 

@@ -33,7 +33,10 @@ impl ErrorCode {
 
     /// What went wrong in one line.
     pub fn message(self) -> &'static str {
-        self.row().map_or("this error code is newer than this program", |row| row.message)
+        self.row()
+            .map_or("this error code is newer than this program", |row| {
+                row.message
+            })
     }
 
     /// Kafka's name, unless the code is newer than this table.
@@ -48,7 +51,9 @@ impl ErrorCode {
 
     fn row(self) -> Option<&'static Row> {
         // The table begins at -1 and has no gap, which a test holds.
-        usize::try_from(i32::from(self.0) + 1).ok().and_then(|at| ROWS.get(at))
+        usize::try_from(i32::from(self.0) + 1)
+            .ok()
+            .and_then(|at| ROWS.get(at))
     }
 }
 
@@ -264,14 +269,19 @@ mod tests {
     #[test]
     fn a_code_newer_than_the_table_keeps_its_number() {
         let newer = ErrorCode(137);
-        assert_eq!((newer.to_string().as_str(), newer.retriable()), ("UNKNOWN_ERROR_CODE_137", false));
+        assert_eq!(
+            (newer.to_string().as_str(), newer.retriable()),
+            ("UNKNOWN_ERROR_CODE_137", false)
+        );
         assert_eq!(ErrorCode(i16::MIN).name(), None);
     }
 
     #[test]
     fn names_and_retries_are_kafkas() {
         assert_eq!(ErrorCode(3).to_string(), "UNKNOWN_TOPIC_OR_PARTITION");
-        assert!(ErrorCode::NOT_COORDINATOR.retriable() && !ErrorCode::REBALANCE_IN_PROGRESS.retriable());
+        assert!(
+            ErrorCode::NOT_COORDINATOR.retriable() && !ErrorCode::REBALANCE_IN_PROGRESS.retriable()
+        );
         assert_eq!(ErrorCode::CONTROLLER_ID_NOT_REGISTERED, 136);
     }
 }

@@ -1,7 +1,9 @@
 //! What surrounds a message: headers, the length prefix of a frame, and the prefixes of stored records.
 //!
 //! The form of a header follows from key and version, so nobody chooses a header version by hand.
-use crate::{ApiKey, Message, MetadataRecord, Record, Request, RequestHeader, Response, ResponseHeader};
+use crate::{
+    ApiKey, Message, MetadataRecord, Record, Request, RequestHeader, Response, ResponseHeader,
+};
 use bytes::Bytes;
 use wire::{DecodeError, EncodeError, Reader, SegmentWriter, Sink, Text};
 
@@ -31,7 +33,8 @@ pub fn encode_response<R: Response>(
     version: i16,
 ) -> Result<Vec<Bytes>, EncodeError> {
     let mut writer = SegmentWriter::framed();
-    ResponseHeader { correlation_id }.encode(&mut writer, R::KEY.response_header_version(version))?;
+    ResponseHeader { correlation_id }
+        .encode(&mut writer, R::KEY.response_header_version(version))?;
     response.encode(&mut writer, version)?;
     writer.into_segments()
 }
@@ -43,8 +46,10 @@ pub fn read_request_header(reader: &mut Reader) -> Result<(ApiKey, RequestHeader
     let mut ahead = reader.clone();
     let key = ahead.read_i16()?;
     let version = ahead.read_i16()?;
-    let key = ApiKey::try_from(key)
-        .map_err(|_| DecodeError::InvalidValue { what: "api key", value: key.into() })?;
+    let key = ApiKey::try_from(key).map_err(|_| DecodeError::InvalidValue {
+        what: "api key",
+        value: key.into(),
+    })?;
     let header = RequestHeader::decode(reader, key.request_header_version(version))?;
     Ok((key, header))
 }
@@ -59,7 +64,10 @@ pub fn read_response_header(
 }
 
 /// A whole answer, without the length of its frame.
-pub fn decode_response<R: Request>(frame: Bytes, version: i16) -> Result<(i32, R::Response), DecodeError> {
+pub fn decode_response<R: Request>(
+    frame: Bytes,
+    version: i16,
+) -> Result<(i32, R::Response), DecodeError> {
     let mut reader = Reader::new(frame);
     let header = read_response_header(&mut reader, R::KEY, version)?;
     let response = R::Response::decode(&mut reader, version)?;
@@ -86,7 +94,12 @@ impl MetadataRecord {
         let mut reader = Reader::new(frame);
         match reader.read_varint()? {
             FRAME_VERSION => {}
-            other => return Err(DecodeError::InvalidValue { what: "frame version", value: other.into() }),
+            other => {
+                return Err(DecodeError::InvalidValue {
+                    what: "frame version",
+                    value: other.into(),
+                });
+            }
         }
         let key = short(&mut reader, "record key")?;
         let version = short(&mut reader, "record version")?;
@@ -98,7 +111,10 @@ impl MetadataRecord {
 
 fn short(reader: &mut Reader, what: &'static str) -> Result<i16, DecodeError> {
     let value = reader.read_varint()?;
-    i16::try_from(value).map_err(|_| DecodeError::InvalidValue { what, value: value.into() })
+    i16::try_from(value).map_err(|_| DecodeError::InvalidValue {
+        what,
+        value: value.into(),
+    })
 }
 
 /// The key of a coordinator's record: the number of its kind, then the body, which has but one version.

@@ -38,8 +38,8 @@ pub use api_key::{ApiKey, UnknownApiKey};
 pub use codec::{Message, Record, Request, Response};
 pub use error_code::ErrorCode;
 pub use framing::{
-    decode_response, encode_request, encode_response, from_record_key, from_record_value, read_record_kind,
-    read_request_header, read_response_header, to_record_key, to_record_value,
+    decode_response, encode_request, encode_response, from_record_key, from_record_value,
+    read_record_kind, read_request_header, read_response_header, to_record_key, to_record_value,
 };
 pub use generated::*;
 pub use headers::{RequestHeader, ResponseHeader};

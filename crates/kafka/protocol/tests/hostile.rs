@@ -63,7 +63,12 @@ fn memory_follows_the_bytes_that_came() {
                     let _ = (codec.decode)(bytes, version);
                 });
                 let limit = PER_BYTE * bytes.len() + BESIDES;
-                assert!(peak <= limit, "{} v{version}, {what}: {peak} of {} bytes", codec.name, bytes.len());
+                assert!(
+                    peak <= limit,
+                    "{} v{version}, {what}: {peak} of {} bytes",
+                    codec.name,
+                    bytes.len()
+                );
                 let per_byte = peak.saturating_sub(BESIDES) / bytes.len().max(1);
                 if per_byte > worst.0 {
                     worst = (per_byte, format!("{} v{version}, {what}", codec.name));
@@ -71,11 +76,14 @@ fn memory_follows_the_bytes_that_came() {
             };
             let mut chance = Chance(version as u64);
             for round in 0..8 {
-                let random: Vec<u8> = (0..chance.below(500)).map(|_| chance.next() as u8).collect();
+                let random: Vec<u8> = (0..chance.below(500))
+                    .map(|_| chance.next() as u8)
+                    .collect();
                 check(&random, "random bytes");
                 // Few large numbers, so that lengths are believable and much decodes.
-                let small: Vec<u8> =
-                    (0..2000).map(|_| [0, 0, 0, 1, 2, 3][chance.below(6) as usize]).collect();
+                let small: Vec<u8> = (0..2000)
+                    .map(|_| [0, 0, 0, 1, 2, 3][chance.below(6) as usize])
+                    .collect();
                 check(&small, "small numbers");
                 let mut lying = make(&messages[codec.name], version, round);
                 for _ in 0..lying.len() / 10 + 1 {
@@ -92,5 +100,8 @@ fn memory_follows_the_bytes_that_came() {
             }
         }
     }
-    println!("at most {} bytes of memory for a byte: {}", worst.0, worst.1);
+    println!(
+        "at most {} bytes of memory for a byte: {}",
+        worst.0, worst.1
+    );
 }

@@ -15,7 +15,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             .partition_leader_epoch(LeaderEpoch(7))
             .producer(ProducerId(4711), ProducerEpoch(3), i32::MAX - 1)
             .transactional();
-        let headers = [Header { key: b"h", value: Some(b"1") }, Header { key: b"", value: None }];
+        let headers = [
+            Header {
+                key: b"h",
+                value: Some(b"1"),
+            },
+            Header {
+                key: b"",
+                value: None,
+            },
+        ];
         for i in 0..4 {
             let value = (i != 2).then_some(&value[..i * 20_000]);
             builder.append(&NewRecord {
@@ -26,7 +35,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             })?;
         }
         let mut hex = String::new();
-        builder.build().iter().try_for_each(|byte| write!(hex, "{byte:02x}"))?;
+        builder
+            .build()
+            .iter()
+            .try_for_each(|byte| write!(hex, "{byte:02x}"))?;
         println!("{compression} {hex}");
     }
     Ok(())

@@ -12,15 +12,27 @@ use mainstem_records::{
 use std::{hint::black_box, sync::LazyLock, time::Duration, time::Instant};
 
 fn main() {
-    println!("{:<8} {:>8} {:>8} {:>7} {:>9} {:>9}", "codec", "record", "batch", "ratio", "CRC", "records");
+    println!(
+        "{:<8} {:>8} {:>8} {:>7} {:>9} {:>9}",
+        "codec", "record", "batch", "ratio", "CRC", "records"
+    );
     for compression in Compression::ALL {
-        for (record_len, batch_len) in [(100, 16 << 10), (1000, 16 << 10), (100, 1 << 20), (1000, 1 << 20)] {
+        for (record_len, batch_len) in [
+            (100, 16 << 10),
+            (1000, 16 << 10),
+            (100, 1 << 20),
+            (1000, 1 << 20),
+        ] {
             let batch = batch(compression, record_len, batch_len);
             let ratio = batch_len as f64 / batch.size_in_bytes() as f64;
             let cost = |depth| {
-                let rules = Rules { depth, ..Rules::default() };
-                let judge =
-                    || drop(black_box(validate::for_produce(&batch, &rules, 0)).expect("a good batch"));
+                let rules = Rules {
+                    depth,
+                    ..Rules::default()
+                };
+                let judge = || {
+                    drop(black_box(validate::for_produce(&batch, &rules, 0)).expect("a good batch"))
+                };
                 time_of(judge).as_secs_f64() * f64::from(1 << 30) / batch_len as f64
             };
             println!(
@@ -49,11 +61,16 @@ fn batch(compression: Compression, record_len: usize, batch_len: usize) -> Recor
     while builder.uncompressed_size() < batch_len {
         let mut value = String::new();
         while value.len() < record_len {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
             value.push_str(WORDS[(state >> 61) as usize]);
             value.push_str(&(state >> 40 & 0xffff).to_string());
         }
-        let record = NewRecord { value: Some(&value.as_bytes()[..record_len]), ..NewRecord::default() };
+        let record = NewRecord {
+            value: Some(&value.as_bytes()[..record_len]),
+            ..NewRecord::default()
+        };
         builder.append(&record).expect("1 MiB fits");
     }
     RecordBatch::parse(builder.build()).expect("a batch")

@@ -33,7 +33,11 @@ impl Attributes {
 
     /// Returns whether the producer or the broker has set the timestamps.
     pub fn timestamp_type(self) -> TimestampType {
-        if self.has(LOG_APPEND_TIME) { TimestampType::LogAppendTime } else { TimestampType::CreateTime }
+        if self.has(LOG_APPEND_TIME) {
+            TimestampType::LogAppendTime
+        } else {
+            TimestampType::CreateTime
+        }
     }
 
     /// Whether the batch belongs to a transaction.
@@ -60,7 +64,10 @@ impl Attributes {
     /// Returns the attributes with this timestamp type.
     #[must_use]
     pub fn with_timestamp_type(self, timestamp_type: TimestampType) -> Self {
-        self.with(LOG_APPEND_TIME, timestamp_type == TimestampType::LogAppendTime)
+        self.with(
+            LOG_APPEND_TIME,
+            timestamp_type == TimestampType::LogAppendTime,
+        )
     }
 
     /// Returns the attributes with the transactional flag set or cleared.
@@ -126,8 +133,14 @@ mod tests {
         for (attributes, bits) in cases {
             assert_eq!(attributes.0, bits);
         }
-        assert_eq!(Attributes(-1).with_compression(Compression::None), Attributes(-8));
+        assert_eq!(
+            Attributes(-1).with_compression(Compression::None),
+            Attributes(-8)
+        );
         assert_eq!(Attributes(5).compression(), Err(UnknownCompression(5)));
-        assert_eq!(format!("{:?}", Attributes(0b11_0011)), "Attributes(lz4, transactional, control)");
+        assert_eq!(
+            format!("{:?}", Attributes(0b11_0011)),
+            "Attributes(lz4, transactional, control)"
+        );
     }
 }

@@ -1,4 +1,6 @@
-use crate::{BatchHeader, Error, HEADER_LEN, LOG_OVERHEAD, RecordIter, Records, header::ATTRIBUTES_AT};
+use crate::{
+    BatchHeader, Error, HEADER_LEN, LOG_OVERHEAD, RecordIter, Records, header::ATTRIBUTES_AT,
+};
 use bytes::Bytes;
 use std::ops::Deref;
 
@@ -56,7 +58,10 @@ impl RecordBatch {
     pub fn verify_crc(&self) -> Result<(), Error> {
         let computed = crate::header::crc32c(&self.bytes[ATTRIBUTES_AT..], &[]);
         if computed != self.header.crc {
-            return Err(Error::Crc { stored: self.header.crc, computed });
+            return Err(Error::Crc {
+                stored: self.header.crc,
+                computed,
+            });
         }
         Ok(())
     }
@@ -96,7 +101,10 @@ pub struct Batches {
 impl Batches {
     /// Returns an iterator over the batches in `bytes`.
     pub fn new(bytes: Bytes) -> Self {
-        Self { rest: bytes, failed: false }
+        Self {
+            rest: bytes,
+            failed: false,
+        }
     }
 
     /// Bytes that have not been given out. After the end: the length of a batch that is cut off, or 0. After an
@@ -112,7 +120,9 @@ impl Batches {
 
     fn next_batch(&mut self) -> Result<Option<RecordBatch>, Error> {
         // The length is enough to tell a cut off batch from a bad one.
-        let Some(prefix) = self.rest.first_chunk::<LOG_OVERHEAD>() else { return Ok(None) };
+        let Some(prefix) = self.rest.first_chunk::<LOG_OVERHEAD>() else {
+            return Ok(None);
+        };
         let batch_length = i32::from_be_bytes([prefix[8], prefix[9], prefix[10], prefix[11]]);
         if batch_length < (HEADER_LEN - LOG_OVERHEAD) as i32 {
             return Err(Error::BatchLength(batch_length));
@@ -122,7 +132,10 @@ impl Batches {
             return Ok(None);
         }
         let header = BatchHeader::read(&self.rest)?;
-        Ok(Some(RecordBatch { header, bytes: self.rest.split_to(size) }))
+        Ok(Some(RecordBatch {
+            header,
+            bytes: self.rest.split_to(size),
+        }))
     }
 }
 

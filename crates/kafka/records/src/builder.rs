@@ -88,7 +88,11 @@ impl BatchBuilder {
         let compression = original.attributes.compression().unwrap_or_default();
         let mut builder = Self::new(compression);
         builder.last_offset_delta = Some(original.last_offset_delta);
-        builder.header = BatchHeader { record_count: 0, base_timestamp: NO_TIMESTAMP, ..*original };
+        builder.header = BatchHeader {
+            record_count: 0,
+            base_timestamp: NO_TIMESTAMP,
+            ..*original
+        };
         if let Some(horizon) = original.delete_horizon() {
             builder = builder.delete_horizon(horizon);
         }
@@ -152,7 +156,10 @@ impl BatchBuilder {
     /// All records get this time, whatever they say themselves.
     #[must_use]
     pub fn log_append_time(mut self, now_ms: i64) -> Self {
-        self.header.attributes = self.header.attributes.with_timestamp_type(TimestampType::LogAppendTime);
+        self.header.attributes = self
+            .header
+            .attributes
+            .with_timestamp_type(TimestampType::LogAppendTime);
         self.header.max_timestamp = now_ms;
         self
     }
@@ -160,7 +167,10 @@ impl BatchBuilder {
     /// When the batch's tombstones may go (KIP-534). Before the first record.
     #[must_use]
     pub fn delete_horizon(mut self, horizon_ms: i64) -> Self {
-        assert!(self.is_empty(), "the horizon is what the records' timestamps are relative to");
+        assert!(
+            self.is_empty(),
+            "the horizon is what the records' timestamps are relative to"
+        );
         self.header.attributes = self.header.attributes.with_delete_horizon(true);
         self.header.base_timestamp = horizon_ms;
         self
@@ -184,26 +194,67 @@ impl BatchBuilder {
 
     /// At most what a record adds to [`uncompressed_size`](Self::uncompressed_size).
     pub fn size_of_record(record: &NewRecord<'_>) -> usize {
-        let NewRecord { timestamp, key, value, headers } = *record;
-        let entry = Entry { timestamp, key, value, headers: HeaderList::New(headers) };
+        let NewRecord {
+            timestamp,
+            key,
+            value,
+            headers,
+        } = *record;
+        let entry = Entry {
+            timestamp,
+            key,
+            value,
+            headers: HeaderList::New(headers),
+        };
         varint::MAX_VARINT_LEN + entry.len(i64::MIN, i32::MIN)
     }
 
     /// Appends a record at the next offset.
     pub fn append(&mut self, record: &NewRecord<'_>) -> Result<(), OutOfRange> {
-        self.append_at(Offset(self.header.base_offset.0.saturating_add(self.next_delta)), record)
+        self.append_at(
+            Offset(self.header.base_offset.0.saturating_add(self.next_delta)),
+            record,
+        )
     }
 
     /// Appends a record at an offset that may leave some out.
     pub fn append_at(&mut self, offset: Offset, record: &NewRecord<'_>) -> Result<(), OutOfRange> {
-        let NewRecord { timestamp, key, value, headers } = *record;
-        self.encode(offset, &Entry { timestamp, key, value, headers: HeaderList::New(headers) })
+        let NewRecord {
+            timestamp,
+            key,
+            value,
+            headers,
+        } = *record;
+        self.encode(
+            offset,
+            &Entry {
+                timestamp,
+                key,
+                value,
+                headers: HeaderList::New(headers),
+            },
+        )
     }
 
     /// Appends a record of another batch as it is, at its own offset.
     pub fn keep(&mut self, record: &Record<'_>) -> Result<(), OutOfRange> {
-        let Record { offset, timestamp, key, value, headers, .. } = *record;
-        self.encode(offset, &Entry { timestamp, key, value, headers: HeaderList::Read(headers) })
+        let Record {
+            offset,
+            timestamp,
+            key,
+            value,
+            headers,
+            ..
+        } = *record;
+        self.encode(
+            offset,
+            &Entry {
+                timestamp,
+                key,
+                value,
+                headers: HeaderList::Read(headers),
+            },
+        )
     }
 
     fn encode(&mut self, offset: Offset, entry: &Entry<'_>) -> Result<(), OutOfRange> {
@@ -227,8 +278,14 @@ impl BatchBuilder {
     }
 
     fn delta_of(&self, offset: Offset) -> Result<i32, OutOfRange> {
-        let out_of_range = OutOfRange::Offset { offset, base_offset: self.header.base_offset };
-        let delta = offset.0.checked_sub(self.header.base_offset.0).ok_or(out_of_range)?;
+        let out_of_range = OutOfRange::Offset {
+            offset,
+            base_offset: self.header.base_offset,
+        };
+        let delta = offset
+            .0
+            .checked_sub(self.header.base_offset.0)
+            .ok_or(out_of_range)?;
         let last = i64::from(self.last_offset_delta.unwrap_or(i32::MAX));
         if delta < self.next_delta || delta > last {
             return Err(out_of_range);
@@ -238,9 +295,15 @@ impl BatchBuilder {
 
     /// The finished batch. Without a record it is the header alone, and uncompressed.
     pub fn build(self) -> Bytes {
-        let Self { codec, mut header, next_delta, last_offset_delta, batch } = self;
-        let last_delta =
-            i32::try_from((next_delta - 1).max(0)).expect("deltas are checked when they are appended");
+        let Self {
+            codec,
+            mut header,
+            next_delta,
+            last_offset_delta,
+            batch,
+        } = self;
+        let last_delta = i32::try_from((next_delta - 1).max(0))
+            .expect("deltas are checked when they are appended");
         header.last_offset_delta = last_offset_delta.unwrap_or(last_delta);
         if header.record_count == 0 {
             return Bytes::copy_from_slice(&header.emptied().to_bytes());
@@ -263,7 +326,9 @@ pub(crate) fn compressed(records: &[u8], codec: Codec) -> Vec<u8> {
 
 /// Puts the header before the body that `batch` holds, with length and CRC filled in.
 pub(crate) fn seal(mut header: BatchHeader, mut batch: Vec<u8>) -> Option<Bytes> {
-    let (head, body) = batch.split_first_chunk_mut::<HEADER_LEN>().expect("room was made for the header");
+    let (head, body) = batch
+        .split_first_chunk_mut::<HEADER_LEN>()
+        .expect("room was made for the header");
     header.batch_length = batch_length(body.len())?;
     header.crc = crc32c(&header.to_bytes()[ATTRIBUTES_AT..], body);
     header.write_to(head);
@@ -289,7 +354,11 @@ impl Entry<'_> {
     fn len(&self, timestamp_delta: i64, offset_delta: i32) -> usize {
         let attributes = 1;
         let deltas = varint::len_i64(timestamp_delta) + varint::len_i32(offset_delta);
-        attributes + deltas + len_of_nullable(self.key) + len_of_nullable(self.value) + self.headers.len()
+        attributes
+            + deltas
+            + len_of_nullable(self.key)
+            + len_of_nullable(self.value)
+            + self.headers.len()
     }
 
     fn write(&self, timestamp_delta: i64, offset_delta: i32, out: &mut Vec<u8>) {
@@ -314,7 +383,8 @@ impl HeaderList<'_> {
     }
 
     fn len(&self) -> usize {
-        let each = |header: &Header<'_>| len_of_nullable(Some(header.key)) + len_of_nullable(header.value);
+        let each =
+            |header: &Header<'_>| len_of_nullable(Some(header.key)) + len_of_nullable(header.value);
         let encoded = match self {
             Self::New(headers) => headers.iter().map(each).sum(),
             Self::Read(headers) => headers.encoded().len(),
@@ -347,5 +417,7 @@ fn write_nullable(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
 }
 
 fn len_of_nullable(bytes: Option<&[u8]>) -> usize {
-    bytes.map_or(varint::len_i32(-1), |bytes| varint::len_i64(bytes.len() as i64) + bytes.len())
+    bytes.map_or(varint::len_i32(-1), |bytes| {
+        varint::len_i64(bytes.len() as i64) + bytes.len()
+    })
 }

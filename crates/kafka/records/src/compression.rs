@@ -54,7 +54,10 @@ impl Compression {
 
     /// Returns the codec with this id.
     pub fn from_id(id: u8) -> Result<Self, UnknownCompression> {
-        Self::ALL.get(usize::from(id)).copied().ok_or(UnknownCompression(id))
+        Self::ALL
+            .get(usize::from(id))
+            .copied()
+            .ok_or(UnknownCompression(id))
     }
 
     /// Returns the id that stands for the codec in a batch's attributes.
@@ -85,7 +88,11 @@ impl Compression {
 
     /// Appends what `compressed` inflates to, at most `limit` bytes of it, to `out`.
     pub fn inflate(self, compressed: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Error> {
-        let mut output = Output { start: out.len(), bytes: out, limit };
+        let mut output = Output {
+            start: out.len(),
+            bytes: out,
+            limit,
+        };
         let inflated = match self {
             Self::None => output.append(compressed),
             Self::Gzip => gzip::inflate(compressed, &mut output),
@@ -99,7 +106,11 @@ impl Compression {
 
 /// As [`Compression::inflate`], of LZ4 in a message of format v0, whose head has a checksum that nobody can rely on.
 pub fn inflate_lz4_of_v0(compressed: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), Error> {
-    let mut output = Output { start: out.len(), bytes: out, limit };
+    let mut output = Output {
+        start: out.len(),
+        bytes: out,
+        limit,
+    };
     lz4::inflate(compressed, lz4::HeadChecksum::Ignored, &mut output)
         .map_err(|fault| fault.of(Compression::Lz4, limit))
 }
@@ -123,7 +134,9 @@ impl FromStr for Compression {
         if name == "uncompressed" {
             return Ok(Self::None);
         }
-        let known = Self::ALL.into_iter().find(|compression| compression.name() == name);
+        let known = Self::ALL
+            .into_iter()
+            .find(|compression| compression.name() == name);
         known.ok_or_else(|| UnknownCompressionName(name.to_owned()))
     }
 }
@@ -138,12 +151,17 @@ pub struct Codec {
 impl Codec {
     /// The codec's own default level.
     pub const fn new(compression: Compression) -> Self {
-        Self { compression, level: None }
+        Self {
+            compression,
+            level: None,
+        }
     }
 
     /// A level outside [`Compression::levels`] becomes the nearest inside; where there are none it has no effect.
     pub fn with_level(compression: Compression, level: i32) -> Self {
-        let level = compression.levels().map(|levels| level.clamp(*levels.start(), *levels.end()));
+        let level = compression
+            .levels()
+            .map(|levels| level.clamp(*levels.start(), *levels.end()));
         Self { compression, level }
     }
 
@@ -190,7 +208,10 @@ impl Fault {
     fn of(self, compression: Compression, limit: usize) -> Error {
         match self {
             Self::TooLarge => Error::TooLarge { limit },
-            Self::Broken(source) => Error::Inflate { compression, source },
+            Self::Broken(source) => Error::Inflate {
+                compression,
+                source,
+            },
         }
     }
 }
@@ -234,7 +255,14 @@ impl Output<'_> {
     fn read_from(&mut self, reader: impl Read) -> Result<(), Fault> {
         let room_left = self.room_left();
         let one_too_many = (room_left as u64).saturating_add(1);
-        let read = reader.take(one_too_many).read_to_end(self.bytes).map_err(Fault::Broken)?;
-        if read > room_left { Err(Fault::TooLarge) } else { Ok(()) }
+        let read = reader
+            .take(one_too_many)
+            .read_to_end(self.bytes)
+            .map_err(Fault::Broken)?;
+        if read > room_left {
+            Err(Fault::TooLarge)
+        } else {
+            Ok(())
+        }
     }
 }

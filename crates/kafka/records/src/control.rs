@@ -43,7 +43,10 @@ impl ControlType {
 
     /// Returns the type with this id, which may be [`Self::Unknown`].
     pub fn from_id(id: i16) -> Self {
-        usize::try_from(id).ok().and_then(|id| Self::KNOWN.get(id).copied()).unwrap_or(Self::Unknown(id))
+        usize::try_from(id)
+            .ok()
+            .and_then(|id| Self::KNOWN.get(id).copied())
+            .unwrap_or(Self::Unknown(id))
     }
 
     /// Returns the id that stands for the type in a key.
@@ -62,7 +65,9 @@ impl ControlType {
 
     /// Reads the key of a control record. More may follow version and type.
     pub fn from_key(key: &[u8]) -> Result<Self, Error> {
-        let [version_high, version_low, id_high, id_low, ..] = *key else { return Err(Error::ControlKey) };
+        let [version_high, version_low, id_high, id_low, ..] = *key else {
+            return Err(Error::ControlKey);
+        };
         check_version([version_high, version_low])?;
         Ok(Self::from_id(i16::from_be_bytes([id_high, id_low])))
     }
@@ -86,7 +91,11 @@ pub struct EndTransactionMarker {
 impl EndTransactionMarker {
     /// Returns [`ControlType::Commit`] or [`ControlType::Abort`].
     pub fn control_type(self) -> ControlType {
-        if self.committed { ControlType::Commit } else { ControlType::Abort }
+        if self.committed {
+            ControlType::Commit
+        } else {
+            ControlType::Abort
+        }
     }
 
     fn to_value(self) -> [u8; 6] {
@@ -119,7 +128,10 @@ impl ControlRecord {
         };
         check_version([v0, v1])?;
         let coordinator_epoch = i32::from_be_bytes(epoch);
-        Ok(Self::EndTransaction(EndTransactionMarker { committed, coordinator_epoch }))
+        Ok(Self::EndTransaction(EndTransactionMarker {
+            committed,
+            coordinator_epoch,
+        }))
     }
 }
 
@@ -148,12 +160,25 @@ pub fn end_transaction(
     producer_epoch: ProducerEpoch,
     marker: EndTransactionMarker,
 ) -> Bytes {
-    let builder = builder(placement).transactional().producer(producer_id, producer_epoch, NO_SEQUENCE);
-    one_record(builder, placement, marker.control_type(), &marker.to_value())
+    let builder =
+        builder(placement)
+            .transactional()
+            .producer(producer_id, producer_epoch, NO_SEQUENCE);
+    one_record(
+        builder,
+        placement,
+        marker.control_type(),
+        &marker.to_value(),
+    )
 }
 
 /// The batch with which a new leader of a Raft-replicated log begins its epoch.
-pub fn leader_change(placement: Placement, leader: NodeId, voters: &[NodeId], granting: &[NodeId]) -> Bytes {
+pub fn leader_change(
+    placement: Placement,
+    leader: NodeId,
+    voters: &[NodeId],
+    granting: &[NodeId],
+) -> Bytes {
     const VERSION: i16 = 0;
     let mut value = Vec::new();
     value.extend_from_slice(&VERSION.to_be_bytes());
@@ -161,7 +186,12 @@ pub fn leader_change(placement: Placement, leader: NodeId, voters: &[NodeId], gr
     write_voters(voters, &mut value);
     write_voters(granting, &mut value);
     value.push(NO_TAGGED_FIELDS);
-    one_record(builder(placement), placement, ControlType::LeaderChange, &value)
+    one_record(
+        builder(placement),
+        placement,
+        ControlType::LeaderChange,
+        &value,
+    )
 }
 
 const NO_TAGGED_FIELDS: u8 = 0;
@@ -200,6 +230,8 @@ fn one_record(
         value: Some(value),
         ..Default::default()
     };
-    builder.append(&record).expect("one small record fits every batch");
+    builder
+        .append(&record)
+        .expect("one small record fits every batch");
     builder.build()
 }

@@ -64,7 +64,12 @@ mod tests {
             builder.append(&NewRecord::default()).unwrap();
             builder.build()
         };
-        (0..).zip(epochs).map(batch).collect::<Vec<_>>().concat().into()
+        (0..)
+            .zip(epochs)
+            .map(batch)
+            .collect::<Vec<_>>()
+            .concat()
+            .into()
     }
 
     #[test]

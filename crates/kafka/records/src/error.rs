@@ -15,7 +15,9 @@ pub enum Error {
     #[error("magic {0} is not 2")]
     Magic(i8),
     /// The batch's offsets are negative or overflow.
-    #[error("base offset {base_offset} and last offset delta {last_offset_delta} are no range of offsets")]
+    #[error(
+        "base offset {base_offset} and last offset delta {last_offset_delta} are no range of offsets"
+    )]
     OffsetRange {
         /// The base offset in the header.
         base_offset: i64,

@@ -107,7 +107,10 @@ impl BatchHeader {
         // The next offset must exist too.
         let next_offset = base_offset.checked_add(i64::from(last_offset_delta) + 1);
         if base_offset < 0 || last_offset_delta < 0 || next_offset.is_none() {
-            return Err(Error::OffsetRange { base_offset, last_offset_delta });
+            return Err(Error::OffsetRange {
+                base_offset,
+                last_offset_delta,
+            });
         }
         if self.record_count < 0 {
             return Err(Error::RecordCount(self.record_count));
@@ -117,23 +120,39 @@ impl BatchHeader {
 
     /// Whether the batch at the front of `bytes` has its CRC, whatever else its header says.
     pub(crate) fn check_crc_of(bytes: &[u8]) -> Result<(), Error> {
-        let header = bytes.first_chunk::<HEADER_LEN>().ok_or(Error::HeaderTooShort(bytes.len()))?;
+        let header = bytes
+            .first_chunk::<HEADER_LEN>()
+            .ok_or(Error::HeaderTooShort(bytes.len()))?;
         let header = Self::decode(header);
         let (expected, actual) = (header.size_in_bytes(), bytes.len());
-        let covered = bytes.get(ATTRIBUTES_AT..expected).ok_or(Error::Truncated { expected, actual })?;
+        let covered = bytes
+            .get(ATTRIBUTES_AT..expected)
+            .ok_or(Error::Truncated { expected, actual })?;
         let (stored, computed) = (header.crc, crc32c(covered, &[]));
-        if stored == computed { Ok(()) } else { Err(Error::Crc { stored, computed }) }
+        if stored == computed {
+            Ok(())
+        } else {
+            Err(Error::Crc { stored, computed })
+        }
     }
 
     /// Encodes the header into `out`.
     pub fn write_to(&self, out: &mut [u8; HEADER_LEN]) {
         put(out, BASE_OFFSET_AT, self.base_offset.0.to_be_bytes());
         put(out, LENGTH_AT, self.batch_length.to_be_bytes());
-        put(out, LEADER_EPOCH_AT, self.partition_leader_epoch.0.to_be_bytes());
+        put(
+            out,
+            LEADER_EPOCH_AT,
+            self.partition_leader_epoch.0.to_be_bytes(),
+        );
         put(out, MAGIC_AT, self.magic.to_be_bytes());
         put(out, CRC_AT, self.crc.to_be_bytes());
         put(out, ATTRIBUTES_AT, self.attributes.0.to_be_bytes());
-        put(out, LAST_OFFSET_DELTA_AT, self.last_offset_delta.to_be_bytes());
+        put(
+            out,
+            LAST_OFFSET_DELTA_AT,
+            self.last_offset_delta.to_be_bytes(),
+        );
         put(out, BASE_TIMESTAMP_AT, self.base_timestamp.to_be_bytes());
         put(out, MAX_TIMESTAMP_AT, self.max_timestamp.to_be_bytes());
         put(out, PRODUCER_ID_AT, self.producer_id.0.to_be_bytes());
@@ -210,7 +229,9 @@ impl BatchHeader {
 
     /// When the batch's tombstones may go, if compaction has set it (KIP-534).
     pub fn delete_horizon(&self) -> Option<i64> {
-        self.attributes.has_delete_horizon().then_some(self.base_timestamp)
+        self.attributes
+            .has_delete_horizon()
+            .then_some(self.base_timestamp)
     }
 
     /// The CRC that the batch of this header and `body` ought to have.
@@ -222,7 +243,10 @@ impl BatchHeader {
     pub fn verify_crc(&self, body: &[u8]) -> Result<(), Error> {
         let computed = self.compute_crc(body);
         if computed != self.crc {
-            return Err(Error::Crc { stored: self.crc, computed });
+            return Err(Error::Crc {
+                stored: self.crc,
+                computed,
+            });
         }
         Ok(())
     }
@@ -239,7 +263,12 @@ impl BatchHeader {
 
     /// Sets whose clock the timestamps are from, and the greatest of them. The CRC is computed only if that changes
     /// something.
-    pub fn set_max_timestamp(&mut self, timestamp_type: TimestampType, max_timestamp: i64, body: &[u8]) {
+    pub fn set_max_timestamp(
+        &mut self,
+        timestamp_type: TimestampType,
+        max_timestamp: i64,
+        body: &[u8],
+    ) {
         if self.timestamp_type() == timestamp_type && self.max_timestamp == max_timestamp {
             return;
         }
@@ -252,7 +281,10 @@ impl BatchHeader {
     /// transaction, must still be known. It covers the same offsets and has no body.
     #[must_use]
     pub fn emptied(&self) -> Self {
-        let attributes = self.attributes.with_compression(Compression::None).with_delete_horizon(false);
+        let attributes = self
+            .attributes
+            .with_compression(Compression::None)
+            .with_delete_horizon(false);
         let mut empty = Self {
             batch_length: MIN_BATCH_LENGTH,
             attributes,
@@ -284,7 +316,9 @@ pub(crate) fn batch_length(body_len: usize) -> Option<i32> {
 }
 
 fn field<const N: usize>(bytes: &[u8; HEADER_LEN], at: usize) -> [u8; N] {
-    *bytes[at..].first_chunk().expect("the field lies in the header")
+    *bytes[at..]
+        .first_chunk()
+        .expect("the field lies in the header")
 }
 
 pub(crate) fn put<const N: usize>(out: &mut [u8; HEADER_LEN], at: usize, value: [u8; N]) {

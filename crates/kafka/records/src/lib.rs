@@ -48,11 +48,15 @@ mod varint;
 pub use attributes::{Attributes, TimestampType};
 pub use batch::{Batches, RecordBatch};
 pub use builder::{BatchBuilder, NewRecord, OutOfRange};
-pub use compression::{Codec, Compression, UnknownCompression, UnknownCompressionName, inflate_lz4_of_v0};
+pub use compression::{
+    Codec, Compression, UnknownCompression, UnknownCompressionName, inflate_lz4_of_v0,
+};
 pub use control::{ControlRecord, ControlType};
 pub use epochs::with_true_epochs;
 pub use error::{Error, RecordFault};
-pub use header::{BatchHeader, HEADER_LEN, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP, sequence_after};
+pub use header::{
+    BatchHeader, HEADER_LEN, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP, sequence_after,
+};
 pub use reader::{
     RecordReader, RecordSummary,
     compaction::{KeyedRecord, RecordVisitor, retain_records, visit_records},
@@ -69,5 +73,7 @@ pub const DEFAULT_INFLATED_LIMIT: usize = 128 << 20;
 /// A producer fills a batch until its *compressed* size reaches `batch.size`, so honest batches of repetitive data
 /// inflate to many times the largest message. Kafka has no such limit.
 pub fn inflated_limit(max_message_bytes: usize) -> usize {
-    max_message_bytes.saturating_mul(128).clamp(DEFAULT_INFLATED_LIMIT, i32::MAX as usize)
+    max_message_bytes
+        .saturating_mul(128)
+        .clamp(DEFAULT_INFLATED_LIMIT, i32::MAX as usize)
 }

@@ -64,12 +64,29 @@ impl<'a> RecordReader<'a> {
     ) -> Result<Self, Error> {
         let compression = header.compression()?;
         // What compaction empties keeps no body that could be inflated.
-        let inflater = if header.record_count == 0 { None } else { Inflater::new(compression, body, limit)? };
+        let inflater = if header.record_count == 0 {
+            None
+        } else {
+            Inflater::new(compression, body, limit)?
+        };
         let plain = if inflater.is_none() { body } else { &[] };
-        let mut input =
-            Input { plain, inflater, at: 0, copy: Copy { encoder, is_full: false }, failed: None };
+        let mut input = Input {
+            plain,
+            inflater,
+            at: 0,
+            copy: Copy {
+                encoder,
+                is_full: false,
+            },
+            failed: None,
+        };
         input.copy.add(plain);
-        Ok(Self { batch: Placement::of(header), record_count: header.record_count, index: 0, input })
+        Ok(Self {
+            batch: Placement::of(header),
+            record_count: header.record_count,
+            index: 0,
+            input,
+        })
     }
 
     /// What was copied, if it fits the encoder's limit. All records must have been read.
@@ -83,9 +100,13 @@ impl<'a> RecordReader<'a> {
     fn read(&mut self) -> Result<RecordSummary, RecordFault> {
         let unread = self.input.unread();
         let mut rest = unread;
-        let length = varint::read_i32(&mut rest).ok().and_then(|length| usize::try_from(length).ok());
+        let length = varint::read_i32(&mut rest)
+            .ok()
+            .and_then(|length| usize::try_from(length).ok());
         let whole = length.and_then(|length| rest.split_at_checked(length));
-        let Some((mut record, after)) = whole else { return self.read_across_pieces() };
+        let Some((mut record, after)) = whole else {
+            return self.read_across_pieces();
+        };
         let summary = summary(&self.batch, record.len(), &RawRecord::from(&mut record)?);
         self.input.at += unread.len() - after.len();
         Ok(summary)
@@ -93,10 +114,17 @@ impl<'a> RecordReader<'a> {
 
     #[cold]
     fn read_across_pieces(&mut self) -> Result<RecordSummary, RecordFault> {
-        let mut record = AcrossPieces { input: &mut self.input, left: usize::MAX };
+        let mut record = AcrossPieces {
+            input: &mut self.input,
+            left: usize::MAX,
+        };
         let length = record.i32()?;
         record.left = usize::try_from(length).map_err(|_| RecordFault::NegativeLength(length))?;
-        Ok(summary(&self.batch, record.left, &RawRecord::from(&mut record)?))
+        Ok(summary(
+            &self.batch,
+            record.left,
+            &RawRecord::from(&mut record)?,
+        ))
     }
 }
 
@@ -122,7 +150,11 @@ impl Iterator for RecordReader<'_> {
         self.index += 1;
         let read = self.read();
         let is_last = self.index == self.record_count;
-        let after = if is_last && read.is_ok() { self.input.bytes_left() } else { 0 };
+        let after = if is_last && read.is_ok() {
+            self.input.bytes_left()
+        } else {
+            0
+        };
         // That the data is broken says more than that a record ends early.
         let error = match (self.input.failed.take(), read) {
             (Some(error), _) => error,
@@ -207,7 +239,10 @@ struct AcrossPieces<'r, 'a> {
 impl AcrossPieces<'_, '_> {
     /// Shows the next `length` bytes, piece by piece.
     fn pass(&mut self, mut length: usize, mut each: impl FnMut(&[u8])) -> Result<(), RecordFault> {
-        self.left = self.left.checked_sub(length).ok_or(RecordFault::Truncated)?;
+        self.left = self
+            .left
+            .checked_sub(length)
+            .ok_or(RecordFault::Truncated)?;
         while length > 0 {
             let passed = self.input.bytes_left().min(length);
             if passed == 0 {
@@ -287,7 +322,10 @@ pub(crate) fn renumber(
         while rest > 0 && !is_full {
             let length = input.bytes_left().min(rest);
             if length == 0 {
-                return Err(Error::Record { index, fault: RecordFault::Truncated });
+                return Err(Error::Record {
+                    index,
+                    fault: RecordFault::Truncated,
+                });
             }
             is_full = encoder.write(&input.unread()[..length]).is_err();
             input.at += length;
@@ -302,7 +340,10 @@ pub(crate) fn renumber(
 
 /// Reads a record to its offset and writes the same with another offset into `head`. Returns how much follows.
 fn read_head(input: &mut Input<'_>, index: i32, head: &mut Vec<u8>) -> Result<usize, RecordFault> {
-    let mut record = AcrossPieces { input, left: usize::MAX };
+    let mut record = AcrossPieces {
+        input,
+        left: usize::MAX,
+    };
     let length = record.i32()?;
     record.left = usize::try_from(length).map_err(|_| RecordFault::NegativeLength(length))?;
     let mut place = vec![record.byte()?];

@@ -10,7 +10,11 @@ use crate::{
 /// more than a piece of them is held inflated. They may inflate to `limit` bytes.
 pub fn recompress(batch: &RecordBatch, codec: Codec, limit: usize) -> Result<RecordBatch, Error> {
     // An empty batch has no body that a codec could have written.
-    let codec = if batch.record_count == 0 { Codec::new(Compression::None) } else { codec };
+    let codec = if batch.record_count == 0 {
+        Codec::new(Compression::None)
+    } else {
+        codec
+    };
     let mut encoder = encoder(codec, usize::MAX);
     let mut write = |piece: &[u8]| encoder.write(piece).expect("there is no limit");
     if batch.record_count > 0 {
@@ -25,7 +29,11 @@ pub fn recompress(batch: &RecordBatch, codec: Codec, limit: usize) -> Result<Rec
             },
         }
     }
-    sealed(batch.header(), codec, encoder.finish().expect("there is no limit"))
+    sealed(
+        batch.header(),
+        codec,
+        encoder.finish().expect("there is no limit"),
+    )
 }
 
 /// One for a batch of at most `limit` bytes, for [`sealed`].
@@ -34,8 +42,20 @@ pub(crate) fn encoder(codec: Codec, limit: usize) -> Encoder {
 }
 
 /// The batch of records that an [`encoder`] wrote.
-pub(crate) fn sealed(header: &BatchHeader, codec: Codec, encoded: Vec<u8>) -> Result<RecordBatch, Error> {
+pub(crate) fn sealed(
+    header: &BatchHeader,
+    codec: Codec,
+    encoded: Vec<u8>,
+) -> Result<RecordBatch, Error> {
     let attributes = header.attributes.with_compression(codec.compression());
-    let sealed = seal(BatchHeader { attributes, ..*header }, encoded);
-    RecordBatch::parse(sealed.ok_or(Error::TooLarge { limit: i32::MAX as usize })?)
+    let sealed = seal(
+        BatchHeader {
+            attributes,
+            ..*header
+        },
+        encoded,
+    );
+    RecordBatch::parse(sealed.ok_or(Error::TooLarge {
+        limit: i32::MAX as usize,
+    })?)
 }

@@ -14,7 +14,9 @@ impl Records {
     /// Returns how the timestamps were set, if this offset is within the batch.
     pub fn timestamp_type(&self, offset: i64) -> Option<crate::TimestampType> {
         let offsets = self.header.base_offset.0..=self.header.last_offset().0;
-        offsets.contains(&offset).then(|| self.header.timestamp_type())
+        offsets
+            .contains(&offset)
+            .then(|| self.header.timestamp_type())
     }
 
     /// Of a batch in two pieces. See [`RecordBatch::records`](crate::RecordBatch::records).
@@ -30,7 +32,10 @@ impl Records {
                 Bytes::from(inflated)
             }
         };
-        Ok(Self { header: *header, body })
+        Ok(Self {
+            header: *header,
+            body,
+        })
     }
 
     /// Returns the records in order.
@@ -46,7 +51,10 @@ impl Records {
         iter.rest = self.body.get(cursor.read..).unwrap_or_default();
         iter.index = cursor.index;
         let next = iter.next();
-        *cursor = Cursor { read: self.body.len() - iter.rest.len(), index: iter.index };
+        *cursor = Cursor {
+            read: self.body.len() - iter.rest.len(),
+            index: iter.index,
+        };
         next
     }
 
@@ -125,14 +133,20 @@ impl Placement {
 
     #[inline]
     pub(crate) fn timestamp(&self, delta: i64) -> i64 {
-        self.log_append_time.unwrap_or(self.base_timestamp.wrapping_add(delta))
+        self.log_append_time
+            .unwrap_or(self.base_timestamp.wrapping_add(delta))
     }
 }
 
 impl<'a> RecordIter<'a> {
     /// `inflated` are the records of the batch of this header, uncompressed.
     pub fn new(header: &BatchHeader, inflated: &'a [u8]) -> Self {
-        Self { batch: Placement::of(header), rest: inflated, record_count: header.record_count, index: 0 }
+        Self {
+            batch: Placement::of(header),
+            rest: inflated,
+            record_count: header.record_count,
+            index: 0,
+        }
     }
 }
 
@@ -188,7 +202,10 @@ impl<'a> Record<'a> {
         let read = RawRecord::from(&mut take(input, length)?)?;
         let offset_delta = read.offset_delta;
         if offset_delta < 0 || offset_delta > batch.last_offset_delta {
-            return Err(RecordFault::OffsetDelta { delta: offset_delta, last: batch.last_offset_delta });
+            return Err(RecordFault::OffsetDelta {
+                delta: offset_delta,
+                last: batch.last_offset_delta,
+            });
         }
         Ok(Self {
             offset: batch.offset(offset_delta),
@@ -197,7 +214,10 @@ impl<'a> Record<'a> {
             offset_delta,
             key: read.key,
             value: read.value,
-            headers: Headers { count: read.header_count, encoded: read.headers },
+            headers: Headers {
+                count: read.header_count,
+                encoded: read.headers,
+            },
         })
     }
 }
@@ -282,7 +302,15 @@ impl<B> RawRecord<B> {
         if fields.left() > 0 {
             return Err(RecordFault::LeftOver(fields.left()));
         }
-        Ok(Self { attributes, timestamp_delta, offset_delta, key, value, header_count, headers })
+        Ok(Self {
+            attributes,
+            timestamp_delta,
+            offset_delta,
+            key,
+            value,
+            header_count,
+            headers,
+        })
     }
 }
 
@@ -333,7 +361,9 @@ impl<'a> Iterator for Headers<'a> {
             return None;
         }
         self.count -= 1;
-        Some(Header::read(&mut self.encoded).expect("headers are checked when their record is read"))
+        Some(
+            Header::read(&mut self.encoded).expect("headers are checked when their record is read"),
+        )
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
@@ -362,13 +392,18 @@ impl<'a> Header<'a> {
         let length = varint::read_i32(input)?;
         let length = usize::try_from(length).map_err(|_| RecordFault::NegativeLength(length))?;
         let key = take(input, length)?;
-        Ok(Self { key, value: take_nullable(input)? })
+        Ok(Self {
+            key,
+            value: take_nullable(input)?,
+        })
     }
 }
 
 #[inline]
 fn take<'a>(input: &mut &'a [u8], length: usize) -> Result<&'a [u8], RecordFault> {
-    let (taken, rest) = input.split_at_checked(length).ok_or(RecordFault::Truncated)?;
+    let (taken, rest) = input
+        .split_at_checked(length)
+        .ok_or(RecordFault::Truncated)?;
     *input = rest;
     Ok(taken)
 }

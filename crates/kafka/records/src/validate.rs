@@ -26,8 +26,8 @@
 //!
 //! Sources: KIP-32, KIP-467 (errors per record), KIP-937 (timestamps before and after).
 use crate::{
-    BatchHeader, Codec, Compression, Error, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, RecordBatch, RecordReader,
-    TimestampType,
+    BatchHeader, Codec, Compression, Error, LOG_OVERHEAD, MAGIC, NO_TIMESTAMP, RecordBatch,
+    RecordReader, TimestampType,
     reader::renumber,
     recompress::{encoder, sealed},
 };
@@ -148,7 +148,11 @@ pub enum ValidationError {
 }
 
 fn records_are(count: usize) -> String {
-    if count == 1 { "1 record is".to_owned() } else { format!("{count} records are") }
+    if count == 1 {
+        "1 record is".to_owned()
+    } else {
+        format!("{count} records are")
+    }
 }
 
 /// One record that is refused (KIP-467).
@@ -201,7 +205,11 @@ impl ValidationError {
             Self::Records(errors) => {
                 let of_timestamp =
                     |error: &RecordError| matches!(error.reason, RecordReason::Timestamp { .. });
-                if errors.iter().any(of_timestamp) { Kind::InvalidTimestamp } else { Kind::Invalid }
+                if errors.iter().any(of_timestamp) {
+                    Kind::InvalidTimestamp
+                } else {
+                    Kind::Invalid
+                }
             }
             Self::NoBatch
             | Self::NotOneBatch
@@ -224,9 +232,10 @@ impl ValidationError {
 
 fn kind_of_unreadable(error: &Error) -> Kind {
     match error {
-        Error::HeaderTooShort(_) | Error::BatchLength(_) | Error::Truncated { .. } | Error::Crc { .. } => {
-            Kind::Corrupt
-        }
+        Error::HeaderTooShort(_)
+        | Error::BatchLength(_)
+        | Error::Truncated { .. }
+        | Error::Crc { .. } => Kind::Corrupt,
         // A format that never was is damage; the old ones are not taken.
         Error::Magic(magic) if !(0..=MAGIC).contains(magic) => Kind::Corrupt,
         Error::Magic(_)
@@ -261,7 +270,10 @@ pub fn one_batch(records: Bytes) -> Result<RecordBatch, ValidationError> {
             Ok(RecordBatch::parse(batch)?)
         }
         Err(error @ (Error::OffsetRange { .. } | Error::RecordCount(_))) => {
-            Err(BatchHeader::check_crc_of(&bytes).err().unwrap_or(error).into())
+            Err(BatchHeader::check_crc_of(&bytes)
+                .err()
+                .unwrap_or(error)
+                .into())
         }
         Err(error) => Err(error.into()),
     }
@@ -274,7 +286,9 @@ const MIN_V0_LENGTH: i32 = 14;
 
 /// Refuses what follows a batch if it is a whole one, or begins like none.
 fn check_rest(rest: &[u8]) -> Result<(), ValidationError> {
-    let Some(start) = rest.first_chunk::<UP_TO_MAGIC>() else { return Ok(()) };
+    let Some(start) = rest.first_chunk::<UP_TO_MAGIC>() else {
+        return Ok(());
+    };
     let length = i32::from_be_bytes([start[8], start[9], start[10], start[11]]);
     let magic = start[16] as i8;
     if length < MIN_V0_LENGTH {
@@ -283,7 +297,11 @@ fn check_rest(rest: &[u8]) -> Result<(), ValidationError> {
     if !(0..=MAGIC).contains(&magic) {
         return Err(Error::Magic(magic).into());
     }
-    if rest.len() - LOG_OVERHEAD < length as usize { Ok(()) } else { Err(ValidationError::NotOneBatch) }
+    if rest.len() - LOG_OVERHEAD < length as usize {
+        Ok(())
+    } else {
+        Err(ValidationError::NotOneBatch)
+    }
 }
 
 /// Judges a batch that a client produces at `now_ms`.
@@ -307,9 +325,15 @@ pub fn for_produce_within(
     batch.verify_crc()?;
     check_header(batch.header())?;
     let compression = batch.compression()?;
-    let new_codec = rules.codec.filter(|codec| codec.compression() != compression);
+    let new_codec = rules
+        .codec
+        .filter(|codec| codec.compression() != compression);
     let needs_records = rules.compacted || new_codec.is_some();
-    let walked_from = if compression == Compression::None { Depth::Uncompressed } else { Depth::All };
+    let walked_from = if compression == Compression::None {
+        Depth::Uncompressed
+    } else {
+        Depth::All
+    };
 
     let mut header = *batch.header();
     let mut body = batch.body();
@@ -330,16 +354,28 @@ pub fn for_produce_within(
     } else {
         header.set_max_timestamp(TimestampType::CreateTime, max_timestamp, &body);
     }
-    Ok(ValidatedBatch { header, body, log_append_time_ms })
+    Ok(ValidatedBatch {
+        header,
+        body,
+        log_append_time_ms,
+    })
 }
 
 fn check_header(header: &BatchHeader) -> Result<(), ValidationError> {
-    let BatchHeader { last_offset_delta, record_count, base_sequence, .. } = *header;
+    let BatchHeader {
+        last_offset_delta,
+        record_count,
+        base_sequence,
+        ..
+    } = *header;
     if header.base_offset.0 != 0 {
         return Err(ValidationError::BaseOffset(header.base_offset.0));
     }
     if record_count == 0 || record_count - 1 != last_offset_delta {
-        return Err(ValidationError::RecordCount { record_count, last_offset_delta });
+        return Err(ValidationError::RecordCount {
+            record_count,
+            last_offset_delta,
+        });
     }
     if header.is_control() {
         return Err(ValidationError::Control);
@@ -370,15 +406,24 @@ fn walk(
         Some(codec) => RecordReader::copying_to(encoder(codec, max_size), header, body, limit)?,
         None => RecordReader::new(header, body, limit)?,
     };
-    let (max_timestamp, in_order) = check_records(&mut reader, header.timestamp_type(), rules, window)?;
+    let (max_timestamp, in_order) =
+        check_records(&mut reader, header.timestamp_type(), rules, window)?;
     let codec = new_codec.unwrap_or(Codec::new(compression));
     let encoded = match (in_order, new_codec) {
-        (true, None) => return Ok(RecordScan { max_timestamp, encoded_anew: None }),
+        (true, None) => {
+            return Ok(RecordScan {
+                max_timestamp,
+                encoded_anew: None,
+            });
+        }
         (true, Some(_)) => reader.into_copy(),
         (false, _) => renumber(encoder(codec, max_size), header, body, limit)?,
     };
     let encoded = encoded.ok_or(Error::TooLarge { limit: max_size })?;
-    Ok(RecordScan { max_timestamp, encoded_anew: Some(sealed(header, codec, encoded)?) })
+    Ok(RecordScan {
+        max_timestamp,
+        encoded_anew: Some(sealed(header, codec, encoded)?),
+    })
 }
 
 /// The times that a record may have.
@@ -391,7 +436,10 @@ struct Window {
 impl Window {
     fn around(now_ms: i64, rules: &Rules) -> Self {
         let earliest = now_ms.saturating_sub(rules.timestamp_before_max_ms);
-        Self { earliest, latest: now_ms.saturating_add(rules.timestamp_after_max_ms) }
+        Self {
+            earliest,
+            latest: now_ms.saturating_add(rules.timestamp_after_max_ms),
+        }
     }
 
     fn holds(self, timestamp: i64) -> bool {
@@ -414,8 +462,15 @@ fn check_claimed_timestamps(
         TimestampType::CreateTime => header.base_timestamp,
         TimestampType::LogAppendTime => header.max_timestamp,
     };
-    match [first, header.max_timestamp].into_iter().find(|timestamp| !window.holds(*timestamp)) {
-        Some(timestamp) => Err(ValidationError::Timestamp { timestamp, earliest, latest }),
+    match [first, header.max_timestamp]
+        .into_iter()
+        .find(|timestamp| !window.holds(*timestamp))
+    {
+        Some(timestamp) => Err(ValidationError::Timestamp {
+            timestamp,
+            earliest,
+            latest,
+        }),
         None => Ok(()),
     }
 }
@@ -440,10 +495,15 @@ fn check_records(
             RecordReason::NoKey
         } else if check_timestamps && !window.holds(record.timestamp) {
             let Window { earliest, latest } = window;
-            RecordReason::Timestamp { timestamp: record.timestamp, earliest, latest }
+            RecordReason::Timestamp {
+                timestamp: record.timestamp,
+                earliest,
+                latest,
+            }
         } else {
             // A forwarded batch may have the mark, if it has a time as well.
-            is_claim_refused |= claims_append_time && !(check_timestamps && record.timestamp != NO_TIMESTAMP);
+            is_claim_refused |=
+                claims_append_time && !(check_timestamps && record.timestamp != NO_TIMESTAMP);
             continue;
         };
         if errors.len() < MAX_RECORD_ERRORS {
@@ -453,7 +513,11 @@ fn check_records(
     if is_claim_refused {
         return Err(ValidationError::LogAppendTime);
     }
-    if errors.is_empty() { Ok((max_timestamp, in_order)) } else { Err(ValidationError::Records(errors)) }
+    if errors.is_empty() {
+        Ok((max_timestamp, in_order))
+    } else {
+        Err(ValidationError::Records(errors))
+    }
 }
 
 #[cfg(test)]

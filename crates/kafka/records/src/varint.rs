@@ -49,7 +49,11 @@ fn read_long_form(input: &mut &[u8], longest: usize) -> Result<u64, RecordFault>
             return Ok(value);
         }
     }
-    Err(if input.len() < longest { RecordFault::Truncated } else { RecordFault::VarintTooLong })
+    Err(if input.len() < longest {
+        RecordFault::Truncated
+    } else {
+        RecordFault::VarintTooLong
+    })
 }
 
 pub(crate) fn write_i32(value: i32, out: &mut Vec<u8>) {
@@ -85,8 +89,26 @@ mod tests {
 
     #[test]
     fn round_trips_at_the_edges() {
-        let edges = [0, -1, 1, 63, -64, 64, -65, 8191, 8192, -8193, 1 << 20, 1 << 27, 1 << 34];
-        for value in edges.into_iter().chain([i64::from(i32::MIN), i64::from(i32::MAX), i64::MIN, i64::MAX]) {
+        let edges = [
+            0,
+            -1,
+            1,
+            63,
+            -64,
+            64,
+            -65,
+            8191,
+            8192,
+            -8193,
+            1 << 20,
+            1 << 27,
+            1 << 34,
+        ];
+        for value in
+            edges
+                .into_iter()
+                .chain([i64::from(i32::MIN), i64::from(i32::MAX), i64::MIN, i64::MAX])
+        {
             let mut bytes = Vec::new();
             write_i64(value, &mut bytes);
             assert_eq!(bytes.len(), len_i64(value), "{value}");
@@ -95,15 +117,24 @@ mod tests {
                 assert_eq!(len_i32(small), bytes.len());
                 assert_eq!(read_i32(&mut &bytes[..]), Ok(small));
             }
-            assert_eq!(read_i64(&mut &bytes[..bytes.len() - 1]), Err(RecordFault::Truncated));
+            assert_eq!(
+                read_i64(&mut &bytes[..bytes.len() - 1]),
+                Err(RecordFault::Truncated)
+            );
         }
     }
 
     #[test]
     fn stops_after_the_longest_form() {
-        assert_eq!(read_i32(&mut &[0xff; 5][..]), Err(RecordFault::VarintTooLong));
+        assert_eq!(
+            read_i32(&mut &[0xff; 5][..]),
+            Err(RecordFault::VarintTooLong)
+        );
         assert_eq!(read_i32(&mut &[0xff; 4][..]), Err(RecordFault::Truncated));
-        assert_eq!(read_i64(&mut &[0xff; 10][..]), Err(RecordFault::VarintTooLong));
+        assert_eq!(
+            read_i64(&mut &[0xff; 10][..]),
+            Err(RecordFault::VarintTooLong)
+        );
         assert_eq!(read_i64(&mut &[0xff; 9][..]), Err(RecordFault::Truncated));
     }
 }

@@ -8,7 +8,8 @@
 use base::{LeaderEpoch, Offset};
 use bytes::Bytes;
 use mainstem_records::{
-    BatchBuilder, BatchHeader, Batches, Codec, Compression, HEADER_LEN, NewRecord, RecordBatch, patch,
+    BatchBuilder, BatchHeader, Batches, Codec, Compression, HEADER_LEN, NewRecord, RecordBatch,
+    patch,
     validate::{self, Depth, Rules},
 };
 use std::{
@@ -64,7 +65,11 @@ fn batch(compression: Compression, record_count: usize) -> Bytes {
     let mut builder = BatchBuilder::new(compression);
     for _ in 0..record_count {
         builder
-            .append(&NewRecord { timestamp: 1000, value: Some(&[7; 1000]), ..NewRecord::default() })
+            .append(&NewRecord {
+                timestamp: 1000,
+                value: Some(&[7; 1000]),
+                ..NewRecord::default()
+            })
             .unwrap();
     }
     builder.build()
@@ -74,7 +79,10 @@ fn batch(compression: Compression, record_count: usize) -> Bytes {
 fn the_hot_path_allocates_nothing() {
     for compression in Compression::ALL {
         let bytes = batch(compression, 1000);
-        let rules = Rules { depth: Depth::Header, ..Rules::default() };
+        let rules = Rules {
+            depth: Depth::Header,
+            ..Rules::default()
+        };
         let produce = || {
             let batch = validate::one_batch(bytes.clone()).unwrap();
             let mut accepted = validate::for_produce(&batch, &rules, 1000).unwrap();
@@ -91,7 +99,10 @@ fn the_hot_path_allocates_nothing() {
                 patch::set_base_offset(&mut header, Offset(5));
                 patch::set_partition_leader_epoch(&mut header, LeaderEpoch(5));
                 patch::set_log_append_time(&mut header, batch.body_slice(), 5);
-                BatchHeader::read(&header).unwrap().verify_crc(batch.body_slice()).unwrap();
+                BatchHeader::read(&header)
+                    .unwrap()
+                    .verify_crc(batch.body_slice())
+                    .unwrap();
             }
         };
         assert_eq!(allocated_by(read), 0, "{compression}");
@@ -104,7 +115,10 @@ fn the_walk_of_uncompressed_records_allocates_nothing() {
     let batch = RecordBatch::parse(bytes).unwrap();
     let walk = || validate::for_produce(&batch, &Rules::default(), 1000).unwrap();
     assert_eq!(allocated_by(walk), 0);
-    assert_eq!(allocated_by(|| batch.uncompressed_records().unwrap().count()), 0);
+    assert_eq!(
+        allocated_by(|| batch.uncompressed_records().unwrap().count()),
+        0
+    );
 }
 
 #[test]
@@ -122,11 +136,24 @@ fn a_bomb_is_stopped_at_the_limit() {
         Codec::new(compression).compress(&zeros, &mut bomb);
         let ratio = zeros.len() / bomb.len();
         assert!(ratio >= least_ratio, "{compression}: {ratio}");
-        let inflate = || compression.inflate(&bomb, LIMIT, &mut Vec::new()).unwrap_err();
-        assert!(matches!(inflate(), mainstem_records::Error::TooLarge { limit: LIMIT }), "{compression}");
+        let inflate = || {
+            compression
+                .inflate(&bomb, LIMIT, &mut Vec::new())
+                .unwrap_err()
+        };
+        assert!(
+            matches!(
+                inflate(),
+                mainstem_records::Error::TooLarge { limit: LIMIT }
+            ),
+            "{compression}"
+        );
         // Twice the limit for a buffer that doubles, once more while it moves, and the codec's own tables.
         let peak = peak_of(inflate);
-        assert!(peak < 4 * LIMIT, "{compression} used {peak} bytes for a limit of {LIMIT}");
+        assert!(
+            peak < 4 * LIMIT,
+            "{compression} used {peak} bytes for a limit of {LIMIT}"
+        );
     }
 }
 
@@ -138,11 +165,18 @@ fn validation_holds_a_piece_of_a_batch() {
             let mut builder = BatchBuilder::new(compression);
             while builder.uncompressed_size() < 20 << 20 {
                 builder
-                    .append(&NewRecord { timestamp: 1000, value: Some(value), ..NewRecord::default() })
+                    .append(&NewRecord {
+                        timestamp: 1000,
+                        value: Some(value),
+                        ..NewRecord::default()
+                    })
                     .unwrap();
             }
             let batch = RecordBatch::parse(builder.build()).unwrap();
-            let rules = Rules { depth: Depth::All, ..Rules::default() };
+            let rules = Rules {
+                depth: Depth::All,
+                ..Rules::default()
+            };
             let peak = peak_of(|| validate::for_produce(&batch, &rules, 1000).unwrap());
             assert!(peak < 256 << 10, "{compression} used {peak} bytes");
         }
@@ -152,9 +186,17 @@ fn validation_holds_a_piece_of_a_batch() {
 #[test]
 fn a_claim_of_size_reserves_nothing() {
     let gigabytes = [0xff, 0xff, 0xff, 0xff, 0x0f];
-    let framed = [b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01\0\0\0\x05", &gigabytes[..]].concat();
-    let zstd = [0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0];
-    let lz4 = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x70, 0x73, 1, 0, 0, 0, 0, 0, 0, 0, 0];
+    let framed = [
+        b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01\0\0\0\x05",
+        &gigabytes[..],
+    ]
+    .concat();
+    let zstd = [
+        0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0,
+    ];
+    let lz4 = [
+        0x04, 0x22, 0x4d, 0x18, 0x60, 0x70, 0x73, 1, 0, 0, 0, 0, 0, 0, 0, 0,
+    ];
     let cases: [(Compression, &[u8]); 4] = [
         (Compression::Snappy, &gigabytes),
         (Compression::Snappy, &framed),
@@ -163,6 +205,9 @@ fn a_claim_of_size_reserves_nothing() {
     ];
     for (compression, claim) in cases {
         let peak = peak_of(|| compression.inflate(claim, usize::MAX >> 1, &mut Vec::new()));
-        assert!(peak < 64 << 10, "{compression} reserved {peak} bytes for a claim");
+        assert!(
+            peak < 64 << 10,
+            "{compression} reserved {peak} bytes for a claim"
+        );
     }
 }

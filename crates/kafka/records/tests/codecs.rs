@@ -18,7 +18,12 @@ fn inflate(compression: Compression, compressed: &[u8], limit: usize) -> Result<
 fn frames() -> impl Iterator<Item = (&'static str, Compression, Vec<u8>)> {
     FRAMES.lines().map(|line| {
         let (name, hex) = line.split_once(' ').expect("a name and a frame");
-        let codec = name.split('-').next().expect("a codec").parse().expect("a known codec");
+        let codec = name
+            .split('-')
+            .next()
+            .expect("a codec")
+            .parse()
+            .expect("a known codec");
         let digit = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex");
         (name, codec, (0..hex.len()).step_by(2).map(digit).collect())
     })
@@ -33,7 +38,10 @@ fn places(frame: &[u8]) -> impl Iterator<Item = usize> {
 #[test]
 fn inflates_what_others_compress() {
     for (name, codec, frame) in frames() {
-        assert!(inflate(codec, &frame, text().len()).expect(name) == text(), "{name}");
+        assert!(
+            inflate(codec, &frame, text().len()).expect(name) == text(),
+            "{name}"
+        );
     }
 }
 
@@ -42,13 +50,22 @@ fn the_limit_is_exact() {
     let limit = text().len() - 1;
     for (name, codec, frame) in frames() {
         let error = inflate(codec, &frame, limit).expect_err(name);
-        assert!(matches!(error, Error::TooLarge { limit: at } if at == limit), "{name}: {error:?}");
+        assert!(
+            matches!(error, Error::TooLarge { limit: at } if at == limit),
+            "{name}: {error:?}"
+        );
     }
     for compression in Compression::ALL {
         let mut compressed = Vec::new();
         Codec::new(compression).compress(&text(), &mut compressed);
-        assert!(matches!(inflate(compression, &compressed, limit), Err(Error::TooLarge { .. })));
-        assert_eq!(inflate(compression, &compressed, limit + 1).unwrap(), text());
+        assert!(matches!(
+            inflate(compression, &compressed, limit),
+            Err(Error::TooLarge { .. })
+        ));
+        assert_eq!(
+            inflate(compression, &compressed, limit + 1).unwrap(),
+            text()
+        );
     }
 }
 
@@ -56,7 +73,8 @@ fn the_limit_is_exact() {
 fn a_frame_that_is_cut_off_is_no_frame() {
     for (name, codec, frame) in frames() {
         // Where one member or frame ends and the next begins is no end that can be told from the real one.
-        let boundary = |end: usize| name.contains("two") && inflate(codec, &frame[..end], 1 << 20).is_ok();
+        let boundary =
+            |end: usize| name.contains("two") && inflate(codec, &frame[..end], 1 << 20).is_ok();
         for end in places(&frame).filter(|end| !boundary(*end)) {
             let shorter = inflate(codec, &frame[..end], 1 << 20);
             // Nothing at all is an empty stream to zstd; the count of records tells.
@@ -73,18 +91,26 @@ fn a_flipped_byte_never_panics() {
             broken[at] ^= 0x55;
             let inflated = inflate(codec, &broken, 1 << 17);
             let checked = name.contains("content-checksum") || name.contains("block-checksum");
-            assert!(!checked || inflated.is_err() || inflated.unwrap() == text(), "{name} at {at}");
+            assert!(
+                !checked || inflated.is_err() || inflated.unwrap() == text(),
+                "{name} at {at}"
+            );
         }
     }
 }
 
 #[test]
 fn refuses_an_lz4_frame_that_kafka_refuses() {
-    let bare = frames().find(|(name, ..)| *name == "lz4-bare").expect("that line").2;
+    let bare = frames()
+        .find(|(name, ..)| *name == "lz4-bare")
+        .expect("that line")
+        .2;
     let with = |changes: &[(usize, u8)]| {
         let mut frame = bare.clone();
         changes.iter().for_each(|&(at, byte)| frame[at] = byte);
-        inflate(Compression::Lz4, &frame, 1 << 20).expect_err("a frame").to_string()
+        inflate(Compression::Lz4, &frame, 1 << 20)
+            .expect_err("a frame")
+            .to_string()
     };
     for changes in [
         // Legacy magic, another version, a reserved bit, a size of 16 KiB, a dictionary, a wrong checksum.
@@ -107,21 +133,34 @@ fn every_level_round_trips() {
             // A large window at level 22 takes its time in a debug build, so the text is short.
             let mut compressed = Vec::new();
             codec.compress(b"mainstem mainstem", &mut compressed);
-            assert_eq!(inflate(compression, &compressed, 100).unwrap(), b"mainstem mainstem", "{codec:?}");
-            assert!(codec.level().is_none_or(|level| compression.levels().unwrap().contains(&level)));
+            assert_eq!(
+                inflate(compression, &compressed, 100).unwrap(),
+                b"mainstem mainstem",
+                "{codec:?}"
+            );
+            assert!(
+                codec
+                    .level()
+                    .is_none_or(|level| compression.levels().unwrap().contains(&level))
+            );
         }
     }
 }
 
 #[test]
 fn nothing_and_noise_round_trip() {
-    let noise: Vec<u8> =
-        (0..200_000u64).map(|i| (i.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8).collect();
+    let noise: Vec<u8> = (0..200_000u64)
+        .map(|i| (i.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 56) as u8)
+        .collect();
     for compression in Compression::ALL {
         for data in [&[][..], &noise] {
             let mut compressed = Vec::new();
             Codec::new(compression).compress(data, &mut compressed);
-            assert_eq!(inflate(compression, &compressed, data.len()).unwrap(), data, "{compression}");
+            assert_eq!(
+                inflate(compression, &compressed, data.len()).unwrap(),
+                data,
+                "{compression}"
+            );
         }
     }
 }
@@ -135,5 +174,7 @@ fn names_and_ids_are_kafkas() {
     }
     assert_eq!("uncompressed".parse(), Ok(Compression::None));
     assert_eq!(Compression::from_id(5), Err(UnknownCompression(5)));
-    "producer".parse::<Compression>().expect_err("that is a topic's wish and no codec");
+    "producer"
+        .parse::<Compression>()
+        .expect_err("that is a topic's wish and no codec");
 }

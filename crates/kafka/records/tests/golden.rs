@@ -9,8 +9,11 @@ use mainstem_records::{
 
 const KAFKA_CLIENTS: &str = include_str!("golden/kafka-clients-4.4.0.txt");
 const KAFKA_PYTHON: &str = include_str!("golden/kafka-python-3.0.12.txt");
-const PLACEMENT: Placement =
-    Placement { base_offset: Offset(100), partition_leader_epoch: LeaderEpoch(7), timestamp: T };
+const PLACEMENT: Placement = Placement {
+    base_offset: Offset(100),
+    partition_leader_epoch: LeaderEpoch(7),
+    timestamp: T,
+};
 
 #[track_caller]
 fn golden(file: &str, name: &str) -> RecordBatch {
@@ -19,15 +22,23 @@ fn golden(file: &str, name: &str) -> RecordBatch {
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
         .expect("a line of that name");
     let digit = |at: usize| u8::from_str_radix(&line[at..at + 2], 16).expect("hex");
-    let batch = RecordBatch::parse((0..line.len()).step_by(2).map(digit).collect()).expect("a batch");
+    let batch =
+        RecordBatch::parse((0..line.len()).step_by(2).map(digit).collect()).expect("a batch");
     batch.verify_crc().expect("its CRC");
-    assert_eq!(batch.header().to_bytes(), batch.bytes()[..61], "the header is written as it was read");
+    assert_eq!(
+        batch.header().to_bytes(),
+        batch.bytes()[..61],
+        "the header is written as it was read"
+    );
     batch
 }
 
 fn owned(batch: &RecordBatch) -> Vec<Owned> {
     let records = batch.records(1 << 20).expect("they inflate");
-    records.iter().map(|record| Owned::from(&record.expect("a record"))).collect()
+    records
+        .iter()
+        .map(|record| Owned::from(&record.expect("a record")))
+        .collect()
 }
 
 #[test]
@@ -39,10 +50,20 @@ fn reads_every_codec_of_other_encoders() {
             assert_eq!(batch.compression().unwrap(), compression);
             assert_eq!(batch.base_offset, Offset(base_offset));
             assert_eq!(batch.partition_leader_epoch, LeaderEpoch(epoch));
-            assert_eq!(batch.last_offset() - batch.base_offset, data(compression).len() as i64 - 1);
-            assert_eq!((batch.producer_id, batch.producer_epoch), (ProducerId(4711), ProducerEpoch(3)));
+            assert_eq!(
+                batch.last_offset() - batch.base_offset,
+                data(compression).len() as i64 - 1
+            );
+            assert_eq!(
+                (batch.producer_id, batch.producer_epoch),
+                (ProducerId(4711), ProducerEpoch(3))
+            );
             assert_eq!((batch.base_timestamp, batch.max_timestamp), (T, T + 5));
-            assert_eq!(batch.last_sequence(), batch.record_count - 3, "2^31-2, 2^31-1, 0, 1");
+            assert_eq!(
+                batch.last_sequence(),
+                batch.record_count - 3,
+                "2^31-2, 2^31-1, 0, 1"
+            );
             assert!(batch.is_transactional() && !batch.is_control());
         }
     }
@@ -51,20 +72,28 @@ fn reads_every_codec_of_other_encoders() {
 #[test]
 fn writes_the_bytes_that_kafka_writes() {
     let mut plain = builder(Compression::None);
-    data(Compression::None).iter().for_each(|record| record.append_to(&mut plain));
+    data(Compression::None)
+        .iter()
+        .for_each(|record| record.append_to(&mut plain));
     assert_eq!(plain.build(), golden(KAFKA_CLIENTS, "data-none").bytes());
     // snappy-java's framing and block length are ours too.
     let mut snappy = builder(Compression::Snappy);
-    data(Compression::Snappy).iter().for_each(|record| record.append_to(&mut snappy));
+    data(Compression::Snappy)
+        .iter()
+        .for_each(|record| record.append_to(&mut snappy));
     assert_eq!(snappy.build(), golden(KAFKA_CLIENTS, "data-snappy").bytes());
 
     let (id, epoch) = (ProducerId(4711), ProducerEpoch(3));
     for (name, committed) in [("abort", false), ("commit", true)] {
-        let marker = EndTransactionMarker { committed, coordinator_epoch: 42 };
+        let marker = EndTransactionMarker {
+            committed,
+            coordinator_epoch: 42,
+        };
         let batch = control::end_transaction(PLACEMENT, id, epoch, marker);
         assert_eq!(batch, golden(KAFKA_CLIENTS, name).bytes(), "{name}");
     }
-    let change = control::leader_change(PLACEMENT, NodeId(2), &[NodeId(1), NodeId(2)], &[NodeId(2)]);
+    let change =
+        control::leader_change(PLACEMENT, NodeId(2), &[NodeId(1), NodeId(2)], &[NodeId(2)]);
     assert_eq!(change, golden(KAFKA_CLIENTS, "leader-change").bytes());
 }
 
@@ -79,24 +108,37 @@ fn an_emptied_batch_is_kafkas() {
         .producer(ProducerId(4711), ProducerEpoch(3), 5)
         .transactional();
     for _ in 0..4 {
-        Owned { timestamp: T, ..Owned::default() }.append_to(&mut original);
+        Owned {
+            timestamp: T,
+            ..Owned::default()
+        }
+        .append_to(&mut original);
     }
     let original = RecordBatch::parse(original.build()).unwrap();
     assert_eq!(original.emptied().to_bytes(), empty.bytes()[..]);
     let replaced = BatchBuilder::replacing(&original).build();
     let replaced = RecordBatch::parse(replaced).unwrap();
     replaced.verify_crc().unwrap();
-    assert_eq!((replaced.record_count, replaced.last_offset()), (0, Offset(103)));
+    assert_eq!(
+        (replaced.record_count, replaced.last_offset()),
+        (0, Offset(103))
+    );
 }
 
 #[test]
 fn log_append_time_is_set_as_kafka_sets_it() {
     let expected = golden(KAFKA_CLIENTS, "log-append-time");
     assert_eq!(expected.timestamp_type(), TimestampType::LogAppendTime);
-    assert!(owned(&expected).iter().all(|record| record.timestamp == T + 1000));
+    assert!(
+        owned(&expected)
+            .iter()
+            .all(|record| record.timestamp == T + 1000)
+    );
 
     let mut built = builder(Compression::None).log_append_time(T + 1000);
-    data(Compression::None).iter().for_each(|record| record.append_to(&mut built));
+    data(Compression::None)
+        .iter()
+        .for_each(|record| record.append_to(&mut built));
     assert_eq!(built.build(), expected.bytes());
 
     let plain = golden(KAFKA_CLIENTS, "data-none");
@@ -107,18 +149,27 @@ fn log_append_time_is_set_as_kafka_sets_it() {
 
 #[test]
 fn reads_control_records() {
-    let marker =
-        |committed| ControlRecord::EndTransaction(EndTransactionMarker { committed, coordinator_epoch: 42 });
+    let marker = |committed| {
+        ControlRecord::EndTransaction(EndTransactionMarker {
+            committed,
+            coordinator_epoch: 42,
+        })
+    };
     let cases = [
         ("abort", marker(false)),
         ("commit", marker(true)),
-        ("leader-change", ControlRecord::Other(ControlType::LeaderChange)),
+        (
+            "leader-change",
+            ControlRecord::Other(ControlType::LeaderChange),
+        ),
     ];
     for (name, expected) in cases {
         let batch = golden(KAFKA_CLIENTS, name);
         assert!(batch.is_control());
         assert_eq!(batch.last_sequence(), NO_SEQUENCE);
-        let records = batch.records(0).expect("uncompressed records are not counted against the limit");
+        let records = batch
+            .records(0)
+            .expect("uncompressed records are not counted against the limit");
         let record = records.iter().next().expect("one record").unwrap();
         assert_eq!(ControlRecord::read(&record).unwrap(), expected, "{name}");
     }
@@ -131,5 +182,8 @@ fn shares_the_bytes_of_a_record() {
     let value = records.iter().next().unwrap().unwrap().value.unwrap();
     let shared: Bytes = records.share(value);
     assert_eq!(shared, "v0");
-    assert!(batch.bytes().as_ptr_range().contains(&shared.as_ptr()), "no copy");
+    assert!(
+        batch.bytes().as_ptr_range().contains(&shared.as_ptr()),
+        "no copy"
+    );
 }

@@ -8,8 +8,8 @@ use base::{Offset, ProducerEpoch, ProducerId};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::{indexmap::IndexMap, protocol::StrBytes, records as theirs};
 use mainstem_records::{
-    BatchBuilder, BatchHeader, Batches, Codec, Compression, Error, RecordBatch, RecordFault, RecordReader,
-    TimestampType, recompress,
+    BatchBuilder, BatchHeader, Batches, Codec, Compression, Error, RecordBatch, RecordFault,
+    RecordReader, TimestampType, recompress,
 };
 use proptest::{collection::vec, option, prelude::*};
 
@@ -30,23 +30,28 @@ fn codec() -> impl Strategy<Value = Codec> {
     let level = prop_oneof![Just(None), (-3..20i32).prop_map(Some)];
     (0..5u8, level).prop_map(|(id, level)| {
         let compression = Compression::from_id(id).expect("0 to 4 exist");
-        level.map_or(Codec::new(compression), |level| Codec::with_level(compression, level))
+        level.map_or(Codec::new(compression), |level| {
+            Codec::with_level(compression, level)
+        })
     })
 }
 
 fn build(codec: Codec, base_offset: i64, records: &[Owned]) -> RecordBatch {
-    let mut builder = BatchBuilder::new(codec).base_offset(Offset(base_offset)).producer(
-        ProducerId(9),
-        ProducerEpoch(1),
-        17,
-    );
-    records.iter().for_each(|record| record.append_to(&mut builder));
+    let mut builder = BatchBuilder::new(codec)
+        .base_offset(Offset(base_offset))
+        .producer(ProducerId(9), ProducerEpoch(1), 17);
+    records
+        .iter()
+        .for_each(|record| record.append_to(&mut builder));
     RecordBatch::parse(builder.build()).expect("a batch")
 }
 
 fn owned(batch: &RecordBatch) -> Vec<Owned> {
     let records = batch.records(LIMIT).expect("they inflate");
-    records.iter().map(|record| Owned::from(&record.expect("a record"))).collect()
+    records
+        .iter()
+        .map(|record| Owned::from(&record.expect("a record")))
+        .collect()
 }
 
 /// A reader sees in pieces what is there when all is held.
@@ -54,7 +59,9 @@ fn owned(batch: &RecordBatch) -> Vec<Owned> {
 fn check_reader(batch: &RecordBatch) {
     let summaries = RecordReader::new(batch.header(), batch.body_slice(), LIMIT);
     let read: Result<Vec<_>, Error> = summaries.and_then(|reader| {
-        reader.map(|record| record.map(|r| (r.offset, r.offset_delta, r.timestamp, r.has_key))).collect()
+        reader
+            .map(|record| record.map(|r| (r.offset, r.offset_delta, r.timestamp, r.has_key)))
+            .collect()
     });
     let held = batch.records(LIMIT).and_then(|records| {
         let records = records
@@ -65,10 +72,18 @@ fn check_reader(batch: &RecordBatch) {
     match (read, held) {
         (Ok(read), Ok(held)) => assert_eq!(read, held),
         // A reader takes offsets as they are.
-        (_, Err(Error::Record { fault: RecordFault::OffsetDelta { .. }, .. })) => {}
+        (
+            _,
+            Err(Error::Record {
+                fault: RecordFault::OffsetDelta { .. },
+                ..
+            }),
+        ) => {}
         // It may come to a bad record before it comes to the place where the data is broken.
         (Err(_), Err(Error::Inflate { .. } | Error::TooLarge { .. })) => {}
-        (Err(read), Err(held)) => assert_eq!(std::mem::discriminant(&read), std::mem::discriminant(&held)),
+        (Err(read), Err(held)) => {
+            assert_eq!(std::mem::discriminant(&read), std::mem::discriminant(&held))
+        }
         (read, held) => panic!("read {read:?}, held {held:?}"),
     }
 }
@@ -209,7 +224,9 @@ proptest! {
 }
 
 fn clip_timestamps(records: &mut [Owned]) {
-    records.iter_mut().for_each(|record| record.timestamp %= 1 << 42);
+    records
+        .iter_mut()
+        .for_each(|record| record.timestamp %= 1 << 42);
 }
 
 fn to_theirs(base_offset: i64, index: i32, record: &Owned) -> theirs::Record {
@@ -226,6 +243,9 @@ fn to_theirs(base_offset: i64, index: i32, record: &Owned) -> theirs::Record {
         timestamp: record.timestamp,
         key: record.key.clone().map(Bytes::from),
         value: record.value.clone().map(Bytes::from),
-        headers: IndexMap::from([(StrBytes::from_static_str("h"), record.key.clone().map(Bytes::from))]),
+        headers: IndexMap::from([(
+            StrBytes::from_static_str("h"),
+            record.key.clone().map(Bytes::from),
+        )]),
     }
 }

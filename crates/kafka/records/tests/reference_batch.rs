@@ -15,15 +15,24 @@ pub(crate) struct Owned {
 
 impl Owned {
     pub(crate) fn append_to(&self, builder: &mut BatchBuilder) {
-        let headers: Vec<_> =
-            self.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+        let headers: Vec<_> = self
+            .headers
+            .iter()
+            .map(|(key, value)| Header {
+                key,
+                value: value.as_deref(),
+            })
+            .collect();
         let record = NewRecord {
             timestamp: self.timestamp,
             key: self.key.as_deref(),
             value: self.value.as_deref(),
             headers: &headers,
         };
-        let (before, at_most) = (builder.uncompressed_size(), BatchBuilder::size_of_record(&record));
+        let (before, at_most) = (
+            builder.uncompressed_size(),
+            BatchBuilder::size_of_record(&record),
+        );
         builder.append(&record).expect("fits");
         assert!(builder.uncompressed_size() - before <= at_most);
     }
@@ -31,7 +40,9 @@ impl Owned {
 
 impl From<&Record<'_>> for Owned {
     fn from(record: &Record<'_>) -> Self {
-        let headers = record.headers.map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec)));
+        let headers = record
+            .headers
+            .map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec)));
         Self {
             timestamp: record.timestamp,
             key: record.key.map(<[u8]>::to_vec),
@@ -45,14 +56,24 @@ impl From<&Record<'_>> for Owned {
 /// also a value that is longer than the codecs' blocks.
 pub(crate) fn data(compression: Compression) -> Vec<Owned> {
     let bytes = |text: &str| Some(text.as_bytes().to_vec());
-    let header = |key: &str, value: Option<&[u8]>| (key.as_bytes().to_vec(), value.map(<[u8]>::to_vec));
+    let header =
+        |key: &str, value: Option<&[u8]>| (key.as_bytes().to_vec(), value.map(<[u8]>::to_vec));
     let mut records = vec![
-        Owned { timestamp: T, key: bytes("k0"), value: bytes("v0"), headers: vec![] },
+        Owned {
+            timestamp: T,
+            key: bytes("k0"),
+            value: bytes("v0"),
+            headers: vec![],
+        },
         Owned {
             timestamp: T + 5,
             key: None,
             value: bytes(""),
-            headers: vec![header("h", Some(b"1")), header("h", None), header("", Some(b""))],
+            headers: vec![
+                header("h", Some(b"1")),
+                header("h", None),
+                header("", Some(b"")),
+            ],
         },
         Owned {
             timestamp: T - 10,
@@ -62,8 +83,14 @@ pub(crate) fn data(compression: Compression) -> Vec<Owned> {
         },
     ];
     if compression != Compression::None {
-        let value = (0..70_000).map(|i| b"mainstem "[i % 9] + (i / 20_000) as u8).collect();
-        records.push(Owned { timestamp: T, value: Some(value), ..Owned::default() });
+        let value = (0..70_000)
+            .map(|i| b"mainstem "[i % 9] + (i / 20_000) as u8)
+            .collect();
+        records.push(Owned {
+            timestamp: T,
+            value: Some(value),
+            ..Owned::default()
+        });
     }
     records
 }

@@ -1,6 +1,6 @@
 use crate::{
-    DecodeError, MAX_ARRAY_ELEMENTS, MAX_INITIAL_CAPACITY, MAX_STRING_BYTES, MAX_TAGGED_FIELDS, RecordBytes,
-    Text,
+    DecodeError, MAX_ARRAY_ELEMENTS, MAX_INITIAL_CAPACITY, MAX_STRING_BYTES, MAX_TAGGED_FIELDS,
+    RecordBytes, Text,
 };
 use bytes::{Buf, Bytes};
 use uuid::Uuid;
@@ -120,7 +120,8 @@ impl Reader {
 
     /// Reads a string that is not null. In a `flexible` version its length is compact (KIP-482).
     pub fn read_string(&mut self, flexible: bool) -> Result<Text, DecodeError> {
-        self.read_nullable_string(flexible)?.ok_or(DecodeError::UnexpectedNull)
+        self.read_nullable_string(flexible)?
+            .ok_or(DecodeError::UnexpectedNull)
     }
 
     /// Reads a string or null.
@@ -145,7 +146,8 @@ impl Reader {
 
     /// Reads a field of bytes that is not null. The result shares the reader's buffer.
     pub fn read_bytes(&mut self, flexible: bool) -> Result<Bytes, DecodeError> {
-        self.read_nullable_bytes(flexible)?.ok_or(DecodeError::UnexpectedNull)
+        self.read_nullable_bytes(flexible)?
+            .ok_or(DecodeError::UnexpectedNull)
     }
 
     /// Reads a field of bytes or null.
@@ -157,7 +159,10 @@ impl Reader {
     }
 
     /// Reads a field of record batches or null, without checking the batches.
-    pub fn read_nullable_records(&mut self, flexible: bool) -> Result<Option<RecordBytes>, DecodeError> {
+    pub fn read_nullable_records(
+        &mut self,
+        flexible: bool,
+    ) -> Result<Option<RecordBytes>, DecodeError> {
         Ok(self.read_nullable_bytes(flexible)?.map(RecordBytes::from))
     }
 
@@ -166,7 +171,10 @@ impl Reader {
         let count = self.length(flexible)?;
         if let Some(count) = count {
             if count > MAX_ARRAY_ELEMENTS {
-                return Err(DecodeError::TooManyElements { count, limit: MAX_ARRAY_ELEMENTS });
+                return Err(DecodeError::TooManyElements {
+                    count,
+                    limit: MAX_ARRAY_ELEMENTS,
+                });
             }
             self.need(count)?;
         }
@@ -179,7 +187,8 @@ impl Reader {
         flexible: bool,
         element: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
-        self.read_nullable_array(flexible, element)?.ok_or(DecodeError::UnexpectedNull)
+        self.read_nullable_array(flexible, element)?
+            .ok_or(DecodeError::UnexpectedNull)
     }
 
     /// Reads an array or null.
@@ -209,7 +218,10 @@ impl Reader {
     ) -> Result<(), DecodeError> {
         let count = self.read_varint()? as usize;
         if count > MAX_TAGGED_FIELDS {
-            return Err(DecodeError::TooManyTaggedFields { count, limit: MAX_TAGGED_FIELDS });
+            return Err(DecodeError::TooManyTaggedFields {
+                count,
+                limit: MAX_TAGGED_FIELDS,
+            });
         }
         for _ in 0..count {
             let tag = self.read_varint()?;
@@ -230,14 +242,20 @@ impl Reader {
     fn need(&self, count: usize) -> Result<(), DecodeError> {
         let remaining = self.remaining();
         if count > remaining {
-            return Err(DecodeError::UnexpectedEnd { needed: count, remaining });
+            return Err(DecodeError::UnexpectedEnd {
+                needed: count,
+                remaining,
+            });
         }
         Ok(())
     }
 
     fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let Some(&bytes) = self.0.first_chunk() else {
-            return Err(DecodeError::UnexpectedEnd { needed: N, remaining: self.remaining() });
+            return Err(DecodeError::UnexpectedEnd {
+                needed: N,
+                remaining: self.remaining(),
+            });
         };
         self.0.advance(N);
         Ok(bytes)
@@ -258,9 +276,10 @@ impl Reader {
             }
         }
         match self.remaining() {
-            remaining if remaining < N => {
-                Err(DecodeError::UnexpectedEnd { needed: remaining + 1, remaining })
-            }
+            remaining if remaining < N => Err(DecodeError::UnexpectedEnd {
+                needed: remaining + 1,
+                remaining,
+            }),
             _ => Err(DecodeError::VarintTooLong),
         }
     }
@@ -281,6 +300,8 @@ impl Reader {
 fn optional(length: i32) -> Result<Option<usize>, DecodeError> {
     match length {
         -1 => Ok(None),
-        _ => usize::try_from(length).map(Some).map_err(|_| DecodeError::NegativeLength(length)),
+        _ => usize::try_from(length)
+            .map(Some)
+            .map_err(|_| DecodeError::NegativeLength(length)),
     }
 }

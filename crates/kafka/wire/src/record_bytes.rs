@@ -21,13 +21,22 @@ pub struct RecordBytes {
 impl RecordBytes {
     /// Returns an empty sequence.
     pub const fn new() -> Self {
-        Self { first: Bytes::new(), others: Vec::new(), len: 0, room: 0 }
+        Self {
+            first: Bytes::new(),
+            others: Vec::new(),
+            len: 0,
+            room: 0,
+        }
     }
 
     /// Room for so many bytes, which the sender of the message fills: see
     /// [`SegmentWriter::into_segments`](crate::SegmentWriter::into_segments).
     pub fn with_room(length: usize) -> Self {
-        Self { len: length, room: length, ..Self::new() }
+        Self {
+            len: length,
+            room: length,
+            ..Self::new()
+        }
     }
 
     /// Bytes that belong here and are for the sender to fill in; none where everything is in the chunks.
@@ -60,7 +69,9 @@ impl RecordBytes {
 
     /// Returns the buffers in order, without copying them.
     pub fn chunks(&self) -> impl Iterator<Item = &Bytes> {
-        std::iter::once(&self.first).filter(|first| !first.is_empty()).chain(&self.others)
+        std::iter::once(&self.first)
+            .filter(|first| !first.is_empty())
+            .chain(&self.others)
     }
 
     /// All bytes in one piece; copies only when there is more than one chunk.
@@ -69,7 +80,8 @@ impl RecordBytes {
             return self.first;
         }
         let mut whole = BytesMut::with_capacity(self.len);
-        self.chunks().for_each(|chunk| whole.extend_from_slice(chunk));
+        self.chunks()
+            .for_each(|chunk| whole.extend_from_slice(chunk));
         whole.freeze()
     }
 
@@ -81,7 +93,12 @@ impl RecordBytes {
 
 impl From<Bytes> for RecordBytes {
     fn from(bytes: Bytes) -> Self {
-        Self { len: bytes.len(), first: bytes, others: Vec::new(), room: 0 }
+        Self {
+            len: bytes.len(),
+            first: bytes,
+            others: Vec::new(),
+            room: 0,
+        }
     }
 }
 
@@ -110,6 +127,11 @@ impl Eq for RecordBytes {}
 
 impl fmt::Debug for RecordBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RecordBytes({} bytes in {} chunks)", self.len, self.chunks().count())
+        write!(
+            f,
+            "RecordBytes({} bytes in {} chunks)",
+            self.len,
+            self.chunks().count()
+        )
     }
 }

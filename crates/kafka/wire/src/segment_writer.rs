@@ -26,14 +26,20 @@ pub struct SegmentWriter {
 impl SegmentWriter {
     /// Returns an empty writer.
     pub fn new() -> Self {
-        Self { buffer: BytesMut::with_capacity(INITIAL_CAPACITY), ..Self::default() }
+        Self {
+            buffer: BytesMut::with_capacity(INITIAL_CAPACITY),
+            ..Self::default()
+        }
     }
 
     /// A writer whose segments begin with their own 32-bit length, as every request and response does.
     pub fn framed() -> Self {
         let mut writer = Self::new();
         writer.put_i32(0);
-        Self { framed: true, ..writer }
+        Self {
+            framed: true,
+            ..writer
+        }
     }
 
     /// Returns the number of bytes written.

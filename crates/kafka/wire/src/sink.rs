@@ -99,7 +99,11 @@ pub trait Sink {
     }
 
     /// Writes a string with its length, or null.
-    fn put_nullable_string(&mut self, value: Option<&str>, flexible: bool) -> Result<(), EncodeError> {
+    fn put_nullable_string(
+        &mut self,
+        value: Option<&str>,
+        flexible: bool,
+    ) -> Result<(), EncodeError> {
         match value {
             Some(value) => self.put_string(value, flexible)?,
             None if flexible => self.put_varint(0),
@@ -116,7 +120,11 @@ pub trait Sink {
     }
 
     /// Writes bytes with their length, or null.
-    fn put_nullable_byte_field(&mut self, value: Option<&Bytes>, flexible: bool) -> Result<(), EncodeError> {
+    fn put_nullable_byte_field(
+        &mut self,
+        value: Option<&Bytes>,
+        flexible: bool,
+    ) -> Result<(), EncodeError> {
         match value {
             Some(value) => self.put_byte_field(value, flexible)?,
             None => put_null(self, flexible),

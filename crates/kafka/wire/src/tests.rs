@@ -1,7 +1,7 @@
 use crate::{
     DecodeError::{self, *},
-    EncodeError, LengthCounter, MAX_ARRAY_ELEMENTS, MAX_STRING_BYTES, MAX_TAGGED_FIELDS, Reader, RecordBytes,
-    SegmentWriter, Sink, Text,
+    EncodeError, LengthCounter, MAX_ARRAY_ELEMENTS, MAX_STRING_BYTES, MAX_TAGGED_FIELDS, Reader,
+    RecordBytes, SegmentWriter, Sink, Text,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -13,7 +13,11 @@ fn reads<T: Debug + PartialEq>(
     read: impl FnOnce(&mut Reader) -> Result<T, DecodeError>,
     expected: impl Into<Result<T, DecodeError>>,
 ) {
-    assert_eq!(read(&mut Reader::new(bytes.to_vec())), expected.into(), "{bytes:?}");
+    assert_eq!(
+        read(&mut Reader::new(bytes.to_vec())),
+        expected.into(),
+        "{bytes:?}"
+    );
 }
 
 /// Writes, measures, and reads back to the last byte.
@@ -40,17 +44,52 @@ impl Sink for ToFn<'_> {
 
 #[test]
 fn varints_end_within_their_width() {
-    reads(&[0xff, 0xff, 0xff, 0xff, 0x0f], Reader::read_varint, Ok(u32::MAX));
-    reads(&[0xff, 0xff, 0xff, 0xff, 0x1f], Reader::read_varint, Err(VarintTooLong));
-    reads(&[0x80, 0x80, 0x80, 0x80, 0x80, 0x00], Reader::read_varint, Err(VarintTooLong));
-    reads(&[0x80, 0x80], Reader::read_varint, Err(UnexpectedEnd { needed: 3, remaining: 2 }));
-    reads(&[], Reader::read_varint, Err(UnexpectedEnd { needed: 1, remaining: 0 }));
+    reads(
+        &[0xff, 0xff, 0xff, 0xff, 0x0f],
+        Reader::read_varint,
+        Ok(u32::MAX),
+    );
+    reads(
+        &[0xff, 0xff, 0xff, 0xff, 0x1f],
+        Reader::read_varint,
+        Err(VarintTooLong),
+    );
+    reads(
+        &[0x80, 0x80, 0x80, 0x80, 0x80, 0x00],
+        Reader::read_varint,
+        Err(VarintTooLong),
+    );
+    reads(
+        &[0x80, 0x80],
+        Reader::read_varint,
+        Err(UnexpectedEnd {
+            needed: 3,
+            remaining: 2,
+        }),
+    );
+    reads(
+        &[],
+        Reader::read_varint,
+        Err(UnexpectedEnd {
+            needed: 1,
+            remaining: 0,
+        }),
+    );
     reads(&[0x80, 0x00], Reader::read_varint, Ok(0));
     let longest = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
     reads(&longest, Reader::read_zigzag_varlong, Ok(i64::MIN));
     reads(&[0xff; 10], Reader::read_zigzag_varlong, Err(VarintTooLong));
-    reads(&[0xff, 0xff, 0xff, 0xff, 0x0f], Reader::read_zigzag_varint, Ok(i32::MIN));
-    for (value, bytes) in [(0, vec![0]), (-1, vec![1]), (1, vec![2]), (64, vec![0x80, 1])] {
+    reads(
+        &[0xff, 0xff, 0xff, 0xff, 0x0f],
+        Reader::read_zigzag_varint,
+        Ok(i32::MIN),
+    );
+    for (value, bytes) in [
+        (0, vec![0]),
+        (-1, vec![1]),
+        (1, vec![2]),
+        (64, vec![0x80, 1]),
+    ] {
         let mut written = Vec::new();
         written.put_zigzag_varint(value);
         assert_eq!(written, bytes);
@@ -65,11 +104,29 @@ fn strings_in_both_forms() {
     reads(&[0], |r| r.read_string(true), Err(UnexpectedNull));
     reads(&[0xff, 0xff], |r| r.read_nullable_string(false), Ok(None));
     reads(&[0], |r| r.read_nullable_string(true), Ok(None));
-    reads(&[0xff, 0xfe], |r| r.read_nullable_string(false), Err(NegativeLength(-2)));
-    reads(&[0, 2, b'x'], |r| r.read_string(false), Err(UnexpectedEnd { needed: 2, remaining: 1 }));
-    reads(&[0x81, 0x80, 0x02], |r| r.read_string(true), Err(StringTooLong(MAX_STRING_BYTES + 1)));
+    reads(
+        &[0xff, 0xfe],
+        |r| r.read_nullable_string(false),
+        Err(NegativeLength(-2)),
+    );
+    reads(
+        &[0, 2, b'x'],
+        |r| r.read_string(false),
+        Err(UnexpectedEnd {
+            needed: 2,
+            remaining: 1,
+        }),
+    );
+    reads(
+        &[0x81, 0x80, 0x02],
+        |r| r.read_string(true),
+        Err(StringTooLong(MAX_STRING_BYTES + 1)),
+    );
     let long = "x".repeat(MAX_STRING_BYTES + 1);
-    assert_eq!(Vec::new().put_string(&long, true), Err(EncodeError::StringTooLong(long.len())));
+    assert_eq!(
+        Vec::new().put_string(&long, true),
+        Err(EncodeError::StringTooLong(long.len()))
+    );
     assert_eq!(Vec::new().put_string(&long[1..], false), Ok(()));
 }
 
@@ -94,8 +151,16 @@ fn what_is_no_utf_8_is_replaced_as_in_java() {
         let sent = [&[bytes.len() as u8 + 1], bytes].concat();
         reads(&sent, |r| r.read_string(true), Ok(text.into()));
     }
-    let long = [&(MAX_STRING_BYTES as i16).to_be_bytes()[..], &[0xff; MAX_STRING_BYTES]].concat();
-    reads(&long, |r| r.read_string(false), Err(StringTooLong(3 * MAX_STRING_BYTES)));
+    let long = [
+        &(MAX_STRING_BYTES as i16).to_be_bytes()[..],
+        &[0xff; MAX_STRING_BYTES],
+    ]
+    .concat();
+    reads(
+        &long,
+        |r| r.read_string(false),
+        Err(StringTooLong(3 * MAX_STRING_BYTES)),
+    );
 }
 
 #[test]
@@ -104,16 +169,44 @@ fn arrays_are_refused_before_memory_is_reserved() {
     reads(&[0, 0, 0, 2, 7, 8], array, Ok(Some(vec![7, 8])));
     reads(&[0xff; 4], array, Ok(None));
     reads(&[0xff, 0xff, 0xff, 0xfe], array, Err(NegativeLength(-2)));
-    reads(&[0, 0, 0, 2, 7], array, Err(UnexpectedEnd { needed: 2, remaining: 1 }));
+    reads(
+        &[0, 0, 0, 2, 7],
+        array,
+        Err(UnexpectedEnd {
+            needed: 2,
+            remaining: 1,
+        }),
+    );
     let count = i32::MAX as usize;
-    reads(&[0x7f, 0xff, 0xff, 0xff], array, Err(TooManyElements { count, limit: MAX_ARRAY_ELEMENTS }));
-    reads(&[0, 0x0f, 0x42, 0x40], array, Err(UnexpectedEnd { needed: 1_000_000, remaining: 0 }));
-    reads(&[0xff; 5], |r| r.read_array(true, Reader::read_i8), Err(VarintTooLong));
+    reads(
+        &[0x7f, 0xff, 0xff, 0xff],
+        array,
+        Err(TooManyElements {
+            count,
+            limit: MAX_ARRAY_ELEMENTS,
+        }),
+    );
+    reads(
+        &[0, 0x0f, 0x42, 0x40],
+        array,
+        Err(UnexpectedEnd {
+            needed: 1_000_000,
+            remaining: 0,
+        }),
+    );
+    reads(
+        &[0xff; 5],
+        |r| r.read_array(true, Reader::read_i8),
+        Err(VarintTooLong),
+    );
     // Elements that would take no bytes at all end with the data too.
     reads(
         &[0, 0, 0, 9, 0],
         |r| r.read_array(false, |_| Ok(())),
-        Err(UnexpectedEnd { needed: 9, remaining: 1 }),
+        Err(UnexpectedEnd {
+            needed: 9,
+            remaining: 1,
+        }),
     );
 }
 
@@ -130,39 +223,81 @@ fn tagged_fields_unknown_are_skipped_and_known_are_read_whole() {
     };
     assert_eq!(tags(&[0]), Ok(vec![]));
     assert_eq!(tags(&[3, 7, 0, 0, 2, 0, 5, 9, 1, 0xff]), Ok(vec![5]));
-    assert_eq!(tags(&[1, 0, 1, 5]), Err(UnexpectedEnd { needed: 2, remaining: 1 }));
+    assert_eq!(
+        tags(&[1, 0, 1, 5]),
+        Err(UnexpectedEnd {
+            needed: 2,
+            remaining: 1
+        })
+    );
     assert_eq!(tags(&[1, 0, 3, 0, 5, 5]), Err(TrailingBytes(1)));
-    assert_eq!(tags(&[1, 7, 9, 0]), Err(UnexpectedEnd { needed: 9, remaining: 1 }));
+    assert_eq!(
+        tags(&[1, 7, 9, 0]),
+        Err(UnexpectedEnd {
+            needed: 9,
+            remaining: 1
+        })
+    );
     let count = MAX_TAGGED_FIELDS + 1;
-    assert_eq!(tags(&[0x91, 0x4e]), Err(TooManyTaggedFields { count, limit: MAX_TAGGED_FIELDS }));
+    assert_eq!(
+        tags(&[0x91, 0x4e]),
+        Err(TooManyTaggedFields {
+            count,
+            limit: MAX_TAGGED_FIELDS
+        })
+    );
 }
 
 #[test]
 fn segments_share_what_is_large_and_gather_what_is_small() {
     let large = Bytes::from(vec![7; 4096]);
-    let records: RecordBytes =
-        [large.slice(..100), large.clone(), Bytes::new(), large.clone()].into_iter().collect();
+    let records: RecordBytes = [
+        large.slice(..100),
+        large.clone(),
+        Bytes::new(),
+        large.clone(),
+    ]
+    .into_iter()
+    .collect();
     let mut writer = SegmentWriter::framed();
     writer.put_i16(1);
     writer.put_record_field(&records, false).unwrap();
     writer.put_i16(2);
     assert_eq!(writer.len(), 4 + 2 + 4 + 100 + 8192 + 2);
     let segments = writer.into_segments().unwrap();
-    assert_eq!(segments.iter().map(Bytes::len).collect::<Vec<_>>(), [4 + 2 + 4 + 100, 4096, 4096, 2]);
+    assert_eq!(
+        segments.iter().map(Bytes::len).collect::<Vec<_>>(),
+        [4 + 2 + 4 + 100, 4096, 4096, 2]
+    );
     assert_eq!(segments[1].as_ptr(), large.as_ptr());
-    assert_eq!(segments[0][..10], [0, 0, 0x20, 0x6c, 0, 1, 0, 0, 0x20, 0x64]);
-    assert_eq!(SegmentWriter::framed().into_bytes().unwrap(), [0; 4].as_slice());
+    assert_eq!(
+        segments[0][..10],
+        [0, 0, 0x20, 0x6c, 0, 1, 0, 0, 0x20, 0x64]
+    );
+    assert_eq!(
+        SegmentWriter::framed().into_bytes().unwrap(),
+        [0; 4].as_slice()
+    );
     assert!(SegmentWriter::new().into_segments().unwrap().is_empty());
 }
 
 #[test]
 fn record_bytes_are_equal_by_content() {
     let one = RecordBytes::from(Bytes::from_static(b"abc"));
-    let two: RecordBytes = [Bytes::from_static(b"a"), Bytes::from_static(b"bc")].into_iter().collect();
+    let two: RecordBytes = [Bytes::from_static(b"a"), Bytes::from_static(b"bc")]
+        .into_iter()
+        .collect();
     assert_eq!(one, two);
     assert_eq!(two.to_bytes(), one.to_bytes());
     assert_ne!(one, RecordBytes::new());
-    assert_eq!((one.chunks().count(), two.chunks().count(), RecordBytes::new().chunks().count()), (1, 2, 0));
+    assert_eq!(
+        (
+            one.chunks().count(),
+            two.chunks().count(),
+            RecordBytes::new().chunks().count()
+        ),
+        (1, 2, 0)
+    );
 }
 
 #[test]
@@ -229,7 +364,8 @@ impl Value {
             Self::ZigzagLong(v) => sink.put_zigzag_varlong(*v),
             Self::String(v, flexible) => sink.put_nullable_string(v.as_deref(), *flexible).unwrap(),
             Self::Bytes(v, flexible) => {
-                sink.put_nullable_byte_field(v.clone().map(Bytes::from).as_ref(), *flexible).unwrap();
+                sink.put_nullable_byte_field(v.clone().map(Bytes::from).as_ref(), *flexible)
+                    .unwrap();
             }
             Self::Array(None, flexible) => sink.put_null_array(*flexible),
             Self::Array(Some(v), flexible) => {
@@ -312,13 +448,21 @@ proptest! {
 #[test]
 fn room_for_records_counts_and_is_an_empty_segment() {
     let records = RecordBytes::with_room(5000);
-    assert_eq!((records.len(), records.room(), records.chunks().count()), (5000, 5000, 0));
+    assert_eq!(
+        (records.len(), records.room(), records.chunks().count()),
+        (5000, 5000, 0)
+    );
     let mut writer = SegmentWriter::framed();
     writer.put_i8(1);
     writer.put_record_field(&records, false).unwrap();
     writer.put_i8(2);
     let segments = writer.into_segments().unwrap();
-    let head = [&(1 + 4 + 5000 + 1_i32).to_be_bytes()[..], &[1], &5000_i32.to_be_bytes()].concat();
+    let head = [
+        &(1 + 4 + 5000 + 1_i32).to_be_bytes()[..],
+        &[1],
+        &5000_i32.to_be_bytes(),
+    ]
+    .concat();
     assert_eq!(segments, [head.as_slice(), &[], &[2]]);
     let (mut bytes, mut counter) = (Vec::new(), LengthCounter::default());
     bytes.put_records(&records);

@@ -27,7 +27,11 @@ impl Text {
 
     /// The text that Java reads from bytes: what is no UTF-8 becomes U+FFFD, as in Kafka's brokers and clients.
     pub fn from_utf8_lossy(bytes: Bytes) -> Self {
-        if std::str::from_utf8(&bytes).is_ok() { Self(bytes) } else { replaced(&bytes).into() }
+        if std::str::from_utf8(&bytes).is_ok() {
+            Self(bytes)
+        } else {
+            replaced(&bytes).into()
+        }
     }
 
     /// Wraps bytes without copying them, or fails if they are not UTF-8.

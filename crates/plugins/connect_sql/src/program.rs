@@ -44,17 +44,28 @@ impl Path {
             "ROWPARTITION" => fixed(Schema::int32()),
             _ => fixed(Schema::int64()),
         };
-        Self { root, steps: Vec::new(), schema }
+        Self {
+            root,
+            steps: Vec::new(),
+            schema,
+        }
     }
 
     fn field(mut self, name: &str) -> Option<Self> {
         let mut index = None;
         if let Some(parent) = self.schema.take() {
             let field = parent.field(name)?;
-            let can_be_absent = parent.is_optional() && (self.root != VALUE || !self.steps.is_empty());
+            let can_be_absent =
+                parent.is_optional() && (self.root != VALUE || !self.steps.is_empty());
             let schema = Schema::clone(&field.schema);
-            (index, self.schema) =
-                (Some(field.index), Some(Arc::new(if can_be_absent { schema.optional() } else { schema })));
+            (index, self.schema) = (
+                Some(field.index),
+                Some(Arc::new(if can_be_absent {
+                    schema.optional()
+                } else {
+                    schema
+                })),
+            );
         }
         self.steps.push((name.to_owned(), index));
         Some(self)
@@ -90,7 +101,11 @@ fn metadata(pseudocolumn: &str, record: &Record) -> Value {
     };
     match pseudocolumn {
         HEADERS => Value::unique_map(
-            record.headers.iter().map(|it| (Value::String(it.key.clone()), text(&it.value))).collect(),
+            record
+                .headers
+                .iter()
+                .map(|it| (Value::String(it.key.clone()), text(&it.value)))
+                .collect(),
         ),
         "ROWTOPIC" => Value::from(&*record.topic),
         "ROWPARTITION" => record.partition.map_or(Value::Null, Value::Int32),
@@ -110,36 +125,67 @@ pub(crate) struct Computation {
 
 impl Computation {
     pub(crate) fn new(
-        Clause { setting, expression }: &Clause,
+        Clause {
+            setting,
+            expression,
+        }: &Clause,
         rules: &Rules,
         record: &Record,
     ) -> Result<Self> {
         let (mut columns, mut paths) = (Vec::<Field>::new(), Vec::new());
         for name in expression.column_names() {
             let path = Path::of(&Expression::column(name), record);
-            let kind = path.as_ref().and_then(|path| path.schema.as_deref()).map(schemas::sql_type);
+            let kind = path
+                .as_ref()
+                .and_then(|path| path.schema.as_deref())
+                .map(schemas::sql_type);
             let kind = kind.or_else(|| Some(rules.declared(name)?.kind.clone()));
             let kind = kind.or_else(|| pseudocolumn(name).map(|_| SqlType::String));
             if let Some(kind) = kind.filter(|_| columns.iter().all(|known| known.name != name)) {
                 // A value of another kind is a sign of the wrong converter, and no record with absent fields.
-                if path.is_none() && record.value.schema.as_ref().is_some_and(|it| it.fields().is_none()) {
+                if path.is_none()
+                    && record
+                        .value
+                        .schema
+                        .as_ref()
+                        .is_some_and(|it| it.fields().is_none())
+                {
                     return Err(Error::new(format!(
                         "`{setting}` reads the field {name}, but the value is no struct"
                     )));
                 }
-                columns.push(Field { name: name.to_owned(), kind });
+                columns.push(Field {
+                    name: name.to_owned(),
+                    kind,
+                });
                 paths.push(path);
             }
         }
-        let program = compile(expression, &Scope::new(&columns, &rules.functions)).map_err(|error| {
-            let is_unknown = error.message.starts_with("Unknown column");
-            invalid(setting)(if is_unknown { error.advise(&known_fields(record)) } else { error })
-        })?;
-        Ok(Self { setting, columns, paths, kind: program.kind.clone().unwrap_or(SqlType::String), program })
+        let program =
+            compile(expression, &Scope::new(&columns, &rules.functions)).map_err(|error| {
+                let is_unknown = error.message.starts_with("Unknown column");
+                invalid(setting)(if is_unknown {
+                    error.advise(&known_fields(record))
+                } else {
+                    error
+                })
+            })?;
+        Ok(Self {
+            setting,
+            columns,
+            paths,
+            kind: program.kind.clone().unwrap_or(SqlType::String),
+            program,
+        })
     }
 
     /// Compiles a clause that must have a type.
-    pub(crate) fn typed(clause: &Clause, kind: &SqlType, rules: &Rules, record: &Record) -> Result<Self> {
+    pub(crate) fn typed(
+        clause: &Clause,
+        kind: &SqlType,
+        rules: &Rules,
+        record: &Record,
+    ) -> Result<Self> {
         match Self::new(clause, rules, record)? {
             fitting if fitting.kind == *kind => Ok(fitting),
             other => Err(Error::new(format!(
@@ -152,14 +198,25 @@ impl Computation {
     pub(crate) fn run(&self, record: &Record, scratch: &mut Scratch) -> Result<Value> {
         let (setting, mut row) = (self.setting, Vec::with_capacity(self.paths.len()));
         for (Field { name, kind }, path) in self.columns.iter().zip(&self.paths) {
-            let value = path.as_ref().map(|path| path.read(record)).transpose()?.unwrap_or_default();
+            let value = path
+                .as_ref()
+                .map(|path| path.read(record))
+                .transpose()?
+                .unwrap_or_default();
             row.push(conform(&value, kind).map_err(|error| {
-                Error::new(format!("`{setting}` cannot read {name}: {error}; see `columns`"))
+                Error::new(format!(
+                    "`{setting}` cannot read {name}: {error}; see `columns`"
+                ))
             })?);
         }
         self.program.run(&row, scratch).map_err(|cause| {
             let error = Error::new(format!("`{setting}` has failed"));
-            if cause.is_fatal() { error.unrelated_to_record() } else { error }.because(cause)
+            if cause.is_fatal() {
+                error.unrelated_to_record()
+            } else {
+                error
+            }
+            .because(cause)
         })
     }
 }
@@ -168,10 +225,16 @@ fn known_fields(record: &Record) -> String {
     match record.value.schema.as_ref().map(|schema| schema.fields()) {
         Some(Some(fields)) => format!(
             "The value has: {}.",
-            fields.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ")
+            fields
+                .iter()
+                .map(|it| it.name.as_str())
+                .collect::<Vec<_>>()
+                .join(", ")
         ),
         Some(None) => format!("The value has no fields; it is {VALUE}."),
-        None => "The value has no schema, so declare the field and its type in `columns`.".to_owned(),
+        None => {
+            "The value has no schema, so declare the field and its type in `columns`.".to_owned()
+        }
     }
 }
 
@@ -195,7 +258,10 @@ impl Output {
 
     fn schema(&self) -> Result<Arc<Schema>> {
         match self {
-            Self::Copy(path) => path.schema.clone().ok_or_else(|| Error::new("a field has no schema")),
+            Self::Copy(path) => path
+                .schema
+                .clone()
+                .ok_or_else(|| Error::new("a field has no schema")),
             Self::Computed(computation) => schemas::schema(&computation.kind).map(Arc::new),
         }
     }
@@ -229,22 +295,33 @@ impl Projection {
             let output = Output::new(clause, rules, record)?;
             outputs.push(match target {
                 Target::Whole => {
-                    let schema = record.value.schema.as_ref().map(|_| output.schema()).transpose()?;
+                    let schema = record
+                        .value
+                        .schema
+                        .as_ref()
+                        .map(|_| output.schema())
+                        .transpose()?;
                     return Ok(Self::Whole(schema, Box::new(output)));
                 }
                 Target::Field(name) => (Some(Value::from(name.as_str())), output),
                 Target::Star => (None, output),
             });
         }
-        let Some(original) = &record.value.schema else { return Ok(Self::Object(outputs)) };
+        let Some(original) = &record.value.schema else {
+            return Ok(Self::Object(outputs));
+        };
         let mut fields = FieldList::new(dropped);
         for (name, output) in outputs {
             match (name, output) {
                 (Some(name), output) => fields.add_named(name, output)?,
                 (None, Output::Copy(path)) => {
-                    let all =
-                        path.schema.as_ref().and_then(|schema| schema.fields()).ok_or_else(no_fields)?;
-                    let copy = |name: &str| Some((name.into(), Output::Copy(path.clone().field(name)?)));
+                    let all = path
+                        .schema
+                        .as_ref()
+                        .and_then(|schema| schema.fields())
+                        .ok_or_else(no_fields)?;
+                    let copy =
+                        |name: &str| Some((name.into(), Output::Copy(path.clone().field(name)?)));
                     fields.add_star(all.iter().filter_map(|field| copy(&field.name)).collect())?;
                 }
                 (None, Output::Computed(_)) => return Err(no_fields()),
@@ -254,23 +331,41 @@ impl Projection {
         for (name, output) in &fields.entries {
             builder = builder.field(name.as_str().unwrap_or_default(), output.schema()?);
         }
-        let is_value = items.iter().all(|(clause, _)| clause.setting != "key") && original.fields().is_some();
+        let is_value =
+            items.iter().all(|(clause, _)| clause.setting != "key") && original.fields().is_some();
         let schema = if is_value {
-            builder.build_like(original)?.with_optional(original.is_optional())
+            builder
+                .build_like(original)?
+                .with_optional(original.is_optional())
         } else {
             builder.build()?
         };
-        Ok(Self::Struct(Arc::new(schema), fields.entries.into_iter().map(|(_, output)| output).collect()))
+        Ok(Self::Struct(
+            Arc::new(schema),
+            fields
+                .entries
+                .into_iter()
+                .map(|(_, output)| output)
+                .collect(),
+        ))
     }
 
-    pub(crate) fn run(&self, record: &Record, dropped: &[String], scratch: &mut Scratch) -> Result<Data> {
+    pub(crate) fn run(
+        &self,
+        record: &Record,
+        dropped: &[String],
+        scratch: &mut Scratch,
+    ) -> Result<Data> {
         Ok(match self {
-            Self::Whole(schema, output) => {
-                Data { schema: schema.clone(), value: output.run(record, scratch)? }
-            }
+            Self::Whole(schema, output) => Data {
+                schema: schema.clone(),
+                value: output.run(record, scratch)?,
+            },
             Self::Struct(schema, outputs) => {
-                let values =
-                    outputs.iter().map(|output| output.run(record, scratch)).collect::<Result<_>>()?;
+                let values = outputs
+                    .iter()
+                    .map(|output| output.run(record, scratch))
+                    .collect::<Result<_>>()?;
                 Data::new(Arc::clone(schema), Value::Struct(values))
             }
             Self::Object(outputs) => {
@@ -302,11 +397,17 @@ struct FieldList<'a, T> {
 
 impl<'a, T> FieldList<'a, T> {
     fn new(dropped: &'a [String]) -> Self {
-        Self { entries: Vec::new(), named: Vec::new(), dropped }
+        Self {
+            entries: Vec::new(),
+            named: Vec::new(),
+            dropped,
+        }
     }
 
     fn add_named(&mut self, name: Value, item: T) -> Result<()> {
-        self.entries.iter().try_for_each(|(known, _)| check_spelling(known, name.as_str()))?;
+        self.entries
+            .iter()
+            .try_for_each(|(known, _)| check_spelling(known, name.as_str()))?;
         self.named.push(name.clone());
         match self.entries.iter_mut().find(|(known, _)| *known == name) {
             Some((_, old)) => *old = item,
@@ -319,12 +420,17 @@ impl<'a, T> FieldList<'a, T> {
         let earlier: std::collections::HashSet<Value> =
             self.entries.iter().map(|(name, _)| name.clone()).collect();
         for (name, item) in fields {
-            let hidden =
-                self.named.iter().map(Value::as_str).chain(self.dropped.iter().map(|it| Some(it.as_str())));
+            let hidden = self
+                .named
+                .iter()
+                .map(Value::as_str)
+                .chain(self.dropped.iter().map(|it| Some(it.as_str())));
             if hidden.clone().any(|it| it == name.as_str()) {
                 continue;
             }
-            hidden.clone().try_for_each(|it| check_spelling(&name, it))?;
+            hidden
+                .clone()
+                .try_for_each(|it| check_spelling(&name, it))?;
             if earlier.contains(&name) {
                 let name = name.as_str().unwrap_or_default();
                 return Err(Error::new(format!(

@@ -10,9 +10,15 @@ const DEFAULT_DIGITS: u32 = 64;
 pub(crate) fn sql_type(schema: &Schema) -> SqlType {
     match (schema.logical(), schema.kind()) {
         (Some(Logical::Decimal { scale }), _) => {
-            let precision = schema.parameter(PRECISION).and_then(|it| it.parse().ok()).filter(|_| scale >= 0);
+            let precision = schema
+                .parameter(PRECISION)
+                .and_then(|it| it.parse().ok())
+                .filter(|_| scale >= 0);
             let scale = scale.max(0).unsigned_abs();
-            SqlType::Decimal { precision: precision.unwrap_or(DEFAULT_DIGITS + scale).max(scale), scale }
+            SqlType::Decimal {
+                precision: precision.unwrap_or(DEFAULT_DIGITS + scale).max(scale),
+                scale,
+            }
         }
         (Some(Logical::Date), _) => SqlType::Date,
         (Some(Logical::Time), _) => SqlType::Time,
@@ -26,7 +32,13 @@ pub(crate) fn sql_type(schema: &Schema) -> SqlType {
         (_, Kind::Array(items)) => SqlType::array(sql_type(items)),
         (_, Kind::Map(keys, values)) => SqlType::map(sql_type(keys), sql_type(values)),
         (_, Kind::Struct(fields)) => SqlType::Struct(
-            fields.iter().map(|it| Field { name: it.name.to_string(), kind: sql_type(&it.schema) }).collect(),
+            fields
+                .iter()
+                .map(|it| Field {
+                    name: it.name.to_string(),
+                    kind: sql_type(&it.schema),
+                })
+                .collect(),
         ),
     }
 }
@@ -47,7 +59,9 @@ pub(crate) fn schema(kind: &SqlType) -> Result<Schema> {
             Schema::decimal(scale.cast_signed()).with_parameter(PRECISION, precision.to_string())
         }
         SqlType::Array(items) => Schema::array(schema(items)?),
-        SqlType::Map(keys, values) => Schema::map(schema(keys)?.with_optional(false), schema(values)?),
+        SqlType::Map(keys, values) => {
+            Schema::map(schema(keys)?.with_optional(false), schema(values)?)
+        }
         SqlType::Struct(fields) => {
             let mut builder = Schema::structure();
             for field in fields.iter() {

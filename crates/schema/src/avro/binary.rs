@@ -16,7 +16,11 @@ pub(super) struct Input<'a> {
 
 impl<'a> Input<'a> {
     pub(super) fn new(bytes: &'a [u8], at: usize) -> Self {
-        Self { bytes, at, budget: ValueBudget::of(bytes) }
+        Self {
+            bytes,
+            at,
+            budget: ValueBudget::of(bytes),
+        }
     }
 
     /// Returns how many bytes are left.
@@ -31,7 +35,10 @@ impl<'a> Input<'a> {
 
     #[inline]
     pub(super) fn take(&mut self, length: usize) -> Result<&'a [u8]> {
-        let bytes = self.at.checked_add(length).and_then(|end| self.bytes.get(self.at..end));
+        let bytes = self
+            .at
+            .checked_add(length)
+            .and_then(|end| self.bytes.get(self.at..end));
         let bytes = bytes.ok_or_else(|| Error::data("the record ends too early"))?;
         self.at += length;
         Ok(bytes)
@@ -39,7 +46,10 @@ impl<'a> Input<'a> {
 
     #[inline]
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        Ok(self.take(N)?.try_into().expect("it has the length that was asked for"))
+        Ok(self
+            .take(N)?
+            .try_into()
+            .expect("it has the length that was asked for"))
     }
 
     #[inline]
@@ -90,7 +100,9 @@ impl<'a> Input<'a> {
         let number = self.long()?;
         let index = usize::try_from(number).ok().filter(|index| *index < count);
         index.ok_or_else(|| {
-            Error::data(format!("an enum or union with {count} members has no member {number}"))
+            Error::data(format!(
+                "an enum or union with {count} members has no member {number}"
+            ))
         })
     }
 
@@ -123,7 +135,10 @@ pub(super) fn long(bytes: &mut Vec<u8>, number: i64) {
 }
 
 pub(super) fn count(bytes: &mut Vec<u8>, number: usize) {
-    long(bytes, i64::try_from(number).expect("nothing in memory is that long"));
+    long(
+        bytes,
+        i64::try_from(number).expect("nothing in memory is that long"),
+    );
 }
 
 pub(super) fn prefixed(bytes: &mut Vec<u8>, content: &[u8]) {
@@ -133,7 +148,10 @@ pub(super) fn prefixed(bytes: &mut Vec<u8>, content: &[u8]) {
 
 /// Removes the length from the value of the type `bytes` that begins at `start`.
 pub(super) fn remove_length(bytes: &mut Vec<u8>, start: usize) {
-    let length = bytes[start..].iter().position(|byte| byte & 0x80 == 0).map_or(0, |last| last + 1);
+    let length = bytes[start..]
+        .iter()
+        .position(|byte| byte & 0x80 == 0)
+        .map_or(0, |last| last + 1);
     bytes.drain(start..start + length);
 }
 

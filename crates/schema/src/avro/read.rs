@@ -57,7 +57,11 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(buffer: &'a RecordBuffer<'a>, start: usize) -> Self {
-        Self { buffer, input: Input::new(buffer.bytes, start), builds: true }
+        Self {
+            buffer,
+            input: Input::new(buffer.bytes, start),
+            builds: true,
+        }
     }
 
     fn value(&mut self, node: &Node) -> Result<Value> {
@@ -69,24 +73,34 @@ impl<'a> Reader<'a> {
             Shape::Long => integer(&node.schema, self.input.long()?).ok_or_else(too_large)?,
             Shape::Float => Value::Float32(f32::from_le_bytes(self.input.array()?)),
             Shape::Double => Value::Float64(f64::from_le_bytes(self.input.array()?)),
-            Shape::Bytes => self.input.length().and_then(|length| self.bytes(node, length))?,
+            Shape::Bytes => self
+                .input
+                .length()
+                .and_then(|length| self.bytes(node, length))?,
             Shape::Fixed(size) => self.bytes(node, *size)?,
             Shape::String => Value::String(self.text()?),
-            Shape::Enum(symbols) => Value::String(symbols[self.input.index(symbols.len())?].clone()),
+            Shape::Enum(symbols) => {
+                Value::String(symbols[self.input.index(symbols.len())?].clone())
+            }
             Shape::Array(items) => Value::Array(self.items(|reader| reader.value(items))?),
             Shape::Map(node) => Value::unique_map(
                 self.items(|reader| Ok((Value::String(reader.text()?), reader.value(node)?)))?,
             ),
-            Shape::Entries(keys, values) => {
-                Value::unique_map(self.items(|reader| Ok((reader.value(keys)?, reader.value(values)?)))?)
-            }
+            Shape::Entries(keys, values) => Value::unique_map(
+                self.items(|reader| Ok((reader.value(keys)?, reader.value(values)?)))?,
+            ),
             Shape::Record(fields) if !self.builds => {
-                fields.iter().try_for_each(|field| self.value(field).map(drop))?;
+                fields
+                    .iter()
+                    .try_for_each(|field| self.value(field).map(drop))?;
                 Value::Null
             }
-            Shape::Record(fields) => {
-                Value::Struct(fields.iter().map(|field| self.value(field)).collect::<Result<_>>()?)
-            }
+            Shape::Record(fields) => Value::Struct(
+                fields
+                    .iter()
+                    .map(|field| self.value(field))
+                    .collect::<Result<_>>()?,
+            ),
             Shape::Optional { null, value } => match self.input.index(2)? {
                 branch if branch == *null => Value::Null,
                 _ => self.value(value)?,
@@ -115,7 +129,10 @@ impl<'a> Reader<'a> {
         if members.len() == 1 || is_null(&members[index]) {
             return Ok(value);
         }
-        let before = members[..index].iter().filter(|node| !is_null(node)).count();
+        let before = members[..index]
+            .iter()
+            .filter(|node| !is_null(node))
+            .count();
         let fields = node.schema.fields().map_or(0, |fields| fields.len());
         self.input.count(fields)?;
         if !self.builds {
@@ -129,7 +146,9 @@ impl<'a> Reader<'a> {
     fn text(&mut self) -> Result<Text> {
         let length = self.input.prefixed()?.len();
         let range = self.input.at - length..self.input.at;
-        self.buffer.text(range, self.builds).ok_or_else(|| Error::data("a string is not UTF-8"))
+        self.buffer
+            .text(range, self.builds)
+            .ok_or_else(|| Error::data("a string is not UTF-8"))
     }
 
     fn bytes(&mut self, node: &Node, length: usize) -> Result<Value> {

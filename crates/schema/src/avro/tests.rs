@@ -25,28 +25,69 @@ fn check(schema: &str, value: Value, bytes: &[u8]) {
 fn values_are_written_as_the_specification_says() {
     check(r#""boolean""#, true.into(), &[1]);
     check("long", Value::Int64(-64), &[0x7f]);
-    check("long", Value::Int64(i64::MIN), &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1]);
+    check(
+        "long",
+        Value::Int64(i64::MIN),
+        &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1],
+    );
     check("int", Value::Int32(64), &[0x80, 1]);
-    check(r#"{"type":"int","connect.type":"int8"}"#, Value::Int8(-1), &[1]);
-    check(r#"{"type":"int","connect.type":"int16"}"#, Value::Int16(2), &[4]);
-    check(r#"{"type":"int","logicalType":"date"}"#, Value::Date(3), &[6]);
-    check(r#"{"type":"int","logicalType":"time-millis"}"#, Value::Time(3), &[6]);
-    check(r#"{"type":"long","logicalType":"timestamp-millis"}"#, Value::Timestamp(-2), &[3]);
+    check(
+        r#"{"type":"int","connect.type":"int8"}"#,
+        Value::Int8(-1),
+        &[1],
+    );
+    check(
+        r#"{"type":"int","connect.type":"int16"}"#,
+        Value::Int16(2),
+        &[4],
+    );
+    check(
+        r#"{"type":"int","logicalType":"date"}"#,
+        Value::Date(3),
+        &[6],
+    );
+    check(
+        r#"{"type":"int","logicalType":"time-millis"}"#,
+        Value::Time(3),
+        &[6],
+    );
+    check(
+        r#"{"type":"long","logicalType":"timestamp-millis"}"#,
+        Value::Timestamp(-2),
+        &[3],
+    );
     check("float", Value::Float32(1.5), &1.5_f32.to_le_bytes());
     check("double", Value::Float64(-1.5), &(-1.5_f64).to_le_bytes());
     check("string", "foo".into(), b"\x06foo");
     check("bytes", b"foo"[..].into(), b"\x06foo");
-    check(r#"{"type":"fixed","name":"f","size":3}"#, b"foo"[..].into(), b"foo");
-    check(r#"{"type":"enum","name":"e","symbols":["A","B"]}"#, "B".into(), &[2]);
+    check(
+        r#"{"type":"fixed","name":"f","size":3}"#,
+        b"foo"[..].into(),
+        b"foo",
+    );
+    check(
+        r#"{"type":"enum","name":"e","symbols":["A","B"]}"#,
+        "B".into(),
+        &[2],
+    );
     check(
         r#"{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}"#,
         Decimal::new(-1, 2).into(),
         &[2, 0xff],
     );
-    let fixed = r#"{"type":"fixed","name":"f","size":3,"logicalType":"decimal","precision":4,"scale":2}"#;
+    let fixed =
+        r#"{"type":"fixed","name":"f","size":3,"logicalType":"decimal","precision":4,"scale":2}"#;
     check(fixed, Decimal::new(-2, 2).into(), &[0xff, 0xff, 0xfe]);
-    check(r#"{"type":"array","items":"int"}"#, Value::array([1.into(), 2.into()]), &[4, 2, 4, 0]);
-    check(r#"{"type":"map","values":"int"}"#, Value::map([("a", 1)]), &[2, 2, b'a', 2, 0]);
+    check(
+        r#"{"type":"array","items":"int"}"#,
+        Value::array([1.into(), 2.into()]),
+        &[4, 2, 4, 0],
+    );
+    check(
+        r#"{"type":"map","values":"int"}"#,
+        Value::map([("a", 1)]),
+        &[2, 2, b'a', 2, 0],
+    );
 }
 
 #[test]
@@ -59,10 +100,23 @@ fn unions_are_optional_values_or_structs() {
     let union = format!(r#"["null","int","string",{record}]"#);
     let row = |values: [Value; 3]| Value::Struct(values.into());
     check(&union, Value::Null, &[0]);
-    check(&union, row([Value::Null, "a".into(), Value::Null]), &[4, 2, b'a']);
-    check(&union, row([Value::Null, Value::Null, Value::Struct([1.into()].into())]), &[6, 2]);
-    let names: Vec<String> =
-        avro(&union).schema().fields().unwrap().iter().map(|field| field.name.to_string()).collect();
+    check(
+        &union,
+        row([Value::Null, "a".into(), Value::Null]),
+        &[4, 2, b'a'],
+    );
+    check(
+        &union,
+        row([Value::Null, Value::Null, Value::Struct([1.into()].into())]),
+        &[6, 2],
+    );
+    let names: Vec<String> = avro(&union)
+        .schema()
+        .fields()
+        .unwrap()
+        .iter()
+        .map(|field| field.name.to_string())
+        .collect();
     assert_eq!(names, ["int", "string", "B"]);
 }
 
@@ -75,16 +129,31 @@ fn schemas_are_those_of_avro_data() {
             "fields":[{"name":"key","type":"int"},{"name":"value","type":"string"}]}}},
         {"name":"d","type":{"type":"enum","name":"E","symbols":["X"]}}]}"#;
     let used = r#"{"type":"record","name":"n.R2","fields":[]}"#;
-    let schema = Avro::parse(text, [used], Style::default()).unwrap().schema().clone();
+    let schema = Avro::parse(text, [used], Style::default())
+        .unwrap()
+        .schema()
+        .clone();
     assert_eq!((schema.name(), schema.version()), (Some("n.R"), Some(3)));
-    assert_eq!(schema.parameter("io.confluent.connect.avro.record.doc"), Some("about R"));
-    assert_eq!(schema.parameter("io.confluent.connect.avro.field.doc.a"), Some("about a"));
+    assert_eq!(
+        schema.parameter("io.confluent.connect.avro.record.doc"),
+        Some("about R")
+    );
+    assert_eq!(
+        schema.parameter("io.confluent.connect.avro.field.doc.a"),
+        Some("about a")
+    );
     let field = |name: &str| Arc::clone(&schema.field(name).unwrap().schema);
     assert_eq!(field("a").default(), Some(&7.into()));
-    assert_eq!(field("a").parameter("io.confluent.connect.avro.field.default"), Some("true"));
+    assert_eq!(
+        field("a").parameter("io.confluent.connect.avro.field.default"),
+        Some("true")
+    );
     assert!(field("b").is_optional() && field("b").name() == Some("n.R2"));
     assert!(matches!(field("c").kind(), crate::data::Kind::Map(..)));
-    assert_eq!(field("d").parameter("io.confluent.connect.avro.Enum.X"), Some("X"));
+    assert_eq!(
+        field("d").parameter("io.confluent.connect.avro.Enum.X"),
+        Some("X")
+    );
 }
 
 /// An Avro schema made from one of Kafka Connect is this, and leads back.
@@ -116,9 +185,16 @@ fn schemas_of_connect_survive() {
             "connect.parameters":{"scale":"2","connect.decimal.precision":"4"},
             "connect.name":"org.apache.kafka.connect.data.Decimal"}"#,
     );
-    let inner = Schema::structure().field("x", Schema::int32()).build().unwrap().with_name("n.I");
+    let inner = Schema::structure()
+        .field("x", Schema::int32())
+        .build()
+        .unwrap()
+        .with_name("n.I");
     let map = Schema::map(Schema::int32(), inner.clone()).with_name("n.M");
-    let fields = Schema::structure().field("a", inner.clone().optional()).field("b", inner).field("c", map);
+    let fields = Schema::structure()
+        .field("a", inner.clone().optional())
+        .field("b", inner)
+        .field("c", map);
     round(
         &fields.build().unwrap().with_name("n.O"),
         r#"{"type":"record","name":"O","namespace":"n","connect.name":"n.O","fields":[
@@ -128,23 +204,37 @@ fn schemas_of_connect_survive() {
             {"name":"c","type":{"type":"array","connect.name":"n.M","items":{"type":"record","name":"M",
              "connect.internal.type":"MapEntry","fields":[{"name":"key","type":"int"},{"name":"value","type":"I"}]}}}]}"#,
     );
-    let anonymous = Schema::structure().field("a", Schema::int32()).build().unwrap();
+    let anonymous = Schema::structure()
+        .field("a", Schema::int32())
+        .build()
+        .unwrap();
     round(
         &anonymous,
         r#"{"type":"record","name":"ConnectDefault","namespace":"io.confluent.connect.avro","fields":[{"name":"a","type":"int"}]}"#,
     );
-    let wrong = Schema::structure().field("1a", Schema::int32()).build().unwrap();
-    let error = from_connect(&wrong, Style::default()).unwrap_err().to_string();
+    let wrong = Schema::structure()
+        .field("1a", Schema::int32())
+        .build()
+        .unwrap();
+    let error = from_connect(&wrong, Style::default())
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("Illegal initial character: 1a"), "{error}");
 }
 
 #[test]
 fn enums_stay_enums_if_that_is_wanted() {
-    let style = Style { enhanced: true, ..Style::default() };
+    let style = Style {
+        enhanced: true,
+        ..Style::default()
+    };
     let text = r#"{"type":"enum","name":"n.E","symbols":["A","B"]}"#;
     let schema = Avro::parse(text, [], style).unwrap().schema().clone();
     let again: Json = serde_json::from_str(&from_connect(&schema, style).unwrap()).unwrap();
-    assert_eq!((&again["type"], &again["symbols"]), (&"enum".into(), &serde_json::json!(["A", "B"])));
+    assert_eq!(
+        (&again["type"], &again["symbols"]),
+        (&"enum".into(), &serde_json::json!(["A", "B"]))
+    );
 }
 
 #[test]
@@ -160,7 +250,9 @@ fn schemas_that_connect_cannot_express_are_refused() {
         ("3", "3 is not a type"),
         ("{}", "the schema has no `type`"),
     ] {
-        let error = Avro::parse(schema, [], Style::default()).unwrap_err().to_string();
+        let error = Avro::parse(schema, [], Style::default())
+            .unwrap_err()
+            .to_string();
         assert!(error.contains(expected), "{schema}: {error}");
     }
 }
@@ -175,7 +267,8 @@ fn large_schemas_are_refused() {
             r#"{{"type":"record","name":"T{level}","fields":[{{"name":"a","type":"T{inner}"}},{{"name":"b","type":"T{inner}"}}]}}"#
         ));
     }
-    let error = Avro::parse("T29", schemas.iter().map(String::as_str), Style::default()).unwrap_err();
+    let error =
+        Avro::parse("T29", schemas.iter().map(String::as_str), Style::default()).unwrap_err();
     assert!(error.to_string().contains("nodes"), "{error}");
 }
 
@@ -194,11 +287,22 @@ fn damaged_values_are_errors() {
         (r#"{"type":"enum","name":"e","symbols":[]}"#, &[0]),
         (r#"{"type":"array","items":"int"}"#, &far),
         // 2^62 records that take no bytes.
-        (empty, &[0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]),
+        (
+            empty,
+            &[0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f],
+        ),
     ] {
-        assert!(matches!(read(&avro(schema), bytes), Err(Error::Data(_))), "{schema} {bytes:?}");
+        assert!(
+            matches!(read(&avro(schema), bytes), Err(Error::Data(_))),
+            "{schema} {bytes:?}"
+        );
     }
     let schema = avro(r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}"#);
-    let error = schema.write(&Value::Struct([Value::Null].into()), &mut Vec::new()).unwrap_err();
-    assert_eq!(error.to_string(), "field `a`: a value is missing that is not optional");
+    let error = schema
+        .write(&Value::Struct([Value::Null].into()), &mut Vec::new())
+        .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "field `a`: a value is missing that is not optional"
+    );
 }

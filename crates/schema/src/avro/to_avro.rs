@@ -1,7 +1,7 @@
 //! From Kafka Connect's schemas to Avro's.
 use super::{
-    DEFAULT_NAME, DEFAULT_PRECISION, ENUM, ENUM_DEFAULT, ENUM_DOC, FIELD_DEFAULT, FIELD_DOC, FIXED_SIZE,
-    MAP_ENTRY, NAMESPACE, PRECISION, RECORD_DOC, UNION,
+    DEFAULT_NAME, DEFAULT_PRECISION, ENUM, ENUM_DEFAULT, ENUM_DOC, FIELD_DEFAULT, FIELD_DOC,
+    FIXED_SIZE, MAP_ENTRY, NAMESPACE, PRECISION, RECORD_DOC, UNION,
 };
 use crate::{
     Error,
@@ -27,7 +27,11 @@ pub struct Style {
 
 impl Default for Style {
     fn default() -> Self {
-        Self { connect_meta_data: true, enhanced: false, optional_map_keys: false }
+        Self {
+            connect_meta_data: true,
+            enhanced: false,
+            optional_map_keys: false,
+        }
     }
 }
 
@@ -70,7 +74,9 @@ impl Generator {
         let required = self.required(schema, namespace)?;
         Ok(match (schema.is_optional(), schema.default()) {
             (false, _) => required,
-            (true, Some(_)) if !matches!(schema.kind(), Kind::Struct(_)) => json!([required, "null"]),
+            (true, Some(_)) if !matches!(schema.kind(), Kind::Struct(_)) => {
+                json!([required, "null"])
+            }
             (true, _) => json!(["null", required]),
         })
     }
@@ -84,8 +90,9 @@ impl Generator {
             return Ok(reference);
         }
         let mut type_ = Map::new();
-        let namespace =
-            name.as_ref().map_or(Ok(namespace), |name| self.define(name, schema, namespace, &mut type_))?;
+        let namespace = name.as_ref().map_or(Ok(namespace), |name| {
+            self.define(name, schema, namespace, &mut type_)
+        })?;
         let kind = match schema.kind() {
             Kind::Int8 | Kind::Int16 | Kind::Int32 => "int",
             Kind::Int64 => "long",
@@ -111,7 +118,10 @@ impl Generator {
                     type_.insert("values".to_owned(), self.schema(values, namespace)?);
                     "map"
                 } else {
-                    type_.insert("items".to_owned(), self.entry(schema, (keys, values), namespace)?);
+                    type_.insert(
+                        "items".to_owned(),
+                        self.entry(schema, (keys, values), namespace)?,
+                    );
                     "array"
                 }
             }
@@ -123,7 +133,10 @@ impl Generator {
                     let doc = schema.parameter(&format!("{FIELD_DOC}{}", field.name));
                     self.field(&field.name, &field.schema, doc, namespace)
                 };
-                type_.insert("fields".to_owned(), fields.iter().map(field).collect::<Result<_>>()?);
+                type_.insert(
+                    "fields".to_owned(),
+                    fields.iter().map(field).collect::<Result<_>>()?,
+                );
                 "record"
             }
         };
@@ -147,24 +160,39 @@ impl Generator {
             return Some(self.scrubbed(name));
         }
         let required = schema.clone().with_optional(false);
-        let known = self.anonymous.iter().position(|it| self.mapping.confluent_text && *it == required);
+        let known = self
+            .anonymous
+            .iter()
+            .position(|it| self.mapping.confluent_text && *it == required);
         let index = known.unwrap_or_else(|| {
             self.anonymous.push(required);
             self.anonymous.len() - 1
         });
-        let number = if index > 0 { (index + 1).to_string() } else { String::new() };
+        let number = if index > 0 {
+            (index + 1).to_string()
+        } else {
+            String::new()
+        };
         Some(format!("{NAMESPACE}.{DEFAULT_NAME}{number}"))
     }
 
     fn scrubbed(&self, name: &str) -> String {
-        if self.mapping.scrub_invalid_names { scrub_full_name(name, Format::Avro) } else { name.to_owned() }
+        if self.mapping.scrub_invalid_names {
+            scrub_full_name(name, Format::Avro)
+        } else {
+            name.to_owned()
+        }
     }
 
     /// Returns what stands for a type that was defined before.
     fn reference(&self, full: &str, schema: &Schema, namespace: &str) -> Result<Option<Json>> {
-        let Some(known) = self.named.get(full) else { return Ok(None) };
+        let Some(known) = self.named.get(full) else {
+            return Ok(None);
+        };
         if known != schema.kind() {
-            return Err(Error::schema(format!("two different types have the name {full}")));
+            return Err(Error::schema(format!(
+                "two different types have the name {full}"
+            )));
         }
         let (inner, name) = full.rsplit_once('.').unwrap_or(("", full));
         Ok(Some(if inner == namespace { name } else { full }.into()))
@@ -179,7 +207,11 @@ impl Generator {
         type_: &mut Map<String, Json>,
     ) -> Result<&'a str> {
         let (inner, name) = full.rsplit_once('.').unwrap_or(("", full));
-        inner.split('.').filter(|part| !part.is_empty()).chain([name]).try_for_each(check)?;
+        inner
+            .split('.')
+            .filter(|part| !part.is_empty())
+            .chain([name])
+            .try_for_each(check)?;
         self.named.insert(full.to_owned(), schema.kind().clone());
         type_.insert("name".to_owned(), name.into());
         if inner != namespace {
@@ -189,14 +221,22 @@ impl Generator {
     }
 
     /// The record that stands for an entry of a map whose keys are not strings.
-    fn entry(&mut self, map: &Schema, (key, value): (&Schema, &Schema), namespace: &str) -> Result<Json> {
+    fn entry(
+        &mut self,
+        map: &Schema,
+        (key, value): (&Schema, &Schema),
+        namespace: &str,
+    ) -> Result<Json> {
         let mut type_ = Map::from_iter([("type".to_owned(), Json::from("record"))]);
         let name = self.scrubbed(map.name().unwrap_or(&format!("{NAMESPACE}.{MAP_ENTRY}")));
         if let Some(reference) = self.reference(&name, map, namespace)? {
             return Ok(reference);
         }
         let inner = self.define(&name, map, namespace, &mut type_)?;
-        let fields = [self.field("key", key, None, inner)?, self.field("value", value, None, inner)?];
+        let fields = [
+            self.field("key", key, None, inner)?,
+            self.field("value", value, None, inner)?,
+        ];
         type_.insert("fields".to_owned(), Json::from_iter(fields));
         if map.name().is_some() {
             type_.insert("connect.internal.type".to_owned(), MAP_ENTRY.into());
@@ -204,9 +244,17 @@ impl Generator {
         Ok(type_.into())
     }
 
-    fn field(&mut self, name: &str, schema: &Schema, doc: Option<&str>, namespace: &str) -> Result<Json> {
+    fn field(
+        &mut self,
+        name: &str,
+        schema: &Schema,
+        doc: Option<&str>,
+        namespace: &str,
+    ) -> Result<Json> {
         check(name)?;
-        let is_repeated = schema.name().is_some_and(|name| !self.field_types.insert(name.to_owned()));
+        let is_repeated = schema
+            .name()
+            .is_some_and(|name| !self.field_types.insert(name.to_owned()));
         let mut field = json!({ "name": name, "type": self.schema(schema, namespace)? });
         if let Some(doc) = doc {
             field["doc"] = doc.into();
@@ -236,13 +284,16 @@ impl Generator {
     /// Whether a default has entries of a map as pairs. That is no valid default of a field.
     fn has_entries(&self, schema: &Schema, value: &Value) -> bool {
         match (schema.kind(), value) {
-            (Kind::Map(keys, items), Value::Map(entries)) => {
-                entries.iter().any(|(_, it)| !self.is_avro_map(keys) || self.has_entries(items, it))
+            (Kind::Map(keys, items), Value::Map(entries)) => entries
+                .iter()
+                .any(|(_, it)| !self.is_avro_map(keys) || self.has_entries(items, it)),
+            (Kind::Array(items), Value::Array(values)) => {
+                values.iter().any(|it| self.has_entries(items, it))
             }
-            (Kind::Array(items), Value::Array(values)) => values.iter().any(|it| self.has_entries(items, it)),
-            (Kind::Struct(fields), Value::Struct(values)) => {
-                fields.iter().zip(values).any(|(field, it)| self.has_entries(&field.schema, it))
-            }
+            (Kind::Struct(fields), Value::Struct(values)) => fields
+                .iter()
+                .zip(values)
+                .any(|(field, it)| self.has_entries(&field.schema, it)),
             _ => false,
         }
     }
@@ -250,13 +301,22 @@ impl Generator {
     /// A default as Avro writes it: bytes are text with a character for each byte.
     fn default(&self, schema: &Schema, value: &Value, floats: Floats) -> Json {
         let default = |schema: &Schema, value: &Value| self.default(schema, value, floats);
-        let latin = |bytes: &[u8]| Json::from(bytes.iter().map(|byte| char::from(*byte)).collect::<String>());
+        let latin = |bytes: &[u8]| {
+            Json::from(
+                bytes
+                    .iter()
+                    .map(|byte| char::from(*byte))
+                    .collect::<String>(),
+            )
+        };
         match (schema.kind(), value) {
             (_, Value::Null) => Json::Null,
             (_, Value::Boolean(value)) => (*value).into(),
             (_, Value::Date(number) | Value::Time(number)) => (*number).into(),
             (_, Value::Timestamp(number)) => (*number).into(),
-            (_, Value::Float32(number)) if self.mapping.confluent_text && floats == Floats::Shortest => {
+            (_, Value::Float32(number))
+                if self.mapping.confluent_text && floats == Floats::Shortest =>
+            {
                 number.to_string().parse::<f64>().ok().into()
             }
             (_, Value::Float32(number)) => (*number).into(),
@@ -268,10 +328,14 @@ impl Generator {
                 values.iter().map(|it| default(items, it)).collect()
             }
             (Kind::Map(keys, items), Value::Map(entries))
-                if self.is_avro_map(keys) || !self.mapping.confluent_text && *keys.kind() == Kind::String =>
+                if self.is_avro_map(keys)
+                    || !self.mapping.confluent_text && *keys.kind() == Kind::String =>
             {
                 let entry = |(key, value): &(Value, Value)| {
-                    (key.as_str().unwrap_or_default().to_owned(), default(items, value))
+                    (
+                        key.as_str().unwrap_or_default().to_owned(),
+                        default(items, value),
+                    )
                 };
                 let mut entries: Vec<_> = entries.iter().map(entry).collect();
                 if self.mapping.confluent_text {
@@ -286,11 +350,15 @@ impl Generator {
             (Kind::Struct(fields), Value::Struct(values)) => {
                 let mut values = fields.iter().zip(values);
                 if schema.name() == Some(UNION) {
-                    return values.next().map_or(Json::Null, |(field, value)| default(&field.schema, value));
+                    return values
+                        .next()
+                        .map_or(Json::Null, |(field, value)| default(&field.schema, value));
                 }
                 Json::Object(
                     values
-                        .map(|(field, value)| (field.name.to_string(), default(&field.schema, value)))
+                        .map(|(field, value)| {
+                            (field.name.to_string(), default(&field.schema, value))
+                        })
                         .collect(),
                 )
             }
@@ -304,7 +372,9 @@ impl Generator {
         let logical = schema.logical();
         if let Some(Logical::Decimal { scale }) = logical {
             add("scale", scale.into());
-            let precision = schema.parameter(PRECISION).and_then(|text| text.parse().ok());
+            let precision = schema
+                .parameter(PRECISION)
+                .and_then(|text| text.parse().ok());
             add("precision", precision.unwrap_or(DEFAULT_PRECISION).into());
         }
         if self.style.connect_meta_data {
@@ -317,8 +387,14 @@ impl Generator {
             if let Some(parameters) = parameters(schema) {
                 add("connect.parameters", parameters);
             }
-            if let Some(value) = schema.default().filter(|_| schema.parameter(FIELD_DEFAULT).is_none()) {
-                add("connect.default", self.default(schema, value, Floats::Shortest));
+            if let Some(value) = schema
+                .default()
+                .filter(|_| schema.parameter(FIELD_DEFAULT).is_none())
+            {
+                add(
+                    "connect.default",
+                    self.default(schema, value, Floats::Shortest),
+                );
             }
             if let Some(name) = schema.name() {
                 add("connect.name", name.into());
@@ -339,7 +415,11 @@ impl Generator {
         if let Some(name) = name {
             add("logicalType", name.into());
         }
-        for (name, value) in schema.parameters().iter().filter(|(name, _)| name.starts_with("avro")) {
+        for (name, value) in schema
+            .parameters()
+            .iter()
+            .filter(|(name, _)| name.starts_with("avro"))
+        {
             add(name, value.as_str().into());
         }
     }
@@ -351,9 +431,15 @@ fn fixed_size(schema: &Schema) -> Option<u64> {
 
 fn enumeration(schema: &Schema, type_: &mut Map<String, Json>) {
     let prefix = format!("{ENUM}.");
-    let symbols = schema.parameters().iter().filter_map(|(name, _)| name.strip_prefix(&prefix));
+    let symbols = schema
+        .parameters()
+        .iter()
+        .filter_map(|(name, _)| name.strip_prefix(&prefix));
     type_.insert("symbols".to_owned(), symbols.map(Json::from).collect());
-    let short = schema.name().and_then(|name| name.rsplit('.').next()).unwrap_or_default();
+    let short = schema
+        .name()
+        .and_then(|name| name.rsplit('.').next())
+        .unwrap_or_default();
     for (property, parameter) in [("doc", ENUM_DOC), ("default", ENUM_DEFAULT)] {
         if let Some(text) = schema.parameter(&format!("{parameter}{short}")) {
             type_.insert(property.to_owned(), text.into());
@@ -366,7 +452,9 @@ fn check(name: &str) -> Result<()> {
     let problem = match name.chars().next() {
         None => "Empty name",
         Some(first) if !first.is_ascii_alphabetic() && first != '_' => "Illegal initial character",
-        _ if name.contains(|character: char| !character.is_ascii_alphanumeric() && character != '_') => {
+        _ if name
+            .contains(|character: char| !character.is_ascii_alphanumeric() && character != '_') =>
+        {
             "Illegal character in"
         }
         _ => return Ok(()),
@@ -382,8 +470,12 @@ enum Floats {
 }
 
 fn parameters(schema: &Schema) -> Option<Json> {
-    let kept = schema.parameters().iter().filter(|(name, _)| name != FIELD_DEFAULT);
-    let kept: Map<String, Json> =
-        kept.map(|(name, value)| (name.to_string(), value.as_str().into())).collect();
+    let kept = schema
+        .parameters()
+        .iter()
+        .filter(|(name, _)| name != FIELD_DEFAULT);
+    let kept: Map<String, Json> = kept
+        .map(|(name, value)| (name.to_string(), value.as_str().into()))
+        .collect();
     (!kept.is_empty()).then(|| kept.into())
 }

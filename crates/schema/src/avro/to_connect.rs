@@ -1,7 +1,8 @@
 //! From the [`Tree`] of an Avro schema to its [`Node`]s, which have Kafka Connect's schemas.
 use super::{
-    ALIASES, DEFAULT_NAME, DEFAULT_PRECISION, ENUM, ENUM_DEFAULT, ENUM_DOC, FIELD_DEFAULT, FIELD_DOC,
-    FIXED_SIZE, LOGICAL_TYPE, MAP_ENTRY, NAMESPACE, Node, PRECISION, RECORD_DOC, Shape, Style, UNION,
+    ALIASES, DEFAULT_NAME, DEFAULT_PRECISION, ENUM, ENUM_DEFAULT, ENUM_DOC, FIELD_DEFAULT,
+    FIELD_DOC, FIXED_SIZE, LOGICAL_TYPE, MAP_ENTRY, NAMESPACE, Node, PRECISION, RECORD_DOC, Shape,
+    Style, UNION,
     tree::{self, NodeId, Tree},
 };
 use crate::{
@@ -19,9 +20,17 @@ const MAX_DEPTH: usize = 200;
 
 pub(super) fn convert(tree: &Arc<Tree>, style: Style, annotates: bool) -> Result<Node> {
     if matches!(tree[tree.root].kind, tree::Kind::Null) {
-        return Err(Error::schema("null stands alone, and Kafka Connect has no such type"));
+        return Err(Error::schema(
+            "null stands alone, and Kafka Connect has no such type",
+        ));
     }
-    Converter { tree, named: HashMap::new(), style, annotates }.node(tree.root, Usage::default())
+    Converter {
+        tree,
+        named: HashMap::new(),
+        style,
+        annotates,
+    }
+    .node(tree.root, Usage::default())
 }
 
 struct Converter<'a> {
@@ -46,9 +55,11 @@ impl Converter<'_> {
         let made = match (&tree[id].kind, self.named.get(&id)) {
             (tree::Kind::Union(members), _) => return self.union(members, usage),
             (_, Some(Some(known))) => Ok(known.clone()),
-            (_, Some(None)) => {
-                node(Shape::Json(Arc::clone(tree), id), Schema::json().with_optional(false), &[])
-            }
+            (_, Some(None)) => node(
+                Shape::Json(Arc::clone(tree), id),
+                Schema::json().with_optional(false),
+                &[],
+            ),
             (_, None) => self.define(id),
         };
         self.with_usage(made?, usage)
@@ -61,12 +72,20 @@ impl Converter<'_> {
         }
         let made = match &type_.kind {
             tree::Kind::Record { fields, .. } => self.record(type_, fields),
-            tree::Kind::Array(items) => self.node(*items, Usage::default()).and_then(|items| array(&items)),
-            tree::Kind::Map(values) => self.node(*values, Usage::default()).and_then(|values| map(&values)),
+            tree::Kind::Array(items) => self
+                .node(*items, Usage::default())
+                .and_then(|items| array(&items)),
+            tree::Kind::Map(values) => self
+                .node(*values, Usage::default())
+                .and_then(|values| map(&values)),
             _ => leaf(type_, self.style),
         };
-        let made =
-            annotated(made?, &type_.properties, type_.name.as_ref().map(|name| &*name.full), self.style)?;
+        let made = annotated(
+            made?,
+            &type_.properties,
+            type_.name.as_ref().map(|name| &*name.full),
+            self.style,
+        )?;
         let made = self.with_annotation(
             made,
             LOGICAL_TYPE,
@@ -81,9 +100,18 @@ impl Converter<'_> {
     fn record(&mut self, type_: &tree::Node, fields: &[tree::Field]) -> Result<Node> {
         let mut nodes = Vec::with_capacity(fields.len());
         for field in fields {
-            let usage = Usage { optional: false, default: field.default.as_ref() };
-            let node = self.node(field.type_, usage).map_err(|error| error.in_field(&field.name))?;
-            let node = if self.style.connect_meta_data { with_parameters_of(field, node) } else { node };
+            let usage = Usage {
+                optional: false,
+                default: field.default.as_ref(),
+            };
+            let node = self
+                .node(field.type_, usage)
+                .map_err(|error| error.in_field(&field.name))?;
+            let node = if self.style.connect_meta_data {
+                with_parameters_of(field, node)
+            } else {
+                node
+            };
             nodes.push(self.with_annotation(node, ALIASES, &field.aliases.join(",")));
         }
         record(type_, fields, &nodes, self.style)
@@ -91,7 +119,9 @@ impl Converter<'_> {
 
     fn with_annotation(&self, mut node: Node, name: &str, value: &str) -> Node {
         if self.annotates && !value.is_empty() {
-            node.schema = Schema::clone(&node.schema).with_parameter(name, value).into();
+            node.schema = Schema::clone(&node.schema)
+                .with_parameter(name, value)
+                .into();
         }
         node
     }
@@ -104,7 +134,13 @@ impl Converter<'_> {
             nodes.push(match members.len() {
                 1 => self.node(*member, Usage::default())?,
                 _ if is_null(member) => node(Shape::Null, Schema::string(), &[])?,
-                _ => self.node(*member, Usage { optional: true, default: None })?,
+                _ => self.node(
+                    *member,
+                    Usage {
+                        optional: true,
+                        default: None,
+                    },
+                )?,
             });
         }
         self.join(members, &nodes, usage)
@@ -114,20 +150,37 @@ impl Converter<'_> {
     fn join(&self, members: &[NodeId], nodes: &[Node], usage: Usage<'_>) -> Result<Node> {
         let is_null = |node: &Node| matches!(*node.shape, Shape::Null);
         let like = |value: &Node, shape| {
-            Ok(Node { schema: Arc::clone(&value.schema), ..node(shape, Schema::string(), &[value])? })
+            Ok(Node {
+                schema: Arc::clone(&value.schema),
+                ..node(shape, Schema::string(), &[value])?
+            })
         };
         match nodes {
             [only] => return like(only, Shape::Union(nodes.into())),
             [first, second] if is_null(first) != is_null(second) => {
-                let (null, value) = if is_null(first) { (0, second) } else { (1, first) };
-                return like(value, Shape::Optional { null, value: value.clone() });
+                let (null, value) = if is_null(first) {
+                    (0, second)
+                } else {
+                    (1, first)
+                };
+                return like(
+                    value,
+                    Shape::Optional {
+                        null,
+                        value: value.clone(),
+                    },
+                );
             }
             _ => {}
         }
         let mut structure = Schema::structure();
         for (member, node) in members.iter().zip(nodes).filter(|(_, node)| !is_null(node)) {
             let member = &self.tree[*member];
-            let name = if self.style.enhanced { member.full_name() } else { member.short_name() };
+            let name = if self.style.enhanced {
+                member.full_name()
+            } else {
+                member.short_name()
+            };
             structure = structure.field(name, Arc::clone(&node.schema));
         }
         let optional = nodes.iter().any(is_null);
@@ -137,7 +190,11 @@ impl Converter<'_> {
             ))
         })?;
         let schema = structure.with_name(UNION).with_optional(optional);
-        let node = node(Shape::Union(nodes.into()), schema, &nodes.iter().collect::<Vec<_>>())?;
+        let node = node(
+            Shape::Union(nodes.into()),
+            schema,
+            &nodes.iter().collect::<Vec<_>>(),
+        )?;
         self.with_usage(node, Usage { optional, ..usage })
     }
 
@@ -162,17 +219,35 @@ impl Converter<'_> {
 }
 
 fn node(shape: Shape, schema: Schema, parts: &[&Node]) -> Result<Node> {
-    let node_count = parts.iter().fold(1, |sum: usize, part| sum.saturating_add(part.node_count));
-    let depth = parts.iter().map(|part| part.depth).max().unwrap_or_default() + 1;
+    let node_count = parts
+        .iter()
+        .fold(1, |sum: usize, part| sum.saturating_add(part.node_count));
+    let depth = parts
+        .iter()
+        .map(|part| part.depth)
+        .max()
+        .unwrap_or_default()
+        + 1;
     if node_count > MAX_NODES || depth > MAX_DEPTH {
         return Err(Error::schema(format!(
             "it has more than {MAX_NODES} nodes or {MAX_DEPTH} levels after expanding its named types"
         )));
     }
-    Ok(Node { shape: shape.into(), schema: schema.into(), is_entry: false, node_count, depth })
+    Ok(Node {
+        shape: shape.into(),
+        schema: schema.into(),
+        is_entry: false,
+        node_count,
+        depth,
+    })
 }
 
-fn record(type_: &tree::Node, fields: &[tree::Field], nodes: &[Node], style: Style) -> Result<Node> {
+fn record(
+    type_: &tree::Node,
+    fields: &[tree::Field],
+    nodes: &[Node],
+    style: Style,
+) -> Result<Node> {
     let mut structure = Schema::structure();
     for (field, node) in fields.iter().zip(nodes) {
         structure = structure.field(&*field.name, Arc::clone(&node.schema));
@@ -180,21 +255,39 @@ fn record(type_: &tree::Node, fields: &[tree::Field], nodes: &[Node], style: Sty
     let mut schema = structure.build()?;
     let own = doc(type_).map(|doc| (RECORD_DOC.into(), doc.into()));
     let of_field = |field: &tree::Field| {
-        Some((format!("{FIELD_DOC}{}", field.name).into(), field.doc.as_deref()?.into()))
+        Some((
+            format!("{FIELD_DOC}{}", field.name).into(),
+            field.doc.as_deref()?.into(),
+        ))
     };
-    let docs: Vec<(Text, Text)> = own.into_iter().chain(fields.iter().filter_map(of_field)).collect();
+    let docs: Vec<(Text, Text)> = own
+        .into_iter()
+        .chain(fields.iter().filter_map(of_field))
+        .collect();
     if style.connect_meta_data && !docs.is_empty() {
         schema = schema.with_new_parameters(docs);
     }
-    node(Shape::Record(nodes.into()), schema, &nodes.iter().collect::<Vec<_>>())
+    node(
+        Shape::Record(nodes.into()),
+        schema,
+        &nodes.iter().collect::<Vec<_>>(),
+    )
 }
 
 /// A field that uses a named type again can have other parameters for it.
 fn with_parameters_of(field: &tree::Field, mut node: Node) -> Node {
-    if let Some(parameters) = field.properties.get("connect.parameters").and_then(Json::as_object) {
-        let texts = parameters.iter().filter_map(|(name, value)| Some((name, value.as_str()?)));
+    if let Some(parameters) = field
+        .properties
+        .get("connect.parameters")
+        .and_then(Json::as_object)
+    {
+        let texts = parameters
+            .iter()
+            .filter_map(|(name, value)| Some((name, value.as_str()?)));
         node.schema = texts
-            .fold(Schema::clone(&node.schema), |schema, (name, value)| schema.with_parameter(name, value))
+            .fold(Schema::clone(&node.schema), |schema, (name, value)| {
+                schema.with_parameter(name, value)
+            })
             .into();
     }
     node
@@ -206,14 +299,26 @@ fn doc(type_: &tree::Node) -> Option<&str> {
 
 fn array(items: &Node) -> Result<Node> {
     let Some((key, value)) = entries(items) else {
-        return node(Shape::Array(items.clone()), Schema::array(Arc::clone(&items.schema)), &[items]);
+        return node(
+            Shape::Array(items.clone()),
+            Schema::array(Arc::clone(&items.schema)),
+            &[items],
+        );
     };
     let schema = Schema::map(Arc::clone(&key.schema), Arc::clone(&value.schema));
-    node(Shape::Entries(key.clone(), value.clone()), schema, &[key, value])
+    node(
+        Shape::Entries(key.clone(), value.clone()),
+        schema,
+        &[key, value],
+    )
 }
 
 fn map(values: &Node) -> Result<Node> {
-    node(Shape::Map(values.clone()), Schema::map(Schema::string(), Arc::clone(&values.schema)), &[values])
+    node(
+        Shape::Map(values.clone()),
+        Schema::map(Schema::string(), Arc::clone(&values.schema)),
+        &[values],
+    )
 }
 
 /// Converts a type that has no types inside.
@@ -222,15 +327,18 @@ fn leaf(type_: &tree::Node, style: Style) -> Result<Node> {
     let (shape, schema) = match &type_.kind {
         tree::Kind::Boolean => (Shape::Boolean, Schema::boolean()),
         tree::Kind::Int => (Shape::Int, int(properties)?),
-        tree::Kind::Long if is_logical(properties, "timestamp-millis") => (Shape::Long, Schema::timestamp()),
+        tree::Kind::Long if is_logical(properties, "timestamp-millis") => {
+            (Shape::Long, Schema::timestamp())
+        }
         tree::Kind::Long => (Shape::Long, Schema::int64()),
         tree::Kind::Float => (Shape::Float, Schema::float32()),
         tree::Kind::Double => (Shape::Double, Schema::float64()),
         tree::Kind::Bytes => (Shape::Bytes, bytes(properties)?),
         tree::Kind::String => (Shape::String, Schema::string()),
-        tree::Kind::Fixed(size) => {
-            (Shape::Fixed(*size), bytes(properties)?.with_parameter(FIXED_SIZE, size.to_string()))
-        }
+        tree::Kind::Fixed(size) => (
+            Shape::Fixed(*size),
+            bytes(properties)?.with_parameter(FIXED_SIZE, size.to_string()),
+        ),
         tree::Kind::Enum { symbols, default } => enumeration(type_, symbols, *default, style),
         _ => (Shape::Null, Schema::string().optional()),
     };
@@ -238,7 +346,9 @@ fn leaf(type_: &tree::Node, style: Style) -> Result<Node> {
 }
 
 fn is_logical(properties: &Members, name: &str) -> bool {
-    properties.text("logicalType").is_some_and(|it| it.eq_ignore_ascii_case(name))
+    properties
+        .text("logicalType")
+        .is_some_and(|it| it.eq_ignore_ascii_case(name))
 }
 
 fn int(properties: &Members) -> Result<Schema> {
@@ -255,7 +365,9 @@ fn int(properties: &Members) -> Result<Schema> {
         None => Ok(Schema::int32()),
         Some("int8") => Ok(Schema::int8()),
         Some("int16") => Ok(Schema::int16()),
-        Some(other) => Err(Error::schema(format!("`connect.type` of an int is {other}"))),
+        Some(other) => Err(Error::schema(format!(
+            "`connect.type` of an int is {other}"
+        ))),
     }
 }
 
@@ -272,7 +384,9 @@ fn bytes(properties: &Members) -> Result<Schema> {
         Some(precision) => match precision.as_number::<i64>() {
             Some(DEFAULT_PRECISION) => Ok(schema),
             Some(precision) => Ok(schema.with_parameter(PRECISION, precision.to_string())),
-            None => Err(Error::schema(format!("the precision of a decimal is {precision}"))),
+            None => Err(Error::schema(format!(
+                "the precision of a decimal is {precision}"
+            ))),
         },
     }
 }
@@ -284,21 +398,27 @@ fn enumeration(
     style: Style,
 ) -> (Shape, Schema) {
     let mut schema = Schema::string();
-    for (text, parameter) in [(doc(type_), ENUM_DOC), (default.map(|index| &*symbols[index]), ENUM_DEFAULT)] {
+    for (text, parameter) in [
+        (doc(type_), ENUM_DOC),
+        (default.map(|index| &*symbols[index]), ENUM_DEFAULT),
+    ] {
         if let (Some(text), true) = (text, style.connect_meta_data) {
             schema = schema.with_parameter(format!("{parameter}{}", type_.short_name()), text);
         }
     }
     let symbols: Box<[Text]> = symbols.iter().map(|symbol| Text::from(&**symbol)).collect();
     let parameter = |symbol: &Text| (format!("{ENUM}.{symbol}").into(), symbol.clone());
-    let schema =
-        schema.with_parameter(ENUM, type_.full_name()).with_new_parameters(symbols.iter().map(parameter));
+    let schema = schema
+        .with_parameter(ENUM, type_.full_name())
+        .with_new_parameters(symbols.iter().map(parameter));
     (Shape::Enum(symbols), schema)
 }
 
 /// Key and value of a record that stands for an entry of a map.
 fn entries(items: &Node) -> Option<(&Node, &Node)> {
-    let Shape::Record(nodes) = &*items.shape else { return None };
+    let Shape::Record(nodes) = &*items.shape else {
+        return None;
+    };
     let fields = items.schema.fields()?;
     match (&**nodes, &**fields) {
         ([key, value], [first, second])
@@ -311,29 +431,50 @@ fn entries(items: &Node) -> Option<(&Node, &Node)> {
 }
 
 /// Adds the properties that Kafka Connect writes into a schema, and the name.
-fn annotated(mut node: Node, properties: &Members, full: Option<&str>, style: Style) -> Result<Node> {
+fn annotated(
+    mut node: Node,
+    properties: &Members,
+    full: Option<&str>,
+    style: Style,
+) -> Result<Node> {
     let mut schema = Schema::clone(&node.schema);
     if let (Some(doc), true) = (properties.text("connect.doc"), style.connect_meta_data) {
         schema = schema.with_doc(doc);
     }
     if let Some(version) = properties.get("connect.version") {
         let number = version.as_number::<i32>();
-        let number = number.ok_or_else(|| Error::schema(format!("`connect.version` is {version}")))?;
+        let number =
+            number.ok_or_else(|| Error::schema(format!("`connect.version` is {version}")))?;
         schema = schema.with_version((number >= 0).then_some(number));
     }
-    let parameters = properties.get("connect.parameters").and_then(Json::as_object);
-    for (name, value) in parameters.into_iter().flat_map(Members::iter).filter(|_| style.connect_meta_data) {
+    let parameters = properties
+        .get("connect.parameters")
+        .and_then(Json::as_object);
+    for (name, value) in parameters
+        .into_iter()
+        .flat_map(Members::iter)
+        .filter(|_| style.connect_meta_data)
+    {
         let value = value.as_str();
-        let value = value.ok_or_else(|| Error::schema(format!("the parameter {name} is not a string")))?;
+        let value =
+            value.ok_or_else(|| Error::schema(format!("the parameter {name} is not a string")))?;
         schema = schema.with_parameter(name, value);
     }
-    for (name, value) in properties.iter().filter(|(name, _)| name.starts_with("avro")) {
-        let value = value.as_str().map_or_else(|| value.to_compact_text(), str::to_owned);
+    for (name, value) in properties
+        .iter()
+        .filter(|(name, _)| name.starts_with("avro"))
+    {
+        let value = value
+            .as_str()
+            .map_or_else(|| value.to_compact_text(), str::to_owned);
         schema = schema.with_parameter(name, value);
     }
     let is_decimal = matches!(schema.logical(), Some(Logical::Decimal { .. }));
     let name = match properties.get("connect.name") {
-        Some(name) => Some(name.as_str().ok_or_else(|| Error::schema(format!("`connect.name` is {name}")))?),
+        Some(name) => Some(
+            name.as_str()
+                .ok_or_else(|| Error::schema(format!("`connect.name` is {name}")))?,
+        ),
         None => full.filter(|_| !is_decimal),
     };
     let anonymous = format!("{NAMESPACE}.{DEFAULT_NAME}");
@@ -349,7 +490,10 @@ fn annotated(mut node: Node, properties: &Members, full: Option<&str>, style: St
     node.is_entry = full == Some(&format!("{NAMESPACE}.{MAP_ENTRY}"))
         || properties.text("connect.internal.type") == Some(MAP_ENTRY);
     node.schema = schema.into();
-    if let Some(value) = properties.get("connect.default").and_then(|json| default(&node, json)) {
+    if let Some(value) = properties
+        .get("connect.default")
+        .and_then(|json| default(&node, json))
+    {
         let schema = Schema::clone(&node.schema);
         node.schema = schema.clone().with_default(value).unwrap_or(schema).into();
     }
@@ -358,21 +502,33 @@ fn annotated(mut node: Node, properties: &Members, full: Option<&str>, style: St
 
 /// The value of a default. `None` if it is not of the type.
 fn default(node: &Node, json: &Json) -> Option<Value> {
-    let latin =
-        |text: &str| text.chars().map(|character| u8::try_from(character).ok()).collect::<Option<Vec<u8>>>();
+    let latin = |text: &str| {
+        text.chars()
+            .map(|character| u8::try_from(character).ok())
+            .collect::<Option<Vec<u8>>>()
+    };
     Some(match (&*node.shape, &json.content) {
         (Shape::Boolean, Content::Boolean(value)) => Value::Boolean(*value),
         (Shape::Int | Shape::Long, _) => integer(&node.schema, json.as_number()?)?,
-        (Shape::Float, Content::Number(text) | Content::String(text)) => Value::Float32(text.parse().ok()?),
-        (Shape::Double, Content::Number(text) | Content::String(text)) => Value::Float64(text.parse().ok()?),
+        (Shape::Float, Content::Number(text) | Content::String(text)) => {
+            Value::Float32(text.parse().ok()?)
+        }
+        (Shape::Double, Content::Number(text) | Content::String(text)) => {
+            Value::Float64(text.parse().ok()?)
+        }
         (Shape::String | Shape::Enum(_), Content::String(text)) => (&**text).into(),
         (Shape::Bytes | Shape::Fixed(_), Content::String(text)) => match node.schema.logical() {
-            Some(Logical::Decimal { scale }) => Decimal::from_signed_bytes(&latin(text)?, scale).into(),
+            Some(Logical::Decimal { scale }) => {
+                Decimal::from_signed_bytes(&latin(text)?, scale).into()
+            }
             _ => latin(text)?.into(),
         },
-        (Shape::Array(items), Content::Array(values)) => {
-            Value::Array(values.iter().map(|value| default(items, value)).collect::<Option<_>>()?)
-        }
+        (Shape::Array(items), Content::Array(values)) => Value::Array(
+            values
+                .iter()
+                .map(|value| default(items, value))
+                .collect::<Option<_>>()?,
+        ),
         (Shape::Map(values), Content::Object(entries)) => {
             let entry = |(name, value): (&str, &Json)| Some((name.into(), default(values, value)?));
             Value::Map(entries.iter().map(entry).collect::<Option<_>>()?)
@@ -386,12 +542,20 @@ fn default(node: &Node, json: &Json) -> Option<Value> {
         }
         (Shape::Record(nodes), Content::Object(values)) => {
             let fields = node.schema.fields()?;
-            let field = |(field, node): (&crate::data::Field, &Node)| match values.get(field.name.as_str()) {
+            let field = |(field, node): (&crate::data::Field, &Node)| match values
+                .get(field.name.as_str())
+            {
                 None => Some(field.schema.default().cloned().unwrap_or_default()),
                 Some(json) if json.is_null() => Some(Value::Null),
                 Some(json) => default(node, json),
             };
-            Value::Struct(fields.iter().zip(nodes.iter()).map(field).collect::<Option<_>>()?)
+            Value::Struct(
+                fields
+                    .iter()
+                    .zip(nodes.iter())
+                    .map(field)
+                    .collect::<Option<_>>()?,
+            )
         }
         (Shape::Optional { .. }, Content::Null) => Value::Null,
         (Shape::Optional { value, .. }, _) => default(value, json)?,

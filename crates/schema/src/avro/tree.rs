@@ -61,11 +61,17 @@ pub(super) enum Kind {
     Bytes,
     String,
     Fixed(usize),
-    Enum { symbols: Vec<Box<str>>, default: Option<usize> },
+    Enum {
+        symbols: Vec<Box<str>>,
+        default: Option<usize>,
+    },
     Array(NodeId),
     Map(NodeId),
     Union(Vec<NodeId>),
-    Record { fields: Vec<Field>, is_error: bool },
+    Record {
+        fields: Vec<Field>,
+        is_error: bool,
+    },
 }
 
 #[derive(Debug, Default)]
@@ -115,7 +121,9 @@ impl Tree {
 
     /// Returns the only branch of a union that is not null.
     fn only_value(&self, branches: &[NodeId]) -> Option<NodeId> {
-        let mut values = branches.iter().filter(|branch| !matches!(self[**branch].kind, Kind::Null));
+        let mut values = branches
+            .iter()
+            .filter(|branch| !matches!(self[**branch].kind, Kind::Null));
         values.next().copied().filter(|_| values.next().is_none())
     }
 }
@@ -131,7 +139,9 @@ impl Index<NodeId> for Tree {
 impl Node {
     /// Returns the name with its namespace, or the keyword of a type that has no name.
     pub(super) fn full_name(&self) -> &str {
-        self.name.as_ref().map_or(self.kind.keyword(), |name| &name.full)
+        self.name
+            .as_ref()
+            .map_or(self.kind.keyword(), |name| &name.full)
     }
 
     pub(super) fn short_name(&self) -> &str {
@@ -153,7 +163,10 @@ impl Node {
             return None;
         }
         let precision: i32 = self.properties.get("precision")?.as_number()?;
-        let scale = self.properties.get("scale").map_or(Some(0), Json::as_number)?;
+        let scale = self
+            .properties
+            .get("scale")
+            .map_or(Some(0), Json::as_number)?;
         let fits = match self.kind {
             Kind::Bytes => true,
             #[expect(clippy::cast_precision_loss, reason = "a size has 31 bits")]

@@ -29,7 +29,10 @@ pub(super) struct Detector {
 
 impl Default for Detector {
     fn default() -> Self {
-        Self { seen: Mutex::default(), warning: Once::new() }
+        Self {
+            seen: Mutex::default(),
+            warning: Once::new(),
+        }
     }
 }
 
@@ -43,9 +46,14 @@ impl Detector {
         match found {
             Length::Absent => _ = seen.entry(id).or_insert(found),
             Length::Present => _ = seen.insert(id, found),
-            Length::Unknown if seen.get(&id) == Some(&Length::Absent) => self.warning.call_once(|| {
-                tracing::warn!("{}, and is read without one, like those before it. {ADVICE}", doubt());
-            }),
+            Length::Unknown if seen.get(&id) == Some(&Length::Absent) => {
+                self.warning.call_once(|| {
+                    tracing::warn!(
+                        "{}, and is read without one, like those before it. {ADVICE}",
+                        doubt()
+                    );
+                })
+            }
             Length::Unknown => return Err(Error::Setting(format!("{}. {ADVICE}", doubt()))),
         }
         Ok(found == Length::Present)
@@ -54,13 +62,21 @@ impl Detector {
 
 impl Codec {
     /// Returns how many bytes in front of a payload are no part of its value.
-    pub(super) fn length_to_skip(&self, form: &Form, id: SchemaId, payload: &[u8]) -> Result<usize, Error> {
-        if !form.is_bare_bytes() || (self.mapping.bytes_without_length && !self.mapping.bytes_with_length) {
+    pub(super) fn length_to_skip(
+        &self,
+        form: &Form,
+        id: SchemaId,
+        payload: &[u8],
+    ) -> Result<usize, Error> {
+        if !form.is_bare_bytes()
+            || (self.mapping.bytes_without_length && !self.mapping.bytes_with_length)
+        {
             return Ok(0);
         }
         let size = avro::size_of_length(payload);
         let found = || size.map_or(Length::Absent, |size| examine(form.schema(), payload, size));
-        let has_length = self.mapping.bytes_with_length || self.bare_bytes.has_length(id, found())?;
+        let has_length =
+            self.mapping.bytes_with_length || self.bare_bytes.has_length(id, found())?;
         Ok(size.filter(|_| has_length).unwrap_or(0))
     }
 }
@@ -70,13 +86,18 @@ fn examine(schema: &Schema, payload: &[u8], size: usize) -> Length {
     if !matches!(schema.logical(), Some(Logical::Decimal { .. })) {
         return Length::Unknown;
     }
-    let (whole, rest) =
-        (Decimal::from_signed_bytes(payload, 0), Decimal::from_signed_bytes(&payload[size..], 0));
+    let (whole, rest) = (
+        Decimal::from_signed_bytes(payload, 0),
+        Decimal::from_signed_bytes(&payload[size..], 0),
+    );
     // That release wrote at least one byte, and never more than the number needs.
     if rest.to_signed_bytes() != payload[size..] {
         return Length::Absent;
     }
-    match schema.parameter(avro::PRECISION).and_then(|digits| digits.parse::<usize>().ok()) {
+    match schema
+        .parameter(avro::PRECISION)
+        .and_then(|digits| digits.parse::<usize>().ok())
+    {
         Some(digits) if rest.precision() <= digits && digits < whole.precision() => Length::Present,
         _ => Length::Unknown,
     }
@@ -106,7 +127,8 @@ mod tests {
     #[track_caller]
     fn check(schema: Schema, mapping: Mapping, records: &[(&[u8], Option<Value>)]) {
         let registry = Arc::new(Memory::default());
-        let codec = Codec::new(registry, Format::Avro, false, Options::default()).with_mapping(mapping);
+        let codec =
+            Codec::new(registry, Format::Avro, false, Options::default()).with_mapping(mapping);
         codec.register("t", &schema.into()).unwrap();
         for (payload, expected) in records {
             let read = match codec.decode(&[&[0, 0, 0, 0, 1], *payload].concat().into()) {
@@ -121,31 +143,59 @@ mod tests {
     fn bytes_that_fit_both_forms_need_a_setting_or_other_records() {
         let (doubtful, unset) = (&[4, 7, 7][..], Mapping::default());
         let whole = |payload: &'static [u8]| (payload, Some(Value::from(payload)));
-        check(Schema::bytes(), unset, &[(doubtful, None), (doubtful, None)]);
+        check(
+            Schema::bytes(),
+            unset,
+            &[(doubtful, None), (doubtful, None)],
+        );
         check(Schema::bytes(), unset, &[whole(&[7, 7]), whole(doubtful)]);
-        check(Schema::bytes(), Mapping { bytes_without_length: true, ..unset }, &[whole(doubtful)]);
+        check(
+            Schema::bytes(),
+            Mapping {
+                bytes_without_length: true,
+                ..unset
+            },
+            &[whole(doubtful)],
+        );
     }
 
     #[test]
     fn the_precision_of_a_decimal_can_show_its_form() {
-        let (schema, unset) =
-            (|| Schema::decimal(2).with_parameter(avro::PRECISION, "4"), Mapping::default());
+        let (schema, unset) = (
+            || Schema::decimal(2).with_parameter(avro::PRECISION, "4"),
+            Mapping::default(),
+        );
         let cents = |cents| Some(Value::from(Decimal::new(cents, 2)));
         check(schema(), unset, &[(&[2, 5], None)]);
         check(schema(), unset, &[(&[0], cents(0)), (&[2, 5], cents(517))]);
-        check(schema(), unset, &[(&[4, 4, 210], cents(1234)), (&[4, 210], cents(1234)), (&[2, 5], None)]);
+        check(
+            schema(),
+            unset,
+            &[
+                (&[4, 4, 210], cents(1234)),
+                (&[4, 210], cents(1234)),
+                (&[2, 5], None),
+            ],
+        );
     }
 
     #[test]
     fn whole_avro_bytes_have_a_length_on_request() {
         let (registry, schema) = (Arc::new(Memory::default()), Arc::new(Schema::bytes()));
         let plain = Codec::new(registry.clone(), Format::Avro, true, Options::default());
-        let mapping = Mapping { bytes_with_length: true, ..Mapping::default() };
-        let earlier = Codec::new(registry, Format::Avro, true, Options::default()).with_mapping(mapping);
+        let mapping = Mapping {
+            bytes_with_length: true,
+            ..Mapping::default()
+        };
+        let earlier =
+            Codec::new(registry, Format::Avro, true, Options::default()).with_mapping(mapping);
         for (size, length) in [(0, &[0][..]), (3, &[6]), (64, &[0x80, 1])] {
             let value = Value::from(vec![7_u8; size]);
             let written = earlier.encode("t", &schema, &value).unwrap();
-            assert_eq!(written, [&[0, 0, 0, 0, 1][..], length, &vec![7; size]].concat());
+            assert_eq!(
+                written,
+                [&[0, 0, 0, 0, 1][..], length, &vec![7; size]].concat()
+            );
             assert_eq!(earlier.decode(&written.into()).unwrap().value, value);
             let written = plain.encode("t", &schema, &value).unwrap();
             assert_eq!(written.len(), 5 + size);

@@ -13,9 +13,9 @@ impl DefaultFiller {
     /// Whether it changes any value of a schema.
     pub(super) fn affects(self, schema: &Schema) -> bool {
         match schema.kind() {
-            Kind::Struct(fields) => {
-                fields.iter().any(|it| self.default_of(&it.schema).is_some() || self.affects(&it.schema))
-            }
+            Kind::Struct(fields) => fields
+                .iter()
+                .any(|it| self.default_of(&it.schema).is_some() || self.affects(&it.schema)),
             Kind::Array(inner) | Kind::Map(_, inner) => self.affects(inner),
             _ => false,
         }
@@ -26,9 +26,10 @@ impl DefaultFiller {
         match (schema.kind(), value) {
             (Kind::Struct(fields), Value::Struct(values)) => {
                 let fill = |index: usize, value: &Value| match value {
-                    Value::Null => {
-                        self.default_of(&fields.get(index)?.schema).filter(|_| !is_oneof(schema)).cloned()
-                    }
+                    Value::Null => self
+                        .default_of(&fields.get(index)?.schema)
+                        .filter(|_| !is_oneof(schema))
+                        .cloned(),
                     _ => self.fill(&fields.get(index)?.schema, value),
                 };
                 replaced(values, &fill).map(Value::Struct)

@@ -28,13 +28,27 @@ impl Codec {
             SchemaSource::Lookup => self.registry.lookup(subject, definition),
             _ => self.registry.register(subject, definition),
         };
-        let [own, confluents] = [false, true]
-            .map(|confluent_text| self.generate(schema, Mapping { confluent_text, ..self.mapping }).ok());
-        let earlier = own.as_ref().and_then(|own| self.earlier_definition(own, schema));
+        let [own, confluents] = [false, true].map(|confluent_text| {
+            self.generate(
+                schema,
+                Mapping {
+                    confluent_text,
+                    ..self.mapping
+                },
+            )
+            .ok()
+        });
+        let earlier = own
+            .as_ref()
+            .and_then(|own| self.earlier_definition(own, schema));
         if self.is_key || self.mapping.confluent_text {
             // Of several that a subject has, the first is the one that has been in use.
-            let mut texts: Vec<_> =
-                earlier.iter().filter(|_| self.is_key).chain(&own).chain(&confluents).collect();
+            let mut texts: Vec<_> = earlier
+                .iter()
+                .filter(|_| self.is_key)
+                .chain(&own)
+                .chain(&confluents)
+                .collect();
             texts.dedup();
             if let Some(id) = self.known_id(subject, generated, &texts)? {
                 return Ok(id);
@@ -88,8 +102,11 @@ impl Codec {
             return None;
         }
         let earlier = protobuf::earlier_form(schema, self.options.nulls).ok()?;
-        let normalized =
-            |text| ParsedSchema::parse(Format::Protobuf, text, &[]).ok().map(|it| it.normalized_text());
+        let normalized = |text| {
+            ParsedSchema::parse(Format::Protobuf, text, &[])
+                .ok()
+                .map(|it| it.normalized_text())
+        };
         (normalized(&earlier)? != normalized(&generated.text)?)
             .then(|| Definition::new(Format::Protobuf, earlier.as_str()))
     }
@@ -100,8 +117,13 @@ fn fingerprint(definition: &Definition) -> Option<String> {
     /// The options of Google's file of wrappers differ between its releases.
     const WRAPPERS: [&str; 2] = ["package google.protobuf;", "message StringValue {"];
     match definition.format {
-        Format::Json => Json::parse(&definition.text, false).ok().map(|json| json.fingerprint()),
-        Format::Protobuf => WRAPPERS.iter().all(|it| definition.text.contains(it)).then(|| WRAPPERS.concat()),
+        Format::Json => Json::parse(&definition.text, false)
+            .ok()
+            .map(|json| json.fingerprint()),
+        Format::Protobuf => WRAPPERS
+            .iter()
+            .all(|it| definition.text.contains(it))
+            .then(|| WRAPPERS.concat()),
         Format::Avro => None,
     }
 }
@@ -129,16 +151,22 @@ mod tests {
 
     fn row() -> (Arc<Schema>, Value) {
         let id = Schema::decimal(2).with_parameter("connect.decimal.precision", "10");
-        let schema =
-            Schema::structure().field("id", id).field("tags", Schema::map(Schema::string(), Schema::int32()));
-        let value = [Value::Decimal(Box::new("1.05".parse().unwrap())), Value::Map([].into())];
+        let schema = Schema::structure()
+            .field("id", id)
+            .field("tags", Schema::map(Schema::string(), Schema::int32()));
+        let value = [
+            Value::Decimal(Box::new("1.05".parse().unwrap())),
+            Value::Map([].into()),
+        ];
         (schema.build().unwrap().into(), Value::Struct(value.into()))
     }
 
     #[test]
     fn a_protobuf_key_keeps_its_id_and_its_precision() {
         let (registry, (schema, value)) = (Arc::new(Memory::default()), row());
-        registry.register("old-key", &Definition::new(Format::Protobuf, EARLIER)).unwrap();
+        registry
+            .register("old-key", &Definition::new(Format::Protobuf, EARLIER))
+            .unwrap();
         let codec = Codec::new(registry, Format::Protobuf, true, Options::default());
         assert_eq!(
             codec.encode("old", &schema, &value).unwrap(),
@@ -153,10 +181,18 @@ mod tests {
     #[test]
     fn a_value_is_looked_up_in_the_earlier_form_too() {
         let (registry, (schema, _)) = (Arc::new(Memory::default()), row());
-        let id = registry.register("old-value", &Definition::new(Format::Protobuf, EARLIER)).unwrap();
-        let options = Options { writing: SchemaSource::Lookup, ..Options::default() };
+        let id = registry
+            .register("old-value", &Definition::new(Format::Protobuf, EARLIER))
+            .unwrap();
+        let options = Options {
+            writing: SchemaSource::Lookup,
+            ..Options::default()
+        };
         let codec = Codec::new(registry, Format::Protobuf, false, options);
         assert_eq!(codec.register("old", &schema), Ok(id));
-        assert!(matches!(codec.register("new", &schema), Err(Error::NotFound(_))));
+        assert!(matches!(
+            codec.register("new", &schema),
+            Err(Error::NotFound(_))
+        ));
     }
 }

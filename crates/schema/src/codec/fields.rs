@@ -63,7 +63,10 @@ impl FieldReader {
 /// For messages without the id of a schema in front.
 impl From<Protobuf> for FieldReader {
     fn from(message: Protobuf) -> Self {
-        Self { prefix: Box::default(), form: Arc::new(Form::Protobuf(message)) }
+        Self {
+            prefix: Box::default(),
+            form: Arc::new(Form::Protobuf(message)),
+        }
     }
 }
 
@@ -75,7 +78,10 @@ impl Codec {
         let (id, rest) = split_prefix(record).ok()?;
         let (path, payload) = self.split_indexes(rest).ok()?;
         let form = self.parsed.get(&self.key_for_reading(id, path))?;
-        Some(FieldReader { prefix: record[..record.len() - payload.len()].into(), form })
+        Some(FieldReader {
+            prefix: record[..record.len() - payload.len()].into(),
+            form,
+        })
     }
 
     /// As [`encode`](Self::encode) for a struct with these values.

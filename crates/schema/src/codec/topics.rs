@@ -22,14 +22,20 @@ pub(super) struct TopicReader {
 impl Codec {
     /// Like [`Codec::decode`], but a schema without a version of its own gets the one that it has in the topic's subject.
     pub fn decode_in_topic(&self, topic: &str, bytes: &Bytes) -> Result<Data, Error> {
-        let reader = match self.readers.find(topic, |reader| bytes.starts_with(&reader.prefix)) {
+        let reader = match self
+            .readers
+            .find(topic, |reader| bytes.starts_with(&reader.prefix))
+        {
             Some(known) => known,
             None => self.readers.put(topic, self.new_reader(topic, bytes)?),
         };
         let start = reader.prefix.len();
         let start = start + self.length_to_skip(&reader.form, reader.id, &bytes[start..])?;
         let value = reader.form.read(&Arc::new(bytes.clone()), start)?;
-        Ok(Data { schema: Some(Arc::clone(&reader.schema)), value })
+        Ok(Data {
+            schema: Some(Arc::clone(&reader.schema)),
+            value,
+        })
     }
 
     #[cold]
@@ -42,8 +48,10 @@ impl Codec {
                 (form, version) = (latest, Some(number));
             } else if form.schema().version().is_none() {
                 // A topic that was copied or renamed has no subject.
-                version =
-                    unless_refused(self.registry.version_of(&subject, &*definition(&*self.registry, id)?))?;
+                version = unless_refused(
+                    self.registry
+                        .version_of(&subject, &*definition(&*self.registry, id)?),
+                )?;
                 if version.is_none() {
                     tracing::info!(
                         subject,
@@ -52,8 +60,15 @@ impl Codec {
                 }
             }
         }
-        let schema = Schema::clone(form.schema()).with_version(form.schema().version().or(version)).into();
-        Ok(TopicReader { id, prefix: record[..record.len() - payload.len()].into(), form, schema })
+        let schema = Schema::clone(form.schema())
+            .with_version(form.schema().version().or(version))
+            .into();
+        Ok(TopicReader {
+            id,
+            prefix: record[..record.len() - payload.len()].into(),
+            form,
+            schema,
+        })
     }
 
     /// The registry is asked again for each new id, so that a newer record loses no field.
@@ -80,13 +95,20 @@ impl Codec {
             return Ok(Some((Arc::clone(written), latest.version)));
         }
         self.registry.check_reads_other_versions(latest.id)?;
-        let message = written.name().filter(|_| matches!(**written, Form::Protobuf(_))).map(str::to_owned);
-        let form =
-            self.parsed(CacheKey { message, ..self.key_for_reading(SchemaId::Id(latest.id), Vec::new()) })?;
+        let message = written
+            .name()
+            .filter(|_| matches!(**written, Form::Protobuf(_)))
+            .map(str::to_owned);
+        let form = self.parsed(CacheKey {
+            message,
+            ..self.key_for_reading(SchemaId::Id(latest.id), Vec::new())
+        })?;
         let form = match (&*form, &**written) {
-            (Form::Avro(reader), Form::Avro(writer)) => {
-                Form::Resolved(reader.clone().into(), reader.resolver(Arc::clone(writer.tree()))?).into()
-            }
+            (Form::Avro(reader), Form::Avro(writer)) => Form::Resolved(
+                reader.clone().into(),
+                reader.resolver(Arc::clone(writer.tree()))?,
+            )
+            .into(),
             _ => form,
         };
         Ok(Some((form, latest.version)))

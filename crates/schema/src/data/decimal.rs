@@ -25,7 +25,10 @@ enum Unscaled {
 impl Decimal {
     /// Returns `unscaled / 10^scale`.
     pub fn new(unscaled: i128, scale: i32) -> Self {
-        Self { unscaled: Unscaled::Small(unscaled), scale }
+        Self {
+            unscaled: Unscaled::Small(unscaled),
+            scale,
+        }
     }
 
     /// Returns `unscaled / 10^scale`, for any number of digits.
@@ -98,8 +101,11 @@ impl Decimal {
     /// The same number with another scale; `None` if that would lose digits.
     pub fn with_scale(&self, scale: i32) -> Option<Self> {
         let shift = i64::from(scale) - i64::from(self.scale);
-        let power = u32::try_from(shift.unsigned_abs()).ok().filter(|power| *power <= MAX_ZEROS)?;
-        if let (Unscaled::Small(value), Some(factor)) = (&self.unscaled, 10_i128.checked_pow(power)) {
+        let power = u32::try_from(shift.unsigned_abs())
+            .ok()
+            .filter(|power| *power <= MAX_ZEROS)?;
+        if let (Unscaled::Small(value), Some(factor)) = (&self.unscaled, 10_i128.checked_pow(power))
+        {
             if shift < 0 {
                 return (value % factor == 0).then(|| Self::new(value / factor, scale));
             }
@@ -118,7 +124,8 @@ impl Decimal {
     /// Orders by number: `1.10` equals `1.1`.
     pub fn compare(&self, other: &Self) -> Ordering {
         if self.scale == other.scale
-            && let (Unscaled::Small(left), Unscaled::Small(right)) = (&self.unscaled, &other.unscaled)
+            && let (Unscaled::Small(left), Unscaled::Small(right)) =
+                (&self.unscaled, &other.unscaled)
         {
             return left.cmp(right);
         }
@@ -130,11 +137,21 @@ impl Decimal {
         let magnitude = |number: &Self| number.digits().len() as i64 - i64::from(number.scale);
         let by_magnitude = magnitude(self).cmp(&magnitude(other));
         if by_magnitude != Ordering::Equal {
-            return if left < 0 { by_magnitude.reverse() } else { by_magnitude };
+            return if left < 0 {
+                by_magnitude.reverse()
+            } else {
+                by_magnitude
+            };
         }
         let (left_digits, right_digits) = (self.digits(), other.digits());
-        let by_digits = left_digits.trim_end_matches('0').cmp(right_digits.trim_end_matches('0'));
-        if left < 0 { by_digits.reverse() } else { by_digits }
+        let by_digits = left_digits
+            .trim_end_matches('0')
+            .cmp(right_digits.trim_end_matches('0'));
+        if left < 0 {
+            by_digits.reverse()
+        } else {
+            by_digits
+        }
     }
 
     fn signum(&self) -> i32 {
@@ -152,14 +169,24 @@ impl Decimal {
             return 0; // Above: the lowest bits are zero. Below: less than one, unless it has as many digits.
         }
         let factor = BigInt::from(10).pow(power);
-        let whole = if self.scale < 0 { &*self.unscaled() * factor } else { &*self.unscaled() / factor };
+        let whole = if self.scale < 0 {
+            &*self.unscaled() * factor
+        } else {
+            &*self.unscaled() / factor
+        };
         let lowest = whole.iter_u64_digits().next().unwrap_or(0).cast_signed();
-        if whole.sign() == Sign::Minus { lowest.wrapping_neg() } else { lowest }
+        if whole.sign() == Sign::Minus {
+            lowest.wrapping_neg()
+        } else {
+            lowest
+        }
     }
 
     /// The nearest double.
     pub fn to_f64(&self) -> f64 {
-        self.to_string().parse().expect("Rust reads what Java writes")
+        self.to_string()
+            .parse()
+            .expect("Rust reads what Java writes")
     }
 
     /// Without an exponent, as Java's `toPlainString`. The text is as long as the scale says, so look at the scale
@@ -168,7 +195,11 @@ impl Decimal {
         let digits = self.digits();
         let sign = if self.is_negative() { "-" } else { "" };
         let Ok(scale) = usize::try_from(self.scale) else {
-            let zeros = if digits == "0" { 0 } else { self.scale.unsigned_abs() as usize };
+            let zeros = if digits == "0" {
+                0
+            } else {
+                self.scale.unsigned_abs() as usize
+            };
             return format!("{sign}{digits}{}", "0".repeat(zeros));
         };
         if scale == 0 {
@@ -225,7 +256,10 @@ fn parse(text: &str) -> Option<Decimal> {
         return Some(Decimal::new(if negative { -value } else { value }, scale));
     }
     let value: BigInt = digits.parse().ok()?;
-    Some(Decimal::from_bigint(if negative { -value } else { value }, scale))
+    Some(Decimal::from_bigint(
+        if negative { -value } else { value },
+        scale,
+    ))
 }
 
 impl fmt::Display for Decimal {
@@ -239,7 +273,11 @@ impl fmt::Display for Decimal {
         let sign = if self.is_negative() { "-" } else { "" };
         let (first, rest) = digits.split_at(1);
         let point = if rest.is_empty() { "" } else { "." };
-        let exponent = if exponent == 0 { String::new() } else { format!("E{exponent:+}") };
+        let exponent = if exponent == 0 {
+            String::new()
+        } else {
+            format!("E{exponent:+}")
+        };
         f.pad(&format!("{sign}{first}{point}{rest}{exponent}"))
     }
 }

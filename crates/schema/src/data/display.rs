@@ -73,7 +73,11 @@ fn show(f: &mut fmt::Formatter<'_>, schema: Option<&Schema>, value: &Value) -> f
             let fields = schema.and_then(Schema::fields);
             f.write_str("Struct{")?;
             let mut first = true;
-            for (index, value) in values.iter().enumerate().filter(|(_, value)| !value.is_null()) {
+            for (index, value) in values
+                .iter()
+                .enumerate()
+                .filter(|(_, value)| !value.is_null())
+            {
                 f.write_str(if std::mem::take(&mut first) { "" } else { "," })?;
                 match fields.and_then(|fields| fields.get(index)) {
                     Some(field) => {
@@ -102,7 +106,12 @@ fn show_bytes(f: &mut fmt::Formatter<'_>, bytes: &Blob) -> fmt::Result {
 fn time(millis: impl Into<i64>) -> String {
     let millis = millis.into();
     let (seconds, millis) = (millis.div_euclid(1000), millis.rem_euclid(1000));
-    format!("{:02}:{:02}:{:02}.{millis:03}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+    format!(
+        "{:02}:{:02}:{:02}.{millis:03}",
+        seconds / 3600,
+        seconds / 60 % 60,
+        seconds % 60
+    )
 }
 
 /// The date in the Gregorian calendar, `2026-12-23`.

@@ -16,7 +16,9 @@ pub enum Error {
         expected: &'static str,
     },
     /// A value does not have the type of its schema.
-    #[error("Invalid Java object for schema{schema} with type {expected}: class {found} for {place}")]
+    #[error(
+        "Invalid Java object for schema{schema} with type {expected}: class {found} for {place}"
+    )]
     WrongType {
         /// The name of the schema in quotes, after a space. Empty if it has none.
         schema: String,

@@ -32,7 +32,8 @@ impl Value {
 
 fn repeats_key(entries: &[(Value, Value)]) -> bool {
     if entries.len() <= MAX_COMPARED_KEYS {
-        return (1..entries.len()).any(|index| entries[..index].iter().any(|it| it.0 == entries[index].0));
+        return (1..entries.len())
+            .any(|index| entries[..index].iter().any(|it| it.0 == entries[index].0));
     }
     let mut seen = HashSet::with_capacity(entries.len());
     !entries.iter().all(|(key, _)| seen.insert(key))

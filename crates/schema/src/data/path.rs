@@ -35,14 +35,18 @@ impl FieldPath {
     /// Finds the field in a struct's schema.
     pub fn in_schema<'a>(&self, schema: &'a Schema) -> Option<&'a Field> {
         let (last, parents) = self.steps.split_last()?;
-        let parent = parents.iter().try_fold(schema, |schema, step| Some(&*schema.field(step)?.schema))?;
+        let parent = parents
+            .iter()
+            .try_fold(schema, |schema, step| Some(&*schema.field(step)?.schema))?;
         parent.field(last)
     }
 
     /// Finds the value in a struct or a map. A parent that is null has its default, if there is one.
     pub fn in_value<'a>(&self, data: View<'a>) -> Option<View<'a>> {
         let (last, parents) = self.steps.split_last()?;
-        let parent = parents.iter().try_fold(data, |data, step| Some(data.get(step)?.or_default()))?;
+        let parent = parents
+            .iter()
+            .try_fold(data, |data, step| Some(data.get(step)?.or_default()))?;
         parent.get(last)
     }
 }
@@ -50,8 +54,14 @@ impl FieldPath {
 impl<'a> View<'a> {
     /// The same value, or the schema's default in place of a null.
     pub fn or_default(self) -> Self {
-        let default = self.schema.filter(|_| self.value.is_null()).and_then(|schema| schema.default());
-        Self { value: default.unwrap_or(self.value), ..self }
+        let default = self
+            .schema
+            .filter(|_| self.value.is_null())
+            .and_then(|schema| schema.default());
+        Self {
+            value: default.unwrap_or(self.value),
+            ..self
+        }
     }
 }
 

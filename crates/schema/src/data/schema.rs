@@ -113,7 +113,13 @@ pub enum Logical {
 
 impl Schema {
     fn of(kind: Kind) -> Self {
-        Self { kind, optional: false, version: None, logical: None, more: None }
+        Self {
+            kind,
+            optional: false,
+            version: None,
+            logical: None,
+            more: None,
+        }
     }
 
     /// Returns the schema of a required INT8.
@@ -213,8 +219,19 @@ impl Schema {
 
     /// Another type with the name, version, doc and parameters of this schema. It is required and has no default.
     pub fn with_kind(&self, kind: Kind) -> Self {
-        let more = self.more.as_ref().map(|more| Box::new(Details { default: None, ..(**more).clone() }));
-        let mut schema = Self { kind, optional: false, version: self.version, logical: None, more };
+        let more = self.more.as_ref().map(|more| {
+            Box::new(Details {
+                default: None,
+                ..(**more).clone()
+            })
+        });
+        let mut schema = Self {
+            kind,
+            optional: false,
+            version: self.version,
+            logical: None,
+            more,
+        };
         schema.logical = schema.find_logical();
         schema.forget_empty()
     }
@@ -262,7 +279,10 @@ impl Schema {
     }
 
     /// Adds parameters whose names it does not have yet.
-    pub(crate) fn with_new_parameters(mut self, parameters: impl IntoIterator<Item = (Text, Text)>) -> Self {
+    pub(crate) fn with_new_parameters(
+        mut self,
+        parameters: impl IntoIterator<Item = (Text, Text)>,
+    ) -> Self {
         self.more().parameters.extend(parameters);
         self
     }
@@ -270,7 +290,8 @@ impl Schema {
     /// Sets what stands for an absent value.
     pub fn with_default(mut self, value: impl Into<Value>) -> Result<Self, Error> {
         let value = value.into();
-        self.validate(&value).map_err(|error| Error::InvalidDefault(error.into()))?;
+        self.validate(&value)
+            .map_err(|error| Error::InvalidDefault(error.into()))?;
         self.more().default = Some(value).filter(|value| !value.is_null());
         Ok(self)
     }
@@ -298,9 +319,9 @@ impl Schema {
             (names::DATE, Kind::Int32) => Logical::Date,
             (names::TIME, Kind::Int32) => Logical::Time,
             (names::TIMESTAMP, Kind::Int64) => Logical::Timestamp,
-            (names::DECIMAL, Kind::Bytes) => {
-                Logical::Decimal { scale: self.parameter(names::SCALE)?.parse().ok()? }
-            }
+            (names::DECIMAL, Kind::Bytes) => Logical::Decimal {
+                scale: self.parameter(names::SCALE)?.parse().ok()?,
+            },
             _ => return None,
         };
         Some(logical)
@@ -348,7 +369,10 @@ impl Schema {
 
     /// Returns the value of a parameter.
     pub fn parameter(&self, name: &str) -> Option<&str> {
-        self.parameters().iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str())
+        self.parameters()
+            .iter()
+            .find(|(known, _)| *known == name)
+            .map(|(_, value)| value.as_str())
     }
 
     /// The fields of a struct; `None` for any other type.
@@ -410,18 +434,28 @@ impl Fields {
 
     fn new(list: Vec<(Text, Arc<Schema>)>) -> Result<Self, Error> {
         let list: Arc<[Field]> = (list.into_iter().enumerate())
-            .map(|(index, (name, schema))| Field { name, index, schema })
+            .map(|(index, (name, schema))| Field {
+                name,
+                index,
+                schema,
+            })
             .collect();
         let mut by_name: Vec<u32> = (0..).take(list.len()).collect();
         let name = |index: u32| &list[index as usize].name;
         by_name.cold_sort_by(|&left, &right| name(left).cmp(name(right)));
-        if let Some(pair) = by_name.windows(2).find(|pair| name(pair[0]) == name(pair[1])) {
+        if let Some(pair) = by_name
+            .windows(2)
+            .find(|pair| name(pair[0]) == name(pair[1]))
+        {
             return Err(Error::DuplicateField(name(pair[0]).to_string()));
         }
         if list.len() <= Self::MAX_LINEAR_SEARCH {
             by_name.clear();
         }
-        Ok(Self { list, by_name: by_name.into() })
+        Ok(Self {
+            list,
+            by_name: by_name.into(),
+        })
     }
 
     /// Returns the field with this name.
@@ -431,7 +465,12 @@ impl Fields {
         }
         let position = self
             .by_name
-            .binary_search_by(|&index| self.list[index as usize].name.as_utf8().cmp(name.as_bytes()))
+            .binary_search_by(|&index| {
+                self.list[index as usize]
+                    .name
+                    .as_utf8()
+                    .cmp(name.as_bytes())
+            })
             .ok()?;
         self.list.get(self.by_name[position] as usize)
     }
@@ -470,7 +509,11 @@ pub struct StructBuilder {
 impl StructBuilder {
     /// Adds fields of another struct.
     pub fn fields<'a>(mut self, fields: impl IntoIterator<Item = &'a Field>) -> Self {
-        self.fields.extend(fields.into_iter().map(|field| (field.name.clone(), Arc::clone(&field.schema))));
+        self.fields.extend(
+            fields
+                .into_iter()
+                .map(|field| (field.name.clone(), Arc::clone(&field.schema))),
+        );
         self
     }
 

@@ -1,5 +1,6 @@
 use super::{
-    Blob, Data, Decimal, Error, FieldPath, Logical, PathSyntax, Schema, Text, Value, java_f32, java_f64,
+    Blob, Data, Decimal, Error, FieldPath, Logical, PathSyntax, Schema, Text, Value, java_f32,
+    java_f64,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -34,19 +35,34 @@ fn a_struct_finds_its_fields() {
     let values = (0..20).map(|index| (format!("f{index}"), index.into()));
     let data = Data::structure(Arc::clone(&schema), values).expect("all fields");
     for index in 0..20 {
-        assert_eq!(data.get(&format!("f{index}")).expect("a field").value, &Value::Int32(index));
+        assert_eq!(
+            data.get(&format!("f{index}")).expect("a field").value,
+            &Value::Int32(index)
+        );
     }
     assert!(data.get("f20").is_none());
     assert_eq!(data.view().fields().count(), 20);
 
-    let twice = Schema::structure().field("a", Schema::int8()).field("a", Schema::int8()).build();
-    assert_eq!(twice.unwrap_err().to_string(), "Cannot create field because of field name duplication a");
+    let twice = Schema::structure()
+        .field("a", Schema::int8())
+        .field("a", Schema::int8())
+        .build();
+    assert_eq!(
+        twice.unwrap_err().to_string(),
+        "Cannot create field because of field name duplication a"
+    );
 }
 
 #[test]
 fn a_map_is_read_by_name_too() {
-    let data = Data::schemaless(Value::map([("a", Value::map([("b", 1)])), ("c", Value::Null)]));
-    assert_eq!(data.get("a").and_then(|a| a.get("b")).expect("b").value, &Value::Int32(1));
+    let data = Data::schemaless(Value::map([
+        ("a", Value::map([("b", 1)])),
+        ("c", Value::Null),
+    ]));
+    assert_eq!(
+        data.get("a").and_then(|a| a.get("b")).expect("b").value,
+        &Value::Int32(1)
+    );
     assert!(data.get("b").is_none());
     assert_eq!(data.to_string(), "{a={b=1}, c=null}");
 }
@@ -56,30 +72,49 @@ fn values_must_fit_their_schema() {
     let schema: Arc<Schema> = Schema::structure()
         .field("id", Schema::int64())
         .field("tags", Schema::array(Schema::string()).optional())
-        .field("kind", Schema::string().with_default("new").expect("a string"))
+        .field(
+            "kind",
+            Schema::string().with_default("new").expect("a string"),
+        )
         .build()
         .expect("different names")
         .into();
     let build = |values: Vec<(&str, Value)>| Data::structure(Arc::clone(&schema), values);
-    let good = build(vec![("id", 1_i64.into())]).expect("the others have a default or are optional");
+    let good =
+        build(vec![("id", 1_i64.into())]).expect("the others have a default or are optional");
     assert_eq!(good.to_string(), "Struct{id=1,kind=new}");
     let problem = |values| build(values).unwrap_err().to_string();
-    assert_eq!(problem(vec![]), "Invalid value: null used for required field: \"id\", schema type: INT64");
+    assert_eq!(
+        problem(vec![]),
+        "Invalid value: null used for required field: \"id\", schema type: INT64"
+    );
     assert_eq!(
         problem(vec![("id", "x".into())]),
         "Invalid Java object for schema with type INT64: class java.lang.String for field: \"id\""
     );
     assert_eq!(
-        problem(vec![("id", 1_i64.into()), ("tags", Value::array([Value::Null]))]),
+        problem(vec![
+            ("id", 1_i64.into()),
+            ("tags", Value::array([Value::Null]))
+        ]),
         "Invalid value: null used for required element of array field: \"tags\", schema type: STRING"
     );
-    assert_eq!(problem(vec![("nome", "x".into())]), "nome is not a valid field name");
-    assert!(matches!(Schema::int8().with_default(1_i64), Err(Error::InvalidDefault(_))));
+    assert_eq!(
+        problem(vec![("nome", "x".into())]),
+        "nome is not a valid field name"
+    );
+    assert!(matches!(
+        Schema::int8().with_default(1_i64),
+        Err(Error::InvalidDefault(_))
+    ));
 }
 
 #[test]
 fn a_schema_knows_its_logical_type() {
-    assert_eq!(Schema::decimal(2).logical(), Some(Logical::Decimal { scale: 2 }));
+    assert_eq!(
+        Schema::decimal(2).logical(),
+        Some(Logical::Decimal { scale: 2 })
+    );
     assert_eq!(Schema::date().logical(), Some(Logical::Date));
     assert_eq!(Schema::int64().with_name("my.Timestamp").logical(), None);
     assert_eq!(
@@ -87,7 +122,13 @@ fn a_schema_knows_its_logical_type() {
         "Schema{org.apache.kafka.connect.data.Timestamp:INT64}"
     );
     assert_ne!(Schema::int32(), Schema::int32().optional());
-    assert_eq!(Schema::int32().with_default(1).expect("an integer").without_default(), Schema::int32());
+    assert_eq!(
+        Schema::int32()
+            .with_default(1)
+            .expect("an integer")
+            .without_default(),
+        Schema::int32()
+    );
 }
 
 #[test]
@@ -112,12 +153,26 @@ fn decimals_read_and_write_as_in_java() {
     ] {
         let number: Decimal = text.parse().expect(text);
         assert_eq!(
-            (number.scale(), number.unscaled().to_string().as_str(), number.to_string().as_str()),
+            (
+                number.scale(),
+                number.unscaled().to_string().as_str(),
+                number.to_string().as_str()
+            ),
             (scale, digits, written)
         );
         assert_eq!(number.to_plain_string(), plain);
     }
-    for text in ["", "-", ".", "1.2.3", "0x10", "1e", "1e99999999999", "--1", "1 "] {
+    for text in [
+        "",
+        "-",
+        ".",
+        "1.2.3",
+        "0x10",
+        "1e",
+        "1e99999999999",
+        "--1",
+        "1 ",
+    ] {
         assert!(text.parse::<Decimal>().is_err(), "{text}");
     }
 }
@@ -143,15 +198,27 @@ fn decimals_compare_by_number_and_equal_by_digits() {
     ];
     for (left, a) in ordered.iter().enumerate() {
         for (right, b) in ordered.iter().enumerate() {
-            assert_eq!(number(a).compare(&number(b)), left.cmp(&right), "{a} and {b}");
+            assert_eq!(
+                number(a).compare(&number(b)),
+                left.cmp(&right),
+                "{a} and {b}"
+            );
         }
     }
     assert_eq!(number("1.10").compare(&number("1.1")), Ordering::Equal);
     assert_eq!(number("1.10").with_scale(1), Some(number("1.1")));
     assert_eq!(number("1.15").with_scale(1), None);
-    assert_eq!(number("1").with_scale(30), Some(number("1.000000000000000000000000000000")));
+    assert_eq!(
+        number("1").with_scale(30),
+        Some(number("1.000000000000000000000000000000"))
+    );
     assert_eq!(number("1").with_scale(i32::MAX), None);
-    for (text, whole) in [("-1.99", -1), ("1e3", 1000), ("1e-400000", 0), ("18446744073709551617", 1)] {
+    for (text, whole) in [
+        ("-1.99", -1),
+        ("1e3", 1000),
+        ("1e-400000", 0),
+        ("18446744073709551617", 1),
+    ] {
         assert_eq!(number(text).to_i64(), whole, "{text}");
     }
 }
@@ -159,7 +226,10 @@ fn decimals_compare_by_number_and_equal_by_digits() {
 #[test]
 fn values_of_different_widths_compare() {
     let decimal = Value::from("1.10".parse::<Decimal>().expect("a number"));
-    assert_eq!(Value::Int8(1).compare(&Value::Int64(2)), Some(Ordering::Less));
+    assert_eq!(
+        Value::Int8(1).compare(&Value::Int64(2)),
+        Some(Ordering::Less)
+    );
     assert_eq!(Value::Int64(2).compare(&decimal), Some(Ordering::Greater));
     assert_eq!(Value::Float64(1.1).compare(&decimal), Some(Ordering::Equal));
     assert_eq!(Value::Float64(f64::NAN).compare(&decimal), None);
@@ -172,7 +242,8 @@ fn values_of_different_widths_compare() {
 
 #[test]
 fn paths_lead_to_nested_fields() {
-    let steps = |text: &str| FieldPath::parse(text, PathSyntax::V2).map(|path| path.steps().join("/"));
+    let steps =
+        |text: &str| FieldPath::parse(text, PathSyntax::V2).map(|path| path.steps().join("/"));
     for (text, expected) in [
         ("a", "a"),
         ("a.b.c", "a/b/c"),
@@ -193,11 +264,26 @@ fn paths_lead_to_nested_fields() {
 
     let whole = FieldPath::parse("a.b", PathSyntax::V1).expect("any name");
     let nested = FieldPath::parse("a.b", PathSyntax::V2).expect("two names");
-    let data = Data::schemaless(Value::map([("a", Value::map([("b", 1)])), ("a.b", 2.into())]));
-    assert_eq!(whole.in_value(data.view()).expect("an entry").value, &Value::Int32(2));
-    assert_eq!(nested.in_value(data.view()).expect("an entry").value, &Value::Int32(1));
-    let inner = Schema::structure().field("b", Schema::int8()).build().expect("a field");
-    let schema = Schema::structure().field("a", inner).build().expect("a field");
+    let data = Data::schemaless(Value::map([
+        ("a", Value::map([("b", 1)])),
+        ("a.b", 2.into()),
+    ]));
+    assert_eq!(
+        whole.in_value(data.view()).expect("an entry").value,
+        &Value::Int32(2)
+    );
+    assert_eq!(
+        nested.in_value(data.view()).expect("an entry").value,
+        &Value::Int32(1)
+    );
+    let inner = Schema::structure()
+        .field("b", Schema::int8())
+        .build()
+        .expect("a field");
+    let schema = Schema::structure()
+        .field("a", inner)
+        .build()
+        .expect("a field");
     assert_eq!(nested.in_schema(&schema).expect("a field").name, "b");
     assert_eq!(whole.in_schema(&schema), None);
 }
@@ -229,7 +315,10 @@ fn dates_are_readable() {
     assert_eq!(Value::Date(11_016).to_string(), "2000-02-29");
     assert_eq!(Value::Time(3_723_004).to_string(), "01:02:03.004");
     assert_eq!(Value::Timestamp(-1).to_string(), "1969-12-31T23:59:59.999Z");
-    assert_eq!(Value::Timestamp(1_798_000_000_000).to_string(), "2026-12-23T04:26:40.000Z");
+    assert_eq!(
+        Value::Timestamp(1_798_000_000_000).to_string(),
+        "2026-12-23T04:26:40.000Z"
+    );
 }
 
 proptest! {

@@ -40,7 +40,11 @@ impl Blob {
             return Self::inline(part);
         }
         match (u32::try_from(range.start), u32::try_from(part.len())) {
-            (Ok(start), Ok(len)) => Self(Slice::Shared { buffer: Arc::clone(buffer), start, len }),
+            (Ok(start), Ok(len)) => Self(Slice::Shared {
+                buffer: Arc::clone(buffer),
+                start,
+                len,
+            }),
             _ => Self::from(buffer.slice(range)),
         }
     }
@@ -55,9 +59,13 @@ impl Blob {
                 u64::from(u32::from_le_bytes(*first))
                     | (u64::from(u32::from_le_bytes(*last)) << (8 * (length - 4)))
             }
-            _ => content.iter().rfold(0, |word, byte| (word << 8) | u64::from(*byte)),
+            _ => content
+                .iter()
+                .rfold(0, |word, byte| (word << 8) | u64::from(*byte)),
         };
-        Self(Slice::Inline((word | ((length as u64) << (8 * INLINE))).to_le_bytes()))
+        Self(Slice::Inline(
+            (word | ((length as u64) << (8 * INLINE))).to_le_bytes(),
+        ))
     }
 
     /// Returns the bytes.
@@ -92,7 +100,11 @@ impl From<Bytes> for Blob {
             return Self::inline(&bytes);
         }
         let len = u32::try_from(bytes.len()).expect("a value is shorter than 4 GiB");
-        Self(Slice::Shared { buffer: Arc::new(bytes), start: 0, len })
+        Self(Slice::Shared {
+            buffer: Arc::new(bytes),
+            start: 0,
+            len,
+        })
     }
 }
 
@@ -104,7 +116,11 @@ impl From<Vec<u8>> for Blob {
 
 impl From<&[u8]> for Blob {
     fn from(bytes: &[u8]) -> Self {
-        if bytes.len() <= INLINE { Self::inline(bytes) } else { Bytes::copy_from_slice(bytes).into() }
+        if bytes.len() <= INLINE {
+            Self::inline(bytes)
+        } else {
+            Bytes::copy_from_slice(bytes).into()
+        }
     }
 }
 
@@ -173,18 +189,28 @@ pub(crate) struct RecordBuffer<'a> {
 
 impl<'a> RecordBuffer<'a> {
     pub(crate) fn borrowed(bytes: &'a [u8]) -> Self {
-        Self { bytes, shared: OnceCell::new() }
+        Self {
+            bytes,
+            shared: OnceCell::new(),
+        }
     }
 
     pub(crate) fn shared(buffer: &'a Arc<Bytes>) -> Self {
-        Self { bytes: buffer, shared: Arc::clone(buffer).into() }
+        Self {
+            bytes: buffer,
+            shared: Arc::clone(buffer).into(),
+        }
     }
 
     pub(crate) fn blob(&self, range: Range<usize>) -> Blob {
         if range.len() <= INLINE {
             return Blob::inline(&self.bytes[range]);
         }
-        Blob::shared(self.shared.get_or_init(|| Arc::new(Bytes::copy_from_slice(self.bytes))), range)
+        Blob::shared(
+            self.shared
+                .get_or_init(|| Arc::new(Bytes::copy_from_slice(self.bytes))),
+            range,
+        )
     }
 
     /// Returns `None` if the range is not UTF-8. A text that is not `wanted` is only checked, and returned empty.
@@ -192,7 +218,13 @@ impl<'a> RecordBuffer<'a> {
     pub(crate) fn text(&self, range: Range<usize>, wanted: bool) -> Option<Text> {
         let bytes = &self.bytes[range.clone()];
         let is_text = bytes.is_ascii() || std::str::from_utf8(bytes).is_ok();
-        is_text.then(|| if wanted { Text(self.blob(range)) } else { Text::default() })
+        is_text.then(|| {
+            if wanted {
+                Text(self.blob(range))
+            } else {
+                Text::default()
+            }
+        })
     }
 }
 

@@ -15,7 +15,11 @@ impl Schema {
             Value::Null => self.is_optional() || self.default().is_some(),
             value => self.kind().is_primitive() && self.matches(value),
         };
-        if good { Ok(()) } else { self.validate_at(&format!("field: \"{name}\""), value) }
+        if good {
+            Ok(())
+        } else {
+            self.validate_at(&format!("field: \"{name}\""), value)
+        }
     }
 
     fn matches(&self, value: &Value) -> bool {
@@ -51,7 +55,10 @@ impl Schema {
             if self.is_optional() {
                 return Ok(());
             }
-            return Err(Error::NullForRequired { place: place.to_owned(), expected });
+            return Err(Error::NullForRequired {
+                place: place.to_owned(),
+                expected,
+            });
         }
         if !self.matches(value) {
             let mut schema = String::new();
@@ -68,10 +75,15 @@ impl Schema {
         match (self.kind(), value) {
             (Kind::Array(items), Value::Array(values)) => {
                 let place = format!("element of array {place}");
-                values.iter().try_for_each(|value| items.validate_at(&place, value))
+                values
+                    .iter()
+                    .try_for_each(|value| items.validate_at(&place, value))
             }
             (Kind::Map(keys, values), Value::Map(entries)) => {
-                let places = [format!("key of map {place}"), format!("value of map {place}")];
+                let places = [
+                    format!("key of map {place}"),
+                    format!("value of map {place}"),
+                ];
                 entries.iter().try_for_each(|(key, value)| {
                     keys.validate_at(&places[0], key)?;
                     values.validate_at(&places[1], value)

@@ -60,7 +60,12 @@ impl Value {
 
     /// Returns a map with these entries, in this order.
     pub fn map<K: Into<Value>, V: Into<Value>>(entries: impl IntoIterator<Item = (K, V)>) -> Self {
-        Self::Map(entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+        Self::Map(
+            entries
+                .into_iter()
+                .map(|(key, value)| (key.into(), value.into()))
+                .collect(),
+        )
     }
 
     /// Returns whether the value is null.
@@ -158,7 +163,10 @@ impl Value {
 
     /// The value of a map's entry with this text as its key.
     pub fn entry(&self, key: &str) -> Option<&Value> {
-        self.as_map()?.iter().find(|(known, _)| known.as_str() == Some(key)).map(|(_, value)| value)
+        self.as_map()?
+            .iter()
+            .find(|(known, _)| known.as_str() == Some(key))
+            .map(|(_, value)| value)
     }
 
     /// Compares by number and order: `1.10` equals `1.1`, and an integer compares with a float.
@@ -236,9 +244,8 @@ impl PartialEq for Value {
             (Self::Int32(left), Self::Int32(right))
             | (Self::Date(left), Self::Date(right))
             | (Self::Time(left), Self::Time(right)) => left == right,
-            (Self::Int64(left), Self::Int64(right)) | (Self::Timestamp(left), Self::Timestamp(right)) => {
-                left == right
-            }
+            (Self::Int64(left), Self::Int64(right))
+            | (Self::Timestamp(left), Self::Timestamp(right)) => left == right,
             (Self::Float32(left), Self::Float32(right)) => bits_32(*left) == bits_32(*right),
             (Self::Float64(left), Self::Float64(right)) => bits_64(*left) == bits_64(*right),
             (Self::String(left), Self::String(right)) => left == right,
@@ -278,11 +285,19 @@ impl Hash for Value {
 
 /// Equal for every NaN, and different for the two zeros, as in Java's `equals`.
 fn bits_32(value: f32) -> u32 {
-    if value.is_nan() { f32::NAN.to_bits() } else { value.to_bits() }
+    if value.is_nan() {
+        f32::NAN.to_bits()
+    } else {
+        value.to_bits()
+    }
 }
 
 fn bits_64(value: f64) -> u64 {
-    if value.is_nan() { f64::NAN.to_bits() } else { value.to_bits() }
+    if value.is_nan() {
+        f64::NAN.to_bits()
+    } else {
+        value.to_bits()
+    }
 }
 
 macro_rules! from {

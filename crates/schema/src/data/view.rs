@@ -29,12 +29,18 @@ impl Data {
 
     /// Returns a value with its schema. It does not check that they match; [`Schema::validate`] does.
     pub fn new(schema: impl Into<Arc<Schema>>, value: impl Into<Value>) -> Self {
-        Self { schema: Some(schema.into()), value: value.into() }
+        Self {
+            schema: Some(schema.into()),
+            value: value.into(),
+        }
     }
 
     /// Returns a value without a schema.
     pub fn schemaless(value: impl Into<Value>) -> Self {
-        Self { schema: None, value: value.into() }
+        Self {
+            schema: None,
+            value: value.into(),
+        }
     }
 
     /// Builds a struct from named values. Fields that are not named get their default, or null if they are optional.
@@ -49,22 +55,32 @@ impl Data {
             found: "org.apache.kafka.connect.data.Struct",
             place: "value".to_owned(),
         })?;
-        let mut row: Box<[Value]> =
-            fields.iter().map(|field| field.schema.default().cloned().unwrap_or_default()).collect();
+        let mut row: Box<[Value]> = fields
+            .iter()
+            .map(|field| field.schema.default().cloned().unwrap_or_default())
+            .collect();
         for (name, value) in values {
             let name = name.as_ref();
-            let field = fields.named(name).ok_or_else(|| Error::UnknownField(name.to_owned()))?;
+            let field = fields
+                .named(name)
+                .ok_or_else(|| Error::UnknownField(name.to_owned()))?;
             row[field.index] = value;
         }
         for (field, value) in fields.iter().zip(&row) {
             field.schema.validate_field(&field.name, value)?;
         }
-        Ok(Self { value: Value::Struct(row), schema: Some(schema) })
+        Ok(Self {
+            value: Value::Struct(row),
+            schema: Some(schema),
+        })
     }
 
     /// Borrows the value and its schema.
     pub fn view(&self) -> View<'_> {
-        View { schema: self.schema.as_ref(), value: &self.value }
+        View {
+            schema: self.schema.as_ref(),
+            value: &self.value,
+        }
     }
 
     /// The field of a struct, or the entry of a map, with this name.
@@ -79,30 +95,47 @@ impl<'a> View<'a> {
         match (self.schema.map(|schema| schema.kind()), self.value) {
             (Some(Kind::Struct(fields)), Value::Struct(values)) => {
                 let field = fields.named(name)?;
-                Some(View { schema: Some(&field.schema), value: values.get(field.index)? })
+                Some(View {
+                    schema: Some(&field.schema),
+                    value: values.get(field.index)?,
+                })
             }
             (kind, map) => {
                 let schema = match kind {
                     Some(Kind::Map(_, values)) => Some(values),
                     _ => None,
                 };
-                Some(View { schema, value: map.entry(name)? })
+                Some(View {
+                    schema,
+                    value: map.entry(name)?,
+                })
             }
         }
     }
 
     /// The names and values of a struct's fields, in their order. Empty for anything else.
     pub fn fields(self) -> impl Iterator<Item = (&'a Text, View<'a>)> {
-        let fields = self.schema.and_then(|schema| schema.fields()).map_or(&[][..], |fields| fields);
+        let fields = self
+            .schema
+            .and_then(|schema| schema.fields())
+            .map_or(&[][..], |fields| fields);
         let values = self.value.as_struct().unwrap_or_default();
-        fields
-            .iter()
-            .zip(values)
-            .map(|(field, value)| (&field.name, View { schema: Some(&field.schema), value }))
+        fields.iter().zip(values).map(|(field, value)| {
+            (
+                &field.name,
+                View {
+                    schema: Some(&field.schema),
+                    value,
+                },
+            )
+        })
     }
 
     /// Clones the value, and shares the schema.
     pub fn to_data(self) -> Data {
-        Data { schema: self.schema.cloned(), value: self.value.clone() }
+        Data {
+            schema: self.schema.cloned(),
+            value: self.value.clone(),
+        }
     }
 }

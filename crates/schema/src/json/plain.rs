@@ -7,15 +7,23 @@ const ONES: u64 = u64::MAX / 0xff;
 #[inline]
 pub(super) fn is_plain(bytes: &[u8]) -> bool {
     let is_other = |byte: u8| (byte.cast_signed() < 0x20) | (byte == b'\\');
-    let Some(last) = bytes.last_chunk::<32>() else { return !bytes.iter().any(|byte| is_other(*byte)) };
-    let has_other = |part: &[u8]| part.iter().fold(0, |found, byte| found | u8::from(is_other(*byte))) != 0;
+    let Some(last) = bytes.last_chunk::<32>() else {
+        return !bytes.iter().any(|byte| is_other(*byte));
+    };
+    let has_other = |part: &[u8]| {
+        part.iter()
+            .fold(0, |found, byte| found | u8::from(is_other(*byte)))
+            != 0
+    };
     !has_other(&bytes[..bytes.len() / 32 * 32]) && !has_other(last)
 }
 
 /// Splits plain bytes into the content of the string that they begin with, and the rest.
 #[inline(always)]
 pub(super) fn string(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let [b'"', bytes @ ..] = bytes else { return None };
+    let [b'"', bytes @ ..] = bytes else {
+        return None;
+    };
     let (content, rest) = bytes.split_at_checked(next_quote(bytes)?)?;
     Some((content, rest.get(1..)?))
 }
@@ -24,7 +32,8 @@ pub(super) fn string(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 fn next_quote(bytes: &[u8]) -> Option<usize> {
     let (words, rest) = bytes.as_chunks::<8>();
     for (index, word) in words.iter().enumerate() {
-        let found = (u64::from_le_bytes(*word) ^ (ONES * u64::from(b'"'))).wrapping_sub(ONES) & (ONES * 0x80);
+        let found = (u64::from_le_bytes(*word) ^ (ONES * u64::from(b'"'))).wrapping_sub(ONES)
+            & (ONES * 0x80);
         if found != 0 {
             return Some(index * 8 + found.trailing_zeros() as usize / 8);
         }
@@ -37,12 +46,24 @@ fn next_quote(bytes: &[u8]) -> Option<usize> {
 pub(super) fn integer(bytes: &[u8]) -> Option<(i64, &[u8])> {
     let is_negative = *bytes.first()? == b'-';
     let digits = if is_negative { &bytes[1..] } else { bytes };
-    let (mut number, mut length) = digits.first_chunk().map_or(Some((0, 0)), |word| leading_digits(*word))?;
+    let (mut number, mut length) = digits
+        .first_chunk()
+        .map_or(Some((0, 0)), |word| leading_digits(*word))?;
     while let Some(digit @ b'0'..=b'9') = digits.get(length) {
-        (number, length) = (number.wrapping_mul(10).wrapping_add(i64::from(digit - b'0')), length + 1);
+        (number, length) = (
+            number
+                .wrapping_mul(10)
+                .wrapping_add(i64::from(digit - b'0')),
+            length + 1,
+        );
     }
     let is_valid = length == 1 || ((2..=18).contains(&length) && digits[0] != b'0');
-    is_valid.then(|| (if is_negative { -number } else { number }, &digits[length..]))
+    is_valid.then(|| {
+        (
+            if is_negative { -number } else { number },
+            &digits[length..],
+        )
+    })
 }
 
 /// Returns the value and the number of the digits that eight plain bytes begin with, if there are any.
@@ -64,11 +85,18 @@ mod tests {
 
     #[test]
     fn integers_of_each_length_are_those_of_the_standard_library() {
-        for digits in ["99999999999999999999", "10203040506070809012", "-8765432109876543210"] {
+        for digits in [
+            "99999999999999999999",
+            "10203040506070809012",
+            "-8765432109876543210",
+        ] {
             for length in 0..=digits.len() {
                 for rest in ["", "}", ":", "/", ",\"next\":12345678"] {
                     let (number, rest) = (&digits[..length], rest.as_bytes());
-                    let expected = number.parse::<i64>().ok().filter(|it| it.abs() < 10_i64.pow(18));
+                    let expected = number
+                        .parse::<i64>()
+                        .ok()
+                        .filter(|it| it.abs() < 10_i64.pow(18));
                     assert_eq!(
                         integer(&[number.as_bytes(), rest].concat()),
                         expected.zip(Some(rest)),

@@ -52,14 +52,27 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn new(bytes: &'a [u8], dialect: &'static Dialect) -> Self {
         let mark = "\u{feff}".as_bytes();
-        let position = if dialect.byte_order_mark && bytes.starts_with(mark) { mark.len() } else { 0 };
-        Self { bytes, text: None, position, depth: 0, dialect }
+        let position = if dialect.byte_order_mark && bytes.starts_with(mark) {
+            mark.len()
+        } else {
+            0
+        };
+        Self {
+            bytes,
+            text: None,
+            position,
+            depth: 0,
+            dialect,
+        }
     }
 
     /// Returns a reader of text, whose strings need no check.
     #[inline]
     pub fn from_text(text: &'a str, dialect: &'static Dialect) -> Self {
-        Self { text: Some(text), ..Self::new(text.as_bytes(), dialect) }
+        Self {
+            text: Some(text),
+            ..Self::new(text.as_bytes(), dialect)
+        }
     }
 
     /// Returns the offset of the next byte.
@@ -70,7 +83,10 @@ impl<'a> Reader<'a> {
     /// Returns another reader of the same input, at an offset that [`Reader::position`] or [`Reader::skip`] returned.
     #[must_use]
     pub fn at(&self, position: usize) -> Self {
-        Self { position: position.min(self.bytes.len()), ..*self }
+        Self {
+            position: position.min(self.bytes.len()),
+            ..*self
+        }
     }
 
     /// Returns whether only white space is left.
@@ -81,7 +97,11 @@ impl<'a> Reader<'a> {
 
     /// Fails unless only white space is left.
     pub fn finish(&mut self) -> Result<()> {
-        if self.is_at_end() { Ok(()) } else { Err(self.unexpected("the end of the input")) }
+        if self.is_at_end() {
+            Ok(())
+        } else {
+            Err(self.unexpected("the end of the input"))
+        }
     }
 
     /// Reads the next scalar, or enters the next array or object.
@@ -153,7 +173,9 @@ impl<'a> Reader<'a> {
             [b',', ..] => 1,
             _ => return false,
         };
-        let Some(length) = expected.length_in(&self.rest()[start..]) else { return false };
+        let Some(length) = expected.length_in(&self.rest()[start..]) else {
+            return false;
+        };
         (self.position, *first) = (self.position + start + length, false);
         true
     }
@@ -183,7 +205,10 @@ impl<'a> Reader<'a> {
         self.peek().filter(|first| *first == b'"')?;
         let start = self.position + 1;
         let end = start + unescaped_length(&self.bytes[start..]);
-        let string = self.text?.get(start..end).filter(|_| self.bytes.get(end) == Some(&b'"'))?;
+        let string = self
+            .text?
+            .get(start..end)
+            .filter(|_| self.bytes.get(end) == Some(&b'"'))?;
         self.position = end + 1;
         Some(string)
     }
@@ -235,7 +260,11 @@ impl<'a> Reader<'a> {
                 Ok(true)
             }
             Some(_) if first => Ok(true),
-            _ => Err(self.unexpected(if end == b']' { "`,` or `]`" } else { "`,` or `}`" })),
+            _ => Err(self.unexpected(if end == b']' {
+                "`,` or `]`"
+            } else {
+                "`,` or `}`"
+            })),
         }
     }
 
@@ -265,23 +294,40 @@ impl<'a> Reader<'a> {
             self.position += usize::from(matches!(self.current(), Some(b'+' | b'-')));
             self.digits()?;
         }
-        let Dialect { lenient_numbers, max_number_length, .. } = *self.dialect;
+        let Dialect {
+            lenient_numbers,
+            max_number_length,
+            ..
+        } = *self.dialect;
         if !lenient_numbers
-            && (has_leading_zero || matches!(self.current(), Some(b'+' | b'-' | b'.' | b'e' | b'E')))
+            && (has_leading_zero
+                || matches!(self.current(), Some(b'+' | b'-' | b'.' | b'e' | b'E')))
         {
             return Err(invalid("number", start, "is malformed"));
         }
         if self.position - start > max_number_length {
-            return Err(invalid("number", start, &format!("has more than {max_number_length} characters")));
+            return Err(invalid(
+                "number",
+                start,
+                &format!("has more than {max_number_length} characters"),
+            ));
         }
         self.slice(start..self.position)
     }
 
     #[inline]
     fn digits(&mut self) -> Result<()> {
-        let count = self.rest().iter().take_while(|byte| byte.is_ascii_digit()).count();
+        let count = self
+            .rest()
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count();
         self.position += count;
-        if count == 0 { Err(self.unexpected("a digit")) } else { Ok(()) }
+        if count == 0 {
+            Err(self.unexpected("a digit"))
+        } else {
+            Ok(())
+        }
     }
 
     #[inline]
@@ -307,7 +353,9 @@ impl<'a> Reader<'a> {
         loop {
             match self.current() {
                 Some(b'"') => break,
-                Some(b'\\') => string.extend_from_slice(self.escape()?.encode_utf8(&mut [0; 4]).as_bytes()),
+                Some(b'\\') => {
+                    string.extend_from_slice(self.escape()?.encode_utf8(&mut [0; 4]).as_bytes())
+                }
                 Some(byte) if byte >= 0x20 || self.dialect.control_characters => {
                     string.push(byte);
                     self.position += 1;
@@ -348,7 +396,10 @@ impl<'a> Reader<'a> {
                 self.position = ahead.position;
             }
         }
-        let replacement = self.dialect.lone_surrogates.then_some(char::REPLACEMENT_CHARACTER);
+        let replacement = self
+            .dialect
+            .lone_surrogates
+            .then_some(char::REPLACEMENT_CHARACTER);
         char::from_u32(code)
             .or(replacement)
             .ok_or_else(|| invalid("escape", start, "is half of a surrogate pair"))
@@ -356,7 +407,10 @@ impl<'a> Reader<'a> {
 
     fn code_unit(&mut self) -> Result<u32> {
         let add = |code: u32, digit: &u8| Some(code * 16 + char::from(*digit).to_digit(16)?);
-        let code = self.rest().get(..4).and_then(|digits| digits.iter().try_fold(0, add));
+        let code = self
+            .rest()
+            .get(..4)
+            .and_then(|digits| digits.iter().try_fold(0, add));
         let code = code.ok_or_else(|| self.unexpected("four hexadecimal digits"))?;
         self.position += 4;
         Ok(code)
@@ -401,13 +455,25 @@ impl ExpectedKey {
     pub(super) fn new(name: &[u8]) -> Option<Self> {
         let bytes = [b"\"", name, b"\":"].concat();
         let word = |chunk: &[u8]| {
-            chunk.iter().rev().fold((0, 0), |(word, mask): (u64, u64), byte| {
-                let bits: u8 = if byte.is_ascii_alphabetic() { !0x20 } else { !0 };
-                (word << 8 | u64::from(byte & bits), mask << 8 | u64::from(bits))
-            })
+            chunk
+                .iter()
+                .rev()
+                .fold((0, 0), |(word, mask): (u64, u64), byte| {
+                    let bits: u8 = if byte.is_ascii_alphabetic() {
+                        !0x20
+                    } else {
+                        !0
+                    };
+                    (
+                        word << 8 | u64::from(byte & bits),
+                        mask << 8 | u64::from(bits),
+                    )
+                })
         };
-        (unescaped_length(name) == name.len())
-            .then(|| Self { words: bytes.chunks(8).map(word).collect(), length: bytes.len() })
+        (unescaped_length(name) == name.len()).then(|| Self {
+            words: bytes.chunks(8).map(word).collect(),
+            length: bytes.len(),
+        })
     }
 
     /// Returns its length if the bytes begin with it. Near the end of the input it may not be found.
@@ -415,7 +481,9 @@ impl ExpectedKey {
     pub(super) fn length_in(&self, bytes: &[u8]) -> Option<usize> {
         let found = bytes.as_chunks::<8>().0.get(..self.words.len())?;
         let mut pairs = found.iter().zip(&self.words);
-        pairs.all(|(found, (word, mask))| u64::from_le_bytes(*found) & mask == *word).then_some(self.length)
+        pairs
+            .all(|(found, (word, mask))| u64::from_le_bytes(*found) & mask == *word)
+            .then_some(self.length)
     }
 }
 

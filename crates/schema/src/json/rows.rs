@@ -50,14 +50,24 @@ pub struct ValueReader {
 impl ValueReader {
     /// `convert` gets the JSON text of each value that is neither null nor of the shape. If it returns `None`, the
     /// [`RowReader`] gives up.
-    pub fn new(shape: Shape, convert: impl Fn(&str) -> Option<Value> + Send + Sync + 'static) -> Self {
-        Self { shape, convert: Box::new(convert) }
+    pub fn new(
+        shape: Shape,
+        convert: impl Fn(&str) -> Option<Value> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            shape,
+            convert: Box::new(convert),
+        }
     }
 
     /// Reads the most frequent values into their slot, if they have one. Returns `false`, and reads nothing, for others.
     #[inline]
     fn read_plain(&self, reader: &mut Reader<'_>, slot: Option<&mut Value>) -> bool {
-        fn put<T>(found: Option<T>, slot: Option<&mut Value>, value: impl FnOnce(T) -> Value) -> bool {
+        fn put<T>(
+            found: Option<T>,
+            slot: Option<&mut Value>,
+            value: impl FnOnce(T) -> Value,
+        ) -> bool {
             let Some(found) = found else { return false };
             if let Some(slot) = slot {
                 slot.set_with(|| value(found));
@@ -181,7 +191,12 @@ impl Column {
     /// Orders by length first, which mostly decides.
     #[inline]
     fn compare(&self, name: &[u8]) -> Ordering {
-        let letters = || self.name.iter().copied().cmp(name.iter().map(u8::to_ascii_lowercase));
+        let letters = || {
+            self.name
+                .iter()
+                .copied()
+                .cmp(name.iter().map(u8::to_ascii_lowercase))
+        };
         self.name.len().cmp(&name.len()).then_with(letters)
     }
 }
@@ -219,7 +234,9 @@ impl RowReader {
     fn of(columns: Vec<Column>) -> Option<Self> {
         let mut by_name: Vec<usize> = (0..columns.len()).collect();
         by_name.cold_sort_by(|one, other| columns[*one].compare(&columns[*other].name));
-        let is_ambiguous = by_name.windows(2).any(|pair| columns[pair[0]].name == columns[pair[1]].name);
+        let is_ambiguous = by_name
+            .windows(2)
+            .any(|pair| columns[pair[0]].name == columns[pair[1]].name);
         (!is_ambiguous && columns.len() <= MAX_COLUMNS).then_some(Self { columns, by_name })
     }
 
@@ -248,7 +265,9 @@ impl RowReader {
                 (position, next) = (bytes.len() - rest.len(), next + usize::from(is_column));
             }
         }
-        let Ok(text) = std::str::from_utf8(bytes) else { return false };
+        let Ok(text) = std::str::from_utf8(bytes) else {
+            return false;
+        };
         let mut reader = Reader::from_text(text, dialect);
         if !matches!(reader.token(), Ok(Token::Object)) {
             return false;
@@ -256,7 +275,8 @@ impl RowReader {
         if position > 0 {
             reader = reader.at(position);
         }
-        self.read_members(text, &mut reader, row, (position > 0).then_some(next)).is_some()
+        self.read_members(text, &mut reader, row, (position > 0).then_some(next))
+            .is_some()
     }
 
     /// Reads a member from [plain] bytes, if it belongs to the column `next` or to none. Returns the rest, and whether it had a
@@ -268,20 +288,34 @@ impl RowReader {
         next: usize,
         row: &mut [Value],
     ) -> Option<(&'a [u8], bool)> {
-        let without_blank = |bytes: &'a [u8]| if let [b' ', rest @ ..] = bytes { rest } else { bytes };
-        let (bytes, column) = (without_blank(bytes), self.columns.get(next));
-        let value = if let Some(length) = column.and_then(|column| column.key.as_ref()?.length_in(bytes)) {
-            bytes.get(length..)?
-        } else {
-            let (name, [b':', value @ ..]) = plain::string(bytes)? else { return None };
-            let Some(index) = self.find(name) else {
-                let value = without_blank(value);
-                let rest = plain::string(value).map(|it| it.1).or_else(|| Some(plain::integer(value)?.1))?;
-                return Some((rest, false));
-            };
-            (index == next).then_some(value)?
+        let without_blank = |bytes: &'a [u8]| {
+            if let [b' ', rest @ ..] = bytes {
+                rest
+            } else {
+                bytes
+            }
         };
-        Some((column?.read_scalar(without_blank(value), row.get_mut(next)?)?, true))
+        let (bytes, column) = (without_blank(bytes), self.columns.get(next));
+        let value =
+            if let Some(length) = column.and_then(|column| column.key.as_ref()?.length_in(bytes)) {
+                bytes.get(length..)?
+            } else {
+                let (name, [b':', value @ ..]) = plain::string(bytes)? else {
+                    return None;
+                };
+                let Some(index) = self.find(name) else {
+                    let value = without_blank(value);
+                    let rest = plain::string(value)
+                        .map(|it| it.1)
+                        .or_else(|| Some(plain::integer(value)?.1))?;
+                    return Some((rest, false));
+                };
+                (index == next).then_some(value)?
+            };
+        Some((
+            column?.read_scalar(without_blank(value), row.get_mut(next)?)?,
+            true,
+        ))
     }
 
     /// Columns beyond the end of `row` are only checked. If the reader has passed some members, `done` says how many of the
@@ -297,11 +331,16 @@ impl RowReader {
         let (mut seen, mut next) = ([0_u64; MAX_COLUMNS / 64], done);
         loop {
             // Members mostly come in the order of the columns.
-            let expected = self.columns.get(next).and_then(|column| column.key.as_ref());
+            let expected = self
+                .columns
+                .get(next)
+                .and_then(|column| column.key.as_ref());
             let index = if expected.is_some_and(|key| reader.skip_expected_key(key, &mut first)) {
                 next
             } else {
-                let Some(name) = reader.key(&mut first).ok()? else { return Some(()) };
+                let Some(name) = reader.key(&mut first).ok()? else {
+                    return Some(());
+                };
                 let Some(index) = self.find(name.as_bytes()) else {
                     if reader.plain_string().is_none() && reader.plain_integer().is_none() {
                         reader.skip().ok()?;
@@ -328,7 +367,9 @@ impl RowReader {
 
     #[inline]
     fn find(&self, name: &[u8]) -> Option<usize> {
-        let found = self.by_name.binary_search_by(|index| self.columns[*index].compare(name));
+        let found = self
+            .by_name
+            .binary_search_by(|index| self.columns[*index].compare(name));
         found.ok().map(|at| self.by_name[at])
     }
 }
@@ -353,8 +394,16 @@ impl RowWriter {
             prefix
         };
         let prefixes: Vec<String> = names.into_iter().enumerate().map(prefix).collect();
-        let length = prefixes.iter().map(|prefix| prefix.len() + VALUE_LENGTH).sum::<usize>() + 2;
-        Self { prefixes, length, dialect }
+        let length = prefixes
+            .iter()
+            .map(|prefix| prefix.len() + VALUE_LENGTH)
+            .sum::<usize>()
+            + 2;
+        Self {
+            prefixes,
+            length,
+            dialect,
+        }
     }
 
     /// Appends the object for a row. Returns `false`, with a part appended, at a value that [`write`](Self::write) leaves to its
@@ -365,7 +414,9 @@ impl RowWriter {
         for (prefix, value) in self.prefixes.iter().zip(row) {
             out.extend_from_slice(prefix.as_bytes());
             match value {
-                Value::Int64(number) => out.extend_from_slice(itoa::Buffer::new().format(*number).as_bytes()),
+                Value::Int64(number) => {
+                    out.extend_from_slice(itoa::Buffer::new().format(*number).as_bytes())
+                }
                 value if is_for_caller(value) => return false,
                 scalar => Writer::new(out, self.dialect).scalar(scalar),
             }
@@ -383,7 +434,13 @@ impl RowWriter {
         row: &[Value],
         other: &mut dyn FnMut(&mut String, usize, &Value) -> bool,
     ) -> Option<String> {
-        let length = |value: &Value| if let Value::String(text) = value { text.as_utf8().len() } else { 0 };
+        let length = |value: &Value| {
+            if let Value::String(text) = value {
+                text.as_utf8().len()
+            } else {
+                0
+            }
+        };
         let mut text = String::with_capacity(self.length + row.iter().map(length).sum::<usize>());
         text.push('{');
         for (index, (prefix, value)) in self.prefixes.iter().zip(row).enumerate() {

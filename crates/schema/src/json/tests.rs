@@ -20,10 +20,19 @@ fn written(value: impl Into<Value>) -> [String; 3] {
 
 #[test]
 fn all_dialects_accept_valid_json() {
-    for json in
-        ["null", " -1.5e-3 ", r#""a\"\u00e9\ud83d\ude00""#, "[]", r#"[1, {"a" : [true,false]}]"#, "-0"]
-    {
-        assert_eq!(DIALECTS.map(|dialect| accepts(json.as_bytes(), dialect)), [true; 3], "{json}");
+    for json in [
+        "null",
+        " -1.5e-3 ",
+        r#""a\"\u00e9\ud83d\ude00""#,
+        "[]",
+        r#"[1, {"a" : [true,false]}]"#,
+        "-0",
+    ] {
+        assert_eq!(
+            DIALECTS.map(|dialect| accepts(json.as_bytes(), dialect)),
+            [true; 3],
+            "{json}"
+        );
     }
 }
 
@@ -33,7 +42,12 @@ fn all_dialects_refuse_invalid_json() {
         {"a":1,} [} \"#;
     let others: [&[u8]; 4] = [b"", b"\"\xff\"", b"\"\\n\xff\"", &[b'['; 100_000]];
     for json in invalid.split_whitespace().map(str::as_bytes).chain(others) {
-        assert_eq!(DIALECTS.map(|dialect| accepts(json, dialect)), [false; 3], "{}", json.escape_ascii());
+        assert_eq!(
+            DIALECTS.map(|dialect| accepts(json, dialect)),
+            [false; 3],
+            "{}",
+            json.escape_ascii()
+        );
     }
 }
 
@@ -50,15 +64,25 @@ fn dialects_differ_in_what_they_accept() {
         (&nested(201), [true, false, true]),
         (&nested(1001), [false, false, false]),
     ] {
-        assert_eq!(DIALECTS.map(|dialect| accepts(json.as_bytes(), dialect)), expected, "{json}");
+        assert_eq!(
+            DIALECTS.map(|dialect| accepts(json.as_bytes(), dialect)),
+            expected,
+            "{json}"
+        );
     }
 }
 
 #[test]
 fn dialects_differ_in_what_they_write() {
-    assert_eq!(written("\u{1f}😀"), [r#""\u001F\uD83D\uDE00""#, r#""\u001F😀""#, r#""\u001f😀""#]);
+    assert_eq!(
+        written("\u{1f}😀"),
+        [r#""\u001F\uD83D\uDE00""#, r#""\u001F😀""#, r#""\u001f😀""#]
+    );
     assert_eq!(written(Decimal::new(12, -2)), ["1.2E+3", "1200", "1.2E+3"]);
-    assert_eq!(written("\"\\/\n\r\t\u{8}\u{c}é"), [r#""\"\\/\n\r\t\b\fé""#; 3]);
+    assert_eq!(
+        written("\"\\/\n\r\t\u{8}\u{c}é"),
+        [r#""\"\\/\n\r\t\b\fé""#; 3]
+    );
     assert_eq!(written(f64::NEG_INFINITY), [r#""-Infinity""#; 3]);
     assert_eq!(written(&b"a"[..]), [r#""YQ==""#; 3]);
 }
@@ -71,8 +95,16 @@ fn half_a_surrogate_pair_does_not_swallow_the_next_character() {
 
 #[test]
 fn errors_have_a_position() {
-    let error = |json: &[u8]| Reader::new(json, &Dialect::CONNECT).skip().unwrap_err().to_string();
-    assert_eq!(error(b"[1 2]"), "expected `,` or `]` in the JSON, but found `2` at byte 3");
+    let error = |json: &[u8]| {
+        Reader::new(json, &Dialect::CONNECT)
+            .skip()
+            .unwrap_err()
+            .to_string()
+    };
+    assert_eq!(
+        error(b"[1 2]"),
+        "expected `,` or `]` in the JSON, but found `2` at byte 3"
+    );
     assert!(error(b"\0\0\0\0\x01{}").contains("schema in a registry"));
 }
 

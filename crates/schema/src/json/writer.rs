@@ -69,15 +69,21 @@ impl<'a, O: Output> Writer<'a, O> {
             Value::Boolean(value) => self.raw(if *value { "true" } else { "false" }),
             Value::Int8(value) => self.number(value),
             Value::Int16(value) => self.number(value),
-            Value::Int32(value) | Value::Date(value) | Value::Time(value) => self.integer(i64::from(*value)),
+            Value::Int32(value) | Value::Date(value) | Value::Time(value) => {
+                self.integer(i64::from(*value))
+            }
             Value::Int64(value) | Value::Timestamp(value) => self.integer(*value),
             Value::Float32(value) => self.float(&java::float_to_string(*value), value.is_finite()),
             Value::Float64(value) => self.float(&java::double_to_string(*value), value.is_finite()),
-            Value::Decimal(value) if self.dialect.plain_decimals => self.raw(&value.to_plain_string()),
+            Value::Decimal(value) if self.dialect.plain_decimals => {
+                self.raw(&value.to_plain_string())
+            }
             Value::Decimal(value) => self.number(value),
             Value::String(text) => self.string(text),
             Value::Bytes(bytes) => self.base64(bytes),
-            Value::Array(_) | Value::Map(_) | Value::Struct(_) => panic!("the caller writes nested values"),
+            Value::Array(_) | Value::Map(_) | Value::Struct(_) => {
+                panic!("the caller writes nested values")
+            }
         }
     }
 
@@ -94,7 +100,8 @@ impl<'a, O: Output> Writer<'a, O> {
         let next_escape = |text: &str| {
             if has_supplementary {
                 // Characters beyond U+FFFF begin with a byte from 0xf0 on.
-                text.bytes().position(|byte| matches!(byte, b'"' | b'\\' | 0..=0x1f | 0xf0..))
+                text.bytes()
+                    .position(|byte| matches!(byte, b'"' | b'\\' | 0..=0x1f | 0xf0..))
             } else {
                 Some(unescaped_length(text.as_bytes())).filter(|length| *length < text.len())
             }
@@ -161,7 +168,11 @@ impl<'a, O: Output> Writer<'a, O> {
     }
 
     fn float(&mut self, text: &str, is_finite: bool) {
-        if is_finite { self.raw(text) } else { self.string(text) }
+        if is_finite {
+            self.raw(text)
+        } else {
+            self.string(text)
+        }
     }
 
     fn escape(&mut self, character: char) {

@@ -14,7 +14,11 @@ pub fn from_connect(schema: &Schema, decimals: Decimals) -> String {
 
 pub(crate) fn generate(schema: &Schema, decimals: Decimals, mapping: Mapping) -> String {
     let json = Generator { decimals, mapping }.schema(schema, None);
-    if mapping.confluent_text { confluent_text::print(&json) } else { json.to_string() }
+    if mapping.confluent_text {
+        confluent_text::print(&json)
+    } else {
+        json.to_string()
+    }
 }
 
 struct Generator {
@@ -29,8 +33,10 @@ impl Generator {
             let fields = schema.fields().into_iter().flatten();
             let choices = fields.map(|field| {
                 if self.mapping.confluent_text && field.schema.name() == Some(ONE_OF) {
-                    return self
-                        .schema(&Schema::clone(&field.schema).with_optional(false), Some(field.index));
+                    return self.schema(
+                        &Schema::clone(&field.schema).with_optional(false),
+                        Some(field.index),
+                    );
                 }
                 with_index(self.required(&field.schema), Some(field.index))
             });
@@ -51,8 +57,8 @@ impl Generator {
             return json!({});
         }
         let typed = |name: &str, connect: &str| json!({ "type": name, "connect.type": connect });
-        let is_numeric =
-            self.decimals == Decimals::Numeric && matches!(schema.logical(), Some(Logical::Decimal { .. }));
+        let is_numeric = self.decimals == Decimals::Numeric
+            && matches!(schema.logical(), Some(Logical::Decimal { .. }));
         let mut made = match schema.kind() {
             Kind::Int8 => typed("integer", "int8"),
             Kind::Int16 => typed("integer", "int16"),
@@ -64,8 +70,17 @@ impl Generator {
             Kind::Boolean => json!({ "type": "boolean" }),
             Kind::String if schema.parameter(ENUM).is_some() => {
                 let prefix = format!("{ENUM}.");
-                let symbols = schema.parameters().iter().filter_map(|(name, _)| name.strip_prefix(&prefix));
-                let symbol = |name: &str| if name == "<NULL>" { Json::Null } else { name.into() };
+                let symbols = schema
+                    .parameters()
+                    .iter()
+                    .filter_map(|(name, _)| name.strip_prefix(&prefix));
+                let symbol = |name: &str| {
+                    if name == "<NULL>" {
+                        Json::Null
+                    } else {
+                        name.into()
+                    }
+                };
                 json!({ "enum": symbols.map(symbol).collect::<Vec<_>>() })
             }
             Kind::String => json!({ "type": "string" }),
@@ -75,14 +90,16 @@ impl Generator {
                 json!({ "type": "object", "connect.type": "map", "additionalProperties": values })
             }
             Kind::Map(keys, values) => {
-                let entry =
-                    json!({ "key": self.schema(keys, Some(0)), "value": self.schema(values, Some(1)) });
+                let entry = json!({ "key": self.schema(keys, Some(0)), "value": self.schema(values, Some(1)) });
                 let items = json!({ "type": "object", "properties": entry });
                 json!({ "type": "array", "connect.type": "map", "items": items })
             }
             Kind::Struct(fields) => {
                 let field = |field: &crate::data::Field| {
-                    (field.name.to_string(), self.schema(&field.schema, Some(field.index)))
+                    (
+                        field.name.to_string(),
+                        self.schema(&field.schema, Some(field.index)),
+                    )
                 };
                 let fields: Map<String, Json> = fields.iter().map(field).collect();
                 let mut object = json!({ "type": "object", "properties": fields });
@@ -107,17 +124,30 @@ impl Generator {
         if let Some(doc) = schema.doc() {
             made["description"] = doc.into();
         }
-        let parameters = schema.parameters().iter().filter(|(name, _)| !name.starts_with(NAMESPACE));
-        let parameters: Map<String, Json> =
-            parameters.map(|(name, value)| (name.to_string(), value.as_str().into())).collect();
+        let parameters = schema
+            .parameters()
+            .iter()
+            .filter(|(name, _)| !name.starts_with(NAMESPACE));
+        let parameters: Map<String, Json> = parameters
+            .map(|(name, value)| (name.to_string(), value.as_str().into()))
+            .collect();
         if !parameters.is_empty() {
             made["connect.parameters"] = parameters.into();
         }
         if let Some(default) = schema.default() {
             let mut text = Vec::new();
-            let defaults =
-                if self.mapping.confluent_text { self.mapping.defaults() } else { Defaults::Always };
-            if (Encoder { decimals: self.decimals, defaults }).encode(schema, default, &mut text).is_ok() {
+            let defaults = if self.mapping.confluent_text {
+                self.mapping.defaults()
+            } else {
+                Defaults::Always
+            };
+            if (Encoder {
+                decimals: self.decimals,
+                defaults,
+            })
+            .encode(schema, default, &mut text)
+            .is_ok()
+            {
                 made["default"] = if self.mapping.confluent_text {
                     String::from_utf8_lossy(&text).into()
                 } else {

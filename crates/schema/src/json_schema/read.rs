@@ -13,8 +13,10 @@ type Result<T> = std::result::Result<T, Error>;
 
 pub(super) fn read(schema: &Schema, json: &[u8]) -> Result<Value> {
     let text = std::str::from_utf8(json).map_err(|_| Error::data("the record is not UTF-8"))?;
-    let mut decoder =
-        Decoder { reader: Reader::from_text(text, &Dialect::STANDARD), budget: ValueBudget::of(json) };
+    let mut decoder = Decoder {
+        reader: Reader::from_text(text, &Dialect::STANDARD),
+        budget: ValueBudget::of(json),
+    };
     let value = decoder.value(schema)?;
     decoder.reader.finish()?;
     Ok(value)
@@ -33,15 +35,23 @@ impl Decoder<'_> {
         }
         if schema.is_json() && self.reader.clone().token()? != Token::Null {
             let mut json = String::new();
-            copy(&mut self.reader, &mut Writer::new(&mut json, &Dialect::STANDARD))?;
+            copy(
+                &mut self.reader,
+                &mut Writer::new(&mut json, &Dialect::STANDARD),
+            )?;
             return Ok(json.into());
         }
         let position = self.reader.position();
         let token = self.reader.token()?;
         let value = match (schema.kind(), &token) {
-            (_, Token::Null) => schema.default().cloned().or(schema.is_optional().then_some(Value::Null)),
+            (_, Token::Null) => schema
+                .default()
+                .cloned()
+                .or(schema.is_optional().then_some(Value::Null)),
             (Kind::Array(items), Token::Array) => Some(self.array(items)?),
-            (Kind::Map(keys, values), Token::Object) if is_string_key(keys) => Some(self.map(values)?),
+            (Kind::Map(keys, values), Token::Object) if is_string_key(keys) => {
+                Some(self.map(values)?)
+            }
             (Kind::Map(keys, values), Token::Array) if !is_string_key(keys) => {
                 Some(self.entries(keys, values)?)
             }
@@ -56,7 +66,9 @@ impl Decoder<'_> {
                 Token::Number(number) => format!("{number:.40}"),
                 other => other.name().to_owned(),
             };
-            Error::data(format!("the JSON has {found} at byte {position}, which is not a value of {schema}"))
+            Error::data(format!(
+                "the JSON has {found} at byte {position}, which is not a value of {schema}"
+            ))
         })
     }
 
@@ -112,20 +124,29 @@ impl Decoder<'_> {
     /// Reads the first member that has the type of the value. Among structs, the one with the most fields in common wins.
     fn union(&mut self, members: &[Field]) -> Result<Value> {
         let token = self.reader.clone().token()?;
-        let fitting =
-            members.iter().filter(|member| !member.schema.is_json() && has_type(&member.schema, &token));
+        let fitting = members
+            .iter()
+            .filter(|member| !member.schema.is_json() && has_type(&member.schema, &token));
         // Text is bytes only if it can be nothing else.
-        let mut member =
-            fitting.min_by_key(|it| matches!((it.schema.kind(), &token), (Kind::Bytes, Token::String(_))));
+        let mut member = fitting
+            .min_by_key(|it| matches!((it.schema.kind(), &token), (Kind::Bytes, Token::String(_))));
         if member.is_none() && token == Token::Object {
-            let schemas: Vec<_> = members.iter().map(|member| (member.index, &*member.schema)).collect();
+            let schemas: Vec<_> = members
+                .iter()
+                .map(|member| (member.index, &*member.schema))
+                .collect();
             let mut common = vec![0; members.len()];
             count_common_fields(&mut self.reader.clone(), &schemas, &mut common)?;
             // `max_by_key` returns the last of several maxima.
-            member = members.iter().rev().max_by_key(|it| common[it.index]).filter(|it| common[it.index] > 0);
+            member = members
+                .iter()
+                .rev()
+                .max_by_key(|it| common[it.index])
+                .filter(|it| common[it.index] > 0);
         }
         let member = member.or_else(|| members.iter().find(|member| member.schema.is_json()));
-        let member = member.ok_or_else(|| Error::data("no member of a union has the type of the value"))?;
+        let member =
+            member.ok_or_else(|| Error::data("no member of a union has the type of the value"))?;
         let mut row = vec![Value::Null; members.len()];
         row[member.index] = self.value(&member.schema)?;
         Ok(Value::Struct(row.into()))
@@ -147,7 +168,9 @@ fn count_common_fields(
     while let Some(name) = reader.key(&mut first)? {
         let mut inner = Vec::new();
         for (index, schema) in schemas {
-            let Some(field) = schema.field(&name) else { continue };
+            let Some(field) = schema.field(&name) else {
+                continue;
+            };
             counts[*index] += 1;
             inner.extend(field.schema.fields().map(|_| (*index, &*field.schema)));
         }
@@ -162,7 +185,9 @@ fn has_type(schema: &Schema, token: &Token<'_>) -> bool {
         (Kind::Int8 | Kind::Int16 | Kind::Int32 | Kind::Int64, Token::Number(number)) => {
             !number.contains(['.', 'e', 'E']) && from_number(schema, number).is_some()
         }
-        (Kind::Float32 | Kind::Bytes, Token::Number(number)) => from_number(schema, number).is_some(),
+        (Kind::Float32 | Kind::Bytes, Token::Number(number)) => {
+            from_number(schema, number).is_some()
+        }
         (Kind::Float64, Token::Number(_))
         | (Kind::Boolean, Token::Boolean(_))
         | (Kind::String | Kind::Bytes, Token::String(_))
@@ -185,7 +210,13 @@ fn from_number(schema: &Schema, number: &str) -> Option<Value> {
         (None, Kind::Int16) => integer(number).map(Value::Int16),
         (None, Kind::Int32) => integer(number).map(Value::Int32),
         (None, Kind::Int64) => integer(number).map(Value::Int64),
-        (None, kind) => float(kind, number.parse().ok().filter(|number: &f64| number.is_finite())?),
+        (None, kind) => float(
+            kind,
+            number
+                .parse()
+                .ok()
+                .filter(|number: &f64| number.is_finite())?,
+        ),
     }
 }
 
@@ -204,12 +235,19 @@ fn from_string(schema: &Schema, text: &str) -> Option<Value> {
 /// Reads an integer, also one written as `1.0` as long as a double holds it exactly.
 fn integer<T: TryFrom<i64>>(number: &str) -> Option<T> {
     let from_double = || {
-        let double =
-            number.parse::<f64>().ok().filter(|double| double.fract() == 0.0 && double.abs() < 9e15)?;
+        let double = number
+            .parse::<f64>()
+            .ok()
+            .filter(|double| double.fract() == 0.0 && double.abs() < 9e15)?;
         #[expect(clippy::cast_possible_truncation, reason = "it is whole and in range")]
         Some(double as i64)
     };
-    number.parse::<i64>().ok().or_else(from_double)?.try_into().ok()
+    number
+        .parse::<i64>()
+        .ok()
+        .or_else(from_double)?
+        .try_into()
+        .ok()
 }
 
 fn float(kind: &Kind, number: f64) -> Option<Value> {

@@ -25,15 +25,30 @@ fn check(schema: &Schema, text: &str, value: Value, expected: &str) {
 
 #[test]
 fn schemas_and_values_survive() {
-    check(&Schema::int8(), r#"{"type":"integer","connect.type":"int8"}"#, Value::Int8(1), "1");
+    check(
+        &Schema::int8(),
+        r#"{"type":"integer","connect.type":"int8"}"#,
+        Value::Int8(1),
+        "1",
+    );
     check(
         &Schema::int64().optional(),
         r#"{"oneOf":[{"type":"null"},{"type":"integer","connect.type":"int64"}]}"#,
         Value::Null,
         "null",
     );
-    check(&Schema::float64(), r#"{"type":"number","connect.type":"float64"}"#, 1.5.into(), "1.5");
-    check(&Schema::bytes(), r#"{"type":"string","connect.type":"bytes"}"#, b"a"[..].into(), r#""YQ==""#);
+    check(
+        &Schema::float64(),
+        r#"{"type":"number","connect.type":"float64"}"#,
+        1.5.into(),
+        "1.5",
+    );
+    check(
+        &Schema::bytes(),
+        r#"{"type":"string","connect.type":"bytes"}"#,
+        b"a"[..].into(),
+        r#""YQ==""#,
+    );
     check(
         &Schema::date(),
         r#"{"type":"integer","connect.type":"int32","title":"org.apache.kafka.connect.data.Date","connect.version":1}"#,
@@ -56,7 +71,10 @@ fn schemas_and_values_survive() {
     );
     let fields = Schema::structure()
         .field("b", Schema::string().optional())
-        .field("a", Schema::array(Schema::map(Schema::string(), Schema::boolean())));
+        .field(
+            "a",
+            Schema::array(Schema::map(Schema::string(), Schema::boolean())),
+        );
     check(
         &fields.build().unwrap().with_name("n.R"),
         r#"{"type":"object","title":"n.R","properties":{
@@ -71,7 +89,8 @@ fn schemas_and_values_survive() {
 #[test]
 fn a_property_can_be_left_out() {
     let schema =
-        parse(r#"{"type":"object","properties":{"a":{"type":"string"},"b":{"type":"boolean"}}}"#).unwrap();
+        parse(r#"{"type":"object","properties":{"a":{"type":"string"},"b":{"type":"boolean"}}}"#)
+            .unwrap();
     let (value, mut bytes) = (Value::Struct([Value::Null, true.into()].into()), Vec::new());
     schema.write(&value, Decimals::Base64, &mut bytes).unwrap();
     assert_eq!(bytes, br#"{"b":true}"#);
@@ -93,7 +112,10 @@ fn choices_are_structs() {
     for (json, value) in [
         ("null", Value::Null),
         (r#""x""#, row(0, "x".into())),
-        (r#"{"a":1}"#, row(1, Value::Struct([Value::Int64(1)].into()))),
+        (
+            r#"{"a":1}"#,
+            row(1, Value::Struct([Value::Int64(1)].into())),
+        ),
         (r#"{"a":1,"b":2}"#, row(2, two)),
     ] {
         assert_eq!(schema.read(json.as_bytes()), Ok(value.clone()));
@@ -117,16 +139,29 @@ fn schemas_that_people_write_are_understood() {
         "both":{"allOf":[{"$ref":"#/definitions/Work"},{"properties":{"since":{"type":"number"}}}]},
         "fixed":{"const":"x"}},
         "definitions":{"Work":{"type":"object","properties":{"firm":{"type":"string"}}}}}"##;
-    let schema = JsonSchema::parse(text, [("address.json", used)]).unwrap().schema().clone();
+    let schema = JsonSchema::parse(text, [("address.json", used)])
+        .unwrap()
+        .schema()
+        .clone();
     let kinds: Vec<String> = schema
         .fields()
         .unwrap()
         .iter()
         .map(|field| {
-            let inner =
-                field.schema.fields().into_iter().flatten().map(|it| it.name.to_string()).collect::<Vec<_>>();
+            let inner = field
+                .schema
+                .fields()
+                .into_iter()
+                .flatten()
+                .map(|it| it.name.to_string())
+                .collect::<Vec<_>>();
             let optional = if field.schema.is_optional() { "?" } else { "" };
-            format!("{} {}{optional} {}", field.name, field.schema.kind().name(), inner.join(","))
+            format!(
+                "{} {}{optional} {}",
+                field.name,
+                field.schema.kind().name(),
+                inner.join(",")
+            )
         })
         .collect();
     let expected = [
@@ -141,7 +176,14 @@ fn schemas_that_people_write_are_understood() {
     ];
     assert_eq!(kinds, expected);
     assert_eq!(schema.field("id").unwrap().schema.doc(), Some("who"));
-    assert_eq!(schema.field("kind").unwrap().schema.parameter("io.confluent.connect.json.Enum.b"), Some("b"));
+    assert_eq!(
+        schema
+            .field("kind")
+            .unwrap()
+            .schema
+            .parameter("io.confluent.connect.json.Enum.b"),
+        Some("b")
+    );
 }
 
 #[test]
@@ -160,7 +202,10 @@ fn damaged_schemas_are_refused() {
 #[test]
 fn values_of_another_type_are_errors() {
     let schema = |kind: Schema| JsonSchema(kind.into());
-    let row = Schema::structure().field("a", Schema::int32()).build().unwrap();
+    let row = Schema::structure()
+        .field("a", Schema::int32())
+        .build()
+        .unwrap();
     for (schema, text) in [
         (schema(Schema::int32()), "\"a\""),
         (schema(Schema::int8()), "300"),
@@ -171,7 +216,10 @@ fn values_of_another_type_are_errors() {
         (schema(Schema::bytes()), "\"*\""),
         (schema(row), "[]"),
     ] {
-        assert!(matches!(schema.read(text.as_bytes()), Err(Error::Data(_))), "{text}");
+        assert!(
+            matches!(schema.read(text.as_bytes()), Err(Error::Data(_))),
+            "{text}"
+        );
     }
     assert_eq!(schema(Schema::int32()).read(b"1.0"), Ok(1.into()));
 }
@@ -179,8 +227,9 @@ fn values_of_another_type_are_errors() {
 /// Two bytes stand for a struct with ten thousand fields.
 #[test]
 fn small_records_do_not_become_huge_values() {
-    let fields = (0..10_000)
-        .fold(Schema::structure(), |all, index| all.field(format!("f{index}"), Schema::int8().optional()));
+    let fields = (0..10_000).fold(Schema::structure(), |all, index| {
+        all.field(format!("f{index}"), Schema::int8().optional())
+    });
     let schema = JsonSchema(Schema::array(fields.build().unwrap()).into());
     assert!(matches!(schema.schema().kind(), Kind::Array(_)));
     let text = format!("[{}{{}}]", "{},".repeat(5_000));

@@ -174,11 +174,17 @@ impl Tree {
     }
 
     pub(crate) fn normalized_text(&self) -> String {
-        self.document.to_text(Layout { sorted: true, numbers: Numbers::Decimals })
+        self.document.to_text(Layout {
+            sorted: true,
+            numbers: Numbers::Decimals,
+        })
     }
 
     pub(crate) fn rounded_text(&self) -> String {
-        self.document.to_text(Layout { sorted: true, numbers: Numbers::Doubles })
+        self.document.to_text(Layout {
+            sorted: true,
+            numbers: Numbers::Doubles,
+        })
     }
 
     /// Whether a node stands for only some keywords of its object.
@@ -188,7 +194,11 @@ impl Tree {
 
     /// Follows a reference.
     pub(super) fn target(&self, id: NodeId) -> NodeId {
-        if let Kind::Reference(target) = self[id].kind { target } else { id }
+        if let Kind::Reference(target) = self[id].kind {
+            target
+        } else {
+            id
+        }
     }
 
     /// Returns the annotations of the object from which a node comes.
@@ -242,8 +252,12 @@ impl Kind {
 
 impl Object {
     pub(super) fn property(&self, name: &str) -> Option<NodeId> {
-        let found = self.by_name.binary_search_by(|position| (*self.properties[*position].0).cmp(name));
-        found.ok().map(|index| self.properties[self.by_name[index]].1)
+        let found = self
+            .by_name
+            .binary_search_by(|position| (*self.properties[*position].0).cmp(name));
+        found
+            .ok()
+            .map(|index| self.properties[self.by_name[index]].1)
     }
 }
 
@@ -259,15 +273,25 @@ impl Criterion {
 
 impl Additional {
     pub(super) fn schema(self) -> Option<NodeId> {
-        if let Self::Schema(id) = self { Some(id) } else { None }
+        if let Self::Schema(id) = self {
+            Some(id)
+        } else {
+            None
+        }
     }
 }
 
 impl Pattern {
     /// Returns whether the pattern occurs in a text, or `None` if it cannot be compiled or takes too many steps.
     fn occurs_in(&self, text: &str) -> Option<bool> {
-        let compiled = self.compiled.get_or_init(|| java::regex::Pattern::new(&self.text).ok());
-        compiled.as_ref()?.find(text).ok().map(|found| found.is_some())
+        let compiled = self
+            .compiled
+            .get_or_init(|| java::regex::Pattern::new(&self.text).ok());
+        compiled
+            .as_ref()?
+            .find(text)
+            .ok()
+            .map(|found| found.is_some())
     }
 }
 
@@ -276,9 +300,16 @@ fn is_multiple(number: &Decimal, divisor: &Decimal) -> bool {
     /// A number has at most 1,000 digits, so more factors of ten than this change nothing.
     const MAX_SHIFT: u64 = 4_000;
     let shift = i64::from(divisor.scale()) - i64::from(number.scale());
-    let power =
-        num_bigint::BigInt::from(10).pow(u32::try_from(shift.unsigned_abs().min(MAX_SHIFT)).unwrap_or(0));
-    let (number, divisor) = (number.unscaled().into_owned(), divisor.unscaled().into_owned());
-    let (number, divisor) = if shift >= 0 { (number * power, divisor) } else { (number, divisor * power) };
+    let power = num_bigint::BigInt::from(10)
+        .pow(u32::try_from(shift.unsigned_abs().min(MAX_SHIFT)).unwrap_or(0));
+    let (number, divisor) = (
+        number.unscaled().into_owned(),
+        divisor.unscaled().into_owned(),
+    );
+    let (number, divisor) = if shift >= 0 {
+        (number * power, divisor)
+    } else {
+        (number, divisor * power)
+    };
     divisor.bits() > 0 && (number % divisor).bits() == 0
 }

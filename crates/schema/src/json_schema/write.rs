@@ -10,8 +10,17 @@ use crate::{
 type Result<T> = std::result::Result<T, Error>;
 
 /// Appends a value of a schema as JSON.
-pub fn to_json(schema: &Schema, value: &Value, decimals: Decimals, bytes: &mut Vec<u8>) -> Result<()> {
-    Encoder { decimals, defaults: Defaults::Always }.encode(schema, value, bytes)
+pub fn to_json(
+    schema: &Schema,
+    value: &Value,
+    decimals: Decimals,
+    bytes: &mut Vec<u8>,
+) -> Result<()> {
+    Encoder {
+        decimals,
+        defaults: Defaults::Always,
+    }
+    .encode(schema, value, bytes)
 }
 
 /// Checks that a record is JSON, and appends it without white space.
@@ -41,7 +50,9 @@ pub(super) fn copy(reader: &mut Reader<'_>, out: &mut Writer<'_, impl Output>) -
             }
         }
         loop {
-            let Some((is_object, first)) = open.last_mut() else { return Ok(()) };
+            let Some((is_object, first)) = open.last_mut() else {
+                return Ok(());
+            };
             let separator = if *first { "" } else { "," };
             if *is_object && let Some(name) = reader.key(first)? {
                 out.raw(separator);
@@ -84,21 +95,32 @@ impl Encoder {
             }
             (Kind::Map(keys, values), Value::Map(entries)) if is_string_key(keys) => {
                 json.object(entries, |json, (key, value)| {
-                    json.key(key.as_str().ok_or_else(|| Error::data("a key of a map is not a string"))?);
+                    json.key(
+                        key.as_str()
+                            .ok_or_else(|| Error::data("a key of a map is not a string"))?,
+                    );
                     self.value(json, values, value)
                 })?;
             }
-            (Kind::Map(keys, values), Value::Map(entries)) => json.array(entries, |json, (key, value)| {
-                json.object([("key", keys, key), ("value", values, value)], |json, (name, schema, value)| {
-                    json.key(name);
-                    self.value(json, schema, value)
-                })
-            })?,
+            (Kind::Map(keys, values), Value::Map(entries)) => {
+                json.array(entries, |json, (key, value)| {
+                    json.object(
+                        [("key", keys, key), ("value", values, value)],
+                        |json, (name, schema, value)| {
+                            json.key(name);
+                            self.value(json, schema, value)
+                        },
+                    )
+                })?
+            }
             (Kind::Struct(fields), Value::Struct(values)) if fields.len() == values.len() => {
                 self.structure(json, schema, fields, values)?;
             }
             (_, Value::Array(_) | Value::Map(_) | Value::Struct(_)) => {
-                return Err(Error::data(format!("a {} cannot be written as {schema}", value.java_class())));
+                return Err(Error::data(format!(
+                    "a {} cannot be written as {schema}",
+                    value.java_class()
+                )));
             }
             (_, scalar) => json.scalar(scalar),
         }
@@ -119,17 +141,21 @@ impl Encoder {
                 json.raw("null");
                 return Ok(());
             }
-            let (field, value) = member.ok_or_else(|| Error::data("no member of a union has a value"))?;
+            let (field, value) =
+                member.ok_or_else(|| Error::data("no member of a union has a value"))?;
             return self.value(json, &field.schema, value);
         }
         // A property that cannot be null is left out. So is one that is JSON, whose schema may not allow null.
         let is_present = |(field, value): &(&Field, &Value)| {
             let schema = &field.schema;
-            !value.is_null() || (schema.is_optional() && !schema.is_json()) || schema.default().is_some()
+            !value.is_null()
+                || (schema.is_optional() && !schema.is_json())
+                || schema.default().is_some()
         };
         json.object(members.filter(is_present), |json, (field, value)| {
             json.key(&field.name);
-            self.value(json, &field.schema, value).map_err(|error| error.in_field(&field.name))
+            self.value(json, &field.schema, value)
+                .map_err(|error| error.in_field(&field.name))
         })
     }
 }

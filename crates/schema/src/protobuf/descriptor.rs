@@ -21,15 +21,25 @@ impl<'a> Decoded<'a> {
     }
 
     fn all(&self, number: u32) -> impl Iterator<Item = Encoded<'a>> {
-        self.0.iter().filter(move |(known, _)| *known == number).map(|(_, value)| *value)
+        self.0
+            .iter()
+            .filter(move |(known, _)| *known == number)
+            .map(|(_, value)| *value)
     }
 
     fn parts(&self, number: u32) -> impl Iterator<Item = &'a [u8]> {
-        self.all(number).filter_map(|value| if let Encoded::Bytes(part) = value { Some(part) } else { None })
+        self.all(number).filter_map(|value| {
+            if let Encoded::Bytes(part) = value {
+                Some(part)
+            } else {
+                None
+            }
+        })
     }
 
     fn texts(&self, number: u32) -> impl Iterator<Item = String> {
-        self.parts(number).map(|part| String::from_utf8_lossy(part).into_owned())
+        self.parts(number)
+            .map(|part| String::from_utf8_lossy(part).into_owned())
     }
 
     fn text(&self, number: u32) -> Option<String> {
@@ -37,7 +47,10 @@ impl<'a> Decoded<'a> {
     }
 
     /// Returns the values of an `int32`, packed or not.
-    #[expect(clippy::cast_possible_truncation, reason = "Protobuf cuts integers that are too long")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "Protobuf cuts integers that are too long"
+    )]
     fn integers(&self, number: u32) -> Vec<i32> {
         let mut values: Vec<Encoded<'a>> = self.all(number).collect();
         for mut packed in self.parts(number).map(Input) {
@@ -45,7 +58,13 @@ impl<'a> Decoded<'a> {
         }
         values
             .into_iter()
-            .filter_map(|it| if let Encoded::Varint(it) = it { Some(it as i32) } else { None })
+            .filter_map(|it| {
+                if let Encoded::Varint(it) = it {
+                    Some(it as i32)
+                } else {
+                    None
+                }
+            })
             .collect()
     }
 

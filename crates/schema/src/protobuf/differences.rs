@@ -24,7 +24,12 @@ pub(super) struct Change {
 impl Change {
     pub(super) fn into_incompatibility(self) -> Option<Difference> {
         let (description, advice) = self.problem?;
-        Some(Difference { kind: self.kind, path: self.path, description, advice })
+        Some(Difference {
+            kind: self.kind,
+            path: self.path,
+            description,
+            advice,
+        })
     }
 }
 
@@ -40,11 +45,22 @@ pub(super) fn changes(reader: &File, writer: &File) -> Vec<Change> {
     };
     comparison.files();
     if comparison.steps > MAX_STEPS {
-        let Difference { kind, path, description, advice } = Difference::too_complex("#/");
-        return vec![Change { kind, path, problem: Some((description, advice)) }];
+        let Difference {
+            kind,
+            path,
+            description,
+            advice,
+        } = Difference::too_complex("#/");
+        return vec![Change {
+            kind,
+            path,
+            problem: Some((description, advice)),
+        }];
     }
     let mut seen = HashSet::new();
-    comparison.changes.retain(|change| seen.insert((change.kind, change.path.clone())));
+    comparison
+        .changes
+        .retain(|change| seen.insert((change.kind, change.path.clone())));
     comparison.changes
 }
 
@@ -78,9 +94,15 @@ impl<'a> Comparison<'a> {
     fn files(&mut self) {
         let (reader, writer) = (&self.reader.source, &self.writer.source);
         if reader.package != writer.package {
-            let [new, old] =
-                [reader, writer].map(|it| if it.package.is_empty() { "(none)" } else { &it.package });
-            let description = format!("the package is `{new}` in the reader and `{old}` in the writer");
+            let [new, old] = [reader, writer].map(|it| {
+                if it.package.is_empty() {
+                    "(none)"
+                } else {
+                    &it.package
+                }
+            });
+            let description =
+                format!("the package is `{new}` in the reader and `{old}` in the writer");
             self.refuse(
                 "PACKAGE_CHANGED",
                 "#/".to_owned(),
@@ -90,7 +112,10 @@ impl<'a> Comparison<'a> {
         }
         self.definitions(
             "#",
-            [(&reader.package, &reader.definitions), (&writer.package, &writer.definitions)],
+            [
+                (&reader.package, &reader.definitions),
+                (&writer.package, &writer.definitions),
+            ],
         );
         let mut next = 0;
         while next < self.pairs.len() && self.steps <= MAX_STEPS {
@@ -104,8 +129,9 @@ impl<'a> Comparison<'a> {
             );
             next += 1;
         }
-        let mut incompatible: Vec<usize> =
-            (0..next).filter(|pair| self.pairs[*pair].is_incompatible).collect();
+        let mut incompatible: Vec<usize> = (0..next)
+            .filter(|pair| self.pairs[*pair].is_incompatible)
+            .collect();
         while let Some(pair) = incompatible.pop() {
             for (change, user) in std::mem::take(&mut self.pairs[pair].users) {
                 self.changes.push(change);
@@ -115,11 +141,19 @@ impl<'a> Comparison<'a> {
     }
 
     fn note(&mut self, kind: &'static str, path: String) {
-        self.changes.push(Change { kind, path, problem: None });
+        self.changes.push(Change {
+            kind,
+            path,
+            problem: None,
+        });
     }
 
     fn refuse(&mut self, kind: &'static str, path: String, description: String, advice: &str) {
-        self.changes.push(Change { kind, path, problem: Some((description, advice.to_owned())) });
+        self.changes.push(Change {
+            kind,
+            path,
+            problem: Some((description, advice.to_owned())),
+        });
         if let Some(pair) = self.current {
             self.pairs[pair].is_incompatible = true;
         }
@@ -128,13 +162,18 @@ impl<'a> Comparison<'a> {
     /// Compares what the reader and the writer define in a scope.
     fn definitions(&mut self, outer: &str, [reader, writer]: [(&str, &'a Definitions); 2]) {
         let messages = |file: &'a File, (scope, definitions): (&str, &'a Definitions)| {
-            let linked = definitions.messages.iter().enumerate().filter_map(|(index, it)| {
-                let Type::Message(message) = file.types.get(&super::syntax::qualified(scope, &it.name))?
-                else {
-                    return None;
-                };
-                Some((it.name.as_str(), (index, &file.messages[*message])))
-            });
+            let linked = definitions
+                .messages
+                .iter()
+                .enumerate()
+                .filter_map(|(index, it)| {
+                    let Type::Message(message) =
+                        file.types.get(&super::syntax::qualified(scope, &it.name))?
+                    else {
+                        return None;
+                    };
+                    Some((it.name.as_str(), (index, &file.messages[*message])))
+                });
             linked.collect::<Vec<_>>()
         };
         for (name, pair) in paired(messages(self.reader, reader), messages(self.writer, writer)) {
@@ -149,15 +188,22 @@ impl<'a> Comparison<'a> {
                 }
                 (Some((_, added)), None) if !added.is_map_entry => self.note("MESSAGE_ADDED", path),
                 (None, Some((_, removed))) if !removed.is_map_entry => {
-                    let description =
-                        format!("the reader lacks the writer's message `{}`", removed.full_name());
+                    let description = format!(
+                        "the reader lacks the writer's message `{}`",
+                        removed.full_name()
+                    );
                     let advice = "keep the message in both schemas, even if no field has its type";
                     self.refuse("MESSAGE_REMOVED", path, description, advice);
                 }
                 _ => {}
             }
         }
-        let enums = |it: &'a Definitions| it.enums.iter().map(|it| (it.name.as_str(), &**it)).collect();
+        let enums = |it: &'a Definitions| {
+            it.enums
+                .iter()
+                .map(|it| (it.name.as_str(), &**it))
+                .collect()
+        };
         for (name, pair) in paired(enums(reader.1), enums(writer.1)) {
             let path = format!("{outer}/{name}");
             match pair {
@@ -169,7 +215,12 @@ impl<'a> Comparison<'a> {
     }
 
     fn enums(&mut self, path: &str, reader: &'a Enum, writer: &'a Enum) {
-        let values = |it: &'a Enum| it.values.iter().map(|value| (value.number, &value.name)).collect();
+        let values = |it: &'a Enum| {
+            it.values
+                .iter()
+                .map(|value| (value.number, &value.name))
+                .collect()
+        };
         for (number, pair) in paired(values(reader), values(writer)) {
             self.steps += 1;
             let kind = match pair {
@@ -188,11 +239,22 @@ impl<'a> Comparison<'a> {
             return;
         }
         let deleted_oneofs = self.oneofs(path, reader, writer);
-        let fields = |it: &'a Message| it.fields.iter().map(|field| (field.number, field)).collect();
+        let fields = |it: &'a Message| {
+            it.fields
+                .iter()
+                .map(|field| (field.number, field))
+                .collect()
+        };
         for (number, pair) in paired(fields(reader), fields(writer)) {
             let place = |message: &'a Message, field: &'a Field| {
-                let oneof = oneof_name(message, field).map(|name| format!("/{name}")).unwrap_or_default();
-                Place { path: format!("{path}{oneof}/{number}"), message, field }
+                let oneof = oneof_name(message, field)
+                    .map(|name| format!("/{name}"))
+                    .unwrap_or_default();
+                Place {
+                    path: format!("{path}{oneof}/{number}"),
+                    message,
+                    field,
+                }
             };
             match pair {
                 (Some(new), Some(old)) => self.fields(&place(reader, new), old),
@@ -203,21 +265,43 @@ impl<'a> Comparison<'a> {
                 (None, None) => {}
             }
         }
-        self.definitions(path, [reader, writer].map(|it| (it.full_name(), &it.syntax.definitions)));
+        self.definitions(
+            path,
+            [reader, writer].map(|it| (it.full_name(), &it.syntax.definitions)),
+        );
     }
 
     /// Compares which fields exclude each other. Returns the writer's `oneof`s of which the reader has nothing left.
-    fn oneofs(&mut self, outer: &str, reader: &'a Message, writer: &'a Message) -> BTreeSet<&'a str> {
+    fn oneofs(
+        &mut self,
+        outer: &str,
+        reader: &'a Message,
+        writer: &'a Message,
+    ) -> BTreeSet<&'a str> {
         let in_reader = |number: i32| reader.field(number.cast_unsigned()).is_some();
-        let oneofs = |it: &'a Message| it.syntax.oneofs.iter().map(|it| (it.name.as_str(), it)).collect();
+        let oneofs = |it: &'a Message| {
+            it.syntax
+                .oneofs
+                .iter()
+                .map(|it| (it.name.as_str(), it))
+                .collect()
+        };
         let mut deleted = BTreeSet::new();
         for (name, (new, old)) in paired(oneofs(reader), oneofs(writer)) {
             let path = format!("{outer}/{name}");
             let members = new.iter().flat_map(|oneof| &oneof.fields);
-            let known: Vec<&Field> =
-                members.filter_map(|it| writer.field(it.number.cast_unsigned())).collect();
+            let known: Vec<&Field> = members
+                .filter_map(|it| writer.field(it.number.cast_unsigned()))
+                .collect();
             let single = known.iter().filter(|field| field.oneof.is_none()).count();
-            if single + known.iter().filter_map(|field| field.oneof).collect_set().len() > 1 {
+            if single
+                + known
+                    .iter()
+                    .filter_map(|field| field.oneof)
+                    .collect_set()
+                    .len()
+                > 1
+            {
                 let names: Vec<&str> = known.iter().take(10).map(|field| field.name()).collect();
                 let description = format!(
                     "the reader's oneof `{}.{name}` holds only one of `{}`, and the writer can set several",
@@ -229,7 +313,8 @@ impl<'a> Comparison<'a> {
                 } else {
                     "FIELD_MOVED_TO_EXISTING_ONEOF"
                 };
-                let advice = "leave these fields where they are, and give the oneof fields with new numbers";
+                let advice =
+                    "leave these fields where they are, and give the oneof fields with new numbers";
                 self.refuse(kind, path.clone(), description, advice);
             }
             match (new, old) {
@@ -248,7 +333,10 @@ impl<'a> Comparison<'a> {
 
     fn added(&mut self, place: Place<'_>) {
         if place.field.is_required() {
-            let description = format!("the reader requires {}, which the writer lacks", place.name());
+            let description = format!(
+                "the reader requires {}, which the writer lacks",
+                place.name()
+            );
             self.refuse(
                 "REQUIRED_FIELD_ADDED",
                 place.path,
@@ -257,20 +345,30 @@ impl<'a> Comparison<'a> {
             );
         } else {
             self.note(
-                if place.field.oneof.is_some() { "ONEOF_FIELD_ADDED" } else { "FIELD_ADDED" },
+                if place.field.oneof.is_some() {
+                    "ONEOF_FIELD_ADDED"
+                } else {
+                    "FIELD_ADDED"
+                },
                 place.path,
             );
         }
     }
 
     fn removed(&mut self, place: Place<'_>) {
-        let advice = "keep the field in both schemas, with `[deprecated = true]` if it is no longer used";
+        let advice =
+            "keep the field in both schemas, with `[deprecated = true]` if it is no longer used";
         if let Some(oneof) = oneof_name(place.message, place.field) {
-            let description =
-                format!("the reader lacks {}, a member of the writer's oneof `{oneof}`", place.name());
+            let description = format!(
+                "the reader lacks {}, a member of the writer's oneof `{oneof}`",
+                place.name()
+            );
             self.refuse("ONEOF_FIELD_REMOVED", place.path, description, advice);
         } else if place.field.is_required() {
-            let description = format!("the reader lacks {}, which the writer requires", place.name());
+            let description = format!(
+                "the reader lacks {}, which the writer requires",
+                place.name()
+            );
             self.refuse("REQUIRED_FIELD_REMOVED", place.path, description, advice);
         } else {
             self.note("FIELD_REMOVED", place.path);
@@ -295,28 +393,51 @@ impl<'a> Comparison<'a> {
                 self.labels(place, old);
             }
             (Some(_), None) => {
-                self.retyped("FIELD_KIND_CHANGED", place, "map", self.writer.type_name(old.type_));
+                self.retyped(
+                    "FIELD_KIND_CHANGED",
+                    place,
+                    "map",
+                    self.writer.type_name(old.type_),
+                );
             }
             (None, Some(_)) => {
-                self.retyped("FIELD_KIND_CHANGED", place, self.reader.type_name(new.type_), "map");
+                self.retyped(
+                    "FIELD_KIND_CHANGED",
+                    place,
+                    self.reader.type_name(new.type_),
+                    "map",
+                );
             }
         }
     }
 
     fn labels(&mut self, place: &Place<'a>, old: &Field) {
-        let (Some(label), Some(old_label)) = (place.field.syntax.label, old.syntax.label) else { return };
-        match family(old.type_).filter(|it| label != old_label && Some(*it) == family(place.field.type_)) {
+        let (Some(label), Some(old_label)) = (place.field.syntax.label, old.syntax.label) else {
+            return;
+        };
+        match family(old.type_)
+            .filter(|it| label != old_label && Some(*it) == family(place.field.type_))
+        {
             None => {}
-            Some(Scalar::Bytes) => self.note("FIELD_STRING_OR_BYTES_LABEL_CHANGED", place.path.clone()),
-            Some(_) => self.retyped("FIELD_NUMERIC_LABEL_CHANGED", place, label.name(), old_label.name()),
+            Some(Scalar::Bytes) => {
+                self.note("FIELD_STRING_OR_BYTES_LABEL_CHANGED", place.path.clone())
+            }
+            Some(_) => self.retyped(
+                "FIELD_NUMERIC_LABEL_CHANGED",
+                place,
+                label.name(),
+                old_label.name(),
+            ),
         }
     }
 
     fn types(&mut self, place: &Place<'a>, new: Type, old: Type) {
         let kind = match (new, old) {
             (Type::Message(new), Type::Message(old)) => {
-                let [reader, writer] =
-                    [&self.reader.messages[new].declaration, &self.writer.messages[old].declaration];
+                let [reader, writer] = [
+                    &self.reader.messages[new].declaration,
+                    &self.writer.messages[old].declaration,
+                ];
                 if reader.local_name() == writer.local_name() {
                     if reader.file.is_some() || writer.file.is_some() {
                         self.compare_later(place, (new, old));
@@ -329,11 +450,19 @@ impl<'a> Comparison<'a> {
             _ if family(new) == family(old) => return,
             _ => "FIELD_SCALAR_KIND_CHANGED",
         };
-        self.retyped(kind, place, self.reader.type_name(new), self.writer.type_name(old));
+        self.retyped(
+            kind,
+            place,
+            self.reader.type_name(new),
+            self.writer.type_name(old),
+        );
     }
 
     fn retyped(&mut self, kind: &'static str, place: &Place<'_>, new: &str, old: &str) {
-        let description = format!("{} is `{new}` in the reader and `{old}` in the writer", place.name());
+        let description = format!(
+            "{} is `{new}` in the reader and `{old}` in the writer",
+            place.name()
+        );
         self.refuse(
             kind,
             place.path.clone(),
@@ -343,16 +472,31 @@ impl<'a> Comparison<'a> {
     }
 
     fn compare_later(&mut self, place: &Place<'_>, messages: (usize, usize)) {
-        let index = *self.pair_indexes.entry(messages).or_insert(self.pairs.len());
+        let index = *self
+            .pair_indexes
+            .entry(messages)
+            .or_insert(self.pairs.len());
         if index == self.pairs.len() {
-            self.pairs.push(Pair { messages, is_incompatible: false, users: Vec::new() });
+            self.pairs.push(Pair {
+                messages,
+                is_incompatible: false,
+                users: Vec::new(),
+            });
         }
         let type_ = self.reader.messages[messages.0].full_name();
-        let description =
-            format!("the type `{type_}` of {} differs between the reader and the writer", place.name());
-        let problem =
-            Some((description, "refer to a compatible version of the file with that type".to_owned()));
-        let change = Change { kind: "FIELD_NAMED_TYPE_CHANGED", path: place.path.clone(), problem };
+        let description = format!(
+            "the type `{type_}` of {} differs between the reader and the writer",
+            place.name()
+        );
+        let problem = Some((
+            description,
+            "refer to a compatible version of the file with that type".to_owned(),
+        ));
+        let change = Change {
+            kind: "FIELD_NAMED_TYPE_CHANGED",
+            path: place.path.clone(),
+            problem,
+        };
         self.pairs[index].users.push((change, self.current));
     }
 }
@@ -369,14 +513,17 @@ impl Place<'_> {
 }
 
 fn oneof_name<'a>(message: &'a Message, field: &Field) -> Option<&'a str> {
-    field.oneof.map(|index| message.syntax.oneofs[index].name.as_str())
+    field
+        .oneof
+        .map(|index| message.syntax.oneofs[index].name.as_str())
 }
 
 /// Returns the same scalar for all types that can read each other, and `None` for messages.
 fn family(type_: Type) -> Option<Scalar> {
     Some(match type_ {
         Type::Message(_) => return None,
-        Type::Enum(_) | Type::Scalar(Scalar::Int32 | Scalar::Uint32 | Scalar::Uint64 | Scalar::Bool) => {
+        Type::Enum(_)
+        | Type::Scalar(Scalar::Int32 | Scalar::Uint32 | Scalar::Uint64 | Scalar::Bool) => {
             Scalar::Int64
         }
         Type::Scalar(Scalar::Sint32) => Scalar::Sint64,
@@ -388,9 +535,16 @@ fn family(type_: Type) -> Option<Scalar> {
 }
 
 /// Returns the reader's and the writer's item for each key.
-fn paired<K: Ord, T>(reader: Vec<(K, T)>, writer: Vec<(K, T)>) -> BTreeMap<K, (Option<T>, Option<T>)> {
+fn paired<K: Ord, T>(
+    reader: Vec<(K, T)>,
+    writer: Vec<(K, T)>,
+) -> BTreeMap<K, (Option<T>, Option<T>)> {
     let mut pairs = BTreeMap::<K, (Option<T>, Option<T>)>::new();
-    reader.into_iter().for_each(|(key, item)| pairs.entry(key).or_default().0 = Some(item));
-    writer.into_iter().for_each(|(key, item)| pairs.entry(key).or_default().1 = Some(item));
+    reader
+        .into_iter()
+        .for_each(|(key, item)| pairs.entry(key).or_default().0 = Some(item));
+    writer
+        .into_iter()
+        .for_each(|(key, item)| pairs.entry(key).or_default().1 = Some(item));
     pairs
 }

@@ -16,7 +16,11 @@ type Result<T> = std::result::Result<T, Error>;
 
 /// Returns what [`from_connect`](super::from_connect()) returned in the release with data format 2.
 pub fn earlier_form(schema: &Schema, nulls: Nulls) -> Result<String> {
-    let mut generator = Generator { nulls, imports: BTreeSet::new(), anonymous: 0 };
+    let mut generator = Generator {
+        nulls,
+        imports: BTreeSet::new(),
+        anonymous: 0,
+    };
     let (package, name) = match schema.name().and_then(|name| name.rsplit_once('.')) {
         Some((package, name)) => (Some(package), name.to_owned()),
         None => (None, generator.name(schema)),
@@ -53,7 +57,11 @@ struct FieldType {
 
 impl FieldType {
     fn simple(name: &str) -> Self {
-        Self { name: name.to_owned(), parameters: Vec::new(), message: String::new() }
+        Self {
+            name: name.to_owned(),
+            parameters: Vec::new(),
+            message: String::new(),
+        }
     }
 }
 
@@ -61,14 +69,24 @@ impl Generator {
     fn name(&mut self, schema: &Schema) -> String {
         self.anonymous += 1;
         match schema.name() {
-            Some(name) if !name.starts_with(UNION) => name.rsplit('.').next().unwrap_or_default().to_owned(),
+            Some(name) if !name.starts_with(UNION) => {
+                name.rsplit('.').next().unwrap_or_default().to_owned()
+            }
             _ => format!("{DEFAULT_NAME}{}", self.anonymous),
         }
     }
 
-    fn message(&mut self, schema: &Schema, name: &str, indent: &str, text: &mut String) -> Result<()> {
+    fn message(
+        &mut self,
+        schema: &Schema,
+        name: &str,
+        indent: &str,
+        text: &mut String,
+    ) -> Result<()> {
         let Some(fields) = schema.fields() else {
-            return Err(Error::schema(format!("{schema} is no struct, and Protobuf has only messages")));
+            return Err(Error::schema(format!(
+                "{schema} is no struct, and Protobuf has only messages"
+            )));
         };
         checked(name)?;
         let inner = format!("{indent}  ");
@@ -81,9 +99,16 @@ impl Generator {
         };
         let mut numbers = Numbers::of(fields);
         for field in fields {
-            if field.schema.name().is_some_and(|name| name.starts_with(UNION)) {
+            if field
+                .schema
+                .name()
+                .is_some_and(|name| name.starts_with(UNION))
+            {
                 // The name has the place of the `oneof` behind it.
-                let name = field.name.rsplit_once('_').map_or(field.name.as_str(), |(name, _)| name);
+                let name = field
+                    .name
+                    .rsplit_once('_')
+                    .map_or(field.name.as_str(), |(name, _)| name);
                 checked(name)?;
                 lines += &format!("{inner}oneof {name} {{\n");
                 for member in field.schema.fields().into_iter().flatten() {
@@ -102,7 +127,13 @@ impl Generator {
             }
             let (label, type_) = self.field(&field.schema, &inner)?;
             add(&type_.message);
-            lines += &line(&inner, label, &type_, &field.name, numbers.of_field(&field.schema))?;
+            lines += &line(
+                &inner,
+                label,
+                &type_,
+                &field.name,
+                numbers.of_field(&field.schema),
+            )?;
         }
         write!(text, "{indent}message {name} {{\n{lines}").expect("a string takes everything");
         if !messages.is_empty() {
@@ -133,23 +164,36 @@ impl Generator {
                 {
                     return Ok((
                         "",
-                        FieldType { name: format!("map<{}, {}>", key.name, value.name), ..value },
+                        FieldType {
+                            name: format!("map<{}, {}>", key.name, value.name),
+                            ..value
+                        },
                     ));
                 }
                 self.anonymous += 1;
                 let name = format!("{DEFAULT_NAME}{}", self.anonymous);
-                let entry = Schema::structure().field("key", keys.clone()).field("value", values.clone());
+                let entry = Schema::structure()
+                    .field("key", keys.clone())
+                    .field("value", values.clone());
                 let mut message = String::new();
                 self.message(&entry.build()?, &name, indent, &mut message)?;
                 Ok((
                     "repeated ",
-                    FieldType { name, parameters: vec![("connect.type", "map".to_owned())], message },
+                    FieldType {
+                        name,
+                        parameters: vec![("connect.type", "map".to_owned())],
+                        message,
+                    },
                 ))
             }
             kind => {
                 let type_ = self.type_of(schema, indent)?;
                 let is_message = matches!(kind, Kind::Struct(_)) || schema.logical().is_some();
-                let nulls = if schema.is_optional() && !is_message { self.nulls } else { Nulls::Default };
+                let nulls = if schema.is_optional() && !is_message {
+                    self.nulls
+                } else {
+                    Nulls::Default
+                };
                 match nulls {
                     Nulls::Default => Ok(("", type_)),
                     Nulls::Optional => Ok(("optional ", type_)),
@@ -164,7 +208,13 @@ impl Generator {
                             Kind::Bytes => "BytesValue",
                             _ => "StringValue",
                         };
-                        Ok(("", FieldType { name: format!("google.protobuf.{name}"), ..type_ }))
+                        Ok((
+                            "",
+                            FieldType {
+                                name: format!("google.protobuf.{name}"),
+                                ..type_
+                            },
+                        ))
                     }
                 }
             }
@@ -179,15 +229,19 @@ impl Generator {
         Ok(match schema.logical() {
             Some(Logical::Date) => imported("google/type/date.proto", "google.type.Date"),
             Some(Logical::Time) => imported("google/type/timeofday.proto", "google.type.TimeOfDay"),
-            Some(Logical::Timestamp) => {
-                imported("google/protobuf/timestamp.proto", "google.protobuf.Timestamp")
-            }
+            Some(Logical::Timestamp) => imported(
+                "google/protobuf/timestamp.proto",
+                "google.protobuf.Timestamp",
+            ),
             Some(Logical::Decimal { scale }) => {
                 let type_ = imported("confluent/type/decimal.proto", "confluent.type.Decimal");
                 self.imports.insert(META);
                 let precision = schema.parameter(PRECISION).unwrap_or("64").to_owned();
                 let parameters = vec![("precision", precision), ("scale", scale.to_string())];
-                FieldType { parameters, ..type_ }
+                FieldType {
+                    parameters,
+                    ..type_
+                }
             }
             None => match schema.kind() {
                 kind @ (Kind::Int8 | Kind::Int16) => {
@@ -209,7 +263,11 @@ impl Generator {
                     let name = self.name(schema);
                     let mut message = String::new();
                     self.message(schema, &name, indent, &mut message)?;
-                    FieldType { name, parameters: Vec::new(), message }
+                    FieldType {
+                        name,
+                        parameters: Vec::new(),
+                        message,
+                    }
                 }
                 Kind::Array(_) | Kind::Map(..) => {
                     return Err(Error::schema("Protobuf has no lists or maps inside others"));
@@ -221,7 +279,11 @@ impl Generator {
 
 fn line(indent: &str, label: &str, type_: &FieldType, name: &str, number: i32) -> Result<String> {
     checked(name)?;
-    let FieldType { name: type_, parameters, .. } = type_;
+    let FieldType {
+        name: type_,
+        parameters,
+        ..
+    } = type_;
     let options = if parameters.is_empty() {
         String::new()
     } else {
@@ -229,7 +291,12 @@ fn line(indent: &str, label: &str, type_: &FieldType, name: &str, number: i32) -
             .iter()
             .map(|(key, value)| format!("{{ key: \"{key}\", value: \"{value}\" }}"))
             .collect();
-        format!(" [(confluent.field_meta) = {{ params: [{}] }}]", parameters.join(", "))
+        format!(
+            " [(confluent.field_meta) = {{ params: [{}] }}]",
+            parameters.join(", ")
+        )
     };
-    Ok(format!("{indent}{label}{type_} {name} = {number}{options};\n"))
+    Ok(format!(
+        "{indent}{label}{type_} {name} = {number}{options};\n"
+    ))
 }

@@ -30,14 +30,25 @@ fn well_known(message: &Message) -> Option<WellKnown> {
     use Type::Scalar as Is;
     let name = message.full_name().strip_prefix("google.protobuf.")?;
     let fields = &message.fields;
-    if !fields.iter().zip(1..).all(|(field, number)| field.number == number) {
+    if !fields
+        .iter()
+        .zip(1..)
+        .all(|(field, number)| field.number == number)
+    {
         return None;
     }
-    let shape: Vec<(Type, bool)> = fields.iter().map(|field| (field.type_, field.is_repeated)).collect();
+    let shape: Vec<(Type, bool)> = fields
+        .iter()
+        .map(|field| (field.type_, field.is_repeated))
+        .collect();
     Some(match (name, &shape[..]) {
         ("Any", [(Is(Scalar::String), false), (Is(Scalar::Bytes), false)]) => WellKnown::Any,
-        ("Duration", [(Is(Scalar::Int64), false), (Is(Scalar::Int32), false)]) => WellKnown::Duration,
-        ("Timestamp", [(Is(Scalar::Int64), false), (Is(Scalar::Int32), false)]) => WellKnown::Timestamp,
+        ("Duration", [(Is(Scalar::Int64), false), (Is(Scalar::Int32), false)]) => {
+            WellKnown::Duration
+        }
+        ("Timestamp", [(Is(Scalar::Int64), false), (Is(Scalar::Int32), false)]) => {
+            WellKnown::Timestamp
+        }
         ("FieldMask", [(Is(Scalar::String), true)]) => WellKnown::FieldMask,
         ("Struct" | "ListValue", [(Type::Message(_), true)]) => WellKnown::Collection,
         ("Value", [_, _, _, _, _, _]) if fields.iter().all(|field| field.oneof == Some(0)) => {
@@ -55,7 +66,10 @@ pub(super) fn is_wrapper(message: &Message) -> bool {
 
 /// Whether the message stands for JSON without a schema.
 pub(super) fn is_dynamic(message: &Message) -> bool {
-    matches!(well_known(message), Some(WellKnown::Collection | WellKnown::Value))
+    matches!(
+        well_known(message),
+        Some(WellKnown::Collection | WellKnown::Value)
+    )
 }
 
 /// Whether `null` is a value of the message, and not its absence.
@@ -69,5 +83,9 @@ fn is_null_value(file: &File, enumeration: usize) -> bool {
 
 /// Returns the message that the `@type` of an `Any` names, if the schema has it.
 fn message_of_url(file: &File, url: &str) -> Option<usize> {
-    if let Type::Message(index) = file.types.get(url.rsplit('/').next()?)? { Some(*index) } else { None }
+    if let Type::Message(index) = file.types.get(url.rsplit('/').next()?)? {
+        Some(*index)
+    } else {
+        None
+    }
 }

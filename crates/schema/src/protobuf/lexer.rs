@@ -16,7 +16,9 @@ impl fmt::Display for Token<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Word(word) => write!(f, "`{word:.60}`"),
-            Self::String(text) => write!(f, "the string \"{:.60}\"", text.escape_debug().to_string()),
+            Self::String(text) => {
+                write!(f, "the string \"{:.60}\"", text.escape_debug().to_string())
+            }
             Self::Symbol(symbol) => write!(f, "`{}`", symbol.escape_debug()),
             Self::End => f.write_str("the end of the file"),
         }
@@ -32,7 +34,11 @@ pub(super) struct Lexer<'a> {
 
 impl<'a> Lexer<'a> {
     pub(super) fn new(text: &'a str) -> Self {
-        Self { rest: text.strip_prefix('\u{feff}').unwrap_or(text), line: 1, column: 1 }
+        Self {
+            rest: text.strip_prefix('\u{feff}').unwrap_or(text),
+            line: 1,
+            column: 1,
+        }
     }
 
     /// Returns the next token, and where it begins.
@@ -60,8 +66,11 @@ impl<'a> Lexer<'a> {
     fn take(&mut self, length: usize) -> &'a str {
         let (taken, rest) = self.rest.split_at(length);
         for character in taken.chars() {
-            (self.line, self.column) =
-                if character == '\n' { (self.line + 1, 1) } else { (self.line, self.column + 1) };
+            (self.line, self.column) = if character == '\n' {
+                (self.line + 1, 1)
+            } else {
+                (self.line, self.column + 1)
+            };
         }
         self.rest = rest;
         taken
@@ -74,7 +83,9 @@ impl<'a> Lexer<'a> {
                 self.take(self.rest.find('\n').unwrap_or(self.rest.len()));
             } else if let Some(comment) = self.rest.strip_prefix("/*") {
                 let length = comment.find("*/");
-                self.take(length.ok_or_else(|| error(self.position(), "the comment is not closed"))? + 4);
+                self.take(
+                    length.ok_or_else(|| error(self.position(), "the comment is not closed"))? + 4,
+                );
             } else {
                 return Ok(());
             }
@@ -86,7 +97,14 @@ impl<'a> Lexer<'a> {
             b'-' | b'+' => matches!(pair[0], b'e' | b'E'),
             byte => byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'.',
         };
-        self.take(1 + self.rest.as_bytes().windows(2).take_while(|pair| is_part(pair)).count())
+        self.take(
+            1 + self
+                .rest
+                .as_bytes()
+                .windows(2)
+                .take_while(|pair| is_part(pair))
+                .count(),
+        )
     }
 
     fn string(&mut self, quote: char) -> Result<String, ParseError> {
@@ -117,12 +135,23 @@ pub(super) fn unescape(mut rest: &str) -> Option<String> {
             'u' => (rest, 16, 4),
             'U' => (rest, 16, 8),
             _ => {
-                text.push(ESCAPES.iter().find(|(known, _)| *known == letter).map_or(letter, |(_, it)| *it));
+                text.push(
+                    ESCAPES
+                        .iter()
+                        .find(|(known, _)| *known == letter)
+                        .map_or(letter, |(_, it)| *it),
+                );
                 continue;
             }
         };
-        let length = digits.chars().take(max_length).take_while(|digit| digit.is_digit(radix)).count();
-        text.push(char::from_u32(u32::from_str_radix(&digits[..length], radix).ok()?)?);
+        let length = digits
+            .chars()
+            .take(max_length)
+            .take_while(|digit| digit.is_digit(radix))
+            .count();
+        text.push(char::from_u32(
+            u32::from_str_radix(&digits[..length], radix).ok()?,
+        )?);
         rest = &digits[length..];
     }
     Some(text + rest)

@@ -3,8 +3,8 @@ use super::{
     lexer::{Lexer, Token},
     syntax::{
         Constant, Definitions, Enum, EnumValue, Extend, Extensions, Field, Group, Label, MAX_DEPTH,
-        MAX_NUMBER, Message, Method, MethodType, Oneof, Position, ProtoOption, Reserved, Service, Source,
-        Syntax, error, integer, is_identifier, is_type_name,
+        MAX_NUMBER, Message, Method, MethodType, Oneof, Position, ProtoOption, Reserved, Service,
+        Source, Syntax, error, integer, is_identifier, is_type_name,
     },
 };
 use crate::ParseError;
@@ -15,7 +15,14 @@ type Result<T> = std::result::Result<T, ParseError>;
 pub(super) fn parse(text: &str) -> Result<Source> {
     let mut lexer = Lexer::new(text);
     let (token, position) = lexer.token()?;
-    Parser { lexer, token, position, depth: 0, is_proto3: false }.file()
+    Parser {
+        lexer,
+        token,
+        position,
+        depth: 0,
+        is_proto3: false,
+    }
+    .file()
 }
 
 struct Parser<'a> {
@@ -29,7 +36,10 @@ struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn file(&mut self) -> Result<Source> {
-        let mut source = Source { syntax: self.syntax()?, ..Source::default() };
+        let mut source = Source {
+            syntax: self.syntax()?,
+            ..Source::default()
+        };
         self.is_proto3 = source.syntax == Some(Syntax::Proto3);
         while self.token != Token::End {
             if self.symbol(';')? || self.definition(&mut source.definitions)? {
@@ -40,15 +50,20 @@ impl<'a> Parser<'a> {
                 source.package = self.word("the name of the package", is_package)?;
                 self.expect(';')?;
             } else if self.keyword("import")? {
-                let imports =
-                    if self.keyword("public")? { &mut source.public_imports } else { &mut source.imports };
+                let imports = if self.keyword("public")? {
+                    &mut source.public_imports
+                } else {
+                    &mut source.imports
+                };
                 self.keyword("weak")?;
                 imports.push(self.string()?);
                 self.expect(';')?;
             } else if self.keyword("service")? {
                 source.services.push(self.service()?);
             } else if !self.option_statement(&mut source.options)? {
-                return Err(self.unexpected("`message`, `enum`, `import`, `option`, `extend` or `service`"));
+                return Err(
+                    self.unexpected("`message`, `enum`, `import`, `option`, `extend` or `service`")
+                );
             }
         }
         Ok(source)
@@ -56,7 +71,10 @@ impl<'a> Parser<'a> {
 
     fn syntax(&mut self) -> Result<Option<Syntax>> {
         if self.token == Token::Word("edition") {
-            return Err(error(self.position, "editions are not supported; use `syntax = \"proto3\";`"));
+            return Err(error(
+                self.position,
+                "editions are not supported; use `syntax = \"proto3\";`",
+            ));
         }
         if !self.keyword("syntax")? {
             return Ok(None);
@@ -76,7 +94,11 @@ impl<'a> Parser<'a> {
             definitions.enums.push(self.enumeration()?);
         } else if self.keyword("extend")? {
             let (position, message) = (self.position, self.type_name()?);
-            definitions.extends.push(Extend { message, position, fields: self.fields()? });
+            definitions.extends.push(Extend {
+                message,
+                position,
+                fields: self.fields()?,
+            });
         } else {
             return Ok(false);
         }
@@ -111,9 +133,17 @@ impl<'a> Parser<'a> {
     }
 
     fn message(&mut self) -> Result<Arc<Message>> {
-        let mut message = Message { position: self.position, name: self.name()?, ..Message::default() };
+        let mut message = Message {
+            position: self.position,
+            name: self.name()?,
+            ..Message::default()
+        };
         self.block(&mut |parser| {
-            if parser.definition(&mut message.definitions)? { Ok(()) } else { parser.member(&mut message) }
+            if parser.definition(&mut message.definitions)? {
+                Ok(())
+            } else {
+                parser.member(&mut message)
+            }
         })?;
         Ok(Arc::new(message))
     }
@@ -126,16 +156,28 @@ impl<'a> Parser<'a> {
             if matches!(self.token, Token::String(_)) {
                 return Err(self.unexpected("a number"));
             }
-            message.extensions.push(Extensions { ranges: self.ranges()?, options: self.options()? });
+            message.extensions.push(Extensions {
+                ranges: self.ranges()?,
+                options: self.options()?,
+            });
             self.expect(';')
         } else if self.keyword("oneof")? {
-            let mut oneof = Oneof { name: self.name()?, ..Oneof::default() };
+            let mut oneof = Oneof {
+                name: self.name()?,
+                ..Oneof::default()
+            };
             self.block(&mut |parser| {
                 if parser.option_statement(&mut oneof.options)? {
                     return Ok(());
                 }
-                if Label::ALL.iter().any(|label| parser.token == Token::Word(label.name())) {
-                    return Err(error(parser.position, "a field in a `oneof` cannot have a label"));
+                if Label::ALL
+                    .iter()
+                    .any(|label| parser.token == Token::Word(label.name()))
+                {
+                    return Err(error(
+                        parser.position,
+                        "a field in a `oneof` cannot have a label",
+                    ));
                 }
                 parser.field_or_group(None, &mut oneof.fields, &mut oneof.groups)
             })?;
@@ -150,16 +192,22 @@ impl<'a> Parser<'a> {
     }
 
     fn label(&mut self) -> Result<Option<Label>> {
-        let label = Label::ALL.into_iter().find(|label| self.token == Token::Word(label.name()));
+        let label = Label::ALL
+            .into_iter()
+            .find(|label| self.token == Token::Word(label.name()));
         match label {
             Some(Label::Required) if self.is_proto3 => {
-                return Err(error(self.position, "proto3 has no required fields; remove `required`"));
+                return Err(error(
+                    self.position,
+                    "proto3 has no required fields; remove `required`",
+                ));
             }
             Some(_) => drop(self.advance()?),
             None if self.is_proto3 || self.token == Token::Word("map") => {}
             None => {
                 let mut failure = self.unexpected("`optional`, `required` or `repeated`");
-                failure.message += "; only a file that begins with `syntax = \"proto3\";` needs no labels";
+                failure.message +=
+                    "; only a file that begins with `syntax = \"proto3\";` needs no labels";
                 return Err(failure);
             }
         }
@@ -177,7 +225,12 @@ impl<'a> Parser<'a> {
             self.expect('=')?;
             let number = self.number()?;
             self.options()?;
-            groups.push(Group { label, name, number, fields: self.fields()? });
+            groups.push(Group {
+                label,
+                name,
+                number,
+                fields: self.fields()?,
+            });
         } else {
             fields.push(self.field(label)?);
         }
@@ -195,8 +248,12 @@ impl<'a> Parser<'a> {
     }
 
     fn field(&mut self, label: Option<Label>) -> Result<Arc<Field>> {
-        let mut field =
-            Field { position: self.position, label, type_name: self.type_name()?, ..Field::default() };
+        let mut field = Field {
+            position: self.position,
+            label,
+            type_name: self.type_name()?,
+            ..Field::default()
+        };
         if field.type_name == "map" && self.symbol('<')? {
             if label.is_some() {
                 return Err(error(field.position, "a map cannot have a label"));
@@ -243,7 +300,11 @@ impl<'a> Parser<'a> {
     }
 
     fn enumeration(&mut self) -> Result<Arc<Enum>> {
-        let mut found = Enum { position: self.position, name: self.name()?, ..Enum::default() };
+        let mut found = Enum {
+            position: self.position,
+            name: self.name()?,
+            ..Enum::default()
+        };
         self.block(&mut |parser| {
             if parser.option_statement(&mut found.options)? {
                 return Ok(());
@@ -253,7 +314,11 @@ impl<'a> Parser<'a> {
             } else {
                 let name = parser.name()?;
                 parser.expect('=')?;
-                found.values.push(EnumValue { name, number: parser.number()?, options: parser.options()? });
+                found.values.push(EnumValue {
+                    name,
+                    number: parser.number()?,
+                    options: parser.options()?,
+                });
             }
             parser.expect(';')
         })?;
@@ -261,7 +326,10 @@ impl<'a> Parser<'a> {
     }
 
     fn service(&mut self) -> Result<Service> {
-        let mut service = Service { name: self.name()?, ..Service::default() };
+        let mut service = Service {
+            name: self.name()?,
+            ..Service::default()
+        };
         self.block(&mut |parser| {
             if parser.keyword("rpc")? {
                 service.methods.push(parser.method()?);
@@ -286,12 +354,21 @@ impl<'a> Parser<'a> {
                 }
             })?;
         }
-        Ok(Method { name, position, request, response, options })
+        Ok(Method {
+            name,
+            position,
+            request,
+            response,
+            options,
+        })
     }
 
     fn method_type(&mut self) -> Result<MethodType> {
         self.expect('(')?;
-        let found = MethodType { is_stream: self.keyword("stream")?, name: self.type_name()? };
+        let found = MethodType {
+            is_stream: self.keyword("stream")?,
+            name: self.type_name()?,
+        };
         self.expect(')')?;
         Ok(found)
     }
@@ -325,23 +402,42 @@ impl<'a> Parser<'a> {
         while path.is_empty() || !self.symbol('=')? {
             if self.symbol('(')? {
                 let name = self.type_name()?;
-                path.push(if path.is_empty() { name } else { format!("({name})") });
+                path.push(if path.is_empty() {
+                    name
+                } else {
+                    format!("({name})")
+                });
                 self.expect(')')?;
             } else {
-                let expected = if path.is_empty() { "the name of an option" } else { "`=`" };
+                let expected = if path.is_empty() {
+                    "the name of an option"
+                } else {
+                    "`=`"
+                };
                 let is_path = |word: &str| {
                     word.starts_with('.') != path.is_empty()
-                        && word.split('.').all(|part| part.is_empty() || is_identifier(part))
+                        && word
+                            .split('.')
+                            .all(|part| part.is_empty() || is_identifier(part))
                 };
                 let word = self.word(expected, is_path)?;
-                path.extend(word.split('.').filter(|part| !part.is_empty()).map(str::to_owned));
+                path.extend(
+                    word.split('.')
+                        .filter(|part| !part.is_empty())
+                        .map(str::to_owned),
+                );
             }
         }
         let name = path.remove(0);
         path.iter().try_for_each(|_| self.enter())?;
         let value = self.constant()?;
         self.depth = depth;
-        Ok(ProtoOption { name, is_custom, path, value })
+        Ok(ProtoOption {
+            name,
+            is_custom,
+            path,
+            value,
+        })
     }
 
     fn constant(&mut self) -> Result<Constant> {
@@ -354,7 +450,11 @@ impl<'a> Parser<'a> {
         };
         self.advance()?;
         self.enter()?;
-        let constant = if end == ']' { self.list() } else { self.message_constant(end) };
+        let constant = if end == ']' {
+            self.list()
+        } else {
+            self.message_constant(end)
+        };
         self.depth -= 1;
         constant
     }
@@ -423,7 +523,11 @@ impl<'a> Parser<'a> {
     }
 
     fn expect(&mut self, symbol: char) -> Result<()> {
-        if self.symbol(symbol)? { Ok(()) } else { Err(self.unexpected(&format!("`{symbol}`"))) }
+        if self.symbol(symbol)? {
+            Ok(())
+        } else {
+            Err(self.unexpected(&format!("`{symbol}`")))
+        }
     }
 
     fn word(&mut self, expected: &str, is_valid: impl FnOnce(&str) -> bool) -> Result<String> {
@@ -439,10 +543,14 @@ impl<'a> Parser<'a> {
 
     /// A long name may go on in the next line, before or behind a point.
     fn type_name(&mut self) -> Result<String> {
-        let mut name = self.word("a type", |word| is_type_name(word.strip_suffix('.').unwrap_or(word)))?;
+        let mut name = self.word("a type", |word| {
+            is_type_name(word.strip_suffix('.').unwrap_or(word))
+        })?;
         loop {
             if name.ends_with('.') {
-                name += &self.word("a type", |word| !word.starts_with('.') && is_type_name(word))?;
+                name += &self.word("a type", |word| {
+                    !word.starts_with('.') && is_type_name(word)
+                })?;
             } else if matches!(self.token, Token::Word(word) if word.starts_with('.')) {
                 name += &self.word("a type", is_type_name)?;
             } else {
@@ -452,7 +560,9 @@ impl<'a> Parser<'a> {
     }
 
     fn number(&mut self) -> Result<i32> {
-        let Token::Word(word) = self.token else { return Err(self.unexpected("a number")) };
+        let Token::Word(word) = self.token else {
+            return Err(self.unexpected("a number"));
+        };
         let number = integer(word).ok_or_else(|| self.unexpected("a number"))?;
         let number = i32::try_from(number).map_err(|_| self.unexpected("a number of 32 bits"))?;
         self.advance().map(|_| number)
@@ -469,6 +579,9 @@ impl<'a> Parser<'a> {
     }
 
     fn unexpected(&self, expected: &str) -> ParseError {
-        error(self.position, format!("expected {expected}, but found {}", self.token))
+        error(
+            self.position,
+            format!("expected {expected}, but found {}", self.token),
+        )
     }
 }

@@ -8,8 +8,8 @@ mod options;
 use super::{
     lexer::ESCAPES,
     syntax::{
-        Constant, Definitions, Enum, Extend, Field, Group, Label, MAX_NUMBER, Message, MethodType, Oneof,
-        ProtoOption, Reserved, Service, Source, Syntax, qualified,
+        Constant, Definitions, Enum, Extend, Field, Group, Label, MAX_NUMBER, Message, MethodType,
+        Oneof, ProtoOption, Reserved, Service, Source, Syntax, qualified,
     },
     tree::{Definition, File, Scalar, Type},
 };
@@ -18,7 +18,12 @@ use std::{borrow::Cow, collections::HashMap, mem, sync::Arc};
 
 /// Returns the normalised form if the linked file is given, and else the canonical one.
 pub(super) fn print(source: &Source, normalized: Option<&File>) -> String {
-    let mut printer = Printer { text: String::new(), depth: 0, scope: source.package.clone(), normalized };
+    let mut printer = Printer {
+        text: String::new(),
+        depth: 0,
+        scope: source.package.clone(),
+        normalized,
+    };
     printer.file(source);
     printer.text
 }
@@ -33,14 +38,20 @@ struct Printer<'a> {
 
 impl Printer<'_> {
     fn file(&mut self, source: &Source) {
-        if let Some(syntax) = source.syntax.filter(|it| *it == Syntax::Proto3 || self.normalized.is_none()) {
+        if let Some(syntax) = source
+            .syntax
+            .filter(|it| *it == Syntax::Proto3 || self.normalized.is_none())
+        {
             self.put(&format!("syntax = \"{}\";\n", syntax.name()));
         }
         if !source.package.is_empty() {
             self.put(&format!("package {};\n", source.package));
         }
         self.section(source.imports.len() + source.public_imports.len());
-        for (keyword, imports) in [("import ", &source.imports), ("import public ", &source.public_imports)] {
+        for (keyword, imports) in [
+            ("import ", &source.imports),
+            ("import public ", &source.public_imports),
+        ] {
             let mut imports: Vec<&String> = imports.iter().collect();
             if self.normalized.is_some() {
                 imports.cold_sort();
@@ -55,7 +66,10 @@ impl Printer<'_> {
         self.types(&source.definitions);
         self.extends(&source.definitions.extends);
         self.section(source.services.len());
-        source.services.iter().for_each(|service| self.service(service));
+        source
+            .services
+            .iter()
+            .for_each(|service| self.service(service));
     }
 
     /// Appends text. Each line is indented, also an empty one.
@@ -75,7 +89,8 @@ impl Printer<'_> {
         }
         // The empty lines of a block are indented like its braces.
         if self.text.ends_with('\n') {
-            self.text.extend(std::iter::repeat_n("  ", self.depth.saturating_sub(1)));
+            self.text
+                .extend(std::iter::repeat_n("  ", self.depth.saturating_sub(1)));
         }
         self.text.push('\n');
     }
@@ -97,18 +112,28 @@ impl Printer<'_> {
         if self.normalized.is_some() {
             indexes.cold_sort();
         }
-        indexes.into_iter().map(|(_, index)| &items[index]).collect()
+        indexes
+            .into_iter()
+            .map(|(_, index)| &items[index])
+            .collect()
     }
 
     fn type_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
         let file = self.normalized.filter(|_| Scalar::named(name).is_none());
         let declaration = file.and_then(|file| file.names.find_type(&self.scope, name));
-        declaration.map_or(name.into(), |declaration| format!(".{}", declaration.full_name).into())
+        declaration.map_or(name.into(), |declaration| {
+            format!(".{}", declaration.full_name).into()
+        })
     }
 
     fn types(&mut self, definitions: &Definitions) {
         let keeps_entries = self.normalized.is_none();
-        let messages = || definitions.messages.iter().filter(|it| keeps_entries || !it.is_map_entry());
+        let messages = || {
+            definitions
+                .messages
+                .iter()
+                .filter(|it| keeps_entries || !it.is_map_entry())
+        };
         self.section(messages().count() + definitions.enums.len());
         for message in messages() {
             let inner = qualified(&self.scope, &message.name);
@@ -126,7 +151,14 @@ impl Printer<'_> {
         self.option_statements(&message.options);
         self.fields(&message.fields);
         self.section(message.oneofs.len());
-        let lowest = |oneof: &Oneof| oneof.fields.iter().map(|field| field.number).min().unwrap_or_default();
+        let lowest = |oneof: &Oneof| {
+            oneof
+                .fields
+                .iter()
+                .map(|field| field.number)
+                .min()
+                .unwrap_or_default()
+        };
         for oneof in self.ordered(&message.oneofs, lowest) {
             if self.normalized.is_none() || !oneof.fields.is_empty() {
                 self.open(&format!("oneof {}", oneof.name));
@@ -147,7 +179,12 @@ impl Printer<'_> {
     fn groups(&mut self, groups: &[Group]) {
         self.section(groups.len());
         for group in self.ordered(groups, |group| group.number) {
-            self.open(&format!("{}group {} = {}", label(group.label), group.name, group.number));
+            self.open(&format!(
+                "{}group {} = {}",
+                label(group.label),
+                group.name,
+                group.number
+            ));
             self.fields(&group.fields);
             self.close("}\n");
         }
@@ -168,7 +205,12 @@ impl Printer<'_> {
         };
         self.put(&format!("{type_} {} = {}", field.name, field.number));
         let mut options = field.options.clone();
-        options.extend(field.default.clone().map(|value| ProtoOption::new("default", false, value)));
+        options.extend(
+            field
+                .default
+                .clone()
+                .map(|value| ProtoOption::new("default", false, value)),
+        );
         let json_name = field.json_name.clone().map(Constant::String);
         options.extend(json_name.map(|value| ProtoOption::new("json_name", false, value)));
         self.option_list(&options);
@@ -176,17 +218,27 @@ impl Printer<'_> {
 
     /// Returns `map<..>` for a field whose type is an entry, in the normalised form.
     fn spelled_out_map(&self, field: &Field) -> Option<String> {
-        let file = self.normalized.filter(|_| Scalar::named(&field.type_name).is_none())?;
+        let file = self
+            .normalized
+            .filter(|_| Scalar::named(&field.type_name).is_none())?;
         let entry = file.names.find_type(&self.scope, &field.type_name)?;
         let (Definition::Message(syntax), Type::Message(index)) =
             (&entry.definition, file.types.get(&entry.full_name)?)
         else {
             return None;
         };
-        let [key, value] = &file.messages[*index].fields[..] else { return None };
-        let point = if matches!(value.type_, Type::Scalar(_)) { "" } else { "." };
+        let [key, value] = &file.messages[*index].fields[..] else {
+            return None;
+        };
+        let point = if matches!(value.type_, Type::Scalar(_)) {
+            ""
+        } else {
+            "."
+        };
         let (key, value) = (file.type_name(key.type_), file.type_name(value.type_));
-        syntax.is_map_entry().then(|| format!("map<{key}, {point}{value}>"))
+        syntax
+            .is_map_entry()
+            .then(|| format!("map<{key}, {point}{value}>"))
     }
 
     fn reserved(&mut self, statements: &[Vec<Reserved>]) {
@@ -204,13 +256,27 @@ impl Printer<'_> {
 
     fn extensions(&mut self, message: &Message) {
         self.section(message.extensions.len());
-        let size = if self.normalized.is_some() { 1 } else { usize::MAX };
+        let size = if self.normalized.is_some() {
+            1
+        } else {
+            usize::MAX
+        };
         let mut statements = Vec::new();
         for statement in &message.extensions {
-            statements.extend(statement.ranges.chunks(size).map(|ranges| (ranges, &statement.options)));
+            statements.extend(
+                statement
+                    .ranges
+                    .chunks(size)
+                    .map(|ranges| (ranges, &statement.options)),
+            );
         }
-        let first =
-            |ranges: &[Reserved]| if let [Reserved::Numbers(first, _), ..] = ranges { *first } else { 0 };
+        let first = |ranges: &[Reserved]| {
+            if let [Reserved::Numbers(first, _), ..] = ranges {
+                *first
+            } else {
+                0
+            }
+        };
         for (ranges, options) in self.ordered(&statements, |(ranges, _)| first(ranges)) {
             self.put(&format!("extensions {}", self.ranges(ranges)));
             self.option_list(options);
@@ -231,7 +297,10 @@ impl Printer<'_> {
 
     fn extends(&mut self, extends: &[Extend]) {
         self.section(extends.len());
-        let (mut blocks, mut indexes) = (Vec::<(Cow<'_, str>, Vec<Arc<Field>>)>::new(), HashMap::new());
+        let (mut blocks, mut indexes) = (
+            Vec::<(Cow<'_, str>, Vec<Arc<Field>>)>::new(),
+            HashMap::new(),
+        );
         for extend in extends {
             let message = self.type_name(&extend.message);
             let index = *indexes.entry(message.clone()).or_insert(blocks.len());
@@ -256,7 +325,9 @@ impl Printer<'_> {
         self.option_statements(&found.options);
         let mut values: Vec<_> = found.values.iter().collect();
         if self.normalized.is_some() {
-            values.cold_sort_by(|left, right| (left.number, &left.name).cmp(&(right.number, &right.name)));
+            values.cold_sort_by(|left, right| {
+                (left.number, &left.name).cmp(&(right.number, &right.name))
+            });
         }
         for value in values {
             self.put(&format!("{} = {}", value.name, value.number));
@@ -273,7 +344,11 @@ impl Printer<'_> {
         for method in &service.methods {
             let [request, response] =
                 [&method.request, &method.response].map(|MethodType { name, is_stream }| {
-                    format!("{}{}", if *is_stream { "stream " } else { "" }, self.type_name(name))
+                    format!(
+                        "{}{}",
+                        if *is_stream { "stream " } else { "" },
+                        self.type_name(name)
+                    )
                 });
             let head = format!("rpc {} ({request}) returns ({response})", method.name);
             if method.options.is_empty() {
@@ -290,7 +365,9 @@ impl Printer<'_> {
 }
 
 fn label(label: Option<Label>) -> String {
-    label.map(|label| format!("{} ", label.name())).unwrap_or_default()
+    label
+        .map(|label| format!("{} ", label.name()))
+        .unwrap_or_default()
 }
 
 fn quoted(text: &str) -> String {

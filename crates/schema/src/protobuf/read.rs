@@ -52,13 +52,23 @@ enum RepeatedValues {
 
 impl<'a, 'b> Reader<'a, 'b> {
     fn new(buffer: &'a RecordBuffer<'a>, start: usize, budget: &'b mut ValueBudget) -> Self {
-        Self { buffer, at: start, end: buffer.bytes.len(), budget, builds: true }
+        Self {
+            buffer,
+            at: start,
+            end: buffer.bytes.len(),
+            budget,
+            builds: true,
+        }
     }
 
     fn message(&mut self, message: &Message) -> Result<Value> {
         self.count(message.empty.len() + 1)?;
         let builds = self.builds;
-        let mut row = if builds { message.empty.clone() } else { Box::default() };
+        let mut row = if builds {
+            message.empty.clone()
+        } else {
+            Box::default()
+        };
         self.fields(message, &mut row, |index| builds.then_some(index))?;
         Ok(Value::Struct(row))
     }
@@ -75,7 +85,9 @@ impl<'a, 'b> Reader<'a, 'b> {
         let (start, mut seen, mut may_be_split) = (self.at, 0_u64, false);
         while self.at < self.end {
             let (number, wire) = split_tag(self.varint()?)?;
-            let found = message.fields.binary_search_by_key(&number, |field| field.number);
+            let found = message
+                .fields
+                .binary_search_by_key(&number, |field| field.number);
             let Ok(found) = found else {
                 self.skip(wire)?;
                 continue;
@@ -114,9 +126,9 @@ impl<'a, 'b> Reader<'a, 'b> {
                 }
                 Shape::Map(..) if wire != 2 => return Err(wrong_type()),
                 Shape::Map(key, value) => {
-                    let RepeatedValues::Entries(entries) =
-                        entry(&mut many, field.index, || RepeatedValues::Entries(Vec::new()))
-                    else {
+                    let RepeatedValues::Entries(entries) = entry(&mut many, field.index, || {
+                        RepeatedValues::Entries(Vec::new())
+                    }) else {
                         continue;
                     };
                     self.count(2)?;
@@ -125,7 +137,9 @@ impl<'a, 'b> Reader<'a, 'b> {
             }
         }
         for (index, values) in many {
-            let Some(column) = column_of(index) else { continue };
+            let Some(column) = column_of(index) else {
+                continue;
+            };
             row[column] = match values {
                 RepeatedValues::Items(items) => Value::Array(items.into()),
                 RepeatedValues::Entries(entries) => Value::unique_map(entries.into()),
@@ -149,10 +163,18 @@ impl<'a, 'b> Reader<'a, 'b> {
     ) -> Result<()> {
         let mut latest = BTreeMap::new();
         self.each(|number, _, reader| {
-            let found = message.fields.binary_search_by_key(&number, |field| field.number.into());
-            let Ok(field) = found.map(|found| &message.fields[found]) else { return Ok(false) };
-            let (Shape::Plain(type_) | Shape::Present(type_)) = &field.shape else { return Ok(false) };
-            let entry = latest.entry(field.index).or_insert((field, type_, Vec::new()));
+            let found = message
+                .fields
+                .binary_search_by_key(&number, |field| field.number.into());
+            let Ok(field) = found.map(|found| &message.fields[found]) else {
+                return Ok(false);
+            };
+            let (Shape::Plain(type_) | Shape::Present(type_)) = &field.shape else {
+                return Ok(false);
+            };
+            let entry = latest
+                .entry(field.index)
+                .or_insert((field, type_, Vec::new()));
             // Another member of a `oneof` begins anew.
             if entry.0.number != field.number {
                 *entry = (field, type_, Vec::new());
@@ -164,12 +186,16 @@ impl<'a, 'b> Reader<'a, 'b> {
             Ok(is_message(type_))
         })?;
         for (field, type_, parts) in latest.into_values().filter(|(_, _, parts)| parts.len() > 1) {
-            let parts: Vec<&[u8]> = parts.into_iter().map(|part| &self.buffer.bytes[part]).collect();
+            let parts: Vec<&[u8]> = parts
+                .into_iter()
+                .map(|part| &self.buffer.bytes[part])
+                .collect();
             let mut bytes = Vec::new();
             prefixed(&parts.concat(), &mut bytes);
             // Parts within parts are read again at each level.
             self.count(bytes.len())?;
-            let value = Reader::new(&RecordBuffer::borrowed(&bytes), 0, self.budget).value(type_)?;
+            let value =
+                Reader::new(&RecordBuffer::borrowed(&bytes), 0, self.budget).value(type_)?;
             if let Some(column) = column_of(field.index) {
                 row[column] = in_field(field, value);
             }
@@ -202,7 +228,10 @@ impl<'a, 'b> Reader<'a, 'b> {
         self.value(type_)
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "Protobuf cuts integers that are too long")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "Protobuf cuts integers that are too long"
+    )]
     fn value(&mut self, type_: &Type) -> Result<Value> {
         Ok(match type_ {
             Type::Int32 => Value::Int32(self.varint()? as i32),
@@ -225,7 +254,11 @@ impl<'a, 'b> Reader<'a, 'b> {
             }
             Type::Bytes => {
                 let part = self.part()?;
-                if part.builds { Value::Bytes(part.buffer.blob(part.at..part.end)) } else { Value::Null }
+                if part.builds {
+                    Value::Bytes(part.buffer.blob(part.at..part.end))
+                } else {
+                    Value::Null
+                }
             }
             Type::Enum(names) if names.is_number => Value::Int32(self.varint()? as i32),
             Type::Enum(names) => {
@@ -236,7 +269,12 @@ impl<'a, 'b> Reader<'a, 'b> {
             }
             Type::Json(JsonMessage { file, message }) => {
                 let (mut part, mut text) = (self.part()?, String::new());
-                json::print(file, *message, &part.buffer.bytes[part.at..part.end], &mut text)?;
+                json::print(
+                    file,
+                    *message,
+                    &part.buffer.bytes[part.at..part.end],
+                    &mut text,
+                )?;
                 part.count(text.len() / size_of::<Value>())?;
                 Value::String(text.into())
             }
@@ -254,20 +292,33 @@ impl<'a, 'b> Reader<'a, 'b> {
             }
             Type::Timestamp => {
                 let [seconds, nanos, ..] = self.integers()?;
-                Value::Timestamp(seconds.saturating_mul(1_000).saturating_add(nanos / 1_000_000))
+                Value::Timestamp(
+                    seconds
+                        .saturating_mul(1_000)
+                        .saturating_add(nanos / 1_000_000),
+                )
             }
             Type::Date => {
                 let [year, month, day, _] = self.integers()?;
                 let days = days(year, month, day).and_then(|days| i32::try_from(days).ok());
-                Value::Date(days.ok_or_else(|| Error::data(format!("{year}-{month}-{day} is not a date")))?)
+                Value::Date(
+                    days.ok_or_else(|| Error::data(format!("{year}-{month}-{day} is not a date")))?,
+                )
             }
             Type::Time => {
                 let [hours, minutes, seconds, nanos] = self.integers()?;
-                let in_range = [hours, minutes, seconds].iter().all(|part| (0..=60).contains(part))
+                let in_range = [hours, minutes, seconds]
+                    .iter()
+                    .all(|part| (0..=60).contains(part))
                     && (0..1_000_000_000).contains(&nanos);
-                let milliseconds =
-                    if in_range { ((hours * 60 + minutes) * 60 + seconds) * 1_000 } else { -1 };
-                let time = i32::try_from(milliseconds + nanos / 1_000_000).ok().filter(|_| in_range);
+                let milliseconds = if in_range {
+                    ((hours * 60 + minutes) * 60 + seconds) * 1_000
+                } else {
+                    -1
+                };
+                let time = i32::try_from(milliseconds + nanos / 1_000_000)
+                    .ok()
+                    .filter(|_| in_range);
                 Value::Time(time.ok_or_else(|| Error::data("a time of day is out of range"))?)
             }
             Type::Decimal { scale, .. } => {
@@ -306,8 +357,9 @@ impl<'a, 'b> Reader<'a, 'b> {
     fn integers(&mut self) -> Result<[i64; 4]> {
         let mut integers = [0; 4];
         self.part()?.each(|number, wire, part| {
-            let index =
-                usize::try_from(number).ok().and_then(|number| integers.get_mut(number.checked_sub(1)?));
+            let index = usize::try_from(number)
+                .ok()
+                .and_then(|number| integers.get_mut(number.checked_sub(1)?));
             match index {
                 Some(index) if wire == 0 => {
                     *index = part.varint()?.cast_signed();
@@ -325,18 +377,31 @@ impl<'a, 'b> Reader<'a, 'b> {
         let start = self.at;
         self.take(length)?;
         let (buffer, builds) = (self.buffer, self.builds);
-        Ok(Reader { buffer, at: start, end: start + length, budget: &mut *self.budget, builds })
+        Ok(Reader {
+            buffer,
+            at: start,
+            end: start + length,
+            budget: &mut *self.budget,
+            builds,
+        })
     }
 
     fn take(&mut self, length: usize) -> Result<&[u8]> {
-        let end = self.at.checked_add(length).filter(|end| *end <= self.end).ok_or_else(early)?;
+        let end = self
+            .at
+            .checked_add(length)
+            .filter(|end| *end <= self.end)
+            .ok_or_else(early)?;
         let bytes = &self.buffer.bytes[self.at..end];
         self.at = end;
         Ok(bytes)
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
-        Ok(self.take(N)?.try_into().expect("it has the length that was asked for"))
+        Ok(self
+            .take(N)?
+            .try_into()
+            .expect("it has the length that was asked for"))
     }
 
     fn varint(&mut self) -> Result<u64> {
@@ -372,10 +437,13 @@ fn entry(
     index: usize,
     new: impl FnOnce() -> RepeatedValues,
 ) -> &mut RepeatedValues {
-    let found = many.iter().position(|(known, _)| *known == index).unwrap_or_else(|| {
-        many.push((index, new()));
-        many.len() - 1
-    });
+    let found = many
+        .iter()
+        .position(|(known, _)| *known == index)
+        .unwrap_or_else(|| {
+            many.push((index, new()));
+            many.len() - 1
+        });
     &mut many[found].1
 }
 
@@ -394,7 +462,8 @@ fn in_field(field: &Field, value: Value) -> Value {
 
 /// Returns the days since 1970-01-01 of a `google.type.Date`, or `None` if a field is out of range.
 fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    let is_valid = (1..=9_999).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day);
+    let is_valid =
+        (1..=9_999).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day);
     let days = is_valid.then(|| java::calendar::days_from_date(year, month, day))?;
     (day <= 28 || java::calendar::date_from_days(days) == (year, month, day)).then_some(days)
 }

@@ -13,7 +13,10 @@ pub(super) const MAX_DEPTH: usize = 100;
 pub(super) type Position = Option<(u32, u32)>;
 
 pub(super) fn error(position: Position, message: impl Into<String>) -> ParseError {
-    ParseError { message: message.into(), line_and_column: position }
+    ParseError {
+        message: message.into(),
+        line_and_column: position,
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +34,9 @@ impl Syntax {
     }
 
     pub(super) fn named(name: &str) -> Option<Self> {
-        [Self::Proto2, Self::Proto3].into_iter().find(|syntax| syntax.name() == name)
+        [Self::Proto2, Self::Proto3]
+            .into_iter()
+            .find(|syntax| syntax.name() == name)
     }
 }
 
@@ -199,7 +204,12 @@ pub(super) struct ProtoOption {
 
 impl ProtoOption {
     pub(super) fn new(name: &str, is_custom: bool, value: Constant) -> Self {
-        Self { name: name.to_owned(), is_custom, path: Vec::new(), value }
+        Self {
+            name: name.to_owned(),
+            is_custom,
+            path: Vec::new(),
+            value,
+        }
     }
 
     /// Returns the value with the path moved into it: `a.b = 1` becomes `a = { b: 1 }`.
@@ -213,7 +223,14 @@ impl ProtoOption {
 
 /// Returns the value of a standard option that is `true` or `false`.
 pub(super) fn flag(options: &[ProtoOption], name: &str) -> Option<bool> {
-    options.iter().rev().find(|option| !option.is_custom && option.name == name)?.value.text()?.parse().ok()
+    options
+        .iter()
+        .rev()
+        .find(|option| !option.is_custom && option.name == name)?
+        .value
+        .text()?
+        .parse()
+        .ok()
 }
 
 /// The value of an option.
@@ -250,15 +267,25 @@ impl Constant {
     }
 
     pub(super) fn field(&self, name: &str) -> Option<&Self> {
-        let Self::Message(fields) = self else { return None };
-        fields.iter().find(|(known, _)| known == name).map(|(_, value)| value)
+        let Self::Message(fields) = self else {
+            return None;
+        };
+        fields
+            .iter()
+            .find(|(known, _)| known == name)
+            .map(|(_, value)| value)
     }
 }
 
 /// Reads a decimal, octal or hexadecimal integer.
 pub(super) fn integer(word: &str) -> Option<i128> {
-    let (sign, digits) = word.strip_prefix('-').map_or((1, word), |digits| (-1, digits));
-    let magnitude = match digits.strip_prefix("0x").or_else(|| digits.strip_prefix("0X")) {
+    let (sign, digits) = word
+        .strip_prefix('-')
+        .map_or((1, word), |digits| (-1, digits));
+    let magnitude = match digits
+        .strip_prefix("0x")
+        .or_else(|| digits.strip_prefix("0X"))
+    {
         Some(digits) => u64::from_str_radix(digits, 16),
         None => u64::from_str_radix(digits, if digits.starts_with('0') { 8 } else { 10 }),
     };
@@ -267,17 +294,26 @@ pub(super) fn integer(word: &str) -> Option<i128> {
 
 pub(super) fn is_identifier(name: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// Whether this is a name with optional packages, and perhaps a point in front.
 pub(super) fn is_type_name(name: &str) -> bool {
-    name.strip_prefix('.').unwrap_or(name).split('.').all(is_identifier)
+    name.strip_prefix('.')
+        .unwrap_or(name)
+        .split('.')
+        .all(is_identifier)
 }
 
 /// Returns the full name of something in a package or a message.
 pub(super) fn qualified(scope: &str, name: &str) -> String {
-    if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
+    if scope.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{scope}.{name}")
+    }
 }
 
 /// Returns `orderId` or `OrderId` for `order_id`.
@@ -285,7 +321,11 @@ pub(super) fn camel_case(name: &str, mut is_upper: bool) -> String {
     let mut camel = String::with_capacity(name.len());
     for character in name.chars() {
         if character != '_' {
-            camel.push(if is_upper { character.to_ascii_uppercase() } else { character });
+            camel.push(if is_upper {
+                character.to_ascii_uppercase()
+            } else {
+                character
+            });
         }
         is_upper = character == '_';
     }

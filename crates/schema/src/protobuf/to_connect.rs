@@ -1,7 +1,7 @@
 //! From a message of a [`File`] to Kafka Connect's schema, and to the tables with which its records are read.
 use super::{
-    DEFAULT_NAME, ENUM, Enum, Field, INTEGER_TYPE, JsonMessage, META, Message, MessageSelector, Nulls,
-    PRECISION, Protobuf, Shape, TAG, Type, UNION, WRAPPER, json,
+    DEFAULT_NAME, ENUM, Enum, Field, INTEGER_TYPE, JsonMessage, META, Message, MessageSelector,
+    Nulls, PRECISION, Protobuf, Shape, TAG, Type, UNION, WRAPPER, json,
     syntax::{MAX_DEPTH, qualified, snake_case},
     tree::{self, File, Scalar},
 };
@@ -24,18 +24,29 @@ pub(super) fn convert(
     mapping: Mapping,
 ) -> Result<Protobuf> {
     let (index, path) = match message {
-        MessageSelector::At(path) => {
-            (file.message_at(path).ok_or_else(|| Error::schema("it has no such message"))?, path.to_vec())
-        }
+        MessageSelector::At(path) => (
+            file.message_at(path)
+                .ok_or_else(|| Error::schema("it has no such message"))?,
+            path.to_vec(),
+        ),
         MessageSelector::Named(name) => file.message_named(name)?,
     };
-    let mut converter =
-        Converter { file, known: HashMap::new(), open: Vec::new(), enum_values: 0, nulls, mapping };
+    let mut converter = Converter {
+        file,
+        known: HashMap::new(),
+        open: Vec::new(),
+        enum_values: 0,
+        nulls,
+        mapping,
+    };
     let message = converter.message(index)?;
     let wrapped = match &*message.fields {
-        [Field { shape: Shape::Plain(type_), .. }] if json::is_wrapper(&file.messages[index]) => {
-            Some(schema_of(type_).into())
-        }
+        [
+            Field {
+                shape: Shape::Plain(type_),
+                ..
+            },
+        ] if json::is_wrapper(&file.messages[index]) => Some(schema_of(type_).into()),
         _ => None,
     };
     Ok(Protobuf {
@@ -78,41 +89,62 @@ impl<'a> Converter<'a> {
         let (mut fields, mut empty) = (Vec::new(), Vec::new());
         let is_flat = self.mapping.flatten_unions;
         let oneof_of = |field: &tree::Field| field.oneof.filter(|_| !is_flat);
-        for group in
-            message.fields.chunk_by(|left, right| oneof_of(left).is_some() && left.oneof == right.oneof)
+        for group in message
+            .fields
+            .chunk_by(|left, right| oneof_of(left).is_some() && left.oneof == right.oneof)
         {
             let (field, index) = (&group[0], empty.len());
             if let Some(oneof) = oneof_of(field) {
                 let name = &message.syntax.oneofs[oneof].name;
                 let schema_name = format!("{UNION}.{}", self.name(message.full_name(), name));
-                let union = self.oneof(group, index, &mut fields)?.with_name(schema_name);
-                let name =
-                    if self.mapping.index_for_unions { format!("{name}_{oneof}") } else { name.clone() };
+                let union = self
+                    .oneof(group, index, &mut fields)?
+                    .with_name(schema_name);
+                let name = if self.mapping.index_for_unions {
+                    format!("{name}_{oneof}")
+                } else {
+                    name.clone()
+                };
                 structure = structure.field(name, union.optional());
                 empty.push(Value::Null);
                 continue;
             }
             let (shape, schema) = self.field(field)?;
-            structure = structure.field(field.name(), schema.with_parameter(TAG, field.number.to_string()));
+            structure = structure.field(
+                field.name(),
+                schema.with_parameter(TAG, field.number.to_string()),
+            );
             empty.push(match &shape {
                 Shape::Plain(type_) => type_.default(),
                 Shape::Present(_) => Value::Null,
                 Shape::Repeated { .. } => Value::Array(Box::default()),
                 Shape::Map(..) => Value::Map(Box::default()),
             });
-            fields.push(Field { number: field.number, index, member: None, shape });
+            fields.push(Field {
+                number: field.number,
+                index,
+                member: None,
+                shape,
+            });
         }
         let inner: Vec<&Message> = fields.iter().flat_map(Field::messages).collect();
-        let node_count =
-            inner.iter().fold(fields.len(), |sum: usize, message| sum.saturating_add(message.node_count));
-        let depth = inner.iter().map(|message| message.depth).max().unwrap_or_default() + 1;
+        let node_count = inner.iter().fold(fields.len(), |sum: usize, message| {
+            sum.saturating_add(message.node_count)
+        });
+        let depth = inner
+            .iter()
+            .map(|message| message.depth)
+            .max()
+            .unwrap_or_default()
+            + 1;
         if node_count > MAX_NODES || depth > MAX_DEPTH {
             return Err(too_large());
         }
         fields.cold_sort_by_key(|field| field.number);
         let mut schema = structure.build()?;
         if !message.syntax.name.starts_with(DEFAULT_NAME) {
-            schema = schema.with_name(self.name(scope_of(message.full_name()), &message.syntax.name));
+            schema =
+                schema.with_name(self.name(scope_of(message.full_name()), &message.syntax.name));
         }
         Ok(Message {
             schema: schema.optional().into(),
@@ -125,11 +157,23 @@ impl<'a> Converter<'a> {
 
     /// Returns the name of the schema for something that is declared in `scope`.
     fn name(&self, scope: &str, name: &str) -> String {
-        qualified(if self.mapping.full_protobuf_names { scope } else { "" }, name)
+        qualified(
+            if self.mapping.full_protobuf_names {
+                scope
+            } else {
+                ""
+            },
+            name,
+        )
     }
 
     /// Returns the struct for a `oneof`. Its members are added to the fields of the message.
-    fn oneof(&mut self, members: &[tree::Field], index: usize, fields: &mut Vec<Field>) -> Result<Schema> {
+    fn oneof(
+        &mut self,
+        members: &[tree::Field],
+        index: usize,
+        fields: &mut Vec<Field>,
+    ) -> Result<Schema> {
         let mut structure = Schema::structure();
         for (member, field) in members.iter().enumerate() {
             let type_ = self.type_of(field)?;
@@ -137,9 +181,17 @@ impl<'a> Converter<'a> {
             if matches!(type_, Type::Wrapper(_)) {
                 schema = schema.with_parameter(WRAPPER, "true");
             }
-            structure = structure.field(field.name(), schema.with_parameter(TAG, field.number.to_string()));
+            structure = structure.field(
+                field.name(),
+                schema.with_parameter(TAG, field.number.to_string()),
+            );
             let member = Some((member, members.len()));
-            fields.push(Field { number: field.number, index, member, shape: Shape::Present(type_) });
+            fields.push(Field {
+                number: field.number,
+                index,
+                member,
+                shape: Shape::Present(type_),
+            });
         }
         Ok(structure.build()?)
     }
@@ -147,19 +199,33 @@ impl<'a> Converter<'a> {
     fn field(&mut self, field: &tree::Field) -> Result<(Shape, Schema)> {
         if let Some((index, entry)) = self.entry(field) {
             self.open.push(index);
-            let (key, value) = (self.type_of(&entry.fields[0])?, self.type_of(&entry.fields[1])?);
+            let (key, value) = (
+                self.type_of(&entry.fields[0])?,
+                self.type_of(&entry.fields[1])?,
+            );
             self.open.pop();
             let mut schema = Schema::map(schema_of(&key), schema_of(&value).optional());
-            let name = entry.syntax.name.strip_suffix("Entry").filter(|name| !name.starts_with(DEFAULT_NAME));
+            let name = entry
+                .syntax
+                .name
+                .strip_suffix("Entry")
+                .filter(|name| !name.starts_with(DEFAULT_NAME));
             if let Some(name) = name {
-                schema = schema.with_name(self.name(scope_of(entry.full_name()), &snake_case(name)));
+                schema =
+                    schema.with_name(self.name(scope_of(entry.full_name()), &snake_case(name)));
             }
             return Ok((Shape::Map(key, value), schema.optional()));
         }
         let type_ = self.type_of(field)?;
         let schema = schema_of(&type_).optional();
         Ok(if field.is_repeated {
-            (Shape::Repeated { packed: field.is_packed, type_ }, Schema::array(schema).optional())
+            (
+                Shape::Repeated {
+                    packed: field.is_packed,
+                    type_,
+                },
+                Schema::array(schema).optional(),
+            )
         } else if field.has_presence {
             (Shape::Present(type_), schema)
         } else {
@@ -170,13 +236,19 @@ impl<'a> Converter<'a> {
     /// Returns the type of the entries, if a field is a map: one of Protobuf, or a list as Confluent's converter writes
     /// maps. Earlier versions marked such a list with a parameter.
     fn entry(&self, field: &tree::Field) -> Option<(usize, &'a tree::Message)> {
-        let tree::Type::Message(index) = field.type_ else { return None };
+        let tree::Type::Message(index) = field.type_ else {
+            return None;
+        };
         let entry = &self.file.messages[index];
-        let [key, value] = &entry.fields[..] else { return None };
+        let [key, value] = &entry.fields[..] else {
+            return None;
+        };
         let is_entry = entry.is_map_entry
-            || (entry.syntax.name.ends_with("Entry") && (key.name(), value.name()) == ("key", "value"))
+            || (entry.syntax.name.ends_with("Entry")
+                && (key.name(), value.name()) == ("key", "value"))
             || parameter(field, "connect.type").as_deref() == Some("map");
-        let has_pairs = (key.number, value.number) == (1, 2) && !key.is_repeated && !value.is_repeated;
+        let has_pairs =
+            (key.number, value.number) == (1, 2) && !key.is_repeated && !value.is_repeated;
         (field.is_repeated && is_entry && has_pairs).then_some((index, entry))
     }
 
@@ -195,16 +267,23 @@ impl<'a> Converter<'a> {
                 let precision = parameter(field, "precision").and_then(|text| text.parse().ok());
                 let imports_meta = self.file.source.imports.iter().any(|import| import == META);
                 Type::Decimal {
-                    scale: parameter(field, "scale").and_then(|text| text.parse().ok()).unwrap_or_default(),
+                    scale: parameter(field, "scale")
+                        .and_then(|text| text.parse().ok())
+                        .unwrap_or_default(),
                     precision,
                     least_precision: precision.filter(|_| imports_meta).unwrap_or_default(),
                 }
             }
             _ if self.open.contains(&index) || json::is_dynamic(message) => {
-                Type::Json(JsonMessage { file: Arc::clone(self.file), message: index })
+                Type::Json(JsonMessage {
+                    file: Arc::clone(self.file),
+                    message: index,
+                })
             }
             _ if self.nulls == Nulls::Wrapper && json::is_wrapper(message) => {
-                let tree::Type::Scalar(scalar) = message.fields[0].type_ else { return Err(too_large()) };
+                let tree::Type::Scalar(scalar) = message.fields[0].type_ else {
+                    return Err(too_large());
+                };
                 Type::Wrapper(scalar_type(scalar, field).into())
             }
             _ => Type::Message(self.message(index)?),
@@ -217,10 +296,15 @@ impl<'a> Converter<'a> {
         if self.enum_values > 5 * MAX_NODES {
             return Err(too_large());
         }
-        let values = values.iter().map(|value| (value.number, Text::from(value.name.as_str()))).collect();
+        let values = values
+            .iter()
+            .map(|value| (value.number, Text::from(value.name.as_str())))
+            .collect();
         Ok(Type::Enum(Arc::new(Enum {
             name: found.syntax.name.as_str().into(),
-            schema_name: self.name(scope_of(&found.full_name), &found.syntax.name).into(),
+            schema_name: self
+                .name(scope_of(&found.full_name), &found.syntax.name)
+                .into(),
             values,
             is_number: self.mapping.int_for_enums,
         })))
@@ -270,15 +354,21 @@ impl Field {
             }
             Shape::Map(key, value) => [Some(key), Some(value)],
         };
-        types.into_iter().filter_map(|it| if let Some(Type::Message(it)) = it { Some(&**it) } else { None })
+        types.into_iter().filter_map(|it| {
+            if let Some(Type::Message(it)) = it {
+                Some(&**it)
+            } else {
+                None
+            }
+        })
     }
 }
 
 /// Returns a parameter in the option `(confluent.field_meta)`.
 fn parameter(field: &tree::Field, name: &str) -> Option<String> {
     let options = field.syntax.options.iter().rev();
-    let mut metas =
-        options.filter(|it| it.is_custom && it.name.trim_start_matches('.') == "confluent.field_meta");
+    let mut metas = options
+        .filter(|it| it.is_custom && it.name.trim_start_matches('.') == "confluent.field_meta");
     metas.find_map(|option| {
         let meta = option.nested_value();
         let mut pairs = meta.field("params")?.items().iter();
@@ -309,10 +399,17 @@ fn schema_of(type_: &Type) -> Schema {
         Type::String => Schema::string(),
         Type::Bytes => Schema::bytes(),
         Type::Enum(found) => {
-            let parameter =
-                |(number, name): &(i32, Text)| (format!("{ENUM}.{name}").into(), number.to_string().into());
-            let plain = if found.is_number { Schema::int32() } else { Schema::string() };
-            let named = plain.with_name(found.schema_name.clone()).with_parameter(ENUM, found.name.clone());
+            let parameter = |(number, name): &(i32, Text)| {
+                (format!("{ENUM}.{name}").into(), number.to_string().into())
+            };
+            let plain = if found.is_number {
+                Schema::int32()
+            } else {
+                Schema::string()
+            };
+            let named = plain
+                .with_name(found.schema_name.clone())
+                .with_parameter(ENUM, found.name.clone());
             named.with_new_parameters(found.values.iter().map(parameter))
         }
         Type::Message(message) => Schema::clone(&message.schema),
@@ -321,9 +418,15 @@ fn schema_of(type_: &Type) -> Schema {
         Type::Timestamp => Schema::timestamp(),
         Type::Date => Schema::date(),
         Type::Time => Schema::time(),
-        Type::Decimal { scale, precision: None, .. } => Schema::decimal(*scale),
-        Type::Decimal { scale, precision: Some(precision), .. } => {
-            Schema::decimal(*scale).with_parameter(PRECISION, precision.to_string())
-        }
+        Type::Decimal {
+            scale,
+            precision: None,
+            ..
+        } => Schema::decimal(*scale),
+        Type::Decimal {
+            scale,
+            precision: Some(precision),
+            ..
+        } => Schema::decimal(*scale).with_parameter(PRECISION, precision.to_string()),
     }
 }

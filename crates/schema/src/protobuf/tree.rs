@@ -109,15 +109,26 @@ pub(super) enum Scalar {
 impl File {
     /// Reads the text of a `.proto` file, or a `FileDescriptorProto` in Base64. So it does with the references.
     pub fn parse(text: &str, references: &[ResolvedReference]) -> Result<Self, ParseError> {
-        Self::parse_borrowed(text, references.iter().map(|it| (it.name.as_str(), it.text.as_str())).collect())
+        Self::parse_borrowed(
+            text,
+            references
+                .iter()
+                .map(|it| (it.name.as_str(), it.text.as_str()))
+                .collect(),
+        )
     }
 
-    pub(super) fn parse_borrowed(text: &str, references: Vec<(&str, &str)>) -> Result<Self, ParseError> {
+    pub(super) fn parse_borrowed(
+        text: &str,
+        references: Vec<(&str, &str)>,
+    ) -> Result<Self, ParseError> {
         let main = Arc::new(source(text)?);
-        let references = references.into_iter().map(|(name, text)| match source(text) {
-            Ok(source) => Ok((Arc::from(name), Arc::new(source))),
-            Err(cause) => Err(cause.in_reference(name)),
-        });
+        let references = references
+            .into_iter()
+            .map(|(name, text)| match source(text) {
+                Ok(source) => Ok((Arc::from(name), Arc::new(source))),
+                Err(cause) => Err(cause.in_reference(name)),
+            });
         link::link(&main, &references.collect::<Result<Vec<_>, _>>()?)
     }
 
@@ -150,7 +161,10 @@ impl File {
     /// Returns what keeps this schema from reading the records of another one.
     pub fn incompatibilities(&self, writer: &Self) -> Vec<Difference> {
         let changes = differences::changes(self, writer).into_iter();
-        changes.filter_map(differences::Change::into_incompatibility).take(MAX_DIFFERENCES).collect()
+        changes
+            .filter_map(differences::Change::into_incompatibility)
+            .take(MAX_DIFFERENCES)
+            .collect()
     }
 
     /// Appends a record in Protobuf's standard JSON mapping. `payload` begins with the message indexes.
@@ -159,15 +173,28 @@ impl File {
     pub fn to_json(&self, payload: &[u8], out: &mut String) -> Result<(), Error> {
         let (indexes, bytes) = wire::read_indexes(payload)?;
         let message = self.message_at(&indexes);
-        let unknown = || Error::data(format!("the schema has no message at the indexes {indexes:?}"));
+        let unknown = || {
+            Error::data(format!(
+                "the schema has no message at the indexes {indexes:?}"
+            ))
+        };
         json::print(self, message.ok_or_else(unknown)?, bytes, out)
     }
 
     /// Appends the message indexes and the message for a value in JSON. The default is the first message.
-    pub fn encode_json(&self, json: &str, message: Option<&str>, out: &mut Vec<u8>) -> Result<(), Error> {
+    pub fn encode_json(
+        &self,
+        json: &str,
+        message: Option<&str>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Error> {
         let (message, indexes) = match message {
             Some(name) => self.message_named(name)?,
-            None => (self.message_at(&[0]).ok_or_else(|| Error::schema("it has no messages"))?, vec![0]),
+            None => (
+                self.message_at(&[0])
+                    .ok_or_else(|| Error::schema("it has no messages"))?,
+                vec![0],
+            ),
         };
         let bytes = json::encode(self, message, json)?;
         wire::write_indexes(&indexes, out);
@@ -192,7 +219,11 @@ impl File {
 
     /// Returns the files that a text imports, without those that are built in.
     pub fn imports(text: &str) -> Result<Vec<String>, ParseError> {
-        let Source { mut imports, public_imports, .. } = source(text)?;
+        let Source {
+            mut imports,
+            public_imports,
+            ..
+        } = source(text)?;
         imports.extend(public_imports);
         imports.retain(|import| built_in_files().iter().all(|(name, _)| **name != **import));
         Ok(imports)
@@ -209,28 +240,49 @@ impl File {
         let find = |local: &str| {
             let (mut found, mut indexes, mut candidates) = (None, Vec::new(), &self.roots);
             for part in local.split('.') {
-                let index = candidates.iter().position(|it| self.messages[*it].syntax.name == part)?;
+                let index = candidates
+                    .iter()
+                    .position(|it| self.messages[*it].syntax.name == part)?;
                 found = Some(candidates[index]);
                 indexes.push(index);
                 candidates = &self.messages[candidates[index]].nested;
             }
             Some((found?, indexes))
         };
-        let package = self.roots.first().map_or("", |it| &self.messages[*it].declaration.source.package);
+        let package = self
+            .roots
+            .first()
+            .map_or("", |it| &self.messages[*it].declaration.source.package);
         let full = name.strip_prefix('.').unwrap_or(name);
-        let found = full.strip_prefix(&qualified(package, "")).and_then(find).or_else(|| find(name));
+        let found = full
+            .strip_prefix(&qualified(package, ""))
+            .and_then(find)
+            .or_else(|| find(name));
         found.ok_or_else(|| {
-            let names: Vec<&str> =
-                self.roots.iter().take(20).map(|it| self.messages[*it].full_name()).collect();
-            Error::schema(format!("it has no message {name}; it has {}", names.join(", ")))
+            let names: Vec<&str> = self
+                .roots
+                .iter()
+                .take(20)
+                .map(|it| self.messages[*it].full_name())
+                .collect();
+            Error::schema(format!(
+                "it has no message {name}; it has {}",
+                names.join(", ")
+            ))
         })
     }
 
     /// Returns the fields of key and value, if the field is a map.
     pub(super) fn map_entry(&self, field: &Field) -> Option<(&Field, &Field)> {
-        let Type::Message(entry) = field.type_ else { return None };
+        let Type::Message(entry) = field.type_ else {
+            return None;
+        };
         match &self.messages[entry] {
-            Message { is_map_entry: true, fields, .. } if field.is_repeated => Some((&fields[0], &fields[1])),
+            Message {
+                is_map_entry: true,
+                fields,
+                ..
+            } if field.is_repeated => Some((&fields[0], &fields[1])),
             _ => None,
         }
     }
@@ -248,18 +300,33 @@ impl File {
 fn source(text: &str) -> Result<Source, ParseError> {
     crate::parsed::check_size(text)?;
     let source = parser::parse(text).or_else(|text_error| {
-        let fields = STANDARD.decode(text.trim()).ok().filter(|bytes| wire::Input(bytes).fields().is_ok());
+        let fields = STANDARD
+            .decode(text.trim())
+            .ok()
+            .filter(|bytes| wire::Input(bytes).fields().is_ok());
         descriptor::read(&fields.ok_or(text_error)?)
     })?;
-    if source.is_empty() { Err(error(None, "the schema is empty")) } else { Ok(source) }
+    if source.is_empty() {
+        Err(error(None, "the schema is empty"))
+    } else {
+        Ok(source)
+    }
 }
 
 impl Source {
     fn is_empty(&self) -> bool {
-        let syntax::Definitions { messages, enums, extends } = &self.definitions;
+        let syntax::Definitions {
+            messages,
+            enums,
+            extends,
+        } = &self.definitions;
         let imports = self.imports.len() + self.public_imports.len();
-        let statements =
-            imports + self.options.len() + self.services.len() + messages.len() + enums.len() + extends.len();
+        let statements = imports
+            + self.options.len()
+            + self.services.len()
+            + messages.len()
+            + enums.len()
+            + extends.len();
         statements == 0 && self.package.is_empty() && !self.is_proto3()
     }
 
@@ -274,7 +341,9 @@ impl Message {
     }
 
     pub(super) fn field(&self, number: u32) -> Option<&Field> {
-        let found = self.by_number.binary_search_by_key(&number, |index| self.fields[*index].number);
+        let found = self
+            .by_number
+            .binary_search_by_key(&number, |index| self.fields[*index].number);
         found.ok().map(|found| &self.fields[self.by_number[found]])
     }
 }
@@ -291,7 +360,9 @@ impl Field {
 
 impl Enum {
     pub(super) fn name_of(&self, number: i32) -> Option<&str> {
-        self.by_number.get(&number).map(|index| self.syntax.values[*index].name.as_str())
+        self.by_number
+            .get(&number)
+            .map(|index| self.syntax.values[*index].name.as_str())
     }
 }
 
@@ -327,10 +398,16 @@ impl Scalar {
     ];
 
     pub(super) fn named(name: &str) -> Option<Self> {
-        Self::ALL.iter().find(|(_, known)| *known == name).map(|(scalar, _)| *scalar)
+        Self::ALL
+            .iter()
+            .find(|(_, known)| *known == name)
+            .map(|(scalar, _)| *scalar)
     }
 
     pub(super) fn name(self) -> &'static str {
-        Self::ALL.iter().find(|(known, _)| *known == self).map_or("", |(_, name)| name)
+        Self::ALL
+            .iter()
+            .find(|(known, _)| *known == self)
+            .map_or("", |(_, name)| name)
     }
 }

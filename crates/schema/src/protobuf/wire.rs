@@ -139,7 +139,8 @@ pub(super) fn from_zigzag(number: u64) -> i64 {
 #[inline]
 pub(super) fn split_tag(tag: u64) -> Result<(u32, u32)> {
     let tag = u32::try_from(tag).ok().filter(|tag| tag >> 3 != 0);
-    tag.map(|tag| (tag >> 3, tag & 7)).ok_or_else(|| Error::data("a field has no valid number"))
+    tag.map(|tag| (tag >> 3, tag & 7))
+        .ok_or_else(|| Error::data("a field has no valid number"))
 }
 
 /// Splits what follows the id of a schema into the message indexes and the message.

@@ -40,7 +40,9 @@ pub struct Config {
 /// Does not show the credentials.
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Config").field("urls", &self.urls).finish_non_exhaustive()
+        f.debug_struct("Config")
+            .field("urls", &self.urls)
+            .finish_non_exhaustive()
     }
 }
 
@@ -78,15 +80,27 @@ fn common_policy() -> Policy {
             ["bearer.auth.cache.expiry.buffer.seconds"],
             "a token is replaced after about four fifths of its lifetime",
         )
-        .refuse(["bearer.auth.*"], "tokens are fetched only with a client id and a secret; remove it")
+        .refuse(
+            ["bearer.auth.*"],
+            "tokens are fetched only with a client id and a secret; remove it",
+        )
         .refuse(
             ["rule.executors*", "rule.actions*"],
             "the rules of a schema, such as field encryption, are not executed; remove it",
         )
-        .without_effect(["rule.service.loader.enable"], "there are no rule executors")
-        .without_effect(["max.schemas.per.subject", "missing.cache.size"], "the caches have a fixed size")
         .without_effect(
-            ["missing.schema.cache.ttl.sec", "missing.version.cache.ttl.sec"],
+            ["rule.service.loader.enable"],
+            "there are no rule executors",
+        )
+        .without_effect(
+            ["max.schemas.per.subject", "missing.cache.size"],
+            "the caches have a fixed size",
+        )
+        .without_effect(
+            [
+                "missing.schema.cache.ttl.sec",
+                "missing.version.cache.ttl.sec",
+            ],
             "only missing ids are cached",
         )
         .without_effect(["url.randomize"], "the URLs are tried in their order")
@@ -101,22 +115,28 @@ impl Config {
 
     /// Returns the policy for the client's settings as a converter gets them: with and without `schema.registry.` in front.
     pub fn policy() -> Policy {
-        Self::prefixed_policy().include("", &common_policy()).refuse(
-            ["ssl.*"],
-            "the TLS settings for the registry begin with `schema.registry.ssl.`; rename it",
-        )
+        Self::prefixed_policy()
+            .include("", &common_policy())
+            .refuse(
+                ["ssl.*"],
+                "the TLS settings for the registry begin with `schema.registry.ssl.`; rename it",
+            )
     }
 
     /// Returns the policy for the settings that begin with `schema.registry.`.
     pub fn prefixed_policy() -> Policy {
-        Policy::new().include(PREFIX, &common_policy()).include(PREFIX, transport::settings::tls_policy())
+        Policy::new()
+            .include(PREFIX, &common_policy())
+            .include(PREFIX, transport::settings::tls_policy())
     }
 
     /// Reads the client's settings, with or without `schema.registry.` in front. Returns `None` if there is no URL.
     ///
     /// The TLS settings need the prefix, because without it they belong to another connection. A setting of the client that
     /// [`Config::policy`] refuses is an error. The settings of others are skipped, so the caller must review them all.
-    pub fn read<'a>(settings: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Option<Self>, Error> {
+    pub fn read<'a>(
+        settings: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<Option<Self>, Error> {
         Settings::collect(&mut settings.into_iter())?.into_config()
     }
 
@@ -151,7 +171,9 @@ impl<'a> Settings<'a> {
     }
 
     fn into_config(mut self) -> Result<Option<Config>, Error> {
-        let Some(urls) = self.take("url") else { return Ok(None) };
+        let Some(urls) = self.take("url") else {
+            return Ok(None);
+        };
         let urls: Vec<Url> = urls.split(',').map(parse_url).collect::<Result<_, _>>()?;
         let (mut tokens, mut other_urls) = (None, Vec::new());
         if self.get("bearer.auth.credentials.source") == Some("OAUTHBEARER") {
@@ -161,14 +183,20 @@ impl<'a> Settings<'a> {
         }
         let mut headers = self.authentication(&urls)?;
         let custom = |(name, (_, value)): (&&str, &(&str, &str))| {
-            Some((name.strip_prefix("request.header.")?.to_owned(), value.trim().to_owned()))
+            Some((
+                name.strip_prefix("request.header.")?.to_owned(),
+                value.trim().to_owned(),
+            ))
         };
         headers.extend(self.0.iter().filter_map(custom));
 
-        let tls =
-            self.0.iter().filter(|(name, _)| name.starts_with("ssl")).map(|(name, (_, value))| (name, value));
-        let (tls, tls_notices) =
-            Tls::from_settings(tls).map_err(|error| Error::Setting(format!("schema.registry: {error}")))?;
+        let tls = self
+            .0
+            .iter()
+            .filter(|(name, _)| name.starts_with("ssl"))
+            .map(|(name, (_, value))| (name, value));
+        let (tls, tls_notices) = Tls::from_settings(tls)
+            .map_err(|error| Error::Setting(format!("schema.registry: {error}")))?;
         let mut http = web::Client::new();
         if let Some(proxy) = self.proxy()? {
             other_urls.push(proxy.reveal().to_owned());
@@ -181,8 +209,9 @@ impl<'a> Settings<'a> {
             finite(self.millis("http.connect.timeout.ms", 10_000)?).unwrap_or(Duration::MAX);
         http.timeout = finite(self.millis("http.read.timeout.ms", 30_000)?);
 
-        let tls_notices =
-            tls_notices.into_iter().map(|it| Notice::new(&format!("{PREFIX}{}", it.key), it.reason));
+        let tls_notices = tls_notices
+            .into_iter()
+            .map(|it| Notice::new(&format!("{PREFIX}{}", it.key), it.reason));
         Ok(Some(Config {
             urls,
             headers,
@@ -201,8 +230,11 @@ impl<'a> Settings<'a> {
     /// Returns the headers that authenticate a request. Where no source is named, the credentials that are there count.
     fn authentication(&mut self, urls: &[Url]) -> Result<Vec<(String, String)>, Error> {
         let in_url = urls.iter().find_map(Url::credentials);
-        match (self.take("bearer.auth.credentials.source"), self.get("basic.auth.credentials.source"), in_url)
-        {
+        match (
+            self.take("bearer.auth.credentials.source"),
+            self.get("basic.auth.credentials.source"),
+            in_url,
+        ) {
             (Some("STATIC_TOKEN"), ..) => self.bearer(),
             (Some("OAUTHBEARER"), ..) => Ok(self.bearer_targets()),
             (Some(other), ..) => Err(Error::Setting(format!(
@@ -236,7 +268,10 @@ impl<'a> Settings<'a> {
             ("bearer.auth.logical.cluster", "target-sr-cluster"),
             ("bearer.auth.identity.pool.id", "Confluent-Identity-Pool-Id"),
         ] {
-            headers.extend(self.take(name).map(|value| (header.to_owned(), value.to_owned())));
+            headers.extend(
+                self.take(name)
+                    .map(|value| (header.to_owned(), value.to_owned())),
+            );
         }
         headers
     }
@@ -266,30 +301,45 @@ impl<'a> Settings<'a> {
     }
 
     fn proxy(&mut self) -> Result<Option<Proxy>, Error> {
-        let Some(host) = self.take("proxy.host") else { return Ok(None) };
-        let invalid = |what: String| Error::Setting(format!("{what}; a proxy needs a host and a port"));
+        let Some(host) = self.take("proxy.host") else {
+            return Ok(None);
+        };
+        let invalid =
+            |what: String| Error::Setting(format!("{what}; a proxy needs a host and a port"));
         let port = self.require("proxy.port")?;
-        let port = port.parse().map_err(|_| invalid(format!("`proxy.port` is `{port}`")))?;
+        let port = port
+            .parse()
+            .map_err(|_| invalid(format!("`proxy.port` is `{port}`")))?;
         if host.contains('@') {
-            return Err(invalid("`proxy.host` has a login, which everybody could read".to_owned()));
+            return Err(invalid(
+                "`proxy.host` has a login, which everybody could read".to_owned(),
+            ));
         }
         let proxy = Proxy::parse(host, Some(port), ("", ""));
-        proxy.map(Some).ok_or_else(|| invalid(format!("`proxy.host` is `{host}`")))
+        proxy
+            .map(Some)
+            .ok_or_else(|| invalid(format!("`proxy.host` is `{host}`")))
     }
 
     /// Names the credentials and the settings of a proxy that were not taken.
     fn unused(&self) -> impl Iterator<Item = Notice> {
-        let given = self.0.iter().filter(|(_, (_, value))| !value.trim().is_empty());
+        let given = self
+            .0
+            .iter()
+            .filter(|(_, (_, value))| !value.trim().is_empty());
         given.filter_map(|(&name, (key, _))| {
             let reason = match name {
                 "basic.auth.user.info" => {
                     "it needs `basic.auth.credentials.source=USER_INFO`, and no bearer token"
                 }
                 "proxy.port" => "it needs `proxy.host`",
-                ISSUER_URL | "bearer.auth.client.id" | "bearer.auth.client.secret" | "bearer.auth.scope" => {
-                    "it needs `bearer.auth.credentials.source=OAUTHBEARER`"
-                }
-                "bearer.auth.token" | "bearer.auth.logical.cluster" | "bearer.auth.identity.pool.id" => {
+                ISSUER_URL
+                | "bearer.auth.client.id"
+                | "bearer.auth.client.secret"
+                | "bearer.auth.scope" => "it needs `bearer.auth.credentials.source=OAUTHBEARER`",
+                "bearer.auth.token"
+                | "bearer.auth.logical.cluster"
+                | "bearer.auth.identity.pool.id" => {
                     "it needs `bearer.auth.credentials.source=STATIC_TOKEN`"
                 }
                 _ => return None,
@@ -300,7 +350,10 @@ impl<'a> Settings<'a> {
 
     /// Returns a value unless it is empty.
     fn get(&self, name: &str) -> Option<&'a str> {
-        self.0.get(name).map(|(_, value)| value.trim()).filter(|value| !value.is_empty())
+        self.0
+            .get(name)
+            .map(|(_, value)| value.trim())
+            .filter(|value| !value.is_empty())
     }
 
     fn take(&mut self, name: &str) -> Option<&'a str> {
@@ -310,13 +363,19 @@ impl<'a> Settings<'a> {
     }
 
     fn require(&mut self, name: &str) -> Result<&'a str, Error> {
-        self.take(name).ok_or_else(|| Error::Setting(format!("`{name}` is missing")))
+        self.take(name)
+            .ok_or_else(|| Error::Setting(format!("`{name}` is missing")))
     }
 
     fn number<N: std::str::FromStr>(&self, name: &str, default: N) -> Result<N, Error> {
-        let Some(text) = self.get(name) else { return Ok(default) };
-        text.parse()
-            .map_err(|_| Error::Setting(format!("`{name}` is `{text}`; expected an integer of at least 0")))
+        let Some(text) = self.get(name) else {
+            return Ok(default);
+        };
+        text.parse().map_err(|_| {
+            Error::Setting(format!(
+                "`{name}` is `{text}`; expected an integer of at least 0"
+            ))
+        })
     }
 
     fn flag(&self, name: &str) -> Result<bool, Error> {
@@ -340,5 +399,8 @@ fn parse_url(text: &str) -> Result<Url, Error> {
 }
 
 fn basic(credentials: &str) -> Vec<(String, String)> {
-    vec![("Authorization".to_owned(), format!("Basic {}", BASE64.encode(credentials)))]
+    vec![(
+        "Authorization".to_owned(),
+        format!("Basic {}", BASE64.encode(credentials)),
+    )]
 }

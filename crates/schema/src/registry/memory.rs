@@ -25,7 +25,11 @@ impl Memory {
     pub fn register_with_id(&self, subject: &str, definition: &Definition, id: i32) {
         let mut content = self.content();
         content.schemas.insert(id, Arc::new(definition.clone()));
-        content.subjects.entry(subject.to_owned()).or_default().push(id);
+        content
+            .subjects
+            .entry(subject.to_owned())
+            .or_default()
+            .push(id);
     }
 
     /// Returns the subjects that have a schema.
@@ -37,16 +41,27 @@ impl Memory {
 impl Content {
     fn find(&self, subject: &str, definition: &Definition) -> Option<i32> {
         let ids = self.subjects.get(subject)?;
-        ids.iter().copied().find(|id| *self.schemas[id] == *definition)
+        ids.iter()
+            .copied()
+            .find(|id| *self.schemas[id] == *definition)
     }
 
     fn version(&self, subject: &str, version: Option<i32>) -> Result<Version, Error> {
         let missing = || Error::NotFound(format!("subject `{subject}`"));
         let ids = self.subjects.get(subject).ok_or_else(missing)?;
-        let version = version.map_or(ids.len(), |version| usize::try_from(version).unwrap_or_default());
-        let id = *version.checked_sub(1).and_then(|index| ids.get(index)).ok_or_else(missing)?;
+        let version = version.map_or(ids.len(), |version| {
+            usize::try_from(version).unwrap_or_default()
+        });
+        let id = *version
+            .checked_sub(1)
+            .and_then(|index| ids.get(index))
+            .ok_or_else(missing)?;
         let version = i32::try_from(version).unwrap_or(i32::MAX);
-        Ok(Version { id, version, definition: Arc::clone(&self.schemas[&id]) })
+        Ok(Version {
+            id,
+            version,
+            definition: Arc::clone(&self.schemas[&id]),
+        })
     }
 }
 
@@ -64,7 +79,8 @@ impl Registry for Memory {
 
     /// These schemas never leave the process, so the id itself serves as the fingerprint.
     fn guid(&self, id: i32) -> Result<Guid, Error> {
-        self.schema(id).map(|_| Guid(u128::from(id.cast_unsigned()).to_be_bytes()))
+        self.schema(id)
+            .map(|_| Guid(u128::from(id.cast_unsigned()).to_be_bytes()))
     }
 
     fn latest(&self, subject: &str) -> Result<Version, Error> {
@@ -84,10 +100,26 @@ impl Registry for Memory {
         if let Some(id) = content.find(subject, definition) {
             return Ok(id);
         }
-        let known = content.schemas.iter().find(|(_, known)| ***known == *definition).map(|(id, _)| *id);
-        let id = known.unwrap_or_else(|| content.schemas.last_key_value().map_or(1, |(last, _)| last + 1));
-        content.schemas.entry(id).or_insert_with(|| Arc::new(definition.clone()));
-        content.subjects.entry(subject.to_owned()).or_default().push(id);
+        let known = content
+            .schemas
+            .iter()
+            .find(|(_, known)| ***known == *definition)
+            .map(|(id, _)| *id);
+        let id = known.unwrap_or_else(|| {
+            content
+                .schemas
+                .last_key_value()
+                .map_or(1, |(last, _)| last + 1)
+        });
+        content
+            .schemas
+            .entry(id)
+            .or_insert_with(|| Arc::new(definition.clone()));
+        content
+            .subjects
+            .entry(subject.to_owned())
+            .or_default()
+            .push(id);
         Ok(id)
     }
 
@@ -98,6 +130,8 @@ impl Registry for Memory {
 
     fn delete_subject(&self, subject: &str) -> Result<(), Error> {
         let deleted = self.content().subjects.remove(subject);
-        deleted.map(drop).ok_or_else(|| Error::NotFound(format!("subject `{subject}`")))
+        deleted
+            .map(drop)
+            .ok_or_else(|| Error::NotFound(format!("subject `{subject}`")))
     }
 }

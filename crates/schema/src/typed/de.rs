@@ -23,37 +23,58 @@ pub(super) struct Deserializer<'a> {
 
 impl<'a> Deserializer<'a> {
     fn of_field(self, field: &'a Field, value: &'a Value) -> Self {
-        let reader = self.reader.and_then(|reader| reader.field(&field.name)).map(|field| &*field.schema);
-        Self { value, writer: &field.schema, reader }
+        let reader = self
+            .reader
+            .and_then(|reader| reader.field(&field.name))
+            .map(|field| &*field.schema);
+        Self {
+            value,
+            writer: &field.schema,
+            reader,
+        }
     }
 
     /// Returns the JSON if the value stands for a type that contains itself.
     fn json(self) -> Result<Option<serde_json::Value>> {
         let text = self.value.as_str().filter(|_| self.writer.is_json());
-        text.map(serde_json::from_str).transpose().map_err(de::Error::custom)
+        text.map(serde_json::from_str)
+            .transpose()
+            .map_err(de::Error::custom)
     }
 
     /// The name and the value of the member, if this is a union that has one.
     fn member(self) -> Option<(&'a str, Self)> {
         let members = self.writer.fields().filter(|_| is_union(self.writer))?;
-        let (field, value) =
-            members.iter().zip(self.value.as_struct()?).find(|(_, value)| !value.is_null())?;
+        let (field, value) = members
+            .iter()
+            .zip(self.value.as_struct()?)
+            .find(|(_, value)| !value.is_null())?;
         Some((&field.name, self.of_field(field, value)))
     }
 
     /// The fields that were written, and then the defaults of those that only the reader has.
-    fn fields(self, fields: &'a Fields, values: &'a [Value]) -> impl Iterator<Item = (&'a str, Self)> {
+    fn fields(
+        self,
+        fields: &'a Fields,
+        values: &'a [Value],
+    ) -> impl Iterator<Item = (&'a str, Self)> {
         let written = fields
             .iter()
             .zip(values)
             .map(move |(field, value)| (field_name(field), self.of_field(field, value)));
         let expected = self.reader.and_then(Schema::fields).into_iter().flatten();
-        let defaults = expected.filter(|field| fields.named(&field.name).is_none()).filter_map(|field| {
-            Some((
-                field_name(field),
-                Self { value: field.schema.default()?, writer: &field.schema, reader: None },
-            ))
-        });
+        let defaults = expected
+            .filter(|field| fields.named(&field.name).is_none())
+            .filter_map(|field| {
+                Some((
+                    field_name(field),
+                    Self {
+                        value: field.schema.default()?,
+                        writer: &field.schema,
+                        reader: None,
+                    },
+                ))
+            });
         written.chain(defaults)
     }
 }
@@ -68,7 +89,11 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_> {
         if let Some(json) = self.json()? {
             return json.deserialize_any(visitor).map_err(de::Error::custom);
         }
-        match (self.value, self.writer.kind(), self.reader.map(Schema::kind)) {
+        match (
+            self.value,
+            self.writer.kind(),
+            self.reader.map(Schema::kind),
+        ) {
             (Value::Null, ..) => visitor.visit_unit(),
             (Value::Boolean(value), ..) => visitor.visit_bool(*value),
             (Value::Int8(number), ..) => visitor.visit_i8(*number),
@@ -83,31 +108,67 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_> {
             (Value::Bytes(bytes), ..) => visitor.visit_bytes(bytes),
             (Value::Decimal(decimal), ..) => visitor.visit_string(decimal.to_plain_string()),
             (Value::Array(items), Kind::Array(writer), reader) => {
-                let reader = if let Some(Kind::Array(items)) = reader { Some(&**items) } else { None };
-                SeqDeserializer::new(items.iter().map(|value| Deserializer { value, writer, reader }))
-                    .deserialize_any(visitor)
+                let reader = if let Some(Kind::Array(items)) = reader {
+                    Some(&**items)
+                } else {
+                    None
+                };
+                SeqDeserializer::new(items.iter().map(|value| Deserializer {
+                    value,
+                    writer,
+                    reader,
+                }))
+                .deserialize_any(visitor)
             }
             (Value::Map(entries), Kind::Map(keys, values), reader) => {
-                let reader = if let Some(Kind::Map(_, values)) = reader { Some(&**values) } else { None };
+                let reader = if let Some(Kind::Map(_, values)) = reader {
+                    Some(&**values)
+                } else {
+                    None
+                };
                 let entries = entries.iter().map(|(key, value)| {
-                    let key = Deserializer { value: key, writer: keys, reader: None };
-                    (key, Deserializer { value, writer: values, reader })
+                    let key = Deserializer {
+                        value: key,
+                        writer: keys,
+                        reader: None,
+                    };
+                    (
+                        key,
+                        Deserializer {
+                            value,
+                            writer: values,
+                            reader,
+                        },
+                    )
                 });
                 MapDeserializer::new(entries).deserialize_any(visitor)
             }
-            (Value::Struct(values), Kind::Struct(fields), _) => {
-                visitor.visit_map(Record { fields: self.fields(fields, values), next: None })
-            }
-            _ => Err(Error::data(format!("a {} is no {}", self.value.java_class(), self.writer))),
+            (Value::Struct(values), Kind::Struct(fields), _) => visitor.visit_map(Record {
+                fields: self.fields(fields, values),
+                next: None,
+            }),
+            _ => Err(Error::data(format!(
+                "a {} is no {}",
+                self.value.java_class(),
+                self.writer
+            ))),
         }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let is_empty_union = is_union(self.writer) && self.member().is_none();
-        if self.value.is_null() || is_empty_union { visitor.visit_none() } else { visitor.visit_some(self) }
+        if self.value.is_null() || is_empty_union {
+            visitor.visit_none()
+        } else {
+            visitor.visit_some(self)
+        }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _name: &str, visitor: V) -> Result<V::Value> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        _name: &str,
+        visitor: V,
+    ) -> Result<V::Value> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -118,10 +179,14 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_> {
         visitor: V,
     ) -> Result<V::Value> {
         if let Some((name, member)) = self.member() {
-            let variant =
-                variants.iter().copied().find(|variant| names_member(variant, name)).unwrap_or(name);
-            return visitor
-                .visit_enum(MapAccessDeserializer::new(MapDeserializer::new(iter::once((variant, member)))));
+            let variant = variants
+                .iter()
+                .copied()
+                .find(|variant| names_member(variant, name))
+                .unwrap_or(name);
+            return visitor.visit_enum(MapAccessDeserializer::new(MapDeserializer::new(
+                iter::once((variant, member)),
+            )));
         }
         match self.value.as_str() {
             Some(symbol) => visitor.visit_enum(symbol.into_deserializer()),
@@ -171,16 +236,24 @@ struct Record<'a, I> {
     next: Option<(&'a str, Deserializer<'a>)>,
 }
 
-impl<'de, 'a, I: Iterator<Item = (&'a str, Deserializer<'a>)>> de::MapAccess<'de> for Record<'a, I> {
+impl<'de, 'a, I: Iterator<Item = (&'a str, Deserializer<'a>)>> de::MapAccess<'de>
+    for Record<'a, I>
+{
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
         self.next = self.fields.next();
-        self.next.map(|(name, _)| seed.deserialize(name.into_deserializer())).transpose()
+        self.next
+            .map(|(name, _)| seed.deserialize(name.into_deserializer()))
+            .transpose()
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
-        let (name, value) = self.next.take().ok_or_else(|| Error::data("a value was read before its key"))?;
-        seed.deserialize(value).map_err(|error| error.in_field(name))
+        let (name, value) = self
+            .next
+            .take()
+            .ok_or_else(|| Error::data("a value was read before its key"))?;
+        seed.deserialize(value)
+            .map_err(|error| error.in_field(name))
     }
 }

@@ -105,7 +105,10 @@ impl ser::Serializer for Serializer {
     }
 
     fn serialize_seq(self, length: Option<usize>) -> Result<Items> {
-        Ok(Items { variant: None, items: Vec::with_capacity(length.unwrap_or(0)) })
+        Ok(Items {
+            variant: None,
+            items: Vec::with_capacity(length.unwrap_or(0)),
+        })
     }
 
     fn serialize_tuple(self, length: usize) -> Result<Items> {
@@ -123,11 +126,17 @@ impl ser::Serializer for Serializer {
         variant: &'static str,
         length: usize,
     ) -> Result<Items> {
-        Ok(Items { variant: Some(variant), items: Vec::with_capacity(length) })
+        Ok(Items {
+            variant: Some(variant),
+            items: Vec::with_capacity(length),
+        })
     }
 
     fn serialize_map(self, length: Option<usize>) -> Result<Entries> {
-        Ok(Entries { variant: None, entries: Vec::with_capacity(length.unwrap_or(0)) })
+        Ok(Entries {
+            variant: None,
+            entries: Vec::with_capacity(length.unwrap_or(0)),
+        })
     }
 
     fn serialize_struct(self, _name: &'static str, length: usize) -> Result<Entries> {
@@ -141,7 +150,10 @@ impl ser::Serializer for Serializer {
         variant: &'static str,
         length: usize,
     ) -> Result<Entries> {
-        Ok(Entries { variant: Some(variant), entries: Vec::with_capacity(length) })
+        Ok(Entries {
+            variant: Some(variant),
+            entries: Vec::with_capacity(length),
+        })
     }
 }
 
@@ -197,7 +209,10 @@ impl ser::SerializeMap for Entries {
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        let entry = self.entries.last_mut().ok_or_else(|| Error::data("a map has a value without a key"))?;
+        let entry = self
+            .entries
+            .last_mut()
+            .ok_or_else(|| Error::data("a map has a value without a key"))?;
         entry.1 = value.serialize(Serializer)?;
         Ok(())
     }

@@ -5,7 +5,9 @@
 use crate::RestoreOptions;
 use base::{BrokerEpoch, NodeId, ProducerId, TopicId};
 use metadata::{ConfigResourceType, DirectoryId, MetadataImage, Record, Restore, feature};
-use protocol::metadata_records::{ConfigRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord};
+use protocol::metadata_records::{
+    ConfigRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
+};
 
 /// More leader epochs and producer ids than the earlier cluster has used since the point. Clients may remember those.
 const LEADER_EPOCH_STEP: i32 = 100_000;
@@ -23,13 +25,17 @@ pub(crate) struct Bootstrap<'a> {
 /// Returns the epoch of a restored broker that has not registered yet.
 pub(crate) fn first_epoch(image: &MetadataImage, id: NodeId) -> Option<BrokerEpoch> {
     image.restore()?;
-    image.broker(id).filter(|broker| broker.incarnation_id.is_nil()).map(|broker| broker.epoch)
+    image
+        .broker(id)
+        .filter(|broker| broker.incarnation_id.is_nil())
+        .map(|broker| broker.epoch)
 }
 
 impl Bootstrap<'_> {
     /// Returns the records of the new cluster, and a sentence for each setting that it does not get.
     pub(crate) fn records(&self, old: &MetadataImage) -> (Vec<Record>, Vec<String>) {
-        let (mut records, mut left_out, mut features, mut placed) = (Vec::new(), Vec::new(), Vec::new(), 0);
+        let (mut records, mut left_out, mut features, mut placed) =
+            (Vec::new(), Vec::new(), Vec::new(), 0);
         for record in old.to_records() {
             match record {
                 Record::RegisterBroker(broker) => features.clone_from(&broker.features),
@@ -57,41 +63,83 @@ impl Bootstrap<'_> {
                 .into(),
             );
         }
-        let next_producer_id =
-            old.next_producer_id().saturating_add(PRODUCER_ID_STEP * i64::from(self.steps));
-        records.push(ProducerIdsRecord { broker_id: -1, broker_epoch: -1, next_producer_id }.into());
-        let Self { options, timeline, plan, .. } = *self;
+        let next_producer_id = old
+            .next_producer_id()
+            .saturating_add(PRODUCER_ID_STEP * i64::from(self.steps));
+        records.push(
+            ProducerIdsRecord {
+                broker_id: -1,
+                broker_epoch: -1,
+                next_producer_id,
+            }
+            .into(),
+        );
+        let Self {
+            options,
+            timeline,
+            plan,
+            ..
+        } = *self;
         records.extend(
-            Restore { timeline, name: &options.name, plan, first_producer_id: ProducerId(next_producer_id) }
-                .to_records(),
+            Restore {
+                timeline,
+                name: &options.name,
+                plan,
+                first_producer_id: ProducerId(next_producer_id),
+            }
+            .to_records(),
         );
         (records, left_out)
     }
 
     /// `placed` counts the partitions before this one.
-    fn partition(&self, image: &MetadataImage, old: &PartitionRecord, placed: usize) -> PartitionRecord {
-        let RestoreOptions { brokers, replication_factor, .. } = self.options;
+    fn partition(
+        &self,
+        image: &MetadataImage,
+        old: &PartitionRecord,
+        placed: usize,
+    ) -> PartitionRecord {
+        let RestoreOptions {
+            brokers,
+            replication_factor,
+            ..
+        } = self.options;
         let mut replicas = old.replicas.clone();
         replicas.retain(|id| !old.removing_replicas.contains(id));
-        let count = replication_factor.unwrap_or(replicas.len()).clamp(1, brokers.len());
+        let count = replication_factor
+            .unwrap_or(replicas.len())
+            .clamp(1, brokers.len());
         let has_same_brokers = brokers.iter().all(|id| image.broker(NodeId(*id)).is_some())
             && image.brokers().count() == brokers.len();
-        if !has_same_brokers || count != replicas.len() || replicas.iter().any(|id| !brokers.contains(id)) {
-            replicas = (placed..placed + count).map(|at| brokers[at % brokers.len()]).collect();
+        if !has_same_brokers
+            || count != replicas.len()
+            || replicas.iter().any(|id| !brokers.contains(id))
+        {
+            replicas = (placed..placed + count)
+                .map(|at| brokers[at % brokers.len()])
+                .collect();
         }
         // The leader commits as soon as this many are in sync. A further eligible replica could then lack records.
-        let minimum =
-            image.topic(TopicId(old.topic_id)).map_or(1, |topic| image.min_in_sync_replicas(&topic.name));
+        let minimum = image
+            .topic(TopicId(old.topic_id))
+            .map_or(1, |topic| image.min_in_sync_replicas(&topic.name));
         let has_eligible = image.feature_level(feature::ELIGIBLE_LEADER_REPLICAS_VERSION) > 0;
         PartitionRecord {
             partition_id: old.partition_id,
             topic_id: old.topic_id,
-            isr: if has_eligible { Vec::new() } else { replicas[..1].to_vec() },
-            eligible_leader_replicas: has_eligible.then(|| replicas[..minimum.clamp(1, count)].to_vec()),
+            isr: if has_eligible {
+                Vec::new()
+            } else {
+                replicas[..1].to_vec()
+            },
+            eligible_leader_replicas: has_eligible
+                .then(|| replicas[..minimum.clamp(1, count)].to_vec()),
             directories: vec![DirectoryId::UNASSIGNED.0; count],
             replicas,
             leader: -1,
-            leader_epoch: old.leader_epoch.saturating_add(LEADER_EPOCH_STEP.saturating_mul(self.steps)),
+            leader_epoch: old
+                .leader_epoch
+                .saturating_add(LEADER_EPOCH_STEP.saturating_mul(self.steps)),
             partition_epoch: old.partition_epoch,
             ..Default::default()
         }
@@ -99,6 +147,7 @@ impl Bootstrap<'_> {
 }
 
 fn names_brokers(setting: &ConfigRecord) -> bool {
-    setting.resource_type == ConfigResourceType::Broker.to_wire() && !setting.resource_name.is_empty()
+    setting.resource_type == ConfigResourceType::Broker.to_wire()
+        && !setting.resource_name.is_empty()
         || setting.name.ends_with(".replication.throttled.replicas")
 }

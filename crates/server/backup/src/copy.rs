@@ -69,7 +69,8 @@ impl LogCopy {
             self.chunks.clear();
         }
         self.from = from;
-        self.chunks.retain(|chunk| from < chunk.end && chunk.end <= end);
+        self.chunks
+            .retain(|chunk| from < chunk.end && chunk.end <= end);
         if self.chunks.is_empty() || end < self.end {
             self.truncate(self.chunks.len());
         }
@@ -77,8 +78,11 @@ impl LogCopy {
 
     /// Returns the first chunk that is uploaded again together with `new_bytes`, if any.
     pub(crate) fn first_to_merge(&self, new_bytes: usize, expired_before_ms: i64) -> Option<usize> {
-        let first =
-            self.chunks.iter().rposition(|chunk| chunk.shared_ms.is_none()).map_or(0, |last| last + 1);
+        let first = self
+            .chunks
+            .iter()
+            .rposition(|chunk| chunk.shared_ms.is_none())
+            .map_or(0, |last| last + 1);
         let shared = &self.chunks[first..];
         if shared.first()?.shared_ms < Some(expired_before_ms)
             || total(shared) + new_bytes as u64 >= MIN_OWN_BYTES as u64

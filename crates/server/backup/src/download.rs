@@ -32,9 +32,13 @@ impl Downloads {
         {
             let repository = self.repository.clone();
             self.running_bytes += u64::from(later.size);
-            self.running.push_back(tokio::spawn(async move { repository.chunk(&later).await }));
+            self.running
+                .push_back(tokio::spawn(async move { repository.chunk(&later).await }));
         }
         self.running_bytes -= u64::from(chunk.size);
-        self.running.pop_front().expect("each chunk is taken once").await?
+        self.running
+            .pop_front()
+            .expect("each chunk is taken once")
+            .await?
     }
 }

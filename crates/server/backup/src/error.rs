@@ -42,7 +42,11 @@ impl Error {
     pub fn is_refusal(&self) -> bool {
         matches!(
             self,
-            Self::Refused(_) | Self::Bucket(bucket::Error { kind: bucket::ErrorKind::Refused, .. })
+            Self::Refused(_)
+                | Self::Bucket(bucket::Error {
+                    kind: bucket::ErrorKind::Refused,
+                    ..
+                })
         )
     }
 

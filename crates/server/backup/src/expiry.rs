@@ -19,15 +19,21 @@ impl Repository {
         }
         let mut oldest = None;
         for &number in &numbers {
-            let Some(point) = Error::unless_damaged(self.point(number).await)? else { continue };
+            let Some(point) = Error::unless_damaged(self.point(number).await)? else {
+                continue;
+            };
             if point.time_ms > since_ms || number > newest.number {
                 break;
             }
             oldest = Some(point);
         }
         // While the newest point is not whole, an old one may be the last that is.
-        let Some(oldest) = oldest.filter(|_| needed.is_subset(&present)) else { return Ok(()) };
-        let Some(kept) = Error::unless_damaged(self.objects_of(&oldest).await)? else { return Ok(()) };
+        let Some(oldest) = oldest.filter(|_| needed.is_subset(&present)) else {
+            return Ok(());
+        };
+        let Some(kept) = Error::unless_damaged(self.objects_of(&oldest).await)? else {
+            return Ok(());
+        };
         let keys = numbers
             .iter()
             .filter(|number| **number < oldest.number)
@@ -47,8 +53,14 @@ impl Repository {
 
     async fn objects_of(&self, point: &Point) -> Result<BTreeSet<ObjectId>, Error> {
         let logs = self.logs(point).await?;
-        let chunks = logs.values().flat_map(|copy| &copy.chunks).map(|chunk| chunk.object);
-        Ok(chunks.chain(point.indexes.iter().map(|(_, id)| *id)).chain([point.metadata]).collect_set())
+        let chunks = logs
+            .values()
+            .flat_map(|copy| &copy.chunks)
+            .map(|chunk| chunk.object);
+        Ok(chunks
+            .chain(point.indexes.iter().map(|(_, id)| *id))
+            .chain([point.metadata])
+            .collect_set())
     }
 
     async fn delete(&self, keys: Vec<String>) -> Result<(), Error> {

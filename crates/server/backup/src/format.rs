@@ -27,7 +27,10 @@ impl ObjectId {
     /// Reads what `Display` writes.
     pub fn parse(name: &str) -> Option<Self> {
         let (point, random) = name.split_once('-')?;
-        Some(Self { point: point.parse().ok()?, random: u64::from_str_radix(random, 16).ok()? })
+        Some(Self {
+            point: point.parse().ok()?,
+            random: u64::from_str_radix(random, 16).ok()?,
+        })
     }
 
     fn write(self, out: &mut Vec<u8>) {
@@ -74,8 +77,14 @@ pub struct Point {
 
 /// Returns random ids that a cluster keeps for long. One that was formatted anew with the same cluster id has none of them.
 fn lineage(image: &MetadataImage) -> impl Iterator<Item = Uuid> {
-    let topics = image.topics_from("__").chain(image.topics()).map(|topic| topic.id.0);
-    let directories = image.brokers().flat_map(|broker| &broker.directories).map(|directory| directory.0);
+    let topics = image
+        .topics_from("__")
+        .chain(image.topics())
+        .map(|topic| topic.id.0);
+    let directories = image
+        .brokers()
+        .flat_map(|broker| &broker.directories)
+        .map(|directory| directory.0);
     directories.chain(topics)
 }
 
@@ -86,7 +95,12 @@ pub(crate) fn owner(image: &MetadataImage) -> &str {
 
 impl Point {
     /// Returns a point without logs.
-    pub(crate) fn new(metadata: ObjectId, time_ms: i64, cluster_id: &str, image: &MetadataImage) -> Self {
+    pub(crate) fn new(
+        metadata: ObjectId,
+        time_ms: i64,
+        cluster_id: &str,
+        image: &MetadataImage,
+    ) -> Self {
         Self {
             number: metadata.point,
             time_ms,
@@ -144,9 +158,14 @@ impl Point {
             bytes: reader.read_i64()?.cast_unsigned(),
             lineage: reader.read_array(true, Reader::read_uuid)?,
             defaults: reader.read_array(true, |reader| {
-                Ok((reader.read_string(true)?.to_string(), reader.read_string(true)?.to_string()))
+                Ok((
+                    reader.read_string(true)?.to_string(),
+                    reader.read_string(true)?.to_string(),
+                ))
             })?,
-            indexes: reader.read_array(true, |reader| Ok((reader.read_i32()?, ObjectId::read(reader)?)))?,
+            indexes: reader.read_array(true, |reader| {
+                Ok((reader.read_i32()?, ObjectId::read(reader)?))
+            })?,
         })
     }
 }
@@ -233,7 +252,8 @@ fn begin() -> Vec<u8> {
 }
 
 fn put_len(out: &mut Vec<u8>, length: usize) {
-    out.put_array_len(length, true).expect("no field has two billion elements");
+    out.put_array_len(length, true)
+        .expect("no field has two billion elements");
 }
 
 fn put_field(out: &mut Vec<u8>, bytes: &[u8]) {

@@ -20,7 +20,9 @@ pub(crate) fn folders(config: &ServerConfig) -> Vec<PathBuf> {
 }
 
 pub(crate) fn read(fs: &dyn FileSystem, folder: &Path) -> Option<String> {
-    fs.read(&folder.join(FILE)).ok().map(|text| String::from_utf8_lossy(&text).into_owned())
+    fs.read(&folder.join(FILE))
+        .ok()
+        .map(|text| String::from_utf8_lossy(&text).into_owned())
 }
 
 pub(crate) fn write(fs: &dyn FileSystem, folder: &Path, text: &str) -> io::Result<()> {
@@ -30,19 +32,27 @@ pub(crate) fn write(fs: &dyn FileSystem, folder: &Path, text: &str) -> io::Resul
 
 /// Refuses log directories whose restore was interrupted. The error says why, and what to do.
 pub fn check_finished(fs: &dyn FileSystem, config: &ServerConfig) -> Result<(), String> {
-    match folders(config).iter().any(|folder| read(fs, folder).as_deref() == Some(UNFINISHED)) {
+    match folders(config)
+        .iter()
+        .any(|folder| read(fs, folder).as_deref() == Some(UNFINISHED))
+    {
         true => Err("its restore has not finished; run `mainstem restore` again".to_owned()),
         false => Ok(()),
     }
 }
 
 /// Refuses log directories that were not restored like their cluster.
-pub fn check_plan(fs: &dyn FileSystem, config: &ServerConfig, image: &MetadataImage) -> Result<(), String> {
+pub fn check_plan(
+    fs: &dyn FileSystem,
+    config: &ServerConfig,
+    image: &MetadataImage,
+) -> Result<(), String> {
     let id = config.node.node_id;
     let is_awaited = || {
         let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
         first_epoch(image, id).is_some()
-            && partitions.any(|partition| partition.leader.is_none() && partition.replicas.contains(&id))
+            && partitions
+                .any(|partition| partition.leader.is_none() && partition.replicas.contains(&id))
     };
     let own = folders(config).iter().find_map(|folder| read(fs, folder));
     match (own, image.restore().map(|restore| restore.plan)) {
@@ -66,7 +76,8 @@ pub fn restored_epoch(
     config: &ServerConfig,
     image: &MetadataImage,
 ) -> Option<BrokerEpoch> {
-    let is_restored =
-        |folder: &PathBuf| read(fs, folder).as_deref() == image.restore().map(|restore| restore.plan);
+    let is_restored = |folder: &PathBuf| {
+        read(fs, folder).as_deref() == image.restore().map(|restore| restore.plan)
+    };
     first_epoch(image, config.node.node_id).filter(|_| folders(config).iter().all(is_restored))
 }

@@ -35,7 +35,8 @@ pub struct Repository {
 
 /// Checks the name of a timeline or a restore, which becomes a part of keys.
 pub fn check_name(name: &str) -> Result<String, String> {
-    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
+    let is_allowed =
+        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
     match (1..=64).contains(&name.len()) && name.bytes().all(is_allowed) {
         true => Ok(name.to_owned()),
         false => Err("expected up to 64 lower-case letters, digits, `-` and `_`".to_owned()),
@@ -45,7 +46,10 @@ pub fn check_name(name: &str) -> Result<String, String> {
 impl Repository {
     /// Sends no request.
     pub fn new(store: Store, timeline: &str) -> Self {
-        Self { store, timeline: timeline.into() }
+        Self {
+            store,
+            timeline: timeline.into(),
+        }
     }
 
     /// Returns the timelines at a URL that have points, or the one with this name. None is an error.
@@ -57,14 +61,24 @@ impl Repository {
     ) -> Result<Vec<Self>, Error> {
         let store = tier::open_store(url, &config.properties, host).map_err(Error::Refused)?;
         let objects = store.list(&format!("backup/{POINTS}")).await?;
-        let names = objects.iter().filter_map(|object| object.path.split('/').nth(2));
-        let names: BTreeSet<&str> =
-            names.filter(|name| timeline.is_none_or(|wanted| wanted == *name)).collect_set();
+        let names = objects
+            .iter()
+            .filter_map(|object| object.path.split('/').nth(2));
+        let names: BTreeSet<&str> = names
+            .filter(|name| timeline.is_none_or(|wanted| wanted == *name))
+            .collect_set();
         if names.is_empty() {
-            let which = timeline.map(|name| format!(" in the timeline `{name}`")).unwrap_or_default();
-            return Err(Error::NotFound(format!("{store} has no restore point{which}")));
+            let which = timeline
+                .map(|name| format!(" in the timeline `{name}`"))
+                .unwrap_or_default();
+            return Err(Error::NotFound(format!(
+                "{store} has no restore point{which}"
+            )));
         }
-        Ok(names.into_iter().map(|name| Self::new(store.clone(), name)).collect())
+        Ok(names
+            .into_iter()
+            .map(|name| Self::new(store.clone(), name))
+            .collect())
     }
 
     /// Returns the name of the timeline.
@@ -74,9 +88,20 @@ impl Repository {
 
     /// Returns how many requests of each kind were sent.
     pub fn request_counts(&self) -> [(&'static str, u64); 4] {
-        let bucket::RequestCounts { get, put, list, delete, .. } = self.store.counts();
-        [("get", get), ("put", put), ("list", list), ("delete", delete)]
-            .map(|(kind, count)| (kind, count.load(Relaxed)))
+        let bucket::RequestCounts {
+            get,
+            put,
+            list,
+            delete,
+            ..
+        } = self.store.counts();
+        [
+            ("get", get),
+            ("put", put),
+            ("list", list),
+            ("delete", delete),
+        ]
+        .map(|(kind, count)| (kind, count.load(Relaxed)))
     }
 
     /// Marks the bucket as this cluster's. Refuses one of another cluster, and a store that cannot keep two writers apart.
@@ -85,10 +110,15 @@ impl Repository {
         store.prepare().await?;
         let found = match Error::unless_damaged(self.get(CLUSTER).await)? {
             Some(found) => found,
-            None => self.create(CLUSTER.to_owned(), id.clone()).await.map(|()| id.clone())?,
+            None => self
+                .create(CLUSTER.to_owned(), id.clone())
+                .await
+                .map(|()| id.clone())?,
         };
         if found != id {
-            let other = String::from_utf8_lossy(&found[..found.len().min(64)]).escape_debug().to_string();
+            let other = String::from_utf8_lossy(&found[..found.len().min(64)])
+                .escape_debug()
+                .to_string();
             return Err(Error::Refused(format!(
                 "{store} has the restore points of cluster `{other}`, and this is cluster `{cluster_id}`; set mainstem.backup.url to another prefix, \
                  or get that cluster back with `mainstem restore`"
@@ -105,7 +135,12 @@ impl Repository {
 
     /// Returns the numbers of the points, the oldest first.
     pub async fn numbers(&self) -> Result<Vec<u64>, Error> {
-        Ok(self.names(POINTS).await?.iter().filter_map(|name| name.parse().ok()).collect())
+        Ok(self
+            .names(POINTS)
+            .await?
+            .iter()
+            .filter_map(|name| name.parse().ok())
+            .collect())
     }
 
     /// Reads a point.
@@ -165,7 +200,11 @@ impl Repository {
                 Err(error) => return Err(error),
             }
         }
-        let which = if time_ms.is_some() { " from that time or before" } else { "" };
+        let which = if time_ms.is_some() {
+            " from that time or before"
+        } else {
+            ""
+        };
         Err(damage.unwrap_or_else(|| {
             Error::NotFound(format!(
                 "{} has no restore point{which} in the timeline `{}`",
@@ -181,8 +220,15 @@ impl Repository {
         (cluster_id, image, config): (&str, &MetadataImage, &ServerConfig),
         indexes: Vec<(NodeId, ObjectId)>,
     ) -> Result<Point, Error> {
-        let mut point =
-            Point::new(ObjectId { point: number, random: rand::random() }, time_ms, cluster_id, image);
+        let mut point = Point::new(
+            ObjectId {
+                point: number,
+                random: rand::random(),
+            },
+            time_ms,
+            cluster_id,
+            image,
+        );
         point.defaults = crate::retention::defaults(&config.properties);
         for (broker, id) in indexes {
             let index = Error::unless_damaged(self.index(id).await)?.ok_or_else(|| {
@@ -191,11 +237,14 @@ impl Repository {
             point.bytes += index.values().map(LogCopy::bytes).sum::<u64>();
             point.indexes.push((broker.0, id));
         }
-        self.create_data(point.metadata, format::encode_metadata(image)).await?;
+        self.create_data(point.metadata, format::encode_metadata(image))
+            .await?;
         self.check_owner(image).await?;
         // A point of this number may have come and expired meanwhile.
         if self.numbers().await?.last().map_or(1, |last| last + 1) != number {
-            return Err(Error::NotReady(format!("another broker has written restore point {number}")));
+            return Err(Error::NotReady(format!(
+                "another broker has written restore point {number}"
+            )));
         }
         self.create(self.point_key(number), point.encode()).await?;
         Ok(point)
@@ -214,7 +263,12 @@ impl Repository {
 
     /// Refuses a cluster whose timeline another one has adopted.
     pub async fn check_owner(&self, image: &MetadataImage) -> Result<(), Error> {
-        match self.owners().await?.pop().filter(|owner| owner != format::owner(image)) {
+        match self
+            .owners()
+            .await?
+            .pop()
+            .filter(|owner| owner != format::owner(image))
+        {
             Some(owner) => Err(Error::Refused(format!(
                 "the restored cluster `{owner}` has adopted the restore points in {}; stop this cluster, or set mainstem.backup.url to another prefix",
                 self.store
@@ -234,7 +288,11 @@ impl Repository {
     }
 
     pub(crate) async fn add_owner(&self, number: usize, name: &str) -> Result<(), Error> {
-        self.create(self.key(OWNERS, &format!("{number:020}-{name}")), name.to_owned().into()).await
+        self.create(
+            self.key(OWNERS, &format!("{number:020}-{name}")),
+            name.to_owned().into(),
+        )
+        .await
     }
 
     /// Returns the objects that were found damaged, and have not expired yet.
@@ -244,11 +302,17 @@ impl Repository {
 
     /// Has the brokers upload the records of an object again.
     pub async fn mark_damaged(&self, id: ObjectId) -> Result<(), Error> {
-        self.create(self.key(DAMAGED, &id), id.to_string().into()).await
+        self.create(self.key(DAMAGED, &id), id.to_string().into())
+            .await
     }
 
     pub(crate) async fn objects(&self, kind: &str) -> Result<BTreeSet<ObjectId>, Error> {
-        Ok(self.names(kind).await?.iter().filter_map(|name| ObjectId::parse(name)).collect_set())
+        Ok(self
+            .names(kind)
+            .await?
+            .iter()
+            .filter_map(|name| ObjectId::parse(name))
+            .collect_set())
     }
 
     pub(crate) async fn index(&self, id: ObjectId) -> Result<Index, Error> {
@@ -281,10 +345,18 @@ impl Repository {
             .read(&key, position..position + u64::from(chunk.size))
             .await
             .map_err(|error| missing(&key, error))?;
-        if tier::crc32c(&bytes) == chunk.crc { Ok(bytes) } else { Err(Error::Damaged(key, MISMATCH)) }
+        if tier::crc32c(&bytes) == chunk.crc {
+            Ok(bytes)
+        } else {
+            Err(Error::Damaged(key, MISMATCH))
+        }
     }
 
-    pub(crate) fn create_data(&self, id: ObjectId, bytes: Bytes) -> Pending<'static, Result<(), Error>> {
+    pub(crate) fn create_data(
+        &self,
+        id: ObjectId,
+        bytes: Bytes,
+    ) -> Pending<'static, Result<(), Error>> {
         self.create(self.key(DATA, &id), bytes)
     }
 
@@ -294,12 +366,21 @@ impl Repository {
     }
 
     async fn get(&self, key: &str) -> Result<Bytes, Error> {
-        self.store.get(key).await.map_err(|error| missing(key, error))
+        self.store
+            .get(key)
+            .await
+            .map_err(|error| missing(key, error))
     }
 
     async fn names(&self, kind: &str) -> Result<Vec<String>, Error> {
-        let objects = self.store.list(&format!("backup/{kind}/{}", self.timeline)).await?;
-        Ok(objects.iter().filter_map(|object| Some(object.path.rsplit_once('/')?.1.to_owned())).collect())
+        let objects = self
+            .store
+            .list(&format!("backup/{kind}/{}", self.timeline))
+            .await?;
+        Ok(objects
+            .iter()
+            .filter_map(|object| Some(object.path.rsplit_once('/')?.1.to_owned()))
+            .collect())
     }
 
     pub(crate) fn point_key(&self, number: u64) -> String {
@@ -312,10 +393,18 @@ impl Repository {
 }
 
 fn missing(key: &str, error: bucket::Error) -> Error {
-    if error.kind == ErrorKind::NotFound { Error::Damaged(key.to_owned(), MISSING) } else { error.into() }
+    if error.kind == ErrorKind::NotFound {
+        Error::Damaged(key.to_owned(), MISSING)
+    } else {
+        error.into()
+    }
 }
 
-fn decode<T>(key: &str, object: &Bytes, read: fn(&mut Reader) -> Result<T, DecodeError>) -> Result<T, Error> {
+fn decode<T>(
+    key: &str,
+    object: &Bytes,
+    read: fn(&mut Reader) -> Result<T, DecodeError>,
+) -> Result<T, Error> {
     match format::unseal(object) {
         Some((format::VERSION, mut reader)) => {
             read(&mut reader).map_err(|_| Error::Damaged(key.to_owned(), "cannot be decoded"))

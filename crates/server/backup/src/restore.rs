@@ -64,13 +64,31 @@ pub async fn restore(
     options.check(config).map_err(Error::Refused)?;
     folders::check_unused(&*host.files, config, &point.cluster_id)?;
     let earlier_owners = check_name_is_free(repository, options).await?;
-    let (old, mut copies) = (repository.image(point).await?, repository.logs(point).await?);
+    let (old, mut copies) = (
+        repository.image(point).await?,
+        repository.logs(point).await?,
+    );
 
     let plan = options.plan(repository, point);
-    let timeline = if options.adopts { repository.timeline() } else { &options.name };
+    let timeline = if options.adopts {
+        repository.timeline()
+    } else {
+        &options.name
+    };
     // The point's own cluster has taken the steps up to its adoption.
-    let steps = earlier_owners.iter().rev().take_while(|owner| **owner != point.owner).count() as i32 + 1;
-    let (records, mut warnings) = Bootstrap { options, timeline, plan: &plan, steps }.records(&old);
+    let steps = earlier_owners
+        .iter()
+        .rev()
+        .take_while(|owner| **owner != point.owner)
+        .count() as i32
+        + 1;
+    let (records, mut warnings) = Bootstrap {
+        options,
+        timeline,
+        plan: &plan,
+        steps,
+    }
+    .records(&old);
     let mut image = MetadataImage::default();
     apply(&mut image, &records);
     keep_records(&mut image, config, (point, options), &mut warnings);
@@ -78,16 +96,30 @@ pub async fn restore(
         leave_tier(&mut image, &mut copies, &mut warnings);
     }
     let mut sources = sources(&image, &copies)?;
-    warnings
-        .extend(options.check_buckets(config, sources.iter().any(|source| !source.copy.tiered.is_empty()))?);
-    let mut report = RestoreReport { plan, warnings, ..RestoreReport::default() };
+    warnings.extend(options.check_buckets(
+        config,
+        sources.iter().any(|source| !source.copy.tiered.is_empty()),
+    )?);
+    let mut report = RestoreReport {
+        plan,
+        warnings,
+        ..RestoreReport::default()
+    };
     sources.retain(|source| {
-        source.topic.partitions[&source.partition.partition].replicas.contains(&config.node.node_id)
+        source.topic.partitions[&source.partition.partition]
+            .replicas
+            .contains(&config.node.node_id)
     });
-    let tiered =
-        RemoteTier::open(remote_store(host, config)?, (&point.cluster_id, timeline), &sources).await?;
+    let tiered = RemoteTier::open(
+        remote_store(host, config)?,
+        (&point.cluster_id, timeline),
+        &sources,
+    )
+    .await?;
     if tiered.is_some() {
-        report.warnings.push("tiered records are not read; `mainstem backup verify` checks them".to_owned());
+        report
+            .warnings
+            .push("tiered records are not read; `mainstem backup verify` checks them".to_owned());
     }
     let storage = folders::begin(host, config, &point.cluster_id)?;
     let writer = logs::LogWriter {
@@ -102,7 +134,9 @@ pub async fn restore(
     Box::pin(writer.write_all(repository, &sources, &mut report)).await?;
     // Only now, so that a restore that fails leaves a running cluster alone.
     if options.adopts {
-        repository.add_owner(earlier_owners.len(), &options.name).await?;
+        repository
+            .add_owner(earlier_owners.len(), &options.name)
+            .await?;
         // The next point goes on from the old ones.
         for object in report.skipped.iter().filter_map(|damage| damage.object) {
             repository.mark_damaged(object).await?;
@@ -118,17 +152,31 @@ pub async fn restore(
 }
 
 fn apply(image: &mut MetadataImage, records: &[Record]) {
-    image.apply_all(records).expect("the records are those of an image in their order, or settings");
+    image
+        .apply_all(records)
+        .expect("the records are those of an image in their order, or settings");
 }
 
 fn leave_tier(image: &mut MetadataImage, copies: &mut Index, warnings: &mut Vec<String>) {
-    for ((id, index), copy) in copies.iter_mut().filter(|(_, copy)| !copy.tiered.is_empty()) {
-        let Some(name) = image.topic(*id).map(|topic| topic.name.clone()) else { continue };
+    for ((id, index), copy) in copies
+        .iter_mut()
+        .filter(|(_, copy)| !copy.tiered.is_empty())
+    {
+        let Some(name) = image.topic(*id).map(|topic| topic.name.clone()) else {
+            continue;
+        };
         warnings.push(format!(
             "{name}-{index} is no longer tiered, and starts at offset {} instead of {}",
             copy.from, copy.start
         ));
-        apply(image, &[retention::setting(&ConfigResource::topic(name), "remote.storage.enable", "false")]);
+        apply(
+            image,
+            &[retention::setting(
+                &ConfigResource::topic(name),
+                "remote.storage.enable",
+                "false",
+            )],
+        );
         copy.start = copy.from;
         copy.tiered.clear();
     }
@@ -146,7 +194,14 @@ fn keep_records(
     let mut topics = retention::expiring_topics(image, &config.properties);
     if options.keeps_records {
         for (name, _) in topics {
-            apply(image, &[retention::setting(&ConfigResource::topic(name), "retention.ms", "-1")]);
+            apply(
+                image,
+                &[retention::setting(
+                    &ConfigResource::topic(name),
+                    "retention.ms",
+                    "-1",
+                )],
+            );
         }
         return;
     }
@@ -162,12 +217,20 @@ fn keep_records(
 }
 
 /// Refuses the name of a cluster that has run. Returns the other clusters that have adopted the timeline.
-async fn check_name_is_free(repository: &Repository, options: &RestoreOptions) -> Result<Vec<String>, Error> {
+async fn check_name_is_free(
+    repository: &Repository,
+    options: &RestoreOptions,
+) -> Result<Vec<String>, Error> {
     let (name, mut owners) = (&options.name, repository.owners().await?);
     // Another node of this cluster was first.
     owners.pop_if(|last| options.adopts && last == name);
-    let newest = repository.first_intact(&mut repository.numbers().await?.into_iter().rev()).await?;
-    let has_timeline = !Repository::new(repository.store.clone(), name).numbers().await?.is_empty();
+    let newest = repository
+        .first_intact(&mut repository.numbers().await?.into_iter().rev())
+        .await?;
+    let has_timeline = !Repository::new(repository.store.clone(), name)
+        .numbers()
+        .await?
+        .is_empty();
     if name == MAIN_TIMELINE
         || has_timeline
         || owners.contains(name)
@@ -187,11 +250,21 @@ impl RestoreOptions {
         if brokers.is_empty()
             || (0..brokers.len()).any(|at| brokers[at] < 0 || brokers[..at].contains(&brokers[at]))
         {
-            return Err(format!("--brokers must name each broker once, and has {brokers:?}"));
+            return Err(format!(
+                "--brokers must name each broker once, and has {brokers:?}"
+            ));
         }
-        match (config.node.process_roles.broker, brokers.contains(&id.0), self.replication_factor) {
-            (true, false, _) => Err(format!("this is broker {id}, and --brokers has only {brokers:?}")),
-            (false, true, _) => Err(format!("node {id} is only a controller; remove it from --brokers")),
+        match (
+            config.node.process_roles.broker,
+            brokers.contains(&id.0),
+            self.replication_factor,
+        ) {
+            (true, false, _) => Err(format!(
+                "this is broker {id}, and --brokers has only {brokers:?}"
+            )),
+            (false, true, _) => Err(format!(
+                "node {id} is only a controller; remove it from --brokers"
+            )),
             (.., Some(count)) if !(1..=brokers.len()).contains(&count) => Err(format!(
                 "--replication-factor is {count}, and must be from 1 to {}, the number of brokers",
                 brokers.len()
@@ -201,8 +274,13 @@ impl RestoreOptions {
     }
 
     /// Returns a warning about what the new cluster needs of the buckets.
-    fn check_buckets(&self, config: &ServerConfig, has_tiered: bool) -> Result<Option<String>, Error> {
-        let lacks_backups = config.node.process_roles.broker && config.backup().mainstem_backup_url.is_none();
+    fn check_buckets(
+        &self,
+        config: &ServerConfig,
+        has_tiered: bool,
+    ) -> Result<Option<String>, Error> {
+        let lacks_backups =
+            config.node.process_roles.broker && config.backup().mainstem_backup_url.is_none();
         let warning = match (self.adopts, has_tiered) {
 (true, true) if lacks_backups => return Err(Error::Refused("--adopt needs mainstem.backup.url, or the new cluster deletes tiered records of other points".to_owned())),
 (true, _) if lacks_backups => "the new cluster makes no restore points without mainstem.backup.url",
@@ -213,7 +291,12 @@ _ => return Ok(None),
     }
 
     fn plan(&self, repository: &Repository, point: &Point) -> String {
-        let brokers = self.brokers.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
+        let brokers = self
+            .brokers
+            .iter()
+            .map(i32::to_string)
+            .collect::<Vec<_>>()
+            .join(",");
         let mut plan = format!(
             "--timeline {} --point {} --name {} --brokers {brokers}",
             repository.timeline(),
@@ -223,8 +306,16 @@ _ => return Ok(None),
         if let Some(count) = self.replication_factor {
             let _ = write!(plan, " --replication-factor {count}");
         }
-        plan += if self.keeps_records { " --keep-records" } else { "" };
-        plan += if self.skips_tiered { " --skip-tiered" } else { "" };
+        plan += if self.keeps_records {
+            " --keep-records"
+        } else {
+            ""
+        };
+        plan += if self.skips_tiered {
+            " --skip-tiered"
+        } else {
+            ""
+        };
         plan + if self.adopts { " --adopt" } else { "" }
     }
 }

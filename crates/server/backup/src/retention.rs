@@ -22,13 +22,25 @@ const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 /// Returns the values that a broker's file gives these defaults.
 pub(crate) fn defaults(file: &Properties) -> Vec<(String, String)> {
     let none = Properties::new();
-    let entries = Layers { file, cluster: &none, broker: &none }.describe_topic(&none);
-    let value = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.clone();
+    let entries = Layers {
+        file,
+        cluster: &none,
+        broker: &none,
+    }
+    .describe_topic(&none);
+    let value = |name: &str| {
+        entries
+            .iter()
+            .find(|entry| entry.name == name)?
+            .value
+            .clone()
+    };
     let all = DEFAULTS
         .map(|(name, key)| (key, value(name)))
         .into_iter()
         .chain([(OFFSETS_RETENTION, file.get(OFFSETS_RETENTION).cloned())]);
-    all.filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+    all.filter_map(|(key, value)| Some((key.to_owned(), value?)))
+        .collect()
 }
 
 /// Returns cluster-wide settings for the defaults that the earlier file had, and the new one lacks.
@@ -43,15 +55,19 @@ pub(crate) fn inherit(
         if image.config_value(&ConfigResource::CLUSTER, key).is_some() {
             continue;
         }
-        let is_unset =
-            !file.contains_key(key) && new.iter().any(|entry| entry.0 == *key && built_in.contains(entry));
+        let is_unset = !file.contains_key(key)
+            && new
+                .iter()
+                .any(|entry| entry.0 == *key && built_in.contains(entry));
         records.extend(is_unset.then(|| setting(&ConfigResource::CLUSTER, key, value)));
         let outcome = if is_unset {
             "it becomes a cluster-wide setting, unless the controllers' files have it"
         } else {
             "this node's differs"
         };
-        warnings.push(format!("the earlier brokers' file had {key}={value}; {outcome}"));
+        warnings.push(format!(
+            "the earlier brokers' file had {key}={value}; {outcome}"
+        ));
     }
     records
 }
@@ -60,9 +76,18 @@ pub(crate) fn inherit(
 pub(crate) fn expiring_topics(image: &MetadataImage, file: &Properties) -> Vec<(Text, u128)> {
     let retention = |name: &Text| {
         let config = topic_config(image, file, name);
-        Some((name.clone(), config.retention_ms.filter(|_| config.cleanup_policy.delete)?.as_millis()))
+        Some((
+            name.clone(),
+            config
+                .retention_ms
+                .filter(|_| config.cleanup_policy.delete)?
+                .as_millis(),
+        ))
     };
-    image.topics().filter_map(|topic| retention(&topic.name)).collect()
+    image
+        .topics()
+        .filter_map(|topic| retention(&topic.name))
+        .collect()
 }
 
 pub(crate) fn topic_config(image: &MetadataImage, file: &Properties, topic: &Text) -> TopicConfig {
@@ -74,8 +99,12 @@ pub(crate) fn topic_config(image: &MetadataImage, file: &Properties, topic: &Tex
             .map(|(key, value)| (key.to_string(), value.to_string()))
             .collect_map()
     };
-    Layers { file, cluster: &settings(ConfigResource::CLUSTER), broker: &Properties::new() }
-        .topic_config(&settings(ConfigResource::topic(topic.clone())))
+    Layers {
+        file,
+        cluster: &settings(ConfigResource::CLUSTER),
+        broker: &Properties::new(),
+    }
+    .topic_config(&settings(ConfigResource::topic(topic.clone())))
 }
 
 pub(crate) fn setting(resource: &ConfigResource, key: &str, value: &str) -> Record {

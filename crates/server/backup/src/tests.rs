@@ -1,6 +1,7 @@
 //! Logs on a real disk go to a folder, and come back.
 use crate::{
-    Error, LogCut, Point, Repository, RestoreOptions, Uploader, check_finished, repository::DATA, restore,
+    Error, LogCut, Point, Repository, RestoreOptions, Uploader, check_finished, repository::DATA,
+    restore,
 };
 use base::{LeaderEpoch, NodeId, Offset, TopicId};
 use bucket::Store;
@@ -34,12 +35,19 @@ struct Fixture {
 }
 
 fn open(path: &Path, compact: bool) -> (LogManager, Arc<Log>) {
-    let config = LogConfig { compact, ..LogConfig::new(&TopicConfig::default(), 3) };
+    let config = LogConfig {
+        compact,
+        ..LogConfig::new(&TopicConfig::default(), 3)
+    };
     let storage = LogManager::open(StorageOptions::new(vec![path.to_owned()])).unwrap();
     storage.format("cluster", NodeId(1)).unwrap();
     storage.load(0, &|_| config).unwrap();
-    let create =
-        CreateLog { partition: TopicPartition::new("t", 0), topic_id: Some(TOPIC), config, directory: None };
+    let create = CreateLog {
+        partition: TopicPartition::new("t", 0),
+        topic_id: Some(TOPIC),
+        config,
+        directory: None,
+    };
     let log = storage.get_or_create(create, 0).unwrap();
     (storage, log)
 }
@@ -48,13 +56,24 @@ fn content(log: &Log) -> Content {
     let (start, end, mut records) = (log.log_start_offset(), log.high_watermark(), Vec::new());
     let mut from = start;
     loop {
-        let found = log.read(Read { from, max_bytes: LARGE, upper_bound: end, min_one_batch: true }).unwrap();
+        let found = log
+            .read(Read {
+                from,
+                max_bytes: LARGE,
+                upper_bound: end,
+                min_one_batch: true,
+            })
+            .unwrap();
         if found.size == 0 {
             return (start, end, records);
         }
         for batch in Batches::new(found.chunks.concat().into()) {
             let all = batch.unwrap().records(8 * LARGE).unwrap();
-            records.extend(all.iter().flatten().map(|record| (record.offset.0, record.key.unwrap()[0])));
+            records.extend(
+                all.iter()
+                    .flatten()
+                    .map(|record| (record.offset.0, record.key.unwrap()[0])),
+            );
         }
         from = found.next_offset;
     }
@@ -62,9 +81,16 @@ fn content(log: &Log) -> Content {
 
 impl Fixture {
     async fn new(compact: bool) -> Self {
-        let (folder, host, mut image) = (TempDir::new().unwrap(), Host::default(), MetadataImage::default());
+        let (folder, host, mut image) = (
+            TempDir::new().unwrap(),
+            Host::default(),
+            MetadataImage::default(),
+        );
         let (storage, log) = open(&folder.path().join("data"), compact);
-        let repository = Repository::new(Store::in_folder(&host, folder.path().join("bucket")), "main");
+        let repository = Repository::new(
+            Store::in_folder(&host, folder.path().join("bucket")),
+            "main",
+        );
         repository.claim("cluster").await.unwrap();
         let partition = PartitionRecord {
             partition_id: 0,
@@ -73,10 +99,25 @@ impl Fixture {
             ..Default::default()
         };
         image
-            .apply_all(&[TopicRecord { name: "t".into(), topic_id: TOPIC.0 }.into(), partition.into()])
+            .apply_all(&[
+                TopicRecord {
+                    name: "t".into(),
+                    topic_id: TOPIC.0,
+                }
+                .into(),
+                partition.into(),
+            ])
             .unwrap();
         let uploader = Uploader::new(repository.clone(), host.threads, NodeId(1));
-        Self { log, epoch: LeaderEpoch::ZERO, repository, uploader, image, _storage: storage, folder }
+        Self {
+            log,
+            epoch: LeaderEpoch::ZERO,
+            repository,
+            uploader,
+            image,
+            _storage: storage,
+            folder,
+        }
     }
 
     /// Commits a batch. The size 0 makes tombstones.
@@ -92,7 +133,9 @@ impl Fixture {
                 })
                 .unwrap();
         }
-        self.log.append_as_leader(Append::new(builder.build(), self.epoch, 0)).unwrap();
+        self.log
+            .append_as_leader(Append::new(builder.build(), self.epoch, 0))
+            .unwrap();
         self.log.set_high_watermark(Offset::MAX);
     }
 
@@ -121,8 +164,16 @@ impl Fixture {
     }
 
     async fn commit(&mut self, cut: LogCut) -> Result<Point, Error> {
-        let number = self.repository.numbers().await?.last().map_or(1, |last| last + 1);
-        let index = self.uploader.upload(number, vec![cut], 0..number as i64).await?;
+        let number = self
+            .repository
+            .numbers()
+            .await?
+            .last()
+            .map_or(1, |last| last + 1);
+        let index = self
+            .uploader
+            .upload(number, vec![cut], 0..number as i64)
+            .await?;
         self.repository
             .commit(
                 (number, number as i64),
@@ -142,16 +193,27 @@ impl Fixture {
         point: &Point,
         choose: fn(&mut RestoreOptions),
     ) -> Result<Content, Error> {
-        let mut options =
-            RestoreOptions { name: "new".to_owned(), brokers: vec![1], ..RestoreOptions::default() };
+        let mut options = RestoreOptions {
+            name: "new".to_owned(),
+            brokers: vec![1],
+            ..RestoreOptions::default()
+        };
         choose(&mut options);
-        Box::pin(restore(&Host::default(), &settings(path), (&self.repository, point), &options)).await?;
+        Box::pin(restore(
+            &Host::default(),
+            &settings(path),
+            (&self.repository, point),
+            &options,
+        ))
+        .await?;
         let (_storage, log) = open(path, self.log.config().compact);
         Ok(content(&log))
     }
 
     async fn restored(&self, point: &Point) -> Content {
-        self.restore_to(TempDir::new().unwrap().path(), point, |_| ()).await.unwrap()
+        self.restore_to(TempDir::new().unwrap().path(), point, |_| ())
+            .await
+            .unwrap()
     }
 
     /// Makes a point, which must give the log back.
@@ -193,10 +255,16 @@ async fn only_new_records_are_uploaded_and_small_chunks_merge() {
     assert_eq!(chunks[..1], fixture.chunks(&first).await);
     assert!(chunks.len() <= 17, "{chunks:?}");
     assert_eq!(
-        fixture.restored(&fixture.repository.point_at(Some(3)).await.unwrap()).await.2,
+        fixture
+            .restored(&fixture.repository.point_at(Some(3)).await.unwrap())
+            .await
+            .2,
         [(0, 0), (1, 1)]
     );
-    assert!(matches!(fixture.repository.point_at(Some(0)).await, Err(Error::NotFound(_))));
+    assert!(matches!(
+        fixture.repository.point_at(Some(0)).await,
+        Err(Error::NotFound(_))
+    ));
 }
 
 #[tokio::test]
@@ -218,7 +286,10 @@ async fn a_log_keeps_its_start_also_inside_a_batch_and_at_its_end() {
     let mut fixture = Fixture::new(false).await;
     (0..3).for_each(|_| fixture.write(&[1, 2, 3], 10));
     for start in [0, 3, 4, 9] {
-        fixture.log.increment_log_start_offset(Offset(start)).unwrap();
+        fixture
+            .log
+            .increment_log_start_offset(Offset(start))
+            .unwrap();
         fixture.check().await;
     }
 }
@@ -238,9 +309,15 @@ async fn restore_after_a_tombstone_is_gone() -> Vec<(i64, u8)> {
 
 #[tokio::test]
 async fn a_key_whose_tombstone_came_and_went_between_two_points_stays_deleted() {
-    assert_eq!(restore_after_a_tombstone_is_gone().await, [(1, 2), (3, 3), (4, 4)]);
+    assert_eq!(
+        restore_after_a_tombstone_is_gone().await,
+        [(1, 2), (3, 3), (4, 4)]
+    );
     planted::StorageBug::BackupMissesTombstones.plant();
-    assert_eq!(restore_after_a_tombstone_is_gone().await.contains(&(0, 1)), cfg!(debug_assertions));
+    assert_eq!(
+        restore_after_a_tombstone_is_gone().await.contains(&(0, 1)),
+        cfg!(debug_assertions)
+    );
 }
 
 #[tokio::test]
@@ -270,15 +347,28 @@ async fn expiry_deletes_exactly_what_no_point_needs() {
     let mut fixture = Fixture::new(false).await;
     for key in 0..4 {
         fixture.write(&[key], 10);
-        fixture.log.increment_log_start_offset(Offset(i64::from(key) - 1)).unwrap();
+        fixture
+            .log
+            .increment_log_start_offset(Offset(i64::from(key) - 1))
+            .unwrap();
         fixture.point().await;
     }
     let (newest, repository) = (fixture.point().await, &fixture.repository);
     repository.expire(&newest, 3).await.unwrap();
     assert_eq!(repository.numbers().await.unwrap(), [3, 4, 5]);
-    assert_eq!(fixture.restored(&repository.point(3).await.unwrap()).await.2, [(1, 1), (2, 2)]);
+    assert_eq!(
+        fixture
+            .restored(&repository.point(3).await.unwrap())
+            .await
+            .2,
+        [(1, 1), (2, 2)]
+    );
     repository.expire(&newest, i64::MAX).await.unwrap();
-    assert_eq!(repository.objects(DATA).await.unwrap().len(), 4, "two chunks, an index and the metadata");
+    assert_eq!(
+        repository.objects(DATA).await.unwrap().len(),
+        4,
+        "two chunks, an index and the metadata"
+    );
     fixture.check().await;
 }
 
@@ -289,34 +379,69 @@ async fn a_damaged_object_is_found_costs_only_its_records_and_is_uploaded_again(
         fixture.write(&[key], 10);
         fixture.point().await;
     }
-    let (point, target, host) = (fixture.point().await, TempDir::new().unwrap(), Host::default());
+    let (point, target, host) = (
+        fixture.point().await,
+        TempDir::new().unwrap(),
+        Host::default(),
+    );
     let (object, config) = (fixture.chunks(&point).await[1], settings(target.path()));
     let path = fixture.path(&fixture.repository.key(DATA, &object));
     let mut bytes = fs::read(&path).unwrap();
     // The checksum of a batch does not cover its offset.
     bytes[7] ^= 4;
     fs::write(&path, bytes).unwrap();
-    let found = fixture.repository.verify(&host, &config, &point).await.unwrap();
+    let found = fixture
+        .repository
+        .verify(&host, &config, &point)
+        .await
+        .unwrap();
     assert!(
         matches!(&found[..], [damage] if damage.to_string().starts_with("t-0, offsets 1 to 1")),
         "{found:?}"
     );
-    assert!(matches!(fixture.restore_to(target.path(), &point, |_| ()).await, Err(Error::Damaged(..))));
-    assert!(fixture.restore_to(target.path(), &point, |options| options.adopts = true).await.is_err());
-    assert!(fixture.repository.check_owner(&fixture.image).await.is_ok(), "a failed restore fences nobody");
+    assert!(matches!(
+        fixture.restore_to(target.path(), &point, |_| ()).await,
+        Err(Error::Damaged(..))
+    ));
+    assert!(
+        fixture
+            .restore_to(target.path(), &point, |options| options.adopts = true)
+            .await
+            .is_err()
+    );
+    assert!(
+        fixture.repository.check_owner(&fixture.image).await.is_ok(),
+        "a failed restore fences nobody"
+    );
     assert!(check_finished(&*host.files, &config).is_err());
-    let rest =
-        fixture.restore_to(target.path(), &point, |options| options.skips_damage = true).await.unwrap();
+    let rest = fixture
+        .restore_to(target.path(), &point, |options| options.skips_damage = true)
+        .await
+        .unwrap();
     assert_eq!(rest.2, [(0, 0), (2, 2)]);
     fixture.repository.mark_damaged(object).await.unwrap();
     let point = fixture.check().await;
 
-    fs::remove_file(fixture.path(&fixture.repository.key(DATA, &fixture.chunks(&point).await[0]))).unwrap();
+    fs::remove_file(
+        fixture.path(
+            &fixture
+                .repository
+                .key(DATA, &fixture.chunks(&point).await[0]),
+        ),
+    )
+    .unwrap();
     fixture.repository.expire(&point, 0).await.unwrap();
     let point = fixture.check().await;
 
-    fs::write(fixture.path(&fixture.repository.point_key(point.number)), "rubbish").unwrap();
-    assert!(matches!(fixture.repository.point_at(None).await, Err(Error::Damaged(..))));
+    fs::write(
+        fixture.path(&fixture.repository.point_key(point.number)),
+        "rubbish",
+    )
+    .unwrap();
+    assert!(matches!(
+        fixture.repository.point_at(None).await,
+        Err(Error::Damaged(..))
+    ));
     fixture.check().await;
 }
 
@@ -324,11 +449,38 @@ async fn a_damaged_object_is_found_costs_only_its_records_and_is_uploaded_again(
 async fn other_clusters_and_used_folders_are_refused() {
     let mut fixture = Fixture::new(false).await;
     let (point, target) = (fixture.point().await, TempDir::new().unwrap());
-    assert!(fixture.repository.claim("another").await.unwrap_err().is_refusal());
-    assert!(fixture.repository.check_lineage(&point, &fixture.image).is_ok());
-    assert!(fixture.repository.check_lineage(&point, &MetadataImage::default()).is_err());
-    fixture.restore_to(target.path(), &point, |options| options.adopts = true).await.unwrap();
-    assert!(fixture.commit(fixture.cut()).await.unwrap_err().to_string().contains("`new` has adopted"));
+    assert!(
+        fixture
+            .repository
+            .claim("another")
+            .await
+            .unwrap_err()
+            .is_refusal()
+    );
+    assert!(
+        fixture
+            .repository
+            .check_lineage(&point, &fixture.image)
+            .is_ok()
+    );
+    assert!(
+        fixture
+            .repository
+            .check_lineage(&point, &MetadataImage::default())
+            .is_err()
+    );
+    fixture
+        .restore_to(target.path(), &point, |options| options.adopts = true)
+        .await
+        .unwrap();
+    assert!(
+        fixture
+            .commit(fixture.cut())
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("`new` has adopted")
+    );
     assert!(
         fixture
             .restore_to(target.path(), &point, |_| ())

@@ -13,17 +13,21 @@ use tier::{
 };
 
 pub(crate) fn remote_store(host: &Host, config: &ServerConfig) -> Result<Option<Store>, Error> {
-    let open = |url: String| tier::open_store(&url, &config.properties, host).map_err(Error::Refused);
+    let open =
+        |url: String| tier::open_store(&url, &config.properties, host).map_err(Error::Refused);
     tier::remote_url(&config.properties).map(open).transpose()
 }
 
 fn manifest(copy: &LogCopy) -> Result<Option<Manifest>, Error> {
     let unknown = || {
         Error::Refused(
-            "the point has a manifest of an unknown format; use a newer version of Mainstem".to_owned(),
+            "the point has a manifest of an unknown format; use a newer version of Mainstem"
+                .to_owned(),
         )
     };
-    (!copy.tiered.is_empty()).then(|| Manifest::decode(&copy.tiered).ok_or_else(unknown)).transpose()
+    (!copy.tiered.is_empty())
+        .then(|| Manifest::decode(&copy.tiered).ok_or_else(unknown))
+        .transpose()
 }
 
 /// The store of tiered topics, as one timeline uses it.
@@ -44,7 +48,10 @@ impl RemoteTier {
         };
         match store {
             Some(store) if catalog::store_id(&store, cluster_id).await?.is_some() => {
-                Ok(Some(Self { store, timeline: timeline.to_owned() }))
+                Ok(Some(Self {
+                    store,
+                    timeline: timeline.to_owned(),
+                }))
             }
             _ => Err(Error::Refused(format!(
                 "`{}` is in tiered storage; set mainstem.remote.url as the cluster had it; if that store is lost, restore with --skip-tiered",
@@ -54,7 +61,12 @@ impl RemoteTier {
     }
 
     fn archive(&self, source: &Source<'_>) -> Archive {
-        Archive::new(self.store.clone(), &self.timeline, source.topic.id, source.partition.partition)
+        Archive::new(
+            self.store.clone(),
+            &self.timeline,
+            source.topic.id,
+            source.partition.partition,
+        )
     }
 
     /// Returns the tiered offsets of a partition that are lost, each with the reason.
@@ -62,7 +74,9 @@ impl RemoteTier {
         &self,
         source: &Source<'_>,
     ) -> Result<Vec<(Range<Offset>, tier::Error)>, Error> {
-        let Some(manifest) = manifest(source.copy)? else { return Ok(Vec::new()) };
+        let Some(manifest) = manifest(source.copy)? else {
+            return Ok(Vec::new());
+        };
         Ok(self.archive(source).losses(&manifest).await?)
     }
 
@@ -73,7 +87,9 @@ impl RemoteTier {
         log: &Log,
         skips_damage: bool,
     ) -> Result<Option<String>, Error> {
-        let Some(manifest) = manifest(source.copy)? else { return Ok(None) };
+        let Some(manifest) = manifest(source.copy)? else {
+            return Ok(None);
+        };
         let (archive, topic) = (self.archive(source), source.topic);
         let epoch = topic.partitions[&source.partition.partition].leader_epoch;
         let current = match archive.load().await {
@@ -88,10 +104,22 @@ impl RemoteTier {
         }
         let (resumption, damage) = match archive.resumption(&manifest, manifest.end).await {
             Err(error @ tier::Error::Damaged(_)) if skips_damage => {
-                let Manifest { start, end, epochs, .. } = manifest.clone();
-                (Resumption { start, end, epochs, producers: Bytes::new() }, Some(error.to_string()))
+                let Manifest {
+                    start, end, epochs, ..
+                } = manifest.clone();
+                (
+                    Resumption {
+                        start,
+                        end,
+                        epochs,
+                        producers: Bytes::new(),
+                    },
+                    Some(error.to_string()),
+                )
             }
-            Err(tier::Error::Damaged(key)) => return Err(Error::Damaged(key, "is damaged or missing")),
+            Err(tier::Error::Damaged(key)) => {
+                return Err(Error::Damaged(key, "is damaged or missing"));
+            }
             resumption => (resumption?, None),
         };
         log.resume_behind_tier(&resumption)?;
@@ -100,9 +128,13 @@ impl RemoteTier {
 
     /// Makes the point's manifest the current one. In an adopted timeline, that fences the earlier leader.
     pub(crate) async fn commit(&self, source: &Source<'_>) -> Result<(), Error> {
-        let Some(manifest) = manifest(source.copy)? else { return Ok(()) };
+        let Some(manifest) = manifest(source.copy)? else {
+            return Ok(());
+        };
         let (topic, index) = (source.topic, source.partition.partition);
-        self.archive(source).commit_restored(&manifest, topic.partitions[&index].leader_epoch).await?;
+        self.archive(source)
+            .commit_restored(&manifest, topic.partitions[&index].leader_epoch)
+            .await?;
         if index > 0 {
             return Ok(());
         }
@@ -123,12 +155,21 @@ impl RemoteTier {
 
     /// Returns the partitions of a topic that have objects.
     async fn partitions(&self, topic: TopicId) -> Result<BTreeSet<i32>, Error> {
-        let (folder, mut token, mut found) =
-            (catalog::topic_folder(&self.timeline, topic), None, BTreeSet::new());
+        let (folder, mut token, mut found) = (
+            catalog::topic_folder(&self.timeline, topic),
+            None,
+            BTreeSet::new(),
+        );
         loop {
             let page = self.store.list_page(&folder, token).await?;
             found.extend(page.objects.iter().filter_map(|object| {
-                object.path.strip_prefix(&folder)?.split('/').nth(1)?.parse::<i32>().ok()
+                object
+                    .path
+                    .strip_prefix(&folder)?
+                    .split('/')
+                    .nth(1)?
+                    .parse::<i32>()
+                    .ok()
             }));
             token = page.next;
             if token.is_none() {

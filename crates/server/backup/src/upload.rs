@@ -91,7 +91,10 @@ impl Uploader {
     /// Limits the rate at which it uploads records.
     #[must_use]
     pub fn with_throttle(self, throttle: Box<dyn Throttle>) -> Self {
-        Self { throttle: Some(throttle), ..self }
+        Self {
+            throttle: Some(throttle),
+            ..self
+        }
     }
 
     /// Copies logs for the point with this number, and returns their index. `retained` is the time from the oldest point that is wanted until
@@ -104,8 +107,9 @@ impl Uploader {
     ) -> Result<ObjectId, Error> {
         self.prepare(point, &cuts).await?;
         // The cleaner waits for these.
-        let (compacted, others): (Vec<_>, Vec<_>) =
-            cuts.into_iter().partition(|cut| cut.pin.log().config().compact);
+        let (compacted, others): (Vec<_>, Vec<_>) = cuts
+            .into_iter()
+            .partition(|cut| cut.pin.log().config().compact);
         let mut index = Index::new();
         for cut in compacted.into_iter().chain(others) {
             self.drop_diverged(&cut).await?;
@@ -129,15 +133,25 @@ impl Uploader {
             self.copies.clear();
         }
         let previous = Error::unless_damaged(self.repository.point(point.saturating_sub(1)).await)?;
-        let indexes = previous.map(|previous| previous.indexes).unwrap_or_default();
-        let (own, others): (Vec<_>, Vec<_>) =
-            indexes.into_iter().partition(|(broker, _)| *broker == self.broker.0);
+        let indexes = previous
+            .map(|previous| previous.indexes)
+            .unwrap_or_default();
+        let (own, others): (Vec<_>, Vec<_>) = indexes
+            .into_iter()
+            .partition(|(broker, _)| *broker == self.broker.0);
         for (_, id) in own.into_iter().chain(others) {
-            if cuts.iter().all(|cut| self.copies.contains_key(&cut.partition)) {
+            if cuts
+                .iter()
+                .all(|cut| self.copies.contains_key(&cut.partition))
+            {
                 break;
             }
-            let mut index = Error::unless_damaged(self.repository.index(id).await)?.unwrap_or_default();
-            for (key, copy) in cuts.iter().filter_map(|cut| index.remove_entry(&cut.partition)) {
+            let mut index =
+                Error::unless_damaged(self.repository.index(id).await)?.unwrap_or_default();
+            for (key, copy) in cuts
+                .iter()
+                .filter_map(|cut| index.remove_entry(&cut.partition))
+            {
                 self.copies.entry(key).or_insert(copy);
             }
         }
@@ -159,17 +173,37 @@ impl Uploader {
         let is_compacted = log.config().compact;
         let copy = self.copies.entry(cut.partition).or_default();
         copy.start = cut.start;
-        copy.tiered = cut.tiered.as_deref().map(tier::Manifest::encode).unwrap_or_default();
-        let from = cut.tiered.as_ref().map_or(cut.start, |tiered| tiered.end.max(cut.start));
+        copy.tiered = cut
+            .tiered
+            .as_deref()
+            .map(tier::Manifest::encode)
+            .unwrap_or_default();
+        let from = cut
+            .tiered
+            .as_ref()
+            .map_or(cut.start, |tiered| tiered.end.max(cut.start));
         copy.fit(from, cut.end, is_compacted);
         if is_compacted && copy.bytes() > 2 * log.size_in_bytes() {
             copy.truncate(0);
         }
-        while let Some(last) = copy.chunks.last().copied().filter(|_| copy.writer != writer) {
-            if read(&self.threads, cut, last.end.plus(-1), 1).await?.last_header_crc == last.last_header_crc {
+        while let Some(last) = copy
+            .chunks
+            .last()
+            .copied()
+            .filter(|_| copy.writer != writer)
+        {
+            if read(&self.threads, cut, last.end.plus(-1), 1)
+                .await?
+                .last_header_crc
+                == last.last_header_crc
+            {
                 break;
             }
-            copy.truncate(if is_compacted { 0 } else { copy.chunks.len() - 1 });
+            copy.truncate(if is_compacted {
+                0
+            } else {
+                copy.chunks.len() - 1
+            });
         }
         copy.writer = writer;
         Ok(())
@@ -177,12 +211,18 @@ impl Uploader {
 
     /// Adds the rest of the log to its copy. Returns `false` if the cleaner was there first: it may have removed a tombstone or a marker
     /// whose records the copy has.
-    async fn extend(&mut self, cut: &LogCut, retained: &std::ops::Range<i64>) -> Result<bool, Error> {
+    async fn extend(
+        &mut self,
+        cut: &LogCut,
+        retained: &std::ops::Range<i64>,
+    ) -> Result<bool, Error> {
         let log = cut.pin.log();
         let copy = self.copies.entry(cut.partition).or_default();
         let mut piece = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
         // The bucket may have what a damaged log has lost.
-        if let Some(first) = copy.first_to_merge(piece.bytes.len(), retained.start).filter(|_| !log.has_gap())
+        if let Some(first) = copy
+            .first_to_merge(piece.bytes.len(), retained.start)
+            .filter(|_| !log.has_gap())
         {
             copy.truncate(first);
             piece = read(&self.threads, cut, copy.end, OBJECT_BYTES).await?;
@@ -213,15 +253,31 @@ impl Uploader {
     }
 
     fn store(&mut self, piece: Piece, shared_ms: Option<i64>) -> Chunk {
-        let Piece { bytes, end, last_header_crc, .. } = piece;
+        let Piece {
+            bytes,
+            end,
+            last_header_crc,
+            ..
+        } = piece;
         let (size, crc) = (bytes.len() as u32, tier::crc32c(&bytes));
-        let chunk = |object, position| Chunk { object, position, size, crc, last_header_crc, end, shared_ms };
+        let chunk = |object, position| Chunk {
+            object,
+            position,
+            size,
+            crc,
+            last_header_crc,
+            end,
+            shared_ms,
+        };
         if shared_ms.is_none() {
             let object = self.new_object();
             self.write(object, bytes.into());
             return chunk(object, 0);
         }
-        let (object, mut all) = self.shared.take().unwrap_or_else(|| (self.new_object(), Vec::new()));
+        let (object, mut all) = self
+            .shared
+            .take()
+            .unwrap_or_else(|| (self.new_object(), Vec::new()));
         let position = all.len();
         all.extend_from_slice(&bytes);
         self.shared = Some((object, all));
@@ -232,7 +288,10 @@ impl Uploader {
     }
 
     fn new_object(&mut self) -> ObjectId {
-        let id = ObjectId { point: self.point, random: rand::random() };
+        let id = ObjectId {
+            point: self.point,
+            random: rand::random(),
+        };
         self.unconfirmed.insert(id);
         id
     }
@@ -245,8 +304,9 @@ impl Uploader {
 
     fn write(&mut self, id: ObjectId, bytes: Bytes) {
         let repository = self.repository.clone();
-        self.writes
-            .push_back(tokio::spawn(async move { repository.create_data(id, bytes).await.map(|()| id) }));
+        self.writes.push_back(tokio::spawn(async move {
+            repository.create_data(id, bytes).await.map(|()| id)
+        }));
     }
 
     async fn wait_for_writes(&mut self, max_left: usize) -> Result<(), Error> {
@@ -259,32 +319,56 @@ impl Uploader {
     }
 }
 
-async fn read(threads: &Threads, cut: &LogCut, from: Offset, max_bytes: usize) -> Result<Piece, Error> {
+async fn read(
+    threads: &Threads,
+    cut: &LogCut,
+    from: Offset,
+    max_bytes: usize,
+) -> Result<Piece, Error> {
     if from >= cut.end {
         return Ok(Piece::default());
     }
     let (pin, upper_bound) = (cut.pin.clone(), cut.end);
     let piece = threads
-        .blocking(move || read_piece(&pin, Read { from, max_bytes, upper_bound, min_one_batch: true }))
+        .blocking(move || {
+            read_piece(
+                &pin,
+                Read {
+                    from,
+                    max_bytes,
+                    upper_bound,
+                    min_one_batch: true,
+                },
+            )
+        })
         .await?;
     piece.map_err(|error| Error::Log(cut.pin.log().partition().to_string(), Box::new(error)))
 }
 
 /// Reads across segments, until it has at least half of the maximum.
 fn read_piece(pin: &LogPin, read: Read) -> Result<Piece, storage::Error> {
-    let mut piece = Piece { end: read.from, ..Piece::default() };
+    let mut piece = Piece {
+        end: read.from,
+        ..Piece::default()
+    };
     while piece.end < read.upper_bound && piece.bytes.len() * 2 < read.max_bytes {
-        let found =
-            pin.read(Read { from: piece.end, max_bytes: read.max_bytes - piece.bytes.len(), ..read })?;
+        let found = pin.read(Read {
+            from: piece.end,
+            max_bytes: read.max_bytes - piece.bytes.len(),
+            ..read
+        })?;
         if found.is_empty() {
             piece.has_gaps = true;
             break;
         }
         for batch in Batches::new(found.clone()) {
             let batch = batch.map_err(|error| storage::Error::InvalidBatch(Arc::new(error)))?;
-            piece.has_gaps |= batch.base_offset > piece.end || batch.record_count <= batch.last_offset_delta;
-            (piece.end, piece.last_header_crc) =
-                (batch.next_offset(), tier::crc32c(&batch.bytes()[..HEADER_LEN]));
+            piece.has_gaps |=
+                batch.base_offset > piece.end || batch.record_count <= batch.last_offset_delta;
+            (piece.end, piece.last_header_crc) = (
+                batch.next_offset(),
+                tier::crc32c(&batch.bytes()[..HEADER_LEN]),
+            );
         }
         match piece.bytes.is_empty() {
             true => piece.bytes = found.into(),

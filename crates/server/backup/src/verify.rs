@@ -24,7 +24,12 @@ pub struct Damage {
 }
 
 impl Damage {
-    pub(crate) fn of(partition: &TopicPartition, from: Offset, chunk: &Chunk, error: &Error) -> Self {
+    pub(crate) fn of(
+        partition: &TopicPartition,
+        from: Offset,
+        chunk: &Chunk,
+        error: &Error,
+    ) -> Self {
         Self {
             partition: partition.clone(),
             from,
@@ -43,7 +48,10 @@ pub(crate) struct Source<'a> {
 }
 
 /// Returns the copy of each partition of an image.
-pub(crate) fn sources<'a>(image: &'a MetadataImage, logs: &'a Index) -> Result<Vec<Source<'a>>, Error> {
+pub(crate) fn sources<'a>(
+    image: &'a MetadataImage,
+    logs: &'a Index,
+) -> Result<Vec<Source<'a>>, Error> {
     let mut all = Vec::new();
     for topic in image.topics() {
         for &index in topic.partitions.keys() {
@@ -51,14 +59,22 @@ pub(crate) fn sources<'a>(image: &'a MetadataImage, logs: &'a Index) -> Result<V
             let copy = logs
                 .get(&(topic.id, index))
                 .ok_or_else(|| Error::Damaged(format!("for {partition}"), "is in no index"))?;
-            all.push(Source { topic, partition, copy });
+            all.push(Source {
+                topic,
+                partition,
+                copy,
+            });
         }
     }
     Ok(all)
 }
 
 pub(crate) fn chunks(sources: &[Source<'_>]) -> Vec<Chunk> {
-    sources.iter().flat_map(|source| &source.copy.chunks).copied().collect()
+    sources
+        .iter()
+        .flat_map(|source| &source.copy.chunks)
+        .copied()
+        .collect()
 }
 
 impl Repository {
@@ -73,22 +89,34 @@ impl Repository {
         let (image, logs) = (self.image(point).await?, self.logs(point).await?);
         let sources = sources(&image, &logs)?;
         let store = remote_store(host, config)?.unwrap_or_else(|| self.store.clone());
-        let remote = RemoteTier::open(Some(store), (&point.cluster_id, self.timeline()), &sources).await?;
+        let remote =
+            RemoteTier::open(Some(store), (&point.cluster_id, self.timeline()), &sources).await?;
         let (mut downloads, mut found) = (Downloads::new(self, chunks(&sources)), Vec::new());
-        for source @ Source { partition, copy, .. } in &sources {
+        for source @ Source {
+            partition, copy, ..
+        } in &sources
+        {
             let mut from = copy.from;
             if let Some(remote) = &remote {
-                found.extend(remote.losses(source).await?.into_iter().map(|(offsets, error)| Damage {
-                    partition: partition.clone(),
-                    from: offsets.start,
-                    last: offsets.end.plus(-1).max(offsets.start),
-                    reason: format!("some of these tiered records are lost: {error}"),
-                    object: None,
-                }));
+                found.extend(
+                    remote
+                        .losses(source)
+                        .await?
+                        .into_iter()
+                        .map(|(offsets, error)| Damage {
+                            partition: partition.clone(),
+                            from: offsets.start,
+                            last: offsets.end.plus(-1).max(offsets.start),
+                            reason: format!("some of these tiered records are lost: {error}"),
+                            object: None,
+                        }),
+                );
             }
             for chunk in &copy.chunks {
                 match downloads.take(chunk).await {
-                    Err(error @ Error::Damaged(..)) => found.push(Damage::of(partition, from, chunk, &error)),
+                    Err(error @ Error::Damaged(..)) => {
+                        found.push(Damage::of(partition, from, chunk, &error))
+                    }
                     other => drop(other?),
                 }
                 from = chunk.end;

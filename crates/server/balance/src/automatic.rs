@@ -21,15 +21,28 @@ impl Trigger {
         now: Instant,
     ) -> BTreeSet<NodeId> {
         let is_away = |id: &&NodeId| {
-            cluster.brokers.get(id).is_none_or(|broker| !broker.is_alive && !broker.in_maintenance)
+            cluster
+                .brokers
+                .get(id)
+                .is_none_or(|broker| !broker.is_alive && !broker.in_maintenance)
         };
-        let with_replicas = cluster.partitions.values().flat_map(|partition| &partition.replicas);
+        let with_replicas = cluster
+            .partitions
+            .values()
+            .flat_map(|partition| &partition.replicas);
         let away: BTreeSet<NodeId> = with_replicas.filter(is_away).copied().collect_set();
-        self.away_since =
-            away.into_iter().map(|id| (id, self.away_since.get(&id).copied().unwrap_or(now))).collect_map();
-        let is_lost =
-            |since: Instant| timeout.is_some_and(|timeout| now.saturating_duration_since(since) >= timeout);
-        self.away_since.iter().filter(|(_, since)| is_lost(**since)).map(|(id, _)| *id).collect_set()
+        self.away_since = away
+            .into_iter()
+            .map(|id| (id, self.away_since.get(&id).copied().unwrap_or(now)))
+            .collect_map();
+        let is_lost = |since: Instant| {
+            timeout.is_some_and(|timeout| now.saturating_duration_since(since) >= timeout)
+        };
+        self.away_since
+            .iter()
+            .filter(|(_, since)| is_lost(**since))
+            .map(|(id, _)| *id)
+            .collect_set()
     }
 
     /// Whether [`Trigger::plan`] may find work. It needs no sizes, so the caller can leave them out.
@@ -42,8 +55,11 @@ impl Trigger {
         let mut replacement = Plan::default();
         if !lost.is_empty() {
             // A replica in a rack that has one already is better than no replica.
-            let goal =
-                Goal { allow_fewer_racks: true, spread_leaders: false, ..Goal::drain(lost.iter().copied()) };
+            let goal = Goal {
+                allow_fewer_racks: true,
+                spread_leaders: false,
+                ..Goal::drain(lost.iter().copied())
+            };
             replacement = plan(cluster, &goal);
         }
         let underloaded = self.underloaded(cluster, lost);
@@ -53,8 +69,17 @@ impl Trigger {
         // Racks or full disks can keep a broker underloaded for ever. That is no reason to move the others' replicas.
         let balanced = plan(cluster, &Goal::balance());
         let (before, after) = (cluster.loads(), balanced.loads_after(cluster));
-        let is_filled = underloaded.iter().any(|id| after[id].replicas > before[id].replicas);
-        Plan { moves: if is_filled { balanced.moves } else { Vec::new() }, ..replacement }
+        let is_filled = underloaded
+            .iter()
+            .any(|id| after[id].replicas > before[id].replicas);
+        Plan {
+            moves: if is_filled {
+                balanced.moves
+            } else {
+                Vec::new()
+            },
+            ..replacement
+        }
     }
 
     /// Returns the brokers with less than three quarters of the average number of replicas. There are none while a broker may still
@@ -71,8 +96,13 @@ impl Trigger {
         loads.retain(|id, _| cluster.is_alive(*id));
         let total: usize = loads.values().map(|load| load.replicas).sum();
         let most = loads.values().map(|load| load.replicas).max().unwrap_or(0);
-        let is_low = |replicas: usize| replicas * loads.len() * 4 < total * 3 && replicas + 2 <= most;
-        loads.iter().filter(|(_, load)| is_low(load.replicas)).map(|(id, _)| *id).collect()
+        let is_low =
+            |replicas: usize| replicas * loads.len() * 4 < total * 3 && replicas + 2 <= most;
+        loads
+            .iter()
+            .filter(|(_, load)| is_low(load.replicas))
+            .map(|(id, _)| *id)
+            .collect()
     }
 }
 
@@ -90,7 +120,10 @@ mod tests {
             let lost = trigger.lost_brokers(cluster, timeout, start + Duration::from_secs(*second));
             let plan = trigger.plan(cluster, &lost);
             assert!(plan.moves.is_empty() || trigger.has_work(cluster, &lost));
-            plan.loads_after(cluster).values().map(|load| load.replicas).collect()
+            plan.loads_after(cluster)
+                .values()
+                .map(|load| load.replicas)
+                .collect()
         };
         seconds.iter().map(at).collect()
     }
@@ -107,21 +140,39 @@ mod tests {
     fn a_broker_is_replaced_only_after_the_timeout() {
         let mut cluster = cluster(3, &[&[1, 2], &[1, 2], &[1, 2]]);
         stop(&mut cluster, 2);
-        assert_eq!(counts_at(&cluster, Some(TIMEOUT), &[0, 59, 60]), [[3, 3, 0], [3, 3, 0], [3, 0, 3]]);
-        assert_eq!(counts_at(&cluster, None, &[0, 9999]), [[3, 3, 0], [3, 3, 0]]);
+        assert_eq!(
+            counts_at(&cluster, Some(TIMEOUT), &[0, 59, 60]),
+            [[3, 3, 0], [3, 3, 0], [3, 0, 3]]
+        );
+        assert_eq!(
+            counts_at(&cluster, None, &[0, 9999]),
+            [[3, 3, 0], [3, 3, 0]]
+        );
         broker(&mut cluster, 2).in_maintenance = true;
-        assert_eq!(counts_at(&cluster, Some(TIMEOUT), &[0, 9999]), [[3, 3, 0], [3, 3, 0]]);
+        assert_eq!(
+            counts_at(&cluster, Some(TIMEOUT), &[0, 9999]),
+            [[3, 3, 0], [3, 3, 0]]
+        );
     }
 
     #[test]
     fn the_timeout_starts_again_when_a_broker_was_back() {
-        let (mut cluster, mut trigger, start) = (cluster(2, &[&[1, 2]]), Trigger::default(), Instant::now());
-        for (second, is_alive, lost) in
-            [(0, false, 0), (50, true, 0), (70, false, 0), (129, false, 0), (130, false, 1)]
-        {
+        let (mut cluster, mut trigger, start) =
+            (cluster(2, &[&[1, 2]]), Trigger::default(), Instant::now());
+        for (second, is_alive, lost) in [
+            (0, false, 0),
+            (50, true, 0),
+            (70, false, 0),
+            (129, false, 0),
+            (130, false, 1),
+        ] {
             broker(&mut cluster, 2).is_alive = is_alive;
             let now = start + Duration::from_secs(second);
-            assert_eq!(trigger.lost_brokers(&cluster, Some(TIMEOUT), now).len(), lost, "at {second} s");
+            assert_eq!(
+                trigger.lost_brokers(&cluster, Some(TIMEOUT), now).len(),
+                lost,
+                "at {second} s"
+            );
         }
     }
 }

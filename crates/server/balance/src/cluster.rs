@@ -103,7 +103,9 @@ impl Cluster {
 
     /// Returns the partitions that have a replica on the broker.
     pub fn partitions_on(&self, id: NodeId) -> impl Iterator<Item = (&PartitionId, &Partition)> {
-        self.partitions.iter().filter(move |(_, partition)| partition.replicas.contains(&id))
+        self.partitions
+            .iter()
+            .filter(move |(_, partition)| partition.replicas.contains(&id))
     }
 
     /// Returns the load of each broker that is registered or has a replica. Running reassignments do not count.
@@ -115,7 +117,11 @@ impl Cluster {
         &self,
         replicas: impl Fn(&PartitionId, &Partition) -> Vec<NodeId>,
     ) -> BTreeMap<NodeId, Load> {
-        let mut loads: BTreeMap<_, _> = self.brokers.keys().map(|id| (*id, Load::default())).collect_map();
+        let mut loads: BTreeMap<_, _> = self
+            .brokers
+            .keys()
+            .map(|id| (*id, Load::default()))
+            .collect_map();
         for (id, partition) in &self.partitions {
             for (position, broker) in replicas(id, partition).into_iter().enumerate() {
                 let load = loads.entry(broker).or_default();
@@ -137,16 +143,23 @@ impl Cluster {
                     && self.brokers.get(first).is_some_and(Broker::is_available)
             })
         };
-        self.partitions.iter().filter(move |(_, partition)| is_due(partition)).map(|(id, _)| id)
+        self.partitions
+            .iter()
+            .filter(move |(_, partition)| is_due(partition))
+            .map(|(id, _)| id)
     }
 
     /// Returns the bytes that each broker with known disks can take, besides those that running reassignments still bring.
     pub(crate) fn room(&self, min_free: Option<u64>) -> BTreeMap<NodeId, i128> {
-        let known = self.brokers.iter().filter_map(|(id, broker)| Some((*id, broker.room(min_free)?)));
+        let known = self
+            .brokers
+            .iter()
+            .filter_map(|(id, broker)| Some((*id, broker.room(min_free)?)));
         let mut room: BTreeMap<_, _> = known.collect_map();
         for partition in self.partitions.values() {
             for id in &partition.adding {
-                room.entry(*id).and_modify(|room| *room -= i128::from(partition.missing_on(*id)));
+                room.entry(*id)
+                    .and_modify(|room| *room -= i128::from(partition.missing_on(*id)));
             }
         }
         room
@@ -161,9 +174,14 @@ impl Broker {
 
     /// Returns the bytes that it can take. They are negative if any disk is too full, because the broker chooses the disk.
     pub(crate) fn room(&self, min_free: Option<u64>) -> Option<i128> {
-        let each =
-            || self.disks.iter().map(|disk| i128::from(disk.free) - i128::from(disk.reserve(min_free)));
-        each().min().map(|least| if least < 0 { least } else { each().sum() })
+        let each = || {
+            self.disks
+                .iter()
+                .map(|disk| i128::from(disk.free) - i128::from(disk.reserve(min_free)))
+        };
+        each()
+            .min()
+            .map(|least| if least < 0 { least } else { each().sum() })
     }
 }
 
@@ -183,12 +201,20 @@ impl Partition {
 
     /// Returns the replicas that it has if its reassignment is cancelled.
     pub fn origin(&self) -> Vec<NodeId> {
-        self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
+        self.replicas
+            .iter()
+            .copied()
+            .filter(|id| !self.adding.contains(id))
+            .collect()
     }
 
     /// Returns the replicas that it has when its reassignment is complete.
     pub fn target(&self) -> Vec<NodeId> {
-        self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
+        self.replicas
+            .iter()
+            .copied()
+            .filter(|id| !self.removing.contains(id))
+            .collect()
     }
 
     /// Returns the size of its largest replica in bytes.
@@ -198,7 +224,15 @@ impl Partition {
 
     /// Returns the bytes that the broker has yet to copy.
     pub(crate) fn missing_on(&self, id: NodeId) -> u64 {
-        let copied = self.sizes.iter().find(|(broker, _)| *broker == id).map_or(0, |(_, size)| *size);
-        if self.isr.contains(&id) { 0 } else { self.size() - copied }
+        let copied = self
+            .sizes
+            .iter()
+            .find(|(broker, _)| *broker == id)
+            .map_or(0, |(_, size)| *size);
+        if self.isr.contains(&id) {
+            0
+        } else {
+            self.size() - copied
+        }
     }
 }

@@ -36,7 +36,10 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { batch_size: 100, min_free: None }
+        Self {
+            batch_size: 100,
+            min_free: None,
+        }
     }
 }
 
@@ -122,15 +125,31 @@ enum State {
 
 impl OpenMove {
     fn state(&self, partition: Option<&Partition>) -> State {
-        let Some(partition) = partition else { return State::Unexpected };
-        let (Move { from, to, running, .. }, target) = (&self.planned, partition.target());
+        let Some(partition) = partition else {
+            return State::Unexpected;
+        };
+        let (
+            Move {
+                from, to, running, ..
+            },
+            target,
+        ) = (&self.planned, partition.target());
         if target == *to {
-            return if partition.is_reassigning() { State::Running } else { State::Completed };
+            return if partition.is_reassigning() {
+                State::Running
+            } else {
+                State::Completed
+            };
         }
         // A cancelled reassignment leaves the former replicas in another order.
         let is_at_start = target.len() == from.len() && target.iter().all(|id| from.contains(id));
-        let is_as_planned = (is_at_start && !partition.is_reassigning()) || running.as_ref() == Some(&target);
-        if is_as_planned && !self.has_started { State::Waiting } else { State::Unexpected }
+        let is_as_planned =
+            (is_at_start && !partition.is_reassigning()) || running.as_ref() == Some(&target);
+        if is_as_planned && !self.has_started {
+            State::Waiting
+        } else {
+            State::Unexpected
+        }
     }
 }
 
@@ -144,10 +163,21 @@ struct Traffic {
 
 impl Traffic {
     fn of(cluster: &Cluster, limits: Limits) -> Self {
-        let mut traffic = Self { room: cluster.room(limits.min_free), incoming: BTreeMap::new(), copying: 0 };
-        for partition in cluster.partitions.values().filter(|partition| !partition.adding.is_empty()) {
+        let mut traffic = Self {
+            room: cluster.room(limits.min_free),
+            incoming: BTreeMap::new(),
+            copying: 0,
+        };
+        for partition in cluster
+            .partitions
+            .values()
+            .filter(|partition| !partition.adding.is_empty())
+        {
             traffic.copying += 1;
-            partition.adding.iter().for_each(|id| traffic.count(*id, partition.missing_on(*id)));
+            partition
+                .adding
+                .iter()
+                .for_each(|id| traffic.count(*id, partition.missing_on(*id)));
         }
         traffic
     }
@@ -161,9 +191,9 @@ impl Traffic {
     /// Counts a partition that the brokers begin to copy, unless they are busy.
     fn admit(&mut self, brokers: &[NodeId], size: u64, limits: Limits) -> bool {
         let is_busy = |id: &NodeId| {
-            self.incoming
-                .get(id)
-                .is_some_and(|(count, bytes)| *count >= limits.batch_size || *bytes >= MAX_BYTES_PER_BROKER)
+            self.incoming.get(id).is_some_and(|(count, bytes)| {
+                *count >= limits.batch_size || *bytes >= MAX_BYTES_PER_BROKER
+            })
         };
         if self.copying >= MAX_COPYING || brokers.iter().any(is_busy) {
             return false;
@@ -171,7 +201,9 @@ impl Traffic {
         self.copying += 1;
         for id in brokers {
             self.count(*id, size);
-            self.room.entry(*id).and_modify(|room| *room -= i128::from(size));
+            self.room
+                .entry(*id)
+                .and_modify(|room| *room -= i128::from(size));
         }
         true
     }
@@ -180,10 +212,25 @@ impl Traffic {
 impl Execution {
     /// Begins to carry out a plan.
     pub fn new(plan: Plan, limits: Limits, now: Instant) -> Self {
-        let progress = Progress { moves: plan.moves.len(), bytes: plan.bytes(), ..Progress::default() };
-        let open = |planned| OpenMove { planned, has_started: false, unexpected_since: None };
+        let progress = Progress {
+            moves: plan.moves.len(),
+            bytes: plan.bytes(),
+            ..Progress::default()
+        };
+        let open = |planned| OpenMove {
+            planned,
+            has_started: false,
+            unexpected_since: None,
+        };
         let open = plan.moves.into_iter().map(open).collect();
-        Self { limits, open, progress, last_progress: now, least_missing: u64::MAX, electing_since: None }
+        Self {
+            limits,
+            open,
+            progress,
+            last_progress: now,
+            least_missing: u64::MAX,
+            electing_since: None,
+        }
     }
 
     /// Returns how far the execution was at the last step.
@@ -204,15 +251,23 @@ impl Execution {
         let mut traffic = Traffic::of(cluster, self.limits);
         let (mut left, mut missing) = (0_u64, 0_u64);
         for open in &mut self.open {
-            let Some(partition) = cluster.partitions.get(&open.planned.partition) else { continue };
-            let bytes = open.planned.added().map(|id| partition.missing_on(id)).fold(0, u64::saturating_add);
+            let Some(partition) = cluster.partitions.get(&open.planned.partition) else {
+                continue;
+            };
+            let bytes = open
+                .planned
+                .added()
+                .map(|id| partition.missing_on(id))
+                .fold(0, u64::saturating_add);
             left = left.saturating_add(bytes.min(open.planned.bytes()));
             match open.state(Some(partition)) {
                 State::Running => {
                     missing = missing.saturating_add(bytes);
                     open.has_started = watch(&open.planned, cluster, self.limits, &mut step);
                 }
-                State::Waiting => start(&open.planned, cluster, self.limits, &mut traffic, &mut step),
+                State::Waiting => {
+                    start(&open.planned, cluster, self.limits, &mut traffic, &mut step)
+                }
                 State::Completed | State::Unexpected => {}
             }
         }
@@ -223,12 +278,16 @@ impl Execution {
         if !step.start.is_empty() {
             self.least_missing = u64::MAX;
         }
-        step.elect = cluster.pending_elections().take(MAX_PER_STEP).cloned().collect();
+        step.elect = cluster
+            .pending_elections()
+            .take(MAX_PER_STEP)
+            .cloned()
+            .collect();
         if self.open.is_empty() {
             // A replica that drops out of sync again and again must not keep the execution from ending.
             let since = *self.electing_since.get_or_insert(now);
-            let is_overdue =
-                now.saturating_duration_since(since) > METADATA_DELAY && step.elect.len() < MAX_PER_STEP;
+            let is_overdue = now.saturating_duration_since(since) > METADATA_DELAY
+                && step.elect.len() < MAX_PER_STEP;
             step.is_done = step.elect.is_empty() || is_overdue;
         }
         step
@@ -236,20 +295,22 @@ impl Execution {
 
     fn close_ended(&mut self, cluster: &Cluster, now: Instant) {
         let before = self.open.len();
-        self.open.retain_mut(|open| match open.state(cluster.partitions.get(&open.planned.partition)) {
-            State::Completed => {
-                self.progress.completed += 1;
-                false
-            }
-            State::Unexpected => {
-                let since = *open.unexpected_since.get_or_insert(now);
-                let is_skipped = now.saturating_duration_since(since) >= METADATA_DELAY;
-                self.progress.skipped += usize::from(is_skipped);
-                !is_skipped
-            }
-            State::Waiting | State::Running => {
-                open.unexpected_since = None;
-                true
+        self.open.retain_mut(|open| {
+            match open.state(cluster.partitions.get(&open.planned.partition)) {
+                State::Completed => {
+                    self.progress.completed += 1;
+                    false
+                }
+                State::Unexpected => {
+                    let since = *open.unexpected_since.get_or_insert(now);
+                    let is_skipped = now.saturating_duration_since(since) >= METADATA_DELAY;
+                    self.progress.skipped += usize::from(is_skipped);
+                    !is_skipped
+                }
+                State::Waiting | State::Running => {
+                    open.unexpected_since = None;
+                    true
+                }
             }
         });
         if self.open.len() < before {
@@ -261,44 +322,81 @@ impl Execution {
 /// Cancels a running move if it fills a disk. Returns whether it goes on.
 fn watch(planned: &Move, cluster: &Cluster, limits: Limits, step: &mut Step) -> bool {
     let partition = &cluster.partitions[&planned.partition];
-    let copying = || partition.adding.iter().copied().filter(|id| !partition.isr.contains(id));
+    let copying = || {
+        partition
+            .adding
+            .iter()
+            .copied()
+            .filter(|id| !partition.isr.contains(id))
+    };
     let is_full = |id: &NodeId| {
-        cluster.brokers.get(id).and_then(|broker| broker.room(limits.min_free)).is_some_and(|room| room < 0)
+        cluster
+            .brokers
+            .get(id)
+            .and_then(|broker| broker.room(limits.min_free))
+            .is_some_and(|room| room < 0)
     };
     if let Some(full) = copying().find(is_full) {
         step.pauses.insert(Pause::DiskFull(full));
         step.cancel.push(planned.partition.clone());
         return false;
     }
-    let awaited =
-        planned.to.iter().filter(|id| partition.adding.contains(id) || planned.to.len() < planned.from.len());
-    step.pauses.extend(awaited.filter(|id| !cluster.is_alive(**id)).map(|id| Pause::BrokerAway(*id)));
+    let awaited = planned
+        .to
+        .iter()
+        .filter(|id| partition.adding.contains(id) || planned.to.len() < planned.from.len());
+    step.pauses.extend(
+        awaited
+            .filter(|id| !cluster.is_alive(**id))
+            .map(|id| Pause::BrokerAway(*id)),
+    );
     if partition.leader.is_none() {
-        step.pauses.insert(Pause::Offline(planned.partition.topic.clone()));
+        step.pauses
+            .insert(Pause::Offline(planned.partition.topic.clone()));
     }
     true
 }
 
 /// Starts a waiting move if its brokers are ready for it.
-fn start(planned: &Move, cluster: &Cluster, limits: Limits, traffic: &mut Traffic, step: &mut Step) {
+fn start(
+    planned: &Move,
+    cluster: &Cluster,
+    limits: Limits,
+    traffic: &mut Traffic,
+    step: &mut Step,
+) {
     let partition = &cluster.partitions[&planned.partition];
-    let new: Vec<NodeId> = planned.to.iter().copied().filter(|id| !partition.replicas.contains(id)).collect();
+    let new: Vec<NodeId> = planned
+        .to
+        .iter()
+        .copied()
+        .filter(|id| !partition.replicas.contains(id))
+        .collect();
     let pause_for = |id: &NodeId| match cluster.brokers.get(id).filter(|broker| broker.is_alive) {
         None => Some(Pause::BrokerAway(*id)),
         Some(broker) if !broker.is_available() => Some(Pause::BrokerUnavailable(*id)),
         Some(_) => {
-            let lacks_room = traffic.room.get(id).is_some_and(|room| *room < i128::from(partition.size()));
+            let lacks_room = traffic
+                .room
+                .get(id)
+                .is_some_and(|room| *room < i128::from(partition.size()));
             lacks_room.then_some(Pause::DiskFull(*id))
         }
     };
-    let offline = || partition.leader.is_none().then(|| Pause::Offline(planned.partition.topic.clone()));
+    let offline = || {
+        partition
+            .leader
+            .is_none()
+            .then(|| Pause::Offline(planned.partition.topic.clone()))
+    };
     if let Some(pause) = new.iter().find_map(pause_for).or_else(offline) {
         step.pauses.insert(pause);
         return;
     }
     // A move that replaces a running one does not wait for it: that one may never end.
     let is_free = new.is_empty() || partition.is_reassigning();
-    if step.start.len() < MAX_PER_STEP && (is_free || traffic.admit(&new, partition.size(), limits)) {
+    if step.start.len() < MAX_PER_STEP && (is_free || traffic.admit(&new, partition.size(), limits))
+    {
         step.start.push(planned.clone());
     }
 }

@@ -46,23 +46,36 @@ pub struct Goal {
 impl Goal {
     /// Spreads replicas and leaders.
     pub fn balance() -> Self {
-        Self { spread_replicas: true, spread_leaders: true, ..Self::default() }
+        Self {
+            spread_replicas: true,
+            spread_leaders: true,
+            ..Self::default()
+        }
     }
 
     /// Spreads leaders, and copies nothing.
     pub fn leaders() -> Self {
-        Self { spread_leaders: true, ..Self::default() }
+        Self {
+            spread_leaders: true,
+            ..Self::default()
+        }
     }
 
     /// Empties these brokers, and spreads the leaders over the others.
     pub fn drain(brokers: impl IntoIterator<Item = NodeId>) -> Self {
-        Self { drain: brokers.into_iter().collect_set(), ..Self::leaders() }
+        Self {
+            drain: brokers.into_iter().collect_set(),
+            ..Self::leaders()
+        }
     }
 
     /// Gives these topics so many replicas.
     pub fn replicate(topics: impl IntoIterator<Item = Arc<str>>, factor: usize) -> Self {
         Self {
-            replication_factors: topics.into_iter().map(|topic| (topic, factor)).collect_map(),
+            replication_factors: topics
+                .into_iter()
+                .map(|topic| (topic, factor))
+                .collect_map(),
             ..Self::default()
         }
     }
@@ -144,20 +157,28 @@ pub fn plan(cluster: &Cluster, goal: &Goal) -> Plan {
         spread::spread(&mut layout);
     }
     leaders::choose(&mut layout, goal);
-    Plan { moves: layout.moves(goal.copies()), obstacles }
+    Plan {
+        moves: layout.moves(goal.copies()),
+        obstacles,
+    }
 }
 
 impl Plan {
     /// Returns the bytes that all moves copy.
     pub fn bytes(&self) -> u64 {
-        self.moves.iter().map(Move::bytes).fold(0, u64::saturating_add)
+        self.moves
+            .iter()
+            .map(Move::bytes)
+            .fold(0, u64::saturating_add)
     }
 
     /// Returns the load of each broker after the moves.
     pub fn loads_after(&self, cluster: &Cluster) -> BTreeMap<NodeId, Load> {
-        cluster.loads_with(|id, partition| match self.moves.binary_search_by(|step| step.partition.cmp(id)) {
-            Ok(index) => self.moves[index].to.clone(),
-            Err(_) => partition.origin(),
+        cluster.loads_with(|id, partition| {
+            match self.moves.binary_search_by(|step| step.partition.cmp(id)) {
+                Ok(index) => self.moves[index].to.clone(),
+                Err(_) => partition.origin(),
+            }
         })
     }
 }
@@ -176,6 +197,9 @@ impl Move {
     /// Whether the partition gets another number of replicas than it has or is about to have.
     pub fn changes_replication_factor(&self) -> bool {
         self.to.len() != self.from.len()
-            || self.running.as_ref().is_some_and(|target| target.len() != self.to.len())
+            || self
+                .running
+                .as_ref()
+                .is_some_and(|target| target.len() != self.to.len())
     }
 }

@@ -46,7 +46,9 @@ impl Risk {
         match self {
             Self::NoMajority { voters, .. } => *voters <= 2,
             Self::OnlyReplica(_) => true,
-            Self::TooFewInSync { replicas, needed, .. } => needed >= replicas,
+            Self::TooFewInSync {
+                replicas, needed, ..
+            } => needed >= replicas,
             Self::StillLeads(_) => false,
         }
     }
@@ -61,21 +63,41 @@ pub fn risks_of_stopping(
     voters: &Voters,
     min_in_sync: impl Fn(&str) -> usize,
 ) -> Vec<Risk> {
-    let stays =
-        |id: &NodeId| *id != node && cluster.brokers.get(id).is_none_or(|broker| !broker.in_maintenance);
+    let stays = |id: &NodeId| {
+        *id != node
+            && cluster
+                .brokers
+                .get(id)
+                .is_none_or(|broker| !broker.in_maintenance)
+    };
     let mut risks = Vec::new();
-    let left = voters.iter().filter(|(id, is_caught_up)| **is_caught_up && stays(id)).count();
+    let left = voters
+        .iter()
+        .filter(|(id, is_caught_up)| **is_caught_up && stays(id))
+        .count();
     if voters.contains_key(&node) && left * 2 <= voters.len() {
-        risks.push(Risk::NoMajority { left, voters: voters.len() });
+        risks.push(Risk::NoMajority {
+            left,
+            voters: voters.len(),
+        });
     }
     for (id, partition) in cluster.partitions_on(node) {
         let replicas = partition.origin().len();
-        let left = partition.isr.iter().filter(|id| stays(id) && cluster.is_alive(**id)).count();
+        let left = partition
+            .isr
+            .iter()
+            .filter(|id| stays(id) && cluster.is_alive(**id))
+            .count();
         let needed = min_in_sync(&id.topic).min(replicas).max(1);
         if partition.replicas.len() == 1 {
             risks.push(Risk::OnlyReplica(id.clone()));
         } else if left < needed {
-            risks.push(Risk::TooFewInSync { partition: id.clone(), left, replicas, needed });
+            risks.push(Risk::TooFewInSync {
+                partition: id.clone(),
+                left,
+                replicas,
+                needed,
+            });
         } else if partition.leader == Some(node) {
             risks.push(Risk::StillLeads(id.clone()));
         }
@@ -90,25 +112,49 @@ mod tests {
 
     /// Stops node 1. Each expected risk is the start of its message, and whether it is permanent.
     #[track_caller]
-    fn check(cluster: &Cluster, voters: &[(i32, bool)], min_in_sync: usize, expected: &[(&str, bool)]) {
-        let voters = voters.iter().map(|(id, is_caught_up)| (NodeId(*id), *is_caught_up)).collect();
+    fn check(
+        cluster: &Cluster,
+        voters: &[(i32, bool)],
+        min_in_sync: usize,
+        expected: &[(&str, bool)],
+    ) {
+        let voters = voters
+            .iter()
+            .map(|(id, is_caught_up)| (NodeId(*id), *is_caught_up))
+            .collect();
         let risks = risks_of_stopping(NodeId(1), cluster, &voters, |_| min_in_sync);
         assert_eq!(risks.len(), expected.len(), "{risks:?}");
         for (risk, (start, is_permanent)) in risks.iter().zip(expected) {
-            assert!(risk.to_string().starts_with(start) && risk.is_permanent() == *is_permanent, "{risk}");
+            assert!(
+                risk.to_string().starts_with(start) && risk.is_permanent() == *is_permanent,
+                "{risk}"
+            );
         }
     }
 
     #[test]
     fn partitions_must_keep_enough_replicas_in_sync() {
         check(&cluster(3, &[&[2, 3, 1], &[2]]), &[], 2, &[]);
-        check(&cluster(3, &[&[1, 2, 3]]), &[], 2, &[("it still leads partition t-0", false)]);
-        check(&cluster(3, &[&[1]]), &[], 1, &[("partition t-0 has no other replica", true)]);
+        check(
+            &cluster(3, &[&[1, 2, 3]]),
+            &[],
+            2,
+            &[("it still leads partition t-0", false)],
+        );
+        check(
+            &cluster(3, &[&[1]]),
+            &[],
+            1,
+            &[("partition t-0 has no other replica", true)],
+        );
         check(
             &cluster(3, &[&[2, 1]]),
             &[],
             3,
-            &[("partition t-0 would have 1 of 2 replicas in sync, and needs 2", true)],
+            &[(
+                "partition t-0 would have 1 of 2 replicas in sync, and needs 2",
+                true,
+            )],
         );
         let one_left = [("partition t-0 would have 1 of 3", false)];
         let mut lagging = cluster(3, &[&[2, 3, 1]]);
@@ -125,8 +171,18 @@ mod tests {
         let all = [(1, true), (2, true), (3, true)];
         check(&cluster, &all, 1, &[]);
         check(&cluster, &[(2, true)], 1, &[]);
-        check(&cluster, &[(1, true)], 1, &[("only 0 of 1 controllers", true)]);
-        check(&cluster, &[(1, true), (2, true), (3, false)], 1, &[("only 1 of 3 controllers", false)]);
+        check(
+            &cluster,
+            &[(1, true)],
+            1,
+            &[("only 0 of 1 controllers", true)],
+        );
+        check(
+            &cluster,
+            &[(1, true), (2, true), (3, false)],
+            1,
+            &[("only 1 of 3 controllers", false)],
+        );
         broker(&mut cluster, 2).in_maintenance = true;
         check(&cluster, &all, 1, &[("only 1 of 3 controllers", false)]);
     }

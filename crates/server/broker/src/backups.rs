@@ -50,7 +50,10 @@ impl BackupTarget {
         let NodeContext { host, config, .. } = node;
         backup::check_plan(&*host.files, config, &node.image())
             .map_err(|why| identity::unusable(&config.metadata_log_dir(), why))?;
-        let Some(url) = config.backup().mainstem_backup_url.filter(|_| config.node.process_roles.broker)
+        let Some(url) = config
+            .backup()
+            .mainstem_backup_url
+            .filter(|_| config.node.process_roles.broker)
         else {
             return Ok(None);
         };
@@ -60,16 +63,26 @@ impl BackupTarget {
         );
         let newest = async {
             repository.claim(&node.cluster_id).await?;
-            repository.first_intact(&mut repository.numbers().await?.into_iter().rev()).await
+            repository
+                .first_intact(&mut repository.numbers().await?.into_iter().rev())
+                .await
         };
         let is_empty = node.image().topic_count() == 0;
-        let outage =
-            match tokio::time::timeout(if is_empty { FIRST_TIMEOUT } else { START_TIMEOUT }, newest).await {
-                Ok(Ok(newest)) => return Ok(Some(Self { repository, newest })),
-                Ok(Err(error)) if error.is_refusal() => return Err(refusal(error.to_string())),
-                Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("{url} does not respond"),
-            };
+        let outage = match tokio::time::timeout(
+            if is_empty {
+                FIRST_TIMEOUT
+            } else {
+                START_TIMEOUT
+            },
+            newest,
+        )
+        .await
+        {
+            Ok(Ok(newest)) => return Ok(Some(Self { repository, newest })),
+            Ok(Err(error)) if error.is_refusal() => return Err(refusal(error.to_string())),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("{url} does not respond"),
+        };
         if is_empty {
             return Err(refusal(format!("{outage}; check the URL and the endpoint")));
         }
@@ -78,15 +91,28 @@ impl BackupTarget {
             error = outage,
             "the broker starts without the bucket of its backups, and keeps trying"
         );
-        Ok(Some(Self { repository, newest: None }))
+        Ok(Some(Self {
+            repository,
+            newest: None,
+        }))
     }
 
     /// Starts the backups of a broker that has registered.
-    pub(crate) fn start(self, node: &Arc<NodeContext>, topics: &Arc<Topics>) -> Result<Backups, StartError> {
+    pub(crate) fn start(
+        self,
+        node: &Arc<NodeContext>,
+        topics: &Arc<Topics>,
+    ) -> Result<Backups, StartError> {
         let Self { repository, newest } = self;
-        let checked = newest.iter().try_for_each(|point| repository.check_lineage(point, &node.image()));
+        let checked = newest
+            .iter()
+            .try_for_each(|point| repository.check_lineage(point, &node.image()));
         checked.map_err(|error: Error| refusal(error.to_string()))?;
-        let thread = node.host.threads.tasks("backup".to_owned(), 8).map_err(StartError::Threads)?;
+        let thread = node
+            .host
+            .threads
+            .tasks("backup".to_owned(), 8)
+            .map_err(StartError::Threads)?;
         let status = Arc::new(Mutex::new(Status::new(
             node.config.backup().mainstem_backup_interval_ms,
             node.now_ms(),
@@ -106,14 +132,21 @@ impl BackupTarget {
             status.clone(),
             inbox.clone(),
         )));
-        Ok(Backups { status, inbox, repository, thread: Mutex::new(Some(thread)) })
+        Ok(Backups {
+            status,
+            inbox,
+            repository,
+            thread: Mutex::new(Some(thread)),
+        })
     }
 }
 
 impl Backups {
     /// Returns the value for a key that the coordinator has sent.
     pub(crate) async fn answer(&self, key: &str) -> Option<String> {
-        Some(messages::encode_response(self.inbox.call(Request::parse(key)?).await))
+        Some(messages::encode_response(
+            self.inbox.call(Request::parse(key)?).await,
+        ))
     }
 
     pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {

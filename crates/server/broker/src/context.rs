@@ -94,7 +94,10 @@ impl NodeContext {
             client_metrics: ClientMetrics::new(&config),
             broker_epoch: AtomicI64::new(BrokerEpoch::NONE.0),
             backup_horizon_ms: AtomicI64::new(
-                config.backup().mainstem_backup_url.map_or(i64::MAX, |_| i64::MIN),
+                config
+                    .backup()
+                    .mainstem_backup_url
+                    .map_or(i64::MAX, |_| i64::MIN),
             ),
             applied: watch::Sender::new(Offset::ZERO),
             running: AtomicBool::new(false),
@@ -185,7 +188,11 @@ impl NodeContext {
 
     /// The leader of a partition that clients are sent to.
     pub(crate) fn leader_for_clients(&self, partition: &Partition) -> Option<NodeId> {
-        if self.is_isolated() { contact::leader_without(self.node_id, partition) } else { partition.leader }
+        if self.is_isolated() {
+            contact::leader_without(self.node_id, partition)
+        } else {
+            partition.leader
+        }
     }
 
     pub(crate) fn set_running(&self, running: bool) {
@@ -199,6 +206,10 @@ impl NodeContext {
 
     /// Returns the rules of the audit topic, if it is turned on and has this name.
     pub(crate) fn audit_topic_named(&self, name: &str) -> Option<&audit_topic::AuditTopic> {
-        self.access_control.as_ref()?.audit_topic.as_ref().filter(|_| name == telemetry::audit::TOPIC)
+        self.access_control
+            .as_ref()?
+            .audit_topic
+            .as_ref()
+            .filter(|_| name == telemetry::audit::TOPIC)
     }
 }

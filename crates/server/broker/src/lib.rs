@@ -38,7 +38,9 @@ mod testing;
 
 pub use cluster::identity::is_this_machine;
 pub use context::error::{FatalError, StartError};
-pub use server::{broker::Broker, empty_folders::check_empty_folders, lone_controller::missing_feature};
+pub use server::{
+    broker::Broker, empty_folders::check_empty_folders, lone_controller::missing_feature,
+};
 
 /// The former name of [`FatalError`].
 pub use self::FatalError as Failed;

@@ -22,7 +22,8 @@ impl TestServer {
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path().join("data");
         std::fs::create_dir(&data).unwrap();
-        let properties = format!("version=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id={node_id}\n");
+        let properties =
+            format!("version=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id={node_id}\n");
         std::fs::write(data.join("meta.properties"), properties).unwrap();
         Self::start_in(folder, &[&[("node.id", node_id)], settings].concat()).await
     }
@@ -36,7 +37,10 @@ impl TestServer {
             ("log.dirs", &data),
         ];
         let config = ServerConfig::from_properties(always.iter().chain(settings).copied()).unwrap();
-        Self { broker: Broker::start(config).await.unwrap(), _folder: folder }
+        Self {
+            broker: Broker::start(config).await.unwrap(),
+            _folder: folder,
+        }
     }
 
     pub(crate) fn services(&self) -> &Arc<Services> {
@@ -49,7 +53,10 @@ impl TestServer {
 
     /// Returns the addresses for clients and for controllers.
     pub(crate) fn addresses(&self) -> [std::net::SocketAddr; 2] {
-        [self.broker.kafka_addresses()[0].1, self.broker.controller_addresses()[0].1]
+        [
+            self.broker.kafka_addresses()[0].1,
+            self.broker.controller_addresses()[0].1,
+        ]
     }
 
     pub(crate) fn connect(&self) -> Wire {

@@ -1,6 +1,6 @@
 use super::{
-    Answer, AnswerOf, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal,
-    ReplayError, ReplayResult, Token, TransitionOf,
+    Answer, AnswerOf, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer,
+    Refusal, ReplayError, ReplayResult, Token, TransitionOf,
 };
 use base::Offset;
 use std::{
@@ -33,7 +33,10 @@ pub struct Outcome<C: Coordinator> {
 
 impl<C: Coordinator> Default for Outcome<C> {
     fn default() -> Self {
-        Self { answers: Vec::new(), effects: Vec::new() }
+        Self {
+            answers: Vec::new(),
+            effects: Vec::new(),
+        }
     }
 }
 
@@ -62,7 +65,13 @@ enum PendingOutput<C: Coordinator> {
 impl<C: Coordinator> Driver<C> {
     /// Wraps a state machine. A response waits for the high watermark for at most `commit_timeout`.
     pub fn new(core: C, commit_timeout: Duration) -> Self {
-        Self { core, commit_timeout, held: BTreeMap::new(), deadlines: BTreeMap::new(), next_age: 0 }
+        Self {
+            core,
+            commit_timeout,
+            held: BTreeMap::new(),
+            deadlines: BTreeMap::new(),
+            next_age: 0,
+        }
     }
 
     /// Returns the state machine.
@@ -85,7 +94,12 @@ impl<C: Coordinator> Driver<C> {
     }
 
     /// A control record: while the partition is loaded, and when a marker is written later.
-    pub fn replay_end_of_transaction(&mut self, offset: Offset, producer: Producer, end: EndOfTransaction) {
+    pub fn replay_end_of_transaction(
+        &mut self,
+        offset: Offset,
+        producer: Producer,
+        end: EndOfTransaction,
+    ) {
         self.core.replay_end_of_transaction(offset, producer, end);
     }
 
@@ -98,7 +112,13 @@ impl<C: Coordinator> Driver<C> {
     }
 
     /// Handles a request. Its response has this token, in this outcome or a later one.
-    pub fn step(&mut self, log: &mut impl Log, now: Now, token: Token, request: C::Request) -> Outcome<C> {
+    pub fn step(
+        &mut self,
+        log: &mut impl Log,
+        now: Now,
+        token: Token,
+        request: C::Request,
+    ) -> Outcome<C> {
         let transition = self.core.step(now, token, request);
         let mut outcome = Outcome::default();
         self.carry_out(log, now, transition, &mut outcome);
@@ -152,12 +172,19 @@ impl<C: Coordinator> Driver<C> {
                 Ok(base_offset) => own_end = self.replay_own(base_offset, &transition),
                 Err(refusal) => {
                     let undone = self.core.refused(now, refusal);
-                    assert!(undone.records.is_empty(), "undoing a refused batch must not write another");
-                    let refused = transition.answers.into_iter().map(|Answer { token, after, .. }| Answer {
-                        token,
-                        reply: Err(refusal.into()),
-                        after,
-                    });
+                    assert!(
+                        undone.records.is_empty(),
+                        "undoing a refused batch must not write another"
+                    );
+                    let refused =
+                        transition
+                            .answers
+                            .into_iter()
+                            .map(|Answer { token, after, .. }| Answer {
+                                token,
+                                reply: Err(refusal.into()),
+                                after,
+                            });
                     outcome.answers.extend(refused);
                     self.release(log, now, undone, Offset::ZERO, outcome);
                     return;
@@ -171,7 +198,13 @@ impl<C: Coordinator> Driver<C> {
     fn replay_own(&mut self, base_offset: Offset, transition: &TransitionOf<C>) -> Offset {
         let mut offset = base_offset;
         for record in &transition.records {
-            let replayed = self.core.replay(Position { offset, producer: transition.producer }, record);
+            let replayed = self.core.replay(
+                Position {
+                    offset,
+                    producer: transition.producer,
+                },
+                record,
+            );
             assert!(
                 matches!(replayed, Ok(ReplayResult::Applied)),
                 "a coordinator can read what it wrote, but got {replayed:?}"
@@ -197,7 +230,8 @@ impl<C: Coordinator> Driver<C> {
                 outcome.answers.push(answer);
             } else {
                 let age = self.hold(after, PendingOutput::Answer(answer));
-                self.deadlines.insert(age, (now.instant + self.commit_timeout, after));
+                self.deadlines
+                    .insert(age, (now.instant + self.commit_timeout, after));
             }
         }
         for effect in transition.effects {
@@ -225,9 +259,17 @@ impl<C: Coordinator> Driver<C> {
             }
             let age = *entry.key();
             entry.remove();
-            let held = self.held.remove(&(after, age)).expect("a deadline belongs to a held answer");
-            let PendingOutput::Answer(answer) = held else { unreachable!("effects have no deadline") };
-            outcome.answers.push(Answer { reply: Err(Refusal::CommitTimeout.into()), ..answer });
+            let held = self
+                .held
+                .remove(&(after, age))
+                .expect("a deadline belongs to a held answer");
+            let PendingOutput::Answer(answer) = held else {
+                unreachable!("effects have no deadline")
+            };
+            outcome.answers.push(Answer {
+                reply: Err(Refusal::CommitTimeout.into()),
+                ..answer
+            });
         }
     }
 }

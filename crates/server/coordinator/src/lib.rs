@@ -89,7 +89,10 @@ pub struct Position {
 impl Position {
     /// Returns the position of a record outside any transaction.
     pub const fn at(offset: Offset) -> Self {
-        Self { offset, producer: None }
+        Self {
+            offset,
+            producer: None,
+        }
     }
 }
 
@@ -129,7 +132,12 @@ pub struct Transition<R, E, F = Infallible> {
 
 impl<R, E, F> Default for Transition<R, E, F> {
     fn default() -> Self {
-        Self { records: Vec::new(), producer: None, answers: Vec::new(), effects: Vec::new() }
+        Self {
+            records: Vec::new(),
+            producer: None,
+            answers: Vec::new(),
+            effects: Vec::new(),
+        }
     }
 }
 
@@ -196,11 +204,19 @@ pub trait Coordinator {
     type Effect: fmt::Debug;
 
     /// Takes in a record, from the log or from a transition that was just appended.
-    fn replay(&mut self, position: Position, record: &CoordinatorRecord)
-    -> Result<ReplayResult, ReplayError>;
+    fn replay(
+        &mut self,
+        position: Position,
+        record: &CoordinatorRecord,
+    ) -> Result<ReplayResult, ReplayError>;
 
     /// Takes in the control record that ends a producer's transaction on this partition.
-    fn replay_end_of_transaction(&mut self, offset: Offset, producer: Producer, end: EndOfTransaction);
+    fn replay_end_of_transaction(
+        &mut self,
+        offset: Offset,
+        producer: Producer,
+        end: EndOfTransaction,
+    );
 
     /// Tells where the log ends, before [`Coordinator::loaded`]. After compaction that can be far behind the last record.
     fn replayed_to(&mut self, _log_end_offset: Offset) {}

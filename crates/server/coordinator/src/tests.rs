@@ -27,7 +27,11 @@ impl Coordinator for Sum {
     type Error = Error;
     type Effect = &'static str;
 
-    fn replay(&mut self, _: Position, record: &CoordinatorRecord) -> Result<ReplayResult, ReplayError> {
+    fn replay(
+        &mut self,
+        _: Position,
+        record: &CoordinatorRecord,
+    ) -> Result<ReplayResult, ReplayError> {
         match record.key.as_ref() {
             [] => Ok(ReplayResult::Unknown { record_type: -1 }),
             key => {
@@ -49,13 +53,24 @@ impl Coordinator for Sum {
         match request {
             Request::Add(n) => {
                 self.staged = true;
-                transition.records.push(CoordinatorRecord { key: Bytes::copy_from_slice(&[n]), value: None });
+                transition.records.push(CoordinatorRecord {
+                    key: Bytes::copy_from_slice(&[n]),
+                    value: None,
+                });
                 transition.effects.push("added");
                 let reply = Ok(self.total + u64::from(n));
-                transition.answers.push(Answer { token, reply, after: Offset::ZERO });
+                transition.answers.push(Answer {
+                    token,
+                    reply,
+                    after: Offset::ZERO,
+                });
             }
             Request::Read => {
-                transition.answers.push(Answer { token, reply: Ok(self.total), after: self.end });
+                transition.answers.push(Answer {
+                    token,
+                    reply: Ok(self.total),
+                    after: self.end,
+                });
             }
         }
         transition
@@ -89,7 +104,11 @@ struct TestLog {
 }
 
 impl Log for TestLog {
-    fn append(&mut self, records: &[CoordinatorRecord], _: Option<Producer>) -> Result<Offset, Refusal> {
+    fn append(
+        &mut self,
+        records: &[CoordinatorRecord],
+        _: Option<Producer>,
+    ) -> Result<Offset, Refusal> {
         if let Some(refusal) = self.refuse {
             return Err(refusal);
         }
@@ -116,7 +135,10 @@ enum Do {
 #[track_caller]
 fn check(script: &[(Do, &str)]) {
     let start = Instant::now();
-    let mut now = Now { instant: start, unix_ms: 0 };
+    let mut now = Now {
+        instant: start,
+        unix_ms: 0,
+    };
     let mut log = TestLog::default();
     let mut driver = Driver::new(Sum::default(), Duration::from_millis(100));
     for (line, (what, expected)) in script.iter().enumerate() {
@@ -193,18 +215,32 @@ fn an_answer_that_waits_too_long_gives_up_but_the_record_stays() {
 #[test]
 fn wakes_for_its_own_deadlines_and_the_cores_timers() {
     let start = Instant::now();
-    let now = Now { instant: start, unix_ms: 0 };
+    let now = Now {
+        instant: start,
+        unix_ms: 0,
+    };
     let mut log = TestLog::default();
     let mut driver = Driver::new(Sum::default(), Duration::from_millis(100));
     assert_eq!(driver.wake_at(), None);
-    assert!(driver.step(&mut log, now, Token(1), Request::Add(1)).answers.is_empty());
+    assert!(
+        driver
+            .step(&mut log, now, Token(1), Request::Add(1))
+            .answers
+            .is_empty()
+    );
     assert_eq!(driver.wake_at(), Some(start + Duration::from_millis(100)));
     driver.core.due = Some(start + Duration::from_millis(30));
     assert_eq!(driver.wake_at(), Some(start + Duration::from_millis(30)));
     assert_eq!(driver.committed(Offset(1)).answers.len(), 1);
     assert!(
         driver
-            .tick(&mut log, Now { instant: start + Duration::from_millis(30), unix_ms: 0 })
+            .tick(
+                &mut log,
+                Now {
+                    instant: start + Duration::from_millis(30),
+                    unix_ms: 0
+                }
+            )
             .answers
             .is_empty()
     );

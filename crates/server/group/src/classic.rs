@@ -19,8 +19,9 @@ pub(crate) use join::{Replacement, new_member_id};
 pub(crate) use member::Member;
 
 use super::{
-    DescribedMember, Description, Error, Generation, GroupId, GroupListing, GroupSummary, GroupType,
-    InstanceId, JoinReply, JoinedMember, MemberId, records, subscription, timers::Timer, turn::Turn,
+    DescribedMember, Description, Error, Generation, GroupId, GroupListing, GroupSummary,
+    GroupType, InstanceId, JoinReply, JoinedMember, MemberId, records, subscription, timers::Timer,
+    turn::Turn,
 };
 use bytes::Bytes;
 use std::{
@@ -172,7 +173,9 @@ impl ClassicGroup {
     /// in it: waiting requests, timers, protocols that were not chosen.
     pub(crate) fn restore(&mut self, record: records::GroupMetadata) {
         // Kafka writes a protocol wherever there are members; a record without one gets a nameless one.
-        let protocol = record.protocol.or_else(|| (!record.members.is_empty()).then(Text::default));
+        let protocol = record
+            .protocol
+            .or_else(|| (!record.members.is_empty()).then(Text::default));
         let mut known = std::mem::take(&mut self.members);
         self.by_age.clear();
         self.instances.clear();
@@ -190,13 +193,20 @@ impl ClassicGroup {
             self.take_out(&restored.member_id);
             self.insert(restored.member_id, member);
         }
-        self.state = if self.members.is_empty() { State::Empty } else { State::Stable };
+        self.state = if self.members.is_empty() {
+            State::Empty
+        } else {
+            State::Stable
+        };
         self.state_since_ms = record.state_since_ms;
         self.generation = record.generation;
         self.protocol_type = Some(record.protocol_type).filter(|text| !text.is_empty());
         self.protocol = protocol;
         let first = || self.members.keys().next().cloned();
-        self.leader = record.leader.filter(|id| self.members.contains_key(id)).or_else(first);
+        self.leader = record
+            .leader
+            .filter(|id| self.members.contains_key(id))
+            .or_else(first);
         self.subscribed = self.compute_subscribed();
     }
 
@@ -205,16 +215,19 @@ impl ClassicGroup {
         &self,
         assignment_of: impl Fn(&MemberId, &Member) -> Bytes,
     ) -> records::GroupMetadata {
-        let members = self.members.iter().map(|(member_id, member)| records::MemberMetadata {
-            member_id: member_id.clone(),
-            instance_id: member.instance_id.clone(),
-            client_id: member.client_id.clone(),
-            client_host: member.client_host.clone(),
-            rebalance_timeout_ms: member.rebalance_timeout_ms,
-            session_timeout_ms: member.session_timeout_ms,
-            subscription: member.metadata(self.protocol.as_ref()),
-            assignment: assignment_of(member_id, member),
-        });
+        let members = self
+            .members
+            .iter()
+            .map(|(member_id, member)| records::MemberMetadata {
+                member_id: member_id.clone(),
+                instance_id: member.instance_id.clone(),
+                client_id: member.client_id.clone(),
+                client_host: member.client_host.clone(),
+                rebalance_timeout_ms: member.rebalance_timeout_ms,
+                session_timeout_ms: member.session_timeout_ms,
+                subscription: member.metadata(self.protocol.as_ref()),
+                assignment: assignment_of(member_id, member),
+            });
         records::GroupMetadata {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
             generation: self.generation,
@@ -233,7 +246,10 @@ impl ClassicGroup {
         }
         let max_size = turn.config.max_size();
         if self.members.len() > max_size {
-            self.prepare_rebalance(turn, format!("{} members are more than {max_size}", self.members.len()));
+            self.prepare_rebalance(
+                turn,
+                format!("{} members are more than {max_size}", self.members.len()),
+            );
         }
     }
 
@@ -244,7 +260,8 @@ impl ClassicGroup {
 
     fn insert(&mut self, member_id: MemberId, member: Member) {
         if let Some(instance_id) = &member.instance_id {
-            self.instances.insert(instance_id.clone(), member_id.clone());
+            self.instances
+                .insert(instance_id.clone(), member_id.clone());
         }
         for protocol in &member.protocols {
             *self.supported.entry(protocol.name.clone()).or_default() += 1;
@@ -277,11 +294,16 @@ impl ClassicGroup {
 
     /// The member is gone: whatever it waits for is answered, and the eldest other one leads in its place.
     fn remove(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) {
-        let Some(member) = self.take_out(member_id) else { return };
+        let Some(member) = self.take_out(member_id) else {
+            return;
+        };
         let gone = Error::UnknownMember(member_id.clone());
         turn.fail(member.awaiting_join, &gone);
         turn.fail(member.awaiting_sync, &gone);
-        turn.timers.cancel(member.timer_at, Timer::Session(self.id.clone(), member_id.clone()));
+        turn.timers.cancel(
+            member.timer_at,
+            Timer::Session(self.id.clone(), member_id.clone()),
+        );
         self.pending_sync.remove(member_id);
         if self.leader.as_ref() == Some(member_id) {
             self.leader = self.eldest(|_| true);
@@ -289,15 +311,24 @@ impl ClassicGroup {
     }
 
     fn eldest(&self, eligible: impl Fn(&Member) -> bool) -> Option<MemberId> {
-        self.by_age.values().find(|member_id| self.members.get(member_id).is_some_and(&eligible)).cloned()
+        self.by_age
+            .values()
+            .find(|member_id| self.members.get(member_id).is_some_and(&eligible))
+            .cloned()
     }
 
     /// Checks that a request comes from a member, and from the present owner of its instance id.
-    fn validate(&self, member_id: &MemberId, instance_id: Option<&InstanceId>) -> Result<(), Error> {
+    fn validate(
+        &self,
+        member_id: &MemberId,
+        instance_id: Option<&InstanceId>,
+    ) -> Result<(), Error> {
         if let Some(instance_id) = instance_id {
             match self.instances.get(instance_id) {
                 None => return Err(Error::UnknownInstance(instance_id.clone())),
-                Some(owner) if owner != member_id => return Err(Error::FencedInstance(instance_id.clone())),
+                Some(owner) if owner != member_id => {
+                    return Err(Error::FencedInstance(instance_id.clone()));
+                }
                 Some(_) => {}
             }
         }
@@ -311,7 +342,10 @@ impl ClassicGroup {
         if sent == self.generation {
             Ok(())
         } else {
-            Err(Error::IllegalGeneration { sent, current: self.generation })
+            Err(Error::IllegalGeneration {
+                sent,
+                current: self.generation,
+            })
         }
     }
 
@@ -344,7 +378,9 @@ impl ClassicGroup {
     pub(crate) fn record_heartbeat(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) {
         if let Some(member) = self.members.get_mut(member_id) {
             let timeout = member.session_timeout();
-            member.allow_silence(turn, timeout, || Timer::Session(self.id.clone(), member_id.clone()));
+            member.allow_silence(turn, timeout, || {
+                Timer::Session(self.id.clone(), member_id.clone())
+            });
         }
     }
 
@@ -371,12 +407,17 @@ impl ClassicGroup {
     }
 
     fn cancel_sync_timer(&mut self, turn: &mut Turn<'_>) {
-        turn.timers.cancel(self.sync_timer.take(), Timer::Sync(self.id.clone()));
+        turn.timers
+            .cancel(self.sync_timer.take(), Timer::Sync(self.id.clone()));
     }
 
     /// The longest that any member asked for.
     fn rebalance_timeout(&self) -> Duration {
-        self.members.values().map(Member::rebalance_timeout).max().unwrap_or_default()
+        self.members
+            .values()
+            .map(Member::rebalance_timeout)
+            .max()
+            .unwrap_or_default()
     }
 
     fn all_have_joined(&self) -> bool {
@@ -392,13 +433,20 @@ impl ClassicGroup {
         let is_candidate = |name: &Text| self.supported.get(name) == Some(&self.members.len());
         let mut votes: BTreeMap<&Text, usize> = BTreeMap::new();
         for member in self.members.values() {
-            let vote = member.protocols.iter().map(|protocol| &protocol.name).find(|name| is_candidate(name));
+            let vote = member
+                .protocols
+                .iter()
+                .map(|protocol| &protocol.name)
+                .find(|name| is_candidate(name));
             *votes.entry(vote?).or_default() += 1;
         }
         let most = votes.values().copied().max()?;
         let leader = self.members.get(self.leader.as_ref()?)?;
         let preferred = leader.protocols.iter().map(|protocol| &protocol.name);
-        preferred.chain(votes.keys().copied()).find(|name| votes.get(name) == Some(&most)).cloned()
+        preferred
+            .chain(votes.keys().copied())
+            .find(|name| votes.get(name) == Some(&most))
+            .cloned()
     }
 
     /// `None` where the members are no consumers, or one of them sent what cannot be read.
@@ -438,14 +486,21 @@ impl ClassicGroup {
 
     pub(crate) fn describe(&self) -> Description {
         let stable = self.state == State::Stable;
-        let members = self.members.iter().map(|(member_id, member)| DescribedMember {
-            member_id: member_id.clone(),
-            instance_id: member.instance_id.clone(),
-            client_id: member.client_id.clone(),
-            client_host: member.client_host.clone(),
-            metadata: if stable { member.metadata(self.protocol.as_ref()) } else { Bytes::new() },
-            assignment: member.assignment.clone(),
-        });
+        let members = self
+            .members
+            .iter()
+            .map(|(member_id, member)| DescribedMember {
+                member_id: member_id.clone(),
+                instance_id: member.instance_id.clone(),
+                client_id: member.client_id.clone(),
+                client_host: member.client_host.clone(),
+                metadata: if stable {
+                    member.metadata(self.protocol.as_ref())
+                } else {
+                    Bytes::new()
+                },
+                assignment: member.assignment.clone(),
+            });
         Description {
             state: self.state,
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
@@ -482,7 +537,11 @@ impl ClassicGroup {
 
     #[cfg(test)]
     pub(crate) fn member_ids(&self) -> Vec<MemberId> {
-        self.members.keys().chain(self.pending.keys()).cloned().collect()
+        self.members
+            .keys()
+            .chain(self.pending.keys())
+            .cloned()
+            .collect()
     }
 
     #[cfg(test)]
@@ -493,24 +552,54 @@ impl ClassicGroup {
     /// What must hold after every turn.
     #[cfg(test)]
     pub(crate) fn check(&self) {
-        let waiting = self.members.values().filter(|member| member.awaiting_join.is_some()).count();
+        let waiting = self
+            .members
+            .values()
+            .filter(|member| member.awaiting_join.is_some())
+            .count();
         assert_eq!(waiting, self.awaiting_join);
-        assert!(self.by_age.iter().all(|(order, member_id)| self.members[member_id].order == *order));
+        assert!(
+            self.by_age
+                .iter()
+                .all(|(order, member_id)| self.members[member_id].order == *order)
+        );
         assert_eq!(self.by_age.len(), self.members.len());
         assert_eq!(
             self.state == State::Empty,
             self.members.is_empty() && self.state != State::PreparingRebalance
         );
-        assert!(self.leader.as_ref().is_none_or(|leader| self.members.contains_key(leader)));
+        assert!(
+            self.leader
+                .as_ref()
+                .is_none_or(|leader| self.members.contains_key(leader))
+        );
         assert_eq!(self.leader.is_none(), self.members.is_empty());
-        assert!(self.instances.values().all(|member_id| self.members.contains_key(member_id)));
-        assert!(self.pending_sync.iter().all(|member_id| self.members.contains_key(member_id)));
-        assert!(self.pending.keys().all(|member_id| !self.members.contains_key(member_id)));
-        assert!(self.members.is_empty() || self.select_protocol().is_some(), "no common protocol");
+        assert!(
+            self.instances
+                .values()
+                .all(|member_id| self.members.contains_key(member_id))
+        );
+        assert!(
+            self.pending_sync
+                .iter()
+                .all(|member_id| self.members.contains_key(member_id))
+        );
+        assert!(
+            self.pending
+                .keys()
+                .all(|member_id| !self.members.contains_key(member_id))
+        );
+        assert!(
+            self.members.is_empty() || self.select_protocol().is_some(),
+            "no common protocol"
+        );
         for member in self.members.values() {
             assert!(member.awaiting_join.is_none() || self.state == State::PreparingRebalance);
             assert!(member.awaiting_sync.is_none() || self.state == State::CompletingRebalance);
         }
-        assert_eq!(self.join_timer.is_some(), self.state == State::PreparingRebalance);
+        assert_eq!(
+            self.join_timer.is_some(),
+            self.state == State::PreparingRebalance
+        );
     }
 }

@@ -39,12 +39,21 @@ impl Topic {
         if racks.iter().all(Vec::is_empty) {
             racks = Vec::new();
         }
-        Self { name, id, partition_count, racks, hash }
+        Self {
+            name,
+            id,
+            partition_count,
+            racks,
+            hash,
+        }
     }
 
     /// Returns the racks of a partition's replicas, sorted.
     pub fn racks(&self, partition: i32) -> &[Text] {
-        usize::try_from(partition).ok().and_then(|index| self.racks.get(index)).map_or(&[], Vec::as_slice)
+        usize::try_from(partition)
+            .ok()
+            .and_then(|index| self.racks.get(index))
+            .map_or(&[], Vec::as_slice)
     }
 }
 
@@ -81,7 +90,9 @@ impl Cluster {
 
     /// Returns the topics whose names come after this one, in the order of their names.
     pub(crate) fn topics_after(&self, name: &str) -> impl Iterator<Item = &Arc<Topic>> {
-        self.by_name.range::<_, str>((Bound::Excluded(name), Bound::Unbounded)).map(|(_, topic)| topic)
+        self.by_name
+            .range::<_, str>((Bound::Excluded(name), Bound::Unbounded))
+            .map(|(_, topic)| topic)
     }
 
     /// Returns a number that changes whenever a topic does. It means nothing on another broker.
@@ -102,9 +113,15 @@ impl Cluster {
     /// Returns Kafka's hash of these topics, which must be sorted and distinct (KIP-1101). Those that do not exist are
     /// left out, and the hash of no topics is 0.
     pub fn metadata_hash(&self, names: impl IntoIterator<Item = impl AsRef<str>>) -> i64 {
-        let topics = names.into_iter().filter_map(|name| self.topic_named(name.as_ref()));
+        let topics = names
+            .into_iter()
+            .filter_map(|name| self.topic_named(name.as_ref()));
         let bytes: Vec<u8> = topics.flat_map(|topic| topic.hash.to_le_bytes()).collect();
-        if bytes.is_empty() { 0 } else { xxh3_64(&bytes).cast_signed() }
+        if bytes.is_empty() {
+            0
+        } else {
+            xxh3_64(&bytes).cast_signed()
+        }
     }
 
     /// Returns the finalized level of a feature, or 0 if it is off.
@@ -116,7 +133,9 @@ impl Cluster {
     pub fn serves(&self, group_type: GroupType) -> bool {
         let is_listed = || {
             let protocols = &self.config.group_coordinator_rebalance_protocols;
-            protocols.iter().any(|protocol| protocol.eq_ignore_ascii_case(group_type.name()))
+            protocols
+                .iter()
+                .any(|protocol| protocol.eq_ignore_ascii_case(group_type.name()))
         };
         match group_type {
             GroupType::Classic => true,
@@ -133,7 +152,9 @@ impl Cluster {
 
     /// Returns the settings that hold for a group.
     pub fn settings(&self, group_id: &GroupId) -> &Arc<GroupSettings> {
-        self.group_settings.get(group_id).unwrap_or(&self.default_settings)
+        self.group_settings
+            .get(group_id)
+            .unwrap_or(&self.default_settings)
     }
 
     /// Adds a topic, or replaces the one with its name.

@@ -45,7 +45,8 @@ pub use patterns::{PatternSearch, PatternsMatched, RestrictedHeartbeat, TopicFil
 pub use re2::check_pattern;
 
 use crate::{
-    Commit, Error, Failure, FetchOffsets, Generation, GroupId, GroupSummary, GroupType, InstanceId, MemberId,
+    Commit, Error, Failure, FetchOffsets, Generation, GroupId, GroupSummary, GroupType, InstanceId,
+    MemberId,
     counts::Counts,
     epochs::{INITIAL_EPOCH, Target},
     kind::Members,
@@ -128,11 +129,17 @@ impl ConsumerGroup {
     }
 
     fn member(&self, member_id: &MemberId) -> Result<&Member, Error> {
-        self.members.get(member_id).ok_or_else(|| Error::UnknownMember(member_id.clone()))
+        self.members
+            .get(member_id)
+            .ok_or_else(|| Error::UnknownMember(member_id.clone()))
     }
 
     /// Returns the member that sent a request, which must be the present owner of its instance id.
-    fn sender(&self, member_id: &MemberId, instance_id: Option<&InstanceId>) -> Result<&Member, Error> {
+    fn sender(
+        &self,
+        member_id: &MemberId,
+        instance_id: Option<&InstanceId>,
+    ) -> Result<&Member, Error> {
         match instance_id {
             Some(instance_id) if self.owner_of(instance_id)? != member_id => {
                 Err(Error::FencedInstance(instance_id.clone()))
@@ -142,7 +149,10 @@ impl ConsumerGroup {
     }
 
     fn owner_of(&self, instance_id: &InstanceId) -> Result<&MemberId, Error> {
-        self.index.instances.get(instance_id).ok_or_else(|| Error::UnknownInstance(instance_id.clone()))
+        self.index
+            .instances
+            .get(instance_id)
+            .ok_or_else(|| Error::UnknownInstance(instance_id.clone()))
     }
 }
 
@@ -162,8 +172,11 @@ impl Members for ConsumerGroup {
     }
 
     fn is_subscribed_to(&self, topic: &str) -> bool {
-        let matches =
-            |pattern| self.matches.get(pattern).is_some_and(|matches| matches.topics.contains(topic));
+        let matches = |pattern| {
+            self.matches
+                .get(pattern)
+                .is_some_and(|matches| matches.topics.contains(topic))
+        };
         self.index.topics.get(topic) > 0 || self.index.patterns.keys().any(matches)
     }
 
@@ -189,12 +202,21 @@ impl Members for ConsumerGroup {
             return Ok(());
         }
         let member = self.member(&commit.member_id.clone().unwrap_or_default())?;
-        let mut partitions = commit
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.id, partition.partition)));
-        let was_held = |partition| member.progress.held_since(partition).is_some_and(|epoch| epoch <= sent);
-        if sent == member.progress.epoch || (sent < member.progress.epoch && partitions.all(was_held)) {
+        let mut partitions = commit.topics.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|partition| (topic.id, partition.partition))
+        });
+        let was_held = |partition| {
+            member
+                .progress
+                .held_since(partition)
+                .is_some_and(|epoch| epoch <= sent)
+        };
+        if sent == member.progress.epoch
+            || (sent < member.progress.epoch && partitions.all(was_held))
+        {
             Ok(())
         } else {
             Err(member.stale_epoch(sent))
@@ -202,7 +224,9 @@ impl Members for ConsumerGroup {
     }
 
     fn needs_epoch(&self, member_id: &MemberId) -> bool {
-        self.members.get(member_id).is_some_and(|member| member.profile.classic.is_none())
+        self.members
+            .get(member_id)
+            .is_some_and(|member| member.profile.classic.is_none())
     }
 
     fn accept_fetch(&self, fetch: &FetchOffsets) -> Result<(), Failure> {
@@ -229,7 +253,8 @@ impl Members for ConsumerGroup {
 impl Index {
     fn add_profile(&mut self, member_id: &MemberId, profile: &member::Profile) {
         if let Some(instance_id) = &profile.instance_id {
-            self.instances.insert(instance_id.clone(), member_id.clone());
+            self.instances
+                .insert(instance_id.clone(), member_id.clone());
         }
         self.classic_members += usize::from(profile.classic.is_some());
         self.count_names(profile, Counts::add);
@@ -246,10 +271,25 @@ impl Index {
     }
 
     fn count_names(&mut self, profile: &member::Profile, count: fn(&mut Counts, &Text)) {
-        profile.subscription.topics.iter().for_each(|topic| count(&mut self.topics, topic));
-        profile.subscription.pattern.iter().for_each(|pattern| count(&mut self.patterns, pattern));
-        profile.assignor.iter().for_each(|assignor| count(&mut self.assignors, assignor));
-        for protocol in profile.classic.iter().flat_map(|classic| &classic.protocols) {
+        profile
+            .subscription
+            .topics
+            .iter()
+            .for_each(|topic| count(&mut self.topics, topic));
+        profile
+            .subscription
+            .pattern
+            .iter()
+            .for_each(|pattern| count(&mut self.patterns, pattern));
+        profile
+            .assignor
+            .iter()
+            .for_each(|assignor| count(&mut self.assignors, assignor));
+        for protocol in profile
+            .classic
+            .iter()
+            .flat_map(|classic| &classic.protocols)
+        {
             count(&mut self.classic_protocols, &protocol.name);
         }
     }

@@ -32,7 +32,10 @@ pub(crate) fn check_member_epoch(
     previous: i32,
     owns_only_assigned: impl FnOnce() -> bool,
 ) -> Result<(), Failure> {
-    if sent == JOIN_EPOCH || sent == current || (sent < current && sent == previous && owns_only_assigned()) {
+    if sent == JOIN_EPOCH
+        || sent == current
+        || (sent < current && sent == previous && owns_only_assigned())
+    {
         Ok(())
     } else {
         Err(Failure::FencedMemberEpoch { sent, current })
@@ -50,7 +53,11 @@ pub(crate) struct Target<A> {
 
 impl<A> Default for Target<A> {
     fn default() -> Self {
-        Self { epoch: INITIAL_EPOCH, computed_ms: 0, members: BTreeMap::new() }
+        Self {
+            epoch: INITIAL_EPOCH,
+            computed_ms: 0,
+            members: BTreeMap::new(),
+        }
     }
 }
 

@@ -106,7 +106,9 @@ impl Error {
             Self::UnstableOffset => ErrorCode::UNSTABLE_OFFSET_COMMIT,
             Self::Refused(refusal) => match refusal {
                 Refusal::NotLeader | Refusal::Storage => ErrorCode::NOT_COORDINATOR,
-                Refusal::NotEnoughReplicas | Refusal::CommitTimeout => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                Refusal::NotEnoughReplicas | Refusal::CommitTimeout => {
+                    ErrorCode::COORDINATOR_NOT_AVAILABLE
+                }
                 Refusal::TooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
             },
             Self::Loading => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,

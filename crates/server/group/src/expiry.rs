@@ -48,14 +48,20 @@ pub(crate) struct DeletedOffset {
 impl Groups {
     /// Searches from where the last search stopped; later again, or soon if it stopped early.
     pub(crate) fn expire(&mut self, turn: &mut Turn<'_>) {
-        let from = self.expiry.resume_at.take().map_or(Bound::Unbounded, Bound::Included);
+        let from = self
+            .expiry
+            .resume_at
+            .take()
+            .map_or(Bound::Unbounded, Bound::Included);
         let (mut offsets, mut groups, mut unrecorded) = (0, 0, Vec::new());
         for (group_id, group) in self.by_id.range((from, Bound::Unbounded)) {
             let room = MAX_TOMBSTONES.saturating_sub(turn.out.records.len());
             let expired = group.expired(turn, room);
             offsets += expired.len();
             for (topic, partition) in &expired {
-                turn.out.records.push(records::offset_tombstone(group_id, topic, *partition));
+                turn.out
+                    .records
+                    .push(records::offset_tombstone(group_id, topic, *partition));
             }
             if expired.len() >= room {
                 self.expiry.resume_at = Some(group_id.clone());
@@ -78,7 +84,10 @@ impl Groups {
             *turn.undo = Undo::Expire;
         }
         let again = self.expiry.resume_at.as_ref().map(|_| PAUSE);
-        self.search_after(turn, again.unwrap_or(turn.config.offsets_retention_check_interval_ms));
+        self.search_after(
+            turn,
+            again.unwrap_or(turn.config.offsets_retention_check_interval_ms),
+        );
     }
 
     pub(crate) fn search_after(&mut self, turn: &mut Turn<'_>, delay: Duration) {
@@ -98,15 +107,18 @@ impl Groups {
         for (group_id, group) in &self.by_id {
             let known: BTreeSet<&Text> = group.offsets.topics().collect_set();
             for topic in known {
-                let of_that_name = deleted.range::<(Text, TopicId), _>((topic.clone(), TopicId::NONE)..);
+                let of_that_name =
+                    deleted.range::<(Text, TopicId), _>((topic.clone(), TopicId::NONE)..);
                 for (_, topic_id) in of_that_name.take_while(|(name, _)| name == topic) {
                     let partitions = group.offsets.of_topic(topic, *topic_id).into_iter();
-                    self.expiry.deleted_offsets.extend(partitions.map(|partition| DeletedOffset {
-                        group_id: group_id.clone(),
-                        topic: topic.detached(),
-                        topic_id: *topic_id,
-                        partition,
-                    }));
+                    self.expiry
+                        .deleted_offsets
+                        .extend(partitions.map(|partition| DeletedOffset {
+                            group_id: group_id.clone(),
+                            topic: topic.detached(),
+                            topic_id: *topic_id,
+                            partition,
+                        }));
                 }
             }
         }
@@ -120,8 +132,16 @@ impl Groups {
         while let Some(next) = self.expiry.deleted_offsets.pop_front() {
             // It may have been committed again for a new topic of that name.
             let group = self.by_id.get(&next.group_id);
-            if group.is_some_and(|group| group.offsets.has(&next.topic, next.topic_id, next.partition)) {
-                turn.out.records.push(records::offset_tombstone(&next.group_id, &next.topic, next.partition));
+            if group.is_some_and(|group| {
+                group
+                    .offsets
+                    .has(&next.topic, next.topic_id, next.partition)
+            }) {
+                turn.out.records.push(records::offset_tombstone(
+                    &next.group_id,
+                    &next.topic,
+                    next.partition,
+                ));
                 deleted_offsets.push(next);
             }
             if deleted_offsets.len() >= MAX_TOMBSTONES {
@@ -141,7 +161,9 @@ impl Groups {
 impl Group {
     /// Up to `room` partitions whose offsets have outlived their retention.
     fn expired(&self, turn: &Turn<'_>, room: usize) -> Vec<(Text, i32)> {
-        let Some(start) = self.membership.retention_start() else { return Vec::new() };
+        let Some(start) = self.membership.retention_start() else {
+            return Vec::new();
+        };
         let since = |committed: &StoredOffset| match start {
             RetentionStart::Commit => committed.value.commit_ms,
             RetentionStart::EmptySince(unix_ms) => unix_ms,
@@ -156,7 +178,10 @@ impl Group {
                 && !self.membership.is_subscribed_to(topic)
                 && !self.offsets.is_open(topic, *partition)
         });
-        expired.map(|(topic, partition, _)| (topic.clone(), partition)).take(room).collect()
+        expired
+            .map(|(topic, partition, _)| (topic.clone(), partition))
+            .take(room)
+            .collect()
     }
 
     fn is_obsolete_without(&self, expired: usize) -> bool {

@@ -40,7 +40,9 @@ pub enum Failure {
         current: i32,
     },
     /// A request for offsets has an outdated epoch.
-    #[error("member epoch {sent} was sent, the member is at {current}; retry after the next heartbeat")]
+    #[error(
+        "member epoch {sent} was sent, the member is at {current}; retry after the next heartbeat"
+    )]
     StaleMemberEpoch {
         /// The value in the request.
         sent: i32,
@@ -51,7 +53,9 @@ pub enum Failure {
     #[error("the topology is not valid: {0}")]
     InvalidTopology(String),
     /// Another member still uses this instance id.
-    #[error("instance `{0}` is still in the group; stop it first, or use another group.instance.id")]
+    #[error(
+        "instance `{0}` is still in the group; stop it first, or use another group.instance.id"
+    )]
     UnreleasedInstance(InstanceId),
     /// The broker does not offer this assignor.
     #[error("assignor `{name}` is not supported; use one of: {supported}")]
@@ -65,7 +69,9 @@ pub enum Failure {
     #[error("{0}")]
     InvalidPattern(String),
     /// A classic group with members cannot become a consumer group.
-    #[error("classic group `{group_id}` cannot become a consumer group while it has members: {reason}")]
+    #[error(
+        "classic group `{group_id}` cannot become a consumer group while it has members: {reason}"
+    )]
     CannotUpgrade {
         /// The id of the group.
         group_id: GroupId,

@@ -1,5 +1,6 @@
 use super::{
-    AnyReply, AnyRequest, Cluster, Effect, Failure, GroupConfig, GroupId, SetCluster, UncheckedOffset,
+    AnyReply, AnyRequest, Cluster, Effect, Failure, GroupConfig, GroupId, SetCluster,
+    UncheckedOffset,
     groups::Groups,
     records,
     sessions::Sessions,
@@ -8,8 +9,8 @@ use super::{
 };
 use base::Offset;
 use coordinator::{
-    Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal, ReplayError,
-    ReplayResult, Token,
+    Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal,
+    ReplayError, ReplayResult, Token,
 };
 use std::time::{Duration, Instant};
 
@@ -72,11 +73,28 @@ impl GroupShard {
 
     fn turn(&mut self, now: Now, act: impl FnOnce(&mut Groups, &mut Turn<'_>)) -> Transition {
         let mut out = Transition::default();
-        let Self { config, cluster, sessions, groups, timers, undo, .. } = self;
+        let Self {
+            config,
+            cluster,
+            sessions,
+            groups,
+            timers,
+            undo,
+            ..
+        } = self;
         let mut staged = None;
         act(
             groups,
-            &mut Turn { now, config, cluster, sessions, timers, out: &mut out, undo, staged: &mut staged },
+            &mut Turn {
+                now,
+                config,
+                cluster,
+                sessions,
+                timers,
+                out: &mut out,
+                undo,
+                staged: &mut staged,
+            },
         );
         groups.staged = staged;
         out
@@ -102,7 +120,12 @@ impl Coordinator for GroupShard {
         self.groups.replay_record(position, record)
     }
 
-    fn replay_end_of_transaction(&mut self, offset: Offset, producer: Producer, end: EndOfTransaction) {
+    fn replay_end_of_transaction(
+        &mut self,
+        offset: Offset,
+        producer: Producer,
+        end: EndOfTransaction,
+    ) {
         self.groups.replay_end(offset, producer.id, end);
     }
 
@@ -127,7 +150,9 @@ impl Coordinator for GroupShard {
     }
 
     fn tick(&mut self, now: Now) -> Transition {
-        let Some(due) = self.wake_at().filter(|at| *at <= now.instant) else { return Transition::default() };
+        let Some(due) = self.wake_at().filter(|at| *at <= now.instant) else {
+            return Transition::default();
+        };
         if now.instant.duration_since(due) >= LATE {
             self.held_until = Some(now.instant + HOLD);
             return Transition::default();
@@ -157,7 +182,9 @@ impl Coordinator for GroupShard {
     }
 
     fn wake_at(&self) -> Option<Instant> {
-        self.timers.next().map(|at| self.held_until.map_or(at, |until| until.max(at)))
+        self.timers
+            .next()
+            .map(|at| self.held_until.map_or(at, |until| until.max(at)))
     }
 
     fn appended(&mut self, _: Offset, _: Offset) {

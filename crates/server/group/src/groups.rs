@@ -1,9 +1,9 @@
 //! The groups of a shard, and which of them a request or a record is about.
 
 use super::{
-    AnyReply, Commit, DeleteGroup, DeleteOffsets, Describe, Description, Error, Failure, FetchOffsets,
-    FetchedTopic, Generation, GroupId, GroupListing, GroupSummary, GroupType, Heartbeat, Join, Leave,
-    LeaveResult, List, MemberId, Reply, Request, Sync, TopicResult,
+    AnyReply, Commit, DeleteGroup, DeleteOffsets, Describe, Description, Error, Failure,
+    FetchOffsets, FetchedTopic, Generation, GroupId, GroupListing, GroupSummary, GroupType,
+    Heartbeat, Join, Leave, LeaveResult, List, MemberId, Reply, Request, Sync, TopicResult,
     classic::ClassicGroup,
     consumer::ConsumerGroup,
     expiry::Expiry,
@@ -69,7 +69,11 @@ impl Groups {
             }
             Request::Commit(commit) => {
                 let result = self.commit(turn, &commit);
-                turn.respond(token, result.map(Reply::Commit).map(AnyReply::Common), Offset::ZERO);
+                turn.respond(
+                    token,
+                    result.map(Reply::Commit).map(AnyReply::Common),
+                    Offset::ZERO,
+                );
             }
             Request::FetchOffsets(fetch) => {
                 let result = self.fetch(&fetch).map(Reply::FetchOffsets);
@@ -85,7 +89,12 @@ impl Groups {
             }
             Request::Describe(describe) => {
                 let result = self.describe(&describe).map(Reply::Describe);
-                self.respond(turn, token, &describe.group_id, result.map(AnyReply::Common));
+                self.respond(
+                    turn,
+                    token,
+                    &describe.group_id,
+                    result.map(AnyReply::Common),
+                );
             }
             Request::List(list) => turn.answer(token, Ok(Reply::List(self.list(&list)))),
             Request::ForgetTopics(forget) => {
@@ -113,7 +122,9 @@ impl Groups {
 
     /// The high watermark at which what was read from a group, or from its absence, cannot be undone.
     pub(crate) fn read_to(&self, group_id: &GroupId) -> Offset {
-        self.by_id.get(group_id).map_or(self.removed_to, |group| group.written_to)
+        self.by_id
+            .get(group_id)
+            .map_or(self.removed_to, |group| group.written_to)
     }
 
     fn join(&mut self, turn: &mut Turn<'_>, token: Token, join: &Join) {
@@ -125,9 +136,15 @@ impl Groups {
                 return turn.answer(token, Err(Error::UnknownMember(member_id.clone())));
             }
             let group_id = join.group_id.detached();
-            self.by_id.insert(group_id.clone(), Group::new(group_id, Some(turn.now.unix_ms)));
+            self.by_id.insert(
+                group_id.clone(),
+                Group::new(group_id, Some(turn.now.unix_ms)),
+            );
         }
-        let group = self.by_id.get_mut(&join.group_id).expect("it was just put there");
+        let group = self
+            .by_id
+            .get_mut(&join.group_id)
+            .expect("it was just put there");
         match &mut group.membership {
             Membership::Classic(classic) => classic.join(turn, token, join),
             Membership::Modern(members)
@@ -140,7 +157,11 @@ impl Groups {
                     Some(consumer) => consumer.classic_join(turn, join),
                     None => Err(Error::InconsistentProtocol.into()),
                 };
-                turn.respond(token, joined.map(Reply::Join).map(AnyReply::Common), group.written_to);
+                turn.respond(
+                    token,
+                    joined.map(Reply::Join).map(AnyReply::Common),
+                    group.written_to,
+                );
             }
         }
         self.drop_unformed(&join.group_id);
@@ -148,8 +169,9 @@ impl Groups {
 
     /// A group that the log knows nothing of is gone with the last one who was about to join.
     pub(crate) fn drop_unformed(&mut self, group_id: &GroupId) {
-        let unformed =
-            |group: &Group| !group.recorded && group.membership.is_deserted() && group.offsets.is_empty();
+        let unformed = |group: &Group| {
+            !group.recorded && group.membership.is_deserted() && group.offsets.is_empty()
+        };
         if self.by_id.get(group_id).is_some_and(unformed) {
             self.by_id.remove(group_id);
         }
@@ -157,10 +179,18 @@ impl Groups {
 
     fn sync(&mut self, turn: &mut Turn<'_>, token: Token, sync: &Sync) {
         match self.of_member(&sync.group_id, &sync.member_id) {
-            Ok(Group { membership: Membership::Classic(classic), written_to, .. }) => {
+            Ok(Group {
+                membership: Membership::Classic(classic),
+                written_to,
+                ..
+            }) => {
                 classic.sync(turn, token, sync, *written_to);
             }
-            Ok(Group { membership, written_to, .. }) => {
+            Ok(Group {
+                membership,
+                written_to,
+                ..
+            }) => {
                 let synced = match membership.get::<ConsumerGroup>() {
                     Some(consumer) => consumer.classic_sync(turn, sync),
                     None => Err(Error::UnknownMember(sync.member_id.clone())),
@@ -184,7 +214,9 @@ impl Groups {
 
     fn of_member(&mut self, group_id: &GroupId, member_id: &MemberId) -> Result<&mut Group, Error> {
         check_group_id(group_id)?;
-        self.by_id.get_mut(group_id).ok_or_else(|| Error::UnknownMember(member_id.clone()))
+        self.by_id
+            .get_mut(group_id)
+            .ok_or_else(|| Error::UnknownMember(member_id.clone()))
     }
 
     fn leave(&mut self, turn: &mut Turn<'_>, leave: &Leave) -> Result<Vec<LeaveResult>, Error> {
@@ -196,7 +228,9 @@ impl Groups {
             let unknown = leave.members.iter().map(|leaving| LeaveResult {
                 member_id: leaving.member_id.clone(),
                 instance_id: leaving.instance_id.clone(),
-                result: Err(Error::UnknownMember(leaving.member_id.clone().unwrap_or_default())),
+                result: Err(Error::UnknownMember(
+                    leaving.member_id.clone().unwrap_or_default(),
+                )),
             });
             return Ok(unknown.collect());
         };
@@ -205,7 +239,11 @@ impl Groups {
         Ok(left)
     }
 
-    fn commit(&mut self, turn: &mut Turn<'_>, commit: &Commit) -> Result<Vec<TopicResult>, Failure> {
+    fn commit(
+        &mut self,
+        turn: &mut Turn<'_>,
+        commit: &Commit,
+    ) -> Result<Vec<TopicResult>, Failure> {
         if commit.producer.is_some() {
             check_group_id(&commit.group_id)?;
         }
@@ -257,22 +295,40 @@ impl Groups {
                     continue;
                 }
                 if group.offsets.contains(topic, *partition) {
-                    turn.out.records.push(records::offset_tombstone(&delete.group_id, topic, *partition));
+                    turn.out.records.push(records::offset_tombstone(
+                        &delete.group_id,
+                        topic,
+                        *partition,
+                    ));
                 }
                 of_topic.push((*partition, Ok(())));
             }
-            results.push(TopicResult { name: topic.clone(), id: TopicId::NONE, partitions: of_topic });
+            results.push(TopicResult {
+                name: topic.clone(),
+                id: TopicId::NONE,
+                partitions: of_topic,
+            });
         }
         Ok(results)
     }
 
-    pub(crate) fn delete_group(&self, turn: &mut Turn<'_>, delete: &DeleteGroup) -> Result<(), Failure> {
+    pub(crate) fn delete_group(
+        &self,
+        turn: &mut Turn<'_>,
+        delete: &DeleteGroup,
+    ) -> Result<(), Failure> {
         let group = self.existing(&delete.group_id)?;
         group.membership.check_deletion(&delete.group_id)?;
         for (topic, partition) in group.offsets.keys() {
-            turn.out.records.push(records::offset_tombstone(&delete.group_id, topic, partition));
+            turn.out.records.push(records::offset_tombstone(
+                &delete.group_id,
+                topic,
+                partition,
+            ));
         }
-        group.membership.tombstones(&delete.group_id, &mut turn.out.records);
+        group
+            .membership
+            .tombstones(&delete.group_id, &mut turn.out.records);
         Ok(())
     }
 
@@ -284,14 +340,18 @@ impl Groups {
     }
 
     pub(crate) fn existing(&self, group_id: &GroupId) -> Result<&Group, Error> {
-        self.by_id.get(group_id).ok_or_else(|| Error::GroupNotFound(group_id.clone()))
+        self.by_id
+            .get(group_id)
+            .ok_or_else(|| Error::GroupNotFound(group_id.clone()))
     }
 
     fn list(&self, filter: &List) -> Vec<GroupListing> {
-        let classic = self.matching(filter).filter_map(|membership| match membership {
-            Membership::Classic(classic) => Some(classic.list()),
-            Membership::Modern(_) => None,
-        });
+        let classic = self
+            .matching(filter)
+            .filter_map(|membership| match membership {
+                Membership::Classic(classic) => Some(classic.list()),
+                Membership::Modern(_) => None,
+            });
         classic.collect()
     }
 
@@ -301,42 +361,67 @@ impl Groups {
 
     fn matching(&self, filter: &List) -> impl Iterator<Item = &Membership> {
         let wanted = |filter: &[Text]| -> BTreeSet<String> {
-            filter.iter().map(|wanted| wanted.trim().to_ascii_lowercase()).collect_set()
+            filter
+                .iter()
+                .map(|wanted| wanted.trim().to_ascii_lowercase())
+                .collect_set()
         };
         let (states, types) = (wanted(&filter.states), wanted(&filter.types));
         let matches = |filter: &BTreeSet<String>, value: &str| {
             filter.is_empty() || filter.contains(&value.to_ascii_lowercase())
         };
-        self.by_id.values().map(|group| &group.membership).filter(move |membership| {
-            let summary = membership.summary();
-            matches(&states, summary.state) && matches(&types, summary.group_type.name())
-        })
+        self.by_id
+            .values()
+            .map(|group| &group.membership)
+            .filter(move |membership| {
+                let summary = membership.summary();
+                matches(&states, summary.state) && matches(&types, summary.group_type.name())
+            })
     }
 
     pub(crate) fn replay(&mut self, position: Position, parsed: ParsedRecord) -> ReplayResult {
         let written_to = position.offset.next();
         match parsed {
             ParsedRecord::Unknown { record_type } => return ReplayResult::Unknown { record_type },
-            ParsedRecord::Offset { group_id, topic, partition, value: Some(value) } => {
+            ParsedRecord::Offset {
+                group_id,
+                topic,
+                partition,
+                value: Some(value),
+            } => {
                 let producer = position.producer.map(|producer| producer.id);
-                let committed = StoredOffset { value, written_at: position.offset };
+                let committed = StoredOffset {
+                    value,
+                    written_at: position.offset,
+                };
                 let group = self.written(&group_id, written_to);
                 group.offsets.replay(&topic, partition, committed, producer);
                 if let Some(producer) = producer {
-                    self.transactions.entry(producer).or_default().insert(group_id);
+                    self.transactions
+                        .entry(producer)
+                        .or_default()
+                        .insert(group_id);
                 }
             }
-            ParsedRecord::Offset { group_id, topic, partition, value: None } => {
+            ParsedRecord::Offset {
+                group_id,
+                topic,
+                partition,
+                value: None,
+            } => {
                 // A tombstone can outlive its group in a compacted log.
                 if let Some(group) = self.by_id.get_mut(&group_id) {
                     group.written_to = written_to;
                     group.offsets.replay_tombstone(&topic, partition);
                 }
             }
-            ParsedRecord::Group { group_id, value: Some(value) } => {
-                let staged = self
-                    .staged
-                    .take_if(|(id, staged)| *id == group_id && matches!(staged, Membership::Classic(_)));
+            ParsedRecord::Group {
+                group_id,
+                value: Some(value),
+            } => {
+                let staged = self.staged.take_if(|(id, staged)| {
+                    *id == group_id && matches!(staged, Membership::Classic(_))
+                });
                 let group = self.written(&group_id, written_to);
                 group.recorded = true;
                 match (staged, &mut group.membership) {
@@ -350,7 +435,10 @@ impl Groups {
                     }
                 }
             }
-            ParsedRecord::Group { group_id, value: None } => {
+            ParsedRecord::Group {
+                group_id,
+                value: None,
+            } => {
                 self.replay_group_tombstone(&group_id, written_to);
             }
         }
@@ -360,7 +448,8 @@ impl Groups {
     pub(crate) fn written(&mut self, group_id: &GroupId, written_to: Offset) -> &mut Group {
         if !self.by_id.contains_key(group_id) {
             let group_id = group_id.detached();
-            self.by_id.insert(group_id.clone(), Group::new(group_id, None));
+            self.by_id
+                .insert(group_id.clone(), Group::new(group_id, None));
         }
         let group = self.by_id.get_mut(group_id).expect("it was just put there");
         group.written_to = written_to;
@@ -369,19 +458,30 @@ impl Groups {
 
     pub(crate) fn replay_group_tombstone(&mut self, group_id: &GroupId, written_to: Offset) {
         self.removed_to = written_to;
-        let Some(group) = self.by_id.remove(group_id) else { return };
+        let Some(group) = self.by_id.remove(group_id) else {
+            return;
+        };
         if let Some(share) = group.membership.get::<crate::share::ShareGroup>() {
             self.removed_share_epoch = self.removed_share_epoch.max(share.epoch());
         }
         if !group.offsets.is_empty() {
             // The log says that the members are gone; it says nothing about these.
             let group_id = group_id.detached();
-            let rest = Group { offsets: group.offsets, written_to, ..Group::new(group_id.clone(), None) };
+            let rest = Group {
+                offsets: group.offsets,
+                written_to,
+                ..Group::new(group_id.clone(), None)
+            };
             self.by_id.insert(group_id, rest);
         }
     }
 
-    pub(crate) fn replay_end(&mut self, offset: Offset, producer: ProducerId, end: EndOfTransaction) {
+    pub(crate) fn replay_end(
+        &mut self,
+        offset: Offset,
+        producer: ProducerId,
+        end: EndOfTransaction,
+    ) {
         for group_id in self.transactions.remove(&producer).into_iter().flatten() {
             if let Some(group) = self.by_id.get_mut(&group_id) {
                 group.written_to = offset.next();
@@ -404,12 +504,18 @@ fn replace_with_classic(turn: &mut Turn<'_>, token: Token, join: &Join, former: 
         *turn.undo = Undo::Join(token);
     }
     former.tombstones(&mut turn.out.records);
-    turn.out.records.push(records::group_metadata(&group_id, &empty));
+    turn.out
+        .records
+        .push(records::group_metadata(&group_id, &empty));
     *turn.staged = Some((group_id, Membership::Classic(classic)));
 }
 
 fn check_group_id(group_id: &GroupId) -> Result<(), Error> {
-    if group_id.as_str().is_empty() { Err(Error::InvalidGroupId) } else { Ok(()) }
+    if group_id.as_str().is_empty() {
+        Err(Error::InvalidGroupId)
+    } else {
+        Ok(())
+    }
 }
 
 fn check_join(turn: &Turn<'_>, join: &Join) -> Result<(), Error> {
@@ -418,5 +524,13 @@ fn check_join(turn: &Turn<'_>, join: &Join) -> Result<(), Error> {
     let max_ms = turn.config.group_max_session_timeout_ms.as_millis();
     let sent_ms = join.session_timeout_ms;
     let within = u128::try_from(sent_ms).is_ok_and(|ms| (min_ms..=max_ms).contains(&ms));
-    if within { Ok(()) } else { Err(Error::InvalidSessionTimeout { sent_ms, min_ms, max_ms }) }
+    if within {
+        Ok(())
+    } else {
+        Err(Error::InvalidSessionTimeout {
+            sent_ms,
+            min_ms,
+            max_ms,
+        })
+    }
 }

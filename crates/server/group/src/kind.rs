@@ -162,13 +162,19 @@ impl Groups {
         record: &CoordinatorRecord,
     ) -> Result<ReplayResult, ReplayError> {
         match records::parse(record)? {
-            ParsedRecord::Unknown { record_type } if ConsumerGroup::RECORD_TYPES.contains(&record_type) => {
+            ParsedRecord::Unknown { record_type }
+                if ConsumerGroup::RECORD_TYPES.contains(&record_type) =>
+            {
                 self.replay_kind::<ConsumerGroup>(position, record_type, record)
             }
-            ParsedRecord::Unknown { record_type } if StreamsGroup::RECORD_TYPES.contains(&record_type) => {
+            ParsedRecord::Unknown { record_type }
+                if StreamsGroup::RECORD_TYPES.contains(&record_type) =>
+            {
                 self.replay_kind::<StreamsGroup>(position, record_type, record)
             }
-            ParsedRecord::Unknown { record_type } if ShareGroup::RECORD_TYPES.contains(&record_type) => {
+            ParsedRecord::Unknown { record_type }
+                if ShareGroup::RECORD_TYPES.contains(&record_type) =>
+            {
                 self.replay_kind::<ShareGroup>(position, record_type, record)
             }
             ParsedRecord::Unknown { record_type } => Ok(ReplayResult::Unknown { record_type }),
@@ -192,15 +198,20 @@ impl Groups {
                 self.replay_group_tombstone(&group_id, written_to);
             }
             _ => {
-                let staged =
-                    self.staged.take_if(|(id, staged)| *id == group_id && staged.get::<K>().is_some());
+                let staged = self
+                    .staged
+                    .take_if(|(id, staged)| *id == group_id && staged.get::<K>().is_some());
                 let group = self.written(&group_id, written_to);
                 if !exists {
                     let new = || Membership::Modern(Box::new(K::new(group_id.detached())));
                     group.membership = staged.map_or_else(new, |(_, staged)| staged);
                     group.recorded = true;
                 }
-                group.membership.get_mut::<K>().expect("it has this kind by now").apply(parsed);
+                group
+                    .membership
+                    .get_mut::<K>()
+                    .expect("it has this kind by now")
+                    .apply(parsed);
             }
         }
         Ok(ReplayResult::Applied)
@@ -209,7 +220,9 @@ impl Groups {
     /// Returns a group of this kind.
     pub(crate) fn kind<K: Kind>(&self, group_id: &GroupId) -> Result<&K, Failure> {
         let membership = &self.existing(group_id)?.membership;
-        membership.get().ok_or_else(|| membership.wrong_kind(K::TYPE))
+        membership
+            .get()
+            .ok_or_else(|| membership.wrong_kind(K::TYPE))
     }
 
     /// Returns a group of this kind, if there is one.
@@ -219,7 +232,9 @@ impl Groups {
 
     /// Returns all groups of this kind.
     pub(crate) fn all_mut<K: Kind>(&mut self) -> impl Iterator<Item = &mut K> {
-        self.by_id.values_mut().filter_map(|group| group.membership.get_mut())
+        self.by_id
+            .values_mut()
+            .filter_map(|group| group.membership.get_mut())
     }
 
     /// Handles a request to a group of this kind. If it fails, it writes nothing and has no effects.
@@ -235,7 +250,9 @@ impl Groups {
     ) -> Result<T, Failure> {
         turn.all_or_nothing(|turn| {
             match self.by_id.get_mut(group_id) {
-                None if missing == Missing::Fail => return Err(Error::GroupNotFound(group_id.clone()).into()),
+                None if missing == Missing::Fail => {
+                    return Err(Error::GroupNotFound(group_id.clone()).into());
+                }
                 None => {}
                 Some(group) => {
                     if let Some(members) = group.membership.get_mut::<K>() {

@@ -88,7 +88,9 @@ pub use ids::{Generation, GroupId, InstanceId, MemberId};
 pub use kind::{GroupSummary, GroupType};
 pub use operations::*;
 pub use partition::partition_for;
-pub use requests::{AnyReply, AnyRequest, CommitWithoutEpoch, Effect, GroupOperation, ListAll, SetCluster};
+pub use requests::{
+    AnyReply, AnyRequest, CommitWithoutEpoch, Effect, GroupOperation, ListAll, SetCluster,
+};
 pub use rewind::{RewindOffsets, UncheckedOffset};
 pub use shard::Shard;
 pub use turn::Notice;

@@ -47,8 +47,16 @@ impl Membership {
 
     /// The error for a request that needs another kind of group.
     pub(crate) fn wrong_kind(&self, wanted: GroupType) -> Failure {
-        let GroupSummary { group_id, group_type, .. } = self.summary();
-        Failure::WrongKind { group_id, wanted, actual: group_type }
+        let GroupSummary {
+            group_id,
+            group_type,
+            ..
+        } = self.summary();
+        Failure::WrongKind {
+            group_id,
+            wanted,
+            actual: group_type,
+        }
     }
 
     /// Sets the timers of members that were loaded from the log.
@@ -87,7 +95,11 @@ impl Membership {
 
     /// Checks that the sender may commit. In a classic group and outside a transaction, the commit also counts as a
     /// heartbeat.
-    pub(crate) fn accept_commit(&mut self, turn: &mut Turn<'_>, commit: &Commit) -> Result<(), Failure> {
+    pub(crate) fn accept_commit(
+        &mut self,
+        turn: &mut Turn<'_>,
+        commit: &Commit,
+    ) -> Result<(), Failure> {
         let (member_id, in_transaction) = (commit.member_id.as_ref(), commit.producer.is_some());
         match self {
             Self::Classic(classic) => {
@@ -135,13 +147,18 @@ impl Membership {
         match self {
             Self::Classic(classic) => match classic.state() {
                 _ if !classic.has_protocol_type() => Some(RetentionStart::Commit),
-                State::Empty => {
-                    Some(classic.state_since_ms.map_or(RetentionStart::Commit, RetentionStart::EmptySince))
-                }
+                State::Empty => Some(
+                    classic
+                        .state_since_ms
+                        .map_or(RetentionStart::Commit, RetentionStart::EmptySince),
+                ),
                 State::Stable if classic.is_consumer() && classic.knows_subscription() => {
                     Some(RetentionStart::Commit)
                 }
-                State::Stable | State::PreparingRebalance | State::CompletingRebalance | State::Dead => None,
+                State::Stable
+                | State::PreparingRebalance
+                | State::CompletingRebalance
+                | State::Dead => None,
             },
             // Their records do not say when the last member left.
             Self::Modern(_) => Some(RetentionStart::Commit),
@@ -165,7 +182,9 @@ impl Membership {
 
     #[cfg(test)]
     pub(crate) fn classic(&self) -> &ClassicGroup {
-        let Self::Classic(classic) = self else { panic!("not a classic group: {self:?}") };
+        let Self::Classic(classic) = self else {
+            panic!("not a classic group: {self:?}")
+        };
         classic
     }
 }

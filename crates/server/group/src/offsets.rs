@@ -1,8 +1,8 @@
 //! How far a group has read, and what open transactions may still change about that.
 
 use super::{
-    Commit, CommitTopic, CommittedOffset, Error, FetchOffsets, FetchTopic, FetchedPartition, FetchedTopic,
-    GroupConfig, TopicResult,
+    Commit, CommitTopic, CommittedOffset, Error, FetchOffsets, FetchTopic, FetchedPartition,
+    FetchedTopic, GroupConfig, TopicResult,
     records::{self, OffsetValue},
     turn::Turn,
 };
@@ -64,9 +64,9 @@ impl<T> ByPartition<T> {
     }
 
     fn iter(&self) -> impl Iterator<Item = (&Text, i32, &T)> {
-        self.0
-            .iter()
-            .flat_map(|(topic, partitions)| partitions.iter().map(move |(p, value)| (topic, *p, value)))
+        self.0.iter().flat_map(|(topic, partitions)| {
+            partitions.iter().map(move |(p, value)| (topic, *p, value))
+        })
     }
 
     fn is_empty(&self) -> bool {
@@ -94,7 +94,9 @@ impl GroupOffsets {
     }
 
     pub(crate) fn get(&self, topic: &str, partition: i32) -> Option<&OffsetValue> {
-        self.committed.get(topic, partition).map(|stored| &stored.value)
+        self.committed
+            .get(topic, partition)
+            .map(|stored| &stored.value)
     }
 
     pub(crate) fn is_open(&self, topic: &str, partition: i32) -> bool {
@@ -103,8 +105,14 @@ impl GroupOffsets {
 
     /// Every partition that a tombstone would remove something for.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (&Text, i32)> {
-        let only_open = self.open.iter().filter(|(topic, p, _)| self.committed.get(topic, *p).is_none());
-        self.committed.iter().map(|(topic, p, _)| (topic, p)).chain(only_open.map(|(topic, p, _)| (topic, p)))
+        let only_open = self
+            .open
+            .iter()
+            .filter(|(topic, p, _)| self.committed.get(topic, *p).is_none());
+        self.committed
+            .iter()
+            .map(|(topic, p, _)| (topic, p))
+            .chain(only_open.map(|(topic, p, _)| (topic, p)))
     }
 
     /// The topics with something committed or pending, some of them twice.
@@ -139,8 +147,15 @@ impl GroupOffsets {
         match producer {
             None => self.committed.insert(topic, partition, committed),
             Some(producer) => {
-                self.pending.entry(producer).or_default().insert(topic, partition, committed);
-                self.open.partitions(topic).entry(partition).or_default().insert(producer);
+                self.pending
+                    .entry(producer)
+                    .or_default()
+                    .insert(topic, partition, committed);
+                self.open
+                    .partitions(topic)
+                    .entry(partition)
+                    .or_default()
+                    .insert(producer);
             }
         }
     }
@@ -158,7 +173,9 @@ impl GroupOffsets {
     }
 
     pub(crate) fn replay_end(&mut self, producer: ProducerId, end: EndOfTransaction) {
-        let Some(pending) = self.pending.remove(&producer) else { return };
+        let Some(pending) = self.pending.remove(&producer) else {
+            return;
+        };
         for (topic, partition, committed) in pending.iter() {
             let producers = self.open.get(topic, partition);
             if producers.is_some_and(|producers| producers.len() == 1) {
@@ -166,8 +183,13 @@ impl GroupOffsets {
             } else if let Some(producers) = self.open.partitions(topic).get_mut(&partition) {
                 producers.remove(&producer);
             }
-            let newest = self.committed.get(topic, partition).map(|committed| committed.written_at);
-            if end == EndOfTransaction::Commit && newest.is_none_or(|newest| newest < committed.written_at) {
+            let newest = self
+                .committed
+                .get(topic, partition)
+                .map(|committed| committed.written_at);
+            if end == EndOfTransaction::Commit
+                && newest.is_none_or(|newest| newest < committed.written_at)
+            {
                 self.committed.insert(topic, partition, committed.clone());
             }
         }
@@ -175,7 +197,9 @@ impl GroupOffsets {
 
     /// What a client is told about the partitions it asked for.
     pub(crate) fn fetch(&self, fetch: &FetchOffsets) -> Vec<FetchedTopic> {
-        let Some(topics) = &fetch.topics else { return self.fetch_all(fetch.require_stable) };
+        let Some(topics) = &fetch.topics else {
+            return self.fetch_all(fetch.require_stable);
+        };
         let topic = |topic: &FetchTopic| FetchedTopic {
             name: topic.name.clone(),
             id: topic.id,
@@ -188,10 +212,18 @@ impl GroupOffsets {
         topics.iter().map(topic).collect()
     }
 
-    fn fetch_one(&self, topic: &FetchTopic, partition: i32, require_stable: bool) -> FetchedPartition {
+    fn fetch_one(
+        &self,
+        topic: &FetchTopic,
+        partition: i32,
+        require_stable: bool,
+    ) -> FetchedPartition {
         let committed = self.committed.get(&topic.name, partition);
-        let committed = committed.filter(|committed| same_topic(committed.value.topic_id, topic.id));
-        let offset = self.stable(&topic.name, partition, require_stable).map(|()| committed.map(told));
+        let committed =
+            committed.filter(|committed| same_topic(committed.value.topic_id, topic.id));
+        let offset = self
+            .stable(&topic.name, partition, require_stable)
+            .map(|()| committed.map(told));
         FetchedPartition { partition, offset }
     }
 
@@ -203,7 +235,9 @@ impl GroupOffsets {
                 .iter()
                 .map(|(partition, committed)| FetchedPartition {
                     partition: *partition,
-                    offset: self.stable(name, *partition, require_stable).map(|()| Some(told(committed))),
+                    offset: self
+                        .stable(name, *partition, require_stable)
+                        .map(|()| Some(told(committed))),
                 })
                 .collect(),
         };
@@ -211,36 +245,54 @@ impl GroupOffsets {
     }
 
     fn stable(&self, topic: &str, partition: i32, required: bool) -> Result<(), Error> {
-        if required && self.is_open(topic, partition) { Err(Error::UnstableOffset) } else { Ok(()) }
+        if required && self.is_open(topic, partition) {
+            Err(Error::UnstableOffset)
+        } else {
+            Ok(())
+        }
     }
 }
 
 /// Records for what may be committed, and a result for each partition.
 pub(crate) fn commit(turn: &mut Turn<'_>, commit: &Commit) -> Vec<TopicResult> {
     turn.out.producer = commit.producer;
-    commit.topics.iter().map(|topic| commit_topic(turn, commit, topic)).collect()
+    commit
+        .topics
+        .iter()
+        .map(|topic| commit_topic(turn, commit, topic))
+        .collect()
 }
 
 fn commit_topic(turn: &mut Turn<'_>, commit: &Commit, topic: &CommitTopic) -> TopicResult {
     let now_ms = turn.now.unix_ms;
     let mut results = Vec::with_capacity(topic.partitions.len());
     for committed in &topic.partitions {
-        let result = check_metadata(turn.config, committed.metadata.as_deref().unwrap_or_default());
+        let result = check_metadata(
+            turn.config,
+            committed.metadata.as_deref().unwrap_or_default(),
+        );
         if result.is_ok() {
             let value = OffsetValue {
                 offset: committed.offset,
                 leader_epoch: committed.leader_epoch,
                 metadata: committed.metadata.clone().unwrap_or_default(),
                 commit_ms: now_ms,
-                expire_ms: commit.retention_ms.map(|retention| now_ms.saturating_add(retention)),
+                expire_ms: commit
+                    .retention_ms
+                    .map(|retention| now_ms.saturating_add(retention)),
                 topic_id: topic.id,
             };
-            let record = records::offset_commit(&commit.group_id, &topic.name, committed.partition, &value);
+            let record =
+                records::offset_commit(&commit.group_id, &topic.name, committed.partition, &value);
             turn.out.records.push(record);
         }
         results.push((committed.partition, result));
     }
-    TopicResult { name: topic.name.clone(), id: topic.id, partitions: results }
+    TopicResult {
+        name: topic.name.clone(),
+        id: topic.id,
+        partitions: results,
+    }
 }
 
 /// The setting says bytes; Kafka counts UTF-16 code units.
@@ -250,7 +302,11 @@ fn check_metadata(config: &GroupConfig, metadata: &str) -> Result<(), Error> {
         return Ok(());
     }
     let length = metadata.encode_utf16().count();
-    if length <= max { Ok(()) } else { Err(Error::MetadataTooLarge { length, max }) }
+    if length <= max {
+        Ok(())
+    } else {
+        Err(Error::MetadataTooLarge { length, max })
+    }
 }
 
 /// A topic under a name; unless both sides know the id, and it is another one.

@@ -30,7 +30,8 @@ const OFFSET_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_VERSION: i16 = 3;
 
 /// Why encoding cannot fail.
-const FITS: &str = "texts came in through fields with the same limits, and member ids are made to fit";
+const FITS: &str =
+    "texts came in through fields with the same limits, and member ids are made to fit";
 
 /// A committed offset.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,7 +123,11 @@ pub fn offset_commit(
     partition: i32,
     value: &OffsetValue,
 ) -> CoordinatorRecord {
-    let version = if value.expire_ms.is_some() { OFFSET_VERSION_WITH_EXPIRY } else { OFFSET_VERSION };
+    let version = if value.expire_ms.is_some() {
+        OFFSET_VERSION_WITH_EXPIRY
+    } else {
+        OFFSET_VERSION
+    };
     let message = OffsetCommitValue {
         offset: value.offset.0,
         leader_epoch: value.leader_epoch.unwrap_or(LeaderEpoch::NONE).0,
@@ -139,21 +144,27 @@ pub fn offset_commit(
 
 /// Encodes the record that deletes a committed offset.
 pub fn offset_tombstone(group_id: &GroupId, topic: &Text, partition: i32) -> CoordinatorRecord {
-    CoordinatorRecord { key: offset_key(group_id, topic, partition), value: None }
+    CoordinatorRecord {
+        key: offset_key(group_id, topic, partition),
+        value: None,
+    }
 }
 
 /// Encodes the record of a classic group.
 pub fn group_metadata(group_id: &GroupId, value: &GroupMetadata) -> CoordinatorRecord {
-    let members = value.members.iter().map(|member| group_metadata_value::MemberMetadata {
-        member_id: member.member_id.0.clone(),
-        group_instance_id: member.instance_id.as_ref().map(|id| id.0.clone()),
-        client_id: member.client_id.clone(),
-        client_host: member.client_host.clone(),
-        rebalance_timeout: member.rebalance_timeout_ms,
-        session_timeout: member.session_timeout_ms,
-        subscription: member.subscription.clone(),
-        assignment: member.assignment.clone(),
-    });
+    let members = value
+        .members
+        .iter()
+        .map(|member| group_metadata_value::MemberMetadata {
+            member_id: member.member_id.0.clone(),
+            group_instance_id: member.instance_id.as_ref().map(|id| id.0.clone()),
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            rebalance_timeout: member.rebalance_timeout_ms,
+            session_timeout: member.session_timeout_ms,
+            subscription: member.subscription.clone(),
+            assignment: member.assignment.clone(),
+        });
     let message = GroupMetadataValue {
         protocol_type: value.protocol_type.clone(),
         generation: value.generation.0,
@@ -170,16 +181,26 @@ pub fn group_metadata(group_id: &GroupId, value: &GroupMetadata) -> CoordinatorR
 
 /// Encodes the record that deletes a classic group.
 pub fn group_tombstone(group_id: &GroupId) -> CoordinatorRecord {
-    CoordinatorRecord { key: group_key(group_id), value: None }
+    CoordinatorRecord {
+        key: group_key(group_id),
+        value: None,
+    }
 }
 
 fn offset_key(group_id: &GroupId, topic: &Text, partition: i32) -> Bytes {
-    let key = OffsetCommitKey { group: group_id.0.clone(), topic: topic.clone(), partition };
+    let key = OffsetCommitKey {
+        group: group_id.0.clone(),
+        topic: topic.clone(),
+        partition,
+    };
     to_record_key(&key).expect(FITS)
 }
 
 fn group_key(group_id: &GroupId) -> Bytes {
-    to_record_key(&GroupMetadataKey { group: group_id.0.clone() }).expect(FITS)
+    to_record_key(&GroupMetadataKey {
+        group: group_id.0.clone(),
+    })
+    .expect(FITS)
 }
 
 /// Reads a record, copying out what will be kept of it.
@@ -189,14 +210,26 @@ pub fn parse(record: &CoordinatorRecord) -> Result<ParsedRecord, ReplayError> {
     match record_type {
         LEGACY_OFFSET_COMMIT => parse_legacy_offset(&mut key, record),
         OFFSET_COMMIT => {
-            let OffsetCommitKey { group, topic, partition } = parse_key(record_type, &mut key)?;
+            let OffsetCommitKey {
+                group,
+                topic,
+                partition,
+            } = parse_key(record_type, &mut key)?;
             let value = parse_value(record_type, record)?.as_ref().map(offset_value);
-            Ok(ParsedRecord::Offset { group_id: GroupId(group.detached()), topic, partition, value })
+            Ok(ParsedRecord::Offset {
+                group_id: GroupId(group.detached()),
+                topic,
+                partition,
+                value,
+            })
         }
         GROUP_METADATA => {
             let GroupMetadataKey { group } = parse_key(record_type, &mut key)?;
             let value = parse_value(record_type, record)?.map(group_value);
-            Ok(ParsedRecord::Group { group_id: GroupId(group.detached()), value })
+            Ok(ParsedRecord::Group {
+                group_id: GroupId(group.detached()),
+                value,
+            })
         }
         _ => Ok(ParsedRecord::Unknown { record_type }),
     }
@@ -204,33 +237,63 @@ pub fn parse(record: &CoordinatorRecord) -> Result<ParsedRecord, ReplayError> {
 
 /// Encodes a record of a group that is not classic. All of these have one version.
 pub(crate) fn encode<K: Record, V: Record>(key: &K, value: &V) -> CoordinatorRecord {
-    CoordinatorRecord { value: Some(to_record_value(value, 0).expect(FITS)), ..tombstone(key) }
+    CoordinatorRecord {
+        value: Some(to_record_value(value, 0).expect(FITS)),
+        ..tombstone(key)
+    }
 }
 
 pub(crate) fn tombstone<K: Record>(key: &K) -> CoordinatorRecord {
-    CoordinatorRecord { key: to_record_key(key).expect(FITS), value: None }
+    CoordinatorRecord {
+        key: to_record_key(key).expect(FITS),
+        value: None,
+    }
 }
 
 /// Decodes a record from a copy, so that its texts do not keep a larger buffer in memory.
 pub(crate) fn decode<K: Record, V: Record>(
     record: &CoordinatorRecord,
 ) -> Result<(K, Option<V>), ReplayError> {
-    let key =
-        parse_key(K::KEY, &mut Reader::new(Bytes::copy_from_slice(record.key.get(2..).unwrap_or_default())))?;
-    let value = record.value.as_deref().map(|value| from_record_value(Bytes::copy_from_slice(value)));
-    Ok((key, value.transpose().map_err(|source| unreadable(K::KEY, "value", source))?))
+    let key = parse_key(
+        K::KEY,
+        &mut Reader::new(Bytes::copy_from_slice(
+            record.key.get(2..).unwrap_or_default(),
+        )),
+    )?;
+    let value = record
+        .value
+        .as_deref()
+        .map(|value| from_record_value(Bytes::copy_from_slice(value)));
+    Ok((
+        key,
+        value
+            .transpose()
+            .map_err(|source| unreadable(K::KEY, "value", source))?,
+    ))
 }
 
 /// Reads the group id with which every key begins.
-pub(crate) fn group_id(record_type: i16, record: &CoordinatorRecord) -> Result<GroupId, ReplayError> {
+pub(crate) fn group_id(
+    record_type: i16,
+    record: &CoordinatorRecord,
+) -> Result<GroupId, ReplayError> {
     let mut key = Reader::new(record.key.clone());
     let group_id = read_record_kind(&mut key).and_then(|_| key.read_string(false));
-    group_id.map(GroupId).map_err(|source| unreadable(record_type, "key", source))
+    group_id
+        .map(GroupId)
+        .map_err(|source| unreadable(record_type, "key", source))
 }
 
 /// The kind that brokers before 0.9 wrote; its value is that of a commit.
-fn parse_legacy_offset(key: &mut Reader, record: &CoordinatorRecord) -> Result<ParsedRecord, ReplayError> {
-    let LegacyOffsetCommitKey { group, topic, partition } = parse_key(LEGACY_OFFSET_COMMIT, key)?;
+fn parse_legacy_offset(
+    key: &mut Reader,
+    record: &CoordinatorRecord,
+) -> Result<ParsedRecord, ReplayError> {
+    let LegacyOffsetCommitKey {
+        group,
+        topic,
+        partition,
+    } = parse_key(LEGACY_OFFSET_COMMIT, key)?;
     let value = parse_value(LEGACY_OFFSET_COMMIT, record)?.map(|value: LegacyOffsetCommitValue| {
         offset_value(&OffsetCommitValue {
             offset: value.offset,
@@ -239,20 +302,32 @@ fn parse_legacy_offset(key: &mut Reader, record: &CoordinatorRecord) -> Result<P
             ..OffsetCommitValue::default()
         })
     });
-    Ok(ParsedRecord::Offset { group_id: GroupId(group.detached()), topic, partition, value })
+    Ok(ParsedRecord::Offset {
+        group_id: GroupId(group.detached()),
+        topic,
+        partition,
+        value,
+    })
 }
 
 fn parse_key<K: Record>(record_type: i16, key: &mut Reader) -> Result<K, ReplayError> {
     from_record_key(key).map_err(|source| unreadable(record_type, "key", source))
 }
 
-fn parse_value<V: Record>(record_type: i16, record: &CoordinatorRecord) -> Result<Option<V>, ReplayError> {
+fn parse_value<V: Record>(
+    record_type: i16,
+    record: &CoordinatorRecord,
+) -> Result<Option<V>, ReplayError> {
     let value = record.value.clone().map(from_record_value).transpose();
     value.map_err(|source| unreadable(record_type, "value", source))
 }
 
 fn unreadable(record_type: i16, part: &'static str, source: DecodeError) -> ReplayError {
-    ReplayError { record_type, part, source: source.into() }
+    ReplayError {
+        record_type,
+        part,
+        source: source.into(),
+    }
 }
 
 fn offset_value(message: &OffsetCommitValue) -> OffsetValue {
@@ -286,7 +361,8 @@ fn group_value(message: GroupMetadataValue) -> GroupMetadata {
         generation: Generation(message.generation),
         protocol: message.protocol.map(|protocol| protocol.detached()),
         leader: message.leader.map(|id| MemberId(id.detached())),
-        state_since_ms: (message.current_state_timestamp >= 0).then_some(message.current_state_timestamp),
+        state_since_ms: (message.current_state_timestamp >= 0)
+            .then_some(message.current_state_timestamp),
         members: members.collect(),
     }
 }

@@ -1,8 +1,8 @@
 //! The requests, replies and effects of a shard with every kind of group, and where each request goes.
 
 use super::{
-    Cluster, Commit, Failure, GroupId, GroupSummary, List, Notice, Operation, Reply, Request, RewindOffsets,
-    TopicResult, UncheckedOffset,
+    Cluster, Commit, Failure, GroupId, GroupSummary, List, Notice, Operation, Reply, Request,
+    RewindOffsets, TopicResult, UncheckedOffset,
     consumer::{self, ConsumerGroup},
     groups::Groups,
     turn::Turn,
@@ -140,26 +140,53 @@ impl Groups {
         match request {
             AnyRequest::ShareHeartbeat(request) => self.share_heartbeat(turn, token, &request),
             AnyRequest::ShareDescribe(request) => self.share_describe(turn, token, &request.0),
-            AnyRequest::ShareListInitialized(request) => self.share_list_initialized(turn, token, &request.0),
+            AnyRequest::ShareListInitialized(request) => {
+                self.share_list_initialized(turn, token, &request.0)
+            }
             AnyRequest::ShareInitialized(request) => self.share_initialized(turn, token, &request),
             AnyRequest::ShareBeginAlter(request) => self.share_begin_alter(turn, token, &request),
-            AnyRequest::ShareBeginDeletion(request) => self.share_begin_deletion(turn, token, &request),
-            AnyRequest::ShareFinishDeletion(request) => self.share_finish_deletion(turn, token, &request),
-            AnyRequest::ShareForgetTopics(request) => self.share_forget_topics(turn, token, &request),
+            AnyRequest::ShareBeginDeletion(request) => {
+                self.share_begin_deletion(turn, token, &request)
+            }
+            AnyRequest::ShareFinishDeletion(request) => {
+                self.share_finish_deletion(turn, token, &request)
+            }
+            AnyRequest::ShareForgetTopics(request) => {
+                self.share_forget_topics(turn, token, &request)
+            }
             // The shard has taken the view already.
-            AnyRequest::SetCluster(_) => turn.respond(token, Ok(AnyReply::SetCluster(())), Offset::ZERO),
+            AnyRequest::SetCluster(_) => {
+                turn.respond(token, Ok(AnyReply::SetCluster(())), Offset::ZERO)
+            }
             AnyRequest::Common(request) => self.handle(turn, token, request),
             AnyRequest::ConsumerHeartbeat(heartbeat) => {
                 let result = self.consumer_heartbeat(turn, &heartbeat, None);
-                self.respond(turn, token, &heartbeat.group_id, result.map(AnyReply::ConsumerHeartbeat));
+                self.respond(
+                    turn,
+                    token,
+                    &heartbeat.group_id,
+                    result.map(AnyReply::ConsumerHeartbeat),
+                );
             }
             AnyRequest::RestrictedHeartbeat(consumer::RestrictedHeartbeat(heartbeat, filter)) => {
                 let result = self.consumer_heartbeat(turn, &heartbeat, Some(&filter));
-                self.respond(turn, token, &heartbeat.group_id, result.map(AnyReply::RestrictedHeartbeat));
+                self.respond(
+                    turn,
+                    token,
+                    &heartbeat.group_id,
+                    result.map(AnyReply::RestrictedHeartbeat),
+                );
             }
             AnyRequest::ConsumerDescribe(consumer::Describe { group_id }) => {
-                let result = self.kind::<ConsumerGroup>(&group_id).map(|group| group.describe(turn.cluster));
-                self.respond(turn, token, &group_id, result.map(AnyReply::ConsumerDescribe));
+                let result = self
+                    .kind::<ConsumerGroup>(&group_id)
+                    .map(|group| group.describe(turn.cluster));
+                self.respond(
+                    turn,
+                    token,
+                    &group_id,
+                    result.map(AnyReply::ConsumerDescribe),
+                );
             }
             AnyRequest::PatternsMatched(result) => {
                 if let Some(group) = self.kind_mut::<ConsumerGroup>(&result.group_id) {
@@ -169,11 +196,21 @@ impl Groups {
             }
             AnyRequest::StreamsHeartbeat(request) => {
                 let result = self.streams_heartbeat(turn, &request);
-                self.respond(turn, token, &request.group_id, result.map(AnyReply::StreamsHeartbeat));
+                self.respond(
+                    turn,
+                    token,
+                    &request.group_id,
+                    result.map(AnyReply::StreamsHeartbeat),
+                );
             }
             AnyRequest::StreamsDescribe(request) => {
                 let result = self.streams_describe(turn, &request);
-                self.respond(turn, token, &request.group_id, result.map(AnyReply::StreamsDescribe));
+                self.respond(
+                    turn,
+                    token,
+                    &request.group_id,
+                    result.map(AnyReply::StreamsDescribe),
+                );
             }
             AnyRequest::StreamsTopicsCreated(report) => {
                 self.streams_topics_created(turn, &report);
@@ -181,14 +218,27 @@ impl Groups {
             }
             AnyRequest::RewindOffsets(request) => {
                 let replaced = self.rewind(turn, &request);
-                self.respond(turn, token, &request.group_id, Ok(AnyReply::RewindOffsets(replaced)));
+                self.respond(
+                    turn,
+                    token,
+                    &request.group_id,
+                    Ok(AnyReply::RewindOffsets(replaced)),
+                );
             }
             AnyRequest::ListAll(ListAll(filter)) => {
-                turn.respond(token, Ok(AnyReply::ListAll(self.list_all(&filter))), Offset::ZERO);
+                turn.respond(
+                    token,
+                    Ok(AnyReply::ListAll(self.list_all(&filter))),
+                    Offset::ZERO,
+                );
             }
             AnyRequest::CommitWithoutEpoch(CommitWithoutEpoch(commit)) => {
                 let result = self.commit_without_epoch(turn, &commit);
-                turn.respond(token, result.map(AnyReply::CommitWithoutEpoch), Offset::ZERO);
+                turn.respond(
+                    token,
+                    result.map(AnyReply::CommitWithoutEpoch),
+                    Offset::ZERO,
+                );
             }
         }
     }

@@ -36,11 +36,22 @@ pub struct RewindOffsets {
 
 impl Groups {
     pub(crate) fn unchecked_offsets(&self, group_id: &GroupId) -> Vec<UncheckedOffset> {
-        let all = self.by_id.get(group_id).into_iter().flat_map(|group| group.offsets.iter());
+        let all = self
+            .by_id
+            .get(group_id)
+            .into_iter()
+            .flat_map(|group| group.offsets.iter());
         let unchecked = all.filter(|(.., stored)| stored.value.leader_epoch.is_none());
         let unchecked = unchecked.map(|(topic, partition, stored)| {
-            let OffsetValue { offset, commit_ms, .. } = stored.value;
-            UncheckedOffset { topic: topic.clone(), partition, offset, commit_ms }
+            let OffsetValue {
+                offset, commit_ms, ..
+            } = stored.value;
+            UncheckedOffset {
+                topic: topic.clone(),
+                partition,
+                offset,
+                commit_ms,
+            }
         });
         unchecked.collect()
     }
@@ -50,18 +61,35 @@ impl Groups {
         turn: &mut Turn<'_>,
         request: &RewindOffsets,
     ) -> Vec<(UncheckedOffset, Offset)> {
-        let Some(group) = self.by_id.get(&request.group_id) else { return Vec::new() };
+        let Some(group) = self.by_id.get(&request.group_id) else {
+            return Vec::new();
+        };
         let mut replaced = Vec::new();
         for (checked, end) in &request.offsets {
-            let UncheckedOffset { topic, partition, offset, commit_ms } = checked;
+            let UncheckedOffset {
+                topic,
+                partition,
+                offset,
+                commit_ms,
+            } = checked;
             // A new record would also outrank the offset of an open transaction.
-            let stored =
-                group.offsets.get(topic, *partition).filter(|_| !group.offsets.is_open(topic, *partition));
+            let stored = group
+                .offsets
+                .get(topic, *partition)
+                .filter(|_| !group.offsets.is_open(topic, *partition));
             if let Some(value) =
                 stored.filter(|value| (value.offset, value.commit_ms) == (*offset, *commit_ms))
             {
-                let value = OffsetValue { offset: *end, ..value.clone() };
-                turn.out.records.push(records::offset_commit(&request.group_id, topic, *partition, &value));
+                let value = OffsetValue {
+                    offset: *end,
+                    ..value.clone()
+                };
+                turn.out.records.push(records::offset_commit(
+                    &request.group_id,
+                    topic,
+                    *partition,
+                    &value,
+                ));
                 replaced.push((checked.clone(), *end));
             }
         }

@@ -42,20 +42,33 @@ struct Deadlines {
 
 impl Deadlines {
     fn next(&self) -> Option<Instant> {
-        self.session.into_iter().chain(self.rebalance.map(|(at, _)| at)).min()
+        self.session
+            .into_iter()
+            .chain(self.rebalance.map(|(at, _)| at))
+            .min()
     }
 
     fn take_due(&mut self, now: Instant) -> Option<Timeout> {
-        let session = self.session.take_if(|at| *at <= now).map(|_| Timeout::Session);
+        let session = self
+            .session
+            .take_if(|at| *at <= now)
+            .map(|_| Timeout::Session);
         session.or_else(|| {
-            self.rebalance.take_if(|(at, _)| *at <= now).map(|(_, epoch)| Timeout::Rebalance { epoch })
+            self.rebalance
+                .take_if(|(at, _)| *at <= now)
+                .map(|(_, epoch)| Timeout::Rebalance { epoch })
         })
     }
 }
 
 impl Turn<'_> {
     /// The member is alive: its session ends after `timeout` from now.
-    pub(crate) fn extend_session(&mut self, group_id: &GroupId, member_id: &MemberId, timeout: Duration) {
+    pub(crate) fn extend_session(
+        &mut self,
+        group_id: &GroupId,
+        member_id: &MemberId,
+        timeout: Duration,
+    ) {
         let at = self.now.instant + timeout;
         let (halfway, mut early) = (at - timeout / 2, None);
         self.change_deadlines(group_id, member_id, |deadlines| {
@@ -65,7 +78,8 @@ impl Turn<'_> {
             }
         });
         if early.is_some() {
-            self.timers.cancel(early, Timer::Member(group_id.clone(), member_id.clone()));
+            self.timers
+                .cancel(early, Timer::Member(group_id.clone(), member_id.clone()));
         }
     }
 
@@ -88,7 +102,9 @@ impl Turn<'_> {
         timeout: Duration,
     ) {
         let at = self.now.instant + timeout;
-        self.change_deadlines(group_id, member_id, |deadlines| deadlines.rebalance = Some((at, epoch)));
+        self.change_deadlines(group_id, member_id, |deadlines| {
+            deadlines.rebalance = Some((at, epoch))
+        });
     }
 
     pub(crate) fn has_rebalance_timeout(&self, group_id: &GroupId, member_id: &MemberId) -> bool {
@@ -109,13 +125,18 @@ impl Turn<'_> {
         let key = (group_id.clone(), member_id.clone());
         let deadlines = match self.sessions.0.get_mut(&key) {
             Some(deadlines) => deadlines,
-            None => self.sessions.0.entry((group_id.detached(), member_id.detached())).or_default(),
+            None => self
+                .sessions
+                .0
+                .entry((group_id.detached(), member_id.detached()))
+                .or_default(),
         };
         change(deadlines);
         let timer = || Timer::Member(group_id.detached(), member_id.detached());
         match deadlines.next() {
             Some(next) if deadlines.timer_at.is_none_or(|at| at > next) => {
-                self.timers.cancel(deadlines.timer_at.replace(next), timer());
+                self.timers
+                    .cancel(deadlines.timer_at.replace(next), timer());
                 self.timers.set(next, timer());
             }
             Some(_) => {}
@@ -129,13 +150,20 @@ impl Turn<'_> {
 
 impl Groups {
     /// The timer of a member has come due.
-    pub(crate) fn judge_member(&mut self, turn: &mut Turn<'_>, group_id: &GroupId, member_id: &MemberId) {
+    pub(crate) fn judge_member(
+        &mut self,
+        turn: &mut Turn<'_>,
+        group_id: &GroupId,
+        member_id: &MemberId,
+    ) {
         let (now, mut due) = (turn.now.instant, None);
         turn.change_deadlines(group_id, member_id, |deadlines| {
             deadlines.timer_at = None;
             due = deadlines.take_due(now);
         });
-        let (Some(timeout), Some(members)) = (due, self.modern_mut(group_id)) else { return };
+        let (Some(timeout), Some(members)) = (due, self.modern_mut(group_id)) else {
+            return;
+        };
         members.timed_out(turn, member_id, timeout);
         match timeout {
             // The member is gone.
@@ -144,7 +172,9 @@ impl Groups {
             }
             Timeout::Rebalance { .. } if turn.out.records.is_empty() => {}
             Timeout::Session => turn.extend_session(group_id, member_id, RETRY),
-            Timeout::Rebalance { epoch } => turn.start_rebalance_timeout(group_id, member_id, epoch, RETRY),
+            Timeout::Rebalance { epoch } => {
+                turn.start_rebalance_timeout(group_id, member_id, epoch, RETRY)
+            }
         }
     }
 }

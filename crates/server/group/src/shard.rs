@@ -1,10 +1,11 @@
 use super::{
-    AnyReply, AnyRequest, Cluster, Effect, Error, Failure, GroupConfig, GroupShard, Notice, Reply, Request,
+    AnyReply, AnyRequest, Cluster, Effect, Error, Failure, GroupConfig, GroupShard, Notice, Reply,
+    Request,
 };
 use base::Offset;
 use coordinator::{
-    Answer, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal, ReplayError,
-    ReplayResult, Token, Transition, TransitionOf,
+    Answer, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal,
+    ReplayError, ReplayResult, Token, Transition, TransitionOf,
 };
 use std::time::Instant;
 
@@ -50,7 +51,12 @@ impl Coordinator for Shard {
         self.0.replay_classic(position, record)
     }
 
-    fn replay_end_of_transaction(&mut self, offset: Offset, producer: Producer, end: EndOfTransaction) {
+    fn replay_end_of_transaction(
+        &mut self,
+        offset: Offset,
+        producer: Producer,
+        end: EndOfTransaction,
+    ) {
         self.0.replay_end_of_transaction(offset, producer, end);
     }
 
@@ -80,9 +86,21 @@ impl Coordinator for Shard {
 }
 
 fn narrow(transition: TransitionOf<GroupShard>) -> TransitionOf<Shard> {
-    let answer = |Answer { token, reply, after }| match reply {
-        Ok(AnyReply::Common(reply)) => Answer { token, reply: Ok(reply), after },
-        Err(Failure::Common(error)) => Answer { token, reply: Err(error), after },
+    let answer = |Answer {
+                      token,
+                      reply,
+                      after,
+                  }| match reply {
+        Ok(AnyReply::Common(reply)) => Answer {
+            token,
+            reply: Ok(reply),
+            after,
+        },
+        Err(Failure::Common(error)) => Answer {
+            token,
+            reply: Err(error),
+            after,
+        },
         other => unreachable!("there are only classic groups, but one answered {other:?}"),
     };
     let notice = |effect| match effect {

@@ -51,7 +51,11 @@ pub struct ShareKey {
 impl ShareKey {
     /// Returns the key of a group's partition.
     pub fn new(group_id: &GroupId, (topic_id, partition): PartitionId) -> Self {
-        Self { group_id: group_id.clone(), topic_id, partition }
+        Self {
+            group_id: group_id.clone(),
+            topic_id,
+            partition,
+        }
     }
 
     /// Returns the partition of `__share_group_state` that has the state, among `partitions`.

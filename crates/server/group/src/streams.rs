@@ -49,7 +49,8 @@ pub use tasks::{Role, TaskId, TaskOffsets, Tasks, by_subtopology, from_lists};
 pub use topology::{InternalTopic, MAX_TASKS, Subtopology, Topology};
 
 use crate::{
-    Cluster, Commit, Error, Failure, FetchOffsets, GroupId, GroupSummary, GroupType, MemberId, Notice,
+    Cluster, Commit, Error, Failure, FetchOffsets, GroupId, GroupSummary, GroupType, MemberId,
+    Notice,
     epochs::{LEAVE_EPOCH, STATIC_LEAVE_EPOCH},
     groups::Groups,
     kind::{Kind, Members, Missing},
@@ -81,9 +82,12 @@ impl Groups {
     ) -> Result<HeartbeatReply, Failure> {
         request.validate()?;
         let missing = Missing::create_if(request.is_join());
-        self.with_kind(turn, &request.group_id, missing, |group: &mut StreamsGroup, turn| {
-            group.heartbeat(turn, request)
-        })
+        self.with_kind(
+            turn,
+            &request.group_id,
+            missing,
+            |group: &mut StreamsGroup, turn| group.heartbeat(turn, request),
+        )
     }
 
     pub(crate) fn streams_describe(
@@ -91,7 +95,9 @@ impl Groups {
         turn: &Turn<'_>,
         request: &Describe,
     ) -> Result<Description, Failure> {
-        Ok(self.kind::<StreamsGroup>(&request.group_id)?.describe(turn.cluster))
+        Ok(self
+            .kind::<StreamsGroup>(&request.group_id)?
+            .describe(turn.cluster))
     }
 
     pub(crate) fn streams_topics_created(&mut self, turn: &Turn<'_>, report: &TopicsCreated) {
@@ -102,16 +108,35 @@ impl Groups {
 }
 
 impl StreamsGroup {
-    fn heartbeat(&mut self, turn: &mut Turn<'_>, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {
-        if request.member_epoch > LEAVE_EPOCH { self.stay(turn, request) } else { self.leave(turn, request) }
+    fn heartbeat(
+        &mut self,
+        turn: &mut Turn<'_>,
+        request: &Heartbeat,
+    ) -> Result<HeartbeatReply, Failure> {
+        if request.member_epoch > LEAVE_EPOCH {
+            self.stay(turn, request)
+        } else {
+            self.leave(turn, request)
+        }
     }
 
     fn describe(&self, cluster: &Cluster) -> Description {
-        let Stored { metadata, topology, members, target, .. } = &self.stored;
-        let layout = |topology| CachedLayout::refresh(self.soft.layout.as_ref(), topology, cluster).layout;
+        let Stored {
+            metadata,
+            topology,
+            members,
+            target,
+            ..
+        } = &self.stored;
+        let layout =
+            |topology| CachedLayout::refresh(self.soft.layout.as_ref(), topology, cluster).layout;
         let describe = |(id, member): (&MemberId, &Member)| {
-            let progress =
-                self.soft.reports.get(id).map(|report| report.progress.clone()).unwrap_or_default();
+            let progress = self
+                .soft
+                .reports
+                .get(id)
+                .map(|report| report.progress.clone())
+                .unwrap_or_default();
             MemberDescription {
                 member_id: id.clone(),
                 member_epoch: member.current.epoch,
@@ -140,7 +165,10 @@ impl StreamsGroup {
     fn identify<'a>(stored: &'a Stored, request: &Heartbeat) -> Result<&'a Member, Error> {
         let id = &request.member_id;
         let Some(instance_id) = &request.instance_id else {
-            return stored.members.get(id).ok_or_else(|| Error::UnknownMember(id.clone()));
+            return stored
+                .members
+                .get(id)
+                .ok_or_else(|| Error::UnknownMember(id.clone()));
         };
         match stored.static_member(instance_id) {
             Some((known, member)) if known == id => Ok(member),
@@ -149,34 +177,61 @@ impl StreamsGroup {
         }
     }
 
-    fn leave(&mut self, turn: &mut Turn<'_>, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {
+    fn leave(
+        &mut self,
+        turn: &mut Turn<'_>,
+        request: &Heartbeat,
+    ) -> Result<HeartbeatReply, Failure> {
         let member = Self::identify(&self.stored, request)?;
         if request.shutdown_application {
-            self.soft.shutdown_requested_by.get_or_insert_with(|| request.member_id.detached());
+            self.soft
+                .shutdown_requested_by
+                .get_or_insert_with(|| request.member_id.detached());
         }
         if request.member_epoch == STATIC_LEAVE_EPOCH {
             let mut current = member.current.clone();
             current.epoch = STATIC_LEAVE_EPOCH;
             current.revoking.clear();
             // The member that returns may commit with any of its epochs.
-            let active = current.assigned.iter().filter(|(_, role)| **role == Role::Active);
+            let active = current
+                .assigned
+                .iter()
+                .filter(|(_, role)| **role == Role::Active);
             current.active_since = active.map(|(task, _)| (task.clone(), 0)).collect_map();
-            Writer { group_id: &self.id, batch: &mut turn.out.records }.current(&request.member_id, &current);
+            Writer {
+                group_id: &self.id,
+                batch: &mut turn.out.records,
+            }
+            .current(&request.member_id, &current);
         } else {
             self.remove(turn, &request.member_id);
         }
-        Ok(HeartbeatReply { member_epoch: request.member_epoch, ..HeartbeatReply::default() })
+        Ok(HeartbeatReply {
+            member_epoch: request.member_epoch,
+            ..HeartbeatReply::default()
+        })
     }
 
     fn remove(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) {
-        let mut writer = Writer { group_id: &self.id, batch: &mut turn.out.records };
+        let mut writer = Writer {
+            group_id: &self.id,
+            batch: &mut turn.out.records,
+        };
         let epoch = self.stored.metadata.epoch.saturating_add(1);
         writer.remove_member(member_id);
-        writer.group(&GroupMetadata { epoch, ..self.stored.metadata.clone() });
+        writer.group(&GroupMetadata {
+            epoch,
+            ..self.stored.metadata.clone()
+        });
         if self.stored.members.len() == 1 {
             writer.target_epoch(epoch, 0);
         }
-        if self.stored.members.get(member_id).is_some_and(|member| member.metadata.endpoint.is_some()) {
+        if self
+            .stored
+            .members
+            .get(member_id)
+            .is_some_and(|member| member.metadata.endpoint.is_some())
+        {
             self.soft.endpoints_epoch.bump();
         }
     }
@@ -188,10 +243,21 @@ impl StreamsGroup {
 
     /// Whether the member has run the task of this partition since `epoch` or longer.
     fn has_run_since(&self, member: &Member, topic: &Text, partition: i32, epoch: i32) -> bool {
-        let readers = self.stored.topology.as_ref().and_then(|topology| topology.readers.get(topic));
+        let readers = self
+            .stored
+            .topology
+            .as_ref()
+            .and_then(|topology| topology.readers.get(topic));
         readers.into_iter().flatten().any(|subtopology| {
-            let task = TaskId { subtopology: subtopology.clone(), partition };
-            member.current.active_since.get(&task).is_some_and(|since| *since <= epoch)
+            let task = TaskId {
+                subtopology: subtopology.clone(),
+                partition,
+            };
+            member
+                .current
+                .active_since
+                .get(&task)
+                .is_some_and(|since| *since <= epoch)
         })
     }
 }
@@ -204,7 +270,11 @@ impl Kind for StreamsGroup {
     type Record = Record;
 
     fn new(id: GroupId) -> Self {
-        Self { id, stored: Stored::default(), soft: Soft::default() }
+        Self {
+            id,
+            stored: Stored::default(),
+            soft: Soft::default(),
+        }
     }
 
     fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Record, ReplayError> {
@@ -240,7 +310,11 @@ impl Members for StreamsGroup {
 
     fn is_subscribed_to(&self, topic: &str) -> bool {
         !self.is_empty()
-            && self.stored.topology.as_ref().is_some_and(|topology| topology.readers.contains_key(topic))
+            && self
+                .stored
+                .topology
+                .as_ref()
+                .is_some_and(|topology| topology.readers.contains_key(topic))
     }
 
     fn start(&mut self, turn: &mut Turn<'_>) {
@@ -293,13 +367,24 @@ impl Members for StreamsGroup {
             return Ok(());
         }
         let current = self.member(fetch.member_id.as_ref())?.current.epoch;
-        if sent == current { Ok(()) } else { Err(Failure::StaleMemberEpoch { sent, current }) }
+        if sent == current {
+            Ok(())
+        } else {
+            Err(Failure::StaleMemberEpoch { sent, current })
+        }
     }
 
     fn tombstones(&self, records: &mut Vec<CoordinatorRecord>) {
-        let mut writer = Writer { group_id: &self.id, batch: records };
-        let ids: BTreeSet<&MemberId> =
-            self.stored.members.keys().chain(self.stored.target.members.keys()).collect_set();
+        let mut writer = Writer {
+            group_id: &self.id,
+            batch: records,
+        };
+        let ids: BTreeSet<&MemberId> = self
+            .stored
+            .members
+            .keys()
+            .chain(self.stored.target.members.keys())
+            .collect_set();
         for id in ids {
             writer.remove_member(id);
         }
@@ -314,11 +399,16 @@ impl Members for StreamsGroup {
         };
         let is_late = match timeout {
             Timeout::Session => true,
-            Timeout::Rebalance { epoch } => (current.state, current.epoch) == (MemberState::Unrevoked, epoch),
+            Timeout::Rebalance { epoch } => {
+                (current.state, current.epoch) == (MemberState::Unrevoked, epoch)
+            }
         };
         if is_late {
             self.remove(turn, member_id);
-            turn.notify(Notice::MemberExpired { group_id: self.id.clone(), member_id: member_id.clone() });
+            turn.notify(Notice::MemberExpired {
+                group_id: self.id.clone(),
+                member_id: member_id.clone(),
+            });
         }
     }
 }

@@ -16,6 +16,7 @@ mod sync;
 fn former_names_work() {
     let _: Option<(crate::JoinReply, crate::SyncReply, crate::GroupListing)> =
         None::<(crate::Joined, crate::Synced, crate::Listed)>;
-    let _: Option<(crate::LeavingMember, crate::LeaveResult)> = None::<(crate::Leaving, crate::Left)>;
+    let _: Option<(crate::LeavingMember, crate::LeaveResult)> =
+        None::<(crate::Leaving, crate::Left)>;
     let _: crate::records::ParsedRecord = crate::records::Parsed::Unknown { record_type: 0 };
 }

@@ -92,12 +92,30 @@ impl Turn<'_> {
         self.answer_after(token, reply, Offset::ZERO);
     }
 
-    pub(crate) fn answer_after(&mut self, token: Token, reply: Result<Reply, Error>, after: Offset) {
-        self.respond(token, reply.map(AnyReply::Common).map_err(Failure::Common), after);
+    pub(crate) fn answer_after(
+        &mut self,
+        token: Token,
+        reply: Result<Reply, Error>,
+        after: Offset,
+    ) {
+        self.respond(
+            token,
+            reply.map(AnyReply::Common).map_err(Failure::Common),
+            after,
+        );
     }
 
-    pub(crate) fn respond(&mut self, token: Token, reply: Result<AnyReply, Failure>, after: Offset) {
-        self.out.answers.push(Answer { token, reply, after });
+    pub(crate) fn respond(
+        &mut self,
+        token: Token,
+        reply: Result<AnyReply, Failure>,
+        after: Offset,
+    ) {
+        self.out.answers.push(Answer {
+            token,
+            reply,
+            after,
+        });
     }
 
     pub(crate) fn notify(&mut self, notice: Notice) {

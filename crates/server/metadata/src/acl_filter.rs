@@ -56,14 +56,20 @@ impl<'a> WireAclFilter<'a> {
             principal: self.principal,
             host: self.host,
             operation: read("operation", self.operation, Operation::from_wire)?,
-            permission: read("permission type", self.permission_type, Permission::from_wire)?,
+            permission: read(
+                "permission type",
+                self.permission_type,
+                Permission::from_wire,
+            )?,
         })
     }
 }
 
 fn read<T>(what: &str, number: i8, from_wire: fn(i8) -> Option<T>) -> Result<Option<T>, Error> {
     match from_wire(number) {
-        None if number != ANY => Err(Error::InvalidRequest(format!("{what} {number} is not known"))),
+        None if number != ANY => Err(Error::InvalidRequest(format!(
+            "{what} {number} is not known"
+        ))),
         value => Ok(value),
     }
 }

@@ -71,7 +71,9 @@ impl BrokerRegistration {
 
     /// The address under which clients of `listener` reach the broker.
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
-        self.endpoints.iter().find(|endpoint| &*endpoint.listener == listener)
+        self.endpoints
+            .iter()
+            .find(|endpoint| &*endpoint.listener == listener)
     }
 
     /// The directory for a new replica, if there is no choice to make.
@@ -111,7 +113,13 @@ impl BrokerRegistration {
             security_protocol: e.security_protocol,
         };
         let feature = |f: &broker_record::BrokerFeature| {
-            (f.name.clone(), VersionRange { min: f.min_supported_version, max: f.max_supported_version })
+            (
+                f.name.clone(),
+                VersionRange {
+                    min: f.min_supported_version,
+                    max: f.max_supported_version,
+                },
+            )
         };
         Self {
             id: NodeId(record.broker_id),
@@ -177,7 +185,13 @@ impl ControllerRegistration {
             security_protocol: e.security_protocol,
         };
         let feature = |f: &controller_record::ControllerFeature| {
-            (f.name.clone(), VersionRange { min: f.min_supported_version, max: f.max_supported_version })
+            (
+                f.name.clone(),
+                VersionRange {
+                    min: f.min_supported_version,
+                    max: f.max_supported_version,
+                },
+            )
         };
         Self {
             id: NodeId(record.controller_id),
@@ -195,11 +209,12 @@ impl ControllerRegistration {
             port: e.port,
             security_protocol: e.security_protocol,
         };
-        let feature = |(name, range): (&Text, &VersionRange)| controller_record::ControllerFeature {
-            name: name.clone(),
-            min_supported_version: range.min,
-            max_supported_version: range.max,
-        };
+        let feature =
+            |(name, range): (&Text, &VersionRange)| controller_record::ControllerFeature {
+                name: name.clone(),
+                min_supported_version: range.min,
+                max_supported_version: range.max,
+            };
         RegisterControllerRecord {
             controller_id: self.id.0,
             incarnation_id: self.incarnation_id,

@@ -83,7 +83,9 @@ pub struct PartitionUpdate {
 impl PartitionUpdate {
     /// Whether another leader, or the same one in a new epoch, leads now.
     pub fn leader_epoch_changed(&self) -> bool {
-        self.before.as_ref().is_none_or(|before| before.leader_epoch != self.partition.leader_epoch)
+        self.before
+            .as_ref()
+            .is_none_or(|before| before.leader_epoch != self.partition.leader_epoch)
     }
 
     /// Whether this broker has a replica after the change.
@@ -110,7 +112,9 @@ impl Changes {
         for item in before.configs.diff(&after.configs) {
             let (DiffItem::Add(resource, _)
             | DiffItem::Remove(resource, _)
-            | DiffItem::Update { new: (resource, _), .. }) = item;
+            | DiffItem::Update {
+                new: (resource, _), ..
+            }) = item;
             changes.configs.push(resource.clone());
         }
         changes
@@ -134,26 +138,38 @@ impl Changes {
         for item in before.diff(&topic.partitions) {
             let (index, before, partition) = match item {
                 DiffItem::Add(index, partition) => (index, None, partition),
-                DiffItem::Update { old: (_, before), new: (index, partition) } => {
-                    (index, Some(before.clone()), partition)
-                }
+                DiffItem::Update {
+                    old: (_, before),
+                    new: (index, partition),
+                } => (index, Some(before.clone()), partition),
                 // Kafka has no way to take a partition off a topic that stays.
                 DiffItem::Remove(..) => continue,
             };
-            let update =
-                PartitionUpdate { topic: topic.clone(), index: *index, before, partition: partition.clone() };
+            let update = PartitionUpdate {
+                topic: topic.clone(),
+                index: *index,
+                before,
+                partition: partition.clone(),
+            };
             self.partitions.push(update);
         }
     }
 }
 
-fn differences<K: Ord, V: Clone + PartialEq>(before: &OrdMap<K, V>, after: &OrdMap<K, V>) -> Vec<Change<V>> {
+fn differences<K: Ord, V: Clone + PartialEq>(
+    before: &OrdMap<K, V>,
+    after: &OrdMap<K, V>,
+) -> Vec<Change<V>> {
     let change = |item| match item {
         DiffItem::Add(_, after) => Change::Added(V::clone(after)),
         DiffItem::Remove(_, before) => Change::Removed(V::clone(before)),
-        DiffItem::Update { old: (_, before), new: (_, after) } => {
-            Change::Updated { before: V::clone(before), after: V::clone(after) }
-        }
+        DiffItem::Update {
+            old: (_, before),
+            new: (_, after),
+        } => Change::Updated {
+            before: V::clone(before),
+            after: V::clone(after),
+        },
     };
     before.diff(after).map(change).collect()
 }

@@ -32,19 +32,22 @@ mod topics;
 mod witness;
 
 pub use brokers::{
-    Heartbeat, HeartbeatReply, RegisterBroker, RegisteredBroker, fence_broker, heartbeat, register_broker,
-    register_controller, unregister_broker,
+    Heartbeat, HeartbeatReply, RegisterBroker, RegisteredBroker, fence_broker, heartbeat,
+    register_broker, register_controller, unregister_broker,
 };
 pub use configs::{
     ConfigAlteration, ConfigOperation, alter_configs, config_operation, incremental_alter_configs,
 };
 pub use directories::{AssignedReplica, assign_directories, fail_directories};
 pub use elections::{ElectionDefaults, ElectionIntervals, ElectionTimer, hold_elections};
-pub use features::{FeatureUpdate, UpgradeType, bootstrap, cluster_min_in_sync_replicas, update_features};
+pub use features::{
+    FeatureUpdate, UpgradeType, bootstrap, cluster_min_in_sync_replicas, update_features,
+};
 pub use invariants::breach;
 pub use partition_change::ElectionType;
 pub use partitions::{
-    AlterPartition, AlteredPartition, ElectedPartition, InSyncReplica, alter_partition, elect_leaders,
+    AlterPartition, AlteredPartition, ElectedPartition, InSyncReplica, alter_partition,
+    elect_leaders,
 };
 pub use producer_ids::{PRODUCER_ID_BLOCK, ProducerIdBlock, allocate_producer_ids};
 pub use reassignment::{Reassignment, alter_reassignments};
@@ -52,8 +55,8 @@ pub use requests::{Decide, Moment, QuorumMembers, Settings, TokenContext, remove
 pub use sessions::Sessions;
 pub use topic_name::validate_topic_name;
 pub use topics::{
-    CreateOptions, CreatedTopic, ManualAssignment, NewPartitions, NewTopic, TopicDefaults, TopicRef,
-    create_partitions, create_topics, delete_topics,
+    CreateOptions, CreatedTopic, ManualAssignment, NewPartitions, NewTopic, TopicDefaults,
+    TopicRef, create_partitions, create_topics, delete_topics,
 };
 pub use witness::{Keepalive, SilentNode, Witness};
 
@@ -63,7 +66,10 @@ pub const MAX_RECORDS_PER_REQUEST: usize = 10_000;
 /// What a list names more than once. The way to look for it in a request: these lists may have many thousands of items.
 pub fn repeated<T: Ord>(items: impl IntoIterator<Item = T>) -> BTreeSet<T> {
     let mut seen = BTreeSet::new();
-    items.into_iter().filter_map(|item| seen.replace(item)).collect_set()
+    items
+        .into_iter()
+        .filter_map(|item| seen.replace(item))
+        .collect_set()
 }
 
 /// Records to commit, and what to answer when they are committed.
@@ -79,7 +85,10 @@ pub struct Decision<R> {
 impl<R> Decision<R> {
     /// An answer that changes nothing.
     pub fn reply(reply: R) -> Self {
-        Self { records: Vec::new(), reply }
+        Self {
+            records: Vec::new(),
+            reply,
+        }
     }
 }
 

@@ -182,10 +182,14 @@ impl Error {
             Self::InvalidTopicName { .. } | Self::TopicNameCollision { .. } => {
                 ErrorCode::INVALID_TOPIC_EXCEPTION
             }
-            Self::UnknownTopic(_) | Self::UnknownPartition { .. } => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            Self::UnknownTopic(_) | Self::UnknownPartition { .. } => {
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            }
             Self::UnknownTopicId(_) => ErrorCode::UNKNOWN_TOPIC_ID,
             Self::NotReplica { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-            Self::InvalidRequest(_) | Self::UnknownConfigResourceType(_) => ErrorCode::INVALID_REQUEST,
+            Self::InvalidRequest(_) | Self::UnknownConfigResourceType(_) => {
+                ErrorCode::INVALID_REQUEST
+            }
             Self::InvalidPartitions(_) => ErrorCode::INVALID_PARTITIONS,
             Self::InvalidReplicationFactor(_) => ErrorCode::INVALID_REPLICATION_FACTOR,
             Self::InvalidReplicaAssignment(_) => ErrorCode::INVALID_REPLICA_ASSIGNMENT,

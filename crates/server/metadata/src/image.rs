@@ -130,7 +130,9 @@ impl MetadataImage {
     /// The topics whose names are `first` or come after it, in order of their names.
     pub fn topics_from(&self, first: &str) -> impl Iterator<Item = &Arc<Topic>> {
         let from = (std::ops::Bound::Included(first), std::ops::Bound::Unbounded);
-        self.topic_ids.range::<_, str>(from).map(|(_, id)| &self.topics[id])
+        self.topic_ids
+            .range::<_, str>(from)
+            .map(|(_, id)| &self.topics[id])
     }
 
     /// Whether a record says that the topic was deleted, so that what a node still has of it may go. The records of a
@@ -146,7 +148,10 @@ impl MetadataImage {
 
     /// Counted on each call.
     pub fn partition_count(&self) -> usize {
-        self.topics.values().map(|topic| topic.partitions.len()).sum()
+        self.topics
+            .values()
+            .map(|topic| topic.partitions.len())
+            .sum()
     }
 }
 
@@ -169,7 +174,9 @@ impl MetadataImage {
 
     /// Whether the broker may lead and be in sync: registered, not fenced, not shutting down.
     pub fn is_active(&self, id: NodeId) -> bool {
-        self.brokers.get(&id).is_some_and(|broker| broker.is_active())
+        self.brokers
+            .get(&id)
+            .is_some_and(|broker| broker.is_active())
     }
 
     /// Returns the registration of a controller.
@@ -211,12 +218,18 @@ impl MetadataImage {
     }
 
     /// Returns a user's credential for one mechanism.
-    pub fn scram_credential(&self, user: &str, mechanism: ScramMechanism) -> Option<&ScramCredential> {
+    pub fn scram_credential(
+        &self,
+        user: &str,
+        mechanism: ScramMechanism,
+    ) -> Option<&ScramCredential> {
         self.scram.get(&(Text::copy_from(user), mechanism))
     }
 
     /// Returns all SCRAM credentials, by user and mechanism.
-    pub fn scram_credentials(&self) -> impl Iterator<Item = (&(Text, ScramMechanism), &ScramCredential)> {
+    pub fn scram_credentials(
+        &self,
+    ) -> impl Iterator<Item = (&(Text, ScramMechanism), &ScramCredential)> {
         self.scram.iter()
     }
 
@@ -307,21 +320,33 @@ pub struct ConfigResource {
 
 impl ConfigResource {
     /// The default for every broker.
-    pub const CLUSTER: Self = Self { resource_type: ConfigResourceType::Broker, name: Text::from_static("") };
+    pub const CLUSTER: Self = Self {
+        resource_type: ConfigResourceType::Broker,
+        name: Text::from_static(""),
+    };
 
     /// Returns the resource of a topic.
     pub fn topic(name: impl Into<Text>) -> Self {
-        Self { resource_type: ConfigResourceType::Topic, name: name.into() }
+        Self {
+            resource_type: ConfigResourceType::Topic,
+            name: name.into(),
+        }
     }
 
     /// Returns the resource of one broker.
     pub fn broker(id: NodeId) -> Self {
-        Self { resource_type: ConfigResourceType::Broker, name: Text::from(id.to_string()) }
+        Self {
+            resource_type: ConfigResourceType::Broker,
+            name: Text::from(id.to_string()),
+        }
     }
 
     /// Returns the resource of a group.
     pub fn group(name: impl Into<Text>) -> Self {
-        Self { resource_type: ConfigResourceType::Group, name: name.into() }
+        Self {
+            resource_type: ConfigResourceType::Group,
+            name: name.into(),
+        }
     }
 }
 

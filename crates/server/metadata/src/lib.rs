@@ -53,8 +53,12 @@ pub mod feature {
     /// Streams groups (KIP-1071).
     pub const STREAMS_VERSION: &str = "streams.version";
     /// The features of transactions and of the newer kinds of groups. Earlier releases of Mainstem lack them.
-    pub const OF_COORDINATORS: [&str; 4] =
-        [GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION];
+    pub const OF_COORDINATORS: [&str; 4] = [
+        GROUP_VERSION,
+        SHARE_VERSION,
+        STREAMS_VERSION,
+        TRANSACTION_VERSION,
+    ];
 
     /// Kafka's 4.3-IV0: the level of a cluster whose folders no tool has formatted. Later levels add nothing that a single server
     /// needs, and Kafka 4.3 can open its folder once `share.version` is lowered to 1.

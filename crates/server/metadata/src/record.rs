@@ -11,7 +11,9 @@ pub fn version(record: &MetadataRecord) -> i16 {
     match record {
         // One version more only adds the cordoned directories, which Kafka before 4.3 does not know.
         MetadataRecord::RegisterBroker(body) => 3 + i16::from(body.cordoned_log_dirs.is_some()),
-        MetadataRecord::BrokerRegistrationChange(body) => 2 + i16::from(body.cordoned_log_dirs.is_some()),
+        MetadataRecord::BrokerRegistrationChange(body) => {
+            2 + i16::from(body.cordoned_log_dirs.is_some())
+        }
         MetadataRecord::Partition(_) | MetadataRecord::PartitionChange(_) => 2,
         _ => 0,
     }

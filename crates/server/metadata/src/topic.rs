@@ -28,7 +28,10 @@ impl Topic {
 
     /// The replication factor of the first partition. Kafka reports this as that of the topic.
     pub fn replication_factor(&self) -> usize {
-        self.partitions.values().next().map_or(0, |partition| partition.replication_factor())
+        self.partitions
+            .values()
+            .next()
+            .map_or(0, |partition| partition.replication_factor())
     }
 }
 
@@ -134,7 +137,11 @@ impl Partition {
     /// # Panics
     /// If `isr` is empty or there is not one directory per replica.
     pub fn new(replicas: Vec<NodeId>, directories: Vec<DirectoryId>, isr: Vec<NodeId>) -> Self {
-        assert_eq!(replicas.len(), directories.len(), "one directory per replica");
+        assert_eq!(
+            replicas.len(),
+            directories.len(),
+            "one directory per replica"
+        );
         Self {
             leader: Some(*isr.first().expect("a new partition has an in-sync replica")),
             replicas,
@@ -163,7 +170,9 @@ impl Partition {
 
     /// How many replicas it has. During a reassignment, those that are still being added do not count.
     pub fn replication_factor(&self) -> usize {
-        self.replicas.len().saturating_sub(self.adding_replicas.len())
+        self.replicas
+            .len()
+            .saturating_sub(self.adding_replicas.len())
     }
 
     /// Whether replicas are being added or removed.
@@ -179,7 +188,12 @@ impl Partition {
             isr: nodes(&record.isr),
             removing_replicas: nodes(&record.removing_replicas),
             adding_replicas: nodes(&record.adding_replicas),
-            eligible_leader_replicas: nodes(record.eligible_leader_replicas.as_deref().unwrap_or_default()),
+            eligible_leader_replicas: nodes(
+                record
+                    .eligible_leader_replicas
+                    .as_deref()
+                    .unwrap_or_default(),
+            ),
             last_known_elr: nodes(record.last_known_elr.as_deref().unwrap_or_default()),
             leader: leader(record.leader),
             leader_recovery_state: recovery_state(record.leader_recovery_state)?,
@@ -208,7 +222,10 @@ impl Partition {
         replace(&mut next.isr, &change.isr);
         replace(&mut next.removing_replicas, &change.removing_replicas);
         replace(&mut next.adding_replicas, &change.adding_replicas);
-        replace(&mut next.eligible_leader_replicas, &change.eligible_leader_replicas);
+        replace(
+            &mut next.eligible_leader_replicas,
+            &change.eligible_leader_replicas,
+        );
         replace(&mut next.last_known_elr, &change.last_known_elr);
         if change.leader != NO_LEADER_CHANGE {
             next.leader = leader(change.leader);
@@ -245,7 +262,12 @@ impl fmt::Display for Partition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let leader = self.leader.unwrap_or(NodeId::NONE);
         write!(f, "leader {leader} (epoch {}), ", self.leader_epoch)?;
-        write!(f, "replicas {:?}, isr {:?}", ids(&self.replicas), ids(&self.isr))
+        write!(
+            f,
+            "replicas {:?}, isr {:?}",
+            ids(&self.replicas),
+            ids(&self.isr)
+        )
     }
 }
 
@@ -266,10 +288,18 @@ fn recovery_state(value: i8) -> Result<LeaderRecoveryState, InvalidPartition> {
 }
 
 /// Records written before KIP-858 name no directories.
-fn directories_for(replicas: &[NodeId], directories: &[Uuid]) -> Result<Vec<DirectoryId>, InvalidPartition> {
+fn directories_for(
+    replicas: &[NodeId],
+    directories: &[Uuid],
+) -> Result<Vec<DirectoryId>, InvalidPartition> {
     match directories.len() {
         0 => Ok(vec![DirectoryId::MIGRATING; replicas.len()]),
-        count if count == replicas.len() => Ok(directories.iter().copied().map(DirectoryId).collect()),
-        count => Err(InvalidPartition::Directories { directories: count, replicas: replicas.len() }),
+        count if count == replicas.len() => {
+            Ok(directories.iter().copied().map(DirectoryId).collect())
+        }
+        count => Err(InvalidPartition::Directories {
+            directories: count,
+            replicas: replicas.len(),
+        }),
     }
 }

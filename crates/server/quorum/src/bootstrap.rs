@@ -46,7 +46,11 @@ pub fn write_records_on(fs: &dyn FileSystem, dir: &Path, records: &[Record]) -> 
 ///
 /// # Errors
 /// Where the file cannot be written.
-pub fn write_voters(dir: &Path, voters: &BTreeMap<VoterKey, VoterEndpoint>, now_ms: i64) -> io::Result<()> {
+pub fn write_voters(
+    dir: &Path,
+    voters: &BTreeMap<VoterKey, VoterEndpoint>,
+    now_ms: i64,
+) -> io::Result<()> {
     write_voters_on(&OsFileSystem, dir, voters, now_ms)
 }
 
@@ -61,19 +65,38 @@ pub fn write_voters_on(
     now_ms: i64,
 ) -> io::Result<()> {
     let keys: BTreeSet<VoterKey> = voters.keys().copied().collect_set();
-    let nodes = voters.iter().map(|(key, endpoint)| (*key, Voter { endpoints: vec![endpoint.clone()] }));
+    let nodes = voters.iter().map(|(key, endpoint)| {
+        (
+            *key,
+            Voter {
+                endpoints: vec![endpoint.clone()],
+            },
+        )
+    });
     let nodes: BTreeMap<VoterKey, Voter> = nodes.collect_map();
-    let membership = Membership::new(vec![keys], nodes).map_err(|error| invalid(error.to_string()))?;
+    let membership =
+        Membership::new(vec![keys], nodes).map_err(|error| invalid(error.to_string()))?;
     let contents = snapshot::encode_kafkas(now_ms, Some(&membership), &[])?;
     let dir = dir.join(LOG_DIR);
     disk::make_folder(fs, &dir)?;
-    let path = SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) }.path(&dir);
-    disk::replace(fs, &path, &path.with_extension("checkpoint.part"), &contents)
+    let path = SnapshotId {
+        end_offset: Offset::ZERO,
+        epoch: LeaderEpoch(0),
+    }
+    .path(&dir);
+    disk::replace(
+        fs,
+        &path,
+        &path.with_extension("checkpoint.part"),
+        &contents,
+    )
 }
 
 /// The records that were left in `dir`, if any.
 pub(crate) fn read(fs: &dyn FileSystem, dir: &Path) -> io::Result<Option<Vec<Record>>> {
-    let Some(contents) = files::read_if_exists(fs, &dir.join(FILE_NAME))? else { return Ok(None) };
+    let Some(contents) = files::read_if_exists(fs, &dir.join(FILE_NAME))? else {
+        return Ok(None);
+    };
     let wrong = |why: &str| invalid(format!("{FILE_NAME} {why}"));
     let records = snapshot::records(Bytes::from(contents))
         .map_err(|error| wrong(&format!("cannot be read: {error}")))?;

@@ -26,16 +26,25 @@ pub(crate) struct SnapshotId {
 
 impl SnapshotId {
     pub(crate) fn of(image: &MetadataImage) -> Self {
-        Self { end_offset: image.next_offset(), epoch: image.epoch() }
+        Self {
+            end_offset: image.next_offset(),
+            epoch: image.epoch(),
+        }
     }
 
     pub(crate) fn path(self, dir: &Path) -> PathBuf {
-        dir.join(format!("{:020}-{:010}{SUFFIX}", self.end_offset.0, self.epoch.0))
+        dir.join(format!(
+            "{:020}-{:010}{SUFFIX}",
+            self.end_offset.0, self.epoch.0
+        ))
     }
 
     fn parse(file_name: &str) -> Option<Self> {
         let (end_offset, epoch) = file_name.strip_suffix(SUFFIX)?.split_once('-')?;
-        Some(Self { end_offset: Offset(end_offset.parse().ok()?), epoch: LeaderEpoch(epoch.parse().ok()?) })
+        Some(Self {
+            end_offset: Offset(end_offset.parse().ok()?),
+            epoch: LeaderEpoch(epoch.parse().ok()?),
+        })
     }
 }
 
@@ -63,7 +72,9 @@ pub(crate) fn load(fs: &dyn FileSystem, dir: &Path) -> io::Result<LoadedSnapshot
             Ok(snapshot) if SnapshotId::of(&snapshot.image) == id => {
                 loaded.newest = Some((snapshot, contents));
             }
-            Ok(_) => loaded.damaged.push((path, "it is not what its name says".to_owned())),
+            Ok(_) => loaded
+                .damaged
+                .push((path, "it is not what its name says".to_owned())),
             Err(error) => loaded.damaged.push((path, error.to_string())),
         }
     }
@@ -73,13 +84,19 @@ pub(crate) fn load(fs: &dyn FileSystem, dir: &Path) -> io::Result<LoadedSnapshot
 impl LoadedSnapshots {
     /// Adds to what the log lacks that a snapshot would have had it.
     pub(crate) fn explain(&self, error: io::Error) -> io::Error {
-        let Some(damage) = self.damage() else { return error };
-        disk::invalid(format!("{damage}, and what else is there cannot stand in for it: {error}"))
+        let Some(damage) = self.damage() else {
+            return error;
+        };
+        disk::invalid(format!(
+            "{damage}, and what else is there cannot stand in for it: {error}"
+        ))
     }
 
     /// Says what is wrong with the newest snapshot, if anything is.
     pub(crate) fn damage(&self) -> Option<String> {
-        self.damaged.first().map(|(path, why)| format!("{} is damaged ({why})", path.display()))
+        self.damaged
+            .first()
+            .map(|(path, why)| format!("{} is damaged ({why})", path.display()))
     }
 
     /// Renames the damaged ones, once it is known that the rest says everything.
@@ -87,7 +104,10 @@ impl LoadedSnapshots {
         for (path, why) in &self.damaged {
             let mut aside = path.clone().into_os_string();
             aside.push(DAMAGED);
-            let renamed = fs.rename(path, Path::new(&aside)).err().map(|error| error.to_string());
+            let renamed = fs
+                .rename(path, Path::new(&aside))
+                .err()
+                .map(|error| error.to_string());
             tracing::warn!(
                 path = %path.display(), why, error = renamed,
                 "a metadata snapshot is damaged; the one before it and the log have everything, and it is renamed to end in {DAMAGED}"
@@ -104,14 +124,21 @@ pub(crate) struct CompleteSnapshot {
     pub(crate) is_of_another: bool,
 }
 
-pub(crate) fn newest_whole(fs: &dyn FileSystem, dir: &Path) -> io::Result<Option<CompleteSnapshot>> {
+pub(crate) fn newest_whole(
+    fs: &dyn FileSystem,
+    dir: &Path,
+) -> io::Result<Option<CompleteSnapshot>> {
     for id in list(fs, dir)?.into_iter().rev() {
         let path = id.path(dir);
         let contents = Bytes::from(fs.read(&path)?);
         match snapshot::read_whole(contents.clone()) {
             Ok(reading) => {
                 let is_of_another = reading.is_of_another();
-                return Ok(Some(CompleteSnapshot { id, contents, is_of_another }));
+                return Ok(Some(CompleteSnapshot {
+                    id,
+                    contents,
+                    is_of_another,
+                }));
             }
             Err(error) => {
                 tracing::warn!(path = %path.display(), %error, "the metadata snapshot cannot be read");
@@ -148,12 +175,19 @@ pub(crate) fn save(
             tracing::warn!(path = %path.display(), %error, "an old metadata snapshot stays");
         }
     }
-    Ok(if kept.len() < KEPT { Offset::ZERO } else { kept[0].end_offset })
+    Ok(if kept.len() < KEPT {
+        Offset::ZERO
+    } else {
+        kept[0].end_offset
+    })
 }
 
 fn list(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<SnapshotId>> {
     let files = fs.list(dir)?;
-    let mut ids: Vec<_> = files.iter().filter_map(|file| SnapshotId::parse(&file.name)).collect();
+    let mut ids: Vec<_> = files
+        .iter()
+        .filter_map(|file| SnapshotId::parse(&file.name))
+        .collect();
     ids.cold_sort();
     Ok(ids)
 }

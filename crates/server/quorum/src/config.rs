@@ -1,5 +1,7 @@
 //! The settings of a member of the metadata quorum.
-use crate::{ControllerAddresses, ControllerNetwork, NoNetwork, VoterEndpoint, VoterKey, raft_types::Voter};
+use crate::{
+    ControllerAddresses, ControllerNetwork, NoNetwork, VoterEndpoint, VoterKey, raft_types::Voter,
+};
 use base::{CollectOrdered, NodeId};
 use host::Host;
 use metadata::{
@@ -67,7 +69,14 @@ pub struct QuorumConfig {
 
 impl std::fmt::Debug for QuorumConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { dir, node_id, directory_id, cluster_id, endpoints, .. } = self;
+        let Self {
+            dir,
+            node_id,
+            directory_id,
+            cluster_id,
+            endpoints,
+            ..
+        } = self;
         f.debug_struct("QuorumConfig")
             .field("dir", dir)
             .field("node_id", node_id)
@@ -117,7 +126,14 @@ impl QuorumConfig {
     pub(crate) fn static_voters(&self) -> BTreeMap<VoterKey, Voter> {
         self.voters
             .iter()
-            .map(|(key, endpoint)| (*key, Voter { endpoints: vec![endpoint.clone()] }))
+            .map(|(key, endpoint)| {
+                (
+                    *key,
+                    Voter {
+                        endpoints: vec![endpoint.clone()],
+                    },
+                )
+            })
             .collect_map()
     }
 }

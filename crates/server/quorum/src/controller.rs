@@ -22,7 +22,8 @@ use bytes::Bytes;
 use metadata::{
     MetadataImage, Record,
     controller::{
-        Decision, ElectionDefaults, ElectionTimer, ElectionType, Sessions, fence_broker, hold_elections,
+        Decision, ElectionDefaults, ElectionTimer, ElectionType, Sessions, fence_broker,
+        hold_elections,
     },
 };
 use openraft::{
@@ -62,7 +63,12 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A proposal and where its answer will come.
-pub(crate) fn proposal<R, F>(decide: F) -> (Proposal, oneshot::Receiver<Result<CommittedDecision<R>, Error>>)
+pub(crate) fn proposal<R, F>(
+    decide: F,
+) -> (
+    Proposal,
+    oneshot::Receiver<Result<CommittedDecision<R>, Error>>,
+)
 where
     R: Send + 'static,
     F: FnOnce(&MetadataImage, &mut Sessions) -> Result<Decision<R>, Error> + Send + 'static,
@@ -70,16 +76,20 @@ where
     let (sender, receiver) = oneshot::channel();
     // Whoever asked may have gone; what was decided stays.
     let decide = |(image, sessions): (&MetadataImage, &mut Sessions)| decide(image, sessions);
-    let proposal =
-        move |leading: Result<(&MetadataImage, &mut Sessions), Error>| match leading.and_then(decide) {
-            Ok(Decision { records, reply }) => {
-                let answer = move |committed: Result<Offset, Error>| {
-                    drop(sender.send(committed.map(|offset| CommittedDecision { offset, reply })));
-                };
-                (records, Box::new(answer) as Answer)
-            }
-            Err(error) => (Vec::new(), Box::new(move |_| drop(sender.send(Err(error)))) as Answer),
-        };
+    let proposal = move |leading: Result<(&MetadataImage, &mut Sessions), Error>| match leading
+        .and_then(decide)
+    {
+        Ok(Decision { records, reply }) => {
+            let answer = move |committed: Result<Offset, Error>| {
+                drop(sender.send(committed.map(|offset| CommittedDecision { offset, reply })));
+            };
+            (records, Box::new(answer) as Answer)
+        }
+        Err(error) => (
+            Vec::new(),
+            Box::new(move |_| drop(sender.send(Err(error)))) as Answer,
+        ),
+    };
     (Box::new(proposal), receiver)
 }
 
@@ -137,8 +147,14 @@ impl Controller {
 
     /// Proposals come first: a heartbeat that has arrived counts.
     async fn next(&mut self) -> Option<Next> {
-        let silence = self.sessions.wake_at().map_or_else(far_away, Instant::from_std);
-        let elections = self.elections.wake_at().map_or_else(far_away, Instant::from_std);
+        let silence = self
+            .sessions
+            .wake_at()
+            .map_or_else(far_away, Instant::from_std);
+        let elections = self
+            .elections
+            .wake_at()
+            .map_or_else(far_away, Instant::from_std);
         let epoch = self.epoch;
         tokio::select! {
             biased;
@@ -166,10 +182,15 @@ impl Controller {
     fn fence_silent(&mut self, fencing: &mut Vec<Fencing>) -> Vec<Proposal> {
         let silent = self.sessions.expire(Instant::now().into_std()).into_iter();
         let fence = |(broker, epoch)| {
-            let decide =
-                move |image: &MetadataImage, _: &mut Sessions| Ok(fence_broker(image, broker, epoch)?);
+            let decide = move |image: &MetadataImage, _: &mut Sessions| {
+                Ok(fence_broker(image, broker, epoch)?)
+            };
             let (proposal, fenced) = proposal(decide);
-            fencing.push(Fencing { broker, epoch, fenced });
+            fencing.push(Fencing {
+                broker,
+                epoch,
+                fenced,
+            });
             proposal
         };
         silent.map(fence).collect()
@@ -178,24 +199,36 @@ impl Controller {
     /// Sees to it that those who could not be fenced are fenced later. A leader that has not heard from most voters for a moment may
     /// write nothing, and nobody else watches over the brokers.
     fn fence_again(&mut self, fencing: Vec<Fencing>) {
-        for Fencing { broker, epoch, mut fenced } in fencing {
+        for Fencing {
+            broker,
+            epoch,
+            mut fenced,
+        } in fencing
+        {
             if let Ok(Ok(_)) = fenced.try_recv() {
                 tracing::info!(%broker, "the broker is fenced: its session has ended");
             } else {
-                self.sessions.expire_again(broker, epoch, Instant::now().into_std());
+                self.sessions
+                    .expire_again(broker, epoch, Instant::now().into_std());
             }
         }
     }
 
     fn hold_elections(&mut self) -> Vec<Proposal> {
-        let due = self.elections.take_due(Instant::now().into_std()).into_iter();
+        let due = self
+            .elections
+            .take_due(Instant::now().into_std())
+            .into_iter();
         let hold = |election| {
             let decide = move |image: &MetadataImage, _: &mut Sessions| {
                 let decision = hold_elections(image, election);
                 match (decision.reply, election) {
                     (0, _) => {}
                     (partitions, ElectionType::Preferred) => {
-                        tracing::info!(partitions, "partitions go back to the first of their replicas");
+                        tracing::info!(
+                            partitions,
+                            "partitions go back to the first of their replicas"
+                        );
                     }
                     (partitions, ElectionType::Unclean) => {
                         tracing::warn!(partitions, "partitions get leaders that may lack records");
@@ -226,14 +259,16 @@ impl Controller {
         if self.elections.wake_at().is_none() {
             self.elections.start(now);
         }
-        let mut speculative = MetadataImage::clone(&image).with_election_defaults(self.election_defaults);
+        let mut speculative =
+            MetadataImage::clone(&image).with_election_defaults(self.election_defaults);
         let mut records = Vec::new();
         let mut answers = Vec::new();
         let mut room = SpaceBudget::new(self.log.free_bytes());
         while records.len() < MAX_BATCH_RECORDS
             && let Some(proposal) = waiting.pop_front()
         {
-            let Some((mut decided, answer)) = decide(proposal, &speculative, &mut self.sessions) else {
+            let Some((mut decided, answer)) = decide(proposal, &speculative, &mut self.sessions)
+            else {
                 continue;
             };
             if let Err(shortage) = room.take(&decided) {
@@ -252,7 +287,9 @@ impl Controller {
             }
         }
         if records.is_empty() {
-            answers.into_iter().for_each(|answer| answer(Ok(image.last_offset())));
+            answers
+                .into_iter()
+                .for_each(|answer| answer(Ok(image.last_offset())));
             return;
         }
         let proposed = self.propose(&records, term).await;
@@ -281,7 +318,10 @@ impl Controller {
     fn refusal(&self, shortage: &std::io::Error) -> Refusal {
         let shortage = disk::shortage(shortage).unwrap_or(Shortage::Room);
         let path = self.log.dir().to_owned();
-        Box::new(move || Error::Io { path: path.clone(), source: shortage.into() })
+        Box::new(move || Error::Io {
+            path: path.clone(),
+            source: shortage.into(),
+        })
     }
 
     async fn propose(&self, records: &[Record], term: u64) -> Result<Offset, Refusal> {
@@ -291,13 +331,28 @@ impl Controller {
             Ok(records) => records,
             Err(error) => return Err(Box::new(move || Error::TooLarge(Box::new(error)))),
         };
-        let bytes = records.iter().map(|record| (record.len() + RECORD_OVERHEAD) as u64).sum::<u64>();
-        let room = self.log.make_room(bytes + HEADER_LEN as u64, may_use_reserve).await;
+        let bytes = records
+            .iter()
+            .map(|record| (record.len() + RECORD_OVERHEAD) as u64)
+            .sum::<u64>();
+        let room = self
+            .log
+            .make_room(bytes + HEADER_LEN as u64, may_use_reserve)
+            .await;
         room.map_err(|shortage| self.refusal(&shortage))?;
-        let batch = MetadataBatch { timestamp_ms: now_ms(), records, kraft_version: None };
+        let batch = MetadataBatch {
+            timestamp_ms: now_ms(),
+            records,
+            kraft_version: None,
+        };
         let (responder, response) = ProgressResponder::complete_only();
         let leader = crate::raft_types::CommittedLeader::new(term);
-        let written = self.raft.write(batch).with_leader(leader).responder(responder).await;
+        let written = self
+            .raft
+            .write(batch)
+            .with_leader(leader)
+            .responder(responder)
+            .await;
         if written.is_err() {
             return Err(Box::new(|| Error::Stopped));
         }
@@ -307,9 +362,9 @@ impl Controller {
             () = self.outcome_is_overdue(term) => return Err(Box::new(|| Error::Unknown)),
         };
         match response {
-            Ok(Ok(written)) => written
-                .data
-                .map_err(|refused| -> Refusal { Box::new(move || Error::Raft(refused.to_string())) }),
+            Ok(Ok(written)) => written.data.map_err(|refused| -> Refusal {
+                Box::new(move || Error::Raft(refused.to_string()))
+            }),
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(not_leader(forward)),
             Ok(Err(ClientWriteError::LogEntryDiscarded(_))) => Err(Box::new(|| Error::Unknown)),
             Ok(Err(other)) => {
@@ -323,7 +378,10 @@ impl Controller {
     /// Waits until this term has been over for a while. Only the next leader can say what became of a batch, and there may be none.
     async fn outcome_is_overdue(&self, term: u64) {
         drop(
-            self.raft.wait(None).metrics(|metrics| metrics.current_term > term, "the end of the term").await,
+            self.raft
+                .wait(None)
+                .metrics(|metrics| metrics.current_term > term, "the end of the term")
+                .await,
         );
         tokio::time::sleep(OUTCOME_TIMEOUT).await;
     }
@@ -332,7 +390,10 @@ impl Controller {
 /// Errors are not cloned, but several may hear of the same one.
 type Refusal = Box<dyn Fn() -> Error + Send + Sync>;
 
-#[expect(clippy::needless_pass_by_value, reason = "it is what an error is mapped with")]
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "it is what an error is mapped with"
+)]
 fn not_leader(forward: ForwardToLeader<Metadata>) -> Refusal {
     let leader = forward.leader_id.map(|key| key.id);
     Box::new(move || Error::NotLeader { leader })

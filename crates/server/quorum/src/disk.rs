@@ -28,8 +28,14 @@ impl From<Shortage> for io::Error {
 }
 
 /// Replaces `path` so that a crash leaves the old contents or the new, and the new once this returns.
-pub(crate) fn replace(fs: &dyn FileSystem, path: &Path, temporary: &Path, contents: &[u8]) -> io::Result<()> {
-    let replaced = files::write_file(fs, temporary, contents).and_then(|()| fs.rename(temporary, path));
+pub(crate) fn replace(
+    fs: &dyn FileSystem,
+    path: &Path,
+    temporary: &Path,
+    contents: &[u8],
+) -> io::Result<()> {
+    let replaced =
+        files::write_file(fs, temporary, contents).and_then(|()| fs.rename(temporary, path));
     if let Err(error) = replaced {
         // On a full disk its room is needed.
         drop(fs.remove_file(temporary));
@@ -48,7 +54,10 @@ pub(crate) fn free_bytes(fs: &dyn FileSystem, dir: &Path) -> io::Result<u64> {
 
 /// Makes what was created, renamed or removed beside `path` durable.
 pub(crate) fn sync_parent(fs: &dyn FileSystem, path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let parent = path
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty())
+        .unwrap_or(Path::new("."));
     fs.sync_folder(parent)
 }
 

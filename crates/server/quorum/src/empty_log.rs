@@ -36,7 +36,10 @@ pub(crate) struct LastEntries {
 
 impl LastEntries {
     pub(crate) fn new(former_voters: Option<FormerVoters>) -> Self {
-        Self { slow: Default::default(), former_voters: former_voters.into() }
+        Self {
+            slow: Default::default(),
+            former_voters: former_voters.into(),
+        }
     }
 }
 
@@ -52,23 +55,34 @@ impl Quorum {
             return false;
         }
         let candidate = request.vote.leader_id.voted_for;
-        let membership = self.raft().metrics().borrow_watched().membership_config.clone();
+        let membership = self
+            .raft()
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .clone();
         let membership = membership.membership();
         let voters: Vec<(VoterKey, &Voter)> = match &former_voters {
-            Some(former) if !has_followed(request.last_log_id) || !former.contains_key(&candidate) => {
+            Some(former)
+                if !has_followed(request.last_log_id) || !former.contains_key(&candidate) =>
+            {
                 return true;
             }
             Some(former) => former.iter().map(|(key, voter)| (*key, voter)).collect(),
-            None => {
-                membership.voter_ids().filter_map(|key| Some((key, membership.get_node(&key)?))).collect()
-            }
+            None => membership
+                .voter_ids()
+                .filter_map(|key| Some((key, membership.get_node(&key)?)))
+                .collect(),
         };
         let others = voters
             .iter()
             .filter(|(key, _)| *key != self.key() && *key != candidate)
             .map(|(key, voter)| self.last_entry_of(*key, voter));
         let others = join_all(others).await;
-        let has_more = others.iter().flatten().any(|last| has_followed(*last) && *last > request.last_log_id);
+        let has_more = others
+            .iter()
+            .flatten()
+            .any(|last| has_followed(*last) && *last > request.last_log_id);
         let may_lack = has_more || has_followed(request.last_log_id) && others.contains(&None);
         if may_lack && self.is_news("empty log") {
             tracing::warn!(
@@ -82,17 +96,23 @@ impl Quorum {
     pub(crate) async fn wait_for_whole_log(&self) -> Result<(), Error> {
         while self.last_entries().former_voters.lock().is_some() {
             let metrics = self.raft().metrics().borrow_watched().clone();
-            let leader = metrics
-                .current_leader
-                .and_then(|key| Some((key, metrics.membership_config.membership().get_node(&key)?)));
+            let leader = metrics.current_leader.and_then(|key| {
+                Some((key, metrics.membership_config.membership().get_node(&key)?))
+            });
             let last = match leader {
                 Some((key, _)) if key == self.key() => Some(self.log().last_log_id()),
                 Some((key, voter)) => self.last_entry_of(key, voter).await,
                 None => None,
             };
-            let has_all =
-                |metrics: &RaftMetrics<Metadata>| last.is_some_and(|last| metrics.last_applied >= last);
-            match self.raft().wait(Some(self.timers().lease)).metrics(has_all, "the whole log").await {
+            let has_all = |metrics: &RaftMetrics<Metadata>| {
+                last.is_some_and(|last| metrics.last_applied >= last)
+            };
+            match self
+                .raft()
+                .wait(Some(self.timers().lease))
+                .metrics(has_all, "the whole log")
+                .await
+            {
                 Ok(_) => *self.last_entries().former_voters.lock() = None,
                 Err(WaitError::Timeout(..)) => {}
                 Err(WaitError::ShuttingDown) => return Err(Error::Stopped),
@@ -117,7 +137,11 @@ impl Quorum {
                 _ => None,
             };
             if started.elapsed() > quorum.timers().heartbeat_interval {
-                quorum.last_entries().slow.lock().insert(key, (Instant::now(), last_entry));
+                quorum
+                    .last_entries()
+                    .slow
+                    .lock()
+                    .insert(key, (Instant::now(), last_entry));
             }
             last_entry
         });

@@ -5,7 +5,9 @@
 //! listen, until they have caught up, are in a tagged field that Kafka passes over.
 use crate::{
     disk::invalid,
-    raft_types::{Entry, EntryPayload, Membership, MetadataBatch, Voter, VoterEndpoint, VoterKey, log_id},
+    raft_types::{
+        Entry, EntryPayload, Membership, MetadataBatch, Voter, VoterEndpoint, VoterKey, log_id,
+    },
 };
 use base::{CollectOrdered, LeaderEpoch, NodeId, Offset};
 use bytes::Bytes;
@@ -36,7 +38,9 @@ const LEARNERS_TAG: u32 = 10_000;
 pub(crate) fn record_count(entry: &Entry) -> i64 {
     match &entry.payload {
         EntryPayload::Blank => 1,
-        EntryPayload::Normal(batch) => batch.records.len() as i64 + i64::from(batch.kraft_version.is_some()),
+        EntryPayload::Normal(batch) => {
+            batch.records.len() as i64 + i64::from(batch.kraft_version.is_some())
+        }
         EntryPayload::Membership(membership) => membership.get_joint_config().len() as i64,
     }
 }
@@ -56,17 +60,33 @@ pub(crate) fn kraft_version_value(level: i16) -> [u8; 5] {
 }
 
 /// The entry at its place in the log. `leader` is who wrote it, `now_ms` is for entries that carry no time.
-pub(crate) fn encode(entry: &Entry, base_offset: Offset, leader: NodeId, now_ms: i64) -> io::Result<Bytes> {
+pub(crate) fn encode(
+    entry: &Entry,
+    base_offset: Offset,
+    leader: NodeId,
+    now_ms: i64,
+) -> io::Result<Bytes> {
     let term = entry.log_id.leader_id.term;
     let epoch = LeaderEpoch(i32::try_from(term).map_err(invalid)?);
     match &entry.payload {
         EntryPayload::Blank => {
-            let placement = Placement { base_offset, partition_leader_epoch: epoch, timestamp: now_ms };
+            let placement = Placement {
+                base_offset,
+                partition_leader_epoch: epoch,
+                timestamp: now_ms,
+            };
             Ok(leader_change(placement, leader, &[leader], &[leader]))
         }
-        EntryPayload::Normal(MetadataBatch { kraft_version: Some(level), timestamp_ms, .. }) => {
+        EntryPayload::Normal(MetadataBatch {
+            kraft_version: Some(level),
+            timestamp_ms,
+            ..
+        }) => {
             let mut builder = builder(base_offset, epoch).control();
-            let (key, value) = (ControlType::KraftVersion.to_key(), kraft_version_value(*level));
+            let (key, value) = (
+                ControlType::KraftVersion.to_key(),
+                kraft_version_value(*level),
+            );
             let record = NewRecord {
                 timestamp: *timestamp_ms,
                 key: Some(&key),
@@ -79,8 +99,11 @@ pub(crate) fn encode(entry: &Entry, base_offset: Offset, leader: NodeId, now_ms:
         EntryPayload::Normal(batch) => {
             let mut builder = builder(base_offset, epoch);
             for value in &batch.records {
-                let record =
-                    NewRecord { timestamp: batch.timestamp_ms, value: Some(value), ..NewRecord::default() };
+                let record = NewRecord {
+                    timestamp: batch.timestamp_ms,
+                    value: Some(value),
+                    ..NewRecord::default()
+                };
                 builder.append(&record).map_err(invalid)?;
             }
             Ok(builder.build())
@@ -94,7 +117,9 @@ pub(crate) fn encode(entry: &Entry, base_offset: Offset, leader: NodeId, now_ms:
 }
 
 fn builder(base_offset: Offset, epoch: LeaderEpoch) -> BatchBuilder {
-    BatchBuilder::new(Compression::None).base_offset(base_offset).partition_leader_epoch(epoch)
+    BatchBuilder::new(Compression::None)
+        .base_offset(base_offset)
+        .partition_leader_epoch(epoch)
 }
 
 /// One control record for each set of voters.
@@ -105,19 +130,28 @@ pub(crate) fn append_voters(
 ) -> io::Result<()> {
     let learners: BTreeSet<VoterKey> = membership.learner_ids().collect_set();
     for voters in membership.get_joint_config() {
-        let mut value = voters_record(voters, membership).to_bytes(VOTERS_VERSION).map_err(invalid)?.to_vec();
+        let mut value = voters_record(voters, membership)
+            .to_bytes(VOTERS_VERSION)
+            .map_err(invalid)?
+            .to_vec();
         if !learners.is_empty() {
             // The record ends with the number of its tagged fields, which is 0.
             value.pop();
             value.put_varint(1);
             value.put_varint(LEARNERS_TAG);
-            let learners = voters_record(&learners, membership).to_bytes(VOTERS_VERSION).map_err(invalid)?;
+            let learners = voters_record(&learners, membership)
+                .to_bytes(VOTERS_VERSION)
+                .map_err(invalid)?;
             value.put_varint(u32::try_from(learners.len()).map_err(invalid)?);
             value.put_slice(&learners);
         }
         let key = ControlType::KraftVoters.to_key();
-        let record =
-            NewRecord { timestamp: now_ms, key: Some(&key), value: Some(&value), ..NewRecord::default() };
+        let record = NewRecord {
+            timestamp: now_ms,
+            key: Some(&key),
+            value: Some(&value),
+            ..NewRecord::default()
+        };
         builder.append(&record).map_err(invalid)?;
     }
     Ok(())
@@ -127,8 +161,14 @@ pub(crate) fn append_voters(
 pub(crate) fn decode(batch: &RecordBatch, index: u64) -> io::Result<Entry> {
     let header = batch.header();
     let term = u64::try_from(header.partition_leader_epoch.0).map_err(invalid)?;
-    let records = batch.records(records::DEFAULT_INFLATED_LIMIT).map_err(invalid)?;
-    let payload = if header.is_control() { control_payload(&records)? } else { metadata_payload(&records)? };
+    let records = batch
+        .records(records::DEFAULT_INFLATED_LIMIT)
+        .map_err(invalid)?;
+    let payload = if header.is_control() {
+        control_payload(&records)?
+    } else {
+        metadata_payload(&records)?
+    };
     Ok(Entry::new(log_id(term, index), payload))
 }
 
@@ -137,7 +177,9 @@ fn metadata_payload(records: &Records) -> io::Result<EntryPayload> {
     for record in records {
         let record = record.map_err(invalid)?;
         batch.timestamp_ms = record.timestamp;
-        let value = record.value.ok_or_else(|| invalid("a metadata record has no value"))?;
+        let value = record
+            .value
+            .ok_or_else(|| invalid("a metadata record has no value"))?;
         batch.records.push(records.share(value));
     }
     Ok(EntryPayload::Normal(batch))
@@ -148,7 +190,8 @@ fn control_payload(records: &Records) -> io::Result<EntryPayload> {
     let mut nodes = BTreeMap::new();
     for record in records {
         let record = record.map_err(invalid)?;
-        let control_type = ControlType::from_key(record.key.unwrap_or_default()).map_err(invalid)?;
+        let control_type =
+            ControlType::from_key(record.key.unwrap_or_default()).map_err(invalid)?;
         match control_type {
             ControlType::LeaderChange => return Ok(EntryPayload::Blank),
             ControlType::KraftVersion => {
@@ -167,29 +210,50 @@ fn control_payload(records: &Records) -> io::Result<EntryPayload> {
                 configs.push(read_voters(&value, &mut nodes).map_err(invalid)?);
             }
             other => {
-                return Err(invalid(format!("control record {other:?} does not belong in a metadata log")));
+                return Err(invalid(format!(
+                    "control record {other:?} does not belong in a metadata log"
+                )));
             }
         }
     }
-    Membership::new(configs, nodes).map(EntryPayload::Membership).map_err(|error| invalid(error.to_string()))
+    Membership::new(configs, nodes)
+        .map(EntryPayload::Membership)
+        .map_err(|error| invalid(error.to_string()))
 }
 
 /// Kafka's record of one set of voters: who they are and where they listen.
 pub(crate) fn voters_record(voters: &BTreeSet<VoterKey>, membership: &Membership) -> VotersRecord {
     let voter = |key: &VoterKey| {
-        let endpoints = membership.get_node(key).map_or_else(Vec::new, |voter| voter.endpoints.clone());
+        let endpoints = membership
+            .get_node(key)
+            .map_or_else(Vec::new, |voter| voter.endpoints.clone());
         let endpoints = endpoints.into_iter();
-        let endpoints =
-            endpoints.map(|VoterEndpoint { listener, host, port }| Endpoint { name: listener, host, port });
+        let endpoints = endpoints.map(
+            |VoterEndpoint {
+                 listener,
+                 host,
+                 port,
+             }| Endpoint {
+                name: listener,
+                host,
+                port,
+            },
+        );
         voters_record::Voter {
             voter_id: key.id.0,
             voter_directory_id: key.directory,
             endpoints: endpoints.collect(),
             // Voter sets may change from level 1 on.
-            kraft_version_feature: KRaftVersionFeature { min_supported_version: 0, max_supported_version: 1 },
+            kraft_version_feature: KRaftVersionFeature {
+                min_supported_version: 0,
+                max_supported_version: 1,
+            },
         }
     };
-    VotersRecord { version: VOTERS_VERSION, voters: voters.iter().map(voter).collect() }
+    VotersRecord {
+        version: VOTERS_VERSION,
+        voters: voters.iter().map(voter).collect(),
+    }
 }
 
 /// Returns the voters of a record. `nodes` gets them and those that only listen.
@@ -214,14 +278,28 @@ pub(crate) fn read_voters(
     Ok(take_voters(record, nodes))
 }
 
-pub(crate) fn take_voters(record: VotersRecord, nodes: &mut BTreeMap<VoterKey, Voter>) -> BTreeSet<VoterKey> {
+pub(crate) fn take_voters(
+    record: VotersRecord,
+    nodes: &mut BTreeMap<VoterKey, Voter>,
+) -> BTreeSet<VoterKey> {
     let mut keys = BTreeSet::new();
     for voter in record.voters {
-        let key = VoterKey { id: NodeId(voter.voter_id), directory: voter.voter_directory_id };
+        let key = VoterKey {
+            id: NodeId(voter.voter_id),
+            directory: voter.voter_directory_id,
+        };
         let endpoints = voter.endpoints.into_iter();
-        let endpoints =
-            endpoints.map(|Endpoint { name, host, port }| VoterEndpoint { listener: name, host, port });
-        nodes.insert(key, Voter { endpoints: endpoints.collect() });
+        let endpoints = endpoints.map(|Endpoint { name, host, port }| VoterEndpoint {
+            listener: name,
+            host,
+            port,
+        });
+        nodes.insert(
+            key,
+            Voter {
+                endpoints: endpoints.collect(),
+            },
+        );
         keys.insert(key);
     }
     keys

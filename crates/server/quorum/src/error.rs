@@ -156,12 +156,15 @@ impl Error {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Metadata(error) => error.code(),
-            Self::NotLeader { .. } | Self::Conflict { .. } | Self::NoLeader => ErrorCode::NOT_CONTROLLER,
+            Self::NotLeader { .. } | Self::Conflict { .. } | Self::NoLeader => {
+                ErrorCode::NOT_CONTROLLER
+            }
             Self::Unknown => ErrorCode::REQUEST_TIMED_OUT,
             Self::TooLarge(_) => ErrorCode::POLICY_VIOLATION,
             Self::Io { source, .. } if shortage(source).is_some() => ErrorCode::KAFKA_STORAGE_ERROR,
             Self::Transport(
-                transport::Error::UnsupportedApi { .. } | transport::Error::UnsupportedVersion { .. },
+                transport::Error::UnsupportedApi { .. }
+                | transport::Error::UnsupportedVersion { .. },
             ) => ErrorCode::UNSUPPORTED_VERSION,
             Self::NoController { .. } | Self::Transport(_) => ErrorCode::REQUEST_TIMED_OUT,
             Self::Refused { code, .. } => *code,

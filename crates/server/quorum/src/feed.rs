@@ -34,7 +34,11 @@ pub enum VoterSet {
 
 impl VoterSet {
     pub(crate) fn of(membership: &Membership) -> Self {
-        match membership.voter_ids().map(|voter| voter.directory.is_nil()).max() {
+        match membership
+            .voter_ids()
+            .map(|voter| voter.directory.is_nil())
+            .max()
+        {
             None => Self::InSettings,
             Some(true) => Self::Fixed,
             Some(false) => Self::Dynamic,
@@ -43,7 +47,11 @@ impl VoterSet {
 
     /// A membership without a log id was never in the log (`kraft_version`).
     pub(crate) fn of_stored(stored: &StoredMembership) -> Self {
-        if stored.log_id().is_none() { Self::InSettings } else { Self::of(stored.membership()) }
+        if stored.log_id().is_none() {
+            Self::InSettings
+        } else {
+            Self::of(stored.membership())
+        }
     }
 }
 
@@ -61,7 +69,11 @@ impl MetadataFeed {
         controller: watch::Receiver<Option<ControllerAt>>,
         voter_set: watch::Receiver<VoterSet>,
     ) -> Self {
-        Self { images, controller, voter_set }
+        Self {
+            images,
+            controller,
+            voter_set,
+        }
     }
 
     /// Returns where the voters are named. The level of `kraft.version` follows from it.
@@ -77,7 +89,9 @@ impl MetadataFeed {
     /// Waits until another controller leads than `known`, and is known here.
     pub async fn other_controller(&self, known: Option<&ControllerAt>) -> Option<ControllerAt> {
         let mut controller = self.controller.clone();
-        let other = controller.wait_for(|leader| leader.is_some() && leader.as_ref() != known).await;
+        let other = controller
+            .wait_for(|leader| leader.is_some() && leader.as_ref() != known)
+            .await;
         other.ok().and_then(|leader| leader.clone())
     }
 
@@ -132,6 +146,10 @@ impl ImageChanges {
         let image = self.images.borrow_and_update().clone();
         let before = std::mem::replace(&mut self.seen, image.clone());
         let changes = Changes::between(&before, &image);
-        Some(ImageUpdate { before, image, changes })
+        Some(ImageUpdate {
+            before,
+            image,
+            changes,
+        })
     }
 }

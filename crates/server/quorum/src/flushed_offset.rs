@@ -16,7 +16,9 @@ pub(crate) const FILE_NAME: &str = "flushed-offset";
 /// `None` if nobody wrote it, or if it is damaged itself: the log must then speak for itself.
 pub(crate) fn read(fs: &dyn FileSystem, dir: &Path) -> io::Result<Option<Offset>> {
     let path = dir.join(FILE_NAME);
-    let Some(contents) = files::read_if_exists(fs, &path)? else { return Ok(None) };
+    let Some(contents) = files::read_if_exists(fs, &path)? else {
+        return Ok(None);
+    };
     let offset = parse(&contents);
     // A loss of power leaves a new file empty or with zeros.
     let is_written = contents.iter().any(|byte| *byte != 0);
@@ -32,7 +34,10 @@ fn format(offset: Offset) -> String {
 }
 
 fn parse(contents: &[u8]) -> Option<Offset> {
-    let (first, second) = std::str::from_utf8(contents).ok()?.trim_end().split_once(' ')?;
+    let (first, second) = std::str::from_utf8(contents)
+        .ok()?
+        .trim_end()
+        .split_once(' ')?;
     let offset = first.parse().ok().map(Offset)?;
     (first == second).then_some(offset)
 }
@@ -46,7 +51,11 @@ pub(crate) struct FlushedOffset {
 
 impl FlushedOffset {
     pub(crate) fn new(fs: Arc<dyn FileSystem>, dir: &Path) -> Self {
-        Self { fs, path: dir.join(FILE_NAME), file: None }
+        Self {
+            fs,
+            path: dir.join(FILE_NAME),
+            file: None,
+        }
     }
 
     pub(crate) fn set(&mut self, offset: Offset) {
@@ -91,9 +100,15 @@ mod tests {
             for bit in 0..8 {
                 let mut damaged = whole.clone();
                 damaged[byte] ^= 1 << bit;
-                assert!(parse(&damaged).is_none_or(|offset| offset == Offset(57)), "byte {byte} bit {bit}");
+                assert!(
+                    parse(&damaged).is_none_or(|offset| offset == Offset(57)),
+                    "byte {byte} bit {bit}"
+                );
             }
-            assert!(parse(&whole[..byte]).is_none_or(|offset| offset == Offset(57)), "cut at {byte}");
+            assert!(
+                parse(&whole[..byte]).is_none_or(|offset| offset == Offset(57)),
+                "cut at {byte}"
+            );
         }
     }
 }

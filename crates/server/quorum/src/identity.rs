@@ -27,5 +27,7 @@ pub(crate) fn record(config: &QuorumConfig, log: &LogStore) -> Result<(), Error>
         (true, false) => fs.remove_file(&path),
         _ => return Ok(()),
     };
-    changed.and_then(|()| disk::sync_parent(fs, &path)).map_err(|source| Error::Io { path, source })
+    changed
+        .and_then(|()| disk::sync_parent(fs, &path))
+        .map_err(|source| Error::Io { path, source })
 }

@@ -34,16 +34,28 @@ const BEGINNING: usize = 64 << 10;
 /// The folders that were put aside from `dir`, oldest first, with their numbers. Earlier releases gave the only one no number,
 /// which counts as 0.
 fn asides(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
-    let name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let Some(parent) = dir.parent() else { return Ok(Vec::new()) };
+    let name = dir
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned();
+    let Some(parent) = dir.parent() else {
+        return Ok(Vec::new());
+    };
     if !files::is_folder(fs, parent)? {
         return Ok(Vec::new());
     }
     let mut found = Vec::new();
     for folder in fs.list(parent)? {
-        let number = match folder.name.strip_prefix(&name).and_then(|rest| rest.strip_prefix(ASIDE.0)) {
+        let number = match folder
+            .name
+            .strip_prefix(&name)
+            .and_then(|rest| rest.strip_prefix(ASIDE.0))
+        {
             Some("") => Some(0),
-            Some(rest) => rest.strip_suffix(ASIDE.1).and_then(|number| number.parse().ok()),
+            Some(rest) => rest
+                .strip_suffix(ASIDE.1)
+                .and_then(|number| number.parse().ok()),
             None => None,
         };
         found.extend(number.map(|number| (number, parent.join(&folder.name))));
@@ -54,7 +66,10 @@ fn asides(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<(u32, PathBuf)>> {
 
 /// The last of Kafka's logs that was put aside from `dir`.
 pub(crate) fn newest_aside(fs: &dyn FileSystem, dir: &Path) -> Result<Option<PathBuf>, Error> {
-    let found = asides(fs, dir).map_err(|source| Error::Io { path: dir.to_owned(), source })?;
+    let found = asides(fs, dir).map_err(|source| Error::Io {
+        path: dir.to_owned(),
+        source,
+    })?;
     Ok(found.into_iter().next_back().map(|(_, path)| path))
 }
 
@@ -79,13 +94,25 @@ pub(crate) fn put_aside(fs: &dyn FileSystem, dir: &Path, folder: &Path) -> Resul
         disk::sync_parent(fs, dir)?;
         Ok(PathBuf::from(aside))
     };
-    put().map_err(|source| Error::Io { path: folder.to_owned(), source })
+    put().map_err(|source| Error::Io {
+        path: folder.to_owned(),
+        source,
+    })
 }
 
 /// The metadata of a log in `source`, whoever wrote it.
-pub(crate) fn read_image(fs: &dyn FileSystem, source: &Path, is_clean: bool) -> Result<MetadataImage, Error> {
+pub(crate) fn read_image(
+    fs: &dyn FileSystem,
+    source: &Path,
+    is_clean: bool,
+) -> Result<MetadataImage, Error> {
     let reading = read_all(fs, source, is_clean);
-    reading.map(|reading| reading.image).map_err(|error| Error::Io { path: source.to_owned(), source: error })
+    reading
+        .map(|reading| reading.image)
+        .map_err(|error| Error::Io {
+            path: source.to_owned(),
+            source: error,
+        })
 }
 
 /// What Kafka's log says.
@@ -116,13 +143,30 @@ pub(crate) fn read(
     is_clean: bool,
 ) -> Result<ImportedLog, Error> {
     let reading = read_all(fs, source, is_clean);
-    let reading = reading.map_err(|error| Error::Io { path: source.to_owned(), source: error })?;
-    let ReadProgress { image, voters, nodes, next_offset, epoch, .. } = reading;
+    let reading = reading.map_err(|error| Error::Io {
+        path: source.to_owned(),
+        source: error,
+    })?;
+    let ReadProgress {
+        image,
+        voters,
+        nodes,
+        next_offset,
+        epoch,
+        ..
+    } = reading;
     let has_others = voters.iter().any(|voter| voter.id != key.id);
     let is_new = next_offset == Offset::ZERO && voters.contains(&key);
     if has_others && !is_new {
-        let voters = voters.iter().map(|voter| voter.id.to_string()).collect::<Vec<_>>().join(", ");
-        return Err(Error::OtherVoters { dir: source.to_owned(), voters });
+        let voters = voters
+            .iter()
+            .map(|voter| voter.id.to_string())
+            .collect::<Vec<_>>()
+            .join(", ");
+        return Err(Error::OtherVoters {
+            dir: source.to_owned(),
+            voters,
+        });
     }
     let records = image.to_records();
     if !records.is_empty() {
@@ -133,32 +177,55 @@ pub(crate) fn read(
             "metadata of Apache Kafka read"
         );
     }
-    let first_voters =
-        is_new.then(|| nodes.into_iter().filter(|(key, _)| voters.contains(key)).collect_map());
-    let end = epoch.map(|epoch| ImportedEnd { offset: next_offset, epoch, has_voters: !voters.is_empty() });
+    let first_voters = is_new.then(|| {
+        nodes
+            .into_iter()
+            .filter(|(key, _)| voters.contains(key))
+            .collect_map()
+    });
+    let end = epoch.map(|epoch| ImportedEnd {
+        offset: next_offset,
+        epoch,
+        has_voters: !voters.is_empty(),
+    });
     let end = end.filter(|_| next_offset > Offset::ZERO && !records.is_empty());
-    Ok(ImportedLog { records, first_voters, end })
+    Ok(ImportedLog {
+        records,
+        first_voters,
+        end,
+    })
 }
 
 /// Our log begins with its voters, and our checkpoints have a header of ours. Kafka's begin with a leader. Where Kafka went on with a
 /// log of ours, it left files beside it that we have none of. What is damaged tells nothing, and is left to the recovery of our own.
 pub(crate) fn is_kafkas(fs: &dyn FileSystem, dir: &Path) -> Result<bool, Error> {
-    let is_kafkas =
-        || Ok(files::is_folder(fs, dir)? && (has_files_of_kafka(fs, dir)? || begins_as_kafkas(fs, dir)?));
-    is_kafkas().map_err(|source| Error::Io { path: dir.to_owned(), source })
+    let is_kafkas = || {
+        Ok(files::is_folder(fs, dir)?
+            && (has_files_of_kafka(fs, dir)? || begins_as_kafkas(fs, dir)?))
+    };
+    is_kafkas().map_err(|source| Error::Io {
+        path: dir.to_owned(),
+        source,
+    })
 }
 
 fn has_files_of_kafka(fs: &dyn FileSystem, dir: &Path) -> io::Result<bool> {
     let is_kafkas = |name: &str| {
-        name.ends_with(".index") || name.ends_with(".timeindex") || name == "leader-epoch-checkpoint"
+        name.ends_with(".index")
+            || name.ends_with(".timeindex")
+            || name == "leader-epoch-checkpoint"
     };
     Ok(fs.list(dir)?.iter().any(|file| is_kafkas(&file.name)))
 }
 
 fn begins_as_kafkas(fs: &dyn FileSystem, dir: &Path) -> io::Result<bool> {
-    if let Some(first) = segments::list(fs, dir)?.first().filter(|first| **first == Offset::ZERO) {
+    if let Some(first) = segments::list(fs, dir)?
+        .first()
+        .filter(|first| **first == Offset::ZERO)
+    {
         let mut beginning = Vec::new();
-        fs.open(&segments::path(dir, *first), Access::ReadOnly)?.read_at(&mut beginning, BEGINNING, 0)?;
+        fs.open(&segments::path(dir, *first), Access::ReadOnly)?
+            .read_at(&mut beginning, BEGINNING, 0)?;
         if let Some(Ok(batch)) = Batches::new(Bytes::from(beginning)).next() {
             let is_intact = batch.verify_crc().is_ok();
             return Ok(is_intact && first_control(&batch) != Some(ControlType::KraftVoters));
@@ -191,7 +258,12 @@ fn read_all(fs: &dyn FileSystem, dir: &Path, is_clean: bool) -> io::Result<ReadP
         reading.epoch = Some(snapshot.id.epoch);
     }
     let flushed = flushed_offset::read(fs, dir)?;
-    let known = LogHints { start: next_offset, last_epoch: None, flushed, is_clean };
+    let known = LogHints {
+        start: next_offset,
+        last_epoch: None,
+        flushed,
+        is_clean,
+    };
     segments::read(fs, dir, &known, |found| {
         if found.batch.base_offset == next_offset {
             next_offset = found.batch.next_offset();
@@ -201,7 +273,9 @@ fn read_all(fs: &dyn FileSystem, dir: &Path, is_clean: bool) -> io::Result<ReadP
         Ok(())
     })?;
     if next_offset == Offset::ZERO && lacks_snapshot {
-        return Err(invalid("no checkpoint of the metadata log is whole, and the log has nothing else"));
+        return Err(invalid(
+            "no checkpoint of the metadata log is whole, and the log has nothing else",
+        ));
     }
     reading.next_offset = next_offset;
     Ok(reading)
@@ -236,7 +310,10 @@ impl ReadProgress {
                 continue;
             }
             let value = records.share(record.map_err(invalid)?.value.unwrap_or_default());
-            for record in self.transaction.settle(metadata::record::decode(value).map_err(invalid)?) {
+            for record in self
+                .transaction
+                .settle(metadata::record::decode(value).map_err(invalid)?)
+            {
                 self.image.apply(&record).map_err(invalid)?;
             }
         }

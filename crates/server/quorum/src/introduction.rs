@@ -34,12 +34,19 @@ pub(crate) async fn introduce(node: Weak<Node>, known: ControllerAddresses) {
 
 impl Quorum {
     fn has_log(&self) -> bool {
-        self.stored_membership().membership().nodes().next().is_some()
+        self.stored_membership()
+            .membership()
+            .nodes()
+            .next()
+            .is_some()
     }
 
     async fn ask_for_log(&self, known: &ControllerAddresses) {
         let (key, config) = (self.key(), self.config());
-        let message = Message::Moved(MovedVoter { key, endpoints: config.endpoints.clone() });
+        let message = Message::Moved(MovedVoter {
+            key,
+            endpoints: config.endpoints.clone(),
+        });
         let dialer = known.dialer(key.id, config.network.credentials());
         for address in &known.addresses {
             for (voter, endpoints) in voters_at(&dialer, address, &config.cluster_id).await {
@@ -58,12 +65,23 @@ pub(crate) async fn voters_at(
     cluster_id: &str,
 ) -> Vec<(VoterKey, Vec<VoterEndpoint>)> {
     let partitions = vec![PartitionData { partition_index: 0 }];
-    let topic = TopicData { topic_name: Text::from_static("__cluster_metadata"), partitions };
-    let quorum = DescribeQuorumRequest { topics: vec![topic] };
-    let cluster = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
+    let topic = TopicData {
+        topic_name: Text::from_static("__cluster_metadata"),
+        partitions,
+    };
+    let quorum = DescribeQuorumRequest {
+        topics: vec![topic],
+    };
+    let cluster = DescribeClusterRequest {
+        endpoint_type: CONTROLLERS,
+        ..Default::default()
+    };
     let responses = async {
         let connection = dialer.open(address).await?;
-        Ok::<_, transport::Error>((connection.request(&quorum).await?, connection.request(&cluster).await?))
+        Ok::<_, transport::Error>((
+            connection.request(&quorum).await?,
+            connection.request(&cluster).await?,
+        ))
     };
     match responses.await {
         Ok((described, controllers)) if *controllers.cluster_id == *cluster_id => {
@@ -81,11 +99,22 @@ fn voters(
     let voters = described.topics.iter().flat_map(|topic| &topic.partitions);
     let keys = voters
         .flat_map(|partition| &partition.current_voters)
-        .map(|voter| VoterKey { id: NodeId(voter.replica_id), directory: voter.replica_directory_id });
+        .map(|voter| VoterKey {
+            id: NodeId(voter.replica_id),
+            directory: voter.replica_directory_id,
+        });
     let endpoint = |key: &VoterKey| {
-        let controller = controllers.brokers.iter().find(|controller| controller.broker_id == key.id.0)?;
+        let controller = controllers
+            .brokers
+            .iter()
+            .find(|controller| controller.broker_id == key.id.0)?;
         let port = controller.port.try_into().ok()?;
-        Some(VoterEndpoint { listener: Text::default(), host: controller.host.clone(), port })
+        Some(VoterEndpoint {
+            listener: Text::default(),
+            host: controller.host.clone(),
+            port,
+        })
     };
-    keys.filter_map(|key| Some((key, vec![endpoint(&key)?]))).collect()
+    keys.filter_map(|key| Some((key, vec![endpoint(&key)?])))
+        .collect()
 }

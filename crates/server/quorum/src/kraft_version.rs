@@ -38,7 +38,9 @@ impl Quorum {
         let membership = self.stored_membership();
         let membership = membership.membership();
         // Where there are others, they must be told, too (`voters`).
-        let is_known = membership.get_node(&key).is_some_and(|voter| voter.endpoints == *endpoints)
+        let is_known = membership
+            .get_node(&key)
+            .is_some_and(|voter| voter.endpoints == *endpoints)
             || !is_sole_voter(membership, &key);
         if !is_known && !endpoints.is_empty() && can_write().await {
             self.write_own_voter().await?;
@@ -52,21 +54,39 @@ impl Quorum {
             return Ok(());
         }
         let room = self.log().make_room(START_BYTES, false).await;
-        room.map_err(|source| Error::Io { path: self.log().dir().to_owned(), source })?;
-        tracing::warn!("kraft.version rises from 0 to 1: the metadata log names the voters from now on");
+        room.map_err(|source| Error::Io {
+            path: self.log().dir().to_owned(),
+            source,
+        })?;
+        tracing::warn!(
+            "kraft.version rises from 0 to 1: the metadata log names the voters from now on"
+        );
         self.write_kraft_version().await?;
         self.write_own_voter().await
     }
 
     async fn write_kraft_version(&self) -> Result<(), Error> {
-        let batch =
-            MetadataBatch { timestamp_ms: now_ms(), kraft_version: Some(KRAFT_VERSION), records: Vec::new() };
-        self.raft().client_write(batch).await.map(drop).map_err(failed)
+        let batch = MetadataBatch {
+            timestamp_ms: now_ms(),
+            kraft_version: Some(KRAFT_VERSION),
+            records: Vec::new(),
+        };
+        self.raft()
+            .client_write(batch)
+            .await
+            .map(drop)
+            .map_err(failed)
     }
 
     async fn write_own_voter(&self) -> Result<(), Error> {
-        let voter = Voter { endpoints: self.config().endpoints.clone() };
+        let voter = Voter {
+            endpoints: self.config().endpoints.clone(),
+        };
         let nodes = ChangeMembers::SetNodes(BTreeMap::from([(self.key(), voter)]));
-        self.raft().change_membership(nodes, false).await.map(drop).map_err(failed)
+        self.raft()
+            .change_membership(nodes, false)
+            .await
+            .map(drop)
+            .map_err(failed)
     }
 }

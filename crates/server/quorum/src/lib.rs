@@ -79,7 +79,9 @@ pub use error::Error;
 pub use feed::{ControllerAt, ImageChanges, ImageUpdate, MetadataFeed, VoterSet};
 pub use network::{ControllerNetwork, MessagePurpose, NoNetwork};
 pub use node::{Quorum, QuorumDescription, ReplicaState};
-pub use observer::{ControllerAddresses, Observer, ObserverConfig, find_cluster_id, find_cluster_id_with};
+pub use observer::{
+    ControllerAddresses, Observer, ObserverConfig, find_cluster_id, find_cluster_id_with,
+};
 pub use raft_types::{VoterEndpoint, VoterKey};
 pub use reading::{LogPart, LogPosition, LogRead, QuorumLeader, SnapshotBytes};
 pub use scrubbing::LogDamage;

@@ -13,7 +13,8 @@ use crate::{
     log_state::{EntryLocation, PurgedFiles, RollAt, State},
     quorum_state::{self, QuorumState},
     raft_types::{
-        Entry, EntryPayload, LogId, Membership, Metadata, MetadataBatch, StoredMembership, Vote, VoterKey,
+        Entry, EntryPayload, LogId, Membership, Metadata, MetadataBatch, StoredMembership, Vote,
+        VoterKey,
     },
     segments::{self, LogHints},
     writer::{self, Append, Command, Done, Reservation, Write, Writer},
@@ -92,17 +93,28 @@ impl RecoveredLog {
         };
         let last_purged = anchor.map(|anchor| anchor.last_log_id);
         let state = State::from(vote, last_purged, start);
-        let mut recovered = Self { state, quorum_state, ..Self::empty(dir) };
+        let mut recovered = Self {
+            state,
+            quorum_state,
+            ..Self::empty(dir)
+        };
         let end_of_snapshot = match anchor {
             Some(anchor) => Some((start, epoch_of(anchor.last_log_id.leader_id.term)?)),
             None => None,
         };
-        let log = segments::read(fs, dir, &known, |found| recovered.take(end_of_snapshot, &found))?;
-        let is_other = recovered.end_in_snapshot.is_some() && recovered.end_in_snapshot != end_of_snapshot;
+        let log = segments::read(fs, dir, &known, |found| {
+            recovered.take(end_of_snapshot, &found)
+        })?;
+        let is_other =
+            recovered.end_in_snapshot.is_some() && recovered.end_in_snapshot != end_of_snapshot;
         let state = &mut recovered.state;
         state.segments = log.segments.into();
         state.segment_is_behind = log.is_behind || is_other && state.places.is_empty();
-        state.next_offset = if recovered.is_superseded { start } else { log.next_offset };
+        state.next_offset = if recovered.is_superseded {
+            start
+        } else {
+            log.next_offset
+        };
         state.flushed = state.next_index();
         state.look_at_last_segment();
         if let (Some(vote), Some(last)) = (state.vote, state.last_log_id())
@@ -155,7 +167,8 @@ impl RecoveredLog {
         if self.is_superseded && found.segment != start {
             return Ok(());
         }
-        let is_older = end_of_snapshot.is_some_and(|(_, epoch)| header.partition_leader_epoch < epoch);
+        let is_older =
+            end_of_snapshot.is_some_and(|(_, epoch)| header.partition_leader_epoch < epoch);
         if self.is_superseded || is_older {
             let text = format!(
                 "{} does not go on where the newest snapshot ends; nothing was changed; restore the folder from a backup",
@@ -175,9 +188,15 @@ impl RecoveredLog {
         let entry = entry::decode(&found.batch, index)?;
         match &entry.payload {
             EntryPayload::Membership(membership) => {
-                self.membership = Some(StoredMembership::new(Some(entry.log_id), membership.clone()));
+                self.membership = Some(StoredMembership::new(
+                    Some(entry.log_id),
+                    membership.clone(),
+                ));
             }
-            EntryPayload::Normal(MetadataBatch { kraft_version: Some(_), .. }) => {
+            EntryPayload::Normal(MetadataBatch {
+                kraft_version: Some(_),
+                ..
+            }) => {
                 self.has_kraft_version = true;
             }
             _ => {}
@@ -202,7 +221,9 @@ impl RecoveredLog {
 
     /// Whether there is an entry of a leader. Before that, nobody was elected whom this voter could have voted for.
     pub(crate) fn has_followed(&self) -> bool {
-        self.state.last_log_id().is_some_and(|last| last.leader_id.term > 0)
+        self.state
+            .last_log_id()
+            .is_some_and(|last| last.leader_id.term > 0)
     }
 
     /// The cluster that this log belongs to, if it was written here.
@@ -222,7 +243,13 @@ impl RecoveredLog {
 
     /// A lone voter that does not know its last vote has at least voted for itself in the newest epoch of the log.
     fn complete_vote(&mut self, key: VoterKey) {
-        let Some(last) = self.state.last_log_id().filter(|_| self.quorum_state.is_none()) else { return };
+        let Some(last) = self
+            .state
+            .last_log_id()
+            .filter(|_| self.quorum_state.is_none())
+        else {
+            return;
+        };
         tracing::warn!(dir = %self.dir.display(), "quorum-state is missing; its vote is taken from the metadata log");
         self.state.vote = Some(Vote::new(last.leader_id.term, key));
     }
@@ -264,7 +291,13 @@ impl LogStore {
         keep_from: Offset,
     ) -> io::Result<Self> {
         recovered.complete_vote(key);
-        let RecoveredLog { dir, mut state, is_torn, is_superseded, .. } = recovered;
+        let RecoveredLog {
+            dir,
+            mut state,
+            is_torn,
+            is_superseded,
+            ..
+        } = recovered;
         if let Some(last) = state.segments.back().filter(|_| is_torn) {
             let path = segments::path(&dir, last.base_offset);
             tracing::warn!(path = %path.display(), from = last.size, "a crash tore the last write to the metadata log; it is cut off");
@@ -346,19 +379,34 @@ impl LogStore {
 
     /// See [`State::end_of_epoch`].
     pub(crate) fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        let (term, end) = self.0.state.lock().end_of_epoch(u64::try_from(epoch.0).ok()?)?;
+        let (term, end) = self
+            .0
+            .state
+            .lock()
+            .end_of_epoch(u64::try_from(epoch.0).ok()?)?;
         Some((LeaderEpoch(i32::try_from(term).ok()?), end))
     }
 
     /// Reads batches from the one that holds `from` up to `end`: as many as have room, but at least one.
-    pub(crate) fn read(&self, from: Offset, end: Offset, max_bytes: usize) -> io::Result<Vec<Bytes>> {
+    pub(crate) fn read(
+        &self,
+        from: Offset,
+        end: Offset,
+        max_bytes: usize,
+    ) -> io::Result<Vec<Bytes>> {
         let (mut batches, mut size, mut next) = (Vec::new(), 0, from);
         while next < end {
             let (place, cached, leader, after) = {
                 let state = self.0.state.lock();
-                let Some(index) = state.index_at(next) else { break };
-                let Some(place) = state.place(index).copied() else { break };
-                let after = state.place(index + 1).map_or(state.next_offset, |next| next.base_offset);
+                let Some(index) = state.index_at(next) else {
+                    break;
+                };
+                let Some(place) = state.place(index).copied() else {
+                    break;
+                };
+                let after = state
+                    .place(index + 1)
+                    .map_or(state.next_offset, |next| next.base_offset);
                 (place, state.cached(index).cloned(), state.leader(), after)
             };
             size += place.size;
@@ -385,7 +433,11 @@ impl LogStore {
     pub(crate) fn end_offset_of(&self, index: u64) -> Option<Offset> {
         let state = self.0.state.lock();
         state.place(index)?;
-        Some(state.place(index + 1).map_or(state.next_offset, |next| next.base_offset))
+        Some(
+            state
+                .place(index + 1)
+                .map_or(state.next_offset, |next| next.base_offset),
+        )
     }
 
     /// Size of the log that no snapshot holds yet.
@@ -401,7 +453,9 @@ impl LogStore {
     /// Writes the present vote, in case its file is damaged.
     pub(crate) async fn write_vote_again(&self) -> io::Result<()> {
         let _voting = self.0.voting.lock().await;
-        let Some(vote) = self.0.state.lock().vote else { return Ok(()) };
+        let Some(vote) = self.0.state.lock().vote else {
+            return Ok(());
+        };
         self.execute(|done| Command::SaveVote { vote, done }).await
     }
 
@@ -430,10 +484,19 @@ impl LogStore {
         let (next_offset, last, is_due) = {
             let state = self.0.state.lock();
             let last = state.segments.back().copied().filter(|_| state.can_stay());
-            (state.next_offset, last, state.wants_segment(bytes, self.0.roll_at, now_ms()))
+            (
+                state.next_offset,
+                last,
+                state.wants_segment(bytes, self.0.roll_at, now_ms()),
+            )
         };
         let ask = |segment, position| async move {
-            let room = Reservation { segment, position, bytes, may_use_reserve };
+            let room = Reservation {
+                segment,
+                position,
+                bytes,
+                may_use_reserve,
+            };
             match self.execute(|done| Command::MakeRoom { room, done }).await {
                 Err(error) if disk::shortage(&error).is_some() => Err(error),
                 _ => Ok(()),
@@ -469,26 +532,42 @@ impl LogStore {
             if let Some(entry) = state.cached(index) {
                 return Ok(Some(entry.clone()));
             }
-            let Some(place) = state.place(index) else { return Ok(None) };
+            let Some(place) = state.place(index) else {
+                return Ok(None);
+            };
             *place
         };
         entry::decode(&self.read_batch(&place)?, index).map(Some)
     }
 
     fn read_batch(&self, place: &EntryLocation) -> io::Result<RecordBatch> {
-        segments::read_batch(&*self.0.host.files, &self.0.dir, place.segment, place.position, place.size)
+        segments::read_batch(
+            &*self.0.host.files,
+            &self.0.dir,
+            place.segment,
+            place.position,
+            place.size,
+        )
     }
 
     fn send(&self, command: Command) -> io::Result<()> {
         let writer = self.0.writer.lock();
-        let sent = writer.as_ref().is_some_and(|writer| writer.send(command).is_ok());
-        if sent { Ok(()) } else { Err(io::Error::other("the metadata log is closed")) }
+        let sent = writer
+            .as_ref()
+            .is_some_and(|writer| writer.send(command).is_ok());
+        if sent {
+            Ok(())
+        } else {
+            Err(io::Error::other("the metadata log is closed"))
+        }
     }
 
     async fn execute(&self, command: impl FnOnce(Done) -> Command) -> io::Result<()> {
         let (done, finished) = oneshot::channel();
         self.send(command(done))?;
-        finished.await.map_err(|_| io::Error::other("the thread of the metadata log is gone"))?
+        finished
+            .await
+            .map_err(|_| io::Error::other("the thread of the metadata log is gone"))?
     }
 }
 
@@ -515,7 +594,9 @@ impl RaftLogReader<Metadata> for LogStore {
         for index in start.max(first)..end.min(next) {
             let entry = loop {
                 match self.entry(index) {
-                    Err(error) if disk::shortage(&error).is_some() => tokio::time::sleep(RETRY).await,
+                    Err(error) if disk::shortage(&error).is_some() => {
+                        tokio::time::sleep(RETRY).await
+                    }
                     other => break other?,
                 }
             };
@@ -534,7 +615,10 @@ impl RaftLogStorage<Metadata> for LogStore {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Metadata>> {
         let state = self.0.state.lock();
-        Ok(LogState { last_purged_log_id: state.last_purged, last_log_id: state.last_log_id() })
+        Ok(LogState {
+            last_purged_log_id: state.last_purged,
+            last_log_id: state.last_log_id(),
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -543,7 +627,8 @@ impl RaftLogStorage<Metadata> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let _voting = self.0.voting.lock().await;
-        self.execute(|done| Command::SaveVote { vote: *vote, done }).await?;
+        self.execute(|done| Command::SaveVote { vote: *vote, done })
+            .await?;
         self.0.state.lock().vote = Some(*vote);
         Ok(())
     }
@@ -559,16 +644,27 @@ impl RaftLogStorage<Metadata> for LogStore {
         for entry in entries {
             if entry.log_id.index != state.next_index() {
                 let (index, next) = (entry.log_id.index, state.next_index());
-                return Err(invalid(format!("entry {index} was appended where {next} comes next")));
+                return Err(invalid(format!(
+                    "entry {index} was appended where {next} comes next"
+                )));
             }
             let leader = state.leader();
             let batch = entry::encode(&entry, state.next_offset, leader, now_ms)?;
             let place = state.push(entry, batch.len(), self.0.roll_at, now_ms);
-            writes.push(Write { segment: place.segment, position: place.position, batch });
+            writes.push(Write {
+                segment: place.segment,
+                position: place.position,
+                batch,
+            });
         }
         let (last_index, next_offset) = (state.next_index().saturating_sub(1), state.next_offset);
         // Sent under the lock, so that the writer sees appends in the order of their places.
-        self.send(Command::Append(Append { writes, last_index, next_offset, flushed }))
+        self.send(Command::Append(Append {
+            writes,
+            last_index,
+            next_offset,
+            flushed,
+        }))
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
@@ -577,7 +673,13 @@ impl RaftLogStorage<Metadata> for LogStore {
             let (remove, cut) = state.truncate(last_log_id.map_or(0, |id| id.index + 1));
             (remove, cut, state.next_offset)
         };
-        self.execute(|done| Command::Truncate { remove, cut, next_offset, done }).await
+        self.execute(|done| Command::Truncate {
+            remove,
+            cut,
+            next_offset,
+            done,
+        })
+        .await
     }
 
     async fn purge(&mut self, id: LogId) -> io::Result<()> {
@@ -587,7 +689,12 @@ impl RaftLogStorage<Metadata> for LogStore {
         };
         let command = |done| match purged {
             PurgedFiles::Oldest(remove) => Command::Purge { remove, done },
-            PurgedFiles::All(remove) => Command::Truncate { remove, cut: None, next_offset, done },
+            PurgedFiles::All(remove) => Command::Truncate {
+                remove,
+                cut: None,
+                next_offset,
+                done,
+            },
         };
         self.execute(command).await
     }
@@ -595,7 +702,10 @@ impl RaftLogStorage<Metadata> for LogStore {
 
 /// Makes durable what a process wrote that was killed before it could. From now on it counts: the other voters may hear of it.
 fn sync_what_was_read(fs: &dyn FileSystem, dir: &Path, state: &State) -> io::Result<()> {
-    let last = state.segments.back().map(|last| segments::path(dir, last.base_offset));
+    let last = state
+        .segments
+        .back()
+        .map(|last| segments::path(dir, last.base_offset));
     for path in last.into_iter().chain([dir.join(quorum_state::FILE_NAME)]) {
         if files::exists(fs, &path) {
             files::sync_file(fs, &path)?;
@@ -606,7 +716,9 @@ fn sync_what_was_read(fs: &dyn FileSystem, dir: &Path, state: &State) -> io::Res
 
 /// For what is stored with a time but decided without.
 pub(crate) fn now_ms() -> i64 {
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since_1970 = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
 }
 

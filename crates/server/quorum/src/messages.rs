@@ -108,7 +108,10 @@ fn put_key(bytes: &mut Vec<u8>, key: VoterKey) {
 }
 
 fn read_key(reader: &mut Reader) -> Result<VoterKey, DecodeError> {
-    Ok(VoterKey { id: NodeId(reader.read_i32()?), directory: reader.read_uuid()? })
+    Ok(VoterKey {
+        id: NodeId(reader.read_i32()?),
+        directory: reader.read_uuid()?,
+    })
 }
 
 fn put_vote(bytes: &mut Vec<u8>, vote: &Vote) {
@@ -119,7 +122,11 @@ fn put_vote(bytes: &mut Vec<u8>, vote: &Vote) {
 
 fn read_vote(reader: &mut Reader) -> Result<Vote, DecodeError> {
     let (term, key) = (reader.read_i64()?.cast_unsigned(), read_key(reader)?);
-    Ok(if reader.read_bool()? { Vote::new_committed(term, key) } else { Vote::new(term, key) })
+    Ok(if reader.read_bool()? {
+        Vote::new_committed(term, key)
+    } else {
+        Vote::new(term, key)
+    })
 }
 
 fn put_log_id(bytes: &mut Vec<u8>, id: Option<LogId>) {
@@ -134,7 +141,10 @@ fn read_log_id(reader: &mut Reader) -> Result<Option<LogId>, DecodeError> {
     if !reader.read_bool()? {
         return Ok(None);
     }
-    Ok(Some(log_id(reader.read_i64()?.cast_unsigned(), reader.read_i64()?.cast_unsigned())))
+    Ok(Some(log_id(
+        reader.read_i64()?.cast_unsigned(),
+        reader.read_i64()?.cast_unsigned(),
+    )))
 }
 
 fn put_vote_request(bytes: &mut Vec<u8>, request: &VoteRequest<Metadata>) {
@@ -150,7 +160,11 @@ fn read_vote_request(reader: &mut Reader) -> Result<VoteRequest<Metadata>, Decod
 }
 
 /// Writes a message. Of many entries, only the first are written; the second part of the result is the last of them then.
-pub(crate) fn encode(to: &Recipient, message: &Message, now_ms: i64) -> io::Result<(Bytes, Option<LogId>)> {
+pub(crate) fn encode(
+    to: &Recipient,
+    message: &Message,
+    now_ms: i64,
+) -> io::Result<(Bytes, Option<LogId>)> {
     let mut bytes = Vec::new();
     bytes.put_i16(VERSION);
     bytes.put_string(&to.cluster_id, true).map_err(invalid)?;
@@ -193,7 +207,12 @@ pub(crate) fn encode(to: &Recipient, message: &Message, now_ms: i64) -> io::Resu
         Message::Moved(voter) => {
             bytes.put_i8(MOVED);
             put_key(&mut bytes, voter.key);
-            for VoterEndpoint { listener, host, port } in &voter.endpoints {
+            for VoterEndpoint {
+                listener,
+                host,
+                port,
+            } in &voter.endpoints
+            {
                 bytes.put_string(listener, true).map_err(invalid)?;
                 bytes.put_string(host, true).map_err(invalid)?;
                 bytes.put_i32(i32::from(*port));
@@ -241,14 +260,21 @@ pub(crate) fn decode(bytes: Bytes) -> io::Result<(Recipient, Message)> {
         MOVED => Message::Moved(read_moved(reader)?),
         RUN => Message::Run(reader.read_uuid().map_err(invalid)?),
         LAST_ENTRY => Message::LastEntry,
-        other => return Err(invalid(format!("there is no message {other} between controllers"))),
+        other => {
+            return Err(invalid(format!(
+                "there is no message {other} between controllers"
+            )));
+        }
     };
     reader.finish().map_err(invalid)?;
     Ok((recipient, message))
 }
 
 fn read_recipient(reader: &mut Reader) -> Result<Recipient, DecodeError> {
-    Ok(Recipient { cluster_id: reader.read_string(true)?.to_string(), voter: read_key(reader)? })
+    Ok(Recipient {
+        cluster_id: reader.read_string(true)?.to_string(),
+        voter: read_key(reader)?,
+    })
 }
 
 fn read_append(reader: &mut Reader) -> io::Result<AppendEntriesRequest<Metadata>> {
@@ -261,13 +287,21 @@ fn read_append(reader: &mut Reader) -> io::Result<AppendEntriesRequest<Metadata>
         let before = entries.last().map(|entry| entry.log_id).or(prev_log_id);
         let expected = before.map_or(0, |before| before.index.wrapping_add(1));
         if index != expected {
-            return Err(invalid(format!("entry {index} was sent where {expected} comes next")));
+            return Err(invalid(format!(
+                "entry {index} was sent where {expected} comes next"
+            )));
         }
-        let batch = RecordBatch::parse(reader.read_bytes(true).map_err(invalid)?).map_err(invalid)?;
+        let batch =
+            RecordBatch::parse(reader.read_bytes(true).map_err(invalid)?).map_err(invalid)?;
         batch.verify_crc().map_err(invalid)?;
         entries.push(entry::decode(&batch, index)?);
     }
-    Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
+    Ok(AppendEntriesRequest {
+        vote,
+        prev_log_id,
+        entries,
+        leader_commit,
+    })
 }
 
 fn read_snapshot_part(reader: &mut Reader) -> Result<SnapshotPart, DecodeError> {
@@ -280,7 +314,11 @@ fn read_snapshot_part(reader: &mut Reader) -> Result<SnapshotPart, DecodeError> 
 }
 
 fn read_transfer(reader: &mut Reader) -> Result<TransferLeaderRequest<Metadata>, DecodeError> {
-    Ok(TransferLeaderRequest::new(read_vote(reader)?, read_key(reader)?, read_log_id(reader)?))
+    Ok(TransferLeaderRequest::new(
+        read_vote(reader)?,
+        read_key(reader)?,
+        read_log_id(reader)?,
+    ))
 }
 
 fn read_moved(reader: &mut Reader) -> io::Result<MovedVoter> {
@@ -290,7 +328,11 @@ fn read_moved(reader: &mut Reader) -> io::Result<MovedVoter> {
         let listener = reader.read_string(true).map_err(invalid)?.detached();
         let host = reader.read_string(true).map_err(invalid)?.detached();
         let port = u16::try_from(reader.read_i32().map_err(invalid)?).map_err(invalid)?;
-        endpoints.push(VoterEndpoint { listener, host, port });
+        endpoints.push(VoterEndpoint {
+            listener,
+            host,
+            port,
+        });
     }
     Ok(MovedVoter { key, endpoints })
 }
@@ -359,9 +401,17 @@ fn read_answer(reader: &mut Reader) -> Result<Option<Answer>, DecodeError> {
             HIGHER_VOTE => AppendEntriesResponse::HigherVote(read_vote(reader)?),
             _ => return Ok(None),
         }),
-        SNAPSHOT => Answer::Snapshot(if reader.read_bool()? { Some(read_vote(reader)?) } else { None }),
-        TRANSFER_LEADER => Answer::TransferLeader { is_accepted: reader.read_bool()? },
-        MOVED => Answer::Moved { is_accepted: reader.read_bool()? },
+        SNAPSHOT => Answer::Snapshot(if reader.read_bool()? {
+            Some(read_vote(reader)?)
+        } else {
+            None
+        }),
+        TRANSFER_LEADER => Answer::TransferLeader {
+            is_accepted: reader.read_bool()?,
+        },
+        MOVED => Answer::Moved {
+            is_accepted: reader.read_bool()?,
+        },
         RUN => Answer::SameRun,
         _ => return Ok(None),
     };
@@ -376,21 +426,33 @@ mod tests {
     use uuid::Uuid;
 
     fn key(id: i32) -> VoterKey {
-        VoterKey { id: NodeId(id), directory: Uuid::from_u128(100 + id as u128) }
+        VoterKey {
+            id: NodeId(id),
+            directory: Uuid::from_u128(100 + id as u128),
+        }
     }
 
     fn recipient() -> Recipient {
-        Recipient { cluster_id: "c".to_owned(), voter: key(2) }
+        Recipient {
+            cluster_id: "c".to_owned(),
+            voter: key(2),
+        }
     }
 
     fn record(size: usize) -> EntryPayload {
         let records = vec![Bytes::from(vec![7; size])];
-        EntryPayload::Normal(MetadataBatch { timestamp_ms: 5, records, kraft_version: None })
+        EntryPayload::Normal(MetadataBatch {
+            timestamp_ms: 5,
+            records,
+            kraft_version: None,
+        })
     }
 
     fn append(payloads: Vec<EntryPayload>) -> AppendEntriesRequest<Metadata> {
-        let entries =
-            payloads.into_iter().zip(8..).map(|(payload, index)| Entry::new(log_id(3, index), payload));
+        let entries = payloads
+            .into_iter()
+            .zip(8..)
+            .map(|(payload, index)| Entry::new(log_id(3, index), payload));
         AppendEntriesRequest {
             vote: Vote::new_committed(3, key(1)),
             prev_log_id: Some(log_id(2, 7)),
@@ -408,7 +470,11 @@ mod tests {
             bytes: Bytes::from_static(b"abc"),
             is_last: true,
         };
-        let endpoint = VoterEndpoint { listener: "CONTROLLER".into(), host: "host-3".into(), port: 65_535 };
+        let endpoint = VoterEndpoint {
+            listener: "CONTROLLER".into(),
+            host: "host-3".into(),
+            port: 65_535,
+        };
         let transfer = TransferLeaderRequest::new(Vote::new_committed(3, key(1)), key(2), None);
         for message in [
             Message::Vote(vote.clone()),
@@ -417,14 +483,20 @@ mod tests {
             Message::Append(append(Vec::new())),
             Message::Snapshot(part),
             Message::TransferLeader(transfer),
-            Message::Moved(MovedVoter { key: key(3), endpoints: vec![endpoint.clone(), endpoint] }),
+            Message::Moved(MovedVoter {
+                key: key(3),
+                endpoints: vec![endpoint.clone(), endpoint],
+            }),
             Message::Run(Uuid::from_u128(7)),
             Message::LastEntry,
         ] {
             let (bytes, cut) = encode(&recipient(), &message, 0).unwrap();
             assert_eq!(cut, None);
             let (to, read) = decode(bytes.clone()).unwrap();
-            assert_eq!((to, format!("{read:?}")), (recipient(), format!("{message:?}")));
+            assert_eq!(
+                (to, format!("{read:?}")),
+                (recipient(), format!("{message:?}"))
+            );
             for length in 0..bytes.len() {
                 // What is cut between two entries is a message with fewer of them.
                 let _ = decode(bytes.slice(..length));
@@ -434,10 +506,17 @@ mod tests {
 
     #[test]
     fn many_entries_are_sent_in_several_messages() {
-        let message = Message::Append(append(vec![record(3 << 20), record(3 << 20), record(1), record(1)]));
+        let message = Message::Append(append(vec![
+            record(3 << 20),
+            record(3 << 20),
+            record(1),
+            record(1),
+        ]));
         let (bytes, cut) = encode(&recipient(), &message, 0).unwrap();
         assert_eq!(cut, Some(log_id(3, 9)));
-        let (_, Message::Append(read)) = decode(bytes).unwrap() else { panic!("another message") };
+        let (_, Message::Append(read)) = decode(bytes).unwrap() else {
+            panic!("another message")
+        };
         assert_eq!(read.entries.len(), 2);
     }
 

@@ -94,7 +94,8 @@ impl ControllerNetwork for NoNetwork {
         _: MessagePurpose,
         _: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        let text = format!("controller {to} cannot be reached: this node has no listener for controllers");
+        let text =
+            format!("controller {to} cannot be reached: this node has no listener for controllers");
         Box::pin(async move { Err(io::Error::new(io::ErrorKind::Unsupported, text)) })
     }
 }
@@ -111,18 +112,29 @@ pub(crate) struct Addresses {
 
 impl Addresses {
     pub(crate) fn new(configured: BTreeMap<VoterKey, VoterEndpoint>) -> Self {
-        Self { configured: Arc::new(configured), newest: Arc::default() }
+        Self {
+            configured: Arc::new(configured),
+            newest: Arc::default(),
+        }
     }
 
     pub(crate) fn of<'a>(&'a self, key: &VoterKey, voter: &'a Voter) -> &'a [VoterEndpoint] {
-        self.configured.get(key).map_or(&voter.endpoints[..], std::slice::from_ref)
+        self.configured
+            .get(key)
+            .map_or(&voter.endpoints[..], std::slice::from_ref)
     }
 
     /// Whether messages to the voter reach the process with these endpoints already. It may have gained or lost a listener.
-    pub(crate) fn is_used(&self, key: &VoterKey, voter: &Voter, endpoints: &[VoterEndpoint]) -> bool {
+    pub(crate) fn is_used(
+        &self,
+        key: &VoterKey,
+        voter: &Voter,
+        endpoints: &[VoterEndpoint],
+    ) -> bool {
         let used = self.used(key, voter);
         let has = |is_same: fn(&VoterEndpoint, &VoterEndpoint) -> bool| {
-            used.iter().any(|old| endpoints.iter().any(|new| is_same(old, new)))
+            used.iter()
+                .any(|old| endpoints.iter().any(|new| is_same(old, new)))
         };
         // Each node's settings name one listener of the voters. While those change, the addresses say nothing.
         let is_other_listener =
@@ -157,7 +169,10 @@ struct Outage {
 impl UnreachableVoters {
     /// For how long the voter has not answered. `None` if it answered the last message.
     pub(crate) fn since(&self, voter: &VoterKey) -> Option<Duration> {
-        self.0.lock().get(voter).map(|outage| outage.since.elapsed())
+        self.0
+            .lock()
+            .get(voter)
+            .map(|outage| outage.since.elapsed())
     }
 
     pub(crate) fn forget(&self, voter: &VoterKey) {
@@ -168,9 +183,10 @@ impl UnreachableVoters {
         let mut lost = self.0.lock();
         match error {
             Some(error) => {
-                let outage = lost
-                    .entry(voter)
-                    .or_insert_with(|| Outage { since: Instant::now(), causes: BTreeSet::new() });
+                let outage = lost.entry(voter).or_insert_with(|| Outage {
+                    since: Instant::now(),
+                    causes: BTreeSet::new(),
+                });
                 if outage.causes.len() < MAX_CAUSES && outage.causes.insert(error.to_string()) {
                     tracing::warn!(%voter, %error, "another controller does not answer");
                 }
@@ -195,18 +211,30 @@ pub(crate) struct Network {
 
 impl Network {
     /// Sends a small message that is not openraft's.
-    pub(crate) async fn tell(&self, other: VoterKey, voter: &Voter, message: &Message) -> io::Result<Answer> {
-        let recipient = Recipient { cluster_id: self.cluster_id.clone(), voter: other };
+    pub(crate) async fn tell(
+        &self,
+        other: VoterKey,
+        voter: &Voter,
+        message: &Message,
+    ) -> io::Result<Answer> {
+        let recipient = Recipient {
+            cluster_id: self.cluster_id.clone(),
+            voter: other,
+        };
         let (bytes, _) = messages::encode(&recipient, message, now_ms())?;
         let endpoints = self.addresses.used(&other, voter);
         messages::decode_answer(
-            self.network.send(other.id, &endpoints, MessagePurpose::Election, bytes).await?,
+            self.network
+                .send(other.id, &endpoints, MessagePurpose::Election, bytes)
+                .await?,
         )
     }
 
     /// Waits until the connection that [`Network::tell`] uses is closed.
     pub(crate) async fn closed(&self, other: VoterKey, voter: &Voter) {
-        self.network.closed(other.id, &self.addresses.used(&other, voter)).await;
+        self.network
+            .closed(other.id, &self.addresses.used(&other, voter))
+            .await;
     }
 }
 
@@ -215,7 +243,10 @@ impl RaftNetworkFactory<Metadata> for Network {
 
     async fn new_client(&mut self, target: VoterKey, voter: &Voter) -> Peer {
         Peer {
-            recipient: Recipient { cluster_id: self.cluster_id.clone(), voter: target },
+            recipient: Recipient {
+                cluster_id: self.cluster_id.clone(),
+                voter: target,
+            },
             endpoints: self.addresses.of(&target, voter).to_vec(),
             addresses: self.addresses.clone(),
             lost: self.lost.clone(),
@@ -245,7 +276,12 @@ impl Peer {
     ) -> Result<(Answer, Option<LogId>), Unreachable<Metadata>> {
         let ask = async {
             let (bytes, last_sent) = messages::encode(&self.recipient, message, now_ms())?;
-            let newest = self.addresses.newest.lock().get(&self.recipient.voter).cloned();
+            let newest = self
+                .addresses
+                .newest
+                .lock()
+                .get(&self.recipient.voter)
+                .cloned();
             let endpoints = newest.as_ref().unwrap_or(&self.endpoints);
             // openraft gives up on votes and heartbeats by itself. For the rest, its times are too short for a slow link.
             let limit = match purpose {
@@ -254,20 +290,25 @@ impl Peer {
                     self.request_timeout + transfer_time(bytes.len())
                 }
             };
-            let answer = self.network.send(self.recipient.voter.id, endpoints, purpose, bytes);
+            let answer = self
+                .network
+                .send(self.recipient.voter.id, endpoints, purpose, bytes);
             let answer = tokio::time::timeout(limit, answer)
                 .await
                 .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
             Ok((messages::decode_answer(answer)?, last_sent))
         };
         let answered: io::Result<_> = ask.await;
-        self.lost.note(self.recipient.voter, answered.as_ref().err());
+        self.lost
+            .note(self.recipient.voter, answered.as_ref().err());
         answered.map_err(|error| Unreachable::from_string(error.to_string()))
     }
 }
 
 fn unexpected(answer: &Answer) -> Unreachable<Metadata> {
-    Unreachable::from_string(format!("the answer belongs to another question: {answer:?}"))
+    Unreachable::from_string(format!(
+        "the answer belongs to another question: {answer:?}"
+    ))
 }
 
 impl RaftNetworkV2<Metadata> for Peer {
@@ -278,7 +319,11 @@ impl RaftNetworkV2<Metadata> for Peer {
         request: AppendEntriesRequest<Metadata>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Metadata>, RPCError<Metadata>> {
-        let purpose = if request.entries.is_empty() { MessagePurpose::Election } else { MessagePurpose::Log };
+        let purpose = if request.entries.is_empty() {
+            MessagePurpose::Election
+        } else {
+            MessagePurpose::Log
+        };
         let asked = self.ask(purpose, &Message::Append(request), &option).await;
         match asked.map_err(RPCError::Unreachable)? {
             (Answer::Append(AppendEntriesResponse::Success), Some(last_sent)) => {
@@ -294,7 +339,9 @@ impl RaftNetworkV2<Metadata> for Peer {
         request: VoteRequest<Metadata>,
         option: RPCOption,
     ) -> Result<VoteResponse<Metadata>, RPCError<Metadata>> {
-        let asked = self.ask(MessagePurpose::Election, &Message::Vote(request), &option).await;
+        let asked = self
+            .ask(MessagePurpose::Election, &Message::Vote(request), &option)
+            .await;
         match asked.map_err(RPCError::Unreachable)? {
             (Answer::Vote(response), _) => Ok(response),
             (other, _) => Err(RPCError::Unreachable(unexpected(&other))),
@@ -306,7 +353,13 @@ impl RaftNetworkV2<Metadata> for Peer {
         request: VoteRequest<Metadata>,
         option: RPCOption,
     ) -> Result<VoteResponse<Metadata>, RPCError<Metadata>> {
-        let asked = self.ask(MessagePurpose::Election, &Message::PreVote(request), &option).await;
+        let asked = self
+            .ask(
+                MessagePurpose::Election,
+                &Message::PreVote(request),
+                &option,
+            )
+            .await;
         match asked.map_err(RPCError::Unreachable)? {
             (Answer::Vote(response), _) => Ok(response),
             (other, _) => Err(RPCError::Unreachable(unexpected(&other))),
@@ -318,7 +371,13 @@ impl RaftNetworkV2<Metadata> for Peer {
         request: TransferLeaderRequest<Metadata>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Metadata>, RPCError<Metadata>> {
-        let asked = self.ask(MessagePurpose::Election, &Message::TransferLeader(request), &option).await;
+        let asked = self
+            .ask(
+                MessagePurpose::Election,
+                &Message::TransferLeader(request),
+                &option,
+            )
+            .await;
         match asked.map_err(RPCError::Unreachable)? {
             (Answer::TransferLeader { is_accepted: true }, _) => Ok(Ok(())),
             (other, _) => Err(RPCError::Unreachable(unexpected(&other))),
@@ -423,7 +482,9 @@ impl Quorum {
             _ if is_refused => without_vote(),
             Message::LastEntry => without_vote(),
             Message::Vote(request) => Answer::Vote(raft.vote(request).await.map_err(failed)?),
-            Message::PreVote(request) => Answer::Vote(raft.pre_vote(request).await.map_err(failed)?),
+            Message::PreVote(request) => {
+                Answer::Vote(raft.pre_vote(request).await.map_err(failed)?)
+            }
             Message::Append(request) => {
                 if request.vote.leader_id.term >= raft.metrics().borrow_watched().current_term {
                     self.contact().note_message();
@@ -439,13 +500,17 @@ impl Quorum {
             }
             Message::TransferLeader(request) => {
                 let accepted = raft.handle_transfer_leader(request).await.map_err(fatal)?;
-                Answer::TransferLeader { is_accepted: accepted.is_ok() }
+                Answer::TransferLeader {
+                    is_accepted: accepted.is_ok(),
+                }
             }
             Message::Run(id) if id == self.run_id() => Answer::SameRun,
             Message::Run(_) => return Err(Error::SecondRun(self.key().id)),
             Message::Moved(MovedVoter { key, endpoints }) => {
                 let moved = self.moved(key, endpoints).await;
-                Answer::Moved { is_accepted: moved.is_ok() }
+                Answer::Moved {
+                    is_accepted: moved.is_ok(),
+                }
             }
         };
         Ok(messages::encode_answer(&answer))
@@ -454,14 +519,16 @@ impl Quorum {
     /// Refuses to follow a voter that this one cannot reach itself: the brokers here could not reach it either. Another leader is
     /// elected then.
     fn check_sender(&self, message: &Message) -> Result<(), Error> {
-        let Some(vote) = message.vote() else { return Ok(()) };
+        let Some(vote) = message.vote() else {
+            return Ok(());
+        };
         let sender = vote.leader_id.voted_for;
         // A leader of an earlier term is told so.
         let is_old = vote.leader_id.term < self.raft().metrics().borrow_watched().current_term;
         match self.lost().since(&sender) {
-            Some(silence) if !is_old && silence > self.timers().fetch => {
-                Err(Error::Message(format!("it is from voter {sender}, which does not answer this one")))
-            }
+            Some(silence) if !is_old && silence > self.timers().fetch => Err(Error::Message(
+                format!("it is from voter {sender}, which does not answer this one"),
+            )),
             _ => Ok(()),
         }
     }
@@ -469,8 +536,18 @@ impl Quorum {
     async fn install(&self, vote: Vote, contents: Bytes) -> Result<Vote, Error> {
         let read = contents.clone();
         let decoded = blocking(&self.log().host().threads, move || snapshot::decode(read)).await;
-        let meta = decoded.map_err(|error| Error::Message(error.to_string()))?.meta;
-        let snapshot = SnapshotOf::<Metadata, SnapshotData> { meta, snapshot: contents };
-        Ok(self.raft().install_full_snapshot(vote, snapshot).await.map_err(fatal)?.vote)
+        let meta = decoded
+            .map_err(|error| Error::Message(error.to_string()))?
+            .meta;
+        let snapshot = SnapshotOf::<Metadata, SnapshotData> {
+            meta,
+            snapshot: contents,
+        };
+        Ok(self
+            .raft()
+            .install_full_snapshot(vote, snapshot)
+            .await
+            .map_err(fatal)?
+            .vote)
     }
 }

@@ -30,7 +30,9 @@ use metadata::{
     MetadataImage, Record,
     controller::{Decision, ElectionTimer, MAX_RECORDS_PER_REQUEST, Sessions},
 };
-use openraft::{Raft, RaftMetrics, ReadPolicy, async_runtime::watch::WatchReceiver as _, metrics::WaitError};
+use openraft::{
+    Raft, RaftMetrics, ReadPolicy, async_runtime::watch::WatchReceiver as _, metrics::WaitError,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
@@ -152,16 +154,36 @@ impl Quorum {
         Box::pin(Self::open_with_inner(config, timeouts))
     }
 
-    async fn open_with_inner(mut config: QuorumConfig, timeouts: QuorumTimeouts) -> Result<Self, Error> {
-        let key = VoterKey { id: config.node_id, directory: config.directory_id };
+    async fn open_with_inner(
+        mut config: QuorumConfig,
+        timeouts: QuorumTimeouts,
+    ) -> Result<Self, Error> {
+        let key = VoterKey {
+            id: config.node_id,
+            directory: config.directory_id,
+        };
         let (folder, former_voters) = crate::refetch::open(&mut config, key)?;
-        let OpenedFolder { key, snapshot, log, first, voters, has_kraft_version } = folder;
+        let OpenedFolder {
+            key,
+            snapshot,
+            log,
+            first,
+            voters,
+            has_kraft_version,
+        } = folder;
         config.directory_id = key.directory;
         identity::record(&config, &log)?;
         let dir = log.dir().to_owned();
         // Else nobody would be elected, for want of a place to write it down.
-        log.make_room(START_BYTES, true).await.map_err(|source| Error::Io { path: dir.clone(), source })?;
-        let snapshot_end = snapshot.as_ref().map_or(Offset::ZERO, |snapshot| snapshot.image.next_offset());
+        log.make_room(START_BYTES, true)
+            .await
+            .map_err(|source| Error::Io {
+                path: dir.clone(),
+                source,
+            })?;
+        let snapshot_end = snapshot
+            .as_ref()
+            .map_or(Offset::ZERO, |snapshot| snapshot.image.next_offset());
         let (machine, images) = StateMachine::new(log.clone(), snapshot);
         let timers = Timers::new(&config, timeouts);
         let raft_config = Arc::new(timers.raft_config(&config.cluster_id)?);
@@ -172,14 +194,19 @@ impl Quorum {
             network: config.network.clone(),
             request_timeout: timers.request,
         };
-        let raft = Raft::new(key, raft_config, network.clone(), log.clone(), machine).await.map_err(fatal)?;
+        let raft = Raft::new(key, raft_config, network.clone(), log.clone(), machine)
+            .await
+            .map_err(fatal)?;
         let is_new = log.log_end_offset() == Offset::ZERO;
         let is_standalone = voters.as_ref().is_some_and(|voters| voters.len() == 1);
-        let is_too_late =
-            match config.known_controllers.as_ref().filter(|_| config.joins && is_new && is_standalone) {
-                Some(known) => other_quorum::exists(&config, known).await?,
-                None => false,
-            };
+        let is_too_late = match config
+            .known_controllers
+            .as_ref()
+            .filter(|_| config.joins && is_new && is_standalone)
+        {
+            Some(known) => other_quorum::exists(&config, known).await?,
+            None => false,
+        };
         if is_too_late {
             tracing::warn!(
                 "the folder is formatted with --standalone, but the cluster has a quorum already; this controller joins it"
@@ -189,16 +216,38 @@ impl Quorum {
         if config.joins && former_voters.is_none() {
             tracing::info!(voter = %key, "this controller has no vote until it is added to the voters (kafka-metadata-quorum add-controller)");
         } else if is_new && !config.joins {
-            let alone = || BTreeMap::from([(key, Voter { endpoints: config.endpoints.clone() })]);
+            let alone = || {
+                BTreeMap::from([(
+                    key,
+                    Voter {
+                        endpoints: config.endpoints.clone(),
+                    },
+                )])
+            };
             let several = voters.filter(|voters| voters.len() > 1);
             let named = Some(config.static_voters()).filter(|named| !named.is_empty());
-            let initialized = raft.initialize(several.or(named).unwrap_or_else(alone)).await;
+            let initialized = raft
+                .initialize(several.or(named).unwrap_or_else(alone))
+                .await;
             initialized.map_err(|error| Error::Raft(error.to_string()))?;
         }
-        let parts = Parts { key, raft, log, images, network, timers, first, has_kraft_version, snapshot_end };
+        let parts = Parts {
+            key,
+            raft,
+            log,
+            images,
+            network,
+            timers,
+            first,
+            has_kraft_version,
+            snapshot_end,
+        };
         let found = u64::from(former_voters.is_some());
         let quorum = Self::run(parts, config, LastEntries::new(former_voters));
-        quorum.set_log_damage(LogDamage { found, is_unrepaired: false });
+        quorum.set_log_damage(LogDamage {
+            found,
+            is_unrepaired: false,
+        });
         Ok(quorum)
     }
 
@@ -223,7 +272,9 @@ impl Quorum {
     }
 
     async fn ready_inner(&self) -> Result<(), Error> {
-        self.wait_for_metadata().await.map_err(|error| self.cause_of(error))
+        self.wait_for_metadata()
+            .await
+            .map_err(|error| self.cause_of(error))
     }
 
     /// Names the cause of what failed because this member has stopped by itself.
@@ -236,18 +287,42 @@ impl Quorum {
     }
 
     async fn wait_for_metadata(&self) -> Result<(), Error> {
-        let Node { key, raft, config, log, .. } = &*self.0;
+        let Node {
+            key,
+            raft,
+            config,
+            log,
+            ..
+        } = &*self.0;
         if !config.joins {
             // Raft tells what the log says of the voters a moment after it has begun.
             let has_voters = |metrics: &RaftMetrics<Metadata>| {
-                metrics.membership_config.membership().nodes().next().is_some()
+                metrics
+                    .membership_config
+                    .membership()
+                    .nodes()
+                    .next()
+                    .is_some()
             };
-            drop(raft.wait(Some(config.start_timeout)).metrics(has_voters, "the voters").await);
+            drop(
+                raft.wait(Some(config.start_timeout))
+                    .metrics(has_voters, "the voters")
+                    .await,
+            );
         }
         let membership = self.stored_membership();
         let is_alone = !config.joins && is_sole_voter(membership.membership(), key);
-        let deadline = Instant::now() + if is_alone { config.start_timeout } else { PEER_TIMEOUT };
-        let timeout = if is_alone { config.start_timeout } else { REPORT_EVERY };
+        let deadline = Instant::now()
+            + if is_alone {
+                config.start_timeout
+            } else {
+                PEER_TIMEOUT
+            };
+        let timeout = if is_alone {
+            config.start_timeout
+        } else {
+            REPORT_EVERY
+        };
         loop {
             self.check_is_only_run().await?;
             match self.lead(timeout).await {
@@ -267,7 +342,9 @@ impl Quorum {
             }
             let has_features = |image: &Arc<MetadataImage>| image.features().next().is_some();
             let mut images = self.images();
-            if let Ok(Ok(_)) = tokio::time::timeout(LEADER_POLL, images.wait_for(has_features)).await {
+            if let Ok(Ok(_)) =
+                tokio::time::timeout(LEADER_POLL, images.wait_for(has_features)).await
+            {
                 break;
             }
             if Instant::now() >= deadline {
@@ -277,7 +354,8 @@ impl Quorum {
         self.wait_for_whole_log().await?;
         let fs = &*config.host.files;
         if let Some(aside) = import::unnumbered_aside(fs, log.dir())? {
-            self.restore_features(start::left_out_features(config, &aside)?).await?;
+            self.restore_features(start::left_out_features(config, &aside)?)
+                .await?;
             import::put_aside(fs, log.dir(), &aside)?;
         }
         Ok(())
@@ -291,15 +369,21 @@ impl Quorum {
         if others.iter().any(is_silent) {
             others.retain(is_silent);
         }
-        let others = others.into_iter().map(|voter| match voter.endpoints.first() {
-            Some(VoterEndpoint { host, port, .. }) => format!("{}@{}:{port}", voter.key.id, &**host),
-            None => voter.key.id.to_string(),
-        });
+        let others = others
+            .into_iter()
+            .map(|voter| match voter.endpoints.first() {
+                Some(VoterEndpoint { host, port, .. }) => {
+                    format!("{}@{}:{port}", voter.key.id, &**host)
+                }
+                None => voter.key.id.to_string(),
+            });
         others.collect::<Vec<_>>().join(",")
     }
 
     async fn write_first(&self) -> Result<(), Error> {
-        let Node { config, log, first, .. } = &*self.0;
+        let Node {
+            config, log, first, ..
+        } = &*self.0;
         if !self.is_leader() {
             return Ok(());
         }
@@ -318,7 +402,17 @@ impl Quorum {
     }
 
     fn run(parts: Parts, config: QuorumConfig, last_entries: LastEntries) -> Self {
-        let Parts { key, raft, log, images, network, timers, first, has_kraft_version, snapshot_end } = parts;
+        let Parts {
+            key,
+            raft,
+            log,
+            images,
+            network,
+            timers,
+            first,
+            has_kraft_version,
+            snapshot_end,
+        } = parts;
         let (proposals, receiver) = mpsc::channel(MAX_QUEUED_PROPOSALS);
         let sessions = Sessions::new(config.broker_session_timeout);
         let controller = Controller {
@@ -326,14 +420,22 @@ impl Quorum {
             log: log.clone(),
             images: images.clone(),
             proposals: receiver,
-            sessions: if config.is_broker { sessions.with_own_broker(config.node_id) } else { sessions },
+            sessions: if config.is_broker {
+                sessions.with_own_broker(config.node_id)
+            } else {
+                sessions
+            },
             elections: ElectionTimer::new(config.election_intervals),
             election_defaults: config.election_defaults,
             epoch: LeaderEpoch::NONE,
         };
         tokio::spawn(controller.run());
         let turn = Arc::new(Mutex::new(()));
-        let snapshots = Snapshots { raft: raft.clone(), log: log.clone(), turn };
+        let snapshots = Snapshots {
+            raft: raft.clone(),
+            log: log.clone(),
+            turn,
+        };
         let timer = SnapshotTimer {
             snapshots: snapshots.clone(),
             images: images.clone(),
@@ -379,7 +481,12 @@ impl Quorum {
             has_kraft_version,
         });
         tokio::spawn(voters::announce_address(Arc::downgrade(&node)));
-        if let Some(known) = node.config.known_controllers.clone().filter(|_| node.config.joins) {
+        if let Some(known) = node
+            .config
+            .known_controllers
+            .clone()
+            .filter(|_| node.config.joins)
+        {
             tokio::spawn(introduction::introduce(Arc::downgrade(&node), known));
         }
         Self(node)
@@ -389,17 +496,24 @@ impl Quorum {
     async fn restore_features(&self, levels: Vec<Record>) -> Result<(), Error> {
         let decided = self.decide(move |image: &MetadataImage| {
             let is_missing = |record: &Record| match record {
-                Record::FeatureLevel(level) => image.features().all(|(name, _)| *name != level.name),
+                Record::FeatureLevel(level) => {
+                    image.features().all(|(name, _)| *name != level.name)
+                }
                 _ => false,
             };
-            Ok(Decision { records: levels.into_iter().filter(is_missing).collect(), reply: () })
+            Ok(Decision {
+                records: levels.into_iter().filter(is_missing).collect(),
+                reply: (),
+            })
         });
         decided.await.map(drop)
     }
 
     /// With nobody to wait for, an election need not wait for a timeout either.
     async fn lead(&self, at_most: Duration) -> Result<(), Error> {
-        let Node { key, raft, images, .. } = &*self.0;
+        let Node {
+            key, raft, images, ..
+        } = &*self.0;
         let deadline = Instant::now() + at_most;
         let membership = self.stored_membership();
         let is_sole_voter = is_sole_voter(membership.membership(), key);
@@ -407,9 +521,14 @@ impl Quorum {
             raft.trigger().elect(false).await.map_err(fatal)?;
         }
         let has_leader = |metrics: &RaftMetrics<Metadata>| {
-            metrics.current_leader.is_some_and(|leader| !is_sole_voter || leader == *key)
+            metrics
+                .current_leader
+                .is_some_and(|leader| !is_sole_voter || leader == *key)
         };
-        let led = raft.wait(Some(at_most)).metrics(has_leader, "a leader").await;
+        let led = raft
+            .wait(Some(at_most))
+            .metrics(has_leader, "a leader")
+            .await;
         let led = led.map_err(|error| match error {
             WaitError::Timeout(..) => Error::NoLeader,
             WaitError::ShuttingDown => Error::Stopped,
@@ -428,7 +547,10 @@ impl Quorum {
         let decided = self.decide(move |image: &MetadataImage| {
             // Another start may have been here first.
             let is_new = image.features().next().is_none();
-            Ok(Decision { records: if is_new { records } else { Vec::new() }, reply: () })
+            Ok(Decision {
+                records: if is_new { records } else { Vec::new() },
+                reply: (),
+            })
         });
         decided.await.map(drop)
     }
@@ -481,7 +603,9 @@ impl Quorum {
 
     /// Returns the leader that openraft names, unless this follower has lost it.
     pub(crate) fn leader_in(&self, metrics: &RaftMetrics<Metadata>) -> Option<VoterKey> {
-        metrics.current_leader.filter(|_| !self.0.contact.absence().is_of(metrics.current_term))
+        metrics
+            .current_leader
+            .filter(|_| !self.0.contact.absence().is_of(metrics.current_term))
     }
 
     pub(crate) fn lost(&self) -> &UnreachableVoters {
@@ -498,7 +622,12 @@ impl Quorum {
 
     /// Returns the newest voters and learners, committed or not.
     pub(crate) fn stored_membership(&self) -> Arc<StoredMembership> {
-        self.0.raft.metrics().borrow_watched().membership_config.clone()
+        self.0
+            .raft
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .clone()
     }
 
     pub(crate) fn log(&self) -> &LogStore {
@@ -520,7 +649,10 @@ impl Quorum {
     /// Whether a message is meant for this voter.
     pub(crate) fn check_recipient(&self, recipient: &Recipient) -> Result<(), Error> {
         let Node { key, config, .. } = &*self.0;
-        let own = Recipient { cluster_id: config.cluster_id.clone(), voter: *key };
+        let own = Recipient {
+            cluster_id: config.cluster_id.clone(),
+            voter: *key,
+        };
         if *recipient == own {
             return Ok(());
         }
@@ -550,7 +682,9 @@ impl Quorum {
     /// An image that holds everything that was committed anywhere before the call.
     pub async fn linearizable(&self) -> Result<Arc<MetadataImage>, Error> {
         let confirmed = self.0.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
-        confirmed.map_err(|_| Error::NotLeader { leader: self.leader() })?;
+        confirmed.map_err(|_| Error::NotLeader {
+            leader: self.leader(),
+        })?;
         Ok(self.image())
     }
 
@@ -563,14 +697,26 @@ impl Quorum {
 
     /// The committed metadata, for those who need not know that it comes from here.
     pub fn feed(&self) -> MetadataFeed {
-        let LeaderView { other_controller, voter_set, .. } = &self.0.leader_view;
-        MetadataFeed::new(self.0.images.clone(), other_controller.clone(), voter_set.clone())
+        let LeaderView {
+            other_controller,
+            voter_set,
+            ..
+        } = &self.0.leader_view;
+        MetadataFeed::new(
+            self.0.images.clone(),
+            other_controller.clone(),
+            voter_set.clone(),
+        )
     }
 
     /// Returns the controllers that get the log, with or without a vote.
     pub fn members(&self) -> Vec<NodeId> {
         let membership = self.stored_membership();
-        membership.membership().nodes().map(|(key, _)| key.id).collect()
+        membership
+            .membership()
+            .nodes()
+            .map(|(key, _)| key.id)
+            .collect()
     }
 
     /// Returns whether the voters can change.
@@ -581,7 +727,8 @@ impl Quorum {
     /// Returns the leading controller. `None` during an election, and if the leader refuses connections or was silent for the fetch
     /// timeout.
     pub fn leader(&self) -> Option<NodeId> {
-        self.leader_in(&self.0.raft.metrics().borrow_watched()).map(|key| key.id)
+        self.leader_in(&self.0.raft.metrics().borrow_watched())
+            .map(|key| key.id)
     }
 
     /// Waits for the end of an election, but not longer than `at_most` and the election timeout. Returns at once if a leader is known.
@@ -593,7 +740,14 @@ impl Quorum {
 
     /// Waits until this node knows no leader, or stops.
     pub async fn leader_lost(&self) {
-        drop(self.0.leader_view.has_leader.clone().wait_for(|has_leader| !*has_leader).await);
+        drop(
+            self.0
+                .leader_view
+                .has_leader
+                .clone()
+                .wait_for(|has_leader| !*has_leader)
+                .await,
+        );
     }
 
     /// Whether this node leads the quorum. It steps down when no majority has responded for the fetch timeout.
@@ -618,7 +772,10 @@ impl Quorum {
     /// Whether so many voters do not answer that nobody can be elected.
     pub fn has_lost_majority(&self) -> bool {
         let voters = self.voter_keys();
-        let lost = voters.iter().filter(|voter| self.lost().since(voter).is_some()).count();
+        let lost = voters
+            .iter()
+            .filter(|voter| self.lost().since(voter).is_some())
+            .count();
         !voters.is_empty() && (voters.len() - lost) * 2 <= voters.len()
     }
 
@@ -647,22 +804,33 @@ impl Quorum {
     pub async fn decide_with_sessions<R, F>(&self, decide: F) -> Result<CommittedDecision<R>, Error>
     where
         R: Send + 'static,
-        F: FnOnce(&MetadataImage, &mut Sessions) -> Result<Decision<R>, metadata::Error> + Send + 'static,
+        F: FnOnce(&MetadataImage, &mut Sessions) -> Result<Decision<R>, metadata::Error>
+            + Send
+            + 'static,
     {
         let (proposal, answer) = proposal(|image, sessions| Ok(decide(image, sessions)?));
         self.ask(proposal, answer).await
     }
 
     /// Commits `records` if the log has not moved on since `expected_last_offset`.
-    pub async fn propose(&self, records: Vec<Record>, expected_last_offset: Offset) -> Result<Offset, Error> {
+    pub async fn propose(
+        &self,
+        records: Vec<Record>,
+        expected_last_offset: Offset,
+    ) -> Result<Offset, Error> {
         if records.len() > MAX_RECORDS_PER_REQUEST {
             return Err(Error::TooLarge(format!("{} records", records.len()).into()));
         }
         let (proposal, answer) = proposal(move |image, _| match image.last_offset() {
             actual if actual == expected_last_offset => Ok(Decision { records, reply: () }),
-            actual => Err(Error::Conflict { expected: expected_last_offset, actual }),
+            actual => Err(Error::Conflict {
+                expected: expected_last_offset,
+                actual,
+            }),
         });
-        self.ask(proposal, answer).await.map(|committed| committed.offset)
+        self.ask(proposal, answer)
+            .await
+            .map(|committed| committed.offset)
     }
 
     async fn ask<R>(
@@ -670,7 +838,11 @@ impl Quorum {
         proposal: crate::controller::Proposal,
         answer: oneshot::Receiver<Result<CommittedDecision<R>, Error>>,
     ) -> Result<CommittedDecision<R>, Error> {
-        self.0.proposals.send(proposal).await.map_err(|_| Error::Stopped)?;
+        self.0
+            .proposals
+            .send(proposal)
+            .await
+            .map_err(|_| Error::Stopped)?;
         answer.await.map_err(|_| Error::Stopped)?
     }
 
@@ -683,7 +855,10 @@ impl Quorum {
     pub async fn stopped(&self) -> Error {
         let has_stopped = |metrics: &RaftMetrics<Metadata>| metrics.running_state.is_err();
         match self.0.raft.wait(None).metrics(has_stopped, "the end").await {
-            Ok(RaftMetrics { running_state: Err(error), .. }) => self.cause_of(fatal(error)),
+            Ok(RaftMetrics {
+                running_state: Err(error),
+                ..
+            }) => self.cause_of(fatal(error)),
             _ => self.cause_of(Error::Stopped),
         }
     }
@@ -704,7 +879,10 @@ pub(crate) fn epoch_of(term: u64) -> LeaderEpoch {
     LeaderEpoch(i32::try_from(term).unwrap_or(i32::MAX))
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is what an error is mapped with")]
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "it is what an error is mapped with"
+)]
 pub(crate) fn fatal(error: openraft::errors::Fatal<Metadata>) -> Error {
     Error::Raft(error.to_string())
 }

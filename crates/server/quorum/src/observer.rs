@@ -81,8 +81,17 @@ impl ControllerAddresses {
     }
 
     fn none_leads(&self, last_failure: Option<transport::Error>) -> Error {
-        let asked = self.addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        Error::NoController { asked, after: self.start_timeout, source: last_failure }
+        let asked = self
+            .addresses
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ");
+        Error::NoController {
+            asked,
+            after: self.start_timeout,
+            source: last_failure,
+        }
     }
 }
 
@@ -111,21 +120,30 @@ impl Observer {
     }
 
     /// As [`Observer::start`], for controllers whose listener has TLS or SASL.
-    pub async fn start_with(config: ObserverConfig, credentials: Credentials) -> Result<Self, Error> {
+    pub async fn start_with(
+        config: ObserverConfig,
+        credentials: Credentials,
+    ) -> Result<Self, Error> {
         let dir = config.dir.join(LOG_DIR);
         let load = || {
             disk::make_folder(&*config.host.files, &dir)?;
             newest_checkpoint(&*config.host.files, &dir)
         };
-        let snapshot = load().map_err(|source| Error::Io { path: dir.clone(), source })?;
+        let snapshot = load().map_err(|source| Error::Io {
+            path: dir.clone(),
+            source,
+        })?;
         let reader = Reader {
             cluster_id: Text::from(config.cluster_id.clone()),
             node_id: config.node_id,
             directory_id: config.directory_id,
         };
-        let last_end = snapshot.as_ref().map_or(Offset::ZERO, |snapshot| snapshot.image.next_offset());
+        let last_end = snapshot
+            .as_ref()
+            .map_or(Offset::ZERO, |snapshot| snapshot.image.next_offset());
         let position = Position::new(reader, snapshot);
-        let (images, image_receiver) = watch::channel(Arc::new(MetadataImage::clone(position.image())));
+        let (images, image_receiver) =
+            watch::channel(Arc::new(MetadataImage::clone(position.image())));
         let (leader, leader_receiver) = watch::channel(None::<ControllerAt>);
         let (progress, progress_receiver) = watch::channel(Progress::default());
         let (voter_set, voter_set_receiver) = watch::channel(position.voter_set());
@@ -187,7 +205,10 @@ impl Observer {
     pub async fn stopped(&self) -> Error {
         let mut progress = self.progress.clone();
         match progress.wait_for(|progress| progress.ended.is_some()).await {
-            Ok(progress) => progress.ended.clone().map_or(Error::Stopped, Error::Observer),
+            Ok(progress) => progress
+                .ended
+                .clone()
+                .map_or(Error::Stopped, Error::Observer),
             Err(_) => Error::Stopped,
         }
     }
@@ -202,7 +223,10 @@ impl Observer {
 }
 
 /// Asks the controllers for the id of their cluster, until one answers.
-pub async fn find_cluster_id(node_id: NodeId, controllers: &ControllerAddresses) -> Result<String, Error> {
+pub async fn find_cluster_id(
+    node_id: NodeId,
+    controllers: &ControllerAddresses,
+) -> Result<String, Error> {
     find_cluster_id_with(node_id, controllers, Credentials::default()).await
 }
 
@@ -214,7 +238,10 @@ pub async fn find_cluster_id_with(
 ) -> Result<String, Error> {
     let dialer = controllers.dialer(node_id, credentials);
     let deadline = Instant::now() + controllers.start_timeout;
-    let request = DescribeClusterRequest { endpoint_type: CONTROLLERS, ..Default::default() };
+    let request = DescribeClusterRequest {
+        endpoint_type: CONTROLLERS,
+        ..Default::default()
+    };
     let mut search = Search::default();
     loop {
         let mut last_failure = None;

@@ -4,18 +4,26 @@
 //! serve an empty cluster. So it first asks the controllers in its settings, and joins them if they have a quorum. If it finds none and
 //! they call it later under its former directory id, it stops.
 use crate::{
-    ControllerAddresses, Error, Quorum, QuorumConfig, VoterKey, disk, introduction, log_store::is_sole_voter,
-    messages::Recipient, node::StopCause,
+    ControllerAddresses, Error, Quorum, QuorumConfig, VoterKey, disk, introduction,
+    log_store::is_sole_voter, messages::Recipient, node::StopCause,
 };
 use futures_util::future::join_all;
 
 /// Whether one of the `known` controllers belongs to a quorum of this cluster that has other nodes as voters.
-pub(crate) async fn exists(config: &QuorumConfig, known: &ControllerAddresses) -> Result<bool, Error> {
+pub(crate) async fn exists(
+    config: &QuorumConfig,
+    known: &ControllerAddresses,
+) -> Result<bool, Error> {
     let dialer = known.dialer(config.node_id, config.network.credentials());
-    let requests =
-        known.addresses.iter().map(|address| introduction::voters_at(&dialer, address, &config.cluster_id));
+    let requests = known
+        .addresses
+        .iter()
+        .map(|address| introduction::voters_at(&dialer, address, &config.cluster_id));
     let voters = join_all(requests).await;
-    Ok(voters.iter().flatten().any(|(voter, _)| voter.id != config.node_id))
+    Ok(voters
+        .iter()
+        .flatten()
+        .any(|(voter, _)| voter.id != config.node_id))
 }
 
 impl Quorum {
@@ -31,7 +39,10 @@ impl Quorum {
         let membership = self.stored_membership();
         let membership = membership.membership();
         let is_known = membership.nodes().any(|(node, _)| node.id == sender.id)
-            || self.image().controllers().any(|controller| controller.id == sender.id);
+            || self
+                .image()
+                .controllers()
+                .any(|controller| controller.id == sender.id);
         if is_sole_voter(membership, &key)
             && !is_known
             && self.set_stop_cause(StopCause::OtherQuorum(sender.id))
@@ -49,5 +60,8 @@ pub(crate) fn error(config: &QuorumConfig, caller: base::NodeId) -> Error {
          --standalone, and name the other controllers in controller.quorum.bootstrap.servers",
         config.cluster_id
     );
-    Error::Io { path: config.dir.clone(), source: disk::invalid(text) }
+    Error::Io {
+        path: config.dir.clone(),
+        source: disk::invalid(text),
+    }
 }

@@ -36,8 +36,12 @@ pub(crate) struct QuorumState {
 /// `None` if there is no such file.
 pub(crate) fn read(fs: &dyn FileSystem, dir: &Path) -> io::Result<Option<QuorumState>> {
     let path = dir.join(FILE_NAME);
-    let Some(contents) = files::read_if_exists(fs, &path)? else { return Ok(None) };
-    let state = std::str::from_utf8(&contents).map_err(Invalid::from).and_then(parse);
+    let Some(contents) = files::read_if_exists(fs, &path)? else {
+        return Ok(None);
+    };
+    let state = std::str::from_utf8(&contents)
+        .map_err(Invalid::from)
+        .and_then(parse);
     state.map(Some).map_err(|error| {
         let text = format!(
             "{} is damaged ({error}); nothing was changed; restore it from a backup, or remove it: a quorum of one voter does \
@@ -49,7 +53,12 @@ pub(crate) fn read(fs: &dyn FileSystem, dir: &Path) -> io::Result<Option<QuorumS
 }
 
 /// The vote is on disk when this returns. A full disk has room for it: that of the vote before.
-pub(crate) fn write(fs: &dyn FileSystem, dir: &Path, vote: &Vote, cluster_id: &str) -> io::Result<()> {
+pub(crate) fn write(
+    fs: &dyn FileSystem,
+    dir: &Path,
+    vote: &Vote,
+    cluster_id: &str,
+) -> io::Result<()> {
     let mut contents = format(vote, cluster_id)?;
     fill(&mut contents, ROOM + cluster_id.len());
     let path = dir.join(FILE_NAME);
@@ -58,7 +67,12 @@ pub(crate) fn write(fs: &dyn FileSystem, dir: &Path, vote: &Vote, cluster_id: &s
     {
         return overwrite(fs, &path, before.length, contents);
     }
-    match disk::replace(fs, &path, &dir.join("quorum-state.tmp"), contents.as_bytes()) {
+    match disk::replace(
+        fs,
+        &path,
+        &dir.join("quorum-state.tmp"),
+        contents.as_bytes(),
+    ) {
         Err(error) if disk::shortage(&error).is_some() => match fs.find(&path)? {
             Some(before) => overwrite(fs, &path, before.length, contents),
             None => Err(error),
@@ -69,12 +83,21 @@ pub(crate) fn write(fs: &dyn FileSystem, dir: &Path, vote: &Vote, cluster_id: &s
 
 /// Writes over the old text and never shortens the file, so that it is one write within one sector of the disk. A file that is too
 /// short gets its spaces first: if the disk has no room for them, the old vote is still whole.
-fn overwrite(fs: &dyn FileSystem, path: &Path, length: u64, mut contents: String) -> io::Result<()> {
+fn overwrite(
+    fs: &dyn FileSystem,
+    path: &Path,
+    length: u64,
+    mut contents: String,
+) -> io::Result<()> {
     let length = usize::try_from(length).unwrap_or(0);
     fill(&mut contents, length);
     let file = fs.open(path, Access::Existing)?;
     let spaces = " ".repeat(contents.len() - length);
-    files::write_all_at(&*file, &mut [IoSlice::new(spaces.as_bytes())], length as u64)?;
+    files::write_all_at(
+        &*file,
+        &mut [IoSlice::new(spaces.as_bytes())],
+        length as u64,
+    )?;
     files::write_all_at(&*file, &mut [IoSlice::new(contents.as_bytes())], 0)?;
     if planted!(VoteNotSynced) {
         return Ok(());
@@ -89,7 +112,11 @@ fn fill(text: &mut String, length: usize) {
 fn format(vote: &Vote, cluster_id: &str) -> io::Result<String> {
     let voted_for = vote.leader_id.voted_for;
     let epoch = i32::try_from(vote.leader_id.term).map_err(invalid)?;
-    let leader_id = if vote.committed { voted_for.id } else { NodeId::NONE };
+    let leader_id = if vote.committed {
+        voted_for.id
+    } else {
+        NodeId::NONE
+    };
     let state = json!({
         "leaderId": leader_id.0,
         "leaderEpoch": epoch,
@@ -124,14 +151,29 @@ fn parse(text: &str) -> Result<QuorumState, Invalid> {
     let (leader, voted) = (id("leaderId")?, id("votedId")?);
     let cluster_id = state[CLUSTER_ID].as_str().map(str::to_owned);
     if voted < 0 || version == WITHOUT_DIRECTORIES {
-        return Ok(QuorumState { vote: None, cluster_id });
+        return Ok(QuorumState {
+            vote: None,
+            cluster_id,
+        });
     }
     let term = u64::try_from(id("leaderEpoch")?).map_err(|_| Invalid::Field("leaderEpoch"))?;
-    let directory = state["votedDirectoryId"].as_str().and_then(|text| text.parse::<TopicId>().ok());
+    let directory = state["votedDirectoryId"]
+        .as_str()
+        .and_then(|text| text.parse::<TopicId>().ok());
     let directory = directory.ok_or(Invalid::Field("votedDirectoryId"))?.0;
-    let key = VoterKey { id: NodeId(voted), directory };
-    let vote = if leader == voted { Vote::new_committed(term, key) } else { Vote::new(term, key) };
-    Ok(QuorumState { vote: Some(vote), cluster_id })
+    let key = VoterKey {
+        id: NodeId(voted),
+        directory,
+    };
+    let vote = if leader == voted {
+        Vote::new_committed(term, key)
+    } else {
+        Vote::new(term, key)
+    };
+    Ok(QuorumState {
+        vote: Some(vote),
+        cluster_id,
+    })
 }
 
 #[cfg(test)]
@@ -141,14 +183,20 @@ mod tests {
     use uuid::Uuid;
 
     fn state(vote: Vote) -> QuorumState {
-        QuorumState { vote: Some(vote), cluster_id: Some("c".to_owned()) }
+        QuorumState {
+            vote: Some(vote),
+            cluster_id: Some("c".to_owned()),
+        }
     }
 
     #[test]
     fn a_vote_is_read_as_it_was_written() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(read(&OsFileSystem, dir.path()).unwrap(), None);
-        let key = VoterKey { id: NodeId(3), directory: Uuid::from_u128(77) };
+        let key = VoterKey {
+            id: NodeId(3),
+            directory: Uuid::from_u128(77),
+        };
         for vote in [Vote::new(5, key), Vote::new_committed(6, key)] {
             write(&OsFileSystem, dir.path(), &vote, "c").unwrap();
             assert_eq!(read(&OsFileSystem, dir.path()).unwrap(), Some(state(vote)));
@@ -159,7 +207,10 @@ mod tests {
     fn a_full_disk_takes_a_vote_as_well() {
         let (fs, dir) = (MemoryFileSystem::new(), Path::new("/disk"));
         fs.create_folder(dir).unwrap();
-        let key = VoterKey { id: NodeId(3), directory: Uuid::from_u128(77) };
+        let key = VoterKey {
+            id: NodeId(3),
+            directory: Uuid::from_u128(77),
+        };
         write(&fs, dir, &Vote::new(1000, key), "c").unwrap();
         fs.limit_space(Some(fs.used_bytes()));
         for vote in [Vote::new(9, key), Vote::new_committed(12345, key)] {
@@ -173,10 +224,18 @@ mod tests {
     fn a_vote_without_room_leaves_the_one_before() {
         let (fs, dir) = (MemoryFileSystem::new(), Path::new("/disk"));
         fs.create_folder(dir).unwrap();
-        let key = VoterKey { id: NodeId(3), directory: Uuid::from_u128(77) };
+        let key = VoterKey {
+            id: NodeId(3),
+            directory: Uuid::from_u128(77),
+        };
         let before = Vote::new(9, key);
         // As older versions wrote it.
-        files::write_file(&fs, &dir.join(FILE_NAME), format(&before, "c").unwrap().as_bytes()).unwrap();
+        files::write_file(
+            &fs,
+            &dir.join(FILE_NAME),
+            format(&before, "c").unwrap().as_bytes(),
+        )
+        .unwrap();
         fs.limit_space(Some(fs.used_bytes() + 1));
         assert!(write(&fs, dir, &Vote::new(10, key), "c").is_err());
         assert_eq!(read(&fs, dir).unwrap(), Some(state(before)));
@@ -184,13 +243,28 @@ mod tests {
 
     #[test]
     fn the_text_is_kafkas() {
-        let key = VoterKey { id: NodeId(1), directory: Uuid::from_u128(1) };
+        let key = VoterKey {
+            id: NodeId(1),
+            directory: Uuid::from_u128(1),
+        };
         let text = r#"{"leaderId":-1,"leaderEpoch":2,"votedId":1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAQ","data_version":1,"cluster_id":"c"}"#;
         assert_eq!(format(&Vote::new(2, key), "c").unwrap(), text);
         let nobody = r#"{"leaderId":1,"leaderEpoch":2,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}"#;
-        assert_eq!(parse(nobody).unwrap(), QuorumState { vote: None, cluster_id: None });
+        assert_eq!(
+            parse(nobody).unwrap(),
+            QuorumState {
+                vote: None,
+                cluster_id: None
+            }
+        );
         let without_directories = r#"{"clusterId":"","leaderId":1,"leaderEpoch":2,"votedId":1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}"#;
-        assert_eq!(parse(without_directories).unwrap(), QuorumState { vote: None, cluster_id: None });
+        assert_eq!(
+            parse(without_directories).unwrap(),
+            QuorumState {
+                vote: None,
+                cluster_id: None
+            }
+        );
         for text in [
             "",
             "{}",
@@ -209,7 +283,10 @@ mod tests {
         for bytes in [&b"{\"leaderId\xff"[..], b""] {
             std::fs::write(&path, bytes).unwrap();
             let error = read(&OsFileSystem, dir.path()).unwrap_err().to_string();
-            assert!(error.contains(path.to_str().unwrap()) && error.contains("remove it"), "{error}");
+            assert!(
+                error.contains(path.to_str().unwrap()) && error.contains("remove it"),
+                "{error}"
+            );
         }
     }
 }

@@ -18,12 +18,17 @@ pub struct VoterKey {
 impl VoterKey {
     /// Returns the key that `controller.quorum.voters` gives this node.
     pub(crate) fn without_directory(self) -> Self {
-        Self { directory: Uuid::nil(), ..self }
+        Self {
+            directory: Uuid::nil(),
+            ..self
+        }
     }
 
     /// Returns this key if it is that of a member, or else the one without a directory if that is.
     pub(crate) fn in_membership(self, membership: &Membership) -> Option<Self> {
-        [self, self.without_directory()].into_iter().find(|key| membership.get_node(key).is_some())
+        [self, self.without_directory()]
+            .into_iter()
+            .find(|key| membership.get_node(key).is_some())
     }
 }
 
@@ -92,5 +97,8 @@ pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershi
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Metadata>;
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
-    LogId { leader_id: CommittedLeader::new(term), index }
+    LogId {
+        leader_id: CommittedLeader::new(term),
+        index,
+    }
 }

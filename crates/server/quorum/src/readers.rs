@@ -23,12 +23,20 @@ impl Readers {
     pub(crate) fn note(&mut self, key: VoterKey, offset: Offset, end: Offset, now_ms: i64) {
         let before = self.0.get(&key).map_or(-1, |reader| reader.caught_up_at_ms);
         let caught_up_at_ms = if offset >= end { now_ms } else { before };
-        self.0.insert(key, Reader { offset, read_at_ms: now_ms, caught_up_at_ms });
+        self.0.insert(
+            key,
+            Reader {
+                offset,
+                read_at_ms: now_ms,
+                caught_up_at_ms,
+            },
+        );
     }
 
     /// Returns those who have read lately.
     pub(crate) fn list(&mut self, now_ms: i64) -> Vec<(VoterKey, Reader)> {
-        self.0.retain(|_, reader| now_ms - reader.read_at_ms < FORGOTTEN_AFTER_MS);
+        self.0
+            .retain(|_, reader| now_ms - reader.read_at_ms < FORGOTTEN_AFTER_MS);
         self.0.iter().map(|(key, reader)| (*key, *reader)).collect()
     }
 }
@@ -41,7 +49,10 @@ mod tests {
 
     #[test]
     fn readers_are_known_while_they_read() {
-        let key = |id| VoterKey { id: NodeId(id), directory: Uuid::nil() };
+        let key = |id| VoterKey {
+            id: NodeId(id),
+            directory: Uuid::nil(),
+        };
         let reader = |offset, read_at_ms, caught_up_at_ms| Reader {
             offset: Offset(offset),
             read_at_ms,
@@ -53,7 +64,16 @@ mod tests {
         readers.note(key(4), Offset(9), Offset(9), 200);
         readers.note(key(4), Offset(9), Offset(12), 300);
         readers.note(key(5), Offset(12), Offset(12), 400);
-        assert_eq!(readers.list(400), [(key(4), reader(9, 300, 200)), (key(5), reader(12, 400, 400))]);
-        assert_eq!(readers.list(300 + FORGOTTEN_AFTER_MS), [(key(5), reader(12, 400, 400))]);
+        assert_eq!(
+            readers.list(400),
+            [
+                (key(4), reader(9, 300, 200)),
+                (key(5), reader(12, 400, 400))
+            ]
+        );
+        assert_eq!(
+            readers.list(300 + FORGOTTEN_AFTER_MS),
+            [(key(5), reader(12, 400, 400))]
+        );
     }
 }

@@ -18,7 +18,8 @@ use base::{LeaderEpoch, NodeId, Offset};
 use bytes::Bytes;
 use host::{Host, files::Access};
 use openraft::{
-    async_runtime::watch::WatchReceiver as _, metrics::RaftServerMetrics, type_config::alias::WatchReceiverOf,
+    async_runtime::watch::WatchReceiver as _, metrics::RaftServerMetrics,
+    type_config::alias::WatchReceiverOf,
 };
 use std::{
     io::{self, ErrorKind},
@@ -98,7 +99,13 @@ impl Quorum {
         let metrics = self.raft().metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let leader = self.leader_in(&metrics);
-        let endpoints = |key| Some(self.addresses().of(&key, membership.get_node(&key)?).to_vec());
+        let endpoints = |key| {
+            Some(
+                self.addresses()
+                    .of(&key, membership.get_node(&key)?)
+                    .to_vec(),
+            )
+        };
         let endpoints = leader.and_then(endpoints);
         QuorumLeader {
             epoch: super::node::epoch_of(metrics.current_term),
@@ -133,20 +140,28 @@ impl Quorum {
             let is_late = Instant::now() >= deadline;
             if is_late || part != LogPart::Batches(Vec::new()) {
                 let high_watermark = if committed { end } else { Offset::NONE };
-                return Ok(LogRead { high_watermark, log_start_offset: log.log_start_offset(), part });
+                return Ok(LogRead {
+                    high_watermark,
+                    log_start_offset: log.log_start_offset(),
+                    part,
+                });
             }
             if let Ok(Err(_)) = timeout_at(deadline, images.changed()).await {
                 return Err(Error::Stopped);
             }
             if self.led_epoch()? != epoch {
-                return Err(Error::NotLeader { leader: self.leader() });
+                return Err(Error::NotLeader {
+                    leader: self.leader(),
+                });
             }
         }
     }
 
     /// Returns the epoch in which this member leads.
     fn led_epoch(&self) -> Result<LeaderEpoch, Error> {
-        let leader = self.raft().as_leader().map_err(|_| Error::NotLeader { leader: self.leader() })?;
+        let leader = self.raft().as_leader().map_err(|_| Error::NotLeader {
+            leader: self.leader(),
+        })?;
         Ok(super::node::epoch_of(leader.term()))
     }
 
@@ -162,11 +177,17 @@ impl Quorum {
         max_bytes: usize,
     ) -> Result<Option<SnapshotBytes>, Error> {
         let path = SnapshotId { end_offset, epoch }.path(self.log().dir());
-        let Host { files: fs, threads, .. } = self.log().host();
+        let Host {
+            files: fs, threads, ..
+        } = self.log().host();
         let (fs, file) = (fs.clone(), path.clone());
         let read = move || {
-            let Some(found) = fs.find(&file)? else { return Ok(None) };
-            let Some(left) = found.length.checked_sub(position) else { return Ok(None) };
+            let Some(found) = fs.find(&file)? else {
+                return Ok(None);
+            };
+            let Some(left) = found.length.checked_sub(position) else {
+                return Ok(None);
+            };
             let length = usize::try_from(left).unwrap_or(usize::MAX).min(max_bytes);
             let mut bytes = Vec::new();
             match fs.open(&file, Access::ReadOnly) {
@@ -174,9 +195,14 @@ impl Quorum {
                 Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
                 Err(error) => return Err(error),
             }
-            Ok(Some(SnapshotBytes { size: found.length, bytes: Bytes::from(bytes) }))
+            Ok(Some(SnapshotBytes {
+                size: found.length,
+                bytes: Bytes::from(bytes),
+            }))
         };
-        blocking(threads, read).await.map_err(|source| Error::Io { path, source })
+        blocking(threads, read)
+            .await
+            .map_err(|source| Error::Io { path, source })
     }
 }
 
@@ -196,7 +222,10 @@ pub(crate) fn watch_leader(
     own: VoterKey,
     network: &Network,
 ) -> (LeaderView, JoinHandle<()>) {
-    let (addresses, listener) = (network.addresses.clone(), network.network.listener().map(str::to_owned));
+    let (addresses, listener) = (
+        network.addresses.clone(),
+        network.network.listener().map(str::to_owned),
+    );
     let (has_leader, other_controller) = (watch::Sender::new(false), watch::Sender::new(None));
     let voter_set = watch::Sender::new(VoterSet::InSettings);
     let view = LeaderView {
@@ -211,10 +240,15 @@ pub(crate) fn watch_leader(
             let term = now.vote.leader_id.term;
             if let Some(leader) = now.current_leader {
                 let is_other = |known: (u64, VoterKey)| known.0 == term && known.1 != leader;
-                debug_assert!(!known.is_some_and(is_other), "two controllers lead in epoch {term}");
+                debug_assert!(
+                    !known.is_some_and(is_other),
+                    "two controllers lead in epoch {term}"
+                );
                 known = Some((term, leader));
             }
-            if membership.replace(now.membership_config.clone()).as_ref() != Some(&now.membership_config) {
+            if membership.replace(now.membership_config.clone()).as_ref()
+                != Some(&now.membership_config)
+            {
                 for (key, voter) in now.membership_config.membership().nodes() {
                     addresses.note(*key, voter.endpoints.clone());
                 }
@@ -249,25 +283,49 @@ fn other_leader(
 ) -> Option<ControllerAt> {
     let leader = metrics.current_leader.filter(|leader| *leader != own)?;
     let membership = metrics.membership_config.membership();
-    let listeners = membership.get_node(&own).map_or(&[][..], |voter| &voter.endpoints);
+    let listeners = membership
+        .get_node(&own)
+        .map_or(&[][..], |voter| &voter.endpoints);
     let endpoints = addresses.of(&leader, membership.get_node(&leader)?);
-    let is_shared = |endpoint: &&VoterEndpoint| listeners.iter().any(|own| own.listener == endpoint.listener);
-    let preferred = endpoints.iter().find(|endpoint| Some(&*endpoint.listener) == listener);
-    let endpoint = preferred.or(endpoints.iter().find(is_shared)).or(endpoints.first())?;
+    let is_shared = |endpoint: &&VoterEndpoint| {
+        listeners
+            .iter()
+            .any(|own| own.listener == endpoint.listener)
+    };
+    let preferred = endpoints
+        .iter()
+        .find(|endpoint| Some(&*endpoint.listener) == listener);
+    let endpoint = preferred
+        .or(endpoints.iter().find(is_shared))
+        .or(endpoints.first())?;
     Some(ControllerAt {
         id: leader.id,
         epoch: super::node::epoch_of(metrics.vote.leader_id.term),
-        address: Address { host: endpoint.host.to_string(), port: endpoint.port },
+        address: Address {
+            host: endpoint.host.to_string(),
+            port: endpoint.port,
+        },
     })
 }
 
-fn part(log: &LogStore, position: LogPosition, end: Offset, max_bytes: usize) -> Result<LogPart, Error> {
+fn part(
+    log: &LogStore,
+    position: LogPosition,
+    end: Offset,
+    max_bytes: usize,
+) -> Result<LogPart, Error> {
     let LogPosition { offset, last_epoch } = position;
-    let failed = |source: io::Error| Error::Io { path: log.dir().to_owned(), source };
+    let failed = |source: io::Error| Error::Io {
+        path: log.dir().to_owned(),
+        source,
+    };
     let snapshot = || {
         let newest = checkpoints::newest(&*log.host().files, log.dir()).map_err(failed)?;
         let newest = newest.ok_or_else(|| failed(ErrorKind::NotFound.into()))?;
-        Ok(LogPart::Snapshot { end_offset: newest.end_offset, epoch: newest.epoch })
+        Ok(LogPart::Snapshot {
+            end_offset: newest.end_offset,
+            epoch: newest.epoch,
+        })
     };
     if offset < log.log_start_offset() {
         return snapshot();
@@ -282,5 +340,7 @@ fn part(log: &LogStore, position: LogPosition, end: Offset, max_bytes: usize) ->
             Some(_) => {}
         }
     }
-    log.read(offset, end, max_bytes).map(LogPart::Batches).map_err(failed)
+    log.read(offset, end, max_bytes)
+        .map(LogPart::Batches)
+        .map_err(failed)
 }

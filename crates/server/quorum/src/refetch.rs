@@ -41,8 +41,13 @@ pub(crate) fn open(
         else {
             return Err(error);
         };
-        let to = asides(&dir).find(|path| !is_folder(&*fs, path)).expect("there is a free name");
-        set_aside(config, &dir, &to).map_err(|source| Error::Io { path: dir.clone(), source })?;
+        let to = asides(&dir)
+            .find(|path| !is_folder(&*fs, path))
+            .expect("there is a free name");
+        set_aside(config, &dir, &to).map_err(|source| Error::Io {
+            path: dir.clone(),
+            source,
+        })?;
         tracing::error!(damage, folder = %to.display(), "the metadata log is damaged and was set aside; the folder can be removed once this controller is ready");
         aside = Some(to);
     }
@@ -58,7 +63,11 @@ pub(crate) fn open(
         }
         None => false,
     };
-    let key = if was_static { key.without_directory() } else { key };
+    let key = if was_static {
+        key.without_directory()
+    } else {
+        key
+    };
     Ok((start::open_empty(config, key)?, voters))
 }
 
@@ -73,14 +82,23 @@ pub(crate) fn find_damage(fs: &dyn FileSystem, dir: &Path, cluster_id: &str) -> 
         }
         Ok((_, log)) => {
             // The ids of two clusters are random, and never so alike.
-            let other = log.cluster_id().filter(|other| other.len() == cluster_id.len())?;
-            let differences = other.bytes().zip(cluster_id.bytes()).filter(|(a, b)| a != b).count();
-            (differences == 1).then(|| format!("{} has the cluster id `{other}`", quorum_state::FILE_NAME))
+            let other = log
+                .cluster_id()
+                .filter(|other| other.len() == cluster_id.len())?;
+            let differences = other
+                .bytes()
+                .zip(cluster_id.bytes())
+                .filter(|(a, b)| a != b)
+                .count();
+            (differences == 1)
+                .then(|| format!("{} has the cluster id `{other}`", quorum_state::FILE_NAME))
         }
         // The rest is advice for a controller that is alone.
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            error.to_string().split("; nothing was changed").next().map(str::to_owned)
-        }
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => error
+            .to_string()
+            .split("; nothing was changed")
+            .next()
+            .map(str::to_owned),
         Err(_) => None,
     }
 }
@@ -95,36 +113,55 @@ fn is_folder(fs: &dyn FileSystem, path: &Path) -> bool {
 }
 
 fn has_other_voters(config: &QuorumConfig, dir: &Path) -> bool {
-    let is_ours = crate::import::is_kafkas(&*config.host.files, dir).is_ok_and(|is_kafkas| !is_kafkas);
+    let is_ours =
+        crate::import::is_kafkas(&*config.host.files, dir).is_ok_and(|is_kafkas| !is_kafkas);
     let voters = former_voters(config, dir).len();
     is_ours && (voters > 1 || voters == 0 && config.joins)
 }
 
 fn set_aside(config: &QuorumConfig, dir: &Path, to: &Path) -> io::Result<()> {
     let fs = &*config.host.files;
-    let vote = quorum_state::read(fs, dir).ok().flatten().and_then(|state| state.vote);
+    let vote = quorum_state::read(fs, dir)
+        .ok()
+        .flatten()
+        .and_then(|state| state.vote);
     disk::make_folder(fs, dir)?;
     fs.rename(dir, to)?;
     disk::make_folder(fs, dir)?;
-    let Some(Vote { leader_id, .. }) = vote else { return Ok(()) };
+    let Some(Vote { leader_id, .. }) = vote else {
+        return Ok(());
+    };
     let mut flushed = FlushedOffset::new(config.host.files.clone(), dir);
     flushed.set(Offset::ZERO);
     flushed.sync();
     // Not as committed: a leader without its log must not go on leading.
-    quorum_state::write(fs, dir, &Vote::new(leader_id.term, leader_id.voted_for), &config.cluster_id)
+    quorum_state::write(
+        fs,
+        dir,
+        &Vote::new(leader_id.term, leader_id.voted_for),
+        &config.cluster_id,
+    )
 }
 
 fn former_voters(config: &QuorumConfig, dir: &Path) -> FormerVoters {
     let Some(membership) = last_membership(&*config.host.files, dir) else {
         return config.static_voters();
     };
-    membership.voter_ids().filter_map(|key| Some((key, membership.get_node(&key)?.clone()))).collect_map()
+    membership
+        .voter_ids()
+        .filter_map(|key| Some((key, membership.get_node(&key)?.clone())))
+        .collect_map()
 }
 
 /// Returns the newest membership that can still be read, also behind damage.
 fn last_membership(fs: &dyn FileSystem, dir: &Path) -> Option<Membership> {
-    let snapshot = checkpoints::load(fs, dir).ok()?.newest.map(|(snapshot, _)| snapshot);
-    let start = snapshot.as_ref().map_or(Offset::ZERO, |snapshot| snapshot.image.next_offset());
+    let snapshot = checkpoints::load(fs, dir)
+        .ok()?
+        .newest
+        .map(|(snapshot, _)| snapshot);
+    let start = snapshot
+        .as_ref()
+        .map_or(Offset::ZERO, |snapshot| snapshot.image.next_offset());
     let mut last = snapshot.map(|snapshot| snapshot.meta.last_membership.membership().clone());
     for segment in segments::list(fs, dir).ok()? {
         let contents = fs.read(&segments::path(dir, segment)).ok()?.into();

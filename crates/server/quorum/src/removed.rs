@@ -22,11 +22,16 @@ impl Quorum {
     pub(crate) fn was_removed(&self, request: &VoteRequest<Metadata>) -> bool {
         let candidate = request.vote.leader_id.voted_for;
         let has_vote = self.voter_keys().contains(&candidate);
-        !has_vote && request.last_log_id.is_some() && request.last_log_id == self.log().last_log_id()
+        !has_vote
+            && request.last_log_id.is_some()
+            && request.last_log_id == self.log().last_log_id()
     }
 
     /// Looks after controllers without a vote. Only the leader does it.
-    pub(crate) async fn care_for_removed(&self, metrics: &RaftMetrics<Metadata>) -> Result<(), Error> {
+    pub(crate) async fn care_for_removed(
+        &self,
+        metrics: &RaftMetrics<Metadata>,
+    ) -> Result<(), Error> {
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<VoterKey> = membership.voter_ids().collect_set();
         if voters.contains(&self.key()) {
@@ -39,10 +44,21 @@ impl Quorum {
         Ok(())
     }
 
-    async fn forget_silent(&self, membership: &Membership, voters: &BTreeSet<VoterKey>) -> Result<(), Error> {
+    async fn forget_silent(
+        &self,
+        membership: &Membership,
+        voters: &BTreeSet<VoterKey>,
+    ) -> Result<(), Error> {
         let timeout = self.config().election_timeout * FORGOTTEN_AFTER;
-        let is_silent = |key: &VoterKey| self.lost().since(key).is_some_and(|silence| silence > timeout);
-        let others = membership.nodes().map(|(key, _)| *key).filter(|key| !voters.contains(key));
+        let is_silent = |key: &VoterKey| {
+            self.lost()
+                .since(key)
+                .is_some_and(|silence| silence > timeout)
+        };
+        let others = membership
+            .nodes()
+            .map(|(key, _)| *key)
+            .filter(|key| !voters.contains(key));
         let silent: BTreeSet<VoterKey> = others.filter(is_silent).collect_set();
         if silent.is_empty() {
             return Ok(());
@@ -51,8 +67,13 @@ impl Quorum {
             tracing::info!(%controller, "nothing more is sent to a controller that has no vote and does not answer");
         }
         let forgotten = ChangeMembers::RemoveNodes(silent.clone());
-        self.raft().change_membership(forgotten, true).await.map_err(failed)?;
-        silent.iter().for_each(|controller| self.lost().forget(controller));
+        self.raft()
+            .change_membership(forgotten, true)
+            .await
+            .map_err(failed)?;
+        silent
+            .iter()
+            .for_each(|controller| self.lost().forget(controller));
         Ok(())
     }
 
@@ -60,15 +81,25 @@ impl Quorum {
     ///
     /// # Errors
     /// [`Error::DuplicateVoter`] if another one has its id, and responds.
-    pub(crate) async fn take_back(&self, key: VoterKey, endpoints: Vec<VoterEndpoint>) -> Result<(), Error> {
+    pub(crate) async fn take_back(
+        &self,
+        key: VoterKey,
+        endpoints: Vec<VoterEndpoint>,
+    ) -> Result<(), Error> {
         let membership = self.stored_membership();
         let mut others = membership.membership().nodes().map(|(other, _)| *other);
-        if let Some(other) = others.find(|other| other.id == key.id && self.lost().since(other).is_none()) {
+        if let Some(other) =
+            others.find(|other| other.id == key.id && self.lost().since(other).is_none())
+        {
             return Err(Error::DuplicateVoter(other));
         }
         self.record_static_voter().await?;
         tracing::info!(controller = %key, "a controller without a vote gets the metadata log");
         self.lost().forget(&key);
-        self.raft().add_learner(key, Voter { endpoints }, false).await.map(drop).map_err(failed)
+        self.raft()
+            .add_learner(key, Voter { endpoints }, false)
+            .await
+            .map(drop)
+            .map_err(failed)
     }
 }

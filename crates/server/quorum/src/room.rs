@@ -35,7 +35,10 @@ impl SpaceBudget {
             Ok(free) => free,
             Err(error) => return Err(shortage(error).unwrap_or(Shortage::OpenFiles).into()),
         };
-        let logs = records.iter().filter(|record| matches!(record, Record::Partition(_))).count() as u64;
+        let logs = records
+            .iter()
+            .filter(|record| matches!(record, Record::Partition(_)))
+            .count() as u64;
         let needed = logs.saturating_mul(BYTES_OF_A_LOG);
         if *free < needed.saturating_add(MIN_FREE_BYTES) {
             return Err(Shortage::Room.into());
@@ -66,7 +69,9 @@ pub(crate) fn may_use_reserve(record: &Record) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use protocol::metadata_records::{ConfigRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+    use protocol::metadata_records::{
+        ConfigRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
+    };
 
     #[test]
     fn what_makes_room_is_possible_without_any() {
@@ -76,7 +81,11 @@ mod tests {
         let config = Record::from(ConfigRecord::default());
         let full = || Err(Shortage::Room.into());
         for (free, records, is_possible) in [
-            (Ok(MIN_FREE_BYTES + BYTES_OF_A_LOG), vec![topic.clone(), partition.clone()], true),
+            (
+                Ok(MIN_FREE_BYTES + BYTES_OF_A_LOG),
+                vec![topic.clone(), partition.clone()],
+                true,
+            ),
             (
                 Ok(MIN_FREE_BYTES + BYTES_OF_A_LOG),
                 vec![topic.clone(), partition.clone(), partition.clone()],
@@ -86,11 +95,23 @@ mod tests {
             (Ok(0), vec![removal.clone(), config.clone()], true),
             (full(), vec![removal], true),
             (full(), vec![config, topic], false),
-            (Err(Shortage::OpenFiles.into()), vec![partition.clone()], false),
-            (Err(io::ErrorKind::Other.into()), vec![partition.clone()], true),
+            (
+                Err(Shortage::OpenFiles.into()),
+                vec![partition.clone()],
+                false,
+            ),
+            (
+                Err(io::ErrorKind::Other.into()),
+                vec![partition.clone()],
+                true,
+            ),
         ] {
             let what = format!("{free:?} {records:?}");
-            assert_eq!(SpaceBudget::new(free).take(&records).is_ok(), is_possible, "{what}");
+            assert_eq!(
+                SpaceBudget::new(free).take(&records).is_ok(),
+                is_possible,
+                "{what}"
+            );
         }
         // Those that are decided together share what there is.
         let mut room = SpaceBudget::new(Ok(MIN_FREE_BYTES + BYTES_OF_A_LOG));

@@ -27,7 +27,10 @@ impl Quorum {
     pub fn scrub(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async {
             let log = self.log();
-            let failed = |source| Error::Io { path: log.dir().to_owned(), source };
+            let failed = |source| Error::Io {
+                path: log.dir().to_owned(),
+                source,
+            };
             let (fs, dir) = (log.host().files.clone(), log.dir().to_owned());
             let cluster_id = self.config().cluster_id.clone();
             let found = blocking(&log.host().threads, move || {
@@ -40,20 +43,33 @@ impl Quorum {
             });
             let damage = found.await.map_err(failed)?;
             let found = self.log_damage().found + u64::from(damage.is_some());
-            self.set_log_damage(LogDamage { found, is_unrepaired: damage.is_some() });
-            let Some(damage) = damage else { return Ok(false) };
+            self.set_log_damage(LogDamage {
+                found,
+                is_unrepaired: damage.is_some(),
+            });
+            let Some(damage) = damage else {
+                return Ok(false);
+            };
             tracing::error!(
                 damage,
                 "the scrubber has found damage in the metadata log; it is written anew from memory"
             );
             log.write_vote_again().await.map_err(failed)?;
             let (end, mut images) = (log.close_segment(), self.images());
-            let applied = async { images.wait_for(|image| image.next_offset() >= end).await.is_ok() };
+            let applied = async {
+                images
+                    .wait_for(|image| image.next_offset() >= end)
+                    .await
+                    .is_ok()
+            };
             if tokio::time::timeout(COMMIT_TIMEOUT, applied).await != Ok(true) {
                 return Err(Error::NoLeader);
             }
             self.snapshot_now().await?;
-            self.set_log_damage(LogDamage { found, is_unrepaired: false });
+            self.set_log_damage(LogDamage {
+                found,
+                is_unrepaired: false,
+            });
             Ok(true)
         })
     }

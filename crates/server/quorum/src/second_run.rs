@@ -2,7 +2,9 @@
 //!
 //! Together they could vote for two leaders in one term. So each of them asks for itself now and then, at the address where the others
 //! look for this controller. If another process answers, that one is the controller, and this one ends.
-use crate::{Error, Quorum, log_store::is_sole_voter, messages::Message, node::StopCause, raft_types::Voter};
+use crate::{
+    Error, Quorum, log_store::is_sole_voter, messages::Message, node::StopCause, raft_types::Voter,
+};
 use std::io;
 
 impl Quorum {
@@ -14,7 +16,10 @@ impl Quorum {
         let key = self.key();
         let membership = self.stored_membership();
         let membership = membership.membership();
-        let Some(voter) = membership.get_node(&key).filter(|_| !is_sole_voter(membership, &key)) else {
+        let Some(voter) = membership
+            .get_node(&key)
+            .filter(|_| !is_sole_voter(membership, &key))
+        else {
             return Ok(());
         };
         let message = Message::Run(self.run_id());

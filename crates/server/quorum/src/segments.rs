@@ -68,21 +68,29 @@ pub(crate) fn read(
     mut found: impl FnMut(LocatedBatch) -> io::Result<()>,
 ) -> io::Result<Log> {
     let base_offsets = list(fs, dir)?;
-    let mut log = Log { next_offset: known.start, ..Log::default() };
+    let mut log = Log {
+        next_offset: known.start,
+        ..Log::default()
+    };
     let mut epochs = LeaderEpoch::ZERO..=known.last_epoch.unwrap_or(LeaderEpoch(i32::MAX));
     for (index, &base_offset) in base_offsets.iter().enumerate() {
         let path = path(dir, base_offset);
         if base_offset > log.next_offset {
             let missing = what_is_missing(dir, &log);
-            let text =
-                format!("{} begins with offset {base_offset}, but {missing}; {RESTORE}", path.display());
+            let text = format!(
+                "{} begins with offset {base_offset}, but {missing}; {RESTORE}",
+                path.display()
+            );
             return Err(invalid(text));
         }
         let next_segment = base_offsets.get(index + 1).copied();
         let contents = Bytes::from(fs.read(&path)?);
         let length = contents.len() as u64;
         let scan = scan(&contents, base_offset, &mut epochs, &mut found)?;
-        log.segments.push(Segment { base_offset, size: scan.valid });
+        log.segments.push(Segment {
+            base_offset,
+            size: scan.valid,
+        });
         log.next_offset = log.next_offset.max(scan.next_offset);
         log.is_behind = scan.next_offset < log.next_offset;
         if scan.valid == length {
@@ -94,15 +102,23 @@ pub(crate) fn read(
             tracing::warn!(path = %path.display(), byte = scan.valid, "the metadata log is damaged where a snapshot has all that it said");
             continue;
         }
-        let may_be_torn = !known.is_clean && known.flushed.is_none_or(|flushed| scan.next_offset >= flushed);
-        if next_segment.is_none() && may_be_torn && whole_batches(&contents, scan.valid).next().is_none() {
+        let may_be_torn = !known.is_clean
+            && known
+                .flushed
+                .is_none_or(|flushed| scan.next_offset >= flushed);
+        if next_segment.is_none()
+            && may_be_torn
+            && whole_batches(&contents, scan.valid).next().is_none()
+        {
             log.is_torn = true;
             continue;
         }
         return Err(invalid(damaged(&path, &scan)));
     }
     match known.flushed {
-        Some(flushed) if log.next_offset < flushed => Err(invalid(lacks_its_end(dir, &log, flushed))),
+        Some(flushed) if log.next_offset < flushed => {
+            Err(invalid(lacks_its_end(dir, &log, flushed)))
+        }
         _ => Ok(log),
     }
 }
@@ -111,8 +127,16 @@ const RESTORE: &str = "nothing was changed; if other controllers vote, name them
                        this folder away; else restore the folder from a backup";
 
 fn damaged(path: &Path, scan: &Scan) -> String {
-    let Scan { valid, next_offset, why, .. } = scan;
-    let (path, flushed) = (path.display(), path.with_file_name(crate::flushed_offset::FILE_NAME));
+    let Scan {
+        valid,
+        next_offset,
+        why,
+        ..
+    } = scan;
+    let (path, flushed) = (
+        path.display(),
+        path.with_file_name(crate::flushed_offset::FILE_NAME),
+    );
     format!(
         "{path} is damaged at byte {valid}, where offset {next_offset} begins ({why}); {RESTORE}, or give up all changes of metadata \
          from that offset on: cut this file there (truncate -s {valid} {path}), and remove {} and any later segment",
@@ -159,7 +183,11 @@ fn scan(
     epochs: &mut RangeInclusive<LeaderEpoch>,
     found: &mut impl FnMut(LocatedBatch) -> io::Result<()>,
 ) -> io::Result<Scan> {
-    let mut scan = Scan { valid: 0, next_offset: base_offset, why: "a batch is cut off".to_owned() };
+    let mut scan = Scan {
+        valid: 0,
+        next_offset: base_offset,
+        why: "a batch is cut off".to_owned(),
+    };
     for batch in Batches::new(contents.clone()) {
         let fault = match &batch {
             Ok(batch) => fault(batch, scan.next_offset, epochs),
@@ -173,13 +201,21 @@ fn scan(
         scan.next_offset = header.next_offset();
         *epochs = header.partition_leader_epoch..=*epochs.end();
         let size = batch.bytes().len() as u64;
-        found(LocatedBatch { batch, segment: base_offset, position: scan.valid })?;
+        found(LocatedBatch {
+            batch,
+            segment: base_offset,
+            position: scan.valid,
+        })?;
         scan.valid += size;
     }
     Ok(scan)
 }
 
-fn fault(batch: &RecordBatch, expected: Offset, epochs: &RangeInclusive<LeaderEpoch>) -> Option<String> {
+fn fault(
+    batch: &RecordBatch,
+    expected: Offset,
+    epochs: &RangeInclusive<LeaderEpoch>,
+) -> Option<String> {
     let header = batch.header();
     let (offset, epoch) = (header.base_offset, header.partition_leader_epoch);
     if let Err(error) = batch.verify_crc() {
@@ -197,7 +233,8 @@ fn fault(batch: &RecordBatch, expected: Offset, epochs: &RangeInclusive<LeaderEp
 /// Returns the whole batches that begin anywhere from this byte on. A torn end has none.
 pub(crate) fn whole_batches(contents: &Bytes, from: u64) -> impl Iterator<Item = RecordBatch> {
     const MAGIC_AT: usize = 16;
-    let starts = usize::try_from(from).unwrap_or(usize::MAX)..contents.len().saturating_sub(HEADER_LEN);
+    let starts =
+        usize::try_from(from).unwrap_or(usize::MAX)..contents.len().saturating_sub(HEADER_LEN);
     starts
         .filter(|at| contents[at + MAGIC_AT] == MAGIC.cast_unsigned())
         .filter_map(|at| Batches::new(contents.slice(at..)).next()?.ok())
@@ -207,7 +244,10 @@ pub(crate) fn whole_batches(contents: &Bytes, from: u64) -> impl Iterator<Item =
 pub(crate) fn list(fs: &dyn FileSystem, dir: &Path) -> io::Result<Vec<Offset>> {
     let files = fs.list(dir)?;
     let base_offset = |name: &str| name.strip_suffix(".log")?.parse().ok().map(Offset);
-    let mut base_offsets: Vec<_> = files.iter().filter_map(|file| base_offset(&file.name)).collect();
+    let mut base_offsets: Vec<_> = files
+        .iter()
+        .filter_map(|file| base_offset(&file.name))
+        .collect();
     base_offsets.cold_sort();
     Ok(base_offsets)
 }
@@ -222,12 +262,23 @@ pub(crate) fn remove(fs: &dyn FileSystem, dir: &Path, base_offsets: &[Offset]) -
     for base_offset in base_offsets {
         files::remove_if_exists(fs, &path(dir, *base_offset))?;
     }
-    if base_offsets.is_empty() { Ok(()) } else { fs.sync_folder(dir) }
+    if base_offsets.is_empty() {
+        Ok(())
+    } else {
+        fs.sync_folder(dir)
+    }
 }
 
 /// Removes the last files of the log, so that a crash leaves one without a hole.
-pub(crate) fn remove_last(fs: &dyn FileSystem, dir: &Path, base_offsets: &[Offset]) -> io::Result<()> {
-    base_offsets.iter().rev().try_for_each(|base_offset| remove(fs, dir, &[*base_offset]))
+pub(crate) fn remove_last(
+    fs: &dyn FileSystem,
+    dir: &Path,
+    base_offsets: &[Offset],
+) -> io::Result<()> {
+    base_offsets
+        .iter()
+        .rev()
+        .try_for_each(|base_offset| remove(fs, dir, &[*base_offset]))
 }
 
 /// One batch, checked again.
@@ -239,7 +290,8 @@ pub(crate) fn read_batch(
     size: usize,
 ) -> io::Result<RecordBatch> {
     let mut bytes = Vec::new();
-    fs.open(&path(dir, segment), Access::ReadOnly)?.read_at(&mut bytes, size, position)?;
+    fs.open(&path(dir, segment), Access::ReadOnly)?
+        .read_at(&mut bytes, size, position)?;
     let batch = RecordBatch::parse(Bytes::from(bytes)).map_err(invalid)?;
     batch.verify_crc().map_err(invalid)?;
     Ok(batch)

@@ -45,7 +45,10 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     pub(crate) fn anchor(&self) -> Option<Anchor> {
         let last_log_id = self.meta.last_log_id?;
-        Some(Anchor { last_log_id, end_offset: self.image.next_offset() })
+        Some(Anchor {
+            last_log_id,
+            end_offset: self.image.next_offset(),
+        })
     }
 }
 
@@ -60,12 +63,21 @@ pub(crate) fn encode(snapshot: &Snapshot) -> io::Result<Bytes> {
         snapshot.meta.last_membership.log_id().is_none() && membership.voter_ids().next().is_some();
     if is_static {
         let record = entry::voters_record(&membership.voter_ids().collect_set(), membership);
-        fields.push((STATIC_VOTER_TAG, record.to_bytes(entry::VOTERS_VERSION).map_err(invalid)?));
+        fields.push((
+            STATIC_VOTER_TAG,
+            record.to_bytes(entry::VOTERS_VERSION).map_err(invalid)?,
+        ));
     }
     fields.extend(elections_field(&snapshot.image));
     let header = header_value(now_ms, &fields)?;
     let voters = Some(membership).filter(|_| !is_static);
-    encode_file(snapshot.image.epoch(), now_ms, &header, voters, &snapshot.image.to_records())
+    encode_file(
+        snapshot.image.epoch(),
+        now_ms,
+        &header,
+        voters,
+        &snapshot.image.to_records(),
+    )
 }
 
 /// As Kafka writes it at the beginning of a log: without what Raft here must know.
@@ -87,7 +99,12 @@ fn encode_file(
 ) -> io::Result<Bytes> {
     let mut file = Batcher::new(epoch);
     let mut header = file.next().control();
-    append_control(&mut header, now_ms, ControlType::SnapshotHeader, header_value)?;
+    append_control(
+        &mut header,
+        now_ms,
+        ControlType::SnapshotHeader,
+        header_value,
+    )?;
     if let Some(voters) = voters {
         append_control(
             &mut header,
@@ -101,7 +118,11 @@ fn encode_file(
     let mut batch = file.next();
     for record in records {
         let value = metadata::record::encode(record).map_err(invalid)?;
-        let record = NewRecord { timestamp: now_ms, value: Some(&value), ..NewRecord::default() };
+        let record = NewRecord {
+            timestamp: now_ms,
+            value: Some(&value),
+            ..NewRecord::default()
+        };
         batch.append(&record).map_err(invalid)?;
         if batch.uncompressed_size() >= BATCH_BYTES {
             file.push(batch);
@@ -126,11 +147,17 @@ struct Batcher {
 
 impl Batcher {
     fn new(epoch: LeaderEpoch) -> Self {
-        Self { contents: Vec::new(), next_offset: Offset::ZERO, epoch }
+        Self {
+            contents: Vec::new(),
+            next_offset: Offset::ZERO,
+            epoch,
+        }
     }
 
     fn next(&self) -> BatchBuilder {
-        BatchBuilder::new(Compression::None).base_offset(self.next_offset).partition_leader_epoch(self.epoch)
+        BatchBuilder::new(Compression::None)
+            .base_offset(self.next_offset)
+            .partition_leader_epoch(self.epoch)
     }
 
     fn push(&mut self, batch: BatchBuilder) {
@@ -146,12 +173,20 @@ fn append_control(
     value: &[u8],
 ) -> io::Result<()> {
     let key = control.to_key();
-    let record = NewRecord { timestamp: now_ms, key: Some(&key), value: Some(value), ..NewRecord::default() };
+    let record = NewRecord {
+        timestamp: now_ms,
+        key: Some(&key),
+        value: Some(value),
+        ..NewRecord::default()
+    };
     batch.append(&record).map_err(invalid)
 }
 
 /// Kafka's SnapshotHeaderRecord, version 0.
-fn header_value(last_contained_timestamp_ms: i64, tagged_fields: &[(u32, Bytes)]) -> io::Result<Vec<u8>> {
+fn header_value(
+    last_contained_timestamp_ms: i64,
+    tagged_fields: &[(u32, Bytes)],
+) -> io::Result<Vec<u8>> {
     let mut header = Vec::new();
     header.put_i16(0);
     header.put_i64(last_contained_timestamp_ms);
@@ -181,7 +216,15 @@ fn elections_field(image: &MetadataImage) -> Option<(u32, Bytes)> {
 fn read_election(reader: &mut Reader) -> Result<(TopicId, i32, UncleanElection), DecodeError> {
     let (topic, index) = (TopicId(reader.read_uuid()?), reader.read_i32()?);
     let (leader_epoch, timestamp_ms) = (LeaderEpoch(reader.read_i32()?), reader.read_i64()?);
-    Ok((topic, index, UncleanElection { leader_epoch, timestamp_ms, is_same_leader: reader.read_bool()? }))
+    Ok((
+        topic,
+        index,
+        UncleanElection {
+            leader_epoch,
+            timestamp_ms,
+            is_same_leader: reader.read_bool()?,
+        },
+    ))
 }
 
 fn put_raft(value: &mut Vec<u8>, snapshot: &Snapshot) -> io::Result<()> {
@@ -193,7 +236,10 @@ fn put_raft(value: &mut Vec<u8>, snapshot: &Snapshot) -> io::Result<()> {
 
 fn put_log_id(value: &mut Vec<u8>, id: Option<LogId>) -> io::Result<()> {
     let (term, index) = match id {
-        Some(id) => (id.leader_id.term.try_into().map_err(invalid)?, id.index.try_into().map_err(invalid)?),
+        Some(id) => (
+            id.leader_id.term.try_into().map_err(invalid)?,
+            id.index.try_into().map_err(invalid)?,
+        ),
         None => (-1, -1),
     };
     value.put_i64(term);
@@ -203,18 +249,32 @@ fn put_log_id(value: &mut Vec<u8>, id: Option<LogId>) -> io::Result<()> {
 
 fn read_log_id(reader: &mut Reader) -> Result<Option<LogId>, DecodeError> {
     let (term, index) = (reader.read_i64()?, reader.read_i64()?);
-    Ok(u64::try_from(term).ok().zip(u64::try_from(index).ok()).map(|(term, index)| log_id(term, index)))
+    Ok(u64::try_from(term)
+        .ok()
+        .zip(u64::try_from(index).ok())
+        .map(|(term, index)| log_id(term, index)))
 }
 
 pub(crate) fn decode(contents: Bytes) -> io::Result<Snapshot> {
     let mut reading = read_whole(contents)?;
-    let raft = reading.raft.ok_or_else(|| invalid("the snapshot has no header of ours"))?;
-    reading.voters.extend(raft.static_voter.map(|record| entry::take_voters(record, &mut reading.nodes)));
-    let membership =
-        Membership::new(reading.voters, reading.nodes).map_err(|error| invalid(error.to_string()))?;
+    let raft = reading
+        .raft
+        .ok_or_else(|| invalid("the snapshot has no header of ours"))?;
+    reading.voters.extend(
+        raft.static_voter
+            .map(|record| entry::take_voters(record, &mut reading.nodes)),
+    );
+    let membership = Membership::new(reading.voters, reading.nodes)
+        .map_err(|error| invalid(error.to_string()))?;
     let last_membership = StoredMembership::new(raft.membership, membership);
     let image = image_of(reading.records, reading.elections, raft.id)?;
-    Ok(Snapshot { image, meta: SnapshotMeta { last_log_id: raft.last_log_id, last_membership } })
+    Ok(Snapshot {
+        image,
+        meta: SnapshotMeta {
+            last_log_id: raft.last_log_id,
+            last_membership,
+        },
+    })
 }
 
 /// A checkpoint of a broker that is no voter: as Kafka writes it, without what Raft here must know.
@@ -236,16 +296,22 @@ pub(crate) fn decode_observed(contents: Bytes, id: SnapshotId) -> io::Result<Sna
     let reading = read_whole(contents)?;
     let voters = match reading.voters.is_empty() {
         true => Membership::default(),
-        false => {
-            Membership::new(reading.voters, reading.nodes).map_err(|error| invalid(error.to_string()))?
-        }
+        false => Membership::new(reading.voters, reading.nodes)
+            .map_err(|error| invalid(error.to_string()))?,
     };
     let image = image_of(reading.records, reading.elections, id)?;
-    let meta = SnapshotMeta { last_log_id: None, last_membership: StoredMembership::new(None, voters) };
+    let meta = SnapshotMeta {
+        last_log_id: None,
+        last_membership: StoredMembership::new(None, voters),
+    };
     Ok(Snapshot { image, meta })
 }
 
-fn image_of(records: Vec<Record>, elections: Elections, id: SnapshotId) -> io::Result<MetadataImage> {
+fn image_of(
+    records: Vec<Record>,
+    elections: Elections,
+    id: SnapshotId,
+) -> io::Result<MetadataImage> {
     let image = MetadataImage::from_snapshot(records.into_iter().map(Ok), id.end_offset, id.epoch);
     let mut image = image.map_err(|error: metadata::Error| invalid(error))?;
     for (topic, index, election) in elections {
@@ -305,10 +371,12 @@ impl ReadProgress {
             let record = record.map_err(invalid)?;
             let value = records.share(record.value.unwrap_or_default());
             if batch.header().is_control() {
-                let control = ControlType::from_key(record.key.unwrap_or_default()).map_err(invalid)?;
+                let control =
+                    ControlType::from_key(record.key.unwrap_or_default()).map_err(invalid)?;
                 self.control(control, value).map_err(invalid)?;
             } else {
-                self.records.push(metadata::record::decode(value).map_err(invalid)?);
+                self.records
+                    .push(metadata::record::decode(value).map_err(invalid)?);
             }
         }
         Ok(())
@@ -347,10 +415,17 @@ fn read_header(value: Bytes, elections: &mut Elections) -> Result<Option<RaftSta
         if tag != RAFT_TAG {
             return Ok(false);
         }
-        let id =
-            SnapshotId { end_offset: Offset(reader.read_i64()?), epoch: LeaderEpoch(reader.read_i32()?) };
+        let id = SnapshotId {
+            end_offset: Offset(reader.read_i64()?),
+            epoch: LeaderEpoch(reader.read_i32()?),
+        };
         raft = Some((id, read_log_id(reader)?, read_log_id(reader)?));
         Ok(true)
     })?;
-    Ok(raft.map(|(id, last_log_id, membership)| RaftState { id, last_log_id, membership, static_voter }))
+    Ok(raft.map(|(id, last_log_id, membership)| RaftState {
+        id,
+        last_log_id,
+        membership,
+        static_voter,
+    }))
 }

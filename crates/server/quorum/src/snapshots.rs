@@ -45,9 +45,18 @@ impl Snapshots {
         let saved = blocking(&self.log.host().threads, move || {
             let contents = snapshot::encode(&snapshot)?;
             let keep_from = checkpoints::save(&*fs, &dir, &snapshot, &contents)?;
-            Ok((SavedSnapshot { snapshot, contents: Some(contents) }, keep_from))
+            Ok((
+                SavedSnapshot {
+                    snapshot,
+                    contents: Some(contents),
+                },
+                keep_from,
+            ))
         });
-        let unwritten = |source| Error::Io { path: self.log.dir().to_owned(), source };
+        let unwritten = |source| Error::Io {
+            path: self.log.dir().to_owned(),
+            source,
+        };
         let (saved, keep_from) = saved.await.map_err(unwritten)?;
         tracing::info!(end_offset = %saved.snapshot.image.next_offset(), "took a metadata snapshot");
         self.log.keep_from(keep_from);
@@ -60,10 +69,19 @@ impl Snapshots {
         // What is on its way to another voter stays in the log until that voter has answered, which may take long.
         let purged = |metrics: &RaftMetrics<Metadata>| {
             let is_alone = metrics.membership_config.membership().nodes().count() == 1;
-            let reached = if is_alone { metrics.purged } else { metrics.snapshot };
+            let reached = if is_alone {
+                metrics.purged
+            } else {
+                metrics.snapshot
+            };
             metrics.running_state.is_err() || reached >= last_log_id
         };
-        let metrics = self.raft.wait(None).metrics(purged, "a snapshot").await.map_err(|_| Error::Stopped)?;
+        let metrics = self
+            .raft
+            .wait(None)
+            .metrics(purged, "a snapshot")
+            .await
+            .map_err(|_| Error::Stopped)?;
         metrics.running_state.map_err(fatal)
     }
 }
@@ -81,7 +99,11 @@ pub(crate) struct SnapshotTimer {
 
 impl SnapshotTimer {
     pub(crate) async fn run(mut self) {
-        let after = if self.after.is_zero() { NEVER } else { self.after.min(NEVER) };
+        let after = if self.after.is_zero() {
+            NEVER
+        } else {
+            self.after.min(NEVER)
+        };
         let mut due = Instant::now() + after;
         let mut not_before = Instant::now();
         loop {
@@ -90,7 +112,8 @@ impl SnapshotTimer {
             }
             let end = self.images.borrow_and_update().next_offset();
             let now = Instant::now();
-            let is_full = self.snapshots.log.unsnapshotted_bytes() >= self.after_bytes && now >= not_before;
+            let is_full =
+                self.snapshots.log.unsnapshotted_bytes() >= self.after_bytes && now >= not_before;
             let is_due = now >= due;
             if !is_full && !is_due {
                 continue;

@@ -55,10 +55,18 @@ pub fn owner(fs: &dyn FileSystem, dir: &Path) -> Result<Option<LogOwner>, Error>
             state => state?,
         };
         let vote = state.as_ref().and_then(|state| state.vote);
-        let directory_id = vote.map(|vote| vote.leader_id.voted_for.directory).filter(|id| !id.is_nil());
-        Ok(Some(LogOwner { cluster_id: state.and_then(|state| state.cluster_id), directory_id }))
+        let directory_id = vote
+            .map(|vote| vote.leader_id.voted_for.directory)
+            .filter(|id| !id.is_nil());
+        Ok(Some(LogOwner {
+            cluster_id: state.and_then(|state| state.cluster_id),
+            directory_id,
+        }))
     };
-    read().map_err(|source| Error::Io { path: dir.clone(), source })
+    read().map_err(|source| Error::Io {
+        path: dir.clone(),
+        source,
+    })
 }
 
 /// The metadata in a log directory, whoever wrote it; empty if there is none. Changes nothing.
@@ -67,13 +75,19 @@ pub fn owner(fs: &dyn FileSystem, dir: &Path) -> Result<Option<LogOwner>, Error>
 /// Where the metadata log cannot be read.
 pub fn read_image(fs: &dyn FileSystem, dir: &Path) -> Result<MetadataImage, Error> {
     let log = dir.join(LOG_DIR);
-    let failed = |source| Error::Io { path: log.clone(), source };
+    let failed = |source| Error::Io {
+        path: log.clone(),
+        source,
+    };
     let is_clean = files::exists(fs, &dir.join(CLEAN_SHUTDOWN));
     let log = match files::is_folder(fs, &log).map_err(failed)? {
         true => Some(log),
         false => import::newest_aside(fs, &log)?,
     };
-    log.map_or_else(|| Ok(MetadataImage::default()), |log| import::read_image(fs, &log, is_clean))
+    log.map_or_else(
+        || Ok(MetadataImage::default()),
+        |log| import::read_image(fs, &log, is_clean),
+    )
 }
 
 /// A folder that may be used.
@@ -92,7 +106,10 @@ pub(crate) struct OpenedFolder {
 pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder, Error> {
     let dir = config.dir.join(LOG_DIR);
     let fs = &*config.host.files;
-    let failed = |source| Error::Io { path: dir.clone(), source };
+    let failed = |source| Error::Io {
+        path: dir.clone(),
+        source,
+    };
     let is_there = |name| files::exists(fs, &config.dir.join(name));
     let is_clean = is_there(CLEAN_SHUTDOWN);
     let mut first = None;
@@ -108,7 +125,10 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
         return Err(failed(disk::invalid(text)));
     }
     let (mut loaded, mut recovered) = examine(fs, &dir, is_clean).map_err(failed)?;
-    let of_snapshot = loaded.newest.as_ref().map(|(snapshot, _)| &snapshot.meta.last_membership);
+    let of_snapshot = loaded
+        .newest
+        .as_ref()
+        .map(|(snapshot, _)| &snapshot.meta.last_membership);
     let membership = recovered.membership.as_ref().or(of_snapshot);
     let key = match membership.and_then(|stored| key.in_membership(stored.membership())) {
         Some(member) if crate::identity::may_be_static(fs, &dir)? => member,
@@ -122,27 +142,48 @@ pub(crate) fn open(config: &QuorumConfig, key: VoterKey) -> Result<OpenedFolder,
     disk::make_folder(fs, &dir).map_err(failed)?;
     // Several voters would each begin at the end of their own copy. They begin an empty log, and their leader writes its records.
     let is_alone = !config.joins && config.voters.len() <= 1;
-    if let Some(InitialContent { records, end: Some(end), .. }) =
-        first.take_if(|first| is_alone && first.end.is_some())
+    if let Some(InitialContent {
+        records,
+        end: Some(end),
+        ..
+    }) = first.take_if(|first| is_alone && first.end.is_some())
     {
         continue_at(config, key, records, end)?;
         (loaded, recovered) = examine(fs, &dir, false).map_err(failed)?;
     }
     let has_kraft_version = recovered.has_kraft_version || loaded.newest.is_some();
-    let log =
-        LogStore::open(&config.host, recovered, key, &config.cluster_id, roll_at(config), loaded.older_end);
+    let log = LogStore::open(
+        &config.host,
+        recovered,
+        key,
+        &config.cluster_id,
+        roll_at(config),
+        loaded.older_end,
+    );
     let log = log.map_err(failed)?;
     loaded.set_damaged_aside(fs);
     let mut snapshot = loaded.newest.map(|(snapshot, _)| snapshot);
-    if let Some(snapshot) =
-        snapshot.as_mut().filter(|snapshot| snapshot.meta.last_membership.log_id().is_none())
+    if let Some(snapshot) = snapshot
+        .as_mut()
+        .filter(|snapshot| snapshot.meta.last_membership.log_id().is_none())
     {
         // No record says where this voter listens, so the settings do.
         snapshot.meta.last_membership = sole_voter(config, key, None)?;
     }
-    let (first, voters) =
-        first.map_or((None, None), |InitialContent { records, voters, .. }| (Some(records), voters));
-    Ok(OpenedFolder { key, snapshot, log, first, voters, has_kraft_version })
+    let (first, voters) = first.map_or(
+        (None, None),
+        |InitialContent {
+             records, voters, ..
+         }| (Some(records), voters),
+    );
+    Ok(OpenedFolder {
+        key,
+        snapshot,
+        log,
+        first,
+        voters,
+        has_kraft_version,
+    })
 }
 
 /// Opens a folder without entries, for a log that other voters have begun.
@@ -151,10 +192,27 @@ pub(crate) fn open_empty(config: &QuorumConfig, key: VoterKey) -> Result<OpenedF
     let open = || {
         disk::make_folder(fs, &dir)?;
         let (_, recovered) = examine(fs, &dir, false)?;
-        LogStore::open(&config.host, recovered, key, &config.cluster_id, roll_at(config), Offset::ZERO)
+        LogStore::open(
+            &config.host,
+            recovered,
+            key,
+            &config.cluster_id,
+            roll_at(config),
+            Offset::ZERO,
+        )
     };
-    let log = open().map_err(|source| Error::Io { path: dir.clone(), source })?;
-    Ok(OpenedFolder { key, snapshot: None, log, first: None, voters: None, has_kraft_version: true })
+    let log = open().map_err(|source| Error::Io {
+        path: dir.clone(),
+        source,
+    })?;
+    Ok(OpenedFolder {
+        key,
+        snapshot: None,
+        log,
+        first: None,
+        voters: None,
+        has_kraft_version: true,
+    })
 }
 
 fn roll_at(config: &QuorumConfig) -> RollAt {
@@ -175,20 +233,45 @@ fn continue_at(
     let term = u64::try_from(end.epoch.0).unwrap_or(0);
     let last_log_id = Some(log_id(term, 0));
     let last_membership = sole_voter(config, key, last_log_id.filter(|_| end.has_voters))?;
-    let image = MetadataImage::from_snapshot(records.into_iter().map(Ok::<_, Error>), end.offset, end.epoch)?;
-    let snapshot = Snapshot { image, meta: SnapshotMeta { last_log_id, last_membership } };
+    let image = MetadataImage::from_snapshot(
+        records.into_iter().map(Ok::<_, Error>),
+        end.offset,
+        end.epoch,
+    )?;
+    let snapshot = Snapshot {
+        image,
+        meta: SnapshotMeta {
+            last_log_id,
+            last_membership,
+        },
+    };
     let write = || {
         checkpoints::save(fs, &dir, &snapshot, &snapshot::encode(&snapshot)?)?;
         // In this order: a vote without any entry would be taken for a log that was lost.
         quorum_state::write(fs, &dir, &Vote::new(term, key), &config.cluster_id)
     };
-    write().map_err(|source| Error::Io { path: dir.clone(), source })
+    write().map_err(|source| Error::Io {
+        path: dir.clone(),
+        source,
+    })
 }
 
-fn sole_voter(config: &QuorumConfig, key: VoterKey, entry: Option<LogId>) -> Result<StoredMembership, Error> {
-    let nodes = BTreeMap::from([(key, Voter { endpoints: config.endpoints.clone() })]);
+fn sole_voter(
+    config: &QuorumConfig,
+    key: VoterKey,
+    entry: Option<LogId>,
+) -> Result<StoredMembership, Error> {
+    let nodes = BTreeMap::from([(
+        key,
+        Voter {
+            endpoints: config.endpoints.clone(),
+        },
+    )]);
     let membership = Membership::new(vec![BTreeSet::from([key])], nodes);
-    Ok(StoredMembership::new(entry, membership.map_err(|error| Error::Raft(error.to_string()))?))
+    Ok(StoredMembership::new(
+        entry,
+        membership.map_err(|error| Error::Raft(error.to_string()))?,
+    ))
 }
 
 pub(crate) fn examine(
@@ -200,8 +283,12 @@ pub(crate) fn examine(
         return Ok((LoadedSnapshots::default(), RecoveredLog::empty(dir)));
     }
     let loaded = checkpoints::load(fs, dir)?;
-    let anchor = loaded.newest.as_ref().and_then(|(snapshot, _)| snapshot.anchor());
-    let recovered = RecoveredLog::read(fs, dir, anchor, is_clean).map_err(|error| loaded.explain(error))?;
+    let anchor = loaded
+        .newest
+        .as_ref()
+        .and_then(|(snapshot, _)| snapshot.anchor());
+    let recovered =
+        RecoveredLog::read(fs, dir, anchor, is_clean).map_err(|error| loaded.explain(error))?;
     // A crash can come between the first vote and the first entry.
     let had_entries = || {
         Ok::<_, io::Error>(
@@ -224,28 +311,42 @@ fn check_owner(
     recovered: &RecoveredLog,
 ) -> Result<(), Error> {
     let dir = config.dir.join(LOG_DIR);
-    let is_of_others = membership.is_some_and(|membership| membership.membership().get_node(&key).is_none());
+    let is_of_others =
+        membership.is_some_and(|membership| membership.membership().get_node(&key).is_none());
     // One that joins has the log from before it was let in, until it has all.
     if is_of_others && !config.joins {
-        return Err(Error::AnotherVoter { dir, this_node: key.to_string() });
+        return Err(Error::AnotherVoter {
+            dir,
+            this_node: key.to_string(),
+        });
     }
-    let is_alone =
-        membership.map_or(!config.joins, |membership| is_sole_voter(membership.membership(), &key));
+    let is_alone = membership.map_or(!config.joins, |membership| {
+        is_sole_voter(membership.membership(), &key)
+    });
     if !is_alone && !recovered.has_quorum_state() && recovered.has_followed() {
         let text = format!(
             "{} is missing: this voter may have voted for another controller, and does not know it any more; nothing was changed; \
              restore the file from a backup, or remove this folder and add the controller to the quorum anew",
             dir.join(quorum_state::FILE_NAME).display()
         );
-        return Err(Error::Io { path: dir, source: disk::invalid(text) });
+        return Err(Error::Io {
+            path: dir,
+            source: disk::invalid(text),
+        });
     }
-    if let Some(voted_for) = recovered.voted_for().filter(|voted_for| is_alone && *voted_for != key) {
+    if let Some(voted_for) = recovered
+        .voted_for()
+        .filter(|voted_for| is_alone && *voted_for != key)
+    {
         let text = format!(
             "{} has a vote for {voted_for}, but the only voter is {key}: it is damaged; nothing was changed; restore it from a \
              backup, or remove it: a quorum of one voter does without",
             dir.join(quorum_state::FILE_NAME).display()
         );
-        return Err(Error::Io { path: dir, source: disk::invalid(text) });
+        return Err(Error::Io {
+            path: dir,
+            source: disk::invalid(text),
+        });
     }
     match recovered.cluster_id() {
         Some(cluster_id) if cluster_id != config.cluster_id => {
@@ -254,7 +355,10 @@ fn check_owner(
                  cluster.id in meta.properties, which must be the same",
                 config.cluster_id
             );
-            Err(Error::Io { path: dir, source: disk::invalid(text) })
+            Err(Error::Io {
+                path: dir,
+                source: disk::invalid(text),
+            })
         }
         _ => Ok(()),
     }
@@ -277,27 +381,46 @@ pub(crate) fn first(
 ) -> Result<InitialContent, Error> {
     let (mut found, mut voters, mut end) = (None, None, None);
     if let Some(kafkas) = kafkas {
-        let key = VoterKey { id: config.node_id, directory: config.directory_id };
+        let key = VoterKey {
+            id: config.node_id,
+            directory: config.directory_id,
+        };
         let imported = import::read(&*config.host.files, kafkas, key, is_clean)?;
         found = Some(imported.records).filter(|records| !records.is_empty());
         (voters, end) = (imported.first_voters, imported.end);
     }
     if found.is_none() {
-        let unusable = |source| Error::Io { path: config.dir.clone(), source };
+        let unusable = |source| Error::Io {
+            path: config.dir.clone(),
+            source,
+        };
         found = bootstrap::read(&*config.host.files, &config.dir).map_err(unusable)?;
     }
     let records = match found {
         Some(found) => (config.adopt)(found, config.bootstrap.clone())?,
         None => config.bootstrap.clone(),
     };
-    Ok(InitialContent { records, voters, end })
+    Ok(InitialContent {
+        records,
+        voters,
+        end,
+    })
 }
 
 /// The levels of features in Kafka's log that this server can only keep, and that an earlier release left out when it took the
 /// log over.
-pub(crate) fn left_out_features(config: &QuorumConfig, kafkas: &Path) -> Result<Vec<Record>, Error> {
-    let key = VoterKey { id: config.node_id, directory: config.directory_id };
-    let adopted = (config.adopt)(import::read(&*config.host.files, kafkas, key, false)?.records, Vec::new())?;
+pub(crate) fn left_out_features(
+    config: &QuorumConfig,
+    kafkas: &Path,
+) -> Result<Vec<Record>, Error> {
+    let key = VoterKey {
+        id: config.node_id,
+        directory: config.directory_id,
+    };
+    let adopted = (config.adopt)(
+        import::read(&*config.host.files, kafkas, key, false)?.records,
+        Vec::new(),
+    )?;
     let is_other = |record: &Record| match record {
         Record::FeatureLevel(level) => *level.name != *feature::METADATA_VERSION,
         _ => false,

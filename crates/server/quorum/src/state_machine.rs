@@ -53,7 +53,17 @@ impl StateMachine {
             None => (MetadataImage::default(), None, StoredMembership::default()),
         };
         let (published, images) = watch::channel(Arc::new(image.clone()));
-        (Self { log, image, last_applied, membership, published, saved: None }, images)
+        (
+            Self {
+                log,
+                image,
+                last_applied,
+                membership,
+                published,
+                saved: None,
+            },
+            images,
+        )
     }
 
     fn publish(&self) {
@@ -62,7 +72,10 @@ impl StateMachine {
 
     fn apply_entry(&mut self, entry: &Entry) -> io::Result<ApplyResult> {
         let applied = match &entry.payload {
-            EntryPayload::Normal(MetadataBatch { kraft_version: Some(_), .. }) => Ok(()),
+            EntryPayload::Normal(MetadataBatch {
+                kraft_version: Some(_),
+                ..
+            }) => Ok(()),
             EntryPayload::Normal(batch) => self.apply_batch(batch),
             EntryPayload::Blank => Ok(()),
             EntryPayload::Membership(membership) => {
@@ -70,8 +83,13 @@ impl StateMachine {
                 Ok(())
             }
         };
-        let is_metadata =
-            matches!(entry.payload, EntryPayload::Normal(MetadataBatch { kraft_version: None, .. }));
+        let is_metadata = matches!(
+            entry.payload,
+            EntryPayload::Normal(MetadataBatch {
+                kraft_version: None,
+                ..
+            })
+        );
         if !is_metadata || applied.is_err() {
             self.image.skip_control_records(entry::record_count(entry));
         }
@@ -93,15 +111,25 @@ impl StateMachine {
             let record = metadata::record::decode(value.clone()).map_err(|error| refuse(&error))?;
             next.apply(&record).map_err(|error| refuse(&error))?;
         }
-        debug_assert_eq!(breach(&self.image, &next), None, "the controller has decided something wrong");
+        debug_assert_eq!(
+            breach(&self.image, &next),
+            None,
+            "the controller has decided something wrong"
+        );
         self.image = next;
         Ok(())
     }
 
     /// Everything up to now.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        let meta = SnapshotMeta { last_log_id: self.last_applied, last_membership: self.membership.clone() };
-        Snapshot { image: self.image.clone(), meta }
+        let meta = SnapshotMeta {
+            last_log_id: self.last_applied,
+            last_membership: self.membership.clone(),
+        };
+        Snapshot {
+            image: self.image.clone(),
+            meta,
+        }
     }
 
     pub(crate) fn hand_over(&mut self, saved: SavedSnapshot) {
@@ -142,10 +170,17 @@ impl RaftStateMachine<Metadata> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SavedSnapshot {
-        SavedSnapshot { snapshot: self.snapshot(), contents: None }
+        SavedSnapshot {
+            snapshot: self.snapshot(),
+            contents: None,
+        }
     }
 
-    async fn install_snapshot(&mut self, _: &SnapshotMeta, contents: SnapshotData) -> io::Result<()> {
+    async fn install_snapshot(
+        &mut self,
+        _: &SnapshotMeta,
+        contents: SnapshotData,
+    ) -> io::Result<()> {
         let installed = snapshot::decode(contents.clone())?;
         let (fs, dir) = (self.log.host().files.clone(), self.log.dir().to_owned());
         let save = move || {
@@ -164,8 +199,14 @@ impl RaftStateMachine<Metadata> for StateMachine {
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
         let (fs, dir) = (self.log.host().files.clone(), self.log.dir().to_owned());
-        let loaded = blocking(&self.log.host().threads, move || checkpoints::load(&*fs, &dir)).await?;
-        Ok(loaded.newest.map(|(snapshot, contents)| RaftSnapshot { meta: snapshot.meta, snapshot: contents }))
+        let loaded = blocking(&self.log.host().threads, move || {
+            checkpoints::load(&*fs, &dir)
+        })
+        .await?;
+        Ok(loaded.newest.map(|(snapshot, contents)| RaftSnapshot {
+            meta: snapshot.meta,
+            snapshot: contents,
+        }))
     }
 }
 
@@ -185,7 +226,10 @@ impl RaftSnapshotBuilder<Metadata> for SavedSnapshot {
             Some(contents) => contents,
             None => snapshot::encode(&self.snapshot)?,
         };
-        Ok(RaftSnapshot { meta: self.snapshot.meta.clone(), snapshot: contents })
+        Ok(RaftSnapshot {
+            meta: self.snapshot.meta.clone(),
+            snapshot: contents,
+        })
     }
 }
 

@@ -49,12 +49,17 @@ fn config(dir: &Path) -> QuorumConfig {
 }
 
 async fn start(dir: &Path) -> Quorum {
-    Quorum::start(config(dir)).await.expect("a quorum of one starts")
+    Quorum::start(config(dir))
+        .await
+        .expect("a quorum of one starts")
 }
 
 fn topic(number: u128) -> Record {
-    TopicRecord { name: Text::from(format!("topic-{number}")), topic_id: Uuid::from_u128(1000 + number) }
-        .into()
+    TopicRecord {
+        name: Text::from(format!("topic-{number}")),
+        topic_id: Uuid::from_u128(1000 + number),
+    }
+    .into()
 }
 
 fn setting(key: &str, value: &str) -> Record {
@@ -68,7 +73,9 @@ fn setting(key: &str, value: &str) -> Record {
 }
 
 async fn commit(quorum: &Quorum, records: Vec<Record>) -> Offset {
-    let decided = quorum.decide(move |_| Ok(Decision { records, reply: () })).await;
+    let decided = quorum
+        .decide(move |_| Ok(Decision { records, reply: () }))
+        .await;
     decided.expect("the records fit").offset
 }
 
@@ -82,15 +89,22 @@ fn log_dir(dir: &Path) -> PathBuf {
 }
 
 fn files(dir: &Path, suffix: &str) -> Vec<PathBuf> {
-    let all = fs::read_dir(log_dir(dir)).unwrap().map(|file| file.unwrap().path());
-    let mut files: Vec<_> = all.filter(|path| path.to_str().unwrap().ends_with(suffix)).collect();
+    let all = fs::read_dir(log_dir(dir))
+        .unwrap()
+        .map(|file| file.unwrap().path());
+    let mut files: Vec<_> = all
+        .filter(|path| path.to_str().unwrap().ends_with(suffix))
+        .collect();
     files.sort();
     files
 }
 
 /// Every file of the metadata log and what is in it.
 fn folder(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    files(dir, "").into_iter().map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+    files(dir, "")
+        .into_iter()
+        .map(|path| (path.clone(), fs::read(path).unwrap()))
+        .collect()
 }
 
 /// The folder as a kill at this moment would leave it.
@@ -110,7 +124,11 @@ const DISK: &str = "/disk";
 /// A machine with this disk, whose threads are tasks of the test.
 fn machine(disk: &MemoryFileSystem) -> Host {
     let threads = Threads::Simulated(Pace::new(|| Duration::ZERO));
-    Host { files: Arc::new(disk.clone()), threads, ..Host::default() }
+    Host {
+        files: Arc::new(disk.clone()),
+        threads,
+        ..Host::default()
+    }
 }
 
 /// The log alone, as after a kill.
@@ -118,9 +136,20 @@ fn open_log(dir: &Path, anchor: Option<Anchor>, bytes: u64) -> std::io::Result<L
     open_log_on(&Host::default(), dir, anchor, bytes)
 }
 
-fn open_log_on(host: &Host, dir: &Path, anchor: Option<Anchor>, bytes: u64) -> std::io::Result<LogStore> {
-    let key = VoterKey { id: NodeId(1), directory: Uuid::from_u128(1) };
-    let roll_at = RollAt { bytes, age_ms: i64::MAX };
+fn open_log_on(
+    host: &Host,
+    dir: &Path,
+    anchor: Option<Anchor>,
+    bytes: u64,
+) -> std::io::Result<LogStore> {
+    let key = VoterKey {
+        id: NodeId(1),
+        directory: Uuid::from_u128(1),
+    };
+    let roll_at = RollAt {
+        bytes,
+        age_ms: i64::MAX,
+    };
     let keep_from = anchor.map_or(Offset::ZERO, |anchor| anchor.end_offset);
     let recovered = RecoveredLog::read(&*host.files, dir, anchor, false)?;
     LogStore::open(host, recovered, key, "cluster", roll_at, keep_from)
@@ -132,7 +161,11 @@ fn log_end(dir: &Path) -> std::io::Result<Offset> {
 }
 
 fn endpoint() -> VoterEndpoint {
-    VoterEndpoint { listener: "CONTROLLER".into(), host: "localhost".into(), port: 9093 }
+    VoterEndpoint {
+        listener: "CONTROLLER".into(),
+        host: "localhost".into(),
+        port: 9093,
+    }
 }
 
 fn voters(ids: &[i32]) -> BTreeMap<VoterKey, VoterEndpoint> {
@@ -146,5 +179,8 @@ fn voters(ids: &[i32]) -> BTreeMap<VoterKey, VoterEndpoint> {
 /// Programs that use the former names must still compile.
 #[test]
 fn former_names_work() {
-    let _: crate::CommittedDecision<()> = crate::Committed { offset: base::Offset::ZERO, reply: () };
+    let _: crate::CommittedDecision<()> = crate::Committed {
+        offset: base::Offset::ZERO,
+        reply: (),
+    };
 }

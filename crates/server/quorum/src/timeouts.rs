@@ -36,7 +36,10 @@ impl QuorumTimeouts {
     /// Returns Kafka's defaults for an election timeout of one second, and their proportions for any other.
     pub fn for_election_timeout(election_timeout: Duration) -> Self {
         let twice = election_timeout.saturating_mul(2);
-        Self { fetch: twice, request: twice }
+        Self {
+            fetch: twice,
+            request: twice,
+        }
     }
 }
 
@@ -90,7 +93,9 @@ impl Timers {
             allow_log_reversion: Some(true),
             ..Config::default()
         };
-        config.validate().map_err(|error| Error::Raft(error.to_string()))
+        config
+            .validate()
+            .map_err(|error| Error::Raft(error.to_string()))
     }
 }
 
@@ -103,13 +108,23 @@ mod tests {
     /// From election timeout, backoff, fetch timeout and request timeout to the interval of heartbeats and openraft's three times.
     #[track_caller]
     fn check(settings: [u64; 4], expected: [u64; 4]) {
-        let [election_timeout, election_backoff_max, fetch, request] = settings.map(Duration::from_millis);
+        let [election_timeout, election_backoff_max, fetch, request] =
+            settings.map(Duration::from_millis);
         let config = QuorumConfig::new("x", NodeId(1), Uuid::nil(), "c");
-        let config = QuorumConfig { election_timeout, election_backoff_max, ..config };
+        let config = QuorumConfig {
+            election_timeout,
+            election_backoff_max,
+            ..config
+        };
         let timers = Timers::new(&config, QuorumTimeouts { fetch, request });
         let raft = timers.raft_config("c").expect("any times will do");
         let interval = u64::try_from(timers.heartbeat_interval.as_millis()).unwrap();
-        let found = [interval, raft.heartbeat_interval, raft.election_timeout_min, raft.election_timeout_max];
+        let found = [
+            interval,
+            raft.heartbeat_interval,
+            raft.election_timeout_min,
+            raft.election_timeout_max,
+        ];
         assert_eq!(found, expected);
     }
 

@@ -38,7 +38,11 @@ impl Quorum {
     ///
     /// # Errors
     /// [`Error::DuplicateVoter`] names the voter that has this id. If it has another directory, remove it first.
-    pub async fn add_voter(&self, key: VoterKey, endpoints: Vec<VoterEndpoint>) -> Result<(), Error> {
+    pub async fn add_voter(
+        &self,
+        key: VoterKey,
+        endpoints: Vec<VoterEndpoint>,
+    ) -> Result<(), Error> {
         self.add_voter_boxed(key, endpoints).await
     }
 
@@ -52,8 +56,16 @@ impl Quorum {
         Box::pin(self.add_voter_inner(key, endpoints))
     }
 
-    async fn add_voter_inner(&self, key: VoterKey, endpoints: Vec<VoterEndpoint>) -> Result<(), Error> {
-        if let Some(voter) = self.voter_keys().into_iter().find(|voter| voter.id == key.id) {
+    async fn add_voter_inner(
+        &self,
+        key: VoterKey,
+        endpoints: Vec<VoterEndpoint>,
+    ) -> Result<(), Error> {
+        if let Some(voter) = self
+            .voter_keys()
+            .into_iter()
+            .find(|voter| voter.id == key.id)
+        {
             return Err(Error::DuplicateVoter(voter));
         }
         self.settle().await?;
@@ -64,15 +76,21 @@ impl Quorum {
         // A controller that lost its disk was removed before, and still got the log under its old directory.
         let membership = self.stored_membership();
         let nodes = membership.membership().nodes().map(|(node, _)| *node);
-        let earlier: BTreeSet<VoterKey> =
-            nodes.filter(|node| node.id == key.id && *node != key).collect_set();
+        let earlier: BTreeSet<VoterKey> = nodes
+            .filter(|node| node.id == key.id && *node != key)
+            .collect_set();
         if !earlier.is_empty() {
-            raft.change_membership(ChangeMembers::RemoveNodes(earlier), true).await.map_err(failed)?;
+            raft.change_membership(ChangeMembers::RemoveNodes(earlier), true)
+                .await
+                .map_err(failed)?;
         }
         raft.add_learner(key, voter, true).await.map_err(failed)?;
         self.settle().await?;
         let voters = ChangeMembers::AddVoterIds(BTreeSet::from([key]));
-        raft.change_membership(voters, true).await.map(drop).map_err(failed)
+        raft.change_membership(voters, true)
+            .await
+            .map(drop)
+            .map_err(failed)
     }
 
     /// Takes the vote of a controller away. If that is the leader, another one is elected afterwards. The node still gets the log, as it may
@@ -92,31 +110,51 @@ impl Quorum {
     async fn remove_voter_inner(&self, key: VoterKey) -> Result<(), Error> {
         let (key, voters) = (self.member_key(key), self.voter_keys());
         if !voters.contains(&key) {
-            if self.stored_membership().membership().get_node(&key).is_none() {
+            if self
+                .stored_membership()
+                .membership()
+                .get_node(&key)
+                .is_none()
+            {
                 return Err(Error::UnknownVoter(key));
             }
             let forgotten = ChangeMembers::RemoveNodes(BTreeSet::from([key]));
-            return self.raft().change_membership(forgotten, true).await.map(drop).map_err(failed);
+            return self
+                .raft()
+                .change_membership(forgotten, true)
+                .await
+                .map(drop)
+                .map_err(failed);
         }
         if voters.len() == 1 {
             return Err(Error::LastVoter(key));
         }
         self.settle().await?;
         let removed = ChangeMembers::RemoveVoters(BTreeSet::from([key]));
-        self.raft().change_membership(removed, true).await.map_err(failed)?;
+        self.raft()
+            .change_membership(removed, true)
+            .await
+            .map_err(failed)?;
         if key == self.key() {
-            self.resign(voters.into_iter().filter(|voter| *voter != key).collect()).await?;
+            self.resign(voters.into_iter().filter(|voter| *voter != key).collect())
+                .await?;
         }
         Ok(())
     }
 
     /// Waits until an earlier change is committed. The leader also makes some by itself, such as to write an address down.
     async fn settle(&self) -> Result<(), Error> {
-        self.raft().as_leader().map_err(|_| Error::NotLeader { leader: self.leader() })?;
+        self.raft().as_leader().map_err(|_| Error::NotLeader {
+            leader: self.leader(),
+        })?;
         let is_settled = |metrics: &RaftMetrics<Metadata>| {
             metrics.membership_config == metrics.committed_membership_config
         };
-        let settled = self.raft().wait(Some(SETTLE_TIMEOUT)).metrics(is_settled, "an earlier change").await;
+        let settled = self
+            .raft()
+            .wait(Some(SETTLE_TIMEOUT))
+            .metrics(is_settled, "an earlier change")
+            .await;
         settled.map(drop).map_err(|_| Error::Unknown)
     }
 
@@ -125,8 +163,14 @@ impl Quorum {
         let raft = self.raft();
         let deadline = Instant::now() + RESIGN_TIMEOUT;
         while raft.is_leader() && Instant::now() < deadline {
-            let progress = raft.metrics().borrow_watched().replication.clone().unwrap_or_default();
-            let has = |voter: &&VoterKey| progress.get(*voter).copied().flatten().map(|id| id.index);
+            let progress = raft
+                .metrics()
+                .borrow_watched()
+                .replication
+                .clone()
+                .unwrap_or_default();
+            let has =
+                |voter: &&VoterKey| progress.get(*voter).copied().flatten().map(|id| id.index);
             if let Some(next) = voters.iter().max_by_key(has) {
                 raft.trigger().transfer_leader(*next).await.map_err(fatal)?;
             }
@@ -139,28 +183,48 @@ impl Quorum {
     ///
     /// # Errors
     /// [`Error::UnknownVoter`], and [`Error::NotLeader`].
-    pub async fn move_voter(&self, key: VoterKey, endpoints: Vec<VoterEndpoint>) -> Result<(), Error> {
-        self.raft().as_leader().map_err(|_| Error::NotLeader { leader: self.leader() })?;
+    pub async fn move_voter(
+        &self,
+        key: VoterKey,
+        endpoints: Vec<VoterEndpoint>,
+    ) -> Result<(), Error> {
+        self.raft().as_leader().map_err(|_| Error::NotLeader {
+            leader: self.leader(),
+        })?;
         let membership = self.stored_membership();
-        let known = membership.membership().get_node(&key).ok_or(Error::UnknownVoter(key))?;
+        let known = membership
+            .membership()
+            .get_node(&key)
+            .ok_or(Error::UnknownVoter(key))?;
         if known.endpoints == endpoints {
             return Ok(());
         }
         self.addresses().note(key, endpoints.clone());
         let moved = ChangeMembers::SetNodes(BTreeMap::from([(key, Voter { endpoints })]));
-        self.raft().change_membership(moved, true).await.map(drop).map_err(failed)
+        self.raft()
+            .change_membership(moved, true)
+            .await
+            .map(drop)
+            .map_err(failed)
     }
 
     /// Hears from a voter where it listens.
     ///
     /// # Errors
     /// If this one does not lead, or the voter still answers at another address: then two nodes have the same data.
-    pub(crate) async fn moved(&self, key: VoterKey, endpoints: Vec<VoterEndpoint>) -> Result<(), Error> {
+    pub(crate) async fn moved(
+        &self,
+        key: VoterKey,
+        endpoints: Vec<VoterEndpoint>,
+    ) -> Result<(), Error> {
         let membership = self.stored_membership();
         let known = membership.membership().get_node(&key);
-        let is_elsewhere = known.is_some_and(|known| !self.addresses().is_used(&key, known, &endpoints));
+        let is_elsewhere =
+            known.is_some_and(|known| !self.addresses().is_used(&key, known, &endpoints));
         if is_elsewhere && self.raft().is_leader() && self.lost().since(&key).is_none() {
-            let endpoint = endpoints.first().map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port));
+            let endpoint = endpoints
+                .first()
+                .map(|endpoint| format!("{}:{}", endpoint.host, endpoint.port));
             tracing::warn!(voter = %key, ?endpoint, "two controllers have the same id and directory; the second one is ignored");
             return Err(Error::DuplicateVoter(key));
         }
@@ -194,15 +258,23 @@ impl Quorum {
                 tracing::debug!(%error, "controllers without a vote are looked after later");
             }
         }
-        let is_known = membership.get_node(&key).is_some_and(|known| known.endpoints == config.endpoints);
-        let message = Message::Moved(MovedVoter { key, endpoints: config.endpoints.clone() });
+        let is_known = membership
+            .get_node(&key)
+            .is_some_and(|known| known.endpoints == config.endpoints);
+        let message = Message::Moved(MovedVoter {
+            key,
+            endpoints: config.endpoints.clone(),
+        });
         let leads = self.raft().is_leader();
         let is_to_be_told = |other: &VoterKey| {
-            let is_of_interest = metrics.current_leader == Some(*other) || self.lost().since(other).is_some();
+            let is_of_interest =
+                metrics.current_leader == Some(*other) || self.lost().since(other).is_some();
             *other != key && (is_of_interest || !leads && (tells_all || !is_known))
         };
         for (other, voter) in membership.nodes().filter(|(other, _)| is_to_be_told(other)) {
-            let told = tokio::time::timeout(self.timers().election, self.tell(*other, voter, &message)).await;
+            let told =
+                tokio::time::timeout(self.timers().election, self.tell(*other, voter, &message))
+                    .await;
             let told = told.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
             self.lost().note(*other, told.as_ref().err());
             if !is_known && matches!(told, Ok(Answer::Moved { is_accepted: true })) {
@@ -211,7 +283,12 @@ impl Quorum {
         }
     }
 
-    pub(crate) async fn tell(&self, other: VoterKey, voter: &Voter, message: &Message) -> io::Result<Answer> {
+    pub(crate) async fn tell(
+        &self,
+        other: VoterKey,
+        voter: &Voter,
+        message: &Message,
+    ) -> io::Result<Answer> {
         self.network().tell(other, voter, message).await
     }
 
@@ -230,11 +307,15 @@ impl Quorum {
 
     /// Returns the key under which the quorum knows a controller. Tools name the directory also of one that has none in the log.
     fn member_key(&self, key: VoterKey) -> VoterKey {
-        key.in_membership(self.stored_membership().membership()).unwrap_or(key)
+        key.in_membership(self.stored_membership().membership())
+            .unwrap_or(key)
     }
 
     pub(crate) fn voter_keys(&self) -> BTreeSet<VoterKey> {
-        self.stored_membership().membership().voter_ids().collect_set()
+        self.stored_membership()
+            .membership()
+            .voter_ids()
+            .collect_set()
     }
 }
 
@@ -250,7 +331,10 @@ pub(crate) async fn announce_address(node: Weak<Node>) {
             }
         }
         quorum.announce_address(tells_all).await;
-        if quorum.image().feature_level(metadata::feature::KRAFT_VERSION) > 0
+        if quorum
+            .image()
+            .feature_level(metadata::feature::KRAFT_VERSION)
+            > 0
             && let Err(error) = quorum.record_static_voter().await
         {
             tracing::debug!(%error, "kraft.version is raised later");
@@ -260,12 +344,15 @@ pub(crate) async fn announce_address(node: Weak<Node>) {
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is what an error is mapped with")]
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "it is what an error is mapped with"
+)]
 pub(crate) fn failed(error: RaftError<Metadata, ClientWriteError<Metadata>>) -> Error {
     match &error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
-            Error::NotLeader { leader: forward.leader_id.map(|key| key.id) }
-        }
+        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => Error::NotLeader {
+            leader: forward.leader_id.map(|key| key.id),
+        },
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => Error::Unknown,
         _ => Error::Raft(error.to_string()),
     }

@@ -27,7 +27,9 @@ use openraft::{
     metrics::RaftServerMetrics,
     raft::{TransferLeaderRequest, VoteRequest},
 };
-use std::{collections::BTreeSet, convert::Infallible, future::pending, io, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet, convert::Infallible, future::pending, io, sync::Arc, time::Duration,
+};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -73,7 +75,9 @@ impl LeaderContact {
     }
 
     fn has_message_within(&self, time: Duration) -> bool {
-        self.last_message.lock().is_some_and(|at| at.elapsed() < time)
+        self.last_message
+            .lock()
+            .is_some_and(|at| at.elapsed() < time)
     }
 
     pub(crate) fn absence(&self) -> Absence {
@@ -88,7 +92,10 @@ impl LeaderContact {
         self.absence.send_if_modified(|absence| {
             let before = *absence;
             if absence.term != term {
-                *absence = Absence { term, ..Absence::default() };
+                *absence = Absence {
+                    term,
+                    ..Absence::default()
+                };
             }
             change(absence);
             *absence != before
@@ -128,9 +135,12 @@ struct Leadership {
 
 impl Leadership {
     fn of(metrics: &RaftServerMetrics<Metadata>) -> Option<Self> {
-        let is_settled =
-            metrics.vote.committed && metrics.current_leader == Some(metrics.vote.leader_id.voted_for);
-        is_settled.then(|| Self { vote: metrics.vote, membership: metrics.membership_config.clone() })
+        let is_settled = metrics.vote.committed
+            && metrics.current_leader == Some(metrics.vote.leader_id.voted_for);
+        is_settled.then(|| Self {
+            vote: metrics.vote,
+            membership: metrics.membership_config.clone(),
+        })
     }
 
     fn term(&self) -> u64 {
@@ -142,7 +152,11 @@ impl Leadership {
     }
 
     fn followers(&self) -> Vec<VoterKey> {
-        self.membership.membership().voter_ids().filter(|voter| *voter != self.leader()).collect()
+        self.membership
+            .membership()
+            .voter_ids()
+            .filter(|voter| *voter != self.leader())
+            .collect()
     }
 }
 
@@ -168,7 +182,11 @@ impl Watchdog {
         }
     }
 
-    async fn watch(&self, leadership: Option<&Leadership>, former: Option<&Leadership>) -> Infallible {
+    async fn watch(
+        &self,
+        leadership: Option<&Leadership>,
+        former: Option<&Leadership>,
+    ) -> Infallible {
         match leadership {
             None => {
                 if let Some(former) = former {
@@ -190,8 +208,12 @@ impl Watchdog {
     /// and split the vote, and openraft would wait for seconds then.
     async fn repeat_election(&self, former: &Leadership) {
         let absence = self.contact.absence();
-        let has_ended = absence.term == former.term() && (absence.refuses_connections || absence.is_suspect);
-        let rank = former.followers().iter().position(|voter| *voter == self.key);
+        let has_ended =
+            absence.term == former.term() && (absence.refuses_connections || absence.is_suspect);
+        let rank = former
+            .followers()
+            .iter()
+            .position(|voter| *voter == self.key);
         if let Some(rank) = rank.filter(|_| has_ended) {
             let quarters = u32::try_from(rank + 2).unwrap_or(u32::MAX);
             sleep((self.timers.election / 4).saturating_mul(quarters)).await;
@@ -209,8 +231,12 @@ impl Watchdog {
             sleep(self.timers.heartbeat_interval).await;
             // Each call here fails only when the node stops, which ends the watchdog.
             let _ = self.raft.trigger().heartbeat().await;
-            let acknowledged =
-                self.raft.metrics().borrow_watched().last_quorum_acked.map(|at| at.into_inner());
+            let acknowledged = self
+                .raft
+                .metrics()
+                .borrow_watched()
+                .last_quorum_acked
+                .map(|at| at.into_inner());
             let silence = silence.tick(acknowledged, self.timers.heartbeat_interval);
             if silence >= self.timers.fetch && !is_sole_voter(membership, &self.key) {
                 self.step_down(leadership, silence).await;
@@ -221,12 +247,21 @@ impl Watchdog {
     /// openraft has no such command. But a leader that votes for another voter in the next term is a follower. That is safe: the vote
     /// counts only if that voter requests it, and the logs are compared then.
     async fn step_down(&self, leadership: &Leadership, silence: Duration) {
-        let Some(&other) = leadership.followers().first() else { return };
-        let request = VoteRequest::new(Vote::new(leadership.term() + 1, other), self.log.last_log_id());
+        let Some(&other) = leadership.followers().first() else {
+            return;
+        };
+        let request = VoteRequest::new(
+            Vote::new(leadership.term() + 1, other),
+            self.log.last_log_id(),
+        );
         let (raft, epoch) = (self.raft.clone(), leadership.term());
         // The caller is cancelled as soon as the vote has changed.
         let voting = tokio::spawn(async move {
-            if raft.vote(request).await.is_ok_and(|response| response.vote_granted) {
+            if raft
+                .vote(request)
+                .await
+                .is_ok_and(|response| response.vote_granted)
+            {
                 tracing::warn!(
                     epoch,
                     ?silence,
@@ -242,8 +277,10 @@ impl Watchdog {
         loop {
             sleep(self.timers.heartbeat_interval).await;
             let last_message = *self.contact.last_message.lock();
-            let is_silent = silence.tick(last_message, self.timers.heartbeat_interval) >= self.timers.fetch;
-            self.contact.update(leadership.term(), |absence| absence.is_silent = is_silent);
+            let is_silent =
+                silence.tick(last_message, self.timers.heartbeat_interval) >= self.timers.fetch;
+            self.contact
+                .update(leadership.term(), |absence| absence.is_silent = is_silent);
         }
     }
 
@@ -251,16 +288,22 @@ impl Watchdog {
         let leader = leadership.leader().id;
         let mut suspects = self.contact.suspects.subscribe();
         let is_suspect = |suspects: &BTreeSet<NodeId>| {
-            suspects.contains(&leader) && !self.contact.has_message_within(3 * self.timers.heartbeat_interval)
+            suspects.contains(&leader)
+                && !self
+                    .contact
+                    .has_message_within(3 * self.timers.heartbeat_interval)
         };
         loop {
-            self.contact.update(leadership.term(), |absence| absence.is_suspect = false);
+            self.contact
+                .update(leadership.term(), |absence| absence.is_suspect = false);
             // The sender is in `self`, so waiting cannot fail.
             drop(suspects.wait_for(is_suspect).await);
             tracing::warn!(%leader, "the leading controller is silent; this one stands for election");
             let election = async {
-                self.stand_for_election(leadership, Duration::ZERO, |absence| absence.is_suspect = true)
-                    .await;
+                self.stand_for_election(leadership, Duration::ZERO, |absence| {
+                    absence.is_suspect = true
+                })
+                .await;
                 pending::<()>().await;
             };
             tokio::select! {
@@ -272,7 +315,11 @@ impl Watchdog {
     }
 
     async fn watch_connection(&self, leadership: &Leadership) -> Infallible {
-        let Some(leader) = leadership.membership.membership().get_node(&leadership.leader()) else {
+        let Some(leader) = leadership
+            .membership
+            .membership()
+            .get_node(&leadership.leader())
+        else {
             return pending().await;
         };
         let mut trust_errors_from = Instant::now() + STALE_ERRORS;
@@ -280,7 +327,9 @@ impl Watchdog {
         loop {
             match self.probe(leadership, leader).await {
                 Ok(took) => {
-                    self.contact.update(leadership.term(), |absence| absence.refuses_connections = false);
+                    self.contact.update(leadership.term(), |absence| {
+                        absence.refuses_connections = false
+                    });
                     (trust_errors_from, round_trip, failures) = (Instant::now(), took, 0);
                     self.network.closed(leadership.leader(), leader).await;
                 }
@@ -293,7 +342,12 @@ impl Watchdog {
                 }
                 Err(_) => {
                     failures += 1;
-                    sleep(PROBE_BACKOFF.saturating_mul(failures).min(self.timers.election)).await;
+                    sleep(
+                        PROBE_BACKOFF
+                            .saturating_mul(failures)
+                            .min(self.timers.election),
+                    )
+                    .await;
                 }
             }
         }
@@ -304,7 +358,9 @@ impl Watchdog {
         let mut shortest = Duration::MAX;
         for _ in 0..2 {
             let sent = Instant::now();
-            let response = self.network.tell(leadership.leader(), leader, &Message::LastEntry);
+            let response = self
+                .network
+                .tell(leadership.leader(), leader, &Message::LastEntry);
             timeout(self.timers.request, response)
                 .await
                 .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
@@ -320,7 +376,10 @@ impl Watchdog {
             return;
         }
         tracing::info!(leader = %leadership.leader().id, "the leading controller refuses connections; another one is elected");
-        self.stand_for_election(leadership, round_trip, |absence| absence.refuses_connections = true).await;
+        self.stand_for_election(leadership, round_trip, |absence| {
+            absence.refuses_connections = true
+        })
+        .await;
     }
 
     /// Stands for election in turn with the other followers. After a lease, openraft's own timers do that.
@@ -335,9 +394,12 @@ impl Watchdog {
         let _ = self.raft.handle_transfer_leader(resignation).await;
         self.contact.update(leadership.term(), note_cause);
         let followers = leadership.followers();
-        let Some(rank) = followers.iter().position(|voter| *voter == self.key) else { return };
-        let turns =
-            |count: usize| (TURN + round_trip).saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
+        let Some(rank) = followers.iter().position(|voter| *voter == self.key) else {
+            return;
+        };
+        let turns = |count: usize| {
+            (TURN + round_trip).saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
+        };
         let end = Instant::now() + self.timers.lease + turns(followers.len());
         sleep(FIRST_TURN + turns(rank)).await;
         while Instant::now() < end {
@@ -356,13 +418,20 @@ struct Silence<T> {
 
 impl<T> Default for Silence<T> {
     fn default() -> Self {
-        Self { last_sign: None, duration: Duration::ZERO }
+        Self {
+            last_sign: None,
+            duration: Duration::ZERO,
+        }
     }
 }
 
 impl<T: PartialEq> Silence<T> {
     fn tick(&mut self, last_sign: Option<T>, interval: Duration) -> Duration {
-        self.duration = if last_sign == self.last_sign { self.duration + interval } else { Duration::ZERO };
+        self.duration = if last_sign == self.last_sign {
+            self.duration + interval
+        } else {
+            Duration::ZERO
+        };
         self.last_sign = last_sign;
         self.duration
     }

@@ -96,9 +96,17 @@ pub(crate) struct Writer {
 
 pub(crate) fn spawn(threads: &Threads, writer: Writer) -> io::Result<Worker<Command>> {
     let flushed_offset = FlushedOffset::new(writer.fs.clone(), &writer.dir);
-    let mut files =
-        Files { writer, active: None, room_end: 0, failed: None, is_short: false, flushed_offset };
-    threads.retrying_worker("metadata-log".to_owned(), move |command| files.execute(command))
+    let mut files = Files {
+        writer,
+        active: None,
+        room_end: 0,
+        failed: None,
+        is_short: false,
+        flushed_offset,
+    };
+    threads.retrying_worker("metadata-log".to_owned(), move |command| {
+        files.execute(command)
+    })
 }
 
 struct Files {
@@ -123,7 +131,9 @@ impl Files {
     fn execute(&mut self, command: Command) -> Option<(Duration, Command)> {
         let (result, done) = match command {
             Command::Append(append) => {
-                return self.append(append).map(|again| (RETRY, Command::Append(again)));
+                return self
+                    .append(append)
+                    .map(|again| (RETRY, Command::Append(again)));
             }
             Command::Purge { remove, done } => {
                 if let Err(error) = segments::remove(&*self.writer.fs, &self.writer.dir, &remove) {
@@ -133,15 +143,26 @@ impl Files {
             }
             Command::SaveVote { vote, done } => {
                 let save = |files: &mut Self| {
-                    let Writer { fs, dir, cluster_id, .. } = &files.writer;
+                    let Writer {
+                        fs,
+                        dir,
+                        cluster_id,
+                        ..
+                    } = &files.writer;
                     quorum_state::write(&**fs, dir, &vote, cluster_id)
                 };
                 (self.guarded(save), done)
             }
             Command::MakeRoom { room, done } => (self.make_room(room), done),
-            Command::Truncate { remove, cut, next_offset, done } => {
-                (self.guarded(|files| files.truncate(&remove, cut, next_offset)), done)
-            }
+            Command::Truncate {
+                remove,
+                cut,
+                next_offset,
+                done,
+            } => (
+                self.guarded(|files| files.truncate(&remove, cut, next_offset)),
+                done,
+            ),
         };
         // Whoever asked may be gone: a Raft node that is shutting down.
         drop(done.send(result));
@@ -150,7 +171,9 @@ impl Files {
 
     fn guarded<T>(&mut self, action: impl FnOnce(&mut Self) -> io::Result<T>) -> io::Result<T> {
         if let Some(reason) = &self.failed {
-            return Err(io::Error::other(format!("the metadata log failed before: {reason}")));
+            return Err(io::Error::other(format!(
+                "the metadata log failed before: {reason}"
+            )));
         }
         let result = action(self);
         if let Err(error) = &result {
@@ -196,7 +219,12 @@ impl Files {
     }
 
     fn write(&mut self, writes: &[Write]) -> io::Result<()> {
-        for Write { segment, position, batch } in writes {
+        for Write {
+            segment,
+            position,
+            batch,
+        } in writes
+        {
             let file = self.open(*segment)?;
             files::write_all_at(&*file, &mut [IoSlice::new(batch)], *position)?;
         }
@@ -211,11 +239,15 @@ impl Files {
     fn cut_back(&mut self, writes: &[Write]) -> io::Result<()> {
         (self.active, self.room_end) = (None, 0);
         let Writer { fs, dir, .. } = &self.writer;
-        for Write { segment, position, .. } in writes.iter().rev() {
+        for Write {
+            segment, position, ..
+        } in writes.iter().rev()
+        {
             match segments::truncate(&**fs, &segments::path(dir, *segment), *position) {
                 // It was never made, or cannot be opened now: whoever writes it next begins at the same byte.
-                Err(error) if error.kind() == io::ErrorKind::NotFound || disk::shortage(&error).is_some() => {
-                }
+                Err(error)
+                    if error.kind() == io::ErrorKind::NotFound
+                        || disk::shortage(&error).is_some() => {}
                 other => other?,
             }
         }
@@ -224,10 +256,20 @@ impl Files {
 
     /// Sets room aside for the next batch, and some more.
     fn make_room(&mut self, room: Reservation) -> io::Result<()> {
-        let Reservation { segment, position, bytes, may_use_reserve } = room;
+        let Reservation {
+            segment,
+            position,
+            bytes,
+            may_use_reserve,
+        } = room;
         let end = position + bytes;
-        let active = self.active.as_ref().filter(|(active, _)| *active == segment);
-        if active.is_some() && (self.room_end >= end + RESERVE || (may_use_reserve && self.room_end >= end)) {
+        let active = self
+            .active
+            .as_ref()
+            .filter(|(active, _)| *active == segment);
+        if active.is_some()
+            && (self.room_end >= end + RESERVE || (may_use_reserve && self.room_end >= end))
+        {
             return Ok(());
         }
         let (file, is_new, is_active) = match active {
@@ -244,7 +286,11 @@ impl Files {
             reserved => reserved,
         };
         if reserved.is_err() && is_new {
-            drop(self.writer.fs.remove_file(&segments::path(&self.writer.dir, segment)));
+            drop(
+                self.writer
+                    .fs
+                    .remove_file(&segments::path(&self.writer.dir, segment)),
+            );
         }
         let room_end = reserved?;
         if !is_active {
@@ -255,7 +301,11 @@ impl Files {
     }
 
     fn open(&mut self, segment: Offset) -> io::Result<Arc<dyn LogFile>> {
-        if let Some((_, file)) = self.active.as_ref().filter(|(active, _)| *active == segment) {
+        if let Some((_, file)) = self
+            .active
+            .as_ref()
+            .filter(|(active, _)| *active == segment)
+        {
             return Ok(file.clone());
         }
         // A part of the same append may be in it.
@@ -279,9 +329,14 @@ impl Files {
 
     fn activate(&mut self, segment: Offset, file: Arc<dyn LogFile>) {
         self.room_end = 0;
-        let Some((before, before_file)) = self.active.replace((segment, file)) else { return };
+        let Some((before, before_file)) = self.active.replace((segment, file)) else {
+            return;
+        };
         // The file before gives back the room that it does not need.
-        let found = self.writer.fs.find(&segments::path(&self.writer.dir, before));
+        let found = self
+            .writer
+            .fs
+            .find(&segments::path(&self.writer.dir, before));
         let given_back =
             found.and_then(|found| found.map_or(Ok(()), |found| before_file.set_len(found.length)));
         if let Err(error) = given_back {

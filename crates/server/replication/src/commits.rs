@@ -18,7 +18,9 @@ pub struct CommitQueue<T> {
 
 impl<T> Default for CommitQueue<T> {
     fn default() -> Self {
-        Self { waiting: VecDeque::new() }
+        Self {
+            waiting: VecDeque::new(),
+        }
     }
 }
 
@@ -29,8 +31,14 @@ impl<T> CommitQueue<T> {
     /// watermark as it is then.
     pub fn push(&mut self, end: Offset, request: T) {
         // Two threads may come here in another order than they appended in, but never far apart.
-        let behind = self.waiting.iter().rev().take_while(|(other, _)| *other > end).count();
-        self.waiting.insert(self.waiting.len() - behind, (end, request));
+        let behind = self
+            .waiting
+            .iter()
+            .rev()
+            .take_while(|(other, _)| *other > end)
+            .count();
+        self.waiting
+            .insert(self.waiting.len() - behind, (end, request));
     }
 
     /// Removes and returns the requests whose records are all below the high watermark, oldest first.
@@ -69,14 +77,20 @@ mod tests {
             queue.push(Offset(end), end);
         }
         for &(high_watermark, expected) in answered {
-            assert_eq!(queue.committed(Offset(high_watermark)).collect::<Vec<_>>(), expected);
+            assert_eq!(
+                queue.committed(Offset(high_watermark)).collect::<Vec<_>>(),
+                expected
+            );
         }
     }
 
     #[test]
     fn the_high_watermark_answers_from_the_front() {
         check(&[], &[(5, &[])]);
-        check(&[3, 5, 9], &[(2, &[]), (3, &[3]), (8, &[5]), (8, &[]), (99, &[9])]);
+        check(
+            &[3, 5, 9],
+            &[(2, &[]), (3, &[3]), (8, &[5]), (8, &[]), (99, &[9])],
+        );
         check(&[3, 3, 4], &[(3, &[3, 3]), (4, &[4])]);
         check(&[3, 9, 5], &[(5, &[3, 5]), (9, &[9])]);
     }

@@ -140,7 +140,12 @@ pub(crate) mod tests {
     impl Epochs {
         pub(crate) fn new(epochs: &[(i32, i64)], end: i64) -> Self {
             let start = epochs.first().map_or(end, |&(_, start)| start);
-            Self { epochs: epochs.to_vec(), start, end, high_watermark: start }
+            Self {
+                epochs: epochs.to_vec(),
+                start,
+                end,
+                high_watermark: start,
+            }
         }
 
         fn truncate(&mut self, end: Offset) {
@@ -174,7 +179,10 @@ pub(crate) mod tests {
         }
 
         fn first_epoch(&self) -> Option<LeaderEpoch> {
-            let first = self.epochs.first().filter(|(_, start)| *start <= self.start);
+            let first = self
+                .epochs
+                .first()
+                .filter(|(_, start)| *start <= self.start);
             first.map(|&(epoch, _)| LeaderEpoch(epoch))
         }
 
@@ -190,16 +198,26 @@ pub(crate) mod tests {
                 None if self.epochs.is_empty() => return None,
                 None => epoch,
             };
-            Some(EpochEnd { epoch: found, end: Offset(end) })
+            Some(EpochEnd {
+                epoch: found,
+                end: Offset(end),
+            })
         }
     }
 
     fn diverging(epoch: i32, end: i64) -> Result<(), Mismatch> {
-        Err(Mismatch::Diverging(EpochEnd { epoch: LeaderEpoch(epoch), end: Offset(end) }))
+        Err(Mismatch::Diverging(EpochEnd {
+            epoch: LeaderEpoch(epoch),
+            end: Offset(end),
+        }))
     }
 
     /// A follower with a log of these `(start, end)`.
-    fn position(leader_epoch: i32, (start, end): (i64, i64), last_epoch: Option<i32>) -> FetchPosition {
+    fn position(
+        leader_epoch: i32,
+        (start, end): (i64, i64),
+        last_epoch: Option<i32>,
+    ) -> FetchPosition {
         FetchPosition {
             leader_epoch: LeaderEpoch(leader_epoch),
             offset: Offset(end),
@@ -229,11 +247,18 @@ pub(crate) mod tests {
             (6, 9, 5, Err(Mismatch::OffsetOutOfRange)),
         ] {
             let position = position(leader_epoch, (0, offset), Some(last_epoch));
-            assert_eq!(compare(&position, LeaderEpoch(6), &log), expected, "{position:?}");
+            assert_eq!(
+                compare(&position, LeaderEpoch(6), &log),
+                expected,
+                "{position:?}"
+            );
         }
         let without_epochs = |offset| position(6, (0, offset), None);
         assert_eq!(compare(&without_epochs(35), LeaderEpoch(6), &log), Ok(()));
-        assert_eq!(compare(&without_epochs(36), LeaderEpoch(6), &log), Err(Mismatch::OffsetOutOfRange));
+        assert_eq!(
+            compare(&without_epochs(36), LeaderEpoch(6), &log),
+            Err(Mismatch::OffsetOutOfRange)
+        );
     }
 
     #[test]
@@ -250,7 +275,11 @@ pub(crate) mod tests {
             ((20, 20), None, true),
         ] {
             let position = position(6, ends, last_epoch);
-            assert_eq!(compare(&position, LeaderEpoch(6), &log), Ok(()), "{position:?}");
+            assert_eq!(
+                compare(&position, LeaderEpoch(6), &log),
+                Ok(()),
+                "{position:?}"
+            );
             assert_eq!(is_proven(&position, &log), expected, "{position:?}");
         }
     }
@@ -268,11 +297,27 @@ pub(crate) mod tests {
             (2, 25, 20),
             (0, 12, 10),
         ] {
-            let leader = EpochEnd { epoch: LeaderEpoch(epoch), end: Offset(end) };
-            assert_eq!(truncation_point(leader, &log), Offset(expected), "{leader:?}");
+            let leader = EpochEnd {
+                epoch: LeaderEpoch(epoch),
+                end: Offset(end),
+            };
+            assert_eq!(
+                truncation_point(leader, &log),
+                Offset(expected),
+                "{leader:?}"
+            );
         }
         let empty = Epochs::new(&[], 7);
-        assert_eq!(truncation_point(EpochEnd { epoch: LeaderEpoch(1), end: Offset(5) }, &empty), Offset(5));
+        assert_eq!(
+            truncation_point(
+                EpochEnd {
+                    epoch: LeaderEpoch(1),
+                    end: Offset(5)
+                },
+                &empty
+            ),
+            Offset(5)
+        );
     }
 
     /// Logs of which one grew out of a common beginning, as `(epoch, start)` for each.
@@ -284,7 +329,8 @@ pub(crate) mod tests {
                 let mut log = Epochs::new(&[(0, 0)], 1);
                 let mut epoch = 0;
                 let shared = common.iter().map(|step| (*step, 0));
-                for ((skipped, length), side) in shared.chain(own.iter().map(|step| (*step, side))) {
+                for ((skipped, length), side) in shared.chain(own.iter().map(|step| (*step, side)))
+                {
                     epoch += 4 * (1 + i32::try_from(skipped).unwrap());
                     if length > 0 {
                         log.epochs.push((epoch + side, log.end));

@@ -79,7 +79,11 @@ pub struct Follower {
 impl Follower {
     /// Begins to follow in this epoch. `longest_wait` bounds the backoff after errors.
     pub fn new(leader_epoch: LeaderEpoch, longest_wait: Duration) -> Self {
-        Self { leader_epoch, longest_wait, refusals: 0 }
+        Self {
+            leader_epoch,
+            longest_wait,
+            refusals: 0,
+        }
     }
 
     /// What to ask the leader for. By that the follower says what it has, so with durability `flush` the caller waits first
@@ -96,18 +100,31 @@ impl Follower {
     /// Decides what becomes of the log after the leader's answer to `asked`.
     pub fn answered(&mut self, asked: &FetchPosition, answer: &Answer, log: &impl LogEnds) -> Step {
         // Retention may have moved the log start meanwhile.
-        if *asked != (FetchPosition { log_start: asked.log_start, ..self.next(log) }) {
+        if *asked
+            != (FetchPosition {
+                log_start: asked.log_start,
+                ..self.next(log)
+            })
+        {
             return Step::Stale;
         }
         let step = match *answer {
-            Answer::Records { end, newest_epoch, high_watermark, log_start } => {
+            Answer::Records {
+                end,
+                newest_epoch,
+                high_watermark,
+                log_start,
+            } => {
                 // A leader that has just become a follower may send what it got from its successor.
                 if newest_epoch.is_some_and(|newest| newest > self.leader_epoch) {
                     return self.retry();
                 }
                 // A new leader learns the high watermark later than its followers knew it. What was committed stays so.
                 let high_watermark = high_watermark.min(end).max(log.high_watermark());
-                Step::Append { log_start: log_start.min(asked.offset).max(log.start()), high_watermark }
+                Step::Append {
+                    log_start: log_start.min(asked.offset).max(log.start()),
+                    high_watermark,
+                }
             }
             Answer::Diverging(_) if planted!(TruncatedToHighWatermark) => {
                 Step::Truncate(log.high_watermark())
@@ -137,7 +154,10 @@ mod tests {
     const EPOCH: i32 = 6;
 
     fn log() -> Epochs {
-        Epochs { high_watermark: 28, ..Epochs::new(&[(1, 10), (3, 20), (5, 30)], 35) }
+        Epochs {
+            high_watermark: 28,
+            ..Epochs::new(&[(1, 10), (3, 20), (5, 30)], 35)
+        }
     }
 
     fn follower() -> Follower {
@@ -148,7 +168,11 @@ mod tests {
     fn check(answer: Answer, expected: Step) {
         let (log, mut follower) = (log(), follower());
         let asked = follower.next(&log);
-        assert_eq!(follower.answered(&asked, &answer, &log), expected, "{answer:?}");
+        assert_eq!(
+            follower.answered(&asked, &answer, &log),
+            expected,
+            "{answer:?}"
+        );
     }
 
     fn records(end: i64, newest_epoch: i32, high_watermark: i64, log_start: i64) -> Answer {
@@ -161,11 +185,17 @@ mod tests {
     }
 
     fn append(high_watermark: i64, log_start: i64) -> Step {
-        Step::Append { log_start: Offset(log_start), high_watermark: Offset(high_watermark) }
+        Step::Append {
+            log_start: Offset(log_start),
+            high_watermark: Offset(high_watermark),
+        }
     }
 
     fn out_of_range(start: i64, end: i64) -> Answer {
-        Answer::OutOfRange { start: Offset(start), end: Offset(end) }
+        Answer::OutOfRange {
+            start: Offset(start),
+            end: Offset(end),
+        }
     }
 
     #[test]
@@ -182,8 +212,12 @@ mod tests {
 
     #[test]
     fn the_log_is_cut_where_the_leaders_parts_from_it() {
-        let diverging =
-            |epoch, end| Answer::Diverging(EpochEnd { epoch: LeaderEpoch(epoch), end: Offset(end) });
+        let diverging = |epoch, end| {
+            Answer::Diverging(EpochEnd {
+                epoch: LeaderEpoch(epoch),
+                end: Offset(end),
+            })
+        };
         check(diverging(5, 32), Step::Truncate(Offset(32)));
         check(diverging(4, 32), Step::Truncate(Offset(30)));
         check(diverging(3, 25), Step::Truncate(Offset(25)));
@@ -202,9 +236,18 @@ mod tests {
         let asked = follower.next(&log);
         let answer = records(40, 6, 38, 10);
         for late in [
-            FetchPosition { leader_epoch: LeaderEpoch(5), ..asked },
-            FetchPosition { offset: Offset(34), ..asked },
-            FetchPosition { last_epoch: Some(LeaderEpoch(4)), ..asked },
+            FetchPosition {
+                leader_epoch: LeaderEpoch(5),
+                ..asked
+            },
+            FetchPosition {
+                offset: Offset(34),
+                ..asked
+            },
+            FetchPosition {
+                last_epoch: Some(LeaderEpoch(4)),
+                ..asked
+            },
         ] {
             assert_eq!(follower.answered(&late, &answer, &log), Step::Stale);
         }
@@ -216,7 +259,10 @@ mod tests {
         let asked = follower.next(&log);
         let mut answered = |answer| follower.answered(&asked, &answer, &log);
         for ms in [20, 40, 80, 160, 320, 640, 1000, 1000] {
-            assert_eq!(answered(Answer::Refused), Step::Retry(Duration::from_millis(ms)));
+            assert_eq!(
+                answered(Answer::Refused),
+                Step::Retry(Duration::from_millis(ms))
+            );
         }
         assert_eq!(answered(records(35, 6, 35, 10)), append(35, 10));
         assert_eq!(answered(Answer::Refused), Step::Retry(FIRST_WAIT));

@@ -82,17 +82,32 @@ impl Isolation {
     pub fn observe(&mut self, contacts: &Contacts) {
         // If this broker stood still, fetches may be waiting for it.
         let elapsed = contacts.elapsed.min(2 * self.check_interval());
-        self.since_any_fetch =
-            if contacts.heard.is_empty() { self.since_any_fetch + elapsed } else { Duration::ZERO };
-        self.silent
-            .retain(|broker, _| contacts.expected.contains(broker) && !contacts.heard.contains(broker));
-        self.unreachable.retain(|broker| !contacts.heard.contains(broker));
+        self.since_any_fetch = if contacts.heard.is_empty() {
+            self.since_any_fetch + elapsed
+        } else {
+            Duration::ZERO
+        };
+        self.silent.retain(|broker, _| {
+            contacts.expected.contains(broker) && !contacts.heard.contains(broker)
+        });
+        self.unreachable
+            .retain(|broker| !contacts.heard.contains(broker));
         for broker in contacts.expected.difference(&contacts.heard) {
-            let before = if self.unreachable.contains(broker) { self.proof * 3 / 4 } else { Duration::ZERO };
-            let silence = self.silent.entry(*broker).or_insert(Silence { total: before, witnessed: before });
+            let before = if self.unreachable.contains(broker) {
+                self.proof * 3 / 4
+            } else {
+                Duration::ZERO
+            };
+            let silence = self.silent.entry(*broker).or_insert(Silence {
+                total: before,
+                witnessed: before,
+            });
             silence.total += elapsed;
-            silence.witnessed =
-                if contacts.has_steady_controller { silence.witnessed + elapsed } else { Duration::ZERO };
+            silence.witnessed = if contacts.has_steady_controller {
+                silence.witnessed + elapsed
+            } else {
+                Duration::ZERO
+            };
             if silence.witnessed >= self.proof {
                 self.unreachable.insert(*broker);
             }
@@ -101,7 +116,9 @@ impl Isolation {
 
     /// Whether [`Isolation::judge`] finds every partition reachable.
     pub fn is_quiet(&self) -> bool {
-        self.silent.values().all(|silence| silence.total < self.doubt)
+        self.silent
+            .values()
+            .all(|silence| silence.total < self.doubt)
     }
 
     /// Judges a partition by its in-sync followers. `can_commit_alone` says whether `min.insync.replicas` needs none of them.
@@ -119,7 +136,10 @@ impl Isolation {
                 .min()
                 .unwrap_or_default()
         };
-        match (shortest(|silence| silence.total), shortest(|silence| silence.witnessed)) {
+        match (
+            shortest(|silence| silence.total),
+            shortest(|silence| silence.witnessed),
+        ) {
             // If handing over does not work, the followers leave after all.
             (total, _) if !is_suspicious || total < self.doubt || total > 3 * self.proof => {
                 Reachability::Reachable
@@ -164,13 +184,23 @@ mod tests {
         check(&[(12, &[], true)], &[2, 3], true, CutOff);
         check(&[(12, &[4], true)], &[2, 3], true, CutOff);
         check(&[(12, &[3], true)], &[2, 3], false, Reachable);
-        check(&[(11, &[], true), (1, &[2], true), (1, &[], true)], &[2, 3], false, Reachable);
+        check(
+            &[(11, &[], true), (1, &[2], true), (1, &[], true)],
+            &[2, 3],
+            false,
+            Reachable,
+        );
         check(&[(37, &[], true)], &[2, 3], false, Reachable);
     }
 
     #[test]
     fn a_follower_that_may_be_dead_does_not_lead() {
-        check(&[(8, &[], true), (1, &[], false), (11, &[], true)], &[2, 3], false, InDoubt);
+        check(
+            &[(8, &[], true), (1, &[], false), (11, &[], true)],
+            &[2, 3],
+            false,
+            InDoubt,
+        );
         // The controller has fenced broker 4, so it is not expected.
         check(&[(12, &[], true)], &[2, 4], false, Reachable);
     }
@@ -189,16 +219,27 @@ mod tests {
         let both = [NodeId(2), NodeId(3)];
         let mut play = |seconds, expected: &[NodeId], heard: &[NodeId]| {
             let [expected, heard] = [expected, heard].map(|ids| ids.iter().copied().collect());
-            let contacts =
-                Contacts { elapsed: Duration::from_secs(1), expected, heard, has_steady_controller: true };
+            let contacts = Contacts {
+                elapsed: Duration::from_secs(1),
+                expected,
+                heard,
+                has_steady_controller: true,
+            };
             (0..seconds).for_each(|_| isolation.observe(&contacts));
             isolation.judge(&both, false)
         };
         assert_eq!(
-            [play(12, &both, &[]), play(300, &[], &[]), play(3, &both, &[])],
+            [
+                play(12, &both, &[]),
+                play(300, &[], &[]),
+                play(3, &both, &[])
+            ],
             [CutOff, Reachable, CutOff]
         );
-        assert_eq!([play(1, &both, &both), play(3, &both, &[])], [Reachable, Reachable]);
+        assert_eq!(
+            [play(1, &both, &both), play(3, &both, &[])],
+            [Reachable, Reachable]
+        );
     }
 
     #[test]

@@ -38,7 +38,13 @@ impl Partition {
         isr: Vec<NodeId>,
     ) -> Self {
         let replicas = self.replicas.clone();
-        Self { leader_epoch, partition_epoch, replicas, isr, eligible_leader_replicas: None }
+        Self {
+            leader_epoch,
+            partition_epoch,
+            replicas,
+            isr,
+            eligible_leader_replicas: None,
+        }
     }
 }
 
@@ -74,8 +80,16 @@ pub(crate) struct Isr {
 
 impl Isr {
     pub(crate) fn new(partition: Partition) -> Self {
-        let eligible = partition.eligible_leader_replicas.clone().unwrap_or_default();
-        let mut isr = Self { partition, eligible, proposed: None, counted: Vec::new() };
+        let eligible = partition
+            .eligible_leader_replicas
+            .clone()
+            .unwrap_or_default();
+        let mut isr = Self {
+            partition,
+            eligible,
+            proposed: None,
+            counted: Vec::new(),
+        };
         isr.count();
         isr
     }
@@ -97,8 +111,16 @@ impl Isr {
     }
 
     pub(crate) fn propose(&mut self, isr: Vec<InSyncReplica>) -> IsrChange {
-        let Partition { leader_epoch, partition_epoch, .. } = self.partition;
-        let change = IsrChange { leader_epoch, partition_epoch, isr };
+        let Partition {
+            leader_epoch,
+            partition_epoch,
+            ..
+        } = self.partition;
+        let change = IsrChange {
+            leader_epoch,
+            partition_epoch,
+            isr,
+        };
         self.proposed = Some(change.clone());
         self.count();
         change
@@ -115,7 +137,9 @@ impl Isr {
     /// Takes over what the controller has decided, unless something newer is known.
     pub(crate) fn decided(&mut self, partition: &Partition) {
         let known = &self.partition;
-        if partition.leader_epoch != known.leader_epoch || partition.partition_epoch < known.partition_epoch {
+        if partition.leader_epoch != known.leader_epoch
+            || partition.partition_epoch < known.partition_epoch
+        {
             return;
         }
         let is_newer = partition.partition_epoch > known.partition_epoch;
@@ -133,8 +157,13 @@ impl Isr {
     }
 
     fn count(&mut self) {
-        let proposed = self.proposed.iter().filter(|_| !planted!(ProposedMembersIgnored));
-        let proposed = proposed.flat_map(|change| &change.isr).map(|replica| replica.broker);
+        let proposed = self
+            .proposed
+            .iter()
+            .filter(|_| !planted!(ProposedMembersIgnored));
+        let proposed = proposed
+            .flat_map(|change| &change.isr)
+            .map(|replica| replica.broker);
         let decided = self.partition.isr.iter().chain(&self.eligible).copied();
         self.counted.clear();
         for broker in decided.chain(proposed) {
@@ -164,7 +193,12 @@ mod tests {
     }
 
     fn members(ids: &[i32]) -> Vec<InSyncReplica> {
-        ids.iter().map(|&id| InSyncReplica { broker: NodeId(id), epoch: BrokerEpoch(10) }).collect()
+        ids.iter()
+            .map(|&id| InSyncReplica {
+                broker: NodeId(id),
+                epoch: BrokerEpoch(10),
+            })
+            .collect()
     }
 
     /// Proposes `proposed` to the partition 1 and 2 at partition epoch 7, and then learns what was decided.
@@ -204,7 +238,11 @@ mod tests {
         ));
         assert_eq!(isr.counted, nodes(&[1, 2, 3]));
         isr.decided(&partition(7, &[1, 2, 3], Some(&[])));
-        assert_eq!(isr.counted, nodes(&[1, 2, 3]), "an older image says nothing about it");
+        assert_eq!(
+            isr.counted,
+            nodes(&[1, 2, 3]),
+            "an older image says nothing about it"
+        );
         isr.decided(&partition(8, &[1, 2], Some(&[])));
         assert_eq!(isr.counted, nodes(&[1, 2]));
     }
@@ -212,7 +250,10 @@ mod tests {
     #[test]
     fn another_leader_epoch_is_another_leader() {
         let mut isr = Isr::new(partition(7, &[1, 2], Some(&[])));
-        isr.decided(&Partition { leader_epoch: LeaderEpoch(5), ..partition(9, &[1], Some(&[])) });
+        isr.decided(&Partition {
+            leader_epoch: LeaderEpoch(5),
+            ..partition(9, &[1], Some(&[]))
+        });
         assert_eq!(isr.counted, nodes(&[1, 2]));
     }
 
@@ -220,7 +261,10 @@ mod tests {
     fn a_refused_proposal_counts_no_longer() {
         let mut isr = Isr::new(partition(7, &[1], Some(&[])));
         let change = isr.propose(members(&[1, 2]));
-        isr.withdraw(&IsrChange { partition_epoch: PartitionEpoch(6), ..change.clone() });
+        isr.withdraw(&IsrChange {
+            partition_epoch: PartitionEpoch(6),
+            ..change.clone()
+        });
         assert_eq!(isr.counted, nodes(&[1, 2]), "that was another proposal");
         isr.withdraw(&change);
         assert_eq!(isr.counted, nodes(&[1]));

@@ -207,7 +207,11 @@ impl Leader {
     pub fn has_enough_replicas(&self) -> bool {
         let partition = self.isr.partition();
         // No setting asks for more replicas than there are.
-        partition.isr.len() >= self.settings.min_in_sync_replicas.min(partition.replicas.len())
+        partition.isr.len()
+            >= self
+                .settings
+                .min_in_sync_replicas
+                .min(partition.replicas.len())
     }
 
     /// Takes note that the leader's log ends at `end` now. With durability `flush`, that is the end of what the disk has.
@@ -228,31 +232,56 @@ impl Leader {
         log: &impl LogEnds,
     ) -> Result<FollowerFetch, Mismatch> {
         compare(position, self.partition().leader_epoch, log)?;
-        let FetchPosition { offset, log_start, .. } = *position;
-        Ok(FollowerFetch { from, offset, log_start, is_proven: is_proven(position, log), request: 0 })
+        let FetchPosition {
+            offset, log_start, ..
+        } = *position;
+        Ok(FollowerFetch {
+            from,
+            offset,
+            log_start,
+            is_proven: is_proven(position, log),
+            request: 0,
+        })
     }
 
     /// The in-sync followers that a consumer could read from at an offset, with the ends of their logs.
     pub fn readable_at(&self, offset: Offset) -> impl Iterator<Item = (NodeId, Offset)> {
-        let in_sync = self.followers.iter().filter(|(id, _)| self.isr.contains(**id));
+        let in_sync = self
+            .followers
+            .iter()
+            .filter(|(id, _)| self.isr.contains(**id));
         in_sync.filter_map(move |(id, follower)| {
             let end = follower.end.filter(|end| *end >= offset)?;
-            follower.log_start.filter(|start| *start <= offset).map(|_| (*id, end))
+            follower
+                .log_start
+                .filter(|start| *start <= offset)
+                .map(|_| (*id, end))
         })
     }
 
     /// Whether the high watermark waits for a follower. Such a follower must not be throttled.
     pub fn waits_for(&self, follower: NodeId) -> bool {
         self.isr.counted().contains(&follower)
-            || self.followers.get(&follower).is_some_and(|state| state.is_joining)
+            || self
+                .followers
+                .get(&follower)
+                .is_some_and(|state| state.is_joining)
     }
 
     /// Whether another replica can lead with records that this one has lost: it is in sync or eligible, or has not had
     /// `replica.lag.time.max.ms` to come back since the election, as after a restart of all brokers.
     pub fn expects_successor(&self, now: Instant) -> bool {
-        let Partition { isr, replicas, eligible_leader_replicas, .. } = self.partition();
+        let Partition {
+            isr,
+            replicas,
+            eligible_leader_replicas,
+            ..
+        } = self.partition();
         isr.len() > 1
-            || eligible_leader_replicas.iter().flatten().any(|id| replicas.contains(id))
+            || eligible_leader_replicas
+                .iter()
+                .flatten()
+                .any(|id| replicas.contains(id))
             || replicas.len() > 1
                 && now.saturating_duration_since(self.elected_at) < self.settings.lag_time_max
     }
@@ -265,7 +294,10 @@ impl Leader {
     /// Returns how many offsets a follower lacked at its last fetch, counted from the present end of the log. `None` if it
     /// has not fetched from this leader.
     pub fn lag_of(&self, follower: NodeId) -> Option<i64> {
-        self.followers.get(&follower)?.end.map(|end| (self.end - end).max(0))
+        self.followers
+            .get(&follower)?
+            .end
+            .map(|end| (self.end - end).max(0))
     }
 
     /// Returns when a follower last had all records, if it ever had for this leader.
@@ -283,34 +315,75 @@ impl Leader {
     pub fn all_fetched_since(&self, time: Instant) -> bool {
         let partition = self.partition();
         let eligible = partition.eligible_leader_replicas.iter().flatten();
-        let mut others = partition.isr.iter().chain(eligible).filter(|id| **id != self.me.broker);
+        let mut others = partition
+            .isr
+            .iter()
+            .chain(eligible)
+            .filter(|id| **id != self.me.broker);
         others.all(|id| {
             let follower = self.followers.get(id);
-            follower.and_then(|follower| follower.fetch_before).is_some_and(|at| at > time)
+            follower
+                .and_then(|follower| follower.fetch_before)
+                .is_some_and(|at| at > time)
         })
     }
 
     /// The offset below which no replica has records any more whose broker is alive. `None` while one has not said that.
-    pub fn low_watermark(&self, own_start: Offset, is_alive: impl Fn(NodeId) -> bool) -> Option<Offset> {
-        let others = self.partition().replicas.iter().filter(|&&id| id != self.me.broker && is_alive(id));
-        let mut starts = others.map(|id| self.followers.get(id).and_then(|follower| follower.log_start));
-        starts.try_fold(own_start, |lowest, start| start.map(|start| lowest.min(start)))
+    pub fn low_watermark(
+        &self,
+        own_start: Offset,
+        is_alive: impl Fn(NodeId) -> bool,
+    ) -> Option<Offset> {
+        let others = self
+            .partition()
+            .replicas
+            .iter()
+            .filter(|&&id| id != self.me.broker && is_alive(id));
+        let mut starts = others.map(|id| {
+            self.followers
+                .get(id)
+                .and_then(|follower| follower.log_start)
+        });
+        starts.try_fold(own_start, |lowest, start| {
+            start.map(|start| lowest.min(start))
+        })
     }
 
     /// Takes note of what a follower has.
-    pub fn fetched(&mut self, fetch: &FollowerFetch, brokers: &Brokers<'_>, now: Instant) -> Progress {
-        let FollowerFetch { from, offset, log_start, is_proven, request } = *fetch;
+    pub fn fetched(
+        &mut self,
+        fetch: &FollowerFetch,
+        brokers: &Brokers<'_>,
+        now: Instant,
+    ) -> Progress {
+        let FollowerFetch {
+            from,
+            offset,
+            log_start,
+            is_proven,
+            request,
+        } = *fetch;
         let registration = brokers(from.broker);
-        let known = self.followers.get(&from.broker).map(|follower| follower.epoch);
+        let known = self
+            .followers
+            .get(&from.broker)
+            .map(|follower| follower.epoch);
         let newest = known.max(registration.map(|registration| registration.epoch));
-        let is_follower = from.broker != self.me.broker && self.partition().replicas.contains(&from.broker);
+        let is_follower =
+            from.broker != self.me.broker && self.partition().replicas.contains(&from.broker);
         // A fetch from before the broker's restart may arrive late, and speak of records that the broker has lost.
         if !is_follower || !is_proven || newest.is_some_and(|newest| from.epoch < newest) {
             return Progress::default();
         }
-        let is_eligible = registration == Some(Registration { epoch: from.epoch, is_active: true });
-        let follower =
-            self.followers.entry(from.broker).or_insert_with(|| FollowerState::new(from.epoch, None));
+        let is_eligible = registration
+            == Some(Registration {
+                epoch: from.epoch,
+                is_active: true,
+            });
+        let follower = self
+            .followers
+            .entry(from.broker)
+            .or_insert_with(|| FollowerState::new(from.epoch, None));
         if follower.epoch != from.epoch {
             // A member of the ISR keeps the time that it was given for its first fetch.
             let first = follower.epoch == BrokerEpoch::NONE;
@@ -406,8 +479,12 @@ impl Leader {
                         && follower.end.is_none_or(|end| end >= self.high_watermark)
                 })
         };
-        let members: Vec<_> =
-            isr.iter().copied().filter(is_in_sync).map(|member| self.in_sync(member)).collect();
+        let members: Vec<_> = isr
+            .iter()
+            .copied()
+            .filter(is_in_sync)
+            .map(|member| self.in_sync(member))
+            .collect();
         (members.len() < isr.len()).then(|| self.isr.propose(members))
     }
 
@@ -415,14 +492,22 @@ impl Leader {
         if broker == self.me.broker {
             return self.me;
         }
-        let epoch = self.followers.get(&broker).map_or(BrokerEpoch::NONE, |follower| follower.epoch);
+        let epoch = self
+            .followers
+            .get(&broker)
+            .map_or(BrokerEpoch::NONE, |follower| follower.epoch);
         InSyncReplica { broker, epoch }
     }
 
     fn progress(&mut self, propose: Option<IsrChange>) -> Progress {
-        let committed = self.committed().filter(|&committed| committed > self.high_watermark);
+        let committed = self
+            .committed()
+            .filter(|&committed| committed > self.high_watermark);
         self.high_watermark = committed.unwrap_or(self.high_watermark);
-        Progress { high_watermark: committed, propose }
+        Progress {
+            high_watermark: committed,
+            propose,
+        }
     }
 
     /// The end of what all have who may lead next; `None` while that is not known, or not enough.
@@ -431,10 +516,20 @@ impl Leader {
             return None;
         }
         let end_of = |id: &NodeId| self.followers.get(id).and_then(|follower| follower.end);
-        let counted = self.isr.counted().iter().filter(|&&id| id != self.me.broker).map(end_of);
+        let counted = self
+            .isr
+            .counted()
+            .iter()
+            .filter(|&&id| id != self.me.broker)
+            .map(end_of);
         // Waiting for those who are about to join lets them join at all while many records come in.
-        let joining =
-            self.followers.values().filter(|follower| follower.is_joining).map(|follower| follower.end);
-        counted.chain(joining).try_fold(self.end, |lowest, end| end.map(|end| lowest.min(end)))
+        let joining = self
+            .followers
+            .values()
+            .filter(|follower| follower.is_joining)
+            .map(|follower| follower.end);
+        counted
+            .chain(joining)
+            .try_fold(self.end, |lowest, end| end.map(|end| lowest.min(end)))
     }
 }

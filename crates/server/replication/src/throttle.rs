@@ -39,7 +39,11 @@ pub struct Throttle<User> {
 
 impl<User> Default for Throttle<User> {
     fn default() -> Self {
-        Self { rate: None, paid_at: None, paused_until: BTreeMap::new() }
+        Self {
+            rate: None,
+            paid_at: None,
+            paused_until: BTreeMap::new(),
+        }
     }
 }
 
@@ -53,13 +57,18 @@ impl<User: Ord> Throttle<User> {
     pub fn set_rate(&mut self, rate: Option<u64>) {
         let rate = rate.map(|rate| rate.max(1));
         if rate != self.rate {
-            *self = Self { rate, ..Self::default() };
+            *self = Self {
+                rate,
+                ..Self::default()
+            };
         }
     }
 
     /// Returns what a user may transfer now.
     pub fn allowance(&self, user: &User, now: Instant) -> Allowance {
-        let Some(rate) = self.rate else { return Allowance::Unlimited };
+        let Some(rate) = self.rate else {
+            return Allowance::Unlimited;
+        };
         if let Some(until) = self.paused_until.get(user).filter(|until| **until > now) {
             return Allowance::PausedUntil(*until);
         }
@@ -70,8 +79,11 @@ impl<User: Ord> Throttle<User> {
 
     /// Charges a user with the bytes that it has transferred.
     pub fn charge(&mut self, user: User, bytes: usize, now: Instant) {
-        let Some(rate) = self.rate.filter(|_| bytes > 0) else { return };
-        let cost = u64::try_from(bytes as u128 * 1_000_000_000 / u128::from(rate)).unwrap_or(u64::MAX);
+        let Some(rate) = self.rate.filter(|_| bytes > 0) else {
+            return;
+        };
+        let cost =
+            u64::try_from(bytes as u128 * 1_000_000_000 / u128::from(rate)).unwrap_or(u64::MAX);
         let paid_at = self.unpaid_from(now) + Duration::from_nanos(cost);
         self.paid_at = Some(paid_at);
         self.paused_until.retain(|_, until| *until > now);
@@ -80,7 +92,9 @@ impl<User: Ord> Throttle<User> {
 
     /// The time from which the rate is not used up.
     fn unpaid_from(&self, now: Instant) -> Instant {
-        self.paid_at.filter(|paid_at| now <= *paid_at + MAX_CREDIT).unwrap_or(now)
+        self.paid_at
+            .filter(|paid_at| now <= *paid_at + MAX_CREDIT)
+            .unwrap_or(now)
     }
 }
 
@@ -128,7 +142,9 @@ mod tests {
         for ms in 0..20_000 {
             let now = start + Duration::from_millis(ms);
             for user in 0..users {
-                let Allowance::Bytes(allowed) = throttle.allowance(&user, now) else { continue };
+                let Allowance::Bytes(allowed) = throttle.allowance(&user, now) else {
+                    continue;
+                };
                 if ready[user] <= ms {
                     let piece = (allowed / batch).max(1) * batch;
                     assert!(piece <= max_piece, "{piece} bytes at {ms} ms");
@@ -137,10 +153,18 @@ mod tests {
                 }
             }
             let total: usize = totals.iter().sum();
-            assert!(total <= RATE * ms as usize / 1000 + users * max_piece, "{total} bytes at {ms} ms");
+            assert!(
+                total <= RATE * ms as usize / 1000 + users * max_piece,
+                "{total} bytes at {ms} ms"
+            );
         }
         let share = RATE * 20 / users;
-        assert!(totals.iter().all(|total| total.abs_diff(share) <= share / 20 + batch), "{totals:?}");
+        assert!(
+            totals
+                .iter()
+                .all(|total| total.abs_diff(share) <= share / 20 + batch),
+            "{totals:?}"
+        );
     }
 
     #[test]
@@ -163,13 +187,17 @@ mod tests {
         assert_eq!(throttle.allowance(&1, at(1)), Allowance::PausedUntil(at(5)));
         assert_eq!(throttle.allowance(&1, at(60)), Allowance::Bytes(20));
         throttle.set_rate(Some(0));
-        assert_eq!((throttle.rate(), throttle.allowance(&1, at(1))), (Some(1), Allowance::Bytes(1)));
+        assert_eq!(
+            (throttle.rate(), throttle.allowance(&1, at(1))),
+            (Some(1), Allowance::Bytes(1))
+        );
     }
 
     #[test]
     fn a_list_names_replicas_or_all() {
-        let list =
-            |text: &str| ThrottledReplicas::parse(&text.split(',').map(String::from).collect::<Vec<_>>());
+        let list = |text: &str| {
+            ThrottledReplicas::parse(&text.split(',').map(String::from).collect::<Vec<_>>())
+        };
         assert!(list("0:1,2:3").contains(2, NodeId(3)));
         assert!(!list("0:1,2:3").contains(0, NodeId(3)));
         assert!(list("*").contains(7, NodeId(7)));

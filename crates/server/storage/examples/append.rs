@@ -4,8 +4,8 @@
 use base::{LeaderEpoch, NodeId, Offset};
 use bytes::Bytes;
 use mainstem_storage::{
-    Append, CreateLog, Durability, Log, LogConfig, LogManager, Read, RecordLocation, StorageOptions,
-    TopicPartition,
+    Append, CreateLog, Durability, Log, LogConfig, LogManager, Read, RecordLocation,
+    StorageOptions, TopicPartition,
 };
 use records::{BatchBuilder, Compression, NewRecord};
 use std::{path::PathBuf, sync::Arc, time::Instant};
@@ -14,7 +14,10 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 fn main() -> Result<()> {
     let mut arguments = std::env::args().skip(1);
-    let folder = arguments.next().map_or_else(|| std::env::temp_dir().join("mainstem-append"), PathBuf::from);
+    let folder = arguments.next().map_or_else(
+        || std::env::temp_dir().join("mainstem-append"),
+        PathBuf::from,
+    );
     let mib: usize = arguments.next().map_or(Ok(1024), |text| text.parse())?;
     println!(
         "{:>10} {:>24} {:>24} {:>24} {:>24} {:>24} {:>24}",
@@ -67,28 +70,45 @@ fn measure(folder: &PathBuf, batch_bytes: usize, total: usize) -> Result<Vec<Str
 }
 
 fn open(folder: &PathBuf, verify_crc_on_read: bool) -> Result<LogManager> {
-    let manager = LogManager::open(StorageOptions { verify_crc_on_read, ..StorageOptions::new([folder]) })?;
+    let manager = LogManager::open(StorageOptions {
+        verify_crc_on_read,
+        ..StorageOptions::new([folder])
+    })?;
     manager.format("bench", NodeId(0))?;
     manager.load(0, &|_| config())?;
     Ok(manager)
 }
 
 fn config() -> LogConfig {
-    LogConfig { durability: Durability::Os, ..LogConfig::default() }
+    LogConfig {
+        durability: Durability::Os,
+        ..LogConfig::default()
+    }
 }
 
 fn log(manager: &LogManager) -> Result<Arc<Log>> {
     let partition = TopicPartition::new("bench", 0);
-    Ok(manager
-        .get_or_create(CreateLog { partition, topic_id: None, config: config(), directory: None }, 0)?)
+    Ok(manager.get_or_create(
+        CreateLog {
+            partition,
+            topic_id: None,
+            config: config(),
+            directory: None,
+        },
+        0,
+    )?)
 }
 
 /// Reads to the end, as consumers do; returns how many offsets that were.
 fn read(log: &Log, from: i64) -> Result<i64> {
     let mut at = Offset(from);
     while at < log.log_end_offset() {
-        let found =
-            log.read(Read { from: at, max_bytes: 1 << 20, upper_bound: Offset::MAX, min_one_batch: true })?;
+        let found = log.read(Read {
+            from: at,
+            max_bytes: 1 << 20,
+            upper_bound: Offset::MAX,
+            min_one_batch: true,
+        })?;
         at = found.next_offset;
     }
     Ok(at.0 - from)
@@ -98,8 +118,15 @@ fn read(log: &Log, from: i64) -> Result<i64> {
 fn send(log: &Log) -> Result<()> {
     let (mut at, mut piece) = (Offset(0), vec![0; 256 << 10]);
     while at < log.log_end_offset() {
-        let read = Read { from: at, max_bytes: 1 << 20, upper_bound: Offset::MAX, min_one_batch: true };
-        let RecordLocation::File(mut records) = log.find(read)? else { return Err("it is in memory".into()) };
+        let read = Read {
+            from: at,
+            max_bytes: 1 << 20,
+            upper_bound: Offset::MAX,
+            min_one_batch: true,
+        };
+        let RecordLocation::File(mut records) = log.find(read)? else {
+            return Err("it is in memory".into());
+        };
         at = records.next_offset();
         while !records.is_empty() {
             records.read(&mut piece)?;
@@ -111,7 +138,12 @@ fn send(log: &Log) -> Result<()> {
 fn batch(bytes: usize) -> Bytes {
     let value = vec![7; bytes - 80];
     let mut builder = BatchBuilder::new(Compression::None);
-    builder.append(&NewRecord { value: Some(&value), ..NewRecord::default() }).expect("one record fits");
+    builder
+        .append(&NewRecord {
+            value: Some(&value),
+            ..NewRecord::default()
+        })
+        .expect("one record fits");
     builder.build()
 }
 
@@ -121,7 +153,11 @@ fn figure(total: usize, work: impl FnOnce() -> Result<()>) -> Result<String> {
     work()?;
     let (wall, cpu) = (wall.elapsed().as_secs_f64(), cpu_seconds() - cpu);
     let gib = total as f64 / (1u64 << 30) as f64;
-    Ok(format!("{:>7.3} CPU-s/GiB {:>5.2} GiB/s", cpu / gib, gib / wall))
+    Ok(format!(
+        "{:>7.3} CPU-s/GiB {:>5.2} GiB/s",
+        cpu / gib,
+        gib / wall
+    ))
 }
 
 /// Of all threads of this process.

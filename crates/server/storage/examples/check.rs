@@ -14,9 +14,17 @@ fn main() -> Result<()> {
     let folder = std::env::args().nth(1).ok_or("which folder?")?;
     let started = Instant::now();
     let manager = LogManager::open(StorageOptions::new([folder]))?;
-    println!("{:?}, last clean epoch {:?}", manager.meta_properties(), manager.previous_broker_epoch());
+    println!(
+        "{:?}, last clean epoch {:?}",
+        manager.meta_properties(),
+        manager.previous_broker_epoch()
+    );
     manager.load(0, &|_| LogConfig::default())?;
-    println!("{} logs opened in {:?}", manager.logs().len(), started.elapsed());
+    println!(
+        "{} logs opened in {:?}",
+        manager.logs().len(),
+        started.elapsed()
+    );
     for (partition, error) in manager.broken_logs() {
         println!("{partition}: {error}");
     }
@@ -33,8 +41,12 @@ fn check(log: &Log) -> Result<()> {
     let (mut batches, mut records, mut previous) = (0, 0, None);
     let mut at = log.log_start_offset();
     while at < log.log_end_offset() {
-        let found =
-            log.read(Read { from: at, max_bytes: 1 << 16, upper_bound: Offset::MAX, min_one_batch: true })?;
+        let found = log.read(Read {
+            from: at,
+            max_bytes: 1 << 16,
+            upper_bound: Offset::MAX,
+            min_one_batch: true,
+        })?;
         for batch in Batches::new(Bytes::from(found.chunks.concat())) {
             let batch = batch?;
             batch.verify_crc()?;
@@ -42,12 +54,21 @@ fn check(log: &Log) -> Result<()> {
             let first = inside.iter().next().transpose()?;
             // Looked up by offset and by time, where a new time begins.
             let middle = Offset(batch.base_offset.0 + i64::from(batch.last_offset_delta) / 2);
-            let again =
-                log.read(Read { from: middle, max_bytes: 1, upper_bound: Offset::MAX, min_one_batch: true })?;
+            let again = log.read(Read {
+                from: middle,
+                max_bytes: 1,
+                upper_bound: Offset::MAX,
+                min_one_batch: true,
+            })?;
             assert_eq!(again.base_offset, batch.base_offset);
             if let Some(first) = first.filter(|first| Some(first.timestamp) > previous) {
-                let looked_up = log.offset_for_timestamp(first.timestamp)?.ok_or("a time is not found")?;
-                assert_eq!((looked_up.offset, looked_up.timestamp), (first.offset, first.timestamp));
+                let looked_up = log
+                    .offset_for_timestamp(first.timestamp)?
+                    .ok_or("a time is not found")?;
+                assert_eq!(
+                    (looked_up.offset, looked_up.timestamp),
+                    (first.offset, first.timestamp)
+                );
             }
             previous = previous.max(Some(batch.max_timestamp));
             (batches, records) = (batches + 1, records + i64::from(batch.record_count));
@@ -64,7 +85,8 @@ fn check(log: &Log) -> Result<()> {
         log.segment_count(),
         log.size_in_bytes(),
         log.active_producers().len(),
-        log.aborted_transactions(log.log_start_offset(), log.log_end_offset())?.len(),
+        log.aborted_transactions(log.log_start_offset(), log.log_end_offset())?
+            .len(),
         log.latest_epoch(),
         log.topic_id(),
         log.max_timestamp()?,

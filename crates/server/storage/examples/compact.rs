@@ -30,8 +30,9 @@ fn main() -> Result<()> {
     match arguments[..] {
         ["write", folder, topic, gib] => write(folder, topic, gib.parse()?, Compression::None),
         ["write", folder, topic, gib, codec] => {
-            let codec =
-                Compression::ALL.into_iter().find(|known| format!("{known:?}").eq_ignore_ascii_case(codec));
+            let codec = Compression::ALL
+                .into_iter()
+                .find(|known| format!("{known:?}").eq_ignore_ascii_case(codec));
             write(folder, topic, gib.parse()?, codec.ok_or("no such codec")?)
         }
         ["clean", folder, topic] => clean(folder, topic),
@@ -40,7 +41,12 @@ fn main() -> Result<()> {
 }
 
 fn config() -> LogConfig {
-    LogConfig { compact: true, delete: false, durability: Durability::Os, ..LogConfig::default() }
+    LogConfig {
+        compact: true,
+        delete: false,
+        durability: Durability::Os,
+        ..LogConfig::default()
+    }
 }
 
 fn open(folder: &str) -> Result<LogManager> {
@@ -53,19 +59,27 @@ fn open(folder: &str) -> Result<LogManager> {
 }
 
 fn now_ms() -> Result<i64> {
-    Ok(i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?)
+    Ok(i64::try_from(
+        SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis(),
+    )?)
 }
 
 fn write(folder: &str, topic: &str, gib: u64, codec: Compression) -> Result<()> {
     let manager = open(folder)?;
     let partition = TopicPartition::new(topic, 0);
-    let create = CreateLog { partition, topic_id: None, config: config(), directory: None };
+    let create = CreateLog {
+        partition,
+        topic_id: None,
+        config: config(),
+        directory: None,
+    };
     let log = manager.get_or_create(create, now_ms()?)?;
     let epoch = log.latest_epoch().unwrap_or(LeaderEpoch(0));
     let mut random = Random(1);
     // Text, so that codecs have something to do.
-    let noise: Vec<u8> =
-        (0..1 << 20).map(|_| b"0123456789abcdefghijklmnopqrstuv"[random.below(32)]).collect();
+    let noise: Vec<u8> = (0..1 << 20)
+        .map(|_| b"0123456789abcdefghijklmnopqrstuv"[random.below(32)])
+        .collect();
     let batches = (gib << 30) / (RECORDS_IN_BATCH * VALUE_BYTES) as u64;
     for _ in 0..batches {
         let now_ms = now_ms()?;
@@ -84,14 +98,20 @@ fn write(folder: &str, topic: &str, gib: u64, codec: Compression) -> Result<()> 
         log.append_as_leader(Append::new(builder.build(), epoch, now_ms))?;
     }
     log.roll(now_ms()?)?;
-    println!("{} bytes in {} segments", log.size_in_bytes(), log.segment_count());
+    println!(
+        "{} bytes in {} segments",
+        log.size_in_bytes(),
+        log.segment_count()
+    );
     manager.shutdown(BrokerEpoch::NONE)?;
     Ok(())
 }
 
 fn clean(folder: &str, topic: &str) -> Result<()> {
     let manager = open(folder)?;
-    let log = manager.get(&TopicPartition::new(topic, 0)).ok_or("no such log")?;
+    let log = manager
+        .get(&TopicPartition::new(topic, 0))
+        .ok_or("no such log")?;
     log.set_high_watermark(log.log_end_offset());
     // The defaults of `log.cleaner.dedupe.buffer.size` and `log.cleaner.io.buffer.load.factor`.
     let cleaner = Cleaner::new(ByteCount::mib(128), 0.9);
@@ -103,7 +123,8 @@ fn clean(folder: &str, topic: &str) -> Result<()> {
     };
     let (wall, cpu, before) = (Instant::now(), cpu_seconds(), log.size_in_bytes());
     let mut rounds = 0;
-    while let Some(candidate) = Candidate::of(&log, settings, now_ms()?)?.filter(Candidate::is_due) {
+    while let Some(candidate) = Candidate::of(&log, settings, now_ms()?)?.filter(Candidate::is_due)
+    {
         cleaner.clean(&candidate, now_ms()?, &mut |_| ControlFlow::Continue(()))?;
         rounds += 1;
     }

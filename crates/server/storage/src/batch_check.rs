@@ -101,7 +101,10 @@ impl BatchCheck {
                     return Err(Damage::Crc(self.start));
                 }
                 let epochs = [self.epochs[1], Some(self.epoch())];
-                *self = Self { epochs, ..Self::from(self.seen, self.next_offset) };
+                *self = Self {
+                    epochs,
+                    ..Self::from(self.seen, self.next_offset)
+                };
             }
         }
         Ok(())
@@ -115,11 +118,14 @@ impl BatchCheck {
             if self.head[MAGIC_AT] != MAGIC.cast_unsigned() {
                 return Err(Damage::Crc(self.start));
             }
-            let base = i64::from_be_bytes(*self.head.first_chunk().expect("the head begins with it"));
+            let base =
+                i64::from_be_bytes(*self.head.first_chunk().expect("the head begins with it"));
             let next = base.checked_add(i64::from(self.head_field(LAST_OFFSET_DELTA_AT)) + 1);
             let size = COUNTED_FROM + self.head_field(LENGTH_AT) as usize;
             let [before, last] = self.epochs;
-            let has_changed = last.and_then(|last| changed_epoch(before, last, Some(self.epoch()))).is_some();
+            let has_changed = last
+                .and_then(|last| changed_epoch(before, last, Some(self.epoch())))
+                .is_some();
             if base < self.next_offset.0 || size <= HEAD || has_changed {
                 return Err(Damage::Order);
             }
@@ -135,7 +141,11 @@ impl BatchCheck {
     }
 
     fn head_field(&self, at: usize) -> u32 {
-        u32::from_be_bytes(*self.head[at..].first_chunk().expect("the head has it whole"))
+        u32::from_be_bytes(
+            *self.head[at..]
+                .first_chunk()
+                .expect("the head has it whole"),
+        )
     }
 }
 
@@ -153,7 +163,12 @@ mod tests {
     fn batches() -> [Vec<u8>; 3] {
         [(5, 0), (6, 300), (7, 20)].map(|(offset, length)| {
             let mut builder = BatchBuilder::new(Compression::None).base_offset(Offset(offset));
-            builder.append(&NewRecord { value: Some(&vec![7; length]), ..NewRecord::default() }).unwrap();
+            builder
+                .append(&NewRecord {
+                    value: Some(&vec![7; length]),
+                    ..NewRecord::default()
+                })
+                .unwrap();
             builder.build().to_vec()
         })
     }
@@ -165,7 +180,11 @@ mod tests {
         while at < bytes.len() {
             let end = (at + step).min(bytes.len());
             if let Err(damage) = check.take(&bytes[at..end], 1000 + at as u32) {
-                assert_eq!(check.take(&bytes[at..end], 1000 + at as u32), Err(damage), "it stays");
+                assert_eq!(
+                    check.take(&bytes[at..end], 1000 + at as u32),
+                    Err(damage),
+                    "it stays"
+                );
                 return Err(damage);
             }
             at = if end == bytes.len() { end } else { end - again };

@@ -52,8 +52,8 @@ impl CheckedRanges {
         ranges.retain(|range| {
             let is_joined = range.touches(file, truncations, &positions);
             if is_joined {
-                positions =
-                    range.positions.start.min(positions.start)..range.positions.end.max(positions.end);
+                positions = range.positions.start.min(positions.start)
+                    ..range.positions.end.max(positions.end);
             }
             !is_joined && range.file.strong_count() > 0
         });
@@ -61,10 +61,19 @@ impl CheckedRanges {
             ranges.remove(0);
         }
         ranges.reserve_exact(1);
-        ranges.push(CheckedRange { file: Arc::downgrade(file), truncations, positions });
+        ranges.push(CheckedRange {
+            file: Arc::downgrade(file),
+            truncations,
+            positions,
+        });
     }
 
-    pub(crate) fn contain(&self, file: &Arc<dyn LogFile>, truncations: u64, positions: &Range<u32>) -> bool {
+    pub(crate) fn contain(
+        &self,
+        file: &Arc<dyn LogFile>,
+        truncations: u64,
+        positions: &Range<u32>,
+    ) -> bool {
         self.0.lock().iter().any(|range| {
             range.touches(file, truncations, positions)
                 && range.positions.start <= positions.start
@@ -97,7 +106,9 @@ mod tests {
         fs.plant("/d/f", Vec::new());
         let [file, other] = [(); 2].map(|()| fs.open("/d/f".as_ref(), Access::Existing).unwrap());
         let ranges = CheckedRanges::default();
-        [0..10, 10..20, 30..40].into_iter().for_each(|positions| ranges.add(&file, 0, positions));
+        [0..10, 10..20, 30..40]
+            .into_iter()
+            .for_each(|positions| ranges.add(&file, 0, positions));
         assert_eq!(
             [0..20, 5..21, 19..31, 30..40].map(|it| ranges.contain(&file, 0, &it)),
             [true, false, false, true]

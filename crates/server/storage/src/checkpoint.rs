@@ -54,11 +54,15 @@ pub(crate) fn salvage<T, const WORDS: usize>(
             0 => Err(Malformed::Version(content.to_owned())),
             1 => {
                 (announced, count_at) = (content.parse::<usize>().ok(), position);
-                announced.map(drop).ok_or_else(|| Malformed::Count(content.to_owned()))
+                announced
+                    .map(drop)
+                    .ok_or_else(|| Malformed::Count(content.to_owned()))
             }
             _ => {
                 lines += 1;
-                words(content).and_then(&read).map(|entry| entries.push(entry))
+                words(content)
+                    .and_then(&read)
+                    .map(|entry| entries.push(entry))
             }
         };
         if let Err(why) = result {
@@ -67,8 +71,14 @@ pub(crate) fn salvage<T, const WORDS: usize>(
         position += line.len();
     }
     if let Some(expected) = announced.filter(|expected| *expected != lines) {
-        let why = Malformed::WrongCount { expected, actual: lines };
-        damage = damage.or(Some(Damage { position: count_at, why }));
+        let why = Malformed::WrongCount {
+            expected,
+            actual: lines,
+        };
+        damage = damage.or(Some(Damage {
+            position: count_at,
+            why,
+        }));
     }
     (entries, damage)
 }
@@ -89,13 +99,20 @@ pub(crate) fn number<N: FromStr>(word: &str) -> Result<N, Malformed> {
 pub(crate) type Offsets = BTreeMap<TopicPartition, Offset>;
 
 pub(crate) fn encode_offsets(offsets: &Offsets) -> String {
-    encode(offsets.iter().map(|(name, offset)| format!("{} {} {offset}", name.topic, name.partition)))
+    encode(
+        offsets
+            .iter()
+            .map(|(name, offset)| format!("{} {} {offset}", name.topic, name.partition)),
+    )
 }
 
 /// Every line that can be read, and the first damage.
 pub(crate) fn decode_offsets(text: &str) -> (Offsets, Option<Damage>) {
     let (entries, damage) = salvage(text, |[topic, partition, offset]| {
-        Ok((TopicPartition::new(topic, number(partition)?), Offset(number(offset)?)))
+        Ok((
+            TopicPartition::new(topic, number(partition)?),
+            Offset(number(offset)?),
+        ))
     });
     (entries.into_iter().collect_map(), damage)
 }
@@ -122,17 +139,47 @@ mod tests {
             ("", 0, None),
             ("0\n", 0, None),
             ("0\r\n1\r\na 0 1\r\n", 1, None),
-            ("1\n1\na 0 1\n", 1, Some((0, Malformed::Version("1".into())))),
+            (
+                "1\n1\na 0 1\n",
+                1,
+                Some((0, Malformed::Version("1".into()))),
+            ),
             ("0\nx\na 0 1\n", 1, Some((2, Malformed::Count("x".into())))),
-            ("0\n2\na 0 1\n", 1, Some((2, Malformed::WrongCount { expected: 2, actual: 1 }))),
-            ("0\n2\na 0\nb 0 1\n", 1, Some((4, Malformed::Line("a 0".into())))),
-            ("0\n2\nb 0 1\na 0 1 2\n", 1, Some((10, Malformed::Line("a 0 1 2".into())))),
+            (
+                "0\n2\na 0 1\n",
+                1,
+                Some((
+                    2,
+                    Malformed::WrongCount {
+                        expected: 2,
+                        actual: 1,
+                    },
+                )),
+            ),
+            (
+                "0\n2\na 0\nb 0 1\n",
+                1,
+                Some((4, Malformed::Line("a 0".into()))),
+            ),
+            (
+                "0\n2\nb 0 1\na 0 1 2\n",
+                1,
+                Some((10, Malformed::Line("a 0 1 2".into()))),
+            ),
             ("0\n1\na x 1\n", 0, Some((4, Malformed::Number("x".into())))),
-            ("\0\0\0\0", 0, Some((0, Malformed::Version("\0\0\0\0".into())))),
+            (
+                "\0\0\0\0",
+                0,
+                Some((0, Malformed::Version("\0\0\0\0".into()))),
+            ),
         ] {
             let (offsets, damage) = decode_offsets(text);
             assert_eq!(offsets.len(), left, "{text:?}");
-            assert_eq!(damage.map(|damage| (damage.position, damage.why)), expected, "{text:?}");
+            assert_eq!(
+                damage.map(|damage| (damage.position, damage.why)),
+                expected,
+                "{text:?}"
+            );
         }
     }
 }

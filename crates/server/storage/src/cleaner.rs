@@ -109,7 +109,11 @@ pub struct Candidate {
 
 impl Candidate {
     /// `None` if the log's topic is not compacted.
-    pub fn of(log: &Arc<Log>, config: CompactionConfig, now_ms: i64) -> Result<Option<Self>, crate::Error> {
+    pub fn of(
+        log: &Arc<Log>,
+        config: CompactionConfig,
+        now_ms: i64,
+    ) -> Result<Option<Self>, crate::Error> {
         if !log.config().compact {
             return Ok(None);
         }
@@ -119,14 +123,23 @@ impl Candidate {
         let has_max_lag = millis(config.max_lag) < i64::MAX;
         let facts = log.cleaning_facts(checkpoint, has_max_lag)?;
         let cleanable = choice::cleanable(&facts, &config, now_ms);
-        Ok(Some(Self { log: Arc::clone(log), config, cleanable, truncations, keeps_deletions: false }))
+        Ok(Some(Self {
+            log: Arc::clone(log),
+            config,
+            cleanable,
+            truncations,
+            keeps_deletions: false,
+        }))
     }
 
     /// Lets tombstones and transaction markers stay beyond their delete horizon. This is for a partition with a replica that may
     /// lack them: it would keep the deleted values, or never learn how a transaction ended.
     #[must_use]
     pub fn keeping_deletions(self) -> Self {
-        Self { keeps_deletions: true, ..self }
+        Self {
+            keeps_deletions: true,
+            ..self
+        }
     }
 
     /// The candidates that are due. The last one has the greatest part to clean, so it is the most urgent.
@@ -201,19 +214,30 @@ impl Cleaner {
     pub fn new(memory: ByteCount, load_factor: f64) -> Self {
         let secret = uuid::Uuid::new_v4().as_u128();
         Self {
-            limits: Limits { memory, load_factor },
+            limits: Limits {
+                memory,
+                load_factor,
+            },
             hasher: KeyHasher::new(secret),
             busy: Mutex::default(),
         }
     }
 
     /// Cleans a log in one round. Blocks for as long as it takes to read all of it, twice for the dirty part.
-    pub fn clean(&self, candidate: &Candidate, now_ms: i64, pace: &mut Pace<'_>) -> Result<Report, Error> {
+    pub fn clean(
+        &self,
+        candidate: &Candidate,
+        now_ms: i64,
+        pace: &mut Pace<'_>,
+    ) -> Result<Report, Error> {
         let number = candidate.log.number();
         if !self.busy.lock().insert(number) {
             return Err(Error::Busy);
         }
-        let _busy = Busy { cleaner: self, number };
+        let _busy = Busy {
+            cleaner: self,
+            number,
+        };
         round::clean(candidate, self.limits, self.hasher, now_ms, pace)
     }
 }

@@ -38,7 +38,12 @@ enum State<R> {
 
 impl<J, R> Default for Combiner<J, R> {
     fn default() -> Self {
-        Self { queue: Mutex::new(Queue { busy: false, waiting: Vec::new() }) }
+        Self {
+            queue: Mutex::new(Queue {
+                busy: false,
+                waiting: Vec::new(),
+            }),
+        }
     }
 }
 
@@ -50,7 +55,10 @@ impl<J, R> Combiner<J, R> {
             let mut queue = self.queue.lock();
             if queue.busy {
                 let state = Mutex::new(State::Waiting);
-                let ticket = Arc::new(Ticket { state, changed: Condvar::new() });
+                let ticket = Arc::new(Ticket {
+                    state,
+                    changed: Condvar::new(),
+                });
                 queue.waiting.push((job, Arc::clone(&ticket)));
                 Some(ticket)
             } else {
@@ -61,7 +69,10 @@ impl<J, R> Combiner<J, R> {
         };
         match (ticket, own) {
             (None, Some(job)) => {
-                let mut shift = Shift { combiner: self, tickets: Vec::new() };
+                let mut shift = Shift {
+                    combiner: self,
+                    tickets: Vec::new(),
+                };
                 let result = work(vec![job]).pop().expect("one job has one result");
                 shift.serve(&mut work);
                 result
@@ -69,9 +80,14 @@ impl<J, R> Combiner<J, R> {
             (Some(ticket), _) => match ticket.wait() {
                 Some(result) => result,
                 None => {
-                    let mut shift = Shift { combiner: self, tickets: Vec::new() };
+                    let mut shift = Shift {
+                        combiner: self,
+                        tickets: Vec::new(),
+                    };
                     shift.serve(&mut work);
-                    ticket.take().expect("the first round had this thread's job")
+                    ticket
+                        .take()
+                        .expect("the first round had this thread's job")
                 }
             },
             (None, None) => unreachable!("a job is kept or queued"),
@@ -187,7 +203,10 @@ mod tests {
                 });
             };
             let threads: Vec<_> = (0..8).map(|i| scope.spawn(move || run(i == 3))).collect();
-            threads.into_iter().map(|thread| thread.join().is_ok()).collect::<Vec<_>>()
+            threads
+                .into_iter()
+                .map(|thread| thread.join().is_ok())
+                .collect::<Vec<_>>()
         });
         assert!(!results[3]);
         combiner.run(false, |jobs| vec![(); jobs.len()]);

@@ -111,7 +111,12 @@ mod tests {
             (false, 0, 0, false, Cause::Torn),
             (false, 0, 0, true, Cause::Hole),
         ] {
-            let stop = LastStop { clean, flushed: Offset(flushed), killed: false, flushes_each: false };
+            let stop = LastStop {
+                clean,
+                flushed: Offset(flushed),
+                killed: false,
+                flushes_each: false,
+            };
             assert_eq!(
                 stop.cause(Offset(offset), is_followed),
                 expected,

@@ -82,7 +82,10 @@ impl DamagedPlaces {
             return None;
         }
         let places = self.places.lock();
-        places.range((base.0, position)..=(base.0, u32::MAX)).next().map(|((_, position), _)| *position)
+        places
+            .range((base.0, position)..=(base.0, u32::MAX))
+            .next()
+            .map(|((_, position), _)| *position)
     }
 
     /// Where the damaged place begins that a position lies in.
@@ -94,16 +97,27 @@ impl DamagedPlaces {
 
     /// Whether a segment of this size ends in a damaged place.
     pub(crate) fn reaches(&self, base: Offset, size: u32) -> bool {
-        size.checked_sub(1).is_some_and(|last| self.around(base, last).is_some())
+        size.checked_sub(1)
+            .is_some_and(|last| self.around(base, last).is_some())
     }
 
     /// The segment and the position of each place, in order.
     pub(crate) fn all(&self) -> Vec<(Offset, u32)> {
-        self.places.lock().keys().map(|(base, position)| (Offset(*base), *position)).collect()
+        self.places
+            .lock()
+            .keys()
+            .map(|(base, position)| (Offset(*base), *position))
+            .collect()
     }
 
     pub(crate) fn any_in(&self, base: Offset) -> bool {
-        self.count() > 0 && self.places.lock().range((base.0, 0)..=(base.0, u32::MAX)).next().is_some()
+        self.count() > 0
+            && self
+                .places
+                .lock()
+                .range((base.0, 0)..=(base.0, u32::MAX))
+                .next()
+                .is_some()
     }
 
     /// Returns whether the place is new.
@@ -124,7 +138,10 @@ impl DamagedPlaces {
 
 impl Files {
     /// Looks until no more damage comes to light: for one whom neither readers nor truncations disturb.
-    pub(crate) fn past_damage<T>(&self, mut look: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+    pub(crate) fn past_damage<T>(
+        &self,
+        mut look: impl FnMut() -> Result<T, Error>,
+    ) -> Result<T, Error> {
         loop {
             let known = self.damaged.count();
             match self.must_be_there(look()) {
@@ -155,11 +172,22 @@ impl Files {
         epoch: LeaderEpoch,
     ) -> Result<(), Error> {
         let what = format!("the leader epoch of a batch has changed; it was {epoch}");
-        self.correct(file, base, position + EPOCH_AT, &epoch.0.to_be_bytes(), &what)
+        self.correct(
+            file,
+            base,
+            position + EPOCH_AT,
+            &epoch.0.to_be_bytes(),
+            &what,
+        )
     }
 
     /// The same for its magic, of which there is only one.
-    pub(crate) fn write_magic(&self, file: &dyn LogFile, base: Offset, position: u32) -> Result<(), Error> {
+    pub(crate) fn write_magic(
+        &self,
+        file: &dyn LogFile,
+        base: Offset,
+        position: u32,
+    ) -> Result<(), Error> {
         let what = "the format of a batch has changed; it was written anew";
         self.correct(file, base, position + MAGIC_AT, &MAGIC.to_be_bytes(), what)
     }
@@ -182,7 +210,14 @@ impl Files {
     /// Takes note of damage in a segment's log and reports it. Returns whether another look finds more, as something is
     /// known that was not when `known` places were.
     pub(crate) fn note_damage(&self, error: &Error, known: usize) -> Result<bool, Error> {
-        let Error::Corrupt { path, position, what } = error else { return Ok(false) };
+        let Error::Corrupt {
+            path,
+            position,
+            what,
+        } = error
+        else {
+            return Ok(false);
+        };
         let Some((base, at)) = place_in_log(error) else {
             if self.damaged.files.lock().insert(path.clone()) {
                 report(path, *position, what);
@@ -193,7 +228,8 @@ impl Files {
             return Ok(self.damaged.count() != known);
         }
         let file = self.open_to_read(base, FileKind::Log)?;
-        let end = next_valid(&*file, at, base).map_err(|error| self.failed(base, FileKind::Log, &error))?;
+        let end = next_valid(&*file, at, base)
+            .map_err(|error| self.failed(base, FileKind::Log, &error))?;
         if self.damaged.insert(base, at, end) {
             report(path, *position, what);
         }
@@ -203,7 +239,9 @@ impl Files {
 
 /// The segment and the position in its log that an error is about.
 pub(crate) fn place_in_log(error: &Error) -> Option<(Offset, u32)> {
-    let Error::Corrupt { path, position, .. } = error else { return None };
+    let Error::Corrupt { path, position, .. } = error else {
+        return None;
+    };
     match parse_file_name(path.file_name()?.to_str()?)? {
         (base, suffix::LOG) => Some((Offset(base), u32::try_from(*position).ok()?)),
         _ => None,
@@ -220,16 +258,24 @@ pub(crate) const MAGIC_AT: u32 = 16;
 ///
 /// The damaged batch's own length is tried first. So a record that contains batches is not mistaken for them, unless the
 /// length is damaged too.
-pub(crate) fn next_valid(file: &dyn LogFile, position: u32, segment_base: Offset) -> io::Result<u32> {
+pub(crate) fn next_valid(
+    file: &dyn LogFile,
+    position: u32,
+    segment_base: Offset,
+) -> io::Result<u32> {
     let expected = Expected::first_of(segment_base);
     let mut chunk = Vec::new();
-    let claimed = header_at(file, position)?.and_then(|header| position.checked_add(header.size_in_file()));
+    let claimed =
+        header_at(file, position)?.and_then(|header| position.checked_add(header.size_in_file()));
     if let Some(next) = claimed
         && (is_valid(file, next, &expected)? || is_end(file, next)?)
     {
         return Ok(next);
     }
-    let unverified = Expected { verify_crc: false, ..expected };
+    let unverified = Expected {
+        verify_crc: false,
+        ..expected
+    };
     let mut from = position.saturating_add(1);
     loop {
         chunk.clear();
@@ -240,8 +286,10 @@ pub(crate) fn next_valid(file: &dyn LogFile, position: u32, segment_base: Offset
         }
         let starts = chunk.len() - HEADER_LEN + 1;
         for (at, start) in (from..).zip(0..starts) {
-            if matches!(scan::step(&chunk[start..], &unverified), scan::Step::Batch(_))
-                && is_valid(file, at, &expected)?
+            if matches!(
+                scan::step(&chunk[start..], &unverified),
+                scan::Step::Batch(_)
+            ) && is_valid(file, at, &expected)?
             {
                 return Ok(at);
             }
@@ -267,7 +315,10 @@ fn is_end(file: &dyn LogFile, position: u32) -> io::Result<bool> {
 pub(crate) fn is_valid(file: &dyn LogFile, position: u32, expected: &Expected) -> io::Result<bool> {
     let mut header = Vec::new();
     file.read_at(&mut header, HEADER_LEN, u64::from(position))?;
-    let unverified = Expected { verify_crc: false, ..*expected };
+    let unverified = Expected {
+        verify_crc: false,
+        ..*expected
+    };
     match scan::step(&header, &unverified) {
         scan::Step::Batch(batch) => matches_crc(file, position, &batch, header),
         _ => Ok(false),
@@ -275,17 +326,30 @@ pub(crate) fn is_valid(file: &dyn LogFile, position: u32, expected: &Expected) -
 }
 
 /// The batch at a position, if all of it lies before `end` and matches its CRC, whatever its offset and its magic say.
-pub(crate) fn whole_batch(file: &dyn LogFile, position: u32, end: u32) -> io::Result<Option<BatchHeader>> {
+pub(crate) fn whole_batch(
+    file: &dyn LogFile,
+    position: u32,
+    end: u32,
+) -> io::Result<Option<BatchHeader>> {
     let mut bytes = Vec::new();
     file.read_at(&mut bytes, HEADER_LEN, u64::from(position))?;
-    let Some(header) = bytes.first_chunk_mut::<HEADER_LEN>() else { return Ok(None) };
-    let magic = std::mem::replace(&mut header[MAGIC_AT as usize], MAGIC.cast_unsigned()).cast_signed();
+    let Some(header) = bytes.first_chunk_mut::<HEADER_LEN>() else {
+        return Ok(None);
+    };
+    let magic =
+        std::mem::replace(&mut header[MAGIC_AT as usize], MAGIC.cast_unsigned()).cast_signed();
     let offset = header.first_chunk_mut().expect("the header begins with it");
     let base_offset = Offset(i64::from_be_bytes(std::mem::take(offset)));
-    let Ok(header) = BatchHeader::read(&bytes) else { return Ok(None) };
+    let Ok(header) = BatchHeader::read(&bytes) else {
+        return Ok(None);
+    };
     let is_whole = header.size_in_bytes() <= end.saturating_sub(position) as usize
         && matches_crc(file, position, &header, bytes)?;
-    Ok(is_whole.then_some(BatchHeader { base_offset, magic, ..header }))
+    Ok(is_whole.then_some(BatchHeader {
+        base_offset,
+        magic,
+        ..header
+    }))
 }
 
 /// Whether a batch matches its CRC. It is read piece by piece, as its length may be made up.

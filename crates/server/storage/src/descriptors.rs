@@ -140,7 +140,11 @@ mod tests {
                     Err(process::out_of_files())
                 }
             };
-            assert_eq!(fs.with_room(open).is_err(), is_refused, "{failures} failures");
+            assert_eq!(
+                fs.with_room(open).is_err(),
+                is_refused,
+                "{failures} failures"
+            );
         }
     }
 }

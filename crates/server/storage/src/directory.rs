@@ -172,9 +172,10 @@ impl Directory {
     pub(crate) fn check(&self) -> Result<(), Error> {
         match self.offline.get() {
             None => Ok(()),
-            Some(reason) => {
-                Err(Error::DirectoryOffline { directory: self.path.clone(), reason: Arc::clone(reason) })
-            }
+            Some(reason) => Err(Error::DirectoryOffline {
+                directory: self.path.clone(),
+                reason: Arc::clone(reason),
+            }),
         }
     }
 
@@ -224,7 +225,11 @@ impl Directory {
     pub(crate) fn look_for_room(&self) {
         let mut full = self.full.lock();
         let is_quiet = full.is_some_and(|refused| refused.elapsed() >= SHORTAGE_OVER_AFTER);
-        if is_quiet && self.fs.space(&self.path).is_ok_and(|space| space.usable_bytes >= SHORTAGE_OVER_BYTES)
+        if is_quiet
+            && self
+                .fs
+                .space(&self.path)
+                .is_ok_and(|space| space.usable_bytes >= SHORTAGE_OVER_BYTES)
         {
             *full = None;
             tracing::info!(directory = %self.path.display(), "the disk has room again; records are accepted");
@@ -253,7 +258,10 @@ impl Directory {
             is_news = true;
             reason.into()
         });
-        let error = Error::DirectoryOffline { directory: self.path.clone(), reason: Arc::clone(reason) };
+        let error = Error::DirectoryOffline {
+            directory: self.path.clone(),
+            reason: Arc::clone(reason),
+        };
         if is_news {
             self.last_run.doubt();
             tracing::error!(directory = %self.path.display(), %reason, "log directory goes offline");
@@ -308,7 +316,11 @@ impl Directory {
     ) -> Result<(), Error> {
         {
             let mut points = self.recovery_points.lock();
-            match points.offsets.get_mut(partition).filter(|point| **point > offset) {
+            match points
+                .offsets
+                .get_mut(partition)
+                .filter(|point| **point > offset)
+            {
                 Some(point) => *point = offset,
                 None => return Ok(()),
             }
@@ -332,7 +344,11 @@ impl Directory {
     }
 
     /// Writes a file that says something about every log, unless it says so already.
-    pub(crate) fn write_checkpoint(&self, name: &'static str, offsets: &Offsets) -> Result<(), Error> {
+    pub(crate) fn write_checkpoint(
+        &self,
+        name: &'static str,
+        offsets: &Offsets,
+    ) -> Result<(), Error> {
         self.check()?;
         let path = self.path.join(name);
         let text = checkpoint::encode_offsets(offsets);
@@ -343,7 +359,8 @@ impl Directory {
         if checkpoints.closed || checkpoints.written.get(name) == Some(&hash) {
             return Ok(());
         }
-        fs::replace_file(&*self.fs, &path, text.as_bytes()).map_err(|error| self.failed(&path, &error))?;
+        fs::replace_file(&*self.fs, &path, text.as_bytes())
+            .map_err(|error| self.failed(&path, &error))?;
         checkpoints.written.insert(name, hash);
         Ok(())
     }
@@ -358,13 +375,21 @@ impl Directory {
         let mut name = partition.to_string();
         while name.len() <= names::MAX_NAME_BYTES {
             let folder = self.path.join(&name);
-            if !self.fs.exists_in_other_case(&folder).map_err(|error| self.failed(&folder, &error))? {
+            if !self
+                .fs
+                .exists_in_other_case(&folder)
+                .map_err(|error| self.failed(&folder, &error))?
+            {
                 return Ok(folder);
             }
             name.insert(0, names::CASE_PREFIX);
         }
         let why = "it is too long; give the topic a shorter name".to_owned();
-        Err(Error::Malformed { path: self.path.join(name), what: "name for a folder", why })
+        Err(Error::Malformed {
+            path: self.path.join(name),
+            what: "name for a folder",
+            why,
+        })
     }
 
     /// Takes note that there is a folder for the log of this number.
@@ -386,7 +411,9 @@ impl Directory {
 
     /// Makes durable which folders the directory has.
     pub(crate) fn sync_names(&self) -> Result<(), Error> {
-        self.fs.sync_folder(&self.path).map_err(|error| self.failed_to_sync(&self.path, &error))
+        self.fs
+            .sync_folder(&self.path)
+            .map_err(|error| self.failed_to_sync(&self.path, &error))
     }
 
     /// Makes a file of a segment durable, unless retention has removed it.
@@ -416,16 +443,30 @@ impl Directory {
 
     /// Has a folder removed that nobody reads. A restart does not find it under its name.
     pub(crate) fn discard_folder(&self, folder: &Path, partition: &TopicPartition) {
-        let deleted = self.path.join(names::deleted_folder_name(partition, uuid::Uuid::new_v4()));
+        let deleted = self
+            .path
+            .join(names::deleted_folder_name(partition, uuid::Uuid::new_v4()));
         let renamed = self.fs.rename(folder, &deleted);
-        self.remove_later(if renamed.is_ok() { deleted } else { folder.to_owned() }, true, 0);
+        self.remove_later(
+            if renamed.is_ok() {
+                deleted
+            } else {
+                folder.to_owned()
+            },
+            true,
+            0,
+        );
         if let Err(error) = renamed.and_then(|()| self.fs.sync_folder(&self.path)) {
             tracing::warn!(folder = %folder.display(), %error, "the folder may be there again after a crash");
         }
     }
 
     pub(crate) fn remove_later(&self, path: PathBuf, is_folder: bool, due_ms: i64) {
-        self.doomed.lock().push(PendingDeletion { path, is_folder, due_ms });
+        self.doomed.lock().push(PendingDeletion {
+            path,
+            is_folder,
+            due_ms,
+        });
     }
 
     /// Removes what is due. Failing to is no reason to go offline.
@@ -433,7 +474,11 @@ impl Directory {
         if self.is_offline() {
             return;
         }
-        let due: Vec<_> = self.doomed.lock().extract_if(.., |doomed| doomed.due_ms <= now_ms).collect();
+        let due: Vec<_> = self
+            .doomed
+            .lock()
+            .extract_if(.., |doomed| doomed.due_ms <= now_ms)
+            .collect();
         for doomed in due {
             let removed = match doomed.is_folder {
                 true => self.fs.remove_folder(&doomed.path),
@@ -442,7 +487,11 @@ impl Directory {
             match removed {
                 Err(error) if fs::is_blocked(&error) => {
                     tracing::warn!(path = %doomed.path.display(), %error, "it is in use, and will be removed later");
-                    self.remove_later(doomed.path, doomed.is_folder, now_ms.saturating_add(REMOVAL_RETRY_MS));
+                    self.remove_later(
+                        doomed.path,
+                        doomed.is_folder,
+                        now_ms.saturating_add(REMOVAL_RETRY_MS),
+                    );
                 }
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     tracing::warn!(path = %doomed.path.display(), %error, "could not remove");

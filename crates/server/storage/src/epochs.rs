@@ -38,7 +38,10 @@ impl LeaderEpochs {
         if epoch < 0 || start < 0 {
             return false;
         }
-        if self.entries.last().is_some_and(|&(latest, latest_start)| latest == epoch && start >= latest_start)
+        if self
+            .entries
+            .last()
+            .is_some_and(|&(latest, latest_start)| latest == epoch && start >= latest_start)
         {
             return false;
         }
@@ -91,22 +94,38 @@ impl LeaderEpochs {
     /// The largest epoch not above `epoch` with its end, which is where the next one starts.
     ///
     /// Of an epoch older than all that are known, the end is where the log starts to know.
-    pub(crate) fn end_offset_for(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<EpochEndOffset> {
+    pub(crate) fn end_offset_for(
+        &self,
+        epoch: LeaderEpoch,
+        log_end: Offset,
+    ) -> Option<EpochEndOffset> {
         let latest = self.latest()?;
         if epoch == LeaderEpoch::NONE || epoch > latest {
             return None;
         }
         if epoch == latest {
-            return Some(EpochEndOffset { leader_epoch: epoch, end_offset: log_end });
+            return Some(EpochEndOffset {
+                leader_epoch: epoch,
+                end_offset: log_end,
+            });
         }
         let next = self.entries.partition_point(|&(other, _)| other <= epoch.0);
-        let found = next.checked_sub(1).map_or(epoch, |at| LeaderEpoch(self.entries[at].0));
-        Some(EpochEndOffset { leader_epoch: found, end_offset: Offset(self.entries[next].1) })
+        let found = next
+            .checked_sub(1)
+            .map_or(epoch, |at| LeaderEpoch(self.entries[at].0));
+        Some(EpochEndOffset {
+            leader_epoch: found,
+            end_offset: Offset(self.entries[next].1),
+        })
     }
 
     pub(crate) fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
-        let after = self.entries.partition_point(|&(_, start)| start <= offset.0);
-        after.checked_sub(1).map(|at| LeaderEpoch(self.entries[at].0))
+        let after = self
+            .entries
+            .partition_point(|&(_, start)| start <= offset.0);
+        after
+            .checked_sub(1)
+            .map(|at| LeaderEpoch(self.entries[at].0))
     }
 
     /// Forgets epochs that start at or beyond `end`.
@@ -132,13 +151,20 @@ impl LeaderEpochs {
     }
 
     pub(crate) fn encode(&self) -> String {
-        checkpoint::encode(self.entries.iter().map(|(epoch, start)| format!("{epoch} {start}")))
+        checkpoint::encode(
+            self.entries
+                .iter()
+                .map(|(epoch, start)| format!("{epoch} {start}")),
+        )
     }
 
     /// Lines that contradict earlier ones override them.
     pub(crate) fn decode(text: &str) -> Result<Self, checkpoint::Damage> {
         let (entries, damage) = checkpoint::salvage(text, |[epoch, start]| {
-            Ok((LeaderEpoch(checkpoint::number(epoch)?), Offset(checkpoint::number(start)?)))
+            Ok((
+                LeaderEpoch(checkpoint::number(epoch)?),
+                Offset(checkpoint::number(start)?),
+            ))
         });
         if let Some(damage) = damage {
             return Err(damage);
@@ -156,7 +182,9 @@ mod tests {
     use super::*;
 
     fn epochs(entries: &[(i32, i64)]) -> LeaderEpochs {
-        LeaderEpochs { entries: entries.to_vec() }
+        LeaderEpochs {
+            entries: entries.to_vec(),
+        }
     }
 
     #[test]
@@ -209,16 +237,32 @@ mod tests {
             (5, None),
         ] {
             let found = epochs.end_offset_for(LeaderEpoch(asked), Offset(33));
-            assert_eq!(found.map(|end| (end.leader_epoch.0, end.end_offset.0)), expected, "epoch {asked}");
+            assert_eq!(
+                found.map(|end| (end.leader_epoch.0, end.end_offset.0)),
+                expected,
+                "epoch {asked}"
+            );
         }
-        assert_eq!(LeaderEpochs::default().end_offset_for(LeaderEpoch(0), Offset(0)), None);
+        assert_eq!(
+            LeaderEpochs::default().end_offset_for(LeaderEpoch(0), Offset(0)),
+            None
+        );
     }
 
     #[test]
     fn every_offset_has_an_epoch() {
         let epochs = epochs(&[(1, 5), (3, 10)]);
-        for (offset, expected) in [(4, None), (5, Some(1)), (9, Some(1)), (10, Some(3)), (99, Some(3))] {
-            assert_eq!(epochs.epoch_at(Offset(offset)).map(|epoch| epoch.0), expected);
+        for (offset, expected) in [
+            (4, None),
+            (5, Some(1)),
+            (9, Some(1)),
+            (10, Some(3)),
+            (99, Some(3)),
+        ] {
+            assert_eq!(
+                epochs.epoch_at(Offset(offset)).map(|epoch| epoch.0),
+                expected
+            );
         }
     }
 

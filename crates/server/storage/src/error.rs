@@ -151,7 +151,9 @@ pub enum ProducerError {
         producer_id: ProducerId,
     },
     /// The marker is from an earlier transaction coordinator.
-    #[error("marker for producer {producer_id} has coordinator epoch {sent}, the last one seen is {current}")]
+    #[error(
+        "marker for producer {producer_id} has coordinator epoch {sent}, the last one seen is {current}"
+    )]
     TransactionCoordinatorFenced {
         /// The id of the producer.
         producer_id: ProducerId,

@@ -42,7 +42,11 @@ pub struct FileRecords {
 
 impl fmt::Debug for FileRecords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "FileRecords({:?}, {}..{})", self.log, self.position, self.end)
+        write!(
+            f,
+            "FileRecords({:?}, {}..{})",
+            self.log, self.position, self.end
+        )
     }
 }
 
@@ -70,7 +74,11 @@ impl FileRecords {
     /// Reads what comes next into the front of `buffer`. Returns how many bytes that is: as many as fit, or under
     /// [`cached_only`](crate::fs::cached_only) fewer.
     pub fn read(&mut self, buffer: &mut [u8]) -> Result<usize, Error> {
-        if let Some(seen) = self.check.as_ref().map(|check| check.seen()).filter(|seen| *seen < self.position)
+        if let Some(seen) = self
+            .check
+            .as_ref()
+            .map(|check| check.seen())
+            .filter(|seen| *seen < self.position)
         {
             // A part was sent without being read, and may end within a batch.
             let sent = std::mem::replace(&mut self.position, seen);
@@ -85,11 +93,18 @@ impl FileRecords {
     /// is, or `None` if they must be [read](Self::read). A full socket is [`io::ErrorKind::WouldBlock`].
     pub fn send(&mut self, socket: BorrowedSocket<'_>) -> io::Result<Option<usize>> {
         let Self { log, file, .. } = &*self;
-        if !log.checked.contain(file, self.truncations, &(self.position..self.end)) {
+        if !log
+            .checked
+            .contain(file, self.truncations, &(self.position..self.end))
+        {
             return Ok(None);
         }
         log.check_not_truncated(self).map_err(io::Error::other)?;
-        let count = match file.send_cached(socket, u64::from(self.position), self.len().min(MAX_SENT_BYTES)) {
+        let count = match file.send_cached(
+            socket,
+            u64::from(self.position),
+            self.len().min(MAX_SENT_BYTES),
+        ) {
             Ok(count @ 1..) => count,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Err(error),
             // If something is broken, reading and writing tell whether it is the file or the socket.
@@ -122,11 +137,15 @@ impl FileRecords {
     }
 
     fn check(&mut self, bytes: &[u8]) -> Result<(), Damage> {
-        let Some(check) = &mut self.check else { return Ok(()) };
+        let Some(check) = &mut self.check else {
+            return Ok(());
+        };
         check.take(bytes, self.position)?;
         if self.position + bytes.len() as u32 == self.end {
             check.check_end(self.next_offset)?;
-            self.log.checked.add(&self.file, self.truncations, self.start..self.end);
+            self.log
+                .checked
+                .add(&self.file, self.truncations, self.start..self.end);
         }
         Ok(())
     }

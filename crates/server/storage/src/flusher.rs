@@ -32,7 +32,9 @@ thread_local! {
 /// Holds back the small flushes that `work` requests until it returns, so that they share one sync. Otherwise the first of them would
 /// start a round alone. `work` must not wait for a flush.
 pub fn batch_flushes<T>(work: impl FnOnce() -> T) -> T {
-    let _guard = BatchGuard { outer: BATCH.replace(Some(Vec::new())) };
+    let _guard = BatchGuard {
+        outer: BATCH.replace(Some(Vec::new())),
+    };
     work()
 }
 
@@ -103,9 +105,20 @@ impl fmt::Debug for Waiter {
 }
 
 impl Flusher {
-    pub(crate) fn start(name: String, directory: Arc<Directory>, host: Threads) -> io::Result<Arc<Self>> {
+    pub(crate) fn start(
+        name: String,
+        directory: Arc<Directory>,
+        host: Threads,
+    ) -> io::Result<Arc<Self>> {
         let (queue, wake, threads) = Default::default();
-        let flusher = Arc::new(Self { name, directory, host, queue, wake, threads });
+        let flusher = Arc::new(Self {
+            name,
+            directory,
+            host,
+            queue,
+            wake,
+            threads,
+        });
         if !flusher.host.is_simulated() {
             flusher.queue.lock().threads = 1;
             flusher.add_thread()?;
@@ -119,7 +132,9 @@ impl Flusher {
             drop(self.host.blocking(move || running.take_turn()));
             return Ok(());
         }
-        let thread = thread::Builder::new().name(self.name.clone()).spawn(move || running.run())?;
+        let thread = thread::Builder::new()
+            .name(self.name.clone())
+            .spawn(move || running.run())?;
         self.threads.lock().push(thread);
         Ok(())
     }
@@ -127,12 +142,19 @@ impl Flusher {
     /// Makes the log's bytes durable, and says so.
     pub(crate) fn flush(self: &Arc<Self>, log: Arc<Log>, up_to: Offset, done: FlushCallback) {
         self.directory.wal.note_flush(log.number());
-        let turn = if log.fits_round(&self.directory) { Turn::Round } else { Turn::Log(log.number()) };
+        let turn = if log.fits_round(&self.directory) {
+            Turn::Round
+        } else {
+            Turn::Log(log.number())
+        };
         let waiter = Waiter { log, up_to, done };
         if turn == Turn::Round
             && let Some(mut batch) = BATCH.take()
         {
-            match batch.iter_mut().find(|(flusher, _)| Arc::ptr_eq(flusher, self)) {
+            match batch
+                .iter_mut()
+                .find(|(flusher, _)| Arc::ptr_eq(flusher, self))
+            {
                 Some((_, waiters)) => waiters.push(waiter),
                 None => batch.push((Arc::clone(self), vec![waiter])),
             }
@@ -162,7 +184,11 @@ impl Flusher {
     pub(crate) fn checkpoint(self: &Arc<Self>, log: Arc<Log>) {
         let mut queue = self.queue.lock();
         if !queue.stopped {
-            let is_new = queue.work_for(Turn::Log(log.number())).checkpoint.replace(log).is_none();
+            let is_new = queue
+                .work_for(Turn::Log(log.number()))
+                .checkpoint
+                .replace(log)
+                .is_none();
             queue.checkpoints += usize::from(is_new);
             self.wake_one(queue);
         }
@@ -273,7 +299,13 @@ impl Flusher {
         }
     }
 
-    fn flush_log(self: &Arc<Self>, Work { checkpoint, waiting }: Work) {
+    fn flush_log(
+        self: &Arc<Self>,
+        Work {
+            checkpoint,
+            waiting,
+        }: Work,
+    ) {
         // Whoever waits does not wait for the files beside the log.
         if let Some(log) = waiting.first().map(|waiter| Arc::clone(&waiter.log)) {
             log.wait_for_flush_lock();
@@ -333,7 +365,9 @@ impl Flusher {
 
 /// Answers those whose records are durable, and returns the others.
 fn answer_flushed(mut waiting: Vec<Waiter>) -> Vec<Waiter> {
-    waiting.extract_if(.., |waiter| waiter.is_flushed()).for_each(|waiter| (waiter.done)(Ok(())));
+    waiting
+        .extract_if(.., |waiter| waiter.is_flushed())
+        .for_each(|waiter| (waiter.done)(Ok(())));
     waiting
 }
 

@@ -41,10 +41,18 @@ impl FormerNames {
         logs: &[(TopicPartition, PathBuf)],
     ) -> Vec<TopicPartition> {
         let logs: BTreeSet<_> = logs.iter().map(|(partition, _)| partition).collect_set();
-        let names = checkpoints.into_iter().flat_map(|checkpoint| checkpoint.keys());
-        let missing: Vec<_> = names.filter(|partition| !logs.contains(partition)).cloned().collect();
+        let names = checkpoints
+            .into_iter()
+            .flat_map(|checkpoint| checkpoint.keys());
+        let missing: Vec<_> = names
+            .filter(|partition| !logs.contains(partition))
+            .cloned()
+            .collect();
         let mut names = self.0.lock();
-        missing.iter().cloned().for_each(|partition| names.insert(partition));
+        missing
+            .iter()
+            .cloned()
+            .for_each(|partition| names.insert(partition));
         missing
     }
 
@@ -58,7 +66,10 @@ impl FormerNames {
 
     /// Runs `write`, which is told whether there are any names. Where there are, it writes all checkpoints; once it has
     /// succeeded, the names that there were before are forgotten.
-    pub(crate) fn forget_after<E>(&self, write: impl FnOnce(bool) -> Result<(), E>) -> Result<(), E> {
+    pub(crate) fn forget_after<E>(
+        &self,
+        write: impl FnOnce(bool) -> Result<(), E>,
+    ) -> Result<(), E> {
         let (are_there_any, last) = {
             let names = self.0.lock();
             (!names.deleted.is_empty(), names.deletions)
@@ -78,9 +89,15 @@ mod tests {
         let names = FormerNames::default();
         let [a, b] = [0, 1].map(|index| TopicPartition::new("t", index));
         names.insert(a.clone());
-        assert_eq!(names.forget_after(|_| Err("the disk is full")), Err("the disk is full"));
+        assert_eq!(
+            names.forget_after(|_| Err("the disk is full")),
+            Err("the disk is full")
+        );
         let write = |are_there_any| {
-            assert!(are_there_any && names.contains(&a), "somebody may ask while they are written");
+            assert!(
+                are_there_any && names.contains(&a),
+                "somebody may ask while they are written"
+            );
             // What is deleted now may be in what is written.
             names.insert(b.clone());
             Ok::<_, ()>(())

@@ -79,7 +79,9 @@ impl FutureFolder {
         partition: &TopicPartition,
         topic_id: Option<TopicId>,
     ) -> Result<Self, Error> {
-        let path = directory.path.join(names::future_folder_name(partition, uuid::Uuid::new_v4()));
+        let path = directory
+            .path
+            .join(names::future_folder_name(partition, uuid::Uuid::new_v4()));
         let fs = &*directory.fs;
         let create = || {
             fs.create_folder(&path)?;
@@ -95,7 +97,15 @@ impl FutureFolder {
             return Err(directory.failed(&path, &error));
         }
         let (files, round, open) = Default::default();
-        Ok(Self { directory: Arc::clone(directory), path, files, round, left: 0, open, size: 0 })
+        Ok(Self {
+            directory: Arc::clone(directory),
+            path,
+            files,
+            round,
+            left: 0,
+            open,
+            size: 0,
+        })
     }
 
     /// Bytes of segments that are copied.
@@ -114,7 +124,9 @@ impl FutureFolder {
 
     /// Removes the copies of the files from this segment on, and ends the round.
     pub(crate) fn forget_from(&mut self, base: Offset) -> Result<(), Error> {
-        self.remove(|name, _| names::parse_file_name(name).is_some_and(|(offset, _)| offset >= base.0))
+        self.remove(|name, _| {
+            names::parse_file_name(name).is_some_and(|(offset, _)| offset >= base.0)
+        })
     }
 
     /// Begins a round after which the folder has these files and no others.
@@ -129,7 +141,10 @@ impl FutureFolder {
             })
         })?;
         for SourceFile { name, length, .. } in wanted {
-            let copied = self.files.entry(name.clone()).or_insert(CopiedFile { bytes: 0, wanted: length });
+            let copied = self.files.entry(name.clone()).or_insert(CopiedFile {
+                bytes: 0,
+                wanted: length,
+            });
             // An empty file may not be there yet.
             if copied.bytes < length || copied.wanted != length || length == 0 {
                 copied.wanted = length;
@@ -148,14 +163,20 @@ impl FutureFolder {
 
     fn remove(&mut self, is_outdated: impl Fn(&str, &CopiedFile) -> bool) -> Result<(), Error> {
         self.end_round();
-        let outdated = self.files.iter().filter(|(name, copied)| is_outdated(name, copied));
+        let outdated = self
+            .files
+            .iter()
+            .filter(|(name, copied)| is_outdated(name, copied));
         let outdated: Vec<_> = outdated.map(|(name, _)| name.clone()).collect();
         for name in outdated {
             let path = self.path.join(&name);
             // A copy in which something outdated is left must not be finished.
             fs::remove_if_exists(&*self.directory.fs, &path)
                 .map_err(|error| self.directory.fatal(&path, &error))?;
-            let removed = self.files.remove(&name).filter(|_| name.ends_with(suffix::LOG));
+            let removed = self
+                .files
+                .remove(&name)
+                .filter(|_| name.ends_with(suffix::LOG));
             self.size -= removed.map_or(0, |file| file.bytes);
         }
         Ok(())
@@ -169,11 +190,18 @@ impl FutureFolder {
         let mut total = 0;
         while let Some(name) = self.round.front().filter(|_| total < max_bytes).cloned() {
             let before = self.files[&name];
-            let wanted = (before.wanted - before.bytes).min(max_bytes - total).min(CHUNK);
+            let wanted = (before.wanted - before.bytes)
+                .min(max_bytes - total)
+                .min(CHUNK);
             let count = self.copy_piece(from, &name, before, wanted)?;
             let bytes = before.bytes + count;
-            self.files.insert(name.clone(), CopiedFile { bytes, ..before });
-            self.size += if name.ends_with(suffix::LOG) { count } else { 0 };
+            self.files
+                .insert(name.clone(), CopiedFile { bytes, ..before });
+            self.size += if name.ends_with(suffix::LOG) {
+                count
+            } else {
+                0
+            };
             self.left -= count;
             total += count;
             if bytes == before.wanted || count < wanted {
@@ -204,28 +232,45 @@ impl FutureFolder {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
                     source => source.map_err(not_read)?,
                 };
-                let access = if copied.bytes == 0 { Access::Fresh } else { Access::Existing };
-                none.insert(OpenPair { source, copy: directory.fs.open(&path, access).map_err(not_written)? })
+                let access = if copied.bytes == 0 {
+                    Access::Fresh
+                } else {
+                    Access::Existing
+                };
+                none.insert(OpenPair {
+                    source,
+                    copy: directory.fs.open(&path, access).map_err(not_written)?,
+                })
             }
         };
         let mut bytes = Vec::new();
-        open.source.read_at(&mut bytes, length as usize, copied.bytes).map_err(not_read)?;
-        fs::write_all_at(&*open.copy, &mut [IoSlice::new(&bytes)], copied.bytes).map_err(not_written)?;
+        open.source
+            .read_at(&mut bytes, length as usize, copied.bytes)
+            .map_err(not_read)?;
+        fs::write_all_at(&*open.copy, &mut [IoSlice::new(&bytes)], copied.bytes)
+            .map_err(not_written)?;
         let end = copied.bytes + bytes.len() as u64;
         if end == copied.wanted || end / FLUSH_INTERVAL > copied.bytes / FLUSH_INTERVAL {
-            open.copy.sync().map_err(|error| directory.failed_to_sync(&path, &error))?;
+            open.copy
+                .sync()
+                .map_err(|error| directory.failed_to_sync(&path, &error))?;
         }
         Ok(bytes.len() as u64)
     }
 
     /// The first file of which the last round has not copied all.
     pub(crate) fn first_incomplete(&self) -> Option<&str> {
-        self.files.iter().find(|(_, file)| file.bytes != file.wanted).map(|(name, _)| &**name)
+        self.files
+            .iter()
+            .find(|(_, file)| file.bytes != file.wanted)
+            .map(|(name, _)| &**name)
     }
 
     /// The length of a copied file, or 0.
     pub(crate) fn length_of(&self, base: Offset, suffix: &str) -> u64 {
-        self.files.get(&names::file_name(base.0, suffix)).map_or(0, |file| file.bytes)
+        self.files
+            .get(&names::file_name(base.0, suffix))
+            .map_or(0, |file| file.bytes)
     }
 
     /// From now on, a restart that finds no other log of the partition takes this one.

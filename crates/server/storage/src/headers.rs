@@ -62,7 +62,10 @@ struct Before {
 
 impl Before {
     /// The front of a segment, whatever its base offset is.
-    const NOTHING: Self = Self { next_offset: Some(Offset::ZERO), epoch: None };
+    const NOTHING: Self = Self {
+        next_offset: Some(Offset::ZERO),
+        epoch: None,
+    };
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -90,7 +93,11 @@ impl<'a> HeaderScan<'a> {
             buffer: Vec::new(),
             buffer_at: position,
             verify_crc: false,
-            before: if position == 0 { Before::NOTHING } else { Before::default() },
+            before: if position == 0 {
+                Before::NOTHING
+            } else {
+                Before::default()
+            },
             previous: None,
             damaged: None,
         }
@@ -98,23 +105,41 @@ impl<'a> HeaderScan<'a> {
 
     /// One that checks every batch against its CRC, from where a batch is known to start.
     pub(crate) fn verifying(file: &'a dyn LogFile, position: u32, end: u32) -> Self {
-        Self { verify_crc: true, hint: 0, ..Self::new(file, position, end) }
+        Self {
+            verify_crc: true,
+            hint: 0,
+            ..Self::new(file, position, end)
+        }
     }
 
     /// Checks every batch against its CRC, too.
     pub(crate) fn checking_crc(self) -> Self {
-        Self { verify_crc: true, ..self }
+        Self {
+            verify_crc: true,
+            ..self
+        }
     }
 
     /// Takes a batch for damaged that ends beyond `limit`, where the next segment or nothing starts.
     pub(crate) fn up_to(self, limit: Offset) -> Self {
-        Self { limit, last_end: limit, ..self }
+        Self {
+            limit,
+            last_end: limit,
+            ..self
+        }
     }
 
     /// For one who knows more of the offsets than the segment tells: the first one, and the one after the last.
     pub(crate) fn between(self, first: Option<Offset>, last_end: Offset) -> Self {
         let next_offset = first.or(self.before.next_offset);
-        Self { before: Before { next_offset, ..self.before }, last_end, ..self }
+        Self {
+            before: Before {
+                next_offset,
+                ..self.before
+            },
+            last_end,
+            ..self
+        }
     }
 
     /// Where the next batch is looked for.
@@ -134,7 +159,11 @@ impl<'a> HeaderScan<'a> {
     }
 
     /// The next batch's position and header; `None` at the end. Damage that is not known yet is an error.
-    pub(crate) fn next(&mut self, files: &Files, base: Offset) -> Result<Option<(u32, BatchHeader)>, Error> {
+    pub(crate) fn next(
+        &mut self,
+        files: &Files,
+        base: Offset,
+    ) -> Result<Option<(u32, BatchHeader)>, Error> {
         self.damaged = None;
         while self.position < self.end {
             let position = self.position;
@@ -151,7 +180,10 @@ impl<'a> HeaderScan<'a> {
             let (from, why) = match self.look_at(files, base, position)? {
                 Ok(header) => match self.doubt(files, base, position, &header)? {
                     Doubt::None => {
-                        self.previous = Some(Previous { position, before: self.before });
+                        self.previous = Some(Previous {
+                            position,
+                            before: self.before,
+                        });
                         self.before = Before {
                             next_offset: Some(header.next_offset()),
                             epoch: Some(header.partition_leader_epoch),
@@ -164,9 +196,17 @@ impl<'a> HeaderScan<'a> {
                         continue;
                     }
                     Doubt::Unclear | Doubt::Wrong => {
-                        let BatchHeader { base_offset, partition_leader_epoch, .. } = header;
-                        let what = format!("offset {base_offset} in epoch {partition_leader_epoch}");
-                        (position, format!("{what} does not fit between its neighbours"))
+                        let BatchHeader {
+                            base_offset,
+                            partition_leader_epoch,
+                            ..
+                        } = header;
+                        let what =
+                            format!("offset {base_offset} in epoch {partition_leader_epoch}");
+                        (
+                            position,
+                            format!("{what} does not fit between its neighbours"),
+                        )
                     }
                 },
                 Err(_) if self.hint > 0 && position == self.hint => {
@@ -174,7 +214,10 @@ impl<'a> HeaderScan<'a> {
                     continue;
                 }
                 // If the length of the batch before is wrong, what follows it is no batch.
-                Err(why) => (self.previous_if_broken(files, base)?.unwrap_or(position), why),
+                Err(why) => (
+                    self.previous_if_broken(files, base)?.unwrap_or(position),
+                    why,
+                ),
             };
             return Err(self.stop_at(files, base, from, &why));
         }
@@ -222,7 +265,12 @@ impl<'a> HeaderScan<'a> {
         self.report_damage(files, base, if_damaged).map(|()| None)
     }
 
-    fn report_damage(&self, files: &Files, base: Offset, if_damaged: IfDamaged) -> Result<(), Error> {
+    fn report_damage(
+        &self,
+        files: &Files,
+        base: Offset,
+        if_damaged: IfDamaged,
+    ) -> Result<(), Error> {
         match self.damaged {
             Some(damaged) if if_damaged == IfDamaged::Report => {
                 Err(corrupt(files, base, damaged, "the records are damaged"))
@@ -238,7 +286,11 @@ impl<'a> HeaderScan<'a> {
 
     /// The place is looked at again once it is known.
     fn stop_at(&mut self, files: &Files, base: Offset, position: u32, why: &str) -> Error {
-        if let Some(previous) = self.previous.take().filter(|previous| previous.position == position) {
+        if let Some(previous) = self
+            .previous
+            .take()
+            .filter(|previous| previous.position == position)
+        {
             self.before = previous.before;
         }
         self.position = position;
@@ -266,7 +318,11 @@ impl<'a> HeaderScan<'a> {
             return Ok(Doubt::Wrong);
         }
         let batch = NumberedBatch::new(position, header);
-        Ok(if follows { Doubt::None } else { numbering::doubt(next_offset, batch, following.offset) })
+        Ok(if follows {
+            Doubt::None
+        } else {
+            numbering::doubt(next_offset, batch, following.offset)
+        })
     }
 
     fn following(
@@ -278,40 +334,61 @@ impl<'a> HeaderScan<'a> {
     ) -> Result<NextBatch, Error> {
         let behind = position + header.size_in_file();
         if behind >= self.end {
-            return Ok(NextBatch { offset: Some(self.last_end), epoch: None });
+            return Ok(NextBatch {
+                offset: Some(self.last_end),
+                epoch: None,
+            });
         }
         if files.damaged.end_of(base, behind).is_some() {
             return Ok(NextBatch::default());
         }
         // One who checks batches wants the records of this one, too.
-        let (from, skipped) = if self.verify_crc { (position, header.size_in_bytes()) } else { (behind, 0) };
+        let (from, skipped) = if self.verify_crc {
+            (position, header.size_in_bytes())
+        } else {
+            (behind, 0)
+        };
         let bytes = self.bytes(files, base, from, skipped + HEADER_LEN)?;
-        let following = bytes.get(skipped..).and_then(|bytes| BatchHeader::read(bytes).ok());
-        Ok(following.map_or_else(NextBatch::default, |following| NextBatch {
-            offset: Some(following.base_offset),
-            epoch: Some(following.partition_leader_epoch),
-        }))
+        let following = bytes
+            .get(skipped..)
+            .and_then(|bytes| BatchHeader::read(bytes).ok());
+        Ok(
+            following.map_or_else(NextBatch::default, |following| NextBatch {
+                offset: Some(following.base_offset),
+                epoch: Some(following.partition_leader_epoch),
+            }),
+        )
     }
 
     /// Writes what no checksum covers of the batch at which the scan has stopped, if nothing else is wrong. Returns whether it did.
     fn correct(&mut self, files: &Files, base: Offset) -> Result<bool, Error> {
         let batch = whole_batch(self.file, self.position, self.end);
         let batch = batch.map_err(|error| files.failed(base, FileKind::Log, &error))?;
-        let Some(header) = batch else { return Ok(false) };
+        let Some(header) = batch else {
+            return Ok(false);
+        };
         let has_magic = header.magic == MAGIC;
         if !has_magic {
             files.write_magic(self.file, base, self.position)?;
         }
         let following = self.following(files, base, self.position, &header)?;
-        let epoch =
-            numbering::changed_epoch(self.before.epoch, header.partition_leader_epoch, following.epoch);
+        let epoch = numbering::changed_epoch(
+            self.before.epoch,
+            header.partition_leader_epoch,
+            following.epoch,
+        );
         if let Some(epoch) = epoch {
             files.write_epoch(self.file, base, self.position, epoch)?;
         }
         let offset = self.before.next_offset.and_then(|next| {
             let (before, batch) = (next.max(base), NumberedBatch::new(self.position, &header));
             // Only where there is no gap: what lies here was flushed, and another replica may know it exactly.
-            match judge(Contradiction { before, previous: None, batch, following: following.offset }) {
+            match judge(Contradiction {
+                before,
+                previous: None,
+                batch,
+                following: following.offset,
+            }) {
                 Verdict::Was { offset, .. } if offset != header.base_offset => Some(offset),
                 _ => None,
             }
@@ -324,7 +401,9 @@ impl<'a> HeaderScan<'a> {
     }
 
     fn previous_if_broken(&self, files: &Files, base: Offset) -> Result<Option<u32>, Error> {
-        let Some(Previous { position, .. }) = self.previous else { return Ok(None) };
+        let Some(Previous { position, .. }) = self.previous else {
+            return Ok(None);
+        };
         let expected = Expected::first_of(base);
         let valid = is_valid(self.file, position, &expected);
         let valid = valid.map_err(|error| files.failed(base, FileKind::Log, &error))?;
@@ -342,16 +421,25 @@ impl<'a> HeaderScan<'a> {
             Ok(header) => header,
             Err(error) => return Ok(Err(error.to_string())),
         };
-        let is_far = header.next_offset() > self.limit || i32::try_from(header.last_offset() - base).is_err();
+        let is_far = header.next_offset() > self.limit
+            || i32::try_from(header.last_offset() - base).is_err();
         if header.base_offset < base || is_far {
-            return Ok(Err(format!("offset {} does not belong into this segment", header.base_offset)));
+            return Ok(Err(format!(
+                "offset {} does not belong into this segment",
+                header.base_offset
+            )));
         }
-        if position.checked_add(header.size_in_file()).is_none_or(|next| next > self.end) {
+        if position
+            .checked_add(header.size_in_file())
+            .is_none_or(|next| next > self.end)
+        {
             return Ok(Err("the batch is cut off".to_owned()));
         }
         if self.verify_crc {
             let batch = self.bytes(files, base, position, header.size_in_bytes())?;
-            let body = batch.get(HEADER_LEN..header.size_in_bytes()).unwrap_or_default();
+            let body = batch
+                .get(HEADER_LEN..header.size_in_bytes())
+                .unwrap_or_default();
             if let Err(error) = header.verify_crc(body) {
                 return Ok(Err(error.to_string()));
             }
@@ -360,7 +448,13 @@ impl<'a> HeaderScan<'a> {
     }
 
     /// At least `length` bytes from `position` on, or all that there are.
-    fn bytes(&mut self, files: &Files, base: Offset, position: u32, length: usize) -> Result<&[u8], Error> {
+    fn bytes(
+        &mut self,
+        files: &Files,
+        base: Offset,
+        position: u32,
+        length: usize,
+    ) -> Result<&[u8], Error> {
         let buffered = position.checked_sub(self.buffer_at).map(|at| at as usize);
         let at = match buffered.filter(|at| self.buffer.len() >= at + length) {
             Some(at) => at,

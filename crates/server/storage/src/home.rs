@@ -23,14 +23,23 @@ pub(crate) struct Home {
 
 impl Home {
     pub(crate) fn new(all: Directories, directory: &Directory) -> Self {
-        let home = Self { all, present: AtomicUsize::new(0) };
+        let home = Self {
+            all,
+            present: AtomicUsize::new(0),
+        };
         home.set(directory);
         home
     }
 
     pub(crate) fn set(&self, directory: &Directory) {
-        let index = self.all.iter().position(|(other, _)| std::ptr::eq(&**other, directory));
-        self.present.store(index.expect("it is one of the server's directories"), Release);
+        let index = self
+            .all
+            .iter()
+            .position(|(other, _)| std::ptr::eq(&**other, directory));
+        self.present.store(
+            index.expect("it is one of the server's directories"),
+            Release,
+        );
     }
 
     pub(crate) fn flusher(&self) -> &Arc<Flusher> {

@@ -42,7 +42,10 @@ impl Entry for OffsetEntry {
     const SIZE: usize = OFFSET_ENTRY;
 
     fn read(bytes: &[u8]) -> Self {
-        Self { relative_offset: u32_at(bytes, 0), position: u32_at(bytes, 4) }
+        Self {
+            relative_offset: u32_at(bytes, 0),
+            position: u32_at(bytes, 4),
+        }
     }
 
     fn write(&self, out: &mut Vec<u8>) {
@@ -64,7 +67,10 @@ impl Entry for TimeEntry {
 
     fn read(bytes: &[u8]) -> Self {
         let timestamp = i64::from_be_bytes(*bytes.first_chunk().expect("an entry has 12 bytes"));
-        Self { timestamp, relative_offset: u32_at(bytes, 8) }
+        Self {
+            timestamp,
+            relative_offset: u32_at(bytes, 8),
+        }
     }
 
     fn write(&self, out: &mut Vec<u8>) {
@@ -76,7 +82,8 @@ impl Entry for TimeEntry {
         let grows = previous.map_or(
             self.timestamp > 0 || self.timestamp == 0 && self.relative_offset > 0,
             |previous| {
-                previous.timestamp < self.timestamp && previous.relative_offset <= self.relative_offset
+                previous.timestamp < self.timestamp
+                    && previous.relative_offset <= self.relative_offset
             },
         );
         grows && i32::try_from(self.relative_offset).is_ok()
@@ -123,7 +130,10 @@ impl Indexes {
         self.note_time(batch.max_timestamp, batch.relative_last_offset);
         if u64::from(self.unindexed_bytes) > interval {
             let (relative_offset, position) = (batch.relative_last_offset, batch.position);
-            self.offsets.push(OffsetEntry { relative_offset, position });
+            self.offsets.push(OffsetEntry {
+                relative_offset,
+                position,
+            });
             self.add_largest_time();
             self.unindexed_bytes = 0;
         }
@@ -132,8 +142,15 @@ impl Indexes {
 
     /// Takes note of the greatest time in a batch that ends at an offset.
     pub(crate) fn note_time(&mut self, timestamp: i64, relative_offset: u32) {
-        if timestamp >= 0 && self.largest.is_none_or(|largest| timestamp > largest.timestamp) {
-            self.largest = Some(TimeEntry { timestamp, relative_offset });
+        if timestamp >= 0
+            && self
+                .largest
+                .is_none_or(|largest| timestamp > largest.timestamp)
+        {
+            self.largest = Some(TimeEntry {
+                timestamp,
+                relative_offset,
+            });
         }
     }
 
@@ -154,25 +171,33 @@ impl Indexes {
 
     /// Where to begin to look for an offset.
     pub(crate) fn position_before(&self, relative_offset: u32) -> u32 {
-        let at = self.offsets.partition_point(|entry| entry.relative_offset <= relative_offset);
+        let at = self
+            .offsets
+            .partition_point(|entry| entry.relative_offset <= relative_offset);
         at.checked_sub(1).map_or(0, |at| self.offsets[at].position)
     }
 
     /// The offset up to which no record is younger than `timestamp`.
     pub(crate) fn offset_before_time(&self, timestamp: i64) -> u32 {
-        let at = self.times.partition_point(|entry| entry.timestamp <= timestamp);
-        at.checked_sub(1).map_or(0, |at| self.times[at].relative_offset)
+        let at = self
+            .times
+            .partition_point(|entry| entry.timestamp <= timestamp);
+        at.checked_sub(1)
+            .map_or(0, |at| self.times[at].relative_offset)
     }
 
     /// Forgets what is at or beyond an offset. Returns the position from which the log must be read again to know the
     /// greatest time and the bytes since the last entry.
     pub(crate) fn truncate(&mut self, relative_offset: u32) -> u32 {
-        self.offsets.retain(|entry| entry.relative_offset < relative_offset);
-        self.times.retain(|entry| entry.relative_offset < relative_offset);
+        self.offsets
+            .retain(|entry| entry.relative_offset < relative_offset);
+        self.times
+            .retain(|entry| entry.relative_offset < relative_offset);
         self.largest = self.times.last().copied();
         self.unindexed_bytes = 0;
         // A greater time may lie between the last entry of the time index and the end, but not before it.
-        self.largest.map_or(0, |largest| self.position_before(largest.relative_offset))
+        self.largest
+            .map_or(0, |largest| self.position_before(largest.relative_offset))
     }
 }
 
@@ -207,16 +232,32 @@ pub(crate) fn partition_point<E>(
 mod tests {
     use super::*;
 
-    fn batch(relative_last_offset: u32, position: u32, size: u32, max_timestamp: i64) -> IndexedBatch {
-        IndexedBatch { relative_last_offset, position, size, max_timestamp }
+    fn batch(
+        relative_last_offset: u32,
+        position: u32,
+        size: u32,
+        max_timestamp: i64,
+    ) -> IndexedBatch {
+        IndexedBatch {
+            relative_last_offset,
+            position,
+            size,
+            max_timestamp,
+        }
     }
 
     fn offset(relative_offset: u32, position: u32) -> OffsetEntry {
-        OffsetEntry { relative_offset, position }
+        OffsetEntry {
+            relative_offset,
+            position,
+        }
     }
 
     fn time(timestamp: i64, relative_offset: u32) -> TimeEntry {
-        TimeEntry { timestamp, relative_offset }
+        TimeEntry {
+            timestamp,
+            relative_offset,
+        }
     }
 
     /// Ten batches of 1000 bytes and ten records; time goes back at every third.
@@ -232,7 +273,10 @@ mod tests {
     #[test]
     fn an_entry_is_made_once_the_interval_is_passed() {
         let indexes = ten();
-        assert_eq!(indexes.offsets, [offset(39, 3000), offset(69, 6000), offset(99, 9000)]);
+        assert_eq!(
+            indexes.offsets,
+            [offset(39, 3000), offset(69, 6000), offset(99, 9000)]
+        );
         assert_eq!(indexes.times, [time(103, 39), time(106, 69), time(109, 99)]);
         assert_eq!(indexes.unindexed_bytes, 1000);
     }
@@ -240,24 +284,50 @@ mod tests {
     #[test]
     fn lookups_begin_at_or_before_the_target() {
         let indexes = ten();
-        for (target, position) in
-            [(0, 0), (38, 0), (39, 3000), (40, 3000), (69, 6000), (98, 6000), (99, 9000), (500, 9000)]
-        {
+        for (target, position) in [
+            (0, 0),
+            (38, 0),
+            (39, 3000),
+            (40, 3000),
+            (69, 6000),
+            (98, 6000),
+            (99, 9000),
+            (500, 9000),
+        ] {
             assert_eq!(indexes.position_before(target), position, "offset {target}");
         }
-        for (timestamp, expected) in [(0, 0), (102, 0), (103, 39), (108, 69), (109, 99), (i64::MAX, 99)] {
-            assert_eq!(indexes.offset_before_time(timestamp), expected, "time {timestamp}");
+        for (timestamp, expected) in [
+            (0, 0),
+            (102, 0),
+            (103, 39),
+            (108, 69),
+            (109, 99),
+            (i64::MAX, 99),
+        ] {
+            assert_eq!(
+                indexes.offset_before_time(timestamp),
+                expected,
+                "time {timestamp}"
+            );
         }
     }
 
     #[test]
     fn truncation_forgets_what_follows() {
-        for (target, entries, rescan_from) in
-            [(100, 3, 9000), (99, 2, 6000), (40, 1, 3000), (39, 0, 0), (0, 0, 0)]
-        {
+        for (target, entries, rescan_from) in [
+            (100, 3, 9000),
+            (99, 2, 6000),
+            (40, 1, 3000),
+            (39, 0, 0),
+            (0, 0, 0),
+        ] {
             let mut indexes = ten();
             assert_eq!(indexes.truncate(target), rescan_from, "offset {target}");
-            assert_eq!((indexes.offsets.len(), indexes.times.len()), (entries, entries), "offset {target}");
+            assert_eq!(
+                (indexes.offsets.len(), indexes.times.len()),
+                (entries, entries),
+                "offset {target}"
+            );
         }
     }
 
@@ -267,10 +337,19 @@ mod tests {
             encode(&[offset(1, 2), offset(0x0304, 0x0506)]),
             [0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 3, 4, 0, 0, 5, 6]
         );
-        assert_eq!(encode(&[time(0x0102, 3)]), [0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 3]);
+        assert_eq!(
+            encode(&[time(0x0102, 3)]),
+            [0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 3]
+        );
         let indexes = ten();
-        assert_eq!(decode::<OffsetEntry>(&encode(&indexes.offsets), 10_000), indexes.offsets);
-        assert_eq!(decode::<TimeEntry>(&encode(&indexes.times), 10_000), indexes.times);
+        assert_eq!(
+            decode::<OffsetEntry>(&encode(&indexes.offsets), 10_000),
+            indexes.offsets
+        );
+        assert_eq!(
+            decode::<TimeEntry>(&encode(&indexes.times), 10_000),
+            indexes.times
+        );
     }
 
     #[test]
@@ -285,13 +364,20 @@ mod tests {
         assert_eq!(decode::<OffsetEntry>(&[0; 64], 10_000), []);
         assert_eq!(decode::<OffsetEntry>(&[0xff; 64], u32::MAX), []);
         assert_eq!(
-            decode::<OffsetEntry>(&encode(&[offset(5, 10), offset(9, 20), offset(9, 30)]), 100).len(),
+            decode::<OffsetEntry>(&encode(&[offset(5, 10), offset(9, 20), offset(9, 30)]), 100)
+                .len(),
             2
         );
         // Beyond the end of the log.
-        assert_eq!(decode::<OffsetEntry>(&encode(&[offset(5, 10), offset(9, 20)]), 20).len(), 1);
+        assert_eq!(
+            decode::<OffsetEntry>(&encode(&[offset(5, 10), offset(9, 20)]), 20).len(),
+            1
+        );
         // Cut off in the middle of an entry.
-        assert_eq!(decode::<OffsetEntry>(&encode(&ten().offsets)[..21], 10_000).len(), 2);
+        assert_eq!(
+            decode::<OffsetEntry>(&encode(&ten().offsets)[..21], 10_000).len(),
+            2
+        );
     }
 
     #[test]
@@ -307,9 +393,15 @@ mod tests {
     fn searches_what_is_read_one_by_one() {
         let entries = ten().offsets;
         for target in 0..110 {
-            let found =
-                partition_point(entries.len(), |i| Ok(entries[i]), |entry| entry.relative_offset <= target);
-            assert_eq!(found.unwrap(), entries.partition_point(|entry| entry.relative_offset <= target));
+            let found = partition_point(
+                entries.len(),
+                |i| Ok(entries[i]),
+                |entry| entry.relative_offset <= target,
+            );
+            assert_eq!(
+                found.unwrap(),
+                entries.partition_point(|entry| entry.relative_offset <= target)
+            );
         }
     }
 }

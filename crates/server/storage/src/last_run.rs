@@ -33,7 +33,9 @@ pub(crate) struct LastRun(Mutex<Option<Arc<dyn LogFile>>>);
 impl LastRun {
     /// Finds what the last process has left.
     pub(crate) fn open(&self, fs: &dyn FileSystem, directory: &Path) {
-        *self.0.lock() = fs.open(&directory.join(names::LAST_RUN), Access::Existing).ok();
+        *self.0.lock() = fs
+            .open(&directory.join(names::LAST_RUN), Access::Existing)
+            .ok();
     }
 
     /// The epoch, if the system still has all that was written in it.
@@ -45,7 +47,12 @@ impl LastRun {
     }
 
     /// From now on, this epoch writes here.
-    pub(crate) fn begin(&self, fs: &dyn FileSystem, directory: &Path, epoch: BrokerEpoch) -> io::Result<()> {
+    pub(crate) fn begin(
+        &self,
+        fs: &dyn FileSystem,
+        directory: &Path,
+        epoch: BrokerEpoch,
+    ) -> io::Result<()> {
         let path = directory.join(names::LAST_RUN);
         self.doubt();
         fs::remove_if_exists(fs, &path)?;
@@ -71,7 +78,9 @@ impl LastRun {
 }
 
 /// The epoch in which all directories were left. One that says nothing may have lost something.
-pub(crate) fn common_epoch(mut epochs: impl Iterator<Item = Option<BrokerEpoch>>) -> Option<BrokerEpoch> {
+pub(crate) fn common_epoch(
+    mut epochs: impl Iterator<Item = Option<BrokerEpoch>>,
+) -> Option<BrokerEpoch> {
     let first = epochs.next()??;
     epochs.all(|epoch| epoch == Some(first)).then_some(first)
 }
@@ -110,11 +119,17 @@ mod tests {
 
     #[test]
     fn a_file_that_is_torn_says_nothing() {
-        let (fs, path) = (MemoryFileSystem::new(), Path::new(DIRECTORY).join(names::LAST_RUN));
+        let (fs, path) = (
+            MemoryFileSystem::new(),
+            Path::new(DIRECTORY).join(names::LAST_RUN),
+        );
         let text = properties::encode_clean_shutdown(BrokerEpoch(42));
         for length in 0..=text.len() {
             fs.plant(&path, text.as_bytes()[..length].to_vec());
-            fs.open(&path, Access::Existing).unwrap().mark(true).unwrap();
+            fs.open(&path, Access::Existing)
+                .unwrap()
+                .mark(true)
+                .unwrap();
             check(&fs, (length == text.len()).then_some(42));
         }
     }

@@ -78,8 +78,8 @@ mod verifications;
 mod wal;
 
 pub use api::{
-    AbortedTransaction, ActiveProducer, Append, AppendInfo, AppendOrigin, EpochEndOffset, FetchedRecords,
-    FirstSequence, Read, RecordLocation, TimestampedOffset,
+    AbortedTransaction, ActiveProducer, Append, AppendInfo, AppendOrigin, EpochEndOffset,
+    FetchedRecords, FirstSequence, Read, RecordLocation, TimestampedOffset,
 };
 pub use config::{Durability, LogConfig, StorageOptions};
 pub use descriptors::raise_open_file_limit;
@@ -88,8 +88,8 @@ pub use file_records::FileRecords;
 pub use flusher::batch_flushes;
 pub use fs::FileSystem;
 pub use log::{
-    DamageSummary, FlushCallback, Gap, Log, LogPin, ReadAhead, ReadAheadStep, Resumption, SegmentFacts,
-    empty_batch,
+    DamageSummary, FlushCallback, Gap, Log, LogPin, ReadAhead, ReadAheadStep, Resumption,
+    SegmentFacts, empty_batch,
 };
 pub use manager::{
     CreateLog, DirectoryDescription, LogDescription, LogManager, MetaProperties, MoveDescription,

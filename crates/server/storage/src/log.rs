@@ -189,13 +189,24 @@ struct Offsets {
 impl Offsets {
     /// Those that never lie beyond the end.
     fn marks(&self) -> [&AtomicI64; 4] {
-        [&self.flushed, &self.synced, &self.recovery_point, &self.high_watermark]
+        [
+            &self.flushed,
+            &self.synced,
+            &self.recovery_point,
+            &self.high_watermark,
+        ]
     }
 }
 
 impl fmt::Debug for Log {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Log({}, {}..{})", self.partition, self.log_start_offset(), self.log_end_offset())
+        write!(
+            f,
+            "Log({}, {}..{})",
+            self.partition,
+            self.log_start_offset(),
+            self.log_end_offset()
+        )
     }
 }
 
@@ -300,7 +311,8 @@ impl Log {
     pub fn last_stable_offset(&self) -> Offset {
         // The high watermark first: a transaction that starts meanwhile starts at or beyond it.
         let high_watermark = self.high_watermark();
-        let first_unstable = Offset(self.offsets.first_unstable.load(Acquire)).max(self.log_start_offset());
+        let first_unstable =
+            Offset(self.offsets.first_unstable.load(Acquire)).max(self.log_start_offset());
         high_watermark.min(first_unstable)
     }
 
@@ -312,12 +324,20 @@ impl Log {
     /// Of all segments.
     pub fn size_in_bytes(&self) -> u64 {
         let view = self.view.read();
-        view.closed.values().map(|segment| u64::from(segment.size)).sum::<u64>() + u64::from(view.active.size)
+        view.closed
+            .values()
+            .map(|segment| u64::from(segment.size))
+            .sum::<u64>()
+            + u64::from(view.active.size)
     }
 
     pub(crate) fn first_segment(&self) -> Offset {
         let view = self.view.read();
-        view.closed.keys().next().copied().unwrap_or(view.active.base)
+        view.closed
+            .keys()
+            .next()
+            .copied()
+            .unwrap_or(view.active.base)
     }
 
     /// Returns the number of segments, including the active one.
@@ -382,9 +402,11 @@ impl Log {
         let mut topic_id = self.topic_id.lock();
         match *topic_id {
             Some(on_disk) if on_disk == asked => Ok(()),
-            Some(on_disk) if !is_damaged_id(on_disk, asked) => {
-                Err(Error::InconsistentTopicId { partition: self.partition.clone(), on_disk, asked })
-            }
+            Some(on_disk) if !is_damaged_id(on_disk, asked) => Err(Error::InconsistentTopicId {
+                partition: self.partition.clone(),
+                on_disk,
+                asked,
+            }),
             damaged => {
                 let path = self.files.named(names::PARTITION_METADATA);
                 if let Some(damaged) = damaged {
@@ -436,11 +458,20 @@ impl Log {
 
     /// Whether a reader that looks again finds more, because it has met damage that was not known. `known` and `removals`
     /// are from before it looked.
-    fn finds_more<T>(&self, found: &Result<T, Error>, known: usize, removals: u64) -> Result<bool, Error> {
+    fn finds_more<T>(
+        &self,
+        found: &Result<T, Error>,
+        known: usize,
+        removals: u64,
+    ) -> Result<bool, Error> {
         let Err(error) = found else { return Ok(false) };
         let is_corrected = match error {
-            Error::Corrupt { path, .. } => self.correct_header(error)? || self.correct_txn_index(path)?,
-            Error::SegmentGone(path) => self.correct_txn_index(path)? || self.replace_lost_file(path)?,
+            Error::Corrupt { path, .. } => {
+                self.correct_header(error)? || self.correct_txn_index(path)?
+            }
+            Error::SegmentGone(path) => {
+                self.correct_txn_index(path)? || self.replace_lost_file(path)?
+            }
             _ => false,
         };
         if is_corrected {

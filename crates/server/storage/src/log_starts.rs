@@ -9,10 +9,16 @@ impl LogManager {
     pub fn persist_log_starts(&self, logs: &[Arc<Log>]) -> Result<(), Error> {
         // After a loss of power, a start beyond the end would not be believed.
         let (done, flushed) = mpsc::channel();
-        for log in logs.iter().filter(|log| log.flushed_offset() < log.log_start_offset()) {
+        for log in logs
+            .iter()
+            .filter(|log| log.flushed_offset() < log.log_start_offset())
+        {
             let done = done.clone();
             // Nobody listens after the first failure.
-            log.request_flush(log.log_start_offset(), Box::new(move |result| drop(done.send(result))));
+            log.request_flush(
+                log.log_start_offset(),
+                Box::new(move |result| drop(done.send(result))),
+            );
         }
         drop(done);
         self.help_flushers();

@@ -150,8 +150,16 @@ impl LogManager {
                 Err(error) => Err(error),
             }
         };
-        let slots = options.directories.iter().enumerate().map(open).collect::<Result<Vec<_>, Error>>()?;
-        let apart = options.metadata_directory.as_ref().filter(|path| !options.directories.contains(path));
+        let slots = options
+            .directories
+            .iter()
+            .enumerate()
+            .map(open)
+            .collect::<Result<Vec<_>, Error>>()?;
+        let apart = options
+            .metadata_directory
+            .as_ref()
+            .filter(|path| !options.directories.contains(path));
         let metadata_slot = apart.map(|path| open((slots.len(), path))).transpose()?;
         let manager = Self {
             directories: slots
@@ -169,7 +177,9 @@ impl LogManager {
             tail_cache: TailCache::new(options.tail_cache.as_usize()),
             next_number: AtomicU64::new(0),
             producers_checked_ms: AtomicI64::new(0),
-            producer_id_expiration_ms: AtomicI64::new(policy::millis(options.producer_id_expiration)),
+            producer_id_expiration_ms: AtomicI64::new(policy::millis(
+                options.producer_id_expiration,
+            )),
             threads_per_directory: AtomicUsize::new(options.recovery_threads_per_directory),
             clean_epochs: Mutex::default(),
             log_starts: SharedWork::default(),
@@ -187,7 +197,11 @@ impl LogManager {
 
     /// How many of so many threads there can be.
     fn at_once(&self, threads: usize) -> usize {
-        if self.options.threads.is_simulated() { 1 } else { threads }
+        if self.options.threads.is_simulated() {
+            1
+        } else {
+            threads
+        }
     }
 
     pub(crate) fn help_flushers(&self) {
@@ -195,7 +209,9 @@ impl LogManager {
     }
 
     fn online(&self) -> impl Iterator<Item = &DirectorySlot> {
-        self.slots.iter().filter(|slot| !slot.directory.is_offline())
+        self.slots
+            .iter()
+            .filter(|slot| !slot.directory.is_offline())
     }
 
     fn all_online(&self) -> impl Iterator<Item = &DirectorySlot> {
@@ -210,7 +226,9 @@ impl LogManager {
     fn check_same_owner(&self) -> Result<(), Error> {
         let mut owner: Option<(String, NodeId)> = None;
         for slot in self.all_online() {
-            let Some(meta) = slot.meta.lock().clone() else { continue };
+            let Some(meta) = slot.meta.lock().clone() else {
+                continue;
+            };
             match &owner {
                 Some(owner) if *owner != meta => return Err(slot.foreign(&meta, &owner.0, owner.1)),
                 _ => owner = Some(meta),
@@ -224,14 +242,20 @@ impl LogManager {
     pub fn meta_properties(&self) -> Option<MetaProperties> {
         self.all_online().find_map(|slot| {
             let (cluster_id, node_id) = slot.meta.lock().clone()?;
-            Some(MetaProperties { cluster_id, node_id, directory_id: slot.directory.id() })
+            Some(MetaProperties {
+                cluster_id,
+                node_id,
+                directory_id: slot.directory.id(),
+            })
         })
     }
 
     /// The id of the directory at this path; `None` if this server has none there.
     pub fn directory_id_of(&self, path: &Path) -> Option<DirectoryId> {
         let mut slots = self.all_slots();
-        slots.find(|slot| slot.directory.path == path).map(|slot| slot.directory.id())
+        slots
+            .find(|slot| slot.directory.path == path)
+            .map(|slot| slot.directory.id())
     }
 
     /// The id that a directory which has none yet gets when it is [formatted](Self::format), instead of a random one.
@@ -247,7 +271,9 @@ impl LogManager {
         for slot in self.all_online() {
             let mut meta = slot.meta.lock();
             match &*meta {
-                Some(other) if *other != owner => return Err(slot.foreign(other, cluster_id, node_id)),
+                Some(other) if *other != owner => {
+                    return Err(slot.foreign(other, cluster_id, node_id));
+                }
                 Some(_) if slot.directory.has_id() => {}
                 _ => {
                     slot.write_meta(&owner)?;
@@ -322,7 +348,11 @@ impl LogManager {
         if let Some(other) = logs.get(log.partition()) {
             let paths = [other, &log].map(|log| log.directory().path.clone());
             let [first, second] = paths;
-            return Err(Error::Duplicate { partition: log.partition().clone(), first, second });
+            return Err(Error::Duplicate {
+                partition: log.partition().clone(),
+                first,
+                second,
+            });
         }
         logs.insert(log.partition().clone(), log);
         slot.log_count.fetch_add(1, Relaxed);
@@ -335,7 +365,8 @@ impl LogManager {
         let listener = Arc::new(listener);
         for slot in &self.slots {
             let listener = Arc::clone(&listener);
-            slot.directory.set_listener(Box::new(move |id, error| listener(id, error)));
+            slot.directory
+                .set_listener(Box::new(move |id, error| listener(id, error)));
         }
     }
 
@@ -351,7 +382,9 @@ impl LogManager {
     /// process was killed. To be asked between [`load`](Self::load) and [`begin_run`](Self::begin_run).
     pub fn previous_broker_epoch(&self) -> Option<BrokerEpoch> {
         let clean = self.clean_epochs.lock();
-        if clean.len() != self.slots.len() || self.slots.iter().any(|slot| slot.directory.has_lost()) {
+        if clean.len() != self.slots.len()
+            || self.slots.iter().any(|slot| slot.directory.has_lost())
+        {
             return None;
         }
         let slots = clean.iter().zip(&self.slots);
@@ -362,31 +395,41 @@ impl LogManager {
     /// written anything. So if the controller has registered one of them, it can take the next one for it. A copy of the directories gives
     /// no such number.
     pub fn unfinished_run(&self) -> Option<uuid::Uuid> {
-        let epochs = self.slots.iter().map(|slot| slot.directory.last_run.epoch());
+        let epochs = self
+            .slots
+            .iter()
+            .map(|slot| slot.directory.last_run.epoch());
         let BrokerEpoch(epoch) = common_epoch(epochs)?;
         let DirectoryId(directory) = self.slots.first()?.directory.id();
-        Some(uuid::Uuid::from_u128(directory.as_u128() ^ u128::from(epoch.unsigned_abs())))
+        Some(uuid::Uuid::from_u128(
+            directory.as_u128() ^ u128::from(epoch.unsigned_abs()),
+        ))
     }
 
     /// Notes that the broker has registered, and writes in this epoch from now on.
     pub fn begin_run(&self, epoch: BrokerEpoch) {
-        self.online().for_each(|slot| slot.directory.begin_run(epoch));
+        self.online()
+            .for_each(|slot| slot.directory.begin_run(epoch));
     }
 
     /// Whether small flushes of several logs share one sync, through a write-ahead log in each directory. At first they do not. What a crash
     /// has left in one is [loaded](Self::load) either way.
     pub fn set_write_ahead_log(&self, is_enabled: bool) {
-        self.slots.iter().for_each(|slot| slot.directory.wal.set_enabled(is_enabled));
+        self.slots
+            .iter()
+            .for_each(|slot| slot.directory.wal.set_enabled(is_enabled));
     }
 
     /// Another `producer.id.expiration.ms` from now on.
     pub fn set_producer_id_expiration(&self, expiration: Duration) {
-        self.producer_id_expiration_ms.store(policy::millis(expiration), Relaxed);
+        self.producer_id_expiration_ms
+            .store(policy::millis(expiration), Relaxed);
     }
 
     /// Another `num.recovery.threads.per.data.dir`, for what is opened or closed from now on.
     pub fn set_threads_per_directory(&self, count: i32) {
-        self.threads_per_directory.store(usize::try_from(count).unwrap_or(1), Relaxed);
+        self.threads_per_directory
+            .store(usize::try_from(count).unwrap_or(1), Relaxed);
     }
 
     /// Returns the log of a partition, if it is here.
@@ -402,7 +445,12 @@ impl LogManager {
     /// The log, made if it does not exist. One of another topic id is an error.
     pub fn get_or_create(&self, create: CreateLog, now_ms: i64) -> Result<Arc<Log>, Error> {
         let _changing = self.changing.lock();
-        let CreateLog { partition, topic_id, config, directory } = create;
+        let CreateLog {
+            partition,
+            topic_id,
+            config,
+            directory,
+        } = create;
         if self.closed.load(Acquire) {
             return Err(Error::Closed(partition));
         }
@@ -416,7 +464,9 @@ impl LogManager {
             self.checkpoint_log_start_offsets()?;
         }
         let unopened = self.find_unopened(&partition, topic_id)?;
-        let was_aside = unopened.as_ref().is_some_and(|log| log.marks.log_start_offset.is_none());
+        let was_aside = unopened
+            .as_ref()
+            .is_some_and(|log| log.marks.log_start_offset.is_none());
         let (slot, log) = match unopened {
             Some(unopened) => self.open_again(unopened, &partition, topic_id, config, now_ms)?,
             None => self.make(&partition, directory, config, now_ms)?,
@@ -438,7 +488,10 @@ impl LogManager {
         config: LogConfig,
         now_ms: i64,
     ) -> Result<(&DirectorySlot, Arc<Log>), Error> {
-        let preferred = self.moves.take_preferred(partition).and_then(|id| self.slot_for_new(Some(id)).ok());
+        let preferred = self
+            .moves
+            .take_preferred(partition)
+            .and_then(|id| self.slot_for_new(Some(id)).ok());
         let slot = match preferred.filter(|_| directory.is_none()) {
             Some(slot) => slot,
             None => self.slot_for_new(directory)?,
@@ -448,11 +501,16 @@ impl LogManager {
         slot.directory.fs.create_folder(&folder).map_err(failed)?;
         let files = self.files_in(slot, folder.clone());
         slot.directory.note_new_folder(files.log);
-        Ok((slot, Log::open(files, self.open_new(partition.clone(), config, now_ms))?))
+        Ok((
+            slot,
+            Log::open(files, self.open_new(partition.clone(), config, now_ms))?,
+        ))
     }
 
     fn slot_of(&self, directory: DirectoryId) -> Option<&DirectorySlot> {
-        self.slots.iter().find(|slot| slot.directory.id() == directory)
+        self.slots
+            .iter()
+            .find(|slot| slot.directory.id() == directory)
     }
 
     fn slot_for_new(&self, asked: Option<DirectoryId>) -> Result<&DirectorySlot, Error> {
@@ -461,7 +519,10 @@ impl LogManager {
                 let slot = self.slot_of(asked).ok_or(Error::NoDirectory)?;
                 slot.directory.check().map(|()| slot)
             }
-            None => self.online().min_by_key(|slot| slot.log_count.load(Relaxed)).ok_or(Error::NoDirectory),
+            None => self
+                .online()
+                .min_by_key(|slot| slot.log_count.load(Relaxed))
+                .ok_or(Error::NoDirectory),
         }
     }
 
@@ -476,7 +537,9 @@ impl LogManager {
         let describe = |slot: &DirectorySlot| {
             let directory = &slot.directory;
             let space = directory.fs.space(&directory.path).unwrap_or_default();
-            let here = logs.iter().filter(|log| log.directory_id() == directory.id());
+            let here = logs
+                .iter()
+                .filter(|log| log.directory_id() == directory.id());
             let describe_log = |log: &Arc<Log>| LogDescription {
                 partition: log.partition().clone(),
                 size_in_bytes: log.size_in_bytes(),
@@ -518,7 +581,8 @@ impl LogManager {
     /// Of logs that start elsewhere than their first segment.
     pub fn checkpoint_log_start_offsets(&self) -> Result<(), Error> {
         self.former_names.forget_after(|are_there_any| {
-            self.log_starts.run(|| self.write_checkpoints(&LOG_START_OFFSETS))?;
+            self.log_starts
+                .run(|| self.write_checkpoints(&LOG_START_OFFSETS))?;
             if !are_there_any {
                 return Ok(());
             }
@@ -528,7 +592,10 @@ impl LogManager {
     }
 
     /// Does something for each online directory, and reports the first failure after the last.
-    fn on_each(&self, mut work: impl FnMut(&DirectorySlot) -> Result<(), Error>) -> Result<(), Error> {
+    fn on_each(
+        &self,
+        mut work: impl FnMut(&DirectorySlot) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let results: Vec<_> = self.online().map(&mut work).collect();
         results.into_iter().collect()
     }

@@ -49,7 +49,10 @@ pub(crate) struct SegmentSummary {
 
 impl Manifest {
     pub(crate) fn segment(&self, base: Offset) -> Option<&SegmentSummary> {
-        self.segments.binary_search_by_key(&base, |segment| segment.base).ok().map(|at| &self.segments[at])
+        self.segments
+            .binary_search_by_key(&base, |segment| segment.base)
+            .ok()
+            .map(|at| &self.segments[at])
     }
 
     /// Whether a segment of this length may be a copy from before its compaction. Such a copy can also be shorter.
@@ -72,9 +75,23 @@ impl Manifest {
             self.end.0,
             self.cleaned.map_or(-1, |offset| offset.0)
         )?;
-        for SegmentSummary { base, size, time_entries, txn_index } in &self.segments {
-            let IndexSummary { entries, checksum, trust } = *txn_index;
-            writeln!(text, "segment {base} {size} {time_entries} {entries} {checksum} {}", trust as u8)?;
+        for SegmentSummary {
+            base,
+            size,
+            time_entries,
+            txn_index,
+        } in &self.segments
+        {
+            let IndexSummary {
+                entries,
+                checksum,
+                trust,
+            } = *txn_index;
+            writeln!(
+                text,
+                "segment {base} {size} {time_entries} {entries} {checksum} {}",
+                trust as u8
+            )?;
         }
         if let Some(checksum) = self.last_times_checksum {
             writeln!(text, "times {checksum}")?;
@@ -103,7 +120,10 @@ impl Manifest {
 
     fn add_line(&mut self, line: &str) -> Option<()> {
         let (kind, rest) = line.split_once(' ')?;
-        let numbers: Vec<i64> = rest.split(' ').map(|word| word.parse().ok()).collect::<Option<_>>()?;
+        let numbers: Vec<i64> = rest
+            .split(' ')
+            .map(|word| word.parse().ok())
+            .collect::<Option<_>>()?;
         let small = |number: i64| u32::try_from(number).ok();
         match (kind, &numbers[..]) {
             ("log", &[1, start, end, cleaned]) => {
@@ -111,17 +131,24 @@ impl Manifest {
                 self.cleaned = (cleaned >= 0).then_some(Offset(cleaned));
             }
             ("segment", &[base, size, times, entries, checksum, trust]) => {
-                let trust = Trust::ALL.into_iter().find(|known| *known as i64 == trust)?;
+                let trust = Trust::ALL
+                    .into_iter()
+                    .find(|known| *known as i64 == trust)?;
                 self.segments.push(SegmentSummary {
                     base: Offset(base),
                     size: small(size)?,
                     time_entries: small(times)? as usize,
-                    txn_index: IndexSummary { entries: small(entries)?, checksum: small(checksum)?, trust },
+                    txn_index: IndexSummary {
+                        entries: small(entries)?,
+                        checksum: small(checksum)?,
+                        trust,
+                    },
                 });
             }
             ("times", &[checksum]) => self.last_times_checksum = Some(small(checksum)?),
             ("epoch", &[epoch, start]) => {
-                self.epochs.assign(LeaderEpoch(epoch.try_into().ok()?), Offset(start));
+                self.epochs
+                    .assign(LeaderEpoch(epoch.try_into().ok()?), Offset(start));
             }
             ("missing", &[from, to]) => self.missing.push((Offset(from), Offset(to))),
             _ => return None,
@@ -146,21 +173,31 @@ impl EndEvidence {
     /// Returns the end after an orderly stop, if a file in the log's folder and one outside agree on it. Two files inside would
     /// also agree in an older copy of the folder.
     pub(crate) fn confirmed_end(&self) -> Option<Offset> {
-        let Self { clean, recovery_point, high_watermark, last_name, manifest } = *self;
+        let Self {
+            clean,
+            recovery_point,
+            high_watermark,
+            last_name,
+            manifest,
+        } = *self;
         if !clean {
             return None;
         }
         if manifest.is_some_and(|end| end == recovery_point && last_name <= end) {
             return manifest;
         }
-        let is_committed = high_watermark == last_name && manifest.is_none_or(|end| end == last_name);
+        let is_committed =
+            high_watermark == last_name && manifest.is_none_or(|end| end == last_name);
         (recovery_point == last_name || is_committed).then_some(last_name)
     }
 
     /// Returns the recovery point, unless the other files contradict it.
     pub(crate) fn recovery_point(&self) -> Offset {
-        let is_alone = |end: &Offset| self.recovery_point > self.high_watermark.max(self.last_name).max(*end);
-        self.confirmed_end().or(self.manifest.filter(is_alone)).unwrap_or(self.recovery_point)
+        let is_alone =
+            |end: &Offset| self.recovery_point > self.high_watermark.max(self.last_name).max(*end);
+        self.confirmed_end()
+            .or(self.manifest.filter(is_alone))
+            .unwrap_or(self.recovery_point)
     }
 
     /// Whether the manifest was written at the last checkpoint or later.
@@ -178,22 +215,40 @@ mod tests {
 
     #[test]
     fn every_changed_bit_and_every_cut_is_noticed() {
-        let txn_index = IndexSummary { entries: 2, checksum: u32::MAX, trust: Trust::Adopted };
+        let txn_index = IndexSummary {
+            entries: 2,
+            checksum: u32::MAX,
+            trust: Trust::Adopted,
+        };
         let mut manifest = Manifest {
             start: Offset(3),
             end: Offset(90),
-            segments: vec![SegmentSummary { base: Offset(0), size: 900, time_entries: 4, txn_index }],
+            segments: vec![SegmentSummary {
+                base: Offset(0),
+                size: 900,
+                time_entries: 4,
+                txn_index,
+            }],
             last_times_checksum: Some(7),
             missing: vec![(Offset(5), Offset(8))],
             ..Manifest::default()
         };
         manifest.epochs.assign(LeaderEpoch(2), Offset(3));
         let bytes = manifest.encode().into_bytes();
-        assert_eq!(Manifest::decode(&[&bytes[..], b"3 4\ncrc32c 1\n"].concat()), Some(manifest));
+        assert_eq!(
+            Manifest::decode(&[&bytes[..], b"3 4\ncrc32c 1\n"].concat()),
+            Some(manifest)
+        );
         for bit in 0..bytes.len() * 8 {
             let mut changed = bytes.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!([Manifest::decode(&changed), Manifest::decode(&bytes[..bit / 8])], [None, None]);
+            assert_eq!(
+                [
+                    Manifest::decode(&changed),
+                    Manifest::decode(&bytes[..bit / 8])
+                ],
+                [None, None]
+            );
         }
     }
 }

@@ -29,10 +29,15 @@ impl MissingOffsets {
     pub(crate) fn add(&self, from: Offset, to: Offset) {
         if from < to {
             let mut ranges = self.ranges.lock();
-            let overlapping: Vec<_> = ranges.all.extract_if(..to.0, |_, end| *end > from.0).collect();
+            let overlapping: Vec<_> = ranges
+                .all
+                .extract_if(..to.0, |_, end| *end > from.0)
+                .collect();
             let merged = overlapping
                 .iter()
-                .fold((from.0, to.0), |(from, to), other| (from.min(other.0), to.max(other.1)));
+                .fold((from.0, to.0), |(from, to), other| {
+                    (from.min(other.0), to.max(other.1))
+                });
             ranges.all.insert(merged.0, merged.1);
             ranges.is_unwritten |= overlapping != [merged];
             self.is_used.store(true, Relaxed);
@@ -67,7 +72,12 @@ impl MissingOffsets {
 
     /// Those of one segment.
     pub(crate) fn within(&self, base: Offset, end: Offset) -> Vec<(Offset, Offset)> {
-        self.ranges.lock().all.range(base.0..end.0).map(|(from, to)| (Offset(*from), Offset(*to))).collect()
+        self.ranges
+            .lock()
+            .all
+            .range(base.0..end.0)
+            .map(|(from, to)| (Offset(*from), Offset(*to)))
+            .collect()
     }
 
     /// These have their records again, or nobody has.
@@ -92,7 +102,12 @@ impl MissingOffsets {
     }
 
     fn encode(&self) -> String {
-        self.ranges.lock().all.iter().map(|(from, to)| format!("{from} {to}\n")).collect()
+        self.ranges
+            .lock()
+            .all
+            .iter()
+            .map(|(from, to)| format!("{from} {to}\n"))
+            .collect()
     }
 }
 
@@ -103,7 +118,9 @@ impl Files {
         let content = self.directory.read_if_exists(&path)?;
         for line in String::from_utf8_lossy(&content.unwrap_or_default()).lines() {
             // Damage of this file costs what it says.
-            let Some((from, to)) = line.split_once(' ') else { continue };
+            let Some((from, to)) = line.split_once(' ') else {
+                continue;
+            };
             if let (Ok(from), Ok(to)) = (from.parse(), to.parse()) {
                 self.missing.add(Offset(from), Offset(to));
             }
@@ -116,10 +133,15 @@ impl Files {
         if !std::mem::take(&mut self.missing.ranges.lock().is_unwritten) {
             return Ok(());
         }
-        let (fs, path, text) =
-            (&*self.directory.fs, self.named(names::MISSING_OFFSETS), self.missing.encode());
+        let (fs, path, text) = (
+            &*self.directory.fs,
+            self.named(names::MISSING_OFFSETS),
+            self.missing.encode(),
+        );
         let written = match text.is_empty() {
-            true => fs::remove_if_exists(fs, &path).and_then(|()| fs.sync_folder(&self.folder.read())),
+            true => {
+                fs::remove_if_exists(fs, &path).and_then(|()| fs.sync_folder(&self.folder.read()))
+            }
             false => fs::replace_file(fs, &path, text.as_bytes()),
         };
         written.map_err(|error| {

@@ -14,7 +14,10 @@ pub struct TopicPartition {
 impl TopicPartition {
     /// Names a partition of a topic.
     pub fn new(topic: impl Into<Arc<str>>, partition: i32) -> Self {
-        Self { topic: topic.into(), partition }
+        Self {
+            topic: topic.into(),
+            partition,
+        }
     }
 }
 
@@ -40,7 +43,9 @@ impl FromStr for TopicPartition {
             let topic_ok = !topic.is_empty()
                 && topic != "."
                 && topic != ".."
-                && topic.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
+                && topic
+                    .bytes()
+                    .all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
             (digits && topic_ok).then_some(())?;
             Some(Self::new(topic, partition.parse().ok()?))
         };
@@ -183,12 +188,19 @@ fn folder_name(partition: &TopicPartition, unique: Uuid, kind: &str) -> String {
 /// The partition's number, if this is the folder of one without a topic.
 pub(crate) fn parse_stray_folder(name: &str) -> Option<i32> {
     let (partition, _) = name.strip_suffix("-stray")?.rsplit_once('.')?;
-    partition.rsplit_once('-')?.1.parse().ok().filter(|partition| *partition >= 0)
+    partition
+        .rsplit_once('-')?
+        .1
+        .parse()
+        .ok()
+        .filter(|partition| *partition >= 0)
 }
 
 /// Whether a server has named this folder so that it is not opened: as deleted, as a stray, or as the copy for a move.
 pub(crate) fn is_out_of_use(name: &str) -> bool {
-    ["-delete", "-stray", "-future"].iter().any(|end| ends_with_id_and(name, end))
+    ["-delete", "-stray", "-future"]
+        .iter()
+        .any(|end| ends_with_id_and(name, end))
 }
 
 pub(crate) fn is_deleted_folder(name: &str) -> bool {
@@ -198,7 +210,9 @@ pub(crate) fn is_deleted_folder(name: &str) -> bool {
 fn ends_with_id_and(name: &str, suffix: &str) -> bool {
     name.strip_suffix(suffix)
         .and_then(|rest| rest.rsplit_once('.'))
-        .is_some_and(|(_, unique)| unique.len() == 32 && unique.bytes().all(|b| b.is_ascii_hexdigit()))
+        .is_some_and(|(_, unique)| {
+            unique.len() == 32 && unique.bytes().all(|b| b.is_ascii_hexdigit())
+        })
 }
 
 #[cfg(test)]
@@ -228,11 +242,21 @@ mod tests {
     #[test]
     fn file_names_have_twenty_digits() {
         assert_eq!(file_name(0, suffix::LOG), "00000000000000000000.log");
-        assert_eq!(file_name(i64::MAX, suffix::INDEX), "09223372036854775807.index");
-        assert_eq!(parse_file_name("00000000000000000042.log.deleted"), Some((42, ".log.deleted")));
-        for name in
-            ["42.log", "leader-epoch-checkpoint", "partition.metadata", "0000000000000000004x.log", "x.log"]
-        {
+        assert_eq!(
+            file_name(i64::MAX, suffix::INDEX),
+            "09223372036854775807.index"
+        );
+        assert_eq!(
+            parse_file_name("00000000000000000042.log.deleted"),
+            Some((42, ".log.deleted"))
+        );
+        for name in [
+            "42.log",
+            "leader-epoch-checkpoint",
+            "partition.metadata",
+            "0000000000000000004x.log",
+            "x.log",
+        ] {
             assert_eq!(parse_file_name(name), None, "{name}");
         }
     }
@@ -244,8 +268,14 @@ mod tests {
             let name = deleted_folder_name(&partition, Uuid::from_u128(7));
             assert!(name.len() <= 255 && is_deleted_folder(&name), "{name}");
             let name = stray_folder_name(&partition, Uuid::from_u128(7));
-            assert!(name.len() <= 255 && parse_stray_folder(&name) == Some(123_456), "{name}");
-            assert!(name.parse::<TopicPartition>().is_err() && !is_deleted_folder(&name), "{name}");
+            assert!(
+                name.len() <= 255 && parse_stray_folder(&name) == Some(123_456),
+                "{name}"
+            );
+            assert!(
+                name.parse::<TopicPartition>().is_err() && !is_deleted_folder(&name),
+                "{name}"
+            );
         }
         assert!(!is_deleted_folder("my-delete"));
         assert!(!is_deleted_folder("topic-0"));

@@ -16,7 +16,11 @@ pub(crate) struct NumberedBatch {
 impl NumberedBatch {
     pub(crate) fn new(position: u32, header: &BatchHeader) -> Self {
         let count = i64::from(header.last_offset_delta) + 1;
-        Self { position, offset: header.base_offset, count }
+        Self {
+            position,
+            offset: header.base_offset,
+            count,
+        }
     }
 }
 
@@ -30,7 +34,11 @@ pub(crate) enum Doubt {
 
 /// Whether the offset of a batch is wrong. `before` is the offset after the batches before it, and `following` that of the
 /// next batch.
-pub(crate) fn doubt(before: Option<Offset>, batch: NumberedBatch, following: Option<Offset>) -> Doubt {
+pub(crate) fn doubt(
+    before: Option<Offset>,
+    batch: NumberedBatch,
+    following: Option<Offset>,
+) -> Doubt {
     let goes_back = following.is_some_and(|following| following < batch.offset.plus(batch.count));
     match before {
         Some(before) if batch.offset < before => Doubt::Wrong,
@@ -68,33 +76,59 @@ pub(crate) enum Verdict {
     /// The batch at this position had another offset.
     Was { position: u32, offset: Offset },
     /// Probably so. There is a gap as well, and up to this offset another replica knows better.
-    Likely { position: u32, offset: Offset, until: Offset },
+    Likely {
+        position: u32,
+        offset: Offset,
+        until: Offset,
+    },
     /// The log is good for nothing from the batch that does not fit.
     Unknown,
 }
 
 pub(crate) fn judge(contradiction: Contradiction) -> Verdict {
-    let Contradiction { before, previous, batch, following } = contradiction;
+    let Contradiction {
+        before,
+        previous,
+        batch,
+        following,
+    } = contradiction;
     let next = previous.map_or(before, |previous| previous.offset.plus(previous.count));
     // There is no gap before the previous batch, if this one fits into it.
-    if let Some(NumberedBatch { position, offset, count }) = previous
+    if let Some(NumberedBatch {
+        position,
+        offset,
+        count,
+    }) = previous
         && offset > before
         && (before.plus(count)..next).contains(&batch.offset)
     {
         let end = batch.offset.plus(batch.count);
         return match batch.offset == before.plus(count) && following == Some(end) {
-            true => Verdict::Was { position, offset: before },
-            false => Verdict::Likely { position, offset: before, until: following.unwrap_or(end).max(end) },
+            true => Verdict::Was {
+                position,
+                offset: before,
+            },
+            false => Verdict::Likely {
+                position,
+                offset: before,
+                until: following.unwrap_or(end).max(end),
+            },
         };
     }
     let (position, offset, end) = (batch.position, next, next.plus(batch.count));
     match following {
         Some(following) if following == end => Verdict::Was { position, offset },
-        Some(following) if following > end => Verdict::Likely { position, offset, until: following },
+        Some(following) if following > end => Verdict::Likely {
+            position,
+            offset,
+            until: following,
+        },
         // Nothing else speaks for it, and the end of a file may hold anything.
-        None if (batch.offset.0 ^ next.0).count_ones() == 1 => {
-            Verdict::Likely { position, offset, until: end }
-        }
+        None if (batch.offset.0 ^ next.0).count_ones() == 1 => Verdict::Likely {
+            position,
+            offset,
+            until: end,
+        },
         _ => Verdict::Unknown,
     }
 }
@@ -105,15 +139,29 @@ mod tests {
 
     /// Batches of 1, 2 and 3 records from offset 10 on, of which one says something else.
     fn judged(changed: usize, to: i64, following: Option<i64>) -> Verdict {
-        let mut batches = [(0, 10, 1), (100, 11, 2), (200, 13, 3)]
-            .map(|(position, offset, count)| NumberedBatch { position, offset: Offset(offset), count });
+        let mut batches =
+            [(0, 10, 1), (100, 11, 2), (200, 13, 3)].map(|(position, offset, count)| {
+                NumberedBatch {
+                    position,
+                    offset: Offset(offset),
+                    count,
+                }
+            });
         batches[changed].offset = Offset(to);
         let (mut before, mut previous) = (Offset(10), None::<NumberedBatch>);
         for (i, batch) in batches.iter().enumerate() {
             let next = previous.map_or(before, |previous| previous.offset.plus(previous.count));
             if batch.offset < next || batch.offset > Offset(1000) {
-                let following = batches.get(i + 1).map(|batch| batch.offset).or(following.map(Offset));
-                return judge(Contradiction { before, previous, batch: *batch, following });
+                let following = batches
+                    .get(i + 1)
+                    .map(|batch| batch.offset)
+                    .or(following.map(Offset));
+                return judge(Contradiction {
+                    before,
+                    previous,
+                    batch: *batch,
+                    following,
+                });
             }
             (before, previous) = (next, Some(*batch));
         }
@@ -122,7 +170,11 @@ mod tests {
 
     #[test]
     fn a_wrong_offset_is_told_from_a_gap() {
-        let batch = NumberedBatch { position: 100, offset: Offset(10), count: 3 };
+        let batch = NumberedBatch {
+            position: 100,
+            offset: Offset(10),
+            count: 3,
+        };
         for (before, following, expected) in [
             (Some(10), Some(13), Doubt::None),
             (Some(11), Some(13), Doubt::Wrong),
@@ -154,13 +206,20 @@ mod tests {
         ] {
             let [before, following] = [before, following].map(|epoch| epoch.map(LeaderEpoch));
             let found = changed_epoch(before, LeaderEpoch(batch), following);
-            assert_eq!(found, expected.map(LeaderEpoch), "{batch} between {before:?} and {following:?}");
+            assert_eq!(
+                found,
+                expected.map(LeaderEpoch),
+                "{batch} between {before:?} and {following:?}"
+            );
         }
     }
 
     #[test]
     fn neighbours_tell_what_an_offset_was() {
-        let was = |position, offset| Verdict::Was { position, offset: Offset(offset) };
+        let was = |position, offset| Verdict::Was {
+            position,
+            offset: Offset(offset),
+        };
         let likely = |position, offset, until| Verdict::Likely {
             position,
             offset: Offset(offset),
@@ -183,7 +242,11 @@ mod tests {
             (2, 5, Some(20), likely(200, 13, 20)),
             (2, 5, Some(15), Verdict::Unknown),
         ] {
-            assert_eq!(judged(changed, to, following), expected, "batch {changed} says {to}");
+            assert_eq!(
+                judged(changed, to, following),
+                expected,
+                "batch {changed} says {to}"
+            );
         }
     }
 }

@@ -65,12 +65,21 @@ struct OpenFile {
 
 impl Shard {
     fn put(&mut self, key: FileKey, file: Arc<dyn LogFile>, used: u64, used_ms: i64) {
-        self.files.insert(key, OpenFile { file, used, queued: used, used_ms });
+        self.files.insert(
+            key,
+            OpenFile {
+                file,
+                used,
+                queued: used,
+                used_ms,
+            },
+        );
         self.queue.push_back((key, used));
         // Places of files that were removed since.
         if self.queue.len() > 2 * self.files.len() + 16 {
             let files = &self.files;
-            self.queue.retain(|(key, queued)| files.get(key).is_some_and(|open| open.queued == *queued));
+            self.queue
+                .retain(|(key, queued)| files.get(key).is_some_and(|open| open.queued == *queued));
         }
     }
 
@@ -140,10 +149,23 @@ impl OpenFiles {
     /// Takes in a file that was just created.
     pub(crate) fn insert(&self, key: FileKey, file: Arc<dyn LogFile>) {
         let used = self.uses.fetch_add(1, Relaxed);
-        self.put(&mut self.shard(key).lock(), key, file, used, self.now_ms.load(Relaxed));
+        self.put(
+            &mut self.shard(key).lock(),
+            key,
+            file,
+            used,
+            self.now_ms.load(Relaxed),
+        );
     }
 
-    fn put(&self, shard: &mut Shard, key: FileKey, file: Arc<dyn LogFile>, used: u64, used_ms: i64) {
+    fn put(
+        &self,
+        shard: &mut Shard,
+        key: FileKey,
+        file: Arc<dyn LogFile>,
+        used: u64,
+        used_ms: i64,
+    ) {
         if shard.files.len() >= self.capacity_per_shard && !shard.files.contains_key(&key) {
             shard.close_one();
         }
@@ -178,10 +200,17 @@ impl OpenFiles {
 
     fn remove(&self, log: u64, (base, kind): (i64, FileKind), last: i64) {
         let from = FileKey { log, base, kind };
-        let to = FileKey { log, base: last, kind: FileKind::TxnIndex };
+        let to = FileKey {
+            log,
+            base: last,
+            kind: FileKind::TxnIndex,
+        };
         let mut shard = self.shard(from).lock();
         shard.removals += 1;
-        shard.files.extract_if(from..=to, |_, _| true).for_each(drop);
+        shard
+            .files
+            .extract_if(from..=to, |_, _| true)
+            .for_each(drop);
     }
 
     /// Closes files that were not used for so long.
@@ -189,9 +218,14 @@ impl OpenFiles {
         self.now_ms.store(now_ms, Relaxed);
         for shard in &self.shards {
             let files = &mut shard.lock().files;
-            files.retain(|_, open| now_ms.saturating_sub(open.used_ms) < idle_ms || open.used_ms == 0);
+            files.retain(|_, open| {
+                now_ms.saturating_sub(open.used_ms) < idle_ms || open.used_ms == 0
+            });
             // A file that was used before the first call gets its time now.
-            files.values_mut().filter(|open| open.used_ms == 0).for_each(|open| open.used_ms = now_ms);
+            files
+                .values_mut()
+                .filter(|open| open.used_ms == 0)
+                .for_each(|open| open.used_ms = now_ms);
         }
     }
 }
@@ -203,7 +237,11 @@ mod tests {
     use std::path::Path;
 
     fn key(log: u64, base: i64) -> FileKey {
-        FileKey { log, base, kind: FileKind::Log }
+        FileKey {
+            log,
+            base,
+            kind: FileKind::Log,
+        }
     }
 
     #[test]

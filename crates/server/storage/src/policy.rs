@@ -97,9 +97,11 @@ pub(crate) fn deletable(
     now_ms: i64,
 ) -> usize {
     let mut surplus = match config.retention_bytes {
-        Some(limit) if config.delete => {
-            segments.iter().map(|segment| segment.size).sum::<u64>().saturating_sub(limit.0)
-        }
+        Some(limit) if config.delete => segments
+            .iter()
+            .map(|segment| segment.size)
+            .sum::<u64>()
+            .saturating_sub(limit.0),
         _ => 0,
     };
     let expires_ms = config.retention_ms.filter(|_| config.delete).map(millis);
@@ -108,8 +110,8 @@ pub(crate) fn deletable(
         let is_active = i + 1 == segments.len();
         let passed = segment.end <= log_start && !is_active;
         let surplus_covers = surplus >= segment.size && surplus > 0;
-        let expired =
-            expires_ms.is_some_and(|limit| now_ms.saturating_sub(segment.largest_timestamp) > limit);
+        let expired = expires_ms
+            .is_some_and(|limit| now_ms.saturating_sub(segment.largest_timestamp) > limit);
         let empty_active = is_active && segment.size == 0;
         if segment.end > high_watermark || empty_active || !(passed || surplus_covers || expired) {
             break;
@@ -145,35 +147,114 @@ mod tests {
         index_full: false,
         jitter_ms: 0,
     };
-    const INCOMING: Incoming = Incoming { size: 400, last_offset: Offset(60), max_timestamp: 5100 };
+    const INCOMING: Incoming = Incoming {
+        size: 400,
+        last_offset: Offset(60),
+        max_timestamp: 5100,
+    };
 
     #[test]
     fn rolls_when_full_or_old_or_far() {
         for (segment, incoming, now_ms, expected) in [
             (SEGMENT, INCOMING, 9_999_999, false),
-            (SEGMENT, Incoming { size: 401, ..INCOMING }, 0, true),
-            (SEGMENT, Incoming { max_timestamp: 5101, ..INCOMING }, 0, true),
             (
-                ActiveSegment { jitter_ms: 10, ..SEGMENT },
-                Incoming { max_timestamp: 5091, ..INCOMING },
+                SEGMENT,
+                Incoming {
+                    size: 401,
+                    ..INCOMING
+                },
                 0,
                 true,
             ),
             (
-                ActiveSegment { jitter_ms: 10, ..SEGMENT },
-                Incoming { max_timestamp: 5090, ..INCOMING },
+                SEGMENT,
+                Incoming {
+                    max_timestamp: 5101,
+                    ..INCOMING
+                },
+                0,
+                true,
+            ),
+            (
+                ActiveSegment {
+                    jitter_ms: 10,
+                    ..SEGMENT
+                },
+                Incoming {
+                    max_timestamp: 5091,
+                    ..INCOMING
+                },
+                0,
+                true,
+            ),
+            (
+                ActiveSegment {
+                    jitter_ms: 10,
+                    ..SEGMENT
+                },
+                Incoming {
+                    max_timestamp: 5090,
+                    ..INCOMING
+                },
                 0,
                 false,
             ),
-            (ActiveSegment { first_timestamp: Some(-1), ..SEGMENT }, INCOMING, 100, false),
-            (ActiveSegment { first_timestamp: Some(-1), ..SEGMENT }, INCOMING, 101, true),
-            (ActiveSegment { index_full: true, ..SEGMENT }, INCOMING, 0, true),
-            (SEGMENT, Incoming { last_offset: Offset(50 + i64::from(i32::MAX)), ..INCOMING }, 0, false),
-            (SEGMENT, Incoming { last_offset: Offset(51 + i64::from(i32::MAX)), ..INCOMING }, 0, true),
+            (
+                ActiveSegment {
+                    first_timestamp: Some(-1),
+                    ..SEGMENT
+                },
+                INCOMING,
+                100,
+                false,
+            ),
+            (
+                ActiveSegment {
+                    first_timestamp: Some(-1),
+                    ..SEGMENT
+                },
+                INCOMING,
+                101,
+                true,
+            ),
+            (
+                ActiveSegment {
+                    index_full: true,
+                    ..SEGMENT
+                },
+                INCOMING,
+                0,
+                true,
+            ),
+            (
+                SEGMENT,
+                Incoming {
+                    last_offset: Offset(50 + i64::from(i32::MAX)),
+                    ..INCOMING
+                },
+                0,
+                false,
+            ),
+            (
+                SEGMENT,
+                Incoming {
+                    last_offset: Offset(51 + i64::from(i32::MAX)),
+                    ..INCOMING
+                },
+                0,
+                true,
+            ),
             // An empty segment takes whatever comes.
             (
-                ActiveSegment { size: 0, first_timestamp: None, ..SEGMENT },
-                Incoming { size: 5000, ..INCOMING },
+                ActiveSegment {
+                    size: 0,
+                    first_timestamp: None,
+                    ..SEGMENT
+                },
+                Incoming {
+                    size: 5000,
+                    ..INCOMING
+                },
                 999,
                 false,
             ),
@@ -195,44 +276,95 @@ mod tests {
             (MIB - KIB..MIB - 1, 0, 1024 * MIB, None),
             (MIB - KIB..MIB, 0, 1024 * MIB, Some(MIB - KIB..2 * MIB)),
             (MIB..2 * MIB, 2 * MIB, 1024 * MIB, None),
-            (MIB..2 * MIB + 1, 2 * MIB, 1024 * MIB, Some(2 * MIB..4 * MIB + 2)),
-            (100 * MIB..101 * MIB, 0, 1024 * MIB, Some(100 * MIB..117 * MIB)),
-            (100 * MIB..101 * MIB, 0, 110 * MIB, Some(100 * MIB..110 * MIB)),
+            (
+                MIB..2 * MIB + 1,
+                2 * MIB,
+                1024 * MIB,
+                Some(2 * MIB..4 * MIB + 2),
+            ),
+            (
+                100 * MIB..101 * MIB,
+                0,
+                1024 * MIB,
+                Some(100 * MIB..117 * MIB),
+            ),
+            (
+                100 * MIB..101 * MIB,
+                0,
+                110 * MIB,
+                Some(100 * MIB..110 * MIB),
+            ),
             (100 * MIB..110 * MIB, 0, 110 * MIB, None),
         ] {
-            assert_eq!(room_to_reserve(write.clone(), reserved_end, segment), expected, "{write:?}");
+            assert_eq!(
+                room_to_reserve(write.clone(), reserved_end, segment),
+                expected,
+                "{write:?}"
+            );
         }
     }
 
     #[test]
     fn jitter_stays_below_its_bound_and_spreads() {
-        let config = LogConfig { segment_jitter_ms: Duration::from_millis(1000), ..CONFIG() };
-        let values: std::collections::BTreeSet<_> =
-            (0..100).map(|log| jitter_ms(&config, log, Offset(0))).collect();
-        assert!(values.len() > 80 && values.iter().all(|jitter| (0..1000).contains(jitter)), "{values:?}");
+        let config = LogConfig {
+            segment_jitter_ms: Duration::from_millis(1000),
+            ..CONFIG()
+        };
+        let values: std::collections::BTreeSet<_> = (0..100)
+            .map(|log| jitter_ms(&config, log, Offset(0)))
+            .collect();
+        assert!(
+            values.len() > 80 && values.iter().all(|jitter| (0..1000).contains(jitter)),
+            "{values:?}"
+        );
         assert_eq!(jitter_ms(&CONFIG(), 7, Offset(9)), 0);
     }
 
     /// Three segments of 100 bytes, ending at 10, 20 and 30, with times 1000, 2000 and 3000.
     #[track_caller]
     fn check(config: LogConfig, log_start: i64, high_watermark: i64, now_ms: i64, expected: usize) {
-        let segment = |i: i64| RetentionInfo { size: 100, end: Offset(i * 10), largest_timestamp: i * 1000 };
+        let segment = |i: i64| RetentionInfo {
+            size: 100,
+            end: Offset(i * 10),
+            largest_timestamp: i * 1000,
+        };
         let segments = [1, 2, 3].map(segment);
-        let count = deletable(&segments, Offset(log_start), Offset(high_watermark), &config, now_ms);
+        let count = deletable(
+            &segments,
+            Offset(log_start),
+            Offset(high_watermark),
+            &config,
+            now_ms,
+        );
         assert_eq!(count, expected);
     }
 
     #[test]
     fn old_segments_go() {
-        let by_age = LogConfig { retention_ms: Some(Duration::from_millis(500)), ..CONFIG() };
+        let by_age = LogConfig {
+            retention_ms: Some(Duration::from_millis(500)),
+            ..CONFIG()
+        };
         for (now_ms, expected) in [(1500, 0), (1501, 1), (2501, 2), (3501, 3)] {
             check(by_age, 0, 30, now_ms, expected);
         }
         check(by_age, 0, 19, 9999, 1);
         check(by_age, 0, 0, 9999, 0);
-        check(LogConfig { delete: false, ..by_age }, 0, 30, 9999, 0);
+        check(
+            LogConfig {
+                delete: false,
+                ..by_age
+            },
+            0,
+            30,
+            9999,
+            0,
+        );
 
-        let by_size = |limit| LogConfig { retention_bytes: Some(ByteCount(limit)), ..CONFIG() };
+        let by_size = |limit| LogConfig {
+            retention_bytes: Some(ByteCount(limit)),
+            ..CONFIG()
+        };
         for (limit, expected) in [(300, 0), (201, 0), (200, 1), (101, 1), (100, 2), (0, 3)] {
             check(by_size(limit), 0, 30, 0, expected);
         }
@@ -240,7 +372,16 @@ mod tests {
 
         for (log_start, expected) in [(0, 0), (9, 0), (10, 1), (25, 2), (30, 2)] {
             check(CONFIG(), log_start, 30, 0, expected);
-            check(LogConfig { delete: false, ..CONFIG() }, log_start, 30, 0, expected);
+            check(
+                LogConfig {
+                    delete: false,
+                    ..CONFIG()
+                },
+                log_start,
+                30,
+                0,
+                expected,
+            );
         }
     }
 }

@@ -32,8 +32,12 @@ pub(crate) fn encode(producers: &Producers) -> Vec<u8> {
     let count = i32::try_from(states.len()).expect("producers fit in memory");
     bytes.extend_from_slice(&count.to_be_bytes());
     for (id, state) in states {
-        let none =
-            BatchSpan { last_sequence: NO_SEQUENCE, last_offset: NONE, offset_delta: 0, timestamp: NONE };
+        let none = BatchSpan {
+            last_sequence: NO_SEQUENCE,
+            last_offset: NONE,
+            offset_delta: 0,
+            timestamp: NONE,
+        };
         let last = state.last_batch().copied().unwrap_or(none);
         bytes.extend_from_slice(&id.to_be_bytes());
         bytes.extend_from_slice(&state.epoch.to_be_bytes());
@@ -62,8 +66,15 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Producers, Malformed> {
         return Err(Malformed::Crc { stored, computed });
     }
     let count = i32::from_be_bytes(take(&mut rest).ok_or_else(short)?);
-    if usize::try_from(count).ok().and_then(|count| count.checked_mul(ENTRY)) != Some(rest.len()) {
-        return Err(Malformed::Count { count, length: rest.len() });
+    if usize::try_from(count)
+        .ok()
+        .and_then(|count| count.checked_mul(ENTRY))
+        != Some(rest.len())
+    {
+        return Err(Malformed::Count {
+            count,
+            length: rest.len(),
+        });
     }
     let mut producers = Producers::default();
     while let Some((id, state)) = entry(&mut rest) {
@@ -83,7 +94,12 @@ fn entry(rest: &mut &[u8]) -> Option<(i64, ProducerState)> {
     let transaction_start = i64::from_be_bytes(take(rest)?);
     state.transaction_start = (transaction_start >= 0).then_some(transaction_start);
     if last_offset >= 0 {
-        state.push(BatchSpan { last_sequence, last_offset, offset_delta, timestamp });
+        state.push(BatchSpan {
+            last_sequence,
+            last_offset,
+            offset_delta,
+            timestamp,
+        });
     }
     state.last_timestamp = timestamp;
     Some((id, state))
@@ -104,7 +120,12 @@ mod tests {
         let mut writing = ProducerState::in_epoch(3);
         writing.coordinator_epoch = 4;
         writing.transaction_start = Some(90);
-        writing.push(BatchSpan { last_sequence: 9, last_offset: 99, offset_delta: 9, timestamp: 1234 });
+        writing.push(BatchSpan {
+            last_sequence: 9,
+            last_offset: 99,
+            offset_delta: 9,
+            timestamp: 1234,
+        });
         producers.insert(17, writing);
         let mut quiet = ProducerState::in_epoch(1);
         quiet.last_timestamp = 55;
@@ -127,7 +148,10 @@ mod tests {
         ]);
         assert_eq!(encode(&decode(&bytes).unwrap()), bytes);
         assert_eq!(decode(&bytes).unwrap().active(), sample().active());
-        assert_eq!(decode(&bytes).unwrap().first_unstable_offset(), Some(base::Offset(90)));
+        assert_eq!(
+            decode(&bytes).unwrap().first_unstable_offset(),
+            Some(base::Offset(90))
+        );
         assert_eq!(encode(&Producers::default()).len(), HEAD + 4);
     }
 

@@ -76,7 +76,10 @@ impl Default for ProducerState {
 
 impl ProducerState {
     pub(crate) fn in_epoch(epoch: i16) -> Self {
-        Self { epoch, ..Self::default() }
+        Self {
+            epoch,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn batches(&self) -> &[BatchSpan] {
@@ -88,7 +91,8 @@ impl ProducerState {
     }
 
     fn last_sequence(&self) -> i32 {
-        self.last_batch().map_or(NO_SEQUENCE, |batch| batch.last_sequence)
+        self.last_batch()
+            .map_or(NO_SEQUENCE, |batch| batch.last_sequence)
     }
 
     fn enter_epoch(&mut self, epoch: i16) {
@@ -162,7 +166,12 @@ impl Producers {
         let known = self.states.get(&producer_id.0);
         let state = known.copied().unwrap_or_default();
         match (check, marker) {
-            (Check::Coordinator { transaction_version }, Some(marker)) => {
+            (
+                Check::Coordinator {
+                    transaction_version,
+                },
+                Some(marker),
+            ) => {
                 check_marker(header, marker, &state, transaction_version)?;
                 return Ok(Verdict::New);
             }
@@ -191,16 +200,25 @@ impl Producers {
     ) -> (Option<CompletedTransaction>, Undo) {
         let id = header.producer_id.0;
         let previous = self.states.get(&id).copied();
-        let mut undo = Undo { producer_id: id, previous, started: None, completed: None };
+        let mut undo = Undo {
+            producer_id: id,
+            previous,
+            started: None,
+            completed: None,
+        };
         let state = self.states.entry(id).or_default();
         state.is_heard = true;
         if let Some(marker) = marker {
-            undo.completed = state.transaction_start.take().map(|first_offset| CompletedTransaction {
-                producer_id: id,
-                first_offset,
-                marker_offset: header.base_offset.0,
-                committed: marker.committed,
-            });
+            undo.completed =
+                state
+                    .transaction_start
+                    .take()
+                    .map(|first_offset| CompletedTransaction {
+                        producer_id: id,
+                        first_offset,
+                        marker_offset: header.base_offset.0,
+                        committed: marker.committed,
+                    });
             state.enter_epoch(header.producer_epoch.0);
             state.coordinator_epoch = marker.coordinator_epoch;
             state.last_timestamp = header.max_timestamp;
@@ -222,7 +240,8 @@ impl Producers {
         }
         if let Some(completed) = undo.completed {
             self.ongoing.remove(&completed.first_offset);
-            self.unreplicated.insert(completed.first_offset, completed.marker_offset);
+            self.unreplicated
+                .insert(completed.first_offset, completed.marker_offset);
         }
         (undo.completed, undo)
     }
@@ -233,7 +252,8 @@ impl Producers {
         }
         if let Some(completed) = undo.completed {
             self.unreplicated.remove(&completed.first_offset);
-            self.ongoing.insert(completed.first_offset, completed.producer_id);
+            self.ongoing
+                .insert(completed.first_offset, completed.producer_id);
         }
         match undo.previous {
             Some(state) => self.states.insert(undo.producer_id, state),
@@ -255,13 +275,18 @@ impl Producers {
     /// Where the oldest transaction starts that is open, or ended but not yet replicated.
     pub(crate) fn first_unstable_offset(&self) -> Option<Offset> {
         let first = |transactions: &BTreeMap<i64, i64>| transactions.keys().next().copied();
-        [first(&self.ongoing), first(&self.unreplicated)].into_iter().flatten().min().map(Offset)
+        [first(&self.ongoing), first(&self.unreplicated)]
+            .into_iter()
+            .flatten()
+            .min()
+            .map(Offset)
     }
 
     /// Ended transactions whose marker lies below `offset` are stable.
     pub(crate) fn stable_below(&mut self, offset: Offset) {
         if !self.unreplicated.is_empty() {
-            self.unreplicated.retain(|_, marker_offset| *marker_offset >= offset.0);
+            self.unreplicated
+                .retain(|_, marker_offset| *marker_offset >= offset.0);
         }
     }
 
@@ -271,9 +296,13 @@ impl Producers {
     /// time, and stores what they send twice.
     pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: i64) {
         self.states.retain(|_, state| {
-            state.heard_ms =
-                if std::mem::take(&mut state.is_heard) { now_ms } else { state.heard_ms.min(now_ms) };
-            state.transaction_start.is_some() || now_ms.saturating_sub(state.heard_ms) < expiration_ms
+            state.heard_ms = if std::mem::take(&mut state.is_heard) {
+                now_ms
+            } else {
+                state.heard_ms.min(now_ms)
+            };
+            state.transaction_start.is_some()
+                || now_ms.saturating_sub(state.heard_ms) < expiration_ms
         });
     }
 
@@ -290,7 +319,11 @@ impl Producers {
 
     /// In the order of their ids, so that equal states have equal snapshots.
     pub(crate) fn sorted(&self) -> Vec<(i64, ProducerState)> {
-        let mut states: Vec<_> = self.states.iter().map(|(&id, &state)| (id, state)).collect();
+        let mut states: Vec<_> = self
+            .states
+            .iter()
+            .map(|(&id, &state)| (id, state))
+            .collect();
         states.cold_sort_by_key(|(id, _)| *id);
         states
     }
@@ -317,10 +350,16 @@ impl Producers {
         producer_id: ProducerId,
         sent: ProducerEpoch,
     ) -> Result<bool, ProducerError> {
-        let Some(state) = self.states.get(&producer_id.0) else { return Ok(false) };
+        let Some(state) = self.states.get(&producer_id.0) else {
+            return Ok(false);
+        };
         let current = ProducerEpoch(state.epoch);
         if sent < current {
-            return Err(ProducerError::InvalidProducerEpoch { producer_id, sent, current });
+            return Err(ProducerError::InvalidProducerEpoch {
+                producer_id,
+                sent,
+                current,
+            });
         }
         Ok(sent == current && state.transaction_start.is_some())
     }
@@ -337,7 +376,10 @@ impl Producers {
     }
 
     pub(crate) fn ongoing_transaction(&self, producer_id: ProducerId) -> Option<Offset> {
-        self.states.get(&producer_id.0)?.transaction_start.map(Offset)
+        self.states
+            .get(&producer_id.0)?
+            .transaction_start
+            .map(Offset)
     }
 }
 
@@ -345,10 +387,16 @@ fn find_duplicate(state: &ProducerState, header: &BatchHeader) -> Option<BatchSp
     let (first, last) = (header.base_sequence, header.last_sequence());
     let same = |batch: &&BatchSpan| batch.first_sequence() == first && batch.last_sequence == last;
     let same_epoch = state.epoch == header.producer_epoch.0;
-    same_epoch.then(|| state.batches().iter().find(same).copied()).flatten()
+    same_epoch
+        .then(|| state.batches().iter().find(same).copied())
+        .flatten()
 }
 
-fn check_epoch(header: &BatchHeader, state: &ProducerState, fenced: bool) -> Result<(), ProducerError> {
+fn check_epoch(
+    header: &BatchHeader,
+    state: &ProducerState,
+    fenced: bool,
+) -> Result<(), ProducerError> {
     if fenced {
         return Err(ProducerError::InvalidProducerEpoch {
             producer_id: header.producer_id,
@@ -367,11 +415,19 @@ fn check_sequence(
     let sent = header.base_sequence;
     let in_order = |expected| match sent == expected {
         true => Ok(()),
-        false => Err(ProducerError::OutOfOrderSequence { producer_id: header.producer_id, sent, expected }),
+        false => Err(ProducerError::OutOfOrderSequence {
+            producer_id: header.producer_id,
+            sent,
+            expected,
+        }),
     };
     if state.epoch == NO_EPOCH {
         // All that it wrote may have been removed; then nothing is known to compare with.
-        return if first == FirstSequence::Zero { in_order(0) } else { Ok(()) };
+        return if first == FirstSequence::Zero {
+            in_order(0)
+        } else {
+            Ok(())
+        };
     }
     if header.producer_epoch.0 != state.epoch {
         return in_order(0);
@@ -392,7 +448,11 @@ fn check_marker(
 ) -> Result<(), ProducerError> {
     let (sent, current) = (header.producer_epoch.0, state.epoch);
     let again = sent == current && (state.transaction_start.is_none() || sent == i16::MAX);
-    let fenced = if transaction_version >= 2 { sent <= current && !again } else { sent < current };
+    let fenced = if transaction_version >= 2 {
+        sent <= current && !again
+    } else {
+        sent < current
+    };
     check_epoch(header, state, fenced)?;
     if marker.coordinator_epoch < state.coordinator_epoch {
         return Err(ProducerError::TransactionCoordinatorFenced {

@@ -6,23 +6,36 @@ use base::{BrokerEpoch, NodeId, TopicId};
 /// Reads version 1, and version 0, which calls the node a broker. `None` for the directory's id if it has none yet.
 pub(crate) fn decode_meta(text: &str) -> Result<(String, NodeId, Option<DirectoryId>), String> {
     let properties = config::parse_properties(text).map_err(|error| error.to_string())?;
-    let get = |key: &str| properties.get(key).ok_or_else(|| format!("`{key}` is missing"));
+    let get = |key: &str| {
+        properties
+            .get(key)
+            .ok_or_else(|| format!("`{key}` is missing"))
+    };
     let node_key = match get("version").map(String::as_str) {
         Ok("1") => "node.id",
         Ok("0") | Err(_) => "broker.id",
         Ok(version) => return Err(format!("version `{version}` is not known")),
     };
     let node_id = get(node_key)?;
-    let node_id = node_id.parse().map_err(|_| format!("`{node_key}={node_id}` is no number"))?;
+    let node_id = node_id
+        .parse()
+        .map_err(|_| format!("`{node_key}={node_id}` is no number"))?;
     let directory_id = match properties.get("directory.id") {
-        Some(id) => Some(id.parse().map_err(|error: base::InvalidTopicId| error.to_string())?),
+        Some(id) => Some(
+            id.parse()
+                .map_err(|error: base::InvalidTopicId| error.to_string())?,
+        ),
         None => None,
     };
     Ok((get("cluster.id")?.clone(), NodeId(node_id), directory_id))
 }
 
 pub(crate) fn encode_meta(meta: &MetaProperties) -> String {
-    let MetaProperties { cluster_id, node_id, directory_id } = meta;
+    let MetaProperties {
+        cluster_id,
+        node_id,
+        directory_id,
+    } = meta;
     let cluster_id = escaped(cluster_id);
     format!("cluster.id={cluster_id}\ndirectory.id={directory_id}\nnode.id={node_id}\nversion=1\n")
 }
@@ -57,15 +70,23 @@ pub(crate) fn decode_topic_id(text: &str) -> Result<Option<TopicId>, String> {
     if text.trim_matches(['\0', '\n']).is_empty() {
         return Ok(None);
     }
-    let mut lines = text.lines().map(|line| line.split_once(": ").unwrap_or((line, "")));
+    let mut lines = text
+        .lines()
+        .map(|line| line.split_once(": ").unwrap_or((line, "")));
     match lines.next() {
         Some(("version", "0")) => {}
         line => return Err(format!("`{line:?}` is not version 0")),
     }
     match lines.next() {
         Some(("topic_id", id)) => {
-            let id: TopicId = id.parse().map_err(|error: base::InvalidTopicId| error.to_string())?;
-            if id.is_none() { Err("the topic id is zero".to_owned()) } else { Ok(Some(id)) }
+            let id: TopicId = id
+                .parse()
+                .map_err(|error: base::InvalidTopicId| error.to_string())?;
+            if id.is_none() {
+                Err("the topic id is zero".to_owned())
+            } else {
+                Ok(Some(id))
+            }
         }
         line => Err(format!("`{line:?}` is no topic id")),
     }
@@ -89,14 +110,23 @@ mod tests {
     #[test]
     fn meta_properties_are_kafkas() {
         let directory_id = DirectoryId(Uuid::from_u128(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef));
-        let meta =
-            MetaProperties { cluster_id: "MkU3OEVBNTcwNTJENDM2Qg".into(), node_id: NodeId(3), directory_id };
+        let meta = MetaProperties {
+            cluster_id: "MkU3OEVBNTcwNTJENDM2Qg".into(),
+            node_id: NodeId(3),
+            directory_id,
+        };
         let text = encode_meta(&meta);
-        assert_eq!(decode_meta(&text), Ok((meta.cluster_id, meta.node_id, Some(directory_id))));
+        assert_eq!(
+            decode_meta(&text),
+            Ok((meta.cluster_id, meta.node_id, Some(directory_id)))
+        );
 
         let javas = "#\n#Fri May 22 10:00:00 UTC 2026\ncluster.id=a\\=b\nversion=1\nnode.id=7\n";
         assert_eq!(decode_meta(javas), Ok(("a=b".into(), NodeId(7), None)));
-        assert_eq!(decode_meta("version=0\nbroker.id=1\ncluster.id=c\n"), Ok(("c".into(), NodeId(1), None)));
+        assert_eq!(
+            decode_meta("version=0\nbroker.id=1\ncluster.id=c\n"),
+            Ok(("c".into(), NodeId(1), None))
+        );
         for text in [
             "",
             "version=2\nnode.id=1\ncluster.id=c",
@@ -117,24 +147,37 @@ mod tests {
             ("\t\r\x0c", "cluster.id=\\t\\r\\f"),
         ] {
             let directory_id = DirectoryId(Uuid::from_u128(77));
-            let meta = MetaProperties { cluster_id: cluster_id.into(), node_id: NodeId(3), directory_id };
+            let meta = MetaProperties {
+                cluster_id: cluster_id.into(),
+                node_id: NodeId(3),
+                directory_id,
+            };
             let text = encode_meta(&meta);
             assert_eq!(text.lines().next(), Some(line));
-            assert_eq!(decode_meta(&text), Ok((meta.cluster_id, meta.node_id, Some(directory_id))));
+            assert_eq!(
+                decode_meta(&text),
+                Ok((meta.cluster_id, meta.node_id, Some(directory_id)))
+            );
         }
     }
 
     #[test]
     fn partition_metadata_is_kafkas() {
         let id = TopicId(Uuid::from_u128(77));
-        assert_eq!(encode_topic_id(id), "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAATQ");
+        assert_eq!(
+            encode_topic_id(id),
+            "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAATQ"
+        );
         assert_eq!(decode_topic_id(&encode_topic_id(id)), Ok(Some(id)));
         for empty in ["", "\0\0\0\0"] {
             assert_eq!(decode_topic_id(empty), Ok(None));
         }
-        for text in
-            ["version: 1\ntopic_id: AAAAAAAAAAAAAAAAAAAATQ", "version: 0", "version: 0\ntopic_id: x", "x"]
-        {
+        for text in [
+            "version: 1\ntopic_id: AAAAAAAAAAAAAAAAAAAATQ",
+            "version: 0",
+            "version: 0\ntopic_id: x",
+            "x",
+        ] {
             assert!(decode_topic_id(text).is_err(), "{text}");
         }
         assert!(decode_topic_id("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAA").is_err());

@@ -20,7 +20,12 @@ pub(crate) struct Expected {
 impl Expected {
     /// The first batch of a segment, of which nothing else is known.
     pub(crate) fn first_of(segment_base: Offset) -> Self {
-        Self { segment_base, next: segment_base, limit: Offset::MAX, verify_crc: true }
+        Self {
+            segment_base,
+            next: segment_base,
+            limit: Offset::MAX,
+            verify_crc: true,
+        }
     }
 }
 
@@ -59,13 +64,22 @@ pub(crate) fn step(bytes: &[u8], expected: &Expected) -> Step {
 fn check_offsets(header: &BatchHeader, expected: &Expected) -> Result<(), String> {
     let (base, last) = (header.base_offset, header.last_offset());
     if base < expected.next {
-        return Err(format!("a batch at offset {base} stands where {} or more belongs", expected.next));
+        return Err(format!(
+            "a batch at offset {base} stands where {} or more belongs",
+            expected.next
+        ));
     }
     if last >= expected.limit {
-        return Err(format!("offset {last} stands before a segment that starts at {}", expected.limit));
+        return Err(format!(
+            "offset {last} stands before a segment that starts at {}",
+            expected.limit
+        ));
     }
     if i32::try_from(last - expected.segment_base).is_err() {
-        return Err(format!("offset {last} is out of reach of a segment at {}", expected.segment_base));
+        return Err(format!(
+            "offset {last} is out of reach of a segment at {}",
+            expected.segment_base
+        ));
     }
     Ok(())
 }
@@ -77,12 +91,20 @@ mod tests {
 
     fn batch(base_offset: i64) -> Vec<u8> {
         let mut builder = BatchBuilder::new(Compression::None).base_offset(Offset(base_offset));
-        builder.append(&NewRecord { value: Some(b"value"), ..NewRecord::default() }).unwrap();
+        builder
+            .append(&NewRecord {
+                value: Some(b"value"),
+                ..NewRecord::default()
+            })
+            .unwrap();
         builder.build().to_vec()
     }
 
     fn at(segment_base: i64, next: i64) -> Expected {
-        Expected { next: Offset(next), ..Expected::first_of(Offset(segment_base)) }
+        Expected {
+            next: Offset(next),
+            ..Expected::first_of(Offset(segment_base))
+        }
     }
 
     #[test]
@@ -95,13 +117,27 @@ mod tests {
         }
         assert!(matches!(step(&bytes, &at(0, 6)), Step::Invalid(_)));
         for (limit, fits) in [(5, false), (6, true)] {
-            let expected = Expected { limit: Offset(limit), ..at(0, 5) };
-            assert_eq!(matches!(step(&bytes, &expected), Step::Batch(_)), fits, "{limit}");
+            let expected = Expected {
+                limit: Offset(limit),
+                ..at(0, 5)
+            };
+            assert_eq!(
+                matches!(step(&bytes, &expected), Step::Batch(_)),
+                fits,
+                "{limit}"
+            );
         }
         assert!(matches!(step(&batch(1 << 31), &at(0, 0)), Step::Invalid(_)));
-        assert!(matches!(step(&batch((1 << 31) - 1), &at(0, 0)), Step::Batch(_)));
+        assert!(matches!(
+            step(&batch((1 << 31) - 1), &at(0, 0)),
+            Step::Batch(_)
+        ));
         for length in 0..bytes.len() {
-            let needed = if length < HEADER_LEN { HEADER_LEN } else { bytes.len() };
+            let needed = if length < HEADER_LEN {
+                HEADER_LEN
+            } else {
+                bytes.len()
+            };
             assert!(
                 matches!(step(&bytes[..length], &at(0, 0)), Step::Incomplete(n) if n == needed),
                 "{length}"
@@ -116,7 +152,10 @@ mod tests {
         for bit in 16 * 8..bytes.len() * 8 {
             let mut broken = bytes.clone();
             broken[bit / 8] ^= 1 << (bit % 8);
-            assert!(!matches!(step(&broken, &at(0, 0)), Step::Batch(_)), "bit {bit}");
+            assert!(
+                !matches!(step(&broken, &at(0, 0)), Step::Batch(_)),
+                "bit {bit}"
+            );
         }
     }
 }

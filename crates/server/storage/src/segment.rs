@@ -60,18 +60,38 @@ impl Files {
     }
 
     /// Not to be emptied by one who finds it missing: a flush and a roll may both come to a segment's first entries.
-    pub(crate) fn open_or_create(&self, base: Offset, kind: FileKind) -> io::Result<Arc<dyn LogFile>> {
+    pub(crate) fn open_or_create(
+        &self,
+        base: Offset,
+        kind: FileKind,
+    ) -> io::Result<Arc<dyn LogFile>> {
         self.open_with(base, kind, Access::Kept)
     }
 
-    fn open_with(&self, base: Offset, kind: FileKind, access: Access) -> io::Result<Arc<dyn LogFile>> {
-        let key = FileKey { log: self.log, base: base.0, kind };
-        self.open.get(key, || self.directory.fs.open(&self.path(base, kind.suffix()), access))
+    fn open_with(
+        &self,
+        base: Offset,
+        kind: FileKind,
+        access: Access,
+    ) -> io::Result<Arc<dyn LogFile>> {
+        let key = FileKey {
+            log: self.log,
+            base: base.0,
+            kind,
+        };
+        self.open.get(key, || {
+            self.directory
+                .fs
+                .open(&self.path(base, kind.suffix()), access)
+        })
     }
 
     /// Reads a whole file of a segment. One that is missing counts as empty.
     pub(crate) fn read_or_empty(&self, base: Offset, suffix: &str) -> Result<Vec<u8>, Error> {
-        Ok(self.directory.read_if_exists(&self.path(base, suffix))?.unwrap_or_default())
+        Ok(self
+            .directory
+            .read_if_exists(&self.path(base, suffix))?
+            .unwrap_or_default())
     }
 
     pub(crate) fn create_log_file(&self, base: Offset) -> Result<(), Error> {
@@ -80,22 +100,35 @@ impl Files {
             .fs
             .open(&self.path(base, suffix::LOG), Access::Fresh)
             .map_err(|error| self.failed(base, FileKind::Log, &error))?;
-        self.open.insert(FileKey { log: self.log, base: base.0, kind: FileKind::Log }, file);
+        self.open.insert(
+            FileKey {
+                log: self.log,
+                base: base.0,
+                kind: FileKind::Log,
+            },
+            file,
+        );
         Ok(())
     }
 
     pub(crate) fn failed(&self, base: Offset, kind: FileKind, error: &io::Error) -> Error {
-        self.directory.failed(&self.path(base, kind.suffix()), error)
+        self.directory
+            .failed(&self.path(base, kind.suffix()), error)
     }
 
     /// A segment's log file, for one who knows that it is there.
     pub(crate) fn log_file(&self, base: Offset) -> Result<Arc<dyn LogFile>, Error> {
-        self.open(base, FileKind::Log).map_err(|error| self.failed(base, FileKind::Log, &error))
+        self.open(base, FileKind::Log)
+            .map_err(|error| self.failed(base, FileKind::Log, &error))
     }
 
     /// A segment's log file, unless somebody has removed it. The next reader or writer takes note of that loss.
-    pub(crate) fn log_file_if_exists(&self, base: Offset) -> Result<Option<Arc<dyn LogFile>>, Error> {
-        let has_folder = || crate::fs::is_folder(&*self.directory.fs, &self.folder.read()).unwrap_or(false);
+    pub(crate) fn log_file_if_exists(
+        &self,
+        base: Offset,
+    ) -> Result<Option<Arc<dyn LogFile>>, Error> {
+        let has_folder =
+            || crate::fs::is_folder(&*self.directory.fs, &self.folder.read()).unwrap_or(false);
         match self.open(base, FileKind::Log) {
             Ok(file) => Ok(Some(file)),
             Err(error) if error.kind() == io::ErrorKind::NotFound && has_folder() => Ok(None),
@@ -104,7 +137,11 @@ impl Files {
     }
 
     /// A file of a segment, for a reader: the segment may be removed meanwhile.
-    pub(crate) fn open_to_read(&self, base: Offset, kind: FileKind) -> Result<Arc<dyn LogFile>, Error> {
+    pub(crate) fn open_to_read(
+        &self,
+        base: Offset,
+        kind: FileKind,
+    ) -> Result<Arc<dyn LogFile>, Error> {
         self.open(base, kind).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => Error::SegmentGone(self.path(base, kind.suffix())),
             _ => self.failed(base, kind, &error),
@@ -124,7 +161,9 @@ impl Files {
     /// Whether another program keeps a segment from being [discarded](Self::discard).
     pub(crate) fn is_pinned(&self, base: Offset) -> bool {
         let paths = suffix::OF_SEGMENT.map(|kind| self.path(base, kind));
-        let Some(path) = paths.iter().find(|path| self.directory.fs.is_pinned(path)) else { return false };
+        let Some(path) = paths.iter().find(|path| self.directory.fs.is_pinned(path)) else {
+            return false;
+        };
         tracing::warn!(path = %path.display(), "the segment stays until another program closes this file");
         true
     }
@@ -150,7 +189,10 @@ impl Files {
     pub(crate) fn set_aside(&self, base: Offset, due_ms: i64) -> Result<PathBuf, Error> {
         let from = self.path(base, suffix::LOG);
         let to = self.free_name(&from)?;
-        self.directory.fs.rename(&from, &to).map_err(|error| self.directory.fatal(&from, &error))?;
+        self.directory
+            .fs
+            .rename(&from, &to)
+            .map_err(|error| self.directory.fatal(&from, &error))?;
         // Its indexes say nothing that it does not.
         self.discard(base, due_ms)?;
         Ok(to)
@@ -214,7 +256,10 @@ impl Files {
     ) -> Result<WrittenEntries, Error> {
         self.write_index(base, FileKind::Index, &indexes.offsets, written.offsets)?;
         self.write_index(base, FileKind::TimeIndex, &indexes.times, written.times)?;
-        Ok(WrittenEntries { offsets: indexes.offsets.len(), times: indexes.times.len() })
+        Ok(WrittenEntries {
+            offsets: indexes.offsets.len(),
+            times: indexes.times.len(),
+        })
     }
 
     /// Makes the index files end with their entries. Kafka reserves more, and a truncation leaves more.
@@ -224,7 +269,9 @@ impl Files {
             (FileKind::TimeIndex, written.times * TIME_ENTRY),
         ];
         for (kind, length) in lengths {
-            let trimmed = self.open_or_create(base, kind).and_then(|file| file.set_len(length as u64));
+            let trimmed = self
+                .open_or_create(base, kind)
+                .and_then(|file| file.set_len(length as u64));
             trimmed.map_err(|error| self.failed(base, kind, &error))?;
         }
         Ok(())
@@ -232,7 +279,8 @@ impl Files {
 
     /// Removes the entries of markers that the log no longer has. They would count once it has grown past them.
     pub(crate) fn trim_txn_index(&self, base: Offset, length: u32) -> Result<(), Error> {
-        let trim = |file: Arc<dyn LogFile>| file.set_len(u64::from(length)).and_then(|()| file.sync());
+        let trim =
+            |file: Arc<dyn LogFile>| file.set_len(u64::from(length)).and_then(|()| file.sync());
         self.open(base, FileKind::TxnIndex)
             .and_then(trim)
             .map_err(|error| self.failed(base, FileKind::TxnIndex, &error))
@@ -260,7 +308,11 @@ impl Files {
         let write = || {
             let file = self.open_or_create(base, kind)?;
             let new = index::encode(&entries[written..]);
-            crate::fs::write_all_at(&*file, &mut [io::IoSlice::new(&new)], (written * E::SIZE) as u64)
+            crate::fs::write_all_at(
+                &*file,
+                &mut [io::IoSlice::new(&new)],
+                (written * E::SIZE) as u64,
+            )
         };
         write().map_err(|error| self.failed(base, kind, &error))
     }
@@ -324,7 +376,13 @@ pub(crate) struct Closed {
 }
 
 impl Closed {
-    pub(crate) fn new(base: Offset, end: Offset, size: u32, index_bytes: u64, time_index_bytes: u64) -> Self {
+    pub(crate) fn new(
+        base: Offset,
+        end: Offset,
+        size: u32,
+        index_bytes: u64,
+        time_index_bytes: u64,
+    ) -> Self {
         let lengths = WrittenEntries {
             offsets: usize::try_from(index_bytes / OFFSET_ENTRY as u64).unwrap_or(0),
             times: usize::try_from(time_index_bytes / TIME_ENTRY as u64).unwrap_or(0),
@@ -344,8 +402,10 @@ impl Closed {
 
     /// Of a segment whose indexes are known and written.
     pub(crate) fn from_active(active: &Active, end: Offset, modified_ms: i64) -> Self {
-        let lengths =
-            WrittenEntries { offsets: active.indexes.offsets.len(), times: active.indexes.times.len() };
+        let lengths = WrittenEntries {
+            offsets: active.indexes.offsets.len(),
+            times: active.indexes.times.len(),
+        };
         Self {
             base: active.base,
             end,
@@ -390,8 +450,12 @@ impl Closed {
             return Ok(*first);
         }
         let file = files.open_to_read(self.base, FileKind::Log)?;
-        let first = HeaderScan::new(&*file, 0, self.size).up_to(self.end).next(files, self.base)?;
-        Ok(*self.first_timestamp.get_or_init(|| first.map(|(_, header)| header.max_timestamp)))
+        let first = HeaderScan::new(&*file, 0, self.size)
+            .up_to(self.end)
+            .next(files, self.base)?;
+        Ok(*self
+            .first_timestamp
+            .get_or_init(|| first.map(|(_, header)| header.max_timestamp)))
     }
 
     /// The greatest time, where the index knows one.
@@ -407,7 +471,11 @@ impl Closed {
                     true => {
                         let end = ((last + 1) * TIME_ENTRY) as u64;
                         let path = files.path(self.base, suffix::TIME_INDEX);
-                        report(&path, end, "the end of the index is missing and was made anew");
+                        report(
+                            &path,
+                            end,
+                            "the end of the index is missing and was made anew",
+                        );
                         self.rebuild(files)?.largest
                     }
                 }
@@ -423,7 +491,9 @@ impl Closed {
     fn ends_younger(&self, files: &Files, timestamp: i64) -> Result<bool, Error> {
         const NEAR: u32 = 16 << 10;
         let near = self.size.saturating_sub(NEAR);
-        let from = self.last_entry(files, |entry| entry.position <= near)?.map_or(0, |entry| entry.position);
+        let from = self
+            .last_entry(files, |entry| entry.position <= near)?
+            .map_or(0, |entry| entry.position);
         let file = files.open_to_read(self.base, FileKind::Log)?;
         let mut headers = HeaderScan::new(&*file, from, self.size).up_to(self.end);
         while let Some((_, header)) = headers.next(files, self.base)? {
@@ -438,9 +508,12 @@ impl Closed {
     fn true_time(&self, files: &Files, i: usize) -> Result<TimeEntry, Error> {
         let entry = self.read_entry::<TimeEntry>(files, FileKind::TimeIndex, i)?;
         let file = files.open_to_read(self.base, FileKind::Log)?;
-        let mut headers =
-            HeaderScan::new(&*file, self.position_before(files, entry.relative_offset)?, self.size)
-                .up_to(self.end);
+        let mut headers = HeaderScan::new(
+            &*file,
+            self.position_before(files, entry.relative_offset)?,
+            self.size,
+        )
+        .up_to(self.end);
         let target = self.base.plus(i64::from(entry.relative_offset));
         while let Some((_, header)) = headers.next(files, self.base)? {
             if header.last_offset() >= target {
@@ -456,16 +529,27 @@ impl Closed {
             (i * TIME_ENTRY) as u64,
             "the index contradicts the log and was made anew",
         );
-        let nothing = TimeEntry { timestamp: records::NO_TIMESTAMP, relative_offset: 0 };
+        let nothing = TimeEntry {
+            timestamp: records::NO_TIMESTAMP,
+            relative_offset: 0,
+        };
         Ok(times.get(i).or(times.last()).copied().unwrap_or(nothing))
     }
 
     /// Where to begin to look for an offset.
-    pub(crate) fn position_before(&self, files: &Files, relative_offset: u32) -> Result<u32, Error> {
+    pub(crate) fn position_before(
+        &self,
+        files: &Files,
+        relative_offset: u32,
+    ) -> Result<u32, Error> {
         let count = self.entries(files)?.offsets;
         let read = |i| self.read_entry::<OffsetEntry>(files, FileKind::Index, i);
-        let at = index::partition_point(count, read, |entry| entry.relative_offset <= relative_offset)?;
-        let Some(last) = at.checked_sub(1) else { return Ok(0) };
+        let at = index::partition_point(count, read, |entry| {
+            entry.relative_offset <= relative_offset
+        })?;
+        let Some(last) = at.checked_sub(1) else {
+            return Ok(0);
+        };
         let entry = read(last)?;
         // The index is only a hint: the log decides.
         if self.is_true(files, entry)? {
@@ -496,10 +580,16 @@ impl Closed {
         let count = self.entries(files)?.times;
         let read = |i| self.read_entry::<TimeEntry>(files, FileKind::TimeIndex, i);
         let at = index::partition_point(count, read, |entry| entry.timestamp <= timestamp)?;
-        let Some(last) = at.checked_sub(1) else { return Ok(0) };
+        let Some(last) = at.checked_sub(1) else {
+            return Ok(0);
+        };
         let entry = self.true_time(files, last)?;
         // Of an index that was made anew, begin at the front.
-        Ok(if entry.timestamp <= timestamp { entry.relative_offset } else { 0 })
+        Ok(if entry.timestamp <= timestamp {
+            entry.relative_offset
+        } else {
+            0
+        })
     }
 
     fn is_true(&self, files: &Files, entry: OffsetEntry) -> Result<bool, Error> {
@@ -517,11 +607,16 @@ impl Closed {
             return Ok(entries);
         }
         let offset_in_use = |entry: &OffsetEntry| entry.position > 0;
-        let offsets = self.count_in_use(files, FileKind::Index, self.lengths.offsets, offset_in_use)?;
+        let offsets =
+            self.count_in_use(files, FileKind::Index, self.lengths.offsets, offset_in_use)?;
         let time_in_use = |entry: &TimeEntry| entry.timestamp > 0 || entry.relative_offset > 0;
-        let times = self.count_in_use(files, FileKind::TimeIndex, self.lengths.times, time_in_use)?;
+        let times =
+            self.count_in_use(files, FileKind::TimeIndex, self.lengths.times, time_in_use)?;
         // Unless they were made anew meanwhile.
-        Ok(*self.entries.lock().get_or_insert(WrittenEntries { offsets, times }))
+        Ok(*self
+            .entries
+            .lock()
+            .get_or_insert(WrittenEntries { offsets, times }))
     }
 
     fn count_in_use<E: Entry>(
@@ -536,7 +631,10 @@ impl Closed {
 
     fn read_entry<E: Entry>(&self, files: &Files, kind: FileKind, i: usize) -> Result<E, Error> {
         let mut bytes = Vec::with_capacity(E::SIZE);
-        let read = files.open_to_read(self.base, kind)?.read_at(&mut bytes, E::SIZE, (i * E::SIZE) as u64);
+        let read =
+            files
+                .open_to_read(self.base, kind)?
+                .read_at(&mut bytes, E::SIZE, (i * E::SIZE) as u64);
         read.map_err(|error| files.failed(self.base, kind, &error))?;
         // Shorter than it was when it was listed: as good as unused.
         bytes.resize(E::SIZE, 0);
@@ -616,7 +714,12 @@ pub(crate) fn scan_segment(
     mut expected: Expected,
     mut each: impl FnMut(u32, &BatchHeader),
 ) -> io::Result<ScanEnd> {
-    let mut end = ScanEnd { valid: from, next: expected.next, invalid: None, is_unfinished: false };
+    let mut end = ScanEnd {
+        valid: from,
+        next: expected.next,
+        invalid: None,
+        is_unfinished: false,
+    };
     let mut buffer = Vec::new();
     // Where in the buffer the next batch starts.
     let mut at = 0;

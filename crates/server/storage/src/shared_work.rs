@@ -90,7 +90,10 @@ mod tests {
     #[test]
     fn a_failure_is_told_to_all_and_not_remembered() {
         let shared = SharedWork::default();
-        assert!(matches!(shared.run(|| Err(Error::NoDirectory)), Err(Error::NoDirectory)));
+        assert!(matches!(
+            shared.run(|| Err(Error::NoDirectory)),
+            Err(Error::NoDirectory)
+        ));
         assert!(shared.run(|| Ok(())).is_ok());
     }
 }

@@ -66,7 +66,11 @@ struct Inner {
 
 impl TailCache {
     pub(crate) fn new(budget: usize) -> Arc<Self> {
-        Arc::new(Self { budget, used: AtomicUsize::new(0), order: Mutex::default() })
+        Arc::new(Self {
+            budget,
+            used: AtomicUsize::new(0),
+            order: Mutex::default(),
+        })
     }
 
     pub(crate) fn used(&self) -> usize {
@@ -75,7 +79,11 @@ impl TailCache {
 
     fn add_group(&self, tail: &Arc<Tail>, until: u64) {
         let mut order = self.order.lock();
-        let oldest = if order.len() < MAX_GROUPS { None } else { order.pop_front() };
+        let oldest = if order.len() < MAX_GROUPS {
+            None
+        } else {
+            order.pop_front()
+        };
         order.push_back((Arc::downgrade(tail), until));
         drop(order);
         if let Some((tail, until)) = oldest
@@ -88,7 +96,9 @@ impl TailCache {
     fn evict(&self) {
         while self.used.load(Relaxed) > self.budget {
             // Only one lock at a time: another log's tail must not wait for this one's.
-            let Some((tail, until)) = self.order.lock().pop_front() else { return };
+            let Some((tail, until)) = self.order.lock().pop_front() else {
+                return;
+            };
             if let Some(tail) = tail.upgrade() {
                 tail.drop_front(until);
             }
@@ -99,7 +109,11 @@ impl TailCache {
 impl Tail {
     pub(crate) fn new(cache: &Arc<TailCache>) -> Arc<Self> {
         let unread = AtomicUsize::new(usize::MAX);
-        Arc::new(Self { cache: Arc::clone(cache), inner: RwLock::default(), unread })
+        Arc::new(Self {
+            cache: Arc::clone(cache),
+            inner: RwLock::default(),
+            unread,
+        })
     }
 
     /// Somebody reads so many bytes before the end of the log.
@@ -110,7 +124,11 @@ impl Tail {
     }
 
     /// Adds batches of so many bytes in all that follow the last one.
-    pub(crate) fn append(self: &Arc<Self>, bytes: usize, batches: impl IntoIterator<Item = CachedBatch>) {
+    pub(crate) fn append(
+        self: &Arc<Self>,
+        bytes: usize,
+        batches: impl IntoIterator<Item = CachedBatch>,
+    ) {
         let unread = self.unread.load(Relaxed);
         if unread >= self.cache.budget {
             return;
@@ -161,8 +179,13 @@ impl Tail {
     pub(crate) fn forget_before(&self, offset: Offset) {
         let first_left = {
             let inner = self.inner.read();
-            let count = inner.batches.partition_point(|(_, batch)| batch.base < offset);
-            inner.batches.get(count).map_or(inner.next_number, |(number, _)| *number)
+            let count = inner
+                .batches
+                .partition_point(|(_, batch)| batch.base < offset);
+            inner
+                .batches
+                .get(count)
+                .map_or(inner.next_number, |(number, _)| *number)
         };
         self.drop_front(first_left);
     }
@@ -175,20 +198,31 @@ impl Tail {
     fn forget(&self) {
         self.clear();
         let own = std::ptr::from_ref(self);
-        self.cache.order.lock().retain(|(tail, _)| tail.strong_count() > 0 && tail.as_ptr() != own);
+        self.cache
+            .order
+            .lock()
+            .retain(|(tail, _)| tail.strong_count() > 0 && tail.as_ptr() != own);
     }
 
     /// The answer, if the batch that contains the offset is here.
     pub(crate) fn read(&self, read: &Read) -> Option<FetchedRecords> {
         let inner = self.inner.read();
-        let first = inner.batches.partition_point(|(_, batch)| batch.last < read.from);
-        let here = inner.batches.get(first).is_some_and(|(_, batch)| first > 0 || batch.base <= read.from);
+        let first = inner
+            .batches
+            .partition_point(|(_, batch)| batch.last < read.from);
+        let here = inner
+            .batches
+            .get(first)
+            .is_some_and(|(_, batch)| first > 0 || batch.base <= read.from);
         if !here {
             return None;
         }
         self.note_reader(0);
-        let mut found =
-            FetchedRecords { base_offset: read.from, next_offset: read.from, ..FetchedRecords::default() };
+        let mut found = FetchedRecords {
+            base_offset: read.from,
+            next_offset: read.from,
+            ..FetchedRecords::default()
+        };
         for (_, batch) in inner.batches.range(first..) {
             let size = batch.size();
             if batch.last >= read.upper_bound {
@@ -223,7 +257,13 @@ mod tests {
     /// A batch of ten offsets and `size` bytes.
     fn batch(base: i64, size: usize) -> CachedBatch {
         let head = Bytes::from(vec![base as u8; size]);
-        CachedBatch { base: Offset(base), last: Offset(base + 9), head, body: None, retained: size }
+        CachedBatch {
+            base: Offset(base),
+            last: Offset(base + 9),
+            head,
+            body: None,
+            retained: size,
+        }
     }
 
     /// One that somebody reads.
@@ -238,7 +278,12 @@ mod tests {
     }
 
     fn read(from: i64, max_bytes: usize, upper_bound: i64, min_one_batch: bool) -> Read {
-        Read { from: Offset(from), max_bytes, upper_bound: Offset(upper_bound), min_one_batch }
+        Read {
+            from: Offset(from),
+            max_bytes,
+            upper_bound: Offset(upper_bound),
+            min_one_batch,
+        }
     }
 
     #[test]
@@ -256,13 +301,22 @@ mod tests {
             (read(99, 1000, 130, true), None),
             (read(130, 1000, 130, true), None),
         ] {
-            let found = tail.read(&asked).map(|found| (found.base_offset.0, found.size, found.next_offset.0));
+            let found = tail
+                .read(&asked)
+                .map(|found| (found.base_offset.0, found.size, found.next_offset.0));
             assert_eq!(found, expected, "{asked:?}");
         }
-        assert!(tail.read(&read(125, 1, 130, false)).unwrap().first_batch_too_large);
+        assert!(
+            tail.read(&read(125, 1, 130, false))
+                .unwrap()
+                .first_batch_too_large
+        );
         // A gap, as compaction leaves it, is no end.
         append(&tail, [batch(200, 1)]);
-        assert_eq!(tail.read(&read(150, 100, 999, true)).unwrap().base_offset, Offset(200));
+        assert_eq!(
+            tail.read(&read(150, 100, 999, true)).unwrap().base_offset,
+            Offset(200)
+        );
     }
 
     #[test]
@@ -274,7 +328,9 @@ mod tests {
         append(&a, [batch(10, 40)]);
         assert_eq!(cache.used(), 80);
         assert!(a.read(&read(0, 99, 99, true)).is_none());
-        assert!(a.read(&read(10, 99, 99, true)).is_some() && b.read(&read(0, 99, 99, true)).is_some());
+        assert!(
+            a.read(&read(10, 99, 99, true)).is_some() && b.read(&read(0, 99, 99, true)).is_some()
+        );
         append(&b, [batch(10, 50)]);
         assert_eq!(cache.used(), 90);
         assert!(b.read(&read(0, 99, 99, true)).is_none());
@@ -289,8 +345,14 @@ mod tests {
         let cache = TailCache::new(1 << 20);
         let tail = followed(&cache);
         (0..=MAX_GROUPS as i64).for_each(|number| append(&tail, [batch(number * 10, 1)]));
-        assert_eq!((cache.used(), cache.order.lock().len()), (MAX_GROUPS, MAX_GROUPS));
-        assert!(tail.read(&read(0, 9, 99, true)).is_none() && tail.read(&read(10, 9, 99, true)).is_some());
+        assert_eq!(
+            (cache.used(), cache.order.lock().len()),
+            (MAX_GROUPS, MAX_GROUPS)
+        );
+        assert!(
+            tail.read(&read(0, 9, 99, true)).is_none()
+                && tail.read(&read(10, 9, 99, true)).is_some()
+        );
     }
 
     #[test]
@@ -315,7 +377,10 @@ mod tests {
         assert_eq!(cache.used(), 0);
         tail.note_reader(0);
         append(&tail, [batch(70, 10)]);
-        assert_eq!(tail.read(&read(75, 99, 99, true)).unwrap().base_offset, Offset(70));
+        assert_eq!(
+            tail.read(&read(75, 99, 99, true)).unwrap().base_offset,
+            Offset(70)
+        );
     }
 
     #[test]
@@ -328,7 +393,10 @@ mod tests {
             assert_eq!(cache.used(), left, "{offset}");
         }
         append(&tail, [batch(30, 30)]);
-        assert_eq!(tail.read(&read(30, 99, 99, true)).unwrap().next_offset, Offset(40));
+        assert_eq!(
+            tail.read(&read(30, 99, 99, true)).unwrap().next_offset,
+            Offset(40)
+        );
     }
 
     #[test]

@@ -53,14 +53,20 @@ impl IndexSummary {
 
 impl IndexDigest {
     pub(crate) fn of(entries: &[u8], trust: Trust) -> Self {
-        let mut digest = Self { trust, ..Self::default() };
+        let mut digest = Self {
+            trust,
+            ..Self::default()
+        };
         digest.extend(entries);
         digest
     }
 
     pub(crate) fn extend(&mut self, entries: &[u8]) {
         for entry in entries.chunks_exact(ENTRY) {
-            let (blocks, block) = (Arc::make_mut(&mut self.blocks), self.length as usize / BLOCK);
+            let (blocks, block) = (
+                Arc::make_mut(&mut self.blocks),
+                self.length as usize / BLOCK,
+            );
             blocks.resize(block + 1, 0);
             blocks[block] = blocks[block].wrapping_add(crc32c(entry));
             self.length += ENTRY as u32;
@@ -85,12 +91,19 @@ impl IndexDigest {
     pub(crate) fn matches(&self, start: usize, bytes: &[u8]) -> bool {
         self.trust != Trust::Outdated
             && start + bytes.len() == self.length as usize
-            && bytes.chunks(BLOCK).map(checksum).eq(self.blocks[start / BLOCK..].iter().copied())
+            && bytes
+                .chunks(BLOCK)
+                .map(checksum)
+                .eq(self.blocks[start / BLOCK..].iter().copied())
     }
 
     pub(crate) fn summary(&self) -> IndexSummary {
         let checksum = self.blocks.iter().copied().fold(0, u32::wrapping_add);
-        IndexSummary { entries: self.length / ENTRY as u32, checksum, trust: self.trust }
+        IndexSummary {
+            entries: self.length / ENTRY as u32,
+            checksum,
+            trust: self.trust,
+        }
     }
 }
 
@@ -100,8 +113,12 @@ fn checksum(entries: &[u8]) -> u32 {
 
 pub(crate) fn encode(aborted: &AbortedTransaction) -> [u8; ENTRY] {
     let mut bytes = [0; ENTRY];
-    let fields =
-        [aborted.producer_id.0, aborted.first_offset.0, aborted.last_offset.0, aborted.last_stable_offset.0];
+    let fields = [
+        aborted.producer_id.0,
+        aborted.first_offset.0,
+        aborted.last_offset.0,
+        aborted.last_stable_offset.0,
+    ];
     for (field, out) in fields.into_iter().zip(bytes[2..].chunks_exact_mut(8)) {
         out.copy_from_slice(&field.to_be_bytes());
     }
@@ -113,7 +130,11 @@ pub(crate) fn decode(bytes: &[u8], base: Offset) -> Vec<AbortedTransaction> {
     let mut entries: Vec<AbortedTransaction> = Vec::new();
     for chunk in bytes.chunks_exact(ENTRY) {
         let field = |at: usize| {
-            i64::from_be_bytes(*chunk[2 + 8 * at..].first_chunk().expect("an entry has 34 bytes"))
+            i64::from_be_bytes(
+                *chunk[2 + 8 * at..]
+                    .first_chunk()
+                    .expect("an entry has 34 bytes"),
+            )
         };
         let entry = AbortedTransaction {
             producer_id: ProducerId(field(0)),
@@ -121,7 +142,9 @@ pub(crate) fn decode(bytes: &[u8], base: Offset) -> Vec<AbortedTransaction> {
             last_offset: Offset(field(2)),
             last_stable_offset: Offset(field(3)),
         };
-        let grows = entries.last().is_none_or(|previous| previous.last_offset < entry.last_offset);
+        let grows = entries
+            .last()
+            .is_none_or(|previous| previous.last_offset < entry.last_offset);
         let sound = chunk[..2] == [0, 0]
             && entry.producer_id.0 >= 0
             && (0..=entry.last_offset.0).contains(&entry.first_offset.0)
@@ -140,10 +163,15 @@ pub(crate) fn overlapping(
     from: Offset,
     to: Offset,
 ) -> (Vec<AbortedTransaction>, bool) {
-    let found = entries.iter().filter(|entry| entry.last_offset >= from && entry.first_offset < to);
+    let found = entries
+        .iter()
+        .filter(|entry| entry.last_offset >= from && entry.first_offset < to);
     // What is aborted later starts at or beyond the last stable offset. That is trusted only for later segments: earlier releases
     // stored too high a value if they wrote several markers at once.
-    (found.copied().collect(), entries.iter().any(|entry| entry.last_stable_offset >= to))
+    (
+        found.copied().collect(),
+        entries.iter().any(|entry| entry.last_stable_offset >= to),
+    )
 }
 
 #[cfg(test)]
@@ -163,7 +191,13 @@ mod tests {
     fn the_file_is_kafkas() {
         let entry = aborted(1, 2, 0x0304, 5);
         let mut expected = vec![0; ENTRY];
-        (expected[9], expected[17], expected[24], expected[25], expected[33]) = (1, 2, 3, 4, 5);
+        (
+            expected[9],
+            expected[17],
+            expected[24],
+            expected[25],
+            expected[33],
+        ) = (1, 2, 3, 4, 5);
         assert_eq!(encode(&entry)[..], expected);
         let file = [encode(&entry), encode(&aborted(1, 2, 0x0305, 6))].concat();
         assert_eq!(decode(&file, Offset(0)).len(), 2);
@@ -175,12 +209,19 @@ mod tests {
     #[test]
     fn too_high_a_last_stable_offset_hides_nothing() {
         let entries = [aborted(1, 0, 2, 3), aborted(2, 1, 3, 4)];
-        assert_eq!(overlapping(&entries, Offset(0), Offset(2)), (entries.to_vec(), true));
+        assert_eq!(
+            overlapping(&entries, Offset(0), Offset(2)),
+            (entries.to_vec(), true)
+        );
     }
 
     #[test]
     fn finds_what_overlaps() {
-        let entries = [aborted(1, 0, 10, 5), aborted(2, 5, 20, 15), aborted(3, 15, 30, 31)];
+        let entries = [
+            aborted(1, 0, 10, 5),
+            aborted(2, 5, 20, 15),
+            aborted(3, 15, 30, 31),
+        ];
         for (from, to, ids, complete) in [
             (0, 5, &[1][..], true),
             (0, 6, &[1, 2], true),
@@ -190,7 +231,10 @@ mod tests {
         ] {
             let (found, done) = overlapping(&entries, Offset(from), Offset(to));
             assert_eq!(
-                found.iter().map(|entry| entry.producer_id.0).collect::<Vec<_>>(),
+                found
+                    .iter()
+                    .map(|entry| entry.producer_id.0)
+                    .collect::<Vec<_>>(),
                 ids,
                 "{from}..{to}"
             );

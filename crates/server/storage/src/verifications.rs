@@ -48,40 +48,64 @@ impl Verifications {
     pub(crate) fn begin(&mut self, producer: (ProducerId, ProducerEpoch), sequence: i32) -> Guard {
         if self.by_producer.len() >= MAX_GUARDS {
             let oldest_kept = self.next_number - MAX_GUARDS as u64 / 2;
-            self.by_producer.retain(|_, verification| verification.number >= oldest_kept);
+            self.by_producer
+                .retain(|_, verification| verification.number >= oldest_kept);
         }
         let verification = self.by_producer.entry(producer).or_insert_with(|| {
             let number = self.next_number;
             self.next_number += 1;
-            Verification { number, lowest_sequence: sequence, is_confirmed: false, is_recent: true }
+            Verification {
+                number,
+                lowest_sequence: sequence,
+                is_confirmed: false,
+                is_recent: true,
+            }
         });
         verification.lowest_sequence = verification.lowest_sequence.min(sequence);
         verification.is_recent = true;
-        Guard { producer, number: verification.number }
+        Guard {
+            producer,
+            number: verification.number,
+        }
     }
 
     pub(crate) fn confirm(&mut self, guard: Guard) -> bool {
-        let found = self.by_producer.get_mut(&guard.producer).filter(|found| found.number == guard.number);
-        let Some(verification) = found else { return false };
+        let found = self
+            .by_producer
+            .get_mut(&guard.producer)
+            .filter(|found| found.number == guard.number);
+        let Some(verification) = found else {
+            return false;
+        };
         (verification.is_confirmed, verification.is_recent) = (true, true);
         true
     }
 
     /// The lowest sequence that the producer has tried, if its transaction is confirmed.
     pub(crate) fn confirmed(&self, producer: (ProducerId, ProducerEpoch)) -> Option<i32> {
-        self.by_producer.get(&producer).filter(|found| found.is_confirmed).map(|found| found.lowest_sequence)
+        self.by_producer
+            .get(&producer)
+            .filter(|found| found.is_confirmed)
+            .map(|found| found.lowest_sequence)
     }
 
     /// Removes the guards that a marker ends. One of version 2 ends the epoch before its own, and leaves the next transaction alone.
-    pub(crate) fn end(&mut self, (id, epoch): (ProducerId, ProducerEpoch), transaction_version: i16) {
+    pub(crate) fn end(
+        &mut self,
+        (id, epoch): (ProducerId, ProducerEpoch),
+        transaction_version: i16,
+    ) {
         let of_producer = (id, ProducerEpoch(i16::MIN))..=(id, ProducerEpoch(i16::MAX));
         let is_ended = |guarded: ProducerEpoch| transaction_version < 2 || guarded != epoch;
-        self.by_producer.extract_if(of_producer, |(_, guarded), _| is_ended(*guarded)).for_each(drop);
+        self.by_producer
+            .extract_if(of_producer, |(_, guarded), _| is_ended(*guarded))
+            .for_each(drop);
     }
 
     /// Removes the guards that were not used since the last call.
     pub(crate) fn expire(&mut self) {
-        self.by_producer.retain(|_, verification| std::mem::take(&mut verification.is_recent));
+        self.by_producer
+            .retain(|_, verification| std::mem::take(&mut verification.is_recent));
     }
 
     pub(crate) fn clear(&mut self) {

@@ -129,7 +129,16 @@ impl WriteAheadLog {
     pub(crate) fn new(file_bytes: u64, threads: usize) -> Self {
         let (is_enabled, is_paused, draining, writer, contents) = Default::default();
         let flushed_logs = AtomicU64::new(NO_LOG);
-        Self { file_bytes, threads, is_enabled, is_paused, flushed_logs, draining, writer, contents }
+        Self {
+            file_bytes,
+            threads,
+            is_enabled,
+            is_paused,
+            flushed_logs,
+            draining,
+            writer,
+            contents,
+        }
     }
 
     pub(crate) fn set_enabled(&self, is_enabled: bool) {
@@ -140,7 +149,9 @@ impl WriteAheadLog {
     pub(crate) fn note_flush(&self, log: u64) {
         match self.flushed_logs.load(Relaxed) {
             NO_LOG => self.flushed_logs.store(log, Relaxed),
-            other if other != log && other != SEVERAL_LOGS => self.flushed_logs.store(SEVERAL_LOGS, Relaxed),
+            other if other != log && other != SEVERAL_LOGS => {
+                self.flushed_logs.store(SEVERAL_LOGS, Relaxed)
+            }
             _ => {}
         }
     }
@@ -170,17 +181,29 @@ impl WriteAheadLog {
         if writer.open.is_none() && has_room(directory) {
             writer.open = Some(self.create(directory, &mut writer.next_number)?);
         }
-        let Some(open) = writer.open.as_mut().filter(|open| open.end / 2 < self.file_bytes) else {
+        let Some(open) = writer
+            .open
+            .as_mut()
+            .filter(|open| open.end / 2 < self.file_bytes)
+        else {
             return Err(Error::NoSpace(directory.path.clone()));
         };
         // Before the write, because one that fails may leave whole entries.
-        self.contents.lock().add(directory, entries, open.name.number);
+        self.contents
+            .lock()
+            .add(directory, entries, open.name.number);
         if let Err(error) = open.append(directory, entries) {
             writer.open = None;
             return Err(error);
         }
-        let size = if open.end < self.file_bytes { FileSize::Small } else { FileSize::ToDrain };
-        if open.file.is_direct_io_refused() && !std::mem::replace(&mut writer.has_logged_fallback, true) {
+        let size = if open.end < self.file_bytes {
+            FileSize::Small
+        } else {
+            FileSize::ToDrain
+        };
+        if open.file.is_direct_io_refused()
+            && !std::mem::replace(&mut writer.has_logged_fallback, true)
+        {
             tracing::info!(
                 directory = %directory.path.display(),
                 "direct I/O is refused, so the write-ahead log uses the page cache; it is as durable, but writes more bytes"
@@ -194,9 +217,18 @@ impl WriteAheadLog {
         *next_number += 1;
         self.contents.lock().files.push(name);
         let path = name.path_in(&directory.path);
-        let file = directory.fs.create_uncached(&path).map_err(|error| failed(directory, &path, &error))?;
+        let file = directory
+            .fs
+            .create_uncached(&path)
+            .map_err(|error| failed(directory, &path, &error))?;
         directory.sync_names()?;
-        Ok(OpenFile { name, file, end: 0, length: 0, last_sector: Vec::new() })
+        Ok(OpenFile {
+            name,
+            file,
+            end: 0,
+            length: 0,
+            last_sector: Vec::new(),
+        })
     }
 
     /// Sees to it that no entry of these segments is left, also after a loss of power. The caller holds the log's flush lock.
@@ -207,13 +239,24 @@ impl WriteAheadLog {
         bases: RangeInclusive<Offset>,
     ) -> Result<(), Error> {
         let keys = (log, *bases.start(), 0)..=(log, *bases.end(), u64::MAX);
-        let has_entries = || self.contents.lock().segments.range(keys.clone()).next().is_some();
+        let has_entries = || {
+            self.contents
+                .lock()
+                .segments
+                .range(keys.clone())
+                .next()
+                .is_some()
+        };
         if !has_entries() {
             return Ok(());
         }
         let _draining = self.draining.lock();
         // A drain that was under way may have done it.
-        if has_entries() { self.sync_and_remove(directory) } else { Ok(()) }
+        if has_entries() {
+            self.sync_and_remove(directory)
+        } else {
+            Ok(())
+        }
     }
 
     /// Syncs the segments that have entries, and removes the files. New entries go to a new file meanwhile.
@@ -229,7 +272,11 @@ impl WriteAheadLog {
             let contents = self.contents.lock();
             let is_closed =
                 |segment: &&CopiedSegment| segment.file.as_ref().and_then(Weak::upgrade).is_none();
-            let closed = contents.segments.values().filter(is_closed).map(|segment| segment.path.clone());
+            let closed = contents
+                .segments
+                .values()
+                .filter(is_closed)
+                .map(|segment| segment.path.clone());
             (contents.files.clone(), closed.collect_set())
         };
         if let Err(error) = replay::write_again(directory, &files, &closed) {
@@ -260,12 +307,15 @@ impl WriteAheadLog {
         directory.check()?;
         for name in &files {
             let path = name.path_in(&directory.path);
-            fs::remove_if_exists(&*directory.fs, &path).map_err(|error| directory.failed(&path, &error))?;
+            fs::remove_if_exists(&*directory.fs, &path)
+                .map_err(|error| directory.failed(&path, &error))?;
         }
         directory.sync_names()?;
         let mut contents = self.contents.lock();
         contents.files.retain(|name| name.number >= next_number);
-        contents.segments.retain(|(_, _, file), _| *file >= next_number);
+        contents
+            .segments
+            .retain(|(_, _, file), _| *file >= next_number);
         contents.since_ms = None;
         Ok(())
     }
@@ -276,7 +326,10 @@ impl WriteAheadLog {
         segments: Vec<CopiedSegment>,
         files: &[FileName],
     ) -> Result<(), Error> {
-        let (threads, closed) = (self.threads_for(segments.len()), Mutex::new(BTreeSet::new()));
+        let (threads, closed) = (
+            self.threads_for(segments.len()),
+            Mutex::new(BTreeSet::new()),
+        );
         parallel::try_each(segments, threads, |CopiedSegment { path, file }| {
             let Some(file) = file.as_ref().and_then(Weak::upgrade) else {
                 closed.lock().insert(path);
@@ -286,7 +339,9 @@ impl WriteAheadLog {
         })?;
         let closed = closed.into_inner();
         replay::write_again(directory, files, &closed)?;
-        parallel::try_each(Vec::from_iter(closed), threads, |path| directory.sync_if_exists(&path))
+        parallel::try_each(Vec::from_iter(closed), threads, |path| {
+            directory.sync_if_exists(&path)
+        })
     }
 
     /// A few segments are not worth a thread.
@@ -303,7 +358,9 @@ impl WriteAheadLog {
                 return false;
             }
             // Also if the clock was set back.
-            now_ms.saturating_sub(*contents.since_ms.get_or_insert(now_ms)).saturating_abs()
+            now_ms
+                .saturating_sub(*contents.since_ms.get_or_insert(now_ms))
+                .saturating_abs()
         };
         if age_ms >= MAX_AGE_MS {
             self.flushed_logs.store(NO_LOG, Relaxed);
@@ -315,16 +372,25 @@ impl WriteAheadLog {
 impl Contents {
     fn add(&mut self, directory: &Directory, entries: &[(&Files, Entry)], file: u64) {
         for (files, Entry { folder, base, .. }) in entries {
-            self.segments.entry((files.log, *base, file)).or_insert_with(|| CopiedSegment {
-                path: segment_path(directory, folder, *base),
-                file: files.open(*base, FileKind::LogToDrain).ok().as_ref().map(Arc::downgrade),
-            });
+            self.segments
+                .entry((files.log, *base, file))
+                .or_insert_with(|| CopiedSegment {
+                    path: segment_path(directory, folder, *base),
+                    file: files
+                        .open(*base, FileKind::LogToDrain)
+                        .ok()
+                        .as_ref()
+                        .map(Arc::downgrade),
+                });
         }
     }
 }
 
 fn segment_path(directory: &Directory, folder: &str, base: Offset) -> PathBuf {
-    directory.path.join(folder).join(names::file_name(base.0, suffix::LOG))
+    directory
+        .path
+        .join(folder)
+        .join(names::file_name(base.0, suffix::LOG))
 }
 
 impl OpenFile {
@@ -334,7 +400,9 @@ impl OpenFile {
         let entry_bytes: usize = entries.iter().map(|(_, entry)| entry.encoded_len()).sum();
         let mut bytes = Vec::with_capacity(entry_bytes + 2 * SECTOR_BYTES);
         bytes.extend_from_slice(&self.last_sector);
-        entries.iter().for_each(|(_, entry)| entry.encode(self.name.marker, &mut bytes));
+        entries
+            .iter()
+            .for_each(|(_, entry)| entry.encode(self.name.marker, &mut bytes));
         let end = start + bytes.len() as u64;
         let last_sector = bytes.as_chunks::<SECTOR_BYTES>().1.to_vec();
         if end > self.length && bytes.len() < LARGE_ROUND_BYTES {
@@ -345,7 +413,9 @@ impl OpenFile {
         let path = || self.name.path_in(&directory.path);
         fs::write_all_at(&*self.file, &mut [IoSlice::new(&bytes)], start)
             .map_err(|error| failed(directory, &path(), &error))?;
-        self.file.sync().map_err(|error| directory.fatal(&path(), &error))?;
+        self.file
+            .sync()
+            .map_err(|error| directory.fatal(&path(), &error))?;
         (self.end, self.length) = (end, self.length.max(start + bytes.len() as u64));
         self.last_sector = last_sector;
         Ok(())

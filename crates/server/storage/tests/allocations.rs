@@ -47,22 +47,42 @@ fn allocated_by<T>(work: impl FnOnce() -> T) -> usize {
 #[test]
 fn a_large_batch_is_neither_copied_in_nor_out() {
     let directory = tempfile::tempdir().unwrap();
-    let manager = try_open(StorageOptions::new([directory.path()]), LogConfig::default()).unwrap();
+    let manager = try_open(
+        StorageOptions::new([directory.path()]),
+        LogConfig::default(),
+    )
+    .unwrap();
     let log = create(&manager, LogConfig::default());
     let read_from = |from, max_bytes| {
-        log.read(Read { from, max_bytes, upper_bound: Offset::MAX, min_one_batch: true }).unwrap()
+        log.read(Read {
+            from,
+            max_bytes,
+            upper_bound: Offset::MAX,
+            min_one_batch: true,
+        })
+        .unwrap()
     };
     // Whoever is at the end is answered from memory from here on.
     read_from(log.log_end_offset(), 10);
     append_many(&log, 10);
     for value_bytes in [10_000, 100_000, 1_000_000] {
-        let batch = Batch { value_bytes, ..Batch::default() }.bytes();
+        let batch = Batch {
+            value_bytes,
+            ..Batch::default()
+        }
+        .bytes();
         let append = Append::new(batch, LeaderEpoch(0), NOW);
         let appended = allocated_by(|| log.append_as_leader(append).unwrap());
-        assert!(appended < 2_000, "{appended} bytes for a batch of {value_bytes}");
+        assert!(
+            appended < 2_000,
+            "{appended} bytes for a batch of {value_bytes}"
+        );
 
         let from = Offset(log.log_end_offset().0 - 1);
         let fetched = allocated_by(|| assert!(read_from(from, 10).size > value_bytes));
-        assert!(fetched < 1_000, "{fetched} bytes for a batch of {value_bytes}");
+        assert!(
+            fetched < 1_000,
+            "{fetched} bytes for a batch of {value_bytes}"
+        );
     }
 }

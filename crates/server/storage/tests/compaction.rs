@@ -24,7 +24,11 @@ use std::{
 const DELETE_RETENTION_MS: i64 = 500;
 
 fn compacted() -> LogConfig {
-    LogConfig { compact: true, delete: false, ..config() }
+    LogConfig {
+        compact: true,
+        delete: false,
+        ..config()
+    }
 }
 
 fn settings() -> CompactionConfig {
@@ -56,23 +60,50 @@ fn put_with(log: &Log, builder: BatchBuilder, records: &[Pair<'_>]) {
     let mut builder = builder;
     for (key, value) in records {
         let (key, value) = (key.map(str::as_bytes), value.map(str::as_bytes));
-        builder.append(&NewRecord { timestamp: NOW, key, value, headers: &[] }).unwrap();
+        builder
+            .append(&NewRecord {
+                timestamp: NOW,
+                key,
+                value,
+                headers: &[],
+            })
+            .unwrap();
     }
-    log.append_as_leader(Append::new(builder.build(), LeaderEpoch(0), NOW)).unwrap();
+    log.append_as_leader(Append::new(builder.build(), LeaderEpoch(0), NOW))
+        .unwrap();
     log.set_high_watermark(log.log_end_offset());
 }
 
 fn put(log: &Log, key: &str, value: Option<&str>) {
-    put_with(log, BatchBuilder::new(Compression::None), &[(Some(key), value)]);
+    put_with(
+        log,
+        BatchBuilder::new(Compression::None),
+        &[(Some(key), value)],
+    );
 }
 
 fn end_transaction(log: &Log, producer: i64, epoch: i16, committed: bool) {
-    let placement =
-        control::Placement { base_offset: Offset(0), partition_leader_epoch: LeaderEpoch(0), timestamp: NOW };
-    let marker = EndTransactionMarker { committed, coordinator_epoch: 0 };
-    let batch = control::end_transaction(placement, ProducerId(producer), ProducerEpoch(epoch), marker);
+    let placement = control::Placement {
+        base_offset: Offset(0),
+        partition_leader_epoch: LeaderEpoch(0),
+        timestamp: NOW,
+    };
+    let marker = EndTransactionMarker {
+        committed,
+        coordinator_epoch: 0,
+    };
+    let batch = control::end_transaction(
+        placement,
+        ProducerId(producer),
+        ProducerEpoch(epoch),
+        marker,
+    );
     let append = Append::new(batch, LeaderEpoch(0), NOW);
-    log.append_as_leader(Append { origin: AppendOrigin::Coordinator, ..append }).unwrap();
+    log.append_as_leader(Append {
+        origin: AppendOrigin::Coordinator,
+        ..append
+    })
+    .unwrap();
     log.set_high_watermark(log.log_end_offset());
 }
 
@@ -88,7 +119,12 @@ fn committed(log: &Log, max_bytes: usize) -> Result<Vec<Row>, Error> {
     let mut rows = Vec::new();
     let mut at = log.log_start_offset();
     while at < log.log_end_offset() {
-        let read = Read { from: at, max_bytes, upper_bound: Offset::MAX, min_one_batch: true };
+        let read = Read {
+            from: at,
+            max_bytes,
+            upper_bound: Offset::MAX,
+            min_one_batch: true,
+        };
         let (found, mut aborted) = log.read_together(|| {
             let found = log.read(read)?;
             let aborted = log.aborted_transactions(at, found.next_offset)?;
@@ -106,9 +142,12 @@ fn committed(log: &Log, max_bytes: usize) -> Result<Vec<Row>, Error> {
             }
             let records = batch.records(1 << 22).unwrap();
             if batch.is_control() {
-                let markers = records.iter().map(|record| ControlRecord::read(&record.unwrap()).unwrap());
+                let markers = records
+                    .iter()
+                    .map(|record| ControlRecord::read(&record.unwrap()).unwrap());
                 for marker in markers {
-                    if matches!(marker, ControlRecord::EndTransaction(marker) if !marker.committed) {
+                    if matches!(marker, ControlRecord::EndTransaction(marker) if !marker.committed)
+                    {
                         skipped.remove(&batch.producer_id);
                     }
                 }
@@ -117,8 +156,13 @@ fn committed(log: &Log, max_bytes: usize) -> Result<Vec<Row>, Error> {
             if batch.is_transactional() && skipped.contains(&batch.producer_id) {
                 continue;
             }
-            let text = |bytes: Option<&[u8]>| bytes.map(|bytes| String::from_utf8(bytes.to_vec()).unwrap());
-            let records = records.iter().map(Result::unwrap).filter(|record| record.offset >= at);
+            let text = |bytes: Option<&[u8]>| {
+                bytes.map(|bytes| String::from_utf8(bytes.to_vec()).unwrap())
+            };
+            let records = records
+                .iter()
+                .map(Result::unwrap)
+                .filter(|record| record.offset >= at);
             rows.extend(records.map(|record| Row {
                 offset: record.offset.0,
                 key: text(record.key),
@@ -144,7 +188,11 @@ fn table(rows: &[Row]) -> BTreeMap<String, Row> {
 }
 
 fn offsets(log: &Log) -> Vec<i64> {
-    committed(log, 1 << 20).unwrap().iter().map(|row| row.offset).collect()
+    committed(log, 1 << 20)
+        .unwrap()
+        .iter()
+        .map(|row| row.offset)
+        .collect()
 }
 
 /// Asserts that the clean part has each key once and nothing without a key.
@@ -152,7 +200,10 @@ fn offsets(log: &Log) -> Vec<i64> {
 fn check_clean(rows: &[Row], clean_end: Offset, context: &str) {
     let mut keys = HashSet::new();
     for row in rows.iter().filter(|row| row.offset < clean_end.0) {
-        assert!(row.key.is_some() && keys.insert(&row.key), "{context}: {row:?} up to {clean_end}");
+        assert!(
+            row.key.is_some() && keys.insert(&row.key),
+            "{context}: {row:?} up to {clean_end}"
+        );
     }
 }
 
@@ -160,7 +211,11 @@ fn check_clean(rows: &[Row], clean_end: Offset, context: &str) {
 fn small(fs: &MemoryFileSystem) -> (LogManager, Arc<Log>) {
     let (manager, log) = fresh(fs, compacted());
     for i in 0..40 {
-        put(&log, &format!("key {}", i * 7 % 10), Some(&format!("value {i}")));
+        put(
+            &log,
+            &format!("key {}", i * 7 % 10),
+            Some(&format!("value {i}")),
+        );
     }
     log.roll(NOW).unwrap();
     log.flush().unwrap();
@@ -180,7 +235,10 @@ fn the_last_record_of_each_key_stays_at_its_offset() {
     assert_eq!((report.clean_end, report.bytes_before), (Offset(40), size));
     assert_eq!(report.bytes_after, log.size_in_bytes());
     assert!(log.size_in_bytes() < size / 3);
-    assert_eq!((log.log_start_offset(), log.log_end_offset()), (Offset(0), Offset(40)));
+    assert_eq!(
+        (log.log_start_offset(), log.log_end_offset()),
+        (Offset(0), Offset(40))
+    );
     // What has become small becomes one segment, beside the active one.
     assert_eq!(log.segment_count(), segments);
     assert_eq!(clean(&log, NOW).bytes_after, report.bytes_after);
@@ -190,13 +248,29 @@ fn the_last_record_of_each_key_stays_at_its_offset() {
     assert_eq!(clean(&log, NOW).bytes_after, report.bytes_after);
     assert_eq!(fs.writes(), writes);
     let path = format!("{DIR}/cleaner-offset-checkpoint");
-    let checkpoint = fs.files().into_iter().find(|(file, _)| file.to_str() == Some(&path)).unwrap().1;
-    assert_eq!(String::from_utf8(checkpoint).unwrap(), "0\n1\norders 0 40\n");
+    let checkpoint = fs
+        .files()
+        .into_iter()
+        .find(|(file, _)| file.to_str() == Some(&path))
+        .unwrap()
+        .1;
+    assert_eq!(
+        String::from_utf8(checkpoint).unwrap(),
+        "0\n1\norders 0 40\n"
+    );
     manager.shutdown(BrokerEpoch(0)).unwrap();
     let (_manager, log) = fresh(&fs.kill(), compacted());
     assert_eq!(offsets(&log), (30..40).collect::<Vec<_>>());
-    assert_eq!(log.offset_for_timestamp(NOW).unwrap().unwrap().offset, Offset(30));
-    assert!(!Candidate::of(&log, settings(), NOW).unwrap().unwrap().is_due());
+    assert_eq!(
+        log.offset_for_timestamp(NOW).unwrap().unwrap().offset,
+        Offset(30)
+    );
+    assert!(
+        !Candidate::of(&log, settings(), NOW)
+            .unwrap()
+            .unwrap()
+            .is_due()
+    );
 }
 
 #[test]
@@ -222,8 +296,11 @@ fn a_deletion_stays_until_its_time_is_over() {
 fn the_cleaner_stops_at_an_open_transaction_and_keeps_markers_that_have_records() {
     let (_manager, log) = fresh(&MemoryFileSystem::new(), compacted());
     let put_in_transaction = |producer, key| {
-        let builder =
-            BatchBuilder::new(Compression::None).producer(ProducerId(producer), ProducerEpoch(0), 0);
+        let builder = BatchBuilder::new(Compression::None).producer(
+            ProducerId(producer),
+            ProducerEpoch(0),
+            0,
+        );
         put_with(&log, builder.transactional(), &[(Some(key), Some("1"))]);
     };
     let clean_for_long = |rounds: std::ops::Range<i64>| {
@@ -254,7 +331,11 @@ fn records_and_markers(log: &Log) -> Vec<i64> {
     while from < log.log_end_offset().0 {
         let found = read_from(log, from).unwrap();
         let batches = Batches::new(Bytes::from(found.chunks.concat())).map(Result::unwrap);
-        offsets.extend(batches.filter(|batch| batch.record_count > 0).map(|batch| batch.base_offset.0));
+        offsets.extend(
+            batches
+                .filter(|batch| batch.record_count > 0)
+                .map(|batch| batch.base_offset.0),
+        );
         from = found.next_offset.0.max(from + 1);
     }
     offsets
@@ -294,7 +375,11 @@ struct Writer {
 
 impl Writer {
     fn new(seed: u64) -> Self {
-        Self { random: Random(seed), sequences: BTreeMap::new(), open: HashSet::new() }
+        Self {
+            random: Random(seed),
+            sequences: BTreeMap::new(),
+            open: HashSet::new(),
+        }
     }
 
     fn write(&mut self, log: &Log, steps: u64, with_keyless: bool) {
@@ -322,11 +407,16 @@ impl Writer {
                     let key = format!("key {}", self.random.below(15));
                     let value = format!("value {i} {}", self.random.below(1000));
                     let has_key = !with_keyless || self.random.below(9) > 0;
-                    (has_key.then_some(key), (self.random.below(5) > 0).then_some(value))
+                    (
+                        has_key.then_some(key),
+                        (self.random.below(5) > 0).then_some(value),
+                    )
                 })
                 .collect();
-            let records: Vec<_> =
-                records.iter().map(|(key, value)| (key.as_deref(), value.as_deref())).collect();
+            let records: Vec<_> = records
+                .iter()
+                .map(|(key, value)| (key.as_deref(), value.as_deref()))
+                .collect();
             put_with(log, builder, &records);
         }
     }
@@ -339,14 +429,22 @@ impl Writer {
 }
 
 fn remove_snapshots(fs: &MemoryFileSystem) {
-    for name in listing(fs).into_iter().filter(|name| name.ends_with(".snapshot")) {
+    for name in listing(fs)
+        .into_iter()
+        .filter(|name| name.ends_with(".snapshot"))
+    {
         fs.remove_file(&file(&name)).unwrap();
     }
 }
 
 fn producers(log: &Log) -> Vec<(i64, i16, i32, Option<Offset>)> {
     let line = |line: mainstem_storage::ActiveProducer| {
-        (line.producer_id.0, line.producer_epoch.0, line.last_sequence, line.current_transaction_start)
+        (
+            line.producer_id.0,
+            line.producer_epoch.0,
+            line.last_sequence,
+            line.current_transaction_start,
+        )
     };
     log.active_producers().into_iter().map(line).collect()
 }
@@ -367,17 +465,28 @@ fn a_table_made_of_the_log_never_changes() {
             }
             log.roll(now_ms).unwrap();
             let expected = table(&committed(&log, 1 << 20).unwrap());
-            let (end, stable, known) = (log.log_end_offset(), log.last_stable_offset(), producers(&log));
+            let (end, stable, known) = (
+                log.log_end_offset(),
+                log.last_stable_offset(),
+                producers(&log),
+            );
             let mut clean_end = Offset(-1);
             loop {
                 let report = clean_with(&cleaner, &log, now_ms).unwrap();
-                let context = format!("seed {seed}, phase {phase}, clean up to {}", report.clean_end);
+                let context = format!(
+                    "seed {seed}, phase {phase}, clean up to {}",
+                    report.clean_end
+                );
                 for max_bytes in [1, 700, 1 << 20] {
                     let rows = committed(&log, max_bytes).unwrap();
                     assert_eq!(table(&rows), expected, "{context}, read by {max_bytes}");
                     check_clean(&rows, report.clean_end, &context);
                 }
-                assert_eq!((log.log_end_offset(), log.last_stable_offset()), (end, stable), "{context}");
+                assert_eq!(
+                    (log.log_end_offset(), log.last_stable_offset()),
+                    (end, stable),
+                    "{context}"
+                );
                 assert_eq!(report.unreadable_batches + report.damaged_segments, 0);
                 if report.clean_end == clean_end {
                     break;
@@ -393,7 +502,11 @@ fn a_table_made_of_the_log_never_changes() {
             remove_snapshots(&fs);
             (manager, log) = fresh(&fs, compacted());
             assert_eq!(producers(&log), known, "seed {seed}, phase {phase}");
-            assert_eq!(table(&committed(&log, 1 << 20).unwrap()), expected, "seed {seed}, phase {phase}");
+            assert_eq!(
+                table(&committed(&log, 1 << 20).unwrap()),
+                expected,
+                "seed {seed}, phase {phase}"
+            );
             log.set_high_watermark(log.log_end_offset());
         }
     }
@@ -411,7 +524,11 @@ fn a_producer_that_wrote_only_a_marker_keeps_its_epoch() {
     log.roll(NOW).unwrap();
     let known = producers(&log);
     assert_eq!(known, [(7, 1, -1, None)]);
-    for now_ms in [NOW, NOW + DELETE_RETENTION_MS, NOW + 2 * DELETE_RETENTION_MS] {
+    for now_ms in [
+        NOW,
+        NOW + DELETE_RETENTION_MS,
+        NOW + 2 * DELETE_RETENTION_MS,
+    ] {
         clean(&log, now_ms);
     }
     assert_eq!(offsets(&log), [2]);
@@ -491,14 +608,22 @@ fn a_crash_at_any_step_leaves_the_old_or_the_new_state() {
         for (step, fs) in disks.into_iter().enumerate() {
             let context = format!("seed {seed}, disk {step}");
             let (_manager, log) = fresh(&fs, compacted());
-            assert_eq!(table(&committed(&log, 1).unwrap()), known.table, "{context}");
+            assert_eq!(
+                table(&committed(&log, 1).unwrap()),
+                known.table,
+                "{context}"
+            );
             assert_eq!(Known::of(&log), known, "{context}");
             assert!(unfinished(&fs).is_empty(), "{context}: {:?}", listing(&fs));
             log.set_high_watermark(known.end);
             let report = clean(&log, now_ms);
             let rows = committed(&log, 1 << 20).unwrap();
             check_clean(&rows, report.clean_end, &context);
-            assert_eq!((report.clean_end, &table(&rows)), (known.end, &known.table), "{context}");
+            assert_eq!(
+                (report.clean_end, &table(&rows)),
+                (known.end, &known.table),
+                "{context}"
+            );
         }
     }
 }
@@ -508,16 +633,26 @@ fn a_crash_at_any_step_leaves_the_old_or_the_new_state() {
 fn a_crash_while_the_log_is_opened_again_changes_nothing() {
     for seed in 0..cases(1) {
         let (known, disks) = crash_while_cleaning(seed, NOW + DELETE_RETENTION_MS);
-        let disks = disks.into_iter().enumerate().filter(|(_, fs)| !unfinished(fs).is_empty());
+        let disks = disks
+            .into_iter()
+            .enumerate()
+            .filter(|(_, fs)| !unfinished(fs).is_empty());
         let mut count = 0;
         for (step, fs) in disks.step_by(19) {
             let again = Disks::default();
             crash_at_every_step(&fs, &again);
             drop(fresh(&fs, compacted()));
             fs.stop_interrupting();
-            for (second, fs) in std::mem::take(&mut *again.lock().unwrap()).into_iter().enumerate() {
+            for (second, fs) in std::mem::take(&mut *again.lock().unwrap())
+                .into_iter()
+                .enumerate()
+            {
                 let (_manager, log) = fresh(&fs, compacted());
-                assert_eq!(Known::of(&log), known, "seed {seed}, disk {step}, then {second}");
+                assert_eq!(
+                    Known::of(&log),
+                    known,
+                    "seed {seed}, disk {step}, then {second}"
+                );
                 count += 1;
             }
         }
@@ -536,16 +671,30 @@ fn an_operation_that_fails_costs_no_record() {
             let (manager, log) = small(&fs);
             let expected = table(&committed(&log, 1 << 20).unwrap());
             let failure = Failure::Error(std::io::ErrorKind::Other);
-            fs.inject(Fault { operation, suffix: "", skip, times: 1, failure });
+            fs.inject(Fault {
+                operation,
+                suffix: "",
+                skip,
+                times: 1,
+                failure,
+            });
             let cleaned = clean_with(&cleaner(), &log, NOW);
             let goes_on = !manager.describe()[0].offline;
             if cleaned.is_err() && goes_on {
-                assert_eq!(table(&committed(&log, 1 << 20).unwrap()), expected, "{context}");
+                assert_eq!(
+                    table(&committed(&log, 1 << 20).unwrap()),
+                    expected,
+                    "{context}"
+                );
             }
             failures += usize::from(cleaned.is_err());
             for fs in [fs.kill(), fs.crash(skip as u64)] {
                 let (_manager, log) = fresh(&fs, compacted());
-                assert_eq!(table(&committed(&log, 1 << 20).unwrap()), expected, "{context}: {cleaned:?}");
+                assert_eq!(
+                    table(&committed(&log, 1 << 20).unwrap()),
+                    expected,
+                    "{context}: {cleaned:?}"
+                );
                 assert!(unfinished(&fs).is_empty(), "{context}: {:?}", listing(&fs));
             }
         }
@@ -561,7 +710,11 @@ struct Meanwhile {
 
 /// Runs `action` after so many operations, on a thread of its own: it may have to wait for locks that are held then. It gets a
 /// moment to come first.
-fn meanwhile(fs: &MemoryFileSystem, step: usize, action: impl FnOnce() + Send + 'static) -> Meanwhile {
+fn meanwhile(
+    fs: &MemoryFileSystem,
+    step: usize,
+    action: impl FnOnce() + Send + 'static,
+) -> Meanwhile {
     let (start, started) = mpsc::channel();
     fs.interrupt(step, move || {
         let (done, is_done) = mpsc::channel();
@@ -572,7 +725,10 @@ fn meanwhile(fs: &MemoryFileSystem, step: usize, action: impl FnOnce() + Send + 
         start.send(thread::spawn(run)).unwrap();
         let _ = is_done.recv_timeout(Duration::from_millis(20));
     });
-    Meanwhile { fs: fs.clone(), started }
+    Meanwhile {
+        fs: fs.clone(),
+        started,
+    }
 }
 
 impl Meanwhile {
@@ -594,8 +750,12 @@ fn readers_carry_on_while_segments_are_replaced() {
         let (_manager, log) = small(&fs);
         let expected = table(&committed(&log, 1 << 20).unwrap());
         // One that is being sent since before.
-        let read =
-            Read { from: Offset(0), max_bytes: 1 << 20, upper_bound: Offset::MAX, min_one_batch: true };
+        let read = Read {
+            from: Offset(0),
+            max_bytes: 1 << 20,
+            upper_bound: Offset::MAX,
+            min_one_batch: true,
+        };
         let RecordLocation::File(mut sent) = log.find_in_files(read).unwrap() else {
             panic!("it is in a file")
         };
@@ -607,9 +767,16 @@ fn readers_carry_on_while_segments_are_replaced() {
         let cleaning = meanwhile(&fs, step, move || {
             clean(&cleaned, NOW);
         });
-        assert_eq!(table(&committed(&log, 300).unwrap()), expected, "step {step}");
+        assert_eq!(
+            table(&committed(&log, 300).unwrap()),
+            expected,
+            "step {step}"
+        );
         // The first one that is left at this moment.
-        assert!(log.offset_for_timestamp(NOW).unwrap().unwrap().offset <= Offset(30), "step {step}");
+        assert!(
+            log.offset_for_timestamp(NOW).unwrap().unwrap().offset <= Offset(30),
+            "step {step}"
+        );
         if !cleaning.join() {
             break;
         }
@@ -640,9 +807,16 @@ fn aborted_records_are_never_taken_for_committed_ones() {
                     })
                     .unwrap();
                 }
-                let builder =
-                    BatchBuilder::new(Compression::None).producer(ProducerId(7), ProducerEpoch(0), i);
-                put_with(&log, builder.transactional(), &[(Some("a"), Some(&format!("{i}")))]);
+                let builder = BatchBuilder::new(Compression::None).producer(
+                    ProducerId(7),
+                    ProducerEpoch(0),
+                    i,
+                );
+                put_with(
+                    &log,
+                    builder.transactional(),
+                    &[(Some("a"), Some(&format!("{i}")))],
+                );
                 end_transaction(&log, 7, 0, i % 3 == 0);
             }
             log.roll(NOW).unwrap();
@@ -652,7 +826,10 @@ fn aborted_records_are_never_taken_for_committed_ones() {
                 clean(&cleaned, NOW);
             });
             let rows = committed(&log, 400).unwrap();
-            assert!(rows.iter().all(|row| row.offset % 6 == 0), "step {step}: {rows:?}");
+            assert!(
+                rows.iter().all(|row| row.offset % 6 == 0),
+                "step {step}: {rows:?}"
+            );
             assert_eq!(table(&rows)["a"].offset, 18, "step {step}");
             if !cleaning.join() {
                 break;
@@ -672,7 +849,9 @@ fn a_log_that_changes_meanwhile_stays_right() {
         ("append", |log| put(log, "key 3", Some("new"))),
         ("roll", |log| log.roll(NOW).unwrap()),
         ("flush", |log| log.flush().unwrap()),
-        ("truncate", |log| assert!(log.truncate_to(Offset(25)).unwrap())),
+        ("truncate", |log| {
+            assert!(log.truncate_to(Offset(25)).unwrap())
+        }),
         ("delete", |log| {
             log.increment_log_start_offset(Offset(15)).unwrap();
             log.delete_old_segments(NOW).unwrap();
@@ -706,7 +885,9 @@ fn a_log_that_changes_meanwhile_stays_right() {
                 if name == "truncate" {
                     // Committed records are truncated only by an unclean election. Older ones may have gone before.
                     assert!(
-                        found.iter().all(|(key, row)| expected.get(key) == Some(row)),
+                        found
+                            .iter()
+                            .all(|(key, row)| expected.get(key) == Some(row)),
                         "{name} at {step}"
                     );
                 } else {
@@ -730,12 +911,22 @@ fn a_full_disk_costs_nothing_but_the_cleaning() {
         let cleaned = clean_with(&cleaner(), &log, NOW);
         fs.limit_space(None);
         assert!(!manager.describe()[0].offline);
-        assert_eq!(table(&committed(&log, 1 << 20).unwrap()), table(&before), "{room}");
+        assert_eq!(
+            table(&committed(&log, 1 << 20).unwrap()),
+            table(&before),
+            "{room}"
+        );
         match cleaned {
             Ok(_) => break,
-            Err(error) => assert!(matches!(error, cleaner::Error::Storage(Error::NoSpace(_))), "{error}"),
+            Err(error) => assert!(
+                matches!(error, cleaner::Error::Storage(Error::NoSpace(_))),
+                "{error}"
+            ),
         }
-        assert!(!listing(&fs).iter().any(|name| name.ends_with(".cleaned")), "{room}");
+        assert!(
+            !listing(&fs).iter().any(|name| name.ends_with(".cleaned")),
+            "{room}"
+        );
         failures += 1;
         clean(&log, NOW);
         assert_eq!(offsets(&log), (30..40).collect::<Vec<_>>(), "{room}");
@@ -753,20 +944,43 @@ fn a_damaged_segment_stays_and_so_does_every_later_deletion() {
     put(&log, "key 3", None);
     log.roll(NOW).unwrap();
     log.flush().unwrap();
-    let logs: Vec<_> = listing(&fs).into_iter().filter(|name| name.ends_with(".log")).collect();
+    let logs: Vec<_> = listing(&fs)
+        .into_iter()
+        .filter(|name| name.ends_with(".log"))
+        .collect();
     let second: i64 = logs[1][..20].parse().unwrap();
     let third: i64 = logs[2][..20].parse().unwrap();
     // In the second batch of the second segment.
-    let damaged = fs.open(&file(&logs[1]), mainstem_storage::fs::Access::Existing).unwrap();
-    let size =
-        log.read(Read { from: Offset(second), max_bytes: 1, upper_bound: Offset::MAX, min_one_batch: true });
-    damaged.write_at(&[std::io::IoSlice::new(b"???")], size.unwrap().size as u64 + 65).unwrap();
-    for now_ms in [NOW, NOW + DELETE_RETENTION_MS, NOW + 2 * DELETE_RETENTION_MS] {
+    let damaged = fs
+        .open(&file(&logs[1]), mainstem_storage::fs::Access::Existing)
+        .unwrap();
+    let size = log.read(Read {
+        from: Offset(second),
+        max_bytes: 1,
+        upper_bound: Offset::MAX,
+        min_one_batch: true,
+    });
+    damaged
+        .write_at(
+            &[std::io::IoSlice::new(b"???")],
+            size.unwrap().size as u64 + 65,
+        )
+        .unwrap();
+    for now_ms in [
+        NOW,
+        NOW + DELETE_RETENTION_MS,
+        NOW + 2 * DELETE_RETENTION_MS,
+    ] {
         assert_eq!(clean(&log, now_ms).damaged_segments, 1);
         let mut left = Vec::new();
         let mut at = Offset(0);
         while at < log.log_end_offset() {
-            match log.read(Read { from: at, max_bytes: 1, upper_bound: Offset::MAX, min_one_batch: true }) {
+            match log.read(Read {
+                from: at,
+                max_bytes: 1,
+                upper_bound: Offset::MAX,
+                min_one_batch: true,
+            }) {
                 Ok(found) if found.size == 0 => break,
                 Ok(found) => {
                     left.push(found.base_offset.0);
@@ -792,7 +1006,12 @@ fn a_batch_that_nobody_can_read_stays() {
     let mut builder = BatchBuilder::new(Compression::None);
     for key in [b"a", b"b"] {
         builder
-            .append(&NewRecord { timestamp: NOW, key: Some(key), value: Some(b"2"), headers: &[] })
+            .append(&NewRecord {
+                timestamp: NOW,
+                key: Some(key),
+                value: Some(b"2"),
+                headers: &[],
+            })
             .unwrap();
     }
     let mut broken = builder.build().to_vec();
@@ -801,7 +1020,8 @@ fn a_batch_that_nobody_can_read_stays() {
     let mut header = records::BatchHeader::read(&broken).unwrap();
     header.set_crc(&broken[records::HEADER_LEN..]);
     broken[..records::HEADER_LEN].copy_from_slice(&header.to_bytes());
-    log.append_as_leader(Append::new(broken.into(), LeaderEpoch(0), NOW)).unwrap();
+    log.append_as_leader(Append::new(broken.into(), LeaderEpoch(0), NOW))
+        .unwrap();
     put(&log, "b", Some("3"));
     log.set_high_watermark(log.log_end_offset());
     log.roll(NOW).unwrap();
@@ -813,10 +1033,19 @@ fn a_batch_that_nobody_can_read_stays() {
 #[test]
 fn a_batch_larger_than_the_memory_is_cleaned_in_parts() {
     let fs = MemoryFileSystem::new();
-    let (_manager, log) = fresh(&fs, LogConfig { segment_bytes: ByteCount::mib(64), ..compacted() });
+    let (_manager, log) = fresh(
+        &fs,
+        LogConfig {
+            segment_bytes: ByteCount::mib(64),
+            ..compacted()
+        },
+    );
     let value = "v".repeat(50_000);
     let keys: Vec<_> = (0..30).map(|i| format!("key {i}")).collect();
-    let records: Vec<_> = keys.iter().map(|key| (Some(key.as_str()), Some(value.as_str()))).collect();
+    let records: Vec<_> = keys
+        .iter()
+        .map(|key| (Some(key.as_str()), Some(value.as_str())))
+        .collect();
     for compression in [Compression::None, Compression::Zstd] {
         put_with(&log, BatchBuilder::new(compression), &records);
     }
@@ -841,12 +1070,26 @@ fn a_cleaning_can_be_stopped() {
         let mut left = steps;
         let mut pace = |_| {
             left -= 1;
-            if left < 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if left < 0 {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         };
         let stopped = cleaner().clean(&candidate, NOW, &mut pace);
-        assert!(matches!(stopped, Err(cleaner::Error::Stopped)), "{steps}: {stopped:?}");
-        assert_eq!(table(&committed(&log, 1 << 20).unwrap()), table(&before), "{steps}");
-        assert!(!listing(&fs).iter().any(|name| name.ends_with(".cleaned")), "{steps}");
+        assert!(
+            matches!(stopped, Err(cleaner::Error::Stopped)),
+            "{steps}: {stopped:?}"
+        );
+        assert_eq!(
+            table(&committed(&log, 1 << 20).unwrap()),
+            table(&before),
+            "{steps}"
+        );
+        assert!(
+            !listing(&fs).iter().any(|name| name.ends_with(".cleaned")),
+            "{steps}"
+        );
     }
 }
 
@@ -856,32 +1099,83 @@ fn a_folder_that_kafka_compacted_halfway_opens() {
     const FIRST: &str = "00000000000000000000";
     let fs = MemoryFileSystem::new();
     let (manager, log) = fresh(&fs, compacted());
-    let builder = || BatchBuilder::new(Compression::None).producer(ProducerId(7), ProducerEpoch(0), 0);
-    put_with(&log, builder().transactional(), &[(Some("a"), Some("aborted"))]);
+    let builder =
+        || BatchBuilder::new(Compression::None).producer(ProducerId(7), ProducerEpoch(0), 0);
+    put_with(
+        &log,
+        builder().transactional(),
+        &[(Some("a"), Some("aborted"))],
+    );
     end_transaction(&log, 7, 0, false);
     for i in 0..40 {
         put(&log, "a", Some(&format!("{i}")));
     }
     manager.shutdown(BrokerEpoch(0)).unwrap();
     let before = offsets(&fresh(&fs.kill(), compacted()).1);
-    let second: i64 =
-        listing(&fs).iter().filter(|name| name.ends_with(".log")).nth(1).unwrap()[..20].parse().unwrap();
+    let second: i64 = listing(&fs)
+        .iter()
+        .filter(|name| name.ends_with(".log"))
+        .nth(1)
+        .unwrap()[..20]
+        .parse()
+        .unwrap();
     // The marker and all records of the first segment are gone, or all but one.
     let one = Batch::default().stored(5, 0).to_vec();
     let new_state = |left: &[i64]| left.iter().copied().chain(second..42).collect::<Vec<_>>();
     for (present, absent, expected) in [
-        (&[(".log.cleaned", &one[..]), (".index.cleaned", b"")][..], &[][..], before.clone()),
-        (&[(".log.swap", &one), (".index.cleaned", b"")], &[], before.clone()),
-        (&[(".log.swap", &one), (".index.swap", b""), (".timeindex.cleaned", b"")], &[], before.clone()),
-        (&[(".log.swap", &one), (".index.swap", b""), (".timeindex.swap", b"")], &[], new_state(&[5])),
-        (&[(".log.swap", &one), (".index.swap", b"")], &[".log", ".index"], new_state(&[5])),
-        (&[(".log", &one), (".index.swap", b"")], &[".index", ".timeindex", ".txnindex"], new_state(&[5])),
-        (&[(".log.swap", b""), (".index.swap", b""), (".timeindex.swap", b"")], &[], new_state(&[])),
+        (
+            &[(".log.cleaned", &one[..]), (".index.cleaned", b"")][..],
+            &[][..],
+            before.clone(),
+        ),
+        (
+            &[(".log.swap", &one), (".index.cleaned", b"")],
+            &[],
+            before.clone(),
+        ),
+        (
+            &[
+                (".log.swap", &one),
+                (".index.swap", b""),
+                (".timeindex.cleaned", b""),
+            ],
+            &[],
+            before.clone(),
+        ),
+        (
+            &[
+                (".log.swap", &one),
+                (".index.swap", b""),
+                (".timeindex.swap", b""),
+            ],
+            &[],
+            new_state(&[5]),
+        ),
+        (
+            &[(".log.swap", &one), (".index.swap", b"")],
+            &[".log", ".index"],
+            new_state(&[5]),
+        ),
+        (
+            &[(".log", &one), (".index.swap", b"")],
+            &[".index", ".timeindex", ".txnindex"],
+            new_state(&[5]),
+        ),
+        (
+            &[
+                (".log.swap", b""),
+                (".index.swap", b""),
+                (".timeindex.swap", b""),
+            ],
+            &[],
+            new_state(&[]),
+        ),
     ] {
         let fs = fs.kill();
         for suffix in absent {
             let path = file(&format!("{FIRST}{suffix}"));
-            fs.rename(&path, &file(&format!("{FIRST}{suffix}.deleted"))).unwrap();
+            fs.rename(&path, &file(&format!("{FIRST}{suffix}.deleted")))
+                .unwrap();
         }
         for (suffix, content) in present {
             fs.plant(file(&format!("{FIRST}{suffix}")), content.to_vec());
@@ -889,8 +1183,16 @@ fn a_folder_that_kafka_compacted_halfway_opens() {
         let (_manager, log) = fresh(&fs, compacted());
         assert_eq!(offsets(&log), expected, "{present:?}");
         let aborted = log.aborted_transactions(Offset(0), Offset::MAX).unwrap();
-        assert_eq!(aborted.len(), usize::from(expected == before), "{present:?}");
-        let is_left = |name: &String| [".cleaned", ".swap", ".deleted"].iter().any(|end| name.ends_with(end));
+        assert_eq!(
+            aborted.len(),
+            usize::from(expected == before),
+            "{present:?}"
+        );
+        let is_left = |name: &String| {
+            [".cleaned", ".swap", ".deleted"]
+                .iter()
+                .any(|end| name.ends_with(end))
+        };
         assert!(!listing(&fs).iter().any(is_left), "{:?}", listing(&fs));
     }
 }

@@ -50,7 +50,11 @@ impl Subscriber for Reports {
     fn event(&self, event: &Event<'_>) {
         let mut fields = Fields::default();
         event.record(&mut fields);
-        if let Fields { path: Some(path), position: Some(position) } = fields {
+        if let Fields {
+            path: Some(path),
+            position: Some(position),
+        } = fields
+        {
             REPORTS.with_borrow_mut(|reports| reports.push((path, position)));
         }
     }
@@ -80,8 +84,13 @@ fn sample(clean: bool) -> Sample {
             ..Batch::by(5, 0, sequence, i % 3 + 1)
         };
         sequence += (i % 3 + 1) as i32;
-        let info = log.append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW)).unwrap();
-        batches.insert(info.first_offset.0, batch.stored(info.first_offset.0, epoch));
+        let info = log
+            .append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW))
+            .unwrap();
+        batches.insert(
+            info.first_offset.0,
+            batch.stored(info.first_offset.0, epoch),
+        );
         if batch.transactional {
             let (base, bytes) = abort(&log, epoch);
             batches.insert(base, bytes);
@@ -102,18 +111,38 @@ fn sample(clean: bool) -> Sample {
         manager.shutdown(BrokerEpoch(1)).unwrap();
         flushed = end;
     }
-    Sample { fs: fs.kill(), batches, end, flushed }
+    Sample {
+        fs: fs.kill(),
+        batches,
+        end,
+        flushed,
+    }
 }
 
 fn abort(log: &Log, epoch: i32) -> (i64, Bytes) {
     use records::control::{EndTransactionMarker, Placement, end_transaction};
-    let marker = EndTransactionMarker { committed: false, coordinator_epoch: 0 };
-    let at =
-        |base_offset| Placement { base_offset, partition_leader_epoch: LeaderEpoch(epoch), timestamp: NOW };
-    let write =
-        |base_offset| end_transaction(at(base_offset), base::ProducerId(5), base::ProducerEpoch(0), marker);
+    let marker = EndTransactionMarker {
+        committed: false,
+        coordinator_epoch: 0,
+    };
+    let at = |base_offset| Placement {
+        base_offset,
+        partition_leader_epoch: LeaderEpoch(epoch),
+        timestamp: NOW,
+    };
+    let write = |base_offset| {
+        end_transaction(
+            at(base_offset),
+            base::ProducerId(5),
+            base::ProducerEpoch(0),
+            marker,
+        )
+    };
     let origin = mainstem_storage::AppendOrigin::Coordinator;
-    let append = Append { origin, ..Append::new(write(Offset(0)), LeaderEpoch(epoch), NOW) };
+    let append = Append {
+        origin,
+        ..Append::new(write(Offset(0)), LeaderEpoch(epoch), NOW)
+    };
     let offset = log.append_as_leader(append).unwrap().first_offset;
     (offset.0, write(offset))
 }
@@ -131,8 +160,12 @@ impl Damage {
     fn any(random: &mut Random, length: usize) -> Self {
         let below = |random: &mut Random, bound: usize| random.below(bound as u64) as usize;
         match random.below(6) {
-            0 | 1 if length > 0 => Self::Flip { bit: below(random, length * 8) },
-            2 if length > 0 => Self::Cut { length: below(random, length) },
+            0 | 1 if length > 0 => Self::Flip {
+                bit: below(random, length * 8),
+            },
+            2 if length > 0 => Self::Cut {
+                length: below(random, length),
+            },
             3 => Self::Emptied,
             4 => Self::Doubled,
             _ => Self::Removed,
@@ -199,7 +232,14 @@ fn read_past_damage(log: &Log, read_from: Reader) -> BTreeMap<i64, Bytes> {
     found
 }
 
-fn check(sample: &Sample, clean: bool, path: &Path, content: &[u8], damage: Damage, readers: [Reader; 2]) {
+fn check(
+    sample: &Sample,
+    clean: bool,
+    path: &Path,
+    content: &[u8],
+    damage: Damage,
+    readers: [Reader; 2],
+) {
     let [first, second] = readers;
     let context = format!("{} {damage:?}, stopped in order: {clean}", path.display());
     let fs = sample.fs.kill();
@@ -212,9 +252,22 @@ fn check(sample: &Sample, clean: bool, path: &Path, content: &[u8], damage: Dama
     let mut hit = BTreeSet::new();
     if path.extension().is_some_and(|kind| kind == "log") {
         let places = places(content);
-        hit.extend(places.iter().filter(|(_, from, to)| !damage.spares(*from, *to)).map(|(base, ..)| *base));
-        let doubled = places.last().filter(|_| damage == Damage::Doubled).map(|(base, ..)| base + 1);
-        let first = hit.first().copied().or(doubled).unwrap_or(i64::MAX).max(sample.flushed);
+        hit.extend(
+            places
+                .iter()
+                .filter(|(_, from, to)| !damage.spares(*from, *to))
+                .map(|(base, ..)| *base),
+        );
+        let doubled = places
+            .last()
+            .filter(|_| damage == Damage::Doubled)
+            .map(|(base, ..)| base + 1);
+        let first = hit
+            .first()
+            .copied()
+            .or(doubled)
+            .unwrap_or(i64::MAX)
+            .max(sample.flushed);
         hit.extend(sample.batches.range(first..).map(|(base, _)| *base));
     }
     let found = read_past_damage(&log, first);
@@ -225,28 +278,52 @@ fn check(sample: &Sample, clean: bool, path: &Path, content: &[u8], damage: Dama
             "{context}: batch at {base}"
         );
     }
-    let whole = sample.batches.iter().filter(|(base, _)| !hit.contains(base));
+    let whole = sample
+        .batches
+        .iter()
+        .filter(|(base, _)| !hit.contains(base));
     for (base, bytes) in whole.filter(|(base, _)| **base >= start) {
-        assert_eq!(found.get(base), Some(bytes), "{context}: batch at {base} is lost");
+        assert_eq!(
+            found.get(base),
+            Some(bytes),
+            "{context}: batch at {base} is lost"
+        );
         // Also for one who comes from nowhere.
         let read = read_from(&log, *base).unwrap();
         assert_eq!(read.base_offset.0, *base, "{context}");
     }
-    let lost: Vec<_> = hit.range(start..).filter(|base| !found.contains_key(base)).collect();
+    let lost: Vec<_> = hit
+        .range(start..)
+        .filter(|base| !found.contains_key(base))
+        .collect();
 
     // No offset twice.
     let least = if clean { sample.end } else { sample.flushed };
     let end = log.log_end_offset().0;
-    assert!(end >= least && found.last_key_value().is_none_or(|(base, _)| *base < end), "{context}: {end}");
+    assert!(
+        end >= least && found.last_key_value().is_none_or(|(base, _)| *base < end),
+        "{context}: {end}"
+    );
     let next = Append::new(Batch::default().bytes(), LeaderEpoch(9), NOW);
-    assert_eq!(log.append_as_leader(next).unwrap().first_offset, Offset(end), "{context}");
-    assert_eq!(read_from(&log, end).unwrap().base_offset, Offset(end), "{context}");
+    assert_eq!(
+        log.append_as_leader(next).unwrap().first_offset,
+        Offset(end),
+        "{context}"
+    );
+    assert_eq!(
+        read_from(&log, end).unwrap().base_offset,
+        Offset(end),
+        "{context}"
+    );
 
     // A search by time finds what a reader does.
     let mut readable = found.clone();
     readable.insert(end, Batch::default().stored(end, 9));
     for timestamp in [0, NOW, NOW + 300] {
-        let first = log.offset_for_timestamp(timestamp).unwrap().map(|found| found.offset);
+        let first = log
+            .offset_for_timestamp(timestamp)
+            .unwrap()
+            .map(|found| found.offset);
         assert_eq!(
             first,
             first_at(&readable, log.log_start_offset(), timestamp),
@@ -262,10 +339,13 @@ fn check(sample: &Sample, clean: bool, path: &Path, content: &[u8], damage: Dama
     if lost.iter().any(|base| **base < sample.flushed) {
         let reports = REPORTS.take();
         let segment = path.file_stem();
-        let about = reports
-            .iter()
-            .filter(|(reported, _)| reported.parent() == path.parent() && reported.file_stem() == segment);
-        assert!(about.count() > 0, "{context}: {lost:?} are lost, and reported are {reports:?}");
+        let about = reports.iter().filter(|(reported, _)| {
+            reported.parent() == path.parent() && reported.file_stem() == segment
+        });
+        assert!(
+            about.count() > 0,
+            "{context}: {lost:?} are lost, and reported are {reports:?}"
+        );
     }
 
     // And once more, after an orderly stop.
@@ -273,20 +353,35 @@ fn check(sample: &Sample, clean: bool, path: &Path, content: &[u8], damage: Dama
     drop(log);
     _manager.shutdown(BrokerEpoch(2)).unwrap();
     let (_manager, log) = fresh(&fs, config());
-    assert_eq!(log.log_end_offset(), Offset(end + 1), "{context}, opened again");
-    assert_eq!(read_past_damage(&log, first), before, "{context}, opened again");
+    assert_eq!(
+        log.log_end_offset(),
+        Offset(end + 1),
+        "{context}, opened again"
+    );
+    assert_eq!(
+        read_past_damage(&log, first),
+        before,
+        "{context}, opened again"
+    );
 }
 
 /// The base offset and the leader epoch of a batch lie outside its CRC.
 fn damage_hits_offset(damage: Damage, content: &[u8]) -> bool {
-    let Damage::Flip { bit } = damage else { return false };
-    places(content).iter().any(|(_, from, _)| (*from..from + 16).contains(&(bit / 8)))
+    let Damage::Flip { bit } = damage else {
+        return false;
+    };
+    places(content)
+        .iter()
+        .any(|(_, from, _)| (*from..from + 16).contains(&(bit / 8)))
 }
 
 #[test]
 fn a_search_by_time_passes_over_damage() {
     let fs = MemoryFileSystem::new();
-    let options = StorageOptions { tail_cache: ByteCount(0), ..options(&fs) };
+    let options = StorageOptions {
+        tail_cache: ByteCount(0),
+        ..options(&fs)
+    };
     let manager = try_open(options, config()).unwrap();
     let log = create(&manager, config());
     for i in 0..30 {
@@ -307,9 +402,16 @@ fn a_search_by_time_passes_over_damage() {
         assert_eq!(first_from(NOW + second.0 - 1), second.next(), "{is_known}");
         // Of the newest batch nothing can be read, but it is known to be there.
         let newest = log.max_timestamp().unwrap().unwrap();
-        assert_eq!((newest.offset, newest.timestamp), (Offset(29), NOW + 29), "{is_known}");
+        assert_eq!(
+            (newest.offset, newest.timestamp),
+            (Offset(29), NOW + 29),
+            "{is_known}"
+        );
         for offset in [0, second.0 - 1, second.0, 29] {
-            assert!(matches!(read_from(&log, offset), Err(Error::Corrupt { .. })));
+            assert!(matches!(
+                read_from(&log, offset),
+                Err(Error::Corrupt { .. })
+            ));
         }
     }
 }
@@ -323,18 +425,33 @@ fn one_damaged_file_costs_no_more_than_what_was_hit() {
         let sample = sample(clean);
         let files = sample.fs.files();
         let mut kinds: BTreeMap<String, Vec<&(PathBuf, Vec<u8>)>> = BTreeMap::new();
-        for file in files.iter().filter(|(path, _)| !path.ends_with("meta.properties")) {
+        for file in files
+            .iter()
+            .filter(|(path, _)| !path.ends_with("meta.properties"))
+        {
             let name = file.0.file_name().unwrap().to_string_lossy();
-            let kind = name.trim_start_matches(|c: char| c.is_ascii_digit()).to_owned();
+            let kind = name
+                .trim_start_matches(|c: char| c.is_ascii_digit())
+                .to_owned();
             kinds.entry(kind).or_default().push(file);
         }
         assert!(kinds.len() >= 9, "{:?}", kinds.keys());
         for case in 0..cases(60) {
-            let readers: [Reader; 2] =
-                if case % 2 == 0 { [read_from, sent_from] } else { [sent_from, read_from] };
+            let readers: [Reader; 2] = if case % 2 == 0 {
+                [read_from, sent_from]
+            } else {
+                [sent_from, read_from]
+            };
             for files in kinds.values() {
                 let (path, content) = files[random.below(files.len() as u64) as usize];
-                check(&sample, clean, path, content, Damage::any(&mut random, content.len()), readers);
+                check(
+                    &sample,
+                    clean,
+                    path,
+                    content,
+                    Damage::any(&mut random, content.len()),
+                    readers,
+                );
             }
         }
     }

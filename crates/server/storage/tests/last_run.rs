@@ -22,7 +22,11 @@ fn running() -> (MemoryFileSystem, LogManager) {
 #[track_caller]
 fn check(fs: &MemoryFileSystem, records: usize, epoch: Option<i64>, what: &str) {
     let (manager, log) = fresh(fs, LogConfig::default());
-    assert_eq!(manager.previous_broker_epoch(), epoch.map(BrokerEpoch), "{what}");
+    assert_eq!(
+        manager.previous_broker_epoch(),
+        epoch.map(BrokerEpoch),
+        "{what}"
+    );
     assert_eq!(read_all(&log, 0).unwrap().len(), records, "{what}");
 }
 
@@ -31,15 +35,32 @@ fn a_killed_process_has_lost_nothing() {
     let (fs, _manager) = running();
     let after = fs.kill();
     check(&after, 6, Some(17), "killed");
-    check(&after.kill(), 6, Some(17), "killed again before it registered");
+    check(
+        &after.kill(),
+        6,
+        Some(17),
+        "killed again before it registered",
+    );
 
     // The process was writing the next batch.
-    let (whole, next) = (content(&fs, LOG), Batch { value_bytes: 9000, ..Batch::default() }.stored(6, 0));
+    let (whole, next) = (
+        content(&fs, LOG),
+        Batch {
+            value_bytes: 9000,
+            ..Batch::default()
+        }
+        .stored(6, 0),
+    );
     for length in (whole.len() + 1..whole.len() + 100).chain([4095, 4096, 8192]) {
         let torn = fs.kill();
         torn.plant(file(LOG), [&whole, &next[..length - whole.len()]].concat());
         // A file that ends within a page was cut by somebody else.
-        check(&torn, 6, length.is_multiple_of(4096).then_some(17), &format!("a file of {length} bytes"));
+        check(
+            &torn,
+            6,
+            length.is_multiple_of(4096).then_some(17),
+            &format!("a file of {length} bytes"),
+        );
     }
 }
 
@@ -47,8 +68,12 @@ fn a_killed_process_has_lost_nothing() {
 fn no_kill_leaves_a_log_without_a_segment() {
     let (fs, manager) = running();
     let topic_id = Some(base::TopicId(uuid::Uuid::from_u128(7)));
-    let create =
-        CreateLog { partition: partition(), topic_id, config: LogConfig::default(), directory: None };
+    let create = CreateLog {
+        partition: partition(),
+        topic_id,
+        config: LogConfig::default(),
+        directory: None,
+    };
     manager.get_or_create(create, NOW).unwrap();
     let after = fs.kill();
     after.remove_file(&file(LOG)).unwrap();
@@ -80,9 +105,18 @@ fn what_a_kill_cannot_do_counts_as_a_loss() {
         after.plant(file(LOG), bytes);
         after
     };
-    check(&zeroed(last..whole.len()), 5, None, "the last batch is gone");
+    check(
+        &zeroed(last..whole.len()),
+        5,
+        None,
+        "the last batch is gone",
+    );
     let (manager, log) = fresh(&zeroed(last / 5 * 3..last / 5 * 4), LogConfig::default());
-    assert_eq!(manager.previous_broker_epoch(), None, "a batch in the middle is gone");
+    assert_eq!(
+        manager.previous_broker_epoch(),
+        None,
+        "a batch in the middle is gone"
+    );
     assert_eq!(read_all(&log, 4).unwrap(), [4, 5]);
 }
 
@@ -99,8 +133,15 @@ fn a_loss_of_power_is_never_taken_for_a_kill() {
 #[test]
 fn a_directory_that_failed_is_not_trusted_after_a_kill() {
     let (fs, manager) = running();
-    fs.inject(fault(Operation::Sync, ".log", Failure::Error(ErrorKind::Other)));
-    assert!(matches!(manager.logs()[0].flush(), Err(Error::DirectoryOffline { .. })));
+    fs.inject(fault(
+        Operation::Sync,
+        ".log",
+        Failure::Error(ErrorKind::Other),
+    ));
+    assert!(matches!(
+        manager.logs()[0].flush(),
+        Err(Error::DirectoryOffline { .. })
+    ));
     fs.repair();
     check(&fs.kill(), 6, None, "a flush had failed");
 }
@@ -109,17 +150,32 @@ fn a_directory_that_failed_is_not_trusted_after_a_kill() {
 fn every_directory_must_have_been_there() {
     let fs = MemoryFileSystem::new();
     let start = |fs: &MemoryFileSystem, directories: &[&str]| {
-        let options =
-            StorageOptions { directories: directories.iter().map(Into::into).collect(), ..options(fs) };
+        let options = StorageOptions {
+            directories: directories.iter().map(Into::into).collect(),
+            ..options(fs)
+        };
         try_open(options, LogConfig::default()).unwrap()
     };
     let manager = start(&fs, &["/a", "/b"]);
     manager.begin_run(BrokerEpoch(17));
-    assert_eq!(start(&fs.kill(), &["/a", "/b"]).previous_broker_epoch(), Some(BrokerEpoch(17)));
-    assert_eq!(start(&fs.kill(), &["/a", "/b", "/c"]).previous_broker_epoch(), None, "one is new");
+    assert_eq!(
+        start(&fs.kill(), &["/a", "/b"]).previous_broker_epoch(),
+        Some(BrokerEpoch(17))
+    );
+    assert_eq!(
+        start(&fs.kill(), &["/a", "/b", "/c"]).previous_broker_epoch(),
+        None,
+        "one is new"
+    );
     let after = fs.kill();
-    after.remove_file(Path::new("/b/.mainstem-last-run")).unwrap();
-    assert_eq!(start(&after, &["/a", "/b"]).previous_broker_epoch(), None, "one says nothing");
+    after
+        .remove_file(Path::new("/b/.mainstem-last-run"))
+        .unwrap();
+    assert_eq!(
+        start(&after, &["/a", "/b"]).previous_broker_epoch(),
+        None,
+        "one says nothing"
+    );
 }
 
 #[test]

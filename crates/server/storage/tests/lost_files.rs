@@ -37,18 +37,28 @@ struct Answers {
 fn answers(log: &Log) -> Answers {
     let (start, end) = (log.log_start_offset(), log.log_end_offset());
     log.set_high_watermark(end);
-    let batches: Vec<_> =
-        stored_batches(log).into_values().map(|bytes| RecordBatch::parse(bytes).unwrap()).collect();
+    let batches: Vec<_> = stored_batches(log)
+        .into_values()
+        .map(|bytes| RecordBatch::parse(bytes).unwrap())
+        .collect();
     let is_aborted = |batch: &&RecordBatch| {
-        let aborted = log.aborted_transactions(batch.base_offset, batch.next_offset()).unwrap();
+        let aborted = log
+            .aborted_transactions(batch.base_offset, batch.next_offset())
+            .unwrap();
         !batch.is_control()
             && batch.record_count > 0
-            && aborted.iter().any(|entry| entry.producer_id == batch.producer_id)
+            && aborted
+                .iter()
+                .any(|entry| entry.producer_id == batch.producer_id)
     };
     let by_time = (0..40).map(|time| log.offset_for_timestamp(NOW + time).unwrap());
     Answers {
         offsets: [start, log.last_stable_offset(), end],
-        aborted: batches.iter().filter(is_aborted).map(|batch| batch.base_offset.0).collect(),
+        aborted: batches
+            .iter()
+            .filter(is_aborted)
+            .map(|batch| batch.base_offset.0)
+            .collect(),
         epochs: batches
             .iter()
             .map(|batch| log.epoch_at(batch.base_offset).map_or(-1, |epoch| epoch.0))
@@ -57,7 +67,10 @@ fn answers(log: &Log) -> Answers {
             .chain([log.max_timestamp().unwrap()])
             .map(|found| found.map_or(-1, |found| found.offset.0))
             .collect(),
-        batches: batches.iter().map(|batch| (batch.base_offset.0, batch.crc)).collect(),
+        batches: batches
+            .iter()
+            .map(|batch| (batch.base_offset.0, batch.crc))
+            .collect(),
     }
 }
 
@@ -65,18 +78,42 @@ fn answers(log: &Log) -> Answers {
 fn transact(log: &Log, numbers: std::ops::Range<i32>) {
     for number in numbers {
         let (epoch, producer) = (LeaderEpoch(number / 8), i64::from(number % 2));
-        let mut builder = Batch { transactional: true, ..Batch::by(producer, 0, number / 2, 1) }.builder();
+        let mut builder = Batch {
+            transactional: true,
+            ..Batch::by(producer, 0, number / 2, 1)
+        }
+        .builder();
         let (timestamp, key) = (NOW + i64::from(number * 7 % 37), [number as u8 % 23]);
         builder
-            .append(&NewRecord { timestamp, key: Some(&key), value: Some(b"value"), headers: &[] })
+            .append(&NewRecord {
+                timestamp,
+                key: Some(&key),
+                value: Some(b"value"),
+                headers: &[],
+            })
             .unwrap();
-        log.append_as_leader(Append::new(builder.build(), epoch, NOW)).unwrap();
-        let placement =
-            Placement { base_offset: Offset::ZERO, partition_leader_epoch: epoch, timestamp: NOW };
-        let marker = EndTransactionMarker { committed: number % 3 != 0, coordinator_epoch: 0 };
-        let marker = end_transaction(placement, ProducerId(1 - producer), ProducerEpoch(0), marker);
-        log.append_as_leader(Append { origin: AppendOrigin::Coordinator, ..Append::new(marker, epoch, NOW) })
+        log.append_as_leader(Append::new(builder.build(), epoch, NOW))
             .unwrap();
+        let placement = Placement {
+            base_offset: Offset::ZERO,
+            partition_leader_epoch: epoch,
+            timestamp: NOW,
+        };
+        let marker = EndTransactionMarker {
+            committed: number % 3 != 0,
+            coordinator_epoch: 0,
+        };
+        let marker = end_transaction(
+            placement,
+            ProducerId(1 - producer),
+            ProducerEpoch(0),
+            marker,
+        );
+        log.append_as_leader(Append {
+            origin: AppendOrigin::Coordinator,
+            ..Append::new(marker, epoch, NOW)
+        })
+        .unwrap();
     }
     log.set_high_watermark(log.log_end_offset());
 }
@@ -106,7 +143,13 @@ struct Sample {
 
 impl Sample {
     fn new(is_compacted: bool, is_orderly: bool) -> Self {
-        let (fs, config) = (MemoryFileSystem::new(), LogConfig { compact: is_compacted, ..config() });
+        let (fs, config) = (
+            MemoryFileSystem::new(),
+            LogConfig {
+                compact: is_compacted,
+                ..config()
+            },
+        );
         let (manager, log) = fresh(&fs, config);
         transact(&log, 0..17);
         manager.shutdown(BrokerEpoch(1)).unwrap();
@@ -118,10 +161,17 @@ impl Sample {
         compact(&log);
         manager.shutdown(BrokerEpoch(2)).unwrap();
         if !is_orderly {
-            fs.remove_file("/data/.kafka_cleanshutdown".as_ref()).unwrap();
+            fs.remove_file("/data/.kafka_cleanshutdown".as_ref())
+                .unwrap();
         }
         let leader = fresh(&fs.kill(), config);
-        Self { expected: answers(&leader.1), fs, config, older, leader }
+        Self {
+            expected: answers(&leader.1),
+            fs,
+            config,
+            older,
+            leader,
+        }
     }
 
     /// Does what a follower does, with one batch in each response.
@@ -136,16 +186,24 @@ impl Sample {
             Bytes::from(self.leader.1.read(read).unwrap().chunks.concat())
         };
         for round in 0.. {
-            assert!(round < 200, "the repair does not end: {:?}", log.first_gap());
+            assert!(
+                round < 200,
+                "the repair does not end: {:?}",
+                log.first_gap()
+            );
             match log.first_gap().unwrap() {
                 Some(gap) if log.end_before_gap(gap).unwrap() => {}
                 Some(gap) => log.fill(gap, fetch(gap.from), NOW).unwrap(),
                 None if log.log_end_offset() >= self.leader.1.log_end_offset() => break,
-                None => drop(log.append_as_follower(fetch(log.log_end_offset()), NOW).unwrap()),
+                None => drop(
+                    log.append_as_follower(fetch(log.log_end_offset()), NOW)
+                        .unwrap(),
+                ),
             }
         }
         log.set_high_watermark(log.log_end_offset());
-        log.increment_log_start_offset(self.leader.1.log_start_offset()).unwrap();
+        log.increment_log_start_offset(self.leader.1.log_start_offset())
+            .unwrap();
     }
 
     /// Opens the directory after an accident. Returns the first gap.
@@ -176,12 +234,18 @@ impl Sample {
 
     /// The names of the segments, without a suffix.
     fn segments(&self) -> Vec<String> {
-        listing(&self.fs).iter().filter_map(|name| Some(name.strip_suffix(".log")?.to_owned())).collect()
+        listing(&self.fs)
+            .iter()
+            .filter_map(|name| Some(name.strip_suffix(".log")?.to_owned()))
+            .collect()
     }
 }
 
 fn remove(fs: &MemoryFileSystem, part_of_name: &str) {
-    for name in listing(fs).iter().filter(|name| name.contains(part_of_name)) {
+    for name in listing(fs)
+        .iter()
+        .filter(|name| name.contains(part_of_name))
+    {
         fs.remove_file(&file(name)).unwrap();
     }
 }
@@ -210,12 +274,23 @@ fn no_accident_to_a_compacted_log_changes_an_answer() {
 
 fn harm_each_file(is_compacted: bool, is_orderly: bool) {
     let (sample, mut random) = (Sample::new(is_compacted, is_orderly), Random(1));
-    for (path, content) in
-        sample.fs.files().into_iter().filter(|(path, _)| !path.ends_with("meta.properties"))
+    for (path, content) in sample
+        .fs
+        .files()
+        .into_iter()
+        .filter(|(path, _)| !path.ends_with("meta.properties"))
     {
         let is_log = path.extension().is_some_and(|kind| kind == "log");
-        let mut variants = vec![("removed".to_owned(), None), ("emptied".to_owned(), Some(Vec::new()))];
-        variants.extend(sample.older.get(&path).map(|older| ("older".to_owned(), Some(older.clone()))));
+        let mut variants = vec![
+            ("removed".to_owned(), None),
+            ("emptied".to_owned(), Some(Vec::new())),
+        ];
+        variants.extend(
+            sample
+                .older
+                .get(&path)
+                .map(|older| ("older".to_owned(), Some(older.clone()))),
+        );
         for _ in 0..cases(2).min(content.len() as u64) {
             let (at, mut changed) = (random.below(content.len() as u64) as usize, content.clone());
             // Other tests change the bytes of a batch that no checksum covers.
@@ -237,7 +312,10 @@ fn harm_each_file(is_compacted: bool, is_orderly: bool) {
             });
             // After a crash, nothing else tells how far the log was committed.
             let may_claim = !is_orderly && path.ends_with("replication-offset-checkpoint");
-            assert!(is_log || may_claim || gap.is_none(), "{what}: nothing is lost, but there is {gap:?}");
+            assert!(
+                is_log || may_claim || gap.is_none(),
+                "{what}: nothing is lost, but there is {gap:?}"
+            );
         }
     }
 }
@@ -253,8 +331,12 @@ fn no_changed_bit_of_a_checkpoint_or_the_last_index_moves_the_ends() {
                 changed[bit / 8] ^= 1 << (bit % 8);
                 fs.plant(&path, changed);
                 let (manager, log) = fresh(&fs, sample.config);
-                let found =
-                    (log.log_start_offset().0, log.log_end_offset().0, log.has_gap(), manager.logs().len());
+                let found = (
+                    log.log_start_offset().0,
+                    log.log_end_offset().0,
+                    log.has_gap(),
+                    manager.logs().len(),
+                );
                 assert_eq!(found, (2, 72, false, 1), "bit {bit} of {}", path.display());
             }
         }
@@ -268,25 +350,53 @@ fn lost_segments_and_folders_are_gaps() {
             let gap = sample.check(&segment, |fs| remove(fs, &segment));
             assert_eq!(gap.map(|gap| gap.from.0), segment.parse().ok());
             if is_orderly && !sample.config.compact {
-                let as_kafka_leaves_it =
-                    |fs: &_| [&segment, MANIFEST].iter().for_each(|name| remove(fs, name));
-                assert!(sample.check(&format!("{segment} without a manifest"), as_kafka_leaves_it).is_some());
+                let as_kafka_leaves_it = |fs: &_| {
+                    [&segment, MANIFEST]
+                        .iter()
+                        .for_each(|name| remove(fs, name))
+                };
+                assert!(
+                    sample
+                        .check(&format!("{segment} without a manifest"), as_kafka_leaves_it)
+                        .is_some()
+                );
             }
         }
         let rename = |fs: &MemoryFileSystem| {
-            fs.rename(Path::new("/data/orders-0"), Path::new("/data/orders-0.to-delete")).unwrap();
+            fs.rename(
+                Path::new("/data/orders-0"),
+                Path::new("/data/orders-0.to-delete"),
+            )
+            .unwrap();
         };
-        assert!(sample.check("the folder under another name", rename).is_some());
+        assert!(
+            sample
+                .check("the folder under another name", rename)
+                .is_some()
+        );
         if is_orderly {
             let leave_stray = |fs: &MemoryFileSystem| {
-                fs.create_folder(Path::new(&format!("/data/orders-0.{:032}-stray", 7))).unwrap();
+                fs.create_folder(Path::new(&format!("/data/orders-0.{:032}-stray", 7)))
+                    .unwrap();
                 fs.remove_folder(Path::new("/data/orders-0")).unwrap();
             };
-            assert!(sample.check("the folder, beside an earlier log's", leave_stray).is_some());
+            assert!(
+                sample
+                    .check("the folder, beside an earlier log's", leave_stray)
+                    .is_some()
+            );
         }
-        assert!(sample.check("all segments", |fs| remove(fs, "0000")).is_some());
         assert!(
-            sample.check("the folder", |fs| fs.remove_folder(Path::new("/data/orders-0")).unwrap()).is_some()
+            sample
+                .check("all segments", |fs| remove(fs, "0000"))
+                .is_some()
+        );
+        assert!(
+            sample
+                .check("the folder", |fs| fs
+                    .remove_folder(Path::new("/data/orders-0"))
+                    .unwrap())
+                .is_some()
         );
     }
 }
@@ -302,8 +412,14 @@ fn a_loss_stays_known_and_shows_no_aborted_record() {
             assert_eq!(manager.previous_broker_epoch(), previous_epoch);
             assert!(log.damage().missing_offsets > 0);
             let left = answers(&log);
-            let mut shown = left.batches.iter().filter(|(offset, _)| !left.aborted.contains(offset));
-            assert_eq!(shown.find(|(offset, _)| sample.expected.aborted.contains(offset)), None);
+            let mut shown = left
+                .batches
+                .iter()
+                .filter(|(offset, _)| !left.aborted.contains(offset));
+            assert_eq!(
+                shown.find(|(offset, _)| sample.expected.aborted.contains(offset)),
+                None
+            );
             manager.shutdown(BrokerEpoch(3)).unwrap();
             remove(&fs, "missing-offsets");
         }
@@ -313,9 +429,15 @@ fn a_loss_stays_known_and_shows_no_aborted_record() {
 #[test]
 fn removed_indexes_are_made_anew() {
     for (sample, _) in samples() {
-        for names in [&["index"][..], &["index", MANIFEST], &["index", "snapshot", "epoch", MANIFEST]] {
+        for names in [
+            &["index"][..],
+            &["index", MANIFEST],
+            &["index", "snapshot", "epoch", MANIFEST],
+        ] {
             assert_eq!(
-                sample.check(&names.join(" "), |fs| names.iter().for_each(|name| remove(fs, name))),
+                sample.check(&names.join(" "), |fs| names
+                    .iter()
+                    .for_each(|name| remove(fs, name))),
                 None
             );
         }
@@ -325,10 +447,15 @@ fn removed_indexes_are_made_anew() {
 #[test]
 fn the_scrubber_and_the_cleaner_compare_an_index_of_unknown_origin_with_the_markers() {
     let sample = Sample::new(false, true);
-    let compacted = LogConfig { compact: true, ..config() };
+    let compacted = LogConfig {
+        compact: true,
+        ..config()
+    };
     let open = || {
         let fs = sample.fs.kill();
-        ["txnindex", MANIFEST].iter().for_each(|name| remove(&fs, name));
+        ["txnindex", MANIFEST]
+            .iter()
+            .for_each(|name| remove(&fs, name));
         fresh(&fs, compacted)
     };
     let (manager, log) = open();
@@ -346,13 +473,24 @@ fn files_that_go_while_the_log_is_open_cost_no_log_directory() {
     let (manager, log) = fresh(&fs, sample.config);
     remove(&fs, "index");
     assert_eq!(answers(&log), sample.expected);
-    for name in listing(&fs).iter().filter(|name| name.ends_with("txnindex")) {
-        fs.open(&file(name), Access::Existing).unwrap().write_at(&[std::io::IoSlice::new(&[7])], 9).unwrap();
+    for name in listing(&fs)
+        .iter()
+        .filter(|name| name.ends_with("txnindex"))
+    {
+        fs.open(&file(name), Access::Existing)
+            .unwrap()
+            .write_at(&[std::io::IoSlice::new(&[7])], 9)
+            .unwrap();
     }
     assert_eq!(answers(&log), sample.expected);
-    sample.segments()[..2].iter().for_each(|segment| remove(&fs, segment));
+    sample.segments()[..2]
+        .iter()
+        .for_each(|segment| remove(&fs, segment));
     scrub(&manager);
-    assert_eq!(log.missing_from(Offset::ZERO).map(|gap| gap.from), Some(Offset::ZERO));
+    assert_eq!(
+        log.missing_from(Offset::ZERO).map(|gap| gap.from),
+        Some(Offset::ZERO)
+    );
     sample.repair(&log);
     assert_eq!(answers(&log), sample.expected);
 }
@@ -365,8 +503,14 @@ fn what_another_program_has_deleted_or_compacted_is_no_loss() {
         assert!(log.delete_old_segments(NOW).unwrap() > 0);
     };
     for change in [delete, compact] {
-        let (fs, config) =
-            (sample.fs.kill(), LogConfig { compact: true, segment_bytes: ByteCount(3000), ..config() });
+        let (fs, config) = (
+            sample.fs.kill(),
+            LogConfig {
+                compact: true,
+                segment_bytes: ByteCount(3000),
+                ..config()
+            },
+        );
         let (manager, log) = fresh(&fs, config);
         change(&log);
         let expected = answers(&log);
@@ -383,11 +527,17 @@ fn a_crash_during_a_repair_or_retention_loses_and_invents_nothing() {
     let fs = sample.fs.kill();
     remove(&fs, &sample.segments()[1]);
     let (_manager, log) = fresh(&fs, sample.config);
-    for (number, crashed) in fs.crashes_during(3, || sample.repair(&log)).into_iter().enumerate() {
+    for (number, crashed) in fs
+        .crashes_during(3, || sample.repair(&log))
+        .into_iter()
+        .enumerate()
+    {
         sample.fs = crashed;
         sample.check(&format!("crash {number}"), |_| {});
     }
-    for crashed in fs.crashes_during(1, || assert!(log.delete_old_segments(i64::MAX).unwrap() > 0)) {
+    for crashed in fs.crashes_during(1, || {
+        assert!(log.delete_old_segments(i64::MAX).unwrap() > 0)
+    }) {
         assert_eq!(fresh(&crashed, sample.config).1.first_gap().unwrap(), None);
     }
 }
@@ -399,16 +549,30 @@ fn an_active_segment_that_is_removed_is_a_gap_for_whoever_comes_first() {
     let finders: [fn(&LogManager, &Log); 3] = [
         |manager, _| scrub(manager),
         |_, log| drop(stored_batches(log)),
-        |_, log| assert!(log.append_as_follower(Batch::default().stored(72, 4), NOW).is_err()),
+        |_, log| {
+            assert!(
+                log.append_as_follower(Batch::default().stored(72, 4), NOW)
+                    .is_err()
+            )
+        },
     ];
     for names in [active.clone(), format!("{active}.log")] {
         for find in finders {
             let fs = sample.fs.kill();
-            let (manager, log) = fresh(&fs, LogConfig { segment_bytes: ByteCount::mib(1), ..sample.config });
+            let (manager, log) = fresh(
+                &fs,
+                LogConfig {
+                    segment_bytes: ByteCount::mib(1),
+                    ..sample.config
+                },
+            );
             remove(&fs, &names);
             close_idle_files(&manager);
             find(&manager, &log);
-            let gap = Some(Gap { from: Offset(active.parse().unwrap()), to: Offset(72) });
+            let gap = Some(Gap {
+                from: Offset(active.parse().unwrap()),
+                to: Offset(72),
+            });
             assert_eq!(log.first_gap().unwrap(), gap);
             log.flush().unwrap();
             assert_eq!(fresh(&fs.kill(), sample.config).1.first_gap().unwrap(), gap);
@@ -433,7 +597,10 @@ fn a_log_without_its_active_segment_is_flushed_and_goes_on() {
         close_idle_files(&manager);
         log.flush().unwrap();
         assert!(append(&log, Batch::default()).is_err());
-        assert_eq!(append(&log, Batch::default()).unwrap().first_offset, Offset(count.into()));
+        assert_eq!(
+            append(&log, Batch::default()).unwrap().first_offset,
+            Offset(count.into())
+        );
         assert_eq!(log.damage().missing_offsets, u64::from(count));
     }
 }
@@ -444,7 +611,9 @@ fn a_shorter_copy_from_before_a_compaction_is_replaced_as_a_whole() {
     let path = file(&format!("{}.log", sample.segments()[0]));
     let older = &sample.older[&path];
     let first_batch = records::BatchHeader::read(older).unwrap().size_in_bytes();
-    let gap = sample.check("one old batch", |fs| fs.plant(&path, older[..first_batch].to_vec()));
+    let gap = sample.check("one old batch", |fs| {
+        fs.plant(&path, older[..first_batch].to_vec())
+    });
     assert_eq!(gap.map(|gap| gap.from), Some(Offset::ZERO));
 }
 

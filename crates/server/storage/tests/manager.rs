@@ -2,7 +2,8 @@
 use crate::support::*;
 use base::{BrokerEpoch, NodeId, Offset, TopicId};
 use mainstem_storage::{
-    CreateLog, Error, Log, LogConfig, LogManager, StorageOptions, TopicPartition, fs::MemoryFileSystem,
+    CreateLog, Error, Log, LogConfig, LogManager, StorageOptions, TopicPartition,
+    fs::MemoryFileSystem,
 };
 use std::{path::Path, sync::Arc, thread, time::Duration};
 
@@ -17,14 +18,27 @@ fn create_at(
     topic_id: Option<TopicId>,
 ) -> Arc<mainstem_storage::Log> {
     let partition = TopicPartition::new(topic, partition);
-    manager.get_or_create(CreateLog { partition, topic_id, config: config(), directory: None }, NOW).unwrap()
+    manager
+        .get_or_create(
+            CreateLog {
+                partition,
+                topic_id,
+                config: config(),
+                directory: None,
+            },
+            NOW,
+        )
+        .unwrap()
 }
 
 #[test]
 fn two_servers_cannot_use_one_directory() {
     let directory = tempfile::tempdir().unwrap();
     let first = try_open(real(directory.path()), config()).unwrap();
-    assert!(matches!(LogManager::open(real(directory.path())), Err(Error::Locked(_))));
+    assert!(matches!(
+        LogManager::open(real(directory.path())),
+        Err(Error::Locked(_))
+    ));
     first.shutdown(BrokerEpoch(1)).unwrap();
     try_open(real(directory.path()), config()).unwrap();
 }
@@ -41,7 +55,10 @@ fn a_directory_belongs_to_one_node_of_one_cluster() {
     assert_eq!(manager.meta_properties(), Some(meta));
     manager.format("cluster", NodeId(1)).unwrap();
     for (cluster, node) in [("other", 1), ("cluster", 2)] {
-        assert!(matches!(manager.format(cluster, NodeId(node)), Err(Error::Malformed { .. })));
+        assert!(matches!(
+            manager.format(cluster, NodeId(node)),
+            Err(Error::Malformed { .. })
+        ));
     }
 }
 
@@ -59,9 +76,18 @@ fn a_log_is_known_by_its_topic_id() {
         config: config(),
         directory: None,
     };
-    assert!(matches!(manager.get_or_create(other, NOW), Err(Error::InconsistentTopicId { .. })));
+    assert!(matches!(
+        manager.get_or_create(other, NOW),
+        Err(Error::InconsistentTopicId { .. })
+    ));
     drop(manager);
-    assert_eq!(open(&fs, config()).get(&TopicPartition::new("t", 0)).unwrap().topic_id(), Some(id));
+    assert_eq!(
+        open(&fs, config())
+            .get(&TopicPartition::new("t", 0))
+            .unwrap()
+            .topic_id(),
+        Some(id)
+    );
 }
 
 /// Ids as different from each other as random ones.
@@ -72,15 +98,29 @@ fn uuid(number: u128) -> uuid::Uuid {
 #[test]
 fn a_deleted_log_goes_in_two_steps() {
     let fs = MemoryFileSystem::new();
-    let config = LogConfig { file_delete_delay_ms: Duration::from_millis(100), ..config() };
+    let config = LogConfig {
+        file_delete_delay_ms: Duration::from_millis(100),
+        ..config()
+    };
     let (manager, log) = fresh(&fs, config);
     append_many(&log, 30);
     manager.delete(&partition(), NOW).unwrap();
     assert!(manager.get(&partition()).is_none());
-    assert!(matches!(append(&log, Batch::default()), Err(Error::Closed(_))));
+    assert!(matches!(
+        append(&log, Batch::default()),
+        Err(Error::Closed(_))
+    ));
     assert!(matches!(log.flush(), Err(Error::Closed(_))));
-    assert!(matches!(manager.delete(&partition(), NOW), Err(Error::NoLog(_))));
-    let left = || fs.files().iter().filter(|(path, _)| path.to_string_lossy().contains("-delete")).count();
+    assert!(matches!(
+        manager.delete(&partition(), NOW),
+        Err(Error::NoLog(_))
+    ));
+    let left = || {
+        fs.files()
+            .iter()
+            .filter(|(path, _)| path.to_string_lossy().contains("-delete"))
+            .count()
+    };
     assert!(left() > 3);
     // At once again, empty.
     let again = create(&manager, config);
@@ -97,12 +137,21 @@ fn a_deleted_log_goes_in_two_steps() {
     let manager = open(&after, config);
     assert!(manager.logs().is_empty());
     manager.maintain(NOW);
-    assert!(!after.files().iter().any(|(path, _)| path.to_string_lossy().contains("-delete")));
+    assert!(
+        !after
+            .files()
+            .iter()
+            .any(|(path, _)| path.to_string_lossy().contains("-delete"))
+    );
 }
 
 #[test]
 fn a_damaged_topic_id_is_written_anew() {
-    for content in ["version: 9", "", "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAA"] {
+    for content in [
+        "version: 9",
+        "",
+        "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAA",
+    ] {
         let fs = MemoryFileSystem::new();
         let manager = open(&fs, config());
         let id = TopicId(uuid(7));
@@ -112,9 +161,19 @@ fn a_damaged_topic_id_is_written_anew() {
         let manager = open(&fs, config());
         assert!(manager.broken_logs().is_empty());
         let log = create_at(&manager, "t", 0, Some(id));
-        assert_eq!((log.topic_id(), log.log_end_offset()), (Some(id), Offset(3)), "{content:?}");
+        assert_eq!(
+            (log.topic_id(), log.log_end_offset()),
+            (Some(id), Offset(3)),
+            "{content:?}"
+        );
         manager.shutdown(BrokerEpoch(2)).unwrap();
-        assert_eq!(open(&fs, config()).get(&TopicPartition::new("t", 0)).unwrap().topic_id(), Some(id));
+        assert_eq!(
+            open(&fs, config())
+                .get(&TopicPartition::new("t", 0))
+                .unwrap()
+                .topic_id(),
+            Some(id)
+        );
     }
 }
 
@@ -143,7 +202,10 @@ fn a_new_log_has_nothing_of_a_deleted_one() {
         append_many(&create(&manager, config()), 30);
         let manager = open(&fs.kill(), config());
         let log = manager.get(&partition()).unwrap();
-        assert_eq!((log.log_start_offset(), log.log_end_offset()), (Offset(0), Offset(30)));
+        assert_eq!(
+            (log.log_start_offset(), log.log_end_offset()),
+            (Offset(0), Offset(30))
+        );
         assert_eq!(read_all(&log, 0).unwrap().len(), 30);
     }
 }
@@ -153,12 +215,22 @@ fn a_new_log_has_nothing_of_a_deleted_one() {
 fn a_log_may_be_deleted_while_checkpoints_are_written() {
     // One small batch: a segment that is closed would be flushed in the background, which takes turns with checkpoints.
     let fill = |log: &Log, records| {
-        append(log, Batch { value_bytes: 0, ..Batch::of(records) }).unwrap();
+        append(
+            log,
+            Batch {
+                value_bytes: 0,
+                ..Batch::of(records)
+            },
+        )
+        .unwrap();
     };
     for step in 0.. {
         let fs = MemoryFileSystem::new();
         let manager = Arc::new(open(&fs, config()));
-        let logs = [create(&manager, config()), create_at(&manager, "other", 0, None)];
+        let logs = [
+            create(&manager, config()),
+            create_at(&manager, "other", 0, None),
+        ];
         for log in &logs {
             fill(log, 50);
             log.set_high_watermark(Offset(50));
@@ -178,14 +250,21 @@ fn a_log_may_be_deleted_while_checkpoints_are_written() {
         fill(&create(&manager, config()), 30);
         let manager = open(&fs.kill(), config());
         let log = manager.get(&partition()).unwrap();
-        assert_eq!((log.log_start_offset(), log.log_end_offset()), (Offset(0), Offset(30)), "step {step}");
+        assert_eq!(
+            (log.log_start_offset(), log.log_end_offset()),
+            (Offset(0), Offset(30)),
+            "step {step}"
+        );
     }
 }
 
 #[test]
 fn what_is_no_log_is_left_alone() {
     let fs = MemoryFileSystem::new();
-    fs.plant("/data/__cluster_metadata-0/00000000000000000000.log", b"not ours".to_vec());
+    fs.plant(
+        "/data/__cluster_metadata-0/00000000000000000000.log",
+        b"not ours".to_vec(),
+    );
     fs.plant("/data/lost+found/x", Vec::new());
     let before = fs.files();
     let manager = open(&fs, config());
@@ -207,9 +286,19 @@ fn checkpoints_are_kafkas_files() {
     manager.checkpoint_recovery_points().unwrap();
     let content = |name: &str| {
         let path = Path::new(DIR).join(name);
-        String::from_utf8(fs.files().into_iter().find(|(other, _)| *other == path).unwrap().1).unwrap()
+        String::from_utf8(
+            fs.files()
+                .into_iter()
+                .find(|(other, _)| *other == path)
+                .unwrap()
+                .1,
+        )
+        .unwrap()
     };
-    assert_eq!(content("recovery-point-offset-checkpoint"), "0\n1\na.b 3 20\n");
+    assert_eq!(
+        content("recovery-point-offset-checkpoint"),
+        "0\n1\na.b 3 20\n"
+    );
     assert_eq!(content("replication-offset-checkpoint"), "0\n1\na.b 3 18\n");
     assert_eq!(content("log-start-offset-checkpoint"), "0\n1\na.b 3 5\n");
     assert_eq!(content("a.b-3/leader-epoch-checkpoint"), "0\n1\n0 5\n");
@@ -218,7 +307,11 @@ fn checkpoints_are_kafkas_files() {
     let manager = open(&after, config());
     let log = manager.get(&TopicPartition::new("a.b", 3)).unwrap();
     assert_eq!(
-        (log.log_start_offset(), log.high_watermark(), log.log_end_offset()),
+        (
+            log.log_start_offset(),
+            log.high_watermark(),
+            log.log_end_offset()
+        ),
         (Offset(5), Offset(18), Offset(20))
     );
 }
@@ -226,13 +319,25 @@ fn checkpoints_are_kafkas_files() {
 #[test]
 fn a_segments_files_are_kafkas() {
     let fs = MemoryFileSystem::new();
-    let (manager, log) = fresh(&fs, LogConfig { index_interval_bytes: base::ByteCount(100), ..config() });
+    let (manager, log) = fresh(
+        &fs,
+        LogConfig {
+            index_interval_bytes: base::ByteCount(100),
+            ..config()
+        },
+    );
     let size = Batch::default().bytes().len() as u32;
     for i in 0..4 {
         append(&log, Batch::at(NOW + i)).unwrap();
     }
     manager.shutdown(BrokerEpoch(5)).unwrap();
-    let content = |name: &str| fs.files().into_iter().find(|(path, _)| *path == file(name)).unwrap().1;
+    let content = |name: &str| {
+        fs.files()
+            .into_iter()
+            .find(|(path, _)| *path == file(name))
+            .unwrap()
+            .1
+    };
     // An entry before the first batch after more than 100 bytes: the third and so on, by last offset and position.
     assert_eq!(size, 88);
     let offsets: Vec<u8> = [(2u32, 176u32)]
@@ -247,10 +352,16 @@ fn a_segments_files_are_kafkas() {
     assert_eq!(content("00000000000000000000.timeindex"), times);
     let log_file = content("00000000000000000000.log");
     assert_eq!(log_file.len(), 4 * size as usize);
-    let expected: Vec<u8> = (0..4).flat_map(|i| Batch::at(NOW + i).stored(i, 0)).collect();
+    let expected: Vec<u8> = (0..4)
+        .flat_map(|i| Batch::at(NOW + i).stored(i, 0))
+        .collect();
     assert_eq!(log_file, expected);
     let root = String::from_utf8(
-        fs.files().into_iter().find(|(path, _)| path.ends_with(".kafka_cleanshutdown")).unwrap().1,
+        fs.files()
+            .into_iter()
+            .find(|(path, _)| path.ends_with(".kafka_cleanshutdown"))
+            .unwrap()
+            .1,
     );
     assert_eq!(root.unwrap(), r#"{"version":0,"brokerEpoch":5}"#);
 }
@@ -258,7 +369,10 @@ fn a_segments_files_are_kafkas() {
 #[test]
 fn a_broken_index_is_not_believed() {
     let fs = MemoryFileSystem::new();
-    let options = || StorageOptions { tail_cache: base::ByteCount(0), ..options(&fs) };
+    let options = || StorageOptions {
+        tail_cache: base::ByteCount(0),
+        ..options(&fs)
+    };
     let manager = try_open(options(), config()).unwrap();
     let log = create(&manager, config());
     append_many(&log, 60);
@@ -283,19 +397,28 @@ fn open_descriptors(directory: &Path) -> usize {
     let links = std::fs::read_dir("/proc/self/fd")
         .unwrap()
         .filter_map(|entry| std::fs::read_link(entry.unwrap().path()).ok());
-    links.filter(|path| path.starts_with(directory) && !path.ends_with(".lock")).count()
+    links
+        .filter(|path| path.starts_with(directory) && !path.ends_with(".lock"))
+        .count()
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 fn idle_logs_hold_no_descriptor() {
     let directory = tempfile::tempdir().unwrap();
-    let options = StorageOptions { open_files: 32, ..real(directory.path()) };
+    let options = StorageOptions {
+        open_files: 32,
+        ..real(directory.path())
+    };
     let manager = try_open(options, config()).unwrap();
     for i in 0..100 {
         append_many(&create_at(&manager, "t", i, None), 3);
     }
-    assert!(open_descriptors(directory.path()) <= 32, "{}", open_descriptors(directory.path()));
+    assert!(
+        open_descriptors(directory.path()) <= 32,
+        "{}",
+        open_descriptors(directory.path())
+    );
     manager.maintain(NOW);
     manager.maintain(NOW + 60_000);
     assert_eq!(open_descriptors(directory.path()), 0);
@@ -317,9 +440,14 @@ fn a_real_disk_keeps_what_is_written() {
     assert!(manager.describe()[0].total_bytes >= manager.describe()[0].usable_bytes);
     manager.shutdown(BrokerEpoch(9)).unwrap();
     drop((manager, log));
-    let manager =
-        try_open(StorageOptions { tail_cache: base::ByteCount(0), ..real(directory.path()) }, config())
-            .unwrap();
+    let manager = try_open(
+        StorageOptions {
+            tail_cache: base::ByteCount(0),
+            ..real(directory.path())
+        },
+        config(),
+    )
+    .unwrap();
     let log = manager.get(&TopicPartition::new("t", 0)).unwrap();
     assert_eq!(
         (log.topic_id(), manager.previous_broker_epoch()),
@@ -336,19 +464,35 @@ fn threads_share_one_log() {
     const THREADS: i64 = 6;
     const EACH: i32 = 300;
     let directory = tempfile::tempdir().unwrap();
-    let options = StorageOptions { tail_cache: base::ByteCount::kib(16), ..real(directory.path()) };
-    let config = LogConfig { segment_bytes: base::ByteCount::kib(64), ..config() };
+    let options = StorageOptions {
+        tail_cache: base::ByteCount::kib(16),
+        ..real(directory.path())
+    };
+    let config = LogConfig {
+        segment_bytes: base::ByteCount::kib(64),
+        ..config()
+    };
     let manager = try_open(options, config).unwrap();
     let partition = partition();
-    let create = CreateLog { partition, topic_id: None, config, directory: None };
+    let create = CreateLog {
+        partition,
+        topic_id: None,
+        config,
+        directory: None,
+    };
     let log = manager.get_or_create(create, NOW).unwrap();
     let mut offsets = thread::scope(|scope| {
         let write = |id: i64| {
             let mut offsets = Vec::new();
             for i in 0..EACH {
-                let info =
-                    append(&log, Batch { value_bytes: (i % 50) as usize, ..Batch::by(id, 0, i * 2, 2) })
-                        .unwrap();
+                let info = append(
+                    &log,
+                    Batch {
+                        value_bytes: (i % 50) as usize,
+                        ..Batch::by(id, 0, i * 2, 2)
+                    },
+                )
+                .unwrap();
                 offsets.push(info.first_offset.0);
                 // What was acknowledged can be read.
                 let found = read_from(&log, info.last_offset.0).unwrap();
@@ -369,11 +513,21 @@ fn threads_share_one_log() {
                 }
             });
         }
-        let writers: Vec<_> = (1..=THREADS).map(|id| scope.spawn(move || write(id))).collect();
-        writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect::<Vec<_>>()
+        let writers: Vec<_> = (1..=THREADS)
+            .map(|id| scope.spawn(move || write(id)))
+            .collect();
+        writers
+            .into_iter()
+            .flat_map(|writer| writer.join().unwrap())
+            .collect::<Vec<_>>()
     });
     offsets.sort_unstable();
-    assert_eq!(offsets, (0..THREADS * i64::from(EACH) * 2).step_by(2).collect::<Vec<_>>());
+    assert_eq!(
+        offsets,
+        (0..THREADS * i64::from(EACH) * 2)
+            .step_by(2)
+            .collect::<Vec<_>>()
+    );
     for producer in log.active_producers() {
         assert_eq!(producer.last_sequence, EACH * 2 - 1);
     }

@@ -2,8 +2,8 @@
 use crate::support::*;
 use base::{BrokerEpoch, ByteCount, Offset};
 use mainstem_storage::{
-    CreateLog, DirectoryId, Error, FileSystem, Log, LogConfig, LogManager, MoveProgress, StorageOptions,
-    TopicPartition,
+    CreateLog, DirectoryId, Error, FileSystem, Log, LogConfig, LogManager, MoveProgress,
+    StorageOptions, TopicPartition,
     cleaner::{self, Candidate, Cleaner, CompactionConfig},
     fs::{Failure, Fault, MemoryFileSystem, Operation},
 };
@@ -34,7 +34,9 @@ fn sample() -> (MemoryFileSystem, LogManager, Arc<Log>, Vec<DirectoryId>) {
     log.increment_log_start_offset(Offset(3)).unwrap();
     log.flush().unwrap();
     manager.checkpoint_recovery_points().unwrap();
-    manager.persist_log_starts(std::slice::from_ref(&log)).unwrap();
+    manager
+        .persist_log_starts(std::slice::from_ref(&log))
+        .unwrap();
     let ids = manager.directories();
     (fs, manager, log, ids)
 }
@@ -42,7 +44,10 @@ fn sample() -> (MemoryFileSystem, LogManager, Arc<Log>, Vec<DirectoryId>) {
 /// Drives the move until it copies no more.
 fn finish(manager: &LogManager) -> MoveProgress {
     let steps = (0..1000).map(|_| manager.continue_move(&partition(), 700, NOW));
-    steps.into_iter().find(|progress| !matches!(progress, MoveProgress::Copied(_))).unwrap()
+    steps
+        .into_iter()
+        .find(|progress| !matches!(progress, MoveProgress::Copied(_)))
+        .unwrap()
 }
 
 /// All bytes from the log start on.
@@ -60,11 +65,21 @@ fn bytes_of(log: &Log) -> Vec<u8> {
 /// The folders of each directory, without the random part of their names.
 fn folders(fs: &MemoryFileSystem) -> [String; 3] {
     DIRECTORIES.map(|directory| {
-        let folders = fs.list(directory.as_ref()).unwrap().into_iter().filter(|entry| entry.is_folder);
+        let folders = fs
+            .list(directory.as_ref())
+            .unwrap()
+            .into_iter()
+            .filter(|entry| entry.is_folder);
         let kind = |name: String| {
-            name.rsplit_once('-').filter(|_| name.contains('.')).map_or("log", |(_, kind)| kind).to_owned()
+            name.rsplit_once('-')
+                .filter(|_| name.contains('.'))
+                .map_or("log", |(_, kind)| kind)
+                .to_owned()
         };
-        folders.map(|entry| kind(entry.name)).collect::<Vec<_>>().join(" ")
+        folders
+            .map(|entry| kind(entry.name))
+            .collect::<Vec<_>>()
+            .join(" ")
     })
 }
 
@@ -85,28 +100,53 @@ fn a_log_moves_while_it_is_written_truncated_and_shortened() {
                     .is_ok()
                 ),
                 1 => {
-                    log.increment_log_start_offset(log.set_high_watermark(log.log_start_offset().plus(9)))
-                        .unwrap();
+                    log.increment_log_start_offset(
+                        log.set_high_watermark(log.log_start_offset().plus(9)),
+                    )
+                    .unwrap();
                     manager.apply_retention(NOW);
                 }
                 2 => log.flush().unwrap(),
                 3 if seed % 4 == 0 => log.truncate_fully_and_start_at(Offset(end + 5)).unwrap(),
                 _ => assert!(
-                    append(&log, Batch { value_bytes: random.below(200) as usize, ..Batch::of(1) }).is_ok()
+                    append(
+                        &log,
+                        Batch {
+                            value_bytes: random.below(200) as usize,
+                            ..Batch::of(1)
+                        }
+                    )
+                    .is_ok()
                 ),
             }
-            let before = (bytes_of(&log), log.log_start_offset(), log.active_producers());
+            let before = (
+                bytes_of(&log),
+                log.log_start_offset(),
+                log.active_producers(),
+            );
             match manager.continue_move(&partition(), 400, NOW) {
                 MoveProgress::Copied(bytes) => assert!(bytes <= 400),
                 MoveProgress::Finished(_) => break before,
                 other => panic!("seed {seed}: {other:?}"),
             }
         };
-        let found = |log: &Log| (bytes_of(log), log.log_start_offset(), log.active_producers());
-        assert!(found(&log) == expected && log.directory_id() == ids[1], "seed {seed}");
+        let found = |log: &Log| {
+            (
+                bytes_of(log),
+                log.log_start_offset(),
+                log.active_producers(),
+            )
+        };
+        assert!(
+            found(&log) == expected && log.directory_id() == ids[1],
+            "seed {seed}"
+        );
         // Nothing was flushed since, and the move has made all of it durable.
         let after = open_all(&fs.crash(seed)).get(&partition()).unwrap();
-        assert!(bytes_of(&after) == expected.0 && after.directory_id() == ids[1], "seed {seed}");
+        assert!(
+            bytes_of(&after) == expected.0 && after.directory_id() == ids[1],
+            "seed {seed}"
+        );
 
         append_many(&log, 15);
         manager.maintain(NOW);
@@ -117,7 +157,10 @@ fn a_log_moves_while_it_is_written_truncated_and_shortened() {
         );
         let expected = bytes_of(&log);
         manager.shutdown(BrokerEpoch(1)).unwrap();
-        assert!(bytes_of(&open_all(&fs).get(&partition()).unwrap()) == expected, "seed {seed}");
+        assert!(
+            bytes_of(&open_all(&fs).get(&partition()).unwrap()) == expected,
+            "seed {seed}"
+        );
     }
 }
 
@@ -130,7 +173,9 @@ fn a_crash_at_any_step_leaves_one_whole_log() {
         manager.move_log(&partition(), ids[1]).unwrap();
         let (sender, disks) = mpsc::channel();
         let disk = fs.clone();
-        fs.interrupt(skip, move || sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap());
+        fs.interrupt(skip, move || {
+            sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap()
+        });
         assert!(matches!(finish(&manager), MoveProgress::Finished(_)));
         if fs.stop_interrupting() {
             break;
@@ -139,12 +184,18 @@ fn a_crash_at_any_step_leaves_one_whole_log() {
             promoted += usize::from(folders(&fs)[..2] == ["delete", "future"]);
             let manager = open_all(&fs);
             let log = manager.get(&partition()).unwrap();
-            assert!(bytes_of(&log) == expected, "after {skip} operations: {log:?}");
+            assert!(
+                bytes_of(&log) == expected,
+                "after {skip} operations: {log:?}"
+            );
             finish(&manager);
             manager.maintain(NOW);
             assert_eq!(folders(&fs), ["", "log", ""], "after {skip} operations");
             assert!(bytes_of(&log) == expected, "after {skip} operations");
-            assert!(append(&log, Batch::by(1, 0, 39, 1)).unwrap().duplicate, "after {skip} operations");
+            assert!(
+                append(&log, Batch::by(1, 0, 39, 1)).unwrap().duplicate,
+                "after {skip} operations"
+            );
         }
     }
     assert!(promoted > 0);
@@ -152,9 +203,13 @@ fn a_crash_at_any_step_leaves_one_whole_log() {
 
 #[test]
 fn a_failure_at_any_step_loses_nothing() {
-    for operation in
-        [Operation::Open, Operation::Write, Operation::Sync, Operation::SyncFolder, Operation::Rename]
-    {
+    for operation in [
+        Operation::Open,
+        Operation::Write,
+        Operation::Sync,
+        Operation::SyncFolder,
+        Operation::Rename,
+    ] {
         // An error of the disk, a full disk, and no file descriptor.
         for (failure, skip) in [5, 28, 24]
             .into_iter()
@@ -200,15 +255,22 @@ fn a_move_is_cancelled_by_another_one_and_by_a_deletion() {
     }
     manager.move_log(&partition(), ids[1]).unwrap();
     manager.continue_move(&partition(), 900, NOW);
-    let [moving] = &manager.moves()[..] else { panic!("one log moves") };
+    let [moving] = &manager.moves()[..] else {
+        panic!("one log moves")
+    };
     assert!(
-        moving.target == ids[1] && moving.size_in_bytes > 0 && (25..37).contains(&moving.offset_lag),
+        moving.target == ids[1]
+            && moving.size_in_bytes > 0
+            && (25..37).contains(&moving.offset_lag),
         "{moving:?}"
     );
     drop(log);
     manager.delete(&partition(), NOW).unwrap();
     manager.maintain(NOW);
-    assert_eq!((folders(&fs), finish(&manager)), (["", "", ""].map(String::from), MoveProgress::Ended));
+    assert_eq!(
+        (folders(&fs), finish(&manager)),
+        (["", "", ""].map(String::from), MoveProgress::Ended)
+    );
 }
 
 #[test]
@@ -216,7 +278,10 @@ fn a_move_waits_for_room() {
     let (fs, manager, log, ids) = sample();
     let too_little = Some(fs.used_bytes() + 2000);
     fs.limit_space(too_little);
-    assert!(matches!(manager.move_log(&partition(), ids[1]), Err(Error::NoSpace(_))));
+    assert!(matches!(
+        manager.move_log(&partition(), ids[1]),
+        Err(Error::NoSpace(_))
+    ));
     fs.limit_space(None);
     manager.move_log(&partition(), ids[1]).unwrap();
     manager.continue_move(&partition(), 700, NOW);
@@ -232,25 +297,50 @@ fn a_move_waits_for_room() {
 fn a_log_that_does_not_exist_is_made_where_it_was_wanted() {
     let (_fs, manager, _log, ids) = sample();
     let other = TopicPartition::new("t".repeat(249), 0);
-    assert!(matches!(manager.move_log(&other, ids[0]), Err(Error::NoLog(_))));
-    let create = CreateLog { partition: other, topic_id: None, config: config(), directory: None };
-    assert_eq!(manager.get_or_create(create, NOW).unwrap().directory_id(), ids[0]);
+    assert!(matches!(
+        manager.move_log(&other, ids[0]),
+        Err(Error::NoLog(_))
+    ));
+    let create = CreateLog {
+        partition: other,
+        topic_id: None,
+        config: config(),
+        directory: None,
+    };
+    assert_eq!(
+        manager.get_or_create(create, NOW).unwrap().directory_id(),
+        ids[0]
+    );
 }
 
 #[test]
 fn a_log_with_the_longest_name_goes_on_moving_after_a_restart() {
     let (fs, manager, _log, ids) = sample();
     let long = TopicPartition::new("t".repeat(249), 0);
-    let create =
-        CreateLog { partition: long.clone(), topic_id: None, config: config(), directory: Some(ids[0]) };
+    let create = CreateLog {
+        partition: long.clone(),
+        topic_id: None,
+        config: config(),
+        directory: Some(ids[0]),
+    };
     append_many(&manager.get_or_create(create, NOW).unwrap(), 3);
     manager.move_log(&long, ids[2]).unwrap();
-    assert_eq!(manager.continue_move(&long, 10, NOW), MoveProgress::Copied(10));
+    assert_eq!(
+        manager.continue_move(&long, 10, NOW),
+        MoveProgress::Copied(10)
+    );
     manager.shutdown(BrokerEpoch(1)).unwrap();
     // Kafka would take a part of a batch for whole.
-    assert!(!fs.files().iter().any(|(path, _)| path.to_string_lossy().contains("-future")));
+    assert!(
+        !fs.files()
+            .iter()
+            .any(|(path, _)| path.to_string_lossy().contains("-future"))
+    );
     let manager = open_all(&fs);
-    assert!(matches!(manager.continue_move(&long, 1 << 20, NOW), MoveProgress::Finished(_)));
+    assert!(matches!(
+        manager.continue_move(&long, 1 << 20, NOW),
+        MoveProgress::Finished(_)
+    ));
     assert_eq!(manager.get(&long).unwrap().directory_id(), ids[2]);
 }
 
@@ -264,7 +354,12 @@ fn a_repair_during_the_move_reaches_the_copy() {
     manager.move_log(&partition(), ids[1]).unwrap();
     manager.continue_move(&partition(), 2000, NOW);
     assert!(read_from(&log, 5).is_err());
-    log.fill(log.first_gap().unwrap().unwrap(), Batch::by(1, 0, 5, 1).stored(5, 0), NOW).unwrap();
+    log.fill(
+        log.first_gap().unwrap().unwrap(),
+        Batch::by(1, 0, 5, 1).stored(5, 0),
+        NOW,
+    )
+    .unwrap();
     finish(&manager);
     assert!(log.directory_id() == ids[1] && bytes_of(&log) == expected);
 }
@@ -281,8 +376,13 @@ fn compaction_waits_for_the_move_and_gives_way_to_it() {
     let cleaner = Cleaner::new(ByteCount::mib(1), 0.9);
     for steps in 0.. {
         let (_fs, manager, log, ids) = sample();
-        log.set_config(LogConfig { compact: true, ..config() });
-        let (size, candidate) = (log.size_in_bytes(), || Candidate::of(&log, rules, NOW).unwrap().unwrap());
+        log.set_config(LogConfig {
+            compact: true,
+            ..config()
+        });
+        let (size, candidate) = (log.size_in_bytes(), || {
+            Candidate::of(&log, rules, NOW).unwrap().unwrap()
+        });
         let mut step = 0;
         let mut move_in_between = |_| {
             if step == steps * 5 {
@@ -297,9 +397,17 @@ fn compaction_waits_for_the_move_and_gives_way_to_it() {
         if log.directory_id() == ids[0] {
             break;
         }
-        assert!(matches!(cleaned, Ok(_) | Err(cleaner::Error::Disturbed)), "{steps}: {cleaned:?}");
-        cleaner.clean(&candidate(), NOW, &mut |_| ControlFlow::Continue(())).unwrap();
-        assert!(log.size_in_bytes() < size && !candidate().is_due(), "{steps}");
+        assert!(
+            matches!(cleaned, Ok(_) | Err(cleaner::Error::Disturbed)),
+            "{steps}: {cleaned:?}"
+        );
+        cleaner
+            .clean(&candidate(), NOW, &mut |_| ControlFlow::Continue(()))
+            .unwrap();
+        assert!(
+            log.size_in_bytes() < size && !candidate().is_due(),
+            "{steps}"
+        );
         assert_eq!(read_all(&log, 3).unwrap().last(), Some(&39), "{steps}");
     }
 }

@@ -31,8 +31,12 @@ fn stored_from(log: &Log, from: i64, read_from: Reader) -> BTreeMap<i64, Bytes> 
 
 /// Does what a follower does, beside a leader that has all batches.
 fn follow(log: &Log, leader: &BTreeMap<i64, Bytes>) {
-    let from =
-        |offset: Offset| leader.range(offset.0..).flat_map(|(_, bytes)| bytes.to_vec()).collect::<Vec<_>>();
+    let from = |offset: Offset| {
+        leader
+            .range(offset.0..)
+            .flat_map(|(_, bytes)| bytes.to_vec())
+            .collect::<Vec<_>>()
+    };
     while let Some(gap) = log.first_gap().unwrap() {
         if !log.end_before_gap(gap).unwrap() {
             log.fill(gap, from(gap.from).into(), NOW).unwrap();
@@ -86,19 +90,30 @@ fn sample(left: Left) -> Sample {
     let fs = fs.kill();
     if left == Left::Unflushed {
         // What was flushed in the background meanwhile is not looked at like this.
-        fs.plant(format!("{DIR}/recovery-point-offset-checkpoint"), b"0\n0\n".to_vec());
+        fs.plant(
+            format!("{DIR}/recovery-point-offset-checkpoint"),
+            b"0\n0\n".to_vec(),
+        );
     }
     let is_segment = |(path, content): &(PathBuf, Vec<u8>)| {
         path.extension().is_some_and(|kind| kind == "log") && !content.is_empty()
     };
     let segments: Vec<_> = fs.files().into_iter().filter(is_segment).collect();
     assert!(segments.len() > 1);
-    Sample { batches, fs, segments }
+    Sample {
+        batches,
+        fs,
+        segments,
+    }
 }
 
 #[test]
 fn neighbours_put_it_right() {
-    let Sample { fs, batches, segments } = sample(Left::Unflushed);
+    let Sample {
+        fs,
+        batches,
+        segments,
+    } = sample(Left::Unflushed);
     // Behind the last two, nothing tells.
     let last = *batches.keys().nth_back(1).unwrap();
     for (path, content) in &segments {
@@ -126,23 +141,40 @@ fn neighbours_put_it_right() {
 #[test]
 fn neighbours_put_it_right_in_what_was_flushed() {
     for left in [Left::Flushed, Left::InOrder] {
-        let Sample { fs, batches, segments } = sample(left);
+        let Sample {
+            fs,
+            batches,
+            segments,
+        } = sample(left);
         for (path, content) in &segments {
             for (offset, at) in places(content) {
-                let next = batches.range(offset + 1..).next().map_or(offset + 1, |(next, _)| *next);
+                let next = batches
+                    .range(offset + 1..)
+                    .next()
+                    .map_or(offset + 1, |(next, _)| *next);
                 for (i, bit) in BITS.into_iter().enumerate() {
                     let mut damaged = content.clone();
                     damaged[at + 7 - bit / 8] ^= 1 << (bit % 8);
                     // Also for one who begins at the batch, or in it.
                     for from in [0, offset, next - 1] {
-                        let context = format!("bit {bit} of offset {offset}, from {from}, {left:?}");
+                        let context =
+                            format!("bit {bit} of offset {offset}, from {from}, {left:?}");
                         let fs = fs.kill();
                         fs.plant(path, damaged.clone());
                         let (_manager, log) = fresh(&fs, config());
                         let reader: Reader = if i % 2 == 0 { read_from } else { sent_from };
-                        let first = batches.range(..=from).next_back().map_or(0, |(first, _)| *first);
-                        let expected = batches.range(first..).map(|(base, bytes)| (*base, bytes.clone()));
-                        assert_eq!(stored_from(&log, from, reader), expected.collect(), "{context}");
+                        let first = batches
+                            .range(..=from)
+                            .next_back()
+                            .map_or(0, |(first, _)| *first);
+                        let expected = batches
+                            .range(first..)
+                            .map(|(base, bytes)| (*base, bytes.clone()));
+                        assert_eq!(
+                            stored_from(&log, from, reader),
+                            expected.collect(),
+                            "{context}"
+                        );
                         assert!(!log.has_gap(), "{context}");
                     }
                 }
@@ -155,7 +187,11 @@ fn neighbours_put_it_right_in_what_was_flushed() {
 #[test]
 fn neighbours_put_a_leader_epoch_right() {
     for left in [Left::Unflushed, Left::Flushed, Left::InOrder] {
-        let Sample { fs, batches, segments } = sample(left);
+        let Sample {
+            fs,
+            batches,
+            segments,
+        } = sample(left);
         for (path, content) in &segments {
             let places = places(content);
             let inner = places.iter().take(places.len() - 1).skip(1);
@@ -170,8 +206,12 @@ fn neighbours_put_a_leader_epoch_right() {
                     let reader: Reader = if i % 2 == 0 { read_from } else { sent_from };
                     assert_eq!(stored_from(&log, 0, reader), batches, "{context}");
                     assert!(!log.has_gap(), "{context}");
-                    let epochs = (0..log.log_end_offset().0).map(|offset| log.epoch_at(Offset(offset)));
-                    assert!({ epochs }.all(|epoch| epoch == Some(LeaderEpoch(0))), "{context}");
+                    let epochs =
+                        (0..log.log_end_offset().0).map(|offset| log.epoch_at(Offset(offset)));
+                    assert!(
+                        { epochs }.all(|epoch| epoch == Some(LeaderEpoch(0))),
+                        "{context}"
+                    );
                 }
             }
         }
@@ -182,7 +222,11 @@ fn neighbours_put_a_leader_epoch_right() {
 #[test]
 fn a_wrong_magic_is_put_right() {
     for left in [Left::Unflushed, Left::Flushed, Left::InOrder] {
-        let Sample { fs, batches, segments } = sample(left);
+        let Sample {
+            fs,
+            batches,
+            segments,
+        } = sample(left);
         for (path, content) in &segments {
             for (i, (offset, at)) in places(content).into_iter().enumerate() {
                 let mut damaged = content.clone();
@@ -191,7 +235,11 @@ fn a_wrong_magic_is_put_right() {
                 fs.plant(path, damaged);
                 let (_manager, log) = fresh(&fs, config());
                 let reader: Reader = if i % 2 == 0 { read_from } else { sent_from };
-                assert_eq!(stored_from(&log, 0, reader), batches, "the magic at {offset}, {left:?}");
+                assert_eq!(
+                    stored_from(&log, 0, reader),
+                    batches,
+                    "the magic at {offset}, {left:?}"
+                );
                 assert!(!log.has_gap(), "the magic at {offset}, {left:?}");
             }
         }
@@ -205,7 +253,8 @@ fn one_wrong_epoch_does_not_change_those_of_the_log() {
     let (_manager, log) = fresh(&fs, config());
     let batches = [(0, 1), (1, 2), (2, 2), (3, 1_000_002), (4, 2), (5, 3)];
     for (offset, epoch) in batches {
-        log.append_as_follower(Batch::default().stored(offset, epoch), NOW).unwrap();
+        log.append_as_follower(Batch::default().stored(offset, epoch), NOW)
+            .unwrap();
     }
     let epochs = (0..6).map(|offset| log.epoch_at(Offset(offset)).unwrap().0);
     assert_eq!(epochs.collect::<Vec<_>>(), [1, 2, 2, 2, 2, 3]);
@@ -220,10 +269,20 @@ fn a_follower_asks_where_a_gap_leaves_a_doubt() {
     }
     let fs = MemoryFileSystem::new();
     let (_manager, log) = fresh(&fs, config());
-    log.append_as_follower(batches.values().flat_map(|bytes| bytes.to_vec()).collect::<Vec<_>>().into(), NOW)
-        .unwrap();
+    log.append_as_follower(
+        batches
+            .values()
+            .flat_map(|bytes| bytes.to_vec())
+            .collect::<Vec<_>>()
+            .into(),
+        NOW,
+    )
+    .unwrap();
     let fs = fs.kill();
-    let name = listing(&fs).into_iter().find(|name| name.ends_with(".log")).unwrap();
+    let name = listing(&fs)
+        .into_iter()
+        .find(|name| name.ends_with(".log"))
+        .unwrap();
     let content = content(&fs, &name);
     for (offset, at) in places(&content) {
         for bit in BITS {
@@ -236,8 +295,14 @@ fn a_follower_asks_where_a_gap_leaves_a_doubt() {
             let found = stored(&log);
             // Where the offset stays between those of its neighbours, nobody can see it.
             let changed = offset ^ (1 << bit);
-            let below = batches.range(..offset).next_back().map_or(-1, |(other, _)| *other);
-            let above = batches.range(offset + 1..).next().map_or(below + 2, |(other, _)| *other);
+            let below = batches
+                .range(..offset)
+                .next_back()
+                .map_or(-1, |(other, _)| *other);
+            let above = batches
+                .range(offset + 1..)
+                .next()
+                .map_or(below + 2, |(other, _)| *other);
             if (below + 1..above).contains(&changed) {
                 assert!(found.contains_key(&changed), "{context}");
                 continue;

@@ -23,7 +23,10 @@ const CHANGES: [(&str, Change); 7] = [
     }),
     ("a flush", |_, log| log.flush().unwrap()),
     ("retention", |_, log| {
-        log.set_config(LogConfig { retention_ms: Some(Duration::ZERO), ..config() });
+        log.set_config(LogConfig {
+            retention_ms: Some(Duration::ZERO),
+            ..config()
+        });
         assert!(log.delete_old_segments(2 * NOW).unwrap() > 2);
     }),
     ("deleted records", |_, log| {
@@ -38,42 +41,78 @@ const CHANGES: [(&str, Change); 7] = [
         log.truncate_fully_and_start_at(Offset(0)).unwrap();
         fill(log, 40);
     }),
-    ("a deletion", |manager, log| manager.delete(log.partition(), NOW).unwrap()),
+    ("a deletion", |manager, log| {
+        manager.delete(log.partition(), NOW).unwrap()
+    }),
 ];
 
 const LOOKS: [(&str, Look); 9] = [
     ("read from the first", |log| read(log, 0)),
     ("read from the middle", |log| read(log, MIDDLE)),
     ("read from the last", |log| read(log, LAST)),
-    ("behind the middle", |log| format!("{:?}", log.offset_after_damage(Offset(MIDDLE)))),
-    ("the first", |log| format!("{:?}", log.offset_for_timestamp(0))),
-    ("the offset of a time", |log| format!("{:?}", log.offset_for_timestamp(110))),
-    ("the offset of the end", |log| format!("{:?}", log.offset_for_timestamp(i64::MAX))),
-    ("the greatest time", |log| format!("{:?}", log.max_timestamp())),
-    ("the aborted", |log| format!("{:?}", log.aborted_transactions(Offset(0), Offset(30)))),
+    ("behind the middle", |log| {
+        format!("{:?}", log.offset_after_damage(Offset(MIDDLE)))
+    }),
+    ("the first", |log| {
+        format!("{:?}", log.offset_for_timestamp(0))
+    }),
+    ("the offset of a time", |log| {
+        format!("{:?}", log.offset_for_timestamp(110))
+    }),
+    ("the offset of the end", |log| {
+        format!("{:?}", log.offset_for_timestamp(i64::MAX))
+    }),
+    ("the greatest time", |log| {
+        format!("{:?}", log.max_timestamp())
+    }),
+    ("the aborted", |log| {
+        format!("{:?}", log.aborted_transactions(Offset(0), Offset(30)))
+    }),
 ];
 
 fn read(log: &Log, from: i64) -> String {
     let found = read_from(log, from);
-    format!("{:?}", found.map(|found| (found.base_offset, found.next_offset, found.chunks.concat())))
+    format!(
+        "{:?}",
+        found.map(|found| (found.base_offset, found.next_offset, found.chunks.concat()))
+    )
 }
 
 /// Batches of that many bytes and of one to three records, some of which are aborted.
 fn fill(log: &Log, value_bytes: usize) {
     for i in 0..15 {
-        let last = log.active_producers().first().map_or(-1, |line| line.last_sequence);
-        let batch = Batch { value_bytes, timestamp: 100 + i, ..Batch::by(5, 0, last + 1, i % 3 + 1) };
-        append(log, Batch { transactional: i % 4 == 0, ..batch }).unwrap();
+        let last = log
+            .active_producers()
+            .first()
+            .map_or(-1, |line| line.last_sequence);
+        let batch = Batch {
+            value_bytes,
+            timestamp: 100 + i,
+            ..Batch::by(5, 0, last + 1, i % 3 + 1)
+        };
+        append(
+            log,
+            Batch {
+                transactional: i % 4 == 0,
+                ..batch
+            },
+        )
+        .unwrap();
         if i % 4 == 0 {
             let at = Placement {
                 base_offset: Offset(0),
                 partition_leader_epoch: LeaderEpoch(0),
                 timestamp: 100 + i,
             };
-            let marker = EndTransactionMarker { committed: false, coordinator_epoch: 0 };
+            let marker = EndTransactionMarker {
+                committed: false,
+                coordinator_epoch: 0,
+            };
             let marker = end_transaction(at, ProducerId(5), ProducerEpoch(0), marker);
-            let append =
-                Append { origin: AppendOrigin::Coordinator, ..Append::new(marker, LeaderEpoch(0), NOW) };
+            let append = Append {
+                origin: AppendOrigin::Coordinator,
+                ..Append::new(marker, LeaderEpoch(0), NOW)
+            };
             log.append_as_leader(append).unwrap();
         }
     }
@@ -83,7 +122,10 @@ fn fill(log: &Log, value_bytes: usize) {
 /// As a restart finds it: no file is open and little is known of closed segments.
 fn restarted(fs: &MemoryFileSystem) -> (MemoryFileSystem, Arc<LogManager>, Arc<Log>) {
     let fs = fs.kill();
-    let options = StorageOptions { tail_cache: ByteCount(0), ..options(&fs) };
+    let options = StorageOptions {
+        tail_cache: ByteCount(0),
+        ..options(&fs)
+    };
     let manager = Arc::new(try_open(options, config()).unwrap());
     let log = create(&manager, config());
     log.set_high_watermark(log.log_end_offset());
@@ -142,5 +184,10 @@ fn a_reader_finds_all_as_it_was_or_all_as_it_is() {
             }
         }
     }
-    assert!(wrong.is_empty(), "{} wrong:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(
+        wrong.is_empty(),
+        "{} wrong:\n{}",
+        wrong.len(),
+        wrong.join("\n")
+    );
 }

@@ -43,9 +43,17 @@ impl Model {
                 "{context}: batch at {base}"
             );
         }
-        assert!(left.keys().all(|base| self.batches.contains_key(base)), "{context}: {:?}", left.keys());
+        assert!(
+            left.keys().all(|base| self.batches.contains_key(base)),
+            "{context}: {:?}",
+            left.keys()
+        );
         self.end = log.log_end_offset().0;
-        assert!((self.flushed..=self.given_out).contains(&self.end), "{context}: ends at {}", self.end);
+        assert!(
+            (self.flushed..=self.given_out).contains(&self.end),
+            "{context}: ends at {}",
+            self.end
+        );
         self.batches = left;
     }
 }
@@ -56,15 +64,30 @@ fn producers(batches: &BTreeMap<i64, Bytes>) -> Vec<(i64, i16, i32)> {
     for bytes in batches.values() {
         let header = records::BatchHeader::read(bytes).unwrap();
         if header.has_producer_id() {
-            known.insert(header.producer_id.0, (header.producer_epoch.0, header.last_sequence()));
+            known.insert(
+                header.producer_id.0,
+                (header.producer_epoch.0, header.last_sequence()),
+            );
         }
     }
-    known.into_iter().map(|(id, (epoch, sequence))| (id, epoch, sequence)).collect()
+    known
+        .into_iter()
+        .map(|(id, (epoch, sequence))| (id, epoch, sequence))
+        .collect()
 }
 
 fn active(log: &Log) -> Vec<(i64, i16, i32)> {
     let producers = log.active_producers();
-    producers.iter().map(|line| (line.producer_id.0, line.producer_epoch.0, line.last_sequence)).collect()
+    producers
+        .iter()
+        .map(|line| {
+            (
+                line.producer_id.0,
+                line.producer_epoch.0,
+                line.last_sequence,
+            )
+        })
+        .collect()
 }
 
 /// One step of an arbitrary life of a log.
@@ -85,8 +108,10 @@ fn live(
             let target = random.below(model.end as u64 + 1) as i64;
             log.truncate_to(Offset(target)).unwrap();
             model.truncate(log.log_end_offset().0);
-            *sequences =
-                producers(&model.batches).into_iter().map(|(id, _, sequence)| (id, sequence + 1)).collect();
+            *sequences = producers(&model.batches)
+                .into_iter()
+                .map(|(id, _, sequence)| (id, sequence + 1))
+                .collect();
         }
         3 => log.roll(NOW).unwrap(),
         4 => {
@@ -97,7 +122,12 @@ fn live(
         6..12 => {
             // With another log that is flushed, this one goes through the write-ahead log.
             let partition = TopicPartition::new("other", 0);
-            let other = CreateLog { partition, topic_id: None, config: config(), directory: None };
+            let other = CreateLog {
+                partition,
+                topic_id: None,
+                config: config(),
+                directory: None,
+            };
             let other = manager.get_or_create(other, NOW).unwrap();
             append_many(&other, 1);
             acknowledge(&other).and_then(|()| acknowledge(log)).unwrap();
@@ -106,12 +136,23 @@ fn live(
         _ => {
             let (records, id) = (random.below(3) as i64 + 1, random.below(4) as i64);
             let sequence = sequences.entry(id).or_default();
-            let batch =
-                Batch { timestamp: random.below(1000) as i64, ..Batch::by(id, 0, *sequence, records) };
-            let batch = if id == 0 { Batch { producer: None, ..batch } } else { batch };
+            let batch = Batch {
+                timestamp: random.below(1000) as i64,
+                ..Batch::by(id, 0, *sequence, records)
+            };
+            let batch = if id == 0 {
+                Batch {
+                    producer: None,
+                    ..batch
+                }
+            } else {
+                batch
+            };
             *sequence += records as i32;
             let epoch = (model.end / 50) as i32;
-            let info = log.append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW)).unwrap();
+            let info = log
+                .append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW))
+                .unwrap();
             assert_eq!(info.first_offset, Offset(model.end));
             let base = model.end;
             model.end = info.last_offset.0 + 1;
@@ -124,11 +165,22 @@ fn live(
 #[track_caller]
 fn check(log: &Log, model: &Model, least: i64, context: &str) {
     let end = log.log_end_offset().0;
-    assert!((least..=model.end).contains(&end), "{context}: ends at {end}, not in {least}..={}", model.end);
-    let expected: BTreeMap<_, _> =
-        model.batches.range(..end).map(|(base, bytes)| (*base, bytes.clone())).collect();
+    assert!(
+        (least..=model.end).contains(&end),
+        "{context}: ends at {end}, not in {least}..={}",
+        model.end
+    );
+    let expected: BTreeMap<_, _> = model
+        .batches
+        .range(..end)
+        .map(|(base, bytes)| (*base, bytes.clone()))
+        .collect();
     let found = stored_batches(log);
-    assert_eq!(found.keys().collect::<Vec<_>>(), expected.keys().collect::<Vec<_>>(), "{context}");
+    assert_eq!(
+        found.keys().collect::<Vec<_>>(),
+        expected.keys().collect::<Vec<_>>(),
+        "{context}"
+    );
     assert_eq!(found, expected, "{context}");
     assert_eq!(active(log), producers(&expected), "{context}");
     for (base, bytes) in &expected {
@@ -139,11 +191,20 @@ fn check(log: &Log, model: &Model, least: i64, context: &str) {
             "{context}: epoch at {base}"
         );
     }
-    let newest =
-        expected.values().map(|bytes| records::BatchHeader::read(bytes).unwrap().max_timestamp).max();
-    assert_eq!(log.max_timestamp().unwrap().map(|found| found.timestamp), newest, "{context}");
+    let newest = expected
+        .values()
+        .map(|bytes| records::BatchHeader::read(bytes).unwrap().max_timestamp)
+        .max();
+    assert_eq!(
+        log.max_timestamp().unwrap().map(|found| found.timestamp),
+        newest,
+        "{context}"
+    );
     for timestamp in [0, 300, 700, 990] {
-        let found = log.offset_for_timestamp(timestamp).unwrap().map(|found| found.offset);
+        let found = log
+            .offset_for_timestamp(timestamp)
+            .unwrap()
+            .map(|found| found.offset);
         assert_eq!(
             found,
             first_at(&expected, log.log_start_offset(), timestamp),
@@ -160,9 +221,15 @@ fn after_a_loss_of_power_all_is_left_that_was_flushed() {
         let mut model = Model::default();
         for life in 0..4 {
             let (manager, log) = fresh(&fs, config());
-            assert_eq!(log.log_end_offset(), Offset(model.end), "seed {seed}, life {life}");
-            let mut sequences =
-                producers(&model.batches).into_iter().map(|(id, _, last)| (id, last + 1)).collect();
+            assert_eq!(
+                log.log_end_offset(),
+                Offset(model.end),
+                "seed {seed}, life {life}"
+            );
+            let mut sequences = producers(&model.batches)
+                .into_iter()
+                .map(|(id, _, last)| (id, last + 1))
+                .collect();
             for _ in 0..random.below(120) {
                 live(&mut random, &manager, &log, &mut model, &mut sequences);
             }
@@ -190,7 +257,10 @@ fn a_producer_can_send_lost_records_again() {
         log.roll(NOW).unwrap();
         drop((log, manager));
         let fs = fs.kill();
-        fs.plant(format!("{DIR}/recovery-point-offset-checkpoint"), b"0\n0\n".to_vec());
+        fs.plant(
+            format!("{DIR}/recovery-point-offset-checkpoint"),
+            b"0\n0\n".to_vec(),
+        );
         let first = "00000000000000000000.log";
         let mut half = content(&fs, first);
         half.truncate(half.len() / 2);
@@ -205,7 +275,11 @@ fn a_producer_can_send_lost_records_again() {
         }
         assert_eq!(active(&log), [(1, 0, 2)], "{had_flushed}");
         let again = append(&log, Batch::by(1, 0, 3, 1)).unwrap();
-        assert_eq!((again.first_offset, again.duplicate), (Offset(6), false), "{had_flushed}");
+        assert_eq!(
+            (again.first_offset, again.duplicate),
+            (Offset(6), false),
+            "{had_flushed}"
+        );
     }
 }
 
@@ -254,7 +328,12 @@ fn meanwhile(what: Meanwhile, log: &Log, model: &mut Model) {
 fn what_is_done_between_the_steps_of_a_flush_is_kept() {
     // Enough for some entries of the indexes, but not for a second segment.
     let (before, again) = (5, 2);
-    let things = [Meanwhile::Append(1), Meanwhile::Append(12), Meanwhile::Roll, Meanwhile::AppendAndRoll];
+    let things = [
+        Meanwhile::Append(1),
+        Meanwhile::Append(12),
+        Meanwhile::Roll,
+        Meanwhile::AppendAndRoll,
+    ];
     for what in things {
         for had_flushed in [false, true] {
             let mut steps = 0;
@@ -281,11 +360,19 @@ fn what_is_done_between_the_steps_of_a_flush_is_kept() {
                 for flushes in 1..=2 {
                     manager.checkpoint_recovery_points().unwrap();
                     let (_manager, after) = fresh(&fs.kill(), config());
-                    check(&after, &model, model.end, &format!("{context}, then {flushes} flushes"));
+                    check(
+                        &after,
+                        &model,
+                        model.end,
+                        &format!("{context}, then {flushes} flushes"),
+                    );
                     for seed in 0..cases(3) {
                         let (_manager, after) = fresh(&fs.crash(seed), config());
                         let context = format!("{context}, then {flushes} flushes and loss {seed}");
-                        let mut left = Model { flushed, ..model.clone() };
+                        let mut left = Model {
+                            flushed,
+                            ..model.clone()
+                        };
                         left.keep(&after, &context);
                         check(&after, &left, left.end, &context);
                     }
@@ -315,7 +402,10 @@ fn a_clean_shutdown_needs_no_recovery() {
         log.set_high_watermark(Offset(model.end / 2));
         let high_watermark = log.high_watermark();
         manager.shutdown(BrokerEpoch(17)).unwrap();
-        assert!(matches!(append(&log, Batch::default()), Err(Error::Closed(_))));
+        assert!(matches!(
+            append(&log, Batch::default()),
+            Err(Error::Closed(_))
+        ));
         drop((manager, log));
         let (manager, log) = fresh(&fs, config());
         check(&log, &model, model.end, &format!("seed {seed}"));
@@ -331,10 +421,20 @@ fn a_clean_shutdown_needs_no_recovery() {
 #[test]
 fn what_is_below_the_recovery_point_is_not_read() {
     let fs = MemoryFileSystem::new();
-    let config = LogConfig { segment_bytes: base::ByteCount(1 << 20), ..LogConfig::default() };
+    let config = LogConfig {
+        segment_bytes: base::ByteCount(1 << 20),
+        ..LogConfig::default()
+    };
     let (manager, log) = fresh(&fs, config);
     for i in 0..400 {
-        append(&log, Batch { value_bytes: 50_000, ..Batch::by(1, 0, i, 1) }).unwrap();
+        append(
+            &log,
+            Batch {
+                value_bytes: 50_000,
+                ..Batch::by(1, 0, i, 1)
+            },
+        )
+        .unwrap();
     }
     log.flush().unwrap();
     manager.checkpoint_recovery_points().unwrap();
@@ -343,9 +443,16 @@ fn what_is_below_the_recovery_point_is_not_read() {
 
     let after = fs.kill();
     let (_manager, log) = fresh(&after, config);
-    assert_eq!((log.log_end_offset(), log.size_in_bytes()), (Offset(401), size));
+    assert_eq!(
+        (log.log_end_offset(), log.size_in_bytes()),
+        (Offset(401), size)
+    );
     assert_eq!(log.active_producers()[0].last_sequence, 400);
-    assert!(after.bytes_read() < 200_000, "{} of {size} bytes were read", after.bytes_read());
+    assert!(
+        after.bytes_read() < 200_000,
+        "{} of {size} bytes were read",
+        after.bytes_read()
+    );
 }
 
 /// A log with something in every kind of file, as its files are after a kill.
@@ -355,12 +462,20 @@ fn rich() -> (MemoryFileSystem, Model) {
     let mut model = Model::default();
     let mut sequence = 0;
     for i in 0..60 {
-        let batch =
-            Batch { timestamp: i * 10, transactional: i % 7 == 3, ..Batch::by(5, 0, sequence, i % 3 + 1) };
+        let batch = Batch {
+            timestamp: i * 10,
+            transactional: i % 7 == 3,
+            ..Batch::by(5, 0, sequence, i % 3 + 1)
+        };
         sequence += (i % 3 + 1) as i32;
         let epoch = (i / 20) as i32;
-        let info = log.append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW)).unwrap();
-        model.batches.insert(info.first_offset.0, batch.stored(info.first_offset.0, epoch));
+        let info = log
+            .append_as_leader(Append::new(batch.bytes(), LeaderEpoch(epoch), NOW))
+            .unwrap();
+        model.batches.insert(
+            info.first_offset.0,
+            batch.stored(info.first_offset.0, epoch),
+        );
         if batch.transactional {
             let (base, bytes) = abort(&log, epoch);
             model.batches.insert(base, bytes);
@@ -380,13 +495,28 @@ fn rich() -> (MemoryFileSystem, Model) {
 
 fn abort(log: &Log, epoch: i32) -> (i64, Bytes) {
     use records::control::{EndTransactionMarker, Placement, end_transaction};
-    let marker = EndTransactionMarker { committed: false, coordinator_epoch: 0 };
-    let at =
-        |base_offset| Placement { base_offset, partition_leader_epoch: LeaderEpoch(epoch), timestamp: NOW };
-    let write =
-        |base_offset| end_transaction(at(base_offset), base::ProducerId(5), base::ProducerEpoch(0), marker);
+    let marker = EndTransactionMarker {
+        committed: false,
+        coordinator_epoch: 0,
+    };
+    let at = |base_offset| Placement {
+        base_offset,
+        partition_leader_epoch: LeaderEpoch(epoch),
+        timestamp: NOW,
+    };
+    let write = |base_offset| {
+        end_transaction(
+            at(base_offset),
+            base::ProducerId(5),
+            base::ProducerEpoch(0),
+            marker,
+        )
+    };
     let origin = mainstem_storage::AppendOrigin::Coordinator;
-    let append = Append { origin, ..Append::new(write(Offset(0)), LeaderEpoch(epoch), NOW) };
+    let append = Append {
+        origin,
+        ..Append::new(write(Offset(0)), LeaderEpoch(epoch), NOW)
+    };
     let offset = log.append_as_leader(append).unwrap().first_offset;
     (offset.0, write(offset))
 }
@@ -394,11 +524,17 @@ fn abort(log: &Log, epoch: i32) -> (i64, Bytes) {
 /// Reads whatever can be read and compares it; what is broken may be an error, but nothing may be wrong.
 fn serves_nothing_wrong(log: &Log, model: &Model, context: &str) {
     for at in log.log_start_offset().0..log.log_end_offset().0 {
-        let Ok(found) = read_from(log, at) else { continue };
+        let Ok(found) = read_from(log, at) else {
+            continue;
+        };
         for batch in Batches::new(found.chunks.concat().into()) {
             let batch = batch.unwrap();
             let base = batch.base_offset.0;
-            assert_eq!(model.batches.get(&base), Some(&batch.into_bytes()), "{context}: batch at {base}");
+            assert_eq!(
+                model.batches.get(&base),
+                Some(&batch.into_bytes()),
+                "{context}: batch at {base}"
+            );
         }
     }
 }
@@ -418,7 +554,9 @@ fn open_damaged(fs: &MemoryFileSystem, context: &str) -> Option<(LogManager, Arc
 /// The offsets that a checkpoint has for the partition.
 fn checkpointed(content: &[u8]) -> Vec<i64> {
     let text = String::from_utf8_lossy(content);
-    let offsets = text.lines().filter_map(|line| line.strip_prefix("orders 0 ")?.parse().ok());
+    let offsets = text
+        .lines()
+        .filter_map(|line| line.strip_prefix("orders 0 ")?.parse().ok());
     offsets.collect()
 }
 
@@ -427,13 +565,21 @@ fn torn_and_garbled_files_of_every_kind() {
     let (fs, model) = rich();
     let files = fs.files();
     assert!(
-        [".log", ".index", ".timeindex", ".txnindex", ".snapshot", "-checkpoint", ".properties"].iter().all(
-            |kind| {
-                files
-                    .iter()
-                    .any(|(path, content)| path.to_string_lossy().ends_with(kind) && !content.is_empty())
-            }
-        )
+        [
+            ".log",
+            ".index",
+            ".timeindex",
+            ".txnindex",
+            ".snapshot",
+            "-checkpoint",
+            ".properties"
+        ]
+        .iter()
+        .all(|kind| {
+            files.iter().any(|(path, content)| {
+                path.to_string_lossy().ends_with(kind) && !content.is_empty()
+            })
+        })
     );
     let mut random = Random(99);
     for case in 0..cases(700) {
@@ -450,7 +596,9 @@ fn torn_and_garbled_files_of_every_kind() {
                 "zeroed"
             }
             2 => {
-                damaged[kept..].iter_mut().for_each(|byte| *byte = random.next() as u8);
+                damaged[kept..]
+                    .iter_mut()
+                    .for_each(|byte| *byte = random.next() as u8);
                 "garbled"
             }
             _ => {
@@ -462,26 +610,39 @@ fn torn_and_garbled_files_of_every_kind() {
         let said = checkpointed(&damaged);
         let fs = fs.kill();
         fs.plant(path, damaged);
-        let Some((_manager, log)) = open_damaged(&fs, &context) else { continue };
+        let Some((_manager, log)) = open_damaged(&fs, &context) else {
+            continue;
+        };
         serves_nothing_wrong(&log, &model, &context);
         let is_log = path.extension().is_some_and(|kind| kind == "log");
         if !is_log {
             // No offset is given out twice, so a number that can be one is believed.
             let end = log.log_end_offset().0;
-            assert!(end == model.end || end > model.end && said.contains(&end), "{context}: {end}");
+            assert!(
+                end == model.end || end > model.end && said.contains(&end),
+                "{context}: {end}"
+            );
             assert_eq!(stored_batches(&log), model.batches, "{context}");
         }
         // Whatever happened, life goes on.
         let end = log.log_end_offset();
         let next = Append::new(Batch::default().bytes(), LeaderEpoch(9), NOW);
-        assert_eq!(log.append_as_leader(next).unwrap().first_offset, end, "{context}");
+        assert_eq!(
+            log.append_as_leader(next).unwrap().first_offset,
+            end,
+            "{context}"
+        );
     }
 }
 
 #[test]
 fn flipped_bits_in_files_of_every_kind() {
     let (fs, model) = rich();
-    let files: Vec<_> = fs.files().into_iter().filter(|(_, content)| !content.is_empty()).collect();
+    let files: Vec<_> = fs
+        .files()
+        .into_iter()
+        .filter(|(_, content)| !content.is_empty())
+        .collect();
     let mut random = Random(7);
     for case in 0..cases(700) {
         let (path, content) = &files[random.below(files.len() as u64) as usize];
@@ -491,14 +652,19 @@ fn flipped_bits_in_files_of_every_kind() {
         let context = format!("case {case}: bit {bit} of {}", path.display());
         let fs = fs.kill();
         fs.plant(path, damaged);
-        let Some((_manager, log)) = open_damaged(&fs, &context) else { continue };
+        let Some((_manager, log)) = open_damaged(&fs, &context) else {
+            continue;
+        };
         let name = path.to_string_lossy();
         // The leader epoch lies outside the CRC, as it must; the base offset is held to its neighbours.
         if !name.ends_with(".log") {
             serves_nothing_wrong(&log, &model, &context);
         }
         for timestamp in [0, 55, 300, 590] {
-            let found = log.offset_for_timestamp(timestamp).unwrap().map(|found| found.offset);
+            let found = log
+                .offset_for_timestamp(timestamp)
+                .unwrap()
+                .map(|found| found.offset);
             if !name.ends_with(".log") {
                 assert_eq!(
                     found,
@@ -508,7 +674,8 @@ fn flipped_bits_in_files_of_every_kind() {
             }
         }
         log.max_timestamp().unwrap();
-        log.aborted_transactions(Offset(0), Offset(model.end)).unwrap();
+        log.aborted_transactions(Offset(0), Offset(model.end))
+            .unwrap();
     }
 }
 
@@ -536,13 +703,21 @@ fn valid_front(bytes: &[u8]) -> usize {
 #[test]
 fn a_torn_tail_is_cut_exactly_after_the_last_valid_batch() {
     let fs = MemoryFileSystem::new();
-    let large = LogConfig { segment_bytes: base::ByteCount(1 << 20), ..config() };
+    let large = LogConfig {
+        segment_bytes: base::ByteCount(1 << 20),
+        ..config()
+    };
     let (_manager, log) = fresh(&fs, large);
     for i in 0..30 {
         append(&log, Batch::by(1, 0, i * 2, 2)).unwrap();
     }
     let path = file("00000000000000000000.log");
-    let whole = fs.files().into_iter().find(|(other, _)| *other == path).unwrap().1;
+    let whole = fs
+        .files()
+        .into_iter()
+        .find(|(other, _)| *other == path)
+        .unwrap()
+        .1;
     let batch_size = whole.len() / 30;
     let mut random = Random(1);
     for case in 0..cases(700) {
@@ -560,18 +735,42 @@ fn a_torn_tail_is_cut_exactly_after_the_last_valid_batch() {
         let fs = fs.kill();
         fs.plant(&path, bytes.clone());
         let (_manager, log) = fresh(&fs, large);
-        let left = fs.files().into_iter().find(|(other, _)| *other == path).unwrap().1;
+        let left = fs
+            .files()
+            .into_iter()
+            .find(|(other, _)| *other == path)
+            .unwrap()
+            .1;
         assert_eq!(left.len(), valid, "case {case}");
-        let end =
-            records::Batches::new(Bytes::from(left)).last().map_or(0, |batch| batch.unwrap().next_offset().0);
+        let end = records::Batches::new(Bytes::from(left))
+            .last()
+            .map_or(0, |batch| batch.unwrap().next_offset().0);
         // Batches behind a flipped bit are set aside, and their offsets are not given out again.
         let behind = case % 3 == 2 && log.log_end_offset() > Offset(end);
-        assert!(behind || log.log_end_offset() == Offset(end), "case {case}: {}", log.log_end_offset());
+        assert!(
+            behind || log.log_end_offset() == Offset(end),
+            "case {case}: {}",
+            log.log_end_offset()
+        );
         let set_aside = listing(&fs).iter().any(|name| name.ends_with(".set-aside"));
-        assert!(set_aside >= behind && (case % 3 == 2 || !set_aside), "case {case}");
-        let expected = if end == 0 { Vec::new() } else { vec![end as i32 - 1] };
-        let sequences: Vec<_> = log.active_producers().iter().map(|line| line.last_sequence).collect();
-        assert!(sequences == expected || case % 3 == 2, "case {case}: {sequences:?}");
+        assert!(
+            set_aside >= behind && (case % 3 == 2 || !set_aside),
+            "case {case}"
+        );
+        let expected = if end == 0 {
+            Vec::new()
+        } else {
+            vec![end as i32 - 1]
+        };
+        let sequences: Vec<_> = log
+            .active_producers()
+            .iter()
+            .map(|line| line.last_sequence)
+            .collect();
+        assert!(
+            sequences == expected || case % 3 == 2,
+            "case {case}: {sequences:?}"
+        );
     }
 }
 
@@ -587,12 +786,19 @@ fn segments_behind_a_gap_stay() {
         }
         let fs = fs.kill();
         let first = file("00000000000000000000.log");
-        let mut content = fs.files().into_iter().find(|(path, _)| *path == first).unwrap().1;
+        let mut content = fs
+            .files()
+            .into_iter()
+            .find(|(path, _)| *path == first)
+            .unwrap()
+            .1;
         let left = 3;
         content.truncate(left * Batch::default().bytes().len());
         fs.plant(&first, content);
         let (_manager, log) = fresh(&fs, config());
-        let names = listing(&fs).into_iter().filter(|name| name.ends_with(".log"));
+        let names = listing(&fs)
+            .into_iter()
+            .filter(|name| name.ends_with(".log"));
         let second: i64 = { names }.nth(1).unwrap()[..20].parse().unwrap();
         assert!(second > left as i64);
         assert_eq!(
@@ -613,21 +819,40 @@ fn kafkas_padded_indexes_are_understood() {
     manager.shutdown(BrokerEpoch(0)).unwrap();
     drop((manager, log));
     for (path, mut content) in fs.files() {
-        if path.extension().is_some_and(|kind| kind == "index" || kind == "timeindex") {
+        if path
+            .extension()
+            .is_some_and(|kind| kind == "index" || kind == "timeindex")
+        {
             // As Kafka leaves them when it is killed.
-            let entry = if path.extension().is_some_and(|kind| kind == "index") { 8 } else { 12 };
+            let entry = if path.extension().is_some_and(|kind| kind == "index") {
+                8
+            } else {
+                12
+            };
             content.resize((10 << 20) / entry * entry / 100, 0);
             fs.plant(path, content);
         }
     }
-    let (_manager, log) = fresh(&fs, LogConfig { segment_bytes: base::ByteCount(1000), ..config() });
+    let (_manager, log) = fresh(
+        &fs,
+        LogConfig {
+            segment_bytes: base::ByteCount(1000),
+            ..config()
+        },
+    );
     assert_eq!(log.log_end_offset(), end);
     for offset in 0..end.0 {
         assert_eq!(read_from(&log, offset).unwrap().base_offset, Offset(offset));
     }
-    assert_eq!(log.offset_for_timestamp(NOW).unwrap().unwrap().offset, Offset(0));
+    assert_eq!(
+        log.offset_for_timestamp(NOW).unwrap().unwrap().offset,
+        Offset(0)
+    );
     append_many(&log, 30);
-    assert_eq!(read_all(&log, 0).unwrap(), (0..end.0 + 30).collect::<Vec<_>>());
+    assert_eq!(
+        read_all(&log, 0).unwrap(),
+        (0..end.0 + 30).collect::<Vec<_>>()
+    );
 }
 
 #[test]
@@ -638,19 +863,23 @@ fn interrupted_compaction_is_finished_or_undone() {
     let segments = log.segment_count();
     manager.shutdown(BrokerEpoch(0)).unwrap();
     drop((manager, log));
-    let logs: Vec<_> = listing(&fs).into_iter().filter(|name| name.ends_with(".log")).collect();
+    let logs: Vec<_> = listing(&fs)
+        .into_iter()
+        .filter(|name| name.ends_with(".log"))
+        .collect();
     // The first two segments were compacted into one that has a single batch left.
     let kept = Batch::default().stored(3, 0);
     fs.plant(file("00000000000000000000.log.swap"), kept.to_vec());
-    fs.plant(file(&logs[2].replace(".log", ".log.cleaned")), vec![1, 2, 3]);
+    fs.plant(
+        file(&logs[2].replace(".log", ".log.cleaned")),
+        vec![1, 2, 3],
+    );
     fs.plant(file("00000000000000000000.index.deleted"), vec![1, 2, 3]);
     let (_manager, log) = fresh(&fs, config());
     assert_eq!(log.segment_count(), segments);
     assert_eq!(read_from(&log, 0).unwrap().base_offset, Offset(3));
     let left = listing(&fs);
-    assert!(
-        !left
-            .iter()
-            .any(|name| name.ends_with("swap") || name.ends_with("cleaned") || name.ends_with("deleted"))
-    );
+    assert!(!left.iter().any(|name| name.ends_with("swap")
+        || name.ends_with("cleaned")
+        || name.ends_with("deleted")));
 }

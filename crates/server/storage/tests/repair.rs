@@ -22,15 +22,30 @@ fn sample() -> (MemoryFileSystem, BTreeMap<i64, Bytes>, Facts) {
     let mut sequence = 0;
     for i in 0..60 {
         let epoch = LeaderEpoch((i / 20) as i32);
-        let batch = Batch { transactional: i % 5 == 3, ..Batch::by(5, 0, sequence, i % 3 + 1) };
+        let batch = Batch {
+            transactional: i % 5 == 3,
+            ..Batch::by(5, 0, sequence, i % 3 + 1)
+        };
         sequence += (i % 3 + 1) as i32;
-        log.append_as_leader(Append::new(batch.bytes(), epoch, NOW)).unwrap();
+        log.append_as_leader(Append::new(batch.bytes(), epoch, NOW))
+            .unwrap();
         if batch.transactional {
-            let at = Placement { base_offset: Offset(0), partition_leader_epoch: epoch, timestamp: NOW };
-            let marker = EndTransactionMarker { committed: i % 2 == 0, coordinator_epoch: 0 };
+            let at = Placement {
+                base_offset: Offset(0),
+                partition_leader_epoch: epoch,
+                timestamp: NOW,
+            };
+            let marker = EndTransactionMarker {
+                committed: i % 2 == 0,
+                coordinator_epoch: 0,
+            };
             let marker = end_transaction(at, ProducerId(5), ProducerEpoch(0), marker);
             let origin = AppendOrigin::Coordinator;
-            log.append_as_leader(Append { origin, ..Append::new(marker, epoch, NOW) }).unwrap();
+            log.append_as_leader(Append {
+                origin,
+                ..Append::new(marker, epoch, NOW)
+            })
+            .unwrap();
         }
         if i == 40 {
             log.flush().unwrap();
@@ -58,9 +73,17 @@ impl Facts {
         let aborted = log.aborted_transactions(Offset(0), end).unwrap();
         Self {
             end,
-            producers: producers.iter().map(|one| (one.producer_id.0, one.last_sequence)).collect(),
-            aborted: aborted.iter().map(|one| (one.first_offset, one.last_offset)).collect(),
-            epochs: (0..end.0).map(|offset| log.epoch_at(Offset(offset))).collect(),
+            producers: producers
+                .iter()
+                .map(|one| (one.producer_id.0, one.last_sequence))
+                .collect(),
+            aborted: aborted
+                .iter()
+                .map(|one| (one.first_offset, one.last_offset))
+                .collect(),
+            epochs: (0..end.0)
+                .map(|offset| log.epoch_at(Offset(offset)))
+                .collect(),
         }
     }
 }
@@ -88,8 +111,16 @@ fn stored(log: &Log) -> BTreeMap<i64, Bytes> {
 
 /// At most so many batches of the leader that end beyond an offset.
 fn fetch(leader: &BTreeMap<i64, Bytes>, from: Offset, count: usize) -> Bytes {
-    let at = leader.range(..=from.0).next_back().map_or(0, |(base, _)| *base);
-    leader.range(at..).take(count).flat_map(|(_, bytes)| bytes.iter().copied()).collect::<Vec<_>>().into()
+    let at = leader
+        .range(..=from.0)
+        .next_back()
+        .map_or(0, |(base, _)| *base);
+    leader
+        .range(at..)
+        .take(count)
+        .flat_map(|(_, bytes)| bytes.iter().copied())
+        .collect::<Vec<_>>()
+        .into()
 }
 
 /// Does what a follower does. Nothing that could be read is gone meanwhile. Returns how many gaps there were.
@@ -102,12 +133,18 @@ fn repair(log: &Log, leader: &BTreeMap<i64, Bytes>, random: &mut Random) -> usiz
             log.fill(gap, fetch(leader, gap.from, count), NOW).unwrap();
         }
         let now = stored(log);
-        assert!(readable.iter().all(|(base, bytes)| now.get(base) == Some(bytes)), "after {gap:?}");
+        assert!(
+            readable
+                .iter()
+                .all(|(base, bytes)| now.get(base) == Some(bytes)),
+            "after {gap:?}"
+        );
         readable = now;
     }
     let end = log.log_end_offset();
     if leader.range(end.0..).next().is_some() {
-        log.append_as_follower(fetch(leader, end, usize::MAX), NOW).unwrap();
+        log.append_as_follower(fetch(leader, end, usize::MAX), NOW)
+            .unwrap();
     }
     log.set_high_watermark(log.log_end_offset());
     gaps
@@ -120,11 +157,20 @@ fn doubtful_epochs(content: &[u8], hit: Range<usize>) -> Vec<i64> {
         headers.push((at, header));
         at += header.size_in_bytes();
     }
-    let epoch = |i: usize| headers.get(i).map(|(_, header)| header.partition_leader_epoch);
+    let epoch = |i: usize| {
+        headers
+            .get(i)
+            .map(|(_, header)| header.partition_leader_epoch)
+    };
     let is_hit = |at: usize| hit.start < at + 16 && at + 12 < hit.end;
     let is_certain = |i: usize| i > 0 && epoch(i - 1) == epoch(i + 1);
-    let doubtful = headers.iter().enumerate().filter(|(i, (at, _))| is_hit(*at) && !is_certain(*i));
-    doubtful.map(|(_, (_, header))| header.base_offset.0).collect()
+    let doubtful = headers
+        .iter()
+        .enumerate()
+        .filter(|(i, (at, _))| is_hit(*at) && !is_certain(*i));
+    doubtful
+        .map(|(_, (_, header))| header.base_offset.0)
+        .collect()
 }
 
 #[track_caller]
@@ -138,7 +184,9 @@ fn check(
     let mut found = stored(log);
     for base in doubtful_epochs {
         let (found, leader) = (found.get_mut(base).unwrap(), &leader[base]);
-        *found = [&found[..12], &leader[12..16], &found[16..]].concat().into();
+        *found = [&found[..12], &leader[12..16], &found[16..]]
+            .concat()
+            .into();
     }
     assert!(found == *leader, "{context}");
     assert_eq!(Facts::of(log), *facts, "{context}");
@@ -153,10 +201,16 @@ fn what_is_damaged_comes_back() {
         let context = format!("seed {seed}");
         let random = &mut Random(seed);
         // A loss of power takes what was not flushed, and only that.
-        let fs = if seed % 2 == 0 { fs.kill() } else { fs.crash(seed) };
+        let fs = if seed % 2 == 0 {
+            fs.kill()
+        } else {
+            fs.crash(seed)
+        };
         let manager = open(&fs, config());
         let log = create(&manager, config());
-        let names = listing(&fs).into_iter().filter(|name| name.ends_with(".log"));
+        let names = listing(&fs)
+            .into_iter()
+            .filter(|name| name.ends_with(".log"));
         let segments: Vec<_> = names.map(|name| (content(&fs, &name), name)).collect();
         let mut doubtful = BTreeSet::new();
         for _ in 0..random.below(4) {
@@ -165,7 +219,8 @@ fn what_is_damaged_comes_back() {
                 let file = fs.open(&file(name), Access::Existing).unwrap();
                 let at = random.below(content.len() as u64) as usize;
                 let bytes = vec![0xa5; 1 + random.below(30) as usize];
-                file.write_at(&[std::io::IoSlice::new(&bytes)], at as u64).unwrap();
+                file.write_at(&[std::io::IoSlice::new(&bytes)], at as u64)
+                    .unwrap();
                 doubtful.extend(doubtful_epochs(content, at..at + bytes.len()));
             }
         }
@@ -184,7 +239,13 @@ fn what_is_damaged_comes_back() {
         let fs = fs.kill();
         let manager = open(&fs, config());
         let log = create(&manager, config());
-        check(&log, &leader, &facts, &doubtful, &format!("{context}, after another start"));
+        check(
+            &log,
+            &leader,
+            &facts,
+            &doubtful,
+            &format!("{context}, after another start"),
+        );
     }
     assert!(gaps > 20, "{gaps} gaps are too few to show anything");
 }
@@ -193,7 +254,10 @@ fn what_is_damaged_comes_back() {
 #[test]
 fn a_gap_is_not_forgotten() {
     let fs = MemoryFileSystem::new();
-    let config = || LogConfig { segment_bytes: ByteCount::mib(1), ..config() };
+    let config = || LogConfig {
+        segment_bytes: ByteCount::mib(1),
+        ..config()
+    };
     let (manager, log) = fresh(&fs, config());
     append_many(&log, 20);
     log.set_high_watermark(Offset(20));
@@ -206,7 +270,10 @@ fn a_gap_is_not_forgotten() {
     half.truncate(half.len() / 2);
     fs.plant(file(name), half);
     let (manager, log) = fresh(&fs, config());
-    let gap = Gap { from: Offset(10), to: Offset(20) };
+    let gap = Gap {
+        from: Offset(10),
+        to: Offset(20),
+    };
     assert_eq!(log.first_gap().unwrap(), Some(gap));
     append_many(&log, 3);
     manager.shutdown(BrokerEpoch(1)).unwrap();
@@ -214,7 +281,8 @@ fn a_gap_is_not_forgotten() {
     let (_manager, log) = fresh(&fs, config());
     assert_eq!(log.first_gap().unwrap(), Some(gap));
     assert!(!log.end_before_gap(gap).unwrap(), "records follow");
-    log.fill(gap, fetch(&leader, gap.from, usize::MAX), NOW).unwrap();
+    log.fill(gap, fetch(&leader, gap.from, usize::MAX), NOW)
+        .unwrap();
     assert_eq!(read_all(&log, 0).unwrap(), (0..23).collect::<Vec<_>>());
     assert_eq!(log.first_gap().unwrap(), None);
     assert!(!listing(&fs).contains(&"missing-offsets".to_owned()));
@@ -238,7 +306,10 @@ fn a_gap_that_the_leader_has_too_is_none() {
     // What is damaged on its way is not taken.
     let mut damaged = fetch(&leader, gap.from, 1).to_vec();
     *damaged.last_mut().unwrap() ^= 1;
-    assert!(matches!(log.fill(gap, damaged.into(), NOW), Err(Error::InvalidBatch(_))));
+    assert!(matches!(
+        log.fill(gap, damaged.into(), NOW),
+        Err(Error::InvalidBatch(_))
+    ));
     assert_eq!(read_from(&log, 0).unwrap().base_offset, gap.to);
 }
 
@@ -247,7 +318,10 @@ fn a_gap_that_the_leader_has_too_is_none() {
 fn the_end_of_a_closed_segment_comes_back() {
     for keeps_next in [false, true] {
         let fs = MemoryFileSystem::new();
-        let config = || LogConfig { segment_bytes: ByteCount::mib(1), ..config() };
+        let config = || LogConfig {
+            segment_bytes: ByteCount::mib(1),
+            ..config()
+        };
         let (manager, log) = fresh(&fs, config());
         append_many(&log, 20);
         log.roll(NOW).unwrap();
@@ -256,7 +330,10 @@ fn the_end_of_a_closed_segment_comes_back() {
         drop((log, manager));
         let fs = fs.kill();
         // Nothing was flushed, as far as the next start can know.
-        fs.plant(format!("{DIR}/recovery-point-offset-checkpoint"), b"0\n0\n".to_vec());
+        fs.plant(
+            format!("{DIR}/recovery-point-offset-checkpoint"),
+            b"0\n0\n".to_vec(),
+        );
         let [first, next] = [0, 20].map(|base| format!("{base:020}.log"));
         let mut half = content(&fs, &first);
         half.truncate(half.len() / 2);
@@ -265,10 +342,20 @@ fn the_end_of_a_closed_segment_comes_back() {
             fs.plant(file(&next), Vec::new());
         }
         let (_manager, log) = fresh(&fs, config());
-        let gap = Gap { from: Offset(10), to: Offset(20) };
-        assert_eq!(log.first_gap().unwrap(), Some(gap), "with the next segment: {keeps_next}");
+        let gap = Gap {
+            from: Offset(10),
+            to: Offset(20),
+        };
+        assert_eq!(
+            log.first_gap().unwrap(),
+            Some(gap),
+            "with the next segment: {keeps_next}"
+        );
         repair(&log, &leader, &mut Random(1));
-        assert!(stored(&log) == leader, "with the next segment: {keeps_next}");
+        assert!(
+            stored(&log) == leader,
+            "with the next segment: {keeps_next}"
+        );
         assert_eq!(log.first_gap().unwrap(), None);
     }
 }

@@ -56,8 +56,15 @@ pub(crate) struct Scarce {
 impl FileSystem for Scarce {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn LogFile>> {
         let _descriptor = self.descriptors.take()?;
-        let (file, syncs) = (self.files.open(path, access)?, self.descriptors.syncs.clone());
-        Ok(Arc::new(ScarceFile { file, syncs, _descriptor }))
+        let (file, syncs) = (
+            self.files.open(path, access)?,
+            self.descriptors.syncs.clone(),
+        );
+        Ok(Arc::new(ScarceFile {
+            file,
+            syncs,
+            _descriptor,
+        }))
     }
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let _descriptor = self.descriptors.take()?;

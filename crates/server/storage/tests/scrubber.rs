@@ -18,7 +18,10 @@ fn pass(manager: &LogManager, now_ms: i64) -> ScrubCounts {
 }
 
 fn segments(fs: &MemoryFileSystem) -> Vec<String> {
-    listing(fs).into_iter().filter(|name| name.ends_with(".log")).collect()
+    listing(fs)
+        .into_iter()
+        .filter(|name| name.ends_with(".log"))
+        .collect()
 }
 
 #[test]
@@ -38,11 +41,26 @@ fn each_damaged_batch_is_found_once() {
             bytes[batch * size + byte] ^= 4;
             overwrite(&fs, &name, &bytes);
             let from = Offset(base + batch as i64);
-            assert_eq!(pass(&manager, NOW).damaged_places, 1, "byte {byte} at {from}");
-            assert_eq!(log.first_gap().unwrap(), Some(Gap { from, to: from.next() }), "byte {byte}");
+            assert_eq!(
+                pass(&manager, NOW).damaged_places,
+                1,
+                "byte {byte} at {from}"
+            );
+            assert_eq!(
+                log.first_gap().unwrap(),
+                Some(Gap {
+                    from,
+                    to: from.next()
+                }),
+                "byte {byte}"
+            );
             assert_eq!(log.damage().first_damaged_offset, Some(from), "byte {byte}");
             let again = pass(&manager, NOW + 3_600_000);
-            assert_eq!((again.passes, again.damaged_places), (2, 1), "byte {byte} at {from}");
+            assert_eq!(
+                (again.passes, again.damaged_places),
+                (2, 1),
+                "byte {byte} at {from}"
+            );
         }
     }
 }
@@ -53,7 +71,10 @@ fn a_pass_waits_for_its_interval_and_goes_on_after_a_restart() {
     let (manager, log) = fresh(&fs, config());
     append_many(&log, 60);
     let whole = pass(&manager, NOW);
-    assert!(whole.bytes >= log.size_in_bytes() && whole.damaged_places == 0, "{whole:?}");
+    assert!(
+        whole.bytes >= log.size_in_bytes() && whole.damaged_places == 0,
+        "{whole:?}"
+    );
     assert_eq!(manager.scrub(200, HOUR, NOW + 3_599_999), None);
     while manager.scrub_totals().bytes < whole.bytes * 3 / 2 {
         manager.scrub(200, HOUR, NOW + 3_600_000).unwrap();
@@ -64,7 +85,10 @@ fn a_pass_waits_for_its_interval_and_goes_on_after_a_restart() {
     let (manager, _log) = fresh(&fs, config());
     assert_eq!(manager.last_scrubs(), [(DIR.into(), NOW)]);
     let rest = pass(&manager, NOW + 1).bytes;
-    assert!(rest > 0 && begun + rest < whole.bytes * 5 / 4, "{begun} and {rest} of {whole:?}");
+    assert!(
+        rest > 0 && begun + rest < whole.bytes * 5 / 4,
+        "{begun} and {rest} of {whole:?}"
+    );
     assert_eq!(manager.last_scrubs(), [(DIR.into(), NOW + 1)]);
 }
 
@@ -82,7 +106,10 @@ fn a_pass_ends_while_the_log_changes() {
         append_many(&log, 5);
         match step {
             2 => assert!(log.truncate_to(Offset(45)).unwrap()),
-            3 => assert_eq!(log.increment_log_start_offset(Offset(30)).unwrap(), Offset(30)),
+            3 => assert_eq!(
+                log.increment_log_start_offset(Offset(30)).unwrap(),
+                Offset(30)
+            ),
             4 => assert!(manager.apply_retention(NOW) > 0),
             _ => {}
         }
@@ -140,8 +167,22 @@ fn cached() -> (LogManager, MemoryFileSystem, MemoryFileSystem) {
     append_many(&log, 30);
     manager.shutdown(BrokerEpoch(1)).unwrap();
     let disk = cache.kill();
-    let file_system = Arc::new(Cached { cache: cache.clone(), disk: disk.clone() });
-    (try_open(StorageOptions { file_system, ..options(&cache) }, config()).unwrap(), cache, disk)
+    let file_system = Arc::new(Cached {
+        cache: cache.clone(),
+        disk: disk.clone(),
+    });
+    (
+        try_open(
+            StorageOptions {
+                file_system,
+                ..options(&cache)
+            },
+            config(),
+        )
+        .unwrap(),
+        cache,
+        disk,
+    )
 }
 
 #[test]
@@ -153,7 +194,12 @@ fn what_only_the_disk_has_lost_is_written_again() {
     let syncs = cache.syncs();
     assert_eq!(manager.scrub(200, HOUR, NOW).unwrap().damaged_places, 1);
     assert_eq!(cache.syncs(), syncs + 1);
-    assert_eq!(read_all(&manager.get(&partition()).unwrap(), 0).unwrap().len(), 30);
+    assert_eq!(
+        read_all(&manager.get(&partition()).unwrap(), 0)
+            .unwrap()
+            .len(),
+        30
+    );
 }
 
 #[test]
@@ -161,7 +207,10 @@ fn a_sector_that_cannot_be_read_takes_no_directory_offline() {
     let (manager, _cache, disk) = cached();
     disk.inject(fault(Operation::Read, FIRST, Failure::System(5)));
     let counts = pass(&manager, NOW);
-    assert_eq!((counts.read_errors, counts.damaged_places, counts.passes), (1, 0, 1));
+    assert_eq!(
+        (counts.read_errors, counts.damaged_places, counts.passes),
+        (1, 0, 1)
+    );
     assert!(!manager.describe()[0].offline);
 }
 
@@ -169,7 +218,13 @@ fn a_sector_that_cannot_be_read_takes_no_directory_offline() {
 fn large_batches_are_read_once() {
     let fs = MemoryFileSystem::new();
     let (manager, log) = fresh(&fs, mainstem_storage::LogConfig::default());
-    append_all(&log, &[Batch { value_bytes: 300_000, ..Batch::default() }; 8]);
+    append_all(
+        &log,
+        &[Batch {
+            value_bytes: 300_000,
+            ..Batch::default()
+        }; 8],
+    );
     assert_eq!(pass(&manager, NOW).bytes, log.size_in_bytes());
 }
 
@@ -184,6 +239,9 @@ fn a_changed_offset_is_corrected_wherever_a_piece_begins() {
         bytes[batch * Batch::default().bytes().len() + 7] ^= 1;
         overwrite(&fs, FIRST, &bytes);
         assert_eq!(pass(&manager, NOW).damaged_places, 1, "batch {batch}");
-        assert!(content(&fs, FIRST) == whole && !log.has_gap(), "batch {batch}");
+        assert!(
+            content(&fs, FIRST) == whole && !log.has_gap(),
+            "batch {batch}"
+        );
     }
 }

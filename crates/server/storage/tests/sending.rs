@@ -2,7 +2,8 @@
 use crate::support::*;
 use base::{ByteCount, Offset};
 use mainstem_storage::{
-    Error, FileRecords, Log, LogManager, Read, ReadAhead, ReadAheadStep, RecordLocation, StorageOptions,
+    Error, FileRecords, Log, LogManager, Read, ReadAhead, ReadAheadStep, RecordLocation,
+    StorageOptions,
     fs::{Access, FileSystem, MemoryFileSystem, cached_only},
 };
 use records::BatchHeader;
@@ -21,12 +22,22 @@ fn filled(fs: &MemoryFileSystem) -> (LogManager, Arc<Log>) {
 }
 
 fn filled_with(options: StorageOptions) -> (LogManager, Arc<Log>) {
-    let options = StorageOptions { tail_cache: ByteCount(0), ..options };
+    let options = StorageOptions {
+        tail_cache: ByteCount(0),
+        ..options
+    };
     let manager = try_open(options, config()).unwrap();
     let log = create(&manager, config());
     for i in 0..40 {
-        append(&log, Batch { records: i % 3 + 1, value_bytes: 20 * (i as usize % 5), ..Batch::default() })
-            .unwrap();
+        append(
+            &log,
+            Batch {
+                records: i % 3 + 1,
+                value_bytes: 20 * (i as usize % 5),
+                ..Batch::default()
+            },
+        )
+        .unwrap();
     }
     log.set_high_watermark(log.log_end_offset());
     assert!(log.segment_count() > 3);
@@ -34,7 +45,12 @@ fn filled_with(options: StorageOptions) -> (LogManager, Arc<Log>) {
 }
 
 fn all_from(offset: i64) -> Read {
-    Read { from: Offset(offset), max_bytes: 1 << 20, upper_bound: Offset::MAX, min_one_batch: true }
+    Read {
+        from: Offset(offset),
+        max_bytes: 1 << 20,
+        upper_bound: Offset::MAX,
+        min_one_batch: true,
+    }
 }
 
 #[track_caller]
@@ -48,10 +64,14 @@ fn find(log: &Log, offset: i64) -> FileRecords {
 /// Base offset, offset after the last, and the bytes.
 fn found(found: RecordLocation) -> (Offset, Offset, Vec<u8>) {
     match found {
-        RecordLocation::Memory(found) => (found.base_offset, found.next_offset, found.chunks.concat()),
-        RecordLocation::File(records) => {
-            (records.base_offset(), records.next_offset(), records.read_all().unwrap().to_vec())
+        RecordLocation::Memory(found) => {
+            (found.base_offset, found.next_offset, found.chunks.concat())
         }
+        RecordLocation::File(records) => (
+            records.base_offset(),
+            records.next_offset(),
+            records.read_all().unwrap().to_vec(),
+        ),
     }
 }
 
@@ -71,7 +91,11 @@ fn finds_what_reading_returns() {
                     };
                     let expected = found(RecordLocation::Memory(log.read(read).unwrap()));
                     assert_eq!(found(log.find(read).unwrap()), expected, "{read:?}");
-                    assert_eq!(found(log.find_in_files(read).unwrap()), expected, "{read:?}");
+                    assert_eq!(
+                        found(log.find_in_files(read).unwrap()),
+                        expected,
+                        "{read:?}"
+                    );
                 }
             }
         }
@@ -81,12 +105,22 @@ fn finds_what_reading_returns() {
 #[test]
 fn finding_costs_the_same_however_much_it_is() {
     let fs = MemoryFileSystem::new();
-    let options = StorageOptions { tail_cache: ByteCount(0), ..options(&fs) };
+    let options = StorageOptions {
+        tail_cache: ByteCount(0),
+        ..options(&fs)
+    };
     let config = mainstem_storage::LogConfig::default();
     let manager = try_open(options, config).unwrap();
     let log = create(&manager, config);
     for _ in 0..1000 {
-        append(&log, Batch { value_bytes: 3000, ..Batch::default() }).unwrap();
+        append(
+            &log,
+            Batch {
+                value_bytes: 3000,
+                ..Batch::default()
+            },
+        )
+        .unwrap();
     }
     for _ in 0..2 {
         let before = fs.bytes_read();
@@ -103,7 +137,10 @@ fn what_was_found_survives_its_segment_and_its_log() {
     let (manager, log) = filled(&MemoryFileSystem::new());
     let expected = found(log.find(all_from(0)).unwrap());
     let (first, second) = (find(&log, 0), find(&log, 0));
-    log.set_config(mainstem_storage::LogConfig { retention_ms: Some(Duration::ZERO), ..config() });
+    log.set_config(mainstem_storage::LogConfig {
+        retention_ms: Some(Duration::ZERO),
+        ..config()
+    });
     assert!(log.delete_old_segments(2 * NOW).unwrap() > 2);
     manager.maintain(2 * NOW);
     assert_eq!(found(RecordLocation::File(first)), expected);
@@ -124,7 +161,10 @@ fn a_truncation_ends_the_sending() {
         records.read(&mut [0; 100]).unwrap();
         truncate(&log);
         append_many(&log, 20);
-        assert!(matches!(records.read(&mut [0; 100]), Err(Error::OffsetOutOfRange { .. })));
+        assert!(matches!(
+            records.read(&mut [0; 100]),
+            Err(Error::OffsetOutOfRange { .. })
+        ));
         assert!(found(log.find(all_from(0)).unwrap()).2.len() > 100);
     }
 }
@@ -143,7 +183,10 @@ fn damage_is_met_once_and_then_told() {
     assert!(
         matches!(find(&log, 0).read_all(), Err(Error::Corrupt { position, .. }) if position == at as u64)
     );
-    assert_eq!(found(log.find(all_from(0)).unwrap()), (Offset(0), Offset(1), whole[..at].to_vec()));
+    assert_eq!(
+        found(log.find(all_from(0)).unwrap()),
+        (Offset(0), Offset(1), whole[..at].to_vec())
+    );
     assert!(matches!(log.find(all_from(1)), Err(Error::Corrupt { .. })));
     assert_eq!(find(&log, 3).base_offset(), Offset(3));
 }
@@ -156,9 +199,15 @@ fn what_a_file_that_was_cut_has_lost_is_damage() {
     };
     // The second batch holds offsets 1 and 2. It loses a part of its header, its records, or all.
     let second = BatchHeader::read(&whole).unwrap().size_in_bytes();
-    for (cut, verify_crc_on_read) in [0, 10, 70].into_iter().flat_map(|cut| [(cut, true), (cut, false)]) {
+    for (cut, verify_crc_on_read) in [0, 10, 70]
+        .into_iter()
+        .flat_map(|cut| [(cut, true), (cut, false)])
+    {
         let fs = MemoryFileSystem::new();
-        let (_manager, log) = filled_with(StorageOptions { verify_crc_on_read, ..options(&fs) });
+        let (_manager, log) = filled_with(StorageOptions {
+            verify_crc_on_read,
+            ..options(&fs)
+        });
         let (first, other) = (find(&log, 0), find(&log, 0));
         let file = fs.open(&file(FIRST), Access::Existing).unwrap();
         file.set_len((second + cut) as u64).unwrap();
@@ -170,29 +219,59 @@ fn what_a_file_that_was_cut_has_lost_is_damage() {
             );
         }
         let before = found(log.find(all_from(0)).unwrap());
-        assert_eq!(before, (Offset(0), Offset(1), whole[..second].to_vec()), "{cut}");
+        assert_eq!(
+            before,
+            (Offset(0), Offset(1), whole[..second].to_vec()),
+            "{cut}"
+        );
         for offset in [1, 3] {
-            assert!(matches!(log.find(all_from(offset)), Err(Error::Corrupt { .. })), "{cut}: {offset}");
-            assert!(matches!(read_from(&log, offset), Err(Error::Corrupt { .. })), "{cut}: {offset}");
+            assert!(
+                matches!(log.find(all_from(offset)), Err(Error::Corrupt { .. })),
+                "{cut}: {offset}"
+            );
+            assert!(
+                matches!(read_from(&log, offset), Err(Error::Corrupt { .. })),
+                "{cut}: {offset}"
+            );
         }
         let next = log.offset_after_damage(Offset(1)).unwrap();
-        assert_eq!(find(&log, next.0).base_offset(), next, "{cut}: the next segment is whole");
+        assert_eq!(
+            find(&log, next.0).base_offset(),
+            next,
+            "{cut}: the next segment is whole"
+        );
     }
 }
 
 #[test]
 fn a_damaged_length_is_not_promised() {
     let fs = MemoryFileSystem::new();
-    let config = mainstem_storage::LogConfig { segment_bytes: ByteCount(1 << 20), ..config() };
-    let manager = try_open(StorageOptions { tail_cache: ByteCount(0), ..options(&fs) }, config).unwrap();
+    let config = mainstem_storage::LogConfig {
+        segment_bytes: ByteCount(1 << 20),
+        ..config()
+    };
+    let manager = try_open(
+        StorageOptions {
+            tail_cache: ByteCount(0),
+            ..options(&fs)
+        },
+        config,
+    )
+    .unwrap();
     let log = create(&manager, config);
     append_many(&log, 40);
     let mut bytes = content(&fs, FIRST);
     // A kilobyte more, which still ends within the segment.
     bytes[10] ^= 4;
     overwrite(&fs, FIRST, &bytes);
-    let found = log.find(Read { max_bytes: 100, ..all_from(0) });
-    assert!(matches!(found, Err(Error::Corrupt { position: 0, .. })), "{found:?}");
+    let found = log.find(Read {
+        max_bytes: 100,
+        ..all_from(0)
+    });
+    assert!(
+        matches!(found, Err(Error::Corrupt { position: 0, .. })),
+        "{found:?}"
+    );
     assert_eq!(find(&log, 1).base_offset(), Offset(1));
 }
 
@@ -218,10 +297,25 @@ fn who_must_not_wait_finds_nothing_on_a_cold_disk_and_breaks_nothing() {
 /// A log with one batch of ten records, which is more than a socket takes at once.
 fn with_long_batch(fs: &MemoryFileSystem) -> (LogManager, Arc<Log>) {
     let config = mainstem_storage::LogConfig::default();
-    let manager = try_open(StorageOptions { tail_cache: ByteCount(0), ..options(fs) }, config).unwrap();
+    let manager = try_open(
+        StorageOptions {
+            tail_cache: ByteCount(0),
+            ..options(fs)
+        },
+        config,
+    )
+    .unwrap();
     let log = create(&manager, config);
     if log.log_end_offset() == Offset(0) {
-        append(&log, Batch { records: 10, value_bytes: 100_000, ..Batch::default() }).unwrap();
+        append(
+            &log,
+            Batch {
+                records: 10,
+                value_bytes: 100_000,
+                ..Batch::default()
+            },
+        )
+        .unwrap();
     }
     (manager, log)
 }
@@ -238,7 +332,10 @@ fn send_piece(records: &mut FileRecords) -> Option<Vec<u8>> {
     rustix::net::sockopt::set_socket_send_buffer_size(&socket, 100_000).unwrap();
     let mut sent = vec![0; records.send(socket.as_fd()).unwrap()?];
     if !records.is_empty() {
-        assert_eq!(records.send(socket.as_fd()).unwrap_err().kind(), ErrorKind::WouldBlock);
+        assert_eq!(
+            records.send(socket.as_fd()).unwrap_err().kind(),
+            ErrorKind::WouldBlock
+        );
     }
     peer.read_exact(&mut sent).unwrap();
     Some(sent)
@@ -263,7 +360,11 @@ fn only_what_this_process_has_appended_or_read_is_sent_without_a_check() {
     find_cached(&log).read_all().unwrap();
     assert_eq!(send_all(&log), Some(true));
     find(&log, 0);
-    assert_eq!(send_all(&log), None, "somebody has had to wait for the disk");
+    assert_eq!(
+        send_all(&log),
+        None,
+        "somebody has had to wait for the disk"
+    );
 }
 
 #[test]
@@ -271,7 +372,8 @@ fn what_has_left_the_cache_is_checked_again_even_within_a_batch() {
     for is_damaged in [false, true] {
         let fs = MemoryFileSystem::new();
         let (_manager, log) = with_long_batch(&fs);
-        let (mut records, mut other, mut bytes) = (find_cached(&log), find_cached(&log), content(&fs, FIRST));
+        let (mut records, mut other, mut bytes) =
+            (find_cached(&log), find_cached(&log), content(&fs, FIRST));
         let front = send_piece(&mut records).unwrap();
         fs.set_cold(true);
         bytes[900_000] ^= u8::from(is_damaged);
@@ -279,11 +381,18 @@ fn what_has_left_the_cache_is_checked_again_even_within_a_batch() {
         assert_eq!(send_piece(&mut records), None);
         assert!(cached_only(|| records.read(&mut [0; 100])).is_none());
         fs.set_cold(false);
-        assert_eq!(send_piece(&mut other), None, "what is cached now is from the disk");
+        assert_eq!(
+            send_piece(&mut other),
+            None,
+            "what is cached now is from the disk"
+        );
         match records.read_all() {
             Ok(rest) => assert!(!is_damaged && [&front, &rest[..]].concat() == bytes),
             Err(error) => {
-                assert!(is_damaged && matches!(error, Error::Corrupt { position: 0, .. }), "{error}");
+                assert!(
+                    is_damaged && matches!(error, Error::Corrupt { position: 0, .. }),
+                    "{error}"
+                );
             }
         }
     }
@@ -313,11 +422,26 @@ impl ColdReader {
     const BATCHES: usize = 60;
 
     fn new(fs: &MemoryFileSystem) -> Self {
-        let config = mainstem_storage::LogConfig { segment_bytes: ByteCount(1 << 20), ..config() };
-        let manager = try_open(StorageOptions { tail_cache: ByteCount(0), ..options(fs) }, config).unwrap();
+        let config = mainstem_storage::LogConfig {
+            segment_bytes: ByteCount(1 << 20),
+            ..config()
+        };
+        let manager = try_open(
+            StorageOptions {
+                tail_cache: ByteCount(0),
+                ..options(fs)
+            },
+            config,
+        )
+        .unwrap();
         let log = create(&manager, config);
         append_many(&log, Self::BATCHES);
-        Self { log, read_ahead: ReadAhead::default(), offset: Offset(0), _manager: manager }
+        Self {
+            log,
+            read_ahead: ReadAhead::default(),
+            offset: Offset(0),
+            _manager: manager,
+        }
     }
 
     fn batch_bytes() -> usize {
@@ -325,9 +449,20 @@ impl ColdReader {
     }
 
     fn fetch(&mut self, max_ahead: usize) -> Result<(FileRecords, Vec<ReadAheadStep>), Error> {
-        let find = || self.log.find(Read { max_bytes: 3 * Self::batch_bytes(), ..all_from(self.offset.0) });
-        let found = if self.offset == Offset(0) { find() } else { cached_only(find).unwrap() };
-        let RecordLocation::File(records) = found? else { panic!("nothing at {}", self.offset) };
+        let find = || {
+            self.log.find(Read {
+                max_bytes: 3 * Self::batch_bytes(),
+                ..all_from(self.offset.0)
+            })
+        };
+        let found = if self.offset == Offset(0) {
+            find()
+        } else {
+            cached_only(find).unwrap()
+        };
+        let RecordLocation::File(records) = found? else {
+            panic!("nothing at {}", self.offset)
+        };
         self.offset = records.next_offset();
         let steps = self.read_ahead.advance([&records].into_iter(), max_ahead);
         Ok((records, steps))
@@ -337,7 +472,9 @@ impl ColdReader {
     fn sent_unread(&mut self) -> Vec<u8> {
         let mut sent = Vec::new();
         for response in 0..Self::BATCHES / 3 {
-            let Ok((mut records, steps)) = self.fetch(usize::MAX) else { break };
+            let Ok((mut records, steps)) = self.fetch(usize::MAX) else {
+                break;
+            };
             steps.into_iter().for_each(ReadAheadStep::run);
             match send_piece(&mut records) {
                 Some(piece) => sent.extend(piece),
@@ -352,7 +489,10 @@ impl ColdReader {
 #[test]
 fn what_is_read_ahead_of_a_cold_reader_is_sent_without_another_check() {
     let fs = MemoryFileSystem::new();
-    assert_eq!(ColdReader::new(&fs).sent_unread(), content(&fs, FIRST)[6 * ColdReader::batch_bytes()..]);
+    assert_eq!(
+        ColdReader::new(&fs).sent_unread(),
+        content(&fs, FIRST)[6 * ColdReader::batch_bytes()..]
+    );
 }
 
 #[test]
@@ -361,8 +501,17 @@ fn reading_ahead_lets_no_damage_pass() {
     // The first step reads batches 6 to 29.
     for batch in [6, 7, 16, 29, 30] {
         // Base offset, length, leader epoch, magic, CRC, and a record.
-        for (at, flip) in [(7, 2), (7, 4), (6, 1), (11, 1), (8, 1), (15, 1), (16, 1), (17, 1), (size - 2, 1)]
-        {
+        for (at, flip) in [
+            (7, 2),
+            (7, 4),
+            (6, 1),
+            (11, 1),
+            (8, 1),
+            (15, 1),
+            (16, 1),
+            (17, 1),
+            (size - 2, 1),
+        ] {
             let fs = MemoryFileSystem::new();
             let mut reader = ColdReader::new(&fs);
             let mut bytes = content(&fs, FIRST);
@@ -383,7 +532,10 @@ fn reading_ahead_checks_again_what_it_may_bring_from_the_disk() {
     find_cached(&reader.log).read_all().unwrap();
     let (_, steps) = reader.fetch(usize::MAX).unwrap();
     steps.into_iter().for_each(ReadAheadStep::run);
-    assert_eq!(send_piece(&mut cached_only(|| find(&reader.log, 40)).unwrap()), None);
+    assert_eq!(
+        send_piece(&mut cached_only(|| find(&reader.log, 40)).unwrap()),
+        None
+    );
 }
 
 #[test]
@@ -391,12 +543,23 @@ fn it_is_read_ahead_only_for_a_reader_that_goes_on_and_within_its_limit() {
     let mut reader = ColdReader::new(&MemoryFileSystem::new());
     let mut steps = |offset, max_ahead| {
         reader.offset = Offset(offset);
-        (reader.fetch(max_ahead).unwrap().1.len(), reader.read_ahead.is_behind())
+        (
+            reader.fetch(max_ahead).unwrap().1.len(),
+            reader.read_ahead.is_behind(),
+        )
     };
     assert_eq!(steps(0, usize::MAX), (0, false), "the first response");
-    assert_eq!(steps(3, 5 * ColdReader::batch_bytes()), (0, false), "no room for two responses");
+    assert_eq!(
+        steps(3, 5 * ColdReader::batch_bytes()),
+        (0, false),
+        "no room for two responses"
+    );
     assert_eq!(steps(6, usize::MAX), (1, true));
     assert_eq!(steps(9, usize::MAX), (1, true), "the last step was not run");
     assert_eq!(steps(30, usize::MAX), (0, false), "a seek");
-    assert_eq!(steps(33, usize::MAX), (0, false), "it has not missed the cache since");
+    assert_eq!(
+        steps(33, usize::MAX),
+        (0, false),
+        "it has not missed the cache since"
+    );
 }

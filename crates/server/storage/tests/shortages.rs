@@ -15,7 +15,10 @@ use std::{
 };
 
 fn scarce(files: &MemoryFileSystem, descriptors: &Descriptors) -> StorageOptions {
-    let file_system = Scarce { files: files.clone(), descriptors: descriptors.clone() };
+    let file_system = Scarce {
+        files: files.clone(),
+        descriptors: descriptors.clone(),
+    };
     // No reader is served from memory, and the cache of open files believes that there are enough.
     StorageOptions {
         file_system: Arc::new(file_system),
@@ -28,7 +31,15 @@ fn scarce(files: &MemoryFileSystem, descriptors: &Descriptors) -> StorageOptions
 fn create_at(manager: &LogManager, index: i32, config: LogConfig) -> Result<Arc<Log>, Error> {
     let partition = TopicPartition::new("t", index);
     let topic_id = Some(TopicId(uuid::Uuid::from_u128(7)));
-    manager.get_or_create(CreateLog { partition, topic_id, config, directory: None }, NOW)
+    manager.get_or_create(
+        CreateLog {
+            partition,
+            topic_id,
+            config,
+            directory: None,
+        },
+        NOW,
+    )
 }
 
 fn is_refused<T>(result: &Result<T, Error>) -> bool {
@@ -74,13 +85,19 @@ fn there_may_be_more_partitions_than_descriptors() {
 #[test]
 fn without_any_descriptor_requests_are_refused_and_the_directory_stays() {
     let (files, descriptors) = (MemoryFileSystem::new(), Descriptors::limited_to(100));
-    let config = LogConfig { durability: Durability::Flush, ..config() };
+    let config = LogConfig {
+        durability: Durability::Flush,
+        ..config()
+    };
     let manager = try_open(scarce(&files, &descriptors), config).unwrap();
     let log = create_at(&manager, 0, config).unwrap();
     append_many(&log, 3);
     let wait_for_flush = || {
         let (done, outcome) = mpsc::channel();
-        log.request_flush(log.log_end_offset(), Box::new(move |result| done.send(result).unwrap()));
+        log.request_flush(
+            log.log_end_offset(),
+            Box::new(move |result| done.send(result).unwrap()),
+        );
         outcome.recv_timeout(Duration::from_secs(60)).unwrap()
     };
     // Connections have taken them all.
@@ -147,7 +164,10 @@ fn what_was_acknowledged_survives_every_shortage() {
                         continue;
                     }
                 };
-                end(index, append(&log, Batch::default()).map(|info| info.last_offset.0 + 1));
+                end(
+                    index,
+                    append(&log, Batch::default()).map(|info| info.last_offset.0 + 1),
+                );
                 if random.below(4) == 0 {
                     end(index, log.flush().map(|()| 0));
                 }
@@ -171,8 +191,14 @@ fn what_was_acknowledged_survives_every_shortage() {
         assert!(refused > 0, "seed {seed}");
         let manager = open(&files, config());
         for (index, end) in acknowledged.iter().enumerate() {
-            let log = manager.get(&TopicPartition::new("t", index as i32)).unwrap();
-            assert_eq!(log.log_end_offset().0, *end, "seed {seed}, partition {index}");
+            let log = manager
+                .get(&TopicPartition::new("t", index as i32))
+                .unwrap();
+            assert_eq!(
+                log.log_end_offset().0,
+                *end,
+                "seed {seed}, partition {index}"
+            );
             assert_eq!(read_all(&log, 0).unwrap(), (0..*end).collect::<Vec<_>>());
         }
     }

@@ -12,9 +12,19 @@ use std::sync::{Arc, atomic::Ordering::SeqCst};
 
 const TOPIC: TopicId = TopicId(uuid::Uuid::from_u128(7));
 
-fn create_as(manager: &LogManager, topic: &str, index: i32, topic_id: TopicId) -> Result<Arc<Log>, Error> {
+fn create_as(
+    manager: &LogManager,
+    topic: &str,
+    index: i32,
+    topic_id: TopicId,
+) -> Result<Arc<Log>, Error> {
     let partition = TopicPartition::new(topic, index);
-    let create = CreateLog { partition, topic_id: Some(topic_id), config: config(), directory: None };
+    let create = CreateLog {
+        partition,
+        topic_id: Some(topic_id),
+        config: config(),
+        directory: None,
+    };
     manager.get_or_create(create, NOW)
 }
 
@@ -22,15 +32,30 @@ fn create_as(manager: &LogManager, topic: &str, index: i32, topic_id: TopicId) -
 fn counted(files: &MemoryFileSystem, config: LogConfig) -> (LogManager, impl Fn() -> usize) {
     let descriptors = Descriptors::limited_to(1000);
     let syncs = descriptors.syncs.clone();
-    let file_system = Arc::new(Scarce { files: files.clone(), descriptors });
-    let manager = try_open(StorageOptions { file_system, ..options(files) }, config).unwrap();
+    let file_system = Arc::new(Scarce {
+        files: files.clone(),
+        descriptors,
+    });
+    let manager = try_open(
+        StorageOptions {
+            file_system,
+            ..options(files)
+        },
+        config,
+    )
+    .unwrap();
     (manager, move || syncs.swap(0, SeqCst))
 }
 
 fn folders(fs: &MemoryFileSystem, end: &str) -> usize {
     let files = fs.files();
-    let folders = files.iter().filter_map(|(path, _)| path.parent()?.file_name()?.to_str());
-    folders.filter(|name| name.ends_with(end)).collect::<std::collections::BTreeSet<_>>().len()
+    let folders = files
+        .iter()
+        .filter_map(|(path, _)| path.parent()?.file_name()?.to_str());
+    folders
+        .filter(|name| name.ends_with(end))
+        .collect::<std::collections::BTreeSet<_>>()
+        .len()
 }
 
 #[test]
@@ -47,7 +72,13 @@ fn a_log_that_was_set_aside_comes_back_with_its_topic() {
 
     // Another topic of that name is another log, and nothing of the first one is removed, ever.
     let other = TopicId(uuid::Uuid::from_u128(u128::MAX / 3));
-    assert_eq!(create_as(&manager, "t", 0, other).unwrap().log_end_offset().0, 0);
+    assert_eq!(
+        create_as(&manager, "t", 0, other)
+            .unwrap()
+            .log_end_offset()
+            .0,
+        0
+    );
     manager.maintain(NOW + 1_000_000_000);
     assert_eq!(folders(&fs, "-stray"), 2);
 
@@ -79,9 +110,20 @@ fn deleted_records_do_not_come_back_with_their_log() {
             fs = fs.kill();
             manager = open(&fs, config());
         }
-        assert_eq!(create_as(&manager, "t", 0, TOPIC).unwrap().log_start_offset(), Offset(5));
+        assert_eq!(
+            create_as(&manager, "t", 0, TOPIC)
+                .unwrap()
+                .log_start_offset(),
+            Offset(5)
+        );
         let manager = open(&fs.kill(), config());
-        assert_eq!(manager.get(&TopicPartition::new("t", 0)).unwrap().log_start_offset(), Offset(5));
+        assert_eq!(
+            manager
+                .get(&TopicPartition::new("t", 0))
+                .unwrap()
+                .log_start_offset(),
+            Offset(5)
+        );
     }
 }
 
@@ -89,13 +131,22 @@ fn deleted_records_do_not_come_back_with_their_log() {
 fn a_damaged_topic_id_does_not_take_the_log_away() {
     let fs = MemoryFileSystem::new();
     append_many(&create_as(&open(&fs, config()), "t", 0, TOPIC).unwrap(), 5);
-    for damage in [&b"version: 9"[..], b"\xff\xfe", b"version: 0\ntopic_id: ?\n", b""] {
+    for damage in [
+        &b"version: 9"[..],
+        b"\xff\xfe",
+        b"version: 0\ntopic_id: ?\n",
+        b"",
+    ] {
         let fs = fs.kill();
         fs.plant("/data/t-0/partition.metadata", damage.to_vec());
         for _ in 0..2 {
             let manager = open(&fs.kill(), config());
             let log = create_as(&manager, "t", 0, TOPIC).unwrap();
-            assert_eq!((log.topic_id(), log.log_end_offset().0), (Some(TOPIC), 5), "{damage:?}");
+            assert_eq!(
+                (log.topic_id(), log.log_end_offset().0),
+                (Some(TOPIC), 5),
+                "{damage:?}"
+            );
         }
     }
 }
@@ -108,7 +159,10 @@ fn a_full_disk_at_the_start_keeps_no_log_away_for_good() {
     fs.limit_space(Some(0));
     let manager = open(&fs, config());
     if let Ok(log) = create_as(&manager, "t", 0, TOPIC) {
-        assert!(matches!(append(&log, Batch::default()), Err(Error::NoSpace(_))));
+        assert!(matches!(
+            append(&log, Batch::default()),
+            Err(Error::NoSpace(_))
+        ));
     }
     fs.limit_space(None);
     let log = create_as(&manager, "t", 0, TOPIC).unwrap();
@@ -119,9 +173,14 @@ fn a_full_disk_at_the_start_keeps_no_log_away_for_good() {
 #[test]
 fn logs_are_made_and_deleted_without_waiting_for_the_disk_each_time() {
     let fs = MemoryFileSystem::new();
-    let flushed = LogConfig { durability: Durability::Flush, ..config() };
+    let flushed = LogConfig {
+        durability: Durability::Flush,
+        ..config()
+    };
     let (manager, syncs) = counted(&fs, flushed);
-    let partitions: Vec<_> = (0..100).map(|index| TopicPartition::new("t", index)).collect();
+    let partitions: Vec<_> = (0..100)
+        .map(|index| TopicPartition::new("t", index))
+        .collect();
     syncs();
     for partition in &partitions {
         let create = CreateLog {
@@ -150,7 +209,10 @@ fn a_stop_costs_nothing_for_logs_that_have_not_changed() {
     // A start elects leaders anew.
     let (manager, syncs) = counted(&fs, config());
     append_many(&manager.logs()[0], 1);
-    manager.logs().iter().for_each(|log| log.start_leader_epoch(base::LeaderEpoch(7)));
+    manager
+        .logs()
+        .iter()
+        .for_each(|log| log.start_leader_epoch(base::LeaderEpoch(7)));
     syncs();
     manager.shutdown(BrokerEpoch(2)).unwrap();
     let count = syncs();
@@ -158,7 +220,12 @@ fn a_stop_costs_nothing_for_logs_that_have_not_changed() {
     drop(manager);
     let manager = open(&fs, config());
     assert_eq!(manager.previous_broker_epoch(), Some(BrokerEpoch(2)));
-    assert!(manager.logs().iter().all(|log| read_all(log, 0).unwrap().len() >= 3));
+    assert!(
+        manager
+            .logs()
+            .iter()
+            .all(|log| read_all(log, 0).unwrap().len() >= 3)
+    );
 }
 
 #[test]
@@ -169,7 +236,11 @@ fn a_chore_that_comes_late_changes_nothing() {
     append_many(&log, 3);
     std::thread::scope(|scope| {
         for _ in 0..2 {
-            scope.spawn(|| (0..200).try_for_each(|_| manager.checkpoint_high_watermarks()).unwrap());
+            scope.spawn(|| {
+                (0..200)
+                    .try_for_each(|_| manager.checkpoint_high_watermarks())
+                    .unwrap()
+            });
         }
         log.set_high_watermark(base::Offset(2));
         manager.shutdown(BrokerEpoch(1)).unwrap();
@@ -178,6 +249,12 @@ fn a_chore_that_comes_late_changes_nothing() {
     manager.checkpoint_high_watermarks().unwrap();
     manager.maintain(NOW);
     assert_eq!(fs.files(), left);
-    assert!(matches!(create_as(&manager, "u", 0, TOPIC), Err(Error::Closed(_))));
-    assert!(matches!(manager.delete(&TopicPartition::new("t", 0), NOW), Err(Error::Closed(_))));
+    assert!(matches!(
+        create_as(&manager, "u", 0, TOPIC),
+        Err(Error::Closed(_))
+    ));
+    assert!(matches!(
+        manager.delete(&TopicPartition::new("t", 0), NOW),
+        Err(Error::Closed(_))
+    ));
 }

@@ -1,10 +1,15 @@
 //! A log on a file system in memory, and short ways to write to it and read from it.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used, reason = "a part of several tests")]
+#![allow(
+    dead_code,
+    unreachable_pub,
+    clippy::unwrap_used,
+    reason = "a part of several tests"
+)]
 use base::{ByteCount, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;
 use mainstem_storage::{
-    Append, AppendInfo, CreateLog, Error, FetchedRecords, FileSystem, Log, LogConfig, LogManager, Read,
-    RecordLocation, StorageOptions, TopicPartition,
+    Append, AppendInfo, CreateLog, Error, FetchedRecords, FileSystem, Log, LogConfig, LogManager,
+    Read, RecordLocation, StorageOptions, TopicPartition,
     fs::{Access, Failure, Fault, MemoryFileSystem, Operation},
 };
 use records::{BatchBuilder, Batches, Compression, NewRecord, RecordBatch};
@@ -54,7 +59,12 @@ pub fn open(fs: &MemoryFileSystem, config: LogConfig) -> LogManager {
 }
 
 pub fn create(manager: &LogManager, config: LogConfig) -> Arc<Log> {
-    let create = CreateLog { partition: partition(), topic_id: None, config, directory: None };
+    let create = CreateLog {
+        partition: partition(),
+        topic_id: None,
+        config,
+        directory: None,
+    };
     manager.get_or_create(create, NOW).unwrap()
 }
 
@@ -91,15 +101,25 @@ impl Default for Batch {
 
 impl Batch {
     pub fn of(records: i64) -> Self {
-        Self { records, ..Self::default() }
+        Self {
+            records,
+            ..Self::default()
+        }
     }
 
     pub fn at(timestamp: i64) -> Self {
-        Self { timestamp, ..Self::default() }
+        Self {
+            timestamp,
+            ..Self::default()
+        }
     }
 
     pub fn by(id: i64, epoch: i16, sequence: i32, records: i64) -> Self {
-        Self { producer: Some((id, epoch, sequence)), records, ..Self::default() }
+        Self {
+            producer: Some((id, epoch, sequence)),
+            records,
+            ..Self::default()
+        }
     }
 
     pub fn builder(&self) -> BatchBuilder {
@@ -116,8 +136,11 @@ impl Batch {
     fn fill(&self, mut builder: BatchBuilder) -> Bytes {
         let value = vec![b'v'; self.value_bytes];
         for i in 0..self.records {
-            let record =
-                NewRecord { timestamp: self.timestamp + i, value: Some(&value), ..NewRecord::default() };
+            let record = NewRecord {
+                timestamp: self.timestamp + i,
+                value: Some(&value),
+                ..NewRecord::default()
+            };
             builder.append(&record).unwrap();
         }
         builder.build()
@@ -129,7 +152,11 @@ impl Batch {
 
     /// As a leader would have stored it.
     pub fn stored(&self, base_offset: i64, epoch: i32) -> Bytes {
-        self.fill(self.builder().base_offset(Offset(base_offset)).partition_leader_epoch(LeaderEpoch(epoch)))
+        self.fill(
+            self.builder()
+                .base_offset(Offset(base_offset))
+                .partition_leader_epoch(LeaderEpoch(epoch)),
+        )
     }
 }
 
@@ -140,13 +167,18 @@ pub fn append(log: &Log, batch: Batch) -> Result<AppendInfo, Error> {
 /// Waits until all of the log is durable, as a producer does.
 pub fn acknowledge(log: &Log) -> Result<(), Error> {
     let (done, outcome) = mpsc::channel();
-    log.request_flush(log.log_end_offset(), Box::new(move |result| done.send(result).unwrap()));
+    log.request_flush(
+        log.log_end_offset(),
+        Box::new(move |result| done.send(result).unwrap()),
+    );
     outcome.recv().unwrap()
 }
 
 /// Appends batches in one call.
 pub fn append_all(log: &Log, batches: &[Batch]) -> Vec<Result<AppendInfo, Error>> {
-    let appends = batches.iter().map(|batch| Append::new(batch.bytes(), LeaderEpoch(0), NOW));
+    let appends = batches
+        .iter()
+        .map(|batch| Append::new(batch.bytes(), LeaderEpoch(0), NOW));
     log.append_all_as_leader(appends.collect())
 }
 
@@ -158,22 +190,39 @@ pub fn append_many(log: &Log, count: usize) {
 }
 
 pub fn read_from(log: &Log, from: i64) -> Result<mainstem_storage::FetchedRecords, Error> {
-    log.read(Read { from: Offset(from), max_bytes: 1 << 20, upper_bound: Offset::MAX, min_one_batch: true })
+    log.read(Read {
+        from: Offset(from),
+        max_bytes: 1 << 20,
+        upper_bound: Offset::MAX,
+        min_one_batch: true,
+    })
 }
 
 /// The same from the file, as it is sent.
 pub fn sent_from(log: &Log, from: i64) -> Result<FetchedRecords, Error> {
-    let read = Read { from: Offset(from), max_bytes: 1 << 20, upper_bound: Offset::MAX, min_one_batch: true };
+    let read = Read {
+        from: Offset(from),
+        max_bytes: 1 << 20,
+        upper_bound: Offset::MAX,
+        min_one_batch: true,
+    };
     loop {
         let records = match log.find_in_files(read)? {
             RecordLocation::Memory(found) => return Ok(found),
             RecordLocation::File(records) => records,
         };
-        let (size, base_offset, next_offset) = (records.len(), records.base_offset(), records.next_offset());
+        let (size, base_offset, next_offset) =
+            (records.len(), records.base_offset(), records.next_offset());
         match records.read_all() {
             Ok(bytes) => {
                 let chunks = vec![bytes];
-                return Ok(FetchedRecords { chunks, size, base_offset, next_offset, ..Default::default() });
+                return Ok(FetchedRecords {
+                    chunks,
+                    size,
+                    base_offset,
+                    next_offset,
+                    ..Default::default()
+                });
             }
             // Whoever asks again is told, or gets what lies before.
             Err(Error::Corrupt { .. }) => {}
@@ -238,12 +287,20 @@ pub fn first_at(batches: &BTreeMap<i64, Bytes>, start: Offset, timestamp: i64) -
 
 /// A failure of one operation, on files whose paths end like this.
 pub fn fault(operation: Operation, suffix: &'static str, failure: Failure) -> Fault {
-    Fault { operation, suffix, skip: 0, times: 1, failure }
+    Fault {
+        operation,
+        suffix,
+        skip: 0,
+        times: 1,
+        failure,
+    }
 }
 
 /// How many cases to try: so many, times `MAINSTEM_CASES_FACTOR`.
 pub fn cases(count: u64) -> u64 {
-    let factor = std::env::var("MAINSTEM_CASES_FACTOR").ok().and_then(|factor| factor.parse().ok());
+    let factor = std::env::var("MAINSTEM_CASES_FACTOR")
+        .ok()
+        .and_then(|factor| factor.parse().ok());
     count * factor.unwrap_or(1)
 }
 
@@ -253,7 +310,11 @@ pub fn file(name: &str) -> PathBuf {
 
 pub fn content(fs: &MemoryFileSystem, name: &str) -> Vec<u8> {
     let path = file(name);
-    fs.files().into_iter().find(|(other, _)| *other == path).unwrap().1
+    fs.files()
+        .into_iter()
+        .find(|(other, _)| *other == path)
+        .unwrap()
+        .1
 }
 
 /// Changes a file while it is open.
@@ -265,7 +326,11 @@ pub fn overwrite(fs: &MemoryFileSystem, name: &str, bytes: &[u8]) {
 /// Names of the files in the log's folder.
 pub fn listing(fs: &MemoryFileSystem) -> Vec<String> {
     let folder = file("x").parent().unwrap().to_owned();
-    fs.list(&folder).unwrap().into_iter().map(|entry| entry.name).collect()
+    fs.list(&folder)
+        .unwrap()
+        .into_iter()
+        .map(|entry| entry.name)
+        .collect()
 }
 
 /// Equal numbers from equal seeds.
@@ -289,7 +354,10 @@ impl Random {
 pub(crate) fn wait_until(condition: impl Fn() -> bool) {
     let begun = Instant::now();
     while !condition() {
-        assert!(begun.elapsed() < Duration::from_secs(60), "it does not happen");
+        assert!(
+            begun.elapsed() < Duration::from_secs(60),
+            "it does not happen"
+        );
         std::thread::sleep(Duration::from_millis(1));
     }
 }

@@ -4,7 +4,8 @@ mod random;
 use crate::support::*;
 use base::{BrokerEpoch, ByteCount, Offset, TopicId};
 use mainstem_storage::{
-    CreateLog, Durability, Error, FileSystem, Log, LogConfig, LogManager, StorageOptions, TopicPartition,
+    CreateLog, Durability, Error, FileSystem, Log, LogConfig, LogManager, StorageOptions,
+    TopicPartition,
     fs::{Access, Failure, Fault, MemoryFileSystem, Operation},
 };
 use std::{
@@ -19,13 +20,29 @@ const COPIED: usize = 5;
 const ALL: [i64; 1 + COPIED] = [0, 1, 2, 3, 4, 5];
 
 fn flushed() -> LogConfig {
-    LogConfig { durability: Durability::Flush, segment_bytes: ByteCount::mib(1), ..config() }
+    LogConfig {
+        durability: Durability::Flush,
+        segment_bytes: ByteCount::mib(1),
+        ..config()
+    }
 }
 
 fn make(manager: &LogManager, index: i32, topic: u128) -> Arc<Log> {
-    let (partition, topic_id) =
-        (TopicPartition::new("orders", index), Some(TopicId(uuid::Uuid::from_u128(topic))));
-    manager.get_or_create(CreateLog { partition, topic_id, config: flushed(), directory: None }, NOW).unwrap()
+    let (partition, topic_id) = (
+        TopicPartition::new("orders", index),
+        Some(TopicId(uuid::Uuid::from_u128(topic))),
+    );
+    manager
+        .get_or_create(
+            CreateLog {
+                partition,
+                topic_id,
+                config: flushed(),
+                directory: None,
+            },
+            NOW,
+        )
+        .unwrap()
 }
 
 fn produce(log: &Log) -> Result<(), Error> {
@@ -37,7 +54,10 @@ fn sample_with(options: StorageOptions, count: i32) -> (LogManager, Vec<Arc<Log>
     let manager = try_open(options, flushed()).unwrap();
     manager.begin_run(BrokerEpoch(1));
     let logs: Vec<_> = (0..count).map(|index| make(&manager, index, 1)).collect();
-    logs.iter().cycle().take(logs.len() * ALL.len()).for_each(|log| produce(log).unwrap());
+    logs.iter()
+        .cycle()
+        .take(logs.len() * ALL.len())
+        .for_each(|log| produce(log).unwrap());
     (manager, logs)
 }
 
@@ -48,7 +68,10 @@ fn sample() -> (MemoryFileSystem, LogManager, Vec<Arc<Log>>) {
 }
 
 fn files_ending(fs: &MemoryFileSystem, end: &str) -> Vec<(PathBuf, Vec<u8>)> {
-    fs.files().into_iter().filter(|(path, _)| path.to_string_lossy().ends_with(end)).collect()
+    fs.files()
+        .into_iter()
+        .filter(|(path, _)| path.to_string_lossy().ends_with(end))
+        .collect()
 }
 
 /// The disk after a loss of power that has left the first segment of `orders-0` with only the record that was synced.
@@ -76,11 +99,20 @@ fn logs_that_wait_together_share_one_sync() {
     let ask = move |_| {
         for log in others {
             let done = done.clone();
-            log.request_flush(log.log_end_offset(), Box::new(move |result| done.send(result).unwrap()));
+            log.request_flush(
+                log.log_end_offset(),
+                Box::new(move |result| done.send(result).unwrap()),
+            );
         }
     };
     logs[0].request_flush(logs[0].log_end_offset(), Box::new(ask));
-    assert_eq!((outcomes.iter().filter(Result::is_ok).count(), fs.syncs() - before), (19, 2));
+    assert_eq!(
+        (
+            outcomes.iter().filter(Result::is_ok).count(),
+            fs.syncs() - before
+        ),
+        (19, 2)
+    );
 }
 
 #[test]
@@ -92,10 +124,19 @@ fn a_batch_of_flushes_takes_one_sync() {
         for log in logs {
             append_many(&log, 1);
             let done = done.clone();
-            log.request_flush(log.log_end_offset(), Box::new(move |result| done.send(result).unwrap()));
+            log.request_flush(
+                log.log_end_offset(),
+                Box::new(move |result| done.send(result).unwrap()),
+            );
         }
     });
-    assert_eq!((outcomes.iter().filter(Result::is_ok).count(), fs.syncs() - before), (20, 1));
+    assert_eq!(
+        (
+            outcomes.iter().filter(Result::is_ok).count(),
+            fs.syncs() - before
+        ),
+        (20, 1)
+    );
     assert_eq!(offsets_on(&worst_crash(&fs)).len(), ALL.len() + 1);
 }
 
@@ -103,7 +144,14 @@ fn a_batch_of_flushes_takes_one_sync() {
 fn large_batches_and_a_single_log_are_written_once() {
     let (fs, _manager, logs) = sample();
     let before = files_ending(&fs, ".wal");
-    append(&logs[0], Batch { value_bytes: 40_000, ..Batch::default() }).unwrap();
+    append(
+        &logs[0],
+        Batch {
+            value_bytes: 40_000,
+            ..Batch::default()
+        },
+    )
+    .unwrap();
     acknowledge(&logs[0]).unwrap();
     assert!(files_ending(&fs, ".wal") == before);
     produce(&logs[0]).unwrap();
@@ -122,7 +170,9 @@ fn without_it_a_loss_of_power_would_cost_records() {
     let is_short = |seed| {
         assert_eq!(offsets_on(&fs.crash(seed)), ALL);
         let after = fs.crash(seed);
-        after.remove_file(&files_ending(&after, ".wal")[0].0).unwrap();
+        after
+            .remove_file(&files_ending(&after, ".wal")[0].0)
+            .unwrap();
         offsets_on(&after).len() < ALL.len()
     };
     assert!((0..10).filter(|seed| is_short(*seed)).count() > 5);
@@ -133,14 +183,24 @@ fn a_crash_at_any_step_of_a_replay_loses_nothing() {
     let (fs, _manager, _logs) = sample();
     for was_killed in [false, true] {
         for skip in 0.. {
-            let after = if was_killed { fs.kill() } else { worst_crash(&fs) };
+            let after = if was_killed {
+                fs.kill()
+            } else {
+                worst_crash(&fs)
+            };
             let ((sender, disks), disk) = (mpsc::channel(), after.clone());
-            after.interrupt(skip, move || sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap());
+            after.interrupt(skip, move || {
+                sender.send([disk.kill(), disk.crash(skip as u64)]).unwrap()
+            });
             // With `os`, only the replay syncs the segments.
             let _manager = open(&after, config());
             let is_over = after.stop_interrupting();
             for disk in disks.iter().flatten().chain([after.crash(skip as u64)]) {
-                assert_eq!(offsets_on(&disk), ALL, "killed: {was_killed}, after {skip} operations");
+                assert_eq!(
+                    offsets_on(&disk),
+                    ALL,
+                    "killed: {was_killed}, after {skip} operations"
+                );
             }
             if is_over {
                 break;
@@ -159,7 +219,13 @@ fn a_start_that_cannot_replay_keeps_the_copies() {
     ] {
         let after = worst_crash(&fs);
         after.inject(fault(operation, suffix, Failure::Error(kind)));
-        assert!(matches!(try_open(options(&after), flushed()), Err(Error::NoDirectory)), "{operation:?}");
+        assert!(
+            matches!(
+                try_open(options(&after), flushed()),
+                Err(Error::NoDirectory)
+            ),
+            "{operation:?}"
+        );
         assert_eq!(offsets_on(&after.crash(1)), ALL, "{operation:?}");
     }
 }
@@ -190,7 +256,10 @@ fn a_damaged_entry_costs_only_its_own_records() {
     let (fs, _manager, _logs) = sample();
     let (path, mut bytes) = files_ending(&fs, ".wal").remove(0);
     let third = Batch::default().stored(2, 0);
-    let at = bytes.windows(third.len()).position(|window| window == third).unwrap();
+    let at = bytes
+        .windows(third.len())
+        .position(|window| window == third)
+        .unwrap();
     bytes[at + 70] ^= 1;
 
     let killed = fs.kill();
@@ -200,9 +269,13 @@ fn a_damaged_entry_costs_only_its_own_records() {
     let after = worst_crash(&fs);
     after.plant(&path, bytes);
     let log = open(&after, flushed()).get(&partition()).unwrap();
-    let is_read =
-        |offset: &i64| read_from(&log, *offset).is_ok_and(|found| found.base_offset == Offset(*offset));
-    assert_eq!(ALL.into_iter().filter(is_read).collect::<Vec<_>>(), [0, 1, 3, 4, 5]);
+    let is_read = |offset: &i64| {
+        read_from(&log, *offset).is_ok_and(|found| found.base_offset == Offset(*offset))
+    };
+    assert_eq!(
+        ALL.into_iter().filter(is_read).collect::<Vec<_>>(),
+        [0, 1, 3, 4, 5]
+    );
     assert_eq!(log.log_end_offset(), Offset(6));
 }
 
@@ -212,7 +285,9 @@ fn a_torn_round_leaves_the_rounds_before_it() {
     let (path, before) = files_ending(&fs, ".wal").remove(0);
     produce(&logs[0]).unwrap();
     let whole = files_ending(&fs, ".wal").remove(0).1;
-    let changed: Vec<usize> = (0..whole.len()).filter(|at| whole[*at] != before[*at]).collect();
+    let changed: Vec<usize> = (0..whole.len())
+        .filter(|at| whole[*at] != before[*at])
+        .collect();
     for &at in changed.iter().step_by(5) {
         let after = worst_crash(&fs);
         after.plant(&path, [&whole[..at], &before[at..]].concat());
@@ -224,12 +299,21 @@ fn a_torn_round_leaves_the_rounds_before_it() {
 #[test]
 fn what_another_program_has_written_since_stays() {
     fn other(bytes: usize) -> Batch {
-        Batch { value_bytes: bytes, ..Batch::at(7) }
+        Batch {
+            value_bytes: bytes,
+            ..Batch::at(7)
+        }
     }
     let changes: [fn(&LogManager, &Log); 6] = [
         |_, log| assert!(append(log, other(20)).is_ok()),
         |_, log| assert!(log.roll(NOW).and_then(|()| append(log, other(20))).is_ok()),
-        |_, log| assert!(log.truncate_to(Offset(0)).and_then(|_| append(log, other(2000))).is_ok()),
+        |_, log| {
+            assert!(
+                log.truncate_to(Offset(0))
+                    .and_then(|_| append(log, other(2000)))
+                    .is_ok()
+            )
+        },
         |_, log| assert!(log.truncate_to(Offset(0)).is_ok()),
         |manager, _| {
             manager.delete(&partition(), NOW).unwrap();
@@ -249,7 +333,11 @@ fn what_another_program_has_written_since_stays() {
         after.plant(&path, wal.clone());
         open(&after, flushed());
         assert!(content(&after, SEGMENT) == expected, "case {case}");
-        assert_eq!(files_ending(&after, ".wal.set-aside").len(), 1, "case {case}");
+        assert_eq!(
+            files_ending(&after, ".wal.set-aside").len(),
+            1,
+            "case {case}"
+        );
     }
 }
 
@@ -259,7 +347,10 @@ fn what_another_program_has_compacted_since_stays() {
     let (fs, _manager, _logs) = sample();
     let (after, compacted) = (fs.crash(1), Batch::default().stored(5, 0).to_vec());
     after.plant(file(SEGMENT), compacted.clone());
-    after.plant(file("00000000000000000006.log"), Batch::default().stored(6, 0).to_vec());
+    after.plant(
+        file("00000000000000000006.log"),
+        Batch::default().stored(6, 0).to_vec(),
+    );
     assert_eq!(offsets_on(&after), [5, 6]);
     assert!(content(&after, SEGMENT) == compacted);
 }
@@ -267,13 +358,18 @@ fn what_another_program_has_compacted_since_stays() {
 /// The disk has refused a write in the background, and the system has forgotten both the records and the error.
 fn lose_unsynced_records(fs: &MemoryFileSystem) {
     let segment = fs.open(&file(SEGMENT), Access::Existing).unwrap();
-    segment.set_len(Batch::default().bytes().len() as u64).unwrap();
+    segment
+        .set_len(Batch::default().bytes().len() as u64)
+        .unwrap();
 }
 
 #[test]
 fn a_start_after_a_kill_does_not_trust_the_segments() {
     let (fs, _manager, _logs) = sample();
-    assert_eq!(open(&fs.kill(), flushed()).previous_broker_epoch(), Some(BrokerEpoch(1)));
+    assert_eq!(
+        open(&fs.kill(), flushed()).previous_broker_epoch(),
+        Some(BrokerEpoch(1))
+    );
     let after = fs.kill();
     lose_unsynced_records(&after);
     assert_eq!(open(&after, flushed()).previous_broker_epoch(), None);
@@ -284,7 +380,11 @@ fn a_start_after_a_kill_does_not_trust_the_segments() {
 #[test]
 fn a_drain_syncs_through_descriptors_that_were_open_all_the_time() {
     let (fs, manager, logs) = sample();
-    fs.inject(fault(Operation::Open, SEGMENT, Failure::Error(ErrorKind::Other)));
+    fs.inject(fault(
+        Operation::Open,
+        SEGMENT,
+        Failure::Error(ErrorKind::Other),
+    ));
     manager.delete(logs[1].partition(), NOW).unwrap();
     assert_eq!(files_ending(&fs, ".wal"), []);
     (0..5).for_each(|seed| assert_eq!(offsets_on(&fs.crash(seed)), ALL));
@@ -294,10 +394,20 @@ fn a_drain_syncs_through_descriptors_that_were_open_all_the_time() {
 fn without_such_a_descriptor_a_drain_and_a_stop_write_the_copies_again() {
     for is_stop in [false, true] {
         let fs = MemoryFileSystem::new();
-        let (manager, logs) = sample_with(StorageOptions { open_files: 1, ..options(&fs) }, 2);
+        let (manager, logs) = sample_with(
+            StorageOptions {
+                open_files: 1,
+                ..options(&fs)
+            },
+            2,
+        );
         lose_unsynced_records(&fs);
-        if is_stop { manager.shutdown(BrokerEpoch(1)) } else { manager.delete(logs[1].partition(), NOW) }
-            .unwrap();
+        if is_stop {
+            manager.shutdown(BrokerEpoch(1))
+        } else {
+            manager.delete(logs[1].partition(), NOW)
+        }
+        .unwrap();
         assert_eq!(files_ending(&fs, ".wal"), []);
         (0..5).for_each(|seed| assert_eq!(offsets_on(&fs.crash(seed)), ALL, "stop: {is_stop}"));
     }
@@ -332,8 +442,13 @@ fn it_is_drained_when_it_is_old_or_room_is_short() {
 #[test]
 fn it_is_drained_when_it_is_large() {
     let fs = MemoryFileSystem::new();
-    let (_manager, logs) =
-        sample_with(StorageOptions { unflushed_bytes: ByteCount(20_000), ..options(&fs) }, 2);
+    let (_manager, logs) = sample_with(
+        StorageOptions {
+            unflushed_bytes: ByteCount(20_000),
+            ..options(&fs)
+        },
+        2,
+    );
     let first = files_ending(&fs, ".wal").remove(0).0;
     (0..40).for_each(|_| produce(&logs[0]).unwrap());
     wait_until(|| fs.find(&first).unwrap().is_none());
@@ -348,7 +463,11 @@ fn when_it_finds_no_room_the_segments_are_synced() {
             times: usize::from(written > 0),
             ..fault(Operation::Write, ".wal", Failure::ShortWrite(written))
         });
-        fs.inject(fault(Operation::Write, ".wal", Failure::Error(ErrorKind::StorageFull)));
+        fs.inject(fault(
+            Operation::Write,
+            ".wal",
+            Failure::Error(ErrorKind::StorageFull),
+        ));
         (0..3).for_each(|_| produce(&logs[0]).unwrap());
         (0..5).for_each(|seed| assert_eq!(offsets_on(&fs.crash(seed)).len(), ALL.len() + 3));
         // A deletion needs no room, because it is what makes room.
@@ -363,30 +482,44 @@ fn when_it_finds_no_room_the_segments_are_synced() {
 
 #[test]
 fn a_failed_write_or_sync_takes_the_directory_offline_and_loses_nothing() {
-    for (operation, suffix) in
-        [(Operation::Write, ".wal"), (Operation::Sync, ".wal"), (Operation::Sync, SEGMENT)]
-    {
+    for (operation, suffix) in [
+        (Operation::Write, ".wal"),
+        (Operation::Sync, ".wal"),
+        (Operation::Sync, SEGMENT),
+    ] {
         let (fs, manager, logs) = sample();
         fs.inject(fault(operation, suffix, Failure::Error(ErrorKind::Other)));
         let failed = match suffix {
             SEGMENT => manager.delete(logs[1].partition(), NOW),
             _ => produce(&logs[0]),
         };
-        assert!(matches!(failed, Err(Error::DirectoryOffline { .. })), "{operation:?} of {suffix}");
+        assert!(
+            matches!(failed, Err(Error::DirectoryOffline { .. })),
+            "{operation:?} of {suffix}"
+        );
         assert_eq!(logs[0].flushed_offset(), Offset(6));
         manager.shutdown(BrokerEpoch(1)).unwrap();
         // The system has thrown away what the disk did not take, and only the process ends.
         let after = fs.kill();
         after.plant(file(SEGMENT), Batch::default().stored(0, 0).to_vec());
-        assert!(offsets_on(&after).starts_with(&ALL), "{operation:?} of {suffix}");
+        assert!(
+            offsets_on(&after).starts_with(&ALL),
+            "{operation:?} of {suffix}"
+        );
     }
 }
 
 #[test]
 fn a_repaired_segment_is_not_overwritten() {
     let (fs, _manager, logs) = sample();
-    let gap = mainstem_storage::Gap { from: Offset(1), to: Offset(3) };
-    let larger = Batch { value_bytes: 300, ..Batch::of(2) };
+    let gap = mainstem_storage::Gap {
+        from: Offset(1),
+        to: Offset(3),
+    };
+    let larger = Batch {
+        value_bytes: 300,
+        ..Batch::of(2)
+    };
     logs[0].fill(gap, larger.stored(1, 0), NOW).unwrap();
     let after = fs.crash(1);
     assert_eq!(offsets_on(&after), [0, 1, 3, 4, 5]);
@@ -402,7 +535,8 @@ fn retention_syncs_a_segment_before_it_goes() {
     let next_month = NOW + 30 * 24 * 3_600_000;
     assert_eq!(logs[0].delete_old_segments(next_month).unwrap(), 1);
     for seed in 0..5 {
-        let is_whole = |(path, bytes): &(PathBuf, Vec<u8>)| path.starts_with(file("")) && *bytes == whole;
+        let is_whole =
+            |(path, bytes): &(PathBuf, Vec<u8>)| path.starts_with(file("")) && *bytes == whole;
         assert!(fs.crash(seed).files().iter().any(is_whole), "seed {seed}");
     }
 }
@@ -411,12 +545,21 @@ fn retention_syncs_a_segment_before_it_goes() {
 fn new_files_of_a_log_are_durable_with_its_next_record() {
     let (fs, manager, _logs) = sample();
     let partition = TopicPartition::new("orders", 2);
-    let without_id =
-        CreateLog { partition: partition.clone(), topic_id: None, config: flushed(), directory: None };
+    let without_id = CreateLog {
+        partition: partition.clone(),
+        topic_id: None,
+        config: flushed(),
+        directory: None,
+    };
     produce(&manager.get_or_create(without_id, NOW).unwrap()).unwrap();
     produce(&make(&manager, 2, 1)).unwrap();
     for seed in 0..5 {
-        assert!(open(&fs.crash(seed), flushed()).topic_id(&partition).is_some(), "seed {seed}");
+        assert!(
+            open(&fs.crash(seed), flushed())
+                .topic_id(&partition)
+                .is_some(),
+            "seed {seed}"
+        );
     }
 }
 
@@ -428,7 +571,10 @@ fn a_lost_file_costs_nothing_after_a_kill_and_is_a_known_loss_after_a_power_cut(
     logs[0].set_high_watermark(Offset(7));
     manager.checkpoint_high_watermarks().unwrap();
     let cut = older[..400].to_vec();
-    for (case, content) in [None, Some(Vec::new()), Some(cut), Some(older)].into_iter().enumerate() {
+    for (case, content) in [None, Some(Vec::new()), Some(cut), Some(older)]
+        .into_iter()
+        .enumerate()
+    {
         for (after, has_lost) in [(fs.kill(), false), (worst_crash(&fs), true)] {
             match &content {
                 Some(content) => after.plant(&path, content.clone()),
@@ -436,7 +582,10 @@ fn a_lost_file_costs_nothing_after_a_kill_and_is_a_known_loss_after_a_power_cut(
             }
             let manager = open(&after, flushed());
             let log = manager.get(&partition()).unwrap();
-            let (read, missing) = (stored_batches(&log).len() as u64, log.damage().missing_offsets);
+            let (read, missing) = (
+                stored_batches(&log).len() as u64,
+                log.damage().missing_offsets,
+            );
             assert_eq!((read + missing, missing > 0), (7, has_lost), "case {case}");
         }
     }

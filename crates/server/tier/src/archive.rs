@@ -1,7 +1,7 @@
 //! Reads and writes the objects of one partition.
 use crate::{
-    Block, BlockBatches, Entry, Error, Extent, Index, Manifest, ObjectBuilder, Pending, Walk, catalog,
-    codec::read_list, policy::Retention,
+    Block, BlockBatches, Entry, Error, Extent, Index, Manifest, ObjectBuilder, Pending, Walk,
+    catalog, codec::read_list, policy::Retention,
 };
 use base::{LeaderEpoch, Offset, TopicId};
 use bucket::{ErrorKind, Store};
@@ -22,18 +22,24 @@ pub struct Archive {
 impl Archive {
     /// Sends no request. A restored cluster can have a `timeline` of its own.
     pub fn new(store: Store, timeline: &str, topic: TopicId, partition: i32) -> Self {
-        Self { store, folder: format!("{}/{partition}", catalog::topic_folder(timeline, topic)) }
+        Self {
+            store,
+            folder: format!("{}/{partition}", catalog::topic_folder(timeline, topic)),
+        }
     }
 
     /// Reads the latest manifest, if there is any.
     pub fn load(&self) -> Pending<'_, Option<Manifest>> {
         Box::pin(async move {
-            let Some(&(number, _)) = self.manifests().await?.last() else { return Ok(None) };
+            let Some(&(number, _)) = self.manifests().await?.last() else {
+                return Ok(None);
+            };
             let key = self.manifest_key(number);
             for suffix in ["", COPY] {
                 let content = catalog::if_found(self.store.get(&format!("{key}{suffix}")).await)?;
-                if let Some(manifest) =
-                    content.and_then(Manifest::decode).filter(|manifest| manifest.number == number)
+                if let Some(manifest) = content
+                    .and_then(Manifest::decode)
+                    .filter(|manifest| manifest.number == number)
                 {
                     return Ok(Some(manifest));
                 }
@@ -51,9 +57,11 @@ impl Archive {
             self.open_first_pages(&mut manifest).await?;
             while let Some(places) = manifest.next_page() {
                 let entries = &manifest.entries[places.clone()];
-                let (page, content) = Entry::page(self.new_key(&manifest, entries[0].start, "page"), entries);
+                let (page, content) =
+                    Entry::page(self.new_key(&manifest, entries[0].start, "page"), entries);
                 for suffix in ["", COPY] {
-                    self.put(&format!("{}{suffix}", page.key), content.clone()).await?;
+                    self.put(&format!("{}{suffix}", page.key), content.clone())
+                        .await?;
                 }
                 manifest.entries.splice(places, [page]);
             }
@@ -94,8 +102,19 @@ impl Archive {
         Box::pin(async move {
             let mut attempts = 1..10;
             loop {
-                let number = self.manifests().await?.last().map_or(0, |(number, _)| *number);
-                match self.commit(Manifest { number, leader_epoch, ..manifest.clone() }).await {
+                let number = self
+                    .manifests()
+                    .await?
+                    .last()
+                    .map_or(0, |(number, _)| *number);
+                match self
+                    .commit(Manifest {
+                        number,
+                        leader_epoch,
+                        ..manifest.clone()
+                    })
+                    .await
+                {
                     Err(Error::Conflict) if attempts.next().is_some() => continue,
                     committed => committed?,
                 };
@@ -117,7 +136,9 @@ impl Archive {
 
     /// Tries twice, because a failure wastes all objects of the commit.
     async fn put(&self, key: &str, content: Bytes) -> Result<(), Error> {
-        let Err(error) = self.store.put(key, content.clone()).await else { return Ok(()) };
+        let Err(error) = self.store.put(key, content.clone()).await else {
+            return Ok(());
+        };
         Ok(self.store.put(key, content).await.or(Err(error))?)
     }
 
@@ -186,13 +207,19 @@ impl Archive {
             producers: Extent::default(),
             ..entry
         };
-        let read =
-            storage::Read { from: rest.start, max_bytes: usize::MAX, upper_bound: end, min_one_batch: true };
+        let read = storage::Read {
+            from: rest.start,
+            max_bytes: usize::MAX,
+            upper_bound: end,
+            min_one_batch: true,
+        };
         let measure = async {
             for block in &self.index(&rest).await?.blocks {
                 let batches = self.block(&rest, block).await?;
                 rest.size += batches.read(read).size as u64;
-                rest.max_timestamp = rest.max_timestamp.max(batches.max_timestamp(rest.start..end));
+                rest.max_timestamp = rest
+                    .max_timestamp
+                    .max(batches.max_timestamp(rest.start..end));
             }
             Ok(())
         };
@@ -203,7 +230,11 @@ impl Archive {
     }
 
     /// Returns what a log needs to begin at the first end of a segment from `offset` on.
-    pub fn resumption<'a>(&'a self, manifest: &'a Manifest, offset: Offset) -> Pending<'a, Resumption> {
+    pub fn resumption<'a>(
+        &'a self,
+        manifest: &'a Manifest,
+        offset: Offset,
+    ) -> Pending<'a, Resumption> {
         Box::pin(async move {
             let mut resumption = Resumption {
                 start: manifest.start,
@@ -244,11 +275,13 @@ impl Archive {
             let content = match self.read(&page.key, page.index).await {
                 Err(error @ Error::Damaged(_)) => {
                     tracing::warn!(%error, "the copy of a page is read");
-                    self.read(&format!("{}{COPY}", page.key), page.index).await?
+                    self.read(&format!("{}{COPY}", page.key), page.index)
+                        .await?
                 }
                 content => content?,
             };
-            read_list(&mut &*content, Entry::read).ok_or_else(|| Error::Damaged(page.key.to_string()))
+            read_list(&mut &*content, Entry::read)
+                .ok_or_else(|| Error::Damaged(page.key.to_string()))
         })
     }
 
@@ -262,7 +295,11 @@ impl Archive {
 
     /// Reads a block of an object.
     pub fn block<'a>(&'a self, entry: &'a Entry, block: &'a Block) -> Pending<'a, BlockBatches> {
-        Box::pin(async move { self.read(&entry.key, block.extent).await.map(BlockBatches::new) })
+        Box::pin(async move {
+            self.read(&entry.key, block.extent)
+                .await
+                .map(BlockBatches::new)
+        })
     }
 
     /// Reads the producer snapshot of an object. It is empty if there is none.
@@ -283,10 +320,20 @@ impl Archive {
 
     /// Returns the numbers and keys of the manifests and their copies, oldest first.
     async fn manifests(&self) -> Result<Vec<(u64, String)>, Error> {
-        let objects = self.store.list(&format!("{}/manifests", self.folder)).await?.into_iter();
+        let objects = self
+            .store
+            .list(&format!("{}/manifests", self.folder))
+            .await?
+            .into_iter();
         Ok(objects
             .filter_map(|object| {
-                Some((catalog::name(&object.path).trim_end_matches(COPY).parse().ok()?, object.path))
+                Some((
+                    catalog::name(&object.path)
+                        .trim_end_matches(COPY)
+                        .parse()
+                        .ok()?,
+                    object.path,
+                ))
             })
             .collect())
     }
@@ -297,6 +344,10 @@ impl Archive {
 
     fn new_key(&self, manifest: &Manifest, start: Offset, kind: &str) -> Arc<str> {
         let (_, random) = uuid::Uuid::new_v4().as_u64_pair();
-        format!("{}/objects/{:020}-{}-{random:016x}.{kind}", self.folder, start.0, manifest.number).into()
+        format!(
+            "{}/objects/{:020}-{}-{random:016x}.{kind}",
+            self.folder, start.0, manifest.number
+        )
+        .into()
     }
 }

@@ -12,10 +12,15 @@ const DELETED: &str = ".deleted";
 /// Returns the random id that the store got when it was claimed. Fails if another cluster has claimed it.
 pub fn store_id<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, Option<String>> {
     Box::pin(async move {
-        let Some(content) = if_found(store.get(IDENTITY).await)? else { return Ok(None) };
+        let Some(content) = if_found(store.get(IDENTITY).await)? else {
+            return Ok(None);
+        };
         let text = String::from_utf8_lossy(&content);
-        let value =
-            |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).filter(|id| id.len() <= 200);
+        let value = |key: &str| {
+            text.lines()
+                .find_map(|line| line.strip_prefix(key))
+                .filter(|id| id.len() <= 200)
+        };
         match value("cluster.id=").zip(value("store.id=")) {
             Some((owner, id)) if owner == cluster_id => Ok(Some(id.to_owned())),
             Some((owner, _)) => Err(Error::WrongStore(format!(
@@ -31,7 +36,10 @@ pub fn store_id<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, Option
 /// Makes a store that of this cluster, unless somebody is faster. Returns its id.
 pub fn claim<'a>(store: &'a Store, cluster_id: &'a str) -> Pending<'a, String> {
     Box::pin(async move {
-        let content = format!("cluster.id={cluster_id}\nstore.id={}\n", uuid::Uuid::new_v4().simple());
+        let content = format!(
+            "cluster.id={cluster_id}\nstore.id={}\n",
+            uuid::Uuid::new_v4().simple()
+        );
         create(store, IDENTITY, &content.into()).await?;
         store_id(store, cluster_id).await?.ok_or(Error::Conflict)
     })
@@ -47,21 +55,35 @@ pub struct Catalog {
 impl Catalog {
     /// Sends no request.
     pub fn new(store: Store, timeline: &str) -> Self {
-        Self { store, timeline: timeline.to_owned() }
+        Self {
+            store,
+            timeline: timeline.to_owned(),
+        }
     }
 
     /// Adds a topic. Call it before the topic's first object is written.
     pub fn add(&self, topic: TopicId, name: &str) -> Pending<'_, ()> {
         let name = Bytes::from(format!("{name}\n"));
-        Box::pin(async move { create(&self.store, &self.key(topic, ""), &name).await.map(drop) })
+        Box::pin(async move {
+            create(&self.store, &self.key(topic, ""), &name)
+                .await
+                .map(drop)
+        })
     }
 
     /// Returns all topics, and whether each is marked as deleted.
     pub fn topics(&self) -> Pending<'_, BTreeMap<TopicId, bool>> {
         Box::pin(async move {
             let mut topics = BTreeMap::new();
-            for object in self.store.list(&format!("tier/{}/topics", self.timeline)).await? {
-                if let Ok(id) = name(&object.path).trim_end_matches(DELETED).parse::<TopicId>() {
+            for object in self
+                .store
+                .list(&format!("tier/{}/topics", self.timeline))
+                .await?
+            {
+                if let Ok(id) = name(&object.path)
+                    .trim_end_matches(DELETED)
+                    .parse::<TopicId>()
+                {
                     *topics.entry(id).or_insert(false) |= object.path.ends_with(DELETED);
                 }
             }
@@ -89,7 +111,12 @@ impl Catalog {
 
     /// Deletes the objects of a topic.
     pub fn purge(&self, topic: TopicId) -> Pending<'_, ()> {
-        Box::pin(async move { Ok(self.store.delete_all(&topic_folder(&self.timeline, topic)).await?) })
+        Box::pin(async move {
+            Ok(self
+                .store
+                .delete_all(&topic_folder(&self.timeline, topic))
+                .await?)
+        })
     }
 
     /// Removes a purged topic.

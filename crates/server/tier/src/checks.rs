@@ -23,7 +23,10 @@ impl Archive {
         Box::pin(async move {
             let key = format!("{}/checked", self.folder);
             let list = if_found(self.store.get(&key).await)?.unwrap_or_default();
-            let mut checked: Vec<String> = String::from_utf8_lossy(&list).lines().map(String::from).collect();
+            let mut checked: Vec<String> = String::from_utf8_lossy(&list)
+                .lines()
+                .map(String::from)
+                .collect();
             let mut walk = Walk::new(&manifest.entries, offsets.start);
             let (mut intact_end, mut downloaded) = (offsets.start, 0);
             let check = async {
@@ -58,7 +61,10 @@ impl Archive {
     }
 
     /// Reads all objects of a manifest, and returns the offsets that are lost, each with the reason.
-    pub fn losses<'a>(&'a self, manifest: &'a Manifest) -> Pending<'a, Vec<(Range<Offset>, Error)>> {
+    pub fn losses<'a>(
+        &'a self,
+        manifest: &'a Manifest,
+    ) -> Pending<'a, Vec<(Range<Offset>, Error)>> {
         Box::pin(async move {
             let (mut walk, mut losses) = (Walk::new(&manifest.entries, manifest.start), Vec::new());
             while let Some(entry) = walk.next() {
@@ -73,7 +79,12 @@ impl Archive {
                     other => other?,
                 }
             }
-            losses.extend(manifest.holes.iter().map(|hole| (hole.clone(), Error::Missing(hole.clone()))));
+            losses.extend(
+                manifest
+                    .holes
+                    .iter()
+                    .map(|hole| (hole.clone(), Error::Missing(hole.clone()))),
+            );
             Ok(losses)
         })
     }
@@ -82,8 +93,13 @@ impl Archive {
     pub fn verify_object<'a>(&'a self, entry: &'a Entry) -> Pending<'a, ()> {
         Box::pin(async move {
             let length = entry.index.range().end.max(entry.producers.range().end);
-            let content = if_found(self.store.read(&entry.key, 0..length).await)?.unwrap_or_default();
-            if is_intact(entry, &content) { Ok(()) } else { Err(Error::Damaged(entry.key.to_string())) }
+            let content =
+                if_found(self.store.read(&entry.key, 0..length).await)?.unwrap_or_default();
+            if is_intact(entry, &content) {
+                Ok(())
+            } else {
+                Err(Error::Damaged(entry.key.to_string()))
+            }
         })
     }
 
@@ -99,7 +115,14 @@ impl Archive {
 }
 
 fn is_intact(entry: &Entry, content: &[u8]) -> bool {
-    let index = entry.index.within(content).and_then(|mut index| Index::read(&mut index));
-    index.is_some_and(|index| index.blocks.iter().all(|block| block.extent.within(content).is_some()))
-        && entry.producers.within(content).is_some()
+    let index = entry
+        .index
+        .within(content)
+        .and_then(|mut index| Index::read(&mut index));
+    index.is_some_and(|index| {
+        index
+            .blocks
+            .iter()
+            .all(|block| block.extent.within(content).is_some())
+    }) && entry.producers.within(content).is_some()
 }

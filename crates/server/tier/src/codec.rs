@@ -28,7 +28,10 @@ impl Extent {
 
     /// Returns its part of a whole object, if that matches the checksum.
     pub(crate) fn within<'a>(&self, object: &'a [u8]) -> Option<&'a [u8]> {
-        object.get(self.position as usize..)?.get(..self.length as usize).filter(|bytes| self.matches(bytes))
+        object
+            .get(self.position as usize..)?
+            .get(..self.length as usize)
+            .filter(|bytes| self.matches(bytes))
     }
 
     pub(crate) fn matches(&self, bytes: &[u8]) -> bool {
@@ -36,7 +39,10 @@ impl Extent {
     }
 
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        write(out, &[self.position as i64, self.length.into(), self.crc.into()]);
+        write(
+            out,
+            &[self.position as i64, self.length.into(), self.crc.into()],
+        );
     }
 
     pub(crate) fn read(input: &mut &[u8]) -> Option<Self> {
@@ -67,7 +73,9 @@ pub fn unseal(sealed: &[u8]) -> Option<&[u8]> {
 }
 
 pub(crate) fn write(out: &mut Vec<u8>, numbers: &[i64]) {
-    numbers.iter().for_each(|number| out.extend(number.to_be_bytes()));
+    numbers
+        .iter()
+        .for_each(|number| out.extend(number.to_be_bytes()));
 }
 
 pub(crate) fn read<const N: usize>(input: &mut &[u8]) -> Option<[i64; N]> {
@@ -80,7 +88,10 @@ pub(crate) fn write_list<T>(out: &mut Vec<u8>, items: &[T], write_item: fn(&T, &
     items.iter().for_each(|item| write_item(item, out));
 }
 
-pub(crate) fn read_list<T>(input: &mut &[u8], read_item: fn(&mut &[u8]) -> Option<T>) -> Option<Vec<T>> {
+pub(crate) fn read_list<T>(
+    input: &mut &[u8],
+    read_item: fn(&mut &[u8]) -> Option<T>,
+) -> Option<Vec<T>> {
     let [count] = read(input)?;
     (0..count).map(|_| read_item(input)).collect()
 }

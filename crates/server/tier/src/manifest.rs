@@ -93,7 +93,10 @@ impl Manifest {
 
     /// Forgets all entries, and lets the tier begin anew at `start`.
     pub fn clear(&mut self, start: Offset) {
-        *self = Self { number: self.number, ..Self::new(self.leader_epoch, start) };
+        *self = Self {
+            number: self.number,
+            ..Self::new(self.leader_epoch, start)
+        };
     }
 
     pub(crate) fn raise_start(&mut self, start: Offset) {
@@ -108,18 +111,32 @@ impl Manifest {
     /// count as the same.
     pub fn common_end(&self, epochs: &[(i32, i64)], log_end: Offset) -> Offset {
         let at = |epochs: &[(i32, i64)], offset: i64| {
-            epochs[..epochs.partition_point(|(_, start)| *start <= offset)].last().map(|(epoch, _)| *epoch)
+            epochs[..epochs.partition_point(|(_, start)| *start <= offset)]
+                .last()
+                .map(|(epoch, _)| *epoch)
         };
-        let differs =
-            |offset: &i64| at(&self.epochs, *offset).zip(at(epochs, *offset)).is_some_and(|(a, b)| a != b);
-        let changes = self.epochs.iter().chain(epochs).map(|(_, start)| self.start.0.max(*start));
-        changes.filter(differs).map(Offset).fold(self.end.min(log_end), Offset::min)
+        let differs = |offset: &i64| {
+            at(&self.epochs, *offset)
+                .zip(at(epochs, *offset))
+                .is_some_and(|(a, b)| a != b)
+        };
+        let changes = self
+            .epochs
+            .iter()
+            .chain(epochs)
+            .map(|(_, start)| self.start.0.max(*start));
+        changes
+            .filter(differs)
+            .map(Offset)
+            .fold(self.end.min(log_end), Offset::min)
     }
 
     /// Returns up to where a log with these epochs and offsets can rely on the tier.
     pub fn covered_end(&self, epochs: &[(i32, i64)], local: Range<Offset>) -> Offset {
         let holes = self.holes.iter().filter(|hole| hole.end > local.start);
-        holes.map(|hole| hole.start).fold(self.common_end(epochs, local.end), Offset::min)
+        holes
+            .map(|hole| hole.start)
+            .fold(self.common_end(epochs, local.end), Offset::min)
     }
 
     /// Returns the places of the entries that should become a page next.
@@ -149,8 +166,12 @@ impl Manifest {
                 self.clean_end.0,
             ],
         );
-        write_list(&mut out, &self.epochs, |(epoch, start), out| write(out, &[(*epoch).into(), *start]));
-        write_list(&mut out, &self.holes, |hole, out| write(out, &[hole.start.0, hole.end.0]));
+        write_list(&mut out, &self.epochs, |(epoch, start), out| {
+            write(out, &[(*epoch).into(), *start])
+        });
+        write_list(&mut out, &self.holes, |hole, out| {
+            write(out, &[hole.start.0, hole.end.0])
+        });
         write_list(&mut out, &self.entries, Entry::write);
         write_list(&mut out, &self.set_aside, Entry::write);
         codec::seal(out)
@@ -159,15 +180,21 @@ impl Manifest {
     /// Returns `None` if the bytes are damaged, or of a later version.
     pub fn decode(bytes: impl AsRef<[u8]>) -> Option<Self> {
         let input = &mut codec::unseal(bytes.as_ref())?;
-        let [VERSION, number, leader_epoch, start, end, clean_end] = read(input)? else { return None };
+        let [VERSION, number, leader_epoch, start, end, clean_end] = read(input)? else {
+            return None;
+        };
         Some(Self {
             number: number.try_into().ok()?,
             leader_epoch: LeaderEpoch(leader_epoch.try_into().ok()?),
             start: Offset(start),
             end: Offset(end),
             clean_end: Offset(clean_end),
-            epochs: read_list(input, |input| read(input).map(|[epoch, start]| (epoch as i32, start)))?,
-            holes: read_list(input, |input| read(input).map(|[start, end]| Offset(start)..Offset(end)))?,
+            epochs: read_list(input, |input| {
+                read(input).map(|[epoch, start]| (epoch as i32, start))
+            })?,
+            holes: read_list(input, |input| {
+                read(input).map(|[start, end]| Offset(start)..Offset(end))
+            })?,
             entries: read_list(input, Entry::read)?,
             set_aside: read_list(input, Entry::read)?,
         })
@@ -203,15 +230,40 @@ impl Entry {
     }
 
     fn write(&self, out: &mut Vec<u8>) {
-        write(out, &[self.start.0, self.end.0, self.size as i64, self.objects as i64]);
-        write(out, &[self.max_timestamp, self.time_ms, self.level.into(), self.key.len() as i64]);
+        write(
+            out,
+            &[
+                self.start.0,
+                self.end.0,
+                self.size as i64,
+                self.objects as i64,
+            ],
+        );
+        write(
+            out,
+            &[
+                self.max_timestamp,
+                self.time_ms,
+                self.level.into(),
+                self.key.len() as i64,
+            ],
+        );
         out.extend_from_slice(self.key.as_bytes());
         self.index.write(out);
         self.producers.write(out);
     }
 
     pub(crate) fn read(input: &mut &[u8]) -> Option<Self> {
-        let [start, end, size, objects, max_timestamp, time_ms, level, key_length] = read(input)?;
+        let [
+            start,
+            end,
+            size,
+            objects,
+            max_timestamp,
+            time_ms,
+            level,
+            key_length,
+        ] = read(input)?;
         Some(Self {
             start: Offset(start),
             end: Offset(end),
@@ -220,7 +272,9 @@ impl Entry {
             max_timestamp,
             time_ms,
             level: level.try_into().ok()?,
-            key: str::from_utf8(input.split_off(..usize::try_from(key_length).ok()?)?).ok()?.into(),
+            key: str::from_utf8(input.split_off(..usize::try_from(key_length).ok()?)?)
+                .ok()?
+                .into(),
             index: Extent::read(input)?,
             producers: Extent::read(input)?,
         })
@@ -238,14 +292,23 @@ pub struct Walk {
 impl Walk {
     /// Begins with the first entry that ends behind `from`.
     pub fn new(entries: &[Entry], from: Offset) -> Self {
-        let mut walk = Self { rest: Vec::new(), from };
+        let mut walk = Self {
+            rest: Vec::new(),
+            from,
+        };
         walk.enter(entries);
         walk
     }
 
     /// Goes on with the entries of the page that came last.
     pub fn enter(&mut self, entries: &[Entry]) {
-        self.rest.extend(entries.iter().rev().filter(|entry| entry.end > self.from).cloned());
+        self.rest.extend(
+            entries
+                .iter()
+                .rev()
+                .filter(|entry| entry.end > self.from)
+                .cloned(),
+        );
     }
 }
 

@@ -48,7 +48,9 @@ impl Index {
     pub fn aborted(&self, offsets: Range<Offset>) -> Vec<AbortedTransaction> {
         self.aborted
             .iter()
-            .filter(|aborted| aborted.last_offset >= offsets.start && aborted.first_offset < offsets.end)
+            .filter(|aborted| {
+                aborted.last_offset >= offsets.start && aborted.first_offset < offsets.end
+            })
             .copied()
             .collect()
     }
@@ -140,9 +142,14 @@ impl ObjectBuilder {
     /// Adds whole batches, which may come in pieces.
     pub fn push(&mut self, pieces: &[Bytes]) {
         let from = self.content.len();
-        pieces.iter().for_each(|piece| self.content.extend_from_slice(piece));
+        pieces
+            .iter()
+            .for_each(|piece| self.content.extend_from_slice(piece));
         for (place, header) in headers(&self.content, from) {
-            let extent = Extent { position: place.start as u64, ..Extent::default() };
+            let extent = Extent {
+                position: place.start as u64,
+                ..Extent::default()
+            };
             let block = self.open.get_or_insert(Block {
                 start: header.base_offset,
                 end: Offset::NONE,
@@ -152,15 +159,30 @@ impl ObjectBuilder {
             (block.end, self.offsets.end) = (header.next_offset(), header.next_offset());
             block.max_timestamp = block.max_timestamp.max(header.max_timestamp);
             if place.end - block.extent.position as usize >= BLOCK_BYTES {
-                self.blocks.extend(self.open.take().map(|block| close(block, &self.content[..place.end])));
+                self.blocks.extend(
+                    self.open
+                        .take()
+                        .map(|block| close(block, &self.content[..place.end])),
+                );
             }
         }
     }
 
     pub(crate) fn finish(self, key: Arc<str>) -> (Entry, Bytes) {
-        let Self { offsets, aborted, producers, time_ms, mut content, mut blocks, open } = self;
+        let Self {
+            offsets,
+            aborted,
+            producers,
+            time_ms,
+            mut content,
+            mut blocks,
+            open,
+        } = self;
         blocks.extend(open.map(|block| close(block, &content)));
-        let max_timestamp = blocks.iter().map(|block| block.max_timestamp).fold(NO_TIMESTAMP, i64::max);
+        let max_timestamp = blocks
+            .iter()
+            .map(|block| block.max_timestamp)
+            .fold(NO_TIMESTAMP, i64::max);
         let size = content.len();
         Index { blocks, aborted }.write(&mut content);
         let (index, index_end) = (Extent::of(&content, size), content.len());
@@ -171,7 +193,11 @@ impl ObjectBuilder {
             size: size as u64,
             objects: 1,
             max_timestamp,
-            time_ms: if max_timestamp >= 0 { max_timestamp } else { time_ms },
+            time_ms: if max_timestamp >= 0 {
+                max_timestamp
+            } else {
+                time_ms
+            },
             level: 0,
             key,
             index,
@@ -182,7 +208,10 @@ impl ObjectBuilder {
 }
 
 fn close(block: Block, content: &[u8]) -> Block {
-    Block { extent: Extent::of(content, block.extent.position as usize), ..block }
+    Block {
+        extent: Extent::of(content, block.extent.position as usize),
+        ..block
+    }
 }
 
 /// Returns the place and the header of each whole batch from a position on.
@@ -207,7 +236,10 @@ impl BlockBatches {
     pub(crate) fn new(bytes: Bytes) -> Self {
         let mut marks: Vec<(Offset, usize)> = Vec::new();
         for (place, header) in headers(&bytes, 0) {
-            if marks.last().is_none_or(|(_, last)| place.start >= last + MARK_BYTES) {
+            if marks
+                .last()
+                .is_none_or(|(_, last)| place.start >= last + MARK_BYTES)
+            {
                 marks.push((header.base_offset, place.start));
             }
         }
@@ -224,8 +256,11 @@ impl BlockBatches {
 
     /// Returns batches as a log does, in one chunk at most.
     pub fn read(&self, read: Read) -> FetchedRecords {
-        let mut found =
-            FetchedRecords { base_offset: read.from, next_offset: read.from, ..Default::default() };
+        let mut found = FetchedRecords {
+            base_offset: read.from,
+            next_offset: read.from,
+            ..Default::default()
+        };
         let mut end = 0;
         for (place, header) in self.within(read.from..read.upper_bound) {
             let is_first = found.size == 0;
@@ -247,23 +282,28 @@ impl BlockBatches {
 
     /// Returns the greatest time of the batches at these offsets.
     pub fn max_timestamp(&self, offsets: Range<Offset>) -> i64 {
-        self.within(offsets).map(|(_, header)| header.max_timestamp).fold(NO_TIMESTAMP, i64::max)
+        self.within(offsets)
+            .map(|(_, header)| header.max_timestamp)
+            .fold(NO_TIMESTAMP, i64::max)
     }
 
     /// Returns the first record at these offsets whose time is at least `timestamp`. As a log does, it skips unreadable records.
     pub fn find_time(&self, timestamp: i64, offsets: Range<Offset>) -> Option<TimestampedOffset> {
         let start = offsets.start;
-        self.within(offsets).filter(|(_, header)| header.max_timestamp >= timestamp).find_map(
-            |(place, header)| {
+        self.within(offsets)
+            .filter(|(_, header)| header.max_timestamp >= timestamp)
+            .find_map(|(place, header)| {
                 let body = self.bytes.slice(place.start + HEADER_LEN..place.end);
-                let mut records = RecordReader::new(&header, &body, usize::MAX).ok()?.map_while(Result::ok);
-                let found = records.find(|record| record.timestamp >= timestamp && record.offset >= start)?;
+                let mut records = RecordReader::new(&header, &body, usize::MAX)
+                    .ok()?
+                    .map_while(Result::ok);
+                let found = records
+                    .find(|record| record.timestamp >= timestamp && record.offset >= start)?;
                 Some(TimestampedOffset {
                     timestamp: found.timestamp,
                     offset: found.offset,
                     leader_epoch: header.partition_leader_epoch,
                 })
-            },
-        )
+            })
     }
 }

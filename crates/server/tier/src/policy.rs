@@ -17,19 +17,30 @@ pub struct Retention {
 
 impl Retention {
     fn configured(topic: &TopicConfig) -> Self {
-        Self { ms: topic.retention_ms.map(millis), bytes: topic.retention_bytes.map(|limit| limit.0) }
+        Self {
+            ms: topic.retention_ms.map(millis),
+            bytes: topic.retention_bytes.map(|limit| limit.0),
+        }
     }
 
     /// Returns the limits for both tiers together.
     pub fn total(topic: &TopicConfig) -> Self {
-        if topic.cleanup_policy.delete { Self::configured(topic) } else { Self::default() }
+        if topic.cleanup_policy.delete {
+            Self::configured(topic)
+        } else {
+            Self::default()
+        }
     }
 
     /// Returns the limits for the local disk.
     pub fn local(topic: &TopicConfig) -> Self {
         let total = Self::configured(topic);
         let limit = |value: i64, total| {
-            if value == AS_TOTAL { total } else { u64::try_from(value).ok() }
+            if value == AS_TOTAL {
+                total
+            } else {
+                u64::try_from(value).ok()
+            }
         };
         Self {
             ms: limit(topic.local_retention_ms, total.ms),
@@ -39,7 +50,8 @@ impl Retention {
 
     /// Whether the oldest `size` bytes of `total` go, whose newest record is of `time_ms`.
     pub fn removes(&self, size: u64, time_ms: i64, total: u64, now_ms: i64) -> bool {
-        self.bytes.is_some_and(|limit| total > limit && total - limit >= size)
+        self.bytes
+            .is_some_and(|limit| total > limit && total - limit >= size)
             || self.ms.is_some_and(|limit| age(time_ms, now_ms) > limit)
     }
 
@@ -48,7 +60,8 @@ impl Retention {
         let mut total: u64 = segments.iter().map(|segment| segment.size).sum();
         let goes = |segment: &&SegmentFacts| {
             let goes = total > 0
-                && (segment.size == 0 || self.removes(segment.size, time_of(segment, now_ms), total, now_ms));
+                && (segment.size == 0
+                    || self.removes(segment.size, time_of(segment, now_ms), total, now_ms));
             total -= segment.size;
             goes
         };
@@ -58,7 +71,10 @@ impl Retention {
 
 /// A timestamp in the future must not keep a segment on the disk.
 fn time_of(segment: &SegmentFacts, now_ms: i64) -> i64 {
-    segment.largest_timestamp.filter(|time| (0..=now_ms).contains(time)).unwrap_or(segment.modified_ms)
+    segment
+        .largest_timestamp
+        .filter(|time| (0..=now_ms).contains(time))
+        .unwrap_or(segment.modified_ms)
 }
 
 fn age(time_ms: i64, now_ms: i64) -> u64 {
@@ -85,9 +101,15 @@ pub fn uploads<'a>(
 ) -> &'a [SegmentFacts] {
     let local = Retention::local(topic);
     let lag_ms = u64::try_from(topic.remote_copy_lag_ms).ok().or(local.ms);
-    let lag_bytes = u64::try_from(topic.remote_copy_lag_bytes).ok().or(local.bytes);
+    let lag_bytes = u64::try_from(topic.remote_copy_lag_bytes)
+        .ok()
+        .or(local.bytes);
     let waiting = not_uploaded(segments, tier_end);
-    let mut newer: u64 = waiting.iter().chain(segments.last()).map(|segment| segment.size).sum();
+    let mut newer: u64 = waiting
+        .iter()
+        .chain(segments.last())
+        .map(|segment| segment.size)
+        .sum();
     let is_due = |segment: &&SegmentFacts| {
         newer -= segment.size;
         let has_waited = lag_ms.is_some_and(|lag| age(time_of(segment, now_ms), now_ms) >= lag)
@@ -102,22 +124,34 @@ pub fn uploads<'a>(
 
 /// Returns the bytes of the segments that have no record in the tier, so that no offset counts twice.
 pub fn local_bytes(segments: &[SegmentFacts], local_start: Offset, tier_end: Offset) -> u64 {
-    let starts = [local_start].into_iter().chain(segments.iter().map(|segment| segment.end));
-    segments.iter().zip(starts).filter(|(_, start)| *start >= tier_end).map(|(segment, _)| segment.size).sum()
+    let starts = [local_start]
+        .into_iter()
+        .chain(segments.iter().map(|segment| segment.end));
+    segments
+        .iter()
+        .zip(starts)
+        .filter(|(_, start)| *start >= tier_end)
+        .map(|(segment, _)| segment.size)
+        .sum()
 }
 
 /// Returns how many of the manifest's entries are compacted now.
 pub fn compaction(topic: &TopicConfig, manifest: &Manifest, now_ms: i64) -> Option<usize> {
     let is_old = |entry: &&Entry| age(entry.time_ms, now_ms) >= millis(topic.min_compaction_lag_ms);
-    let (clean, rest) =
-        manifest.entries.split_at(manifest.entries.partition_point(|entry| entry.end <= manifest.clean_end));
+    let (clean, rest) = manifest.entries.split_at(
+        manifest
+            .entries
+            .partition_point(|entry| entry.end <= manifest.clean_end),
+    );
     let dirty = &rest[..rest.iter().take_while(is_old).count()];
     let [clean_bytes, dirty_bytes] =
         [clean, dirty].map(|entries| entries.iter().map(|entry| entry.size).sum::<u64>() as f64);
     let is_overdue = age(dirty.first()?.time_ms, now_ms) > millis(topic.max_compaction_lag_ms);
-    let is_due = is_overdue || dirty_bytes > (clean_bytes + dirty_bytes) * topic.min_cleanable_dirty_ratio;
+    let is_due =
+        is_overdue || dirty_bytes > (clean_bytes + dirty_bytes) * topic.min_cleanable_dirty_ratio;
     // A lost marker or tombstone decides about the records around it.
-    (topic.cleanup_policy.compact && manifest.holes.is_empty() && is_due).then_some(clean.len() + dirty.len())
+    (topic.cleanup_policy.compact && manifest.holes.is_empty() && is_due)
+        .then_some(clean.len() + dirty.len())
 }
 
 /// Refuses settings of a topic that contradict each other, or that would drop the remote tier by accident.
@@ -137,7 +171,12 @@ pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
     let (total, local) = (Retention::configured(topic), Retention::local(topic));
     let text = |limit: Option<u64>| limit.map_or("-1".to_owned(), |limit| limit.to_string());
     for (unit, total, local, lag) in [
-        ("bytes", total.bytes, local.bytes, topic.remote_copy_lag_bytes),
+        (
+            "bytes",
+            total.bytes,
+            local.bytes,
+            topic.remote_copy_lag_bytes,
+        ),
         ("ms", total.ms, local.ms, topic.remote_copy_lag_ms),
     ] {
         let (of_total, of_local) = (
@@ -145,7 +184,9 @@ pub fn check(topic: &TopicConfig, was_tiered: bool) -> Result<(), String> {
             format!("`local.retention.{unit}={}`", text(local)),
         );
         if local.unwrap_or(u64::MAX) > total.unwrap_or(u64::MAX) {
-            return Err(format!("{of_local} keeps more than {of_total}; lower it, or set it to -2"));
+            return Err(format!(
+                "{of_local} keeps more than {of_total}; lower it, or set it to -2"
+            ));
         }
         if topic.remote_log_copy_disable && local != total {
             return Err(format!(

@@ -14,8 +14,13 @@ const NAMES: [(&str, &str); 4] = [
 /// Returns the URL of the remote tier, if the settings turn it on.
 pub fn remote_url(settings: &Properties) -> Option<String> {
     let of_plugin = || {
-        let (scheme, name) = NAMES.iter().find_map(|(scheme, key)| Some((scheme, value(settings, key)?)))?;
-        Some(format!("{scheme}://{name}/{}", value(settings, "rsm.config.key.prefix").unwrap_or_default()))
+        let (scheme, name) = NAMES
+            .iter()
+            .find_map(|(scheme, key)| Some((scheme, value(settings, key)?)))?;
+        Some(format!(
+            "{scheme}://{name}/{}",
+            value(settings, "rsm.config.key.prefix").unwrap_or_default()
+        ))
     };
     let url = value(settings, "mainstem.remote.url");
     match flag(settings, "remote.log.storage.system.enable") {
@@ -30,7 +35,8 @@ pub fn open_store(url: &str, settings: &Properties, host: &Host) -> Result<Store
     let (scheme, path) = url.trim().split_once("://").unwrap_or_default();
     if scheme != "file" && url.contains(['@', '?']) {
         return Err(
-            "the URL has a login or options; put them into the settings `rsm.config.storage.*`".to_owned()
+            "the URL has a login or options; put them into the settings `rsm.config.storage.*`"
+                .to_owned(),
         );
     }
     let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
@@ -40,12 +46,19 @@ pub fn open_store(url: &str, settings: &Properties, host: &Host) -> Result<Store
         "az" => open_azure(name, settings)?,
         "file" => {
             // A path of Windows is written as `/C:/FOLDER`.
-            let path = path.strip_prefix('/').filter(|rest| rest.get(1..2) == Some(":")).unwrap_or(path);
+            let path = path
+                .strip_prefix('/')
+                .filter(|rest| rest.get(1..2) == Some(":"))
+                .unwrap_or(path);
             let root = std::path::absolute(path.trim_end_matches('/'))
                 .map_err(|_| format!("{url:?} names no folder; write file:///FOLDER"))?;
             return Ok(Store::in_folder(host, root));
         }
-        _ => return Err(format!("{url:?} does not begin with s3://, gs://, az:// or file://")),
+        _ => {
+            return Err(format!(
+                "{url:?} does not begin with s3://, gs://, az:// or file://"
+            ));
+        }
     };
     Ok(Store::in_bucket(bucket, prefix))
 }
@@ -54,23 +67,35 @@ fn open_s3(name: &str, settings: &Properties) -> Result<Bucket, String> {
     let or_variables = |key, variables: [&str; 2]| {
         value(settings, key).or_else(|| variables.into_iter().find_map(process_environment))
     };
-    let keys = ["rsm.config.storage.aws.access.key.id", "rsm.config.storage.aws.secret.access.key"];
+    let keys = [
+        "rsm.config.storage.aws.access.key.id",
+        "rsm.config.storage.aws.secret.access.key",
+    ];
     let [id, secret] = keys.map(|key| value(settings, key));
     if id.is_some() != secret.is_some() {
-        return Err(format!("`{}` and `{}` must be given together", keys[0], keys[1]));
+        return Err(format!(
+            "`{}` and `{}` must be given together",
+            keys[0], keys[1]
+        ));
     }
     let config = aws::Config {
         connection: connection(or_variables(
             "rsm.config.storage.s3.endpoint.url",
             ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"],
         ))?,
-        region: or_variables("rsm.config.storage.s3.region", ["AWS_REGION", "AWS_DEFAULT_REGION"])
-            .unwrap_or_else(|| "us-east-1".to_owned()),
-        has_bucket_in_host: flag(settings, "rsm.config.storage.s3.path.style.access.enabled") == Some(false),
+        region: or_variables(
+            "rsm.config.storage.s3.region",
+            ["AWS_REGION", "AWS_DEFAULT_REGION"],
+        )
+        .unwrap_or_else(|| "us-east-1".to_owned()),
+        has_bucket_in_host: flag(settings, "rsm.config.storage.s3.path.style.access.enabled")
+            == Some(false),
         keys: [id, secret, None],
         ..aws::Config::default()
     };
-    config.open(name, &process_environment).map_err(|error| error.to_string())
+    config
+        .open(name, &process_environment)
+        .map_err(|error| error.to_string())
 }
 
 fn open_google(name: &str, settings: &Properties) -> Result<Bucket, String> {
@@ -81,43 +106,80 @@ fn open_google(name: &str, settings: &Properties) -> Result<Bucket, String> {
             .map(|path| google::Credentials::read(&path))
     };
     let connection = connection(value(settings, "rsm.config.storage.gcs.endpoint.url"))?;
-    let open = |credentials| google::Config { connection, credentials }.open(name, &process_environment);
-    given.or_else(in_file).transpose().and_then(open).map_err(|error| error.to_string())
+    let open = |credentials| {
+        google::Config {
+            connection,
+            credentials,
+        }
+        .open(name, &process_environment)
+    };
+    given
+        .or_else(in_file)
+        .transpose()
+        .and_then(open)
+        .map_err(|error| error.to_string())
 }
 
 fn open_azure(name: &str, settings: &Properties) -> Result<Bucket, String> {
     let parts = value(settings, "rsm.config.storage.azure.connection.string").unwrap_or_default();
     let part = |name: &str| {
-        parts.split(';').find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('=')).map(str::to_owned)
+        parts
+            .split(';')
+            .find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
+            .map(str::to_owned)
     };
     let or_part = |key, name| value(settings, key).or_else(|| part(name));
     let account = or_part("rsm.config.storage.azure.account.name", "AccountName");
-    let by_suffix = || Some(format!("https://{}.blob.{}", account.as_ref()?, part("EndpointSuffix")?));
+    let by_suffix = || {
+        Some(format!(
+            "https://{}.blob.{}",
+            account.as_ref()?,
+            part("EndpointSuffix")?
+        ))
+    };
     let config = azure::Config {
         connection: connection(
             or_part("rsm.config.storage.azure.endpoint.url", "BlobEndpoint").or_else(by_suffix),
         )?,
         account,
-        key: or_part("rsm.config.storage.azure.account.key", "AccountKey").as_deref().map(Into::into),
-        sas_token: or_part("rsm.config.storage.azure.sas.token", "SharedAccessSignature")
+        key: or_part("rsm.config.storage.azure.account.key", "AccountKey")
             .as_deref()
             .map(Into::into),
+        sas_token: or_part(
+            "rsm.config.storage.azure.sas.token",
+            "SharedAccessSignature",
+        )
+        .as_deref()
+        .map(Into::into),
     };
-    config.open(name, &process_environment).map_err(|error| error.to_string())
+    config
+        .open(name, &process_environment)
+        .map_err(|error| error.to_string())
 }
 
 fn connection(endpoint: Option<String>) -> Result<Connection, String> {
     let is_valid = |url: &String| {
-        ["http://", "https://"].iter().any(|scheme| url.starts_with(scheme)) && !url.contains([' ', '@'])
+        ["http://", "https://"]
+            .iter()
+            .any(|scheme| url.starts_with(scheme))
+            && !url.contains([' ', '@'])
     };
     match endpoint.as_ref().is_none_or(is_valid) {
-        true => Ok(Connection { endpoint, proxy: None }),
-        false => Err("the endpoint must be a URL such as https://HOST:PORT, without a user".to_owned()),
+        true => Ok(Connection {
+            endpoint,
+            proxy: None,
+        }),
+        false => {
+            Err("the endpoint must be a URL such as https://HOST:PORT, without a user".to_owned())
+        }
     }
 }
 
 fn value(settings: &Properties, key: &str) -> Option<String> {
-    settings.get(key).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+    settings
+        .get(key)
+        .map(|value| value.trim().to_owned())
+        .filter(|value| !value.is_empty())
 }
 
 fn flag(settings: &Properties, key: &str) -> Option<bool> {

@@ -29,13 +29,22 @@ impl Archive {
         latest: Option<&'a Manifest>,
     ) -> Pending<'a, u64> {
         Box::pin(async move {
-            let last = if scope == SweepScope::All { Offset::MAX } else { manifest.start };
+            let last = if scope == SweepScope::All {
+                Offset::MAX
+            } else {
+                manifest.start
+            };
             let (folder, mut token, mut deleted) = (format!("{}/objects", self.folder), None, 0);
             loop {
                 let page = self.store.list_page(&folder, token).await?;
-                let mut objects: Vec<_> =
-                    page.objects.iter().filter_map(|object| parse(&object.path)).collect();
-                token = page.next.filter(|_| objects.last().is_none_or(|(start, ..)| *start <= last));
+                let mut objects: Vec<_> = page
+                    .objects
+                    .iter()
+                    .filter_map(|object| parse(&object.path))
+                    .collect();
+                token = page
+                    .next
+                    .filter(|_| objects.last().is_none_or(|(start, ..)| *start <= last));
                 // In a hole, it may be the manifest that lacks something.
                 objects.retain(|(start, number, _)| {
                     *start <= last
@@ -66,7 +75,10 @@ impl Archive {
         manifest: &Manifest,
         starts: RangeInclusive<Offset>,
     ) -> Result<BTreeSet<Arc<str>>, Error> {
-        let (mut walk, mut live) = (Walk::new(&manifest.entries, starts.start().plus(-1)), BTreeSet::new());
+        let (mut walk, mut live) = (
+            Walk::new(&manifest.entries, starts.start().plus(-1)),
+            BTreeSet::new(),
+        );
         walk.enter(&manifest.set_aside);
         while let Some(entry) = walk.find(|entry| entry.start <= *starts.end()) {
             if entry.is_page() {
@@ -84,25 +96,43 @@ impl Archive {
         scope: SweepScope,
         now_ms: i64,
     ) -> Pending<'a, ()> {
-        let suffix = if scope == SweepScope::All { "" } else { EXPIRED };
+        let suffix = if scope == SweepScope::All {
+            ""
+        } else {
+            EXPIRED
+        };
         Box::pin(async move {
-            Ok(self.store.put(&format!("{}/{now_ms:020}{suffix}", self.sweeps()), manifest.encode()).await?)
+            Ok(self
+                .store
+                .put(
+                    &format!("{}/{now_ms:020}{suffix}", self.sweeps()),
+                    manifest.encode(),
+                )
+                .await?)
         })
     }
 
     /// Carries out the sweeps that were postponed before a time. Returns the time of the next one.
-    pub fn sweep_postponed<'a>(&'a self, latest: &'a Manifest, before_ms: i64) -> Pending<'a, Option<i64>> {
+    pub fn sweep_postponed<'a>(
+        &'a self,
+        latest: &'a Manifest,
+        before_ms: i64,
+    ) -> Pending<'a, Option<i64>> {
         Box::pin(async move {
             for object in self.store.list(&self.sweeps()).await? {
-                let Ok(time_ms) = name(&object.path).trim_end_matches(EXPIRED).parse::<i64>() else {
+                let Ok(time_ms) = name(&object.path).trim_end_matches(EXPIRED).parse::<i64>()
+                else {
                     continue;
                 };
                 if time_ms >= before_ms {
                     return Ok(Some(time_ms));
                 }
                 if let Some(manifest) = Manifest::decode(self.store.get(&object.path).await?) {
-                    let scope =
-                        if object.path.ends_with(EXPIRED) { SweepScope::Expired } else { SweepScope::All };
+                    let scope = if object.path.ends_with(EXPIRED) {
+                        SweepScope::Expired
+                    } else {
+                        SweepScope::All
+                    };
                     match self.sweep_except(&manifest, scope, Some(latest)).await {
                         // A sweep by a later manifest has taken its pages, and its garbage too.
                         Ok(_) | Err(Error::Damaged(_)) => {}
@@ -123,5 +153,9 @@ impl Archive {
 /// Returns the first offset and the manifest's number in a key, and the key.
 fn parse(key: &str) -> Option<(Offset, u64, &str)> {
     let mut parts = name(key).split('-');
-    Some((Offset(parts.next()?.parse().ok()?), parts.next()?.parse().ok()?, key))
+    Some((
+        Offset(parts.next()?.parse().ok()?),
+        parts.next()?.parse().ok()?,
+        key,
+    ))
 }

@@ -45,7 +45,10 @@ async fn upload(archive: &Archive, mut manifest: Manifest, count: usize) -> Mani
 }
 
 async fn committed(archive: &Archive, count: usize) -> Manifest {
-    archive.commit(upload(archive, Manifest::new(LeaderEpoch(0), Offset::ZERO), count).await).await.unwrap()
+    archive
+        .commit(upload(archive, Manifest::new(LeaderEpoch(0), Offset::ZERO), count).await)
+        .await
+        .unwrap()
 }
 
 async fn keys(archive: &Archive, end: &str) -> Vec<String> {
@@ -61,7 +64,10 @@ async fn keys(archive: &Archive, end: &str) -> Vec<String> {
 }
 
 fn topic(settings: &str) -> TopicConfig {
-    let mut topic = TopicConfig { remote_storage_enable: true, ..TopicConfig::default() };
+    let mut topic = TopicConfig {
+        remote_storage_enable: true,
+        ..TopicConfig::default()
+    };
     settings
         .split(' ')
         .filter_map(|setting| setting.split_once('='))
@@ -73,13 +79,19 @@ fn topic(settings: &str) -> TopicConfig {
 async fn an_earlier_leader_commits_nothing_and_deletes_nothing_of_a_later_one() {
     let archive = archive().await;
     let old = committed(&archive, 1).await;
-    let mut new = Manifest { leader_epoch: LeaderEpoch(1), ..old.clone() };
+    let mut new = Manifest {
+        leader_epoch: LeaderEpoch(1),
+        ..old.clone()
+    };
     // In the later rounds, the number that the old leader takes is free again.
     for _ in 0..5 {
         let uploaded = upload(&archive, new, 1).await;
         assert_eq!(archive.sweep(&old, SweepScope::All).await.unwrap(), 0);
         new = archive.commit(uploaded).await.unwrap();
-        assert!(matches!(archive.commit(upload(&archive, old.clone(), 1).await).await, Err(Error::Conflict)));
+        assert!(matches!(
+            archive.commit(upload(&archive, old.clone(), 1).await).await,
+            Err(Error::Conflict)
+        ));
         assert_eq!(archive.load().await.unwrap().as_ref(), Some(&new));
     }
     assert_eq!(archive.sweep(&new, SweepScope::All).await.unwrap(), 5);
@@ -91,7 +103,10 @@ async fn a_bucket_that_has_lost_the_manifest_takes_no_successor() {
     let archive = archive().await;
     let manifest = committed(&archive, 1).await;
     archive.store.delete_all("tier").await.unwrap();
-    assert!(matches!(archive.commit(manifest).await, Err(Error::Conflict)));
+    assert!(matches!(
+        archive.commit(manifest).await,
+        Err(Error::Conflict)
+    ));
     assert_eq!(archive.load().await.unwrap(), None);
 }
 
@@ -100,7 +115,11 @@ async fn a_damaged_manifest_or_page_costs_nothing_and_a_damaged_object_is_named(
     let archive = archive().await;
     let manifest = committed(&archive, 70).await;
     for end in ["0001", ".page"] {
-        archive.store.put(&keys(&archive, end).await[0], "damaged".into()).await.unwrap();
+        archive
+            .store
+            .put(&keys(&archive, end).await[0], "damaged".into())
+            .await
+            .unwrap();
     }
     assert_eq!(archive.load().await.unwrap().as_ref(), Some(&manifest));
     assert!(archive.losses(&manifest).await.unwrap().is_empty());
@@ -117,10 +136,16 @@ async fn a_damaged_manifest_or_page_costs_nothing_and_a_damaged_object_is_named(
             .iter()
             .map(|(offsets, error)| (offsets.start.0..offsets.end.0, error.to_string()))
             .collect::<Vec<_>>(),
-        [(90..100, Error::Damaged(key).to_string()), (600..610, Error::Damaged(missing).to_string())]
+        [
+            (90..100, Error::Damaged(key).to_string()),
+            (600..610, Error::Damaged(missing).to_string())
+        ]
     );
     assert_eq!(first_lost(&archive, &manifest, 90).await, (None, 9));
-    assert_eq!(first_lost(&archive, &manifest, 91).await, (Some(Offset(90)), 10));
+    assert_eq!(
+        first_lost(&archive, &manifest, 91).await,
+        (Some(Offset(90)), 10)
+    );
 }
 
 /// Also returns how many objects were downloaded.
@@ -131,7 +156,10 @@ async fn first_lost(archive: &Archive, manifest: &Manifest, end: i64) -> (Option
         downloads.fetch_add(1, Relaxed);
         Box::pin(async move { archive.verify_object(&entry).await })
     };
-    let lost = archive.first_lost(manifest, Offset::ZERO..Offset(end), &verify).await.unwrap();
+    let lost = archive
+        .first_lost(manifest, Offset::ZERO..Offset(end), &verify)
+        .await
+        .unwrap();
     (lost, downloads.load(Relaxed))
 }
 
@@ -139,34 +167,68 @@ async fn first_lost(archive: &Archive, manifest: &Manifest, end: i64) -> (Option
 async fn one_replica_downloads_an_object_and_the_others_still_find_it_missing() {
     let archive = archive().await;
     let mut manifest = committed(&archive, 3).await;
-    manifest.entries.iter_mut().for_each(|entry| entry.size = BLOCK_BYTES as u64);
+    manifest
+        .entries
+        .iter_mut()
+        .for_each(|entry| entry.size = BLOCK_BYTES as u64);
     for (end, downloads) in [(20, 2), (30, 1), (30, 0)] {
-        assert_eq!(first_lost(&archive, &manifest, end).await, (None, downloads));
+        assert_eq!(
+            first_lost(&archive, &manifest, end).await,
+            (None, downloads)
+        );
     }
-    archive.store.put(&keys(&archive, "checked").await[0], vec![0xff; 9].into()).await.unwrap();
+    archive
+        .store
+        .put(&keys(&archive, "checked").await[0], vec![0xff; 9].into())
+        .await
+        .unwrap();
     assert_eq!(first_lost(&archive, &manifest, 30).await, (None, 3));
-    archive.store.delete(&manifest.entries[1].key).await.unwrap();
-    assert_eq!(first_lost(&archive, &manifest, 30).await, (Some(Offset(10)), 0));
+    archive
+        .store
+        .delete(&manifest.entries[1].key)
+        .await
+        .unwrap();
+    assert_eq!(
+        first_lost(&archive, &manifest, 30).await,
+        (Some(Offset(10)), 0)
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn both_checks_find_each_flipped_byte_and_each_truncation() {
     let (archive, mut object) = (archive().await, ObjectBuilder::new(Offset::ZERO, 0, 0));
-    object.push(&[Bytes::copy_from_slice(&storage::empty_batch(Offset::ZERO, 4, LeaderEpoch(0)).to_bytes())]);
+    object.push(&[Bytes::copy_from_slice(
+        &storage::empty_batch(Offset::ZERO, 4, LeaderEpoch(0)).to_bytes(),
+    )]);
     object.producers = "snapshot".into();
-    let entry = archive.upload(&Manifest::new(LeaderEpoch(0), Offset::ZERO), object).await.unwrap();
+    let entry = archive
+        .upload(&Manifest::new(LeaderEpoch(0), Offset::ZERO), object)
+        .await
+        .unwrap();
     archive.verify_object(&entry).await.unwrap();
     assert_eq!(archive.store.counts().get.load(Relaxed), 1);
     // As after a cut.
-    archive.verify_object(&Entry { producers: Extent::default(), ..entry.clone() }).await.unwrap();
+    archive
+        .verify_object(&Entry {
+            producers: Extent::default(),
+            ..entry.clone()
+        })
+        .await
+        .unwrap();
     let content = archive.store.get(&entry.key).await.unwrap();
     for at in 0..content.len() {
         let mut flipped = content.to_vec();
         flipped[at] ^= 1;
         for damaged in [flipped.into(), content.slice(..at)] {
             archive.store.put(&entry.key, damaged).await.unwrap();
-            assert!(matches!(archive.verify_object(&entry).await, Err(Error::Damaged(_))), "{at}");
-            assert!(matches!(archive.verify_blocks(&entry).await, Err(Error::Damaged(_))), "{at}");
+            assert!(
+                matches!(archive.verify_object(&entry).await, Err(Error::Damaged(_))),
+                "{at}"
+            );
+            assert!(
+                matches!(archive.verify_blocks(&entry).await, Err(Error::Damaged(_))),
+                "{at}"
+            );
         }
     }
 }
@@ -176,15 +238,33 @@ async fn retention_and_cuts_reach_into_pages() {
     let archive = archive().await;
     let mut manifest = committed(&archive, 200).await;
     archive
-        .expire(&mut manifest, Offset(55), Retention::total(&topic("retention.ms=100")), 0, 600)
+        .expire(
+            &mut manifest,
+            Offset(55),
+            Retention::total(&topic("retention.ms=100")),
+            0,
+            600,
+        )
         .await
         .unwrap();
     archive.cut(&mut manifest, Offset(1105)).await.unwrap();
     let manifest = archive.commit(manifest).await.unwrap();
-    assert_eq!((manifest.start.0, manifest.end.0, manifest.size()), (500, 1105, 121 * 61));
-    archive.postpone_sweep(&manifest, SweepScope::All, 7).await.unwrap();
+    assert_eq!(
+        (manifest.start.0, manifest.end.0, manifest.size()),
+        (500, 1105, 121 * 61)
+    );
+    archive
+        .postpone_sweep(&manifest, SweepScope::All, 7)
+        .await
+        .unwrap();
     for (horizon_ms, next, objects) in [(7, Some(7), 200), (8, None, 150)] {
-        assert_eq!(archive.sweep_postponed(&manifest, horizon_ms).await.unwrap(), next);
+        assert_eq!(
+            archive
+                .sweep_postponed(&manifest, horizon_ms)
+                .await
+                .unwrap(),
+            next
+        );
         assert_eq!(keys(&archive, ".log").await.len(), objects);
     }
     assert!(archive.losses(&manifest).await.unwrap().is_empty());
@@ -194,15 +274,24 @@ async fn retention_and_cuts_reach_into_pages() {
 async fn a_million_objects_need_a_small_manifest_and_few_requests() {
     let archive = archive().await;
     let mut manifest = committed(&archive, 1).await;
-    let model = Entry { key: "k".into(), ..manifest.entries[0].clone() };
+    let model = Entry {
+        key: "k".into(),
+        ..manifest.entries[0].clone()
+    };
     while manifest.objects() < 1_000_000 {
         for _ in 0..40 {
-            manifest.push(Entry { start: manifest.end, end: manifest.end.plus(10), ..model.clone() });
+            manifest.push(Entry {
+                start: manifest.end,
+                end: manifest.end.plus(10),
+                ..model.clone()
+            });
         }
         while let Some(places) = manifest.next_page() {
             let start = manifest.entries[places.start].start;
-            let (page, content) =
-                Entry::page(format!("{start}-{}", manifest.end).into(), &manifest.entries[places.clone()]);
+            let (page, content) = Entry::page(
+                format!("{start}-{}", manifest.end).into(),
+                &manifest.entries[places.clone()],
+            );
             // Only the pages that the lookup below may read.
             if (page.start.0..page.end.0).contains(&1_234_567) {
                 archive.store.put(&page.key, content).await.unwrap();
@@ -212,7 +301,10 @@ async fn a_million_objects_need_a_small_manifest_and_few_requests() {
         assert!(manifest.entries.len() < 256);
     }
     let mut walk = Walk::new(&manifest.entries, Offset(1_234_567));
-    assert_eq!(archive.next_object(&mut walk).await.unwrap().unwrap().start, Offset(1_234_560));
+    assert_eq!(
+        archive.next_object(&mut walk).await.unwrap().unwrap().start,
+        Offset(1_234_560)
+    );
     assert_eq!(archive.store.counts().get.load(Relaxed), 3);
 }
 
@@ -230,10 +322,20 @@ fn a_log_relies_on_the_tier_up_to_where_their_epochs_part() {
         (&[(1, 0), (4, 35)], 60, 30),
         (&[(4, 5)], 60, 10),
     ] {
-        assert_eq!(manifest.common_end(epochs, Offset(log_end)), Offset(expected), "{epochs:?}");
+        assert_eq!(
+            manifest.common_end(epochs, Offset(log_end)),
+            Offset(expected),
+            "{epochs:?}"
+        );
     }
-    let with_hole = Manifest { holes: vec![Offset(12)..Offset(15), Offset(20)..Offset(25)], ..manifest };
-    assert_eq!(with_hole.covered_end(&[], Offset(15)..Offset(60)), Offset(20));
+    let with_hole = Manifest {
+        holes: vec![Offset(12)..Offset(15), Offset(20)..Offset(25)],
+        ..manifest
+    };
+    assert_eq!(
+        with_hole.covered_end(&[], Offset(15)..Offset(60)),
+        Offset(20)
+    );
 }
 
 #[test]
@@ -251,13 +353,28 @@ fn segments_are_uploaded_and_leave_the_disk_as_the_settings_say() {
         ("remote.log.copy.disable=true", 0, 40, 0, 0),
         ("remote.copy.lag.ms=500", 0, 40, 2, 0),
         ("remote.copy.lag.ms=-1 local.retention.ms=600", 0, 40, 1, 1),
-        ("remote.copy.lag.ms=-1 local.retention.bytes=150", 0, 40, 2, 2),
+        (
+            "remote.copy.lag.ms=-1 local.retention.bytes=150",
+            0,
+            40,
+            2,
+            2,
+        ),
         ("retention.ms=1", 30, 40, 0, 4),
     ] {
         let topic = topic(settings);
-        let uploads = policy::uploads(&topic, &segments, Offset(tier_end), Offset(stable_end), 1000);
+        let uploads = policy::uploads(
+            &topic,
+            &segments,
+            Offset(tier_end),
+            Offset(stable_end),
+            1000,
+        );
         assert_eq!(
-            (uploads.len(), Retention::local(&topic).expired(&segments, 1000).len()),
+            (
+                uploads.len(),
+                Retention::local(&topic).expired(&segments, 1000).len()
+            ),
             (uploaded, expired),
             "{settings}"
         );
@@ -275,8 +392,14 @@ async fn a_late_sweep_of_the_earlier_cluster_spares_what_a_restore_has_brought_b
     let mut emptied = point.clone();
     emptied.clear(point.end);
     let emptied = archive.commit(emptied).await.unwrap();
-    archive.commit_restored(&point, LeaderEpoch(9)).await.unwrap();
-    archive.postpone_sweep(&emptied, SweepScope::Expired, 0).await.unwrap();
+    archive
+        .commit_restored(&point, LeaderEpoch(9))
+        .await
+        .unwrap();
+    archive
+        .postpone_sweep(&emptied, SweepScope::Expired, 0)
+        .await
+        .unwrap();
     let restored = archive.load().await.unwrap().unwrap();
     assert_eq!(archive.sweep_postponed(&restored, 1).await.unwrap(), None);
     assert!(archive.losses(&restored).await.unwrap().is_empty());

@@ -61,10 +61,19 @@ impl Situation<'_> {
         }
     }
 
-    fn init(&self, Init { timeout_ms, current: sent }: Init) -> Result<Decision, Error> {
+    fn init(
+        &self,
+        Init {
+            timeout_ms,
+            current: sent,
+        }: Init,
+    ) -> Result<Decision, Error> {
         let max_ms = self.config.max_timeout.as_millis();
         if !u128::try_from(timeout_ms).is_ok_and(|ms| (1..=max_ms).contains(&ms)) {
-            return Err(Error::InvalidTimeout { sent_ms: timeout_ms, max_ms });
+            return Err(Error::InvalidTimeout {
+                sent_ms: timeout_ms,
+                max_ms,
+            });
         }
         let empty = |producer, previous_id, version| {
             let transaction = Transaction {
@@ -86,7 +95,8 @@ impl Situation<'_> {
         };
         // The producer has missed the last change of its own epoch.
         let is_behind = sent.is_some_and(|sent| {
-            sent != stored.producer && (self.initialized_by == Some(sent) || stored.has_ended_epoch_of(sent))
+            sent != stored.producer
+                && (self.initialized_by == Some(sent) || stored.has_ended_epoch_of(sent))
         });
         if let Some(sent) = sent.filter(|_| !is_behind) {
             let is_replaced = stored.state == State::Empty && stored.has_replaced(sent);
@@ -103,13 +113,22 @@ impl Situation<'_> {
             _ if stored.is_exhausted() || self.may_lack_epochs || self.is_restored(stored) => {
                 // Only a producer that has named the old id may come back with it.
                 let id = self.new_id()?;
-                empty(first_epoch(id), sent.map_or(id, |_| stored.producer.id), stored.version)
+                empty(
+                    first_epoch(id),
+                    sent.map_or(id, |_| stored.producer.id),
+                    stored.version,
+                )
             }
             _ => empty(stored.bumped(), stored.previous_id, stored.version),
         })
     }
 
-    fn add(&self, sent: Producer, partitions: &Partitions, version: Version) -> Result<Decision, Error> {
+    fn add(
+        &self,
+        sent: Producer,
+        partitions: &Partitions,
+        version: Version,
+    ) -> Result<Decision, Error> {
         let stored = self.owned_by(sent)?;
         let started_ms = match stored.state {
             State::Prepare(_) => return Ok(Decision::Wait),
@@ -142,7 +161,10 @@ impl Situation<'_> {
         let stored = self.owned_by(sent)?;
         let reply = Reply::Producer(stored.producer);
         match stored.state {
-            State::Ongoing => Ok(Decision::Write(self.prepared(stored, end, Version::V1), reply)),
+            State::Ongoing => Ok(Decision::Write(
+                self.prepared(stored, end, Version::V1),
+                reply,
+            )),
             State::Prepare(decided) if decided == end => Ok(Decision::Wait),
             State::Complete(decided) if decided == end => Ok(Decision::Reply(reply)),
             state => Err(Error::InvalidState(state)),
@@ -162,7 +184,11 @@ impl Situation<'_> {
             (State::Empty | State::Complete(_), EndOfTransaction::Abort) => self.now_ms,
             (state, EndOfTransaction::Commit) => return Err(Error::InvalidState(state)),
         };
-        let next_id = if stored.is_exhausted() { self.new_id()? } else { ProducerId::NONE };
+        let next_id = if stored.is_exhausted() {
+            self.new_id()?
+        } else {
+            ProducerId::NONE
+        };
         let prepared = Transaction {
             producer: stored.bumped(),
             next_id,
@@ -184,8 +210,11 @@ impl Situation<'_> {
             State::Prepare(decided) if decided == end => Ok(Decision::Wait),
             // The coordinator's abort has used up the epochs.
             State::Complete(decided) if decided == end && stored.is_retired() => {
-                let replaced =
-                    Transaction { next_id: self.new_id()?, ..stored.clone() }.completed(end, self.now_ms);
+                let replaced = Transaction {
+                    next_id: self.new_id()?,
+                    ..stored.clone()
+                }
+                .completed(end, self.now_ms);
                 let reply = Reply::Producer(replaced.producer);
                 Ok(Decision::Write(replaced, reply))
             }
@@ -198,8 +227,18 @@ impl Situation<'_> {
         }
     }
 
-    fn prepared(&self, stored: &Transaction, end: EndOfTransaction, version: Version) -> Transaction {
-        Transaction { state: State::Prepare(end), updated_ms: self.now_ms, version, ..stored.clone() }
+    fn prepared(
+        &self,
+        stored: &Transaction,
+        end: EndOfTransaction,
+        version: Version,
+    ) -> Transaction {
+        Transaction {
+            state: State::Prepare(end),
+            updated_ms: self.now_ms,
+            version,
+            ..stored.clone()
+        }
     }
 
     /// Returns the stored state if `sent` is its producer, or will be when the ending transaction is complete.
@@ -226,9 +265,15 @@ impl Situation<'_> {
 }
 
 fn missing(stored: &Transaction, partitions: &Partitions) -> Partitions {
-    partitions.iter().filter(|(topic, index)| !stored.partitions.contains(topic, *index)).collect()
+    partitions
+        .iter()
+        .filter(|(topic, index)| !stored.partitions.contains(topic, *index))
+        .collect()
 }
 
 fn fenced(sent: Producer, stored: &Transaction) -> Error {
-    Error::Fenced { sent: sent.epoch, current: stored.producer.epoch }
+    Error::Fenced {
+        sent: sent.epoch,
+        current: stored.producer.epoch,
+    }
 }

@@ -11,7 +11,9 @@ pub enum Error {
     #[error("a transactional id has 1 to 32767 bytes, and this one has {0}")]
     InvalidId(usize),
     /// The transaction timeout is outside the broker's limits.
-    #[error("a transaction timeout of {sent_ms} ms is outside 1 to {max_ms} ms (transaction.max.timeout.ms)")]
+    #[error(
+        "a transaction timeout of {sent_ms} ms is outside 1 to {max_ms} ms (transaction.max.timeout.ms)"
+    )]
     InvalidTimeout {
         /// The requested timeout.
         sent_ms: i32,
@@ -65,7 +67,9 @@ impl Error {
             Self::NotFound => ErrorCode::TRANSACTIONAL_ID_NOT_FOUND,
             Self::Refused(refusal) => match refusal {
                 Refusal::NotLeader | Refusal::Storage => ErrorCode::NOT_COORDINATOR,
-                Refusal::NotEnoughReplicas | Refusal::CommitTimeout => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                Refusal::NotEnoughReplicas | Refusal::CommitTimeout => {
+                    ErrorCode::COORDINATOR_NOT_AVAILABLE
+                }
                 Refusal::TooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
             },
             Self::Loading | Self::NeedsProducerId => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,

@@ -58,7 +58,10 @@ struct EpochEnds {
 
 impl History {
     pub(crate) fn new(first: &Transaction) -> Self {
-        let mut history = Self { initialized_ms: first.started_ms, epochs: None };
+        let mut history = Self {
+            initialized_ms: first.started_ms,
+            epochs: None,
+        };
         history.advance(first, first);
         history
     }
@@ -91,7 +94,9 @@ impl History {
     }
 
     fn epochs(&self) -> impl Iterator<Item = &EpochEnds> {
-        self.epochs.iter().flat_map(|epochs| epochs.iter().flatten())
+        self.epochs
+            .iter()
+            .flat_map(|epochs| epochs.iter().flatten())
     }
 
     pub(crate) fn knows(&self, id: ProducerId) -> bool {
@@ -105,7 +110,9 @@ impl History {
         let is_written_until =
             |ends: &EpochEnds, ms| (ends.initialized_ms..=ms).contains(&inquiry.timestamp_ms);
         if writer_of(current) != inquiry.producer
-            || !current.partitions.contains(&inquiry.topic, inquiry.partition)
+            || !current
+                .partitions
+                .contains(&inquiry.topic, inquiry.partition)
         {
             // Records with another timestamp may be of a transaction that this log has lost or compacted.
             let is_committed = ends.is_some_and(|ends| {
@@ -114,8 +121,9 @@ impl History {
             });
             return Some(Resolution::End(if is_committed { Commit } else { Abort }));
         }
-        let abort =
-            ends.filter(|_| inquiry.may_lack_marker).and_then(|ends| Some((ends, ends.last_abort_ms?)));
+        let abort = ends
+            .filter(|_| inquiry.may_lack_marker)
+            .and_then(|ends| Some((ends, ends.last_abort_ms?)));
         match (current.state, abort) {
             (State::Ongoing, Some(_)) => None,
             // The commit cannot be taken back, so the timestamp has to decide.
@@ -131,5 +139,8 @@ impl History {
 fn writer_of(transaction: &Transaction) -> Producer {
     let is_raised = transaction.version == Version::V2 && transaction.state != State::Ongoing;
     let Producer { id, epoch } = transaction.producer;
-    Producer { id, epoch: ProducerEpoch(epoch.0.saturating_sub(is_raised.into())) }
+    Producer {
+        id,
+        epoch: ProducerEpoch(epoch.0.saturating_sub(is_raised.into())),
+    }
 }

@@ -95,9 +95,14 @@ pub struct Filter {
 
 impl Filter {
     pub(crate) fn matches(&self, transaction: &Transaction, now_ms: i64) -> bool {
-        self.states.as_ref().is_none_or(|states| states.contains(&transaction.state))
-            && (self.producer_ids.is_empty() || self.producer_ids.contains(&transaction.producer.id))
-            && self.min_duration_ms.is_none_or(|ms| now_ms.saturating_sub(transaction.started_ms) > ms)
+        self.states
+            .as_ref()
+            .is_none_or(|states| states.contains(&transaction.state))
+            && (self.producer_ids.is_empty()
+                || self.producer_ids.contains(&transaction.producer.id))
+            && self
+                .min_duration_ms
+                .is_none_or(|ms| now_ms.saturating_sub(transaction.started_ms) > ms)
     }
 }
 
@@ -155,13 +160,32 @@ pub struct WriteMarkers {
 }
 
 impl WriteMarkers {
-    pub(crate) fn new(id: &Text, transaction: &Transaction, end: EndOfTransaction, after: Offset) -> Self {
-        let Transaction { producer, version, .. } = *transaction;
-        Self { id: id.detached(), producer, end, version, partitions: transaction.partitions.clone(), after }
+    pub(crate) fn new(
+        id: &Text,
+        transaction: &Transaction,
+        end: EndOfTransaction,
+        after: Offset,
+    ) -> Self {
+        let Transaction {
+            producer, version, ..
+        } = *transaction;
+        Self {
+            id: id.detached(),
+            producer,
+            end,
+            version,
+            partitions: transaction.partitions.clone(),
+            after,
+        }
     }
 
     /// Returns the marker that a coordinator with this epoch writes.
     pub fn marker(&self, coordinator_epoch: LeaderEpoch) -> Marker {
-        Marker { producer: self.producer, end: self.end, coordinator_epoch, version: self.version }
+        Marker {
+            producer: self.producer,
+            end: self.end,
+            coordinator_epoch,
+            version: self.version,
+        }
     }
 }

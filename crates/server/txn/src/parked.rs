@@ -27,7 +27,8 @@ pub(crate) struct ParkedActions {
 
 impl ParkedActions {
     pub(crate) fn push(&mut self, id: &Text, pending: PendingAction) {
-        self.deadlines.insert((pending.deadline, pending.token), id.clone());
+        self.deadlines
+            .insert((pending.deadline, pending.token), id.clone());
         self.by_id.entry(id.clone()).or_default().push_back(pending);
     }
 
@@ -41,14 +42,22 @@ impl ParkedActions {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.deadlines.first_key_value().map(|((deadline, _), _)| *deadline)
+        self.deadlines
+            .first_key_value()
+            .map(|((deadline, _), _)| *deadline)
     }
 
     /// Removes one action whose deadline has passed.
     pub(crate) fn pop_expired(&mut self, now: Instant) -> Option<Token> {
-        let ((_, token), id) =
-            self.deadlines.first_entry().filter(|first| first.key().0 <= now)?.remove_entry();
-        let queue = self.by_id.get_mut(&id).expect("a deadline belongs to a parked action");
+        let ((_, token), id) = self
+            .deadlines
+            .first_entry()
+            .filter(|first| first.key().0 <= now)?
+            .remove_entry();
+        let queue = self
+            .by_id
+            .get_mut(&id)
+            .expect("a deadline belongs to a parked action");
         let place = queue.iter().position(|pending| pending.token == token);
         queue.remove(place.expect("a deadline belongs to a parked action"));
         if queue.is_empty() {

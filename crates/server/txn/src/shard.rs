@@ -1,6 +1,7 @@
 //! Takes the turns of one partition: decisions become records, and timers become decisions.
 use crate::{
-    Action, Error, Inquiry, Reply, Request, Resolution, State, Transaction, TransactionConfig, WriteMarkers,
+    Action, Error, Inquiry, Reply, Request, Resolution, State, Transaction, TransactionConfig,
+    WriteMarkers,
     decisions::{Decision, Situation},
     parked::{ParkedActions, PendingAction},
     records::{self, ParsedRecord},
@@ -9,8 +10,8 @@ use crate::{
 };
 use base::{Offset, ProducerId};
 use coordinator::{
-    Answer, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal, ReplayError,
-    ReplayResult, Token,
+    Answer, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal,
+    ReplayError, ReplayResult, Token,
 };
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -58,7 +59,10 @@ struct ExpiryPage {
 
 #[derive(Debug)]
 enum UnconfirmedBatch {
-    Change { id: Text, initialized_by: Option<Producer> },
+    Change {
+        id: Text,
+        initialized_by: Option<Producer>,
+    },
     Tombstones(ExpiryPage),
 }
 
@@ -85,16 +89,25 @@ struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     fn new(id: &'a Text, now: Now) -> Self {
-        Self { id, now_ms: now.unix_ms, latest: None, out: Transition::default() }
+        Self {
+            id,
+            now_ms: now.unix_ms,
+            latest: None,
+            out: Transition::default(),
+        }
     }
 
     fn write(&mut self, transaction: Transaction) {
-        self.out.records.push(records::encode(self.id, &transaction));
+        self.out
+            .records
+            .push(records::encode(self.id, &transaction));
         if let State::Prepare(end) = transaction.state {
             if transaction.partitions.is_empty() {
                 return self.write(transaction.completed(end, self.now_ms));
             }
-            self.out.effects.push(WriteMarkers::new(self.id, &transaction, end, Offset::ZERO));
+            self.out
+                .effects
+                .push(WriteMarkers::new(self.id, &transaction, end, Offset::ZERO));
         }
         self.latest = Some(transaction);
     }
@@ -126,7 +139,11 @@ impl Shard {
 
     /// Returns the numbers for metrics.
     pub fn counts(&self) -> Counts {
-        Counts { ids: self.table.entries.len(), open: self.timeouts.len(), ending: self.table.ending.len() }
+        Counts {
+            ids: self.table.entries.len(),
+            open: self.timeouts.len(),
+            ending: self.table.ending.len(),
+        }
     }
 
     /// Decides actions in order. Each sees the records of those before it, and all records are one batch.
@@ -139,7 +156,10 @@ impl Shard {
             let situation = Situation {
                 config: &self.config,
                 now_ms: batch.now_ms,
-                stored: batch.latest.as_ref().or(entry.map(|entry| &entry.transaction)),
+                stored: batch
+                    .latest
+                    .as_ref()
+                    .or(entry.map(|entry| &entry.transaction)),
                 initialized_by,
                 may_lack_epochs: entry
                     .is_some_and(|entry| Some(entry.history.initialized_ms) < self.tail_lost_ms),
@@ -150,8 +170,11 @@ impl Shard {
                 Ok(Decision::Reply(reply)) => Ok(reply),
                 Ok(Decision::Write(transaction, reply)) => {
                     batch.write(transaction);
-                    initialized_by =
-                        if let Action::Init(init) = &pending.action { init.current } else { None };
+                    initialized_by = if let Action::Init(init) = &pending.action {
+                        init.current
+                    } else {
+                        None
+                    };
                     Ok(reply)
                 }
                 Ok(Decision::Abort(transaction)) => {
@@ -165,17 +188,27 @@ impl Shard {
                 }
                 Err(error) => Err(error),
             };
-            batch.out.answers.push(Answer { token: pending.token, reply, after });
+            batch.out.answers.push(Answer {
+                token: pending.token,
+                reply,
+                after,
+            });
         }
         if batch.latest.is_some() {
-            self.unconfirmed = Some(UnconfirmedBatch::Change { id: id.clone(), initialized_by });
+            self.unconfirmed = Some(UnconfirmedBatch::Change {
+                id: id.clone(),
+                initialized_by,
+            });
         }
         batch.out
     }
 
     fn markers_written(&mut self, now: Now, id: &Text, producer: Producer) -> Transition {
         if !self.table.ending.contains(id)
-            || self.table.get(id).is_none_or(|stored| stored.producer != producer)
+            || self
+                .table
+                .get(id)
+                .is_none_or(|stored| stored.producer != producer)
         {
             return Transition::default();
         }
@@ -185,7 +218,13 @@ impl Shard {
 
     /// Completes a prepared transaction. The requests that waited for it share the batch, and so the wait for its commit.
     fn complete(&mut self, now: Now, id: &Text) -> Transition {
-        let Some(stored @ Transaction { state: State::Prepare(end), .. }) = self.table.get(id) else {
+        let Some(
+            stored @ Transaction {
+                state: State::Prepare(end),
+                ..
+            },
+        ) = self.table.get(id)
+        else {
             unreachable!("a transaction stays prepared until it is completed here");
         };
         let mut batch = Batch::new(id, now);
@@ -195,37 +234,63 @@ impl Shard {
     }
 
     /// Goes through all ids, because there is no index by producer id. It is needed only after an unclean election.
-    fn resolve(&mut self, now: Now, inquiry: &Inquiry, out: &mut Transition) -> (Resolution, Offset) {
+    fn resolve(
+        &mut self,
+        now: Now,
+        inquiry: &Inquiry,
+        out: &mut Transition,
+    ) -> (Resolution, Offset) {
         let producer = inquiry.producer.id;
         let mut entries = self.table.entries.iter();
-        let owner = entries
-            .find(|(_, entry)| entry.transaction.producer.id == producer || entry.history.knows(producer));
-        let Some((id, entry)) = owner else { return (Resolution::Unknown, Offset::ZERO) };
+        let owner = entries.find(|(_, entry)| {
+            entry.transaction.producer.id == producer || entry.history.knows(producer)
+        });
+        let Some((id, entry)) = owner else {
+            return (Resolution::Unknown, Offset::ZERO);
+        };
         let (id, after) = (id.clone(), entry.written_to);
         let resolution = entry.history.resolve(&entry.transaction, inquiry);
         if resolution.is_none() {
             *out = self.abort(now, &id);
         }
-        (resolution.unwrap_or(Resolution::End(EndOfTransaction::Abort)), after)
+        (
+            resolution.unwrap_or(Resolution::End(EndOfTransaction::Abort)),
+            after,
+        )
     }
 
     fn abort(&mut self, now: Now, id: &Text) -> Transition {
         let mut batch = Batch::new(id, now);
-        batch.write(self.table.get(id).expect("an open transaction has an entry").fenced(now.unix_ms));
+        batch.write(
+            self.table
+                .get(id)
+                .expect("an open transaction has an entry")
+                .fenced(now.unix_ms),
+        );
         self.run(batch, VecDeque::new())
     }
 
     fn expire(&mut self, now: Now, page: ExpiryPage) -> Transition {
-        let expiration_ms = i64::try_from(self.config.id_expiration.as_millis()).unwrap_or(i64::MAX);
+        let expiration_ms =
+            i64::try_from(self.config.id_expiration.as_millis()).unwrap_or(i64::MAX);
         let mut out = Transition::default();
-        let after = self.table.visit_page(page.after.as_ref(), |id, Entry { transaction, .. }| {
-            let is_idle = matches!(transaction.state, State::Empty | State::Complete(_));
-            if is_idle && now.unix_ms.saturating_sub(transaction.updated_ms) >= expiration_ms {
-                out.records.push(records::tombstone(id));
-            }
+        let after = self
+            .table
+            .visit_page(page.after.as_ref(), |id, Entry { transaction, .. }| {
+                let is_idle = matches!(transaction.state, State::Empty | State::Complete(_));
+                if is_idle && now.unix_ms.saturating_sub(transaction.updated_ms) >= expiration_ms {
+                    out.records.push(records::tombstone(id));
+                }
+            });
+        let pause = if after.is_some() {
+            PAGE_PAUSE
+        } else {
+            self.config.expiration_check_interval
+        };
+        self.next_expiry = Some(ExpiryPage {
+            at: now.instant + pause,
+            after,
         });
-        let pause = if after.is_some() { PAGE_PAUSE } else { self.config.expiration_check_interval };
-        self.next_expiry = Some(ExpiryPage { at: now.instant + pause, after });
         if !out.records.is_empty() {
             self.unconfirmed = Some(UnconfirmedBatch::Tombstones(page));
         }
@@ -270,13 +335,25 @@ impl Coordinator for Shard {
         self.next_expiry = Some(ExpiryPage { at, after: None });
         let mut out = Transition::default();
         for (id, entry) in &self.table.entries {
-            let Entry { transaction, written_to, .. } = &**entry;
+            let Entry {
+                transaction,
+                written_to,
+                ..
+            } = &**entry;
             match transaction.producer.id.0 < self.first_id.0 {
-                true => self.timeouts.update(id, &Transaction { timeout_ms: 0, ..transaction.clone() }, now),
+                true => self.timeouts.update(
+                    id,
+                    &Transaction {
+                        timeout_ms: 0,
+                        ..transaction.clone()
+                    },
+                    now,
+                ),
                 false => self.timeouts.update(id, transaction, now),
             }
             if let State::Prepare(end) = transaction.state {
-                out.effects.push(WriteMarkers::new(id, transaction, end, *written_to));
+                out.effects
+                    .push(WriteMarkers::new(id, transaction, end, *written_to));
             }
         }
         out
@@ -286,12 +363,22 @@ impl Coordinator for Shard {
         self.clock = Some(now);
         let mut out = Transition::default();
         let (reply, after) = match request {
-            Request::Act { id, .. } | Request::Describe(id) if id.is_empty() || id.len() > MAX_ID_BYTES => {
+            Request::Act { id, .. } | Request::Describe(id)
+                if id.is_empty() || id.len() > MAX_ID_BYTES =>
+            {
                 (Err(Error::InvalidId(id.len())), Offset::ZERO)
             }
-            Request::Act { id, action, spare_id } => {
-                let pending =
-                    PendingAction { token, action, spare_id, deadline: now.instant + self.config.max_wait };
+            Request::Act {
+                id,
+                action,
+                spare_id,
+            } => {
+                let pending = PendingAction {
+                    token,
+                    action,
+                    spare_id,
+                    deadline: now.instant + self.config.max_wait,
+                };
                 return self.run(Batch::new(&id, now), VecDeque::from([pending]));
             }
             Request::MarkersWritten { id, producer } => {
@@ -299,7 +386,11 @@ impl Coordinator for Shard {
                 (Ok(Reply::Done), Offset::ZERO)
             }
             Request::Describe(id) => (
-                self.table.get(&id).cloned().map(Reply::Described).ok_or(Error::NotFound),
+                self.table
+                    .get(&id)
+                    .cloned()
+                    .map(Reply::Described)
+                    .ok_or(Error::NotFound),
                 self.table.read_to(&id),
             ),
             Request::Resolve(inquiry) => {
@@ -315,7 +406,11 @@ impl Coordinator for Shard {
                 (Ok(Reply::Listed(page)), read_to)
             }
         };
-        out.answers.push(Answer { token, reply, after });
+        out.answers.push(Answer {
+            token,
+            reply,
+            after,
+        });
         out
     }
 
@@ -330,7 +425,11 @@ impl Coordinator for Shard {
         if let Some(id) = self.completable.first().cloned() {
             return self.complete(now, &id);
         }
-        if let Some((_, id)) = self.timeouts.first().filter(|(deadline, _)| *deadline <= now.instant).cloned()
+        if let Some((_, id)) = self
+            .timeouts
+            .first()
+            .filter(|(deadline, _)| *deadline <= now.instant)
+            .cloned()
         {
             return self.abort(now, &id);
         }
@@ -341,25 +440,45 @@ impl Coordinator for Shard {
     }
 
     fn wake_at(&self) -> Option<Instant> {
-        let write = self.next_write().map(|at| self.retry_at.map_or(at, |retry_at| at.max(retry_at)));
+        let write = self
+            .next_write()
+            .map(|at| self.retry_at.map_or(at, |retry_at| at.max(retry_at)));
         write.into_iter().chain(self.parked.next_deadline()).min()
     }
 
     fn appended(&mut self, _: Offset, _: Offset) {
-        let Some(UnconfirmedBatch::Change { id, initialized_by }) = self.unconfirmed.take() else { return };
+        let Some(UnconfirmedBatch::Change { id, initialized_by }) = self.unconfirmed.take() else {
+            return;
+        };
         self.completable.remove(&id);
-        self.table.entries.get_mut(&id).expect("its record was replayed").initialized_by = initialized_by;
+        self.table
+            .entries
+            .get_mut(&id)
+            .expect("its record was replayed")
+            .initialized_by = initialized_by;
         // The table's copy of the id keeps no request in memory.
-        let (id, entry) = self.table.entries.get_key_value(&id).expect("its record was replayed");
-        self.timeouts.update(id, &entry.transaction, self.clock.expect("a turn has set the clock"));
+        let (id, entry) = self
+            .table
+            .entries
+            .get_key_value(&id)
+            .expect("its record was replayed");
+        self.timeouts.update(
+            id,
+            &entry.transaction,
+            self.clock.expect("a turn has set the clock"),
+        );
     }
 
     fn refused(&mut self, now: Now, refusal: Refusal) -> Transition {
         self.retry_at = Some(now.instant + RETRY_BACKOFF);
         match self.unconfirmed.take() {
-            Some(UnconfirmedBatch::Change { id, .. }) => {
-                failed(self.parked.take(&id).into_iter().map(|pending| pending.token), refusal.into())
-            }
+            Some(UnconfirmedBatch::Change { id, .. }) => failed(
+                self.parked
+                    .take(&id)
+                    .into_iter()
+                    .map(|pending| pending.token),
+                refusal.into(),
+            ),
             Some(UnconfirmedBatch::Tombstones(page)) => {
                 self.next_expiry = Some(page);
                 Transition::default()
@@ -370,6 +489,13 @@ impl Coordinator for Shard {
 }
 
 fn failed(tokens: impl IntoIterator<Item = Token>, error: Error) -> Transition {
-    let answers = tokens.into_iter().map(|token| Answer { token, reply: Err(error), after: Offset::ZERO });
-    Transition { answers: answers.collect(), ..Transition::default() }
+    let answers = tokens.into_iter().map(|token| Answer {
+        token,
+        reply: Err(error),
+        after: Offset::ZERO,
+    });
+    Transition {
+        answers: answers.collect(),
+        ..Transition::default()
+    }
 }

@@ -34,8 +34,16 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    pub(crate) fn replay(&mut self, id: &Text, transaction: Option<Transaction>, written_to: Offset) {
-        let id = self.entries.get_key_value(id).map_or_else(|| id.detached(), |(id, _)| id.clone());
+    pub(crate) fn replay(
+        &mut self,
+        id: &Text,
+        transaction: Option<Transaction>,
+        written_to: Offset,
+    ) {
+        let id = self
+            .entries
+            .get_key_value(id)
+            .map_or_else(|| id.detached(), |(id, _)| id.clone());
         self.ending.remove(&id);
         let Some(transaction) = transaction else {
             self.entries.remove(&id);
@@ -47,11 +55,19 @@ impl Table {
         }
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.history.advance(&entry.transaction, &transaction);
-            (entry.transaction, entry.written_to, entry.initialized_by) = (transaction, written_to, None);
+            (entry.transaction, entry.written_to, entry.initialized_by) =
+                (transaction, written_to, None);
         } else {
             let history = History::new(&transaction);
-            self.entries
-                .insert(id, Box::new(Entry { transaction, history, written_to, initialized_by: None }));
+            self.entries.insert(
+                id,
+                Box::new(Entry {
+                    transaction,
+                    history,
+                    written_to,
+                    initialized_by: None,
+                }),
+            );
         }
     }
 
@@ -61,19 +77,38 @@ impl Table {
 
     /// The high watermark at which the state of an id, or its absence, cannot be undone.
     pub(crate) fn read_to(&self, id: &str) -> Offset {
-        self.entries.get(id).map_or(self.removed_to, |entry| entry.written_to)
+        self.entries
+            .get(id)
+            .map_or(self.removed_to, |entry| entry.written_to)
     }
 
     /// Returns a page of matches, and the high watermark at which they cannot be undone.
-    pub(crate) fn list(&self, filter: &Filter, after: Option<&Text>, now_ms: i64) -> (Page, Offset) {
+    pub(crate) fn list(
+        &self,
+        filter: &Filter,
+        after: Option<&Text>,
+        now_ms: i64,
+    ) -> (Page, Offset) {
         let (mut listings, mut read_to) = (Vec::new(), Offset::ZERO);
-        let next = self.visit_page(after, |id, Entry { transaction, written_to, .. }| {
-            if filter.matches(transaction, now_ms) {
-                let (producer_id, state) = (transaction.producer.id, transaction.state);
-                listings.push(Listing { id: id.clone(), producer_id, state });
-                read_to = read_to.max(*written_to);
-            }
-        });
+        let next = self.visit_page(
+            after,
+            |id,
+             Entry {
+                 transaction,
+                 written_to,
+                 ..
+             }| {
+                if filter.matches(transaction, now_ms) {
+                    let (producer_id, state) = (transaction.producer.id, transaction.state);
+                    listings.push(Listing {
+                        id: id.clone(),
+                        producer_id,
+                        state,
+                    });
+                    read_to = read_to.max(*written_to);
+                }
+            },
+        );
         (Page { listings, next }, read_to)
     }
 
@@ -85,7 +120,9 @@ impl Table {
     ) -> Option<Text> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut bytes = 0;
-        for (count, (id, entry)) in (1..).zip(self.entries.range::<Text, _>((from, Bound::Unbounded))) {
+        for (count, (id, entry)) in
+            (1..).zip(self.entries.range::<Text, _>((from, Bound::Unbounded)))
+        {
             visit(id, entry);
             bytes += id.len();
             if count == PAGE_IDS || bytes >= PAGE_BYTES {

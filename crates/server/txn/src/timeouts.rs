@@ -26,7 +26,8 @@ impl Timeouts {
         } else if !self.by_id.contains_key(id) {
             let elapsed_ms = now.unix_ms.saturating_sub(transaction.started_ms).max(0);
             let left_ms =
-                u64::try_from(i64::from(transaction.timeout_ms).saturating_sub(elapsed_ms)).unwrap_or(0);
+                u64::try_from(i64::from(transaction.timeout_ms).saturating_sub(elapsed_ms))
+                    .unwrap_or(0);
             let deadline = now.instant + Duration::from_millis(left_ms);
             self.by_id.insert(id.clone(), deadline);
             self.ordered.insert((deadline, id.clone()));

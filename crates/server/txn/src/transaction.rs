@@ -80,7 +80,9 @@ impl Partitions {
 
     /// Returns whether the set has a partition.
     pub fn contains(&self, topic: &str, index: i32) -> bool {
-        self.0.get(topic).is_some_and(|indexes| indexes.contains(&index))
+        self.0
+            .get(topic)
+            .is_some_and(|indexes| indexes.contains(&index))
     }
 
     /// Returns whether the set has no partition.
@@ -90,18 +92,24 @@ impl Partitions {
 
     /// Returns the topic and the index of each partition.
     pub fn iter(&self) -> impl Iterator<Item = (&Text, i32)> {
-        self.0.iter().flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic, *index)))
+        self.0
+            .iter()
+            .flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic, *index)))
     }
 
     /// Returns each topic with the indexes of its partitions.
     pub fn by_topic(&self) -> impl Iterator<Item = (Text, Vec<i32>)> {
-        self.0.iter().map(|(topic, indexes)| (topic.clone(), indexes.iter().copied().collect()))
+        self.0
+            .iter()
+            .map(|(topic, indexes)| (topic.clone(), indexes.iter().copied().collect()))
     }
 }
 
 impl<'a> Extend<(&'a Text, i32)> for Partitions {
     fn extend<T: IntoIterator<Item = (&'a Text, i32)>>(&mut self, partitions: T) {
-        partitions.into_iter().for_each(|(topic, index)| self.insert(topic, index));
+        partitions
+            .into_iter()
+            .for_each(|(topic, index)| self.insert(topic, index));
     }
 }
 
@@ -150,12 +158,19 @@ impl Transaction {
 
     /// The same producer id with the next epoch.
     pub(crate) fn bumped(&self) -> Producer {
-        Producer { id: self.producer.id, epoch: ProducerEpoch(self.producer.epoch.0.saturating_add(1)) }
+        Producer {
+            id: self.producer.id,
+            epoch: ProducerEpoch(self.producer.epoch.0.saturating_add(1)),
+        }
     }
 
     /// The producer that continues after the ending transaction.
     pub(crate) fn next_producer(&self) -> Producer {
-        if self.next_id == ProducerId::NONE { self.producer } else { first_epoch(self.next_id) }
+        if self.next_id == ProducerId::NONE {
+            self.producer
+        } else {
+            first_epoch(self.next_id)
+        }
     }
 
     /// Whether the present producer id has just replaced that of `sent`, whose epochs were used up.
@@ -166,8 +181,8 @@ impl Transaction {
 
     /// Whether the transaction that ends or has just ended was that of `sent`, and its end changed the epoch.
     pub(crate) fn has_ended_epoch_of(&self, sent: Producer) -> bool {
-        let is_previous_epoch =
-            sent.id == self.producer.id && sent.epoch.0.checked_add(1) == Some(self.producer.epoch.0);
+        let is_previous_epoch = sent.id == self.producer.id
+            && sent.epoch.0.checked_add(1) == Some(self.producer.epoch.0);
         matches!(self.state, State::Prepare(_) | State::Complete(_))
             && self.version == Version::V2
             && (is_previous_epoch || self.has_replaced(sent))
@@ -199,5 +214,8 @@ impl Transaction {
 }
 
 pub(crate) fn first_epoch(id: ProducerId) -> Producer {
-    Producer { id, epoch: ProducerEpoch(0) }
+    Producer {
+        id,
+        epoch: ProducerEpoch(0),
+    }
 }

@@ -47,12 +47,18 @@ impl Clients {
         let cluster = Arc::clone(&slot.cluster);
         let oldest = slots.values().map(|slot| slot.last_used).min();
         let evicted = oldest.filter(|_| slots.len() > MAX_CLIENTS);
-        slots.retain(|_, slot| Some(slot.last_used) != evicted && slot.last_used.elapsed() < MAX_IDLE);
+        slots.retain(|_, slot| {
+            Some(slot.last_used) != evicted && slot.last_used.elapsed() < MAX_IDLE
+        });
         cluster
     }
 
     fn monitor(&self, key: &Option<String>) -> Monitor {
-        self.0.lock().get(key).map(|slot| slot.monitor.clone()).unwrap_or_default()
+        self.0
+            .lock()
+            .get(key)
+            .map(|slot| slot.monitor.clone())
+            .unwrap_or_default()
     }
 
     pub(crate) fn forget(&self, session: &Session) {
@@ -66,28 +72,44 @@ impl Console {
         let slot = self.clients.slot(credentials.map(Credentials::to_header));
         let preferred = self.settings.client.sasl.as_ref().map(Sasl::mechanism);
         let logins = || credentials.map(|credentials| credentials.sasl_logins(preferred));
-        Ok(slot.get_or_try_init(|| Box::pin(connect(&self.settings.client, logins()))).await?.clone())
+        Ok(slot
+            .get_or_try_init(|| Box::pin(connect(&self.settings.client, logins())))
+            .await?
+            .clone())
     }
 
     /// Returns the client of a session with tokens. It logs in with whichever token is valid, so it outlives each.
     pub(crate) async fn cluster_of_session(&self, session: &Arc<Session>) -> Result<Cluster> {
         let slot = self.clients.slot(Some(session.id().to_owned()));
         let logins = vec![Sasl::OauthBearer(Arc::clone(session) as _)];
-        Ok(slot.get_or_try_init(|| Box::pin(connect(&self.settings.client, Some(logins)))).await?.clone())
+        Ok(slot
+            .get_or_try_init(|| Box::pin(connect(&self.settings.client, Some(logins))))
+            .await?
+            .clone())
     }
 
     /// Returns the session that the port has taken the credentials of a request from.
     pub(crate) fn session(&self, caller: &Caller, headers: &HeaderMap) -> Option<Arc<Session>> {
         let has_own = caller.is_unrestricted() || headers.contains_key(header::AUTHORIZATION);
-        self.sessions.get(headers).filter(|_| !has_own).inspect(|session| session.note_caller(caller))
+        self.sessions
+            .get(headers)
+            .filter(|_| !has_own)
+            .inspect(|session| session.note_caller(caller))
     }
 }
 
 async fn connect(own: &client::Config, logins: Option<Vec<Sasl>>) -> Result<Cluster> {
-    let Some(logins) = logins else { return Ok(Cluster::connect(own.clone()).await?) };
+    let Some(logins) = logins else {
+        return Ok(Cluster::connect(own.clone()).await?);
+    };
     let mut refusal = Error::bad_request("the console cannot log in with this kind of credentials");
     for sasl in logins {
-        match Cluster::connect(client::Config { sasl: Some(sasl), ..own.clone() }).await {
+        match Cluster::connect(client::Config {
+            sasl: Some(sasl),
+            ..own.clone()
+        })
+        .await
+        {
             Err(error) if error.is_authentication() => refusal = error.into(),
             connected => return Ok(connected?),
         }
@@ -113,14 +135,19 @@ impl FromRequestParts<Shared> for Access {
             return Err(read_only::refusal());
         }
         let Ok(caller) = Caller::from_request_parts(parts, console).await;
-        let (cluster, key) =
-            match console.session(&caller, &parts.headers).filter(|session| session.has_tokens()) {
-                Some(session) => (console.cluster_of_session(&session).await?, Some(session.id().to_owned())),
-                None => (
-                    console.cluster(caller.credentials()).await?,
-                    caller.credentials().map(Credentials::to_header),
-                ),
-            };
+        let (cluster, key) = match console
+            .session(&caller, &parts.headers)
+            .filter(|session| session.has_tokens())
+        {
+            Some(session) => (
+                console.cluster_of_session(&session).await?,
+                Some(session.id().to_owned()),
+            ),
+            None => (
+                console.cluster(caller.credentials()).await?,
+                caller.credentials().map(Credentials::to_header),
+            ),
+        };
         Ok(Self {
             console: Arc::clone(console),
             caller,
@@ -134,7 +161,9 @@ impl FromRequestParts<Shared> for Access {
 impl Access {
     /// Returns a client of the schema registry, if there is one. Its calls block.
     pub(crate) fn registry(&self) -> Result<Option<Arc<dyn Registry>>> {
-        let Some(upstream) = &self.console.settings.registry else { return Ok(None) };
+        let Some(upstream) = &self.console.settings.registry else {
+            return Ok(None);
+        };
         let url = upstream.url().to_string();
         let mut settings = vec![
             ("schema.registry.url", url.as_str()),
@@ -147,7 +176,9 @@ impl Access {
         let authorization = self.caller.credentials().map(Credentials::to_header);
         match (upstream.url().credentials(), &authorization) {
             (Some(own), _) => settings.push(("schema.registry.basic.auth.user.info", own)),
-            (None, Some(header)) => settings.push(("schema.registry.request.header.Authorization", header)),
+            (None, Some(header)) => {
+                settings.push(("schema.registry.request.header.Authorization", header))
+            }
             (None, None) => {}
         }
         let config = registry::Config::read(settings)?;

@@ -53,13 +53,25 @@ pub(crate) fn routes() -> Routes<Shared> {
         .post("/api/topics", Need::Login, topics::create)
         .get("/api/topics/{topic}", Need::Login, topics::describe)
         .delete("/api/topics/{topic}", Need::Login, topics::delete)
-        .post("/api/topics/{topic}/partitions", Need::Login, topics::add_partitions)
+        .post(
+            "/api/topics/{topic}/partitions",
+            Need::Login,
+            topics::add_partitions,
+        )
         .post("/api/topics/{topic}/empty", Need::Login, topics::empty)
         .post("/api/topics/{topic}/replay", Need::Login, records::replay)
         .post("/api/topics/{topic}/import", Need::Login, records::import)
         .get("/api/topics/{topic}/formats", Need::Login, records::formats)
-        .get("/api/topics/{topic}/configs", Need::Login, configs::of_topic)
-        .post("/api/topics/{topic}/configs", Need::Login, configs::change_topic)
+        .get(
+            "/api/topics/{topic}/configs",
+            Need::Login,
+            configs::of_topic,
+        )
+        .post(
+            "/api/topics/{topic}/configs",
+            Need::Login,
+            configs::change_topic,
+        )
         .get("/api/topics/{topic}/records", Need::Login, records::read)
         .post("/api/topics/{topic}/records", Need::Login, records::produce)
         .get("/api/groups", Need::Login, groups::list)
@@ -77,14 +89,21 @@ pub(crate) fn routes() -> Routes<Shared> {
         .get("/api/audit", Need::Login, audit::search)
         .get("/api/quotas", Need::Login, security::quotas)
         .post("/api/quotas", Need::Login, security::set_quotas)
-        .get("/metrics", Need::Cluster(Operation::Describe), health::metrics)
+        .get(
+            "/metrics",
+            Need::Cluster(Operation::Describe),
+            health::metrics,
+        )
         .map(|router| router.layer(axum::middleware::from_fn(audit::describe_change)))
 }
 
 pub(crate) async fn as_private_data(mut response: Response) -> Response {
     let headers = response.headers_mut();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(
+        header::X_CONTENT_TYPE_OPTIONS,
+        HeaderValue::from_static("nosniff"),
+    );
     response
 }
 
@@ -127,13 +146,24 @@ pub(crate) async fn offsets(
 ) -> BTreeMap<TopicPartition, i64> {
     let mut specs = BTreeMap::new();
     for topic in topics {
-        let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
-        specs.extend(
-            led.map(|partition| (TopicPartition::new(Arc::clone(&topic.name), partition.index), spec)),
-        );
+        let led = topic
+            .partitions
+            .iter()
+            .filter(|partition| partition.leader.is_some());
+        specs.extend(led.map(|partition| {
+            (
+                TopicPartition::new(Arc::clone(&topic.name), partition.index),
+                spec,
+            )
+        }));
     }
-    let listed = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await;
-    listed.into_iter().filter_map(|(at, listed)| Some((at, listed.ok()?.offset?))).collect_map()
+    let listed = admin
+        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+        .await;
+    listed
+        .into_iter()
+        .filter_map(|(at, listed)| Some((at, listed.ok()?.offset?)))
+        .collect_map()
 }
 
 /// What a caller may see of the cluster. Numbers of the sampler are given out only for this.
@@ -157,15 +187,25 @@ impl VisibleCluster {
         );
         let (topics, listed) = (topics?, listed?);
         // With Describe on the cluster, a broker lists groups whose offsets the caller may not see.
-        let rights = listed.found.iter().map(|group| Operation::Describe.on_group(group.group_id.as_str()));
+        let rights = listed
+            .found
+            .iter()
+            .map(|group| Operation::Describe.on_group(group.group_id.as_str()));
         let rights: Vec<_> = rights.chain([Operation::Describe.on_cluster()]).collect();
         let mut allowed = access.caller.has(&rights).await?;
         let sees_sizes = allowed.pop() == Some(true);
-        let groups = listed.found.into_iter().zip(allowed).filter(|(_, is_allowed)| *is_allowed);
+        let groups = listed
+            .found
+            .into_iter()
+            .zip(allowed)
+            .filter(|(_, is_allowed)| *is_allowed);
         let mut groups: Vec<_> = groups.map(|(group, _)| group).collect();
         groups.cold_sort_by(|left, right| left.group_id.cmp(&right.group_id));
         let problem = |(broker, error): &(NodeId, client::Error)| {
-            format!("the groups of broker {broker} are missing: {}", terminal::with_causes(error))
+            format!(
+                "the groups of broker {broker} are missing: {}",
+                terminal::with_causes(error)
+            )
         };
         Ok(Self {
             topic_names: topics.iter().map(|topic| Arc::clone(&topic.name)).collect(),

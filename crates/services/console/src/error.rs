@@ -18,7 +18,10 @@ pub(crate) struct Error {
 
 impl Error {
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, message: message.into() }
+        Self {
+            status,
+            message: message.into(),
+        }
     }
 
     pub(crate) fn bad_request(message: impl Into<String>) -> Self {
@@ -70,8 +73,11 @@ impl From<UnknownWord> for Error {
 
 impl From<schema::Error> for Error {
     fn from(error: schema::Error) -> Self {
-        let status =
-            if error.is_retriable() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::BAD_REQUEST };
+        let status = if error.is_retriable() {
+            StatusCode::SERVICE_UNAVAILABLE
+        } else {
+            StatusCode::BAD_REQUEST
+        };
         Self::new(status, error.to_string())
     }
 }

@@ -62,9 +62,13 @@ const VIEWS: [&str; 15] = [
 ];
 
 pub(crate) fn add_routes(routes: Routes<Shared>) -> Routes<Shared> {
-    let routes = VIEWS.into_iter().fold(routes, |routes, path| routes.get(path, Need::Nothing, view));
+    let routes = VIEWS
+        .into_iter()
+        .fold(routes, |routes, path| routes.get(path, Need::Nothing, view));
     let routes = routes.get("/clusters/{name}", Need::Nothing, with_slash);
-    routes.get("/files/{*path}", Need::Nothing, file).map(|router| router.fallback(unknown))
+    routes
+        .get("/files/{*path}", Need::Nothing, file)
+        .map(|router| router.fallback(unknown))
 }
 
 async fn with_slash(Path(name): Path<String>) -> Redirect {
@@ -83,13 +87,24 @@ async fn unknown(uri: Uri, request: HeaderMap) -> Response {
 async fn view(uri: Uri, request: HeaderMap) -> Response {
     let depth = uri.path().matches('/').count().saturating_sub(1);
     let base = format!("<base href=\"./{}\">", "../".repeat(depth));
-    page_file("index.html", INDEX.replacen("<base href=\"./\">", &base, 1).as_str(), &request)
+    page_file(
+        "index.html",
+        INDEX.replacen("<base href=\"./\">", &base, 1).as_str(),
+        &request,
+    )
 }
 
 /// Returns the document for an address with one segment. It shows the login, and why the last one has failed.
 pub(crate) fn login_page(problem: &str) -> Response {
-    let attribute = format!("<body data-login-problem=\"{}\">", web::percent_encode(problem));
-    page_file("index.html", &INDEX.replacen("<body>", &attribute, 1), &HeaderMap::new())
+    let attribute = format!(
+        "<body data-login-problem=\"{}\">",
+        web::percent_encode(problem)
+    );
+    page_file(
+        "index.html",
+        &INDEX.replacen("<body>", &attribute, 1),
+        &HeaderMap::new(),
+    )
 }
 
 async fn file(Path(path): Path<String>, request: HeaderMap) -> Response {
@@ -105,18 +120,37 @@ mod tests {
     use std::{fs, path::PathBuf};
 
     fn below(folder: PathBuf) -> Vec<PathBuf> {
-        let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-        entries.flat_map(|path| if path.is_dir() { below(path) } else { vec![path] }).collect()
+        let entries = fs::read_dir(folder)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        entries
+            .flat_map(|path| {
+                if path.is_dir() {
+                    below(path)
+                } else {
+                    vec![path]
+                }
+            })
+            .collect()
     }
 
     #[test]
     fn every_module_and_style_is_served() {
-        let crates = PathBuf::from(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned();
-        for path in ["console/page", "sql/page/sql"].into_iter().flat_map(|folder| below(crates.join(folder)))
+        let crates = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+            .parent()
+            .unwrap()
+            .to_owned();
+        for path in ["console/page", "sql/page/sql"]
+            .into_iter()
+            .flat_map(|folder| below(crates.join(folder)))
         {
             let path = path.strip_prefix(&crates).unwrap().to_str().unwrap();
             let is_served = FILES.iter().any(|(known, _)| *known == path);
-            assert_eq!(is_served, path.ends_with(".js") || path.ends_with(".css"), "{path}");
+            assert_eq!(
+                is_served,
+                path.ends_with(".js") || path.ends_with(".css"),
+                "{path}"
+            );
         }
     }
 }

@@ -50,7 +50,11 @@ impl Sampler {
             tokio::spawn(run(Arc::downgrade(console), Arc::clone(&sampler.wake)));
         }
         let mut has_sampled = sampler.has_sampled.subscribe();
-        let _ = timeout(FIRST_SAMPLE_WAIT, has_sampled.wait_for(|has_sampled| *has_sampled)).await;
+        let _ = timeout(
+            FIRST_SAMPLE_WAIT,
+            has_sampled.wait_for(|has_sampled| *has_sampled),
+        )
+        .await;
     }
 
     pub(crate) fn history(&self) -> MutexGuard<'_, History> {
@@ -65,7 +69,9 @@ impl Sampler {
     /// Forgets the history if nobody has used it for long, and returns whether the task must end.
     fn stop_if_unused(&self) -> bool {
         let mut last_used = self.last_used.lock();
-        let is_unused = last_used.take_if(|used| used.elapsed() > MAX_UNUSED).is_some();
+        let is_unused = last_used
+            .take_if(|used| used.elapsed() > MAX_UNUSED)
+            .is_some();
         if is_unused {
             *self.history.lock() = History::default();
             self.has_sampled.send_replace(false);
@@ -79,11 +85,20 @@ async fn run(console: Weak<Console>, wake: Arc<Notify>) {
     let mut counters = counters::Counters::default();
     // Rates need two samples, so the second comes soon.
     let mut is_first = true;
-    while let Some(console) = console.upgrade().filter(|console| !console.sampler.stop_if_unused()) {
+    while let Some(console) = console
+        .upgrade()
+        .filter(|console| !console.sampler.stop_if_unused())
+    {
         let started = Instant::now();
         counters.reads = !console.settings.samples_offsets_only;
         let sampled = async {
-            sample::fetch(&console.cluster(None).await?, &mut time_lags, &mut counters, now_ms()).await
+            sample::fetch(
+                &console.cluster(None).await?,
+                &mut time_lags,
+                &mut counters,
+                now_ms(),
+            )
+            .await
         };
         let mut cost = Duration::ZERO;
         match Box::pin(sampled).await {
@@ -92,15 +107,21 @@ async fn run(console: Weak<Console>, wake: Arc<Notify>) {
                 console.sampler.history().add(sample);
             }
             Err(error) => {
-                tracing::debug!(error = error.message, "the console cannot sample the cluster");
+                tracing::debug!(
+                    error = error.message,
+                    "the console cannot sample the cluster"
+                );
                 console.sampler.history().problem = Some(error.message);
             }
         }
         console.sampler.has_sampled.send_replace(true);
         drop(console);
         sleep(MIN_PAUSE).await;
-        let pause =
-            if is_first { 2 * MIN_PAUSE } else { (cost * PAUSE_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL) };
+        let pause = if is_first {
+            2 * MIN_PAUSE
+        } else {
+            (cost * PAUSE_FACTOR).clamp(MIN_INTERVAL, MAX_INTERVAL)
+        };
         let _ = timeout(pause - MIN_PAUSE, wake.notified()).await;
         is_first = false;
     }

@@ -76,14 +76,23 @@ pub async fn serve(
     options.max_body_bytes = MAX_BODY_BYTES;
     let others = std::mem::take(&mut settings.others);
     let all = || std::iter::once(&settings).chain(&others);
-    options.allowed_hosts.extend(all().filter_map(|it| Some(it.provider.as_ref()?.console_host())));
+    options
+        .allowed_hosts
+        .extend(all().filter_map(|it| Some(it.provider.as_ref()?.console_host())));
     let names: Vec<_> = all().map(|it| it.name.clone()).collect();
     let (port, stopping) = (listener.local_addr()?.port(), watch::Sender::new(false));
-    let (security, mut routes) = site(settings, login::Sessions::new(port), names.clone(), stopping.clone());
+    let (security, mut routes) = site(
+        settings,
+        login::Sessions::new(port),
+        names.clone(),
+        stopping.clone(),
+    );
     options.security = security;
     for other in others {
-        let (prefix, sessions) =
-            (format!("/clusters/{}", other.name), login::Sessions::new(port).of_cluster(&other.name));
+        let (prefix, sessions) = (
+            format!("/clusters/{}", other.name),
+            login::Sessions::new(port).of_cluster(&other.name),
+        );
         let (security, mounted) = site(other, sessions, names.clone(), stopping.clone());
         routes = routes.mount(prefix, security, mounted);
     }
@@ -91,7 +100,8 @@ pub async fn serve(
         stop.await;
         stopping.send_replace(true);
     };
-    let error_format: web::ErrorFormat = |status, message| error::Error::new(status, message).into_response();
+    let error_format: web::ErrorFormat =
+        |status, message| error::Error::new(status, message).into_response();
     web::serve_routes(listener, options, routes, error_format, stop).await
 }
 
@@ -107,8 +117,15 @@ fn site(
         login.browser_sessions = Some(Arc::clone(&sessions) as _);
     }
     let (clients, sampler, replay_lock) = Default::default();
-    let console =
-        Arc::new(Console { settings, cluster_names, clients, sessions, sampler, replay_lock, stopping });
+    let console = Arc::new(Console {
+        settings,
+        cluster_names,
+        clients,
+        sessions,
+        sampler,
+        replay_lock,
+        stopping,
+    });
     (security, routes().map(|router| router.with_state(console)))
 }
 

@@ -56,10 +56,20 @@ async fn methods(State(console): State<Shared>) -> Reply {
 }
 
 /// Exchanges the header `Authorization`, which the port has checked, for a cookie.
-async fn log_in(State(console): State<Shared>, caller: Caller, headers: HeaderMap) -> Result<Response> {
-    let credentials = caller.credentials().filter(|_| headers.contains_key(header::AUTHORIZATION));
-    let credentials = credentials.ok_or_else(|| Error::bad_request("send a user name and a password"))?;
-    let cookie = console.begin_session(Arc::new(Session::with_credentials(credentials.clone())), &headers);
+async fn log_in(
+    State(console): State<Shared>,
+    caller: Caller,
+    headers: HeaderMap,
+) -> Result<Response> {
+    let credentials = caller
+        .credentials()
+        .filter(|_| headers.contains_key(header::AUTHORIZATION));
+    let credentials =
+        credentials.ok_or_else(|| Error::bad_request("send a user name and a password"))?;
+    let cookie = console.begin_session(
+        Arc::new(Session::with_credentials(credentials.clone())),
+        &headers,
+    );
     Ok(([(header::SET_COOKIE, cookie)], Json(json!({}))).into_response())
 }
 
@@ -72,9 +82,17 @@ async fn log_out(State(console): State<Shared>, caller: Caller, headers: HeaderM
         }
         None => None,
     };
-    let cookie =
-        cookies::set(console.sessions.cookie_name(), "", Duration::ZERO, console.is_secure(&headers));
-    ([(header::SET_COOKIE, cookie)], Json(json!({ "location": location }))).into_response()
+    let cookie = cookies::set(
+        console.sessions.cookie_name(),
+        "",
+        Duration::ZERO,
+        console.is_secure(&headers),
+    );
+    (
+        [(header::SET_COOKIE, cookie)],
+        Json(json!({ "location": location })),
+    )
+        .into_response()
 }
 
 #[derive(Deserialize)]
@@ -94,7 +112,12 @@ async fn start(
     match location.await {
         Ok(location) => {
             let (name, value) = attempt.to_cookie();
-            let cookie = cookies::set(&name, &value, attempt::LIFETIME, console.is_secure(&headers));
+            let cookie = cookies::set(
+                &name,
+                &value,
+                attempt::LIFETIME,
+                console.is_secure(&headers),
+            );
             ([(header::SET_COOKIE, cookie)], Redirect::to(&location)).into_response()
         }
         Err(error) => failed(&error),
@@ -127,11 +150,19 @@ async fn callback(
             "this sign-in has expired, or began in another browser; try again",
         ));
     };
-    let used = cookies::set(&attempt.to_cookie().0, "", Duration::ZERO, console.is_secure(&headers));
+    let used = cookies::set(
+        &attempt.to_cookie().0,
+        "",
+        Duration::ZERO,
+        console.is_secure(&headers),
+    );
     match Box::pin(redeem(&console, &attempt, callback)).await {
         Ok((session, location)) => {
             let cookies = [used, console.begin_session(session, &headers)];
-            (AppendHeaders(cookies.map(|it| (header::SET_COOKIE, it))), Redirect::to(&location))
+            (
+                AppendHeaders(cookies.map(|it| (header::SET_COOKIE, it))),
+                Redirect::to(&location),
+            )
                 .into_response()
         }
         Err(error) => ([(header::SET_COOKIE, used)], refused(&error)).into_response(),
@@ -139,22 +170,43 @@ async fn callback(
 }
 
 /// Returns the session for the provider's response, and the address that the person wanted to see.
-async fn redeem(console: &Console, attempt: &Attempt, callback: Callback) -> Result<(Arc<Session>, String)> {
+async fn redeem(
+    console: &Console,
+    attempt: &Attempt,
+    callback: Callback,
+) -> Result<(Arc<Session>, String)> {
     let provider = console.provider()?;
     provider.check_issuer(callback.iss.as_deref()).await?;
     let Some(code) = callback.code else {
-        let reason =
-            callback.error_description.or(callback.error).unwrap_or_else(|| "it sent no code".into());
-        return Err(Error::new(StatusCode::FORBIDDEN, format!("the identity provider refused: {reason}")));
+        let reason = callback
+            .error_description
+            .or(callback.error)
+            .unwrap_or_else(|| "it sent no code".into());
+        return Err(Error::new(
+            StatusCode::FORBIDDEN,
+            format!("the identity provider refused: {reason}"),
+        ));
     };
     let (identity, tokens) = provider.redeem(&code, attempt).await?;
     let session = Arc::new(Session::with_tokens(Arc::clone(provider), identity, tokens));
     // A token that the brokers refuse would lead back to the login page without a word.
-    console.cluster_of_session(&session).await.map_err(|error| {
-        console.clients.forget(&session);
-        Error::new(error.status, format!("the cluster does not take your access token: {}", error.message))
-    })?;
-    Ok((session, format!("{}/{}", provider.console_url(), attempt.next())))
+    console
+        .cluster_of_session(&session)
+        .await
+        .map_err(|error| {
+            console.clients.forget(&session);
+            Error::new(
+                error.status,
+                format!(
+                    "the cluster does not take your access token: {}",
+                    error.message
+                ),
+            )
+        })?;
+    Ok((
+        session,
+        format!("{}/{}", provider.console_url(), attempt.next()),
+    ))
 }
 
 /// Shows the login page with the reason.
@@ -192,13 +244,23 @@ impl Console {
     fn is_secure(&self, headers: &HeaderMap) -> bool {
         let is_https = |url: &[u8]| url.starts_with(b"https://");
         self.settings.security.tls.is_some()
-            || headers.get(header::ORIGIN).is_some_and(|origin| is_https(origin.as_bytes()))
-            || self.settings.provider.as_ref().is_some_and(|it| is_https(it.console_url().as_bytes()))
+            || headers
+                .get(header::ORIGIN)
+                .is_some_and(|origin| is_https(origin.as_bytes()))
+            || self
+                .settings
+                .provider
+                .as_ref()
+                .is_some_and(|it| is_https(it.console_url().as_bytes()))
     }
 }
 
 /// Returns 32 random bytes in base64url.
 pub(crate) fn random_id() -> String {
     let bytes = ring::rand::generate::<[u8; 32]>(&ring::rand::SystemRandom::new());
-    tokens::base64url(&bytes.expect("the operating system has random numbers").expose())
+    tokens::base64url(
+        &bytes
+            .expect("the operating system has random numbers")
+            .expose(),
+    )
 }

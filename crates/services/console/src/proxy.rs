@@ -44,7 +44,12 @@ pub(crate) struct Upstream {
 
 impl Upstream {
     pub(crate) fn new(url: Url, tls: Tls, probe: &'static str) -> Self {
-        Self { url, tls, probe, has_login: Arc::default() }
+        Self {
+            url,
+            tls,
+            probe,
+            has_login: Arc::default(),
+        }
     }
 
     pub(crate) fn url(&self) -> &Url {
@@ -61,7 +66,9 @@ impl Upstream {
         let mut client = web::Client::new();
         client.tls = self.tls.clone();
         let request = client.request(method, &self.url, path);
-        let Some(credentials) = caller.credentials() else { return Ok(request) };
+        let Some(credentials) = caller.credentials() else {
+            return Ok(request);
+        };
         if self.judges_callers(&client).await? {
             return Ok(request.header("Authorization", &credentials.to_header()));
         }
@@ -78,11 +85,17 @@ impl Upstream {
         if self.url.credentials().is_some() {
             return Ok(false);
         }
-        let known = self.has_login.lock().filter(|(since, _)| since.elapsed() < PROBE_LIFETIME);
+        let known = self
+            .has_login
+            .lock()
+            .filter(|(since, _)| since.elapsed() < PROBE_LIFETIME);
         if let Some((_, has_login)) = known {
             return Ok(has_login);
         }
-        let response = client.request(Method::GET, &self.url, self.probe).send().await?;
+        let response = client
+            .request(Method::GET, &self.url, self.probe)
+            .send()
+            .await?;
         let has_login = response.status == StatusCode::UNAUTHORIZED;
         *self.has_login.lock() = Some((Instant::now(), has_login));
         Ok(has_login)
@@ -118,7 +131,9 @@ fn first_segment(path: &str) -> (&str, &str) {
 /// A reverse proxy may decode the `%2F` in the name of a subject or a connector, so the page repeats such a path in a header.
 fn original_path<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> &'a str {
     let decoded = |path: &str| web::percent_decode(path).replace("//", "/");
-    let repeated = headers.get("mainstem-path").and_then(|path| path.to_str().ok());
+    let repeated = headers
+        .get("mainstem-path")
+        .and_then(|path| path.to_str().ok());
     repeated
         .filter(|path| !path.contains(['?', '#']) && decoded(path) == decoded(uri.path()))
         .unwrap_or(uri.path())
@@ -139,7 +154,12 @@ async fn forward(
         ("sql", _) => (settings.sql.as_ref(), path),
         (_, (name, path)) => (settings.connect.get(name), path),
     };
-    let unknown = || Error::new(StatusCode::NOT_FOUND, "this console was not started with such a server");
+    let unknown = || {
+        Error::new(
+            StatusCode::NOT_FOUND,
+            "this console was not started with such a server",
+        )
+    };
     let upstream = upstream.ok_or_else(unknown)?;
     let changes_nothing = || match (kind, &method) {
         ("registry", &Method::POST) => read_only::allows_registry_post(path),
@@ -173,7 +193,9 @@ async fn forward(
             false => caller.require(&administrator).await?,
         }
     }
-    let target = uri.query().map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
+    let target = uri
+        .query()
+        .map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
     let mut request = client.request(method, &upstream.url, &target);
     if let Some(address) = caller.address() {
         request = request.header(web::FORWARDED_FOR, &address.to_string());
@@ -187,18 +209,33 @@ async fn forward(
     if (kind, path) != ("sql", "/query-stream") {
         let response = request.header("Accept", "application/json").send().await?;
         let may_quote = settings.refuses_unmasked() && kind != "registry";
-        let body = if may_quote { redaction::redacted(path, response.body) } else { response.body };
+        let body = if may_quote {
+            redaction::redacted(path, response.body)
+        } else {
+            response.body
+        };
         return Ok(as_data(response.status, body.into()));
     }
     let stream_id = crate::login::random_id();
-    let response = request.header(web::STREAM_ID_HEADER, &stream_id).stream().await?;
+    let response = request
+        .header(web::STREAM_ID_HEADER, &stream_id)
+        .stream()
+        .await?;
     let status = response.status();
-    let session =
-        console.session(&caller, &headers).filter(|session| session.has_tokens() && authorization.is_some());
-    let renewal =
-        session.map(|session| TokenRenewal { session, client, url: upstream.url.clone(), stream_id });
+    let session = console
+        .session(&caller, &headers)
+        .filter(|session| session.has_tokens() && authorization.is_some());
+    let renewal = session.map(|session| TokenRenewal {
+        session,
+        client,
+        url: upstream.url.clone(),
+        stream_id,
+    });
     let lines = query_stream::lines(response).take_until(Box::pin(TokenRenewal::run(renewal)));
-    Ok(as_data(status, Body::from_stream(lines.take_until(console.stopped()))))
+    Ok(as_data(
+        status,
+        Body::from_stream(lines.take_until(console.stopped())),
+    ))
 }
 
 /// Whatever another server sends, a browser must not run it as a page or a script of the console.
@@ -209,6 +246,10 @@ fn as_data(status: StatusCode, body: Body) -> Response {
         (header::CACHE_CONTROL, "no-store"),
     ];
     // To the page, 401 says that the login to the console has ended.
-    let status = if status == StatusCode::UNAUTHORIZED { StatusCode::FORBIDDEN } else { status };
+    let status = if status == StatusCode::UNAUTHORIZED {
+        StatusCode::FORBIDDEN
+    } else {
+        status
+    };
     (status, headers, body).into_response()
 }

@@ -22,8 +22,9 @@ struct Statements {
 }
 
 pub(crate) fn allows_sql_post(path: &str, body: &[u8]) -> bool {
-    let reads =
-        |it: &Statement| matches!(it, Statement::Query(_) | Statement::Print(_)) || is_about_metadata(it);
+    let reads = |it: &Statement| {
+        matches!(it, Statement::Query(_) | Statement::Print(_)) || is_about_metadata(it)
+    };
     has_only(path, body, &|text| {
         are_all(text, reads) || (path == "/query-stream" && postgres_wire::is_query(text))
     })
@@ -43,10 +44,12 @@ fn has_only(path: &str, body: &[u8], is_allowed: &dyn Fn(&str) -> bool) -> bool 
     let passes = |text: &String| !text.contains("${") && is_allowed(text);
     match path {
         "/console/check" | "/console/complete" => true,
-        "/ksql" | "/query-stream" => serde_json::from_slice::<Statements>(body).is_ok_and(|request| {
-            let texts: Vec<String> = request.ksql.into_iter().chain(request.sql).collect();
-            !texts.is_empty() && texts.iter().all(passes)
-        }),
+        "/ksql" | "/query-stream" => {
+            serde_json::from_slice::<Statements>(body).is_ok_and(|request| {
+                let texts: Vec<String> = request.ksql.into_iter().chain(request.sql).collect();
+                !texts.is_empty() && texts.iter().all(passes)
+            })
+        }
         _ => false,
     }
 }
@@ -74,18 +77,29 @@ mod tests {
             (json!({ "ksql": "LIST STREAMS; DESCRIBE a;" }), true),
             (json!({ "sql": "SELECT * FROM a EMIT CHANGES;" }), true),
             (json!({ "ksql": "LIST STREAMS; DROP STREAM a;" }), false),
-            (json!({ "ksql": "LIST STREAMS;", "sql": "TERMINATE ALL;" }), false),
+            (
+                json!({ "ksql": "LIST STREAMS;", "sql": "TERMINATE ALL;" }),
+                false,
+            ),
             (json!({ "ksql": "INSERT INTO a SELECT * FROM b;" }), false),
             (json!({ "ksql": "SET 'a'='${b}';" }), false),
             (json!({ "ksql": "no SQL" }), false),
             (json!({}), false),
         ] {
-            assert_eq!(allows_sql_post("/ksql", body.to_string().as_bytes()), expected, "{body}");
+            assert_eq!(
+                allows_sql_post("/ksql", body.to_string().as_bytes()),
+                expected,
+                "{body}"
+            );
         }
         let adhoc = br#"{"sql":"WITH a AS (SELECT 1::int) TABLE a;"}"#;
         assert!(
-            allows_sql_post("/query-stream", adhoc) && !sql_post_reads_no_records("/query-stream", adhoc)
+            allows_sql_post("/query-stream", adhoc)
+                && !sql_post_reads_no_records("/query-stream", adhoc)
         );
-        assert!(!allows_sql_post("/ksql/terminate", br#"{"ksql":"LIST STREAMS;"}"#));
+        assert!(!allows_sql_post(
+            "/ksql/terminate",
+            br#"{"ksql":"LIST STREAMS;"}"#
+        ));
     }
 }

@@ -106,34 +106,59 @@ pub(crate) async fn read(
     Query(search): Query<Search>,
 ) -> Result<Response> {
     // The port ends a live tail when the caller loses this right.
-    access.caller.require(&[Operation::Read.on_topic(topic.as_str())]).await?;
+    access
+        .caller
+        .require(&[Operation::Read.on_topic(topic.as_str())])
+        .await?;
     let limit = search.limit.unwrap_or(DEFAULT_LIMIT);
     if !(1..=MAX_LIMIT).contains(&limit) {
-        return Err(Error::bad_request(format!("the limit must be from 1 to {MAX_LIMIT}, but is {limit}")));
+        return Err(Error::bad_request(format!(
+            "the limit must be from 1 to {MAX_LIMIT}, but is {limit}"
+        )));
     }
-    let mut scanner = Scanner::new(View::new(&access, &topic, &search)?, Filter::new(&search)?, search.whole);
+    let mut scanner = Scanner::new(
+        View::new(&access, &topic, &search)?,
+        Filter::new(&search)?,
+        search.whole,
+    );
     if search.connector.is_some() && search.from != Origin::Live {
         // Reading a queue needs no right on the group of replays.
         scanner.replays = Box::pin(History::fetch(&access.admin)).await.ok();
     }
-    let topic = access.cluster.fresh_topic(&topic, OnUnknownTopic::Fail).await?;
-    let isolation =
-        if search.uncommitted { IsolationLevel::ReadUncommitted } else { IsolationLevel::ReadCommitted };
+    let topic = access
+        .cluster
+        .fresh_topic(&topic, OnUnknownTopic::Fail)
+        .await?;
+    let isolation = if search.uncommitted {
+        IsolationLevel::ReadUncommitted
+    } else {
+        IsolationLevel::ReadCommitted
+    };
     let (lines, mut receiver) = mpsc::channel(4);
-    let reader = Reader { cluster: access.cluster.clone(), topic: Arc::clone(&topic.name), isolation, lines };
+    let reader = Reader {
+        cluster: access.cluster.clone(),
+        topic: Arc::clone(&topic.name),
+        isolation,
+        lines,
+    };
     let (cursor, first_lines) = Box::pin(first_cursor(&access, &topic, &search, isolation)).await?;
     let stopped = access.console.stopped();
     tokio::spawn(async move {
         let work = async {
             reader.send(first_lines).await;
-            let direction =
-                if search.from == Origin::Newest { Direction::Backward } else { Direction::Forward };
+            let direction = if search.from == Origin::Newest {
+                Direction::Backward
+            } else {
+                Direction::Forward
+            };
             let end = match search.from {
                 Origin::Live => Box::pin(tail::follow(&reader, scanner, cursor, limit)).await,
                 _ => Box::pin(scan::search(&reader, scanner, cursor, direction, limit)).await,
             };
-            let last =
-                end.map_or_else(|error| json!({ "error": error.message }), |end| json!({ "end": end }));
+            let last = end.map_or_else(
+                |error| json!({ "error": error.message }),
+                |end| json!({ "end": end }),
+            );
             reader.send(line(&last)).await;
         };
         tokio::select! {
@@ -143,9 +168,15 @@ pub(crate) async fn read(
         }
     });
     let body = stream::poll_fn(move |context| {
-        receiver.poll_recv(context).map(|lines| lines.map(Ok::<_, Infallible>))
+        receiver
+            .poll_recv(context)
+            .map(|lines| lines.map(Ok::<_, Infallible>))
     });
-    Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], Body::from_stream(body)).into_response())
+    Ok((
+        [(header::CONTENT_TYPE, "application/x-ndjson")],
+        Body::from_stream(body),
+    )
+        .into_response())
 }
 
 /// Returns the offsets to read, and the lines that begin the response.
@@ -158,22 +189,43 @@ async fn first_cursor(
     if let Some(cursor) = &search.cursor {
         return Ok((cursor.parse()?, String::new()));
     }
-    if let Some(partition) = search.partition.filter(|index| topic.partition(*index).is_none()) {
+    if let Some(partition) = search
+        .partition
+        .filter(|index| topic.partition(*index).is_none())
+    {
         let (topic, partitions) = (topic.name.to_string(), topic.partitions.len());
-        return Err(client::Error::UnknownPartition { topic, partition, partitions }.into());
+        return Err(client::Error::UnknownPartition {
+            topic,
+            partition,
+            partitions,
+        }
+        .into());
     }
-    let chosen = topic.partitions.iter().filter(|it| search.partition.is_none_or(|index| index == it.index));
+    let chosen = topic
+        .partitions
+        .iter()
+        .filter(|it| search.partition.is_none_or(|index| index == it.index));
     let (led, offline): (Vec<_>, Vec<_>) = chosen.partition(|partition| partition.leader.is_some());
-    let led: Vec<_> = led.iter().map(|it| TopicPartition::new(Arc::clone(&topic.name), it.index)).collect();
+    let led: Vec<_> = led
+        .iter()
+        .map(|it| TopicPartition::new(Arc::clone(&topic.name), it.index))
+        .collect();
     let list = async |spec: OffsetSpec, isolation| {
         let specs = led.iter().map(|at| (at.clone(), spec)).collect_map();
-        access.admin.list_offsets(&specs, isolation).await.all::<BTreeMap<_, _>>()
+        access
+            .admin
+            .list_offsets(&specs, isolation)
+            .await
+            .all::<BTreeMap<_, _>>()
     };
     // In this order, a record that arrives in between is not taken for one that is held back.
     let high_watermarks = list(OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await?;
     let ends = list(OffsetSpec::Latest, isolation).await?;
     let (spec, lowest) = match search.from {
-        Origin::Time => (OffsetSpec::Timestamp(integer("the time", &search.at)?.max(0)), 0),
+        Origin::Time => (
+            OffsetSpec::Timestamp(integer("the time", &search.at)?.max(0)),
+            0,
+        ),
         Origin::Offset => (OffsetSpec::Earliest, integer("the offset", &search.at)?),
         Origin::Newest | Origin::Oldest | Origin::Live => (OffsetSpec::Earliest, 0),
     };
@@ -182,15 +234,35 @@ async fn first_cursor(
         let end = ends.get(&at).and_then(|end| end.offset).unwrap_or(0);
         cursor.set(at.partition, start.offset.unwrap_or(end).max(lowest)..end);
         tail.set(at.partition, end..i64::MAX);
-        held.set(at.partition, end..high_watermarks.get(&at).and_then(|end| end.offset).unwrap_or(0));
+        held.set(
+            at.partition,
+            end..high_watermarks
+                .get(&at)
+                .and_then(|end| end.offset)
+                .unwrap_or(0),
+        );
     }
-    let mut lines = line(&json!({ "start": { "tail": tail.to_string(), "held": held.to_string() } }));
+    let mut lines =
+        line(&json!({ "start": { "tail": tail.to_string(), "held": held.to_string() } }));
     if !offline.is_empty() {
-        let indexes: Vec<_> = offline.iter().map(|partition| partition.index.to_string()).collect();
-        let warning = format!("these partitions have no leader, and are left out: {}", indexes.join(", "));
+        let indexes: Vec<_> = offline
+            .iter()
+            .map(|partition| partition.index.to_string())
+            .collect();
+        let warning = format!(
+            "these partitions have no leader, and are left out: {}",
+            indexes.join(", ")
+        );
         lines += &line(&json!({ "warning": warning }));
     }
-    Ok((if search.from == Origin::Live { tail } else { cursor }, lines))
+    Ok((
+        if search.from == Origin::Live {
+            tail
+        } else {
+            cursor
+        },
+        lines,
+    ))
 }
 
 fn line(event: &Value) -> String {
@@ -225,7 +297,10 @@ impl Reader {
         };
         let mut consumer = Consumer::new(&self.cluster, config);
         let start = |(partition, range): (i32, std::ops::Range<i64>)| {
-            (TopicPartition::new(Arc::clone(&self.topic), partition), Start::Offset(range.start))
+            (
+                TopicPartition::new(Arc::clone(&self.topic), partition),
+                Start::Offset(range.start),
+            )
         };
         let starts: Vec<_> = ranges.iter().map(start).collect();
         consumer.assign(&starts, end).await?;

@@ -85,32 +85,52 @@ impl Settings {
     /// `mainstem.console.mask.*` and `mainstem.console.protobuf.*` are rules for topics. The settings of each further cluster
     /// begin with `mainstem.console.cluster.NAME.`.
     pub fn review(properties: &Properties) -> Result<Self, Refusals> {
-        let is_own =
-            |key: &str| ["mainstem.", "schema.registry.", "basic.auth."].iter().any(|it| key.starts_with(it));
-        let (mut own, of_client): (Properties, Properties) =
-            properties.clone().into_iter().partition(|(key, _)| is_own(key));
-        let policy = Policy::new().strict().include("", &Dialect::Mainstem.policy());
+        let is_own = |key: &str| {
+            ["mainstem.", "schema.registry.", "basic.auth."]
+                .iter()
+                .any(|it| key.starts_with(it))
+        };
+        let (mut own, of_client): (Properties, Properties) = properties
+            .clone()
+            .into_iter()
+            .partition(|(key, _)| is_own(key));
+        let policy = Policy::new()
+            .strict()
+            .include("", &Dialect::Mainstem.policy());
         let policy = policy
             .obey([REGISTRY, SQL, READ_ONLY, SAMPLES_OFFSETS_ONLY])
             .obey([format!("{CONNECT_PREFIX}*")]);
-        let sections = [clusters::PREFIX, mask::PREFIX, protobuf::PREFIX].map(|prefix| format!("{prefix}*"));
+        let sections =
+            [clusters::PREFIX, mask::PREFIX, protobuf::PREFIX].map(|prefix| format!("{prefix}*"));
         let policy = policy.obey([NAME, ALLOW_UNMASKED]).obey(sections);
         let login = Policy::new().obey([REGISTRY_LOGIN[0]]);
-        let login = login.refuse_unless(REGISTRY_LOGIN[1], &["USER_INFO", "URL"], "use `USER_INFO`");
-        let policy =
-            policy.include("", &login).include("schema.registry.", &login).include("", &oidc::policy());
-        let policy =
-            TLS_PREFIXES.iter().fold(policy, |policy, prefix| policy.include(prefix, client::tls::policy()));
-        let mut notices = policy.review(own.iter().map(|(key, value)| (key.as_str(), value.as_str())))?;
+        let login =
+            login.refuse_unless(REGISTRY_LOGIN[1], &["USER_INFO", "URL"], "use `USER_INFO`");
+        let policy = policy
+            .include("", &login)
+            .include("schema.registry.", &login)
+            .include("", &oidc::policy());
+        let policy = TLS_PREFIXES.iter().fold(policy, |policy, prefix| {
+            policy.include(prefix, client::tls::policy())
+        });
+        let mut notices = policy.review(
+            own.iter()
+                .map(|(key, value)| (key.as_str(), value.as_str())),
+        )?;
         let mut read = || {
             let [common, of_registry] = TLS_PREFIXES.map(|prefix| tls_settings(&own, prefix));
             let tls = read_tls(TLS_PREFIXES[0], &common)?;
-            let of_registry = if of_registry.is_empty() { common } else { of_registry };
+            let of_registry = if of_registry.is_empty() {
+                common
+            } else {
+                of_registry
+            };
             let registry_tls = read_tls(TLS_PREFIXES[1], &of_registry)?;
             let provider = oidc::read(&own, &tls)?.map(Arc::new);
             let client = client_config(of_client.clone(), provider.as_ref(), &mut notices)?;
             if client.sasl.is_some() {
-                own.entry(AUTHENTICATION.to_owned()).or_insert_with(|| "cluster".to_owned());
+                own.entry(AUTHENTICATION.to_owned())
+                    .or_insert_with(|| "cluster".to_owned());
             }
             let security = SecuritySettings::read(Dialect::Mainstem, &own)?;
             notices.extend_from_slice(security.notices());
@@ -122,20 +142,30 @@ impl Settings {
                 let reason = "the brokers check the tokens, so single sign-on needs a listener with SASL, and a port with a login";
                 return Err(Refusal::new(oidc::ISSUER, &own[oidc::ISSUER], reason));
             }
-            let registry = registry_url(&own).map(|url| upstream(REGISTRY, &url, &registry_tls, "/subjects"));
+            let registry =
+                registry_url(&own).map(|url| upstream(REGISTRY, &url, &registry_tls, "/subjects"));
             let with_prefix = |(key, value)| (format!("schema.registry.{key}"), value);
-            let security =
-                security.open_with_cluster(&client.bootstrap, client.tls.as_ref(), client.sasl.as_ref())?;
+            let security = security.open_with_cluster(
+                &client.bootstrap,
+                client.tls.as_ref(),
+                client.sasl.as_ref(),
+            )?;
             Ok(Self {
                 client,
                 provider,
                 registry: registry.transpose()?,
                 registry_tls: of_registry.into_iter().map(with_prefix).collect_map(),
                 connect: connect_clusters(&own, &tls)?,
-                sql: own.get(SQL).map(|url| upstream(SQL, url, &tls, "/info")).transpose()?,
+                sql: own
+                    .get(SQL)
+                    .map(|url| upstream(SQL, url, &tls, "/info"))
+                    .transpose()?,
                 is_read_only: is_set(&own, READ_ONLY)?,
                 samples_offsets_only: is_set(&own, SAMPLES_OFFSETS_ONLY)?,
-                name: own.get(NAME).map_or("default", |name| name.trim()).to_owned(),
+                name: own
+                    .get(NAME)
+                    .map_or("default", |name| name.trim())
+                    .to_owned(),
                 masks: mask::rules(&own)?,
                 allows_unmasked: is_set(&own, ALLOW_UNMASKED)?,
                 protobuf: protobuf::rules(&own)?,
@@ -158,7 +188,9 @@ impl Settings {
     #[must_use]
     pub fn with_internal_decoder(mut self, decoder: InternalDecoder) -> Self {
         self.internal_decoder = Some(decoder);
-        self.others.iter_mut().for_each(|other| other.internal_decoder = Some(decoder));
+        self.others
+            .iter_mut()
+            .for_each(|other| other.internal_decoder = Some(decoder));
         self
     }
 
@@ -169,7 +201,9 @@ impl Settings {
 
     /// Returns the TLS of the port with the login of each cluster.
     pub fn security_of_clusters(&self) -> impl Iterator<Item = &Security> {
-        std::iter::once(self).chain(&self.others).map(Self::security)
+        std::iter::once(self)
+            .chain(&self.others)
+            .map(Self::security)
     }
 
     /// Lets the overview offer a demo, which creates topics, connectors and queries. It is for a development cluster.
@@ -192,7 +226,9 @@ impl Settings {
 
 /// Returns the settings `ssl.*` behind a prefix, without it.
 fn tls_settings(settings: &Properties, prefix: &str) -> Properties {
-    let own = settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
+    let own = settings
+        .iter()
+        .filter_map(|(key, value)| Some((key.strip_prefix(prefix)?, value)));
     own.filter(|(key, _)| key.starts_with("ssl"))
         .map(|(key, value)| (key.to_owned(), value.clone()))
         .collect_map()
@@ -202,7 +238,8 @@ fn read_tls(prefix: &str, settings: &Properties) -> Result<Tls, Refusal> {
     let refuse = |reason: String| Refusal::new(&format!("{prefix}ssl.*"), "[hidden]", reason);
     let (tls, _) = Tls::from_settings(settings).map_err(|error| refuse(error.to_string()))?;
     if !settings.is_empty() {
-        tls.client_config().map_err(|error| refuse(terminal::with_causes(&error)))?;
+        tls.client_config()
+            .map_err(|error| refuse(terminal::with_causes(&error)))?;
     }
     Ok(tls)
 }
@@ -218,9 +255,13 @@ fn client_config(
         api_timeout: API_TIMEOUT,
         ..client::Config::new(Vec::<Address>::new())
     };
-    let mechanism = properties.get("sasl.mechanism").or(properties.get("sasl.mechanisms"));
+    let mechanism = properties
+        .get("sasl.mechanism")
+        .or(properties.get("sasl.mechanisms"));
     let needs_tokens = mechanism.is_some_and(|it| it.trim().eq_ignore_ascii_case("OAUTHBEARER"))
-        && properties.get(OWN_TOKEN_ENDPOINT).is_none_or(|url| url.trim().is_empty());
+        && properties
+            .get(OWN_TOKEN_ENDPOINT)
+            .is_none_or(|url| url.trim().is_empty());
     if let Some(provider) = provider.filter(|_| needs_tokens) {
         if !provider.has_secret() {
             let reason = "with OAUTHBEARER, the console needs it to fetch a token for its charts";
@@ -230,11 +271,15 @@ fn client_config(
         config.sasl = Some(Sasl::OauthBearer(Arc::new(tokens)));
     }
     let warnings = client::Properties::from_iter(properties).apply(&mut config);
-    let warnings =
-        warnings.map_err(|error| Refusal::new("client properties", "[hidden]", error.to_string()))?;
+    let warnings = warnings
+        .map_err(|error| Refusal::new("client properties", "[hidden]", error.to_string()))?;
     notices.extend(warnings.into_iter().map(Notice::from));
     if config.bootstrap.is_empty() {
-        return Err(Refusal::new(BOOTSTRAP, "", "name at least one broker, as HOST:PORT"));
+        return Err(Refusal::new(
+            BOOTSTRAP,
+            "",
+            "name at least one broker, as HOST:PORT",
+        ));
     }
     Ok(config)
 }
@@ -242,27 +287,43 @@ fn client_config(
 /// Returns the URL with the console's own credentials, if it has some.
 fn registry_url(settings: &Properties) -> Option<String> {
     let url = settings.get(REGISTRY)?;
-    let login =
-        settings.get(&format!("schema.registry.{}", REGISTRY_LOGIN[0])).or(settings.get(REGISTRY_LOGIN[0]));
+    let login = settings
+        .get(&format!("schema.registry.{}", REGISTRY_LOGIN[0]))
+        .or(settings.get(REGISTRY_LOGIN[0]));
     let Some((user, password)) = login.and_then(|login| login.split_once(':')) else {
         return Some(url.clone());
     };
-    let credentials = format!("://{}:{}@", web::percent_encode(user), web::percent_encode(password));
+    let credentials = format!(
+        "://{}:{}@",
+        web::percent_encode(user),
+        web::percent_encode(password)
+    );
     Some(url.replacen("://", &credentials, 1))
 }
 
 fn upstream(key: &str, url: &str, tls: &Tls, probe: &'static str) -> Result<Upstream, Refusal> {
     let refuse = |reason: &str| Refusal::new(key, &web::without_credentials(url), reason);
     if url.contains(',') {
-        return Err(refuse("the console takes one URL; name one server, or a load balancer"));
+        return Err(refuse(
+            "the console takes one URL; name one server, or a load balancer",
+        ));
     }
-    Ok(Upstream::new(Url::parse(url.trim()).map_err(|error| refuse(error.reason()))?, tls.clone(), probe))
+    Ok(Upstream::new(
+        Url::parse(url.trim()).map_err(|error| refuse(error.reason()))?,
+        tls.clone(),
+        probe,
+    ))
 }
 
-fn connect_clusters(settings: &Properties, tls: &Tls) -> Result<BTreeMap<String, Upstream>, Refusal> {
+fn connect_clusters(
+    settings: &Properties,
+    tls: &Tls,
+) -> Result<BTreeMap<String, Upstream>, Refusal> {
     let mut clusters = BTreeMap::new();
     for (key, url) in settings {
-        let Some(name) = key.strip_prefix(CONNECT_PREFIX) else { continue };
+        let Some(name) = key.strip_prefix(CONNECT_PREFIX) else {
+            continue;
+        };
         if !rules::is_name(name) {
             let reason = "the name of a Connect cluster has only letters, digits, `-` and `_`";
             return Err(Refusal::new(key, &web::without_credentials(url), reason));
@@ -273,8 +334,14 @@ fn connect_clusters(settings: &Properties, tls: &Tls) -> Result<BTreeMap<String,
 }
 
 fn is_set(settings: &Properties, key: &str) -> Result<bool, Refusal> {
-    let Some(value) = settings.get(key) else { return Ok(false) };
-    value.trim().to_ascii_lowercase().parse().map_err(|_| Refusal::new(key, value, "use `true` or `false`"))
+    let Some(value) = settings.get(key) else {
+        return Ok(false);
+    };
+    value
+        .trim()
+        .to_ascii_lowercase()
+        .parse()
+        .map_err(|_| Refusal::new(key, value, "use `true` or `false`"))
 }
 
 #[cfg(test)]
@@ -283,7 +350,12 @@ mod tests {
 
     fn review(pairs: &[(&str, &str)]) -> Result<Settings, Refusals> {
         let pairs = [&[(BOOTSTRAP, "localhost:1")], pairs].concat();
-        Settings::review(&pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect())
+        Settings::review(
+            &pairs
+                .iter()
+                .map(|(key, value)| (key.to_string(), value.to_string()))
+                .collect(),
+        )
     }
 
     #[test]
@@ -298,8 +370,14 @@ mod tests {
             ("mainstem.console.mask.a.fields", "email"),
             ("mainstem.console.mask.a.topics", "users"),
             ("mainstem.console.protobuf.a.topics", "users"),
-            ("mainstem.console.cluster.b.schema.registry.url", "http://a:1"),
-            ("mainstem.console.cluster.default.bootstrap.servers", "localhost:2"),
+            (
+                "mainstem.console.cluster.b.schema.registry.url",
+                "http://a:1",
+            ),
+            (
+                "mainstem.console.cluster.default.bootstrap.servers",
+                "localhost:2",
+            ),
             (AUTHENTICATION, "cluster"),
             (oidc::ISSUER, "https://a"),
             ("mainstem.console.ssl.truststore.location", "/no/such/file"),
@@ -318,13 +396,32 @@ mod tests {
         ];
         let has_login = |pairs: &[(&str, &str)]| review(pairs).unwrap().security.login.is_some();
         assert!(has_login(&sasl));
-        assert!(!has_login(&[&sasl[..], &[(AUTHENTICATION, "none")]].concat()));
+        assert!(!has_login(
+            &[&sasl[..], &[(AUTHENTICATION, "none")]].concat()
+        ));
         assert!(!has_login(&[]));
 
-        let second = [("mainstem.console.cluster.b.bootstrap.servers", "localhost:2"), (READ_ONLY, "true")];
-        assert!(review(&[&sasl[..], &second].concat()).unwrap_err().to_string().contains("open to all"));
-        let open = [("mainstem.console.cluster.b.mainstem.http.authentication", "none")];
-        let other = review(&[&sasl[..], &second, &open].concat()).unwrap().others.remove(0);
+        let second = [
+            (
+                "mainstem.console.cluster.b.bootstrap.servers",
+                "localhost:2",
+            ),
+            (READ_ONLY, "true"),
+        ];
+        assert!(
+            review(&[&sasl[..], &second].concat())
+                .unwrap_err()
+                .to_string()
+                .contains("open to all")
+        );
+        let open = [(
+            "mainstem.console.cluster.b.mainstem.http.authentication",
+            "none",
+        )];
+        let other = review(&[&sasl[..], &second, &open].concat())
+            .unwrap()
+            .others
+            .remove(0);
         assert!(other.is_read_only && other.client.sasl.is_none());
 
         let sign_on = [
@@ -335,11 +432,16 @@ mod tests {
         assert!(has_login(&[&sasl[..], &sign_on].concat()));
         for (more, expected) in [
             ((AUTHENTICATION, "none"), "a port with a login"),
-            (("mainstem.console.oidc.parameter.state", "1"), "sets this parameter itself"),
+            (
+                ("mainstem.console.oidc.parameter.state", "1"),
+                "sets this parameter itself",
+            ),
             (("mainstem.console.oidc.console.url", "c"), "`https://` URL"),
             (("sasl.mechanism", "OAUTHBEARER"), oidc::CLIENT_SECRET),
         ] {
-            let refusal = review(&[&sasl[..], &sign_on, &[more]].concat()).unwrap_err().to_string();
+            let refusal = review(&[&sasl[..], &sign_on, &[more]].concat())
+                .unwrap_err()
+                .to_string();
             assert!(refusal.contains(expected), "{refusal}");
         }
     }

@@ -34,11 +34,17 @@ pub(crate) struct Reference {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Metadata {
-    #[serde(deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(
+        deserialize_with = "or_default",
+        skip_serializing_if = "BTreeMap::is_empty"
+    )]
     tags: BTreeMap<String, BTreeSet<String>>,
     #[serde(deserialize_with = "texts", skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) properties: BTreeMap<String, String>,
-    #[serde(deserialize_with = "or_default", skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(
+        deserialize_with = "or_default",
+        skip_serializing_if = "BTreeSet::is_empty"
+    )]
     sensitive: BTreeSet<String>,
 }
 
@@ -70,23 +76,34 @@ pub(crate) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Defaul
 /// Reads numbers and booleans as their text, as Confluent's registry does.
 fn texts<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>, D::Error> {
     let values: Map<String, Value> = or_default(from)?;
-    Ok(values.into_iter().map(|(key, value)| (key, text_of(&value))).collect_map())
+    Ok(values
+        .into_iter()
+        .map(|(key, value)| (key, text_of(&value)))
+        .collect_map())
 }
 
 fn text_of(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
 }
 
 impl Contract {
     pub(crate) fn format(&self) -> Result<Format> {
         Format::named(Some(&self.schema_type)).map_err(|_| {
             let given = &self.schema_type;
-            ApiError::invalid_schema(format!("Invalid schema type {given}; use AVRO, JSON or PROTOBUF"))
+            ApiError::invalid_schema(format!(
+                "Invalid schema type {given}; use AVRO, JSON or PROTOBUF"
+            ))
         })
     }
 
     pub(crate) fn property(&self, name: &str) -> Option<&str> {
-        self.metadata.as_ref()?.properties.get(name).map(String::as_str)
+        self.metadata
+            .as_ref()?
+            .properties
+            .get(name)
+            .map(String::as_str)
     }
 
     /// The order of the parts is Confluent's, so both registries give a schema the same GUID.
@@ -99,9 +116,17 @@ impl Contract {
         }
         if let Some(metadata) = &self.metadata {
             hash.update([1]);
-            let tags = metadata.tags.iter().flat_map(|(path, tags)| [path].into_iter().chain(tags));
-            let properties = metadata.properties.iter().flat_map(|(key, value)| [key, value]);
-            tags.chain(properties).chain(&metadata.sensitive).for_each(|text| hash.update(text));
+            let tags = metadata
+                .tags
+                .iter()
+                .flat_map(|(path, tags)| [path].into_iter().chain(tags));
+            let properties = metadata
+                .properties
+                .iter()
+                .flat_map(|(key, value)| [key, value]);
+            tags.chain(properties)
+                .chain(&metadata.sensitive)
+                .for_each(|text| hash.update(text));
         }
         if let Some(rule_set) = &self.rule_set {
             hash.update([1]);
@@ -123,7 +148,10 @@ impl Metadata {
 
 impl RuleSet {
     fn rules(&self) -> impl Iterator<Item = &Rule> {
-        self.migration_rules.iter().chain(&self.domain_rules).chain(&self.encoding_rules)
+        self.migration_rules
+            .iter()
+            .chain(&self.domain_rules)
+            .chain(&self.encoding_rules)
     }
 
     pub(crate) fn has_type(&self, rule_type: &str) -> bool {
@@ -154,8 +182,11 @@ impl RuleSet {
         ] {
             for rule in rules {
                 let name = rule.text("name");
-                let problem =
-                    if names.insert(name) { rule.problem(modes) } else { Some("is there twice".into()) };
+                let problem = if names.insert(name) {
+                    rule.problem(modes)
+                } else {
+                    Some("is there twice".into())
+                };
                 if let Some(problem) = problem {
                     return Err(ApiError::new(
                         42210,
@@ -171,11 +202,19 @@ impl RuleSet {
 impl From<Map<String, Value>> for Rule {
     fn from(mut fields: Map<String, Value>) -> Self {
         if let Some(Value::Array(tags)) = fields.get_mut("tags") {
-            *tags = tags.iter().map(text_of).collect_set().into_iter().map(Value::from).collect();
+            *tags = tags
+                .iter()
+                .map(text_of)
+                .collect_set()
+                .into_iter()
+                .map(Value::from)
+                .collect();
         }
         if let Some(Value::Object(params)) = fields.get_mut("params") {
             params.sort_keys();
-            params.values_mut().for_each(|value| *value = text_of(value).into());
+            params
+                .values_mut()
+                .for_each(|value| *value = text_of(value).into());
         }
         fields.retain(|_, value| match value {
             Value::Null => false,
@@ -193,7 +232,10 @@ impl From<Map<String, Value>> for Rule {
 
 impl Rule {
     fn text(&self, field: &str) -> &str {
-        self.0.get(field).and_then(Value::as_str).unwrap_or_default()
+        self.0
+            .get(field)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
     }
 
     fn hash(&self, hash: &mut Md5) {
@@ -215,7 +257,9 @@ impl Rule {
                 Value::String(text) => hash.update(text),
                 Value::Array(tags) => tags.iter().for_each(|tag| hash.update(text_of(tag))),
                 Value::Object(params) => {
-                    params.iter().for_each(|(key, value)| hash.update(format!("{key}{}", text_of(value))));
+                    params
+                        .iter()
+                        .for_each(|(key, value)| hash.update(format!("{key}{}", text_of(value))));
                 }
                 Value::Bool(true) => hash.update([1]),
                 _ => {}
@@ -226,9 +270,13 @@ impl Rule {
     fn problem(&self, modes: [&str; 3]) -> Option<String> {
         let (name, mode) = (self.text("name"), self.text("mode"));
         let is_name = name.starts_with(|first: char| first.is_alphabetic() || first == '_')
-            && name.chars().all(|character| character.is_alphanumeric() || "_-".contains(character))
+            && name
+                .chars()
+                .all(|character| character.is_alphanumeric() || "_-".contains(character))
             && name.chars().count() <= 64;
-        let has_two_actions = ["onSuccess", "onFailure"].iter().any(|field| self.text(field).contains(','));
+        let has_two_actions = ["onSuccess", "onFailure"]
+            .iter()
+            .any(|field| self.text(field).contains(','));
         Some(if !is_name {
             "needs a name of up to 64 letters, digits, `_` and `-` that begins with a letter or `_`"
                 .to_owned()
@@ -237,7 +285,10 @@ impl Rule {
         } else if !["TRANSFORM", "CONDITION"].contains(&self.text("kind")) {
             "must have the kind TRANSFORM or CONDITION".to_owned()
         } else if !modes.contains(&mode) {
-            format!("has the mode {mode}, but here it can only be {}", modes.join(", "))
+            format!(
+                "has the mode {mode}, but here it can only be {}",
+                modes.join(", ")
+            )
         } else if has_two_actions && mode != modes[2] {
             format!("has two actions, which only the mode {} allows", modes[2])
         } else {

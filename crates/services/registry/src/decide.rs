@@ -40,6 +40,9 @@ pub(crate) struct Decision<T> {
 
 impl<T> Decision<T> {
     pub(crate) fn map<U>(self, change: impl FnOnce(T) -> U) -> Decision<U> {
-        Decision { records: self.records, response: change(self.response) }
+        Decision {
+            records: self.records,
+            response: change(self.response),
+        }
     }
 }

@@ -19,11 +19,20 @@ pub(crate) const UNKNOWN_LEADER: u32 = 50004;
 
 impl ApiError {
     pub(crate) fn new(code: u32, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), is_missing_reference: false }
+        Self {
+            code,
+            message: message.into(),
+            is_missing_reference: false,
+        }
     }
 
     pub(crate) fn status(&self) -> u16 {
-        u16::try_from(if self.code < 1000 { self.code } else { self.code / 100 }).unwrap_or(500)
+        u16::try_from(if self.code < 1000 {
+            self.code
+        } else {
+            self.code / 100
+        })
+        .unwrap_or(500)
     }
 
     pub(crate) fn is_invalid_schema(&self) -> bool {
@@ -32,9 +41,13 @@ impl ApiError {
 
     pub(crate) fn missing_reference(subject: &str, version: i32) -> Self {
         let advice = "register that schema first";
-        let details =
-            format!("No schema reference found for subject \"{subject}\" and version {version}; {advice}");
-        Self { is_missing_reference: true, ..Self::invalid_schema(details) }
+        let details = format!(
+            "No schema reference found for subject \"{subject}\" and version {version}; {advice}"
+        );
+        Self {
+            is_missing_reference: true,
+            ..Self::invalid_schema(details)
+        }
     }
 
     pub(crate) fn subject_not_found(subject: &str) -> Self {
@@ -55,16 +68,25 @@ impl ApiError {
 
     pub(crate) fn incompatible(subject: &str, details: &[String]) -> Self {
         let start = "Schema being registered is incompatible with an earlier schema for subject";
-        Self::new(409, format!("{start} \"{subject}\", details: [{}]", details.join(", ")))
+        Self::new(
+            409,
+            format!("{start} \"{subject}\", details: [{}]", details.join(", ")),
+        )
     }
 
     pub(crate) fn invalid_schema(details: impl Display) -> Self {
-        Self::new(INVALID_SCHEMA, format!("Invalid schema, details: {details}"))
+        Self::new(
+            INVALID_SCHEMA,
+            format!("Invalid schema, details: {details}"),
+        )
     }
 
     pub(crate) fn invalid_version(version: &str) -> Self {
         let allowed = "Allowed values are between [1, 2^31-1] and the string \"latest\"";
-        Self::new(42202, format!("The specified version '{version}' is not a valid version id. {allowed}"))
+        Self::new(
+            42202,
+            format!("The specified version '{version}' is not a valid version id. {allowed}"),
+        )
     }
 
     pub(crate) fn not_permitted(message: impl Into<String>) -> Self {
@@ -77,11 +99,20 @@ impl ApiError {
     }
 
     pub(crate) fn invalid_subject(subject: &str) -> Self {
-        Self::new(42208, format!("The specified subject '{}' is not valid.", subject.escape_debug()))
+        Self::new(
+            42208,
+            format!(
+                "The specified subject '{}' is not valid.",
+                subject.escape_debug()
+            ),
+        )
     }
 
     pub(crate) fn too_large(details: impl Display) -> Self {
-        Self::new(42209, format!("Register operation failed because schema is too large: {details}"))
+        Self::new(
+            42209,
+            format!("Register operation failed because schema is too large: {details}"),
+        )
     }
 
     pub(crate) fn store(details: impl Display) -> Self {

@@ -62,7 +62,11 @@ pub(crate) struct SchemaValue {
     pub(crate) id: i32,
     #[serde(skip_serializing_if = "Option::is_none")]
     schema_type: Option<String>,
-    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        default,
+        deserialize_with = "or_default",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     references: Vec<Reference>,
     #[serde(skip_serializing_if = "Option::is_none")]
     metadata: Option<Box<Metadata>>,
@@ -81,13 +85,22 @@ impl Key {
             return Ok(Self::MaxIds);
         }
         let invalid = |error: serde_json::Error| format!("its key is invalid: {error}");
-        let KeyFields { keytype, subject, version, context } =
-            serde_json::from_slice(bytes).map_err(invalid)?;
+        let KeyFields {
+            keytype,
+            subject,
+            version,
+            context,
+        } = serde_json::from_slice(bytes).map_err(invalid)?;
         let incomplete = || format!("its key of the type {keytype} is incomplete");
         Ok(match keytype.as_str() {
             "SCHEMA" => {
-                let version = version.filter(|version| *version > 0).ok_or_else(incomplete)?;
-                Self::Schema { subject: subject.unwrap_or_default(), version }
+                let version = version
+                    .filter(|version| *version > 0)
+                    .ok_or_else(incomplete)?;
+                Self::Schema {
+                    subject: subject.unwrap_or_default(),
+                    version,
+                }
             }
             "CONFIG" => Self::Config(subject.unwrap_or_default()),
             "MODE" => Self::Mode(subject.unwrap_or_default()),
@@ -108,7 +121,11 @@ impl Key {
     pub(crate) fn to_bytes(&self) -> Option<Vec<u8>> {
         let quoted = |text: &str| Value::from(text).to_string();
         let scoped = |keytype: &str, scope: &str| {
-            let subject = if scope.is_empty() { "null".to_owned() } else { quoted(scope) };
+            let subject = if scope.is_empty() {
+                "null".to_owned()
+            } else {
+                quoted(scope)
+            };
             format!(r#"{{"keytype":"{keytype}","subject":{subject},"magic":0}}"#)
         };
         let text = match self {
@@ -137,8 +154,13 @@ impl Key {
 
 impl Record {
     pub(crate) fn new(key: &Key, value: Option<&Value>) -> Self {
-        let key = key.to_bytes().expect("only keys with known bytes are written");
-        Self { key, value: value.map(|value| value.to_string().into_bytes()) }
+        let key = key
+            .to_bytes()
+            .expect("only keys with known bytes are written");
+        Self {
+            key,
+            value: value.map(|value| value.to_string().into_bytes()),
+        }
     }
 
     pub(crate) fn noop() -> Self {
@@ -146,17 +168,29 @@ impl Record {
     }
 
     pub(crate) fn schema(value: &SchemaValue) -> Self {
-        let key = Key::Schema { subject: value.subject.clone(), version: value.version };
-        Self { value: Some(serde_json::to_vec(value).expect("all keys are text")), ..Self::new(&key, None) }
+        let key = Key::Schema {
+            subject: value.subject.clone(),
+            version: value.version,
+        };
+        Self {
+            value: Some(serde_json::to_vec(value).expect("all keys are text")),
+            ..Self::new(&key, None)
+        }
     }
 
     pub(crate) fn config(scope: &str, config: &Fields) -> Self {
-        Self::new(&Key::Config(scope.to_owned()), Some(&with_subject(scope, config.clone())))
+        Self::new(
+            &Key::Config(scope.to_owned()),
+            Some(&with_subject(scope, config.clone())),
+        )
     }
 
     pub(crate) fn mode(scope: &str, mode: &str) -> Self {
         let fields = Fields::from_iter([("mode".to_owned(), mode.into())]);
-        Self::new(&Key::Mode(scope.to_owned()), Some(&with_subject(scope, fields)))
+        Self::new(
+            &Key::Mode(scope.to_owned()),
+            Some(&with_subject(scope, fields)),
+        )
     }
 
     pub(crate) fn delete_subject(subject: &str, version: i32) -> Self {
@@ -167,7 +201,10 @@ impl Record {
     }
 
     pub(crate) fn context(context: &str) -> Self {
-        Self::new(&Key::Context(context.to_owned()), Some(&json!({ "tenant": TENANT, "context": context })))
+        Self::new(
+            &Key::Context(context.to_owned()),
+            Some(&json!({ "tenant": TENANT, "context": context })),
+        )
     }
 
     pub(crate) fn size(&self) -> usize {

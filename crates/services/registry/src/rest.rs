@@ -106,18 +106,30 @@ pub(crate) fn table() -> Routes<Arc<Shared>> {
         GET "/v1/metadata/deployment" LOGIN status::deployment;
     }
     let others: [(_, Handler); 6] = [
-        ((Method::GET, "/", LOGIN), |call| Box::pin(status::root(call))),
-        ((Method::POST, "/", LOGIN), |call| Box::pin(status::root(call))),
-        ((Method::DELETE, "/contexts/{context}", CONFIGURE_ALL), |call| {
-            Box::pin(scopes::delete_context(call))
+        ((Method::GET, "/", LOGIN), |call| {
+            Box::pin(status::root(call))
         }),
-        ((Method::GET, "/livez", Need::Nothing), |call| Box::pin(status::root(call))),
-        ((Method::GET, "/readyz", Need::Nothing), |call| Box::pin(status::ready(call))),
-        ((Method::GET, "/metrics", Need::Cluster(Operation::Describe)), |call| {
-            Box::pin(status::metrics(call))
+        ((Method::POST, "/", LOGIN), |call| {
+            Box::pin(status::root(call))
         }),
+        (
+            (Method::DELETE, "/contexts/{context}", CONFIGURE_ALL),
+            |call| Box::pin(scopes::delete_context(call)),
+        ),
+        ((Method::GET, "/livez", Need::Nothing), |call| {
+            Box::pin(status::root(call))
+        }),
+        ((Method::GET, "/readyz", Need::Nothing), |call| {
+            Box::pin(status::ready(call))
+        }),
+        (
+            (Method::GET, "/metrics", Need::Cluster(Operation::Describe)),
+            |call| Box::pin(status::metrics(call)),
+        ),
     ];
-    others.into_iter().fold(routes, |routes, (route, handler)| add(routes, route, handler))
+    others.into_iter().fold(routes, |routes, (route, handler)| {
+        add(routes, route, handler)
+    })
 }
 
 /// All routes share one type of handler, so that the framework's code is compiled once.
@@ -127,9 +139,14 @@ fn add(
     handler: Handler,
 ) -> Routes<Arc<Shared>> {
     // `Need::ByName` would get the context. Each handler checks the rights on its subject too, behind aliases.
-    let need = if path.starts_with(IN_CONTEXT) && matches!(need, Need::ByName(_)) { LOGIN } else { need };
-    let handler =
-        move |State(shared): State<Arc<Shared>>, request: Request| respond(shared, request, path, handler);
+    let need = if path.starts_with(IN_CONTEXT) && matches!(need, Need::ByName(_)) {
+        LOGIN
+    } else {
+        need
+    };
+    let handler = move |State(shared): State<Arc<Shared>>, request: Request| {
+        respond(shared, request, path, handler)
+    };
     match method {
         Method::POST => routes.post(path, need, handler),
         Method::PUT => routes.put(path, need, handler),
@@ -138,16 +155,26 @@ fn add(
     }
 }
 
-async fn respond(shared: Arc<Shared>, request: Request, pattern: &'static str, handler: Handler) -> Response {
+async fn respond(
+    shared: Arc<Shared>,
+    request: Request,
+    pattern: &'static str,
+    handler: Handler,
+) -> Response {
     let (media_type, started) = (media_type(&request), Instant::now());
     let result = match Call::new(Arc::clone(&shared), request, pattern).await {
         Ok(call) => answer(call, handler).await,
         Err(error) => Err(error),
     };
     let mut response = result.unwrap_or_else(|error| failure(&error));
-    shared.requests.count(response.status().as_u16(), started.elapsed());
+    shared
+        .requests
+        .count(response.status().as_u16(), started.elapsed());
     if response.status() != StatusCode::NO_CONTENT {
-        response.headers_mut().entry(header::CONTENT_TYPE).or_insert(HeaderValue::from_static(media_type));
+        response
+            .headers_mut()
+            .entry(header::CONTENT_TYPE)
+            .or_insert(HeaderValue::from_static(media_type));
     }
     response
 }
@@ -180,29 +207,53 @@ async fn answer(mut call: Call, handler: Handler) -> Result<Response> {
 
 /// Returns the first type of JSON that the client accepts.
 fn media_type(request: &Request) -> &'static str {
-    let accepted =
-        request.headers().get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let known = [MEDIA_TYPE, "application/vnd.schemaregistry+json", "application/json"];
-    known.into_iter().find(|known| accepted.contains(known)).unwrap_or(MEDIA_TYPE)
+    let accepted = request
+        .headers()
+        .get(header::ACCEPT)
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    let known = [
+        MEDIA_TYPE,
+        "application/vnd.schemaregistry+json",
+        "application/json",
+    ];
+    known
+        .into_iter()
+        .find(|known| accepted.contains(known))
+        .unwrap_or(MEDIA_TYPE)
 }
 
 pub(crate) fn finish(router: Router<Arc<Shared>>, shared: Arc<Shared>) -> Router {
     let unknown = |method: Method, uri: Uri| async move {
-        let feature = uri.path().split('/').find_map(|segment| match segment.split(':').next()? {
-            "associations" => Some("changing associations"),
-            "dek-registry" => Some("the keys of encrypted fields"),
-            "exporters" => Some("exporters"),
-            "catalog" => Some("the catalog"),
-            _ => None,
-        });
+        let feature =
+            uri.path()
+                .split('/')
+                .find_map(|segment| match segment.split(':').next()? {
+                    "associations" => Some("changing associations"),
+                    "dek-registry" => Some("the keys of encrypted fields"),
+                    "exporters" => Some("exporters"),
+                    "catalog" => Some("the catalog"),
+                    _ => None,
+                });
         let reason = feature.map_or_else(
             || format!("there is no route {method} {}", uri.path()),
             |feature| format!("this registry does not support {feature}"),
         );
-        refusal(StatusCode::NOT_FOUND, &format!("HTTP 404 Not Found: {reason}"))
+        refusal(
+            StatusCode::NOT_FOUND,
+            &format!("HTTP 404 Not Found: {reason}"),
+        )
     };
-    let not_allowed = || async { refusal(StatusCode::METHOD_NOT_ALLOWED, "HTTP 405 Method Not Allowed") };
-    router.fallback(unknown).method_not_allowed_fallback(not_allowed).with_state(shared)
+    let not_allowed = || async {
+        refusal(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "HTTP 405 Method Not Allowed",
+        )
+    };
+    router
+        .fallback(unknown)
+        .method_not_allowed_fallback(not_allowed)
+        .with_state(shared)
 }
 
 /// Renders what is refused before a handler runs.
@@ -211,11 +262,16 @@ pub(crate) fn refusal(status: StatusCode, message: &str) -> Response {
         StatusCode::FORBIDDEN => 40301,
         status => status.as_u16().into(),
     };
-    ([(header::CONTENT_TYPE, MEDIA_TYPE)], failure(&ApiError::new(code, message))).into_response()
+    (
+        [(header::CONTENT_TYPE, MEDIA_TYPE)],
+        failure(&ApiError::new(code, message)),
+    )
+        .into_response()
 }
 
 fn failure(error: &ApiError) -> Response {
-    let mut response = text(json!({ "error_code": error.code, "message": error.message }).to_string());
+    let mut response =
+        text(json!({ "error_code": error.code, "message": error.message }).to_string());
     *response.status_mut() =
         StatusCode::from_u16(error.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     response
@@ -229,6 +285,7 @@ fn text(body: String) -> Response {
 fn reply(body: &impl Serialize) -> Result<Response> {
     // Most schemas fit, so the buffer does not grow.
     let mut json = Vec::with_capacity(2 << 10);
-    serde_json::to_writer(&mut json, body).map_err(|error| ApiError::new(500, error.to_string()))?;
+    serde_json::to_writer(&mut json, body)
+        .map_err(|error| ApiError::new(500, error.to_string()))?;
     Ok(Response::new(json.into()))
 }

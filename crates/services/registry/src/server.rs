@@ -45,7 +45,9 @@ pub enum Error {
     #[error("{0}")]
     Topic(String),
     /// The topic was not read in time.
-    #[error("cannot read the topic `{topic}` within {after:?}; check the cluster, or raise `{setting}`")]
+    #[error(
+        "cannot read the topic `{topic}` within {after:?}; check the cluster, or raise `{setting}`"
+    )]
     Timeout {
         /// The name of the topic.
         topic: String,
@@ -70,7 +72,9 @@ pub struct Server {
 
 impl fmt::Debug for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Server").field("settings", &self.shared.settings).finish_non_exhaustive()
+        f.debug_struct("Server")
+            .field("settings", &self.shared.settings)
+            .finish_non_exhaustive()
     }
 }
 
@@ -96,7 +100,11 @@ impl Server {
     pub async fn start(settings: Settings) -> Result<Self, Error> {
         let (after, topic) = (settings.init_timeout, settings.topic.name.clone());
         let started = timeout(after, Box::pin(Self::load(settings))).await;
-        started.unwrap_or(Err(Error::Timeout { topic, after, setting: "kafkastore.init.timeout.ms" }))
+        started.unwrap_or(Err(Error::Timeout {
+            topic,
+            after,
+            setting: "kafkastore.init.timeout.ms",
+        }))
     }
 
     async fn load(settings: Settings) -> Result<Self, Error> {
@@ -137,14 +145,22 @@ impl Server {
         background.spawn(Box::pin(Arc::clone(&shared).repair()));
         background.spawn(Box::pin(Arc::clone(&shared).back_up_ids()));
         let routes = rest::table().map(|router| rest::finish(router, Arc::clone(&shared)));
-        let http = web::serve_routes(listener, shared.settings.http.clone(), routes, rest::refusal, stop);
+        let http = web::serve_routes(
+            listener,
+            shared.settings.http.clone(),
+            routes,
+            rest::refusal,
+            stop,
+        );
         let mut member = None;
         let result = select! {
             served = Box::pin(http) => served.map_err(Error::Serve),
             error = Box::pin(election::run(&shared, port, &mut member)) => Err(error),
             Some(Err(panic)) = background.join_next() => Err(Error::Serve(io::Error::other(panic))),
         };
-        shared.leadership.send_replace(Leadership::Unknown("the server is stopping".into()));
+        shared
+            .leadership
+            .send_replace(Leadership::Unknown("the server is stopping".into()));
         if let Some(member) = member {
             let _ = timeout(LEAVE_TIMEOUT, member.leave()).await;
         }
@@ -158,7 +174,11 @@ impl Shared {
     }
 
     pub(crate) fn decider<'a>(&'a self, state: &'a State) -> Decider<'a> {
-        Decider { state, rules: self.settings.rules, cache: &self.cache }
+        Decider {
+            state,
+            rules: self.settings.rules,
+            cache: &self.cache,
+        }
     }
 
     /// Returns why the state may be out of date.
@@ -172,11 +192,18 @@ impl Shared {
         state: &Arc<State>,
         work: impl FnOnce(Decider<'_>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let (shared, state, (sender, result)) = (Arc::clone(self), Arc::clone(state), oneshot::channel());
-        self.run_parser(Box::new(move || drop(sender.send(work(shared.decider(&state)))))).await;
-        result
-            .await
-            .unwrap_or_else(|_| Err(ApiError::new(500, "The request has failed; the server's log says why")))
+        let (shared, state, (sender, result)) =
+            (Arc::clone(self), Arc::clone(state), oneshot::channel());
+        self.run_parser(Box::new(move || {
+            drop(sender.send(work(shared.decider(&state))))
+        }))
+        .await;
+        result.await.unwrap_or_else(|_| {
+            Err(ApiError::new(
+                500,
+                "The request has failed; the server's log says why",
+            ))
+        })
     }
 
     async fn run_parser(&self, work: Box<dyn FnOnce() + Send>) {
@@ -190,7 +217,10 @@ impl Shared {
     /// Returns a state with all that the topic had at the time of this call.
     pub(crate) async fn catch_up(&self, creates_topic: bool) -> Result<Arc<State>> {
         let (done, result) = oneshot::channel();
-        let _ = self.catch_ups.send(CatchUp { creates_topic, done });
+        let _ = self.catch_ups.send(CatchUp {
+            creates_topic,
+            done,
+        });
         match timeout(self.settings.timeout, result).await {
             Ok(Ok(result)) => result.map(|()| self.state()).map_err(ApiError::store),
             Ok(Err(_)) => Err(ApiError::store("the server is stopping")),
@@ -200,12 +230,19 @@ impl Shared {
 
     fn timeout_error(&self) -> Error {
         let (topic, after) = (self.settings.topic.name.clone(), self.settings.timeout);
-        Error::Timeout { topic, after, setting: "kafkastore.timeout.ms" }
+        Error::Timeout {
+            topic,
+            after,
+            setting: "kafkastore.timeout.ms",
+        }
     }
 }
 
 /// Returns the message of an error with those of its causes.
 fn describe(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    causes
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(": ")
 }

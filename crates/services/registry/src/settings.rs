@@ -64,19 +64,46 @@ const OBEYED: &[&str] = &[
 
 const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
     (&["debug"], "errors have no stack traces"),
-    (&["kafkastore.group.id"], "the topic is read without a group"),
-    (&["kafkastore.checkpoint.dir", "kafkastore.checkpoint.version"], "each start reads the whole topic"),
-    (&["kafkastore.init.wait.for.reader", "leader.election.delay"], "a server always reads the topic first"),
-    (&["kafkastore.write.max.retries"], "a write is repeated until `kafkastore.timeout.ms` has passed"),
+    (
+        &["kafkastore.group.id"],
+        "the topic is read without a group",
+    ),
+    (
+        &["kafkastore.checkpoint.dir", "kafkastore.checkpoint.version"],
+        "each start reads the whole topic",
+    ),
+    (
+        &["kafkastore.init.wait.for.reader", "leader.election.delay"],
+        "a server always reads the topic first",
+    ),
+    (
+        &["kafkastore.write.max.retries"],
+        "a write is repeated until `kafkastore.timeout.ms` has passed",
+    ),
     (
         &["kafkastore.connection.url"],
         "ZooKeeper is not used; `kafkastore.bootstrap.servers` names the cluster",
     ),
-    (&["schema.cache.expiry.secs"], "the cache is limited by its size"),
-    (&["schema.canonicalize.on.consume"], "lookups compare parsed schemas"),
-    (&["schema.reject.empty.subject"], "an empty subject is always refused"),
-    (&["enable.store.health.check"], "`/readyz` always reports the state of the topic"),
-    (&["associations.enable"], "stored associations are served, and new ones are refused"),
+    (
+        &["schema.cache.expiry.secs"],
+        "the cache is limited by its size",
+    ),
+    (
+        &["schema.canonicalize.on.consume"],
+        "lookups compare parsed schemas",
+    ),
+    (
+        &["schema.reject.empty.subject"],
+        "an empty subject is always refused",
+    ),
+    (
+        &["enable.store.health.check"],
+        "`/readyz` always reports the state of the topic",
+    ),
+    (
+        &["associations.enable"],
+        "stored associations are served, and new ones are refused",
+    ),
     (&["metadata.encoder.topic"], "metadata is not encrypted"),
     (
         &[
@@ -86,9 +113,17 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         ],
         "servers reach each other through their first listener",
     ),
-    (&["inter.instance.headers.whitelist"], "`Authorization` is the only header that the leader needs"),
     (
-        &["metric.reporters", "metrics.*", "confluent.support.*", "confluent.telemetry.*"],
+        &["inter.instance.headers.whitelist"],
+        "`Authorization` is the only header that the leader needs",
+    ),
+    (
+        &[
+            "metric.reporters",
+            "metrics.*",
+            "confluent.support.*",
+            "confluent.telemetry.*",
+        ],
         "metrics are at `/metrics`",
     ),
     (
@@ -108,7 +143,9 @@ pub fn policy() -> &'static Policy {
     static POLICY: LazyLock<Policy> = LazyLock::new(|| {
         let clients = Policy::new().include(STORE, client_settings::admin_policy());
         // The settings `ssl.*` are those of the port, because the clients of Kafka have theirs behind a prefix.
-        let port = clients.include("", client::tls::policy()).include("", &Dialect::Ksql.policy());
+        let port = clients
+            .include("", client::tls::policy())
+            .include("", &Dialect::Ksql.policy());
         let port = port.obey(["ssl.enabled.protocols", "ssl.cipher.suites"]);
         WITHOUT_EFFECT
             .iter()
@@ -215,7 +252,9 @@ pub(crate) struct Limit {
 /// Leaves the values out, because they can be secrets.
 impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settings").field("listener", &self.listener).finish_non_exhaustive()
+        f.debug_struct("Settings")
+            .field("listener", &self.listener)
+            .finish_non_exhaustive()
     }
 }
 
@@ -229,18 +268,26 @@ impl Settings {
     /// Returns the settings of the one server that runs in the process of its broker. Until its first write, it creates no
     /// topic and joins no group.
     pub fn embedded(bootstrap_servers: &str) -> Result<Self, Refusals> {
-        let properties =
-            Properties::from([(format!("{STORE}bootstrap.servers"), bootstrap_servers.to_owned())]);
-        let mut read =
-            Self::read(Reader(&properties), Vec::new()).map_err(|refusal| Refusals(vec![refusal]))?;
+        let properties = Properties::from([(
+            format!("{STORE}bootstrap.servers"),
+            bootstrap_servers.to_owned(),
+        )]);
+        let mut read = Self::read(Reader(&properties), Vec::new())
+            .map_err(|refusal| Refusals(vec![refusal]))?;
         read.election.group.instance_id = Some("mainstem-dev".to_owned());
-        Ok(Self { is_embedded: true, ..read })
+        Ok(Self {
+            is_embedded: true,
+            ..read
+        })
     }
 
     /// Whether the cluster has the topic of the schemas. The connections are closed afterwards.
     pub async fn has_topic(&self) -> Result<bool, client::Error> {
         let cluster = client::Cluster::connect(self.client.clone()).await?;
-        match cluster.fresh_topic(&self.topic.name, client::OnUnknownTopic::Fail).await {
+        match cluster
+            .fresh_topic(&self.topic.name, client::OnUnknownTopic::Fail)
+            .await
+        {
             Err(client::Error::UnknownTopic(_)) => Ok(false),
             found => found.map(|_| true),
         }
@@ -267,7 +314,10 @@ impl Settings {
         let http = given.http(&client, &listener, &mut notices)?;
         let timeout = given.millis("kafkastore.timeout.ms", 10_000)?;
         let max_request_size = given.number("kafkastore.max.request.size", 1 << 20)?;
-        let group_id = given.text("schema.registry.group.id").unwrap_or("schema-registry").to_owned();
+        let group_id = given
+            .text("schema.registry.group.id")
+            .unwrap_or("schema-registry")
+            .to_owned();
         let mut forwarding = web::Client::new();
         forwarding.connect_timeout = given.millis("leader.connect.timeout.ms", 5_000)?;
         forwarding.timeout = Some(given.millis("leader.read.timeout.ms", 60_000)?);
@@ -282,7 +332,10 @@ impl Settings {
                 buffer_memory: defaults.buffer_memory.max(max_request_size),
                 ..defaults
             },
-            consumer: consumer::Config { prefetch: 4 << 20, ..consumer::Config::default() },
+            consumer: consumer::Config {
+                prefetch: 4 << 20,
+                ..consumer::Config::default()
+            },
             topic: given.topic()?,
             election: given.election(&group_id, &listener)?,
             is_embedded: false,
@@ -319,12 +372,22 @@ struct Reader<'a>(&'a Properties);
 
 impl<'a> Reader<'a> {
     fn text(self, key: &str) -> Option<&'a str> {
-        self.0.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
+        self.0
+            .get(key)
+            .map(|value| value.trim())
+            .filter(|value| !value.is_empty())
     }
 
     fn parsed<T: FromStr>(self, key: &str, expected: &str) -> Result<Option<T>, Refusal> {
         let refusal = |value| Refusal::new(key, value, format!("expected {expected}"));
-        self.text(key).map(|value| value.to_ascii_lowercase().parse().map_err(|_| refusal(value))).transpose()
+        self.text(key)
+            .map(|value| {
+                value
+                    .to_ascii_lowercase()
+                    .parse()
+                    .map_err(|_| refusal(value))
+            })
+            .transpose()
     }
 
     fn flag(self, key: &str, default: bool) -> Result<bool, Refusal> {
@@ -342,21 +405,36 @@ impl<'a> Reader<'a> {
 
     fn limit(self, list: &str, default: usize) -> Result<Limit, Refusal> {
         let of = |kind: &str| self.number(&format!("{list}.search.{kind}.limit"), default);
-        Ok(Limit { default: of("default")?, max: of("max")? })
+        Ok(Limit {
+            default: of("default")?,
+            max: of("max")?,
+        })
     }
 
     fn level(self) -> Result<Level, Refusal> {
         let keys = ["schema.compatibility.level", "avro.compatibility.level"];
-        let Some((key, name)) = keys.into_iter().find_map(|key| Some((key, self.text(key)?))) else {
+        let Some((key, name)) = keys
+            .into_iter()
+            .find_map(|key| Some((key, self.text(key)?)))
+        else {
             return Ok(Level::BACKWARD);
         };
-        Level::parse(name)
-            .map_err(|_| Refusal::new(key, name, format!("expected one of {}", Level::NAMES.join(", "))))
+        Level::parse(name).map_err(|_| {
+            Refusal::new(
+                key,
+                name,
+                format!("expected one of {}", Level::NAMES.join(", ")),
+            )
+        })
     }
 
     fn client(self, notices: &mut Vec<Notice>) -> Result<client::Config, Refusal> {
         let mut properties = client::Properties::default();
-        for (key, value) in self.0.iter().filter_map(|(key, value)| Some((key.strip_prefix(STORE)?, value))) {
+        for (key, value) in self
+            .0
+            .iter()
+            .filter_map(|(key, value)| Some((key.strip_prefix(STORE)?, value)))
+        {
             if client_settings::admin_policy().judge(key, value) == Verdict::Obeyed {
                 properties.set(key, value);
             }
@@ -368,42 +446,67 @@ impl<'a> Reader<'a> {
         }
         // Each address can begin with its security protocol, as in `SSL://broker:9093`.
         let (servers, mut addresses) = (self.text(key).unwrap_or("localhost:9092"), Vec::new());
-        let protocol = self.text("kafkastore.security.protocol").unwrap_or("PLAINTEXT");
+        let protocol = self
+            .text("kafkastore.security.protocol")
+            .unwrap_or("PLAINTEXT");
         for entry in servers.split(',').map(str::trim) {
             let (scheme, address) = entry.split_once("://").unwrap_or((protocol, entry));
             addresses.extend(scheme.eq_ignore_ascii_case(protocol).then_some(address));
         }
         if addresses.is_empty() {
-            let reason =
-                format!("no address has the protocol {protocol}; set `kafkastore.security.protocol`");
+            let reason = format!(
+                "no address has the protocol {protocol}; set `kafkastore.security.protocol`"
+            );
             return Err(Refusal::new(key, servers, reason));
         }
         properties.set("bootstrap.servers", addresses.join(","));
         let mut config = client::Config::new(Vec::new());
         config.client_id = "schema-registry".to_owned();
         let warnings = properties.apply(&mut config).map_err(|error| match error {
-            client_settings::Error::BadValue { key, value, expected } => {
-                Refusal::new(&format!("{STORE}{key}"), &value, format!("expected {expected}"))
-            }
+            client_settings::Error::BadValue {
+                key,
+                value,
+                expected,
+            } => Refusal::new(
+                &format!("{STORE}{key}"),
+                &value,
+                format!("expected {expected}"),
+            ),
             error => Refusal::new("kafkastore.*", "[hidden]", error.to_string()),
         })?;
-        notices.extend(warnings.into_iter().map(|it| Notice::new(&format!("{STORE}{}", it.key), it.reason)));
+        notices.extend(
+            warnings
+                .into_iter()
+                .map(|it| Notice::new(&format!("{STORE}{}", it.key), it.reason)),
+        );
         Ok(config)
     }
 
     /// Without `listeners` and `port`, only this machine can connect.
     fn listener(self, notices: &mut Vec<Notice>) -> Result<web::Listener, Refusal> {
         let port = self.parsed::<u16>("port", "a port")?;
-        let default =
-            port.map_or_else(|| "http://127.0.0.1:8081".to_owned(), |port| format!("http://:{port}"));
+        let default = port.map_or_else(
+            || "http://127.0.0.1:8081".to_owned(),
+            |port| format!("http://:{port}"),
+        );
         if port.is_some() && self.text("listeners").is_some() {
             notices.push(Notice::new("port", "`listeners` names the port"));
         }
         let text = self.text("listeners").unwrap_or(&default);
-        let invalid =
-            |_| Refusal::new("listeners", text, "write it as http://HOST:PORT or https://HOST:PORT");
+        let invalid = |_| {
+            Refusal::new(
+                "listeners",
+                text,
+                "write it as http://HOST:PORT or https://HOST:PORT",
+            )
+        };
         let (first, others) = web::Listener::parse(text).map_err(invalid)?;
-        let notice = |other| Notice::new(&format!("listeners={other}"), "only the first listener is served");
+        let notice = |other| {
+            Notice::new(
+                &format!("listeners={other}"),
+                "only the first listener is served",
+            )
+        };
         notices.extend(others.iter().map(notice));
         Ok(first)
     }
@@ -416,38 +519,70 @@ impl<'a> Reader<'a> {
     ) -> Result<web::ServerOptions, Refusal> {
         let security = SecuritySettings::read(Dialect::Ksql, self.0)?;
         notices.extend_from_slice(security.notices());
-        let unused = self.0.keys().filter(|key| !listener.is_https && key.starts_with("ssl."));
+        let unused = self
+            .0
+            .keys()
+            .filter(|key| !listener.is_https && key.starts_with("ssl."));
         notices.extend(unused.map(|key| {
-            Notice::new(key, "the port has no TLS, and those of the cluster begin with `kafkastore.`")
+            Notice::new(
+                key,
+                "the port has no TLS, and those of the cluster begin with `kafkastore.`",
+            )
         }));
         let mut options = web::ServerOptions::new("schema registry");
-        options.security =
-            security.open_with_cluster(&client.bootstrap, client.tls.as_ref(), client.sasl.as_ref())?;
+        options.security = security.open_with_cluster(
+            &client.bootstrap,
+            client.tls.as_ref(),
+            client.sasl.as_ref(),
+        )?;
         let limit = self.number("size.limit.filter.max.request.body.size", 1 << 20)?;
-        options.max_body_bytes =
-            if self.flag("size.limit.filter.enabled", false)? { limit } else { 16 << 20 };
+        options.max_body_bytes = if self.flag("size.limit.filter.enabled", false)? {
+            limit
+        } else {
+            16 << 20
+        };
         options.allowed_hosts = vec![listener.host.clone()];
-        options.allowed_hosts.extend(self.text("host.name").map(str::to_owned));
-        let origins = self.text("access.control.allow.origin").into_iter().flat_map(|all| all.split(','));
+        options
+            .allowed_hosts
+            .extend(self.text("host.name").map(str::to_owned));
+        let origins = self
+            .text("access.control.allow.origin")
+            .into_iter()
+            .flat_map(|all| all.split(','));
         options.allowed_origins = origins.map(str::to_owned).collect();
-        options.allowed_methods = self.text("access.control.allow.methods").unwrap_or_default().to_owned();
+        options.allowed_methods = self
+            .text("access.control.allow.methods")
+            .unwrap_or_default()
+            .to_owned();
         Ok(options)
     }
 
     fn topic(self) -> Result<TopicSettings, Refusal> {
         let key = "kafkastore.topic.replication.factor";
-        let factor = if self.text(key) == Some("-1") { None } else { Some(self.number(key, 3)?) };
-        let configs = self.0.iter().filter_map(|(key, value)| Some((key.strip_prefix(TOPIC_CONFIG)?, value)));
-        if let Some((key, value)) =
-            configs.clone().find(|(key, value)| *key == "cleanup.policy" && *value != "compact")
+        let factor = if self.text(key) == Some("-1") {
+            None
+        } else {
+            Some(self.number(key, 3)?)
+        };
+        let configs = self
+            .0
+            .iter()
+            .filter_map(|(key, value)| Some((key.strip_prefix(TOPIC_CONFIG)?, value)));
+        if let Some((key, value)) = configs
+            .clone()
+            .find(|(key, value)| *key == "cleanup.policy" && *value != "compact")
         {
             let reason = "retention would delete schemas; remove it";
             return Err(Refusal::new(&format!("{TOPIC_CONFIG}{key}"), value, reason));
         }
-        let configs =
-            configs.filter(|(key, _)| *key != "cleanup.policy").map(|(key, value)| (key, value.as_str()));
+        let configs = configs
+            .filter(|(key, _)| *key != "cleanup.policy")
+            .map(|(key, value)| (key, value.as_str()));
         Ok(TopicSettings {
-            name: self.text("kafkastore.topic").unwrap_or("_schemas").to_owned(),
+            name: self
+                .text("kafkastore.topic")
+                .unwrap_or("_schemas")
+                .to_owned(),
             replication_factor: factor.map(|factor| factor.try_into().unwrap_or(i16::MAX)),
             configs: configs
                 .chain([("cleanup.policy", "compact")])
@@ -457,7 +592,11 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn election(self, group_id: &str, listener: &web::Listener) -> Result<ElectionSettings, Refusal> {
+    fn election(
+        self,
+        group_id: &str,
+        listener: &web::Listener,
+    ) -> Result<ElectionSettings, Refusal> {
         let group = group::Config {
             session_timeout: self.millis("kafkagroup.session.timeout.ms", 10_000)?,
             heartbeat_interval: self.millis("kafkagroup.heartbeat.interval.ms", 3_000)?,
@@ -465,13 +604,21 @@ impl<'a> Reader<'a> {
             ..group::Config::new(group_id)
         };
         if group.heartbeat_interval >= group.session_timeout {
-            let (key, value) =
-                ("kafkagroup.heartbeat.interval.ms", group.heartbeat_interval.as_millis().to_string());
-            return Err(Refusal::new(key, &value, "it must be less than `kafkagroup.session.timeout.ms`"));
+            let (key, value) = (
+                "kafkagroup.heartbeat.interval.ms",
+                group.heartbeat_interval.as_millis().to_string(),
+            );
+            return Err(Refusal::new(
+                key,
+                &value,
+                "it must be less than `kafkagroup.session.timeout.ms`",
+            ));
         }
         Ok(ElectionSettings {
             group,
-            host: self.text("host.name").map_or_else(|| listener.advertised_host(), str::to_owned),
+            host: self
+                .text("host.name")
+                .map_or_else(|| listener.advertised_host(), str::to_owned),
             port: self.parsed("host.port", "a port")?,
             is_eligible: self.flag("leader.eligibility", self.flag("master.eligibility", true)?)?,
             is_sticky: self.flag("leader.election.sticky", false)?,

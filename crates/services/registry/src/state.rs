@@ -102,7 +102,12 @@ impl Version {
     }
 
     pub(crate) fn to_record(&self, deleted: bool) -> Record {
-        let mut value = SchemaValue::new(&self.subject, self.number, self.id, self.schema.contract.clone());
+        let mut value = SchemaValue::new(
+            &self.subject,
+            self.number,
+            self.id,
+            self.schema.contract.clone(),
+        );
         value.deleted = deleted;
         value.others = self.others.as_deref().cloned().unwrap_or_default();
         Record::schema(&value)
@@ -111,22 +116,36 @@ impl Version {
     /// Returns the subjects and versions that its schema references directly.
     pub(crate) fn references(&self) -> impl Iterator<Item = (String, i32)> {
         let references = self.schema.contract.references.iter();
-        references.map(|reference| (subject::qualify(self.context(), &reference.subject), reference.version))
+        references.map(|reference| {
+            (
+                subject::qualify(self.context(), &reference.subject),
+                reference.version,
+            )
+        })
     }
 }
 
 impl State {
     /// Returns what is served while there is no topic.
     pub(crate) fn after_losses(losses: u64) -> Self {
-        Self { losses, ..Self::default() }
+        Self {
+            losses,
+            ..Self::default()
+        }
     }
 
     /// Returns the state from which the topic is read again. Records in other topics carry the old ids, so the highest ones stay, and
     /// are written to the topic as a repair.
     pub(crate) fn emptied(&self) -> Self {
-        let mut state = Self { changes: self.changes + 1, losses: self.losses + 1, ..Self::default() };
+        let mut state = Self {
+            changes: self.changes + 1,
+            losses: self.losses + 1,
+            ..Self::default()
+        };
         state.note_ids(&self.max_ids());
-        state.shadowed.insert(Key::MaxIds, Vec::from_iter(Key::MaxIds.to_bytes()));
+        state
+            .shadowed
+            .insert(Key::MaxIds, Vec::from_iter(Key::MaxIds.to_bytes()));
         state
     }
 
@@ -139,32 +158,56 @@ impl State {
         &self,
         subject: &str,
     ) -> impl DoubleEndedIterator<Item = &Arc<Version>> + use<'_> {
-        self.versions(subject).iter().filter(|version| !version.is_deleted)
+        self.versions(subject)
+            .iter()
+            .filter(|version| !version.is_deleted)
     }
 
-    pub(crate) fn version(&self, subject: &str, number: i32, with_deleted: bool) -> Option<&Arc<Version>> {
+    pub(crate) fn version(
+        &self,
+        subject: &str,
+        number: i32,
+        with_deleted: bool,
+    ) -> Option<&Arc<Version>> {
         if number == LATEST {
             return self.live_versions(subject).next_back();
         }
         let versions = self.versions(subject);
-        let index = versions.binary_search_by_key(&number, |version| version.number).ok()?;
+        let index = versions
+            .binary_search_by_key(&number, |version| version.number)
+            .ok()?;
         Some(&versions[index]).filter(|version| with_deleted || !version.is_deleted)
     }
 
     pub(crate) fn has_subject(&self, subject: &str, with_deleted: bool) -> bool {
-        self.versions(subject).iter().rev().any(|version| with_deleted || !version.is_deleted)
+        self.versions(subject)
+            .iter()
+            .rev()
+            .any(|version| with_deleted || !version.is_deleted)
     }
 
     /// Returns `missing`, unless the whole subject is missing.
-    pub(crate) fn not_found(&self, subject: &str, with_deleted: bool, missing: ApiError) -> ApiError {
-        if self.has_subject(subject, with_deleted) { missing } else { ApiError::subject_not_found(subject) }
+    pub(crate) fn not_found(
+        &self,
+        subject: &str,
+        with_deleted: bool,
+        missing: ApiError,
+    ) -> ApiError {
+        if self.has_subject(subject, with_deleted) {
+            missing
+        } else {
+            ApiError::subject_not_found(subject)
+        }
     }
 
     /// Returns the subject and, if it names no context, the subjects of the same name in other contexts. Reads try them in turn.
     pub(crate) fn in_all_contexts(&self, subject: &str) -> Vec<String> {
         let mut subjects = vec![subject.to_owned()];
         if subject::context_of(subject) == DEFAULT_CONTEXT {
-            let others = self.contexts.keys().filter(|context| &***context != DEFAULT_CONTEXT);
+            let others = self
+                .contexts
+                .keys()
+                .filter(|context| &***context != DEFAULT_CONTEXT);
             let others = others.map(|context| subject::join(context, subject));
             subjects.extend(others.filter(|other| self.subjects.contains_key(other.as_str())));
         }
@@ -173,9 +216,14 @@ impl State {
 
     /// Returns the subjects that begin with a prefix, in their order. Each has at least one version.
     pub(crate) fn subjects_with_prefix(&self, prefix: &str) -> Vec<&[Arc<Version>]> {
-        let start =
-            if prefix.starts_with(ANY_CONTEXT) { "" } else { prefix.strip_prefix(":.:").unwrap_or(prefix) };
-        let from = self.subjects.range::<_, str>((Bound::Included(start), Bound::Unbounded));
+        let start = if prefix.starts_with(ANY_CONTEXT) {
+            ""
+        } else {
+            prefix.strip_prefix(":.:").unwrap_or(prefix)
+        };
+        let from = self
+            .subjects
+            .range::<_, str>((Bound::Included(start), Bound::Unbounded));
         from.take_while(|(subject, _)| subject.starts_with(start))
             .filter(|(subject, _)| subject::has_prefix(subject, prefix))
             .map(|(_, versions)| versions.as_slice())
@@ -187,20 +235,30 @@ impl State {
         if !subject::split(scope).1.is_empty() {
             return self.versions(scope).iter().collect();
         }
-        let found = self.subjects.iter().filter(|(subject, _)| subject::is_in_scope(subject, scope));
+        let found = self
+            .subjects
+            .iter()
+            .filter(|(subject, _)| subject::is_in_scope(subject, scope));
         found.flat_map(|(_, versions)| versions.iter()).collect()
     }
 
     /// Returns the versions that have an id.
     pub(crate) fn with_id(&self, context: &str, id: i32) -> &[Arc<Version>] {
-        self.contexts.get(context).and_then(|context| context.ids.get(&id)).map_or(&[], |versions| versions)
+        self.contexts
+            .get(context)
+            .and_then(|context| context.ids.get(&id))
+            .map_or(&[], |versions| versions)
     }
 
     /// Returns the versions that have an id, in the context that `subject` names or in one where that subject has the id.
     pub(crate) fn find_id(&self, id: i32, subject: &str) -> &[Arc<Version>] {
         let (context, name) = subject::split(subject);
         if !name.is_empty() && self.contexts.len() > 1 {
-            let has_id = |subject: &String| self.versions(subject).iter().any(|version| version.id == id);
+            let has_id = |subject: &String| {
+                self.versions(subject)
+                    .iter()
+                    .any(|version| version.id == id)
+            };
             if let Some(found) = self.in_all_contexts(subject).into_iter().find(has_id) {
                 return self.with_id(subject::context_of(&found), id);
             }
@@ -212,27 +270,46 @@ impl State {
     pub(crate) fn id_of(&self, context: &str, contract: &Contract) -> Option<i32> {
         let id = *self.contexts.get(context)?.guids.get(&contract.guid().0)?;
         // Contracts with different types or parts can have the same GUID.
-        self.with_id(context, id).first().filter(|found| found.schema.contract == *contract).map(|_| id)
+        self.with_id(context, id)
+            .first()
+            .filter(|found| found.schema.contract == *contract)
+            .map(|_| id)
     }
 
     /// Returns a version for each schema that Karapace has stored, in the order of their ids.
-    pub(crate) fn stored_by_karapace(&self, context: &str) -> impl Iterator<Item = &Arc<Version>> + use<'_> {
+    pub(crate) fn stored_by_karapace(
+        &self,
+        context: &str,
+    ) -> impl Iterator<Item = &Arc<Version>> + use<'_> {
         let context = self.contexts.get(context).into_iter();
-        context.flat_map(|context| context.karapace_ids.iter().filter_map(|id| context.ids.get(id)?.first()))
+        context.flat_map(|context| {
+            context
+                .karapace_ids
+                .iter()
+                .filter_map(|id| context.ids.get(id)?.first())
+        })
     }
 
     /// Returns the versions that have a GUID, for each context. The default context is first.
     pub(crate) fn with_guid(&self, guid: Guid) -> Vec<&[Arc<Version>]> {
-        let found = self.contexts.values().filter_map(|context| context.ids.get(context.guids.get(&guid.0)?));
+        let found = self
+            .contexts
+            .values()
+            .filter_map(|context| context.ids.get(context.guids.get(&guid.0)?));
         found.map(|versions| versions.as_slice()).collect()
     }
 
     pub(crate) fn max_id(&self, context: &str) -> i32 {
-        self.contexts.get(context).map_or(0, |context| context.max_id)
+        self.contexts
+            .get(context)
+            .map_or(0, |context| context.max_id)
     }
 
     pub(crate) fn max_ids(&self) -> Fields {
-        self.contexts.iter().map(|(name, it)| (name.to_string(), it.max_id.into())).collect()
+        self.contexts
+            .iter()
+            .map(|(name, it)| (name.to_string(), it.max_id.into()))
+            .collect()
     }
 
     pub(crate) fn max_ids_record(&self) -> Record {
@@ -241,16 +318,29 @@ impl State {
 
     /// Returns the versions whose schemas reference this one directly.
     pub(crate) fn referrers(&self, target: &Version) -> Vec<&Arc<Version>> {
-        let is_target =
-            |(subject, number): (String, i32)| *subject == *target.subject && number == target.number;
-        let all = self.referrers.get(&target.subject).into_iter().flat_map(|versions| versions.iter());
-        all.filter(|referrer| referrer.references().any(is_target)).collect()
+        let is_target = |(subject, number): (String, i32)| {
+            *subject == *target.subject && number == target.number
+        };
+        let all = self
+            .referrers
+            .get(&target.subject)
+            .into_iter()
+            .flat_map(|versions| versions.iter());
+        all.filter(|referrer| referrer.references().any(is_target))
+            .collect()
     }
 
     /// Returns the default context, and then the others.
     pub(crate) fn context_names(&self) -> BTreeSet<&str> {
-        let used = self.contexts.iter().filter(|(_, context)| !context.ids.is_empty()).map(|(name, _)| name);
-        used.chain(&self.declared_contexts).map(|name| &**name).chain([DEFAULT_CONTEXT]).collect_set()
+        let used = self
+            .contexts
+            .iter()
+            .filter(|(_, context)| !context.ids.is_empty())
+            .map(|(name, _)| name);
+        used.chain(&self.declared_contexts)
+            .map(|name| &**name)
+            .chain([DEFAULT_CONTEXT])
+            .collect_set()
     }
 
     pub(crate) fn is_declared(&self, context: &str) -> bool {
@@ -271,7 +361,11 @@ impl State {
 
     /// Returns the scopes whose config and mode count for this one, the nearest first.
     pub(crate) fn enclosing_scopes(scope: &str) -> [String; 3] {
-        [scope.to_owned(), subject::join(subject::context_of(scope), ""), GLOBAL_SCOPE.to_owned()]
+        [
+            scope.to_owned(),
+            subject::join(subject::context_of(scope), ""),
+            GLOBAL_SCOPE.to_owned(),
+        ]
     }
 
     /// Returns the subject for which this one is an alias.
@@ -283,7 +377,9 @@ impl State {
 
     /// Returns each alias with its target.
     pub(crate) fn aliases(&self) -> impl Iterator<Item = (&str, String)> {
-        self.configs.keys().filter_map(|subject| Some((&**subject, self.alias_target(subject)?)))
+        self.configs
+            .keys()
+            .filter_map(|subject| Some((&**subject, self.alias_target(subject)?)))
     }
 
     pub(crate) fn associations(&self) -> impl Iterator<Item = &Fields> {
@@ -293,15 +389,23 @@ impl State {
     /// Returns a tombstone for each spelling of a key.
     pub(crate) fn tombstones(&self, key: &Key) -> Vec<Record> {
         let others = self.spellings.get(key).into_iter().flatten().cloned();
-        others.chain(key.to_bytes()).map(|key| Record { key, value: None }).collect()
+        others
+            .chain(key.to_bytes())
+            .map(|key| Record { key, value: None })
+            .collect()
     }
 
     /// Returns the number of subjects, and of ids for each type of schema.
     pub(crate) fn counts(&self, schema_types: [&str; 3]) -> (usize, [usize; 3]) {
         let mut counts = [0; 3];
-        for versions in self.contexts.values().flat_map(|context| context.ids.values()) {
-            if let Some(index) =
-                schema_types.iter().position(|it| *it == versions[0].schema.contract.schema_type)
+        for versions in self
+            .contexts
+            .values()
+            .flat_map(|context| context.ids.values())
+        {
+            if let Some(index) = schema_types
+                .iter()
+                .position(|it| *it == versions[0].schema.contract.schema_type)
             {
                 counts[index] += 1;
             }
@@ -312,13 +416,20 @@ impl State {
 
     pub(crate) fn deleted_versions(&self, schema_type: &str) -> usize {
         let versions = self.subjects.values().flat_map(|versions| versions.iter());
-        versions.filter(|it| it.is_deleted && schema_type == it.schema.contract.schema_type).count()
+        versions
+            .filter(|it| it.is_deleted && schema_type == it.schema.contract.schema_type)
+            .count()
     }
 }
 
 /// Parses the version in a path.
 pub(crate) fn parse_version(text: &str) -> Result<i32> {
-    let number =
-        if text.trim().eq_ignore_ascii_case("latest") { Some(LATEST) } else { text.trim().parse().ok() };
-    number.filter(|number| *number > 0 || *number == LATEST).ok_or_else(|| ApiError::invalid_version(text))
+    let number = if text.trim().eq_ignore_ascii_case("latest") {
+        Some(LATEST)
+    } else {
+        text.trim().parse().ok()
+    };
+    number
+        .filter(|number| *number > 0 || *number == LATEST)
+        .ok_or_else(|| ApiError::invalid_version(text))
 }

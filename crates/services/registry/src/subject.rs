@@ -16,7 +16,11 @@ pub(crate) fn context_of(subject: &str) -> &str {
 }
 
 pub(crate) fn join(context: &str, name: &str) -> String {
-    if context == DEFAULT_CONTEXT { name.to_owned() } else { format!(":{context}:{name}") }
+    if context == DEFAULT_CONTEXT {
+        name.to_owned()
+    } else {
+        format!(":{context}:{name}")
+    }
 }
 
 /// Returns the one spelling under which a subject is stored.
@@ -52,12 +56,15 @@ pub(crate) fn has_prefix(subject: &str, prefix: &str) -> bool {
 
 /// Whether a subject is named as Protobuf's serializers name an imported file.
 pub(crate) fn is_import(subject: &str) -> bool {
-    subject.rsplit_once('.').is_some_and(|(_, extension)| extension == "proto")
+    subject
+        .rsplit_once('.')
+        .is_some_and(|(_, extension)| extension == "proto")
 }
 
 /// Checks a subject or a context that gets a config or a mode.
 pub(crate) fn check_scope(scope: &str) -> Result<(), ApiError> {
-    let is_reserved = ["__GLOBAL", "__EMPTY"].contains(&split(scope).1) || scope.starts_with(ANY_CONTEXT);
+    let is_reserved =
+        ["__GLOBAL", "__EMPTY"].contains(&split(scope).1) || scope.starts_with(ANY_CONTEXT);
     if is_reserved || scope.contains(char::is_control) {
         Err(ApiError::invalid_subject(scope))
     } else {
@@ -101,7 +108,11 @@ mod tests {
             ("-key", "-key", Some("-key")),
             (":.:", "", None),
         ] {
-            assert_eq!((normalize(subject).as_str(), topic_of(subject)), (normal, topic), "{subject}");
+            assert_eq!(
+                (normalize(subject).as_str(), topic_of(subject)),
+                (normal, topic),
+                "{subject}"
+            );
         }
     }
 }

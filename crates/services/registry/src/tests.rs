@@ -31,10 +31,19 @@ impl Fixture {
     }
 
     fn with(broker_settings: &[(&str, &str)]) -> Self {
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-        let settings = [("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")];
-        Self { runtime, broker: TestBroker::with(&[&settings[..], broker_settings].concat()) }
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build()
+            .unwrap();
+        let settings = [
+            ("group.initial.rebalance.delay.ms", "0"),
+            ("offsets.topic.num.partitions", "1"),
+        ];
+        Self {
+            runtime,
+            broker: TestBroker::with(&[&settings[..], broker_settings].concat()),
+        }
     }
 
     fn settings(&self, more: &str) -> Settings {
@@ -51,19 +60,31 @@ impl Fixture {
 
     fn try_start(&self, settings: Settings) -> Result<TestServer<'_>, Error> {
         self.runtime.block_on(async {
-            let (server, listener) =
-                (Server::start(settings).await?, TcpListener::bind("127.0.0.1:0").await.unwrap());
-            let url = web::Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+            let (server, listener) = (
+                Server::start(settings).await?,
+                TcpListener::bind("127.0.0.1:0").await.unwrap(),
+            );
+            let url =
+                web::Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
             let (stop, stopped) = oneshot::channel::<()>();
-            let task = tokio::spawn(Box::pin(server.serve(listener, async { drop(stopped.await) })));
-            Ok(TestServer { fixture: self, url, stop, task })
+            let task = tokio::spawn(Box::pin(
+                server.serve(listener, async { drop(stopped.await) }),
+            ));
+            Ok(TestServer {
+                fixture: self,
+                url,
+                stop,
+                task,
+            })
         })
     }
 
     async fn cluster(&self) -> Cluster {
-        Cluster::connect(client::Config::new(vec![self.broker.address().to_string().parse().unwrap()]))
-            .await
-            .unwrap()
+        Cluster::connect(client::Config::new(vec![
+            self.broker.address().to_string().parse().unwrap(),
+        ]))
+        .await
+        .unwrap()
     }
 
     /// Writes keys and values to `_schemas`. An empty value is a tombstone.
@@ -73,8 +94,14 @@ impl Fixture {
             for (key, value) in records {
                 let value = Some(value.as_ref().as_bytes()).filter(|value| !value.is_empty());
                 let (topic, key) = ("_schemas", Some(key.as_ref().as_bytes()));
-                let record =
-                    producer::Record { topic, partition: None, timestamp: None, key, value, headers: &[] };
+                let record = producer::Record {
+                    topic,
+                    partition: None,
+                    timestamp: None,
+                    key,
+                    value,
+                    headers: &[],
+                };
                 producer.send(record).await.unwrap();
             }
             producer.flush().await.unwrap();
@@ -86,8 +113,13 @@ impl Fixture {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let mut kept: Vec<(String, String)> = Vec::new();
         self.runtime.block_on(async {
-            let mut replay =
-                Replay::open(&self.cluster().await, ["_schemas"], consumer::Config::default()).await.unwrap();
+            let mut replay = Replay::open(
+                &self.cluster().await,
+                ["_schemas"],
+                consumer::Config::default(),
+            )
+            .await
+            .unwrap();
             let keep = |record: consumer::ConsumedRecord| {
                 let key = text(&record.key.unwrap());
                 kept.retain(|(other, _)| *other != key);
@@ -101,7 +133,10 @@ impl Fixture {
     /// Returns another broker, whose `_schemas` has these records.
     fn with_records(records: &[(impl AsRef<str>, impl AsRef<str>)]) -> Self {
         let fixture = Self::new();
-        fixture.broker.connect().create_with("_schemas", 1, &[("cleanup.policy", "compact")]);
+        fixture
+            .broker
+            .connect()
+            .create_with("_schemas", 1, &[("cleanup.policy", "compact")]);
         fixture.write(records);
         fixture
     }
@@ -114,7 +149,11 @@ impl TestServer<'_> {
         let mut client = web::Client::new();
         client.timeout = Some(Duration::from_secs(120));
         let request = client.request(method.parse().unwrap(), &self.url, path);
-        let request = if body.is_null() { request } else { request.json(body.to_string()) };
+        let request = if body.is_null() {
+            request
+        } else {
+            request.json(body.to_string())
+        };
         self.fixture.runtime.block_on(request.send()).unwrap()
     }
 
@@ -138,7 +177,11 @@ impl TestServer<'_> {
 
     #[track_caller]
     fn register(&self, subject: &str, body: Value, id: i32) {
-        self.check(&format!("POST /subjects/{subject}/versions"), body, json!({ "id": id }));
+        self.check(
+            &format!("POST /subjects/{subject}/versions"),
+            body,
+            json!({ "id": id }),
+        );
     }
 
     #[track_caller]
@@ -150,12 +193,22 @@ impl TestServer<'_> {
             found["error_code"] == code && found["message"].as_str().unwrap().contains(words),
             "{call}: {found}"
         );
-        assert!(code.to_string().starts_with(response.status.as_str()), "{call}: {}", response.status);
-        assert_eq!(response.header("content-type"), Some("application/vnd.schemaregistry.v1+json"));
+        assert!(
+            code.to_string().starts_with(response.status.as_str()),
+            "{call}: {}",
+            response.status
+        );
+        assert_eq!(
+            response.header("content-type"),
+            Some("application/vnd.schemaregistry.v1+json")
+        );
     }
 
     fn has_metric(&self, line: &str) -> bool {
-        self.send("GET /metrics", &Value::Null).text().lines().any(|found| found == line)
+        self.send("GET /metrics", &Value::Null)
+            .text()
+            .lines()
+            .any(|found| found == line)
     }
 
     fn stop(self) -> Result<(), Error> {
@@ -170,7 +223,11 @@ fn has(found: &Value, expected: &Value) -> bool {
             fields.iter().all(|(name, value)| has(&found[name], value))
         }
         (Value::Array(found), Value::Array(items)) => {
-            found.len() == items.len() && found.iter().zip(items).all(|(found, item)| has(found, item))
+            found.len() == items.len()
+                && found
+                    .iter()
+                    .zip(items)
+                    .all(|(found, item)| has(found, item))
         }
         _ => found == expected,
     }
@@ -200,7 +257,9 @@ fn record(fields: &str) -> Value {
 
 /// Adds the fields of `more` to a body.
 fn with(mut body: Value, more: Value) -> Value {
-    let Value::Object(more) = more else { unreachable!() };
+    let Value::Object(more) = more else {
+        unreachable!()
+    };
     body.as_object_mut().unwrap().extend(more);
     body
 }
@@ -208,19 +267,39 @@ fn with(mut body: Value, more: Value) -> Value {
 #[test]
 fn a_setting_is_obeyed_named_or_refused() {
     let review = |text: &str| {
-        Settings::review(&config::parse_properties(text).unwrap()).map_err(|error| error.to_string())
+        Settings::review(&config::parse_properties(text).unwrap())
+            .map_err(|error| error.to_string())
     };
     let usual = "listeners=http://0.0.0.0:8081\nkafkastore.bootstrap.servers=PLAINTEXT://a:1,SSL://a:2\nkafkastore.topic=_schemas\ndebug=false";
     let settings = review(usual).unwrap();
-    assert_eq!(settings.notices().iter().map(|notice| &notice.key).collect::<Vec<_>>(), ["debug"]);
+    assert_eq!(
+        settings
+            .notices()
+            .iter()
+            .map(|notice| &notice.key)
+            .collect::<Vec<_>>(),
+        ["debug"]
+    );
     assert_eq!(settings.client.bootstrap, ["a:1".parse().unwrap()]);
     for (text, words) in [
         ("resource.extension.class=a.B", "Java classes"),
         ("metadata.encoder.secret=x", "cannot be encrypted"),
-        ("schema.compatibility.level=sideways", "expected one of NONE"),
-        ("kafkastore.topic.config.cleanup.policy=delete", "retention would delete"),
-        ("kafkastore.connection.url=zookeeper:2181", "ZooKeeper is not used"),
-        ("kafkastore.bootstrap.servers=SSL://a:1", "kafkastore.security.protocol"),
+        (
+            "schema.compatibility.level=sideways",
+            "expected one of NONE",
+        ),
+        (
+            "kafkastore.topic.config.cleanup.policy=delete",
+            "retention would delete",
+        ),
+        (
+            "kafkastore.connection.url=zookeeper:2181",
+            "ZooKeeper is not used",
+        ),
+        (
+            "kafkastore.bootstrap.servers=SSL://a:1",
+            "kafkastore.security.protocol",
+        ),
         ("kafkastore.timeout.ms=soon", "a positive number"),
         ("kafkagroup.session.timeout.ms=1000", "must be less"),
         ("authentication.method=BASIC", "authentication.realm"),
@@ -230,5 +309,10 @@ fn a_setting_is_obeyed_named_or_refused() {
         let error = review(text).unwrap_err();
         assert!(error.contains(words), "{text}: {error}");
     }
-    assert!(Settings::review(&Properties::new()).unwrap().notices().is_empty());
+    assert!(
+        Settings::review(&Properties::new())
+            .unwrap()
+            .notices()
+            .is_empty()
+    );
 }

@@ -26,7 +26,9 @@ mod stored_settings;
 mod topics;
 mod views;
 
-pub use command::{Command, CommandId, NewTopic, Progress, Status, TopicInfo, Topics, VERSION, Write};
+pub use command::{
+    Command, CommandId, NewTopic, Progress, Status, TopicInfo, Topics, VERSION, Write,
+};
 pub use error::StatementError;
 pub use insert::{Insertion, insertion, insertions, row_from_json};
 pub(crate) use ownership::{Ownership, SinkOrigin};
@@ -216,7 +218,10 @@ pub struct Engine {
 impl Engine {
     /// Returns an engine without commands. The caller has reviewed the settings.
     pub fn new(settings: BTreeMap<String, String>) -> Self {
-        Self { settings: Settings(settings), ..Self::default() }
+        Self {
+            settings: Settings(settings),
+            ..Self::default()
+        }
     }
 
     /// Takes columns that statements leave out from this registry.
@@ -226,13 +231,21 @@ impl Engine {
 
     /// Gives `UUID()` and `RANDOM()` other values than on other servers.
     pub(crate) fn with_seed(self, seed: u64) -> Self {
-        Self { next_seed: Arc::new(seed.into()), ..self }
+        Self {
+            next_seed: Arc::new(seed.into()),
+            ..self
+        }
     }
 
     /// The command that ends all servers of this service, and their queries.
     pub(crate) fn termination(&self) -> Write {
         let command = self.command(TERMINATE_CLUSTER, &Session::default(), None);
-        Write { id: CommandId::new("terminate", "CLUSTER", "execute"), command, creates: None, deletes: None }
+        Write {
+            id: CommandId::new("terminate", "CLUSTER", "execute"),
+            command,
+            creates: None,
+            deletes: None,
+        }
     }
 
     /// Chooses the number in the id of the next query.
@@ -270,7 +283,11 @@ impl Engine {
 
     /// Returns the status of the latest command with this id.
     pub fn status(&self, id: &CommandId) -> Option<&Status> {
-        self.statuses.iter().rev().find(|(known, _)| known == id).map(|(_, status)| status)
+        self.statuses
+            .iter()
+            .rev()
+            .find(|(known, _)| known == id)
+            .map(|(_, status)| status)
     }
 
     /// Returns the statuses of the latest commands, oldest first.
@@ -285,8 +302,12 @@ impl Engine {
 
     /// A setting of the server as a session sees it.
     pub fn setting<'a>(&'a self, session: &'a Session, name: &str) -> Option<&'a str> {
-        let own = session.properties.get(name).or_else(|| self.settings.0.get(name));
-        own.map(|value| value.trim()).or_else(|| settings::default_of(name))
+        let own = session
+            .properties
+            .get(name)
+            .or_else(|| self.settings.0.get(name));
+        own.map(|value| value.trim())
+            .or_else(|| settings::default_of(name))
     }
 
     /// The settings that a query runs with: those of the server, and over them those of the session that made it.
@@ -320,7 +341,11 @@ impl Engine {
     /// Checks that clients may insert rows.
     pub(crate) fn check_inserts(&self) -> std::result::Result<(), StatementError> {
         let is_enabled = self.is_enabled(&Session::default(), "ksql.insert.into.values.enabled");
-        if is_enabled { Ok(()) } else { Err(StatementError::InsertsDisabled) }
+        if is_enabled {
+            Ok(())
+        } else {
+            Err(StatementError::InsertsDisabled)
+        }
     }
 
     pub(crate) fn number<T: std::str::FromStr>(&self, session: &Session, name: &str) -> Option<T> {
@@ -329,11 +354,15 @@ impl Engine {
 
     /// Returns the timeout of a statement, or else the value of a setting.
     fn timeout_ms(&self, timeout: Option<text::Span>, session: &Session, setting: &str) -> i64 {
-        timeout.map(text::Span::milliseconds).or_else(|| self.number(session, setting)).unwrap_or_default()
+        timeout
+            .map(text::Span::milliseconds)
+            .or_else(|| self.number(session, setting))
+            .unwrap_or_default()
     }
 
     pub(crate) fn is_enabled(&self, session: &Session, name: &str) -> bool {
-        self.setting(session, name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        self.setting(session, name)
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
     }
 
     pub(crate) fn settings_for(&self, session: &Session) -> Settings {
@@ -357,12 +386,22 @@ impl Engine {
 
 /// Returns settings that came as JSON, with each number or boolean as its text.
 pub(crate) fn to_text(settings: &Map<String, Value>) -> BTreeMap<String, String> {
-    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    settings.iter().map(|(name, value)| (name.clone(), text(value))).collect_map()
+    let text = |value: &Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    settings
+        .iter()
+        .map(|(name, value)| (name.clone(), text(value)))
+        .collect_map()
 }
 
 fn to_json_map(settings: &BTreeMap<String, String>) -> Map<String, Value> {
-    settings.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str()))).collect()
+    settings
+        .iter()
+        .map(|(name, value)| (name.clone(), Value::from(value.as_str())))
+        .collect()
 }
 
 #[cfg(test)]

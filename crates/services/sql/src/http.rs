@@ -23,10 +23,17 @@ pub fn host_of(url: &str, default_port: u16) -> Result<String, &'static str> {
 }
 
 /// Sends a request to `HOST:PORT`, and returns when the headers of the response have arrived. A body is JSON.
-pub async fn send(host: &str, method: &str, path: &str, body: Option<&str>) -> io::Result<Response> {
+pub async fn send(
+    host: &str,
+    method: &str,
+    path: &str,
+    body: Option<&str>,
+) -> io::Result<Response> {
     let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidInput, reason);
     let url = Url::parse_with_default_port(host, 80).map_err(|error| invalid(error.to_string()))?;
-    let method = method.parse::<Method>().map_err(|error| invalid(error.to_string()))?;
+    let method = method
+        .parse::<Method>()
+        .map_err(|error| invalid(error.to_string()))?;
     let mut client = Client::new();
     // An ASSERT statement can wait for any time.
     client.timeout = None;
@@ -35,7 +42,10 @@ pub async fn send(host: &str, method: &str, path: &str, body: Option<&str>) -> i
         request = request.json(body.to_owned());
     }
     let body = request.stream().await?;
-    Ok(Response { status: body.status().as_u16(), body })
+    Ok(Response {
+        status: body.status().as_u16(),
+        body,
+    })
 }
 
 impl Response {

@@ -42,7 +42,9 @@ pub mod format {
 /// Turns a plan into a topology of `streams`.
 pub mod topology {
     pub(crate) use sql_topology::topology::*;
-    pub use sql_topology::topology::{Host, ResultRow, ResultRow as HandedRow, topology, transient};
+    pub use sql_topology::topology::{
+        Host, ResultRow, ResultRow as HandedRow, topology, transient,
+    };
 }
 
 /// The release of ksqlDB whose language and interface these are.

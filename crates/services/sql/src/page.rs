@@ -19,11 +19,10 @@ use std::{collections::BTreeSet, sync::Arc};
 use web::{Need, Routes};
 
 pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
-    routes.get("/console/{*path}", Need::Login, files::file).post("/console/check", Need::Login, check).post(
-        "/console/complete",
-        Need::Login,
-        complete,
-    )
+    routes
+        .get("/console/{*path}", Need::Login, files::file)
+        .post("/console/check", Need::Login, check)
+        .post("/console/complete", Need::Login, complete)
 }
 
 /// Validates statements without running them, and says where a mistake is. ksqlDB's own responses do not.
@@ -35,29 +34,57 @@ async fn check(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<J
     // Only a dry run finds the topics behind the names. If the caller lacks a right on one, the next run passes over it.
     let mut denied = BTreeSet::new();
     let checked = loop {
-        let (mut dry_run, script) = (server.dry_run(request.session()).await?, request.ksql.clone());
-        dry_run.declarations =
-            server.declarations(&text::split(&complete).statements, &dry_run.session).await?;
+        let (mut dry_run, script) = (
+            server.dry_run(request.session()).await?,
+            request.ksql.clone(),
+        );
+        dry_run.declarations = server
+            .declarations(&text::split(&complete).statements, &dry_run.session)
+            .await?;
         dry_run.denied.clone_from(&denied);
-        let (checked, assumed) =
-            server.compute(move || (check::check(&script, &mut dry_run), dry_run.assumed)).await?;
+        let (checked, assumed) = server
+            .compute(move || (check::check(&script, &mut dry_run), dry_run.assumed))
+            .await?;
         let missing = server
-            .missing_rights(assumed.into_iter().filter(|right| !denied.contains(right)).collect())
+            .missing_rights(
+                assumed
+                    .into_iter()
+                    .filter(|right| !denied.contains(right))
+                    .collect(),
+            )
             .await?;
         if missing.is_empty() {
             break checked;
         }
         denied.extend(missing);
     };
-    Ok(Json(json!({ "statements": check_adhoc_queries(&server, checked).await })))
+    Ok(Json(
+        json!({ "statements": check_adhoc_queries(&server, checked).await }),
+    ))
 }
 
 /// Plans the pull queries that the engine refuses as ad-hoc queries, and ends the list at its first mistake.
 async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> Vec<CheckResult> {
-    for (index, CheckResult { text, problem, adhoc, .. }) in checked.iter_mut().enumerate() {
-        let (Some(adhoc), Some(refusal)) = (adhoc, &problem) else { continue };
-        let message = refusal.advice.iter().fold(refusal.message.clone(), |all, advice| all + "\n" + advice);
-        let Err(better) = server.check_adhoc(text, &adhoc.session, Arc::clone(&adhoc.engine), &message).await
+    for (
+        index,
+        CheckResult {
+            text,
+            problem,
+            adhoc,
+            ..
+        },
+    ) in checked.iter_mut().enumerate()
+    {
+        let (Some(adhoc), Some(refusal)) = (adhoc, &problem) else {
+            continue;
+        };
+        let message = refusal
+            .advice
+            .iter()
+            .fold(refusal.message.clone(), |all, advice| all + "\n" + advice);
+        let Err(better) = server
+            .check_adhoc(text, &adhoc.session, Arc::clone(&adhoc.engine), &message)
+            .await
         else {
             *problem = None;
             continue;
@@ -75,12 +102,16 @@ async fn check_adhoc_queries(server: &Server, mut checked: Vec<CheckResult>) -> 
 async fn complete(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let request: Statements = body(&headers, &bytes)?;
     let names = server.visible_names().await?;
-    let functions: Vec<String> =
-        Functions::built_in().iter().map(|function| function.name.to_uppercase()).collect();
+    let functions: Vec<String> = Functions::built_in()
+        .iter()
+        .map(|function| function.name.to_uppercase())
+        .collect();
     let functions: Vec<&str> = functions.iter().map(String::as_str).collect();
     let (start, words) = text::complete(&request.ksql, &names, &functions);
     // A word that can be completed is ASCII, so bytes are characters.
-    Ok(Json(json!({ "length": request.ksql.len() - start, "words": words })))
+    Ok(Json(
+        json!({ "length": request.ksql.len() - start, "words": words }),
+    ))
 }
 
 #[cfg(test)]

@@ -43,8 +43,8 @@ const MAX_PENDING_ACKS: usize = 100;
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
-        let status =
-            StatusCode::from_u16(self.kind.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        let status = StatusCode::from_u16(self.kind.http_status())
+            .unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let json = Json(self.to_json());
         if self.kind == FailureKind::NotReady {
             return (status, [(header::RETRY_AFTER, "10")], json).into_response();
@@ -82,13 +82,19 @@ fn options(server: &Server) -> web::ServerOptions {
     // Whoever has bound the listener reports an invalid address.
     for name in ["listeners", "ksql.advertised.listener"] {
         let listener = web::Listener::parse(&setting(name)).ok();
-        options
-            .allowed_hosts
-            .extend(listener.into_iter().flat_map(|(first, _)| [first.advertised_host(), first.host]));
+        options.allowed_hosts.extend(
+            listener
+                .into_iter()
+                .flat_map(|(first, _)| [first.advertised_host(), first.host]),
+        );
     }
     let origins = setting("access.control.allow.origin");
-    options.allowed_origins =
-        origins.split(',').map(str::trim).filter(|it| !it.is_empty()).map(str::to_owned).collect();
+    options.allowed_origins = origins
+        .split(',')
+        .map(str::trim)
+        .filter(|it| !it.is_empty())
+        .map(str::to_owned)
+        .collect();
     options.allowed_methods = setting("access.control.allow.methods");
     options
 }
@@ -96,7 +102,10 @@ fn options(server: &Server) -> web::ServerOptions {
 /// Renders what is refused before a handler runs.
 fn refusal(status: StatusCode, message: &str) -> Response {
     let code = u32::from(status.as_u16()) * 100;
-    (status, Json(json!({ "@type": "generic_error", "error_code": code, "message": message })))
+    (
+        status,
+        Json(json!({ "@type": "generic_error", "error_code": code, "message": message })),
+    )
         .into_response()
 }
 
@@ -114,7 +123,11 @@ fn routes() -> Routes<Server> {
         .get("/clusterStatus", MONITORING, cluster_status)
         .get("/metrics", MONITORING, metrics)
         .post("/ksql", Need::Login, ksql)
-        .post("/ksql/terminate", Need::Cluster(Operation::Alter), terminate)
+        .post(
+            "/ksql/terminate",
+            Need::Cluster(Operation::Alter),
+            terminate,
+        )
         .post("/query", Need::Login, query)
         .post("/query-stream", Need::Login, query_stream)
         .post("/inserts-stream", Need::Login, inserts_stream)
@@ -145,13 +158,26 @@ pub(crate) fn body<T: DeserializeOwned>(headers: &HeaderMap, bytes: &Bytes) -> R
 }
 
 fn caller(headers: &HeaderMap) -> Caller {
-    let authorization = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    Caller { authorization: authorization.map(str::to_owned), ..Caller::default() }
+    let authorization = headers
+        .get(header::AUTHORIZATION)
+        .and_then(|value| value.to_str().ok());
+    Caller {
+        authorization: authorization.map(str::to_owned),
+        ..Caller::default()
+    }
 }
 
 fn check_type(headers: &HeaderMap) -> RestResult<()> {
-    let kind = headers.get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
-    let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    let kind = headers
+        .get(header::CONTENT_TYPE)
+        .and_then(|kind| kind.to_str().ok())
+        .unwrap_or_default();
+    let kind = kind
+        .split(';')
+        .next()
+        .unwrap_or_default()
+        .trim()
+        .to_ascii_lowercase();
     // Browsers from before 2020 do not say where a form comes from. JSON fits only into forms of these types. What curl sends
     // unless told otherwise is the third type of forms, in which a browser writes a brace as %7B.
     if matches!(kind.as_str(), "text/plain" | "multipart/form-data") {
@@ -179,7 +205,10 @@ pub(crate) struct Statements {
 impl Statements {
     pub(crate) fn session(&self) -> Session {
         let texts = |values: &Option<_>| values.as_ref().map(to_text).unwrap_or_default();
-        Session { properties: texts(&self.streams_properties), variables: texts(&self.session_variables) }
+        Session {
+            properties: texts(&self.streams_properties),
+            variables: texts(&self.session_variables),
+        }
     }
 }
 
@@ -189,7 +218,10 @@ async fn ksql(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Js
     if let Some(number) = request.command_sequence_number {
         server.wait_for(number.saturating_add(1)).await?;
     }
-    server.execute(&request.ksql, &mut session).await.map(|entities| Json(entities.into()))
+    server
+        .execute(&request.ksql, &mut session)
+        .await
+        .map(|entities| Json(entities.into()))
 }
 
 #[derive(Debug, Deserialize)]
@@ -201,12 +233,17 @@ struct Termination {
 
 async fn terminate(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Json<Value>> {
     let Termination { delete_topic_list } = body(&headers, &bytes)?;
-    server.terminate(&delete_topic_list).await.map(|status| Json(json!([render(&status)])))
+    server
+        .terminate(&delete_topic_list)
+        .await
+        .map(|status| Json(json!([render(&status)])))
 }
 
 async fn query(server: Server, headers: HeaderMap, bytes: Bytes) -> RestResult<Response> {
     let request: Statements = body(&headers, &bytes)?;
-    let rows = server.select_as(&request.ksql, &request.session(), &caller(&headers)).await?;
+    let rows = server
+        .select_as(&request.ksql, &request.session(), &caller(&headers))
+        .await?;
     let (form, kind) = if rows.schema.is_some() {
         (Form::Objects, KSQL_JSON)
     } else {
@@ -254,7 +291,11 @@ struct Target {
 }
 
 /// Takes a line that names the target, and then a row in each line. Each gets an object in the response, in their order.
-async fn inserts_stream(server: Server, headers: HeaderMap, mut lines: BodyLines) -> RestResult<Response> {
+async fn inserts_stream(
+    server: Server,
+    headers: HeaderMap,
+    mut lines: BodyLines,
+) -> RestResult<Response> {
     check_type(&headers)?;
     server.check_inserts()?;
     let first = next_line(&mut lines).await?.unwrap_or_default();
@@ -262,7 +303,10 @@ async fn inserts_stream(server: Server, headers: HeaderMap, mut lines: BodyLines
         let message = format!("The first line must be like {{\"target\": \"NAME\"}}: {error}");
         Failure::bad_request(message)
     })?;
-    let target = match target.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
+    let target = match target
+        .strip_prefix('`')
+        .and_then(|name| name.strip_suffix('`'))
+    {
         Some(exact) => exact.to_owned(),
         None => target.to_uppercase(),
     };
@@ -278,31 +322,40 @@ async fn inserts_stream(server: Server, headers: HeaderMap, mut lines: BodyLines
             let result = match next_line(&mut lines).await {
                 Ok(None) => return,
                 Ok(Some(line)) if line.trim_ascii().is_empty() => continue,
-                Ok(Some(line)) => server.insert(&target, &String::from_utf8_lossy(&line)).await,
+                Ok(Some(line)) => {
+                    server
+                        .insert(&target, &String::from_utf8_lossy(&line))
+                        .await
+                }
                 Err(failure) => {
                     let _ = sender.send(ack(number, Some(&failure))).await;
                     return;
                 }
             };
-            if sender.send(ack(number, result.as_ref().err())).await.is_err() {
+            if sender
+                .send(ack(number, result.as_ref().err()))
+                .await
+                .is_err()
+            {
                 return;
             }
             number += 1;
         }
     });
     let is_array = accepts_json(&headers);
-    let acks = futures_util::stream::unfold((Some(acks), 0_u64), move |(acks, number)| async move {
-        let mut acks = acks?;
-        let (piece, acks) = match (acks.recv().await, is_array, number) {
-            (Some(ack), false, _) => (ack + "\n", Some(acks)),
-            (Some(ack), true, 0) => (format!("[{ack}"), Some(acks)),
-            (Some(ack), true, _) => (format!(",\n{ack}"), Some(acks)),
-            (None, false, _) => return None,
-            (None, true, 0) => ("[]".to_owned(), None),
-            (None, true, _) => ("]".to_owned(), None),
-        };
-        Some((Ok::<_, Infallible>(Bytes::from(piece)), (acks, number + 1)))
-    });
+    let acks =
+        futures_util::stream::unfold((Some(acks), 0_u64), move |(acks, number)| async move {
+            let mut acks = acks?;
+            let (piece, acks) = match (acks.recv().await, is_array, number) {
+                (Some(ack), false, _) => (ack + "\n", Some(acks)),
+                (Some(ack), true, 0) => (format!("[{ack}"), Some(acks)),
+                (Some(ack), true, _) => (format!(",\n{ack}"), Some(acks)),
+                (None, false, _) => return None,
+                (None, true, 0) => ("[]".to_owned(), None),
+                (None, true, _) => ("]".to_owned(), None),
+            };
+            Some((Ok::<_, Infallible>(Bytes::from(piece)), (acks, number + 1)))
+        });
     let kind = if is_array { JSON } else { DELIMITED };
     Ok(([(header::CONTENT_TYPE, kind)], Body::from_stream(acks)).into_response())
 }
@@ -318,7 +371,10 @@ fn ack(number: u64, failure: Option<&Failure>) -> String {
 }
 
 async fn next_line(lines: &mut BodyLines) -> RestResult<Option<Vec<u8>>> {
-    lines.next(MAX_ROW_BYTES).await.map_err(Failure::bad_request)
+    lines
+        .next(MAX_ROW_BYTES)
+        .await
+        .map_err(Failure::bad_request)
 }
 
 #[derive(Debug, Deserialize)]
@@ -343,7 +399,9 @@ async fn statuses(server: Server) -> Json<Value> {
 async fn status(server: Server, Path(id): Path<String>) -> RestResult<Json<Value>> {
     server.require_status(&id).await?;
     let found = server.status(&id);
-    found.map(Json).ok_or_else(|| Failure::new(FailureKind::NotFound, "Command not found"))
+    found
+        .map(Json)
+        .ok_or_else(|| Failure::new(FailureKind::NotFound, "Command not found"))
 }
 
 async fn info(server: Server) -> Json<Value> {
@@ -352,7 +410,11 @@ async fn info(server: Server) -> Json<Value> {
 
 async fn health(server: Server) -> Response {
     let (is_healthy, response) = server.health().await;
-    let status = if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let status = if is_healthy {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    };
     (status, Json(response)).into_response()
 }
 
@@ -370,7 +432,14 @@ async fn store_page(server: Server, Path(application): Path<String>, bytes: Byte
 
 async fn metrics(server: Server) -> Response {
     let text = server.metrics() + &server.security().metrics("sql") + &wasm::metrics();
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
+    (
+        [(
+            header::CONTENT_TYPE,
+            "text/plain; version=0.0.4; charset=utf-8",
+        )],
+        text,
+    )
+        .into_response()
 }
 
 async fn ready(server: Server) -> StatusCode {

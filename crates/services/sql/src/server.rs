@@ -69,8 +69,8 @@ pub use access::open_security;
 pub use adhoc::is_adhoc_query;
 pub use applications::Applications;
 pub use cluster::{
-    BoxFuture, Cluster, ClusterError, CommandWrite, Queries, QueryChange, Read, Reader, Replay, StartAt,
-    TopicRecord,
+    BoxFuture, Cluster, ClusterError, CommandWrite, Queries, QueryChange, Read, Reader, Replay,
+    StartAt, TopicRecord,
 };
 pub(crate) use dry_run::DryRun;
 pub use failure::{ExecutionError, Failure, FailureKind};
@@ -158,21 +158,29 @@ struct Inner {
 
 impl fmt::Debug for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Server").field("commands", &self.0.commands).finish_non_exhaustive()
+        f.debug_struct("Server")
+            .field("commands", &self.0.commands)
+            .finish_non_exhaustive()
     }
 }
 
 impl Server {
     async fn new(parts: Parts, commands: Option<String>) -> Self {
         let engine = Engine::new(parts.settings.clone()).with_registry(parts.host.registry.clone());
-        let engine = engine.with_seed(crate::topology::random_seed()).with_library(modules::open(&parts));
+        let engine = engine
+            .with_seed(crate::topology::random_seed())
+            .with_library(modules::open(&parts));
         let session = Session::default();
         let limit = |name: &str| {
             let limit = engine.number::<usize>(&session, name);
-            Arc::new(Semaphore::new(limit.unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS)))
+            Arc::new(Semaphore::new(
+                limit.unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS),
+            ))
         };
-        let (pulls, pushes) =
-            (limit("ksql.query.pull.max.concurrent.requests"), limit("ksql.max.push.queries"));
+        let (pulls, pushes) = (
+            limit("ksql.query.pull.max.concurrent.requests"),
+            limit("ksql.max.push.queries"),
+        );
         let services = Arc::new(Services::start(&parts, &engine).await);
         if let Some(applications) = parts.queries.applications() {
             applications.attach(&services);
@@ -181,7 +189,11 @@ impl Server {
             security: Default::default(),
             command_failure: Default::default(),
             readers: SharedReaders::new(Arc::clone(&parts.cluster)),
-            views: Views::new(Arc::clone(&parts.cluster), Arc::clone(&parts.host), Arc::clone(&services)),
+            views: Views::new(
+                Arc::clone(&parts.cluster),
+                Arc::clone(&parts.host),
+                Arc::clone(&services),
+            ),
             services,
             adhoc: adhoc::AdHocQueries::new(&engine),
             metrics: Metrics::default(),
@@ -227,7 +239,8 @@ impl Server {
             Ok(done) => done.map_err(|error| Failure::internal(error.to_string())),
             Err(_) => {
                 let seconds = REGISTRY_TIMEOUT.as_secs();
-                let message = format!("The schema registry has not answered within {seconds} seconds.");
+                let message =
+                    format!("The schema registry has not answered within {seconds} seconds.");
                 Err(Failure::internal(
                     message
                         + " Check the setting ksql.schema.registry.url. A slow function in WebAssembly can also be the cause.",
@@ -238,7 +251,9 @@ impl Server {
 
     /// Returns a setting of the server, or its default.
     pub(crate) fn setting(&self, name: &str) -> Option<String> {
-        self.engine().setting(&Session::default(), name).map(str::to_owned)
+        self.engine()
+            .setting(&Session::default(), name)
+            .map(str::to_owned)
     }
 
     fn service_id(&self) -> &str {
@@ -251,7 +266,10 @@ impl Server {
 }
 
 fn service_id(parts: &Parts) -> &str {
-    parts.settings.get("ksql.service.id").map_or("default_", String::as_str)
+    parts
+        .settings
+        .get("ksql.service.id")
+        .map_or("default_", String::as_str)
 }
 
 /// Makes a call that may block, as on the disk or the schema registry, without holding up the other tasks of the runtime.

@@ -18,7 +18,9 @@ pub use sql_topology::format::parse_exactly;
 
 use crate::{
     catalogue::{Catalogue, Source, SourceProperties},
-    engine::{Engine, ExternalRequest, Insertion, Outcome, Progress, Session, TopicInfo, Topics, Write},
+    engine::{
+        Engine, ExternalRequest, Insertion, Outcome, Progress, Session, TopicInfo, Topics, Write,
+    },
     registry::register,
     text::{self, Error, ParsedStatement, Statement},
 };
@@ -34,7 +36,10 @@ type Result<T> = std::result::Result<T, Error>;
 const NOW: i64 = 1_700_000_000_000;
 
 /// A topic that a test names without saying more, as in ksqlDB's test runner.
-const DEFAULT_TOPIC: TopicInfo = TopicInfo { partitions: 4, replicas: 1 };
+const DEFAULT_TOPIC: TopicInfo = TopicInfo {
+    partitions: 4,
+    replicas: 1,
+};
 
 /// What could not be done with rows, for the message of a test that fails.
 type Log = Arc<Mutex<Vec<String>>>;
@@ -58,7 +63,9 @@ pub struct Bench {
 
 impl fmt::Debug for Bench {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Bench").field("queries", &self.queries.len()).finish_non_exhaustive()
+        f.debug_struct("Bench")
+            .field("queries", &self.queries.len())
+            .finish_non_exhaustive()
     }
 }
 
@@ -90,12 +97,18 @@ impl Bench {
 
     /// The stream or table that a topic belongs to.
     pub fn source_of(&self, topic: &str) -> Option<&Source> {
-        self.catalogue().sources().find(|source| source.topic == topic).map(|source| &**source)
+        self.catalogue()
+            .sources()
+            .find(|source| source.topic == topic)
+            .map(|source| &**source)
     }
 
     /// The records of a topic.
     pub fn records<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = &'a InputRecord> {
-        self.records.iter().filter(move |(name, _)| name == topic).map(|(_, record)| record)
+        self.records
+            .iter()
+            .filter(move |(name, _)| name == topic)
+            .map(|(_, record)| record)
     }
 
     /// What went wrong with rows.
@@ -107,7 +120,11 @@ impl Bench {
     pub fn run(&mut self, parsed: &ParsedStatement) -> Result<()> {
         match &parsed.statement {
             Statement::Query(query) => {
-                return self.engine.select(query, &self.session).map(drop).map_err(|refusal| refusal.error);
+                return self
+                    .engine
+                    .select(query, &self.session)
+                    .map(drop)
+                    .map_err(|refusal| refusal.error);
             }
             Statement::Print(_) => return Ok(()),
             Statement::CreateSource(create) => {
@@ -115,17 +132,24 @@ impl Bench {
                 let partitions = properties.partitions.unwrap_or(DEFAULT_TOPIC.partitions);
                 let replicas = properties.replicas.unwrap_or(DEFAULT_TOPIC.replicas);
                 if let Some(topic) = properties.topic.filter(|_| partitions > 0) {
-                    self.topics.entry(topic).or_insert(TopicInfo { partitions, replicas });
+                    self.topics.entry(topic).or_insert(TopicInfo {
+                        partitions,
+                        replicas,
+                    });
                 }
             }
             _ => {}
         }
         self.engine.number_next_query(self.number);
-        let outcome = self.engine.prepare(parsed, &mut self.session, &self.topics, NOW);
+        let outcome = self
+            .engine
+            .prepare(parsed, &mut self.session, &self.topics, NOW);
         match outcome.map_err(|error| Error::new(error.to_string()))? {
             Outcome::Write(write) => self.execute(*write),
             Outcome::Insert(record) => self.insert(record),
-            Outcome::InsertAll(records) => records.into_iter().try_for_each(|record| self.insert(record)),
+            Outcome::InsertAll(records) => records
+                .into_iter()
+                .try_for_each(|record| self.insert(record)),
             Outcome::External(ExternalRequest::Connect(_)) => Ok(()),
             Outcome::External(request) => self.assert_resource(&request),
             Outcome::Response(_) | Outcome::SessionChanged => Ok(()),
@@ -135,14 +159,34 @@ impl Bench {
     /// Returns one statement of a text with the variables that are defined by now, at its line and column.
     fn substituted(&self, statement: &str, text: &str) -> Result<String> {
         let before = &text[..statement.as_ptr().addr() - text.as_ptr().addr()];
-        let column = before.chars().rev().take_while(|character| *character != '\n').count();
+        let column = before
+            .chars()
+            .rev()
+            .take_while(|character| *character != '\n')
+            .count();
         let margin = "\n".repeat(before.matches('\n').count()) + &" ".repeat(column);
         self.engine.substitute(&(margin + statement), &self.session)
     }
 
-    fn insert(&mut self, Insertion { topic, timestamp, key, value }: Insertion) -> Result<()> {
+    fn insert(
+        &mut self,
+        Insertion {
+            topic,
+            timestamp,
+            key,
+            value,
+        }: Insertion,
+    ) -> Result<()> {
         let (key, value) = (key.map(Into::into), value.map(Into::into));
-        self.send(&topic, &InputRecord { timestamp, key, value, ..InputRecord::default() })
+        self.send(
+            &topic,
+            &InputRecord {
+                timestamp,
+                key,
+                value,
+                ..InputRecord::default()
+            },
+        )
     }
 
     /// Does what a server does with a command, and what all servers do when they read it.
@@ -153,10 +197,20 @@ impl Bench {
         }
         if let Some(topic) = &write.creates {
             let replicas = topic.replicas.map_or(DEFAULT_TOPIC.replicas, i32::from);
-            self.topics.insert(topic.name.clone(), TopicInfo { partitions: topic.partitions, replicas });
+            self.topics.insert(
+                topic.name.clone(),
+                TopicInfo {
+                    partitions: topic.partitions,
+                    replicas,
+                },
+            );
         }
         let actions = self.engine.apply_next(&write);
-        if let Some(status) = self.engine.status(&write.id).filter(|it| it.status == Progress::Error) {
+        if let Some(status) = self
+            .engine
+            .status(&write.id)
+            .filter(|it| it.status == Progress::Error)
+        {
             return Err(Error::new(status.message.clone()));
         }
         if let Some(topic) = write.deletes {
@@ -171,7 +225,11 @@ impl Bench {
 /// Returns the statements of a text, of which the last may be unfinished.
 fn statements(text: &str) -> Vec<&str> {
     let script = text::split(text);
-    script.statements.into_iter().chain(script.unfinished).collect()
+    script
+        .statements
+        .into_iter()
+        .chain(script.unfinished)
+        .collect()
 }
 
 /// Why a test has stopped.
@@ -183,27 +241,38 @@ enum Failure {
 
 impl Failure {
     fn new(message: String, is_last: bool) -> Self {
-        if is_last { Self::Last(message) } else { Self::Earlier(message) }
+        if is_last {
+            Self::Last(message)
+        } else {
+            Self::Earlier(message)
+        }
     }
 }
 
 /// Whether an error has the text that a test expects. ksqlDB's messages have links to its site, which are not compared.
 pub fn has_message(error: &str, expected: &str) -> bool {
-    let link = ["See https://", "(see https://"].iter().find_map(|start| expected.split_once(start));
-    let Some((before, link)) = link else { return error.contains(expected) };
+    let link = ["See https://", "(see https://"]
+        .iter()
+        .find_map(|start| expected.split_once(start));
+    let Some((before, link)) = link else {
+        return error.contains(expected);
+    };
     let next_lines = link.split_once('\n').map_or("", |(_, rest)| rest);
     error.contains(before.trim_end()) && error.contains(next_lines)
 }
 
 /// Compares how a test has ended with the text that its error must have.
-fn judge_error(result: std::result::Result<(), Failure>, expected: &str) -> std::result::Result<(), String> {
+fn judge_error(
+    result: std::result::Result<(), Failure>,
+    expected: &str,
+) -> std::result::Result<(), String> {
     match result {
         Ok(()) => Err(format!("there was no error, and not `{expected}`")),
         Err(Failure::Last(error)) if has_message(&error, expected) => Ok(()),
         Err(Failure::Last(error)) => Err(format!("the error was `{error}`, and not `{expected}`")),
-        Err(Failure::Earlier(error)) => {
-            Err(format!("only the last statement may fail, but an earlier one did: {error}"))
-        }
+        Err(Failure::Earlier(error)) => Err(format!(
+            "only the last statement may fail, but an earlier one did: {error}"
+        )),
     }
 }
 

@@ -40,7 +40,9 @@ pub(crate) fn write(value: &Value, kind: Type, out: &mut Vec<u8>) {
         (Value::Bytes(bytes), _) => out.put_slice(bytes),
         (Value::Date(infinite @ (i32::MIN | i32::MAX)), _) => out.put_i32(*infinite),
         (Value::Date(days), _) => out.put_i32(days.saturating_sub(EPOCH_DAYS)),
-        (Value::Time(micros) | Value::Timestamp(micros @ (i64::MIN | i64::MAX)), _) => out.put_i64(*micros),
+        (Value::Time(micros) | Value::Timestamp(micros @ (i64::MIN | i64::MAX)), _) => {
+            out.put_i64(*micros)
+        }
         (Value::Timestamp(micros), _) => out.put_i64(micros.saturating_sub(EPOCH_MICROS)),
         (Value::Interval(interval), _) => {
             out.put_i64(interval.micros);
@@ -83,14 +85,27 @@ fn write_array(items: &[Value], kind: Type, out: &mut Vec<u8>) {
 fn write_numeric(text: &str, out: &mut Vec<u8>) {
     let digits = text.trim_start_matches('-');
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let number = |digits: &[u8]| digits.iter().fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0'));
+    let number = |digits: &[u8]| {
+        digits
+            .iter()
+            .fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0'))
+    };
     let mut groups: Vec<u16> = whole.as_bytes().rchunks(4).rev().map(number).collect();
     let whole_groups = groups.len() as i32;
-    groups.extend(fraction.as_bytes().chunks(4).map(|it| number(it) * 10_u16.pow(4 - it.len() as u32)));
+    groups.extend(
+        fraction
+            .as_bytes()
+            .chunks(4)
+            .map(|it| number(it) * 10_u16.pow(4 - it.len() as u32)),
+    );
     while groups.pop_if(|group| *group == 0).is_some() {}
     let zeros = groups.iter().take_while(|group| **group == 0).count();
     out.put_u16((groups.len() - zeros) as u16);
-    out.put_i16(if groups.is_empty() { 0 } else { (whole_groups - 1 - zeros as i32) as i16 });
+    out.put_i16(if groups.is_empty() {
+        0
+    } else {
+        (whole_groups - 1 - zeros as i32) as i16
+    });
     out.put_u16(if text.starts_with('-') { NEGATIVE } else { 0 });
     out.put_u16(fraction.len() as u16);
     groups[zeros..].iter().for_each(|group| out.put_u16(*group));
@@ -100,7 +115,12 @@ fn write_numeric(text: &str, out: &mut Vec<u8>) {
 pub(crate) fn read(bytes: &[u8], kind: Type) -> Result<Value> {
     let mut reader = Reader(bytes);
     let parse = |text: &str| Value::parse(text, kind, &Zone::utc());
-    let out_of_range = || Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, format!("{kind} out of range")));
+    let out_of_range = || {
+        Err(Error::new(
+            SqlState::DATETIME_FIELD_OVERFLOW,
+            format!("{kind} out of range"),
+        ))
+    };
     let value = match kind {
         Type::Bool => Value::Bool(reader.array()? != [0]),
         Type::Int2 => Value::Int(reader.u16()?.cast_signed().into()),
@@ -131,9 +151,11 @@ pub(crate) fn read(bytes: &[u8], kind: Type) -> Result<Value> {
             micros if TIMESTAMPS.contains(&micros) => Value::Timestamp(micros + EPOCH_MICROS),
             _ => return out_of_range(),
         },
-        Type::Interval => {
-            Value::Interval(Interval { micros: reader.i64()?, days: reader.i32()?, months: reader.i32()? })
-        }
+        Type::Interval => Value::Interval(Interval {
+            micros: reader.i64()?,
+            days: reader.i32()?,
+            months: reader.i32()?,
+        }),
         Type::Uuid => parse(&format!("{:032x}", u128::from_be_bytes(reader.array()?)))?,
         Type::Jsonb => match reader.rest() {
             [JSONB_VERSION, text @ ..] => parse(utf8(text)?)?,
@@ -148,14 +170,19 @@ pub(crate) fn read(bytes: &[u8], kind: Type) -> Result<Value> {
 }
 
 fn invalid(kind: Type) -> Error {
-    Error::new(codes::INVALID_BINARY_REPRESENTATION, format!("incorrect binary data format for type {kind}"))
+    Error::new(
+        codes::INVALID_BINARY_REPRESENTATION,
+        format!("incorrect binary data format for type {kind}"),
+    )
 }
 
 fn read_array(reader: &mut Reader<'_>, kind: Type) -> Result<Value> {
     let element = kind.element().unwrap_or(Type::Text);
-    let (dimensions, _has_nulls, oid) = (reader.i32()?, reader.i32()?, reader.i32()?.cast_unsigned());
+    let (dimensions, _has_nulls, oid) =
+        (reader.i32()?, reader.i32()?, reader.i32()?.cast_unsigned());
     if oid != element.oid() {
-        let message = format!("the elements of a parameter of the type {kind} have the type OID {oid}");
+        let message =
+            format!("the elements of a parameter of the type {kind} have the type OID {oid}");
         return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
     }
     let (length, first) = match dimensions {
@@ -164,16 +191,24 @@ fn read_array(reader: &mut Reader<'_>, kind: Type) -> Result<Value> {
         _ => return Err(unsupported("an array of several dimensions")),
     };
     if length > 0 && first != lower_bound(kind) {
-        return Err(unsupported(&format!("an array with the lower bound {first}")));
+        return Err(unsupported(&format!(
+            "an array with the lower bound {first}"
+        )));
     }
-    let items = (0..length).map(|_| reader.value()?.map_or(Ok(Value::Null), |bytes| read(bytes, element)));
+    let items = (0..length).map(|_| {
+        reader
+            .value()?
+            .map_or(Ok(Value::Null), |bytes| read(bytes, element))
+    });
     items.collect::<Result<Vec<_>>>().map(Value::array)
 }
 
 fn read_numeric(reader: &mut Reader<'_>) -> Result<String> {
     let (count, weight) = (reader.u16()?, i32::from(reader.u16()?.cast_signed()));
     let (sign, scale) = (reader.u16()?, reader.u16()?);
-    let groups = (0..count).map(|_| reader.u16()).collect::<Result<Vec<_>>>()?;
+    let groups = (0..count)
+        .map(|_| reader.u16())
+        .collect::<Result<Vec<_>>>()?;
     let mut text = String::from(match sign {
         _ if groups.iter().any(|group| *group > 9999) => return Err(invalid(Type::Numeric)),
         0 => "",
@@ -183,12 +218,21 @@ fn read_numeric(reader: &mut Reader<'_>) -> Result<String> {
     });
     let fraction_groups = i32::from(scale.div_ceil(4));
     if weight.max(0) + fraction_groups > i32::from(count) + MAX_IMPLIED_GROUPS {
-        let error = Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "a binary numeric has too many zeros");
+        let error = Error::new(
+            SqlState::NUMERIC_VALUE_OUT_OF_RANGE,
+            "a binary numeric has too many zeros",
+        );
         return Err(error.with_hint("Send it as text."));
     }
     for power in (-fraction_groups..=weight.max(0)).rev() {
-        let group = usize::try_from(weight - power).ok().and_then(|index| groups.get(index));
-        text += &format!("{}{:04}", if power == -1 { "." } else { "" }, group.unwrap_or(&0));
+        let group = usize::try_from(weight - power)
+            .ok()
+            .and_then(|index| groups.get(index));
+        text += &format!(
+            "{}{:04}",
+            if power == -1 { "." } else { "" },
+            group.unwrap_or(&0)
+        );
     }
     text.truncate(text.len() - usize::from(scale.wrapping_neg() % 4));
     Ok(text)

@@ -31,7 +31,11 @@ pub const DATABASE: &str = "mainstem";
 /// The schema of streams, tables and topics.
 pub const PUBLIC: &str = "public";
 const PG_CATALOG: &str = "pg_catalog";
-const NAMESPACES: [(u32, &str); 3] = [(11, PG_CATALOG), (2200, PUBLIC), (13_000, "information_schema")];
+const NAMESPACES: [(u32, &str); 3] = [
+    (11, PG_CATALOG),
+    (2200, PUBLIC),
+    (13_000, "information_schema"),
+];
 /// The only role is the session's user.
 const ROLE_OID: u32 = 10;
 /// The OIDs of a table's index and primary key are so far behind its own.
@@ -42,8 +46,9 @@ const CONSTRAINT: u32 = 2;
 pub fn table_oid(name: &str, attempt: u32) -> u32 {
     const FIRST: u32 = 20_000;
     // FNV-1a. The result stays below 2^31, because some clients read it as a signed number.
-    let hash =
-        name.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
+        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    });
     FIRST + hash.wrapping_add(attempt) % (1 << 28) * 4
 }
 
@@ -96,15 +101,29 @@ impl Context {
     }
 
     /// Starts a query, if the database admits it.
-    pub fn execute(self: &Arc<Self>, statement: &Statement, parameters: Vec<Value>) -> Result<Cursor> {
-        self.database.open(&Vec::from_iter(public_tables(statement).map(|table| &**table)))?;
-        statement.execute(parameters, Arc::clone(self) as Arc<dyn Environment>, &self.options())
+    pub fn execute(
+        self: &Arc<Self>,
+        statement: &Statement,
+        parameters: Vec<Value>,
+    ) -> Result<Cursor> {
+        self.database.open(&Vec::from_iter(
+            public_tables(statement).map(|table| &**table),
+        ))?;
+        statement.execute(
+            parameters,
+            Arc::clone(self) as Arc<dyn Environment>,
+            &self.options(),
+        )
     }
 
     /// Whether all tables of a query are as they were when it was planned.
     pub(crate) fn is_current(&self, statement: &Statement) -> Result<bool> {
         for table in public_tables(statement) {
-            if !self.database.table(&table.name)?.is_some_and(|it| Arc::ptr_eq(&it, table) || it == *table) {
+            if !self
+                .database
+                .table(&table.name)?
+                .is_some_and(|it| Arc::ptr_eq(&it, table) || it == *table)
+            {
                 return Ok(false);
             }
         }
@@ -124,7 +143,10 @@ impl Context {
     }
 
     fn public_relations(&self) -> Result<&[Relation]> {
-        self.relations.get_or_init(|| self.database.relations()).as_deref().map_err(Clone::clone)
+        self.relations
+            .get_or_init(|| self.database.relations())
+            .as_deref()
+            .map_err(Clone::clone)
     }
 
     /// Returns the public relation that has this OID, or whose index or primary key would have it.
@@ -149,10 +171,14 @@ impl Context {
     fn search_path(&self, with_implicit: bool) -> Vec<&'static str> {
         let mut path = Vec::new();
         for token in Tokens::new(self.session.settings().get("search_path")) {
-            let found = NAMESPACES
-                .iter()
-                .find(|(_, name)| token.eq_ignore_ascii_case(name) || token.trim_matches('"') == *name);
-            path.extend(found.map(|(_, name)| *name).filter(|name| !path.contains(name)));
+            let found = NAMESPACES.iter().find(|(_, name)| {
+                token.eq_ignore_ascii_case(name) || token.trim_matches('"') == *name
+            });
+            path.extend(
+                found
+                    .map(|(_, name)| *name)
+                    .filter(|name| !path.contains(name)),
+            );
         }
         if with_implicit && !path.contains(&PG_CATALOG) {
             path.insert(0, PG_CATALOG);
@@ -165,16 +191,24 @@ impl Context {
             return Ok(Arc::clone(rows));
         }
         let mut builder = RowBuilder::new(table);
-        let fill = if table.schema == PG_CATALOG { pg_catalog::fill } else { information_schema::fill };
+        let fill = if table.schema == PG_CATALOG {
+            pg_catalog::fill
+        } else {
+            information_schema::fill
+        };
         fill(&table.name, self, &mut builder)?;
         let rows = builder.finish();
         self.rows.lock().push((table.oid, Arc::clone(&rows)));
-        self.reserve_memory(self.query_bytes.load(Relaxed)).map(|()| rows)
+        self.reserve_memory(self.query_bytes.load(Relaxed))
+            .map(|()| rows)
     }
 }
 
 fn public_tables(statement: &Statement) -> impl Iterator<Item = &Arc<Table>> {
-    statement.tables().iter().filter(|table| table.schema == PUBLIC)
+    statement
+        .tables()
+        .iter()
+        .filter(|table| table.schema == PUBLIC)
 }
 
 impl Catalog for Context {
@@ -188,7 +222,9 @@ impl Catalog for Context {
             Some(PUBLIC) => self.database.table(name),
             Some(schema) => {
                 let mut tables = system_relations().iter().map(|relation| &relation.table);
-                Ok(tables.find(|table| table.name == name && table.schema == schema).cloned())
+                Ok(tables
+                    .find(|table| table.name == name && table.schema == schema)
+                    .cloned())
             }
         }
     }
@@ -211,7 +247,10 @@ impl Environment for Context {
         if request.table.schema == PUBLIC {
             return Arc::clone(&self.database).scan(request);
         }
-        Ok(Box::new(CatalogScan::new(self.system_rows(&request.table)?, request)))
+        Ok(Box::new(CatalogScan::new(
+            self.system_rows(&request.table)?,
+            request,
+        )))
     }
 
     fn call(&self, name: &str, arguments: &[Value]) -> Result<Value> {
@@ -231,7 +270,10 @@ impl Environment for Context {
             .rows
             .lock()
             .iter()
-            .map(|(_, rows)| rows.first().map_or(0, |row| rows.len() * size_of_val(&row[..])))
+            .map(|(_, rows)| {
+                rows.first()
+                    .map_or(0, |row| rows.len() * size_of_val(&row[..]))
+            })
             .sum();
         self.query_bytes.store(bytes, Relaxed);
         self.database.reserve_memory(bytes + catalog)

@@ -48,13 +48,18 @@ impl Body {
     /// Takes all remaining tokens.
     pub(crate) fn rest(tokens: &mut Tokens<'_>) -> Self {
         let start = std::mem::replace(&mut tokens.offset, tokens.text.len());
-        Self { text: tokens.text[start..].to_owned(), start: Some(start) }
+        Self {
+            text: tokens.text[start..].to_owned(),
+            start: Some(start),
+        }
     }
 }
 
 /// Whether a text is one query of PostgreSQL's dialect, by its first word and the absence of `EMIT`.
 pub fn is_query(text: &str) -> bool {
-    Tokens::new(text).is_any(QUERY_STARTS) && emit_offset(text).is_none() && split(text).nth(1).is_none()
+    Tokens::new(text).is_any(QUERY_STARTS)
+        && emit_offset(text).is_none()
+        && split(text).nth(1).is_none()
 }
 
 pub(crate) fn emit_offset(text: &str) -> Option<usize> {
@@ -76,7 +81,10 @@ pub(crate) fn split(text: &str) -> impl Iterator<Item = Tokens<'_>> {
         while tokens.next().is_some_and(|token| token != ";") {
             end = tokens.offset;
         }
-        (start < end).then(|| Tokens { text: &text[..end], offset: start })
+        (start < end).then(|| Tokens {
+            text: &text[..end],
+            offset: start,
+        })
     })
 }
 

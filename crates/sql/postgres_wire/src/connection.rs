@@ -71,7 +71,11 @@ impl Link<'_> {
     }
 
     fn flush_if_full(&mut self) -> Result<()> {
-        if self.output.0.len() < BUFFER_BYTES { Ok(()) } else { self.flush() }
+        if self.output.0.len() < BUFFER_BYTES {
+            Ok(())
+        } else {
+            self.flush()
+        }
     }
 }
 
@@ -102,13 +106,23 @@ impl Connection {
 
     /// Fails if the client has been silent in a transaction for longer than its settings allow.
     pub fn check_idle_time(&self, idle: Duration) -> Result<()> {
-        if let Phase::Open(session) = &self.phase { session.check_idle_time(idle) } else { Ok(()) }
+        if let Phase::Open(session) = &self.phase {
+            session.check_idle_time(idle)
+        } else {
+            Ok(())
+        }
     }
 
     /// Ends the unfinished queries of cursors, which frees their memory. Their next fetch gets the error.
     pub fn expire_cursors(&mut self, error: &Error) {
-        let Phase::Open(session) = &mut self.phase else { return };
-        for portal in session.portals.values_mut().filter(|it| matches!(it.source, Source::Query(..))) {
+        let Phase::Open(session) = &mut self.phase else {
+            return;
+        };
+        for portal in session
+            .portals
+            .values_mut()
+            .filter(|it| matches!(it.source, Source::Query(..)))
+        {
             portal.source = Source::Expired(error.clone());
         }
     }
@@ -119,11 +133,18 @@ impl Connection {
         backend.count_error(error);
         self.output.report("FATAL", error, "");
         // The client may have left.
-        let _ = Link { backend, output: &mut self.output }.flush();
+        let _ = Link {
+            backend,
+            output: &mut self.output,
+        }
+        .flush();
     }
 
     fn handle_input(&mut self, backend: &mut dyn Backend) -> Result<Next> {
-        let link = &mut Link { backend, output: &mut self.output };
+        let link = &mut Link {
+            backend,
+            output: &mut self.output,
+        };
         let (mut rest, mut next) = (&self.input[..], Next::Read);
         while next == Next::Read
             && let Some((tag, body)) = self.phase.take_message(&mut rest)?
@@ -153,12 +174,18 @@ impl Phase {
             Self::AwaitingPassword(_) | Self::Closed => (1, MAX_STARTUP_BYTES),
             Self::Open(_) => (1, MAX_MESSAGE_BYTES),
         };
-        let Some(length) = input.get(tag_bytes..).and_then(<[u8]>::first_chunk) else { return Ok(None) };
+        let Some(length) = input.get(tag_bytes..).and_then(<[u8]>::first_chunk) else {
+            return Ok(None);
+        };
         let length = u32::from_be_bytes(*length) as usize;
         if !(4..=max).contains(&length) {
-            return Err(violation(&format!("invalid message length {length}; the maximum is {max} bytes")));
+            return Err(violation(&format!(
+                "invalid message length {length}; the maximum is {max} bytes"
+            )));
         }
-        Ok(input.split_off(..tag_bytes + length).map(|message| (message[0], &message[tag_bytes + 4..])))
+        Ok(input
+            .split_off(..tag_bytes + length)
+            .map(|message| (message[0], &message[tag_bytes + 4..])))
     }
 
     fn handle(&mut self, tag: u8, mut body: Reader<'_>, link: &mut Link<'_>) -> Result<Next> {

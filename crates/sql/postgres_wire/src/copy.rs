@@ -16,7 +16,10 @@ pub(crate) fn parse_source(tokens: &mut Tokens<'_>) -> Result<Body> {
     let in_parentheses = |tokens: &mut Tokens<'_>| {
         let start = tokens.offset;
         tokens.skip_to(")");
-        let body = Body { text: tokens.text[start..tokens.offset].to_owned(), start: Some(start) };
+        let body = Body {
+            text: tokens.text[start..tokens.offset].to_owned(),
+            start: Some(start),
+        };
         tokens.require(")").map(|()| body)
     };
     let body = if tokens.eat("(") {
@@ -25,8 +28,15 @@ pub(crate) fn parse_source(tokens: &mut Tokens<'_>) -> Result<Body> {
         let start = tokens.offset;
         tokens.names(".")?;
         let table = &tokens.text[start..tokens.offset];
-        let columns = if tokens.eat("(") { in_parentheses(tokens)?.text } else { "*".to_owned() };
-        Body { text: format!("SELECT {columns} FROM {table}"), start: None }
+        let columns = if tokens.eat("(") {
+            in_parentheses(tokens)?.text
+        } else {
+            "*".to_owned()
+        };
+        Body {
+            text: format!("SELECT {columns} FROM {table}"),
+            start: None,
+        }
     };
     if tokens.is_any("from") {
         return Err(unsupported("COPY FROM")
@@ -36,7 +46,9 @@ pub(crate) fn parse_source(tokens: &mut Tokens<'_>) -> Result<Body> {
     tokens.require("to")?;
     if !tokens.eat("stdout") {
         let error = unsupported("COPY to a file or a program of the server");
-        return Err(error.with_hint("Use TO STDOUT, or \\copy in psql.").at(tokens.offset));
+        return Err(error
+            .with_hint("Use TO STDOUT, or \\copy in psql.")
+            .at(tokens.offset));
     }
     Ok(body)
 }
@@ -70,7 +82,9 @@ impl CopyFormat {
         let is_list = tokens.eat("(");
         while !tokens.is_at_end() {
             let at = tokens.offset;
-            format.parse_option(tokens, is_list).map_err(|error| error.at(at))?;
+            format
+                .parse_option(tokens, is_list)
+                .map_err(|error| error.at(at))?;
             if is_list && !tokens.eat(",") {
                 break;
             }
@@ -82,15 +96,27 @@ impl CopyFormat {
     }
 
     fn parse_option(&mut self, tokens: &mut Tokens<'_>, is_list: bool) -> Result<()> {
-        let name = if tokens.eat("force quote") { "force_quote".to_owned() } else { tokens.name()? };
+        let name = if tokens.eat("force quote") {
+            "force_quote".to_owned()
+        } else {
+            tokens.name()?
+        };
         tokens.eat("as");
         match name.as_str() {
             "csv" | "binary" if !is_list => self.set("format", &name),
             "header" if !is_list || tokens.is_any(", )") => self.set(&name, "on"),
             "force_quote" => {
                 let has_parentheses = tokens.eat("(");
-                self.force_quote = Some(if tokens.eat("*") { Vec::new() } else { tokens.names(",")? });
-                if has_parentheses { tokens.require(")") } else { Ok(()) }
+                self.force_quote = Some(if tokens.eat("*") {
+                    Vec::new()
+                } else {
+                    tokens.names(",")?
+                });
+                if has_parentheses {
+                    tokens.require(")")
+                } else {
+                    Ok(())
+                }
             }
             _ => self.set(&name, &tokens.value()?),
         }
@@ -102,7 +128,9 @@ impl CopyFormat {
             ("format", b"csv") => self.kind = Kind::Csv,
             ("format", b"binary") => self.kind = Kind::Binary,
             ("format", _) => return Err(invalid_value(name, value)),
-            ("header", _) => self.has_header = parse_bool(value).ok_or_else(|| invalid_value(name, value))?,
+            ("header", _) => {
+                self.has_header = parse_bool(value).ok_or_else(|| invalid_value(name, value))?
+            }
             ("null", _) => self.null = Some(value.to_owned()),
             ("delimiter", &[byte]) => self.delimiter = Some(byte),
             ("quote", &[byte]) => self.quote = Some(byte),
@@ -111,18 +139,28 @@ impl CopyFormat {
             ("delimiter" | "quote" | "escape" | "encoding", _) => {
                 return Err(unsupported(&format!("the {name} '{value}'")));
             }
-            _ => return Err(Error::new(SqlState::SYNTAX_ERROR, format!("option \"{name}\" not recognized"))),
+            _ => {
+                return Err(Error::new(
+                    SqlState::SYNTAX_ERROR,
+                    format!("option \"{name}\" not recognized"),
+                ));
+            }
         }
         Ok(())
     }
 
     /// Refuses options without effect, and those whose output could not be read again.
     fn check(&self) -> Result<()> {
-        if self.kind != Kind::Csv && (self.quote.or(self.escape).is_some() || self.force_quote.is_some()) {
+        if self.kind != Kind::Csv
+            && (self.quote.or(self.escape).is_some() || self.force_quote.is_some())
+        {
             return Err(unsupported("quoting in another format than CSV"));
         }
-        if self.is_binary() && (self.has_header || self.delimiter.is_some() || self.null.is_some()) {
-            return Err(unsupported("HEADER, DELIMITER or NULL in the binary format"));
+        if self.is_binary() && (self.has_header || self.delimiter.is_some() || self.null.is_some())
+        {
+            return Err(unsupported(
+                "HEADER, DELIMITER or NULL in the binary format",
+            ));
         }
         let delimiter = self.delimiter();
         let is_reserved = match self.kind {
@@ -130,7 +168,10 @@ impl CopyFormat {
             _ => matches!(delimiter, b'\\' | b'.' | b'a'..=b'z' | b'0'..=b'9'),
         };
         if is_reserved || b"\r\n".contains(&delimiter) {
-            return Err(invalid_value("delimiter", &char::from(delimiter).to_string()));
+            return Err(invalid_value(
+                "delimiter",
+                &char::from(delimiter).to_string(),
+            ));
         }
         if self.null().bytes().any(|byte| self.is_special(byte)) {
             return Err(invalid_value("null", self.null()));
@@ -143,11 +184,14 @@ impl CopyFormat {
     }
 
     fn delimiter(&self) -> u8 {
-        self.delimiter.unwrap_or(if self.kind == Kind::Csv { b',' } else { b'\t' })
+        self.delimiter
+            .unwrap_or(if self.kind == Kind::Csv { b',' } else { b'\t' })
     }
 
     fn null(&self) -> &str {
-        self.null.as_deref().unwrap_or(if self.kind == Kind::Csv { "" } else { "\\N" })
+        self.null
+            .as_deref()
+            .unwrap_or(if self.kind == Kind::Csv { "" } else { "\\N" })
     }
 
     fn quote(&self) -> u8 {
@@ -155,19 +199,26 @@ impl CopyFormat {
     }
 
     fn is_special(&self, byte: u8) -> bool {
-        [self.delimiter(), b'\r', b'\n'].contains(&byte) || (self.kind == Kind::Csv && byte == self.quote())
+        [self.delimiter(), b'\r', b'\n'].contains(&byte)
+            || (self.kind == Kind::Csv && byte == self.quote())
     }
 
     /// Writes CopyOutResponse, and the line with the names.
     pub(crate) fn begin(&self, columns: &[Column], output: &mut Output) -> Result<()> {
         let is_unknown = |name: &&String| columns.iter().all(|column| column.name != **name);
         if let Some(name) = self.force_quote.iter().flatten().find(is_unknown) {
-            return Err(crate::error::missing(SqlState::UNDEFINED_COLUMN, "column", name));
+            return Err(crate::error::missing(
+                SqlState::UNDEFINED_COLUMN,
+                "column",
+                name,
+            ));
         }
         let start = output.start(b'H');
         output.0.push(self.is_binary().into());
         output.0.put_u16(columns.len() as u16);
-        columns.iter().for_each(|_| output.0.put_u16(self.is_binary().into()));
+        columns
+            .iter()
+            .for_each(|_| output.0.put_u16(self.is_binary().into()));
         output.finish(start);
         if self.has_header {
             let start = output.start(b'd');
@@ -207,8 +258,10 @@ impl CopyFormat {
             } else {
                 encoder.text.clear();
                 value.write_text(column.kind, &encoder.zone, &mut encoder.text);
-                let is_forced =
-                    self.force_quote.as_ref().is_some_and(|it| it.is_empty() || it.contains(&column.name));
+                let is_forced = self
+                    .force_quote
+                    .as_ref()
+                    .is_some_and(|it| it.is_empty() || it.contains(&column.name));
                 let is_end_marker = row.len() == 1 && encoder.text == "\\.";
                 self.write_field(&encoder.text, is_forced || is_end_marker, &mut output.0);
             }
@@ -237,7 +290,10 @@ impl CopyFormat {
                     _ => out.push(byte),
                 }
             }
-        } else if needs_quotes || text == self.null() || text.bytes().any(|byte| self.is_special(byte)) {
+        } else if needs_quotes
+            || text == self.null()
+            || text.bytes().any(|byte| self.is_special(byte))
+        {
             let escape = self.escape.unwrap_or(quote);
             out.push(quote);
             for byte in text.bytes() {

@@ -2,7 +2,10 @@
 use query::{Error, SqlState};
 
 /// The SQLSTATEs that [`SqlState`] has no name for.
-#[expect(missing_docs, reason = "the names are those of PostgreSQL's conditions")]
+#[expect(
+    missing_docs,
+    reason = "the names are those of PostgreSQL's conditions"
+)]
 pub mod codes {
     use query::SqlState;
 
@@ -39,7 +42,10 @@ pub mod codes {
 pub(crate) const CHANGED_RESULT: &str = "cached plan must not change result type";
 
 pub(crate) fn unsupported(what: &str) -> Error {
-    Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{what} is not supported"))
+    Error::new(
+        SqlState::FEATURE_NOT_SUPPORTED,
+        format!("{what} is not supported"),
+    )
 }
 
 pub(crate) fn violation(message: &str) -> Error {

@@ -12,36 +12,60 @@ pub(crate) fn infer_types(statement: &str, declared: &[Type], context: &Context)
     let (mut tokens, mut types) = (Tokens::new(statement), declared.to_vec());
     let (mut follows_time, mut times) = (false, Vec::new());
     while !tokens.is_at_end() {
-        times.extend(
-            tokens
-                .parameter()
-                .filter(|index| follows_time && declared.get(*index).is_none_or(|it| *it == Type::Unknown)),
-        );
+        times.extend(tokens.parameter().filter(|index| {
+            follows_time && declared.get(*index).is_none_or(|it| *it == Type::Unknown)
+        }));
         follows_time = tokens.is_any("rowtime windowstart windowend")
-            || (follows_time && (tokens.parameter().is_some() || tokens.is_any("< > = between and")));
-        types.resize(types.len().max(tokens.parameter().map_or(0, |index| index + 1)), Type::Unknown);
+            || (follows_time
+                && (tokens.parameter().is_some() || tokens.is_any("< > = between and")));
+        types.resize(
+            types
+                .len()
+                .max(tokens.parameter().map_or(0, |index| index + 1)),
+            Type::Unknown,
+        );
         tokens.next();
     }
     if types.contains(&Type::Unknown) {
         match emit_offset(statement).map(|end| context.prepare(&statement[..end], &types)) {
             Some(Ok(query)) => {
-                types.iter_mut().zip(query.parameters()).for_each(|(own, found)| *own = *found);
+                types
+                    .iter_mut()
+                    .zip(query.parameters())
+                    .for_each(|(own, found)| *own = *found);
             }
             _ => infer_from_insert(Tokens::new(statement), &mut types, context).unwrap_or_default(),
         }
     }
     // Those columns are numbers in this dialect.
-    times.into_iter().for_each(|index| types[index] = Type::Int8);
-    types.into_iter().map(|kind| if kind == Type::Unknown { Type::Text } else { kind }).collect()
+    times
+        .into_iter()
+        .for_each(|index| types[index] = Type::Int8);
+    types
+        .into_iter()
+        .map(|kind| {
+            if kind == Type::Unknown {
+                Type::Text
+            } else {
+                kind
+            }
+        })
+        .collect()
 }
 
 /// Gives a parameter that is a whole value of an INSERT the type of its column.
 fn infer_from_insert(mut tokens: Tokens<'_>, types: &mut [Type], context: &Context) -> Option<()> {
     tokens.require("insert into").ok()?;
-    let table = context.table(Some(PUBLIC), &tokens.names(".").ok()?.pop()?).ok()??;
+    let table = context
+        .table(Some(PUBLIC), &tokens.names(".").ok()?.pop()?)
+        .ok()??;
     let mut columns: Vec<_> = table.columns.iter().map(|column| column.kind).collect();
     if tokens.eat("(") {
-        let kind = |name: &String| match table.columns.iter().find(|it| it.name.eq_ignore_ascii_case(name)) {
+        let kind = |name: &String| match table
+            .columns
+            .iter()
+            .find(|it| it.name.eq_ignore_ascii_case(name))
+        {
             // ROWTIME is a number in that dialect.
             Some(column) if column.is_hidden => Type::Int8,
             found => found.map_or(Type::Unknown, |column| column.kind),
@@ -51,7 +75,10 @@ fn infer_from_insert(mut tokens: Tokens<'_>, types: &mut [Type], context: &Conte
     }
     while tokens.eat_any("values ,") && tokens.eat("(") {
         for kind in &columns {
-            if let Some(index) = tokens.parameter().filter(|index| types[*index] == Type::Unknown) {
+            if let Some(index) = tokens
+                .parameter()
+                .filter(|index| types[*index] == Type::Unknown)
+            {
                 types[index] = *kind;
             }
             tokens.skip_to(", )");
@@ -94,8 +121,9 @@ impl Literals {
                 copied = tokens.offset + tokens.peek().len();
             }
             if bound.len() > MAX_MESSAGE_BYTES {
-                let message =
-                    format!("with its parameters, the statement has more than {MAX_MESSAGE_BYTES} bytes");
+                let message = format!(
+                    "with its parameters, the statement has more than {MAX_MESSAGE_BYTES} bytes"
+                );
                 return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
             }
             tokens.next();
@@ -105,7 +133,11 @@ impl Literals {
 
     pub(crate) fn string(&self, text: &str) -> String {
         let quoted = format!("'{}'", text.replace('\'', "''"));
-        if self.has_variables { quoted.replace("${", "$${") } else { quoted }
+        if self.has_variables {
+            quoted.replace("${", "$${")
+        } else {
+            quoted
+        }
     }
 
     fn literal(&self, value: &Value, kind: Type, may_truncate: bool) -> Result<String> {
@@ -120,8 +152,11 @@ impl Literals {
             Value::Date(i32::MIN | i32::MAX) | Value::Timestamp(i64::MIN | i64::MAX) => {
                 return Err(unsupported("an infinite time in this statement"));
             }
-            Value::Time(micros) | Value::Timestamp(micros) if micros % 1000 != 0 && !may_truncate => {
-                let error = unsupported(&format!("the precision of '{}' in this statement", text()));
+            Value::Time(micros) | Value::Timestamp(micros)
+                if micros % 1000 != 0 && !may_truncate =>
+            {
+                let error =
+                    unsupported(&format!("the precision of '{}' in this statement", text()));
                 return Err(error.with_hint("Round it to milliseconds."));
             }
             Value::Date(days) => format!("FROM_DAYS({days})"),

@@ -14,7 +14,9 @@ pub(crate) struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
     fn take(&mut self, length: usize) -> Result<&'a [u8]> {
-        self.0.split_off(..length).ok_or_else(|| violation("insufficient data left in message"))
+        self.0
+            .split_off(..length)
+            .ok_or_else(|| violation("insufficient data left in message"))
     }
 
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
@@ -47,22 +49,32 @@ impl<'a> Reader<'a> {
     pub(crate) fn value(&mut self) -> Result<Option<&'a [u8]>> {
         match self.i32()? {
             -1 => Ok(None),
-            length => self.take(usize::try_from(length).unwrap_or(usize::MAX)).map(Some),
+            length => self
+                .take(usize::try_from(length).unwrap_or(usize::MAX))
+                .map(Some),
         }
     }
 
     pub(crate) fn formats(&mut self) -> Result<Formats> {
         let is_binary = |code| match code {
             0 | 1 => Ok(code == 1),
-            _ => {
-                Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("unsupported format code: {code}")))
-            }
+            _ => Err(Error::new(
+                SqlState::INVALID_PARAMETER_VALUE,
+                format!("unsupported format code: {code}"),
+            )),
         };
-        (0..self.u16()?).map(|_| is_binary(self.u16()?)).collect::<Result<_>>().map(Formats)
+        (0..self.u16()?)
+            .map(|_| is_binary(self.u16()?))
+            .collect::<Result<_>>()
+            .map(Formats)
     }
 
     pub(crate) fn end(&self) -> Result<()> {
-        if self.0.is_empty() { Ok(()) } else { Err(violation("invalid message format")) }
+        if self.0.is_empty() {
+            Ok(())
+        } else {
+            Err(violation("invalid message format"))
+        }
     }
 }
 
@@ -88,7 +100,9 @@ impl Formats {
     pub(crate) fn check_count(&self, count: usize, of: &str) -> Result<()> {
         match self.0.len() {
             own if own <= 1 || own == count => Ok(()),
-            own => Err(violation(&format!("bind message has {own} formats for {count} {of}"))),
+            own => Err(violation(&format!(
+                "bind message has {own} formats for {count} {of}"
+            ))),
         }
     }
 }
@@ -143,9 +157,15 @@ impl Output {
 
     /// Writes an ErrorResponse or a NoticeResponse. The offset of the error is in `statement`.
     pub(crate) fn report(&mut self, severity: &str, error: &Error, statement: &str) {
-        let start = self.start(if matches!(severity, "ERROR" | "FATAL") { b'E' } else { b'N' });
-        let before =
-            error.offset().filter(|_| !statement.is_empty()).and_then(|offset| statement.get(..offset));
+        let start = self.start(if matches!(severity, "ERROR" | "FATAL") {
+            b'E'
+        } else {
+            b'N'
+        });
+        let before = error
+            .offset()
+            .filter(|_| !statement.is_empty())
+            .and_then(|offset| statement.get(..offset));
         let position = before.map(|before| (before.chars().count() + 1).to_string());
         for (field, text) in [
             (b'S', Some(severity)),
@@ -155,7 +175,10 @@ impl Output {
             (b'H', error.hint()),
             (b'P', position.as_deref()),
             // JDBC and asyncpg look for the name of PostgreSQL's routine.
-            (b'R', (error.message() == CHANGED_RESULT).then_some("RevalidateCachedQuery")),
+            (
+                b'R',
+                (error.message() == CHANGED_RESULT).then_some("RevalidateCachedQuery"),
+            ),
         ] {
             if let Some(text) = text {
                 self.0.push(field);
@@ -168,7 +191,9 @@ impl Output {
 
     /// Writes a RowDescription, or NoData.
     pub(crate) fn describe_rows(&mut self, columns: Option<&[Column]>, formats: &Formats) {
-        let Some(columns) = columns else { return self.message(b'n', &[]) };
+        let Some(columns) = columns else {
+            return self.message(b'n', &[]);
+        };
         let start = self.start(b'T');
         self.0.put_u16(columns.len() as u16);
         for (index, column) in columns.iter().enumerate() {

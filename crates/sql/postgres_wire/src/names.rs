@@ -7,7 +7,8 @@ pub(crate) fn unfold(statement: &str, database: &dyn Database) -> String {
     if !tokens.is_any("insert delete select with") {
         return unfolded;
     }
-    let (mut quoted, mut follows_keyword, has_quotes) = (Vec::new(), false, statement.contains('"'));
+    let (mut quoted, mut follows_keyword, has_quotes) =
+        (Vec::new(), false, statement.contains('"'));
     while !tokens.is_at_end() {
         let start = tokens.offset;
         if tokens.eat("public .") || tokens.eat("\"public\" .") {
@@ -20,7 +21,10 @@ pub(crate) fn unfold(statement: &str, database: &dyn Database) -> String {
         }
         follows_keyword = tokens.is_any("into from join");
         quoted.extend(
-            tokens.next().filter(|token| token.starts_with('"')).map(|token| start..start + token.len()),
+            tokens
+                .next()
+                .filter(|token| token.starts_with('"'))
+                .map(|token| start..start + token.len()),
         );
     }
     for range in quoted {

@@ -104,7 +104,13 @@ impl Settings {
     pub(crate) fn new(user: &str) -> Self {
         let (mut initial, session, local): (Values, _, _) = Default::default();
         initial.insert("session_authorization", user.to_owned());
-        Self(Arc::new(Layers { initial, session, local, zone: Zone::utc(), timeout: None }))
+        Self(Arc::new(Layers {
+            initial,
+            session,
+            local,
+            zone: Zone::utc(),
+            timeout: None,
+        }))
     }
 
     /// Returns the name of a setting as PostgreSQL spells it.
@@ -114,7 +120,9 @@ impl Settings {
 
     /// Returns the value of a setting, which is empty for an unknown one.
     pub(crate) fn get(&self, name: &str) -> &str {
-        let Ok((name, default, _)) = definition(name) else { return "" };
+        let Ok((name, default, _)) = definition(name) else {
+            return "";
+        };
         match [&self.0.local, &self.0.session, &self.0.initial]
             .into_iter()
             .find_map(|values| values.get(name))
@@ -159,8 +167,11 @@ impl Settings {
         let value = rule.normalize(name, value.unwrap_or(default), default)?;
         let layers = Arc::make_mut(&mut self.0);
         layers.local.remove(name);
-        let values =
-            if is_local || is_of_transaction(name) { &mut layers.local } else { &mut layers.session };
+        let values = if is_local || is_of_transaction(name) {
+            &mut layers.local
+        } else {
+            &mut layers.session
+        };
         values.insert(name, value);
         self.refresh();
         Ok(())
@@ -199,9 +210,15 @@ pub(crate) fn is_of_transaction(name: &str) -> bool {
 }
 
 fn definition(name: &str) -> Result<(&'static str, &'static str, Rule)> {
-    let found = DEFINITIONS.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name)).copied();
+    let found = DEFINITIONS
+        .iter()
+        .find(|(known, ..)| known.eq_ignore_ascii_case(name))
+        .copied();
     found.ok_or_else(|| {
-        Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
+        Error::new(
+            SqlState::UNDEFINED_OBJECT,
+            format!("unrecognized configuration parameter \"{name}\""),
+        )
     })
 }
 
@@ -224,18 +241,23 @@ impl Rule {
             Self::OneOf(all) => all.split('|').find(|it| *it == lower).ok_or_else(|| {
                 invalid().with_hint(format!("Available values: {}.", all.replace('|', ", ")))
             })?,
-            Self::Duration => return parse_duration(value).map(format_duration).ok_or_else(invalid),
+            Self::Duration => {
+                return parse_duration(value)
+                    .map(format_duration)
+                    .ok_or_else(invalid);
+            }
             Self::Zone if lower == "utc" => "UTC",
             Self::Zone => Zone::parse(value).map(|_| value).map_err(|_| invalid())?,
             Self::Encoding if is_utf8(value) => "UTF8",
             // It asks for the bytes as they are.
             Self::Encoding if lower == "sql_ascii" => "SQL_ASCII",
             Self::DateStyle if lower.split(',').all(is_default_style) => default,
-            Self::Fixed if value.eq_ignore_ascii_case(default) || as_bool == Some(default) => default,
+            Self::Fixed if value.eq_ignore_ascii_case(default) || as_bool == Some(default) => {
+                default
+            }
             Self::Encoding | Self::DateStyle | Self::Fixed => {
-                return Err(
-                    unsupported(&format!("{name} = '{value}'")).with_hint(format!("Use '{default}'."))
-                );
+                return Err(unsupported(&format!("{name} = '{value}'"))
+                    .with_hint(format!("Use '{default}'.")));
             }
         };
         Ok(normal.to_owned())
@@ -255,22 +277,40 @@ pub(crate) fn is_utf8(encoding: &str) -> bool {
 }
 
 pub(crate) fn parse_bool(text: &str) -> Option<bool> {
-    Value::parse(text, Type::Bool, &Zone::utc()).ok().map(|value| matches!(value, Value::Bool(true)))
+    Value::parse(text, Type::Bool, &Zone::utc())
+        .ok()
+        .map(|value| matches!(value, Value::Bool(true)))
 }
 
-const UNITS: [(&str, u32); 5] =
-    [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1)];
+const UNITS: [(&str, u32); 5] = [
+    ("d", 86_400_000),
+    ("h", 3_600_000),
+    ("min", 60_000),
+    ("s", 1000),
+    ("ms", 1),
+];
 
 /// Parses a number of milliseconds, or of the unit behind it.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let factor = if unit.is_empty() { 1 } else { UNITS.iter().find(|(name, _)| *name == unit.trim())?.1 };
+    let factor = if unit.is_empty() {
+        1
+    } else {
+        UNITS.iter().find(|(name, _)| *name == unit.trim())?.1
+    };
     let ms = number.trim().parse::<f64>().ok()? * f64::from(factor);
-    (0.0..=f64::from(i32::MAX)).contains(&ms).then(|| Duration::from_millis(ms.round() as u64))
+    (0.0..=f64::from(i32::MAX))
+        .contains(&ms)
+        .then(|| Duration::from_millis(ms.round() as u64))
 }
 
 fn format_duration(time: Duration) -> String {
     let ms = time.as_millis() as u32;
-    let unit = UNITS.iter().find(|(_, factor)| ms > 0 && ms.is_multiple_of(*factor));
-    unit.map_or_else(|| "0".to_owned(), |(name, factor)| format!("{}{name}", ms / factor))
+    let unit = UNITS
+        .iter()
+        .find(|(_, factor)| ms > 0 && ms.is_multiple_of(*factor));
+    unit.map_or_else(
+        || "0".to_owned(),
+        |(name, factor)| format!("{}{name}", ms / factor),
+    )
 }

@@ -48,7 +48,13 @@ pub(crate) fn bind(
         catalog,
         options,
         program: Program::default(),
-        parameters: parameters.iter().map(|kind| Parameter { kind: *kind, untyped_uses: 0 }).collect(),
+        parameters: parameters
+            .iter()
+            .map(|kind| Parameter {
+                kind: *kind,
+                untyped_uses: 0,
+            })
+            .collect(),
         tables: Vec::new(),
         scopes: Vec::new(),
         common_tables: Vec::new(),
@@ -70,18 +76,33 @@ pub(crate) fn bind(
         parameters.push(parameter.kind.or_text());
     }
     // Two uses of a parameter may have assumed different types.
-    if binder.parameters.iter().any(|parameter| parameter.untyped_uses > 1) {
+    if binder
+        .parameters
+        .iter()
+        .any(|parameter| parameter.untyped_uses > 1)
+    {
         return bind(query, &parameters, catalog, options);
     }
     binder.add_query(relation.plan, slots(&relation.columns), Usage::Direct);
-    let columns = relation.columns.into_iter().map(|Attribute { column, .. }| match column.kind {
-        Type::Record | Type::Array(Type::Record) => Column { modifier: -1, ..column },
-        _ => column,
-    });
+    let columns = relation
+        .columns
+        .into_iter()
+        .map(|Attribute { column, .. }| match column.kind {
+            Type::Record | Type::Array(Type::Record) => Column {
+                modifier: -1,
+                ..column
+            },
+            _ => column,
+        });
     let plan_bytes = 2 * size_of::<Expr>() * (binder.expression_count + binder.program.slot_count);
     Ok((
         binder.program,
-        Description { plan_bytes, columns: columns.collect(), parameters, tables: binder.tables },
+        Description {
+            plan_bytes,
+            columns: columns.collect(),
+            parameters,
+            tables: binder.tables,
+        },
     ))
 }
 
@@ -117,33 +138,51 @@ struct Relation {
 impl Binder<'_> {
     fn new_slot(&mut self) -> Result<Slot> {
         if self.program.slot_count == MAX_SLOTS {
-            fail!(TOO_MANY_COLUMNS, "the relations of the statement have more than {MAX_SLOTS} columns");
+            fail!(
+                TOO_MANY_COLUMNS,
+                "the relations of the statement have more than {MAX_SLOTS} columns"
+            );
         }
         self.program.slot_count += 1;
         Ok(self.program.slot_count - 1)
     }
 
     fn new_attribute(&mut self, column: Column) -> Result<Attribute> {
-        Ok(Attribute { column, slot: self.new_slot()?, target: None })
+        Ok(Attribute {
+            column,
+            slot: self.new_slot()?,
+            target: None,
+        })
     }
 
     fn new_attributes(&mut self, columns: Vec<Column>) -> Result<Vec<Attribute>> {
-        columns.into_iter().map(|column| self.new_attribute(column)).collect()
+        columns
+            .into_iter()
+            .map(|column| self.new_attribute(column))
+            .collect()
     }
 
     fn add_query(&mut self, plan: Plan, outputs: Vec<Slot>, usage: Usage) -> usize {
-        self.program.queries.push(Subplan { plan: Arc::new(plan), outputs, usage });
+        self.program.queries.push(Subplan {
+            plan: Arc::new(plan),
+            outputs,
+            usage,
+        });
         self.program.queries.len() - 1
     }
 
     fn count_expressions(&mut self, count: usize) -> Result<()> {
         const EXPRESSIONS_BETWEEN_CHECKS: usize = 1024;
-        if self.expression_count % EXPRESSIONS_BETWEEN_CHECKS + count >= EXPRESSIONS_BETWEEN_CHECKS {
+        if self.expression_count % EXPRESSIONS_BETWEEN_CHECKS + count >= EXPRESSIONS_BETWEEN_CHECKS
+        {
             self.catalog.check_planning()?;
         }
         self.expression_count += count;
         if self.expression_count > MAX_EXPRESSIONS {
-            fail!(STATEMENT_TOO_COMPLEX, "the statement has more than {MAX_EXPRESSIONS} expressions");
+            fail!(
+                STATEMENT_TOO_COMPLEX,
+                "the statement has more than {MAX_EXPRESSIONS} expressions"
+            );
         }
         Ok(())
     }
@@ -167,18 +206,30 @@ fn references(columns: &[Attribute]) -> Vec<Expr> {
 }
 
 fn outer_references(plan: &Plan, at: usize) -> Vec<Expr> {
-    plan.outer_slots().into_iter().map(|slot| Expr { at, ..Expr::column(slot, Type::Unknown) }).collect()
+    plan.outer_slots()
+        .into_iter()
+        .map(|slot| Expr {
+            at,
+            ..Expr::column(slot, Type::Unknown)
+        })
+        .collect()
 }
 
 /// Returns a column for the values of an expression.
 fn column_of(name: &str, expr: &Expr) -> Column {
-    Column { modifier: expr.modifier, ..Column::new(name, expr.kind.or_text()) }
+    Column {
+        modifier: expr.modifier,
+        ..Column::new(name, expr.kind.or_text())
+    }
 }
 
 /// Returns the position of an item, and adds the item if it is new.
 fn intern<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
-    items.iter().position(|known| *known == item).unwrap_or_else(|| {
-        items.push(item);
-        items.len() - 1
-    })
+    items
+        .iter()
+        .position(|known| *known == item)
+        .unwrap_or_else(|| {
+            items.push(item);
+            items.len() - 1
+        })
 }

@@ -87,7 +87,13 @@ pub struct Column {
 impl Column {
     /// Returns a visible column without a modifier.
     pub fn new(name: &str, kind: Type) -> Self {
-        Self { name: name.to_owned(), kind, modifier: -1, is_hidden: false, origin: None }
+        Self {
+            name: name.to_owned(),
+            kind,
+            modifier: -1,
+            is_hidden: false,
+            origin: None,
+        }
     }
 }
 

@@ -8,7 +8,10 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SqlState(pub &'static str);
 
-#[expect(missing_docs, reason = "the names are those of PostgreSQL's conditions")]
+#[expect(
+    missing_docs,
+    reason = "the names are those of PostgreSQL's conditions"
+)]
 impl SqlState {
     pub const FEATURE_NOT_SUPPORTED: Self = Self("0A000");
     pub const CARDINALITY_VIOLATION: Self = Self("21000");
@@ -88,9 +91,17 @@ impl Error {
     pub(crate) fn formatted(code: SqlState, message: fmt::Arguments<'_>) -> Self {
         let mut message = fmt::format(message);
         if message.len() > MAX_MESSAGE_BYTES {
-            message = format!("{}...", &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)]);
+            message = format!(
+                "{}...",
+                &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)]
+            );
         }
-        Self(Box::new(Details { code, message, hint: None, offset: None }))
+        Self(Box::new(Details {
+            code,
+            message,
+            hint: None,
+            offset: None,
+        }))
     }
 
     /// Adds the next step for the user.

@@ -43,7 +43,11 @@ pub(crate) struct Execution {
 }
 
 impl Execution {
-    pub(crate) fn new(program: Arc<Program>, environment: Arc<dyn Environment>, options: &Options) -> Self {
+    pub(crate) fn new(
+        program: Arc<Program>,
+        environment: Arc<dyn Environment>,
+        options: &Options,
+    ) -> Self {
         let session = Session::new(environment, options);
         Self {
             slots: vec![Value::Null; program.slot_count],
@@ -90,7 +94,9 @@ impl Execution {
             Step::Filter => self.filter(shared),
             Step::Project => self.project(shared, limit),
             Step::Expand => self.expand(shared),
-            Step::Join(kind @ (JoinKind::Right | JoinKind::Full)) => self.right_or_full_join(shared, *kind),
+            Step::Join(kind @ (JoinKind::Right | JoinKind::Full)) => {
+                self.right_or_full_join(shared, *kind)
+            }
             Step::Join(kind) => self.join(shared, *kind),
             Step::Index { .. } => self.lookup(shared),
             Step::Aggregate { key_count, sets } => self.aggregate(plan, *key_count, sets),
@@ -118,7 +124,9 @@ impl Execution {
     }
 
     fn write_nulls(&mut self, slots: &[Slot]) {
-        slots.iter().for_each(|slot| self.slots[*slot] = Value::Null);
+        slots
+            .iter()
+            .for_each(|slot| self.slots[*slot] = Value::Null);
     }
 
     fn reservation(&self) -> Reservation {

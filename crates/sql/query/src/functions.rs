@@ -69,23 +69,42 @@ const WINDOW_FUNCTIONS: Entries = &[
     ("row_number() int8", Body::Window(WindowFunction::RowNumber)),
     ("rank() int8", Body::Window(WindowFunction::Rank)),
     ("dense_rank() int8", Body::Window(WindowFunction::DenseRank)),
-    ("percent_rank() float8", Body::Window(WindowFunction::PercentRank)),
+    (
+        "percent_rank() float8",
+        Body::Window(WindowFunction::PercentRank),
+    ),
     ("cume_dist() float8", Body::Window(WindowFunction::CumeDist)),
     ("ntile(int4) int4", Body::Window(WindowFunction::Ntile)),
-    ("lag(anyelement, int4?, anyelement?) anyelement", Body::Window(WindowFunction::Shift(-1))),
-    ("lead(anyelement, int4?, anyelement?) anyelement", Body::Window(WindowFunction::Shift(1))),
+    (
+        "lag(anyelement, int4?, anyelement?) anyelement",
+        Body::Window(WindowFunction::Shift(-1)),
+    ),
+    (
+        "lead(anyelement, int4?, anyelement?) anyelement",
+        Body::Window(WindowFunction::Shift(1)),
+    ),
     (
         "first_value(anyelement) anyelement; nth_value(anyelement, int4) anyelement",
         Body::Window(WindowFunction::NthValue),
     ),
-    ("last_value(anyelement) anyelement", Body::Window(WindowFunction::LastValue)),
+    (
+        "last_value(anyelement) anyelement",
+        Body::Window(WindowFunction::LastValue),
+    ),
 ];
 
 static CATEGORIES: &[(&str, &[Entries])] = &[
     ("Numbers", &[math::FUNCTIONS, logarithm::FUNCTIONS]),
     ("Strings and bytes", &[string::FUNCTIONS]),
     ("Patterns", &[pattern::FUNCTIONS]),
-    ("Formatting", &[quoting::FUNCTIONS, time_format::FUNCTIONS, number_format::FUNCTIONS]),
+    (
+        "Formatting",
+        &[
+            quoting::FUNCTIONS,
+            time_format::FUNCTIONS,
+            number_format::FUNCTIONS,
+        ],
+    ),
     ("Dates and times", &[time::FUNCTIONS, date_part::FUNCTIONS]),
     ("Arrays and series", &[array::FUNCTIONS]),
     ("JSON", &[json::FUNCTIONS, json_edit::FUNCTIONS]),
@@ -141,10 +160,16 @@ impl Function {
         for kind in kinds.split(' ') {
             let pattern = |name: &str| Pattern::parse(&name.replace('T', kind));
             for signature in signatures.split("; ") {
-                let (names, rest) = signature.split_once('(').expect("a signature has parameters");
+                let (names, rest) = signature
+                    .split_once('(')
+                    .expect("a signature has parameters");
                 let (list, result) = rest.split_once(") ").expect("a signature has a result");
                 let parameters: Vec<_> = list.split_terminator(", ").map(pattern).collect();
-                let max_arguments = if list.contains("...") { usize::MAX } else { parameters.len() };
+                let max_arguments = if list.contains("...") {
+                    usize::MAX
+                } else {
+                    parameters.len()
+                };
                 let columns = result
                     .trim_start_matches("setof ")
                     .split(", ")
@@ -193,12 +218,17 @@ impl Function {
 
     /// Whether it is an aggregate whose last argument is given by `WITHIN GROUP`.
     pub(crate) fn is_ordered_set(&self) -> bool {
-        matches!(self.name.as_str(), "percentile_cont" | "percentile_disc" | "mode")
+        matches!(
+            self.name.as_str(),
+            "percentile_cont" | "percentile_disc" | "mode"
+        )
     }
 
     pub(crate) fn run(&self, call: &Call<'_>) -> Result<Value> {
         call.session.steps(
-            call.iter().map(|argument| argument.as_bytes().len() / 256 + argument.items().len() / 16).sum(),
+            call.iter()
+                .map(|argument| argument.as_bytes().len() / 256 + argument.items().len() / 16)
+                .sum(),
         )?;
         match &self.body {
             Body::Strict(_) | Body::Generator(_) if call.has_null() => Ok(Value::Null),
@@ -219,11 +249,23 @@ impl Function {
             return body(call);
         }
         let value = self.run(call)?;
-        let mut rows = if self.returns_rows { value.items().to_vec() } else { vec![value] };
+        let mut rows = if self.returns_rows {
+            value.items().to_vec()
+        } else {
+            vec![value]
+        };
         for row in rows.iter_mut().filter(|_| self.results.len() > 1) {
             let field = |((name, pattern), value): (&(&str, Pattern), &Value)| {
-                let kind = if let Pattern::Exact(kind) = pattern { *kind } else { call.element_kind(0) };
-                crate::Field { name: Arc::from(*name), kind, value: value.clone() }
+                let kind = if let Pattern::Exact(kind) = pattern {
+                    *kind
+                } else {
+                    call.element_kind(0)
+                };
+                crate::Field {
+                    name: Arc::from(*name),
+                    kind,
+                    value: value.clone(),
+                }
             };
             *row = Value::Record(self.results.iter().zip(row.items()).map(field).collect());
         }
@@ -238,7 +280,10 @@ pub(crate) fn is_operator(name: &str) -> bool {
 pub(crate) fn overloads(name: &str) -> &'static [Arc<Function>] {
     static ALL: LazyLock<HashMap<String, Vec<Arc<Function>>>> = LazyLock::new(|| {
         let mut all = HashMap::<_, Vec<_>>::new();
-        for (signatures, body) in CATEGORIES.iter().flat_map(|(_, tables)| tables.iter().copied().flatten()) {
+        for (signatures, body) in CATEGORIES
+            .iter()
+            .flat_map(|(_, tables)| tables.iter().copied().flatten())
+        {
             for function in Function::parse(signatures, body) {
                 all.entry(function.name.clone()).or_default().push(function);
             }
@@ -257,10 +302,16 @@ pub fn reference() -> String {
         `T` stands for each type in the last column, also in names: `T_agg` is `json_agg` and `jsonb_agg`.\n",
     );
     for (title, tables) in CATEGORIES {
-        _ = write!(page, "\n## {title}\n\n| Names | Arguments | Result | `T` |\n|---|---|---|---|\n");
+        _ = write!(
+            page,
+            "\n## {title}\n\n| Names | Arguments | Result | `T` |\n|---|---|---|---|\n"
+        );
         for (signatures, _) in tables.iter().copied().flatten() {
             let (signatures, kinds) = signatures.split_once(" for ").unwrap_or((signatures, ""));
-            for (names, rest) in signatures.split("; ").filter_map(|signature| signature.split_once('(')) {
+            for (names, rest) in signatures
+                .split("; ")
+                .filter_map(|signature| signature.split_once('('))
+            {
                 let names = names.replace(' ', "`, `").replace('|', "\\|");
                 _ = writeln!(
                     page,

@@ -115,7 +115,12 @@ pub(crate) enum Step {
 
 impl Plan {
     pub(crate) fn new(step: Step, inputs: Vec<Self>, exprs: Vec<Expr>) -> Self {
-        Self { step, inputs: inputs.into_iter().map(Arc::new).collect(), exprs, ..Self::default() }
+        Self {
+            step,
+            inputs: inputs.into_iter().map(Arc::new).collect(),
+            exprs,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn writing(self, slots: Vec<Slot>) -> Self {
@@ -128,7 +133,11 @@ impl Plan {
     }
 
     pub(crate) fn filtered(self, conditions: Vec<Expr>) -> Self {
-        if conditions.is_empty() { self } else { self.then(Step::Filter, conditions) }
+        if conditions.is_empty() {
+            self
+        } else {
+            self.then(Step::Filter, conditions)
+        }
     }
 
     pub(crate) fn visit(&self, visit: &mut dyn FnMut(&Self)) {
@@ -150,7 +159,8 @@ impl Plan {
     }
 
     pub(crate) fn is_volatile(&self) -> bool {
-        self.exprs.iter().any(Expr::is_volatile) || self.inputs.iter().any(|input| input.is_volatile())
+        self.exprs.iter().any(Expr::is_volatile)
+            || self.inputs.iter().any(|input| input.is_volatile())
     }
 
     fn pop_input(&mut self) -> Self {

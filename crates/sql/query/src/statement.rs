@@ -9,7 +9,11 @@ use crate::{
 use std::{fmt, sync::Arc};
 
 /// The stack that a thread needs to prepare and run the deepest query that is accepted.
-pub const STACK_BYTES: usize = if cfg!(debug_assertions) { 64 << 20 } else { 16 << 20 };
+pub const STACK_BYTES: usize = if cfg!(debug_assertions) {
+    64 << 20
+} else {
+    16 << 20
+};
 
 /// Parses and plans one query. It reads no rows.
 ///
@@ -21,10 +25,17 @@ pub fn prepare(
     catalog: &dyn Catalog,
     options: &Options,
 ) -> Result<Statement> {
-    let (mut program, description) =
-        bind::bind(&syntax::parse_query(sql)?, parameter_types, catalog, options)?;
+    let (mut program, description) = bind::bind(
+        &syntax::parse_query(sql)?,
+        parameter_types,
+        catalog,
+        options,
+    )?;
     plan::optimize(&mut program);
-    Ok(Statement { program: Arc::new(program), description: Arc::new(description) })
+    Ok(Statement {
+        program: Arc::new(program),
+        description: Arc::new(description),
+    })
 }
 
 /// A query that can run any number of times.
@@ -75,7 +86,11 @@ impl Statement {
                 parameters.len()
             );
         }
-        let mut execution = Box::new(Execution::new(Arc::clone(&self.program), environment, options));
+        let mut execution = Box::new(Execution::new(
+            Arc::clone(&self.program),
+            environment,
+            options,
+        ));
         execution.set_parameters(parameters, self.parameters())?;
         Ok(Cursor(Some((execution, None))))
     }
@@ -87,7 +102,9 @@ pub struct Cursor(Option<(Box<Execution>, Option<Rows>)>);
 impl Cursor {
     /// Returns the next row. There are none after an error.
     pub fn next_row(&mut self) -> Result<Option<Vec<Value>>> {
-        let Some((mut execution, rows)) = self.0.take() else { return Ok(None) };
+        let Some((mut execution, rows)) = self.0.take() else {
+            return Ok(None);
+        };
         let mut rows = rows.map_or_else(|| execution.start(), Ok)?;
         if !rows(&mut execution)? {
             return Ok(None);

@@ -1,7 +1,7 @@
 //! What a comparison of results with PostgreSQL cannot see: pushdown, inferred parameters, and limits.
 use crate::{
-    Catalog, Column, Environment, Error, Options, Result, STACK_BYTES, Scan, ScanRequest, SqlState, Table,
-    Type, Value, Zone, prepare,
+    Catalog, Column, Environment, Error, Options, Result, STACK_BYTES, Scan, ScanRequest, SqlState,
+    Table, Type, Value, Zone, prepare,
 };
 use std::{
     ops::Range,
@@ -21,14 +21,26 @@ struct Numbers {
 
 impl Catalog for Numbers {
     fn table(&self, _: Option<&str>, name: &str) -> Result<Option<Arc<Table>>> {
-        let columns = ["a", "b", "c"].map(|name| Column::new(name, Type::Int4)).into();
+        let columns = ["a", "b", "c"]
+            .map(|name| Column::new(name, Type::Int4))
+            .into();
         Ok((name == "t").then(|| {
-            Arc::new(Table { oid: 1, schema: "public".into(), name: name.into(), columns, key: Vec::new() })
+            Arc::new(Table {
+                oid: 1,
+                schema: "public".into(),
+                name: name.into(),
+                columns,
+                key: Vec::new(),
+            })
         }))
     }
 
     fn check_planning(&self) -> Result<()> {
-        if self.is_canceled { Err(Error::new(SqlState::QUERY_CANCELED, "canceled")) } else { Ok(()) }
+        if self.is_canceled {
+            Err(Error::new(SqlState::QUERY_CANCELED, "canceled"))
+        } else {
+            Ok(())
+        }
     }
 
     fn functions(&self, _: &str) -> Vec<&'static str> {
@@ -39,7 +51,12 @@ impl Catalog for Numbers {
 impl Environment for Numbers {
     fn scan(&self, request: &ScanRequest) -> Result<Box<dyn Scan>> {
         let mut words = vec![format!("{:?}", request.columns)];
-        words.extend(request.constraints.iter().map(|it| format!("{}:{:?}", it.column, it.condition)));
+        words.extend(
+            request
+                .constraints
+                .iter()
+                .map(|it| format!("{}:{:?}", it.column, it.condition)),
+        );
         words.extend(request.limit.map(|limit| format!("limit {limit}")));
         self.scans.lock().unwrap().push(words.join(" "));
         Ok(Box::new(NumberScan(0..1000, request.columns.clone())))
@@ -73,7 +90,11 @@ impl Scan for NumberScan {
         Ok(self
             .0
             .next()
-            .inspect(|number| self.1.iter().for_each(|column| row[*column] = Value::Int(*number)))
+            .inspect(|number| {
+                self.1
+                    .iter()
+                    .for_each(|column| row[*column] = Value::Int(*number))
+            })
             .is_some())
     }
 }
@@ -92,15 +113,22 @@ fn options() -> Options {
 fn run(sql: &str, numbers: &Arc<Numbers>) -> Result<String> {
     let run = || {
         let statement = prepare(sql, &[], &**numbers, &options())?;
-        let (mut cursor, mut last) =
-            (statement.execute(Vec::new(), numbers.clone(), &options())?, String::new());
+        let (mut cursor, mut last) = (
+            statement.execute(Vec::new(), numbers.clone(), &options())?,
+            String::new(),
+        );
         while let Some(row) = cursor.next_row()? {
             last = row[0].to_text(statement.columns()[0].kind, &Zone::utc());
         }
         Ok(last)
     };
     std::thread::scope(|scope| {
-        std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, run).unwrap().join().unwrap()
+        std::thread::Builder::new()
+            .stack_size(STACK_BYTES)
+            .spawn_scoped(scope, run)
+            .unwrap()
+            .join()
+            .unwrap()
     })
 }
 
@@ -108,7 +136,11 @@ fn run(sql: &str, numbers: &Arc<Numbers>) -> Result<String> {
 #[track_caller]
 fn check(sql: &str, expected: &str) {
     let result = run(sql, &Arc::default());
-    assert_eq!(result.as_deref().unwrap_or_else(|error| error.code().0), expected, "{sql:.200}: {result:?}");
+    assert_eq!(
+        result.as_deref().unwrap_or_else(|error| error.code().0),
+        expected,
+        "{sql:.200}: {result:?}"
+    );
 }
 
 #[track_caller]
@@ -121,9 +153,15 @@ fn check_scans(sql: &str, expected: &[&str]) {
 #[test]
 fn pushes_columns_bounds_and_limits_down() {
     check_scans("select count(*) from t", &["[]"]);
-    check_scans("select b from (select * from t) s limit 5 offset 2", &["[1] limit 7"]);
+    check_scans(
+        "select b from (select * from t) s limit 5 offset 2",
+        &["[1] limit 7"],
+    );
     check_scans("select a from t order by b limit 5", &["[0, 1]"]);
-    check_scans("select 1 from t where a in (2, 1, null) or a = 2", &["[0] 0:In([Int(1), Int(2)])"]);
+    check_scans(
+        "select 1 from t where a in (2, 1, null) or a = 2",
+        &["[0] 0:In([Int(1), Int(2)])"],
+    );
     check_scans(
         "select 1 from t where 1 + 1 < a and b <= 5::int8",
         &["[0, 1] 0:Greater(Int(2)) 1:AtMost(Int(5))"],
@@ -134,7 +172,10 @@ fn pushes_columns_bounds_and_limits_down() {
         "with w as (select a, sum(b) from t group by a) select a from w where a = 1",
         &["[0] 0:In([Int(1)])"],
     );
-    check_scans("select * from (select a from t limit 9) s where a = 1", &["[0] limit 9"]);
+    check_scans(
+        "select * from (select a from t limit 9) s where a = 1",
+        &["[0] limit 9"],
+    );
     check_scans(
         "select 1 from t x left join t y on y.b = 1 where x.a = 2",
         &["[0] 0:In([Int(2)])", "[1] 1:In([Int(1)])"],
@@ -155,10 +196,22 @@ fn pushes_columns_bounds_and_limits_down() {
 /// A million comparisons would exceed the time that `Numbers` allows.
 #[test]
 fn joins_and_subqueries_scan_once_and_hash() {
-    check_scans("select 1 from t x, t y, t z where x.a = z.c and z.c = y.b", &["[0]", "[2]", "[1]"]);
-    check_scans("select (select max(c) from t where b = x.a) from t x", &["[0]", "[1, 2]"]);
-    check_scans("select 1 from t where a not in (select b from t)", &["[0]", "[1]"]);
-    check_scans("with w as (select a from t) select 1 from w x full join w y using (a)", &["[0]"]);
+    check_scans(
+        "select 1 from t x, t y, t z where x.a = z.c and z.c = y.b",
+        &["[0]", "[2]", "[1]"],
+    );
+    check_scans(
+        "select (select max(c) from t where b = x.a) from t x",
+        &["[0]", "[1, 2]"],
+    );
+    check_scans(
+        "select 1 from t where a not in (select b from t)",
+        &["[0]", "[1]"],
+    );
+    check_scans(
+        "with w as (select a from t) select 1 from w x full join w y using (a)",
+        &["[0]"],
+    );
     check_scans(
         "with recursive r(n) as (select 0 union select a + 1 from t, r where a = n) table r",
         &["[0]"],
@@ -168,22 +221,33 @@ fn joins_and_subqueries_scan_once_and_hash() {
 #[test]
 fn a_stream_is_not_kept_for_a_join() {
     for join in ["join", "left join"] {
-        let from =
-            format!("generate_series(1, 3) g {join} (select a, repeat('x', a * 9) s from t) t on a = g");
+        let from = format!(
+            "generate_series(1, 3) g {join} (select a, repeat('x', a * 9) s from t) t on a = g"
+        );
         check(&format!("select sum(length(s)) from {from}"), "54");
     }
 }
 
 #[test]
 fn infers_the_types_of_parameters() {
-    let infer = |sql| prepare(sql, &[], &Numbers::default(), &options()).map(|it| it.parameters().to_vec());
+    let infer =
+        |sql| prepare(sql, &[], &Numbers::default(), &options()).map(|it| it.parameters().to_vec());
     assert_eq!(
         infer("select $1 from t where a = any($2) limit $3").unwrap(),
         [Type::Text, Type::Array(&Type::Int4), Type::Int8]
     );
-    assert_eq!(infer("select 1 from t where $1 is null or a = $1").unwrap(), [Type::Int4]);
-    assert_eq!(infer("select $1 union select now() + $2").unwrap(), [Type::TimestampTz, Type::Interval]);
-    assert_eq!(infer("select $2").unwrap_err().code(), SqlState::INDETERMINATE_DATATYPE);
+    assert_eq!(
+        infer("select 1 from t where $1 is null or a = $1").unwrap(),
+        [Type::Int4]
+    );
+    assert_eq!(
+        infer("select $1 union select now() + $2").unwrap(),
+        [Type::TimestampTz, Type::Interval]
+    );
+    assert_eq!(
+        infer("select $2").unwrap_err().code(),
+        SqlState::INDETERMINATE_DATATYPE
+    );
 }
 
 #[test]
@@ -204,22 +268,41 @@ fn whatever_is_kept_counts_against_the_memory_limit() {
         "select replace(repeat('x', 99999), 'x', repeat('y', 99999))",
         "with recursive r(s) as (select 'x' union all select s || s from r) select 1 from r",
     ] {
-        let error = run(&sql.replace("many", "generate_series(1, 99999) g"), &Arc::default()).unwrap_err();
+        let error = run(
+            &sql.replace("many", "generate_series(1, 99999) g"),
+            &Arc::default(),
+        )
+        .unwrap_err();
         assert!(
             error.code() == SqlState::OUT_OF_MEMORY && error.message().contains("memory.bytes"),
             "{sql}: {error}"
         );
     }
-    check(&format!("select {}1{}", "row(".repeat(50), ")".repeat(50)), "53200");
-    check("select g from generate_series(1, 50000) g order by 1 desc limit 2", "49999");
+    check(
+        &format!("select {}1{}", "row(".repeat(50), ")".repeat(50)),
+        "53200",
+    );
+    check(
+        "select g from generate_series(1, 50000) g order by 1 desc limit 2",
+        "49999",
+    );
 }
 
 #[test]
 fn endless_queries_are_interrupted() {
-    check("select count(*) from generate_series(1, 9000000000000)", "57014");
+    check(
+        "select count(*) from generate_series(1, 9000000000000)",
+        "57014",
+    );
     check("select count(*) from t x, t y, t z", "57014");
-    check("with recursive r as (select 1 union all select * from r) select count(*) from r", "57014");
-    check("select repeat('a', 200000) like '%' || repeat('a', 100000) || 'b'", "57014");
+    check(
+        "with recursive r as (select 1 union all select * from r) select count(*) from r",
+        "57014",
+    );
+    check(
+        "select repeat('a', 200000) like '%' || repeat('a', 100000) || 'b'",
+        "57014",
+    );
 }
 
 #[test]
@@ -241,10 +324,20 @@ fn deep_statements_run_or_are_refused() {
     check(&format!("select false{}", " or 1 = 2".repeat(100_000)), "f");
     check("select repeat('[', 99999)::jsonb", "54000");
     check("select 1e999999999", "22003");
-    let window = format!("(select rank() over w{} window w as (order by ", " + 1".repeat(700));
-    check(&format!("select {}1{}", window.repeat(2), "))".repeat(2)), "54001");
+    let window = format!(
+        "(select rank() over w{} window w as (order by ",
+        " + 1".repeat(700)
+    );
     check(
-        &format!("select '{}' in (b{}) from (select ''::text b) s", "x".repeat(1 << 20), ", b".repeat(999)),
+        &format!("select {}1{}", window.repeat(2), "))".repeat(2)),
+        "54001",
+    );
+    check(
+        &format!(
+            "select '{}' in (b{}) from (select ''::text b) s",
+            "x".repeat(1 << 20),
+            ", b".repeat(999)
+        ),
         "54001",
     );
 }
@@ -268,14 +361,20 @@ fn unsupported_syntax_has_a_position() {
 
 #[test]
 fn records_and_repeated_keys_give_no_wrong_answer() {
-    check("select a <> b from (values (1)) a, (values (null::int)) b", "t");
+    check(
+        "select a <> b from (values (1)) a, (values (null::int)) b",
+        "t",
+    );
     check("select row(1::int8) = any (array[row(1)])", "42804");
     check("select a x, a y from t group by x, rollup (y)", "0A000");
 }
 
 #[test]
 fn calls_the_functions_of_persistent_queries() {
-    check("select ucase(url_extract_host('http://example.org/a'))", "EXAMPLE.ORG");
+    check(
+        "select ucase(url_extract_host('http://example.org/a'))",
+        "EXAMPLE.ORG",
+    );
     check("select parse_date('x', 'yyyy')", "22000");
     check("select from_days('1')", "1970-01-02");
     check("select ucase(1, 2)", "42883");
@@ -285,10 +384,19 @@ fn calls_the_functions_of_persistent_queries() {
 fn only_the_keys_of_structs_ignore_case() {
     use schema::data::Value as Datum;
     let has_key = |kind, value| {
-        Value::from_sql(value, &sql_plan::text::parse_type(kind).unwrap()).as_json().get("zipCode").is_some()
+        Value::from_sql(value, &sql_plan::text::parse_type(kind).unwrap())
+            .as_json()
+            .get("zipCode")
+            .is_some()
     };
-    assert!(has_key("STRUCT<zipCode INT>", Datum::Struct([Datum::Int32(1)].into())));
-    assert!(!has_key("MAP<STRING, INT>", Datum::Map([(Datum::string("zipcode"), Datum::Int32(1))].into())));
+    assert!(has_key(
+        "STRUCT<zipCode INT>",
+        Datum::Struct([Datum::Int32(1)].into())
+    ));
+    assert!(!has_key(
+        "MAP<STRING, INT>",
+        Datum::Map([(Datum::string("zipcode"), Datum::Int32(1))].into())
+    ));
 }
 
 #[test]
@@ -296,10 +404,19 @@ fn dissimilar_records_are_shown_but_not_compared() {
     check("select row(1) union all select row(2::int8)", "(2)");
     check("select row(1) union select row(1)", "(1)");
     check("select row(1) union select row(1::int8)", "42804");
-    check("select row(row(1)) except select row(row(1::int8))", "42804");
-    check("select distinct row(r) from (values (row(1)), (null), (row(1::int8))) v(r)", "42804");
+    check(
+        "select row(row(1)) except select row(row(1::int8))",
+        "42804",
+    );
+    check(
+        "select distinct row(r) from (values (row(1)), (null), (row(1::int8))) v(r)",
+        "42804",
+    );
     check("select array[row(1)] = array[row(1::int8)]", "42804");
-    check("select array_position(array[row(1)], row(1::int8))", "42804");
+    check(
+        "select array_position(array[row(1)], row(1::int8))",
+        "42804",
+    );
 }
 
 #[test]
@@ -319,10 +436,19 @@ fn a_struct_ignores_case_after_it_is_changed_or_nested() {
         "jsonb_agg($1) -> 0",
         "jsonb_build_object('a', $1) -> 'a'",
     ] {
-        let (sql, numbers) = (format!("select ({expression}) ->> 'zipCode'"), Arc::new(Numbers::default()));
+        let (sql, numbers) = (
+            format!("select ({expression}) ->> 'zipCode'"),
+            Arc::new(Numbers::default()),
+        );
         let statement = prepare(&sql, &[Type::Jsonb], &*numbers, &options()).unwrap();
-        let mut cursor = statement.execute(vec![address.clone()], numbers, &options()).unwrap();
-        assert_eq!(cursor.next_row().unwrap(), Some(vec![Value::text("1")]), "{sql}");
+        let mut cursor = statement
+            .execute(vec![address.clone()], numbers, &options())
+            .unwrap();
+        assert_eq!(
+            cursor.next_row().unwrap(),
+            Some(vec![Value::text("1")]),
+            "{sql}"
+        );
     }
     check(
         "with recursive r(j) as (select '1'::jsonb union all select jsonb_set('[0]', '{0}', j) from r) table r",
@@ -343,12 +469,21 @@ fn padding_makes_no_other_key() {
     let rows = "with v(c, n) as (values ('a'::char(3), 1), ('a'::char(1), 2), ('a'::char(2), 3))";
     for (query, expected) in [
         ("select count(distinct c) from v", "1"),
-        ("select count(distinct c) from (select c from v union all values (null::char), (' a')) s", "2"),
+        (
+            "select count(distinct c) from (select c from v union all values (null::char), (' a')) s",
+            "2",
+        ),
         ("select c from v group by c having count(*) = 3", "a  "),
-        ("select count(*) from (select grouping(c) from v group by rollup(c)) s", "2"),
+        (
+            "select count(*) from (select grouping(c) from v group by rollup(c)) s",
+            "2",
+        ),
         ("select distinct c from v", "a  "),
         ("select c from v union select c from v", "a  "),
-        ("select count(*) from (select c from v except select 'a'::char(9)) s", "0"),
+        (
+            "select count(*) from (select c from v except select 'a'::char(9)) s",
+            "0",
+        ),
         ("select n from v order by c, n limit 1", "1"),
         ("select array_agg(n order by c, n) from v", "{1,2,3}"),
         ("select distinct count(*) over (partition by c) from v", "3"),
@@ -356,23 +491,35 @@ fn padding_makes_no_other_key() {
     ] {
         check(&format!("{rows} {query}"), expected);
     }
-    check("select count(distinct c) from (values ('a'), ('a ')) v(c)", "2");
+    check(
+        "select count(distinct c) from (values ('a'), ('a ')) v(c)",
+        "2",
+    );
 }
 
 #[test]
 fn literals_arguments_and_series_lose_nothing() {
     check("select e'a'\n'\\t\\''", "a\t'");
     check("select 'a'\n'\\t'", "a\\t");
-    check(r"select array_to_string('{a\  ,b ,c\ }'::text[], '|')", "a |b|c ");
+    check(
+        r"select array_to_string('{a\  ,b ,c\ }'::text[], '|')",
+        "a |b|c ",
+    );
     check("select make_interval(1, days => 2)", "1 year 2 days");
     check("select make_interval(days => 1, 2)", "42601");
     check("select make_interval(days => 1, days => 2)", "42601");
-    check("select generate_series('2000-01-01'::timestamp, 'infinity', '400000 years')", "22008");
+    check(
+        "select generate_series('2000-01-01'::timestamp, 'infinity', '400000 years')",
+        "22008",
+    );
 }
 
 #[test]
 fn long_lists_of_characters_and_keys_take_bounded_time() {
-    check("select ltrim(repeat('a', 200000) || 'c', repeat('b', 200000) || 'a')", "c");
+    check(
+        "select ltrim(repeat('a', 200000) || 'c', repeat('b', 200000) || 'a')",
+        "c",
+    );
     for test in ["?| array_agg('x'::text)", "?& array_agg(a::text)"] {
         check(&format!("select jsonb_agg(a::text) {test} from t"), "57014");
     }
@@ -382,14 +529,23 @@ fn long_lists_of_characters_and_keys_take_bounded_time() {
 fn planning_notices_a_cancel_request() {
     let (sql, numbers) = (
         format!("select {}true", "false or ".repeat(2000)),
-        Numbers { is_canceled: true, ..Numbers::default() },
+        Numbers {
+            is_canceled: true,
+            ..Numbers::default()
+        },
     );
-    assert_eq!(prepare(&sql, &[], &numbers, &options()).unwrap_err().code(), SqlState::QUERY_CANCELED);
+    assert_eq!(
+        prepare(&sql, &[], &numbers, &options()).unwrap_err().code(),
+        SqlState::QUERY_CANCELED
+    );
 }
 
 #[test]
 fn the_reference_is_fresh() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/postgres-functions.md");
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../../docs/reference/postgres-functions.md"
+    );
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         std::fs::write(path, crate::reference()).unwrap();
     }

@@ -7,6 +7,6 @@ pub use aggregates::aggregation;
 pub(crate) use aggregates::{Aggregates, check_grouping, is_aggregate, with_aliases};
 pub(crate) use joins::{Criteria, JoinCondition, conjuncts, criteria, sources_of};
 pub(crate) use names::{
-    Alias, NameGenerator, Names, QueryOptions, SelectedColumn, Subquery, check_where, listed, unqualified,
-    with_times,
+    Alias, NameGenerator, Names, QueryOptions, SelectedColumn, Subquery, check_where, listed,
+    unqualified, with_times,
 };

@@ -9,7 +9,9 @@ mod schema;
 mod views;
 
 pub use self::encodings::ColumnEncoding;
-pub use self::formats::{EARLIER_ENCODING, ENVELOPE, Feature, Format, FormatInfo, Formats, READER_SCHEMA_ID};
+pub use self::formats::{
+    EARLIER_ENCODING, ENVELOPE, Feature, Format, FormatInfo, Formats, READER_SCHEMA_ID,
+};
 pub(crate) use self::formats::{has_map, map_key};
 pub(crate) use self::properties::feature;
 pub use self::properties::{SourceProperties, WindowInfo, WindowKind};
@@ -101,7 +103,10 @@ impl Catalogue {
                 "Did you mean {upper}? Hint: try removing double quotes from the source name."
             ));
         }
-        if let Some(known) = self.sources.keys().find(|known| known.to_uppercase() == name && *known != name)
+        if let Some(known) = self
+            .sources
+            .keys()
+            .find(|known| known.to_uppercase() == name && *known != name)
         {
             return Some(format!(
                 "Did you mean \"{known}\"? Hint: wrap the source name in double quotes to make it case-sensitive."
@@ -117,8 +122,16 @@ impl Catalogue {
             SqlType::Named(name) => match self.types.get(name) {
                 Some(kind) => kind.clone(),
                 None => {
-                    let basic =
-                        ["BOOLEAN", "INTEGER", "BIGINT", "DOUBLE", "STRING", "BYTES", "TIMESTAMP", "DECIMAL"];
+                    let basic = [
+                        "BOOLEAN",
+                        "INTEGER",
+                        "BIGINT",
+                        "DOUBLE",
+                        "STRING",
+                        "BYTES",
+                        "TIMESTAMP",
+                        "DECIMAL",
+                    ];
                     let near = nearest(name, self.types.keys().map(String::as_str).chain(basic));
                     let message = format!("Cannot resolve unknown type: {name}");
                     return Err(Error::new(message).suggest(near));
@@ -127,9 +140,19 @@ impl Catalogue {
             SqlType::Array(item) => SqlType::array(self.resolved(item)?),
             SqlType::Map(key, value) => SqlType::map(self.resolved(key)?, self.resolved(value)?),
             SqlType::Struct(fields) => {
-                let field =
-                    |field: &Field| Ok(Field { name: field.name.clone(), kind: self.resolved(&field.kind)? });
-                SqlType::Struct(fields.iter().map(field).collect::<Result<Vec<_>, Error>>()?.into())
+                let field = |field: &Field| {
+                    Ok(Field {
+                        name: field.name.clone(),
+                        kind: self.resolved(&field.kind)?,
+                    })
+                };
+                SqlType::Struct(
+                    fields
+                        .iter()
+                        .map(field)
+                        .collect::<Result<Vec<_>, Error>>()?
+                        .into(),
+                )
             }
             plain => plain.clone(),
         })
@@ -168,9 +191,11 @@ impl Catalogue {
                 Some(_) => Ok(()),
                 None => Err(Error::new(format!("Type '{type_name}' does not exist."))),
             },
-            DdlCommand::AlterSource { source_name, new_columns, .. } => {
-                self.alter(source_name, &new_columns.0)
-            }
+            DdlCommand::AlterSource {
+                source_name,
+                new_columns,
+                ..
+            } => self.alter(source_name, &new_columns.0),
         }
     }
 
@@ -183,11 +208,15 @@ impl Catalogue {
             )));
         }
         if let Some(old) = self.sources.get(&new.name) {
-            let (kind, old_kind) = (new.kind.to_string().to_lowercase(), old.kind.to_string().to_lowercase());
+            let (kind, old_kind) = (
+                new.kind.to_string().to_lowercase(),
+                old.kind.to_string().to_lowercase(),
+            );
             let name = &new.name;
             if !or_replace {
-                let message =
-                    format!("Cannot add {kind} '{name}': A {old_kind} with the same name already exists");
+                let message = format!(
+                    "Cannot add {kind} '{name}': A {old_kind} with the same name already exists"
+                );
                 return Err(Error::new(message));
             }
             if let Some(reason) = old.difference(&new) {
@@ -203,18 +232,27 @@ impl Catalogue {
             return Err(Error::new(format!("Source {name} does not exist.")).hint(self.near(name)));
         }
         let list = |uses: &dyn Fn(&QueryUsage) -> bool| {
-            let ids: Vec<&str> =
-                self.queries.iter().filter(|(_, it)| uses(it)).map(|(id, _)| id.as_str()).collect();
+            let ids: Vec<&str> = self
+                .queries
+                .iter()
+                .filter(|(_, it)| uses(it))
+                .map(|(id, _)| id.as_str())
+                .collect();
             ids.join(", ")
         };
         let (readers, writers) = (
             list(&|it| it.reads.iter().any(|read| read == name)),
             list(&|it| it.writes.as_deref() == Some(name)),
         );
-        let mut users = self.queries.values().filter(|it| it.reads.iter().any(|read| read == name));
+        let mut users = self
+            .queries
+            .values()
+            .filter(|it| it.reads.iter().any(|read| read == name));
         if !readers.is_empty() && writers.is_empty() && users.all(|it| it.writes.is_none()) {
             // The id of such a query is `CSAS_NAME_NUMBER`.
-            let sinks = readers.split(", ").filter_map(|id| Some(id.split_once('_')?.1.rsplit_once('_')?.0));
+            let sinks = readers
+                .split(", ")
+                .filter_map(|id| Some(id.split_once('_')?.1.rsplit_once('_')?.0));
             return Err(Error::new(format!(
                 "Cannot drop {name}.\nThe following streams and/or tables read from this source: [{}].\nYou need to drop \
                  them before dropping {name}.",
@@ -234,8 +272,10 @@ impl Catalogue {
     }
 
     fn alter(&mut self, name: &str, added: &[Column]) -> Result<(), Error> {
-        let old =
-            self.sources.get(name).ok_or_else(|| Error::new(format!("Source {name} does not exist.")))?;
+        let old = self
+            .sources
+            .get(name)
+            .ok_or_else(|| Error::new(format!("Source {name} does not exist.")))?;
         let mut new = Source::clone(old);
         for column in added {
             if new.schema.column(&column.name).is_some() {
@@ -257,26 +297,37 @@ impl Source {
     fn difference(&self, new: &Source) -> Option<String> {
         let mut reasons = Vec::new();
         if self.kind != new.kind {
-            reasons.push(self.not_upgradeable("type", &format!("K{}", self.kind), &format!("K{}", new.kind)));
+            reasons.push(self.not_upgradeable(
+                "type",
+                &format!("K{}", self.kind),
+                &format!("K{}", new.kind),
+            ));
         }
         if (&self.topic, self.formats.to_string(), self.window)
             != (&new.topic, new.formats.to_string(), new.window)
         {
             let topic = |source: &Source| {
                 let formats = &source.formats;
-                let window = source.window.map_or_else(String::new, |window| format!(" {window:?}"));
+                let window = source
+                    .window
+                    .map_or_else(String::new, |window| format!(" {window:?}"));
                 format!("{} {formats}{window}", source.topic)
             };
             reasons.push(self.not_upgradeable("topic", &topic(self), &topic(new)));
         }
         let (was, is) = (&self.schema, &new.schema);
-        let changed = |old: &mut dyn Iterator<Item = &Column>, new: &mut dyn Iterator<Item = &Column>| {
-            old.filter(|column| new.next() != Some(column)).map(schema::column).collect::<Vec<_>>()
+        let changed = |old: &mut dyn Iterator<Item = &Column>,
+                       new: &mut dyn Iterator<Item = &Column>| {
+            old.filter(|column| new.next() != Some(column))
+                .map(schema::column)
+                .collect::<Vec<_>>()
         };
         let keys = changed(&mut was.key(), &mut is.key());
-        let others =
-            [changed(&mut was.value(), &mut is.value()), changed(&mut was.headers(), &mut is.headers())]
-                .concat();
+        let others = [
+            changed(&mut was.value(), &mut is.value()),
+            changed(&mut was.headers(), &mut is.headers()),
+        ]
+        .concat();
         let columns = if !keys.is_empty() || was.key().count() != is.key().count() {
             Some(("Key columns must be identical. The following key", keys))
         } else {

@@ -23,7 +23,10 @@ const VARIABLE_SCALE: &str = "VariableScaleDecimal";
 const NULL: &Json<'static> = &Json::Null;
 
 /// Stands for a decimal whose values have scales of their own.
-pub const ANY_DECIMAL: SqlType = SqlType::Decimal { precision: 0, scale: 0 };
+pub const ANY_DECIMAL: SqlType = SqlType::Decimal {
+    precision: 0,
+    scale: 0,
+};
 
 /// A key or a value that has its schema with it.
 #[derive(Debug)]
@@ -33,7 +36,9 @@ impl<'a> Envelope<'a> {
     /// Rules nearly all other data out without parsing it.
     #[inline]
     pub fn may_be(bytes: &[u8]) -> bool {
-        let [b'{', rest @ ..] = bytes else { return false };
+        let [b'{', rest @ ..] = bytes else {
+            return false;
+        };
         let rest = rest.trim_ascii_start();
         // A tool that sorts names puts the payload first.
         begins_with_schema(rest) || (rest.starts_with(b"\"payload\"") && ends_with_schema(rest))
@@ -57,7 +62,11 @@ impl<'a> Envelope<'a> {
 
     /// Returns the payload as the format JSON has a value of this type. Fields that the type lacks are null.
     pub fn payload_as(&self, target: &SqlType) -> Result<String, RowError> {
-        plain(member(&self.0, "payload"), member(&self.0, "schema"), target)
+        plain(
+            member(&self.0, "payload"),
+            member(&self.0, "schema"),
+            target,
+        )
     }
 
     /// Whether the schema is not null.
@@ -72,19 +81,29 @@ impl<'a> Envelope<'a> {
 
     /// Returns the payload's field of this name, in any case.
     pub fn field(&self, name: &str) -> Option<&Json<'_>> {
-        let Json::Object(fields) = member(&self.0, "payload") else { return None };
-        fields.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+        let Json::Object(fields) = member(&self.0, "payload") else {
+            return None;
+        };
+        fields
+            .iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .map(|(_, value)| value)
     }
 }
 
 #[inline]
 fn begins_with_schema(bytes: &[u8]) -> bool {
-    let value = bytes.strip_prefix(b"\"schema\"").and_then(|rest| rest.trim_ascii_start().strip_prefix(b":"));
+    let value = bytes
+        .strip_prefix(b"\"schema\"")
+        .and_then(|rest| rest.trim_ascii_start().strip_prefix(b":"));
     matches!(value.map(<[u8]>::trim_ascii_start), Some([b'{' | b'n', ..]))
 }
 
 fn ends_with_schema(bytes: &[u8]) -> bool {
-    let last_value = bytes.trim_ascii_end().strip_suffix(b"}").map(<[u8]>::trim_ascii_end);
+    let last_value = bytes
+        .trim_ascii_end()
+        .strip_suffix(b"}")
+        .map(<[u8]>::trim_ascii_end);
     matches!(last_value, Some([.., b'}' | b'l']))
         && str::from_utf8(bytes).is_ok_and(|text| text.contains("\"schema\""))
 }
@@ -102,15 +121,23 @@ fn text<'j>(json: &'j Json<'j>, name: &str) -> Option<&'j str> {
 }
 
 fn fields<'j>(schema: &'j Json<'j>) -> &'j [Json<'j>] {
-    if let Json::Array(fields) = member(schema, "fields") { fields } else { &[] }
+    if let Json::Array(fields) = member(schema, "fields") {
+        fields
+    } else {
+        &[]
+    }
 }
 
 fn logical_type<'j>(schema: &'j Json<'j>) -> Option<&'j str> {
     let name = text(schema, "name")?;
     // Debezium's `Date`, `Time` and `Timestamp` have the units of Connect's.
-    ["org.apache.kafka.connect.data.", "io.debezium.time.", "io.debezium.data."]
-        .iter()
-        .find_map(|prefix| name.strip_prefix(*prefix))
+    [
+        "org.apache.kafka.connect.data.",
+        "io.debezium.time.",
+        "io.debezium.data.",
+    ]
+    .iter()
+    .find_map(|prefix| name.strip_prefix(*prefix))
 }
 
 /// Returns the type of a time or a timestamp, and how many of its units make a millisecond.
@@ -135,10 +162,15 @@ fn sql_type(schema: &Json<'_>) -> Option<SqlType> {
     Some(match (text(schema, "type")?, logical_type(schema)) {
         ("bytes", Some("Decimal")) => {
             let [scale, precision] = ["scale", "connect.decimal.precision"].map(|name| {
-                digit_count(member(schema, "parameters"), name).unwrap_or(0).max(0).unsigned_abs()
+                digit_count(member(schema, "parameters"), name)
+                    .unwrap_or(0)
+                    .max(0)
+                    .unsigned_abs()
             });
             SqlType::Decimal {
-                precision: precision.max(scale + DEFAULT_PRECISION / 2).max(DEFAULT_PRECISION),
+                precision: precision
+                    .max(scale + DEFAULT_PRECISION / 2)
+                    .max(DEFAULT_PRECISION),
                 scale,
             }
         }
@@ -159,7 +191,10 @@ fn sql_type(schema: &Json<'_>) -> Option<SqlType> {
         ("struct", _) => {
             let mut columns = Vec::new();
             for field in fields(schema) {
-                columns.push(Field { name: text(field, "field")?.to_owned(), kind: sql_type(field)? });
+                columns.push(Field {
+                    name: text(field, "field")?.to_owned(),
+                    kind: sql_type(field)?,
+                });
             }
             SqlType::Struct(columns.into())
         }
@@ -169,7 +204,12 @@ fn sql_type(schema: &Json<'_>) -> Option<SqlType> {
 
 fn plain(value: &Json<'_>, schema: &Json<'_>, target: &SqlType) -> Result<String, RowError> {
     let mut json = String::new();
-    write(&mut Writer::new(&mut json, &Dialect::SQL), value, schema, target)?;
+    write(
+        &mut Writer::new(&mut json, &Dialect::SQL),
+        value,
+        schema,
+        target,
+    )?;
     Ok(json)
 }
 
@@ -195,8 +235,14 @@ fn write(
             out.raw(time(digits, name, target).as_deref().unwrap_or(digits));
         }
         (Json::Array(entries), _) if is_map => out.object(entries, |out, entry| {
-            let pair = if let Json::Array(pair) = entry { &pair[..] } else { &[] };
-            let [key, value] = pair else { return Err(RowError::from("an entry of a map is not a pair")) };
+            let pair = if let Json::Array(pair) = entry {
+                &pair[..]
+            } else {
+                &[]
+            };
+            let [key, value] = pair else {
+                return Err(RowError::from("an entry of a map is not a pair"));
+            };
             let key = plain(key, member(schema, "keys"), &SqlType::String)?;
             match Json::parse(&key)? {
                 Json::String(name) => out.key(&name),
@@ -205,7 +251,9 @@ fn write(
             write(out, value, member(schema, "values"), element)
         })?,
         (Json::Array(items), _) => {
-            out.array(items, |out, item| write(out, item, member(schema, "items"), element))?;
+            out.array(items, |out, item| {
+                write(out, item, member(schema, "items"), element)
+            })?;
         }
         (Json::Object(members), _) => {
             out.object(members.iter().enumerate(), |out, (index, (name, value))| {
@@ -214,12 +262,16 @@ fn write(
                 let mut candidates = fields(schema).get(index).into_iter().chain(fields(schema));
                 let field = candidates.find(|field| text(field, "field") == Some(&**name));
                 let (value, target) = match target {
-                    SqlType::Struct(columns) => {
-                        column_of(name, columns).map_or((NULL, target), |column| (value, &column.kind))
-                    }
+                    SqlType::Struct(columns) => column_of(name, columns)
+                        .map_or((NULL, target), |column| (value, &column.kind)),
                     _ => (value, element),
                 };
-                write(out, value, field.unwrap_or_else(|| member(schema, "values")), target)
+                write(
+                    out,
+                    value,
+                    field.unwrap_or_else(|| member(schema, "values")),
+                    target,
+                )
             })?;
         }
         (scalar, _) => out.raw(&scalar.to_string()),
@@ -230,11 +282,18 @@ fn write(
 /// Returns the column that a member of a JSON object fills: the one with its name, or else with its name in any case.
 pub fn column_of<'c>(name: &str, columns: &'c [Field]) -> Option<&'c Field> {
     let exact = columns.iter().find(|column| column.name == name);
-    exact.or_else(|| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)))
+    exact.or_else(|| {
+        columns
+            .iter()
+            .find(|column| column.name.eq_ignore_ascii_case(name))
+    })
 }
 
 fn decimal(base64: &str, parameters: &Json<'_>) -> Result<String, RowError> {
-    let bytes = STANDARD.decode(base64).ok().filter(|bytes| (1..=MAX_DIGITS as usize).contains(&bytes.len()));
+    let bytes = STANDARD
+        .decode(base64)
+        .ok()
+        .filter(|bytes| (1..=MAX_DIGITS as usize).contains(&bytes.len()));
     let (bytes, scale) = bytes
         .zip(digit_count(parameters, "scale"))
         .ok_or("a decimal has no scale, is not base64, or is too long")?;
@@ -270,8 +329,7 @@ fn time(digits: &str, logical_type: &str, target: &SqlType) -> Option<String> {
 mod tests {
     use super::*;
 
-    const PRICE: &str =
-        r#""type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}"#;
+    const PRICE: &str = r#""type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}"#;
 
     #[test]
     fn a_payload_becomes_plain_json() {
@@ -299,8 +357,16 @@ mod tests {
             (PRICE, "null", Some("null")),
             (PRICE, r#""!""#, None),
             (&*map, r#"[[1,"BNI="]]"#, Some(r#"{"1":12.34}"#)),
-            (&*row, r#"{"x":9007199254740993,"p":"BNI="}"#, Some(r#"{"x":9007199254740993,"p":12.34}"#)),
-            (r#""type":"int32","name":"org.apache.kafka.connect.data.Date""#, "1", Some(r#""1970-01-02""#)),
+            (
+                &*row,
+                r#"{"x":9007199254740993,"p":"BNI="}"#,
+                Some(r#"{"x":9007199254740993,"p":12.34}"#),
+            ),
+            (
+                r#""type":"int32","name":"org.apache.kafka.connect.data.Date""#,
+                "1",
+                Some(r#""1970-01-02""#),
+            ),
         ] {
             let record = format!(r#"{{"schema":{{{schema}}},"payload":{payload}}}"#);
             let found = Envelope::parse(record.as_bytes()).unwrap().payload();
@@ -311,8 +377,18 @@ mod tests {
     #[test]
     fn a_time_gets_the_unit_of_its_column() {
         for (name, payload, target, expected) in [
-            ("MicroTimestamp", 86_400_000_007_i64, SqlType::Timestamp, "86400000"),
-            ("MicroTimestamp", 86_400_000_007, SqlType::Bigint, "86400000007"),
+            (
+                "MicroTimestamp",
+                86_400_000_007_i64,
+                SqlType::Timestamp,
+                "86400000",
+            ),
+            (
+                "MicroTimestamp",
+                86_400_000_007,
+                SqlType::Bigint,
+                "86400000007",
+            ),
             ("MicroTimestamp", 86_400_000_007, SqlType::Date, "1"),
             ("NanoTimestamp", -1, SqlType::Timestamp, "-1"),
             ("MicroTime", 5000, SqlType::Time, "5"),
@@ -323,7 +399,10 @@ mod tests {
                 r#"{{"payload": {payload}, "schema": {{"type":"int64","name":"io.debezium.time.{name}"}}}}"#
             );
             assert_eq!(
-                Envelope::parse(record.as_bytes()).unwrap().payload_as(&target).unwrap(),
+                Envelope::parse(record.as_bytes())
+                    .unwrap()
+                    .payload_as(&target)
+                    .unwrap(),
                 expected,
                 "{record}"
             );

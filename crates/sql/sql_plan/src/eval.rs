@@ -83,7 +83,9 @@ pub struct LogEntry {
 impl LogEntry {
     /// Returns the error if it is [fatal](RowError::fatal).
     pub fn fatal_error(&self) -> Option<RowError> {
-        self.cause.starts_with(FATAL).then(|| self.cause.clone().into())
+        self.cause
+            .starts_with(FATAL)
+            .then(|| self.cause.clone().into())
     }
 }
 
@@ -129,13 +131,19 @@ impl Scratch {
 
     /// Sets how many bytes an expression may hold at a time. The default is [`budget_bytes`], and text counts three times.
     pub fn with_budget(self, bytes: usize) -> Self {
-        Self { budget: Budget::new(bytes), ..self }
+        Self {
+            budget: Budget::new(bytes),
+            ..self
+        }
     }
 
     /// Lets the error of a call or an element fail the whole expression, instead of being NULL.
     #[must_use]
     pub fn strict(self) -> Self {
-        Self { is_strict: true, ..self }
+        Self {
+            is_strict: true,
+            ..self
+        }
     }
 
     /// Counts work against the budget of the row, in bytes or steps.
@@ -181,7 +189,10 @@ impl Scratch {
     #[cold]
     fn report(&mut self, what: &dyn fmt::Display, error: &RowError) {
         let cause = &error.0[..error.0.floor_char_boundary(MAX_CAUSE_BYTES)];
-        self.log.push(LogEntry { message: format!("{what}: {cause}"), cause: cause.to_owned() });
+        self.log.push(LogEntry {
+            message: format!("{what}: {cause}"),
+            cause: cause.to_owned(),
+        });
     }
 
     /// The next number of the sequence that the seed began (SplitMix64).
@@ -195,7 +206,9 @@ impl Scratch {
 
     /// A regular expression, compiled when it is first used.
     pub(crate) fn regex(&mut self, pattern: &str) -> Result<Arc<Pattern>, RowError> {
-        cached(&mut self.regexes, pattern, |pattern| Ok(Pattern::new(pattern)?))
+        cached(&mut self.regexes, pattern, |pattern| {
+            Ok(Pattern::new(pattern)?)
+        })
     }
 
     pub(crate) fn date_pattern(&mut self, pattern: &str) -> Result<Arc<DatePattern>, RowError> {

@@ -63,7 +63,11 @@ pub struct Site {
 impl Site {
     /// Returns the site of a call that has no lambdas.
     pub fn new(kinds: Vec<Option<SqlType>>, result: SqlType) -> Self {
-        Self { kinds, result, lambdas: Vec::new() }
+        Self {
+            kinds,
+            result,
+            lambdas: Vec::new(),
+        }
     }
 }
 
@@ -83,47 +87,65 @@ pub struct Call<'a> {
 impl<'a> Call<'a> {
     /// Returns the argument at `index` as a STRING.
     pub fn text(&self, index: usize) -> Result<&'a str, RowError> {
-        self.values[index].as_str().ok_or_else(|| self.unexpected(index, "STRING"))
+        self.values[index]
+            .as_str()
+            .ok_or_else(|| self.unexpected(index, "STRING"))
     }
 
     /// Returns the argument at `index` as a BIGINT.
     pub fn integer(&self, index: usize) -> Result<i64, RowError> {
-        self.values[index].as_i64().ok_or_else(|| self.unexpected(index, "number"))
+        self.values[index]
+            .as_i64()
+            .ok_or_else(|| self.unexpected(index, "number"))
     }
 
     /// Returns the argument at `index` as a DOUBLE.
     pub fn double(&self, index: usize) -> Result<f64, RowError> {
-        self.values[index].as_f64().ok_or_else(|| self.unexpected(index, "number"))
+        self.values[index]
+            .as_f64()
+            .ok_or_else(|| self.unexpected(index, "number"))
     }
 
     /// Returns the argument at `index` as a DECIMAL.
     pub fn decimal(&self, index: usize) -> Result<Decimal, RowError> {
-        self.values[index].to_decimal().ok_or_else(|| self.unexpected(index, "DECIMAL"))
+        self.values[index]
+            .to_decimal()
+            .ok_or_else(|| self.unexpected(index, "DECIMAL"))
     }
 
     /// Returns the argument at `index` as BYTES.
     pub fn bytes(&self, index: usize) -> Result<&'a [u8], RowError> {
-        self.values[index].as_bytes().ok_or_else(|| self.unexpected(index, "BYTES"))
+        self.values[index]
+            .as_bytes()
+            .ok_or_else(|| self.unexpected(index, "BYTES"))
     }
 
     /// Returns the elements of the ARRAY at `index`.
     pub fn items(&self, index: usize) -> Result<&'a [Value], RowError> {
-        self.values[index].as_array().ok_or_else(|| self.unexpected(index, "ARRAY"))
+        self.values[index]
+            .as_array()
+            .ok_or_else(|| self.unexpected(index, "ARRAY"))
     }
 
     /// Returns the entries of the MAP at `index`.
     pub fn entries(&self, index: usize) -> Result<&'a [(Value, Value)], RowError> {
-        self.values[index].as_map().ok_or_else(|| self.unexpected(index, "MAP"))
+        self.values[index]
+            .as_map()
+            .ok_or_else(|| self.unexpected(index, "MAP"))
     }
 
     /// Checks that the budget has room for a text of this length, `count` times.
     fn check_text(&self, count: usize, length: usize) -> Result<(), RowError> {
-        self.scratch.budget.check(count, length.saturating_mul(TEXT_COPIES))
+        self.scratch
+            .budget
+            .check(count, length.saturating_mul(TEXT_COPIES))
     }
 
     /// Checks that it has room for the parts of a text of this length. They are counted only if it is long.
     fn check_parts(&self, length: usize, count: impl FnOnce() -> usize) -> Result<(), RowError> {
-        self.scratch.budget.check_counted(length, count, 2 * VALUE_BYTES)
+        self.scratch
+            .budget
+            .check_counted(length, count, 2 * VALUE_BYTES)
     }
 
     /// Calls the function's lambda with this number.
@@ -136,7 +158,11 @@ impl<'a> Call<'a> {
     }
 
     fn unexpected(&self, index: usize, wanted: &str) -> RowError {
-        RowError::from(format!("argument {} is {:?} instead of a {wanted}", index + 1, self.values[index]))
+        RowError::from(format!(
+            "argument {} is {:?} instead of a {wanted}",
+            index + 1,
+            self.values[index]
+        ))
     }
 }
 
@@ -219,7 +245,12 @@ impl Form {
 impl Function {
     /// A function of a user.
     pub fn new(name: impl Into<String>, about: impl Into<String>, forms: Vec<Form>) -> Self {
-        Self { name: name.into(), category: "USER".to_owned(), about: about.into(), forms }
+        Self {
+            name: name.into(),
+            category: "USER".to_owned(),
+            about: about.into(),
+            forms,
+        }
     }
 }
 
@@ -247,7 +278,9 @@ impl Overload<'_> {
     pub(crate) fn body(&self) -> Scalar {
         match self.form.body {
             Body::Scalar(scalar) => scalar,
-            Body::Table(_) | Body::Aggregate(_) => |_| Err("this function has no value for one row".into()),
+            Body::Table(_) | Body::Aggregate(_) => {
+                |_| Err("this function has no value for one row".into())
+            }
         }
     }
 
@@ -269,14 +302,19 @@ impl Overload<'_> {
         if let ParameterType::Exactly(SqlType::Decimal { .. }) = returns {
             // As wide as the widest of the arguments.
             let kinds = kinds.iter().flatten().filter(|kind| kind.is_numeric());
-            let decimal = SqlType::Decimal { precision: 1, scale: 0 };
+            let decimal = SqlType::Decimal {
+                precision: 1,
+                scale: 0,
+            };
             let widest = kinds.fold(None, |widest: Option<SqlType>, kind| match widest {
                 None => widened(kind, &decimal),
                 Some(widest) => widened(&widest, kind),
             });
             return widest.ok_or_else(|| "the type of the result cannot be inferred".to_owned());
         }
-        types.resolve(returns).ok_or_else(|| "the type of the result cannot be inferred".to_owned())
+        types
+            .resolve(returns)
+            .ok_or_else(|| "the type of the result cannot be inferred".to_owned())
     }
 }
 
@@ -286,7 +324,11 @@ impl Function {
         for casts in [false, true] {
             let mut fitting: Vec<(&Form, Generics)> = Vec::new();
             for form in &self.forms {
-                fitting.extend(form.signature.accepts(arguments, casts).map(|types| (form, types)));
+                fitting.extend(
+                    form.signature
+                        .accepts(arguments, casts)
+                        .map(|types| (form, types)),
+                );
             }
             let best = fitting.iter().map(|(form, _)| form.signature.rank()).max();
             fitting.retain(|(form, _)| Some(form.signature.rank()) == best);
@@ -294,7 +336,13 @@ impl Function {
                 0 => {}
                 1 => {
                     let (form, types) = fitting.remove(0);
-                    return Ok(OverloadMatch { form: Overload { form, count: arguments.len() }, types });
+                    return Ok(OverloadMatch {
+                        form: Overload {
+                            form,
+                            count: arguments.len(),
+                        },
+                        types,
+                    });
                 }
                 _ => {
                     return Err(format!(
@@ -320,15 +368,20 @@ impl Function {
     }
 
     fn alternatives(&self) -> String {
-        let forms = self.forms.iter().map(|form| form.signature.shown(&self.name));
-        let help =
-            "For detailed information on a function run: DESCRIBE FUNCTION <Function-Name>;".to_owned();
+        let forms = self
+            .forms
+            .iter()
+            .map(|form| form.signature.shown(&self.name));
+        let help = "For detailed information on a function run: DESCRIBE FUNCTION <Function-Name>;"
+            .to_owned();
         forms.chain([help]).collect::<Vec<_>>().join("\n")
     }
 
     /// Whether it is an aggregate function.
     pub fn is_aggregate(&self) -> bool {
-        self.forms.iter().any(|form| matches!(form.body, Body::Aggregate(_)))
+        self.forms
+            .iter()
+            .any(|form| matches!(form.body, Body::Aggregate(_)))
     }
 
     /// Returns `SCALAR`, `AGGREGATE` or `TABLE`, as SHOW FUNCTIONS prints it.
@@ -342,7 +395,9 @@ impl Function {
 
     /// Whether it is a table function.
     pub fn is_table(&self) -> bool {
-        self.forms.iter().any(|form| matches!(form.body, Body::Table(_)))
+        self.forms
+            .iter()
+            .any(|form| matches!(form.body, Body::Table(_)))
     }
 }
 
@@ -386,7 +441,10 @@ impl Functions {
                 table::functions(),
                 aggregate::functions(),
             ];
-            modules.into_iter().flatten().for_each(|function| functions.add(function));
+            modules
+                .into_iter()
+                .flatten()
+                .for_each(|function| functions.add(function));
             standard::add_to(&mut functions);
             functions
         });
@@ -409,7 +467,10 @@ impl Functions {
     /// Returns the function with this name, in upper or lower case.
     pub fn get(&self, name: &str) -> Option<&Function> {
         let name = name.strip_suffix(FILTERED).unwrap_or(name);
-        self.own.get(name).or_else(|| self.own.get(&name.to_uppercase())).or_else(|| self.base?.get(name))
+        self.own
+            .get(name)
+            .or_else(|| self.own.get(&name.to_uppercase()))
+            .or_else(|| self.base?.get(name))
     }
 
     /// Whether there is an aggregate function with this name.
@@ -435,7 +496,8 @@ impl Functions {
                 .chain(self.base.iter().flat_map(|base| base.own.keys()))
                 .map(String::as_str)
                 .chain(NAMES_IN_OTHER_DIALECTS.iter().map(|(other, _)| *other));
-            let near = here(name).or_else(|| nearest(name, names).map(|near| here(near).unwrap_or(near)));
+            let near =
+                here(name).or_else(|| nearest(name, names).map(|near| here(near).unwrap_or(near)));
             Error::new(format!("Can't find any functions with the name '{name}'")).suggest(near)
         })
     }
@@ -444,8 +506,14 @@ impl Functions {
     pub(crate) fn scalar(&self, name: &str) -> Result<&Function, Error> {
         let function = self.find(name)?;
         if function.is_aggregate() || function.is_table() {
-            let kind = if function.is_table() { "table" } else { "aggregate" };
-            return Err(Error::new(format!("The {kind} function {name} cannot be used here.")));
+            let kind = if function.is_table() {
+                "table"
+            } else {
+                "aggregate"
+            };
+            return Err(Error::new(format!(
+                "The {kind} function {name} cannot be used here."
+            )));
         }
         if name.ends_with(FILTERED) {
             return Err(Error::new(format!(
@@ -460,17 +528,31 @@ impl Functions {
 /// A function with one form for each type that may stand for `#`, or one form if there is none.
 fn function(category: &str, name: &str, about: &str, forms: Vec<Vec<Form>>) -> Function {
     let forms = forms.into_iter().flatten().collect();
-    Function { name: name.to_owned(), category: category.to_owned(), about: about.to_owned(), forms }
+    Function {
+        name: name.to_owned(),
+        category: category.to_owned(),
+        about: about.to_owned(),
+        forms,
+    }
 }
 
 /// One form for each of the types, which take the place of `#`.
 fn each(types: &str, signature: &str, body: Scalar) -> Vec<Form> {
-    types.split(' ').flat_map(|kind| form(&signature.replace('#', kind), body)).collect()
+    types
+        .split(' ')
+        .flat_map(|kind| form(&signature.replace('#', kind), body))
+        .collect()
 }
 
 fn form(signature: &str, body: Scalar) -> Vec<Form> {
     let signature = Signature::parse(signature);
-    vec![Form { signature, body: Body::Scalar(body), lenient: false, rule: None, origin: Origin::Rust }]
+    vec![Form {
+        signature,
+        body: Body::Scalar(body),
+        lenient: false,
+        rule: None,
+        origin: Origin::Rust,
+    }]
 }
 
 /// A form that is called with NULLs as well.

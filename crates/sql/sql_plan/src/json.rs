@@ -1,6 +1,8 @@
 //! JSON as a tree, and SQL values as JSON. Numbers keep their digits, since a DECIMAL needs them all.
 use crate::{
-    eval::{OVER_BUDGET, RowError, max_text_bytes, print_date, print_time, print_timestamp, printed},
+    eval::{
+        OVER_BUDGET, RowError, max_text_bytes, print_date, print_time, print_timestamp, printed,
+    },
     text::SqlType,
 };
 use schema::{
@@ -43,9 +45,11 @@ impl<'a> Json<'a> {
     /// Returns the value of an object's last member with this name.
     pub fn get(&self, name: &str) -> Option<&Self> {
         match self {
-            Self::Object(fields) => {
-                fields.iter().rev().find(|(known, _)| known == name).map(|(_, value)| value)
-            }
+            Self::Object(fields) => fields
+                .iter()
+                .rev()
+                .find(|(known, _)| known == name)
+                .map(|(_, value)| value),
             _ => None,
         }
     }
@@ -119,13 +123,21 @@ pub enum Dates {
 }
 
 /// Appends a value of a type.
-pub fn write(out: &mut String, value: &Value, kind: &SqlType, dates: Dates) -> Result<(), RowError> {
+pub fn write(
+    out: &mut String,
+    value: &Value,
+    kind: &SqlType,
+    dates: Dates,
+) -> Result<(), RowError> {
     write_value(&mut Writer::new(out, &Dialect::SQL), value, kind, dates)
 }
 
 /// Returns the text for a map's key that is no string, in a form that can be read again.
 fn member_name(key: &Value, kind: &SqlType) -> Result<String, RowError> {
-    if !matches!(key, Value::Bytes(_) | Value::Array(_) | Value::Map(_) | Value::Struct(_)) {
+    if !matches!(
+        key,
+        Value::Bytes(_) | Value::Array(_) | Value::Map(_) | Value::Struct(_)
+    ) {
         return printed(key, kind);
     }
     let mut json = String::new();
@@ -142,9 +154,13 @@ fn write_value(
     match (value, kind) {
         (Value::Date(days), _) if dates == Dates::Text => out.string(&print_date(*days)?),
         (Value::Time(millis), _) if dates == Dates::Text => out.string(&print_time(*millis)),
-        (Value::Timestamp(millis), _) if dates == Dates::Text => out.string(&print_timestamp(*millis)?),
+        (Value::Timestamp(millis), _) if dates == Dates::Text => {
+            out.string(&print_timestamp(*millis)?)
+        }
         (Value::Array(elements), SqlType::Array(kind)) => {
-            out.array(elements, |out, element| write_value(out, element, kind, dates))?;
+            out.array(elements, |out, element| {
+                write_value(out, element, kind, dates)
+            })?;
         }
         (Value::Map(entries), SqlType::Map(key_kind, value_kind)) => {
             out.object(entries, |out, (key, value)| {
@@ -156,7 +172,9 @@ fn write_value(
             })?;
         }
         // The names of fields are repeated for each element of an array.
-        (Value::Struct(_), _) if out.output().len() > max_text_bytes() => return Err(OVER_BUDGET.into()),
+        (Value::Struct(_), _) if out.output().len() > max_text_bytes() => {
+            return Err(OVER_BUDGET.into());
+        }
         (Value::Struct(values), SqlType::Struct(fields)) => {
             out.object(fields.iter().zip(values), |out, (field, value)| {
                 out.key(&field.name);

@@ -24,9 +24,9 @@ pub use query::{key_name, window_info};
 pub(crate) use sorting::SORT_COLUMN_PREFIX;
 pub use sorting::Sorting;
 pub use steps::{
-    AggregateStep, FilterStep, FlatMapStep, ForeignKeyJoinStep, GroupByKeyStep, GroupByStep, JoinType,
-    RefinementInfo, Seconds, SelectExpression, SelectKeyStep, SelectStep, SinkStep, SourceStep, Step,
-    StepProperties, StreamStreamJoinStep, SuppressStep, TableJoinStep,
+    AggregateStep, FilterStep, FlatMapStep, ForeignKeyJoinStep, GroupByKeyStep, GroupByStep,
+    JoinType, RefinementInfo, Seconds, SelectExpression, SelectKeyStep, SelectStep, SinkStep,
+    SourceStep, Step, StepProperties, StreamStreamJoinStep, SuppressStep, TableJoinStep,
 };
 
 pub use upgrade::upgraded;

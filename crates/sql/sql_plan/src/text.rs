@@ -82,14 +82,20 @@ pub fn parse_window(text: &str) -> Result<Window, Error> {
 /// Whether a name must be quoted to keep its meaning.
 pub fn needs_quotes(name: &str) -> bool {
     let mut characters = name.chars();
-    let starts = characters.next().is_some_and(|first| first.is_ascii_uppercase() || first == '_');
+    let starts = characters
+        .next()
+        .is_some_and(|first| first.is_ascii_uppercase() || first == '_');
     let plain = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_' || c == '@';
     !starts || !characters.all(plain) || lexer::is_reserved(name)
 }
 
 /// A name as it is written in a statement: in backticks if it needs them.
 pub fn quoted_if_needed(name: &str) -> String {
-    if needs_quotes(name) { quoted(name) } else { name.to_owned() }
+    if needs_quotes(name) {
+        quoted(name)
+    } else {
+        name.to_owned()
+    }
 }
 
 /// A name in backticks.

@@ -55,8 +55,21 @@ pub struct Codec {
 
 impl Codec {
     /// For formats without a registry.
-    pub fn new(info: &FormatInfo, features: &[Feature], columns: Vec<Field>) -> Result<Self, Error> {
-        Self::for_topic(info, features, columns, Topic { registry: None, name: "", is_key: false })
+    pub fn new(
+        info: &FormatInfo,
+        features: &[Feature],
+        columns: Vec<Field>,
+    ) -> Result<Self, Error> {
+        Self::for_topic(
+            info,
+            features,
+            columns,
+            Topic {
+                registry: None,
+                name: "",
+                is_key: false,
+            },
+        )
     }
 
     /// For the keys or the values of a topic.
@@ -77,11 +90,22 @@ impl Codec {
         };
         let bare = columns.len() == 1 && features.contains(&Feature::UnwrapSingles);
         // What has no columns is not looked at.
-        let format = if columns.is_empty() { Format::None } else { info.format };
-        let registered =
-            if columns.is_empty() { None } else { RegistryCodec::new(info, topic, &columns, bare)? };
+        let format = if columns.is_empty() {
+            Format::None
+        } else {
+            info.format
+        };
+        let registered = if columns.is_empty() {
+            None
+        } else {
+            RegistryCodec::new(info, topic, &columns, bare)?
+        };
         let registered = registered.map(Arc::new);
-        let whole = if bare { columns[0].kind.clone() } else { SqlType::Struct(columns.clone().into()) };
+        let whole = if bare {
+            columns[0].kind.clone()
+        } else {
+            SqlType::Struct(columns.clone().into())
+        };
         let payload = Some(whole).filter(|whole| format == Format::Json && may_mean_payload(whole));
         let is_sampled = format == Format::Json && info.properties.contains_key(SAMPLED);
         Ok(Self {
@@ -103,13 +127,16 @@ impl Codec {
         if self.events.is_some() {
             return self;
         }
-        let is_json =
-            self.format == Format::Json || self.registered.as_ref().is_some_and(|it| it.is_plain_json);
+        let is_json = self.format == Format::Json
+            || self.registered.as_ref().is_some_and(|it| it.is_plain_json);
         let has_objects = is_json && !self.bare;
-        let has_fields =
-            matches!(self.format, Format::Avro | Format::Protobuf | Format::ProtobufNosr) && !self.bare;
+        let has_fields = matches!(
+            self.format,
+            Format::Avro | Format::Protobuf | Format::ProtobufNosr
+        ) && !self.bare;
         Self {
-            objects: has_objects.then(|| Arc::new(Objects::new(&self.columns, wanted, self.is_sampled))),
+            objects: has_objects
+                .then(|| Arc::new(Objects::new(&self.columns, wanted, self.is_sampled))),
             fields: has_fields.then(|| Arc::new(Fields::new(&self.columns, wanted))),
             ..self
         }
@@ -127,12 +154,19 @@ impl Codec {
 
     /// Registers the schema of the columns, if the format has one.
     pub fn register(&self) -> Result<(), Error> {
-        Ok(self.registered.as_ref().map_or(Ok(()), |registered| registered.register())?)
+        Ok(self
+            .registered
+            .as_ref()
+            .map_or(Ok(()), |registered| registered.register())?)
     }
 
     /// JSON, which holds every type, for stores and internal topics.
     pub fn internal(columns: Vec<Field>) -> Self {
-        let format = if columns.is_empty() { Format::None } else { Format::Json };
+        let format = if columns.is_empty() {
+            Format::None
+        } else {
+            Format::Json
+        };
         Self {
             format,
             columns,
@@ -153,11 +187,20 @@ impl Codec {
         let as_kafka = columns.iter().map(|it| &it.kind).all(|kind| {
             matches!(
                 kind,
-                SqlType::Integer | SqlType::Bigint | SqlType::Double | SqlType::String | SqlType::Bytes
+                SqlType::Integer
+                    | SqlType::Bigint
+                    | SqlType::Double
+                    | SqlType::String
+                    | SqlType::Bytes
             )
         });
         if columns.len() == 1 && as_kafka {
-            Self { format: Format::Kafka, columns, bare: true, ..Self::internal(Vec::new()) }
+            Self {
+                format: Format::Kafka,
+                columns,
+                bare: true,
+                ..Self::internal(Vec::new())
+            }
         } else {
             Self::internal(columns)
         }
@@ -176,34 +219,54 @@ impl Codec {
     }
 
     /// As [`read`](Self::read), with so many NULLs behind the columns.
-    pub(crate) fn read_row(&self, bytes: &[u8], extra: usize) -> Result<Option<Arc<[Value]>>, RowError> {
+    pub(crate) fn read_row(
+        &self,
+        bytes: &[u8],
+        extra: usize,
+    ) -> Result<Option<Arc<[Value]>>, RowError> {
         let mut row = null_row(self.columns.len() + extra);
         let slots = Arc::get_mut(&mut row).expect("the row is new");
         if let (Format::Kafka, [column]) = (self.format, &self.columns[..]) {
             read_kafka(bytes, &column.kind, &mut slots[0])?;
         } else if !self.read_quickly(bytes, slots) {
-            let Some(values) = self.read_slowly(bytes)? else { return Ok(None) };
-            slots.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
+            let Some(values) = self.read_slowly(bytes)? else {
+                return Ok(None);
+            };
+            slots
+                .iter_mut()
+                .zip(values)
+                .for_each(|(slot, value)| *slot = value);
         }
         Ok(Some(row))
     }
 
     /// As [`read`](Self::read), into a row that exists. Returns whether the record has columns.
-    pub(crate) fn read_into(&self, bytes: Option<&[u8]>, row: &mut [Value]) -> Result<bool, RowError> {
-        row.iter_mut().for_each(|value| value.set_with(|| Value::Null));
+    pub(crate) fn read_into(
+        &self,
+        bytes: Option<&[u8]>,
+        row: &mut [Value],
+    ) -> Result<bool, RowError> {
+        row.iter_mut()
+            .for_each(|value| value.set_with(|| Value::Null));
         let Some(bytes) = bytes else { return Ok(false) };
         if let (Format::Kafka, [column]) = (self.format, &self.columns[..]) {
             read_kafka(bytes, &column.kind, &mut row[0])?;
         } else if !self.read_quickly(bytes, row) {
-            let Some(values) = self.read_slowly(bytes)? else { return Ok(false) };
-            row.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
+            let Some(values) = self.read_slowly(bytes)? else {
+                return Ok(false);
+            };
+            row.iter_mut()
+                .zip(values)
+                .for_each(|(slot, value)| *slot = value);
         }
         Ok(true)
     }
 
     /// Reads a DELIMITED record that lacks some of the columns right before the index `end`.
     pub(crate) fn read_shorter(&self, bytes: &[u8], end: usize) -> Option<Vec<Value>> {
-        let text = std::str::from_utf8(bytes).ok().filter(|_| self.format == Format::Delimited)?;
+        let text = std::str::from_utf8(bytes)
+            .ok()
+            .filter(|_| self.format == Format::Delimited)?;
         delimited::read_shorter(text, &self.columns, self.delimiter, end)
     }
 
@@ -222,12 +285,17 @@ impl Codec {
         if let (Some(fields), Some(registered)) = (&self.fields, &self.registered) {
             return fields.read(registered, bytes, &self.columns, row);
         }
-        let Some(objects) = &self.objects else { return false };
+        let Some(objects) = &self.objects else {
+            return false;
+        };
         if self.payload.is_some() && Envelope::may_be(bytes) {
             return false;
         }
-        let json =
-            if self.format == Format::JsonSr { registered::without_id(bytes).ok() } else { Some(bytes) };
+        let json = if self.format == Format::JsonSr {
+            registered::without_id(bytes).ok()
+        } else {
+            Some(bytes)
+        };
         json.is_some_and(|json| objects.read(json, row))
     }
 
@@ -245,18 +313,28 @@ impl Codec {
             (None, _) => {}
         }
         match self.format {
-            Format::Kafka => {
-                self.columns.first().map(|column| Ok(vec![from_kafka(bytes, &column.kind)?])).transpose()
-            }
-            Format::Delimited => {
-                delimited::read(&String::from_utf8_lossy(bytes), &self.columns, self.delimiter).map(Some)
-            }
+            Format::Kafka => self
+                .columns
+                .first()
+                .map(|column| Ok(vec![from_kafka(bytes, &column.kind)?]))
+                .transpose(),
+            Format::Delimited => delimited::read(
+                &String::from_utf8_lossy(bytes),
+                &self.columns,
+                self.delimiter,
+            )
+            .map(Some),
             // The blank lines of a file do not end a query.
             Format::Json if self.is_sampled && bytes.trim_ascii().is_empty() => Ok(None),
             Format::Json => {
-                match self.payload.as_ref().and_then(|kind| Some((envelopes::to_unwrap(bytes, kind)?, kind)))
+                match self
+                    .payload
+                    .as_ref()
+                    .and_then(|kind| Some((envelopes::to_unwrap(bytes, kind)?, kind)))
                 {
-                    Some((envelope, kind)) => self.read_json(Json::parse(&envelope.payload_as(kind)?)?),
+                    Some((envelope, kind)) => {
+                        self.read_json(Json::parse(&envelope.payload_as(kind)?)?)
+                    }
                     None => self.read_json(first_json(text()?)?),
                 }
             }
@@ -297,10 +375,14 @@ impl Codec {
 
     /// Serializes the columns of a key or value. `None` stands for a null key or value.
     pub fn write(&self, values: Option<&[Value]>) -> Result<Option<Vec<u8>>, RowError> {
-        let Some(values) = values else { return Ok(None) };
+        let Some(values) = values else {
+            return Ok(None);
+        };
         if let Some(registered) = &self.registered {
             let is_null = self.bare && values[0].is_null();
-            return (!is_null).then(|| registered.write(values, self.bare)).transpose();
+            return (!is_null)
+                .then(|| registered.write(values, self.bare))
+                .transpose();
         }
         match self.format {
             Format::Kafka => match values.first() {
@@ -338,7 +420,11 @@ pub(crate) fn null_row(width: usize) -> Arc<[Value]> {
 /// Reads JSON as Jackson does: without a byte order mark, and up to the end of the first object, array or string.
 fn first_json(text: &str) -> Result<Json<'_>, RowError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    if text.trim_start().starts_with(['{', '[', '"']) { Json::parse_start(text) } else { Json::parse(text) }
+    if text.trim_start().starts_with(['{', '[', '"']) {
+        Json::parse_start(text)
+    } else {
+        Json::parse(text)
+    }
 }
 
 /// The milliseconds of a day as a TIME.
@@ -350,13 +436,21 @@ fn time_of_day(milliseconds: i32) -> Result<Value, RowError> {
 }
 
 /// Fields by name; if there is none, by name in any case.
-fn fields_from_json(fields: &[(Cow<'_, str>, Json<'_>)], columns: &[Field]) -> Result<Vec<Value>, RowError> {
+fn fields_from_json(
+    fields: &[(Cow<'_, str>, Json<'_>)],
+    columns: &[Field],
+) -> Result<Vec<Value>, RowError> {
     let column = |column: &Field| {
         let exact = fields.iter().rev().find(|(name, _)| *name == column.name);
-        let found =
-            exact.or_else(|| fields.iter().rev().find(|(name, _)| name.eq_ignore_ascii_case(&column.name)));
+        let found = exact.or_else(|| {
+            fields
+                .iter()
+                .rev()
+                .find(|(name, _)| name.eq_ignore_ascii_case(&column.name))
+        });
         found.map_or(Ok(Value::Null), |(_, json)| {
-            from_json(json, &column.kind).map_err(|error| RowError::from(format!("{}: {error}", column.name)))
+            from_json(json, &column.kind)
+                .map_err(|error| RowError::from(format!("{}: {error}", column.name)))
         })
     };
     columns.iter().map(column).collect()
@@ -364,8 +458,12 @@ fn fields_from_json(fields: &[(Cow<'_, str>, Json<'_>)], columns: &[Field]) -> R
 
 /// Reads JSON as a value of a type, as leniently as ksqlDB does.
 pub fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
-    let wrong =
-        || RowError::from(format!("Can't convert type. sourceType: {}, requiredType: {kind}", name(json)));
+    let wrong = || {
+        RowError::from(format!(
+            "Can't convert type. sourceType: {}, requiredType: {kind}",
+            name(json)
+        ))
+    };
     let scalar = match json {
         Json::Null => return Ok(Value::Null),
         Json::Number(digits) => Some(*digits),
@@ -377,7 +475,8 @@ pub fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
     let small = || {
         let digits = number()?;
         let number = whole(digits).ok_or_else(wrong)?;
-        i32::try_from(number).map_err(|_| RowError::from(format!("{digits} is too large for {kind}")))
+        i32::try_from(number)
+            .map_err(|_| RowError::from(format!("{digits} is too large for {kind}")))
     };
     Ok(match kind {
         SqlType::Boolean => match json {
@@ -414,9 +513,12 @@ pub fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
             _ => Value::Timestamp(whole(number()?).ok_or_else(wrong)?),
         },
         SqlType::Array(item) => match json {
-            Json::Array(items) => {
-                Value::Array(items.iter().map(|json| from_json(json, item)).collect::<Result<_, _>>()?)
-            }
+            Json::Array(items) => Value::Array(
+                items
+                    .iter()
+                    .map(|json| from_json(json, item))
+                    .collect::<Result<_, _>>()?,
+            ),
             _ => return Err(wrong()),
         },
         SqlType::Map(key_kind, value_kind) => match json {
@@ -430,7 +532,10 @@ pub fn from_json(json: &Json<'_>, kind: &SqlType) -> Result<Value, RowError> {
             Json::Array(entries) if **key_kind != SqlType::String => {
                 let entry = |json: &Json<'_>| {
                     let key = from_json(json.get("key").ok_or_else(wrong)?, key_kind)?;
-                    Ok((key, from_json(json.get("value").unwrap_or(&Json::Null), value_kind)?))
+                    Ok((
+                        key,
+                        from_json(json.get("value").unwrap_or(&Json::Null), value_kind)?,
+                    ))
                 };
                 Value::unique_map(entries.iter().map(entry).collect::<Result<_, RowError>>()?)
             }
@@ -471,14 +576,21 @@ fn whole(text: &str) -> Option<i64> {
     let text = text.trim();
     text.parse().ok().or_else(|| {
         let number: f64 = text.parse().ok()?;
-        if !text.starts_with(|c: char| c.is_ascii_digit() || c == '-') || number.abs() > i64::MAX as f64 {
+        if !text.starts_with(|c: char| c.is_ascii_digit() || c == '-')
+            || number.abs() > i64::MAX as f64
+        {
             return None;
         }
         if number.abs() < 0.5 {
             return Some(0);
         }
         // The double has only bounded the exponent. It lacks the last digits of a large number.
-        text.parse::<Decimal>().ok()?.round(0, Rounding::Down)?.unscaled_i128()?.try_into().ok()
+        text.parse::<Decimal>()
+            .ok()?
+            .round(0, Rounding::Down)?
+            .unscaled_i128()?
+            .try_into()
+            .ok()
     })
 }
 
@@ -509,16 +621,24 @@ fn read_kafka(bytes: &[u8], kind: &SqlType, slot: &mut Value) -> Result<(), RowE
 fn from_kafka(bytes: &[u8], kind: &SqlType) -> Result<Value, RowError> {
     let size = |expected: usize| RowError::from(format!("Size of data received is not {expected}"));
     Ok(match kind {
-        SqlType::Integer => Value::Int32(i32::from_be_bytes(bytes.try_into().map_err(|_| size(4))?)),
+        SqlType::Integer => {
+            Value::Int32(i32::from_be_bytes(bytes.try_into().map_err(|_| size(4))?))
+        }
         SqlType::Bigint => Value::Int64(i64::from_be_bytes(bytes.try_into().map_err(|_| size(8))?)),
-        SqlType::Double => Value::Float64(f64::from_be_bytes(bytes.try_into().map_err(|_| size(8))?)),
+        SqlType::Double => {
+            Value::Float64(f64::from_be_bytes(bytes.try_into().map_err(|_| size(8))?))
+        }
         SqlType::String => match std::str::from_utf8(bytes) {
             Ok(text) => text.into(),
             Err(_) => Value::string(String::from_utf8_lossy(bytes)),
         },
         SqlType::Bytes => Value::from(bytes),
         other => {
-            return Err(format!("The 'KAFKA' format does not support type '{}'", other.base_name()).into());
+            return Err(format!(
+                "The 'KAFKA' format does not support type '{}'",
+                other.base_name()
+            )
+            .into());
         }
     })
 }

@@ -65,7 +65,16 @@ type Result<T> = std::result::Result<T, Error>;
 pub fn topology(plan: &Step, functions: &Functions, host: Arc<Host>) -> Result<Topology> {
     // Queries that share a registry need subjects of their own for their internal topics.
     let application_id = plan.properties().query_context.clone();
-    Ok(laid_out(plan, functions, host, Layout { application_id, ..Layout::default() })?.0)
+    Ok(laid_out(
+        plan,
+        functions,
+        host,
+        Layout {
+            application_id,
+            ..Layout::default()
+        },
+    )?
+    .0)
 }
 
 /// Makes the topology of a query's plan, so that it fits the topics and the state in a cluster.
@@ -81,7 +90,10 @@ pub fn laid_out(
     let mut topology_builder = TopologyBuilder::new(functions, host, plan, layout);
     topology_builder.state.inventory.table = topology_builder.sink(sink)?;
     topology_builder.prune_columns(plan);
-    let topology = topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))?;
+    let topology = topology_builder
+        .builder
+        .build()
+        .map_err(|error| Error::new(error.to_string()))?;
     Ok((topology, topology_builder.state.inventory))
 }
 
@@ -101,7 +113,13 @@ pub fn transient(
     host: Arc<Host>,
     take: impl Fn(ResultRow) + Send + Sync + 'static,
 ) -> Result<Topology> {
-    keyed_transient(plan, functions, host, Layout::transient(), Arc::new(move |_, row| take(row)))
+    keyed_transient(
+        plan,
+        functions,
+        host,
+        Layout::transient(),
+        Arc::new(move |_, row| take(row)),
+    )
 }
 
 /// The same for a function that also gets the keys of the rows.
@@ -114,13 +132,20 @@ pub fn keyed_transient(
 ) -> Result<Topology> {
     let mut topology_builder = TopologyBuilder::new(functions, host, &plan.physical_plan, layout);
     let relation = topology_builder.build(&plan.physical_plan)?;
-    let sink = RowSink { key_parts: plan.key_parts.clone(), is_table: plan.is_table, take };
+    let sink = RowSink {
+        key_parts: plan.key_parts.clone(),
+        is_table: plan.is_table,
+        take,
+    };
     records(relation.flow).try_map_records(move |record, _| {
         sink.add(&record);
         Ok(record)
     });
     topology_builder.prune_columns(&plan.physical_plan);
-    topology_builder.builder.build().map_err(|error| Error::new(error.to_string()))
+    topology_builder
+        .builder
+        .build()
+        .map_err(|error| Error::new(error.to_string()))
 }
 
 enum Flow {
@@ -190,8 +215,15 @@ impl<'a> TopologyBuilder<'a> {
 
     /// Tells the readers of the built plan which columns it uses. A repartition topic behind a source gets all of them.
     fn prune_columns(&self, plan: &Step) {
-        for (topic, used) in usage::used_columns(plan, &|step, source| self.converts_keys(step, source)) {
-            let is_repartitioned = self.state.inventory.repartitioned.iter().any(|known| known == topic);
+        for (topic, used) in
+            usage::used_columns(plan, &|step, source| self.converts_keys(step, source))
+        {
+            let is_repartitioned = self
+                .state
+                .inventory
+                .repartitioned
+                .iter()
+                .any(|known| known == topic);
             if let Some(source) = self.sources.get(topic).filter(|_| !is_repartitioned) {
                 source.reader.read_only(&used);
             }
@@ -208,7 +240,11 @@ impl<'a> TopologyBuilder<'a> {
         let name = name.replace('/', "-");
         let used = self.names.entry(name.clone()).or_default();
         *used += 1;
-        if *used == 1 { name } else { format!("{name}-{used}") }
+        if *used == 1 {
+            name
+        } else {
+            format!("{name}-{used}")
+        }
     }
 
     fn build(&mut self, step: &Step) -> Result<Relation> {
@@ -225,35 +261,45 @@ impl<'a> TopologyBuilder<'a> {
             Step::StreamSource(source) | Step::WindowedStreamSource(source) => {
                 self.stream_source(step, source)
             }
-            Step::TableSource(source) | Step::TableSourceV1(source) => self.table_source(step, source),
+            Step::TableSource(source) | Step::TableSourceV1(source) => {
+                self.table_source(step, source)
+            }
             Step::StreamFilter(it) | Step::TableFilter(it) => match step.earlier_rows() {
-                Some((it, earlier)) => self.filter(step, &it.source, &it.filter_expression, Some(earlier)),
+                Some((it, earlier)) => {
+                    self.filter(step, &it.source, &it.filter_expression, Some(earlier))
+                }
                 None => self.filter(step, &it.source, &it.filter_expression, None),
             },
             Step::StreamSelect(it) | Step::TableSelect(it) => {
                 self.is_total = step.is_total() && self.state.layout.is_pull_query;
                 self.joined_columns = usage::joined_columns(it);
                 let mut relation = self.build(&it.source)?;
-                let select =
-                    Select::new(&it.select_expressions, &Scope::new(&relation.columns, self.functions))?;
+                let select = Select::new(
+                    &it.select_expressions,
+                    &Scope::new(&relation.columns, self.functions),
+                )?;
                 for (field, name) in relation.key.iter_mut().zip(&it.key_column_names) {
                     field.name.clone_from(name);
                 }
                 let columns = select.columns.clone();
-                if let Some(open) =
-                    self.take_open(&it.source).filter(|open| open.select.get().is_none() && select.can_take())
+                if let Some(open) = self
+                    .take_open(&it.source)
+                    .filter(|open| open.select.get().is_none() && select.can_take())
                 {
                     open.select.get_or_init(|| select);
                     self.keep_open(step, Some(open));
-                    return Ok(Relation { columns, ..relation });
+                    return Ok(Relation {
+                        columns,
+                        ..relation
+                    });
                 }
-                let evaluator =
-                    Evaluator::new(&self.host, it.select_expressions.iter().map(|it| &it.expression));
-                let is_exploded = it
-                    .source
-                    .steps()
-                    .iter()
-                    .any(|step| matches!(step, Step::StreamFlatMap(_)) && step.operator().is_none());
+                let evaluator = Evaluator::new(
+                    &self.host,
+                    it.select_expressions.iter().map(|it| &it.expression),
+                );
+                let is_exploded = it.source.steps().iter().any(|step| {
+                    matches!(step, Step::StreamFlatMap(_)) && step.operator().is_none()
+                });
                 let run = move |row: &Row| {
                     let Some(copy) = select.pick(row) else {
                         return evaluator.run(|scratch| select.run(row, scratch));
@@ -266,14 +312,22 @@ impl<'a> TopologyBuilder<'a> {
                 let flow = match relation.flow {
                     Flow::Stream(stream) => Flow::Stream(stream.map_values(move |_, row| run(row))),
                     Flow::Table(table) => Flow::Table(table.map_values(move |_, row| run(row))),
-                    Flow::Windowed(table) => Flow::Windowed(table.map_values(move |_, row| run(row))),
+                    Flow::Windowed(table) => {
+                        Flow::Windowed(table.map_values(move |_, row| run(row)))
+                    }
                 };
-                Ok(Relation { flow, columns, ..relation })
+                Ok(Relation {
+                    flow,
+                    columns,
+                    ..relation
+                })
             }
             Step::StreamFlatMap(it) => {
                 let relation = self.build(&it.source)?;
-                let explode =
-                    Explode::new(&it.table_functions, &Scope::new(&relation.columns, self.functions))?;
+                let explode = Explode::new(
+                    &it.table_functions,
+                    &Scope::new(&relation.columns, self.functions),
+                )?;
                 let columns = explode.columns.clone();
                 let evaluator = Evaluator::new(&self.host, &it.table_functions);
                 let run = move |_: Option<&Key>, row: &Row| {
@@ -287,9 +341,18 @@ impl<'a> TopologyBuilder<'a> {
             }
             Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) => self.select_key(step, it),
             Step::TableSelectKey(it) => self.select_table_key(step, it),
-            Step::StreamAggregate(it) | Step::StreamWindowedAggregate(it) | Step::TableAggregate(it) => {
-                let (is_total, relation) = (std::mem::take(&mut self.is_total), self.aggregate(step, it)?);
-                Ok(if is_total { self.total(step, relation, &it.aggregation_functions) } else { relation })
+            Step::StreamAggregate(it)
+            | Step::StreamWindowedAggregate(it)
+            | Step::TableAggregate(it) => {
+                let (is_total, relation) = (
+                    std::mem::take(&mut self.is_total),
+                    self.aggregate(step, it)?,
+                );
+                Ok(if is_total {
+                    self.total(step, relation, &it.aggregation_functions)
+                } else {
+                    relation
+                })
             }
             Step::StreamStreamJoin(it) => self.join_streams(step, it),
             Step::StreamTableJoin(it) | Step::TableTableJoin(it) => self.join_table(step, it),
@@ -298,10 +361,13 @@ impl<'a> TopologyBuilder<'a> {
                 self.only_final = true;
                 self.build(&it.source)
             }
-            Step::WindowedTableSource(_) => {
-                Err(Error::new("KSQL does not support persistent queries on windowed tables."))
-            }
-            other => Err(Error::new(format!("a step of kind {} is not allowed here", other.kind()))),
+            Step::WindowedTableSource(_) => Err(Error::new(
+                "KSQL does not support persistent queries on windowed tables.",
+            )),
+            other => Err(Error::new(format!(
+                "a step of kind {} is not allowed here",
+                other.kind()
+            ))),
         }
     }
 
@@ -316,7 +382,10 @@ impl<'a> TopologyBuilder<'a> {
         let scope = Scope::new(&relation.columns, self.functions);
         let filter = Filter::new(condition, &scope)?;
         let evaluator = Evaluator::new(&self.host, [condition]);
-        if let Some(open) = self.take_open(source).filter(|open| open.can_filter(condition)) {
+        if let Some(open) = self
+            .take_open(source)
+            .filter(|open| open.can_filter(condition))
+        {
             open.filter.get_or_init(|| (filter, evaluator));
             self.keep_open(step, Some(open));
             return Ok(relation);
@@ -324,9 +393,9 @@ impl<'a> TopologyBuilder<'a> {
         let keeps = move |row: &Row| evaluator.run(|scratch| filter.keeps(row, scratch));
         let is_replaced = earlier.is_some();
         let earlier = match earlier {
-            Some(EarlierRows::Matching(condition)) => {
-                Filter::new(condition, &scope).ok().zip(Some(Evaluator::new(&self.host, [condition])))
-            }
+            Some(EarlierRows::Matching(condition)) => Filter::new(condition, &scope)
+                .ok()
+                .zip(Some(Evaluator::new(&self.host, [condition]))),
             _ => None,
         };
         let was_sent = move |row: Option<&Row>| match &earlier {
@@ -337,12 +406,12 @@ impl<'a> TopologyBuilder<'a> {
         };
         let flow = match relation.flow {
             Flow::Stream(stream) => Flow::Stream(stream.filter(move |_, row| keeps(row))),
-            Flow::Table(table) => {
-                Flow::Table(table.filter_replacing(move |_, row| keeps(row), move |_, row| was_sent(row)))
-            }
-            Flow::Windowed(table) => {
-                Flow::Windowed(table.filter_replacing(move |_, row| keeps(row), move |_, row| was_sent(row)))
-            }
+            Flow::Table(table) => Flow::Table(
+                table.filter_replacing(move |_, row| keeps(row), move |_, row| was_sent(row)),
+            ),
+            Flow::Windowed(table) => Flow::Windowed(
+                table.filter_replacing(move |_, row| keeps(row), move |_, row| was_sent(row)),
+            ),
         };
         Ok(Relation { flow, ..relation })
     }
@@ -352,17 +421,33 @@ impl<'a> TopologyBuilder<'a> {
         let topic = self.host.topic(&sink.topic_name, true);
         let formats = &sink.formats;
         let key_format = crate::format::for_shared_topic(&formats.key_format);
-        let codec = Codec::for_topic(&key_format, &formats.key_features, relation.key.clone(), topic)?;
+        let codec = Codec::for_topic(
+            &key_format,
+            &formats.key_features,
+            relation.key.clone(),
+            topic,
+        )?;
         let keys = || KeySerde::new(codec.clone(), &relation.key, relation.window);
         let topic = self.host.topic(&sink.topic_name, false);
         let writer = Arc::new(Writer::new(sink, &relation.key, &relation.columns, topic)?);
-        let reader = if let Flow::Table(table) = &relation.flow { table.reader() } else { None };
-        let table =
-            reader.and_then(|reader| StoredTable::new(&sink.source, reader, keys(), Arc::clone(&writer)));
-        let (keys, counts) = (EdgeKeys(keys()), Arc::clone(&self.state.layout.counts.written));
-        let has_operator = sink.source.steps().into_iter().any(|step| step.operator().is_some());
-        let as_json =
-            has_operator.then(|| [&relation.key, &relation.columns].map(|it| Codec::internal(it.clone())));
+        let reader = if let Flow::Table(table) = &relation.flow {
+            table.reader()
+        } else {
+            None
+        };
+        let table = reader
+            .and_then(|reader| StoredTable::new(&sink.source, reader, keys(), Arc::clone(&writer)));
+        let (keys, counts) = (
+            EdgeKeys(keys()),
+            Arc::clone(&self.state.layout.counts.written),
+        );
+        let has_operator = sink
+            .source
+            .steps()
+            .into_iter()
+            .any(|step| step.operator().is_some());
+        let as_json = has_operator
+            .then(|| [&relation.key, &relation.columns].map(|it| Codec::internal(it.clone())));
         let written = records(relation.flow).try_map_records(move |record, context| {
             let record = match &as_json {
                 Some(codecs) => writer.encode_result(record, codecs)?,
@@ -383,7 +468,10 @@ fn records(flow: Flow) -> KStream<Key, Row> {
         Flow::Table(table) => table.to_stream(),
         Flow::Windowed(table) => {
             let in_window = |key: Option<Windowed<Key>>| {
-                key.map(|it| Key { columns: it.key.columns, window: Some(it.window) })
+                key.map(|it| Key {
+                    columns: it.key.columns,
+                    window: Some(it.window),
+                })
             };
             table.to_stream().flat_map_records(move |mut record| {
                 let key = in_window(record.key.take());
@@ -406,8 +494,11 @@ fn plan_of(statements: &str) -> TransientPlan {
     use crate::{catalogue::Catalogue, plan, text};
     let (mut catalogue, settings) = (Catalogue::default(), plan::Settings::default());
     for parsed in text::parse(statements).unwrap() {
-        let planner =
-            plan::Planner { catalogue: &catalogue, functions: Functions::built_in(), settings: &settings };
+        let planner = plan::Planner {
+            catalogue: &catalogue,
+            functions: Functions::built_in(),
+            settings: &settings,
+        };
         if let text::Statement::Query(query) = &parsed.statement {
             return planner.transient(query, plan::Reads::Changes).unwrap();
         }

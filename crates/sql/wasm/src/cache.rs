@@ -31,7 +31,9 @@ pub fn add_local(name: &str, bytes: &[u8]) -> Result<(), Error> {
 ///
 /// Without a library, the definition needs a hash or a local module.
 pub fn resolve(definition: &mut Definition, library: Option<&Library>) -> Result<(), Error> {
-    let Some(mut export) = definition.export().cloned() else { return Ok(()) };
+    let Some(mut export) = definition.export().cloned() else {
+        return Ok(());
+    };
     if let Some(library) = library {
         export.hash = Some(library.find(&export.module, export.hash.as_deref())?.hash);
     }
@@ -41,14 +43,22 @@ pub fn resolve(definition: &mut Definition, library: Option<&Library>) -> Result
     Ok(())
 }
 
-pub(crate) fn load(Export { module: name, hash, .. }: &Export) -> Result<Arc<Module>, Error> {
-    let is_wanted =
-        |it: &&(String, Arc<Module>)| hash.as_ref().map_or(it.0 == *name, |hash| it.1.hash == *hash);
+pub(crate) fn load(
+    Export {
+        module: name, hash, ..
+    }: &Export,
+) -> Result<Arc<Module>, Error> {
+    let is_wanted = |it: &&(String, Arc<Module>)| {
+        hash.as_ref()
+            .map_or(it.0 == *name, |hash| it.1.hash == *hash)
+    };
     if let Some((_, module)) = LOCAL.lock().iter().find(is_wanted) {
         return Ok(Arc::clone(module));
     }
     let no_cluster = || {
-        Error::Invalid(format!("there is no module `{name}`; give its file to `mainstem sql test --module`"))
+        Error::Invalid(format!(
+            "there is no module `{name}`; give its file to `mainstem sql test --module`"
+        ))
     };
     let hash = hash.as_ref().ok_or_else(no_cluster)?;
     if let Some(module) = COMPILED.lock().iter().find(|module| module.hash == *hash) {

@@ -54,7 +54,12 @@ impl Linker for Pools {
             definition: Arc::clone(definition),
             export: export.clone(),
             module: OnceLock::new(),
-            pool: Arc::clone(self.0.lock().entry(export.hash.clone().unwrap_or_default()).or_default()),
+            pool: Arc::clone(
+                self.0
+                    .lock()
+                    .entry(export.hash.clone().unwrap_or_default())
+                    .or_default(),
+            ),
         };
         let counters = Counters::of(&definition.name);
         Box::new(move |values, scratch| {
@@ -69,7 +74,8 @@ impl Linker for Pools {
             match scratch.count_work(usize::try_from(fuel).unwrap_or(usize::MAX)) {
                 Ok(()) => result,
                 Err(error) => {
-                    Err(function.fatal(&format!("the calls for one row use too much fuel: {error}")))
+                    Err(function
+                        .fatal(&format!("the calls for one row use too much fuel: {error}")))
                 }
             }
         })
@@ -97,8 +103,15 @@ impl Function {
         Ok(self.module.get_or_init(|| module))
     }
 
-    fn call(&self, values: &[Value], scratch: &mut Scratch, fuel: &mut u64) -> Result<Value, RowError> {
-        let module = self.module().map_err(|error| self.fatal(&error.to_string()))?;
+    fn call(
+        &self,
+        values: &[Value],
+        scratch: &mut Scratch,
+        fuel: &mut u64,
+    ) -> Result<Value, RowError> {
+        let module = self
+            .module()
+            .map_err(|error| self.fatal(&error.to_string()))?;
         let mut arguments = Arguments::default();
         for (value, parameter) in values.iter().zip(&self.definition.parameters) {
             arguments.push(value, &parameter.kind)?;
@@ -110,7 +123,12 @@ impl Function {
                 Some(instance) => instance,
                 None => Instance::start(module, scratch).map_err(|reason| self.fatal(&reason))?,
             };
-            let result = instance.call(&self.export.name, &mut arguments, &self.definition.returns, scratch);
+            let result = instance.call(
+                &self.export.name,
+                &mut arguments,
+                &self.definition.returns,
+                scratch,
+            );
             *fuel += instance.used_fuel();
             match result {
                 Ok(_) | Err(Failure::Row(_)) if instance.is_too_large() => {}

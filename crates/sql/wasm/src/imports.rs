@@ -54,22 +54,34 @@ type Body = fn(&mut HostCall<'_>) -> Result<i32, Error>;
 
 /// The module, the name, the parameters and the body of each import.
 const IMPORTS: &[(&str, &str, &[ValType], Body)] = &[
-    ("mainstem_v1", "result", &[I32; 2], |call| call.reply(|bytes| Reply::Bytes(bytes.to_vec()))),
-    ("mainstem_v1", "null", &[], |call| call.reply(|_| Reply::Null)),
+    ("mainstem_v1", "result", &[I32; 2], |call| {
+        call.reply(|bytes| Reply::Bytes(bytes.to_vec()))
+    }),
+    ("mainstem_v1", "null", &[], |call| {
+        call.reply(|_| Reply::Null)
+    }),
     ("mainstem_v1", "fail", &[I32; 2], |call| {
         call.reply(|bytes| {
-            Reply::Failure(String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_TEXT_BYTES)]).into())
+            Reply::Failure(
+                String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_TEXT_BYTES)]).into(),
+            )
         })
     }),
     // AssemblyScript imports this unless it is told otherwise.
-    ("env", "abort", &[I32; 4], |call| Err(Error::new(format!("abort in line {}", call.argument(2))))),
-    (WASI, "proc_exit", &[I32], |call| Err(Error::new(format!("proc_exit({})", call.argument(0))))),
+    ("env", "abort", &[I32; 4], |call| {
+        Err(Error::new(format!("abort in line {}", call.argument(2))))
+    }),
+    (WASI, "proc_exit", &[I32], |call| {
+        Err(Error::new(format!("proc_exit({})", call.argument(0))))
+    }),
     (WASI, "args_get", &[I32; 2], |_| Ok(SUCCESS)),
     (WASI, "args_sizes_get", &[I32; 2], no_sizes),
     (WASI, "environ_get", &[I32; 2], |_| Ok(SUCCESS)),
     (WASI, "environ_sizes_get", &[I32; 2], no_sizes),
     (WASI, "sched_yield", &[], |_| Ok(SUCCESS)),
-    (WASI, "clock_res_get", &[I32; 2], |call| call.write(call.argument(1), &1_000_000_u64.to_le_bytes())),
+    (WASI, "clock_res_get", &[I32; 2], |call| {
+        call.write(call.argument(1), &1_000_000_u64.to_le_bytes())
+    }),
     (WASI, "clock_time_get", &[I32, I64, I32], clock),
     (WASI, "random_get", &[I32; 2], random),
     (WASI, "fd_write", &[I32; 4], print),
@@ -85,13 +97,14 @@ pub(crate) fn find(import: &ImportType<'_>) -> Result<(FuncType, Body), String> 
         )
     };
     let found = import.ty().func().ok_or_else(unknown)?;
-    let (parameters, body): (_, Body) = match IMPORTS.iter().find(|it| (it.0, it.1) == (module, name)) {
-        Some((.., parameters, body)) => (*parameters, *body),
-        None if module == WASI && WITHOUT_FILES.split(' ').any(|it| it == name) => {
-            (found.params(), |_| Ok(BAD_DESCRIPTOR))
-        }
-        None => return Err(unknown()),
-    };
+    let (parameters, body): (_, Body) =
+        match IMPORTS.iter().find(|it| (it.0, it.1) == (module, name)) {
+            Some((.., parameters, body)) => (*parameters, *body),
+            None if module == WASI && WITHOUT_FILES.split(' ').any(|it| it == name) => {
+                (found.params(), |_| Ok(BAD_DESCRIPTOR))
+            }
+            None => return Err(unknown()),
+        };
     let result = (module == WASI && name != "proc_exit").then_some(I32);
     check_signature(found, parameters, result.as_slice())
         .map_err(|reason| format!("the import `{module}.{name}` {reason}"))?;
@@ -102,12 +115,20 @@ pub(crate) fn link(store: &mut Store<State>, import: &ImportType<'_>) -> Result<
     let (kind, body) = find(import)?;
     let run = move |mut caller: Caller<'_, State>, arguments: &[Val], results: &mut [Val]| {
         let fuel = caller.get_fuel()?;
-        let (memory, state) =
-            match caller.data().memory.or_else(|| caller.get_export("memory")?.into_memory()) {
-                Some(memory) => memory.data_and_store_mut(&mut caller),
-                None => (&mut [][..], caller.data_mut()),
-            };
-        let mut call = HostCall { memory, state, arguments, fuel };
+        let (memory, state) = match caller
+            .data()
+            .memory
+            .or_else(|| caller.get_export("memory")?.into_memory())
+        {
+            Some(memory) => memory.data_and_store_mut(&mut caller),
+            None => (&mut [][..], caller.data_mut()),
+        };
+        let mut call = HostCall {
+            memory,
+            state,
+            arguments,
+            fuel,
+        };
         call.charge(CALL_FUEL)?;
         results.fill(Val::I32(body(&mut call)?));
         let fuel = call.fuel;
@@ -118,7 +139,12 @@ pub(crate) fn link(store: &mut Store<State>, import: &ImportType<'_>) -> Result<
 
 impl HostCall<'_> {
     fn argument(&self, index: usize) -> u64 {
-        self.arguments.get(index).and_then(Val::i32).unwrap_or(0).cast_unsigned().into()
+        self.arguments
+            .get(index)
+            .and_then(Val::i32)
+            .unwrap_or(0)
+            .cast_unsigned()
+            .into()
     }
 
     fn charge(&mut self, fuel: u64) -> Result<(), Error> {
@@ -128,18 +154,24 @@ impl HostCall<'_> {
 
     fn bytes(&mut self, pointer: u64, length: u64) -> Result<&mut [u8], Error> {
         if pointer + length > self.memory.len() as u64 {
-            return Err(Error::new(format!("{length} bytes at {pointer} are outside its memory")));
+            return Err(Error::new(format!(
+                "{length} bytes at {pointer} are outside its memory"
+            )));
         }
         self.charge(length)?;
         Ok(&mut self.memory[pointer as usize..][..length as usize])
     }
 
     fn number(&mut self, pointer: u64, length: u64) -> Result<u64, Error> {
-        Ok(self.bytes(pointer, length)?.iter().rfold(0, |number, byte| (number << 8) | u64::from(*byte)))
+        Ok(self
+            .bytes(pointer, length)?
+            .iter()
+            .rfold(0, |number, byte| (number << 8) | u64::from(*byte)))
     }
 
     fn write(&mut self, pointer: u64, bytes: &[u8]) -> Result<i32, Error> {
-        self.bytes(pointer, bytes.len() as u64)?.copy_from_slice(bytes);
+        self.bytes(pointer, bytes.len() as u64)?
+            .copy_from_slice(bytes);
         Ok(SUCCESS)
     }
 
@@ -169,7 +201,8 @@ fn clock(call: &mut HostCall<'_>) -> Result<i32, Error> {
 
 fn random(call: &mut HostCall<'_>) -> Result<i32, Error> {
     let mut generator = Scratch::new(0, call.state.seed);
-    call.bytes(call.argument(0), call.argument(1))?.fill_with(|| generator.random() as u8);
+    call.bytes(call.argument(0), call.argument(1))?
+        .fill_with(|| generator.random() as u8);
     call.state.seed = generator.random();
     Ok(SUCCESS)
 }
@@ -199,7 +232,9 @@ fn sleep(call: &mut HostCall<'_>) -> Result<i32, Error> {
         event[..8].copy_from_slice(call.bytes(subscription, 8)?);
         event[10] = call.bytes(subscription + 8, 1)?[0];
         if event[10] == CLOCK {
-            call.state.elapsed_ns = call.number(subscription + 24, 8)?.saturating_add(call.state.elapsed_ns);
+            call.state.elapsed_ns = call
+                .number(subscription + 24, 8)?
+                .saturating_add(call.state.elapsed_ns);
         } else {
             event[8] = BAD_DESCRIPTOR as u8;
         }

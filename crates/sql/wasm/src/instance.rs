@@ -41,8 +41,11 @@ impl Instance {
     pub(crate) fn start(module: &Module, scratch: &mut Scratch) -> Result<Box<Self>, String> {
         let mut store = Store::new(module.compiled.engine(), State::default());
         store.limiter(|state| &mut state.account);
-        let imports: Vec<_> =
-            module.compiled.imports().map(|it| imports::link(&mut store, &it)).collect::<Result<_, _>>()?;
+        let imports: Vec<_> = module
+            .compiled
+            .imports()
+            .map(|it| imports::link(&mut store, &it))
+            .collect::<Result<_, _>>()?;
         let mut start = || {
             prepare(&mut store, FUEL.get().saturating_mul(START_CALLS), scratch)?;
             let exports = wasmi::Instance::new(&mut store, &module.compiled, &imports)?;
@@ -101,24 +104,46 @@ impl Instance {
 
     /// Returns what the last call has used.
     pub(crate) fn used_fuel(&self) -> u64 {
-        FUEL.get().saturating_sub(self.store.get_fuel().unwrap_or(0))
+        FUEL.get()
+            .saturating_sub(self.store.get_fuel().unwrap_or(0))
     }
 
-    fn run(&mut self, export: &str, arguments: &mut Arguments, results: &mut [Val]) -> Result<(), Error> {
+    fn run(
+        &mut self,
+        export: &str,
+        arguments: &mut Arguments,
+        results: &mut [Val],
+    ) -> Result<(), Error> {
         let missing = || Error::new("an export is missing");
         if !arguments.pointers.is_empty() {
-            let (buffer, memory) = self.buffer.zip(self.store.data().memory).ok_or_else(missing)?;
+            let (buffer, memory) = self
+                .buffer
+                .zip(self.store.data().memory)
+                .ok_or_else(missing)?;
             let mut start = [Val::I32(0)];
-            buffer.call(&mut self.store, &[Val::I32(arguments.buffer.len() as i32)], &mut start)?;
+            buffer.call(
+                &mut self.store,
+                &[Val::I32(arguments.buffer.len() as i32)],
+                &mut start,
+            )?;
             let start = start[0].i32().unwrap_or_default();
             memory
-                .write(&mut self.store, start.cast_unsigned() as usize, &arguments.buffer)
-                .map_err(|_| Error::new(format!("`{BUFFER}` has returned room outside its memory")))?;
+                .write(
+                    &mut self.store,
+                    start.cast_unsigned() as usize,
+                    &arguments.buffer,
+                )
+                .map_err(|_| {
+                    Error::new(format!("`{BUFFER}` has returned room outside its memory"))
+                })?;
             for (index, offset) in &arguments.pointers {
                 arguments.numbers[*index] = Val::I32(start.wrapping_add(*offset));
             }
         }
-        let function = self.exports.get_func(&self.store, export).ok_or_else(missing)?;
+        let function = self
+            .exports
+            .get_func(&self.store, export)
+            .ok_or_else(missing)?;
         function.call(&mut self.store, &arguments.numbers, results)
     }
 }
@@ -139,7 +164,9 @@ fn failure(error: &Error, state: &State) -> Failure {
         (.., Some(Reply::Failure(message))) => Failure::Trap(format!("trap: {message}")),
         // A runtime prints its panic before it traps.
         _ => Failure::Trap(
-            format!("trap: {error} {}", String::from_utf8_lossy(&state.output)).trim_end().to_owned(),
+            format!("trap: {error} {}", String::from_utf8_lossy(&state.output))
+                .trim_end()
+                .to_owned(),
         ),
     }
 }
@@ -154,7 +181,9 @@ fn log(export: &str, output: &[u8]) {
         ..MAX_OUTPUTS => {
             tracing::info!(export, output = ?String::from_utf8_lossy(output), "a module has printed");
         }
-        MAX_OUTPUTS => tracing::info!("modules print too often; their output is dropped for some seconds"),
+        MAX_OUTPUTS => {
+            tracing::info!("modules print too often; their output is dropped for some seconds")
+        }
         _ => {}
     }
 }

@@ -49,7 +49,10 @@ impl Version {
 
     /// Returns the keys of its records, in the order in which they are written.
     fn keys(&self) -> Vec<String> {
-        let (reference, pieces) = (self.reference(), self.bytes.min(MAX_MODULE_BYTES).div_ceil(PIECE_BYTES));
+        let (reference, pieces) = (
+            self.reference(),
+            self.bytes.min(MAX_MODULE_BYTES).div_ceil(PIECE_BYTES),
+        );
         (0..pieces)
             .map(|index| format!("piece/{reference}/{index}"))
             .chain([format!("version/{reference}")])
@@ -79,7 +82,13 @@ impl Library {
     pub fn add(&self, name: &str, bytes: &[u8], owner: Option<String>) -> Result<Version, Error> {
         let module = blocking(|| check_new(name, bytes))?;
         let (name, functions) = (name.to_owned(), module.functions());
-        let version = Version { name, hash: module.hash, bytes: bytes.len(), owner, functions };
+        let version = Version {
+            name,
+            hash: module.hash,
+            bytes: bytes.len(),
+            owner,
+            functions,
+        };
         let json = serde_json::to_vec(&version).expect("a version has only strings and numbers");
         let values = bytes.chunks(PIECE_BYTES).chain([&json[..]]).map(Some);
         self.write(version.keys().into_iter().zip(values).collect())?;
@@ -108,15 +117,26 @@ impl Library {
             return Err(Error::NotFound(reference.to_owned()));
         }
         if let Some(user) = versions.iter().find_map(user_of) {
-            return Err(Error::Invalid(format!("{user} uses the module `{reference}`; remove that first")));
+            return Err(Error::Invalid(format!(
+                "{user} uses the module `{reference}`; remove that first"
+            )));
         }
-        self.write(versions.iter().flat_map(Version::keys).rev().map(|key| (key, None)).collect())?;
+        self.write(
+            versions
+                .iter()
+                .flat_map(Version::keys)
+                .rev()
+                .map(|key| (key, None))
+                .collect(),
+        )?;
         Ok(versions)
     }
 
     pub(crate) fn find(&self, name: &str, hash: Option<&str>) -> Result<Version, Error> {
-        let found =
-            self.list()?.into_iter().rfind(|it| it.name == name && hash.is_none_or(|hash| it.hash == hash));
+        let found = self
+            .list()?
+            .into_iter()
+            .rfind(|it| it.name == name && hash.is_none_or(|hash| it.hash == hash));
         found.ok_or_else(|| {
             Error::NotFound(hash.map_or_else(|| name.to_owned(), |hash| format!("{name}@{hash}")))
         })
@@ -125,7 +145,11 @@ impl Library {
     pub(crate) fn read(&self, name: &str, hash: &str) -> Result<Module, Error> {
         let mut pieces = vec![Vec::new(); MAX_MODULE_BYTES / PIECE_BYTES];
         self.scan(&format!("piece/{name}@{hash}/"), &mut |index, value| {
-            if let Some(piece) = index.parse().ok().and_then(|index: usize| pieces.get_mut(index)) {
+            if let Some(piece) = index
+                .parse()
+                .ok()
+                .and_then(|index: usize| pieces.get_mut(index))
+            {
                 *piece = value.unwrap_or_default().to_vec();
             }
         })?;
@@ -143,7 +167,9 @@ impl Library {
         run(Box::pin(async move {
             let cluster = Cluster::connect(self.cluster.clone()).await?;
             let mut replay = match Replay::open(&cluster, [TOPIC], Default::default()).await {
-                Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => return Ok(()),
+                Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                    return Ok(());
+                }
                 opened => opened?,
             };
             let apply = |record: client::consumer::ConsumedRecord| {
@@ -163,8 +189,14 @@ impl Library {
             let producer = Producer::new(&cluster, Default::default());
             for (key, value) in records {
                 let key = Some(key.as_bytes());
-                let record =
-                    Record { topic: TOPIC, partition: Some(0), timestamp: None, key, value, headers: &[] };
+                let record = Record {
+                    topic: TOPIC,
+                    partition: Some(0),
+                    timestamp: None,
+                    key,
+                    value,
+                    headers: &[],
+                };
                 producer.send(record).await?.wait().await?;
             }
             Ok(())
@@ -190,15 +222,29 @@ async fn create_topic(cluster: &Cluster) -> Result<(), client::Error> {
     if admin.describe_topic(TOPIC).await.is_ok() {
         return Ok(());
     }
-    let configs =
-        [("cleanup.policy", "compact"), ("max.message.bytes", "1048588"), ("segment.bytes", "67108864")];
-    let brokers = admin.describe_cluster(Default::default()).await?.brokers.len();
+    let configs = [
+        ("cleanup.policy", "compact"),
+        ("max.message.bytes", "1048588"),
+        ("segment.bytes", "67108864"),
+    ];
+    let brokers = admin
+        .describe_cluster(Default::default())
+        .await?
+        .brokers
+        .len();
     let topic = NewTopic {
         name: TOPIC.to_owned(),
         partitions: Some(1),
-        replication_factor: Some(i16::try_from(brokers).unwrap_or(MAX_REPLICAS).min(MAX_REPLICAS)),
+        replication_factor: Some(
+            i16::try_from(brokers)
+                .unwrap_or(MAX_REPLICAS)
+                .min(MAX_REPLICAS),
+        ),
         assignment: Vec::new(),
-        configs: configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        configs: configs
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect(),
     };
     match admin.create_topic(&topic, CreateOptions::default()).await {
         Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(error),
@@ -207,16 +253,23 @@ async fn create_topic(cluster: &Cluster) -> Result<(), client::Error> {
 }
 
 /// Runs requests on a thread and a runtime of their own, because expressions cannot await, and their thread may be inside a runtime.
-fn run(requests: Pin<Box<dyn Future<Output = Result<(), client::Error>> + Send + '_>>) -> Result<(), Error> {
+fn run(
+    requests: Pin<Box<dyn Future<Output = Result<(), client::Error>> + Send + '_>>,
+) -> Result<(), Error> {
     let work = || {
-        let runtime =
-            Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(|error| error.to_string())?;
         let done = runtime.block_on(async { tokio::time::timeout(TIMEOUT, requests).await });
         runtime.shutdown_background();
-        done.map_err(|_| format!("no response within {TIMEOUT:?}"))?.map_err(|error| error.to_string())
+        done.map_err(|_| format!("no response within {TIMEOUT:?}"))?
+            .map_err(|error| error.to_string())
     };
     let joined = blocking(|| std::thread::scope(|scope| scope.spawn(work).join()));
-    joined.unwrap_or_else(|_| Err("its client has panicked".to_owned())).map_err(Error::Unavailable)
+    joined
+        .unwrap_or_else(|_| Err("its client has panicked".to_owned()))
+        .map_err(Error::Unavailable)
 }
 
 fn blocking<R>(call: impl FnOnce() -> R) -> R {

@@ -26,7 +26,10 @@ pub struct Limit {
 
 impl Limit {
     const fn new(setting: &'static str, default: u64) -> Self {
-        Self { setting, value: AtomicU64::new(default) }
+        Self {
+            setting,
+            value: AtomicU64::new(default),
+        }
     }
 
     /// Changes the limit, if a value is given.
@@ -97,7 +100,11 @@ impl ResourceLimiter for Account {
         desired: usize,
         _: Option<usize>,
     ) -> Result<bool, LimiterError> {
-        self.take(desired.saturating_sub(current).saturating_mul(TABLE_ELEMENT_BYTES))
+        self.take(
+            desired
+                .saturating_sub(current)
+                .saturating_mul(TABLE_ELEMENT_BYTES),
+        )
     }
 
     fn memory_grow_failed(&mut self, error: &MemoryError) -> Result<(), LimiterError> {

@@ -16,8 +16,14 @@ const MAX_FUNCTIONS: usize = 1000;
 static COUNTERS: Mutex<BTreeMap<String, Arc<Counters>>> = Mutex::new(BTreeMap::new());
 
 const FAMILIES: [(&str, &str); 3] = [
-    ("mainstem_wasm_calls_total", "Calls of a function in WebAssembly."),
-    ("mainstem_wasm_fuel_total", "Fuel that these calls have used."),
+    (
+        "mainstem_wasm_calls_total",
+        "Calls of a function in WebAssembly.",
+    ),
+    (
+        "mainstem_wasm_fuel_total",
+        "Fuel that these calls have used.",
+    ),
     ("mainstem_wasm_errors_total", "Calls that have failed."),
 ];
 
@@ -50,9 +56,16 @@ pub fn metrics() -> String {
     for (index, (name, help)) in FAMILIES.into_iter().enumerate() {
         let mut family = page.family(name, Kind::Counter, help);
         for (function, counters) in all.iter() {
-            family.sample(&[("function", function.as_str())], counters.0[index].load(Relaxed));
+            family.sample(
+                &[("function", function.as_str())],
+                counters.0[index].load(Relaxed),
+            );
         }
     }
-    page.gauge("mainstem_wasm_memory_bytes", "Memory of all instances.", USED_BYTES.load(Relaxed));
+    page.gauge(
+        "mainstem_wasm_memory_bytes",
+        "Memory of all instances.",
+        USED_BYTES.load(Relaxed),
+    );
     page.into_text()
 }

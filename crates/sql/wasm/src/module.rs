@@ -16,7 +16,11 @@ pub(crate) struct Module {
 
 pub(crate) fn hash_of(bytes: &[u8]) -> String {
     let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
-    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    digest
+        .as_ref()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 impl Module {
@@ -25,22 +29,37 @@ impl Module {
         let mut config = Config::default();
         // Lazy compilation would charge its fuel to the first row.
         config.compilation_mode(CompilationMode::Eager);
-        config.consume_fuel(true).ignore_custom_sections(true).wasm_multi_memory(false);
+        config
+            .consume_fuel(true)
+            .ignore_custom_sections(true)
+            .wasm_multi_memory(false);
         // An engine never frees code, so each module has its own.
         let compiled = wasmi::Module::new(&Engine::new(&config), bytes).map_err(|error| {
             Error::Invalid(format!(
                 "the module is invalid, or uses shared memory, SIMD or another unsupported feature: {error}"
             ))
         })?;
-        compiled.imports().try_for_each(|import| imports::find(&import).map(drop)).map_err(Error::Invalid)?;
-        Ok(Self { hash: hash_of(bytes), compiled })
+        compiled
+            .imports()
+            .try_for_each(|import| imports::find(&import).map(drop))
+            .map_err(Error::Invalid)?;
+        Ok(Self {
+            hash: hash_of(bytes),
+            compiled,
+        })
     }
 
     /// Returns the names of the functions that statements can use.
     pub(crate) fn functions(&self) -> Vec<String> {
-        let functions = self.compiled.exports().filter(|export| export.ty().func().is_some());
+        let functions = self
+            .compiled
+            .exports()
+            .filter(|export| export.ty().func().is_some());
         let names = functions.map(|export| export.name().to_owned());
-        names.filter(|name| name != BUFFER && !name.starts_with('_') && name.len() <= 200).take(200).collect()
+        names
+            .filter(|name| name != BUFFER && !name.starts_with('_') && name.len() <= 200)
+            .take(200)
+            .collect()
     }
 
     /// Checks that an export takes and returns what a definition says.
@@ -59,14 +78,24 @@ impl Module {
             self.check_function(BUFFER, &[ValType::I32], &[ValType::I32])?;
         }
         if (has_buffer || result.is_none())
-            && !matches!(self.compiled.get_export("memory"), Some(ExternType::Memory(_)))
+            && !matches!(
+                self.compiled.get_export("memory"),
+                Some(ExternType::Memory(_))
+            )
         {
-            return Err(Error::Invalid("the module must export its memory as `memory`".to_owned()));
+            return Err(Error::Invalid(
+                "the module must export its memory as `memory`".to_owned(),
+            ));
         }
         Ok(())
     }
 
-    fn check_function(&self, name: &str, parameters: &[ValType], results: &[ValType]) -> Result<(), Error> {
+    fn check_function(
+        &self,
+        name: &str,
+        parameters: &[ValType],
+        results: &[ValType],
+    ) -> Result<(), Error> {
         let Some(ExternType::Func(found)) = self.compiled.get_export(name) else {
             let known = self.functions().join(", ");
             return Err(Error::Invalid(format!(

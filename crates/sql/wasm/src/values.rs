@@ -26,8 +26,10 @@ pub(crate) fn check_signature(
         return Ok(());
     }
     let (takes, returns) = (found.params(), found.results());
-    Err(format!("has the type {takes:?} -> {returns:?}, and must have {parameters:?} -> {results:?}")
-        .to_lowercase())
+    Err(format!(
+        "has the type {takes:?} -> {returns:?}, and must have {parameters:?} -> {results:?}"
+    )
+    .to_lowercase())
 }
 
 /// The arguments of a call.
@@ -53,14 +55,19 @@ impl Arguments {
 
     fn push_bytes(&mut self, value: &Value, kind: &SqlType) -> Result<(), RowError> {
         let start = self.buffer.len() as i32;
-        if let Some(bytes) = value.as_str().map(str::as_bytes).or_else(|| value.as_bytes()) {
+        if let Some(bytes) = value
+            .as_str()
+            .map(str::as_bytes)
+            .or_else(|| value.as_bytes())
+        {
             self.buffer.extend_from_slice(bytes);
         } else {
             let mut text = String::new();
             json::write(&mut text, value, kind, Dates::Numbers)?;
             self.buffer.extend_from_slice(text.as_bytes());
         }
-        let end = i32::try_from(self.buffer.len()).map_err(|_| "the arguments are larger than 2 GiB")?;
+        let end =
+            i32::try_from(self.buffer.len()).map_err(|_| "the arguments are larger than 2 GiB")?;
         self.pointers.push((self.numbers.len(), start));
         self.numbers.extend([Val::I32(0), Val::I32(end - start)]);
         Ok(())
@@ -93,11 +100,16 @@ fn untyped(json: &Json<'_>) -> Result<Value, RowError> {
         Json::String(text) => Value::from(&**text),
         Json::Number(digits) => match digits.parse() {
             Ok(whole) => Value::Int64(whole),
-            Err(_) => digits.parse::<Decimal>().map_err(|_| "a number is out of range")?.into(),
+            Err(_) => digits
+                .parse::<Decimal>()
+                .map_err(|_| "a number is out of range")?
+                .into(),
         },
         Json::Array(items) => Value::Array(items.iter().map(untyped).collect::<Result<_, _>>()?),
         Json::Object(members) => {
-            let entries = members.iter().map(|(name, value)| Ok((Value::from(&**name), untyped(value)?)));
+            let entries = members
+                .iter()
+                .map(|(name, value)| Ok((Value::from(&**name), untyped(value)?)));
             Value::unique_map(entries.collect::<Result<_, RowError>>()?)
         }
     })

@@ -63,8 +63,11 @@ impl TestDriver {
 
     /// A driver whose errors go to a policy.
     pub fn with_errors(topology: &Topology, errors: ErrorPolicy) -> Result<Self, Error> {
-        let options =
-            TaskOptions { errors, emit_interval: Duration::ZERO, ..TaskOptions::new(APPLICATION_ID) };
+        let options = TaskOptions {
+            errors,
+            emit_interval: Duration::ZERO,
+            ..TaskOptions::new(APPLICATION_ID)
+        };
         Self::with_options(topology, options)
     }
 
@@ -90,7 +93,12 @@ impl TestDriver {
         keys: impl Serde<K>,
         values: impl Serde<V>,
     ) -> TestInput<'_, K, V> {
-        TestInput { topic: topic.into(), keys: Arc::new(keys), values: Arc::new(values), driver: self }
+        TestInput {
+            topic: topic.into(),
+            keys: Arc::new(keys),
+            values: Arc::new(values),
+            driver: self,
+        }
     }
 
     /// A topic to read results from.
@@ -102,7 +110,12 @@ impl TestDriver {
     ) -> TestOutput<K, V> {
         let records = self.take(topic);
         let (keys, values) = (Arc::new(keys), Arc::new(values));
-        TestOutput { topic: topic.into(), keys, values, records }
+        TestOutput {
+            topic: topic.into(),
+            keys,
+            values,
+            records,
+        }
     }
 
     /// Sends a record as bytes, and runs the topology until nothing waits.
@@ -111,21 +124,35 @@ impl TestDriver {
         let read = self.enqueue(&topic, record)?;
         self.settle()?;
         let updated = self.update_globals(&topic, record)?;
-        if read || updated > 0 { Ok(()) } else { Err(Error::UnknownTopic(topic)) }
+        if read || updated > 0 {
+            Ok(())
+        } else {
+            Err(Error::UnknownTopic(topic))
+        }
     }
 
     fn update_globals(&mut self, topic: &Arc<str>, record: &InputRecord) -> Result<usize, Error> {
         let (at, mut dead_letters) = (TopicPartition::new(Arc::clone(topic), 0), Vec::new());
-        let updated = self.globals.update_from(&at, record, self.wall_time, &mut dead_letters)?;
+        let updated = self
+            .globals
+            .update_from(&at, record, self.wall_time, &mut dead_letters)?;
         for letter in dead_letters {
-            self.outputs.entry(Arc::clone(&letter.topic)).or_default().push_back(letter);
+            self.outputs
+                .entry(Arc::clone(&letter.topic))
+                .or_default()
+                .push_back(letter);
         }
         self.count_drops();
         Ok(updated)
     }
 
     fn count_drops(&mut self) {
-        for (reason, count) in self.globals.take_drops().into_iter().chain(self.task.take_drops()) {
+        for (reason, count) in self
+            .globals
+            .take_drops()
+            .into_iter()
+            .chain(self.task.take_drops())
+        {
             *self.drops.entry(reason).or_default() += count;
         }
     }
@@ -133,13 +160,20 @@ impl TestDriver {
     fn enqueue(&mut self, topic: &Arc<str>, record: &InputRecord) -> Result<bool, Error> {
         let at = TopicPartition::new(Arc::clone(topic), 0);
         if !self.task.reads(&at) && self.topology.has_patterns() {
-            self.task.add_inputs(&self.topology.matching(&self.application_id, std::slice::from_ref(topic))?);
+            self.task.add_inputs(
+                &self
+                    .topology
+                    .matching(&self.application_id, std::slice::from_ref(topic))?,
+            );
         }
         if !self.task.reads(&at) {
             return Ok(false);
         }
         let offset = self.offsets.entry(Arc::clone(topic)).or_default();
-        let record = InputRecord { offset: *offset, ..record.clone() };
+        let record = InputRecord {
+            offset: *offset,
+            ..record.clone()
+        };
         *offset += 1;
         self.task.offer(&at, vec![record])?;
         Ok(true)
@@ -167,8 +201,21 @@ impl TestDriver {
         self.count_drops();
         self.task.committed(commit, &BTreeMap::new())?;
         for record in records {
-            let OutputRecord { topic, timestamp, key, value, headers, .. } = record.clone();
-            let again = InputRecord { offset: 0, timestamp, key, value, headers };
+            let OutputRecord {
+                topic,
+                timestamp,
+                key,
+                value,
+                headers,
+                ..
+            } = record.clone();
+            let again = InputRecord {
+                offset: 0,
+                timestamp,
+                key,
+                value,
+                headers,
+            };
             self.enqueue(&topic, &again)?;
             self.update_globals(&topic, &again)?;
             self.outputs.entry(topic).or_default().push_back(record);
@@ -205,13 +252,26 @@ impl TestDriver {
         key: &K,
     ) -> Result<Option<V>, Error> {
         let stores = &self.task.engine().stores;
-        let format = Format { name: store.into(), keys: Arc::new(keys), values: Arc::new(values) };
-        let store = KeyValues { id: stores.find(store)?, format };
+        let format = Format {
+            name: store.into(),
+            keys: Arc::new(keys),
+            values: Arc::new(values),
+        };
+        let store = KeyValues {
+            id: stores.find(store)?,
+            format,
+        };
         if stores.kind(store.id) == StoreKind::Plain {
             let bytes = stores.get(store.id, &store.format.key(key).map_err(to_error)?)?;
-            return bytes.map(|bytes| store.format.read_value(&bytes)).transpose().map_err(to_error);
+            return bytes
+                .map(|bytes| store.format.read_value(&bytes))
+                .transpose()
+                .map_err(to_error);
         }
-        Ok(store.get(stores, key).map_err(to_error)?.map(|found| found.value))
+        Ok(store
+            .get(stores, key)
+            .map_err(to_error)?
+            .map(|found| found.value))
     }
 
     /// How many records were dropped, for any reason.
@@ -245,7 +305,12 @@ impl<K, V> std::fmt::Debug for TestInput<'_, K, V> {
 
 impl<K: Datum, V: Datum> TestInput<'_, K, V> {
     /// Sends a key and a value.
-    pub fn send(&mut self, key: impl Into<K>, value: impl Into<V>, timestamp: i64) -> Result<(), Error> {
+    pub fn send(
+        &mut self,
+        key: impl Into<K>,
+        value: impl Into<V>,
+        timestamp: i64,
+    ) -> Result<(), Error> {
         self.send_record(Record::new(Some(key.into()), Some(value.into()), timestamp))
     }
 
@@ -257,14 +322,30 @@ impl<K: Datum, V: Datum> TestInput<'_, K, V> {
     /// Sends a record with anything in it.
     pub fn send_record(&mut self, record: StreamRecord<K, V>) -> Result<(), Error> {
         let write = || -> Result<(Option<Bytes>, Option<Bytes>), Failure> {
-            let key = record.key.as_ref().map(|key| encode(&self.keys, &self.topic, key)).transpose()?;
-            let value =
-                record.value.as_ref().map(|value| encode(&self.values, &self.topic, value)).transpose()?;
+            let key = record
+                .key
+                .as_ref()
+                .map(|key| encode(&self.keys, &self.topic, key))
+                .transpose()?;
+            let value = record
+                .value
+                .as_ref()
+                .map(|value| encode(&self.values, &self.topic, value))
+                .transpose()?;
             Ok((key, value))
         };
         let (key, value) = write().map_err(to_error)?;
         let (timestamp, headers) = (record.timestamp, record.headers);
-        self.driver.send(&self.topic, &InputRecord { offset: 0, timestamp, key, value, headers })
+        self.driver.send(
+            &self.topic,
+            &InputRecord {
+                offset: 0,
+                timestamp,
+                key,
+                value,
+                headers,
+            },
+        )
     }
 }
 
@@ -278,7 +359,10 @@ pub struct TestOutput<K, V> {
 
 impl<K, V> std::fmt::Debug for TestOutput<K, V> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TestOutput").field("topic", &self.topic).field("records", &self.records).finish()
+        f.debug_struct("TestOutput")
+            .field("topic", &self.topic)
+            .field("records", &self.records)
+            .finish()
     }
 }
 
@@ -286,20 +370,43 @@ impl<K: Datum, V: Datum> TestOutput<K, V> {
     /// The records in their order.
     pub fn records(self) -> Result<Vec<StreamRecord<K, V>>, Error> {
         let read = |record: OutputRecord| -> Result<StreamRecord<K, V>, Failure> {
-            let key = record.key.map(|key| decode(&self.keys, &self.topic, &key)).transpose()?;
-            let value = record.value.map(|value| decode(&self.values, &self.topic, &value)).transpose()?;
-            Ok(Record { key, value, timestamp: record.timestamp, headers: record.headers })
+            let key = record
+                .key
+                .map(|key| decode(&self.keys, &self.topic, &key))
+                .transpose()?;
+            let value = record
+                .value
+                .map(|value| decode(&self.values, &self.topic, &value))
+                .transpose()?;
+            Ok(Record {
+                key,
+                value,
+                timestamp: record.timestamp,
+                headers: record.headers,
+            })
         };
-        self.records.into_iter().map(read).collect::<Result<_, _>>().map_err(to_error)
+        self.records
+            .into_iter()
+            .map(read)
+            .collect::<Result<_, _>>()
+            .map_err(to_error)
     }
 
     /// The values in their order, without nulls.
     pub fn values(self) -> Result<Vec<V>, Error> {
-        Ok(self.records()?.into_iter().filter_map(|record| record.value).collect())
+        Ok(self
+            .records()?
+            .into_iter()
+            .filter_map(|record| record.value)
+            .collect())
     }
 
     /// Keys and values in their order, without records that have a null.
     pub fn pairs(self) -> Result<Vec<(K, V)>, Error> {
-        Ok(self.records()?.into_iter().filter_map(|record| record.key.zip(record.value)).collect())
+        Ok(self
+            .records()?
+            .into_iter()
+            .filter_map(|record| record.key.zip(record.value))
+            .collect())
     }
 }

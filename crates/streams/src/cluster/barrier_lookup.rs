@@ -28,11 +28,19 @@ const WARNING_AFTER: Duration = Duration::from_secs(60);
 
 /// Takes a barrier of a component each time one is requested.
 pub(crate) async fn take_on_request(shared: Arc<Shared>, component: i32) -> Result<(), Error> {
-    let sources = shared.dataflow.lookups.get(&component).filter(|_| shared.tuning.has_watermarks());
+    let sources = shared
+        .dataflow
+        .lookups
+        .get(&component)
+        .filter(|_| shared.tuning.has_watermarks());
     let sources = sources.cloned().unwrap_or_default();
-    let mut others =
-        WatermarkTracker::with(&shared.admin, &shared.config.application_id, &shared.tuning, sources)
-            .for_barriers();
+    let mut others = WatermarkTracker::with(
+        &shared.admin,
+        &shared.config.application_id,
+        &shared.tuning,
+        sources,
+    )
+    .for_barriers();
     loop {
         shared.barriers.wait_for_request(component).await;
         match take(&shared, component, &mut others).await {
@@ -66,7 +74,11 @@ async fn take(
     let Some(reader) = shared.dataflow.readers.get(&component) else {
         let mut after = before.clone();
         after.extend(written);
-        return Ok(Barrier { began, before, after });
+        return Ok(Barrier {
+            began,
+            before,
+            after,
+        });
     };
     let mut upstream = inputs_of(&layout, reader.upstream.iter().copied());
     let on_the_way = reader.upstream.iter().filter_map(|part| layout.part(*part));
@@ -74,7 +86,11 @@ async fn take(
         wait_until_committed(shared, component, ends(shared, &upstream).await?).await?;
         upstream.retain(|at| shared.repartitions.contains(&at.topic));
     }
-    Ok(Barrier { began, before, after: ends(shared, &own).await? })
+    Ok(Barrier {
+        began,
+        before,
+        after: ends(shared, &own).await?,
+    })
 }
 
 /// Waits until the other applications upstream have processed all that their sources have now. Returns where their results end.
@@ -85,15 +101,24 @@ async fn wait_for_others(
 ) -> Result<Offsets, client::Error> {
     // In a loop of applications, this one would wait for itself.
     let flows = shared.tuning.writers.upstream_of(&others.inputs).flows;
-    if flows.is_empty() || flows.iter().any(|flow| *flow.group == *shared.config.application_id) {
+    if flows.is_empty()
+        || flows
+            .iter()
+            .any(|flow| *flow.group == *shared.config.application_id)
+    {
         return Ok(Offsets::new());
     }
     let (began, mut pause) = (Instant::now(), MIN_PAUSE);
     loop {
         if !shared.lifecycle.is_paused() {
-            let watermark =
-                others.look_up(true).await?.filter(|watermark| watermark.idle_since >= Some(began));
-            shared.barriers.set_held_by(component, watermark.is_none().then(|| others.planner.held_by()));
+            let watermark = others
+                .look_up(true)
+                .await?
+                .filter(|watermark| watermark.idle_since >= Some(began));
+            shared.barriers.set_held_by(
+                component,
+                watermark.is_none().then(|| others.planner.held_by()),
+            );
             if let Some(watermark) = watermark {
                 return Ok(watermark.ends);
             }
@@ -104,8 +129,12 @@ async fn wait_for_others(
 }
 
 fn inputs_of(layout: &Layout, subtopologies: impl IntoIterator<Item = i32>) -> Vec<TopicPartition> {
-    let tasks = subtopologies.into_iter().flat_map(|part| layout.tasks_of(part));
-    tasks.flat_map(|(_, inputs)| inputs.iter().cloned()).collect()
+    let tasks = subtopologies
+        .into_iter()
+        .flat_map(|part| layout.tasks_of(part));
+    tasks
+        .flat_map(|(_, inputs)| inputs.iter().cloned())
+        .collect()
 }
 
 async fn ends(shared: &Shared, partitions: &[TopicPartition]) -> Result<Offsets, client::Error> {
@@ -117,8 +146,15 @@ async fn ends(shared: &Shared, partitions: &[TopicPartition]) -> Result<Offsets,
         false => shared.main.config.isolation,
     };
     let mut ends = Offsets::new();
-    for isolation in [IsolationLevel::ReadCommitted, IsolationLevel::ReadUncommitted] {
-        let alike: Vec<_> = partitions.iter().filter(|at| isolation_of(at) == isolation).cloned().collect();
+    for isolation in [
+        IsolationLevel::ReadCommitted,
+        IsolationLevel::ReadUncommitted,
+    ] {
+        let alike: Vec<_> = partitions
+            .iter()
+            .filter(|at| isolation_of(at) == isolation)
+            .cloned()
+            .collect();
         if !alike.is_empty() {
             ends.extend(logs::offsets(shared, &alike, OffsetSpec::Latest, isolation).await?);
         }
@@ -127,19 +163,34 @@ async fn ends(shared: &Shared, partitions: &[TopicPartition]) -> Result<Offsets,
 }
 
 /// Waits until the group has committed these offsets, or has made no progress for `task.timeout.ms`.
-async fn wait_until_committed(shared: &Shared, reader: i32, mut left: Offsets) -> Result<(), client::Error> {
+async fn wait_until_committed(
+    shared: &Shared,
+    reader: i32,
+    mut left: Offsets,
+) -> Result<(), client::Error> {
     let group = &shared.config.application_id;
     let (mut pause, mut least, mut progress_at, mut has_warned) =
         (MIN_PAUSE, i64::MAX, Instant::now(), false);
     left.retain(|_, end| *end > 0);
     while !left.is_empty() {
-        let requested = OffsetsOf { group: group.clone(), partitions: Some(left.keys().cloned().collect()) };
-        let committed = shared.admin.list_group_offsets(&[requested], false).await.only()?.committed;
-        let lag =
-            |at: &TopicPartition, end: i64| end - committed.get(at).map_or(0, |committed| committed.offset);
+        let requested = OffsetsOf {
+            group: group.clone(),
+            partitions: Some(left.keys().cloned().collect()),
+        };
+        let committed = shared
+            .admin
+            .list_group_offsets(&[requested], false)
+            .await
+            .only()?
+            .committed;
+        let lag = |at: &TopicPartition, end: i64| {
+            end - committed.get(at).map_or(0, |committed| committed.offset)
+        };
         let layout = shared.layout();
         left.retain(|at, end| lag(at, *end) > 0 && layout.inputs.contains(&at.topic));
-        let Some(behind) = left.keys().next() else { break };
+        let Some(behind) = left.keys().next() else {
+            break;
+        };
         let total = left.iter().map(|(at, end)| lag(at, *end)).sum();
         if total < least || shared.lifecycle.is_paused() {
             (least, progress_at) = (total, Instant::now());
@@ -148,7 +199,8 @@ async fn wait_until_committed(shared: &Shared, reader: i32, mut left: Offsets) -
                 "{group}: sub-topology {reader} goes on without {behind}, whose records may be late now"
             );
             break;
-        } else if progress_at.elapsed() > WARNING_AFTER && !std::mem::replace(&mut has_warned, true) {
+        } else if progress_at.elapsed() > WARNING_AFTER && !std::mem::replace(&mut has_warned, true)
+        {
             tracing::warn!(
                 "{group}: sub-topology {reader} waits for the task that reads {behind}, which does not commit"
             );

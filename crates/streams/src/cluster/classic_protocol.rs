@@ -57,8 +57,14 @@ impl ClassicProtocol {
 
     /// Notes the lags of the standbys, and whose backlog is being read. Returns whether the leader has yet to learn of
     /// something that lets tasks move.
-    pub(crate) fn advance(&mut self, lags: &BTreeMap<TaskId, i64>, reads_backlog: BTreeSet<i32>) -> bool {
-        let acceptable = lags.iter().filter(|(_, lag)| **lag <= self.shared.tuning.acceptable_lag);
+    pub(crate) fn advance(
+        &mut self,
+        lags: &BTreeMap<TaskId, i64>,
+        reads_backlog: BTreeSet<i32>,
+    ) -> bool {
+        let acceptable = lags
+            .iter()
+            .filter(|(_, lag)| **lag <= self.shared.tuning.acceptable_lag);
         let caught_up: BTreeSet<TaskId> = acceptable.map(|(task, _)| *task).collect_set();
         self.has_advanced |=
             !caught_up.is_subset(&self.caught_up) || !self.reads_backlog.is_subset(&reads_backlog);
@@ -70,9 +76,16 @@ impl ClassicProtocol {
 /// The sum of the changelog offsets of each task whose state is here.
 pub(crate) fn offset_sums(shared: &Shared) -> BTreeMap<TaskId, i64> {
     // If the state cannot be read, the task may move to another instance.
-    let sum =
-        |task: &TaskId| restore::offset_sum(&shared.topology, *task, &shared.config.state).ok().flatten();
-    shared.tasks().keys().filter_map(|task| Some((*task, sum(task)?))).collect_map()
+    let sum = |task: &TaskId| {
+        restore::offset_sum(&shared.topology, *task, &shared.config.state)
+            .ok()
+            .flatten()
+    };
+    shared
+        .tasks()
+        .keys()
+        .filter_map(|task| Some((*task, sum(task)?)))
+        .collect_map()
 }
 
 impl Protocol for ClassicProtocol {
@@ -84,11 +97,18 @@ impl Protocol for ClassicProtocol {
         (self.rebalance, self.has_advanced) = (self.rebalance.wrapping_add(1), false);
         let mut state = offset_sums(&self.shared);
         let mut ends = BTreeMap::new();
-        for task in self.running.iter().filter(|task| restore::is_stateful(&self.shared.topology, **task)) {
+        for task in self
+            .running
+            .iter()
+            .filter(|task| restore::is_stateful(&self.shared.topology, **task))
+        {
             ends.extend(state.insert(*task, RUNNING).map(|end| (*task, end)));
         }
-        let report =
-            Report { ends, caught_up: self.caught_up.clone(), reads_backlog: self.reads_backlog.clone() };
+        let report = Report {
+            ends,
+            caught_up: self.caught_up.clone(),
+            reads_backlog: self.reads_backlog.clone(),
+        };
         let info = MemberInfo {
             process: self.shared.process,
             host: self.shared.config.host.clone(),
@@ -97,8 +117,12 @@ impl Protocol for ClassicProtocol {
             error: 0,
             report: Some(report),
         };
-        let joins =
-            assign::join(self.shared.layout().inputs.clone(), self.owned.clone(), self.generation, &info);
+        let joins = assign::join(
+            self.shared.layout().inputs.clone(),
+            self.owned.clone(),
+            self.generation,
+            &info,
+        );
         vec![(assign::PROTOCOL.to_owned(), joins)]
     }
 
@@ -108,7 +132,12 @@ impl Protocol for ClassicProtocol {
             standbys: tuning.standbys,
             max_warmups: tuning.max_warmups,
             acceptable_lag: tuning.acceptable_lag,
-            logged: layout.parts.iter().filter(|part| !part.changelogs.is_empty()).map(id_of).collect_set(),
+            logged: layout
+                .parts
+                .iter()
+                .filter(|part| !part.changelogs.is_empty())
+                .map(id_of)
+                .collect_set(),
             ordered: self
                 .shared
                 .dataflow

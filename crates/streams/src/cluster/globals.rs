@@ -69,7 +69,10 @@ impl GlobalReader {
     /// Reads what the tables lack of their topics.
     pub(crate) async fn fill(shared: &Arc<Shared>) -> Result<Self, Error> {
         let (logs, now) = Box::pin(look_up(Arc::clone(shared), Duration::ZERO)).await?;
-        let config = consumer::Config { on_out_of_range: OnOutOfRange::Fail, ..shared.global.config.clone() };
+        let config = consumer::Config {
+            on_out_of_range: OnOutOfRange::Fail,
+            ..shared.global.config.clone()
+        };
         let mut reader = Self {
             shared: Arc::clone(shared),
             tables: GlobalTables::open(&shared.topology, &shared.config.state)?
@@ -88,7 +91,8 @@ impl GlobalReader {
         reader.add_partitions(&logs, &resumed, now).await?;
         // Later ends are only lower if a log was truncated.
         let lacks = |(at, progress): (&TopicPartition, &Progress)| {
-            logs.get(at).is_some_and(|log| progress.checkpoint.offset < log.end.min(progress.log.end))
+            logs.get(at)
+                .is_some_and(|log| progress.checkpoint.offset < log.end.min(progress.log.end))
         };
         while reader.partitions.iter().any(lacks) {
             reader.advance(FILL_POLL_TIMEOUT).await?;
@@ -125,10 +129,14 @@ impl GlobalReader {
 
     /// Whether an error is an outage that has not lasted too long. Meanwhile tasks join with what the tables have.
     fn may_pass(&mut self, error: &Error) -> bool {
-        let is_outage =
-            error.is_outage() || matches!(error, Error::Client(error) if failures::is_outage(error));
+        let is_outage = error.is_outage()
+            || matches!(error, Error::Client(error) if failures::is_outage(error));
         is_outage
-            && self.failing_since.get_or_insert_with(Instant::now).elapsed() < self.shared.config.patience
+            && self
+                .failing_since
+                .get_or_insert_with(Instant::now)
+                .elapsed()
+                < self.shared.config.patience
     }
 
     /// Takes a batch or the result of a lookup.
@@ -158,7 +166,10 @@ impl GlobalReader {
         let (at, now) = (batch.at.clone(), now_ms());
         let applied = batch.records().try_for_each(|record| {
             let record = logs::input(batch, record?);
-            if let Err(error) = self.tables.update_from(&at, &record, now, &mut self.dead_letters) {
+            if let Err(error) = self
+                .tables
+                .update_from(&at, &record, now, &mut self.dead_letters)
+            {
                 // After an outage the record is read again.
                 self.consumer.seek(&at, record.offset)?;
                 return Err(error);
@@ -171,10 +182,17 @@ impl GlobalReader {
 
     /// Each instance sends its own, outside of any transaction.
     async fn send_dead_letters(&mut self) -> Result<(), client::Error> {
-        let producer = Producer::new(&self.shared.producer.cluster, self.shared.producer.config.clone());
+        let producer = Producer::new(
+            &self.shared.producer.cluster,
+            self.shared.producer.config.clone(),
+        );
         let mut deliveries = Vec::new();
         for letter in &self.dead_letters {
-            deliveries.push(producer.send(outputs::to_send(letter, &outputs::headers(letter), None)).await?);
+            deliveries.push(
+                producer
+                    .send(outputs::to_send(letter, &outputs::headers(letter), None))
+                    .await?,
+            );
         }
         producer.flush().await?;
         for delivery in deliveries {
@@ -189,7 +207,10 @@ impl GlobalReader {
         for (at, progress) in &mut self.partitions {
             let Some(log) = logs.get(at) else { continue };
             if log.topic_id != progress.log.topic_id {
-                return Err(needs_restart(&format!("`{}` was deleted and created again", at.topic)));
+                return Err(needs_restart(&format!(
+                    "`{}` was deleted and created again",
+                    at.topic
+                )));
             }
             if progress.checkpoint.offset >= progress.log.end || log.end < progress.log.end {
                 (progress.log, progress.looked_up) = (*log, time);
@@ -206,9 +227,14 @@ impl GlobalReader {
         time: i64,
     ) -> Result<(), Error> {
         let (mut added, mut starts, mut rows) = (Vec::new(), Vec::new(), Vec::new());
-        for (at, log) in logs.iter().filter(|(at, _)| !self.partitions.contains_key(at)) {
-            let checkpoint =
-                resumed.get(at).copied().unwrap_or(Checkpoint { offset: log.first, written: time });
+        for (at, log) in logs
+            .iter()
+            .filter(|(at, _)| !self.partitions.contains_key(at))
+        {
+            let checkpoint = resumed.get(at).copied().unwrap_or(Checkpoint {
+                offset: log.first,
+                written: time,
+            });
             for store in stores(&self.shared, &at.topic) {
                 rows.extend([
                     checkpoint.row(store, at.partition),
@@ -216,7 +242,15 @@ impl GlobalReader {
                 ]);
             }
             starts.push((at.clone(), Start::Offset(checkpoint.offset)));
-            added.push((at.clone(), Progress { log: *log, looked_up: time, checkpoint, is_saved: true }));
+            added.push((
+                at.clone(),
+                Progress {
+                    log: *log,
+                    looked_up: time,
+                    checkpoint,
+                    is_saved: true,
+                },
+            ));
         }
         if !added.is_empty() {
             self.shared.config.state.write_rows(rows)?;
@@ -229,13 +263,23 @@ impl GlobalReader {
     fn note_positions(&mut self) {
         let (mut has_advanced, mut is_up_to_date) = (false, true);
         for (at, progress) in &mut self.partitions {
-            let Some(position) = self.consumer.position(at) else { continue };
+            let Some(position) = self.consumer.position(at) else {
+                continue;
+            };
             let is_complete = position.offset >= progress.log.end;
-            let written = if is_complete { progress.looked_up } else { progress.checkpoint.written };
-            let checkpoint = Checkpoint { offset: position.offset, written };
+            let written = if is_complete {
+                progress.looked_up
+            } else {
+                progress.checkpoint.written
+            };
+            let checkpoint = Checkpoint {
+                offset: position.offset,
+                written,
+            };
             has_advanced |= position.offset > progress.checkpoint.offset;
             is_up_to_date &= is_complete;
-            progress.is_saved &= std::mem::replace(&mut progress.checkpoint, checkpoint) == checkpoint;
+            progress.is_saved &=
+                std::mem::replace(&mut progress.checkpoint, checkpoint) == checkpoint;
         }
         if has_advanced || is_up_to_date {
             self.failing_since = None;
@@ -250,24 +294,51 @@ impl GlobalReader {
         self.note_positions();
         self.saved = Instant::now();
         let mut rows = Vec::new();
-        for (at, progress) in self.partitions.iter_mut().filter(|(_, progress)| !progress.is_saved) {
+        for (at, progress) in self
+            .partitions
+            .iter_mut()
+            .filter(|(_, progress)| !progress.is_saved)
+        {
             rows.extend(
-                stores(&self.shared, &at.topic).map(|store| progress.checkpoint.row(store, at.partition)),
+                stores(&self.shared, &at.topic)
+                    .map(|store| progress.checkpoint.row(store, at.partition)),
             );
             progress.is_saved = true;
         }
-        if rows.is_empty() { Ok(()) } else { self.shared.config.state.write_rows(rows) }
+        if rows.is_empty() {
+            Ok(())
+        } else {
+            self.shared.config.state.write_rows(rows)
+        }
     }
 
     /// If the error says that a log has lost the position, makes the next start rebuild the tables.
     fn give_up_position(&self, error: client::Error) -> Error {
-        let Some(at) = self.partitions.keys().find(|at| failures::has_lost_position(&error, at)) else {
+        let Some(at) = self
+            .partitions
+            .keys()
+            .find(|at| failures::has_lost_position(&error, at))
+        else {
             return explain(error);
         };
-        let row = |name| (MetaRow::Changelog { name, partition: at.partition }.key(), None);
-        let forgotten =
-            self.shared.config.state.write_rows(stores(&self.shared, &at.topic).map(row).collect());
-        forgotten.err().unwrap_or_else(|| needs_restart(&error.to_string()))
+        let row = |name| {
+            (
+                MetaRow::Changelog {
+                    name,
+                    partition: at.partition,
+                }
+                .key(),
+                None,
+            )
+        };
+        let forgotten = self
+            .shared
+            .config
+            .state
+            .write_rows(stores(&self.shared, &at.topic).map(row).collect());
+        forgotten
+            .err()
+            .unwrap_or_else(|| needs_restart(&error.to_string()))
     }
 }
 
@@ -279,32 +350,54 @@ fn needs_restart(problem: &str) -> Error {
 
 fn explain(error: client::Error) -> Error {
     match error {
-        client::Error::UnknownTopic(topic) => {
-            Error::Topics(vec![format!("the topic `{topic}` of a global table was deleted")])
-        }
+        client::Error::UnknownTopic(topic) => Error::Topics(vec![format!(
+            "the topic `{topic}` of a global table was deleted"
+        )]),
         error => error.into(),
     }
 }
 
 fn topics(shared: &Shared) -> BTreeSet<Arc<str>> {
-    shared.topology.0.globals.iter().map(|table| Arc::clone(&table.topic)).collect_set()
+    shared
+        .topology
+        .0
+        .globals
+        .iter()
+        .map(|table| Arc::clone(&table.topic))
+        .collect_set()
 }
 
 /// The names of the tables that are made from a topic.
 fn stores<'a>(shared: &'a Shared, topic: &'a str) -> impl Iterator<Item = &'a str> {
-    shared.topology.0.globals.iter().filter(move |table| *table.topic == *topic).map(|table| &*table.store)
+    shared
+        .topology
+        .0
+        .globals
+        .iter()
+        .filter(move |table| *table.topic == *topic)
+        .map(|table| &*table.store)
 }
 
 async fn look_up(shared: Arc<Shared>, delay: Duration) -> Result<Logs, client::Error> {
     sleep(delay).await;
     let (now, mut partitions) = (now_ms(), Vec::new());
     for name in topics(&shared) {
-        let topic = shared.global.cluster.fresh_topic(&name, OnUnknownTopic::Fail).await?;
+        let topic = shared
+            .global
+            .cluster
+            .fresh_topic(&name, OnUnknownTopic::Fail)
+            .await?;
         partitions.extend(
-            topic.partitions.iter().map(|partition| TopicPartition::new(Arc::clone(&name), partition.index)),
+            topic
+                .partitions
+                .iter()
+                .map(|partition| TopicPartition::new(Arc::clone(&name), partition.index)),
         );
     }
-    Ok((logs::describe(&shared, &partitions, shared.global.config.isolation).await?, now))
+    Ok((
+        logs::describe(&shared, &partitions, shared.global.config.isolation).await?,
+        now,
+    ))
 }
 
 /// Returns the checkpoints from which the tables of a topic go on. If one of them cannot, all are cleared: a table does not
@@ -323,24 +416,36 @@ fn resume_or_clear(
             match restore::judge(state, (store, at.partition), KIND, log, now)? {
                 Verdict::Resume(checkpoint) => {
                     let earliest = resumed.entry(at.clone()).or_insert(checkpoint);
-                    *earliest = std::cmp::min_by_key(*earliest, checkpoint, |checkpoint| checkpoint.offset);
+                    *earliest =
+                        std::cmp::min_by_key(*earliest, checkpoint, |checkpoint| checkpoint.offset);
                 }
                 Verdict::Rebuild(reason) => rebuild = Some((at, reason)),
             }
         }
     }
-    let Some((at, reason)) = rebuild else { return Ok(resumed) };
+    let Some((at, reason)) = rebuild else {
+        return Ok(resumed);
+    };
     for name in stores(shared, topic) {
         // The checkpoints go first, so that a crash leaves none beside an empty table.
         let row = |(at, _): (&TopicPartition, _)| {
-            (MetaRow::Changelog { name, partition: at.partition }.key(), None)
+            (
+                MetaRow::Changelog {
+                    name,
+                    partition: at.partition,
+                }
+                .key(),
+                None,
+            )
         };
         state.write_rows(logs().map(row).collect())?;
         let spec = StoreSpec::global(name);
         let mut table = Stores::open(state.clone(), "", -1, &[spec], false)?;
         let store = table.find(name)?;
         if !table.is_empty(store) {
-            tracing::warn!("clearing the global table `{name}` to rebuild it, because of {at}: {reason}");
+            tracing::warn!(
+                "clearing the global table `{name}` to rebuild it, because of {at}: {reason}"
+            );
             table.clear(store)?;
         }
     }

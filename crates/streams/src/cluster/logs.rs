@@ -27,22 +27,42 @@ pub(crate) async fn describe(
     let names: BTreeSet<&str> = partitions.iter().map(|at| &*at.topic).collect_set();
     let mut topics = HashMap::new();
     for name in names {
-        let topic = shared.admin.cluster().fresh_topic(name, OnUnknownTopic::Fail).await?;
+        let topic = shared
+            .admin
+            .cluster()
+            .fresh_topic(name, OnUnknownTopic::Fail)
+            .await?;
         topics.insert(name, (topic.id.0, deletions_kept_ms(shared, name).await?));
     }
-    let firsts = offsets(shared, partitions, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await?;
+    let firsts = offsets(
+        shared,
+        partitions,
+        OffsetSpec::Earliest,
+        IsolationLevel::ReadUncommitted,
+    )
+    .await?;
     let ends = offsets(shared, partitions, OffsetSpec::Latest, isolation).await?;
     let log = |at: &TopicPartition| {
         let (topic_id, deletions_kept_ms) = *topics.get(&*at.topic)?;
-        Some((at.clone(), Log { topic_id, first: *firsts.get(at)?, end: *ends.get(at)?, deletions_kept_ms }))
+        Some((
+            at.clone(),
+            Log {
+                topic_id,
+                first: *firsts.get(at)?,
+                end: *ends.get(at)?,
+                deletions_kept_ms,
+            },
+        ))
     };
     Ok(partitions.iter().filter_map(log).collect_map())
 }
 
 async fn deletions_kept_ms(shared: &Shared, topic: &str) -> Result<Option<i64>, Error> {
     let names = ["cleanup.policy", "delete.retention.ms"];
-    let options =
-        DescribeConfigsOptions { names: Some(names.map(str::to_owned).into()), ..Default::default() };
+    let options = DescribeConfigsOptions {
+        names: Some(names.map(str::to_owned).into()),
+        ..Default::default()
+    };
     let entries = match shared
         .admin
         .describe_configs(&[Resource::Topic(topic.to_owned())], &options)
@@ -58,9 +78,19 @@ async fn deletions_kept_ms(shared: &Shared, topic: &str) -> Result<Option<i64>, 
             Vec::new()
         }
     };
-    let [policy, kept] = names.map(|name| entries.iter().find(|entry| entry.name == name)?.value.as_deref());
-    let kept = kept.and_then(|kept| kept.parse().ok()).unwrap_or(DELETIONS_KEPT_MS);
-    Ok(policy.is_none_or(|policy| policy.contains("compact")).then_some(kept))
+    let [policy, kept] = names.map(|name| {
+        entries
+            .iter()
+            .find(|entry| entry.name == name)?
+            .value
+            .as_deref()
+    });
+    let kept = kept
+        .and_then(|kept| kept.parse().ok())
+        .unwrap_or(DELETIONS_KEPT_MS);
+    Ok(policy
+        .is_none_or(|policy| policy.contains("compact"))
+        .then_some(kept))
 }
 
 pub(crate) async fn offsets(
@@ -80,7 +110,10 @@ pub(crate) async fn offsets(
 
 /// Copies a record of a changelog, because the state would keep the whole response of the broker.
 pub(crate) fn copy(record: &Record<'_>) -> InputRecord {
-    let (key, value) = (record.key.map(Bytes::copy_from_slice), record.value.map(Bytes::copy_from_slice));
+    let (key, value) = (
+        record.key.map(Bytes::copy_from_slice),
+        record.value.map(Bytes::copy_from_slice),
+    );
     InputRecord {
         offset: record.offset.0,
         timestamp: record.timestamp,
@@ -94,9 +127,23 @@ pub(crate) fn copy(record: &Record<'_>) -> InputRecord {
 #[inline]
 pub(crate) fn input(batch: &FetchedBatch, record: Record<'_>) -> InputRecord {
     let shared = |part: Option<&[u8]>| part.map(|part| batch.shared(part));
-    let header = |it: Header<'_>| (String::from_utf8_lossy(it.key).into_owned(), shared(it.value));
-    let headers =
-        if record.headers.is_empty() { Headers::default() } else { record.headers.map(header).collect() };
+    let header = |it: Header<'_>| {
+        (
+            String::from_utf8_lossy(it.key).into_owned(),
+            shared(it.value),
+        )
+    };
+    let headers = if record.headers.is_empty() {
+        Headers::default()
+    } else {
+        record.headers.map(header).collect()
+    };
     let (key, value) = (shared(record.key), shared(record.value));
-    InputRecord { offset: record.offset.0, timestamp: record.timestamp, key, value, headers }
+    InputRecord {
+        offset: record.offset.0,
+        timestamp: record.timestamp,
+        key,
+        value,
+        headers,
+    }
 }

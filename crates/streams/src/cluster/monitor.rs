@@ -37,14 +37,26 @@ pub(crate) const RECREATED: &str = "deleted and created again";
 pub(crate) async fn watch(shared: Arc<Shared>) -> Result<(), Error> {
     let max_age = shared.admin.cluster().config().metadata_max_age;
     let interval = max_age.clamp(MIN_INTERVAL, INTERVAL);
-    let monitors = shared.tuning.pool.as_ref().map(|pool| Arc::clone(&pool.0.monitors));
-    let mut monitor =
-        Monitor { shared: &shared, unavailable_since: None, missing_since: None, leaderless: None };
+    let monitors = shared
+        .tuning
+        .pool
+        .as_ref()
+        .map(|pool| Arc::clone(&pool.0.monitors));
+    let mut monitor = Monitor {
+        shared: &shared,
+        unavailable_since: None,
+        missing_since: None,
+        leaderless: None,
+    };
     loop {
         let is_steady = monitor.unavailable_since.is_none()
             && monitor.missing_since.is_none()
             && monitor.leaderless.is_none();
-        let mut pause = if is_steady { interval } else { interval.min(RETRY_INTERVAL) };
+        let mut pause = if is_steady {
+            interval
+        } else {
+            interval.min(RETRY_INTERVAL)
+        };
         if let Some(monitors) = monitors.as_ref().filter(|_| pause == INTERVAL) {
             pause = pooled_interval(Arc::strong_count(monitors) - 1).min(max_age);
             // The instances of a pool look at full seconds, so that one wake-up serves many.
@@ -90,7 +102,11 @@ impl Monitor<'_> {
         let (shared, layout) = (self.shared, self.shared.layout());
         let mut looking = Box::pin(look(shared, &layout));
         let found = loop {
-            let limit = if self.unavailable_since.is_some() { RETRY_INTERVAL } else { RESPONSE_TIMEOUT };
+            let limit = if self.unavailable_since.is_some() {
+                RETRY_INTERVAL
+            } else {
+                RESPONSE_TIMEOUT
+            };
             match timeout(limit, &mut looking).await {
                 Ok(Ok(found)) => break found,
                 Ok(Err(error)) => return self.on_unavailable(error),
@@ -105,18 +121,26 @@ impl Monitor<'_> {
         if self.unavailable_since.take().is_some() {
             tracing::info!("{application}: the cluster responds again");
         }
-        if let Some(at) = found.leaderless.as_ref().filter(|_| self.leaderless.is_none()) {
+        if let Some(at) = found
+            .leaderless
+            .as_ref()
+            .filter(|_| self.leaderless.is_none())
+        {
             tracing::warn!("{application}: {at} has no leader, so its task cannot go on");
         }
         self.leaderless = found.leaderless;
-        shared.lifecycle.report(|reports| reports.is_cluster_unavailable = self.leaderless.is_some());
+        shared
+            .lifecycle
+            .report(|reports| reports.is_cluster_unavailable = self.leaderless.is_some());
         let missing_since = self.missing_since.take();
         let (topic, how) = match layout.change(&shared.topology, application, &found.topics)? {
             Change::None => return Ok(()),
             Change::Tasks => return self.follow(&layout).await,
             Change::Recreated(topic) => (topic, RECREATED),
             Change::Deleted(topic) => {
-                let since = *self.missing_since.insert(missing_since.unwrap_or_else(Instant::now));
+                let since = *self
+                    .missing_since
+                    .insert(missing_since.unwrap_or_else(Instant::now));
                 if since.elapsed() < SOURCE_TOPIC_TIMEOUT {
                     return Ok(());
                 }
@@ -130,11 +154,18 @@ impl Monitor<'_> {
 
     /// Gives the stream threads the layout for the topics as they are now.
     async fn follow(&mut self, before: &Layout) -> Result<(), Error> {
-        let Shared { admin, topology, config, .. } = self.shared;
+        let Shared {
+            admin,
+            topology,
+            config,
+            ..
+        } = self.shared;
         match internal_topics::prepare(admin, topology, config, Some(before)).await {
             Ok(layout) => {
                 let (application, tasks) = (&config.application_id, layout.tasks.len());
-                tracing::info!("{application}: the input topics have changed; there are {tasks} tasks now");
+                tracing::info!(
+                    "{application}: the input topics have changed; there are {tasks} tasks now"
+                );
                 self.shared.set_layout(layout);
                 Ok(())
             }
@@ -145,7 +176,10 @@ impl Monitor<'_> {
 
     /// Notes that the cluster does not respond. Fails if that has lasted for `task.timeout.ms`.
     fn on_unavailable(&mut self, error: client::Error) -> Result<(), Error> {
-        let (application, limit) = (&self.shared.config.application_id, self.shared.config.patience);
+        let (application, limit) = (
+            &self.shared.config.application_id,
+            self.shared.config.patience,
+        );
         let since = *self.unavailable_since.get_or_insert_with(|| {
             let error = transport::Chain(&error);
             tracing::warn!(
@@ -153,12 +187,18 @@ impl Monitor<'_> {
             );
             Instant::now()
         });
-        self.shared.lifecycle.report(|reports| reports.is_cluster_unavailable = true);
+        self.shared
+            .lifecycle
+            .report(|reports| reports.is_cluster_unavailable = true);
         if since.elapsed() <= limit {
             return Ok(());
         }
         self.shared.lifecycle.abort();
-        Err(client::Error::GaveUp { after: since.elapsed(), last: Box::new(error) }.into())
+        Err(client::Error::GaveUp {
+            after: since.elapsed(),
+            last: Box::new(error),
+        }
+        .into())
     }
 }
 
@@ -166,20 +206,40 @@ async fn look(shared: &Shared, layout: &Layout) -> Result<Observation, client::E
     let mut found = Observation::default();
     if shared.topology.has_patterns() {
         let all = shared.admin.list_topics().await?;
-        found.topics =
-            all.iter().map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic))).collect_map();
+        found.topics = all
+            .iter()
+            .map(|topic| (Arc::clone(&topic.name), TopicMetadata::from(&**topic)))
+            .collect_map();
     }
-    let names: Vec<TopicRef> = layout.topics.keys().map(|name| TopicRef::Name(name.to_string())).collect();
-    for (_, described) in shared.admin.describe_topics(&names, DescribeTopicsOptions::default()).await {
+    let names: Vec<TopicRef> = layout
+        .topics
+        .keys()
+        .map(|name| TopicRef::Name(name.to_string()))
+        .collect();
+    for (_, described) in shared
+        .admin
+        .describe_topics(&names, DescribeTopicsOptions::default())
+        .await
+    {
         let topic = match described {
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => continue,
             described => described?,
         };
-        if let Some(partition) = topic.partitions.iter().find(|partition| partition.leader.is_none()) {
+        if let Some(partition) = topic
+            .partitions
+            .iter()
+            .find(|partition| partition.leader.is_none())
+        {
             found.leaderless = Some(TopicPartition::new(topic.name.as_str(), partition.index));
         }
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        found.topics.insert(topic.name.into(), TopicMetadata { id: topic.id, partitions });
+        found.topics.insert(
+            topic.name.into(),
+            TopicMetadata {
+                id: topic.id,
+                partitions,
+            },
+        );
     }
     Ok(found)
 }

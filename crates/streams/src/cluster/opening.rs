@@ -60,8 +60,9 @@ pub(crate) async fn open(
         first_offsets.insert(at, start);
     }
     forget_inputs(&shared, id, &first_offsets).await?;
-    let has_new_start =
-        first_offsets.iter().any(|(at, start)| start.is_some() && !committed.contains_key(at));
+    let has_new_start = first_offsets
+        .iter()
+        .any(|(at, start)| start.is_some() && !committed.contains_key(at));
     let log_starts = log_starts(&shared, &first_offsets).await;
     let config = &shared.config;
     let options = TaskOptions {
@@ -75,14 +76,23 @@ pub(crate) async fn open(
     let mut task = Task::open(&shared.current_topology(), part, id.partition, options)?;
     let mut starts = Vec::with_capacity(first_offsets.len());
     for (at, start) in first_offsets {
-        task.resume_at(&at, start, committed.get(&at).map_or("", |committed| &committed.metadata))?;
+        task.resume_at(
+            &at,
+            start,
+            committed
+                .get(&at)
+                .map_or("", |committed| &committed.metadata),
+        )?;
         let start = start.or_else(|| log_starts.get(&at).copied());
         starts.push((at, start.map_or(Start::Earliest, Start::Offset)));
     }
     if shared.watermarks.contains_key(&id.subtopology) && task.has_own_disorder() {
         task.wait_for_watermarks();
     }
-    for (at, _) in starts.iter().filter(|(at, _)| !shared.repartitions.contains(&at.topic)) {
+    for (at, _) in starts
+        .iter()
+        .filter(|(at, _)| !shared.repartitions.contains(&at.topic))
+    {
         let millis = match shared.tuning.future_limit {
             FutureLimit::None => continue,
             FutureLimit::Millis(millis) => millis,
@@ -90,8 +100,17 @@ pub(crate) async fn open(
         };
         task.limit_future(at, millis);
     }
-    let committed = committed.into_iter().map(|(at, committed)| (at, committed.offset)).collect_map();
-    Ok(OpenTask { task, starts, has_new_start, committed, ownership })
+    let committed = committed
+        .into_iter()
+        .map(|(at, committed)| (at, committed.offset))
+        .collect_map();
+    Ok(OpenTask {
+        task,
+        starts,
+        has_new_start,
+        committed,
+        ownership,
+    })
 }
 
 /// Looks up the log start offsets of the inputs without a first offset. If that fails, the consumer looks them up.
@@ -102,13 +121,25 @@ async fn log_starts(
     shared: &Shared,
     first_offsets: &BTreeMap<TopicPartition, Option<i64>>,
 ) -> BTreeMap<TopicPartition, i64> {
-    let inputs: Vec<_> =
-        first_offsets.iter().filter(|(_, start)| start.is_none()).map(|(at, _)| at.clone()).collect();
+    let inputs: Vec<_> = first_offsets
+        .iter()
+        .filter(|(_, start)| start.is_none())
+        .map(|(at, _)| at.clone())
+        .collect();
     if inputs.is_empty() {
         return BTreeMap::new();
     }
-    let found = offsets(shared, &inputs, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted);
-    tokio::time::timeout(LOG_START_TIMEOUT, found).await.ok().and_then(Result::ok).unwrap_or_default()
+    let found = offsets(
+        shared,
+        &inputs,
+        OffsetSpec::Earliest,
+        IsolationLevel::ReadUncommitted,
+    );
+    tokio::time::timeout(LOG_START_TIMEOUT, found)
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or_default()
 }
 
 /// Returns where to begin in an input without a committed offset (`auto.offset.reset`). `None` is the log start offset.
@@ -125,11 +156,16 @@ async fn first_offset(shared: &Shared, at: &TopicPartition) -> Result<Option<i64
     let list = async |spec| {
         // The last stable offset: an open transaction may still be committed.
         let requested = [(at.clone(), spec)].into();
-        let listed = shared.admin.list_offsets(&requested, IsolationLevel::ReadCommitted).await;
+        let listed = shared
+            .admin
+            .list_offsets(&requested, IsolationLevel::ReadCommitted)
+            .await;
         listed.only().map(|listed| listed.offset)
     };
     match shared.main.config.on_out_of_range.start(SystemTime::now()) {
-        None => Err(client::Error::NoOffset { partition: at.to_string() }),
+        None => Err(client::Error::NoOffset {
+            partition: at.to_string(),
+        }),
         Some(Start::Earliest) => Ok(None),
         Some(start) => {
             // The end comes first, so that no record arrives unseen between the two requests.
@@ -166,8 +202,15 @@ async fn committed(
     inputs: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
     let group = shared.config.application_id.clone();
-    let requested = OffsetsOf { group, partitions: Some(inputs.iter().cloned().collect()) };
-    let found = shared.admin.list_group_offsets(&[requested], true).await.only()?;
+    let requested = OffsetsOf {
+        group,
+        partitions: Some(inputs.iter().cloned().collect()),
+    };
+    let found = shared
+        .admin
+        .list_group_offsets(&[requested], true)
+        .await
+        .only()?;
     match found.failed.into_iter().next() {
         Some((_, error)) => Err(error.into()),
         None => Ok(found.committed),
@@ -183,7 +226,13 @@ async fn committed_while_following(
 ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
     let following = async {
         tokio::time::sleep(SLOW_OFFSETS).await;
-        Box::pin(restoring::follow(shared, id, pending(), &AtomicI64::default())).await
+        Box::pin(restoring::follow(
+            shared,
+            id,
+            pending(),
+            &AtomicI64::default(),
+        ))
+        .await
     };
     tokio::select! {
         committed = committed(shared, inputs) => committed,
@@ -200,16 +249,25 @@ async fn forget_inputs(
     let state = &shared.config.state;
     let mut is_rewound = false;
     for (at, start) in starts {
-        is_rewound |=
-            restore::take_input_position(state, at)?.is_some_and(|position| start.unwrap_or(0) < position);
+        is_rewound |= restore::take_input_position(state, at)?
+            .is_some_and(|position| start.unwrap_or(0) < position);
     }
     // The changelogs tell whether a task with changelogs was reset.
     if !is_rewound || restore::is_stateful(&shared.topology, id) {
         return Ok(());
     }
     let inputs: Vec<TopicPartition> = starts.keys().cloned().collect();
-    let firsts = offsets(shared, &inputs, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await?;
-    if starts.iter().all(|(at, start)| *start <= firsts.get(at).copied()) {
+    let firsts = offsets(
+        shared,
+        &inputs,
+        OffsetSpec::Earliest,
+        IsolationLevel::ReadUncommitted,
+    )
+    .await?;
+    if starts
+        .iter()
+        .all(|(at, start)| *start <= firsts.get(at).copied())
+    {
         restore::clear_unlogged(&shared.topology, id, state)?;
     }
     Ok(())

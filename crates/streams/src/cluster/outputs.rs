@@ -75,7 +75,9 @@ impl Outputs {
         let changelogs = layout.parts.iter().flat_map(|part| &part.changelogs);
         Self {
             channel: Channel::new(shared, session),
-            changelogs: changelogs.map(|changelog| Arc::clone(&changelog.topic)).collect_set(),
+            changelogs: changelogs
+                .map(|changelog| Arc::clone(&changelog.topic))
+                .collect_set(),
             limits: HashMap::new(),
             sent: 0,
             suspects: 0,
@@ -95,7 +97,9 @@ impl Outputs {
     pub(crate) fn close(&mut self) {
         self.channel.close();
         self.sent = 0;
-        self.rejections.values_mut().for_each(|rejection| rejection.is_decided = false);
+        self.rejections
+            .values_mut()
+            .for_each(|rejection| rejection.is_decided = false);
     }
 
     /// Learns from an error that ends the work since the last commit. Returns whether a broker has refused a record, which
@@ -115,7 +119,9 @@ impl Outputs {
             let (fine, rest) = left.split_at(self.count_acceptable(left));
             self.sent += fine.len();
             self.channel.send_all(fine).await?;
-            let Some((next, others)) = rest.split_first() else { break };
+            let Some((next, others)) = rest.split_first() else {
+                break;
+            };
             Box::pin(self.send_checked(next)).await?;
             left = others;
         }
@@ -128,11 +134,16 @@ impl Outputs {
         if runs.all(|run| self.changelogs.contains(&run[0].topic)) {
             return std::mem::take(records);
         }
-        records.extract_if(.., |record| self.changelogs.contains(&record.topic)).collect()
+        records
+            .extract_if(.., |record| self.changelogs.contains(&record.topic))
+            .collect()
     }
 
     /// Sends the changelog records of a task.
-    pub(crate) async fn send_logged(&mut self, records: &[OutputRecord]) -> Result<LastLogged, Error> {
+    pub(crate) async fn send_logged(
+        &mut self,
+        records: &[OutputRecord],
+    ) -> Result<LastLogged, Error> {
         let (mut last, mut count) = (BTreeMap::new(), 0);
         for run in records.chunk_by(|one, next| Arc::ptr_eq(&one.topic, &next.topic)) {
             count += run.len();
@@ -180,10 +191,13 @@ impl Outputs {
         }
         let (now, mut count) = (now_ms(), 0);
         for alike in records.chunk_by(|one, next| one.topic == next.topic) {
-            let Some((limits, _)) = self.limits.get(&alike[0].topic) else { break };
+            let Some((limits, _)) = self.limits.get(&alike[0].topic) else {
+                break;
+            };
             let is_fine = |record: &&OutputRecord| {
                 self.judge(record, limits, now) == Verdict::Acceptable
-                    && (self.rejections.is_empty() || !self.rejections.contains_key(&self.hash(record)))
+                    && (self.rejections.is_empty()
+                        || !self.rejections.contains_key(&self.hash(record)))
             };
             let fine = alike.iter().take_while(is_fine).count();
             count += fine;
@@ -199,7 +213,12 @@ impl Outputs {
         if size + OVERHEAD > producer.max_request_size {
             return Verdict::Refused(ErrorCode::RECORD_LIST_TOO_LARGE);
         }
-        limits.judge(record, size, producer.compression.compression() != Compression::None, now)
+        limits.judge(
+            record,
+            size,
+            producer.compression.compression() != Compression::None,
+            now,
+        )
     }
 
     /// Sends a record, or asks the policy if it cannot be written.
@@ -215,8 +234,21 @@ impl Outputs {
         }
         let is_too_large = matches!(refusal, client::Error::RecordTooLarge { .. });
         let error: BoxError = refusal.into();
-        let OutputRecord { topic, timestamp, key, value, headers, .. } = record.clone();
-        let result = InputRecord { offset: -1, timestamp, key, value, headers };
+        let OutputRecord {
+            topic,
+            timestamp,
+            key,
+            value,
+            headers,
+            ..
+        } = record.clone();
+        let result = InputRecord {
+            offset: -1,
+            timestamp,
+            key,
+            value,
+            headers,
+        };
         let failed = FailedRecord {
             kind: ErrorKind::Produce,
             node: &topic,
@@ -228,7 +260,8 @@ impl Outputs {
             Decision::Fail => return Err(unwritable(record, error)),
             Decision::Skip => {}
             Decision::DeadLetter(queue) => {
-                self.send_dead_letter(dead_letter(queue, &failed), is_too_large).await?;
+                self.send_dead_letter(dead_letter(queue, &failed), is_too_large)
+                    .await?;
             }
         }
         self.drops.add(
@@ -241,16 +274,30 @@ impl Outputs {
     }
 
     /// If the queue refuses the record as well, it gets the key and the headers, with the present time.
-    async fn send_dead_letter(&mut self, letter: OutputRecord, is_too_large: bool) -> Result<(), Error> {
+    async fn send_dead_letter(
+        &mut self,
+        letter: OutputRecord,
+        is_too_large: bool,
+    ) -> Result<(), Error> {
         if !is_too_large && self.try_send(&letter).await?.is_ok() {
             return Ok(());
         }
-        let letter = OutputRecord { value: None, timestamp: letter.timestamp.min(now_ms()), ..letter };
-        self.try_send(&letter).await?.map(drop).map_err(|refusal| unwritable(&letter, refusal.into()))
+        let letter = OutputRecord {
+            value: None,
+            timestamp: letter.timestamp.min(now_ms()),
+            ..letter
+        };
+        self.try_send(&letter)
+            .await?
+            .map(drop)
+            .map_err(|refusal| unwritable(&letter, refusal.into()))
     }
 
     /// The inner error says why this record cannot be written.
-    async fn try_send(&mut self, record: &OutputRecord) -> Result<Result<Delivery, client::Error>, Error> {
+    async fn try_send(
+        &mut self,
+        record: &OutputRecord,
+    ) -> Result<Result<Delivery, client::Error>, Error> {
         let hash = (!self.rejections.is_empty()).then(|| self.hash(record));
         if let Some(rejection) = hash.and_then(|hash| self.rejections.get_mut(&hash)) {
             rejection.is_decided = true;
@@ -269,17 +316,27 @@ impl Outputs {
         }
         match self.channel.send_alone(record).await? {
             Ok(delivery) => {
-                if let Some((limits, _)) = self.limits.get_mut(&record.topic).filter(|_| record.key.is_none())
+                if let Some((limits, _)) = self
+                    .limits
+                    .get_mut(&record.topic)
+                    .filter(|_| record.key.is_none())
                 {
                     limits.needs_key = Some(false);
                 }
                 Ok(Ok(delivery))
             }
             Err(error) if !is_refusal(&error) => Err(error.into()),
-            Err(refusal) if self.shared.config.guarantee == Guarantee::AtLeastOnce => Ok(Err(refusal)),
+            Err(refusal) if self.shared.config.guarantee == Guarantee::AtLeastOnce => {
+                Ok(Err(refusal))
+            }
             Err(refusal) => {
-                self.rejections
-                    .insert(self.hash(record), Rejection { refusal: refusal.clone(), is_decided: false });
+                self.rejections.insert(
+                    self.hash(record),
+                    Rejection {
+                        refusal: refusal.clone(),
+                        is_decided: false,
+                    },
+                );
                 // The record is found, so no other one is a suspect.
                 (self.sent, self.suspects) = (0, 0);
                 Err(refusal.into())
@@ -296,9 +353,16 @@ impl Outputs {
             }
         }
         // As the producer would, this lets the broker create the topic.
-        self.shared.producer.cluster.topic(&record.topic, OnUnknownTopic::Create).await?;
-        let limits = limits_of(&self.shared, &record.topic).await.unwrap_or_default();
-        self.limits.insert(Arc::clone(&record.topic), (limits, Instant::now()));
+        self.shared
+            .producer
+            .cluster
+            .topic(&record.topic, OnUnknownTopic::Create)
+            .await?;
+        let limits = limits_of(&self.shared, &record.topic)
+            .await
+            .unwrap_or_default();
+        self.limits
+            .insert(Arc::clone(&record.topic), (limits, Instant::now()));
         Ok(self.judge(record, &limits, now_ms()))
     }
 
@@ -311,11 +375,16 @@ impl Outputs {
             }
             _ => return client::Error::RecordTooLarge { size, limit },
         };
-        client::Error::Refused { subject: format!("topic `{}`", record.topic), code, message: Some(message) }
+        client::Error::Refused {
+            subject: format!("topic `{}`", record.topic),
+            code,
+            message: Some(message),
+        }
     }
 
     fn hash(&self, record: &OutputRecord) -> u64 {
-        self.hasher.hash_one((&record.topic, &record.key, &record.value, record.timestamp))
+        self.hasher
+            .hash_one((&record.topic, &record.key, &record.value, record.timestamp))
     }
 }
 
@@ -323,23 +392,44 @@ impl Outputs {
 pub(crate) async fn max_ahead_ms(shared: &Shared, input: &Arc<str>) -> i64 {
     let (topology, with_outputs) = (shared.current_topology(), !shared.tuning.retimes_results);
     let mut least = i64::MAX;
-    for topic in topics_behind(&topology, &shared.config.application_id, input, with_outputs) {
-        least = least.min(limits_of(shared, &topic).await.map_or(i64::MAX, |limits| limits.max_after));
+    for topic in topics_behind(
+        &topology,
+        &shared.config.application_id,
+        input,
+        with_outputs,
+    ) {
+        least = least.min(
+            limits_of(shared, &topic)
+                .await
+                .map_or(i64::MAX, |limits| limits.max_after),
+        );
     }
     least
 }
 
 async fn limits_of(shared: &Shared, topic: &str) -> Option<Limits> {
     let names = Some(Limits::KEYS.map(str::to_owned).into());
-    let (topic, options) =
-        ([Resource::Topic(topic.to_string())], DescribeConfigsOptions { names, ..Default::default() });
-    match timeout(DESCRIBE_TIMEOUT, shared.admin.describe_configs(&topic, &options))
-        .await
-        .map(|each| each.only())
+    let (topic, options) = (
+        [Resource::Topic(topic.to_string())],
+        DescribeConfigsOptions {
+            names,
+            ..Default::default()
+        },
+    );
+    match timeout(
+        DESCRIBE_TIMEOUT,
+        shared.admin.describe_configs(&topic, &options),
+    )
+    .await
+    .map(|each| each.only())
     {
-        Ok(Ok(entries)) => {
-            Some(Limits::of(|key| entries.iter().find(|entry| entry.name == key)?.value.as_deref()))
-        }
+        Ok(Ok(entries)) => Some(Limits::of(|key| {
+            entries
+                .iter()
+                .find(|entry| entry.name == key)?
+                .value
+                .as_deref()
+        })),
         // The permission may be missing. The broker's responses tell the same, only later.
         Ok(Err(_)) | Err(_) => None,
     }
@@ -348,11 +438,19 @@ async fn limits_of(shared: &Shared, topic: &str) -> Option<Limits> {
 /// The bytes of a record's key, value and headers.
 pub(crate) fn size(record: &OutputRecord) -> usize {
     let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, bytes::Bytes::len);
-    let headers = record.headers.iter().map(|(name, value)| name.len() + length(value) + 10);
+    let headers = record
+        .headers
+        .iter()
+        .map(|(name, value)| name.len() + length(value) + 10);
     length(&record.key) + length(&record.value) + headers.sum::<usize>()
 }
 
 fn unwritable(record: &OutputRecord, source: BoxError) -> Error {
     let place = format!("the topic `{}`", record.topic);
-    Error::Record { kind: ErrorKind::Produce, node: Arc::clone(&record.topic), place, source }
+    Error::Record {
+        kind: ErrorKind::Produce,
+        node: Arc::clone(&record.topic),
+        place,
+        source,
+    }
 }

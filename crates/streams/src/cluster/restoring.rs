@@ -42,7 +42,9 @@ const END: IsolationLevel = IsolationLevel::ReadUncommitted;
 /// Reads what the stores of a task do not have yet of their changelogs.
 pub(crate) async fn restore(shared: &Shared, id: TaskId) -> Result<(), Error> {
     loop {
-        let Some(mut reading) = ChangelogRestore::begin(shared, id).await? else { return Ok(()) };
+        let Some(mut reading) = ChangelogRestore::begin(shared, id).await? else {
+            return Ok(());
+        };
         match reading.catch_up().await {
             Ok(()) => return reading.restoration.save(),
             Err(error) => reading.recover(error)?,
@@ -73,7 +75,9 @@ pub(crate) async fn follow(
             () = &mut stop => None,
             followed = reading.follow(lag) => followed.err(),
         };
-        let Some(error) = error else { return reading.restoration.save() };
+        let Some(error) = error else {
+            return reading.restoration.save();
+        };
         lag.store(-1, Ordering::Relaxed);
         reading.recover(error)?;
     }
@@ -94,7 +98,8 @@ impl<'a> ChangelogRestore<'a> {
     /// Finds out where to read, and clears the stores that must be rebuilt. `None` if the task has no changelogs.
     async fn begin(shared: &'a Shared, id: TaskId) -> Result<Option<Self>, Error> {
         let config = &shared.config;
-        let mut restoration = Restoration::open(&shared.topology, id, &config.application_id, &config.state)?;
+        let mut restoration =
+            Restoration::open(&shared.topology, id, &config.application_id, &config.state)?;
         let changelogs = restoration.changelogs();
         if changelogs.is_empty() {
             return Ok(None);
@@ -110,8 +115,16 @@ impl<'a> ChangelogRestore<'a> {
         shared.changelogs.forget_lag(id);
         restoration.begin(&logs, now)?;
         // Nothing expires until the watermarks are known, also if there is nothing to restore.
-        changelogs.iter().for_each(|at| restoration.set_watermark(at, -1));
-        let reading = Self { shared, id, restoration, budget: config.state.restore_budget(), confirmed };
+        changelogs
+            .iter()
+            .for_each(|at| restoration.set_watermark(at, -1));
+        let reading = Self {
+            shared,
+            id,
+            restoration,
+            budget: config.state.restore_budget(),
+            confirmed,
+        };
         reading.publish_lag();
         Ok(Some(reading))
     }
@@ -123,14 +136,21 @@ impl<'a> ChangelogRestore<'a> {
             return Ok(());
         }
         let (shared, id) = (self.shared, self.id);
-        let unlimited = self.restoration.latest_times().into_iter().map(|(at, _)| (at, i64::MAX)).collect();
+        let unlimited = self
+            .restoration
+            .latest_times()
+            .into_iter()
+            .map(|(at, _)| (at, i64::MAX))
+            .collect();
         self.set_watermarks(look_up_watermarks(shared, unlimited, Duration::ZERO).await?);
         tracing::info!("task {id}: restoring up to {records} records");
         let task = id;
         shared.restore_event(RestoreEvent::Started { task, records });
         let mut reported = Instant::now();
         let changelogs = self.restoration.changelogs();
-        let mut subscription = shared.changelogs.subscribe(&shared.restore, self.restoration.positions());
+        let mut subscription = shared
+            .changelogs
+            .subscribe(&shared.restore, self.restoration.positions());
         let mut ends = Box::pin(look_up_ends(shared, &changelogs));
         while self.restoration.missing() > 0 {
             tokio::select! {
@@ -157,11 +177,17 @@ impl<'a> ChangelogRestore<'a> {
     /// Reads until something fails. It can be dropped at any time.
     async fn follow(&mut self, lag: &AtomicI64) -> Result<(), Error> {
         let (shared, changelogs) = (self.shared, self.restoration.changelogs());
-        let mut subscription = shared.changelogs.subscribe(&shared.restore, self.restoration.positions());
+        let mut subscription = shared
+            .changelogs
+            .subscribe(&shared.restore, self.restoration.positions());
         let mut ends = Box::pin(look_up_ends(shared, &changelogs));
         // A task may begin to wait for watermarks with any commit. So entries expire only when the offsets have been looked at.
         let next_watermarks = |restoration: &Restoration| {
-            Box::pin(look_up_watermarks(shared, restoration.latest_times(), END_INTERVAL))
+            Box::pin(look_up_watermarks(
+                shared,
+                restoration.latest_times(),
+                END_INTERVAL,
+            ))
         };
         let mut watermarks = next_watermarks(&self.restoration);
         let mut ticks = interval(SAVE_INTERVAL);
@@ -202,7 +228,8 @@ impl<'a> ChangelogRestore<'a> {
         match event {
             Event::Reached(at, position) => self.restoration.reach(&at, position),
             Event::Batch(batch) => {
-                let budget = subscription.share_of(self.shared.config.state.uncommitted_budget() / 2);
+                let budget =
+                    subscription.share_of(self.shared.config.state.uncommitted_budget() / 2);
                 for record in batch.records() {
                     self.restoration.apply(&batch.at, logs::copy(&record?))?;
                     self.shared.metrics.restored.increment();
@@ -226,7 +253,14 @@ impl<'a> ChangelogRestore<'a> {
         }
     }
 
-    fn set_ends(&mut self, Ends { offsets, asked, asked_ms }: Ends) {
+    fn set_ends(
+        &mut self,
+        Ends {
+            offsets,
+            asked,
+            asked_ms,
+        }: Ends,
+    ) {
         for (at, end) in offsets {
             self.restoration.set_end(&at, end, asked_ms);
         }
@@ -237,14 +271,22 @@ impl<'a> ChangelogRestore<'a> {
     /// Tells queries the lag, and returns it if it is known.
     fn publish_lag(&self) -> Option<u64> {
         let lag = self.restoration.lag();
-        self.shared.changelogs.set_lag(self.id, lag, self.confirmed).then_some(lag)
+        self.shared
+            .changelogs
+            .set_lag(self.id, lag, self.confirmed)
+            .then_some(lag)
     }
 
     /// Prepares another attempt if a changelog has lost the position of its store. Returns any other error.
     fn recover(self, error: Error) -> Result<(), Error> {
-        let Error::Client(cause) = &error else { return Err(error) };
+        let Error::Client(cause) = &error else {
+            return Err(error);
+        };
         let changelogs = self.restoration.changelogs();
-        let Some(at) = changelogs.iter().find(|at| failures::has_lost_position(cause, at)) else {
+        let Some(at) = changelogs
+            .iter()
+            .find(|at| failures::has_lost_position(cause, at))
+        else {
             return Err(error);
         };
         tracing::warn!("task {}: {cause}", self.id);
@@ -260,10 +302,17 @@ struct Ends {
     asked_ms: i64,
 }
 
-async fn look_up_ends(shared: &Shared, changelogs: &[TopicPartition]) -> Result<Ends, client::Error> {
+async fn look_up_ends(
+    shared: &Shared,
+    changelogs: &[TopicPartition],
+) -> Result<Ends, client::Error> {
     sleep(END_INTERVAL).await;
     let (asked, asked_ms) = (Instant::now(), now_ms());
-    Ok(Ends { offsets: logs::offsets(shared, changelogs, OffsetSpec::Latest, END).await?, asked, asked_ms })
+    Ok(Ends {
+        offsets: logs::offsets(shared, changelogs, OffsetSpec::Latest, END).await?,
+        asked,
+        asked_ms,
+    })
 }
 
 /// After a pause, replaces the times of the changelogs whose task has committed a watermark.
@@ -292,7 +341,9 @@ async fn last_record_before(
         return Ok(None);
     }
     let start = (offset - LOOK_BACK).max(log.first);
-    let mut subscription = shared.changelogs.subscribe(&shared.restore, vec![(at.clone(), start)]);
+    let mut subscription = shared
+        .changelogs
+        .subscribe(&shared.restore, vec![(at.clone(), start)]);
     let mut last = None;
     loop {
         match subscription.next().await? {

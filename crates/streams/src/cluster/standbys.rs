@@ -38,7 +38,11 @@ struct Standby {
 
 impl Standbys {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, following: HashMap::new(), jobs: JoinSet::new() }
+        Self {
+            shared,
+            following: HashMap::new(),
+            jobs: JoinSet::new(),
+        }
     }
 
     /// Starts and stops standbys until there are these. The others go on undisturbed.
@@ -49,11 +53,21 @@ impl Standbys {
         }
         for task in wanted {
             self.following.entry(*task).or_insert_with(|| {
-                tracing::info!("{}: a standby of task {task} begins", self.shared.config.application_id);
+                tracing::info!(
+                    "{}: a standby of task {task} begins",
+                    self.shared.config.application_id
+                );
                 let (stop, stopped) = watch::channel(false);
                 let lag = Arc::new(AtomicI64::new(UNKNOWN_LAG));
-                self.shared.local_tasks.standby_started(*task, Arc::clone(&lag));
-                self.jobs.spawn(boxed(follow(Arc::clone(&self.shared), *task, stopped, Arc::clone(&lag))));
+                self.shared
+                    .local_tasks
+                    .standby_started(*task, Arc::clone(&lag));
+                self.jobs.spawn(boxed(follow(
+                    Arc::clone(&self.shared),
+                    *task,
+                    stopped,
+                    Arc::clone(&lag),
+                )));
                 Standby { stop, lag }
             });
         }
@@ -61,7 +75,10 @@ impl Standbys {
 
     /// The standbys that know how many records they lack, with that number.
     pub(crate) fn lags(&self) -> BTreeMap<TaskId, i64> {
-        let lags = self.following.iter().map(|(task, standby)| (*task, standby.lag.load(Ordering::Relaxed)));
+        let lags = self
+            .following
+            .iter()
+            .map(|(task, standby)| (*task, standby.lag.load(Ordering::Relaxed)));
         lags.filter(|(_, lag)| *lag >= 0).collect_map()
     }
 
@@ -90,8 +107,13 @@ async fn follow(
 ) -> Result<(), Error> {
     let mut has_warned = false;
     while !*stop.borrow() {
-        match Box::pin(opening::follow_standby(Arc::clone(&shared), task, stop.clone(), Arc::clone(&lag)))
-            .await
+        match Box::pin(opening::follow_standby(
+            Arc::clone(&shared),
+            task,
+            stop.clone(),
+            Arc::clone(&lag),
+        ))
+        .await
         {
             // The monitor decides when the cluster has been away for too long.
             Err(Error::Client(error)) if is_transient(&error) => {

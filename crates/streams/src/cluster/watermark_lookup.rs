@@ -26,16 +26,28 @@ impl WatermarkLookup {
     /// Finds out whether the tasks need watermarks, before they take their first record.
     pub(crate) async fn open(shared: &Arc<Shared>, subtopology: i32) -> Self {
         let inputs = shared.watermarks[&subtopology].inputs.clone();
-        let tracker =
-            WatermarkTracker::with(&shared.admin, &shared.config.application_id, &shared.tuning, inputs);
-        let lookup = Self { shared: Arc::clone(shared), subtopology, tracker, has_failed: false };
+        let tracker = WatermarkTracker::with(
+            &shared.admin,
+            &shared.config.application_id,
+            &shared.tuning,
+            inputs,
+        );
+        let lookup = Self {
+            shared: Arc::clone(shared),
+            subtopology,
+            tracker,
+            has_failed: false,
+        };
         lookup.check_need().await;
         lookup
     }
 
     pub(crate) async fn run(mut self) -> Result<(), Error> {
         let shared = Arc::clone(&self.shared);
-        let (slot, mut changes) = (&shared.watermarks[&self.subtopology], shared.tuning.writers.changes());
+        let (slot, mut changes) = (
+            &shared.watermarks[&self.subtopology],
+            shared.tuning.writers.changes(),
+        );
         changes.mark_changed();
         loop {
             tokio::select! {
@@ -49,7 +61,8 @@ impl WatermarkLookup {
                 () = sleep(RECHECK_INTERVAL) => {}
             }
             if shared.topology.has_patterns() {
-                let mut inputs = timed_inputs(&shared.current_topology(), &shared.config.application_id);
+                let mut inputs =
+                    timed_inputs(&shared.current_topology(), &shared.config.application_id);
                 self.tracker.inputs = inputs.remove(&self.subtopology).unwrap_or_default();
             }
             self.check_need().await;
@@ -58,15 +71,22 @@ impl WatermarkLookup {
 
     async fn check_need(&self) {
         let slot = &self.shared.watermarks[&self.subtopology];
-        let can_reorder = slot.can_reorder.load(Ordering::Relaxed) || self.tracker.can_reorder().await;
+        let can_reorder =
+            slot.can_reorder.load(Ordering::Relaxed) || self.tracker.can_reorder().await;
         slot.can_reorder.store(can_reorder, Ordering::Relaxed);
-        slot.is_needed.fetch_or(can_reorder || self.tracker.awaits_slowest_input(), Ordering::Release);
+        slot.is_needed.fetch_or(
+            can_reorder || self.tracker.awaits_slowest_input(),
+            Ordering::Release,
+        );
     }
 
     /// After an error, windows stay open. The monitor decides when the cluster has been away for too long.
     async fn look_up(&mut self) {
         let slot = &self.shared.watermarks[&self.subtopology];
-        let found = self.tracker.look_up(slot.is_retimed.load(Ordering::Relaxed)).await;
+        let found = self
+            .tracker
+            .look_up(slot.is_retimed.load(Ordering::Relaxed))
+            .await;
         let had_failed = std::mem::replace(&mut self.has_failed, found.is_err());
         let cause = match found {
             Ok(watermark) => {
@@ -75,10 +95,16 @@ impl WatermarkLookup {
                 }
                 self.tracker.planner.held_by()
             }
-            Err(error) => format!("a failed lookup of the writers' offsets: {}", transport::Chain(&error)),
+            Err(error) => format!(
+                "a failed lookup of the writers' offsets: {}",
+                transport::Chain(&error)
+            ),
         };
         if self.has_failed && !had_failed {
-            tracing::warn!("{}: windows are held by {cause}", self.shared.config.application_id);
+            tracing::warn!(
+                "{}: windows are held by {cause}",
+                self.shared.config.application_id
+            );
         }
         *lock(&slot.held_by) = Some(cause);
     }

@@ -48,9 +48,13 @@ impl WatermarkTracker {
 
     /// Returns a tracker with the writers and timeouts of these settings. `None` if they turn watermarks off.
     pub fn new(admin: &Admin, settings: &Settings, topics: &[&str]) -> Option<Self> {
-        let (Settings { config, tuning, .. }, inputs) =
-            (settings, topics.iter().copied().map(Arc::from).collect_set());
-        tuning.has_watermarks().then(|| Self::with(admin, &config.application_id, tuning, inputs))
+        let (Settings { config, tuning, .. }, inputs) = (
+            settings,
+            topics.iter().copied().map(Arc::from).collect_set(),
+        );
+        tuning
+            .has_watermarks()
+            .then(|| Self::with(admin, &config.application_id, tuning, inputs))
     }
 
     pub(crate) fn with(admin: &Admin, reader: &str, tuning: &Tuning, inputs: Topics) -> Self {
@@ -70,7 +74,14 @@ impl WatermarkTracker {
 
     /// Waits only for records. Without an idle timeout, a watermark also tells when its probe has started.
     pub(crate) fn for_barriers(self) -> Self {
-        Self { awaits_pending: false, timeouts: Timeouts { idle: Duration::ZERO, ..self.timeouts }, ..self }
+        Self {
+            awaits_pending: false,
+            timeouts: Timeouts {
+                idle: Duration::ZERO,
+                ..self.timeouts
+            },
+            ..self
+        }
     }
 
     /// Returns whether the reader must wait for watermarks.
@@ -85,18 +96,27 @@ impl WatermarkTracker {
     /// Returns whether the writers can bring records out of order. In doubt they can.
     pub(crate) async fn can_reorder(&self) -> bool {
         let mut changes = self.writers.changes();
-        let is_announced =
-            || self.writers.upstream_of(&self.inputs).flows.iter().any(|flow| flow.input.is_none());
-        let _ =
-            timeout(ANNOUNCED_TIMEOUT, async { while is_announced() && changes.changed().await.is_ok() {} })
-                .await;
+        let is_announced = || {
+            self.writers
+                .upstream_of(&self.inputs)
+                .flows
+                .iter()
+                .any(|flow| flow.input.is_none())
+        };
+        let _ = timeout(ANNOUNCED_TIMEOUT, async {
+            while is_announced() && changes.changed().await.is_ok() {}
+        })
+        .await;
         let upstream = self.writers.upstream_of(&self.inputs);
         if upstream.derived.is_empty() {
             return false;
         }
-        let partitions = partitions_of(&self.admin, &upstream.topics()).await.unwrap_or_default();
-        upstream
-            .can_reorder(&self.reader, &|topic| partitions.iter().filter(|at| *at.topic == *topic).count())
+        let partitions = partitions_of(&self.admin, &upstream.topics())
+            .await
+            .unwrap_or_default();
+        upstream.can_reorder(&self.reader, &|topic| {
+            partitions.iter().filter(|at| *at.topic == *topic).count()
+        })
     }
 
     /// Asks the brokers once. Returns `None` if the next watermark is still on its way. `is_retimed` says that the reader goes
@@ -111,7 +131,11 @@ impl WatermarkTracker {
             sample.retimed_flows = sample.flows.len();
         }
         if !self.awaits_pending {
-            sample.flows.iter_mut().flatten().for_each(|input| input.pending = None);
+            sample
+                .flows
+                .iter_mut()
+                .flatten()
+                .for_each(|input| input.pending = None);
         }
         Ok(self.planner.handle(&sample))
     }
@@ -119,7 +143,9 @@ impl WatermarkTracker {
 
 impl fmt::Debug for WatermarkTracker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("WatermarkTracker").field(&self.inputs).finish()
+        f.debug_tuple("WatermarkTracker")
+            .field(&self.inputs)
+            .finish()
     }
 }
 
@@ -132,7 +158,8 @@ pub async fn changelog_watermarks(
     let mut watermarks = BTreeMap::new();
     for (at, committed) in committed_by(admin, application_id).await? {
         for (store, time) in OffsetMetadata::decode(&committed.metadata).retention_times() {
-            let changelog = TopicPartition::new(changelog_topic(application_id, store), at.partition);
+            let changelog =
+                TopicPartition::new(changelog_topic(application_id, store), at.partition);
             let known = watermarks.entry(changelog).or_insert(time);
             *known = time.max(*known);
         }
@@ -145,20 +172,34 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
         let (began, mut groups) = (Instant::now(), HashMap::new());
         for flow in &upstream.flows {
             if flow.input.is_some() && !groups.contains_key(&flow.group) {
-                groups.insert(Arc::clone(&flow.group), committed_by(&admin, &flow.group).await?);
+                groups.insert(
+                    Arc::clone(&flow.group),
+                    committed_by(&admin, &flow.group).await?,
+                );
             }
         }
         let partitions = partitions_of(&admin, &upstream.topics()).await?;
-        let requested = partitions.into_iter().map(|at| (at, OffsetSpec::Latest)).collect_map();
+        let requested = partitions
+            .into_iter()
+            .map(|at| (at, OffsetSpec::Latest))
+            .collect_map();
         let mut ends = BTreeMap::new();
         // Committed records may lie behind another writer's open transaction.
-        for (at, listed) in admin.list_offsets(&requested, IsolationLevel::ReadUncommitted).await {
+        for (at, listed) in admin
+            .list_offsets(&requested, IsolationLevel::ReadUncommitted)
+            .await
+        {
             ends.insert(at, listed?.offset.unwrap_or(0));
         }
         let (mut flows, mut retimed_flows) = (Vec::new(), 0);
         for (index, flow) in upstream.flows.iter().enumerate() {
             let Some(topic) = &flow.input else {
-                flows.push(vec![WriterInput { committed: 0, end: 1, time: -1, pending: None }]);
+                flows.push(vec![WriterInput {
+                    committed: 0,
+                    end: 1,
+                    time: -1,
+                    pending: None,
+                }]);
                 continue;
             };
             let input = |(at, end): (&TopicPartition, &i64)| {
@@ -166,7 +207,9 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
                 let metadata = OffsetMetadata::decode(found.map_or("", |found| &found.metadata));
                 if metadata.get(TimeEntry::RetimedResults).is_some() {
                     retimed_flows = index + 1;
-                } else if metadata.get(TimeEntry::RetimedInput).is_some() && !upstream.is_source(flow) {
+                } else if metadata.get(TimeEntry::RetimedInput).is_some()
+                    && !upstream.is_source(flow)
+                {
                     retimed_flows = retimed_flows.max(index);
                 }
                 let committed = found.map_or(0, |found| found.offset);
@@ -177,10 +220,20 @@ fn sample(admin: Admin, upstream: Upstream) -> BoxFuture<Result<Sample, Error>> 
                     pending: metadata.get(TimeEntry::Pending),
                 }
             };
-            flows.push(ends.iter().filter(|(at, _)| at.topic == *topic).map(input).collect());
+            flows.push(
+                ends.iter()
+                    .filter(|(at, _)| at.topic == *topic)
+                    .map(input)
+                    .collect(),
+            );
         }
         ends.retain(|at, _| upstream.inputs.contains(&at.topic));
-        Ok(Sample { began, flows, ends, retimed_flows })
+        Ok(Sample {
+            began,
+            flows,
+            ends,
+            retimed_flows,
+        })
     })
 }
 
@@ -189,22 +242,39 @@ fn committed_by(
     group: &str,
 ) -> BoxFuture<Result<BTreeMap<TopicPartition, CommittedOffset>, Error>> {
     let (admin, requested) = (admin.clone(), [group.into()]);
-    Box::pin(async move { Ok(admin.list_group_offsets(&requested, false).await.only()?.committed) })
+    Box::pin(async move {
+        Ok(admin
+            .list_group_offsets(&requested, false)
+            .await
+            .only()?
+            .committed)
+    })
 }
 
 /// A topic that does not exist has none.
 fn partitions_of(admin: &Admin, topics: &Topics) -> BoxFuture<Result<Vec<TopicPartition>, Error>> {
-    let (admin, names) =
-        (admin.clone(), Vec::from_iter(topics.iter().map(|name| TopicRef::Name(name.to_string()))));
+    let (admin, names) = (
+        admin.clone(),
+        Vec::from_iter(topics.iter().map(|name| TopicRef::Name(name.to_string()))),
+    );
     Box::pin(async move {
         let mut partitions = Vec::new();
-        for (_, described) in admin.describe_topics(&names, DescribeTopicsOptions::default()).await {
+        for (_, described) in admin
+            .describe_topics(&names, DescribeTopicsOptions::default())
+            .await
+        {
             let topic = match described {
-                Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => continue,
+                Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                    continue;
+                }
                 described => described?,
             };
-            partitions
-                .extend(topic.partitions.iter().map(|it| TopicPartition::new(topic.name.as_str(), it.index)));
+            partitions.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|it| TopicPartition::new(topic.name.as_str(), it.index)),
+            );
         }
         Ok(partitions)
     })

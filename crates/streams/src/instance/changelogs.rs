@@ -75,7 +75,11 @@ impl ChangelogReader {
         let requests = self.requests.get_or_init(|| {
             // State must have neither aborted records nor a gap.
             let (isolation, on_out_of_range) = (IsolationLevel::ReadCommitted, OnOutOfRange::Fail);
-            let config = consumer::Config { isolation, on_out_of_range, ..client.config.clone() };
+            let config = consumer::Config {
+                isolation,
+                on_out_of_range,
+                ..client.config.clone()
+            };
             let (requests, received) = mpsc::unbounded_channel();
             tokio::spawn(boxed(serve(client.cluster.clone(), config, received)));
             requests
@@ -83,7 +87,10 @@ impl ChangelogReader {
         let (events, received) = mpsc::channel(QUEUE_LENGTH);
         // If the consumer is gone, the subscription says so.
         let _ = requests.send(Request { starts, events });
-        Subscription { events: received, count: Arc::clone(&self.subscriptions) }
+        Subscription {
+            events: received,
+            count: Arc::clone(&self.subscriptions),
+        }
     }
 
     /// How many records the saved state of a task lacks. `None` unless it has followed its changelogs a moment ago.
@@ -106,10 +113,18 @@ impl ChangelogReader {
 }
 
 /// There is a consumer while there are subscriptions.
-async fn serve(cluster: Cluster, config: consumer::Config, mut requests: mpsc::UnboundedReceiver<Request>) {
+async fn serve(
+    cluster: Cluster,
+    config: consumer::Config,
+    mut requests: mpsc::UnboundedReceiver<Request>,
+) {
     while let Some(request) = requests.recv().await {
         let consumer = Consumer::new(&cluster, config.clone());
-        let mut reader = Reader { consumer, subscribers: HashMap::new(), reported: Instant::now() };
+        let mut reader = Reader {
+            consumer,
+            subscribers: HashMap::new(),
+            reported: Instant::now(),
+        };
         reader.add(request).await;
         while !reader.subscribers.is_empty() {
             tokio::select! {
@@ -141,13 +156,23 @@ impl Reader {
         for (at, _) in &starts {
             self.remove(at);
         }
-        let offsets: Vec<_> =
-            starts.iter().map(|(at, offset)| (at.clone(), Start::Offset(*offset))).collect();
+        let offsets: Vec<_> = starts
+            .iter()
+            .map(|(at, offset)| (at.clone(), Start::Offset(*offset)))
+            .collect();
         if let Err(error) = self.consumer.assign(&offsets, End::Never).await {
             let _ = events.send(Err(error)).await;
             return;
         }
-        let subscriber = |(at, position)| (at, Subscriber { events: events.clone(), position });
+        let subscriber = |(at, position)| {
+            (
+                at,
+                Subscriber {
+                    events: events.clone(),
+                    position,
+                },
+            )
+        };
         self.subscribers.extend(starts.into_iter().map(subscriber));
     }
 
@@ -160,7 +185,10 @@ impl Reader {
         match polled {
             Ok(Some(batch)) => {
                 if let Some(subscriber) = self.subscribers.get(&batch.at) {
-                    let _ = subscriber.events.send(Ok(Event::Batch(Box::new(batch)))).await;
+                    let _ = subscriber
+                        .events
+                        .send(Ok(Event::Batch(Box::new(batch))))
+                        .await;
                 }
             }
             Ok(None) => {}
@@ -181,7 +209,13 @@ impl Reader {
             _ => None,
         };
         let is_affected = |at: &&TopicPartition| named.is_none_or(|named| *named == at.to_string());
-        for at in self.subscribers.keys().filter(is_affected).cloned().collect::<Vec<_>>() {
+        for at in self
+            .subscribers
+            .keys()
+            .filter(is_affected)
+            .cloned()
+            .collect::<Vec<_>>()
+        {
             if let Some(subscriber) = self.remove(&at) {
                 let _ = subscriber.events.send(Err(error.clone())).await;
             }
@@ -195,7 +229,10 @@ impl Reader {
             let position = self.consumer.position(at).map(|position| position.offset);
             if let Some(position) = position.filter(|position| *position > subscriber.position) {
                 subscriber.position = position;
-                let _ = subscriber.events.send(Ok(Event::Reached(at.clone(), position))).await;
+                let _ = subscriber
+                    .events
+                    .send(Ok(Event::Reached(at.clone(), position)))
+                    .await;
             }
             if subscriber.events.is_closed() {
                 ended.push(at.clone());

@@ -78,7 +78,10 @@ impl Config {
     /// The default settings: one thread, at least once, state in memory.
     ///
     /// `cluster` is one or more addresses as `HOST:PORT`, separated by commas, or a whole [`client::Config`].
-    pub fn new(application_id: impl Into<String>, cluster: impl IntoConfig) -> Result<Self, crate::Error> {
+    pub fn new(
+        application_id: impl Into<String>,
+        cluster: impl IntoConfig,
+    ) -> Result<Self, crate::Error> {
         Ok(Self {
             application_id: application_id.into(),
             cluster: cluster.into_config()?,

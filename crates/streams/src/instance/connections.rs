@@ -17,14 +17,20 @@ pub(crate) struct Connector {
 
 impl Connector {
     pub(crate) fn new(config: client::Config) -> Self {
-        Self { config, shared: None }
+        Self {
+            config,
+            shared: None,
+        }
     }
 
     pub(crate) async fn connect(&mut self, own: Option<client::Config>) -> Result<Cluster, Error> {
         Ok(match (own, &self.shared) {
             (Some(own), _) => Cluster::connect(own).await?,
             (None, Some(shared)) => shared.clone(),
-            (None, None) => self.shared.insert(Cluster::connect(self.config.clone()).await?).clone(),
+            (None, None) => self
+                .shared
+                .insert(Cluster::connect(self.config.clone()).await?)
+                .clone(),
         })
     }
 }

@@ -51,7 +51,9 @@ impl Health {
     pub fn status(self) -> Status {
         match self {
             Self::Running | Self::Paused => Status::Running,
-            Self::Restoring | Self::Rebalancing | Self::Unavailable | Self::Stopping => Status::Rebalancing,
+            Self::Restoring | Self::Rebalancing | Self::Unavailable | Self::Stopping => {
+                Status::Rebalancing
+            }
             Self::Stopped | Self::Failed => Status::NotRunning,
         }
     }
@@ -121,14 +123,26 @@ mod tests {
 
     #[test]
     fn the_worst_report_counts() {
-        let mut reports = Reports { threads: vec![Activity::Running; 2], ..Reports::default() };
+        let mut reports = Reports {
+            threads: vec![Activity::Running; 2],
+            ..Reports::default()
+        };
         type Change = fn(&mut Reports);
         let changes: [(Change, Health); 7] = [
             (|_| {}, Health::Running),
             (|reports| reports.is_paused = true, Health::Paused),
-            (|reports| reports.threads[1] = Activity::Restoring, Health::Restoring),
-            (|reports| reports.threads[0] = Activity::Rebalancing, Health::Rebalancing),
-            (|reports| reports.is_cluster_unavailable = true, Health::Unavailable),
+            (
+                |reports| reports.threads[1] = Activity::Restoring,
+                Health::Restoring,
+            ),
+            (
+                |reports| reports.threads[0] = Activity::Rebalancing,
+                Health::Rebalancing,
+            ),
+            (
+                |reports| reports.is_cluster_unavailable = true,
+                Health::Unavailable,
+            ),
             (|reports| reports.is_stopping = true, Health::Stopping),
             (|reports| reports.outcome = Some(Ok(())), Health::Stopped),
         ];

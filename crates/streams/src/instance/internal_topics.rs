@@ -26,7 +26,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The settings with which a topic is created.
 fn configs(own: &[(&'static str, String)], config: &Config) -> Vec<(String, String)> {
-    let own = own.iter().map(|(key, value)| ((*key).to_owned(), value.clone()));
+    let own = own
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), value.clone()));
     let mut configs: BTreeMap<String, String> = own.collect_map();
     configs.extend(config.topic_settings.clone());
     configs.into_iter().collect()
@@ -65,14 +67,21 @@ pub(crate) async fn prepare(
     if missing.is_empty() {
         return Ok(layout);
     }
-    for (name, created) in admin.create_topics(&missing, CreateOptions::default()).await {
+    for (name, created) in admin
+        .create_topics(&missing, CreateOptions::default())
+        .await
+    {
         match created {
             Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {}
             created => drop(created?),
         }
         let spread = async {
             loop {
-                match admin.cluster().fresh_topic(&name, OnUnknownTopic::Fail).await {
+                match admin
+                    .cluster()
+                    .fresh_topic(&name, OnUnknownTopic::Fail)
+                    .await
+                {
                     Ok(topic) => return topic,
                     Err(_) => sleep(PAUSE).await,
                 }
@@ -81,7 +90,9 @@ pub(crate) async fn prepare(
         let Ok(topic) = timeout(METADATA_TIMEOUT, spread).await else {
             return Err(client::Error::UnknownTopic(name).into());
         };
-        layout.topics.insert(Arc::clone(&topic.name), TopicMetadata::from(&*topic));
+        layout
+            .topics
+            .insert(Arc::clone(&topic.name), TopicMetadata::from(&*topic));
     }
     Ok(layout)
 }
@@ -102,12 +113,16 @@ async fn existing(
     let mut names = BTreeSet::new();
     for part in topology.subtopologies(application_id) {
         let changelogs = part.changelogs.iter().map(|changelog| &changelog.topic);
-        let all = part.inputs().chain(&part.repartition_sinks).chain(changelogs);
+        let all = part
+            .inputs()
+            .chain(&part.repartition_sinks)
+            .chain(changelogs);
         names.extend(all.map(|name| TopicRef::Name(name.to_string())));
     }
     let mut topics = TopicsByName::new();
-    for (_, described) in
-        admin.describe_topics(&Vec::from_iter(names), DescribeTopicsOptions::default()).await
+    for (_, described) in admin
+        .describe_topics(&Vec::from_iter(names), DescribeTopicsOptions::default())
+        .await
     {
         // A list of all topics would not have these either.
         let absent = [
@@ -120,7 +135,13 @@ async fn existing(
             described => described?,
         };
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        topics.insert(topic.name.into(), TopicMetadata { id: topic.id, partitions });
+        topics.insert(
+            topic.name.into(),
+            TopicMetadata {
+                id: topic.id,
+                partitions,
+            },
+        );
     }
     Ok(topics)
 }
@@ -131,10 +152,19 @@ mod tests {
 
     #[test]
     fn an_application_can_change_the_settings_of_its_topics() {
-        let own = [("cleanup.policy", "compact".to_owned()), ("retention.ms", "1000".to_owned())];
+        let own = [
+            ("cleanup.policy", "compact".to_owned()),
+            ("retention.ms", "1000".to_owned()),
+        ];
         let topic_settings = [("retention.ms".to_owned(), "-1".to_owned())].into();
-        let config = Config { topic_settings, ..Config::new("a", "localhost:9092").unwrap() };
+        let config = Config {
+            topic_settings,
+            ..Config::new("a", "localhost:9092").unwrap()
+        };
         let expected = [("cleanup.policy", "compact"), ("retention.ms", "-1")];
-        assert_eq!(configs(&own, &config), expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        assert_eq!(
+            configs(&own, &config),
+            expected.map(|(key, value)| (key.to_owned(), value.to_owned()))
+        );
     }
 }

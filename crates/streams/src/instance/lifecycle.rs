@@ -17,8 +17,15 @@ pub(crate) struct Lifecycle {
 }
 
 impl Lifecycle {
-    pub(crate) fn new(application_id: &str, threads: usize, listeners: Listeners) -> Result<Self, Error> {
-        let reports = Reports { threads: vec![Activity::Rebalancing; threads], ..Reports::default() };
+    pub(crate) fn new(
+        application_id: &str,
+        threads: usize,
+        listeners: Listeners,
+    ) -> Result<Self, Error> {
+        let reports = Reports {
+            threads: vec![Activity::Rebalancing; threads],
+            ..Reports::default()
+        };
         Ok(Self {
             application_id: application_id.to_owned(),
             reports: watch::Sender::new(reports),
@@ -34,7 +41,9 @@ impl Lifecycle {
 
     pub(crate) async fn wait_for_health(&self, is_wanted: impl Fn(Health) -> bool) -> Health {
         let mut reports = self.reports.subscribe();
-        let found = reports.wait_for(|reports| is_wanted(reports.health())).await;
+        let found = reports
+            .wait_for(|reports| is_wanted(reports.health()))
+            .await;
         found.expect("the sender is in this struct").health()
     }
 
@@ -85,7 +94,10 @@ impl Lifecycle {
 
     pub(crate) fn end(&self, outcome: Result<(), ApplicationFailure>) {
         if let Err(failure) = &outcome {
-            tracing::error!("{}: the instance has failed: {failure}", self.application_id);
+            tracing::error!(
+                "{}: the instance has failed: {failure}",
+                self.application_id
+            );
         }
         self.report(|reports| reports.outcome = Some(outcome));
     }

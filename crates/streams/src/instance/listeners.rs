@@ -65,13 +65,19 @@ impl Listeners {
                 }
             }
         };
-        let started = std::thread::Builder::new().name("streams-listeners".to_owned()).spawn(deliver);
-        started.map(|_| Some(sender)).map_err(|error| Error::Thread(error.into()))
+        let started = std::thread::Builder::new()
+            .name("streams-listeners".to_owned())
+            .spawn(deliver);
+        started
+            .map(|_| Some(sender))
+            .map_err(|error| Error::Thread(error.into()))
     }
 
     fn call(&self, event: Event) {
         match event {
-            Event::Health { old, new } => self.health.iter().for_each(|listener| listener(old, new)),
+            Event::Health { old, new } => {
+                self.health.iter().for_each(|listener| listener(old, new))
+            }
             Event::Restore(event) => self.restore.iter().for_each(|listener| listener(event)),
         }
     }

@@ -51,7 +51,9 @@ impl LocalTasks {
 
     /// Whether a task is among those of [`running`](Self::running).
     pub(crate) fn is_running(&self, task: TaskId) -> bool {
-        lock(&self.running).get(&task).is_some_and(Session::is_alive)
+        lock(&self.running)
+            .get(&task)
+            .is_some_and(Session::is_alive)
     }
 
     pub(crate) fn standby_started(&self, task: TaskId, lag: Arc<AtomicI64>) {
@@ -61,13 +63,19 @@ impl LocalTasks {
     /// Another stream thread may have started a standby of the same task meanwhile.
     pub(crate) fn standby_ended(&self, task: TaskId, lag: &Arc<AtomicI64>) {
         let mut standbys = lock(&self.standbys);
-        if standbys.get(&task).is_some_and(|known| Arc::ptr_eq(known, lag)) {
+        if standbys
+            .get(&task)
+            .is_some_and(|known| Arc::ptr_eq(known, lag))
+        {
             standbys.remove(&task);
         }
     }
 
     pub(crate) fn standby_lags(&self) -> Vec<(TaskId, Option<u64>)> {
-        lock(&self.standbys).iter().map(|(task, lag)| (*task, known_lag(lag))).collect()
+        lock(&self.standbys)
+            .iter()
+            .map(|(task, lag)| (*task, known_lag(lag)))
+            .collect()
     }
 }
 

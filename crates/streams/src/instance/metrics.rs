@@ -58,7 +58,8 @@ pub(crate) struct Overview<'a> {
 impl Metrics {
     pub(crate) fn committed(&self, took: Duration) {
         self.commits.increment();
-        self.commit_us.add(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+        self.commit_us
+            .add(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
     }
 
     pub(crate) fn count_drops(&self, drops: Vec<(DropReason, u64)>) {
@@ -70,8 +71,13 @@ impl Metrics {
     pub(crate) fn restoring(&self, event: RestoreEvent) {
         let mut restoring = lock(&self.restoring);
         match event {
-            RestoreEvent::Started { task, records: remaining }
-            | RestoreEvent::Progress { task, remaining, .. } => restoring.insert(task, remaining),
+            RestoreEvent::Started {
+                task,
+                records: remaining,
+            }
+            | RestoreEvent::Progress {
+                task, remaining, ..
+            } => restoring.insert(task, remaining),
             RestoreEvent::Finished { task } => restoring.remove(&task),
         };
     }
@@ -113,55 +119,121 @@ impl Metrics {
     fn encode_counters(&self, page: &mut Encoder, application: &str) {
         let dropped = lock(&self.dropped).clone();
         let counters = [
-            (java("thread_", "poll_records_total"), "Records that were read.", self.polled.get()),
-            (java("thread_", "process_total"), "Records that were processed.", self.processed.get()),
-            (java("thread_", "commit_total"), "Commits.", self.commits.get()),
-            (java("thread_", "task_created_total"), "Tasks that have begun here.", self.created.get()),
-            (java("thread_", "task_closed_total"), "Tasks that have ended here.", self.closed.get()),
-            (java("task_", "restore_total"), "Records of changelogs that were read.", self.restored.get()),
-            (java("task_", "dropped_records_total"), "Records that were dropped.", dropped.values().sum()),
-            (own("restarts_total"), "Restarts of a thread from its last commit.", self.restarts.get()),
+            (
+                java("thread_", "poll_records_total"),
+                "Records that were read.",
+                self.polled.get(),
+            ),
+            (
+                java("thread_", "process_total"),
+                "Records that were processed.",
+                self.processed.get(),
+            ),
+            (
+                java("thread_", "commit_total"),
+                "Commits.",
+                self.commits.get(),
+            ),
+            (
+                java("thread_", "task_created_total"),
+                "Tasks that have begun here.",
+                self.created.get(),
+            ),
+            (
+                java("thread_", "task_closed_total"),
+                "Tasks that have ended here.",
+                self.closed.get(),
+            ),
+            (
+                java("task_", "restore_total"),
+                "Records of changelogs that were read.",
+                self.restored.get(),
+            ),
+            (
+                java("task_", "dropped_records_total"),
+                "Records that were dropped.",
+                dropped.values().sum(),
+            ),
+            (
+                own("restarts_total"),
+                "Restarts of a thread from its last commit.",
+                self.restarts.get(),
+            ),
         ];
         for (name, help, count) in counters {
-            page.family(&name, Kind::Counter, help).sample(&[("application_id", application)], count);
+            page.family(&name, Kind::Counter, help)
+                .sample(&[("application_id", application)], count);
         }
         let name = own("dropped_records_total");
-        let mut family = page.family(&name, Kind::Counter, "Records that were dropped, by reason.");
+        let mut family = page.family(
+            &name,
+            Kind::Counter,
+            "Records that were dropped, by reason.",
+        );
         for reason in DropReason::ALL.iter().map(|reason| reason.name()) {
             let count = dropped.get(reason).copied().unwrap_or(0);
-            family.sample(&[("application_id", application), ("reason", reason)], count);
+            family.sample(
+                &[("application_id", application), ("reason", reason)],
+                count,
+            );
         }
     }
 
     fn encode_instance(&self, page: &mut Encoder, overview: &Overview<'_>) {
         let (application, health) = (("application_id", overview.application), overview.health);
         let average = self.commit_us.get() as f64 / 1000.0 / self.commits.get().max(1) as f64;
-        let alive = if health.status() == Status::NotRunning { 0 } else { overview.threads };
+        let alive = if health.status() == Status::NotRunning {
+            0
+        } else {
+            overview.threads
+        };
         let mut gauges: Vec<(String, &str, Number)> = vec![
             (
                 java("thread_", "commit_latency_avg"),
                 "Average time of a commit in milliseconds.",
                 average.into(),
             ),
-            (java("", "alive_stream_threads"), "Threads that run.", alive.into()),
+            (
+                java("", "alive_stream_threads"),
+                "Threads that run.",
+                alive.into(),
+            ),
             (
                 java("", "failed_stream_threads"),
                 "Whether the application has failed.",
                 (health == Health::Failed).into(),
             ),
-            (own("active_tasks"), "Tasks that run here.", overview.active.into()),
-            (own("standby_tasks"), "Standby and warm-up tasks.", overview.standbys.len().into()),
+            (
+                own("active_tasks"),
+                "Tasks that run here.",
+                overview.active.into(),
+            ),
+            (
+                own("standby_tasks"),
+                "Standby and warm-up tasks.",
+                overview.standbys.len().into(),
+            ),
         ];
-        gauges.extend(
-            overview
-                .state_bytes
-                .map(|bytes| (own("state_bytes"), "Size of the state on disk.", bytes.into())),
-        );
+        gauges.extend(overview.state_bytes.map(|bytes| {
+            (
+                own("state_bytes"),
+                "Size of the state on disk.",
+                bytes.into(),
+            )
+        }));
         for (name, help, value) in gauges {
-            page.family(&name, Kind::Gauge, help).sample(&[application], value);
+            page.family(&name, Kind::Gauge, help)
+                .sample(&[application], value);
         }
-        page.family(&java("", "state"), Kind::Gauge, "The state of the application.")
-            .sample(&[application, ("state", &health.status().to_string())], 1_u64);
+        page.family(
+            &java("", "state"),
+            Kind::Gauge,
+            "The state of the application.",
+        )
+        .sample(
+            &[application, ("state", &health.status().to_string())],
+            1_u64,
+        );
         page.family(&own("health"), Kind::Gauge, "The health of the instance.")
             .sample(&[application, ("health", &health.to_string())], 1_u64);
     }
@@ -170,11 +242,20 @@ impl Metrics {
         let application = ("application_id", overview.application);
         let tasks = lock(&self.tasks).clone();
         let of_tasks = |value: fn(&TaskGauges) -> Number| -> Vec<(TaskId, Number)> {
-            tasks.iter().map(|(task, gauges)| (*task, value(gauges))).collect()
+            tasks
+                .iter()
+                .map(|(task, gauges)| (*task, value(gauges)))
+                .collect()
         };
-        let restoring = lock(&self.restoring).iter().map(|(task, left)| (*task, (*left).into())).collect();
-        let standbys =
-            overview.standbys.iter().filter_map(|(task, lag)| Some((*task, (*lag)?.into()))).collect();
+        let restoring = lock(&self.restoring)
+            .iter()
+            .map(|(task, left)| (*task, (*left).into()))
+            .collect();
+        let standbys = overview
+            .standbys
+            .iter()
+            .filter_map(|(task, lag)| Some((*task, (*lag)?.into())))
+            .collect();
         let families = [
             (
                 java("task_", "active_buffer_count"),
@@ -196,8 +277,16 @@ impl Metrics {
                 "Records that a restore has yet to read.",
                 restoring,
             ),
-            (own("watermark_ms"), "The time by which windows close.", of_tasks(|task| task.watermark.into())),
-            (own("standby_lag_records"), "Records that a standby has yet to read.", standbys),
+            (
+                own("watermark_ms"),
+                "The time by which windows close.",
+                of_tasks(|task| task.watermark.into()),
+            ),
+            (
+                own("standby_lag_records"),
+                "Records that a standby has yet to read.",
+                standbys,
+            ),
         ];
         for (name, help, samples) in families {
             let mut family = page.family(&name, Kind::Gauge, help);
@@ -206,18 +295,38 @@ impl Metrics {
             }
         }
         let name = own("watermark_held");
-        let mut family = page.family(&name, Kind::Gauge, "What the watermark of a task waits for.");
+        let mut family = page.family(
+            &name,
+            Kind::Gauge,
+            "What the watermark of a task waits for.",
+        );
         for (task, gauges) in &tasks {
             if let Some(cause) = &gauges.held_by {
-                family.sample(&[application, ("task_id", &task.to_string()), ("held_by", cause)], 1_u64);
+                family.sample(
+                    &[
+                        application,
+                        ("task_id", &task.to_string()),
+                        ("held_by", cause),
+                    ],
+                    1_u64,
+                );
             }
         }
         let name = own("input_lag_records");
-        let mut family =
-            page.family(&name, Kind::Gauge, "Records that are not processed yet, as of the last fetch.");
+        let mut family = page.family(
+            &name,
+            Kind::Gauge,
+            "Records that are not processed yet, as of the last fetch.",
+        );
         for (at, lag) in tasks.values().flat_map(|task| &task.lags) {
-            family
-                .sample(&[application, ("topic", &at.topic), ("partition", &at.partition.to_string())], *lag);
+            family.sample(
+                &[
+                    application,
+                    ("topic", &at.topic),
+                    ("partition", &at.partition.to_string()),
+                ],
+                *lag,
+            );
         }
     }
 }
@@ -240,7 +349,13 @@ mod tests {
         metrics.processed.add(3);
         metrics.committed(Duration::from_millis(5));
         metrics.count_drops(vec![(DropReason::NullKey, 2), (DropReason::Late, 1)]);
-        let standbys = vec![(TaskId { subtopology: 0, partition: 1 }, Some(9))];
+        let standbys = vec![(
+            TaskId {
+                subtopology: 0,
+                partition: 1,
+            },
+            Some(9),
+        )];
         let health = Health::Paused;
         let page = metrics.encode(&Overview {
             application: "app",

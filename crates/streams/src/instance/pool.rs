@@ -51,7 +51,9 @@ impl ThreadPool {
         // Two more, so that the network does not wait for restores.
         let threads = std::thread::available_parallelism().map_or(1, usize::from) + 2;
         let mut builder = Builder::new_multi_thread();
-        builder.thread_keep_alive(KEEP_ALIVE).max_blocking_threads(MAX_THREADS);
+        builder
+            .thread_keep_alive(KEEP_ALIVE)
+            .max_blocking_threads(MAX_THREADS);
         Ok(Self(Arc::new(Workers::start(builder, threads)?)))
     }
 }
@@ -73,11 +75,18 @@ impl Workers {
     /// Returns a runtime for one instance.
     pub(crate) fn new(stream_threads: usize) -> Result<Self, Error> {
         // One more, so that the network does not wait for a restore.
-        Self::start(Builder::new_multi_thread(), stream_threads.max(1).saturating_add(1))
+        Self::start(
+            Builder::new_multi_thread(),
+            stream_threads.max(1).saturating_add(1),
+        )
     }
 
     fn start(mut builder: Builder, threads: usize) -> Result<Self, Error> {
-        let runtime = builder.worker_threads(threads).thread_name("streams-io").enable_all().build();
+        let runtime = builder
+            .worker_threads(threads)
+            .thread_name("streams-io")
+            .enable_all()
+            .build();
         Ok(Self {
             runtime: Some(runtime.map_err(|error| Error::Thread(error.into()))?),
             monitors: Arc::default(),
@@ -85,13 +94,21 @@ impl Workers {
     }
 
     pub(crate) fn handle(&self) -> &runtime::Handle {
-        self.runtime.as_ref().expect("it is there until it is dropped").handle()
+        self.runtime
+            .as_ref()
+            .expect("it is there until it is dropped")
+            .handle()
     }
 
     /// Runs a future that may block, on a borrowed thread each time that it is woken.
     pub(crate) fn run_on_demand(&self, future: BoxFuture<()>) {
         let (future, runtime) = (Mutex::new(Some(future)), self.handle().clone());
-        Arc::new(OnDemand { future, wakes: AtomicUsize::new(0), runtime }).wake();
+        Arc::new(OnDemand {
+            future,
+            wakes: AtomicUsize::new(0),
+            runtime,
+        })
+        .wake();
     }
 }
 
@@ -116,8 +133,14 @@ impl OnDemand {
         let (waker, slot) = (Waker::from(Arc::clone(&self)), || lock(&self.future));
         loop {
             let wakes = self.wakes.load(Ordering::Acquire);
-            let Some(mut future) = slot().take() else { return };
-            if future.as_mut().poll(&mut Context::from_waker(&waker)).is_ready() {
+            let Some(mut future) = slot().take() else {
+                return;
+            };
+            if future
+                .as_mut()
+                .poll(&mut Context::from_waker(&waker))
+                .is_ready()
+            {
                 return;
             }
             *slot() = Some(future);

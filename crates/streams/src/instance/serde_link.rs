@@ -14,7 +14,9 @@ struct SerdeOwner(Weak<Shared>);
 
 impl waiting::Owner for SerdeOwner {
     fn set_waiting(&self, is_waiting: bool) {
-        let Some(shared) = self.0.upgrade() else { return };
+        let Some(shared) = self.0.upgrade() else {
+            return;
+        };
         shared.lifecycle.report(|reports| {
             if is_waiting {
                 reports.waiting_serdes += 1;
@@ -25,6 +27,8 @@ impl waiting::Owner for SerdeOwner {
     }
 
     fn is_stopping(&self) -> bool {
-        self.0.upgrade().is_none_or(|shared| *shared.lifecycle.stop_signal().borrow())
+        self.0
+            .upgrade()
+            .is_none_or(|shared| *shared.lifecycle.stop_signal().borrow())
     }
 }

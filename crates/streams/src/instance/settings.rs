@@ -175,13 +175,20 @@ struct Handlers {
 const STATE_MEMORY: u64 = 256 << 20;
 
 const SETTINGS: &[Setting<Settings>] = &[
-    setting("application.id", &[], |s, v| v.text(&mut s.config.application_id)),
+    setting("application.id", &[], |s, v| {
+        v.text(&mut s.config.application_id)
+    }),
     setting("application.server", &[], |s, v| {
-        let host = Some(v.as_str()).filter(|text| !text.is_empty()).map(str::parse).transpose();
+        let host = Some(v.as_str())
+            .filter(|text| !text.is_empty())
+            .map(str::parse)
+            .transpose();
         s.config.host = host.map_err(|_| "an address of the form HOST:PORT")?;
         Ok(())
     }),
-    setting("num.stream.threads", &[], |s, v| v.number(&mut s.config.threads, POSITIVE)),
+    setting("num.stream.threads", &[], |s, v| {
+        v.number(&mut s.config.threads, POSITIVE)
+    }),
     setting("processing.guarantee", &[], |s, v| {
         let words = [
             ("at_least_once", Guarantee::AtLeastOnce),
@@ -194,32 +201,50 @@ const SETTINGS: &[Setting<Settings>] = &[
     setting("group.protocol", &[], |s, v| {
         v.choice(
             &mut s.config.protocol,
-            &[("classic", GroupProtocol::Classic), ("streams", GroupProtocol::Streams)],
+            &[
+                ("classic", GroupProtocol::Classic),
+                ("streams", GroupProtocol::Streams),
+            ],
         )
     }),
-    setting("commit.interval.ms", &[], |s, v| v.millis(s.config.commit_interval.insert(Duration::ZERO), INT)),
+    setting("commit.interval.ms", &[], |s, v| {
+        v.millis(s.config.commit_interval.insert(Duration::ZERO), INT)
+    }),
     // The old name comes first, so that the new one wins.
     setting("cache.max.bytes.buffering", &[], cache_size),
     setting("statestore.cache.max.bytes", &[], cache_size),
     setting("state.dir", &[], |s, v| {
-        s.state_dir = Some(v.as_str()).filter(|text| !text.is_empty()).map(PathBuf::from);
+        s.state_dir = Some(v.as_str())
+            .filter(|text| !text.is_empty())
+            .map(PathBuf::from);
         Ok(())
     }),
     setting("replication.factor", &[], |s, v| {
         let mut replicas = -1;
         if v.as_str() != "-1" {
-            v.number(&mut replicas, 1..=i16::MAX.into()).map_err(|expected| format!("{expected}, or -1"))?;
+            v.number(&mut replicas, 1..=i16::MAX.into())
+                .map_err(|expected| format!("{expected}, or -1"))?;
         }
         s.config.replication_factor = (replicas > 0).then_some(replicas);
         Ok(())
     }),
-    setting("buffered.records.per.partition", &[], |s, v| v.number(&mut s.config.buffered_records, POSITIVE)),
-    setting("task.timeout.ms", &[], |s, v| v.millis(&mut s.config.patience, INT)),
-    setting("max.task.idle.ms", &[], |s, v| v.millis_or_off(&mut s.tuning.max_task_idle, -1, 0..=i64::MAX)),
+    setting("buffered.records.per.partition", &[], |s, v| {
+        v.number(&mut s.config.buffered_records, POSITIVE)
+    }),
+    setting("task.timeout.ms", &[], |s, v| {
+        v.millis(&mut s.config.patience, INT)
+    }),
+    setting("max.task.idle.ms", &[], |s, v| {
+        v.millis_or_off(&mut s.tuning.max_task_idle, -1, 0..=i64::MAX)
+    }),
     setting("mainstem.watermark.mode", &[], |s, v| {
         v.choice(
             &mut s.tuning.watermarks,
-            &[("auto", WatermarkMode::Auto), ("always", WatermarkMode::Always), ("off", WatermarkMode::Off)],
+            &[
+                ("auto", WatermarkMode::Auto),
+                ("always", WatermarkMode::Always),
+                ("off", WatermarkMode::Off),
+            ],
         )
     }),
     setting("mainstem.watermark.idle.timeout.ms", &[], |s, v| {
@@ -237,51 +262,94 @@ const SETTINGS: &[Setting<Settings>] = &[
         };
         Ok(())
     }),
-    setting("repartition.purge.interval.ms", &[], |s, v| v.millis(&mut s.tuning.purge_interval, INT)),
-    setting("num.standby.replicas", &[], |s, v| v.number(&mut s.tuning.standbys, INT)),
-    setting("max.warmup.replicas", &[], |s, v| v.number(&mut s.tuning.max_warmups, POSITIVE)),
-    setting("acceptable.recovery.lag", &[], |s, v| v.number(&mut s.tuning.acceptable_lag, 0..=i64::MAX)),
+    setting("repartition.purge.interval.ms", &[], |s, v| {
+        v.millis(&mut s.tuning.purge_interval, INT)
+    }),
+    setting("num.standby.replicas", &[], |s, v| {
+        v.number(&mut s.tuning.standbys, INT)
+    }),
+    setting("max.warmup.replicas", &[], |s, v| {
+        v.number(&mut s.tuning.max_warmups, POSITIVE)
+    }),
+    setting("acceptable.recovery.lag", &[], |s, v| {
+        v.number(&mut s.tuning.acceptable_lag, 0..=i64::MAX)
+    }),
     setting("probing.rebalance.interval.ms", &[], |s, v| {
         v.millis(&mut s.tuning.probing_interval, 60_000..=i64::MAX)
     }),
     setting(
         "session.timeout.ms",
-        &["consumer.session.timeout.ms", "main.consumer.session.timeout.ms"],
+        &[
+            "consumer.session.timeout.ms",
+            "main.consumer.session.timeout.ms",
+        ],
         |s, v| v.millis(&mut s.config.session_timeout, POSITIVE),
     ),
     setting(
         "heartbeat.interval.ms",
-        &["consumer.heartbeat.interval.ms", "main.consumer.heartbeat.interval.ms"],
+        &[
+            "consumer.heartbeat.interval.ms",
+            "main.consumer.heartbeat.interval.ms",
+        ],
         |s, v| v.millis(s.tuning.heartbeat_interval.insert(Duration::ZERO), POSITIVE),
     ),
     setting(
         "max.poll.interval.ms",
-        &["consumer.max.poll.interval.ms", "main.consumer.max.poll.interval.ms"],
+        &[
+            "consumer.max.poll.interval.ms",
+            "main.consumer.max.poll.interval.ms",
+        ],
         |s, v| v.millis(s.tuning.rebalance_timeout.insert(Duration::ZERO), POSITIVE),
     ),
     setting(
         "group.instance.id",
-        &["consumer.group.instance.id", "main.consumer.group.instance.id"],
+        &[
+            "consumer.group.instance.id",
+            "main.consumer.group.instance.id",
+        ],
         |s, v| v.optional_text(&mut s.tuning.instance_id),
     ),
-    setting("deserialization.exception.handler", &["default.deserialization.exception.handler"], |s, v| {
-        let classes = [
-            ("org.apache.kafka.streams.errors.LogAndContinueExceptionHandler", Some(true)),
-            ("org.apache.kafka.streams.errors.LogAndFailExceptionHandler", Some(false)),
-        ];
-        v.choice(&mut s.handlers.deserialization, &classes)
-    }),
+    setting(
+        "deserialization.exception.handler",
+        &["default.deserialization.exception.handler"],
+        |s, v| {
+            let classes = [
+                (
+                    "org.apache.kafka.streams.errors.LogAndContinueExceptionHandler",
+                    Some(true),
+                ),
+                (
+                    "org.apache.kafka.streams.errors.LogAndFailExceptionHandler",
+                    Some(false),
+                ),
+            ];
+            v.choice(&mut s.handlers.deserialization, &classes)
+        },
+    ),
     setting("processing.exception.handler", &[], |s, v| {
         let classes = [
-            ("org.apache.kafka.streams.errors.LogAndContinueProcessingExceptionHandler", Some(true)),
-            ("org.apache.kafka.streams.errors.LogAndFailProcessingExceptionHandler", Some(false)),
+            (
+                "org.apache.kafka.streams.errors.LogAndContinueProcessingExceptionHandler",
+                Some(true),
+            ),
+            (
+                "org.apache.kafka.streams.errors.LogAndFailProcessingExceptionHandler",
+                Some(false),
+            ),
         ];
         v.choice(&mut s.handlers.processing, &classes)
     }),
-    setting("production.exception.handler", &["default.production.exception.handler"], |s, v| {
-        let classes = [("org.apache.kafka.streams.errors.DefaultProductionExceptionHandler", Some(false))];
-        v.choice(&mut s.handlers.production, &classes)
-    }),
+    setting(
+        "production.exception.handler",
+        &["default.production.exception.handler"],
+        |s, v| {
+            let classes = [(
+                "org.apache.kafka.streams.errors.DefaultProductionExceptionHandler",
+                Some(false),
+            )];
+            v.choice(&mut s.handlers.production, &classes)
+        },
+    ),
     setting("errors.dead.letter.queue.topic.name", &[], |s, v| {
         v.optional_text(&mut s.handlers.dead_letter_queue)
     }),
@@ -390,7 +458,9 @@ impl Settings {
         &mut self,
         settings: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Result<Vec<Notice>, Refusals> {
-        let owned = settings.into_iter().map(|(key, value)| (key.as_ref().into(), value.as_ref().into()));
+        let owned = settings
+            .into_iter()
+            .map(|(key, value)| (key.as_ref().into(), value.as_ref().into()));
         self.apply_all(&owned.collect_map())
     }
 
@@ -399,12 +469,20 @@ impl Settings {
         let mut next = self.clone();
         fill(SETTINGS, given, &mut next).map_err(|error| Refusals(vec![refusal(&error)]))?;
         for (key, value) in given {
-            if Self::policy().judge(key, value) != Verdict::Obeyed || keys(SETTINGS).any(|own| own == key) {
+            if Self::policy().judge(key, value) != Verdict::Obeyed
+                || keys(SETTINGS).any(|own| own == key)
+            {
                 continue;
             }
             // Some settings of librdkafka begin with `topic.` as well.
-            match key.strip_prefix("topic.").filter(|_| !admin_policy().knows(key)) {
-                Some(name) => next.config.topic_settings.insert(name.to_owned(), value.clone()),
+            match key
+                .strip_prefix("topic.")
+                .filter(|_| !admin_policy().knows(key))
+            {
+                Some(name) => next
+                    .config
+                    .topic_settings
+                    .insert(name.to_owned(), value.clone()),
                 None => next.client_settings.insert(key.clone(), value.clone()),
             };
         }
@@ -431,12 +509,17 @@ impl Settings {
         }
         let mut notices = Vec::new();
         if config.threads == 0 {
-            notices
-                .push(Notice::new("num.stream.threads", "it is 0, but an instance has at least one thread"));
+            notices.push(Notice::new(
+                "num.stream.threads",
+                "it is 0, but an instance has at least one thread",
+            ));
         }
         match config.protocol {
             GroupProtocol::Classic => {
-                if let Some(interval) = tuning.heartbeat_interval.filter(|it| *it >= config.session_timeout) {
+                if let Some(interval) = tuning
+                    .heartbeat_interval
+                    .filter(|it| *it >= config.session_timeout)
+                {
                     let reason = "it must be smaller than `session.timeout.ms`";
                     return Err(Refusal::new(
                         "heartbeat.interval.ms",
@@ -447,26 +530,41 @@ impl Settings {
             }
             GroupProtocol::Streams => {
                 if let Some(id) = &tuning.instance_id {
-                    let reason = "static membership needs `group.protocol=classic`; remove one of them";
+                    let reason =
+                        "static membership needs `group.protocol=classic`; remove one of them";
                     return Err(Refusal::new("group.instance.id", id, reason));
                 }
                 let reason = "with `group.protocol=streams`, the brokers decide";
                 if config.session_timeout != Config::SESSION_TIMEOUT {
                     notices.push(Notice::new("session.timeout.ms", reason));
                 }
-                notices
-                    .extend(tuning.heartbeat_interval.map(|_| Notice::new("heartbeat.interval.ms", reason)));
+                notices.extend(
+                    tuning
+                        .heartbeat_interval
+                        .map(|_| Notice::new("heartbeat.interval.ms", reason)),
+                );
                 let default = Tuning::default();
                 let of_assignor = [
                     ("num.standby.replicas", tuning.standbys != default.standbys),
-                    ("max.warmup.replicas", tuning.max_warmups != default.max_warmups),
-                    ("acceptable.recovery.lag", tuning.acceptable_lag != default.acceptable_lag),
-                    ("probing.rebalance.interval.ms", tuning.probing_interval != default.probing_interval),
+                    (
+                        "max.warmup.replicas",
+                        tuning.max_warmups != default.max_warmups,
+                    ),
+                    (
+                        "acceptable.recovery.lag",
+                        tuning.acceptable_lag != default.acceptable_lag,
+                    ),
+                    (
+                        "probing.rebalance.interval.ms",
+                        tuning.probing_interval != default.probing_interval,
+                    ),
                 ];
                 let reason = format!(
                     "{reason}; change the settings of the group, such as `streams.num.standby.replicas`"
                 );
-                let changed = of_assignor.into_iter().filter(|(_, is_changed)| *is_changed);
+                let changed = of_assignor
+                    .into_iter()
+                    .filter(|(_, is_changed)| *is_changed);
                 notices.extend(changed.map(|(key, _)| Notice::new(key, reason.as_str())));
             }
         }
@@ -479,7 +577,12 @@ impl Settings {
         let application = self.config.application_id.clone();
         let (clients, notices) = match self.check() {
             Ok(checked) => checked,
-            Err(refusal) => return Err(Error::Group { application, reason: refusal.to_string() }),
+            Err(refusal) => {
+                return Err(Error::Group {
+                    application,
+                    reason: refusal.to_string(),
+                });
+            }
         };
         for notice in notices {
             tracing::warn!("{application}: {notice}");
@@ -500,7 +603,9 @@ fn state_in(directory: &Path) -> Result<State, Error> {
 
 #[cfg(not(feature = "disk"))]
 fn state_in(_: &Path) -> Result<State, Error> {
-    Err(Error::State("`state.dir` needs the feature `disk` of the crate mainstem-streams".into()))
+    Err(Error::State(
+        "`state.dir` needs the feature `disk` of the crate mainstem-streams".into(),
+    ))
 }
 
 impl Handlers {
@@ -527,7 +632,11 @@ impl Handlers {
             }
         });
         (policy.late, policy.counter, policy.logs_causes) = kept;
-        if reads_records { policy } else { policy.without_copies() }
+        if reads_records {
+            policy
+        } else {
+            policy.without_copies()
+        }
     }
 }
 
@@ -535,7 +644,11 @@ impl Handlers {
 fn refusal(error: &properties::Error) -> Refusal {
     use properties::Error::{BadValue, Conflict, Missing, Syntax, Twice, UnknownKey};
     let key = match error {
-        BadValue { key, value, expected } => return Refusal::new(key, value, format!("expected {expected}")),
+        BadValue {
+            key,
+            value,
+            expected,
+        } => return Refusal::new(key, value, format!("expected {expected}")),
         UnknownKey { key, .. } | Twice { first: key, .. } => key.as_str(),
         Missing { key, .. } | Conflict { first: key, .. } => key,
         Syntax { .. } => "",

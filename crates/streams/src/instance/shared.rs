@@ -76,17 +76,33 @@ pub(crate) struct Shared {
 impl Shared {
     /// Connects to the cluster and creates missing topics.
     pub(crate) async fn open(topology: Topology, settings: Settings) -> Result<Self, Error> {
-        let (config, mut tuning, Clients { cluster, admin, producer, main, restore, global }) =
-            settings.open()?;
+        let (
+            config,
+            mut tuning,
+            Clients {
+                cluster,
+                admin,
+                producer,
+                main,
+                restore,
+                global,
+            },
+        ) = settings.open()?;
         if topology.has_patterns() && config.protocol == GroupProtocol::Streams {
-            let reason =
-                "topic patterns need `group.protocol=classic`; set it, or name the topics".to_owned();
-            return Err(Error::Group { application: config.application_id, reason });
+            let reason = "topic patterns need `group.protocol=classic`; set it, or name the topics"
+                .to_owned();
+            return Err(Error::Group {
+                application: config.application_id,
+                reason,
+            });
         }
         let mut connector = Connector::new(cluster);
         let admin = Admin::new(&connector.connect(admin.cluster).await?);
         let layout = internal_topics::prepare(&admin, &topology, &config, None).await?;
-        let repartitions = layout.parts.iter().flat_map(|part| &part.repartition_sources);
+        let repartitions = layout
+            .parts
+            .iter()
+            .flat_map(|part| &part.repartition_sources);
         let dataflow = match tuning.max_task_idle {
             Some(_) => Dataflow::of(&layout.topology, &layout.parts, tuning.orders_results),
             None => Dataflow::default(),
@@ -98,13 +114,23 @@ impl Shared {
         let threads = config.threads.max(1);
         Ok(Self {
             process: Uuid::new_v4(),
-            repartitions: repartitions.map(|repartition| Arc::clone(&repartition.topic)).collect_set(),
+            repartitions: repartitions
+                .map(|repartition| Arc::clone(&repartition.topic))
+                .collect_set(),
             metrics: Metrics::default(),
             changelogs: ChangelogReader::default(),
             barriers: Barriers::new(&dataflow),
             dataflow,
             watermarks: timed
-                .map(|(part, inputs)| (part, WatermarkSlot { inputs, ..WatermarkSlot::default() }))
+                .map(|(part, inputs)| {
+                    (
+                        part,
+                        WatermarkSlot {
+                            inputs,
+                            ..WatermarkSlot::default()
+                        },
+                    )
+                })
                 .collect_map(),
             check_topics: Notify::new(),
             wakers: (0..threads).map(|_| Arc::default()).collect(),
@@ -124,7 +150,10 @@ impl Shared {
                 cluster: connector.connect(producer.cluster).await?,
                 config: producer.config,
             },
-            main: ConnectedClient { cluster: connector.connect(main.cluster).await?, config: main.config },
+            main: ConnectedClient {
+                cluster: connector.connect(main.cluster).await?,
+                config: main.config,
+            },
             restore: ConnectedClient {
                 cluster: connector.connect(restore.cluster).await?,
                 config: restore.config,
@@ -143,11 +172,17 @@ impl Shared {
 
     /// Waits until the layout meets a condition.
     pub(crate) async fn wait_for_layout(&self, is_wanted: impl Fn(&Layout) -> bool) {
-        let _ = self.layout.subscribe().wait_for(|layout| is_wanted(layout)).await;
+        let _ = self
+            .layout
+            .subscribe()
+            .wait_for(|layout| is_wanted(layout))
+            .await;
     }
 
     pub(crate) fn set_layout(&self, layout: Layout) {
-        self.tuning.writers.add(&self.config.application_id, &layout.topology);
+        self.tuning
+            .writers
+            .add(&self.config.application_id, &layout.topology);
         self.layout.send_replace(Arc::new(layout));
         self.wake_threads();
     }
@@ -174,7 +209,11 @@ impl Shared {
 
     /// Whether another application is known to write an input topic, and is waited for.
     pub(crate) fn has_other_writer(&self, topic: &str) -> bool {
-        self.tuning.has_watermarks() && self.tuning.writers.is_of_others(topic, &self.config.application_id)
+        self.tuning.has_watermarks()
+            && self
+                .tuning
+                .writers
+                .is_of_others(topic, &self.config.application_id)
     }
 
     pub(crate) fn wake_threads(&self) {
@@ -197,8 +236,12 @@ impl Shared {
 
     fn hosts_with(&self, task: TaskId, kind: fn(&Hosts) -> &PartitionsByHost) -> Vec<Host> {
         let (tasks, hosts) = (self.tasks(), lock(&self.hosts));
-        let Some(inputs) = tasks.get(&task) else { return Vec::new() };
-        let with_task = kind(&hosts).iter().filter(|(_, partitions)| !partitions.is_disjoint(inputs));
+        let Some(inputs) = tasks.get(&task) else {
+            return Vec::new();
+        };
+        let with_task = kind(&hosts)
+            .iter()
+            .filter(|(_, partitions)| !partitions.is_disjoint(inputs));
         with_task.map(|(host, _)| host.clone()).collect()
     }
 
@@ -213,7 +256,8 @@ impl Shared {
     }
 
     pub(crate) fn set_paused(&self, is_paused: bool) {
-        self.lifecycle.report(|reports| reports.is_paused = is_paused);
+        self.lifecycle
+            .report(|reports| reports.is_paused = is_paused);
         self.wake_threads();
     }
 
@@ -231,6 +275,8 @@ impl Shared {
 
 /// The wall-clock time in milliseconds since 1970.
 pub(crate) fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

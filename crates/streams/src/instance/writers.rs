@@ -39,23 +39,32 @@ impl Writers {
 
     /// Adds an application that writes a topic, and whose topology is not known yet. Until then it counts as stalled.
     pub fn announce(&self, application_id: &str, topic: &str) {
-        let flow = Flow { group: application_id.into(), input: None, output: topic.into(), reorders: true };
+        let flow = Flow {
+            group: application_id.into(),
+            input: None,
+            output: topic.into(),
+            reorders: true,
+        };
         self.set(application_id, vec![flow]);
     }
 
     /// Notes that an application has written a topic, which may not exist any more.
     pub fn add_written_topic(&self, topic: &str) {
-        self.0.send_if_modified(|directory| directory.written.insert(topic.into()));
+        self.0
+            .send_if_modified(|directory| directory.written.insert(topic.into()));
     }
 
     /// Removes an application that has ended for good, so that nobody waits for it.
     pub fn remove(&self, application_id: &str) {
-        self.0.send_if_modified(|directory| directory.flows.remove(application_id).is_some());
+        self.0
+            .send_if_modified(|directory| directory.flows.remove(application_id).is_some());
     }
 
     fn set(&self, application_id: &str, flows: Vec<Flow>) {
         self.0.send_modify(|directory| {
-            directory.written.extend(flows.iter().map(|flow| Arc::clone(&flow.output)));
+            directory
+                .written
+                .extend(flows.iter().map(|flow| Arc::clone(&flow.output)));
             directory.flows.insert(application_id.to_owned(), flows);
         });
     }
@@ -74,9 +83,16 @@ impl Writers {
     pub(crate) fn upstream_of(&self, inputs: &Topics) -> Upstream {
         let directory = self.0.borrow();
         if inputs.is_disjoint(&directory.written) {
-            return Upstream { inputs: inputs.clone(), ..Upstream::default() };
+            return Upstream {
+                inputs: inputs.clone(),
+                ..Upstream::default()
+            };
         }
-        Upstream::of(inputs, &directory.flows.values().flatten().collect::<Vec<_>>(), &directory.written)
+        Upstream::of(
+            inputs,
+            &directory.flows.values().flatten().collect::<Vec<_>>(),
+            &directory.written,
+        )
     }
 
     pub(crate) fn changes(&self) -> watch::Receiver<Directory> {

@@ -62,7 +62,11 @@ impl DropReason {
 
     /// The reason for a record that lacks its key or its value.
     pub(crate) fn null(has_key: bool) -> Self {
-        if has_key { Self::NullValue } else { Self::NullKey }
+        if has_key {
+            Self::NullValue
+        } else {
+            Self::NullKey
+        }
     }
 }
 
@@ -111,7 +115,10 @@ impl Count {
         self.logged = 0;
         match std::mem::take(&mut self.unlogged) {
             0 => {}
-            more => log(reason, format_args!("dropped {more} more records ({reason})")),
+            more => log(
+                reason,
+                format_args!("dropped {more} more records ({reason})"),
+            ),
         }
     }
 }
@@ -131,7 +138,10 @@ impl Drops {
             count.since = wall_time;
         }
         count.logged += 1;
-        log(reason, format_args!("dropped a record ({reason}): {details}"));
+        log(
+            reason,
+            format_args!("dropped a record ({reason}): {details}"),
+        );
     }
 
     /// Logs how many records were left out of the log, for the intervals that are over.
@@ -143,8 +153,16 @@ impl Drops {
 
     /// Returns the counts since the previous call.
     pub(crate) fn take(&mut self) -> Vec<(DropReason, u64)> {
-        let counts = self.counts.iter_mut().map(|count| std::mem::take(&mut count.untaken));
-        DropReason::ALL.iter().copied().zip(counts).filter(|(_, count)| *count > 0).collect()
+        let counts = self
+            .counts
+            .iter_mut()
+            .map(|count| std::mem::take(&mut count.untaken));
+        DropReason::ALL
+            .iter()
+            .copied()
+            .zip(counts)
+            .filter(|(_, count)| *count > 0)
+            .collect()
     }
 
     pub(crate) fn total(&self) -> u64 {
@@ -183,7 +201,10 @@ mod tests {
         }
         drops.add(DropReason::NullKey, 100, format_args!("a test"));
         assert_eq!(late(&drops), (5, 95));
-        assert_eq!(drops.take(), [(DropReason::NullKey, 1), (DropReason::Late, 100)]);
+        assert_eq!(
+            drops.take(),
+            [(DropReason::NullKey, 1), (DropReason::Late, 100)]
+        );
         assert_eq!((drops.take(), drops.total()), (Vec::new(), 101));
         drops.add(DropReason::Late, INTERVAL_MS, format_args!("a test"));
         assert_eq!(late(&drops), (1, 0));

@@ -83,7 +83,8 @@ impl Error {
 
 /// Whether an error or one of its causes is marked as an outage.
 pub(crate) fn is_outage(error: &(dyn std::error::Error + 'static)) -> bool {
-    std::iter::successors(Some(error), |error| error.source()).any(|error| error.is::<Unavailable>())
+    std::iter::successors(Some(error), |error| error.source())
+        .any(|error| error.is::<Unavailable>())
 }
 
 /// What could not be done with a record.
@@ -124,7 +125,10 @@ pub struct FailedResult {
 impl FailedResult {
     /// Joins an error with what its dead letter should hold.
     pub fn new(cause: impl Into<BoxError>, content: InputRecord) -> Self {
-        Self { cause: cause.into(), content }
+        Self {
+            cause: cause.into(),
+            content,
+        }
     }
 }
 
@@ -185,13 +189,22 @@ impl ErrorPolicy {
     /// # let _ = policy;
     /// ```
     pub fn new(decide: impl Fn(&FailedRecord<'_>) -> Decision + Send + Sync + 'static) -> Self {
-        Self { decide: Arc::new(decide), late: None, counter: None, reads_records: true, logs_causes: true }
+        Self {
+            decide: Arc::new(decide),
+            late: None,
+            counter: None,
+            reads_records: true,
+            logs_causes: true,
+        }
     }
 
     /// The same decision for every record.
     pub fn always(decision: Decision) -> Self {
         let reads_records = matches!(decision, Decision::DeadLetter(_));
-        Self { reads_records, ..Self::new(move |_| decision.clone()) }
+        Self {
+            reads_records,
+            ..Self::new(move |_| decision.clone())
+        }
     }
 
     /// Decides about [late](crate::DropReason::Late) records, once for each. Without this call they are counted and skipped.
@@ -203,8 +216,15 @@ impl ErrorPolicy {
     /// # let _ = policy;
     /// ```
     #[must_use]
-    pub fn on_late(self, decide: impl Fn(&FailedRecord<'_>) -> Decision + Send + Sync + 'static) -> Self {
-        Self { late: Some(Arc::new(decide)), reads_records: true, ..self }
+    pub fn on_late(
+        self,
+        decide: impl Fn(&FailedRecord<'_>) -> Decision + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            late: Some(Arc::new(decide)),
+            reads_records: true,
+            ..self
+        }
     }
 
     /// Commits counts of the records that tasks skip with their offsets, so that they outlive a restart or a failover.
@@ -216,7 +236,10 @@ impl ErrorPolicy {
         self,
         counter: impl Fn(&FailedRecord<'_>) -> &'static str + Send + Sync + 'static,
     ) -> Self {
-        Self { counter: Some(Arc::new(counter)), ..self }
+        Self {
+            counter: Some(Arc::new(counter)),
+            ..self
+        }
     }
 
     /// Spares caches a copy of each input record that changes them.
@@ -225,14 +248,20 @@ impl ErrorPolicy {
     /// dead letter for it has neither key nor value.
     #[must_use]
     pub fn without_copies(self) -> Self {
-        Self { reads_records: false, ..self }
+        Self {
+            reads_records: false,
+            ..self
+        }
     }
 
     /// Keeps the reason why a record has failed out of the log and the instance's status, because it can quote the record.
     /// The policy and the returned [`Error`] still have it.
     #[must_use]
     pub fn without_logged_causes(self) -> Self {
-        Self { logs_causes: false, ..self }
+        Self {
+            logs_causes: false,
+            ..self
+        }
     }
 
     /// Whether it may need the bytes of a record, so that caches must keep them.
@@ -246,7 +275,9 @@ impl ErrorPolicy {
     }
 
     pub(crate) fn decide_late(&self, late: &FailedRecord<'_>) -> Decision {
-        self.late.as_ref().map_or(Decision::Skip, |decide| ask(decide, late))
+        self.late
+            .as_ref()
+            .map_or(Decision::Skip, |decide| ask(decide, late))
     }
 }
 
@@ -302,9 +333,12 @@ impl Failure {
     pub(crate) fn into_error(self, node: &str, place: &str) -> Error {
         match self {
             Self::Fatal(error) => *error,
-            Self::Record(kind, source) => {
-                Error::Record { kind, node: node.into(), place: place.to_owned(), source }
-            }
+            Self::Record(kind, source) => Error::Record {
+                kind,
+                node: node.into(),
+                place: place.to_owned(),
+                source,
+            },
         }
     }
 
@@ -341,7 +375,11 @@ fn panicked(kind: ErrorKind, payload: Box<dyn Any + Send>) -> Failure {
     };
     let text = match payload.downcast::<String>() {
         Ok(text) => *text,
-        Err(other) => other.downcast_ref::<&str>().copied().unwrap_or_default().to_owned(),
+        Err(other) => other
+            .downcast_ref::<&str>()
+            .copied()
+            .unwrap_or_default()
+            .to_owned(),
     };
     Failure::Record(kind, format!("panic: {text}").into())
 }

@@ -43,8 +43,12 @@ impl FromStr for Host {
 
     fn from_str(text: &str) -> Result<Self, InvalidHost> {
         let parts = text.rsplit_once(':').filter(|(name, _)| !name.is_empty());
-        let host =
-            parts.and_then(|(name, port)| Some(Self { name: name.to_owned(), port: port.parse().ok()? }));
+        let host = parts.and_then(|(name, port)| {
+            Some(Self {
+                name: name.to_owned(),
+                port: port.parse().ok()?,
+            })
+        });
         host.ok_or_else(|| InvalidHost(text.to_owned()))
     }
 }

@@ -28,17 +28,32 @@ pub struct Record<K, V> {
 impl<K, V> Record<K, V> {
     /// A record without headers.
     pub fn new(key: K, value: V, timestamp: i64) -> Self {
-        Self { key, value, timestamp, headers: Headers::default() }
+        Self {
+            key,
+            value,
+            timestamp,
+            headers: Headers::default(),
+        }
     }
 
     /// The same record with another key.
     pub fn with_key<K2>(self, key: K2) -> Record<K2, V> {
-        Record { key, value: self.value, timestamp: self.timestamp, headers: self.headers }
+        Record {
+            key,
+            value: self.value,
+            timestamp: self.timestamp,
+            headers: self.headers,
+        }
     }
 
     /// The same record with another value.
     pub fn with_value<V2>(self, value: V2) -> Record<K, V2> {
-        Record { key: self.key, value, timestamp: self.timestamp, headers: self.headers }
+        Record {
+            key: self.key,
+            value,
+            timestamp: self.timestamp,
+            headers: self.headers,
+        }
     }
 
     /// The same record at another time.
@@ -69,7 +84,11 @@ impl Headers {
 
     /// The value of the last header with this name.
     pub fn last(&self, name: &str) -> Option<&Bytes> {
-        self.iter().filter(|(found, _)| found == name).last()?.1.as_ref()
+        self.iter()
+            .filter(|(found, _)| found == name)
+            .last()?
+            .1
+            .as_ref()
     }
 
     /// Adds a header. Other records that share these headers do not see it.
@@ -112,7 +131,11 @@ pub struct Change<V> {
 impl<V> Change<V> {
     /// A change that is the latest of its key.
     pub fn latest(new: Option<V>, old: Option<V>) -> Self {
-        Self { new, old, is_latest: true }
+        Self {
+            new,
+            old,
+            is_latest: true,
+        }
     }
 }
 
@@ -137,12 +160,18 @@ impl InputRecord {
     /// The bytes then stand for themselves in a store, and no record that is made from this one names the wrong schema.
     #[must_use]
     pub fn with_schema_ids_in_front(mut self, of_key: bool, of_value: bool) -> Self {
-        for (is_chosen, name, part) in
-            [(of_key, "__key_schema_id", &mut self.key), (of_value, "__value_schema_id", &mut self.value)]
-        {
+        for (is_chosen, name, part) in [
+            (of_key, "__key_schema_id", &mut self.key),
+            (of_value, "__value_schema_id", &mut self.value),
+        ] {
             if is_chosen && let Some(id) = self.headers.last(name) {
                 *part = part.as_ref().map(|bytes| [&id[..], bytes].concat().into());
-                self.headers = self.headers.iter().filter(|(key, _)| key != name).cloned().collect();
+                self.headers = self
+                    .headers
+                    .iter()
+                    .filter(|(key, _)| key != name)
+                    .cloned()
+                    .collect();
             }
         }
         self
@@ -152,7 +181,11 @@ impl InputRecord {
     #[inline]
     pub(crate) fn size(&self) -> usize {
         let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-        let headers: usize = self.headers.iter().map(|(name, value)| name.len() + length(value)).sum();
+        let headers: usize = self
+            .headers
+            .iter()
+            .map(|(name, value)| name.len() + length(value))
+            .sum();
         length(&self.key) + length(&self.value) + headers
     }
 }
@@ -204,6 +237,8 @@ impl RecordOrigin {
     /// The bytes that it keeps in memory.
     #[inline]
     pub(crate) fn size(&self) -> usize {
-        self.record.as_ref().map_or(0, |record| size_of::<InputRecord>() + record.size())
+        self.record
+            .as_ref()
+            .map_or(0, |record| size_of::<InputRecord>() + record.size())
     }
 }

@@ -228,14 +228,24 @@ impl<K: 'static> TimeWindowed<K> {
 impl<K: 'static> Serde<Windowed<K>> for TimeWindowed<K> {
     fn serialize(&self, topic: &str, value: &Windowed<K>) -> Result<Bytes, SerdeError> {
         let key = self.inner.serialize(topic, &value.key)?;
-        Ok([key.as_ref(), &value.window.start.to_be_bytes()].concat().into())
+        Ok([key.as_ref(), &value.window.start.to_be_bytes()]
+            .concat()
+            .into())
     }
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Windowed<K>, SerdeError> {
-        let (key, start) = bytes.split_last_chunk::<8>().ok_or("a windowed key is too short")?;
+        let (key, start) = bytes
+            .split_last_chunk::<8>()
+            .ok_or("a windowed key is too short")?;
         let start = i64::from_be_bytes(*start);
-        let window = Window { start, end: start.saturating_add(self.size) };
-        Ok(Windowed { key: self.inner.deserialize(topic, &bytes.slice(..key.len()))?, window })
+        let window = Window {
+            start,
+            end: start.saturating_add(self.size),
+        };
+        Ok(Windowed {
+            key: self.inner.deserialize(topic, &bytes.slice(..key.len()))?,
+            window,
+        })
     }
 
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
@@ -259,7 +269,9 @@ pub struct SessionWindowed<K> {
 impl<K: 'static> SessionWindowed<K> {
     /// Wraps the serde of the keys.
     pub fn new(key: impl Serde<K>) -> Self {
-        Self { inner: Arc::new(key) }
+        Self {
+            inner: Arc::new(key),
+        }
     }
 }
 
@@ -271,7 +283,10 @@ impl<K: 'static> Serde<Windowed<K>> for SessionWindowed<K> {
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Windowed<K>, SerdeError> {
         let (key, start, end) = split_session_key(bytes).ok_or("a windowed key is too short")?;
-        Ok(Windowed { key: self.inner.deserialize(topic, &key)?, window: Window { start, end } })
+        Ok(Windowed {
+            key: self.inner.deserialize(topic, &key)?,
+            window: Window { start, end },
+        })
     }
 
     fn partition_bytes(&self, key: &Bytes) -> Bytes {
@@ -293,10 +308,16 @@ pub(crate) struct ChangeSerde<V>(pub(crate) DynSerde<V>);
 
 impl<V: 'static> Serde<Change<V>> for ChangeSerde<V> {
     fn serialize(&self, topic: &str, change: &Change<V>) -> Result<Bytes, SerdeError> {
-        let write =
-            |value: &Option<V>| value.as_ref().map(|value| self.0.serialize(topic, value)).transpose();
+        let write = |value: &Option<V>| {
+            value
+                .as_ref()
+                .map(|value| self.0.serialize(topic, value))
+                .transpose()
+        };
         let bytes = match (write(&change.new)?, write(&change.old)?) {
-            (Some(new), Some(old)) => [&zigzag(new.len()), new.as_ref(), old.as_ref(), &[2]].concat(),
+            (Some(new), Some(old)) => {
+                [&zigzag(new.len()), new.as_ref(), old.as_ref(), &[2]].concat()
+            }
             (Some(new), None) => [new.as_ref(), &[1]].concat(),
             (None, Some(old)) => [old.as_ref(), &[0]].concat(),
             (None, None) => return Err("a change has neither an old nor a new value".into()),
@@ -305,7 +326,9 @@ impl<V: 'static> Serde<Change<V>> for ChangeSerde<V> {
     }
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Change<V>, SerdeError> {
-        let Some((kind, rest)) = bytes.split_last() else { return Err("a change is empty".into()) };
+        let Some((kind, rest)) = bytes.split_last() else {
+            return Err("a change is empty".into());
+        };
         let rest = bytes.slice(..rest.len());
         // Kinds 3 to 5 are those of versioned tables, with one more byte that tells whether the change is the latest.
         let (kind, rest, is_latest) = match kind {
@@ -329,7 +352,11 @@ impl<V: 'static> Serde<Change<V>> for ChangeSerde<V> {
                 (read(rest.slice(header..end))?, read(rest.slice(end..))?)
             }
         };
-        Ok(Change { new, old, is_latest })
+        Ok(Change {
+            new,
+            old,
+            is_latest,
+        })
     }
 }
 
@@ -416,8 +443,15 @@ mod tests {
             I64.serialize("", &-2).unwrap().as_ref(),
             [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfe]
         );
-        assert_eq!(I32.deserialize("", &Bytes::from_static(&[0, 0, 1, 0])).unwrap(), 256);
-        assert_eq!(F64.serialize("", &1.0).unwrap().as_ref(), [0x3f, 0xf0, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(
+            I32.deserialize("", &Bytes::from_static(&[0, 0, 1, 0]))
+                .unwrap(),
+            256
+        );
+        assert_eq!(
+            F64.serialize("", &1.0).unwrap().as_ref(),
+            [0x3f, 0xf0, 0, 0, 0, 0, 0, 0]
+        );
     }
 
     #[test]

@@ -17,7 +17,11 @@ pub(crate) fn without_partition_time(headers: &Headers) -> Headers {
     if headers.is_empty() || headers.last(PARTITION_TIME_HEADER).is_none() {
         return headers.clone();
     }
-    headers.iter().filter(|(name, _)| name != PARTITION_TIME_HEADER).cloned().collect()
+    headers
+        .iter()
+        .filter(|(name, _)| name != PARTITION_TIME_HEADER)
+        .cloned()
+        .collect()
 }
 
 /// A time that all writers have passed. It counts once the records before its [offsets](Self::end_of) are processed.
@@ -59,7 +63,11 @@ impl Watermark {
 
     /// The offset before which a partition must be processed.
     pub fn end_of(&self, at: &TopicPartition) -> i64 {
-        self.ends.get(at).or_else(|| self.source_ends.get(at)).copied().unwrap_or(0)
+        self.ends
+            .get(at)
+            .or_else(|| self.source_ends.get(at))
+            .copied()
+            .unwrap_or(0)
     }
 
     /// Lowers the watermark to the time of a result that is still to come.
@@ -86,7 +94,9 @@ impl fmt::Display for TaskWatermark {
             Some(time) => write!(f, "task {}: {time}", self.task)?,
             None => write!(f, "task {}: none", self.task)?,
         }
-        self.held_by.iter().try_for_each(|cause| write!(f, ", held by {cause}"))
+        self.held_by
+            .iter()
+            .try_for_each(|cause| write!(f, ", held by {cause}"))
     }
 }
 

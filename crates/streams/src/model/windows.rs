@@ -29,7 +29,11 @@ pub struct Windowed<K> {
 /// As Java prints it: `[key@start/end]`.
 impl<K: fmt::Display> fmt::Display for Windowed<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "[{}@{}/{}]", self.key, self.window.start, self.window.end)
+        write!(
+            f,
+            "[{}@{}/{}]",
+            self.key, self.window.start, self.window.end
+        )
     }
 }
 
@@ -37,7 +41,9 @@ impl<K: fmt::Display> fmt::Display for Windowed<K> {
 pub(crate) const LONGEST: i64 = i64::MAX >> 3;
 
 pub(crate) fn millis(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(LONGEST).min(LONGEST)
+    i64::try_from(duration.as_millis())
+        .unwrap_or(LONGEST)
+        .min(LONGEST)
 }
 
 /// Windows of the same size that begin at fixed times: [`Tumbling`] and [`Hopping`].
@@ -52,20 +58,29 @@ impl TimeWindows {
     fn new(size: Duration, advance: Duration) -> Self {
         let size = millis(size).max(1);
         // A hop that is longer than the window would lose records.
-        Self { size, advance: millis(advance).clamp(1, size), grace: 0 }
+        Self {
+            size,
+            advance: millis(advance).clamp(1, size),
+            grace: 0,
+        }
     }
 
     /// How long a window still takes records in after its end, by stream time. Without this call not at all.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
-        Self { grace: millis(grace), ..self }
+        Self {
+            grace: millis(grace),
+            ..self
+        }
     }
 
     /// Where the windows start that a time lies in.
     #[inline]
     pub(crate) fn starts(self, time: i64) -> impl Iterator<Item = i64> {
         let (first, _) = self.first_and_last_start(time);
-        (0..).map(move |index| first + index * self.advance).take_while(move |start| *start <= time)
+        (0..)
+            .map(move |index| first + index * self.advance)
+            .take_while(move |start| *start <= time)
     }
 
     /// The first and the last of these. For a negative time, the last is before the first.
@@ -108,13 +123,19 @@ pub struct SlidingWindows {
 impl SlidingWindows {
     /// Creates windows whose records are at most this far apart, without a grace period.
     pub fn of(difference: Duration) -> Self {
-        Self { difference: millis(difference), grace: 0 }
+        Self {
+            difference: millis(difference),
+            grace: 0,
+        }
     }
 
     /// How long a window still takes records in after its end, by stream time. Without this call not at all.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
-        Self { grace: millis(grace), ..self }
+        Self {
+            grace: millis(grace),
+            ..self
+        }
     }
 }
 
@@ -129,7 +150,11 @@ pub struct SessionWindows {
 impl SessionWindows {
     /// Creates sessions that end after this gap of inactivity, without a grace period.
     pub fn of(gap: Duration) -> Self {
-        Self { gap: millis(gap), grace: 0, may_reopen: true }
+        Self {
+            gap: millis(gap),
+            grace: 0,
+            may_reopen: true,
+        }
     }
 
     /// Never merges a record into a session that has closed, so that results depend on neither caches nor retention.
@@ -137,13 +162,19 @@ impl SessionWindows {
     /// Without this call that happens while the store still has the session, as in Kafka Streams.
     #[must_use]
     pub fn never_reopen(self) -> Self {
-        Self { may_reopen: false, ..self }
+        Self {
+            may_reopen: false,
+            ..self
+        }
     }
 
     /// How long a session still takes records in after it could have ended, by stream time. Without this call not at all.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
-        Self { grace: millis(grace), ..self }
+        Self {
+            grace: millis(grace),
+            ..self
+        }
     }
 }
 
@@ -175,7 +206,10 @@ impl JoinWindows {
     /// If a partner still comes, the record is joined a second time.
     #[must_use]
     pub fn eager_in_grace(self) -> Self {
-        Self { is_eager_in_grace: true, ..self }
+        Self {
+            is_eager_in_grace: true,
+            ..self
+        }
     }
 
     /// Joins a record without a partner at once, as Kafka Streams did before 3.1. If one comes later, the record is joined a
@@ -202,25 +236,37 @@ impl JoinWindows {
     /// ```
     #[must_use]
     pub fn eager(self) -> Self {
-        Self { is_eager: true, ..self }
+        Self {
+            is_eager: true,
+            ..self
+        }
     }
 
     /// How much earlier the record of the other stream may be.
     #[must_use]
     pub fn before(self, before: Duration) -> Self {
-        Self { before: millis(before), ..self }
+        Self {
+            before: millis(before),
+            ..self
+        }
     }
 
     /// How much later the record of the other stream may be.
     #[must_use]
     pub fn after(self, after: Duration) -> Self {
-        Self { after: millis(after), ..self }
+        Self {
+            after: millis(after),
+            ..self
+        }
     }
 
     /// How long a record without a partner waits beyond the span, by stream time. Without this call not at all.
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
-        Self { grace: millis(grace), ..self }
+        Self {
+            grace: millis(grace),
+            ..self
+        }
     }
 
     pub(crate) fn size(self) -> i64 {

@@ -214,10 +214,16 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
     type Out = TableRecord<K, A>;
 
     fn write_back(&mut self, engine: &mut Engine) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(engine, &self.store.store.format))
+        self.changed.as_mut().map_or(Ok(()), |changed| {
+            changed.write_back(engine, &self.store.store.format)
+        })
     }
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let has_key = record.key.is_some();
         let (Some(key), Some(value)) = (record.key, record.value) else {
             context.engine.drop_record(DropReason::null(has_key));
@@ -226,7 +232,10 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
         let (suffix, format) = (ChangedAggregates::<A>::NO_WINDOW, &self.store.store.format);
         let mut changed = match &mut self.changed {
             Some(changed) => Some((
-                changed.index(context.engine, &format.keyed_in(&key, &mut self.key_buffer)?.bytes),
+                changed.index(
+                    context.engine,
+                    &format.keyed_in(&key, &mut self.key_buffer)?.bytes,
+                ),
                 changed,
             )),
             None => None,
@@ -236,7 +245,12 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
             && changed.update(context.engine, (*index, suffix), record.timestamp, add)?
         {
             if let Some(spiller) = &mut self.spiller {
-                spiller.spill(context.engine, &format.key(&key)?, None, changed.get_mut(*index, suffix))?;
+                spiller.spill(
+                    context.engine,
+                    &format.key(&key)?,
+                    None,
+                    changed.get_mut(*index, suffix),
+                )?;
             }
             return Ok(());
         }
@@ -250,17 +264,42 @@ impl<K: Datum, V: Datum, A: Datum> Operator for StreamAggregate<K, V, A> {
         let sent = old.as_ref().filter(|_| sends_old).cloned();
         let mut new = call(|| self.fold.add(&key, value, old))?;
         if let Some(spiller) = &mut self.spiller {
-            spiller.spill(context.engine, &self.store.store.format.key(&key)?, None, Some(&mut new))?;
+            spiller.spill(
+                context.engine,
+                &self.store.store.format.key(&key)?,
+                None,
+                Some(&mut new),
+            )?;
         }
         if let Some((index, changed)) = changed {
-            changed.put(context.engine, index, suffix, ValueAndTimestamp { value: new, timestamp });
+            changed.put(
+                context.engine,
+                index,
+                suffix,
+                ValueAndTimestamp {
+                    value: new,
+                    timestamp,
+                },
+            );
             return Ok(());
         }
         let value = Change::latest(Some(new), sent);
-        self.store.put(context, Record { key, value, timestamp, headers: record.headers })
+        self.store.put(
+            context,
+            Record {
+                key,
+                value,
+                timestamp,
+                headers: record.headers,
+            },
+        )
     }
 
-    fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
+    fn flushed(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        entry: FlushedEntry,
+    ) -> Result<(), Failure> {
         self.store.flushed(context, entry)
     }
 }
@@ -296,7 +335,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TableAggregate<K, V, A> {
     type In = StreamRecord<K, Change<V>>;
     type Out = TableRecord<K, A>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let has_key = record.key.is_some();
         let (Some(key), Some(change)) = (record.key, record.value) else {
             context.engine.drop_record(DropReason::null(has_key));
@@ -315,13 +358,34 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TableAggregate<K, V, A> {
             timestamp = before.map_or(timestamp, |before| timestamp.max(before.timestamp));
         }
         if let Some(spiller) = &mut self.spiller {
-            spiller.spill(context.engine, &self.store.store.format.key(&key)?, None, aggregate.as_mut())?;
+            spiller.spill(
+                context.engine,
+                &self.store.store.format.key(&key)?,
+                None,
+                aggregate.as_mut(),
+            )?;
         }
-        let value = Change { new: aggregate, old, is_latest: true };
-        self.store.put(context, Record { key, value, timestamp, headers: record.headers })
+        let value = Change {
+            new: aggregate,
+            old,
+            is_latest: true,
+        };
+        self.store.put(
+            context,
+            Record {
+                key,
+                value,
+                timestamp,
+                headers: record.headers,
+            },
+        )
     }
 
-    fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
+    fn flushed(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        entry: FlushedEntry,
+    ) -> Result<(), Failure> {
         self.store.flushed(context, entry)
     }
 }

@@ -44,7 +44,9 @@ fn put_nullable(bytes: &mut BytesMut, part: Option<&Bytes>) {
 }
 
 fn take(bytes: &mut Bytes) -> Result<Option<Bytes>, SerdeError> {
-    let Ok(length) = usize::try_from(bytes.try_get_i32()?) else { return Ok(None) };
+    let Ok(length) = usize::try_from(bytes.try_get_i32()?) else {
+        return Ok(None);
+    };
     if length > bytes.len() {
         return Err("a held change is too short".into());
     }
@@ -64,24 +66,49 @@ impl BufferedChange {
             Some((at, offset)) => (at.topic.to_string(), at.partition, offset),
             None => (String::new(), -1, -1),
         };
-        Self { timestamp, offset, topic, partition, headers, prior, old, new, time }
+        Self {
+            timestamp,
+            offset,
+            topic,
+            partition,
+            headers,
+            prior,
+            old,
+            new,
+            time,
+        }
     }
 
     /// Partition and offset of the record that has caused it.
     pub(crate) fn position(&self) -> Option<(TopicPartition, i64)> {
-        (self.partition >= 0).then(|| (TopicPartition::new(self.topic.as_str(), self.partition), self.offset))
+        (self.partition >= 0).then(|| {
+            (
+                TopicPartition::new(self.topic.as_str(), self.partition),
+                self.offset,
+            )
+        })
     }
 
     /// The change as a record, for the policy. The record that has caused it is gone.
     pub(crate) fn record(&self, key: Bytes) -> InputRecord {
         let (value, headers) = (self.new.clone(), self.headers.clone());
-        InputRecord { offset: self.offset, timestamp: self.timestamp, key: Some(key), value, headers }
+        InputRecord {
+            offset: self.offset,
+            timestamp: self.timestamp,
+            key: Some(key),
+            value,
+            headers,
+        }
     }
 
     /// Both together.
     pub(crate) fn origin(&self, key: Bytes) -> Origin {
         let (partition, offset) = self.position()?;
-        Some(RecordOrigin { partition, offset, record: Some(Arc::new(self.record(key))) })
+        Some(RecordOrigin {
+            partition,
+            offset,
+            record: Some(Arc::new(self.record(key))),
+        })
     }
 
     pub(crate) fn write(&self) -> Bytes {
@@ -116,7 +143,10 @@ impl BufferedChange {
         let mut headers = Vec::new();
         for _ in 0..bytes.try_get_i32()? {
             let name = take(&mut bytes)?.unwrap_or_default();
-            headers.push((String::from_utf8_lossy(&name).into_owned(), take(&mut bytes)?));
+            headers.push((
+                String::from_utf8_lossy(&name).into_owned(),
+                take(&mut bytes)?,
+            ));
         }
         let prior = take(&mut bytes)?;
         let old = if bytes.starts_with(&SAME.to_be_bytes()) {
@@ -126,7 +156,20 @@ impl BufferedChange {
             take(&mut bytes)?
         };
         let new = take(&mut bytes)?;
-        let (topic, headers) = (String::from_utf8_lossy(&topic).into_owned(), headers.into_iter().collect());
-        Ok(Self { timestamp, offset, topic, partition, headers, prior, old, new, time: bytes.try_get_i64()? })
+        let (topic, headers) = (
+            String::from_utf8_lossy(&topic).into_owned(),
+            headers.into_iter().collect(),
+        );
+        Ok(Self {
+            timestamp,
+            offset,
+            topic,
+            partition,
+            headers,
+            prior,
+            old,
+            new,
+            time: bytes.try_get_i64()?,
+        })
     }
 }

@@ -102,8 +102,14 @@ pub(crate) fn calls<K: Datum + Hash, V: Datum, P: AsyncProcessor<K, V>>(
     make: impl Fn() -> P + Send + Sync + 'static,
 ) -> NodeFactory {
     factory(move |_| {
-        let instance = Arc::new(Instance { processor: make(), started: OnceCell::new() });
-        Ok(Calls { instance, record: PhantomData })
+        let instance = Arc::new(Instance {
+            processor: make(),
+            started: OnceCell::new(),
+        });
+        Ok(Calls {
+            instance,
+            record: PhantomData,
+        })
     })
 }
 
@@ -111,7 +117,11 @@ impl<K: Datum + Hash, V: Datum, P: AsyncProcessor<K, V>> Operator for Calls<P, K
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<P::Key, P::Value>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let hash = |key: &K| {
             let mut hasher = DefaultHasher::new();
             key.hash(&mut hasher);
@@ -120,7 +130,11 @@ impl<K: Datum + Hash, V: Datum, P: AsyncProcessor<K, V>> Operator for Calls<P, K
         let key = call(|| record.key.as_ref().map(hash))?;
         let instance = Arc::clone(&self.instance);
         let work = async move {
-            instance.started.get_or_try_init(|| instance.processor.init()).await.map_err(Unavailable::new)?;
+            instance
+                .started
+                .get_or_try_init(|| instance.processor.init())
+                .await
+                .map_err(Unavailable::new)?;
             let records = instance.processor.process(record).await?;
             // Each goes all the way down before the next.
             Ok(records.into_iter().map(batch_of).collect())

@@ -31,7 +31,11 @@ pub(crate) fn source<K: Datum, V: Datum>(
     skips_negative_times: bool,
 ) -> NodeFactory {
     factory(move |_| {
-        Ok(Source { keys: Arc::clone(&keys), values: Arc::clone(&values), skips_negative_times })
+        Ok(Source {
+            keys: Arc::clone(&keys),
+            values: Arc::clone(&values),
+            skips_negative_times,
+        })
     })
 }
 
@@ -39,7 +43,11 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
     type In = Arrival;
     type Out = StreamRecord<K, V>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Arrival) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Arrival,
+    ) -> Result<(), Failure> {
         if !self.accepts(context.engine, record.timestamp)? {
             return Ok(());
         }
@@ -67,7 +75,11 @@ impl<K: Datum, V: Datum> Source<K, V> {
 
     /// Deserializes the current record, unless it was kept as `decoded`.
     #[inline]
-    pub(super) fn read(&self, engine: &Engine, decoded: Decoded) -> Result<StreamRecord<K, V>, Failure> {
+    pub(super) fn read(
+        &self,
+        engine: &Engine,
+        decoded: Decoded,
+    ) -> Result<StreamRecord<K, V>, Failure> {
         let input = engine.current.input();
         if let Some(Ok(decoded)) = decoded.map(|decoded| decoded.downcast::<StreamRecord<K, V>>()) {
             return Ok(decoded.at(input.timestamp));
@@ -81,11 +93,28 @@ impl<K: Datum, V: Datum> Source<K, V> {
                 .with_schema_ids_in_front(self.keys.has_schema_id(), self.values.has_schema_id());
             &joined
         };
-        let topic = engine.current.partition.as_ref().map_or("", |partition| &*partition.topic);
-        let key = record.key.as_ref().map(|key| decode(&self.keys, topic, key)).transpose()?;
-        let value = record.value.as_ref().map(|value| decode(&self.values, topic, value)).transpose()?;
+        let topic = engine
+            .current
+            .partition
+            .as_ref()
+            .map_or("", |partition| &*partition.topic);
+        let key = record
+            .key
+            .as_ref()
+            .map(|key| decode(&self.keys, topic, key))
+            .transpose()?;
+        let value = record
+            .value
+            .as_ref()
+            .map(|value| decode(&self.values, topic, value))
+            .transpose()?;
         let (timestamp, headers) = (record.timestamp, without_partition_time(&record.headers));
-        Ok(Record { key, value, timestamp, headers })
+        Ok(Record {
+            key,
+            value,
+            timestamp,
+            headers,
+        })
     }
 }
 
@@ -115,7 +144,11 @@ pub(crate) enum Placement<K, V> {
 
 impl<K, V> Placement<K, V> {
     pub(crate) fn role(&self) -> Role {
-        if matches!(self, Self::Custom(_)) { Role::Partitioner } else { Role::Plain }
+        if matches!(self, Self::Custom(_)) {
+            Role::Partitioner
+        } else {
+            Role::Plain
+        }
     }
 }
 
@@ -127,7 +160,9 @@ impl<K, V> From<Option<Partitioner<K, V>>> for Placement<K, V> {
 
 /// The partitioning of a record whose key decides.
 pub(crate) fn by_key<K: 'static>(keys: &DynSerde<K>, key: Option<&Bytes>) -> Partitioning {
-    let part = key.map(|key| keys.partition_bytes(key)).filter(|part| Some(part) != key);
+    let part = key
+        .map(|key| keys.partition_bytes(key))
+        .filter(|part| Some(part) != key);
     part.map_or(Partitioning::ByKey, Partitioning::As)
 }
 
@@ -153,9 +188,16 @@ impl Arena {
     const CHUNK_BYTES: usize = 4096;
 
     #[inline]
-    fn encode<T: 'static>(&mut self, serde: &DynSerde<T>, topic: &str, value: &T) -> Result<Bytes, Failure> {
+    fn encode<T: 'static>(
+        &mut self,
+        serde: &DynSerde<T>,
+        topic: &str,
+        value: &T,
+    ) -> Result<Bytes, Failure> {
         self.buffer.clear();
-        if guard(ErrorKind::Serialize, || serde.try_append(value, &mut self.buffer))? {
+        if guard(ErrorKind::Serialize, || {
+            serde.try_append(value, &mut self.buffer)
+        })? {
             Ok(self.take())
         } else {
             encode(serde, topic, value)
@@ -190,7 +232,14 @@ pub(crate) fn sink<K: Datum, V: Datum>(
         }
         let may_move_ids = !is_internal && (keys.has_schema_id() || values.has_schema_id());
         let (keys, values) = (Arc::clone(&keys), Arc::clone(&values));
-        Ok(Sink { target, keys, values, placement: placement.clone(), may_move_ids, arena: Arena::default() })
+        Ok(Sink {
+            target,
+            keys,
+            values,
+            placement: placement.clone(),
+            may_move_ids,
+            arena: Arena::default(),
+        })
     })
 }
 
@@ -198,29 +247,53 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, V>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let topic = match &self.target {
             Target::One(topic) => Arc::clone(&topic.name),
             Target::Chosen(choose) => call(|| choose(&record))?.into(),
         };
-        let key = record.key.as_ref().map(|key| self.arena.encode(&self.keys, &topic, key)).transpose()?;
-        let value =
-            record.value.as_ref().map(|value| self.arena.encode(&self.values, &topic, value)).transpose()?;
+        let key = record
+            .key
+            .as_ref()
+            .map(|key| self.arena.encode(&self.keys, &topic, key))
+            .transpose()?;
+        let value = record
+            .value
+            .as_ref()
+            .map(|value| self.arena.encode(&self.values, &topic, value))
+            .transpose()?;
         let chosen = match &self.placement {
             Placement::ByKey => None,
             Placement::ByValue(choose) => record.value.as_ref().and_then(choose),
             Placement::Custom(choose) => {
-                Some(choose_partition(&context.engine.host, &topic, &|count| choose(&record, count))?)
+                Some(choose_partition(&context.engine.host, &topic, &|count| {
+                    choose(&record, count)
+                })?)
             }
         };
-        let (timestamp, headers, partition) = (record.timestamp, record.headers, Partitioning::ByKey);
-        let mut output = OutputRecord { topic, partition, timestamp, key, value, headers };
+        let (timestamp, headers, partition) =
+            (record.timestamp, record.headers, Partitioning::ByKey);
+        let mut output = OutputRecord {
+            topic,
+            partition,
+            timestamp,
+            key,
+            value,
+            headers,
+        };
         if self.may_move_ids {
-            move_schema_ids(&mut output, &|key| self.keys.split_schema_id(key), &|value| {
-                self.values.split_schema_id(value)
-            })?;
+            move_schema_ids(
+                &mut output,
+                &|key| self.keys.split_schema_id(key),
+                &|value| self.values.split_schema_id(value),
+            )?;
         }
-        output.partition = chosen.map_or_else(|| by_key(&self.keys, output.key.as_ref()), Partitioning::To);
+        output.partition =
+            chosen.map_or_else(|| by_key(&self.keys, output.key.as_ref()), Partitioning::To);
         context.engine.outputs.push(output);
         Ok(())
     }
@@ -235,11 +308,21 @@ fn move_schema_ids<'a>(
     of_key: SplitId<'a>,
     of_value: SplitId<'a>,
 ) -> Result<(), Failure> {
-    let OutputRecord { key, value, headers, .. } = record;
-    for (name, part, split) in [("__key_schema_id", key, of_key), ("__value_schema_id", value, of_value)] {
+    let OutputRecord {
+        key,
+        value,
+        headers,
+        ..
+    } = record;
+    for (name, part, split) in [
+        ("__key_schema_id", key, of_key),
+        ("__value_schema_id", value, of_value),
+    ] {
         let Some(bytes) = part else { continue };
         let split = guard(ErrorKind::Serialize, || split(bytes))?;
-        if let Some((id, rest)) = split.map_err(|error| Failure::Record(ErrorKind::Serialize, error))? {
+        if let Some((id, rest)) =
+            split.map_err(|error| Failure::Record(ErrorKind::Serialize, error))?
+        {
             headers.push(name, id);
             *bytes = rest;
         }
@@ -248,10 +331,24 @@ fn move_schema_ids<'a>(
 }
 
 /// Calls a user's partitioner with the number of partitions, and checks its result.
-fn choose_partition(host: &TaskHost, topic: &str, choose: &dyn Fn(u32) -> u32) -> Result<i32, Failure> {
-    let unknown = || Unavailable::new(format!("the number of partitions of `{topic}` is not known"));
-    let count = host.partition_count(topic).ok_or_else(|| Failure::process(unknown()))?;
+fn choose_partition(
+    host: &TaskHost,
+    topic: &str,
+    choose: &dyn Fn(u32) -> u32,
+) -> Result<i32, Failure> {
+    let unknown = || {
+        Unavailable::new(format!(
+            "the number of partitions of `{topic}` is not known"
+        ))
+    };
+    let count = host
+        .partition_count(topic)
+        .ok_or_else(|| Failure::process(unknown()))?;
     let chosen = call(|| choose(count))?;
-    let missing = || format!("the partitioner has chosen {chosen}, but `{topic}` has {count} partitions");
-    i32::try_from(chosen).ok().filter(|_| chosen < count).ok_or_else(|| Failure::process(missing()))
+    let missing =
+        || format!("the partitioner has chosen {chosen}, but `{topic}` has {count} partitions");
+    i32::try_from(chosen)
+        .ok()
+        .filter(|_| chosen < count)
+        .ok_or_else(|| Failure::process(missing()))
 }

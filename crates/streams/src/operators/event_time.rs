@@ -30,7 +30,10 @@ pub trait EventTimeOperator<K: Datum, V, R: Datum>: Send {
     ) -> Result<(), OperatorError>;
 
     /// Sends the results that are due, and returns the earliest timestamp of those that still wait.
-    fn advance(&mut self, context: &mut OperatorContext<'_, '_, K, R>) -> Result<Option<i64>, OperatorError>;
+    fn advance(
+        &mut self,
+        context: &mut OperatorContext<'_, '_, K, R>,
+    ) -> Result<Option<i64>, OperatorError>;
 
     /// Writes all changes that are only in memory to the store, because the task commits.
     fn flush(&mut self, context: &mut OperatorContext<'_, '_, K, R>) -> Result<(), OperatorError>;
@@ -75,28 +78,50 @@ impl<K: Datum, R: Datum> OperatorContext<'_, '_, K, R> {
 
     /// Returns the value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, OperatorError> {
-        self.context.engine.stores.get(self.store, key).map_err(|error| OperatorError(error.into()))
+        self.context
+            .engine
+            .stores
+            .get(self.store, key)
+            .map_err(|error| OperatorError(error.into()))
     }
 
     /// Sets the value of a key, or deletes it. Each call writes a record to the changelog.
     pub fn put(&mut self, key: &Bytes, value: Option<Bytes>) -> Result<(), OperatorError> {
-        self.context.engine.put(self.store, key, value).map_err(OperatorError)
+        self.context
+            .engine
+            .put(self.store, key, value)
+            .map_err(OperatorError)
     }
 
     /// Returns the first entries with `from <= key < to`.
-    pub fn scan(&self, from: &Bytes, to: &Bytes, limit: usize) -> Result<Vec<(Bytes, Bytes)>, OperatorError> {
-        let entries = self.context.engine.stores.scan(self.store, from, Some(to), Order::Ascending);
-        entries.take(limit).collect::<Result<_, _>>().map_err(OperatorError::state)
+    pub fn scan(
+        &self,
+        from: &Bytes,
+        to: &Bytes,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>, OperatorError> {
+        let entries = self
+            .context
+            .engine
+            .stores
+            .scan(self.store, from, Some(to), Order::Ascending);
+        entries
+            .take(limit)
+            .collect::<Result<_, _>>()
+            .map_err(OperatorError::state)
     }
 
     /// Returns the time before which all records have arrived; -1 at first, and without a clock.
     pub fn watermark(&mut self) -> i64 {
-        self.clock.map_or(-1, |clock| self.context.engine.clocks.get(clock).stream_time)
+        self.clock.map_or(-1, |clock| {
+            self.context.engine.clocks.get(clock).stream_time
+        })
     }
 
     /// Whether the watermark follows the writers of the inputs. Otherwise it is the largest timestamp so far.
     pub fn waits_for_writers(&mut self) -> bool {
-        self.clock.is_some_and(|clock| self.context.engine.clocks.get(clock).watermark.is_some())
+        self.clock
+            .is_some_and(|clock| self.context.engine.clocks.get(clock).watermark.is_some())
     }
 
     /// Whether changes of a table may wait for the commit.
@@ -120,7 +145,10 @@ impl<K: Datum, R: Datum> OperatorContext<'_, '_, K, R> {
     /// Counts the current record as late, and asks the error policy about it.
     pub fn drop_late(&mut self) -> Result<(), OperatorError> {
         let watermark = self.watermark();
-        self.context.engine.drop_late(watermark).map_err(OperatorError)
+        self.context
+            .engine
+            .drop_late(watermark)
+            .map_err(OperatorError)
     }
 }
 
@@ -142,7 +170,12 @@ pub(crate) fn event_time<K: Datum, V: Datum, R: Datum>(
 ) -> NodeFactory {
     factory(move |init| {
         let clock = has_clock.then(|| init.clock(&store, ClockKind::EventTime));
-        Ok(Adapter { operator: make(), pauses: 0, store: init.store(&store)?, clock })
+        Ok(Adapter {
+            operator: make(),
+            pauses: 0,
+            store: init.store(&store)?,
+            clock,
+        })
     })
 }
 
@@ -159,13 +192,21 @@ impl<K: Datum, V: Datum, R: Datum> Adapter<K, V, R> {
         context: &mut Context<'_, StreamRecord<K, R>>,
         rows_left: Option<usize>,
     ) -> Result<(), Failure> {
-        let Some(clock) = self.clock else { return Ok(()) };
+        let Some(clock) = self.clock else {
+            return Ok(());
+        };
         // The record that was read last is not to blame for a result that has waited.
         context.engine.current.carry(None, 0);
-        let mut context = OperatorContext { context, rows_left, store: self.store, clock: self.clock };
+        let mut context = OperatorContext {
+            context,
+            rows_left,
+            store: self.store,
+            clock: self.clock,
+        };
         let pending = guarded(|| self.operator.advance(&mut context))?;
         let clock = context.context.engine.clocks.get(clock);
-        (clock.pending, clock.is_paused) = (pending.unwrap_or(i64::MAX), context.rows_left == Some(0));
+        (clock.pending, clock.is_paused) =
+            (pending.unwrap_or(i64::MAX), context.rows_left == Some(0));
         self.pauses = if clock.is_paused { self.pauses + 1 } else { 0 };
         Ok(())
     }
@@ -175,17 +216,47 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, R>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let mut context = OperatorContext { context, rows_left: None, store: self.store, clock: self.clock };
-        let Record { value: Some(value), timestamp, headers, .. } = record else { return Ok(()) };
-        let record = Record { key: (), value, timestamp, headers };
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
+        let mut context = OperatorContext {
+            context,
+            rows_left: None,
+            store: self.store,
+            clock: self.clock,
+        };
+        let Record {
+            value: Some(value),
+            timestamp,
+            headers,
+            ..
+        } = record
+        else {
+            return Ok(());
+        };
+        let record = Record {
+            key: (),
+            value,
+            timestamp,
+            headers,
+        };
         let waits = context.waits_for_writers();
         if let Some(clock) = self.clock {
             // Once the writers are idle, the last millisecond is complete, too.
-            context.context.engine.clocks.observe(clock, record.timestamp + i64::from(waits));
+            context
+                .context
+                .engine
+                .clocks
+                .observe(clock, record.timestamp + i64::from(waits));
         }
         guarded(|| self.operator.process(&mut context, record))?;
-        if waits { Ok(()) } else { self.advance(context.context, None) }
+        if waits {
+            Ok(())
+        } else {
+            self.advance(context.context, None)
+        }
     }
 
     fn close_windows(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
@@ -194,7 +265,9 @@ impl<K: Datum, V: Datum, R: Datum> Operator for Adapter<K, V, R> {
 
     fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
         // No commit comes while the clock is paused.
-        if self.clock.is_some_and(|clock| context.engine.clocks.get(clock).is_paused)
+        if self
+            .clock
+            .is_some_and(|clock| context.engine.clocks.get(clock).is_paused)
             && !self.pauses.is_multiple_of(STEPS_PER_FLUSH)
         {
             return Ok(());

@@ -61,7 +61,10 @@ struct DeferredMessages<M> {
 
 impl<M: Message> DeferredMessages<M> {
     fn new() -> Self {
-        Self { keys: HashSet::new(), messages: VecDeque::new() }
+        Self {
+            keys: HashSet::new(),
+            messages: VecDeque::new(),
+        }
     }
 
     /// Whether a message about this key must wait, for the table or for an earlier message.
@@ -123,7 +126,9 @@ pub(crate) struct Subscriber<K, V, F> {
 
 struct Subscribe<K, V, F>(Arc<Subscriber<K, V, F>>);
 
-pub(crate) fn subscribe<K: Datum, V: Datum, F: Datum>(subscriber: Arc<Subscriber<K, V, F>>) -> NodeFactory {
+pub(crate) fn subscribe<K: Datum, V: Datum, F: Datum>(
+    subscriber: Arc<Subscriber<K, V, F>>,
+) -> NodeFactory {
     factory(move |_| Ok(Subscribe(Arc::clone(&subscriber))))
 }
 
@@ -140,8 +145,10 @@ impl<K: Datum, V: Datum, F: Datum> Subscriber<K, V, F> {
     }
 
     fn is_same(&self, one: Option<&F>, other: Option<&F>) -> Result<bool, Failure> {
-        let write =
-            |key: Option<&F>| key.map(|key| encode(&self.foreign_keys, &self.topic.name, key)).transpose();
+        let write = |key: Option<&F>| {
+            key.map(|key| encode(&self.foreign_keys, &self.topic.name, key))
+                .transpose()
+        };
         Ok(write(one)? == write(other)?)
     }
 }
@@ -150,8 +157,17 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
     type In = TableRecord<K, V>;
     type Out = StreamRecord<F, Subscription<K>>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Record { key, value: change, timestamp, headers } = record;
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
+        let Record {
+            key,
+            value: change,
+            timestamp,
+            headers,
+        } = record;
         if !change.is_latest {
             context.engine.drop_record(DropReason::Outdated);
             return Ok(());
@@ -161,8 +177,18 @@ impl<K: Datum, V: Datum, F: Datum> Operator for Subscribe<K, V, F> {
         let hash = self.0.hash(change.new.as_ref())?;
         let partition = context.engine.stores.partition();
         let mut send = |foreign: Option<F>, instruction: Instruction| {
-            let value = Some(Subscription { hash, instruction, key: key.clone(), partition });
-            context.forward(Record { key: foreign, value, timestamp, headers: headers.clone() })
+            let value = Some(Subscription {
+                hash,
+                instruction,
+                key: key.clone(),
+                partition,
+            });
+            context.forward(Record {
+                key: foreign,
+                value,
+                timestamp,
+                headers: headers.clone(),
+            })
         };
         let moved = old.is_some() && !self.0.is_same(old.as_ref(), new.as_ref())?;
         if self.0.left {
@@ -216,9 +242,15 @@ impl<K: Datum, F: Datum, V: Datum> Operator for Register<K, F, V> {
     type In = StreamRecord<F, Subscription<K>>;
     type Out = StreamRecord<F, Subscription<K>>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         if let Some(foreign) = &record.key
-            && self.waiting.must_wait(context.engine, &*self.getter, foreign)?
+            && self
+                .waiting
+                .must_wait(context.engine, &*self.getter, foreign)?
         {
             self.waiting.push(context.engine, record);
             return Ok(());
@@ -226,8 +258,14 @@ impl<K: Datum, F: Datum, V: Datum> Operator for Register<K, F, V> {
         self.register(context, record)
     }
 
-    fn release(&mut self, context: &mut Context<'_, Self::Out>, moment: Release) -> Result<bool, Failure> {
-        let Some(record) = self.waiting.next(context.engine, moment)? else { return Ok(false) };
+    fn release(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        moment: Release,
+    ) -> Result<bool, Failure> {
+        let Some(record) = self.waiting.next(context.engine, moment)? else {
+            return Ok(false);
+        };
         self.register(context, record).map(|()| true)
     }
 }
@@ -250,9 +288,20 @@ impl<K: Datum, F: Datum, V: Datum> Register<K, F, V> {
             return context.forward(record);
         };
         let foreign = encode(&self.foreign_keys, &self.store.format.name, foreign)?;
-        let key = combined(&foreign, &encode(&self.keys.keys, &self.keys.topic, &subscription.key)?);
-        let kept = matches!(subscription.instruction, Instruction::AnswerAlways | Instruction::AnswerValue);
-        self.store.put(context.engine, &key, Some(subscription).filter(|_| kept), record.timestamp)?;
+        let key = combined(
+            &foreign,
+            &encode(&self.keys.keys, &self.keys.topic, &subscription.key)?,
+        );
+        let kept = matches!(
+            subscription.instruction,
+            Instruction::AnswerAlways | Instruction::AnswerValue
+        );
+        self.store.put(
+            context.engine,
+            &key,
+            Some(subscription).filter(|_| kept),
+            record.timestamp,
+        )?;
         context.forward(record)
     }
 }
@@ -267,7 +316,10 @@ pub(crate) fn respond_to_subscription<K: Datum, F: Datum, V: Datum>(
     table: Arc<dyn View<F, V>>,
 ) -> NodeFactory {
     factory(move |init| {
-        Ok(RespondToSubscription::<K, F, V> { getter: table.getter(init)?, key: PhantomData })
+        Ok(RespondToSubscription::<K, F, V> {
+            getter: table.getter(init)?,
+            key: PhantomData,
+        })
     })
 }
 
@@ -275,19 +327,38 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
     type In = StreamRecord<F, Subscription<K>>;
     type Out = StreamRecord<K, SubscriptionResponse<V>>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Some(subscription) = record.value else { return Ok(()) };
-        let Subscription { hash, instruction, key, partition } = subscription;
-        let found =
-            record.key.map(|foreign| self.getter.get(context.engine, &foreign)).transpose()?.flatten();
-        let timestamp =
-            found.as_ref().map_or(record.timestamp, |found| record.timestamp.max(found.timestamp));
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
+        let Some(subscription) = record.value else {
+            return Ok(());
+        };
+        let Subscription {
+            hash,
+            instruction,
+            key,
+            partition,
+        } = subscription;
+        let found = record
+            .key
+            .map(|foreign| self.getter.get(context.engine, &foreign))
+            .transpose()?
+            .flatten();
+        let timestamp = found.as_ref().map_or(record.timestamp, |found| {
+            record.timestamp.max(found.timestamp)
+        });
         let mut headers = record.headers;
         if headers.last(IF_MISSING).is_some() {
             if found.is_some() {
                 return Ok(());
             }
-            headers = headers.iter().filter(|(name, _)| name != IF_MISSING).cloned().collect();
+            headers = headers
+                .iter()
+                .filter(|(name, _)| name != IF_MISSING)
+                .cloned()
+                .collect();
         }
         let value = match instruction {
             Instruction::Delete => return Ok(()),
@@ -295,8 +366,17 @@ impl<K: Datum, F: Datum, V: Datum> Operator for RespondToSubscription<K, F, V> {
             Instruction::DeleteAndAnswer => None,
             Instruction::AnswerValue | Instruction::AnswerAlways => found.map(|found| found.value),
         };
-        let value = Some(SubscriptionResponse { hash, value, partition });
-        context.forward(Record { key: Some(key), value, timestamp, headers })
+        let value = Some(SubscriptionResponse {
+            hash,
+            value,
+            partition,
+        });
+        context.forward(Record {
+            key: Some(key),
+            value,
+            timestamp,
+            headers,
+        })
     }
 }
 
@@ -325,24 +405,50 @@ impl<K: Datum, F: Datum, V: Datum> Operator for NotifySubscribers<K, F, V> {
     type In = TableRecord<F, V>;
     type Out = StreamRecord<K, SubscriptionResponse<V>>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         if !record.value.is_latest {
             context.engine.drop_record(DropReason::Outdated);
             return Ok(());
         }
-        let prefix = combined(&encode(&self.foreign_keys, &self.store.format.name, &record.key)?, &[]);
+        let prefix = combined(
+            &encode(&self.foreign_keys, &self.store.format.name, &record.key)?,
+            &[],
+        );
         let mut subscriptions = Vec::new();
-        for entry in context.engine.stores.scan(self.store.id, &prefix, None, Order::Ascending) {
+        for entry in context
+            .engine
+            .stores
+            .scan(self.store.id, &prefix, None, Order::Ascending)
+        {
             let (key, value) = entry.map_err(Error::State)?;
             if !key.starts_with(&prefix) {
                 break;
             }
             subscriptions.push(self.store.format.read_stamped(&value)?.value);
         }
-        for Subscription { hash, key, partition, .. } in subscriptions {
-            let value = Some(SubscriptionResponse { hash, value: record.value.new.clone(), partition });
+        for Subscription {
+            hash,
+            key,
+            partition,
+            ..
+        } in subscriptions
+        {
+            let value = Some(SubscriptionResponse {
+                hash,
+                value: record.value.new.clone(),
+                partition,
+            });
             let (timestamp, headers) = (record.timestamp, record.headers.clone());
-            context.forward(Record { key: Some(key), value, timestamp, headers })?;
+            context.forward(Record {
+                key: Some(key),
+                value,
+                timestamp,
+                headers,
+            })?;
         }
         Ok(())
     }
@@ -383,21 +489,54 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
         context: &mut Context<'_, StreamRecord<K, R>>,
         record: Record<K, SubscriptionResponse<W>>,
     ) -> Result<(), Failure> {
-        let Record { key, value: response, timestamp, headers } = record;
-        let current = self.getter.get(context.engine, &key)?.map(|current| current.value);
-        let (hash, is_left) = (self.subscriber.hash(current.as_ref())?, self.subscriber.left);
+        let Record {
+            key,
+            value: response,
+            timestamp,
+            headers,
+        } = record;
+        let current = self
+            .getter
+            .get(context.engine, &key)?
+            .map(|current| current.value);
+        let (hash, is_left) = (
+            self.subscriber.hash(current.as_ref())?,
+            self.subscriber.left,
+        );
         if hash == response.hash {
             let joined = current.filter(|_| is_left || response.value.is_some());
-            let value = joined.map(|current| call(|| (self.joiner)(&current, response.value.as_ref())));
-            return context.forward(Record { key: Some(key), value: value.transpose()?, timestamp, headers });
+            let value =
+                joined.map(|current| call(|| (self.joiner)(&current, response.value.as_ref())));
+            return context.forward(Record {
+                key: Some(key),
+                value: value.transpose()?,
+                timestamp,
+                headers,
+            });
         }
         if !is_left && response.value.is_none() {
             let Some(foreign) = self.subscriber.foreign(&key, current.as_ref())? else {
-                return context.forward(Record { key: Some(key), value: None, timestamp, headers });
+                return context.forward(Record {
+                    key: Some(key),
+                    value: None,
+                    timestamp,
+                    headers,
+                });
             };
-            let (instruction, partition) = (Instruction::AnswerAlways, context.engine.stores.partition());
-            let subscription = Subscription { hash, instruction, key, partition };
-            context.engine.outputs.push(self.ask_if_missing(&foreign, &subscription, timestamp, headers)?);
+            let (instruction, partition) =
+                (Instruction::AnswerAlways, context.engine.stores.partition());
+            let subscription = Subscription {
+                hash,
+                instruction,
+                key,
+                partition,
+            };
+            context.engine.outputs.push(self.ask_if_missing(
+                &foreign,
+                &subscription,
+                timestamp,
+                headers,
+            )?);
         }
         context.engine.drop_record(DropReason::Outdated);
         Ok(())
@@ -410,7 +549,11 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Resolve<K, V, F, W, R> {
         timestamp: i64,
         mut headers: Headers,
     ) -> Result<OutputRecord, Failure> {
-        let Subscriber { foreign_keys, subscriptions, .. } = &*self.subscriber;
+        let Subscriber {
+            foreign_keys,
+            subscriptions,
+            ..
+        } = &*self.subscriber;
         let topic = Arc::clone(&self.topic);
         let key = Some(encode(foreign_keys, &topic, foreign)?);
         let value = Some(encode(subscriptions, &topic, subscription)?);
@@ -430,22 +573,46 @@ impl<K: Datum, V: Datum, F: Datum, W: Datum, R: Datum> Operator for Resolve<K, V
     type In = StreamRecord<K, SubscriptionResponse<W>>;
     type Out = StreamRecord<K, R>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let has_key = record.key.is_some();
-        let Record { key: Some(key), value: Some(value), timestamp, headers } = record else {
+        let Record {
+            key: Some(key),
+            value: Some(value),
+            timestamp,
+            headers,
+        } = record
+        else {
             context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
-        let record = Record { key, value, timestamp, headers };
-        if self.waiting.must_wait(context.engine, &*self.getter, &record.key)? {
+        let record = Record {
+            key,
+            value,
+            timestamp,
+            headers,
+        };
+        if self
+            .waiting
+            .must_wait(context.engine, &*self.getter, &record.key)?
+        {
             self.waiting.push(context.engine, record);
             return Ok(());
         }
         self.resolve(context, record)
     }
 
-    fn release(&mut self, context: &mut Context<'_, Self::Out>, moment: Release) -> Result<bool, Failure> {
-        let Some(record) = self.waiting.next(context.engine, moment)? else { return Ok(false) };
+    fn release(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        moment: Release,
+    ) -> Result<bool, Failure> {
+        let Some(record) = self.waiting.next(context.engine, moment)? else {
+            return Ok(false);
+        };
         self.resolve(context, record).map(|()| true)
     }
 }

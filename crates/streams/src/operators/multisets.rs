@@ -48,7 +48,10 @@ impl fmt::Debug for Multisets<'_> {
 impl Multisets<'_> {
     /// Returns the id for the first set of a column. The aggregate must keep it.
     pub fn new_id(&self, column: u32) -> MultisetId {
-        MultisetId { column, number: self.window_end.unwrap_or(0).saturating_add(1) }
+        MultisetId {
+            column,
+            number: self.window_end.unwrap_or(0).saturating_add(1),
+        }
     }
 
     /// Adds each value so many times, or removes it if that number is negative. Returns the number of distinct values.
@@ -62,7 +65,14 @@ impl Multisets<'_> {
             let key = [b"v", &set[..], value].concat();
             let old = self.store.get(&key)?.try_get_i64().unwrap_or(0);
             // No record leaves a window, so its counts are of no use.
-            let new = (old + change).clamp(0, if self.window_end.is_some() { 1 } else { i64::MAX });
+            let new = (old + change).clamp(
+                0,
+                if self.window_end.is_some() {
+                    1
+                } else {
+                    i64::MAX
+                },
+            );
             if new != old {
                 self.store.put(&key, (new > 0).then_some(&[new][..]))?;
             }
@@ -70,7 +80,8 @@ impl Multisets<'_> {
         }
         let end = self.window_end.unwrap_or(i64::MAX);
         if header != Some((size, end)) {
-            self.store.put(&header_key(&set), (size > 0).then_some(&[size, end][..]))?;
+            self.store
+                .put(&header_key(&set), (size > 0).then_some(&[size, end][..]))?;
         }
         if header.is_none() && self.window_end.is_some() {
             self.store.put(&expiry_key(end, &set), Some(&[]))?;
@@ -92,7 +103,13 @@ impl Multisets<'_> {
 
     fn name(&self, id: MultisetId) -> Vec<u8> {
         let length = u32::try_from(self.key.len()).unwrap_or(u32::MAX);
-        [&length.to_be_bytes()[..], self.key, &id.column.to_be_bytes(), &id.number.to_be_bytes()].concat()
+        [
+            &length.to_be_bytes()[..],
+            self.key,
+            &id.column.to_be_bytes(),
+            &id.number.to_be_bytes(),
+        ]
+        .concat()
     }
 }
 
@@ -115,7 +132,12 @@ impl SetStore<'_> {
     }
 
     fn put(&mut self, key: &[u8], numbers: Option<&[i64]>) -> Result<(), Error> {
-        let value = numbers.map(|numbers| numbers.iter().flat_map(|number| number.to_be_bytes()).collect());
+        let value = numbers.map(|numbers| {
+            numbers
+                .iter()
+                .flat_map(|number| number.to_be_bytes())
+                .collect()
+        });
         let cause = self.engine.cause(self.id);
         self.engine.stores.put(self.id, key, value, cause)
     }
@@ -131,7 +153,11 @@ impl SetStore<'_> {
         while end.pop_if(|last| *last == u8::MAX).is_some() {}
         *end.last_mut().expect("each prefix begins with a letter") += 1;
         let (from, mut entries) = ([prefix, from].concat().into(), Vec::new());
-        for entry in self.engine.stores.scan(self.id, &from, Some(&end.into()), Order::Ascending).take(limit)
+        for entry in self
+            .engine
+            .stores
+            .scan(self.id, &from, Some(&end.into()), Order::Ascending)
+            .take(limit)
         {
             let (key, mut value) = entry.map_err(Error::State)?;
             entries.push((key.slice(prefix.len()..), value.try_get_i64().unwrap_or(0)));
@@ -140,10 +166,16 @@ impl SetStore<'_> {
     }
 
     /// Removes the next values of a set, or the set if it has no more. `position` spares the search the deleted ones.
-    fn take_page(&mut self, set: &[u8], position: &mut Bytes) -> Result<Option<Vec<(Bytes, i64)>>, Error> {
+    fn take_page(
+        &mut self,
+        set: &[u8],
+        position: &mut Bytes,
+    ) -> Result<Option<Vec<(Bytes, i64)>>, Error> {
         let prefix = [b"v", set].concat();
         let values = self.scan(&prefix, &std::mem::take(position), PAGE)?;
-        let Some((last, _)) = values.last() else { return self.put(&header_key(set), None).map(|()| None) };
+        let Some((last, _)) = values.last() else {
+            return self.put(&header_key(set), None).map(|()| None);
+        };
         *position = last.clone();
         for (value, _) in &values {
             self.put(&[&prefix[..], value].concat(), None)?;
@@ -168,7 +200,11 @@ impl Expiry {
         if self.earliest_end >= time {
             return Ok(());
         }
-        let entry = store.scan(b"e", &self.entry, 1)?.pop().unwrap_or_default().0;
+        let entry = store
+            .scan(b"e", &self.entry, 1)?
+            .pop()
+            .unwrap_or_default()
+            .0;
         let mut set = entry.clone();
         self.earliest_end = set.try_get_i64().unwrap_or(i64::MAX);
         if self.earliest_end >= time {
@@ -186,7 +222,8 @@ impl Expiry {
 }
 
 /// Moves values from an aggregate into its sets.
-pub(crate) type SpillFunction<A> = Arc<dyn Fn(&mut Multisets<'_>, &mut A) -> Result<(), Error> + Send + Sync>;
+pub(crate) type SpillFunction<A> =
+    Arc<dyn Fn(&mut Multisets<'_>, &mut A) -> Result<(), Error> + Send + Sync>;
 
 /// The sets of an operator in one task.
 pub(crate) struct Spiller<A> {
@@ -198,7 +235,12 @@ pub(crate) struct Spiller<A> {
 
 impl<A> Spiller<A> {
     pub(crate) fn new(store: StoreId, spill: SpillFunction<A>, retention: i64) -> Self {
-        Self { store, spill, retention, expiry: Expiry::default() }
+        Self {
+            store,
+            spill,
+            retention,
+            expiry: Expiry::default(),
+        }
     }
 
     /// Takes an aggregate that has changed. `window` has the end of its window, and the time before which windows are closed.
@@ -211,7 +253,10 @@ impl<A> Spiller<A> {
     ) -> Result<(), Failure> {
         let (window_end, close) = window.unzip();
         let mut sets = Multisets {
-            store: SetStore { engine, id: self.store },
+            store: SetStore {
+                engine,
+                id: self.store,
+            },
             key,
             window_end,
             expiry: &mut self.expiry,
@@ -220,7 +265,8 @@ impl<A> Spiller<A> {
             call(|| (self.spill)(&mut sets, aggregate))??;
         }
         if let Some(close) = close {
-            sets.expiry.advance(&mut sets.store, close.saturating_sub(self.retention))?;
+            sets.expiry
+                .advance(&mut sets.store, close.saturating_sub(self.retention))?;
         }
         Ok(())
     }

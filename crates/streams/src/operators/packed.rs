@@ -31,7 +31,10 @@ struct Sink<K, V> {
     bytes: Vec<u8>,
 }
 
-pub(crate) fn sink<K: Datum, V: Datum>(topic: SourceTopic, serde: Arc<dyn PackedSerde<K, V>>) -> NodeFactory {
+pub(crate) fn sink<K: Datum, V: Datum>(
+    topic: SourceTopic,
+    serde: Arc<dyn PackedSerde<K, V>>,
+) -> NodeFactory {
     factory(move |init| {
         Ok(Sink {
             topic: topic.full_name(init.application_id),
@@ -46,13 +49,38 @@ impl<K: Datum, V: Datum> Operator for Sink<K, V> {
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, V>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Record { key, value: Some(value), timestamp, headers } = record else { return Ok(()) };
-        let (Self { topic, serde, route, bytes }, engine) = (self, &mut *context.engine);
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
+        let Record {
+            key,
+            value: Some(value),
+            timestamp,
+            headers,
+        } = record
+        else {
+            return Ok(());
+        };
+        let (
+            Self {
+                topic,
+                serde,
+                route,
+                bytes,
+            },
+            engine,
+        ) = (self, &mut *context.engine);
         route.clear();
         bytes.clear();
         call(|| serde.write((key.as_ref(), &value), route, bytes))?;
-        let row = Record { key: &route[..], value: &bytes[..], timestamp, headers };
+        let row = Record {
+            key: &route[..],
+            value: &bytes[..],
+            timestamp,
+            headers,
+        };
         let complete = if serde.needs_order() {
             Some(Pack::new(&row))
         } else {
@@ -75,20 +103,41 @@ impl<K: Datum, V: Datum> Operator for Source<K, V> {
     type In = Arrival;
     type Out = StreamRecord<K, V>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Arrival) -> Result<(), Failure> {
-        let damaged =
-            || Error::State("a repartition topic has a record that this topology has not written".into());
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Arrival,
+    ) -> Result<(), Failure> {
+        let damaged = || {
+            Error::State(
+                "a repartition topic has a record that this topology has not written".into(),
+            )
+        };
         let input = context.engine.current.input();
         let (offset, pack) = (input.offset, input.value.clone().ok_or_else(damaged)?);
-        let (mut rows, mut parts, headers) = (&pack[..], 0, without_partition_time(&record.headers));
+        let (mut rows, mut parts, headers) =
+            (&pack[..], 0, without_partition_time(&record.headers));
         while !rows.is_empty() {
             let (timestamp, bytes) = Pack::take_row(&mut rows).ok_or_else(damaged)?;
-            let (key, value) = call(|| self.0.read(bytes)).ok().flatten().ok_or_else(damaged)?;
+            let (key, value) = call(|| self.0.read(bytes))
+                .ok()
+                .flatten()
+                .ok_or_else(damaged)?;
             if parts > 0 || !rows.is_empty() {
-                context.engine.current.begin_part(offset, timestamp, pack.slice_ref(bytes), &headers);
+                context.engine.current.begin_part(
+                    offset,
+                    timestamp,
+                    pack.slice_ref(bytes),
+                    &headers,
+                );
                 parts += 1;
             }
-            context.forward(Record { key, value: Some(value), timestamp, headers: headers.clone() })?;
+            context.forward(Record {
+                key,
+                value: Some(value),
+                timestamp,
+                headers: headers.clone(),
+            })?;
         }
         if parts > 0 {
             context.forward_pending()?;

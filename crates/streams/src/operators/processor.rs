@@ -137,12 +137,17 @@ impl<K: Datum, V: Datum> ProcessorContext<'_, '_, K, V> {
     /// Hands a record to what is behind the processor, which is done with it when this returns.
     pub fn forward(&mut self, record: StreamRecord<K, V>) -> Result<(), BoxError> {
         self.context.engine.note_result_time(record.timestamp);
-        self.context.forward(record).map_err(|failure| report(&self.stopped, failure))
+        self.context
+            .forward(record)
+            .map_err(|failure| report(&self.stopped, failure))
     }
 
     /// Sets a timer.
     pub fn schedule(&mut self, clock: Clock, interval: Duration) -> Timer {
-        self.context.engine.clocks.schedule(self.context.node, clock, interval)
+        self.context
+            .engine
+            .clocks
+            .schedule(self.context.node, clock, interval)
     }
 
     /// Takes a timer back.
@@ -162,14 +167,21 @@ impl<K: Datum, V: Datum> ProcessorContext<'_, '_, K, V> {
 
     /// Partition and offset that the current record came from. `None` in a punctuation.
     pub fn origin(&self) -> Option<(TopicPartition, i64)> {
-        self.context.engine.current.position().map(|(partition, offset)| (partition.clone(), offset))
+        self.context
+            .engine
+            .current
+            .position()
+            .map(|(partition, offset)| (partition.clone(), offset))
     }
 
     fn read<T>(&self, read: impl FnOnce(&Engine) -> Result<T, Failure>) -> Result<T, BoxError> {
         read(self.context.engine).map_err(|failure| report(&self.stopped, failure))
     }
 
-    fn write(&mut self, write: impl FnOnce(&mut Engine) -> Result<(), Failure>) -> Result<(), BoxError> {
+    fn write(
+        &mut self,
+        write: impl FnOnce(&mut Engine) -> Result<(), Failure>,
+    ) -> Result<(), BoxError> {
         write(self.context.engine).map_err(|failure| report(&self.stopped, failure))
     }
 }
@@ -186,8 +198,13 @@ pub(crate) fn user_processor<K: Datum, V: Datum, P: Processor<K, V>>(
     let stores: Arc<[String]> = stores.iter().map(|store| (*store).to_owned()).collect();
     factory(move |init| {
         check_stores(init, &stores)?;
-        let mut operator = ProcessorOperator { processor: make(), record: std::marker::PhantomData };
-        if let Err(failure) = guard(ErrorKind::Process, || operator.processor.init(&mut Setup(init))) {
+        let mut operator = ProcessorOperator {
+            processor: make(),
+            record: std::marker::PhantomData,
+        };
+        if let Err(failure) = guard(ErrorKind::Process, || {
+            operator.processor.init(&mut Setup(init))
+        }) {
             operator.close();
             return Err(failure.into_error("init", "no partition"));
         }
@@ -199,7 +216,11 @@ impl<K: Datum, V: Datum, P: Processor<K, V>> Operator for ProcessorOperator<P, K
     type In = StreamRecord<K, V>;
     type Out = Record<Option<P::Key>, Option<P::Value>>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         with_context(context, |context| self.processor.process(context, record))
     }
 
@@ -209,7 +230,9 @@ impl<K: Datum, V: Datum, P: Processor<K, V>> Operator for ProcessorOperator<P, K
         timer: Timer,
         time: i64,
     ) -> Result<(), Failure> {
-        with_context(context, |context| self.processor.punctuate(context, timer, time))
+        with_context(context, |context| {
+            self.processor.punctuate(context, timer, time)
+        })
     }
 
     fn close(&mut self) -> Option<BoxFuture<()>> {
@@ -223,7 +246,10 @@ fn with_context<K: Datum, V: Datum>(
     context: &mut Context<'_, StreamRecord<K, V>>,
     method: impl FnOnce(&mut ProcessorContext<'_, '_, K, V>) -> Result<(), BoxError>,
 ) -> Result<(), Failure> {
-    let mut context = ProcessorContext { context, stopped: OnceCell::new() };
+    let mut context = ProcessorContext {
+        context,
+        stopped: OnceCell::new(),
+    };
     let result = guard(ErrorKind::Process, || method(&mut context));
     match context.stopped.into_inner() {
         Some(failure) => Err(failure),
@@ -232,7 +258,9 @@ fn with_context<K: Datum, V: Datum>(
 }
 
 fn check_stores(init: &InitContext<'_>, stores: &[String]) -> Result<(), Error> {
-    let mut local = stores.iter().filter(|store| init.globals.find(store).is_err());
+    let mut local = stores
+        .iter()
+        .filter(|store| init.globals.find(store).is_err());
     local.try_for_each(|store| init.store(store).map(drop))
 }
 

@@ -16,7 +16,8 @@ use crate::{
     processing::{
         aggregate_cache::ChangedAggregates,
         engine::{
-            ClockId, ClockKind, Context, EmitThrottle, Engine, InitContext, NodeFactory, Operator, factory,
+            ClockId, ClockKind, Context, EmitThrottle, Engine, InitContext, NodeFactory, Operator,
+            factory,
         },
         typed_stores::Sessions,
     },
@@ -52,13 +53,24 @@ impl<K: Datum, A: Datum> View<Windowed<K>, A> for SessionTable<K, A> {
 }
 
 impl<K: Datum, A: Datum> Getter<Windowed<K>, A> for Sessions<K, A> {
-    fn get(&self, engine: &Engine, key: &Windowed<K>) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
+    fn get(
+        &self,
+        engine: &Engine,
+        key: &Windowed<K>,
+    ) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
         let value = self.get(&engine.stores, &key.key, key.window)?;
-        Ok(value.map(|value| ValueAndTimestamp { value, timestamp: key.window.end }))
+        Ok(value.map(|value| ValueAndTimestamp {
+            value,
+            timestamp: key.window.end,
+        }))
     }
 
     fn identify(&self, key: &Windowed<K>) -> Result<Bytes, Failure> {
-        Ok(session_key(&self.format.key(&key.key)?, key.window.start, key.window.end))
+        Ok(session_key(
+            &self.format.key(&key.key)?,
+            key.window.start,
+            key.window.end,
+        ))
     }
 
     fn is_pending(&self, engine: &Engine, _key: &Windowed<K>) -> Result<bool, Failure> {
@@ -135,7 +147,12 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         }
         let timestamp = key.window.end;
         let value = Change::latest(new, old.filter(|_| self.old_values));
-        context.forward(Record { key, value, timestamp, headers: Headers::default() })
+        context.forward(Record {
+            key,
+            value,
+            timestamp,
+            headers: Headers::default(),
+        })
     }
 
     fn send_closed(
@@ -145,7 +162,9 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         headers: &Headers,
     ) -> Result<(), Failure> {
         let Self { store, closing, .. } = self;
-        let Some(last) = closing.due(context.engine, close) else { return Ok(()) };
+        let Some(last) = closing.due(context.engine, close) else {
+            return Ok(());
+        };
         let to = close - 1;
         let from = last.unwrap_or(0).max(0);
         if to < from {
@@ -155,7 +174,12 @@ impl<K: Datum, V: Datum, A: Datum> SessionAggregate<K, V, A> {
         let closed = store.take_until(&mut context.engine.stores, to)?;
         for (key, found) in closed.into_iter().filter(|(key, _)| key.window.end >= from) {
             let (timestamp, headers) = (key.window.end, headers.clone());
-            let record = Record { key, value: Change::latest(Some(found), None), timestamp, headers };
+            let record = Record {
+                key,
+                value: Change::latest(Some(found), None),
+                timestamp,
+                headers,
+            };
             context.forward_stored(record, |record| stored(&store.format, record))?;
         }
         closing.sent(context.engine, close);
@@ -168,23 +192,41 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
     type Out = Out<K, A>;
 
     fn write_back(&mut self, engine: &mut Engine) -> Result<(), Failure> {
-        self.changed.as_mut().map_or(Ok(()), |changed| changed.write_back(engine, &self.store.format))
+        self.changed.as_mut().map_or(Ok(()), |changed| {
+            changed.write_back(engine, &self.store.format)
+        })
     }
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Record { key: Some(key), value, timestamp, headers } = record else {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
+        let Record {
+            key: Some(key),
+            value,
+            timestamp,
+            headers,
+        } = record
+        else {
             context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
         let store = &self.store;
-        let SessionWindows { gap, grace, may_reopen } = self.windows;
+        let SessionWindows {
+            gap,
+            grace,
+            may_reopen,
+        } = self.windows;
         let watermark = context.engine.observe_for_lateness(self.clock, timestamp);
         let close = context.engine.clocks.get(self.clock).stream_time - grace - gap;
         let first_open = watermark - grace - gap;
         let mut key_buffer = std::mem::take(&mut self.key_buffer);
         let keyed = store.format.keyed_in(&key, &mut key_buffer)?;
-        let mut changed =
-            self.changed.as_mut().map(|changed| (changed.index(context.engine, &keyed.bytes), changed));
+        let mut changed = self
+            .changed
+            .as_mut()
+            .map(|changed| (changed.index(context.engine, &keyed.bytes), changed));
         if self.extends_in_place
             && let (Some((index, changed)), Some(value)) = (&mut changed, &value)
             && changed.extend_session(context.engine, *index, (gap, first_open), |old| {
@@ -195,9 +237,17 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             return Ok(());
         }
         let mut found = Vec::new();
-        if changed.as_ref().is_none_or(|(index, changed)| changed.may_be_stored(*index, timestamp - gap)) {
+        if changed
+            .as_ref()
+            .is_none_or(|(index, changed)| changed.may_be_stored(*index, timestamp - gap))
+        {
             match (
-                store.overlapping(&mut context.engine.stores, &keyed, timestamp - gap, timestamp + gap)?,
+                store.overlapping(
+                    &mut context.engine.stores,
+                    &keyed,
+                    timestamp - gap,
+                    timestamp + gap,
+                )?,
                 &mut changed,
             ) {
                 (Some(stored), _) => found = stored,
@@ -210,30 +260,51 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
             let near = changed
                 .since(*index, timestamp - gap)
                 .take_while(|(at, _)| at.session_start() <= timestamp + gap);
-            found.extend(
-                near.map(|(at, value)| (Window { start: at.session_start(), end: at.time() }, value.clone())),
-            );
+            found.extend(near.map(|(at, value)| {
+                (
+                    Window {
+                        start: at.session_start(),
+                        end: at.time(),
+                    },
+                    value.clone(),
+                )
+            }));
             found.sort_by_key(|(session, _)| (session.end, session.start));
         }
         if !may_reopen && timestamp - gap < first_open {
             found.retain(|(session, _)| session.end >= first_open);
         }
-        let own = Window { start: timestamp, end: timestamp };
+        let own = Window {
+            start: timestamp,
+            end: timestamp,
+        };
         let mut window = own;
         let mut aggregate = call(|| self.fold.start())?;
         for (session, value) in &found {
             aggregate = Some(call(|| (self.merge)(&key, aggregate, value.clone()))?);
-            window = Window { start: window.start.min(session.start), end: window.end.max(session.end) };
+            window = Window {
+                start: window.start.min(session.start),
+                end: window.end.max(session.end),
+            };
         }
         if window.end < first_open {
             context.engine.drop_late(watermark)?;
         } else if let Some((index, changed)) = changed {
             let mut new = self.fold.add_nullable(&key, value, aggregate)?;
             if let Some(spiller) = &mut self.spiller {
-                spiller.spill(context.engine, &keyed.bytes, Some((window.end, close)), new.as_mut())?;
+                spiller.spill(
+                    context.engine,
+                    &keyed.bytes,
+                    Some((window.end, close)),
+                    new.as_mut(),
+                )?;
             }
             for (session, _) in found {
-                if !changed.remove(context.engine, index, Suffix::session(session.start, session.end)) {
+                if !changed.remove(
+                    context.engine,
+                    index,
+                    Suffix::session(session.start, session.end),
+                ) {
                     store.put(context.engine, &keyed, session, None)?;
                 }
             }
@@ -243,22 +314,40 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
                     context.engine,
                     index,
                     suffix,
-                    ValueAndTimestamp { value, timestamp: window.end },
+                    ValueAndTimestamp {
+                        value,
+                        timestamp: window.end,
+                    },
                 );
             }
         } else {
             // Java sends no old value for a session that keeps its window, so an aggregate behind it would count it twice.
-            let replaced = found.first().filter(|_| self.feeds_regroup && window == own);
+            let replaced = found
+                .first()
+                .filter(|_| self.feeds_regroup && window == own);
             let old = replaced.map(|(_, value)| value.clone());
             if window != own {
                 for (session, value) in found {
                     store.put(context.engine, &keyed, session, None)?;
-                    self.update(context, Windowed { key: key.clone(), window: session }, Some(value), None)?;
+                    self.update(
+                        context,
+                        Windowed {
+                            key: key.clone(),
+                            window: session,
+                        },
+                        Some(value),
+                        None,
+                    )?;
                 }
             }
             let mut new = self.fold.add_nullable(&key, value, aggregate)?;
             if let Some(spiller) = &mut self.spiller {
-                spiller.spill(context.engine, &keyed.bytes, Some((window.end, close)), new.as_mut())?;
+                spiller.spill(
+                    context.engine,
+                    &keyed.bytes,
+                    Some((window.end, close)),
+                    new.as_mut(),
+                )?;
             }
             store.put(context.engine, &keyed, window, new.as_ref())?;
             self.update(context, Windowed { key, window }, old, new)?;
@@ -267,17 +356,40 @@ impl<K: Datum, V: Datum, A: Datum> Operator for SessionAggregate<K, V, A> {
         self.send_closed(context, close, &headers)
     }
 
-    fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        let Some((key, start, end)) = split_session_key(&entry.key) else { return Ok(()) };
+    fn flushed(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        entry: FlushedEntry,
+    ) -> Result<(), Failure> {
+        let Some((key, start, end)) = split_session_key(&entry.key) else {
+            return Ok(());
+        };
         let store = &self.store;
-        let read = |value: Option<Bytes>| value.map(|value| store.format.read_value(&value)).transpose();
-        let value = Change::latest(read(entry.new)?, read(entry.old.filter(|_| self.old_values))?);
-        let key = Windowed { key: store.format.read_key(&key)?, window: Window { start, end } };
-        context.forward(Record { key, value, timestamp: end, headers: entry.headers })
+        let read = |value: Option<Bytes>| {
+            value
+                .map(|value| store.format.read_value(&value))
+                .transpose()
+        };
+        let value = Change::latest(
+            read(entry.new)?,
+            read(entry.old.filter(|_| self.old_values))?,
+        );
+        let key = Windowed {
+            key: store.format.read_key(&key)?,
+            window: Window { start, end },
+        };
+        context.forward(Record {
+            key,
+            value,
+            timestamp: end,
+            headers: entry.headers,
+        })
     }
 
     fn close_windows(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
-        let close = context.engine.clocks.get(self.clock).stream_time - self.windows.grace - self.windows.gap;
+        let close = context.engine.clocks.get(self.clock).stream_time
+            - self.windows.grace
+            - self.windows.gap;
         self.closing.throttle = EmitThrottle::default();
         self.send_closed(context, close, &Headers::default())?;
         self.closing.note_pending(context.engine, self.clock, close);

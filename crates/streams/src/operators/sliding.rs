@@ -29,7 +29,13 @@ pub(crate) fn sliding<K: Datum, V: Datum, A: Datum>(
     table: Arc<WindowedTable<K, A>>,
     fold: Arc<dyn Fold<K, V, A>>,
 ) -> NodeFactory {
-    factory(move |init| Ok(Sliding { windows, fold: Arc::clone(&fold), output: Output::open(init, &table)? }))
+    factory(move |init| {
+        Ok(Sliding {
+            windows,
+            fold: Arc::clone(&fold),
+            output: Output::open(init, &table)?,
+        })
+    })
 }
 
 /// The current record, while its windows are looked for.
@@ -86,11 +92,26 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
             context.engine.drop_record(DropReason::Late);
             return Ok(());
         }
-        let timestamp = old.as_ref().map_or(record.timestamp, |old| record.timestamp.max(old.timestamp));
+        let timestamp = old
+            .as_ref()
+            .map_or(record.timestamp, |old| record.timestamp.max(old.timestamp));
         let old = old.map(|old| old.value);
-        let new = call(|| self.fold.add(record.key.key, record.value.clone(), old.clone()))?;
-        let new = Some(ValueAndTimestamp { value: new, timestamp });
-        self.output.put(context, &record.key, start, old, new, (record.timestamp, record.headers))
+        let new = call(|| {
+            self.fold
+                .add(record.key.key, record.value.clone(), old.clone())
+        })?;
+        let new = Some(ValueAndTimestamp {
+            value: new,
+            timestamp,
+        });
+        self.output.put(
+            context,
+            &record.key,
+            start,
+            old,
+            new,
+            (record.timestamp, record.headers),
+        )
     }
 
     fn empty(&self, timestamp: i64) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
@@ -104,10 +125,19 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         record: &NewRecord<'_, K, V>,
         around: Neighbours<A>,
     ) -> Result<(), Failure> {
-        let right = around.right.filter(|right| !around.right_exists && right.timestamp > record.timestamp);
+        let right = around
+            .right
+            .filter(|right| !around.right_exists && right.timestamp > record.timestamp);
         let Some(right) = right else { return Ok(()) };
         let start = record.timestamp + 1;
-        self.output.put(context, &record.key, start, None, Some(right), (record.timestamp, record.headers))
+        self.output.put(
+            context,
+            &record.key,
+            start,
+            None,
+            Some(right),
+            (record.timestamp, record.headers),
+        )
     }
 
     fn process_record(
@@ -118,7 +148,10 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         let (time, difference) = (record.timestamp, self.windows.difference);
         let from = (time - 2 * difference).max(0);
         let mut around = Neighbours::default();
-        let found = self.output.store.of(&mut context.engine.stores, record.key.key, from, time + 1)?;
+        let found =
+            self.output
+                .store
+                .of(&mut context.engine.stores, record.key.key, from, time + 1)?;
         for (start, window) in found.into_iter().rev() {
             around.starts.push(start);
             let end = start + difference;
@@ -149,10 +182,15 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
             self.update(context, record, start, self.empty(time)?)?;
         }
         if !around.left_exists {
-            let reaches_back = around.previous.is_some_and(|previous| time - difference <= previous);
+            let reaches_back = around
+                .previous
+                .is_some_and(|previous| time - difference <= previous);
             let left = around.left.take().filter(|_| reaches_back);
             let old = match left {
-                Some(left) => Some(ValueAndTimestamp { value: left.value, timestamp: time }),
+                Some(left) => Some(ValueAndTimestamp {
+                    value: left.value,
+                    timestamp: time,
+                }),
                 None => self.empty(time)?,
             };
             self.update(context, record, time - difference, old)?;
@@ -170,7 +208,9 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         let mut around = Neighbours::default();
         let mut first = None;
         for (start, window) in
-            self.output.store.of(&mut context.engine.stores, record.key.key, 0, time + 1)?
+            self.output
+                .store
+                .of(&mut context.engine.stores, record.key.key, 0, time + 1)?
         {
             around.starts.push(start);
             if start == 0 {
@@ -186,8 +226,10 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         if around.right.is_none() {
             around.right = first.clone().filter(|first| first.timestamp > time);
         }
-        let missing =
-            around.previous.map(|previous| previous + 1).filter(|start| !around.starts.contains(start));
+        let missing = around
+            .previous
+            .map(|previous| previous + 1)
+            .filter(|start| !around.starts.contains(start));
         self.make_right(context, record, around)?;
         if let Some(start) = missing {
             self.update(context, record, start, self.empty(time)?)?;
@@ -205,7 +247,9 @@ impl<K: Datum, V: Datum, A: Datum> Sliding<K, V, A> {
         close: i64,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let Some(last) = self.output.closing.due(context.engine, close) else { return Ok(()) };
+        let Some(last) = self.output.closing.due(context.engine, close) else {
+            return Ok(());
+        };
         let difference = self.windows.difference;
         let to = close - difference - 1;
         if to < 0 {
@@ -220,14 +264,26 @@ impl<K: Datum, V: Datum, A: Datum> Operator for Sliding<K, V, A> {
     type In = StreamRecord<K, V>;
     type Out = Out<K, A>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let has_key = record.key.is_some();
-        let Record { key: Some(key), value: Some(value), timestamp, headers } = record else {
+        let Record {
+            key: Some(key),
+            value: Some(value),
+            timestamp,
+            headers,
+        } = record
+        else {
             context.engine.drop_record(DropReason::null(has_key));
             return Ok(());
         };
         let difference = self.windows.difference;
-        let watermark = context.engine.observe_for_lateness(self.output.clock, timestamp);
+        let watermark = context
+            .engine
+            .observe_for_lateness(self.output.clock, timestamp);
         let close = context.engine.clocks.get(self.output.clock).stream_time - self.windows.grace;
         if timestamp + difference < watermark - self.windows.grace {
             return context.engine.drop_late(watermark);
@@ -247,7 +303,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for Sliding<K, V, A> {
         self.send_closed(context, close, &headers)
     }
 
-    fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
+    fn flushed(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        entry: FlushedEntry,
+    ) -> Result<(), Failure> {
         self.output.flushed(context, entry)
     }
 
@@ -255,7 +315,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for Sliding<K, V, A> {
         let close = context.engine.clocks.get(self.output.clock).stream_time - self.windows.grace;
         self.output.closing.throttle = EmitThrottle::default();
         self.send_closed(context, close, &Headers::default())?;
-        self.output.closing.note_pending(context.engine, self.output.clock, close - self.windows.difference);
+        self.output.closing.note_pending(
+            context.engine,
+            self.output.clock,
+            close - self.windows.difference,
+        );
         Ok(())
     }
 

@@ -54,18 +54,21 @@ pub(crate) fn timestamps<K: Datum, V: Datum, R: Datum>(
     steps: Arc<dyn SourceSteps<K, V, R>>,
     general: Timestamps,
 ) -> Timestamps {
-    Some(Arc::new(move |at: &TopicPartition, record: &InputRecord, latest: i64| {
-        let found: (i64, Decoded) = match (call(|| steps.shortcut(record, at.partition)), &general) {
-            (Ok(Shortcut::Record(result)), _) => (result.timestamp, Some(result)),
-            (Ok(Shortcut::FilteredOut(time)), _) => (time, Some(Box::new(NoResult))),
-            (_, None) => (record.timestamp, None),
-            (_, Some(general)) => {
-                let (time, decoded) = general(at, record, latest)?;
-                (time, Some(Box::new(NeedsSteps(decoded))))
-            }
-        };
-        Ok(found)
-    }))
+    Some(Arc::new(
+        move |at: &TopicPartition, record: &InputRecord, latest: i64| {
+            let found: (i64, Decoded) =
+                match (call(|| steps.shortcut(record, at.partition)), &general) {
+                    (Ok(Shortcut::Record(result)), _) => (result.timestamp, Some(result)),
+                    (Ok(Shortcut::FilteredOut(time)), _) => (time, Some(Box::new(NoResult))),
+                    (_, None) => (record.timestamp, None),
+                    (_, Some(general)) => {
+                        let (time, decoded) = general(at, record, latest)?;
+                        (time, Some(Box::new(NeedsSteps(decoded))))
+                    }
+                };
+            Ok(found)
+        },
+    ))
 }
 
 struct SourceWithSteps<K, V, R> {
@@ -77,17 +80,31 @@ pub(crate) fn source<K: Datum, V: Datum, R: Datum>(
     source: Source<K, V>,
     steps: Arc<dyn SourceSteps<K, V, R>>,
 ) -> NodeFactory {
-    factory(move |_| Ok(SourceWithSteps { source: source.clone(), steps: Arc::clone(&steps) }))
+    factory(move |_| {
+        Ok(SourceWithSteps {
+            source: source.clone(),
+            steps: Arc::clone(&steps),
+        })
+    })
 }
 
 impl<K: Datum, V: Datum, R: Datum> SourceWithSteps<K, V, R> {
     #[inline(never)]
-    fn apply(&self, context: &mut Context<'_, StreamRecord<K, R>>, decoded: Decoded) -> Result<(), Failure> {
+    fn apply(
+        &self,
+        context: &mut Context<'_, StreamRecord<K, R>>,
+        decoded: Decoded,
+    ) -> Result<(), Failure> {
         let engine = &*context.engine;
         let record = self.source.read(engine, decoded)?;
-        let position = engine.current.position().map_or((0, 0), |(at, offset)| (at.partition, offset));
+        let position = engine
+            .current
+            .position()
+            .map_or((0, 0), |(at, offset)| (at.partition, offset));
         let result = call(|| self.steps.apply(record, position, engine.clocks.wall_time))?;
-        result.map_err(Failure::process)?.map_or(Ok(()), |result| context.forward(result))
+        result
+            .map_err(Failure::process)?
+            .map_or(Ok(()), |result| context.forward(result))
     }
 }
 
@@ -95,11 +112,17 @@ impl<K: Datum, V: Datum, R: Datum> Operator for SourceWithSteps<K, V, R> {
     type In = Arrival;
     type Out = StreamRecord<K, R>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Arrival) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Arrival,
+    ) -> Result<(), Failure> {
         if !self.source.accepts(context.engine, record.timestamp)? {
             return Ok(());
         }
-        let Some(decoded) = context.engine.current.take_decoded() else { return self.apply(context, None) };
+        let Some(decoded) = context.engine.current.take_decoded() else {
+            return self.apply(context, None);
+        };
         let result = match decoded.downcast::<Self::Out>() {
             Ok(result) => Some(result),
             Err(other) => match other.downcast::<NeedsSteps>() {

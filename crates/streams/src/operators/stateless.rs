@@ -29,7 +29,12 @@ pub(crate) fn stateless<In: Message, Out: Message>(
     function: impl Fn(&mut Context<'_, Out>, In) -> Result<(), Failure> + Send + Sync + 'static,
 ) -> NodeFactory {
     let function = Arc::new(function);
-    factory(move |_| Ok(Stateless { function: Arc::clone(&function), messages: PhantomData }))
+    factory(move |_| {
+        Ok(Stateless {
+            function: Arc::clone(&function),
+            messages: PhantomData,
+        })
+    })
 }
 
 /// An operator that hands on what it gets.

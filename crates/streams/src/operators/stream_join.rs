@@ -33,7 +33,8 @@ struct StoreOperator<K, V> {
 pub(crate) fn keep<K: Datum, V: Datum>(format: Format<K, V>) -> NodeFactory {
     factory(move |init| {
         let store = Windows::open(init, &format, 0)?;
-        let sequence = i32::try_from(init.stores.operator_state(store.id).unwrap_or(0)).unwrap_or(0);
+        let sequence =
+            i32::try_from(init.stores.operator_state(store.id).unwrap_or(0)).unwrap_or(0);
         Ok(StoreOperator { store, sequence })
     })
 }
@@ -42,27 +43,43 @@ impl<K: Datum, V: Datum> Operator for StoreOperator<K, V> {
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, V>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let store = &self.store;
-        let Some(key) = &record.key else { return context.forward(record) };
+        let Some(key) = &record.key else {
+            return context.forward(record);
+        };
         // With its bytes made first, the record need not be cloned.
         let (key, timestamp) = (store.format.key(key)?, record.timestamp);
-        let value =
-            record.value.as_ref().map(|value| store.format.stamped(ValueAndTimestamp { value, timestamp }));
+        let value = record
+            .value
+            .as_ref()
+            .map(|value| store.format.stamped(ValueAndTimestamp { value, timestamp }));
         let value = value.transpose()?;
         context.forward(record)?;
-        if context.engine.clocks.has_expired(store.id, timestamp, &context.engine.stores) {
+        if context
+            .engine
+            .clocks
+            .has_expired(store.id, timestamp, &context.engine.stores)
+        {
             return Ok(());
         }
         self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
         store.add(context.engine, &key, timestamp, self.sequence, value)?;
-        context.engine.stores.set_operator_state(store.id, i64::from(self.sequence));
+        context
+            .engine
+            .stores
+            .set_operator_state(store.id, i64::from(self.sequence));
         Ok(())
     }
 }
 
 /// Makes a joined value. At least one side is there.
-pub(crate) type StreamJoiner<K, A, B, R> = Arc<dyn Fn(Option<&K>, Option<&A>, Option<&B>) -> R + Send + Sync>;
+pub(crate) type StreamJoiner<K, A, B, R> =
+    Arc<dyn Fn(Option<&K>, Option<&A>, Option<&B>) -> R + Send + Sync>;
 
 /// What one side of a join is told.
 pub(crate) struct SidePlan<K, A, B, R> {
@@ -109,18 +126,34 @@ struct Side<K, A, B, R> {
     clock: ClockId,
 }
 
-pub(crate) fn side<K: Datum, A: Datum, B: Datum, R: Datum>(plan: SidePlan<K, A, B, R>) -> NodeFactory {
+pub(crate) fn side<K: Datum, A: Datum, B: Datum, R: Datum>(
+    plan: SidePlan<K, A, B, R>,
+) -> NodeFactory {
     let plan = Arc::new(plan);
     factory(move |init| {
-        let kind = if plan.unmatched.is_some() { ClockKind::OuterJoin } else { ClockKind::Windows };
+        let kind = if plan.unmatched.is_some() {
+            ClockKind::OuterJoin
+        } else {
+            ClockKind::Windows
+        };
         let clock = init.clock(&plan.join, kind);
         let sides = (plan.is_left, plan.outer && plan.other_is_outer);
         let open = |name| UnmatchedRecords::open(init, name, clock, plan.windows, sides);
         let unmatched = plan.unmatched.clone().map(open).transpose()?;
-        let (this, other) = (init.store(&plan.this.name)?, Windows::open(init, &plan.other, 0)?);
+        let (this, other) = (
+            init.store(&plan.this.name)?,
+            Windows::open(init, &plan.other, 0)?,
+        );
         init.clocks.register_join_store(clock, this, other.id);
         let latest = init.stores.latest_time(this);
-        Ok(Side { plan: Arc::clone(&plan), this, latest, other, unmatched, clock })
+        Ok(Side {
+            plan: Arc::clone(&plan),
+            this,
+            latest,
+            other,
+            unmatched,
+            clock,
+        })
     })
 }
 
@@ -134,7 +167,11 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
     /// The times of the other side's records that join with one of this side at `time`.
     fn partner_times(&self, time: i64) -> (i64, i64) {
         let JoinWindows { before, after, .. } = self.plan.windows;
-        let (before, after) = if self.plan.is_left { (before, after) } else { (after, before) };
+        let (before, after) = if self.plan.is_left {
+            (before, after)
+        } else {
+            (after, before)
+        };
         ((time - before).max(0), (time + after).max(0))
     }
 
@@ -143,13 +180,25 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
         let (clock, stores) = (engine.clocks.get(self.clock), &engine.stores);
         if !alone {
             let sends_partners = self.unmatched.is_some() && self.plan.other_is_outer;
-            return if sends_partners && clock.watermark.is_some() { clock.stream_time } else { -1 };
+            return if sends_partners && clock.watermark.is_some() {
+                clock.stream_time
+            } else {
+                -1
+            };
         }
         let mut time = clock.stream_time;
         if self.unmatched.is_none() || !self.plan.outer {
-            time = time.min(stores.watermark(self.this).max(stores.watermark(self.other.id)));
+            time = time.min(
+                stores
+                    .watermark(self.this)
+                    .max(stores.watermark(self.other.id)),
+            );
         }
-        if clock.has_ordered_sides { time.max(self.latest) } else { time }
+        if clock.has_ordered_sides {
+            time.max(self.latest)
+        } else {
+            time
+        }
     }
 
     /// Sends the records that cannot find a partner any more.
@@ -159,7 +208,9 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
         search: Search,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let Some(unmatched) = &self.unmatched else { return Ok(()) };
+        let Some(unmatched) = &self.unmatched else {
+            return Ok(());
+        };
         for (place, time, is_left, value) in search(unmatched, context.engine)? {
             let key = self.plan.this.read_key(&place.slice(9..))?;
             let joined = if is_left == self.plan.is_left {
@@ -170,15 +221,27 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Side<K, A, B, R> {
             match joined {
                 Ok(joined) => {
                     let (key, headers) = (Some(key), headers.clone());
-                    let joined = Record { key, value: Some(joined), timestamp: time, headers };
+                    let joined = Record {
+                        key,
+                        value: Some(joined),
+                        timestamp: time,
+                        headers,
+                    };
                     context.forward_stored(joined, |_| Ok((place.slice(9..), Some(value))))?;
                 }
                 // The current record is not to blame for one that has waited.
                 Err(failure) => {
                     let (key, value) = (Some(place.slice(9..)), Some(value));
-                    let record =
-                        InputRecord { offset: -1, timestamp: time, key, value, headers: Headers::default() };
-                    context.engine.failed_record(context.node, failure, None, Some(&record))?;
+                    let record = InputRecord {
+                        offset: -1,
+                        timestamp: time,
+                        key,
+                        value,
+                        headers: Headers::default(),
+                    };
+                    context
+                        .engine
+                        .failed_record(context.node, failure, None, Some(&record))?;
                 }
             }
             unmatched.remove(context.engine, &place)?;
@@ -191,7 +254,11 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
     type In = StreamRecord<K, A>;
     type Out = Out<K, R>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let time = record.timestamp;
         let stream_time = context.engine.clocks.observe(self.clock, time);
         let (key, value) = match (&record.key, &record.value) {
@@ -201,7 +268,9 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
                 return context.forward(record.with_value(Some(joined)));
             }
             _ => {
-                context.engine.drop_record(DropReason::null(record.key.is_some()));
+                context
+                    .engine
+                    .drop_record(DropReason::null(record.key.is_some()));
                 return Ok(());
             }
         };
@@ -213,16 +282,25 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
         let partners = self.other.of(&mut context.engine.stores, key, from, to)?;
         let alone = partners.is_empty();
         // Only the records of an outer side wait.
-        let waiting = self.unmatched.as_ref().filter(|_| !alone && self.plan.other_is_outer);
-        let waiting_as =
-            waiting.map(|waiting| encode(&self.plan.this.keys, &waiting.name, key)).transpose()?;
+        let waiting = self
+            .unmatched
+            .as_ref()
+            .filter(|_| !alone && self.plan.other_is_outer);
+        let waiting_as = waiting
+            .map(|waiting| encode(&self.plan.this.keys, &waiting.name, key))
+            .transpose()?;
         for (at, partner) in partners {
             if let (Some(waiting), Some(key)) = (waiting, &waiting_as) {
                 waiting.remove(context.engine, &waiting_key(at, !self.plan.is_left, key))?;
             }
             let joined = self.join(Some(key), Some(value), Some(&partner.value))?;
             let (key, headers) = (record.key.clone(), record.headers.clone());
-            context.forward(Record { key, value: Some(joined), timestamp: time.max(at), headers })?;
+            context.forward(Record {
+                key,
+                value: Some(joined),
+                timestamp: time.max(at),
+                headers,
+            })?;
         }
         let late_time = self.late_time(context.engine, alone);
         if to + self.plan.windows.grace < late_time {
@@ -231,15 +309,28 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
         if !alone || !self.plan.outer {
             return Ok(());
         }
-        let grace = if self.plan.windows.is_eager_in_grace { 0 } else { self.plan.windows.grace };
+        let grace = if self.plan.windows.is_eager_in_grace {
+            0
+        } else {
+            self.plan.windows.grace
+        };
         let clock = context.engine.clocks.get(self.clock);
-        let passed = if clock.has_ordered_sides { clock.latest } else { stream_time };
+        let passed = if clock.has_ordered_sides {
+            clock.latest
+        } else {
+            stream_time
+        };
         let Some(waiting) = self.unmatched.as_ref().filter(|_| to + grace >= passed) else {
             let joined = self.join(Some(key), Some(value), None)?;
             return context.forward(record.with_value(Some(joined)));
         };
         let key = encode(&self.plan.this.keys, &waiting.name, key)?;
-        waiting.add(context.engine, time, &key, &encode(&self.plan.this.values, &waiting.name, value)?)
+        waiting.add(
+            context.engine,
+            time,
+            &key,
+            &encode(&self.plan.this.values, &waiting.name, value)?,
+        )
     }
 
     fn close_windows(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
@@ -247,7 +338,13 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Side<K, A, B, R> {
     }
 
     fn emit_deferred(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
-        if !context.engine.clocks.get(self.clock).throttle.admit_deferred() {
+        if !context
+            .engine
+            .clocks
+            .get(self.clock)
+            .throttle
+            .admit_deferred()
+        {
             return Ok(());
         }
         self.send_unjoined(context, UnmatchedRecords::expired, &Headers::default())

@@ -9,7 +9,9 @@ use crate::{
         error::{Error, Failure},
         record::{Change, Datum, Record, TableRecord},
     },
-    processing::engine::{ClockId, ClockKind, Context, Engine, InitContext, NodeFactory, Operator, factory},
+    processing::engine::{
+        ClockId, ClockKind, Context, Engine, InitContext, NodeFactory, Operator, factory,
+    },
     state::{
         backend::Order,
         store::{Format, StoreId, StoreSpec, Stores, ValueAndTimestamp},
@@ -49,7 +51,11 @@ impl<K: Datum, V: Datum> View<K, V> for SuppressedTable<K, V> {
     /// The values before the changes that are held back.
     fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
         let (store, parent) = (init.store(&self.spec.name)?, self.parent.getter(init)?);
-        Ok(Box::new(SuppressedGetter { store, format: self.format.clone(), parent }))
+        Ok(Box::new(SuppressedGetter {
+            store,
+            format: self.format.clone(),
+            parent,
+        }))
     }
 
     fn send_old_values(&self, force: bool) -> bool {
@@ -69,8 +75,14 @@ impl<K: Datum, V: Datum> Getter<K, V> for SuppressedGetter<K, V> {
             return self.parent.get(engine, key);
         };
         let held = BufferedChange::read(&bytes)?;
-        let prior = held.prior.map(|prior| self.format.read_value(&prior)).transpose()?;
-        Ok(prior.map(|value| ValueAndTimestamp { value, timestamp: -1 }))
+        let prior = held
+            .prior
+            .map(|prior| self.format.read_value(&prior))
+            .transpose()?;
+        Ok(prior.map(|value| ValueAndTimestamp {
+            value,
+            timestamp: -1,
+        }))
     }
 
     fn identify(&self, key: &K) -> Result<Bytes, Failure> {
@@ -97,7 +109,11 @@ pub(crate) fn suppress<K: Datum, V: Datum>(table: Arc<SuppressedTable<K, V>>) ->
     factory(move |init| {
         let store = init.store(&table.spec.name)?;
         let (waiting, max_lead) = index_by_time(init.stores, store)?;
-        let kind = if table.limits.deletions { ClockKind::RateLimit } else { ClockKind::Buffer };
+        let kind = if table.limits.deletions {
+            ClockKind::RateLimit
+        } else {
+            ClockKind::Buffer
+        };
         Ok(Suppress {
             table: Arc::clone(&table),
             store,
@@ -115,33 +131,60 @@ impl<K: Datum, V: Datum> Suppress<K, V> {
         let key = format.key(&record.key)?;
         let write = |value: &Option<V>| value.as_ref().map(|value| format.value(value)).transpose();
         let (new, old) = (write(&record.value.new)?, write(&record.value.old)?);
-        let before =
-            engine.stores.get(self.store, &key)?.map(|bytes| BufferedChange::read(&bytes)).transpose()?;
+        let before = engine
+            .stores
+            .get(self.store, &key)?
+            .map(|bytes| BufferedChange::read(&bytes))
+            .transpose()?;
         let (prior, time) = match before {
             Some(before) => (before.prior, before.time),
-            None => (old.clone(), (self.table.time_of)(&record.key, record.timestamp)),
+            None => (
+                old.clone(),
+                (self.table.time_of)(&record.key, record.timestamp),
+            ),
         };
-        let held =
-            BufferedChange::new(engine, record.timestamp, record.headers.clone(), [prior, old, new], time);
+        let held = BufferedChange::new(
+            engine,
+            record.timestamp,
+            record.headers.clone(),
+            [prior, old, new],
+            time,
+        );
         self.max_lead = self.max_lead.max(time - record.timestamp);
         self.waiting.insert((time, key.clone()));
         engine.put(self.store, &key, Some(held.write()))
     }
 
     fn send_first(&mut self, context: &mut Context<'_, TableRecord<K, V>>) -> Result<(), Failure> {
-        let Some((_, key)) = self.waiting.pop_first() else { return Ok(()) };
-        let Some(bytes) = context.engine.stores.get(self.store, &key)? else { return Ok(()) };
+        let Some((_, key)) = self.waiting.pop_first() else {
+            return Ok(());
+        };
+        let Some(bytes) = context.engine.stores.get(self.store, &key)? else {
+            return Ok(());
+        };
         let held = BufferedChange::read(&bytes)?;
         let format = &self.table.format;
         if held.new.is_some() || self.table.limits.deletions {
-            let read = |value: Option<Bytes>| value.map(|value| format.read_value(&value)).transpose();
+            let read =
+                |value: Option<Bytes>| value.map(|value| format.read_value(&value)).transpose();
             let origin = held.origin(key.clone());
             // Java sends the value before the last change, which an aggregate behind it has never added.
-            let old = if self.feeds_regroup { held.prior } else { held.old };
+            let old = if self.feeds_regroup {
+                held.prior
+            } else {
+                held.old
+            };
             let value = Change::latest(read(held.new)?, read(old)?);
             let (timestamp, headers) = (held.timestamp, held.headers);
-            context
-                .forward_from(origin, Record { key: format.read_key(&key)?, value, timestamp, headers })?;
+            context.forward_from(
+                origin,
+                Record {
+                    key: format.read_key(&key)?,
+                    value,
+                    timestamp,
+                    headers,
+                },
+            )?;
         }
         context.engine.put(self.store, &key, None)
     }
@@ -151,7 +194,11 @@ impl<K: Datum, V: Datum> Operator for Suppress<K, V> {
     type In = TableRecord<K, V>;
     type Out = TableRecord<K, V>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         context.engine.clocks.observe(self.clock, record.timestamp);
         self.hold(context.engine, &record)?;
         self.close_windows(context)
@@ -163,11 +210,16 @@ impl<K: Datum, V: Datum> Operator for Suppress<K, V> {
         while self.waiting.first().is_some_and(|(time, _)| *time <= due) {
             self.send_first(context)?;
         }
-        while limits.records.is_some_and(|records| self.waiting.len() > records) {
+        while limits
+            .records
+            .is_some_and(|records| self.waiting.len() > records)
+        {
             self.send_first(context)?;
         }
-        context.engine.clocks.get(self.clock).pending =
-            self.waiting.first().map_or(i64::MAX, |(time, _)| time - self.max_lead);
+        context.engine.clocks.get(self.clock).pending = self
+            .waiting
+            .first()
+            .map_or(i64::MAX, |(time, _)| time - self.max_lead);
         Ok(())
     }
 }

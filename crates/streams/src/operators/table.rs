@@ -28,7 +28,12 @@ pub(crate) trait Getter<K, V>: Send {
     fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure>;
 
     /// The value at a time, if the table has versions, and else the current one.
-    fn get_at(&self, engine: &Engine, key: &K, _time: i64) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+    fn get_at(
+        &self,
+        engine: &Engine,
+        key: &K,
+        _time: i64,
+    ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         self.get(engine, key)
     }
 
@@ -74,11 +79,20 @@ pub(crate) struct StoredTable<K, V> {
 impl<K: Datum, V: Datum> StoredTable<K, V> {
     /// `stored` is false for a source that nobody has asked to keep its values yet.
     pub(crate) fn new(format: Format<K, V>, spec: StoreSpec, stored: bool) -> Arc<Self> {
-        Arc::new(Self { format, spec, stored: stored.into(), old_values: false.into() })
+        Arc::new(Self {
+            format,
+            spec,
+            stored: stored.into(),
+            old_values: false.into(),
+        })
     }
 
     pub(crate) fn specs(&self) -> Vec<StoreSpec> {
-        if self.stored.load(Ordering::Relaxed) { vec![self.spec.clone()] } else { Vec::new() }
+        if self.stored.load(Ordering::Relaxed) {
+            vec![self.spec.clone()]
+        } else {
+            Vec::new()
+        }
     }
 
     /// The store with the duty to send on what is written to it.
@@ -86,7 +100,12 @@ impl<K: Datum, V: Datum> StoredTable<K, V> {
         let store = KeyValues::open(init, &self.format)?;
         let cached = init.own(store.id);
         let feeds_regroup = init.traits.feeds_regroup;
-        Ok(TableStore { store, cached, old_values: self.old_values.load(Ordering::Relaxed), feeds_regroup })
+        Ok(TableStore {
+            store,
+            cached,
+            old_values: self.old_values.load(Ordering::Relaxed),
+            feeds_regroup,
+        })
     }
 }
 
@@ -114,7 +133,8 @@ impl<K: Datum, V: Datum> View<K, V> for StoredTable<K, V> {
     }
 
     fn reader(&self) -> Option<TableReader<K, V>> {
-        let is_readable = self.stored.load(Ordering::Relaxed) && self.spec.kind == StoreKind::KeyValue;
+        let is_readable =
+            self.stored.load(Ordering::Relaxed) && self.spec.kind == StoreKind::KeyValue;
         is_readable.then(|| TableReader::new(&self.format))
     }
 }
@@ -124,7 +144,12 @@ impl<K: Datum, V: Datum> Getter<K, V> for KeyValues<K, V> {
         self.get(&engine.stores, key)
     }
 
-    fn get_at(&self, engine: &Engine, key: &K, time: i64) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+    fn get_at(
+        &self,
+        engine: &Engine,
+        key: &K,
+        time: i64,
+    ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         self.look_up(&engine.stores, key, time)
     }
 
@@ -148,7 +173,11 @@ pub(crate) struct TableStore<K, V> {
 }
 
 impl<K: Datum, V: Datum> TableStore<K, V> {
-    pub(crate) fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+    pub(crate) fn get(
+        &self,
+        engine: &Engine,
+        key: &K,
+    ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         self.store.get(&engine.stores, key)
     }
 
@@ -158,9 +187,16 @@ impl<K: Datum, V: Datum> TableStore<K, V> {
         context: &mut Context<'_, TableRecord<K, V>>,
         mut record: TableRecord<K, V>,
     ) -> Result<(), Failure> {
-        match self.store.put(context.engine, &record.key, record.value.new.as_ref(), record.timestamp)? {
+        match self.store.put(
+            context.engine,
+            &record.key,
+            record.value.new.as_ref(),
+            record.timestamp,
+        )? {
             Put::TooLate => {
-                return context.engine.drop_late(context.engine.stores.latest_time(self.store.id));
+                return context
+                    .engine
+                    .drop_late(context.engine.stores.latest_time(self.store.id));
             }
             put => record.value.is_latest = put == Put::Latest,
         }
@@ -181,7 +217,12 @@ impl<K: Datum, V: Datum> TableStore<K, V> {
         let format = &self.store.format;
         let (value, timestamp) = format.read_change(&entry, self.old_values)?;
         let key = format.read_key(&entry.key)?;
-        context.forward(Record { key, value, timestamp, headers: entry.headers })
+        context.forward(Record {
+            key,
+            value,
+            timestamp,
+            headers: entry.headers,
+        })
     }
 }
 
@@ -193,7 +234,11 @@ struct TableSource<K, V> {
 
 pub(crate) fn table_source<K: Datum, V: Datum>(table: Arc<StoredTable<K, V>>) -> NodeFactory {
     factory(move |init| {
-        let store = if table.stored.load(Ordering::Relaxed) { Some(table.open(init)?) } else { None };
+        let store = if table.stored.load(Ordering::Relaxed) {
+            Some(table.open(init)?)
+        } else {
+            None
+        };
         Ok(TableSource { store })
     })
 }
@@ -202,22 +247,55 @@ impl<K: Datum, V: Datum> Operator for TableSource<K, V> {
     type In = StreamRecord<K, V>;
     type Out = TableRecord<K, V>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Record { key: Some(key), value: new, timestamp, headers } = record else {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
+        let Record {
+            key: Some(key),
+            value: new,
+            timestamp,
+            headers,
+        } = record
+        else {
             context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
         let Some(store) = &self.store else {
-            return context.forward(Record { key, value: Change::latest(new, None), timestamp, headers });
+            return context.forward(Record {
+                key,
+                value: Change::latest(new, None),
+                timestamp,
+                headers,
+            });
         };
         // A cache finds the old value itself.
-        let old = if store.old_values && !store.cached { store.get(context.engine, &key)? } else { None };
+        let old = if store.old_values && !store.cached {
+            store.get(context.engine, &key)?
+        } else {
+            None
+        };
         let old = old.map(|old| old.value);
-        store.put(context, Record { key, value: Change::latest(new, old), timestamp, headers })
+        store.put(
+            context,
+            Record {
+                key,
+                value: Change::latest(new, old),
+                timestamp,
+                headers,
+            },
+        )
     }
 
-    fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        self.store.as_ref().map_or(Ok(()), |store| store.flushed(context, entry))
+    fn flushed(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        entry: FlushedEntry,
+    ) -> Result<(), Failure> {
+        self.store
+            .as_ref()
+            .map_or(Ok(()), |store| store.flushed(context, entry))
     }
 }
 
@@ -250,11 +328,18 @@ impl<K: Datum, V: Datum, V2: Datum> DerivedTable<K, V, V2> {
         store: Option<Arc<StoredTable<K, V2>>>,
         tombstones: Tombstones<K, V>,
     ) -> Arc<Self> {
-        let old_values = matches!(tombstones, Tombstones::Needed(_)) && parent.send_old_values(false);
+        let old_values =
+            matches!(tombstones, Tombstones::Needed(_)) && parent.send_old_values(false);
         if old_values && let Some(store) = &store {
             store.send_old_values(true);
         }
-        Arc::new(Self { parent, derive, store, tombstones, old_values: old_values.into() })
+        Arc::new(Self {
+            parent,
+            derive,
+            store,
+            tombstones,
+            old_values: old_values.into(),
+        })
     }
 
     pub(crate) fn specs(&self) -> Vec<StoreSpec> {
@@ -264,7 +349,9 @@ impl<K: Datum, V: Datum, V2: Datum> DerivedTable<K, V, V2> {
 
 impl<K: Datum, V: Datum, V2: Datum> View<K, V2> for DerivedTable<K, V, V2> {
     fn stores(&self) -> Vec<String> {
-        self.store.as_ref().map_or_else(|| self.parent.stores(), |store| store.stores())
+        self.store
+            .as_ref()
+            .map_or_else(|| self.parent.stores(), |store| store.stores())
     }
 
     fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V2>>, Error> {
@@ -287,7 +374,9 @@ impl<K: Datum, V: Datum, V2: Datum> View<K, V2> for DerivedTable<K, V, V2> {
     }
 
     fn is_versioned(&self) -> bool {
-        self.store.as_ref().map_or_else(|| self.parent.is_versioned(), |store| store.is_versioned())
+        self.store
+            .as_ref()
+            .map_or_else(|| self.parent.is_versioned(), |store| store.is_versioned())
     }
 
     fn reader(&self) -> Option<TableReader<K, V2>> {
@@ -295,7 +384,11 @@ impl<K: Datum, V: Datum, V2: Datum> View<K, V2> for DerivedTable<K, V, V2> {
             return store.reader();
         }
         let derive = Arc::clone(&self.derive);
-        Some(self.parent.reader()?.then(move |key, value| derive(key, value)))
+        Some(
+            self.parent
+                .reader()?
+                .then(move |key, value| derive(key, value)),
+        )
     }
 }
 
@@ -310,8 +403,13 @@ impl<K: Datum, V: Datum, V2: Datum> DerivedGetter<K, V, V2> {
         key: &K,
         found: Option<ValueAndTimestamp<V>>,
     ) -> Result<Option<ValueAndTimestamp<V2>>, Failure> {
-        let Some(ValueAndTimestamp { value, timestamp }) = found else { return Ok(None) };
-        Ok(call(|| (self.derive)(key, &value))?.map(|value| ValueAndTimestamp { value, timestamp }))
+        let Some(ValueAndTimestamp { value, timestamp }) = found else {
+            return Ok(None);
+        };
+        Ok(
+            call(|| (self.derive)(key, &value))?
+                .map(|value| ValueAndTimestamp { value, timestamp }),
+        )
     }
 }
 
@@ -320,7 +418,12 @@ impl<K: Datum, V: Datum, V2: Datum> Getter<K, V2> for DerivedGetter<K, V, V2> {
         self.derived(key, self.parent.get(engine, key)?)
     }
 
-    fn get_at(&self, engine: &Engine, key: &K, time: i64) -> Result<Option<ValueAndTimestamp<V2>>, Failure> {
+    fn get_at(
+        &self,
+        engine: &Engine,
+        key: &K,
+        time: i64,
+    ) -> Result<Option<ValueAndTimestamp<V2>>, Failure> {
         self.derived(key, self.parent.get_at(engine, key, time)?)
     }
 
@@ -339,11 +442,21 @@ struct DeriveOperator<K, V, V2> {
     old_values: bool,
 }
 
-pub(crate) fn deriving<K: Datum, V: Datum, V2: Datum>(table: Arc<DerivedTable<K, V, V2>>) -> NodeFactory {
+pub(crate) fn deriving<K: Datum, V: Datum, V2: Datum>(
+    table: Arc<DerivedTable<K, V, V2>>,
+) -> NodeFactory {
     factory(move |init| {
-        let store = table.store.as_ref().map(|store| store.open(init)).transpose()?;
+        let store = table
+            .store
+            .as_ref()
+            .map(|store| store.open(init))
+            .transpose()?;
         let old_values = table.old_values.load(Ordering::Relaxed);
-        Ok(DeriveOperator { table: Arc::clone(&table), store, old_values })
+        Ok(DeriveOperator {
+            table: Arc::clone(&table),
+            store,
+            old_values,
+        })
     })
 }
 
@@ -351,8 +464,17 @@ impl<K: Datum, V: Datum, V2: Datum> Operator for DeriveOperator<K, V, V2> {
     type In = TableRecord<K, V>;
     type Out = TableRecord<K, V2>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Record { key, value: change, timestamp, headers } = record;
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
+        let Record {
+            key,
+            value: change,
+            timestamp,
+            headers,
+        } = record;
         let derive = |value: Option<V>| match value {
             Some(value) => call(|| (self.table.derive)(&key, &value)),
             None => Ok(None),
@@ -374,15 +496,30 @@ impl<K: Datum, V: Datum, V2: Datum> Operator for DeriveOperator<K, V, V2> {
         if skips_nothing && self.old_values && old.is_none() && new.is_none() {
             return Ok(());
         }
-        let value = Change { new, old, is_latest: change.is_latest };
-        let record = Record { key, value, timestamp, headers };
+        let value = Change {
+            new,
+            old,
+            is_latest: change.is_latest,
+        };
+        let record = Record {
+            key,
+            value,
+            timestamp,
+            headers,
+        };
         match &self.store {
             Some(store) => store.put(context, record),
             None => context.forward(record),
         }
     }
 
-    fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        self.store.as_ref().map_or(Ok(()), |store| store.flushed(context, entry))
+    fn flushed(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        entry: FlushedEntry,
+    ) -> Result<(), Failure> {
+        self.store
+            .as_ref()
+            .map_or(Ok(()), |store| store.flushed(context, entry))
     }
 }

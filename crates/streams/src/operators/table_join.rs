@@ -68,7 +68,12 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> JoinedTable<K, A, B, R> {
 
     fn sides(&self, init: &InitContext<'_>) -> Result<JoinedGetter<K, A, B, R>, Error> {
         let (left, right) = (self.left.getter(init)?, self.right.getter(init)?);
-        Ok(JoinedGetter { left, right, joiner: Arc::clone(&self.joiner), needs: self.needs })
+        Ok(JoinedGetter {
+            left,
+            right,
+            joiner: Arc::clone(&self.joiner),
+            needs: self.needs,
+        })
     }
 }
 
@@ -112,8 +117,14 @@ struct JoinedGetter<K, A, B, R> {
 impl<K: Datum, A: Datum, B: Datum, R: Datum> Getter<K, R> for JoinedGetter<K, A, B, R> {
     fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<R>>, Failure> {
         let (left, right) = (self.left.get(engine, key)?, self.right.get(engine, key)?);
-        let times = [left.as_ref().map(|left| left.timestamp), right.as_ref().map(|right| right.timestamp)];
-        let (left, right) = (left.as_ref().map(|left| &left.value), right.as_ref().map(|right| &right.value));
+        let times = [
+            left.as_ref().map(|left| left.timestamp),
+            right.as_ref().map(|right| right.timestamp),
+        ];
+        let (left, right) = (
+            left.as_ref().map(|left| &left.value),
+            right.as_ref().map(|right| &right.value),
+        );
         let value = self.needs.join(&self.joiner, left, right)?;
         Ok(value.map(|value| ValueAndTimestamp {
             value,
@@ -141,29 +152,52 @@ pub(crate) struct Changes<A, B> {
 
 /// The operator behind the left table.
 pub(crate) fn left_side<K: Datum, A: Datum, B: Datum>() -> NodeFactory {
-    side::<K, A, A, B>(|change| Changes { left: Some(change), right: None })
+    side::<K, A, A, B>(|change| Changes {
+        left: Some(change),
+        right: None,
+    })
 }
 
 /// The operator behind the right table.
 pub(crate) fn right_side<K: Datum, A: Datum, B: Datum>() -> NodeFactory {
-    side::<K, B, A, B>(|change| Changes { left: None, right: Some(change) })
+    side::<K, B, A, B>(|change| Changes {
+        left: None,
+        right: Some(change),
+    })
 }
 
-fn side<K: Datum, V: Datum, A: Datum, B: Datum>(wrap: fn(Change<V>) -> Changes<A, B>) -> NodeFactory {
-    stateless(move |context: &mut Context<'_, Record<K, Changes<A, B>>>, record: TableRecord<K, V>| {
-        let Record { key, value, timestamp, headers } = record;
-        if !value.is_latest {
-            context.engine.drop_record(DropReason::Outdated);
-            return Ok(());
-        }
-        context.forward(Record { key, value: wrap(value), timestamp, headers })
-    })
+fn side<K: Datum, V: Datum, A: Datum, B: Datum>(
+    wrap: fn(Change<V>) -> Changes<A, B>,
+) -> NodeFactory {
+    stateless(
+        move |context: &mut Context<'_, Record<K, Changes<A, B>>>, record: TableRecord<K, V>| {
+            let Record {
+                key,
+                value,
+                timestamp,
+                headers,
+            } = record;
+            if !value.is_latest {
+                context.engine.drop_record(DropReason::Outdated);
+                return Ok(());
+            }
+            context.forward(Record {
+                key,
+                value: wrap(value),
+                timestamp,
+                headers,
+            })
+        },
+    )
 }
 
 /// One change that stands for two.
 fn followed_by<V>(first: Option<Change<V>>, then: Option<Change<V>>) -> Option<Change<V>> {
     match (first, then) {
-        (Some(first), Some(then)) => Some(Change { old: first.old, ..then }),
+        (Some(first), Some(then)) => Some(Change {
+            old: first.old,
+            ..then
+        }),
         (first, then) => first.or(then),
     }
 }
@@ -197,13 +231,23 @@ pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
         // An outer join over other joins of the same table keeps Java's results, one for each side. Its last row is right
         // all the same, and nothing subtracts the others.
         let is_outer = !table.needs.this && !table.needs.other;
-        let is_eager =
-            traits.rejoins && is_outer && !old_values && (table.left.is_join() || table.right.is_join());
+        let is_eager = traits.rejoins
+            && is_outer
+            && !old_values
+            && (table.left.is_join() || table.right.is_join());
         // Behind async calls, the changes that one record causes do not come together.
-        let moment = if traits.stage == 0 { Release::EndOfRecord } else { Release::Commit };
+        let moment = if traits.stage == 0 {
+            Release::EndOfRecord
+        } else {
+            Release::Commit
+        };
         Ok(Join {
             sides: table.sides(init)?,
-            store: table.store.as_ref().map(|store| store.open(init)).transpose()?,
+            store: table
+                .store
+                .as_ref()
+                .map(|store| store.open(init))
+                .transpose()?,
             old_values,
             waits: traits.rejoins.then_some(moment),
             is_eager,
@@ -216,16 +260,33 @@ pub(crate) fn join<K: Datum, A: Datum, B: Datum, R: Datum>(
 
 impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
     /// Whether a side that has no change here may have one in a cache.
-    fn lacks_a_change(&self, engine: &Engine, record: &Record<K, Changes<A, B>>) -> Result<bool, Failure> {
+    fn lacks_a_change(
+        &self,
+        engine: &Engine,
+        record: &Record<K, Changes<A, B>>,
+    ) -> Result<bool, Failure> {
         let (sides, changes) = (&self.sides, &record.value);
-        Ok((changes.left.is_none() && sides.left.is_pending(engine, &record.key)?)
-            || (changes.right.is_none() && sides.right.is_pending(engine, &record.key)?))
+        Ok(
+            (changes.left.is_none() && sides.left.is_pending(engine, &record.key)?)
+                || (changes.right.is_none() && sides.right.is_pending(engine, &record.key)?),
+        )
     }
 
-    fn hold_until_commit(&mut self, engine: &mut Engine, key: Bytes, record: Record<K, Changes<A, B>>) {
+    fn hold_until_commit(
+        &mut self,
+        engine: &mut Engine,
+        key: Bytes,
+        record: Record<K, Changes<A, B>>,
+    ) {
         engine.held.has_joins = true;
         self.until_commit.push_back(key.clone());
-        self.held.insert(key, HeldChange { record, origin: engine.hold_back() });
+        self.held.insert(
+            key,
+            HeldChange {
+                record,
+                origin: engine.hold_back(),
+            },
+        );
     }
 
     fn send(
@@ -233,18 +294,45 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Join<K, A, B, R> {
         context: &mut Context<'_, TableRecord<K, R>>,
         record: Record<K, Changes<A, B>>,
     ) -> Result<(), Failure> {
-        let Record { key, value: Changes { left, right }, mut timestamp, headers } = record;
-        let JoinedGetter { left: left_table, right: right_table, joiner, needs } = &self.sides;
-        let left = Values::of(left, || left_table.get(context.engine, &key), &mut timestamp)?;
-        let right = Values::of(right, || right_table.get(context.engine, &key), &mut timestamp)?;
+        let Record {
+            key,
+            value: Changes { left, right },
+            mut timestamp,
+            headers,
+        } = record;
+        let JoinedGetter {
+            left: left_table,
+            right: right_table,
+            joiner,
+            needs,
+        } = &self.sides;
+        let left = Values::of(
+            left,
+            || left_table.get(context.engine, &key),
+            &mut timestamp,
+        )?;
+        let right = Values::of(
+            right,
+            || right_table.get(context.engine, &key),
+            &mut timestamp,
+        )?;
         if left.rules_out(needs.this, &right) || right.rules_out(needs.other, &left) {
             return Ok(());
         }
         let new = needs.join(joiner, left.current(), right.current())?;
-        let old = if self.old_values { needs.join(joiner, left.old(), right.old())? } else { None };
+        let old = if self.old_values {
+            needs.join(joiner, left.old(), right.old())?
+        } else {
+            None
+        };
         // A store logs a deletion with the time at hand.
         context.engine.current.timestamp = timestamp;
-        let record = Record { key, value: Change::latest(new, old), timestamp, headers };
+        let record = Record {
+            key,
+            value: Change::latest(new, old),
+            timestamp,
+            headers,
+        };
         match &self.store {
             Some(store) => store.put(context, record),
             None => context.forward(record),
@@ -269,7 +357,9 @@ impl<V> Values<V> {
             return Ok(Self::Changed(change));
         }
         let found = read()?;
-        *timestamp = found.as_ref().map_or(*timestamp, |found| found.timestamp.max(*timestamp));
+        *timestamp = found
+            .as_ref()
+            .map_or(*timestamp, |found| found.timestamp.max(*timestamp));
         Ok(Self::Unchanged(found.map(|found| found.value)))
     }
 
@@ -298,12 +388,19 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
     type In = Record<K, Changes<A, B>>;
     type Out = TableRecord<K, R>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, mut record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        mut record: Self::In,
+    ) -> Result<(), Failure> {
         if self.is_eager {
             return self.send(context, record);
         }
-        let waits =
-            if self.lacks_a_change(context.engine, &record)? { Some(Release::Commit) } else { self.waits };
+        let waits = if self.lacks_a_change(context.engine, &record)? {
+            Some(Release::Commit)
+        } else {
+            self.waits
+        };
         if waits.is_none() && self.held.is_empty() {
             return self.send(context, record);
         }
@@ -311,9 +408,15 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
         if let Some(held) = self.held.get_mut(&key) {
             let (first, then) = (&mut held.record, record.value);
             let left = followed_by(first.value.left.take(), then.left);
-            record.value = Changes { left, right: followed_by(first.value.right.take(), then.right) };
+            record.value = Changes {
+                left,
+                right: followed_by(first.value.right.take(), then.right),
+            };
             record.timestamp = record.timestamp.max(first.timestamp);
-            *held = HeldChange { record, origin: context.engine.keep_origin() };
+            *held = HeldChange {
+                record,
+                origin: context.engine.keep_origin(),
+            };
             return Ok(());
         }
         match waits {
@@ -321,18 +424,29 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
             Some(Release::Commit) => self.hold_until_commit(context.engine, key, record),
             Some(Release::EndOfRecord) => {
                 self.until_end_of_record.push_back(key.clone());
-                self.held.insert(key, HeldChange { record, origin: context.engine.keep_origin() });
+                self.held.insert(
+                    key,
+                    HeldChange {
+                        record,
+                        origin: context.engine.keep_origin(),
+                    },
+                );
             }
         }
         Ok(())
     }
 
-    fn release(&mut self, context: &mut Context<'_, Self::Out>, moment: Release) -> Result<bool, Failure> {
+    fn release(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        moment: Release,
+    ) -> Result<bool, Failure> {
         let key = match moment {
             Release::EndOfRecord => self.until_end_of_record.pop_front(),
             Release::Commit => self.until_commit.pop_front(),
         };
-        let Some((key, HeldChange { record, origin })) = key.and_then(|key| self.held.remove_entry(&key))
+        let Some((key, HeldChange { record, origin })) =
+            key.and_then(|key| self.held.remove_entry(&key))
         else {
             return Ok(false);
         };
@@ -345,7 +459,13 @@ impl<K: Datum, A: Datum, B: Datum, R: Datum> Operator for Join<K, A, B, R> {
         Ok(true)
     }
 
-    fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
-        self.store.as_ref().map_or(Ok(()), |store| store.flushed(context, entry))
+    fn flushed(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        entry: FlushedEntry,
+    ) -> Result<(), Failure> {
+        self.store
+            .as_ref()
+            .map_or(Ok(()), |store| store.flushed(context, entry))
     }
 }

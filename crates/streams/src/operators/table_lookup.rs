@@ -10,7 +10,9 @@ use crate::{
         error::{Error, Failure, call},
         record::{Datum, Record, StreamRecord},
     },
-    processing::engine::{ClockId, ClockKind, Context, Engine, InitContext, NodeFactory, Operator, factory},
+    processing::engine::{
+        ClockId, ClockKind, Context, Engine, InitContext, NodeFactory, Operator, factory,
+    },
     state::{
         backend::Order,
         store::{Format, StoreId, ValueAndTimestamp},
@@ -22,7 +24,8 @@ use std::sync::Arc;
 /// Finds the table's key for a record of the stream.
 pub(crate) type KeyOf<K, V, K2> = Arc<dyn Fn(Option<&K>, &V) -> Option<K2> + Send + Sync>;
 /// Makes the joined value.
-pub(crate) type LookupJoiner<K, V, T, R> = Arc<dyn Fn(Option<&K>, &V, Option<&T>) -> R + Send + Sync>;
+pub(crate) type LookupJoiner<K, V, T, R> =
+    Arc<dyn Fn(Option<&K>, &V, Option<&T>) -> R + Send + Sync>;
 
 /// A join that waits, so that the table can catch up with the stream.
 pub(crate) struct Grace<K, V> {
@@ -52,9 +55,15 @@ pub(crate) fn lookup<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum>(
 ) -> NodeFactory {
     let plan = Arc::new(plan);
     factory(move |init| {
-        let buffer =
-            plan.grace.as_ref().map(|grace| GraceBuffer::open(init, &grace.format.name, grace.millis));
-        Ok(Lookup { plan: Arc::clone(&plan), getter: plan.table.getter(init)?, buffer: buffer.transpose()? })
+        let buffer = plan
+            .grace
+            .as_ref()
+            .map(|grace| GraceBuffer::open(init, &grace.format.name, grace.millis));
+        Ok(Lookup {
+            plan: Arc::clone(&plan),
+            getter: plan.table.getter(init)?,
+            buffer: buffer.transpose()?,
+        })
     })
 }
 
@@ -68,20 +77,32 @@ struct GraceBuffer {
 
 /// The time in such a key.
 fn time_in(place: &[u8]) -> i64 {
-    place.get(1..9).and_then(|time| time.try_into().ok()).map_or(-1, i64::from_be_bytes)
+    place
+        .get(1..9)
+        .and_then(|time| time.try_into().ok())
+        .map_or(-1, i64::from_be_bytes)
 }
 
 impl GraceBuffer {
     fn open(init: &mut InitContext<'_>, name: &Arc<str>, grace: i64) -> Result<Self, Error> {
         let (store, clock) = (init.store(name)?, init.clock(name, ClockKind::Buffer));
-        let mut sequence = i32::try_from(init.stores.operator_state(store).unwrap_or(0)).unwrap_or(0);
-        for entry in init.stores.scan(store, &Bytes::new(), None, Order::Ascending) {
+        let mut sequence =
+            i32::try_from(init.stores.operator_state(store).unwrap_or(0)).unwrap_or(0);
+        for entry in init
+            .stores
+            .scan(store, &Bytes::new(), None, Order::Ascending)
+        {
             let (place, _) = entry.map_err(Error::State)?;
             sequence = sequence.max(place.last_chunk().copied().map_or(0, i32::from_be_bytes));
             // The offsets that Java or an earlier release has committed do not have this clock.
             init.clocks.get(clock).latest = time_in(&place);
         }
-        Ok(Self { store, grace, sequence, clock })
+        Ok(Self {
+            store,
+            grace,
+            sequence,
+            clock,
+        })
     }
 
     /// Advances the clock. Returns whether a record with this time is recent enough to wait.
@@ -97,19 +118,37 @@ impl GraceBuffer {
         value: Bytes,
     ) -> Result<Vec<(Bytes, Bytes)>, Failure> {
         self.sequence = self.sequence.wrapping_add(1) & i32::MAX;
-        engine.stores.set_operator_state(self.store, i64::from(self.sequence));
+        engine
+            .stores
+            .set_operator_state(self.store, i64::from(self.sequence));
         let time = engine.current.timestamp;
-        let place = [&[0][..], &time.to_be_bytes(), key, &self.sequence.to_be_bytes()].concat().into();
-        let held =
-            BufferedChange::new(engine, time, engine.current.headers.clone(), [None, None, Some(value)], 0);
+        let place = [
+            &[0][..],
+            &time.to_be_bytes(),
+            key,
+            &self.sequence.to_be_bytes(),
+        ]
+        .concat()
+        .into();
+        let held = BufferedChange::new(
+            engine,
+            time,
+            engine.current.headers.clone(),
+            [None, None, Some(value)],
+            0,
+        );
         engine.put(self.store, &place, Some(held.write()))?;
         self.due(engine)
     }
 
     fn due(&self, engine: &mut Engine) -> Result<Vec<(Bytes, Bytes)>, Failure> {
-        let first_kept = (engine.clocks.get(self.clock).stream_time - self.grace).saturating_add(1).max(0);
+        let first_kept = (engine.clocks.get(self.clock).stream_time - self.grace)
+            .saturating_add(1)
+            .max(0);
         let end = [&[0][..], &first_kept.to_be_bytes()].concat().into();
-        let due = engine.stores.scan(self.store, &Bytes::new(), Some(&end), Order::Ascending);
+        let due = engine
+            .stores
+            .scan(self.store, &Bytes::new(), Some(&end), Order::Ascending);
         Ok(due.collect::<Result<_, _>>().map_err(Error::State)?)
     }
 }
@@ -121,8 +160,13 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
         record: StreamRecord<K, V>,
         key: Option<K2>,
     ) -> Result<Option<StreamRecord<K, R>>, Failure> {
-        let Some(value) = &record.value else { return Ok(None) };
-        let found = key.map(|key| self.getter.get_at(engine, &key, record.timestamp)).transpose()?.flatten();
+        let Some(value) = &record.value else {
+            return Ok(None);
+        };
+        let found = key
+            .map(|key| self.getter.get_at(engine, &key, record.timestamp))
+            .transpose()?
+            .flatten();
         if found.is_none() && !self.plan.left {
             return Ok(None);
         }
@@ -132,10 +176,9 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
     }
 
     fn key_of(&self, record: &StreamRecord<K, V>) -> Result<Option<K2>, Failure> {
-        record
-            .value
-            .as_ref()
-            .map_or(Ok(None), |value| call(|| (self.plan.key_of)(record.key.as_ref(), value)))
+        record.value.as_ref().map_or(Ok(None), |value| {
+            call(|| (self.plan.key_of)(record.key.as_ref(), value))
+        })
     }
 
     fn send_due(
@@ -148,10 +191,22 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Lookup<K, V, K2, T, R> {
         for (place, bytes) in due {
             let held = BufferedChange::read(&bytes)?;
             let key = place.slice(9..place.len() - 4);
-            let value = held.new.as_ref().map(|value| grace.format.read_value(value)).transpose()?;
+            let value = held
+                .new
+                .as_ref()
+                .map(|value| grace.format.read_value(value))
+                .transpose()?;
             let (timestamp, headers) = (held.timestamp, held.headers.clone());
-            let record = Record { key: Some(grace.format.read_key(&key)?), value, timestamp, headers };
-            match self.key_of(&record).and_then(|key| self.join(context.engine, record, key)) {
+            let record = Record {
+                key: Some(grace.format.read_key(&key)?),
+                value,
+                timestamp,
+                headers,
+            };
+            match self
+                .key_of(&record)
+                .and_then(|key| self.join(context.engine, record, key))
+            {
                 Ok(Some(joined)) => context.forward_from(held.origin(key), joined)?,
                 Ok(None) => {}
                 // The current record is not to blame for one that has waited.
@@ -174,28 +229,45 @@ impl<K: Datum, V: Datum, K2: Datum, T: Datum, R: Datum> Operator for Lookup<K, V
     type In = StreamRecord<K, V>;
     type Out = StreamRecord<K, R>;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
         let key = self.key_of(&record)?;
         if record.value.is_none() || (key.is_none() && !self.plan.left) {
-            context.engine.drop_record(DropReason::null(record.value.is_none()));
+            context
+                .engine
+                .drop_record(DropReason::null(record.value.is_none()));
             return Ok(());
         }
         if let (Some(grace), Some(buffer)) = (&self.plan.grace, &mut self.buffer)
             && let (Some(key), Some(value)) = (&record.key, &record.value)
             && buffer.accepts(context.engine, record.timestamp)
         {
-            let due = buffer.push(context.engine, &grace.format.key(key)?, grace.format.value(value)?)?;
+            let due = buffer.push(
+                context.engine,
+                &grace.format.key(key)?,
+                grace.format.value(value)?,
+            )?;
             let store = buffer.store;
             return self.send_due(context, store, grace, due);
         }
-        self.join(context.engine, record, key)?.map_or(Ok(()), |joined| context.forward(joined))
+        self.join(context.engine, record, key)?
+            .map_or(Ok(()), |joined| context.forward(joined))
     }
 
     fn close_windows(&mut self, context: &mut Context<'_, Self::Out>) -> Result<(), Failure> {
-        let (Some(grace), Some(buffer)) = (&self.plan.grace, &self.buffer) else { return Ok(()) };
+        let (Some(grace), Some(buffer)) = (&self.plan.grace, &self.buffer) else {
+            return Ok(());
+        };
         let due = buffer.due(context.engine)?;
         self.send_due(context, buffer.store, grace, due)?;
-        let first = context.engine.stores.scan(buffer.store, &Bytes::new(), None, Order::Ascending).next();
+        let first = context
+            .engine
+            .stores
+            .scan(buffer.store, &Bytes::new(), None, Order::Ascending)
+            .next();
         let first = first.transpose().map_err(Error::State)?;
         context.engine.clocks.get(buffer.clock).pending =
             first.map_or(i64::MAX, |(place, _)| time_in(&place));
@@ -216,7 +288,10 @@ impl<K: Datum, V: Datum> View<K, V> for GlobalView<K, V> {
     }
 
     fn getter(&self, init: &InitContext<'_>) -> Result<Box<dyn Getter<K, V>>, Error> {
-        Ok(Box::new(GlobalGetter { store: init.globals.find(&self.store)?, format: self.format.clone() }))
+        Ok(Box::new(GlobalGetter {
+            store: init.globals.find(&self.store)?,
+            format: self.format.clone(),
+        }))
     }
 
     fn send_old_values(&self, _force: bool) -> bool {
@@ -232,7 +307,9 @@ struct GlobalGetter<K, V> {
 impl<K: Datum, V: Datum> Getter<K, V> for GlobalGetter<K, V> {
     fn get(&self, engine: &Engine, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         let bytes = engine.globals.get(self.store, &self.format.key(key)?)?;
-        bytes.map(|bytes| self.format.read_stamped(&bytes)).transpose()
+        bytes
+            .map(|bytes| self.format.read_stamped(&bytes))
+            .transpose()
     }
 
     fn identify(&self, key: &K) -> Result<Bytes, Failure> {

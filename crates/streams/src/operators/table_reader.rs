@@ -22,17 +22,30 @@ impl<K: Datum, V: Datum> TableReader<K, V> {
     pub(crate) fn new(format: &Format<K, V>) -> Self {
         let Format { name, keys, values } = format.clone();
         let store = Arc::clone(&name);
-        Self { store, keys, values: Arc::new(move |_, bytes| values.deserialize(&name, bytes).map(Some)) }
+        Self {
+            store,
+            keys,
+            values: Arc::new(move |_, bytes| values.deserialize(&name, bytes).map(Some)),
+        }
     }
 
     pub(crate) fn then<V2>(
         self,
         derive: impl Fn(&K, &V) -> Option<V2> + Send + Sync + 'static,
     ) -> TableReader<K, V2> {
-        let Self { store, keys, values } = self;
-        let derived =
-            move |key: &K, bytes: &Bytes| Ok(values(key, bytes)?.and_then(|value| derive(key, &value)));
-        TableReader { store, keys, values: Arc::new(derived) }
+        let Self {
+            store,
+            keys,
+            values,
+        } = self;
+        let derived = move |key: &K, bytes: &Bytes| {
+            Ok(values(key, bytes)?.and_then(|value| derive(key, &value)))
+        };
+        TableReader {
+            store,
+            keys,
+            values: Arc::new(derived),
+        }
     }
 
     /// The name of the store.

@@ -15,7 +15,8 @@ use crate::{
     processing::{
         aggregate_cache::{ChangedAggregates, Combine},
         engine::{
-            ClockId, ClockKind, Context, EmitThrottle, Engine, InitContext, NodeFactory, Operator, factory,
+            ClockId, ClockKind, Context, EmitThrottle, Engine, InitContext, NodeFactory, Operator,
+            factory,
         },
         typed_stores::Windows,
     },
@@ -69,12 +70,21 @@ impl<K: Datum, A: Datum> View<Windowed<K>, A> for WindowedTable<K, A> {
 }
 
 impl<K: Datum, A: Datum> Getter<Windowed<K>, A> for Windows<K, A> {
-    fn get(&self, engine: &Engine, key: &Windowed<K>) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
+    fn get(
+        &self,
+        engine: &Engine,
+        key: &Windowed<K>,
+    ) -> Result<Option<ValueAndTimestamp<A>>, Failure> {
         self.get(&engine.stores, &key.key, key.window.start)
     }
 
     fn identify(&self, key: &Windowed<K>) -> Result<Bytes, Failure> {
-        Ok([&self.format.key(&key.key)?[..], &key.window.start.to_be_bytes()].concat().into())
+        Ok([
+            &self.format.key(&key.key)?[..],
+            &key.window.start.to_be_bytes(),
+        ]
+        .concat()
+        .into())
     }
 
     fn is_pending(&self, engine: &Engine, _key: &Windowed<K>) -> Result<bool, Failure> {
@@ -104,7 +114,11 @@ impl FinalResults {
         if emit == Emit::OnClose {
             stores.index(store)?;
         }
-        Ok(Self { emit, store, throttle: EmitThrottle::default() })
+        Ok(Self {
+            emit,
+            store,
+            throttle: EmitThrottle::default(),
+        })
     }
 
     pub(crate) fn is_on(&self) -> bool {
@@ -113,7 +127,11 @@ impl FinalResults {
 
     /// Up to where windows have been sent, if there may be new ones that end before `close`.
     pub(crate) fn due(&mut self, engine: &Engine, close: i64) -> Option<Option<i64>> {
-        if !self.is_on() || !self.throttle.admit(engine.clocks.wall_time, engine.clocks.emit_interval) {
+        if !self.is_on()
+            || !self
+                .throttle
+                .admit(engine.clocks.wall_time, engine.clocks.emit_interval)
+        {
             return None;
         }
         let last = engine.stores.operator_state(self.store);
@@ -123,8 +141,10 @@ impl FinalResults {
     /// Tells a clock of the first window that is not sent. `first_open` is the least time that it can have in the store.
     pub(crate) fn note_pending(&mut self, engine: &mut Engine, clock: ClockId, first_open: i64) {
         self.throttle = EmitThrottle::default();
-        engine.clocks.get(clock).pending =
-            engine.stores.first_indexed(self.store, first_open).unwrap_or(i64::MAX);
+        engine.clocks.get(clock).pending = engine
+            .stores
+            .first_indexed(self.store, first_open)
+            .unwrap_or(i64::MAX);
     }
 
     /// Notes that all windows that end before `close` have been sent.
@@ -140,19 +160,34 @@ pub(super) fn stored<K: Datum, A: Datum>(
     format: &Format<K, A>,
     result: &Out<K, A>,
 ) -> Result<(Bytes, Option<Bytes>), Failure> {
-    let value = result.value.new.as_ref().map(|value| format.value(value)).transpose()?;
+    let value = result
+        .value
+        .new
+        .as_ref()
+        .map(|value| format.value(value))
+        .transpose()?;
     Ok((format.key(&result.key.key)?, value))
 }
 
 impl<K: Datum, A: Datum> Output<K, A> {
-    pub(super) fn open(init: &mut InitContext<'_>, table: &WindowedTable<K, A>) -> Result<Self, Error> {
+    pub(super) fn open(
+        init: &mut InitContext<'_>,
+        table: &WindowedTable<K, A>,
+    ) -> Result<Self, Error> {
         let store = Windows::open(init, &table.format, table.size)?;
         let closing = FinalResults::new(table.emit, store.id, init.stores)?;
         // Final results are read from the store, so nobody waits for the cache.
         let cached = !closing.is_on() && init.own(store.id);
         let old_values = table.old_values.load(Ordering::Relaxed);
         let clock = init.clock(&table.spec.name, ClockKind::Windows);
-        Ok(Self { clock, store, cached, old_values, feeds_regroup: init.traits.feeds_regroup, closing })
+        Ok(Self {
+            clock,
+            store,
+            cached,
+            old_values,
+            feeds_regroup: init.traits.feeds_regroup,
+            closing,
+        })
     }
 
     /// Writes the new aggregate of a window and sends it.
@@ -168,22 +203,38 @@ impl<K: Datum, A: Datum> Output<K, A> {
         // Java sends the start as the old value of a new window. An aggregate behind it would subtract a row that never was.
         let is_new = self.feeds_regroup
             && !self.cached
-            && self.store.read(&mut context.engine.stores, key, start)?.is_none();
+            && self
+                .store
+                .read(&mut context.engine.stores, key, start)?
+                .is_none();
         let old = old.filter(|_| !is_new);
-        let stamped =
-            new.as_ref().map(|new| ValueAndTimestamp { value: &new.value, timestamp: new.timestamp });
+        let stamped = new.as_ref().map(|new| ValueAndTimestamp {
+            value: &new.value,
+            timestamp: new.timestamp,
+        });
         self.store.put(context.engine, key, start, stamped)?;
         if self.cached || self.closing.is_on() {
             return Ok(());
         }
         let timestamp = new.as_ref().map_or(record.0, |new| new.timestamp);
         let value = Change::latest(new.map(|new| new.value), old.filter(|_| self.old_values));
-        let key = Windowed { key: key.key.clone(), window: self.window(start) };
-        context.forward(Record { key, value, timestamp, headers: record.1.clone() })
+        let key = Windowed {
+            key: key.key.clone(),
+            window: self.window(start),
+        };
+        context.forward(Record {
+            key,
+            value,
+            timestamp,
+            headers: record.1.clone(),
+        })
     }
 
     fn window(&self, start: i64) -> Window {
-        Window { start, end: start.saturating_add(self.store.size) }
+        Window {
+            start,
+            end: start.saturating_add(self.store.size),
+        }
     }
 
     /// Sends the windows that start in a span of time. Those before it have been sent, perhaps by an earlier task.
@@ -194,10 +245,20 @@ impl<K: Datum, A: Datum> Output<K, A> {
         starts: RangeInclusive<i64>,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let closed = self.store.take_until(&mut context.engine.stores, *starts.end())?;
-        for (key, found) in closed.into_iter().filter(|(key, _)| starts.contains(&key.window.start)) {
+        let closed = self
+            .store
+            .take_until(&mut context.engine.stores, *starts.end())?;
+        for (key, found) in closed
+            .into_iter()
+            .filter(|(key, _)| starts.contains(&key.window.start))
+        {
             let value = Change::latest(Some(found.value), None);
-            let record = Record { key, value, timestamp: found.timestamp, headers: headers.clone() };
+            let record = Record {
+                key,
+                value,
+                timestamp: found.timestamp,
+                headers: headers.clone(),
+            };
             context.forward_stored(record, |record| stored(&self.store.format, record))?;
         }
         self.closing.sent(context.engine, close);
@@ -210,10 +271,20 @@ impl<K: Datum, A: Datum> Output<K, A> {
         entry: FlushedEntry,
     ) -> Result<(), Failure> {
         let format = &self.store.format;
-        let Some((key, start)) = split_window_key(&entry.key) else { return Ok(()) };
+        let Some((key, start)) = split_window_key(&entry.key) else {
+            return Ok(());
+        };
         let (value, timestamp) = format.read_change(&entry, self.old_values)?;
-        let key = Windowed { key: format.read_key(&key)?, window: self.window(start) };
-        context.forward(Record { key, value, timestamp, headers: entry.headers })
+        let key = Windowed {
+            key: format.read_key(&key)?,
+            window: self.window(start),
+        };
+        context.forward(Record {
+            key,
+            value,
+            timestamp,
+            headers: entry.headers,
+        })
     }
 }
 
@@ -237,9 +308,12 @@ pub(crate) fn time_windowed<K: Datum, V: Datum, A: Datum>(
 ) -> NodeFactory {
     factory(move |init| {
         let output = Output::open(init, &table)?;
-        let changed = ChangedAggregates::open(init, output.store.id, &table.format).filter(|_| output.cached);
+        let changed =
+            ChangedAggregates::open(init, output.store.id, &table.format).filter(|_| output.cached);
         let spiller = fold.spiller(init)?;
-        let combine = combine.clone().filter(|_| spiller.is_none() && windows.advance < windows.size);
+        let combine = combine
+            .clone()
+            .filter(|_| spiller.is_none() && windows.advance < windows.size);
         Ok(TimeWindowed {
             windows,
             fold: Arc::clone(&fold),
@@ -259,14 +333,20 @@ impl<K: Datum, V: Datum, A: Datum> TimeWindowed<K, V, A> {
         close: i64,
         headers: &Headers,
     ) -> Result<(), Failure> {
-        let Some(last) = self.output.closing.due(context.engine, close) else { return Ok(()) };
+        let Some(last) = self.output.closing.due(context.engine, close) else {
+            return Ok(());
+        };
         let size = self.windows.size;
         let to = close - size;
         if to < 0 {
             return Ok(());
         }
         // No window closes between the two times.
-        if last.is_some_and(|last| self.windows.starts(to).eq(self.windows.starts((last - size).max(0)))) {
+        if last.is_some_and(|last| {
+            self.windows
+                .starts(to)
+                .eq(self.windows.starts((last - size).max(0)))
+        }) {
             return Ok(());
         }
         let from = last.map_or(0, |last| last - size + 1);
@@ -279,22 +359,40 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
     type Out = Out<K, A>;
 
     fn write_back(&mut self, engine: &mut Engine) -> Result<(), Failure> {
-        let Some(changed) = &mut self.changed else { return Ok(()) };
+        let Some(changed) = &mut self.changed else {
+            return Ok(());
+        };
         if let Some(combine) = &self.combine {
             changed.close_slices(engine, combine)?;
         }
         changed.write_back(engine, &self.output.store.format)
     }
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, record: Self::In) -> Result<(), Failure> {
-        let Record { key: Some(key), value, timestamp, headers } = record else {
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        record: Self::In,
+    ) -> Result<(), Failure> {
+        let Record {
+            key: Some(key),
+            value,
+            timestamp,
+            headers,
+        } = record
+        else {
             context.engine.drop_record(DropReason::NullKey);
             return Ok(());
         };
-        let watermark = context.engine.observe_for_lateness(self.output.clock, timestamp);
+        let watermark = context
+            .engine
+            .observe_for_lateness(self.output.clock, timestamp);
         let close = context.engine.clocks.get(self.output.clock).stream_time - self.windows.grace;
         let mut is_late = false;
-        let keyed = self.output.store.format.keyed_in(&key, &mut self.key_buffer)?;
+        let keyed = self
+            .output
+            .store
+            .format
+            .keyed_in(&key, &mut self.key_buffer)?;
         let (fold, mut index, mut slice) = (&self.fold, None, None);
         if let (Some(changed), Some(combine)) = (&mut self.changed, &self.combine)
             && let starts = self.windows.first_and_last_start(timestamp)
@@ -325,7 +423,10 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
             }
             let suffix = Suffix::window(start, 0);
             let mut changed = self.changed.as_mut().map(|changed| {
-                (*index.get_or_insert_with(|| changed.index(context.engine, &keyed.bytes)), changed)
+                (
+                    *index.get_or_insert_with(|| changed.index(context.engine, &keyed.bytes)),
+                    changed,
+                )
             });
             if let (Some((index, changed)), Some(value)) = (&mut changed, &value)
                 && changed.update(context.engine, (*index, suffix), timestamp, |old| {
@@ -342,9 +443,15 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                 }
                 continue;
             }
-            let found = match changed.as_ref().and_then(|(index, changed)| changed.get(*index, suffix)) {
+            let found = match changed
+                .as_ref()
+                .and_then(|(index, changed)| changed.get(*index, suffix))
+            {
                 Some(found) => Some(found.clone()),
-                None => self.output.store.read(&mut context.engine.stores, &keyed, start)?,
+                None => self
+                    .output
+                    .store
+                    .read(&mut context.engine.stores, &keyed, start)?,
             };
             let (old, time) = match found {
                 Some(old) => (Some(old.value), timestamp.max(old.timestamp)),
@@ -360,18 +467,37 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
                     new.as_mut(),
                 )?;
             }
-            match (new.map(|value| ValueAndTimestamp { value, timestamp: time }), changed) {
-                (Some(new), Some((index, changed))) => changed.put(context.engine, index, suffix, new),
-                (new, _) => self.output.put(context, &keyed, start, sent, new, (timestamp, &headers))?,
+            match (
+                new.map(|value| ValueAndTimestamp {
+                    value,
+                    timestamp: time,
+                }),
+                changed,
+            ) {
+                (Some(new), Some((index, changed))) => {
+                    changed.put(context.engine, index, suffix, new)
+                }
+                (new, _) => {
+                    self.output
+                        .put(context, &keyed, start, sent, new, (timestamp, &headers))?
+                }
             }
         }
         if let (Some(changed), Some((index, starts))) = (&mut self.changed, slice) {
             changed.open_slice(index, starts);
         }
-        if self.output.closing.is_on() { self.send_closed(context, close, &headers) } else { Ok(()) }
+        if self.output.closing.is_on() {
+            self.send_closed(context, close, &headers)
+        } else {
+            Ok(())
+        }
     }
 
-    fn flushed(&mut self, context: &mut Context<'_, Self::Out>, entry: FlushedEntry) -> Result<(), Failure> {
+    fn flushed(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        entry: FlushedEntry,
+    ) -> Result<(), Failure> {
         self.output.flushed(context, entry)
     }
 
@@ -379,7 +505,11 @@ impl<K: Datum, V: Datum, A: Datum> Operator for TimeWindowed<K, V, A> {
         let close = context.engine.clocks.get(self.output.clock).stream_time - self.windows.grace;
         self.output.closing.throttle = EmitThrottle::default();
         self.send_closed(context, close, &Headers::default())?;
-        self.output.closing.note_pending(context.engine, self.output.clock, close - self.windows.size + 1);
+        self.output.closing.note_pending(
+            context.engine,
+            self.output.clock,
+            close - self.windows.size + 1,
+        );
         Ok(())
     }
 

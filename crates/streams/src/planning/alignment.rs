@@ -47,27 +47,39 @@ pub(crate) fn joined(mut outputs: Vec<Vec<OutputRecord>>) -> Vec<OutputRecord> {
         return outputs.pop().unwrap_or_default();
     }
     let mut joined = Vec::with_capacity(outputs.iter().map(Vec::len).sum());
-    let mut rest: Vec<_> = outputs.into_iter().flat_map(by_topic).map(Vec::into_iter).collect();
+    let mut rest: Vec<_> = outputs
+        .into_iter()
+        .flat_map(by_topic)
+        .map(Vec::into_iter)
+        .collect();
     loop {
         let heads = rest
             .iter()
             .enumerate()
             .filter_map(|(at, records)| Some((records.as_slice().first()?.timestamp, at)));
-        let Some((_, first)) = heads.min() else { return joined };
+        let Some((_, first)) = heads.min() else {
+            return joined;
+        };
         joined.extend(rest[first].next());
     }
 }
 
 /// Returns a list for each repartition topic. The other topics share one, since a task may choose any number of them.
 fn by_topic(records: Vec<OutputRecord>) -> Vec<Vec<OutputRecord>> {
-    if records.iter().all(|record| Arc::ptr_eq(&record.topic, &records[0].topic)) {
+    if records
+        .iter()
+        .all(|record| Arc::ptr_eq(&record.topic, &records[0].topic))
+    {
         return vec![records];
     }
     let mut lists: Vec<Vec<OutputRecord>> = vec![Vec::new()];
     for record in records {
         if !record.topic.ends_with("-repartition") {
             lists[0].push(record);
-        } else if let Some(list) = lists[1..].iter_mut().find(|list| list[0].topic == record.topic) {
+        } else if let Some(list) = lists[1..]
+            .iter_mut()
+            .find(|list| list[0].topic == record.topic)
+        {
             list.push(record);
         } else {
             lists.push(vec![record]);
@@ -108,20 +120,29 @@ mod tests {
         };
         let times = |outputs: &[&[i64]]| -> Vec<i64> {
             let outputs = outputs.iter().map(|times| records(times)).collect();
-            joined(outputs).into_iter().map(|record| record.timestamp).collect()
+            joined(outputs)
+                .into_iter()
+                .map(|record| record.timestamp)
+                .collect()
         };
         assert_eq!(times(&[&[1, 4, 9], &[], &[2, 3, 5]]), [1, 2, 3, 4, 5, 9]);
         assert_eq!(times(&[&[7, 1], &[5]]), [5, 7, 1]);
         assert_eq!(times(&[&[], &[3]]), [3]);
 
         let two_sinks = |times: &[i64]| -> Vec<OutputRecord> {
-            let (first, second): (Vec<OutputRecord>, Vec<OutputRecord>) = (records(times), records(times));
-            let second =
-                second.into_iter().map(|record| OutputRecord { topic: "a-repartition".into(), ..record });
+            let (first, second): (Vec<OutputRecord>, Vec<OutputRecord>) =
+                (records(times), records(times));
+            let second = second.into_iter().map(|record| OutputRecord {
+                topic: "a-repartition".into(),
+                ..record
+            });
             first.into_iter().chain(second).collect()
         };
         let all = joined(vec![two_sinks(&[1, 4, 8]), two_sinks(&[2, 3, 9])]);
-        let repartitioned = all.iter().filter(|record| &*record.topic != "t").map(|record| record.timestamp);
+        let repartitioned = all
+            .iter()
+            .filter(|record| &*record.topic != "t")
+            .map(|record| record.timestamp);
         assert_eq!(repartitioned.collect::<Vec<_>>(), [1, 2, 3, 4, 8, 9]);
     }
 }

@@ -30,8 +30,7 @@ use std::{
 pub(crate) const PROTOCOL: &str = "stream";
 
 /// The next step when instances have different topologies.
-pub(crate) const SAME_TOPOLOGY: &str =
-    "stop all instances before you start one with another topology, or give it another application id";
+pub(crate) const SAME_TOPOLOGY: &str = "stop all instances before you start one with another topology, or give it another application id";
 
 /// The input partitions of each task.
 pub(crate) type Tasks = BTreeMap<TaskId, BTreeSet<TopicPartition>>;
@@ -43,7 +42,12 @@ pub(crate) fn tasks(parts: &[Subtopology], partitions: &BTreeMap<Arc<str>, i32>)
         let subtopology = i32::try_from(part.id).unwrap_or(i32::MAX);
         for topic in part.inputs() {
             for partition in 0..partitions.get(topic).copied().unwrap_or(0) {
-                let inputs = tasks.entry(TaskId { subtopology, partition }).or_default();
+                let inputs = tasks
+                    .entry(TaskId {
+                        subtopology,
+                        partition,
+                    })
+                    .or_default();
                 inputs.insert(TopicPartition::new(Arc::clone(topic), partition));
             }
         }
@@ -58,7 +62,13 @@ pub(crate) fn join(
     generation: i32,
     info: &MemberInfo,
 ) -> Bytes {
-    let subscription = Subscription { topics, user_data: Some(info.encode()), owned, generation, rack: None };
+    let subscription = Subscription {
+        topics,
+        user_data: Some(info.encode()),
+        owned,
+        generation,
+        rack: None,
+    };
     subscription.encode().expect("names of topics are short")
 }
 
@@ -84,30 +94,72 @@ pub(crate) struct Leader<'a> {
 /// Decides as the leader who gets which tasks. Returns the assignment of each member, and warnings about members.
 ///
 /// Members whose message cannot be read get nothing to do.
-pub(crate) fn lead(leader: Leader<'_>, members: &[JoinedMember]) -> (Vec<(String, Bytes)>, Vec<String>) {
+pub(crate) fn lead(
+    leader: Leader<'_>,
+    members: &[JoinedMember],
+) -> (Vec<(String, Bytes)>, Vec<String>) {
     let tasks = leader.tasks;
     let (mut joined, mut problems, mut responses) = (Vec::new(), Vec::new(), Vec::new());
     for member in members {
         match read(member) {
             Ok(member) => joined.push(member),
             Err(problem) => {
-                problems.push(format!("member `{}`: {problem}; it gets no tasks", member.member_id));
-                responses.push((member.member_id.clone(), tell(BTreeSet::new(), &LeaderInfo::default())));
+                problems.push(format!(
+                    "member `{}`: {problem}; it gets no tasks",
+                    member.member_id
+                ));
+                responses.push((
+                    member.member_id.clone(),
+                    tell(BTreeSet::new(), &LeaderInfo::default()),
+                ));
             }
         }
     }
-    problems.extend(joined.iter().filter_map(|member| other_topology(leader.topics?, member)));
-    if let Some(error) = joined.iter().map(|member| member.info.error).find(|error| *error != 0) {
-        let stop = tell(BTreeSet::new(), &LeaderInfo { error, ..LeaderInfo::default() });
-        responses.extend(joined.iter().map(|member| (member.id.to_owned(), stop.clone())));
+    problems.extend(
+        joined
+            .iter()
+            .filter_map(|member| other_topology(leader.topics?, member)),
+    );
+    if let Some(error) = joined
+        .iter()
+        .map(|member| member.info.error)
+        .find(|error| *error != 0)
+    {
+        let stop = tell(
+            BTreeSet::new(),
+            &LeaderInfo {
+                error,
+                ..LeaderInfo::default()
+            },
+        );
+        responses.extend(
+            joined
+                .iter()
+                .map(|member| (member.id.to_owned(), stop.clone())),
+        );
         return (responses, problems);
     }
-    let candidates: Vec<Candidate> = joined.iter().map(|member| candidate(tasks, member)).collect();
-    let mut shares = place(&tasks.keys().copied().collect_set(), &candidates, leader.rules);
+    let candidates: Vec<Candidate> = joined
+        .iter()
+        .map(|member| candidate(tasks, member))
+        .collect();
+    let mut shares = place(
+        &tasks.keys().copied().collect_set(),
+        &candidates,
+        leader.rules,
+    );
     let mut next_rebalances = Vec::with_capacity(shares.len());
     for (member, share) in shares.iter_mut().enumerate() {
-        let mut next_rebalance = if share.is_provisional { leader.probe_at } else { i64::MAX };
-        for (_, owner) in candidates.iter().enumerate().filter(|(owner, _)| *owner != member) {
+        let mut next_rebalance = if share.is_provisional {
+            leader.probe_at
+        } else {
+            i64::MAX
+        };
+        for (_, owner) in candidates
+            .iter()
+            .enumerate()
+            .filter(|(owner, _)| *owner != member)
+        {
             for task in &owner.running {
                 if !share.active.remove(task) {
                     continue;
@@ -125,52 +177,102 @@ pub(crate) fn lead(leader: Leader<'_>, members: &[JoinedMember]) -> (Vec<(String
     }
     let hosts = hosts(tasks, &joined, &shares);
     for ((member, share), next_rebalance) in joined.iter().zip(shares).zip(next_rebalances) {
-        let inputs: BTreeMap<&TopicPartition, TaskId> =
-            share.active.iter().flat_map(|task| tasks[task].iter().map(|at| (at, *task))).collect_map();
+        let inputs: BTreeMap<&TopicPartition, TaskId> = share
+            .active
+            .iter()
+            .flat_map(|task| tasks[task].iter().map(|at| (at, *task)))
+            .collect_map();
         let info = LeaderInfo {
             tasks: inputs.values().copied().collect(),
-            standbys: share.standbys.iter().map(|task| (*task, tasks[task].clone())).collect_map(),
+            standbys: share
+                .standbys
+                .iter()
+                .map(|task| (*task, tasks[task].clone()))
+                .collect_map(),
             hosts: hosts.clone(),
             error: 0,
             next_rebalance,
         };
-        responses.push((member.id.to_owned(), tell(inputs.into_keys().cloned().collect_set(), &info)));
+        responses.push((
+            member.id.to_owned(),
+            tell(inputs.into_keys().cloned().collect_set(), &info),
+        ));
     }
     (responses, problems)
 }
 
 fn read(member: &JoinedMember) -> Result<MemberSubscription<'_>, String> {
-    let Subscription { topics, owned, user_data, .. } =
-        Subscription::decode(&member.member_id, member.metadata.clone())
-            .map_err(|error| error.to_string())?;
+    let Subscription {
+        topics,
+        owned,
+        user_data,
+        ..
+    } = Subscription::decode(&member.member_id, member.metadata.clone())
+        .map_err(|error| error.to_string())?;
     let info = MemberInfo::decode(user_data.unwrap_or_default())
         .map_err(|error| format!("its data for Kafka Streams cannot be read: {error}"))?;
-    Ok(MemberSubscription { id: &member.member_id, topics, owned, info })
+    Ok(MemberSubscription {
+        id: &member.member_id,
+        topics,
+        owned,
+        info,
+    })
 }
 
 fn other_topology(topics: &BTreeSet<Arc<str>>, member: &MemberSubscription<'_>) -> Option<String> {
     let topic = topics.symmetric_difference(&member.topics).next()?;
-    let (id, who) = (member.id, if topics.contains(topic) { "this instance" } else { "that member" });
-    Some(format!("member `{id}` has a different topology: only {who} reads `{topic}`; {SAME_TOPOLOGY}"))
+    let (id, who) = (
+        member.id,
+        if topics.contains(topic) {
+            "this instance"
+        } else {
+            "that member"
+        },
+    );
+    Some(format!(
+        "member `{id}` has a different topology: only {who} reads `{topic}`; {SAME_TOPOLOGY}"
+    ))
 }
 
 fn candidate(tasks: &Tasks, member: &MemberSubscription<'_>) -> Candidate {
     // A task may have got more inputs since the last rebalance.
-    let running =
-        tasks.iter().filter(|(_, inputs)| !inputs.is_disjoint(&member.owned)).map(|(task, _)| *task);
-    let MemberInfo { process, state, report, .. } = member.info.clone();
-    Candidate { process, running: running.collect_set(), state, report }
+    let running = tasks
+        .iter()
+        .filter(|(_, inputs)| !inputs.is_disjoint(&member.owned))
+        .map(|(task, _)| *task);
+    let MemberInfo {
+        process,
+        state,
+        report,
+        ..
+    } = member.info.clone();
+    Candidate {
+        process,
+        running: running.collect_set(),
+        state,
+        report,
+    }
 }
 
 fn tell(partitions: BTreeSet<TopicPartition>, info: &LeaderInfo) -> Bytes {
-    Assignment { partitions, user_data: Some(info.encode()) }.encode().expect("names of topics are short")
+    Assignment {
+        partitions,
+        user_data: Some(info.encode()),
+    }
+    .encode()
+    .expect("names of topics are short")
 }
 
 fn hosts(tasks: &Tasks, members: &[MemberSubscription<'_>], shares: &[Share]) -> Hosts {
     let mut hosts = Hosts::default();
     for (member, share) in members.iter().zip(shares) {
-        let Some(host) = &member.info.host else { continue };
-        for (hosts, share) in [(&mut hosts.active, &share.active), (&mut hosts.standby, &share.standbys)] {
+        let Some(host) = &member.info.host else {
+            continue;
+        };
+        for (hosts, share) in [
+            (&mut hosts.active, &share.active),
+            (&mut hosts.standby, &share.standbys),
+        ] {
             hosts
                 .entry(host.clone())
                 .or_default()
@@ -211,7 +313,13 @@ pub(crate) fn given(member: &str, assignment: Bytes) -> Result<TaskAssignment, S
     for (task, at) in info.tasks.iter().copied().zip(assignment.partitions) {
         tasks.entry(task).or_default().insert(at);
     }
-    let LeaderInfo { standbys, hosts, error, next_rebalance, .. } = info;
+    let LeaderInfo {
+        standbys,
+        hosts,
+        error,
+        next_rebalance,
+        ..
+    } = info;
     Ok(TaskAssignment {
         tasks,
         standbys: standbys.into_keys().collect(),
@@ -246,29 +354,55 @@ mod tests {
 
     impl Member {
         fn new(number: u128) -> Self {
-            Self { id: format!("m{number}"), process: number, given: TaskAssignment::default() }
+            Self {
+                id: format!("m{number}"),
+                process: number,
+                given: TaskAssignment::default(),
+            }
         }
 
         fn joins(&self) -> JoinedMember {
             let info = MemberInfo {
                 process: Uuid::from_u128(self.process),
-                host: Some(Host { name: self.id.clone(), port: 1 }),
-                state: self.given.tasks.keys().map(|task| (*task, messages::RUNNING)).collect(),
+                host: Some(Host {
+                    name: self.id.clone(),
+                    port: 1,
+                }),
+                state: self
+                    .given
+                    .tasks
+                    .keys()
+                    .map(|task| (*task, messages::RUNNING))
+                    .collect(),
                 rebalance: 0,
                 error: 0,
                 report: Some(messages::Report::default()),
             };
             let owned = self.given.tasks.values().flatten().cloned().collect();
             let metadata = join(BTreeSet::from(["in".into()]), owned, 1, &info);
-            JoinedMember { member_id: self.id.clone(), instance_id: None, metadata }
+            JoinedMember {
+                member_id: self.id.clone(),
+                instance_id: None,
+                metadata,
+            }
         }
     }
 
     fn lead(tasks: &Tasks, members: &[JoinedMember]) -> (Vec<(String, Bytes)>, Vec<String>) {
         let ordered = vec![[1].into(), [2].into()];
-        let rules = Rules { standbys: 1, logged: [0].into(), ordered, ..Rules::default() };
+        let rules = Rules {
+            standbys: 1,
+            logged: [0].into(),
+            ordered,
+            ..Rules::default()
+        };
         super::lead(
-            Leader { tasks, topics: Some(&["in".into()].into()), rules: &rules, probe_at: 1 },
+            Leader {
+                tasks,
+                topics: Some(&["in".into()].into()),
+                rules: &rules,
+                probe_at: 1,
+            },
             members,
         )
     }
@@ -283,15 +417,26 @@ mod tests {
             member.given = given(&id, assignment).unwrap();
         }
         let mut seen = BTreeSet::new();
-        for at in members.iter().flat_map(|member| member.given.tasks.values().flatten()) {
+        for at in members
+            .iter()
+            .flat_map(|member| member.given.tasks.values().flatten())
+        {
             assert!(seen.insert(at.clone()), "{at} has two members");
         }
-        members.iter().any(|member| member.given.next_rebalance == 0)
+        members
+            .iter()
+            .any(|member| member.given.next_rebalance == 0)
     }
 
     fn twelve() -> Tasks {
         let task = |partition| {
-            (TaskId { subtopology: 0, partition }, BTreeSet::from([TopicPartition::new("in", partition)]))
+            (
+                TaskId {
+                    subtopology: 0,
+                    partition,
+                },
+                BTreeSet::from([TopicPartition::new("in", partition)]),
+            )
         };
         (0..12).map(task).collect()
     }
@@ -303,14 +448,44 @@ mod tests {
         assert!(!play(&tasks, &mut members));
         assert_eq!(members[0].given.tasks.len(), 12);
         members.push(Member::new(2));
-        assert!(play(&tasks, &mut members), "the new member asks for another round");
-        assert_eq!(members.iter().map(|member| member.given.tasks.len()).collect::<Vec<_>>(), [6, 0]);
+        assert!(
+            play(&tasks, &mut members),
+            "the new member asks for another round"
+        );
+        assert_eq!(
+            members
+                .iter()
+                .map(|member| member.given.tasks.len())
+                .collect::<Vec<_>>(),
+            [6, 0]
+        );
         assert!(!play(&tasks, &mut members));
-        assert_eq!(members.iter().map(|member| member.given.tasks.len()).collect::<Vec<_>>(), [6, 6]);
-        let host = Host { name: "m2".to_owned(), port: 1 };
-        assert_eq!(members[0].given.hosts.as_ref().unwrap().active[&host].len(), 6);
-        assert_eq!(members[0].given.hosts.as_ref().unwrap().standby[&host].len(), 6);
-        assert!(members[0].given.standbys.iter().eq(members[1].given.tasks.keys()));
+        assert_eq!(
+            members
+                .iter()
+                .map(|member| member.given.tasks.len())
+                .collect::<Vec<_>>(),
+            [6, 6]
+        );
+        let host = Host {
+            name: "m2".to_owned(),
+            port: 1,
+        };
+        assert_eq!(
+            members[0].given.hosts.as_ref().unwrap().active[&host].len(),
+            6
+        );
+        assert_eq!(
+            members[0].given.hosts.as_ref().unwrap().standby[&host].len(),
+            6
+        );
+        assert!(
+            members[0]
+                .given
+                .standbys
+                .iter()
+                .eq(members[1].given.tasks.keys())
+        );
         // The first one is gone.
         members.remove(0);
         assert!(!play(&tasks, &mut members));
@@ -324,23 +499,41 @@ mod tests {
             for (subtopology, last) in (0..).zip([shape % 4, shape / 4 % 4, shape / 16]) {
                 for partition in 0..=last {
                     let input = TopicPartition::new("in", 4 * subtopology + partition);
-                    tasks.insert(TaskId { subtopology, partition }, [input].into());
+                    tasks.insert(
+                        TaskId {
+                            subtopology,
+                            partition,
+                        },
+                        [input].into(),
+                    );
                 }
             }
             let mut members: Vec<Member> = (0..size).map(Member::new).collect();
             let settles = (0..6).any(|_| {
                 play(&tasks, &mut members);
-                members.iter().all(|member| member.given.next_rebalance == i64::MAX)
+                members
+                    .iter()
+                    .all(|member| member.given.next_rebalance == i64::MAX)
             });
             assert!(settles, "{size} members, {:?}", tasks.keys());
-            assert_eq!(members.iter().map(|member| member.given.tasks.len()).sum::<usize>(), tasks.len());
+            assert_eq!(
+                members
+                    .iter()
+                    .map(|member| member.given.tasks.len())
+                    .sum::<usize>(),
+                tasks.len()
+            );
         }
     }
 
     #[test]
     fn a_member_that_cannot_be_understood_gets_nothing() {
         let mut others = vec![Member::new(1).joins()];
-        others.push(JoinedMember { member_id: "x".into(), instance_id: None, metadata: Bytes::new() });
+        others.push(JoinedMember {
+            member_id: "x".into(),
+            instance_id: None,
+            metadata: Bytes::new(),
+        });
         let (responses, problems) = lead(&twelve(), &others);
         assert_eq!((responses.len(), problems.len()), (2, 1));
         for (id, assignment) in responses {

@@ -72,11 +72,17 @@ struct Traits {
 impl Dataflow {
     /// With `orders_results`, order also matters to the readers of the output topics.
     pub(crate) fn of(topology: &Topology, parts: &[Subtopology], orders_results: bool) -> Self {
-        let all: BTreeMap<i32, Traits> =
-            parts.iter().map(|part| (id_of(part), Traits::of(topology, part, parts))).collect_map();
+        let all: BTreeMap<i32, Traits> = parts
+            .iter()
+            .map(|part| (id_of(part), Traits::of(topology, part, parts)))
+            .collect_map();
         // Records may pass several cycles, and be out of order before.
         let slice_ms = (topology.min_grace().unwrap_or(0) / 4).max(MIN_SLICE_MS);
-        let mut dataflow = Self { cycles: cycles(&all), slice_ms, ..Self::default() };
+        let mut dataflow = Self {
+            cycles: cycles(&all),
+            slice_ms,
+            ..Self::default()
+        };
         let mut ordered = BTreeSet::new();
         for (id, traits) in &all {
             if orders_results || dataflow.cycles.contains_key(&dataflow.component(*id)) {
@@ -85,8 +91,17 @@ impl Dataflow {
                 ordered.extend(&traits.reader.upstream);
             }
         }
-        dataflow.ordered = ordered.iter().map(|part| dataflow.component(*part)).collect();
-        for (id, Traits { reader, is_join, .. }) in &all {
+        dataflow.ordered = ordered
+            .iter()
+            .map(|part| dataflow.component(*part))
+            .collect();
+        for (
+            id,
+            Traits {
+                reader, is_join, ..
+            },
+        ) in &all
+        {
             if !reader.topics.is_empty() && (*is_join || ordered.contains(id)) {
                 let of_component = dataflow.readers.entry(dataflow.component(*id)).or_default();
                 of_component.topics.extend(reader.topics.iter().cloned());
@@ -94,30 +109,47 @@ impl Dataflow {
                 dataflow.awaited.extend(&reader.upstream);
             }
         }
-        for (id, traits) in all.iter().filter(|(_, traits)| traits.is_join && traits.looks_up) {
-            let before = parts.iter().filter(|part| traits.ancestry.contains(&id_of(part)));
+        for (id, traits) in all
+            .iter()
+            .filter(|(_, traits)| traits.is_join && traits.looks_up)
+        {
+            let before = parts
+                .iter()
+                .filter(|part| traits.ancestry.contains(&id_of(part)));
             let sources = before.flat_map(|part| &part.sources).cloned();
-            dataflow.lookups.entry(dataflow.component(*id)).or_default().extend(sources);
+            dataflow
+                .lookups
+                .entry(dataflow.component(*id))
+                .or_default()
+                .extend(sources);
         }
         dataflow.awaits_state = dataflow.awaited.iter().any(|part| all[part].has_state);
         dataflow
     }
 
     pub(crate) fn component(&self, subtopology: i32) -> i32 {
-        let cycle = self.cycles.iter().find(|(_, cycle)| cycle.parts.contains(&subtopology));
+        let cycle = self
+            .cycles
+            .iter()
+            .find(|(_, cycle)| cycle.parts.contains(&subtopology));
         cycle.map_or(subtopology, |(component, _)| *component)
     }
 
     /// The sub-topologies of a component.
     pub(crate) fn parts(&self, component: i32) -> BTreeSet<i32> {
-        self.cycles.get(&component).map_or_else(|| [component].into(), |cycle| cycle.parts.clone())
+        self.cycles
+            .get(&component)
+            .map_or_else(|| [component].into(), |cycle| cycle.parts.clone())
     }
 }
 
 impl Traits {
     fn of(topology: &Topology, part: &Subtopology, parts: &[Subtopology]) -> Self {
-        let (mut reader, mut loops, mut ancestry) =
-            (Reader::default(), BTreeSet::new(), BTreeSet::from([id_of(part)]));
+        let (mut reader, mut loops, mut ancestry) = (
+            Reader::default(),
+            BTreeSet::new(),
+            BTreeSet::from([id_of(part)]),
+        );
         for repartition in &part.repartition_sources {
             let upstream = upstream_of(&repartition.topic, parts);
             ancestry.extend(&upstream);
@@ -131,15 +163,26 @@ impl Traits {
         let plan = &topology.0;
         let members = plan.members(Some(part.id));
         let stores = plan.stores_of(&members);
-        let has_time =
-            stores.iter().any(|store| !matches!(store.kind, StoreKind::KeyValue | StoreKind::Plain))
-                || members.iter().any(|at| plan.nodes[*at].role == Role::EventTime);
+        let has_time = stores
+            .iter()
+            .any(|store| !matches!(store.kind, StoreKind::KeyValue | StoreKind::Plain))
+            || members
+                .iter()
+                .any(|at| plan.nodes[*at].role == Role::EventTime);
         let looks_up = members.iter().map(|at| &plan.nodes[*at]).any(|node| {
             let is_of_program = matches!(node.kind, PlanKind::Processor { sees_time: true });
             !node.stores.is_empty() && (node.role == Role::Lookup || is_of_program)
         });
         let is_join = (has_time || looks_up) && part.inputs().count() > 1;
-        Self { reader, loops, ancestry, has_state: !stores.is_empty(), has_time, is_join, looks_up }
+        Self {
+            reader,
+            loops,
+            ancestry,
+            has_state: !stores.is_empty(),
+            has_time,
+            is_join,
+            looks_up,
+        }
     }
 }
 
@@ -148,13 +191,22 @@ impl Traits {
 fn cycles(all: &BTreeMap<i32, Traits>) -> BTreeMap<i32, Cycle> {
     let mut cycles = BTreeMap::new();
     for (id, traits) in all.iter().filter(|(_, traits)| !traits.loops.is_empty()) {
-        let parts: BTreeSet<i32> =
-            traits.ancestry.iter().copied().filter(|other| all[other].ancestry.contains(id)).collect_set();
-        let topics: BTreeSet<Arc<str>> =
-            parts.iter().flat_map(|part| &all[part].loops).cloned().collect_set();
+        let parts: BTreeSet<i32> = traits
+            .ancestry
+            .iter()
+            .copied()
+            .filter(|other| all[other].ancestry.contains(id))
+            .collect_set();
+        let topics: BTreeSet<Arc<str>> = parts
+            .iter()
+            .flat_map(|part| &all[part].loops)
+            .cloned()
+            .collect_set();
         let has_streams = topics.iter().any(|topic| topic.ends_with("-repartition"));
         let mut behind = all.values().filter(|other| other.ancestry.contains(id));
-        if parts.first() == Some(id) && behind.any(|other| other.has_time || (other.is_join && has_streams)) {
+        if parts.first() == Some(id)
+            && behind.any(|other| other.has_time || (other.is_join && has_streams))
+        {
             cycles.insert(*id, Cycle { parts, topics });
         }
     }
@@ -164,9 +216,17 @@ fn cycles(all: &BTreeMap<i32, Traits>) -> BTreeMap<i32, Cycle> {
 fn upstream_of(topic: &Arc<str>, parts: &[Subtopology]) -> BTreeSet<i32> {
     let (mut upstream, mut topics) = (BTreeSet::new(), vec![topic]);
     while let Some(topic) = topics.pop() {
-        for writer in parts.iter().filter(|part| part.repartition_sinks.contains(topic)) {
+        for writer in parts
+            .iter()
+            .filter(|part| part.repartition_sinks.contains(topic))
+        {
             if upstream.insert(id_of(writer)) {
-                topics.extend(writer.repartition_sources.iter().map(|repartition| &repartition.topic));
+                topics.extend(
+                    writer
+                        .repartition_sources
+                        .iter()
+                        .map(|repartition| &repartition.topic),
+                );
             }
         }
     }
@@ -183,11 +243,23 @@ mod tests {
     #[track_caller]
     fn check(write: impl FnOnce(&StreamsBuilder, KStream<String, String>), expected: [&[i32]; 3]) {
         let builder = StreamsBuilder::new();
-        write(&builder, builder.stream("in", Consumed::with(Str, Str)).select_key(|_, value| value.clone()));
+        write(
+            &builder,
+            builder
+                .stream("in", Consumed::with(Str, Str))
+                .select_key(|_, value| value.clone()),
+        );
         let topology = builder.build().unwrap();
-        let Dataflow { ordered, readers, awaited, .. } =
-            Dataflow::of(&topology, &topology.subtopologies("app"), false);
-        assert_eq!([ordered, readers.into_keys().collect(), awaited].map(Vec::from_iter), expected);
+        let Dataflow {
+            ordered,
+            readers,
+            awaited,
+            ..
+        } = Dataflow::of(&topology, &topology.subtopologies("app"), false);
+        assert_eq!(
+            [ordered, readers.into_keys().collect(), awaited].map(Vec::from_iter),
+            expected
+        );
     }
 
     fn table(builder: &StreamsBuilder, name: &str) -> KTable<String, String> {
@@ -196,11 +268,21 @@ mod tests {
 
     #[test]
     fn a_count_needs_no_order_and_windows_do() {
-        let grouped = |stream: KStream<String, String>| stream.group_by_key(Grouped::with(Str, Str));
-        check(|_, stream| drop(grouped(stream).count(Materialized::named("n"))), [&[], &[], &[]]);
+        let grouped =
+            |stream: KStream<String, String>| stream.group_by_key(Grouped::with(Str, Str));
+        check(
+            |_, stream| drop(grouped(stream).count(Materialized::named("n"))),
+            [&[], &[], &[]],
+        );
         let minutes = Tumbling::of(Duration::from_secs(60));
         check(
-            |_, stream| drop(grouped(stream).windowed_by(minutes).count(Materialized::named("n"))),
+            |_, stream| {
+                drop(
+                    grouped(stream)
+                        .windowed_by(minutes)
+                        .count(Materialized::named("n")),
+                )
+            },
             [&[0], &[], &[]],
         );
     }
@@ -208,7 +290,11 @@ mod tests {
     #[test]
     fn a_join_waits_for_the_side_that_is_repartitioned() {
         let join = |builder: &StreamsBuilder, stream: KStream<String, String>| {
-            stream.join(&table(builder, "t"), Joined::with(Str, Str).name("j"), |_, value, _| value.clone());
+            stream.join(
+                &table(builder, "t"),
+                Joined::with(Str, Str).name("j"),
+                |_, value, _| value.clone(),
+            );
         };
         check(join, [&[0], &[1], &[0]]);
     }
@@ -217,14 +303,22 @@ mod tests {
     fn a_stream_that_is_joined_with_itself_is_a_cycle() {
         let builder = StreamsBuilder::new();
         let stream = builder.stream("in", Consumed::with(Str, Str));
-        let (windows, joined) =
-            (crate::JoinWindows::of(Duration::ZERO), crate::StreamJoined::with(Str, Str, Str).name("j"));
-        stream
-            .select_key(|_, value| value.clone())
-            .join_stream(&stream, windows, joined, |_, left, _| left.clone());
+        let (windows, joined) = (
+            crate::JoinWindows::of(Duration::ZERO),
+            crate::StreamJoined::with(Str, Str, Str).name("j"),
+        );
+        stream.select_key(|_, value| value.clone()).join_stream(
+            &stream,
+            windows,
+            joined,
+            |_, left, _| left.clone(),
+        );
         let topology = builder.build().unwrap();
         let dataflow = Dataflow::of(&topology, &topology.subtopologies("app"), false);
-        assert_eq!(dataflow.cycles[&0].topics, ["app-j-left-repartition".into()].into());
+        assert_eq!(
+            dataflow.cycles[&0].topics,
+            ["app-j-left-repartition".into()].into()
+        );
         assert_eq!((dataflow.ordered, dataflow.readers.len()), ([0].into(), 0));
     }
 

@@ -31,7 +31,12 @@ pub(crate) fn flows_of(topology: &Topology, application_id: &str) -> Vec<Flow> {
         for node in behind {
             if let PlanKind::Sink(SinkTopic::One(topic)) = &node.kind {
                 let (input, output) = (Some(Arc::clone(&input)), topic.full_name(application_id));
-                flows.push(Flow { group: application_id.into(), input, output, reorders });
+                flows.push(Flow {
+                    group: application_id.into(),
+                    input,
+                    output,
+                    reorders,
+                });
             }
         }
     }
@@ -42,15 +47,21 @@ pub(crate) fn flows_of(topology: &Topology, application_id: &str) -> Vec<Flow> {
 pub(crate) fn timed_inputs(topology: &Topology, application_id: &str) -> BTreeMap<i32, Topics> {
     let plan = &*topology.0;
     let kinds = |node: &PlanNode| -> Vec<StoreKind> {
-        plan.stores.iter().filter(|store| node.stores.contains(&store.name)).map(|store| store.kind).collect()
+        plan.stores
+            .iter()
+            .filter(|store| node.stores.contains(&store.name))
+            .map(|store| store.kind)
+            .collect()
     };
     let mut inputs = BTreeMap::<i32, Topics>::new();
     for (input, behind) in sources(plan, application_id) {
-        if let Some(node) = behind
-            .iter()
-            .find(|node| node.role == Role::EventTime || kinds(node).into_iter().any(StoreKind::expires))
-        {
-            inputs.entry(i32::try_from(node.group).unwrap_or(i32::MAX)).or_default().insert(input);
+        if let Some(node) = behind.iter().find(|node| {
+            node.role == Role::EventTime || kinds(node).into_iter().any(StoreKind::expires)
+        }) {
+            inputs
+                .entry(i32::try_from(node.group).unwrap_or(i32::MAX))
+                .or_default()
+                .insert(input);
         }
     }
     inputs
@@ -66,8 +77,15 @@ pub(crate) fn topics_behind(
     let (plan, mut topics, mut next) = (&*topology.0, Topics::new(), vec![Arc::clone(input)]);
     let sources = sources(plan, application_id);
     while let Some(input) = next.pop() {
-        for node in sources.iter().filter(|(topic, _)| *topic == input).flat_map(|(_, behind)| behind) {
-            let logged = plan.stores.iter().filter(|store| store.logged && node.owned.contains(&store.name));
+        for node in sources
+            .iter()
+            .filter(|(topic, _)| *topic == input)
+            .flat_map(|(_, behind)| behind)
+        {
+            let logged = plan
+                .stores
+                .iter()
+                .filter(|store| store.logged && node.owned.contains(&store.name));
             topics.extend(logged.map(|store| changelog_topic(application_id, &store.name)));
             if let PlanKind::Sink(SinkTopic::One(topic)) = &node.kind
                 && (topic.internal || with_outputs)
@@ -84,14 +102,20 @@ pub(crate) fn topics_behind(
 fn sources<'a>(plan: &'a Plan, application_id: &str) -> Vec<(Arc<str>, Vec<&'a PlanNode>)> {
     let mut sources = Vec::new();
     for at in plan.members(None) {
-        let PlanKind::Source { topics, .. } = &plan.nodes[at].kind else { continue };
+        let PlanKind::Source { topics, .. } = &plan.nodes[at].kind else {
+            continue;
+        };
         let (mut next, mut behind) = (BTreeSet::from([at]), Vec::new());
         // Parents come before their children.
         while let Some(at) = next.pop_first() {
             behind.push(&plan.nodes[at]);
             next.extend(&plan.nodes[at].children);
         }
-        sources.extend(topics.iter().map(|topic| (topic.full_name(application_id), behind.clone())));
+        sources.extend(
+            topics
+                .iter()
+                .map(|topic| (topic.full_name(application_id), behind.clone())),
+        );
     }
     sources
 }
@@ -109,11 +133,19 @@ pub(crate) struct Upstream {
 impl Upstream {
     /// `written` has further topics that count as derived.
     pub(crate) fn of(inputs: &Topics, all: &[&Flow], written: &Topics) -> Self {
-        let (mut upstream, mut visited) = (Self { inputs: inputs.clone(), ..Self::default() }, Topics::new());
+        let (mut upstream, mut visited) = (
+            Self {
+                inputs: inputs.clone(),
+                ..Self::default()
+            },
+            Topics::new(),
+        );
         for topic in inputs {
             upstream.add_writers(topic, all, &mut visited);
         }
-        upstream.derived.extend(visited.intersection(written).cloned());
+        upstream
+            .derived
+            .extend(visited.intersection(written).cloned());
         upstream
     }
 
@@ -131,17 +163,26 @@ impl Upstream {
     }
 
     pub(crate) fn topics(&self) -> Topics {
-        self.flows.iter().flat_map(|flow| &flow.input).chain(&self.inputs).cloned().collect_set()
+        self.flows
+            .iter()
+            .flat_map(|flow| &flow.input)
+            .chain(&self.inputs)
+            .cloned()
+            .collect_set()
     }
 
     /// Whether a flow reads a topic that no known application has written, so that each partition is in order.
     pub(crate) fn is_source(&self, flow: &Flow) -> bool {
-        flow.input.as_ref().is_none_or(|input| !self.derived.contains(input))
+        flow.input
+            .as_ref()
+            .is_none_or(|input| !self.derived.contains(input))
     }
 
     /// Whether a derived topic has no writer any more, so that nothing tells the time of its records.
     pub(crate) fn has_orphan(&self) -> bool {
-        self.derived.iter().any(|topic| self.writers_of(topic).next().is_none())
+        self.derived
+            .iter()
+            .any(|topic| self.writers_of(topic).next().is_none())
     }
 
     /// Whether records can reach the reader in another order than their sources have. A single task keeps the order, and
@@ -149,18 +190,29 @@ impl Upstream {
     pub(crate) fn can_reorder(&self, reader: &str, partitions: &dyn Fn(&str) -> usize) -> bool {
         let reorders = |flow: &Flow| {
             flow.reorders
-                || flow.input.as_ref().is_none_or(|input| partitions(input) != 1)
+                || flow
+                    .input
+                    .as_ref()
+                    .is_none_or(|input| partitions(input) != 1)
                 || (self.inputs.len() > 1 && *flow.group != *reader)
         };
         self.flows.iter().any(reorders)
-            || self.derived.iter().any(|topic| self.writers_of(topic).count() != 1)
+            || self
+                .derived
+                .iter()
+                .any(|topic| self.writers_of(topic).count() != 1)
     }
 
     /// Whether records can reach the reader without passing one of these groups.
     pub(crate) fn has_way_around(&self, groups: &[&str]) -> bool {
-        let mut fed = self.topics().difference(&self.derived).cloned().collect_set();
+        let mut fed = self
+            .topics()
+            .difference(&self.derived)
+            .cloned()
+            .collect_set();
         for flow in &self.flows {
-            if !groups.contains(&&*flow.group) && flow.input.as_ref().is_some_and(|input| fed.contains(input))
+            if !groups.contains(&&*flow.group)
+                && flow.input.as_ref().is_some_and(|input| fed.contains(input))
             {
                 fed.insert(Arc::clone(&flow.output));
             }
@@ -181,7 +233,11 @@ mod tests {
     #[test]
     fn the_times_of_a_stream_and_of_its_table_reach_different_topics() {
         let builder = StreamsBuilder::new();
-        let rooms = builder.table("rooms", Consumed::with(Str, Str), Materialized::named("rooms"));
+        let rooms = builder.table(
+            "rooms",
+            Consumed::with(Str, Str),
+            Materialized::named("rooms"),
+        );
         let bookings = builder.stream("bookings", Consumed::with(Str, Str));
         bookings
             .join(&rooms, Joined::new(), |_, booking, _| booking.clone())
@@ -191,7 +247,11 @@ mod tests {
             Vec::from_iter(topics_behind(&topology, "app", &input.into(), with_outputs)).join(" ")
         };
         assert_eq!(
-            [behind("bookings", true), behind("bookings", false), behind("rooms", true)],
+            [
+                behind("bookings", true),
+                behind("bookings", false),
+                behind("rooms", true)
+            ],
             ["out", "", "app-rooms-changelog"]
         );
     }

@@ -28,7 +28,10 @@ pub(crate) struct TopicMetadata {
 
 impl From<&client::Topic> for TopicMetadata {
     fn from(topic: &client::Topic) -> Self {
-        Self { id: topic.id, partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX) }
+        Self {
+            id: topic.id,
+            partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        }
     }
 }
 
@@ -76,18 +79,33 @@ impl Layout {
     ) -> Result<Self, Error> {
         let topology = resolve(written, application_id, existing)?;
         let parts = topology.subtopologies(application_id);
-        if let Some(problem) = before.and_then(|before| before.growth_with_state(&parts, existing)) {
+        if let Some(problem) = before.and_then(|before| before.growth_with_state(&parts, existing))
+        {
             return Err(Error::Topics(vec![problem]));
         }
-        let counts =
-            existing.iter().map(|(name, metadata)| (Arc::clone(name), metadata.partitions)).collect_map();
+        let counts = existing
+            .iter()
+            .map(|(name, metadata)| (Arc::clone(name), metadata.partitions))
+            .collect_map();
         let topics = topics::plan(&parts, &counts).map_err(Error::Topics)?;
-        let inputs: BTreeSet<Arc<str>> = parts.iter().flat_map(Subtopology::inputs).cloned().collect_set();
+        let inputs: BTreeSet<Arc<str>> = parts
+            .iter()
+            .flat_map(Subtopology::inputs)
+            .cloned()
+            .collect_set();
         let named = written.subtopologies(application_id);
-        let named: BTreeSet<Arc<str>> = named.iter().flat_map(Subtopology::inputs).cloned().collect_set();
-        let used = inputs.iter().chain(topics.own.iter().map(|topic| &topic.name));
+        let named: BTreeSet<Arc<str>> = named
+            .iter()
+            .flat_map(Subtopology::inputs)
+            .cloned()
+            .collect_set();
+        let used = inputs
+            .iter()
+            .chain(topics.own.iter().map(|topic| &topic.name));
         Ok(Self {
-            topics: used.filter_map(|name| Some((Arc::clone(name), *existing.get(name)?))).collect_map(),
+            topics: used
+                .filter_map(|name| Some((Arc::clone(name), *existing.get(name)?)))
+                .collect_map(),
             tasks: Arc::new(assign::tasks(&parts, &topics.inputs)),
             matched: inputs.difference(&named).cloned().collect_set(),
             own: topics.own,
@@ -134,7 +152,8 @@ impl Layout {
             }
         }
         if self.has_patterns
-            && resolve(written, application_id, existing)?.subtopologies(application_id) != self.parts
+            && resolve(written, application_id, existing)?.subtopologies(application_id)
+                != self.parts
         {
             change = Change::Tasks;
         }
@@ -149,12 +168,22 @@ impl Layout {
         &self,
         subtopology: i32,
     ) -> impl Iterator<Item = (&TaskId, &BTreeSet<TopicPartition>)> {
-        self.tasks.range(TaskId { subtopology, partition: 0 }..=TaskId { subtopology, partition: i32::MAX })
+        self.tasks.range(
+            TaskId {
+                subtopology,
+                partition: 0,
+            }..=TaskId {
+                subtopology,
+                partition: i32::MAX,
+            },
+        )
     }
 
     pub(crate) fn has_state(&self, subtopology: i32) -> bool {
         let plan = &self.topology.0;
-        !plan.stores_of(&plan.members(usize::try_from(subtopology).ok())).is_empty()
+        !plan
+            .stores_of(&plan.members(usize::try_from(subtopology).ok()))
+            .is_empty()
     }
 
     /// Returns those of the assigned tasks and inputs that this layout has. The rest may come with the next one.
@@ -169,7 +198,11 @@ impl Layout {
                     "its instances have different topologies: {difference}; {SAME_TOPOLOGY}"
                 ));
             }
-            let inputs = if inputs.is_empty() { known } else { &known & inputs };
+            let inputs = if inputs.is_empty() {
+                known
+            } else {
+                &known & inputs
+            };
             if !inputs.is_empty() {
                 runnable.insert(*id, inputs);
             }
@@ -191,15 +224,25 @@ impl Layout {
         };
         // The leader may know other matches of a pattern.
         let may_match = |at: &TopicPartition| self.has_patterns && !self.inputs.contains(&at.topic);
-        if let Some(at) =
-            given.iter().find(|at| !part.inputs().any(|topic| *topic == at.topic) && !may_match(at))
+        if let Some(at) = given
+            .iter()
+            .find(|at| !part.inputs().any(|topic| *topic == at.topic) && !may_match(at))
         {
-            return Some(format!("task {id} reads `{}` in the group, but not in this instance", at.topic));
+            return Some(format!(
+                "task {id} reads `{}` in the group, but not in this instance",
+                at.topic
+            ));
         }
         // Without state, the leader may only not have seen a new partition yet.
-        let lacking = known.difference(given).find(|at| !self.matched.contains(&at.topic))?;
-        (!given.is_empty() && self.has_state(id.subtopology))
-            .then(|| format!("task {id} reads `{}` in this instance, but not in the group", lacking.topic))
+        let lacking = known
+            .difference(given)
+            .find(|at| !self.matched.contains(&at.topic))?;
+        (!given.is_empty() && self.has_state(id.subtopology)).then(|| {
+            format!(
+                "task {id} reads `{}` in this instance, but not in the group",
+                lacking.topic
+            )
+        })
     }
 }
 
@@ -207,11 +250,18 @@ pub(crate) fn id_of(part: &Subtopology) -> i32 {
     i32::try_from(part.id).unwrap_or(i32::MAX)
 }
 
-fn resolve(written: &Topology, application_id: &str, existing: &TopicsByName) -> Result<Topology, Error> {
+fn resolve(
+    written: &Topology,
+    application_id: &str,
+    existing: &TopicsByName,
+) -> Result<Topology, Error> {
     if !written.has_patterns() {
         return Ok(written.clone());
     }
-    written.matching(application_id, &existing.keys().cloned().collect::<Vec<_>>())
+    written.matching(
+        application_id,
+        &existing.keys().cloned().collect::<Vec<_>>(),
+    )
 }
 
 #[cfg(test)]
@@ -221,30 +271,49 @@ mod tests {
 
     /// Each topic is its name, its id, and its number of partitions.
     fn existing(topics: &[(&str, u128, i32)]) -> TopicsByName {
-        let metadata = |id, partitions| TopicMetadata { id: TopicId(uuid::Uuid::from_u128(id)), partitions };
-        topics.iter().map(|(name, id, partitions)| (Arc::from(*name), metadata(*id, *partitions))).collect()
+        let metadata = |id, partitions| TopicMetadata {
+            id: TopicId(uuid::Uuid::from_u128(id)),
+            partitions,
+        };
+        topics
+            .iter()
+            .map(|(name, id, partitions)| (Arc::from(*name), metadata(*id, *partitions)))
+            .collect()
     }
 
     /// Copies `a`, and keeps `b` in a table.
     fn layout() -> Layout {
         let builder = StreamsBuilder::new();
-        builder.stream("a", Consumed::with(Str, Str)).to("out", Produced::with(Str, Str));
+        builder
+            .stream("a", Consumed::with(Str, Str))
+            .to("out", Produced::with(Str, Str));
         builder.table("b", Consumed::with(Str, Str), Materialized::named("b"));
-        Layout::plan(&builder.build().unwrap(), "app", &existing(&[("a", 1, 2), ("b", 2, 2)]), None).unwrap()
+        Layout::plan(
+            &builder.build().unwrap(),
+            "app",
+            &existing(&[("a", 1, 2), ("b", 2, 2)]),
+            None,
+        )
+        .unwrap()
     }
 
     #[test]
     fn a_change_of_the_topics_is_named() {
         let layout = layout();
         for (topics, expected) in [
-            (&[("a", 1, 2), ("b", 2, 2), ("other", 3, 1)][..], Change::None),
+            (
+                &[("a", 1, 2), ("b", 2, 2), ("other", 3, 1)][..],
+                Change::None,
+            ),
             (&[("a", 1, 1), ("b", 0, 2)], Change::None),
             (&[("a", 1, 3), ("b", 2, 2)], Change::Tasks),
             (&[("a", 1, 3)], Change::Deleted("b".into())),
             (&[("a", 7, 2), ("b", 2, 2)], Change::Recreated("a".into())),
         ] {
             assert_eq!(
-                layout.change(&layout.topology, "app", &existing(topics)).unwrap(),
+                layout
+                    .change(&layout.topology, "app", &existing(topics))
+                    .unwrap(),
                 expected,
                 "{topics:?}"
             );
@@ -256,20 +325,36 @@ mod tests {
         let before = layout();
         let plan = |topics| Layout::plan(&before.topology, "app", &existing(topics), Some(&before));
         assert_eq!(plan(&[("a", 1, 4), ("b", 2, 2)]).unwrap().tasks.len(), 6);
-        let error = plan(&[("a", 1, 2), ("b", 2, 4)]).map(drop).unwrap_err().to_string();
+        let error = plan(&[("a", 1, 2), ("b", 2, 4)])
+            .map(drop)
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("`b` has 4 partitions now"), "{error}");
     }
 
     #[test]
     fn an_assignment_for_another_topology_is_refused() {
         let runnable = |subtopology, topic: &str, partition| {
-            let assigned =
-                [(TaskId { subtopology, partition }, [TopicPartition::new(topic, partition)].into())];
+            let assigned = [(
+                TaskId {
+                    subtopology,
+                    partition,
+                },
+                [TopicPartition::new(topic, partition)].into(),
+            )];
             layout().runnable(&assigned.into()).map(|tasks| tasks.len())
         };
         assert_eq!(runnable(0, "a", 1), Ok(1));
         assert_eq!(runnable(0, "a", 2), Ok(0));
-        assert!(runnable(0, "b", 1).unwrap_err().contains("different topologies: task 0_1 reads `b`"));
-        assert!(runnable(2, "c", 0).unwrap_err().contains("no sub-topology 2"));
+        assert!(
+            runnable(0, "b", 1)
+                .unwrap_err()
+                .contains("different topologies: task 0_1 reads `b`")
+        );
+        assert!(
+            runnable(2, "c", 0)
+                .unwrap_err()
+                .contains("no sub-topology 2")
+        );
     }
 }

@@ -64,18 +64,38 @@ impl Restoration {
         let specs = logged_stores(topology, task);
         let stores = Stores::open(state.clone(), application_id, task.partition, &specs, false)?;
         let follower = |spec: &StoreSpec| {
-            let at = TopicPartition::new(changelog_topic(application_id, &spec.name), task.partition);
+            let at =
+                TopicPartition::new(changelog_topic(application_id, &spec.name), task.partition);
             let (name, store) = (Arc::clone(&spec.name), stores.find(&spec.name)?);
-            let nothing = Checkpoint { offset: 0, written: 0 };
-            Ok(Follower { at, name, store, applied: nothing, saved: 0, end: 0, goal: nothing })
+            let nothing = Checkpoint {
+                offset: 0,
+                written: 0,
+            };
+            Ok(Follower {
+                at,
+                name,
+                store,
+                applied: nothing,
+                saved: 0,
+                end: 0,
+                goal: nothing,
+            })
         };
         let followers: Result<_, Error> = specs.iter().map(follower).collect();
-        Ok(Self { task, followers: followers?, stores, unlogged: unlogged_stores(topology, task) })
+        Ok(Self {
+            task,
+            followers: followers?,
+            stores,
+            unlogged: unlogged_stores(topology, task),
+        })
     }
 
     /// The changelogs of the task.
     pub(crate) fn changelogs(&self) -> Vec<TopicPartition> {
-        self.followers.iter().map(|follower| follower.at.clone()).collect()
+        self.followers
+            .iter()
+            .map(|follower| follower.at.clone())
+            .collect()
     }
 
     /// The checkpoints of a version that did not record topic ids. Each needs a call of [`adopt`](Self::adopt).
@@ -97,7 +117,9 @@ impl Restoration {
         log: &Log,
         last: Option<&InputRecord>,
     ) -> Result<(), Error> {
-        let Some(follower) = self.followers.iter().find(|follower| follower.at == *at) else { return Ok(()) };
+        let Some(follower) = self.followers.iter().find(|follower| follower.at == *at) else {
+            return Ok(());
+        };
         let topic_id = match last {
             Some(last) if self.stores.agrees_with(follower.store, last)? => log.topic_id,
             // There is nothing to compare with, and nothing from which to rebuild.
@@ -105,15 +127,23 @@ impl Restoration {
             _ => Uuid::max(),
         };
         let identity = Log { topic_id, ..*log }.identity(self.stores.kind(follower.store));
-        self.stores.state().write_rows(vec![identity.row(&follower.name, at.partition)])
+        self.stores
+            .state()
+            .write_rows(vec![identity.row(&follower.name, at.partition)])
     }
 
     /// Clears the stores that cannot go on from their checkpoints. `now` is from before the changelogs were looked up.
-    pub(crate) fn begin(&mut self, logs: &BTreeMap<TopicPartition, Log>, now: i64) -> Result<(), Error> {
+    pub(crate) fn begin(
+        &mut self,
+        logs: &BTreeMap<TopicPartition, Log>,
+        now: i64,
+    ) -> Result<(), Error> {
         let (state, task) = (self.stores.state().clone(), self.task);
         for follower in &mut self.followers {
             let (name, at) = (&follower.name, &follower.at);
-            let log = logs.get(at).ok_or_else(|| client::Error::UnknownTopic(at.topic.to_string()))?;
+            let log = logs
+                .get(at)
+                .ok_or_else(|| client::Error::UnknownTopic(at.topic.to_string()))?;
             let kind = self.stores.kind(follower.store);
             follower.applied = match judge(&state, (name, at.partition), kind, log, now)? {
                 Verdict::Resume(checkpoint) => checkpoint,
@@ -128,11 +158,17 @@ impl Restoration {
                     }
                     self.stores.clear(follower.store)?;
                     state.write_rows(vec![log.identity(kind).row(name, at.partition)])?;
-                    Checkpoint { offset: log.first, written: now }
+                    Checkpoint {
+                        offset: log.first,
+                        written: now,
+                    }
                 }
             };
             (follower.saved, follower.end) = (follower.applied.offset, log.end);
-            follower.goal = Checkpoint { offset: log.end, written: now };
+            follower.goal = Checkpoint {
+                offset: log.end,
+                written: now,
+            };
             follower.reach(0);
         }
         Ok(())
@@ -140,13 +176,21 @@ impl Restoration {
 
     /// The offset from which each changelog is to be read.
     pub(crate) fn positions(&self) -> Vec<(TopicPartition, i64)> {
-        self.followers.iter().map(|follower| (follower.at.clone(), follower.applied.offset)).collect()
+        self.followers
+            .iter()
+            .map(|follower| (follower.at.clone(), follower.applied.offset))
+            .collect()
     }
 
     /// The changelogs of the stores whose entries expire, each with the largest time that was applied.
     pub(crate) fn latest_times(&self) -> Vec<(TopicPartition, i64)> {
-        let expiring = self.followers.iter().filter(|follower| self.stores.kind(follower.store).expires());
-        expiring.map(|follower| (follower.at.clone(), self.stores.latest_time(follower.store))).collect()
+        let expiring = self
+            .followers
+            .iter()
+            .filter(|follower| self.stores.kind(follower.store).expires());
+        expiring
+            .map(|follower| (follower.at.clone(), self.stores.latest_time(follower.store)))
+            .collect()
     }
 
     /// Lets the entries of a store expire only by this time.
@@ -158,7 +202,9 @@ impl Restoration {
 
     /// Takes over a record of a changelog.
     pub(crate) fn apply(&mut self, at: &TopicPartition, record: InputRecord) -> Result<(), Error> {
-        let Some(follower) = self.follower(at) else { return Ok(()) };
+        let Some(follower) = self.follower(at) else {
+            return Ok(());
+        };
         follower.reach(record.offset + 1);
         let store = follower.store;
         self.stores.replay(store, record)
@@ -173,10 +219,15 @@ impl Restoration {
 
     /// Notes the end that a changelog had at a time. It is lower than before if the log was truncated.
     pub(crate) fn set_end(&mut self, at: &TopicPartition, end: i64, time: i64) {
-        let Some(follower) = self.follower(at) else { return };
+        let Some(follower) = self.follower(at) else {
+            return;
+        };
         follower.end = end;
         if follower.applied.offset >= follower.goal.offset || end < follower.goal.offset {
-            follower.goal = Checkpoint { offset: end, written: time };
+            follower.goal = Checkpoint {
+                offset: end,
+                written: time,
+            };
             follower.reach(0);
         }
     }
@@ -192,13 +243,22 @@ impl Restoration {
     pub(crate) fn distrust(&self, at: &TopicPartition) -> Result<(), Error> {
         let followers = self.followers.iter().filter(|follower| follower.at == *at);
         let row = |follower: &Follower| {
-            (MetaRow::Changelog { name: &follower.name, partition: at.partition }.key(), None)
+            (
+                MetaRow::Changelog {
+                    name: &follower.name,
+                    partition: at.partition,
+                }
+                .key(),
+                None,
+            )
         };
         self.stores.state().write_rows(followers.map(row).collect())
     }
 
     fn follower(&mut self, at: &TopicPartition) -> Option<&mut Follower> {
-        self.followers.iter_mut().find(|follower| follower.at == *at)
+        self.followers
+            .iter_mut()
+            .find(|follower| follower.at == *at)
     }
 
     /// How many records have not been applied, at most.
@@ -212,13 +272,16 @@ impl Restoration {
     }
 
     fn behind(&self, offset: impl Fn(&Follower) -> i64) -> u64 {
-        let behind = |follower: &Follower| u64::try_from(follower.end - offset(follower)).unwrap_or(0);
+        let behind =
+            |follower: &Follower| u64::try_from(follower.end - offset(follower)).unwrap_or(0);
         self.followers.iter().map(behind).sum()
     }
 
     /// Whether anything has been read since the last [`save`](Self::save).
     pub(crate) fn has_advanced(&self) -> bool {
-        self.followers.iter().any(|follower| follower.saved < follower.applied.offset)
+        self.followers
+            .iter()
+            .any(|follower| follower.saved < follower.applied.offset)
     }
 
     /// The memory of the changes that wait for [`save`](Self::save).
@@ -232,8 +295,14 @@ impl Restoration {
         let row = |follower: &Follower| follower.applied.row(&follower.name, follower.at.partition);
         layout::add_rows(&mut writes, self.followers.iter().map(row).collect());
         let state = self.stores.state();
-        if writes.entries.len() >= MANY_CHANGES { state.ingest(writes) } else { state.write(writes) }?;
-        self.followers.iter_mut().for_each(|follower| follower.saved = follower.applied.offset);
+        if writes.entries.len() >= MANY_CHANGES {
+            state.ingest(writes)
+        } else {
+            state.write(writes)
+        }?;
+        self.followers
+            .iter_mut()
+            .for_each(|follower| follower.saved = follower.applied.offset);
         Ok(())
     }
 }
@@ -241,8 +310,15 @@ impl Restoration {
 /// Returns the offset up to which this state has processed an input, and forgets the time that it had reached there.
 ///
 /// The group's committed offsets carry that time, too. Only theirs is right after the offsets were reset.
-pub(crate) fn take_input_position(state: &State, at: &TopicPartition) -> Result<Option<i64>, Error> {
-    let row = MetaRow::Input { topic: &at.topic, partition: at.partition }.key();
+pub(crate) fn take_input_position(
+    state: &State,
+    at: &TopicPartition,
+) -> Result<Option<i64>, Error> {
+    let row = MetaRow::Input {
+        topic: &at.topic,
+        partition: at.partition,
+    }
+    .key();
     let Some([position, time]) = state.get(&row)?.and_then(|row| layout::numbers(&row)) else {
         return Ok(None);
     };
@@ -253,16 +329,32 @@ pub(crate) fn take_input_position(state: &State, at: &TopicPartition) -> Result<
 }
 
 /// Empties the stores without a changelog, which have the results of records that the task is about to read again.
-pub(crate) fn clear_unlogged(topology: &Topology, task: TaskId, state: &State) -> Result<(), Error> {
-    clear_stores(state, task, &unlogged_stores(topology, task), "the input is read again from its beginning")
+pub(crate) fn clear_unlogged(
+    topology: &Topology,
+    task: TaskId,
+    state: &State,
+) -> Result<(), Error> {
+    clear_stores(
+        state,
+        task,
+        &unlogged_stores(topology, task),
+        "the input is read again from its beginning",
+    )
 }
 
-fn clear_stores(state: &State, task: TaskId, specs: &[StoreSpec], reason: &str) -> Result<(), Error> {
+fn clear_stores(
+    state: &State,
+    task: TaskId,
+    specs: &[StoreSpec],
+    reason: &str,
+) -> Result<(), Error> {
     let mut stores = Stores::open(state.clone(), "", task.partition, specs, false)?;
     for StoreSpec { name, .. } in specs {
         let store = stores.find(name)?;
         if !stores.is_empty(store) {
-            tracing::warn!("task {task}: clearing the store `{name}`, which has no changelog: {reason}");
+            tracing::warn!(
+                "task {task}: clearing the store `{name}`, which has no changelog: {reason}"
+            );
         }
         stores.clear(store)?;
     }
@@ -270,22 +362,46 @@ fn clear_stores(state: &State, task: TaskId, specs: &[StoreSpec], reason: &str) 
 }
 
 fn stores(topology: &Topology, task: TaskId) -> Vec<StoreSpec> {
-    topology.0.stores_of(&topology.0.members(usize::try_from(task.subtopology).ok()))
+    topology
+        .0
+        .stores_of(&topology.0.members(usize::try_from(task.subtopology).ok()))
 }
 
 fn unlogged_stores(topology: &Topology, task: TaskId) -> Vec<StoreSpec> {
-    stores(topology, task).into_iter().filter(|store| !store.logged).collect()
+    stores(topology, task)
+        .into_iter()
+        .filter(|store| !store.logged)
+        .collect()
 }
 
 /// The stores of a task that have changelogs, as they are restored: nothing is logged again, and nothing sent on.
 fn logged_stores(topology: &Topology, task: TaskId) -> Vec<StoreSpec> {
-    let logged = stores(topology, task).into_iter().filter(|store| store.logged);
-    let plain = |kind| if kind == StoreKind::Buffer { StoreKind::Plain } else { kind };
-    logged.map(|store| StoreSpec { logged: false, cached: false, kind: plain(store.kind), ..store }).collect()
+    let logged = stores(topology, task)
+        .into_iter()
+        .filter(|store| store.logged);
+    let plain = |kind| {
+        if kind == StoreKind::Buffer {
+            StoreKind::Plain
+        } else {
+            kind
+        }
+    };
+    logged
+        .map(|store| StoreSpec {
+            logged: false,
+            cached: false,
+            kind: plain(store.kind),
+            ..store
+        })
+        .collect()
 }
 
 /// The sum of the offsets up to which the state has the changelogs of a task. `None` if it has nothing of them.
-pub(crate) fn offset_sum(topology: &Topology, task: TaskId, state: &State) -> Result<Option<i64>, Error> {
+pub(crate) fn offset_sum(
+    topology: &Topology,
+    task: TaskId,
+    state: &State,
+) -> Result<Option<i64>, Error> {
     let mut sum = None;
     for store in logged_stores(topology, task) {
         if let Some(restored) = state.restored(&store.name, task.partition)? {
@@ -311,24 +427,44 @@ mod tests {
     use bytes::Bytes;
     use std::time::Duration;
 
-    const TASK: TaskId = TaskId { subtopology: 0, partition: 3 };
-    const LOG: Log = Log { topic_id: Uuid::from_u128(7), first: 0, end: 0, deletions_kept_ms: Some(1000) };
+    const TASK: TaskId = TaskId {
+        subtopology: 0,
+        partition: 3,
+    };
+    const LOG: Log = Log {
+        topic_id: Uuid::from_u128(7),
+        first: 0,
+        end: 0,
+        deletions_kept_ms: Some(1000),
+    };
 
     /// Counts words, minutes and sessions.
     fn topology() -> Topology {
         let builder = StreamsBuilder::new();
-        let words = builder.stream("words", Consumed::with(Str, Str)).group_by_key(Grouped::with(Str, Str));
+        let words = builder
+            .stream("words", Consumed::with(Str, Str))
+            .group_by_key(Grouped::with(Str, Str));
         let minute = Duration::from_secs(60);
         let produced = || Produced::with(Str, I64);
-        words.count(Materialized::named("all")).to_stream().to("out", produced());
-        words.windowed_by(Tumbling::of(minute)).count(Materialized::named("minutes"));
-        words.windowed_by(SessionWindows::of(minute)).count(Materialized::named("sessions"));
+        words
+            .count(Materialized::named("all"))
+            .to_stream()
+            .to("out", produced());
+        words
+            .windowed_by(Tumbling::of(minute))
+            .count(Materialized::named("minutes"));
+        words
+            .windowed_by(SessionWindows::of(minute))
+            .count(Materialized::named("sessions"));
         builder.build().unwrap()
     }
 
     /// Counts some words and commits. Returns the changelog records and the last count.
     fn count(state: &State, offsets: std::ops::Range<i64>) -> (Vec<OutputRecord>, i64) {
-        let options = TaskOptions { state: state.clone(), ..TaskOptions::new("app") };
+        let options = TaskOptions {
+            state: state.clone(),
+            ..TaskOptions::new("app")
+        };
         let mut task = Task::open(&topology(), Part::Subtopology(0), 3, options).unwrap();
         let at = TopicPartition::new("words", 3);
         let word = |offset| InputRecord {
@@ -344,28 +480,58 @@ mod tests {
         let mut commit = task.prepare_commit().unwrap();
         let log = std::mem::take(&mut commit.records);
         task.committed(commit, &BTreeMap::new()).unwrap();
-        let last = records.last().and_then(|record| record.value.clone()).unwrap();
+        let last = records
+            .last()
+            .and_then(|record| record.value.clone())
+            .unwrap();
         (log, i64::from_be_bytes(last.as_ref().try_into().unwrap()))
     }
 
-    fn restore(state: &State, log: &[OutputRecord], from: i64, now: i64) -> Vec<(TopicPartition, i64)> {
+    fn restore(
+        state: &State,
+        log: &[OutputRecord],
+        from: i64,
+        now: i64,
+    ) -> Vec<(TopicPartition, i64)> {
         let mut restoration = Restoration::open(&topology(), TASK, "app", state).unwrap();
         let mut topics: BTreeMap<Arc<str>, Vec<InputRecord>> = BTreeMap::new();
         for record in log.iter().cloned() {
             let records = topics.entry(Arc::clone(&record.topic)).or_default();
-            let OutputRecord { timestamp, key, value, headers, .. } = record;
-            records.push(InputRecord { offset: records.len() as i64, timestamp, key, value, headers });
+            let OutputRecord {
+                timestamp,
+                key,
+                value,
+                headers,
+                ..
+            } = record;
+            records.push(InputRecord {
+                offset: records.len() as i64,
+                timestamp,
+                key,
+                value,
+                headers,
+            });
         }
         let bounds = restoration.changelogs().into_iter().map(|at| {
             let end = topics.get(&at.topic).map_or(0, Vec::len) as i64;
-            (at, Log { first: from.min(end), end, ..LOG })
+            (
+                at,
+                Log {
+                    first: from.min(end),
+                    end,
+                    ..LOG
+                },
+            )
         });
         let logs: BTreeMap<_, _> = bounds.collect();
         restoration.begin(&logs, now).unwrap();
         let mut begin = restoration.positions();
         begin.retain(|(at, from)| *from < logs[at].end);
         for (at, from) in &begin {
-            for record in topics[&at.topic].iter().filter(|record| record.offset >= *from) {
+            for record in topics[&at.topic]
+                .iter()
+                .filter(|record| record.offset >= *from)
+            {
                 restoration.apply(at, record.clone()).unwrap();
             }
         }
@@ -380,7 +546,10 @@ mod tests {
         let (log, last) = count(&here, 0..5);
         assert_eq!(last, 5);
         assert_eq!(restore(&there, &log, 0, 0).len(), 3);
-        assert_eq!(offset_sum(&topology(), TASK, &there).unwrap(), Some(log.len() as i64));
+        assert_eq!(
+            offset_sum(&topology(), TASK, &there).unwrap(),
+            Some(log.len() as i64)
+        );
         let (here, there) = (count(&here, 5..9), count(&there, 5..9));
         assert_eq!(here.1, 9);
         assert_eq!(here, there, "the windows and sessions continue, too");
@@ -401,20 +570,33 @@ mod tests {
         let topology = builder.build().unwrap();
         let at = TopicPartition::new("words", 3);
         let open = |state: &State| {
-            let options = TaskOptions { state: state.clone(), ..TaskOptions::new("app") };
+            let options = TaskOptions {
+                state: state.clone(),
+                ..TaskOptions::new("app")
+            };
             Task::open(&topology, Part::Subtopology(0), 3, options).unwrap()
         };
         let work = |task: &mut Task, timestamp: i64| {
-            let (key, value) = (Some(Bytes::from_static(b"a")), Some(Bytes::from_static(b"b")));
-            let record = InputRecord { offset: timestamp, timestamp, key, value, ..InputRecord::default() };
+            let (key, value) = (
+                Some(Bytes::from_static(b"a")),
+                Some(Bytes::from_static(b"b")),
+            );
+            let record = InputRecord {
+                offset: timestamp,
+                timestamp,
+                key,
+                value,
+                ..InputRecord::default()
+            };
             task.offer(&at, vec![record]).unwrap();
             let mut records = Vec::new();
             while task.step(0, 1, &mut records).unwrap() == Step::Again {}
             let mut commit = task.prepare_commit().unwrap();
             records.append(&mut commit.records);
             task.committed(commit, &BTreeMap::new()).unwrap();
-            let (sent, log): (Vec<_>, Vec<_>) =
-                records.into_iter().partition(|record| &*record.topic == "out");
+            let (sent, log): (Vec<_>, Vec<_>) = records
+                .into_iter()
+                .partition(|record| &*record.topic == "out");
             (sent.len(), log)
         };
         let (here, there) = (State::default(), State::default());
@@ -428,14 +610,37 @@ mod tests {
         let mut restoration = Restoration::open(&topology, TASK, "app", &there).unwrap();
         let changelog = restoration.changelogs().remove(0);
         let end = log.len() as i64;
-        restoration.begin(&BTreeMap::from([(changelog.clone(), Log { end, ..LOG })]), 0).unwrap();
+        restoration
+            .begin(
+                &BTreeMap::from([(changelog.clone(), Log { end, ..LOG })]),
+                0,
+            )
+            .unwrap();
         for (offset, record) in (0..).zip(log) {
-            let OutputRecord { timestamp, key, value, headers, .. } = record;
-            restoration.apply(&changelog, InputRecord { offset, timestamp, key, value, headers }).unwrap();
+            let OutputRecord {
+                timestamp,
+                key,
+                value,
+                headers,
+                ..
+            } = record;
+            restoration
+                .apply(
+                    &changelog,
+                    InputRecord {
+                        offset,
+                        timestamp,
+                        key,
+                        value,
+                        headers,
+                    },
+                )
+                .unwrap();
         }
         restoration.save().unwrap();
         let mut next = open(&there);
-        next.resume_at(&at, None, &task.offset_metadata(&at)).unwrap();
+        next.resume_at(&at, None, &task.offset_metadata(&at))
+            .unwrap();
         assert_eq!(work(&mut next, 45).0, 1, "only the second window");
     }
 
@@ -455,16 +660,24 @@ mod tests {
     fn a_store_that_is_behind_ages_from_when_it_last_had_everything() {
         let state = State::default();
         let mut restoration = Restoration::open(&topology(), TASK, "app", &state).unwrap();
-        let logs = restoration.changelogs().into_iter().map(|at| (at, Log { end: 10, ..LOG }));
+        let logs = restoration
+            .changelogs()
+            .into_iter()
+            .map(|at| (at, Log { end: 10, ..LOG }));
         restoration.begin(&logs.collect(), 100).unwrap();
         let at = TopicPartition::new("app-all-changelog", 3);
-        for (end, time, position, expected) in [(20, 200, 5, 100), (30, 300, 15, 100), (30, 400, 30, 400)] {
+        for (end, time, position, expected) in
+            [(20, 200, 5, 100), (30, 300, 15, 100), (30, 400, 30, 400)]
+        {
             restoration.set_end(&at, end, time);
             restoration.reach(&at, position);
             restoration.save().unwrap();
             assert_eq!(
                 state.restored("all", 3).unwrap(),
-                Some(Checkpoint { offset: position, written: expected })
+                Some(Checkpoint {
+                    offset: position,
+                    written: expected
+                })
             );
         }
     }

@@ -37,22 +37,35 @@ pub(crate) struct Topics {
 /// The error names everything that does not fit.
 pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topics, Vec<String>> {
     let sources: BTreeSet<&Arc<str>> = parts.iter().flat_map(|part| &part.sources).collect_set();
-    let missing = sources.iter().filter(|topic| !existing.contains_key(**topic));
-    let problems: Vec<String> =
-        missing.map(|topic| format!("the input topic `{topic}` does not exist")).collect();
+    let missing = sources
+        .iter()
+        .filter(|topic| !existing.contains_key(**topic));
+    let problems: Vec<String> = missing
+        .map(|topic| format!("the input topic `{topic}` does not exist"))
+        .collect();
     if !problems.is_empty() {
         return Err(problems);
     }
-    let mut known: Partitions =
-        sources.into_iter().map(|topic| (Arc::clone(topic), existing[topic])).collect_map();
+    let mut known: Partitions = sources
+        .into_iter()
+        .map(|topic| (Arc::clone(topic), existing[topic]))
+        .collect_map();
     let mut problems = Vec::new();
     count_repartitions(parts, &mut known, &mut problems);
     for group in parts.iter().flat_map(|part| &part.copartitioned) {
         problems.extend(align(group, parts, &mut known));
     }
-    let mut topics = Topics { own: Vec::new(), inputs: known };
+    let mut topics = Topics {
+        own: Vec::new(),
+        inputs: known,
+    };
     for part in parts {
-        let tasks = part.inputs().filter_map(|topic| topics.inputs.get(topic)).max().copied().unwrap_or(0);
+        let tasks = part
+            .inputs()
+            .filter_map(|topic| topics.inputs.get(topic))
+            .max()
+            .copied()
+            .unwrap_or(0);
         for repartition in &part.repartition_sources {
             let partitions = topics.inputs.get(&repartition.topic).copied().unwrap_or(0);
             topics.own.push(InternalTopic {
@@ -61,44 +74,64 @@ pub(crate) fn plan(parts: &[Subtopology], existing: &Partitions) -> Result<Topic
                 configs: repartition_configs(),
             });
         }
-        topics.own.extend(part.changelogs.iter().map(|changelog| InternalTopic {
-            name: Arc::clone(&changelog.topic),
-            partitions: tasks,
-            configs: changelog_configs(changelog),
-        }));
+        topics
+            .own
+            .extend(part.changelogs.iter().map(|changelog| InternalTopic {
+                name: Arc::clone(&changelog.topic),
+                partitions: tasks,
+                configs: changelog_configs(changelog),
+            }));
     }
     for topic in &topics.own {
-        if let Some(found) = existing.get(&topic.name).filter(|found| **found != topic.partitions) {
+        if let Some(found) = existing
+            .get(&topic.name)
+            .filter(|found| **found != topic.partitions)
+        {
             problems.push(format!(
                 "`{}` has {found} partitions and needs {}; delete the application's topics and its state to begin anew",
                 topic.name, topic.partitions
             ));
         }
     }
-    if problems.is_empty() { Ok(topics) } else { Err(problems) }
+    if problems.is_empty() {
+        Ok(topics)
+    } else {
+        Err(problems)
+    }
 }
 
 /// Finds the numbers for repartition topics, of which each may depend on others.
 fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &mut Vec<String>) {
-    let mut left: Vec<_> = parts.iter().flat_map(|part| &part.repartition_sources).collect();
+    let mut left: Vec<_> = parts
+        .iter()
+        .flat_map(|part| &part.repartition_sources)
+        .collect();
     // Topics whose writers read topics that are not counted yet have to wait. Those of a join by a foreign key wait for each
     // other, so in the end the topics that are known must do.
     let mut needs_all_inputs = true;
     while !left.is_empty() {
         let before = left.len();
         left.retain(|repartition| {
-            let given = repartition.partitions.map(|given| i32::try_from(given).unwrap_or(i32::MAX));
-            let writers = parts.iter().filter(|part| part.repartition_sinks.contains(&repartition.topic));
+            let given = repartition
+                .partitions
+                .map(|given| i32::try_from(given).unwrap_or(i32::MAX));
+            let writers = parts
+                .iter()
+                .filter(|part| part.repartition_sinks.contains(&repartition.topic));
             let counted = || {
-                let counts: Vec<Option<i32>> =
-                    writers.flat_map(Subtopology::inputs).map(|topic| known.get(topic).copied()).collect();
+                let counts: Vec<Option<i32>> = writers
+                    .flat_map(Subtopology::inputs)
+                    .map(|topic| known.get(topic).copied())
+                    .collect();
                 if needs_all_inputs && counts.contains(&None) {
                     None
                 } else {
                     counts.into_iter().flatten().max()
                 }
             };
-            let Some(partitions) = given.or_else(counted) else { return true };
+            let Some(partitions) = given.or_else(counted) else {
+                return true;
+            };
             known.insert(Arc::clone(&repartition.topic), partitions);
             needs_all_inputs = true;
             false
@@ -108,7 +141,10 @@ fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &
         }
         if !needs_all_inputs {
             let topics = left.iter().map(|repartition| {
-                format!("nothing tells how many partitions `{}` needs; set a number", repartition.topic)
+                format!(
+                    "nothing tells how many partitions `{}` needs; set a number",
+                    repartition.topic
+                )
             });
             problems.extend(topics);
             return;
@@ -118,10 +154,15 @@ fn count_repartitions(parts: &[Subtopology], known: &mut Partitions, problems: &
 }
 
 /// Gives the topics of a group the same number of partitions. Returns what stands against it.
-fn align(group: &BTreeSet<Arc<str>>, parts: &[Subtopology], known: &mut Partitions) -> Option<String> {
+fn align(
+    group: &BTreeSet<Arc<str>>,
+    parts: &[Subtopology],
+    known: &mut Partitions,
+) -> Option<String> {
     let is_free = |topic: &Arc<str>| {
         let mut repartitions = parts.iter().flat_map(|part| &part.repartition_sources);
-        repartitions.any(|repartition| repartition.topic == *topic && repartition.partitions.is_none())
+        repartitions
+            .any(|repartition| repartition.topic == *topic && repartition.partitions.is_none())
     };
     let fixed: BTreeMap<&Arc<str>, i32> = group
         .iter()
@@ -130,14 +171,22 @@ fn align(group: &BTreeSet<Arc<str>>, parts: &[Subtopology], known: &mut Partitio
         .collect_map();
     let numbers: BTreeSet<i32> = fixed.values().copied().collect_set();
     if numbers.len() > 1 {
-        let counts: Vec<String> =
-            fixed.iter().map(|(topic, count)| format!("`{topic}` has {count}")).collect();
+        let counts: Vec<String> = fixed
+            .iter()
+            .map(|(topic, count)| format!("`{topic}` has {count}"))
+            .collect();
         return Some(format!(
             "topics that are joined need equal numbers of partitions: {}; repartition one of them",
             counts.join(", ")
         ));
     }
-    let largest = || group.iter().filter_map(|topic| known.get(topic)).max().copied();
+    let largest = || {
+        group
+            .iter()
+            .filter_map(|topic| known.get(topic))
+            .max()
+            .copied()
+    };
     let number = numbers.first().copied().or_else(largest)?;
     for topic in group.iter().filter(|topic| is_free(topic)) {
         known.insert(Arc::clone(topic), number);
@@ -156,16 +205,32 @@ fn repartition_configs() -> Vec<(&'static str, String)> {
 }
 
 fn changelog_configs(changelog: &Changelog) -> Vec<(&'static str, String)> {
-    let policy = if changelog.retention.is_some() { "compact,delete" } else { "compact" };
-    let mut configs =
-        vec![("cleanup.policy", policy.to_owned()), ("message.timestamp.type", "CreateTime".to_owned())];
-    configs.extend(changelog.retention.map(|retention| ("retention.ms", millis(retention))));
-    configs.extend(changelog.compaction_lag.map(|lag| ("min.compaction.lag.ms", millis(lag))));
+    let policy = if changelog.retention.is_some() {
+        "compact,delete"
+    } else {
+        "compact"
+    };
+    let mut configs = vec![
+        ("cleanup.policy", policy.to_owned()),
+        ("message.timestamp.type", "CreateTime".to_owned()),
+    ];
+    configs.extend(
+        changelog
+            .retention
+            .map(|retention| ("retention.ms", millis(retention))),
+    );
+    configs.extend(
+        changelog
+            .compaction_lag
+            .map(|lag| ("min.compaction.lag.ms", millis(lag))),
+    );
     configs
 }
 
 fn millis(time: Duration) -> String {
-    i64::try_from(time.as_millis()).unwrap_or(i64::MAX).to_string()
+    i64::try_from(time.as_millis())
+        .unwrap_or(i64::MAX)
+        .to_string()
 }
 
 #[cfg(test)]
@@ -174,7 +239,10 @@ mod tests {
     use crate::{JoinWindows, StreamJoined, Tumbling, prelude::*, serde::Str};
 
     fn existing(topics: &[(&str, i32)]) -> Partitions {
-        topics.iter().map(|(topic, partitions)| (Arc::from(*topic), *partitions)).collect()
+        topics
+            .iter()
+            .map(|(topic, partitions)| (Arc::from(*topic), *partitions))
+            .collect()
     }
 
     /// Orders by customer, joined with payments, counted in windows.
@@ -185,7 +253,12 @@ mod tests {
         let joined = StreamJoined::with(Str, Str, Str).name("paid");
         read("orders")
             .select_key(|_, order| order.clone())
-            .join_stream(&read("payments"), JoinWindows::of(minute), joined, |_, order, _| order.clone())
+            .join_stream(
+                &read("payments"),
+                JoinWindows::of(minute),
+                joined,
+                |_, order, _| order.clone(),
+            )
             .group_by_key(Grouped::with(Str, Str))
             .windowed_by(Tumbling::of(minute))
             .count(Materialized::named("counts"));
@@ -195,18 +268,29 @@ mod tests {
     #[test]
     fn a_repartition_topic_fits_the_topic_that_it_is_joined_with() {
         let topics = plan(&parts(), &existing(&[("orders", 3), ("payments", 8)])).unwrap();
-        let own = |name: &str| topics.own.iter().find(|topic| &*topic.name == name).unwrap();
+        let own = |name: &str| {
+            topics
+                .own
+                .iter()
+                .find(|topic| &*topic.name == name)
+                .unwrap()
+        };
         assert_eq!(own("app-paid-left-repartition").partitions, 8);
         let counts = own("app-counts-changelog");
         assert_eq!(counts.partitions, 8);
-        assert!(counts.configs.contains(&("cleanup.policy", "compact,delete".to_owned())));
+        assert!(
+            counts
+                .configs
+                .contains(&("cleanup.policy", "compact,delete".to_owned()))
+        );
         assert_eq!(topics.inputs[&Arc::from("orders")], 3);
     }
 
     #[test]
     fn topics_of_a_join_by_a_foreign_key_fit_the_tables() {
         let builder = StreamsBuilder::new();
-        let table = |topic| builder.table(topic, Consumed::with(Str, Str), Materialized::named(topic));
+        let table =
+            |topic| builder.table(topic, Consumed::with(Str, Str), Materialized::named(topic));
         table("people").named("homes").join_foreign(
             &table("cities"),
             |_, city| Some(city.clone()),
@@ -215,7 +299,10 @@ mod tests {
         );
         let parts = builder.build().unwrap().subtopologies("app");
         let topics = plan(&parts, &existing(&[("people", 3), ("cities", 8)])).unwrap();
-        let counts = topics.inputs.iter().map(|(topic, count)| (&**topic, *count));
+        let counts = topics
+            .inputs
+            .iter()
+            .map(|(topic, count)| (&**topic, *count));
         let expected = [
             ("app-homes-subscription-registration-topic", 8),
             ("app-homes-subscription-response-topic", 3),
@@ -232,9 +319,17 @@ mod tests {
             let problems = plan(parts, &existing(topics)).unwrap_err().join("; ");
             assert!(problems.contains(expected), "{problems}");
         }
-        check(&parts(), &[("orders", 3)], "the input topic `payments` does not exist");
+        check(
+            &parts(),
+            &[("orders", 3)],
+            "the input topic `payments` does not exist",
+        );
         let grown = [("orders", 3), ("payments", 9), ("app-counts-changelog", 8)];
-        check(&parts(), &grown, "`app-counts-changelog` has 8 partitions and needs 9");
+        check(
+            &parts(),
+            &grown,
+            "`app-counts-changelog` has 8 partitions and needs 9",
+        );
 
         let builder = StreamsBuilder::new();
         let read = |topic| builder.stream(topic, Consumed::with(Str, Str));
@@ -242,6 +337,10 @@ mod tests {
         let windows = JoinWindows::of(Duration::from_secs(1));
         read("left").join_stream(&read("right"), windows, joined, |_, left, _| left.clone());
         let parts = builder.build().unwrap().subtopologies("app");
-        check(&parts, &[("left", 2), ("right", 4)], "`left` has 2, `right` has 4");
+        check(
+            &parts,
+            &[("left", 2), ("right", 4)],
+            "`left` has 2, `right` has 4",
+        );
     }
 }

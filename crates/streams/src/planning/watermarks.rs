@@ -67,7 +67,10 @@ pub(crate) struct Timeouts {
 
 impl Default for Timeouts {
     fn default() -> Self {
-        Self { idle: Duration::from_secs(3), stall: Duration::from_secs(300) }
+        Self {
+            idle: Duration::from_secs(3),
+            stall: Duration::from_secs(300),
+        }
     }
 }
 
@@ -141,7 +144,15 @@ struct InputHistory {
 impl WatermarkPlanner {
     pub(crate) fn new(upstream: Upstream, timeouts: Timeouts) -> Self {
         let (sampled_at, inputs, growth, probes) = Default::default();
-        Self { upstream, timeouts, sampled_at, inputs, growth, probes, holder: None }
+        Self {
+            upstream,
+            timeouts,
+            sampled_at,
+            inputs,
+            growth,
+            probes,
+            holder: None,
+        }
     }
 
     /// Returns the latest watermark that has reached the reader with this sample.
@@ -150,29 +161,48 @@ impl WatermarkPlanner {
         let (mut probes, new) = (std::mem::take(&mut self.probes), self.start_probe(sample));
         probes.retain(|probe| probe.waits_at_sources || !new.waits_at_sources);
         push_thinned(&mut probes, new);
-        let arrived = probes.extract_if(.., |probe| self.advance(probe, sample)).last();
+        let arrived = probes
+            .extract_if(.., |probe| self.advance(probe, sample))
+            .last();
         self.probes = probes;
-        let Some(Probe { mut watermark, slowest, .. }) = arrived else {
-            let blocker = self.probes.first().and_then(|probe| self.blocker(probe, sample));
+        let Some(Probe {
+            mut watermark,
+            slowest,
+            ..
+        }) = arrived
+        else {
+            let blocker = self
+                .probes
+                .first()
+                .and_then(|probe| self.blocker(probe, sample));
             self.holder = blocker;
             return None;
         };
         self.holder = slowest;
         let ends = |is_derived: bool| {
-            let ends =
-                sample.ends.iter().filter(|(at, _)| self.upstream.derived.contains(&at.topic) == is_derived);
+            let ends = sample
+                .ends
+                .iter()
+                .filter(|(at, _)| self.upstream.derived.contains(&at.topic) == is_derived);
             ends.map(|(at, end)| (at.clone(), *end)).collect_map()
         };
         (watermark.ends, watermark.source_ends) = (ends(true), ends(false));
         let is_active = |at: &&TopicPartition| Some(self.growth[*at].1) > watermark.idle_since;
-        watermark.active_sources = watermark.source_ends.keys().filter(is_active).cloned().collect_set();
+        watermark.active_sources = watermark
+            .source_ends
+            .keys()
+            .filter(is_active)
+            .cloned()
+            .collect_set();
         Some(watermark)
     }
 
     /// Says what the watermark waits for.
     pub(crate) fn held_by(&self) -> String {
-        self.holder
-            .map_or_else(|| "the idle timeout".to_owned(), |(input, cause)| self.describe(input, cause))
+        self.holder.map_or_else(
+            || "the idle timeout".to_owned(),
+            |(input, cause)| self.describe(input, cause),
+        )
     }
 
     fn describe(&self, (flow, partition): InputId, cause: Cause) -> String {
@@ -189,11 +219,15 @@ impl WatermarkPlanner {
 
     fn note_progress(&mut self, sample: &Sample) {
         let now = sample.began;
-        let elapsed =
-            self.sampled_at.last().map_or(Duration::ZERO, |(last, _)| (now - *last).min(MAX_SAMPLE_GAP));
-        let sources =
-            inputs_of(sample).filter(|((flow, _), _)| self.upstream.is_source(&self.upstream.flows[*flow]));
-        self.sampled_at.push((now, sources.map(|(_, input)| input.time).max().unwrap_or(-1)));
+        let elapsed = self.sampled_at.last().map_or(Duration::ZERO, |(last, _)| {
+            (now - *last).min(MAX_SAMPLE_GAP)
+        });
+        let sources = inputs_of(sample)
+            .filter(|((flow, _), _)| self.upstream.is_source(&self.upstream.flows[*flow]));
+        self.sampled_at.push((
+            now,
+            sources.map(|(_, input)| input.time).max().unwrap_or(-1),
+        ));
         for (at, end) in &sample.ends {
             if self.growth.get(at).is_none_or(|(known, _)| known != end) {
                 self.growth.insert(at.clone(), (*end, now));
@@ -202,22 +236,36 @@ impl WatermarkPlanner {
         let others_go_on = self.others_go_on(sample);
         for (id, input) in inputs_of(sample) {
             let was_left_out = self.is_left_out(id);
-            let first = InputHistory { last: input, active_at: now, stalled_for: Duration::ZERO };
+            let first = InputHistory {
+                last: input,
+                active_at: now,
+                stalled_for: Duration::ZERO,
+            };
             let history = self.inputs.entry(id).or_insert(first);
-            let (last, has_backlog) =
-                (std::mem::replace(&mut history.last, input), input.committed < input.end);
+            let (last, has_backlog) = (
+                std::mem::replace(&mut history.last, input),
+                input.committed < input.end,
+            );
             if last.committed < input.end {
                 history.active_at = now;
             }
             let had_backlog = last.committed < last.end;
-            if (last.committed, last.pending, had_backlog) != (input.committed, input.pending, has_backlog) {
+            if (last.committed, last.pending, had_backlog)
+                != (input.committed, input.pending, has_backlog)
+            {
                 history.stalled_for = Duration::ZERO;
             } else if (has_backlog && others_go_on) || (!has_backlog && input.pending.is_some()) {
                 history.stalled_for += elapsed;
             }
             if self.is_left_out(id) && !was_left_out {
-                let cause =
-                    self.describe(id, if has_backlog { Cause::Backlog } else { Cause::PendingResults });
+                let cause = self.describe(
+                    id,
+                    if has_backlog {
+                        Cause::Backlog
+                    } else {
+                        Cause::PendingResults
+                    },
+                );
                 tracing::warn!(
                     "after {:?} without progress, windows no longer wait for {cause}; its records may be late",
                     self.timeouts.stall
@@ -229,23 +277,32 @@ impl WatermarkPlanner {
     fn others_go_on(&self, sample: &Sample) -> bool {
         let is_stuck = |(id, input): &(InputId, WriterInput)| {
             input.committed < input.end
-                && self.inputs.get(id).is_some_and(|known| known.last.committed == input.committed)
+                && self
+                    .inputs
+                    .get(id)
+                    .is_some_and(|known| known.last.committed == input.committed)
         };
         let stuck: Vec<&str> = inputs_of(sample)
             .filter(is_stuck)
             .map(|((flow, _), _)| &*self.upstream.flows[flow].group)
             .collect();
-        self.growth.values().any(|(_, at)| sample.began - *at < RECENT_GROWTH)
+        self.growth
+            .values()
+            .any(|(_, at)| sample.began - *at < RECENT_GROWTH)
             || self.upstream.has_way_around(&stuck)
     }
 
     fn is_left_out(&self, id: InputId) -> bool {
-        self.inputs.get(&id).is_some_and(|history| history.stalled_for > self.timeouts.stall)
+        self.inputs
+            .get(&id)
+            .is_some_and(|history| history.stalled_for > self.timeouts.stall)
     }
 
     fn start_probe(&mut self, sample: &Sample) -> Probe {
-        let before_idle =
-            self.sampled_at.iter().rposition(|(at, _)| sample.began - *at >= self.timeouts.idle);
+        let before_idle = self
+            .sampled_at
+            .iter()
+            .rposition(|(at, _)| sample.began - *at >= self.timeouts.idle);
         let (idle_since, idle_time) = before_idle.map(|index| self.sampled_at[index]).unzip();
         self.sampled_at.drain(..before_idle.unwrap_or(0));
         let waits_at_sources = sample.retimed_flows > 0 || self.upstream.has_orphan();
@@ -256,17 +313,22 @@ impl WatermarkPlanner {
             stall_timeout: self.timeouts.stall,
             ..Watermark::end_of_input()
         };
-        let mut probe =
-            Probe { watermark, slowest: None, flow: 0, awaited: None, awaited_time: None, waits_at_sources };
+        let mut probe = Probe {
+            watermark,
+            slowest: None,
+            flow: 0,
+            awaited: None,
+            awaited_time: None,
+            waits_at_sources,
+        };
         let is_source = |((flow, _), _): &(InputId, _)| {
             !waits_at_sources && self.upstream.is_source(&self.upstream.flows[*flow])
         };
         let sources = || inputs_of(sample).filter(is_source);
-        probe.watermark.time = sources().map(|(_, input)| input.time).min().unwrap_or(if waits_at_sources {
-            -1
-        } else {
-            i64::MAX
-        });
+        probe.watermark.time = sources()
+            .map(|(_, input)| input.time)
+            .min()
+            .unwrap_or(if waits_at_sources { -1 } else { i64::MAX });
         for (id, input) in sources().filter(|(id, _)| !self.is_left_out(*id)) {
             if input.committed < input.end {
                 probe.limit(input.time, id, Cause::Backlog);
@@ -280,23 +342,30 @@ impl WatermarkPlanner {
     /// Takes a probe as far as the sample allows. Returns whether it has reached the reader.
     fn advance(&self, probe: &mut Probe, sample: &Sample) -> bool {
         while let Some(inputs) = sample.flows.get(probe.flow) {
-            if probe.waits_at_sources || !self.upstream.is_source(&self.upstream.flows[probe.flow]) {
-                probe.awaited.get_or_insert_with(|| inputs.iter().map(|input| input.end).collect());
+            if probe.waits_at_sources || !self.upstream.is_source(&self.upstream.flows[probe.flow])
+            {
+                probe
+                    .awaited
+                    .get_or_insert_with(|| inputs.iter().map(|input| input.end).collect());
                 if self.blocker(probe, sample).is_some() {
                     return false;
                 }
             }
             let is_retimed = probe.flow < sample.retimed_flows;
             if is_retimed {
-                probe.awaited_time =
-                    probe.awaited_time.or_else(|| inputs.iter().map(|input| input.time).max());
+                probe.awaited_time = probe
+                    .awaited_time
+                    .or_else(|| inputs.iter().map(|input| input.time).max());
                 if self.blocker(probe, sample).is_some() {
                     return false;
                 }
             }
             for (partition, input) in inputs.iter().enumerate() {
                 let id = (probe.flow, partition);
-                if let Some(pending) = input.pending.filter(|_| !is_retimed && !self.is_left_out(id)) {
+                if let Some(pending) = input
+                    .pending
+                    .filter(|_| !is_retimed && !self.is_left_out(id))
+                {
                     probe.limit(pending, id, Cause::PendingResults);
                 }
             }
@@ -307,8 +376,12 @@ impl WatermarkPlanner {
 
     /// Returns an input that has not committed what a probe waits for. Its log may have been truncated meanwhile.
     fn blocker(&self, probe: &Probe, sample: &Sample) -> Option<(InputId, Cause)> {
-        let inputs = sample.flows[probe.flow].iter().zip(probe.awaited.as_ref()?).enumerate();
-        let mut inputs = inputs.filter(|(partition, _)| !self.is_left_out((probe.flow, *partition)));
+        let inputs = sample.flows[probe.flow]
+            .iter()
+            .zip(probe.awaited.as_ref()?)
+            .enumerate();
+        let mut inputs =
+            inputs.filter(|(partition, _)| !self.is_left_out((probe.flow, *partition)));
         inputs.find_map(|(partition, (input, awaited))| {
             let id = (probe.flow, partition);
             if input.committed < input.end.min(*awaited) {
@@ -331,6 +404,9 @@ impl Probe {
 fn inputs_of(sample: &Sample) -> impl Iterator<Item = (InputId, WriterInput)> {
     let flows = sample.flows.iter().enumerate();
     flows.flat_map(|(flow, inputs)| {
-        inputs.iter().enumerate().map(move |(partition, input)| ((flow, partition), *input))
+        inputs
+            .iter()
+            .enumerate()
+            .map(move |(partition, input)| ((flow, partition), *input))
     })
 }

@@ -67,9 +67,14 @@ impl<A: Datum> ChangedAggregates<A> {
     pub(crate) const NO_WINDOW: Suffix = Suffix::window(0, 0);
 
     /// Returns `None` if anybody could see the store between two flushes, or if the serde does not allow it.
-    pub(crate) fn open<K>(init: &InitContext<'_>, store: StoreId, format: &Format<K, A>) -> Option<Self> {
+    pub(crate) fn open<K>(
+        init: &InitContext<'_>,
+        store: StoreId,
+        format: &Format<K, A>,
+    ) -> Option<Self> {
         let is_versioned = matches!(init.stores.kind(store), StoreKind::Versioned { .. });
-        let is_private = init.stores.is_cached(store) && !is_versioned && !init.traits.shares_stores;
+        let is_private =
+            init.stores.is_cached(store) && !is_versioned && !init.traits.shares_stores;
         let size_of = format.values.size_in_memory().filter(|_| is_private)?;
         Some(Self {
             store,
@@ -117,7 +122,9 @@ impl<A: Datum> ChangedAggregates<A> {
     pub(crate) fn since(&self, key: KeyIndex, time: i64) -> impl Iterator<Item = (Suffix, &A)> {
         let entries = &self.keys[key.0].entries;
         let first = entries.partition_point(|entry| entry.suffix.time() < time);
-        entries[first..].iter().map(|entry| (entry.suffix, &entry.aggregate.value))
+        entries[first..]
+            .iter()
+            .map(|entry| (entry.suffix, &entry.aggregate.value))
     }
 
     /// Whether the store may have an aggregate of a key whose suffix has this time or a later one.
@@ -140,7 +147,13 @@ impl<A: Datum> ChangedAggregates<A> {
     ) {
         let cause = engine.cause(self.store);
         let size = self.overhead + (self.size_of)(&aggregate.value) + cause.size();
-        let changed = Changed { suffix, aggregate, revision: self.next_revision, size, cause };
+        let changed = Changed {
+            suffix,
+            aggregate,
+            revision: self.next_revision,
+            size,
+            cause,
+        };
         self.next_revision += 1;
         let (found, entries) = (self.find(key, suffix), &mut self.keys[key.0].entries);
         let freed = match found {
@@ -162,8 +175,11 @@ impl<A: Datum> ChangedAggregates<A> {
         timestamp: i64,
         change: impl FnOnce(&mut A),
     ) -> Result<bool, Failure> {
-        let Ok(at) = self.find(key, suffix) else { return Ok(false) };
-        self.update_at(engine, (key, at), timestamp, change).map(|()| true)
+        let Ok(at) = self.find(key, suffix) else {
+            return Ok(false);
+        };
+        self.update_at(engine, (key, at), timestamp, change)
+            .map(|()| true)
     }
 
     /// Adds the current record to the last session of a key, if it belongs to that one alone. Returns whether it does. Sessions that
@@ -177,10 +193,18 @@ impl<A: Datum> ChangedAggregates<A> {
         add: impl FnOnce(&mut A),
     ) -> Result<bool, Failure> {
         let time = engine.current.timestamp;
-        let Some((last, earlier)) = self.keys[key.0].entries.split_last() else { return Ok(false) };
-        let (start, end, at) = (last.suffix.session_start(), last.suffix.time(), earlier.len());
+        let Some((last, earlier)) = self.keys[key.0].entries.split_last() else {
+            return Ok(false);
+        };
+        let (start, end, at) = (
+            last.suffix.session_start(),
+            last.suffix.time(),
+            earlier.len(),
+        );
         let has_others = self.may_be_stored(key, time - gap)
-            || earlier.last().is_some_and(|entry| entry.suffix.time() >= time - gap);
+            || earlier
+                .last()
+                .is_some_and(|entry| entry.suffix.time() >= time - gap);
         if has_others || start > time + gap || end < first_open.max(time - gap) {
             return Ok(false);
         }
@@ -211,7 +235,9 @@ impl<A: Datum> ChangedAggregates<A> {
 
     /// Forgets an aggregate. Returns whether it was here.
     pub(crate) fn remove(&mut self, engine: &mut Engine, key: KeyIndex, suffix: Suffix) -> bool {
-        let Ok(at) = self.find(key, suffix) else { return false };
+        let Ok(at) = self.find(key, suffix) else {
+            return false;
+        };
         let size = self.keys[key.0].entries.remove(at).size;
         self.count(engine, (0, 0), (1, size));
         true
@@ -228,9 +254,18 @@ impl<A: Datum> ChangedAggregates<A> {
         self.indexes = KeyMap::default();
         let keys = std::mem::take(&mut self.keys);
         let kind = engine.stores.kind(self.store);
-        for ChangedKey { bytes: key, entries: changes, .. } in keys {
+        for ChangedKey {
+            bytes: key,
+            entries: changes,
+            ..
+        } in keys
+        {
             for Changed {
-                suffix, aggregate: ValueAndTimestamp { value, timestamp }, revision, cause, ..
+                suffix,
+                aggregate: ValueAndTimestamp { value, timestamp },
+                revision,
+                cause,
+                ..
             } in changes
             {
                 buffer.clear();
@@ -238,7 +273,13 @@ impl<A: Datum> ChangedAggregates<A> {
                     buffer.extend(timestamp.to_be_bytes());
                 }
                 let value = format.value_behind(&mut buffer, &value)?;
-                entries.push(Encoded { revision, key: key.clone(), suffix, value, cause });
+                entries.push(Encoded {
+                    revision,
+                    key: key.clone(),
+                    suffix,
+                    value,
+                    cause,
+                });
             }
         }
         engine.stores.put_in_order(self.store, entries)
@@ -249,7 +290,11 @@ impl<A: Datum> ChangedAggregates<A> {
         const RECENT: usize = 8;
         let entries = &self.keys[key.0].entries;
         let older = entries.len().saturating_sub(RECENT);
-        match entries[older..].iter().rposition(|entry| entry.suffix <= suffix).map(|at| older + at) {
+        match entries[older..]
+            .iter()
+            .rposition(|entry| entry.suffix <= suffix)
+            .map(|at| older + at)
+        {
             Some(at) if entries[at].suffix == suffix => Ok(at),
             Some(at) => Err(at + 1),
             None => entries[..older].binary_search_by_key(&suffix, |entry| entry.suffix),
@@ -258,7 +303,10 @@ impl<A: Datum> ChangedAggregates<A> {
 
     /// Takes numbers of records and of bytes.
     fn count(&mut self, engine: &mut Engine, added: (usize, usize), freed: (usize, usize)) {
-        (self.records, self.bytes) = (self.records + added.0 - freed.0, self.bytes + added.1 - freed.1);
+        (self.records, self.bytes) = (
+            self.records + added.0 - freed.0,
+            self.bytes + added.1 - freed.1,
+        );
         engine.held.records = (engine.held.records + added.0).saturating_sub(freed.0);
         engine.held.bytes = (engine.held.bytes + added.1).saturating_sub(freed.1);
     }
@@ -276,7 +324,14 @@ impl Stores {
     fn put_in_order(&mut self, id: StoreId, mut entries: Vec<Encoded>) -> Result<(), Failure> {
         entries.sort_by_cached_key(|entry| entry.revision);
         let has_windows = self.kind(id).retention().is_some();
-        for Encoded { key, suffix, value, cause, .. } in entries {
+        for Encoded {
+            key,
+            suffix,
+            value,
+            cause,
+            ..
+        } in entries
+        {
             if has_windows {
                 self.put_window(id, &key, suffix, Some(value), cause)?;
             } else {

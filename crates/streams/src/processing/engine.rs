@@ -19,7 +19,9 @@ pub(crate) use clocks::{ClockId, ClockKind, Clocks, EmitThrottle, OperatorClock}
 pub(crate) use context::{Context, Message, batch_of};
 pub(crate) use failures::{ErrorHandler, Subject, dead_letter};
 pub use host::TaskHost;
-pub(crate) use operator::{Callback, InitContext, NodeFactory, NodeTraits, Operator, Release, factory};
+pub(crate) use operator::{
+    Callback, InitContext, NodeFactory, NodeTraits, Operator, Release, factory,
+};
 pub(crate) use packs::{Pack, Packs};
 
 use crate::{
@@ -118,7 +120,9 @@ impl Engine {
         };
         let batch: Vec<(Index, Arrival)> = records.iter().map(arrival).enumerate().collect();
         self.current.begin_batch(partition, records, decoded);
-        let result = self.deliver(source, Box::new(batch)).and_then(|()| self.settle());
+        let result = self
+            .deliver(source, Box::new(batch))
+            .and_then(|()| self.settle());
         self.current.end_batch();
         result?;
         self.tick()
@@ -127,7 +131,10 @@ impl Engine {
     /// Sends on what joins have held back until the current record has gone down all paths.
     pub(crate) fn settle(&mut self) -> Result<(), Failure> {
         for index in 0..self.rejoining.len() {
-            while self.call(self.rejoining[index], Callback::Release(Release::EndOfRecord))? {}
+            while self.call(
+                self.rejoining[index],
+                Callback::Release(Release::EndOfRecord),
+            )? {}
         }
         Ok(())
     }
@@ -136,7 +143,14 @@ impl Engine {
     pub(crate) fn call(&mut self, at: usize, callback: Callback) -> Result<bool, Failure> {
         let current = &mut self.current;
         match &callback {
-            Callback::Flushed(entry @ FlushedEntry { timestamp, headers, origin, .. }) => {
+            Callback::Flushed(
+                entry @ FlushedEntry {
+                    timestamp,
+                    headers,
+                    origin,
+                    ..
+                },
+            ) => {
                 current.carry(origin.clone(), entry.size());
                 (current.timestamp, current.headers) = (*timestamp, headers.clone());
             }
@@ -159,10 +173,14 @@ impl Engine {
         owner: usize,
         mut entries: Vec<FlushedEntry>,
     ) -> Result<(), Failure> {
-        self.current.carried_batch =
-            entries.iter_mut().map(|entry| (entry.origin.take(), entry.size())).collect();
+        self.current.carried_batch = entries
+            .iter_mut()
+            .map(|entry| (entry.origin.take(), entry.size()))
+            .collect();
         let result = self.call(owner, Callback::FlushedBatch(entries));
-        let (origin, size) = std::mem::take(&mut self.current.carried_batch).pop().unwrap_or_default();
+        let (origin, size) = std::mem::take(&mut self.current.carried_batch)
+            .pop()
+            .unwrap_or_default();
         self.current.carry(origin, size);
         result.map(drop)
     }
@@ -175,7 +193,9 @@ impl Engine {
         if latest == stream_time || latest == time {
             return stream_time;
         }
-        self.current.source_time().map_or(stream_time, |source| source.clamp(stream_time, latest))
+        self.current
+            .source_time()
+            .map_or(stream_time, |source| source.clamp(stream_time, latest))
     }
 
     /// Notes the timestamp of a result that a user's function has made of the current record.
@@ -199,7 +219,11 @@ impl Engine {
     }
 
     /// Makes a message that was held back the current one.
-    pub(crate) fn return_to(&mut self, origin: Origin, message: &impl Message) -> Result<(), Failure> {
+    pub(crate) fn return_to(
+        &mut self,
+        origin: Origin,
+        message: &impl Message,
+    ) -> Result<(), Failure> {
         let size = origin.as_ref().map_or(0, RecordOrigin::size);
         self.current.carry(origin, size);
         self.enter(0, message.timestamp(), message.headers())
@@ -218,18 +242,29 @@ impl Engine {
 
     /// Takes a batch of the current operator through one child or all, and comes back to the current record.
     fn forward_now(&mut self, child: Option<usize>, batch: Box<dyn Batch>) -> Result<(), Failure> {
-        let before = (self.current.index, self.current.timestamp, self.current.headers.clone());
+        let before = (
+            self.current.index,
+            self.current.timestamp,
+            self.current.headers.clone(),
+        );
         let result = match child {
             Some(child) => self.forward_to(self.node, child, batch),
             None => self.forward(self.node, batch),
         };
-        (self.current.index, self.current.timestamp, self.current.headers) = before;
+        (
+            self.current.index,
+            self.current.timestamp,
+            self.current.headers,
+        ) = before;
         result
     }
 
     /// The same for a batch that another input record has caused.
     fn forward_from(&mut self, origin: Origin, batch: Box<dyn Batch>) -> Result<(), Failure> {
-        let before = (self.current.partition.take(), std::mem::replace(&mut self.current.carried, origin));
+        let before = (
+            self.current.partition.take(),
+            std::mem::replace(&mut self.current.carried, origin),
+        );
         let origins = std::mem::take(&mut self.current.carried_batch);
         let result = self.forward_now(None, batch);
         self.current.carried_batch = origins;
@@ -239,14 +274,21 @@ impl Engine {
 
     /// Hands a batch to all operators behind `from`.
     fn forward(&mut self, from: usize, batch: Box<dyn Batch>) -> Result<(), Failure> {
-        let Some(last) = self.nodes[from].children.len().checked_sub(1) else { return Ok(()) };
+        let Some(last) = self.nodes[from].children.len().checked_sub(1) else {
+            return Ok(());
+        };
         for child in 0..last {
             self.forward_to(from, child, batch.copy())?;
         }
         self.forward_to(from, last, batch)
     }
 
-    fn forward_to(&mut self, from: usize, child: usize, batch: Box<dyn Batch>) -> Result<(), Failure> {
+    fn forward_to(
+        &mut self,
+        from: usize,
+        child: usize,
+        batch: Box<dyn Batch>,
+    ) -> Result<(), Failure> {
         let child = self.nodes[from].children[child];
         self.deliver(child, batch)
     }
@@ -262,7 +304,10 @@ impl Engine {
 
     /// Takes an operator out of its place while it works, so that it can use the rest.
     fn with_node<R>(&mut self, at: usize, work: impl FnOnce(&mut Self, &mut dyn Node) -> R) -> R {
-        let mut node = self.nodes[at].node.take().expect("a topology has no cycles");
+        let mut node = self.nodes[at]
+            .node
+            .take()
+            .expect("a topology has no cycles");
         let before = (self.node, self.stages.current);
         (self.node, self.stages.current) = (at, self.nodes[at].stage);
         let result = work(self, &mut *node);

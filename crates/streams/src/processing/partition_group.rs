@@ -70,7 +70,9 @@ impl Partition {
     /// Decoded records take memory, and are processed faster while the processor's cache still has them.
     #[inline]
     fn extract_times(&mut self, count: usize) -> Result<(), Error> {
-        let Some(extract) = &self.timestamps else { return Ok(()) };
+        let Some(extract) = &self.timestamps else {
+            return Ok(());
+        };
         while (self.decoded.len() < count || self.decoded.back().is_none_or(Option::is_none))
             && let Some(record) = self.waiting.get_mut(self.decoded.len())
         {
@@ -86,12 +88,20 @@ impl Partition {
     /// The time by which a record is ordered.
     #[inline]
     pub(crate) fn usable(&self, timestamp: i64) -> i64 {
-        if timestamp > self.latest_allowed { -1 } else { timestamp }
+        if timestamp > self.latest_allowed {
+            -1
+        } else {
+            timestamp
+        }
     }
 
     /// How many of the waiting records have their time.
     fn with_times(&self) -> usize {
-        if self.timestamps.is_some() { self.decoded.len() } else { self.waiting.len() }
+        if self.timestamps.is_some() {
+            self.decoded.len()
+        } else {
+            self.waiting.len()
+        }
     }
 }
 
@@ -104,11 +114,16 @@ pub(crate) struct PartitionGroup {
 
 impl PartitionGroup {
     pub(crate) fn new(partitions: Vec<Partition>) -> Self {
-        Self { partitions, heap: Heap::default() }
+        Self {
+            partitions,
+            heap: Heap::default(),
+        }
     }
 
     pub(crate) fn find(&self, at: &TopicPartition) -> Option<usize> {
-        self.partitions.iter().position(|partition| partition.at == *at)
+        self.partitions
+            .iter()
+            .position(|partition| partition.at == *at)
     }
 
     /// Adds records. After an error, here and below, the group must not be used any more.
@@ -151,13 +166,17 @@ impl PartitionGroup {
 
     /// Takes up to `limit` records that come next, all from one partition and none later than `up_to`.
     pub(crate) fn next(&mut self, limit: usize, up_to: i64) -> Result<Option<InputRun>, Error> {
-        let Some((_, index)) = self.heap.peek().filter(|(time, _)| *time <= up_to) else { return Ok(None) };
+        let Some((_, index)) = self.heap.peek().filter(|(time, _)| *time <= up_to) else {
+            return Ok(None);
+        };
         self.heap.pop();
         let partition = &mut self.partitions[index];
         let mut count = 1;
         loop {
             partition.extract_times(count + 1)?;
-            let Some(head) = partition.waiting.get(count) else { break };
+            let Some(head) = partition.waiting.get(count) else {
+                break;
+            };
             let time = partition.usable(head.timestamp);
             let may_go_on = count < limit && time <= up_to;
             if !may_go_on || self.heap.peek().is_some() {
@@ -169,10 +188,21 @@ impl PartitionGroup {
             }
             count += 1;
         }
-        partition.waiting_bytes -= partition.waiting.range(..count).map(InputRecord::size).sum::<usize>();
+        partition.waiting_bytes -= partition
+            .waiting
+            .range(..count)
+            .map(InputRecord::size)
+            .sum::<usize>();
         let records = partition.waiting.drain(..count).collect();
-        let decoded = partition.decoded.drain(..count.min(partition.decoded.len())).collect();
-        Ok(Some(InputRun { partition: index, records, decoded }))
+        let decoded = partition
+            .decoded
+            .drain(..count.min(partition.decoded.len()))
+            .collect();
+        Ok(Some(InputRun {
+            partition: index,
+            records,
+            decoded,
+        }))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -180,7 +210,10 @@ impl PartitionGroup {
     }
 
     pub(crate) fn waiting(&self) -> usize {
-        self.partitions.iter().map(|partition| partition.waiting.len()).sum()
+        self.partitions
+            .iter()
+            .map(|partition| partition.waiting.len())
+            .sum()
     }
 }
 
@@ -208,13 +241,19 @@ impl Heap {
 
     fn pop(&mut self) -> Option<(i64, usize)> {
         let last = self.0.pop()?;
-        let Some(first) = self.0.first_mut() else { return Some(last) };
+        let Some(first) = self.0.first_mut() else {
+            return Some(last);
+        };
         let top = std::mem::replace(first, last);
         let mut at = 0;
         while 2 * at + 1 < self.0.len() {
             let left = 2 * at + 1;
             let right = left + 1;
-            let child = if right < self.0.len() && self.0[left].0 > self.0[right].0 { right } else { left };
+            let child = if right < self.0.len() && self.0[left].0 > self.0[right].0 {
+                right
+            } else {
+                left
+            };
             if last.0 <= self.0[child].0 {
                 break;
             }
@@ -234,8 +273,13 @@ mod tests {
         let partition = |number| Partition::new(TopicPartition::new("in", number), 0, None);
         let mut group = PartitionGroup::new((0..partitions.len() as i32).map(partition).collect());
         for (partition, times) in partitions.iter().enumerate() {
-            let record = |timestamp: &i64| InputRecord { timestamp: *timestamp, ..InputRecord::default() };
-            group.offer(partition, times.iter().map(record).collect()).unwrap();
+            let record = |timestamp: &i64| InputRecord {
+                timestamp: *timestamp,
+                ..InputRecord::default()
+            };
+            group
+                .offer(partition, times.iter().map(record).collect())
+                .unwrap();
         }
         group
     }
@@ -246,26 +290,45 @@ mod tests {
         let mut group = group(partitions);
         let mut found = Vec::new();
         while let Some(run) = group.next(limit, i64::MAX).unwrap() {
-            found
-                .push((run.partition, run.records.iter().map(|record| record.timestamp).collect::<Vec<_>>()));
+            found.push((
+                run.partition,
+                run.records
+                    .iter()
+                    .map(|record| record.timestamp)
+                    .collect::<Vec<_>>(),
+            ));
         }
-        let expected: Vec<_> =
-            expected.iter().map(|(partition, times)| (*partition, times.to_vec())).collect();
+        let expected: Vec<_> = expected
+            .iter()
+            .map(|(partition, times)| (*partition, times.to_vec()))
+            .collect();
         assert_eq!(found, expected);
         assert!(group.is_empty());
     }
 
     #[test]
     fn a_run_ends_where_another_partition_comes_first() {
-        check(&[&[1, 2, 9], &[3, 4]], 100, &[(0, &[1, 2]), (1, &[3, 4]), (0, &[9])]);
-        check(&[&[1, 2, 9], &[3, 4]], 1, &[(0, &[1]), (0, &[2]), (1, &[3]), (1, &[4]), (0, &[9])]);
+        check(
+            &[&[1, 2, 9], &[3, 4]],
+            100,
+            &[(0, &[1, 2]), (1, &[3, 4]), (0, &[9])],
+        );
+        check(
+            &[&[1, 2, 9], &[3, 4]],
+            1,
+            &[(0, &[1]), (0, &[2]), (1, &[3]), (1, &[4]), (0, &[9])],
+        );
     }
 
     #[test]
     fn no_record_is_later_than_asked_for() {
         let mut group = group(&[&[1, 2, 9], &[3, 4]]);
         assert_eq!(
-            (group.next_time(), group.reach(2).unwrap(), group.reach(9).unwrap()),
+            (
+                group.next_time(),
+                group.reach(2).unwrap(),
+                group.reach(9).unwrap()
+            ),
             (Some(1), Some(2), Some(4))
         );
         let taken = std::iter::from_fn(|| group.next(100, 3).unwrap())
@@ -280,21 +343,47 @@ mod tests {
             let decoded: Decoded = Some(Box::new(record.offset));
             Ok((record.offset * 10, decoded))
         };
-        let partition = Partition::new(TopicPartition::new("in", 0), 0, Some(std::sync::Arc::new(extract)));
+        let partition = Partition::new(
+            TopicPartition::new("in", 0),
+            0,
+            Some(std::sync::Arc::new(extract)),
+        );
         let mut group = PartitionGroup::new(vec![partition]);
         group
-            .offer(0, (1..=500).map(|offset| InputRecord { offset, ..InputRecord::default() }).collect())
+            .offer(
+                0,
+                (1..=500)
+                    .map(|offset| InputRecord {
+                        offset,
+                        ..InputRecord::default()
+                    })
+                    .collect(),
+            )
             .unwrap();
-        assert_eq!((group.partitions[0].with_times(), group.next_time()), (1, Some(10)));
+        assert_eq!(
+            (group.partitions[0].with_times(), group.next_time()),
+            (1, Some(10))
+        );
         let run = group.next(100, 30).unwrap().unwrap();
-        let decoded: Vec<i64> = run.decoded.into_iter().map(|it| *it.unwrap().downcast().unwrap()).collect();
+        let decoded: Vec<i64> = run
+            .decoded
+            .into_iter()
+            .map(|it| *it.unwrap().downcast().unwrap())
+            .collect();
         assert_eq!((decoded, group.next_time()), (vec![1, 2, 3], Some(40)));
-        assert_eq!((group.reach(2).unwrap(), group.reach(1000).unwrap()), (Some(50), Some(2590)));
+        assert_eq!(
+            (group.reach(2).unwrap(), group.reach(1000).unwrap()),
+            (Some(50), Some(2590))
+        );
     }
 
     #[test]
     fn partitions_take_turns_at_equal_times() {
-        check(&[&[5, 5], &[5, 5]], 100, &[(0, &[5]), (1, &[5]), (0, &[5]), (1, &[5])]);
+        check(
+            &[&[5, 5], &[5, 5]],
+            100,
+            &[(0, &[5]), (1, &[5]), (0, &[5]), (1, &[5])],
+        );
         check(&[&[5], &[5], &[5]], 100, &[(0, &[5]), (2, &[5]), (1, &[5])]);
     }
 

@@ -43,7 +43,12 @@ impl Punctuations {
             Clock::StreamTime => 0,
             Clock::WallTime => wall_time.saturating_add(interval),
         };
-        self.0.push(Schedule { node, clock, interval, due: Some(due) });
+        self.0.push(Schedule {
+            node,
+            clock,
+            interval,
+            due: Some(due),
+        });
         Timer(self.0.len() - 1)
     }
 
@@ -66,9 +71,15 @@ impl Punctuations {
     ) -> Option<(usize, Timer)> {
         let is_asked = |schedule: &Schedule| schedule.clock == clock && of(schedule.node);
         for schedule in self.0.iter_mut().filter(|schedule| is_asked(schedule)) {
-            schedule.due = schedule.due.map(|due| due.min(now.saturating_add(schedule.interval)));
+            schedule.due = schedule
+                .due
+                .map(|due| due.min(now.saturating_add(schedule.interval)));
         }
-        let due = self.0.iter().enumerate().filter(|(_, schedule)| is_asked(schedule));
+        let due = self
+            .0
+            .iter()
+            .enumerate()
+            .filter(|(_, schedule)| is_asked(schedule));
         let due = due.filter_map(|(index, schedule)| Some((schedule.due?, index)));
         let (due, index) = due.filter(|(due, _)| *due <= now).min()?;
         let schedule = &mut self.0[index];
@@ -79,7 +90,10 @@ impl Punctuations {
 
     /// When the next timer on the wall is due.
     pub(crate) fn next_wall_time(&self) -> Option<i64> {
-        let timers = self.0.iter().filter(|schedule| schedule.clock == Clock::WallTime);
+        let timers = self
+            .0
+            .iter()
+            .filter(|schedule| schedule.clock == Clock::WallTime);
         timers.filter_map(|schedule| schedule.due).min()
     }
 }

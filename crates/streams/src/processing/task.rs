@@ -113,7 +113,14 @@ impl Task {
         options: TaskOptions,
     ) -> Result<Self, Error> {
         let plan = &*topology.0;
-        let TaskOptions { application_id, state, errors, caches, emit_interval, wall_time } = options;
+        let TaskOptions {
+            application_id,
+            state,
+            errors,
+            caches,
+            emit_interval,
+            wall_time,
+        } = options;
         let members = plan.members(match part {
             Part::Whole => None,
             Part::Subtopology(group) => Some(group),
@@ -127,16 +134,22 @@ impl Task {
         (engine.clocks.wall_time, engine.clocks.emit_interval) = (wall_time, millis(emit_interval));
         let mut one_by_one = false;
         for node in members.iter().map(|at| &plan.nodes[*at]) {
-            let children = node.children.iter().filter_map(|child| indexes.get(child).copied());
+            let children = node
+                .children
+                .iter()
+                .filter_map(|child| indexes.get(child).copied());
             add_operator(&mut engine, node, children.collect(), &application_id)?;
             if let PlanKind::Processor { sees_time: true } = node.kind {
-                engine.stages.last_timed_stage = engine.stages.last_timed_stage.max(node.traits.stage);
+                engine.stages.last_timed_stage =
+                    engine.stages.last_timed_stage.max(node.traits.stage);
                 one_by_one = true;
             }
         }
         one_by_one |= engine.stages.has_callers() || !engine.rejoining.is_empty();
         for (store, name) in engine.stores.expiring() {
-            engine.clocks.register(name, ClockKind::Retention(store), None);
+            engine
+                .clocks
+                .register(name, ClockKind::Retention(store), None);
         }
         let inputs = inputs(plan, &members, &application_id, partition);
         let mut task = Self {
@@ -177,7 +190,12 @@ impl Task {
     /// Also reads the partitions that the same topology has after [`Topology::matching`]. For a task of the whole topology.
     pub(crate) fn add_inputs(&mut self, topology: &Topology) {
         let plan = &*topology.0;
-        for partition in inputs(plan, &plan.members(None), &self.application_id, self.partition) {
+        for partition in inputs(
+            plan,
+            &plan.members(None),
+            &self.application_id,
+            self.partition,
+        ) {
             if !self.reads(&partition.at) {
                 self.inputs.partitions.push(partition);
             }
@@ -187,22 +205,42 @@ impl Task {
     /// Also reads another partition of one of its topics. For an owner that runs several partitions in one task.
     pub fn add_input(&mut self, at: &TopicPartition) -> Result<(), Error> {
         if !self.reads(at) {
-            let known = self.inputs.partitions.iter().find(|partition| partition.at.topic == at.topic);
+            let known = self
+                .inputs
+                .partitions
+                .iter()
+                .find(|partition| partition.at.topic == at.topic);
             let known = known.ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?;
-            self.inputs.partitions.push(Partition::new(at.clone(), known.source, known.timestamps.clone()));
+            self.inputs.partitions.push(Partition::new(
+                at.clone(),
+                known.source,
+                known.timestamps.clone(),
+            ));
         }
         Ok(())
     }
 
     /// The partitions that the task reads, with the offsets from which it goes on. `None` if it has read nothing yet.
     pub fn positions(&self) -> Vec<(TopicPartition, Option<i64>)> {
-        self.inputs.partitions.iter().map(|partition| (partition.at.clone(), partition.position)).collect()
+        self.inputs
+            .partitions
+            .iter()
+            .map(|partition| (partition.at.clone(), partition.position))
+            .collect()
     }
 
     /// Goes on from an offset, with the largest timestamp that the partition had before it. Takes the place of what
     /// the state says, and comes before the first record.
-    pub fn seek(&mut self, at: &TopicPartition, offset: Option<i64>, time: i64) -> Result<(), Error> {
-        let partition = self.inputs.find(at).ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?;
+    pub fn seek(
+        &mut self,
+        at: &TopicPartition,
+        offset: Option<i64>,
+        time: i64,
+    ) -> Result<(), Error> {
+        let partition = self
+            .inputs
+            .find(at)
+            .ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?;
         let partition = &mut self.inputs.partitions[partition];
         partition.position = offset;
         partition.time = partition.time.max(time);
@@ -222,7 +260,12 @@ impl Task {
         for (name, count) in self.skipped_records() {
             clocks.push((TimeEntry::Skipped(name).name(), count.cast_signed()));
         }
-        OffsetMetadata { time: self.partition_time(at), closed, clocks }.encode()
+        OffsetMetadata {
+            time: self.partition_time(at),
+            closed,
+            clocks,
+        }
+        .encode()
     }
 
     /// As [`seek`](Self::seek), with the metadata of an earlier task. Closed windows stay closed, and are not sent again.
@@ -237,7 +280,12 @@ impl Task {
         self.restore_times(at, &metadata);
         // Each input has the counts of the whole task, as of its own last commit.
         for (name, count) in metadata.skipped_records() {
-            let known = self.engine.errors.skipped.entry(name.to_owned()).or_default();
+            let known = self
+                .engine
+                .errors
+                .skipped
+                .entry(name.to_owned())
+                .or_default();
             *known = count.max(*known);
         }
         self.seek(at, offset, metadata.time)
@@ -245,7 +293,9 @@ impl Task {
 
     /// The largest timestamp that was processed of a partition; -1 before the first.
     pub fn partition_time(&self, at: &TopicPartition) -> i64 {
-        self.inputs.find(at).map_or(-1, |partition| self.inputs.partitions[partition].processed_time)
+        self.inputs.find(at).map_or(-1, |partition| {
+            self.inputs.partitions[partition].processed_time
+        })
     }
 
     /// Whether the task reads this partition.
@@ -255,7 +305,10 @@ impl Task {
 
     /// Adds records of a partition, in the order of their offsets.
     pub fn offer(&mut self, at: &TopicPartition, records: Vec<InputRecord>) -> Result<(), Error> {
-        let partition = self.inputs.find(at).ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?;
+        let partition = self
+            .inputs
+            .find(at)
+            .ok_or_else(|| Error::UnknownTopic(Arc::clone(&at.topic)))?;
         self.inputs.offer(partition, records)
     }
 
@@ -266,12 +319,16 @@ impl Task {
 
     /// How many records of a partition wait.
     pub fn waiting_in(&self, at: &TopicPartition) -> usize {
-        self.inputs.find(at).map_or(0, |partition| self.inputs.partitions[partition].waiting.len())
+        self.inputs.find(at).map_or(0, |partition| {
+            self.inputs.partitions[partition].waiting.len()
+        })
     }
 
     /// The bytes of the keys, values and headers of these records.
     pub fn waiting_bytes_in(&self, at: &TopicPartition) -> usize {
-        self.inputs.find(at).map_or(0, |partition| self.inputs.partitions[partition].waiting_bytes)
+        self.inputs.find(at).map_or(0, |partition| {
+            self.inputs.partitions[partition].waiting_bytes
+        })
     }
 
     /// How many records wait for async calls, their own or earlier ones.
@@ -317,7 +374,10 @@ impl Task {
 impl fmt::Debug for Task {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<&str> = self.engine.nodes.iter().map(|slot| &*slot.name).collect();
-        f.debug_struct("Task").field("partition", &self.partition).field("operators", &names).finish()
+        f.debug_struct("Task")
+            .field("partition", &self.partition)
+            .field("operators", &names)
+            .finish()
     }
 }
 
@@ -329,8 +389,15 @@ fn fatal(failure: Failure) -> Error {
 fn inputs(plan: &Plan, members: &[usize], application_id: &str, partition: i32) -> Vec<Partition> {
     let mut partitions = Vec::new();
     for (place, at) in members.iter().enumerate() {
-        let PlanKind::Source { topics, timestamps, .. } = &plan.nodes[*at].kind else { continue };
-        let at = topics.iter().map(|topic| TopicPartition::new(topic.full_name(application_id), partition));
+        let PlanKind::Source {
+            topics, timestamps, ..
+        } = &plan.nodes[*at].kind
+        else {
+            continue;
+        };
+        let at = topics
+            .iter()
+            .map(|topic| TopicPartition::new(topic.full_name(application_id), partition));
         partitions.extend(at.map(|at| Partition::new(at, place, timestamps.clone())));
     }
     partitions
@@ -344,11 +411,34 @@ fn add_operator(
     application_id: &str,
 ) -> Result<(), Error> {
     let (index, traits) = (engine.nodes.len(), node.traits);
-    let Engine { stores, globals, clocks, .. } = engine;
-    let mut init = InitContext { stores, globals, clocks, application_id, node: index, traits };
+    let Engine {
+        stores,
+        globals,
+        clocks,
+        ..
+    } = engine;
+    let mut init = InitContext {
+        stores,
+        globals,
+        clocks,
+        application_id,
+        node: index,
+        traits,
+    };
     let operator = node.make.as_ref().map(|open| open(&mut init)).transpose()?;
-    let NodeTraits { by_record, stage, rejoins, .. } = traits;
-    engine.nodes.push(Slot { name: Arc::clone(&node.name), node: operator, children, by_record, stage });
+    let NodeTraits {
+        by_record,
+        stage,
+        rejoins,
+        ..
+    } = traits;
+    engine.nodes.push(Slot {
+        name: Arc::clone(&node.name),
+        node: operator,
+        children,
+        by_record,
+        stage,
+    });
     if let Role::Async(limits) = node.role {
         engine.stages.add_caller(index, stage, limits);
     }

@@ -57,7 +57,12 @@ impl Topology {
     /// The operators that records pass one by one, because two paths behind them lead to the same place.
     /// All others take a batch at a time.
     pub fn one_by_one(&self) -> Vec<&str> {
-        self.0.nodes.iter().filter(|node| node.traits.by_record).map(|node| &*node.name).collect()
+        self.0
+            .nodes
+            .iter()
+            .filter(|node| node.traits.by_record)
+            .map(|node| &*node.name)
+            .collect()
     }
 }
 

@@ -8,8 +8,8 @@ use crate::{
         windows::{Window, Windowed, split_session_key},
     },
     state::store::{
-        Cause, EncodedKey, Format, Put, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp, Version,
-        layout, too_short,
+        Cause, EncodedKey, Format, Put, StoreId, StoreKind, Stores, Suffix, ValueAndTimestamp,
+        Version, layout, too_short,
     },
 };
 use bytes::Bytes;
@@ -19,7 +19,11 @@ impl Engine {
     pub(crate) fn cause(&mut self, store: StoreId) -> Cause {
         // An uncached store has already forwarded the change.
         if !self.stores.is_cached(store) {
-            return Cause { timestamp: self.current.timestamp, headers: Headers::default(), origin: None };
+            return Cause {
+                timestamp: self.current.timestamp,
+                headers: Headers::default(),
+                origin: None,
+            };
         }
         Cause {
             timestamp: self.current.timestamp,
@@ -38,14 +42,20 @@ impl Engine {
                     && std::sync::Arc::ptr_eq(&origin.partition.topic, &partition.topic) =>
             {
                 (origin.partition.partition, origin.offset) = (partition.partition, offset);
-                (cause.timestamp, cause.headers) = (self.current.timestamp, self.current.headers.clone());
+                (cause.timestamp, cause.headers) =
+                    (self.current.timestamp, self.current.headers.clone());
             }
             _ => *cause = self.cause(store),
         }
     }
 
     /// Writes bytes to a store without windows.
-    pub(crate) fn put(&mut self, store: StoreId, key: &Bytes, value: Option<Bytes>) -> Result<(), Failure> {
+    pub(crate) fn put(
+        &mut self,
+        store: StoreId,
+        key: &Bytes,
+        value: Option<Bytes>,
+    ) -> Result<(), Failure> {
         let cause = self.cause(store);
         Ok(self.stores.put(store, key, value, cause)?)
     }
@@ -62,10 +72,17 @@ pub(crate) struct KeyValues<K, V> {
 
 impl<K: 'static, V: 'static> KeyValues<K, V> {
     pub(crate) fn open(init: &InitContext<'_>, format: &Format<K, V>) -> Result<Self, Error> {
-        Ok(Self { id: init.store(&format.name)?, format: format.clone() })
+        Ok(Self {
+            id: init.store(&format.name)?,
+            format: format.clone(),
+        })
     }
 
-    pub(crate) fn get(&self, stores: &Stores, key: &K) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
+    pub(crate) fn get(
+        &self,
+        stores: &Stores,
+        key: &K,
+    ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         self.get_at(stores, key, None)
     }
 
@@ -78,14 +95,23 @@ impl<K: 'static, V: 'static> KeyValues<K, V> {
     ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         let key = self.format.key(key)?;
         if let StoreKind::Versioned { .. } = stores.kind(self.id) {
-            let Some(Version { timestamp, value: Some(value), .. }) = stores.version(self.id, &key, at)?
+            let Some(Version {
+                timestamp,
+                value: Some(value),
+                ..
+            }) = stores.version(self.id, &key, at)?
             else {
                 return Ok(None);
             };
-            return Ok(Some(ValueAndTimestamp { value: self.format.read_value(&value)?, timestamp }));
+            return Ok(Some(ValueAndTimestamp {
+                value: self.format.read_value(&value)?,
+                timestamp,
+            }));
         }
         let bytes = stores.get(self.id, &key)?;
-        bytes.map(|bytes| self.format.read_stamped(&bytes)).transpose()
+        bytes
+            .map(|bytes| self.format.read_stamped(&bytes))
+            .transpose()
     }
 
     /// As [`get_at`](Self::get_at), for a key that will probably be read again before it changes.
@@ -117,8 +143,9 @@ impl<K: 'static, V: 'static> KeyValues<K, V> {
             let value = value.map(|value| self.format.value(value)).transpose()?;
             return Ok(engine.stores.put_version(self.id, &key, timestamp, value)?);
         }
-        let value =
-            value.map(|value| self.format.stamped(ValueAndTimestamp { value, timestamp })).transpose()?;
+        let value = value
+            .map(|value| self.format.stamped(ValueAndTimestamp { value, timestamp }))
+            .transpose()?;
         let cause = engine.cause(self.id);
         engine.stores.put(self.id, &key, value, cause)?;
         Ok(Put::Latest)
@@ -134,8 +161,16 @@ pub(crate) struct Windows<K, V> {
 }
 
 impl<K: 'static, V: 'static> Windows<K, V> {
-    pub(crate) fn open(init: &InitContext<'_>, format: &Format<K, V>, size: i64) -> Result<Self, Error> {
-        Ok(Self { id: init.store(&format.name)?, format: format.clone(), size })
+    pub(crate) fn open(
+        init: &InitContext<'_>,
+        format: &Format<K, V>,
+        size: i64,
+    ) -> Result<Self, Error> {
+        Ok(Self {
+            id: init.store(&format.name)?,
+            format: format.clone(),
+            size,
+        })
     }
 
     pub(crate) fn get(
@@ -145,7 +180,9 @@ impl<K: 'static, V: 'static> Windows<K, V> {
         start: i64,
     ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         let bytes = stores.window(self.id, &self.format.key(key)?, Suffix::window(start, 0))?;
-        bytes.map(|bytes| self.format.read_stamped(&bytes)).transpose()
+        bytes
+            .map(|bytes| self.format.read_stamped(&bytes))
+            .transpose()
     }
 
     /// The same for a window that changes next.
@@ -156,7 +193,9 @@ impl<K: 'static, V: 'static> Windows<K, V> {
         start: i64,
     ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         let bytes = stores.read_window(self.id, &key.bytes, Suffix::window(start, 0))?;
-        bytes.map(|bytes| self.format.read_stamped(&bytes)).transpose()
+        bytes
+            .map(|bytes| self.format.read_stamped(&bytes))
+            .transpose()
     }
 
     pub(crate) fn put(
@@ -168,7 +207,9 @@ impl<K: 'static, V: 'static> Windows<K, V> {
     ) -> Result<(), Failure> {
         let value = value.map(|value| self.format.stamped(value)).transpose()?;
         let cause = engine.cause(self.id);
-        Ok(engine.stores.put_window(self.id, &key.bytes, Suffix::window(start, 0), value, cause)?)
+        Ok(engine
+            .stores
+            .put_window(self.id, &key.bytes, Suffix::window(start, 0), value, cause)?)
     }
 
     /// Keeps a value beside others with the same key and start, which have other numbers. A null is only logged.
@@ -182,7 +223,9 @@ impl<K: 'static, V: 'static> Windows<K, V> {
     ) -> Result<(), Failure> {
         let (suffix, cause) = (Suffix::window(start, sequence), engine.cause(self.id));
         match stamped {
-            Some(value) => engine.stores.put_window(self.id, key, suffix, Some(value), cause)?,
+            Some(value) => engine
+                .stores
+                .put_window(self.id, key, suffix, Some(value), cause)?,
             None => engine.stores.log_null(self.id, key, suffix, &cause),
         }
         Ok(())
@@ -197,18 +240,38 @@ impl<K: 'static, V: 'static> Windows<K, V> {
         to: i64,
     ) -> Result<Vec<(i64, ValueAndTimestamp<V>)>, Failure> {
         let entries = stores.read_windows(self.id, &self.format.key(key)?, from, to)?;
-        let read = |(suffix, value): (Suffix, Bytes)| Ok((suffix.time(), self.format.read_stamped(&value)?));
+        let read = |(suffix, value): (Suffix, Bytes)| {
+            Ok((suffix.time(), self.format.read_stamped(&value)?))
+        };
         entries.into_iter().map(read).collect()
     }
 
     /// Takes the windows of all keys that start up to a time, by start and key. See [`Stores::index`].
-    pub(crate) fn take_until(&self, stores: &mut Stores, to: i64) -> Result<Vec<InWindow<K, V>>, Failure> {
+    pub(crate) fn take_until(
+        &self,
+        stores: &mut Stores,
+        to: i64,
+    ) -> Result<Vec<InWindow<K, V>>, Failure> {
         let read = |(key, value): (Bytes, Bytes)| {
-            let (key, start) = layout::split_window_key(&key).ok_or_else(|| too_short(&self.format.name))?;
-            let window = Window { start, end: start.saturating_add(self.size) };
-            Ok((Windowed { key: self.format.read_key(&key)?, window }, self.format.read_stamped(&value)?))
+            let (key, start) =
+                layout::split_window_key(&key).ok_or_else(|| too_short(&self.format.name))?;
+            let window = Window {
+                start,
+                end: start.saturating_add(self.size),
+            };
+            Ok((
+                Windowed {
+                    key: self.format.read_key(&key)?,
+                    window,
+                },
+                self.format.read_stamped(&value)?,
+            ))
         };
-        stores.take_until(self.id, to)?.into_iter().map(read).collect()
+        stores
+            .take_until(self.id, to)?
+            .into_iter()
+            .map(read)
+            .collect()
     }
 }
 
@@ -220,13 +283,23 @@ pub(crate) struct Sessions<K, V> {
 
 impl<K: 'static, V: 'static> Sessions<K, V> {
     pub(crate) fn open(init: &InitContext<'_>, format: &Format<K, V>) -> Result<Self, Error> {
-        Ok(Self { id: init.store(&format.name)?, format: format.clone() })
+        Ok(Self {
+            id: init.store(&format.name)?,
+            format: format.clone(),
+        })
     }
 
-    pub(crate) fn get(&self, stores: &Stores, key: &K, window: Window) -> Result<Option<V>, Failure> {
+    pub(crate) fn get(
+        &self,
+        stores: &Stores,
+        key: &K,
+        window: Window,
+    ) -> Result<Option<V>, Failure> {
         let suffix = Suffix::session(window.start, window.end);
         let bytes = stores.window(self.id, &self.format.key(key)?, suffix)?;
-        bytes.map(|bytes| self.format.read_value(&bytes)).transpose()
+        bytes
+            .map(|bytes| self.format.read_value(&bytes))
+            .transpose()
     }
 
     pub(crate) fn put(
@@ -239,7 +312,9 @@ impl<K: 'static, V: 'static> Sessions<K, V> {
         let suffix = Suffix::session(window.start, window.end);
         let value = value.map(|value| self.format.value(value)).transpose()?;
         let cause = engine.cause(self.id);
-        Ok(engine.stores.put_window(self.id, &key.bytes, suffix, value, cause)?)
+        Ok(engine
+            .stores
+            .put_window(self.id, &key.bytes, suffix, value, cause)?)
     }
 
     /// The sessions of a key that end at `earliest_end` or later and start at `latest_start` or before. `None` if none
@@ -254,22 +329,35 @@ impl<K: 'static, V: 'static> Sessions<K, V> {
         let entries = stores.read_windows(self.id, &key.bytes, earliest_end, i64::MAX)?;
         let overlaps = |(suffix, _): &(Suffix, Bytes)| suffix.session_start() <= latest_start;
         let read = |(suffix, value): (Suffix, Bytes)| {
-            let window = Window { start: suffix.session_start(), end: suffix.time() };
+            let window = Window {
+                start: suffix.session_start(),
+                end: suffix.time(),
+            };
             Ok((window, self.format.read_value(&value)?))
         };
-        (!entries.is_empty()).then(|| entries.into_iter().filter(overlaps).map(read).collect()).transpose()
+        (!entries.is_empty())
+            .then(|| entries.into_iter().filter(overlaps).map(read).collect())
+            .transpose()
     }
 
     /// Takes the sessions of all keys that end up to a time, by end, start and key. See [`Stores::index`].
-    pub(crate) fn take_until(&self, stores: &mut Stores, to: i64) -> Result<Vec<(Windowed<K>, V)>, Failure> {
+    pub(crate) fn take_until(
+        &self,
+        stores: &mut Stores,
+        to: i64,
+    ) -> Result<Vec<(Windowed<K>, V)>, Failure> {
         let mut entries = Vec::new();
         for (key, value) in stores.take_until(self.id, to)? {
-            let (key, start, end) = split_session_key(&key).ok_or_else(|| too_short(&self.format.name))?;
+            let (key, start, end) =
+                split_session_key(&key).ok_or_else(|| too_short(&self.format.name))?;
             entries.push((end, start, key, value));
         }
         entries.sort();
         let read = |(end, start, key, value): (i64, i64, Bytes, Bytes)| {
-            let key = Windowed { key: self.format.read_key(&key)?, window: Window { start, end } };
+            let key = Windowed {
+                key: self.format.read_key(&key)?,
+                window: Window { start, end },
+            };
             Ok((key, self.format.read_value(&value)?))
         };
         entries.into_iter().map(read).collect()

@@ -124,6 +124,11 @@ impl Deref for Application {
 
 impl fmt::Debug for Application {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Application({}, {})", self.handle.shared.config.application_id, self.status())
+        write!(
+            f,
+            "Application({}, {})",
+            self.handle.shared.config.application_id,
+            self.status()
+        )
     }
 }

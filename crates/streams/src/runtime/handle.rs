@@ -48,7 +48,10 @@ pub struct Handle {
 
 impl Handle {
     pub(super) fn new(instance: Instance) -> Self {
-        Self { shared: Arc::clone(&instance.shared), _instance: Arc::new(instance) }
+        Self {
+            shared: Arc::clone(&instance.shared),
+            _instance: Arc::new(instance),
+        }
     }
 
     /// Returns what the instance does, in the terms of Kafka Streams.
@@ -63,18 +66,30 @@ impl Handle {
 
     /// Waits until the health is another than `known`, and returns it.
     pub async fn health_changed(&self, known: Health) -> Health {
-        self.shared.lifecycle.wait_for_health(|health| health != known).await
+        self.shared
+            .lifecycle
+            .wait_for_health(|health| health != known)
+            .await
     }
 
     /// Waits until this instance has all tasks that it is to have, with their state, or until it has ended.
     pub async fn running(&self) {
-        self.shared.lifecycle.wait_for_health(|health| health.status() != Status::Rebalancing).await;
+        self.shared
+            .lifecycle
+            .wait_for_health(|health| health.status() != Status::Rebalancing)
+            .await;
     }
 
     /// Waits until the instance has stopped or failed.
     pub async fn wait(&self) -> Result<(), ApplicationFailure> {
-        self.shared.lifecycle.wait_for_health(|health| health.status() == Status::NotRunning).await;
-        self.shared.lifecycle.outcome().expect("an instance that has ended has an outcome")
+        self.shared
+            .lifecycle
+            .wait_for_health(|health| health.status() == Status::NotRunning)
+            .await;
+        self.shared
+            .lifecycle
+            .outcome()
+            .expect("an instance that has ended has an outcome")
     }
 
     /// Commits what was processed, leaves the group, and waits for the end. If this call is dropped, the instance still
@@ -146,6 +161,11 @@ impl Handle {
 
 impl fmt::Debug for Handle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Handle({}, {})", self.shared.config.application_id, self.health())
+        write!(
+            f,
+            "Handle({}, {})",
+            self.shared.config.application_id,
+            self.health()
+        )
     }
 }

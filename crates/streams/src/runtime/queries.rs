@@ -71,21 +71,33 @@ pub struct Queries {
 
 impl Queries {
     pub(crate) fn new(shared: Weak<Shared>) -> Self {
-        Self { shared, timeout: Duration::from_secs(10), secret: None, tls: None, transport: None }
+        Self {
+            shared,
+            timeout: Duration::from_secs(10),
+            secret: None,
+            tls: None,
+            transport: None,
+        }
     }
 
     /// Sets how long a read waits for a partition that no instance serves, as during a rebalance. It then fails with
     /// [`QueryError::Unavailable`]. The default is 10 seconds; zero makes one attempt.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
-        Self { timeout: timeout.min(transport::FOREVER), ..self }
+        Self {
+            timeout: timeout.min(transport::FOREVER),
+            ..self
+        }
     }
 
     /// Sets a secret that all instances share. It is sent with each request to another instance, and the
     /// [`router`](Self::router) refuses requests without it. Without [`with_tls`](Self::with_tls), it travels unencrypted.
     #[must_use]
     pub fn with_secret(self, secret: &str) -> Self {
-        Self { secret: Some(http::authorization(secret).into()), ..self }
+        Self {
+            secret: Some(http::authorization(secret).into()),
+            ..self
+        }
     }
 
     /// Encrypts the requests between instances. [`serve`](Self::serve) then shows the identity of `tls`, and requests to other
@@ -95,14 +107,20 @@ impl Queries {
         tls: client::Tls,
         client_auth: client::tls::ClientAuth,
     ) -> Result<Self, client::tls::Error> {
-        Ok(Self { tls: Some(web::ServerTls::new(tls, client_auth, Default::default())?), ..self })
+        Ok(Self {
+            tls: Some(web::ServerTls::new(tls, client_auth, Default::default())?),
+            ..self
+        })
     }
 
     /// Sends requests to other instances through a program's own client. The program hands them to
     /// [`respond`](Self::respond) there, and protects them itself.
     #[must_use]
     pub fn with_transport(self, transport: Arc<dyn PageTransport>) -> Self {
-        Self { transport: Some(transport), ..self }
+        Self {
+            transport: Some(transport),
+            ..self
+        }
     }
 
     /// Opens a store of any type, with the serdes that the topology uses for it.
@@ -113,7 +131,11 @@ impl Queries {
         values: impl Serde<V>,
     ) -> Result<QueryStore<K, V>, QueryError> {
         let store = QueriedStore::find(&*self.shared()?, name)?;
-        let format = Format { name: name.into(), keys: Arc::new(keys), values: Arc::new(values) };
+        let format = Format {
+            name: name.into(),
+            keys: Arc::new(keys),
+            values: Arc::new(values),
+        };
         Ok(QueryStore::new(self.clone(), store, format))
     }
 
@@ -124,12 +146,17 @@ impl Queries {
 
     fn shared(&self) -> Result<Arc<Shared>, QueryError> {
         let runs = |shared: &Arc<Shared>| shared.lifecycle.health().status() != Status::NotRunning;
-        self.shared.upgrade().filter(runs).ok_or(QueryError::Stopped)
+        self.shared
+            .upgrade()
+            .filter(runs)
+            .ok_or(QueryError::Stopped)
     }
 }
 
 impl fmt::Debug for Queries {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Queries").field("timeout", &self.timeout).finish_non_exhaustive()
+        f.debug_struct("Queries")
+            .field("timeout", &self.timeout)
+            .finish_non_exhaustive()
     }
 }

@@ -53,13 +53,21 @@ pub(super) fn start(topology: Topology, settings: Settings) -> Job<(Instance, En
         // The client's connections live in the instance's runtime. The set ends the job if this call is dropped.
         let mut beginning = JoinSet::new();
         beginning.spawn_on::<Job<_>>(Box::pin(begin(topology, settings)), workers.handle());
-        let Startup { shared, threads, mut work } =
-            finished(beginning.join_next().await.expect("it has a job"))?;
-        let instance = Instance { shared: Arc::clone(&shared), _workers: Arc::clone(&workers) };
+        let Startup {
+            shared,
+            threads,
+            mut work,
+        } = finished(beginning.join_next().await.expect("it has a job"))?;
+        let instance = Instance {
+            shared: Arc::clone(&shared),
+            _workers: Arc::clone(&workers),
+        };
         for thread in threads {
             work.spawn_on(start_thread(&shared, thread, &workers)?, workers.handle());
         }
-        let ending = workers.handle().spawn::<Job<()>>(Box::pin(supervise(shared, work)));
+        let ending = workers
+            .handle()
+            .spawn::<Job<()>>(Box::pin(supervise(shared, work)));
         Ok((instance, ending))
     })
 }
@@ -83,7 +91,11 @@ async fn begin(topology: Topology, settings: Settings) -> Result<Startup, Error>
             reader.follow(shared.lifecycle.stop_signal()),
         ));
     }
-    work.spawn(until_stop(&shared, Duration::ZERO, monitor::watch(Arc::clone(&shared))));
+    work.spawn(until_stop(
+        &shared,
+        Duration::ZERO,
+        monitor::watch(Arc::clone(&shared)),
+    ));
     for component in shared.barriers.components() {
         work.spawn(until_stop(
             &shared,
@@ -99,7 +111,11 @@ async fn begin(topology: Topology, settings: Settings) -> Result<Startup, Error>
     for number in 0..shared.config.threads.max(1) {
         threads.push(StreamThread::open(Arc::clone(&shared), number).await?);
     }
-    Ok(Startup { shared, threads, work })
+    Ok(Startup {
+        shared,
+        threads,
+        work,
+    })
 }
 
 /// Ends a job at most `grace` after the instance stops, whatever it waits for.
@@ -128,7 +144,11 @@ fn start_thread(
     thread: StreamThread,
     workers: &Arc<Workers>,
 ) -> Result<Job<()>, Error> {
-    let (control, owner, kept) = (thread.control(), Arc::downgrade(shared), Arc::clone(workers));
+    let (control, owner, kept) = (
+        thread.control(),
+        Arc::downgrade(shared),
+        Arc::clone(workers),
+    );
     let (report, outcome) = oneshot::channel();
     let run = Box::pin(async move {
         let mut run = Box::pin(thread.run());
@@ -145,10 +165,19 @@ fn start_thread(
     if shared.tuning.pool.is_some() {
         workers.run_on_demand(run);
     } else {
-        let (thread, workers) = (std::thread::Builder::new().name("streams".to_owned()), Arc::clone(workers));
-        thread.spawn(move || workers.handle().block_on(run)).map_err(|error| Error::Thread(error.into()))?;
+        let (thread, workers) = (
+            std::thread::Builder::new().name("streams".to_owned()),
+            Arc::clone(workers),
+        );
+        thread
+            .spawn(move || workers.handle().block_on(run))
+            .map_err(|error| Error::Thread(error.into()))?;
     }
-    Ok(Box::pin(wait_for_thread(Arc::clone(shared), control, outcome)))
+    Ok(Box::pin(wait_for_thread(
+        Arc::clone(shared),
+        control,
+        outcome,
+    )))
 }
 
 /// Waits for a stream thread, but after a stop only for the stop timeout.
@@ -196,6 +225,8 @@ async fn supervise(shared: Arc<Shared>, mut work: JoinSet<Result<(), Error>>) ->
         }
         _ => ApplicationFailure(transport::Chain(error).to_string().into()),
     };
-    shared.lifecycle.end(outcome.as_ref().copied().map_err(failure));
+    shared
+        .lifecycle
+        .end(outcome.as_ref().copied().map_err(failure));
     outcome
 }

@@ -119,7 +119,12 @@ impl Control {
 impl StreamThread {
     pub(super) async fn open(shared: Arc<Shared>, number: usize) -> Result<Self, Error> {
         let config = &shared.config;
-        let name = format!("{}-{}-{}", config.application_id, shared.process, number + 1);
+        let name = format!(
+            "{}-{}-{}",
+            config.application_id,
+            shared.process,
+            number + 1
+        );
         let member = Membership::join(&shared, number);
         let mut outputs = Outputs::new(&shared, member.session());
         outputs.open(&name).await?;
@@ -156,8 +161,10 @@ impl StreamThread {
 
     /// Works until the instance stops, or until something fails permanently.
     pub(super) async fn run(mut self) -> Result<(), Error> {
-        let (mut cancelled, mut aborted) =
-            (self.control.cancelled.subscribe(), self.shared.lifecycle.abort_signal());
+        let (mut cancelled, mut aborted) = (
+            self.control.cancelled.subscribe(),
+            self.shared.lifecycle.abort_signal(),
+        );
         let limit = self.shared.tuning.stop_timeout;
         let ended = tokio::select! {
             biased;
@@ -173,8 +180,19 @@ impl StreamThread {
         };
         self.shared.lifecycle.request_stop();
         self.drop_tasks();
-        let Self { group, mut standbys, tasks, .. } = self;
-        let cleanup = async { tokio::join!(group.member.leave(), standbys.shut_down(), tasks.shut_down()) };
+        let Self {
+            group,
+            mut standbys,
+            tasks,
+            ..
+        } = self;
+        let cleanup = async {
+            tokio::join!(
+                group.member.leave(),
+                standbys.shut_down(),
+                tasks.shut_down()
+            )
+        };
         let overdue = async {
             let _ = cancelled.wait_for(|cancelled| *cancelled).await;
             sleep(limit / 20).await;
@@ -190,7 +208,8 @@ impl StreamThread {
     async fn work(&mut self) -> Result<(), Error> {
         let outcome = self.work_until_stop().await;
         // The transaction was aborted, so the next owner of the tasks does that work, and only once.
-        let is_taken_over = matches!(&outcome, Err(Error::Client(error)) if is_about_membership(error));
+        let is_taken_over =
+            matches!(&outcome, Err(Error::Client(error)) if is_about_membership(error));
         if is_taken_over && self.shared.config.is_exactly_once() && self.is_stopping() {
             Ok(())
         } else {
@@ -262,13 +281,23 @@ impl StreamThread {
     /// `task.timeout.ms`.
     fn check_session(&mut self) -> Result<bool, Error> {
         let is_alive = self.group.check_session(&self.name);
-        let GroupPhase::SessionLapsed(since) = self.group.phase else { return Ok(is_alive) };
+        let GroupPhase::SessionLapsed(since) = self.group.phase else {
+            return Ok(is_alive);
+        };
         if since.elapsed() <= self.shared.config.patience {
             return Ok(false);
         }
         // The time for retries is used up.
-        self.retry = RetryState::Retrying { since, restarted: since, cause: RetryCause::Outage };
-        Err(client::Error::GaveUp { after: since.elapsed(), last: Box::new(outputs::lapsed()) }.into())
+        self.retry = RetryState::Retrying {
+            since,
+            restarted: since,
+            cause: RetryCause::Outage,
+        };
+        Err(client::Error::GaveUp {
+            after: since.elapsed(),
+            last: Box::new(outputs::lapsed()),
+        }
+        .into())
     }
 
     /// Opens all tasks again from the last commit, if the error may pass. Else returns it.
@@ -281,7 +310,10 @@ impl StreamThread {
                 error if error.is_outage() => RetryCause::Outage,
                 _ => return Err(error),
             };
-            let Some(pause) = self.retry.on_error(Instant::now(), cause, self.shared.config.patience) else {
+            let Some(pause) =
+                self.retry
+                    .on_error(Instant::now(), cause, self.shared.config.patience)
+            else {
                 return Err(error);
             };
             tracing::warn!(
@@ -293,7 +325,10 @@ impl StreamThread {
             self.shared.check_topics.notify_one();
             self.drop_tasks();
             self.report_activity();
-            if timeout(pause, self.stop.wait_for(|stop| *stop)).await.is_ok() {
+            if timeout(pause, self.stop.wait_for(|stop| *stop))
+                .await
+                .is_ok()
+            {
                 return Err(error);
             }
             match self.outputs.open(&self.name).await {

@@ -88,7 +88,10 @@ impl WriteBatch {
     /// Joins batches that have no key in common.
     pub(crate) fn merge(batches: Vec<Self>) -> Self {
         let count = batches.iter().map(|batch| batch.entries.len()).sum();
-        let mut all = Self { cleared: Vec::new(), entries: Vec::with_capacity(count) };
+        let mut all = Self {
+            cleared: Vec::new(),
+            entries: Vec::with_capacity(count),
+        };
         for Self { cleared, entries } in batches {
             all.cleared.extend(cleared);
             all.entries.extend(entries);

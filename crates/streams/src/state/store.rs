@@ -128,7 +128,14 @@ impl Store {
         Bytes::copy_from_slice(&(self.number + 1).to_be_bytes())
     }
 
-    fn log(&self, key: Bytes, value: Option<&Bytes>, cause: &Cause, out: &mut PendingLog, partition: i32) {
+    fn log(
+        &self,
+        key: Bytes,
+        value: Option<&Bytes>,
+        cause: &Cause,
+        out: &mut PendingLog,
+        partition: i32,
+    ) {
         let Some(topic) = &self.changelog else { return };
         // Timestamped stores keep the time in the value; the changelog has it as the record's own.
         let stamped = value.filter(|_| self.spec.kind.is_stamped());
@@ -143,7 +150,9 @@ impl Store {
             key: Some(key),
             headers: if self.spec.kind == StoreKind::Buffer && value.is_some() {
                 // Java's format of such changelogs has a number.
-                [("v".to_owned(), Some(Bytes::from_static(&[3])))].into_iter().collect()
+                [("v".to_owned(), Some(Bytes::from_static(&[3])))]
+                    .into_iter()
+                    .collect()
             } else {
                 Headers::default()
             },
@@ -165,7 +174,11 @@ pub(crate) struct Stores {
 
 /// Returns bytes that own their memory. A part of a fetched batch would keep the broker's whole response.
 fn detached(bytes: Bytes) -> Bytes {
-    if bytes.is_unique() { bytes } else { Bytes::copy_from_slice(&bytes) }
+    if bytes.is_unique() {
+        bytes
+    } else {
+        Bytes::copy_from_slice(&bytes)
+    }
 }
 
 impl Stores {
@@ -181,7 +194,9 @@ impl Stores {
         for spec in specs {
             let mut store = Store {
                 number: state.number(&spec.name, partition, spec.kind)?,
-                changelog: spec.logged.then(|| changelog_topic(application_id, &spec.name)),
+                changelog: spec
+                    .logged
+                    .then(|| changelog_topic(application_id, &spec.name)),
                 spec: StoreSpec {
                     cached: spec.kind == StoreKind::Buffer || (spec.cached && caches),
                     ..spec.clone()
@@ -209,12 +224,23 @@ impl Stores {
             store.flushed = store.observed;
             stores.push(store);
         }
-        Ok(Self { state, partition, stores, log: PendingLog::default(), has_caches: caches })
+        Ok(Self {
+            state,
+            partition,
+            stores,
+            log: PendingLog::default(),
+            has_caches: caches,
+        })
     }
 
     pub(crate) fn find(&self, name: &str) -> Result<StoreId, Error> {
-        let found = self.stores.iter().position(|store| &*store.spec.name == name);
-        found.map(StoreId).ok_or_else(|| Error::UnknownStore(name.to_owned()))
+        let found = self
+            .stores
+            .iter()
+            .position(|store| &*store.spec.name == name);
+        found
+            .map(StoreId)
+            .ok_or_else(|| Error::UnknownStore(name.to_owned()))
     }
 
     /// The partition of the task.
@@ -236,15 +262,22 @@ impl Stores {
     /// The operator states of the stores whose windows are sent when they have closed.
     pub(crate) fn closed(&self) -> Vec<(String, i64)> {
         let stores = self.stores.iter().filter(|store| store.by_time.is_some());
-        stores.filter_map(|store| Some((store.spec.name.to_string(), store.operator_state?))).collect()
+        stores
+            .filter_map(|store| Some((store.spec.name.to_string(), store.operator_state?)))
+            .collect()
     }
 
     /// Raises these operator states.
     pub(crate) fn set_closed(&mut self, closed: &[(String, i64)]) {
         for (name, close) in closed {
-            let store =
-                self.stores.iter().position(|store| store.by_time.is_some() && *store.spec.name == **name);
-            if let Some(id) = store.map(StoreId).filter(|id| self.operator_state(*id) < Some(*close)) {
+            let store = self
+                .stores
+                .iter()
+                .position(|store| store.by_time.is_some() && *store.spec.name == **name);
+            if let Some(id) = store
+                .map(StoreId)
+                .filter(|id| self.operator_state(*id) < Some(*close))
+            {
                 self.set_operator_state(id, *close);
             }
         }
@@ -252,7 +285,11 @@ impl Stores {
 
     /// The stores whose entries expire, with their names.
     pub(crate) fn expiring(&self) -> impl Iterator<Item = (StoreId, &Arc<str>)> {
-        let stores = self.stores.iter().enumerate().filter(|(_, store)| store.spec.kind.expires());
+        let stores = self
+            .stores
+            .iter()
+            .enumerate()
+            .filter(|(_, store)| store.spec.kind.expires());
         stores.map(|(index, store)| (StoreId(index), &store.spec.name))
     }
 
@@ -295,7 +332,11 @@ impl Stores {
     pub(crate) fn replay(&mut self, id: StoreId, record: InputRecord) -> Result<(), Error> {
         let Some(key) = record.key else { return Ok(()) };
         let kind = self.kind(id);
-        let cause = Cause { timestamp: record.timestamp, headers: Headers::default(), origin: None };
+        let cause = Cause {
+            timestamp: record.timestamp,
+            headers: Headers::default(),
+            origin: None,
+        };
         let stamped = |value: Bytes| layout::stamped(record.timestamp, &value);
         match kind {
             StoreKind::Versioned { .. } => {
@@ -306,16 +347,25 @@ impl Stores {
             StoreKind::Plain | StoreKind::Buffer => self.put(id, &key, record.value, cause),
             StoreKind::Window { .. } | StoreKind::Session { .. } => {
                 let Some((length, suffix)) = kind.split(&key) else {
-                    return Err(Error::State("a changelog has a key that is too short".into()));
+                    return Err(Error::State(
+                        "a changelog has a key that is too short".into(),
+                    ));
                 };
                 if matches!(kind, StoreKind::Window { .. }) && suffix.1 > 0 {
                     // A join must not use this sequence number again, or it would replace a record with the same key and time.
                     self.set_operator_state(
                         id,
-                        suffix.1.cast_signed().max(self.operator_state(id).unwrap_or(0)),
+                        suffix
+                            .1
+                            .cast_signed()
+                            .max(self.operator_state(id).unwrap_or(0)),
                     );
                 }
-                let value = if kind.is_stamped() { record.value.map(stamped) } else { record.value };
+                let value = if kind.is_stamped() {
+                    record.value.map(stamped)
+                } else {
+                    record.value
+                };
                 self.put_window(id, &key[..length], suffix, value, cause)
             }
         }
@@ -323,20 +373,29 @@ impl Stores {
 
     /// Whether a store has what a record of its changelog says.
     pub(crate) fn agrees_with(&self, id: StoreId, record: &InputRecord) -> Result<bool, Error> {
-        let Some(key) = &record.key else { return Ok(false) };
+        let Some(key) = &record.key else {
+            return Ok(false);
+        };
         let kind = self.kind(id);
         let stored = match kind {
             StoreKind::KeyValue | StoreKind::Plain | StoreKind::Buffer => self.get(id, key)?,
-            StoreKind::Versioned { .. } => {
-                self.version(id, key, Some(record.timestamp))?.and_then(|version| version.value)
-            }
+            StoreKind::Versioned { .. } => self
+                .version(id, key, Some(record.timestamp))?
+                .and_then(|version| version.value),
             StoreKind::Window { .. } | StoreKind::Session { .. } => {
-                let Some((length, suffix)) = kind.split(key) else { return Ok(false) };
+                let Some((length, suffix)) = kind.split(key) else {
+                    return Ok(false);
+                };
                 self.window(id, &key[..length], suffix)?
             }
         };
-        let stamped =
-            |value: Bytes| if kind.is_stamped() { layout::stamped(record.timestamp, &value) } else { value };
+        let stamped = |value: Bytes| {
+            if kind.is_stamped() {
+                layout::stamped(record.timestamp, &value)
+            } else {
+                value
+            }
+        };
         Ok(stored == record.value.clone().map(stamped))
     }
 
@@ -345,7 +404,11 @@ impl Stores {
         let store = &self.stores[id.0];
         self.state
             .backend
-            .scan(store.backend_key(&[]), store.backend_end(), Order::Ascending)
+            .scan(
+                store.backend_key(&[]),
+                store.backend_end(),
+                Order::Ascending,
+            )
             .next()
             .is_none()
     }
@@ -371,7 +434,10 @@ impl Stores {
         ];
         let mut entries: Vec<_> = rows.iter().map(|row| (row.key(), None)).collect();
         sort_entries(&mut entries);
-        self.state.write(WriteBatch { cleared: vec![(store.backend_key(&[]), store.backend_end())], entries })
+        self.state.write(WriteBatch {
+            cleared: vec![(store.backend_key(&[]), store.backend_end())],
+            entries,
+        })
     }
 
     pub(crate) fn state(&self) -> &State {
@@ -380,7 +446,9 @@ impl Stores {
 
     /// The names of the stores that have changelogs, with the topics.
     pub(crate) fn changelogs(&self) -> impl Iterator<Item = (&str, &Arc<str>)> {
-        self.stores.iter().filter_map(|store| Some((&*store.spec.name, store.changelog.as_ref()?)))
+        self.stores
+            .iter()
+            .filter_map(|store| Some((&*store.spec.name, store.changelog.as_ref()?)))
     }
 }
 

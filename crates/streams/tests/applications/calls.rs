@@ -7,8 +7,8 @@ use crate::{
 };
 use mainstem_streams::{
     AsyncProcessor, BoxError, Clock, Concurrency, Config, Decision, Error, ErrorPolicy, Guarantee,
-    JoinWindows, Processor, ProcessorContext, Progress, Setup, StepLimit, StreamJoined, StreamRecord,
-    TestDriver, Timer, Topology, Tumbling,
+    JoinWindows, Processor, ProcessorContext, Progress, Setup, StepLimit, StreamJoined,
+    StreamRecord, TestDriver, Timer, Topology, Tumbling,
     prelude::*,
     serde::{Str, Unavailable},
 };
@@ -51,7 +51,12 @@ impl Processor<String, String> for Times {
         context: &mut ProcessorContext<'_, '_, String, String>,
         record: StreamRecord<String, String>,
     ) -> Result<(), BoxError> {
-        let value = format!("{:?} at {} from {:?}", record.value, context.stream_time(), context.origin());
+        let value = format!(
+            "{:?} at {} from {:?}",
+            record.value,
+            context.stream_time(),
+            context.origin()
+        );
         context.forward(record.with_value(Some(value)))
     }
 
@@ -72,16 +77,24 @@ fn sensitive(map: impl Fn(&Stream) -> Stream) -> Topology {
     let write = |stream: Stream, topic| stream.to(topic, Produced::with(Str, Str));
     let (mapped, second) = (map(&read("a")), Duration::from_secs(1));
     let table = builder.table("t", Consumed::with(Str, Str), Materialized::named("t"));
-    let found = map(&mapped.left_join(&table, Joined::new(), |_, value, row| format!("{value} {row:?}")));
+    let found = map(&mapped.left_join(&table, Joined::new(), |_, value, row| {
+        format!("{value} {row:?}")
+    }));
     let joined = StreamJoined::with(Str, Str, Str).name("both");
-    let both = found
-        .outer_join_stream(&read("b"), JoinWindows::of(second), joined, |_, a, b| format!("{a:?} {b:?}"));
+    let both = found.outer_join_stream(&read("b"), JoinWindows::of(second), joined, |_, a, b| {
+        format!("{a:?} {b:?}")
+    });
     write(both.clone(), "joined");
     write(both.process(&[], || Times), "times");
-    let windows =
-        mapped.merge(&read("b")).group_by_key(Grouped::with(Str, Str)).windowed_by(Tumbling::of(second));
+    let windows = mapped
+        .merge(&read("b"))
+        .group_by_key(Grouped::with(Str, Str))
+        .windowed_by(Tumbling::of(second));
     let counts = windows.count(Materialized::named("counts")).to_stream();
-    write(map(&counts.map(|window, count| (window.unwrap().key.clone(), count.to_string()))), "counts");
+    write(
+        map(&counts.map(|window, count| (window.unwrap().key.clone(), count.to_string()))),
+        "counts",
+    );
     builder.build().unwrap()
 }
 
@@ -98,11 +111,21 @@ fn results_are_those_of_a_blocking_function_although_calls_end_in_any_order() {
     });
     for seed in 0..8 {
         let [blocking, concurrent] = [&blocking, &concurrent].map(|topology| {
-            let (mut rig, mut dice) =
-                (Rig::with(topology, seed % 2 == 0, ErrorPolicy::default()), Dice(seed));
+            let (mut rig, mut dice) = (
+                Rig::with(topology, seed % 2 == 0, ErrorPolicy::default()),
+                Dice(seed),
+            );
             for number in 0..300 {
-                let (topic, key) = (["a", "a", "b", "t"][dice.below(4)], dice.below(6).to_string());
-                rig.offer(topic, &key, Some(&number.to_string()), number * 100 + dice.below(400) as i64);
+                let (topic, key) = (
+                    ["a", "a", "b", "t"][dice.below(4)],
+                    dice.below(6).to_string(),
+                );
+                rig.offer(
+                    topic,
+                    &key,
+                    Some(&number.to_string()),
+                    number * 100 + dice.below(400) as i64,
+                );
                 if number % 100 == 99 {
                     rig.finish();
                 }
@@ -111,7 +134,11 @@ fn results_are_those_of_a_blocking_function_although_calls_end_in_any_order() {
         });
         for topic in ["joined", "times", "counts"] {
             assert!(!blocking.records(topic).is_empty());
-            assert_eq!(concurrent.records(topic), blocking.records(topic), "seed {seed}, {topic}");
+            assert_eq!(
+                concurrent.records(topic),
+                blocking.records(topic),
+                "seed {seed}, {topic}"
+            );
         }
         assert_eq!(concurrent.task.dropped(), blocking.task.dropped());
     }
@@ -123,8 +150,8 @@ fn calls_of_a_key_run_one_after_the_other_and_all_within_the_limit() {
     let shared = Arc::clone(&running);
     let mut rig = Rig::new(&through(|stream| {
         // One record makes more calls than may run.
-        let many =
-            stream.flat_map(|_, _| (0..100).map(|number| ((number % 7).to_string(), number.to_string())));
+        let many = stream
+            .flat_map(|_, _| (0..100).map(|number| ((number % 7).to_string(), number.to_string())));
         many.map_values_async(Concurrency::of(3), move |key, value| {
             let running = Arc::clone(&shared);
             async move {
@@ -140,9 +167,15 @@ fn calls_of_a_key_run_one_after_the_other_and_all_within_the_limit() {
         })
     }));
     rig.send("in", "k", Some(""));
-    assert_eq!(rig.values("out"), Vec::from_iter((0..100).map(|number| number.to_string())));
+    assert_eq!(
+        rig.values("out"),
+        Vec::from_iter((0..100).map(|number| number.to_string()))
+    );
     let order = running.lock().unwrap().1.clone();
-    assert!((0..7).all(|key| order.iter().filter(|number| *number % 7 == key).is_sorted()), "{order:?}");
+    assert!(
+        (0..7).all(|key| order.iter().filter(|number| *number % 7 == key).is_sorted()),
+        "{order:?}"
+    );
 }
 
 /// Each call takes a permit of `gate`.
@@ -180,15 +213,33 @@ fn a_task_takes_no_input_beyond_the_limits_of_its_calls() {
         let gate = Arc::new(Semaphore::new(0));
         let mut rig = Rig::new(&gated(["in", "out"], concurrency, &gate, &Arc::default()));
         for number in 0..20 {
-            rig.offer("in", &format!("{:02}", number % keys), Some("12345678"), number);
+            rig.offer(
+                "in",
+                &format!("{:02}", number % keys),
+                Some("12345678"),
+                number,
+            );
         }
-        let progress = rig.task.advance(0, StepLimit::records(1000), &mut rig.written).unwrap();
+        let progress = rig
+            .task
+            .advance(0, StepLimit::records(1000), &mut rig.written)
+            .unwrap();
         assert_eq!(progress, Progress::AwaitsCalls { until: None });
-        assert_eq!((rig.task.pending_calls(), rig.task.waiting()), (taken, 20 - taken), "{concurrency:?}");
-        assert_eq!(rig.task.drain(0, None, &mut rig.written).unwrap(), Progress::AwaitsCalls { until: None });
+        assert_eq!(
+            (rig.task.pending_calls(), rig.task.waiting()),
+            (taken, 20 - taken),
+            "{concurrency:?}"
+        );
+        assert_eq!(
+            rig.task.drain(0, None, &mut rig.written).unwrap(),
+            Progress::AwaitsCalls { until: None }
+        );
         gate.add_permits(20);
         let commit = rig.task.prepare_commit().unwrap();
-        assert_eq!((commit.records.len(), commit.offsets[0].1), (taken, taken as i64));
+        assert_eq!(
+            (commit.records.len(), commit.offsets[0].1),
+            (taken, taken as i64)
+        );
     }
 }
 
@@ -218,11 +269,23 @@ async fn errors_of_calls_go_to_the_policy_and_outages_do_not() {
     for value in ["away", "endless"] {
         let mut driver =
             TestDriver::with_errors(&topology(Duration::from_millis(10)), errors.clone()).unwrap();
-        assert!(driver.input("in", Str, Str).send("k", value, 0).unwrap_err().is_outage());
+        assert!(
+            driver
+                .input("in", Str, Str)
+                .send("k", value, 0)
+                .unwrap_err()
+                .is_outage()
+        );
     }
-    let error =
-        TestDriver::new(&topology(LIMIT)).unwrap().input("in", Str, Str).send("k", "error", 0).unwrap_err();
-    assert!(matches!(&error, Error::Record { place, .. } if place == "in-0 at offset 0"), "{error}");
+    let error = TestDriver::new(&topology(LIMIT))
+        .unwrap()
+        .input("in", Str, Str)
+        .send("k", "error", 0)
+        .unwrap_err();
+    assert!(
+        matches!(&error, Error::Record { place, .. } if place == "in-0 at offset 0"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -236,11 +299,13 @@ fn the_siblings_treat_nulls_as_their_blocking_forms_do() {
             counted.fetch_add(1, Ordering::Relaxed);
             async { Ok::<_, BoxError>(()) }
         });
-        same.flat_map_values_async(
+        same.flat_map_values_async(one, |_, value| async move {
+            Ok::<_, BoxError>(Vec::from_iter(value.chars()))
+        })
+        .filter_async(
             one,
-            |_, value| async move { Ok::<_, BoxError>(Vec::from_iter(value.chars())) },
+            |_, letter| async move { Ok::<_, BoxError>(letter != 'b') },
         )
-        .filter_async(one, |_, letter| async move { Ok::<_, BoxError>(letter != 'b') })
         .map_async(one, |key, letter| async move {
             Ok::<_, BoxError>((letter.to_string(), key.unwrap_or_default()))
         })
@@ -248,14 +313,23 @@ fn the_siblings_treat_nulls_as_their_blocking_forms_do() {
     rig.send("in", "k", Some("abc"));
     rig.send("in", "k", None);
     assert_eq!(rig.values("same"), ["abc", "-"]);
-    assert_eq!(rig.records("out"), ["a", "c"].map(|key| (key.to_owned(), Some("k".to_owned()))));
+    assert_eq!(
+        rig.records("out"),
+        ["a", "c"].map(|key| (key.to_owned(), Some("k".to_owned())))
+    );
     assert_eq!(seen.load(Ordering::Relaxed), 1);
 
     let builder = StreamsBuilder::new();
     builder
         .stream("in", Consumed::with(Str, Str))
         .for_each_async(Concurrency::of(0), |_, _| async { Ok::<_, BoxError>(()) });
-    assert!(builder.build().unwrap_err().to_string().contains("must be above 0"));
+    assert!(
+        builder
+            .build()
+            .unwrap_err()
+            .to_string()
+            .contains("must be above 0")
+    );
 }
 
 struct Journal(Arc<Mutex<Vec<&'static str>>>);
@@ -290,7 +364,9 @@ async fn an_async_processor_is_started_once_and_closed_by_a_stop() {
     for topic in ["in", "out"] {
         place.create(topic, 1).await;
     }
-    place.send("in", ["a", "b"].map(|key| (key.to_owned(), String::new()))).await;
+    place
+        .send("in", ["a", "b"].map(|key| (key.to_owned(), String::new())))
+        .await;
     let journal = Arc::new(Mutex::new(Vec::new()));
     let shared = Arc::clone(&journal);
     let topology = through(|stream| {
@@ -317,20 +393,38 @@ pub(crate) async fn end_while_calls_hang(place: &Place, guarantee: Guarantee) {
     }
     let numbers = || (0..200).map(|number| (number.to_string(), number.to_string()));
     place.send("in", numbers()).await;
-    let (input, output, started) = (place.name("in"), place.name("out"), Arc::new(AtomicUsize::new(0)));
+    let (input, output, started) = (
+        place.name("in"),
+        place.name("out"),
+        Arc::new(AtomicUsize::new(0)),
+    );
     let start = async |permits| {
         let gate = Arc::new(Semaphore::new(permits));
         let topology = gated([&input, &output], Concurrency::of(16), &gate, &started);
-        crate::start(&topology, Config { guarantee, ..place.config("app") }, &[]).await
+        crate::start(
+            &topology,
+            Config {
+                guarantee,
+                ..place.config("app")
+            },
+            &[],
+        )
+        .await
     };
 
     let first = start(50).await;
-    wait_for("hanging calls", || (started.load(Ordering::Relaxed) > 50).then_some(())).await;
+    wait_for("hanging calls", || {
+        (started.load(Ordering::Relaxed) > 50).then_some(())
+    })
+    .await;
     drop(first);
 
     let second = start(10_000).await;
-    let records =
-        place.read_until("out", |records| records.last().is_some_and(|(key, _)| key == "199")).await;
+    let records = place
+        .read_until("out", |records| {
+            records.last().is_some_and(|(key, _)| key == "199")
+        })
+        .await;
     second.stop().await.unwrap();
     match guarantee {
         Guarantee::ExactlyOnce => assert_eq!(records, Vec::from_iter(numbers())),
@@ -365,14 +459,17 @@ async fn slow_calls_of_one_partition_make_no_record_late_behind_a_repartition() 
             }
             Ok::<_, BoxError>(("all".to_owned(), value))
         });
-        let windows =
-            moved.group_by_key(Grouped::with(Str, Str)).windowed_by(Tumbling::of(Duration::from_secs(1)));
+        let windows = moved
+            .group_by_key(Grouped::with(Str, Str))
+            .windowed_by(Tumbling::of(Duration::from_secs(1)));
         let counts = windows.count(Materialized::named("counts")).to_stream();
         counts.map(|key, count| (key.unwrap().window.start.to_string(), count.to_string()))
     });
     let application = crate::start(&topology, place.config("app"), &[]).await;
     let last = (start + (RECORDS - 1) * 1000).to_string();
-    let records = place.read_until("out", |records| crate::last(records, &last).is_some()).await;
+    let records = place
+        .read_until("out", |records| crate::last(records, &last).is_some())
+        .await;
     application.stop().await.unwrap();
     assert_eq!(crate::table(&records).len(), RECORDS as usize);
 }

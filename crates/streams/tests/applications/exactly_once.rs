@@ -42,7 +42,10 @@ impl Stall {
     fn at(proxy: &Proxy, key: ApiKey) -> Self {
         let (fate, decision) = mpsc::channel();
         let has_begun = Arc::new(AtomicBool::new(false));
-        let (begun, state) = (Arc::clone(&has_begun), Mutex::new((decision, false, Fate::Pass)));
+        let (begun, state) = (
+            Arc::clone(&has_begun),
+            Mutex::new((decision, false, Fate::Pass)),
+        );
         proxy.set_rule(move |exchange| {
             let (decision, has_records, fate) = &mut *state.lock().unwrap();
             *has_records |= exchange.key == ApiKey::Produce;
@@ -68,17 +71,33 @@ pub(crate) async fn stall(place: &Place, protocol: GroupProtocol, key: ApiKey, e
         let [words, _] = (flow.input)(round);
         place.send("in", words).await;
     };
-    let exactly_once = |config| Config { protocol, guarantee: Guarantee::ExactlyOnce, ..config };
+    let exactly_once = |config| Config {
+        protocol,
+        guarantee: Guarantee::ExactlyOnce,
+        ..config
+    };
     // The successor waits for the timeout of an open transaction. Without one, only the group can fence the zombie.
-    let timeout = if key == ApiKey::Produce { "240000" } else { "2000" };
+    let timeout = if key == ApiKey::Produce {
+        "240000"
+    } else {
+        "2000"
+    };
     let (proxy, config) = place.behind_proxy();
-    let old = start(&topology, exactly_once(config), &[("transaction.timeout.ms", timeout)]).await;
+    let old = start(
+        &topology,
+        exactly_once(config),
+        &[("transaction.timeout.ms", timeout)],
+    )
+    .await;
     send(0).await;
     flow.has_results(place, "out", 1).await;
 
     let stall = Stall::at(&proxy, key);
     send(1).await;
-    wait_for("the request", || stall.has_begun.load(Ordering::Relaxed).then_some(())).await;
+    wait_for("the request", || {
+        stall.has_begun.load(Ordering::Relaxed).then_some(())
+    })
+    .await;
     let group = Group::of(place, protocol);
     group.remove(&group.members().await).await;
     let new = start(&topology, exactly_once(place.config("app")), &[]).await;
@@ -87,7 +106,11 @@ pub(crate) async fn stall(place: &Place, protocol: GroupProtocol, key: ApiKey, e
     let mut instances = vec![new];
     if ending == Ending::Wakes {
         stall.fate.send(Fate::Pass).unwrap();
-        let is_shared = || [&old, &instances[0]].iter().all(|instance| instance.active_tasks().len() == 2);
+        let is_shared = || {
+            [&old, &instances[0]]
+                .iter()
+                .all(|instance| instance.active_tasks().len() == 2)
+        };
         wait_for("the return of the zombie", || is_shared().then_some(())).await;
         instances.push(old);
     } else {
@@ -129,8 +152,14 @@ async fn a_zombie_cannot_commit_a_transaction_that_has_timed_out() {
 /// `place` has the topics `in` and `out`.
 pub(crate) async fn global_table_has_no_aborted_records(place: &Place) {
     place.create("prices", 1).await;
-    let config = producer::Config { transactional_id: Some(place.name("pricing")), ..Default::default() };
-    let mut producer = Producer::new(&place.cluster, config).init_transactions().await.unwrap();
+    let config = producer::Config {
+        transactional_id: Some(place.name("pricing")),
+        ..Default::default()
+    };
+    let mut producer = Producer::new(&place.cluster, config)
+        .init_transactions()
+        .await
+        .unwrap();
     for (price, commits) in [("3", true), ("999", false)] {
         let transaction = producer.begin().await.unwrap();
         let record = Record {
@@ -139,21 +168,46 @@ pub(crate) async fn global_table_has_no_aborted_records(place: &Place) {
             value: Some(price.as_bytes()),
             ..Record::default()
         };
-        transaction.send(record).await.unwrap().wait().await.unwrap();
-        if commits { transaction.commit().await } else { transaction.abort().await }.unwrap();
+        transaction
+            .send(record)
+            .await
+            .unwrap()
+            .wait()
+            .await
+            .unwrap();
+        if commits {
+            transaction.commit().await
+        } else {
+            transaction.abort().await
+        }
+        .unwrap();
     }
     // A commit returns before its marker is written, and the instance fills the table only up to the last stable offset.
-    place.read_until("prices", |prices| !prices.is_empty()).await;
+    place
+        .read_until("prices", |prices| !prices.is_empty())
+        .await;
     let builder = StreamsBuilder::new();
-    let prices =
-        builder.global_table(&place.name("prices"), Consumed::with(Str, Str), Materialized::named("prices"));
+    let prices = builder.global_table(
+        &place.name("prices"),
+        Consumed::with(Str, Str),
+        Materialized::named("prices"),
+    );
     builder
         .stream(&place.name("in"), Consumed::with(Str, Str))
-        .join_global(&prices, |_, item| Some(item.clone()), |_, _, price| price.clone())
+        .join_global(
+            &prices,
+            |_, item| Some(item.clone()),
+            |_, _, price| price.clone(),
+        )
         .to(&place.name("out"), Produced::with(Str, Str));
-    let config = Config { guarantee: Guarantee::ExactlyOnce, ..place.config("app") };
+    let config = Config {
+        guarantee: Guarantee::ExactlyOnce,
+        ..place.config("app")
+    };
     let application = start(&builder.build().unwrap(), config, &[]).await;
-    place.send("in", [("order".to_owned(), "tea".to_owned())]).await;
+    place
+        .send("in", [("order".to_owned(), "tea".to_owned())])
+        .await;
     let joined = place.read_until("out", |records| !records.is_empty()).await;
     assert_eq!(last(&joined, "order"), Some("3"));
     application.stop().await.unwrap();

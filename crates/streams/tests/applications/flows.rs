@@ -2,8 +2,8 @@
 
 use crate::{LIMIT, Place, RECENTLY, table};
 use mainstem_streams::{
-    BoxError, JoinWindows, Processor, ProcessorContext, SessionWindows, Store, StreamJoined, StreamRecord,
-    Topology,
+    BoxError, JoinWindows, Processor, ProcessorContext, SessionWindows, Store, StreamJoined,
+    StreamRecord, Topology,
     prelude::*,
     serde::{I64, Str},
 };
@@ -43,10 +43,16 @@ impl Flow {
                 }
                 let twice = found.windows(2).find(|pair| pair[0] == pair[1]);
                 assert!(twice.is_none(), "{:?} is there twice", twice.unwrap()[0]);
-                let wrong = found.iter().find(|record| expected.binary_search(record).is_err());
+                let wrong = found
+                    .iter()
+                    .find(|record| expected.binary_search(record).is_err());
                 assert!(wrong.is_none(), "{wrong:?} is wrong");
             }
-            let missing: Vec<_> = expected.iter().filter(|record| !found.contains(record)).take(10).collect();
+            let missing: Vec<_> = expected
+                .iter()
+                .filter(|record| !found.contains(record))
+                .take(10)
+                .collect();
             assert!(
                 began.elapsed() < LIMIT,
                 "{} of {} results are there, and these are missing: {missing:?}",
@@ -64,11 +70,41 @@ const KEYS: usize = 40;
 const REPEATS: usize = 5;
 
 pub(crate) const FLOWS: [Flow; 5] = [
-    Flow { name: "counts", topology: counts, input: words, results: numbers, is_table: false },
-    Flow { name: "sessions", topology: sessions, input: clicks, results: visits, is_table: false },
-    Flow { name: "pairs", topology: pairs, input: halves, results: wholes, is_table: false },
-    Flow { name: "names", topology: names, input: people, results: homes, is_table: true },
-    Flow { name: "firsts", topology: firsts, input: repeated, results: single, is_table: false },
+    Flow {
+        name: "counts",
+        topology: counts,
+        input: words,
+        results: numbers,
+        is_table: false,
+    },
+    Flow {
+        name: "sessions",
+        topology: sessions,
+        input: clicks,
+        results: visits,
+        is_table: false,
+    },
+    Flow {
+        name: "pairs",
+        topology: pairs,
+        input: halves,
+        results: wholes,
+        is_table: false,
+    },
+    Flow {
+        name: "names",
+        topology: names,
+        input: people,
+        results: homes,
+        is_table: true,
+    },
+    Flow {
+        name: "firsts",
+        topology: firsts,
+        input: repeated,
+        results: single,
+        is_table: false,
+    },
 ];
 
 fn strings(pairs: impl IntoIterator<Item = (String, String)>) -> Records {
@@ -94,7 +130,8 @@ fn words(round: usize) -> [Records; 2] {
 }
 
 fn numbers(rounds: usize) -> Records {
-    let counts = |word| (1..=rounds * REPEATS).map(move |count| (format!("w{word}"), count.to_string()));
+    let counts =
+        |word| (1..=rounds * REPEATS).map(move |count| (format!("w{word}"), count.to_string()));
     strings((0..KEYS).flat_map(counts))
 }
 
@@ -106,17 +143,27 @@ fn sessions([clicks, _, out]: [&str; 3]) -> Topology {
     builder
         .stream(
             clicks,
-            Consumed::with(Str, Str)
-                .timestamps(|click, _| click.value.as_ref().and_then(|time| time.parse().ok()).unwrap_or(-1)),
+            Consumed::with(Str, Str).timestamps(|click, _| {
+                click
+                    .value
+                    .as_ref()
+                    .and_then(|time| time.parse().ok())
+                    .unwrap_or(-1)
+            }),
         )
         .group_by_key(Grouped::with(Str, Str))
-        .windowed_by(SessionWindows::of(Duration::from_millis(GAP.unsigned_abs())))
+        .windowed_by(SessionWindows::of(Duration::from_millis(
+            GAP.unsigned_abs(),
+        )))
         .count(Materialized::named("sessions").without_cache())
         .to_stream()
         // Sessions that were merged into others have no value.
         .flat_map(|session, count| {
             let (key, window) = session.map(|session| (session.key.clone(), session.window))?;
-            Some((key, format!("{count} from {} to {}", window.start, window.end)))
+            Some((
+                key,
+                format!("{count} from {} to {}", window.start, window.end),
+            ))
         })
         .to(out, Produced::with(Str, Str));
     builder.build().unwrap()
@@ -129,7 +176,12 @@ fn begin(round: usize) -> i64 {
 
 fn clicks(round: usize) -> [Records; 2] {
     let click = |number: i64| {
-        (0..KEYS).map(move |user| (format!("u{user}"), (begin(round) + number * GAP / 2).to_string()))
+        (0..KEYS).map(move |user| {
+            (
+                format!("u{user}"),
+                (begin(round) + number * GAP / 2).to_string(),
+            )
+        })
     };
     [strings((0..REPEATS as i64).flat_map(click)), Records::new()]
 }
@@ -139,7 +191,11 @@ fn visits(rounds: usize) -> Records {
     for (round, user) in (0..rounds).flat_map(|round| (0..KEYS).map(move |user| (round, user))) {
         for number in 0..REPEATS as i64 {
             let start = begin(round);
-            let visit = format!("{} from {start} to {}", number + 1, start + number * GAP / 2);
+            let visit = format!(
+                "{} from {start} to {}",
+                number + 1,
+                start + number * GAP / 2
+            );
             visits.push((format!("u{user}"), visit));
         }
     }
@@ -153,9 +209,12 @@ fn pairs([left, right, out]: [&str; 3]) -> Topology {
     let windows = JoinWindows::of(Duration::from_secs(3600));
     builder
         .stream(left, Consumed::with(Str, Str))
-        .join_stream(&right, windows, StreamJoined::with(Str, Str, Str).name("pairs"), |_, left, right| {
-            format!("{left}{right}")
-        })
+        .join_stream(
+            &right,
+            windows,
+            StreamJoined::with(Str, Str, Str).name("pairs"),
+            |_, left, right| format!("{left}{right}"),
+        )
         .to(out, Produced::with(Str, Str));
     builder.build().unwrap()
 }
@@ -163,7 +222,12 @@ fn pairs([left, right, out]: [&str; 3]) -> Topology {
 fn halves(round: usize) -> [Records; 2] {
     // The partners of a round come in this round and in the next one.
     let half = |side: &'static str, from: usize| {
-        let number = move |number: usize| ((from + number).to_string(), format!("{side}{}", from + number));
+        let number = move |number: usize| {
+            (
+                (from + number).to_string(),
+                format!("{side}{}", from + number),
+            )
+        };
         strings((0..KEYS * REPEATS).map(number))
     };
     let first = round * KEYS * REPEATS;
@@ -171,15 +235,26 @@ fn halves(round: usize) -> [Records; 2] {
 }
 
 fn wholes(rounds: usize) -> Records {
-    strings((0..rounds * KEYS * REPEATS).map(|number| (number.to_string(), format!("l{number}r{number}"))))
+    strings(
+        (0..rounds * KEYS * REPEATS)
+            .map(|number| (number.to_string(), format!("l{number}r{number}"))),
+    )
 }
 
 /// Joins people with the names of their cities.
 fn names([people, cities, out]: [&str; 3]) -> Topology {
     let builder = StreamsBuilder::new();
-    let cities = builder.table(cities, Consumed::with(Str, Str), Materialized::named("cities"));
+    let cities = builder.table(
+        cities,
+        Consumed::with(Str, Str),
+        Materialized::named("cities"),
+    );
     builder
-        .table(people, Consumed::with(Str, Str), Materialized::named("people"))
+        .table(
+            people,
+            Consumed::with(Str, Str),
+            Materialized::named("people"),
+        )
         .named("homes")
         .join_foreign(
             &cities,
@@ -194,16 +269,28 @@ fn names([people, cities, out]: [&str; 3]) -> Topology {
 
 /// Each round adds people, and gives all cities new names.
 fn people(round: usize) -> [Records; 2] {
-    let person = |number| (format!("p{round}-{number}"), format!("c{}", number % REPEATS));
+    let person = |number| {
+        (
+            format!("p{round}-{number}"),
+            format!("c{}", number % REPEATS),
+        )
+    };
     let city = |number| (format!("c{number}"), format!("name{round}"));
-    [strings((0..KEYS).map(person)), strings((0..REPEATS).map(city))]
+    [
+        strings((0..KEYS).map(person)),
+        strings((0..REPEATS).map(city)),
+    ]
 }
 
 fn homes(rounds: usize) -> Records {
     let person = |round| {
         let name = rounds - 1;
-        (0..KEYS)
-            .map(move |number| (format!("p{round}-{number}"), format!("c{}=name{name}", number % REPEATS)))
+        (0..KEYS).map(move |number| {
+            (
+                format!("p{round}-{number}"),
+                format!("c{}=name{name}", number % REPEATS),
+            )
+        })
     };
     strings((0..rounds).flat_map(person))
 }
@@ -222,10 +309,16 @@ impl Processor<String, String> for Firsts {
         context: &mut ProcessorContext<'_, '_, String, String>,
         record: StreamRecord<String, String>,
     ) -> Result<(), BoxError> {
-        let Some(key) = &record.key else { return Ok(()) };
+        let Some(key) = &record.key else {
+            return Ok(());
+        };
         let seen = self.seen.get(context, key)?.unwrap_or_default();
         self.seen.put(context, key, Some(&(seen + 1)))?;
-        if seen == 0 { context.forward(record) } else { Ok(()) }
+        if seen == 0 {
+            context.forward(record)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -242,7 +335,12 @@ fn firsts([all, _, out]: [&str; 3]) -> Topology {
 
 /// Half of the keys of a round were in the one before.
 fn repeated(round: usize) -> [Records; 2] {
-    let number = |number: usize| ((round * KEYS + number % (2 * KEYS)).to_string(), "first".to_owned());
+    let number = |number: usize| {
+        (
+            (round * KEYS + number % (2 * KEYS)).to_string(),
+            "first".to_owned(),
+        )
+    };
     [strings((0..KEYS * REPEATS).map(number)), Records::new()]
 }
 

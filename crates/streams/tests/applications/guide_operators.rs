@@ -3,8 +3,8 @@
 #![allow(dead_code, reason = "most of these are only compiled")]
 
 use mainstem_streams::{
-    AsyncProcessor, BoxError, Clock, Concurrency, Error, JoinWindows, Processor, ProcessorContext, Setup,
-    Store, StreamJoined, StreamRecord, TestDriver, Timer, Tumbling, WindowStore,
+    AsyncProcessor, BoxError, Clock, Concurrency, Error, JoinWindows, Processor, ProcessorContext,
+    Setup, Store, StreamJoined, StreamRecord, TestDriver, Timer, Tumbling, WindowStore,
     prelude::*,
     serde::{I64, Str, Unavailable},
 };
@@ -25,8 +25,15 @@ impl Processor<String, String> for Deduplicate {
         context: &mut ProcessorContext<'_, '_, String, String>,
         event: StreamRecord<String, String>,
     ) -> Result<(), BoxError> {
-        let (Some(id), time) = (&event.key, event.timestamp) else { return context.forward(event) };
-        if self.seen.windows_of(id, time - HOUR..=time + HOUR).next(context)?.is_some() {
+        let (Some(id), time) = (&event.key, event.timestamp) else {
+            return context.forward(event);
+        };
+        if self
+            .seen
+            .windows_of(id, time - HOUR..=time + HOUR)
+            .next(context)?
+            .is_some()
+        {
             return Ok(());
         }
         self.seen.put(context, id, time, Some(&time))?;
@@ -46,9 +53,14 @@ fn the_processor_of_the_guide_removes_duplicates() -> Result<(), Error> {
 
     let mut driver = TestDriver::new(&builder.build()?)?;
     for time in [0, 1, HOUR + 1] {
-        driver.input("events", Str, Str).send("id", time.to_string(), time)?;
+        driver
+            .input("events", Str, Str)
+            .send("id", time.to_string(), time)?;
     }
-    assert_eq!(driver.output("unique", Str, Str).values()?, ["0", "3600001"]);
+    assert_eq!(
+        driver.output("unique", Str, Str).values()?,
+        ["0", "3600001"]
+    );
     Ok(())
 }
 
@@ -91,12 +103,18 @@ fn sources_and_sinks(builder: &StreamsBuilder) {
     let orders = builder.stream_matching("orders-.*", Consumed::with(Str, Str));
     let by_length =
         Produced::with(Str, Str).partitioner(|order: &StreamRecord<String, String>, partitions| {
-            order.key.as_ref().map_or(0, |key| key.len() as u32 % partitions)
+            order
+                .key
+                .as_ref()
+                .map_or(0, |key| key.len() as u32 % partitions)
         });
     orders.to("all-orders", by_length);
 }
 
-fn streams(orders: &KStream<String, String>, payments: &KStream<String, i64>) -> KStream<String, String> {
+fn streams(
+    orders: &KStream<String, String>,
+    payments: &KStream<String, i64>,
+) -> KStream<String, String> {
     let windows = JoinWindows::of(Duration::from_secs(60)).grace(Duration::from_secs(10));
     let joined = StreamJoined::with(Str, Str, I64).name("paid");
     orders.left_join_stream(payments, windows, joined, |_, order, cents| match cents {
@@ -105,14 +123,20 @@ fn streams(orders: &KStream<String, String>, payments: &KStream<String, i64>) ->
     })
 }
 
-fn stream_and_table(builder: &StreamsBuilder, sales: &KStream<String, i64>) -> KStream<String, i64> {
+fn stream_and_table(
+    builder: &StreamsBuilder,
+    sales: &KStream<String, i64>,
+) -> KStream<String, i64> {
     let history = Materialized::named("prices").versioned(Duration::from_secs(86_400));
     let prices = builder.table("prices", Consumed::with(Str, I64), history);
     let joined = Joined::new().name("priced").grace(Duration::from_secs(30));
     sales.join(&prices, joined, |_, pieces, price| pieces * price)
 }
 
-fn tables(people: &KTable<String, String>, cities: &KTable<String, String>) -> KTable<String, String> {
+fn tables(
+    people: &KTable<String, String>,
+    cities: &KTable<String, String>,
+) -> KTable<String, String> {
     people.named("homes").join_foreign(
         cities,
         |_, city| Some(city.clone()),
@@ -125,7 +149,10 @@ fn cogroup(sales: &KStream<String, i64>, refunds: &KStream<String, i64>) {
     let revenue = sales
         .group_by_key(Grouped::with(Str, I64))
         .cogroup(|_, cents, sum| sum + cents)
-        .cogroup(&refunds.group_by_key(Grouped::with(Str, I64)), |_, cents, sum| sum - cents)
+        .cogroup(
+            &refunds.group_by_key(Grouped::with(Str, I64)),
+            |_, cents, sum| sum - cents,
+        )
         .windowed_by(Tumbling::of(Duration::from_secs(3600)))
         .aggregate(|| 0, Materialized::named("revenue").values(I64));
     drop(revenue);
@@ -154,10 +181,13 @@ fn calls(builder: &StreamsBuilder, geocoder: Geocoder) {
 }
 
 async fn city_of(geocoder: &Geocoder, address: &str) -> Result<String, BoxError> {
-    geocoder.city_of(address).await.map_err(|error| match error.kind() {
-        io::ErrorKind::InvalidInput => error.into(),
-        _ => Unavailable::new(error).into(),
-    })
+    geocoder
+        .city_of(address)
+        .await
+        .map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidInput => error.into(),
+            _ => Unavailable::new(error).into(),
+        })
 }
 
 struct Locate(Geocoder);
@@ -170,7 +200,9 @@ impl AsyncProcessor<String, String> for Locate {
         &self,
         parcel: StreamRecord<String, String>,
     ) -> Result<Vec<StreamRecord<String, String>>, BoxError> {
-        let Some(address) = &parcel.value else { return Ok(Vec::new()) };
+        let Some(address) = &parcel.value else {
+            return Ok(Vec::new());
+        };
         let city = city_of(&self.0, address).await?;
         Ok(vec![parcel.with_value(Some(city))])
     }
@@ -182,15 +214,19 @@ impl AsyncProcessor<String, String> for Locate {
 
 #[test]
 fn the_lines_of_the_pages_are_compiled() {
-    let lines = |text: &str| -> String { text.lines().flat_map(|line| [line.trim(), "\n"]).collect() };
+    let lines =
+        |text: &str| -> String { text.lines().flat_map(|line| [line.trim(), "\n"]).collect() };
     let compiled = lines(include_str!("guide_operators.rs"));
     for page in [
         include_str!("../../../../docs/streams/processors.md"),
         include_str!("../../../../docs/streams/joins.md"),
         include_str!("../../../../docs/streams/async.md"),
     ] {
-        let blocks =
-            Vec::from_iter(page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()));
+        let blocks = Vec::from_iter(
+            page.split("```rust\n")
+                .skip(1)
+                .filter_map(|rest| rest.split("```").next()),
+        );
         assert!(!blocks.is_empty());
         for block in blocks {
             assert!(compiled.contains(&lines(block)), "not compiled:\n{block}");

@@ -19,7 +19,12 @@ fn per_hour(place: &Place) -> Topology {
         .count(Materialized::named("per-hour"))
         .to_stream()
         .flat_map(|page, count| {
-            page.map(|page| (format!("{} {}", page.key, page.window.start), count.to_string()))
+            page.map(|page| {
+                (
+                    format!("{} {}", page.key, page.window.start),
+                    count.to_string(),
+                )
+            })
         })
         .to(&place.name("counts"), Produced::with(Str, Str));
     builder.build().unwrap()
@@ -48,9 +53,14 @@ async fn no_record_is_too_late_because_another_partition_was_read_faster() {
     let application = start(&per_hour(&place), place.config("app"), &[]).await;
     let expected = HOURS * RECORDS.iter().sum::<i64>();
     let sum = |counts: &[(String, String)]| -> i64 {
-        table(counts).values().map(|count| count.parse::<i64>().unwrap()).sum()
+        table(counts)
+            .values()
+            .map(|count| count.parse::<i64>().unwrap())
+            .sum()
     };
-    let counts = place.read_until("counts", |counts| sum(counts) >= expected).await;
+    let counts = place
+        .read_until("counts", |counts| sum(counts) >= expected)
+        .await;
     assert_eq!(sum(&counts), expected);
     application.stop().await.unwrap();
 }

@@ -24,7 +24,12 @@ impl Instance {
         let exactly_once = guarantee == Guarantee::ExactlyOnce;
         let mut program = Command::new(env::current_exe().unwrap());
         // Without a capture, everybody sees why an instance has failed.
-        program.args(["--exact", "instance::runs_until_its_input_ends", "--ignored", "--nocapture"]);
+        program.args([
+            "--exact",
+            "instance::runs_until_its_input_ends",
+            "--ignored",
+            "--nocapture",
+        ]);
         program
             .env(SETTINGS, format!("{} {}", place.address, place.name(flow)))
             .env("MAINSTEM_TEST_FLOW", flow)
@@ -57,14 +62,20 @@ impl Drop for Instance {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "other tests start it: cargo test -p mainstem-streams --test applications"]
 async fn runs_until_its_input_ends() {
-    let Ok(settings) = env::var(SETTINGS) else { return };
+    let Ok(settings) = env::var(SETTINGS) else {
+        return;
+    };
     let (address, application) = settings.split_once(' ').unwrap();
     let flow = env::var("MAINSTEM_TEST_FLOW").unwrap();
     let flow = FLOWS.iter().find(|known| known.name == flow).unwrap();
     let exactly_once = env::var("MAINSTEM_TEST_EXACTLY_ONCE").unwrap() == "true";
     let folder = env::var("MAINSTEM_TEST_FOLDER").unwrap();
     let config = Config {
-        guarantee: if exactly_once { Guarantee::ExactlyOnce } else { Guarantee::AtLeastOnce },
+        guarantee: if exactly_once {
+            Guarantee::ExactlyOnce
+        } else {
+            Guarantee::AtLeastOnce
+        },
         commit_interval: Some(Duration::from_millis(100)),
         session_timeout: SHORT_SESSION,
         state: State::new(Disk::open(folder, 16 << 20).unwrap()),

@@ -15,15 +15,21 @@ async fn nothing_is_lost_when_instances_are_killed() {
         place.create(topic, 12).await;
     }
     let folders = [0; 3].map(|_| tempfile::tempdir().unwrap());
-    let start =
-        |number: usize| Instance::start(&place, "counts", Guarantee::AtLeastOnce, folders[number % 3].path());
+    let start = |number: usize| {
+        Instance::start(
+            &place,
+            "counts",
+            Guarantee::AtLeastOnce,
+            folders[number % 3].path(),
+        )
+    };
     let mut instances: Vec<Instance> = (0..3).map(start).collect();
     let mut sent = 0;
     for round in 0..6 {
         let began = Instant::now();
         while began.elapsed() < Duration::from_secs(2) {
-            let words =
-                (sent..sent + WORDS).map(|number| (number.to_string(), format!("w{}", number % WORDS)));
+            let words = (sent..sent + WORDS)
+                .map(|number| (number.to_string(), format!("w{}", number % WORDS)));
             place.send("counts-left", words).await;
             sent += WORDS;
             // Each commit still has records, and no backlog is left to wait for at the end.
@@ -36,8 +42,10 @@ async fn nothing_is_lost_when_instances_are_killed() {
     // A word may be counted twice, but never too few times.
     let expected = sent / WORDS;
     let is_enough = |records: &[(String, String)]| {
-        let counts: BTreeMap<&str, usize> =
-            records.iter().map(|(word, count)| (word.as_str(), count.parse().unwrap())).collect();
+        let counts: BTreeMap<&str, usize> = records
+            .iter()
+            .map(|(word, count)| (word.as_str(), count.parse().unwrap()))
+            .collect();
         counts.len() == WORDS && counts.values().all(|count| *count >= expected)
     };
     place.read_until("counts-out", is_enough).await;

@@ -62,7 +62,8 @@ const LIMIT: Duration = Duration::from_secs(120);
 /// The session timeout of an instance whose session a test lets end. It may also end earlier, on a machine under load.
 const SHORT_SESSION: Duration = Duration::from_secs(2);
 /// A full minute, twenty hours ago. Changelogs of windows keep later records for at least as long as a test runs.
-static RECENTLY: LazyLock<i64> = LazyLock::new(|| testkit::now_ms() / 60_000 * 60_000 - 20 * 3_600_000);
+static RECENTLY: LazyLock<i64> =
+    LazyLock::new(|| testkit::now_ms() / 60_000 * 60_000 - 20 * 3_600_000);
 /// Names an Apache Kafka cluster.
 const BOOTSTRAP: &str = "MAINSTEM_TEST_BOOTSTRAP";
 
@@ -75,7 +76,10 @@ const BROKER_SETTINGS: &[(&str, &str)] = &[
     ("group.streams.max.session.timeout.ms", "240000"),
     ("group.streams.min.heartbeat.interval.ms", "200"),
     ("group.streams.session.timeout.ms", "240000"),
-    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "200"),
+    (
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        "200",
+    ),
     ("transaction.state.log.num.partitions", "2"),
 ];
 
@@ -108,7 +112,13 @@ impl Place {
     async fn at(address: String, broker: Option<TestBroker>, prefix: String) -> Self {
         let cluster = Cluster::connect(&address).await.unwrap();
         let producer = Producer::new(&cluster, producer::Config::default());
-        Self { address, _broker: broker, prefix, cluster, producer }
+        Self {
+            address,
+            _broker: broker,
+            prefix,
+            cluster,
+            producer,
+        }
     }
 
     /// The name in the cluster of a topic or application of this place.
@@ -119,9 +129,16 @@ impl Place {
     async fn create(&self, topic: &str, partitions: i32) {
         // A broker would delete records with old timestamps at its next check.
         let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
-        let topic =
-            NewTopic { name: self.name(topic), partitions: Some(partitions), configs, ..NewTopic::default() };
-        Admin::new(&self.cluster).create_topic(&topic, CreateOptions::default()).await.unwrap();
+        let topic = NewTopic {
+            name: self.name(topic),
+            partitions: Some(partitions),
+            configs,
+            ..NewTopic::default()
+        };
+        Admin::new(&self.cluster)
+            .create_topic(&topic, CreateOptions::default())
+            .await
+            .unwrap();
     }
 
     /// Sends records with these keys and values.
@@ -129,7 +146,15 @@ impl Place {
         let topic = &self.name(topic);
         for (key, value) in records {
             let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
-            self.producer.send(Record { topic, key, value, ..Record::default() }).await.unwrap();
+            self.producer
+                .send(Record {
+                    topic,
+                    key,
+                    value,
+                    ..Record::default()
+                })
+                .await
+                .unwrap();
         }
         self.producer.flush().await.unwrap();
     }
@@ -137,14 +162,24 @@ impl Place {
     /// All committed records of a topic, as text.
     async fn read(&self, topic: &str) -> Vec<(String, String)> {
         let isolation = IsolationLevel::ReadCommitted;
-        let mut consumer = Consumer::new(&self.cluster, consumer::Config { isolation, ..Default::default() });
-        match consumer.assign_topic(&self.name(topic), &[], Start::Earliest, End::Latest).await {
+        let mut consumer = Consumer::new(
+            &self.cluster,
+            consumer::Config {
+                isolation,
+                ..Default::default()
+            },
+        );
+        match consumer
+            .assign_topic(&self.name(topic), &[], Start::Earliest, End::Latest)
+            .await
+        {
             // Apache Kafka's brokers learn of a new topic a moment after its creator.
             Err(client::Error::UnknownTopic(_)) => return Vec::new(),
             assigned => assigned.unwrap(),
         };
-        let text =
-            |bytes: Option<client::Bytes>| String::from_utf8(bytes.unwrap_or_default().to_vec()).unwrap();
+        let text = |bytes: Option<client::Bytes>| {
+            String::from_utf8(bytes.unwrap_or_default().to_vec()).unwrap()
+        };
         let mut records = Vec::new();
         while let Some(record) = consumer.next().await.unwrap() {
             records.push((text(record.key), text(record.value)));
@@ -165,7 +200,11 @@ impl Place {
                 return records;
             }
             let first: Vec<_> = records.iter().take(20).collect();
-            assert!(began.elapsed() < LIMIT, "`{topic}` has {} records, such as {first:?}", records.len());
+            assert!(
+                began.elapsed() < LIMIT,
+                "`{topic}` has {} records, such as {first:?}",
+                records.len()
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -181,9 +220,21 @@ impl Place {
 
     /// Returns a proxy, and the config of an instance of `app` that reaches the cluster only through it.
     fn behind_proxy(&self) -> (Proxy, Config) {
-        let proxy = Proxy::start(self.address.to_socket_addrs().unwrap().find(SocketAddr::is_ipv4).unwrap());
+        let proxy = Proxy::start(
+            self.address
+                .to_socket_addrs()
+                .unwrap()
+                .find(SocketAddr::is_ipv4)
+                .unwrap(),
+        );
         let cluster = proxy.address().to_string().as_str().into_config().unwrap();
-        (proxy, Config { cluster, ..self.config("app") })
+        (
+            proxy,
+            Config {
+                cluster,
+                ..self.config("app")
+            },
+        )
     }
 
     /// Counts the words of `lines` into `counts`, through a repartition topic.
@@ -191,7 +242,11 @@ impl Place {
         let builder = StreamsBuilder::new();
         builder
             .stream(&self.name("lines"), Consumed::with(Str, Str))
-            .flat_map_values(|_, line| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
+            .flat_map_values(|_, line| {
+                line.split_whitespace()
+                    .map(str::to_owned)
+                    .collect::<Vec<_>>()
+            })
             .group_by(|_, word| word.clone(), Grouped::with(Str, Str))
             .count(Materialized::named("words"))
             .to_stream()
@@ -211,21 +266,31 @@ fn settings(config: Config, pairs: &[(&str, &str)]) -> Settings {
 }
 
 async fn start(topology: &Topology, config: Config, pairs: &[(&str, &str)]) -> Application {
-    Application::start_with(topology, settings(config, pairs)).await.unwrap()
+    Application::start_with(topology, settings(config, pairs))
+        .await
+        .unwrap()
 }
 
 fn variable(name: &str) -> String {
-    std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set; run `cargo xtask interop streams`"))
+    std::env::var(name)
+        .unwrap_or_else(|_| panic!("{name} is not set; run `cargo xtask interop streams`"))
 }
 
 /// The last value of a key.
 fn last<'a>(records: &'a [(String, String)], key: &str) -> Option<&'a str> {
-    records.iter().rev().find(|(found, _)| found == key).map(|(_, value)| value.as_str())
+    records
+        .iter()
+        .rev()
+        .find(|(found, _)| found == key)
+        .map(|(_, value)| value.as_str())
 }
 
 /// The last value of each key.
 fn table(records: &[(String, String)]) -> BTreeMap<&str, &str> {
-    records.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect()
+    records
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.as_str()))
+        .collect()
 }
 
 async fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {

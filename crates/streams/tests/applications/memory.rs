@@ -4,7 +4,9 @@
 //! `MAINSTEM_TEST_MEMORY="BUDGET_MIB VALUE_BYTES table|windows"` runs it with other sizes.
 
 use crate::{LIMIT, Place, wait_for};
-use mainstem_streams::{Application, Config, Settings, State, Topology, Tumbling, prelude::*, serde::Str};
+use mainstem_streams::{
+    Application, Config, Settings, State, Topology, Tumbling, prelude::*, serde::Str,
+};
 use std::{
     env, fs,
     path::Path,
@@ -29,9 +31,15 @@ struct Case {
 impl Case {
     fn from_environment() -> Self {
         let given = env::var("MAINSTEM_TEST_MEMORY").unwrap_or_else(|_| "6 250000 table".into());
-        let [budget, value_bytes, kind] = given.split(' ').collect::<Vec<_>>()[..] else { panic!("{given}") };
+        let [budget, value_bytes, kind] = given.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("{given}")
+        };
         let budget = budget.parse::<usize>().unwrap() << 20;
-        Self { budget, value_bytes: value_bytes.parse().unwrap(), has_windows: kind == "windows" }
+        Self {
+            budget,
+            value_bytes: value_bytes.parse().unwrap(),
+            has_windows: kind == "windows",
+        }
     }
 
     fn keys(self) -> usize {
@@ -41,7 +49,9 @@ impl Case {
     /// Each small record makes a large aggregate.
     fn topology(self) -> Topology {
         let builder = StreamsBuilder::new();
-        let grouped = builder.stream("in", Consumed::with(Str, Str)).group_by_key(Grouped::with(Str, Str));
+        let grouped = builder
+            .stream("in", Consumed::with(Str, Str))
+            .group_by_key(Grouped::with(Str, Str));
         let grow = move |_: &String, _: &String, _: String| {
             AGGREGATED.fetch_add(1, Ordering::Relaxed);
             "x".repeat(self.value_bytes)
@@ -49,7 +59,11 @@ impl Case {
         let store = Materialized::named("large").values(Str);
         if self.has_windows {
             let hours = grouped.windowed_by(Tumbling::of(Duration::from_secs(3600)));
-            hours.aggregate(String::new, grow, store.retention(Duration::from_secs(86_400)));
+            hours.aggregate(
+                String::new,
+                grow,
+                store.retention(Duration::from_secs(86_400)),
+            );
         } else {
             grouped.aggregate(String::new, grow, store);
         }
@@ -59,18 +73,36 @@ impl Case {
     /// The commit interval is the default, so that only the budget causes commits.
     async fn start(self, address: &str, folder: &Path) -> Application {
         let state = State::on_disk(folder, self.budget as u64).unwrap();
-        let mut settings = Settings::new(Config { state, ..Config::new("app", address).unwrap() });
-        settings.apply([("num.standby.replicas", "1"), ("heartbeat.interval.ms", "200")]).unwrap();
+        let mut settings = Settings::new(Config {
+            state,
+            ..Config::new("app", address).unwrap()
+        });
+        settings
+            .apply([
+                ("num.standby.replicas", "1"),
+                ("heartbeat.interval.ms", "200"),
+            ])
+            .unwrap();
         settings.stop_timeout(LIMIT);
-        Application::start_with(&self.topology(), settings).await.unwrap()
+        Application::start_with(&self.topology(), settings)
+            .await
+            .unwrap()
     }
 }
 
 async fn run_child(place: &Place, role: &str, folder: &Path) {
     let mut child = Command::new(env::current_exe().unwrap());
-    child.args(["--exact", "memory::an_instance", "--ignored", "--nocapture"]).stdout(Stdio::null());
-    child.env(ROLE, format!("{role}\n{}\n{}", place.address, folder.display()));
-    let status = tokio::task::spawn_blocking(move || child.status()).await.unwrap().unwrap();
+    child
+        .args(["--exact", "memory::an_instance", "--ignored", "--nocapture"])
+        .stdout(Stdio::null());
+    child.env(
+        ROLE,
+        format!("{role}\n{}\n{}", place.address, folder.display()),
+    );
+    let status = tokio::task::spawn_blocking(move || child.status())
+        .await
+        .unwrap()
+        .unwrap();
     assert!(status.success(), "{role}: {status}");
 }
 
@@ -78,7 +110,12 @@ async fn run_child(place: &Place, role: &str, folder: &Path) {
 async fn state_ten_times_the_budget_stays_within_it() {
     let (place, case) = (Place::new().await, Case::from_environment());
     place.create("in", PARTITIONS as i32).await;
-    place.send("in", (0..case.keys()).map(|key| (key.to_string(), String::new()))).await;
+    place
+        .send(
+            "in",
+            (0..case.keys()).map(|key| (key.to_string(), String::new())),
+        )
+        .await;
     let [first, second, third] = [0; 3].map(|_| tempfile::tempdir().unwrap());
     run_child(&place, "process", first.path()).await;
     run_child(&place, "restore", second.path()).await;
@@ -93,16 +130,25 @@ async fn state_ten_times_the_budget_stays_within_it() {
 #[ignore = "other tests start it: cargo test -p mainstem-streams --test applications"]
 async fn an_instance() {
     let Ok(given) = env::var(ROLE) else { return };
-    let [role, address, folder] = given.lines().collect::<Vec<_>>()[..] else { panic!("{given}") };
+    let [role, address, folder] = given.lines().collect::<Vec<_>>()[..] else {
+        panic!("{given}")
+    };
     let case = Case::from_environment();
     let application = case.start(address, Path::new(folder)).await;
     if role == "process" {
         for count in 1..=case.keys() {
-            wait_for("the next record", || (AGGREGATED.load(Ordering::Relaxed) >= count).then_some(())).await;
+            wait_for("the next record", || {
+                (AGGREGATED.load(Ordering::Relaxed) >= count).then_some(())
+            })
+            .await;
         }
     } else {
-        let store =
-            application.queries().with_timeout(LIMIT * 10).raw_store("large").unwrap().with_standbys(0);
+        let store = application
+            .queries()
+            .with_timeout(LIMIT * 10)
+            .raw_store("large")
+            .unwrap()
+            .with_standbys(0);
         let (mut scan, mut keys) = (store.all(), 0);
         while let Some(entry) = scan.next().await.unwrap() {
             assert_eq!(entry.value.len(), case.value_bytes);
@@ -119,6 +165,14 @@ async fn an_instance() {
 
 fn status_bytes(field: &str) -> usize {
     let status = fs::read_to_string("/proc/self/status").unwrap();
-    let value = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
-    value.trim_end_matches("kB").trim().parse::<usize>().unwrap() << 10
+    let value = status
+        .lines()
+        .find_map(|line| line.strip_prefix(field))
+        .unwrap();
+    value
+        .trim_end_matches("kB")
+        .trim()
+        .parse::<usize>()
+        .unwrap()
+        << 10
 }

@@ -18,8 +18,9 @@ use std::{collections::BTreeMap, env, fs, panic, sync::Arc, time::Duration};
 
 #[test]
 fn every_topic_gets_the_records_that_java_writes() {
-    let path = env::var("MAINSTEM_STREAMS_ANSWERS")
-        .unwrap_or_else(|_| concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/answers.jsonl").to_owned());
+    let path = env::var("MAINSTEM_STREAMS_ANSWERS").unwrap_or_else(|_| {
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/answers.jsonl").to_owned()
+    });
     let cases = fs::read_to_string(&path).expect("the recorded answers");
     let mut differences = Vec::new();
     let mut count = 0;
@@ -33,7 +34,12 @@ fn every_topic_gets_the_records_that_java_writes() {
     }
     println!("{count} cases, {} differences", differences.len());
     assert!(count > 0, "{path} has no cases");
-    assert!(differences.is_empty(), "{} of {count} differ:\n{}", differences.len(), differences.join("\n"));
+    assert!(
+        differences.is_empty(),
+        "{} of {count} differ:\n{}",
+        differences.len(),
+        differences.join("\n")
+    );
 }
 
 fn compare(case: &Value) -> Result<(), String> {
@@ -50,11 +56,18 @@ fn compare(case: &Value) -> Result<(), String> {
         emit_interval: Duration::ZERO,
         ..TaskOptions::new("test")
     };
-    let mut driver = TestDriver::with_options(&topology, options).map_err(|error| error.to_string())?;
+    let mut driver =
+        TestDriver::with_options(&topology, options).map_err(|error| error.to_string())?;
     let steps = case["steps"].as_array().ok_or("Java has no answer")?;
     let mut forgotten = Forgotten::new(&statements);
     let mut sessions = merged::Sessions::new(&statements).filter(|_| case["cache"] == true);
-    for (index, (input, expected)) in case["input"].as_array().into_iter().flatten().zip(steps).enumerate() {
+    for (index, (input, expected)) in case["input"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .zip(steps)
+        .enumerate()
+    {
         feed(&mut driver, input).map_err(|error| format!("step {index}, {input}: {error}"))?;
         let mut found = without_times_of_buffers(written(&mut driver), expected);
         if let Some(forgotten) = &mut forgotten {
@@ -63,7 +76,9 @@ fn compare(case: &Value) -> Result<(), String> {
                 .map_err(|error| format!("step {index}, {input}: {error}"))?;
         }
         if let Some(sessions) = &mut sessions {
-            sessions.take(&mut found, expected).map_err(|error| format!("step {index}, {input}: {error}"))?;
+            sessions
+                .take(&mut found, expected)
+                .map_err(|error| format!("step {index}, {input}: {error}"))?;
         }
         if found != *expected {
             return Err(format!(
@@ -75,7 +90,11 @@ fn compare(case: &Value) -> Result<(), String> {
 }
 
 fn strings(list: &Value) -> Vec<&str> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .collect()
 }
 
 fn feed(driver: &mut TestDriver, input: &Value) -> Result<(), mainstem_streams::Error> {
@@ -83,7 +102,11 @@ fn feed(driver: &mut TestDriver, input: &Value) -> Result<(), mainstem_streams::
     if topic == "wall" {
         return driver.advance(Duration::from_millis(input[1].as_u64().unwrap_or_default()));
     }
-    let text = |value: &Value| value.as_str().map(|text| Bytes::copy_from_slice(text.as_bytes()));
+    let text = |value: &Value| {
+        value
+            .as_str()
+            .map(|text| Bytes::copy_from_slice(text.as_bytes()))
+    };
     let record = InputRecord {
         key: text(&input[1]),
         value: text(&input[2]),
@@ -97,8 +120,9 @@ fn feed(driver: &mut TestDriver, input: &Value) -> Result<(), mainstem_streams::
 fn without_times_of_buffers(mut found: Value, expected: &Value) -> Value {
     for (topic, records) in expected.as_object().into_iter().flatten() {
         let expected = records.as_array().map_or(&[][..], Vec::as_slice);
-        let Some(found) =
-            found[topic].as_array_mut().filter(|_| expected.iter().any(|record| record[2].is_null()))
+        let Some(found) = found[topic]
+            .as_array_mut()
+            .filter(|_| expected.iter().any(|record| record[2].is_null()))
         else {
             continue;
         };
@@ -119,7 +143,11 @@ fn written(driver: &mut TestDriver) -> Value {
 }
 
 fn shown(record: &OutputRecord) -> Value {
-    json!([text(record.key.as_ref()), text(record.value.as_ref()), record.timestamp])
+    json!([
+        text(record.key.as_ref()),
+        text(record.value.as_ref()),
+        record.timestamp
+    ])
 }
 
 /// Text as it is, anything else in hexadecimal digits.
@@ -128,23 +156,47 @@ fn text(bytes: Option<&Bytes>) -> Option<String> {
     if bytes.iter().all(|byte| (b' '..127).contains(byte)) {
         return Some(String::from_utf8_lossy(bytes).into_owned());
     }
-    Some(format!("0x{}", bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>()))
+    Some(format!(
+        "0x{}",
+        bytes
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect::<String>()
+    ))
 }
 
 /// A task that takes `limit` records a step, with everything offered at once. What it writes to its own topics is offered
 /// when nothing else waits.
 fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecord>> {
     let topology = topology::build(&strings(&case["topology"])).expect("a topology");
-    let options = TaskOptions { emit_interval: Duration::ZERO, ..TaskOptions::new("test") };
+    let options = TaskOptions {
+        emit_interval: Duration::ZERO,
+        ..TaskOptions::new("test")
+    };
     let mut task = Task::open(&topology, Part::Whole, 0, options).expect("a task");
     let mut offered: BTreeMap<TopicPartition, Vec<InputRecord>> = BTreeMap::new();
-    let text = |value: &Value| value.as_str().map(|text| Bytes::copy_from_slice(text.as_bytes()));
+    let text = |value: &Value| {
+        value
+            .as_str()
+            .map(|text| Bytes::copy_from_slice(text.as_bytes()))
+    };
     for input in case["input"].as_array().into_iter().flatten() {
         let topic = input[0].as_str().unwrap_or_default();
-        let (key, value, timestamp) =
-            (text(&input[1]), text(&input[2]), input[3].as_i64().unwrap_or_default());
-        let record = InputRecord { key, value, timestamp, ..InputRecord::default() };
-        offered.entry(TopicPartition::new(topic, 0)).or_default().push(record);
+        let (key, value, timestamp) = (
+            text(&input[1]),
+            text(&input[2]),
+            input[3].as_i64().unwrap_or_default(),
+        );
+        let record = InputRecord {
+            key,
+            value,
+            timestamp,
+            ..InputRecord::default()
+        };
+        offered
+            .entry(TopicPartition::new(topic, 0))
+            .or_default()
+            .push(record);
     }
     let mut written: BTreeMap<Arc<str>, Vec<OutputRecord>> = BTreeMap::new();
     while !offered.is_empty() {
@@ -157,11 +209,28 @@ fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecor
         while task.step(0, limit, &mut records).expect("a step") == Step::Again {}
         let mut commit = task.prepare_commit().expect("a commit");
         records.append(&mut commit.records);
-        task.committed(commit, &BTreeMap::new()).expect("a state in memory");
+        task.committed(commit, &BTreeMap::new())
+            .expect("a state in memory");
         for record in records {
-            let OutputRecord { topic, timestamp, key, value, headers, .. } = record.clone();
-            let again = InputRecord { offset: 0, timestamp, key, value, headers };
-            offered.entry(TopicPartition::new(Arc::clone(&topic), 0)).or_default().push(again);
+            let OutputRecord {
+                topic,
+                timestamp,
+                key,
+                value,
+                headers,
+                ..
+            } = record.clone();
+            let again = InputRecord {
+                offset: 0,
+                timestamp,
+                key,
+                value,
+                headers,
+            };
+            offered
+                .entry(TopicPartition::new(Arc::clone(&topic), 0))
+                .or_default()
+                .push(again);
             written.entry(topic).or_default().push(record);
         }
         offered.retain(|at, _| task.reads(at));
@@ -171,7 +240,10 @@ fn run_at_once(case: &Value, limit: usize) -> BTreeMap<Arc<str>, Vec<OutputRecor
 
 #[test]
 fn batches_give_what_single_records_give() {
-    let cases = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/oracle/answers.jsonl"));
+    let cases = fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/oracle/answers.jsonl"
+    ));
     let mut count = 0;
     for line in cases.expect("the recorded answers").lines() {
         let case: Value = serde_json::from_str(line).expect("a case is a JSON object");
@@ -179,7 +251,13 @@ fn batches_give_what_single_records_give() {
         if case["cache"] == true {
             continue;
         }
-        assert_eq!(run_at_once(&case, 1000), run_at_once(&case, 1), "{} {}", case["id"], case["topology"]);
+        assert_eq!(
+            run_at_once(&case, 1000),
+            run_at_once(&case, 1),
+            "{} {}",
+            case["id"],
+            case["topology"]
+        );
         count += 1;
     }
     assert!(count > 0, "no recorded case is without caches");

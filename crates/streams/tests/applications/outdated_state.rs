@@ -20,7 +20,10 @@ use std::{
 const MEMORY: u64 = 16 << 20;
 
 async fn start(place: &Place, topology: &Topology, folder: &Path) -> Application {
-    let config = Config { state: State::on_disk(folder, MEMORY).unwrap(), ..place.config("app") };
+    let config = Config {
+        state: State::on_disk(folder, MEMORY).unwrap(),
+        ..place.config("app")
+    };
     crate::start(topology, config, &[]).await
 }
 
@@ -41,17 +44,34 @@ async fn send(place: &Place, topic: &str, timestamp: i64, records: &[(&str, Opti
 /// Sends words, and returns their last results once each has had one.
 async fn count(place: &Place, timestamp: i64, words: &[&str]) -> Vec<String> {
     let before = place.read("out").await.len();
-    send(place, "in", timestamp, &words.iter().map(|word| (*word, Some(&b"x"[..]))).collect::<Vec<_>>())
+    send(
+        place,
+        "in",
+        timestamp,
+        &words
+            .iter()
+            .map(|word| (*word, Some(&b"x"[..])))
+            .collect::<Vec<_>>(),
+    )
+    .await;
+    let out = place
+        .read_until("out", |out| out.len() >= before + words.len())
         .await;
-    let out = place.read_until("out", |out| out.len() >= before + words.len()).await;
-    words.iter().map(|word| last(&out, word).unwrap().to_owned()).collect()
+    words
+        .iter()
+        .map(|word| last(&out, word).unwrap().to_owned())
+        .collect()
 }
 
 fn counts(store: Materialized<String, i64>) -> Topology {
     let builder = StreamsBuilder::new();
-    let words = builder.stream("in", Consumed::with(Str, Str)).group_by_key(Grouped::with(Str, Str));
+    let words = builder
+        .stream("in", Consumed::with(Str, Str))
+        .group_by_key(Grouped::with(Str, Str));
     let counts = words.count(store.without_cache()).to_stream();
-    counts.map_values(|_, count| count.to_string()).to("out", Produced::with(Str, Str));
+    counts
+        .map_values(|_, count| count.to_string())
+        .to("out", Produced::with(Str, Str));
     builder.build().unwrap()
 }
 
@@ -61,7 +81,11 @@ fn counts_per_second(retention: Duration) -> Topology {
         .stream("in", Consumed::with(Str, Str))
         .group_by_key(Grouped::with(Str, Str))
         .windowed_by(Tumbling::of(Duration::from_secs(1)))
-        .count(Materialized::named("counts").without_cache().retention(retention))
+        .count(
+            Materialized::named("counts")
+                .without_cache()
+                .retention(retention),
+        )
         .to_stream()
         .flat_map(|window, count| Some((window?.key.clone(), count.to_string())))
         .to("out", Produced::with(Str, Str));
@@ -78,22 +102,32 @@ async fn place() -> (Place, Admin, tempfile::TempDir) {
 
 pub(crate) fn restored(application: &Application) -> u64 {
     let metrics = application.metrics();
-    let lines =
-        metrics.lines().filter(|line| line.starts_with("kafka_streams_stream_task_metrics_restore_total"));
-    lines.map(|line| line.rsplit_once(' ').unwrap().1.parse::<u64>().unwrap()).sum()
+    let lines = metrics
+        .lines()
+        .filter(|line| line.starts_with("kafka_streams_stream_task_metrics_restore_total"));
+    lines
+        .map(|line| line.rsplit_once(' ').unwrap().1.parse::<u64>().unwrap())
+        .sum()
 }
 
 /// Deletes the group, the changelog and the records of the input.
 async fn reset(admin: &Admin) {
     admin.delete_group("app").await.unwrap();
     admin.delete_topic("app-counts-changelog").await.unwrap();
-    admin.delete_records(&[(TopicPartition::new("in", 0), -1)].into()).await.only().unwrap();
+    admin
+        .delete_records(&[(TopicPartition::new("in", 0), -1)].into())
+        .await
+        .only()
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_from_before_a_reset_is_rebuilt() {
     // The windows would also be dropped as late if the folder's stream time stayed.
-    for topology in [counts(Materialized::named("counts")), counts_per_second(Duration::from_secs(1))] {
+    for topology in [
+        counts(Materialized::named("counts")),
+        counts_per_second(Duration::from_secs(1)),
+    ] {
         let (place, admin, old) = place().await;
         let now = testkit::now_ms();
         let application = start(&place, &topology, old.path()).await;
@@ -102,10 +136,16 @@ async fn a_folder_from_before_a_reset_is_rebuilt() {
         reset(&admin).await;
         let new = tempfile::tempdir().unwrap();
         let application = start(&place, &topology, new.path()).await;
-        assert_eq!(count(&place, now - 60_000, &["b", "c", "c", "c", "c"]).await[0], "1");
+        assert_eq!(
+            count(&place, now - 60_000, &["b", "c", "c", "c", "c"]).await[0],
+            "1"
+        );
         application.stop().await.unwrap();
         let application = start(&place, &topology, old.path()).await;
-        assert_eq!(count(&place, now - 60_000, &["a", "b", "c"]).await, ["1", "2", "5"]);
+        assert_eq!(
+            count(&place, now - 60_000, &["a", "b", "c"]).await,
+            ["1", "2", "5"]
+        );
         application.stop().await.unwrap();
     }
 }
@@ -121,7 +161,10 @@ async fn a_store_without_a_changelog_does_not_count_its_input_twice_after_a_rese
     }
     admin.delete_group("app").await.unwrap();
     let application = start(&place, &topology, folder.path()).await;
-    assert_eq!(last(&place.read_until("out", |out| out.len() == 4).await, "a"), Some("2"));
+    assert_eq!(
+        last(&place.read_until("out", |out| out.len() == 4).await, "a"),
+        Some("2")
+    );
     application.stop().await.unwrap();
 }
 
@@ -130,8 +173,12 @@ async fn windows_are_found_after_their_retention_has_changed() {
     let (place, _, folder) = place().await;
     let now = testkit::now_ms();
     for (minutes, expected) in [(10, "1"), (60, "2")] {
-        let application =
-            start(&place, &counts_per_second(Duration::from_secs(minutes * 60)), folder.path()).await;
+        let application = start(
+            &place,
+            &counts_per_second(Duration::from_secs(minutes * 60)),
+            folder.path(),
+        )
+        .await;
         assert_eq!(count(&place, now, &["a"]).await, [expected]);
         application.stop().await.unwrap();
     }
@@ -139,7 +186,12 @@ async fn windows_are_found_after_their_retention_has_changed() {
 
 /// Writes the rows that version a18ffc9 leaves for a count of the key `a`, with one record of its changelog.
 fn write_earlier_folder(folder: &Path, count: i64, now: i64) {
-    let row = |key: &[u8], parts: &[&[u8]]| (Bytes::copy_from_slice(key), Some(Bytes::from(parts.concat())));
+    let row = |key: &[u8], parts: &[&[u8]]| {
+        (
+            Bytes::copy_from_slice(key),
+            Some(Bytes::from(parts.concat())),
+        )
+    };
     let (one, now) = (&1_i64.to_be_bytes(), &now.to_be_bytes());
     let entries = vec![
         row(b"\0\0\0\0changelog\0counts\x000\0", &[one, now]),
@@ -148,7 +200,13 @@ fn write_earlier_folder(folder: &Path, count: i64, now: i64) {
         row(b"\0\0\0\0store\0counts\x000\0", &[&[1, 0, 0, 0, 1]]),
         row(b"\0\0\0\x01a", &[now, &count.to_be_bytes()]),
     ];
-    Disk::open(folder, MEMORY).unwrap().write(WriteBatch { cleared: Vec::new(), entries }).unwrap();
+    Disk::open(folder, MEMORY)
+        .unwrap()
+        .write(WriteBatch {
+            cleared: Vec::new(),
+            entries,
+        })
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -157,10 +215,21 @@ async fn a_folder_without_topic_ids_goes_on_if_it_agrees_with_its_changelog() {
         let (place, _, folder) = place().await;
         let now = testkit::now_ms();
         place.create("app-counts-changelog", 1).await;
-        send(&place, "app-counts-changelog", now, &[("a", Some(&5_i64.to_be_bytes()))]).await;
+        send(
+            &place,
+            "app-counts-changelog",
+            now,
+            &[("a", Some(&5_i64.to_be_bytes()))],
+        )
+        .await;
         write_earlier_folder(folder.path(), stored, now);
         for (expected, expected_restored) in [("6", expected_restored), ("7", 0)] {
-            let application = start(&place, &counts(Materialized::named("counts")), folder.path()).await;
+            let application = start(
+                &place,
+                &counts(Materialized::named("counts")),
+                folder.path(),
+            )
+            .await;
             assert_eq!(count(&place, now, &["a"]).await, [expected]);
             assert_eq!(restored(&application), expected_restored);
             application.stop().await.unwrap();
@@ -175,14 +244,28 @@ async fn a_store_that_may_have_missed_deletions_is_rebuilt() {
     let application = start(&place, &topology, folder.path()).await;
     count(&place, testkit::now_ms(), &["a", "b"]).await;
     application.stop().await.unwrap();
-    let changes = [("delete.retention.ms", "0"), ("min.compaction.lag.ms", "3600000")];
-    let changes = changes.map(|(key, value)| ConfigChange::Set(key.into(), value.into())).into();
+    let changes = [
+        ("delete.retention.ms", "0"),
+        ("min.compaction.lag.ms", "3600000"),
+    ];
+    let changes = changes
+        .map(|(key, value)| ConfigChange::Set(key.into(), value.into()))
+        .into();
     admin
-        .alter_configs(&[(Resource::Topic("app-counts-changelog".into()), changes)], false)
+        .alter_configs(
+            &[(Resource::Topic("app-counts-changelog".into()), changes)],
+            false,
+        )
         .await
         .only()
         .unwrap();
-    send(&place, "app-counts-changelog", testkit::now_ms(), &[("c", Some(&1_i64.to_be_bytes()))]).await;
+    send(
+        &place,
+        "app-counts-changelog",
+        testkit::now_ms(),
+        &[("c", Some(&1_i64.to_be_bytes()))],
+    )
+    .await;
     let application = start(&place, &topology, folder.path()).await;
     assert_eq!(count(&place, testkit::now_ms(), &["a"]).await, ["2"]);
     assert_eq!(restored(&application), 3, "the whole changelog");
@@ -192,7 +275,11 @@ async fn a_store_that_may_have_missed_deletions_is_rebuilt() {
 /// Joins `in` with the global table of `prices`.
 fn prices() -> Topology {
     let builder = StreamsBuilder::new();
-    let prices = builder.global_table("prices", Consumed::with(Str, Str), Materialized::named("prices"));
+    let prices = builder.global_table(
+        "prices",
+        Consumed::with(Str, Str),
+        Materialized::named("prices"),
+    );
     builder
         .stream("in", Consumed::with(Str, Str))
         .left_join_global(
@@ -220,8 +307,18 @@ async fn a_global_table_loses_the_keys_that_left_its_topic_while_the_instance_wa
     send(&place, "prices", now, &[("milk", Some(b"1"))]).await;
     assert_eq!(look_up().await, ["3", "1"]);
 
-    send(&place, "prices", now, &[("tea", None), ("milk", Some(b"2"))]).await;
-    admin.delete_records(&[(TopicPartition::new("prices", 0), 3)].into()).await.only().unwrap();
+    send(
+        &place,
+        "prices",
+        now,
+        &[("tea", None), ("milk", Some(b"2"))],
+    )
+    .await;
+    admin
+        .delete_records(&[(TopicPartition::new("prices", 0), 3)].into())
+        .await
+        .only()
+        .unwrap();
     assert_eq!(look_up().await, ["none", "2"]);
 
     admin.delete_topic("prices").await.unwrap();
@@ -235,9 +332,23 @@ async fn a_global_table_reads_new_partitions_and_fails_when_its_topic_is_deleted
     let (place, admin, folder) = place().await;
     place.create("prices", 1).await;
     let application = start(&place, &prices(), folder.path()).await;
-    let more = NewPartitions { topic: "prices".into(), total: 2, assignment: None };
-    admin.create_partitions(&[more], false).await.only().unwrap();
-    while place.cluster.fresh_topic("prices", client::OnUnknownTopic::Fail).await.unwrap().partitions.len()
+    let more = NewPartitions {
+        topic: "prices".into(),
+        total: 2,
+        assignment: None,
+    };
+    admin
+        .create_partitions(&[more], false)
+        .await
+        .only()
+        .unwrap();
+    while place
+        .cluster
+        .fresh_topic("prices", client::OnUnknownTopic::Fail)
+        .await
+        .unwrap()
+        .partitions
+        .len()
         < 2
     {}
     let record = Record {
@@ -250,10 +361,16 @@ async fn a_global_table_reads_new_partitions_and_fails_when_its_topic_is_deleted
     place.producer.send(record).await.unwrap();
     let began = Instant::now();
     while count(&place, testkit::now_ms(), &["tea"]).await != ["3"] {
-        assert!(began.elapsed() < crate::LIMIT, "the new partition is not read");
+        assert!(
+            began.elapsed() < crate::LIMIT,
+            "the new partition is not read"
+        );
     }
     admin.delete_topic("prices").await.unwrap();
-    let error = application.run_until(tokio::time::sleep(crate::LIMIT)).await.unwrap_err();
+    let error = application
+        .run_until(tokio::time::sleep(crate::LIMIT))
+        .await
+        .unwrap_err();
     assert!(error.to_string().contains("`prices`"), "{error}");
 }
 
@@ -262,11 +379,24 @@ async fn keys_of_any_length_are_counted_on_disk() {
     let (place, _, folder) = place().await;
     let keys = [65_531, 65_532, 70_000].map(|length| "k".repeat(length));
     for expected in [1, 2] {
-        let application = start(&place, &counts(Materialized::named("counts")), folder.path()).await;
-        let found = count(&place, testkit::now_ms(), &keys.each_ref().map(String::as_str)).await;
+        let application = start(
+            &place,
+            &counts(Materialized::named("counts")),
+            folder.path(),
+        )
+        .await;
+        let found = count(
+            &place,
+            testkit::now_ms(),
+            &keys.each_ref().map(String::as_str),
+        )
+        .await;
         assert_eq!(found, vec![expected.to_string(); 3]);
         let store = application.store("counts", Str, I64).unwrap();
-        wait_for("the commit", || (store.get(&keys[2]).ok()? == Some(expected)).then_some(())).await;
+        wait_for("the commit", || {
+            (store.get(&keys[2]).ok()? == Some(expected)).then_some(())
+        })
+        .await;
         drop(store);
         application.stop().await.unwrap();
     }
@@ -277,24 +407,43 @@ async fn an_unreadable_record_of_a_global_table_becomes_one_dead_letter() {
     let (place, _, folder) = place().await;
     place.create("prices", 1).await;
     place.create("dead", 1).await;
-    send(&place, "prices", testkit::now_ms(), &[("tea", Some(&3_i64.to_be_bytes())), ("tea", Some(b"free"))])
-        .await;
+    send(
+        &place,
+        "prices",
+        testkit::now_ms(),
+        &[("tea", Some(&3_i64.to_be_bytes())), ("tea", Some(b"free"))],
+    )
+    .await;
     let builder = StreamsBuilder::new();
-    let prices = builder.global_table("prices", Consumed::with(Str, I64), Materialized::named("prices"));
+    let prices = builder.global_table(
+        "prices",
+        Consumed::with(Str, I64),
+        Materialized::named("prices"),
+    );
     builder
         .stream("in", Consumed::with(Str, Str))
-        .join_global(&prices, |key, _| key.cloned(), |_, _, price| price.to_string())
+        .join_global(
+            &prices,
+            |key, _| key.cloned(),
+            |_, _, price| price.to_string(),
+        )
         .to("out", Produced::with(Str, Str));
     let topology = builder.build().unwrap();
     for _ in 0..2 {
         let errors = ErrorPolicy::always(Decision::DeadLetter("dead".into()));
-        let config =
-            Config { errors, state: State::on_disk(folder.path(), MEMORY).unwrap(), ..place.config("app") };
+        let config = Config {
+            errors,
+            state: State::on_disk(folder.path(), MEMORY).unwrap(),
+            ..place.config("app")
+        };
         let application = crate::start(&topology, config, &[]).await;
         assert_eq!(count(&place, testkit::now_ms(), &["tea"]).await, ["3"]);
         application.stop().await.unwrap();
     }
     let dead = [(TopicPartition::new("dead", 0), OffsetSpec::Latest)].into();
-    let end = Admin::new(&place.cluster).list_offsets(&dead, IsolationLevel::ReadUncommitted).await.only();
+    let end = Admin::new(&place.cluster)
+        .list_offsets(&dead, IsolationLevel::ReadUncommitted)
+        .await
+        .only();
     assert_eq!(end.unwrap().offset, Some(1));
 }

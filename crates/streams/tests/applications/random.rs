@@ -27,7 +27,11 @@ const APPLICATION: &str = "app";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_topologies_give_the_results_of_a_batch() {
-    let number = |name| env::var(name).ok().map(|text: String| text.parse::<u64>().unwrap());
+    let number = |name| {
+        env::var(name)
+            .ok()
+            .map(|text: String| text.parse::<u64>().unwrap())
+    };
     if let Some(minutes) = number("MAINSTEM_TEST_MINUTES") {
         let began = Instant::now();
         for seed in (testkit::seed()..).take_while(|_| began.elapsed().as_secs() < minutes * 60) {
@@ -55,7 +59,11 @@ impl Mode {
     /// Consecutive seeds have all combinations.
     fn of(seed: u64) -> Self {
         Self {
-            guarantee: if seed % 3 == 1 { Guarantee::ExactlyOnce } else { Guarantee::AtLeastOnce },
+            guarantee: if seed % 3 == 1 {
+                Guarantee::ExactlyOnce
+            } else {
+                Guarantee::AtLeastOnce
+            },
             protocol: if seed % 5 == 1 || seed % 5 == 2 {
                 GroupProtocol::Streams
             } else {
@@ -77,7 +85,10 @@ async fn check(seed: u64) {
     let program = Program::generate(random, &inputs);
     let partitions = random.pick(&[1, 2, 3, 4]);
     let mode = Mode::of(seed);
-    println!("seed {seed}: {partitions} partitions, {mode:?}; {}", program.text.join("; "));
+    println!(
+        "seed {seed}: {partitions} partitions, {mode:?}; {}",
+        program.text.join("; ")
+    );
     let place = Place::new().await;
     for topic in inputs::TOPICS {
         place.create(topic, partitions).await;
@@ -87,7 +98,8 @@ async fn check(seed: u64) {
     let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     for (index, round) in inputs.rounds.iter().enumerate() {
         send(&place, &round.history).await;
-        let mut instances = vec![start(&place, &program.topology, folders[0].path(), mode, random).await];
+        let mut instances =
+            vec![start(&place, &program.topology, folders[0].path(), mode, random).await];
         if random.chance(3) && mode.keeps_histories_in_order() {
             instances.push(start(&place, &program.topology, folders[1].path(), mode, random).await);
         }
@@ -120,24 +132,55 @@ async fn start(
     let config = Config {
         guarantee: mode.guarantee,
         protocol: mode.protocol,
-        threads: if mode.keeps_histories_in_order() { threads } else { 1 },
+        threads: if mode.keeps_histories_in_order() {
+            threads
+        } else {
+            1
+        },
         caches: !random.chance(4),
         commit_interval: Some(Duration::from_millis(random.pick(&[5, 30, 100]))),
-        state: if is_on_disk { State::on_disk(folder, 16 << 20).unwrap() } else { State::default() },
+        state: if is_on_disk {
+            State::on_disk(folder, 16 << 20).unwrap()
+        } else {
+            State::default()
+        },
         buffered_records: random.pick(&[3, 50, 1000]),
         ..place.config(APPLICATION)
     };
     let (threads, caches, commits) = (config.threads, config.caches, config.commit_interval);
-    println!("  start: {threads} threads, caches {caches}, commits {commits:?}, on disk {is_on_disk}");
-    let standbys = [("num.standby.replicas", "streams.num.standby.replicas", random.pick(&["0", "0", "1"]))];
-    crate::start(topology, config, &Group::of(place, mode.protocol).configure(&standbys).await).await
+    println!(
+        "  start: {threads} threads, caches {caches}, commits {commits:?}, on disk {is_on_disk}"
+    );
+    let standbys = [(
+        "num.standby.replicas",
+        "streams.num.standby.replicas",
+        random.pick(&["0", "0", "1"]),
+    )];
+    crate::start(
+        topology,
+        config,
+        &Group::of(place, mode.protocol).configure(&standbys).await,
+    )
+    .await
 }
 
 async fn send(place: &Place, inputs: &[Input]) {
-    for Input { topic, key, value, timestamp } in inputs {
+    for Input {
+        topic,
+        key,
+        value,
+        timestamp,
+    } in inputs
+    {
         let value = value.map(i64::to_be_bytes);
         let (key, value) = (Some(key.as_bytes()), value.as_ref().map(|bytes| &bytes[..]));
-        let record = Record { topic, key, value, timestamp: Some(*timestamp), ..Record::default() };
+        let record = Record {
+            topic,
+            key,
+            value,
+            timestamp: Some(*timestamp),
+            ..Record::default()
+        };
         place.producer.send(record).await.unwrap();
     }
     place.producer.flush().await.unwrap();
@@ -154,20 +197,34 @@ async fn wait_until_idle(place: &Place, program: &Program, instances: &[Applicat
             program.sources.contains(&name)
                 || (name.starts_with(APPLICATION) && !name.ends_with("-changelog"))
         };
-        let partitions = topics.iter().filter(|topic| is_read(&topic.name)).flat_map(|topic| {
-            topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
-        });
+        let partitions = topics
+            .iter()
+            .filter(|topic| is_read(&topic.name))
+            .flat_map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .map(|partition| TopicPartition::new(topic.name.clone(), partition.index))
+            });
         let specs = partitions.map(|at| (at, OffsetSpec::Latest)).collect();
-        let ends: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all().unwrap();
-        let behind: Vec<_> =
-            (ends.iter().map(|(at, end)| (at, committed.get(at).map_or(0, |it| it.offset), end.offset)))
-                .filter(|(_, committed, end)| Some(*committed) != *end)
-                .collect();
+        let ends: Vec<_> = admin
+            .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+            .await
+            .all()
+            .unwrap();
+        let behind: Vec<_> = (ends
+            .iter()
+            .map(|(at, end)| (at, committed.get(at).map_or(0, |it| it.offset), end.offset)))
+        .filter(|(_, committed, end)| Some(*committed) != *end)
+        .collect();
         if behind.is_empty() && has_no_open_transaction(&admin).await {
             return;
         }
         let statuses: Vec<_> = instances.iter().map(Application::status).collect();
-        assert!(began.elapsed() < LIMIT, "{statuses:?}, and these are not processed: {behind:?}");
+        assert!(
+            began.elapsed() < LIMIT,
+            "{statuses:?}, and these are not processed: {behind:?}"
+        );
         tokio::time::sleep(Duration::from_millis(30)).await;
     }
 }
@@ -175,7 +232,14 @@ async fn wait_until_idle(place: &Place, program: &Program, instances: &[Applicat
 /// The marker of a transaction can reach the offsets before the output.
 async fn has_no_open_transaction(admin: &Admin) -> bool {
     let output = [(TopicPartition::new(program::OUTPUT, 0), OffsetSpec::Latest)].into();
-    let end = async |isolation| admin.list_offsets(&output, isolation).await.only().unwrap().offset;
+    let end = async |isolation| {
+        admin
+            .list_offsets(&output, isolation)
+            .await
+            .only()
+            .unwrap()
+            .offset
+    };
     end(IsolationLevel::ReadCommitted).await == end(IsolationLevel::ReadUncommitted).await
 }
 

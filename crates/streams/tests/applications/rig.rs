@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use mainstem_streams::{
-    Error, ErrorPolicy, InputRecord, OutputRecord, Part, Step, Task, TaskOptions, TopicPartition, Topology,
+    Error, ErrorPolicy, InputRecord, OutputRecord, Part, Step, Task, TaskOptions, TopicPartition,
+    Topology,
 };
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -23,10 +24,19 @@ impl Rig {
     }
 
     pub(crate) fn with(topology: &Topology, caches: bool, errors: ErrorPolicy) -> Self {
-        let options =
-            TaskOptions { caches, errors, emit_interval: Duration::ZERO, ..TaskOptions::new("app") };
+        let options = TaskOptions {
+            caches,
+            errors,
+            emit_interval: Duration::ZERO,
+            ..TaskOptions::new("app")
+        };
         let task = Task::open(topology, Part::Whole, 0, options).unwrap();
-        Self { task, on_the_way: BTreeMap::new(), written: Vec::new(), offsets: BTreeMap::new() }
+        Self {
+            task,
+            on_the_way: BTreeMap::new(),
+            written: Vec::new(),
+            offsets: BTreeMap::new(),
+        }
     }
 
     /// Adds a record without processing it.
@@ -34,9 +44,17 @@ impl Rig {
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
         let offset = self.offsets.entry(topic.to_owned()).or_default();
         let (key, value) = (Some(bytes(key)), value.map(bytes));
-        let record = InputRecord { offset: *offset, timestamp, key, value, ..InputRecord::default() };
+        let record = InputRecord {
+            offset: *offset,
+            timestamp,
+            key,
+            value,
+            ..InputRecord::default()
+        };
         *offset += 1;
-        self.task.offer(&TopicPartition::new(topic, 0), vec![record]).unwrap();
+        self.task
+            .offer(&TopicPartition::new(topic, 0), vec![record])
+            .unwrap();
     }
 
     pub(crate) fn send(&mut self, topic: &str, key: &str, value: Option<&str>) {
@@ -65,19 +83,40 @@ impl Rig {
                 self.written.push(record);
                 continue;
             }
-            let OutputRecord { topic, timestamp, key, value, headers, .. } = record;
-            let record = InputRecord { offset: 0, timestamp, key, value, headers };
-            self.on_the_way.entry(topic.to_string()).or_default().push_back(record);
+            let OutputRecord {
+                topic,
+                timestamp,
+                key,
+                value,
+                headers,
+                ..
+            } = record;
+            let record = InputRecord {
+                offset: 0,
+                timestamp,
+                key,
+                value,
+                headers,
+            };
+            self.on_the_way
+                .entry(topic.to_string())
+                .or_default()
+                .push_back(record);
         }
     }
 
     /// Lets one record arrive, of the topic that `choice` selects. Returns whether one was on its way.
     pub(crate) fn deliver(&mut self, choice: usize) -> bool {
         self.on_the_way.retain(|_, records| !records.is_empty());
-        let Some(choice) = choice.checked_rem(self.on_the_way.len()) else { return false };
+        let Some(choice) = choice.checked_rem(self.on_the_way.len()) else {
+            return false;
+        };
         let (topic, records) = self.on_the_way.iter_mut().nth(choice).unwrap();
         self.task
-            .offer(&TopicPartition::new(topic.as_str(), 0), Vec::from_iter(records.pop_front()))
+            .offer(
+                &TopicPartition::new(topic.as_str(), 0),
+                Vec::from_iter(records.pop_front()),
+            )
             .unwrap();
         self.run().unwrap();
         true
@@ -99,20 +138,28 @@ impl Rig {
         let records = self.written.iter().filter(|record| &*record.topic == topic);
         records
             .map(|record| {
-                (record.key.as_ref().map(text).unwrap_or_default(), record.value.as_ref().map(text))
+                (
+                    record.key.as_ref().map(text).unwrap_or_default(),
+                    record.value.as_ref().map(text),
+                )
             })
             .collect()
     }
 
     /// The values that a topic has got, with `-` for a deletion.
     pub(crate) fn values(&self, topic: &str) -> Vec<String> {
-        self.records(topic).into_iter().map(|(_, value)| value.unwrap_or_else(|| "-".to_owned())).collect()
+        self.records(topic)
+            .into_iter()
+            .map(|(_, value)| value.unwrap_or_else(|| "-".to_owned()))
+            .collect()
     }
 
     /// The rows that a topic's records leave.
     pub(crate) fn table(&self, topic: &str) -> BTreeMap<String, String> {
         let last: BTreeMap<_, _> = self.records(topic).into_iter().collect();
-        last.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+        last.into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect()
     }
 }
 
@@ -121,7 +168,10 @@ pub(crate) struct Dice(pub(crate) u64);
 
 impl Dice {
     pub(crate) fn below(&mut self, limit: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) as usize % limit
     }
 }

@@ -26,7 +26,9 @@ pub(crate) async fn place(partitions: i32) -> Place {
 
 fn copy() -> Topology {
     let builder = StreamsBuilder::new();
-    builder.stream("in", Consumed::with(Str, Str)).to("out", Produced::with(Str, Str));
+    builder
+        .stream("in", Consumed::with(Str, Str))
+        .to("out", Produced::with(Str, Str));
     builder.build().unwrap()
 }
 
@@ -37,9 +39,13 @@ fn count() -> Topology {
 
 fn count_between(input: &str, output: &str) -> Topology {
     let builder = StreamsBuilder::new();
-    let grouped = builder.stream(input, Consumed::with(Str, Str)).group_by_key(Grouped::with(Str, Str));
+    let grouped = builder
+        .stream(input, Consumed::with(Str, Str))
+        .group_by_key(Grouped::with(Str, Str));
     let counts = grouped.count(Materialized::named("counts")).to_stream();
-    counts.map_values(|_, count| count.to_string()).to(output, Produced::with(Str, Str));
+    counts
+        .map_values(|_, count| count.to_string())
+        .to(output, Produced::with(Str, Str));
     builder.build().unwrap()
 }
 
@@ -59,7 +65,13 @@ async fn send_at(
         let (key, value) = (key.as_deref().map(str::as_bytes), Some(value.as_bytes()));
         place
             .producer
-            .send(Record { topic, key, value, timestamp: Some(time), ..Record::default() })
+            .send(Record {
+                topic,
+                key,
+                value,
+                timestamp: Some(time),
+                ..Record::default()
+            })
             .await
             .unwrap();
     }
@@ -67,12 +79,17 @@ async fn send_at(
 }
 
 async fn becomes(handle: &Handle, health: Health) {
-    wait_for(&health.to_string(), || (handle.health() == health).then_some(())).await;
+    wait_for(&health.to_string(), || {
+        (handle.health() == health).then_some(())
+    })
+    .await;
 }
 
 /// Waits until an instance fails, and returns the text of its error.
 async fn failure(handle: &Handle) -> String {
-    let ended = tokio::time::timeout(LIMIT, handle.wait()).await.expect("the instance fails");
+    let ended = tokio::time::timeout(LIMIT, handle.wait())
+        .await
+        .expect("the instance fails");
     assert_eq!(handle.health(), Health::Failed);
     ended.unwrap_err().to_string()
 }
@@ -80,6 +97,10 @@ async fn failure(handle: &Handle) -> String {
 /// The sum of all samples of a metric whose line has this text.
 fn metric(handle: &Handle, text: &str) -> i64 {
     let page = handle.metrics();
-    let samples = page.lines().filter(|line| !line.starts_with('#') && line.contains(text));
-    samples.map(|line| line.rsplit(' ').next().unwrap().parse::<i64>().unwrap()).sum()
+    let samples = page
+        .lines()
+        .filter(|line| !line.starts_with('#') && line.contains(text));
+    samples
+        .map(|line| line.rsplit(' ').next().unwrap().parse::<i64>().unwrap())
+        .sum()
 }

@@ -14,7 +14,10 @@ type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 async fn state_on_disk_with_a_standby(topology: Topology) -> Outcome {
     let state = State::on_disk("state", 512 << 20)?;
-    let config = Config { state, ..Config::new("words", "localhost:9092")? };
+    let config = Config {
+        state,
+        ..Config::new("words", "localhost:9092")?
+    };
     let mut settings = Settings::new(config);
     settings.apply([("num.standby.replicas", "1")])?;
     let application = Application::start_with(&topology, settings).await?;
@@ -25,7 +28,10 @@ async fn state_on_disk_with_a_standby(topology: Topology) -> Outcome {
 }
 
 async fn first_query(topology: Topology) -> Outcome {
-    let config = Config { host: Some("localhost:7001".parse()?), ..Config::new("words", "localhost:9092")? };
+    let config = Config {
+        host: Some("localhost:7001".parse()?),
+        ..Config::new("words", "localhost:9092")?
+    };
     let application = Application::start(&topology, config).await?;
     let queries = application.queries();
     let _server = queries.serve().await?;
@@ -40,14 +46,23 @@ async fn ranges(counts: QueryStore<String, i64>) -> Outcome {
     while let Some(entry) = words.next().await? {
         println!("{}: {}", entry.key, entry.value);
     }
-    let last_ten = counts.range("a".to_owned().."n".to_owned()).descending().take(10).await?;
+    let last_ten = counts
+        .range("a".to_owned().."n".to_owned())
+        .descending()
+        .take(10)
+        .await?;
     drop(last_ten);
     Ok(())
 }
 
 async fn times(queries: Queries, now: i64) -> Outcome {
     let clicks = queries.store("clicks-per-minute", Str, I64)?;
-    for window in clicks.key(&"ann".to_owned()).times(now - 3_600_000..).take(60).await? {
+    for window in clicks
+        .key(&"ann".to_owned())
+        .times(now - 3_600_000..)
+        .take(60)
+        .await?
+    {
         println!("{} clicks from {:?}", window.value, window.start);
     }
     let prices = queries.store("prices", Str, I64)?;
@@ -59,14 +74,23 @@ async fn times(queries: Queries, now: i64) -> Outcome {
 async fn standbys(counts: QueryStore<String, i64>) -> Outcome {
     let counts = counts.with_standbys(1000);
     if let Some(entry) = counts.key(&"kafka".to_owned()).next().await? {
-        println!("{}, from a replica that lacks {} records", entry.value, entry.lag.unwrap_or(0));
+        println!(
+            "{}, from a replica that lacks {} records",
+            entry.value,
+            entry.lag.unwrap_or(0)
+        );
     }
     Ok(())
 }
 
 async fn own_router(application: Application, secret: String) -> Outcome {
-    let queries = application.queries().with_secret(&secret).with_timeout(Duration::from_secs(5));
-    let router = Router::new().route("/", get(async || "hello")).merge(queries.router());
+    let queries = application
+        .queries()
+        .with_secret(&secret)
+        .with_timeout(Duration::from_secs(5));
+    let router = Router::new()
+        .route("/", get(async || "hello"))
+        .merge(queries.router());
     axum::serve(TcpListener::bind("127.0.0.1:7001").await?, router).await?;
     Ok(())
 }
@@ -74,7 +98,9 @@ async fn own_router(application: Application, secret: String) -> Outcome {
 fn without_routing(application: &Application) -> Outcome {
     let counts = application.store("counts", Str, I64)?;
     match counts.get(&"kafka".to_owned()) {
-        Err(Error::Elsewhere { host: Some(host), .. }) => println!("ask {host}"),
+        Err(Error::Elsewhere {
+            host: Some(host), ..
+        }) => println!("ask {host}"),
         count => println!("{:?}", count?),
     }
     Ok(())
@@ -82,14 +108,18 @@ fn without_routing(application: &Application) -> Outcome {
 
 #[test]
 fn the_lines_of_the_pages_are_compiled() {
-    let lines = |text: &str| -> String { text.lines().flat_map(|line| [line.trim(), "\n"]).collect() };
+    let lines =
+        |text: &str| -> String { text.lines().flat_map(|line| [line.trim(), "\n"]).collect() };
     let compiled = lines(include_str!("state_guide.rs"));
     for page in [
         include_str!("../../../../docs/streams/state.md"),
         include_str!("../../../../docs/streams/queries.md"),
     ] {
-        let blocks: Vec<&str> =
-            page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+        let blocks: Vec<&str> = page
+            .split("```rust\n")
+            .skip(1)
+            .filter_map(|rest| rest.split("```").next())
+            .collect();
         assert!(!blocks.is_empty());
         for block in blocks {
             assert!(compiled.contains(&lines(block)), "not compiled:\n{block}");

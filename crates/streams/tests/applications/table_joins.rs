@@ -25,22 +25,35 @@ fn write(table: &Table, topic: &str) {
 
 /// Writes to `counts` how many rows have each value.
 fn count_values<K: mainstem_streams::Datum>(table: &KTable<K, String>) {
-    let grouped = table.group_by(|_, value| (value.clone(), String::new()), Grouped::with(Str, Str));
+    let grouped = table.group_by(
+        |_, value| (value.clone(), String::new()),
+        Grouped::with(Str, Str),
+    );
     let counts = grouped.count(Materialized::named("counts"));
     write(&counts.map_values(|_, count| count.to_string()), "counts");
 }
 
 fn counts(rig: &Rig) -> Rows {
-    rig.table("counts").into_iter().filter(|(_, count)| count != "0").collect()
+    rig.table("counts")
+        .into_iter()
+        .filter(|(_, count)| count != "0")
+        .collect()
 }
 
 fn pair(left: Option<&String>, right: Option<&String>) -> String {
-    format!("({} {})", left.map_or("-", String::as_str), right.map_or("-", String::as_str))
+    format!(
+        "({} {})",
+        left.map_or("-", String::as_str),
+        right.map_or("-", String::as_str)
+    )
 }
 
 /// The key that a row names.
 fn foreign(value: &str) -> Option<String> {
-    value.chars().find(|letter| matches!(letter, 'a'..='c')).map(String::from)
+    value
+        .chars()
+        .find(|letter| matches!(letter, 'a'..='c'))
+        .map(String::from)
 }
 
 /// Builds a random table, and computes its rows from the last rows of the inputs.
@@ -58,7 +71,11 @@ impl Generator {
 
     fn store(&mut self) -> Materialized<String, String> {
         let store = Materialized::named(self.name()).values(Str);
-        if self.dice.below(3) == 0 { store.without_cache() } else { store }
+        if self.dice.below(3) == 0 {
+            store.without_cache()
+        } else {
+            store
+        }
     }
 
     fn table(&mut self, depth: usize) -> (Table, Rows) {
@@ -70,12 +87,27 @@ impl Generator {
         if kind == 0 {
             let keep = |_: &String, value: &String| !value.contains('0');
             rows.retain(|key, value| keep(key, value));
-            return (if is_stored { left.filter_into(store, keep) } else { left.filter(keep) }, rows);
+            return (
+                if is_stored {
+                    left.filter_into(store, keep)
+                } else {
+                    left.filter(keep)
+                },
+                rows,
+            );
         }
         if kind == 1 {
             let map = |_: &String, value: &String| value.replace('1', "0");
-            rows.iter_mut().for_each(|(key, value)| *value = map(key, value));
-            return (if is_stored { left.map_values_into(store, map) } else { left.map_values(map) }, rows);
+            rows.iter_mut()
+                .for_each(|(key, value)| *value = map(key, value));
+            return (
+                if is_stored {
+                    left.map_values_into(store, map)
+                } else {
+                    left.map_values(map)
+                },
+                rows,
+            );
         }
         let other_depth = self.dice.below(depth);
         let (right, others) = self.table(other_depth);
@@ -90,10 +122,13 @@ impl Generator {
             (4, false) => left.outer_join(&right, pair),
             _ => {
                 // A join by a foreign key needs the serdes of both sides.
-                let [left, right] = [left, right].map(|table| table.filter_into(self.store(), |_, _| true));
                 let [left, right] =
-                    [left, right].map(|table| table.map_values_into(self.store(), |_, value| value.clone()));
-                let (left, key) = (left.named(self.name()), |_: &String, value: &String| foreign(value));
+                    [left, right].map(|table| table.filter_into(self.store(), |_, _| true));
+                let [left, right] = [left, right]
+                    .map(|table| table.map_values_into(self.store(), |_, value| value.clone()));
+                let (left, key) = (left.named(self.name()), |_: &String, value: &String| {
+                    foreign(value)
+                });
                 match kind {
                     5 => left.join_foreign(&right, key, store, inner),
                     _ => left.left_join_foreign(&right, key, store, optional),
@@ -102,12 +137,19 @@ impl Generator {
         };
         let row = |key: &String| {
             let this = rows.get(key);
-            let other =
-                if kind < 5 { others.get(key) } else { others.get(&foreign(this?).unwrap_or_default()) };
-            let is_row = (this.is_some() || kind == 4) && (other.is_some() || !matches!(kind, 2 | 5));
+            let other = if kind < 5 {
+                others.get(key)
+            } else {
+                others.get(&foreign(this?).unwrap_or_default())
+            };
+            let is_row =
+                (this.is_some() || kind == 4) && (other.is_some() || !matches!(kind, 2 | 5));
             is_row.then(|| (key.clone(), pair(this, other)))
         };
-        (joined, rows.keys().chain(others.keys()).filter_map(row).collect())
+        (
+            joined,
+            rows.keys().chain(others.keys()).filter_map(row).collect(),
+        )
     }
 }
 
@@ -127,7 +169,11 @@ fn check(seed: u64) {
                 Some("1"),
                 Some("2"),
             ];
-            (dice.below(3), ["a", "b", "c"][dice.below(3)], values[dice.below(values.len())])
+            (
+                dice.below(3),
+                ["a", "b", "c"][dice.below(3)],
+                values[dice.below(values.len())],
+            )
         })
         .collect();
     let builder = StreamsBuilder::new();
@@ -135,16 +181,26 @@ fn check(seed: u64) {
     for (index, topic) in TOPICS.into_iter().enumerate() {
         let own = changes.iter().filter(|(topic, ..)| *topic == index);
         let last: BTreeMap<_, _> = own.map(|(_, key, value)| (*key, *value)).collect();
-        let rows = last.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())));
+        let rows = last
+            .into_iter()
+            .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())));
         let store = if dice.below(4) == 0 {
             Materialized::named(topic).without_cache()
         } else {
             Materialized::named(topic)
         };
-        inputs.push((builder.table(topic, Consumed::with(Str, Str), store), rows.collect()));
+        inputs.push((
+            builder.table(topic, Consumed::with(Str, Str), store),
+            rows.collect(),
+        ));
     }
     let (depth, is_counted, caches) = (1 + dice.below(3), dice.below(2) == 0, dice.below(5) > 0);
-    let (result, expected) = Generator { dice: Dice(!seed), inputs, names: 0 }.table(depth);
+    let (result, expected) = Generator {
+        dice: Dice(!seed),
+        inputs,
+        names: 0,
+    }
+    .table(depth);
     write(&result, "out");
     if is_counted {
         count_values(&result);
@@ -163,8 +219,17 @@ fn check(seed: u64) {
     rig.finish();
     assert_eq!(rig.table("out"), expected, "seed {seed}\n{topology:?}");
     if is_counted {
-        let count = |value: &String| expected.values().filter(|other| *other == value).count().to_string();
-        let expected: Rows = expected.values().map(|value| (value.clone(), count(value))).collect();
+        let count = |value: &String| {
+            expected
+                .values()
+                .filter(|other| *other == value)
+                .count()
+                .to_string()
+        };
+        let expected: Rows = expected
+            .values()
+            .map(|value| (value.clone(), count(value)))
+            .collect();
         assert_eq!(counts(&rig), expected, "seed {seed}\n{topology:?}");
     }
 }
@@ -185,8 +250,14 @@ fn topology(build: impl FnOnce(&StreamsBuilder)) -> Topology {
 fn changes_of_both_sides_between_two_commits_give_one_result() {
     let mut rig = Rig::new(&topology(|builder| {
         let (left, right) = (read(builder, "l"), read(builder, "r"));
-        write(&left.join(&right, |left, right| pair(Some(left), Some(right))), "inner");
-        write(&left.left_join(&right, |left, right| pair(Some(left), right)), "left");
+        write(
+            &left.join(&right, |left, right| pair(Some(left), Some(right))),
+            "inner",
+        );
+        write(
+            &left.left_join(&right, |left, right| pair(Some(left), right)),
+            "left",
+        );
         write(&left.outer_join(&right, pair), "outer");
     }));
     for value in [Some("1"), Some("2"), None] {
@@ -206,7 +277,10 @@ fn a_self_join_gives_one_result_for_each_change() {
         let joins = topology(|builder| {
             let rows = read(builder, "in");
             let doubled = rows.map_values(|_, value| value.repeat(2));
-            write(&rows.join(&doubled, |left, right| pair(Some(left), Some(right))), "inner");
+            write(
+                &rows.join(&doubled, |left, right| pair(Some(left), Some(right))),
+                "inner",
+            );
             write(&rows.outer_join(&rows, pair), "outer");
         });
         let mut rig = Rig::with(&joins, caches, Default::default());
@@ -221,10 +295,18 @@ fn a_self_join_gives_one_result_for_each_change() {
 
 fn tracks_with_albums(tracks: Materialized<String, String>) -> Topology {
     topology(|builder| {
-        let tracks = builder.table("tracks", Consumed::with(Str, Str), tracks).named("join");
-        let (albums, store) = (read(builder, "albums"), Materialized::named("joined").values(Str));
+        let tracks = builder
+            .table("tracks", Consumed::with(Str, Str), tracks)
+            .named("join");
+        let (albums, store) = (
+            read(builder, "albums"),
+            Materialized::named("joined").values(Str),
+        );
         let join = |track: &String, album: &String| pair(Some(track), Some(album));
-        write(&tracks.join_foreign(&albums, |_, track| foreign(track), store, join), "out");
+        write(
+            &tracks.join_foreign(&albums, |_, track| foreign(track), store, join),
+            "out",
+        );
     })
 }
 
@@ -244,9 +326,17 @@ fn a_partner_that_comes_and_goes_between_two_commits_leaves_no_row() {
 fn a_subscription_and_a_change_of_its_partner_give_one_result() {
     let joins = topology(|builder| {
         let store = Materialized::named("joined").values(Str).without_cache();
-        let (tracks, albums) = (read(builder, "tracks").named("join"), read(builder, "albums"));
+        let (tracks, albums) = (
+            read(builder, "tracks").named("join"),
+            read(builder, "albums"),
+        );
         write(
-            &tracks.join_foreign(&albums, |_, track| foreign(track), store, |_, album| album.clone()),
+            &tracks.join_foreign(
+                &albums,
+                |_, track| foreign(track),
+                store,
+                |_, album| album.clone(),
+            ),
             "out",
         );
     });
@@ -266,20 +356,35 @@ async fn a_row_that_loses_its_partner_and_changes_again_at_once_is_deleted() {
         place.create(topic, 2).await;
     }
     let rows = |rows: &[(&str, &str)]| {
-        Vec::from_iter(rows.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())))
+        Vec::from_iter(
+            rows.iter()
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned())),
+        )
     };
     place.send("albums", rows(&[("a", "first")])).await;
-    place.send("tracks", rows(&[("no key", "a1"), ("no album", "a1")])).await;
+    place
+        .send("tracks", rows(&[("no key", "a1"), ("no album", "a1")]))
+        .await;
     let topology = tracks_with_albums(Materialized::named("tracks").without_cache());
     let application = start(&topology, place.config("app"), &[]).await;
     let all_are = |value: &'static str| {
         move |records: &[(String, String)]| {
-            ["no key", "no album"].iter().all(|key| last(records, key) == Some(value))
+            ["no key", "no album"]
+                .iter()
+                .all(|key| last(records, key) == Some(value))
         }
     };
     place.read_until("out", all_are("(a1 first)")).await;
     place
-        .send("tracks", rows(&[("no key", "1"), ("no key", "2"), ("no album", "b1"), ("no album", "b2")]))
+        .send(
+            "tracks",
+            rows(&[
+                ("no key", "1"),
+                ("no key", "2"),
+                ("no album", "b1"),
+                ("no album", "b2"),
+            ]),
+        )
         .await;
     place.read_until("out", all_are("")).await;
     application.stop().await.unwrap();
@@ -291,18 +396,39 @@ async fn an_aggregate_over_a_join_of_existing_rows_counts_each_once() {
     for topic in ["shops", "stock", "counts"] {
         place.create(topic, 2).await;
     }
-    place.send("shops", (0..20).map(|shop| (shop.to_string(), "Oslo".to_owned()))).await;
-    place.send("stock", (0..20).map(|shop| (shop.to_string(), "4".to_owned()))).await;
+    place
+        .send(
+            "shops",
+            (0..20).map(|shop| (shop.to_string(), "Oslo".to_owned())),
+        )
+        .await;
+    place
+        .send(
+            "stock",
+            (0..20).map(|shop| (shop.to_string(), "4".to_owned())),
+        )
+        .await;
     let topology = topology(|builder| {
         count_values(
-            &read(builder, "shops").join(&read(builder, "stock"), |town, stock| format!("{town} {stock}")),
+            &read(builder, "shops").join(&read(builder, "stock"), |town, stock| {
+                format!("{town} {stock}")
+            }),
         );
     });
     let application = start(&topology, place.config("app"), &[]).await;
-    place.read_until("counts", |records| last(records, "Oslo 4") == Some("20")).await;
-    place.send("stock", (0..20).map(|shop| (shop.to_string(), "5".to_owned()))).await;
+    place
+        .read_until("counts", |records| last(records, "Oslo 4") == Some("20"))
+        .await;
+    place
+        .send(
+            "stock",
+            (0..20).map(|shop| (shop.to_string(), "5".to_owned())),
+        )
+        .await;
     let expected = BTreeMap::from([("Oslo 4", "0"), ("Oslo 5", "20")]);
-    place.read_until("counts", |records| table(records) == expected).await;
+    place
+        .read_until("counts", |records| table(records) == expected)
+        .await;
     application.stop().await.unwrap();
 }
 
@@ -311,10 +437,11 @@ fn a_stream_finds_the_rows_of_a_stored_table_behind_a_cache() {
     let mut rig = Rig::new(&topology(|builder| {
         let store = Materialized::named("upper").values(Str);
         let upper = read(builder, "cities").map_values_into(store, |_, city| city.to_uppercase());
-        let joined =
-            builder
-                .stream("in", Consumed::with(Str, Str))
-                .join(&upper, Joined::new(), |_, _, city| city.clone());
+        let joined = builder.stream("in", Consumed::with(Str, Str)).join(
+            &upper,
+            Joined::new(),
+            |_, _, city| city.clone(),
+        );
         joined.to("out", Produced::with(Str, Str));
     }));
     rig.send("cities", "k", Some("Oslo"));
@@ -327,14 +454,22 @@ fn an_aggregate_over_an_aggregate_subtracts_only_what_it_has_added() {
     let minute = Duration::from_secs(60);
     for kind in 0..5 {
         let counted = topology(|builder| {
-            let grouped =
-                builder.stream("in", Consumed::with(Str, Str)).group_by_key(Grouped::with(Str, Str));
+            let grouped = builder
+                .stream("in", Consumed::with(Str, Str))
+                .group_by_key(Grouped::with(Str, Str));
             let store = Materialized::named("first").values(I64);
             let calm = Suppressed::until_time("calm", minute).max_records(1);
             match kind {
-                0 => count_values(&grouped.count(store).map_values(|_, count| count.to_string())),
+                0 => count_values(
+                    &grouped
+                        .count(store)
+                        .map_values(|_, count| count.to_string()),
+                ),
                 1 => count_values(
-                    &grouped.count(store).suppress(calm).map_values(|_, count| count.to_string()),
+                    &grouped
+                        .count(store)
+                        .suppress(calm)
+                        .map_values(|_, count| count.to_string()),
                 ),
                 _ => {
                     let windows = match kind {
@@ -353,7 +488,8 @@ fn an_aggregate_over_an_aggregate_subtracts_only_what_it_has_added() {
         rig.finish();
         // `suppress` still holds the last key.
         let ones = if kind == 1 { "1" } else { "2" };
-        let expected = [("1", ones), ("3", "1")].map(|(value, count)| (value.to_owned(), count.to_owned()));
+        let expected =
+            [("1", ones), ("3", "1")].map(|(value, count)| (value.to_owned(), count.to_owned()));
         assert_eq!(counts(&rig), Rows::from(expected), "kind {kind}");
         assert!(!rig.table("counts").contains_key("0"), "kind {kind}");
     }

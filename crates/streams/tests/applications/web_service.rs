@@ -1,6 +1,10 @@
 //! The example `web_service` with two instances in processes of their own, one of which is killed.
 
-#[allow(dead_code, unreachable_pub, reason = "the example's own `main` is not used here")]
+#[allow(
+    dead_code,
+    unreachable_pub,
+    reason = "the example's own `main` is not used here"
+)]
 #[path = "../../examples/web_service.rs"]
 mod example;
 
@@ -25,14 +29,22 @@ struct Service {
 
 impl Service {
     fn start(place: &Place) -> Self {
-        let (address, folder) = (format!("127.0.0.1:{}", testkit::free_port()), tempfile::tempdir().unwrap());
+        let (address, folder) = (
+            format!("127.0.0.1:{}", testkit::free_port()),
+            tempfile::tempdir().unwrap(),
+        );
         let arguments = format!(
             "web_service\n--bootstrap-server={}\n--listen={address}\n--session-timeout=3000\n--state={}",
             place.address,
             folder.path().display()
         );
         let process = Command::new(env::current_exe().unwrap())
-            .args(["--exact", "web_service::an_instance", "--ignored", "--nocapture"])
+            .args([
+                "--exact",
+                "web_service::an_instance",
+                "--ignored",
+                "--nocapture",
+            ])
             .envs([
                 (ARGUMENTS, arguments.as_str()),
                 ("QUERY_SECRET", "of this test"),
@@ -52,7 +64,10 @@ impl Service {
     async fn get_until(&self, path: &str, is_wanted: impl Fn(&str) -> bool) -> String {
         let began = Instant::now();
         loop {
-            let response = web::Client::new().request(web::Method::GET, &self.url, path).send().await;
+            let response = web::Client::new()
+                .request(web::Method::GET, &self.url, path)
+                .send()
+                .await;
             match response.map(|response| (response.status, response.text())) {
                 Ok((web::StatusCode::OK, body)) if is_wanted(&body) => return body,
                 other => assert!(began.elapsed() < LIMIT, "{path}: {other:?}"),
@@ -78,12 +93,19 @@ impl Service {
         let is_wanted = |body: &str| {
             let accounts: Vec<Value> = serde_json::from_str(body).unwrap();
             let right = accounts.iter().enumerate().filter(|(number, account)| {
-                account["account"] == format!("a{number:02}") && account["cents"].as_i64() >= Some(cents)
+                account["account"] == format!("a{number:02}")
+                    && account["cents"].as_i64() >= Some(cents)
             });
             right.count() == ACCOUNTS
-                && from_standbys(accounts.iter().filter(|account| account["lag"] == 0).count())
+                && from_standbys(
+                    accounts
+                        .iter()
+                        .filter(|account| account["lag"] == 0)
+                        .count(),
+                )
         };
-        self.get_until(&format!("/accounts?prefix=a{query}"), is_wanted).await;
+        self.get_until(&format!("/accounts?prefix=a{query}"), is_wanted)
+            .await;
     }
 }
 
@@ -100,14 +122,28 @@ async fn the_service_goes_on_when_one_of_two_instances_is_killed() {
     place.create("payments", 4).await;
     let (mut one, two) = (Service::start(&place), Service::start(&place));
     for service in [&one, &two] {
-        service.get_until("/health", |health| health == "RUNNING").await;
+        service
+            .get_until("/health", |health| health == "RUNNING")
+            .await;
         service.pay_all(100).await;
     }
     for service in [&one, &two] {
         service.expect("", 200, |standbys| standbys == 0).await;
-        service.expect("&max_lag=0", 200, |standbys| (1..ACCOUNTS).contains(&standbys)).await;
-        service.get_until("/accounts/a07", |body| body.starts_with(r#"{"account":"a07","cents":"#)).await;
-        service.get_until("/metrics", |metrics| metrics.contains(r#"state="RUNNING"} 1"#)).await;
+        service
+            .expect("&max_lag=0", 200, |standbys| {
+                (1..ACCOUNTS).contains(&standbys)
+            })
+            .await;
+        service
+            .get_until("/accounts/a07", |body| {
+                body.starts_with(r#"{"account":"a07","cents":"#)
+            })
+            .await;
+        service
+            .get_until("/metrics", |metrics| {
+                metrics.contains(r#"state="RUNNING"} 1"#)
+            })
+            .await;
     }
 
     drop(two);
@@ -125,11 +161,15 @@ async fn the_service_goes_on_when_one_of_two_instances_is_killed() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "other tests start it: cargo test -p mainstem-streams --test applications"]
 async fn an_instance() {
-    let Ok(arguments) = env::var(ARGUMENTS) else { return };
+    let Ok(arguments) = env::var(ARGUMENTS) else {
+        return;
+    };
     // It must not outlive a test that dies.
     std::thread::spawn(|| {
         let _ = std::io::stdin().read_to_end(&mut Vec::new());
         process::exit(1)
     });
-    example::run(example::Options::parse_from(arguments.lines())).await.unwrap();
+    example::run(example::Options::parse_from(arguments.lines()))
+        .await
+        .unwrap();
 }

@@ -8,7 +8,8 @@ mod source;
 pub use signer::Signer;
 
 use crate::{
-    Bucket, Connection, Environment, Error, Result, Usage, connection::retry, listing, objects::Backend,
+    Bucket, Connection, Environment, Error, Result, Usage, connection::retry, listing,
+    objects::Backend,
 };
 use object_store::aws::AmazonS3Builder;
 use std::{fmt, sync::Arc};
@@ -79,7 +80,10 @@ impl Config {
             .endpoint
             .clone()
             .unwrap_or_else(|| format!("https://s3.{}.amazonaws.com", self.region));
-        let urls = [self.bucket_url(&url, name)].into_iter().chain(self.sts_endpoint.clone()).collect();
+        let urls = [self.bucket_url(&url, name)]
+            .into_iter()
+            .chain(self.sts_endpoint.clone())
+            .collect();
         let has_own_login = match self.providers.first() {
             None | Some(Provider::DefaultChain | Provider::Keys) => {
                 self.keys[..2].iter().all(Option::is_some)
@@ -94,18 +98,33 @@ impl Config {
                 roles.push("aws".to_owned());
             }
         }
-        Usage { urls, roles, files: Vec::new() }
+        Usage {
+            urls,
+            roles,
+            files: Vec::new(),
+        }
     }
 
     fn bucket_url(&self, endpoint: &str, name: &str) -> String {
-        let host = if self.has_bucket_in_host { format!("://{name}.") } else { "://".to_owned() };
+        let host = if self.has_bucket_in_host {
+            format!("://{name}.")
+        } else {
+            "://".to_owned()
+        };
         endpoint.replacen("://", &host, 1)
     }
 
     fn backend(&self, name: &str, environment: Environment<'_>) -> Result<Arc<dyn Backend>> {
         let refused = |error: object_store::Error| Error::refused(error.to_string());
-        if !self.region.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) {
-            return Err(Error::refused(format!("{:?} is no name of a region", self.region)));
+        if !self
+            .region
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+        {
+            return Err(Error::refused(format!(
+                "{:?} is no name of a region",
+                self.region
+            )));
         }
         let mut builder = AmazonS3Builder::new()
             .with_client_options(self.connection.options(name)?)
@@ -116,8 +135,13 @@ impl Config {
             .with_disable_bulk_delete(true)
             .with_retry(retry());
         builder = match chain::resolve(self, environment)? {
-            Some(source) => builder.with_credentials(Arc::new(source::Login::new(source, self, environment))),
-            None => builder.with_skip_signature(true).with_access_key_id("").with_secret_access_key(""),
+            Some(source) => {
+                builder.with_credentials(Arc::new(source::Login::new(source, self, environment)))
+            }
+            None => builder
+                .with_skip_signature(true)
+                .with_access_key_id("")
+                .with_secret_access_key(""),
         };
         if let Some(url) = &self.connection.endpoint {
             builder = builder.with_endpoint(self.bucket_url(url, name));
@@ -131,6 +155,8 @@ impl Config {
 
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Config").field("connection", &self.connection).finish_non_exhaustive()
+        f.debug_struct("Config")
+            .field("connection", &self.connection)
+            .finish_non_exhaustive()
     }
 }

@@ -1,7 +1,8 @@
 //! Containers of Azure Blob Storage.
 
 use crate::{
-    Bucket, Connection, Environment, Error, Result, Usage, connection::retry, listing, objects::Backend,
+    Bucket, Connection, Environment, Error, Result, Usage, connection::retry, listing,
+    objects::Backend,
 };
 use object_store::azure::{AzureConfigKey as Key, MicrosoftAzureBuilder};
 use std::sync::Arc;
@@ -45,8 +46,14 @@ impl Config {
 
     /// Returns what this configuration uses of the machine.
     pub fn usage(&self) -> Usage {
-        let default = || Some(format!("https://{}.blob.core.windows.net", self.account.as_ref()?));
-        let has_own_login = self.account.is_some() && (self.key.is_some() || self.sas_token.is_some());
+        let default = || {
+            Some(format!(
+                "https://{}.blob.core.windows.net",
+                self.account.as_ref()?
+            ))
+        };
+        let has_own_login =
+            self.account.is_some() && (self.key.is_some() || self.sas_token.is_some());
         Usage {
             urls: Vec::from_iter(self.connection.endpoint.clone().or_else(default)),
             roles: Vec::from_iter((!has_own_login).then(|| "azure".to_owned())),
@@ -55,7 +62,10 @@ impl Config {
     }
 
     fn backend(&self, name: &str, variable: Environment<'_>) -> Result<Arc<dyn Backend>> {
-        let account = self.account.clone().or_else(|| variable("AZURE_STORAGE_ACCOUNT"));
+        let account = self
+            .account
+            .clone()
+            .or_else(|| variable("AZURE_STORAGE_ACCOUNT"));
         let account = account.ok_or_else(|| {
             Error::refused("neither a setting nor AZURE_STORAGE_ACCOUNT names the storage account")
         })?;
@@ -73,25 +83,38 @@ impl Config {
         if let Some(url) = &self.connection.endpoint {
             builder = builder.with_endpoint(url.trim_end_matches('/').to_owned());
         }
-        let application = APPLICATION
-            .iter()
-            .filter_map(|(key, name)| Some((*key, variable(name)?.trim_end_matches('/').to_owned())));
+        let application = APPLICATION.iter().filter_map(|(key, name)| {
+            Some((*key, variable(name)?.trim_end_matches('/').to_owned()))
+        });
         for (key, value) in application.chain(self.login(variable)?) {
             builder = builder.with_config(key, value);
         }
-        Ok(Arc::new(builder.build().map_err(|error| Error::refused(error.to_string()))?))
+        Ok(Arc::new(
+            builder
+                .build()
+                .map_err(|error| Error::refused(error.to_string()))?,
+        ))
     }
 
     /// Returns the first login that is configured. Without one, the library asks the metadata service.
     fn login(&self, variable: Environment<'_>) -> Result<Option<(Key, String)>> {
         let given = [(Key::AccessKey, &self.key), (Key::SasKey, &self.sas_token)];
-        let given =
-            given.into_iter().find_map(|(key, value)| Some((key, value.as_ref()?.reveal().to_owned())));
-        match given.or_else(|| LOGINS.iter().find_map(|(key, name)| Some((*key, variable(name)?)))) {
+        let given = given
+            .into_iter()
+            .find_map(|(key, value)| Some((key, value.as_ref()?.reveal().to_owned())));
+        match given.or_else(|| {
+            LOGINS
+                .iter()
+                .find_map(|(key, name)| Some((*key, variable(name)?)))
+        }) {
             Some((Key::ClientSecret | Key::FederatedTokenFile, _))
-                if APPLICATION[..2].iter().any(|(_, name)| variable(name).is_none()) =>
+                if APPLICATION[..2]
+                    .iter()
+                    .any(|(_, name)| variable(name).is_none()) =>
             {
-                Err(Error::refused("the login of an application needs AZURE_CLIENT_ID and AZURE_TENANT_ID"))
+                Err(Error::refused(
+                    "the login of an application needs AZURE_CLIENT_ID and AZURE_TENANT_ID",
+                ))
             }
             None if !self.connection.is_in(&[
                 ".core.windows.net",

@@ -21,14 +21,20 @@ impl Connection {
     /// Whether the server is in one of these domains. Only then may it see the credentials of the machine.
     pub(crate) fn is_in(&self, domains: &[&str]) -> bool {
         self.endpoint.as_ref().is_none_or(|endpoint| {
-            let authority = Url::parse(endpoint).map(|url| url.authority()).unwrap_or_default();
-            domains.iter().any(|domain| split_port(&authority).0.ends_with(domain))
+            let authority = Url::parse(endpoint)
+                .map(|url| url.authority())
+                .unwrap_or_default();
+            domains
+                .iter()
+                .any(|domain| split_port(&authority).0.ends_with(domain))
         })
     }
 
     /// Whether the server is reached without TLS, as emulators are.
     pub(crate) fn is_plain(&self) -> bool {
-        self.endpoint.as_ref().is_some_and(|url| url.starts_with("http://"))
+        self.endpoint
+            .as_ref()
+            .is_some_and(|url| url.starts_with("http://"))
     }
 
     /// Returns the client for services that issue tokens.
@@ -38,16 +44,24 @@ impl Connection {
 
     pub(crate) fn options(&self, bucket: &str) -> Result<ClientOptions> {
         if bucket.is_empty()
-            || !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+            || !bucket
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
         {
-            return Err(Error::refused("the name of a bucket has only letters, digits, dots and hyphens"));
+            return Err(Error::refused(
+                "the name of a bucket has only letters, digits, dots and hyphens",
+            ));
         }
         // The library's HTTP client takes the provider of the process. An error means that there is one.
         let _ = rustls::crypto::ring::default_provider().install_default();
-        let options = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_allow_http(self.is_plain());
+        let options = ClientOptions::new()
+            .with_timeout(REQUEST_TIMEOUT)
+            .with_allow_http(self.is_plain());
         Ok(match &self.proxy {
             // Azure's metadata service has a link-local address.
-            Some(proxy) => options.with_proxy_url(proxy.reveal()).with_proxy_excludes("169.254.0.0/16"),
+            Some(proxy) => options
+                .with_proxy_url(proxy.reveal())
+                .with_proxy_excludes("169.254.0.0/16"),
             None => options,
         })
     }
@@ -55,5 +69,9 @@ impl Connection {
 
 /// Callers retry, and show meanwhile what is wrong.
 pub(crate) fn retry() -> RetryConfig {
-    RetryConfig { max_retries: 2, retry_timeout: Duration::from_secs(10), ..RetryConfig::default() }
+    RetryConfig {
+        max_retries: 2,
+        retry_timeout: Duration::from_secs(10),
+        ..RetryConfig::default()
+    }
 }

@@ -46,7 +46,10 @@ impl Error {
 
     /// Carries the error of a login through the library.
     pub(crate) fn into_library(self) -> object_store::Error {
-        object_store::Error::Generic { store: "login", source: Box::new(self) }
+        object_store::Error::Generic {
+            store: "login",
+            source: Box::new(self),
+        }
     }
 
     /// The library gives most responses only as text, which has the key before them.
@@ -56,14 +59,21 @@ impl Error {
         if let Some(login) = causes().find_map(|cause| cause.downcast_ref::<Self>()) {
             return login.clone();
         }
-        let (text, root) = (error.to_string(), causes().last().map(ToString::to_string).unwrap_or_default());
+        let (text, root) = (
+            error.to_string(),
+            causes().last().map(ToString::to_string).unwrap_or_default(),
+        );
         if root.starts_with("invalid peer certificate") {
             return Self::refused(format!(
                 "{root}; check the host name, or name the issuer's certificate in SSL_CERT_FILE"
             ));
         }
-        let response = text.rsplit_once(" - Server returned ").map_or("", |(_, response)| response);
-        let status = response.strip_prefix("non-2xx status code: ").and_then(|rest| rest.get(..3));
+        let response = text
+            .rsplit_once(" - Server returned ")
+            .map_or("", |(_, response)| response);
+        let status = response
+            .strip_prefix("non-2xx status code: ")
+            .and_then(|rest| rest.get(..3));
         let kind = match (error, status, element(response, "Code")) {
             (_, _, Some("RequestTimeout" | "PendingCopyOperation")) => ErrorKind::Unavailable,
             (_, _, Some("NoSuchBucket" | "ContainerNotFound"))
@@ -87,13 +97,23 @@ impl Error {
 
 /// Returns the text of the first XML element with this name.
 pub(crate) fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
-    Some(xml.split_once(&format!("<{name}>"))?.1.split_once('<')?.0.trim())
+    Some(
+        xml.split_once(&format!("<{name}>"))?
+            .1
+            .split_once('<')?
+            .0
+            .trim(),
+    )
 }
 
 /// Returns the code and the message of an error in XML.
 pub(crate) fn xml_reason(xml: &str) -> Option<String> {
     let message = element(xml, "Message").and_then(|message| message.lines().next());
-    Some(excerpt(&format!("{}: {}", element(xml, "Code")?, message.unwrap_or_default())))
+    Some(excerpt(&format!(
+        "{}: {}",
+        element(xml, "Code")?,
+        message.unwrap_or_default()
+    )))
 }
 
 pub(crate) fn excerpt(text: &str) -> String {

@@ -31,7 +31,9 @@ impl Folder {
 
     /// Creates a folder durably.
     pub(crate) fn make(&self, folder: &Path) -> io::Result<()> {
-        let Some(parent) = folder.parent() else { return Ok(()) };
+        let Some(parent) = folder.parent() else {
+            return Ok(());
+        };
         if !files::is_folder(&*self.files, folder)? {
             self.make(parent)?;
             self.files.create_folder(folder)?;
@@ -57,10 +59,14 @@ impl Folder {
 
     pub(crate) fn read(&self, key: &str, range: Option<&Range<u64>>) -> io::Result<Vec<u8>> {
         let path = self.root.join(key);
-        let Some(&Range { start, end }) = range else { return self.files.read(&path) };
+        let Some(&Range { start, end }) = range else {
+            return self.files.read(&path);
+        };
         let length = end.saturating_sub(start) as usize;
         let mut content = Vec::with_capacity(length);
-        self.files.open(&path, Access::ReadOnly)?.read_at(&mut content, length, start)?;
+        self.files
+            .open(&path, Access::ReadOnly)?
+            .read_at(&mut content, length, start)?;
         Ok(content)
     }
 
@@ -71,11 +77,20 @@ impl Folder {
         };
         let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         for entry in entries {
-            let path = if folder.is_empty() { entry.name } else { format!("{folder}/{}", entry.name) };
+            let path = if folder.is_empty() {
+                entry.name
+            } else {
+                format!("{folder}/{}", entry.name)
+            };
             if entry.is_folder {
                 self.list(&path, found)?;
             } else if !path.ends_with(UNFINISHED) {
-                found.push(Object { path, size: entry.length, modified_ms: entry.modified_ms, e_tag: None });
+                found.push(Object {
+                    path,
+                    size: entry.length,
+                    modified_ms: entry.modified_ms,
+                    e_tag: None,
+                });
             } else if now_ms - entry.modified_ms > MAX_UNFINISHED_MS {
                 // A reader may lack the right to do that.
                 let _ = self.files.remove_file(&self.root.join(path));

@@ -19,7 +19,11 @@ use std::{fmt, path::Path, sync::Arc};
 use transport::{http::Client, oauth::TokenCache};
 
 const STORAGE_SCOPE: &str = "https://www.googleapis.com/auth/devstorage.read_write";
-const DOMAINS: [&str; 3] = [".googleapis.com", ".firebaseio.com", ".firebasedatabase.app"];
+const DOMAINS: [&str; 3] = [
+    ".googleapis.com",
+    ".firebaseio.com",
+    ".firebasedatabase.app",
+];
 
 /// How to reach a service of Google.
 #[derive(Clone, Debug, Default)]
@@ -56,7 +60,9 @@ impl Credentials {
     pub fn parse(text: &str) -> Result<Self> {
         let credentials = Self::new(&json(text))?;
         if credentials.source.is_federated() {
-            return Err(Error::refused("credentials of the type `external_account` must be in a file"));
+            return Err(Error::refused(
+                "credentials of the type `external_account` must be in a file",
+            ));
         }
         Ok(credentials)
     }
@@ -81,9 +87,12 @@ impl Credentials {
         }
         let may_ask = connection.is_in(&DOMAINS)
             && !variable("NO_GCE_CHECK").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        let host =
-            variable("GCE_METADATA_HOST").or_else(|| may_ask.then(|| "metadata.google.internal".to_owned()));
-        Ok(host.map(|host| Self { source: Arc::new(Source::Metadata { host }), project: None }))
+        let host = variable("GCE_METADATA_HOST")
+            .or_else(|| may_ask.then(|| "metadata.google.internal".to_owned()));
+        Ok(host.map(|host| Self {
+            source: Arc::new(Source::Metadata { host }),
+            project: None,
+        }))
     }
 }
 
@@ -91,7 +100,11 @@ impl Config {
     /// Prepares the login for these scopes, with blanks between them. It sends no request yet.
     ///
     /// Returns `None` for an emulator: a server without TLS, for which there are no credentials.
-    pub fn login(&self, scopes: &'static str, environment: Environment<'_>) -> Result<Option<Login>> {
+    pub fn login(
+        &self,
+        scopes: &'static str,
+        environment: Environment<'_>,
+    ) -> Result<Option<Login>> {
         let credentials = match &self.credentials {
             Some(credentials) => Some(credentials.clone()),
             None => Credentials::find(&self.connection, environment)?,
@@ -102,7 +115,12 @@ impl Config {
             ));
         }
         let client = self.connection.login_client();
-        Ok(credentials.map(|credentials| Login { credentials, scopes, client, cache: TokenCache::default() }))
+        Ok(credentials.map(|credentials| Login {
+            credentials,
+            scopes,
+            client,
+            cache: TokenCache::default(),
+        }))
     }
 
     /// Creates the client of a bucket. It sends no request yet.
@@ -112,9 +130,17 @@ impl Config {
 
     /// Returns what this configuration uses of the machine.
     pub fn usage(&self) -> Usage {
-        let mut urls =
-            vec![self.connection.endpoint.as_deref().unwrap_or("https://storage.googleapis.com").to_owned()];
-        let source = self.credentials.as_ref().map(|credentials| &credentials.source);
+        let mut urls = vec![
+            self.connection
+                .endpoint
+                .as_deref()
+                .unwrap_or("https://storage.googleapis.com")
+                .to_owned(),
+        ];
+        let source = self
+            .credentials
+            .as_ref()
+            .map(|credentials| &credentials.source);
         urls.extend(source.map(|source| source.urls()).unwrap_or_default());
         // A federation sends a token of the machine.
         let is_machine = source.is_none_or(|source| source.is_federated());
@@ -142,7 +168,11 @@ impl Config {
         if let Some(url) = &self.connection.endpoint {
             builder = builder.with_base_url(url.trim_end_matches('/'));
         }
-        Ok(Arc::new(builder.build().map_err(|error| Error::refused(error.to_string()))?))
+        Ok(Arc::new(
+            builder
+                .build()
+                .map_err(|error| Error::refused(error.to_string()))?,
+        ))
     }
 }
 
@@ -154,7 +184,10 @@ impl Login {
 
     /// Returns an access token that is valid now.
     pub fn token(&self) -> Pending<'_, Result<String>> {
-        Box::pin(self.cache.get(self.credentials.source.fetch(&self.client, self.scopes)))
+        Box::pin(
+            self.cache
+                .get(self.credentials.source.fetch(&self.client, self.scopes)),
+        )
     }
 }
 
@@ -167,13 +200,17 @@ impl CredentialProvider for Login {
         Self: 'b,
     {
         Box::pin(async {
-            Ok(Arc::new(GcpCredential { bearer: self.token().await.map_err(Error::into_library)? }))
+            Ok(Arc::new(GcpCredential {
+                bearer: self.token().await.map_err(Error::into_library)?,
+            }))
         })
     }
 }
 
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Credentials").field("project", &self.project).finish_non_exhaustive()
+        f.debug_struct("Credentials")
+            .field("project", &self.project)
+            .finish_non_exhaustive()
     }
 }

@@ -7,7 +7,8 @@ use crate::Pending;
 use object_store::{
     ClientOptions,
     client::{
-        HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
+        HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
+        ReqwestConnector,
     },
 };
 use std::fmt::Write;
@@ -17,7 +18,9 @@ pub(crate) struct Connector;
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(Service(ReqwestConnector::default().connect(options)?)))
+        Ok(HttpClient::new(Service(
+            ReqwestConnector::default().connect(options)?,
+        )))
     }
 }
 
@@ -76,7 +79,9 @@ fn encode(mut text: &str, out: &mut String) {
 /// Parses a numeric character reference, such as `&#13;`. Returns the text behind it too.
 fn reference(text: &str) -> Option<(char, &str)> {
     let (number, rest) = text.strip_prefix("&#")?.split_once(';')?;
-    let code = number.strip_prefix('x').map_or_else(|| number.parse(), |hex| u32::from_str_radix(hex, 16));
+    let code = number
+        .strip_prefix('x')
+        .map_or_else(|| number.parse(), |hex| u32::from_str_radix(hex, 16));
     Some((char::from_u32(code.ok()?)?, rest))
 }
 
@@ -97,8 +102,7 @@ mod tests {
 
     #[test]
     fn any_key_becomes_one_plain_segment() {
-        let xml =
-            "<a><Key>/a//é &amp;%2F&#13;&#x1;&#34;</Key><Prefix>../</Prefix><KeyCount>1.</KeyCount></a>";
+        let xml = "<a><Key>/a//é &amp;%2F&#13;&#x1;&#34;</Key><Prefix>../</Prefix><KeyCount>1.</KeyCount></a>";
         let expected = "<a><Key>%2Fa%2F%2Fé%20&amp;%252F%0D%01&#34;</Key><Prefix>%2E%2E%2F</Prefix><KeyCount>1.</KeyCount></a>";
         assert_eq!(encode_keys(xml), expected);
         assert_eq!(decode("%2Fa%2F%2Fé%20&%252F%0D"), "/a//é &%2F\r");

@@ -13,29 +13,42 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Returns a client for a service on this machine. It uses no proxy, and gives up soon where there is no such service.
 pub(crate) fn local_client() -> Client {
     let mut client = Client::new();
-    (client.connect_timeout, client.timeout) = (Duration::from_secs(2), Some(Duration::from_secs(5)));
+    (client.connect_timeout, client.timeout) =
+        (Duration::from_secs(2), Some(Duration::from_secs(5)));
     client
 }
 
 pub(crate) fn request(client: &Client, method: Method, url: &str) -> Result<Request> {
-    let (server, path) =
-        Url::parse_resource(url).map_err(|error| Error::refused(format!("`{url}` is no URL: {error}")))?;
+    let (server, path) = Url::parse_resource(url)
+        .map_err(|error| Error::refused(format!("`{url}` is no URL: {error}")))?;
     Ok(client.request(method, &server, &path))
 }
 
 /// Returns the body of a successful response.
 pub(crate) async fn send(request: Request) -> Result<String> {
-    let kind = |is_outage| if is_outage { ErrorKind::Unavailable } else { ErrorKind::Refused };
+    let kind = |is_outage| {
+        if is_outage {
+            ErrorKind::Unavailable
+        } else {
+            ErrorKind::Refused
+        }
+    };
     let response = request.send().await.map_err(|error| {
         use http::ErrorKind::{Connect, NoResponse, Timeout};
-        Error::new(kind(matches!(error.kind(), Connect | NoResponse | Timeout)), error.to_string())
+        Error::new(
+            kind(matches!(error.kind(), Connect | NoResponse | Timeout)),
+            error.to_string(),
+        )
     })?;
     let (status, text) = (response.status.as_u16(), response.text());
     if response.status.is_success() {
         return Ok(text);
     }
     let is_outage = matches!(status, 408 | 429 | 500..)
-        || matches!(element(&text, "Code"), Some("Throttling" | "IDPCommunicationError"));
+        || matches!(
+            element(&text, "Code"),
+            Some("Throttling" | "IDPCommunicationError")
+        );
     let body = json(&text);
     let message = ["/error/message", "/error_description", "/error"]
         .iter()
@@ -52,14 +65,17 @@ pub(crate) fn json(text: &str) -> Value {
 /// Reads a small file. Tokens in files are rotated, so they are read for each login.
 pub(crate) fn read_file(path: &str) -> Result<String> {
     let mut text = String::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_string(&mut text));
+    let read =
+        File::open(path).and_then(|file| file.take(MAX_FILE_BYTES).read_to_string(&mut text));
     read.map_err(|error| Error::refused(format!("{path} cannot be read: {error}")))?;
     Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
 }
 
 /// Returns a part of a login that goes into a header. The library panics at one with other characters.
 pub(crate) fn header_text(name: &str, value: Option<&str>) -> Result<String> {
-    let value = value.map(str::trim).filter(|value| !value.is_empty() && !value.contains(char::is_control));
+    let value = value
+        .map(str::trim)
+        .filter(|value| !value.is_empty() && !value.contains(char::is_control));
     value
         .map(str::to_owned)
         .ok_or_else(|| Error::refused(format!("`{name}` is missing or has a control character")))

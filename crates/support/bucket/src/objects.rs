@@ -49,14 +49,23 @@ pub struct Page {
 
 impl Object {
     fn new(path: String, meta: ObjectMeta) -> Self {
-        Self { path, size: meta.size, modified_ms: meta.last_modified.timestamp() * 1000, e_tag: meta.e_tag }
+        Self {
+            path,
+            size: meta.size,
+            modified_ms: meta.last_modified.timestamp() * 1000,
+            e_tag: meta.e_tag,
+        }
     }
 }
 
 impl Bucket {
     pub(crate) fn new(url: String, backend: Result<Arc<dyn Backend>>) -> Result<Self> {
         let backend = backend.map_err(|error| error.within(&format!("cannot use {url}")))?;
-        Ok(Self { backend, url, copies_in_background: false })
+        Ok(Self {
+            backend,
+            url,
+            copies_in_background: false,
+        })
     }
 
     /// Lists the objects in a folder. The root is the empty path.
@@ -69,23 +78,38 @@ impl Bucket {
         Box::pin(async move {
             let prefix = folder.strip_prefix('/').map(|folder| format!("{folder}/"));
             let delimiter = (!is_recursive).then_some("/".into());
-            let options = PaginatedListOptions { page_token, delimiter, ..PaginatedListOptions::default() };
+            let options = PaginatedListOptions {
+                page_token,
+                delimiter,
+                ..PaginatedListOptions::default()
+            };
             let page = self
                 .backend
                 .list_paginated(prefix.as_deref(), options)
                 .await
                 .map_err(self.failed("list", folder))?;
-            let object =
-                |meta: ObjectMeta| Object::new(format!("/{}", listing::decode(meta.location.as_ref())), meta);
+            let object = |meta: ObjectMeta| {
+                Object::new(
+                    format!("/{}", listing::decode(meta.location.as_ref())),
+                    meta,
+                )
+            };
             let next = page.page_token.filter(|token| !token.is_empty());
-            Ok(Page { objects: page.result.objects.into_iter().map(object).collect(), next })
+            Ok(Page {
+                objects: page.result.objects.into_iter().map(object).collect(),
+                next,
+            })
         })
     }
 
     /// Returns the present version of an object.
     pub fn head<'a>(&'a self, path: &'a str) -> Pending<'a, Result<Object>> {
         Box::pin(async move {
-            let meta = self.backend.head(&key(path)?).await.map_err(self.failed("find", path))?;
+            let meta = self
+                .backend
+                .head(&key(path)?)
+                .await
+                .map_err(self.failed("find", path))?;
             Ok(Object::new(path.to_owned(), meta))
         })
     }
@@ -111,7 +135,10 @@ impl Bucket {
 
     /// Reads whichever version is there. The result is shorter than the range if the object is.
     pub(crate) async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes> {
-        let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
+        let options = GetOptions {
+            range: range.map(Into::into),
+            ..GetOptions::default()
+        };
         let failed = self.failed("read", path);
         match self.backend.get_opts(&key(path)?, options).await {
             Ok(found) => found.bytes().await.map_err(failed),
@@ -130,26 +157,53 @@ impl Bucket {
         self.put_in_mode(path, content, PutMode::Create)
     }
 
-    fn put_in_mode<'a>(&'a self, path: &'a str, content: Bytes, mode: PutMode) -> Pending<'a, Result<()>> {
+    fn put_in_mode<'a>(
+        &'a self,
+        path: &'a str,
+        content: Bytes,
+        mode: PutMode,
+    ) -> Pending<'a, Result<()>> {
         Box::pin(async move {
-            let failed = self.failed(if mode == PutMode::Create { "create" } else { "write" }, path);
-            self.backend.put_opts(&key(path)?, content.into(), mode.into()).await.map(drop).map_err(failed)
+            let failed = self.failed(
+                if mode == PutMode::Create {
+                    "create"
+                } else {
+                    "write"
+                },
+                path,
+            );
+            self.backend
+                .put_opts(&key(path)?, content.into(), mode.into())
+                .await
+                .map(drop)
+                .map_err(failed)
         })
     }
 
     /// Begins to write an object in parts.
     pub fn upload<'a>(&'a self, path: &'a str) -> Pending<'a, Result<Upload<'a>>> {
         Box::pin(async move {
-            let parts = self.backend.put_multipart(&key(path)?).await.map_err(self.failed("write", path))?;
-            Ok(Upload { bucket: self, path, parts })
+            let parts = self
+                .backend
+                .put_multipart(&key(path)?)
+                .await
+                .map_err(self.failed("write", path))?;
+            Ok(Upload {
+                bucket: self,
+                path,
+                parts,
+            })
         })
     }
 
     /// Copies an object, and returns when the copy is whole. [`ErrorKind::NotFound`] means that `from` is missing.
     pub fn copy<'a>(&'a self, from: &'a str, to: &'a str) -> Pending<'a, Result<()>> {
         Box::pin(async move {
-            if let Err(mut error) =
-                self.backend.copy(&key(from)?, &key(to)?).await.map_err(self.failed("write", to))
+            if let Err(mut error) = self
+                .backend
+                .copy(&key(from)?, &key(to)?)
+                .await
+                .map_err(self.failed("write", to))
             {
                 // Servers differ in their response to a missing source.
                 self.head(from).await?;
@@ -179,7 +233,12 @@ impl Bucket {
     /// Deletes an object, if it is there.
     pub fn delete<'a>(&'a self, path: &'a str) -> Pending<'a, Result<()>> {
         Box::pin(async move {
-            match self.backend.delete(&key(path)?).await.map_err(self.failed("delete", path)) {
+            match self
+                .backend
+                .delete(&key(path)?)
+                .await
+                .map_err(self.failed("delete", path))
+            {
                 Err(error) if error.kind == ErrorKind::NotFound => Ok(()),
                 result => result,
             }
@@ -209,14 +268,21 @@ impl Upload<'_> {
     /// Sends the next part.
     pub fn add(&mut self, part: Bytes) -> Pending<'_, Result<()>> {
         Box::pin(async {
-            self.parts.put_part(part.into()).await.map_err(self.bucket.failed("write", self.path))
+            self.parts
+                .put_part(part.into())
+                .await
+                .map_err(self.bucket.failed("write", self.path))
         })
     }
 
     /// Makes the object appear.
     pub fn complete(&mut self) -> Pending<'_, Result<()>> {
         Box::pin(async {
-            self.parts.complete().await.map(drop).map_err(self.bucket.failed("write", self.path))
+            self.parts
+                .complete()
+                .await
+                .map(drop)
+                .map_err(self.bucket.failed("write", self.path))
         })
     }
 

@@ -48,13 +48,22 @@ impl Store {
             "" => "/".to_owned(),
             prefix => format!("/{prefix}/"),
         };
-        Self { backend: Backend::Cloud(bucket, prefix), counts: Arc::default() }
+        Self {
+            backend: Backend::Cloud(bucket, prefix),
+            counts: Arc::default(),
+        }
     }
 
     /// Returns a store whose objects are files. It is unavailable while the folder is missing.
     pub fn in_folder(host: &Host, root: PathBuf) -> Self {
-        let folder = Arc::new(Folder { files: host.files.clone(), root });
-        Self { backend: Backend::Folder(folder, host.threads.clone()), counts: Arc::default() }
+        let folder = Arc::new(Folder {
+            files: host.files.clone(),
+            root,
+        });
+        Self {
+            backend: Backend::Folder(folder, host.threads.clone()),
+            counts: Arc::default(),
+        }
     }
 
     /// Returns the numbers of requests so far.
@@ -68,7 +77,12 @@ impl Store {
             match &self.backend {
                 Backend::Cloud(..) => Ok(()),
                 Backend::Folder(..) => {
-                    self.on_files("create", "", Box::new(|folder, _| folder.make(&folder.root))).await
+                    self.on_files(
+                        "create",
+                        "",
+                        Box::new(|folder, _| folder.make(&folder.root)),
+                    )
+                    .await
                 }
             }
         })
@@ -86,8 +100,10 @@ impl Store {
     /// Refuses a store in which [`Self::create`] replaces an object.
     pub fn check_conditional_writes(&self) -> Pending<'_, Result<()>> {
         Box::pin(async move {
-            let (key, content) =
-                (format!("probes/{}", uuid::Uuid::new_v4().simple()), Bytes::from_static(b"probe"));
+            let (key, content) = (
+                format!("probes/{}", uuid::Uuid::new_v4().simple()),
+                Bytes::from_static(b"probe"),
+            );
             self.put(&key, content.clone()).await?;
             let second = self.create(&key, content).await;
             self.delete(&key).await?;
@@ -108,9 +124,15 @@ impl Store {
 
     /// As [`create`](Self::create), but succeeds if the object has this content. A store may respond with an error to a write
     /// that it has finished. The inner error says that the object has another content.
-    pub fn create_or_confirm<'a>(&'a self, key: &'a str, content: Bytes) -> Pending<'a, Result<Result<()>>> {
+    pub fn create_or_confirm<'a>(
+        &'a self,
+        key: &'a str,
+        content: Bytes,
+    ) -> Pending<'a, Result<Result<()>>> {
         Box::pin(async move {
-            let Err(error) = self.create(key, content.clone()).await else { return Ok(Ok(())) };
+            let Err(error) = self.create(key, content.clone()).await else {
+                return Ok(Ok(()));
+            };
             match self.get(key).await {
                 Ok(found) if found == content => Ok(Ok(())),
                 Ok(_) => Ok(Err(error)),
@@ -124,14 +146,21 @@ impl Store {
         self.write(key, content, true)
     }
 
-    fn write<'a>(&'a self, key: &'a str, content: Bytes, may_replace: bool) -> Pending<'a, Result<()>> {
+    fn write<'a>(
+        &'a self,
+        key: &'a str,
+        content: Bytes,
+        may_replace: bool,
+    ) -> Pending<'a, Result<()>> {
         self.counts.put.fetch_add(1, Relaxed);
         Box::pin(async move {
             match &self.backend {
                 Backend::Cloud(bucket, prefix) if may_replace => {
                     bucket.put(&format!("{prefix}{key}"), content).await
                 }
-                Backend::Cloud(bucket, prefix) => bucket.create(&format!("{prefix}{key}"), content).await,
+                Backend::Cloud(bucket, prefix) => {
+                    bucket.create(&format!("{prefix}{key}"), content).await
+                }
                 Backend::Folder(..) => {
                     self.on_files(
                         "write",
@@ -158,12 +187,16 @@ impl Store {
         self.counts.get.fetch_add(1, Relaxed);
         Box::pin(async move {
             match &self.backend {
-                Backend::Cloud(bucket, prefix) => bucket.get(&format!("{prefix}{key}"), range).await,
+                Backend::Cloud(bucket, prefix) => {
+                    bucket.get(&format!("{prefix}{key}"), range).await
+                }
                 Backend::Folder(..) => {
                     self.on_files(
                         "read",
                         key,
-                        Box::new(move |folder, key| folder.read(key, range.as_ref()).map(Bytes::from)),
+                        Box::new(move |folder, key| {
+                            folder.read(key, range.as_ref()).map(Bytes::from)
+                        }),
                     )
                     .await
                 }
@@ -172,21 +205,36 @@ impl Store {
     }
 
     /// Lists a part of the objects in a folder and below it, sorted by key. The path of an object is its key.
-    pub fn list_page<'a>(&'a self, folder: &'a str, token: Option<String>) -> Pending<'a, Result<Page>> {
+    pub fn list_page<'a>(
+        &'a self,
+        folder: &'a str,
+        token: Option<String>,
+    ) -> Pending<'a, Result<Page>> {
         self.counts.list.fetch_add(1, Relaxed);
         Box::pin(async move {
             let mut page = match &self.backend {
                 Backend::Cloud(bucket, prefix) => {
-                    let mut page =
-                        bucket.list(format!("{prefix}{folder}").trim_end_matches('/'), true, token).await?;
-                    page.objects.retain(|object| object.path.starts_with(prefix.as_str()));
-                    page.objects.iter_mut().for_each(|object| object.path.replace_range(..prefix.len(), ""));
+                    let mut page = bucket
+                        .list(
+                            format!("{prefix}{folder}").trim_end_matches('/'),
+                            true,
+                            token,
+                        )
+                        .await?;
+                    page.objects
+                        .retain(|object| object.path.starts_with(prefix.as_str()));
+                    page.objects
+                        .iter_mut()
+                        .for_each(|object| object.path.replace_range(..prefix.len(), ""));
                     page
                 }
                 Backend::Folder(..) => {
                     let list = |folder: &Folder, key: &str| {
                         let mut objects = Vec::new();
-                        folder.list(key, &mut objects).map(|()| Page { objects, next: None })
+                        folder.list(key, &mut objects).map(|()| Page {
+                            objects,
+                            next: None,
+                        })
                     };
                     self.on_files("list", folder, Box::new(list)).await?
                 }
@@ -199,7 +247,10 @@ impl Store {
     /// Returns the objects of all [pages](Self::list_page).
     pub fn list<'a>(&'a self, folder: &'a str) -> Pending<'a, Result<Vec<Object>>> {
         Box::pin(async move {
-            let Page { mut objects, mut next } = self.list_page(folder, None).await?;
+            let Page {
+                mut objects,
+                mut next,
+            } = self.list_page(folder, None).await?;
             while next.is_some() {
                 let page = self.list_page(folder, next).await?;
                 objects.extend(page.objects);
@@ -216,8 +267,9 @@ impl Store {
             match &self.backend {
                 Backend::Cloud(bucket, prefix) => bucket.delete(&format!("{prefix}{key}")).await,
                 Backend::Folder(..) => {
-                    let remove =
-                        |folder: &Folder, key: &str| folder.files.remove_file(&folder.root.join(key));
+                    let remove = |folder: &Folder, key: &str| {
+                        folder.files.remove_file(&folder.root.join(key))
+                    };
                     unless_missing(self.on_files("delete", key, Box::new(remove)).await)
                 }
             }
@@ -228,7 +280,8 @@ impl Store {
     pub fn delete_all<'a>(&'a self, folder: &'a str) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             if let Backend::Folder(..) = self.backend {
-                let remove = |folder: &Folder, key: &str| folder.files.remove_folder(&folder.root.join(key));
+                let remove =
+                    |folder: &Folder, key: &str| folder.files.remove_folder(&folder.root.join(key));
                 return unless_missing(self.on_files("delete", folder, Box::new(remove)).await);
             }
             let mut token = None;
@@ -245,27 +298,40 @@ impl Store {
         })
     }
 
-    async fn on_files<T: Send + 'static>(&self, action: &str, key: &str, work: FileWork<T>) -> Result<T> {
+    async fn on_files<T: Send + 'static>(
+        &self,
+        action: &str,
+        key: &str,
+        work: FileWork<T>,
+    ) -> Result<T> {
         let Backend::Folder(folder, threads) = &self.backend else {
             unreachable!("callers have matched the backend")
         };
         if key.starts_with('/') || key.split('/').any(|part| part == "..") {
-            return Err(Error::refused(format!("the key {key:?} lies outside of {self}")));
+            return Err(Error::refused(format!(
+                "the key {key:?} lies outside of {self}"
+            )));
         }
         let (folder, owned) = (folder.clone(), key.to_owned());
         let done = threads.blocking(move || match work(&folder, &owned) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => folder.check_root().and(Err(error)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                folder.check_root().and(Err(error))
+            }
             done => done,
         });
-        done.await.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(|error| {
-            let kind = match error.kind() {
-                io::ErrorKind::NotFound => ErrorKind::NotFound,
-                io::ErrorKind::AlreadyExists => ErrorKind::Exists,
-                io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported => ErrorKind::Refused,
-                _ => ErrorKind::Unavailable,
-            };
-            Error::new(kind, format!("cannot {action} {self}/{key}: {error}"))
-        })
+        done.await
+            .unwrap_or_else(|error| Err(io::Error::other(error)))
+            .map_err(|error| {
+                let kind = match error.kind() {
+                    io::ErrorKind::NotFound => ErrorKind::NotFound,
+                    io::ErrorKind::AlreadyExists => ErrorKind::Exists,
+                    io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported => {
+                        ErrorKind::Refused
+                    }
+                    _ => ErrorKind::Unavailable,
+                };
+                Error::new(kind, format!("cannot {action} {self}/{key}: {error}"))
+            })
     }
 }
 

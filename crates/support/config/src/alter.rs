@@ -41,7 +41,11 @@ pub fn check_all(target: Target, properties: &Properties) -> Result<(), Error> {
 
 /// Checks all settings that a resource will have, except those that are `stored` already. An older release may have
 /// stored values or keys that are no longer allowed. They must not prevent a change of the others.
-pub fn check_changes(target: Target, properties: &Properties, stored: &Properties) -> Result<(), Error> {
+pub fn check_changes(
+    target: Target,
+    properties: &Properties,
+    stored: &Properties,
+) -> Result<(), Error> {
     for (key, value) in properties {
         if stored.get(key) != Some(value) {
             changeable(target, key)?.check(value)?;
@@ -91,11 +95,18 @@ fn check_together(target: Target, properties: &Properties) -> Result<(), Error> 
     let [least, most] = ["min.compaction.lag.ms", "max.compaction.lag.ms"];
     let number = |key: &str| -> Result<i64, Error> {
         let setting = lookup(Scope::Topic, key)?;
-        properties.get(key).or(setting.default.as_ref()).map_or(Ok(0), |text| crate::typed(setting, text))
+        properties
+            .get(key)
+            .or(setting.default.as_ref())
+            .map_or(Ok(0), |text| crate::typed(setting, text))
     };
     if number(least)? > number(most)? {
         let reason = "the first cannot be larger than the second".to_owned();
-        return Err(Error::Conflict { first: least.to_owned(), second: most.to_owned(), reason });
+        return Err(Error::Conflict {
+            first: least.to_owned(),
+            second: most.to_owned(),
+            reason,
+        });
     }
     Ok(())
 }

@@ -55,21 +55,79 @@ use std::sync::LazyLock;
 pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLock::new(|| {
     let both = |typed: &[Setting], known: Vec<Setting>| [typed.to_vec(), known].concat();
     vec![
-        ("The node", [NodeConfig::settings(), SilenceConfig::settings(), &node::known()].concat()),
-        ("Listeners and connections", both(NetworkConfig::settings(), network::known())),
+        (
+            "The node",
+            [
+                NodeConfig::settings(),
+                SilenceConfig::settings(),
+                &node::known(),
+            ]
+            .concat(),
+        ),
+        (
+            "Listeners and connections",
+            both(NetworkConfig::settings(), network::known()),
+        ),
         ("Logs", both(LogConfig::settings(), log::known())),
         ("Defaults for topics", log_defaults::known()),
-        ("Compaction", both(CleanerConfig::settings(), cleaner::known())),
-        ("Groups and offsets", both(GroupConfig::settings(), group::known())),
-        ("The metadata quorum", both(QuorumConfig::settings(), quorum::known())),
-        ("Replication", both(ReplicationConfig::settings(), replication::known())),
-        ("Quotas", [QuotaConfig::settings(), ClientQuotaConfig::settings(), &quota::known()].concat()),
-        ("Transactions", both(TransactionConfig::settings(), transaction::known())),
-        ("Consumer, share and streams groups", both(ModernGroupConfig::settings(), modern_groups::known())),
-        ("Share state", both(ShareCoordinatorConfig::settings(), share_coordinator::known())),
+        (
+            "Compaction",
+            both(CleanerConfig::settings(), cleaner::known()),
+        ),
+        (
+            "Groups and offsets",
+            both(GroupConfig::settings(), group::known()),
+        ),
+        (
+            "The metadata quorum",
+            both(QuorumConfig::settings(), quorum::known()),
+        ),
+        (
+            "Replication",
+            both(ReplicationConfig::settings(), replication::known()),
+        ),
+        (
+            "Quotas",
+            [
+                QuotaConfig::settings(),
+                ClientQuotaConfig::settings(),
+                &quota::known(),
+            ]
+            .concat(),
+        ),
+        (
+            "Transactions",
+            both(TransactionConfig::settings(), transaction::known()),
+        ),
+        (
+            "Consumer, share and streams groups",
+            both(ModernGroupConfig::settings(), modern_groups::known()),
+        ),
+        (
+            "Share state",
+            both(
+                ShareCoordinatorConfig::settings(),
+                share_coordinator::known(),
+            ),
+        ),
         ("TLS", both(SslConfig::settings(), ssl::known())),
-        ("SASL", [SaslConfig::settings(), OAuthBearerConfig::settings(), &sasl::known()].concat()),
-        ("Access control", [AuthorizerConfig::settings(), DelegationTokenConfig::settings()].concat()),
+        (
+            "SASL",
+            [
+                SaslConfig::settings(),
+                OAuthBearerConfig::settings(),
+                &sasl::known(),
+            ]
+            .concat(),
+        ),
+        (
+            "Access control",
+            [
+                AuthorizerConfig::settings(),
+                DelegationTokenConfig::settings(),
+            ]
+            .concat(),
+        ),
         ("Tiered storage", remote::known()),
         ("Backup", BackupConfig::settings().to_vec()),
         ("Security of the admin port", http::known()),
@@ -78,7 +136,11 @@ pub(crate) static SECTIONS: LazyLock<Vec<(&'static str, Vec<Setting>)>> = LazyLo
 });
 
 pub(crate) static ALL: LazyLock<Vec<Setting>> = LazyLock::new(|| {
-    let mut all: Vec<Setting> = SECTIONS.iter().flat_map(|(_, settings)| settings).cloned().collect();
+    let mut all: Vec<Setting> = SECTIONS
+        .iter()
+        .flat_map(|(_, settings)| settings)
+        .cloned()
+        .collect();
     all.cold_sort_by_key(|setting| setting.key);
     all
 });

@@ -42,7 +42,9 @@ pub enum Error {
         key: String,
     },
     /// The setting can be changed only for one listener at a time.
-    #[error("`{key}` can be changed only for one listener at a time, as `listener.name.NAME.{key}`")]
+    #[error(
+        "`{key}` can be changed only for one listener at a time, as `listener.name.NAME.{key}`"
+    )]
     NeedsListenerPrefix {
         /// The key of the setting.
         key: String,
@@ -69,11 +71,19 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn bad_value(key: &str, value: &str, expected: &str) -> Self {
-        Self::BadValue { key: key.to_owned(), value: value.to_owned(), expected: expected.to_owned() }
+        Self::BadValue {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            expected: expected.to_owned(),
+        }
     }
 
     pub(crate) fn conflict(first: &str, second: &str, reason: &str) -> Self {
-        Self::Conflict { first: first.to_owned(), second: second.to_owned(), reason: reason.to_owned() }
+        Self::Conflict {
+            first: first.to_owned(),
+            second: second.to_owned(),
+            reason: reason.to_owned(),
+        }
     }
 }
 

@@ -144,7 +144,10 @@ impl Value for Selectors {
             pair.split_once('=')
                 .is_some_and(|(name, pattern)| KNOWN.contains(&name.trim()) && !pattern.is_empty())
         };
-        Vec::<String>::parse(text)?.iter().all(is_selector).then_some(Self)
+        Vec::<String>::parse(text)?
+            .iter()
+            .all(is_selector)
+            .then_some(Self)
     }
 
     fn to_text(&self) -> Option<String> {

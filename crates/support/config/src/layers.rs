@@ -11,7 +11,8 @@
 //! Groups work in the same way. Sources: KIP-226; the list of synonyms is as Kafka's brokers send it.
 
 use crate::{
-    Error, GroupSettings, Properties, RecordLimits, Scope, Setting, TopicConfig, Update, Value, settings,
+    Error, GroupSettings, Properties, RecordLimits, Scope, Setting, TopicConfig, Update, Value,
+    settings,
 };
 use base::ColdSort;
 
@@ -95,7 +96,10 @@ impl Layers<'_> {
             return Some(value.clone());
         }
         let inherited = self.strongest_first().into_iter().find_map(|(layer, _)| {
-            setting.falls_back_to.iter().find_map(|name| Some(in_unit_of_topic(name, layer.get(*name)?)))
+            setting
+                .falls_back_to
+                .iter()
+                .find_map(|name| Some(in_unit_of_topic(name, layer.get(*name)?)))
         });
         inherited.or_else(|| setting.default.clone())
     }
@@ -112,7 +116,9 @@ impl Layers<'_> {
     pub fn topic_config_and_errors(&self, own: &Properties) -> (TopicConfig, Vec<Error>) {
         let (mut config, mut errors) = (TopicConfig::default(), Vec::new());
         for setting in TopicConfig::settings() {
-            let Some(value) = self.resolve(setting, own) else { continue };
+            let Some(value) = self.resolve(setting, own) else {
+                continue;
+            };
             if let Err(error) = config.apply_unchecked(setting.key, &value) {
                 errors.push(error);
                 config.keep_records(setting.key);
@@ -126,7 +132,9 @@ impl Layers<'_> {
     pub fn record_limits(&self, own: &Properties) -> (RecordLimits, Vec<Error>) {
         let (mut limits, mut errors) = (RecordLimits::default(), Vec::new());
         for setting in RecordLimits::settings() {
-            let Some(value) = self.resolve(setting, own) else { continue };
+            let Some(value) = self.resolve(setting, own) else {
+                continue;
+            };
             errors.extend(limits.apply_unchecked(setting.key, &value).err());
         }
         (limits, errors)
@@ -137,7 +145,9 @@ impl Layers<'_> {
     pub fn group_settings(&self, own: &Properties) -> (GroupSettings, Vec<Error>) {
         let (mut settings, mut errors) = (GroupSettings::default(), Vec::new());
         for setting in GroupSettings::settings() {
-            let Some(value) = self.resolve(setting, own) else { continue };
+            let Some(value) = self.resolve(setting, own) else {
+                continue;
+            };
             errors.extend(settings.apply_unchecked(setting.key, &value).err());
         }
         (settings, errors)
@@ -156,21 +166,36 @@ impl Layers<'_> {
     /// Describes all settings of this broker, including unknown keys that were set.
     pub fn describe_broker(&self) -> Vec<Entry> {
         let known = settings(Scope::Broker);
-        let set = self.strongest_first().into_iter().flat_map(|(layer, _)| layer.keys().map(String::as_str));
-        let mut names: Vec<&str> =
-            known.iter().filter(|setting| !setting.internal).map(|s| s.key).chain(set).collect();
+        let set = self
+            .strongest_first()
+            .into_iter()
+            .flat_map(|(layer, _)| layer.keys().map(String::as_str));
+        let mut names: Vec<&str> = known
+            .iter()
+            .filter(|setting| !setting.internal)
+            .map(|s| s.key)
+            .chain(set)
+            .collect();
         names.cold_sort();
         names.dedup();
-        names.into_iter().map(|name| self.broker_entry(name)).collect()
+        names
+            .into_iter()
+            .map(|name| self.broker_entry(name))
+            .collect()
     }
 
     /// Describes the settings that were set at run time for all brokers.
     pub fn describe_cluster(&self) -> Vec<Entry> {
         let entries = self.cluster.keys().map(|name| self.broker_entry(name));
         let from_cluster = |mut entry: Entry| {
-            entry.synonyms.retain(|synonym| synonym.source == Source::DynamicDefaultBroker);
+            entry
+                .synonyms
+                .retain(|synonym| synonym.source == Source::DynamicDefaultBroker);
             entry.source = Source::DynamicDefaultBroker;
-            let value = self.cluster.get(&entry.name).filter(|_| !entry.is_sensitive);
+            let value = self
+                .cluster
+                .get(&entry.name)
+                .filter(|_| !entry.is_sensitive);
             entry.value = value.cloned();
             entry
         };
@@ -180,7 +205,9 @@ impl Layers<'_> {
     fn describe_own(&self, scope: Scope, source: Source, own: &Properties) -> Vec<Entry> {
         let listed = |setting: &&Setting| !setting.internal || own.contains_key(setting.key);
         let entry = |setting: &'static Setting| {
-            let value = self.resolve(setting, own).filter(|_| !setting.is_sensitive());
+            let value = self
+                .resolve(setting, own)
+                .filter(|_| !setting.is_sensitive());
             let mut synonyms = match setting.falls_back_to.first() {
                 Some(name) => self.broker_synonyms(name),
                 // Kafka names a group's own default as a synonym, but not a topic's.
@@ -188,7 +215,14 @@ impl Layers<'_> {
                 None => Vec::new(),
             };
             if own.contains_key(setting.key) {
-                synonyms.insert(0, Synonym { name: setting.key.to_owned(), value: value.clone(), source });
+                synonyms.insert(
+                    0,
+                    Synonym {
+                        name: setting.key.to_owned(),
+                        value: value.clone(),
+                        source,
+                    },
+                );
             }
             entry_of(setting, value, synonyms, false)
         };
@@ -201,16 +235,27 @@ impl Layers<'_> {
         match crate::lookup(Scope::Broker, name) {
             Ok(setting) => {
                 let read_only = setting.key != name || setting.update == Update::ReadOnly;
-                Entry { name: name.to_owned(), ..entry_of(setting, value, synonyms, read_only) }
+                Entry {
+                    name: name.to_owned(),
+                    ..entry_of(setting, value, synonyms, read_only)
+                }
             }
             // An unknown setting can be a secret, so its value is hidden.
             Err(_) => Entry {
                 name: name.to_owned(),
                 value: None,
-                source: synonyms.first().map_or(Source::Default, |synonym| synonym.source),
+                source: synonyms
+                    .first()
+                    .map_or(Source::Default, |synonym| synonym.source),
                 read_only: true,
                 is_sensitive: true,
-                synonyms: synonyms.into_iter().map(|synonym| Synonym { value: None, ..synonym }).collect(),
+                synonyms: synonyms
+                    .into_iter()
+                    .map(|synonym| Synonym {
+                        value: None,
+                        ..synonym
+                    })
+                    .collect(),
                 kind: 0,
                 documentation: None,
             },
@@ -229,15 +274,24 @@ impl Layers<'_> {
             value: (!is_sensitive).then(|| value.clone()),
             source,
         };
-        let set = self.strongest_first().into_iter().flat_map(|(layer, source)| {
-            names.iter().filter_map(move |name| Some((*name, layer.get(*name)?, source)))
-        });
+        let set = self
+            .strongest_first()
+            .into_iter()
+            .flat_map(|(layer, source)| {
+                names
+                    .iter()
+                    .filter_map(move |name| Some((*name, layer.get(*name)?, source)))
+            });
         let set = set.map(|(name, value, source)| synonym(name, value, source));
         let defaults = names.iter().filter_map(|name| {
-            let setting = settings(Scope::Broker).iter().find(|setting| setting.key == *name)?;
+            let setting = settings(Scope::Broker)
+                .iter()
+                .find(|setting| setting.key == *name)?;
             Some(synonym(name, setting.default.as_ref()?, Source::Default))
         });
-        set.chain(defaults).skip_while(|synonym| synonym.name != name).collect()
+        set.chain(defaults)
+            .skip_while(|synonym| synonym.name != name)
+            .collect()
     }
 }
 
@@ -269,7 +323,9 @@ fn entry_of(
     Entry {
         name: setting.key.to_owned(),
         value,
-        source: synonyms.first().map_or(Source::Default, |synonym| synonym.source),
+        source: synonyms
+            .first()
+            .map_or(Source::Default, |synonym| synonym.source),
         read_only,
         is_sensitive: setting.is_sensitive(),
         synonyms,
@@ -280,7 +336,11 @@ fn entry_of(
 
 fn default_of(setting: &Setting) -> Option<Synonym> {
     let value = setting.default.clone()?;
-    Some(Synonym { name: setting.key.to_owned(), value: Some(value), source: Source::Default })
+    Some(Synonym {
+        name: setting.key.to_owned(),
+        value: Some(value),
+        source: Source::Default,
+    })
 }
 
 /// Returns the broker settings with the same meaning as `name`, strongest first: those in other units, or, for a setting
@@ -288,8 +348,9 @@ fn default_of(setting: &Setting) -> Option<Synonym> {
 fn equivalent_names(name: &str) -> Vec<&str> {
     // The scheduler's interval is a fallback for the flush interval, but a setting of its own.
     if name != "log.flush.scheduler.interval.ms"
-        && let Some(topic) =
-            settings(Scope::Topic).iter().find(|setting| setting.falls_back_to.contains(&name))
+        && let Some(topic) = settings(Scope::Topic)
+            .iter()
+            .find(|setting| setting.falls_back_to.contains(&name))
     {
         return topic.falls_back_to.to_vec();
     }
@@ -304,11 +365,20 @@ fn in_unit_of_topic(name: &str, value: &str) -> String {
     let unit = match name.rsplit_once('.') {
         Some((_, "hours")) => 3_600_000,
         Some((_, "minutes")) => 60_000,
-        Some((_, "assignors")) => return value.split(',').next().unwrap_or_default().trim().to_owned(),
+        Some((_, "assignors")) => {
+            return value
+                .split(',')
+                .next()
+                .unwrap_or_default()
+                .trim()
+                .to_owned();
+        }
         _ => return value.trim().to_owned(),
     };
     // The caller reports a value that it cannot read. As 0, it would delete all records.
-    let Some(count) = i64::parse(value) else { return value.to_owned() };
+    let Some(count) = i64::parse(value) else {
+        return value.to_owned();
+    };
     // A negative time means "no limit" in any unit.
     count.saturating_mul(unit).max(-1).to_string()
 }

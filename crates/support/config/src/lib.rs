@@ -40,10 +40,11 @@ mod value;
 
 pub use alter::{Target, check_all, check_changes};
 pub use broker::{
-    AuthorizerConfig, BackupConfig, CleanerConfig, ClientQuotaConfig, DelegationTokenConfig, GroupConfig,
-    LogConfig, MissingFeature, ModernGroupConfig, NetworkConfig, NodeConfig, OAuthBearerConfig, QuorumConfig,
-    QuotaConfig, ReplicaSelector, ReplicationConfig, SaslConfig, ServerConfig, ShareCoordinatorConfig,
-    SilenceConfig, SslConfig, TransactionConfig, WithoutEffect,
+    AuthorizerConfig, BackupConfig, CleanerConfig, ClientQuotaConfig, DelegationTokenConfig,
+    GroupConfig, LogConfig, MissingFeature, ModernGroupConfig, NetworkConfig, NodeConfig,
+    OAuthBearerConfig, QuorumConfig, QuotaConfig, ReplicaSelector, ReplicationConfig, SaslConfig,
+    ServerConfig, ShareCoordinatorConfig, SilenceConfig, SslConfig, TransactionConfig,
+    WithoutEffect,
 };
 pub use error::Error;
 pub use group::{GroupSettings, ShareOffsetReset};
@@ -54,7 +55,9 @@ pub use listener::{
 pub use properties::{from_environment, parse_properties, read_properties};
 pub use reference::reference_markdown;
 pub use setting::{Bound, Effect, Importance, Scope, Setting, Type, Update};
-pub use topic::{CleanupPolicy, Durability, RecordLimits, TimestampType, TopicCompression, TopicConfig};
+pub use topic::{
+    CleanupPolicy, Durability, RecordLimits, TimestampType, TopicCompression, TopicConfig,
+};
 pub use value::Value;
 
 /// Values by key, as text from a file, a record or a request.
@@ -64,8 +67,8 @@ pub type Properties = std::collections::BTreeMap<String, String>;
 pub mod notation {
     pub use crate::setting::Importance::{High as HIGH, Low as LOW, Medium as MEDIUM};
     pub use crate::setting::Type::{
-        Boolean as BOOLEAN, Class as CLASS, Double as DOUBLE, Int as INT, List as LIST, Long as LONG,
-        Password as PASSWORD, Short as SHORT, String as STRING,
+        Boolean as BOOLEAN, Class as CLASS, Double as DOUBLE, Int as INT, List as LIST,
+        Long as LONG, Password as PASSWORD, Short as SHORT, String as STRING,
     };
     pub use crate::setting::Update::{ClusterWide as CLUSTER_WIDE, PerBroker as PER_BROKER};
     pub use crate::setting::{
@@ -88,14 +91,22 @@ pub fn settings(scope: Scope) -> &'static [Setting] {
 /// listener: `listener.name.NAME.KEY`, `listener.name.NAME.MECHANISM.KEY`.
 pub fn lookup(scope: Scope, key: &str) -> Result<&'static Setting, Error> {
     let settings = settings(scope);
-    let exact =
-        |key: &str| settings.binary_search_by_key(&key, |setting| setting.key).ok().map(|at| &settings[at]);
+    let exact = |key: &str| {
+        settings
+            .binary_search_by_key(&key, |setting| setting.key)
+            .ok()
+            .map(|at| &settings[at])
+    };
     let under_listener = || {
-        let (_listener, rest) =
-            key.strip_prefix("listener.name.").filter(|_| scope == Scope::Broker)?.split_once('.')?;
+        let (_listener, rest) = key
+            .strip_prefix("listener.name.")
+            .filter(|_| scope == Scope::Broker)?
+            .split_once('.')?;
         exact(rest).or_else(|| exact(rest.split_once('.')?.1))
     };
-    exact(key).or_else(under_listener).ok_or_else(|| unknown_key(settings, key))
+    exact(key)
+        .or_else(under_listener)
+        .ok_or_else(|| unknown_key(settings, key))
 }
 
 /// Checks a broker setting that was given after `--override`. An unknown key is an error there, not only a warning.
@@ -105,13 +116,22 @@ pub fn check_override(key: &str, value: &str) -> Result<(), Error> {
 
 /// Returns the setting with this key. The error for an unknown key suggests the most similar one.
 pub fn find<'a>(settings: &'a [Setting], key: &str) -> Result<&'a Setting, Error> {
-    settings.iter().find(|setting| setting.key == key).ok_or_else(|| unknown_key(settings, key))
+    settings
+        .iter()
+        .find(|setting| setting.key == key)
+        .ok_or_else(|| unknown_key(settings, key))
 }
 
 fn unknown_key(settings: &[Setting], key: &str) -> Error {
-    let listed = settings.iter().filter(|setting| !setting.internal).map(|setting| setting.key);
+    let listed = settings
+        .iter()
+        .filter(|setting| !setting.internal)
+        .map(|setting| setting.key);
     let nearest = policy::nearest(key, listed).filter(|_| removed::why_removed(key).is_none());
-    Error::UnknownKey { key: key.to_owned(), nearest }
+    Error::UnknownKey {
+        key: key.to_owned(),
+        nearest,
+    }
 }
 
 /// Parses a value that was checked.

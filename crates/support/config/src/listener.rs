@@ -38,7 +38,10 @@ impl Default for ProtocolMap {
 impl ProtocolMap {
     /// Returns the security protocol of the listener with this name.
     pub fn get(&self, listener: &str) -> Option<SecurityProtocol> {
-        self.0.iter().find(|(name, _)| name.eq_ignore_ascii_case(listener)).map(|(_, protocol)| *protocol)
+        self.0
+            .iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case(listener))
+            .map(|(_, protocol)| *protocol)
     }
 
     pub(crate) fn insert(&mut self, listener: &str, protocol: SecurityProtocol) {
@@ -58,7 +61,10 @@ impl Value for ProtocolMap {
             if listener.trim().is_empty() || map.get(listener.trim()).is_some() {
                 return None;
             }
-            map.insert(listener.trim(), SecurityProtocol::parse(&protocol.to_ascii_uppercase())?);
+            map.insert(
+                listener.trim(),
+                SecurityProtocol::parse(&protocol.to_ascii_uppercase())?,
+            );
         }
         Some(map)
     }
@@ -90,29 +96,44 @@ pub struct Listener {
 impl Listener {
     /// Whether the address is `0.0.0.0` or `::`. No client can connect to those.
     pub fn is_unspecified(&self) -> bool {
-        self.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
+        self.host
+            .parse::<IpAddr>()
+            .is_ok_and(|address| address.is_unspecified())
     }
 
     /// Parses the value of `key`. Names, and addresses to listen on, must differ.
-    pub(crate) fn parse_all(key: &str, texts: &[String], map: &ProtocolMap) -> Result<Vec<Self>, Error> {
+    pub(crate) fn parse_all(
+        key: &str,
+        texts: &[String],
+        map: &ProtocolMap,
+    ) -> Result<Vec<Self>, Error> {
         let mut listeners: Vec<Self> = Vec::new();
         for text in texts {
             let bad = |expected: &str| Error::bad_value(key, text, expected);
             let (name, host, port) = split(text).ok_or_else(|| bad("`NAME://host:port`"))?;
             let name = name.to_ascii_uppercase();
             let protocol = map.get(&name).ok_or_else(|| {
-                bad(&format!("a name from `listener.security.protocol.map`, which does not have `{name}`"))
+                bad(&format!(
+                    "a name from `listener.security.protocol.map`, which does not have `{name}`"
+                ))
             })?;
             if listeners.iter().any(|other| other.name == name) {
                 return Err(bad("a different name for each listener"));
             }
             if key == "listeners"
                 && port != 0
-                && listeners.iter().any(|other| (&other.host, other.port) == (&host, port))
+                && listeners
+                    .iter()
+                    .any(|other| (&other.host, other.port) == (&host, port))
             {
                 return Err(bad("a different address for each listener"));
             }
-            listeners.push(Self { name, host, port, protocol });
+            listeners.push(Self {
+                name,
+                host,
+                port,
+                protocol,
+            });
         }
         Ok(listeners)
     }
@@ -142,7 +163,9 @@ pub(crate) fn split_address(address: &str) -> Option<(String, u16)> {
         None => host,
     };
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._:%".contains(c);
-    host.chars().all(plain).then_some((host.to_owned(), port.parse().ok()?))
+    host.chars()
+        .all(plain)
+        .then_some((host.to_owned(), port.parse().ok()?))
 }
 
 /// A controller that votes.
@@ -197,7 +220,10 @@ pub struct ConnectionOverrides(pub Vec<(String, i32)>);
 impl ConnectionOverrides {
     /// Returns the maximum number of connections from this host, if it has its own.
     pub fn get(&self, host: &str) -> Option<i32> {
-        self.0.iter().find(|(name, _)| name == host).map(|(_, limit)| *limit)
+        self.0
+            .iter()
+            .find(|(name, _)| name == host)
+            .map(|(_, limit)| *limit)
     }
 }
 
@@ -207,14 +233,28 @@ impl Value for ConnectionOverrides {
     fn parse(text: &str) -> Option<Self> {
         let limit = |pair: &String| {
             let (host, count) = pair.rsplit_once(':')?;
-            let count = count.trim().parse().ok().filter(|count: &i32| *count >= 0)?;
+            let count = count
+                .trim()
+                .parse()
+                .ok()
+                .filter(|count: &i32| *count >= 0)?;
             Some((host.trim().to_owned(), count))
         };
-        Vec::<String>::parse(text)?.iter().map(limit).collect::<Option<_>>().map(Self)
+        Vec::<String>::parse(text)?
+            .iter()
+            .map(limit)
+            .collect::<Option<_>>()
+            .map(Self)
     }
 
     fn to_text(&self) -> Option<String> {
-        Some(self.0.iter().map(|(host, limit)| format!("{host}:{limit}")).collect::<Vec<_>>().join(","))
+        Some(
+            self.0
+                .iter()
+                .map(|(host, limit)| format!("{host}:{limit}"))
+                .collect::<Vec<_>>()
+                .join(","),
+        )
     }
 }
 
@@ -241,11 +281,21 @@ impl Value for ProcessRoles {
         roles
             .iter()
             .all(|role| Self::NAMES.contains(&role.as_str()))
-            .then(|| Self { broker: has("broker"), controller: has("controller") })
+            .then(|| Self {
+                broker: has("broker"),
+                controller: has("controller"),
+            })
     }
 
     fn to_text(&self) -> Option<String> {
         let roles = [(self.broker, "broker"), (self.controller, "controller")];
-        Some(roles.iter().filter(|(on, _)| *on).map(|(_, role)| *role).collect::<Vec<_>>().join(","))
+        Some(
+            roles
+                .iter()
+                .filter(|(on, _)| *on)
+                .map(|(_, role)| *role)
+                .collect::<Vec<_>>()
+                .join(","),
+        )
     }
 }

@@ -57,10 +57,26 @@ const PROTECTIVE_WORDS: &[&str] = &[
 ];
 
 /// Words in the name of a setting that decides what is allowed or guaranteed.
-const DECISIVE_WORDS: &[&str] = &["enable", "enabled", "guarantee", "isolation", "limit", "policy"];
+const DECISIVE_WORDS: &[&str] = &[
+    "enable",
+    "enabled",
+    "guarantee",
+    "isolation",
+    "limit",
+    "policy",
+];
 
 /// Values with which a setting asks for no protection.
-const OFF_VALUES: &[&str] = &["", "disable", "disabled", "false", "no", "none", "off", "plaintext"];
+const OFF_VALUES: &[&str] = &[
+    "",
+    "disable",
+    "disabled",
+    "false",
+    "no",
+    "none",
+    "off",
+    "plaintext",
+];
 
 /// How many characters of a key can be wrong in what is surely a typo.
 const MAX_TYPO_EDITS: usize = 2;
@@ -102,9 +118,17 @@ struct Rule {
 #[derive(Clone, Copy, Debug)]
 enum Treatment {
     Obey,
-    NoEffect { reason: &'static str },
-    Refuse { allowed: &'static [&'static str], reason: &'static str },
-    NoEffectIf { is_harmless: fn(&str) -> bool, reason: &'static str },
+    NoEffect {
+        reason: &'static str,
+    },
+    Refuse {
+        allowed: &'static [&'static str],
+        reason: &'static str,
+    },
+    NoEffectIf {
+        is_harmless: fn(&str) -> bool,
+        reason: &'static str,
+    },
 }
 
 /// A setting that is accepted and does nothing. The caller must show it to the user.
@@ -181,7 +205,13 @@ impl Policy {
         patterns: impl IntoIterator<Item = impl Into<Cow<'static, str>>>,
         reason: &'static str,
     ) -> Self {
-        self.with(patterns, Treatment::Refuse { allowed: &[], reason })
+        self.with(
+            patterns,
+            Treatment::Refuse {
+                allowed: &[],
+                reason,
+            },
+        )
     }
 
     /// Like [`Policy::refuse`], but allows the values that ask for what the part does anyway, in upper or lower case.
@@ -203,7 +233,13 @@ impl Policy {
         is_harmless: fn(&str) -> bool,
         reason: &'static str,
     ) -> Self {
-        self.with([key], Treatment::NoEffectIf { is_harmless, reason })
+        self.with(
+            [key],
+            Treatment::NoEffectIf {
+                is_harmless,
+                reason,
+            },
+        )
     }
 
     /// Adds the rules of another policy, for its settings behind `prefix`.
@@ -222,13 +258,19 @@ impl Policy {
         patterns: impl IntoIterator<Item = impl Into<Cow<'static, str>>>,
         treatment: Treatment,
     ) -> Self {
-        self.rules.extend(patterns.into_iter().map(|pattern| Rule { pattern: pattern.into(), treatment }));
+        self.rules.extend(patterns.into_iter().map(|pattern| Rule {
+            pattern: pattern.into(),
+            treatment,
+        }));
         self
     }
 
     /// Returns the patterns of all obeyed settings.
     pub fn obeyed(&self) -> impl Iterator<Item = &str> {
-        self.rules.iter().filter(|rule| matches!(rule.treatment, Treatment::Obey)).map(|rule| &*rule.pattern)
+        self.rules
+            .iter()
+            .filter(|rule| matches!(rule.treatment, Treatment::Obey))
+            .map(|rule| &*rule.pattern)
     }
 
     /// Whether a rule covers this key.
@@ -249,12 +291,20 @@ impl Policy {
                 Verdict::Refused(refusal) => refusals.push(refusal),
             }
         }
-        if refusals.is_empty() { Ok(notices) } else { Err(Refusals(refusals)) }
+        if refusals.is_empty() {
+            Ok(notices)
+        } else {
+            Err(Refusals(refusals))
+        }
     }
 
     /// Judges one setting.
     pub fn judge(&self, key: &str, value: &str) -> Verdict {
-        let is_one_of = |values: &[&str]| values.iter().any(|it| it.eq_ignore_ascii_case(value.trim()));
+        let is_one_of = |values: &[&str]| {
+            values
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(value.trim()))
+        };
         match self.rule_for(key, value).map(|rule| rule.treatment) {
             Some(Treatment::Obey) => Verdict::Obeyed,
             Some(Treatment::NoEffect { reason } | Treatment::NoEffectIf { reason, .. }) => {
@@ -263,7 +313,9 @@ impl Policy {
             Some(Treatment::Refuse { allowed, .. }) if is_one_of(&[""]) || is_one_of(allowed) => {
                 Verdict::Obeyed
             }
-            Some(Treatment::Refuse { reason, .. }) => Verdict::Refused(Refusal::new(key, value, reason)),
+            Some(Treatment::Refuse { reason, .. }) => {
+                Verdict::Refused(Refusal::new(key, value, reason))
+            }
             None => {
                 let meant = nearest(key, self.exact_keys());
                 let unknown = match meant {
@@ -272,9 +324,15 @@ impl Policy {
                 };
                 // Nobody knows whether the value of an unknown setting is a secret.
                 let refused = |reason| {
-                    Verdict::Refused(Refusal { key: key.to_owned(), value: HIDDEN.to_owned(), reason })
+                    Verdict::Refused(Refusal {
+                        key: key.to_owned(),
+                        value: HIDDEN.to_owned(),
+                        reason,
+                    })
                 };
-                if self.strict || meant.is_some_and(|meant| self.is_dangerous_typo(key, value, meant)) {
+                if self.strict
+                    || meant.is_some_and(|meant| self.is_dangerous_typo(key, value, meant))
+                {
                     refused(unknown)
                 } else if asks_for_protection(key, value, meant) {
                     refused(format!(
@@ -306,12 +364,21 @@ impl Policy {
             Treatment::NoEffectIf { is_harmless, .. } => is_harmless(value),
             _ => true,
         };
-        let matching = self.rules.iter().filter(applies).filter_map(|rule| Some((specificity(rule)?, rule)));
-        matching.max_by_key(|(specificity, _)| *specificity).map(|(_, rule)| rule)
+        let matching = self
+            .rules
+            .iter()
+            .filter(applies)
+            .filter_map(|rule| Some((specificity(rule)?, rule)));
+        matching
+            .max_by_key(|(specificity, _)| *specificity)
+            .map(|(_, rule)| rule)
     }
 
     fn exact_keys(&self) -> impl Iterator<Item = &str> {
-        self.rules.iter().map(|rule| &*rule.pattern).filter(|pattern| !pattern.ends_with('*'))
+        self.rules
+            .iter()
+            .map(|rule| &*rule.pattern)
+            .filter(|pattern| !pattern.ends_with('*'))
     }
 }
 
@@ -321,7 +388,10 @@ const HIDDEN: &str = "[hidden]";
 impl Notice {
     /// For a setting that has no effect only beside certain others, which a [`Policy`] cannot know.
     pub fn new(key: &str, reason: impl Into<String>) -> Self {
-        Self { key: key.to_owned(), reason: reason.into() }
+        Self {
+            key: key.to_owned(),
+            reason: reason.into(),
+        }
     }
 }
 
@@ -330,8 +400,16 @@ impl Refusal {
     pub fn new(key: &str, value: &str, reason: impl Into<String>) -> Self {
         let lower = key.to_ascii_lowercase();
         let is_secret = SECRET_WORDS.iter().any(|word| lower.contains(word));
-        let value = if is_secret { HIDDEN.to_owned() } else { shown(value) };
-        Self { key: key.to_owned(), value, reason: reason.into() }
+        let value = if is_secret {
+            HIDDEN.to_owned()
+        } else {
+            shown(value)
+        };
+        Self {
+            key: key.to_owned(),
+            value,
+            reason: reason.into(),
+        }
     }
 }
 
@@ -345,14 +423,26 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.value.as_str() {
             HIDDEN => write!(f, "cannot use `{}`: {}", shown(&self.key), self.reason),
-            value => write!(f, "cannot use `{}={value}`: {}", shown(&self.key), self.reason),
+            value => write!(
+                f,
+                "cannot use `{}={value}`: {}",
+                shown(&self.key),
+                self.reason
+            ),
         }
     }
 }
 
 impl fmt::Display for Refusals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.iter().map(Refusal::to_string).collect::<Vec<_>>().join("; "))
+        f.write_str(
+            &self
+                .0
+                .iter()
+                .map(Refusal::to_string)
+                .collect::<Vec<_>>()
+                .join("; "),
+        )
     }
 }
 
@@ -383,14 +473,18 @@ pub fn is_protective(key: &str) -> bool {
         words.push(character.to_ascii_lowercase());
         previous = character;
     }
-    words.split(['.', '_', '-']).any(|word| PROTECTIVE_WORDS.contains(&word))
+    words
+        .split(['.', '_', '-'])
+        .any(|word| PROTECTIVE_WORDS.contains(&word))
 }
 
 /// Whether an unknown setting would protect data if it were obeyed: its name says so, or it is a typo of one whose name does,
 /// and its value does not turn it off. `nearest` is the most similar known key.
 pub fn asks_for_protection(key: &str, value: &str, nearest: Option<&str>) -> bool {
     let is_typo_of = |meant: &str| is_protective(meant) && is_typo(key, meant);
-    let is_off = OFF_VALUES.iter().any(|off| off.eq_ignore_ascii_case(value.trim()));
+    let is_off = OFF_VALUES
+        .iter()
+        .any(|off| off.eq_ignore_ascii_case(value.trim()));
     !is_off && (is_protective(key) || nearest.is_some_and(is_typo_of))
 }
 
@@ -403,7 +497,9 @@ pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
     if name.len() > MAX_SHOWN_LENGTH {
         return None;
     }
-    let scored = known.into_iter().map(|known| (strsim::normalized_damerau_levenshtein(known, name), known));
+    let scored = known
+        .into_iter()
+        .map(|known| (strsim::normalized_damerau_levenshtein(known, name), known));
     let (similarity, nearest) = scored.max_by(|a, b| a.0.total_cmp(&b.0))?;
     (similarity >= 0.6).then_some(nearest)
 }

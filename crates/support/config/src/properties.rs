@@ -16,9 +16,17 @@ fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     // UTF-16 has a byte-order mark, or a zero byte beside the first letter: all keys begin with an ASCII letter.
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] = bytes {
         let reason = "the file is in UTF-16; save it as UTF-8 (in PowerShell with `Out-File -Encoding utf8`)";
-        return Err(Error::Syntax { line: 1, reason: reason.to_owned() });
+        return Err(Error::Syntax {
+            line: 1,
+            reason: reason.to_owned(),
+        });
     }
-    let latin_1 = || bytes.iter().map(|byte| char::from(*byte)).collect::<String>();
+    let latin_1 = || {
+        bytes
+            .iter()
+            .map(|byte| char::from(*byte))
+            .collect::<String>()
+    };
     Ok(std::str::from_utf8(bytes).map_or_else(|_| Cow::Owned(latin_1()), Cow::Borrowed))
 }
 
@@ -51,7 +59,12 @@ pub fn parse_properties(text: &str) -> Result<Properties, Error> {
             line.push_str(more);
         }
         let (key, value) = split(&line);
-        let unescape = |text| unescape(text).map_err(|reason| Error::Syntax { line: number, reason });
+        let unescape = |text| {
+            unescape(text).map_err(|reason| Error::Syntax {
+                line: number,
+                reason,
+            })
+        };
         properties.insert(unescape(key)?, unescape(value)?);
     }
     Ok(properties)
@@ -95,7 +108,9 @@ fn unescape(text: &str) -> Result<String, String> {
                 Some('f') => '\x0c',
                 Some('u') => {
                     let digits: String = chars.by_ref().take(4).collect();
-                    let unit = u16::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 4);
+                    let unit = u16::from_str_radix(&digits, 16)
+                        .ok()
+                        .filter(|_| digits.len() == 4);
                     units.push(unit.ok_or_else(|| {
                         format!("`\\u{digits}` is not an escape: expected four hex digits")
                     })?);
@@ -110,7 +125,8 @@ fn unescape(text: &str) -> Result<String, String> {
     }
     // Java's characters are UTF-16, so two escapes can make one character.
     String::from_utf16(&units).map_err(|_| {
-        "a character beyond `\\uffff` needs two `\\u` escapes, and one of them is missing".to_owned()
+        "a character beyond `\\uffff` needs two `\\u` escapes, and one of them is missing"
+            .to_owned()
     })
 }
 
@@ -159,5 +175,8 @@ fn is_service_link(name: &str, value: &str) -> bool {
 }
 
 fn key_of(name: &str) -> String {
-    name.to_ascii_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
+    name.to_ascii_lowercase()
+        .replace('_', ".")
+        .replace("...", "-")
+        .replace("..", "_")
 }

@@ -27,12 +27,20 @@ pub fn reference_markdown() -> String {
 }
 
 fn introduction() -> String {
-    let link =
-        |title: &str| format!("[{title}](#{})", title.to_lowercase().replace(' ', "-").replace(',', ""));
+    let link = |title: &str| {
+        format!(
+            "[{title}](#{})",
+            title.to_lowercase().replace(' ', "-").replace(',', "")
+        )
+    };
     let areas: Vec<String> = SECTIONS.iter().map(|(title, _)| link(title)).collect();
     let kinds = ["Topic settings", "Group settings", "Client metrics"].map(link);
     let kinds = kinds.map(|link| format!("- {link}\n")).concat();
-    format!("{INTRODUCTION}\n- {}: {}\n{kinds}\n{HOW_TO_READ}", link("Broker settings"), areas.join(", "))
+    format!(
+        "{INTRODUCTION}\n- {}: {}\n{kinds}\n{HOW_TO_READ}",
+        link("Broker settings"),
+        areas.join(", ")
+    )
 }
 
 const INTRODUCTION: &str = "\
@@ -96,10 +104,20 @@ fn table<'a>(page: &mut String, settings: impl IntoIterator<Item = &'a Setting>)
         Some(Scope::Topic | Scope::Group) => " broker setting |",
         Some(Scope::ClientMetrics) | None => "",
     };
-    let _ = writeln!(page, "| key | type | default | allowed |{heading} what it does |");
-    page.push_str(if heading.is_empty() { "|---|---|---|---|---|\n" } else { "|---|---|---|---|---|---|\n" });
+    let _ = writeln!(
+        page,
+        "| key | type | default | allowed |{heading} what it does |"
+    );
+    page.push_str(if heading.is_empty() {
+        "|---|---|---|---|---|\n"
+    } else {
+        "|---|---|---|---|---|---|\n"
+    });
     for setting in settings {
-        let also = setting.also.map(|value| format!(", or {value}")).unwrap_or_default();
+        let also = setting
+            .also
+            .map(|value| format!(", or {value}"))
+            .unwrap_or_default();
         let column = match setting.scope {
             Scope::Broker => format!(" {} |", change(setting.update)),
             Scope::Topic | Scope::Group => {
@@ -139,7 +157,9 @@ fn remarks(setting: &Setting) -> String {
 
 /// Returns the default, and for a long number also what it means: `604800000` (7 days).
 fn default(setting: &Setting) -> String {
-    let Some(default) = &setting.default else { return "-".to_owned() };
+    let Some(default) = &setting.default else {
+        return "-".to_owned();
+    };
     match in_words(setting, default) {
         Some(words) => format!("{} ({words})", code(default)),
         None => code(default),
@@ -147,8 +167,12 @@ fn default(setting: &Setting) -> String {
 }
 
 fn in_words(setting: &Setting, default: &str) -> Option<String> {
-    const MS: [(i64, &str); 4] =
-        [(86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"), (1000, "second")];
+    const MS: [(i64, &str); 4] = [
+        (86_400_000, "day"),
+        (3_600_000, "hour"),
+        (60_000, "minute"),
+        (1000, "second"),
+    ];
     let is_largest = match setting.kind {
         Type::Int => i64::parse(default)? == i64::from(i32::MAX),
         Type::Long => i64::parse(default)? == i64::MAX,
@@ -172,14 +196,23 @@ fn in_words(setting: &Setting, default: &str) -> Option<String> {
         _ => return None,
     };
     let ms = number * ms_in_unit;
-    let (size, name) =
-        MS.into_iter().find(|(size, _)| ms % size == 0).filter(|(size, _)| *size != ms_in_unit)?;
+    let (size, name) = MS
+        .into_iter()
+        .find(|(size, _)| ms % size == 0)
+        .filter(|(size, _)| *size != ms_in_unit)?;
     let count = ms / size;
-    Some(format!("{count} {name}{}", if count == 1 { "" } else { "s" }))
+    Some(format!(
+        "{count} {name}{}",
+        if count == 1 { "" } else { "s" }
+    ))
 }
 
 fn code(text: &str) -> String {
-    if text.is_empty() { "empty".to_owned() } else { format!("`{}`", cell(text)) }
+    if text.is_empty() {
+        "empty".to_owned()
+    } else {
+        format!("`{}`", cell(text))
+    }
 }
 
 fn cell(text: &str) -> String {

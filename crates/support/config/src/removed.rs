@@ -3,10 +3,10 @@
 const LISTENERS: &str = "Kafka 3 replaced it with `listeners`";
 const ADVERTISED: &str = "Kafka 3 replaced it with `advertised.listeners`";
 const ONE_FORMAT: &str = "since Kafka 4, records have only one format";
-const TWO_BOUNDS: &str =
-    "Kafka 4 replaced it with `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`";
+const TWO_BOUNDS: &str = "Kafka 4 replaced it with `message.timestamp.before.max.ms` and `message.timestamp.after.max.ms`";
 const NODE_ID: &str = "since Kafka 4, every node needs a `node.id`";
-const ZOOKEEPER: &str = "ZooKeeper is no longer used, because the server keeps the cluster's metadata itself";
+const ZOOKEEPER: &str =
+    "ZooKeeper is no longer used, because the server keeps the cluster's metadata itself";
 
 const REMOVED: [(&str, &str); 16] = [
     ("advertised.host.name", ADVERTISED),
@@ -16,10 +16,19 @@ const REMOVED: [(&str, &str); 16] = [
         "there is no JMX; metrics are served over HTTP at `mainstem.admin.listener`",
     ),
     ("broker.id.generation.enable", NODE_ID),
-    ("control.plane.listener.name", "Kafka 4 replaced it with `controller.listener.names`"),
-    ("delegation.token.master.key", "Kafka 4 replaced it with `delegation.token.secret.key`"),
+    (
+        "control.plane.listener.name",
+        "Kafka 4 replaced it with `controller.listener.names`",
+    ),
+    (
+        "delegation.token.master.key",
+        "Kafka 4 replaced it with `delegation.token.secret.key`",
+    ),
     ("host.name", LISTENERS),
-    ("inter.broker.protocol.version", "Kafka 4 replaced it with the feature `metadata.version`"),
+    (
+        "inter.broker.protocol.version",
+        "Kafka 4 replaced it with the feature `metadata.version`",
+    ),
     (
         "leader.imbalance.per.broker.percentage",
         "since Kafka 4, partitions go back to their first replicas however few they are",
@@ -28,7 +37,10 @@ const REMOVED: [(&str, &str); 16] = [
     ("log.message.timestamp.difference.max.ms", TWO_BOUNDS),
     ("message.format.version", ONE_FORMAT),
     ("message.timestamp.difference.max.ms", TWO_BOUNDS),
-    ("offsets.commit.required.acks", "since Kafka 4, all in-sync replicas must store an offset"),
+    (
+        "offsets.commit.required.acks",
+        "since Kafka 4, all in-sync replicas must store an offset",
+    ),
     ("port", LISTENERS),
     ("reserved.broker.max.id", NODE_ID),
 ];
@@ -38,5 +50,8 @@ pub(crate) fn why_removed(key: &str) -> Option<&'static str> {
     if key.starts_with("zookeeper.") {
         return Some(ZOOKEEPER);
     }
-    REMOVED.iter().find(|(removed, _)| *removed == key).map(|(_, reason)| *reason)
+    REMOVED
+        .iter()
+        .find(|(removed, _)| *removed == key)
+        .map(|(_, reason)| *reason)
 }

@@ -152,7 +152,11 @@ impl Setting {
             falls_back_to: &[],
             internal: false,
             effect: Effect::ActedOn,
-            documentation: lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" "),
+            documentation: lines
+                .iter()
+                .map(|line| line.trim())
+                .collect::<Vec<_>>()
+                .join(" "),
             parses: |_| true,
         }
     }
@@ -188,14 +192,26 @@ impl Setting {
 
     /// Checks a value's type and bound.
     pub fn check(&self, text: &str) -> Result<(), Error> {
-        if self.accepts(text) { Ok(()) } else { Err(self.bad_value(text)) }
+        if self.accepts(text) {
+            Ok(())
+        } else {
+            Err(self.bad_value(text))
+        }
     }
 
     pub(crate) fn bad_value(&self, text: &str) -> Error {
-        let value = if self.is_sensitive() { "[hidden]".to_owned() } else { text.to_owned() };
+        let value = if self.is_sensitive() {
+            "[hidden]".to_owned()
+        } else {
+            text.to_owned()
+        };
         // Somebody who writes `1h` must learn the unit.
         let unit = self.unit().filter(|_| i64::parse(text).is_none());
-        Error::BadValue { key: self.key.to_owned(), value, expected: self.expected_in(unit) }
+        Error::BadValue {
+            key: self.key.to_owned(),
+            value,
+            expected: self.expected_in(unit),
+        }
     }
 
     /// Returns the unit of a number. The end of the key names it.
@@ -212,12 +228,17 @@ impl Setting {
             (".secs", "seconds"),
             (".throttled.rate", "bytes per second"),
         ];
-        UNITS.iter().find(|(end, _)| self.key.ends_with(end)).map(|(_, unit)| *unit)
+        UNITS
+            .iter()
+            .find(|(end, _)| self.key.ends_with(end))
+            .map(|(_, unit)| *unit)
     }
 
     /// Whether a text has the same meaning as Kafka's default.
     pub fn is_default(&self, text: &str) -> bool {
-        let Some(default) = &self.default else { return text.trim().is_empty() };
+        let Some(default) = &self.default else {
+            return text.trim().is_empty();
+        };
         match self.kind {
             Type::Boolean => bool::parse(text) == bool::parse(default),
             Type::Short | Type::Int | Type::Long => i64::parse(text) == i64::parse(default),
@@ -255,7 +276,9 @@ impl Setting {
     fn admits_text(&self, text: &str) -> bool {
         match &self.bound {
             Bound::OneOf(allowed) => allowed.contains(&text),
-            Bound::OneOfIgnoringCase(allowed) => allowed.iter().any(|word| word.eq_ignore_ascii_case(text)),
+            Bound::OneOfIgnoringCase(allowed) => {
+                allowed.iter().any(|word| word.eq_ignore_ascii_case(text))
+            }
             Bound::NonEmpty => !text.is_empty(),
             Bound::Form(_, accepts) => accepts(text),
             _ => true,
@@ -284,16 +307,23 @@ impl Setting {
         let whole_number = unit.map(|unit| format!("a whole number of {unit}"));
         let kind = match self.kind {
             Type::Boolean => return "`true` or `false`".to_owned(),
-            Type::Short | Type::Int | Type::Long => whole_number.as_deref().unwrap_or("a whole number"),
+            Type::Short | Type::Int | Type::Long => {
+                whole_number.as_deref().unwrap_or("a whole number")
+            }
             Type::Double => "a number",
             Type::List => "a list",
             Type::String | Type::Password => "a text",
             Type::Class => "a class name",
         };
-        let also = self.also.map(|value| format!(", or {value}")).unwrap_or_default();
+        let also = self
+            .also
+            .map(|value| format!(", or {value}"))
+            .unwrap_or_default();
         match &self.bound {
             Bound::Any => match self.kind {
-                Type::Short if unit.is_none() => format!("{kind} from {} to {}", i16::MIN, i16::MAX),
+                Type::Short if unit.is_none() => {
+                    format!("{kind} from {} to {}", i16::MIN, i16::MAX)
+                }
                 Type::Int if unit.is_none() => format!("{kind} from {} to {}", i32::MIN, i32::MAX),
                 Type::List => format!("{kind} separated by commas, without empty elements"),
                 _ => kind.to_owned(),
@@ -303,7 +333,10 @@ impl Setting {
                 format!("one of {}, in upper or lower case", allowed.join(", "))
             }
             Bound::ListOf(allowed) => format!("any of {}, separated by commas", allowed.join(", ")),
-            Bound::SomeOf(allowed) => format!("at least one of {}, separated by commas", allowed.join(", ")),
+            Bound::SomeOf(allowed) => format!(
+                "at least one of {}, separated by commas",
+                allowed.join(", ")
+            ),
             Bound::Form(words, _) => (*words).to_owned(),
             Bound::NonEmpty => format!("{kind} that is not empty"),
             Bound::Between(least, most) => format!("{kind} from {least} to {most}{also}"),

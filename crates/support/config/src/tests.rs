@@ -12,12 +12,20 @@ mod values;
 
 use super::*;
 
-const SCOPES: [Scope; 4] = [Scope::Broker, Scope::Topic, Scope::Group, Scope::ClientMetrics];
+const SCOPES: [Scope; 4] = [
+    Scope::Broker,
+    Scope::Topic,
+    Scope::Group,
+    Scope::ClientMetrics,
+];
 
 fn all() -> impl Iterator<Item = &'static Setting> {
     SCOPES.into_iter().flat_map(|scope| settings(scope))
 }
 
 fn properties(pairs: &[(&str, &str)]) -> Properties {
-    pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    pairs
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
 }

@@ -55,16 +55,25 @@ pub struct CleanupPolicy {
 
 impl CleanupPolicy {
     /// Retention only, which is the default.
-    pub const DELETE: Self = Self { delete: true, compact: false };
+    pub const DELETE: Self = Self {
+        delete: true,
+        compact: false,
+    };
     /// Compaction only.
-    pub const COMPACT: Self = Self { delete: false, compact: true };
+    pub const COMPACT: Self = Self {
+        delete: false,
+        compact: true,
+    };
 }
 
 impl Value for CleanupPolicy {
     const TYPE: Type = Type::List;
 
     fn parse(text: &str) -> Option<Self> {
-        let mut policy = Self { delete: false, compact: false };
+        let mut policy = Self {
+            delete: false,
+            compact: false,
+        };
         for word in Vec::<String>::parse(text)? {
             match word.as_str() {
                 "delete" => policy.delete = true,
@@ -77,7 +86,14 @@ impl Value for CleanupPolicy {
 
     fn to_text(&self) -> Option<String> {
         let words = [(self.compact, "compact"), (self.delete, "delete")];
-        Some(words.iter().filter(|(on, _)| *on).map(|(_, word)| *word).collect::<Vec<_>>().join(","))
+        Some(
+            words
+                .iter()
+                .filter(|(on, _)| *on)
+                .map(|(_, word)| *word)
+                .collect::<Vec<_>>()
+                .join(","),
+        )
     }
 }
 
@@ -265,7 +281,12 @@ impl TopicConfig {
     /// Sets a setting of retention or compaction to the value that keeps all records. Does nothing for others.
     pub(crate) fn keep_records(&mut self, key: &str) {
         match key {
-            "cleanup.policy" => self.cleanup_policy = CleanupPolicy { delete: false, compact: false },
+            "cleanup.policy" => {
+                self.cleanup_policy = CleanupPolicy {
+                    delete: false,
+                    compact: false,
+                }
+            }
             "delete.retention.ms" => self.delete_retention_ms = FOREVER,
             "min.compaction.lag.ms" => self.min_compaction_lag_ms = FOREVER,
             "retention.bytes" => self.retention_bytes = None,

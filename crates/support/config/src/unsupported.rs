@@ -25,7 +25,10 @@ const REFUSED: [(&[&str], &str); 3] = [
         "log directories cannot be cordoned yet, so new replicas would be placed there; remove the setting",
     ),
     (
-        &["alter.config.policy.class.name", "create.topic.policy.class.name"],
+        &[
+            "alter.config.policy.class.name",
+            "create.topic.policy.class.name",
+        ],
         "Mainstem loads no Java classes, so the policy would refuse nothing; remove the setting",
     ),
 ];
@@ -45,7 +48,10 @@ const PER_LISTENER: [&str; 2] = ["max.connection.creation.rate", "max.connection
 
 /// Why a setting is refused, if it is.
 pub(crate) fn why_refused(setting: &Setting) -> Option<&'static str> {
-    REFUSED.iter().find(|(keys, _)| keys.contains(&setting.key)).map(|(_, reason)| *reason)
+    REFUSED
+        .iter()
+        .find(|(keys, _)| keys.contains(&setting.key))
+        .map(|(_, reason)| *reason)
 }
 
 /// The effect of a setting under this key, which may name a listener.
@@ -69,25 +75,36 @@ impl ServerConfig {
         stored: &Properties,
     ) -> Result<Vec<Notice>, Refusals> {
         let (mut notices, mut refusals) = (Vec::new(), Vec::new());
-        for (key, value) in properties.iter().filter(|(key, value)| stored.get(*key) != Some(*value)) {
-            let Ok(setting) = lookup(target.scope(), key) else { continue };
+        for (key, value) in properties
+            .iter()
+            .filter(|(key, value)| stored.get(*key) != Some(*value))
+        {
+            let Ok(setting) = lookup(target.scope(), key) else {
+                continue;
+            };
             match self.judge_change(setting, key, value) {
                 Verdict::Obeyed => {}
                 Verdict::NoEffect(notice) => notices.push(notice),
                 Verdict::Refused(refusal) => refusals.push(refusal),
             }
         }
-        if refusals.is_empty() { Ok(notices) } else { Err(Refusals(refusals)) }
+        if refusals.is_empty() {
+            Ok(notices)
+        } else {
+            Err(Refusals(refusals))
+        }
     }
 
     fn judge_change(&self, setting: &Setting, key: &str, value: &str) -> Verdict {
         if READ_AT_START.contains(&key) {
             let in_file = self.properties.get(key);
-            if in_file.map_or_else(|| setting.is_default(value), |in_file| in_file.trim() == value.trim()) {
+            if in_file.map_or_else(
+                || setting.is_default(value),
+                |in_file| in_file.trim() == value.trim(),
+            ) {
                 return Verdict::Obeyed;
             }
-            let reason =
-                "listeners cannot change while the broker runs; change the broker's file and restart it";
+            let reason = "listeners cannot change while the broker runs; change the broker's file and restart it";
             return Verdict::Refused(Refusal::new(key, value, reason));
         }
         if names_java_code(key, value) {
@@ -99,10 +116,13 @@ impl ServerConfig {
         match effect(setting, key) {
             _ if setting.is_default(value) => Verdict::Obeyed,
             Effect::ActedOn => Verdict::Obeyed,
-            Effect::NotYet => Verdict::NoEffect(Notice::new(key, "this release does not act on it yet")),
-            Effect::Meaningless => {
-                Verdict::NoEffect(Notice::new(key, "Mainstem has nothing that it could change"))
+            Effect::NotYet => {
+                Verdict::NoEffect(Notice::new(key, "this release does not act on it yet"))
             }
+            Effect::Meaningless => Verdict::NoEffect(Notice::new(
+                key,
+                "Mainstem has nothing that it could change",
+            )),
         }
     }
 
@@ -111,7 +131,10 @@ impl ServerConfig {
         let judge = |(key, value): (&String, &String)| match lookup(Scope::Broker, key) {
             Ok(setting) => self.refusal(setting, key, value),
             Err(_) if self.is_setting_of_clients(key, value) => None,
-            Err(error) => self.unknown.contains(&error).then(|| refusal_of_unknown(key, value, &error))?,
+            Err(error) => self
+                .unknown
+                .contains(&error)
+                .then(|| refusal_of_unknown(key, value, &error))?,
         };
         self.properties.iter().filter_map(judge).collect()
     }
@@ -121,15 +144,21 @@ impl ServerConfig {
     fn is_setting_of_clients(&self, key: &str, value: &str) -> bool {
         let protocol = SecurityProtocol::parse(&value.trim().to_ascii_uppercase());
         key.ends_with("security.protocol")
-            && self.listeners.iter().any(|listener| Some(listener.protocol) == protocol)
+            && self
+                .listeners
+                .iter()
+                .any(|listener| Some(listener.protocol) == protocol)
     }
 
     fn refusal(&self, setting: &Setting, key: &str, value: &str) -> Option<Refusal> {
         if setting.is_default(value) {
             return None;
         }
-        let providers =
-            self.properties.get("config.providers").into_iter().flat_map(|names| names.split(','));
+        let providers = self
+            .properties
+            .get("config.providers")
+            .into_iter()
+            .flat_map(|names| names.split(','));
         let mut placeholders = providers.map(|name| format!("${{{}:", name.trim()));
         let reason = match why_refused(setting) {
             Some(reason) => reason,
@@ -157,8 +186,13 @@ fn takes_placeholders(setting: &Setting) -> bool {
 }
 
 fn names_unknown_assignor(setting: &Setting, value: &str) -> bool {
-    let Some((_, known)) = ASSIGNORS.iter().find(|(key, _)| *key == setting.key) else { return false };
-    Vec::<String>::parse(value).unwrap_or_default().iter().any(|name| !known.contains(&name.as_str()))
+    let Some((_, known)) = ASSIGNORS.iter().find(|(key, _)| *key == setting.key) else {
+        return false;
+    };
+    Vec::<String>::parse(value)
+        .unwrap_or_default()
+        .iter()
+        .any(|name| !known.contains(&name.as_str()))
 }
 
 /// A mistyped `authorizer.class.name` must not leave a server open.
@@ -168,7 +202,10 @@ fn refusal_of_unknown(key: &str, value: &str, error: &Error) -> Option<Refusal> 
         _ => None,
     };
     let needs_secure_listener = key.starts_with("ssl.") || key.starts_with("sasl.");
-    if needs_secure_listener || !asks_for_protection(key, value, nearest) || why_removed(key).is_some() {
+    if needs_secure_listener
+        || !asks_for_protection(key, value, nearest)
+        || why_removed(key).is_some()
+    {
         return None;
     }
     let meant = match nearest {
@@ -198,7 +235,10 @@ mod tests {
                 ("security.protocol", "SSL"),
                 ("confluent.metrics.reporter.security.protocol", "ssl"),
             ];
-            ServerConfig::from_properties(settings).unwrap().refusals().len()
+            ServerConfig::from_properties(settings)
+                .unwrap()
+                .refusals()
+                .len()
         };
         assert_eq!(refusals("PLAINTEXT://:9092,SSL://:9094"), 0);
         assert_eq!(refusals("PLAINTEXT://:9092"), 2);

@@ -36,7 +36,10 @@ impl Value for f64 {
     const TYPE: Type = Type::Double;
 
     fn parse(text: &str) -> Option<Self> {
-        text.trim().parse().ok().filter(|number: &f64| !number.is_nan())
+        text.trim()
+            .parse()
+            .ok()
+            .filter(|number: &f64| !number.is_nan())
     }
 
     /// As Java prints it: `1.0`, not `1`, and with an `E` before the exponent.
@@ -51,7 +54,11 @@ impl Value for bool {
     fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let is = |word: &str| text.eq_ignore_ascii_case(word);
-        if is("true") { Some(true) } else { is("false").then_some(false) }
+        if is("true") {
+            Some(true)
+        } else {
+            is("false").then_some(false)
+        }
     }
 
     fn to_text(&self) -> Option<String> {
@@ -93,7 +100,10 @@ impl Value for Vec<String> {
             return Some(Vec::new());
         }
         let mut seen = HashSet::new();
-        let elements = text.split(',').map(str::trim).filter(|element| seen.insert(*element));
+        let elements = text
+            .split(',')
+            .map(str::trim)
+            .filter(|element| seen.insert(*element));
         Some(elements.map(str::to_owned).collect())
     }
 
@@ -131,7 +141,9 @@ impl Value for ByteCount {
     const TYPE: Type = Type::Long;
 
     fn parse(text: &str) -> Option<Self> {
-        i64::parse(text).and_then(|bytes| u64::try_from(bytes).ok()).map(Self)
+        i64::parse(text)
+            .and_then(|bytes| u64::try_from(bytes).ok())
+            .map(Self)
     }
 
     fn to_text(&self) -> Option<String> {
@@ -143,7 +155,9 @@ impl Value for Duration {
     const TYPE: Type = Type::Long;
 
     fn parse(text: &str) -> Option<Self> {
-        i64::parse(text).and_then(|ms| u64::try_from(ms).ok()).map(Self::from_millis)
+        i64::parse(text)
+            .and_then(|ms| u64::try_from(ms).ok())
+            .map(Self::from_millis)
     }
 
     fn to_text(&self) -> Option<String> {

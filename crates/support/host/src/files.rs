@@ -48,7 +48,9 @@ pub trait FileSystem: Send + Sync + Debug {
     fn list(&self, folder: &Path) -> io::Result<Vec<Entry>>;
     /// What lies at a path, if anything does.
     fn find(&self, path: &Path) -> io::Result<Option<Entry>> {
-        let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else { return Ok(None) };
+        let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else {
+            return Ok(None);
+        };
         match self.list(folder) {
             Ok(entries) => Ok(entries.into_iter().find(|entry| *entry.name == *name)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -107,7 +109,12 @@ pub trait LogFile: Send + Sync + Debug {
     }
     /// Hands at most `length` bytes from the page cache to a socket, without a copy, and returns how many that is. Fails with
     /// [`io::ErrorKind::WouldBlock`] if the socket is full, and with [`io::ErrorKind::Unsupported`] unless all bytes are known to be cached.
-    fn send_cached(&self, _socket: BorrowedSocket<'_>, _position: u64, _length: usize) -> io::Result<usize> {
+    fn send_cached(
+        &self,
+        _socket: BorrowedSocket<'_>,
+        _position: u64,
+        _length: usize,
+    ) -> io::Result<usize> {
         Err(io::ErrorKind::Unsupported.into())
     }
     /// Says that this part will be read soon, so that the disk can begin.
@@ -277,7 +284,10 @@ pub fn remove_if_exists(fs: &dyn FileSystem, path: &Path) -> io::Result<()> {
 
 /// Whether the error says that the disk is full.
 pub fn is_no_space(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
 }
 
 /// Whether the error says that access stayed refused for seconds, as it does on Windows while another program has a file open.

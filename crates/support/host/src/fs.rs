@@ -103,9 +103,11 @@ mod tests {
 
     #[test]
     fn paths_survive_as_uris() {
-        for (path, uri) in
-            [(r"C:\a\b", "/C:/a/b"), (r"\a\b", "/a/b"), (r"\\host\share\a", r"/\\host/share/a")]
-        {
+        for (path, uri) in [
+            (r"C:\a\b", "/C:/a/b"),
+            (r"\a\b", "/a/b"),
+            (r"\\host\share\a", r"/\\host/share/a"),
+        ] {
             assert_eq!(to_uri_path(path.to_owned()), uri);
             assert_eq!(from_uri_path(uri), Path::new(path));
         }

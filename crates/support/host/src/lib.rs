@@ -39,6 +39,10 @@ pub struct Host {
 
 impl Default for Host {
     fn default() -> Self {
-        Self { files: Arc::new(OsFileSystem), network: Network::default(), threads: Threads::default() }
+        Self {
+            files: Arc::new(OsFileSystem),
+            network: Network::default(),
+            threads: Threads::default(),
+        }
     }
 }

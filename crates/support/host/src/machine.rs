@@ -16,7 +16,11 @@ pub fn name() -> String {
 /// Returns the paths at which file systems are mounted. Only Linux lists them.
 pub fn mount_points() -> Vec<String> {
     let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    mounts.lines().filter_map(|line| line.split(' ').nth(1)).map(str::to_owned).collect()
+    mounts
+        .lines()
+        .filter_map(|line| line.split(' ').nth(1))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Returns the folder that a shell means by `~`. Windows' `cmd` has none.
@@ -43,14 +47,25 @@ impl UserFolder {
     }
 
     /// Ignores relative paths, as the specification asks.
-    fn find(self, variable: impl Fn(&str) -> Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> {
+    fn find(
+        self,
+        variable: impl Fn(&str) -> Option<PathBuf>,
+        home: Option<PathBuf>,
+    ) -> Option<PathBuf> {
         let (xdg, windows, in_home) = match self {
             Self::Config => ("XDG_CONFIG_HOME", "APPDATA", ".config"),
             Self::Data => ("XDG_DATA_HOME", "LOCALAPPDATA", ".local/share"),
             Self::State => ("XDG_STATE_HOME", "LOCALAPPDATA", ".local/state"),
         };
-        let usual = if cfg!(windows) { variable(windows) } else { home.map(|home| home.join(in_home)) };
-        [variable(xdg), usual].into_iter().flatten().find(|path| path.is_absolute())
+        let usual = if cfg!(windows) {
+            variable(windows)
+        } else {
+            home.map(|home| home.join(in_home))
+        };
+        [variable(xdg), usual]
+            .into_iter()
+            .flatten()
+            .find(|path| path.is_absolute())
     }
 }
 

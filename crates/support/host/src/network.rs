@@ -6,7 +6,9 @@ mod sockets;
 
 pub use low_water_mark::LowWaterMark;
 pub use private::{PrivateListener, PrivateStream};
-pub use simulated::{Listener as SimulatedListener, Member, SimulatedNetwork, Stream as SimulatedStream};
+pub use simulated::{
+    Listener as SimulatedListener, Member, SimulatedNetwork, Stream as SimulatedStream,
+};
 pub use sockets::{BorrowedSocket, allow_rebinding, borrow_socket, wait_for_client};
 
 use std::{
@@ -45,7 +47,11 @@ impl Network {
             Self::Real => {
                 let name = crate::machine::name();
                 let resolves = (name.as_str(), 0).to_socket_addrs().is_ok();
-                if resolves { name } else { "localhost".to_owned() }
+                if resolves {
+                    name
+                } else {
+                    "localhost".to_owned()
+                }
             }
             Self::Simulated(member) => member.ip().to_string(),
         }
@@ -56,11 +62,13 @@ impl Network {
         match self {
             Self::Real => {
                 let addresses = (host, 0).to_socket_addrs();
-                addresses.is_ok_and(|mut addresses| addresses.any(|address| UdpSocket::bind(address).is_ok()))
+                addresses.is_ok_and(|mut addresses| {
+                    addresses.any(|address| UdpSocket::bind(address).is_ok())
+                })
             }
-            Self::Simulated(member) => {
-                member.look_up(host, 0).is_ok_and(|address| address.ip() == member.ip())
-            }
+            Self::Simulated(member) => member
+                .look_up(host, 0)
+                .is_ok_and(|address| address.ip() == member.ip()),
         }
     }
 
@@ -71,7 +79,8 @@ impl Network {
                 let mut addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
                 // Windows takes seconds to refuse a connection, and most local servers listen only for IPv4.
                 if cfg!(windows) {
-                    addresses.sort_by_key(|address| address.is_ipv6() && address.ip().is_loopback());
+                    addresses
+                        .sort_by_key(|address| address.is_ipv6() && address.ip().is_loopback());
                 }
                 Ok(addresses)
             }
@@ -109,10 +118,14 @@ impl Listener {
     /// Waits for a connection. Returns it with the address of its peer.
     pub async fn accept(&self) -> io::Result<(Stream, SocketAddr)> {
         match self {
-            Self::Tcp(listener) => listener.accept().await.map(|(stream, peer)| (Stream::Tcp(stream), peer)),
-            Self::Simulated(listener) => {
-                listener.accept().await.map(|(stream, peer)| (Stream::Simulated(stream), peer))
-            }
+            Self::Tcp(listener) => listener
+                .accept()
+                .await
+                .map(|(stream, peer)| (Stream::Tcp(stream), peer)),
+            Self::Simulated(listener) => listener
+                .accept()
+                .await
+                .map(|(stream, peer)| (Stream::Simulated(stream), peer)),
         }
     }
 }
@@ -193,7 +206,11 @@ impl AsyncRead for Stream {
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_write(context, bytes),
             Self::Simulated(stream) => Pin::new(stream).poll_write(context, bytes),

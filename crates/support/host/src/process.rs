@@ -18,7 +18,11 @@ pub const OUT_OF_SPACE: [i32; 2] = system::OUT_OF_SPACE;
 /// What a person types before the id of a process to stop it, in order if the system has a command for that.
 pub const STOP_COMMAND: &str = if cfg!(windows) { KILL_COMMAND } else { "kill" };
 /// The same to [`kill`] it.
-pub const KILL_COMMAND: &str = if cfg!(windows) { "taskkill /F /PID" } else { "kill -9" };
+pub const KILL_COMMAND: &str = if cfg!(windows) {
+    "taskkill /F /PID"
+} else {
+    "kill -9"
+};
 
 /// Returns the error of a process that has no file descriptor left.
 pub fn out_of_files() -> io::Error {
@@ -27,7 +31,9 @@ pub fn out_of_files() -> io::Error {
 
 /// Whether the process, or the whole machine, has no file descriptor left.
 pub fn is_out_of_files(error: &io::Error) -> bool {
-    error.raw_os_error().is_some_and(|code| OUT_OF_FILES.contains(&code))
+    error
+        .raw_os_error()
+        .is_some_and(|code| OUT_OF_FILES.contains(&code))
 }
 
 /// Returns how many files and sockets may be open, if there is a limit.
@@ -76,8 +82,9 @@ pub fn create_aliases(program: &Path, folder: &Path, name: &str) -> io::Result<V
     let mut aliases = Vec::new();
     for suffix in system::ALIAS_SUFFIXES {
         let alias = folder.join(format!("{name}{suffix}"));
-        system::create_alias(program, name, &alias)
-            .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", alias.display())))?;
+        system::create_alias(program, name, &alias).map_err(|error| {
+            io::Error::new(error.kind(), format!("{}: {error}", alias.display()))
+        })?;
         aliases.push(alias);
     }
     Ok(aliases)

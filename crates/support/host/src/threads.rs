@@ -60,7 +60,10 @@ impl Threads {
     }
 
     /// Runs work that may wait for a disk. It is done even if nobody waits for it.
-    pub fn blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    pub fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> JoinHandle<T> {
         match self {
             Self::Own => tokio::task::spawn_blocking(work),
             Self::Simulated(pace) => {
@@ -77,7 +80,10 @@ impl Threads {
     pub fn tasks(&self, name: String, blocking: usize) -> io::Result<TaskThread> {
         match self {
             Self::Own => TaskThread::start(name, blocking),
-            Self::Simulated(_) => Ok(TaskThread { handle: Handle::current(), running: Running::here() }),
+            Self::Simulated(_) => Ok(TaskThread {
+                handle: Handle::current(),
+                running: Running::here(),
+            }),
         }
     }
 
@@ -157,14 +163,23 @@ impl Running {
 
 impl TaskThread {
     fn start(name: String, blocking: usize) -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(blocking).build()?;
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .max_blocking_threads(blocking)
+            .build()?;
         let handle = runtime.handle().clone();
         let (stop, mut stopped) = watch::channel(false);
         let thread = thread::Builder::new().name(name).spawn(move || {
             // The sender lives as long as the thread is wanted, so an error means the same as a stop.
             runtime.block_on(async { drop(stopped.wait_for(|stopped| *stopped).await) });
         })?;
-        Ok(Self { handle, running: Running::Thread { stop, thread: Some(thread) } })
+        Ok(Self {
+            handle,
+            running: Running::Thread {
+                stop,
+                thread: Some(thread),
+            },
+        })
     }
 
     /// Runs a task on this thread.
@@ -256,15 +271,21 @@ mod tests {
 
     /// The same work on threads and in a simulation.
     fn kinds() -> [Threads; 2] {
-        [Threads::Own, Threads::Simulated(Pace::new(|| Duration::from_millis(1)))]
+        [
+            Threads::Own,
+            Threads::Simulated(Pace::new(|| Duration::from_millis(1))),
+        ]
     }
 
     #[tokio::test]
     async fn a_worker_does_everything_in_order_before_it_ends() {
         for threads in kinds() {
             let (sender, seen) = mpsc::channel();
-            let worker =
-                threads.worker("worker".to_owned(), move |command| sender.send(command).unwrap()).unwrap();
+            let worker = threads
+                .worker("worker".to_owned(), move |command| {
+                    sender.send(command).unwrap()
+                })
+                .unwrap();
             (0..50).for_each(|command| worker.send(command).unwrap());
             worker.finish().await;
             assert!(seen.into_iter().eq(0..50), "{threads:?}");
@@ -310,7 +331,10 @@ mod tests {
             }
         }
         let ends: [fn(TaskThread); 3] = [|mut tasks| tasks.stop(), TaskThread::abandon, drop];
-        for (threads, end_all) in kinds().iter().flat_map(|threads| ends.map(|end| (threads, end))) {
+        for (threads, end_all) in kinds()
+            .iter()
+            .flat_map(|threads| ends.map(|end| (threads, end)))
+        {
             let tasks = threads.tasks("tasks".to_owned(), 1).unwrap();
             let (ended, end) = tokio::sync::oneshot::channel();
             let (begun, begin) = tokio::sync::oneshot::channel();

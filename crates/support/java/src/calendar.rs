@@ -22,8 +22,15 @@ pub(crate) const MONTHS: [&str; 12] = [
     "December",
 ];
 
-pub(crate) const WEEKDAYS: [&str; 7] =
-    ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
+pub(crate) const WEEKDAYS: [&str; 7] = [
+    "Sunday",
+    "Monday",
+    "Tuesday",
+    "Wednesday",
+    "Thursday",
+    "Friday",
+    "Saturday",
+];
 
 /// Days from 0000-03-01 to 1970-01-01.
 const GREGORIAN_EPOCH: i64 = 719_468;
@@ -66,13 +73,20 @@ pub(crate) fn days_from_julian_date(year: i64, month: i64, day: i64) -> i64 {
 fn from_march(year: i64, days: i64) -> (i64, i64, i64) {
     let months = (5 * days + 2) / 153;
     let day = days - (153 * months + 2) / 5 + 1;
-    if months < 10 { (year, months + 3, day) } else { (year + 1, months - 9, day) }
+    if months < 10 {
+        (year, months + 3, day)
+    } else {
+        (year + 1, months - 9, day)
+    }
 }
 
 /// Returns the year of the previous 1 March, and the days since then.
 fn to_march(year: i64, month: i64, day: i64) -> (i64, i64) {
     let months = month - 3;
-    (year + months.div_euclid(12), (153 * months.rem_euclid(12) + 2) / 5 + day - 1)
+    (
+        year + months.div_euclid(12),
+        (153 * months.rem_euclid(12) + 2) / 5 + day - 1,
+    )
 }
 
 #[cfg(test)]

@@ -2,7 +2,9 @@
 
 /// Returns `String.hashCode`: a sum over UTF-16 code units, in wrapping 32-bit arithmetic.
 pub fn hash_code(text: &str) -> i32 {
-    text.encode_utf16().fold(0, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
+    text.encode_utf16().fold(0, |hash, unit| {
+        hash.wrapping_mul(31).wrapping_add(i32::from(unit))
+    })
 }
 
 /// Sorts items into the iteration order of a `HashMap` or `HashSet` of default capacity, to which they were added one

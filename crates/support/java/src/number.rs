@@ -16,12 +16,21 @@ pub fn float_to_string(value: f32) -> String {
 fn to_string<T: Copy + Debug + UpperExp + Into<f64>>(value: T) -> String {
     let double: f64 = value.into();
     if double.is_infinite() {
-        return if double > 0.0 { "Infinity" } else { "-Infinity" }.to_owned();
+        return if double > 0.0 {
+            "Infinity"
+        } else {
+            "-Infinity"
+        }
+        .to_owned();
     }
     if double.is_nan() || double == 0.0 || (1e-3..1e7).contains(&double.abs()) {
         return format!("{value:?}");
     }
     let text = format!("{value:E}");
     // Java writes at least two digits, and picks the nearest: the smallest double is 4.9E-324, not 5.0E-324.
-    if text.contains('.') { text } else { format!("{value:.1E}") }
+    if text.contains('.') {
+        text
+    } else {
+        format!("{value:.1E}")
+    }
 }

@@ -28,9 +28,13 @@ pub struct AnchoredPattern {
 impl AnchoredPattern {
     /// Compiles a pattern.
     pub fn new(text: &str) -> Result<Self, Error> {
-        let regex =
-            RegexBuilder::new(&format!("^(?:{text})$")).backtrack_limit(MAX_BACKTRACKING_STEPS).build();
-        Ok(Self { text: text.to_owned(), regex: regex.map_err(|error| convert(&error))? })
+        let regex = RegexBuilder::new(&format!("^(?:{text})$"))
+            .backtrack_limit(MAX_BACKTRACKING_STEPS)
+            .build();
+        Ok(Self {
+            text: text.to_owned(),
+            regex: regex.map_err(|error| convert(&error))?,
+        })
     }
 
     /// Returns the pattern as it was given.
@@ -65,12 +69,18 @@ impl Pattern {
 
     /// Returns the first match.
     pub fn find<'t>(&self, text: &'t str) -> Result<Option<Match<'t>>, Error> {
-        Ok(self.0.captures(text).map_err(|error| convert(&error))?.map(Match))
+        Ok(self
+            .0
+            .captures(text)
+            .map_err(|error| convert(&error))?
+            .map(Match))
     }
 
     /// Returns all matches that do not overlap.
     pub fn find_all<'t>(&self, text: &'t str) -> impl Iterator<Item = Result<Match<'t>, Error>> {
-        self.0.captures_iter(text).map(|found| found.map(Match).map_err(|error| convert(&error)))
+        self.0
+            .captures_iter(text)
+            .map(|found| found.map(Match).map_err(|error| convert(&error)))
     }
 
     /// Returns the parts between the matches. Unlike `String.split`, it keeps empty parts at both ends.
@@ -87,7 +97,12 @@ impl Pattern {
 
     /// Replaces the first match. As in Java, an invalid replacement is an error only if there is a match.
     pub fn replace_first(&self, text: &str, replacement: &str) -> Result<String, Error> {
-        self.replace(text, replacement, self.find(text)?.into_iter().map(Ok), usize::MAX)
+        self.replace(
+            text,
+            replacement,
+            self.find(text)?.into_iter().map(Ok),
+            usize::MAX,
+        )
     }
 
     /// Replaces all matches. As in Java, an invalid replacement is an error only if there is a match.
@@ -143,10 +158,17 @@ impl Pattern {
             && let Some(character) = rest.next()
         {
             match character {
-                '\\' => out.push(rest.next().ok_or(Error::new("character to be escaped is missing"))?),
+                '\\' => out.push(
+                    rest.next()
+                        .ok_or(Error::new("character to be escaped is missing"))?,
+                ),
                 '$' => {
                     let (group, remainder) = self.group_reference(rest.as_str())?;
-                    out.push_str(found.and_then(|found| found.group(group)).unwrap_or_default());
+                    out.push_str(
+                        found
+                            .and_then(|found| found.group(group))
+                            .unwrap_or_default(),
+                    );
                     rest = remainder.chars();
                 }
                 other => out.push(other),
@@ -158,13 +180,23 @@ impl Pattern {
     /// Reads what follows a `$`. Returns the index of the group and the rest of the text.
     fn group_reference<'a>(&self, text: &'a str) -> Result<(usize, &'a str), Error> {
         if let Some(text) = text.strip_prefix('{') {
-            let (name, rest) =
-                text.split_once('}').ok_or(Error::new("named capturing group is missing trailing '}'"))?;
+            let (name, rest) = text
+                .split_once('}')
+                .ok_or(Error::new("named capturing group is missing trailing '}'"))?;
             let group = self.0.capture_names().position(|known| known == Some(name));
-            return Ok((group.ok_or_else(|| Error::new(format!("No group with name {{{name}}}")))?, rest));
+            return Ok((
+                group.ok_or_else(|| Error::new(format!("No group with name {{{name}}}")))?,
+                rest,
+            ));
         }
-        let mut digits = text.bytes().take_while(u8::is_ascii_digit).map(|digit| usize::from(digit - b'0'));
-        let (mut group, mut length) = (digits.next().ok_or(Error::new("Illegal group reference"))?, 1);
+        let mut digits = text
+            .bytes()
+            .take_while(u8::is_ascii_digit)
+            .map(|digit| usize::from(digit - b'0'));
+        let (mut group, mut length) = (
+            digits.next().ok_or(Error::new("Illegal group reference"))?,
+            1,
+        );
         if group > self.group_count() {
             return Err(Error::new(format!("No group {group}")));
         }
@@ -213,7 +245,12 @@ mod tests {
 
     #[test]
     fn the_differences_from_java_are_as_documented() {
-        let replace = |pattern, text| Pattern::new(pattern).unwrap().replace_all(text, "-").unwrap();
+        let replace = |pattern, text| {
+            Pattern::new(pattern)
+                .unwrap()
+                .replace_all(text, "-")
+                .unwrap()
+        };
         assert_eq!(replace(r"\w", "é"), "-");
         assert_eq!(replace(".", "\r\n"), "-\n");
         assert_eq!(replace("a$", "a\n"), "a\n");

@@ -38,9 +38,17 @@ enum Token {
 impl SimpleDateFormat {
     /// Compiles a pattern. Reads the clock, because two-digit years mean the century that began 80 years ago.
     pub fn new(pattern: &str) -> Result<Self, Error> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        let this_year = Date::from_days(i64::try_from(now).unwrap_or_default().div_euclid(DAY_MS)).year;
-        Ok(Self { pattern: pattern.to_owned(), tokens: tokens(pattern)?, first_short_year: this_year - 80 })
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_millis();
+        let this_year =
+            Date::from_days(i64::try_from(now).unwrap_or_default().div_euclid(DAY_MS)).year;
+        Ok(Self {
+            pattern: pattern.to_owned(),
+            tokens: tokens(pattern)?,
+            first_short_year: this_year - 80,
+        })
     }
 
     /// Returns the pattern as it was given.
@@ -56,9 +64,18 @@ impl SimpleDateFormat {
     /// Formats milliseconds since 1970 in a time zone. Unlike in Java, `zzzz` is the abbreviation, except for UTC.
     #[cfg(feature = "time")]
     pub fn format_in_zone(&self, millis: i64, zone: &jiff::tz::TimeZone) -> String {
-        let nearest = if millis < 0 { jiff::Timestamp::MIN } else { jiff::Timestamp::MAX };
-        let info = zone.to_offset_info(jiff::Timestamp::from_millisecond(millis).unwrap_or(nearest));
-        self.format_local(&LocalTime::new(millis, info.offset().seconds().into(), info.abbreviation()))
+        let nearest = if millis < 0 {
+            jiff::Timestamp::MIN
+        } else {
+            jiff::Timestamp::MAX
+        };
+        let info =
+            zone.to_offset_info(jiff::Timestamp::from_millisecond(millis).unwrap_or(nearest));
+        self.format_local(&LocalTime::new(
+            millis,
+            info.offset().seconds().into(),
+            info.abbreviation(),
+        ))
     }
 
     fn format_local(&self, time: &LocalTime<'_>) -> String {
@@ -86,7 +103,8 @@ impl SimpleDateFormat {
                 Token::Literal(literal) => rest = rest.strip_prefix(literal.as_str())?,
                 Token::Field(letter, count) => {
                     rest = rest.trim_start_matches([' ', '\t']);
-                    let field_follows = matches!(self.tokens.get(index + 1), Some(Token::Field(..)));
+                    let field_follows =
+                        matches!(self.tokens.get(index + 1), Some(Token::Field(..)));
                     let max_length = if field_follows { *count } else { usize::MAX };
                     rest = fields.read(*letter, *count, max_length, rest, self.first_short_year)?;
                 }
@@ -121,13 +139,19 @@ fn tokens(pattern: &str) -> Result<Vec<Token>, Error> {
                     return Err(Error::new(format!("'{letter}' is repeated {count} times")));
                 }
                 if letter == 'X' && count > 3 {
-                    return Err(Error::new(format!("invalid ISO 8601 format: length={count}")));
+                    return Err(Error::new(format!(
+                        "invalid ISO 8601 format: length={count}"
+                    )));
                 }
                 tokens.push(Token::Field(letter, count));
             }
         }
     }
-    if quoted { Err(Error::new("Unterminated quote")) } else { Ok(tokens) }
+    if quoted {
+        Err(Error::new("Unterminated quote"))
+    } else {
+        Ok(tokens)
+    }
 }
 
 #[cfg(test)]

@@ -39,12 +39,16 @@ impl DateTimeFormatter {
 
     /// Formats milliseconds since 1970 in a time zone.
     pub fn format_timestamp(&self, millis: i64, zone: &TimeZone) -> Result<String, Error> {
-        let instant =
-            Timestamp::from_millisecond(millis).map_err(|_| Error::new("timestamp out of range"))?;
+        let instant = Timestamp::from_millisecond(millis)
+            .map_err(|_| Error::new("timestamp out of range"))?;
         let info = zone.to_offset_info(instant);
         let local = info.offset().to_datetime(instant);
         let mut text = String::new();
-        let zone = ZoneInfo { offset: info.offset(), zone, abbreviation: info.abbreviation() };
+        let zone = ZoneInfo {
+            offset: info.offset(),
+            zone,
+            abbreviation: info.abbreviation(),
+        };
         write_parts(&mut text, &self.0, local, Some(&zone))?;
         Ok(text)
     }
@@ -52,14 +56,24 @@ impl DateTimeFormatter {
     /// Formats days since 1970. Fails if the pattern has a zone.
     pub fn format_date(&self, days: i32) -> Result<String, Error> {
         let mut text = String::new();
-        write_parts(&mut text, &self.0, date(days)?.to_datetime(Time::midnight()), None)?;
+        write_parts(
+            &mut text,
+            &self.0,
+            date(days)?.to_datetime(Time::midnight()),
+            None,
+        )?;
         Ok(text)
     }
 
     /// Formats milliseconds since midnight. Fails if the pattern has a zone.
     pub fn format_time(&self, millis: i32) -> Result<String, Error> {
         let mut text = String::new();
-        write_parts(&mut text, &self.0, EPOCH.to_datetime(time(millis.into())), None)?;
+        write_parts(
+            &mut text,
+            &self.0,
+            EPOCH.to_datetime(time(millis.into())),
+            None,
+        )?;
         Ok(text)
     }
 
@@ -69,7 +83,9 @@ impl DateTimeFormatter {
         let local = fields.date(text)?.to_datetime(fields.time(text)?);
         let zone = fields.zone.as_ref().unwrap_or(zone);
         let instant = zone.to_ambiguous_timestamp(local).compatible();
-        Ok(instant.map_err(|error| Error::new(error.to_string()))?.as_millisecond())
+        Ok(instant
+            .map_err(|error| Error::new(error.to_string()))?
+            .as_millisecond())
     }
 
     /// Parses a text to days since 1970.
@@ -109,20 +125,28 @@ impl DateTimeFormatter {
 /// Returns the date that is `days` after 1970-01-01.
 pub fn date(days: i32) -> Result<Date, Error> {
     let distance = SignedDuration::from_hours(i64::from(days) * 24);
-    EPOCH.checked_add(distance).map_err(|_| Error::new("date out of range"))
+    EPOCH
+        .checked_add(distance)
+        .map_err(|_| Error::new("date out of range"))
 }
 
 /// Returns the days since 1970-01-01.
 pub fn days(date: Date) -> i32 {
-    EPOCH.until(date).expect("two dates have a distance in days").get_days()
+    EPOCH
+        .until(date)
+        .expect("two dates have a distance in days")
+        .get_days()
 }
 
 fn time(millis: i64) -> Time {
     let nanos = millis.rem_euclid(DAY_MS) * 1_000_000;
-    Time::midnight().checked_add(SignedDuration::from_nanos(nanos)).expect("it is less than a day")
+    Time::midnight()
+        .checked_add(SignedDuration::from_nanos(nanos))
+        .expect("it is less than a day")
 }
 
 fn millis_of_day(time: Time) -> i32 {
-    let seconds = (i32::from(time.hour()) * 60 + i32::from(time.minute())) * 60 + i32::from(time.second());
+    let seconds =
+        (i32::from(time.hour()) * 60 + i32::from(time.minute())) * 60 + i32::from(time.second());
     seconds * 1000 + time.subsec_nanosecond() / 1_000_000
 }

@@ -105,8 +105,11 @@ thread_local! {
 
 impl TransactionBug {
     /// All of these faults.
-    pub const ALL: &[Self] =
-        &[Self::AbortsNotListed, Self::PreparedCommitAborted, Self::LastPartitionAborted];
+    pub const ALL: &[Self] = &[
+        Self::AbortsNotListed,
+        Self::PreparedCommitAborted,
+        Self::LastPartitionAborted,
+    ];
 
     /// Turns this fault on for the calling thread, in place of any other.
     pub fn plant(self) {
@@ -173,9 +176,20 @@ mod tests {
     fn one_fault_is_on() {
         assert!(Bug::ALL.iter().all(|bug| !is_planted(*bug)));
         plant(Some(Bug::VoteNotSynced));
-        let on = || Bug::ALL.iter().copied().filter(|bug| is_planted(*bug)).collect::<Vec<_>>();
+        let on = || {
+            Bug::ALL
+                .iter()
+                .copied()
+                .filter(|bug| is_planted(*bug))
+                .collect::<Vec<_>>()
+        };
         assert_eq!(on(), [Bug::VoteNotSynced]);
-        assert_eq!(std::thread::spawn(move || is_planted(Bug::VoteNotSynced)).join().ok(), Some(false));
+        assert_eq!(
+            std::thread::spawn(move || is_planted(Bug::VoteNotSynced))
+                .join()
+                .ok(),
+            Some(false)
+        );
         plant(None);
         plant_everywhere(Some(Bug::EpochsIgnored));
         assert_eq!(on(), [Bug::EpochsIgnored]);

@@ -24,7 +24,10 @@ enum State {
 impl Client {
     /// Begins to authenticate with PLAIN, and returns the first message.
     pub fn plain(username: &str, password: &str) -> Result<(Vec<u8>, Self), Error> {
-        Ok((plain::message(username, password)?, Self(State::Sent(Mechanism::Plain))))
+        Ok((
+            plain::message(username, password)?,
+            Self(State::Sent(Mechanism::Plain)),
+        ))
     }
 
     /// As [`AwaitsChallenge::start`].
@@ -41,7 +44,10 @@ impl Client {
 
     /// Begins to authenticate with OAUTHBEARER, and returns the first message.
     pub fn oauthbearer(token: &str, extensions: &Extensions) -> Result<(Vec<u8>, Self), Error> {
-        Ok((oauthbearer::message(token, extensions)?, Self(State::Sent(Mechanism::OauthBearer))))
+        Ok((
+            oauthbearer::message(token, extensions)?,
+            Self(State::Sent(Mechanism::OauthBearer)),
+        ))
     }
 
     /// Takes a message of the server and returns the response. `None` if the authentication has succeeded.
@@ -66,9 +72,10 @@ impl Client {
             State::Signature(state) => state.verify(message).map(|()| None),
             State::Refused(reason) => Err(Error::Refused(reason)),
             State::Done if message.is_empty() => Ok(None),
-            State::Done => {
-                Err(Error::Malformed { mechanism: "SASL", reason: "it comes after the exchange has ended" })
-            }
+            State::Done => Err(Error::Malformed {
+                mechanism: "SASL",
+                reason: "it comes after the exchange has ended",
+            }),
         }
     }
 
@@ -88,15 +95,27 @@ mod tests {
         assert_eq!(message, b"\0a\0b");
         assert_eq!(client.answer(b""), Ok(None));
         let (_, mut client) = Client::plain("a", "b").unwrap();
-        assert!(matches!(client.answer(b"more"), Err(Error::Malformed { mechanism: "PLAIN", .. })));
+        assert!(matches!(
+            client.answer(b"more"),
+            Err(Error::Malformed {
+                mechanism: "PLAIN",
+                ..
+            })
+        ));
     }
 
     #[test]
     fn a_refused_token_is_acknowledged_and_then_an_error() {
         let (_, mut client) = Client::oauthbearer("t", &Extensions::new()).unwrap();
         let refusal = oauthbearer::refusal("invalid_token", None);
-        assert_eq!(client.answer(&refusal), Ok(Some(oauthbearer::ACKNOWLEDGED.to_vec())));
+        assert_eq!(
+            client.answer(&refusal),
+            Ok(Some(oauthbearer::ACKNOWLEDGED.to_vec()))
+        );
         let refused = client.answer(b"").unwrap_err();
-        assert_eq!(refused, Error::Refused(r#"{"status":"invalid_token"}"#.to_owned()));
+        assert_eq!(
+            refused,
+            Error::Refused(r#"{"status":"invalid_token"}"#.to_owned())
+        );
     }
 }

@@ -4,7 +4,12 @@ use ring::hmac::{HMAC_SHA512, Key, sign, verify};
 
 /// Returns the HMAC of a token, which its owner gets.
 pub fn hmac(secret: &str, token_id: &str) -> Vec<u8> {
-    sign(&Key::new(HMAC_SHA512, secret.as_bytes()), token_id.as_bytes()).as_ref().to_vec()
+    sign(
+        &Key::new(HMAC_SHA512, secret.as_bytes()),
+        token_id.as_bytes(),
+    )
+    .as_ref()
+    .to_vec()
 }
 
 /// Returns the password with which a client uses the token in SCRAM.

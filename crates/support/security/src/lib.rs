@@ -43,8 +43,12 @@ pub enum Mechanism {
 
 impl Mechanism {
     /// All supported mechanisms.
-    pub const ALL: [Self; 4] =
-        [Self::Plain, Self::Scram(scram::Hash::Sha256), Self::Scram(scram::Hash::Sha512), Self::OauthBearer];
+    pub const ALL: [Self; 4] = [
+        Self::Plain,
+        Self::Scram(scram::Hash::Sha256),
+        Self::Scram(scram::Hash::Sha512),
+        Self::OauthBearer,
+    ];
 
     /// Returns the name in SaslHandshake and in `sasl.mechanism`.
     pub fn name(self) -> &'static str {
@@ -65,14 +69,18 @@ impl fmt::Display for Mechanism {
 
 /// A name that is not a supported mechanism.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a supported mechanism; use one of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER")]
+#[error(
+    "`{0}` is not a supported mechanism; use one of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER"
+)]
 pub struct UnknownMechanism(pub String);
 
 impl FromStr for Mechanism {
     type Err = UnknownMechanism;
 
     fn from_str(name: &str) -> Result<Self, UnknownMechanism> {
-        let known = Self::ALL.into_iter().find(|mechanism| mechanism.name() == name);
+        let known = Self::ALL
+            .into_iter()
+            .find(|mechanism| mechanism.name() == name);
         known.ok_or_else(|| UnknownMechanism(name.to_owned()))
     }
 }
@@ -124,9 +132,15 @@ pub enum Error {
 /// Returns the message as text. Fails if it is too long.
 fn text<'a>(mechanism: &'static str, message: &'a [u8]) -> Result<&'a str, Error> {
     if message.len() > MAX_MESSAGE {
-        return Err(Error::Malformed { mechanism, reason: "it is too long" });
+        return Err(Error::Malformed {
+            mechanism,
+            reason: "it is too long",
+        });
     }
-    std::str::from_utf8(message).map_err(|_| Error::Malformed { mechanism, reason: "it is not UTF-8" })
+    std::str::from_utf8(message).map_err(|_| Error::Malformed {
+        mechanism,
+        reason: "it is not UTF-8",
+    })
 }
 
 /// Shortens a text of the server, so that it fits on a line.

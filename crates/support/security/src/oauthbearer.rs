@@ -48,7 +48,11 @@ pub enum Claim {
 
 /// Creates an unsigned token, for tests and closed networks. It proves nothing. `now` is the time since 1970. The
 /// claims for issue and expiry are added if they are missing.
-pub fn unsecured_token(claims: &BTreeMap<String, Claim>, now: Duration, lifetime: Duration) -> String {
+pub fn unsecured_token(
+    claims: &BTreeMap<String, Claim>,
+    now: Duration,
+    lifetime: Duration,
+) -> String {
     let mut members: Vec<String> = Vec::new();
     for (name, at) in [("iat", now), ("exp", now + lifetime)] {
         if !claims.contains_key(name) {
@@ -60,14 +64,21 @@ pub fn unsecured_token(claims: &BTreeMap<String, Claim>, now: Duration, lifetime
             Claim::Text(text) => format!("\"{}\"", quoted(text)),
             Claim::Number(number) => number.to_string(),
             Claim::List(list) => {
-                let list: Vec<_> = list.iter().map(|text| format!("\"{}\"", quoted(text))).collect();
+                let list: Vec<_> = list
+                    .iter()
+                    .map(|text| format!("\"{}\"", quoted(text)))
+                    .collect();
                 format!("[{}]", list.join(","))
             }
         };
         members.push(format!("\"{}\":{value}", quoted(name)));
     }
     let encode = |json: &str| URL_SAFE_NO_PAD.encode(json);
-    format!("{}.{}.", encode(r#"{"alg":"none"}"#), encode(&format!("{{{}}}", members.join(","))))
+    format!(
+        "{}.{}.",
+        encode(r#"{"alg":"none"}"#),
+        encode(&format!("{{{}}}", members.join(",")))
+    )
 }
 
 /// The content of a client's message. The server checks the token, and then compares its principal with
@@ -84,22 +95,39 @@ pub struct Request {
 impl Request {
     /// Parses the first message of a client.
     pub fn read(message: &[u8]) -> Result<Self, Error> {
-        let malformed = |reason| Error::Malformed { mechanism: NAME, reason };
+        let malformed = |reason| Error::Malformed {
+            mechanism: NAME,
+            reason,
+        };
         let rest = text(NAME, message)?;
-        let rest = rest.strip_prefix("n,").ok_or(malformed("it asks for channel binding"))?;
-        let (authorization_id, rest) = rest.split_once(',').ok_or(malformed("its header does not end"))?;
+        let rest = rest
+            .strip_prefix("n,")
+            .ok_or(malformed("it asks for channel binding"))?;
+        let (authorization_id, rest) = rest
+            .split_once(',')
+            .ok_or(malformed("its header does not end"))?;
         let authorization_id = match authorization_id {
             "" => None,
-            named => Some(named.strip_prefix("a=").ok_or(malformed("its header has no `a=`"))?),
+            named => Some(
+                named
+                    .strip_prefix("a=")
+                    .ok_or(malformed("its header has no `a=`"))?,
+            ),
         };
-        let rest = rest.strip_prefix(SEPARATOR).ok_or(malformed("no pairs follow its header"))?;
-        let pairs = rest.strip_suffix(SEPARATOR).ok_or(malformed("its pairs do not end"))?;
+        let rest = rest
+            .strip_prefix(SEPARATOR)
+            .ok_or(malformed("no pairs follow its header"))?;
+        let pairs = rest
+            .strip_suffix(SEPARATOR)
+            .ok_or(malformed("its pairs do not end"))?;
         let mut token = None;
         let mut extensions = Extensions::new();
         for pair in pairs.split_terminator(SEPARATOR) {
             let (key, value) = pair.split_once('=').ok_or(malformed("a pair has no `=`"))?;
             if key == "auth" {
-                let (scheme, given) = value.split_once(' ').ok_or(malformed("`auth` has no token"))?;
+                let (scheme, given) = value
+                    .split_once(' ')
+                    .ok_or(malformed("`auth` has no token"))?;
                 if !scheme.eq_ignore_ascii_case("bearer") {
                     return Err(malformed("the scheme of `auth` is not `Bearer`"));
                 }
@@ -107,12 +135,19 @@ impl Request {
             } else if is_extension(key, value) {
                 extensions.insert(key.to_owned(), value.to_owned());
             } else {
-                return Err(malformed("an extension has a name or value that it cannot have"));
+                return Err(malformed(
+                    "an extension has a name or value that it cannot have",
+                ));
             }
         }
         let token = token.ok_or(malformed("it has no token"))?.to_owned();
-        let authorization_id = authorization_id.map(|id| id.replace("=2C", ",").replace("=3D", "="));
-        Ok(Self { token, extensions, authorization_id })
+        let authorization_id =
+            authorization_id.map(|id| id.replace("=2C", ",").replace("=3D", "="));
+        Ok(Self {
+            token,
+            extensions,
+            authorization_id,
+        })
     }
 
     /// Fails if the client wants to be somebody else than the principal of its token.
@@ -127,27 +162,40 @@ impl Request {
 /// Does not show the token.
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Request").field("extensions", &self.extensions).finish_non_exhaustive()
+        f.debug_struct("Request")
+            .field("extensions", &self.extensions)
+            .finish_non_exhaustive()
     }
 }
 
 /// Returns a server's message about a refused token: a status such as `invalid_token`, and the scope that is needed.
 /// The client answers with [`ACKNOWLEDGED`].
 pub fn refusal(status: &str, scope: Option<&str>) -> Vec<u8> {
-    let scope = scope.map(|scope| format!(",\"scope\":\"{}\"", quoted(scope))).unwrap_or_default();
+    let scope = scope
+        .map(|scope| format!(",\"scope\":\"{}\"", quoted(scope)))
+        .unwrap_or_default();
     format!("{{\"status\":\"{}\"{scope}}}", quoted(status)).into_bytes()
 }
 
 /// Escapes a text for JSON. Control characters are left out.
 fn quoted(text: &str) -> String {
     let safe = text.chars().filter(|c| !c.is_control());
-    safe.flat_map(|c| matches!(c, '"' | '\\').then_some('\\').into_iter().chain([c])).collect()
+    safe.flat_map(|c| {
+        matches!(c, '"' | '\\')
+            .then_some('\\')
+            .into_iter()
+            .chain([c])
+    })
+    .collect()
 }
 
 /// Whether this is a `b64token` of RFC 6750.
 fn is_token(token: &str) -> bool {
     let body = token.trim_end_matches('=');
-    !body.is_empty() && body.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~+/".contains(&byte))
+    !body.is_empty()
+        && body
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-._~+/".contains(&byte))
 }
 
 fn is_extension(key: &str, value: &str) -> bool {
@@ -166,7 +214,10 @@ mod tests {
     const TOKEN: &str = "vF9dft4qmTc2Nvb3RlckBhbHRhdmlzdGEuY29tCg==";
 
     fn extensions(pairs: &[(&str, &str)]) -> Extensions {
-        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+        pairs
+            .iter()
+            .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+            .collect()
     }
 
     #[test]
@@ -176,7 +227,10 @@ mod tests {
         );
         let read = Request::read(sent.as_bytes()).unwrap();
         assert_eq!(read.token, TOKEN);
-        assert_eq!(read.extensions, extensions(&[("host", "server.example.com"), ("port", "143")]));
+        assert_eq!(
+            read.extensions,
+            extensions(&[("host", "server.example.com"), ("port", "143")])
+        );
         assert_eq!(read.check_identity("user@example.com"), Ok(()));
         assert!(read.check_identity("other@example.com").is_err());
         assert_eq!(
@@ -188,29 +242,45 @@ mod tests {
 
     #[test]
     fn what_a_client_writes_a_server_reads() {
-        for pairs in [&[][..], &[("traceId", "123 x"), ("logicalCluster", "lkc-1")]] {
+        for pairs in [
+            &[][..],
+            &[("traceId", "123 x"), ("logicalCluster", "lkc-1")],
+        ] {
             let extensions = extensions(pairs);
             let read = Request::read(&message(TOKEN, &extensions).unwrap()).unwrap();
-            assert_eq!((read.token.as_str(), &read.extensions), (TOKEN, &extensions));
+            assert_eq!(
+                (read.token.as_str(), &read.extensions),
+                (TOKEN, &extensions)
+            );
             assert!(!format!("{read:?}").contains(TOKEN));
         }
         let expected = format!("n,,\x01auth=Bearer {TOKEN}\x01\x01");
-        assert_eq!(message(TOKEN, &Extensions::new()).unwrap(), expected.into_bytes());
+        assert_eq!(
+            message(TOKEN, &Extensions::new()).unwrap(),
+            expected.into_bytes()
+        );
     }
 
     #[test]
     fn an_unsecured_token_is_json_between_dots() {
         let claims = BTreeMap::from([
             ("sub".to_owned(), Claim::Text("al\"ice".to_owned())),
-            ("scope".to_owned(), Claim::List(vec!["a".to_owned(), "b".to_owned()])),
+            (
+                "scope".to_owned(),
+                Claim::List(vec!["a".to_owned(), "b".to_owned()]),
+            ),
             ("n".to_owned(), Claim::Number(1.5)),
         ]);
         let token = unsecured_token(&claims, Duration::from_secs(1000), Duration::from_secs(60));
         let parts: Vec<&str> = token.split('.').collect();
         let text = |part: &str| String::from_utf8(URL_SAFE_NO_PAD.decode(part).unwrap()).unwrap();
         assert_eq!(parts.len(), 3);
-        assert_eq!((text(parts[0]).as_str(), parts[2]), (r#"{"alg":"none"}"#, ""));
-        let expected = r#"{"iat":1000.000,"exp":1060.000,"n":1.5,"scope":["a","b"],"sub":"al\"ice"}"#;
+        assert_eq!(
+            (text(parts[0]).as_str(), parts[2]),
+            (r#"{"alg":"none"}"#, "")
+        );
+        let expected =
+            r#"{"iat":1000.000,"exp":1060.000,"n":1.5,"scope":["a","b"],"sub":"al\"ice"}"#;
         assert_eq!(text(parts[1]), expected);
         assert!(message(&token, &Extensions::new()).is_ok());
     }
@@ -232,7 +302,10 @@ mod tests {
             "n,,\x01host\x01auth=Bearer a\x01\x01",
             "n,,\x01a1=b\x01auth=Bearer a\x01\x01",
         ] {
-            assert!(matches!(Request::read(text.as_bytes()), Err(Error::Malformed { .. })), "{text:?}");
+            assert!(
+                matches!(Request::read(text.as_bytes()), Err(Error::Malformed { .. })),
+                "{text:?}"
+            );
         }
         for (token, pairs) in [
             ("", &[][..]),
@@ -241,7 +314,13 @@ mod tests {
             ("a", &[("b", "\x01")]),
             ("a", &[("1", "x")]),
         ] {
-            assert!(matches!(message(token, &extensions(pairs)), Err(Error::Unusable { .. })), "{token}");
+            assert!(
+                matches!(
+                    message(token, &extensions(pairs)),
+                    Err(Error::Unusable { .. })
+                ),
+                "{token}"
+            );
         }
     }
 }

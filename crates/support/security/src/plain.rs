@@ -31,9 +31,16 @@ pub struct Credentials {
 impl Credentials {
     /// Reads a client's message. Nobody can act for another user, so a different authorization id is an error.
     pub fn read(message: &[u8]) -> Result<Self, Error> {
-        let malformed = |reason| Error::Malformed { mechanism: NAME, reason };
+        let malformed = |reason| Error::Malformed {
+            mechanism: NAME,
+            reason,
+        };
         let mut parts = text(NAME, message)?.split('\0');
-        let mut part = || parts.next().ok_or(malformed("it has fewer than three parts"));
+        let mut part = || {
+            parts
+                .next()
+                .ok_or(malformed("it has fewer than three parts"))
+        };
         let (authorization_id, username, password) = (part()?, part()?, part()?);
         if parts.next().is_some() {
             return Err(malformed("it has more than three parts"));
@@ -44,23 +51,32 @@ impl Credentials {
         if !authorization_id.is_empty() && authorization_id != username {
             return Err(Error::OtherIdentity(crate::excerpt(authorization_id)));
         }
-        Ok(Self { username: username.to_owned(), password: password.to_owned() })
+        Ok(Self {
+            username: username.to_owned(),
+            password: password.to_owned(),
+        })
     }
 
     /// Checks the password. `expected` is `None` for an unknown user. That takes as long and gives the same error.
     pub fn check(&self, expected: Option<&str>) -> Result<(), Error> {
         // Texts of different lengths would be told apart at once.
-        let [sent, known] =
-            [&self.password, expected.unwrap_or_default()].map(|text| digest(&SHA256, text.as_bytes()));
+        let [sent, known] = [&self.password, expected.unwrap_or_default()]
+            .map(|text| digest(&SHA256, text.as_bytes()));
         let is_equal: bool = sent.as_ref().ct_eq(known.as_ref()).into();
-        if is_equal && expected.is_some() { Ok(()) } else { Err(Error::InvalidCredentials) }
+        if is_equal && expected.is_some() {
+            Ok(())
+        } else {
+            Err(Error::InvalidCredentials)
+        }
     }
 }
 
 /// Does not show the password.
 impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Credentials").field("username", &self.username).finish_non_exhaustive()
+        f.debug_struct("Credentials")
+            .field("username", &self.username)
+            .finish_non_exhaustive()
     }
 }
 
@@ -70,7 +86,10 @@ mod tests {
 
     #[test]
     fn the_examples_of_rfc_4616() {
-        assert_eq!(message("tim", "tanstaaftanstaaf").unwrap(), b"\0tim\0tanstaaftanstaaf");
+        assert_eq!(
+            message("tim", "tanstaaftanstaaf").unwrap(),
+            b"\0tim\0tanstaaftanstaaf"
+        );
         let read = Credentials::read(b"\0tim\0tanstaaftanstaaf").unwrap();
         assert_eq!(read.username, "tim");
         assert_eq!(read.check(Some("tanstaaftanstaaf")), Ok(()));
@@ -83,8 +102,21 @@ mod tests {
     #[test]
     fn what_is_no_message_is_refused() {
         let too_long = [b"\0a\0".as_slice(), &vec![b'x'; crate::MAX_MESSAGE]].concat();
-        for bytes in [&b""[..], b"a", b"\0a", b"\0\0b", b"\0a\0", b"\0a\0b\0", b"\0\xff\0b", &too_long] {
-            assert!(matches!(Credentials::read(bytes), Err(Error::Malformed { .. })), "{:?}", bytes.first());
+        for bytes in [
+            &b""[..],
+            b"a",
+            b"\0a",
+            b"\0\0b",
+            b"\0a\0",
+            b"\0a\0b\0",
+            b"\0\xff\0b",
+            &too_long,
+        ] {
+            assert!(
+                matches!(Credentials::read(bytes), Err(Error::Malformed { .. })),
+                "{:?}",
+                bytes.first()
+            );
         }
     }
 
@@ -92,7 +124,11 @@ mod tests {
     fn a_wrong_password_and_a_missing_user_fail_alike() {
         let read = Credentials::read(b"\0a\0b").unwrap();
         for expected in [Some("c"), Some("bb"), Some(""), None] {
-            assert_eq!(read.check(expected), Err(Error::InvalidCredentials), "{expected:?}");
+            assert_eq!(
+                read.check(expected),
+                Err(Error::InvalidCredentials),
+                "{expected:?}"
+            );
         }
         assert!(!format!("{:?}", Credentials::read(b"\0a\0secret").unwrap()).contains("secret"));
     }

@@ -52,7 +52,9 @@ impl Hash {
             Self::Sha256 => hmac::HMAC_SHA256,
             Self::Sha512 => hmac::HMAC_SHA512,
         };
-        hmac::sign(&hmac::Key::new(algorithm, key), text).as_ref().to_vec()
+        hmac::sign(&hmac::Key::new(algorithm, key), text)
+            .as_ref()
+            .to_vec()
     }
 
     /// Returns the `SaltedPassword`, from which a server makes its [`Credential`].
@@ -62,7 +64,13 @@ impl Hash {
             Self::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
         };
         let mut salted = vec![0; self.length()];
-        pbkdf2::derive(algorithm, iterations, salt, password.as_bytes(), &mut salted);
+        pbkdf2::derive(
+            algorithm,
+            iterations,
+            salt,
+            password.as_bytes(),
+            &mut salted,
+        );
         salted
     }
 
@@ -93,13 +101,23 @@ pub struct Credential {
 impl Credential {
     /// Makes the credential for a password. The caller provides random bytes as the salt.
     pub fn of(hash: Hash, password: &str, salt: Vec<u8>, iterations: NonZeroU32) -> Self {
-        Self::of_salted(hash, &hash.salted(password, &salt, iterations), salt, iterations)
+        Self::of_salted(
+            hash,
+            &hash.salted(password, &salt, iterations),
+            salt,
+            iterations,
+        )
     }
 
     /// Makes the credential for a password that was hashed with this salt and number of iterations.
     pub fn of_salted(hash: Hash, salted: &[u8], salt: Vec<u8>, iterations: NonZeroU32) -> Self {
         let stored_key = hash.digest(&hash.client_key(salted));
-        Self { salt, iterations: iterations.get(), stored_key, server_key: hash.server_key(salted) }
+        Self {
+            salt,
+            iterations: iterations.get(),
+            stored_key,
+            server_key: hash.server_key(salted),
+        }
     }
 
     /// Makes a credential for an unknown user. It leads to a normal challenge, always the same for a name, but no
@@ -109,14 +127,21 @@ impl Credential {
         salt.truncate(16);
         // Nobody knows the text of this hash, so there is no proof for it.
         let keys = hash.sign(secret, &salt);
-        Self { salt, iterations: MIN_ITERATIONS, stored_key: keys.clone(), server_key: keys }
+        Self {
+            salt,
+            iterations: MIN_ITERATIONS,
+            stored_key: keys.clone(),
+            server_key: keys,
+        }
     }
 }
 
 /// Does not show the keys.
 impl fmt::Debug for Credential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Credential").field("iterations", &self.iterations).finish_non_exhaustive()
+        f.debug_struct("Credential")
+            .field("iterations", &self.iterations)
+            .finish_non_exhaustive()
     }
 }
 

@@ -50,7 +50,13 @@ enum Event {
 }
 
 impl Event {
-    const ALL: [Self; 5] = [Self::Login, Self::FailedLogin, Self::Denial, Self::Change, Self::Logout];
+    const ALL: [Self; 5] = [
+        Self::Login,
+        Self::FailedLogin,
+        Self::Denial,
+        Self::Change,
+        Self::Logout,
+    ];
 
     fn name(self) -> &'static str {
         ["login", "failed_login", "denial", "change", "logout"][self as usize]
@@ -75,7 +81,11 @@ pub fn login(actor: Actor<'_>, mechanism: &str) {
 pub fn login_in_groups(actor: Actor<'_>, mechanism: &str, groups: &[&str]) {
     match groups {
         [] => login(actor, mechanism),
-        _ => record(Event::Login, actor, &[("mechanism", mechanism), ("groups", &groups.join(";"))]),
+        _ => record(
+            Event::Login,
+            actor,
+            &[("mechanism", mechanism), ("groups", &groups.join(";"))],
+        ),
     }
 }
 
@@ -86,17 +96,36 @@ pub fn logout(actor: Actor<'_>) {
 
 /// Records that a client has failed to authenticate.
 pub fn failed_login(actor: Actor<'_>, mechanism: &str, reason: &str) {
-    record(Event::FailedLogin, actor, &[("mechanism", mechanism), ("reason", reason)]);
+    record(
+        Event::FailedLogin,
+        actor,
+        &[("mechanism", mechanism), ("reason", reason)],
+    );
 }
 
 /// Records that a client was refused for lack of a permission. `action` is an API or a route.
 pub fn denial(actor: Actor<'_>, action: &str, resource: &str) {
-    record(Event::Denial, actor, &[("action", action), ("resource", resource)]);
+    record(
+        Event::Denial,
+        actor,
+        &[("action", action), ("resource", resource)],
+    );
 }
 
 /// Like [`denial`], with the operation that the client lacks and the reason.
-pub fn explained_denial(actor: Actor<'_>, action: &str, resource: &str, operation: &str, reason: &str) {
-    let fields = [("action", action), ("resource", resource), ("operation", operation), ("reason", reason)];
+pub fn explained_denial(
+    actor: Actor<'_>,
+    action: &str,
+    resource: &str,
+    operation: &str,
+    reason: &str,
+) {
+    let fields = [
+        ("action", action),
+        ("resource", resource),
+        ("operation", operation),
+        ("reason", reason),
+    ];
     record(Event::Denial, actor, &fields);
 }
 
@@ -106,12 +135,23 @@ pub fn change(actor: Actor<'_>, action: &str, resource: &str) {
 }
 
 /// Like [`change`], with what the change was. It is not certain if the request has timed out, or the client has left before the response.
-pub fn detailed_change(actor: Actor<'_>, action: &str, resource: &str, detail: &str, is_certain: bool) {
+pub fn detailed_change(
+    actor: Actor<'_>,
+    action: &str,
+    resource: &str,
+    detail: &str,
+    is_certain: bool,
+) {
     let outcome = if is_certain { "done" } else { "unknown" };
     record(
         Event::Change,
         actor,
-        &[("action", action), ("resource", resource), ("detail", detail), ("outcome", outcome)],
+        &[
+            ("action", action),
+            ("resource", resource),
+            ("detail", detail),
+            ("outcome", outcome),
+        ],
     );
 }
 
@@ -133,14 +173,24 @@ pub fn flush_all() {
 
 /// Writes the number of events of each kind, whether they got a line or not.
 pub fn collect(encoder: &mut Encoder) {
-    let mut family = encoder.family("mainstem_audit_events_total", Kind::Counter, "Events of the audit log.");
+    let mut family = encoder.family(
+        "mainstem_audit_events_total",
+        Kind::Counter,
+        "Events of the audit log.",
+    );
     for event in Event::ALL {
-        family.sample(&[("event", event.name())], BUDGETS[event as usize].lock().events());
+        family.sample(
+            &[("event", event.name())],
+            BUDGETS[event as usize].lock().events(),
+        );
     }
 }
 
 fn record(event: Event, actor: Actor<'_>, fields: &[(&'static str, &str)]) {
-    let actor = Actor { address: actor.address.to_canonical(), ..actor };
+    let actor = Actor {
+        address: actor.address.to_canonical(),
+        ..actor
+    };
     // Whoever fails to log in chooses the name.
     let source = match event {
         Event::FailedLogin => hash(actor.address),
@@ -149,24 +199,55 @@ fn record(event: Event, actor: Actor<'_>, fields: &[(&'static str, &str)]) {
     let content = hash((actor, fields));
     let (left_out, admission) = {
         let mut budget = BUDGETS[event as usize].lock();
-        (budget.advance(Instant::now()), budget.admit(source, content))
+        (
+            budget.advance(Instant::now()),
+            budget.admit(source, content),
+        )
     };
     report_left_out(event, left_out);
     if admission == Admission::Skip {
         return;
     }
     let address = actor.address.to_string();
-    let of_actor = [("principal", actor.principal), ("address", &address), ("listener", actor.listener)];
+    let of_actor = [
+        ("principal", actor.principal),
+        ("address", &address),
+        ("listener", actor.listener),
+    ];
     let sequence = outbox::publish(event.name(), &[&of_actor[..], fields].concat());
     let is_warning = matches!(event, Event::FailedLogin | Event::Denial);
-    log(&Line { event, actor, fields, admission }, sequence, is_warning);
+    log(
+        &Line {
+            event,
+            actor,
+            fields,
+            admission,
+        },
+        sequence,
+        is_warning,
+    );
 }
 
 fn report_left_out(event: Event, left_out: Option<budget::LeftOut>) {
-    let Some(budget::LeftOut { repeated, over_limit }) = left_out else { return };
-    let (kind, counts) = (event.name(), [repeated, over_limit].map(|count| count.to_string()));
-    let sequence =
-        outbox::publish("left_out", &[("kind", kind), ("repeated", &counts[0]), ("over_limit", &counts[1])]);
+    let Some(budget::LeftOut {
+        repeated,
+        over_limit,
+    }) = left_out
+    else {
+        return;
+    };
+    let (kind, counts) = (
+        event.name(),
+        [repeated, over_limit].map(|count| count.to_string()),
+    );
+    let sequence = outbox::publish(
+        "left_out",
+        &[
+            ("kind", kind),
+            ("repeated", &counts[0]),
+            ("over_limit", &counts[1]),
+        ],
+    );
     log(
         &format_args!("event=left_out kind={kind} repeated={repeated} over_limit={over_limit}"),
         sequence,
@@ -195,9 +276,16 @@ struct Line<'a> {
 
 impl fmt::Display for Line<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Actor { principal, address, listener } = self.actor;
+        let Actor {
+            principal,
+            address,
+            listener,
+        } = self.actor;
         let (event, principal, listener) = (self.event.name(), Quoted(principal), Quoted(listener));
-        write!(f, "event={event} principal={principal} address={address} listener={listener}")?;
+        write!(
+            f,
+            "event={event} principal={principal} address={address} listener={listener}"
+        )?;
         for (key, value) in self.fields {
             write!(f, " {key}={}", Quoted(value))?;
         }
@@ -221,7 +309,11 @@ impl fmt::Display for Quoted<'_> {
                 _ => write!(f, "{}", character.escape_debug())?,
             }
         }
-        f.write_str(if characters.next().is_some() { "…\"" } else { "\"" })
+        f.write_str(if characters.next().is_some() {
+            "…\""
+        } else {
+            "\""
+        })
     }
 }
 
@@ -232,9 +324,17 @@ mod tests {
     #[test]
     fn a_client_cannot_forge_a_field_or_a_line() {
         let principal = "User:o'é\" event=login\n\u{1b}[2J\u{202e}\\";
-        let actor = Actor { principal, address: [10, 0, 0, 1].into(), listener: "TLS" };
-        let line =
-            Line { event: Event::Denial, actor, fields: &[("action", "Fetch")], admission: Admission::Write };
+        let actor = Actor {
+            principal,
+            address: [10, 0, 0, 1].into(),
+            listener: "TLS",
+        };
+        let line = Line {
+            event: Event::Denial,
+            actor,
+            fields: &[("action", "Fetch")],
+            admission: Admission::Write,
+        };
         assert_eq!(
             line.to_string(),
             r#"event=denial principal="User:o'é\" event=login\n\u{1b}[2J\u{202e}\\" address=10.0.0.1 listener="TLS" action="Fetch""#

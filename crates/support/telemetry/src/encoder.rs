@@ -89,9 +89,15 @@ impl Encoder {
         debug_assert!(is_new, "the family `{name}` was already written");
         if is_new {
             let help = help.replace('\\', r"\\").replace('\n', r"\n");
-            put(&mut self.text, format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
+            put(
+                &mut self.text,
+                format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"),
+            );
         }
-        Family { text: is_new.then_some(&mut self.text), name: name.to_owned() }
+        Family {
+            text: is_new.then_some(&mut self.text),
+            name: name.to_owned(),
+        }
     }
 
     /// Writes a gauge with one sample and without labels.
@@ -147,11 +153,16 @@ impl Family<'_> {
         last: Option<(&str, f64)>,
         value: impl Into<Number>,
     ) -> &mut Self {
-        let Some(text) = self.text.as_deref_mut() else { return self };
+        let Some(text) = self.text.as_deref_mut() else {
+            return self;
+        };
         put(text, format_args!("{}{suffix}", self.name));
         let mut before = '{';
         for (label, value) in labels {
-            debug_assert!(is_name(label) && !label.contains(':'), "`{label}` is not a label name");
+            debug_assert!(
+                is_name(label) && !label.contains(':'),
+                "`{label}` is not a label name"
+            );
             put(text, format_args!("{before}{label}=\"{}\"", Escaped(value)));
             before = ',';
         }

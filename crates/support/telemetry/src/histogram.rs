@@ -18,7 +18,10 @@ pub struct Histogram {
 
 impl Default for Histogram {
     fn default() -> Self {
-        Self { buckets: [const { Counter::new() }; BUCKETS], sum: Counter::new() }
+        Self {
+            buckets: [const { Counter::new() }; BUCKETS],
+            sum: Counter::new(),
+        }
     }
 }
 
@@ -44,7 +47,10 @@ pub struct Snapshot {
 
 impl Default for Snapshot {
     fn default() -> Self {
-        Self { buckets: Box::new([0; BUCKETS]), sum: 0 }
+        Self {
+            buckets: Box::new([0; BUCKETS]),
+            sum: 0,
+        }
     }
 }
 
@@ -143,7 +149,10 @@ mod tests {
         assert_eq!((snapshot.count(), snapshot.sum()), (1000, 500_500));
         for (quantile, expected) in [(0.5, 500.0), (0.75, 750.0), (0.99, 990.0), (0.999, 999.0)] {
             let found = snapshot.quantile(quantile);
-            assert!((found - expected).abs() < expected / 8.0, "{quantile}: {found}");
+            assert!(
+                (found - expected).abs() < expected / 8.0,
+                "{quantile}: {found}"
+            );
         }
     }
 
@@ -155,7 +164,10 @@ mod tests {
         snapshot.add(&histogram);
         snapshot.fill(10);
         assert_eq!((snapshot.count(), snapshot.sum()), (10, 7));
-        assert_eq!((snapshot.quantile(0.9), snapshot.quantile(0.99)), (0.0, 7.0));
+        assert_eq!(
+            (snapshot.quantile(0.9), snapshot.quantile(0.99)),
+            (0.0, 7.0)
+        );
         // It may be behind, as the two are not read at once.
         snapshot.fill(9);
         assert_eq!(snapshot.count(), 10);
@@ -169,7 +181,9 @@ mod tests {
         before.add(&one);
         other.record_duration(Duration::from_micros(7));
         let mut after = Snapshot::default();
-        [&one, &other].into_iter().for_each(|histogram| after.add(histogram));
+        [&one, &other]
+            .into_iter()
+            .for_each(|histogram| after.add(histogram));
         let since = after.since(&before);
         assert_eq!((after.count(), since.count(), since.sum()), (2, 1, 7000));
         assert!((6000.0..8000.0).contains(&since.quantile(0.5)));

@@ -65,7 +65,14 @@ pub enum LogLevel {
 
 impl LogLevel {
     /// The levels that a client can set. Like in Kafka, `OFF` is only shown.
-    const SETTABLE: [Self; 6] = [Self::Debug, Self::Error, Self::Fatal, Self::Info, Self::Trace, Self::Warn];
+    const SETTABLE: [Self; 6] = [
+        Self::Debug,
+        Self::Error,
+        Self::Fatal,
+        Self::Info,
+        Self::Trace,
+        Self::Warn,
+    ];
 
     /// Returns Kafka's name, such as `WARN`.
     pub const fn name(self) -> &'static str {
@@ -82,7 +89,9 @@ impl LogLevel {
 
     /// Parses the exact name of a level.
     pub fn parse(name: &str) -> Option<Self> {
-        Self::SETTABLE.into_iter().find(|level| level.name() == name)
+        Self::SETTABLE
+            .into_iter()
+            .find(|level| level.name() == name)
     }
 
     fn filter(self) -> LevelFilter {
@@ -97,8 +106,18 @@ impl LogLevel {
     }
 
     fn of(filter: LevelFilter) -> Self {
-        let levels = [Self::Off, Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
-        levels.into_iter().find(|level| level.filter() == filter).expect("tracing has no other levels")
+        let levels = [
+            Self::Off,
+            Self::Error,
+            Self::Warn,
+            Self::Info,
+            Self::Debug,
+            Self::Trace,
+        ];
+        levels
+            .into_iter()
+            .find(|level| level.filter() == filter)
+            .expect("tracing has no other levels")
     }
 }
 
@@ -123,15 +142,28 @@ pub(crate) struct Levels {
 
 impl Levels {
     pub(crate) fn new(filter: &Targets) -> Self {
-        let mut own: BTreeMap<_, _> =
-            filter.iter().map(|(target, level)| (target.to_owned(), LogLevel::of(level))).collect();
+        let mut own: BTreeMap<_, _> = filter
+            .iter()
+            .map(|(target, level)| (target.to_owned(), LogLevel::of(level)))
+            .collect();
         own.remove(audit::TARGET);
-        let known = LOGGERS.iter().map(|name| (*name).to_owned()).chain(own.keys().cloned()).collect();
-        Self { root: LogLevel::of(filter.default_level().unwrap_or(LevelFilter::OFF)), own, known }
+        let known = LOGGERS
+            .iter()
+            .map(|name| (*name).to_owned())
+            .chain(own.keys().cloned())
+            .collect();
+        Self {
+            root: LogLevel::of(filter.default_level().unwrap_or(LevelFilter::OFF)),
+            own,
+            known,
+        }
     }
 
     pub(crate) fn filter(&self) -> Targets {
-        let own = self.own.iter().map(|(name, level)| (name.clone(), level.filter()));
+        let own = self
+            .own
+            .iter()
+            .map(|(name, level)| (name.clone(), level.filter()));
         Targets::new()
             .with_default(self.root.filter())
             .with_targets(own)
@@ -141,8 +173,13 @@ impl Levels {
     /// Returns the level that counts for each logger.
     fn effective(&self) -> BTreeMap<String, LogLevel> {
         let level = |name: &String| {
-            let above = self.own.iter().filter(|(other, _)| name.starts_with(other.as_str()));
-            above.max_by_key(|(other, _)| other.len()).map_or(self.root, |(_, level)| *level)
+            let above = self
+                .own
+                .iter()
+                .filter(|(other, _)| name.starts_with(other.as_str()));
+            above
+                .max_by_key(|(other, _)| other.len())
+                .map_or(self.root, |(_, level)| *level)
         };
         let all = self.known.iter().map(|name| (name.clone(), level(name)));
         all.chain([(ROOT_LOGGER.to_owned(), self.root)]).collect()
@@ -176,14 +213,22 @@ pub(crate) static RUNNING: OnceLock<Running> = OnceLock::new();
 
 /// Returns the level of each logger. Empty if this process has not called [`start_logging`](crate::start_logging).
 pub fn log_levels() -> BTreeMap<String, LogLevel> {
-    RUNNING.get().map(|running| running.levels.lock().effective()).unwrap_or_default()
+    RUNNING
+        .get()
+        .map(|running| running.levels.lock().effective())
+        .unwrap_or_default()
 }
 
 /// Changes levels, either all of them or none. `None` removes the logger's own level. With `try_only`, nothing is
 /// changed.
-pub fn alter_log_levels(changes: &[(String, Option<LogLevel>)], try_only: bool) -> Result<(), LoggerError> {
+pub fn alter_log_levels(
+    changes: &[(String, Option<LogLevel>)],
+    try_only: bool,
+) -> Result<(), LoggerError> {
     let Some(running) = RUNNING.get() else {
-        return changes.first().map_or(Ok(()), |(name, _)| Err(LoggerError::Unknown(name.clone())));
+        return changes
+            .first()
+            .map_or(Ok(()), |(name, _)| Err(LoggerError::Unknown(name.clone())));
     };
     let mut levels = running.levels.lock();
     let altered = levels.altered(changes)?;
@@ -209,7 +254,10 @@ mod tests {
         expected: &Result<[LogLevel; 3], LoggerError>,
     ) {
         let levels = Levels::new(&filter.parse().expect("a filter"));
-        let changes: Vec<_> = changes.iter().map(|(name, level)| ((*name).to_owned(), *level)).collect();
+        let changes: Vec<_> = changes
+            .iter()
+            .map(|(name, level)| ((*name).to_owned(), *level))
+            .collect();
         let found = levels.altered(&changes).map(|altered| {
             let all = altered.effective();
             ["root", "mainstem_broker", "openraft"].map(|name| all[name])
@@ -227,17 +275,41 @@ mod tests {
             &[("mainstem_broker", Some(Trace)), ("openraft", Some(Fatal))],
             &Ok([Info, Trace, Fatal]),
         );
-        check("info,openraft=warn", &[("openraft", None)], &Ok([Info, Info, Info]));
-        check("info,main=warn", &[("mainstem_broker", None)], &Ok([Info, Warn, Info]));
-        check("info", &[("mainstem_broker", None)], &Ok([Info, Info, Info]));
+        check(
+            "info,openraft=warn",
+            &[("openraft", None)],
+            &Ok([Info, Info, Info]),
+        );
+        check(
+            "info,main=warn",
+            &[("mainstem_broker", None)],
+            &Ok([Info, Warn, Info]),
+        );
+        check(
+            "info",
+            &[("mainstem_broker", None)],
+            &Ok([Info, Info, Info]),
+        );
         check("info", &[("root", None)], &Err(LoggerError::Root));
-        check("info", &[("nobody", Some(Debug))], &Err(LoggerError::Unknown("nobody".to_owned())));
-        check("info", &[("nobody", None)], &Err(LoggerError::Unknown("nobody".to_owned())));
+        check(
+            "info",
+            &[("nobody", Some(Debug))],
+            &Err(LoggerError::Unknown("nobody".to_owned())),
+        );
+        check(
+            "info",
+            &[("nobody", None)],
+            &Err(LoggerError::Unknown("nobody".to_owned())),
+        );
     }
 
     #[test]
     fn the_filter_does_what_the_levels_say() {
-        let levels = Levels::new(&"info,mainstem_broker=debug,openraft=off".parse().expect("a filter"));
+        let levels = Levels::new(
+            &"info,mainstem_broker=debug,openraft=off"
+                .parse()
+                .expect("a filter"),
+        );
         let filter = levels.filter();
         for (target, level, passes) in [
             ("mainstem_broker::coordinators", tracing::Level::DEBUG, true),
@@ -246,7 +318,11 @@ mod tests {
             ("mainstem_storage", tracing::Level::DEBUG, false),
             ("openraft", tracing::Level::ERROR, false),
         ] {
-            assert_eq!(filter.would_enable(target, &level), passes, "{target} {level}");
+            assert_eq!(
+                filter.would_enable(target, &level),
+                passes,
+                "{target} {level}"
+            );
         }
     }
 
@@ -254,8 +330,15 @@ mod tests {
     fn no_level_filters_the_audit_log() {
         for filter in ["off", "info,mainstem=off", "info,mainstem_audit=off"] {
             let levels = Levels::new(&filter.parse().expect("a filter"));
-            let levels = levels.altered(&[("root".to_owned(), Some(Fatal))]).expect("root exists");
-            assert!(levels.filter().would_enable(audit::TARGET, &tracing::Level::INFO), "{filter}");
+            let levels = levels
+                .altered(&[("root".to_owned(), Some(Fatal))])
+                .expect("root exists");
+            assert!(
+                levels
+                    .filter()
+                    .would_enable(audit::TARGET, &tracing::Level::INFO),
+                "{filter}"
+            );
             check(
                 filter,
                 &[(audit::TARGET, Some(Fatal))],
@@ -269,12 +352,22 @@ mod tests {
         for level in LogLevel::SETTABLE {
             assert_eq!(LogLevel::parse(level.name()), Some(level));
         }
-        assert_eq!([LogLevel::parse("OFF"), LogLevel::parse("info"), LogLevel::parse("")], [None; 3]);
+        assert_eq!(
+            [
+                LogLevel::parse("OFF"),
+                LogLevel::parse("info"),
+                LogLevel::parse("")
+            ],
+            [None; 3]
+        );
     }
 
     #[test]
     fn every_crate_that_writes_log_lines_is_a_logger() {
-        let crates = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the folder of all crates");
+        let crates = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .ancestors()
+            .nth(2)
+            .expect("the folder of all crates");
         let mut folders = vec![crates.to_owned()];
         while let Some(folder) = folders.pop() {
             let Ok(manifest) = std::fs::read_to_string(folder.join("Cargo.toml")) else {
@@ -282,12 +375,19 @@ mod tests {
                 folders.extend(group.map(|entry| entry.expect("a crate").path()));
                 continue;
             };
-            let name = folder.file_name().expect("a name").to_string_lossy().into_owned();
+            let name = folder
+                .file_name()
+                .expect("a name")
+                .to_string_lossy()
+                .into_owned();
             // No server has simulations in it.
             let is_apart = ["telemetry", "simulation"].contains(&name.as_str());
             if manifest.contains("\ntracing.workspace") && !is_apart {
                 // `sql_topology` writes its lines as a module of `sql`.
-                let target = format!("mainstem_{}", if name == "sql_topology" { "sql" } else { &name });
+                let target = format!(
+                    "mainstem_{}",
+                    if name == "sql_topology" { "sql" } else { &name }
+                );
                 assert!(LOGGERS.contains(&target.as_str()), "{target}");
             }
         }

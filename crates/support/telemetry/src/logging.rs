@@ -61,14 +61,20 @@ const RAFT_LIBRARY: &str = "openraft";
 ///
 /// The lines of the audit log go to a file of their own if the environment variable `MAINSTEM_AUDIT_FILE` names one.
 pub fn start_logging(options: &LogOptions) -> Result<(), LoggingError> {
-    let filter =
-        options.filter.clone().or_else(filter_of_environment).unwrap_or_else(|| DEFAULT_FILTER.to_owned());
+    let filter = options
+        .filter
+        .clone()
+        .or_else(filter_of_environment)
+        .unwrap_or_else(|| DEFAULT_FILTER.to_owned());
     let would_hide_audit_lines = lowers_audit_level(&filter);
     let levels = levels(&filter).map_err(|source| LoggingError::Filter { filter, source })?;
     let audit_file = std::env::var_os("MAINSTEM_AUDIT_FILE").filter(|path| !path.is_empty());
     start(
         levels,
-        Output { file: open(options.file.clone())?, audit_file: open(audit_file.map(PathBuf::from))? },
+        Output {
+            file: open(options.file.clone())?,
+            audit_file: open(audit_file.map(PathBuf::from))?,
+        },
     )?;
     if would_hide_audit_lines {
         tracing::warn!(
@@ -80,19 +86,25 @@ pub fn start_logging(options: &LogOptions) -> Result<(), LoggingError> {
 
 fn lowers_audit_level(filter: &str) -> bool {
     let targets: Targets = filter.parse().unwrap_or_default();
-    targets.iter().any(|(target, level)| target == crate::audit::TARGET && level < LevelFilter::INFO)
+    targets
+        .iter()
+        .any(|(target, level)| target == crate::audit::TARGET && level < LevelFilter::INFO)
 }
 
 fn open(path: Option<PathBuf>) -> Result<Option<Mutex<File>>, LoggingError> {
     let Some(path) = path else { return Ok(None) };
     let opened = OpenOptions::new().create(true).append(true).open(&path);
-    Ok(Some(Mutex::new(opened.map_err(|source| LoggingError::File { path, source })?)))
+    Ok(Some(Mutex::new(
+        opened.map_err(|source| LoggingError::File { path, source })?,
+    )))
 }
 
 /// Without a level of its own, the Raft library is limited to errors: a lost controller is one line of `quorum`, and many of this library.
 fn levels(filter: &str) -> Result<Levels, ParseError> {
     let mut targets: Targets = filter.parse()?;
-    let has_own_level = targets.iter().any(|(target, _)| target.starts_with(RAFT_LIBRARY));
+    let has_own_level = targets
+        .iter()
+        .any(|(target, _)| target.starts_with(RAFT_LIBRARY));
     if !has_own_level && targets.would_enable(RAFT_LIBRARY, &Level::WARN) {
         targets = targets.with_target(RAFT_LIBRARY, LevelFilter::ERROR);
     }
@@ -102,10 +114,16 @@ fn levels(filter: &str) -> Result<Levels, ParseError> {
 fn start(levels: Levels, output: Output) -> Result<(), LoggingError> {
     let (filter, handle) = reload::Layer::new(levels.filter());
     let lines = fmt::layer().with_writer(output);
-    let started = tracing_subscriber::registry().with(filter).with(lines).try_init();
+    let started = tracing_subscriber::registry()
+        .with(filter)
+        .with(lines)
+        .try_init();
     started.map_err(|_| LoggingError::AlreadyStarted)?;
     // `try_init` succeeds only once, so this does too.
-    let _ = RUNNING.set(Running { levels: levels.into(), handle });
+    let _ = RUNNING.set(Running {
+        levels: levels.into(),
+        handle,
+    });
     Ok(())
 }
 
@@ -124,13 +142,23 @@ mod tests {
     fn the_raft_library_is_quiet_unless_it_is_named() {
         for (filter, expected) in [
             ("info", "info,openraft=error"),
-            ("info,mainstem_storage=debug", "info,mainstem_storage=debug,openraft=error"),
+            (
+                "info,mainstem_storage=debug",
+                "info,mainstem_storage=debug,openraft=error",
+            ),
             ("debug", "debug,openraft=error"),
             ("error", "error"),
-            ("warn,mainstem_broker=info", "warn,mainstem_broker=info,openraft=error"),
+            (
+                "warn,mainstem_broker=info",
+                "warn,mainstem_broker=info,openraft=error",
+            ),
             ("info,openraft=debug", "info,openraft=debug"),
         ] {
-            assert_eq!(levels(filter).unwrap(), Levels::new(&expected.parse().unwrap()), "{filter}");
+            assert_eq!(
+                levels(filter).unwrap(),
+                Levels::new(&expected.parse().unwrap()),
+                "{filter}"
+            );
         }
     }
 }

@@ -17,7 +17,10 @@ pub struct Recent<T> {
 impl<T: Clone + Default> Recent<T> {
     /// Returns an empty history that begins at `start`.
     pub fn since(start: Instant) -> Self {
-        Self { older: (T::default(), start), newer: (T::default(), start) }
+        Self {
+            older: (T::default(), start),
+            newer: (T::default(), start),
+        }
     }
 
     /// Returns the earlier value to subtract from `value`, which is the value at `now`, and how long ago it was.
@@ -32,7 +35,10 @@ impl<T: Clone + Default> Recent<T> {
 impl Recent<u64> {
     /// Returns the history of a count that is first seen now.
     pub fn from_count(now: Instant, count: u64) -> Self {
-        Self { older: (count, now), newer: (count, now) }
+        Self {
+            older: (count, now),
+            newer: (count, now),
+        }
     }
 
     /// Returns by how much a count has recently grown in a second.

@@ -33,12 +33,18 @@ fn parse(text: &str) -> Parsed {
             parsed.kinds.insert(name.to_owned(), kind.to_owned());
         } else {
             let sample = parse_sample(line);
-            let suffix = sample.0.strip_prefix(&family).unwrap_or_else(|| panic!("{line} under {family}"));
+            let suffix = sample
+                .0
+                .strip_prefix(&family)
+                .unwrap_or_else(|| panic!("{line} under {family}"));
             match parsed.kinds[&family].as_str() {
                 "summary" => assert!(["", "_sum", "_count"].contains(&suffix), "{line}"),
                 _ => assert_eq!(suffix, "", "{line}"),
             }
-            assert!(seen.insert((sample.0.clone(), sample.1.clone())), "{line} again");
+            assert!(
+                seen.insert((sample.0.clone(), sample.1.clone())),
+                "{line} again"
+            );
             parsed.samples.push(sample);
         }
     }
@@ -48,7 +54,11 @@ fn parse(text: &str) -> Parsed {
 fn parse_sample(line: &str) -> (String, LabelSet, f64) {
     let end = line.find(['{', ' ']).expect("a value");
     let (name, mut rest) = line.split_at(end);
-    assert!(name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == ':'), "{line}");
+    assert!(
+        name.chars()
+            .all(|c| c.is_ascii_alphanumeric() || c == '_' || c == ':'),
+        "{line}"
+    );
     let mut labels = Vec::new();
     if let Some(inside) = rest.strip_prefix('{') {
         rest = inside;
@@ -77,16 +87,28 @@ fn parse_sample(line: &str) -> (String, LabelSet, f64) {
         rest = rest.strip_prefix('}').expect("a closing brace");
     }
     let value = rest.strip_prefix(' ').expect("a blank before the value");
-    let value = if value == "+Inf" { f64::INFINITY } else { value.parse().expect("a number") };
+    let value = if value == "+Inf" {
+        f64::INFINITY
+    } else {
+        value.parse().expect("a number")
+    };
     (name.to_owned(), labels, value)
 }
 
 impl Parsed {
     #[track_caller]
     fn get(&self, name: &str, labels: Labels<'_>) -> f64 {
-        let labels: LabelSet = labels.iter().map(|(a, b)| ((*a).to_owned(), (*b).to_owned())).collect();
-        let sample = self.samples.iter().find(|sample| sample.0 == name && sample.1 == labels);
-        sample.unwrap_or_else(|| panic!("{name} {labels:?} is missing")).2
+        let labels: LabelSet = labels
+            .iter()
+            .map(|(a, b)| ((*a).to_owned(), (*b).to_owned()))
+            .collect();
+        let sample = self
+            .samples
+            .iter()
+            .find(|sample| sample.0 == name && sample.1 == labels);
+        sample
+            .unwrap_or_else(|| panic!("{name} {labels:?} is missing"))
+            .2
     }
 }
 
@@ -94,7 +116,10 @@ impl Parsed {
 fn one_family_holds_all_its_labels_in_one_place() {
     let mut encoder = Encoder::default();
     encoder.gauge("a", "A gauge.", 1.5);
-    encoder.family("b_total", Kind::Counter, "B.").sample(&[("topic", "a")], 1).sample(&[("topic", "b")], -2);
+    encoder
+        .family("b_total", Kind::Counter, "B.")
+        .sample(&[("topic", "a")], 1)
+        .sample(&[("topic", "b")], -2);
     encoder.counter("c_total", "C.", 3_u64);
     let text = encoder.into_text();
     let expected = "\
@@ -126,7 +151,10 @@ fn strange_label_values_and_numbers_come_back() {
     let text = encoder.into_text();
     let parsed = parse(&text);
     assert!(text.contains(" 18446744073709551615\n"), "{text}");
-    assert_eq!(parsed.get("values", &[("v", strange), ("w", "")]), u64::MAX as f64);
+    assert_eq!(
+        parsed.get("values", &[("v", strange), ("w", "")]),
+        u64::MAX as f64
+    );
     assert_eq!(parsed.get("values", &[("v", "inf")]), f64::INFINITY);
     assert_eq!(parsed.get("values", &[("v", "tiny")]), 1e-9);
     assert_eq!(parsed.get("values", &[("v", "no")]), 0.0);
@@ -134,25 +162,34 @@ fn strange_label_values_and_numbers_come_back() {
 
 #[test]
 fn a_summary_has_the_quantiles_of_kafka() {
-    let (times, mut before, mut all) = (Histogram::default(), Snapshot::default(), Snapshot::default());
+    let (times, mut before, mut all) = (
+        Histogram::default(),
+        Snapshot::default(),
+        Snapshot::default(),
+    );
     times.record_duration(Duration::from_secs(3600));
     before.add(&times);
     (1..=1000).for_each(|ms| times.record_duration(Duration::from_millis(ms)));
     all.add(&times);
     let name = "kafka_network_requestmetrics_totaltimems";
     let mut encoder = Encoder::default();
-    encoder.family(name, Kind::Summary, "Time of a request.").summary(
-        &[("request", "Fetch")],
-        &all.since(&before),
-        &all,
-        1e6,
-    );
+    encoder
+        .family(name, Kind::Summary, "Time of a request.")
+        .summary(&[("request", "Fetch")], &all.since(&before), &all, 1e6);
     let parsed = parse(&encoder.into_text());
-    for (quantile, expected) in
-        [("0.5", 500.0), ("0.75", 750.0), ("0.95", 950.0), ("0.98", 980.0), ("0.99", 990.0), ("0.999", 999.0)]
-    {
+    for (quantile, expected) in [
+        ("0.5", 500.0),
+        ("0.75", 750.0),
+        ("0.95", 950.0),
+        ("0.98", 980.0),
+        ("0.99", 990.0),
+        ("0.999", 999.0),
+    ] {
         let found = parsed.get(name, &[("request", "Fetch"), ("quantile", quantile)]);
-        assert!((found - expected).abs() < expected / 8.0, "{quantile}: {found}");
+        assert!(
+            (found - expected).abs() < expected / 8.0,
+            "{quantile}: {found}"
+        );
     }
     let labels: Labels<'_> = &[("request", "Fetch")];
     assert_eq!(parsed.get(&format!("{name}_count"), labels), 1001.0);
@@ -178,10 +215,25 @@ fn the_process_is_described() {
 
 #[test]
 fn logging_starts_once_and_refuses_what_it_cannot_do() {
-    let filter = |text: &str| LogOptions { filter: Some(text.to_owned()), file: None };
-    assert!(matches!(start_logging(&filter("info,openraft=loud")), Err(LoggingError::Filter { .. })));
-    let nowhere = LogOptions { filter: Some("off".to_owned()), file: Some("/no/such/folder/log".into()) };
-    assert!(matches!(start_logging(&nowhere), Err(LoggingError::File { .. })));
+    let filter = |text: &str| LogOptions {
+        filter: Some(text.to_owned()),
+        file: None,
+    };
+    assert!(matches!(
+        start_logging(&filter("info,openraft=loud")),
+        Err(LoggingError::Filter { .. })
+    ));
+    let nowhere = LogOptions {
+        filter: Some("off".to_owned()),
+        file: Some("/no/such/folder/log".into()),
+    };
+    assert!(matches!(
+        start_logging(&nowhere),
+        Err(LoggingError::File { .. })
+    ));
     assert!(start_logging(&filter("off")).is_ok());
-    assert!(matches!(start_logging(&filter("off")), Err(LoggingError::AlreadyStarted)));
+    assert!(matches!(
+        start_logging(&filter("off")),
+        Err(LoggingError::AlreadyStarted)
+    ));
 }

@@ -21,7 +21,9 @@ pub fn stdin_file() -> io::Result<File> {
 pub async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(io::Error::other)?
 }
 
 /// Waits until the file can be read without blocking. Other tasks run meanwhile.
@@ -56,7 +58,11 @@ pub struct Input<R> {
 impl<R: Read> Input<R> {
     /// Wraps a source. The buffer is allocated at the first read.
     pub fn new(source: R) -> Self {
-        Self { source, buffer: Vec::new(), filled: 0 }
+        Self {
+            source,
+            buffer: Vec::new(),
+            filled: 0,
+        }
     }
 
     /// Removes the first `used` bytes of the buffer, and reads once. Returns records as soon as one is complete, so
@@ -65,12 +71,18 @@ impl<R: Read> Input<R> {
         self.consume(used);
         let known = self.filled;
         if !self.fill()? {
-            return Ok(if known > 0 { Step::Records(&self.buffer[..known]) } else { Step::End });
+            return Ok(if known > 0 {
+                Step::Records(&self.buffer[..known])
+            } else {
+                Step::End
+            });
         }
-        Ok(match last_end(&self.buffer[..self.filled], known, delimiter) {
-            Some(end) => Step::Records(&self.buffer[..end]),
-            None => Step::Unfinished,
-        })
+        Ok(
+            match last_end(&self.buffer[..self.filled], known, delimiter) {
+                Some(end) => Step::Records(&self.buffer[..end]),
+                None => Step::Unfinished,
+            },
+        )
     }
 
     /// Removes the first `used` bytes of the buffer, and reads once. Returns the buffer, and `false` at the end of the
@@ -99,7 +111,8 @@ impl<R: Read> Input<R> {
     /// Reads once. Returns `false` at the end of the source.
     fn fill(&mut self) -> io::Result<bool> {
         if self.buffer.len() < self.filled + CHUNK / 2 {
-            self.buffer.resize(self.filled.max(CHUNK / 2) + CHUNK / 2, 0);
+            self.buffer
+                .resize(self.filled.max(CHUNK / 2) + CHUNK / 2, 0);
         }
         loop {
             match self.source.read(&mut self.buffer[self.filled..]) {
@@ -121,7 +134,9 @@ fn last_end(buffer: &[u8], filled: usize, delimiter: &[u8]) -> Option<usize> {
     }
     // None was complete before, so the first one ends in what is new; `aaa` has one `aa`, from the front.
     let from = filled.saturating_sub(delimiter.len() - 1);
-    memmem::find_iter(&buffer[from..], delimiter).last().map(|at| from + at + delimiter.len())
+    memmem::find_iter(&buffer[from..], delimiter)
+        .last()
+        .map(|at| from + at + delimiter.len())
 }
 
 /// Splits chunks into records.
@@ -218,7 +233,11 @@ mod tests {
                 if at_a_time == 2 && input.len() > 100 {
                     continue;
                 }
-                assert_eq!(records(input, delimiter, at_a_time), expected, "{at_a_time}");
+                assert_eq!(
+                    records(input, delimiter, at_a_time),
+                    expected,
+                    "{at_a_time}"
+                );
             }
         }
     }

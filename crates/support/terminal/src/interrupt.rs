@@ -21,7 +21,9 @@ impl Interrupt {
         let (first_signal, receiver) = watch::channel(None);
         let (is_ready, ready) = mpsc::channel();
         thread::spawn(move || listen_forever(&first_signal, &is_ready));
-        let listening = ready.recv().unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()));
+        let listening = ready
+            .recv()
+            .unwrap_or_else(|_| Err(io::ErrorKind::BrokenPipe.into()));
         Ok(listening.map(|()| Self(receiver))?)
     }
 
@@ -56,8 +58,13 @@ impl Interrupt {
     }
 }
 
-fn listen_forever(first_signal: &watch::Sender<Option<Exit>>, is_ready: &mpsc::Sender<io::Result<()>>) {
-    let built = tokio::runtime::Builder::new_current_thread().enable_io().build();
+fn listen_forever(
+    first_signal: &watch::Sender<Option<Exit>>,
+    is_ready: &mpsc::Sender<io::Result<()>>,
+) {
+    let built = tokio::runtime::Builder::new_current_thread()
+        .enable_io()
+        .build();
     let result = built.and_then(|runtime| {
         runtime.block_on(async {
             let mut signals = EndSignals::listen()?;

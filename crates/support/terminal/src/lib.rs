@@ -32,7 +32,11 @@ mod tests {
     #[test]
     fn earlier_names_still_work() {
         assert_eq!(crate::SAME_WISH, crate::REPEAT_WINDOW);
-        let _ = (crate::Interrupt::asked, crate::Interrupt::is_asked, crate::Input::<&[u8]>::held);
+        let _ = (
+            crate::Interrupt::asked,
+            crate::Interrupt::is_asked,
+            crate::Input::<&[u8]>::held,
+        );
         drop(crate::apart(|| Ok(())));
     }
 }

@@ -64,9 +64,17 @@ pub fn is_secret(key: &str) -> bool {
     // `sasl.oauthbearer.token.endpoint.url` is an address; a key that names a `location` is a path.
     let is_address = key.ends_with(".url") || key.ends_with(".location") || key.ends_with(".path");
     !is_address
-        && ["password", "secret", "jaas.config", "ssl.key.pem", "keystore.key", "token", "private.key"]
-            .iter()
-            .any(|part| key.contains(part))
+        && [
+            "password",
+            "secret",
+            "jaas.config",
+            "ssl.key.pem",
+            "keystore.key",
+            "token",
+            "private.key",
+        ]
+        .iter()
+        .any(|part| key.contains(part))
 }
 
 /// An output that escapes hidden characters if it is a terminal. Pipes and files get every byte unchanged.
@@ -98,7 +106,8 @@ impl<W: Write> Write for ForPeople<W> {
         if !self.is_terminal {
             return self.out.write(bytes);
         }
-        self.out.write_all(visible_lines(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        self.out
+            .write_all(visible_lines(&String::from_utf8_lossy(bytes)).as_bytes())?;
         Ok(bytes.len())
     }
 
@@ -114,7 +123,10 @@ pub fn word(name: &str) -> String {
         name.to_owned()
     } else if cfg!(windows) {
         // Only these quotes work in both `cmd` and PowerShell. Neither may expand what is between them.
-        format!("\"{}\"", visible(name).replace(['"', '“', '”', '„', '%', '!', '$', '`'], "?"))
+        format!(
+            "\"{}\"",
+            visible(name).replace(['"', '“', '”', '„', '%', '!', '$', '`'], "?")
+        )
     } else if name.chars().any(is_hidden) {
         // Bash, zsh and ksh read escapes between these quotes.
         let mut quoted = String::from("$'");
@@ -123,7 +135,9 @@ pub fn word(name: &str) -> String {
                 '\'' | '\\' => quoted.extend(['\\', c]),
                 c if is_hidden(c) => {
                     let mut bytes = [0; 4];
-                    c.encode_utf8(&mut bytes).bytes().for_each(|byte| quoted += &format!("\\x{byte:02x}"));
+                    c.encode_utf8(&mut bytes)
+                        .bytes()
+                        .for_each(|byte| quoted += &format!("\\x{byte:02x}"));
                 }
                 c => quoted.push(c),
             }
@@ -132,7 +146,11 @@ pub fn word(name: &str) -> String {
     } else {
         format!("'{}'", name.replace('\'', r"'\''"))
     };
-    if name.starts_with('-') { format!("-- {quoted}") } else { quoted }
+    if name.starts_with('-') {
+        format!("-- {quoted}")
+    } else {
+        quoted
+    }
 }
 
 /// Whether the character has no special meaning in any shell.
@@ -166,7 +184,11 @@ pub mod completed {
     /// Quotes for PowerShell, which also puts a completion on the command line unchanged.
     pub fn for_powershell(text: &str) -> String {
         let is_bare = |c: char| (is_plain(c) && !"@,%".contains(c)) || c == '=';
-        if text.chars().all(is_bare) { text.to_owned() } else { format!("'{}'", text.replace('\'', "''")) }
+        if text.chars().all(is_bare) {
+            text.to_owned()
+        } else {
+            format!("'{}'", text.replace('\'', "''"))
+        }
     }
 
     /// Returns the beginning of the name that was typed, without quotes and backslashes.
@@ -253,7 +275,8 @@ mod tests {
 
     #[test]
     fn only_terminals_get_escapes() {
-        for (is_terminal, expected) in [(true, &b"a\\u{1b}[2J\tb\n"[..]), (false, b"a\x1b[2J\tb\n")] {
+        for (is_terminal, expected) in [(true, &b"a\\u{1b}[2J\tb\n"[..]), (false, b"a\x1b[2J\tb\n")]
+        {
             let mut out = ForPeople::new(Vec::new(), is_terminal);
             out.write_all(b"a\x1b[2J\tb\n").unwrap();
             assert_eq!(out.out, expected);
@@ -264,8 +287,16 @@ mod tests {
     fn arguments(line: &str) -> Vec<String> {
         let script = format!("printf '%s\\0' {line}");
         let folder = tempfile::tempdir().unwrap();
-        let output = Command::new("bash").args(["-c", &script]).current_dir(&folder).output().unwrap();
-        assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0, "{line} made a file");
+        let output = Command::new("bash")
+            .args(["-c", &script])
+            .current_dir(&folder)
+            .output()
+            .unwrap();
+        assert_eq!(
+            std::fs::read_dir(&folder).unwrap().count(),
+            0,
+            "{line} made a file"
+        );
         let text = String::from_utf8(output.stdout).unwrap();
         text.split_terminator('\0').map(str::to_owned).collect()
     }
@@ -276,14 +307,21 @@ mod tests {
             assert_eq!(arguments(&word(name)), [name], "{}", word(name));
         }
         assert_eq!(arguments(&word("--help")), ["--", "--help"]);
-        for (name, quoted) in [("orders-1", "orders-1"), ("a b", "'a b'"), ("it's", r"'it'\''s'")] {
+        for (name, quoted) in [
+            ("orders-1", "orders-1"),
+            ("a b", "'a b'"),
+            ("it's", r"'it'\''s'"),
+        ] {
             assert_eq!(word(name), quoted);
         }
     }
 
     #[test]
     fn bash_reads_a_completed_name_as_one_word() {
-        for name in HOSTILE.into_iter().filter(|name| completed::is_offered(name)) {
+        for name in HOSTILE
+            .into_iter()
+            .filter(|name| completed::is_offered(name))
+        {
             let quoted = completed::for_bash(name);
             assert_eq!(arguments(&quoted), [name], "{quoted}");
             assert_eq!(completed::unquoted(&quoted), name);
@@ -311,9 +349,13 @@ mod tests {
 
     #[test]
     fn half_typed_words_lose_their_quotes() {
-        for (typed, text) in
-            [("or", "or"), ("'team a", "team a"), ("\"a\\\"b", "a\"b"), (r"team\ a", "team a"), ("a\\", "a")]
-        {
+        for (typed, text) in [
+            ("or", "or"),
+            ("'team a", "team a"),
+            ("\"a\\\"b", "a\"b"),
+            (r"team\ a", "team a"),
+            ("a\\", "a"),
+        ] {
             assert_eq!(completed::unquoted(typed), text);
         }
     }

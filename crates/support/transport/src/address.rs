@@ -20,8 +20,12 @@ impl Address {
 
     /// Parses a list such as `a:9092,b:9092`. An empty list is an error.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, InvalidAddress> {
-        let addresses: Result<Vec<Self>, _> =
-            text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::parse).collect();
+        let addresses: Result<Vec<Self>, _> = text
+            .split(',')
+            .map(str::trim)
+            .filter(|item| !item.is_empty())
+            .map(str::parse)
+            .collect();
         match addresses {
             Ok(list) if list.is_empty() => Err(InvalidAddress(text.to_owned())),
             other => other,
@@ -66,7 +70,10 @@ impl FromStr for Address {
         if host.is_empty() || port == 0 || host.contains([' ', '/', ',']) {
             return Err(invalid());
         }
-        Ok(Self { host: host.to_owned(), port })
+        Ok(Self {
+            host: host.to_owned(),
+            port,
+        })
     }
 }
 
@@ -86,7 +93,11 @@ mod tests {
         ] {
             let address: Address = text.parse().unwrap();
             assert_eq!(
-                (address.host.as_str(), address.port, address.to_string().as_str()),
+                (
+                    address.host.as_str(),
+                    address.port,
+                    address.to_string().as_str()
+                ),
                 (host, port, shown)
             );
         }
@@ -107,7 +118,11 @@ mod tests {
             "a b:1",
             "a/b",
         ] {
-            assert_eq!(text.parse::<Address>(), Err(InvalidAddress(text.to_owned())), "{text}");
+            assert_eq!(
+                text.parse::<Address>(),
+                Err(InvalidAddress(text.to_owned())),
+                "{text}"
+            );
         }
         assert!(Address::parse_list(" , ").is_err());
         assert_eq!(Address::parse_list("a:1, b:2,").unwrap().len(), 2);

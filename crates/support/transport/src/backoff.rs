@@ -24,7 +24,8 @@ impl Backoff {
     pub fn wait(&self, failures: u32, random_fraction: f64) -> Duration {
         let doublings = failures.saturating_sub(1).min(30);
         let base = self.initial.saturating_mul(1 << doublings).min(self.max);
-        base.mul_f64(1.0 - JITTER + 2.0 * JITTER * random_fraction.clamp(0.0, 1.0)).min(self.max)
+        base.mul_f64(1.0 - JITTER + 2.0 * JITTER * random_fraction.clamp(0.0, 1.0))
+            .min(self.max)
     }
 }
 
@@ -45,16 +46,30 @@ struct Failure<E> {
 
 impl<E> Default for Failures<E> {
     fn default() -> Self {
-        Self { count: 0, last: None }
+        Self {
+            count: 0,
+            last: None,
+        }
     }
 }
 
 impl<E: Clone> Failures<E> {
     /// Records that nobody answered at these addresses. `random_fraction` is a random number in `0.0..1.0`.
-    pub fn add(&mut self, tried: &[Address], error: E, now: Instant, backoff: Backoff, random_fraction: f64) {
+    pub fn add(
+        &mut self,
+        tried: &[Address],
+        error: E,
+        now: Instant,
+        backoff: Backoff,
+        random_fraction: f64,
+    ) {
         self.count += 1;
         let rests_until = now + backoff.wait(self.count, random_fraction);
-        self.last = Some(Failure { tried: tried.to_vec(), rests_until, error });
+        self.last = Some(Failure {
+            tried: tried.to_vec(),
+            rests_until,
+            error,
+        });
     }
 
     /// Returns the last error if these addresses are not to be tried yet. If the node has moved, they are new and can be
@@ -71,7 +86,10 @@ mod tests {
 
     #[test]
     fn doubles_to_the_cap_and_wanders_by_a_fifth() {
-        let backoff = Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(1) };
+        let backoff = Backoff {
+            initial: Duration::from_millis(100),
+            max: Duration::from_secs(1),
+        };
         for (failures, random_fraction, ms) in [
             (1, 0.5, 100),
             (2, 0.5, 200),
@@ -98,14 +116,21 @@ mod tests {
         let ms = Duration::from_millis;
         let address: [Address; 1] = ["a:1".parse().unwrap()];
         let moved: [Address; 1] = ["a:2".parse().unwrap()];
-        let backoff = Backoff { initial: ms(50), max: ms(150) };
+        let backoff = Backoff {
+            initial: ms(50),
+            max: ms(150),
+        };
         let now = Instant::now();
         let mut failures = Failures::<usize>::default();
         assert_eq!(failures.resting(&address, now), None);
         for (error, rest) in [50, 100, 150, 150].into_iter().enumerate() {
             failures.add(&address, error, now, backoff, 0.5);
             for (after, expected) in [(0, Some(error)), (rest - 1, Some(error)), (rest, None)] {
-                assert_eq!(failures.resting(&address, now + ms(after)), expected, "{rest} {after}");
+                assert_eq!(
+                    failures.resting(&address, now + ms(after)),
+                    expected,
+                    "{rest} {after}"
+                );
             }
             assert_eq!(failures.resting(&moved, now), None);
         }

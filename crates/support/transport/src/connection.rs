@@ -170,7 +170,12 @@ impl Connection {
         R: AsyncRead + Unpin + Send + 'static,
         W: AsyncWrite + Unpin + Send + 'static,
     {
-        Self::start(Box::new(SplitStream { halves, into_tcp }), address, host, config)
+        Self::start(
+            Box::new(SplitStream { halves, into_tcp }),
+            address,
+            host,
+            config,
+        )
     }
 
     fn start(socket: Box<dyn Socket>, address: Arc<str>, host: &str, config: &Config) -> Self {
@@ -207,9 +212,15 @@ impl Connection {
 
     /// Asks for the versions of the broker. Other requests need them. Any other node than the `recipient` refuses with
     /// REBOOTSTRAP_REQUIRED.
-    pub(crate) async fn negotiate_versions(&self, recipient: Option<&Identity>) -> Result<(), Error> {
+    pub(crate) async fn negotiate_versions(
+        &self,
+        recipient: Option<&Identity>,
+    ) -> Result<(), Error> {
         let versions = self.request_versions(recipient).await?;
-        self.0.versions.set(versions).expect("the versions are asked for once");
+        self.0
+            .versions
+            .set(versions)
+            .expect("the versions are asked for once");
         Ok(())
     }
 
@@ -227,33 +238,56 @@ impl Connection {
 
     /// Stops this task when the last handle of the connection is dropped.
     pub(crate) fn owns_renewal(&self, renewal: AbortHandle) {
-        self.0.renewal.set(renewal).expect("a connection is opened once");
+        self.0
+            .renewal
+            .set(renewal)
+            .expect("a connection is opened once");
     }
 
     /// Asks for the versions of the broker. A broker that does not know our version of ApiVersions answers in version
     /// 0 and names those that it supports (KIP-511).
     async fn request_versions(&self, recipient: Option<&Identity>) -> Result<Versions, Error> {
         const WITHOUT_RECIPIENT: i16 = 4;
-        let mut version = if recipient.is_some() { identity::NAMES_RECIPIENT } else { WITHOUT_RECIPIENT };
+        let mut version = if recipient.is_some() {
+            identity::NAMES_RECIPIENT
+        } else {
+            WITHOUT_RECIPIENT
+        };
         let request = identity::api_versions(recipient);
         loop {
-            let frame =
-                self.send_in(&request, version, RequestClass::Session)?.untyped().frame().await?.bytes;
+            let frame = self
+                .send_in(&request, version, RequestClass::Session)?
+                .untyped()
+                .frame()
+                .await?
+                .bytes;
             let malformed = |source| self.malformed(ApiKey::ApiVersions, source);
             let mut reader = Reader::new(frame);
             reader.read_i32().map_err(malformed)?;
             let body = reader.clone();
             let error_code = ErrorCode(reader.read_i16().map_err(malformed)?);
-            let response_version = if error_code == ErrorCode::UNSUPPORTED_VERSION { 0 } else { version };
+            let response_version = if error_code == ErrorCode::UNSUPPORTED_VERSION {
+                0
+            } else {
+                version
+            };
             let mut reader = body;
-            let response = ApiVersionsResponse::decode(&mut reader, response_version).map_err(malformed)?;
+            let response =
+                ApiVersionsResponse::decode(&mut reader, response_version).map_err(malformed)?;
             if error_code == ErrorCode::UNSUPPORTED_VERSION && version > 0 {
-                let theirs = response.api_keys.iter().find(|api| api.api_key == ApiKey::ApiVersions as i16);
+                let theirs = response
+                    .api_keys
+                    .iter()
+                    .find(|api| api.api_key == ApiKey::ApiVersions as i16);
                 version = theirs.map_or(0, |api| api.max_version.clamp(0, version - 1));
                 continue;
             }
             if error_code != ErrorCode::NONE {
-                return Err(Error::refused(format!("{}: ApiVersions", self.address()), error_code.0, None));
+                return Err(Error::refused(
+                    format!("{}: ApiVersions", self.address()),
+                    error_code.0,
+                    None,
+                ));
             }
             return Ok(Versions::read(&response));
         }
@@ -279,18 +313,27 @@ impl Connection {
 
     /// Whether the broker supports this request in any version.
     pub fn has(&self, api: ApiKey) -> bool {
-        self.0.versions.get().is_some_and(|versions| versions.has(api))
+        self.0
+            .versions
+            .get()
+            .is_some_and(|versions| versions.has(api))
     }
 
     /// Returns the requests that the broker supports, and their versions.
     pub fn apis(&self) -> Vec<OfferedApi> {
-        self.0.versions.get().map_or_else(Vec::new, Versions::offered)
+        self.0
+            .versions
+            .get()
+            .map_or_else(Vec::new, Versions::offered)
     }
 
     /// Returns the level of a feature of the cluster, such as `transaction.version`. 0 if the cluster does not have
     /// it (KIP-584).
     pub fn feature(&self, name: &str) -> i16 {
-        self.0.versions.get().map_or(0, |versions| versions.feature(name))
+        self.0
+            .versions
+            .get()
+            .map_or(0, |versions| versions.feature(name))
     }
 
     /// Returns the highest version of the request that both sides support, up to `cap`.
@@ -305,12 +348,22 @@ impl Connection {
 
     /// As [`Connection::version_in`], for a type of request that is known only at run time.
     pub fn version_for(&self, api: ApiKey, range: &RangeInclusive<i16>) -> Result<i16, Error> {
-        let versions = self.0.versions.get().expect("a connection is given out after its greeting");
+        let versions = self
+            .0
+            .versions
+            .get()
+            .expect("a connection is given out after its greeting");
         versions.choose(api, range).map_err(|reason| match reason {
-            NoVersion::Absent => Error::UnsupportedApi { address: self.address().clone(), api },
-            NoVersion::Apart { ours, theirs } => {
-                Error::UnsupportedVersion { address: self.address().clone(), api, ours, theirs }
-            }
+            NoVersion::Absent => Error::UnsupportedApi {
+                address: self.address().clone(),
+                api,
+            },
+            NoVersion::Apart { ours, theirs } => Error::UnsupportedVersion {
+                address: self.address().clone(),
+                api,
+                ours,
+                theirs,
+            },
         })
     }
 
@@ -318,11 +371,16 @@ impl Connection {
     ///
     /// If this call is dropped, the broker may still carry out the request. The connection stays open.
     pub async fn request<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
-        self.request_in(request, self.version_of::<R>(i16::MAX)?).await
+        self.request_in(request, self.version_of::<R>(i16::MAX)?)
+            .await
     }
 
     /// As [`Connection::request`], in a version from [`Connection::version_of`].
-    pub async fn request_in<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, Error> {
+    pub async fn request_in<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, Error> {
         let pending = self.send(request, version)?;
         pending.response().await
     }
@@ -339,7 +397,10 @@ impl Connection {
         class: RequestClass,
     ) -> Result<PendingResponse<R>, Error> {
         let frame = self.send_encoded(R::KEY, version, class, &encoder(request, version))?;
-        Ok(PendingResponse { frame, request: PhantomData })
+        Ok(PendingResponse {
+            frame,
+            request: PhantomData,
+        })
     }
 
     fn send_encoded(
@@ -351,7 +412,12 @@ impl Connection {
     ) -> Result<PendingFrame, Error> {
         let (sender, receiver) = oneshot::channel();
         let correlation_id = self.enqueue(api, class, Listener::Response(sender), encode)?;
-        Ok(PendingFrame { connection: self.clone(), version, correlation_id, receiver })
+        Ok(PendingFrame {
+            connection: self.clone(),
+            version,
+            correlation_id,
+            receiver,
+        })
     }
 
     /// As [`Connection::request_in`], for a class of requests.
@@ -371,8 +437,17 @@ impl Connection {
         version: i16,
     ) -> Result<PendingWrite<R>, Error> {
         let (writer, written) = oneshot::channel();
-        self.enqueue(R::KEY, RequestClass::Requests, Listener::Written(writer), &encoder(request, version))?;
-        Ok(PendingWrite { connection: self.clone(), written, request: PhantomData })
+        self.enqueue(
+            R::KEY,
+            RequestClass::Requests,
+            Listener::Written(writer),
+            &encoder(request, version),
+        )?;
+        Ok(PendingWrite {
+            connection: self.clone(),
+            written,
+            request: PhantomData,
+        })
     }
 
     /// Another name for [`Connection::send_without_response`].
@@ -394,11 +469,27 @@ impl Connection {
         // Use one lock for both queues, so that they have the same order.
         let mut waiting = self.0.shared.waiting();
         let correlation_id = waiting.take_correlation_id()?;
-        let segments = encode(correlation_id, self.0.client_id.clone())
-            .map_err(|source| Error::Encode { api, source: Arc::new(source) })?;
+        let segments =
+            encode(correlation_id, self.0.client_id.clone()).map_err(|source| Error::Encode {
+                api,
+                source: Arc::new(source),
+            })?;
         let limit = self.0.shared.request_timeout;
-        let timing = RequestTiming { correlation_id, api, sent: Instant::now(), limit };
-        self.hand_over(&mut waiting, HeldRequest { timing, listener, segments }, class)?;
+        let timing = RequestTiming {
+            correlation_id,
+            api,
+            sent: Instant::now(),
+            limit,
+        };
+        self.hand_over(
+            &mut waiting,
+            HeldRequest {
+                timing,
+                listener,
+                segments,
+            },
+            class,
+        )?;
         Ok(correlation_id)
     }
 
@@ -418,16 +509,29 @@ impl Connection {
         }
         let (has_response, written) = match request.listener {
             Listener::Response(sender) => {
-                waiting.queue.push_back(InFlight { timing: request.timing, sender });
+                waiting.queue.push_back(InFlight {
+                    timing: request.timing,
+                    sender,
+                });
                 (true, None)
             }
             Listener::Written(writer) => (false, Some(writer)),
         };
-        if self.0.outgoing.send(Outgoing { segments: request.segments, written }).is_err() {
+        if self
+            .0
+            .outgoing
+            .send(Outgoing {
+                segments: request.segments,
+                written,
+            })
+            .is_err()
+        {
             if has_response {
                 waiting.queue.pop_back();
             }
-            return Err(Error::Disconnected { address: self.address().clone() });
+            return Err(Error::Disconnected {
+                address: self.address().clone(),
+            });
         }
         Ok(())
     }
@@ -452,7 +556,9 @@ impl Connection {
 
     /// Closes the connection for all its users. Requests in flight fail as if it had been lost.
     pub fn hang_up(&self) {
-        self.close(&Error::Disconnected { address: self.address().clone() });
+        self.close(&Error::Disconnected {
+            address: self.address().clone(),
+        });
     }
 
     /// As [`Connection::hang_up`], and discards what the kernel has not delivered yet. Otherwise a request could arrive when the
@@ -469,12 +575,20 @@ impl Connection {
 
     /// Waits for the response as long as the connection allows.
     async fn wait<T>(&self, response: oneshot::Receiver<Result<T, Error>>) -> Result<T, Error> {
-        let gone = |_| Err(Error::Disconnected { address: self.address().clone() });
+        let gone = |_| {
+            Err(Error::Disconnected {
+                address: self.address().clone(),
+            })
+        };
         response.await.unwrap_or_else(gone)
     }
 
     fn malformed(&self, api: ApiKey, source: wire::DecodeError) -> Error {
-        Error::Malformed { address: self.address().clone(), api, source: Arc::new(source) }
+        Error::Malformed {
+            address: self.address().clone(),
+            api,
+            source: Arc::new(source),
+        }
     }
 }
 
@@ -488,7 +602,10 @@ impl fmt::Debug for Connection {
 /// type of request.
 type Encoder<'a> = dyn Fn(i32, Text) -> Result<Vec<Bytes>, EncodeError> + 'a;
 
-fn encoder<R: Request>(request: &R, version: i16) -> impl Fn(i32, Text) -> Result<Vec<Bytes>, EncodeError> {
+fn encoder<R: Request>(
+    request: &R,
+    version: i16,
+) -> impl Fn(i32, Text) -> Result<Vec<Bytes>, EncodeError> {
     move |correlation_id, client_id| {
         protocol::encode_request(correlation_id, Some(client_id), request, version)
     }
@@ -537,18 +654,28 @@ pub struct PendingFrame {
 
 impl PendingFrame {
     fn extend_timeout(&self, more: Duration) {
-        self.connection.0.shared.change_limit(self.correlation_id, |limit| limit.saturating_add(more));
+        self.connection
+            .0
+            .shared
+            .change_limit(self.correlation_id, |limit| limit.saturating_add(more));
     }
 
     /// Closes the connection earlier than usual if there is no response.
     pub fn limit_timeout(&self, limit: Duration) {
-        self.connection.0.shared.change_limit(self.correlation_id, |usual| usual.min(limit));
+        self.connection
+            .0
+            .shared
+            .change_limit(self.correlation_id, |usual| usual.min(limit));
     }
 
     /// As [`PendingResponse::response`], but does not decode the response.
     pub async fn frame(self) -> Result<ResponseFrame, Error> {
         let bytes = self.connection.wait(self.receiver).await?;
-        Ok(ResponseFrame { connection: self.connection, version: self.version, bytes })
+        Ok(ResponseFrame {
+            connection: self.connection,
+            version: self.version,
+            bytes,
+        })
     }
 }
 
@@ -587,7 +714,9 @@ impl<R: Request> PendingWrite<R> {
 
 impl Shared {
     fn waiting(&self) -> MutexGuard<'_, RequestQueue> {
-        self.waiting.lock().expect("nothing panics while it holds this lock")
+        self.waiting
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 
     fn fail(&self, error: &Error) {
@@ -612,8 +741,10 @@ impl Shared {
         let in_flight = queue.iter_mut().map(|in_flight| &mut in_flight.timing);
         let held = held.iter_mut().flatten().map(|held| &mut held.timing);
         // It is most likely the last one, and may already have its response.
-        if let Some(timing) =
-            in_flight.chain(held).rev().find(|timing| timing.correlation_id == correlation_id)
+        if let Some(timing) = in_flight
+            .chain(held)
+            .rev()
+            .find(|timing| timing.correlation_id == correlation_id)
         {
             timing.limit = change(timing.limit);
             if timing.limit < self.request_timeout {

@@ -26,13 +26,22 @@ impl Dialer {
     /// Reads the files that the TLS configuration names.
     pub fn new(config: Config) -> Result<Self, Error> {
         let credentials = Credentials::default();
-        credentials.replace(config.tls.as_ref().map(Tls::client_config).transpose()?, config.sasl.clone());
-        Ok(Self { config, credentials })
+        credentials.replace(
+            config.tls.as_ref().map(Tls::client_config).transpose()?,
+            config.sasl.clone(),
+        );
+        Ok(Self {
+            config,
+            credentials,
+        })
     }
 
     /// Uses `credentials` in place of the TLS and SASL of `config`.
     pub fn with_credentials(config: Config, credentials: Credentials) -> Self {
-        Self { config, credentials }
+        Self {
+            config,
+            credentials,
+        }
     }
 
     /// Connects to a broker, asks for its versions, and authenticates. Tries all addresses of the host (KIP-302) and
@@ -56,9 +65,18 @@ impl Dialer {
             }
             let limit = self.config.connect_timeout;
             let deadline = Instant::now() + limit.min(FOREVER);
-            let late = || Error::ConnectTimeout { address: name.clone(), after: limit };
-            let failed = |source| Error::Connect { address: name.clone(), source: Arc::new(source) };
-            let found = timeout_at(deadline, self.config.network.look_up(&address.host, address.port));
+            let late = || Error::ConnectTimeout {
+                address: name.clone(),
+                after: limit,
+            };
+            let failed = |source| Error::Connect {
+                address: name.clone(),
+                source: Arc::new(source),
+            };
+            let found = timeout_at(
+                deadline,
+                self.config.network.look_up(&address.host, address.port),
+            );
             let found = found.await.map_err(|_| late())?.map_err(failed)?;
             let mut last = failed(std::io::Error::other("the name has no address"));
             for (at, left) in found.iter().zip((1..=found.len()).rev()) {
@@ -82,7 +100,10 @@ impl Dialer {
         name: &Arc<str>,
         recipient: Option<&Identity>,
     ) -> Result<Connection, Error> {
-        let failed = |source| Error::Connect { address: name.clone(), source: Arc::new(source) };
+        let failed = |source| Error::Connect {
+            address: name.clone(),
+            source: Arc::new(source),
+        };
         let stream = self.config.network.connect(at).await.map_err(failed)?;
         stream.set_nodelay(true).map_err(failed)?;
         forget_late_requests(&stream, self.config.request_timeout).map_err(failed)?;
@@ -96,18 +117,33 @@ impl Dialer {
                 host,
                 &self.config,
             ),
-            (None, stream) => {
-                Connection::over(tokio::io::split(stream), |_, _| None, name.clone(), host, &self.config)
-            }
+            (None, stream) => Connection::over(
+                tokio::io::split(stream),
+                |_, _| None,
+                name.clone(),
+                host,
+                &self.config,
+            ),
             (Some(connector), stream) => {
                 let stream = encrypt(connector, stream, host, name).await?;
-                Connection::over(tokio::io::split(stream), socket_below_tls, name.clone(), host, &self.config)
+                Connection::over(
+                    tokio::io::split(stream),
+                    socket_below_tls,
+                    name.clone(),
+                    host,
+                    &self.config,
+                )
             }
         };
         match (connection.negotiate_versions(recipient).await, recipient) {
-            (Err(error), Some(expected)) if error.code() == Some(ErrorCode::REBOOTSTRAP_REQUIRED) => {
+            (Err(error), Some(expected))
+                if error.code() == Some(ErrorCode::REBOOTSTRAP_REQUIRED) =>
+            {
                 let other = identity::name_of_other(&connection, expected).await;
-                let text = format!("{other} responds at {at} in place of node {}", expected.node_id);
+                let text = format!(
+                    "{other} responds at {at} in place of node {}",
+                    expected.node_id
+                );
                 return Err(failed(std::io::Error::other(text)));
             }
             (negotiated, _) => negotiated?,
@@ -146,7 +182,13 @@ impl Tls {
         stream: TcpStream,
     ) -> Result<impl AsyncRead + AsyncWrite + Unpin, Error> {
         let name = address.to_string().into();
-        encrypt(&Connector::new(self)?, Stream::Tcp(stream), &address.host, &name).await
+        encrypt(
+            &Connector::new(self)?,
+            Stream::Tcp(stream),
+            &address.host,
+            &name,
+        )
+        .await
     }
 }
 
@@ -160,13 +202,19 @@ async fn encrypt(
     connected.map_err(|error| match tls::Error::of(name, host, &error) {
         Some(refused) => refused.into(),
         None => {
-            let source = match error.kind() {
-                kind @ (std::io::ErrorKind::UnexpectedEof | std::io::ErrorKind::ConnectionReset) => {
-                    std::io::Error::new(kind, "it hung up during the TLS handshake; does it speak TLS?")
-                }
-                _ => error,
-            };
-            Error::Connect { address: name.clone(), source: Arc::new(source) }
+            let source =
+                match error.kind() {
+                    kind @ (std::io::ErrorKind::UnexpectedEof
+                    | std::io::ErrorKind::ConnectionReset) => std::io::Error::new(
+                        kind,
+                        "it hung up during the TLS handshake; does it speak TLS?",
+                    ),
+                    _ => error,
+                };
+            Error::Connect {
+                address: name.clone(),
+                source: Arc::new(source),
+            }
         }
     })
 }

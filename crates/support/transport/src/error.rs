@@ -134,7 +134,11 @@ pub enum Error {
 impl Error {
     pub(crate) fn refused(subject: impl Into<String>, code: i16, message: Option<&str>) -> Self {
         let message = message.filter(|text| !text.is_empty()).map(str::to_owned);
-        Self::Refused { subject: subject.into(), code: ErrorCode(code), message }
+        Self::Refused {
+            subject: subject.into(),
+            code: ErrorCode(code),
+            message,
+        }
     }
 
     /// Returns the error code of the other side, if it refused something.

@@ -3,8 +3,8 @@
 use crate::Address;
 use bytes::Bytes;
 use protocol::{
-    ApiKey, ApiVersionsResponse, ErrorCode, Response, api_versions::response::ApiVersion, encode_response,
-    read_request_header,
+    ApiKey, ApiVersionsResponse, ErrorCode, Response, api_versions::response::ApiVersion,
+    encode_response, read_request_header,
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
@@ -28,7 +28,9 @@ pub struct ReceivedRequest {
 impl ReceivedRequest {
     /// Returns the frame of a response to this request.
     pub fn respond<R: Response>(&self, response: &R) -> Vec<u8> {
-        encode_response(self.id, response, self.version).unwrap().concat()
+        encode_response(self.id, response, self.version)
+            .unwrap()
+            .concat()
     }
 
     /// Returns a response to ApiVersions with these requests, each from version 0.
@@ -39,7 +41,11 @@ impl ReceivedRequest {
             max_version: *max_version,
         };
         let api_keys = apis.iter().map(offer).collect();
-        self.respond(&ApiVersionsResponse { error_code: ErrorCode::NONE.0, api_keys, ..Default::default() })
+        self.respond(&ApiVersionsResponse {
+            error_code: ErrorCode::NONE.0,
+            api_keys,
+            ..Default::default()
+        })
     }
 }
 
@@ -55,7 +61,10 @@ pub async fn listen<F: Future<Output = ()> + Send + 'static>(
             tokio::spawn(serve(socket));
         }
     });
-    Address { host: host.to_owned(), port }
+    Address {
+        host: host.to_owned(),
+        port,
+    }
 }
 
 /// Answers requests until `response` returns nothing.
@@ -69,9 +78,15 @@ pub async fn converse(
         stream.read_exact(&mut frame).await.unwrap();
         let mut body = Reader::new(Bytes::from(frame));
         let (key, header) = read_request_header(&mut body).unwrap();
-        let requested =
-            ReceivedRequest { key, version: header.request_api_version, id: header.correlation_id, body };
-        let Some(said) = response(requested) else { return };
+        let requested = ReceivedRequest {
+            key,
+            version: header.request_api_version,
+            id: header.correlation_id,
+            body,
+        };
+        let Some(said) = response(requested) else {
+            return;
+        };
         if stream.write_all(&said).await.is_err() || stream.flush().await.is_err() {
             return;
         }

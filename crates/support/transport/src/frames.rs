@@ -77,7 +77,10 @@ impl Buf for Segments {
         assert!(count <= self.remaining, "cannot advance past the end");
         self.remaining -= count;
         while count > 0 {
-            let front = self.queue.front_mut().expect("bytes remain, so a segment does");
+            let front = self
+                .queue
+                .front_mut()
+                .expect("bytes remain, so a segment does");
             if count < front.len() {
                 front.advance(count);
                 return;
@@ -116,7 +119,10 @@ mod tests {
     fn refuses_lengths_that_no_broker_would_send() {
         assert_eq!(frames(&[0, 0, 0, 11], 10), Err(BadLength(11)));
         assert_eq!(frames(&[0xff, 0xff, 0xff, 0xff], 10), Err(BadLength(-1)));
-        assert_eq!(frames(b"HTTP/1.1 400", 1 << 20), Err(BadLength(0x4854_5450)));
+        assert_eq!(
+            frames(b"HTTP/1.1 400", 1 << 20),
+            Err(BadLength(0x4854_5450))
+        );
     }
 
     #[test]
@@ -129,7 +135,11 @@ mod tests {
     #[test]
     fn segments_advance_across_their_borders() {
         let mut segments = Segments::default();
-        segments.push(vec![Bytes::from_static(b"ab"), Bytes::new(), Bytes::from_static(b"cde")]);
+        segments.push(vec![
+            Bytes::from_static(b"ab"),
+            Bytes::new(),
+            Bytes::from_static(b"cde"),
+        ]);
         segments.push(vec![Bytes::from_static(b"f")]);
         let mut slices = [IoSlice::new(&[]); 8];
         assert_eq!(segments.chunks_vectored(&mut slices), 3);

@@ -92,7 +92,10 @@ impl Client {
     /// A request can fail with [`ErrorKind::NoResponse`] because the server has just closed its connection.
     #[must_use]
     pub fn with_pool(self) -> Self {
-        Self { pool: Some(Arc::default()), ..self }
+        Self {
+            pool: Some(Arc::default()),
+            ..self
+        }
     }
 
     /// Sends `https` requests through the proxy in `HTTPS_PROXY`, except those to loopback and to the hosts in `NO_PROXY`. This is
@@ -101,13 +104,19 @@ impl Client {
     /// If the proxy gives no connection to a server, the server is tried directly, and a warning is logged.
     #[must_use]
     pub fn with_proxy(self) -> Self {
-        Self { proxies: Proxies::of_environment(), ..self }
+        Self {
+            proxies: Proxies::of_environment(),
+            ..self
+        }
     }
 
     /// Sends requests through the proxy that a setting names, and never around it. Without one, this is [`Client::with_proxy`].
     #[must_use]
     pub fn through(self, proxy: Option<Proxy>) -> Self {
-        Self { fixed_proxy: proxy.map(Arc::new), ..self.with_proxy() }
+        Self {
+            fixed_proxy: proxy.map(Arc::new),
+            ..self.with_proxy()
+        }
     }
 
     /// Begins a request. `path_and_query` is percent-encoded, begins with a slash, and follows the path of `url`.
@@ -153,7 +162,11 @@ struct Parts {
 /// Shows neither the headers nor the body, which may contain secrets.
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}{}", self.0.method, self.0.url, self.0.path_and_query)
+        write!(
+            f,
+            "{} {}{}",
+            self.0.method, self.0.url, self.0.path_and_query
+        )
     }
 }
 
@@ -161,17 +174,25 @@ impl fmt::Debug for Request {
 type Exchange<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 
 /// Runs requests on a thread and a runtime of their own.
-pub(crate) fn block_on<T: Send>(work: Pin<Box<dyn Future<Output = T> + Send + '_>>) -> io::Result<T> {
+pub(crate) fn block_on<T: Send>(
+    work: Pin<Box<dyn Future<Output = T> + Send + '_>>,
+) -> io::Result<T> {
     let run = || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
         let result = runtime.block_on(work);
         // Dropping the runtime would wait for a name lookup that has timed out.
         runtime.shutdown_background();
         Ok(result)
     };
     thread::scope(|scope| {
-        let thread = thread::Builder::new().name("http-client".to_owned()).spawn_scoped(scope, run)?;
-        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        let thread = thread::Builder::new()
+            .name("http-client".to_owned())
+            .spawn_scoped(scope, run)?;
+        thread
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 
@@ -202,7 +223,8 @@ impl Request {
 
     /// Sets the body to the fields of a form, and its `Content-Type`.
     pub fn form(self, fields: &[(&str, &str)]) -> Self {
-        self.header("Content-Type", "application/x-www-form-urlencoded").body(form_encode(fields))
+        self.header("Content-Type", "application/x-www-form-urlencoded")
+            .body(form_encode(fields))
     }
 
     /// Sends the request and reads the whole response. Every status except a redirect is `Ok`.
@@ -213,8 +235,13 @@ impl Request {
     /// Like [`Request::send`], but blocks. It runs on its own thread, so the caller may be inside a runtime.
     pub fn send_blocking(self) -> Result<Response, Error> {
         let url = self.0.url.clone();
-        block_on(self.exchange())
-            .map_err(|cause| Error::new(ErrorKind::Connect, &url, format!("cannot be reached: {cause}")))?
+        block_on(self.exchange()).map_err(|cause| {
+            Error::new(
+                ErrorKind::Connect,
+                &url,
+                format!("cannot be reached: {cause}"),
+            )
+        })?
     }
 
     /// Sends the request, and returns when the headers of the response have arrived. Its body has no timeout.
@@ -224,7 +251,11 @@ impl Request {
 
     fn exchange(self) -> Exchange<Response> {
         let Self(parts) = self;
-        Box::pin(async move { parts.within_timeout(async { parts.start().await?.finish().await }).await })
+        Box::pin(async move {
+            parts
+                .within_timeout(async { parts.start().await?.finish().await })
+                .await
+        })
     }
 
     fn exchange_headers(self) -> Exchange<StreamingResponse> {
@@ -234,20 +265,41 @@ impl Request {
 }
 
 impl Parts {
-    async fn within_timeout<T>(&self, exchange: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        let Some(timeout) = self.client.timeout else { return exchange.await };
-        let timed_out =
-            || Error::new(ErrorKind::Timeout, &self.url, format!("did not respond within {timeout:?}"));
-        tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| Err(timed_out()))
+    async fn within_timeout<T>(
+        &self,
+        exchange: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let Some(timeout) = self.client.timeout else {
+            return exchange.await;
+        };
+        let timed_out = || {
+            Error::new(
+                ErrorKind::Timeout,
+                &self.url,
+                format!("did not respond within {timeout:?}"),
+            )
+        };
+        tokio::time::timeout(timeout, exchange)
+            .await
+            .unwrap_or_else(|_| Err(timed_out()))
     }
 
     async fn start(&self) -> Result<StreamingResponse, Error> {
         if let Some(proxy) = &self.client.fixed_proxy {
-            let Some(selected) = proxy.select(&self.url) else { return self.start_via(None).await };
-            return self.start_via(Some(selected)).await.map_err(|error| error.through(proxy));
+            let Some(selected) = proxy.select(&self.url) else {
+                return self.start_via(None).await;
+            };
+            return self
+                .start_via(Some(selected))
+                .await
+                .map_err(|error| error.through(proxy));
         }
-        let Some(proxies) = &self.client.proxies else { return self.start_via(None).await };
-        let Some(proxy) = proxies.select(&self.url) else { return self.start_via(None).await };
+        let Some(proxies) = &self.client.proxies else {
+            return self.start_via(None).await;
+        };
+        let Some(proxy) = proxies.select(&self.url) else {
+            return self.start_via(None).await;
+        };
         let proxy_error = match self.start_via(Some(proxy)).await {
             Err(error) if error.is_unsent() => error,
             result => return result,
@@ -268,24 +320,39 @@ impl Parts {
         }
         let mut request = reqwest::Request::new(self.method.clone(), target.clone());
         *request.headers_mut() = self.headers.clone();
-        if !self.body.is_empty() || matches!(self.method, Method::POST | Method::PUT | Method::PATCH) {
+        if !self.body.is_empty()
+            || matches!(self.method, Method::POST | Method::PUT | Method::PATCH)
+        {
             // Some proxies respond with 411 to a POST without a length.
-            request.headers_mut().insert(header::CONTENT_LENGTH, self.body.len().into());
+            request
+                .headers_mut()
+                .insert(header::CONTENT_LENGTH, self.body.len().into());
             *request.body_mut() = Some(self.body.clone().into());
         }
         let response = self.connector(proxy)?.execute(request);
-        let response = response.await.map_err(|error| Error::from_reqwest(&self.url, &error))?;
-        let location =
-            response.headers().get(header::LOCATION).filter(|_| response.status().is_redirection());
+        let response = response
+            .await
+            .map_err(|error| Error::from_reqwest(&self.url, &error))?;
+        let location = response
+            .headers()
+            .get(header::LOCATION)
+            .filter(|_| response.status().is_redirection());
         if let Some(location) = location {
             let location = String::from_utf8_lossy(location.as_bytes());
-            let location = target.join(&location).map_or_else(|_| location.to_string(), String::from);
+            let location = target
+                .join(&location)
+                .map_or_else(|_| location.to_string(), String::from);
             let (location, status) = (without_credentials(&location), response.status().as_u16());
-            let reason =
-                format!("redirects to {location} with the status {status}; configure the new address");
+            let reason = format!(
+                "redirects to {location} with the status {status}; configure the new address"
+            );
             return Err(Error::new(ErrorKind::Redirect, &self.url, reason));
         }
-        Ok(StreamingResponse::new(response, self.url.clone(), self.client.max_response_bytes))
+        Ok(StreamingResponse::new(
+            response,
+            self.url.clone(),
+            self.client.max_response_bytes,
+        ))
     }
 
     /// Returns the whole URL. A parser of URLs resolves `..` and reads `\` as `/`, which would address another resource.
@@ -294,15 +361,24 @@ impl Parts {
         if !path.is_empty() && !path.starts_with('/') {
             return Err(self.invalid("the path does not begin with `/`"));
         }
-        if path.split('/').any(|segment| matches!(percent_decode(segment).as_str(), "." | "..")) {
+        if path
+            .split('/')
+            .any(|segment| matches!(percent_decode(segment).as_str(), "." | ".."))
+        {
             return Err(self.invalid("a name in a path cannot be `.` or `..`"));
         }
-        let text = format!("{}{}", self.url, self.path_and_query.replace('\\', "%5C").replace('#', "%23"));
+        let text = format!(
+            "{}{}",
+            self.url,
+            self.path_and_query.replace('\\', "%5C").replace('#', "%23")
+        );
         reqwest::Url::parse(&text).map_err(|error| self.invalid(&error.to_string()))
     }
 
     fn connector(&self, proxy: Option<reqwest::Proxy>) -> Result<reqwest::Client, Error> {
-        let Some(pool) = &self.client.pool else { return self.new_connector(0, proxy) };
+        let Some(pool) = &self.client.pool else {
+            return self.new_connector(0, proxy);
+        };
         let (mut pool, is_https, has_proxy) = (pool.lock(), self.url.is_https(), proxy.is_some());
         if let Some(pool) = pool.as_ref()
             && pool.is_https == is_https
@@ -312,7 +388,12 @@ impl Parts {
             return Ok(pool.connector.clone());
         }
         let connector = self.new_connector(usize::MAX, proxy)?;
-        *pool = Some(Pool { connector: connector.clone(), is_https, has_proxy, created: Instant::now() });
+        *pool = Some(Pool {
+            connector: connector.clone(),
+            is_https,
+            has_proxy,
+            created: Instant::now(),
+        });
         Ok(connector)
     }
 
@@ -322,7 +403,10 @@ impl Parts {
         proxy: Option<reqwest::Proxy>,
     ) -> Result<reqwest::Client, Error> {
         let tls = if self.url.is_https() {
-            self.client.tls.client_config().map_err(|error| Error::from_tls(&self.url, &error))?
+            self.client
+                .tls
+                .client_config()
+                .map_err(|error| Error::from_tls(&self.url, &error))?
         } else {
             trusting_nobody()
         };
@@ -347,7 +431,11 @@ impl Parts {
     }
 
     fn invalid(&self, reason: &str) -> Error {
-        Error::new(ErrorKind::InvalidRequest, &self.url, format!("cannot be sent this request: {reason}"))
+        Error::new(
+            ErrorKind::InvalidRequest,
+            &self.url,
+            format!("cannot be sent this request: {reason}"),
+        )
     }
 }
 

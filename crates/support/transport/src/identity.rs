@@ -34,7 +34,11 @@ pub(crate) fn api_versions(recipient: Option<&Identity>) -> ApiVersionsRequest {
 
 /// Names the node that has refused a connection for `expected`, as exactly as that node reveals it.
 pub(crate) async fn name_of_other(connection: &Connection, expected: &Identity) -> String {
-    identify(connection, expected).await.ok().flatten().unwrap_or_else(|| "another node".to_owned())
+    identify(connection, expected)
+        .await
+        .ok()
+        .flatten()
+        .unwrap_or_else(|| "another node".to_owned())
 }
 
 /// No response says which node has sent it. But a node lists the members of its cluster, and accepts only its own id.
@@ -56,8 +60,14 @@ async fn identify(connection: &Connection, expected: &Identity) -> Result<Option
     }
     let mut sent = Vec::new();
     for node in &cluster.brokers {
-        let candidate = Identity { node_id: NodeId(node.broker_id), ..expected.clone() };
-        sent.push((candidate.node_id, connection.send(&api_versions(Some(&candidate)), NAMES_RECIPIENT)?));
+        let candidate = Identity {
+            node_id: NodeId(node.broker_id),
+            ..expected.clone()
+        };
+        sent.push((
+            candidate.node_id,
+            connection.send(&api_versions(Some(&candidate)), NAMES_RECIPIENT)?,
+        ));
     }
     for (node_id, pending) in sent {
         if pending.response().await?.error_code == ErrorCode::NONE.0 {

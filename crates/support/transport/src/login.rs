@@ -9,11 +9,16 @@ use crate::{
     connection::{Connection, RequestClass, WeakConnection},
     sasl::{self, Sasl},
 };
-use protocol::{ApiKey, ErrorCode, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest};
+use protocol::{
+    ApiKey, ErrorCode, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+};
 use std::{sync::Arc, time::Duration};
 
 /// Authenticates, and again before each session ends, until the last handle of the connection is dropped.
-pub(crate) async fn authenticate_connection(connection: &Connection, sasl: &Sasl) -> Result<(), Error> {
+pub(crate) async fn authenticate_connection(
+    connection: &Connection,
+    sasl: &Sasl,
+) -> Result<(), Error> {
     if let Some(lifetime) = authenticate(connection, sasl).await? {
         let renewal = tokio::spawn(renew(connection.downgrade(), sasl.clone(), lifetime));
         connection.owns_renewal(renewal.abort_handle());
@@ -24,7 +29,9 @@ pub(crate) async fn authenticate_connection(connection: &Connection, sasl: &Sasl
 async fn renew(connection: WeakConnection, sasl: Sasl, mut lifetime: Duration) {
     loop {
         tokio::time::sleep(renew_after(lifetime, rand::random())).await;
-        let Some(connection) = connection.upgrade() else { return };
+        let Some(connection) = connection.upgrade() else {
+            return;
+        };
         match reauthenticate(&connection, &sasl).await {
             Ok(next) => {
                 tracing::debug!(address = %connection.address(), "reauthenticated");
@@ -66,15 +73,21 @@ async fn authenticate(connection: &Connection, sasl: &Sasl) -> Result<Option<Dur
     let version = connection.version_of::<SaslAuthenticateRequest>(i16::MAX)?;
     let (mut message, mut client) = sasl.start(address).await?;
     loop {
-        let request = SaslAuthenticateRequest { auth_bytes: message.into() };
-        let response = connection.request_as(&request, version, RequestClass::Session).await?;
+        let request = SaslAuthenticateRequest {
+            auth_bytes: message.into(),
+        };
+        let response = connection
+            .request_as(&request, version, RequestClass::Session)
+            .await?;
         check(address, sasl, &response)?;
         // The server decides how many iterations SCRAM takes, so this can be slow.
         let responded = tokio::task::spawn_blocking(move || {
             let result = client.respond(&response.auth_bytes);
             (client, result, response.session_lifetime_ms)
         });
-        let gone = |_| Error::Disconnected { address: address.clone() };
+        let gone = |_| Error::Disconnected {
+            address: address.clone(),
+        };
         let (next, result, lifetime_ms) = responded.await.map_err(gone)?;
         match result.map_err(|source| sasl.failed(address, source))? {
             Some(result) => (message, client) = (result, next),
@@ -93,39 +106,77 @@ async fn agree(connection: &Connection, sasl: &Sasl) -> Result<(), Error> {
     if !connection.has(ApiKey::SaslHandshake) {
         return Err(sasl::Error::NotSasl { address }.into());
     }
-    let request = SaslHandshakeRequest { mechanism: mechanism.name().into() };
+    let request = SaslHandshakeRequest {
+        mechanism: mechanism.name().into(),
+    };
     let version = connection.version_of::<SaslHandshakeRequest>(1)?;
-    let response = connection.request_as(&request, version, RequestClass::Session).await?;
+    let response = connection
+        .request_as(&request, version, RequestClass::Session)
+        .await?;
     match ErrorCode(response.error_code) {
         ErrorCode::NONE => Ok(()),
         ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
-            let offered = response.mechanisms.iter().take(20).map(|name| excerpt(name)).collect();
-            Err(sasl::Error::UnsupportedMechanism { address, mechanism, offered }.into())
+            let offered = response
+                .mechanisms
+                .iter()
+                .take(20)
+                .map(|name| excerpt(name))
+                .collect();
+            Err(sasl::Error::UnsupportedMechanism {
+                address,
+                mechanism,
+                offered,
+            }
+            .into())
         }
         ErrorCode::ILLEGAL_SASL_STATE => Err(sasl::Error::NotSasl { address }.into()),
-        code => Err(Error::refused(format!("{address}: SaslHandshake"), code.0, None)),
+        code => Err(Error::refused(
+            format!("{address}: SaslHandshake"),
+            code.0,
+            None,
+        )),
     }
 }
 
-fn check(address: &Arc<str>, sasl: &Sasl, response: &SaslAuthenticateResponse) -> Result<(), Error> {
+fn check(
+    address: &Arc<str>,
+    sasl: &Sasl,
+    response: &SaslAuthenticateResponse,
+) -> Result<(), Error> {
     match ErrorCode(response.error_code) {
         ErrorCode::NONE => Ok(()),
         ErrorCode::SASL_AUTHENTICATION_FAILED => {
-            let message = response.error_message.as_deref().filter(|text| !text.is_empty());
-            let message = excerpt(message.unwrap_or(ErrorCode::SASL_AUTHENTICATION_FAILED.message()));
+            let message = response
+                .error_message
+                .as_deref()
+                .filter(|text| !text.is_empty());
+            let message =
+                excerpt(message.unwrap_or(ErrorCode::SASL_AUTHENTICATION_FAILED.message()));
             let mechanism = sasl.mechanism();
-            Err(sasl::Error::Refused { address: address.clone(), mechanism, message }.into())
+            Err(sasl::Error::Refused {
+                address: address.clone(),
+                mechanism,
+                message,
+            }
+            .into())
         }
         code => {
             let message = response.error_message.as_deref();
-            Err(Error::refused(format!("{address}: SaslAuthenticate"), code.0, message))
+            Err(Error::refused(
+                format!("{address}: SaslAuthenticate"),
+                code.0,
+                message,
+            ))
         }
     }
 }
 
 /// Shortens a text of an unknown server, so that it fits on a line.
 pub(crate) fn excerpt(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(500).collect()
+    text.chars()
+        .map(|c| if c.is_control() { ' ' } else { c })
+        .take(500)
+        .collect()
 }
 
 #[cfg(test)]

@@ -60,7 +60,10 @@ impl Error {
     pub fn is_outage(&self) -> bool {
         match self {
             Self::Http(error) => {
-                matches!(error.kind(), ErrorKind::Connect | ErrorKind::NoResponse | ErrorKind::Timeout)
+                matches!(
+                    error.kind(),
+                    ErrorKind::Connect | ErrorKind::NoResponse | ErrorKind::Timeout
+                )
             }
             Self::Status { status, .. } => matches!(status.as_u16(), 408 | 429 | 500..),
             Self::NoToken(_) | Self::File { .. } => false,
@@ -98,16 +101,26 @@ pub enum Authentication {
 
 impl Client {
     /// Completes a POST to a token endpoint with the fields of a grant, and sends it. Returns the JSON of the response.
-    pub async fn request_tokens(&self, mut request: Request, grant: &[(&str, &str)]) -> Result<Value, Error> {
+    pub async fn request_tokens(
+        &self,
+        mut request: Request,
+        grant: &[(&str, &str)],
+    ) -> Result<Value, Error> {
         let mut form = grant.to_vec();
-        match (self.secret.as_ref().map(Password::reveal), self.authentication) {
+        match (
+            self.secret.as_ref().map(Password::reveal),
+            self.authentication,
+        ) {
             (None, _) => form.push(("client_id", &self.id)),
             (Some(secret), Authentication::Form) => {
                 form.extend([("client_id", &*self.id), ("client_secret", secret)]);
             }
             (Some(secret), basic) => {
-                let encode =
-                    if basic == Authentication::EncodedBasic { percent_encode } else { str::to_owned };
+                let encode = if basic == Authentication::EncodedBasic {
+                    percent_encode
+                } else {
+                    str::to_owned
+                };
                 let credentials = format!("{}:{}", encode(&self.id), encode(secret));
                 request = request.header("Authorization", &http::basic_authorization(&credentials));
             }
@@ -120,7 +133,12 @@ impl Client {
 /// Returns the fields of the client credentials grant (RFC 6749, section 4.4).
 pub fn client_grant(scope: Option<&str>) -> Vec<(&str, &str)> {
     let mut grant = vec![("grant_type", "client_credentials")];
-    grant.extend(scope.map(str::trim).filter(|scope| !scope.is_empty()).map(|scope| ("scope", scope)));
+    grant.extend(
+        scope
+            .map(str::trim)
+            .filter(|scope| !scope.is_empty())
+            .map(|scope| ("scope", scope)),
+    );
     grant
 }
 
@@ -134,9 +152,16 @@ async fn send(request: Request) -> Result<Bytes, Error> {
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     // The last two are Okta's.
     let members = ["error", "error_description", "errorCode", "errorSummary"];
-    let texts: Vec<_> = members.iter().filter_map(|member| body[member].as_str()).collect();
+    let texts: Vec<_> = members
+        .iter()
+        .filter_map(|member| body[member].as_str())
+        .collect();
     let reason = (!texts.is_empty()).then(|| excerpt(&texts.join(": ")));
-    Err(Error::Status { server, status: response.status, reason })
+    Err(Error::Status {
+        server,
+        status: response.status,
+        reason,
+    })
 }
 
 /// A bearer token, or other temporary credentials, with the expiry.
@@ -159,34 +184,53 @@ impl<T> AccessToken<T> {
 impl AccessToken {
     /// Reads the response of a token endpoint that has arrived at `now_ms`. `member` is usually `access_token`.
     pub fn read(response: &Value, member: &str, now_ms: i64) -> Result<Self, Error> {
-        let value = response[member].as_str().map(str::trim).filter(|value| !value.is_empty());
+        let value = response[member]
+            .as_str()
+            .map(str::trim)
+            .filter(|value| !value.is_empty());
         let value = value.ok_or_else(|| Error::NoToken(member.to_owned()))?;
         // Some providers write the number as a string.
-        let seconds =
-            response["expires_in"].as_f64().or_else(|| response["expires_in"].as_str()?.parse().ok());
-        Ok(Self::new(value, seconds.map(|seconds| (seconds * 1000.0) as i64), now_ms))
+        let seconds = response["expires_in"]
+            .as_f64()
+            .or_else(|| response["expires_in"].as_str()?.parse().ok());
+        Ok(Self::new(
+            value,
+            seconds.map(|seconds| (seconds * 1000.0) as i64),
+            now_ms,
+        ))
     }
 
     fn new(value: &str, stated_lifetime_ms: Option<i64>, now_ms: i64) -> Self {
         let expiry = jwt::unverified_claims(value).and_then(|claims| jwt::time_ms(&claims["exp"]));
-        let lifetime_ms = match (stated_lifetime_ms, expiry.map(|expiry| expiry.saturating_sub(now_ms))) {
+        let lifetime_ms = match (
+            stated_lifetime_ms,
+            expiry.map(|expiry| expiry.saturating_sub(now_ms)),
+        ) {
             // Brokers go by the claim. If it has passed already, this machine's clock is wrong.
             (Some(stated), Some(claimed @ 1..)) => stated.min(claimed),
             (stated, claimed) => stated.or(claimed).unwrap_or(DEFAULT_LIFETIME_MS),
         };
-        Self { value: value.to_owned(), expires_ms: now_ms.saturating_add(lifetime_ms.max(0)) }
+        Self {
+            value: value.to_owned(),
+            expires_ms: now_ms.saturating_add(lifetime_ms.max(0)),
+        }
     }
 }
 
 impl<T> fmt::Debug for AccessToken<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AccessToken").field("expires_ms", &self.expires_ms).finish_non_exhaustive()
+        f.debug_struct("AccessToken")
+            .field("expires_ms", &self.expires_ms)
+            .finish_non_exhaustive()
     }
 }
 
 /// Returns the milliseconds since 1970. Tokens expire by the wall clock, which also runs while a machine sleeps.
 pub fn now_ms() -> i64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
+    SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .as_millis() as i64
 }
 
 #[cfg(test)]

@@ -60,14 +60,22 @@ impl Peers {
     /// Creates connections without any address. `reconnect_backoff` are the pauses between attempts to connect to the same
     /// node (`reconnect.backoff.ms`, `reconnect.backoff.max.ms`).
     pub fn new(dialer: Dialer, reconnect_backoff: Backoff) -> Self {
-        Self { dialer, reconnect_backoff, cluster_id: None, nodes: Mutex::default() }
+        Self {
+            dialer,
+            reconnect_backoff,
+            cluster_id: None,
+            nodes: Mutex::default(),
+        }
     }
 
     /// Checks that each new connection has reached the right node of this cluster. If another one responds, the attempt fails with
     /// [`Error::Connect`], whose cause names that node. Negative ids stand for any node, and are not checked.
     #[must_use]
     pub fn in_cluster(self, cluster_id: &str) -> Self {
-        Self { cluster_id: Some(Text::copy_from(cluster_id)), ..self }
+        Self {
+            cluster_id: Some(Text::copy_from(cluster_id)),
+            ..self
+        }
     }
 
     /// Opens a new connection for the next request; requests that were sent still get their responses. Use it after a response that
@@ -80,7 +88,10 @@ impl Peers {
     /// requests that were sent are still answered.
     pub fn set_addresses(&self, addresses: BTreeMap<NodeId, Address>) {
         let mut nodes = self.nodes();
-        let Nodes { addresses: before, slots } = &mut *nodes;
+        let Nodes {
+            addresses: before,
+            slots,
+        } = &mut *nodes;
         slots.retain(|(id, _), _| addresses.get(id) == before.get(id));
         *before = addresses;
     }
@@ -120,16 +131,28 @@ impl Peers {
             return Err(error);
         }
         let cluster_id = self.cluster_id.clone().filter(|_| to.0 >= 0);
-        let recipient = cluster_id.map(|cluster_id| Identity { cluster_id, node_id: to });
+        let recipient = cluster_id.map(|cluster_id| Identity {
+            cluster_id,
+            node_id: to,
+        });
         match self.dialer.open_to(&address, recipient.as_ref()).await {
             Ok(connection) => {
-                *state = State { connection: Some(connection.clone()), failures: Failures::default() };
+                *state = State {
+                    connection: Some(connection.clone()),
+                    failures: Failures::default(),
+                };
                 Ok(connection)
             }
             Err(error) => {
                 state.connection = None;
                 let now = Instant::now();
-                state.failures.add(tried, error.clone(), now, self.reconnect_backoff, rand::random());
+                state.failures.add(
+                    tried,
+                    error.clone(),
+                    now,
+                    self.reconnect_backoff,
+                    rand::random(),
+                );
                 Err(error)
             }
         }
@@ -137,12 +160,21 @@ impl Peers {
 
     fn slot(&self, to: NodeId, purpose: Purpose) -> Result<(Address, Arc<ConnectionSlot>), Error> {
         let mut nodes = self.nodes();
-        let address = nodes.addresses.get(&to).cloned().ok_or(Error::UnknownNode(to))?;
-        Ok((address, nodes.slots.entry((to, purpose)).or_default().clone()))
+        let address = nodes
+            .addresses
+            .get(&to)
+            .cloned()
+            .ok_or(Error::UnknownNode(to))?;
+        Ok((
+            address,
+            nodes.slots.entry((to, purpose)).or_default().clone(),
+        ))
     }
 
     fn nodes(&self) -> MutexGuard<'_, Nodes> {
-        self.nodes.lock().expect("nothing panics while it holds this lock")
+        self.nodes
+            .lock()
+            .expect("nothing panics while it holds this lock")
     }
 }
 

@@ -85,13 +85,17 @@ pub struct Token {
 impl Token {
     /// Creates a token without extensions.
     pub fn new(value: impl Into<Password>) -> Self {
-        Self { value: value.into(), extensions: Extensions::new() }
+        Self {
+            value: value.into(),
+            extensions: Extensions::new(),
+        }
     }
 }
 
 /// The result of [`TokenProvider::token`].
-pub type TokenFuture<'a> =
-    Pin<Box<dyn Future<Output = Result<Token, Box<dyn std::error::Error + Send + Sync>>> + Send + 'a>>;
+pub type TokenFuture<'a> = Pin<
+    Box<dyn Future<Output = Result<Token, Box<dyn std::error::Error + Send + Sync>>> + Send + 'a>,
+>;
 
 /// Provides tokens for OAUTHBEARER.
 ///
@@ -139,9 +143,14 @@ impl UnsecuredTokens {
 
 impl TokenProvider for UnsecuredTokens {
     fn token(&self) -> TokenFuture<'_> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
         let value = security::oauthbearer::unsecured_token(&self.claims, now, self.lifetime);
-        let token = Token { value: value.into(), extensions: self.extensions.clone() };
+        let token = Token {
+            value: value.into(),
+            extensions: self.extensions.clone(),
+        };
         Box::pin(async { Ok(token) })
     }
 }
@@ -204,7 +213,9 @@ impl Error {
     /// Returns the error code of the broker, or the one that corresponds to this error.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
-            Self::Refused { .. } | Self::Exchange { .. } => Some(ErrorCode::SASL_AUTHENTICATION_FAILED),
+            Self::Refused { .. } | Self::Exchange { .. } => {
+                Some(ErrorCode::SASL_AUTHENTICATION_FAILED)
+            }
             Self::UnsupportedMechanism { .. } => Some(ErrorCode::UNSUPPORTED_SASL_MECHANISM),
             Self::NotSasl { .. } => Some(ErrorCode::ILLEGAL_SASL_STATE),
             Self::Token { .. } => None,
@@ -239,10 +250,19 @@ impl Sasl {
     }
 
     /// Returns the first message for the broker, and what answers the messages of the broker.
-    pub(crate) async fn start(&self, address: &Arc<str>) -> Result<(Vec<u8>, Client), crate::Error> {
+    pub(crate) async fn start(
+        &self,
+        address: &Arc<str>,
+    ) -> Result<(Vec<u8>, Client), crate::Error> {
         let scram = |hash, scram: &Scram| {
             let nonce = format!("{:032x}", rand::random::<u128>());
-            Client::scram(hash, &scram.username, &scram.password.0, nonce, scram.is_delegation_token)
+            Client::scram(
+                hash,
+                &scram.username,
+                &scram.password.0,
+                nonce,
+                scram.is_delegation_token,
+            )
         };
         let started = match self {
             Self::Plain { username, password } => Client::plain(username, &password.0),
@@ -257,19 +277,31 @@ impl Sasl {
     }
 
     pub(crate) fn failed(&self, address: &Arc<str>, source: security::Error) -> Error {
-        Error::Exchange { address: address.clone(), mechanism: self.mechanism(), source }
+        Error::Exchange {
+            address: address.clone(),
+            mechanism: self.mechanism(),
+            source,
+        }
     }
 }
 
 /// Reports an outage of the identity provider like one of the broker, so that callers wait for its end. A refusal is reported like a
 /// wrong password, so that they do not.
-async fn fetch_token(provider: &dyn TokenProvider, address: &Arc<str>) -> Result<Token, crate::Error> {
+async fn fetch_token(
+    provider: &dyn TokenProvider,
+    address: &Arc<str>,
+) -> Result<Token, crate::Error> {
     provider.token().await.map_err(|error| {
         let (address, reason) = (address.clone(), Chain(error.as_ref()).to_string());
         match error.downcast_ref::<oauth::Error>() {
             Some(error) if error.is_outage() => {
-                let source = std::io::Error::other(format!("the identity provider gives no token: {reason}"));
-                crate::Error::Connect { address, source: Arc::new(source) }
+                let source = std::io::Error::other(format!(
+                    "the identity provider gives no token: {reason}"
+                ));
+                crate::Error::Connect {
+                    address,
+                    source: Arc::new(source),
+                }
             }
             Some(error) if error.is_refusal() => Error::Refused {
                 address: "the identity provider".into(),

@@ -75,9 +75,9 @@ pub enum Error {
 }
 
 const JAVA_CLASS: &str = "Java classes cannot be loaded; remove it";
-const TLS_LIBRARY: &str =
-    "the TLS library is built in, and offers a fixed set of ciphers, curves and signatures; remove it";
-const ONLY_CLIENT_GRANT: &str = "tokens are fetched only with a client id and a secret, or read from a file";
+const TLS_LIBRARY: &str = "the TLS library is built in, and offers a fixed set of ciphers, curves and signatures; remove it";
+const ONLY_CLIENT_GRANT: &str =
+    "tokens are fetched only with a client id and a secret, or read from a file";
 const OTHER_LOGIN: &str = "Java classes cannot be loaded; remove it, and set `sasl.oauthbearer.token.endpoint.url` with a client \
                            id and a secret, or with a `file:` URL";
 
@@ -136,20 +136,43 @@ pub fn policy() -> &'static Policy {
             .obey(keys(SASL_SETTINGS))
             .obey(keys(OAUTH_SETTINGS))
             .refuse(
-                ["sasl.client.callback.handler.class", "sasl.login.class", "security.providers"],
+                [
+                    "sasl.client.callback.handler.class",
+                    "sasl.login.class",
+                    "security.providers",
+                ],
                 JAVA_CLASS,
             )
-            .refuse_unless("sasl.login.callback.handler.class", LOGIN_HANDLERS, OTHER_LOGIN)
-            .refuse_unless("sasl.oauthbearer.jwt.retriever.class", RETRIEVERS, OTHER_LOGIN)
-            .refuse_unless("sasl.oauthbearer.jwt.validator.class", VALIDATORS, JAVA_CLASS)
+            .refuse_unless(
+                "sasl.login.callback.handler.class",
+                LOGIN_HANDLERS,
+                OTHER_LOGIN,
+            )
+            .refuse_unless(
+                "sasl.oauthbearer.jwt.retriever.class",
+                RETRIEVERS,
+                OTHER_LOGIN,
+            )
+            .refuse_unless(
+                "sasl.oauthbearer.jwt.validator.class",
+                VALIDATORS,
+                JAVA_CLASS,
+            )
             // These count only beside a mechanism or a grant that is refused.
             .without_effect(["sasl.kerberos.*"], "GSSAPI is not supported")
             .without_effect(
-                ["sasl.oauthbearer.assertion.*", "sasl.oauthbearer.metadata.authentication.type"],
+                [
+                    "sasl.oauthbearer.assertion.*",
+                    "sasl.oauthbearer.metadata.authentication.type",
+                ],
                 ONLY_CLIENT_GRANT,
             )
             .without_effect(
-                ["sasl.login.refresh.*", "sasl.login.retry.*", "sasl.oauthbearer.client.*"],
+                [
+                    "sasl.login.refresh.*",
+                    "sasl.login.retry.*",
+                    "sasl.oauthbearer.client.*",
+                ],
                 "no client of Kafka has this setting",
             )
             .without_effect(
@@ -172,7 +195,11 @@ pub fn policy() -> &'static Policy {
 /// Returns the keys that [`apply`] reads. Of several names for a setting, it has only the first.
 pub fn known_keys() -> impl Iterator<Item = &'static str> {
     let of_oauth = OAUTH_SETTINGS.iter().map(|setting| setting.key);
-    SASL_SETTINGS.iter().chain(TLS_SETTINGS).map(|setting| setting.key).chain(of_oauth)
+    SASL_SETTINGS
+        .iter()
+        .chain(TLS_SETTINGS)
+        .map(|setting| setting.key)
+        .chain(of_oauth)
 }
 
 /// Judges settings by a policy, and returns those without effect.
@@ -184,12 +211,19 @@ pub fn review(
     suggestions: &mut dyn Iterator<Item = &'static str>,
 ) -> Result<Vec<Notice>, Error> {
     if let Some(key) = settings.keys().find(|key| !policy.knows(key)) {
-        return Err(Error::UnknownKey { key: key.clone(), nearest: nearest(key, suggestions) });
+        return Err(Error::UnknownKey {
+            key: key.clone(),
+            nearest: nearest(key, suggestions),
+        });
     }
     policy.review(settings).map_err(|Refusals(mut refusals)| {
         let first = refusals.swap_remove(0);
         let expected = format!("its default, because {}", first.reason);
-        Error::BadValue { key: first.key, value: first.value, expected }
+        Error::BadValue {
+            key: first.key,
+            value: first.value,
+            expected,
+        }
     })
 }
 
@@ -204,25 +238,48 @@ pub fn apply(
     let mut draft = Draft::default();
     fill(SASL_SETTINGS, settings, &mut draft)?;
     fill(TLS_SETTINGS, settings, &mut draft)?;
-    if settings.get(ENDPOINT_URL).is_some_and(|url| !url.trim().is_empty()) {
-        fill(OAUTH_SETTINGS, settings, draft.token_endpoint.insert(<_>::default()))?;
+    if settings
+        .get(ENDPOINT_URL)
+        .is_some_and(|url| !url.trim().is_empty())
+    {
+        fill(
+            OAUTH_SETTINGS,
+            settings,
+            draft.token_endpoint.insert(<_>::default()),
+        )?;
     }
     draft.finish(tls, sasl)?;
-    let mut notices = if tls.is_some() { draft.tls_notices() } else { Vec::new() };
+    let mut notices = if tls.is_some() {
+        draft.tls_notices()
+    } else {
+        Vec::new()
+    };
     let mut name_unused = |keys: &mut dyn Iterator<Item = &str>, reason: &str| {
         let unused = keys.filter(|key| *key != "security.protocol" && settings.contains_key(*key));
         notices.extend(unused.map(|key| Notice::new(key, reason)));
     };
     if tls.is_none() {
-        name_unused(&mut keys(TLS_SETTINGS), "`security.protocol` is neither SSL nor SASL_SSL");
+        name_unused(
+            &mut keys(TLS_SETTINGS),
+            "`security.protocol` is neither SSL nor SASL_SSL",
+        );
     }
     if sasl.is_none() {
-        name_unused(&mut keys(SASL_SETTINGS), "`security.protocol` is neither SASL_SSL nor SASL_PLAINTEXT");
+        name_unused(
+            &mut keys(SASL_SETTINGS),
+            "`security.protocol` is neither SASL_SSL nor SASL_PLAINTEXT",
+        );
     }
     if !matches!(sasl, Some(Sasl::OauthBearer(_))) {
-        name_unused(&mut keys(OAUTH_SETTINGS), "the client does not authenticate with OAUTHBEARER");
+        name_unused(
+            &mut keys(OAUTH_SETTINGS),
+            "the client does not authenticate with OAUTHBEARER",
+        );
     } else if draft.token_endpoint.is_none() {
-        name_unused(&mut keys(OAUTH_SETTINGS), "`sasl.oauthbearer.token.endpoint.url` is not set");
+        name_unused(
+            &mut keys(OAUTH_SETTINGS),
+            "`sasl.oauthbearer.token.endpoint.url` is not set",
+        );
     }
     Ok(notices)
 }
@@ -241,7 +298,9 @@ impl Tls {
     pub fn from_settings(
         settings: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Result<(Self, Vec<Notice>), Error> {
-        let owned = settings.into_iter().map(|(key, value)| (key.as_ref().into(), value.as_ref().into()));
+        let owned = settings
+            .into_iter()
+            .map(|(key, value)| (key.as_ref().into(), value.as_ref().into()));
         read_tls(&owned.collect_map())
     }
 }

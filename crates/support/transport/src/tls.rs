@@ -118,7 +118,9 @@ pub enum Form {
 /// Does not show the passwords.
 impl fmt::Debug for StoreOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Opening").field("form", &self.form).finish_non_exhaustive()
+        f.debug_struct("Opening")
+            .field("form", &self.form)
+            .finish_non_exhaustive()
     }
 }
 
@@ -164,7 +166,9 @@ impl Tls {
             trusted: self.roots.read(&self.roots_opening, provider)?,
             check_host_name: self.check_host_name,
         };
-        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        let builder = builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
         Ok(match &self.identity {
             None => builder.with_no_client_auth(),
             Some(identity) => {
@@ -180,14 +184,21 @@ impl Tls {
             Roots::System => None,
             Roots::Pem(pem) => Some(pem),
         };
-        let own = self.identity.iter().flat_map(|identity| [&identity.certificates, &identity.key]);
+        let own = self
+            .identity
+            .iter()
+            .flat_map(|identity| [&identity.certificates, &identity.key]);
         let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
         for pem in own.chain(roots) {
             if let Pem::File(path) = pem {
                 digest.update(&fs::read(path).unwrap_or_default());
             }
         }
-        digest.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
+        digest
+            .finish()
+            .as_ref()
+            .try_into()
+            .expect("SHA-256 has 32 bytes")
     }
 }
 
@@ -204,12 +215,20 @@ impl Identity {
             reason: reason.to_string(),
         };
         let chain = self.certificates.chain(opening)?;
-        let key = provider.key_provider.load_private_key(self.key.key(opening)?);
+        let key = provider
+            .key_provider
+            .load_private_key(self.key.key(opening)?);
         let key = key.map_err(|_| unusable(&"the key is damaged or of a type that is not supported, such as P-521; use RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519"))?;
         // The comparison of rustls fails for a certificate of version 1.
         let damaged = || unusable(&"the certificate is damaged");
-        let fields = chain.first().and_then(|own| CertificateFields::parse(own)).ok_or_else(damaged)?;
-        if key.public_key().is_some_and(|public| *public != *fields.public_key_info) {
+        let fields = chain
+            .first()
+            .and_then(|own| CertificateFields::parse(own))
+            .ok_or_else(damaged)?;
+        if key
+            .public_key()
+            .is_some_and(|public| *public != *fields.public_key_info)
+        {
             return Err(unusable(&"the key is not that of the certificate"));
         }
         let certificate = fields.describe().map_err(|_| damaged())?;
@@ -243,7 +262,11 @@ pub(crate) fn server_name(host: &str) -> Result<ServerName<'static>, Error> {
 }
 
 impl Roots {
-    fn read(&self, opening: &StoreOptions, provider: &CryptoProvider) -> Result<TrustAnchors, Error> {
+    fn read(
+        &self,
+        opening: &StoreOptions,
+        provider: &CryptoProvider,
+    ) -> Result<TrustAnchors, Error> {
         let mut issuers = RootCertStore::empty();
         let certificates = match self {
             Self::System => {
@@ -259,9 +282,10 @@ impl Roots {
         let (added, _) = issuers.add_parsable_certificates(certificates.iter().cloned());
         match self {
             Self::System if added == 0 => Err(Error::NoSystemRoots),
-            Self::Pem(pem) if added == 0 => {
-                Err(Error::Nothing { place: pem.to_string(), what: "certificate that can be an issuer" })
-            }
+            Self::Pem(pem) if added == 0 => Err(Error::Nothing {
+                place: pem.to_string(),
+                what: "certificate that can be an issuer",
+            }),
             _ => Ok(TrustAnchors {
                 issuers: Arc::new(issuers),
                 certificates,

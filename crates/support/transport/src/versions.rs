@@ -32,15 +32,28 @@ pub struct OfferedApi {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NoVersion {
     Absent,
-    Apart { ours: RangeInclusive<i16>, theirs: RangeInclusive<i16> },
+    Apart {
+        ours: RangeInclusive<i16>,
+        theirs: RangeInclusive<i16>,
+    },
 }
 
 impl Versions {
     pub(crate) fn read(response: &ApiVersionsResponse) -> Self {
-        let apis = response.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version));
-        let finalized = response.finalized_features.iter().filter(|_| response.finalized_features_epoch >= 0);
-        let features = finalized.map(|feature| (String::from(&feature.name), feature.max_version_level));
-        Self { apis: apis.collect_map(), features: features.collect_map() }
+        let apis = response
+            .api_keys
+            .iter()
+            .map(|api| (api.api_key, api.min_version..=api.max_version));
+        let finalized = response
+            .finalized_features
+            .iter()
+            .filter(|_| response.finalized_features_epoch >= 0);
+        let features =
+            finalized.map(|feature| (String::from(&feature.name), feature.max_version_level));
+        Self {
+            apis: apis.collect_map(),
+            features: features.collect_map(),
+        }
     }
 
     pub(crate) fn has(&self, api: ApiKey) -> bool {
@@ -50,13 +63,18 @@ impl Versions {
     /// Returns all requests that the broker or this client supports, sorted by key.
     pub(crate) fn offered(&self) -> Vec<OfferedApi> {
         let known: BTreeMap<i16, ApiKey> = ApiKey::all().map(|api| (api as i16, api)).collect_map();
-        let could = known.iter().filter(|(_, api)| api.is_served_by_brokers()).map(|(key, _)| *key);
+        let could = known
+            .iter()
+            .filter(|(_, api)| api.is_served_by_brokers())
+            .map(|(key, _)| *key);
         let keys: BTreeSet<i16> = self.apis.keys().copied().chain(could).collect_set();
         let offered = keys.into_iter().map(|key| OfferedApi {
             key,
             name: known.get(&key).map(|api| api.name()),
             theirs: self.apis.get(&key).cloned(),
-            ours: known.get(&key).map_or(RangeInclusive::new(0, -1), |api| api.stable_versions()),
+            ours: known
+                .get(&key)
+                .map_or(RangeInclusive::new(0, -1), |api| api.stable_versions()),
         });
         offered.collect()
     }
@@ -67,18 +85,28 @@ impl Versions {
     }
 
     /// Returns the highest version in `range` that both sides support.
-    pub(crate) fn choose(&self, api: ApiKey, range: &RangeInclusive<i16>) -> Result<i16, NoVersion> {
+    pub(crate) fn choose(
+        &self,
+        api: ApiKey,
+        range: &RangeInclusive<i16>,
+    ) -> Result<i16, NoVersion> {
         let theirs = self.apis.get(&(api as i16)).ok_or(NoVersion::Absent)?;
         // Versions that are still under development can change.
         let ours = api.stable_versions();
-        choose(&(*ours.start().max(range.start())..=*ours.end().min(range.end())), theirs)
+        choose(
+            &(*ours.start().max(range.start())..=*ours.end().min(range.end())),
+            theirs,
+        )
     }
 }
 
 fn choose(ours: &RangeInclusive<i16>, theirs: &RangeInclusive<i16>) -> Result<i16, NoVersion> {
     let version = *ours.end().min(theirs.end());
     if version < *ours.start().max(theirs.start()) {
-        return Err(NoVersion::Apart { ours: ours.clone(), theirs: theirs.clone() });
+        return Err(NoVersion::Apart {
+            ours: ours.clone(),
+            theirs: theirs.clone(),
+        });
     }
     Ok(version)
 }
@@ -89,12 +117,18 @@ mod tests {
 
     #[test]
     fn what_only_one_side_knows_is_offered_too() {
-        let versions = Versions { apis: BTreeMap::from([(0, 3..=9), (999, 1..=2)]), ..Versions::default() };
+        let versions = Versions {
+            apis: BTreeMap::from([(0, 3..=9), (999, 1..=2)]),
+            ..Versions::default()
+        };
         let offered = versions.offered();
         let of = |key: i16| offered.iter().find(|api| api.key == key).unwrap();
         assert_eq!((of(0).name, &of(0).theirs), (Some("Produce"), &Some(3..=9)));
         assert_eq!((of(1).name, &of(1).theirs), (Some("Fetch"), &None));
-        assert_eq!((of(999).name, &of(999).theirs, of(999).ours.is_empty()), (None, &Some(1..=2), true));
+        assert_eq!(
+            (of(999).name, &of(999).theirs, of(999).ours.is_empty()),
+            (None, &Some(1..=2), true)
+        );
         // Only controllers have it.
         assert!(offered.iter().all(|api| api.name != Some("Vote")));
     }

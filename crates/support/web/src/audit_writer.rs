@@ -49,7 +49,10 @@ impl AuditWriter {
     pub fn start(server: String, destination: Box<dyn AuditDestination>) -> Self {
         let (outbox, mut task) = (Outbox::open(), JoinSet::new());
         task.spawn(run(server, outbox.clone(), destination));
-        Self { outbox, _task: task }
+        Self {
+            outbox,
+            _task: task,
+        }
     }
 
     /// Tells readers that the server shuts down, and [flushes](Self::flush). Later entries are still written.
@@ -101,7 +104,9 @@ async fn write(destination: &mut dyn AuditDestination, batch: Bytes) {
     let mut next_warning = Instant::now() + FIRST_WARNING;
     loop {
         let result = timeout(WRITE_TIMEOUT, destination.write(batch.clone())).await;
-        let Err(reason) = result.unwrap_or_else(|late| Err(late.to_string())) else { return };
+        let Err(reason) = result.unwrap_or_else(|late| Err(late.to_string())) else {
+            return;
+        };
         if Instant::now() >= next_warning {
             next_warning = Instant::now() + WARNING_INTERVAL;
             tracing::warn!(
@@ -129,9 +134,15 @@ fn next_batch(server: &str, outbox: &Outbox) -> (Bytes, usize) {
             object[*key] = value.as_str().into();
         }
         let value = object.to_string();
-        let record =
-            NewRecord { timestamp: entry.time_ms, key: None, value: Some(value.as_bytes()), headers: &[] };
-        builder.append(&record).expect("the batch is small, and no time is negative");
+        let record = NewRecord {
+            timestamp: entry.time_ms,
+            key: None,
+            value: Some(value.as_bytes()),
+            headers: &[],
+        };
+        builder
+            .append(&record)
+            .expect("the batch is small, and no time is negative");
         count += 1;
         if builder.uncompressed_size() >= BATCH_BYTES {
             break;

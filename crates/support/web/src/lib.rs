@@ -26,9 +26,9 @@ mod server;
 use transport::http::url;
 
 pub use access::{
-    AccessRules, Account, Authenticator, Caller, CertificateUsers, ClusterUsers, Credentials, Denial,
-    Judgement, Login, LoginError, LoginFuture, Operation, Operations, Owner, Owners, Resource, Right,
-    STREAM_ID_HEADER, Session, Sessions, UserFile, UserFileError,
+    AccessRules, Account, Authenticator, Caller, CertificateUsers, ClusterUsers, Credentials,
+    Denial, Judgement, Login, LoginError, LoginFuture, Operation, Operations, Owner, Owners,
+    Resource, Right, STREAM_ID_HEADER, Session, Sessions, UserFile, UserFileError,
 };
 pub use audit_writer::{AuditDestination, AuditWrite, AuditWriter};
 pub use axum::http::{HeaderMap, Method, StatusCode, header};

@@ -42,7 +42,9 @@ pub fn page_file(path: &str, text: &str, request: &HeaderMap) -> Response {
         (StatusCode::NOT_MODIFIED, headers).into_response()
     } else if says(request, &header::ACCEPT_ENCODING, "gzip") {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-        let compressed = encoder.write_all(text.as_bytes()).and_then(|()| encoder.finish());
+        let compressed = encoder
+            .write_all(text.as_bytes())
+            .and_then(|()| encoder.finish());
         let compressed = compressed.expect("memory takes all bytes");
         (headers, [(header::CONTENT_ENCODING, "gzip")], compressed).into_response()
     } else {
@@ -56,5 +58,9 @@ pub fn wants_document(request: &HeaderMap) -> bool {
 }
 
 fn says(request: &HeaderMap, name: &HeaderName, part: &str) -> bool {
-    request.get_all(name).iter().filter_map(|value| value.to_str().ok()).any(|value| value.contains(part))
+    request
+        .get_all(name)
+        .iter()
+        .filter_map(|value| value.to_str().ok())
+        .any(|value| value.contains(part))
 }

@@ -57,7 +57,12 @@ impl<S> fmt::Debug for Routes<S> {
 
 impl<S: Clone + Send + Sync + 'static> Default for Routes<S> {
     fn default() -> Self {
-        Self { router: Router::new(), table: Vec::new(), mounts: Vec::new(), has_trailing_slashes: false }
+        Self {
+            router: Router::new(),
+            table: Vec::new(),
+            mounts: Vec::new(),
+            has_trailing_slashes: false,
+        }
     }
 }
 
@@ -67,7 +72,9 @@ struct BoxedHandler<S>(Arc<dyn Fn(Request, S) -> BoxFuture<Response> + Send + Sy
 
 impl<S> BoxedHandler<S> {
     fn new<T>(handler: impl Handler<T, S>) -> Self {
-        Self(Arc::new(move |request, state| Box::pin(handler.clone().call(request, state))))
+        Self(Arc::new(move |request, state| {
+            Box::pin(handler.clone().call(request, state))
+        }))
     }
 }
 
@@ -96,7 +103,10 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
 
     /// Returns no routes. Each path that is added is also served with a slash at its end.
     pub fn with_trailing_slashes() -> Self {
-        Self { has_trailing_slashes: true, ..Self::default() }
+        Self {
+            has_trailing_slashes: true,
+            ..Self::default()
+        }
     }
 
     methods!(get GET, post POST, put PUT, patch PATCH, delete DELETE);
@@ -104,7 +114,9 @@ impl<S: Clone + Send + Sync + 'static> Routes<S> {
     fn add(mut self, route: Route, filter: MethodFilter, handler: BoxedHandler<S>) -> Self {
         let handler = on(filter, handler);
         if self.has_trailing_slashes && !route.path.ends_with('/') {
-            self.router = self.router.route(&format!("{}/", route.path), handler.clone());
+            self.router = self
+                .router
+                .route(&format!("{}/", route.path), handler.clone());
         }
         self.router = self.router.route(route.path, handler);
         self.table.push(route);

@@ -42,9 +42,19 @@ impl Security {
         if !self.writes_audit_topic {
             return Ok(None);
         }
-        let no_cluster = || io::Error::other(Refusal::new(AUDIT_TOPIC, "true", "this server has no cluster"));
+        let no_cluster = || {
+            io::Error::other(Refusal::new(
+                AUDIT_TOPIC,
+                "true",
+                "this server has no cluster",
+            ))
+        };
         let topic = RemoteTopic::new(self.cluster.clone().ok_or_else(no_cluster)?);
-        let server = format!("{port} {}:{}", host::Host::default().network.own_name(), address.port());
+        let server = format!(
+            "{port} {}:{}",
+            host::Host::default().network.own_name(),
+            address.port()
+        );
         Ok(Some(AuditWriter::start(server, Box::new(topic))))
     }
 
@@ -55,7 +65,10 @@ impl Security {
 
     /// Returns the certificates for requests to other servers with the same settings.
     pub fn client_tls(&self) -> Tls {
-        self.tls.as_ref().map(|tls| tls.files().clone()).unwrap_or_default()
+        self.tls
+            .as_ref()
+            .map(|tls| tls.files().clone())
+            .unwrap_or_default()
     }
 
     /// Returns the metrics of the port in Prometheus' text format. `port` is its name in the label.
@@ -63,13 +76,20 @@ impl Security {
         let mut encoder = Encoder::default();
         if let Some(tls) = &self.tls {
             let help = "When the certificate of an HTTP port expires, in seconds since 1970.";
-            let mut family =
-                encoder.family("mainstem_http_certificate_expiry_timestamp_seconds", Kind::Gauge, help);
+            let mut family = encoder.family(
+                "mainstem_http_certificate_expiry_timestamp_seconds",
+                Kind::Gauge,
+                help,
+            );
             family.sample(&[("port", port)], tls.not_after());
         }
         if let Some(delay) = telemetry::audit::topic_delay() {
             let help = "How long the oldest entry of the audit log has waited for the audit topic.";
-            encoder.gauge("mainstem_audit_topic_delay_seconds", help, delay.as_secs_f64());
+            encoder.gauge(
+                "mainstem_audit_topic_delay_seconds",
+                help,
+                delay.as_secs_f64(),
+            );
         }
         encoder.into_text()
     }
@@ -77,15 +97,24 @@ impl Security {
     /// Fails if a port with this address would take passwords across a network in plain text.
     pub fn check(&self, address: SocketAddr) -> Result<(), Refusal> {
         let is_exposed = self.login.is_some() && self.tls.is_none() && is_on_network(address);
-        if is_exposed && !self.allows_plain_text { Err(settings::needs_tls()) } else { Ok(()) }
+        if is_exposed && !self.allows_plain_text {
+            Err(settings::needs_tls())
+        } else {
+            Ok(())
+        }
     }
 
     /// Logs what a port lacks that other machines can reach.
     pub fn report(&self, port: &str, address: SocketAddr) {
-        let has_certificates = self.tls.as_ref().is_some_and(ServerTls::requires_certificate);
+        let has_certificates = self
+            .tls
+            .as_ref()
+            .is_some_and(ServerTls::requires_certificate);
         match (&self.login, &self.tls) {
             _ if !is_on_network(address) => {}
-            (Some(_), None) => tracing::info!(port, %address, "this port takes passwords without TLS"),
+            (Some(_), None) => {
+                tracing::info!(port, %address, "this port takes passwords without TLS")
+            }
             (None, _) if self.has_cluster_users && !has_certificates => {
                 tracing::warn!(port, %address, "the cluster has users, but this port has no login; set `{AUTHENTICATION}=cluster`");
             }
@@ -107,12 +136,22 @@ impl SecuritySettings {
         sasl: Option<&Sasl>,
     ) -> Result<Security, Refusal> {
         let users = || {
-            Box::new(ClusterUsers::of_listener(bootstrap.to_vec(), tls.cloned(), sasl))
-                as Box<dyn Authenticator>
+            Box::new(ClusterUsers::of_listener(
+                bootstrap.to_vec(),
+                tls.cloned(),
+                sasl,
+            )) as Box<dyn Authenticator>
         };
         let security = self.open((sasl.is_some() || self.has_certificate_users()).then(users))?;
-        let cluster = ClusterAccess { bootstrap: bootstrap.to_vec(), tls: tls.cloned(), sasl: sasl.cloned() };
-        Ok(Security { cluster: Some(cluster), ..security })
+        let cluster = ClusterAccess {
+            bootstrap: bootstrap.to_vec(),
+            tls: tls.cloned(),
+            sasl: sasl.cloned(),
+        };
+        Ok(Security {
+            cluster: Some(cluster),
+            ..security
+        })
     }
 
     /// Reads the files that the settings name. `cluster` has the users of the cluster, or is `None` if it asks for no login.
@@ -120,7 +159,11 @@ impl SecuritySettings {
         let tls = self.tls.clone().map(|tls| {
             let opened = ServerTls::new(tls.files, tls.client_auth, tls.algorithms);
             opened.map_err(|error| {
-                Refusal::new(&format!("{}*", tls.prefix), "[hidden]", Chain(&error).to_string())
+                Refusal::new(
+                    &format!("{}*", tls.prefix),
+                    "[hidden]",
+                    Chain(&error).to_string(),
+                )
             })
         });
         let has_cluster_users = cluster.is_some();
@@ -160,5 +203,7 @@ impl SecuritySettings {
 }
 
 fn jaas_file_of_environment() -> Option<PathBuf> {
-    JavaOptions::of_kafka_or_ksql().jaas_file().map(PathBuf::from)
+    JavaOptions::of_kafka_or_ksql()
+        .jaas_file()
+        .map(PathBuf::from)
 }

@@ -78,10 +78,20 @@ impl Port {
             router = router.layer(middleware::from_fn(gate::check));
         }
         let mut mounts = Vec::new();
-        for Mount { prefix, mut security, routes } in routes.mounts {
+        for Mount {
+            prefix,
+            mut security,
+            routes,
+        } in routes.mounts
+        {
             security.tls.clone_from(&options.security.tls);
-            security.trusted_proxies.clone_from(&options.security.trusted_proxies);
-            let options = ServerOptions { security, ..options.clone() };
+            security
+                .trusted_proxies
+                .clone_from(&options.security.trusted_proxies);
+            let options = ServerOptions {
+                security,
+                ..options.clone()
+            };
             mounts.push((prefix, Self::new(options, routes, error_format, address)?));
         }
         Ok(Arc::new(Self {
@@ -96,7 +106,8 @@ impl Port {
     }
 
     fn has_login(&self) -> bool {
-        self.options.security.login.is_some() || self.mounts.iter().any(|(_, mount)| mount.has_login())
+        self.options.security.login.is_some()
+            || self.mounts.iter().any(|(_, mount)| mount.has_login())
     }
 }
 
@@ -127,7 +138,14 @@ pub async fn serve(
     error_format: ErrorFormat,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    serve_routes(listener, options, Routes::<()>::new().map(|_| router), error_format, stop).await
+    serve_routes(
+        listener,
+        options,
+        Routes::<()>::new().map(|_| router),
+        error_format,
+        stop,
+    )
+    .await
 }
 
 /// Is not generic and returns a boxed future, so that the server is compiled once, in this crate.
@@ -140,7 +158,10 @@ fn start(
 ) -> io::Result<BoxFuture<()>> {
     let address = listener.local_addr()?;
     let port = Port::new(options, routes, error_format, address)?;
-    let audit_writer = port.options.security.start_audit_writer(port.options.name, address)?;
+    let audit_writer = port
+        .options
+        .security
+        .start_audit_writer(port.options.name, address)?;
     Ok(Box::pin(async move {
         run(listener, address, port, stop).await;
         if let Some(writer) = audit_writer {
@@ -160,7 +181,10 @@ async fn run(listener: TcpListener, address: SocketAddr, port: Arc<Port>, stop: 
     }
     drop(stop_connections);
     let finished = async { while connections.join_next().await.is_some() {} };
-    if time::timeout(port.options.shutdown_timeout, finished).await.is_err() {
+    if time::timeout(port.options.shutdown_timeout, finished)
+        .await
+        .is_err()
+    {
         let (port, count) = (port.options.name, connections.len());
         tracing::warn!(
             port,
@@ -195,7 +219,13 @@ async fn accept(
         match accepted {
             Ok((stream, peer)) => {
                 let slot = port.options.capacity.admit().await;
-                connections.spawn(connection::serve(port.clone(), stream, peer, slot, stopping.clone()));
+                connections.spawn(connection::serve(
+                    port.clone(),
+                    stream,
+                    peer,
+                    slot,
+                    stopping.clone(),
+                ));
             }
             // The client gave up while it was in the backlog.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}

@@ -4,19 +4,27 @@ use super::page::Page;
 
 pub(super) fn layouts(files: &[File]) -> String {
     let mut page = Page::default();
-    page.line("// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.");
+    page.line(
+        "// Made by `cargo xtask codegen` from crates/kafka/protocol/schema/. Change that instead.",
+    );
     page.line("");
     page.line("//! The messages of each file that holds stored ones.");
     page.line("");
     page.line("use crate::layout::{Base, Field, Initial, Kind, Layout};");
     for file in files {
-        let stored: Vec<(&Message, &str)> =
-            file.messages.iter().filter_map(|message| Some((message, kind(message.kind)?))).collect();
+        let stored: Vec<(&Message, &str)> = file
+            .messages
+            .iter()
+            .filter_map(|message| Some((message, kind(message.kind)?)))
+            .collect();
         if stored.is_empty() {
             continue;
         }
         page.line("");
-        page.line(format!("pub static {}: &[Layout] = &[", file.name.to_uppercase()));
+        page.line(format!(
+            "pub static {}: &[Layout] = &[",
+            file.name.to_uppercase()
+        ));
         page.depth += 1;
         for (message, kind) in stored {
             layout(&mut page, message, kind);
@@ -49,7 +57,9 @@ fn layout(page: &mut Page, message: &Message, kind: &str) {
         for part in &message.structs {
             page.line("&[");
             page.depth += 1;
-            part.fields.iter().for_each(|field| page.line(item(field, message)));
+            part.fields
+                .iter()
+                .for_each(|field| page.line(item(field, message)));
             page.depth -= 1;
             page.line("],");
         }

@@ -81,8 +81,16 @@ pub(super) fn rust_type(field: &Field) -> String {
         Base::Records => "RecordBytes",
         Base::Struct(name) => name,
     };
-    let inner = if field.array { format!("Vec<{base}>") } else { base.to_owned() };
-    if field.nullable.is_some() { format!("Option<{inner}>") } else { inner }
+    let inner = if field.array {
+        format!("Vec<{base}>")
+    } else {
+        base.to_owned()
+    };
+    if field.nullable.is_some() {
+        format!("Option<{inner}>")
+    } else {
+        inner
+    }
 }
 
 pub(super) fn is_derived_default(field: &Field) -> bool {
@@ -108,7 +116,11 @@ pub(super) fn default(field: &Field) -> String {
         (Base::Struct(name), _) => format!("{name}::default()"),
         _ => "0".to_owned(),
     };
-    if field.nullable.is_some() { format!("Some({value})") } else { value }
+    if field.nullable.is_some() {
+        format!("Some({value})")
+    } else {
+        value
+    }
 }
 
 pub(super) fn integer(base: &Base, number: i64) -> String {
@@ -133,7 +145,9 @@ pub(super) fn scalar_name(base: &Base) -> &'static str {
         Base::Int64 => "i64",
         Base::Float64 => "f64",
         Base::Uuid => "uuid",
-        Base::String | Base::Bytes | Base::Records | Base::Struct(_) => unreachable!("handled by the caller"),
+        Base::String | Base::Bytes | Base::Records | Base::Struct(_) => {
+            unreachable!("handled by the caller")
+        }
     }
 }
 pub(super) fn ident(name: &str) -> String {

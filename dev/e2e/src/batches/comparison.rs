@@ -25,7 +25,12 @@ pub struct Case {
 impl Case {
     pub fn of_seed(seed: u64) -> Self {
         let (topic, batch) = generator::case(seed);
-        Self { seed, topic, batch, kafka: String::new() }
+        Self {
+            seed,
+            topic,
+            batch,
+            kafka: String::new(),
+        }
     }
 
     fn parse(line: &str) -> Option<Self> {
@@ -35,35 +40,62 @@ impl Case {
         let (topic, _) = TOPICS.into_iter().find(|(topic, _)| *topic == name)?;
         let hex = words.next()?;
         let digit = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-        let batch = (0..hex.len()).step_by(2).map(digit).collect::<Option<Vec<u8>>>()?.into();
-        Some(Self { seed, topic, batch, kafka: words.next()?.to_owned() })
+        let batch = (0..hex.len())
+            .step_by(2)
+            .map(digit)
+            .collect::<Option<Vec<u8>>>()?
+            .into();
+        Some(Self {
+            seed,
+            topic,
+            batch,
+            kafka: words.next()?.to_owned(),
+        })
     }
 }
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut hex = String::new();
-        self.batch.iter().try_for_each(|byte| write!(hex, "{byte:02x}"))?;
+        self.batch
+            .iter()
+            .try_for_each(|byte| write!(hex, "{byte:02x}"))?;
         write!(f, "{} {} {hex} {}", self.seed, self.topic, self.kafka)
     }
 }
 
 pub fn recorded() -> Vec<Case> {
-    RECORDED.lines().map(|line| Case::parse(line).unwrap_or_else(|| panic!("no case: {line}"))).collect()
+    RECORDED
+        .lines()
+        .map(|line| Case::parse(line).unwrap_or_else(|| panic!("no case: {line}")))
+        .collect()
 }
 
 /// Asks a broker about each, in a partition of its own.
 pub fn judge(wire: Wire, cases: &[Case]) -> Vec<Judged> {
-    let count = |name: &str| i32::try_from(cases.iter().filter(|case| case.topic == name).count()).unwrap();
-    let mut judge = Judge::new(wire, &format!("judged-{}-", now_ms()), TOPICS.map(|(name, _)| count(name)));
-    cases.iter().map(|case| judge.judge(case.topic, &case.batch)).collect()
+    let count =
+        |name: &str| i32::try_from(cases.iter().filter(|case| case.topic == name).count()).unwrap();
+    let mut judge = Judge::new(
+        wire,
+        &format!("judged-{}-", now_ms()),
+        TOPICS.map(|(name, _)| count(name)),
+    );
+    cases
+        .iter()
+        .map(|case| judge.judge(case.topic, &case.batch))
+        .collect()
 }
 
 /// Describes each verdict that differs from Kafka's without a purpose.
 pub fn compare(cases: &[Case], ours: &[Judged]) -> Vec<String> {
-    let differing = cases.iter().zip(ours).filter(|(case, ours)| case.kafka != ours.verdict);
+    let differing = cases
+        .iter()
+        .zip(ours)
+        .filter(|(case, ours)| case.kafka != ours.verdict);
     let without_purpose = differing.filter(|(case, ours)| purpose(case, &ours.verdict).is_none());
-    without_purpose.map(|(case, ours)| format!("{case}, here {}", ours.verdict)).collect()
+    without_purpose
+        .map(|(case, ours)| format!("{case}, here {}", ours.verdict))
+        .collect()
 }
 
 /// Why a verdict differs from Kafka's.
@@ -91,9 +123,14 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
             Some("Kafka does not compare the length of a compressed record with that of its fields")
         }
         (_, _, Ok(records)) if is_accepted(ours) => {
-            let in_order = (0..).zip(&records).all(|(index, record)| record.offset_delta == index);
-            let is_early = records.iter().any(|record| record.timestamp < records::NO_TIMESTAMP);
-            if !in_order && (kafka == "-1" && is_compressed || is_accepted(kafka) && !is_compressed) {
+            let in_order = (0..)
+                .zip(&records)
+                .all(|(index, record)| record.offset_delta == index);
+            let is_early = records
+                .iter()
+                .any(|record| record.timestamp < records::NO_TIMESTAMP);
+            if !in_order && (kafka == "-1" && is_compressed || is_accepted(kafka) && !is_compressed)
+            {
                 return Some(
                     "Kafka fails to give compressed records new offsets, and leaves wrong ones in others",
                 );
@@ -105,8 +142,9 @@ fn purpose(case: &Case, ours: &str) -> Option<&'static str> {
                     "Kafka cannot write anew what is older than 1970, or has a producer that cannot be",
                 );
             }
-            (is_accepted(kafka) && was_marked)
-                .then_some("without the mark of log append time, records have their own times again")
+            (is_accepted(kafka) && was_marked).then_some(
+                "without the mark of log append time, records have their own times again",
+            )
         }
         _ => None,
     }

@@ -67,8 +67,9 @@ enum Fault {
 
 fn batch(random: &mut Random) -> Bytes {
     use Fault::{Body, Flip, Header, Length, Nothing, Place, Record};
-    let fault =
-        random.of(&[Nothing, Nothing, Header, Header, Header, Place, Record, Record, Body, Flip, Length]);
+    let fault = random.of(&[
+        Nothing, Nothing, Header, Header, Header, Place, Record, Record, Body, Flip, Length,
+    ]);
     let count = random.below(4) + 1;
     let faulty = random.below(count);
     let mut plain = Vec::new();
@@ -77,7 +78,13 @@ fn batch(random: &mut Random) -> Bytes {
     for index in 0..count {
         let delta = random.of(&[0, 1, 5, 300, -7]);
         latest = latest.max(base_timestamp + delta);
-        record(random, index as i64, delta, fault == Record && index == faulty, &mut plain);
+        record(
+            random,
+            index as i64,
+            delta,
+            fault == Record && index == faulty,
+            &mut plain,
+        );
     }
     let compression = random.of(&Compression::ALL);
     let mut body = Vec::new();
@@ -85,7 +92,8 @@ fn batch(random: &mut Random) -> Bytes {
     if fault == Body {
         damage(random, &mut body);
     }
-    let mut header = BatchHeader::read(&records::BatchBuilder::new(Compression::None).build()).unwrap();
+    let mut header =
+        BatchHeader::read(&records::BatchBuilder::new(Compression::None).build()).unwrap();
     header.attributes = header.attributes.with_compression(compression);
     (header.base_timestamp, header.max_timestamp) = (base_timestamp, latest);
     (header.record_count, header.last_offset_delta) = (count as i32, count as i32 - 1);
@@ -129,7 +137,9 @@ fn mistake(random: &mut Random, header: &mut BatchHeader) {
         }
         5..=7 => header.max_timestamp = time,
         8 => {
-            header.attributes = header.attributes.with_timestamp_type(TimestampType::LogAppendTime);
+            header.attributes = header
+                .attributes
+                .with_timestamp_type(TimestampType::LogAppendTime);
             header.max_timestamp = random.of(&[header.max_timestamp, time]);
         }
         9 => header.attributes.0 ^= 1 << random.below(16),
@@ -148,8 +158,16 @@ fn misplace(random: &mut Random, header: &mut BatchHeader) {
         1 => header.partition_leader_epoch.0 = random.of(&[0, 7, i32::MIN]),
         2 => header.magic = random.of(&[0, 1, 3, -1, 127]),
         _ => {
-            header.batch_length =
-                random.of(&[0, -1, 13, 14, 48, 49, header.batch_length - 1, header.batch_length + 1]);
+            header.batch_length = random.of(&[
+                0,
+                -1,
+                13,
+                14,
+                48,
+                49,
+                header.batch_length - 1,
+                header.batch_length + 1,
+            ]);
         }
     }
 }
@@ -168,23 +186,59 @@ fn damage(random: &mut Random, body: &mut Vec<u8>) {
     }
 }
 
-fn record(random: &mut Random, index: i64, timestamp_delta: i64, is_faulty: bool, out: &mut Vec<u8>) {
-    let fault = if is_faulty { random.below(14) } else { usize::MAX };
+fn record(
+    random: &mut Random,
+    index: i64,
+    timestamp_delta: i64,
+    is_faulty: bool,
+    out: &mut Vec<u8>,
+) {
+    let fault = if is_faulty {
+        random.below(14)
+    } else {
+        usize::MAX
+    };
     let mut body = vec![if fault == 0 { 0x55 } else { 0 }];
     number(timestamp_delta, &mut body);
-    number(if fault == 1 { random.of(&[index + 1, -1, 70]) } else { index }, &mut body);
-    let key = if random.one_in(4) { None } else { Some(&b"key"[..random.below(4)]) };
-    let value = if random.one_in(8) { None } else { Some(&b"a value of some length"[..random.below(23)]) };
+    number(
+        if fault == 1 {
+            random.of(&[index + 1, -1, 70])
+        } else {
+            index
+        },
+        &mut body,
+    );
+    let key = if random.one_in(4) {
+        None
+    } else {
+        Some(&b"key"[..random.below(4)])
+    };
+    let value = if random.one_in(8) {
+        None
+    } else {
+        Some(&b"a value of some length"[..random.below(23)])
+    };
     for (part, wrong) in [(key, 2), (value, 3)] {
         let length = part.map_or(-1, |part| part.len() as i64);
         number(
-            if fault == wrong { random.of(&[-2, 100, i64::from(i32::MAX), length + 1]) } else { length },
+            if fault == wrong {
+                random.of(&[-2, 100, i64::from(i32::MAX), length + 1])
+            } else {
+                length
+            },
             &mut body,
         );
         body.extend_from_slice(part.unwrap_or_default());
     }
     let headers = random.of(&[0, 0, 1, 2]);
-    number(if fault == 4 { random.of(&[-1, headers + 1, i64::from(i32::MAX)]) } else { headers }, &mut body);
+    number(
+        if fault == 4 {
+            random.of(&[-1, headers + 1, i64::from(i32::MAX)])
+        } else {
+            headers
+        },
+        &mut body,
+    );
     for _ in 0..headers {
         number(if fault == 5 { -1 } else { 1 }, &mut body);
         body.push(b'h');
@@ -198,7 +252,14 @@ fn record(random: &mut Random, index: i64, timestamp_delta: i64, is_faulty: bool
         _ => {}
     }
     let length = body.len() as i64;
-    number(if fault == 10 { random.of(&[length + 1, length - 1, -1, 0, 1 << 16]) } else { length }, out);
+    number(
+        if fault == 10 {
+            random.of(&[length + 1, length - 1, -1, 0, 1 << 16])
+        } else {
+            length
+        },
+        out,
+    );
     out.extend(body);
 }
 

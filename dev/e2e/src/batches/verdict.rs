@@ -30,7 +30,11 @@ impl Judge {
             let settings = [settings, &[("retention.ms", "-1")]].concat();
             wire.create_with(&format!("{prefix}{topic}"), count.max(1), &settings);
         }
-        Self { wire, prefix: prefix.to_owned(), partitions: [0; TOPICS.len()] }
+        Self {
+            wire,
+            prefix: prefix.to_owned(),
+            partitions: [0; TOPICS.len()],
+        }
     }
 
     pub(crate) fn judge(&mut self, topic: &str, batch: &Bytes) -> Judged {
@@ -42,23 +46,46 @@ impl Judge {
         // A partition that was just created may not be known everywhere.
         let answer = eventually("the partition", || {
             let answer = self.wire.produce(&topic, partition, batch.clone());
-            let not_yet = [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::NOT_LEADER_OR_FOLLOWER];
+            let not_yet = [
+                ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            ];
             (!not_yet.contains(&ErrorCode(answer.error_code))).then_some(answer)
         });
         if answer.error_code != 0 {
-            return Judged { verdict: answer.error_code.to_string(), stored: None };
+            return Judged {
+                verdict: answer.error_code.to_string(),
+                stored: None,
+            };
         }
         // What the broker's clock says differs each time.
-        let time =
-            |timestamp: i64| if timestamp >= before { "now".to_owned() } else { timestamp.to_string() };
-        let stored = self.wire.fetch(&topic, partition, 0).records.unwrap_or_default().into_bytes();
+        let time = |timestamp: i64| {
+            if timestamp >= before {
+                "now".to_owned()
+            } else {
+                timestamp.to_string()
+            }
+        };
+        let stored = self
+            .wire
+            .fetch(&topic, partition, 0)
+            .records
+            .unwrap_or_default()
+            .into_bytes();
         let header = BatchHeader::read(&stored).unwrap();
-        let mark = if header.timestamp_type() == TimestampType::LogAppendTime { "*" } else { "" };
+        let mark = if header.timestamp_type() == TimestampType::LogAppendTime {
+            "*"
+        } else {
+            ""
+        };
         let mut verdict = format!("{mark}{}", time(header.max_timestamp));
         for asked in [-3, 1001, 1_000_000_000_000] {
             let found = self.wire.list_offset(&topic, partition, asked);
             verdict.push_str(&format!(" {}@{}", found.offset, time(found.timestamp)));
         }
-        Judged { verdict, stored: Some(stored) }
+        Judged {
+            verdict,
+            stored: Some(stored),
+        }
     }
 }

@@ -16,29 +16,49 @@ fn create_topic(name: &str) -> CreateTopicsRequest {
 #[test]
 fn a_forwarded_request_is_judged_for_its_client_and_only_a_node_can_forward() {
     let node = Secured::start(&[]);
-    let from_office =
-        create_acls::request::AclCreation { host: text("10.0.0.7"), ..acl("ALLOW a CREATE TOPIC *") };
+    let from_office = create_acls::request::AclCreation {
+        host: text("10.0.0.7"),
+        ..acl("ALLOW a CREATE TOPIC *")
+    };
     create_acls(
         &mut log_in(node.users(), "admin"),
-        vec![from_office, acl("ALLOW node CLUSTER_ACTION CLUSTER kafka-cluster")],
+        vec![
+            from_office,
+            acl("ALLOW node CLUSTER_ACTION CLUSTER kafka-cluster"),
+        ],
     );
     let forward = |sender: &str, principal: &'static [u8], host: u8| {
-        let frame = encode_request(1, None, &create_topic("t"), 7).unwrap().concat();
+        let frame = encode_request(1, None, &create_topic("t"), 7)
+            .unwrap()
+            .concat();
         let envelope = EnvelopeRequest {
             request_data: Bytes::from(frame).slice(4..),
             request_principal: Some(Bytes::from_static(principal)),
             client_host_address: vec![10, 0, 0, host].into(),
         };
         let response = log_in(node.tools, sender).ask(0, &envelope);
-        let inner =
-            response.response_data.map(|data| decode_response::<CreateTopicsRequest>(data, 7).unwrap().1);
+        let inner = response
+            .response_data
+            .map(|data| decode_response::<CreateTopicsRequest>(data, 7).unwrap().1);
         ErrorCode(inner.map_or(response.error_code, |inner| inner.topics[0].error_code))
     };
     let (a, b) = (b"\0\0\x05User\x02a\0\0", b"\0\0\x05User\x02b\0\0");
-    assert_eq!(forward("owner", a, 7), ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
-    assert_eq!(forward("admin", b, 7), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    assert_eq!(forward("admin", a, 8), ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-    assert_eq!(forward("admin", b"\0\0\x05Us", 7), ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE);
+    assert_eq!(
+        forward("owner", a, 7),
+        ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+    );
+    assert_eq!(
+        forward("admin", b, 7),
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED
+    );
+    assert_eq!(
+        forward("admin", a, 8),
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED
+    );
+    assert_eq!(
+        forward("admin", b"\0\0\x05Us", 7),
+        ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE
+    );
     assert_eq!(forward("node", a, 7), ErrorCode::NONE);
 }
 
@@ -51,8 +71,7 @@ fn a_broker_forwards_for_its_clients_and_creates_internal_topics_in_its_own_name
         .map(|operation| acl(&format!("ALLOW node {operation} CLUSTER kafka-cluster")));
     create_acls(&mut log_in(controller.users(), "admin"), rights.into());
     let tools = controller.tools.to_string();
-    let login =
-        r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="p";"#;
+    let login = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="p";"#;
     let own = [
         supers,
         ("node.id", "2"),
@@ -65,19 +84,30 @@ fn a_broker_forwards_for_its_clients_and_creates_internal_topics_in_its_own_name
         ("listener.name.tools.plain.sasl.jaas.config", login),
     ];
     let broker = TestBroker::with(&settings().chain(own).collect::<Vec<_>>());
-    let (mut admin, mut owner) =
-        (log_in(broker.address_of("USERS"), "admin"), log_in(broker.address_of("USERS"), "owner"));
+    let (mut admin, mut owner) = (
+        log_in(broker.address_of("USERS"), "admin"),
+        log_in(broker.address_of("USERS"), "owner"),
+    );
     assert_eq!(
         owner.latest(&create_topic("t")).topics[0].error_code,
         ErrorCode::TOPIC_AUTHORIZATION_FAILED.0
     );
 
-    create_acls(&mut admin, vec![acl("ALLOW owner ALL TOPIC t"), acl("ALLOW owner READ GROUP g")]);
+    create_acls(
+        &mut admin,
+        vec![
+            acl("ALLOW owner ALL TOPIC t"),
+            acl("ALLOW owner READ GROUP g"),
+        ],
+    );
     eventually("the ACLs hold", || {
         (owner.latest(&create_topic("t")).topics[0].error_code == 0).then_some(())
     });
     // The user may not create the topic of the group coordinator.
-    let find = FindCoordinatorRequest { coordinator_keys: vec![text("g")], ..Default::default() };
+    let find = FindCoordinatorRequest {
+        coordinator_keys: vec![text("g")],
+        ..Default::default()
+    };
     eventually("the group has a coordinator", || {
         (owner.latest(&find).coordinators[0].error_code == 0).then_some(())
     });
@@ -97,8 +127,11 @@ fn a_controller_answers_only_super_users_until_it_has_the_acls() {
     let ports = free_ports(4);
     let voters = format!("1@127.0.0.1:{},2@127.0.0.1:{}", ports[0], ports[1]);
     let start = |id: usize| {
-        let listeners =
-            format!("CONTROLLER://127.0.0.1:{},TOOLS://127.0.0.1:{}", ports[id - 1], ports[id + 1]);
+        let listeners = format!(
+            "CONTROLLER://127.0.0.1:{},TOOLS://127.0.0.1:{}",
+            ports[id - 1],
+            ports[id + 1]
+        );
         let node_id = id.to_string();
         let own = [
             ("node.id", &*node_id),
@@ -107,8 +140,8 @@ fn a_controller_answers_only_super_users_until_it_has_the_acls() {
             ("controller.quorum.voters", &*voters),
             ("allow.everyone.if.no.acl.found", "true"),
         ];
-        let shared =
-            settings().filter(|(key, _)| !key.contains("inter.broker") && !key.contains(".users.plain"));
+        let shared = settings()
+            .filter(|(key, _)| !key.contains("inter.broker") && !key.contains(".users.plain"));
         TestBroker::in_folder(formatted(id as i32), &shared.chain(own).collect::<Vec<_>>()).unwrap()
     };
     thread::scope(|scope| {
@@ -122,6 +155,12 @@ fn a_controller_answers_only_super_users_until_it_has_the_acls() {
         let is_early = waiting.has_bytes_within(Duration::from_millis(100));
         let _nodes = (start(2), first.join().unwrap());
         assert_eq!((for_super_user, is_early), (0, false));
-        assert_eq!(waiting.receive::<DescribeUserScramCredentialsRequest>(0).1.error_code, 0);
+        assert_eq!(
+            waiting
+                .receive::<DescribeUserScramCredentialsRequest>(0)
+                .1
+                .error_code,
+            0
+        );
     });
 }

@@ -44,7 +44,16 @@ const STRANGE_NODE: i32 = 99;
 
 /// Returns whether the API is known here.
 pub(super) fn visit(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> bool {
-    let parts = [records, administration, members, offsets, transactions, share_state, access, cluster];
+    let parts = [
+        records,
+        administration,
+        members,
+        offsets,
+        transactions,
+        share_state,
+        access,
+        cluster,
+    ];
     parts.iter().any(|part| part(visit, key, topics).is_some())
 }
 
@@ -53,7 +62,11 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
     match key {
         ApiKey::Produce => {
             let transactional = testkit::tampered(&batch(&["x"]), |header| {
-                (header.producer_id.0, header.producer_epoch.0, header.base_sequence) = (4711, 0, 0);
+                (
+                    header.producer_id.0,
+                    header.producer_epoch.0,
+                    header.base_sequence,
+                ) = (4711, 0, 0);
                 header.attributes.0 |= 1 << 4;
             });
             for (id, records) in [
@@ -69,7 +82,10 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
         }
         ApiKey::Fetch => {
             for replica in [-1, STRANGE_NODE] {
-                let mut request = FetchRequest { session_epoch: -1, ..Default::default() };
+                let mut request = FetchRequest {
+                    session_epoch: -1,
+                    ..Default::default()
+                };
                 *(if version >= 15 {
                     &mut request.replica_state.replica_id
                 } else {
@@ -81,7 +97,9 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
                     name!(item.topic, topic, partitions).fetch_offset = 1 << 40;
                 }
                 // Whether an unknown broker that may fetch learns of missing topics is no matter of ACLs.
-                request.topics.truncate(if replica == STRANGE_NODE { 2 } else { 4 });
+                request
+                    .topics
+                    .truncate(if replica == STRANGE_NODE { 2 } else { 4 });
                 visit.send(&request);
             }
         }
@@ -109,14 +127,22 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
                 name: name.map(text),
                 topic_id,
             };
-            let named = topics.iter().map(|topic| item(Some(topic.name), uuid::Uuid::nil()));
-            let named = MetadataRequest { topics: Some(named.collect()), ..all.clone() };
+            let named = topics
+                .iter()
+                .map(|topic| item(Some(topic.name), uuid::Uuid::nil()));
+            let named = MetadataRequest {
+                topics: Some(named.collect()),
+                ..all.clone()
+            };
             // That user would create the missing topic.
             if visit.user != "producer" {
                 visit.send(&named);
             }
             if version >= 4 {
-                visit.send(&MetadataRequest { allow_auto_topic_creation: false, ..named });
+                visit.send(&MetadataRequest {
+                    allow_auto_topic_creation: false,
+                    ..named
+                });
             }
             if version >= 12 {
                 visit.send(&MetadataRequest {
@@ -136,8 +162,14 @@ fn records(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
 
 fn administration(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()> {
     let of_topics = topics.iter().map(|topic| (2, topic.name));
-    let resources: Vec<_> =
-        of_topics.chain([(32, "open-group"), (32, "secret-group"), (4, ""), (16, "metrics")]).collect();
+    let resources: Vec<_> = of_topics
+        .chain([
+            (32, "open-group"),
+            (32, "secret-group"),
+            (4, ""),
+            (16, "metrics"),
+        ])
+        .collect();
     macro_rules! configs {
         ($request:ident { $($field:ident: $value:expr),* }, $resources:expr) => {
             send!(visit, $request { $($field: $value),* }, resources, |item, (kind, name)| in $resources => (item.resource_type, item.resource_name) = (kind, text(name)))
@@ -168,17 +200,31 @@ fn administration(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Op
             send!(visit, DeleteTopicsRequest { timeout_ms: 30_000 }, topics, |item, topic| in topics => item.topic_id = topic.id);
         }
         ApiKey::DescribeConfigs => {
-            configs!(DescribeConfigsRequest {}, resources.into_iter().chain([(4, "1"), (8, "1")]));
+            configs!(
+                DescribeConfigsRequest {},
+                resources.into_iter().chain([(4, "1"), (8, "1")])
+            );
         }
-        ApiKey::AlterConfigs => configs!(AlterConfigsRequest { validate_only: true }, resources),
+        ApiKey::AlterConfigs => configs!(
+            AlterConfigsRequest {
+                validate_only: true
+            },
+            resources
+        ),
         ApiKey::IncrementalAlterConfigs => configs!(
-            IncrementalAlterConfigsRequest { validate_only: true },
+            IncrementalAlterConfigsRequest {
+                validate_only: true
+            },
             resources.into_iter().chain([(8, "1")])
         ),
         ApiKey::ListConfigResources => send!(
             visit,
             ListConfigResourcesRequest {
-                resource_types: if visit.version > 0 { vec![2] } else { Vec::new() }
+                resource_types: if visit.version > 0 {
+                    vec![2]
+                } else {
+                    Vec::new()
+                }
             }
         ),
         _ => return None,
@@ -187,11 +233,19 @@ fn administration(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Op
 }
 
 fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()> {
-    let (version, group, member) = (visit.version, || text("open-group"), || text("AAAAAAAAAAAAAAAAAAAAAg"));
+    let (version, group, member) = (
+        visit.version,
+        || text("open-group"),
+        || text("AAAAAAAAAAAAAAAAAAAAAg"),
+    );
     let groups_of = |kind: &str| {
-        [format!("open-{kind}-of-open"), format!("open-{kind}-of-secret"), "secret-group".to_owned()]
-            .map(Text::from)
-            .to_vec()
+        [
+            format!("open-{kind}-of-open"),
+            format!("open-{kind}-of-secret"),
+            "secret-group".to_owned(),
+        ]
+        .map(Text::from)
+        .to_vec()
     };
     let subscriptions = [&["open"][..], &["open", "secret"]].map(|names| Some(texts(names)));
     match key {
@@ -203,12 +257,27 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
             } else {
                 1
             }) {
-                let keys = texts(&["open:AAAAAAAAAAAAAAAAAAAATQ:0", "secret:AAAAAAAAAAAAAAAAAAAATQ:0"]);
+                let keys = texts(&[
+                    "open:AAAAAAAAAAAAAAAAAAAATQ:0",
+                    "secret:AAAAAAAAAAAAAAAAAAAATQ:0",
+                ]);
                 match version {
                     4.. => {
-                        send!(visit, FindCoordinatorRequest { key_type: key_type, coordinator_keys: keys });
+                        send!(
+                            visit,
+                            FindCoordinatorRequest {
+                                key_type: key_type,
+                                coordinator_keys: keys
+                            }
+                        );
                     }
-                    _ => send!(visit, FindCoordinatorRequest { key_type: key_type, key: keys[0].clone() }),
+                    _ => send!(
+                        visit,
+                        FindCoordinatorRequest {
+                            key_type: key_type,
+                            key: keys[0].clone()
+                        }
+                    ),
                 }
             }
         }
@@ -224,18 +293,34 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
         ApiKey::Heartbeat => send!(visit, HeartbeatRequest { group_id: group() }),
         ApiKey::LeaveGroup if version < 3 => send!(visit, LeaveGroupRequest { group_id: group() }),
         ApiKey::LeaveGroup => {
-            send!(visit, LeaveGroupRequest { group_id: group(), members: vec![Default::default()] });
+            send!(
+                visit,
+                LeaveGroupRequest {
+                    group_id: group(),
+                    members: vec![Default::default()]
+                }
+            );
         }
         ApiKey::ListGroups => send!(visit, ListGroupsRequest {}),
         ApiKey::DescribeGroups => send!(
             visit,
             DescribeGroupsRequest {
-                groups: texts(&["open-group", "secret-group", "open-missing", "secret-missing"]),
+                groups: texts(&[
+                    "open-group",
+                    "secret-group",
+                    "open-missing",
+                    "secret-missing"
+                ]),
                 include_authorized_operations: version >= 3,
             }
         ),
         ApiKey::DeleteGroups => {
-            send!(visit, DeleteGroupsRequest { groups_names: texts(&["open-missing", "secret-group"]) });
+            send!(
+                visit,
+                DeleteGroupsRequest {
+                    groups_names: texts(&["open-missing", "secret-group"])
+                }
+            );
         }
         ApiKey::ConsumerGroupDescribe => send!(
             visit,
@@ -293,10 +378,14 @@ fn members(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
         }),
         ApiKey::StreamsGroupTopologyDescriptionUpdate => send!(
             visit,
-            StreamsGroupTopologyDescriptionUpdateRequest { group_id: group(), member_id: member() }
+            StreamsGroupTopologyDescriptionUpdateRequest {
+                group_id: group(),
+                member_id: member()
+            }
         ),
         ApiKey::ShareFetch | ApiKey::ShareAcknowledge => {
-            let (group_id, member_id) = (Some(text("open-sharers-of-open")), Some(text(visit.user)));
+            let (group_id, member_id) =
+                (Some(text("open-sharers-of-open")), Some(text(visit.user)));
             send!(visit, ShareFetchRequest { group_id: group_id.clone(), member_id: member_id.clone() }, topics, |item, topic| in &topics[..2] => {
                 item.topic_id = topic.id;
                 add(&mut item.partitions);
@@ -428,11 +517,18 @@ fn access(visit: &mut Visit<'_>, key: ApiKey, _: &[Topic; 4]) -> Option<()> {
             }
         ),
         ApiKey::CreateAcls => {
-            send!(visit, CreateAclsRequest { creations: vec![acl("DENY * DELETE TOPIC open")] });
+            send!(
+                visit,
+                CreateAclsRequest {
+                    creations: vec![acl("DENY * DELETE TOPIC open")]
+                }
+            );
         }
-        ApiKey::DeleteAcls => send!(visit, DeleteAclsRequest {}, filters, |item, name| in ["none"] => {
-            (item.resource_type_filter, item.resource_name_filter, item.operation, item.permission_type) = (2, Some(text(name)), 1, 1);
-        }),
+        ApiKey::DeleteAcls => {
+            send!(visit, DeleteAclsRequest {}, filters, |item, name| in ["none"] => {
+                (item.resource_type_filter, item.resource_name_filter, item.operation, item.permission_type) = (2, Some(text(name)), 1, 1);
+            })
+        }
         ApiKey::DescribeClientQuotas => send!(visit, DescribeClientQuotasRequest {}),
         ApiKey::AlterClientQuotas => {
             send!(visit, AlterClientQuotasRequest { validate_only: true }, entries, |item, kind| in ["user"] => {
@@ -441,14 +537,28 @@ fn access(visit: &mut Visit<'_>, key: ApiKey, _: &[Topic; 4]) -> Option<()> {
             });
         }
         ApiKey::DescribeUserScramCredentials => {
-            send!(visit, DescribeUserScramCredentialsRequest { users: Some(vec![Default::default()]) });
+            send!(
+                visit,
+                DescribeUserScramCredentialsRequest {
+                    users: Some(vec![Default::default()])
+                }
+            );
         }
         ApiKey::AlterUserScramCredentials => {
-            send!(visit, AlterUserScramCredentialsRequest { deletions: vec![Default::default()] });
+            send!(
+                visit,
+                AlterUserScramCredentialsRequest {
+                    deletions: vec![Default::default()]
+                }
+            );
         }
         ApiKey::CreateDelegationToken => {
             // The type of the renewer is refused last.
-            let owners = if visit.version >= 3 { &["", "open-user", "admin"][..] } else { &[""] };
+            let owners = if visit.version >= 3 {
+                &["", "open-user", "admin"][..]
+            } else {
+                &[""]
+            };
             for owner in owners {
                 let kind = if owner.is_empty() { "" } else { "User" };
                 send!(visit, CreateDelegationTokenRequest { owner_principal_type: Some(text(kind)), owner_principal_name: Some(text(owner)) }, renewers, |item, kind| in ["Group"] => {
@@ -458,7 +568,9 @@ fn access(visit: &mut Visit<'_>, key: ApiKey, _: &[Topic; 4]) -> Option<()> {
         }
         ApiKey::RenewDelegationToken => send!(visit, RenewDelegationTokenRequest {}),
         ApiKey::ExpireDelegationToken => send!(visit, ExpireDelegationTokenRequest {}),
-        ApiKey::DescribeDelegationToken => send!(visit, DescribeDelegationTokenRequest { owners: None }),
+        ApiKey::DescribeDelegationToken => {
+            send!(visit, DescribeDelegationTokenRequest { owners: None })
+        }
         _ => return None,
     }
     Some(())
@@ -467,7 +579,11 @@ fn access(visit: &mut Visit<'_>, key: ApiKey, _: &[Topic; 4]) -> Option<()> {
 fn cluster(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()> {
     match key {
         ApiKey::DescribeCluster => {
-            let endpoint_type = if visit.is_controller && visit.version > 0 { 2 } else { 1 };
+            let endpoint_type = if visit.is_controller && visit.version > 0 {
+                2
+            } else {
+                1
+            };
             send!(
                 visit,
                 DescribeClusterRequest {
@@ -484,9 +600,16 @@ fn cluster(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
             });
         }
         ApiKey::ElectLeaders => {
-            let wanted =
-                elect_leaders::request::TopicPartitions { topic: text("secret"), partitions: vec![0] };
-            send!(visit, ElectLeadersRequest { topic_partitions: Some(vec![wanted]) });
+            let wanted = elect_leaders::request::TopicPartitions {
+                topic: text("secret"),
+                partitions: vec![0],
+            };
+            send!(
+                visit,
+                ElectLeadersRequest {
+                    topic_partitions: Some(vec![wanted])
+                }
+            );
         }
         ApiKey::AlterPartitionReassignments => {
             send!(visit, AlterPartitionReassignmentsRequest {}, topics, |item, topic| in &topics[1..2] => name!(item.name, topic, partitions));
@@ -499,22 +622,72 @@ fn cluster(visit: &mut Visit<'_>, key: ApiKey, topics: &[Topic; 4]) -> Option<()
             });
         }
         ApiKey::UpdateFeatures => send!(visit, UpdateFeaturesRequest {}),
-        ApiKey::UnregisterBroker => send!(visit, UnregisterBrokerRequest { broker_id: STRANGE_NODE }),
+        ApiKey::UnregisterBroker => send!(
+            visit,
+            UnregisterBrokerRequest {
+                broker_id: STRANGE_NODE
+            }
+        ),
         ApiKey::UnregisterController => {
-            send!(visit, UnregisterControllerRequest { controller_id: STRANGE_NODE });
+            send!(
+                visit,
+                UnregisterControllerRequest {
+                    controller_id: STRANGE_NODE
+                }
+            );
         }
-        ApiKey::AddRaftVoter => send!(visit, AddRaftVoterRequest { cluster_id: Some(text("other")) }),
-        ApiKey::RemoveRaftVoter => send!(visit, RemoveRaftVoterRequest { cluster_id: Some(text("other")) }),
-        ApiKey::AlterPartition => send!(visit, AlterPartitionRequest { broker_id: STRANGE_NODE }),
+        ApiKey::AddRaftVoter => send!(
+            visit,
+            AddRaftVoterRequest {
+                cluster_id: Some(text("other"))
+            }
+        ),
+        ApiKey::RemoveRaftVoter => send!(
+            visit,
+            RemoveRaftVoterRequest {
+                cluster_id: Some(text("other"))
+            }
+        ),
+        ApiKey::AlterPartition => send!(
+            visit,
+            AlterPartitionRequest {
+                broker_id: STRANGE_NODE
+            }
+        ),
         ApiKey::Envelope => send!(visit, EnvelopeRequest {}),
         ApiKey::FetchSnapshot => send!(visit, FetchSnapshotRequest {}),
-        ApiKey::BrokerRegistration => send!(visit, BrokerRegistrationRequest { broker_id: STRANGE_NODE }),
-        ApiKey::BrokerHeartbeat => send!(visit, BrokerHeartbeatRequest { broker_id: STRANGE_NODE }),
-        ApiKey::AllocateProducerIds => send!(visit, AllocateProducerIdsRequest { broker_id: STRANGE_NODE }),
+        ApiKey::BrokerRegistration => send!(
+            visit,
+            BrokerRegistrationRequest {
+                broker_id: STRANGE_NODE
+            }
+        ),
+        ApiKey::BrokerHeartbeat => send!(
+            visit,
+            BrokerHeartbeatRequest {
+                broker_id: STRANGE_NODE
+            }
+        ),
+        ApiKey::AllocateProducerIds => send!(
+            visit,
+            AllocateProducerIdsRequest {
+                broker_id: STRANGE_NODE
+            }
+        ),
         ApiKey::ControllerRegistration => {
-            send!(visit, ControllerRegistrationRequest { controller_id: STRANGE_NODE });
+            send!(
+                visit,
+                ControllerRegistrationRequest {
+                    controller_id: STRANGE_NODE
+                }
+            );
         }
-        ApiKey::AssignReplicasToDirs => send!(visit, AssignReplicasToDirsRequest { broker_id: STRANGE_NODE }),
+        ApiKey::AssignReplicasToDirs => send!(
+            visit,
+            AssignReplicasToDirsRequest {
+                broker_id: STRANGE_NODE
+            }
+        ),
         _ => return None,
     }
     Some(())

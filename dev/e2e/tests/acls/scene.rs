@@ -18,16 +18,32 @@ pub(super) const USERS: [(&str, &[&str]); 10] = [
         ],
     ),
     ("consumer", &["READ TOPIC", "READ GROUP"]),
-    ("member", &["READ GROUP", "DELETE GROUP", "WRITE TRANSACTIONAL_ID"]),
-    ("producer", &["WRITE TOPIC", "WRITE TRANSACTIONAL_ID", "CREATE CLUSTER"]),
+    (
+        "member",
+        &["READ GROUP", "DELETE GROUP", "WRITE TRANSACTIONAL_ID"],
+    ),
+    (
+        "producer",
+        &["WRITE TOPIC", "WRITE TRANSACTIONAL_ID", "CREATE CLUSTER"],
+    ),
     (
         "creator",
-        &["CREATE TOPIC", "DESCRIBE_CONFIGS GROUP", "DESCRIBE_CONFIGS CLUSTER", "CREATE_TOKENS USER"],
+        &[
+            "CREATE TOPIC",
+            "DESCRIBE_CONFIGS GROUP",
+            "DESCRIBE_CONFIGS CLUSTER",
+            "CREATE_TOKENS USER",
+        ],
     ),
     ("owner", &["ALL TOPIC", "ALL GROUP", "ALL TRANSACTIONAL_ID"]),
     (
         "configurer",
-        &["ALTER_CONFIGS TOPIC", "ALTER_CONFIGS GROUP", "ALTER_CONFIGS CLUSTER", "IDEMPOTENT_WRITE CLUSTER"],
+        &[
+            "ALTER_CONFIGS TOPIC",
+            "ALTER_CONFIGS GROUP",
+            "ALTER_CONFIGS CLUSTER",
+            "IDEMPOTENT_WRITE CLUSTER",
+        ],
     ),
     ("operator", &["ALTER CLUSTER", "ALTER TOPIC"]),
     ("node", &["CLUSTER_ACTION CLUSTER"]),
@@ -41,21 +57,46 @@ pub(super) struct Topic {
 /// Returns the topics `open` and `secret`, and one with each prefix that does not exist.
 pub(super) fn prepare(admin: &mut Wire) -> [Topic; 4] {
     let topics = [
-        Topic { name: "open", id: admin.create("open", 1) },
-        Topic { name: "secret", id: admin.create("secret", 1) },
-        Topic { name: "open-missing", id: Uuid::from_u128(77) },
-        Topic { name: "secret-missing", id: Uuid::from_u128(78) },
+        Topic {
+            name: "open",
+            id: admin.create("open", 1),
+        },
+        Topic {
+            name: "secret",
+            id: admin.create("secret", 1),
+        },
+        Topic {
+            name: "open-missing",
+            id: Uuid::from_u128(77),
+        },
+        Topic {
+            name: "secret-missing",
+            id: Uuid::from_u128(78),
+        },
     ];
-    for (key_type, key) in
-        [(0, "g".to_owned()), (1, "t".to_owned()), (2, "g:AAAAAAAAAAAAAAAAAAAATQ:0".to_owned())]
-    {
-        let find =
-            FindCoordinatorRequest { key_type, coordinator_keys: vec![text(&key)], ..Default::default() };
-        until_done("a coordinator", || admin.latest(&find).coordinators[0].error_code);
+    for (key_type, key) in [
+        (0, "g".to_owned()),
+        (1, "t".to_owned()),
+        (2, "g:AAAAAAAAAAAAAAAAAAAATQ:0".to_owned()),
+    ] {
+        let find = FindCoordinatorRequest {
+            key_type,
+            coordinator_keys: vec![text(&key)],
+            ..Default::default()
+        };
+        until_done("a coordinator", || {
+            admin.latest(&find).coordinators[0].error_code
+        });
     }
-    for (group, topic) in [("open-group", "open"), ("open-group", "secret"), ("secret-group", "open")] {
+    for (group, topic) in [
+        ("open-group", "open"),
+        ("open-group", "secret"),
+        ("secret-group", "open"),
+    ] {
         let commit = commit_request(group, topic, 0, 0);
-        until_done("a commit", || admin.ask(8, &commit).topics[0].partitions[0].error_code);
+        until_done("a commit", || {
+            admin.ask(8, &commit).topics[0].partitions[0].error_code
+        });
     }
     for topic in ["open", "secret"] {
         join_groups(admin, topic);
@@ -89,7 +130,9 @@ fn join_groups(admin: &mut Wire, topic: &str) {
     eventually("a consumer has its partition", || {
         let response = admin.latest(&consumer);
         consumer.member_epoch = response.member_epoch;
-        response.assignment.filter(|assignment| !assignment.topic_partitions.is_empty())
+        response
+            .assignment
+            .filter(|assignment| !assignment.topic_partitions.is_empty())
     });
     let mut share = ShareGroupHeartbeatRequest {
         group_id: text(&format!("open-sharers-of-{topic}")),
@@ -100,7 +143,9 @@ fn join_groups(admin: &mut Wire, topic: &str) {
     eventually("a share consumer has its partition", || {
         let response = admin.latest(&share);
         share.member_epoch = response.member_epoch;
-        response.assignment.filter(|assignment| !assignment.topic_partitions.is_empty())
+        response
+            .assignment
+            .filter(|assignment| !assignment.topic_partitions.is_empty())
     });
     let streams = StreamsGroupHeartbeatRequest {
         group_id: text(&format!("open-streams-of-{topic}")),
@@ -129,8 +174,9 @@ fn begin_transaction(admin: &mut Wire, id: &str) {
         transaction_timeout_ms: 900_000,
         ..Default::default()
     };
-    let producer =
-        eventually("a producer id", || Some(admin.ask(4, &init)).filter(|found| found.error_code == 0));
+    let producer = eventually("a producer id", || {
+        Some(admin.ask(4, &init)).filter(|found| found.error_code == 0)
+    });
     let mut request = AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: text(id),
         v3_and_below_producer_id: producer.producer_id,
@@ -142,13 +188,17 @@ fn begin_transaction(admin: &mut Wire, id: &str) {
         (topic.name, topic.partitions) = (text(name), vec![0]);
     }
     until_done("a transaction", || {
-        admin.ask(3, &request).results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code
+        admin.ask(3, &request).results_by_topic_v3_and_below[0].results_by_partition[0]
+            .partition_error_code
     });
 }
 
 /// Two denials keep the walk from changing which topics exist.
 fn allow_users(admin: &mut Wire) {
-    let mut acls = vec![acl("DENY * DELETE TOPIC open"), acl("DENY * CREATE TOPIC open-missing")];
+    let mut acls = vec![
+        acl("DENY * DELETE TOPIC open"),
+        acl("DENY * CREATE TOPIC open-missing"),
+    ];
     for (user, rights) in USERS {
         acls.extend(rights.iter().map(|right| {
             let name = match right.split_once(' ').unwrap().1 {
@@ -171,7 +221,13 @@ fn allow_users(admin: &mut Wire) {
         permission_type: 1,
     };
     eventually("the ACLs hold", || {
-        (admin.latest(&all).resources.iter().map(|resource| resource.acls.len()).sum::<usize>() == count)
+        (admin
+            .latest(&all)
+            .resources
+            .iter()
+            .map(|resource| resource.acls.len())
+            .sum::<usize>()
+            == count)
             .then_some(())
     });
 }

@@ -19,8 +19,16 @@ const OPEN: [ApiKey; 5] = [
     ApiKey::PushTelemetry,
 ];
 /// The fields of responses that name a resource.
-const NAMES: [&str; 8] =
-    ["name", "topic", "topic_name", "group_id", "key", "transactional_id", "resource_name", "principal_name"];
+const NAMES: [&str; 8] = [
+    "name",
+    "topic",
+    "topic_name",
+    "group_id",
+    "key",
+    "transactional_id",
+    "resource_name",
+    "principal_name",
+];
 const SHOWN_CODES: [ErrorCode; 8] = [
     ErrorCode::TOPIC_AUTHORIZATION_FAILED,
     ErrorCode::GROUP_AUTHORIZATION_FAILED,
@@ -48,7 +56,8 @@ impl Visit<'_> {
     {
         let response = self.wire.try_ask(self.version, request);
         let shown = response.map(|response| outline(&mut format!("{response:#?}").lines().skip(1)));
-        self.answers.push(shown.unwrap_or_else(|_| CLOSED.to_owned()));
+        self.answers
+            .push(shown.unwrap_or_else(|_| CLOSED.to_owned()));
     }
 }
 
@@ -57,26 +66,40 @@ const CLOSED: &str = "closed";
 /// Returns what is compared of the lines up to the end of a structure. The order of lists does not count.
 fn outline<'a>(lines: &mut impl Iterator<Item = &'a str>) -> String {
     let (mut fields, mut parts) = (Vec::new(), Vec::new());
-    while let Some(line) =
-        lines.next().map(|line| line.trim().trim_end_matches(',')).filter(|line| *line != "}")
+    while let Some(line) = lines
+        .next()
+        .map(|line| line.trim().trim_end_matches(','))
+        .filter(|line| *line != "}")
     {
         if line.ends_with('{') {
             parts.push(outline(lines));
             continue;
         }
-        let Some((field, mut value)) = line.split_once(": ") else { continue };
+        let Some((field, mut value)) = line.split_once(": ") else {
+            continue;
+        };
         if value == "Some(" && NAMES.contains(&field) {
             value = lines.next().unwrap().trim().trim_end_matches(',');
         }
-        if NAMES.contains(&field) && (value.starts_with("\"open") || value.starts_with("\"secret")) {
-            fields.push(value.trim_matches('"').split(':').next().unwrap().to_owned());
+        if NAMES.contains(&field) && (value.starts_with("\"open") || value.starts_with("\"secret"))
+        {
+            fields.push(
+                value
+                    .trim_matches('"')
+                    .split(':')
+                    .next()
+                    .unwrap()
+                    .to_owned(),
+            );
         } else if field == "topic_id" && value.contains(|digit| !matches!(digit, '0' | '-')) {
             fields.push("id".to_owned());
         } else if field.ends_with("authorized_operations") && value != i32::MIN.to_string() {
             fields.push(format!("operations={value}"));
         } else if field.ends_with("error_code") {
             let code = SHOWN_CODES.iter().find(|code| code.0.to_string() == value);
-            fields.extend(code.map(|code| code.name().unwrap().trim_end_matches("_FAILED").to_owned()));
+            fields.extend(
+                code.map(|code| code.name().unwrap().trim_end_matches("_FAILED").to_owned()),
+            );
         }
     }
     parts.retain(|part| !part.is_empty());
@@ -87,7 +110,9 @@ fn outline<'a>(lines: &mut impl Iterator<Item = &'a str>) -> String {
 
 /// Each API and version that needs a permission.
 fn advertised(address: SocketAddr) -> Vec<(ApiKey, i16)> {
-    let served = Wire::to(address).ask(0, &ApiVersionsRequest::default()).api_keys;
+    let served = Wire::to(address)
+        .ask(0, &ApiVersionsRequest::default())
+        .api_keys;
     let versions = served.iter().flat_map(|api| {
         let key = ApiKey::try_from(api.api_key).unwrap();
         (api.min_version..=api.max_version)
@@ -95,9 +120,15 @@ fn advertised(address: SocketAddr) -> Vec<(ApiKey, i16)> {
             .map(move |version| (key, version))
     });
     // Controllers agree with each other by requests of their own, in an Envelope.
-    let of_kafkas_quorum =
-        [ApiKey::Vote, ApiKey::BeginQuorumEpoch, ApiKey::EndQuorumEpoch, ApiKey::UpdateRaftVoter];
-    versions.filter(|(key, _)| !OPEN.contains(key) && !of_kafkas_quorum.contains(key)).collect()
+    let of_kafkas_quorum = [
+        ApiKey::Vote,
+        ApiKey::BeginQuorumEpoch,
+        ApiKey::EndQuorumEpoch,
+        ApiKey::UpdateRaftVoter,
+    ];
+    versions
+        .filter(|(key, _)| !OPEN.contains(key) && !of_kafkas_quorum.contains(key))
+        .collect()
 }
 
 fn visit(
@@ -107,8 +138,17 @@ fn visit(
     (key, version): (ApiKey, i16),
     topics: &[Topic; 4],
 ) -> Vec<String> {
-    let mut visit = Visit { user, version, is_controller, wire, answers: Vec::new() };
-    assert!(requests::visit(&mut visit, key, topics), "requests.rs has no request for {key:?}");
+    let mut visit = Visit {
+        user,
+        version,
+        is_controller,
+        wire,
+        answers: Vec::new(),
+    };
+    assert!(
+        requests::visit(&mut visit, key, topics),
+        "requests.rs has no request for {key:?}"
+    );
     visit.answers
 }
 
@@ -119,7 +159,10 @@ fn walk(broker: SocketAddr, controller: SocketAddr) -> String {
     for (address, is_controller) in [(broker, false), (controller, true)] {
         let apis = advertised(address);
         // A controller would take what a node sends.
-        let users = USERS.iter().map(|(user, _)| *user).filter(|user| !is_controller || *user != "node");
+        let users = USERS
+            .iter()
+            .map(|(user, _)| *user)
+            .filter(|user| !is_controller || *user != "node");
         let mut wires: Vec<_> = users.map(|user| (user, log_in(address, user))).collect();
         for versions in apis.chunk_by(|a, b| a.0 == b.0) {
             for (user, wire) in &mut wires {
@@ -147,10 +190,15 @@ fn walk(broker: SocketAddr, controller: SocketAddr) -> String {
     }
     let mut text = String::new();
     for ((is_controller, key, (request, answer)), senders) in lines {
-        let listener = if is_controller { "controller" } else { "broker" };
+        let listener = if is_controller {
+            "controller"
+        } else {
+            "broker"
+        };
         for (versions, users) in senders {
-            let runs =
-                versions.chunk_by(|a, b| a + 1 == *b).map(|run| format!("{}-{}", run[0], run[run.len() - 1]));
+            let runs = versions
+                .chunk_by(|a, b| a + 1 == *b)
+                .map(|run| format!("{}-{}", run[0], run[run.len() - 1]));
             let (versions, users) = (runs.collect::<Vec<_>>().join(","), users.join(","));
             let line = format!("{listener} {key:?} #{request} v{versions} {users}: {answer}");
             writeln!(text, "{}", line.trim_end()).unwrap();
@@ -160,7 +208,9 @@ fn walk(broker: SocketAddr, controller: SocketAddr) -> String {
 }
 
 fn file(name: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/acls").join(name)
+    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+        .join("tests/acls")
+        .join(name)
 }
 
 #[test]
@@ -169,25 +219,56 @@ fn every_api_answers_restricted_users_as_kafka_does() {
     let found = walk(node.users(), node.tools);
     let recorded = fs::read_to_string(file("kafka-4.4.0.txt")).unwrap();
     let lacking = |sign: char, these: &str, those: &str| {
-        let lines = these.lines().filter(|line| !those.lines().any(|other| other == *line));
-        lines.map(|line| format!("{sign} {line}")).collect::<Vec<_>>()
+        let lines = these
+            .lines()
+            .filter(|line| !those.lines().any(|other| other == *line));
+        lines
+            .map(|line| format!("{sign} {line}"))
+            .collect::<Vec<_>>()
     };
-    let differences = [lacking('-', &recorded, &found), lacking('+', &found, &recorded)].concat();
+    let differences = [
+        lacking('-', &recorded, &found),
+        lacking('+', &found, &recorded),
+    ]
+    .concat();
     let known = fs::read_to_string(file("differences.txt")).unwrap();
-    let known: Vec<_> = known.lines().filter(|line| line.starts_with(['-', '+'])).collect();
-    let unknown: Vec<_> =
-        differences.iter().map(String::as_str).filter(|line| !known.contains(line)).collect();
-    assert!(unknown.is_empty(), "Kafka (-) and Mainstem (+) differ:\n{}", unknown.join("\n"));
-    assert_eq!(differences.len(), known.len(), "differences.txt has lines that no longer differ");
+    let known: Vec<_> = known
+        .lines()
+        .filter(|line| line.starts_with(['-', '+']))
+        .collect();
+    let unknown: Vec<_> = differences
+        .iter()
+        .map(String::as_str)
+        .filter(|line| !known.contains(line))
+        .collect();
+    assert!(
+        unknown.is_empty(),
+        "Kafka (-) and Mainstem (+) differ:\n{}",
+        unknown.join("\n")
+    );
+    assert_eq!(
+        differences.len(),
+        known.len(),
+        "differences.txt has lines that no longer differ"
+    );
 }
 
 #[test]
 fn no_api_answers_a_stranger() {
     let node = Secured::start(&[]);
-    let topics = ["a", "b", "c", "d"].map(|name| Topic { name, id: uuid::Uuid::from_u128(7) });
+    let topics = ["a", "b", "c", "d"].map(|name| Topic {
+        name,
+        id: uuid::Uuid::from_u128(7),
+    });
     for (address, is_controller) in [(node.users(), false), (node.tools, true)] {
         for api in advertised(address) {
-            let answers = visit(&mut Wire::to(address), "stranger", is_controller, api, &topics);
+            let answers = visit(
+                &mut Wire::to(address),
+                "stranger",
+                is_controller,
+                api,
+                &topics,
+            );
             assert!(
                 !answers.is_empty() && answers.iter().all(|answer| answer == CLOSED),
                 "{api:?}: {answers:?}"

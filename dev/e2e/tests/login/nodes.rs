@@ -16,10 +16,18 @@ fn start_cluster(protocol: &str, settings: &[(&str, &str)]) -> [TestBroker; 3] {
         fs::create_dir(folder.path().join("data")).unwrap();
         let identity = format!("version=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id={id}\n");
         fs::write(folder.path().join("data/meta.properties"), identity).unwrap();
-        let controller = ports.get(id - 1).map(|port| format!(",CONTROLLER://127.0.0.1:{port}"));
-        let roles = if controller.is_some() { "broker,controller" } else { "broker" };
-        let listeners =
-            format!("PLAINTEXT://127.0.0.1:0,SECURE://127.0.0.1:0{}", controller.unwrap_or_default());
+        let controller = ports
+            .get(id - 1)
+            .map(|port| format!(",CONTROLLER://127.0.0.1:{port}"));
+        let roles = if controller.is_some() {
+            "broker,controller"
+        } else {
+            "broker"
+        };
+        let listeners = format!(
+            "PLAINTEXT://127.0.0.1:0,SECURE://127.0.0.1:0{}",
+            controller.unwrap_or_default()
+        );
         let id = id.to_string();
         let own = [
             ("node.id", &*id),
@@ -33,22 +41,43 @@ fn start_cluster(protocol: &str, settings: &[(&str, &str)]) -> [TestBroker; 3] {
         ];
         TestBroker::in_folder(folder, &[&own, settings].concat()).unwrap()
     };
-    thread::scope(|scope| [1, 2, 3].map(|id| scope.spawn(move || start(id))).map(|node| node.join().unwrap()))
+    thread::scope(|scope| {
+        [1, 2, 3]
+            .map(|id| scope.spawn(move || start(id)))
+            .map(|node| node.join().unwrap())
+    })
 }
 
 /// A topic is created through the broker without a vote, and a record reaches all its replicas.
 fn check_replication(nodes: &[TestBroker; 3]) {
-    let topic =
-        CreatableTopic { name: text("t"), num_partitions: 1, replication_factor: 3, ..Default::default() };
-    let create = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+    let topic = CreatableTopic {
+        name: text("t"),
+        num_partitions: 1,
+        replication_factor: 3,
+        ..Default::default()
+    };
+    let create = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 30_000,
+        ..Default::default()
+    };
     assert_eq!(nodes[2].connect().ask(7, &create).topics[0].error_code, 0);
-    let produce = ProduceRequest { timeout_ms: 20_000, ..produce_request("t", 0, batch(&["x"])) };
+    let produce = ProduceRequest {
+        timeout_ms: 20_000,
+        ..produce_request("t", 0, batch(&["x"]))
+    };
     let leader = eventually("the record is committed", || {
-        nodes
-            .iter()
-            .find(|node| node.connect().ask(9, &produce).responses[0].partition_responses[0].error_code == 0)
+        nodes.iter().find(|node| {
+            node.connect().ask(9, &produce).responses[0].partition_responses[0].error_code == 0
+        })
     });
-    let metadata = leader.connect().ask(9, &MetadataRequest { topics: None, ..Default::default() });
+    let metadata = leader.connect().ask(
+        9,
+        &MetadataRequest {
+            topics: None,
+            ..Default::default()
+        },
+    );
     assert_eq!(metadata.topics[0].partitions[0].isr_nodes.len(), 3);
     assert!(metric(leader, "_successful_authentication_total") >= 2.0);
 }
@@ -60,8 +89,10 @@ fn nodes_know_each_other_by_certificates() {
         fs::write(folder.path().join(name), content).unwrap();
         folder.path().join(name).display().to_string()
     };
-    let (keys, trusted) =
-        (write("node.pem", authority.issue("node", |_| ())), write("ca.pem", authority.pem()));
+    let (keys, trusted) = (
+        write("node.pem", authority.issue("node", |_| ())),
+        write("ca.pem", authority.pem()),
+    );
     let settings = [
         ("ssl.keystore.location", &*keys),
         ("ssl.truststore.location", &*trusted),
@@ -70,15 +101,29 @@ fn nodes_know_each_other_by_certificates() {
     let nodes = start_cluster("SSL", &settings);
     check_replication(&nodes);
     // The broker itself tries a change, although the controller stores it.
-    let foreign = write("foreign.pem", Authority::new("another").issue("node", |_| ()));
-    let error = alter(&mut nodes[2].connect(), "3", "listener.name.secure.ssl.keystore.location", &foreign);
-    assert!(error.unwrap_err().contains("add its issuer to the trust stores first"));
+    let foreign = write(
+        "foreign.pem",
+        Authority::new("another").issue("node", |_| ()),
+    );
+    let error = alter(
+        &mut nodes[2].connect(),
+        "3",
+        "listener.name.secure.ssl.keystore.location",
+        &foreign,
+    );
+    assert!(
+        error
+            .unwrap_err()
+            .contains("add its issuer to the trust stores first")
+    );
 }
 
 #[test]
 fn controllers_use_scram_before_there_is_a_user() {
-    let (authority, module) =
-        (Authority::new("authority"), "org.apache.kafka.common.security.scram.ScramLoginModule");
+    let (authority, module) = (
+        Authority::new("authority"),
+        "org.apache.kafka.common.security.scram.ScramLoginModule",
+    );
     let (pem, trusted) = (authority.issue("node", |_| ()), authority.pem());
     let login = format!("{module} required username=\"node\" password=\"secret-n\";");
     let nodes = start_cluster(
@@ -90,8 +135,14 @@ fn controllers_use_scram_before_there_is_a_user() {
             ("sasl.enabled.mechanisms", "SCRAM-SHA-256"),
             ("sasl.mechanism.controller.protocol", "SCRAM-SHA-256"),
             ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-256"),
-            ("listener.name.controller.scram-sha-256.sasl.jaas.config", &login),
-            ("listener.name.secure.scram-sha-256.sasl.jaas.config", &login),
+            (
+                "listener.name.controller.scram-sha-256.sasl.jaas.config",
+                &login,
+            ),
+            (
+                "listener.name.secure.scram-sha-256.sasl.jaas.config",
+                &login,
+            ),
         ],
     );
     add_scram_user(&mut nodes[2].connect(), Hash::Sha256, "node", "secret-n");
@@ -106,9 +157,15 @@ fn nodes_get_their_tokens_from_the_provider() {
         ("sasl.oauthbearer.jwks.endpoint.url", &*keys),
         ("sasl.oauthbearer.token.endpoint.url", &*tokens),
         ("sasl.oauthbearer.client.credentials.client.id", "node"),
-        ("sasl.oauthbearer.client.credentials.client.secret", "secret-n"),
+        (
+            "sasl.oauthbearer.client.credentials.client.secret",
+            "secret-n",
+        ),
         ("sasl.mechanism.controller.protocol", "OAUTHBEARER"),
         ("sasl.mechanism.inter.broker.protocol", "OAUTHBEARER"),
     ];
-    check_replication(&start_cluster("SASL_PLAINTEXT", &[&oauthbearer::SETTINGS[..], &own].concat()));
+    check_replication(&start_cluster(
+        "SASL_PLAINTEXT",
+        &[&oauthbearer::SETTINGS[..], &own].concat(),
+    ));
 }

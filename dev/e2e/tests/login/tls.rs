@@ -27,38 +27,74 @@ impl Secured {
         fs::write(&path, authority.issue("broker", |_| ())).unwrap();
         // As a properties file gives it, if its lines end in backslashes.
         let trusted = authority.pem().replace('\n', " ");
-        let stores =
-            [("ssl.keystore.location", path.to_str().unwrap()), ("ssl.truststore.certificates", &*trusted)];
+        let stores = [
+            ("ssl.keystore.location", path.to_str().unwrap()),
+            ("ssl.truststore.certificates", &*trusted),
+        ];
         let broker = try_start("SSL", &[&stores, settings].concat()).unwrap();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        Self { broker, authority, runtime, folder }
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
+        Self {
+            broker,
+            authority,
+            runtime,
+            folder,
+        }
     }
 
     /// Replaces a file at once, as Kubernetes does.
     fn write(&self, name: &str, content: &str) -> PathBuf {
-        let (draft, path) = (self.folder.path().join("draft"), self.folder.path().join(name));
+        let (draft, path) = (
+            self.folder.path().join("draft"),
+            self.folder.path().join(name),
+        );
         fs::write(&draft, content).unwrap();
         fs::rename(draft, &path).unwrap();
         path
     }
 
     fn tls(&self, identity: Option<String>) -> Tls {
-        let identity = identity.map(Pem::Text).map(|pem| Identity { certificates: pem.clone(), key: pem });
-        Tls { roots: Roots::Pem(Pem::Text(self.authority.pem())), identity, ..Tls::default() }
+        let identity = identity.map(Pem::Text).map(|pem| Identity {
+            certificates: pem.clone(),
+            key: pem,
+        });
+        Tls {
+            roots: Roots::Pem(Pem::Text(self.authority.pem())),
+            identity,
+            ..Tls::default()
+        }
     }
 
     fn open(&self, listener: &str, tls: Option<Tls>) -> Result<Connection, String> {
-        let address = Address { host: "127.0.0.1".to_owned(), port: self.broker.address_of(listener).port() };
-        let dialer = Dialer::new(Config { tls, ..Config::default() }).unwrap();
-        self.runtime.block_on(dialer.open(&address)).map_err(|error| Chain(&error).to_string())
+        let address = Address {
+            host: "127.0.0.1".to_owned(),
+            port: self.broker.address_of(listener).port(),
+        };
+        let dialer = Dialer::new(Config {
+            tls,
+            ..Config::default()
+        })
+        .unwrap();
+        self.runtime
+            .block_on(dialer.open(&address))
+            .map_err(|error| Chain(&error).to_string())
     }
 
     fn open_as(&self, identity: Option<String>) -> Result<Connection, String> {
         self.open("SECURE", Some(self.tls(identity)))
     }
 
-    fn ask<R: protocol::Request>(&self, connection: &Connection, version: i16, request: &R) -> R::Response {
-        self.runtime.block_on(connection.request_in(request, version)).unwrap()
+    fn ask<R: protocol::Request>(
+        &self,
+        connection: &Connection,
+        version: i16,
+        request: &R,
+    ) -> R::Response {
+        self.runtime
+            .block_on(connection.request_in(request, version))
+            .unwrap()
     }
 }
 
@@ -74,26 +110,41 @@ fn seconds(year: i32) -> f64 {
 #[test]
 fn records_of_any_size_pass_unchanged() {
     for cache in ["0", "100000000"] {
-        let secured =
-            Secured::start(&[("mainstem.tail.cache.bytes", cache), ("socket.send.buffer.bytes", "50000")]);
+        let secured = Secured::start(&[
+            ("mainstem.tail.cache.bytes", cache),
+            ("socket.send.buffer.bytes", "50000"),
+        ]);
         secured.broker.connect().create("t", 1);
         let connection = secured.open_as(None).unwrap();
-        let sizes = [1, 16_250, 16_384, 3, 65_500, 300_000, 7, 1_000_000, 70_000, 2];
-        let values = sizes
-            .map(|size| (0..size).map(|at| char::from(b'a' + ((at + size) % 23) as u8)).collect::<String>());
+        let sizes = [
+            1, 16_250, 16_384, 3, 65_500, 300_000, 7, 1_000_000, 70_000, 2,
+        ];
+        let values = sizes.map(|size| {
+            (0..size)
+                .map(|at| char::from(b'a' + ((at + size) % 23) as u8))
+                .collect::<String>()
+        });
         secured.runtime.block_on(async {
-            let send =
-                |value: &String| connection.send(&produce_request("t", 0, batch(&[value])), 9).unwrap();
+            let send = |value: &String| {
+                connection
+                    .send(&produce_request("t", 0, batch(&[value])), 9)
+                    .unwrap()
+            };
             for pending in values.each_ref().map(send) {
                 assert_eq!(
-                    pending.response().await.unwrap().responses[0].partition_responses[0].error_code,
+                    pending.response().await.unwrap().responses[0].partition_responses[0]
+                        .error_code,
                     0
                 );
             }
         });
         let mut read = Vec::new();
         while read.len() < values.len() {
-            let mut response = secured.ask(&connection, 12, &fetch_request(&[("t", 0, read.len() as i64)]));
+            let mut response = secured.ask(
+                &connection,
+                12,
+                &fetch_request(&[("t", 0, read.len() as i64)]),
+            );
             read.extend(
                 values_in(response.responses.remove(0).partitions.remove(0).records)
                     .into_iter()
@@ -108,7 +159,9 @@ fn records_of_any_size_pass_unchanged() {
 fn a_client_needs_a_valid_certificate_of_a_trusted_issuer() {
     for mode in ["required", "requested"] {
         let secured = Secured::start(&[("ssl.client.auth", mode)]);
-        secured.open_as(Some(secured.authority.issue("ann", |_| ()))).unwrap();
+        secured
+            .open_as(Some(secured.authority.issue("ann", |_| ())))
+            .unwrap();
         for identity in [
             Authority::new("another").issue("ann", |_| ()),
             Authority::new("authority").issue("ann", |_| ()),
@@ -121,7 +174,10 @@ fn a_client_needs_a_valid_certificate_of_a_trusted_issuer() {
         match secured.open_as(None) {
             Ok(_) => assert_eq!(mode, "requested"),
             Err(error) => {
-                assert!(mode == "required" && error.contains("requires a client certificate"), "{error}");
+                assert!(
+                    mode == "required" && error.contains("requires a client certificate"),
+                    "{error}"
+                );
             }
         }
     }
@@ -132,13 +188,23 @@ fn the_rules_turn_a_certificate_into_a_principal() {
     let secured = Secured::start(&[
         ("ssl.client.auth", "requested"),
         ("ssl.principal.mapping.rules", "RULE:^CN=(A.*),O=Test$/$1/L"),
-        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        (
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        ),
         ("super.users", "User:ann"),
     ]);
-    let open = |name: Option<&str>| secured.open_as(name.map(|name| secured.authority.issue(name, |_| ())));
+    let open = |name: Option<&str>| {
+        secured.open_as(name.map(|name| secured.authority.issue(name, |_| ())))
+    };
     for (name, is_super_user) in [(Some("Ann"), true), (Some("Al"), false), (None, false)] {
-        let request = MetadataRequest { include_cluster_authorized_operations: true, ..Default::default() };
-        let operations = secured.ask(&open(name).unwrap(), 9, &request).cluster_authorized_operations;
+        let request = MetadataRequest {
+            include_cluster_authorized_operations: true,
+            ..Default::default()
+        };
+        let operations = secured
+            .ask(&open(name).unwrap(), 9, &request)
+            .cluster_authorized_operations;
         assert_eq!(operations > 0, is_super_user, "{name:?}");
     }
     assert!(open(Some("ann")).is_err(), "no rule matches");
@@ -148,8 +214,13 @@ fn the_rules_turn_a_certificate_into_a_principal() {
 fn a_client_of_the_other_protocol_is_refused() {
     let secured = Secured::start(&[]);
     let error = secured.open("SECURE", None).unwrap_err();
-    assert!(error.contains("uses TLS; should `security.protocol` be SSL"), "{error}");
-    let error = secured.open("PLAINTEXT", Some(secured.tls(None))).unwrap_err();
+    assert!(
+        error.contains("uses TLS; should `security.protocol` be SSL"),
+        "{error}"
+    );
+    let error = secured
+        .open("PLAINTEXT", Some(secured.tls(None)))
+        .unwrap_err();
     assert!(error.contains("does it speak TLS?"), "{error}");
 }
 
@@ -166,14 +237,21 @@ fn handshakes_that_never_finish_are_closed_and_hinder_nobody() {
     secured.open_as(None).unwrap();
     wait_for_metric(&secured.broker, "_failed_authentication_total", 100.0);
     std::io::copy(&mut &silent, &mut std::io::sink()).unwrap();
-    assert_eq!(metric(&secured.broker, "_failed_authentication_total"), 100.0, "a probe is no failure");
+    assert_eq!(
+        metric(&secured.broker, "_failed_authentication_total"),
+        100.0,
+        "a probe is no failure"
+    );
 }
 
 #[test]
 fn a_changed_file_is_used_and_a_broken_one_is_not() {
     let secured = Secured::start(&[]);
     let old = secured.open_as(None).unwrap();
-    secured.write("broker.pem", &secured.authority.issue("broker", until(2200))[..400]);
+    secured.write(
+        "broker.pem",
+        &secured.authority.issue("broker", until(2200))[..400],
+    );
     wait_for_metric(&secured.broker, RELOAD_FAILED, 1.0);
     secured.open_as(None).unwrap();
 
@@ -181,9 +259,27 @@ fn a_changed_file_is_used_and_a_broken_one_is_not() {
     secured.write("broker.pem", &next.issue("broker", until(2200)));
     wait_for_metric(&secured.broker, RELOAD_FAILED, 0.0);
     assert_eq!(metric(&secured.broker, EXPIRY), seconds(2200));
-    assert!(secured.open_as(None).unwrap_err().contains("is not trusted"));
-    secured.open("SECURE", Some(Tls { roots: Roots::Pem(Pem::Text(next.pem())), ..Tls::default() })).unwrap();
-    assert_eq!(secured.ask(&old, 0, &ApiVersionsRequest::default()).error_code, 0);
+    assert!(
+        secured
+            .open_as(None)
+            .unwrap_err()
+            .contains("is not trusted")
+    );
+    secured
+        .open(
+            "SECURE",
+            Some(Tls {
+                roots: Roots::Pem(Pem::Text(next.pem())),
+                ..Tls::default()
+            }),
+        )
+        .unwrap();
+    assert_eq!(
+        secured
+            .ask(&old, 0, &ApiVersionsRequest::default())
+            .error_code,
+        0
+    );
 }
 
 #[test]
@@ -192,15 +288,24 @@ fn a_key_store_is_tried_before_its_setting_changes() {
     let (authority, mut wire) = (&secured.authority, secured.broker.connect());
     let mut set = |content: &str| {
         let path = secured.write("next.pem", content);
-        alter(&mut wire, "1", "listener.name.secure.ssl.keystore.location", path.to_str().unwrap())
+        alter(
+            &mut wire,
+            "1",
+            "listener.name.secure.ssl.keystore.location",
+            path.to_str().unwrap(),
+        )
     };
-    let other_key = KeyPair::generate().unwrap().serialize_pem() + &authority.issue("broker", |_| ());
+    let other_key =
+        KeyPair::generate().unwrap().serialize_pem() + &authority.issue("broker", |_| ());
     for (content, expected) in [
         ("nonsense".to_owned(), "has no certificate"),
         (other_key, "the key is not that of the certificate"),
         (authority.issue("broker", until(2001)), "has expired"),
         (authority.issue("other", |_| ()), "ssl.allow.dn.changes"),
-        (authority.issue("broker", |params| params.subject_alt_names.clear()), "lacks the name `127.0.0.1`"),
+        (
+            authority.issue("broker", |params| params.subject_alt_names.clear()),
+            "lacks the name `127.0.0.1`",
+        ),
     ] {
         let error = set(&content).unwrap_err();
         assert!(error.contains(expected), "{error}");
@@ -214,15 +319,34 @@ fn a_key_store_is_tried_before_its_setting_changes() {
 #[test]
 fn settings_that_cannot_work_stop_the_start() {
     let pem = Authority::new("authority").issue("broker", |_| ());
-    let own = [("ssl.keystore.key", &*pem), ("ssl.keystore.certificate.chain", &*pem)];
+    let own = [
+        ("ssl.keystore.key", &*pem),
+        ("ssl.keystore.certificate.chain", &*pem),
+    ];
     check_refused_start("SSL", &[], "set `ssl.keystore.location`");
-    check_refused_start("SSL", &[("ssl.keystore.location", "/no/such.jks")], "cannot read /no/such.jks");
+    check_refused_start(
+        "SSL",
+        &[("ssl.keystore.location", "/no/such.jks")],
+        "cannot read /no/such.jks",
+    );
     for (setting, expected) in [
-        (("ssl.client.auth", "required"), "set `ssl.truststore.location`"),
-        (("ssl.enabled.protocols", "TLSv1.1"), "expected a list with TLSv1.2 or TLSv1.3"),
-        (("ssl.cipher.suites", "TLS_RSA_WITH_RC4_128_MD5"), "TLS_AES_256_GCM_SHA384"),
+        (
+            ("ssl.client.auth", "required"),
+            "set `ssl.truststore.location`",
+        ),
+        (
+            ("ssl.enabled.protocols", "TLSv1.1"),
+            "expected a list with TLSv1.2 or TLSv1.3",
+        ),
+        (
+            ("ssl.cipher.suites", "TLS_RSA_WITH_RC4_128_MD5"),
+            "TLS_AES_256_GCM_SHA384",
+        ),
         (("ssl.keystore.type", "BCFKS"), "keytool -importkeystore"),
-        (("ssl.principal.mapping.rules", "RULE:a"), "cannot have `RULE:a`"),
+        (
+            ("ssl.principal.mapping.rules", "RULE:a"),
+            "cannot have `RULE:a`",
+        ),
         (("ssl.engine.factory.class", "a.B"), "loads no Java classes"),
     ] {
         check_refused_start("SSL", &[own[0], own[1], setting], expected);

@@ -16,7 +16,11 @@ fn nodes(count: usize) -> Cluster {
             // With a second replica, a restart would move the group coordinator.
             ("offsets.topic.replication.factor", "1"),
         ];
-        SETTINGS.iter().chain(&more).map(|(key, value)| (*key, (*value).to_owned())).collect()
+        SETTINGS
+            .iter()
+            .chain(&more)
+            .map(|(key, value)| (*key, (*value).to_owned()))
+            .collect()
     };
     let cluster = Cluster::with(count, own);
     // The controller notices at once that a node has gone only if it was connected to it.
@@ -34,13 +38,22 @@ fn cluster(state: &[i32], settings: &[(&str, &str)]) -> (Cluster, Wire) {
     let mut wire = cluster.connect(1);
     configure(&mut wire, settings);
     cluster.create("__consumer_offsets", &[1], &[]);
-    cluster.create("__share_group_state", state, &[("min.insync.replicas", "1")]);
+    cluster.create(
+        "__share_group_state",
+        state,
+        &[("min.insync.replicas", "1")],
+    );
     (cluster, wire)
 }
 
 fn append(cluster: &Cluster, leader: i32, values: &[&str]) {
     eventually("the leader takes records", || {
-        (cluster.connect(leader).produce("t", 0, batch(values)).error_code == 0).then_some(())
+        (cluster
+            .connect(leader)
+            .produce("t", 0, batch(values))
+            .error_code
+            == 0)
+            .then_some(())
     });
 }
 
@@ -61,10 +74,16 @@ fn a_new_leader_and_a_new_share_coordinator_continue() {
     let request = stray.next_fetch();
     let response = stray.wire.latest(&request);
     assert_eq!(
-        (response.responses[0].partitions[0].current_leader.leader_id, response.node_endpoints[0].node_id),
+        (
+            response.responses[0].partitions[0].current_leader.leader_id,
+            response.node_endpoints[0].node_id
+        ),
         (2, 2)
     );
-    assert_eq!(stray.acknowledge_in(-1, 0, &[ACCEPT]), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(
+        stray.acknowledge_in(-1, 0, &[ACCEPT]),
+        ErrorCode::NOT_LEADER_OR_FOLLOWER
+    );
 
     drop(cluster.nodes[2].take());
     eventually("node 1 has the state", || {
@@ -73,7 +92,9 @@ fn a_new_leader_and_a_new_share_coordinator_continue() {
     consumer.acknowledge(2, &[ACCEPT, RELEASE]);
     consumer.acknowledge(0, &[RELEASE]);
     drop(cluster.nodes[1].take());
-    eventually("node 1 leads", || (cluster.partition(1, "t")?.leader_id == 1).then_some(()));
+    eventually("node 1 leads", || {
+        (cluster.partition(1, "t")?.leader_id == 1).then_some(())
+    });
     let mut consumer = Consumer::on(cluster.connect(1), "a");
     assert_eq!(consumer.fetch(), [(0, 0, 3), (3, 3, 3)]);
 }
@@ -97,7 +118,10 @@ fn dead_letters_wait_for_their_queue_and_offsets_are_changed_from_afar() {
     assert_eq!(written, ["null null t 0 0 g 1 Offset rejected by client."]);
 
     heartbeat(&mut wire, "a", -1);
-    assert_eq!((alter(&mut wire, 0, 1), progress(&mut wire)), (ErrorCode::NONE, vec![(1, 1)]));
+    assert_eq!(
+        (alter(&mut wire, 0, 1), progress(&mut wire)),
+        (ErrorCode::NONE, vec![(1, 1)])
+    );
     assert_eq!(delete_group(&mut wire), ErrorCode::NONE);
     join(&mut wire, "a", 1);
     assert_eq!(progress(&mut wire), [(-1, -1)]);
@@ -126,8 +150,16 @@ fn a_group_is_created_again_after_its_coordinator_has_loaded_a_compacted_log() {
     eventually("only tombstones are left of the group", || {
         wire.ask(7, &commit_request("other", "t", 0, 1));
         let mut response = wire.ask(12, &fetch_request(&[("__consumer_offsets", 0, 0)]));
-        let bytes = response.responses.remove(0).partitions.remove(0).records?.into_bytes();
-        let first = records::Batches::new(bytes).flatten().find(|batch| batch.record_count > 0)?;
+        let bytes = response
+            .responses
+            .remove(0)
+            .partitions
+            .remove(0)
+            .records?
+            .into_bytes();
+        let first = records::Batches::new(bytes)
+            .flatten()
+            .find(|batch| batch.record_count > 0)?;
         (first.base_offset.0 > 0).then_some(())
     });
     cluster.nodes[1].as_mut().unwrap().restart();

@@ -10,21 +10,36 @@ const COPY: (&str, &str) = ("errors.deadletterqueue.copy.record.enable", "true")
 /// Returns each record of the queue as key, value and the values of its headers.
 pub(super) fn dead_letters(wire: &mut Wire) -> Vec<String> {
     let show = |bytes: Option<&[u8]>| {
-        bytes.map_or("null".into(), |bytes| String::from_utf8_lossy(bytes).into_owned())
+        bytes.map_or("null".into(), |bytes| {
+            String::from_utf8_lossy(bytes).into_owned()
+        })
     };
     let mut found = Vec::new();
-    for batch in Batches::new(wire.fetch("dlq.g", 0, 0).records.unwrap_or_default().into_bytes()) {
+    for batch in Batches::new(
+        wire.fetch("dlq.g", 0, 0)
+            .records
+            .unwrap_or_default()
+            .into_bytes(),
+    ) {
         for record in batch.unwrap().records(1 << 20).unwrap().iter() {
             let record = record.unwrap();
-            let names = ["topic", "partition", "offset", "group", "delivery.count", "message"];
+            let names = [
+                "topic",
+                "partition",
+                "offset",
+                "group",
+                "delivery.count",
+                "message",
+            ];
             assert!(
                 record
                     .headers
                     .map(|header| header.key_text())
                     .eq(names.map(|name| format!("__dlq.errors.{name}")))
             );
-            let parts =
-                [record.key, record.value].into_iter().chain(record.headers.map(|header| header.value));
+            let parts = [record.key, record.value]
+                .into_iter()
+                .chain(record.headers.map(|header| header.value));
             found.push(parts.map(show).collect::<Vec<_>>().join(" "));
         }
     }
@@ -33,7 +48,10 @@ pub(super) fn dead_letters(wire: &mut Wire) -> Vec<String> {
 
 #[test]
 fn rejected_and_exhausted_records_are_copied_as_far_as_they_fit() {
-    let (broker, mut wire) = start(&[], &[EARLIEST, QUEUE, COPY, ("share.delivery.count.limit", "2")]);
+    let (broker, mut wire) = start(
+        &[],
+        &[EARLIEST, QUEUE, COPY, ("share.delivery.count.limit", "2")],
+    );
     wire.create_with("dlq.g", 1, &[ENABLED, ("max.message.bytes", "600")]);
     for (key, value) in [("a", "1"), ("b", &"2".repeat(1000)), ("c", "3"), ("d", "4")] {
         compaction::put(&mut wire, "t", key, Some(value));
@@ -54,14 +72,19 @@ fn rejected_and_exhausted_records_are_copied_as_far_as_they_fit() {
 
 #[test]
 fn the_queue_is_created_if_that_is_allowed_and_has_only_headers_by_default() {
-    let (broker, mut wire) =
-        start(&[("errors.deadletterqueue.auto.create.topics.enable", "true")], &[EARLIEST, QUEUE]);
+    let (broker, mut wire) = start(
+        &[("errors.deadletterqueue.auto.create.topics.enable", "true")],
+        &[EARLIEST, QUEUE],
+    );
     wire.append("t", 0, &["a"]);
     let mut consumer = Consumer::join(&broker, "a");
     consumer.fetch();
     consumer.acknowledge(0, &[REJECT]);
     wait_for_progress(&mut wire, (1, 0));
-    assert_eq!(dead_letters(&mut wire), ["null null t 0 0 g 1 Offset rejected by client."]);
+    assert_eq!(
+        dead_letters(&mut wire),
+        ["null null t 0 0 g 1 Offset rejected by client."]
+    );
 }
 
 #[test]
@@ -87,9 +110,16 @@ fn a_queue_that_is_not_allowed_gets_nothing_and_that_is_counted() {
     );
     assert_eq!(reject(&mut wire, 2), 3.0, "the name lacks the prefix");
     for level in [0, 1] {
-        assert_eq!(features::update(&mut wire, &[("share.version", level)]), Ok(()));
+        assert_eq!(
+            features::update(&mut wire, &[("share.version", level)]),
+            Ok(())
+        );
     }
-    assert_eq!(reject(&mut wire, 3), 3.0, "level 1 has no dead letter queues");
+    assert_eq!(
+        reject(&mut wire, 3),
+        3.0,
+        "level 1 has no dead letter queues"
+    );
     assert_eq!(dead_letters(&mut wire), [""; 0]);
 }
 
@@ -104,7 +134,13 @@ fn a_record_that_the_queue_refuses_takes_no_other_with_it() {
     consumer.fetch();
     consumer.acknowledge(0, &[REJECT; 3]);
     wait_for_progress(&mut wire, (3, 0));
-    let expected = ["a 1 t 0 0 g 1 Offset rejected by client.", "c 3 t 0 2 g 1 Offset rejected by client."];
+    let expected = [
+        "a 1 t 0 0 g 1 Offset rejected by client.",
+        "c 3 t 0 2 g 1 Offset rejected by client.",
+    ];
     assert_eq!(dead_letters(&mut wire), expected);
-    assert_eq!(scrape(&broker)["mainstem_share_dead_letters_dropped_total"], 1.0);
+    assert_eq!(
+        scrape(&broker)["mainstem_share_dead_letters_dropped_total"],
+        1.0
+    );
 }

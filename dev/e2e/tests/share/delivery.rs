@@ -3,7 +3,8 @@ use super::*;
 use crate::{compaction, metrics::scrape, quotas};
 use base::{ProducerEpoch, ProducerId};
 use protocol::{
-    EndTxnRequest, InitProducerIdRequest, ProduceRequest, share_fetch::request::AcknowledgementBatch,
+    EndTxnRequest, InitProducerIdRequest, ProduceRequest,
+    share_fetch::request::AcknowledgementBatch,
 };
 use records::{BatchBuilder, Compression, NewRecord};
 use testkit::{batch_of, filled, now_ms, produce_request};
@@ -22,15 +23,25 @@ fn a_node_with_default_settings_keeps_acknowledgements_over_a_restart() {
     assert_eq!(progress(&mut wire), [(1, 1)]);
     broker.restart();
     broker.connect().append("t", 0, &["f"]);
-    assert_eq!(Consumer::on(broker.connect(), "a").fetch(), [(1, 1, 2), (5, 5, 1)]);
+    assert_eq!(
+        Consumer::on(broker.connect(), "a").fetch(),
+        [(1, 1, 2), (5, 5, 1)]
+    );
 }
 
 #[test]
 fn a_group_begins_where_its_setting_says_and_stores_that_at_once() {
     for (reset, first) in [("latest", 2), ("earliest", 0), ("by_duration:PT1H", 1)] {
         let (mut broker, mut wire) = start(&[], &[("share.auto.offset.reset", reset)]);
-        let old = NewRecord { timestamp: now_ms() - 7_200_000, ..NewRecord::default() };
-        wire.produce("t", 0, batch_of(BatchBuilder::new(Compression::None), &[old]));
+        let old = NewRecord {
+            timestamp: now_ms() - 7_200_000,
+            ..NewRecord::default()
+        };
+        wire.produce(
+            "t",
+            0,
+            batch_of(BatchBuilder::new(Compression::None), &[old]),
+        );
         wire.append("t", 0, &["recent"]);
         let mut consumer = Consumer::join(&broker, "a");
         consumer.limits.max_records = 0;
@@ -38,7 +49,11 @@ fn a_group_begins_where_its_setting_says_and_stores_that_at_once() {
         wait_for_progress(&mut wire, (first, 2 - first));
         wire.append("t", 0, &["new"]);
         broker.restart();
-        assert_eq!(Consumer::on(broker.connect(), "a").fetch(), [(first, 2, 1)], "{reset}");
+        assert_eq!(
+            Consumer::on(broker.connect(), "a").fetch(),
+            [(first, 2, 1)],
+            "{reset}"
+        );
     }
 }
 
@@ -50,7 +65,8 @@ fn a_member_gets_what_is_left_of_its_quota_and_then_nothing() {
         wire.append("t", 0, &["x".repeat(4000).as_str()]);
     }
     let [mut a, mut b] = ["a", "b"].map(|member| Consumer::join(&broker, member));
-    let set_quota = |value| quotas::set(&broker, &[("client-id", None)], "consumer_byte_rate", value);
+    let set_quota =
+        |value| quotas::set(&broker, &[("client-id", None)], "consumer_byte_rate", value);
     set_quota(Some(10.0));
     assert_eq!(a.fetch(), [(0, 1, 1)]);
     for (consumer, expected) in [(&mut a, vec![(2, 2, 1)]), (&mut b, vec![])] {
@@ -60,7 +76,11 @@ fn a_member_gets_what_is_left_of_its_quota_and_then_nothing() {
         assert_eq!(consumer.read(response), Ok(expected));
     }
     set_quota(None);
-    assert_eq!(Consumer::join(&broker, "c").fetch(), [(3, 4, 1)], "nothing was acquired for `b`");
+    assert_eq!(
+        Consumer::join(&broker, "c").fetch(),
+        [(3, 4, 1)],
+        "nothing was acquired for `b`"
+    );
 }
 
 #[test]
@@ -80,13 +100,22 @@ fn members_share_a_partition_within_their_limits() {
     a.limits.max_bytes = 130_000;
     assert_eq!(a.fetch(), [(8, 13, 1)]);
     (a.limits.max_bytes, a.limits.batch_size) = (i32::MAX, 4);
-    assert_eq!((a.fetch(), a.values.len()), (vec![(14, 17, 1), (18, 21, 1), (22, 23, 1)], 10));
-    assert_eq!(b.try_acknowledge(3, &[ACCEPT, ACCEPT]), ErrorCode::INVALID_RECORD_STATE);
+    assert_eq!(
+        (a.fetch(), a.values.len()),
+        (vec![(14, 17, 1), (18, 21, 1), (22, 23, 1)], 10)
+    );
+    assert_eq!(
+        b.try_acknowledge(3, &[ACCEPT, ACCEPT]),
+        ErrorCode::INVALID_RECORD_STATE
+    );
     assert_eq!(b.try_acknowledge(4, &[9]), ErrorCode::INVALID_REQUEST);
     b.acknowledge(4, &[ACCEPT]);
     assert_eq!(progress(&mut wire), [(0, 23)]);
     let metrics = scrape(&broker);
-    assert_eq!(metrics[r#"kafka_sharegroup_lag{group="g",topic="t",partition="0"}"#], 23.0);
+    assert_eq!(
+        metrics[r#"kafka_sharegroup_lag{group="g",topic="t",partition="0"}"#],
+        23.0
+    );
     assert_eq!(
         metrics[r#"kafka_server_sharegroupmetrics_recordacknowledgements_total{acktype="Accept"}"#],
         1.0
@@ -99,7 +128,11 @@ fn a_waiting_fetch_gets_what_is_produced_released_or_left_behind() {
     let (broker, mut wire) = start(&[], &[EARLIEST]);
     let [mut a, mut b] = ["a", "b"].map(|member| Consumer::join(&broker, member));
     let wait = |consumer: &mut Consumer, min_bytes, event: &mut dyn FnMut()| {
-        let request = ShareFetchRequest { max_wait_ms: 600_000, min_bytes, ..consumer.next_fetch() };
+        let request = ShareFetchRequest {
+            max_wait_ms: 600_000,
+            min_bytes,
+            ..consumer.next_fetch()
+        };
         consumer.wire.send(2, &request);
         event();
         let response = consumer.wire.receive::<ShareFetchRequest>(2).1;
@@ -110,14 +143,21 @@ fn a_waiting_fetch_gets_what_is_produced_released_or_left_behind() {
         wire.append("t", 0, &[&"x".repeat(1000)]);
     };
     assert_eq!(wait(&mut a, 1000, &mut produce), [(0, 1, 1)]);
-    assert_eq!(wait(&mut b, 1, &mut || a.acknowledge(0, &[RELEASE])), [(0, 0, 2)]);
+    assert_eq!(
+        wait(&mut b, 1, &mut || a.acknowledge(0, &[RELEASE])),
+        [(0, 0, 2)]
+    );
     let mut a = Some(a);
     assert_eq!(wait(&mut b, 1, &mut || a = None), [(1, 1, 2)]);
 }
 
 #[test]
 fn a_lock_times_out_until_the_delivery_limit_is_reached() {
-    let settings = [EARLIEST, ("share.record.lock.duration.ms", "1000"), ("share.delivery.count.limit", "2")];
+    let settings = [
+        EARLIEST,
+        ("share.record.lock.duration.ms", "1000"),
+        ("share.delivery.count.limit", "2"),
+    ];
     let (broker, mut wire) = start(&[], &settings);
     wire.append("t", 0, &["a"]);
     let [mut a, mut b] = ["a", "b"].map(|member| Consumer::join(&broker, member));
@@ -136,8 +176,14 @@ fn a_fetch_acknowledges_and_one_that_renews_gets_no_records() {
     let mut fetch = |kind, limits: ShareFetchRequest| {
         consumer.limits = limits;
         let mut request = consumer.next_fetch();
-        let batch = AcknowledgementBatch { first_offset: 0, last_offset: 0, acknowledge_types: vec![kind] };
-        request.topics[0].partitions[0].acknowledgement_batches.push(batch);
+        let batch = AcknowledgementBatch {
+            first_offset: 0,
+            last_offset: 0,
+            acknowledge_types: vec![kind],
+        };
+        request.topics[0].partitions[0]
+            .acknowledgement_batches
+            .push(batch);
         let response = consumer.wire.latest(&request);
         assert_eq!(response.acquisition_lock_timeout_ms, 600_000);
         (
@@ -145,11 +191,22 @@ fn a_fetch_acknowledges_and_one_that_renews_gets_no_records() {
             consumer.read(response).unwrap(),
         )
     };
-    let renewal = ShareFetchRequest { is_renew_ack: true, max_bytes: 0, ..Default::default() };
+    let renewal = ShareFetchRequest {
+        is_renew_ack: true,
+        max_bytes: 0,
+        ..Default::default()
+    };
     assert_eq!(fetch(RENEW, renewal.clone()), (ErrorCode::NONE, vec![]));
     configure(&mut wire, &[("share.renew.acknowledge.enable", "false")]);
-    assert_eq!(fetch(RENEW, renewal), (ErrorCode::INVALID_RECORD_STATE, vec![]));
-    let plain = ShareFetchRequest { max_records: 10, max_wait_ms: 600_000, ..Default::default() };
+    assert_eq!(
+        fetch(RENEW, renewal),
+        (ErrorCode::INVALID_RECORD_STATE, vec![])
+    );
+    let plain = ShareFetchRequest {
+        max_records: 10,
+        max_wait_ms: 600_000,
+        ..Default::default()
+    };
     assert_eq!(fetch(ACCEPT, plain), (ErrorCode::NONE, vec![(1, 1, 1)]));
     assert_eq!(progress(&mut wire), [(1, 1)]);
 }
@@ -159,21 +216,48 @@ fn sessions_are_counted_ordered_and_closed() {
     let (broker, mut wire) = start(&[("group.share.max.share.sessions", "1")], &[EARLIEST]);
     wire.append("t", 0, &["a", "b"]);
     let [mut a, mut b] = ["a", "b"].map(|member| Consumer::join(&broker, member));
-    assert_eq!(a.acknowledge_in(1, 0, &[ACCEPT]), ErrorCode::SHARE_SESSION_NOT_FOUND);
+    assert_eq!(
+        a.acknowledge_in(1, 0, &[ACCEPT]),
+        ErrorCode::SHARE_SESSION_NOT_FOUND
+    );
     a.fetch();
     for epoch in [0, a.epoch + 1] {
-        assert_eq!(a.acknowledge_in(epoch, 0, &[ACCEPT]), ErrorCode::INVALID_SHARE_SESSION_EPOCH);
+        assert_eq!(
+            a.acknowledge_in(epoch, 0, &[ACCEPT]),
+            ErrorCode::INVALID_SHARE_SESSION_EPOCH
+        );
     }
     let first = b.next_fetch();
     let cases = [
         (first.clone(), ErrorCode::SHARE_SESSION_LIMIT_REACHED),
-        (ShareFetchRequest { group_id: None, ..first.clone() }, ErrorCode::INVALID_REQUEST),
         (
-            ShareFetchRequest { member_id: Some(text(&"m".repeat(37))), ..first.clone() },
+            ShareFetchRequest {
+                group_id: None,
+                ..first.clone()
+            },
             ErrorCode::INVALID_REQUEST,
         ),
-        (ShareFetchRequest { share_acquire_mode: 2, ..first.clone() }, ErrorCode::INVALID_REQUEST),
-        (ShareFetchRequest { is_renew_ack: true, ..first }, ErrorCode::INVALID_REQUEST),
+        (
+            ShareFetchRequest {
+                member_id: Some(text(&"m".repeat(37))),
+                ..first.clone()
+            },
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            ShareFetchRequest {
+                share_acquire_mode: 2,
+                ..first.clone()
+            },
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            ShareFetchRequest {
+                is_renew_ack: true,
+                ..first
+            },
+            ErrorCode::INVALID_REQUEST,
+        ),
     ];
     for (request, expected) in cases {
         assert_eq!(ErrorCode(wire.latest(&request).error_code), expected);
@@ -200,9 +284,13 @@ fn deleted_and_compacted_records_are_passed_over() {
     }
     compaction::put(&mut wire, "t", "replaced", Some("new"));
     compaction::fill(&mut wire, "t");
-    eventually("the log is compacted", || (wire.read("t", 0, 2)[0].0 == 3).then_some(()));
+    eventually("the log is compacted", || {
+        (wire.read("t", 0, 2)[0].0 == 3).then_some(())
+    });
     assert_eq!(consumer.fetch()[..1], [(3, 3, 2)]);
-    eventually("the start offset has moved", || (progress(&mut wire)[0].0 == 3).then_some(()));
+    eventually("the start offset has moved", || {
+        (progress(&mut wire)[0].0 == 3).then_some(())
+    });
 }
 
 #[test]
@@ -215,7 +303,11 @@ fn a_group_that_reads_committed_gets_no_aborted_and_no_open_transaction() {
         coordinator_keys: vec![id.clone()],
         ..Default::default()
     });
-    for (value, end) in [("aborted", Some(false)), ("committed", Some(true)), ("open", None)] {
+    for (value, end) in [
+        ("aborted", Some(false)),
+        ("committed", Some(true)),
+        ("open", None),
+    ] {
         let init = InitProducerIdRequest {
             transactional_id: Some(id.clone()),
             transaction_timeout_ms: 600_000,
@@ -231,13 +323,24 @@ fn a_group_that_reads_committed_gets_no_aborted_and_no_open_transaction() {
             0,
         );
         let batch = filled(builder.transactional(), &[value]);
-        let produce = ProduceRequest { transactional_id: Some(id.clone()), ..produce_request("t", 0, batch) };
+        let produce = ProduceRequest {
+            transactional_id: Some(id.clone()),
+            ..produce_request("t", 0, batch)
+        };
         eventually("it is written", || {
-            (wire.ask(12, &produce).responses[0].partition_responses[0].error_code == 0).then_some(())
+            (wire.ask(12, &produce).responses[0].partition_responses[0].error_code == 0)
+                .then_some(())
         });
         let Some(committed) = end else { break };
-        let end = EndTxnRequest { transactional_id: id.clone(), producer_id, producer_epoch, committed };
-        eventually("it has ended", || (wire.ask(5, &end).error_code == 0).then_some(()));
+        let end = EndTxnRequest {
+            transactional_id: id.clone(),
+            producer_id,
+            producer_epoch,
+            committed,
+        };
+        eventually("it has ended", || {
+            (wire.ask(5, &end).error_code == 0).then_some(())
+        });
     }
     let mut consumer = Consumer::join(&broker, "a");
     assert_eq!(

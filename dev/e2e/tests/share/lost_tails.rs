@@ -24,7 +24,11 @@ fn a_group_gets_the_records_that_take_lost_offsets() {
     for loss in LOSSES {
         let mut scene = Scene::new(loss, OWN_SETTINGS);
         after_loss(&mut scene, [ACCEPT; 4], 4);
-        assert_eq!(Consumer::on(scene.leader(), "a").fetch(), [(2, 5, 1)], "{loss:?}");
+        assert_eq!(
+            Consumer::on(scene.leader(), "a").fetch(),
+            [(2, 5, 1)],
+            "{loss:?}"
+        );
         scene.nodes[&1].wait_for_metric("mainstem_group_rewinds_total", 1.0);
     }
 }
@@ -35,7 +39,11 @@ fn states_before_the_cut_stay_and_the_lag_is_right_without_a_consumer() {
         let mut scene = Scene::new(loss, OWN_SETTINGS);
         after_loss(&mut scene, [RELEASE, ACCEPT, REJECT, ACCEPT], 1);
         wait_for_progress(&mut scene.coordinator(), (0, 2));
-        assert_eq!(Consumer::on(scene.leader(), "a").fetch(), [(0, 0, 2), (2, 2, 1)], "{loss:?}");
+        assert_eq!(
+            Consumer::on(scene.leader(), "a").fetch(),
+            [(0, 0, 2), (2, 2, 1)],
+            "{loss:?}"
+        );
     }
 }
 
@@ -45,8 +53,15 @@ fn an_offset_that_an_administrator_sets_after_the_loss_stays() {
         let mut scene = Scene::new(loss, OWN_SETTINGS);
         after_loss(&mut scene, [ACCEPT; 4], 4);
         heartbeat(&mut scene.coordinator(), "a", -1);
-        assert_eq!(offsets::alter(&mut scene.coordinator(), 0, 5), ErrorCode::NONE);
-        assert_eq!(Consumer::on(scene.leader(), "a").fetch(), [(5, 5, 1)], "{loss:?}");
+        assert_eq!(
+            offsets::alter(&mut scene.coordinator(), 0, 5),
+            ErrorCode::NONE
+        );
+        assert_eq!(
+            Consumer::on(scene.leader(), "a").fetch(),
+            [(5, 5, 1)],
+            "{loss:?}"
+        );
     }
 }
 
@@ -55,6 +70,8 @@ fn a_group_whose_whole_state_is_lost_begins_again() {
     let mut scene = Scene::new(Loss::PowerCut, OWN_SETTINGS);
     configure(&mut scene.leader(), &[EARLIEST]);
     scene.leader().append("t", 0, &["a"]);
-    scene.lose("__share_group_state", |scene| join(&mut scene.coordinator(), "a", 1));
+    scene.lose("__share_group_state", |scene| {
+        join(&mut scene.coordinator(), "a", 1)
+    });
     assert_eq!(Consumer::on(scene.leader(), "a").fetch(), [(0, 0, 1)]);
 }

@@ -5,7 +5,8 @@ use crate::{
     metrics::scrape,
 };
 use protocol::{
-    DeleteTopicsRequest, ErrorCode, ListTransactionsRequest, write_txn_markers::request::WritableTxnMarker,
+    DeleteTopicsRequest, ErrorCode, ListTransactionsRequest,
+    write_txn_markers::request::WritableTxnMarker,
 };
 use testkit::{Wire, eventually, text};
 
@@ -13,16 +14,25 @@ fn list(wire: &mut Wire, request: &ListTransactionsRequest) -> Result<Vec<String
     let response = eventually("all is loaded", || {
         Some(wire.latest(request)).filter(|response| !is_passing(ErrorCode(response.error_code)))
     });
-    let mut ids: Vec<_> =
-        response.transaction_states.iter().map(|state| state.transactional_id.to_string()).collect();
+    let mut ids: Vec<_> = response
+        .transaction_states
+        .iter()
+        .map(|state| state.transactional_id.to_string())
+        .collect();
     ids.sort();
-    if response.error_code == 0 { Ok(ids) } else { Err(ErrorCode(response.error_code)) }
+    if response.error_code == 0 {
+        Ok(ids)
+    } else {
+        Err(ErrorCode(response.error_code))
+    }
 }
 
 #[test]
 fn transactions_are_listed_described_and_counted() {
-    let settings =
-        [("transaction.state.log.num.partitions", "3"), ("mainstem.admin.listener", "127.0.0.1:0")];
+    let settings = [
+        ("transaction.state.log.num.partitions", "3"),
+        ("mainstem.admin.listener", "127.0.0.1:0"),
+    ];
     let (broker, mut wire) = start(&settings);
     let wire = &mut wire;
     let idle = Producer::start(wire, "idle", V2);
@@ -35,14 +45,28 @@ fn transactions_are_listed_described_and_counted() {
         state_filters: names.iter().map(|name| text(name)).collect(),
         ..all()
     };
-    let matching =
-        |pattern: &str| ListTransactionsRequest { transactional_id_pattern: Some(text(pattern)), ..all() };
+    let matching = |pattern: &str| ListTransactionsRequest {
+        transactional_id_pattern: Some(text(pattern)),
+        ..all()
+    };
     for (request, expected) in [
         (all(), &["idle", "open"][..]),
         (in_states(&["Ongoing", "Odd"]), &["open"]),
         (in_states(&["Odd"]), &[]),
-        (ListTransactionsRequest { producer_id_filters: vec![idle.id], ..all() }, &["idle"]),
-        (ListTransactionsRequest { duration_filter: 3_600_000, ..in_states(&["Ongoing"]) }, &[]),
+        (
+            ListTransactionsRequest {
+                producer_id_filters: vec![idle.id],
+                ..all()
+            },
+            &["idle"],
+        ),
+        (
+            ListTransactionsRequest {
+                duration_filter: 3_600_000,
+                ..in_states(&["Ongoing"])
+            },
+            &[],
+        ),
         (matching("o.*|x"), &["open"]),
         (matching("pen"), &[]),
         (matching(""), &["idle", "open"]),
@@ -51,17 +75,35 @@ fn transactions_are_listed_described_and_counted() {
         assert_eq!(list(wire, &request).unwrap(), expected, "{request:?}");
     }
     for pattern in ["(", "a)|(b", r"(a)\1", "((a{1000}){1000}){1000}"] {
-        assert_eq!(list(wire, &matching(pattern)), Err(ErrorCode::INVALID_REGULAR_EXPRESSION), "{pattern}");
+        assert_eq!(
+            list(wire, &matching(pattern)),
+            Err(ErrorCode::INVALID_REGULAR_EXPRESSION),
+            "{pattern}"
+        );
     }
-    assert_eq!(wire.latest(&in_states(&["Dead", "Odd"])).unknown_state_filters, [text("Odd")]);
+    assert_eq!(
+        wire.latest(&in_states(&["Dead", "Odd"]))
+            .unknown_state_filters,
+        [text("Odd")]
+    );
 
     let found = describe(wire, "open");
     assert_eq!(
-        (&*found.transaction_state, found.producer_id, found.producer_epoch),
+        (
+            &*found.transaction_state,
+            found.producer_id,
+            found.producer_epoch
+        ),
         ("Ongoing", open.id, open.epoch)
     );
-    assert_eq!((found.transaction_timeout_ms, &*found.topics[0].topic), (LONG_TIMEOUT_MS, "t"));
-    assert_eq!(describe(wire, "nobody").error_code, ErrorCode::TRANSACTIONAL_ID_NOT_FOUND.0);
+    assert_eq!(
+        (found.transaction_timeout_ms, &*found.topics[0].topic),
+        (LONG_TIMEOUT_MS, "t")
+    );
+    assert_eq!(
+        describe(wire, "nobody").error_code,
+        ErrorCode::TRANSACTIONAL_ID_NOT_FOUND.0
+    );
     assert_eq!(describe(wire, "").error_code, ErrorCode::INVALID_REQUEST.0);
 
     let metrics = scrape(&broker);
@@ -69,8 +111,14 @@ fn transactions_are_listed_described_and_counted() {
         ("mainstem_transactional_ids", 2.0),
         ("mainstem_transactions_open", 1.0),
         ("mainstem_transactions_ending", 0.0),
-        (r#"kafka_cluster_partition_laststableoffsetlag{topic="t",partition="0"}"#, 3.0),
-        ("kafka_server_replicamanager_partitionswithlatetransactionscount", 0.0),
+        (
+            r#"kafka_cluster_partition_laststableoffsetlag{topic="t",partition="0"}"#,
+            3.0,
+        ),
+        (
+            "kafka_server_replicamanager_partitionswithlatetransactionscount",
+            0.0,
+        ),
     ] {
         assert_eq!(metrics.get(series), Some(&value), "{series}");
     }
@@ -81,22 +129,45 @@ fn without_verification_a_transaction_can_hang_until_an_administrator_aborts_it(
     let (_broker, mut wire) = start(&[]);
     let wire = &mut wire;
     let mut producer = Producer::start(wire, "p", V1);
-    assert_eq!(producer.send(wire, "t", "hanging"), ErrorCode::TRANSACTION_ABORTABLE);
-    set(wire, BROKER, "", ("transaction.partition.verification.enable", "false"));
+    assert_eq!(
+        producer.send(wire, "t", "hanging"),
+        ErrorCode::TRANSACTION_ABORTABLE
+    );
+    set(
+        wire,
+        BROKER,
+        "",
+        ("transaction.partition.verification.enable", "false"),
+    );
     eventually("the setting is in force", || {
         (producer.send(wire, "t", "hanging") == ErrorCode::NONE).then_some(())
     });
     wire.append("t", 0, &["plain"]);
     assert!(committed(wire, "t").is_empty());
     assert_eq!(
-        write_marker(wire, WritableTxnMarker { coordinator_epoch: 3, ..producer.marker("t", ABORT) }),
+        write_marker(
+            wire,
+            WritableTxnMarker {
+                coordinator_epoch: 3,
+                ..producer.marker("t", ABORT)
+            }
+        ),
         ErrorCode::NONE
     );
     assert_eq!(committed(wire, "t"), ["plain"]);
     for (marker, code) in [
-        (producer.marker("t", COMMIT), ErrorCode::TRANSACTION_COORDINATOR_FENCED),
-        (producer.marker("missing", ABORT), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-        (Producer::new("p", V1).marker("t", ABORT), ErrorCode::INVALID_REQUEST),
+        (
+            producer.marker("t", COMMIT),
+            ErrorCode::TRANSACTION_COORDINATOR_FENCED,
+        ),
+        (
+            producer.marker("missing", ABORT),
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ),
+        (
+            Producer::new("p", V1).marker("t", ABORT),
+            ErrorCode::INVALID_REQUEST,
+        ),
     ] {
         assert_eq!(write_marker(wire, marker), code);
     }
@@ -111,11 +182,20 @@ fn a_deleted_topic_or_a_newer_epoch_keeps_no_transaction_from_ending() {
     for topic in ["t", "u", "gone"] {
         producer.write(wire, topic, "a");
     }
-    let delete =
-        DeleteTopicsRequest { topic_names: vec![text("gone")], timeout_ms: 30_000, ..Default::default() };
+    let delete = DeleteTopicsRequest {
+        topic_names: vec![text("gone")],
+        timeout_ms: 30_000,
+        ..Default::default()
+    };
     assert_eq!(wire.ask(5, &delete).responses[0].error_code, 0);
     assert_eq!(
-        write_marker(wire, WritableTxnMarker { producer_epoch: 9, ..producer.marker("u", ABORT) }),
+        write_marker(
+            wire,
+            WritableTxnMarker {
+                producer_epoch: 9,
+                ..producer.marker("u", ABORT)
+            }
+        ),
         ErrorCode::NONE
     );
     producer.finish(wire, COMMIT);
@@ -127,14 +207,20 @@ fn a_deleted_topic_or_a_newer_epoch_keeps_no_transaction_from_ending() {
 fn an_unused_id_is_forgotten() {
     let (_broker, mut wire) = start(&[
         ("transactional.id.expiration.ms", "1"),
-        ("transaction.remove.expired.transaction.cleanup.interval.ms", "10"),
+        (
+            "transaction.remove.expired.transaction.cleanup.interval.ms",
+            "10",
+        ),
     ]);
     let wire = &mut wire;
     let mut producer = Producer::start(wire, "p", V2);
     eventually("the id is forgotten", || {
         (describe(wire, "p").error_code == ErrorCode::TRANSACTIONAL_ID_NOT_FOUND.0).then_some(())
     });
-    assert_eq!(producer.send(wire, "t", "a"), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+    assert_eq!(
+        producer.send(wire, "t", "a"),
+        ErrorCode::INVALID_PRODUCER_ID_MAPPING
+    );
     let former = producer.id;
     assert_eq!(producer.init(wire), ErrorCode::NONE);
     assert_ne!(producer.id, former);

@@ -5,7 +5,10 @@ use testkit::{batch, text};
 
 #[test]
 fn a_batch_needs_a_transaction_that_has_its_partition() {
-    for (versions, code) in [(OLDEST, ErrorCode::INVALID_TXN_STATE), (V1, ErrorCode::TRANSACTION_ABORTABLE)] {
+    for (versions, code) in [
+        (OLDEST, ErrorCode::INVALID_TXN_STATE),
+        (V1, ErrorCode::TRANSACTION_ABORTABLE),
+    ] {
         let (_broker, mut wire) = start(&[]);
         let wire = &mut wire;
         let mut producer = Producer::start(wire, "p", versions);
@@ -27,13 +30,20 @@ fn gaps_in_sequences_are_refused_and_repetitions_are_stored_once() {
         let mut producer = Producer::start(wire, "p", versions);
         if versions == V1 {
             // The first batch fails its verification (KAFKA-14920).
-            assert_eq!(producer.send(wire, "t", "0"), ErrorCode::TRANSACTION_ABORTABLE);
+            assert_eq!(
+                producer.send(wire, "t", "0"),
+                ErrorCode::TRANSACTION_ABORTABLE
+            );
             assert_eq!(producer.add(wire, "t"), ErrorCode::NONE);
         }
         let (gap, none) = (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode::NONE);
         for (sequence, code) in [(5, gap), (0, none), (0, none), (2, gap), (1, none)] {
             let request = producer.request("t", sequence, &sequence.to_string());
-            assert_eq!(final_code(|| code_of(&wire.ask(versions.produce, &request)).0), code, "{sequence}");
+            assert_eq!(
+                final_code(|| code_of(&wire.ask(versions.produce, &request)).0),
+                code,
+                "{sequence}"
+            );
         }
         producer.finish(wire, COMMIT);
         assert_eq!(settled(wire, "t"), ["0", "1"]);
@@ -49,13 +59,23 @@ fn unknown_producers_and_partitions_are_refused() {
     invented.id += 1000;
     nameless.transactional_id = "nobody".to_owned();
     for mut stranger in [invented, nameless] {
-        let codes = [stranger.add(wire, "t"), stranger.send(wire, "t", "x"), stranger.end(wire, ABORT)];
+        let codes = [
+            stranger.add(wire, "t"),
+            stranger.send(wire, "t", "x"),
+            stranger.end(wire, ABORT),
+        ];
         assert_eq!(codes, [ErrorCode::INVALID_PRODUCER_ID_MAPPING; 3]);
     }
-    let expected = [ErrorCode::OPERATION_NOT_ATTEMPTED.0, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0];
+    let expected = [
+        ErrorCode::OPERATION_NOT_ATTEMPTED.0,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0,
+    ];
     assert_eq!(producer.try_add(wire, &["t", "missing"]), expected);
     assert_eq!(producer.end(wire, COMMIT), ErrorCode::INVALID_TXN_STATE);
-    assert_eq!(Producer::new("", V2).end(wire, ABORT), ErrorCode::INVALID_REQUEST);
+    assert_eq!(
+        Producer::new("", V2).end(wire, ABORT),
+        ErrorCode::INVALID_REQUEST
+    );
     producer.timeout_ms = 600_001;
     assert_eq!(producer.init(wire), ErrorCode::INVALID_TRANSACTION_TIMEOUT);
     assert_eq!(wire.list_offset("t", 0, -1).offset, 0);
@@ -67,12 +87,17 @@ fn without_a_coordinator_all_errors_are_retried() {
     let mut producer = Producer::new("p", V2);
     (producer.id, producer.epoch) = (7, 0);
     let mut request = producer.request("t", 0, "a");
-    request.topic_data.extend(testkit::produce_request("u", 0, batch(&["plain"])).topic_data);
+    request
+        .topic_data
+        .extend(testkit::produce_request("u", 0, batch(&["plain"])).topic_data);
     for version in [OLDEST.produce, V2.produce] {
         let response = wire.ask(version, &request);
         assert_eq!(code_of(&response), ErrorCode::NOT_ENOUGH_REPLICAS);
         assert_eq!(response.responses[1].partition_responses[0].error_code, 0);
     }
-    let end = EndTxnRequest { transactional_id: text("p"), ..Default::default() };
+    let end = EndTxnRequest {
+        transactional_id: text("p"),
+        ..Default::default()
+    };
     assert_eq!(wire.ask(5, &end).error_code, ErrorCode::NOT_COORDINATOR.0);
 }

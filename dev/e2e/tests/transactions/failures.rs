@@ -33,15 +33,23 @@ fn three_nodes(replicas_of_t: &[i32]) -> BTreeMap<i32, Node> {
         ("transaction.state.log.replication.factor", "2"),
     ];
     let nodes = cluster(3, 1, &settings);
-    nodes[&1].create("__transaction_state", &[&[2, 1]], &[("min.insync.replicas", "1")]);
+    nodes[&1].create(
+        "__transaction_state",
+        &[&[2, 1]],
+        &[("min.insync.replicas", "1")],
+    );
     nodes[&1].create("__consumer_offsets", &[&[3]], &[]);
     nodes[&1].create("t", &[replicas_of_t], &[]);
     nodes[&1].create("u", &[&[1]], &[]);
     eventually("all know the topics", || {
-        nodes.values().all(|node| node.partition("u").is_some()).then_some(())
+        nodes
+            .values()
+            .all(|node| node.partition("u").is_some())
+            .then_some(())
     });
     eventually("all serve them", || {
-        let serves = |id: i32, topic| nodes[&id].connect().list_offset(topic, 0, -1).error_code == 0;
+        let serves =
+            |id: i32, topic| nodes[&id].connect().list_offset(topic, 0, -1).error_code == 0;
         (serves(3, "t") && serves(1, "u")).then_some(())
     });
     nodes
@@ -54,7 +62,10 @@ fn a_prepared_transaction_is_ended_by_the_next_coordinator() {
         let (coordinator, leader) = (&mut nodes[&2].connect(), &mut nodes[&3].connect());
         let mut producer = Producer::start(coordinator, "p", versions);
         if versions == V1 {
-            assert_eq!(producer.send(leader, "t", "early"), ErrorCode::TRANSACTION_ABORTABLE);
+            assert_eq!(
+                producer.send(leader, "t", "early"),
+                ErrorCode::TRANSACTION_ABORTABLE
+            );
             let codes = [
                 producer.add(coordinator, "t"),
                 producer.add(coordinator, "u"),
@@ -74,20 +85,27 @@ fn a_prepared_transaction_is_ended_by_the_next_coordinator() {
         let expected: &[&str] = if end == COMMIT { &["a"] } else { &[] };
         assert_eq!(settled(&mut nodes[&1].connect(), "u"), expected);
         eventually("the next transaction is held back", || {
-            (producer.try_add(coordinator, &["u"]) == [ErrorCode::CONCURRENT_TRANSACTIONS.0]).then_some(())
+            (producer.try_add(coordinator, &["u"]) == [ErrorCode::CONCURRENT_TRANSACTIONS.0])
+                .then_some(())
         });
         nodes[&2].wait_for_metric("mainstem_transactions_ending", 1.0);
 
         nodes.remove(&2);
         nodes.get_mut(&3).unwrap().start();
         eventually("node 1 takes over", || {
-            nodes[&1].partition("__transaction_state").filter(|state| state.leader_id == 1)
+            nodes[&1]
+                .partition("__transaction_state")
+                .filter(|state| state.leader_id == 1)
         });
         nodes[&3].wait_until_ready();
         wait_for_state(
             &mut nodes[&1].connect(),
             "p",
-            if end == COMMIT { "CompleteCommit" } else { "CompleteAbort" },
+            if end == COMMIT {
+                "CompleteCommit"
+            } else {
+                "CompleteAbort"
+            },
         );
         let leader = &mut nodes[&3].connect();
         assert_eq!(settled(leader, "t"), expected);

@@ -9,7 +9,10 @@ fn write(scene: &Scene, producer: &mut Producer, value: &str) {
     if producer.versions != V2 {
         assert_eq!(producer.add(&mut scene.coordinator(), "t"), ErrorCode::NONE);
     }
-    assert_eq!(producer.send(&mut scene.leader(), "t", value), ErrorCode::NONE);
+    assert_eq!(
+        producer.send(&mut scene.leader(), "t", value),
+        ErrorCode::NONE
+    );
 }
 
 fn complete(scene: &Scene, producer: &mut Producer, end: bool) {
@@ -18,7 +21,11 @@ fn complete(scene: &Scene, producer: &mut Producer, end: bool) {
     wait_for_state(
         wire,
         &producer.transactional_id,
-        if end == COMMIT { "CompleteCommit" } else { "CompleteAbort" },
+        if end == COMMIT {
+            "CompleteCommit"
+        } else {
+            "CompleteAbort"
+        },
     );
 }
 
@@ -37,13 +44,18 @@ fn a_lost_marker_is_written_again_whatever_the_producer_does_next() {
             }
         }
         scene.lose("t", |scene| {
-            cases.iter_mut().for_each(|(producer, end, _)| complete(scene, producer, *end));
+            cases
+                .iter_mut()
+                .for_each(|(producer, end, _)| complete(scene, producer, *end));
         });
         assert_eq!(settled(&mut scene.leader(), "t"), expected, "{loss:?}");
         for (mut producer, end, next) in cases.into_iter().filter(|(.., next)| *next != "rests") {
             if next == "starts again" {
-                producer =
-                    Producer::start(&mut scene.coordinator(), &producer.transactional_id, producer.versions);
+                producer = Producer::start(
+                    &mut scene.coordinator(),
+                    &producer.transactional_id,
+                    producer.versions,
+                );
             }
             write(&scene, &mut producer, "next");
             complete(&scene, &mut producer, !end);
@@ -70,10 +82,20 @@ fn an_ongoing_transaction_goes_on_unless_it_could_commit_aborted_records() {
         });
         write(&scene, &mut whole, "more");
         complete(&scene, &mut whole, COMMIT);
-        assert_eq!(cut.send(&mut scene.leader(), "t", "more"), ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+        assert_eq!(
+            cut.send(&mut scene.leader(), "t", "more"),
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+        );
         complete(&scene, &mut cut, ABORT);
-        assert_eq!(settled(&mut scene.leader(), "t"), ["whole", "more"], "{loss:?}");
-        assert_eq!(mixed.end(&mut scene.coordinator(), COMMIT), ErrorCode::PRODUCER_FENCED);
+        assert_eq!(
+            settled(&mut scene.leader(), "t"),
+            ["whole", "more"],
+            "{loss:?}"
+        );
+        assert_eq!(
+            mixed.end(&mut scene.coordinator(), COMMIT),
+            ErrorCode::PRODUCER_FENCED
+        );
     }
 }
 
@@ -86,7 +108,9 @@ fn offsets_of_a_transaction_get_their_lost_marker() {
         (producer, end)
     });
     scene.lose("__consumer_offsets", |scene| {
-        producers.iter_mut().for_each(|(producer, end)| complete(scene, producer, *end));
+        producers
+            .iter_mut()
+            .for_each(|(producer, end)| complete(scene, producer, *end));
     });
     assert_eq!(stable_offset(&mut scene.coordinator()), 5);
 }
@@ -115,11 +139,24 @@ fn every_replica_describes_its_producers() {
     let mut producer = Producer::start(&mut scene.coordinator(), "p", V2);
     write(&scene, &mut producer, "a");
     let request = DescribeProducersRequest {
-        topics: vec![TopicRequest { name: text("t"), partition_indexes: vec![0] }],
+        topics: vec![TopicRequest {
+            name: text("t"),
+            partition_indexes: vec![0],
+        }],
     };
-    let [other, leader, follower] =
-        [1, 2, 3].map(|id| scene.nodes[&id].connect().latest(&request).topics.remove(0).partitions.remove(0));
-    assert_eq!(ErrorCode(other.error_code), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    let [other, leader, follower] = [1, 2, 3].map(|id| {
+        scene.nodes[&id]
+            .connect()
+            .latest(&request)
+            .topics
+            .remove(0)
+            .partitions
+            .remove(0)
+    });
+    assert_eq!(
+        ErrorCode(other.error_code),
+        ErrorCode::NOT_LEADER_OR_FOLLOWER
+    );
     assert_eq!(follower.active_producers[0].producer_id, producer.id);
     assert_eq!(follower, leader);
 }

@@ -1,9 +1,9 @@
 //! A transactional producer of single records, for the first partition of each topic. It repeats a request while its error passes.
 use base::{ProducerEpoch, ProducerId};
 use protocol::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest, ErrorCode,
-    FindCoordinatorRequest, InitProducerIdRequest, ProduceRequest, ProduceResponse, TxnOffsetCommitRequest,
-    WriteTxnMarkersRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, DescribeTransactionsRequest, EndTxnRequest,
+    ErrorCode, FindCoordinatorRequest, InitProducerIdRequest, ProduceRequest, ProduceResponse,
+    TxnOffsetCommitRequest, WriteTxnMarkersRequest,
     add_partitions_to_txn::request::AddPartitionsToTxnTopic,
     describe_transactions::response::TransactionState,
     txn_offset_commit::request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
@@ -28,9 +28,27 @@ pub(super) struct Versions {
     pub end: i16,
 }
 
-pub(super) const OLDEST: Versions = Versions { init: 0, add: 0, produce: 3, commit: 0, end: 0 };
-pub(super) const V1: Versions = Versions { init: 5, add: 3, produce: 11, commit: 4, end: 4 };
-pub(super) const V2: Versions = Versions { init: 5, add: 3, produce: 12, commit: 5, end: 5 };
+pub(super) const OLDEST: Versions = Versions {
+    init: 0,
+    add: 0,
+    produce: 3,
+    commit: 0,
+    end: 0,
+};
+pub(super) const V1: Versions = Versions {
+    init: 5,
+    add: 3,
+    produce: 11,
+    commit: 4,
+    end: 4,
+};
+pub(super) const V2: Versions = Versions {
+    init: 5,
+    add: 3,
+    produce: 12,
+    commit: 5,
+    end: 5,
+};
 
 #[derive(Clone, Debug)]
 pub(super) struct Producer {
@@ -58,7 +76,9 @@ pub(super) fn is_passing(code: ErrorCode) -> bool {
 
 #[track_caller]
 pub(super) fn final_code(mut send: impl FnMut() -> i16) -> ErrorCode {
-    eventually("a final response", || Some(ErrorCode(send())).filter(|code| !is_passing(*code)))
+    eventually("a final response", || {
+        Some(ErrorCode(send())).filter(|code| !is_passing(*code))
+    })
 }
 
 pub(super) fn code_of(response: &ProduceResponse) -> ErrorCode {
@@ -66,7 +86,9 @@ pub(super) fn code_of(response: &ProduceResponse) -> ErrorCode {
 }
 
 pub(super) fn describe(wire: &mut Wire, id: &str) -> TransactionState {
-    let request = DescribeTransactionsRequest { transactional_ids: vec![text(id)] };
+    let request = DescribeTransactionsRequest {
+        transactional_ids: vec![text(id)],
+    };
     eventually("the coordinator is loaded", || {
         Some(wire.ask(0, &request).transaction_states.remove(0))
             .filter(|state| !is_passing(ErrorCode(state.error_code)))
@@ -75,7 +97,9 @@ pub(super) fn describe(wire: &mut Wire, id: &str) -> TransactionState {
 
 #[track_caller]
 pub(super) fn wait_for_state(wire: &mut Wire, id: &str, state: &str) {
-    eventually(state, || (describe(wire, id).transaction_state == state).then_some(()));
+    eventually(state, || {
+        (describe(wire, id).transaction_state == state).then_some(())
+    });
 }
 
 impl Producer {
@@ -95,8 +119,15 @@ impl Producer {
     /// `wire` leads to the coordinator.
     #[track_caller]
     pub(super) fn start(wire: &mut Wire, transactional_id: &str, versions: Versions) -> Self {
-        let find = FindCoordinatorRequest { key: text(transactional_id), key_type: 1, ..Default::default() };
-        assert_eq!(final_code(|| wire.ask(3, &find).error_code), ErrorCode::NONE);
+        let find = FindCoordinatorRequest {
+            key: text(transactional_id),
+            key_type: 1,
+            ..Default::default()
+        };
+        assert_eq!(
+            final_code(|| wire.ask(3, &find).error_code),
+            ErrorCode::NONE
+        );
         let mut producer = Self::new(transactional_id, versions);
         assert_eq!(producer.init(wire), ErrorCode::NONE);
         producer
@@ -126,7 +157,10 @@ impl Producer {
 
     /// Returns the code of each topic.
     pub(super) fn try_add(&self, wire: &mut Wire, topics: &[&str]) -> Vec<i16> {
-        let topic = |name: &&str| AddPartitionsToTxnTopic { name: text(name), partitions: vec![0] };
+        let topic = |name: &&str| AddPartitionsToTxnTopic {
+            name: text(name),
+            partitions: vec![0],
+        };
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: text(&self.transactional_id),
             v3_and_below_producer_id: self.id,
@@ -134,8 +168,13 @@ impl Producer {
             v3_and_below_topics: topics.iter().map(topic).collect(),
             ..Default::default()
         };
-        let topics = wire.ask(self.versions.add, &request).results_by_topic_v3_and_below;
-        topics.iter().map(|topic| topic.results_by_partition[0].partition_error_code).collect()
+        let topics = wire
+            .ask(self.versions.add, &request)
+            .results_by_topic_v3_and_below;
+        topics
+            .iter()
+            .map(|topic| topic.results_by_partition[0].partition_error_code)
+            .collect()
     }
 
     pub(super) fn add(&self, wire: &mut Wire, topic: &str) -> ErrorCode {
@@ -157,7 +196,11 @@ impl Producer {
 
     /// Produces without adding the partition. `wire` leads to the leader.
     pub(super) fn send(&mut self, wire: &mut Wire, topic: &str, value: &str) -> ErrorCode {
-        let request = self.request(topic, self.sequences.get(topic).copied().unwrap_or(0), value);
+        let request = self.request(
+            topic,
+            self.sequences.get(topic).copied().unwrap_or(0),
+            value,
+        );
         let code = final_code(|| code_of(&wire.ask(self.versions.produce, &request)).0);
         *self.sequences.entry(topic.to_owned()).or_default() += i32::from(code == ErrorCode::NONE);
         code
@@ -184,13 +227,20 @@ impl Producer {
 
     /// An offset of group `g` in topic `t`.
     pub(super) fn offset_request(&self, committed_offset: i64) -> TxnOffsetCommitRequest {
-        let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
+        let partitions = vec![TxnOffsetCommitRequestPartition {
+            committed_offset,
+            ..Default::default()
+        }];
         TxnOffsetCommitRequest {
             transactional_id: text(&self.transactional_id),
             group_id: text("g"),
             producer_id: self.id,
             producer_epoch: self.epoch,
-            topics: vec![TxnOffsetCommitRequestTopic { name: text("t"), partitions, ..Default::default() }],
+            topics: vec![TxnOffsetCommitRequestTopic {
+                name: text("t"),
+                partitions,
+                ..Default::default()
+            }],
             ..Default::default()
         }
     }
@@ -198,7 +248,10 @@ impl Producer {
     /// Commits an offset without adding the group's partition. `wire` leads to the group's coordinator.
     pub(super) fn send_offset(&self, wire: &mut Wire, offset: i64) -> ErrorCode {
         final_code(|| {
-            wire.ask(self.versions.commit, &self.offset_request(offset)).topics[0].partitions[0].error_code
+            wire.ask(self.versions.commit, &self.offset_request(offset))
+                .topics[0]
+                .partitions[0]
+                .error_code
         })
     }
 
@@ -213,8 +266,12 @@ impl Producer {
 
     pub(super) fn end(&mut self, wire: &mut Wire, committed: bool) -> ErrorCode {
         let transactional_id = text(&self.transactional_id);
-        let request =
-            EndTxnRequest { transactional_id, producer_id: self.id, producer_epoch: self.epoch, committed };
+        let request = EndTxnRequest {
+            transactional_id,
+            producer_id: self.id,
+            producer_epoch: self.epoch,
+            committed,
+        };
         final_code(|| {
             let response = wire.ask(self.versions.end, &request);
             if response.error_code == 0 && self.versions == V2 {
@@ -235,13 +292,18 @@ impl Producer {
             producer_id: self.id,
             producer_epoch: self.epoch,
             transaction_result,
-            topics: vec![WritableTxnMarkerTopic { name: text(topic), partition_indexes: vec![0] }],
+            topics: vec![WritableTxnMarkerTopic {
+                name: text(topic),
+                partition_indexes: vec![0],
+            }],
             ..Default::default()
         }
     }
 }
 
 pub(super) fn write_marker(wire: &mut Wire, marker: WritableTxnMarker) -> ErrorCode {
-    let request = WriteTxnMarkersRequest { markers: vec![marker] };
+    let request = WriteTxnMarkersRequest {
+        markers: vec![marker],
+    };
     final_code(|| wire.ask(2, &request).markers[0].topics[0].partitions[0].error_code)
 }

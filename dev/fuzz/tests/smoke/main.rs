@@ -37,17 +37,29 @@ static MEMORY: memory::Counting = memory::Counting;
 #[test]
 fn decoders_keep_their_promises_on_any_bytes() {
     let missing = mainstem_fuzz::missing_requests();
-    assert!(missing.is_empty(), "requests without a line in dev/fuzz/src/messages.rs: {missing:?}");
+    assert!(
+        missing.is_empty(),
+        "requests without a line in dev/fuzz/src/messages.rs: {missing:?}"
+    );
     let seed = testkit::seed();
     watchdog::start(seed);
     let only = env::var("MAINSTEM_FUZZ_TARGET").ok();
-    let targets: Vec<_> =
-        TARGETS.iter().filter(|target| only.as_deref().is_none_or(|name| name == target.name)).collect();
-    assert!(!targets.is_empty(), "no target `{}`", only.unwrap_or_default());
+    let targets: Vec<_> = TARGETS
+        .iter()
+        .filter(|target| only.as_deref().is_none_or(|name| name == target.name))
+        .collect();
+    assert!(
+        !targets.is_empty(),
+        "no target `{}`",
+        only.unwrap_or_default()
+    );
     let seconds = env::var("MAINSTEM_FUZZ_SECONDS").map_or(10, |text| text.parse().unwrap());
     let time = Duration::from_secs(seconds) / targets.len() as u32;
-    let failed: Vec<_> =
-        targets.iter().filter(|target| !passes(target, seed, time)).map(|target| target.name).collect();
+    let failed: Vec<_> = targets
+        .iter()
+        .filter(|target| !passes(target, seed, time))
+        .map(|target| target.name)
+        .collect();
     assert!(failed.is_empty(), "seed {seed}: {failed:?} failed");
 }
 
@@ -84,15 +96,21 @@ fn passes(target: &Target, seed: u64, time: Duration) -> bool {
 }
 
 fn files_in(folder: &Path) -> Vec<Vec<u8>> {
-    let Ok(entries) = fs::read_dir(folder) else { return Vec::new() };
-    entries.flatten().filter_map(|entry| fs::read(entry.path()).ok()).collect()
+    let Ok(entries) = fs::read_dir(folder) else {
+        return Vec::new();
+    };
+    entries
+        .flatten()
+        .filter_map(|entry| fs::read(entry.path()).ok())
+        .collect()
 }
 
 fn survives(target: &Target, input: &[u8]) -> bool {
     memory::start();
     // The input is all that a target keeps.
-    let outcome =
-        watchdog::watch(target.name, input, || catch_unwind(AssertUnwindSafe(|| (target.run)(input))));
+    let outcome = watchdog::watch(target.name, input, || {
+        catch_unwind(AssertUnwindSafe(|| (target.run)(input)))
+    });
     let used = memory::used();
     let problem = match outcome {
         Err(_) => "panicked".to_owned(),
@@ -105,7 +123,15 @@ fn survives(target: &Target, input: &[u8]) -> bool {
 
 /// Writes an input to a file, and returns the line that reports it.
 fn keep(target: &str, problem: &str, input: &[u8]) -> String {
-    let path = folder().join("artifacts").join(target).join(format!("smoke-{:016x}", mutate::hash(input)));
-    let kept = fs::create_dir_all(path.parent().expect("a folder")).and_then(|()| fs::write(&path, input));
-    format!("{target}: {problem} on {} bytes, kept as {} ({kept:?})", input.len(), path.display())
+    let path = folder()
+        .join("artifacts")
+        .join(target)
+        .join(format!("smoke-{:016x}", mutate::hash(input)));
+    let kept =
+        fs::create_dir_all(path.parent().expect("a folder")).and_then(|()| fs::write(&path, input));
+    format!(
+        "{target}: {problem} on {} bytes, kept as {} ({kept:?})",
+        input.len(),
+        path.display()
+    )
 }

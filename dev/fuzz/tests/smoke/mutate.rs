@@ -1,8 +1,20 @@
 //! Makes inputs from seeds, the same ones for the same number.
 
 /// Bytes and numbers at the edges of what decoders look for.
-const NUMBERS: [i64; 12] =
-    [0, 1, -1, 2, 0x7f, 0x80, 0xff, 0x7fff, 0x7fff_ffff, 0x8000_0000, i64::MAX, i64::MIN];
+const NUMBERS: [i64; 12] = [
+    0,
+    1,
+    -1,
+    2,
+    0x7f,
+    0x80,
+    0xff,
+    0x7fff,
+    0x7fff_ffff,
+    0x8000_0000,
+    i64::MAX,
+    i64::MIN,
+];
 
 pub(crate) struct Mutator<'a> {
     state: u64,
@@ -12,7 +24,11 @@ pub(crate) struct Mutator<'a> {
 
 impl<'a> Mutator<'a> {
     pub(crate) fn new(seed: u64, seeds: &'a [Vec<u8>], max_len: usize) -> Self {
-        Self { state: seed, seeds, max_len }
+        Self {
+            state: seed,
+            seeds,
+            max_len,
+        }
     }
 
     pub(crate) fn next_input(&mut self) -> Vec<u8> {
@@ -58,15 +74,25 @@ impl<'a> Mutator<'a> {
                     *byte = *new;
                 }
             }
-            6 => input[at..end].iter_mut().for_each(|byte| *byte = self.random() as u8),
-            7 => input[at..end].iter_mut().take(1).for_each(|byte| *byte = byte.wrapping_add(1)),
-            _ => input[at..end].iter_mut().take(1).for_each(|byte| *byte ^= 1 << self.below(8)),
+            6 => input[at..end]
+                .iter_mut()
+                .for_each(|byte| *byte = self.random() as u8),
+            7 => input[at..end]
+                .iter_mut()
+                .take(1)
+                .for_each(|byte| *byte = byte.wrapping_add(1)),
+            _ => input[at..end]
+                .iter_mut()
+                .take(1)
+                .for_each(|byte| *byte ^= 1 << self.below(8)),
         }
     }
 
     fn noise(&mut self) -> Vec<u8> {
         let longest = 1 << self.below(11);
-        (0..self.below(longest)).map(|_| self.random() as u8).collect()
+        (0..self.below(longest))
+            .map(|_| self.random() as u8)
+            .collect()
     }
 
     fn random_seed(&mut self) -> &'a [u8] {
@@ -93,5 +119,7 @@ fn scramble(number: u64) -> u64 {
 
 /// Names an input.
 pub(crate) fn hash(input: &[u8]) -> u64 {
-    input.iter().fold(input.len() as u64, |hash, byte| scramble(hash ^ u64::from(*byte)))
+    input.iter().fold(input.len() as u64, |hash, byte| {
+        scramble(hash ^ u64::from(*byte))
+    })
 }

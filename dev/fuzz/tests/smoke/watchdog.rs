@@ -23,10 +23,16 @@ pub(crate) fn start(seed: u64) {
         loop {
             thread::sleep(Duration::from_secs(1));
             let mut current = CURRENT.lock().unwrap();
-            let Some(run) = current.as_mut() else { continue };
+            let Some(run) = current.as_mut() else {
+                continue;
+            };
             run.seconds += 1;
             if run.seconds > MAX_SECONDS {
-                let report = crate::keep(run.target, &format!("took over {MAX_SECONDS} s"), &run.input);
+                let report = crate::keep(
+                    run.target,
+                    &format!("took over {MAX_SECONDS} s"),
+                    &run.input,
+                );
                 // What `eprintln` writes is captured until the test ends.
                 let _ = writeln!(io::stderr(), "seed {seed}: {report}");
                 process::exit(1);
@@ -36,7 +42,11 @@ pub(crate) fn start(seed: u64) {
 }
 
 pub(crate) fn watch<T>(target: &'static str, input: &[u8], work: impl FnOnce() -> T) -> T {
-    *CURRENT.lock().unwrap() = Some(Run { target, input: input.to_vec(), seconds: 0 });
+    *CURRENT.lock().unwrap() = Some(Run {
+        target,
+        input: input.to_vec(),
+        seconds: 0,
+    });
     let result = work();
     *CURRENT.lock().unwrap() = None;
     result

@@ -25,7 +25,10 @@ const TURNS: u32 = 200;
 const REQUESTS: u32 = 100;
 /// The cluster has no ACL, so the client may create the others. Its topic has some, so they decide there.
 const AUTHORIZER: &[(&str, &str)] = &[
-    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    (
+        "authorizer.class.name",
+        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ),
     ("allow.everyone.if.no.acl.found", "true"),
 ];
 
@@ -36,12 +39,20 @@ pub(super) fn run(options: &Options) -> Result<()> {
         // The fetch needs the first record to the end.
         let keep: &[(&str, &str)] = &[("log.retention.ms", "-1")];
         let settings = [options.durability.settings(Kind::Mainstem), keep, own].concat();
-        let broker =
-            Broker::start(&tools, Kind::Mainstem, &tools.run_folder("bench-acls").join(name), &settings)?;
+        let broker = Broker::start(
+            &tools,
+            Kind::Mainstem,
+            &tools.run_folder("bench-acls").join(name),
+            &settings,
+        )?;
         probe::first_acknowledged(Instant::now(), &broker.address)?;
         anyhow::Ok(broker)
     };
-    let brokers = [start("without", &[])?, start("with", AUTHORIZER)?, start("groups", AUTHORIZER)?];
+    let brokers = [
+        start("without", &[])?,
+        start("with", AUTHORIZER)?,
+        start("groups", AUTHORIZER)?,
+    ];
     create_acls(&brokers[1], |_| CLIENT.to_owned())?;
     create_acls(&brokers[2], group)?;
     join_groups(&brokers[2])?;
@@ -51,9 +62,10 @@ pub(super) fn run(options: &Options) -> Result<()> {
         broker::which_build(),
         options.runs
     );
-    for (name, key, version, body, code_at) in
-        [("Produce", 0, 7, probe::produce(), 0), ("Fetch", 1, 4, fetch(), 4)]
-    {
+    for (name, key, version, body, code_at) in [
+        ("Produce", 0, 7, probe::produce(), 0),
+        ("Fetch", 1, 4, fetch(), 4),
+    ] {
         let runs = (0..options.runs).map(|_| costs(&brokers, (key, version, &body), code_at));
         let mut runs = runs.collect::<Result<Vec<_>>>()?;
         runs.sort_by(|a, b| (a[1] / a[0]).total_cmp(&(b[1] / b[0])));
@@ -69,15 +81,29 @@ pub(super) fn run(options: &Options) -> Result<()> {
 }
 
 /// Returns each broker's microseconds for one request. The list of topics begins `skipped` bytes into a response.
-fn costs(brokers: &[Broker; 3], (key, version, body): (i16, i16, &[u8]), skipped: usize) -> Result<[f64; 3]> {
+fn costs(
+    brokers: &[Broker; 3],
+    (key, version, body): (i16, i16, &[u8]),
+    skipped: usize,
+) -> Result<[f64; 3]> {
     let connect = |side: usize| TcpStream::connect(&brokers[side].address);
     let mut streams = [connect(0)?, connect(1)?, connect(2)?];
-    streams.iter().try_for_each(|stream| stream.set_nodelay(true))?;
-    let before = [microseconds(&brokers[0])?, microseconds(&brokers[1])?, microseconds(&brokers[2])?];
+    streams
+        .iter()
+        .try_for_each(|stream| stream.set_nodelay(true))?;
+    let before = [
+        microseconds(&brokers[0])?,
+        microseconds(&brokers[1])?,
+        microseconds(&brokers[2])?,
+    ];
     for turn in 0..3 * TURNS as usize {
         for _ in 0..REQUESTS {
-            let code = probe::produced(&request(&mut streams[turn % 3], key, version, body)?[skipped..]);
-            ensure!(code == Some(0), "the request has failed with the error code {code:?}");
+            let code =
+                probe::produced(&request(&mut streams[turn % 3], key, version, body)?[skipped..]);
+            ensure!(
+                code == Some(0),
+                "the request has failed with the error code {code:?}"
+            );
         }
     }
     let cost = |side: usize| {
@@ -91,8 +117,14 @@ fn microseconds(broker: &Broker) -> Result<f64> {
     let mut nanoseconds = 0.0;
     for thread in fs::read_dir(format!("/proc/{}/task", broker.pid()))? {
         // It may have ended just now.
-        let Ok(times) = fs::read_to_string(thread?.path().join("schedstat")) else { continue };
-        nanoseconds += times.split(' ').next().context("an empty schedstat")?.parse::<f64>()?;
+        let Ok(times) = fs::read_to_string(thread?.path().join("schedstat")) else {
+            continue;
+        };
+        nanoseconds += times
+            .split(' ')
+            .next()
+            .context("an empty schedstat")?
+            .parse::<f64>()?;
     }
     Ok(nanoseconds / 1000.0)
 }
@@ -104,7 +136,10 @@ fn create_acls(broker: &Broker, principal: fn(i32) -> String) -> Result<()> {
     for number in 0..ACLS {
         let name = match number {
             0 => TOPIC[..3].to_owned(),
-            _ => format!("{}-{number}", ["orders", "pro", "stock"][number as usize % 3]),
+            _ => format!(
+                "{}-{number}",
+                ["orders", "pro", "stock"][number as usize % 3]
+            ),
         };
         body.push(topic);
         body.extend(text(&name));
@@ -123,8 +158,15 @@ fn join_groups(broker: &Broker) -> Result<()> {
     let mut body = GROUPS.to_be_bytes().to_vec();
     for number in 0..GROUPS {
         body.extend(
-            [vec![user], text(&group(number)), vec![literal], text(CLIENT), text("*"), vec![read, allow]]
-                .concat(),
+            [
+                vec![user],
+                text(&group(number)),
+                vec![literal],
+                text(CLIENT),
+                text("*"),
+                vec![read, allow],
+            ]
+            .concat(),
         );
     }
     send_acls(broker, GROUPS, &body)
@@ -133,7 +175,10 @@ fn join_groups(broker: &Broker) -> Result<()> {
 fn send_acls(broker: &Broker, count: i32, body: &[u8]) -> Result<()> {
     let answer = request(&mut TcpStream::connect(&broker.address)?, 30, 1, body)?;
     // After the throttle time and the count, each result has no error and no message.
-    ensure!(answer[8..] == [0, 0, 0xff, 0xff].repeat(count as usize), "the ACLs were not created");
+    ensure!(
+        answer[8..] == [0, 0, 0xff, 0xff].repeat(count as usize),
+        "the ACLs were not created"
+    );
     Ok(())
 }
 

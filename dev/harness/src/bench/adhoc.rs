@@ -13,12 +13,21 @@ use anyhow::Result;
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let tools = provision::provision(&[Need::PostgresClients, Need::DuckDb])?;
-    let (clients, duckdb) = (postgres_clients::packages(&tools).join("python"), sql_peers::duckdb(&tools));
+    let (clients, duckdb) = (
+        postgres_clients::packages(&tools).join("python"),
+        sql_peers::duckdb(&tools),
+    );
     broker::build()?;
     let mut python = postgres_clients::python(&tools);
-    python.env("PYTHONPATH", std::env::join_paths([clients, duckdb])?).arg("bench.py").args(arguments);
-    let mut results =
-        Results::new(Part { name: "adhoc", peer: "PostgreSQL 15", limit: &format!("DuckDB {DUCKDB}") });
+    python
+        .env("PYTHONPATH", std::env::join_paths([clients, duckdb])?)
+        .arg("bench.py")
+        .args(arguments);
+    let mut results = Results::new(Part {
+        name: "adhoc",
+        peer: "PostgreSQL 15",
+        limit: &format!("DuckDB {DUCKDB}"),
+    });
     script::run(&mut python, &mut results)?;
     results.finish()
 }

@@ -37,23 +37,36 @@ impl Options {
     pub(super) fn parse(arguments: &[String]) -> Result<Self> {
         let (mut options, mut words) = (Self::default(), arguments.iter());
         while let Some(word) = words.next() {
-            let mut value = || words.next().with_context(|| format!("`{word}` needs a value"));
+            let mut value = || {
+                words
+                    .next()
+                    .with_context(|| format!("`{word}` needs a value"))
+            };
             match word.as_str() {
                 "--docs" => options.for_docs = true,
                 "--smoke" => options.is_smoke = true,
                 "--only" => options.only = value()?.split(',').map(str::to_owned).collect(),
                 "--commit" => options.commit = Some(value()?.clone()),
                 "--minutes" => {
-                    options.time_limit = Some(Duration::try_from_secs_f64(60.0 * value()?.parse::<f64>()?)?);
+                    options.time_limit = Some(Duration::try_from_secs_f64(
+                        60.0 * value()?.parse::<f64>()?,
+                    )?);
                 }
                 other => bail!("no option `{other}`"),
             }
         }
         let names = Vec::from_iter(GROUPS.iter().map(|group| group.name));
-        if let Some(unknown) = options.only.iter().find(|name| !names.contains(&name.as_str())) {
+        if let Some(unknown) = options
+            .only
+            .iter()
+            .find(|name| !names.contains(&name.as_str()))
+        {
             bail!("no group `{unknown}`; there are {}", names.join(", "));
         }
-        ensure!(!(options.for_docs && options.is_smoke), "the figures of `--smoke` are not for `--docs`");
+        ensure!(
+            !(options.for_docs && options.is_smoke),
+            "the figures of `--smoke` are not for `--docs`"
+        );
         Ok(options)
     }
 }
@@ -72,7 +85,9 @@ pub(super) fn run(options: &Options) -> Result<()> {
     };
     let mut failed = Vec::new();
     for group in GROUPS.iter().filter(is_wanted) {
-        let left = options.time_limit.map(|limit| limit.saturating_sub(begun.elapsed()).as_secs());
+        let left = options
+            .time_limit
+            .map(|limit| limit.saturating_sub(begun.elapsed()).as_secs());
         if left.is_some_and(|left| left < group.seconds / 2) {
             println!("--- {}: skipped for lack of time", group.name);
             continue;
@@ -84,8 +99,15 @@ pub(super) fn run(options: &Options) -> Result<()> {
         }
     }
     let sections = run.sections()?;
-    ensure!(!sections.is_empty(), "nothing has been measured with this binary");
-    println!("\n{}\nValues, logs and the chart are in {}.", report::table(&sections), run.folder.display());
+    ensure!(
+        !sections.is_empty(),
+        "nothing has been measured with this binary"
+    );
+    println!(
+        "\n{}\nValues, logs and the chart are in {}.",
+        report::table(&sections),
+        run.folder.display()
+    );
     report::write_chart(&sections, &run.folder)?;
     if options.for_docs {
         if let Some(group) = GROUPS.iter().find(|group| !run.is_complete(group)) {
@@ -121,7 +143,12 @@ impl Run {
             fs::copy(broker::binary(), binary.with_extension("new"))?;
             fs::rename(binary.with_extension("new"), &binary)?;
         }
-        Ok(Self { folder, xtask: env::current_exe()?, binary, is_smoke: options.is_smoke })
+        Ok(Self {
+            folder,
+            xtask: env::current_exe()?,
+            binary,
+            is_smoke: options.is_smoke,
+        })
     }
 
     fn file(&self, group: &Group, extension: &str) -> PathBuf {
@@ -137,15 +164,37 @@ impl Run {
         // The previous group's writes would slow this one down.
         rustix::fs::sync();
         let (partial, log_path) = (self.file(group, "partial"), self.file(group, "log"));
-        let (log, size) =
-            (File::create(&log_path)?, if self.is_smoke { group.smoke_size } else { group.size });
+        let (log, size) = (
+            File::create(&log_path)?,
+            if self.is_smoke {
+                group.smoke_size
+            } else {
+                group.size
+            },
+        );
         // `timeout` also ends the servers that the group has started. To it, 0 means no limit.
         let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "TERM", "--", "timeout", "--verbose", "--signal=KILL"]);
-        command.arg(timeout_seconds.unwrap_or(0).to_string()).arg(&self.xtask).arg("bench");
+        command.args([
+            "--pdeathsig",
+            "TERM",
+            "--",
+            "timeout",
+            "--verbose",
+            "--signal=KILL",
+        ]);
+        command
+            .arg(timeout_seconds.unwrap_or(0).to_string())
+            .arg(&self.xtask)
+            .arg("bench");
         command.args(group.command.split(' ')).args(size.split(' '));
-        command.env("MAINSTEM_BINARY", &self.binary).env(results::FILE_VARIABLE, &partial);
-        let status = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).status()?;
+        command
+            .env("MAINSTEM_BINARY", &self.binary)
+            .env(results::FILE_VARIABLE, &partial);
+        let status = command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .status()?;
         ensure!(
             status.success(),
             "{status}\n{}",
@@ -157,11 +206,17 @@ impl Run {
     fn sections(&self) -> Result<Vec<Results>> {
         let mut sections = Vec::new();
         for group in GROUPS {
-            let (extension, remark) =
-                if self.is_complete(group) { ("json", "") } else { ("partial", " (incomplete run)") };
+            let (extension, remark) = if self.is_complete(group) {
+                ("json", "")
+            } else {
+                ("partial", " (incomplete run)")
+            };
             let path = self.file(group, extension);
             if path.exists() {
-                sections.push(Results { part: format!("{}{remark}", group.title), ..Results::read(&path)? });
+                sections.push(Results {
+                    part: format!("{}{remark}", group.title),
+                    ..Results::read(&path)?
+                });
             }
         }
         Ok(sections)
@@ -179,13 +234,19 @@ fn commit(options: &Options) -> Result<String> {
         (_, None) => "--dirty",
     };
     let mut git = Command::new("git");
-    git.args(["describe", "--always", "--exclude=*", revision]).current_dir(workspace::root());
+    git.args(["describe", "--always", "--exclude=*", revision])
+        .current_dir(workspace::root());
     Ok(steps::quiet(&mut git)?.trim().to_owned())
 }
 
 fn machine() -> String {
     let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
+    let model = processors
+        .lines()
+        .find_map(|line| line.strip_prefix("model name")?.split_once(": "));
     let cores = thread::available_parallelism().map_or(0, usize::from);
-    format!("{cores} cores ({})", model.map_or("unknown processor", |(_, name)| name))
+    format!(
+        "{cores} cores ({})",
+        model.map_or("unknown processor", |(_, name)| name)
+    )
 }

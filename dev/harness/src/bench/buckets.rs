@@ -12,7 +12,9 @@ use anyhow::{Context, Result, bail};
 use serde_json::json;
 use std::fs;
 
-const GROUPS: [&str; 7] = ["kafka", "s3", "requests", "objects", "latency", "replica", "backup"];
+const GROUPS: [&str; 7] = [
+    "kafka", "s3", "requests", "objects", "latency", "replica", "backup",
+];
 
 pub(super) fn run(arguments: &[String]) -> Result<()> {
     let (mut mib, mut runs, mut groups) = (1024_u32, 3_u32, GROUPS.to_vec());
@@ -26,8 +28,12 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
             _ => bail!("no option `{}`", option.join(" ")),
         }
     }
-    let tools =
-        provision::provision(&[Need::Kafka, Need::TieredStorage, Need::PythonClient, Need::FileJudges])?;
+    let tools = provision::provision(&[
+        Need::Kafka,
+        Need::TieredStorage,
+        Need::PythonClient,
+        Need::FileJudges,
+    ])?;
     broker::build()?;
     let mut java = vec!["java".to_owned()];
     java.extend(
@@ -36,7 +42,10 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
             .map(ToString::to_string)
             .chain(broker::class_path(&tools.kafka_libraries())),
     );
-    let classes = java.iter_mut().find(|word| word.ends_with('*')).context("Java gets no class path")?;
+    let classes = java
+        .iter_mut()
+        .find(|word| word.ends_with('*'))
+        .context("Java gets no class path")?;
     *classes += &format!(":{}", tools.tiered_storage().display());
     let mut results = Results::new(Part {
         name: "buckets",
@@ -46,7 +55,9 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
     let folder = tools.run_folder("bench-buckets");
     for group in groups {
         let mut python = backup::script(&tools, "bench.py", &folder)?;
-        python.args([group, &mib.to_string(), &runs.to_string()]).env("PEER_JAVA", json!(java).to_string());
+        python
+            .args([group, &mib.to_string(), &runs.to_string()])
+            .env("PEER_JAVA", json!(java).to_string());
         script::run(&mut python, &mut results)?;
     }
     let _ = fs::remove_dir_all(folder);

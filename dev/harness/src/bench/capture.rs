@@ -32,16 +32,32 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         [option, count] if option == "--rows" => count.parse()?,
         _ => bail!("the only option is `--rows N`"),
     };
-    let tools = provision::provision(&[Need::KafkaConnect, Need::Debezium, Need::Databases, Need::Kcat])?;
+    let tools = provision::provision(&[
+        Need::KafkaConnect,
+        Need::Debezium,
+        Need::Databases,
+        Need::Kcat,
+    ])?;
     broker::build()?;
     let folder = tools.run_folder("bench-capture");
-    let settings =
-        [("mainstem.durability", "os"), ("log.message.timestamp.type", "LogAppendTime"), FAST_FILE_DELETION];
+    let settings = [
+        ("mainstem.durability", "os"),
+        ("log.message.timestamp.type", "LogAppendTime"),
+        FAST_FILE_DELETION,
+    ];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
     let (database, mut board) = (Postgres::start(&folder)?, Scoreboard::default());
-    let plugins = libraries(&tools).parent().context("the libraries have a folder")?.display().to_string();
+    let plugins = libraries(&tools)
+        .parent()
+        .context("the libraries have a folder")?
+        .display()
+        .to_string();
     for kind in [Kind::Mainstem, Kind::Kafka] {
-        let name = if kind == Kind::Mainstem { "ours" } else { "theirs" };
+        let name = if kind == Kind::Mainstem {
+            "ours"
+        } else {
+            "theirs"
+        };
         let topics = ["configs", "offsets", "statuses"].map(|what| format!("{name}-{what}"));
         let settings = [
             ("group.id", name),
@@ -51,18 +67,39 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             ("plugin.path", &plugins),
             ("plugin.discovery", "service_load"),
         ];
-        let worker = Worker::start(&tools, kind, Java::RunsLong, &folder.join(name), &broker, &settings)?;
-        measure(&Flow { name, kind, worker, broker: &broker, database: &database }, rows, &mut board)?;
+        let worker = Worker::start(
+            &tools,
+            kind,
+            Java::RunsLong,
+            &folder.join(name),
+            &broker,
+            &settings,
+        )?;
+        measure(
+            &Flow {
+                name,
+                kind,
+                worker,
+                broker: &broker,
+                database: &database,
+            },
+            rows,
+            &mut board,
+        )?;
     }
     let mut page = format!(
         "{} Medians of three runs of {rows} rows.\n\n| what | unit | Mainstem | Debezium | ours : theirs |\n|---|---|---:|---:|---:|\n",
         broker::which_build()
     );
     for metric in [CHANGES, PEAK_MEMORY, LATENCY] {
-        let [ours, theirs] =
-            [Kind::Mainstem, Kind::Kafka].map(|kind| board.median(metric, kind).unwrap_or(f64::NAN));
-        page +=
-            &format!("| {} | {} | {ours:.0} | {theirs:.0} | {:.2} |\n", metric.0, metric.1, ours / theirs);
+        let [ours, theirs] = [Kind::Mainstem, Kind::Kafka]
+            .map(|kind| board.median(metric, kind).unwrap_or(f64::NAN));
+        page += &format!(
+            "| {} | {} | {ours:.0} | {theirs:.0} | {:.2} |\n",
+            metric.0,
+            metric.1,
+            ours / theirs
+        );
     }
     println!("\n{page}");
     fs::write(tools.logs("bench")?.join("capture.md"), page)?;
@@ -79,7 +116,13 @@ struct Flow<'a> {
 }
 
 fn measure(flow: &Flow<'_>, rows: usize, board: &mut Scoreboard) -> Result<()> {
-    let Flow { name, kind, worker, broker, database } = flow;
+    let Flow {
+        name,
+        kind,
+        worker,
+        broker,
+        database,
+    } = flow;
     let topic = format!("{name}.public.{name}");
     let insert = |count: usize| {
         format!(
@@ -126,8 +169,19 @@ fn measure(flow: &Flow<'_>, rows: usize, board: &mut Scoreboard) -> Result<()> {
 
 fn p99_of_last(broker: &Broker, topic: &str) -> Result<f64> {
     let mut kcat = process::command("kcat");
-    kcat.args(["-C", "-e", "-q", "-b", &broker.address, "-t", topic, "-f", "%T %s\n", "-o"])
-        .arg(format!("-{SINGLE_COMMITS}"));
+    kcat.args([
+        "-C",
+        "-e",
+        "-q",
+        "-b",
+        &broker.address,
+        "-t",
+        topic,
+        "-f",
+        "%T %s\n",
+        "-o",
+    ])
+    .arg(format!("-{SINGLE_COMMITS}"));
     let latency = |line: &str| {
         let (appended, event) = line.split_once(' ')?;
         Some(
@@ -135,9 +189,16 @@ fn p99_of_last(broker: &Broker, topic: &str) -> Result<f64> {
                 - serde_json::from_str::<Value>(event).ok()?["source"]["ts_ms"].as_i64()?,
         )
     };
-    let mut latencies: Vec<i64> =
-        process::capture(&mut kcat, b"", RUN_TIMEOUT)?.ok()?.lines().filter_map(latency).collect();
-    ensure!(latencies.len() == SINGLE_COMMITS, "{} events have times", latencies.len());
+    let mut latencies: Vec<i64> = process::capture(&mut kcat, b"", RUN_TIMEOUT)?
+        .ok()?
+        .lines()
+        .filter_map(latency)
+        .collect();
+    ensure!(
+        latencies.len() == SINGLE_COMMITS,
+        "{} events have times",
+        latencies.len()
+    );
     latencies.sort_unstable();
     Ok(latencies[SINGLE_COMMITS * 99 / 100] as f64)
 }

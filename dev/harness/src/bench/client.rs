@@ -38,10 +38,17 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self { runs: 4, mib: 256, kind: Kind::Mainstem, only: None };
+        let mut options = Self {
+            runs: 4,
+            mib: 256,
+            kind: Kind::Mainstem,
+            only: None,
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match word.as_str() {
                 "--runs" => options.runs = value.parse()?,
                 "--mib" => options.mib = value.parse()?,
@@ -60,12 +67,19 @@ impl Options {
     }
 
     fn wants(&self, name: &str) -> bool {
-        self.only.as_ref().is_none_or(|only| name.contains(only.as_str()))
+        self.only
+            .as_ref()
+            .is_none_or(|only| name.contains(only.as_str()))
     }
 }
 
 /// What both sides are told. The sizes of batches are Kafka's default and librdkafka's.
-const SETTINGS: &[&str] = &["acks=all", "linger.ms=5", "enable.idempotence=true", "compression.type=none"];
+const SETTINGS: &[&str] = &[
+    "acks=all",
+    "linger.ms=5",
+    "enable.idempotence=true",
+    "compression.type=none",
+];
 const BATCHES: &[(usize, &str)] = &[(16 << 10, "16 KiB"), (1_000_000, "1 MB")];
 /// librdkafka also limits a batch by its records; this is more than fit.
 const RECORDS_IN_BATCH: &str = "batch.num.messages=100000";
@@ -118,9 +132,18 @@ struct Scoreboard(Vec<Line>);
 impl Scoreboard {
     fn add(&mut self, what: &str, unit: &'static str, goal: Goal, side: Side, value: f64) {
         println!("    {side:?} {what}: {value:.3} {unit}");
-        let at = self.0.iter().position(|line| line.what == what && line.unit == unit);
+        let at = self
+            .0
+            .iter()
+            .position(|line| line.what == what && line.unit == unit);
         let at = at.unwrap_or_else(|| {
-            self.0.push(Line { what: what.to_owned(), unit, goal, ours: Vec::new(), theirs: Vec::new() });
+            self.0.push(Line {
+                what: what.to_owned(),
+                unit,
+                goal,
+                ours: Vec::new(),
+                theirs: Vec::new(),
+            });
             self.0.len() - 1
         });
         match side {
@@ -142,7 +165,13 @@ impl Scoreboard {
         );
         for line in &self.0 {
             let (ours, theirs) = (median(&line.ours), median(&line.theirs));
-            let shown = |value: f64| if value.is_nan() { "-".to_owned() } else { format!("{value:.2}") };
+            let shown = |value: f64| {
+                if value.is_nan() {
+                    "-".to_owned()
+                } else {
+                    format!("{value:.2}")
+                }
+            };
             page += &format!(
                 "| {} | {} | {} | {} | {} | {} |\n",
                 line.what,
@@ -169,7 +198,11 @@ pub(super) fn median(values: &[f64]) -> f64 {
 
 /// One side first in one run, the other in the next.
 pub(super) fn turns(run: usize) -> [Side; 2] {
-    if run.is_multiple_of(2) { [Side::Ours, Side::Theirs] } else { [Side::Theirs, Side::Ours] }
+    if run.is_multiple_of(2) {
+        [Side::Ours, Side::Theirs]
+    } else {
+        [Side::Theirs, Side::Ours]
+    }
 }
 
 struct Bench<'a> {
@@ -186,8 +219,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let tools = provision::provision(&[Need::Kafka, Need::Kcat, Need::Librdkafka])?;
     broker::build()?;
     let example = build_example()?;
-    let durability = if options.kind == Kind::Mainstem { "os" } else { "" };
-    let overrides = [("mainstem.durability", durability), super::FAST_FILE_DELETION];
+    let durability = if options.kind == Kind::Mainstem {
+        "os"
+    } else {
+        ""
+    };
+    let overrides = [
+        ("mainstem.durability", durability),
+        super::FAST_FILE_DELETION,
+    ];
     let overrides = &overrides[usize::from(options.kind == Kind::Kafka)..];
     let folder = tools.run_folder("bench-client");
     let broker = Broker::start(&tools, options.kind, &folder, overrides)?;
@@ -224,7 +264,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 fn build_example() -> Result<PathBuf> {
     let mut cargo = workspace::cargo();
     cargo.current_dir(workspace::root());
-    steps::quiet(cargo.args(["build", "--release", "--package", "mainstem-client", "--example", "perf"]))?;
+    steps::quiet(cargo.args([
+        "build",
+        "--release",
+        "--package",
+        "mainstem-client",
+        "--example",
+        "perf",
+    ]))?;
     Ok(workspace::target().join("release/examples/perf"))
 }
 
@@ -232,7 +279,10 @@ impl Bench<'_> {
     /// Records through both producers, and what lies there through both consumers.
     fn measure_throughput(&mut self, partitions: usize, size: usize, name: &str) -> Result<()> {
         let count = (self.options.mib << 20) / size;
-        let of = format!("{name}, {partitions} partition{}", if partitions == 1 { "" } else { "s" });
+        let of = format!(
+            "{name}, {partitions} partition{}",
+            if partitions == 1 { "" } else { "s" }
+        );
         for (nth, &(batch, batch_name)) in BATCHES.iter().enumerate() {
             let produce = format!("produce {of}, batches of {batch_name}");
             let consume = format!("consume {of}");
@@ -241,11 +291,15 @@ impl Bench<'_> {
                 continue;
             }
             for run in 0..self.options.runs {
-                let topics = [Side::Ours, Side::Theirs]
-                    .map(|side| format!("{side:?}-{size}-{partitions}-{batch}-{run}").to_lowercase());
-                topics.iter().try_for_each(|topic| self.create(topic, partitions))?;
+                let topics = [Side::Ours, Side::Theirs].map(|side| {
+                    format!("{side:?}-{size}-{partitions}-{batch}-{run}").to_lowercase()
+                });
+                topics
+                    .iter()
+                    .try_for_each(|topic| self.create(topic, partitions))?;
                 for side in turns(run) {
-                    let mut command = self.producer(side, &topics[side as usize], count, size, batch);
+                    let mut command =
+                        self.producer(side, &topics[side as usize], count, size, batch);
                     let cost = cost(&mut command)?;
                     self.add(&produce, side, count, cost);
                 }
@@ -263,13 +317,31 @@ impl Bench<'_> {
 
     fn add(&mut self, what: &str, side: Side, count: usize, cost: Cost) {
         let thousands = count as f64 / 1e3;
-        self.board.add(what, "1000 records/CPU-s", Goal::Times(1.5), side, thousands / cost.cpu);
-        self.board.add(what, "1000 records/s", Goal::None, side, thousands / cost.elapsed);
+        self.board.add(
+            what,
+            "1000 records/CPU-s",
+            Goal::Times(1.5),
+            side,
+            thousands / cost.cpu,
+        );
+        self.board.add(
+            what,
+            "1000 records/s",
+            Goal::None,
+            side,
+            thousands / cost.elapsed,
+        );
     }
 
     fn create(&self, topic: &str, partitions: usize) -> Result<()> {
         let mut command = process::command(broker::binary());
-        command.args(["topic", "create", topic, "--partitions", &partitions.to_string()]);
+        command.args([
+            "topic",
+            "create",
+            topic,
+            "--partitions",
+            &partitions.to_string(),
+        ]);
         command.args(["--bootstrap-server", &self.broker.address]);
         process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()?;
         Ok(())
@@ -281,11 +353,25 @@ impl Bench<'_> {
         command
     }
 
-    fn producer(&self, side: Side, topic: &str, count: usize, size: usize, batch: usize) -> Command {
-        let [count, size, batch] = [count.to_string(), size.to_string(), format!("batch.size={batch}")];
+    fn producer(
+        &self,
+        side: Side,
+        topic: &str,
+        count: usize,
+        size: usize,
+        batch: usize,
+    ) -> Command {
+        let [count, size, batch] = [
+            count.to_string(),
+            size.to_string(),
+            format!("batch.size={batch}"),
+        ];
         let settings: Vec<&str> = SETTINGS.iter().copied().chain([batch.as_str()]).collect();
         match side {
-            Side::Ours => self.ours("produce", &[&[topic, &count, &size][..], &settings].concat()),
+            Side::Ours => self.ours(
+                "produce",
+                &[&[topic, &count, &size][..], &settings].concat(),
+            ),
             Side::Theirs => {
                 let mut command = any_partition(self.tools, self.broker);
                 command.args(["-P", "-t", topic, "-s", &size, "-c", &count]);
@@ -303,7 +389,17 @@ impl Bench<'_> {
             Side::Ours => self.ours("consume", &[topic, &count, CHECK_CRCS]),
             Side::Theirs => {
                 let mut command = any_partition(self.tools, self.broker);
-                command.args(["-C", "-t", topic, "-o", "beginning", "-c", &count, "-X", CHECK_CRCS]);
+                command.args([
+                    "-C",
+                    "-t",
+                    topic,
+                    "-o",
+                    "beginning",
+                    "-c",
+                    &count,
+                    "-X",
+                    CHECK_CRCS,
+                ]);
                 for partition in 0..partitions {
                     command.args(["-p", &partition.to_string()]);
                 }
@@ -321,8 +417,10 @@ impl Bench<'_> {
                     Side::Ours => self.our_latency(run)?,
                 };
                 let what = "end to end at 1,000 records/s of 100 B, linger 0";
-                self.board.add(&format!("{what}, p50"), "ms", Goal::None, side, p50);
-                self.board.add(&format!("{what}, p99"), "ms", Goal::NoMore, side, p99);
+                self.board
+                    .add(&format!("{what}, p50"), "ms", Goal::None, side, p50);
+                self.board
+                    .add(&format!("{what}, p99"), "ms", Goal::NoMore, side, p99);
             }
         }
         Ok(())
@@ -334,12 +432,23 @@ impl Bench<'_> {
         let log = self.logs.join(format!("delays-{run}.txt"));
         let mut reading = self.ours("delays", &[&topic, "10000"]);
         let mut consumer = process::Process::start("consumer", &mut reading, &log)?;
-        consumer.until("readiness", Duration::from_secs(30), |said| said.contains("ready"))?;
+        consumer.until("readiness", Duration::from_secs(30), |said| {
+            said.contains("ready")
+        })?;
         let pace = [&topic, "10000", "100", "1000", "acks=all", "linger.ms=0"];
         process::capture(&mut self.ours("pace", &pace), b"", RUN_TIMEOUT)?.ok()?;
         consumer.wait(Duration::from_secs(30))?;
-        let mut micros: Vec<u64> = consumer.output().lines().filter_map(|line| line.parse().ok()).collect();
-        ensure!(micros.len() == 10_000, "{} records came: {}", micros.len(), consumer.errors());
+        let mut micros: Vec<u64> = consumer
+            .output()
+            .lines()
+            .filter_map(|line| line.parse().ok())
+            .collect();
+        ensure!(
+            micros.len() == 10_000,
+            "{} records came: {}",
+            micros.len(),
+            consumer.errors()
+        );
         micros.sort_unstable();
         Ok([0.50, 0.99].map(|share| micros[(micros.len() as f64 * share) as usize] as f64 / 1e3))
     }
@@ -364,10 +473,14 @@ impl Bench<'_> {
             let consumer = process::Process::start("consumer", &mut command, &log)?;
             thread::sleep(Duration::from_secs(5));
             let status = fs::read_to_string(format!("/proc/{}/status", consumer.pid()))?;
-            let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("no RssAnon")?;
+            let line = status
+                .lines()
+                .find_map(|line| line.strip_prefix("RssAnon:"))
+                .context("no RssAnon")?;
             let kib: f64 = line.trim().trim_end_matches(" kB").parse()?;
             let what = "an idle consumer beyond its binary";
-            self.board.add(what, "MB", Goal::Below(4.0), side, kib * 1024.0 / 1e6);
+            self.board
+                .add(what, "MB", Goal::Below(4.0), side, kib * 1024.0 / 1e6);
         }
         Ok(())
     }
@@ -388,15 +501,22 @@ impl Bench<'_> {
                     let topic = &topics[side as usize];
                     let seconds = self.file_in(side, topic, &input, &folder.join("produce.log"))?;
                     let what = format!("command line: produce < file, lines of {name}");
-                    self.board.add(&what, "MB/s", Goal::Times(2.0), side, megabytes / seconds);
+                    self.board
+                        .add(&what, "MB/s", Goal::Times(2.0), side, megabytes / seconds);
                     let seconds = self.file_out(side, topic, &output)?;
-                    ensure!(same(&input, &output)?, "{side:?}: what was read is not what was written");
+                    ensure!(
+                        same(&input, &output)?,
+                        "{side:?}: what was read is not what was written"
+                    );
                     let what = format!("command line: consume > file, lines of {name}");
-                    self.board.add(&what, "MB/s", Goal::Times(2.0), side, megabytes / seconds);
+                    self.board
+                        .add(&what, "MB/s", Goal::Times(2.0), side, megabytes / seconds);
                 }
                 let seconds = copy_over_loopback(&input, &output)?;
-                let what = format!("command line: the same bytes copied over loopback, lines of {name}");
-                self.board.add(&what, "MB/s", Goal::None, Side::Ours, megabytes / seconds);
+                let what =
+                    format!("command line: the same bytes copied over loopback, lines of {name}");
+                self.board
+                    .add(&what, "MB/s", Goal::None, Side::Ours, megabytes / seconds);
                 super::delete_topics(self.broker, &topics)?;
             }
         }
@@ -413,9 +533,19 @@ impl Bench<'_> {
                 };
                 let started = Instant::now();
                 let said = command.args(["-b", &self.broker.address]).output()?;
-                ensure!(said.status.success(), "{}", String::from_utf8_lossy(&said.stderr));
+                ensure!(
+                    said.status.success(),
+                    "{}",
+                    String::from_utf8_lossy(&said.stderr)
+                );
                 let milliseconds = started.elapsed().as_secs_f64() * 1e3;
-                self.board.add("command line: topic list", "ms", Goal::Below(50.0), side, milliseconds);
+                self.board.add(
+                    "command line: topic list",
+                    "ms",
+                    Goal::Below(50.0),
+                    side,
+                    milliseconds,
+                );
             }
         }
         Ok(())
@@ -444,9 +574,17 @@ impl Bench<'_> {
         };
         match side {
             Side::Ours => command.args(["consume", topic, "-e", "-b", &self.broker.address]),
-            Side::Theirs => {
-                command.args(["-C", "-t", topic, "-o", "beginning", "-e", "-q", "-b", &self.broker.address])
-            }
+            Side::Theirs => command.args([
+                "-C",
+                "-t",
+                topic,
+                "-o",
+                "beginning",
+                "-e",
+                "-q",
+                "-b",
+                &self.broker.address,
+            ]),
         };
         let started = Instant::now();
         process::between(&mut command, None, output, RUN_TIMEOUT)?;
@@ -513,7 +651,11 @@ fn write_lines(path: &Path, size: usize, total: usize) -> Result<()> {
 }
 
 fn same(left: &Path, right: &Path) -> Result<bool> {
-    Ok(Command::new("cmp").arg("--silent").args([left, right]).status()?.success())
+    Ok(Command::new("cmp")
+        .arg("--silent")
+        .args([left, right])
+        .status()?
+        .success())
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -530,13 +672,20 @@ fn cost(command: &mut Command) -> Result<Cost> {
     let started = Instant::now();
     process::capture(command, b"", RUN_TIMEOUT)?.ok()?;
     let elapsed = started.elapsed().as_secs_f64();
-    Ok(Cost { cpu: of_children()? - before, elapsed })
+    Ok(Cost {
+        cpu: of_children()? - before,
+        elapsed,
+    })
 }
 
 /// Processor seconds of the children that we have waited for: fields 16 and 17 of our `stat`, in hundredths.
 fn of_children() -> Result<f64> {
     let stat = fs::read_to_string("/proc/self/stat")?;
     let after_name = stat.rsplit(") ").next().context("an odd stat")?;
-    let fields = after_name.split(' ').skip(13).take(2).map(str::parse::<f64>);
+    let fields = after_name
+        .split(' ')
+        .skip(13)
+        .take(2)
+        .map(str::parse::<f64>);
     Ok(fields.sum::<Result<f64, _>>()? / 100.0)
 }

@@ -74,10 +74,17 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self { runs: 3, mib: 1024, kinds: vec![Kind::Mainstem, Kind::Kafka], only: None };
+        let mut options = Self {
+            runs: 3,
+            mib: 1024,
+            kinds: vec![Kind::Mainstem, Kind::Kafka],
+            only: None,
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match word.as_str() {
                 "--runs" => options.runs = value.parse()?,
                 "--mib" => options.mib = value.parse()?,
@@ -92,7 +99,9 @@ impl Options {
     }
 
     fn wants(&self, name: &str) -> bool {
-        self.only.as_ref().is_none_or(|only| name.contains(only.as_str()))
+        self.only
+            .as_ref()
+            .is_none_or(|only| name.contains(only.as_str()))
     }
 }
 
@@ -102,8 +111,15 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let folder = tools.run_folder("bench-cluster");
     let mut clusters = Vec::new();
     for &kind in &options.kinds {
-        let setup = Setup { java: JAVA_RUNS_LONG, settings: SETTINGS, ..Setup::of(kind) };
-        clusters.push((kind, Nodes::start(&tools, &folder.join(kind.name()), setup)?));
+        let setup = Setup {
+            java: JAVA_RUNS_LONG,
+            settings: SETTINGS,
+            ..Setup::of(kind)
+        };
+        clusters.push((
+            kind,
+            Nodes::start(&tools, &folder.join(kind.name()), setup)?,
+        ));
     }
     let mut board = Scoreboard::default();
     if options.wants("idle") {
@@ -111,7 +127,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         for (kind, nodes) in &clusters {
             let before = used(nodes)?;
             thread::sleep(IDLE);
-            board.add(IDLE_COST, *kind, (used(nodes)? - before) * 60.0 / IDLE.as_secs_f64());
+            board.add(
+                IDLE_COST,
+                *kind,
+                (used(nodes)? - before) * 60.0 / IDLE.as_secs_f64(),
+            );
         }
     }
     for load in LOADS.iter().filter(|load| options.wants(load.batch)) {
@@ -119,16 +139,31 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         for run in 0..=options.runs {
             for (kind, nodes) in &clusters {
                 let topic = format!("replicated-{}-{run}", load.bytes);
-                ours(nodes, &["topic", "create", &topic, "--partitions", &PARTITIONS.to_string()])?;
+                ours(
+                    nodes,
+                    &[
+                        "topic",
+                        "create",
+                        &topic,
+                        "--partitions",
+                        &PARTITIONS.to_string(),
+                    ],
+                )?;
                 let before = used(nodes)?;
                 let started = Instant::now();
                 let count = (options.mib << 20) / RECORD;
-                let outcome =
-                    process::capture(&mut producer(&tools, nodes, &topic, load, count), b"", RUN_TIMEOUT)?;
+                let outcome = process::capture(
+                    &mut producer(&tools, nodes, &topic, load, count),
+                    b"",
+                    RUN_TIMEOUT,
+                )?;
                 let elapsed = started.elapsed().as_secs_f64();
                 // Its exit code also counts events that nobody has read.
                 let delivered = format!(" {count} delivered (");
-                ensure!(outcome.stdout.contains(&delivered), "not all was delivered: {outcome}");
+                ensure!(
+                    outcome.stdout.contains(&delivered),
+                    "not all was delivered: {outcome}"
+                );
                 if run > 0 {
                     let gib = (options.mib << 20) as f64 / GIB;
                     board.add(load.cost, *kind, (used(nodes)? - before) / gib);
@@ -160,14 +195,26 @@ fn used(nodes: &Nodes) -> Result<f64> {
 
 fn ours(nodes: &Nodes, arguments: &[&str]) -> Result<()> {
     let mut command = process::command(broker::binary());
-    command.args(arguments).args(["--bootstrap-server", &nodes.bootstrap()]);
+    command
+        .args(arguments)
+        .args(["--bootstrap-server", &nodes.bootstrap()]);
     process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()?;
     Ok(())
 }
 
 fn producer(tools: &Tools, nodes: &Nodes, topic: &str, load: &Load, count: u64) -> Command {
     let mut command = super::client_of(tools, &nodes.bootstrap());
-    command.args(["-P", "-t", topic, "-s", &RECORD.to_string(), "-c", &count.to_string(), "-a", "-1"]);
+    command.args([
+        "-P",
+        "-t",
+        topic,
+        "-s",
+        &RECORD.to_string(),
+        "-c",
+        &count.to_string(),
+        "-a",
+        "-1",
+    ]);
     for setting in [
         &format!("batch.size={}", load.bytes),
         "linger.ms=5",

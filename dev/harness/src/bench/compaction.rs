@@ -35,10 +35,15 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self { gib: 10, codec: "none".to_owned() };
+        let mut options = Self {
+            gib: 10,
+            codec: "none".to_owned(),
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match word.as_str() {
                 "--gib" => options.gib = value.parse()?,
                 "--codec" => options.codec.clone_from(value),
@@ -53,33 +58,77 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let tools = provision::provision(&[Need::Kafka])?;
     let example = build_example()?;
     let run_example = |arguments: &[&str]| {
-        let said = process::capture(process::command(&example).args(arguments), b"", RUN_TIMEOUT)?.ok()?;
+        let said =
+            process::capture(process::command(&example).args(arguments), b"", RUN_TIMEOUT)?.ok()?;
         print!("    {said}");
         anyhow::Ok(said)
     };
     // More than any log has: nothing is cleaned yet.
-    let overrides = [("log.cleaner.backoff.ms", "100"), ("log.cleaner.min.cleanable.ratio", "1")];
-    let mut kafka = Broker::start(&tools, Kind::Kafka, &tools.run_folder("bench-compaction"), &overrides)?;
-    let create = ["--create", "--topic", TOPIC, "--partitions", "1", "--config", "cleanup.policy=compact"];
-    run_tool(&tools, &kafka, "org.apache.kafka.tools.TopicCommand", &create)?;
+    let overrides = [
+        ("log.cleaner.backoff.ms", "100"),
+        ("log.cleaner.min.cleanable.ratio", "1"),
+    ];
+    let mut kafka = Broker::start(
+        &tools,
+        Kind::Kafka,
+        &tools.run_folder("bench-compaction"),
+        &overrides,
+    )?;
+    let create = [
+        "--create",
+        "--topic",
+        TOPIC,
+        "--partitions",
+        "1",
+        "--config",
+        "cleanup.policy=compact",
+    ];
+    run_tool(
+        &tools,
+        &kafka,
+        "org.apache.kafka.tools.TopicCommand",
+        &create,
+    )?;
     kafka.stop()?;
     let data = kafka.data();
     let gib = options.gib.to_string();
-    run_example(&["write", &data.display().to_string(), TOPIC, &gib, &options.codec])?;
+    run_example(&[
+        "write",
+        &data.display().to_string(),
+        TOPIC,
+        &gib,
+        &options.codec,
+    ])?;
 
     let copy = data.with_file_name("copy");
     steps::quiet(Command::new("cp").arg("-r").args([&data, &copy]))?;
     let said = run_example(&["clean", &copy.display().to_string(), TOPIC])?;
     fs::remove_dir_all(&copy)?;
-    let ours = said.split(" CPU seconds").next().and_then(|front| front.rsplit(' ').next());
+    let ours = said
+        .split(" CPU seconds")
+        .next()
+        .and_then(|front| front.rsplit(' ').next());
     let ours: f64 = ours.context("no CPU seconds")?.parse()?;
 
     kafka.restart()?;
     thread::sleep(SETTLED);
     let before = processor_seconds(kafka.pid())?;
-    let allow = ["--alter", "--topic", TOPIC, "--add-config", "min.cleanable.dirty.ratio=0"];
-    run_tool(&tools, &kafka, "org.apache.kafka.tools.ConfigCommand", &allow)?;
-    process::until("end of the compaction", RUN_TIMEOUT, || Ok(is_clean(&data)?.then_some(())))?;
+    let allow = [
+        "--alter",
+        "--topic",
+        TOPIC,
+        "--add-config",
+        "min.cleanable.dirty.ratio=0",
+    ];
+    run_tool(
+        &tools,
+        &kafka,
+        "org.apache.kafka.tools.ConfigCommand",
+        &allow,
+    )?;
+    process::until("end of the compaction", RUN_TIMEOUT, || {
+        Ok(is_clean(&data)?.then_some(()))
+    })?;
     let theirs = processor_seconds(kafka.pid())? - before;
     println!(
         "\ncompacting {gib} GiB ({}), profile `release`: Mainstem {ours:.2} CPU seconds, Apache Kafka {theirs:.2}, ours : theirs {:.2}",
@@ -93,7 +142,9 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 fn run_tool(tools: &Tools, kafka: &Broker, class: &str, arguments: &[&str]) -> Result<()> {
     let mut command = broker::java(&tools.kafka_libraries(), class);
-    command.args(["--bootstrap-server", &kafka.address]).args(arguments);
+    command
+        .args(["--bootstrap-server", &kafka.address])
+        .args(arguments);
     process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()?;
     Ok(())
 }
@@ -104,13 +155,22 @@ fn is_clean(data: &Path) -> Result<bool> {
     if !checkpoint.exists() {
         return Ok(false);
     }
-    Ok(fs::read_to_string(checkpoint)?.lines().any(|line| line.starts_with(TOPIC)))
+    Ok(fs::read_to_string(checkpoint)?
+        .lines()
+        .any(|line| line.starts_with(TOPIC)))
 }
 
 fn build_example() -> Result<PathBuf> {
     let mut cargo = workspace::cargo();
     cargo.current_dir(workspace::root());
-    let build = ["build", "--release", "--package", "mainstem-storage", "--example", "compact"];
+    let build = [
+        "build",
+        "--release",
+        "--package",
+        "mainstem-storage",
+        "--example",
+        "compact",
+    ];
     steps::quiet(cargo.args(build))?;
     Ok(workspace::target().join("release/examples/compact"))
 }

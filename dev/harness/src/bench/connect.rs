@@ -6,7 +6,9 @@
 //!
 //! Not here: assertions. A metric that falls short is for a person to look at.
 
-use super::{FAST_FILE_DELETION, Metric, RUN_TIMEOUT, Scoreboard, delete_topics, processor_seconds};
+use super::{
+    FAST_FILE_DELETION, Metric, RUN_TIMEOUT, Scoreboard, delete_topics, processor_seconds,
+};
 use crate::interop::{
     broker::{self, Broker, Kind},
     connect::worker::{Java, Worker},
@@ -42,10 +44,15 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self { runs: 3, lines: 2_000_000 };
+        let mut options = Self {
+            runs: 3,
+            lines: 2_000_000,
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match word.as_str() {
                 "--runs" => options.runs = value.parse()?,
                 "--lines" => options.lines = value.parse()?,
@@ -105,7 +112,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     let table = write_table(&folder, options.lines)?;
     for run in 0..options.runs {
-        measure_tables(&workers[0].1, &broker, &table, (run, options.lines), &mut board)?;
+        measure_tables(
+            &workers[0].1,
+            &broker,
+            &table,
+            (run, options.lines),
+            &mut board,
+        )?;
     }
     let page = page(&board, options);
     println!("\n{page}");
@@ -168,7 +181,8 @@ fn measure_tables(
 ) -> Result<()> {
     const JSON: &str = "org.apache.kafka.connect.json.JsonConverter";
     let topics = [format!("plain-{run}"), format!("typed-{run}")];
-    let mut add = |metric, used: f64| board.add(metric, Kind::Mainstem, rows as f64 / used.max(0.01));
+    let mut add =
+        |metric, used: f64| board.add(metric, Kind::Mainstem, rows as f64 / used.max(0.01));
     for (topic, metric) in topics.iter().zip([CSV_SOURCE, CSV_SCHEMA_SOURCE]) {
         create_topic(broker, topic)?;
         let source = serde_json::json!({
@@ -177,7 +191,12 @@ fn measure_tables(
             "file_reader.delimited.settings.schema": "long,string,string,int,double,boolean",
             "value.converter": JSON, "value.converter.schemas.enable": (metric == CSV_SCHEMA_SOURCE).to_string(),
         });
-        add(metric, measured(worker, topic, &source.to_string(), || Ok(records(broker, topic)? == rows))?);
+        add(
+            metric,
+            measured(worker, topic, &source.to_string(), || {
+                Ok(records(broker, topic)? == rows)
+            })?,
+        );
     }
     let output = table.with_file_name("parquet");
     let sink = serde_json::json!({
@@ -186,13 +205,29 @@ fn measure_tables(
     });
     let files = output.join(format!("topics/{}/partition=0", topics[1]));
     let is_whole = || Ok(fs::read_dir(&files).is_ok_and(|files| files.count() > 0));
-    add(PARQUET_SINK, measured(worker, &format!("parquet-{run}"), &sink.to_string(), is_whole)?);
+    add(
+        PARQUET_SINK,
+        measured(
+            worker,
+            &format!("parquet-{run}"),
+            &sink.to_string(),
+            is_whole,
+        )?,
+    );
     delete_topics(broker, &topics)
 }
 
 pub(super) fn create_topic(broker: &Broker, name: &str) -> Result<()> {
     let mut create = process::command(broker::binary());
-    create.args(["topic", "create", name, "--partitions", "1", "--bootstrap-server", &broker.address]);
+    create.args([
+        "topic",
+        "create",
+        name,
+        "--partitions",
+        "1",
+        "--bootstrap-server",
+        &broker.address,
+    ]);
     process::capture(&mut create, b"", RUN_TIMEOUT)?.ok()?;
     Ok(())
 }
@@ -200,7 +235,13 @@ pub(super) fn create_topic(broker: &Broker, name: &str) -> Result<()> {
 /// Returns the number of records in a topic with one partition.
 pub(super) fn records(broker: &Broker, topic: &str) -> Result<usize> {
     let mut offsets = process::command(broker::binary());
-    offsets.args(["kafka-get-offsets", "--bootstrap-server", &broker.address, "--topic", topic]);
+    offsets.args([
+        "kafka-get-offsets",
+        "--bootstrap-server",
+        &broker.address,
+        "--topic",
+        topic,
+    ]);
     let said = process::capture(&mut offsets, b"", RUN_TIMEOUT)?.ok()?;
     let end = said.trim().rsplit(':').next().context("no offset")?;
     Ok(end.parse()?)
@@ -208,7 +249,12 @@ pub(super) fn records(broker: &Broker, topic: &str) -> Result<usize> {
 
 /// Returns the processor seconds of a worker from the start of a connector until `is_done`, and deletes the connector. Positions
 /// outlive a connector, so each one has a name of its own.
-fn measured(worker: &Worker, name: &str, config: &str, is_done: impl Fn() -> Result<bool>) -> Result<f64> {
+fn measured(
+    worker: &Worker,
+    name: &str,
+    config: &str,
+    is_done: impl Fn() -> Result<bool>,
+) -> Result<f64> {
     let before = processor_seconds(worker.pid())?;
     worker.put(name, config)?;
     process::until("end of the flow", RUN_TIMEOUT, || {
@@ -225,7 +271,11 @@ fn measured(worker: &Worker, name: &str, config: &str, is_done: impl Fn() -> Res
 pub(super) fn memory(worker: &Worker, field: &str) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{}/status", worker.pid()))?;
     let line = status.lines().find_map(|line| line.strip_prefix(field));
-    let kib: f64 = line.with_context(|| format!("no {field}"))?.trim().trim_end_matches(" kB").parse()?;
+    let kib: f64 = line
+        .with_context(|| format!("no {field}"))?
+        .trim()
+        .trim_end_matches(" kB")
+        .parse()?;
     Ok(kib / 1024.0)
 }
 
@@ -239,10 +289,14 @@ fn page(board: &Scoreboard, options: &Options) -> String {
         thread::available_parallelism().map_or(0, usize::from),
     );
     for metric in [SOURCE, SINK, IDLE, PEAK_MEMORY] {
-        let [ours, theirs] =
-            [Kind::Mainstem, Kind::Kafka].map(|kind| board.median(metric, kind).unwrap_or(f64::NAN));
-        page +=
-            &format!("| {} | {} | {ours:.0} | {theirs:.0} | {:.2} |\n", metric.0, metric.1, ours / theirs);
+        let [ours, theirs] = [Kind::Mainstem, Kind::Kafka]
+            .map(|kind| board.median(metric, kind).unwrap_or(f64::NAN));
+        page += &format!(
+            "| {} | {} | {ours:.0} | {theirs:.0} | {:.2} |\n",
+            metric.0,
+            metric.1,
+            ours / theirs
+        );
     }
     for metric in [CSV_SOURCE, CSV_SCHEMA_SOURCE, PARQUET_SINK] {
         let ours = board.median(metric, Kind::Mainstem).unwrap_or(f64::NAN);

@@ -14,16 +14,28 @@ use anyhow::Result;
 use std::fs;
 
 pub(super) fn iceberg(arguments: &[String]) -> Result<()> {
-    let tools =
-        provision::provision(&[Need::KafkaConnect, Need::PythonClient, Need::FileJudges, Need::Iceberg])?;
+    let tools = provision::provision(&[
+        Need::KafkaConnect,
+        Need::PythonClient,
+        Need::FileJudges,
+        Need::Iceberg,
+    ])?;
     broker::build()?;
     let folder = tools.run_folder("bench-iceberg");
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
-    let mut results =
-        Results::new(Part { name: "iceberg", peer: &format!("Apache's sink {ICEBERG}"), limit: "" });
-    script::run(iceberg::script(&tools, "speed.py")?.arg(&folder).args(arguments), &mut results)?;
+    let mut results = Results::new(Part {
+        name: "iceberg",
+        peer: &format!("Apache's sink {ICEBERG}"),
+        limit: "",
+    });
+    script::run(
+        iceberg::script(&tools, "speed.py")?
+            .arg(&folder)
+            .args(arguments),
+        &mut results,
+    )?;
     fs::remove_dir_all(folder)?;
     results.finish()
 }
@@ -33,7 +45,11 @@ pub(super) fn mongodb(arguments: &[String]) -> Result<()> {
     broker::build()?;
     let [official, debezium] = mongodb::ORIGINALS.map(|(_, _, version)| version);
     let peer = format!("mongo-kafka {official} and Debezium {debezium}");
-    let mut results = Results::new(Part { name: "mongodb", peer: &peer, limit: "" });
+    let mut results = Results::new(Part {
+        name: "mongodb",
+        peer: &peer,
+        limit: "",
+    });
     script::run(mongodb::bench_script(&tools)?.args(arguments), &mut results)?;
     results.finish()
 }

@@ -12,7 +12,11 @@ use crate::{
 use anyhow::{Context, Result};
 
 /// The options with their defaults, in the order in which the script takes them.
-const OPTIONS: [(&str, u64); 3] = [("--topics", 5000), ("--groups", 1000), ("--records", 10_000_000)];
+const OPTIONS: [(&str, u64); 3] = [
+    ("--topics", 5000),
+    ("--groups", 1000),
+    ("--records", 10_000_000),
+];
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let mut options = OPTIONS;
@@ -22,7 +26,10 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             .iter_mut()
             .find(|(name, _)| name == word)
             .with_context(|| format!("no option `{word}`"))?;
-        let value = pair.get(1).and_then(|value| value.parse().ok()).filter(|value| *value > 0);
+        let value = pair
+            .get(1)
+            .and_then(|value| value.parse().ok())
+            .filter(|value| *value > 0);
         option.1 = value.with_context(|| format!("`{word}` needs a number above 0"))?;
     }
     let tools = provision::provision(&[Need::Browser])?;
@@ -30,5 +37,8 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let mut node = process::command("node");
     node.arg(workspace::root().join("interop/console/bench.mjs"))
         .args(options.map(|(_, value)| value.to_string()));
-    steps::run(node.env("MAINSTEM", broker::binary()).env("PACKAGES", tools.browser_tools()))
+    steps::run(
+        node.env("MAINSTEM", broker::binary())
+            .env("PACKAGES", tools.browser_tools()),
+    )
 }

@@ -42,10 +42,16 @@ const TRANSACTIONS: [(&str, [Metric; 3]); 2] = [
     ),
 ];
 const SECONDS_OF_TRANSACTIONS: &str = "5";
-const REBALANCE: Metric = ("rebalance of 1,000 members over 1,000 partitions, heartbeats every 250 ms", "s");
+const REBALANCE: Metric = (
+    "rebalance of 1,000 members over 1,000 partitions, heartbeats every 250 ms",
+    "s",
+);
 /// A partition moves in two heartbeats. At the default of 5 seconds, a rebalance would measure only that interval.
 const HEARTBEAT_MS: &str = "250";
-const IDLE: Metric = ("10,000 idle members in 100 groups, heartbeats every 5 s", "% of a core");
+const IDLE: Metric = (
+    "10,000 idle members in 100 groups, heartbeats every 5 s",
+    "% of a core",
+);
 const IDLE_MEMORY: Metric = ("resident memory with these members", "MiB");
 /// Two heartbeats of each member.
 const IDLE_TIME: Duration = Duration::from_secs(10);
@@ -72,7 +78,10 @@ pub(super) fn run(options: &Options) -> Result<()> {
         if options.wants("rebalance") {
             let mut members = client(&tools, "Members", &broker);
             members.args(["rebalance", "1000", &options.runs.to_string(), HEARTBEAT_MS]);
-            for seconds in process::capture(&mut members, b"", RUN_TIMEOUT)?.ok()?.lines() {
+            for seconds in process::capture(&mut members, b"", RUN_TIMEOUT)?
+                .ok()?
+                .lines()
+            {
                 board.add(REBALANCE, kind, seconds.parse()?);
             }
         }
@@ -89,36 +98,64 @@ pub(super) fn run(options: &Options) -> Result<()> {
         board.rows()
     );
     println!("\n{page}");
-    Ok(fs::write(tools.logs("bench")?.join("coordinators.md"), page)?)
+    Ok(fs::write(
+        tools.logs("bench")?.join("coordinators.md"),
+        page,
+    )?)
 }
 
 fn client(tools: &Tools, program: &str, broker: &Broker) -> Command {
     let mut command = process::command("java");
-    command.args(["-Xmx1g", "-XX:+UseSerialGC"]).args(broker::class_path(&tools.kafka_libraries()));
-    command.arg(workspace::root().join(format!("interop/coordinators/{program}.java"))).arg(&broker.address);
+    command
+        .args(["-Xmx1g", "-XX:+UseSerialGC"])
+        .args(broker::class_path(&tools.kafka_libraries()));
+    command
+        .arg(workspace::root().join(format!("interop/coordinators/{program}.java")))
+        .arg(&broker.address);
     command
 }
 
 fn transactions(tools: &Tools, broker: &Broker, board: &mut Scoreboard) -> Result<()> {
     let mut producers = client(tools, "Transactions", broker);
-    producers.arg(SECONDS_OF_TRANSACTIONS).args(TRANSACTIONS.map(|(producers, _)| producers));
+    producers
+        .arg(SECONDS_OF_TRANSACTIONS)
+        .args(TRANSACTIONS.map(|(producers, _)| producers));
     let said = process::capture(&mut producers, b"", RUN_TIMEOUT)?.ok()?;
-    for (metric, value) in TRANSACTIONS.iter().flat_map(|(_, metrics)| metrics).zip(said.split_whitespace()) {
+    for (metric, value) in TRANSACTIONS
+        .iter()
+        .flat_map(|(_, metrics)| metrics)
+        .zip(said.split_whitespace())
+    {
         board.add(*metric, broker.kind, value.parse()?);
     }
     Ok(())
 }
 
 fn idle(tools: &Tools, broker: &Broker, board: &mut Scoreboard) -> Result<()> {
-    let log = tools.logs("bench")?.join(format!("idle-members-{}.log", broker.kind.name()));
-    let mut members =
-        Process::start("members", client(tools, "Members", broker).args(["idle", "100", "100"]), &log)?;
-    members.until("stable groups", RUN_TIMEOUT, |said| said.lines().any(|line| line == "stable"))?;
+    let log = tools
+        .logs("bench")?
+        .join(format!("idle-members-{}.log", broker.kind.name()));
+    let mut members = Process::start(
+        "members",
+        client(tools, "Members", broker).args(["idle", "100", "100"]),
+        &log,
+    )?;
+    members.until("stable groups", RUN_TIMEOUT, |said| {
+        said.lines().any(|line| line == "stable")
+    })?;
     let (before, started) = (processor_seconds(broker.pid())?, Instant::now());
     thread::sleep(IDLE_TIME);
     let used = processor_seconds(broker.pid())? - before;
-    ensure!(members.ended()?.is_none(), "the members have ended: {}", members.errors());
-    board.add(IDLE, broker.kind, 100.0 * used / started.elapsed().as_secs_f64());
+    ensure!(
+        members.ended()?.is_none(),
+        "the members have ended: {}",
+        members.errors()
+    );
+    board.add(
+        IDLE,
+        broker.kind,
+        100.0 * used / started.elapsed().as_secs_f64(),
+    );
     board.add(IDLE_MEMORY, broker.kind, resident(broker.pid())?);
     Ok(())
 }

@@ -65,16 +65,26 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self { runs: 3, kinds: vec![Kind::Mainstem, Kind::Kafka], only: None };
+        let mut options = Self {
+            runs: 3,
+            kinds: vec![Kind::Mainstem, Kind::Kafka],
+            only: None,
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match word.as_str() {
                 "--runs" => options.runs = value.parse()?,
                 "--broker" if value == "both" => {}
                 "--broker" => options.kinds = vec![Kind::parse(value)?],
-                "--only" if CASES.iter().any(|case| case.name == value) => options.only = Some(value.clone()),
-                "--only" => bail!("no case `{value}`; there are `broker`, `controller` and `partitions`"),
+                "--only" if CASES.iter().any(|case| case.name == value) => {
+                    options.only = Some(value.clone())
+                }
+                "--only" => {
+                    bail!("no case `{value}`; there are `broker`, `controller` and `partitions`")
+                }
                 other => bail!("no option `{other}`"),
             }
         }
@@ -88,10 +98,17 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     broker::build()?;
     let folder = tools.run_folder("bench-failover");
     let mut board = Scoreboard::default();
-    for case in CASES.iter().filter(|case| options.only.as_ref().is_none_or(|only| only == case.name)) {
+    for case in CASES
+        .iter()
+        .filter(|case| options.only.as_ref().is_none_or(|only| only == case.name))
+    {
         for _ in 0..options.runs {
             for &kind in &options.kinds {
-                board.add(case.pause, kind, measure(&tools, &folder.join(kind.name()), kind, case)?);
+                board.add(
+                    case.pause,
+                    kind,
+                    measure(&tools, &folder.join(kind.name()), kind, case)?,
+                );
             }
         }
     }
@@ -112,69 +129,144 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 
 /// Starts a cluster and kills one node. Returns the pause in seconds.
 fn measure(tools: &Tools, folder: &Path, kind: Kind, case: &Case) -> Result<f64> {
-    let nodes =
-        Nodes::start(tools, folder, Setup { java: JAVA_RUNS_LONG, settings: SETTINGS, ..Setup::of(kind) })?;
+    let nodes = Nodes::start(
+        tools,
+        folder,
+        Setup {
+            java: JAVA_RUNS_LONG,
+            settings: SETTINGS,
+            ..Setup::of(kind)
+        },
+    )?;
     kill_one(tools, &nodes, folder, case)
 }
 
 /// Returns the pauses in seconds after a silent leader, a silent leader of the controllers, and a kill. The last node stays down.
 pub(super) fn pauses(tools: &Tools, nodes: &Nodes, folder: &Path) -> Result<Vec<(Row, f64)>> {
     let row = |after: &str| Row::cost(format!("3 nodes: pause of {after}"), "s");
-    let silent = freeze_one(nodes, folder, "silent-broker", leading_controller(nodes)? % 3 + 1)?;
-    let controller = freeze_one(nodes, folder, "silent-controller", leading_controller(nodes)?)?;
+    let silent = freeze_one(
+        nodes,
+        folder,
+        "silent-broker",
+        leading_controller(nodes)? % 3 + 1,
+    )?;
+    let controller = freeze_one(
+        nodes,
+        folder,
+        "silent-controller",
+        leading_controller(nodes)?,
+    )?;
     Ok(vec![
         (row("our producer after a leader falls silent"), silent),
-        (row("our producer after a leader falls silent that led the controllers"), controller),
-        (row("librdkafka after `kill -9` of a leader"), kill_one(tools, nodes, folder, &CASES[0])?),
+        (
+            row("our producer after a leader falls silent that led the controllers"),
+            controller,
+        ),
+        (
+            row("librdkafka after `kill -9` of a leader"),
+            kill_one(tools, nodes, folder, &CASES[0])?,
+        ),
     ])
 }
 
 /// Freezes the leader of a new topic until all records are acknowledged, and waits until it is in sync again.
 fn freeze_one(nodes: &Nodes, folder: &Path, topic: &str, victim: usize) -> Result<f64> {
     let replicas = format!("{victim}:{}:{}", victim % 3 + 1, (victim + 1) % 3 + 1);
-    tool(nodes, "kafka-topics", &["--create", "--topic", topic, "--replica-assignment", &replicas])?;
+    tool(
+        nodes,
+        "kafka-topics",
+        &[
+            "--create",
+            "--topic",
+            topic,
+            "--replica-assignment",
+            &replicas,
+        ],
+    )?;
     let count = RECORDS_PER_SECOND * (BEFORE_KILL.as_secs() + 1);
     let mut command = process::command(broker::binary());
-    command.args(["perf", "produce", topic, "-b", &nodes.bootstrap(), "-o", "json"]);
-    command.args(["--records", &count.to_string(), "--rate", &RECORDS_PER_SECOND.to_string()]);
+    command.args([
+        "perf",
+        "produce",
+        topic,
+        "-b",
+        &nodes.bootstrap(),
+        "-o",
+        "json",
+    ]);
+    command.args([
+        "--records",
+        &count.to_string(),
+        "--rate",
+        &RECORDS_PER_SECOND.to_string(),
+    ]);
     let mut writing = Process::start("producer", &mut command, &folder.join("producer.log"))?;
     thread::sleep(BEFORE_KILL);
     nodes.order(&format!("freeze {victim}"))?;
     let status = writing.wait(RUN_TIMEOUT);
     nodes.order(&format!("thaw {victim}"))?;
-    ensure!(status?.success(), "not all was delivered: {}", writing.errors());
+    ensure!(
+        status?.success(),
+        "not all was delivered: {}",
+        writing.errors()
+    );
     process::until("replicas in sync behind a new leader", RUN_TIMEOUT, || {
         thread::sleep(Duration::from_millis(500));
-        let described = tool(nodes, "kafka-topics", &["--describe", "--topic", topic]).unwrap_or_default();
-        Ok(last_number(&described, r"Leader: (\d+).*Isr: \d,\d,\d").ok().filter(|leader| *leader != victim))
+        let described =
+            tool(nodes, "kafka-topics", &["--describe", "--topic", topic]).unwrap_or_default();
+        Ok(last_number(&described, r"Leader: (\d+).*Isr: \d,\d,\d")
+            .ok()
+            .filter(|leader| *leader != victim))
     })?;
     let result: serde_json::Value = serde_json::from_str(&writing.output())?;
-    Ok(result["latency_ms"]["max"].as_f64().context("the producer has recorded no latencies")? / 1e3)
+    Ok(result["latency_ms"]["max"]
+        .as_f64()
+        .context("the producer has recorded no latencies")?
+        / 1e3)
 }
 
 fn leading_controller(nodes: &Nodes) -> Result<usize> {
-    last_number(&tool(nodes, "kafka-metadata-quorum", &["describe", "--status"])?, r"LeaderId:\s*(\d+)")
+    last_number(
+        &tool(nodes, "kafka-metadata-quorum", &["describe", "--status"])?,
+        r"LeaderId:\s*(\d+)",
+    )
 }
 
 fn kill_one(tools: &Tools, nodes: &Nodes, folder: &Path, case: &Case) -> Result<f64> {
     let partitions = case.partitions.to_string();
-    tool(nodes, "kafka-topics", &["--create", "--topic", TOPIC, "--partitions", &partitions])?;
+    tool(
+        nodes,
+        "kafka-topics",
+        &["--create", "--topic", TOPIC, "--partitions", &partitions],
+    )?;
     let controller = leading_controller(nodes)?;
-    let victim = if case.kills_leading_controller { controller } else { controller % 3 + 1 };
+    let victim = if case.kills_leading_controller {
+        controller
+    } else {
+        controller % 3 + 1
+    };
     let partition = settled_partition(tools, nodes, victim)?;
 
     let latencies = folder.join("latencies.txt");
     let count = RECORDS_PER_SECOND * WRITING.as_secs();
     let mut command = producer(tools, nodes, partition, count);
-    command.args(["-r", &RECORDS_PER_SECOND.to_string(), "-l", "-A"]).arg(&latencies);
+    command
+        .args(["-r", &RECORDS_PER_SECOND.to_string(), "-l", "-A"])
+        .arg(&latencies);
     let mut writing = Process::start("producer", &mut command, &folder.join("producer.log"))?;
     thread::sleep(BEFORE_KILL);
     nodes.order(&format!("kill {victim}"))?;
     // Its exit code also counts the lost connection.
     writing.wait(RUN_TIMEOUT)?;
     let output = writing.output();
-    ensure!(output.contains(&format!(" {count} delivered (")), "not all was delivered: {output}");
-    let micros = fs::read_to_string(&latencies)?.lines().filter_map(|line| line.parse::<u64>().ok()).max();
+    ensure!(
+        output.contains(&format!(" {count} delivered (")),
+        "not all was delivered: {output}"
+    );
+    let micros = fs::read_to_string(&latencies)?
+        .lines()
+        .filter_map(|line| line.parse::<u64>().ok())
+        .max();
     Ok(micros.context("the producer has recorded no latencies")? as f64 / 1e6)
 }
 
@@ -184,9 +276,16 @@ fn settled_partition(tools: &Tools, nodes: &Nodes, leader: usize) -> Result<usiz
     loop {
         let settled = || {
             let described = tool(nodes, "kafka-topics", &["--describe", "--topic", TOPIC])?;
-            let partition = last_number(&described, &format!(r"Partition: (\d+)\s+Leader: {leader}\s"))?;
+            let partition = last_number(
+                &described,
+                &format!(r"Partition: (\d+)\s+Leader: {leader}\s"),
+            )?;
             process::capture(&mut producer(tools, nodes, partition, 10), b"", RUN_TIMEOUT)?.ok()?;
-            let lagging = tool(nodes, "kafka-topics", &["--describe", "--under-replicated-partitions"])?;
+            let lagging = tool(
+                nodes,
+                "kafka-topics",
+                &["--describe", "--under-replicated-partitions"],
+            )?;
             ensure!(lagging.trim().is_empty(), "replicas are not in sync");
             Ok(partition)
         };
@@ -199,17 +298,41 @@ fn settled_partition(tools: &Tools, nodes: &Nodes, leader: usize) -> Result<usiz
 
 fn producer(tools: &Tools, nodes: &Nodes, partition: usize, count: u64) -> std::process::Command {
     let mut command = super::client_of(tools, &nodes.bootstrap());
-    command.args(["-P", "-t", TOPIC, "-p", &partition.to_string(), "-s", "100", "-c", &count.to_string()]);
-    command.args(["-a", "-1", "-X", "enable.idempotence=true", "-X", "linger.ms=5"]);
+    command.args([
+        "-P",
+        "-t",
+        TOPIC,
+        "-p",
+        &partition.to_string(),
+        "-s",
+        "100",
+        "-c",
+        &count.to_string(),
+    ]);
+    command.args([
+        "-a",
+        "-1",
+        "-X",
+        "enable.idempotence=true",
+        "-X",
+        "linger.ms=5",
+    ]);
     // The defaults of the library, which this program changes.
-    command.args(["-X", "retry.backoff.ms=100", "-X", "message.send.max.retries=2147483647"]);
+    command.args([
+        "-X",
+        "retry.backoff.ms=100",
+        "-X",
+        "message.send.max.retries=2147483647",
+    ]);
     command
 }
 
 /// Runs our version of one of Kafka's tools, and returns its output.
 fn tool(nodes: &Nodes, name: &str, arguments: &[&str]) -> Result<String> {
     let mut command = process::command(broker::binary());
-    command.args([name, "--bootstrap-server", &nodes.bootstrap()]).args(arguments);
+    command
+        .args([name, "--bootstrap-server", &nodes.bootstrap()])
+        .args(arguments);
     process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()
 }
 

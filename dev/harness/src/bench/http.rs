@@ -31,8 +31,9 @@ impl Connection {
     fn response(&mut self) -> Result<String> {
         let mut length = None;
         while let Some(header) = Some(self.line()?.to_lowercase()).filter(|line| !line.is_empty()) {
-            length =
-                length.or(header.strip_prefix("content-length: ").and_then(|length| length.parse().ok()));
+            length = length.or(header
+                .strip_prefix("content-length: ")
+                .and_then(|length| length.parse().ok()));
         }
         let mut body = String::new();
         if let Some(length) = length {
@@ -51,7 +52,10 @@ impl Connection {
 
     fn line(&mut self) -> Result<String> {
         let mut line = String::new();
-        ensure!(self.0.read_line(&mut line)? > 0, "the server has closed the connection");
+        ensure!(
+            self.0.read_line(&mut line)? > 0,
+            "the server has closed the connection"
+        );
         Ok(line.trim_end().to_owned())
     }
 }

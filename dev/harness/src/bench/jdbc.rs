@@ -45,23 +45,48 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
         ("offset.storage.topic", "offsets"),
         ("status.storage.topic", "statuses"),
     ];
-    let worker =
-        Worker::start(&tools, Kind::Mainstem, Java::RunsLong, &folder.join("worker"), &broker, &settings)?;
+    let worker = Worker::start(
+        &tools,
+        Kind::Mainstem,
+        Java::RunsLong,
+        &folder.join("worker"),
+        &broker,
+        &settings,
+    )?;
     let database = Postgres::start(&folder)?;
     database.run(&format!(
         "CREATE TABLE source ({COLUMNS}); INSERT INTO source SELECT {VALUES} FROM generate_series(1, {rows}) n; VACUUM ANALYZE source;"
     ))?;
-    let results = Results::new(Part { name: "jdbc", peer: "", limit: "PostgreSQL alone" });
-    let mut bench = Bench { worker, broker, database, rows, results };
+    let results = Results::new(Part {
+        name: "jdbc",
+        peer: "",
+        limit: "PostgreSQL alone",
+    });
+    let mut bench = Bench {
+        worker,
+        broker,
+        database,
+        rows,
+        results,
+    };
     for round in 0..ROUNDS {
         for side in in_turns(round, &[Side::Mainstem, Side::Limit]) {
-            bench
+            bench.database.run(&format!(
+                "DROP TABLE IF EXISTS sink; CREATE TABLE sink ({COLUMNS}); CHECKPOINT;"
+            ))?;
+            if *side == Side::Limit {
+                bench.database_alone()
+            } else {
+                bench.connectors(round)
+            }?;
+            let missing = bench
                 .database
-                .run(&format!("DROP TABLE IF EXISTS sink; CREATE TABLE sink ({COLUMNS}); CHECKPOINT;"))?;
-            if *side == Side::Limit { bench.database_alone() } else { bench.connectors(round) }?;
-            let missing =
-                bench.database.query("SELECT count(*) FROM (TABLE source EXCEPT TABLE sink) missing")?;
-            ensure!(missing.trim() == "0", "{} rows are missing or differ", missing.trim());
+                .query("SELECT count(*) FROM (TABLE source EXCEPT TABLE sink) missing")?;
+            ensure!(
+                missing.trim() == "0",
+                "{} rows are missing or differ",
+                missing.trim()
+            );
         }
     }
     bench.results.finish()?;
@@ -81,7 +106,10 @@ impl Bench {
     fn database_alone(&mut self) -> Result<()> {
         let statements = [
             ("source", "\\copy source TO '/dev/null'".to_owned()),
-            ("sink", format!("INSERT INTO sink SELECT * FROM source {UPSERT}")),
+            (
+                "sink",
+                format!("INSERT INTO sink SELECT * FROM source {UPSERT}"),
+            ),
         ];
         for (what, sql) in statements {
             let started = Instant::now();
@@ -98,7 +126,9 @@ impl Bench {
             "connector.class": "JdbcSourceConnector", "mode": "incrementing", "incrementing.column.name": "id",
             "table.whitelist": "source", "topic.prefix": format!("rows{round}-"),
         });
-        self.connector(("source", round), source, |it| Ok(records(&it.broker, &topic)? == it.rows))?;
+        self.connector(("source", round), source, |it| {
+            Ok(records(&it.broker, &topic)? == it.rows)
+        })?;
         let sink = json!({
             "connector.class": "JdbcSinkConnector", "topics": topic, "table.name.format": "sink", "insert.mode": "upsert",
             "pk.mode": "record_value", "pk.fields": "id",
@@ -115,25 +145,39 @@ impl Bench {
         mut config: Value,
         is_done: impl Fn(&Self) -> Result<bool>,
     ) -> Result<()> {
-        config["connection.url"] =
-            format!("jdbc:postgresql://127.0.0.1:{}/postgres?user=postgres", self.database.port).into();
+        config["connection.url"] = format!(
+            "jdbc:postgresql://127.0.0.1:{}/postgres?user=postgres",
+            self.database.port
+        )
+        .into();
         config["value.converter"] = "org.apache.kafka.connect.json.JsonConverter".into();
-        let (name, started, before) =
-            (format!("{what}-{round}"), Instant::now(), processor_seconds(self.worker.pid())?);
+        let (name, started, before) = (
+            format!("{what}-{round}"),
+            Instant::now(),
+            processor_seconds(self.worker.pid())?,
+        );
         self.worker.put(&name, &config.to_string())?;
         process::until("end of the flow", RUN_TIMEOUT, || {
             thread::sleep(Duration::from_millis(100));
             Ok(is_done(self)?.then_some(()))
         })?;
         self.add(what, Side::Mainstem, "s", started.elapsed().as_secs_f64());
-        self.add(what, Side::Mainstem, "CPU-s", processor_seconds(self.worker.pid())? - before);
-        let (status, said) = self.worker.request("DELETE", &format!("/connectors/{name}"), "")?;
+        self.add(
+            what,
+            Side::Mainstem,
+            "CPU-s",
+            processor_seconds(self.worker.pid())? - before,
+        );
+        let (status, said) = self
+            .worker
+            .request("DELETE", &format!("/connectors/{name}"), "")?;
         ensure!(status == 204, "{status} {said}");
         Ok(())
     }
 
     fn add(&mut self, what: &str, side: Side, unit: &str, seconds: f64) {
         let row = Row::rate(format!("JDBC {what}"), &format!("rows/{unit}"));
-        self.results.add(&row, side, self.rows as f64 / seconds.max(0.01));
+        self.results
+            .add(&row, side, self.rows as f64 / seconds.max(0.01));
     }
 }

@@ -9,7 +9,11 @@ pub(super) const WARM_SHARE: f64 = 0.05;
 
 /// Runs `work`, and also returns the compilers' share of what these processes have used meanwhile. It is 0 without a JVM.
 pub(super) fn share_during<T>(pids: &[u32], work: impl FnOnce() -> Result<T>) -> Result<(T, f64)> {
-    let used = || pids.iter().map(|pid| processor_seconds(*pid)).sum::<Result<f64>>();
+    let used = || {
+        pids.iter()
+            .map(|pid| processor_seconds(*pid))
+            .sum::<Result<f64>>()
+    };
     let (used_before, before) = (used()?, compilers(pids)?);
     let outcome = work()?;
     let since = |(thread, seconds): (PathBuf, f64)| seconds - before.get(&thread).unwrap_or(&0.0);

@@ -37,9 +37,19 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let mut board = Scoreboard::default();
     for kind in kinds {
         let folder = tools.run_folder("bench-moves");
-        let settings = &[("default.replication.factor", "3"), ("min.insync.replicas", "1")];
-        let nodes =
-            Nodes::start(&tools, &folder, Setup { java: JAVA_RUNS_LONG, settings, ..Setup::of(kind) })?;
+        let settings = &[
+            ("default.replication.factor", "3"),
+            ("min.insync.replicas", "1"),
+        ];
+        let nodes = Nodes::start(
+            &tools,
+            &folder,
+            Setup {
+                java: JAVA_RUNS_LONG,
+                settings,
+                ..Setup::of(kind)
+            },
+        )?;
         measure(&nodes, kind, &folder, &mut board)?;
         drop(nodes);
         fs::remove_dir_all(folder)?;
@@ -55,17 +65,26 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 fn measure(nodes: &Nodes, kind: Kind, folder: &Path, board: &mut Scoreboard) -> Result<()> {
     let run = |line: &str| {
         let mut command = process::command(broker::binary());
-        command.current_dir(folder).args(line.split(' ')).args(["--bootstrap-server", &nodes.bootstrap()]);
+        command
+            .current_dir(folder)
+            .args(line.split(' '))
+            .args(["--bootstrap-server", &nodes.bootstrap()]);
         process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()
     };
     let p99 = || -> Result<f64> {
-        let result: Value =
-            serde_json::from_str(&run("perf produce load --size 1024 --rate 2000 --records 16000 -o json")?)?;
-        result["latency_ms"]["p99"].as_f64().context("there is no p99")
+        let result: Value = serde_json::from_str(&run(
+            "perf produce load --size 1024 --rate 2000 --records 16000 -o json",
+        )?)?;
+        result["latency_ms"]["p99"]
+            .as_f64()
+            .context("there is no p99")
     };
     run("topic create load --partitions 3")?;
     run("kafka-topics --create --topic bulk --replica-assignment 1")?;
-    run(&format!("perf produce bulk --size 1024 --records {}", MOVED_MIB << 10))?;
+    run(&format!(
+        "perf produce bulk --size 1024 --records {}",
+        MOVED_MIB << 10
+    ))?;
     // Java compiles what it needs, and the new segments are written to the disk.
     p99()?;
     for _ in 0..RUNS {
@@ -81,11 +100,18 @@ fn measure(nodes: &Nodes, kind: Kind, folder: &Path, board: &mut Scoreboard) -> 
     for _ in 0..RUNS {
         board.add(MOVING, kind, p99()?);
     }
-    ensure!(is_moving()?, "the move has ended before the producers, so it was not throttled");
+    ensure!(
+        is_moving()?,
+        "the move has ended before the producers, so it was not throttled"
+    );
     while is_moving()? {
         ensure!(started.elapsed() < RUN_TIMEOUT, "the move does not end");
         thread::sleep(Duration::from_millis(250));
     }
-    board.add(RATE, kind, 2.0 * MOVED_MIB as f64 / started.elapsed().as_secs_f64());
+    board.add(
+        RATE,
+        kind,
+        2.0 * MOVED_MIB as f64 / started.elapsed().as_secs_f64(),
+    );
     Ok(())
 }

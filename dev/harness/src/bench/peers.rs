@@ -68,7 +68,9 @@ impl Options {
         };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match word.as_str() {
                 "--runs" => options.runs = value.parse()?,
                 "--mib" => options.mib = value.parse()?,
@@ -82,11 +84,27 @@ impl Options {
                 other => bail!("no option `{other}`"),
             }
         }
-        if let Some(unknown) = options.groups.iter().find(|group| !GROUPS.contains(&group.as_str())) {
-            bail!("no group of rows `{unknown}`; there are {}", GROUPS.join(", "));
+        if let Some(unknown) = options
+            .groups
+            .iter()
+            .find(|group| !GROUPS.contains(&group.as_str()))
+        {
+            bail!(
+                "no group of rows `{unknown}`; there are {}",
+                GROUPS.join(", ")
+            );
         }
-        let Self { runs, mib, time, partitions, .. } = options;
-        ensure!(runs > 0 && mib > 0 && !time.is_zero() && partitions > 0, "nothing to measure");
+        let Self {
+            runs,
+            mib,
+            time,
+            partitions,
+            ..
+        } = options;
+        ensure!(
+            runs > 0 && mib > 0 && !time.is_zero() && partitions > 0,
+            "nothing to measure"
+        );
         Ok(options)
     }
 
@@ -114,27 +132,48 @@ struct Cost {
 impl Cost {
     /// MiB a second, and processor seconds for each GiB.
     fn of_mib(self, mib: u64) -> [f64; 2] {
-        [mib as f64 / self.seconds, self.processor_seconds * 1024.0 / mib as f64]
+        [
+            mib as f64 / self.seconds,
+            self.processor_seconds * 1024.0 / mib as f64,
+        ]
     }
 }
 
 impl Server {
     fn of(broker: &Broker) -> Self {
         let (addresses, pids) = (vec![broker.address.clone()], vec![broker.pid()]);
-        Self { kind: broker.kind, addresses, pids, data: broker.data() }
+        Self {
+            kind: broker.kind,
+            addresses,
+            pids,
+            data: broker.data(),
+        }
     }
 
     fn measure<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<(T, Cost)> {
-        let used = || self.pids.iter().map(|pid| processor_seconds(*pid)).sum::<Result<f64>>();
+        let used = || {
+            self.pids
+                .iter()
+                .map(|pid| processor_seconds(*pid))
+                .sum::<Result<f64>>()
+        };
         let (before, begun) = (used()?, Instant::now());
         let outcome = work()?;
-        Ok((outcome, Cost { seconds: begun.elapsed().as_secs_f64(), processor_seconds: used()? - before }))
+        Ok((
+            outcome,
+            Cost {
+                seconds: begun.elapsed().as_secs_f64(),
+                processor_seconds: used()? - before,
+            },
+        ))
     }
 
     /// Runs our version of one of Kafka's tools.
     fn tool(&self, name: &str, arguments: &[&str]) -> Result<String> {
         let mut command = process::command(broker::binary());
-        command.args([name, "--bootstrap-server", &self.addresses.join(",")]).args(arguments);
+        command
+            .args([name, "--bootstrap-server", &self.addresses.join(",")])
+            .args(arguments);
         process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()
     }
 
@@ -158,8 +197,17 @@ impl Server {
         if self.kind == Kind::Mainstem {
             return Ok(());
         }
-        self.tool("kafka-configs", &["--alter", "--topic", topic, "--add-config", "flush.messages=1"])
-            .map(drop)
+        self.tool(
+            "kafka-configs",
+            &[
+                "--alter",
+                "--topic",
+                topic,
+                "--add-config",
+                "flush.messages=1",
+            ],
+        )
+        .map(drop)
     }
 
     /// Waits until the files are gone, so that the next round finds the page cache as this one did.
@@ -187,7 +235,15 @@ struct Bench<'a> {
 
 impl Bench<'_> {
     fn add(&mut self, row: &Row, kind: Kind, value: f64) {
-        self.results.add(row, if kind == Kind::Mainstem { Side::Mainstem } else { Side::Peer }, value);
+        self.results.add(
+            row,
+            if kind == Kind::Mainstem {
+                Side::Mainstem
+            } else {
+                Side::Peer
+            },
+            value,
+        );
     }
 
     /// Measures the servers in turns. `measure` returns a value for each row. It is told the round, and no number comes twice.
@@ -233,10 +289,18 @@ impl Bench<'_> {
 pub(super) fn run(options: &Options) -> Result<()> {
     let tools = provision::provision(&[Need::Kafka, Need::Librdkafka])?;
     broker::build()?;
-    let results =
-        Results::new(Part { name: "broker", peer: &format!("Apache Kafka {KAFKA}"), limit: "plain copy" });
+    let results = Results::new(Part {
+        name: "broker",
+        peer: &format!("Apache Kafka {KAFKA}"),
+        limit: "plain copy",
+    });
     let folder = tools.run_folder("bench-broker");
-    let mut bench = Bench { tools: &tools, options, folder, results };
+    let mut bench = Bench {
+        tools: &tools,
+        options,
+        folder,
+        results,
+    };
     let begun = Instant::now();
     if options.groups.iter().any(|group| group != "cluster") {
         one_node(&mut bench)?;
@@ -253,11 +317,20 @@ fn one_node(bench: &mut Bench<'_>) -> Result<()> {
     let options = bench.options;
     let mut brokers = Vec::new();
     for &kind in &options.kinds {
-        let (broker, ready_ms) = super::start_in(bench.tools, kind, &bench.folder, &[FAST_FILE_DELETION])?;
+        let (broker, ready_ms) =
+            super::start_in(bench.tools, kind, &bench.folder, &[FAST_FILE_DELETION])?;
         if options.wants("requests") {
-            bench.add(&Row::cost("start, up to the first acknowledged record", "ms"), kind, ready_ms);
+            bench.add(
+                &Row::cost("start, up to the first acknowledged record", "ms"),
+                kind,
+                ready_ms,
+            );
             thread::sleep(options.time);
-            bench.add(&Row::cost("memory when idle", "MiB"), kind, resident(broker.pid())?);
+            bench.add(
+                &Row::cost("memory when idle", "MiB"),
+                kind,
+                resident(broker.pid())?,
+            );
         }
         brokers.push(broker);
     }
@@ -275,7 +348,9 @@ fn one_node(bench: &mut Bench<'_>) -> Result<()> {
         latency::run(bench, &servers)?;
     }
     if options.wants("partitions") {
-        brokers.into_iter().try_for_each(|broker| partitions::run(bench, broker))?;
+        brokers
+            .into_iter()
+            .try_for_each(|broker| partitions::run(bench, broker))?;
     }
     Ok(())
 }

@@ -40,7 +40,9 @@ impl Postgres {
             std::env::temp_dir().join(format!("mainstem-bench-{}", std::process::id())),
         );
         process::capture(
-            command("initdb").args(["--no-sync", "--auth=trust", "-D"]).arg(&data),
+            command("initdb")
+                .args(["--no-sync", "--auth=trust", "-D"])
+                .arg(&data),
             b"",
             RUN_TIMEOUT,
         )?
@@ -58,7 +60,9 @@ impl Postgres {
             data,
             process: Process::start("PostgreSQL", &mut server, &logs.join("postgres.log"))?,
         };
-        process::until("PostgreSQL", RUN_TIMEOUT, || Ok(postgres.run("SELECT 1").ok()))?;
+        process::until("PostgreSQL", RUN_TIMEOUT, || {
+            Ok(postgres.run("SELECT 1").ok())
+        })?;
         Ok(postgres)
     }
 
@@ -87,7 +91,10 @@ impl Postgres {
 
 impl Drop for Postgres {
     fn drop(&mut self) {
-        let _ = self.process.signal("QUIT").and_then(|()| self.process.wait(RUN_TIMEOUT));
+        let _ = self
+            .process
+            .signal("QUIT")
+            .and_then(|()| self.process.wait(RUN_TIMEOUT));
         let _ = fs::remove_dir_all(&self.data);
     }
 }

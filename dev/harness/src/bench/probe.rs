@@ -23,7 +23,11 @@ pub(super) fn first_acknowledged(started: Instant, address: &str) -> Result<Dura
         if let Ok(true) = attempt(address) {
             return Ok(started.elapsed());
         }
-        ensure!(started.elapsed() < TIMEOUT, "no record was acknowledged within {} s", TIMEOUT.as_secs());
+        ensure!(
+            started.elapsed() < TIMEOUT,
+            "no record was acknowledged within {} s",
+            TIMEOUT.as_secs()
+        );
         thread::sleep(PAUSE);
     }
 }
@@ -44,7 +48,12 @@ fn attempt(address: SocketAddr) -> Result<bool> {
     Ok(false)
 }
 
-pub(super) fn request(stream: &mut TcpStream, key: i16, version: i16, body: &[u8]) -> Result<Vec<u8>> {
+pub(super) fn request(
+    stream: &mut TcpStream,
+    key: i16,
+    version: i16,
+    body: &[u8],
+) -> Result<Vec<u8>> {
     let mut request = Vec::new();
     request.extend(key.to_be_bytes());
     request.extend(version.to_be_bytes());
@@ -57,7 +66,10 @@ pub(super) fn request(stream: &mut TcpStream, key: i16, version: i16, body: &[u8
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
     let length = usize::try_from(u32::from_be_bytes(length))?;
-    ensure!((4..1 << 20).contains(&length), "an answer of {length} bytes");
+    ensure!(
+        (4..1 << 20).contains(&length),
+        "an answer of {length} bytes"
+    );
     let mut answer = vec![0; length];
     stream.read_exact(&mut answer)?;
     Ok(answer.split_off(4))
@@ -124,11 +136,19 @@ fn batch() -> Vec<u8> {
 
 pub(super) fn crc32c(bytes: &[u8]) -> u32 {
     static TABLE: LazyLock<[u32; 256]> = LazyLock::new(|| {
-        let step = |crc: u32| if crc & 1 == 1 { (crc >> 1) ^ 0x82F6_3B78 } else { crc >> 1 };
+        let step = |crc: u32| {
+            if crc & 1 == 1 {
+                (crc >> 1) ^ 0x82F6_3B78
+            } else {
+                crc >> 1
+            }
+        };
         std::array::from_fn(|byte| (0..8).fold(byte as u32, |crc, _| step(crc)))
     });
     let table = &*TABLE;
-    !bytes.iter().fold(u32::MAX, |crc, &byte| (crc >> 8) ^ table[(crc as u8 ^ byte) as usize])
+    !bytes.iter().fold(u32::MAX, |crc, &byte| {
+        (crc >> 8) ^ table[(crc as u8 ^ byte) as usize]
+    })
 }
 
 #[cfg(test)]

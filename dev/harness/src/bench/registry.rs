@@ -29,10 +29,17 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self { schemas: 100_000, clients: 16, seconds: 5 };
+        let mut options = Self {
+            schemas: 100_000,
+            clients: 16,
+            seconds: 5,
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().and_then(|value| value.parse().ok()).filter(|value| *value > 0);
+            let value = words
+                .next()
+                .and_then(|value| value.parse().ok())
+                .filter(|value| *value > 0);
             let value = value.with_context(|| format!("`{word}` needs a number above 0"))?;
             match word.as_str() {
                 "--schemas" => options.schemas = value,
@@ -48,7 +55,10 @@ impl Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let tools = provision::provision(&[])?;
     broker::build()?;
-    let (folder, logs) = (tools.run_folder("bench-registry"), tools.logs("bench-registry")?);
+    let (folder, logs) = (
+        tools.run_folder("bench-registry"),
+        tools.logs("bench-registry")?,
+    );
     let broker = Broker::start(&tools, Kind::Mainstem, &folder, &[])?;
     fill(&broker, options.schemas)?;
     let began = Instant::now();
@@ -68,7 +78,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         memory(&dev, "RssAnon:")?,
         Connection::open(port_of(addresses["registry"].as_str().unwrap_or_default())?)?,
     );
-    ensure!(connection.request("GET", "/subjects", "")? == "[]", "the registry of dev is not empty");
+    ensure!(
+        connection.request("GET", "/subjects", "")? == "[]",
+        "the registry of dev is not empty"
+    );
     let added = memory(&dev, "RssAnon:")? - before;
 
     println!(
@@ -88,15 +101,18 @@ fn port_of(url: &str) -> Result<u16> {
 
 /// Writes Avro records of about 650 bytes to the topic.
 fn fill(broker: &Broker, schemas: u64) -> Result<()> {
-    let field =
-        |number| json!({ "name": format!("field_{number}"), "type": ["null", "string"], "default": null });
+    let field = |number| json!({ "name": format!("field_{number}"), "type": ["null", "string"], "default": null });
     let (fields, mut lines) = (Vec::from_iter((0..10).map(field)), String::new());
     for id in 1..=schemas {
-        let (subject, version) = (format!("topic-{}-value", (id - 1) / VERSIONS), (id - 1) % VERSIONS + 1);
-        let schema = json!({ "type": "record", "name": format!("Record{id}"), "fields": fields }).to_string();
-        let key = json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 });
-        let value =
-            json!({ "subject": subject, "version": version, "id": id, "schema": schema, "deleted": false });
+        let (subject, version) = (
+            format!("topic-{}-value", (id - 1) / VERSIONS),
+            (id - 1) % VERSIONS + 1,
+        );
+        let schema = json!({ "type": "record", "name": format!("Record{id}"), "fields": fields })
+            .to_string();
+        let key =
+            json!({ "keytype": "SCHEMA", "subject": subject, "version": version, "magic": 1 });
+        let value = json!({ "subject": subject, "version": version, "id": id, "schema": schema, "deleted": false });
         writeln!(lines, "{key} {value}")?;
     }
     let run = |arguments: &[&str], input: &str| {
@@ -108,12 +124,25 @@ fn fill(broker: &Broker, schemas: u64) -> Result<()> {
         )?
         .ok()
     };
-    run(&["topic", "create", "_schemas", "--partitions", "1", "--config", "cleanup.policy=compact"], "")?;
+    run(
+        &[
+            "topic",
+            "create",
+            "_schemas",
+            "--partitions",
+            "1",
+            "--config",
+            "cleanup.policy=compact",
+        ],
+        "",
+    )?;
     run(&["produce", "_schemas", "-K", " "], &lines).map(drop)
 }
 
 fn has_schema(connection: &mut Connection, id: u64) -> Result<bool> {
-    Ok(connection.request("GET", &format!("/schemas/ids/{id}"), "")?.contains(&format!("Record{id}\\")))
+    Ok(connection
+        .request("GET", &format!("/schemas/ids/{id}"), "")?
+        .contains(&format!("Record{id}\\")))
 }
 
 /// Asks for ids all over the registry, checks each answer, and returns how many there were.
@@ -122,7 +151,9 @@ fn look_up(port: u16, options: &Options) -> Result<u64> {
     let client = |mut state: u64| {
         let (mut connection, mut count) = (Connection::open(port)?, 0);
         while Instant::now() < end {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
             let id = (state >> 24) % options.schemas + 1;
             ensure!(has_schema(&mut connection, id)?, "schema {id} is missing");
             count += 1;
@@ -130,16 +161,22 @@ fn look_up(port: u16, options: &Options) -> Result<u64> {
         Ok(count)
     };
     thread::scope(|scope| {
-        let clients: Vec<_> =
-            (0..options.clients).map(|number| scope.spawn(move || client(number))).collect();
-        clients.into_iter().map(|client| client.join().expect("a client does not panic")).sum()
+        let clients: Vec<_> = (0..options.clients)
+            .map(|number| scope.spawn(move || client(number)))
+            .collect();
+        clients
+            .into_iter()
+            .map(|client| client.join().expect("a client does not panic"))
+            .sum()
     })
 }
 
 /// Returns a line of the process's status in MiB.
 fn memory(process: &Process, name: &str) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{}/status", process.pid()))?;
-    let line =
-        status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name}"))?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix(name))
+        .with_context(|| format!("no {name}"))?;
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
 }

@@ -30,14 +30,31 @@ pub(super) fn run(arguments: &[String]) -> Result<()> {
     };
     let parts = read_parts()?;
     write_chart(&parts, &results::folder())?;
-    println!("{}\nThe chart is {}.", table(&parts), results::folder().join(CHART).display());
-    if for_docs { write_docs(&parts, "in separate runs") } else { Ok(()) }
+    println!(
+        "{}\nThe chart is {}.",
+        table(&parts),
+        results::folder().join(CHART).display()
+    );
+    if for_docs {
+        write_docs(&parts, "in separate runs")
+    } else {
+        Ok(())
+    }
 }
 
 fn read_parts() -> Result<Vec<Results>> {
-    let files = fs::read_dir(results::folder()).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut paths: Vec<_> = files.filter(|path| path.extension().is_some_and(|end| end == "json")).collect();
-    ensure!(!paths.is_empty(), "nothing was measured yet; run `cargo xtask bench broker` first");
+    let files = fs::read_dir(results::folder())
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    let mut paths: Vec<_> = files
+        .filter(|path| path.extension().is_some_and(|end| end == "json"))
+        .collect();
+    ensure!(
+        !paths.is_empty(),
+        "nothing was measured yet; run `cargo xtask bench broker` first"
+    );
     paths.sort();
     paths.iter().map(|path| Results::read(path)).collect()
 }
@@ -51,7 +68,10 @@ pub(super) fn write_docs(parts: &[Results], setup: &str) -> Result<()> {
         table(parts)
     );
     let path = folder.join("performance.md");
-    fs::write(&path, replace_marked(&fs::read_to_string(&path)?, &section)?)?;
+    fs::write(
+        &path,
+        replace_marked(&fs::read_to_string(&path)?, &section)?,
+    )?;
     let values: Value = parts.iter().map(Results::to_json).collect();
     fs::write(
         folder.join("performance.json"),
@@ -65,7 +85,9 @@ pub(super) fn write_chart(parts: &[Results], folder: &Path) -> Result<()> {
 }
 
 fn replace_marked(page: &str, section: &str) -> Result<String> {
-    let marked = page.split_once(BEGIN).and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
+    let marked = page
+        .split_once(BEGIN)
+        .and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
     let (before, after) =
         marked.with_context(|| format!("the page needs the lines `{BEGIN}` and `{END}`"))?;
     Ok(format!("{before}{BEGIN}\n\n{section}\n{END}{after}"))
@@ -74,10 +96,21 @@ fn replace_marked(page: &str, section: &str) -> Result<String> {
 /// The medians in Markdown. Each part begins with a line that names its peer and its limit.
 pub(super) fn table(parts: &[Results]) -> String {
     let mut table = "| row | unit | Mainstem | peer | times better | limit | peer's JIT |\n|---|---|---:|---:|---:|---:|---:|\n".to_owned();
-    for Results { part, peer, limit, rows, .. } in parts {
+    for Results {
+        part,
+        peer,
+        limit,
+        rows,
+        ..
+    } in parts
+    {
         let [peer, limit] = [(peer, Side::Peer), (limit, Side::Limit)].map(|(name, side)| {
             let has_values = rows.iter().any(|measured| measured.median(side).is_some());
-            if has_values { format!("**{name}**") } else { String::new() }
+            if has_values {
+                format!("**{name}**")
+            } else {
+                String::new()
+            }
         });
         table += &format!("| **{part}** |  |  | {peer} |  | {limit} |  |\n");
         table.extend(rows.iter().map(line));
@@ -86,11 +119,22 @@ pub(super) fn table(parts: &[Results]) -> String {
 }
 
 fn line(measured: &Measured) -> String {
-    let [ours, peer, limit] = [Side::Mainstem, Side::Peer, Side::Limit].map(|side| measured.median(side));
-    let cells = [ours, peer, measured.advantage(), limit].map(|value| value.map(number).unwrap_or_default());
-    let jit = measured.jit_share().filter(|share| *share > jit::WARM_SHARE);
-    let jit = jit.map(|share| format!("{:.0} %", 100.0 * share)).unwrap_or_default();
-    format!("| {} | {} | {} | {jit} |\n", measured.row.name, measured.row.unit, cells.join(" | "))
+    let [ours, peer, limit] =
+        [Side::Mainstem, Side::Peer, Side::Limit].map(|side| measured.median(side));
+    let cells = [ours, peer, measured.advantage(), limit]
+        .map(|value| value.map(number).unwrap_or_default());
+    let jit = measured
+        .jit_share()
+        .filter(|share| *share > jit::WARM_SHARE);
+    let jit = jit
+        .map(|share| format!("{:.0} %", 100.0 * share))
+        .unwrap_or_default();
+    format!(
+        "| {} | {} | {} | {jit} |\n",
+        measured.row.name,
+        measured.row.unit,
+        cells.join(" | ")
+    )
 }
 
 /// With no more digits than a measurement has, and commas between thousands.
@@ -113,19 +157,30 @@ pub(super) fn whole_number(number: u64) -> String {
 /// One bar for each row that has a peer.
 fn chart(parts: &[Results]) -> String {
     let (mut shapes, mut y) = (String::new(), LINE);
-    for part in parts.iter().filter(|part| part.rows.iter().any(|row| row.advantage().is_some())) {
+    for part in parts
+        .iter()
+        .filter(|part| part.rows.iter().any(|row| row.advantage().is_some()))
+    {
         y += 1.5 * LINE;
         let title = escape(&format!("{}: times better than {}", part.part, part.peer));
-        shapes +=
-            &format!("<text x='{LABELS_END}' y='{y}' text-anchor='end' font-weight='bold'>{title}</text>\n");
-        for (measured, advantage) in part.rows.iter().filter_map(|row| Some((row, row.advantage()?))) {
+        shapes += &format!(
+            "<text x='{LABELS_END}' y='{y}' text-anchor='end' font-weight='bold'>{title}</text>\n"
+        );
+        for (measured, advantage) in part
+            .rows
+            .iter()
+            .filter_map(|row| Some((row, row.advantage()?)))
+        {
             y += LINE;
             shapes += &bar(measured, advantage, y);
         }
     }
     let height = y + LINE;
     let tick = |ratio: f64| {
-        let (x, colour) = (position(ratio), if ratio == 1.0 { "#57606a" } else { "#d8dee4" });
+        let (x, colour) = (
+            position(ratio),
+            if ratio == 1.0 { "#57606a" } else { "#d8dee4" },
+        );
         format!(
             "<path d='M{x} 30V{height}' stroke='{colour}'/><text x='{x}' y='{LINE}' text-anchor='middle'>{ratio}×</text>\n"
         )
@@ -138,7 +193,14 @@ fn chart(parts: &[Results]) -> String {
 }
 
 fn bar(measured: &Measured, advantage: f64, y: f64) -> String {
-    let (end, colour) = (position(advantage), if advantage < 1.0 { "#cf5c00" } else { "#0969da" });
+    let (end, colour) = (
+        position(advantage),
+        if advantage < 1.0 {
+            "#cf5c00"
+        } else {
+            "#0969da"
+        },
+    );
     format!(
         "<text x='{LABELS_END}' y='{y}' text-anchor='end'>{}</text>\
          <rect x='{}' y='{}' width='{}' height='14' fill='{colour}'/><text x='{}' y='{y}'>{}</text>\n",
@@ -153,11 +215,15 @@ fn bar(measured: &Measured, advantage: f64, y: f64) -> String {
 
 /// Bars that would leave the chart end at its edge. Their numbers stay true.
 fn position(ratio: f64) -> f64 {
-    (EQUAL_AT + ratio.log2() * DOUBLING).round().clamp(LABELS_END + 10.0, WIDTH - 50.0)
+    (EQUAL_AT + ratio.log2() * DOUBLING)
+        .round()
+        .clamp(LABELS_END + 10.0, WIDTH - 50.0)
 }
 
 fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('`', "")
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('`', "")
 }
 
 #[cfg(test)]
@@ -168,7 +234,10 @@ mod tests {
     #[test]
     fn numbers_are_short() {
         let values = [0.456, 9.999, 45.67, 999.7, 28_712.0, 1_002_003.0];
-        assert_eq!(values.map(number), ["0.46", "10.0", "45.7", "1,000", "28,712", "1,002,003"]);
+        assert_eq!(
+            values.map(number),
+            ["0.46", "10.0", "45.7", "1,000", "28,712", "1,002,003"]
+        );
     }
 
     #[test]

@@ -25,12 +25,19 @@ pub(super) struct Row {
 impl Row {
     /// A row in which more is better.
     pub(super) fn rate(name: impl Into<String>, unit: &str) -> Self {
-        Self { name: name.into(), unit: unit.to_owned(), is_rate: true }
+        Self {
+            name: name.into(),
+            unit: unit.to_owned(),
+            is_rate: true,
+        }
     }
 
     /// A row in which less is better, such as time or memory.
     pub(super) fn cost(name: impl Into<String>, unit: &str) -> Self {
-        Self { is_rate: false, ..Self::rate(name, unit) }
+        Self {
+            is_rate: false,
+            ..Self::rate(name, unit)
+        }
     }
 }
 
@@ -67,7 +74,12 @@ impl Measured {
     /// How many times better Mainstem is than the peer. Below 1 it is worse.
     pub(super) fn advantage(&self) -> Option<f64> {
         let (ours, peer) = (self.median(Side::Mainstem)?, self.median(Side::Peer)?);
-        Some(if self.row.is_rate { ours / peer } else { peer / ours }).filter(|ratio| ratio.is_normal())
+        Some(if self.row.is_rate {
+            ours / peer
+        } else {
+            peer / ours
+        })
+        .filter(|ratio| ratio.is_normal())
     }
 }
 
@@ -94,13 +106,25 @@ pub(super) struct Results {
 impl Results {
     pub(super) fn new(part: Part<'_>) -> Self {
         let [name, peer, limit] = [part.name, part.peer, part.limit].map(str::to_owned);
-        let command = format!("cargo xtask {}", Vec::from_iter(env::args().skip(1)).join(" "));
-        Self { part: name, peer, limit, command, rows: Vec::new() }
+        let command = format!(
+            "cargo xtask {}",
+            Vec::from_iter(env::args().skip(1)).join(" ")
+        );
+        Self {
+            part: name,
+            peer,
+            limit,
+            command,
+            rows: Vec::new(),
+        }
     }
 
     /// Adds the value of one round, and prints it. Rows keep the order of their first values.
     pub(super) fn add(&mut self, row: &Row, side: Side, value: f64) {
-        println!("    {:<8} {}: {value:.3} {}", SIDES[side as usize], row.name, row.unit);
+        println!(
+            "    {:<8} {}: {value:.3} {}",
+            SIDES[side as usize], row.name, row.unit
+        );
         self.entry(row).values[side as usize].push(value);
     }
 
@@ -110,10 +134,18 @@ impl Results {
     }
 
     fn entry(&mut self, row: &Row) -> &mut Measured {
-        let index = self.rows.iter().position(|measured| measured.row == *row).unwrap_or_else(|| {
-            self.rows.push(Measured { row: row.clone(), values: Default::default(), jit_shares: Vec::new() });
-            self.rows.len() - 1
-        });
+        let index = self
+            .rows
+            .iter()
+            .position(|measured| measured.row == *row)
+            .unwrap_or_else(|| {
+                self.rows.push(Measured {
+                    row: row.clone(),
+                    values: Default::default(),
+                    jit_shares: Vec::new(),
+                });
+                self.rows.len() - 1
+            });
         &mut self.rows[index]
     }
 
@@ -136,7 +168,10 @@ impl Results {
     }
 
     fn path(&self) -> PathBuf {
-        env::var_os(FILE_VARIABLE).map_or_else(|| folder().join(format!("{}.json", self.part)), PathBuf::from)
+        env::var_os(FILE_VARIABLE).map_or_else(
+            || folder().join(format!("{}.json", self.part)),
+            PathBuf::from,
+        )
     }
 
     pub(super) fn read(path: &Path) -> Result<Self> {
@@ -145,7 +180,11 @@ impl Results {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let row = |Measured { row, values, jit_shares }: &Measured| {
+        let row = |Measured {
+                       row,
+                       values,
+                       jit_shares,
+                   }: &Measured| {
             let better = if row.is_rate { "more" } else { "less" };
             let mut object =
                 json!({ "name": row.name, "unit": row.unit, "better": better, "jit": jit_shares });
@@ -160,14 +199,31 @@ impl Results {
 
     fn from_json(json: &Value) -> Result<Self> {
         let text = |object: &Value, key: &str| {
-            object[key].as_str().map(str::to_owned).with_context(|| format!("`{key}` is missing"))
+            object[key]
+                .as_str()
+                .map(str::to_owned)
+                .with_context(|| format!("`{key}` is missing"))
         };
         let measured = |object: &Value| {
-            let numbers =
-                |side| object[side].as_array().into_iter().flatten().filter_map(Value::as_f64).collect();
+            let numbers = |side| {
+                object[side]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(Value::as_f64)
+                    .collect()
+            };
             let (name, unit) = (text(object, "name")?, text(object, "unit")?);
-            let row = Row { name, unit, is_rate: text(object, "better")? == "more" };
-            Ok(Measured { row, jit_shares: numbers("jit"), values: SIDES.map(numbers) })
+            let row = Row {
+                name,
+                unit,
+                is_rate: text(object, "better")? == "more",
+            };
+            Ok(Measured {
+                row,
+                jit_shares: numbers("jit"),
+                values: SIDES.map(numbers),
+            })
         };
         let rows = json["rows"].as_array().context("`rows` is missing")?;
         Ok(Self {
@@ -187,7 +243,11 @@ pub(super) fn folder() -> PathBuf {
 
 /// The order in which contestants run in a round. Each round another one goes first, because that one finds a quieter machine.
 pub(super) fn in_turns<T>(round: u32, contestants: &[T]) -> impl Iterator<Item = &T> {
-    contestants.iter().cycle().skip(round as usize).take(contestants.len())
+    contestants
+        .iter()
+        .cycle()
+        .skip(round as usize)
+        .take(contestants.len())
 }
 
 fn median(values: &[f64]) -> Option<f64> {
@@ -205,7 +265,11 @@ mod tests {
     fn the_advantage_is_above_one_where_mainstem_is_better() {
         let (rate, cost) = (Row::rate("produce", "MB/s"), Row::cost("produce", "ms"));
         let mut results = Results::default();
-        for (side, value) in [(Side::Mainstem, 9.0), (Side::Mainstem, 3.0), (Side::Peer, 2.0)] {
+        for (side, value) in [
+            (Side::Mainstem, 9.0),
+            (Side::Mainstem, 3.0),
+            (Side::Peer, 2.0),
+        ] {
             results.add(&rate, side, value);
             results.add(&cost, side, value);
         }

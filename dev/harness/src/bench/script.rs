@@ -12,11 +12,18 @@ use std::{
 
 /// Adds the script's values to the results as they come, and passes its other output on.
 pub(super) fn run(python: &mut Command, results: &mut Results) -> Result<()> {
-    let path = python.get_envs().find_map(|(name, value)| value.filter(|_| name == "PYTHONPATH"));
-    let modules =
-        path.into_iter().flat_map(env::split_paths).chain([workspace::root().join("interop/bench")]);
+    let path = python
+        .get_envs()
+        .find_map(|(name, value)| value.filter(|_| name == "PYTHONPATH"));
+    let modules = path
+        .into_iter()
+        .flat_map(env::split_paths)
+        .chain([workspace::root().join("interop/bench")]);
     let modules = env::join_paths(modules)?;
-    let mut child = python.env("PYTHONPATH", modules).stdout(Stdio::piped()).spawn()?;
+    let mut child = python
+        .env("PYTHONPATH", modules)
+        .stdout(Stdio::piped())
+        .spawn()?;
     for line in BufReader::new(child.stdout.take().context("stdout is piped")?).lines() {
         let line = line?;
         if line.starts_with('{') {
@@ -31,15 +38,24 @@ pub(super) fn run(python: &mut Command, results: &mut Results) -> Result<()> {
 }
 
 fn add(value: &Value, results: &mut Results) -> Result<()> {
-    let [name, unit, side] = ["name", "unit", "side"].map(|key| value[key].as_str().unwrap_or_default());
+    let [name, unit, side] =
+        ["name", "unit", "side"].map(|key| value[key].as_str().unwrap_or_default());
     let is_rate = unit.ends_with("/s") || unit.ends_with("per CPU-s");
-    let row = if is_rate { Row::rate(name, unit) } else { Row::cost(name, unit) };
+    let row = if is_rate {
+        Row::rate(name, unit)
+    } else {
+        Row::cost(name, unit)
+    };
     let side = match side {
         "peer" => Side::Peer,
         "limit" => Side::Limit,
         _ => Side::Mainstem,
     };
-    results.add(&row, side, value["value"].as_f64().context("there is no value")?);
+    results.add(
+        &row,
+        side,
+        value["value"].as_f64().context("there is no value")?,
+    );
     if let (Side::Peer, Some(share)) = (side, value["jit"].as_f64()) {
         results.add_jit_share(&row, share);
     }

@@ -34,10 +34,17 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self { keys: 20_000_000, budget_mib: 256, clients: 8, seconds: 10 };
+        let mut options = Self {
+            keys: 20_000_000,
+            budget_mib: 256,
+            clients: 8,
+            seconds: 10,
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             let value = value.parse().ok().filter(|value| *value > 0);
             let value = value.with_context(|| format!("`{word}` needs a number above 0"))?;
             match word.as_str() {
@@ -61,7 +68,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &[])?;
     let [port] = broker::free_ports()?;
-    let budget = format!("mainstem.sql.state.memory.bytes={}", options.budget_mib << 20);
+    let budget = format!(
+        "mainstem.sql.state.memory.bytes={}",
+        options.budget_mib << 20
+    );
     let start = || start_server(&broker, port, &folder, &[&budget]);
     let mut server = start()?;
     execute(
@@ -73,7 +83,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     produce(&broker, &folder, options.keys)?;
 
     let began = Instant::now();
-    execute(port, "CREATE TABLE totals AS SELECT k, SUM(n) AS n FROM events GROUP BY k;")?;
+    execute(
+        port,
+        "CREATE TABLE totals AS SELECT k, SUM(n) AS n FROM events GROUP BY k;",
+    )?;
     // Some of the last keys are in each partition.
     for key in options.keys.saturating_sub(16 * PARTITIONS)..options.keys {
         await_key(port, key, Duration::from_millis(250))?;
@@ -87,10 +100,18 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     ));
 
     for (what, goal, is_killed) in [
-        ("start to the first answer, after a stop, s", "under 2", false),
+        (
+            "start to the first answer, after a stop, s",
+            "under 2",
+            false,
+        ),
         ("start to the first answer, after kill -9, s", "", true),
     ] {
-        if is_killed { server.kill() } else { server.stop(RUN_TIMEOUT) }?;
+        if is_killed {
+            server.kill()
+        } else {
+            server.stop(RUN_TIMEOUT)
+        }?;
         let began = Instant::now();
         server = start()?;
         await_key(port, options.keys / 2, Duration::from_millis(10))?;
@@ -99,15 +120,23 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             let before = processor_seconds(server.pid())?;
             let latencies = pull(port, options)?;
             let cost = (processor_seconds(server.pid())? - before) * 1e6 / latencies.len() as f64;
-            let percentile =
-                |share: usize| format!("{:.2}", latencies[latencies.len() * share / 100].as_secs_f64() * 1e3);
+            let percentile = |share: usize| {
+                format!(
+                    "{:.2}",
+                    latencies[latencies.len() * share / 100].as_secs_f64() * 1e3
+                )
+            };
             rows.extend([
                 (
                     "pull queries by key, a second",
                     "10,000",
                     (latencies.len() as u64 / options.seconds).to_string(),
                 ),
-                ("processor time of the server for each, µs", "", format!("{cost:.0}")),
+                (
+                    "processor time of the server for each, µs",
+                    "",
+                    format!("{cost:.0}"),
+                ),
                 ("their p50, ms", "", percentile(50)),
                 ("their p99, ms", "under 5", percentile(99)),
                 (
@@ -119,7 +148,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         }
     }
 
-    let Options { keys, budget_mib, clients, .. } = options;
+    let Options {
+        keys,
+        budget_mib,
+        clients,
+        ..
+    } = options;
     let mut page = format!(
         "{} A table of {keys} keys in {PARTITIONS} partitions, a budget of {budget_mib} MiB, {clients} clients, on {} cores.\n\n\
          | what | goal | measured |\n|---|---:|---:|\n",
@@ -135,7 +169,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(fs::remove_dir_all(folder)?)
 }
 
-pub(super) fn start_server(broker: &Broker, port: u16, folder: &Path, settings: &[&str]) -> Result<Process> {
+pub(super) fn start_server(
+    broker: &Broker,
+    port: u16,
+    folder: &Path,
+    settings: &[&str],
+) -> Result<Process> {
     let mut command = process::command(broker::binary());
     command.args(["sql", "server"]);
     for setting in [
@@ -147,14 +186,24 @@ pub(super) fn start_server(broker: &Broker, port: u16, folder: &Path, settings: 
     }
     command.args(settings.iter().flat_map(|setting| ["--override", setting]));
     let mut server = Process::start("mainstem sql server", &mut command, &folder.join("sql.log"))?;
-    server.until("address", RUN_TIMEOUT, |said| said.contains("SQL is ready at"))?;
+    server.until("address", RUN_TIMEOUT, |said| {
+        said.contains("SQL is ready at")
+    })?;
     Ok(server)
 }
 
 pub(super) fn execute(port: u16, statement: &str) -> Result<()> {
     let mut command = process::command(broker::binary());
-    command.args(["sql", "--url", &format!("http://127.0.0.1:{port}"), "-e", statement]);
-    process::capture(&mut command, b"", RUN_TIMEOUT)?.ok().map(drop)
+    command.args([
+        "sql",
+        "--url",
+        &format!("http://127.0.0.1:{port}"),
+        "-e",
+        statement,
+    ]);
+    process::capture(&mut command, b"", RUN_TIMEOUT)?
+        .ok()
+        .map(drop)
 }
 
 /// Returns the nth key. Keys are written in no order, as real ones are.
@@ -170,7 +219,17 @@ fn produce(broker: &Broker, folder: &Path, keys: u64) -> Result<()> {
     }
     file.flush()?;
     let mut command = process::command(broker::binary());
-    command.args(["produce", "events", "-K", " ", "-b", &broker.address, "--lines"]).arg(&path);
+    command
+        .args([
+            "produce",
+            "events",
+            "-K",
+            " ",
+            "-b",
+            &broker.address,
+            "--lines",
+        ])
+        .arg(&path);
     process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()?;
     Ok(fs::remove_file(path)?)
 }
@@ -192,16 +251,22 @@ fn pull(port: u16, options: &Options) -> Result<Vec<Duration>> {
         let (mut connection, mut latencies) = (Connection::open(port)?, Vec::new());
         let mut state = number;
         while Instant::now() < end {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
             let (key, began) = ((state >> 24) % options.keys, Instant::now());
-            ensure!(has_row(&mut connection, key)?, "the row of key {key} is missing");
+            ensure!(
+                has_row(&mut connection, key)?,
+                "the row of key {key} is missing"
+            );
             latencies.push(began.elapsed());
         }
         Ok(latencies)
     };
     let mut latencies = thread::scope(|scope| {
-        let clients: Vec<_> =
-            (0..options.clients).map(|number| scope.spawn(move || client(number))).collect();
+        let clients: Vec<_> = (0..options.clients)
+            .map(|number| scope.spawn(move || client(number)))
+            .collect();
         clients
             .into_iter()
             .map(|client| client.join().expect("a client does not panic"))
@@ -215,13 +280,21 @@ fn pull(port: u16, options: &Options) -> Result<Vec<Duration>> {
 
 /// Returns whether a pull query gives the right row for a key.
 fn has_row(connection: &mut Connection, key: u64) -> Result<bool> {
-    let body = format!(r#"{{"ksql":"SELECT n FROM totals WHERE k = '{}';"}}"#, key_name(key));
-    Ok(connection.request("POST", "/query", &body)?.contains(&format!(r#""columns":[{key}]"#)))
+    let body = format!(
+        r#"{{"ksql":"SELECT n FROM totals WHERE k = '{}';"}}"#,
+        key_name(key)
+    );
+    Ok(connection
+        .request("POST", "/query", &body)?
+        .contains(&format!(r#""columns":[{key}]"#)))
 }
 
 /// In MiB.
 pub(super) fn peak_memory(server: &Process) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{}/status", server.pid()))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM")?;
+    let line = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))
+        .context("no VmHWM")?;
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
 }

@@ -81,7 +81,9 @@ impl Options {
         };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match (word.as_str(), value.as_str()) {
                 ("--runs", _) => options.runs = value.parse()?,
                 ("--events", _) => options.events = value.parse()?,
@@ -100,7 +102,11 @@ impl Options {
         if options.format != Format::Json {
             (options.sides, options.idle) = (vec![Side::Mainstem], 0);
         }
-        ensure!(options.events >= 10 * FEW, "`--events` must be at least {}", 10 * FEW);
+        ensure!(
+            options.events >= 10 * FEW,
+            "`--events` must be at least {}",
+            10 * FEW
+        );
         ensure!(
             options.runs > 0 && options.idle_seconds > 0,
             "`--runs` and `--idle-seconds` must be above 0"
@@ -109,13 +115,16 @@ impl Options {
     }
 
     fn wants(&self, name: &str) -> bool {
-        self.only.as_ref().is_none_or(|only| only.split(',').any(|part| name.contains(part)))
+        self.only
+            .as_ref()
+            .is_none_or(|only| only.split(',').any(|part| name.contains(part)))
     }
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let queries: Vec<usize> =
-        (0..QUERIES.len()).filter(|index| options.wants(QUERIES[*index].name)).collect();
+    let queries: Vec<usize> = (0..QUERIES.len())
+        .filter(|index| options.wants(QUERIES[*index].name))
+        .collect();
     let has_idle = options.idle > 0 && options.wants("idle");
     ensure!(has_idle || !queries.is_empty(), "`--only` matches no query");
     let has_peers = options.sides.len() > 1 && !queries.is_empty();
@@ -128,12 +137,26 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let settings = [super::FAST_FILE_DELETION];
     let broker = Broker::start(&tools, Kind::Mainstem, &folder.join("broker"), &settings)?;
     let (peer, limit) = (format!("Flink {FLINK}"), format!("DuckDB {DUCKDB}"));
-    let mut results = Results::new(Part { name: "sql", peer: &peer, limit: &limit });
+    let mut results = Results::new(Part {
+        name: "sql",
+        peer: &peer,
+        limit: &limit,
+    });
     let (commit_ms, format) = (options.commit_ms, options.format);
-    let start_registry = || registry::start_server(&broker.address, &[], &folder.join("registry.log"));
+    let start_registry =
+        || registry::start_server(&broker.address, &[], &folder.join("registry.log"));
     let registry = (format != Format::Json).then(start_registry).transpose()?;
-    let mut bench =
-        Bench { tools, registry, broker, folder, commit_ms, format, outputs: 0, flink: None, peak_mib: 0.0 };
+    let mut bench = Bench {
+        tools,
+        registry,
+        broker,
+        folder,
+        commit_ms,
+        format,
+        outputs: 0,
+        flink: None,
+        peak_mib: 0.0,
+    };
     if !queries.is_empty() {
         bench.compare(options, &queries, &mut results)?;
     }
@@ -176,11 +199,19 @@ impl Input {
 }
 
 impl Bench {
-    fn compare(&mut self, options: &Options, queries: &[usize], results: &mut Results) -> Result<()> {
+    fn compare(
+        &mut self,
+        options: &Options,
+        queries: &[usize],
+        results: &mut Results,
+    ) -> Result<()> {
         let input = self.load("all", options.events)?;
         let mut starts = [0.0; QUERIES.len()];
         if options.sides.contains(&Side::Peer) {
-            let (warm, few) = (self.load("warm", options.events.min(WARM_UP))?, self.load("few", FEW)?);
+            let (warm, few) = (
+                self.load("warm", options.events.min(WARM_UP))?,
+                self.load("few", FEW)?,
+            );
             self.start_flink()?;
             for &query in queries {
                 self.flink(query, &warm)?;
@@ -191,7 +222,10 @@ impl Bench {
         }
         for round in 0..options.runs {
             for &query in queries {
-                let row = Row::rate(self.format.row_name(QUERIES[query].name), "thousand events per CPU-s");
+                let row = Row::rate(
+                    self.format.row_name(QUERIES[query].name),
+                    "thousand events per CPU-s",
+                );
                 for &side in in_turns(round, &options.sides) {
                     let seconds = match side {
                         Side::Mainstem => self.mainstem(query, &input)?,
@@ -202,11 +236,17 @@ impl Bench {
                     };
                     // Leaving out a cheap round would favour the other side.
                     let is_smoke = options.events <= 10 * FEW;
-                    ensure!(seconds > 0.0 || is_smoke, "the run was too short; raise `--events`");
+                    ensure!(
+                        seconds > 0.0 || is_smoke,
+                        "the run was too short; raise `--events`"
+                    );
                     if seconds > 0.0 {
                         results.add(&row, side, options.events as f64 / 1e3 / seconds);
                     } else {
-                        println!("    {}: too short to be measured; raise `--events`", row.name);
+                        println!(
+                            "    {}: too short to be measured; raise `--events`",
+                            row.name
+                        );
                     }
                 }
                 results.save()?;
@@ -222,8 +262,17 @@ impl Bench {
 
     fn cli(&self, arguments: &[&str]) -> Result<String> {
         let mut command = process::command(broker::binary());
-        command.envs(self.registry.iter().map(|(_, url)| ("MAINSTEM_REGISTRY_URL", url)));
-        process::capture(command.args(arguments).args(["-b", &self.broker.address]), b"", RUN_TIMEOUT)?.ok()
+        command.envs(
+            self.registry
+                .iter()
+                .map(|(_, url)| ("MAINSTEM_REGISTRY_URL", url)),
+        );
+        process::capture(
+            command.args(arguments).args(["-b", &self.broker.address]),
+            b"",
+            RUN_TIMEOUT,
+        )?
+        .ok()
     }
 
     fn file(&self, name: &str) -> String {
@@ -231,17 +280,23 @@ impl Bench {
     }
 
     fn load(&self, name: &'static str, events: u64) -> Result<Input> {
-        let start_ms = (SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() / 60 - 600) * 60_000;
+        let start_ms =
+            (SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() / 60 - 600) * 60_000;
         let (mut bids, mut auctions) = (Vec::new(), Vec::new());
         let expected = workload::generate(events, start_ms, &mut bids, &mut auctions)?;
-        let tables = [("bids", "auction", BID_COLUMNS, bids), ("auctions", "id", AUCTION_COLUMNS, auctions)];
+        let tables = [
+            ("bids", "auction", BID_COLUMNS, bids),
+            ("auctions", "id", AUCTION_COLUMNS, auctions),
+        ];
         for (table, key, columns, lines) in tables {
             let topic = format!("{name}-{table}");
             let path = self.file(&topic);
             fs::write(&path, &lines)?;
             self.cli(&["topic", "create", &topic, "--partitions", "4"])?;
-            let (mut produce, schema_path) =
-                (vec!["produce", &topic, "-K", " ", "--lines", &path], self.file("schema"));
+            let (mut produce, schema_path) = (
+                vec!["produce", &topic, "-K", " ", "--lines", &path],
+                self.file("schema"),
+            );
             if let Some(schema) = self.format.schema(&format!("{key} STRING, {columns}")) {
                 fs::write(&schema_path, schema)?;
                 produce.extend(["--schema", &schema_path]);
@@ -249,14 +304,19 @@ impl Bench {
             self.cli(&produce)?;
             // DuckDB gets the values alone.
             let mut file = BufWriter::new(File::create(&path)?);
-            for (_, json) in
-                str::from_utf8(&lines)?.split_inclusive('\n').filter_map(|line| line.split_once(' '))
+            for (_, json) in str::from_utf8(&lines)?
+                .split_inclusive('\n')
+                .filter_map(|line| line.split_once(' '))
             {
                 file.write_all(json.as_bytes())?;
             }
             file.flush()?;
         }
-        Ok(Input { name, expected, closed_until: workload::closed_until(events, start_ms) })
+        Ok(Input {
+            name,
+            expected,
+            closed_until: workload::closed_until(events, start_ms),
+        })
     }
 
     fn new_output(&mut self) -> String {
@@ -265,8 +325,20 @@ impl Bench {
     }
 
     fn digest(&self, query: &Query, topic: &str) -> Result<Digest> {
-        let line = if self.format == Format::Json { "%k{hex} %v\\n" } else { "%k{hex} %v{json}\\n" };
-        let consume = ["consume", topic, "-e", "-X", "isolation.level=read_committed", "-f", line];
+        let line = if self.format == Format::Json {
+            "%k{hex} %v\\n"
+        } else {
+            "%k{hex} %v{json}\\n"
+        };
+        let consume = [
+            "consume",
+            topic,
+            "-e",
+            "-X",
+            "isolation.level=read_committed",
+            "-f",
+            line,
+        ];
         Ok(query.digest(&self.cli(&consume)?))
     }
 
@@ -274,7 +346,10 @@ impl Bench {
     fn server(&self, name: &str, input: &str) -> Result<(Process, u16)> {
         let [port] = broker::free_ports()?;
         let service = format!("ksql.service.id={name}_");
-        let registry = self.registry.as_ref().map(|(_, url)| format!("ksql.schema.registry.url={url}"));
+        let registry = self
+            .registry
+            .as_ref()
+            .map(|(_, url)| format!("ksql.schema.registry.url={url}"));
         let mut settings = vec![
             service.as_str(),
             "ksql.streams.auto.offset.reset=earliest",
@@ -288,14 +363,26 @@ impl Bench {
                 "WITH (kafka_topic='{input}-{topic}', partitions=4, value_format='{format}', timestamp='ts');"
             )
         };
-        execute(port, &format!("CREATE STREAM bids (auction STRING KEY, {BID_COLUMNS}) {}", with("bids")))?;
         execute(
             port,
-            &format!("CREATE TABLE auctions (id STRING PRIMARY KEY, {AUCTION_COLUMNS}) {}", with("auctions")),
+            &format!(
+                "CREATE STREAM bids (auction STRING KEY, {BID_COLUMNS}) {}",
+                with("bids")
+            ),
         )?;
         execute(
             port,
-            &format!("CREATE STREAM openings (id STRING KEY, {AUCTION_COLUMNS}) {}", with("auctions")),
+            &format!(
+                "CREATE TABLE auctions (id STRING PRIMARY KEY, {AUCTION_COLUMNS}) {}",
+                with("auctions")
+            ),
+        )?;
+        execute(
+            port,
+            &format!(
+                "CREATE STREAM openings (id STRING KEY, {AUCTION_COLUMNS}) {}",
+                with("auctions")
+            ),
         )?;
         Ok((server, port))
     }
@@ -304,13 +391,17 @@ impl Bench {
     fn mainstem(&mut self, index: usize, input: &Input) -> Result<f64> {
         let (query, output) = (&QUERIES[index], self.new_output());
         let (mut server, port) = self.server(&output, input.name)?;
-        let (kind, before) =
-            (if query.is_table { "TABLE" } else { "STREAM" }, processor_seconds(server.pid())?);
+        let (kind, before) = (
+            if query.is_table { "TABLE" } else { "STREAM" },
+            processor_seconds(server.pid())?,
+        );
         let create = format!(
             "CREATE {kind} result WITH (kafka_topic='{output}') AS {};",
             input.text_of(query.mainstem)
         );
-        let set = self.commit_ms.map(|interval| format!("SET 'commit.interval.ms' = '{interval}'; "));
+        let set = self
+            .commit_ms
+            .map(|interval| format!("SET 'commit.interval.ms' = '{interval}'; "));
         execute(port, &(set.unwrap_or_default() + &create))?;
         let (began, mut last, mut found) = (Instant::now(), before, Digest::default());
         while found != input.expected[index] {
@@ -348,7 +439,10 @@ impl Bench {
         ]);
         command
             .arg(workspace::root().join("interop/sql/FlinkSql.java"))
-            .args([port.to_string(), self.commit_ms.unwrap_or(CHECKPOINT_MS).to_string()]);
+            .args([
+                port.to_string(),
+                self.commit_ms.unwrap_or(CHECKPOINT_MS).to_string(),
+            ]);
         let mut flink = Process::start("Flink", &mut command, &self.folder.join("flink.log"))?;
         flink.until("its port", RUN_TIMEOUT, |said| said.contains("ready"))?;
         self.flink = Some((flink, port));
@@ -358,14 +452,18 @@ impl Bench {
     fn flink(&mut self, index: usize, input: &Input) -> Result<f64> {
         let (query, output, name) = (&QUERIES[index], self.new_output(), input.name);
         self.cli(&["topic", "create", &output, "--partitions", "4"])?;
-        let kafka =
-            format!("'properties.bootstrap.servers' = '{}', 'value.format' = 'json'", self.broker.address);
-        let time =
-            "rowtime AS TO_TIMESTAMP_LTZ(ts, 3), WATERMARK FOR rowtime AS rowtime - INTERVAL '1' SECOND";
+        let kafka = format!(
+            "'properties.bootstrap.servers' = '{}', 'value.format' = 'json'",
+            self.broker.address
+        );
+        let time = "rowtime AS TO_TIMESTAMP_LTZ(ts, 3), WATERMARK FOR rowtime AS rowtime - INTERVAL '1' SECOND";
         let source = format!("{kafka}, 'scan.bounded.mode' = 'latest-offset'");
         let (columns, select) = (query.flink.0, input.text_of(query.flink.1));
-        let connector =
-            if columns.contains("PRIMARY KEY") { "'upsert-kafka', 'key.format' = 'json'" } else { "'kafka'" };
+        let connector = if columns.contains("PRIMARY KEY") {
+            "'upsert-kafka', 'key.format' = 'json'"
+        } else {
+            "'kafka'"
+        };
         let statements = format!(
             "CREATE TABLE bids (auction STRING, {BID_COLUMNS}, {time}) \
              WITH ('connector' = 'kafka', 'topic' = '{name}-bids', 'scan.startup.mode' = 'earliest-offset', {source})\n\
@@ -386,7 +484,11 @@ impl Bench {
             Ok(connection.read_to_string(&mut response)?)
         })?;
         let seconds = processor_seconds(flink.pid())? - before;
-        ensure!(response == "done", "Flink has failed: {response}\n{}", flink.errors());
+        ensure!(
+            response == "done",
+            "Flink has failed: {response}\n{}",
+            flink.errors()
+        );
         check("Flink", index, input, self.digest(query, &output)?)?;
         self.cli(&["topic", "delete", &output, "--yes"])?;
         Ok(seconds * (1.0 - jit_share))
@@ -394,25 +496,40 @@ impl Bench {
 
     fn duckdb(&self, index: usize, input: &Input) -> Result<f64> {
         let table = |name: &str, key: &str, columns: &str| {
-            let columns = format!("{key} STRING, {columns}").replace(", ", ",").replace(' ', ": ");
+            let columns = format!("{key} STRING, {columns}")
+                .replace(", ", ",")
+                .replace(' ', ": ");
             let path = self.file(&format!("{}-{name}", input.name));
             format!(
                 "{name} AS (FROM read_json('{path}', format = 'newline_delimited', columns = {{{columns}}}))"
             )
         };
-        let (bids, auctions) =
-            (table("bids", "auction", BID_COLUMNS), table("auctions", "id", AUCTION_COLUMNS));
+        let (bids, auctions) = (
+            table("bids", "auction", BID_COLUMNS),
+            table("auctions", "id", AUCTION_COLUMNS),
+        );
         let (query, output) = (&QUERIES[index], self.file("duckdb.json"));
         let mut command = process::command("python3");
         command.arg(workspace::root().join("interop/sql/duckdb_query.py"));
         command.args([
-            &format!("WITH {bids}, {auctions}, openings AS (FROM auctions) {}", input.text_of(query.duckdb)),
+            &format!(
+                "WITH {bids}, {auctions}, openings AS (FROM auctions) {}",
+                input.text_of(query.duckdb)
+            ),
             &output,
         ]);
-        let said =
-            process::capture(command.env("PYTHONPATH", sql_peers::duckdb(&self.tools)), b"", RUN_TIMEOUT)?
-                .ok()?;
-        check("DuckDB", index, input, query.digest(&fs::read_to_string(&output)?))?;
+        let said = process::capture(
+            command.env("PYTHONPATH", sql_peers::duckdb(&self.tools)),
+            b"",
+            RUN_TIMEOUT,
+        )?
+        .ok()?;
+        check(
+            "DuckDB",
+            index,
+            input,
+            query.digest(&fs::read_to_string(&output)?),
+        )?;
         fs::remove_file(output)?;
         Ok(said.trim().parse()?)
     }
@@ -422,29 +539,51 @@ impl Bench {
         let (server, port) = self.server("idle", "idle")?;
         let mut connection = Connection::open(port)?;
         let mut execute = |statement: &str| {
-            let response =
-                connection.request("POST", "/ksql", &serde_json::json!({ "ksql": statement }).to_string())?;
+            let response = connection.request(
+                "POST",
+                "/ksql",
+                &serde_json::json!({ "ksql": statement }).to_string(),
+            )?;
             ensure!(!response.contains("error_code"), "{statement}: {response}");
             Ok(())
         };
-        let topics: Vec<String> = (0..options.idle).map(|number| format!("IDLE{number}")).collect();
+        let topics: Vec<String> = (0..options.idle)
+            .map(|number| format!("IDLE{number}"))
+            .collect();
         for (number, topic) in topics.iter().enumerate() {
             execute(&format!(
                 "CREATE STREAM {topic} WITH (partitions=1) AS SELECT * FROM bids WHERE price > {number};"
             ))?;
         }
         thread::sleep(SETTLING);
-        let processes = [("their server", server.pid()), ("their broker", self.broker.pid())];
-        let before = [processor_seconds(processes[0].1)?, processor_seconds(processes[1].1)?];
+        let processes = [
+            ("their server", server.pid()),
+            ("their broker", self.broker.pid()),
+        ];
+        let before = [
+            processor_seconds(processes[0].1)?,
+            processor_seconds(processes[1].1)?,
+        ];
         thread::sleep(Duration::from_secs(options.idle_seconds));
         for ((whose, pid), before) in processes.into_iter().zip(before) {
             let name = |what: &str| format!("{} idle queries, {what} of {whose}", options.idle);
             let share = (processor_seconds(pid)? - before) * 100.0 / options.idle_seconds as f64;
-            results.add(&Row::cost(name("CPU"), "% of a core"), Side::Mainstem, share);
-            results.add(&Row::cost(name("memory"), "MiB"), Side::Mainstem, resident(pid)?);
+            results.add(
+                &Row::cost(name("CPU"), "% of a core"),
+                Side::Mainstem,
+                share,
+            );
+            results.add(
+                &Row::cost(name("memory"), "MiB"),
+                Side::Mainstem,
+                resident(pid)?,
+            );
         }
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
-        execute(&format!("INSERT INTO bids (auction, price, ts) VALUES ('1', {}, {now});", options.idle))?;
+        execute(&format!(
+            "INSERT INTO bids (auction, price, ts) VALUES ('1', {}, {now});",
+            options.idle
+        ))?;
         let count = options.idle.to_string();
         let mut arguments = vec!["consume", "-n", &count];
         arguments.extend(topics.iter().map(String::as_str));
@@ -458,6 +597,9 @@ impl Bench {
 
 fn check(who: &str, index: usize, input: &Input, found: Digest) -> Result<()> {
     let (name, expected) = (QUERIES[index].name, input.expected[index]);
-    ensure!(found == expected, "{name}: {who} has {found:?} instead of {expected:?}");
+    ensure!(
+        found == expected,
+        "{name}: {who} has {found:?} instead of {expected:?}"
+    );
     Ok(())
 }

@@ -43,10 +43,17 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn parse(arguments: &[String]) -> Result<Self> {
-        let mut options = Self { runs: 2, events: 2_000_000, kind: Kind::Mainstem, only: None };
+        let mut options = Self {
+            runs: 2,
+            events: 2_000_000,
+            kind: Kind::Mainstem,
+            only: None,
+        };
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
-            let value = words.next().with_context(|| format!("`{word}` needs a value"))?;
+            let value = words
+                .next()
+                .with_context(|| format!("`{word}` needs a value"))?;
             match word.as_str() {
                 "--runs" => options.runs = value.parse()?,
                 "--events" => options.events = value.parse()?,
@@ -64,7 +71,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let classes = tools.streams_classes();
     broker::build()?;
     let example = build_example()?;
-    let broker = Broker::start(&tools, options.kind, &tools.run_folder("bench-streams"), &[])?;
+    let broker = Broker::start(
+        &tools,
+        options.kind,
+        &tools.run_folder("bench-streams"),
+        &[],
+    )?;
     let events = options.events.to_string();
     for topic in ["bids", "auctions", "out"] {
         create(&broker, topic)?;
@@ -82,7 +94,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         options.kind.name(),
     );
     for (query, what) in QUERIES {
-        if options.only.as_ref().is_some_and(|only| !query.contains(only.as_str())) {
+        if options
+            .only
+            .as_ref()
+            .is_some_and(|only| !query.contains(only.as_str()))
+        {
             continue;
         }
         let (mut rates, mut memory) = ([Vec::new(), Vec::new()], [Vec::new(), Vec::new()]);
@@ -102,7 +118,10 @@ pub(crate) fn run(options: &Options) -> Result<()> {
                 }
             };
             let said = process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()?;
-            let metrics: Vec<f64> = said.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
+            let metrics: Vec<f64> = said
+                .split_whitespace()
+                .map(str::parse)
+                .collect::<Result<_, _>>()?;
             ensure!(metrics.len() == 2, "no figures: {said}");
             // Thousand events after the first fifth.
             let rate = options.events as f64 * 0.8 / 1e3 / metrics[0];
@@ -142,7 +161,15 @@ fn build_example() -> Result<PathBuf> {
 
 fn create(broker: &Broker, topic: &str) -> Result<()> {
     let mut command = process::command(broker::binary());
-    command.args(["topic", "create", topic, "--partitions", "4", "--bootstrap-server", &broker.address]);
+    command.args([
+        "topic",
+        "create",
+        topic,
+        "--partitions",
+        "4",
+        "--bootstrap-server",
+        &broker.address,
+    ]);
     process::capture(&mut command, b"", RUN_TIMEOUT)?.ok()?;
     Ok(())
 }

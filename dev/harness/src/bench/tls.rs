@@ -20,7 +20,10 @@ pub(super) fn run(options: &Options) -> Result<()> {
     let folder = tools.run_folder("bench-tls");
     let credentials = Credentials::new(&folder.join("credentials"))?;
     let issuer = format!("ssl.ca.location={}", credentials.path("ca.pem"));
-    let (count, size) = ((options.gib * (1 << 30) / RECORD).to_string(), RECORD.to_string());
+    let (count, size) = (
+        (options.gib * (1 << 30) / RECORD).to_string(),
+        RECORD.to_string(),
+    );
     let mut board = Scoreboard::default();
     for &kind in &options.kinds {
         let [port] = broker::free_ports()?;
@@ -33,8 +36,21 @@ pub(super) fn run(options: &Options) -> Result<()> {
         let broker = Broker::start(&tools, kind, &folder.join(kind.name()), &settings)?;
         for run in 0..=options.runs {
             let topic = format!("tls-{run}");
-            let produce = ["-P", "-s", &size, "-a", "-1", "-X", "batch.size=262144", "-X", "linger.ms=5"];
-            for (metric, arguments) in [(PRODUCE, &produce[..]), (CONSUME, &["-C", "-o", "beginning"])] {
+            let produce = [
+                "-P",
+                "-s",
+                &size,
+                "-a",
+                "-1",
+                "-X",
+                "batch.size=262144",
+                "-X",
+                "linger.ms=5",
+            ];
+            for (metric, arguments) in [
+                (PRODUCE, &produce[..]),
+                (CONSUME, &["-C", "-o", "beginning"]),
+            ] {
                 let mut client = client_of(&tools, &address);
                 client.args([
                     "-X",

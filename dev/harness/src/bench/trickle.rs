@@ -31,8 +31,12 @@ use std::{
 
 const ORDERS_PER_SECOND: u32 = 100;
 const TIMEOUT: Duration = Duration::from_secs(120);
-const CITIES: [(&str, &str); 4] =
-    [("Bern", "Switzerland"), ("Zurich", "Switzerland"), ("Lyon", "France"), ("Porto", "Portugal")];
+const CITIES: [(&str, &str); 4] = [
+    ("Bern", "Switzerland"),
+    ("Zurich", "Switzerland"),
+    ("Lyon", "France"),
+    ("Porto", "Portugal"),
+];
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let (mut seconds, mut batch) = (60_u32, 10_u32);
@@ -42,27 +46,55 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
             "--batch" => &mut batch,
             other => bail!("no option `{other}`"),
         };
-        let value = pair.get(1).and_then(|value| value.parse().ok()).filter(|value| *value > 0);
+        let value = pair
+            .get(1)
+            .and_then(|value| value.parse().ok())
+            .filter(|value| *value > 0);
         *option = value.with_context(|| format!("`{}` needs a number above 0", pair[0]))?;
     }
-    let folder = provision::provision(&[])?.run_folder(&format!("bench-trickle-{}", std::process::id()));
+    let folder =
+        provision::provision(&[])?.run_folder(&format!("bench-trickle-{}", std::process::id()));
     broker::build()?;
     fs::create_dir_all(&folder)?;
     let (dev, kafka) = start_example(&folder)?;
     let client = |arguments: &[&str]| {
         let mut command = process::command(broker::binary());
-        command.args(arguments).args(["-b", &kafka]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
+        command
+            .args(arguments)
+            .args(["-b", &kafka])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
     };
     let mut producer = client(&["produce", "orders"])?;
-    let mut consumer = client(&["consume", "REVENUE", "-K", " ", "-X", "isolation.level=read_committed"])?;
+    let mut consumer = client(&[
+        "consume",
+        "REVENUE",
+        "-K",
+        " ",
+        "-X",
+        "isolation.level=read_committed",
+    ])?;
     let (sender, totals) = mpsc::channel();
     let lines = BufReader::new(consumer.stdout.take().context("no pipe")?).lines();
     thread::spawn(move || {
-        lines.map_while(Result::ok).try_for_each(|line| sender.send((Instant::now(), line)))
+        lines
+            .map_while(Result::ok)
+            .try_for_each(|line| sender.send((Instant::now(), line)))
     });
     let input = producer.stdin.take().context("no pipe")?;
-    let mut shop = Shop { input, totals, countries: BTreeMap::new(), sent: 0 };
-    let measured = measure(&mut shop, &|| Usage::read(dev.pid(), &folder), seconds, batch);
+    let mut shop = Shop {
+        input,
+        totals,
+        countries: BTreeMap::new(),
+        sent: 0,
+    };
+    let measured = measure(
+        &mut shop,
+        &|| Usage::read(dev.pid(), &folder),
+        seconds,
+        batch,
+    );
     for client in [&mut producer, &mut consumer] {
         client.kill()?;
         client.wait()?;
@@ -75,24 +107,45 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 /// Also returns the address of the broker.
 fn start_example(folder: &Path) -> Result<(Process, String)> {
     let mut command = process::command(broker::binary());
-    command.args(["dev", "--json", "--free-ports", "--data-dir"]).arg(folder.join("data"));
+    command
+        .args(["dev", "--json", "--free-ports", "--data-dir"])
+        .arg(folder.join("data"));
     let mut dev = Process::start("mainstem dev", &mut command, &folder.join("dev.log"))?;
     dev.until("its addresses", TIMEOUT, |said| said.contains("}\n"))?;
     let addresses: Value = serde_json::from_str(&dev.output())?;
-    let (kafka, sql) = addresses["kafka"].as_str().zip(addresses["sql"].as_str()).context("no addresses")?;
+    let (kafka, sql) = addresses["kafka"]
+        .as_str()
+        .zip(addresses["sql"].as_str())
+        .context("no addresses")?;
     for arguments in [
-        &["produce", "cities", "-K", ":", "--lines", "cities.txt", "-b", kafka][..],
+        &[
+            "produce",
+            "cities",
+            "-K",
+            ":",
+            "--lines",
+            "cities.txt",
+            "-b",
+            kafka,
+        ][..],
         &["topic", "create", "orders", "-b", kafka],
         &["sql", "-f", "sales.sql", "--url", sql],
     ] {
         let mut command = process::command(broker::binary());
-        command.args(arguments).current_dir(workspace::root().join("examples/shop"));
+        command
+            .args(arguments)
+            .current_dir(workspace::root().join("examples/shop"));
         process::capture(&mut command, b"", TIMEOUT)?.ok()?;
     }
     Ok((dev, kafka.to_owned()))
 }
 
-fn measure(shop: &mut Shop, usage: &dyn Fn() -> Result<Usage>, seconds: u32, batch: u32) -> Result<Results> {
+fn measure(
+    shop: &mut Shop,
+    usage: &dyn Fn() -> Result<Usage>,
+    seconds: u32,
+    batch: u32,
+) -> Result<Results> {
     // The queries start meanwhile.
     shop.send(batch)?;
     shop.await_totals()?;
@@ -103,26 +156,50 @@ fn measure(shop: &mut Shop, usage: &dyn Fn() -> Result<Usage>, seconds: u32, bat
         thread::sleep(next.saturating_sub(began.elapsed()));
         if next.as_secs() / 60 > minutes {
             minutes += 1;
-            println!("    minute {minutes}: {:.1} MiB of anonymous memory", usage()?.anonymous_mib);
+            println!(
+                "    minute {minutes}: {:.1} MiB of anonymous memory",
+                usage()?.anonymous_mib
+            );
         }
     }
     let (after, elapsed) = (usage()?, began.elapsed().as_secs_f64());
     let delays = shop.await_totals()?;
 
-    let mut results = Results::new(Part { name: "trickle", peer: "", limit: "" });
+    let mut results = Results::new(Part {
+        name: "trickle",
+        peer: "",
+        limit: "",
+    });
     let mut add = |what: &str, unit: &str, value: f64| {
-        let name = format!("README's example, {ORDERS_PER_SECOND} orders/s in batches of {batch}, {what}");
+        let name =
+            format!("README's example, {ORDERS_PER_SECOND} orders/s in batches of {batch}, {what}");
         results.add(&Row::cost(name, unit), Side::Mainstem, value);
     };
-    add("CPU", "% of a core", (after.processor_seconds - before.processor_seconds) * 100.0 / elapsed);
+    add(
+        "CPU",
+        "% of a core",
+        (after.processor_seconds - before.processor_seconds) * 100.0 / elapsed,
+    );
     if let Some((before, after)) = before.device.zip(after.device) {
         add("syncs", "1/s", (after.flushes - before.flushes) / elapsed);
-        add("written to the device", "kB/s", (after.bytes - before.bytes) / 1e3 / elapsed);
+        add(
+            "written to the device",
+            "kB/s",
+            (after.bytes - before.bytes) / 1e3 / elapsed,
+        );
     }
     for share in [50, 99] {
-        add(&format!("delay p{share}"), "ms", milliseconds(delays[delays.len() * share / 100]));
+        add(
+            &format!("delay p{share}"),
+            "ms",
+            milliseconds(delays[delays.len() * share / 100]),
+        );
     }
-    add(&format!("anonymous memory after {seconds} s"), "MiB", after.anonymous_mib);
+    add(
+        &format!("anonymous memory after {seconds} s"),
+        "MiB",
+        after.anonymous_mib,
+    );
     Ok(results)
 }
 
@@ -148,10 +225,17 @@ impl Shop {
         let mut lines = Vec::new();
         for _ in 0..count {
             self.sent += 1;
-            let (id, price, (city, country)) = (self.sent, self.sent % 47, CITIES[self.sent % CITIES.len()]);
-            writeln!(lines, r#"{{"id":{id},"item":"tea","city":"{city}","price":{price}}}"#)?;
+            let (id, price, (city, country)) =
+                (self.sent, self.sent % 47, CITIES[self.sent % CITIES.len()]);
+            writeln!(
+                lines,
+                r#"{{"id":{id},"item":"tea","city":"{city}","price":{price}}}"#
+            )?;
             let orders = &mut self.countries.entry(country).or_default().orders;
-            orders.push((Instant::now(), price + orders.last().map_or(0, |(_, total)| *total)));
+            orders.push((
+                Instant::now(),
+                price + orders.last().map_or(0, |(_, total)| *total),
+            ));
         }
         Ok(self.input.write_all(&lines)?)
     }
@@ -159,14 +243,32 @@ impl Shop {
     /// Waits until all orders are counted. Returns the sorted delays of those since the last call.
     fn await_totals(&mut self) -> Result<Vec<Duration>> {
         let mut delays = Vec::new();
-        while self.countries.values().any(|country| country.counted < country.orders.len()) {
-            let (arrived, line) = self.totals.recv_timeout(TIMEOUT).context("the totals lack orders")?;
+        while self
+            .countries
+            .values()
+            .any(|country| country.counted < country.orders.len())
+        {
+            let (arrived, line) = self
+                .totals
+                .recv_timeout(TIMEOUT)
+                .context("the totals lack orders")?;
             let wrong = || format!("a wrong total: {line}");
             let (key, value) = line.split_once(' ').with_context(wrong)?;
-            let (country, row) = (self.countries.get_mut(key).with_context(wrong)?, value.parse::<Value>()?);
+            let (country, row) = (
+                self.countries.get_mut(key).with_context(wrong)?,
+                value.parse::<Value>()?,
+            );
             let counted = row["ORDERS"].as_u64().with_context(wrong)? as usize;
-            let orders = country.orders.get(country.counted..counted).with_context(wrong)?;
-            ensure!(orders.last().is_some_and(|(_, total)| row["TOTAL"] == *total), wrong());
+            let orders = country
+                .orders
+                .get(country.counted..counted)
+                .with_context(wrong)?;
+            ensure!(
+                orders
+                    .last()
+                    .is_some_and(|(_, total)| row["TOTAL"] == *total),
+                wrong()
+            );
             delays.extend(orders.iter().map(|(sent, _)| arrived - *sent));
             country.counted = counted;
         }
@@ -186,7 +288,10 @@ struct Usage {
 impl Usage {
     fn read(pid: u32, folder: &Path) -> Result<Self> {
         let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("no RssAnon")?;
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("RssAnon:"))
+            .context("no RssAnon")?;
         let anonymous_mib = line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0;
         Ok(Self {
             processor_seconds: processor_seconds(pid)?,
@@ -207,9 +312,16 @@ impl DeviceWrites {
         let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
         let device = format!("/sys/dev/block/{major}:{minor}");
         // Flushes are counted only for a whole disk.
-        let file = if Path::new(&device).join("partition").exists() { "../stat" } else { "stat" };
+        let file = if Path::new(&device).join("partition").exists() {
+            "../stat"
+        } else {
+            "stat"
+        };
         let stat = fs::read_to_string(Path::new(&device).join(file)).ok()?;
         let field = |index| stat.split_whitespace().nth(index)?.parse::<f64>().ok();
-        Some(Self { bytes: field(6)? * 512.0, flushes: field(15)? })
+        Some(Self {
+            bytes: field(6)? * 512.0,
+            flushes: field(15)?,
+        })
     }
 }

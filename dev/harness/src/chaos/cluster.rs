@@ -102,8 +102,18 @@ pub(super) struct Node {
 impl Cluster {
     /// Starts a cluster with a topic. The disks are in `disks` of the folder.
     pub(super) fn start(programs: &Programs, setup: Setup, folder: &Path) -> Result<Self> {
-        let Setup { layout, preload, disk_size, .. } = setup;
-        let hosts: Vec<Host> = layout.nodes().into_iter().map(Host).chain([CLIENTS]).collect();
+        let Setup {
+            layout,
+            preload,
+            disk_size,
+            ..
+        } = setup;
+        let hosts: Vec<Host> = layout
+            .nodes()
+            .into_iter()
+            .map(Host)
+            .chain([CLIENTS])
+            .collect();
         network::connect(&hosts)?;
         let node = |id| {
             let disk = Disk::create(
@@ -114,7 +124,11 @@ impl Cluster {
             )?;
             let settings = folder.join(format!("node-{id}.properties"));
             fs::write(&settings, text(id, setup, &disk.folder))?;
-            let binary = programs.released.as_ref().unwrap_or(&programs.mainstem).clone();
+            let binary = programs
+                .released
+                .as_ref()
+                .unwrap_or(&programs.mainstem)
+                .clone();
             let (host, is_isolated, is_frozen) = (Host(id), false, false);
             let node = Node {
                 id,
@@ -130,16 +144,29 @@ impl Cluster {
             };
             node.format().map(|()| node)
         };
-        let nodes = layout.nodes().into_iter().map(node).collect::<Result<_>>()?;
-        let mut cluster = Self { programs: programs.clone(), layout, nodes, folder: folder.to_path_buf() };
+        let nodes = layout
+            .nodes()
+            .into_iter()
+            .map(node)
+            .collect::<Result<_>>()?;
+        let mut cluster = Self {
+            programs: programs.clone(),
+            layout,
+            nodes,
+            folder: folder.to_path_buf(),
+        };
         cluster.publish_names()?;
         cluster.start_with_late_brokers()?;
         let partitions = PARTITIONS.to_string();
         // A creation that seems to fail may have worked.
         let create = || {
-            let _ =
-                cluster.run_cli(&["topic", "create", TOPIC, "--partitions", &partitions], &Self::bootstrap());
-            Ok(cluster.run_cli_json(&["topic", "describe", TOPIC], &Self::bootstrap()).ok())
+            let _ = cluster.run_cli(
+                &["topic", "create", TOPIC, "--partitions", &partitions],
+                &Self::bootstrap(),
+            );
+            Ok(cluster
+                .run_cli_json(&["topic", "describe", TOPIC], &Self::bootstrap())
+                .ok())
         };
         process::until("topic", HEALING_TIMEOUT, create)?;
         cluster.wait_until_whole()?;
@@ -150,19 +177,27 @@ impl Cluster {
     /// Only a broker that is the only controller may create the topic with fewer replicas. It adds the others later.
     fn wait_for_replicated_offsets(&self) -> Result<()> {
         let may_grow = self.layout.controllers() == [BROKERS[0]];
-        process::until("topic of offsets in sync on all brokers", HEALING_TIMEOUT, || {
-            let _ = self.run_cli(&["group", "describe", "early"], &Self::bootstrap());
-            let described =
-                self.run_cli_json(&["topic", "describe", "__consumer_offsets"], &Self::bootstrap());
-            let Ok(offsets) = described else { return Ok(None) };
-            let replicas = &offsets["partitions"][0]["replicas"];
-            let is_replicated = replicas.as_array().map(Vec::len) == Some(BROKERS.len());
-            ensure!(is_replicated || may_grow, "offsets are on {replicas} only");
-            let is_in_sync = offsets["partitions"]
-                .as_array()
-                .is_some_and(|partitions| partitions.iter().all(is_partition_whole));
-            Ok((is_replicated && is_in_sync).then_some(()))
-        })
+        process::until(
+            "topic of offsets in sync on all brokers",
+            HEALING_TIMEOUT,
+            || {
+                let _ = self.run_cli(&["group", "describe", "early"], &Self::bootstrap());
+                let described = self.run_cli_json(
+                    &["topic", "describe", "__consumer_offsets"],
+                    &Self::bootstrap(),
+                );
+                let Ok(offsets) = described else {
+                    return Ok(None);
+                };
+                let replicas = &offsets["partitions"][0]["replicas"];
+                let is_replicated = replicas.as_array().map(Vec::len) == Some(BROKERS.len());
+                ensure!(is_replicated || may_grow, "offsets are on {replicas} only");
+                let is_in_sync = offsets["partitions"]
+                    .as_array()
+                    .is_some_and(|partitions| partitions.iter().all(is_partition_whole));
+                Ok((is_replicated && is_in_sync).then_some(()))
+            },
+        )
     }
 
     /// Starts the controllers and the first broker, lets a client look for its group there, and starts the others.
@@ -172,10 +207,21 @@ impl Cluster {
         for node in self.nodes.iter_mut().filter(|node| is_early(node.id)) {
             node.start(programs, folder)?;
         }
-        let first = self.nodes[0].process.as_mut().context("the first broker is down")?;
-        first.until("its start", HEALING_TIMEOUT, |output| output.contains("Listening on "))?;
+        let first = self.nodes[0]
+            .process
+            .as_mut()
+            .context("the first broker is down")?;
+        first.until("its start", HEALING_TIMEOUT, |output| {
+            output.contains("Listening on ")
+        })?;
         let mut command = CLIENTS.command(&programs.mainstem.to_string_lossy());
-        command.args(["group", "describe", "early", "--bootstrap-server", &Self::bootstrap()]);
+        command.args([
+            "group",
+            "describe",
+            "early",
+            "--bootstrap-server",
+            &Self::bootstrap(),
+        ]);
         // There is no such group, and maybe no coordinator yet.
         let _ = process::capture(&mut command, b"", Duration::from_secs(2));
         self.start_missing()
@@ -206,12 +252,19 @@ impl Cluster {
 
     /// Stops a node in order, which hands its partitions over first.
     pub(super) fn stop(&mut self, id: u32) -> Result<()> {
-        self.node(id).process.take().context("the node is down")?.stop(HEALING_TIMEOUT)
+        self.node(id)
+            .process
+            .take()
+            .context("the node is down")?
+            .stop(HEALING_TIMEOUT)
     }
 
     /// The first node that still runs an earlier release.
     pub(super) fn outdated(&self) -> Option<u32> {
-        self.nodes.iter().find(|node| node.binary != self.programs.mainstem).map(|node| node.id)
+        self.nodes
+            .iter()
+            .find(|node| node.binary != self.programs.mainstem)
+            .map(|node| node.id)
     }
 
     pub(super) fn bootstrap() -> String {
@@ -221,19 +274,29 @@ impl Cluster {
     /// Returns a command of ours for this cluster, on the host of the clients.
     pub(super) fn cli(&self, arguments: &[&str]) -> Command {
         let mut command = CLIENTS.command(&self.programs.mainstem.to_string_lossy());
-        command.args(arguments).args(["--bootstrap-server", &Self::bootstrap()]);
+        command
+            .args(arguments)
+            .args(["--bootstrap-server", &Self::bootstrap()]);
         command
     }
 
     /// Returns what `topic describe` says about each partition.
     pub(super) fn partitions(&self, topic: &str) -> Result<Vec<Value>> {
         let described = self.run_cli_json(&["topic", "describe", topic], &Self::bootstrap())?;
-        described["partitions"].as_array().cloned().context("the topic has no partitions")
+        described["partitions"]
+            .as_array()
+            .cloned()
+            .context("the topic has no partitions")
     }
 
     /// Gives each partition back to its first replica, as soon as that is in sync.
     pub(super) fn elect_preferred_leaders(&self) -> Result<()> {
-        let elect = ["kafka-leader-election", "--election-type", "preferred", "--all-topic-partitions"];
+        let elect = [
+            "kafka-leader-election",
+            "--election-type",
+            "preferred",
+            "--all-topic-partitions",
+        ];
         process::until("preferred leaders", HEALING_TIMEOUT, || {
             let is_preferred = |partition: &Value| partition["leader"] == partition["replicas"][0];
             let is_elected = self.run_cli(&elect, &Self::bootstrap()).is_ok();
@@ -244,34 +307,53 @@ impl Cluster {
     /// Runs a command of ours on the host of the clients.
     fn run_cli(&self, arguments: &[&str], bootstrap: &str) -> Result<String> {
         let mut command = CLIENTS.command(&self.programs.mainstem.to_string_lossy());
-        command.args(arguments).args(["--bootstrap-server", bootstrap]);
+        command
+            .args(arguments)
+            .args(["--bootstrap-server", bootstrap]);
         process::capture(&mut command, b"", RESPONSE_TIMEOUT)?.ok()
     }
 
     pub(super) fn run_cli_json(&self, arguments: &[&str], bootstrap: &str) -> Result<Value> {
-        Ok(serde_json::from_str(&self.run_cli(&[arguments, &["-o", "json"]].concat(), bootstrap)?)?)
+        Ok(serde_json::from_str(&self.run_cli(
+            &[arguments, &["-o", "json"]].concat(),
+            bootstrap,
+        )?)?)
     }
 
     /// Writes down what happens now, so that the logs of nodes and clients can be read beside it.
     pub(super) fn note(&self, event: impl Display) -> Result<()> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let mut file = OpenOptions::new().append(true).create(true).open(self.folder.join("events.log"))?;
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        let mut file = OpenOptions::new()
+            .append(true)
+            .create(true)
+            .open(self.folder.join("events.log"))?;
         Ok(writeln!(file, "{} {event}", time_of_day(now))?)
     }
 
     pub(super) fn node(&mut self, id: u32) -> &mut Node {
-        self.nodes.iter_mut().find(|node| node.id == id).expect("ids come from this list")
+        self.nodes
+            .iter_mut()
+            .find(|node| node.id == id)
+            .expect("ids come from this list")
     }
 
     /// The node that leads a partition of the load, if there is one.
     pub(super) fn leader(&self, partition: usize) -> Option<u32> {
-        let topic = self.run_cli_json(&["topic", "describe", TOPIC], &Self::bootstrap()).ok()?;
-        topic["partitions"][partition]["leader"].as_u64().and_then(|id| id.try_into().ok())
+        let topic = self
+            .run_cli_json(&["topic", "describe", TOPIC], &Self::bootstrap())
+            .ok()?;
+        topic["partitions"][partition]["leader"]
+            .as_u64()
+            .and_then(|id| id.try_into().ok())
     }
 
     /// The node whose controller decides, if there is one.
     pub(super) fn controller(&self) -> Option<u32> {
-        let quorum = self.run_cli_json(&["quorum", "describe"], &Self::bootstrap()).ok()?;
+        let quorum = self
+            .run_cli_json(&["quorum", "describe"], &Self::bootstrap())
+            .ok()?;
         quorum["leader"].as_u64().and_then(|id| id.try_into().ok())
     }
 
@@ -311,14 +393,23 @@ impl Cluster {
                 node.kill()?;
             }
             let copy = self.folder.join(format!("data-{}", node.id));
-            isolation::run("cp", &["-r", &node.disk.folder.to_string_lossy(), &copy.to_string_lossy()])?;
+            isolation::run(
+                "cp",
+                &[
+                    "-r",
+                    &node.disk.folder.to_string_lossy(),
+                    &copy.to_string_lossy(),
+                ],
+            )?;
         }
         Ok(())
     }
 
     pub(super) fn start_missing(&mut self) -> Result<()> {
         let (program, folder) = (&self.programs, &self.folder);
-        self.nodes.iter_mut().try_for_each(|node| node.start(program, folder))
+        self.nodes
+            .iter_mut()
+            .try_for_each(|node| node.start(program, folder))
     }
 
     /// Every node must say so itself: one that was cut off has old metadata for a while, and the others do not know at once that a
@@ -330,9 +421,14 @@ impl Cluster {
                 node.check_running()?;
             }
             let mut brokers = self.nodes.iter().filter(|node| BROKERS.contains(&node.id));
-            let Some(missing) = brokers.find_map(|node| self.missing(node)) else { return Ok(()) };
+            let Some(missing) = brokers.find_map(|node| self.missing(node)) else {
+                return Ok(());
+            };
             let timeout = HEALING_TIMEOUT.as_secs();
-            ensure!(started.elapsed() < HEALING_TIMEOUT, "not whole {timeout} s after the fault: {missing}");
+            ensure!(
+                started.elapsed() < HEALING_TIMEOUT,
+                "not whole {timeout} s after the fault: {missing}"
+            );
             thread::sleep(Duration::from_millis(200));
         }
     }
@@ -340,10 +436,17 @@ impl Cluster {
     /// Returns what a node misses in the cluster.
     fn missing(&self, node: &Node) -> Option<String> {
         let name = node.id;
-        if !node.process.as_ref().is_some_and(|process| process.output().contains("Listening on ")) {
+        if !node
+            .process
+            .as_ref()
+            .is_some_and(|process| process.output().contains("Listening on "))
+        {
             return Some(format!("node {name} has not started"));
         }
-        match self.run_cli_json(&["topic", "describe", TOPIC], &format!("{}:9092", node.host.address())) {
+        match self.run_cli_json(
+            &["topic", "describe", TOPIC],
+            &format!("{}:9092", node.host.address()),
+        ) {
             Ok(topic) if is_whole(&topic) => None,
             Ok(topic) => Some(format!("node {name} says {}", topic["partitions"])),
             Err(error) => Some(format!("node {name}: {error}")),
@@ -354,29 +457,52 @@ impl Cluster {
 /// As in the nodes' logs, in UTC.
 pub(super) fn time_of_day(since_1970: Duration) -> String {
     let (seconds, ms) = (since_1970.as_secs(), since_1970.subsec_millis());
-    format!("{:02}:{:02}:{:02}.{ms:03}", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
+    format!(
+        "{:02}:{:02}:{:02}.{ms:03}",
+        seconds / 3600 % 24,
+        seconds / 60 % 60,
+        seconds % 60
+    )
 }
 
 /// Whether every partition has a leader and all replicas in sync.
 fn is_whole(topic: &Value) -> bool {
-    let partitions = topic["partitions"].as_array().map_or(&[][..], Vec::as_slice);
+    let partitions = topic["partitions"]
+        .as_array()
+        .map_or(&[][..], Vec::as_slice);
     partitions.len() == PARTITIONS as usize && partitions.iter().all(is_partition_whole)
 }
 
 fn is_partition_whole(partition: &Value) -> bool {
-    partition["leader"].is_u64() && partition["isr"].as_array().is_some_and(|isr| isr.len() == BROKERS.len())
+    partition["leader"].is_u64()
+        && partition["isr"]
+            .as_array()
+            .is_some_and(|isr| isr.len() == BROKERS.len())
 }
 
 fn name_of(id: u32) -> String {
     format!("node-{id}")
 }
 
-fn text(id: u32, Setup { layout, settings, .. }: Setup, disk: &Path) -> String {
+fn text(
+    id: u32,
+    Setup {
+        layout, settings, ..
+    }: Setup,
+    disk: &Path,
+) -> String {
     let mut text = String::new();
-    let mut line = |key: &str, value: &str| writeln!(text, "{key}={value}").expect("a string grows");
-    SETTINGS.iter().chain(settings).for_each(|(key, value)| line(key, value));
-    let voters: Vec<String> =
-        layout.controllers().iter().map(|id| format!("{id}@{}:9093", name_of(*id))).collect();
+    let mut line =
+        |key: &str, value: &str| writeln!(text, "{key}={value}").expect("a string grows");
+    SETTINGS
+        .iter()
+        .chain(settings)
+        .for_each(|(key, value)| line(key, value));
+    let voters: Vec<String> = layout
+        .controllers()
+        .iter()
+        .map(|id| format!("{id}@{}:9093", name_of(*id)))
+        .collect();
     let listeners = |host: &str| {
         let of_role = |role| {
             if role == "broker" {
@@ -385,7 +511,12 @@ fn text(id: u32, Setup { layout, settings, .. }: Setup, disk: &Path) -> String {
                 format!("CONTROLLER://{host}:9093")
             }
         };
-        layout.roles(id).split(',').map(of_role).collect::<Vec<_>>().join(",")
+        layout
+            .roles(id)
+            .split(',')
+            .map(of_role)
+            .collect::<Vec<_>>()
+            .join(",")
     };
     line("node.id", &id.to_string());
     line("process.roles", layout.roles(id));
@@ -399,8 +530,18 @@ fn text(id: u32, Setup { layout, settings, .. }: Setup, disk: &Path) -> String {
 impl Node {
     fn format(&self) -> Result<()> {
         let mut format = process::command(&self.binary);
-        format.args(["kafka-storage", "format", "--cluster-id", CLUSTER_ID, "--config"]).arg(&self.settings);
-        process::capture(&mut format, b"", RESPONSE_TIMEOUT)?.ok().map(drop)
+        format
+            .args([
+                "kafka-storage",
+                "format",
+                "--cluster-id",
+                CLUSTER_ID,
+                "--config",
+            ])
+            .arg(&self.settings);
+        process::capture(&mut format, b"", RESPONSE_TIMEOUT)?
+            .ok()
+            .map(drop)
     }
 
     /// Kills the process, and gives the node an empty, formatted log directory.
@@ -427,12 +568,20 @@ impl Node {
         if let Some(library) = self.preload.library(programs) {
             self.set_clock(0)?;
             command.arg(format!("LD_PRELOAD={library}"));
-            command.env("SLOW_DISK", self.file("slow")).env("FAKETIME_TIMESTAMP_FILE", self.file("clock"));
+            command
+                .env("SLOW_DISK", self.file("slow"))
+                .env("FAKETIME_TIMESTAMP_FILE", self.file("clock"));
             // Timers go on as they should; only the date is wrong.
-            command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_CACHE_DURATION", "1");
+            command
+                .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+                .env("FAKETIME_CACHE_DURATION", "1");
         }
         command.arg(&self.binary).arg("server").arg(&self.settings);
-        self.process = Some(Process::start(&format!("node {}", self.id), &mut command, &log)?);
+        self.process = Some(Process::start(
+            &format!("node {}", self.id),
+            &mut command,
+            &log,
+        )?);
         Ok(())
     }
 
@@ -464,18 +613,26 @@ impl Node {
 
     /// As `kill -9`.
     pub(super) fn kill(&mut self) -> Result<()> {
-        self.process.take().context("the node is down already")?.kill()
+        self.process
+            .take()
+            .context("the node is down already")?
+            .kill()
     }
 
     pub(super) fn freeze(&mut self) -> Result<()> {
         self.is_frozen = true;
-        self.process.as_ref().context("the node is down")?.signal("STOP")
+        self.process
+            .as_ref()
+            .context("the node is down")?
+            .signal("STOP")
     }
 
     /// Does nothing to one that runs, or is down.
     pub(super) fn thaw(&mut self) -> Result<()> {
         self.is_frozen = false;
-        self.process.as_ref().map_or(Ok(()), |process| process.signal("CONT"))
+        self.process
+            .as_ref()
+            .map_or(Ok(()), |process| process.signal("CONT"))
     }
 
     /// The disk loses its power, and the process with it.

@@ -15,13 +15,17 @@ use std::{
 /// Cuts the end of a log off, or puts rubbish there.
 pub(super) fn tear(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     let victim = some_leader(cluster, random);
-    cluster.note(format_args!("node {victim} is killed, and ends of its logs are torn"))?;
+    cluster.note(format_args!(
+        "node {victim} is killed, and ends of its logs are torn"
+    ))?;
     let node = cluster.node(victim);
     node.kill()?;
     let logs = files(&node.disk.folder.join("data"), &["log"])?;
     // Only the last segment of a partition can be torn.
     let last = |log: &&PathBuf| {
-        let later = logs.iter().filter(|other| other.parent() == log.parent() && other > log);
+        let later = logs
+            .iter()
+            .filter(|other| other.parent() == log.parent() && other > log);
         later.count() == 0
     };
     let last: Vec<&PathBuf> = logs.iter().filter(last).collect();
@@ -46,10 +50,15 @@ const MAX_FLIPPED_BITS: usize = 100;
 /// Changes single bits in logs, indexes and snapshots.
 pub(super) fn flip_bits(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     let victim = some_leader(cluster, random);
-    cluster.note(format_args!("node {victim} is killed, and bits of its files change"))?;
+    cluster.note(format_args!(
+        "node {victim} is killed, and bits of its files change"
+    ))?;
     let node = cluster.node(victim);
     node.kill()?;
-    let files = files(&node.disk.folder.join("data"), &["log", "index", "timeindex", "snapshot"])?;
+    let files = files(
+        &node.disk.folder.join("data"),
+        &["log", "index", "timeindex", "snapshot"],
+    )?;
     for _ in 0..1 + random.below(MAX_FLIPPED_BITS) {
         let path = &files[random.below(files.len())];
         let file = OpenOptions::new().read(true).write(true).open(path)?;
@@ -70,18 +79,26 @@ fn files(data: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for folder in fs::read_dir(data)? {
         let folder = folder?;
-        if !folder.file_name().to_string_lossy().starts_with(&format!("{TOPIC}-")) {
+        if !folder
+            .file_name()
+            .to_string_lossy()
+            .starts_with(&format!("{TOPIC}-"))
+        {
             continue;
         }
         for file in fs::read_dir(folder.path())? {
             let path = file?.path();
-            let extension = path.extension().map(|extension| extension.to_string_lossy().into_owned());
+            let extension = path
+                .extension()
+                .map(|extension| extension.to_string_lossy().into_owned());
             if extension.is_some_and(|extension| extensions.contains(&extension.as_str())) {
                 files.push(path);
             }
         }
     }
     files.sort();
-    files.first().with_context(|| format!("no logs in {}", data.display()))?;
+    files
+        .first()
+        .with_context(|| format!("no logs in {}", data.display()))?;
     Ok(files)
 }

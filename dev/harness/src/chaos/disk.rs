@@ -22,13 +22,25 @@ impl Disk {
         // Nothing is kept back for root, who is the one that runs the nodes.
         run("mkfs.ext4", &["-q", "-m", "0", &image.to_string_lossy()])?;
         fs::create_dir(&folder)?;
-        let disk = Self { image, folder, cut_power: cut_power.to_path_buf() };
+        let disk = Self {
+            image,
+            folder,
+            cut_power: cut_power.to_path_buf(),
+        };
         disk.mount()?;
         Ok(disk)
     }
 
     pub(super) fn mount(&self) -> Result<()> {
-        run("mount", &["-o", "loop", &self.image.to_string_lossy(), &self.folder.to_string_lossy()])?;
+        run(
+            "mount",
+            &[
+                "-o",
+                "loop",
+                &self.image.to_string_lossy(),
+                &self.folder.to_string_lossy(),
+            ],
+        )?;
         Ok(())
     }
 
@@ -40,17 +52,33 @@ impl Disk {
 
     /// From now on every access fails, and what was not synced is lost. The disk works again after it was mounted anew.
     pub(super) fn cut_power(&self) -> Result<()> {
-        run(&self.cut_power.to_string_lossy(), &[&*self.folder.to_string_lossy()])?;
+        run(
+            &self.cut_power.to_string_lossy(),
+            &[&*self.folder.to_string_lossy()],
+        )?;
         Ok(())
     }
 
     /// Takes all space that is left.
     pub(super) fn fill(&self) -> Result<()> {
-        let free = run("df", &["--output=avail", "--block-size=1", &self.folder.to_string_lossy()])?;
+        let free = run(
+            "df",
+            &[
+                "--output=avail",
+                "--block-size=1",
+                &self.folder.to_string_lossy(),
+            ],
+        )?;
         let free = free.lines().last().unwrap_or_default().trim().to_owned();
         // The last blocks may be taken meanwhile, so what does not fit is no mistake.
         let _ = run("fallocate", &["--length", &free, &self.filler()]);
-        let _ = run("sh", &["-c", &format!("cat /dev/zero >> {} 2> /dev/null", self.filler())]);
+        let _ = run(
+            "sh",
+            &[
+                "-c",
+                &format!("cat /dev/zero >> {} 2> /dev/null", self.filler()),
+            ],
+        );
         Ok(())
     }
 

@@ -21,8 +21,16 @@ const UNDER_REPLICATED: &str = "kafka_server_replicamanager_underreplicatedparti
 /// Checks what the faults that still last must show. A fault that no node has noticed yet is waited for.
 pub(super) fn check_fault(cluster: &Cluster) -> Result<()> {
     eventually("during the fault", || {
-        let responding: Vec<&Node> = cluster.nodes.iter().filter(|node| node.is_running()).collect();
-        let is_in_touch = |id: &&u32| responding.iter().any(|node| node.id == **id && !node.is_isolated);
+        let responding: Vec<&Node> = cluster
+            .nodes
+            .iter()
+            .filter(|node| node.is_running())
+            .collect();
+        let is_in_touch = |id: &&u32| {
+            responding
+                .iter()
+                .any(|node| node.id == **id && !node.is_isolated)
+        };
         let controllers = cluster.layout.controllers();
         let has_quorum = controllers.iter().filter(is_in_touch).count() * 2 > controllers.len();
         for node in &responding {
@@ -31,24 +39,39 @@ pub(super) fn check_fault(cluster: &Cluster) -> Result<()> {
             }
         }
         // A single controller is a majority by itself, and the others are then the ones that are cut off.
-        for node in responding.iter().filter(|node| node.is_isolated && BROKERS.contains(&node.id)) {
+        for node in responding
+            .iter()
+            .filter(|node| node.is_isolated && BROKERS.contains(&node.id))
+        {
             if has_quorum && get(node, "/readyz").is_some() {
-                return Some(format!("node {} is cut off from all others, and is ready", node.id));
+                return Some(format!(
+                    "node {} is cut off from all others, and is ready",
+                    node.id
+                ));
             }
         }
         let is_broker_away = BROKERS.iter().filter(is_in_touch).count() < BROKERS.len();
-        let metrics: Vec<String> = responding.iter().filter_map(|node| get(node, "/metrics")).collect();
-        let is_alone = controllers.len() == 1 && responding.iter().any(|node| node.id == controllers[0]);
+        let metrics: Vec<String> = responding
+            .iter()
+            .filter_map(|node| get(node, "/metrics"))
+            .collect();
+        let is_alone =
+            controllers.len() == 1 && responding.iter().any(|node| node.id == controllers[0]);
         let active = sum(&metrics, ACTIVE_CONTROLLERS);
         if active != u64::from(has_quorum || is_alone) {
             return Some(format!(
                 "{active} controllers say that they lead, and a majority exists: {has_quorum}"
             ));
         }
-        if has_quorum && is_broker_away && sum(&metrics, UNDER_REPLICATED) + sum(&metrics, OFFLINE) == 0 {
+        if has_quorum
+            && is_broker_away
+            && sum(&metrics, UNDER_REPLICATED) + sum(&metrics, OFFLINE) == 0
+        {
             return Some("a broker is away, and the metrics miss no replica".to_owned());
         }
-        if (is_broker_away || !has_quorum) && findings(cluster).is_ok_and(|findings| findings.is_empty()) {
+        if (is_broker_away || !has_quorum)
+            && findings(cluster).is_ok_and(|findings| findings.is_empty())
+        {
             return Some("a broker or the quorum is away, and `doctor` finds nothing".to_owned());
         }
         None
@@ -58,10 +81,18 @@ pub(super) fn check_fault(cluster: &Cluster) -> Result<()> {
 /// Checks that nothing raises an alarm in a cluster that is whole again.
 pub(super) fn check_whole(cluster: &Cluster) -> Result<()> {
     eventually("after the fault", || {
-        if let Some(node) = cluster.nodes.iter().find(|node| get(node, "/readyz").is_none()) {
+        if let Some(node) = cluster
+            .nodes
+            .iter()
+            .find(|node| get(node, "/readyz").is_none())
+        {
             return Some(format!("node {} is not ready", node.id));
         }
-        let metrics: Vec<String> = cluster.nodes.iter().filter_map(|node| get(node, "/metrics")).collect();
+        let metrics: Vec<String> = cluster
+            .nodes
+            .iter()
+            .filter_map(|node| get(node, "/metrics"))
+            .collect();
         for (name, expected) in [(ACTIVE_CONTROLLERS, 1), (OFFLINE, 0), (UNDER_REPLICATED, 0)] {
             if sum(&metrics, name) != expected {
                 return Some(format!("{name} adds up to {}", sum(&metrics, name)));
@@ -91,9 +122,19 @@ fn get(node: &Node, path: &str) -> Option<String> {
 /// The warnings of `doctor`.
 fn findings(cluster: &Cluster) -> Result<Vec<String>> {
     let mut command = CLIENTS.command(&cluster.programs.mainstem.to_string_lossy());
-    command.args(["doctor", "-o", "ndjson", "--bootstrap-server", &Cluster::bootstrap()]);
+    command.args([
+        "doctor",
+        "-o",
+        "ndjson",
+        "--bootstrap-server",
+        &Cluster::bootstrap(),
+    ]);
     let lines = process::capture(&mut command, b"", Duration::from_secs(20))?.ok()?;
-    Ok(lines.lines().filter(|line| line.contains(r#""severity":"warning""#)).map(str::to_owned).collect())
+    Ok(lines
+        .lines()
+        .filter(|line| line.contains(r#""severity":"warning""#))
+        .map(str::to_owned)
+        .collect())
 }
 
 fn sum(pages: &[String], name: &str) -> u64 {
@@ -101,5 +142,7 @@ fn sum(pages: &[String], name: &str) -> u64 {
         .iter()
         .flat_map(|page| page.lines())
         .filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    values.filter_map(|value| value.parse::<f64>().ok()).sum::<f64>() as u64
+    values
+        .filter_map(|value| value.parse::<f64>().ok())
+        .sum::<f64>() as u64
 }

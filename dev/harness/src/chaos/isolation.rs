@@ -8,14 +8,25 @@ use crate::{interop::process, steps};
 use anyhow::{Result, ensure};
 use std::process::Command;
 
-const NAMESPACES: [&str; 7] =
-    ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "--propagation=private"];
+const NAMESPACES: [&str; 7] = [
+    "--mount",
+    "--net",
+    "--pid",
+    "--fork",
+    "--kill-child",
+    "--mount-proc",
+    "--propagation=private",
+];
 
 /// Returns a command that runs this program with these arguments in a place of its own.
 pub(super) fn command(arguments: &[String]) -> Result<Command> {
     // The kernel ends it with the thread that starts it.
     let mut command = process::command("unshare");
-    command.args(NAMESPACES).arg("--").arg(std::env::current_exe()?).args(arguments);
+    command
+        .args(NAMESPACES)
+        .arg("--")
+        .arg(std::env::current_exe()?)
+        .args(arguments);
     Ok(command)
 }
 
@@ -27,7 +38,9 @@ pub(crate) fn obstacle() -> Option<String> {
         mount -o loop /run/netns/disk /run/netns/mounted
         nsenter --net=/run/netns/probe iptables -w -A INPUT -s 192.0.2.1 -j DROP";
     let mut probe = Command::new("unshare");
-    probe.args(NAMESPACES).args(["--", "sh", "-e", "-c", NEEDED]);
+    probe
+        .args(NAMESPACES)
+        .args(["--", "sh", "-e", "-c", NEEDED]);
     steps::quiet(&mut probe).err().map(|error| {
         let why = error.to_string();
         why.lines().last().unwrap_or_default().to_owned()
@@ -41,6 +54,9 @@ pub(super) fn run(program: &str, arguments: &[&str]) -> Result<String> {
 
 /// Fails unless this process is in a place of its own, so that no rule or disk of the machine can be changed by mistake.
 pub(super) fn check_inside() -> Result<()> {
-    ensure!(std::process::id() == 1, "this is a part of `cargo xtask chaos` that it runs itself");
+    ensure!(
+        std::process::id() == 1,
+        "this is a part of `cargo xtask chaos` that it runs itself"
+    );
     Ok(())
 }

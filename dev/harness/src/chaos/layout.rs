@@ -26,8 +26,10 @@ impl Layout {
 
     /// Chooses one with at least so many controllers.
     pub(super) fn choose(random: &mut Random, min_controllers: usize) -> Self {
-        let fitting: Vec<Self> =
-            LAYOUTS.into_iter().filter(|layout| layout.0.len() >= min_controllers).collect();
+        let fitting: Vec<Self> = LAYOUTS
+            .into_iter()
+            .filter(|layout| layout.0.len() >= min_controllers)
+            .collect();
         random.one_of(&fitting)
     }
 
@@ -37,7 +39,10 @@ impl Layout {
 
     /// The brokers, and then the other nodes.
     pub(super) fn nodes(self) -> Vec<u32> {
-        BROKERS.into_iter().chain(self.0.iter().copied().filter(|id| !BROKERS.contains(id))).collect()
+        BROKERS
+            .into_iter()
+            .chain(self.0.iter().copied().filter(|id| !BROKERS.contains(id)))
+            .collect()
     }
 
     /// The value of `process.roles`.

@@ -23,8 +23,11 @@ const LONGEST_SECONDS: &str = "3600";
 const END_TIMEOUT: Duration = Duration::from_secs(200);
 const JUDGE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Lost connections are noticed after seconds, as the nodes do it.
-const SETTINGS: [&str; 3] =
-    ["request.timeout.ms=5000", "socket.connection.setup.timeout.ms=2000", "delivery.timeout.ms=120000"];
+const SETTINGS: [&str; 3] = [
+    "request.timeout.ms=5000",
+    "socket.connection.setup.timeout.ms=2000",
+    "delivery.timeout.ms=120000",
+];
 
 const LIBRDKAFKA_SETTINGS: [&str; 5] = [
     "request.timeout.ms=5000",
@@ -44,8 +47,12 @@ pub(super) struct Load {
 
 impl Load {
     /// The ids and names of the producers of [`Load::start_for_failover`].
-    pub(super) const PRODUCERS: [(u32, &str); 4] =
-        [(1, "our producer"), (5, "our transactions"), (2, "librdkafka"), (7, "Java")];
+    pub(super) const PRODUCERS: [(u32, &str); 4] = [
+        (1, "our producer"),
+        (5, "our transactions"),
+        (2, "librdkafka"),
+        (7, "Java"),
+    ];
 
     /// Starts two producers, ours and librdkafka's, a consumer, a transactional producer and a consumer with `read_committed`. With
     /// `topics` it adds a client that creates and deletes topics.
@@ -59,7 +66,12 @@ impl Load {
             &LIBRDKAFKA_SETTINGS,
         )?;
         if topics {
-            load.client(cluster, &[&cluster.programs.load.to_string_lossy(), "topics"], 4, &SETTINGS)?;
+            load.client(
+                cluster,
+                &[&cluster.programs.load.to_string_lossy(), "topics"],
+                4,
+                &SETTINGS,
+            )?;
         }
         Ok(load)
     }
@@ -70,7 +82,12 @@ impl Load {
         load.start_ours(cluster, &[])?;
         let sources = workspace::root().join("interop/chaos");
         let settings = fs::read_to_string(sources.join("librdkafka.properties"))?;
-        load.client(cluster, &[&tools.join("send").to_string_lossy()], 2, &Vec::from_iter(settings.lines()))?;
+        load.client(
+            cluster,
+            &[&tools.join("send").to_string_lossy()],
+            2,
+            &Vec::from_iter(settings.lines()),
+        )?;
         let settings = fs::read_to_string(sources.join("java.properties"))?;
         let mut java = vec!["java".to_owned()];
         java.extend(broker::java_arguments(&Tools::new().kafka_libraries()));
@@ -102,7 +119,13 @@ impl Load {
         cluster.folder.join(format!("client-{id}.json"))
     }
 
-    fn client(&mut self, cluster: &Cluster, program: &[&str], id: u32, settings: &[&str]) -> Result<()> {
+    fn client(
+        &mut self,
+        cluster: &Cluster,
+        program: &[&str],
+        id: u32,
+        settings: &[&str],
+    ) -> Result<()> {
         let history = Self::history(cluster, id);
         let mut command = CLIENTS.command(program[0]);
         command.args(&program[1..]).args([
@@ -113,7 +136,8 @@ impl Load {
         ]);
         command.arg(&history).arg(LONGEST_SECONDS).args(settings);
         let log = cluster.folder.join(format!("client-{id}.log"));
-        self.clients.push(Process::start(&format!("client {id}"), &mut command, &log)?);
+        self.clients
+            .push(Process::start(&format!("client {id}"), &mut command, &log)?);
         if program.last() != Some(&"topics") {
             self.histories.push(history);
         }
@@ -125,13 +149,27 @@ impl Load {
         end(&mut self.clients)?;
         end(self.committed.as_mut_slice())?;
         let mut judge = process::command(&cluster.programs.load);
-        judge.args(["judge", TOPIC, &PARTITIONS.to_string()]).args(&self.histories).arg("--");
-        for node in cluster.nodes.iter().filter(|node| BROKERS.contains(&node.id)) {
-            judge.arg(format!("{}={}", node.id, node.disk.folder.join("data").display()));
+        judge
+            .args(["judge", TOPIC, &PARTITIONS.to_string()])
+            .args(&self.histories)
+            .arg("--");
+        for node in cluster
+            .nodes
+            .iter()
+            .filter(|node| BROKERS.contains(&node.id))
+        {
+            judge.arg(format!(
+                "{}={}",
+                node.id,
+                node.disk.folder.join("data").display()
+            ));
         }
         let said = process::capture(&mut judge, b"", JUDGE_TIMEOUT)?.ok()?;
         let verdict = Verdict::parse(&serde_json::from_str(&said)?)?;
-        ensure!(self.committed.is_none() || verdict.committed > 0, "no transaction was committed");
+        ensure!(
+            self.committed.is_none() || verdict.committed > 0,
+            "no transaction was committed"
+        );
         Ok(verdict)
     }
 }
@@ -139,12 +177,20 @@ impl Load {
 fn end(clients: &mut [Process]) -> Result<()> {
     for client in clients.iter_mut() {
         let ended = client.ended()?;
-        ensure!(ended.is_none(), "a client ended by itself: {}", steps::tail(&client.errors(), 10));
+        ensure!(
+            ended.is_none(),
+            "a client ended by itself: {}",
+            steps::tail(&client.errors(), 10)
+        );
         client.signal("TERM")?;
     }
     for client in clients {
         let status = client.wait(END_TIMEOUT)?;
-        ensure!(status.success(), "a client failed ({status}): {}", steps::tail(&client.errors(), 10));
+        ensure!(
+            status.success(),
+            "a client failed ({status}): {}",
+            steps::tail(&client.errors(), 10)
+        );
     }
     Ok(())
 }
@@ -169,7 +215,11 @@ pub(super) struct Verdict {
 
 impl Verdict {
     fn parse(found: &Value) -> Result<Self> {
-        let number = |name: &str| found[name].as_u64().with_context(|| format!("no `{name}` in {found}"));
+        let number = |name: &str| {
+            found[name]
+                .as_u64()
+                .with_context(|| format!("no `{name}` in {found}"))
+        };
         Ok(Self {
             acknowledged: number("acknowledged")?,
             committed: number("committed")?,

@@ -26,22 +26,46 @@ impl Host {
     /// A command on this host that the kernel ends with the thread that started it.
     pub(super) fn command(self, program: &str) -> Command {
         let mut command = process::command("nsenter");
-        command.arg(format!("--net={}", self.namespace())).arg("--").arg(program);
+        command
+            .arg(format!("--net={}", self.namespace()))
+            .arg("--")
+            .arg(program);
         command
     }
 
     /// Drops what `from` sends to this host.
     pub(super) fn block(self, from: Host) -> Result<()> {
-        self.iptables(&["--append", "INPUT", "--source", &from.address(), "--jump", "DROP"])
+        self.iptables(&[
+            "--append",
+            "INPUT",
+            "--source",
+            &from.address(),
+            "--jump",
+            "DROP",
+        ])
     }
 
     /// Takes this host off the switch. Nobody is told, not even the host.
     pub(super) fn unplug(self) -> Result<()> {
-        run("ip", &["link", "set", &format!("port-{}", self.0), "nomaster"]).map(drop)
+        run(
+            "ip",
+            &["link", "set", &format!("port-{}", self.0), "nomaster"],
+        )
+        .map(drop)
     }
 
     pub(super) fn plug_in(self) -> Result<()> {
-        run("ip", &["link", "set", &format!("port-{}", self.0), "master", "switch"]).map(drop)
+        run(
+            "ip",
+            &[
+                "link",
+                "set",
+                &format!("port-{}", self.0),
+                "master",
+                "switch",
+            ],
+        )
+        .map(drop)
     }
 
     /// Makes the link slow: packets queue for up to 400 ms on their way out, and one in 50 is lost on its way in.
@@ -75,7 +99,10 @@ impl Host {
     pub(super) fn dropped_packets(self) -> Result<u64> {
         let namespace = format!("--net={}", self.namespace());
         let list = ["--list", "INPUT", "1", "--verbose", "--exact", "--numeric"];
-        let rule = run("nsenter", &[&[&*namespace, "--", "iptables", "--wait"][..], &list].concat())?;
+        let rule = run(
+            "nsenter",
+            &[&[&*namespace, "--", "iptables", "--wait"][..], &list].concat(),
+        )?;
         Ok(rule.split_whitespace().next().unwrap_or_default().parse()?)
     }
 
@@ -90,19 +117,36 @@ impl Host {
     /// Returns the body of an HTTP response from a port of this host. Fails unless its status is 200.
     pub(super) fn get(self, port: u16, path: &str) -> Result<String> {
         let mut curl = self.command("curl");
-        curl.args(["--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--max-time", "5"]);
+        curl.args([
+            "--silent",
+            "--show-error",
+            "--fail-with-body",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "5",
+        ]);
         curl.arg(format!("http://{}:{port}{path}", self.address()));
         process::capture(&mut curl, b"", Duration::from_secs(20))?.ok()
     }
 
     fn tc(self, arguments: &str) -> Result<String> {
         let namespace = format!("--net={}", self.namespace());
-        run("nsenter", &[&*namespace, "--", "tc"].into_iter().chain(arguments.split(' ')).collect::<Vec<_>>())
+        run(
+            "nsenter",
+            &[&*namespace, "--", "tc"]
+                .into_iter()
+                .chain(arguments.split(' '))
+                .collect::<Vec<_>>(),
+        )
     }
 
     fn iptables(self, arguments: &[&str]) -> Result<()> {
         let namespace = format!("--net={}", self.namespace());
-        run("nsenter", &[&[&*namespace, "--", "iptables", "--wait"], arguments].concat())?;
+        run(
+            "nsenter",
+            &[&[&*namespace, "--", "iptables", "--wait"], arguments].concat(),
+        )?;
         Ok(())
     }
 }
@@ -118,9 +162,25 @@ pub(super) fn connect(hosts: &[Host]) -> Result<()> {
     for host in hosts {
         let [name, port] = [format!("host-{}", host.0), format!("port-{}", host.0)];
         run("ip", &["netns", "add", &name])?;
-        run("ip", &["link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &name])?;
+        run(
+            "ip",
+            &[
+                "link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &name,
+            ],
+        )?;
         run("ip", &["link", "set", &port, "master", "switch", "up"])?;
-        run("ip", &["-n", &name, "address", "add", &format!("{}/24", host.address()), "dev", "eth0"])?;
+        run(
+            "ip",
+            &[
+                "-n",
+                &name,
+                "address",
+                "add",
+                &format!("{}/24", host.address()),
+                "dev",
+                "eth0",
+            ],
+        )?;
         run("ip", &["-n", &name, "link", "set", "lo", "up"])?;
         run("ip", &["-n", &name, "link", "set", "eth0", "up"])?;
     }
@@ -129,8 +189,16 @@ pub(super) fn connect(hosts: &[Host]) -> Result<()> {
 
 /// Sets the names of the hosts, in the `/etc/hosts` that [`connect`] has made for this run.
 pub(super) fn name(hosts: impl Iterator<Item = (Host, String)>) -> Result<()> {
-    let lines: String = hosts.map(|(host, names)| format!("{} {names}\n", host.address())).collect();
+    let lines: String = hosts
+        .map(|(host, names)| format!("{} {names}\n", host.address()))
+        .collect();
     // One write of one size, so that a reader never finds the file empty.
-    let text = format!("{:<HOSTS_FILE_SIZE$}\n", format!("127.0.0.1 localhost\n{lines}"));
-    Ok(fs::OpenOptions::new().write(true).open("/run/netns/hosts")?.write_all_at(text.as_bytes(), 0)?)
+    let text = format!(
+        "{:<HOSTS_FILE_SIZE$}\n",
+        format!("127.0.0.1 localhost\n{lines}")
+    );
+    Ok(fs::OpenOptions::new()
+        .write(true)
+        .open("/run/netns/hosts")?
+        .write_all_at(text.as_bytes(), 0)?)
 }

@@ -18,7 +18,10 @@ use std::{
 const READ_COMMITTED: &str = "isolation.level=read_committed";
 
 pub(super) fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_millis() as u64
 }
 
 /// The number of each record, and when it was acknowledged or read. The number decides the partition.
@@ -28,22 +31,35 @@ impl Progress {
     pub(super) fn of_producer(history: &Path) -> Result<Self> {
         let acknowledged = |line: &str| {
             let line: Value = serde_json::from_str(line).ok()?;
-            line["acknowledged"]["number"].as_u64().zip(line["acknowledged"]["ms"].as_u64())
+            line["acknowledged"]["number"]
+                .as_u64()
+                .zip(line["acknowledged"]["ms"].as_u64())
         };
-        Ok(Self(fs::read_to_string(history)?.lines().filter_map(acknowledged).collect()))
+        Ok(Self(
+            fs::read_to_string(history)?
+                .lines()
+                .filter_map(acknowledged)
+                .collect(),
+        ))
     }
 
     /// Returns the longest time without a record of some partition that overlaps the fault.
     pub(super) fn longest_pause(&self, fault: &Range<u64>) -> Range<u64> {
         let mut pauses = Vec::new();
         for partition in 0..u64::from(PARTITIONS) {
-            let records = self.0.iter().filter(|(number, _)| number % u64::from(PARTITIONS) == partition);
+            let records = self
+                .0
+                .iter()
+                .filter(|(number, _)| number % u64::from(PARTITIONS) == partition);
             let mut times: Vec<u64> = records.map(|(_, ms)| *ms).chain([0, u64::MAX]).collect();
             times.sort_unstable();
             pauses.extend(times.windows(2).map(|pair| pair[0]..pair[1]));
         }
         pauses.retain(|pause| pause.start < fault.end && pause.end > fault.start);
-        pauses.into_iter().max_by_key(|pause| pause.end - pause.start).unwrap_or_default()
+        pauses
+            .into_iter()
+            .max_by_key(|pause| pause.end - pause.start)
+            .unwrap_or_default()
     }
 }
 
@@ -62,11 +78,21 @@ impl Reader {
         let errors = fs::File::create(cluster.folder.join(format!("reader-{topic}.stderr")))?;
         let mut child = command.stdout(Stdio::piped()).stderr(errors).spawn()?;
         let output = BufReader::new(child.stdout.take().context("stdout is piped")?);
-        let reader = Self { child, arrivals: Arc::default() };
+        let reader = Self {
+            child,
+            arrivals: Arc::default(),
+        };
         let arrivals = reader.arrivals.clone();
         thread::spawn(move || {
-            for record in output.lines().map_while(Result::ok).filter_map(|line| parse(&line)) {
-                arrivals.lock().expect("nothing panics with this lock").push((record, now_ms()));
+            for record in output
+                .lines()
+                .map_while(Result::ok)
+                .filter_map(|line| parse(&line))
+            {
+                arrivals
+                    .lock()
+                    .expect("nothing panics with this lock")
+                    .push((record, now_ms()));
             }
         });
         Ok(reader)
@@ -76,7 +102,11 @@ impl Reader {
     pub(super) fn read_all(cluster: &Cluster, topic: &str) -> Result<Vec<Record>> {
         let mut command = cluster.cli(&["consume", topic, "--exit-at-end", "-X", READ_COMMITTED]);
         Ok(sorted(
-            process::capture(&mut command, b"", HEALING_TIMEOUT)?.ok()?.lines().filter_map(parse).collect(),
+            process::capture(&mut command, b"", HEALING_TIMEOUT)?
+                .ok()?
+                .lines()
+                .filter_map(parse)
+                .collect(),
         ))
     }
 
@@ -87,7 +117,12 @@ impl Reader {
     }
 
     pub(super) fn progress(&self) -> Progress {
-        Progress(self.arrivals().iter().map(|((_, number), ms)| (*number, *ms)).collect())
+        Progress(
+            self.arrivals()
+                .iter()
+                .map(|((_, number), ms)| (*number, *ms))
+                .collect(),
+        )
     }
 
     fn arrivals(&self) -> MutexGuard<'_, Vec<(Record, u64)>> {

@@ -40,7 +40,11 @@ mod tests {
     fn a_seed_repeats_everything() {
         let draw = |seed| {
             let mut random = Random::new(seed);
-            (random.below(1000), random.one_of(&["a", "b", "c"]), random.millis(5..5000))
+            (
+                random.below(1000),
+                random.one_of(&["a", "b", "c"]),
+                random.millis(5..5000),
+            )
         };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));

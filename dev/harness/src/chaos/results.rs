@@ -18,19 +18,37 @@ pub(super) struct Run {
     pub(super) commit: String,
 }
 
-pub(super) const HEADING: &str = "# row episodes acknowledged lost repeated faults longest-ms seed commit\n";
+pub(super) const HEADING: &str =
+    "# row episodes acknowledged lost repeated faults longest-ms seed commit\n";
 
 impl fmt::Display for Run {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { row, episodes, acknowledged, lost, repeated, faults, longest_ms, seed, commit } = self;
-        write!(f, "{row} {episodes} {acknowledged} {lost} {repeated} {faults} {longest_ms} {seed} {commit}")
+        let Self {
+            row,
+            episodes,
+            acknowledged,
+            lost,
+            repeated,
+            faults,
+            longest_ms,
+            seed,
+            commit,
+        } = self;
+        write!(
+            f,
+            "{row} {episodes} {acknowledged} {lost} {repeated} {faults} {longest_ms} {seed} {commit}"
+        )
     }
 }
 
 impl Run {
     pub(super) fn parse(line: &str) -> Result<Self> {
         let mut words = line.split(' ');
-        let mut word = || words.next().with_context(|| format!("a word is missing in `{line}`"));
+        let mut word = || {
+            words
+                .next()
+                .with_context(|| format!("a word is missing in `{line}`"))
+        };
         let row = word()?.to_owned();
         let mut number = || anyhow::Ok(word()?.parse::<u64>()?);
         Ok(Self {
@@ -50,10 +68,15 @@ impl Run {
 /// Adds up the runs of each row, as a Markdown table.
 pub(super) fn table(text: &str, order: &[&str]) -> Result<String> {
     let mut rows: BTreeMap<usize, Vec<Run>> = BTreeMap::new();
-    for line in text.lines().filter(|line| !line.starts_with('#') && !line.is_empty()) {
+    for line in text
+        .lines()
+        .filter(|line| !line.starts_with('#') && !line.is_empty())
+    {
         let run = Run::parse(line)?;
         let place = order.iter().position(|name| *name == run.row);
-        rows.entry(place.with_context(|| format!("no row `{}`", run.row))?).or_default().push(run);
+        rows.entry(place.with_context(|| format!("no row `{}`", run.row))?)
+            .or_default()
+            .push(run);
     }
     let mut table =
         "| row | episodes | records acknowledged | lost | repeated | other faults | longest pause |\n\
@@ -89,12 +112,20 @@ mod tests {
             commit: "abc".to_owned(),
             ..Run::default()
         };
-        let text = format!("{HEADING}{}\n{}\n{}\n", run("R2", 0, 900), run("R1", 0, 4200), run("R2", 1, 800));
+        let text = format!(
+            "{HEADING}{}\n{}\n{}\n",
+            run("R2", 0, 900),
+            run("R1", 0, 4200),
+            run("R2", 1, 800)
+        );
         let table = table(&text, &["R1", "R2"]).expect("a table");
         let rows: Vec<&str> = table.lines().skip(2).collect();
         assert_eq!(
             rows,
-            ["| R1 | 10 | 5000 | 0 | 0 | 0 | 4.2 s |", "| R2 | 20 | 10000 | 0 | 0 | 1 | 0.9 s |"]
+            [
+                "| R1 | 10 | 5000 | 0 | 0 | 0 | 4.2 s |",
+                "| R2 | 20 | 10000 | 0 | 0 | 1 | 0.9 s |"
+            ]
         );
     }
 }

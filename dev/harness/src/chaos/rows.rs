@@ -51,33 +51,90 @@ pub(super) const UPGRADE: &str = "R20";
 pub(super) const ROWS: &[Row] = &[
     row("R1", "one node is killed, most often a leader", kill_one),
     row("R2", "all nodes are killed at once", kill_all),
-    row("R3", "one node loses its power, and all that its disk had not synced", cut_power),
-    row("R4", "the network drops packets between some hosts, in one direction or both", partition),
+    row(
+        "R3",
+        "one node loses its power, and all that its disk had not synced",
+        cut_power,
+    ),
+    row(
+        "R4",
+        "the network drops packets between some hosts, in one direction or both",
+        partition,
+    ),
     row("R5", "one node stands still, and goes on", freeze),
     Row {
         preload: Clock,
-        ..row("R6", "the clocks of some nodes are wrong, by up to an hour", change_clocks)
+        ..row(
+            "R6",
+            "the clocks of some nodes are wrong, by up to an hour",
+            change_clocks,
+        )
     },
-    Row { may_end: true, ..row("R7", "the disk of one node or of all is full", fill_disks) },
     Row {
         may_end: true,
-        ..row("R8", "the disk of one node fails and is replaced by itself, as it was", fail_disk)
+        ..row("R7", "the disk of one node or of all is full", fill_disks)
     },
-    row("R9", "the end of a log is torn while its node is down", damage::tear),
+    Row {
+        may_end: true,
+        ..row(
+            "R8",
+            "the disk of one node fails and is replaced by itself, as it was",
+            fail_disk,
+        )
+    },
+    row(
+        "R9",
+        "the end of a log is torn while its node is down",
+        damage::tear,
+    ),
     Row {
         scrub: true,
-        ..row("R10", "bits of logs and indexes change while their node is down", damage::flip_bits)
+        ..row(
+            "R10",
+            "bits of logs and indexes change while their node is down",
+            damage::flip_bits,
+        )
     },
-    Row { preload: Disk, ..row("R11", "one disk needs half a second for each sync", slow_disk) },
-    row("R13", "clients lose one response in five, while leaders and coordinators move", lose_responses),
+    Row {
+        preload: Disk,
+        ..row(
+            "R11",
+            "one disk needs half a second for each sync",
+            slow_disk,
+        )
+    },
+    row(
+        "R13",
+        "clients lose one response in five, while leaders and coordinators move",
+        lose_responses,
+    ),
     Row {
         topics: true,
-        ..row("R16", "the leading controller is killed, cut off or frozen", disturb_controller)
+        ..row(
+            "R16",
+            "the leading controller is killed, cut off or frozen",
+            disturb_controller,
+        )
     },
-    row("R17", "two nodes start with each other's addresses, and their names follow later", swap_addresses),
-    Row { min_controllers: 3, ..row("R18", "one node gets an empty disk", lose_disk) },
-    row("R19", "the link of one node is slow and loses packets", slow_link),
-    row(UPGRADE, "the nodes are upgraded one after the other from an earlier release", upgrade),
+    row(
+        "R17",
+        "two nodes start with each other's addresses, and their names follow later",
+        swap_addresses,
+    ),
+    Row {
+        min_controllers: 3,
+        ..row("R18", "one node gets an empty disk", lose_disk)
+    },
+    row(
+        "R19",
+        "the link of one node is slow and loses packets",
+        slow_link,
+    ),
+    row(
+        UPGRADE,
+        "the nodes are upgraded one after the other from an earlier release",
+        upgrade,
+    ),
 ];
 
 pub(super) fn find(name: &str) -> Option<&'static Row> {
@@ -87,7 +144,9 @@ pub(super) fn find(name: &str) -> Option<&'static Row> {
 /// A node that leads some partition, or any node while nobody knows.
 pub(super) fn some_leader(cluster: &Cluster, random: &mut Random) -> u32 {
     let any = random.one_of(&BROKERS);
-    cluster.leader(random.below(PARTITIONS as usize)).unwrap_or(any)
+    cluster
+        .leader(random.below(PARTITIONS as usize))
+        .unwrap_or(any)
 }
 
 fn kill_one(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
@@ -119,10 +178,17 @@ fn cut_power(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
 fn partition(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     let victim = some_leader(cluster, random);
     let alone = cluster.node(victim).host;
-    let others: Vec<_> = cluster.nodes.iter().map(|node| node.host).filter(|host| *host != alone).collect();
+    let others: Vec<_> = cluster
+        .nodes
+        .iter()
+        .map(|node| node.host)
+        .filter(|host| *host != alone)
+        .collect();
     let both = |other| alone.block(other).and_then(|()| other.block(alone));
     let kind = random.below(6);
-    cluster.note(format_args!("packets are dropped around node {victim}, kind {kind}"))?;
+    cluster.note(format_args!(
+        "packets are dropped around node {victim}, kind {kind}"
+    ))?;
     match kind {
         // Clients still reach it.
         0 => cluster.isolate(victim)?,
@@ -165,7 +231,11 @@ fn change_clocks(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
 fn fill_disks(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     let victim = some_leader(cluster, random);
     let all = random.below(4) == 0;
-    let whose = if all { "every node".to_owned() } else { format!("node {victim}") };
+    let whose = if all {
+        "every node".to_owned()
+    } else {
+        format!("node {victim}")
+    };
     cluster.note(format_args!("the disk of {whose} is full"))?;
     for node in cluster.nodes.iter().filter(|node| all || node.id == victim) {
         node.disk.fill()?;
@@ -195,7 +265,9 @@ fn lose_responses(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     cluster.note("responses to clients are lost")?;
     CLIENTS.lose_responses()?;
     sleep(random.millis(5000..8000));
-    cluster.note(format_args!("node {victim} hands its partitions over, and stops"))?;
+    cluster.note(format_args!(
+        "node {victim} hands its partitions over, and stops"
+    ))?;
     cluster.stop(victim)?;
     sleep(random.millis(5000..8000));
     let lost = CLIENTS.dropped_packets()?;
@@ -222,7 +294,11 @@ fn disturb_controller(cluster: &mut Cluster, random: &mut Random) -> Result<()> 
 
 fn swap_addresses(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     let controllers = cluster.layout.controllers();
-    let ids = if controllers.len() > 1 && random.below(3) > 0 { controllers } else { &BROKERS };
+    let ids = if controllers.len() > 1 && random.below(3) > 0 {
+        controllers
+    } else {
+        &BROKERS
+    };
     let first = random.below(ids.len());
     let [a, b] = [ids[first], ids[(first + 1) % ids.len()]];
     cluster.note(format_args!("nodes {a} and {b} swap their addresses"))?;
@@ -244,7 +320,9 @@ fn swap_addresses(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
 
 fn lose_disk(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
     let victim = random.one_of(&cluster.layout.nodes());
-    cluster.note(format_args!("node {victim} is killed, and gets an empty disk"))?;
+    cluster.note(format_args!(
+        "node {victim} is killed, and gets an empty disk"
+    ))?;
     cluster.node(victim).lose_disk()?;
     sleep(random.millis(0..6000));
     Ok(())
@@ -260,7 +338,9 @@ fn slow_link(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
 
 /// Once all nodes are upgraded, it kills one, which tries what the new binaries have written.
 fn upgrade(cluster: &mut Cluster, random: &mut Random) -> Result<()> {
-    let Some(victim) = cluster.outdated() else { return kill_one(cluster, random) };
+    let Some(victim) = cluster.outdated() else {
+        return kill_one(cluster, random);
+    };
     cluster.note(format_args!("node {victim} is upgraded"))?;
     cluster.upgrade(victim)
 }

@@ -19,8 +19,12 @@ use std::{ops::Range, path::Path, thread::sleep, time::Duration};
 const SILENCE: Duration = Duration::from_secs(6);
 /// How long clients work undisturbed before a fault.
 const QUIET: Duration = Duration::from_secs(5);
-const SETUP: Setup =
-    Setup { layout: Layout::COMBINED, preload: Preload::Nothing, disk_size: "400M", settings: &[] };
+const SETUP: Setup = Setup {
+    layout: Layout::COMBINED,
+    preload: Preload::Nothing,
+    disk_size: "400M",
+    settings: &[],
+};
 const QUERY: &str = "
     SET 'processing.guarantee'='exactly_once_v2';
     SET 'auto.offset.reset'='earliest';
@@ -35,26 +39,56 @@ struct Case {
     has_only_replica: bool,
 }
 
-const FROZEN: Case =
-    Case { name: "frozen", is_frozen: true, leads_controllers: false, has_only_replica: false };
+const FROZEN: Case = Case {
+    name: "frozen",
+    is_frozen: true,
+    leads_controllers: false,
+    has_only_replica: false,
+};
 const CASES: [Case; 5] = [
     FROZEN,
-    Case { name: "frozen, led the controllers", leads_controllers: true, ..FROZEN },
-    Case { name: "cut off", is_frozen: false, ..FROZEN },
-    Case { name: "cut off, led the controllers", is_frozen: false, leads_controllers: true, ..FROZEN },
-    Case { name: "frozen, had an only replica", has_only_replica: true, ..FROZEN },
+    Case {
+        name: "frozen, led the controllers",
+        leads_controllers: true,
+        ..FROZEN
+    },
+    Case {
+        name: "cut off",
+        is_frozen: false,
+        ..FROZEN
+    },
+    Case {
+        name: "cut off, led the controllers",
+        is_frozen: false,
+        leads_controllers: true,
+        ..FROZEN
+    },
+    Case {
+        name: "frozen, had an only replica",
+        has_only_replica: true,
+        ..FROZEN
+    },
 ];
 
 pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
     let mut cluster = Cluster::start(programs, SETUP, folder)?;
     let _server = start_query(&cluster)?;
-    let (originals, copies) = (Reader::start(&cluster, TOPIC)?, Reader::start(&cluster, "copies")?);
+    let (originals, copies) = (
+        Reader::start(&cluster, TOPIC)?,
+        Reader::start(&cluster, "copies")?,
+    );
     let load = Load::start_for_failover(&cluster)?;
     process::until("copy from each producer", HEALING_TIMEOUT, || {
         let copied = copies.records();
-        Ok(Load::PRODUCERS.iter().all(|(id, _)| copied.iter().any(|(by, _)| by == id)).then_some(()))
+        Ok(Load::PRODUCERS
+            .iter()
+            .all(|(id, _)| copied.iter().any(|(by, _)| by == id))
+            .then_some(()))
     })?;
-    let faults = CASES.iter().map(|case| silence(&mut cluster, case)).collect::<Result<Vec<_>>>()?;
+    let faults = CASES
+        .iter()
+        .map(|case| silence(&mut cluster, case))
+        .collect::<Result<Vec<_>>>()?;
     sleep(QUIET);
     let verdict = load.judge(&cluster)?;
     ensure!(verdict.violations == 0, "{}", verdict.summary);
@@ -62,13 +96,19 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
     process::until("exact copy by the query", HEALING_TIMEOUT, || {
         Ok((copies.records() == committed).then_some(()))
     })?;
-    println!("    {} records acknowledged, none lost or repeated", verdict.acknowledged);
+    println!(
+        "    {} records acknowledged, none lost or repeated",
+        verdict.acknowledged
+    );
 
     let mut clients = Vec::new();
     for (id, name) in Load::PRODUCERS {
         clients.push((name, Progress::of_producer(&Load::history(&cluster, id))?));
     }
-    clients.extend([("our consumer", originals.progress()), ("exactly-once SQL", copies.progress())]);
+    clients.extend([
+        ("our consumer", originals.progress()),
+        ("exactly-once SQL", copies.progress()),
+    ]);
     report(&clients, &faults)
 }
 
@@ -81,14 +121,21 @@ fn start_query(cluster: &Cluster) -> Result<Process> {
     for setting in [
         format!("bootstrap.servers={}", Cluster::bootstrap()),
         format!("listeners={URL}"),
-        format!("ksql.streams.state.dir={}", cluster.folder.join("state").display()),
+        format!(
+            "ksql.streams.state.dir={}",
+            cluster.folder.join("state").display()
+        ),
     ] {
         command.args(["--override", &setting]);
     }
     let mut server = Process::start("SQL server", &mut command, &cluster.folder.join("sql.log"))?;
-    server.until("its start", HEALING_TIMEOUT, |output| output.contains("SQL is ready at"))?;
+    server.until("its start", HEALING_TIMEOUT, |output| {
+        output.contains("SQL is ready at")
+    })?;
     process::capture(
-        CLIENTS.command(&mainstem).args(["sql", "--url", URL, "-e", QUERY]),
+        CLIENTS
+            .command(&mainstem)
+            .args(["sql", "--url", URL, "-e", QUERY]),
         b"",
         HEALING_TIMEOUT,
     )?
@@ -105,10 +152,18 @@ fn silence(cluster: &mut Cluster, case: &Case) -> Result<Range<u64>> {
     }
     sleep(QUIET);
     let controller = cluster.controller().context("no controller leads")?;
-    let id = if case.leads_controllers { controller } else { controller % 3 + 1 };
+    let id = if case.leads_controllers {
+        controller
+    } else {
+        controller % 3 + 1
+    };
     cluster.note(format_args!("node {id}: {}", case.name))?;
     let node = cluster.node(id);
-    if case.is_frozen { node.freeze() } else { node.host.unplug() }?;
+    if case.is_frozen {
+        node.freeze()
+    } else {
+        node.host.unplug()
+    }?;
     let start = now_ms();
     sleep(SILENCE);
     let fault = start..now_ms();
@@ -118,17 +173,32 @@ fn silence(cluster: &mut Cluster, case: &Case) -> Result<Range<u64>> {
 }
 
 fn report(clients: &[(&str, Progress)], faults: &[Range<u64>]) -> Result<()> {
-    println!("    | pause in seconds | {} |", CASES.map(|case| case.name).join(" | "));
+    println!(
+        "    | pause in seconds | {} |",
+        CASES.map(|case| case.name).join(" | ")
+    );
     let mut stuck = Vec::new();
     for (name, progress) in clients {
-        let pauses: Vec<_> = faults.iter().map(|fault| progress.longest_pause(fault)).collect();
-        let seconds: Vec<_> =
-            pauses.iter().map(|it| format!("{:.1}", (it.end - it.start) as f64 / 1e3)).collect();
+        let pauses: Vec<_> = faults
+            .iter()
+            .map(|fault| progress.longest_pause(fault))
+            .collect();
+        let seconds: Vec<_> = pauses
+            .iter()
+            .map(|it| format!("{:.1}", (it.end - it.start) as f64 / 1e3))
+            .collect();
         println!("    | {name} | {} |", seconds.join(" | "));
-        if pauses.iter().zip(faults).any(|(pause, fault)| pause.end >= fault.end) {
+        if pauses
+            .iter()
+            .zip(faults)
+            .any(|(pause, fault)| pause.end >= fault.end)
+        {
             stuck.push(name);
         }
     }
-    ensure!(stuck.is_empty(), "these waited until the silent node came back: {stuck:?}");
+    ensure!(
+        stuck.is_empty(),
+        "these waited until the silent node came back: {stuck:?}"
+    );
     Ok(())
 }

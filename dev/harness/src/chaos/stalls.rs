@@ -35,7 +35,8 @@ const SETUP: Setup = Setup {
 };
 
 pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
-    let minutes = env::var("MAINSTEM_TEST_MINUTES").map_or(Ok(60), |minutes| minutes.parse::<u64>())?;
+    let minutes =
+        env::var("MAINSTEM_TEST_MINUTES").map_or(Ok(60), |minutes| minutes.parse::<u64>())?;
     let mut cluster = Cluster::start(programs, SETUP, folder)?;
     let mut epochs = leader_epochs(&cluster)?;
     let mut clients = start_clients(&cluster)?;
@@ -48,7 +49,11 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
             sleep(random.millis(1000..4000));
         }
         for client in &mut clients {
-            ensure!(client.ended()?.is_none(), "a client has ended: {}", client.errors());
+            ensure!(
+                client.ended()?.is_none(),
+                "a client has ended: {}",
+                client.errors()
+            );
         }
         for (name, epoch) in leader_epochs(&cluster)? {
             if epochs.insert(name.clone(), epoch) != Some(epoch) {
@@ -57,7 +62,11 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
             }
         }
         let (seconds, records) = (started.elapsed().as_secs(), records_written(&cluster)?);
-        let Faults { stalls, pauses, longest_pause } = faults;
+        let Faults {
+            stalls,
+            pauses,
+            longest_pause,
+        } = faults;
         println!(
             "    {seconds} s: {} MiB, {stalls} disk stalls, {pauses} pauses of at most {longest_pause:.2?}, {changes} changes of a leader epoch",
             records / 1024
@@ -66,9 +75,13 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
     let [producer, _] = &mut clients;
     producer.stop(HEALING_TIMEOUT)?;
     cluster.heal(false)?;
-    let result: Value = serde_json::from_str(&producer.output()).with_context(|| producer.errors())?;
+    let result: Value =
+        serde_json::from_str(&producer.output()).with_context(|| producer.errors())?;
     let (acknowledged, written) = (&result["records"], records_written(&cluster)?);
-    ensure!(*acknowledged == written, "{acknowledged} records were acknowledged, and {written} written");
+    ensure!(
+        *acknowledged == written,
+        "{acknowledged} records were acknowledged, and {written} written"
+    );
     ensure!(faults.stalls > 0, "no node had to wait for its disk");
     ensure!(changes == 0, "{changes} changes of a leader epoch");
     Ok(())
@@ -76,16 +89,41 @@ pub(super) fn run(programs: &Programs, folder: &Path) -> Result<()> {
 
 /// Starts a producer and the member of a group.
 fn start_clients(cluster: &Cluster) -> Result<[Process; 2]> {
-    let mut produce =
-        cluster.cli(&["perf", "produce", TOPIC, "-s", "1024", "-n", "1000000000000", "-o", "json"]);
+    let mut produce = cluster.cli(&[
+        "perf",
+        "produce",
+        TOPIC,
+        "-s",
+        "1024",
+        "-n",
+        "1000000000000",
+        "-o",
+        "json",
+    ]);
     if let Ok(rate) = env::var("MAINSTEM_TEST_RATE") {
         produce.args(["--rate", &rate]);
     }
-    let mut consume =
-        cluster.cli(&["consume", TOPIC, "-g", "stalls", "-f", "%k", "-X", "auto.offset.reset=latest"]);
+    let mut consume = cluster.cli(&[
+        "consume",
+        TOPIC,
+        "-g",
+        "stalls",
+        "-f",
+        "%k",
+        "-X",
+        "auto.offset.reset=latest",
+    ]);
     Ok([
-        Process::start("producer", &mut produce, &cluster.folder.join("producer.log"))?,
-        Process::start("consumer", &mut consume, &cluster.folder.join("consumer.log"))?,
+        Process::start(
+            "producer",
+            &mut produce,
+            &cluster.folder.join("producer.log"),
+        )?,
+        Process::start(
+            "consumer",
+            &mut consume,
+            &cluster.folder.join("consumer.log"),
+        )?,
     ])
 }
 
@@ -110,7 +148,8 @@ impl Faults {
 
     fn stall(&mut self, cluster: &mut Cluster, ids: &[u32]) -> Result<()> {
         cluster.note(format_args!("the disks of {ids:?} stall"))?;
-        ids.iter().try_for_each(|id| cluster.node(*id).slow_disk(true))?;
+        ids.iter()
+            .try_for_each(|id| cluster.node(*id).slow_disk(true))?;
         sleep(STALL);
         for id in ids {
             self.stalls += u64::from(cluster.node(*id).waits_for_disk());
@@ -126,26 +165,41 @@ impl Faults {
         cluster.node(id).thaw()?;
         self.pauses += 1;
         self.longest_pause = self.longest_pause.max(started.elapsed());
-        cluster.note(format_args!("node {id} was paused for {:.2?}", started.elapsed()))
+        cluster.note(format_args!(
+            "node {id} was paused for {:.2?}",
+            started.elapsed()
+        ))
     }
 }
 
 /// Returns the epochs of all partitions and of the controllers.
 fn leader_epochs(cluster: &Cluster) -> Result<BTreeMap<String, u64>> {
     let quorum = cluster.run_cli_json(&["quorum", "describe"], &Cluster::bootstrap())?;
-    let mut epochs = BTreeMap::from([("the controllers".to_owned(), number(&quorum, "leader_epoch")?)]);
+    let mut epochs = BTreeMap::from([(
+        "the controllers".to_owned(),
+        number(&quorum, "leader_epoch")?,
+    )]);
     for topic in [TOPIC, "__consumer_offsets"] {
         for (index, partition) in cluster.partitions(topic)?.iter().enumerate() {
-            epochs.insert(format!("{topic}-{index}"), number(partition, "leader_epoch")?);
+            epochs.insert(
+                format!("{topic}-{index}"),
+                number(partition, "leader_epoch")?,
+            );
         }
     }
     Ok(epochs)
 }
 
 fn records_written(cluster: &Cluster) -> Result<u64> {
-    cluster.partitions(TOPIC)?.iter().map(|partition| number(partition, "end_offset")).sum()
+    cluster
+        .partitions(TOPIC)?
+        .iter()
+        .map(|partition| number(partition, "end_offset"))
+        .sum()
 }
 
 fn number(object: &Value, name: &str) -> Result<u64> {
-    object[name].as_u64().with_context(|| format!("no `{name}` in {object}"))
+    object[name]
+        .as_u64()
+        .with_context(|| format!("no `{name}` in {object}"))
 }

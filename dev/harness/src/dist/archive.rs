@@ -22,7 +22,11 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
     contents.install(&home, "/usr/local")?;
     for tool in packaging("tools.txt")?.lines() {
         if is_windows {
-            write(&home.join(format!("bin/windows/{tool}.bat")), cross::batch_file(tool), TEXT)?;
+            write(
+                &home.join(format!("bin/windows/{tool}.bat")),
+                cross::batch_file(tool),
+                TEXT,
+            )?;
         } else {
             symlink("mainstem", home.join(format!("bin/{tool}")))?;
             symlink("mainstem", home.join(format!("bin/{tool}.sh")))?;
@@ -33,7 +37,10 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
     copy("packaging/config", &home.join("etc"))?;
     copy("examples/shop", &home.join("examples/shop"))?;
     files::open_folders(&home)?;
-    let file = output.join(format!("{name}.{}", if is_windows { "zip" } else { "tar.gz" }));
+    let file = output.join(format!(
+        "{name}.{}",
+        if is_windows { "zip" } else { "tar.gz" }
+    ));
     let pack = if is_windows { files::zip } else { files::tar };
     pack(staging, &[&name], &file)?;
     Ok(file)

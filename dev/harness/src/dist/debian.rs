@@ -14,30 +14,56 @@ use std::{
 pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Result<PathBuf> {
     let root = staging.join("debian/mainstem");
     contents.install(&root.join("usr"), "/usr")?;
-    write(&root.join("etc/mainstem/server.properties"), packaging("server.properties")?, TEXT)?;
-    write(&root.join("usr/share/doc/mainstem/copyright"), packaging("debian/copyright")?, TEXT)?;
+    write(
+        &root.join("etc/mainstem/server.properties"),
+        packaging("server.properties")?,
+        TEXT,
+    )?;
+    write(
+        &root.join("usr/share/doc/mainstem/copyright"),
+        packaging("debian/copyright")?,
+        TEXT,
+    )?;
 
-    let in_root = |script: &str| steps::quiet(Command::new("sh").args(["-ec", script]).current_dir(&root));
+    let in_root =
+        |script: &str| steps::quiet(Command::new("sh").args(["-ec", script]).current_dir(&root));
     let sums = in_root("find usr -type f -exec md5sum {} +")?;
     write(&root.join("DEBIAN/md5sums"), sums, TEXT)?;
-    let libraries = if contents.platform.is_static() { String::new() } else { libraries(staging)? };
+    let libraries = if contents.platform.is_static() {
+        String::new()
+    } else {
+        libraries(staging)?
+    };
     let size = in_root("du -sk --apparent-size . | cut -f1")?;
     // A pre-release sorts before its release with `~`.
-    let (version, architecture) = (VERSION.replace('-', "~"), contents.platform.debian_architecture());
+    let (version, architecture) = (
+        VERSION.replace('-', "~"),
+        contents.platform.debian_architecture(),
+    );
     let control = packaging("debian/control")?
         .replace("@VERSION@", &version)
         .replace("@ARCHITECTURE@", architecture)
         .replace("@SIZE@", size.trim())
         .replace("@LIBRARIES@", &libraries);
     write(&root.join("DEBIAN/control"), control, TEXT)?;
-    for (name, mode) in [("conffiles", TEXT), ("postinst", PROGRAM), ("prerm", PROGRAM), ("postrm", PROGRAM)]
-    {
-        write(&root.join("DEBIAN").join(name), packaging(&format!("debian/{name}"))?, mode)?;
+    for (name, mode) in [
+        ("conffiles", TEXT),
+        ("postinst", PROGRAM),
+        ("prerm", PROGRAM),
+        ("postrm", PROGRAM),
+    ] {
+        write(
+            &root.join("DEBIAN").join(name),
+            packaging(&format!("debian/{name}"))?,
+            mode,
+        )?;
     }
     open_folders(&root)?;
     let file = output.join(format!("mainstem_{version}_{architecture}.deb"));
     steps::quiet(
-        Command::new("dpkg-deb").args(["--root-owner-group", "-Zgzip", "--build"]).args([&root, &file]),
+        Command::new("dpkg-deb")
+            .args(["--root-owner-group", "-Zgzip", "--build"])
+            .args([&root, &file]),
     )?;
     Ok(file)
 }
@@ -51,8 +77,11 @@ fn libraries(staging: &Path) -> Result<String> {
         TEXT,
     )?;
     let mut shlibdeps = Command::new("dpkg-shlibdeps");
-    let found =
-        steps::quiet(shlibdeps.args(["-O", "debian/mainstem/usr/bin/mainstem"]).current_dir(staging))?;
+    let found = steps::quiet(
+        shlibdeps
+            .args(["-O", "debian/mainstem/usr/bin/mainstem"])
+            .current_dir(staging),
+    )?;
     let found = found
         .trim()
         .strip_prefix("shlibs:Depends=")

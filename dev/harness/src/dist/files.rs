@@ -40,7 +40,14 @@ pub(super) fn open_folders(folder: &Path) -> Result<()> {
 /// Packs `members` of a folder, with root as their owner. A name that ends in `.gz` gives a compressed file.
 pub(super) fn tar(folder: &Path, members: &[&str], file: &Path) -> Result<()> {
     let mut tar = Command::new("tar");
-    tar.args(["--owner=0", "--group=0", "--numeric-owner", "--sort=name", "-caf"]).arg(file);
+    tar.args([
+        "--owner=0",
+        "--group=0",
+        "--numeric-owner",
+        "--sort=name",
+        "-caf",
+    ])
+    .arg(file);
     steps::quiet(tar.args(members).current_dir(folder)).map(drop)
 }
 
@@ -50,10 +57,21 @@ pub(super) fn zip(folder: &Path, members: &[&str], file: &Path) -> Result<()> {
     if file.exists() {
         fs::remove_file(file)?;
     }
-    steps::quiet(Command::new("zip").arg("-qrDX").arg(file).args(members).current_dir(folder)).map(drop)
+    steps::quiet(
+        Command::new("zip")
+            .arg("-qrDX")
+            .arg(file)
+            .args(members)
+            .current_dir(folder),
+    )
+    .map(drop)
 }
 
 /// Returns the SHA-256 of a file in hexadecimal digits.
 pub(super) fn sha256(file: &Path) -> Result<String> {
-    Ok(digest(&SHA256, &fs::read(file)?).as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(digest(&SHA256, &fs::read(file)?)
+        .as_ref()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect())
 }

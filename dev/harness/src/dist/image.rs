@@ -30,7 +30,12 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
     contents.write_licences(&root.join("usr/share/doc/mainstem"))?;
     files::open_folders(&root)?;
     let assemble = workspace::root().join("packaging/image/assemble.sh");
-    steps::quiet(Command::new("bash").arg(assemble).arg(contents.binary).arg(&root))?;
+    steps::quiet(
+        Command::new("bash")
+            .arg(assemble)
+            .arg(contents.binary)
+            .arg(&root),
+    )?;
 
     let layer = staging.join("layer.tar");
     files::tar(&root, &["."], &layer)?;
@@ -46,22 +51,27 @@ pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Re
     let layer = layout.add_blob(&layer.with_extension("tar.gz"), "layer.v1.tar+gzip")?;
     let config = layout.add_json(&config, "config.v1+json")?;
     let kind = "manifest.v1+json";
-    let manifest =
-        json!({ "schemaVersion": 2, "mediaType": media_type(kind), "config": config, "layers": [layer] });
+    let manifest = json!({ "schemaVersion": 2, "mediaType": media_type(kind), "config": config, "layers": [layer] });
     let mut manifest = layout.add_json(&manifest, kind)?;
     manifest["annotations"] = json!({
         "org.opencontainers.image.ref.name": "latest",
         "io.containerd.image.name": "docker.io/library/mainstem:latest",
     });
-    layout.write("index.json", &json!({ "schemaVersion": 2, "manifests": [manifest] }))?;
+    layout.write(
+        "index.json",
+        &json!({ "schemaVersion": 2, "manifests": [manifest] }),
+    )?;
     layout.write("oci-layout", &json!({ "imageLayoutVersion": "1.0.0" }))?;
     // Docker without containerd's image store reads only this file.
-    let docker =
-        json!([{ "Config": path_of(&config), "RepoTags": ["mainstem:latest"], "Layers": [path_of(&layer)] }]);
+    let docker = json!([{ "Config": path_of(&config), "RepoTags": ["mainstem:latest"], "Layers": [path_of(&layer)] }]);
     layout.write("manifest.json", &docker)?;
 
     let file = output.join(format!("mainstem-{VERSION}-{}.oci.tar", contents.platform));
-    files::tar(staging, &["oci-layout", "index.json", "manifest.json", "blobs"], &file)?;
+    files::tar(
+        staging,
+        &["oci-layout", "index.json", "manifest.json", "blobs"],
+        &file,
+    )?;
     Ok(file)
 }
 
@@ -72,8 +82,7 @@ impl Layout<'_> {
     /// Moves a file among the blobs, and returns its descriptor.
     fn add_blob(&self, file: &Path, kind: &str) -> Result<Value> {
         let digest = format!("sha256:{}", files::sha256(file)?);
-        let descriptor =
-            json!({ "mediaType": media_type(kind), "digest": digest, "size": fs::metadata(file)?.len() });
+        let descriptor = json!({ "mediaType": media_type(kind), "digest": digest, "size": fs::metadata(file)?.len() });
         fs::create_dir_all(self.0.join("blobs/sha256"))?;
         fs::rename(file, self.0.join(path_of(&descriptor)))?;
         Ok(descriptor)
@@ -94,7 +103,13 @@ fn media_type(kind: &str) -> String {
 }
 
 fn path_of(descriptor: &Value) -> String {
-    format!("blobs/{}", descriptor["digest"].as_str().unwrap_or_default().replace(':', "/"))
+    format!(
+        "blobs/{}",
+        descriptor["digest"]
+            .as_str()
+            .unwrap_or_default()
+            .replace(':', "/")
+    )
 }
 
 /// Reads the last stage of a Containerfile. An instruction that is not understood is an error, so the two images cannot drift apart.
@@ -103,7 +118,10 @@ fn settings(containerfile: &str) -> Result<Value> {
         .split_once("FROM scratch\nCOPY --from=build /image /\n")
         .context("the Containerfile has no stage that copies /image into an empty image")?;
     let (mut settings, mut environment) = (json!({}), Vec::new());
-    for line in stage.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for line in stage
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
         match line.split_once(' ').unwrap_or_default() {
             ("ENV", variable) if !variable.contains([' ', '"', '\'', '$', '\\']) => {
                 environment.push(variable);
@@ -111,10 +129,14 @@ fn settings(containerfile: &str) -> Result<Value> {
             ("USER", user) => settings["User"] = user.into(),
             ("WORKDIR", folder) => settings["WorkingDir"] = folder.into(),
             ("VOLUME", folders) => {
-                folders.split(' ').for_each(|folder| settings["Volumes"][folder] = json!({}));
+                folders
+                    .split(' ')
+                    .for_each(|folder| settings["Volumes"][folder] = json!({}));
             }
             ("EXPOSE", ports) => {
-                ports.split(' ').for_each(|port| settings["ExposedPorts"][format!("{port}/tcp")] = json!({}));
+                ports
+                    .split(' ')
+                    .for_each(|port| settings["ExposedPorts"][format!("{port}/tcp")] = json!({}));
             }
             ("ENTRYPOINT", words) => settings["Entrypoint"] = serde_json::from_str(words)?,
             ("CMD", words) => settings["Cmd"] = serde_json::from_str(words)?,

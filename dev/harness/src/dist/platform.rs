@@ -5,8 +5,14 @@ use std::{env::consts::ARCH, fmt};
 
 /// Rust's name of each target, and the platform tags of its wheel. A static binary fits every tag for Linux.
 const TARGETS: [(&str, &str); 8] = [
-    ("x86_64-unknown-linux-musl", "manylinux2014_x86_64.manylinux_2_17_x86_64.musllinux_1_1_x86_64"),
-    ("aarch64-unknown-linux-musl", "manylinux2014_aarch64.manylinux_2_17_aarch64.musllinux_1_1_aarch64"),
+    (
+        "x86_64-unknown-linux-musl",
+        "manylinux2014_x86_64.manylinux_2_17_x86_64.musllinux_1_1_x86_64",
+    ),
+    (
+        "aarch64-unknown-linux-musl",
+        "manylinux2014_aarch64.manylinux_2_17_aarch64.musllinux_1_1_aarch64",
+    ),
     ("x86_64-unknown-linux-gnu", "linux_x86_64"),
     ("aarch64-unknown-linux-gnu", "linux_aarch64"),
     ("aarch64-apple-darwin", "macosx_11_0_arm64"),
@@ -60,7 +66,11 @@ impl Platform {
     }
 
     pub(super) fn binary_name(self) -> &'static str {
-        if self.system() == System::Windows { "mainstem.exe" } else { "mainstem" }
+        if self.system() == System::Windows {
+            "mainstem.exe"
+        } else {
+            "mainstem"
+        }
     }
 
     /// Images have the same names for processors.
@@ -72,7 +82,9 @@ impl Platform {
     pub(super) fn is_format_of(self, program: &[u8]) -> bool {
         let (elf_machine, mach_cpu) = if self.is_arm() { (183, 12) } else { (62, 7) };
         match self.system() {
-            System::Linux => program.starts_with(b"\x7fELF") && program.get(18) == Some(&elf_machine),
+            System::Linux => {
+                program.starts_with(b"\x7fELF") && program.get(18) == Some(&elf_machine)
+            }
             System::MacOs => program.starts_with(&[0xcf, 0xfa, 0xed, 0xfe, mach_cpu]),
             System::Windows => program.starts_with(b"MZ"),
         }
@@ -90,6 +102,10 @@ impl fmt::Display for Platform {
             System::MacOs => "macos",
             System::Windows => "windows",
         };
-        write!(f, "{}-{system}", if self.is_arm() { "aarch64" } else { "x86_64" })
+        write!(
+            f,
+            "{}-{system}",
+            if self.is_arm() { "aarch64" } else { "x86_64" }
+        )
     }
 }

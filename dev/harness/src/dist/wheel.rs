@@ -15,14 +15,24 @@ use std::{
 pub(super) fn pack(contents: &Contents<'_>, staging: &Path, output: &Path) -> Result<PathBuf> {
     // A hyphen separates the fields of the file's name. Python reads `1.0.0.rc.1` as a pre-release.
     let version = VERSION.replace('-', ".");
-    let (data, info) = (format!("mainstem-{version}.data"), format!("mainstem-{version}.dist-info"));
+    let (data, info) = (
+        format!("mainstem-{version}.data"),
+        format!("mainstem-{version}.dist-info"),
+    );
     let mut record = format!("{info}/RECORD,,\n");
     let mut add = |path: String, bytes: &[u8], mode: u32| {
-        record +=
-            &format!("{path},sha256={},{}\n", URL_SAFE_NO_PAD.encode(digest(&SHA256, bytes)), bytes.len());
+        record += &format!(
+            "{path},sha256={},{}\n",
+            URL_SAFE_NO_PAD.encode(digest(&SHA256, bytes)),
+            bytes.len()
+        );
         write(&staging.join(path), bytes, mode)
     };
-    add(format!("{data}/scripts/{}", contents.platform.binary_name()), &fs::read(contents.binary)?, PROGRAM)?;
+    add(
+        format!("{data}/scripts/{}", contents.platform.binary_name()),
+        &fs::read(contents.binary)?,
+        PROGRAM,
+    )?;
 
     let mut metadata = format!(
         "Metadata-Version: 2.4\nName: mainstem\nVersion: {version}\n\

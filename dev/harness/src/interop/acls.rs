@@ -19,9 +19,15 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let test = |name: &str| {
         let mut command = process::command(&program);
         command
-            .args(["--include-ignored", "--exact", &format!("acls::walk::{name}")])
+            .args([
+                "--include-ignored",
+                "--exact",
+                &format!("acls::walk::{name}"),
+            ])
             .env("RUST_BACKTRACE", "0");
-        command.env("MAINSTEM_TEST_USERS", &users).env("MAINSTEM_TEST_TOOLS", &tools);
+        command
+            .env("MAINSTEM_TEST_USERS", &users)
+            .env("MAINSTEM_TEST_TOOLS", &tools);
         let said = process::capture(&mut command, b"", TIMEOUT)?.ok()?;
         ensure!(said.contains("1 passed"), "no test ran\n{said}");
         Ok(())
@@ -32,11 +38,16 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let kafka = session.broker_of(
         Kind::Kafka,
         "reference",
-        &settings.chain([("listeners", &*listeners)]).collect::<Vec<_>>(),
+        &settings
+            .chain([("listeners", &*listeners)])
+            .collect::<Vec<_>>(),
     )?;
-    session.check("records the answers of Apache Kafka", || test("record_the_answers_of_kafka"));
+    session.check("records the answers of Apache Kafka", || {
+        test("record_the_answers_of_kafka")
+    });
     drop(kafka);
-    session
-        .check("answers as Apache Kafka does", || test("every_api_answers_restricted_users_as_kafka_does"));
+    session.check("answers as Apache Kafka does", || {
+        test("every_api_answers_restricted_users_as_kafka_does")
+    });
     Ok(())
 }

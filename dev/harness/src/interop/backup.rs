@@ -34,18 +34,29 @@ pub(crate) fn script(tools: &Tools, name: &str, folder: &Path) -> Result<Command
     if folder.exists() {
         fs::remove_dir_all(folder)?;
     }
-    let (interop, mut python) = (workspace::root().join("interop"), process::command("python3"));
+    let (interop, mut python) = (
+        workspace::root().join("interop"),
+        process::command("python3"),
+    );
     let modules = [
         interop.join("connect/files"),
         files::libraries(tools),
         tools.python_packages(),
         tools.root.join("cloud-emulators"),
     ];
-    python.arg("-B").arg(interop.join("backup").join(name)).arg(folder);
-    python.env("PYTHONPATH", std::env::join_paths(modules)?).env("MAINSTEM_BINARY", broker::binary());
+    python
+        .arg("-B")
+        .arg(interop.join("backup").join(name))
+        .arg(folder);
+    python
+        .env("PYTHONPATH", std::env::join_paths(modules)?)
+        .env("MAINSTEM_BINARY", broker::binary());
     python
         .env("SEAWEEDFS", tools.root.join(SEAWEEDFS))
-        .env("AZURITE", tools.root.join("azurite/node_modules/.bin/azurite-blob"))
+        .env(
+            "AZURITE",
+            tools.root.join("azurite/node_modules/.bin/azurite-blob"),
+        )
         .env(
             "KAFKA_CLASSES",
             std::env::join_paths([tools.kafka_home().join("libs/*"), tools.tiered_storage()])?,

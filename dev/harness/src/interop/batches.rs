@@ -20,17 +20,22 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let judge = |arguments: &[&str]| {
         let mut command = process::command(&program);
         command.arg(&subject.address).args(arguments);
-        process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok().map(drop)
+        process::capture(&mut command, b"", CLIENT_TIMEOUT)?
+            .ok()
+            .map(drop)
     };
-    session.check("judges recorded batches as Apache Kafka did", || judge(&["recorded"]));
+    session.check("judges recorded batches as Apache Kafka did", || {
+        judge(&["recorded"])
+    });
     if !session.against_kafka {
         return Ok(());
     }
     let kafka = session.broker_of(Kind::Kafka, "reference", &[])?;
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;
     let seed = (since.as_secs() * 1000).to_string();
-    session.check(&format!("judges batches as Apache Kafka does, from seed {seed}"), || {
-        judge(&[&seed, COUNT, &kafka.address])
-    });
+    session.check(
+        &format!("judges batches as Apache Kafka does, from seed {seed}"),
+        || judge(&[&seed, COUNT, &kafka.address]),
+    );
     Ok(())
 }

@@ -56,7 +56,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("node.id", "1"),
     ("inter.broker.listener.name", "PLAINTEXT"),
     ("controller.listener.names", "CONTROLLER"),
-    ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT"),
+    (
+        "listener.security.protocol.map",
+        "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+    ),
     ("auto.create.topics.enable", "true"),
     ("num.partitions", "4"),
     ("offsets.topic.replication.factor", "1"),
@@ -69,8 +72,13 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 /// How Kafka's own script starts a broker.
-pub(crate) const JAVA_RUNS_LONG: &[&str] =
-    &["-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"];
+pub(crate) const JAVA_RUNS_LONG: &[&str] = &[
+    "-Xms1G",
+    "-Xmx1G",
+    "-XX:+UseG1GC",
+    "-XX:MaxGCPauseMillis=20",
+    "-XX:InitiatingHeapOccupancyPercent=35",
+];
 
 /// The program under test, and how it was built.
 static BINARY: OnceLock<(PathBuf, String)> = OnceLock::new();
@@ -104,7 +112,12 @@ impl Broker {
     }
 
     /// Starts one on what the folder holds.
-    pub(crate) fn open(tools: &Tools, kind: Kind, folder: &Path, overrides: &[(&str, &str)]) -> Result<Self> {
+    pub(crate) fn open(
+        tools: &Tools,
+        kind: Kind,
+        folder: &Path,
+        overrides: &[(&str, &str)],
+    ) -> Result<Self> {
         Self::open_watched(tools, kind, folder, overrides, |_, _| Ok(()))
     }
 
@@ -132,11 +145,23 @@ impl Broker {
         let address = configure(kind, folder, overrides)?;
         let libraries = tools.kafka_libraries();
         if kind == Kind::Kafka && !folder.join("data/meta.properties").exists() {
-            let options: &[&str] = if has_controller(overrides) { &["--standalone"] } else { &[] };
+            let options: &[&str] = if has_controller(overrides) {
+                &["--standalone"]
+            } else {
+                &[]
+            };
             format(Kind::Kafka, &libraries, folder, options)?;
         }
         let (process, ready_after) = launch(kind, &libraries, folder, &address, 1, watch)?;
-        Ok(Self { kind, address, folder: folder.to_path_buf(), libraries, process, starts: 1, ready_after })
+        Ok(Self {
+            kind,
+            address,
+            folder: folder.to_path_buf(),
+            libraries,
+            process,
+            starts: 1,
+            ready_after,
+        })
     }
 
     /// Starts one on a new folder that the storage tool of `formatter` has formatted with these options.
@@ -151,9 +176,22 @@ impl Broker {
         }
         let address = configure(kind, folder, &[])?;
         let libraries = tools.kafka_libraries();
-        format(formatter, &libraries, folder, &[&["--standalone"], options].concat())?;
+        format(
+            formatter,
+            &libraries,
+            folder,
+            &[&["--standalone"], options].concat(),
+        )?;
         let (process, ready_after) = launch(kind, &libraries, folder, &address, 1, |_, _| Ok(()))?;
-        Ok(Self { kind, address, folder: folder.to_path_buf(), libraries, process, starts: 1, ready_after })
+        Ok(Self {
+            kind,
+            address,
+            folder: folder.to_path_buf(),
+            libraries,
+            process,
+            starts: 1,
+            ready_after,
+        })
     }
 
     pub(crate) fn data(&self) -> PathBuf {
@@ -163,8 +201,9 @@ impl Broker {
     /// `HOST:PORT` of its controller, which its settings name.
     pub(crate) fn controller(&self) -> Result<String> {
         let settings = fs::read_to_string(self.folder.join("server.properties"))?;
-        let found =
-            settings.lines().find_map(|line| line.strip_prefix("controller.quorum.bootstrap.servers="));
+        let found = settings
+            .lines()
+            .find_map(|line| line.strip_prefix("controller.quorum.bootstrap.servers="));
         Ok(found.context("no controller in the settings")?.to_owned())
     }
 
@@ -187,31 +226,55 @@ impl Broker {
         self.restart_watched(|_, _| Ok(()))
     }
 
-    pub(crate) fn restart_watched(&mut self, watch: impl FnOnce(Instant, &str) -> Result<()>) -> Result<()> {
+    pub(crate) fn restart_watched(
+        &mut self,
+        watch: impl FnOnce(Instant, &str) -> Result<()>,
+    ) -> Result<()> {
         self.starts += 1;
-        (self.process, self.ready_after) =
-            launch(self.kind, &self.libraries, &self.folder, &self.address, self.starts, watch)?;
+        (self.process, self.ready_after) = launch(
+            self.kind,
+            &self.libraries,
+            &self.folder,
+            &self.address,
+            self.starts,
+            watch,
+        )?;
         Ok(())
     }
 }
 
 /// Returns the program under test; see [`build`].
 pub(crate) fn binary() -> PathBuf {
-    BINARY.get().expect("it is built before anything runs it").0.clone()
+    BINARY
+        .get()
+        .expect("it is built before anything runs it")
+        .0
+        .clone()
 }
 
 /// Returns a sentence that says which build the program under test is.
 pub(crate) fn which_build() -> String {
-    format!("Mainstem is {}.", BINARY.get().expect("it is built before anything runs it").1)
+    format!(
+        "Mainstem is {}.",
+        BINARY.get().expect("it is built before anything runs it").1
+    )
 }
 
 /// Compiles the program under test with the profile `release`, unless `MAINSTEM_BINARY` names another.
 pub(crate) fn build() -> Result<()> {
     let (binary, build) = match std::env::var_os("MAINSTEM_BINARY").map(PathBuf::from) {
-        Some(named) => (std::path::absolute(&named)?, format!("the binary `{}`", named.display())),
-        None => (workspace::build_binary("release")?, "built with the profile `release`".to_owned()),
+        Some(named) => (
+            std::path::absolute(&named)?,
+            format!("the binary `{}`", named.display()),
+        ),
+        None => (
+            workspace::build_binary("release")?,
+            "built with the profile `release`".to_owned(),
+        ),
     };
-    BINARY.set((binary, build)).map_err(|_| anyhow::anyhow!("the program under test was chosen before"))?;
+    BINARY
+        .set((binary, build))
+        .map_err(|_| anyhow::anyhow!("the program under test was chosen before"))?;
     println!("--- {}", which_build());
     Ok(())
 }
@@ -220,7 +283,14 @@ pub(crate) fn build() -> Result<()> {
 fn configure(kind: Kind, folder: &Path, overrides: &[(&str, &str)]) -> Result<String> {
     fs::create_dir_all(folder)?;
     let [client, controller, admin] = free_ports()?;
-    let settings = settings(client, controller, admin, &folder.join("data"), overrides, kind);
+    let settings = settings(
+        client,
+        controller,
+        admin,
+        &folder.join("data"),
+        overrides,
+        kind,
+    );
     fs::write(folder.join("server.properties"), settings)?;
     Ok(format!("127.0.0.1:{client}"))
 }
@@ -241,14 +311,22 @@ fn settings(
         listeners.push_str(&format!(",{more}"));
     }
     let mut text = String::new();
-    let mut line = |key: &str, value: &str| writeln!(text, "{key}={value}").expect("a string grows");
-    for (key, value) in SETTINGS.iter().chain(overrides).filter(|(key, _)| *key != "listeners") {
+    let mut line =
+        |key: &str, value: &str| writeln!(text, "{key}={value}").expect("a string grows");
+    for (key, value) in SETTINGS
+        .iter()
+        .chain(overrides)
+        .filter(|(key, _)| *key != "listeners")
+    {
         line(key, value);
     }
     line("listeners", &listeners);
     line("advertised.listeners", &listeners);
     if has_controller(overrides) {
-        line("controller.quorum.bootstrap.servers", &format!("127.0.0.1:{controller}"));
+        line(
+            "controller.quorum.bootstrap.servers",
+            &format!("127.0.0.1:{controller}"),
+        );
     }
     line("log.dirs", &data.display().to_string());
     if kind == Kind::Mainstem {
@@ -310,10 +388,22 @@ pub(crate) fn java(libraries: &Path, class: &str) -> Command {
 
 /// What stands between `java` and the class.
 pub(crate) fn java_arguments(libraries: &Path) -> Vec<String> {
-    let tuning = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"];
+    let tuning = [
+        "-Xmx512m",
+        "-XX:+UseSerialGC",
+        "-XX:TieredStopAtLevel=1",
+        "-Xshare:auto",
+    ];
     let classes = class_archive(libraries);
-    let classes = classes.exists().then(|| format!("-XX:SharedArchiveFile={}", classes.display()));
-    tuning.map(str::to_owned).into_iter().chain(classes).chain(class_path(libraries)).collect()
+    let classes = classes
+        .exists()
+        .then(|| format!("-XX:SharedArchiveFile={}", classes.display()));
+    tuning
+        .map(str::to_owned)
+        .into_iter()
+        .chain(classes)
+        .chain(class_path(libraries))
+        .collect()
 }
 
 fn class_archive(libraries: &Path) -> PathBuf {
@@ -325,24 +415,33 @@ pub(super) fn archive_classes(tools: &Tools) -> Result<()> {
     let libraries = tools.kafka_libraries();
     let archive = class_archive(&libraries);
     // Java itself refuses what is not of its own version and of the same libraries.
-    provision::piece(archive.parent().context("a file lies in a folder")?, provision::KAFKA, || {
-        let broker = Broker::start(tools, Kind::Mainstem, &tools.run_folder("classes"), &[])?;
-        if archive.exists() {
-            fs::remove_file(&archive)?;
-        }
-        let mut java = process::command("java");
-        java.arg(format!("-XX:ArchiveClassesAtExit={}", archive.display()));
-        java.args(java_arguments(&libraries)).arg("org.apache.kafka.tools.TopicCommand");
-        java.args(["--describe", "--bootstrap-server", &broker.address]);
-        process::capture(&mut java, b"", START_TIMEOUT)?.ok()?;
-        Ok(())
-    })
+    provision::piece(
+        archive.parent().context("a file lies in a folder")?,
+        provision::KAFKA,
+        || {
+            let broker = Broker::start(tools, Kind::Mainstem, &tools.run_folder("classes"), &[])?;
+            if archive.exists() {
+                fs::remove_file(&archive)?;
+            }
+            let mut java = process::command("java");
+            java.arg(format!("-XX:ArchiveClassesAtExit={}", archive.display()));
+            java.args(java_arguments(&libraries))
+                .arg("org.apache.kafka.tools.TopicCommand");
+            java.args(["--describe", "--bootstrap-server", &broker.address]);
+            process::capture(&mut java, b"", START_TIMEOUT)?.ok()?;
+            Ok(())
+        },
+    )
 }
 
 pub(crate) fn class_path(libraries: &Path) -> [String; 3] {
     let configuration = libraries.with_file_name("log4j2.yaml");
     let class_path = format!("{}/*", libraries.display());
-    [format!("-Dlog4j2.configurationFile={}", configuration.display()), "-cp".to_owned(), class_path]
+    [
+        format!("-Dlog4j2.configurationFile={}", configuration.display()),
+        "-cp".to_owned(),
+        class_path,
+    ]
 }
 
 fn launch(
@@ -364,10 +463,16 @@ fn launch(
             let mut command = process::command("java");
             // Kafka reads the keys for tokens only from addresses that Java was told.
             let settings = fs::read_to_string(&properties)?;
-            let keys =
-                settings.lines().find_map(|line| line.strip_prefix("sasl.oauthbearer.jwks.endpoint.url="));
-            command.args(keys.map(|url| format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")));
-            command.args(JAVA_RUNS_LONG).args(class_path(libraries)).arg("kafka.Kafka");
+            let keys = settings
+                .lines()
+                .find_map(|line| line.strip_prefix("sasl.oauthbearer.jwks.endpoint.url="));
+            command.args(
+                keys.map(|url| format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")),
+            );
+            command
+                .args(JAVA_RUNS_LONG)
+                .args(class_path(libraries))
+                .arg("kafka.Kafka");
             command
         }
     };
@@ -377,8 +482,11 @@ fn launch(
     let mut process = Process::start(kind.name(), &mut command, &log)?;
     watch(started, address)?;
     let address: std::net::SocketAddr = address.parse()?;
-    let connects = |_: &str| TcpStream::connect_timeout(&address, Duration::from_millis(200)).is_ok();
-    process.until("connection", START_TIMEOUT, connects).with_context(|| log.display().to_string())?;
+    let connects =
+        |_: &str| TcpStream::connect_timeout(&address, Duration::from_millis(200)).is_ok();
+    process
+        .until("connection", START_TIMEOUT, connects)
+        .with_context(|| log.display().to_string())?;
     let ready_after = started.elapsed();
     let said = kind.ready();
     process.until(said, START_TIMEOUT, |output| output.contains(said))?;

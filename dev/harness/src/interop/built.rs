@@ -30,14 +30,22 @@ struct Artifact {
 fn artifacts() -> Result<Vec<Artifact>> {
     let mut cargo = workspace::cargo();
     cargo.current_dir(workspace::root());
-    cargo.args(["test", "--workspace", "--locked", "--no-run", "--message-format=json"]);
+    cargo.args([
+        "test",
+        "--workspace",
+        "--locked",
+        "--no-run",
+        "--message-format=json",
+    ]);
     let messages = process::capture(&mut cargo, b"", BUILD_TIMEOUT)?.ok()?;
     let artifact = |line: &str| {
         let message: Value = serde_json::from_str(line).ok()?;
         Some(Artifact {
             name: message["target"]["name"].as_str()?.to_owned(),
             executable: message["executable"].as_str()?.into(),
-            folder: Path::new(message["manifest_path"].as_str()?).parent()?.to_path_buf(),
+            folder: Path::new(message["manifest_path"].as_str()?)
+                .parent()?
+                .to_path_buf(),
             is_test: message["profile"]["test"] == true,
         })
     };
@@ -49,9 +57,16 @@ pub(crate) fn program(name: &str) -> Result<PathBuf> {
     if let Some(named) = std::env::var_os("MAINSTEM_TEST_PROGRAM") {
         return Ok(PathBuf::from(named));
     }
-    let mut named = artifacts()?.into_iter().filter(|artifact| artifact.name == name);
-    let program = named.next().with_context(|| format!("cargo named no program `{name}`"))?;
-    ensure!(named.next().is_none(), "several programs are called `{name}`");
+    let mut named = artifacts()?
+        .into_iter()
+        .filter(|artifact| artifact.name == name);
+    let program = named
+        .next()
+        .with_context(|| format!("cargo named no program `{name}`"))?;
+    ensure!(
+        named.next().is_none(),
+        "several programs are called `{name}`"
+    );
     Ok(program.executable)
 }
 
@@ -61,7 +76,10 @@ pub(super) fn program_with(test: &str) -> Result<PathBuf> {
         return Ok(PathBuf::from(named));
     }
     for artifact in artifacts()?.into_iter().filter(|artifact| artifact.is_test) {
-        if ignored(&artifact.executable)?.iter().any(|name| name == test) {
+        if ignored(&artifact.executable)?
+            .iter()
+            .any(|name| name == test)
+        {
             return Ok(artifact.executable);
         }
     }
@@ -71,9 +89,15 @@ pub(super) fn program_with(test: &str) -> Result<PathBuf> {
 /// Returns the names of the tests that a program would run with these arguments.
 pub(super) fn list(program: &Path, arguments: &[&str]) -> Result<Vec<String>> {
     let mut command = process::command(program);
-    command.args(["--list", "--format", "terse"]).args(arguments);
+    command
+        .args(["--list", "--format", "terse"])
+        .args(arguments);
     let listed = process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok()?;
-    Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
+    Ok(listed
+        .lines()
+        .filter_map(|line| line.strip_suffix(": test"))
+        .map(str::to_owned)
+        .collect())
 }
 
 /// Returns the names of a program's tests that have `#[ignore]`.
@@ -89,7 +113,10 @@ pub(super) fn check_tests_of(
     timeout: Duration,
 ) -> Result<()> {
     let mut found = 0;
-    for Artifact { executable, folder, .. } in artifacts()?.into_iter().filter(|artifact| artifact.is_test) {
+    for Artifact {
+        executable, folder, ..
+    } in artifacts()?.into_iter().filter(|artifact| artifact.is_test)
+    {
         let ignored = ignored(&executable)?;
         if ignored.is_empty() {
             continue;
@@ -130,7 +157,9 @@ pub(super) fn check_tests(
     command: &mut Command,
     timeout: Duration,
 ) -> Result<()> {
-    command.args(["--include-ignored", "--show-output"]).env("RUST_BACKTRACE", "0");
+    command
+        .args(["--include-ignored", "--show-output"])
+        .env("RUST_BACKTRACE", "0");
     let outcome = process::capture(command, b"", timeout)?;
     let results: Vec<(&str, &str)> = results(&outcome.stdout).collect();
     ensure!(
@@ -141,9 +170,18 @@ pub(super) fn check_tests(
     for (name, result) in results {
         let output = output_of(name, &outcome.stdout);
         let passed = result == "ok" && !output.starts_with("skipped: ");
-        session.check(name, || if passed { Ok(()) } else { Err(anyhow!("{result}\n{output}")) });
+        session.check(name, || {
+            if passed {
+                Ok(())
+            } else {
+                Err(anyhow!("{result}\n{output}"))
+            }
+        });
         if passed && !output.is_empty() && session.selected(name) {
-            println!("            {}", output.split("\n\n").next().unwrap_or_default());
+            println!(
+                "            {}",
+                output.split("\n\n").next().unwrap_or_default()
+            );
         }
     }
     Ok(())
@@ -151,13 +189,20 @@ pub(super) fn check_tests(
 
 /// Returns the name and the result of each test in the output of a test program.
 fn results(output: &str) -> impl Iterator<Item = (&str, &str)> {
-    output.lines().filter_map(|line| line.strip_prefix("test ")?.split_once(" ... "))
+    output
+        .lines()
+        .filter_map(|line| line.strip_prefix("test ")?.split_once(" ... "))
 }
 
 /// Returns what one test has printed, with its panic.
 fn output_of<'a>(name: &str, output: &'a str) -> &'a str {
-    let rest = output.split_once(&format!("---- {name} stdout ----\n")).unwrap_or_default().1;
-    let ends = ["\n---- ", "\nsuccesses:\n", "\nfailures:\n"].into_iter().filter_map(|end| rest.find(end));
+    let rest = output
+        .split_once(&format!("---- {name} stdout ----\n"))
+        .unwrap_or_default()
+        .1;
+    let ends = ["\n---- ", "\nsuccesses:\n", "\nfailures:\n"]
+        .into_iter()
+        .filter_map(|end| rest.find(end));
     rest[..ends.min().unwrap_or(rest.len())].trim()
 }
 
@@ -167,15 +212,19 @@ mod tests {
 
     #[test]
     fn the_output_of_a_test_has_the_panic_behind_an_empty_line() {
-        let output =
-            "---- a stdout ----\nstep\n\npanicked\n\n---- b stdout ----\n\nwhy\n\n\nfailures:\n    a\n";
-        assert_eq!(["a", "b", "c"].map(|name| output_of(name, output)), ["step\n\npanicked", "why", ""]);
+        let output = "---- a stdout ----\nstep\n\npanicked\n\n---- b stdout ----\n\nwhy\n\n\nfailures:\n    a\n";
+        assert_eq!(
+            ["a", "b", "c"].map(|name| output_of(name, output)),
+            ["step\n\npanicked", "why", ""]
+        );
     }
 
     #[test]
     fn results_have_the_reasons_of_ignored_tests() {
-        let output =
-            "running 2 tests\ntest a::b ... ok\ntest c ... ignored, needs a disk\n\ntest result: ok.";
-        assert_eq!(results(output).collect::<Vec<_>>(), [("a::b", "ok"), ("c", "ignored, needs a disk")]);
+        let output = "running 2 tests\ntest a::b ... ok\ntest c ... ignored, needs a disk\n\ntest result: ok.";
+        assert_eq!(
+            results(output).collect::<Vec<_>>(),
+            [("a::b", "ok"), ("c", "ignored, needs a disk")]
+        );
     }
 }

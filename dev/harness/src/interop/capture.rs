@@ -21,11 +21,19 @@ pub(crate) fn libraries(tools: &Tools) -> PathBuf {
 /// Debezium reads the same databases as we do. Its events are recorded again.
 pub(super) fn run_beside_debezium(session: &mut Session<'_>) -> Result<()> {
     let classes = libraries(session.tools).join("*");
-    run(session, "capture::judge::", &("MAINSTEM_DEBEZIUM", classes.into()))
+    run(
+        session,
+        "capture::judge::",
+        &("MAINSTEM_DEBEZIUM", classes.into()),
+    )
 }
 
 pub(super) fn run_crashes(session: &mut Session<'_>) -> Result<()> {
-    run(session, "capture::long::", &("MAINSTEM_BINARY", broker::binary().into()))?;
+    run(
+        session,
+        "capture::long::",
+        &("MAINSTEM_BINARY", broker::binary().into()),
+    )?;
     let longer = ("MAINSTEM_CASES_FACTOR", "10".into());
     run(session, "capture::random::", &longer)?;
     run(session, "capture::disruptions::", &longer)
@@ -36,7 +44,9 @@ fn run(session: &mut Session<'_>, module: &str, variable: &(&str, OsString)) -> 
     let program = built::program("databases")?;
     let command = || {
         let mut command = process::command(&program);
-        command.args([module, "--test-threads", "1"]).env(variable.0, &variable.1);
+        command
+            .args([module, "--test-threads", "1"])
+            .env(variable.0, &variable.1);
         command
     };
     built::check_tests(session, &program, &mut command(), TIMEOUT)?;
@@ -48,7 +58,9 @@ fn run(session: &mut Session<'_>, module: &str, variable: &(&str, OsString)) -> 
     built::check_tests(
         session,
         &program,
-        command().args(["--skip", "postgres"]).env("MAINSTEM_TEST_MYSQLD", mysqld),
+        command()
+            .args(["--skip", "postgres"])
+            .env("MAINSTEM_TEST_MYSQLD", mysqld),
         TIMEOUT,
     )
 }

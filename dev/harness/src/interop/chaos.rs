@@ -27,25 +27,37 @@ const EPISODES: &[(&str, u64)] = &[
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     if let Some(obstacle) = chaos::obstacle() {
         for (name, _) in EPISODES {
-            session
-                .skip(chaos::about(name), &format!("this machine cannot make hosts and disks: {obstacle}"));
+            session.skip(
+                chaos::about(name),
+                &format!("this machine cannot make hosts and disks: {obstacle}"),
+            );
         }
         return Ok(());
     }
     let programs = chaos::prepare(session.tools, broker::binary())?;
     for (name, episodes) in EPISODES {
-        session.check(chaos::about(name), || chaos::check(&programs, name, *episodes));
+        session.check(chaos::about(name), || {
+            chaos::check(&programs, name, *episodes)
+        });
     }
     Ok(())
 }
 
 pub(super) fn silence(session: &mut Session<'_>) -> Result<()> {
-    check_on_hosts(session, "clients leave a silent leader, and lose no record", chaos::check_silence);
+    check_on_hosts(
+        session,
+        "clients leave a silent leader, and lose no record",
+        chaos::check_silence,
+    );
     Ok(())
 }
 
 pub(super) fn stalls(session: &mut Session<'_>) -> Result<()> {
-    check_on_hosts(session, "stalled disks and short pauses cause no failover", chaos::check_stalls);
+    check_on_hosts(
+        session,
+        "stalled disks and short pauses cause no failover",
+        chaos::check_stalls,
+    );
     Ok(())
 }
 
@@ -53,7 +65,10 @@ fn check_on_hosts(session: &mut Session<'_>, name: &str, check: fn(&Tools) -> Re
     let tools = session.tools;
     match chaos::obstacle() {
         Some(obstacle) => {
-            session.skip(name, &format!("this machine cannot make hosts and disks: {obstacle}"));
+            session.skip(
+                name,
+                &format!("this machine cannot make hosts and disks: {obstacle}"),
+            );
         }
         None => session.check(name, || check(tools)),
     }

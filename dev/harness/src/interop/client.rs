@@ -35,7 +35,10 @@ const GROUPS: &[(&str, &str)] = &[
 ];
 /// Entries of access control that bind nobody of the tests.
 const ACCESS: &[(&str, &str)] = &[
-    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    (
+        "authorizer.class.name",
+        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ),
     ("super.users", "User:ANONYMOUS;User:alice;User:CN=client"),
 ];
 
@@ -44,10 +47,14 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let waits = Unsupported::read()?;
     let names = built::list(&program, &[])?;
     waits.check(&names)?;
-    let names: Vec<String> = names.into_iter().filter(|name| session.selected(name)).collect();
+    let names: Vec<String> = names
+        .into_iter()
+        .filter(|name| session.selected(name))
+        .collect();
     session.count_ignored(&built::ignored(&program)?, names.iter().map(String::as_str));
-    let (waiting, ready): (Vec<_>, Vec<_>) =
-        names.into_iter().partition(|name| session.kind == Kind::Mainstem && waits.reason(name).is_some());
+    let (waiting, ready): (Vec<_>, Vec<_>) = names
+        .into_iter()
+        .partition(|name| session.kind == Kind::Mainstem && waits.reason(name).is_some());
     let security = Security::new(session.folder("certificates"))?;
     check_all(session, &program, session.kind, &security, &ready)?;
     if !waiting.is_empty() {
@@ -74,7 +81,9 @@ fn check_all(
     if !several.is_empty() {
         let folder = session.folder("several").join(kind.name());
         let nodes = Nodes::start(session.tools, &folder, Setup::of(kind))?;
-        check_each(session, program, &several, &nodes.environment(), || nodes.order("restore"));
+        check_each(session, program, &several, &nodes.environment(), || {
+            nodes.order("restore")
+        });
     }
     Ok(())
 }
@@ -91,10 +100,16 @@ fn check_each(
             prepare()?;
             let mut command = process::command(program);
             // The end of what it says is shown, and a backtrace would take all of it.
-            command.args(["--include-ignored", "--exact", name, "--nocapture"]).env("RUST_BACKTRACE", "0");
+            command
+                .args(["--include-ignored", "--exact", name, "--nocapture"])
+                .env("RUST_BACKTRACE", "0");
             command.envs(environment.iter().map(|(key, value)| (key, value)));
             let said = process::capture(&mut command, b"", TIMEOUT)?;
-            ensure!(!said.all().contains("skipped "), "it skips itself\n{}", steps::tail(&said.all(), 5));
+            ensure!(
+                !said.all().contains("skipped "),
+                "it skips itself\n{}",
+                steps::tail(&said.all(), 5)
+            );
             let said = said.ok()?;
             ensure!(said.contains("1 passed"), "no test ran\n{said}");
             Ok(())
@@ -111,14 +126,24 @@ struct TestBroker {
 impl TestBroker {
     fn start(session: &Session<'_>, kind: Kind, security: &Security) -> Result<Self> {
         let settings = security.settings(kind);
-        let settings = settings.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        let settings: Vec<_> =
-            OVERRIDES.iter().chain(ACCESS).chain(GROUPS).copied().chain(settings).collect();
+        let settings = settings
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str()));
+        let settings: Vec<_> = OVERRIDES
+            .iter()
+            .chain(ACCESS)
+            .chain(GROUPS)
+            .copied()
+            .chain(settings)
+            .collect();
         let broker = session.broker_of(kind, kind.name(), &settings)?;
         Security::add_users(session.tools, &broker.address)?;
         let mut environment = security.environment();
         environment.push(("MAINSTEM_TEST_BOOTSTRAP".to_owned(), broker.address.clone()));
-        Ok(Self { _broker: broker, environment })
+        Ok(Self {
+            _broker: broker,
+            environment,
+        })
     }
 }
 
@@ -132,16 +157,23 @@ impl Unsupported {
     }
 
     fn parse(text: &str) -> Result<Self> {
-        let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+        let lines = text
+            .lines()
+            .filter(|line| !line.is_empty() && !line.starts_with('#'));
         let pairs = lines.map(|line| {
-            let (start, reason) = line.split_once(' ').with_context(|| format!("no reason: {line}"))?;
+            let (start, reason) = line
+                .split_once(' ')
+                .with_context(|| format!("no reason: {line}"))?;
             Ok((start.to_owned(), reason.to_owned()))
         });
         Ok(Self(pairs.collect::<Result<_>>()?))
     }
 
     fn reason(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(start, _)| name.starts_with(start.as_str())).map(|(_, reason)| reason.as_str())
+        self.0
+            .iter()
+            .find(|(start, _)| name.starts_with(start.as_str()))
+            .map(|(_, reason)| reason.as_str())
     }
 
     /// A line that no check begins with would hide a spelling mistake.
@@ -152,7 +184,11 @@ impl Unsupported {
             .map(|(start, _)| start.as_str())
             .filter(|start| !names.iter().any(|name| name.starts_with(start)))
             .collect();
-        ensure!(idle.is_empty(), "interop/client/waits.txt: no check begins with {}", idle.join(", "));
+        ensure!(
+            idle.is_empty(),
+            "interop/client/waits.txt: no check begins with {}",
+            idle.join(", ")
+        );
         Ok(())
     }
 }
@@ -164,7 +200,8 @@ mod tests {
     #[test]
     fn a_check_waits_by_the_beginning_of_its_name() {
         let waits =
-            Unsupported::parse("# why\n\nshare:: share groups\ngroups::static_ static members\n").unwrap();
+            Unsupported::parse("# why\n\nshare:: share groups\ngroups::static_ static members\n")
+                .unwrap();
         for (name, reason) in [
             ("share::takes", Some("share groups")),
             ("groups::static_members_return", Some("static members")),

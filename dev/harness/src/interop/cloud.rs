@@ -42,28 +42,46 @@ fn check(session: &mut Session<'_>, is_long: bool) -> Result<()> {
     if jar.exists() {
         let [port] = broker::free_ports()?;
         let mut java = process::command("java");
-        java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp"]).arg(jar);
-        java.args(["com.google.cloud.datastore.emulator.firestore.CloudFirestore", "--host=127.0.0.1"]);
+        java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp"])
+            .arg(jar);
+        java.args([
+            "com.google.cloud.datastore.emulator.firestore.CloudFirestore",
+            "--host=127.0.0.1",
+        ]);
         fs::create_dir_all(session.folder(""))?;
-        java.arg(format!("--port={port}")).current_dir(session.folder(""));
+        java.arg(format!("--port={port}"))
+            .current_dir(session.folder(""));
         let process = emulator.insert(Process::start(
             "the emulator",
             &mut java,
             &session.logs()?.join("firestore.log"),
         )?);
-        process
-            .until("Firestore's emulator", TIMEOUT, |_| TcpStream::connect(("127.0.0.1", port)).is_ok())?;
+        process.until("Firestore's emulator", TIMEOUT, |_| {
+            TcpStream::connect(("127.0.0.1", port)).is_ok()
+        })?;
         command.env("FIRESTORE_EMULATOR_HOST", format!("127.0.0.1:{port}"));
     } else {
-        let skipped: Vec<String> = tests.extract_if(.., |test| has(test, &NEED_EMULATOR)).collect();
+        let skipped: Vec<String> = tests
+            .extract_if(.., |test| has(test, &NEED_EMULATOR))
+            .collect();
         skipped.iter().for_each(|test| {
-            session.skip(test, "no emulator of Firestore; name its jar in FIRESTORE_EMULATOR_JAR");
+            session.skip(
+                test,
+                "no emulator of Firestore; name its jar in FIRESTORE_EMULATOR_JAR",
+            );
         });
         session.count_ignored(&skipped, skipped.iter().map(String::as_str));
     }
     if tests.is_empty() {
         return Ok(());
     }
-    command.env("MAINSTEM_BINARY", broker::binary()).env("PYTHONPATH", session.tools.firebase_packages());
-    built::check_tests(session, &program, command.arg("--exact").args(tests), TIMEOUT)
+    command
+        .env("MAINSTEM_BINARY", broker::binary())
+        .env("PYTHONPATH", session.tools.firebase_packages());
+    built::check_tests(
+        session,
+        &program,
+        command.arg("--exact").args(tests),
+        TIMEOUT,
+    )
 }

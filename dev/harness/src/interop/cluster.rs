@@ -30,18 +30,29 @@ const PAUSE: Duration = Duration::from_millis(200);
 const RECORDS_AFTER_FAILOVER: u64 = 1000;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let settings = [("default.replication.factor", "3"), ("min.insync.replicas", "2")];
-    let setup = Setup { settings: &settings, ..Setup::of(session.kind) };
+    let settings = [
+        ("default.replication.factor", "3"),
+        ("min.insync.replicas", "2"),
+    ];
+    let setup = Setup {
+        settings: &settings,
+        ..Setup::of(session.kind)
+    };
     let nodes = Nodes::start(session.tools, &session.folder("nodes"), setup)?;
     let brokers = nodes.bootstrap();
-    let cluster = Cluster { nodes, java: Java::at(session.tools, &brokers), logs: session.logs()? };
-    session
-        .check("a rolling restart is no error for VerifiableProducer, and each value is there once", || {
-            cluster.rolling_restart()
-        });
-    session.check("consumers of Java and librdkafka go on when their coordinators are killed", || {
-        cluster.coordinators_die()
-    });
+    let cluster = Cluster {
+        nodes,
+        java: Java::at(session.tools, &brokers),
+        logs: session.logs()?,
+    };
+    session.check(
+        "a rolling restart is no error for VerifiableProducer, and each value is there once",
+        || cluster.rolling_restart(),
+    );
+    session.check(
+        "consumers of Java and librdkafka go on when their coordinators are killed",
+        || cluster.coordinators_die(),
+    );
     Ok(())
 }
 
@@ -70,7 +81,11 @@ impl Client {
 fn rows(said: &str) -> impl Iterator<Item = (u64, u64, &str)> {
     said.lines().filter_map(|line| {
         let mut words = line.split(' ');
-        Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?, words.next()?))
+        Some((
+            words.next()?.parse().ok()?,
+            words.next()?.parse().ok()?,
+            words.next()?,
+        ))
     })
 }
 
@@ -78,12 +93,20 @@ impl Cluster<'_> {
     /// One of our own commands, which is faster to start than Java.
     fn ours(&self, arguments: &[&str]) -> Result<String> {
         let mut command = process::command(broker::binary());
-        command.args(arguments).args(["--bootstrap-server", self.java.address]);
+        command
+            .args(arguments)
+            .args(["--bootstrap-server", self.java.address]);
         process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok()
     }
 
     fn create(&self, topic: &str) -> Result<()> {
-        self.ours(&["topic", "create", topic, "--partitions", &PARTITIONS.to_string()])?;
+        self.ours(&[
+            "topic",
+            "create",
+            topic,
+            "--partitions",
+            &PARTITIONS.to_string(),
+        ])?;
         Ok(())
     }
 
@@ -91,18 +114,30 @@ impl Cluster<'_> {
     fn produce(&self, topic: &str) -> Result<Process> {
         let settings = self.logs.join("producer.properties");
         fs::write(&settings, "retries=2147483647\nenable.idempotence=true\n")?;
-        let mut command = self.java.command(PRODUCER, &["--topic", topic, "--throughput", "1000"]);
+        let mut command = self
+            .java
+            .command(PRODUCER, &["--topic", topic, "--throughput", "1000"]);
         command.arg("--command-config").arg(settings);
-        Process::start("producer", &mut command, &self.logs.join(format!("{topic}-producer.log")))
+        Process::start(
+            "producer",
+            &mut command,
+            &self.logs.join(format!("{topic}-producer.log")),
+        )
     }
 
     /// Waits until all replicas of a topic are in sync.
     fn in_sync(&self, topic: &str) -> Result<()> {
         process::until("replicas in sync", CLIENT_TIMEOUT, || {
             thread::sleep(PAUSE);
-            let list = Kcat { address: self.java.address }.run(&["-L", "-t", topic], "")?.ok()?;
+            let list = Kcat {
+                address: self.java.address,
+            }
+            .run(&["-L", "-t", topic], "")?
+            .ok()?;
             let replicas = list.lines().filter_map(|line| line.rsplit_once("isrs: "));
-            let whole = replicas.filter(|(_, isrs)| isrs.split(',').count() == COUNT).count();
+            let whole = replicas
+                .filter(|(_, isrs)| isrs.split(',').count() == COUNT)
+                .count();
             Ok((whole == PARTITIONS).then_some(()))
         })
     }
@@ -123,21 +158,44 @@ impl Cluster<'_> {
         let said_where = |event: &serde_json::Value| {
             let value = event["value"].as_str().context("no value")?.to_owned();
             // A request that was repeated may be answered without an offset.
-            anyhow::Ok((value, event["partition"].as_u64().zip(event["offset"].as_u64())))
+            anyhow::Ok((
+                value,
+                event["partition"].as_u64().zip(event["offset"].as_u64()),
+            ))
         };
         let acknowledged: BTreeMap<String, Option<(u64, u64)>> =
-            named(&said, "producer_send_success").map(|event| said_where(&event)).collect::<Result<_>>()?;
-        ensure!(acknowledged.len() == count, "the producer sent a value twice");
-        let found = Kcat { address: self.java.address }.consume(&["-t", topic], "%p %o %s\n")?;
+            named(&said, "producer_send_success")
+                .map(|event| said_where(&event))
+                .collect::<Result<_>>()?;
+        ensure!(
+            acknowledged.len() == count,
+            "the producer sent a value twice"
+        );
+        let found = Kcat {
+            address: self.java.address,
+        }
+        .consume(&["-t", topic], "%p %o %s\n")?;
         let mut seen = BTreeSet::new();
         for (partition, offset, value) in rows(&found) {
             ensure!(seen.insert(value), "{value} is there twice");
-            let place = acknowledged.get(value).with_context(|| format!("{value} was never acknowledged"))?;
+            let place = acknowledged
+                .get(value)
+                .with_context(|| format!("{value} was never acknowledged"))?;
             let right = place.is_none_or(|place| place == (partition, offset));
-            ensure!(right, "{value} is at {partition}:{offset}, and the producer was told {place:?}");
+            ensure!(
+                right,
+                "{value} is at {partition}:{offset}, and the producer was told {place:?}"
+            );
         }
-        let lost: Vec<_> = acknowledged.keys().filter(|value| !seen.contains(value.as_str())).collect();
-        ensure!(lost.is_empty(), "{} of {count} are lost: {lost:?}", lost.len());
+        let lost: Vec<_> = acknowledged
+            .keys()
+            .filter(|value| !seen.contains(value.as_str()))
+            .collect();
+        ensure!(
+            lost.is_empty(),
+            "{} of {count} are lost: {lost:?}",
+            lost.len()
+        );
         println!("            {count} values through {COUNT} restarts");
         Ok(())
     }
@@ -146,23 +204,50 @@ impl Cluster<'_> {
         let group = client.group();
         let mut command = match client {
             Client::Java => {
-                let arguments = ["--topic", READ, "--group-id", group, "--session-timeout", "10000"];
+                let arguments = [
+                    "--topic",
+                    READ,
+                    "--group-id",
+                    group,
+                    "--session-timeout",
+                    "10000",
+                ];
                 self.java.command(CONSUMER, &arguments)
             }
             Client::Librdkafka => {
-                let mut command = Kcat { address: self.java.address }.command(&["-G", group, "-q", "-u"]);
+                let mut command = Kcat {
+                    address: self.java.address,
+                }
+                .command(&["-G", group, "-q", "-u"]);
                 command.args(["-f", "%p %o %s\n", "-X", "auto.offset.reset=earliest", READ]);
                 command
             }
         };
-        Process::start(name, &mut command, &self.logs.join(format!("{group}-{name}.log")))
+        Process::start(
+            name,
+            &mut command,
+            &self.logs.join(format!("{group}-{name}.log")),
+        )
     }
 
     /// The node that coordinates a group: `HOST:PORT  (ID)` in the table of its state.
     fn coordinator(&self, group: &str) -> Result<String> {
-        let state = self.ours(&["kafka-consumer-groups", "--describe", "--state", "--group", group])?;
-        let row = state.lines().find(|line| line.starts_with(group)).with_context(|| state.clone())?;
-        let id = row.split_once('(').and_then(|(_, rest)| rest.split_once(')')).context("no coordinator")?.0;
+        let state = self.ours(&[
+            "kafka-consumer-groups",
+            "--describe",
+            "--state",
+            "--group",
+            group,
+        ])?;
+        let row = state
+            .lines()
+            .find(|line| line.starts_with(group))
+            .with_context(|| state.clone())?;
+        let id = row
+            .split_once('(')
+            .and_then(|(_, rest)| rest.split_once(')'))
+            .context("no coordinator")?
+            .0;
         Ok(id.to_owned())
     }
 
@@ -188,7 +273,11 @@ impl Cluster<'_> {
         let ends = ends(&finished(producer)?);
         for group in &mut groups {
             group.reads(ends.values().sum())?;
-            ensure!(group.seen() == ends, "produced {ends:?}, consumed {:?}", group.seen());
+            ensure!(
+                group.seen() == ends,
+                "produced {ends:?}, consumed {:?}",
+                group.seen()
+            );
             wait_until_committed(self.java, group.client.group())?;
             for member in &mut group.members {
                 member.stop(CLIENT_TIMEOUT)?;
@@ -212,7 +301,10 @@ impl Group {
                 Client::Java => consumed(&member.output(), &mut ranges),
                 Client::Librdkafka => {
                     for (partition, offset, _) in rows(&member.output()) {
-                        ranges.entry(partition).or_default().push((offset, offset + 1));
+                        ranges
+                            .entry(partition)
+                            .or_default()
+                            .push((offset, offset + 1));
                     }
                 }
             }
@@ -244,8 +336,17 @@ pub(super) fn finished(mut producer: Process) -> Result<String> {
     producer.stop(CLIENT_TIMEOUT)?;
     let said = producer.output();
     let refused = named(&said, "producer_send_error").next();
-    ensure!(refused.is_none(), "a value was refused: {}", refused.unwrap_or_default());
-    let total = named(&said, "tool_data").last().context("the producer printed no total")?;
-    ensure!(total["sent"] == total["acked"], "not all was acknowledged: {total}");
+    ensure!(
+        refused.is_none(),
+        "a value was refused: {}",
+        refused.unwrap_or_default()
+    );
+    let total = named(&said, "tool_data")
+        .last()
+        .context("the producer printed no total")?;
+    ensure!(
+        total["sent"] == total["acked"],
+        "not all was acknowledged: {total}"
+    );
     Ok(said)
 }

@@ -27,12 +27,23 @@ const WRITER: &str = "interop/compaction/Writer.java";
 const RECORD: &str = "crates/server/storage/tests/compaction/kafka-4.4.0.txt";
 const WRITING_TIMEOUT: Duration = Duration::from_secs(180);
 
-const PARTITIONS: [&str; 6] =
-    ["__consumer_offsets-0", "__consumer_offsets-1", "open-0", "switched-0", "table-0", "table-1"];
+const PARTITIONS: [&str; 6] = [
+    "__consumer_offsets-0",
+    "__consumer_offsets-1",
+    "open-0",
+    "switched-0",
+    "table-0",
+    "table-1",
+];
 /// The partition with a transaction that stays open, so that not all of it can be cleaned.
 const OPEN: &str = "open-0";
 /// Those whose keys and values are text.
-const TEXTS: [(&str, &str); 4] = [("open", "0"), ("switched", "0"), ("table", "0"), ("table", "1")];
+const TEXTS: [(&str, &str); 4] = [
+    ("open", "0"),
+    ("switched", "0"),
+    ("table", "0"),
+    ("table", "1"),
+];
 
 const SEGMENT_MS: &str = "500";
 const SETTINGS: [(&str, &str); 5] = [
@@ -49,25 +60,37 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let written = write(session)?;
     let kafka = compact(session, &written, Kind::Kafka, "kafka", "")?;
     session.check("Apache Kafka keeps the last value of each key", || {
-        ensure!(kafka.batches.len() * 3 < written.batches.len() * 2, "hardly anything was removed");
+        ensure!(
+            kafka.batches.len() * 3 < written.batches.len() * 2,
+            "hardly anything was removed"
+        );
         same("values", &kafka.values, &written.values)
     });
     if session.against_kafka {
-        session.check("records what Apache Kafka leaves", || record(&written, &kafka));
+        session.check("records what Apache Kafka leaves", || {
+            record(&written, &kafka)
+        });
     }
     let subject = compact(session, &written, session.kind, "subject", "")?;
-    session.check("keeps the last value of each key", || same("values", &subject.values, &written.values));
+    session.check("keeps the last value of each key", || {
+        same("values", &subject.values, &written.values)
+    });
     session.check("leaves the same batches as Apache Kafka", || {
         same("batches", &subject.batches, &kafka.batches)
     });
-    session.check("notes the same ends", || same("ends", &subject.ends, &kafka.ends));
+    session.check("notes the same ends", || {
+        same("ends", &subject.ends, &kafka.ends)
+    });
 
     thread::sleep(PAUSE);
     let more = "one more:record\n";
     let theirs = compact(session, &subject, Kind::Kafka, "subject-kafka", more)?;
     let ours = compact(session, &kafka, session.kind, "kafka-subject", more)?;
     session.check("each goes on with what the other left", || {
-        ensure!(ours.batches.len() < kafka.batches.len(), "deletions stay after their retention");
+        ensure!(
+            ours.batches.len() < kafka.batches.len(),
+            "deletions stay after their retention"
+        );
         same("values", &ours.values, &theirs.values)?;
         same("batches", &ours.batches, &theirs.batches)?;
         same("ends", &ours.ends, &theirs.ends)
@@ -91,9 +114,18 @@ impl StoredLogs {
         let values = values(&broker)?;
         broker.stop()?;
         let data = broker.data();
-        let ends = ends(&data).into_iter().filter(|(partition, _)| PARTITIONS.contains(&partition.as_str()));
-        let ends = ends.map(|(partition, end)| format!("{partition} {end}\n")).collect();
-        Ok(Self { values, batches: batches(session, &data)?, ends, data })
+        let ends = ends(&data)
+            .into_iter()
+            .filter(|(partition, _)| PARTITIONS.contains(&partition.as_str()));
+        let ends = ends
+            .map(|(partition, end)| format!("{partition} {end}\n"))
+            .collect();
+        Ok(Self {
+            values,
+            batches: batches(session, &data)?,
+            ends,
+            data,
+        })
     }
 }
 
@@ -101,11 +133,19 @@ fn write(session: &Session<'_>) -> Result<StoredLogs> {
     // The cleaner looks when there is nothing yet, and then not again.
     let idle = [&SETTINGS[..], &[("log.cleaner.backoff.ms", "1000000000")]].concat();
     let broker = session.broker_of(Kind::Kafka, "written", &idle)?;
-    let seed = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs().to_string();
+    let seed = SystemTime::now()
+        .duration_since(UNIX_EPOCH)?
+        .as_secs()
+        .to_string();
     println!("            seed {seed}");
     let writer = workspace::root().join(WRITER);
     let mut writer = session.java(&writer.display().to_string());
-    process::capture(writer.args([&broker.address, &seed, SEGMENT_MS]), b"", WRITING_TIMEOUT)?.ok()?;
+    process::capture(
+        writer.args([&broker.address, &seed, SEGMENT_MS]),
+        b"",
+        WRITING_TIMEOUT,
+    )?
+    .ok()?;
     StoredLogs::by(session, broker)
 }
 
@@ -126,7 +166,9 @@ fn compact(
     let busy = [&SETTINGS[..], &[("log.cleaner.backoff.ms", "100")]].concat();
     let broker = Broker::open(session.tools, kind, &folder, &busy)?;
     if !more.is_empty() {
-        let kcat = Kcat { address: &broker.address };
+        let kcat = Kcat {
+            address: &broker.address,
+        };
         for (topic, partition) in TEXTS {
             kcat.produce(&["-t", topic, "-p", partition, "-K:"], more)?;
         }
@@ -144,8 +186,12 @@ fn is_clean(data: &Path) -> Result<bool> {
     let ends = ends(data);
     for partition in PARTITIONS {
         let segments = segments(data, partition)?;
-        let (active, _) = segments.last_key_value().with_context(|| format!("no segment in {partition}"))?;
-        let is_clean = ends.get(partition).is_some_and(|end| end == active || partition == OPEN);
+        let (active, _) = segments
+            .last_key_value()
+            .with_context(|| format!("no segment in {partition}"))?;
+        let is_clean = ends
+            .get(partition)
+            .is_some_and(|end| end == active || partition == OPEN);
         if !is_clean {
             return Ok(false);
         }
@@ -170,7 +216,10 @@ fn segments(data: &Path, partition: &str) -> Result<BTreeMap<i64, PathBuf>> {
     for entry in fs::read_dir(data.join(partition))? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "log") {
-            let base = path.file_stem().and_then(|stem| stem.to_str()).context("a name of digits")?;
+            let base = path
+                .file_stem()
+                .and_then(|stem| stem.to_str())
+                .context("a name of digits")?;
             segments.insert(base.parse()?, path);
         }
     }
@@ -178,13 +227,21 @@ fn segments(data: &Path, partition: &str) -> Result<BTreeMap<i64, PathBuf>> {
 }
 
 fn values(broker: &Broker) -> Result<String> {
-    let kcat = Kcat { address: &broker.address };
+    let kcat = Kcat {
+        address: &broker.address,
+    };
     let mut values = BTreeMap::new();
     for (topic, partition) in TEXTS {
-        let found = kcat.consume(&["-t", topic, "-p", partition, "-o", "beginning"], "%k;%S;%o %s\n")?;
+        let found = kcat.consume(
+            &["-t", topic, "-p", partition, "-o", "beginning"],
+            "%k;%S;%o %s\n",
+        )?;
         for line in found.lines() {
             let mut fields = line.splitn(3, ';');
-            let (key, size) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
+            let (key, size) = (
+                fields.next().unwrap_or_default(),
+                fields.next().unwrap_or_default(),
+            );
             let place = (topic, partition, key.to_owned());
             match (key, size) {
                 // Records without keys are of the time before their topic was compacted.
@@ -202,13 +259,22 @@ fn values(broker: &Broker) -> Result<String> {
 fn batches(session: &Session<'_>, data: &Path) -> Result<String> {
     let mut files = Vec::new();
     for partition in PARTITIONS {
-        files.extend(segments(data, partition)?.into_values().map(|path| path.display().to_string()));
+        files.extend(
+            segments(data, partition)?
+                .into_values()
+                .map(|path| path.display().to_string()),
+        );
     }
     let arguments = ["--print-data-log", "--files", &files.join(",")];
-    let said = session.run_java("org.apache.kafka.tools.DumpLogSegments", &arguments, "")?.ok()?;
+    let said = session
+        .run_java("org.apache.kafka.tools.DumpLogSegments", &arguments, "")?
+        .ok()?;
     ensure!(!said.contains("isvalid: false"), "a batch is damaged");
     // What follows are gaps, which compaction leaves.
-    let said = said.split("\nNon-consecutive offsets").next().unwrap_or_default();
+    let said = said
+        .split("\nNon-consecutive offsets")
+        .next()
+        .unwrap_or_default();
     let said = said.replace(&format!("{}/", data.display()), "");
     let varying = Regex::new(r"(position|size|crc|CreateTime|partitionLeaderEpoch): \d+ |\[\d+\]")?;
     Ok(varying.replace_all(&said, "").into_owned())

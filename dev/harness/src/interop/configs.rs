@@ -35,16 +35,31 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     if session.against_kafka {
         let kafka = session.broker_of(Kind::Kafka, "reference", &[])?;
         let described = KINDS.map(|kind| Ok(format!("# {kind}\n{}", describe(&kafka, kind)?)));
-        fs::write(&recorded, described.into_iter().collect::<Result<String>>()?)?;
+        fs::write(
+            &recorded,
+            described.into_iter().collect::<Result<String>>()?,
+        )?;
     }
     let recorded = fs::read_to_string(recorded).context(RECORDED)?;
     let subject = session.broker(&[])?;
     let list = fs::read_to_string(workspace::root().join(LIST))?;
     for kind in KINDS {
-        let list = if session.kind == Kind::Mainstem { &list } else { "" };
+        let list = if session.kind == Kind::Mainstem {
+            &list
+        } else {
+            ""
+        };
         session.check(&format!("describes a {kind} as Apache Kafka does"), || {
-            let theirs = recorded.split("# ").find_map(|part| part.strip_prefix(kind)).context(kind)?;
-            compare(kind, &settings(theirs), &settings(&describe(&subject, kind)?), list)
+            let theirs = recorded
+                .split("# ")
+                .find_map(|part| part.strip_prefix(kind))
+                .context(kind)?;
+            compare(
+                kind,
+                &settings(theirs),
+                &settings(&describe(&subject, kind)?),
+                list,
+            )
         });
     }
     Ok(())
@@ -55,7 +70,8 @@ fn describe(broker: &Broker, kind: &str) -> Result<String> {
     let run = |arguments: &[&str]| {
         let mut tool = process::command(broker::binary());
         process::capture(
-            tool.args(arguments).args(["--bootstrap-server", &broker.address]),
+            tool.args(arguments)
+                .args(["--bootstrap-server", &broker.address]),
             b"",
             CLIENT_TIMEOUT,
         )?
@@ -63,11 +79,27 @@ fn describe(broker: &Broker, kind: &str) -> Result<String> {
     };
     let name = if kind == "broker" { "1" } else { "compared" };
     if kind == "topic" {
-        run(&["kafka-topics", "--create", "--topic", name, "--partitions", "1"])?;
+        run(&[
+            "kafka-topics",
+            "--create",
+            "--topic",
+            name,
+            "--partitions",
+            "1",
+        ])?;
     }
-    let said = run(&["kafka-configs", "--describe", "--all", &format!("--{kind}"), name])?;
+    let said = run(&[
+        "kafka-configs",
+        "--describe",
+        "--all",
+        &format!("--{kind}"),
+        name,
+    ])?;
     let data = broker.data().display().to_string();
-    Ok(said.lines().map(|line| neutral(line, &data) + "\n").collect())
+    Ok(said
+        .lines()
+        .map(|line| neutral(line, &data) + "\n")
+        .collect())
 }
 
 fn settings(described: &str) -> Settings {
@@ -88,34 +120,59 @@ fn neutral(line: &str, data: &str) -> String {
 fn parse(line: &str) -> Option<(String, Setting)> {
     let (key, rest) = line.strip_prefix("  ")?.split_once('=')?;
     let (value, rest) = rest.split_once(" sensitive=")?;
-    Some((key.to_owned(), Setting { value: value.to_owned(), rest: rest.to_owned() }))
+    Some((
+        key.to_owned(),
+        Setting {
+            value: value.to_owned(),
+            rest: rest.to_owned(),
+        },
+    ))
 }
 
 fn compare(kind: &str, theirs: &Settings, ours: &Settings, list: &str) -> Result<()> {
-    let lines = list.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let lines = list
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut meant = BTreeSet::new();
     for line in lines {
         let mut words = line.splitn(3, ' ');
-        let (Some(of), Some(key)) = (words.next(), words.next()) else { continue };
-        words.next().with_context(|| format!("{LIST}: `{line}` gives no reason"))?;
+        let (Some(of), Some(key)) = (words.next(), words.next()) else {
+            continue;
+        };
+        words
+            .next()
+            .with_context(|| format!("{LIST}: `{line}` gives no reason"))?;
         if of == kind {
             meant.insert(key.to_owned());
         }
     }
-    ensure!(!theirs.is_empty() && !ours.is_empty(), "no settings were found");
+    ensure!(
+        !theirs.is_empty() && !ours.is_empty(),
+        "no settings were found"
+    );
     let keys: BTreeSet<&String> = theirs.keys().chain(ours.keys()).collect();
     let mut problems = Vec::new();
     for key in keys {
         let difference = difference(theirs.get(key), ours.get(key));
         match (difference, meant.contains(key)) {
             (Some(difference), false) => problems.push(format!("{key}: {difference}")),
-            (None, true) => problems.push(format!("{key}: {LIST} says that it differs, and it does not")),
+            (None, true) => problems.push(format!(
+                "{key}: {LIST} says that it differs, and it does not"
+            )),
             _ => {}
         }
     }
-    let unknown = meant.iter().filter(|key| !theirs.contains_key(*key) && !ours.contains_key(*key));
+    let unknown = meant
+        .iter()
+        .filter(|key| !theirs.contains_key(*key) && !ours.contains_key(*key));
     problems.extend(unknown.map(|key| format!("{key}: {LIST} names a key that nobody has")));
-    ensure!(problems.is_empty(), "{} of {} keys\n{}", problems.len(), theirs.len(), problems.join("\n"));
+    ensure!(
+        problems.is_empty(),
+        "{} of {} keys\n{}",
+        problems.len(),
+        theirs.len(),
+        problems.join("\n")
+    );
     Ok(())
 }
 
@@ -126,9 +183,10 @@ fn difference(theirs: Option<&Setting>, ours: Option<&Setting>) -> Option<String
         (Some(theirs), Some(ours)) if theirs.value != ours.value => {
             Some(format!("{} there, {} here", theirs.value, ours.value))
         }
-        (Some(theirs), Some(ours)) if theirs.rest != ours.rest => {
-            Some(format!("sensitive={} there, sensitive={} here", theirs.rest, ours.rest))
-        }
+        (Some(theirs), Some(ours)) if theirs.rest != ours.rest => Some(format!(
+            "sensitive={} there, sensitive={} here",
+            theirs.rest, ours.rest
+        )),
         _ => None,
     }
 }
@@ -138,7 +196,10 @@ mod tests {
     use super::*;
 
     fn found(lines: &str) -> Settings {
-        lines.lines().filter_map(|line| parse(&neutral(line, "/data"))).collect()
+        lines
+            .lines()
+            .filter_map(|line| parse(&neutral(line, "/data")))
+            .collect()
     }
 
     #[track_caller]
@@ -157,13 +218,28 @@ mod tests {
         check(one, one, "", None);
         check(one, two, "", Some("1 there, 2 here"));
         check(one, two, "broker a.b two is better", None);
-        check(one, one, "broker a.b two is better", Some("and it does not"));
+        check(
+            one,
+            one,
+            "broker a.b two is better",
+            Some("and it does not"),
+        );
         check(one, two, "topic a.b two is better", Some("1 there"));
         let more = "  c.d=1 sensitive=false synonyms={}\n";
         check(&format!("{one}{more}"), one, "", Some("we do not have it"));
         check(one, &format!("{one}{more}"), "", Some("only we have it"));
         check("", one, "", Some("no settings"));
-        check("  l=x://127.0.0.1:90 sensitive=false", "  l=x://127.0.0.1:91 sensitive=false", "", None);
-        check("  d=/data/x sensitive=false", "  d=DATA/x sensitive=false", "", None);
+        check(
+            "  l=x://127.0.0.1:90 sensitive=false",
+            "  l=x://127.0.0.1:91 sensitive=false",
+            "",
+            None,
+        );
+        check(
+            "  d=/data/x sensitive=false",
+            "  d=DATA/x sensitive=false",
+            "",
+            None,
+        );
     }
 }

@@ -47,7 +47,14 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     fs::create_dir_all(&folder)?;
     let start = |kind: Kind| {
         let folder = folder.join(kind.name());
-        Worker::start(session.tools, kind, Java::StartsFast, &folder, &broker, SETTINGS)
+        Worker::start(
+            session.tools,
+            kind,
+            Java::StartsFast,
+            &folder,
+            &broker,
+            SETTINGS,
+        )
     };
     let mut ours = start(Kind::Mainstem)?;
     let mut theirs = start(Kind::Kafka)?;
@@ -57,18 +64,27 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     ours.put("out", &lines.sink())?;
 
     session.check("lines flow while our worker leads", || {
-        ensure!(ours.leads(), "our worker was there first, and does not lead");
+        ensure!(
+            ours.leads(),
+            "our worker was there first, and does not lead"
+        );
         lines.arrive()
     });
-    session.check("a log level for the cluster reaches workers of both kinds", || {
-        let (status, said) =
-            ours.request("PUT", &format!("{LOGGER}?scope=cluster"), r#"{"level":"ERROR"}"#)?;
-        ensure!(status == 204, "{status} {said}");
-        process::until("new level", CLIENT_TIMEOUT, || {
-            let (_, said) = theirs.request("GET", LOGGER, "")?;
-            Ok(said.contains("ERROR").then_some(()))
-        })
-    });
+    session.check(
+        "a log level for the cluster reaches workers of both kinds",
+        || {
+            let (status, said) = ours.request(
+                "PUT",
+                &format!("{LOGGER}?scope=cluster"),
+                r#"{"level":"ERROR"}"#,
+            )?;
+            ensure!(status == 204, "{status} {said}");
+            process::until("new level", CLIENT_TIMEOUT, || {
+                let (_, said) = theirs.request("GET", LOGGER, "")?;
+                Ok(said.contains("ERROR").then_some(()))
+            })
+        },
+    );
     session.check("Apache Kafka Connect takes over from our leader", || {
         ours.kill()?;
         lines.arrive()
@@ -78,12 +94,15 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ensure!(!ours.leads(), "our worker came second, and leads");
         lines.arrive()
     });
-    session.check("our worker takes over from Apache Kafka Connect's leader", || {
-        theirs.kill()?;
-        lines.arrive()?;
-        ensure!(ours.leads(), "nobody leads");
-        Ok(())
-    });
+    session.check(
+        "our worker takes over from Apache Kafka Connect's leader",
+        || {
+            theirs.kill()?;
+            lines.arrive()?;
+            ensure!(ours.leads(), "nobody leads");
+            Ok(())
+        },
+    );
     theirs.restart()?;
     session.check("no line is lost", || {
         let (written, repeated) = lines.end()?;
@@ -95,7 +114,15 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 fn create_topic(broker: &Broker) -> Result<()> {
     let mut create = process::command(broker::binary());
-    create.args(["topic", "create", TOPIC, "--partitions", "4", "--bootstrap-server", &broker.address]);
+    create.args([
+        "topic",
+        "create",
+        TOPIC,
+        "--partitions",
+        "4",
+        "--bootstrap-server",
+        &broker.address,
+    ]);
     process::capture(&mut create, b"", CLIENT_TIMEOUT)?.ok()?;
     Ok(())
 }
@@ -128,7 +155,13 @@ impl Lines {
                 Ok(())
             })
         };
-        Ok(Self { from, to, written, is_over, writer: Some(writer) })
+        Ok(Self {
+            from,
+            to,
+            written,
+            is_over,
+            writer: Some(writer),
+        })
     }
 
     fn source(&self) -> String {
@@ -166,8 +199,14 @@ impl Lines {
             found = count(&fs::read_to_string(&self.to).unwrap_or_default(), written);
             Ok(found.iter().all(|times| *times > 0).then_some(()))
         });
-        let missing: Vec<_> = (0..written).filter(|number| found[*number] == 0).take(5).collect();
-        ensure!(all.is_ok(), "of {written} lines, {missing:?} and perhaps more are missing");
+        let missing: Vec<_> = (0..written)
+            .filter(|number| found[*number] == 0)
+            .take(5)
+            .collect();
+        ensure!(
+            all.is_ok(),
+            "of {written} lines, {missing:?} and perhaps more are missing"
+        );
         Ok((written, found.iter().filter(|times| **times > 1).count()))
     }
 }

@@ -15,7 +15,10 @@ const CASES: &str = "900";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let Ok(converters) = env::var("MAINSTEM_CONFLUENT_CLASSPATH") else {
-        session.skip(TEST, "MAINSTEM_CONFLUENT_CLASSPATH does not name Confluent's converters");
+        session.skip(
+            TEST,
+            "MAINSTEM_CONFLUENT_CLASSPATH does not name Confluent's converters",
+        );
         session.count_ignored(&[TEST.to_owned()], [TEST].into_iter());
         return Ok(());
     };
@@ -23,15 +26,29 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let class_path = format!("{}:{}/*:{converters}", logs.display(), kafka.display());
     compile_judge(&class_path, &logs)?;
     let (_dev, addresses) = registry::start_dev(&logs.join("dev.log"))?;
-    let url = addresses["registry"].as_str().context("dev names no registry")?;
+    let url = addresses["registry"]
+        .as_str()
+        .context("dev names no registry")?;
 
     let mut python = process::command("python3");
     python.arg(workspace::root().join("interop/schemas/converter_cases.py"));
-    python.args([env::var("MAINSTEM_TEST_SEED").as_deref().unwrap_or("1"), CASES]);
+    python.args([
+        env::var("MAINSTEM_TEST_SEED").as_deref().unwrap_or("1"),
+        CASES,
+    ]);
     let cases = process::capture(&mut python, b"", CLIENT_TIMEOUT)?.ok()?;
     let (mut java, answers) = (process::command("java"), logs.join("answers.jsonl"));
-    java.args(["-XX:TieredStopAtLevel=1", "-cp", &class_path, "ConverterJudge", url]);
-    fs::write(&answers, process::capture(&mut java, cases.as_bytes(), 10 * CLIENT_TIMEOUT)?.ok()?)?;
+    java.args([
+        "-XX:TieredStopAtLevel=1",
+        "-cp",
+        &class_path,
+        "ConverterJudge",
+        url,
+    ]);
+    fs::write(
+        &answers,
+        process::capture(&mut java, cases.as_bytes(), 10 * CLIENT_TIMEOUT)?.ok()?,
+    )?;
 
     let program = built::program_with(TEST)?;
     let mut command = process::command(&program);
@@ -41,8 +58,20 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 fn compile_judge(class_path: &str, folder: &Path) -> Result<()> {
     let mut javac = Command::new("javac");
-    javac.args(["-nowarn", "-proc:none", "-encoding", "UTF-8", "-cp", class_path, "-d"]).arg(folder);
-    javac.arg("-sourcepath").arg(workspace::root().join("crates/connect/tests/vectors"));
+    javac
+        .args([
+            "-nowarn",
+            "-proc:none",
+            "-encoding",
+            "UTF-8",
+            "-cp",
+            class_path,
+            "-d",
+        ])
+        .arg(folder);
+    javac
+        .arg("-sourcepath")
+        .arg(workspace::root().join("crates/connect/tests/vectors"));
     steps::quiet(javac.arg(workspace::root().join("interop/schemas/ConverterJudge.java")))?;
     Ok(())
 }

@@ -53,13 +53,28 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     broker.stop()?;
     let dump = Dump::new(broker.data(), libraries);
     for (topic, parts) in [
-        ("__transaction_state", &[r#""transactionalId":"copier""#, r#""topic":"output""#][..]),
-        ("__consumer_offsets", &[r#""groupId":"copiers""#, r#""groupId":"sharers""#, "endTxnMarker: COMMIT"]),
-        ("__share_group_state", &[r#""groupId":"sharers""#, r#""startOffset":"#]),
+        (
+            "__transaction_state",
+            &[r#""transactionalId":"copier""#, r#""topic":"output""#][..],
+        ),
+        (
+            "__consumer_offsets",
+            &[
+                r#""groupId":"copiers""#,
+                r#""groupId":"sharers""#,
+                "endTxnMarker: COMMIT",
+            ],
+        ),
+        (
+            "__share_group_state",
+            &[r#""groupId":"sharers""#, r#""startOffset":"#],
+        ),
     ] {
         session.check(&format!("kafka-dump-log decodes {topic}"), || {
             let said = dump.internal_topic(topic)?;
-            parts.iter().try_for_each(|part| contains(topic, &said, part))
+            parts
+                .iter()
+                .try_for_each(|part| contains(topic, &said, part))
         });
     }
     Ok(())
@@ -67,20 +82,32 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 /// Returns the path of a program in `interop/coordinators`.
 fn source(name: &str) -> String {
-    workspace::root().join(format!("interop/coordinators/{name}.java")).display().to_string()
+    workspace::root()
+        .join(format!("interop/coordinators/{name}.java"))
+        .display()
+        .to_string()
 }
 
 /// Returns the command for a class or a source file, with other libraries than Kafka's own.
 fn program(main: &str, class_path: &str) -> Command {
     let mut command = process::command("java");
-    command.args(["-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", class_path, main]);
+    command.args([
+        "-Xmx1g",
+        "-XX:+UseSerialGC",
+        "-XX:TieredStopAtLevel=1",
+        "-cp",
+        class_path,
+        main,
+    ]);
     command
 }
 
 /// Runs one of our own commands, which start faster than Java's.
 fn mainstem(brokers: &str, arguments: &[&str]) -> Result<String> {
     let mut command = process::command(broker::binary());
-    command.args(arguments).args(["--bootstrap-server", brokers]);
+    command
+        .args(arguments)
+        .args(["--bootstrap-server", brokers]);
     process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok()
 }
 
@@ -93,7 +120,11 @@ fn lines(numbers: impl Iterator<Item = u64>) -> String {
 fn each_once(found: &str, count: u64) -> Result<()> {
     let mut numbers: Vec<u64> = found.lines().map(str::parse).collect::<Result<_, _>>()?;
     numbers.sort_unstable();
-    same("the sorted output", &lines(numbers.into_iter()), &lines(0..count))
+    same(
+        "the sorted output",
+        &lines(numbers.into_iter()),
+        &lines(0..count),
+    )
 }
 
 #[cfg(test)]
@@ -102,9 +133,12 @@ mod tests {
 
     #[test]
     fn numbers_must_be_there_once() {
-        for (found, is_right) in
-            [("2\n0\n1\n", true), ("0\n1\n", false), ("0\n1\n1\n2\n", false), ("0\n2\n2\n", false)]
-        {
+        for (found, is_right) in [
+            ("2\n0\n1\n", true),
+            ("0\n1\n", false),
+            ("0\n1\n1\n2\n", false),
+            ("0\n2\n2\n", false),
+        ] {
             assert_eq!(each_once(found, 3).is_ok(), is_right, "{found:?}");
         }
     }

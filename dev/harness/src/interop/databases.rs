@@ -22,19 +22,38 @@ pub(super) fn run_setups(session: &mut Session<'_>) -> Result<()> {
             &["mariadb", "sqlite", "sessions::", "capture::"],
         )?;
     }
-    run_with(session, Some(("MAINSTEM_TEST_DATABASES", "unusual".as_ref())), &["sqlite", "capture::"])?;
+    run_with(
+        session,
+        Some(("MAINSTEM_TEST_DATABASES", "unusual".as_ref())),
+        &["sqlite", "capture::"],
+    )?;
     let Some(mysqld) = session.tools.mysqld() else {
         session.skip("MySQL", "micromamba is not installed");
         return Ok(());
     };
-    run_with(session, Some(("MAINSTEM_TEST_MYSQLD", mysqld.as_os_str())), &["postgres", "sqlite"])
+    run_with(
+        session,
+        Some(("MAINSTEM_TEST_MYSQLD", mysqld.as_os_str())),
+        &["postgres", "sqlite"],
+    )
 }
 
-fn run_with(session: &mut Session<'_>, variable: Option<(&str, &OsStr)>, skipped: &[&str]) -> Result<()> {
+fn run_with(
+    session: &mut Session<'_>,
+    variable: Option<(&str, &OsStr)>,
+    skipped: &[&str],
+) -> Result<()> {
     let program = built::program("databases")?;
     let mut command = process::command(&program);
     command
-        .args(["--test-threads", "4", "--skip", "capture::long::", "--skip", "a_silent_connection"])
+        .args([
+            "--test-threads",
+            "4",
+            "--skip",
+            "capture::long::",
+            "--skip",
+            "a_silent_connection",
+        ])
         .args(skipped.iter().flat_map(|name| ["--skip", name]))
         .envs(variable);
     if let Some((name, value)) = variable {

@@ -22,7 +22,12 @@ use std::{
 };
 
 const TIMEOUT: Duration = Duration::from_secs(600);
-const PROGRAMS: [&str; 4] = ["kubernetes-helm=4", "docker-compose=5", "actionlint=1", "shellcheck"];
+const PROGRAMS: [&str; 4] = [
+    "kubernetes-helm=4",
+    "docker-compose=5",
+    "actionlint=1",
+    "shellcheck",
+];
 /// Has the schemas of Kubernetes, and brings a reader of YAML.
 const VALIDATOR: &str = "kubernetes-validate==1.37.0";
 
@@ -30,13 +35,31 @@ const VALIDATOR: &str = "kubernetes-validate==1.37.0";
 pub(super) type Check = (&'static str, &'static str);
 
 const CHECKS: [Check; 7] = [
-    ("image.formats", "skopeo reads the image as an OCI archive and as Docker's"),
-    ("image.readme", "the README's five minutes with the image, from another host"),
-    ("image.start_scripts", "the start scripts, folders and health checks of other images"),
+    (
+        "image.formats",
+        "skopeo reads the image as an OCI archive and as Docker's",
+    ),
+    (
+        "image.readme",
+        "the README's five minutes with the image, from another host",
+    ),
+    (
+        "image.start_scripts",
+        "the start scripts, folders and health checks of other images",
+    ),
     ("compose.cluster", "Compose: three nodes and every part"),
-    ("chart.manifests", "Helm: Kubernetes' schemas accept the manifests, and wrong values are refused"),
-    ("chart.secured", "Helm: a secured cluster with every part, a login and a client outside"),
-    ("packages.workflow", "actionlint and ShellCheck accept the workflow and the scripts"),
+    (
+        "chart.manifests",
+        "Helm: Kubernetes' schemas accept the manifests, and wrong values are refused",
+    ),
+    (
+        "chart.secured",
+        "Helm: a secured cluster with every part, a login and a client outside",
+    ),
+    (
+        "packages.workflow",
+        "actionlint and ShellCheck accept the workflow and the scripts",
+    ),
 ];
 
 pub(super) fn install(tools: &Tools) -> Result<()> {
@@ -58,18 +81,33 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 
 /// Runs checks on the packages in a folder.
 pub(super) fn run_checks(session: &mut Session<'_>, checks: &[Check], packages: &Path) {
-    let programs = session.tools.deployment_tools().ok_or_else(|| "micromamba is not installed".to_owned());
+    let programs = session
+        .tools
+        .deployment_tools()
+        .ok_or_else(|| "micromamba is not installed".to_owned());
     let programs = match chaos::obstacle().map_or(programs, Err) {
         Ok(programs) => programs,
-        Err(reason) => return checks.iter().for_each(|(_, name)| session.skip(name, &reason)),
+        Err(reason) => {
+            return checks
+                .iter()
+                .for_each(|(_, name)| session.skip(name, &reason));
+        }
     };
     for (function, name) in checks {
         let mut python = isolated("python3");
-        python.arg("-B").arg(workspace::root().join("interop/dist/check.py")).arg(function);
-        python.arg(packages).arg(&programs).env("PYTHONPATH", python_packages(session.tools));
+        python
+            .arg("-B")
+            .arg(workspace::root().join("interop/dist/check.py"))
+            .arg(function);
+        python
+            .arg(packages)
+            .arg(&programs)
+            .env("PYTHONPATH", python_packages(session.tools));
         let folder = session.folder(function);
         session.check(name, || {
-            process::capture(python.current_dir(empty_folder(folder)?), b"", TIMEOUT)?.ok().map(drop)
+            process::capture(python.current_dir(empty_folder(folder)?), b"", TIMEOUT)?
+                .ok()
+                .map(drop)
         });
     }
 }
@@ -77,7 +115,16 @@ pub(super) fn run_checks(session: &mut Session<'_>, checks: &[Check], packages: 
 /// Returns a command with its own processes, mounts and network. They end with it.
 pub(super) fn isolated(program: &str) -> Command {
     let mut command = process::command("unshare");
-    command.args(["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "--", program]);
+    command.args([
+        "--mount",
+        "--net",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "--mount-proc",
+        "--",
+        program,
+    ]);
     command
 }
 

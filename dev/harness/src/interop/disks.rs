@@ -11,7 +11,11 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let folder = session.folder("probe");
     fs::create_dir_all(&folder)?;
     let mut probe = Command::new("unshare");
-    probe.args(["--mount", "mount", "-t", "tmpfs", "tmpfs"]).arg(folder);
-    let obstacle = steps::quiet(&mut probe).is_err().then_some("a file system cannot be mounted here");
+    probe
+        .args(["--mount", "mount", "-t", "tmpfs", "tmpfs"])
+        .arg(folder);
+    let obstacle = steps::quiet(&mut probe)
+        .is_err()
+        .then_some("a file system cannot be mounted here");
     built::check_tests_of(session, "cargo xtask interop disks", obstacle, TIMEOUT)
 }

@@ -21,13 +21,25 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 
 const CHECKS: [Check; 5] = [
     ("packages.checksums", "sha256sum accepts every package"),
-    ("packages.wheel", "the README's five minutes with the installed wheel"),
-    ("packages.tutorials", "the commands of Kafka's tutorials in the archive"),
-    ("chart.plain", "Helm: three nodes, a broker and every part, without security"),
+    (
+        "packages.wheel",
+        "the README's five minutes with the installed wheel",
+    ),
+    (
+        "packages.tutorials",
+        "the commands of Kafka's tutorials in the archive",
+    ),
+    (
+        "chart.plain",
+        "Helm: three nodes, a broker and every part, without security",
+    ),
     ("chart.single", "Helm: one secured node behind a node port"),
 ];
 const STATIC_CHECKS: [Check; 2] = [
-    ("packages.static", "the README's five minutes on a system without any library"),
+    (
+        "packages.static",
+        "the README's five minutes on a system without any library",
+    ),
     ("packages.wheel", "the same with the installed wheel"),
 ];
 
@@ -48,7 +60,10 @@ pub(super) fn run_static(session: &mut Session<'_>) -> Result<()> {
         session.skip("the static binary", &format!("{error:#}"));
         return Ok(());
     }
-    let (binary, packages) = (dist::build(Target::Linux, "dev")?, empty_folder(session.folder("packages"))?);
+    let (binary, packages) = (
+        dist::build(Target::Linux, "dev")?,
+        empty_folder(session.folder("packages"))?,
+    );
     let contents = Contents::new(&binary, Platform::named(Target::Linux.triple())?)?;
     check_services(session, &contents, &packages)?;
     contents.pack(Format::Wheel, &packages)?;
@@ -57,21 +72,38 @@ pub(super) fn run_static(session: &mut Session<'_>) -> Result<()> {
 }
 
 /// Packs the archive and the Debian package, and installs each as a service.
-fn check_services(session: &mut Session<'_>, contents: &Contents<'_>, packages: &Path) -> Result<()> {
+fn check_services(
+    session: &mut Session<'_>,
+    contents: &Contents<'_>,
+    packages: &Path,
+) -> Result<()> {
     let scratch = empty_folder(session.folder("scratch"))?;
     let install = |arguments: &[&OsStr]| {
         let mut command = isolated("sh");
-        command.arg(workspace::root().join("interop/dist/install.sh")).arg(&scratch).args(arguments);
+        command
+            .arg(workspace::root().join("interop/dist/install.sh"))
+            .arg(&scratch)
+            .args(arguments);
         process::capture(&mut command, b"", TIMEOUT)?.ok().map(drop)
     };
     let obstacle = install(&["nothing".as_ref()]).err();
     for (name, kind, format) in [
-        ("the tar file installs and runs, and its nightly backup restores", "tar", Format::Archive),
-        ("the same for the Debian package, and a purge keeps the data", "deb", Format::Debian),
+        (
+            "the tar file installs and runs, and its nightly backup restores",
+            "tar",
+            Format::Archive,
+        ),
+        (
+            "the same for the Debian package, and a purge keeps the data",
+            "deb",
+            Format::Debian,
+        ),
     ] {
         let file = contents.pack(format, packages)?;
         match &obstacle {
-            Some(error) => session.skip(name, &format!("this machine cannot make overlays: {error}")),
+            Some(error) => {
+                session.skip(name, &format!("this machine cannot make overlays: {error}"))
+            }
             None => session.check(name, || install(&[kind.as_ref(), file.as_os_str()])),
         }
     }

@@ -19,8 +19,12 @@ const LIBRARIES: [&str; 6] = [
     "cramjam==2.15.1",
     "backports.zstd==1.9.0",
 ];
-const EMULATORS: [&str; 4] =
-    ["moto[s3]==5.2.5", "flask==3.1.3", "flask-cors==6.0.5", "azure-storage-blob==12.31.1"];
+const EMULATORS: [&str; 4] = [
+    "moto[s3]==5.2.5",
+    "flask==3.1.3",
+    "flask-cors==6.0.5",
+    "azure-storage-blob==12.31.1",
+];
 const AZURITE: &str = "azurite@3.37.0";
 const SEAWEEDFS: &str = "seaweedfs=4.18";
 pub(super) const HADOOP: &str = "3.5.0";
@@ -76,8 +80,10 @@ pub(super) fn run_long(session: &mut Session<'_>) -> Result<()> {
 }
 
 fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
-    let broker = session
-        .broker(&[("group.min.session.timeout.ms", "1000"), ("group.initial.rebalance.delay.ms", "0")])?;
+    let broker = session.broker(&[
+        ("group.min.session.timeout.ms", "1000"),
+        ("group.initial.rebalance.delay.ms", "0"),
+    ])?;
     let (tools, folder) = (session.tools, session.folder("checks"));
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
@@ -85,11 +91,15 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
     let mut python = process::command("python3");
     python
         .arg("-B")
-        .arg(workspace::root().join("interop/connect/files").join(if set == "buckets" {
-            "clouds.py"
-        } else {
-            "run.py"
-        }))
+        .arg(
+            workspace::root()
+                .join("interop/connect/files")
+                .join(if set == "buckets" {
+                    "clouds.py"
+                } else {
+                    "run.py"
+                }),
+        )
         .arg(set)
         .arg(&folder)
         .args(session.only);
@@ -107,14 +117,29 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
         .env("BOOTSTRAP", &broker.address)
         .env("HADOOP_CLASSES", tools.root.join("hadoop/libs/*"))
         .env("SPARK_CLASSES", tools.root.join("spark/libs/*"))
-        .env("AZURITE", tools.root.join("azurite/node_modules/.bin/azurite-blob"))
+        .env(
+            "AZURITE",
+            tools.root.join("azurite/node_modules/.bin/azurite-blob"),
+        )
         .env("NO_PROXY", "127.0.0.1")
         .env("AWS_EC2_METADATA_DISABLED", "true");
     let servers = [
-        ("SEAWEEDFS", tools.root.join("seaweedfs/bin/weed"), "S3", "no micromamba to install SeaweedFS"),
-        ("FIRESTORE_EMULATOR_JAR", cloud::emulator(), "Hadoop to Firestore", "no emulator of Firestore"),
+        (
+            "SEAWEEDFS",
+            tools.root.join("seaweedfs/bin/weed"),
+            "S3",
+            "no micromamba to install SeaweedFS",
+        ),
+        (
+            "FIRESTORE_EMULATOR_JAR",
+            cloud::emulator(),
+            "Hadoop to Firestore",
+            "no emulator of Firestore",
+        ),
     ];
-    for (variable, path, checks, reason) in servers.into_iter().take(if set == "long" { 2 } else { 1 }) {
+    for (variable, path, checks, reason) in
+        servers.into_iter().take(if set == "long" { 2 } else { 1 })
+    {
         if path.exists() {
             python.env(variable, path);
         } else {
@@ -126,13 +151,19 @@ fn check(session: &mut Session<'_>, set: &str) -> Result<()> {
 }
 
 /// Runs a program that prints a line of JSON for each of its checks.
-pub(super) fn run_checks(session: &mut Session<'_>, python: &mut std::process::Command) -> Result<()> {
+pub(super) fn run_checks(
+    session: &mut Session<'_>,
+    python: &mut std::process::Command,
+) -> Result<()> {
     let outcome = process::capture(python, b"", TIMEOUT)?;
     for line in outcome.stdout.lines() {
         let result: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
         let name = result["name"].as_str().context("a check has no name")?;
         match result["error"].as_str() {
-            None => session.pass(name, Duration::from_secs_f64(result["seconds"].as_f64().unwrap_or(0.0))),
+            None => session.pass(
+                name,
+                Duration::from_secs_f64(result["seconds"].as_f64().unwrap_or(0.0)),
+            ),
             Some(error) => session.fail(name, &anyhow!("{error}")),
         }
     }

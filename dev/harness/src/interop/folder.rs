@@ -27,7 +27,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             kafka.stop()?;
         }
         let opened = Broker::open(session.tools, session.kind, &folder, &[]);
-        let Ok(broker) = opened.map_err(|error| session.fail(&format!("opens a {name} folder"), &error))
+        let Ok(broker) =
+            opened.map_err(|error| session.fail(&format!("opens a {name} folder"), &error))
         else {
             continue;
         };
@@ -41,8 +42,9 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
             }
         };
         for ((topic, before), (_, after)) in view.records.iter().zip(&again.records) {
-            session
-                .check(&format!("serves the records of `{topic}` ({name})"), || same(topic, after, before));
+            session.check(&format!("serves the records of `{topic}` ({name})"), || {
+                same(topic, after, before)
+            });
         }
         session.check(&format!("knows the group's offsets ({name})"), || {
             same("offsets", &again.offsets, &view.offsets)
@@ -50,19 +52,29 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         session.check(&format!("knows a topic's settings ({name})"), || {
             contains("settings", &again.settings, "segment.bytes=1048576")
         });
-        session.check(&format!("goes on from there ({name})"), || check_continues(&broker, &view));
-    }
-    for founder in [Kind::Kafka, session.kind] {
-        report(session, &format!("a folder of {} goes to and fro", founder.name()), |session| {
-            round_trip(session, founder)
+        session.check(&format!("goes on from there ({name})"), || {
+            check_continues(&broker, &view)
         });
     }
-    for (kind, formatter) in
-        [(Kind::Kafka, Kind::Mainstem), (session.kind, Kind::Kafka), (session.kind, Kind::Mainstem)]
-    {
+    for founder in [Kind::Kafka, session.kind] {
         report(
             session,
-            &format!("{} begins with what the tool of {} left", kind.name(), formatter.name()),
+            &format!("a folder of {} goes to and fro", founder.name()),
+            |session| round_trip(session, founder),
+        );
+    }
+    for (kind, formatter) in [
+        (Kind::Kafka, Kind::Mainstem),
+        (session.kind, Kind::Kafka),
+        (session.kind, Kind::Mainstem),
+    ] {
+        report(
+            session,
+            &format!(
+                "{} begins with what the tool of {} left",
+                kind.name(),
+                formatter.name()
+            ),
             |session| begins_with_what_was_left(session, kind, formatter),
         );
     }
@@ -100,14 +112,21 @@ fn round_trip(session: &Session<'_>, founder: Kind) -> Result<()> {
             same("features", &found, features.get_or_insert(found.clone()))?;
         }
         broker.stop()?;
-        drop(mem::replace(&mut broker, Broker::open(session.tools, kind, &folder, &[])?));
+        drop(mem::replace(
+            &mut broker,
+            Broker::open(session.tools, kind, &folder, &[])?,
+        ));
         let who = format!("{} in turn {turn}", kind.name());
         let again = ClientView::of(session, &broker, &made)?;
         for ((topic, before), (_, after)) in view.records.iter().zip(&again.records) {
             same(&format!("records of `{topic}` by {who}"), after, before)?;
         }
         same(&format!("offsets by {who}"), &again.offsets, &view.offsets)?;
-        same(&format!("settings by {who}"), &again.settings, &view.settings)?;
+        same(
+            &format!("settings by {who}"),
+            &again.settings,
+            &view.settings,
+        )?;
         made.push(change(session, &broker, turn)?);
         view = ClientView::of(session, &broker, &made)?;
     }
@@ -118,7 +137,15 @@ fn round_trip(session: &Session<'_>, founder: Kind) -> Result<()> {
 fn change(session: &Session<'_>, broker: &Broker, turn: usize) -> Result<String> {
     let java = Java::new(session, broker);
     let topic = format!("made-{turn}");
-    let arguments = ["--create", "--topic", &topic, "--partitions", "2", "--config", "retention.ms=86400000"];
+    let arguments = [
+        "--create",
+        "--topic",
+        &topic,
+        "--partitions",
+        "2",
+        "--config",
+        "retention.ms=86400000",
+    ];
     process::capture(
         &mut java.command("org.apache.kafka.tools.TopicCommand", &arguments),
         b"",
@@ -133,11 +160,22 @@ fn change(session: &Session<'_>, broker: &Broker, turn: usize) -> Result<String>
         CLIENT_TIMEOUT,
     )?
     .ok()?;
-    let kcat = Kcat { address: &broker.address };
-    kcat.produce(&["-t", &topic, "-p", "1", "-X", "enable.idempotence=true"], "one\ntwo\n")?;
+    let kcat = Kcat {
+        address: &broker.address,
+    };
+    kcat.produce(
+        &["-t", &topic, "-p", "1", "-X", "enable.idempotence=true"],
+        "one\ntwo\n",
+    )?;
     kcat.produce(&["-t", "plain", "-p", "2"], &format!("turn {turn}\n"))?;
-    let rest = kcat.run(&["-G", "readers", "-q", "-e", "-f", "%s\n", "plain"], "")?.ok()?;
-    same("what the group had not read", rest.trim(), &format!("turn {turn}"))?;
+    let rest = kcat
+        .run(&["-G", "readers", "-q", "-e", "-f", "%s\n", "plain"], "")?
+        .ok()?;
+    same(
+        "what the group had not read",
+        rest.trim(),
+        &format!("turn {turn}"),
+    )?;
     Ok(topic)
 }
 
@@ -145,7 +183,9 @@ fn finalized_features(session: &Session<'_>, broker: &Broker) -> Result<String> 
     let java = Java::new(session, broker);
     let mut describe = java.command("org.apache.kafka.tools.FeatureCommand", &["describe"]);
     let described = process::capture(&mut describe, b"", CLIENT_TIMEOUT)?.ok()?;
-    let levels = described.lines().filter_map(|line| line.split("Epoch").next());
+    let levels = described
+        .lines()
+        .filter_map(|line| line.split("Epoch").next());
     Ok(levels.map(str::trim).collect::<Vec<_>>().join("\n"))
 }
 
@@ -157,8 +197,12 @@ fn begins_with_what_was_left(session: &Session<'_>, kind: Kind, formatter: Kind)
         "--add-scram",
         "SCRAM-SHA-256=[name=alice,password=secret,iterations=5000]",
     ];
-    let mut broker =
-        Broker::start_formatted(session.tools, kind, &session.folder("formatted"), (formatter, &options))?;
+    let mut broker = Broker::start_formatted(
+        session.tools,
+        kind,
+        &session.folder("formatted"),
+        (formatter, &options),
+    )?;
     for _ in 0..2 {
         let java = Java::new(session, &broker);
         let described = process::capture(
@@ -167,7 +211,10 @@ fn begins_with_what_was_left(session: &Session<'_>, kind: Kind, formatter: Kind)
             CLIENT_TIMEOUT,
         )?;
         let described = described.ok()?;
-        let version = described.lines().find(|line| line.contains("metadata.version")).unwrap_or_default();
+        let version = described
+            .lines()
+            .find(|line| line.contains("metadata.version"))
+            .unwrap_or_default();
         contains("features", version, "FinalizedVersionLevel: 4.0-IV3")?;
         // Ours keeps the credentials, and cannot be asked for them yet.
         if kind == Kind::Kafka {
@@ -188,32 +235,65 @@ fn begins_with_what_was_left(session: &Session<'_>, kind: Kind, formatter: Kind)
 
 fn write(session: &Session<'_>, broker: &Broker) -> Result<()> {
     let java = Java::new(session, broker);
-    let arguments =
-        ["--create", "--topic", "rolled", "--partitions", "1", "--config", "segment.bytes=1048576"];
+    let arguments = [
+        "--create",
+        "--topic",
+        "rolled",
+        "--partitions",
+        "1",
+        "--config",
+        "segment.bytes=1048576",
+    ];
     process::capture(
         &mut java.command("org.apache.kafka.tools.TopicCommand", &arguments),
         b"",
         CLIENT_TIMEOUT,
     )?
     .ok()?;
-    let kcat = Kcat { address: &broker.address };
-    let lines: String =
-        (0..30_000).map(|n| format!("record {n} of a log that is long enough to have been cut\n")).collect();
+    let kcat = Kcat {
+        address: &broker.address,
+    };
+    let lines: String = (0..30_000)
+        .map(|n| format!("record {n} of a log that is long enough to have been cut\n"))
+        .collect();
     kcat.produce(
-        &["-t", "rolled", "-p", "0", "-X", "enable.idempotence=true", "-X", "batch.size=65536"],
+        &[
+            "-t",
+            "rolled",
+            "-p",
+            "0",
+            "-X",
+            "enable.idempotence=true",
+            "-X",
+            "batch.size=65536",
+        ],
         &lines,
     )?;
     let keyed: String = (0..1000).map(|n| format!("k{}:{n}\n", n % 50)).collect();
     kcat.produce(&["-t", "plain", "-K:"], &keyed)?;
     kcat.produce(
-        &["-t", "headed", "-p", "1", "-H", "a=1", "-H", "a=2", "-Z", "-K:"],
+        &[
+            "-t", "headed", "-p", "1", "-H", "a=1", "-H", "a=2", "-Z", "-K:",
+        ],
         "key:value\nkey:\n:value\n",
     )?;
     for codec in ["gzip", "snappy", "lz4", "zstd"] {
         kcat.produce(&["-t", codec, "-p", "3", "-z", codec], &lines)?;
     }
-    kcat.run(&["-G", "readers", "-X", "auto.offset.reset=earliest", "-c", "1000", "-q", "plain"], "")?
-        .ok()?;
+    kcat.run(
+        &[
+            "-G",
+            "readers",
+            "-X",
+            "auto.offset.reset=earliest",
+            "-c",
+            "1000",
+            "-q",
+            "plain",
+        ],
+        "",
+    )?
+    .ok()?;
     Ok(())
 }
 
@@ -232,13 +312,21 @@ impl ClientView {
 
     /// With the records of more topics.
     fn of(session: &Session<'_>, broker: &Broker, more: &[String]) -> Result<Self> {
-        let kcat = Kcat { address: &broker.address };
+        let kcat = Kcat {
+            address: &broker.address,
+        };
         let mut records = Vec::new();
-        for topic in TOPICS.iter().copied().chain(more.iter().map(String::as_str)) {
+        for topic in TOPICS
+            .iter()
+            .copied()
+            .chain(more.iter().map(String::as_str))
+        {
             let found = kcat.consume(&["-t", topic, "-o", "beginning"], FORMAT)?;
             let mut lines: Vec<&str> = found.lines().collect();
             lines.sort_by_key(|line| {
-                let mut numbers = line.split(' ').map(|word| word.parse::<u64>().unwrap_or_default());
+                let mut numbers = line
+                    .split(' ')
+                    .map(|word| word.parse::<u64>().unwrap_or_default());
                 (numbers.next(), numbers.next())
             });
             records.push((topic.to_owned(), lines.join("\n")));
@@ -246,10 +334,12 @@ impl ClientView {
         let java = Java::new(session, broker);
         let groups = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
         let arguments = ["--describe", "--group", "readers", "--offsets"];
-        let table = process::capture(&mut java.command(groups, &arguments), b"", CLIENT_TIMEOUT)?.ok()?;
+        let table =
+            process::capture(&mut java.command(groups, &arguments), b"", CLIENT_TIMEOUT)?.ok()?;
         let rows = table.lines().filter(|line| line.starts_with("readers"));
-        let mut rows: Vec<String> =
-            rows.map(|row| row.split_whitespace().take(6).collect::<Vec<_>>().join(" ")).collect();
+        let mut rows: Vec<String> = rows
+            .map(|row| row.split_whitespace().take(6).collect::<Vec<_>>().join(" "))
+            .collect();
         rows.sort();
         let arguments = ["--describe", "--topic", "rolled"];
         let described = process::capture(
@@ -259,17 +349,28 @@ impl ClientView {
         )?
         .ok()?;
         // Each line goes on with where the value comes from.
-        let settings = described.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        let settings = described
+            .lines()
+            .filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
         let mut settings: Vec<&str> = settings.collect();
         settings.sort_unstable();
         let settings = settings.join("\n");
-        Ok(Self { records, offsets: rows.join("\n"), settings })
+        Ok(Self {
+            records,
+            offsets: rows.join("\n"),
+            settings,
+        })
     }
 }
 
 fn check_continues(broker: &Broker, view: &ClientView) -> Result<()> {
-    let kcat = Kcat { address: &broker.address };
-    kcat.produce(&["-t", "rolled", "-p", "0", "-X", "enable.idempotence=true"], "one more\n")?;
+    let kcat = Kcat {
+        address: &broker.address,
+    };
+    kcat.produce(
+        &["-t", "rolled", "-p", "0", "-X", "enable.idempotence=true"],
+        "one more\n",
+    )?;
     let found = kcat.consume(&["-t", "rolled", "-p", "0", "-o", "-1"], "%o %s\n")?;
     let before = view
         .records
@@ -277,7 +378,12 @@ fn check_continues(broker: &Broker, view: &ClientView) -> Result<()> {
         .find(|(topic, _)| topic == "rolled")
         .map_or(0, |(_, lines)| lines.lines().count());
     same("the next record", &found, &format!("{before} one more\n"))?;
-    let rest = kcat.run(&["-G", "readers", "-q", "-e", "-f", "%p %o\n", "plain"], "")?.ok()?;
-    ensure!(rest.is_empty(), "the group reads again what it had committed:\n{rest}");
+    let rest = kcat
+        .run(&["-G", "readers", "-q", "-e", "-f", "%p %o\n", "plain"], "")?
+        .ok()?;
+    ensure!(
+        rest.is_empty(),
+        "the group reads again what it had committed:\n{rest}"
+    );
     Ok(())
 }

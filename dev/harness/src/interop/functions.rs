@@ -19,7 +19,10 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 pub(super) fn run_rust(session: &mut Session<'_>) -> Result<()> {
     provision::conda(session.tools, "rust-wasm", &RUST)?;
     if !session.tools.root.join("rust-wasm").exists() {
-        session.skip("the template for Rust", "there is no micromamba to install its target");
+        session.skip(
+            "the template for Rust",
+            "there is no micromamba to install its target",
+        );
         return Ok(());
     }
     run_script(session, "rust")
@@ -34,19 +37,37 @@ fn run_script(session: &mut Session<'_>, set: &str) -> Result<()> {
         steps::quiet(install.arg(&compilers).args(COMPILERS))?;
         Ok(())
     })?;
-    let mut path = vec![compilers.join("node_modules/.bin"), tools.root.join("rust-wasm/bin")];
+    let mut path = vec![
+        compilers.join("node_modules/.bin"),
+        tools.root.join("rust-wasm/bin"),
+    ];
     path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
     // Readers wait for the transactions of a killed server.
-    let settings = [("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000")];
+    let settings = [(
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        "1000",
+    )];
     let broker = session.broker_of(Kind::Mainstem, "broker", &settings)?;
     let mut python = process::command("python3");
-    python.arg("-B").arg(workspace::root().join("interop/functions/run.py")).arg(broker::binary());
-    python.arg(&broker.address).arg(session.folder("servers")).arg(set).args(session.only);
-    python.env("PATH", env::join_paths(path)?).env("PYTHONPATH", files::libraries(tools));
+    python
+        .arg("-B")
+        .arg(workspace::root().join("interop/functions/run.py"))
+        .arg(broker::binary());
+    python
+        .arg(&broker.address)
+        .arg(session.folder("servers"))
+        .arg(set)
+        .args(session.only);
+    python
+        .env("PATH", env::join_paths(path)?)
+        .env("PYTHONPATH", files::libraries(tools));
     if let Some(go) = provision::go(tools)? {
         python.env("GO", go);
     } else {
-        session.skip("the template for Go", "there is no `go`, and no micromamba to install it");
+        session.skip(
+            "the template for Go",
+            "there is no `go`, and no micromamba to install it",
+        );
     }
     files::run_checks(session, &mut python)
 }

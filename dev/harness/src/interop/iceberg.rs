@@ -26,7 +26,11 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
     provision::python_packages(&tools.root.join("iceberg-libraries"), &LIBRARIES)?;
     let pom = provision::pom_of(&[
         ("org.apache.iceberg", "iceberg-kafka-connect", ICEBERG),
-        ("org.apache.iceberg", "iceberg-kafka-connect-transforms", ICEBERG),
+        (
+            "org.apache.iceberg",
+            "iceberg-kafka-connect-transforms",
+            ICEBERG,
+        ),
         ("org.apache.iceberg", "iceberg-parquet", ICEBERG),
         ("org.apache.iceberg", "iceberg-orc", ICEBERG),
         ("org.apache.hadoop", "hadoop-client-api", files::HADOOP),

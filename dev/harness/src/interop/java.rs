@@ -34,13 +34,18 @@ impl<'a> Java<'a> {
 
     /// `address` may name several brokers, with commas between them.
     pub(super) fn at(session_tools: &'a super::provision::Tools, address: &'a str) -> Self {
-        Self { session_tools, address }
+        Self {
+            session_tools,
+            address,
+        }
     }
 
     /// The program, told where the broker is.
     pub(super) fn command(self, class: &str, arguments: &[&str]) -> Command {
         let mut command = super::broker::java(&self.session_tools.kafka_libraries(), class);
-        command.args(["--bootstrap-server", self.address]).args(arguments);
+        command
+            .args(["--bootstrap-server", self.address])
+            .args(arguments);
         command
     }
 
@@ -51,7 +56,11 @@ impl<'a> Java<'a> {
 
     fn run_with_input(self, class: &str, arguments: &str, input: &str) -> Result<Outcome> {
         let arguments: Vec<&str> = arguments.split(' ').collect();
-        process::capture(&mut self.command(class, &arguments), input.as_bytes(), CLIENT_TIMEOUT)
+        process::capture(
+            &mut self.command(class, &arguments),
+            input.as_bytes(),
+            CLIENT_TIMEOUT,
+        )
     }
 
     /// A program that wants its command before its options.
@@ -74,16 +83,21 @@ impl<'a> Java<'a> {
     }
 
     fn groups(self, arguments: &str) -> Result<Outcome> {
-        self.run("org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", arguments)
+        self.run(
+            "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+            arguments,
+        )
     }
 
     fn produce(self, arguments: &str, input: &str) -> Result<()> {
-        self.run_with_input("org.apache.kafka.tools.ConsoleProducer", arguments, input)?.ok()?;
+        self.run_with_input("org.apache.kafka.tools.ConsoleProducer", arguments, input)?
+            .ok()?;
         Ok(())
     }
 
     fn consume(self, arguments: &str) -> Result<String> {
-        self.run("org.apache.kafka.tools.consumer.ConsoleConsumer", arguments)?.ok()
+        self.run("org.apache.kafka.tools.consumer.ConsoleConsumer", arguments)?
+            .ok()
     }
 }
 

@@ -35,19 +35,37 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ),
         ("sasl.enabled.mechanisms", "PLAIN"),
         ("listener.name.sasl_plaintext.plain.sasl.jaas.config", USERS),
-        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        (
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        ),
         ("super.users", "User:ANONYMOUS;User:admin"),
     ];
     let broker = session.broker_of(Kind::Mainstem, "broker", &settings)?;
     let database = Postgres::start(&session.folder("broker"))?;
     database.run("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1);")?;
-    let (mut python, scripts) = (process::command("python3"), workspace::root().join("interop/connect"));
-    python.arg("-B").arg(scripts.join("java_worker.py")).arg(session.folder("workers")).args(session.only);
+    let (mut python, scripts) = (
+        process::command("python3"),
+        workspace::root().join("interop/connect"),
+    );
     python
-        .env("PYTHONPATH", env::join_paths([scripts.join("files"), datasette])?)
+        .arg("-B")
+        .arg(scripts.join("java_worker.py"))
+        .arg(session.folder("workers"))
+        .args(session.only);
+    python
+        .env(
+            "PYTHONPATH",
+            env::join_paths([scripts.join("files"), datasette])?,
+        )
         .env("RUNTIME", session.tools.root.join("connect"))
         .env("PLUGINS", jars.join("libs"));
-    python.env("MAINSTEM_BINARY", broker::binary()).env("BOOTSTRAP", &broker.address);
+    python
+        .env("MAINSTEM_BINARY", broker::binary())
+        .env("BOOTSTRAP", &broker.address);
     python.env("POSTGRES_PORT", database.port.to_string());
-    files::run_checks(session, python.env("SASL_BOOTSTRAP", format!("127.0.0.1:{port}")))
+    files::run_checks(
+        session,
+        python.env("SASL_BOOTSTRAP", format!("127.0.0.1:{port}")),
+    )
 }

@@ -35,8 +35,11 @@ const LISTS: &str = "interop/librdkafka";
 const SCENARIOS: [&str; 3] = ["noautocreate", "acls", "sasl"];
 /// What a test looks for that reads from the nearest replica.
 const RACKS: [&str; 3] = ["RACK1", "RACK2", "RACK3"];
-const REPLICATED: &[(&str, &str)] =
-    &[("num.partitions", "4"), ("default.replication.factor", "3"), ("min.insync.replicas", "2")];
+const REPLICATED: &[(&str, &str)] = &[
+    ("num.partitions", "4"),
+    ("default.replication.factor", "3"),
+    ("min.insync.replicas", "2"),
+];
 
 /// Internal topics are small, and members of KIP-848 learn their assignments soon.
 const COORDINATORS: &[(&str, &str)] = &[
@@ -48,12 +51,18 @@ const COORDINATORS: &[(&str, &str)] = &[
 
 /// The tests create ACLs that deny, and may do everything else.
 const ACLS: &[(&str, &str)] = &[
-    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    (
+        "authorizer.class.name",
+        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    ),
     ("allow.everyone.if.no.acl.found", "true"),
 ];
 /// The one listener for clients keeps its name, and gets SASL.
 const SASL: &[(&str, &str)] = &[
-    ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT"),
+    (
+        "listener.security.protocol.map",
+        "CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT",
+    ),
     ("sasl.enabled.mechanisms", "PLAIN"),
     ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
     (
@@ -65,8 +74,7 @@ const SASL: &[(&str, &str)] = &[
     // The controllers, which must reach each other before there are ACLs.
     ("super.users", "User:ANONYMOUS"),
 ];
-const SASL_CLIENT: &str =
-    "security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\nsasl.username=alice\nsasl.password=secret\n";
+const SASL_CLIENT: &str = "security.protocol=sasl_plaintext\nsasl.mechanism=PLAIN\nsasl.username=alice\nsasl.password=secret\n";
 
 /// What one process runs: all tests of a number, or one part of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,9 +99,20 @@ impl Unit {
 
     fn name(&self) -> String {
         let tests = self.names.join(" ");
-        let name = self.part.as_ref().map_or_else(|| tests.clone(), |part| format!("{tests}/{part}"));
-        let name = if self.consumer_protocol { format!("{name} with KIP-848") } else { name };
-        if self.several { format!("{name} on three nodes") } else { name }
+        let name = self
+            .part
+            .as_ref()
+            .map_or_else(|| tests.clone(), |part| format!("{tests}/{part}"));
+        let name = if self.consumer_protocol {
+            format!("{name} with KIP-848")
+        } else {
+            name
+        };
+        if self.several {
+            format!("{name} on three nodes")
+        } else {
+            name
+        }
     }
 }
 
@@ -102,7 +121,9 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let passing = fs::read_to_string(lists.join("passing.txt"))?;
     let absent = fs::read_to_string(lists.join("absent.txt"))?;
     let source = fs::read_to_string(session.tools.librdkafka().join("tests/test.c"))?;
-    session.check("every test is on a list", || every_test_is_listed(&source, &passing, &absent));
+    session.check("every test is on a list", || {
+        every_test_is_listed(&source, &passing, &absent)
+    });
 
     let mut units = units(&passing)?;
     units.retain(|unit| session.selected(&unit.name()));
@@ -118,24 +139,47 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         (true, "noautocreate", "false"),
     ];
     // Each group protocol has its own brokers, because the patterns of a test would match the topics of its other run.
-    let runs = setups.into_iter().flat_map(|setup| [(setup, false), (setup, true)]);
+    let runs = setups
+        .into_iter()
+        .flat_map(|setup| [(setup, false), (setup, true)]);
     for ((several, scenario, creates), consumer_protocol) in runs {
-        let name = if consumer_protocol { format!("{scenario}-kip848") } else { scenario.to_owned() };
+        let name = if consumer_protocol {
+            format!("{scenario}-kip848")
+        } else {
+            scenario.to_owned()
+        };
         let is_here = |unit: &&Unit| {
-            (unit.several, unit.scenario, unit.consumer_protocol) == (several, scenario, consumer_protocol)
+            (unit.several, unit.scenario, unit.consumer_protocol)
+                == (several, scenario, consumer_protocol)
         };
         let units: Vec<Unit> = units.iter().filter(is_here).cloned().collect();
         if units.is_empty() {
             continue;
         }
         // Some tests count on members that join at once to share a generation.
-        let settings = [("auto.create.topics.enable", creates), ("group.initial.rebalance.delay.ms", "1000")];
-        let acls = if ["acls", "sasl"].contains(&scenario) { ACLS } else { &[] };
-        let settings =
-            [&settings[..], COORDINATORS, acls, if scenario == "sasl" { SASL } else { &[] }].concat();
+        let settings = [
+            ("auto.create.topics.enable", creates),
+            ("group.initial.rebalance.delay.ms", "1000"),
+        ];
+        let acls = if ["acls", "sasl"].contains(&scenario) {
+            ACLS
+        } else {
+            &[]
+        };
+        let settings = [
+            &settings[..],
+            COORDINATORS,
+            acls,
+            if scenario == "sasl" { SASL } else { &[] },
+        ]
+        .concat();
         if several {
             let settings = [&settings[..], REPLICATED].concat();
-            let setup = Setup { racks: RACKS, settings: &settings, ..Setup::of(session.kind) };
+            let setup = Setup {
+                racks: RACKS,
+                settings: &settings,
+                ..Setup::of(session.kind)
+            };
             let folder = session.folder("several").join(&name);
             let nodes = Nodes::start(session.tools, &folder, setup)?;
             run_units(session, &nodes.bootstrap(), &kafka_home, units)?;
@@ -161,15 +205,28 @@ fn prepare_java(session: &Session<'_>) -> Result<PathBuf> {
     }
     let run_class = home.join("bin/kafka-run-class.sh");
     let java = "exec java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1";
-    fs::write(&run_class, format!("#!/bin/sh\n{java} -cp \"$CLASSPATH:$KAFKA_PATH/libs/*\" \"$@\"\n"))?;
+    fs::write(
+        &run_class,
+        format!("#!/bin/sh\n{java} -cp \"$CLASSPATH:$KAFKA_PATH/libs/*\" \"$@\"\n"),
+    )?;
     fs::set_permissions(&run_class, fs::Permissions::from_mode(0o755))?;
     // The tests would do this themselves, several at once.
     let programs = session.tools.librdkafka().join("tests/java");
-    steps::quiet(Command::new("make").arg("-C").arg(programs).env("KAFKA_PATH", &home))?;
+    steps::quiet(
+        Command::new("make")
+            .arg("-C")
+            .arg(programs)
+            .env("KAFKA_PATH", &home),
+    )?;
     Ok(home)
 }
 
-fn run_units(session: &mut Session<'_>, brokers: &str, kafka_home: &Path, units: Vec<Unit>) -> Result<()> {
+fn run_units(
+    session: &mut Session<'_>,
+    brokers: &str,
+    kafka_home: &Path,
+    units: Vec<Unit>,
+) -> Result<()> {
     let logs = session.logs()?;
     let scenario = units.first().map_or("", |unit| unit.scenario);
     let configuration = logs.join(format!("{scenario}.conf"));
@@ -179,7 +236,10 @@ fn run_units(session: &mut Session<'_>, brokers: &str, kafka_home: &Path, units:
         "acls" => "test.timeout.multiplier=3\n",
         _ => "",
     };
-    fs::write(&configuration, format!("metadata.broker.list={brokers}\n{own}"))?;
+    fs::write(
+        &configuration,
+        format!("metadata.broker.list={brokers}\n{own}"),
+    )?;
     let queue = Mutex::new(units.into_iter());
     let (results, done) = mpsc::channel();
     let runner = Runner {
@@ -194,7 +254,9 @@ fn run_units(session: &mut Session<'_>, brokers: &str, kafka_home: &Path, units:
             let (queue, results, runner) = (&queue, results.clone(), &runner);
             scope.spawn(move || {
                 loop {
-                    let Some(unit) = queue.lock().expect("no worker panics").next() else { break };
+                    let Some(unit) = queue.lock().expect("no worker panics").next() else {
+                        break;
+                    };
                     let started = Instant::now();
                     // One more try: a few of these judge the time that a busy machine took.
                     let mut result = runner.run(&unit);
@@ -202,7 +264,10 @@ fn run_units(session: &mut Session<'_>, brokers: &str, kafka_home: &Path, units:
                     if again {
                         result = runner.run(&unit);
                     }
-                    if results.send((unit, again, result, started.elapsed())).is_err() {
+                    if results
+                        .send((unit, again, result, started.elapsed()))
+                        .is_err()
+                    {
                         break;
                     }
                 }
@@ -236,15 +301,29 @@ struct Runner {
 impl Runner {
     fn run(&self, unit: &Unit) -> Result<()> {
         let outcome = self.outcome(unit)?;
-        let log = self.logs.join(format!("{}.log", unit.name().replace(['/', ' '], "+")));
+        let log = self
+            .logs
+            .join(format!("{}.log", unit.name().replace(['/', ' '], "+")));
         fs::write(&log, outcome.all())?;
         let shown = plain(&outcome.all());
-        ensure!(outcome.status.success(), "{}\n{}\n{}", outcome.status, log.display(), failure_lines(&shown));
+        ensure!(
+            outcome.status.success(),
+            "{}\n{}\n{}",
+            outcome.status,
+            log.display(),
+            failure_lines(&shown)
+        );
         for name in &unit.names {
-            ensure!(verdict(&shown, name) == Some("PASSED"), "{name}: {:?}", verdict(&shown, name));
+            ensure!(
+                verdict(&shown, name) == Some("PASSED"),
+                "{name}: {:?}",
+                verdict(&shown, name)
+            );
         }
         if let Some(part) = unit.filter() {
-            let ran = shown.lines().any(|line| line.contains(part.as_str()) && line.contains(": PASS ("));
+            let ran = shown
+                .lines()
+                .any(|line| line.contains(part.as_str()) && line.contains(": PASS ("));
             ensure!(ran, "no part `{part}` ran");
         }
         Ok(())
@@ -253,21 +332,40 @@ impl Runner {
     fn outcome(&self, unit: &Unit) -> Result<Outcome> {
         let mut runner = process::command(self.tests.join("test-runner"));
         // The runner knows only these two scenarios.
-        let scenario = if unit.scenario == "noautocreate" { unit.scenario } else { "default" };
-        runner.args(["-p1", "-L", "-V", KAFKA, "-s", scenario]).current_dir(&self.tests);
+        let scenario = if unit.scenario == "noautocreate" {
+            unit.scenario
+        } else {
+            "default"
+        };
+        runner
+            .args(["-p1", "-L", "-V", KAFKA, "-s", scenario])
+            .current_dir(&self.tests);
         // Where CI is set, the runner skips its latency tests, which would then count as failed.
         runner.env_remove("CI");
-        runner.env("LD_LIBRARY_PATH", "../src:../src-cpp").env("TESTS", &unit.number);
+        runner
+            .env("LD_LIBRARY_PATH", "../src:../src-cpp")
+            .env("TESTS", &unit.number);
         runner.env("RDKAFKA_TEST_CONF", &self.configuration);
-        runner.env("KAFKA_PATH", &self.kafka_home).env("BROKERS", &self.brokers);
+        runner
+            .env("KAFKA_PATH", &self.kafka_home)
+            .env("BROKERS", &self.brokers);
         // Left alone, the runner takes its seed from the clock, and two that start in the same microsecond make the
         // same topics and groups.
         static SEED: AtomicU32 = AtomicU32::new(1);
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let seed = (since_1970.as_secs() as u32 & 0xffff) << 12 | SEED.fetch_add(1, Relaxed) & 0xfff;
+        let since_1970 = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        let seed =
+            (since_1970.as_secs() as u32 & 0xffff) << 12 | SEED.fetch_add(1, Relaxed) & 0xfff;
         runner.env("TEST_SEED", seed.to_string());
-        runner
-            .env("TEST_CONSUMER_GROUP_PROTOCOL", if unit.consumer_protocol { "consumer" } else { "classic" });
+        runner.env(
+            "TEST_CONSUMER_GROUP_PROTOCOL",
+            if unit.consumer_protocol {
+                "consumer"
+            } else {
+                "classic"
+            },
+        );
         if let Some(part) = unit.filter() {
             runner.env("SUBTESTS", part);
         }
@@ -290,19 +388,29 @@ fn plain(text: &str) -> String {
 /// The lines after each mark of a failure.
 fn failure_lines(said: &str) -> String {
     let lines: Vec<&str> = said.lines().collect();
-    let marks = lines.iter().enumerate().filter(|(_, line)| line.starts_with("### Test"));
-    let lines: Vec<&str> = marks.flat_map(|(at, _)| lines.iter().skip(at).take(2).copied()).take(6).collect();
+    let marks = lines
+        .iter()
+        .enumerate()
+        .filter(|(_, line)| line.starts_with("### Test"));
+    let lines: Vec<&str> = marks
+        .flat_map(|(at, _)| lines.iter().skip(at).take(2).copied())
+        .take(6)
+        .collect();
     lines.join("\n")
 }
 
 /// The runner ends with a table: `| NAME | PASSED | 1.0s |`.
 fn verdict<'a>(said: &'a str, name: &str) -> Option<&'a str> {
-    let rows = said.lines().map(|line| line.split('|').map(str::trim).collect::<Vec<_>>());
-    rows.filter(|cells| cells.get(1) == Some(&name)).find_map(|cells| cells.get(2).copied())
+    let rows = said
+        .lines()
+        .map(|line| line.split('|').map(str::trim).collect::<Vec<_>>());
+    rows.filter(|cells| cells.get(1) == Some(&name))
+        .find_map(|cells| cells.get(2).copied())
 }
 
 fn entries(list: &str) -> impl Iterator<Item = &str> {
-    list.lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
+    list.lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
 fn units(list: &str) -> Result<Vec<Unit>> {
@@ -310,16 +418,28 @@ fn units(list: &str) -> Result<Vec<Unit>> {
     for line in entries(list) {
         let mut words = line.split(' ');
         let name = words.next().context("a name")?;
-        let seconds: u32 = words.next().with_context(|| format!("{line}: how long?"))?.parse()?;
+        let seconds: u32 = words
+            .next()
+            .with_context(|| format!("{line}: how long?"))?
+            .parse()?;
         let flags: Vec<&str> = words.collect();
-        let unknown =
-            flags.iter().find(|flag| !SCENARIOS.contains(flag) && !["several", "kip848"].contains(flag));
-        ensure!(unknown.is_none(), "{line}: what is `{}`?", unknown.unwrap_or(&""));
-        let scenario = SCENARIOS.into_iter().find(|scenario| flags.contains(scenario)).unwrap_or("default");
+        let unknown = flags
+            .iter()
+            .find(|flag| !SCENARIOS.contains(flag) && !["several", "kip848"].contains(flag));
+        ensure!(
+            unknown.is_none(),
+            "{line}: what is `{}`?",
+            unknown.unwrap_or(&"")
+        );
+        let scenario = SCENARIOS
+            .into_iter()
+            .find(|scenario| flags.contains(scenario))
+            .unwrap_or("default");
         let several = flags.contains(&"several");
         let consumer_protocol = flags.contains(&"kip848");
-        let (test, part) =
-            name.split_once('/').map_or((name, None), |(test, part)| (test, Some(part.to_owned())));
+        let (test, part) = name
+            .split_once('/')
+            .map_or((name, None), |(test, part)| (test, Some(part.to_owned())));
         let number = test.split('_').next().context("a number")?.to_owned();
         let key = format!(
             "{number}/{}/{scenario}/{several}/{consumer_protocol}",
@@ -343,12 +463,19 @@ fn units(list: &str) -> Result<Vec<Unit>> {
 fn every_test_is_listed(source: &str, passing: &str, absent: &str) -> Result<()> {
     let name = |line: &str| line.split([' ', '/']).next().unwrap_or_default().to_owned();
     let listed: BTreeSet<String> = entries(passing).chain(entries(absent)).map(name).collect();
-    let missing: Vec<String> =
-        tests_of_source(source).into_iter().filter(|test| !listed.contains(test)).collect();
-    ensure!(missing.is_empty(), "in neither list: {}", missing.join(", "));
+    let missing: Vec<String> = tests_of_source(source)
+        .into_iter()
+        .filter(|test| !listed.contains(test))
+        .collect();
+    ensure!(
+        missing.is_empty(),
+        "in neither list: {}",
+        missing.join(", ")
+    );
     for line in entries(absent) {
         ensure!(
-            line.split_once(' ').is_some_and(|(_, failure_lines)| !failure_lines.is_empty()),
+            line.split_once(' ')
+                .is_some_and(|(_, failure_lines)| !failure_lines.is_empty()),
             "{line}: why?"
         );
     }
@@ -357,13 +484,20 @@ fn every_test_is_listed(source: &str, passing: &str, absent: &str) -> Result<()>
 
 /// `_TEST(0001_multiobj, 0)`, but for those that are marked as needing no broker.
 fn tests_of_source(source: &str) -> Vec<String> {
-    let table = source.split_once("struct test tests[]").map_or("", |(_, table)| table);
+    let table = source
+        .split_once("struct test tests[]")
+        .map_or("", |(_, table)| table);
     let calls = table.split("_TEST(").skip(1);
     let tests = calls
         .filter_map(|call| call.split_once(','))
         .filter(|(name, _)| name.starts_with(|c: char| c.is_ascii_digit()));
-    let need_broker =
-        tests.filter(|(_, rest)| !rest.split([',', ')']).next().unwrap_or_default().contains("TEST_F_LOCAL"));
+    let need_broker = tests.filter(|(_, rest)| {
+        !rest
+            .split([',', ')'])
+            .next()
+            .unwrap_or_default()
+            .contains("TEST_F_LOCAL")
+    });
     need_broker.map(|(name, _)| name.to_owned()).collect()
 }
 
@@ -375,9 +509,13 @@ pub fn lost(before: &str, now: &str) -> Vec<String> {
     }
     let name = |line: &str| line.split(' ').next().unwrap_or_default().to_owned();
     let now: BTreeSet<String> = entries(now).map(name).collect();
-    let kept =
-        |test: &String| now.contains(test) || now.iter().any(|part| part.starts_with(&format!("{test}/")));
-    entries(before).map(name).filter(|test| !kept(test)).collect()
+    let kept = |test: &String| {
+        now.contains(test) || now.iter().any(|part| part.starts_with(&format!("{test}/")))
+    };
+    entries(before)
+        .map(name)
+        .filter(|test| !kept(test))
+        .collect()
 }
 
 #[cfg(test)]
@@ -388,7 +526,10 @@ mod tests {
     fn reads_its_lists() {
         let list = "# a comment\n0045_a 3\n0045_b 4\n0045_a 3 several\n0045_b 2 kip848\n0081_admin/do_test_x 5\n0107_c 1 noautocreate several\n";
         let units = units(list).expect("a list");
-        let shown: Vec<_> = units.iter().map(|unit| (unit.name(), unit.seconds, unit.scenario)).collect();
+        let shown: Vec<_> = units
+            .iter()
+            .map(|unit| (unit.name(), unit.seconds, unit.scenario))
+            .collect();
         let expected = [
             ("0045_a 0045_b", 7, "default"),
             ("0045_b with KIP-848", 2, "default"),
@@ -396,7 +537,10 @@ mod tests {
             ("0081_admin/do_test_x", 5, "default"),
             ("0107_c on three nodes", 1, "noautocreate"),
         ];
-        assert_eq!(shown, expected.map(|(name, seconds, scenario)| (name.to_owned(), seconds, scenario)));
+        assert_eq!(
+            shown,
+            expected.map(|(name, seconds, scenario)| (name.to_owned(), seconds, scenario))
+        );
     }
 
     #[test]
@@ -415,7 +559,10 @@ mod tests {
 
     #[test]
     fn a_list_only_grows() {
-        assert_eq!(lost("# x\n0001_a 1\n0002_b 1\n", "# x\n0002_b 9\n"), ["0001_a"]);
+        assert_eq!(
+            lost("# x\n0001_a 1\n0002_b 1\n", "# x\n0002_b 9\n"),
+            ["0001_a"]
+        );
         assert!(lost("# x\n0001_a 1\n", "# x\n0001_a/part 1\n").is_empty());
         assert!(lost("# draft\n0001_a 1\n", "# x\n0002_b 1\n").is_empty());
         assert!(lost("# x\n0001_a 1\n", "# x\n# more\n0001_a 1\n0002_b 1\n").is_empty());

@@ -32,12 +32,15 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let folder = session.folder("output");
     fs::create_dir_all(&folder)?;
 
-    session.check("kcat produces the file", || produce(&broker, "whole", &file));
+    session.check("kcat produces the file", || {
+        produce(&broker, "whole", &file)
+    });
     check_consumers(session, &broker, "whole", &file, &folder);
 
-    session.check("kcat produces it while the broker is killed and restarted", || {
-        produce_through_a_kill(&mut broker, "torn", &file, &folder)
-    });
+    session.check(
+        "kcat produces it while the broker is killed and restarted",
+        || produce_through_a_kill(&mut broker, "torn", &file, &folder),
+    );
     check_consumers(session, &broker, "torn", &file, &folder);
 
     session.check("the broker is killed and restarted", || {
@@ -51,46 +54,94 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-fn check_consumers(session: &mut Session<'_>, broker: &Broker, topic: &str, file: &Path, folder: &Path) {
-    session.check(&format!("`{topic}` comes back through kcat"), || with_kcat(broker, topic, file, folder));
+fn check_consumers(
+    session: &mut Session<'_>,
+    broker: &Broker,
+    topic: &str,
+    file: &Path,
+    folder: &Path,
+) {
+    session.check(&format!("`{topic}` comes back through kcat"), || {
+        with_kcat(broker, topic, file, folder)
+    });
     let java = Java::new(session, broker);
-    session.check(&format!("`{topic}` comes back through Java"), || with_java(java, topic, file, folder));
+    session.check(&format!("`{topic}` comes back through Java"), || {
+        with_java(java, topic, file, folder)
+    });
     let name = format!("`{topic}` comes back through mainstem consume");
     session.check(&name, || with_mainstem(broker, topic, file, folder));
 }
 
 /// kcat in the way of one who cares: every record acknowledged, none twice.
 fn producer(broker: &Broker, topic: &str) -> std::process::Command {
-    let kcat = Kcat { address: &broker.address };
+    let kcat = Kcat {
+        address: &broker.address,
+    };
     // -E: a broker that is away for a moment is no reason to give up.
-    let careful = ["-E", "-X", "enable.idempotence=true", "-X", "acks=all", "-X", "linger.ms=20"];
+    let careful = [
+        "-E",
+        "-X",
+        "enable.idempotence=true",
+        "-X",
+        "acks=all",
+        "-X",
+        "linger.ms=20",
+    ];
     kcat.command(&[&["-P", "-t", topic, "-p", "0"][..], &careful].concat())
 }
 
 fn produce(broker: &Broker, topic: &str, file: &Path) -> Result<()> {
     let output = file.with_file_name("produced.txt");
-    process::between(&mut producer(broker, topic), Some(file), &output, TRANSFER_TIMEOUT)
+    process::between(
+        &mut producer(broker, topic),
+        Some(file),
+        &output,
+        TRANSFER_TIMEOUT,
+    )
 }
 
 /// The kill comes when some of the records are there, and not all.
-fn produce_through_a_kill(broker: &mut Broker, topic: &str, file: &Path, folder: &Path) -> Result<()> {
+fn produce_through_a_kill(
+    broker: &mut Broker,
+    topic: &str,
+    file: &Path,
+    folder: &Path,
+) -> Result<()> {
     let mut feed = process::command("sh");
     let kcat = producer(broker, topic);
-    let words = kcat.get_args().skip(3).map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>();
-    feed.args(["-c", r#"exec "$@" < "$0""#]).arg(file).args(words);
+    let words = kcat
+        .get_args()
+        .skip(3)
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect::<Vec<_>>();
+    feed.args(["-c", r#"exec "$@" < "$0""#])
+        .arg(file)
+        .args(words);
     let mut producer = Process::start("kcat", &mut feed, &folder.join("torn.log"))?;
     let there = process::until("first records", CLIENT_TIMEOUT, || {
-        let kcat = Kcat { address: &broker.address };
-        let said = kcat.run(&["-Q", "-t", &format!("{topic}:0:-1")], "")?.stdout;
-        let end =
-            said.trim().rsplit(' ').next().and_then(|word| word.parse::<usize>().ok()).unwrap_or_default();
+        let kcat = Kcat {
+            address: &broker.address,
+        };
+        let said = kcat
+            .run(&["-Q", "-t", &format!("{topic}:0:-1")], "")?
+            .stdout;
+        let end = said
+            .trim()
+            .rsplit(' ')
+            .next()
+            .and_then(|word| word.parse::<usize>().ok())
+            .unwrap_or_default();
         Ok((end > LINES / 20).then_some(end))
     })?;
     broker.kill()?;
     ensure!(there < LINES, "all records had come before the kill");
     broker.restart()?;
     let status = producer.wait(TRANSFER_TIMEOUT)?;
-    ensure!(status.success(), "kcat: {status}\n{}", steps::tail(&producer.errors(), 10));
+    ensure!(
+        status.success(),
+        "kcat: {status}\n{}",
+        steps::tail(&producer.errors(), 10)
+    );
     println!(
         "            killed after {there} records, served again {} later",
         steps::seconds(broker.ready_after)
@@ -100,18 +151,37 @@ fn produce_through_a_kill(broker: &mut Broker, topic: &str, file: &Path, folder:
 
 fn with_kcat(broker: &Broker, topic: &str, file: &Path, folder: &Path) -> Result<()> {
     let output = folder.join("kcat.txt");
-    let kcat = Kcat { address: &broker.address };
+    let kcat = Kcat {
+        address: &broker.address,
+    };
     let arguments = ["-C", "-q", "-e", "-t", topic, "-p", "0", "-o", "beginning"];
-    process::between(&mut kcat.command(&arguments), None, &output, TRANSFER_TIMEOUT)?;
+    process::between(
+        &mut kcat.command(&arguments),
+        None,
+        &output,
+        TRANSFER_TIMEOUT,
+    )?;
     same_files(&output, file)
 }
 
 fn with_java(java: Java<'_>, topic: &str, file: &Path, folder: &Path) -> Result<()> {
     let output = folder.join("java.txt");
     let count = LINES.to_string();
-    let arguments = ["--topic", topic, "--partition", "0", "--offset", "earliest", "--max-messages", &count];
+    let arguments = [
+        "--topic",
+        topic,
+        "--partition",
+        "0",
+        "--offset",
+        "earliest",
+        "--max-messages",
+        &count,
+    ];
     let arguments = [&arguments[..], &["--timeout-ms", "30000"]].concat();
-    let mut command = java.command("org.apache.kafka.tools.consumer.ConsoleConsumer", &arguments);
+    let mut command = java.command(
+        "org.apache.kafka.tools.consumer.ConsoleConsumer",
+        &arguments,
+    );
     process::between(&mut command, None, &output, TRANSFER_TIMEOUT)?;
     same_files(&output, file)
 }
@@ -132,12 +202,16 @@ fn same_files(found: &Path, expected: &Path) -> Result<()> {
     for number in 1.. {
         left.clear();
         right.clear();
-        let ended = found.read_until(b'\n', &mut left)? + expected.read_until(b'\n', &mut right)? == 0;
+        let ended =
+            found.read_until(b'\n', &mut left)? + expected.read_until(b'\n', &mut right)? == 0;
         if ended {
             break;
         }
         let [left, right] = [&left, &right].map(|line| String::from_utf8_lossy(line));
-        ensure!(left == right, "line {number} is {left:?}, should be {right:?}");
+        ensure!(
+            left == right,
+            "line {number} is {left:?}, should be {right:?}"
+        );
     }
     Ok(())
 }
@@ -184,7 +258,8 @@ fn access_log(tools: &Tools) -> Result<PathBuf> {
     provision::piece(&folder, &format!("{NGINX}{VISITORS}{LINES}"), || {
         let [port] = free_ports()?;
         let fill = |text: &str| {
-            text.replace("FOLDER", &folder.display().to_string()).replace("PORT", &port.to_string())
+            text.replace("FOLDER", &folder.display().to_string())
+                .replace("PORT", &port.to_string())
         };
         fs::write(folder.join("nginx.conf"), fill(NGINX))?;
         fs::write(folder.join("visitors.lua"), fill(VISITORS))?;
@@ -192,10 +267,14 @@ fn access_log(tools: &Tools) -> Result<PathBuf> {
         let pages = steps::quiet(std::process::Command::new("sh").args(["-c", find]))?;
         fs::write(folder.join("pages.txt"), pages)?;
         let mut nginx = process::command("nginx");
-        nginx.args(["-g", "daemon off;", "-c"]).arg(folder.join("nginx.conf"));
+        nginx
+            .args(["-g", "daemon off;", "-c"])
+            .arg(folder.join("nginx.conf"));
         let mut nginx = Process::start("nginx", &mut nginx, &folder.join("nginx.log"))?;
         let address = format!("127.0.0.1:{port}");
-        nginx.until("connection", CLIENT_TIMEOUT, |_| std::net::TcpStream::connect(&address).is_ok())?;
+        nginx.until("connection", CLIENT_TIMEOUT, |_| {
+            std::net::TcpStream::connect(&address).is_ok()
+        })?;
         for _ in 0..20 {
             let mut wrk = process::command("wrk");
             wrk.args(["-t1", "-c16", "-d10s", "-s"])
@@ -215,7 +294,8 @@ fn access_log(tools: &Tools) -> Result<PathBuf> {
 
 /// Takes the first million lines, if there are so many.
 fn cut(from: &Path, to: &Path) -> Result<bool> {
-    let mut lines = BufReader::with_capacity(1 << 20, File::open(from).context("nginx wrote nothing")?);
+    let mut lines =
+        BufReader::with_capacity(1 << 20, File::open(from).context("nginx wrote nothing")?);
     let mut out = BufWriter::with_capacity(1 << 20, File::create(to)?);
     let mut line = Vec::new();
     for _ in 0..LINES {

@@ -22,7 +22,12 @@ const NO_SERVER: &str = "there is no micromamba to install MongoDB";
 type Environment = Vec<(&'static str, OsString)>;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    check(session, "the manual's copy has all types after an election", "test_replication.Quick", Vec::new())
+    check(
+        session,
+        "the manual's copy has all types after an election",
+        "test_replication.Quick",
+        Vec::new(),
+    )
 }
 
 pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
@@ -38,20 +43,34 @@ pub(super) fn run_faults(session: &mut Session<'_>) -> Result<()> {
         "test_replication.Deployments",
         Vec::new(),
     )?;
-    check(session, "compression, drops, large events and unusual documents", "test_cases", Vec::new())?;
-    let Some(environment) = install(session.tools)? else { return Ok(()) };
+    check(
+        session,
+        "compression, drops, large events and unusual documents",
+        "test_cases",
+        Vec::new(),
+    )?;
+    let Some(environment) = install(session.tools)? else {
+        return Ok(());
+    };
     let program = built::program("worker")?;
     built::check_tests(
         session,
         &program,
-        process::command(&program).arg("mongodb::").envs(environment),
+        process::command(&program)
+            .arg("mongodb::")
+            .envs(environment),
         TIMEOUT,
     )
 }
 
 pub(super) fn run_beside_originals(session: &mut Session<'_>) -> Result<()> {
     let originals = install_originals(session.tools)?;
-    check(session, "records, documents and offsets are those of the originals", "test_originals", originals)
+    check(
+        session,
+        "records, documents and offsets are those of the originals",
+        "test_originals",
+        originals,
+    )
 }
 
 pub(crate) fn bench_script(tools: &Tools) -> Result<Command> {
@@ -66,18 +85,26 @@ fn check(session: &mut Session<'_>, name: &str, tests: &str, more: Environment) 
         return Ok(());
     };
     python.envs(more).args(["-m", "unittest", tests]);
-    session.check(name, || process::capture(&mut python, b"", TIMEOUT)?.ok().map(drop));
+    session.check(name, || {
+        process::capture(&mut python, b"", TIMEOUT)?.ok().map(drop)
+    });
     Ok(())
 }
 
 fn python(environment: Environment) -> Command {
     let mut python = process::command("python3");
-    python.arg("-B").current_dir(workspace::root().join("interop/mongodb")).envs(environment);
+    python
+        .arg("-B")
+        .current_dir(workspace::root().join("interop/mongodb"))
+        .envs(environment);
     python
 }
 
 fn install(tools: &Tools) -> Result<Option<Environment>> {
-    let (server, packages) = (tools.root.join("mongodb/bin/mongod"), tools.root.join("pymongo"));
+    let (server, packages) = (
+        tools.root.join("mongodb/bin/mongod"),
+        tools.root.join("pymongo"),
+    );
     provision::conda(tools, "mongodb", &[SERVER])?;
     if !server.exists() {
         return Ok(None);
@@ -87,7 +114,10 @@ fn install(tools: &Tools) -> Result<Option<Environment>> {
         ("MONGOD", server.into()),
         ("MAINSTEM", broker::binary().into()),
         ("LOGS", tools.logs("mongodb")?.into()),
-        ("PYTHONPATH", std::env::join_paths([packages, tools.python_packages()])?),
+        (
+            "PYTHONPATH",
+            std::env::join_paths([packages, tools.python_packages()])?,
+        ),
     ]))
 }
 
@@ -100,5 +130,8 @@ fn install_originals(tools: &Tools) -> Result<Environment> {
         folders.push(folder.display().to_string());
     }
     let options = serde_json::to_string(&broker::class_path(&tools.connect_libraries()))?;
-    Ok(vec![("PLUGINS", folders.join(",").into()), ("JAVA_OPTIONS", options.into())])
+    Ok(vec![
+        ("PLUGINS", folders.join(",").into()),
+        ("JAVA_OPTIONS", options.into()),
+    ])
 }

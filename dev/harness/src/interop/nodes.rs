@@ -33,7 +33,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("process.roles", "broker,controller"),
     ("inter.broker.listener.name", "PLAINTEXT"),
     ("controller.listener.names", "CONTROLLER"),
-    ("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT"),
+    (
+        "listener.security.protocol.map",
+        "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+    ),
     ("auto.create.topics.enable", "false"),
     // A test says itself when leaders move.
     ("auto.leader.rebalance.enable", "false"),
@@ -41,7 +44,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("broker.session.timeout.ms", "3000"),
     ("replica.lag.time.max.ms", "3000"),
     ("replica.fetch.wait.max.ms", "100"),
-    ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector"),
+    (
+        "replica.selector.class",
+        "org.apache.kafka.common.replica.RackAwareReplicaSelector",
+    ),
     ("offsets.topic.num.partitions", "3"),
     ("offsets.topic.replication.factor", "3"),
     ("transaction.state.log.num.partitions", "3"),
@@ -71,8 +77,12 @@ const SETTINGS: &[(&str, &str)] = &[
     ("mainstem.admin.listener", ""),
 ];
 
-const JAVA_STARTS_FAST: &[&str] =
-    &["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"];
+const JAVA_STARTS_FAST: &[&str] = &[
+    "-Xmx256m",
+    "-XX:+UseSerialGC",
+    "-XX:TieredStopAtLevel=1",
+    "-Xshare:auto",
+];
 
 /// One command and its answer may take this long on the socket itself.
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(10);
@@ -92,7 +102,12 @@ pub(crate) struct Setup<'a> {
 
 impl Setup<'_> {
     pub(crate) fn of(kind: Kind) -> Self {
-        Self { kind, racks: ["a", "b", "c"], java: JAVA_STARTS_FAST, settings: &[] }
+        Self {
+            kind,
+            racks: ["a", "b", "c"],
+            java: JAVA_STARTS_FAST,
+            settings: &[],
+        }
     }
 }
 
@@ -124,13 +139,28 @@ impl Nodes {
             fs::create_dir_all(&folder)?;
             let mut settings = settings(index, &addresses[index], &controllers, &folder);
             settings.insert("broker.rack", rack.to_owned());
-            settings.extend(setup.settings.iter().map(|&(key, value)| (key, value.to_owned())));
+            settings.extend(
+                setup
+                    .settings
+                    .iter()
+                    .map(|&(key, value)| (key, value.to_owned())),
+            );
             settings.retain(|_, value| value != DEFAULT);
-            let lines: String = settings.iter().map(|(key, value)| format!("{key}={value}\n")).collect();
+            let lines: String = settings
+                .iter()
+                .map(|(key, value)| format!("{key}={value}\n"))
+                .collect();
             fs::write(folder.join("server.properties"), lines)?;
             let libraries = tools.kafka_libraries();
             let Setup { kind, java, .. } = setup;
-            nodes.push(Node { kind, java, folder, libraries, process: None, starts: 0 });
+            nodes.push(Node {
+                kind,
+                java,
+                folder,
+                libraries,
+                process: None,
+                starts: 0,
+            });
         }
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let control = listener.local_addr()?;
@@ -144,7 +174,13 @@ impl Nodes {
                 serve(&listener, &kept);
             }
         });
-        let nodes = Self { addresses, controllers, nodes, control, keeper: Some(keeper) };
+        let nodes = Self {
+            addresses,
+            controllers,
+            nodes,
+            control,
+            keeper: Some(keeper),
+        };
         outcome.recv().context("the keeper of the nodes ended")??;
         Ok(nodes)
     }
@@ -156,9 +192,12 @@ impl Nodes {
 
     /// What the tests are told.
     pub(super) fn environment(&self) -> Vec<(String, String)> {
-        [("SEVERAL", self.bootstrap()), ("CONTROL", self.control.to_string())]
-            .map(|(name, value)| (format!("MAINSTEM_TEST_{name}"), value))
-            .into()
+        [
+            ("SEVERAL", self.bootstrap()),
+            ("CONTROL", self.control.to_string()),
+        ]
+        .map(|(name, value)| (format!("MAINSTEM_TEST_{name}"), value))
+        .into()
     }
 
     /// Carries out a command of those above.
@@ -173,7 +212,11 @@ impl Nodes {
 
     /// The processes of those that run.
     pub(crate) fn pids(&self) -> Vec<u32> {
-        lock(&self.nodes).iter().filter_map(|node| node.process.as_ref()).map(Process::pid).collect()
+        lock(&self.nodes)
+            .iter()
+            .filter_map(|node| node.process.as_ref())
+            .map(Process::pid)
+            .collect()
     }
 }
 
@@ -207,16 +250,25 @@ fn settings(
     controllers: &[String],
     folder: &Path,
 ) -> BTreeMap<&'static str, String> {
-    let voters = (1..).zip(controllers).map(|(id, address)| format!("{id}@{address}"));
+    let voters = (1..)
+        .zip(controllers)
+        .map(|(id, address)| format!("{id}@{address}"));
     let listeners = format!("PLAINTEXT://{client},CONTROLLER://{}", controllers[index]);
     let own = [
         ("node.id", (index + 1).to_string()),
         ("listeners", listeners.clone()),
         ("advertised.listeners", listeners),
-        ("controller.quorum.voters", voters.collect::<Vec<_>>().join(",")),
+        (
+            "controller.quorum.voters",
+            voters.collect::<Vec<_>>().join(","),
+        ),
         ("log.dirs", folder.join("data").display().to_string()),
     ];
-    SETTINGS.iter().map(|&(key, value)| (key, value.to_owned())).chain(own).collect()
+    SETTINGS
+        .iter()
+        .map(|&(key, value)| (key, value.to_owned()))
+        .chain(own)
+        .collect()
 }
 
 #[derive(Debug)]
@@ -257,7 +309,10 @@ impl Node {
         let mut command = match self.kind {
             Kind::Kafka => {
                 let mut command = process::command("java");
-                command.args(self.java).args(class_path(&self.libraries)).arg("kafka.Kafka");
+                command
+                    .args(self.java)
+                    .args(class_path(&self.libraries))
+                    .arg("kafka.Kafka");
                 command
             }
             Kind::Mainstem => {
@@ -281,7 +336,9 @@ impl Node {
 
     /// Does nothing to one that runs, or is down.
     fn thaw(&mut self) -> Result<()> {
-        self.process.as_ref().map_or(Ok(()), |process| process.signal("CONT"))
+        self.process
+            .as_ref()
+            .map_or(Ok(()), |process| process.signal("CONT"))
     }
 
     fn kill(&mut self) -> Result<()> {
@@ -299,7 +356,12 @@ fn start_first(nodes: &mut [Node]) -> Result<()> {
     let formatting: Vec<Process> = nodes.iter().map(Node::format).collect::<Result<_>>()?;
     for mut format in formatting {
         let status = format.wait(START_TIMEOUT)?;
-        ensure!(status.success(), "cannot format: {}{}", format.output(), format.errors());
+        ensure!(
+            status.success(),
+            "cannot format: {}{}",
+            format.output(),
+            format.errors()
+        );
     }
     start_all(nodes)
 }
@@ -314,7 +376,9 @@ fn start_all(nodes: &mut [Node]) -> Result<()> {
 fn serve(listener: &TcpListener, nodes: &Mutex<Vec<Node>>) {
     for socket in listener.incoming() {
         let Ok(mut socket) = socket else { continue };
-        let Ok(line) = read_line(&socket) else { continue };
+        let Ok(line) = read_line(&socket) else {
+            continue;
+        };
         let answer = match line.as_str() {
             "end" => Ok(()),
             line => execute_command(line, &mut lock(nodes)),
@@ -343,7 +407,11 @@ fn execute_command(line: &str, nodes: &mut [Node]) -> Result<()> {
         }
         Command::Kill(index) => nodes[index].kill(),
         Command::Stop(index) => nodes[index].stop(),
-        Command::Freeze(index) => nodes[index].process.as_ref().context("the node is down")?.signal("STOP"),
+        Command::Freeze(index) => nodes[index]
+            .process
+            .as_ref()
+            .context("the node is down")?
+            .signal("STOP"),
         Command::Thaw(index) => nodes[index].thaw(),
         Command::Start(index) => {
             nodes[index].launch()?;
@@ -367,8 +435,14 @@ impl Command {
         if line == "restore" {
             return Ok(Self::Restore);
         }
-        let (verb, id) = line.split_once(' ').ok_or_else(|| anyhow!("no command `{line}`"))?;
-        let index = id.parse::<usize>().ok().and_then(|id| id.checked_sub(1)).filter(|index| *index < COUNT);
+        let (verb, id) = line
+            .split_once(' ')
+            .ok_or_else(|| anyhow!("no command `{line}`"))?;
+        let index = id
+            .parse::<usize>()
+            .ok()
+            .and_then(|id| id.checked_sub(1))
+            .filter(|index| *index < COUNT);
         let index = index.with_context(|| format!("no node `{id}`; there are 1 to {COUNT}"))?;
         match verb {
             "kill" => Ok(Self::Kill(index)),

@@ -14,7 +14,12 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(480);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let broker = session.broker(&[])?;
-    run_files(session, &["page/modules", "page/page"], &[("BOOTSTRAP", &broker.address)], TIMEOUT)
+    run_files(
+        session,
+        &["page/modules", "page/page"],
+        &[("BOOTSTRAP", &broker.address)],
+        TIMEOUT,
+    )
 }
 
 pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
@@ -27,17 +32,33 @@ pub(super) fn run_console(session: &mut Session<'_>) -> Result<()> {
         "console/pages",
         "console/daily",
     ];
-    run_files(session, &files, &[("BOOTSTRAP", &broker.address)], LONG_TIMEOUT)
+    run_files(
+        session,
+        &files,
+        &[("BOOTSTRAP", &broker.address)],
+        LONG_TIMEOUT,
+    )
 }
 
 /// Adds Apache Kafka, all screens, an outage, and thousands of topics.
 pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
     let kafka = session.broker_of(Kind::Kafka, "kafka", &[])?;
-    run_files(session, &["console/cluster"], &[("BOOTSTRAP", &kafka.address)], TIMEOUT)?;
+    run_files(
+        session,
+        &["console/cluster"],
+        &[("BOOTSTRAP", &kafka.address)],
+        TIMEOUT,
+    )?;
     drop(kafka);
     run_files(
         session,
-        &["console/rights", "console/sign-on", "console/pages", "console/daily", "console/large"],
+        &[
+            "console/rights",
+            "console/sign-on",
+            "console/pages",
+            "console/daily",
+            "console/large",
+        ],
         &[("LONG", "1")],
         LONG_TIMEOUT,
     )
@@ -45,10 +66,19 @@ pub(super) fn run_console_long(session: &mut Session<'_>) -> Result<()> {
 
 pub(super) fn run_health(session: &mut Session<'_>) -> Result<()> {
     // The data is in memory if there is room, because a disk that is nearly full would be a finding. The files mostly wait.
-    let nodes = ["console/health", "console/health-servers", "console/health-clusters"]
-        .map(|file| node(session, file, &[("PREFERRED_SCRATCH", "/dev/shm")]));
-    for run in nodes.map(|mut node| thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT))) {
-        report(session, &run.join().expect("waiting for a process does not panic")?)?;
+    let nodes = [
+        "console/health",
+        "console/health-servers",
+        "console/health-clusters",
+    ]
+    .map(|file| node(session, file, &[("PREFERRED_SCRATCH", "/dev/shm")]));
+    for run in
+        nodes.map(|mut node| thread::spawn(move || process::capture(&mut node, b"", LONG_TIMEOUT)))
+    {
+        report(
+            session,
+            &run.join().expect("waiting for a process does not panic")?,
+        )?;
     }
     Ok(())
 }
@@ -68,8 +98,10 @@ fn run_files(
 
 fn node(session: &Session<'_>, file: &str, variables: &[(&str, &str)]) -> Command {
     let mut node = process::command("node");
-    node.args(["--test-reporter", "tap"]).arg(workspace::root().join(format!("interop/{file}.test.mjs")));
-    node.env("MAINSTEM", broker::binary()).env("PACKAGES", session.tools.browser_tools());
+    node.args(["--test-reporter", "tap"])
+        .arg(workspace::root().join(format!("interop/{file}.test.mjs")));
+    node.env("MAINSTEM", broker::binary())
+        .env("PACKAGES", session.tools.browser_tools());
     node.envs(variables.iter().copied());
     node
 }
@@ -80,12 +112,25 @@ fn report(session: &mut Session<'_>, said: &Outcome) -> Result<()> {
     ensure!(!parts.is_empty(), "no test ran: {said}");
     for part in parts {
         let (name, result) = part.split_once('\n').unwrap_or((part, ""));
-        if result.lines().next().is_some_and(|line| line.contains(" # SKIP")) {
+        if result
+            .lines()
+            .next()
+            .is_some_and(|line| line.contains(" # SKIP"))
+        {
             session.skip(name, "Node's test runner skipped it");
             continue;
         }
-        session.check(name, || if result.starts_with("ok ") { Ok(()) } else { Err(anyhow!("{result}")) });
+        session.check(name, || {
+            if result.starts_with("ok ") {
+                Ok(())
+            } else {
+                Err(anyhow!("{result}"))
+            }
+        });
     }
-    ensure!(said.status.success() || !session.failed.is_empty(), "the tests did not end well: {said}");
+    ensure!(
+        said.status.success() || !session.failed.is_empty(),
+        "the tests did not end well: {said}"
+    );
     Ok(())
 }

@@ -29,7 +29,10 @@ const BROKERS: &[(&str, &str)] = &[
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     ("transaction.state.log.min.isr", "2"),
-    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
+    (
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        "1000",
+    ),
 ];
 
 const WORKERS: &[(&str, &str)] = &[
@@ -55,17 +58,22 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     if folder.exists() {
         fs::remove_dir_all(&folder)?;
     }
-    session.check("the database has exact totals after brokers, workers and SQL servers were killed", || {
-        totals(tools, folder.join("totals"))
-    });
-    session.check("a source repeats no line in a group with Apache Kafka Connect", || {
-        mixed_group::run(tools, &folder.join("mixed"))
-    });
+    session.check(
+        "the database has exact totals after brokers, workers and SQL servers were killed",
+        || totals(tools, folder.join("totals")),
+    );
+    session.check(
+        "a source repeats no line in a group with Apache Kafka Connect",
+        || mixed_group::run(tools, &folder.join("mixed")),
+    );
     Ok(())
 }
 
 fn totals(tools: &Tools, folder: PathBuf) -> Result<()> {
-    let setup = Setup { settings: BROKERS, ..Setup::of(Kind::Mainstem) };
+    let setup = Setup {
+        settings: BROKERS,
+        ..Setup::of(Kind::Mainstem)
+    };
     let nodes = Nodes::start(tools, &folder.join("nodes"), setup)?;
     let worker = |name: &str| {
         Worker::start_at(
@@ -78,7 +86,12 @@ fn totals(tools: &Tools, folder: PathBuf) -> Result<()> {
         )
     };
     let workers = [worker("worker-1")?, worker("worker-2")?];
-    let mut pipeline = Pipeline { nodes, workers, servers: Vec::new(), folder };
+    let mut pipeline = Pipeline {
+        nodes,
+        workers,
+        servers: Vec::new(),
+        folder,
+    };
     pipeline.create()?;
     let (input, is_over) = (File::create(pipeline.input())?, AtomicBool::new(false));
     let (killed, written) = thread::scope(|scope| {
@@ -111,15 +124,25 @@ impl Pipeline {
         let [port] = broker::free_ports()?;
         let url = format!("http://127.0.0.1:{port}");
         let mut command = process::command(broker::binary());
-        command.args(["sql", "server", "--override", "ksql.streams.session.timeout.ms=4000"]);
-        command.args(["--override", &format!("bootstrap.servers={}", self.nodes.bootstrap())]);
+        command.args([
+            "sql",
+            "server",
+            "--override",
+            "ksql.streams.session.timeout.ms=4000",
+        ]);
+        command.args([
+            "--override",
+            &format!("bootstrap.servers={}", self.nodes.bootstrap()),
+        ]);
         command.args(["--override", &format!("listeners={url}")]);
         let mut server = Process::start(
             "mainstem sql server",
             &mut command,
             &self.folder.join(format!("sql-{port}.log")),
         )?;
-        server.until("address", RECOVERY_TIMEOUT, |said| said.contains("SQL is ready at"))?;
+        server.until("address", RECOVERY_TIMEOUT, |said| {
+            said.contains("SQL is ready at")
+        })?;
         self.servers.push(server);
         Ok(url)
     }
@@ -129,7 +152,12 @@ impl Pipeline {
         let url = self.add_server()?;
         self.add_server()?;
         let mut sql = process::command(broker::binary());
-        process::capture(sql.args(["sql", "--url", &url, "-e", STATEMENTS]), b"", CLIENT_TIMEOUT)?.ok()?;
+        process::capture(
+            sql.args(["sql", "--url", &url, "-e", STATEMENTS]),
+            b"",
+            CLIENT_TIMEOUT,
+        )?
+        .ok()?;
         let source = json!({
             "connector.class": "FileStreamSource",
             "file": self.input(),
@@ -176,7 +204,9 @@ impl Pipeline {
     fn makes_progress(&self) -> Result<()> {
         for _ in 0..2 {
             let before = self.rows()?;
-            process::until("new totals", RECOVERY_TIMEOUT, || Ok((self.rows()? != before).then_some(())))?;
+            process::until("new totals", RECOVERY_TIMEOUT, || {
+                Ok((self.rows()? != before).then_some(()))
+            })?;
         }
         Ok(())
     }
@@ -189,7 +219,12 @@ impl Pipeline {
         let expected: String = (0..KINDS).map(row).collect();
         let is_exact = || Ok((self.rows()? == expected).then_some(()));
         let exact = process::until("exact totals", RECOVERY_TIMEOUT, is_exact);
-        exact.with_context(|| format!("expected\n{expected}found\n{}", self.rows().unwrap_or_default()))?;
+        exact.with_context(|| {
+            format!(
+                "expected\n{expected}found\n{}",
+                self.rows().unwrap_or_default()
+            )
+        })?;
         println!("            {lines} lines, each counted once");
         Ok(())
     }
@@ -204,7 +239,10 @@ impl Pipeline {
         const SCRIPT: &str = "import sqlite3, sys
 for row in sqlite3.connect(sys.argv[1], timeout=30).execute(sys.argv[2]): print(row)";
         let mut python = process::command("python3");
-        python.args(["-c", SCRIPT]).arg(self.database()).arg(statement);
+        python
+            .args(["-c", SCRIPT])
+            .arg(self.database())
+            .arg(statement);
         process::capture(&mut python, b"", CLIENT_TIMEOUT)?.ok()
     }
 }

@@ -17,7 +17,10 @@ const POLL: Duration = Duration::from_millis(10);
 /// A command that the kernel ends when the thread that started it is gone, however that came about.
 pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "KILL", "--"]).arg(program).stdin(Stdio::null());
+    command
+        .args(["--pdeathsig", "KILL", "--"])
+        .arg(program)
+        .stdin(Stdio::null());
     // `.cargo/config.toml` sets it for the compiler, but databases and DuckDB would read it, too.
     command.env_remove("MALLOC_CONF");
     command
@@ -52,14 +55,24 @@ impl Outcome {
 
 impl std::fmt::Display for Outcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}: {}\n{}", self.shown, self.status, steps::tail(&self.all(), 25))
+        write!(
+            f,
+            "{}: {}\n{}",
+            self.shown,
+            self.status,
+            steps::tail(&self.all(), 25)
+        )
     }
 }
 
 /// Runs a program to its end, with `input` on its standard input.
 pub(crate) fn capture(command: &mut Command, input: &[u8], timeout: Duration) -> Result<Outcome> {
     let shown = show(command);
-    let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
+    let stdin = if input.is_empty() {
+        Stdio::null()
+    } else {
+        Stdio::piped()
+    };
     let mut child = command
         .stdin(stdin)
         .stdout(Stdio::piped())
@@ -75,9 +88,15 @@ pub(crate) fn capture(command: &mut Command, input: &[u8], timeout: Duration) ->
         let stderr = scope.spawn(move || read_all(&mut stderr));
         let status = wait(&mut child, timeout);
         let [stdout, stderr] = [stdout, stderr].map(|reader| reader.join().unwrap_or_default());
-        let status =
-            status.with_context(|| format!("{shown}\n{}", steps::tail(&format!("{stdout}{stderr}"), 25)))?;
-        Ok(Outcome { shown, status, stdout, stderr })
+        let status = status.with_context(|| {
+            format!("{shown}\n{}", steps::tail(&format!("{stdout}{stderr}"), 25))
+        })?;
+        Ok(Outcome {
+            shown,
+            status,
+            stdout,
+            stderr,
+        })
     })
 }
 
@@ -89,7 +108,10 @@ pub(crate) fn between(
     timeout: Duration,
 ) -> Result<()> {
     let shown = show(command);
-    let input = input.map_or_else(|| Ok(Stdio::null()), |path| File::open(path).map(Stdio::from))?;
+    let input = input.map_or_else(
+        || Ok(Stdio::null()),
+        |path| File::open(path).map(Stdio::from),
+    )?;
     let errors = output.with_extension("stderr");
     let mut child = command
         .stdin(input)
@@ -98,7 +120,11 @@ pub(crate) fn between(
         .spawn()
         .with_context(|| format!("cannot start {shown}"))?;
     let status = wait(&mut child, timeout).with_context(|| shown.clone())?;
-    ensure!(status.success(), "{shown}: {status}\n{}", steps::tail(&fs::read_to_string(errors)?, 25));
+    ensure!(
+        status.success(),
+        "{shown}: {status}\n{}",
+        steps::tail(&fs::read_to_string(errors)?, 25)
+    );
     Ok(())
 }
 
@@ -125,7 +151,11 @@ fn wait(child: &mut Child, timeout: Duration) -> Result<ExitStatus> {
 
 /// The command as one would type it.
 fn show(command: &Command) -> String {
-    let words: Vec<_> = command.get_args().skip(3).map(|word| word.to_string_lossy().into_owned()).collect();
+    let words: Vec<_> = command
+        .get_args()
+        .skip(3)
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
     words.join(" ")
 }
 
@@ -140,7 +170,11 @@ pub(crate) fn until<T>(
         if let Some(answer) = poll()? {
             return Ok(answer);
         }
-        ensure!(started.elapsed() < timeout, "no {what} within {}", steps::seconds(timeout));
+        ensure!(
+            started.elapsed() < timeout,
+            "no {what} within {}",
+            steps::seconds(timeout)
+        );
         thread::sleep(POLL);
     }
 }
@@ -164,7 +198,12 @@ impl Process {
             .stderr(File::create(&errors)?)
             .spawn()
             .with_context(|| format!("cannot start {}", show(command)))?;
-        Ok(Self { child, name: name.to_owned(), log: log.to_path_buf(), errors })
+        Ok(Self {
+            child,
+            name: name.to_owned(),
+            log: log.to_path_buf(),
+            errors,
+        })
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -187,7 +226,11 @@ impl Process {
     }
 
     pub(crate) fn signal(&self, signal: &str) -> Result<()> {
-        steps::quiet(Command::new("kill").arg(format!("-{signal}")).arg(self.pid().to_string()))?;
+        steps::quiet(
+            Command::new("kill")
+                .arg(format!("-{signal}"))
+                .arg(self.pid().to_string()),
+        )?;
         Ok(())
     }
 
@@ -222,7 +265,11 @@ impl Process {
                 return Ok(());
             }
             if let Some(status) = ended {
-                bail!("{} ended ({status}) before {what}\n{}", self.name, steps::tail(&said, 25));
+                bail!(
+                    "{} ended ({status}) before {what}\n{}",
+                    self.name,
+                    steps::tail(&said, 25)
+                );
             }
             if started.elapsed() > timeout {
                 bail!(

@@ -25,16 +25,33 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     symlink(tools.kafka_libraries(), folder.join("libs"))?;
     symlink(broker::binary().canonicalize()?, folder.join("mainstem"))?;
 
-    check_program(session, "java", "java", process::command("java").args(["-cp", "libs/*", "First.java"]))?;
+    check_program(
+        session,
+        "java",
+        "java",
+        process::command("java").args(["-cp", "libs/*", "First.java"]),
+    )?;
     check_program(
         session,
         "python",
         "python",
-        process::command("python3").arg("first.py").env("PYTHONPATH", &clients),
+        process::command("python3")
+            .arg("first.py")
+            .env("PYTHONPATH", &clients),
     )?;
-    check_program(session, "javascript", "js", process::command("node").arg("first.mjs"))?;
+    check_program(
+        session,
+        "javascript",
+        "js",
+        process::command("node").arg("first.mjs"),
+    )?;
     match provision::go(tools)? {
-        Some(go) => check_program(session, "go", "go", process::command(go).args(["run", "first.go"]))?,
+        Some(go) => check_program(
+            session,
+            "go",
+            "go",
+            process::command(go).args(["run", "first.go"]),
+        )?,
         None => session.skip("go", "nothing can install Go"),
     }
     session.check("the fixture for pytest", || {
@@ -42,25 +59,60 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         provision::python_packages(&pytest, &[PYTEST])?;
         save_code("testing", "python", &folder.join("test_orders.py"))?;
         let mut test = process::command("python3");
-        test.args(["-m", "pytest", "test_orders.py"]).current_dir(&folder);
+        test.args(["-m", "pytest", "test_orders.py"])
+            .current_dir(&folder);
         test.env("PYTHONPATH", env::join_paths([&pytest, &clients])?);
-        test.env("PATH", format!("{}:{}", folder.display(), env::var("PATH")?));
-        contains("pytest", &process::capture(&mut test, b"", CLIENT_TIMEOUT)?.ok()?, "1 passed")
+        test.env(
+            "PATH",
+            format!("{}:{}", folder.display(), env::var("PATH")?),
+        );
+        contains(
+            "pytest",
+            &process::capture(&mut test, b"", CLIENT_TIMEOUT)?.ok()?,
+            "1 passed",
+        )
     });
     Ok(())
 }
 
 /// Runs the program of a page on a new broker. The last argument of the command is its file.
-fn check_program(session: &mut Session<'_>, page: &str, language: &str, command: &mut Command) -> Result<()> {
+fn check_program(
+    session: &mut Session<'_>,
+    page: &str,
+    language: &str,
+    command: &mut Command,
+) -> Result<()> {
     let (broker, folder) = (session.broker(&[])?, session.folder("pages"));
     session.check(page, || {
-        save_code(page, language, &folder.join(command.get_args().last().context("no file")?))?;
-        command.current_dir(&folder).env("BOOTSTRAP", &broker.address);
-        same("the output", &process::capture(command, b"", 3 * CLIENT_TIMEOUT)?.ok()?, OUTPUT)?;
+        save_code(
+            page,
+            language,
+            &folder.join(command.get_args().last().context("no file")?),
+        )?;
+        command
+            .current_dir(&folder)
+            .env("BOOTSTRAP", &broker.address);
+        same(
+            "the output",
+            &process::capture(command, b"", 3 * CLIENT_TIMEOUT)?.ok()?,
+            OUTPUT,
+        )?;
         // Each page says that the offset is committed.
         let mut rest = process::command(broker::binary());
-        rest.args(["consume", "orders", "-g", "billing", "-e", "-b", &broker.address]);
-        same("unread records", &process::capture(&mut rest, b"", CLIENT_TIMEOUT)?.ok()?, "")
+        rest.args([
+            "consume",
+            "orders",
+            "-g",
+            "billing",
+            "-e",
+            "-b",
+            &broker.address,
+        ]);
+        same(
+            "unread records",
+            &process::capture(&mut rest, b"", CLIENT_TIMEOUT)?.ok()?,
+            "",
+        )
     });
     Ok(())
 }
@@ -68,7 +120,9 @@ fn check_program(session: &mut Session<'_>, page: &str, language: &str, command:
 /// Saves the first block in this language.
 fn save_code(page: &str, language: &str, file: &Path) -> Result<()> {
     let text = fs::read_to_string(workspace::root().join(format!("docs/programs/{page}.md")))?;
-    let block = text.split_once(&format!("```{language}\n")).and_then(|(_, rest)| rest.split_once("```"));
+    let block = text
+        .split_once(&format!("```{language}\n"))
+        .and_then(|(_, rest)| rest.split_once("```"));
     let (code, _) = block.with_context(|| format!("{page}.md has no code in {language}"))?;
     Ok(fs::write(file, code)?)
 }

@@ -30,15 +30,22 @@ const GO: &str = "go-nocgo=1.26";
 const MYSQL: &str = "mysql-server=9";
 const POWERSHELL: &str = "powershell=7";
 /// What drives a browser, what checks a page's accessibility, and an identity provider for single sign-on.
-const BROWSER_TOOLS: [&str; 3] = ["playwright-core@1.66.1", "axe-core@4.14.1", "oidc-provider@8.8.1"];
+const BROWSER_TOOLS: [&str; 3] = [
+    "playwright-core@1.66.1",
+    "axe-core@4.14.1",
+    "oidc-provider@8.8.1",
+];
 const RDKAFKA_SYS: &str = "4.10.0+2.12.1";
 const KAFKA_PYTHON: &str = "kafka-python==3.0.13";
 const KAFKAJS: &str = "kafkajs@2.2.4";
 const PYTHON_CLIENT: [&str; 2] = ["confluent-kafka==2.16.2", "crc32c==2.9.post0"];
 const FIREBASE_CLIENTS: [&str; 2] = ["firebase-admin==7.8.0", "google-cloud-firestore==2.34.3"];
 /// ksql-python-ng does not start with a later httpx.
-const SQL_PYTHON_CLIENTS: &[&str] =
-    &["jetblack-ksql-dbapi==0.1.0", "ksql-python-ng==0.29.0.1", "httpx[http2]==0.27.2"];
+const SQL_PYTHON_CLIENTS: &[&str] = &[
+    "jetblack-ksql-dbapi==0.1.0",
+    "ksql-python-ng==0.29.0.1",
+    "httpx[http2]==0.27.2",
+];
 const SQL_NODE_CLIENT: &str = "ksqldb-client@1.0.5";
 
 /// Something from outside that a suite or a benchmark runs.
@@ -119,7 +126,10 @@ impl Need {
             | Self::Avro
             | Self::Hadoop
             | Self::Debezium
-            | Self::TieredStorage => &[("/usr/bin/javac", "default-jdk-headless"), ("/usr/bin/mvn", "maven")],
+            | Self::TieredStorage => &[
+                ("/usr/bin/javac", "default-jdk-headless"),
+                ("/usr/bin/mvn", "maven"),
+            ],
             Self::OpenSearch => &[("/usr/bin/curl", "curl")],
             Self::Prometheus => &[("/usr/bin/prometheus", "prometheus")],
             Self::Kcat => &[("/usr/bin/kcat", "kcat")],
@@ -166,7 +176,10 @@ impl Need {
                 ("/usr/sbin/iptables", "iptables"),
                 ("/usr/bin/curl", "curl"),
                 ("/usr/sbin/mkfs.ext4", "e2fsprogs"),
-                ("/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1", "libfaketime"),
+                (
+                    "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1",
+                    "libfaketime",
+                ),
             ],
             Self::Deployment => &[
                 ("/usr/bin/skopeo", "skopeo"),
@@ -186,17 +199,25 @@ impl Need {
     fn fetch(self, tools: &Tools) -> Result<()> {
         match self {
             Self::Kafka => kafka(tools),
-            Self::KafkaConnect => {
-                libraries(tools, "connect", [("connect-runtime", CONNECT), ("connect-file", CONNECT)])
-            }
-            Self::MirrorMaker => {
-                libraries(tools, "mirror", [("connect-runtime", CONNECT), ("connect-mirror", CONNECT)])
-            }
+            Self::KafkaConnect => libraries(
+                tools,
+                "connect",
+                [("connect-runtime", CONNECT), ("connect-file", CONNECT)],
+            ),
+            Self::MirrorMaker => libraries(
+                tools,
+                "mirror",
+                [("connect-runtime", CONNECT), ("connect-mirror", CONNECT)],
+            ),
             Self::OpenSearch => conda(tools, "opensearch", &["opensearch=3.5.0"]),
-            Self::KafkaStreams => {
-                libraries(tools, "streams", [("kafka-streams", KAFKA), ("kafka-clients", KAFKA)])
+            Self::KafkaStreams => libraries(
+                tools,
+                "streams",
+                [("kafka-streams", KAFKA), ("kafka-clients", KAFKA)],
+            ),
+            Self::SmokeTest => {
+                test_fixtures(tools, "smoke-test", &["kafka-streams", "kafka-clients"])
             }
-            Self::SmokeTest => test_fixtures(tools, "smoke-test", &["kafka-streams", "kafka-clients"]),
             Self::Flink => flink(tools),
             Self::Debezium => {
                 let (folder, pom) = (tools.debezium(), pom_of(&super::capture::ARTIFACTS));
@@ -241,7 +262,9 @@ pub(crate) struct Tools {
 
 impl Tools {
     pub(crate) fn new() -> Self {
-        Self { root: workspace::target().join("interop") }
+        Self {
+            root: workspace::target().join("interop"),
+        }
     }
 
     /// A folder of runs: data, settings, logs. Kept until the next run of the same name.
@@ -283,7 +306,9 @@ impl Tools {
 
     /// Kafka's own stand-in for a remote storage, of its tests: one file of classes.
     pub(crate) fn tiered_storage(&self) -> PathBuf {
-        self.root.join("tiered-storage").join(format!("kafka-storage-{KAFKA}-test-fixtures.jar"))
+        self.root
+            .join("tiered-storage")
+            .join(format!("kafka-storage-{KAFKA}-test-fixtures.jar"))
     }
 
     pub(crate) fn librdkafka(&self) -> PathBuf {
@@ -345,7 +370,11 @@ impl Tools {
 
     /// The class path of Kafka Streams and its smoke test.
     pub(crate) fn smoke_test_classes(&self) -> String {
-        format!("{}:{}/smoke-test/*", self.streams_classes(), self.root.display())
+        format!(
+            "{}:{}/smoke-test/*",
+            self.streams_classes(),
+            self.root.display()
+        )
     }
 
     /// The class path of Flink.
@@ -373,20 +402,35 @@ pub(crate) fn provision(needs: &[Need]) -> Result<Tools> {
     packages(&needs)?;
     thread::scope(|scope| {
         let tools = &tools;
-        let pieces: Vec<_> = needs.iter().map(|need| scope.spawn(move || need.fetch(tools))).collect();
-        pieces.into_iter().try_for_each(|piece| piece.join().expect("no piece panics"))
+        let pieces: Vec<_> = needs
+            .iter()
+            .map(|need| scope.spawn(move || need.fetch(tools)))
+            .collect();
+        pieces
+            .into_iter()
+            .try_for_each(|piece| piece.join().expect("no piece panics"))
     })?;
-    println!("--- everything is there ({})", steps::seconds(started.elapsed()));
+    println!(
+        "--- everything is there ({})",
+        steps::seconds(started.elapsed())
+    );
     Ok(tools)
 }
 
 /// Makes a piece unless its stamp says that it was made from the same.
-pub(crate) fn piece(folder: &Path, made_from: &str, make: impl FnOnce() -> Result<()>) -> Result<()> {
+pub(crate) fn piece(
+    folder: &Path,
+    made_from: &str,
+    make: impl FnOnce() -> Result<()>,
+) -> Result<()> {
     let stamp = folder.join(".made-from");
     if fs::read_to_string(&stamp).is_ok_and(|found| found == made_from) {
         return Ok(());
     }
-    let name = folder.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = folder
+        .file_name()
+        .map(|name| name.to_string_lossy().into_owned())
+        .unwrap_or_default();
     println!("    {name}: making");
     let started = Instant::now();
     fs::create_dir_all(folder)?;
@@ -397,13 +441,25 @@ pub(crate) fn piece(folder: &Path, made_from: &str, make: impl FnOnce() -> Resul
 }
 
 fn packages(needs: &BTreeSet<Need>) -> Result<()> {
-    debian_packages(&needs.iter().flat_map(|need| need.packages()).copied().collect::<Vec<_>>())
+    debian_packages(
+        &needs
+            .iter()
+            .flat_map(|need| need.packages())
+            .copied()
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// Installs each package whose file is missing.
 pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
-    let missing = needed.iter().filter(|(file, _)| !Path::new(file).exists() && !on_path(file));
-    let missing = Vec::from_iter(missing.map(|(_, package)| *package).collect::<BTreeSet<_>>());
+    let missing = needed
+        .iter()
+        .filter(|(file, _)| !Path::new(file).exists() && !on_path(file));
+    let missing = Vec::from_iter(
+        missing
+            .map(|(_, package)| *package)
+            .collect::<BTreeSet<_>>(),
+    );
     if missing.is_empty() {
         return Ok(());
     }
@@ -414,7 +470,11 @@ pub(crate) fn debian_packages(needed: &[(&str, &str)]) -> Result<()> {
         apt
     };
     steps::quiet(apt().args(["update", "--quiet"]))?;
-    steps::quiet(apt().args(["install", "--yes", "--quiet", "--no-install-recommends"]).args(missing))?;
+    steps::quiet(
+        apt()
+            .args(["install", "--yes", "--quiet", "--no-install-recommends"])
+            .args(missing),
+    )?;
     Ok(())
 }
 
@@ -426,7 +486,14 @@ pub(super) fn conda(tools: &Tools, name: &str, packages: &[&str]) -> Result<()> 
     let folder = tools.root.join(name);
     piece(&folder, &packages.join(" "), || {
         let mut create = Command::new("micromamba");
-        create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]);
+        create.args([
+            "create",
+            "--yes",
+            "--quiet",
+            "--channel",
+            "conda-forge",
+            "--prefix",
+        ]);
         steps::quiet(create.arg(&folder).args(packages))?;
         Ok(())
     })
@@ -457,21 +524,45 @@ fn sql_clients(tools: &Tools) -> Result<()> {
         return Ok(());
     }
     let folder = tools.root.join("sql-clients");
-    piece(&folder, &format!("{SQL_PYTHON_CLIENTS:?} {SQL_NODE_CLIENT}"), || {
-        let mut create = Command::new("micromamba");
-        create.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]).arg(&folder);
-        steps::quiet(create.args(["python=3.12", "pip", "nodejs=22"]))?;
-        let mut pip = Command::new(folder.join("bin/python"));
-        pip.args(["-m", "pip", "install", "--quiet", "--root-user-action", "ignore"]);
-        steps::quiet(pip.args(SQL_PYTHON_CLIENTS))?;
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let path =
-            std::env::join_paths([folder.join("bin")].into_iter().chain(std::env::split_paths(&path)))?;
-        let mut npm = Command::new("bin/npm");
-        npm.args(["install", "--no-audit", "--no-fund", "--prefix", "."]).arg(SQL_NODE_CLIENT);
-        steps::quiet(npm.env("PATH", path).current_dir(&folder))?;
-        Ok(())
-    })
+    piece(
+        &folder,
+        &format!("{SQL_PYTHON_CLIENTS:?} {SQL_NODE_CLIENT}"),
+        || {
+            let mut create = Command::new("micromamba");
+            create
+                .args([
+                    "create",
+                    "--yes",
+                    "--quiet",
+                    "--channel",
+                    "conda-forge",
+                    "--prefix",
+                ])
+                .arg(&folder);
+            steps::quiet(create.args(["python=3.12", "pip", "nodejs=22"]))?;
+            let mut pip = Command::new(folder.join("bin/python"));
+            pip.args([
+                "-m",
+                "pip",
+                "install",
+                "--quiet",
+                "--root-user-action",
+                "ignore",
+            ]);
+            steps::quiet(pip.args(SQL_PYTHON_CLIENTS))?;
+            let path = std::env::var_os("PATH").unwrap_or_default();
+            let path = std::env::join_paths(
+                [folder.join("bin")]
+                    .into_iter()
+                    .chain(std::env::split_paths(&path)),
+            )?;
+            let mut npm = Command::new("bin/npm");
+            npm.args(["install", "--no-audit", "--no-fund", "--prefix", "."])
+                .arg(SQL_NODE_CLIENT);
+            steps::quiet(npm.env("PATH", path).current_dir(&folder))?;
+            Ok(())
+        },
+    )
 }
 
 /// Whether the client of conda-forge is there.
@@ -481,7 +572,9 @@ fn has_micromamba() -> bool {
 
 /// A JDK or Maven may be installed elsewhere than where Debian puts it.
 fn on_path(file: &str) -> bool {
-    let Some(name) = file.strip_prefix("/usr/bin/") else { return false };
+    let Some(name) = file.strip_prefix("/usr/bin/") else {
+        return false;
+    };
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|folder| folder.join(name).exists())
 }
@@ -497,7 +590,8 @@ DEPENDENCIES  </dependencies>
 /// A list of libraries for Maven: these artifacts of Kafka in these versions, and what writes their logs.
 fn pom(artifacts: [(&str, &str); 2]) -> String {
     let kafka = artifacts.map(|(artifact, version)| ("org.apache.kafka", artifact, version));
-    let logging = ["log4j-slf4j-impl", "log4j-core"].map(|name| ("org.apache.logging.log4j", name, LOG4J));
+    let logging =
+        ["log4j-slf4j-impl", "log4j-core"].map(|name| ("org.apache.logging.log4j", name, LOG4J));
     pom_of(&[kafka, logging].concat())
 }
 
@@ -514,7 +608,9 @@ pub(super) fn pom_of(artifacts: &[(&str, &str, &str)]) -> String {
 
 fn libraries(tools: &Tools, name: &str, artifacts: [(&str, &str); 2]) -> Result<()> {
     let (folder, pom) = (tools.root.join(name), pom(artifacts));
-    piece(&folder, &format!("{pom}{LOGGING}"), || fetch_libraries(&folder, &pom))
+    piece(&folder, &format!("{pom}{LOGGING}"), || {
+        fetch_libraries(&folder, &pom)
+    })
 }
 
 pub(super) fn fetch_libraries(folder: &Path, pom: &str) -> Result<()> {
@@ -524,14 +620,22 @@ pub(super) fn fetch_libraries(folder: &Path, pom: &str) -> Result<()> {
     }
     fs::write(folder.join("pom.xml"), pom)?;
     fs::write(folder.join("log4j2.yaml"), LOGGING)?;
-    maven(folder, &["dependency:copy-dependencies", "-DoutputDirectory=libs"])
+    maven(
+        folder,
+        &["dependency:copy-dependencies", "-DoutputDirectory=libs"],
+    )
 }
 
 fn maven(folder: &Path, arguments: &[&str]) -> Result<()> {
     // Maven does not lock its local repository.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock().expect("nobody panics with it");
-    steps::quiet(Command::new("mvn").args(["--quiet", "--batch-mode"]).args(arguments).current_dir(folder))?;
+    steps::quiet(
+        Command::new("mvn")
+            .args(["--quiet", "--batch-mode"])
+            .args(arguments)
+            .current_dir(folder),
+    )?;
     Ok(())
 }
 
@@ -540,9 +644,18 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("kafka-topics", "org.apache.kafka.tools.TopicCommand"),
     ("kafka-acls", "org.apache.kafka.tools.AclCommand"),
     ("kafka-configs", "org.apache.kafka.tools.ConfigCommand"),
-    ("kafka-console-producer", "org.apache.kafka.tools.ConsoleProducer"),
-    ("kafka-console-consumer", "org.apache.kafka.tools.consumer.ConsoleConsumer"),
-    ("kafka-consumer-groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"),
+    (
+        "kafka-console-producer",
+        "org.apache.kafka.tools.ConsoleProducer",
+    ),
+    (
+        "kafka-console-consumer",
+        "org.apache.kafka.tools.consumer.ConsoleConsumer",
+    ),
+    (
+        "kafka-consumer-groups",
+        "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+    ),
 ];
 
 const LOGGING: &str = "\
@@ -562,7 +675,10 @@ Configuration:
 fn kafka(tools: &Tools) -> Result<()> {
     let home = tools.kafka_home();
     let pom = pom([("kafka_2.13", KAFKA), ("kafka-tools", KAFKA)]);
-    let scripts: String = SCRIPTS.iter().map(|(name, class)| format!("{name} {class}\n")).collect();
+    let scripts: String = SCRIPTS
+        .iter()
+        .map(|(name, class)| format!("{name} {class}\n"))
+        .collect();
     piece(&home, &format!("{pom}{scripts}{LOGGING}"), || {
         fetch_libraries(&home, &pom)?;
         fs::create_dir_all(home.join("bin"))?;
@@ -590,7 +706,15 @@ fn test_fixtures(tools: &Tools, name: &str, artifacts: &[&str]) -> Result<()> {
     piece(&folder, &artifacts.join(" "), || {
         artifacts.iter().try_for_each(|artifact| {
             let artifact = format!("-Dartifact={artifact}");
-            maven(&folder, &["dependency:copy", "-DoutputDirectory=.", "-Dtransitive=false", &artifact])
+            maven(
+                &folder,
+                &[
+                    "dependency:copy",
+                    "-DoutputDirectory=.",
+                    "-Dtransitive=false",
+                    &artifact,
+                ],
+            )
         })
     })
 }
@@ -621,20 +745,30 @@ fn security_clients(tools: &Tools) -> Result<()> {
     let (folder, go) = (tools.security_clients(), go(tools)?);
     let source = fs::read_to_string(workspace::root().join("interop/security/login.go"))?;
     let python = [PYTHON_CLIENT[0], KAFKA_PYTHON];
-    piece(&folder, &format!("{python:?} {KAFKAJS} {FRANZ_GO} {go:?}\n{source}"), || {
-        let mut pip = Command::new("python3");
-        pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
-        steps::quiet(pip.arg(&folder).args(python))?;
-        let mut npm = Command::new("npm");
-        npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
-        steps::quiet(npm.arg(&folder).arg(KAFKAJS))?;
-        let Some(go) = &go else { return Ok(()) };
-        fs::write(folder.join("login.go"), &source)?;
-        let module = format!("module login\n\ngo 1.26.0\n\nrequire github.com/twmb/franz-go {FRANZ_GO}\n");
-        fs::write(folder.join("go.mod"), module)?;
-        steps::quiet(Command::new(go).args(["build", "-mod=mod", "login.go"]).current_dir(&folder))?;
-        Ok(())
-    })
+    piece(
+        &folder,
+        &format!("{python:?} {KAFKAJS} {FRANZ_GO} {go:?}\n{source}"),
+        || {
+            let mut pip = Command::new("python3");
+            pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]);
+            steps::quiet(pip.arg(&folder).args(python))?;
+            let mut npm = Command::new("npm");
+            npm.args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"]);
+            steps::quiet(npm.arg(&folder).arg(KAFKAJS))?;
+            let Some(go) = &go else { return Ok(()) };
+            fs::write(folder.join("login.go"), &source)?;
+            let module = format!(
+                "module login\n\ngo 1.26.0\n\nrequire github.com/twmb/franz-go {FRANZ_GO}\n"
+            );
+            fs::write(folder.join("go.mod"), module)?;
+            steps::quiet(
+                Command::new(go)
+                    .args(["build", "-mod=mod", "login.go"])
+                    .current_dir(&folder),
+            )?;
+            Ok(())
+        },
+    )
 }
 
 /// A Go module has its tests with it, and `go` is the client that fetches it.
@@ -646,8 +780,15 @@ fn franz_go(tools: &Tools) -> Result<()> {
             folder.join("go.mod"),
             format!("module tests\n\ngo 1.26.0\n\nrequire github.com/twmb/franz-go {FRANZ_GO}\n"),
         )?;
-        let arguments =
-            ["test", "-mod=mod", "-vet=off", "-c", "-o", "tests", "github.com/twmb/franz-go/pkg/kgo"];
+        let arguments = [
+            "test",
+            "-mod=mod",
+            "-vet=off",
+            "-c",
+            "-o",
+            "tests",
+            "github.com/twmb/franz-go/pkg/kgo",
+        ];
         steps::quiet(Command::new(go).args(arguments).current_dir(&folder))?;
         Ok(())
     })
@@ -673,13 +814,23 @@ fn librdkafka_sources(tools: &Tools) -> Result<()> {
         fs::write(&manifest, MANIFEST.replace("VERSION", version))?;
         fs::create_dir_all(folder.join("src"))?;
         fs::write(folder.join("src/lib.rs"), "")?;
-        let arguments = ["metadata", "--format-version=1", "--filter-platform=x86_64-unknown-linux-gnu"];
+        let arguments = [
+            "metadata",
+            "--format-version=1",
+            "--filter-platform=x86_64-unknown-linux-gnu",
+        ];
         let metadata = steps::quiet(workspace::cargo().args(arguments).current_dir(&folder))?;
         let metadata: Value = serde_json::from_str(&metadata)?;
         let packages = metadata["packages"].as_array().context("no packages")?;
-        let package =
-            packages.iter().find(|package| package["name"] == "rdkafka-sys").context("no rdkafka-sys")?;
-        ensure!(package["version"] == RDKAFKA_SYS, "the crate is {}", package["version"]);
+        let package = packages
+            .iter()
+            .find(|package| package["name"] == "rdkafka-sys")
+            .context("no rdkafka-sys")?;
+        ensure!(
+            package["version"] == RDKAFKA_SYS,
+            "the crate is {}",
+            package["version"]
+        );
         let manifest = PathBuf::from(package["manifest_path"].as_str().context("no path")?);
         let source = manifest.with_file_name("librdkafka");
         let copy = tools.librdkafka();
@@ -688,7 +839,11 @@ fn librdkafka_sources(tools: &Tools) -> Result<()> {
         }
         steps::quiet(Command::new("cp").arg("-r").arg(source).arg(&copy))?;
         // What the crate's archive does not keep.
-        steps::quiet(Command::new("chmod").args(["+x", "configure", "lds-gen.py"]).current_dir(&copy))?;
+        steps::quiet(
+            Command::new("chmod")
+                .args(["+x", "configure", "lds-gen.py"])
+                .current_dir(&copy),
+        )?;
         Ok(())
     })
 }
@@ -699,7 +854,9 @@ fn build_librdkafka(tools: &Tools) -> Result<()> {
         let log = tools.logs("provision")?.join("librdkafka.log");
         let script = "./configure && make -j2 libs && make -j2 -C tests test-runner && make -C examples rdkafka_performance";
         let mut build = process::command("nice");
-        build.args(["-n", "5", "sh", "-c", script]).current_dir(&folder);
+        build
+            .args(["-n", "5", "sh", "-c", script])
+            .current_dir(&folder);
         process::between(&mut build, None, &log, Duration::from_secs(1200))
     })
 }

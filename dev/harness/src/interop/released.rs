@@ -26,7 +26,9 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     for (name, part) in names.iter().zip(PARTS) {
         let mut check = python(&packages, &released.join("check.py"));
         check.arg(broker::binary()).arg(part);
-        session.check(name, || process::capture(&mut check, b"", TIMEOUT)?.ok().map(drop));
+        session.check(name, || {
+            process::capture(&mut check, b"", TIMEOUT)?.ok().map(drop)
+        });
     }
     let folder = session.folder("b56b69f");
     session.check(OLDEST, || {
@@ -35,10 +37,17 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         }
         fs::create_dir_all(&folder)?;
         steps::quiet(
-            Command::new("tar").arg("-xzf").arg(released.join("b56b69f/data.tar.gz")).current_dir(&folder),
+            Command::new("tar")
+                .arg("-xzf")
+                .arg(released.join("b56b69f/data.tar.gz"))
+                .current_dir(&folder),
         )?;
         let mut check = python(&packages, &released.join("b56b69f/sample.py"));
-        check.arg("check").arg(&folder).env("MAINSTEM", broker::binary()).env("MAINSTEM_LAB", &folder);
+        check
+            .arg("check")
+            .arg(&folder)
+            .env("MAINSTEM", broker::binary())
+            .env("MAINSTEM_LAB", &folder);
         process::capture(&mut check, b"", TIMEOUT)?.ok().map(drop)
     });
     Ok(())

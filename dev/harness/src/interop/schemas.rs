@@ -15,11 +15,26 @@ const AVRO: (&str, &str, &str) = ("org.apache.avro", "avro", "1.12.2");
 /// The name of each check, and its name in `travel.py`.
 const CHECKS: [(&str, &str); 6] = [
     ("Avro travels between Python, Connect and SQL", "AVRO"),
-    ("JSON Schema travels between Python, Connect and SQL", "JSON_SR"),
-    ("Protobuf travels between Python, Connect and SQL", "PROTOBUF"),
-    ("bare bytes, types inside themselves, values of any type, and a key's schema in a header", "unusual"),
-    ("a sink that tolerates errors skips nothing while the registry refuses it or is away", "outage"),
-    ("the manual's changes of schemas have the verdicts that it shows", "manual"),
+    (
+        "JSON Schema travels between Python, Connect and SQL",
+        "JSON_SR",
+    ),
+    (
+        "Protobuf travels between Python, Connect and SQL",
+        "PROTOBUF",
+    ),
+    (
+        "bare bytes, types inside themselves, values of any type, and a key's schema in a header",
+        "unusual",
+    ),
+    (
+        "a sink that tolerates errors skips nothing while the registry refuses it or is away",
+        "outage",
+    ),
+    (
+        "the manual's changes of schemas have the verdicts that it shows",
+        "manual",
+    ),
 ];
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
@@ -33,8 +48,15 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         let mut python = process::command("python3");
         python.arg(workspace::root().join("interop/schemas/travel.py"));
         python.arg(check).arg(addresses.to_string()).arg(&folder);
-        python.env("PYTHONPATH", session.tools.registry_clients().join("python"));
-        session.check(name, || process::capture(&mut python, b"", 3 * CLIENT_TIMEOUT)?.ok().map(drop));
+        python.env(
+            "PYTHONPATH",
+            session.tools.registry_clients().join("python"),
+        );
+        session.check(name, || {
+            process::capture(&mut python, b"", 3 * CLIENT_TIMEOUT)?
+                .ok()
+                .map(drop)
+        });
     }
     Ok(())
 }
@@ -52,6 +74,8 @@ pub(super) fn install_avro(tools: &Tools) -> Result<()> {
 pub(super) fn run_avro(session: &mut Session<'_>) -> Result<()> {
     let program = built::program("mainstem_schema")?;
     let mut command = process::command(&program);
-    command.arg("java_is_asked_again").env("MAINSTEM_AVRO", avro_folder(session.tools));
+    command
+        .arg("java_is_asked_again")
+        .env("MAINSTEM_AVRO", avro_folder(session.tools));
     built::check_tests(session, &program, &mut command, 10 * CLIENT_TIMEOUT)
 }

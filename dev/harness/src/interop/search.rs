@@ -25,15 +25,33 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     };
     let search = OpenSearch::start(&home, &session.folder("opensearch"), &session.logs()?)?;
     let broker = session.broker(&[("group.min.session.timeout.ms", "1000")])?;
-    let rig = Rig { search: &search, kcat: Kcat { address: &broker.address }, folder: session.logs()? };
-    session.check("a schema becomes a mapping, and a refused document a dead letter", || rig.maps());
-    session.check("the manual's pipeline keeps an index equal to a join", || {
-        search_pipeline::run(&search, &rig.folder)
-    });
+    let rig = Rig {
+        search: &search,
+        kcat: Kcat {
+            address: &broker.address,
+        },
+        folder: session.logs()?,
+    };
+    session.check(
+        "a schema becomes a mapping, and a refused document a dead letter",
+        || rig.maps(),
+    );
+    session.check(
+        "the manual's pipeline keeps an index equal to a join",
+        || search_pipeline::run(&search, &rig.folder),
+    );
     session.check("a blocked index is an outage", || rig.waits());
-    session.check("an index that is restored or deleted under an idle sink is a warning", || rig.notices());
-    session.check("upserts merge, and a data stream gets timestamps", || rig.upserts());
-    session.check("the index equals the topic after ten kills and a freeze", || rig.survives());
+    session.check(
+        "an index that is restored or deleted under an idle sink is a warning",
+        || rig.notices(),
+    );
+    session.check("upserts merge, and a data stream gets timestamps", || {
+        rig.upserts()
+    });
+    session.check(
+        "the index equals the topic after ten kills and a freeze",
+        || rig.survives(),
+    );
     Ok(())
 }
 
@@ -55,7 +73,10 @@ impl OpenSearch {
         command.env("OPENSEARCH_JAVA_HOME", home.join("lib/jvm"));
         // Otherwise JNA creates the home of that user, `/nonexistent`.
         command.env("XDG_CACHE_HOME", folder);
-        command.env("OPENSEARCH_JAVA_OPTS", "-Xms512m -Xmx512m -XX:TieredStopAtLevel=1");
+        command.env(
+            "OPENSEARCH_JAVA_OPTS",
+            "-Xms512m -Xmx512m -XX:TieredStopAtLevel=1",
+        );
         command.args([
             "-Ediscovery.type=single-node".to_owned(),
             "-Enetwork.host=127.0.0.1".to_owned(),
@@ -69,10 +90,19 @@ impl OpenSearch {
         let url = format!("http://127.0.0.1:{http}");
         let is_ready = || {
             std::thread::sleep(Duration::from_millis(500));
-            ask(&url, "GET", "/_cluster/health?wait_for_status=yellow", &Value::Null).is_ok()
+            ask(
+                &url,
+                "GET",
+                "/_cluster/health?wait_for_status=yellow",
+                &Value::Null,
+            )
+            .is_ok()
         };
         process.until("OpenSearch", TIMEOUT, |_| is_ready())?;
-        Ok(Self { url, _process: process })
+        Ok(Self {
+            url,
+            _process: process,
+        })
     }
 
     fn ask(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
@@ -82,10 +112,17 @@ impl OpenSearch {
     /// Returns the documents of an index by their ids. An index that does not exist has none.
     pub(super) fn documents(&self, index: &str) -> BTreeMap<String, Value> {
         let _ = self.ask("POST", &format!("/{index}/_refresh"), &Value::Null);
-        let found =
-            self.ask("GET", &format!("/{index}/_search?size=10000"), &Value::Null).unwrap_or_default();
+        let found = self
+            .ask("GET", &format!("/{index}/_search?size=10000"), &Value::Null)
+            .unwrap_or_default();
         let hits = found["hits"]["hits"].as_array().into_iter().flatten();
-        hits.map(|hit| (hit["_id"].as_str().unwrap_or_default().to_owned(), hit["_source"].clone())).collect()
+        hits.map(|hit| {
+            (
+                hit["_id"].as_str().unwrap_or_default().to_owned(),
+                hit["_source"].clone(),
+            )
+        })
+        .collect()
     }
 
     /// Waits until an index has exactly these documents.
@@ -95,19 +132,32 @@ impl OpenSearch {
             json!(self.documents(index)) == *expected
         };
         process::until("equal index", TIMEOUT, || Ok(is_equal().then_some(()))).or_else(|_| {
-            same(index, &format!("{:#}", json!(self.documents(index))), &format!("{expected:#}"))
+            same(
+                index,
+                &format!("{:#}", json!(self.documents(index))),
+                &format!("{expected:#}"),
+            )
         })
     }
 }
 
 fn ask(url: &str, method: &str, path: &str, body: &Value) -> Result<Value> {
     let mut curl = process::command("curl");
-    curl.args(["--silent", "--fail-with-body", "--noproxy", "*", "--request", method])
-        .arg(format!("{url}{path}"));
+    curl.args([
+        "--silent",
+        "--fail-with-body",
+        "--noproxy",
+        "*",
+        "--request",
+        method,
+    ])
+    .arg(format!("{url}{path}"));
     if !body.is_null() {
         curl.args(["--json", &body.to_string()]);
     }
-    Ok(serde_json::from_str(&process::capture(&mut curl, b"", TIMEOUT)?.ok()?)?)
+    Ok(serde_json::from_str(
+        &process::capture(&mut curl, b"", TIMEOUT)?.ok()?,
+    )?)
 }
 
 struct Rig<'a> {
@@ -123,7 +173,10 @@ impl Rig<'_> {
 
     /// Starts a worker with a sink for a topic. Workers for one topic share its partitions.
     fn worker(&self, topic: &str, name: &str, more: &str) -> Result<Process> {
-        let (file, [port]) = (self.folder.join(format!("{topic}.properties")), broker::free_ports()?);
+        let (file, [port]) = (
+            self.folder.join(format!("{topic}.properties")),
+            broker::free_ports()?,
+        );
         fs::write(
             &file,
             format!(
@@ -144,7 +197,8 @@ impl Rig<'_> {
         ] {
             command.args(["--override", setting]);
         }
-        let mut worker = Process::start(name, &mut command, &self.folder.join(format!("{name}.log")))?;
+        let mut worker =
+            Process::start(name, &mut command, &self.folder.join(format!("{name}.log")))?;
         worker.until("worker", TIMEOUT, |said| said.contains("is ready"))?;
         Ok(worker)
     }
@@ -160,29 +214,49 @@ impl Rig<'_> {
         let id = 9_007_199_254_740_993_i64;
         let row = json!({"schema": schema, "payload": {"id": id, "name": "a\n\"ü", "day": 20_000, "price": "BNI=", "sizes": [[1, true]]}});
         let clash = json!({"schema": null, "payload": {"id": "no number"}});
-        self.write("Items", &format!("a/\"b|{row}\nclash|{clash}\nlast|{row}\n"))?;
+        self.write(
+            "Items",
+            &format!("a/\"b|{row}\nclash|{clash}\nlast|{row}\n"),
+        )?;
         let more = "value.converter.schemas.enable=true\nerrors.tolerance=all\nerrors.deadletterqueue.topic.name=refused\n\
                     errors.deadletterqueue.topic.replication.factor=1\nerrors.deadletterqueue.context.headers.enable=true";
         let _worker = self.worker("Items", "maps", more)?;
         let document = json!({"id": id, "name": "a\n\"ü", "day": 1_728_000_000_000_i64, "price": 12.34, "sizes": [{"key": 1, "value": true}]});
-        self.search.expect("items", &json!({"a/\"b": document, "last": document}))?;
-        let query =
-            json!({"query": {"bool": {"filter": [{"term": {"day": "2024-10-04"}}, {"term": {"id": id}}]}}});
+        self.search
+            .expect("items", &json!({"a/\"b": document, "last": document}))?;
+        let query = json!({"query": {"bool": {"filter": [{"term": {"day": "2024-10-04"}}, {"term": {"id": id}}]}}});
         let count = self.search.ask("POST", "/items/_count", &query)?;
         ensure!(count["count"] == 2, "a search by date finds {count}");
-        let letter =
-            || self.kcat.consume(&["-t", "refused"], "%k %h\\n").ok().filter(|text| !text.is_empty());
+        let letter = || {
+            self.kcat
+                .consume(&["-t", "refused"], "%k %h\\n")
+                .ok()
+                .filter(|text| !text.is_empty())
+        };
         let letter = process::until("dead letter", TIMEOUT, || Ok(letter()))?;
         contains("the dead letter", &letter, "mapper_parsing_exception")
     }
 
     fn waits(&self) -> Result<()> {
-        self.search.ask("PUT", "/blocked", &json!({"settings": {"index.blocks.write": true}}))?;
+        self.search.ask(
+            "PUT",
+            "/blocked",
+            &json!({"settings": {"index.blocks.write": true}}),
+        )?;
         self.write("blocked", "a|{\"n\":1}\n")?;
-        let mut worker =
-            self.worker("blocked", "waits", "errors.tolerance=all\nbehavior.on.malformed.documents=ignore")?;
-        worker.until("outage in the log", TIMEOUT, |said| said.contains("cluster_block_exception"))?;
-        self.search.ask("PUT", "/blocked/_settings", &json!({"index.blocks.write": false}))?;
+        let mut worker = self.worker(
+            "blocked",
+            "waits",
+            "errors.tolerance=all\nbehavior.on.malformed.documents=ignore",
+        )?;
+        worker.until("outage in the log", TIMEOUT, |said| {
+            said.contains("cluster_block_exception")
+        })?;
+        self.search.ask(
+            "PUT",
+            "/blocked/_settings",
+            &json!({"index.blocks.write": false}),
+        )?;
         self.search.expect("blocked", &json!({"a": {"n": 1}}))
     }
 
@@ -195,60 +269,95 @@ impl Rig<'_> {
         }
         for (method, path, body) in [
             ("DELETE", "/deleted", Value::Null),
-            ("PUT", "/_snapshot/backup", json!({"type": "fs", "settings": {"location": "backup"}})),
-            ("PUT", "/_snapshot/backup/first?wait_for_completion=true", json!({"indices": "restored"})),
+            (
+                "PUT",
+                "/_snapshot/backup",
+                json!({"type": "fs", "settings": {"location": "backup"}}),
+            ),
+            (
+                "PUT",
+                "/_snapshot/backup/first?wait_for_completion=true",
+                json!({"indices": "restored"}),
+            ),
             ("POST", "/restored/_close", Value::Null),
-            ("POST", "/_snapshot/backup/first/_restore?wait_for_completion=true", Value::Null),
+            (
+                "POST",
+                "/_snapshot/backup/first/_restore?wait_for_completion=true",
+                Value::Null,
+            ),
         ] {
             self.search.ask(method, path, &body)?;
         }
         for (index, mut worker) in workers {
             let warning = format!("the index {index} was deleted or restored");
-            worker.until("warning in the log", TIMEOUT, |said| said.contains(&warning))?;
+            worker.until("warning in the log", TIMEOUT, |said| {
+                said.contains(&warning)
+            })?;
         }
         Ok(())
     }
 
     fn upserts(&self) -> Result<()> {
         self.write("parts", "a|{\"x\":1}\na|{\"y\":2}\nb|{\"x\":1}\nb|\nc|\n")?;
-        let _merging =
-            self.worker("parts", "upserts", "write.method=UPSERT\nbehavior.on.null.values=delete")?;
-        self.search.expect("parts", &json!({"a": {"x": 1, "y": 2}}))?;
+        let _merging = self.worker(
+            "parts",
+            "upserts",
+            "write.method=UPSERT\nbehavior.on.null.values=delete",
+        )?;
+        self.search
+            .expect("parts", &json!({"a": {"x": 1, "y": 2}}))?;
 
         self.search.ask(
             "PUT",
             "/_index_template/logs",
             &json!({"index_patterns": ["logs-*"], "data_stream": {}}),
         )?;
-        self.kcat.produce(&["-t", "lines", "-p", "0"], "{\"at\":5}\n")?;
+        self.kcat
+            .produce(&["-t", "lines", "-p", "0"], "{\"at\":5}\n")?;
         let more = "key.ignore=true\ndata.stream.type=logs\ndata.stream.dataset=app\ndata.stream.timestamp.field=no,at";
         let _appending = self.worker("lines", "stream", more)?;
-        self.search.expect("logs-app-lines", &json!({"lines+0+0": {"at": 5, "@timestamp": 5}}))
+        self.search.expect(
+            "logs-app-lines",
+            &json!({"lines+0+0": {"at": 5, "@timestamp": 5}}),
+        )
     }
 
     fn survives(&self) -> Result<()> {
-        let start =
-            |name: String| self.worker("stock", &name, "behavior.on.null.values=delete\nbatch.size=20");
+        let start = |name: String| {
+            self.worker(
+                "stock",
+                &name,
+                "behavior.on.null.values=delete\nbatch.size=20",
+            )
+        };
         let (mut expected, mut written) = (serde_json::Map::new(), 0_u64);
         // Each round changes or deletes every key, so an old record that came last would show.
         let mut round = || {
             let mut lines = String::new();
             for number in written..written + 300 {
-                let (key, value) =
-                    (format!("k{}", number % 100), (number % 7 != 0).then(|| json!({"n": number})));
-                lines += &format!("{key}|{}\n", value.as_ref().map(Value::to_string).unwrap_or_default());
+                let (key, value) = (
+                    format!("k{}", number % 100),
+                    (number % 7 != 0).then(|| json!({"n": number})),
+                );
+                lines += &format!(
+                    "{key}|{}\n",
+                    value.as_ref().map(Value::to_string).unwrap_or_default()
+                );
                 match value {
                     Some(value) => expected.insert(key, value),
                     None => expected.remove(&key),
                 };
             }
             written += 300;
-            self.write("stock", &lines).map(|()| Value::Object(expected.clone()))
+            self.write("stock", &lines)
+                .map(|()| Value::Object(expected.clone()))
         };
         round()?;
         let mut workers = [start("a".to_owned())?, start("b".to_owned())?];
         for kill in 0..10 {
-            self.search.expect("stock", &round()?).with_context(|| format!("before kill {kill}"))?;
+            self.search
+                .expect("stock", &round()?)
+                .with_context(|| format!("before kill {kill}"))?;
             round()?;
             workers[kill % 2].kill()?;
             workers[kill % 2] = start(format!("after-{kill}"))?;

@@ -16,9 +16,13 @@ const JOIN: &str = "SELECT json_object_agg(o.id, json_build_object('item', item,
 
 pub(super) fn run(search: &OpenSearch, logs: &Path) -> Result<()> {
     let page = fs::read_to_string(workspace::root().join("docs/connect/search-pipeline.md"))?;
-    let blocks =
-        |language| page.split("```").filter_map(|block| block.strip_prefix(language)).collect::<Vec<_>>();
-    let (&[tables, pipeline, changes], &[document]) = (&blocks("sql\n")[..], &blocks("json\n")[..]) else {
+    let blocks = |language| {
+        page.split("```")
+            .filter_map(|block| block.strip_prefix(language))
+            .collect::<Vec<_>>()
+    };
+    let (&[tables, pipeline, changes], &[document]) = (&blocks("sql\n")[..], &blocks("json\n")[..])
+    else {
         bail!("the page has other examples than this test expects");
     };
     let (database, data) = (Postgres::start(logs)?, logs.join("pipeline-data"));
@@ -33,14 +37,25 @@ pub(super) fn run(search: &OpenSearch, logs: &Path) -> Result<()> {
     let file = logs.join("pipeline.sql");
     fs::write(
         &file,
-        pipeline.replace("5432", &database.port.to_string()).replace("http://localhost:9200", &search.url),
+        pipeline
+            .replace("5432", &database.port.to_string())
+            .replace("http://localhost:9200", &search.url),
     )?;
     let mut sql = process::command(broker::binary());
-    sql.args(["sql", "--url", &format!("http://127.0.0.1:{}", ports[0]), "-f"]).arg(file);
+    sql.args([
+        "sql",
+        "--url",
+        &format!("http://127.0.0.1:{}", ports[0]),
+        "-f",
+    ])
+    .arg(file);
     process::capture(&mut sql, b"", TIMEOUT)?.ok()?;
     is_equal()?;
     let shown = search.documents("order-search").remove("12");
-    ensure!(shown == Some(serde_json::from_str::<Value>(document)?), "the page does not show {shown:?}");
+    ensure!(
+        shown == Some(serde_json::from_str::<Value>(document)?),
+        "the page does not show {shown:?}"
+    );
     for change in changes.lines() {
         in_shop(change)?;
         is_equal().with_context(|| format!("after {change}"))?;
@@ -60,12 +75,19 @@ pub(super) fn run(search: &OpenSearch, logs: &Path) -> Result<()> {
 /// The first port is that for SQL.
 fn start_dev(data: &Path, ports: [u16; 6], log: &Path) -> Result<Process> {
     let mut command = process::command(broker::binary());
-    command.args(["dev", "--json", "--logs", "--data-dir"]).arg(data);
-    for (name, port) in ["sql", "kafka", "admin", "registry", "connect", "console"].into_iter().zip(ports) {
+    command
+        .args(["dev", "--json", "--logs", "--data-dir"])
+        .arg(data);
+    for (name, port) in ["sql", "kafka", "admin", "registry", "connect", "console"]
+        .into_iter()
+        .zip(ports)
+    {
         command.args([format!("--{name}-port"), port.to_string()]);
     }
     let mut dev = Process::start("mainstem dev", &mut command, log)?;
-    dev.until("addresses", TIMEOUT, |said| said.lines().any(|line| line.starts_with('{')))?;
+    dev.until("addresses", TIMEOUT, |said| {
+        said.lines().any(|line| line.starts_with('{'))
+    })?;
     Ok(dev)
 }
 

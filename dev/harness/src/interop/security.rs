@@ -44,20 +44,35 @@ struct Login {
 }
 
 const fn login(name: &'static str, listener: &'static str, mechanism: &'static str) -> Login {
-    Login { name, listener, mechanism, is_wrong: false }
+    Login {
+        name,
+        listener,
+        mechanism,
+        is_wrong: false,
+    }
 }
 
 const LOGINS: &[Login] = &[
     login("a client certificate", "MUTUAL", "CERTIFICATE"),
-    login("TLS 1.2, a JKS store and a host name in the CN", "OLD", "CERTIFICATE"),
+    login(
+        "TLS 1.2, a JKS store and a host name in the CN",
+        "OLD",
+        "CERTIFICATE",
+    ),
     login("PLAIN", "SECURE", "PLAIN"),
     login("SCRAM-SHA-256 without TLS", "CLEAR", "SCRAM-SHA-256"),
     login("SCRAM-SHA-512", "SECURE", "SCRAM-SHA-512"),
     login("OAUTHBEARER", "SECURE", "OAUTHBEARER"),
     login("a delegation token", "SECURE", "TOKEN"),
     login("a session that is renewed", "RENEWED", "SCRAM-SHA-512"),
-    Login { is_wrong: true, ..login("a wrong password is refused", "SECURE", "SCRAM-SHA-512") },
-    Login { is_wrong: true, ..login("a forged token is refused", "SECURE", "OAUTHBEARER") },
+    Login {
+        is_wrong: true,
+        ..login("a wrong password is refused", "SECURE", "SCRAM-SHA-512")
+    },
+    Login {
+        is_wrong: true,
+        ..login("a forged token is refused", "SECURE", "OAUTHBEARER")
+    },
 ];
 
 /// The quick suite: Java, and the oldest librdkafka that must work.
@@ -66,21 +81,30 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let java = session.java(&source("Login.java"));
     secured.check(session, "Java", java, |login| login.mechanism != "TOKEN");
     // This version has no re-authentication, and kcat cannot be given a token.
-    let is_for_kcat =
-        |login: &&Login| !["TOKEN", "OAUTHBEARER"].contains(&login.mechanism) && login.listener != "RENEWED";
+    let is_for_kcat = |login: &&Login| {
+        !["TOKEN", "OAUTHBEARER"].contains(&login.mechanism) && login.listener != "RENEWED"
+    };
     for login in LOGINS.iter().filter(is_for_kcat) {
         let name = format!("kcat: {}", login.name);
         if session.kind == Kind::Kafka && login.mechanism.starts_with("SCRAM") {
-            session.skip(&name, "Apache Kafka refuses the SCRAM nonce of librdkafka before 2.6.1");
+            session.skip(
+                &name,
+                "Apache Kafka refuses the SCRAM nonce of librdkafka before 2.6.1",
+            );
         } else {
             session.check(&name, || secured.kcat(login));
         }
     }
     if session.kind == Kind::Mainstem {
         let mut python = process::command("python3");
-        python.arg(source("chains.py")).arg(broker::binary()).arg(broker::free_ports::<1>()?[0].to_string());
+        python
+            .arg(source("chains.py"))
+            .arg(broker::binary())
+            .arg(broker::free_ports::<1>()?[0].to_string());
         session.check("OpenSSL: handshakes with good and bad chains", || {
-            process::capture(&mut python, b"", 3 * CLIENT_TIMEOUT)?.ok().map(drop)
+            process::capture(&mut python, b"", 3 * CLIENT_TIMEOUT)?
+                .ok()
+                .map(drop)
         });
     }
     Ok(())
@@ -96,33 +120,53 @@ pub(super) fn run_others(session: &mut Session<'_>) -> Result<()> {
     // Go does not look for a host name in the CN.
     match clients.join("login") {
         go if go.exists() => {
-            secured.check(session, "franz-go", process::command(go), |login| login.listener != "OLD");
+            secured.check(session, "franz-go", process::command(go), |login| {
+                login.listener != "OLD"
+            });
         }
-        _ => session.skip("franz-go", "there is no `go`, and no micromamba to install it"),
+        _ => session.skip(
+            "franz-go",
+            "there is no `go`, and no micromamba to install it",
+        ),
     }
     let python = |library: &str| {
         let mut python = process::command("python3");
-        python.arg(source("login.py")).arg(library).env("PYTHONPATH", &clients);
+        python
+            .arg(source("login.py"))
+            .arg(library)
+            .env("PYTHONPATH", &clients);
         python
     };
-    secured.check(session, "confluent-kafka", python("confluent-kafka"), |login| login.mechanism != "TOKEN");
+    secured.check(
+        session,
+        "confluent-kafka",
+        python("confluent-kafka"),
+        |login| login.mechanism != "TOKEN",
+    );
     // It repeats an authentication that failed until its timeout, and reports only that.
     secured.check(session, "kafka-python", python("kafka-python"), |login| {
         login.mechanism != "TOKEN" && !login.is_wrong
     });
     let mut node = process::command("node");
-    node.arg(source("login.js")).env("NODE_PATH", clients.join("node_modules"));
+    node.arg(source("login.js"))
+        .env("NODE_PATH", clients.join("node_modules"));
     secured.check(session, "KafkaJS", node, |login| login.mechanism != "TOKEN");
     Ok(())
 }
 
 fn source(file: &str) -> String {
-    workspace::root().join("interop/security").join(file).display().to_string()
+    workspace::root()
+        .join("interop/security")
+        .join(file)
+        .display()
+        .to_string()
 }
 
 /// The lines of a properties file without escapes.
 pub(crate) fn pairs(text: &str) -> Vec<(&str, &str)> {
-    text.lines().filter_map(|line| line.trim().split_once('=')).collect()
+    text.lines()
+        .filter_map(|line| line.trim().split_once('='))
+        .collect()
 }
 
 /// Gives a user a SCRAM credential. Kafka alters one credential of a user at a time.
@@ -133,10 +177,27 @@ pub(super) fn add_user(
     user: &str,
     password: &str,
 ) -> Result<()> {
-    let mut command = broker::java(&tools.kafka_libraries(), "org.apache.kafka.tools.ConfigCommand");
-    command.args(["--bootstrap-server", address, "--alter", "--entity-type", "users"]);
-    command.args(["--entity-name", user, "--add-config", &format!("{mechanism}=[password={password}]")]);
-    process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok().context("adding a SCRAM user").map(drop)
+    let mut command = broker::java(
+        &tools.kafka_libraries(),
+        "org.apache.kafka.tools.ConfigCommand",
+    );
+    command.args([
+        "--bootstrap-server",
+        address,
+        "--alter",
+        "--entity-type",
+        "users",
+    ]);
+    command.args([
+        "--entity-name",
+        user,
+        "--add-config",
+        &format!("{mechanism}=[password={password}]"),
+    ]);
+    process::capture(&mut command, b"", CLIENT_TIMEOUT)?
+        .ok()
+        .context("adding a SCRAM user")
+        .map(drop)
 }
 
 struct Secured {
@@ -163,16 +224,24 @@ impl Secured {
         for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
             add_user(session.tools, &broker.address, mechanism, "alice", PASSWORD)?;
         }
-        Ok(Self { _broker: broker, credentials, listeners, delegation_token: Default::default() })
+        Ok(Self {
+            _broker: broker,
+            credentials,
+            listeners,
+            delegation_token: Default::default(),
+        })
     }
 
     fn create_delegation_token(&mut self, session: &Session<'_>) -> Result<()> {
         let file = self.credentials.path("alice.properties");
-        let module =
-            format!("{PACKAGE}.plain.PlainLoginModule required username=\"alice\" password=\"{PASSWORD}\";");
+        let module = format!(
+            "{PACKAGE}.plain.PlainLoginModule required username=\"alice\" password=\"{PASSWORD}\";"
+        );
         fs::write(
             &file,
-            format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={module}"),
+            format!(
+                "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={module}"
+            ),
         )?;
         let address = &self.listeners["CLEAR"].0;
         let arguments = [
@@ -184,29 +253,52 @@ impl Secured {
             "--max-life-time-period",
             "-1",
         ];
-        let said = session.run_java("org.apache.kafka.tools.DelegationTokenCommand", &arguments, "")?.ok()?;
+        let said = session
+            .run_java(
+                "org.apache.kafka.tools.DelegationTokenCommand",
+                &arguments,
+                "",
+            )?
+            .ok()?;
         let mut row = said
             .lines()
             .rfind(|line| line.contains("User:alice"))
             .with_context(|| said.clone())?
             .split_whitespace();
-        self.delegation_token =
-            row.next().map(str::to_owned).zip(row.next().map(str::to_owned)).context("no token")?;
+        self.delegation_token = row
+            .next()
+            .map(str::to_owned)
+            .zip(row.next().map(str::to_owned))
+            .context("no token")?;
         Ok(())
     }
 
     /// Runs a program of `interop/security` once with all logins that its client `has`. Each login is a check.
-    fn check(&self, session: &mut Session<'_>, client: &str, mut program: Command, has: fn(&Login) -> bool) {
+    fn check(
+        &self,
+        session: &mut Session<'_>,
+        client: &str,
+        mut program: Command,
+        has: fn(&Login) -> bool,
+    ) {
         let name = |login: &Login| format!("{client}: {}", login.name);
-        let logins: Vec<_> =
-            LOGINS.iter().filter(|login| has(login) && session.selected(&name(login))).collect();
+        let logins: Vec<_> = LOGINS
+            .iter()
+            .filter(|login| has(login) && session.selected(&name(login)))
+            .collect();
         if logins.is_empty() {
             return;
         }
-        let arguments =
-            logins.iter().zip(0..).map(|(login, at)| self.argument(login, &format!("{client}-{at}")));
+        let arguments = logins
+            .iter()
+            .zip(0..)
+            .map(|(login, at)| self.argument(login, &format!("{client}-{at}")));
         let outcome = arguments.collect::<Result<Vec<_>>>().and_then(|arguments| {
-            process::capture(program.arg(self.credentials.path("")).args(arguments), b"", 3 * CLIENT_TIMEOUT)
+            process::capture(
+                program.arg(self.credentials.path("")).args(arguments),
+                b"",
+                3 * CLIENT_TIMEOUT,
+            )
         });
         let outcome = match outcome {
             Ok(outcome) => outcome,
@@ -214,10 +306,16 @@ impl Secured {
         };
         let mut lines = outcome.stdout.lines();
         for login in logins {
-            let (line, expected) =
-                (lines.next().unwrap_or_default(), if login.is_wrong { "refused" } else { "ok" });
+            let (line, expected) = (
+                lines.next().unwrap_or_default(),
+                if login.is_wrong { "refused" } else { "ok" },
+            );
             session.check(&name(login), || {
-                ensure!(line.starts_with(expected), "{line}\n{}", steps::tail(&outcome.stderr, 10));
+                ensure!(
+                    line.starts_with(expected),
+                    "{line}\n{}",
+                    steps::tail(&outcome.stderr, 10)
+                );
                 Ok(())
             });
         }
@@ -228,35 +326,61 @@ impl Secured {
             ("TOKEN", _) => self.delegation_token.clone(),
             ("OAUTHBEARER", false) => ("alice".to_owned(), self.credentials.token("ca")?),
             ("OAUTHBEARER", true) => ("forger".to_owned(), self.credentials.token("broker")?),
-            (_, is_wrong) => ("alice".to_owned(), if is_wrong { "wrong" } else { PASSWORD }.to_owned()),
+            (_, is_wrong) => (
+                "alice".to_owned(),
+                if is_wrong { "wrong" } else { PASSWORD }.to_owned(),
+            ),
         };
         let (address, protocol) = &self.listeners[login.listener];
-        let pause_ms = if login.listener == "RENEWED" { SESSION_MS + 100 } else { 0 };
-        Ok(format!("{address},{protocol},{},{user},{secret},{topic},{pause_ms}", login.mechanism))
+        let pause_ms = if login.listener == "RENEWED" {
+            SESSION_MS + 100
+        } else {
+            0
+        };
+        Ok(format!(
+            "{address},{protocol},{},{user},{secret},{topic},{pause_ms}",
+            login.mechanism
+        ))
     }
 
     fn kcat(&self, login: &Login) -> Result<()> {
         let (address, protocol) = &self.listeners[login.listener];
         let [issuer, certificate, key] =
             ["ca.pem", "alice.pem", "alice.key"].map(|file| self.credentials.path(file));
-        let own = match (login.mechanism, if login.is_wrong { "wrong" } else { PASSWORD }) {
-            ("CERTIFICATE", _) => format!("ssl.certificate.location={certificate}\nssl.key.location={key}"),
+        let own = match (
+            login.mechanism,
+            if login.is_wrong { "wrong" } else { PASSWORD },
+        ) {
+            ("CERTIFICATE", _) => {
+                format!("ssl.certificate.location={certificate}\nssl.key.location={key}")
+            }
             (mechanism, password) => {
                 format!("sasl.mechanism={mechanism}\nsasl.username=alice\nsasl.password={password}")
             }
         };
         let file = self.credentials.path("kcat.conf");
-        fs::write(&file, format!("security.protocol={protocol}\nssl.ca.location={issuer}\n{own}\n"))?;
-        let (kcat, topic) = (Kcat { address }, format!("kcat-{}-{}", login.listener, login.mechanism));
+        fs::write(
+            &file,
+            format!("security.protocol={protocol}\nssl.ca.location={issuer}\n{own}\n"),
+        )?;
+        let (kcat, topic) = (
+            Kcat { address },
+            format!("kcat-{}-{}", login.listener, login.mechanism),
+        );
         if login.is_wrong {
             let said = kcat.run(&["-F", &file, "-L", "-m", "2"], "")?.refused()?;
             ensure!(said.contains("invalid credentials"), "{said}");
             return Ok(());
         }
-        let (arguments, value) =
-            (["-F", &file, "-t", &topic, "-X", "fetch.wait.max.ms=20"], "x".repeat(100_000) + "\n");
+        let (arguments, value) = (
+            ["-F", &file, "-t", &topic, "-X", "fetch.wait.max.ms=20"],
+            "x".repeat(100_000) + "\n",
+        );
         kcat.produce(&arguments, &value)?;
-        ensure!(kcat.consume(&arguments, "%s\n")? == value, "the value has changed");
+        ensure!(
+            kcat.consume(&arguments, "%s\n")? == value,
+            "the value has changed"
+        );
         Ok(())
     }
 }

@@ -38,7 +38,12 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(tools: &'a Tools, suite: &'static str, kind: Kind, only: Option<&'a str>) -> Self {
+    pub(super) fn new(
+        tools: &'a Tools,
+        suite: &'static str,
+        kind: Kind,
+        only: Option<&'a str>,
+    ) -> Self {
         Self {
             tools,
             kind,
@@ -71,7 +76,11 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn pass(&mut self, name: &str, elapsed: Duration) {
-        println!("    ok      {}: {name} ({})", self.suite, steps::seconds(elapsed));
+        println!(
+            "    ok      {}: {name} ({})",
+            self.suite,
+            steps::seconds(elapsed)
+        );
         self.passed += 1;
     }
 
@@ -80,7 +89,13 @@ impl<'a> Session<'a> {
         println!("    FAILED  {}: {name}\n            {why}", self.suite);
         let end = steps::tail(why.trim_end(), REPEATED_LINES);
         let end = end.lines().map(|line| format!("    {:.200}", line.trim()));
-        self.failed.push([name.to_owned()].into_iter().chain(end).collect::<Vec<_>>().join("\n"));
+        self.failed.push(
+            [name.to_owned()]
+                .into_iter()
+                .chain(end)
+                .collect::<Vec<_>>()
+                .join("\n"),
+        );
     }
 
     /// Reports a check that cannot run here.
@@ -92,9 +107,14 @@ impl<'a> Session<'a> {
     }
 
     /// Notes how many of the tests that this suite reports are among the `ignored` ones, so that the gate counts each once.
-    pub(super) fn count_ignored<'n>(&mut self, ignored: &[String], tests: impl Iterator<Item = &'n str>) {
-        let count =
-            tests.filter(|test| self.selected(test) && ignored.iter().any(|name| name == test)).count();
+    pub(super) fn count_ignored<'n>(
+        &mut self,
+        ignored: &[String],
+        tests: impl Iterator<Item = &'n str>,
+    ) {
+        let count = tests
+            .filter(|test| self.selected(test) && ignored.iter().any(|name| name == test))
+            .count();
         self.ignored_by_cargo += count;
     }
 
@@ -103,8 +123,18 @@ impl<'a> Session<'a> {
         self.broker_of(self.kind, self.kind.name(), overrides)
     }
 
-    pub(super) fn broker_of(&self, kind: Kind, name: &str, overrides: &[(&str, &str)]) -> Result<Broker> {
-        Broker::start(self.tools, kind, &self.tools.run_folder(self.suite).join(name), overrides)
+    pub(super) fn broker_of(
+        &self,
+        kind: Kind,
+        name: &str,
+        overrides: &[(&str, &str)],
+    ) -> Result<Broker> {
+        Broker::start(
+            self.tools,
+            kind,
+            &self.tools.run_folder(self.suite).join(name),
+            overrides,
+        )
     }
 
     pub(super) fn folder(&self, name: &str) -> PathBuf {
@@ -122,7 +152,11 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn run_java(&self, class: &str, arguments: &[&str], input: &str) -> Result<Outcome> {
-        process::capture(self.java(class).args(arguments), input.as_bytes(), CLIENT_TIMEOUT)
+        process::capture(
+            self.java(class).args(arguments),
+            input.as_bytes(),
+            CLIENT_TIMEOUT,
+        )
     }
 }
 
@@ -137,12 +171,21 @@ pub(super) fn same(what: &str, found: &str, expected: &str) -> Result<()> {
     loop {
         number += 1;
         let pair = (left.next(), right.next());
-        ensure!(pair.0 == pair.1, "{what}: line {number} is {:?}, should be {:?}", pair.0, pair.1);
+        ensure!(
+            pair.0 == pair.1,
+            "{what}: line {number} is {:?}, should be {:?}",
+            pair.0,
+            pair.1
+        );
         ensure!(pair.0.is_some(), "{what}: only the ends of lines differ");
     }
 }
 
 pub(super) fn contains(what: &str, found: &str, part: &str) -> Result<()> {
-    ensure!(found.contains(part), "{what}: no {part:?} in\n{}", steps::tail(found, 25));
+    ensure!(
+        found.contains(part),
+        "{what}: no {part:?} in\n{}",
+        steps::tail(found, 25)
+    );
     Ok(())
 }

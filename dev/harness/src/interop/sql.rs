@@ -19,21 +19,31 @@ const ORDERS: u32 = 600;
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let guide = fs::read_to_string(workspace::root().join("docs/sql/README.md"))?;
-    let statements = guide.split("```sql\n").nth(1).and_then(|rest| rest.split("```").next());
+    let statements = guide
+        .split("```sql\n")
+        .nth(1)
+        .and_then(|rest| rest.split("```").next());
     let statements = statements.context("docs/sql/README.md has no statements")?;
     let broker = session.broker(&[])?;
     let folder = session.folder("servers");
     fs::create_dir_all(&folder)?;
-    let fixture = Fixture { broker: &broker, folder };
+    let fixture = Fixture {
+        broker: &broker,
+        folder,
+    };
 
-    session.check("the guide's statements work at the command line and survive kill -9", || {
-        guide_works(&fixture, statements)
-    });
-    session.check("the same statements run from a file, without a prompt", || {
-        headless(session.tools, statements)
-    });
-    session
-        .check("three servers share a query, and two go on when one is killed", || three_servers(&fixture));
+    session.check(
+        "the guide's statements work at the command line and survive kill -9",
+        || guide_works(&fixture, statements),
+    );
+    session.check(
+        "the same statements run from a file, without a prompt",
+        || headless(session.tools, statements),
+    );
+    session.check(
+        "three servers share a query, and two go on when one is killed",
+        || three_servers(&fixture),
+    );
     let Some(clients) = session.tools.sql_clients() else {
         session.skip("ksqlDB's clients", "there is no micromamba to install them");
         return Ok(());
@@ -46,9 +56,13 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     ] {
         session.check(name, || {
             let mut client = process::command(clients.join(program));
-            client.arg(workspace::root().join("interop/sql").join(script)).arg(&server.url);
+            client
+                .arg(workspace::root().join("interop/sql").join(script))
+                .arg(&server.url);
             client.env("NODE_PATH", clients.join("node_modules"));
-            process::capture(&mut client, b"", CLIENT_TIMEOUT)?.ok().map(drop)
+            process::capture(&mut client, b"", CLIENT_TIMEOUT)?
+                .ok()
+                .map(drop)
         });
     }
     Ok(())
@@ -76,7 +90,12 @@ pub(super) fn run_long_chains(session: &mut Session<'_>) -> Result<()> {
 }
 
 pub(super) fn run_nexmark(session: &mut Session<'_>) -> Result<()> {
-    under_faults(session, Kind::Mainstem, &["nexmark.py"], "all results equal DuckDB's")
+    under_faults(
+        session,
+        Kind::Mainstem,
+        &["nexmark.py"],
+        "all results equal DuckDB's",
+    )
 }
 
 fn chains(session: &mut Session<'_>, kind: Kind, options: &[&str]) -> Result<()> {
@@ -87,7 +106,10 @@ fn chains(session: &mut Session<'_>, kind: Kind, options: &[&str]) -> Result<()>
 /// Runs a script that starts and kills its own servers. Its options follow its name.
 fn under_faults(session: &mut Session<'_>, kind: Kind, script: &[&str], check: &str) -> Result<()> {
     // Readers wait for the transactions of a killed server.
-    let settings = [("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000")];
+    let settings = [(
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        "1000",
+    )];
     let broker = session.broker_of(kind, kind.name(), &settings)?;
     let mut python = process::command("python3");
     python
@@ -95,8 +117,14 @@ fn under_faults(session: &mut Session<'_>, kind: Kind, script: &[&str], check: &
         .arg(broker::binary())
         .arg(&broker.address);
     python.arg(session.folder("servers")).args(&script[1..]);
-    python.env("PYTHONPATH", super::sql_peers::duckdb(session.tools)).env("PYTHONDONTWRITEBYTECODE", "1");
-    session.check(check, || process::capture(&mut python, b"", Duration::from_secs(1800))?.ok().map(drop));
+    python
+        .env("PYTHONPATH", super::sql_peers::duckdb(session.tools))
+        .env("PYTHONDONTWRITEBYTECODE", "1");
+    session.check(check, || {
+        process::capture(&mut python, b"", Duration::from_secs(1800))?
+            .ok()
+            .map(drop)
+    });
     Ok(())
 }
 
@@ -123,20 +151,29 @@ impl Server {
             format!("bootstrap.servers={}", fixture.broker.address),
             format!("listeners={url}"),
             format!("ksql.service.id={service}"),
-            format!("ksql.streams.session.timeout.ms={}", SESSION_TIMEOUT.as_millis()),
+            format!(
+                "ksql.streams.session.timeout.ms={}",
+                SESSION_TIMEOUT.as_millis()
+            ),
             "ksql.streams.commit.interval.ms=200".to_owned(),
         ] {
             command.args(["--override", &setting]);
         }
         let log = fixture.folder.join(format!("{service}{port}.log"));
         let mut process = Process::start("mainstem sql server", command.args(more), &log)?;
-        process.until("address", CLIENT_TIMEOUT, |said| said.contains("SQL is ready at"))?;
+        process.until("address", CLIENT_TIMEOUT, |said| {
+            said.contains("SQL is ready at")
+        })?;
         Ok(Self { process, url })
     }
 
     fn run(&self, arguments: &[&str]) -> Result<process::Outcome> {
         let mut command = process::command(broker::binary());
-        process::capture(command.args(["sql", "--url", &self.url]).args(arguments), b"", CLIENT_TIMEOUT)
+        process::capture(
+            command.args(["sql", "--url", &self.url]).args(arguments),
+            b"",
+            CLIENT_TIMEOUT,
+        )
     }
 
     fn execute(&self, statements: &str) -> Result<String> {
@@ -165,11 +202,19 @@ fn guide_works(fixture: &Fixture<'_>, statements: &str) -> Result<()> {
 
     server.process.kill()?;
     let server = Server::start(fixture, "guide_", &[])?;
-    contains("the queries after a restart", &server.execute("SHOW QUERIES;")?, "CTAS_TOTALS")?;
-    server.execute("INSERT INTO orders VALUES (2, 'Bern', 30); INSERT INTO orders VALUES (3, 'Bern', 5);")?;
+    contains(
+        "the queries after a restart",
+        &server.execute("SHOW QUERIES;")?,
+        "CTAS_TOTALS",
+    )?;
+    server.execute(
+        "INSERT INTO orders VALUES (2, 'Bern', 30); INSERT INTO orders VALUES (3, 'Bern', 5);",
+    )?;
     server.until(TOTAL, "50.0")?;
 
-    let mistake = server.run(&["-e", "SELECT cuontry FROM totals;"])?.refused()?;
+    let mistake = server
+        .run(&["-e", "SELECT cuontry FROM totals;"])?
+        .refused()?;
     contains("a misspelled column", &mistake, "Did you mean COUNTRY?")?;
     let in_use = server.run(&["-e", "DROP STREAM large;"])?.refused()?;
     contains("a stream that is read", &in_use, "CTAS_TOTALS")
@@ -179,15 +224,28 @@ fn guide_works(fixture: &Fixture<'_>, statements: &str) -> Result<()> {
 fn headless(tools: &Tools, statements: &str) -> Result<()> {
     let folder = tools.run_folder("sql").join("headless");
     let broker = Broker::start(tools, broker::Kind::Mainstem, &folder, &[])?;
-    let fixture = Fixture { broker: &broker, folder: folder.clone() };
-    let (definitions, rows) = statements.split_once("INSERT INTO").context("the guide inserts rows")?;
+    let fixture = Fixture {
+        broker: &broker,
+        folder: folder.clone(),
+    };
+    let (definitions, rows) = statements
+        .split_once("INSERT INTO")
+        .context("the guide inserts rows")?;
     let file = folder.join("queries.sql");
     fs::write(&file, definitions)?;
-    let server = Server::start(&fixture, "headless_", &["--queries-file", &file.to_string_lossy()])?;
+    let server = Server::start(
+        &fixture,
+        "headless_",
+        &["--queries-file", &file.to_string_lossy()],
+    )?;
     server.execute(&format!("INSERT INTO{rows}"))?;
     server.until(TOTAL, "20.0")?;
     let refused = server.run(&["-e", "DROP TABLE totals;"])?.refused()?;
-    contains("a statement beside the file", &refused, "runs a file of statements")
+    contains(
+        "a statement beside the file",
+        &refused,
+        "runs a file of statements",
+    )
 }
 
 fn three_servers(fixture: &Fixture<'_>) -> Result<()> {

@@ -28,7 +28,11 @@ pub(super) fn install(tools: &Tools) -> Result<()> {
     ];
     let names = parts.map(|part| format!("flink-{part}"));
     let mut artifacts = vec![("org.apache.flink", "flink-connector-kafka", FLINK_CONNECTOR)];
-    artifacts.extend(names.iter().map(|name| ("org.apache.flink", name.as_str(), FLINK)));
+    artifacts.extend(
+        names
+            .iter()
+            .map(|name| ("org.apache.flink", name.as_str(), FLINK)),
+    );
     let (folder, pom) = (tools.root.join("flink-sql"), provision::pom_of(&artifacts));
     provision::piece(&folder, &pom, || provision::fetch_libraries(&folder, &pom))?;
     install_duckdb(tools)

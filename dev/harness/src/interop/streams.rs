@@ -17,7 +17,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("group.streams.heartbeat.interval.ms", "200"),
     ("group.streams.initial.rebalance.delay.ms", "0"),
     ("group.streams.min.heartbeat.interval.ms", "200"),
-    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500"),
+    (
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        "500",
+    ),
     ("transaction.state.log.num.partitions", "4"),
 ];
 
@@ -35,6 +38,8 @@ fn run_on(session: &mut Session<'_>, kind: Kind) -> Result<()> {
     let broker = session.broker_of(kind, kind.name(), SETTINGS)?;
     let mut command = process::command(&program);
     command.args(["kafka::", "--test-threads", "4"]);
-    command.env("MAINSTEM_TEST_BOOTSTRAP", &broker.address).env("MAINSTEM_TEST_KAFKA_STREAMS", classes);
+    command
+        .env("MAINSTEM_TEST_BOOTSTRAP", &broker.address)
+        .env("MAINSTEM_TEST_KAFKA_STREAMS", classes);
     built::check_tests(session, &program, &mut command, TIMEOUT)
 }

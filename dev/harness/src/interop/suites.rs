@@ -1,11 +1,11 @@
 //! The table of suites: what each needs, how long it may take, and whether the gate runs it.
 
 use super::{
-    acls, backup, batches, capture, chaos, client, cloud, cluster, compaction, configs, connect, converters,
-    coordinators, databases, deployment, disks, dist, files, folder, functions, iceberg, java, java_worker,
-    kcat, librdkafka, million, mirror, mixed, mongodb, page, pipeline, postgres_clients, programs,
-    provision::Need, registry, released, schemas, search, security, session::Session, shells, sql, streams,
-    systems, tools,
+    acls, backup, batches, capture, chaos, client, cloud, cluster, compaction, configs, connect,
+    converters, coordinators, databases, deployment, disks, dist, files, folder, functions,
+    iceberg, java, java_worker, kcat, librdkafka, million, mirror, mixed, mongodb, page, pipeline,
+    postgres_clients, programs, provision::Need, registry, released, schemas, search, security,
+    session::Session, shells, sql, streams, systems, tools,
 };
 use anyhow::Result;
 
@@ -240,7 +240,12 @@ pub(super) const SUITES: &[Suite] = &[
         name: "iceberg-long",
         about: "the same with thirty kills, and with S3, a signed catalog and a silent one",
         always: false,
-        needs: &[Need::KafkaConnect, Need::PythonClient, Need::FileJudges, Need::Iceberg],
+        needs: &[
+            Need::KafkaConnect,
+            Need::PythonClient,
+            Need::FileJudges,
+            Need::Iceberg,
+        ],
         minutes: 10,
         waits: true,
         run: iceberg::run_long,
@@ -258,7 +263,13 @@ pub(super) const SUITES: &[Suite] = &[
         name: "files-long",
         about: "the same on HDFS, and through kills, a freeze, an outage and large inputs",
         always: false,
-        needs: &[Need::Kafka, Need::PythonClient, Need::FileJudges, Need::Hadoop, Need::FirebaseClients],
+        needs: &[
+            Need::Kafka,
+            Need::PythonClient,
+            Need::FileJudges,
+            Need::Hadoop,
+            Need::FirebaseClients,
+        ],
         minutes: 15,
         waits: true,
         run: files::run_long,
@@ -267,7 +278,12 @@ pub(super) const SUITES: &[Suite] = &[
         name: "buckets",
         about: "logins to clouds, proxies, and the stores of Google and Azure",
         always: false,
-        needs: &[Need::Kafka, Need::PythonClient, Need::FileJudges, Need::CloudEmulators],
+        needs: &[
+            Need::Kafka,
+            Need::PythonClient,
+            Need::FileJudges,
+            Need::CloudEmulators,
+        ],
         minutes: 3,
         waits: false,
         run: files::run_buckets,
@@ -519,7 +535,13 @@ pub(super) const SUITES: &[Suite] = &[
         name: "dist",
         about: "the archive, the wheel and the Debian package, installed and run; more values of the chart",
         always: false,
-        needs: &[Need::Packaging, Need::Deployment, Need::Hosts, Need::Kcat, Need::Openssl],
+        needs: &[
+            Need::Packaging,
+            Need::Deployment,
+            Need::Hosts,
+            Need::Kcat,
+            Need::Openssl,
+        ],
         minutes: 3,
         waits: false,
         run: dist::run,

@@ -24,19 +24,22 @@ use std::{
 use wine::Wine;
 
 const START: &str = r"bin\windows\kafka-server-start etc\kafka\server.properties";
-const FREE_PORTS: &str =
-    "--kafka-port 0 --admin-port 0 --connect-port 0 --sql-port 0 --registry-port 0 --console-port 0";
+const FREE_PORTS: &str = "--kafka-port 0 --admin-port 0 --connect-port 0 --sql-port 0 --registry-port 0 --console-port 0";
 const DATA: &str = "kafka/temp/new logs";
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    session.check("the binary for macOS links", || cross::build(Target::MacOs, "dev").map(drop));
+    session.check("the binary for macOS links", || {
+        cross::build(Target::MacOs, "dev").map(drop)
+    });
     cross::provision(Target::Windows)?;
     let binary = match env::var_os("MAINSTEM_WINDOWS_BINARY") {
         Some(path) => path.into(),
         None => cross::build(Target::Windows, "dev")?,
     };
     let wine = Wine::install(session.folder("wine"), &binary)?;
-    session.check("the tests of real files pass on Windows", || file_tests(&wine));
+    session.check("the tests of real files pass on Windows", || {
+        file_tests(&wine)
+    });
     session.check("Wine: the README's five minutes", || five_minutes(&wine));
     let server = Server::configure(&wine)?;
     let running = server.start("server")?;
@@ -44,31 +47,57 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.check("Wine: a second server is refused", || server.lock());
     session.check("Wine: retention", || server.retention());
     session.check("Wine: compaction", || server.compaction());
-    session.check("Wine: a topic is deleted and created again", || server.deletion());
-    session.check("Wine: topics of any name survive a kill", || server.kill(running));
+    session.check("Wine: a topic is deleted and created again", || {
+        server.deletion()
+    });
+    session.check("Wine: topics of any name survive a kill", || {
+        server.kill(running)
+    });
     Ok(())
 }
 
 fn file_tests(wine: &Wine) -> Result<()> {
-    let mut cargo =
-        cross::windows_tests(&["--package", "mainstem-host", "--package", "mainstem-storage", "--tests"])?;
+    let mut cargo = cross::windows_tests(&[
+        "--package",
+        "mainstem-host",
+        "--package",
+        "mainstem-storage",
+        "--tests",
+    ])?;
     cargo.args(["--", "files::", "fs::", "manager::", "systems::"]);
-    contains("the results", &steps::quiet(wine.set_environment(&mut cargo))?, "test systems::")
+    contains(
+        "the results",
+        &steps::quiet(wine.set_environment(&mut cargo))?,
+        "test systems::",
+    )
 }
 
 fn five_minutes(wine: &Wine) -> Result<()> {
     steps::quiet(
-        Command::new("cp").arg("-r").arg(workspace::root().join("examples")).arg(wine.path("kafka")),
+        Command::new("cp")
+            .arg("-r")
+            .arg(workspace::root().join("examples"))
+            .arg(wine.path("kafka")),
     )?;
     let dev = wine.start("dev", &format!("mainstem dev --json {FREE_PORTS}"), "}\n")?;
     let started: Value = serde_json::from_str(&dev.output())?;
-    let field = |name: &str| started[name].as_str().with_context(|| format!("no {name} in {started}"));
+    let field = |name: &str| {
+        started[name]
+            .as_str()
+            .with_context(|| format!("no {name} in {started}"))
+    };
     let mut variables = String::new();
-    for (variable, part) in [("BOOTSTRAP_SERVER", "kafka"), ("CONNECT_URL", "connect"), ("SQL_URL", "sql")] {
+    for (variable, part) in [
+        ("BOOTSTRAP_SERVER", "kafka"),
+        ("CONNECT_URL", "connect"),
+        ("SQL_URL", "sql"),
+    ] {
         variables += &format!("set MAINSTEM_{variable}={}\r\n", field(part)?);
     }
     let readme = fs::read_to_string(workspace::root().join("README.md"))?;
-    let blocks = readme.split("```").filter_map(|block| block.strip_prefix("text\n$ "));
+    let blocks = readme
+        .split("```")
+        .filter_map(|block| block.strip_prefix("text\n$ "));
     let transcript: Vec<_> = blocks.flat_map(|block| block.split("\n$ ")).collect();
     ensure!(!transcript.is_empty(), "the README has no commands");
     for step in transcript {
@@ -77,12 +106,19 @@ fn five_minutes(wine: &Wine) -> Result<()> {
         let line = variables.clone() + &command.replace('"', "\\\"").replace('\'', "\"");
         let check = || same(command, &wine.run(&line)?, shown.trim_end());
         let only_reads = command.contains("SELECT") || command.contains("consume");
-        if only_reads { eventually(&check) } else { check() }?;
+        if only_reads {
+            eventually(&check)
+        } else {
+            check()
+        }?;
     }
     spool_folder(wine, &variables)?;
     let data = field("data_dir")?;
     contains("the data folder", data, r"\AppData\Local\mainstem\dev")?;
-    wine.kill(&wine.path(&data.trim_start_matches(r"C:\").replace('\\', "/")), dev)
+    wine.kill(
+        &wine.path(&data.trim_start_matches(r"C:\").replace('\\', "/")),
+        dev,
+    )
 }
 
 /// A connector reads and moves a file, with a path in each form.
@@ -99,10 +135,19 @@ fn spool_folder(wine: &Wine, variables: &str) -> Result<()> {
     fs::write(wine.path("kafka/spool.properties"), settings.join("\r\n"))?;
     fs::create_dir_all(wine.path("kafka/new"))?;
     fs::write(wine.path("kafka/new/a.txt"), "spooled\r\n")?;
-    wine.run(&format!("{variables}mainstem connect create spool.properties"))?;
+    wine.run(&format!(
+        "{variables}mainstem connect create spool.properties"
+    ))?;
     eventually(&|| {
-        ensure!(wine.path("kafka/finished/a.txt").exists(), "the file was not moved");
-        contains("the record", &wine.run(&format!("{variables}mainstem consume spool -n 1"))?, "spooled")
+        ensure!(
+            wine.path("kafka/finished/a.txt").exists(),
+            "the file was not moved"
+        );
+        contains(
+            "the record",
+            &wine.run(&format!("{variables}mainstem consume spool -n 1"))?,
+            "spooled",
+        )
     })
 }
 
@@ -142,7 +187,10 @@ impl<'a> Server<'a> {
             "mainstem.admin.listener=",
         ];
         fs::create_dir_all(wine.path("kafka/etc/kafka"))?;
-        fs::write(wine.path("kafka/etc/kafka/server.properties"), settings.join("\r\n"))?;
+        fs::write(
+            wine.path("kafka/etc/kafka/server.properties"),
+            settings.join("\r\n"),
+        )?;
         Ok(Self { wine, address })
     }
 
@@ -151,7 +199,10 @@ impl<'a> Server<'a> {
     }
 
     fn tool(&self, line: &str) -> Result<String> {
-        self.wine.run(&format!(r"bin\windows\{line} --bootstrap-server {}", self.address))
+        self.wine.run(&format!(
+            r"bin\windows\{line} --bootstrap-server {}",
+            self.address
+        ))
     }
 
     fn kcat(&self, arguments: &[&str], input: &str) -> Result<String> {
@@ -161,7 +212,9 @@ impl<'a> Server<'a> {
     }
 
     fn create(&self, topic: &str, options: &str, records: &str) -> Result<()> {
-        self.tool(&format!("kafka-topics.bat --create --topic {topic} {options}"))?;
+        self.tool(&format!(
+            "kafka-topics.bat --create --topic {topic} {options}"
+        ))?;
         self.kcat(&["-P", "-t", topic], records).map(drop)
     }
 
@@ -174,7 +227,10 @@ impl<'a> Server<'a> {
         eventually(&|| {
             for entry in fs::read_dir(self.wine.path(DATA).join(folder))? {
                 let name = entry?.file_name();
-                ensure!(!name.to_string_lossy().starts_with(start), "{name:?} is still there");
+                ensure!(
+                    !name.to_string_lossy().starts_with(start),
+                    "{name:?} is still there"
+                );
             }
             Ok(())
         })
@@ -182,16 +238,24 @@ impl<'a> Server<'a> {
 
     fn tools(&self) -> Result<()> {
         let written = fs::read_to_string(self.wine.path("kafka/bin/windows/kafka-topics.bat"))?;
-        same("the batch file", &written, &cross::batch_file("kafka-topics"))?;
+        same(
+            "the batch file",
+            &written,
+            &cross::batch_file("kafka-topics"),
+        )?;
         fs::write(self.wine.path("kafka/lines.txt"), "one\r\nZürich\r\n")?;
         self.tool("kafka-console-producer --topic lines < lines.txt")?;
-        let read = self.tool("kafka-console-consumer --topic lines --from-beginning --max-messages 2")?;
+        let read =
+            self.tool("kafka-console-consumer --topic lines --from-beginning --max-messages 2")?;
         contains("the records", &read, "one\nZürich\n")
     }
 
     fn lock(&self) -> Result<()> {
         let same_data = format!("mainstem dev {FREE_PORTS} --data-dir \"C:/{DATA}\"");
-        for (line, reason) in [(START, "another program listens"), (&same_data, "another server uses")] {
+        for (line, reason) in [
+            (START, "another program listens"),
+            (&same_data, "another server uses"),
+        ] {
             let refusal = self.wine.run(line).err().context("it has started")?;
             contains("the refusal", &refusal.to_string(), reason)?;
         }
@@ -207,8 +271,7 @@ impl<'a> Server<'a> {
     }
 
     fn compaction(&self) -> Result<()> {
-        let options =
-            "--config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+        let options = "--config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
         self.create("compacted", options, "a:1\nb:1\na:2\n")?;
         for (records, expected) in [("b:2\n", "b:1\na:2\nb:2\n"), ("c:1\n", "a:2\nb:2\nc:1\n")] {
             self.kcat(&["-P", "-t", "compacted"], records)?;
@@ -228,14 +291,19 @@ impl<'a> Server<'a> {
 
     fn kill(&self, running: Process) -> Result<()> {
         let topics = ["Orders", "orders", "nul", "con.events"];
-        let records =
-            |topic: &str| (0..5_000).map(|number| format!("{number}:{topic}\n")).collect::<String>();
+        let records = |topic: &str| {
+            (0..5_000)
+                .map(|number| format!("{number}:{topic}\n"))
+                .collect::<String>()
+        };
         for topic in topics {
             self.create(topic, "", &records(topic))?;
         }
         ensure!(!running.errors().contains("ERROR"), "{}", running.errors());
         self.wine.kill(&self.wine.path(DATA), running)?;
         let _running = self.start("restarted")?;
-        topics.into_iter().try_for_each(|topic| same(topic, &self.read(topic)?, &records(topic)))
+        topics
+            .into_iter()
+            .try_for_each(|topic| same(topic, &self.read(topic)?, &records(topic)))
     }
 }

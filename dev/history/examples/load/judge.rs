@@ -24,7 +24,12 @@ use std::{
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn run(topic: &str, partitions: u32, words: &[String]) -> Result<()> {
-    let (files, folders) = words.split_at(words.iter().position(|word| word == "--").context("no `--`")?);
+    let (files, folders) = words.split_at(
+        words
+            .iter()
+            .position(|word| word == "--")
+            .context("no `--`")?,
+    );
     let folder = |word: &String| {
         let (node, folder) = word.split_once('=').context("a node is NODE=FOLDER")?;
         Ok((node.parse()?, PathBuf::from(folder)))
@@ -34,8 +39,14 @@ pub(crate) fn run(topic: &str, partitions: u32, words: &[String]) -> Result<()> 
     let mut history = History::default();
     let mut transactional = TransactionHistory::default();
     let mut acknowledged_at: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
-    let (mut acknowledged, mut unknown, mut reasons) = (0_u64, 0_u64, BTreeMap::<String, u64>::new());
-    for line in files.iter().map(|file| lines::read(file)).collect::<Result<Vec<_>>>()?.into_iter().flatten()
+    let (mut acknowledged, mut unknown, mut reasons) =
+        (0_u64, 0_u64, BTreeMap::<String, u64>::new());
+    for line in files
+        .iter()
+        .map(|file| lines::read(file))
+        .collect::<Result<Vec<_>>>()?
+        .into_iter()
+        .flatten()
     {
         match &line {
             Line::Acknowledged { partition, ms, .. } => {
@@ -46,17 +57,34 @@ pub(crate) fn run(topic: &str, partitions: u32, words: &[String]) -> Result<()> 
                 unknown += 1;
                 *reasons.entry(why.clone()).or_default() += 1;
             }
-            &Line::Transaction { producer, first, count, end } => {
-                let records = (first..first + count).map(|number| Record { producer, number }).collect();
+            &Line::Transaction {
+                producer,
+                first,
+                count,
+                end,
+            } => {
+                let records = (first..first + count)
+                    .map(|number| Record { producer, number })
+                    .collect();
                 let end = match end {
                     TransactionEnd::Committed => End::Committed,
                     TransactionEnd::Aborted => End::Aborted,
                     TransactionEnd::Unknown => End::Unknown,
                 };
-                transactional.transactions.push(Transaction::new(records, end));
+                transactional
+                    .transactions
+                    .push(Transaction::new(records, end));
             }
-            &Line::ReadCommitted { reader, producer, number } => {
-                transactional.readers.entry(reader).or_default().push(Record { producer, number });
+            &Line::ReadCommitted {
+                reader,
+                producer,
+                number,
+            } => {
+                transactional
+                    .readers
+                    .entry(reader)
+                    .or_default()
+                    .push(Record { producer, number });
             }
             _ => {}
         }
@@ -65,11 +93,18 @@ pub(crate) fn run(topic: &str, partitions: u32, words: &[String]) -> Result<()> 
     history.logs = equal_logs(topic, partitions, &folders)?;
     let violations = check(&history);
     let anomalies = transactions::check(&transactional);
-    let committed = transactional.transactions.iter().filter(|transaction| transaction.end == End::Committed);
+    let committed = transactional
+        .transactions
+        .iter()
+        .filter(|transaction| transaction.end == End::Committed);
     let lost: HashSet<Record> = violations.iter().filter_map(lost).collect();
-    let repeated =
-        violations.iter().filter(|violation| matches!(violation, Violation::Repeated { .. })).count();
-    let pauses = acknowledged_at.into_iter().map(|(partition, times)| (longest_pause(times), partition));
+    let repeated = violations
+        .iter()
+        .filter(|violation| matches!(violation, Violation::Repeated { .. }))
+        .count();
+    let pauses = acknowledged_at
+        .into_iter()
+        .map(|(partition, times)| (longest_pause(times), partition));
     let ((longest_ms, longest_since_ms), longest_partition) = pauses.max().unwrap_or_default();
     let result = json!({
         "acknowledged": acknowledged,
@@ -91,20 +126,60 @@ pub(crate) fn run(topic: &str, partitions: u32, words: &[String]) -> Result<()> 
 
 fn event(line: &Line) -> Option<Event> {
     Some(match *line {
-        Line::Acknowledged { producer, number, partition, offset, .. } => {
+        Line::Acknowledged {
+            producer,
+            number,
+            partition,
+            offset,
+            ..
+        } => {
             let outcome = Outcome::Acknowledged { offset };
-            Event::Sent { record: Record { producer, number }, partition, outcome }
+            Event::Sent {
+                record: Record { producer, number },
+                partition,
+                outcome,
+            }
         }
-        Line::Unknown { producer, number, partition, .. } => {
-            Event::Sent { record: Record { producer, number }, partition, outcome: Outcome::Unknown }
-        }
-        Line::Read { partition, offset, producer, number } => {
-            Event::Read { partition, offset, record: Record { producer, number } }
-        }
-        Line::Committed { group, partition, offset, acknowledged } => {
-            Event::OffsetCommitted { group, partition, offset, acknowledged }
-        }
-        Line::Fetched { group, partition, offset } => Event::OffsetFetched { group, partition, offset },
+        Line::Unknown {
+            producer,
+            number,
+            partition,
+            ..
+        } => Event::Sent {
+            record: Record { producer, number },
+            partition,
+            outcome: Outcome::Unknown,
+        },
+        Line::Read {
+            partition,
+            offset,
+            producer,
+            number,
+        } => Event::Read {
+            partition,
+            offset,
+            record: Record { producer, number },
+        },
+        Line::Committed {
+            group,
+            partition,
+            offset,
+            acknowledged,
+        } => Event::OffsetCommitted {
+            group,
+            partition,
+            offset,
+            acknowledged,
+        },
+        Line::Fetched {
+            group,
+            partition,
+            offset,
+        } => Event::OffsetFetched {
+            group,
+            partition,
+            offset,
+        },
         Line::Transaction { .. } | Line::ReadCommitted { .. } => return None,
     })
 }
@@ -119,7 +194,11 @@ fn lost(violation: &Violation) -> Option<Record> {
 /// The longest time between two acknowledgements of a partition, and when it began.
 fn longest_pause(mut times: Vec<u64>) -> (u64, u64) {
     times.sort_unstable();
-    times.windows(2).map(|pair| (pair[1] - pair[0], pair[0])).max().unwrap_or_default()
+    times
+        .windows(2)
+        .map(|pair| (pair[1] - pair[0], pair[0]))
+        .max()
+        .unwrap_or_default()
 }
 
 /// Reads the logs of all nodes, and again until they are equal or the time is over.
@@ -130,12 +209,19 @@ fn equal_logs(topic: &str, partitions: u32, folders: &[(u32, PathBuf)]) -> Resul
             let log = move |(node, folder): &(u32, PathBuf)| {
                 let folder = folder.join(format!("{topic}-{partition}"));
                 let entries = entries(&folder).with_context(|| folder.display().to_string())?;
-                Ok(ReplicaLog { replica: *node, partition, entries })
+                Ok(ReplicaLog {
+                    replica: *node,
+                    partition,
+                    entries,
+                })
             };
             folders.iter().map(log).collect::<Result<Vec<_>>>()
         };
         let logs: Vec<Vec<ReplicaLog>> = (0..partitions).map(read).collect::<Result<_>>()?;
-        let equal = logs.iter().all(|logs| logs.windows(2).all(|pair| pair[0].entries == pair[1].entries));
+        let equal = logs.iter().all(|logs| {
+            logs.windows(2)
+                .all(|pair| pair[0].entries == pair[1].entries)
+        });
         if equal || started.elapsed() > CATCH_UP_TIMEOUT {
             return Ok(logs.into_iter().flatten().collect());
         }
@@ -145,8 +231,9 @@ fn equal_logs(topic: &str, partitions: u32, folders: &[(u32, PathBuf)]) -> Resul
 
 /// Reads all segments of a partition. A segment ends where no further batch begins.
 fn entries(folder: &Path) -> Result<Vec<(i64, Option<Record>)>> {
-    let mut segments: Vec<PathBuf> =
-        fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<Result<_>>()?;
+    let mut segments: Vec<PathBuf> = fs::read_dir(folder)?
+        .map(|entry| Ok(entry?.path()))
+        .collect::<Result<_>>()?;
     segments.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
     segments.sort();
     let mut entries = Vec::new();
@@ -157,7 +244,9 @@ fn entries(folder: &Path) -> Result<Vec<(i64, Option<Record>)>> {
                 continue;
             }
             if batch.attributes.is_control() {
-                entries.extend((batch.base_offset.0..=batch.last_offset().0).map(|offset| (offset, None)));
+                entries.extend(
+                    (batch.base_offset.0..=batch.last_offset().0).map(|offset| (offset, None)),
+                );
                 continue;
             }
             for record in batch.records(records::DEFAULT_INFLATED_LIMIT)?.iter() {

@@ -71,7 +71,9 @@ pub(crate) enum TransactionEnd {
 }
 
 pub(crate) fn now_ms() -> u64 {
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since_1970 = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     since_1970.as_millis() as u64
 }
 
@@ -92,7 +94,11 @@ impl Writer {
 
     /// Must be called at the end, since a line that is missing would look like a fault of the cluster.
     pub(crate) fn finish(&self) -> Result<()> {
-        Ok(self.0.lock().unwrap_or_else(PoisonError::into_inner).flush()?)
+        Ok(self
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .flush()?)
     }
 }
 

@@ -49,7 +49,16 @@ struct Task {
 
 impl Task {
     fn parse(words: &[String]) -> Result<Self> {
-        let [bootstrap, topic, partitions, id, file, seconds, settings @ ..] = words else {
+        let [
+            bootstrap,
+            topic,
+            partitions,
+            id,
+            file,
+            seconds,
+            settings @ ..,
+        ] = words
+        else {
             bail!("usage: {USAGE}")
         };
         let setting = |word: &String| {
@@ -105,10 +114,18 @@ impl Task {
 fn main() -> Result<()> {
     // What the client did is asked for only after a long pause.
     let everything = tracing_subscriber::filter::LevelFilter::DEBUG;
-    tracing_subscriber::fmt().with_max_level(everything).with_writer(std::io::stderr).init();
+    tracing_subscriber::fmt()
+        .with_max_level(everything)
+        .with_writer(std::io::stderr)
+        .init();
     let words: Vec<String> = std::env::args().skip(1).collect();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    match words.split_first().map(|(verb, rest)| (verb.as_str(), rest)) {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    match words
+        .split_first()
+        .map(|(verb, rest)| (verb.as_str(), rest))
+    {
         Some(("send", rest)) => runtime.block_on(send::run(&Task::parse(rest)?)),
         Some(("read", rest)) => runtime.block_on(read::run(&Task::parse(rest)?)),
         Some(("transact", rest)) => runtime.block_on(transact::run(&Task::parse(rest)?)),
@@ -117,7 +134,9 @@ fn main() -> Result<()> {
         Some(("scrub", [addresses, topic, partitions])) => {
             runtime.block_on(scrub::run(addresses, topic, partitions.parse()?))
         }
-        Some(("judge", [topic, partitions, rest @ ..])) => judge::run(topic, partitions.parse()?, rest),
+        Some(("judge", [topic, partitions, rest @ ..])) => {
+            judge::run(topic, partitions.parse()?, rest)
+        }
         _ => bail!("usage: {USAGE}"),
     }
 }

@@ -26,8 +26,9 @@ pub(crate) async fn run(task: &Task) -> Result<()> {
     let (mut client, mut config) = (Config::new(Vec::new()), consumer::Config::default());
     properties.apply_to_consumer(&mut client, &mut config)?;
     let mut consumer = Consumer::new(&task.connect(client).await?, config);
-    let partitions: Vec<_> =
-        (0..task.partitions).map(|partition| TopicPartition::new(task.topic.as_str(), partition)).collect();
+    let partitions: Vec<_> = (0..task.partitions)
+        .map(|partition| TopicPartition::new(task.topic.as_str(), partition))
+        .collect();
     consumer.assign_committed(partitions.clone())?;
 
     let mut end = std::pin::pin!(task.end());
@@ -53,7 +54,12 @@ fn write_records(writer: &Writer, batch: &FetchedBatch) -> Result<()> {
         let record = record?;
         let (producer, number) = numbers(record.value.unwrap_or_default())?;
         let partition = batch.at.partition.cast_unsigned();
-        writer.write(&Line::Read { partition, offset: record.offset.0, producer, number })?;
+        writer.write(&Line::Read {
+            partition,
+            offset: record.offset.0,
+            producer,
+            number,
+        })?;
     }
     Ok(())
 }
@@ -62,7 +68,11 @@ fn write_records(writer: &Writer, batch: &FetchedBatch) -> Result<()> {
 pub(crate) fn numbers(value: &[u8]) -> Result<(u32, u64)> {
     let text = std::str::from_utf8(value)?;
     let mut words = text.split(' ');
-    let mut word = || words.next().with_context(|| format!("no number in `{text}`"));
+    let mut word = || {
+        words
+            .next()
+            .with_context(|| format!("no number in `{text}`"))
+    };
     Ok((word()?.parse()?, word()?.parse()?))
 }
 
@@ -74,7 +84,14 @@ async fn commit(
 ) -> Result<()> {
     let committed = |(at, position): (TopicPartition, consumer::Position)| {
         let leader_epoch = position.leader_epoch.unwrap_or(-1);
-        (at, CommittedOffset { offset: position.offset, leader_epoch, metadata: String::new() })
+        (
+            at,
+            CommittedOffset {
+                offset: position.offset,
+                leader_epoch,
+                metadata: String::new(),
+            },
+        )
     };
     let offsets: BTreeMap<_, _> = consumer.positions().into_iter().map(committed).collect();
     if offsets.is_empty() {
@@ -83,12 +100,23 @@ async fn commit(
     let acknowledged = consumer.commit_offsets(&offsets).await.is_ok();
     for (at, committed) in &offsets {
         let partition = at.partition.cast_unsigned();
-        writer.write(&Line::Committed { group, partition, offset: committed.offset, acknowledged })?;
+        writer.write(&Line::Committed {
+            group,
+            partition,
+            offset: committed.offset,
+            acknowledged,
+        })?;
     }
-    let Ok(known) = consumer.committed(partitions.to_vec()).await else { return Ok(()) };
+    let Ok(known) = consumer.committed(partitions.to_vec()).await else {
+        return Ok(());
+    };
     for at in partitions {
         let offset = known.get(at).map(|committed| committed.offset);
-        writer.write(&Line::Fetched { group, partition: at.partition.cast_unsigned(), offset })?;
+        writer.write(&Line::Fetched {
+            group,
+            partition: at.partition.cast_unsigned(),
+            offset,
+        })?;
     }
     Ok(())
 }

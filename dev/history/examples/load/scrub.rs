@@ -34,8 +34,12 @@ pub(crate) async fn run(addresses: &str, topic: &str, partitions: i32) -> Result
 async fn read(node: &Connection, topic: &str, partition: i32) -> Result<bool> {
     let (started, mut next) = (Instant::now(), 0);
     loop {
-        let wanted =
-            FetchPartition { partition, fetch_offset: next, partition_max_bytes: SIZE, ..Default::default() };
+        let wanted = FetchPartition {
+            partition,
+            fetch_offset: next,
+            partition_max_bytes: SIZE,
+            ..Default::default()
+        };
         let request = FetchRequest {
             replica_id: -1,
             max_bytes: SIZE,
@@ -47,7 +51,9 @@ async fn read(node: &Connection, topic: &str, partition: i32) -> Result<bool> {
             }],
             ..Default::default()
         };
-        let Ok(mut answer) = node.request_in(&request, VERSION).await else { return Ok(false) };
+        let Ok(mut answer) = node.request_in(&request, VERSION).await else {
+            return Ok(false);
+        };
         let found = answer.responses.remove(0).partitions.remove(0);
         let code = ErrorCode(found.error_code);
         let before = next;

@@ -25,7 +25,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(150);
 pub(crate) async fn run(task: &Task) -> Result<()> {
     let writer = Arc::new(Writer::create(&task.file)?);
     let (mut client, mut config) = (Config::new(Vec::new()), producer::Config::default());
-    task.properties().apply_to_producer(&mut client, &mut config)?;
+    task.properties()
+        .apply_to_producer(&mut client, &mut config)?;
     let producer = Producer::new(&task.connect(client).await?, config);
 
     // One queue for each partition, so that one that has no leader does not make the others look late.
@@ -33,7 +34,12 @@ pub(crate) async fn run(task: &Task) -> Result<()> {
     let queues: Vec<_> = (0..task.partitions)
         .map(|partition| {
             let (queue, sent) = mpsc::unbounded_channel();
-            answers.spawn(write_answers(writer.clone(), task.id, partition.cast_unsigned(), sent));
+            answers.spawn(write_answers(
+                writer.clone(),
+                task.id,
+                partition.cast_unsigned(),
+                sent,
+            ));
             queue
         })
         .collect();
@@ -58,7 +64,9 @@ pub(crate) async fn run(task: &Task) -> Result<()> {
             };
             match producer.send(record).await {
                 Ok(delivery) => queues[partition as usize].send((number, delivery))?,
-                Err(error) => writer.write(&unknown(task.id, number, partition.cast_unsigned(), &error))?,
+                Err(error) => {
+                    writer.write(&unknown(task.id, number, partition.cast_unsigned(), &error))?
+                }
             }
             number += 1;
         }
@@ -87,15 +95,24 @@ pub(crate) async fn result_line(
     sent: Result<Delivery, client::Error>,
 ) -> Line {
     match async { sent?.wait().await }.await {
-        Ok(delivered) => {
-            Line::Acknowledged { producer, number, partition, offset: delivered.offset, ms: now_ms() }
-        }
+        Ok(delivered) => Line::Acknowledged {
+            producer,
+            number,
+            partition,
+            offset: delivered.offset,
+            ms: now_ms(),
+        },
         Err(error) => unknown(producer, number, partition, &error),
     }
 }
 
 fn unknown(producer: u32, number: u64, partition: u32, error: &client::Error) -> Line {
-    Line::Unknown { producer, number, partition, why: error.to_string() }
+    Line::Unknown {
+        producer,
+        number,
+        partition,
+        why: error.to_string(),
+    }
 }
 
 async fn write_answers(

@@ -45,12 +45,23 @@ pub(crate) async fn run(task: &Task) -> Result<()> {
 /// Creates a topic, and deletes it again if it shall not stay.
 async fn change(admin: &Admin, name: &str, delete: bool) -> Option<TopicState> {
     tokio::time::sleep(Duration::from_millis(100)).await;
-    let topic = NewTopic { name: name.to_owned(), partitions: Some(1), ..Default::default() };
-    let created = admin.create_topic(&topic, CreateOptions::default()).await.ok()?;
+    let topic = NewTopic {
+        name: name.to_owned(),
+        partitions: Some(1),
+        ..Default::default()
+    };
+    let created = admin
+        .create_topic(&topic, CreateOptions::default())
+        .await
+        .ok()?;
     if !delete {
         return Some(TopicState::Exists(created.id));
     }
-    admin.delete_topic(name).await.ok().map(|()| TopicState::Deleted)
+    admin
+        .delete_topic(name)
+        .await
+        .ok()
+        .map(|()| TopicState::Deleted)
 }
 
 /// Asks one node for its topics until it knows what the cluster has said.
@@ -61,13 +72,18 @@ async fn compare(task: &Task, address: &str, topics: &BTreeMap<String, TopicStat
         properties.set("bootstrap.servers", address);
         let mut config = Config::new(Vec::new());
         properties.apply(&mut config)?;
-        let found = Admin::new(&Cluster::connect(config).await?).list_topics().await?;
-        let found: BTreeMap<&str, TopicId> = found.iter().map(|topic| (&*topic.name, topic.id)).collect();
+        let found = Admin::new(&Cluster::connect(config).await?)
+            .list_topics()
+            .await?;
+        let found: BTreeMap<&str, TopicId> =
+            found.iter().map(|topic| (&*topic.name, topic.id)).collect();
         let wrong = topics.iter().find(|(name, known)| match known {
             TopicState::Exists(id) => found.get(name.as_str()) != Some(id),
             TopicState::Deleted => found.contains_key(name.as_str()),
         });
-        let Some((name, known)) = wrong else { return Ok(()) };
+        let Some((name, known)) = wrong else {
+            return Ok(());
+        };
         ensure!(
             started.elapsed() < METADATA_TIMEOUT,
             "{address} has {:?} for {name} of {}, and the cluster said {known:?}",

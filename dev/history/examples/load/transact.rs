@@ -50,16 +50,27 @@ pub(crate) async fn run(task: &Task) -> Result<()> {
 async fn start(cluster: &Cluster, config: &producer::Config) -> Result<TransactionalProducer> {
     let started = Instant::now();
     loop {
-        match Producer::new(cluster, config.clone()).init_transactions().await {
+        match Producer::new(cluster, config.clone())
+            .init_transactions()
+            .await
+        {
             Ok(producer) => return Ok(producer),
-            Err(error) => ensure!(started.elapsed() < START_TIMEOUT, "no transactional producer: {error}"),
+            Err(error) => ensure!(
+                started.elapsed() < START_TIMEOUT,
+                "no transactional producer: {error}"
+            ),
         }
         tokio::time::sleep(10 * PAUSE).await;
     }
 }
 
 /// Sends records to several partitions. Every fifth transaction is aborted after they were acknowledged.
-async fn transact(task: &Task, transaction: Transaction<'_>, count: u64, writer: &Writer) -> Result<()> {
+async fn transact(
+    task: &Task,
+    transaction: Transaction<'_>,
+    count: u64,
+    writer: &Writer,
+) -> Result<()> {
     let (first, producer) = (count * RECORDS, task.id);
     let mut deliveries = Vec::new();
     for number in first..first + RECORDS {
@@ -71,7 +82,11 @@ async fn transact(task: &Task, transaction: Transaction<'_>, count: u64, writer:
             value: Some(value.as_bytes()),
             ..Default::default()
         };
-        deliveries.push((number, partition.cast_unsigned(), transaction.send(record).await));
+        deliveries.push((
+            number,
+            partition.cast_unsigned(),
+            transaction.send(record).await,
+        ));
     }
     let mut is_complete = true;
     for (number, partition, delivery) in deliveries {
@@ -90,5 +105,10 @@ async fn transact(task: &Task, transaction: Transaction<'_>, count: u64, writer:
         let _ = transaction.abort().await;
         TransactionEnd::Aborted
     };
-    writer.write(&Line::Transaction { producer, first, count: RECORDS, end })
+    writer.write(&Line::Transaction {
+        producer,
+        first,
+        count: RECORDS,
+        end,
+    })
 }

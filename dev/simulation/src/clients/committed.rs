@@ -28,12 +28,22 @@ pub(super) async fn follow(mut client: Client) {
         if client.random.one_in(4) {
             let group = client.random.pick(&GROUPS);
             if let Some(Some(offset)) = fetch_offset(&mut client, group, false).await {
-                client.shared.seen().transactions.fetched_offsets.push((group, offset));
+                client
+                    .shared
+                    .seen()
+                    .transactions
+                    .fetched_offsets
+                    .push((group, offset));
             }
         }
         client.rest(500).await;
     }
-    client.shared.seen().transactions.readers.insert(FOLLOWER, reader.records);
+    client
+        .shared
+        .seen()
+        .transactions
+        .readers
+        .insert(FOLLOWER, reader.records);
 }
 
 /// Reads all records and offsets once the cluster is whole again. By then, many partitions have another leader.
@@ -51,7 +61,12 @@ pub(super) async fn audit(mut client: Client) {
                 break offset;
             }
         };
-        client.shared.seen().transactions.final_offsets.insert(group, offset);
+        client
+            .shared
+            .seen()
+            .transactions
+            .final_offsets
+            .insert(group, offset);
     }
     let mut seen = client.shared.seen();
     seen.transactions.readers.insert(AUDITOR, reader.records);
@@ -59,7 +74,11 @@ pub(super) async fn audit(mut client: Client) {
 }
 
 /// Returns the offset of a group, if it has one. `None` if the coordinator does not say.
-async fn fetch_offset(client: &mut Client, group: u32, require_stable: bool) -> Option<Option<i64>> {
+async fn fetch_offset(
+    client: &mut Client,
+    group: u32,
+    require_stable: bool,
+) -> Option<Option<i64>> {
     let topic = OffsetFetchRequestTopics {
         name: Text::from(TOPIC),
         partition_indexes: vec![0],
@@ -70,7 +89,11 @@ async fn fetch_offset(client: &mut Client, group: u32, require_stable: bool) -> 
         topics: Some(vec![topic]),
         ..Default::default()
     };
-    let request = OffsetFetchRequest { groups: vec![wanted], require_stable, ..Default::default() };
+    let request = OffsetFetchRequest {
+        groups: vec![wanted],
+        require_stable,
+        ..Default::default()
+    };
     let key = Key::Group(group_name(group));
     // Later versions name topics by their ids.
     let reply = client.ask_coordinator(&key, (&request, 9), |response| match &response.groups[0] {
@@ -99,7 +122,9 @@ impl Reader {
             };
             let (stable, high_watermark) = (data.last_stable_offset, data.high_watermark);
             if let Err(error) = take(data, position, &mut self.records) {
-                client.shared.violation(format!("partition {partition} has a damaged batch: {error}"));
+                client.shared.violation(format!(
+                    "partition {partition} has a damaged batch: {error}"
+                ));
             }
             let mut seen = client.shared.seen();
             if stable < high_watermark {
@@ -108,14 +133,19 @@ impl Reader {
                 seen.unstable.remove(&partition);
             }
             // A new leader may not know yet how far its log is committed.
-            is_at_end &= position.offset >= high_watermark.max(seen.transactional_ends[partition as usize]);
+            is_at_end &=
+                position.offset >= high_watermark.max(seen.transactional_ends[partition as usize]);
         }
         is_at_end
     }
 }
 
 /// Adds the records of a response to `found`, without those of the transactions that it names as aborted (KIP-98).
-fn take(data: PartitionData, position: &mut Position, found: &mut Vec<Record>) -> Result<(), records::Error> {
+fn take(
+    data: PartitionData,
+    position: &mut Position,
+    found: &mut Vec<Record>,
+) -> Result<(), records::Error> {
     let mut ahead = data.aborted_transactions.unwrap_or_default();
     let mut aborting = BTreeSet::new();
     for batch in Batches::new(data.records.unwrap_or_default().into_bytes()) {

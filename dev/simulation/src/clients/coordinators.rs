@@ -52,17 +52,28 @@ impl Client {
         while Instant::now() < deadline {
             if let Some(node) = self.coordinator(key).await {
                 let response = self.ask_up_to(node, request, version).await.ok();
-                let code = response.as_ref().map(|response| ErrorCode(error_code(response)));
+                let code = response
+                    .as_ref()
+                    .map(|response| ErrorCode(error_code(response)));
                 tracing::debug!(?key, node, api = ?R::KEY, ?code, "a coordinator was asked");
                 match code {
-                    Some(ErrorCode::NONE) => return Reply { success: response, is_in_doubt },
+                    Some(ErrorCode::NONE) => {
+                        return Reply {
+                            success: response,
+                            is_in_doubt,
+                        };
+                    }
                     Some(code) if !RETRIABLE.contains(&code) => {
-                        let is_forgotten =
-                            code == ErrorCode::INVALID_PRODUCER_ID_MAPPING && self.shared.seen().is_restored;
+                        let is_forgotten = code == ErrorCode::INVALID_PRODUCER_ID_MAPPING
+                            && self.shared.seen().is_restored;
                         if !FENCING.contains(&code) && !is_forgotten {
-                            self.shared.violation(format!("{:?} for {key:?} got {code:?}", R::KEY));
+                            self.shared
+                                .violation(format!("{:?} for {key:?} got {code:?}", R::KEY));
                         }
-                        return Reply { success: None, is_in_doubt };
+                        return Reply {
+                            success: None,
+                            is_in_doubt,
+                        };
                     }
                     _ => {
                         is_in_doubt = true;
@@ -72,7 +83,10 @@ impl Client {
             }
             self.rest(300).await;
         }
-        Reply { success: None, is_in_doubt }
+        Reply {
+            success: None,
+            is_in_doubt,
+        }
     }
 
     async fn coordinator(&mut self, key: &Key) -> Option<i32> {
@@ -84,8 +98,18 @@ impl Client {
             Key::Transaction(name) => (1, name),
         };
         let coordinator_keys = vec![Text::from(name.as_str())];
-        let request = FindCoordinatorRequest { key_type, coordinator_keys, ..Default::default() };
-        let found = self.ask_any(&request).await.ok()?.coordinators.into_iter().next()?;
+        let request = FindCoordinatorRequest {
+            key_type,
+            coordinator_keys,
+            ..Default::default()
+        };
+        let found = self
+            .ask_any(&request)
+            .await
+            .ok()?
+            .coordinators
+            .into_iter()
+            .next()?;
         let node = (found.error_code == 0).then_some(found.node_id)?;
         self.coordinators.insert(key.clone(), node);
         Some(node)

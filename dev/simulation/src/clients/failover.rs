@@ -22,17 +22,28 @@ pub(crate) async fn write_without(silent: i32, member: Member, shared: Shared) {
 async fn write(mut client: Client, partition: i32, silent: i32) {
     loop {
         client.rest(40).await;
-        if client.place(partition).await.is_none_or(|place| place.leader == silent) {
+        if client
+            .place(partition)
+            .await
+            .is_none_or(|place| place.leader == silent)
+        {
             continue;
         }
-        let records = [Record { producer: client.shared.new_producer(), number: 0 }];
+        let records = [Record {
+            producer: client.shared.new_producer(),
+            number: 0,
+        }];
         let batch = batch(BatchBuilder::new(Compression::None), &records);
-        let response = client.produce((TOPIC, partition), &batch, None, i16::MAX).await;
+        let response = client
+            .produce((TOPIC, partition), &batch, None, i16::MAX)
+            .await;
         if let Some(response) = response.filter(|response| response.error_code == 0) {
             return client.shared.sent(
                 partition,
                 &records,
-                Outcome::Acknowledged { offset: Some(response.base_offset) },
+                Outcome::Acknowledged {
+                    offset: Some(response.base_offset),
+                },
             );
         }
         client.shared.sent(partition, &records, Outcome::Unknown);

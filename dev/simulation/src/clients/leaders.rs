@@ -12,8 +12,19 @@ pub(super) async fn prefer_victim(mut client: Client) {
     while !client.shared.is_over() {
         client.rest(800).await;
         let mut topics = Vec::new();
-        for topic in client.shared.seen().views.values().next().into_iter().flatten() {
-            let others = topic.partitions.iter().filter(|partition| partition.replica_nodes != replicas);
+        for topic in client
+            .shared
+            .seen()
+            .views
+            .values()
+            .next()
+            .into_iter()
+            .flatten()
+        {
+            let others = topic
+                .partitions
+                .iter()
+                .filter(|partition| partition.replica_nodes != replicas);
             let partitions: Vec<_> = others
                 .map(|partition| ReassignablePartition {
                     partition_index: partition.partition_index,
@@ -21,14 +32,26 @@ pub(super) async fn prefer_victim(mut client: Client) {
                 })
                 .collect();
             if !partitions.is_empty() {
-                topics.push(ReassignableTopic { name: topic.name.clone().unwrap_or_default(), partitions });
+                topics.push(ReassignableTopic {
+                    name: topic.name.clone().unwrap_or_default(),
+                    partitions,
+                });
             }
         }
         // What fails is tried again in the next round.
         if !topics.is_empty() {
-            let _ =
-                client.ask_any(&AlterPartitionReassignmentsRequest { topics, ..Default::default() }).await;
+            let _ = client
+                .ask_any(&AlterPartitionReassignmentsRequest {
+                    topics,
+                    ..Default::default()
+                })
+                .await;
         }
-        let _ = client.ask_any(&ElectLeadersRequest { topic_partitions: None, ..Default::default() }).await;
+        let _ = client
+            .ask_any(&ElectLeadersRequest {
+                topic_partitions: None,
+                ..Default::default()
+            })
+            .await;
     }
 }

@@ -19,8 +19,15 @@ impl Client {
         self.place_in(TOPIC, partition).await
     }
 
-    pub(super) async fn place_in(&mut self, topic: &str, partition: i32) -> Option<PartitionLocation> {
-        let topic = MetadataRequestTopic { name: Some(Text::from(topic)), ..Default::default() };
+    pub(super) async fn place_in(
+        &mut self,
+        topic: &str,
+        partition: i32,
+    ) -> Option<PartitionLocation> {
+        let topic = MetadataRequestTopic {
+            name: Some(Text::from(topic)),
+            ..Default::default()
+        };
         let request = MetadataRequest {
             topics: Some(vec![topic]),
             allow_auto_topic_creation: false,
@@ -28,8 +35,14 @@ impl Client {
         };
         let answer = self.ask_any(&request).await.ok()?;
         note_leaders(&self.shared, &answer);
-        let topic = answer.topics.first().filter(|topic| topic.error_code == 0)?;
-        let found = topic.partitions.iter().find(|found| found.partition_index == partition)?;
+        let topic = answer
+            .topics
+            .first()
+            .filter(|topic| topic.error_code == 0)?;
+        let found = topic
+            .partitions
+            .iter()
+            .find(|found| found.partition_index == partition)?;
         let place = PartitionLocation {
             topic_id: topic.topic_id,
             leader: found.leader_id,
@@ -41,7 +54,10 @@ impl Client {
 
 /// Keeps the views of all nodes current, until the simulation ends.
 pub(super) async fn watch(mut client: Client) {
-    let request = MetadataRequest { topics: None, ..Default::default() };
+    let request = MetadataRequest {
+        topics: None,
+        ..Default::default()
+    };
     loop {
         for node in BROKERS {
             let answer = client.ask(node, &request).await;
@@ -56,7 +72,9 @@ pub(super) async fn watch(mut client: Client) {
                 }
             };
             topics.sort_by(|a, b| a.name.cmp(&b.name));
-            topics.iter_mut().for_each(|topic| topic.partitions.sort_by_key(|found| found.partition_index));
+            topics
+                .iter_mut()
+                .for_each(|topic| topic.partitions.sort_by_key(|found| found.partition_index));
             client.shared.seen().views.insert(node, topics);
         }
         sleep(250 * MS).await;
@@ -67,7 +85,11 @@ fn note_leaders(shared: &Shared, answer: &MetadataResponse) {
     let mut seen = shared.seen();
     for topic in &answer.topics {
         // A broker that is cut off names a likely leader, without an epoch.
-        for found in topic.partitions.iter().filter(|found| found.leader_id >= 0 && found.leader_epoch >= 0) {
+        for found in topic
+            .partitions
+            .iter()
+            .filter(|found| found.leader_id >= 0 && found.leader_epoch >= 0)
+        {
             let key = (topic.topic_id, found.partition_index, found.leader_epoch);
             let before = *seen.leaders.entry(key).or_insert(found.leader_id);
             if before != found.leader_id {

@@ -40,9 +40,10 @@ pub(super) async fn produce(mut client: Client) {
             ..Default::default()
         };
         let id = match client.ask_any(&request).await {
-            Ok(answer) if answer.error_code == 0 => {
-                (ProducerId(answer.producer_id), ProducerEpoch(answer.producer_epoch))
-            }
+            Ok(answer) if answer.error_code == 0 => (
+                ProducerId(answer.producer_id),
+                ProducerEpoch(answer.producer_epoch),
+            ),
             other => {
                 tracing::debug!(?other, "a producer gets no id");
                 client.rest(300).await;
@@ -50,7 +51,15 @@ pub(super) async fn produce(mut client: Client) {
             }
         };
         let producer = client.shared.new_producer();
-        Producer { client: &mut client, id, producer, sent: 0, sequences: BTreeMap::new() }.run().await;
+        Producer {
+            client: &mut client,
+            id,
+            producer,
+            sent: 0,
+            sequences: BTreeMap::new(),
+        }
+        .run()
+        .await;
     }
 }
 
@@ -72,7 +81,10 @@ impl Producer<'_> {
             let partition = self.client.random.below(PARTITIONS as u64) as i32;
             let count = 1 + self.client.random.below(3);
             let records: Vec<_> = (self.sent..self.sent + count)
-                .map(|number| Record { producer: self.producer, number })
+                .map(|number| Record {
+                    producer: self.producer,
+                    number,
+                })
                 .collect();
             self.sent += count;
             let outcome = self.send(partition, &records).await;
@@ -88,29 +100,43 @@ impl Producer<'_> {
     async fn send(&mut self, partition: i32, records: &[Record]) -> Outcome {
         let (id, epoch) = self.id;
         let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
-        let batch = batch(BatchBuilder::new(Compression::None).producer(id, epoch, sequence), records);
+        let batch = batch(
+            BatchBuilder::new(Compression::None).producer(id, epoch, sequence),
+            records,
+        );
         let deadline = Instant::now() + 15_000 * MS;
         // The cluster has refused every attempt before writing anything.
         let mut is_refused = true;
         let mut is_out_of_order = false;
         while Instant::now() < deadline {
-            let answer = self.client.produce((TOPIC, partition), &batch, None, i16::MAX).await;
+            let answer = self
+                .client
+                .produce((TOPIC, partition), &batch, None, i16::MAX)
+                .await;
             tracing::debug!(partition, first = ?records[0], ?answer, "a batch was sent");
             match answer.as_ref().map(|answer| ErrorCode(answer.error_code)) {
                 Some(ErrorCode::NONE) => {
-                    let offset = answer.map(|answer| answer.base_offset).filter(|offset| *offset >= 0);
+                    let offset = answer
+                        .map(|answer| answer.base_offset)
+                        .filter(|offset| *offset >= 0);
                     return Outcome::Acknowledged { offset };
                 }
-                Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) => return Outcome::Acknowledged { offset: None },
+                Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) => {
+                    return Outcome::Acknowledged { offset: None };
+                }
                 Some(ErrorCode::NOT_ENOUGH_REPLICAS) => is_out_of_order = false,
-                Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) if self.client.shared.has_lost_tail() => {
+                Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
+                    if self.client.shared.has_lost_tail() =>
+                {
                     return Outcome::Unknown;
                 }
                 // A former leader that is cut off lacks the batches before this one. The present one has them.
                 Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) => is_out_of_order = true,
                 Some(code) if !REPEATABLE.contains(&code) => {
-                    let text =
-                        format!("a producer got {code:?} for {:?} in partition {partition}", records[0]);
+                    let text = format!(
+                        "a producer got {code:?} for {:?} in partition {partition}",
+                        records[0]
+                    );
                     self.client.shared.violation(text);
                     return Outcome::Unknown;
                 }
@@ -122,10 +148,17 @@ impl Producer<'_> {
             self.client.rest(200).await;
         }
         if is_out_of_order {
-            let text = format!("the batches before {:?} in partition {partition} are forgotten", records[0]);
+            let text = format!(
+                "the batches before {:?} in partition {partition} are forgotten",
+                records[0]
+            );
             self.client.shared.violation(text);
         }
-        if is_refused { Outcome::Refused } else { Outcome::Unknown }
+        if is_refused {
+            Outcome::Refused
+        } else {
+            Outcome::Unknown
+        }
     }
 }
 
@@ -139,7 +172,10 @@ impl Client {
         version: i16,
     ) -> Option<PartitionProduceResponse> {
         let place = self.place_in(topic, partition).await?;
-        let data = PartitionProduceData { index: partition, records: Some(RecordBytes::from(batch.clone())) };
+        let data = PartitionProduceData {
+            index: partition,
+            records: Some(RecordBytes::from(batch.clone())),
+        };
         let topic = TopicProduceData {
             name: Text::from(topic),
             topic_id: place.topic_id,
@@ -152,7 +188,13 @@ impl Client {
             topic_data: vec![topic],
         };
         let answer = self.ask_up_to(place.leader, &request, version).await.ok()?;
-        answer.responses.into_iter().next()?.partition_responses.into_iter().next()
+        answer
+            .responses
+            .into_iter()
+            .next()?
+            .partition_responses
+            .into_iter()
+            .next()
     }
 }
 
@@ -161,14 +203,23 @@ pub(super) fn batch(mut builder: BatchBuilder, records: &[Record]) -> Bytes {
     let now = now_ms();
     for record in records {
         let value = to_value(*record);
-        let record = NewRecord { timestamp: now, value: Some(&value), ..NewRecord::default() };
-        builder.append(&record).expect("a batch of few records is small");
+        let record = NewRecord {
+            timestamp: now,
+            value: Some(&value),
+            ..NewRecord::default()
+        };
+        builder
+            .append(&record)
+            .expect("a batch of few records is small");
     }
     builder.build()
 }
 
 pub(super) fn now_ms() -> i64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
+    SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .as_millis() as i64
 }
 
 impl Shared {
@@ -176,12 +227,16 @@ impl Shared {
     pub(super) fn sent(&self, partition: i32, records: &[Record], outcome: Outcome) {
         for (place, record) in (0..).zip(records) {
             let outcome = match outcome {
-                Outcome::Acknowledged { offset } => {
-                    Outcome::Acknowledged { offset: offset.map(|offset| offset + place) }
-                }
+                Outcome::Acknowledged { offset } => Outcome::Acknowledged {
+                    offset: offset.map(|offset| offset + place),
+                },
                 other => other,
             };
-            self.event(Event::Sent { record: *record, partition: partition as u32, outcome });
+            self.event(Event::Sent {
+                record: *record,
+                partition: partition as u32,
+                outcome,
+            });
         }
     }
 }

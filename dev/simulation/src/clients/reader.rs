@@ -36,18 +36,24 @@ pub(super) async fn read(mut client: Client) {
 
 /// Reads from the beginning again and again, which soon lies in the remote tier. No offset may be skipped or change.
 pub(super) async fn read_again(mut client: Client) {
-    let (mut positions, mut first_seen) = ([Position::default(); PARTITIONS as usize], BTreeMap::new());
+    let (mut positions, mut first_seen) =
+        ([Position::default(); PARTITIONS as usize], BTreeMap::new());
     while !client.shared.is_over() {
         client.rest(200).await;
         let partition = client.random.below(PARTITIONS as u64) as i32;
         let position = &mut positions[partition as usize];
-        let Some(data) = fetch(&mut client, partition, position, READ_UNCOMMITTED).await else { continue };
+        let Some(data) = fetch(&mut client, partition, position, READ_UNCOMMITTED).await else {
+            continue;
+        };
         let mut is_right = ![ErrorCode::OFFSET_OUT_OF_RANGE, ErrorCode::CORRUPT_MESSAGE]
             .contains(&ErrorCode(data.error_code));
         let from = position.offset;
         for batch in Batches::new(data.records.unwrap_or_default().into_bytes()).flatten() {
             is_right &= batch.base_offset.0 == position.offset
-                && *first_seen.entry((partition, position.offset)).or_insert(batch.crc) == batch.crc;
+                && *first_seen
+                    .entry((partition, position.offset))
+                    .or_insert(batch.crc)
+                    == batch.crc;
             position.offset = batch.next_offset().0;
         }
         if !is_right {
@@ -85,11 +91,25 @@ pub(super) async fn fetch(
         partition_max_bytes: 1 << 20,
         ..FetchPartition::default()
     };
-    let topic = FetchTopic { topic_id: place.topic_id, partitions: vec![wanted], ..FetchTopic::default() };
-    let request =
-        FetchRequest { isolation_level, max_bytes: 1 << 20, topics: vec![topic], ..FetchRequest::default() };
+    let topic = FetchTopic {
+        topic_id: place.topic_id,
+        partitions: vec![wanted],
+        ..FetchTopic::default()
+    };
+    let request = FetchRequest {
+        isolation_level,
+        max_bytes: 1 << 20,
+        topics: vec![topic],
+        ..FetchRequest::default()
+    };
     let answer = client.ask(place.leader, &request).await.ok()?;
-    answer.responses.into_iter().next()?.partitions.into_iter().next()
+    answer
+        .responses
+        .into_iter()
+        .next()?
+        .partitions
+        .into_iter()
+        .next()
 }
 
 fn take(client: &Client, partition: i32, position: &mut Position, data: PartitionData) {
@@ -101,7 +121,9 @@ fn take(client: &Client, partition: i32, position: &mut Position, data: Partitio
         let records = match read {
             Ok(records) => records,
             Err(error) => {
-                client.shared.violation(format!("partition {partition} has a damaged batch: {error}"));
+                client.shared.violation(format!(
+                    "partition {partition} has a damaged batch: {error}"
+                ));
                 return;
             }
         };

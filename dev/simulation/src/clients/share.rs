@@ -21,7 +21,14 @@ const OPEN: i32 = 0;
 const CLOSE: i32 = -1;
 
 pub(super) async fn consume(mut client: Client) {
-    while !topics::set(&mut client, (GROUP_RESOURCE, GROUP), "share.auto.offset.reset", "earliest").await {
+    while !topics::set(
+        &mut client,
+        (GROUP_RESOURCE, GROUP),
+        "share.auto.offset.reset",
+        "earliest",
+    )
+    .await
+    {
         client.rest(300).await;
     }
     // Every broker must know the setting before it starts a partition.
@@ -52,7 +59,11 @@ async fn join(client: &mut Client) {
         ..Default::default()
     };
     client
-        .ask_coordinator(&Key::Group(GROUP.to_owned()), (&request, i16::MAX), |response| response.error_code)
+        .ask_coordinator(
+            &Key::Group(GROUP.to_owned()),
+            (&request, i16::MAX),
+            |response| response.error_code,
+        )
         .await;
 }
 
@@ -69,23 +80,46 @@ async fn poll(client: &mut Client, partition_index: i32) -> Option<()> {
         batch_size: 500,
         topics: vec![FetchTopic {
             topic_id: place.topic_id,
-            partitions: vec![FetchPartition { partition_index, acknowledgement_batches }],
+            partitions: vec![FetchPartition {
+                partition_index,
+                acknowledgement_batches,
+            }],
         }],
         ..Default::default()
     };
-    let data =
-        client.ask(place.leader, &request(OPEN, Vec::new())).await.ok()?.responses.pop()?.partitions.pop()?;
+    let data = client
+        .ask(place.leader, &request(OPEN, Vec::new()))
+        .await
+        .ok()?
+        .responses
+        .pop()?
+        .partitions
+        .pop()?;
     let records = acquired(&data)
-        .map_err(|error| client.shared.violation(format!("a share group got a damaged batch: {error}")))
+        .map_err(|error| {
+            client
+                .shared
+                .violation(format!("a share group got a damaged batch: {error}"))
+        })
         .ok()?;
     client.shared.seen().deliveries.deliver(&records);
-    let accepted = data.acquired_records.iter().map(|range| AcknowledgementBatch {
-        first_offset: range.first_offset,
-        last_offset: range.last_offset,
-        acknowledge_types: vec![ACCEPT],
-    });
+    let accepted = data
+        .acquired_records
+        .iter()
+        .map(|range| AcknowledgementBatch {
+            first_offset: range.first_offset,
+            last_offset: range.last_offset,
+            acknowledge_types: vec![ACCEPT],
+        });
     let closing = request(CLOSE, accepted.collect());
-    let data = client.ask(place.leader, &closing).await.ok()?.responses.pop()?.partitions.pop()?;
+    let data = client
+        .ask(place.leader, &closing)
+        .await
+        .ok()?
+        .responses
+        .pop()?
+        .partitions
+        .pop()?;
     (data.error_code == 0 && data.acknowledge_error_code == 0)
         .then(|| client.shared.seen().deliveries.accept(&records))
 }

@@ -7,14 +7,22 @@ pub(crate) const TABLE: &str = "table";
 const KEYS: u64 = 16;
 
 pub(super) async fn write(mut client: Client) {
-    let settings = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")];
+    let settings = [
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "0.01"),
+    ];
     while !topics::create(&mut client, TABLE, 1, &settings).await {
         client.rest(300).await;
     }
     while !client.shared.is_over() {
-        let (key, value) =
-            (client.random.below(KEYS) as u8, (!client.random.one_in(4)).then(|| client.random.number()));
-        let (mut builder, bytes) = (BatchBuilder::new(Compression::None), value.map(u64::to_be_bytes));
+        let (key, value) = (
+            client.random.below(KEYS) as u8,
+            (!client.random.one_in(4)).then(|| client.random.number()),
+        );
+        let (mut builder, bytes) = (
+            BatchBuilder::new(Compression::None),
+            value.map(u64::to_be_bytes),
+        );
         builder
             .append(&NewRecord {
                 timestamp: now_ms(),
@@ -23,9 +31,15 @@ pub(super) async fn write(mut client: Client) {
                 headers: &[],
             })
             .expect("the record is small");
-        let response = client.produce((TABLE, 0), &builder.build(), None, i16::MAX).await;
+        let response = client
+            .produce((TABLE, 0), &builder.build(), None, i16::MAX)
+            .await;
         let is_acknowledged = response.is_some_and(|response| response.error_code == 0);
-        client.shared.seen().writes.push(Write { key, value, is_acknowledged });
+        client.shared.seen().writes.push(Write {
+            key,
+            value,
+            is_acknowledged,
+        });
         client.rest(300).await;
     }
 }

@@ -15,8 +15,22 @@ pub(super) async fn create_main(client: &mut Client) {
     let mut throttled = || client.random.pick(&["", "", "*"]);
     let settings = [
         ("min.insync.replicas", "2"),
-        ("segment.ms", if scenario == Scenario::Files { "1000" } else { "4000" }),
-        ("unclean.leader.election.enable", if scenario == Scenario::Tail { "true" } else { "false" }),
+        (
+            "segment.ms",
+            if scenario == Scenario::Files {
+                "1000"
+            } else {
+                "4000"
+            },
+        ),
+        (
+            "unclean.leader.election.enable",
+            if scenario == Scenario::Tail {
+                "true"
+            } else {
+                "false"
+            },
+        ),
         ("leader.replication.throttled.replicas", throttled()),
         ("follower.replication.throttled.replicas", throttled()),
     ];
@@ -24,12 +38,17 @@ pub(super) async fn create_main(client: &mut Client) {
         client.rest(300).await;
     }
     let knows = |topics: &Vec<protocol::metadata::response::MetadataResponseTopic>| {
-        topics.iter().any(|topic| topic.name.as_deref() == Some(TOPIC))
+        topics
+            .iter()
+            .any(|topic| topic.name.as_deref() == Some(TOPIC))
     };
     loop {
         client.rest(200).await;
         let seen = client.shared.seen();
-        if BROKERS.iter().all(|node| seen.views.get(node).is_some_and(knows)) {
+        if BROKERS
+            .iter()
+            .all(|node| seen.views.get(node).is_some_and(knows))
+        {
             return;
         }
     }
@@ -75,7 +94,11 @@ pub(super) async fn create(
         name: Text::from(*name),
         value: Some(Text::from(*value)),
     };
-    let tiered = if client.shared.seen().is_tiered { crate::tiers::TOPIC_SETTINGS } else { &[] };
+    let tiered = if client.shared.seen().is_tiered {
+        crate::tiers::TOPIC_SETTINGS
+    } else {
+        &[]
+    };
     let topic = CreatableTopic {
         name: Text::from(name),
         num_partitions: partitions,
@@ -83,18 +106,41 @@ pub(super) async fn create(
         configs: settings.iter().chain(tiered).map(setting).collect(),
         ..Default::default()
     };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 2000, ..Default::default() };
-    let code = client.ask_any(&request).await.ok().and_then(|answer| Some(answer.topics.first()?.error_code));
-    [Some(ErrorCode::NONE.0), Some(ErrorCode::TOPIC_ALREADY_EXISTS.0)].contains(&code)
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 2000,
+        ..Default::default()
+    };
+    let code = client
+        .ask_any(&request)
+        .await
+        .ok()
+        .and_then(|answer| Some(answer.topics.first()?.error_code));
+    [
+        Some(ErrorCode::NONE.0),
+        Some(ErrorCode::TOPIC_ALREADY_EXISTS.0),
+    ]
+    .contains(&code)
 }
 
 /// Returns whether the topic is gone.
 async fn delete(client: &mut Client, name: &str) -> bool {
-    let topic = DeleteTopicState { name: Some(Text::from(name)), ..Default::default() };
-    let request =
-        DeleteTopicsRequest { topics: vec![topic], topic_names: vec![Text::from(name)], timeout_ms: 2000 };
+    let topic = DeleteTopicState {
+        name: Some(Text::from(name)),
+        ..Default::default()
+    };
+    let request = DeleteTopicsRequest {
+        topics: vec![topic],
+        topic_names: vec![Text::from(name)],
+        timeout_ms: 2000,
+    };
     let answer = client.ask_any(&request).await;
-    answer.is_ok_and(|answer| answer.responses.first().is_some_and(|topic| topic.error_code == 0))
+    answer.is_ok_and(|answer| {
+        answer
+            .responses
+            .first()
+            .is_some_and(|topic| topic.error_code == 0)
+    })
 }
 
 async fn change_setting(client: &mut Client) {
@@ -110,10 +156,22 @@ pub(super) async fn set(
     key: &str,
     value: &str,
 ) -> bool {
-    let config =
-        AlterableConfig { name: Text::from(key), value: Some(Text::from(value)), ..Default::default() };
-    let resource =
-        AlterConfigsResource { resource_type, resource_name: Text::from(name), configs: vec![config] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    client.ask_any(&request).await.is_ok_and(|answer| answer.responses.iter().all(|one| one.error_code == 0))
+    let config = AlterableConfig {
+        name: Text::from(key),
+        value: Some(Text::from(value)),
+        ..Default::default()
+    };
+    let resource = AlterConfigsResource {
+        resource_type,
+        resource_name: Text::from(name),
+        configs: vec![config],
+    };
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![resource],
+        ..Default::default()
+    };
+    client
+        .ask_any(&request)
+        .await
+        .is_ok_and(|answer| answer.responses.iter().all(|one| one.error_code == 0))
 }

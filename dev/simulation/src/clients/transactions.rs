@@ -14,8 +14,8 @@ use history::{
     transactions::{End, Transaction},
 };
 use protocol::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, ErrorCode, InitProducerIdRequest,
-    Request, TxnOffsetCommitRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, ErrorCode,
+    InitProducerIdRequest, Request, TxnOffsetCommitRequest,
     add_partitions_to_txn::request::AddPartitionsToTxnTopic,
     txn_offset_commit::request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic},
 };
@@ -40,18 +40,34 @@ struct Versions {
     end: i16,
 }
 
-const FIRST: Versions = Versions { produce: 11, offset_commit: 4, end: 4 };
-const SECOND: Versions = Versions { produce: i16::MAX, offset_commit: 5, end: 5 };
+const FIRST: Versions = Versions {
+    produce: 11,
+    offset_commit: 4,
+    end: 4,
+};
+const SECOND: Versions = Versions {
+    produce: i16::MAX,
+    offset_commit: 5,
+    end: 5,
+};
 
 pub(super) async fn transact(mut client: Client, group: u32) {
-    let mut job = Job { group, generation: 0, next_offset: 0 };
+    let mut job = Job {
+        group,
+        generation: 0,
+        next_offset: 0,
+    };
     let mut zombie: Option<(Instance, Transaction)> = None;
     while !client.shared.is_over() {
-        let Some(mut instance) = Instance::start(&mut client, &job).await else { continue };
+        let Some(mut instance) = Instance::start(&mut client, &job).await else {
+            continue;
+        };
         if let Some((zombie, transaction)) = zombie.take() {
             zombie.go_on_after_fencing(&mut client, transaction).await;
         }
-        let Some(open) = instance.run(&mut client, &mut job).await else { continue };
+        let Some(open) = instance.run(&mut client, &mut job).await else {
+            continue;
+        };
         if client.random.one_in(3) && open.offset.is_none() {
             // Nobody takes this transactional id over, so only the timeout can end its transaction.
             job.generation += 1;
@@ -68,7 +84,12 @@ pub(super) async fn transact(mut client: Client, group: u32) {
 
 fn note(client: &Client, transaction: Transaction) {
     tracing::debug!(?transaction, "a transaction is over");
-    client.shared.seen().transactions.transactions.push(transaction);
+    client
+        .shared
+        .seen()
+        .transactions
+        .transactions
+        .push(transaction);
 }
 
 /// What outlasts the instances of a producer.
@@ -103,14 +124,19 @@ impl Instance {
             ..Default::default()
         };
         let key = Key::Transaction(name);
-        let response =
-            client.ask_coordinator(&key, (&request, 5), |response| response.error_code).await.success?;
+        let response = client
+            .ask_coordinator(&key, (&request, 5), |response| response.error_code)
+            .await
+            .success?;
         Some(Self {
             transactional_id,
             id: response.producer_id,
             epoch: response.producer_epoch,
             versions: client.random.pick(&[FIRST, SECOND]),
-            last: Record { producer: client.shared.new_producer(), number: 0 },
+            last: Record {
+                producer: client.shared.new_producer(),
+                number: 0,
+            },
             sequences: BTreeMap::new(),
             is_in_doubt: false,
         })
@@ -137,7 +163,12 @@ impl Instance {
     }
 
     /// Sends records, and sometimes an offset. Returns whether everything was acknowledged.
-    async fn fill(&mut self, client: &mut Client, job: &mut Job, transaction: &mut Transaction) -> bool {
+    async fn fill(
+        &mut self,
+        client: &mut Client,
+        job: &mut Job,
+        transaction: &mut Transaction,
+    ) -> bool {
         for _ in 0..=client.random.below(3) {
             if !self.send(client, transaction).await {
                 return false;
@@ -148,14 +179,19 @@ impl Instance {
         }
         job.next_offset += 1;
         transaction.offset = Some((job.group, job.next_offset));
-        self.commit_offset(client, job.group, job.next_offset).await.is_some()
+        self.commit_offset(client, job.group, job.next_offset)
+            .await
+            .is_some()
     }
 
     /// Tries to finish its transaction, although its successor has started. Nothing of it may become visible.
     async fn go_on_after_fencing(mut self, client: &mut Client, mut transaction: Transaction) {
         self.send(client, &mut transaction).await;
         if self.end(client, true).await.0 {
-            client.shared.violation(format!("the fenced producer {} has committed", self.last.producer));
+            client.shared.violation(format!(
+                "the fenced producer {} has committed",
+                self.last.producer
+            ));
         }
         note(client, transaction);
     }
@@ -175,36 +211,63 @@ impl Instance {
         transaction.records.extend(&records);
         let outcome = self.produce(client, partition, &records).await;
         client.shared.sent(partition, &records, outcome);
-        let Outcome::Acknowledged { offset } = outcome else { return false };
+        let Outcome::Acknowledged { offset } = outcome else {
+            return false;
+        };
         *self.sequences.entry(partition).or_default() += count as i32;
         let end = &mut client.shared.seen().transactional_ends[partition as usize];
         *end = offset.map_or(0, |offset| offset + count as i64).max(*end);
         true
     }
 
-    async fn produce(&mut self, client: &mut Client, partition: i32, records: &[Record]) -> Outcome {
+    async fn produce(
+        &mut self,
+        client: &mut Client,
+        partition: i32,
+        records: &[Record],
+    ) -> Outcome {
         let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
         let builder = BatchBuilder::new(Compression::None).transactional();
-        let batch =
-            batch(builder.producer(ProducerId(self.id), ProducerEpoch(self.epoch), sequence), records);
+        let batch = batch(
+            builder.producer(ProducerId(self.id), ProducerEpoch(self.epoch), sequence),
+            records,
+        );
         let deadline = Instant::now() + 5000 * MS;
         let mut outcome = Outcome::Refused;
         while Instant::now() < deadline {
             let id = Some(&self.transactional_id);
-            let response = client.produce((TOPIC, partition), &batch, id, self.versions.produce).await;
+            let response = client
+                .produce((TOPIC, partition), &batch, id, self.versions.produce)
+                .await;
             tracing::debug!(partition, first = ?records[0], ?response, "a batch of a transaction was sent");
-            match response.as_ref().map(|response| ErrorCode(response.error_code)) {
+            match response
+                .as_ref()
+                .map(|response| ErrorCode(response.error_code))
+            {
                 Some(ErrorCode::NONE) => {
                     let offset = response.map(|response| response.base_offset);
-                    return Outcome::Acknowledged { offset: offset.filter(|offset| *offset >= 0) };
+                    return Outcome::Acknowledged {
+                        offset: offset.filter(|offset| *offset >= 0),
+                    };
                 }
                 Some(code) if FENCING.contains(&code) => break,
-                Some(ErrorCode::INVALID_PRODUCER_ID_MAPPING) if client.shared.seen().is_restored => break,
-                Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) if client.shared.has_lost_tail() => break,
+                Some(ErrorCode::INVALID_PRODUCER_ID_MAPPING)
+                    if client.shared.seen().is_restored =>
+                {
+                    break;
+                }
+                Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER) if client.shared.has_lost_tail() => {
+                    break;
+                }
                 // A former leader that is cut off lacks the batches before this one.
-                Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::CONCURRENT_TRANSACTIONS) => {}
+                Some(
+                    ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::CONCURRENT_TRANSACTIONS,
+                ) => {}
                 Some(code) if !REPEATABLE.contains(&code) => {
-                    client.shared.violation(format!("{} got {code:?} in partition {partition}", records[0]));
+                    client.shared.violation(format!(
+                        "{} got {code:?} in partition {partition}",
+                        records[0]
+                    ));
                     return Outcome::Unknown;
                 }
                 _ => (outcome, self.is_in_doubt) = (Outcome::Unknown, true),
@@ -215,7 +278,10 @@ impl Instance {
     }
 
     async fn add_partition(&mut self, client: &mut Client, partition: i32) -> Option<()> {
-        let topic = AddPartitionsToTxnTopic { name: Text::from(TOPIC), partitions: vec![partition] };
+        let topic = AddPartitionsToTxnTopic {
+            name: Text::from(TOPIC),
+            partitions: vec![partition],
+        };
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: self.transactional_id.clone(),
             v3_and_below_producer_id: self.id,
@@ -238,10 +304,15 @@ impl Instance {
                 producer_epoch: self.epoch,
                 group_id: group_id.clone(),
             };
-            self.ask(client, self.key(), (&request, i16::MAX), |response| response.error_code).await?;
+            self.ask(client, self.key(), (&request, i16::MAX), |response| {
+                response.error_code
+            })
+            .await?;
         }
-        let partitions =
-            vec![TxnOffsetCommitRequestPartition { committed_offset: offset, ..Default::default() }];
+        let partitions = vec![TxnOffsetCommitRequestPartition {
+            committed_offset: offset,
+            ..Default::default()
+        }];
         let request = TxnOffsetCommitRequest {
             transactional_id: self.transactional_id.clone(),
             group_id,
@@ -255,8 +326,9 @@ impl Instance {
             ..Default::default()
         };
         let (key, version) = (Key::Group(group_name(group)), self.versions.offset_commit);
-        let committed = self
-            .ask(client, key, (&request, version), |response| response.topics[0].partitions[0].error_code);
+        let committed = self.ask(client, key, (&request, version), |response| {
+            response.topics[0].partitions[0].error_code
+        });
         committed.await.map(drop)
     }
 
@@ -274,18 +346,35 @@ impl Instance {
         } else {
             client.shared.seen().aborts += 1;
         }
-        let reply =
-            client.ask_coordinator(&key, (&request, self.versions.end), |response| response.error_code).await;
+        let reply = client
+            .ask_coordinator(&key, (&request, self.versions.end), |response| {
+                response.error_code
+            })
+            .await;
         client.shared.seen().committing = None;
         self.is_in_doubt |= reply.is_in_doubt;
         let Some(response) = reply.success else {
-            return (false, if commits && reply.is_in_doubt { End::Unknown } else { End::Aborted });
+            return (
+                false,
+                if commits && reply.is_in_doubt {
+                    End::Unknown
+                } else {
+                    End::Aborted
+                },
+            );
         };
         if self.versions == SECOND {
             (self.id, self.epoch) = (response.producer_id, response.producer_epoch);
             self.sequences.clear();
         }
-        (true, if commits { End::Committed } else { End::Aborted })
+        (
+            true,
+            if commits {
+                End::Committed
+            } else {
+                End::Aborted
+            },
+        )
     }
 
     async fn ask<R: Request>(

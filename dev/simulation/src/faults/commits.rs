@@ -12,12 +12,20 @@ pub(super) struct CommitWatch {
 
 impl CommitWatch {
     /// Returns the coordinator if that moment is now. `committing` is the node that a producer is asking for a commit.
-    pub(super) fn prepared_on(&mut self, machines: &[Machine], committing: Option<i32>) -> Option<i32> {
+    pub(super) fn prepared_on(
+        &mut self,
+        machines: &[Machine],
+        committing: Option<i32>,
+    ) -> Option<i32> {
         let Some(coordinator) = committing else {
             self.before = None;
             return None;
         };
-        let now: usize = machines.iter().filter(|machine| machine.id != coordinator).map(state_bytes).sum();
+        let now: usize = machines
+            .iter()
+            .filter(|machine| machine.id != coordinator)
+            .map(state_bytes)
+            .sum();
         (*self.before.get_or_insert(now) < now).then_some(coordinator)
     }
 }

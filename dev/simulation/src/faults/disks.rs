@@ -25,16 +25,26 @@ impl Faults {
             wait_for_points(world, shared, &timeline, &mut moments)?;
             self.harm_cluster_and_bucket(world, shared, &mut moments);
             let mut options = RestoreOptions::default();
-            (options.name, options.brokers, options.adopts) =
-                (format!("restore-{round}"), BROKERS.to_vec(), self.random.one_in(2));
+            (options.name, options.brokers, options.adopts) = (
+                format!("restore-{round}"),
+                BROKERS.to_vec(),
+                self.random.one_in(2),
+            );
             let time_ms = self.restore(world, &options, &timeline)?;
-            let (_, moment) =
-                moments.iter().rfind(|(at_ms, _)| *at_ms < time_ms).ok_or("an old point was restored")?;
+            let (_, moment) = moments
+                .iter()
+                .rfind(|(at_ms, _)| *at_ms < time_ms)
+                .ok_or("an old point was restored")?;
             shared.seen().restore(*moment);
             // Later writes would hide that.
-            let wrong = compaction::wrong_keys(&shared.seen().writes, &replicas::table(&world.machines[0])?);
+            let wrong = compaction::wrong_keys(
+                &shared.seen().writes,
+                &replicas::table(&world.machines[0])?,
+            );
             if !wrong.is_empty() {
-                return Err(format!("the restore lacks the last value of the keys {wrong:?}"));
+                return Err(format!(
+                    "the restore lacks the last value of the keys {wrong:?}"
+                ));
             }
             if !options.adopts {
                 timeline = options.name;
@@ -43,20 +53,33 @@ impl Faults {
         wait_for_points(world, shared, &timeline, &mut Moments::new())
     }
 
-    fn harm_cluster_and_bucket(&mut self, world: &mut World, shared: &Shared, moments: &mut Moments) {
+    fn harm_cluster_and_bucket(
+        &mut self,
+        world: &mut World,
+        shared: &Shared,
+        moments: &mut Moments,
+    ) {
         let (end, mut next) = (world.now + self.length(MS * 10_000), world.now);
         let harms_machines = !self.random.one_in(3);
         while world.now < end {
             if harms_machines {
                 self.act(world);
                 // The time of a point says what it must have.
-                world.machines.iter_mut().for_each(|machine| machine.wall_clock = WallClockError::NONE);
+                world
+                    .machines
+                    .iter_mut()
+                    .for_each(|machine| machine.wall_clock = WallClockError::NONE);
             }
             if next <= world.now {
                 next = world.now + self.length(MS * 5000);
-                let state = self.random.pick(&["works", "works", "is down", "loses responses"]);
+                let state = self
+                    .random
+                    .pick(&["works", "works", "is down", "loses responses"]);
                 world.bucket.is_down.store(state == "is down", Relaxed);
-                world.bucket.loses_responses.store(state == "loses responses", Relaxed);
+                world
+                    .bucket
+                    .loses_responses
+                    .store(state == "loses responses", Relaxed);
                 self.note(world, format!("the bucket {state}"));
             }
             step(world, shared, moments);
@@ -72,7 +95,10 @@ impl Faults {
     ) -> Result<i64, String> {
         self.end(world);
         self.note(world, "every disk is lost".to_owned());
-        world.machines.iter_mut().for_each(|machine| machine.stay_down(&world.network));
+        world
+            .machines
+            .iter_mut()
+            .for_each(|machine| machine.stay_down(&world.network));
         // The last responses arrive.
         world.run_for(MS * 1500);
         world.bucket.is_down.store(false, Relaxed);
@@ -80,12 +106,16 @@ impl Faults {
         let mut time_ms = 0;
         for machine in &mut world.machines {
             let point = machine.restore(options, timeline, world.now + self.length(MS * 1000));
-            time_ms =
-                point.map_err(|error| format!("machine {} cannot be restored: {error}", machine.id))?.time_ms;
+            time_ms = point
+                .map_err(|error| format!("machine {} cannot be restored: {error}", machine.id))?
+                .time_ms;
         }
         self.note(
             world,
-            format!("the cluster is restored to {} ms ago, with {options:?}", now_ms() - time_ms),
+            format!(
+                "the cluster is restored to {} ms ago, with {options:?}",
+                now_ms() - time_ms
+            ),
         );
         Ok(time_ms)
     }
@@ -99,13 +129,21 @@ fn wait_for_points(
     moments: &mut Moments,
 ) -> Result<(), String> {
     let newest = |world: &World| {
-        let points = world.bucket.names(&Path::new("backup/points").join(timeline));
-        points.iter().filter_map(|name| name.parse::<u64>().ok()).max().unwrap_or(0)
+        let points = world
+            .bucket
+            .names(&Path::new("backup/points").join(timeline));
+        points
+            .iter()
+            .filter_map(|name| name.parse::<u64>().ok())
+            .max()
+            .unwrap_or(0)
     };
     let (wanted, end) = (newest(world) + 2, world.now + TIMEOUT);
     while newest(world) < wanted {
         if world.now > end {
-            return Err(format!("a healthy cluster makes no restore points within {TIMEOUT:?}"));
+            return Err(format!(
+                "a healthy cluster makes no restore points within {TIMEOUT:?}"
+            ));
         }
         step(world, shared, moments);
     }

@@ -25,8 +25,14 @@ enum Harm {
 
 /// What operators and file system checks do.
 const USUAL: [Harm; 3] = [Harm::Indexes, Harm::OldestSegment, Harm::AnySegment];
-const OTHERS: [Harm; 6] =
-    [Harm::Folder, Harm::LastCommit, Harm::LogFile, Harm::AnyFile, Harm::AnyFile, Harm::AnyFile];
+const OTHERS: [Harm; 6] = [
+    Harm::Folder,
+    Harm::LastCommit,
+    Harm::LogFile,
+    Harm::AnyFile,
+    Harm::AnyFile,
+    Harm::AnyFile,
+];
 
 pub(super) struct Accident<'a> {
     pub(super) disk: &'a MemoryFileSystem,
@@ -45,7 +51,8 @@ impl Accident<'_> {
         let files = self.disk.files();
         let folders: BTreeSet<&Path> = files.iter().filter_map(|(path, _)| path.parent()).collect();
         let may_be_harmed = |folder: &&Path| {
-            *folder != Path::new(DATA) && (self.has_other_controllers || !folder.ends_with(METADATA))
+            *folder != Path::new(DATA)
+                && (self.has_other_controllers || !folder.ends_with(METADATA))
         };
         let folders: Vec<_> = folders.into_iter().filter(may_be_harmed).collect();
         let chosen = match self.random.below(8) {
@@ -55,18 +62,30 @@ impl Accident<'_> {
             _ => folders,
         };
         let harm = |(folder, usual): (&Path, &Harm)| {
-            let inside = files.iter().filter(|(path, _)| path.parent() == Some(folder));
+            let inside = files
+                .iter()
+                .filter(|(path, _)| path.parent() == Some(folder));
             self.harm(
                 folder,
                 *usual,
-                &inside.map(|(path, content)| (&**path, &content[..])).collect::<Vec<_>>(),
+                &inside
+                    .map(|(path, content)| (&**path, &content[..]))
+                    .collect::<Vec<_>>(),
             )
         };
-        chosen.into_iter().zip(USUAL.iter().cycle()).map(harm).collect()
+        chosen
+            .into_iter()
+            .zip(USUAL.iter().cycle())
+            .map(harm)
+            .collect()
     }
 
     fn harm(&mut self, folder: &Path, usual: Harm, files: &[(&Path, &[u8])]) -> String {
-        let logs: Vec<_> = files.iter().copied().filter(|(path, _)| is_log(path)).collect();
+        let logs: Vec<_> = files
+            .iter()
+            .copied()
+            .filter(|(path, _)| is_log(path))
+            .collect();
         let name = folder.display();
         let remove = |is_meant: &dyn Fn(&Path) -> bool| {
             for (path, _) in files.iter().filter(|(path, _)| is_meant(path)) {
@@ -74,7 +93,9 @@ impl Accident<'_> {
             }
         };
         let last_commit = logs.iter().rev().find_map(|(path, content)| {
-            let at = content.windows(QUIET_GROUP.len()).rposition(|bytes| bytes == QUIET_GROUP.as_bytes())?;
+            let at = content
+                .windows(QUIET_GROUP.len())
+                .rposition(|bytes| bytes == QUIET_GROUP.as_bytes())?;
             Some((*path, *content, at))
         });
         let harm = match self.is_usual {
@@ -89,18 +110,25 @@ impl Accident<'_> {
                 format!("the indexes of {name} are removed")
             }
             (Harm::OldestSegment | Harm::AnySegment, _) => {
-                let (segment, _) =
-                    if harm == Harm::OldestSegment { logs[0] } else { self.random.pick(&logs) };
+                let (segment, _) = if harm == Harm::OldestSegment {
+                    logs[0]
+                } else {
+                    self.random.pick(&logs)
+                };
                 remove(&|path| path.file_stem() == segment.file_stem());
                 format!("the segment {} is removed", segment.display())
             }
             (Harm::Folder, _) => {
-                self.disk.remove_folder(folder).expect("the folder is there");
+                self.disk
+                    .remove_folder(folder)
+                    .expect("the folder is there");
                 format!("{name} is removed")
             }
             (Harm::LastCommit, Some((path, content, at))) => self.flip(path, content, at),
             (Harm::LastCommit | Harm::LogFile | Harm::AnyFile, _) => {
-                let (path, content) = self.random.pick(if harm == Harm::AnyFile { files } else { &logs });
+                let (path, content) =
+                    self.random
+                        .pick(if harm == Harm::AnyFile { files } else { &logs });
                 self.harm_file(path, content)
             }
         }
@@ -111,9 +139,19 @@ impl Accident<'_> {
         let (content, what) = match (self.random.below(5), self.older.get(path)) {
             (0, _) => (Vec::new(), "emptied".to_owned()),
             (1, _) => (content[..at].to_vec(), format!("cut to {at} bytes")),
-            (2, Some(older)) if older != content => (older.clone(), "replaced by an older copy".to_owned()),
+            (2, Some(older)) if older != content => {
+                (older.clone(), "replaced by an older copy".to_owned())
+            }
             (2 | 3, _) if !content.is_empty() => {
-                return self.flip(path, content, if is_log(path) { checked_byte(content, at) } else { at });
+                return self.flip(
+                    path,
+                    content,
+                    if is_log(path) {
+                        checked_byte(content, at)
+                    } else {
+                        at
+                    },
+                );
             }
             _ => {
                 self.disk.remove_file(path).expect("the file is there");

@@ -22,12 +22,23 @@ impl Faults {
             }
             let back_at = world.now + self.length(MS * 1000);
             world.machines[PLACE].kill(&world.network, back_at);
-            self.note(world, format!("node {VICTIM} is {}", if is_orderly { "stopped" } else { "killed" }));
+            self.note(
+                world,
+                format!(
+                    "node {VICTIM} is {}",
+                    if is_orderly { "stopped" } else { "killed" }
+                ),
+            );
             let has_other_controllers = world.layout.controllers != [VICTIM];
             let disk = &world.machines[PLACE].disk;
-            let harms =
-                Accident { disk, older: &older, has_other_controllers, is_usual, random: &mut self.random }
-                    .happen();
+            let harms = Accident {
+                disk,
+                older: &older,
+                has_other_controllers,
+                is_usual,
+                random: &mut self.random,
+            }
+            .happen();
             harms.into_iter().for_each(|what| self.note(world, what));
             world.run_for(MS * 2000);
         }
@@ -44,7 +55,10 @@ impl Faults {
         world.machines[PLACE].kill(&world.network, world.now + behind + MS * 500);
         self.note(world, format!("node {VICTIM} is killed in an abort"));
         world.run_for(behind);
-        for machine in world.machines[..BROKERS.len()].iter_mut().filter(|machine| machine.id != VICTIM) {
+        for machine in world.machines[..BROKERS.len()]
+            .iter_mut()
+            .filter(|machine| machine.id != VICTIM)
+        {
             machine.kill(&world.network, world.now + MS * 3000);
         }
         self.note(world, "the other brokers are killed".to_owned());

@@ -15,9 +15,20 @@ const RECOVERY: Duration = Duration::from_secs(30);
 
 impl Faults {
     /// Returns the first promise that is broken.
-    pub(crate) fn silence_each(&mut self, world: &mut World, shared: &Shared) -> Result<(), String> {
+    pub(crate) fn silence_each(
+        &mut self,
+        world: &mut World,
+        shared: &Shared,
+    ) -> Result<(), String> {
         self.recover(world, shared)?;
-        let elections = || shared.seen().leaders.keys().filter(|(_, _, epoch)| *epoch > 0).count();
+        let elections = || {
+            shared
+                .seen()
+                .leaders
+                .keys()
+                .filter(|(_, _, epoch)| *epoch > 0)
+                .count()
+        };
         let before = elections();
         self.stall_each(world);
         self.recover(world, shared)?;
@@ -32,12 +43,20 @@ impl Faults {
                 self.silence(world, broker);
             }
             let (id, start) = (world.machines[broker].id, world.now);
-            let writes = world.clients.spawn(write_without(id, world.client.clone(), shared.clone()));
+            let writes =
+                world
+                    .clients
+                    .spawn(write_without(id, world.client.clone(), shared.clone()));
             world.run_until(RECOVERY, &|_| writes.is_finished());
             let pause = world.now - start;
-            self.note(world, format!("all partitions take writes after {} ms", pause.as_millis()));
+            self.note(
+                world,
+                format!("all partitions take writes after {} ms", pause.as_millis()),
+            );
             if pause > FAILOVER {
-                return Err(format!("the silence of node {id} stops writes for {pause:?}"));
+                return Err(format!(
+                    "the silence of node {id} stops writes for {pause:?}"
+                ));
             }
             self.recover(world, shared)?;
         }
@@ -72,8 +91,12 @@ impl Faults {
             return self.note(world, format!("node {id} is stopped"));
         }
         for other in world.machines.iter().filter(|other| other.id != id) {
-            world.network.cut(&world.machines[place].member, &other.member);
-            world.network.cut(&other.member, &world.machines[place].member);
+            world
+                .network
+                .cut(&world.machines[place].member, &other.member);
+            world
+                .network
+                .cut(&other.member, &world.machines[place].member);
         }
         self.repairs.push((world.now, Repair::Network));
         self.note(world, format!("node {id} reaches clients only"));
@@ -85,7 +108,9 @@ impl Faults {
         shared.seen().views.clear();
         match world.run_until(RECOVERY, &|_| is_whole(&shared.seen())) {
             true => Ok(()),
-            false => Err(format!("the cluster is not whole {RECOVERY:?} after a silence")),
+            false => Err(format!(
+                "the cluster is not whole {RECOVERY:?} after a silence"
+            )),
         }
     }
 }

@@ -1,8 +1,9 @@
 //! Puts the proxy's ports in place of the brokers' addresses, in every answer that has some.
 use bytes::Bytes;
 use protocol::{
-    ApiKey, DescribeClusterRequest, FetchRequest, FindCoordinatorRequest, MetadataRequest, ProduceRequest,
-    Request, ShareAcknowledgeRequest, ShareFetchRequest, decode_response, encode_response,
+    ApiKey, DescribeClusterRequest, FetchRequest, FindCoordinatorRequest, MetadataRequest,
+    ProduceRequest, Request, ShareAcknowledgeRequest, ShareFetchRequest, decode_response,
+    encode_response,
 };
 use wire::Text;
 
@@ -28,23 +29,35 @@ pub(super) fn replaced(
     macro_rules! endpoints {
         ($request:ty) => {
             edited::<$request>(frame, version, |response| {
-                response.node_endpoints.iter_mut().for_each(|node| replace(&mut node.host, &mut node.port));
+                response
+                    .node_endpoints
+                    .iter_mut()
+                    .for_each(|node| replace(&mut node.host, &mut node.port));
                 !response.node_endpoints.is_empty()
             })
         };
     }
     match key {
         ApiKey::Metadata => edited::<MetadataRequest>(frame, version, |response| {
-            response.brokers.iter_mut().for_each(|broker| replace(&mut broker.host, &mut broker.port));
+            response
+                .brokers
+                .iter_mut()
+                .for_each(|broker| replace(&mut broker.host, &mut broker.port));
             true
         }),
         ApiKey::DescribeCluster => edited::<DescribeClusterRequest>(frame, version, |response| {
-            response.brokers.iter_mut().for_each(|broker| replace(&mut broker.host, &mut broker.port));
+            response
+                .brokers
+                .iter_mut()
+                .for_each(|broker| replace(&mut broker.host, &mut broker.port));
             true
         }),
         ApiKey::FindCoordinator => edited::<FindCoordinatorRequest>(frame, version, |response| {
             replace(&mut response.host, &mut response.port);
-            response.coordinators.iter_mut().for_each(|found| replace(&mut found.host, &mut found.port));
+            response
+                .coordinators
+                .iter_mut()
+                .for_each(|found| replace(&mut found.host, &mut found.port));
             true
         }),
         ApiKey::Produce => endpoints!(ProduceRequest),
@@ -56,12 +69,17 @@ pub(super) fn replaced(
 }
 
 /// The answer after `edit`, which says whether it changed anything.
-fn edited<R: Request>(frame: Bytes, version: i16, edit: impl FnOnce(&mut R::Response) -> bool) -> Bytes {
+fn edited<R: Request>(
+    frame: Bytes,
+    version: i16,
+    edit: impl FnOnce(&mut R::Response) -> bool,
+) -> Bytes {
     let (correlation_id, mut response) =
         decode_response::<R>(frame.clone(), version).expect("a broker sends what can be read");
     if !edit(&mut response) {
         return frame;
     }
-    let encoded = encode_response(correlation_id, &response, version).expect("it came in this version");
+    let encoded =
+        encode_response(correlation_id, &response, version).expect("it came in this version");
     Bytes::from(encoded.concat()).slice(LENGTH_PREFIX..)
 }

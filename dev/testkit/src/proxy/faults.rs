@@ -83,8 +83,14 @@ impl FaultPlan {
         if !is(self.delays) {
             return Fate::Pass;
         }
-        let delay = self.longest_delay.mul_f64(((chance >> 32) % 1000) as f64 / 1000.0);
-        if chance >> 63 == 0 { Fate::DelayRequest(delay) } else { Fate::DelayAnswer(delay) }
+        let delay = self
+            .longest_delay
+            .mul_f64(((chance >> 32) % 1000) as f64 / 1000.0);
+        if chance >> 63 == 0 {
+            Fate::DelayRequest(delay)
+        } else {
+            Fate::DelayAnswer(delay)
+        }
     }
 }
 
@@ -102,18 +108,30 @@ mod tests {
 
     #[test]
     fn a_plan_has_the_shares_that_it_names_and_repeats_itself() {
-        let plan = FaultPlan { silences: 50, ..FaultPlan::new(7) };
+        let plan = FaultPlan {
+            silences: 50,
+            ..FaultPlan::new(7)
+        };
         let fates: Vec<Fate> = (0..100_000).map(|number| plan.fate(number)).collect();
         let count = |is: fn(&Fate) -> bool| fates.iter().filter(|fate| is(fate)).count();
         for (found, expected) in [
             (count(|fate| *fate == Fate::LoseRequest), 1000),
             (count(|fate| *fate == Fate::LoseAnswer), 1000),
             (count(|fate| *fate == Fate::Silence), 5000),
-            (count(|fate| matches!(fate, Fate::DelayRequest(_) | Fate::DelayAnswer(_))), 8000),
+            (
+                count(|fate| matches!(fate, Fate::DelayRequest(_) | Fate::DelayAnswer(_))),
+                8000,
+            ),
         ] {
-            assert!(found.abs_diff(expected) < expected / 5, "{found} for {expected}");
+            assert!(
+                found.abs_diff(expected) < expected / 5,
+                "{found} for {expected}"
+            );
         }
         assert!((0..100).all(|number| plan.fate(number) == fates[number as usize]));
-        assert!((0..100).any(|number| FaultPlan { seed: 8, ..plan }.fate(number) != fates[number as usize]));
+        assert!(
+            (0..100)
+                .any(|number| FaultPlan { seed: 8, ..plan }.fate(number) != fates[number as usize])
+        );
     }
 }

@@ -13,11 +13,20 @@ fn behind_proxy() -> (TestBroker, Proxy) {
 fn brokers_are_named_by_the_proxys_address() {
     let (_broker, proxy) = behind_proxy();
     let mut wire = Wire::to(proxy.address());
-    let found = wire.latest(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() });
-    let named = found.brokers.iter().map(|broker| format!("{}:{}", broker.host.as_str(), broker.port));
+    let found = wire.latest(&MetadataRequest {
+        topics: Some(Vec::new()),
+        ..Default::default()
+    });
+    let named = found
+        .brokers
+        .iter()
+        .map(|broker| format!("{}:{}", broker.host.as_str(), broker.port));
     assert_eq!(named.collect::<Vec<_>>(), [proxy.address().to_string()]);
     wire.find_coordinator("g");
-    let find = FindCoordinatorRequest { coordinator_keys: vec![crate::text("g")], ..Default::default() };
+    let find = FindCoordinatorRequest {
+        coordinator_keys: vec![crate::text("g")],
+        ..Default::default()
+    };
     let found = wire.latest(&find).coordinators.remove(0);
     assert_eq!(found.port, i32::from(proxy.address().port()));
     wire.create("t", 1);
@@ -40,12 +49,21 @@ fn a_request_meets_its_fate() {
         (Fate::LoseRequest, false, false),
         (Fate::LoseAnswer, false, true),
     ] {
-        proxy.set_rule(move |exchange| if exchange.key == ApiKey::Produce { fate } else { Fate::Pass });
+        proxy.set_rule(move |exchange| {
+            if exchange.key == ApiKey::Produce {
+                fate
+            } else {
+                Fate::Pass
+            }
+        });
         let mut wire = Wire::to(proxy.address());
         let began = Instant::now();
         let answer = wire.try_ask(12, &crate::produce_request("t", 0, crate::batch(&["a"])));
         assert_eq!(answer.is_ok(), is_answered, "{fate:?}");
-        assert!(began.elapsed() >= delay || !matches!(fate, Fate::DelayRequest(_) | Fate::DelayAnswer(_)));
+        assert!(
+            began.elapsed() >= delay
+                || !matches!(fate, Fate::DelayRequest(_) | Fate::DelayAnswer(_))
+        );
         written += usize::from(is_written);
         assert_eq!(broker.connect().read("t", 0, 0).len(), written, "{fate:?}");
     }
@@ -69,7 +87,13 @@ fn connections_are_cut_frozen_and_silent() {
     proxy.thaw();
     wire.receive::<ApiVersionsRequest>(0);
 
-    proxy.set_rule(|exchange| if exchange.connection == 1 { Fate::Silence } else { Fate::Pass });
+    proxy.set_rule(|exchange| {
+        if exchange.connection == 1 {
+            Fate::Silence
+        } else {
+            Fate::Pass
+        }
+    });
     wire.send(0, &ApiVersionsRequest::default());
     assert!(!wire.has_bytes_within(moment));
     Wire::to(proxy.address()).expect_open();

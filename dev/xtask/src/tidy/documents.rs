@@ -35,27 +35,52 @@ fn shrunk_lists() -> Vec<String> {
     let Ok(now) = fs::read_to_string(workspace::root().join(PASSING)) else {
         return vec![format!("{PASSING}: is gone")];
     };
-    let git = |arguments: &[&str]| steps::quiet(Command::new("git").args(arguments)).unwrap_or_default();
+    let git =
+        |arguments: &[&str]| steps::quiet(Command::new("git").args(arguments)).unwrap_or_default();
     let mut lost = BTreeSet::new();
     for commit in git(&["log", "--format=%H", "--", PASSING]).lines() {
-        lost.extend(librdkafka::lost(&git(&["show", &format!("{commit}:{PASSING}")]), &now));
+        lost.extend(librdkafka::lost(
+            &git(&["show", &format!("{commit}:{PASSING}")]),
+            &now,
+        ));
     }
-    lost.into_iter().map(|test| format!("{PASSING}: `{test}` was on the list, which only grows")).collect()
+    lost.into_iter()
+        .map(|test| format!("{PASSING}: `{test}` was on the list, which only grows"))
+        .collect()
 }
 
 fn unmentioned(workspace: &Workspace, page: &str) -> Vec<String> {
-    let missing = workspace.members.iter().filter(|member| !page.contains(&format!("`{}`", member.name)));
-    missing.map(|member| format!("{ARCHITECTURE}: no paragraph on the crate `{}`", member.name)).collect()
+    let missing = workspace
+        .members
+        .iter()
+        .filter(|member| !page.contains(&format!("`{}`", member.name)));
+    missing
+        .map(|member| {
+            format!(
+                "{ARCHITECTURE}: no paragraph on the crate `{}`",
+                member.name
+            )
+        })
+        .collect()
 }
 
 /// What our manifests ask for from outside: package to version requirement.
 fn declared(workspace: &Workspace) -> BTreeMap<String, String> {
-    let ours: BTreeSet<&str> = workspace.members.iter().map(|member| member.package.as_str()).collect();
+    let ours: BTreeSet<&str> = workspace
+        .members
+        .iter()
+        .map(|member| member.package.as_str())
+        .collect();
     // What `unify` names is there anyway.
-    let members = workspace.members.iter().filter(|member| member.name != unify::NAME);
+    let members = workspace
+        .members
+        .iter()
+        .filter(|member| member.name != unify::NAME);
     let all = members.flat_map(|member| &member.dependencies);
     let others = all.filter(|dependency| !ours.contains(dependency.package.as_str()));
-    others.map(|dependency| (dependency.package.clone(), dependency.requirement.clone())).collect()
+    others
+        .map(|dependency| (dependency.package.clone(), dependency.requirement.clone()))
+        .collect()
 }
 
 /// The page has one table row per crate: `| name | version | licence | what for | ... |`.
@@ -64,17 +89,25 @@ pub(super) fn dependency_problems(declared: &BTreeMap<String, String>, page: &st
     let mut problems = Vec::new();
     let mut listed = BTreeSet::new();
     for cells in section.lines().filter_map(row) {
-        let [name, version, rest @ ..] = cells.as_slice() else { continue };
+        let [name, version, rest @ ..] = cells.as_slice() else {
+            continue;
+        };
         listed.insert(name.clone());
         match declared.get(name) {
             None => {
-                problems.push(format!("{DEPENDENCIES}: no crate of ours depends on `{name}`; drop its line"));
+                problems.push(format!(
+                    "{DEPENDENCIES}: no crate of ours depends on `{name}`; drop its line"
+                ));
             }
             Some(wanted) if wanted != version => {
-                problems.push(format!("{DEPENDENCIES}: `{name}` is at {wanted}, the page says {version}"));
+                problems.push(format!(
+                    "{DEPENDENCIES}: `{name}` is at {wanted}, the page says {version}"
+                ));
             }
             Some(_) if rest.len() < 3 || rest.iter().any(String::is_empty) => {
-                problems.push(format!("{DEPENDENCIES}: `{name}` lacks a licence, a use or a reason"));
+                problems.push(format!(
+                    "{DEPENDENCIES}: `{name}` lacks a licence, a use or a reason"
+                ));
             }
             Some(_) => {}
         }
@@ -87,8 +120,15 @@ pub(super) fn dependency_problems(declared: &BTreeMap<String, String>, page: &st
 /// A row of the table whose first cell is a name in backticks.
 fn row(line: &str) -> Option<Vec<String>> {
     let inner = line.trim().strip_prefix('|')?.strip_suffix('|')?;
-    let mut cells: Vec<String> = inner.split('|').map(|cell| cell.trim().to_owned()).collect();
-    let name = cells.first()?.strip_prefix('`')?.strip_suffix('`')?.to_owned();
+    let mut cells: Vec<String> = inner
+        .split('|')
+        .map(|cell| cell.trim().to_owned())
+        .collect();
+    let name = cells
+        .first()?
+        .strip_prefix('`')?
+        .strip_suffix('`')?
+        .to_owned();
     cells[0] = name;
     Some(cells)
 }

@@ -92,8 +92,17 @@ const PLACES: &[Place] = &[
 ];
 
 /// What a part must not see, because it would then not run on a cluster that is not ours.
-const CLUSTER_INTERNALS: &[&str] =
-    &["broker", "quorum", "storage", "tier", "metadata", "coordinator", "group", "txn", "replication"];
+const CLUSTER_INTERNALS: &[&str] = &[
+    "broker",
+    "quorum",
+    "storage",
+    "tier",
+    "metadata",
+    "coordinator",
+    "group",
+    "txn",
+    "replication",
+];
 
 /// Packages that bring a runtime, sockets or randomness into whoever depends on them.
 const RUNTIMES: &[&str] = &["tokio", "mio", "async-std", "smol", "openraft"];
@@ -106,21 +115,39 @@ pub(super) fn problems(workspace: &Workspace) -> Vec<String> {
     let mut problems = Vec::new();
     for member in &workspace.members {
         let Some(place) = place_of(&member.name) else {
-            problems
-                .push(format!("crate `{}`: has no rank in the table of layers of xtask's tidy", member.name));
+            problems.push(format!(
+                "crate `{}`: has no rank in the table of layers of xtask's tidy",
+                member.name
+            ));
             continue;
         };
-        let used = member.dependencies.iter().filter(|dependency| dependency.usage == Use::Normal);
-        let used =
-            used.filter_map(|dependency| workspace.members.iter().find(|m| m.package == dependency.package));
+        let used = member
+            .dependencies
+            .iter()
+            .filter(|dependency| dependency.usage == Use::Normal);
+        let used = used.filter_map(|dependency| {
+            workspace
+                .members
+                .iter()
+                .find(|m| m.package == dependency.package)
+        });
         problems.extend(used.filter_map(|used| wrong_arrow(place, used)));
-        let has_reqwest = member.dependencies.iter().any(|dependency| dependency.package == "reqwest");
+        let has_reqwest = member
+            .dependencies
+            .iter()
+            .any(|dependency| dependency.package == "reqwest");
         if has_reqwest && !["transport", unify::NAME].contains(&place.name) {
-            problems.push(format!("crate `{}`: only `transport` depends on `reqwest`", member.name));
+            problems.push(format!(
+                "crate `{}`: only `transport` depends on `reqwest`",
+                member.name
+            ));
         }
         if place.kind == Kind::PureCore {
-            problems
-                .extend(RUNTIMES.iter().filter_map(|runtime| runtime_problem(workspace, member, runtime)));
+            problems.extend(
+                RUNTIMES
+                    .iter()
+                    .filter_map(|runtime| runtime_problem(workspace, member, runtime)),
+            );
         }
     }
     problems
@@ -140,12 +167,18 @@ pub(super) fn arrow_problem(from: &Place, to: &Place) -> Option<String> {
         return Some(format!("{arrow}: an arrow points to a lower layer only"));
     }
     if from.kind == Kind::Part && CLUSTER_INTERNALS.contains(&to.name) {
-        return Some(format!("{arrow}: parts know a cluster through `client` only"));
+        return Some(format!(
+            "{arrow}: parts know a cluster through `client` only"
+        ));
     }
     None
 }
 
 fn runtime_problem(workspace: &Workspace, member: &Member, runtime: &str) -> Option<String> {
     let path = workspace.path(&member.package, runtime)?;
-    Some(format!("crate `{}`: a pure core reaches {runtime}: {}", member.name, path.join(" -> ")))
+    Some(format!(
+        "crate `{}`: a pure core reaches {runtime}: {}",
+        member.name,
+        path.join(" -> ")
+    ))
 }

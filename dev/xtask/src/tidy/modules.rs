@@ -12,8 +12,12 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Crates that must declare layers. Any other may.
-const LAYERED: &[&str] =
-    &["crates/server/broker/src/", "crates/app/cli/src/", "crates/connect/src/", "crates/streams/src/"];
+const LAYERED: &[&str] = &[
+    "crates/server/broker/src/",
+    "crates/app/cli/src/",
+    "crates/connect/src/",
+    "crates/streams/src/",
+];
 
 /// The segments of a path from the crate's root.
 type Path<'a> = Vec<&'a str>;
@@ -24,12 +28,16 @@ type Graph<'a> = BTreeMap<Path<'a>, BTreeMap<Path<'a>, &'a str>>;
 pub(super) fn problems(files: &[(String, String)]) -> Vec<String> {
     let mut problems = Vec::new();
     for (file, text) in files {
-        let Some(folder) = file.strip_suffix("lib.rs") else { continue };
+        let Some(folder) = file.strip_suffix("lib.rs") else {
+            continue;
+        };
         let layers = declared_layers(text);
         if !layers.is_empty() {
             problems.extend(crate_problems(folder, &layers, files));
         } else if LAYERED.contains(&folder) {
-            problems.push(format!("{file}: names no layers; add a table whose first column is `layer`"));
+            problems.push(format!(
+                "{file}: names no layers; add a table whose first column is `layer`"
+            ));
         }
     }
     problems
@@ -37,34 +45,62 @@ pub(super) fn problems(files: &[(String, String)]) -> Vec<String> {
 
 /// Returns the names in the first column of the table of layers.
 fn declared_layers(root: &str) -> Vec<&str> {
-    let from_start = root.lines().skip_while(|line| !line.starts_with("//! | layer |"));
+    let from_start = root
+        .lines()
+        .skip_while(|line| !line.starts_with("//! | layer |"));
     let cells = from_start.map_while(|line| line.strip_prefix("//! |")?.split('|').next());
-    cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
+    cells
+        .flat_map(|cell| cell.split('`').skip(1).step_by(2))
+        .collect()
 }
 
 fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> Vec<String> {
     let rank = |path: &[&str]| layers.iter().position(|layer| path.first() == Some(layer));
-    let mut sources: Vec<_> =
-        files.iter().filter_map(|(file, text)| Source::read(folder, file, text)).collect();
-    let tests: Vec<_> = sources.iter().flat_map(|source| source.test_modules.clone()).collect();
+    let mut sources: Vec<_> = files
+        .iter()
+        .filter_map(|(file, text)| Source::read(folder, file, text))
+        .collect();
+    let tests: Vec<_> = sources
+        .iter()
+        .flat_map(|source| source.test_modules.clone())
+        .collect();
     sources.retain(|source| !tests.iter().any(|test| source.module.starts_with(test)));
     let modules: BTreeSet<_> = sources.iter().map(|source| source.module.clone()).collect();
-    let root = sources.iter().find(|source| source.module.is_empty()).expect("it has named the layers");
-    let reexports: BTreeMap<_, _> = root.uses.iter().map(|used| (used.name, &used.path)).collect();
+    let root = sources
+        .iter()
+        .find(|source| source.module.is_empty())
+        .expect("it has named the layers");
+    let reexports: BTreeMap<_, _> = root
+        .uses
+        .iter()
+        .map(|used| (used.name, &used.path))
+        .collect();
 
     let (mut problems, mut graph) = (BTreeSet::new(), Graph::new());
-    for Source { file, module, uses, .. } in sources.iter().filter(|source| !source.module.is_empty()) {
+    for Source {
+        file, module, uses, ..
+    } in sources.iter().filter(|source| !source.module.is_empty())
+    {
         let Some(layer) = rank(module) else {
-            problems.insert(format!("{file}: is in no layer; move it into one of {}", layers.join(", ")));
+            problems.insert(format!(
+                "{file}: is in no layer; move it into one of {}",
+                layers.join(", ")
+            ));
             continue;
         };
         for Use { path, .. } in uses {
-            let path = reexports.get(path[0]).filter(|_| rank(path).is_none()).map_or(path, |path| *path);
+            let path = reexports
+                .get(path[0])
+                .filter(|_| rank(path).is_none())
+                .map_or(path, |path| *path);
             let (from, to) = (unit(module, &modules), unit(path, &modules));
-            let hides_modules = path[0] == "*" || path[0] == module[0] && matches!(path[1..], [] | ["*"]);
+            let hides_modules =
+                path[0] == "*" || path[0] == module[0] && matches!(path[1..], [] | ["*"]);
             if hides_modules {
-                problems
-                    .insert(format!("{file}: imports all of `crate::{}`; name the modules", path.join("::")));
+                problems.insert(format!(
+                    "{file}: imports all of `crate::{}`; name the modules",
+                    path.join("::")
+                ));
             } else if rank(path).is_some_and(|used| used > layer) {
                 problems.insert(format!(
                     "{file}: `{}` uses `{}`, which is in a later layer",
@@ -81,7 +117,10 @@ fn crate_problems(folder: &str, layers: &[&str], files: &[(String, String)]) -> 
 
 /// The module of a layer that a path leads into, or else the layer itself.
 fn unit<'a>(path: &[&'a str], modules: &BTreeSet<Path<'a>>) -> Path<'a> {
-    path.get(..2).filter(|module| modules.contains(*module)).unwrap_or(&path[..1]).to_vec()
+    path.get(..2)
+        .filter(|module| modules.contains(*module))
+        .unwrap_or(&path[..1])
+        .to_vec()
 }
 
 /// Names each module that is part of a circle at least once.
@@ -138,18 +177,31 @@ struct Use<'a> {
 impl<'a> Source<'a> {
     fn read(folder: &str, file: &'a str, text: &'a str) -> Option<Self> {
         let name = file.strip_prefix(folder)?.strip_suffix(".rs")?;
-        let module: Path<'a> = if name == "lib" { Vec::new() } else { name.split('/').collect() };
-        let mut source = Self { file, module: module.clone(), uses: Vec::new(), test_modules: Vec::new() };
+        let module: Path<'a> = if name == "lib" {
+            Vec::new()
+        } else {
+            name.split('/').collect()
+        };
+        let mut source = Self {
+            file,
+            module: module.clone(),
+            uses: Vec::new(),
+            test_modules: Vec::new(),
+        };
         let tokens = tokens(text);
-        let children: Vec<_> =
-            tokens.windows(2).filter(|pair| pair[0] == "mod").map(|pair| pair[1]).collect();
+        let children: Vec<_> = tokens
+            .windows(2)
+            .filter(|pair| pair[0] == "mod")
+            .map(|pair| pair[1])
+            .collect();
         // The module at each open brace.
         let mut scopes = vec![module];
         let mut rest = &tokens[..];
         while let Some(scope) = scopes.last() {
             rest = match rest {
                 [] => break,
-                ["#", "[", "cfg", "(", "test", ..] | ["#", "[", "cfg", "(", "all", "(", "test", ..] => {
+                ["#", "[", "cfg", "(", "test", ..]
+                | ["#", "[", "cfg", "(", "all", "(", "test", ..] => {
                     let (item, after) = split_item(rest);
                     if let [.., "mod", name, ";"] = item {
                         source.test_modules.push([scope, &[*name][..]].concat());
@@ -245,8 +297,14 @@ fn tokens(mut text: &str) -> Vec<&str> {
             text = &text[length..];
             continue;
         }
-        let word = text.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(text.len());
-        let length = if text.starts_with("::") { 2 } else { word.max(first.len_utf8()) };
+        let word = text
+            .find(|c: char| !c.is_alphanumeric() && c != '_')
+            .unwrap_or(text.len());
+        let length = if text.starts_with("::") {
+            2
+        } else {
+            word.max(first.len_utf8())
+        };
         if !first.is_whitespace() {
             tokens.push(&text[..length]);
         }
@@ -257,8 +315,11 @@ fn tokens(mut text: &str) -> Vec<&str> {
 
 /// The length of the comment or literal that the text begins with.
 fn comment_or_literal(text: &str) -> Option<usize> {
-    let through =
-        |from: usize, end: &str| text[from..].find(end).map_or(text.len(), |at| from + at + end.len());
+    let through = |from: usize, end: &str| {
+        text[from..]
+            .find(end)
+            .map_or(text.len(), |at| from + at + end.len())
+    };
     if let Some(raw) = text.strip_prefix('r').or_else(|| text.strip_prefix("br")) {
         let body = raw.trim_start_matches('#').strip_prefix('"')?;
         let hashes = &raw[..raw.len() - body.len() - 1];

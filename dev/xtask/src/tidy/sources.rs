@@ -5,7 +5,8 @@ use crate::workspace::Workspace;
 use std::fs;
 
 /// Crates with one module of `unsafe`, and that module. All others forbid it in their root.
-const UNSAFE_MODULES: &[(&str, &str)] = &[("host", "src/system.rs"), ("simulation", "src/system.rs")];
+const UNSAFE_MODULES: &[(&str, &str)] =
+    &[("host", "src/system.rs"), ("simulation", "src/system.rs")];
 
 /// Words that a pure core does not say outside its tests.
 const IMPURE: &[&str] = &[
@@ -30,37 +31,59 @@ const VAGUE_NAMES: &[&str] = &["common", "utils", "util", "types", "helpers", "m
 
 /// Folders of someone's machine. A default that Kafka itself has is not one.
 const MACHINE_FOLDERS: &[&str] = &["/work/", "/root/", "/home/", "/tmp/", "/Users/"];
-const KAFKA_FOLDERS: &[&str] = &["/tmp/kafka-logs", "/tmp/kraft-combined-logs", "/tmp/kafka-streams"];
+const KAFKA_FOLDERS: &[&str] = &[
+    "/tmp/kafka-logs",
+    "/tmp/kraft-combined-logs",
+    "/tmp/kafka-streams",
+];
 
 /// The rules' own words are here, so this file cannot be held to them.
 const RULES: &str = "dev/xtask/src/tidy";
 
 pub(super) fn problems(path: &str, text: &str, pure: &PureModules) -> Vec<String> {
     let mut problems = Vec::new();
-    let folders = path.split('/').map(|part| part.strip_suffix(".rs").unwrap_or(part));
+    let folders = path
+        .split('/')
+        .map(|part| part.strip_suffix(".rs").unwrap_or(part));
     if let Some(vague) = folders.clone().find(|folder| VAGUE_NAMES.contains(folder)) {
-        problems.push(format!("{path}: `{vague}` says nothing; name it after what it holds"));
+        problems.push(format!(
+            "{path}: `{vague}` says nothing; name it after what it holds"
+        ));
     }
     if path.ends_with("/mod.rs") {
         problems.push(format!("{path}: a module is `NAME.rs` beside its folder"));
     }
     if let Some(index) = text.lines().position(is_conflict_marker) {
-        problems.push(format!("{path}:{}: a conflict marker is left over; finish the merge", index + 1));
+        problems.push(format!(
+            "{path}:{}: a conflict marker is left over; finish the merge",
+            index + 1
+        ));
     }
     if path.starts_with(RULES) {
         return problems;
     }
     for (index, line) in text.lines().enumerate() {
-        let found =
-            machine_folder(line).or_else(|| if path.ends_with(".rs") { rust_line(line) } else { None });
+        let found = machine_folder(line).or_else(|| {
+            if path.ends_with(".rs") {
+                rust_line(line)
+            } else {
+                None
+            }
+        });
         problems.extend(found.map(|problem| format!("{path}:{}: {problem}", index + 1)));
     }
     if is_pure_source(path) || pure.holds(path) {
-        problems.extend(forbidden_words(path, text, IMPURE, "a pure core does not say"));
+        problems.extend(forbidden_words(
+            path,
+            text,
+            IMPURE,
+            "a pure core does not say",
+        ));
     }
     // An example stands for a program of a user, who has no `web`.
     let is_product = !is_test_source(path) && !path.contains("/examples/");
-    let is_http = path.starts_with("crates/support/web/") || path.starts_with("crates/support/transport/src/http");
+    let is_http = path.starts_with("crates/support/web/")
+        || path.starts_with("crates/support/transport/src/http");
     if path.ends_with(".rs") && !is_http && is_product {
         problems.extend(forbidden_words(
             path,
@@ -87,14 +110,18 @@ impl PureModules {
     fn holds(&self, path: &str) -> bool {
         !is_test_source(path)
             && self.0.iter().any(|module| {
-                path.strip_prefix(module.as_str()).is_some_and(|rest| rest == ".rs" || rest.starts_with('/'))
+                path.strip_prefix(module.as_str())
+                    .is_some_and(|rest| rest == ".rs" || rest.starts_with('/'))
             })
     }
 }
 
 /// A line of equals signs alone is not one: it can underline a heading.
 fn is_conflict_marker(line: &str) -> bool {
-    matches!(line.split(' ').next(), Some("<<<<<<<" | "|||||||" | ">>>>>>>"))
+    matches!(
+        line.split(' ').next(),
+        Some("<<<<<<<" | "|||||||" | ">>>>>>>")
+    )
 }
 
 pub(super) fn is_test_source(path: &str) -> bool {
@@ -102,8 +129,12 @@ pub(super) fn is_test_source(path: &str) -> bool {
 }
 
 fn machine_folder(line: &str) -> Option<String> {
-    let line = KAFKA_FOLDERS.iter().fold(line.to_owned(), |line, folder| line.replace(folder, ""));
-    let folder = MACHINE_FOLDERS.iter().find(|folder| starts_a_path(&line, folder))?;
+    let line = KAFKA_FOLDERS
+        .iter()
+        .fold(line.to_owned(), |line, folder| line.replace(folder, ""));
+    let folder = MACHINE_FOLDERS
+        .iter()
+        .find(|folder| starts_a_path(&line, folder))?;
     Some(format!("`{folder}` is a folder of one machine"))
 }
 
@@ -123,7 +154,8 @@ fn rust_line(line: &str) -> Option<String> {
     if let Some(found) = macros.iter().find(|found| code.contains(**found)) {
         return Some(format!("`{found}..)` is left over"));
     }
-    code.contains("#[ignore]").then(|| "an ignored test says why: #[ignore = \"...\"]".to_owned())
+    code.contains("#[ignore]")
+        .then(|| "an ignored test says why: #[ignore = \"...\"]".to_owned())
 }
 
 fn is_pure_source(path: &str) -> bool {
@@ -138,7 +170,10 @@ fn is_pure_source(path: &str) -> bool {
 
 /// Tests inside a file come last, so the file is read up to the first of them.
 pub(super) fn forbidden_words(path: &str, text: &str, words: &[&str], rule: &str) -> Vec<String> {
-    let lines = text.lines().take_while(|line| line.trim() != "#[cfg(test)]").enumerate();
+    let lines = text
+        .lines()
+        .take_while(|line| line.trim() != "#[cfg(test)]")
+        .enumerate();
     let mut problems = Vec::new();
     for (index, line) in lines {
         let code = line.split("//").next().unwrap_or_default();

@@ -7,7 +7,10 @@ fn check_arrow(from: &str, to: &str, expected: Option<&str>) {
     let found = layers::arrow_problem(from, to);
     match expected {
         None => assert_eq!(found, None),
-        Some(part) => assert!(found.as_ref().is_some_and(|problem| problem.contains(part)), "{found:?}"),
+        Some(part) => assert!(
+            found.as_ref().is_some_and(|problem| problem.contains(part)),
+            "{found:?}"
+        ),
     }
 }
 
@@ -45,9 +48,17 @@ fn names_that_say_nothing_are_refused() {
 #[test]
 fn left_overs_are_refused_in_code_and_not_in_prose() {
     check_source("crates/server/broker/src/lib.rs", "fn f() { todo!() }", 1);
-    check_source("crates/server/broker/src/lib.rs", "    // todo!() is not allowed", 0);
+    check_source(
+        "crates/server/broker/src/lib.rs",
+        "    // todo!() is not allowed",
+        0,
+    );
     check_source("crates/server/broker/src/lib.rs", "#[ignore]\n#[test]", 1);
-    check_source("crates/server/broker/src/lib.rs", "#[ignore = \"needs a disk of 1 TB\"]", 0);
+    check_source(
+        "crates/server/broker/src/lib.rs",
+        "#[ignore = \"needs a disk of 1 TB\"]",
+        0,
+    );
     check_source("README.md", "todo!()", 0);
 }
 
@@ -68,27 +79,66 @@ fn folders_of_a_machine_are_refused() {
 
 #[test]
 fn a_pure_core_has_no_clock_file_or_chance() {
-    check_source("crates/server/group/src/lib.rs", "let now = Instant::now();", 1);
-    check_source("crates/server/group/src/lib.rs", "use std::{time::Instant};", 0);
-    check_source("crates/server/group/src/lib.rs", "operand::f();\n// Instant::now\n", 0);
-    check_source("crates/server/group/src/lib.rs", "#[cfg(test)]\nmod tests { fn f() { Instant::now(); } }", 0);
-    check_source("crates/server/group/src/sessions/tests.rs", "Instant::now()", 0);
+    check_source(
+        "crates/server/group/src/lib.rs",
+        "let now = Instant::now();",
+        1,
+    );
+    check_source(
+        "crates/server/group/src/lib.rs",
+        "use std::{time::Instant};",
+        0,
+    );
+    check_source(
+        "crates/server/group/src/lib.rs",
+        "operand::f();\n// Instant::now\n",
+        0,
+    );
+    check_source(
+        "crates/server/group/src/lib.rs",
+        "#[cfg(test)]\nmod tests { fn f() { Instant::now(); } }",
+        0,
+    );
+    check_source(
+        "crates/server/group/src/sessions/tests.rs",
+        "Instant::now()",
+        0,
+    );
     check_source("crates/server/broker/src/lib.rs", "Instant::now()", 0);
 }
 
 #[test]
 fn only_web_speaks_http() {
-    check_source("crates/services/sql/src/rest.rs", "axum::serve(listener, router)", 1);
+    check_source(
+        "crates/services/sql/src/rest.rs",
+        "axum::serve(listener, router)",
+        1,
+    );
     check_source("crates/app/cli/src/sql.rs", "use reqwest::Client;", 1);
-    check_source("crates/services/sql/src/rest.rs", "web::serve(listener, router) // not reqwest", 0);
-    check_source("crates/support/transport/src/http.rs", "use reqwest::Client;", 0);
-    check_source("crates/streams/examples/service.rs", "axum::serve(listener, router)", 0);
+    check_source(
+        "crates/services/sql/src/rest.rs",
+        "web::serve(listener, router) // not reqwest",
+        0,
+    );
+    check_source(
+        "crates/support/transport/src/http.rs",
+        "use reqwest::Client;",
+        0,
+    );
+    check_source(
+        "crates/streams/examples/service.rs",
+        "axum::serve(listener, router)",
+        0,
+    );
 }
 
 #[test]
 fn a_module_that_calls_itself_pure_is_held_to_it() {
     let mut pure = PureModules::default();
-    pure.note("crates/connect/src/state.rs", "//! Pure: what the worker knows.");
+    pure.note(
+        "crates/connect/src/state.rs",
+        "//! Pure: what the worker knows.",
+    );
     pure.note("crates/connect/src/herder.rs", "//! Pure: who does what.");
     pure.note("crates/connect/src/worker.rs", "//! Runs the tasks.");
     let count = |path: &str| sources::problems(path, "Instant::now()", &pure).len();
@@ -102,8 +152,10 @@ fn a_module_that_calls_itself_pure_is_held_to_it() {
 
 #[track_caller]
 fn check_page(page: &str, expected: &[&str]) {
-    let declared =
-        BTreeMap::from([("bytes".to_owned(), "1.2".to_owned()), ("uuid".to_owned(), "1".to_owned())]);
+    let declared = BTreeMap::from([
+        ("bytes".to_owned(), "1.2".to_owned()),
+        ("uuid".to_owned(), "1".to_owned()),
+    ]);
     let found = documents::dependency_problems(&declared, page);
     assert_eq!(found.len(), expected.len(), "{found:#?}");
     for (problem, part) in found.iter().zip(expected) {
@@ -114,13 +166,22 @@ fn check_page(page: &str, expected: &[&str]) {
 #[test]
 fn every_dependency_has_one_true_line() {
     let uuid = "| `uuid` | 1 | MIT | ids | active | Kafka's ids are UUIDs |";
-    check_page(&format!("| `bytes` | 1.2 | MIT | buffers | active | shared slices |\n{uuid}"), &[]);
+    check_page(
+        &format!("| `bytes` | 1.2 | MIT | buffers | active | shared slices |\n{uuid}"),
+        &[],
+    );
     check_page(uuid, &["no line for `bytes`"]);
-    check_page(&format!("| `bytes` | 1.1 | MIT | buffers | active | x |\n{uuid}"), &["is at 1.2"]);
+    check_page(
+        &format!("| `bytes` | 1.1 | MIT | buffers | active | x |\n{uuid}"),
+        &["is at 1.2"],
+    );
     check_page(&format!("| `bytes` | 1.2 | MIT | |\n{uuid}"), &["lacks"]);
     check_page(
         &format!("| `bytes` | 1.2 | MIT | b | a | x |\n{uuid}\n| `old` | 1 | MIT | x | y | z |"),
         &["drop its line"],
     );
-    check_page(&format!("| `bytes` | 1.2 | MIT | b | a | x |\n{uuid}\n## Tools\n| `kcat` | 1 |"), &[]);
+    check_page(
+        &format!("| `bytes` | 1.2 | MIT | b | a | x |\n{uuid}\n## Tools\n| `kcat` | 1 |"),
+        &[],
+    );
 }

@@ -17,7 +17,9 @@ pub(crate) fn applies(settings: &config::Properties, url: &Url) -> bool {
             .is_err_and(|error| error.kind() == ErrorKind::Tls)
     };
     url.is_https()
-        && settings.keys().any(|key| key.starts_with("ssl.truststore.") || key.starts_with("ssl.ca."))
+        && settings
+            .keys()
+            .any(|key| key.starts_with("ssl.truststore.") || key.starts_with("ssl.ca."))
         && is_private()
 }
 
@@ -28,17 +30,30 @@ pub(crate) fn is_inherited(key: &str) -> bool {
 }
 
 pub(crate) fn password_of(user: &str, password: &str) -> Credentials {
-    Credentials::Password { user: user.to_owned(), password: password.to_owned() }
+    Credentials::Password {
+        user: user.to_owned(),
+        password: password.to_owned(),
+    }
 }
 
 /// Returns the user in the settings of a Kafka client.
 pub(crate) fn credentials_of(settings: &config::Properties) -> Result<Option<Credentials>, String> {
-    let jaas = settings.get("sasl.jaas.config").map(|text| Jaas::parse(text)).transpose()?;
+    let jaas = settings
+        .get("sasl.jaas.config")
+        .map(|text| Jaas::parse(text))
+        .transpose()?;
     let options = jaas.map(|jaas| jaas.options).unwrap_or_default();
     let get = |name: &str| settings.get(&format!("sasl.{name}")).or(options.get(name));
-    let is_token = options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    Ok(get("username").zip(get("password")).map(|(name, secret)| match is_token {
-        true => Credentials::DelegationToken { id: name.clone(), hmac: secret.clone() },
-        false => password_of(name, secret),
-    }))
+    let is_token = options
+        .get("tokenauth")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    Ok(get("username")
+        .zip(get("password"))
+        .map(|(name, secret)| match is_token {
+            true => Credentials::DelegationToken {
+                id: name.clone(),
+                hmac: secret.clone(),
+            },
+            false => password_of(name, secret),
+        }))
 }

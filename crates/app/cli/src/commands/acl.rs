@@ -14,8 +14,8 @@ use clap_complete::engine::ArgValueCompleter;
 use client::{
     Admin,
     admin::{
-        AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, CLUSTER_NAME, PatternType,
-        ResourcePattern,
+        AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, CLUSTER_NAME,
+        PatternType, ResourcePattern,
     },
 };
 use inspect::acls::{Action, Rules};
@@ -194,16 +194,19 @@ pub(crate) struct Check {
 pub(super) fn principal(text: &str) -> Result<String, String> {
     match text.split_once(':') {
         None if !text.is_empty() => Ok(format!("User:{text}")),
-        Some((kind, name)) if kind != "User" && kind.eq_ignore_ascii_case("user") => {
-            Err(format!("the type of a principal is case-sensitive; write `User:{name}`"))
-        }
+        Some((kind, name)) if kind != "User" && kind.eq_ignore_ascii_case("user") => Err(format!(
+            "the type of a principal is case-sensitive; write `User:{name}`"
+        )),
         Some((kind, name)) if !kind.is_empty() && !name.is_empty() => Ok(text.to_owned()),
         _ => Err("expected a name, or a principal such as `User:alice`".to_owned()),
     }
 }
 
 fn operation(text: &str) -> Result<AclOperation, String> {
-    let found = text.parse().ok().filter(|found| *found != AclOperation::Any);
+    let found = text
+        .parse()
+        .ok()
+        .filter(|found| *found != AclOperation::Any);
     found.ok_or_else(|| format!("expected one of {}", names(&AclOperation::ALL[1..])))
 }
 
@@ -222,7 +225,11 @@ fn plain(word: &str) -> String {
 }
 
 fn names(operations: &[AclOperation]) -> String {
-    operations.iter().map(|operation| plain(operation.word())).collect::<Vec<_>>().join(", ")
+    operations
+        .iter()
+        .map(|operation| plain(operation.word()))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 impl Resources {
@@ -238,9 +245,16 @@ impl Resources {
         ] {
             patterns.extend(names.iter().map(|name| {
                 let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
-                let pattern_type =
-                    if prefix.is_some() { PatternType::Prefixed } else { PatternType::Literal };
-                ResourcePattern { resource_type, name: prefix.unwrap_or(name).to_owned(), pattern_type }
+                let pattern_type = if prefix.is_some() {
+                    PatternType::Prefixed
+                } else {
+                    PatternType::Literal
+                };
+                ResourcePattern {
+                    resource_type,
+                    name: prefix.unwrap_or(name).to_owned(),
+                    pattern_type,
+                }
             }));
         }
         patterns
@@ -256,8 +270,11 @@ impl Rights {
                 && pattern.name.len() > 1
                 && pattern.name.contains(['*', ','])
             {
-                return Err(Failure::new(Exit::Usage, format!("no topic can be named `{}`", pattern.name))
-                    .next_step("use `*` only at the end, and repeat --topic for several topics"));
+                return Err(Failure::new(
+                    Exit::Usage,
+                    format!("no topic can be named `{}`", pattern.name),
+                )
+                .next_step("use `*` only at the end, and repeat --topic for several topics"));
             }
             let valid = inspect::acls::operations(pattern.resource_type);
             for operation in &self.operations {
@@ -281,10 +298,18 @@ impl Rights {
 }
 
 fn resource_of(pattern: &ResourcePattern) -> String {
-    let star = if pattern.pattern_type == PatternType::Prefixed { "*" } else { "" };
+    let star = if pattern.pattern_type == PatternType::Prefixed {
+        "*"
+    } else {
+        ""
+    };
     match pattern.resource_type {
         AclResourceType::Cluster => "the cluster".to_owned(),
-        other => format!("{} `{}{star}`", plain(other.word()).replace('-', " "), pattern.name),
+        other => format!(
+            "{} `{}{star}`",
+            plain(other.word()).replace('-', " "),
+            pattern.name
+        ),
     }
 }
 
@@ -293,8 +318,16 @@ fn sentence(acl: &AclBinding) -> String {
         return format!("{} as a member of {}", acl.principal, acl.pattern.name);
     }
     let (permission, operation) = (plain(acl.permission.word()), plain(acl.operation.word()));
-    let host = if acl.host == "*" { String::new() } else { format!(" from {}", acl.host) };
-    format!("{permission} {} {operation} on {}{host}", acl.principal, resource_of(&acl.pattern))
+    let host = if acl.host == "*" {
+        String::new()
+    } else {
+        format!(" from {}", acl.host)
+    };
+    format!(
+        "{permission} {} {operation} on {}{host}",
+        acl.principal,
+        resource_of(&acl.pattern)
+    )
 }
 
 #[derive(Debug, Serialize)]
@@ -347,11 +380,19 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Deny(arguments) => create(arguments, AclPermission::Deny).await,
         Command::Grant(arguments) => add(&arguments.cluster, &arguments.acls()).await,
         Command::Revoke(arguments) => {
-            remove(&arguments.cluster.connect_to_change().await?, &arguments.acls()).await
+            remove(
+                &arguments.cluster.connect_to_change().await?,
+                &arguments.acls(),
+            )
+            .await
         }
         Command::Join(arguments) => add(&arguments.cluster, &arguments.acls()).await,
         Command::Leave(arguments) => {
-            remove(&arguments.cluster.connect_to_change().await?, &arguments.acls()).await
+            remove(
+                &arguments.cluster.connect_to_change().await?,
+                &arguments.acls(),
+            )
+            .await
         }
         Command::Members(arguments) => groups::list(arguments).await,
         Command::List(arguments) => list(arguments).await,
@@ -361,7 +402,11 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 }
 
 async fn create(arguments: Create, permission: AclPermission) -> Result<(), Failure> {
-    let Create { host, rights, cluster } = arguments;
+    let Create {
+        host,
+        rights,
+        cluster,
+    } = arguments;
     let acl = |(pattern, operation)| AclBinding {
         pattern,
         principal: rights.principal.clone(),
@@ -395,13 +440,34 @@ async fn add(cluster: &ClusterArguments, acls: &[AclBinding]) -> Result<(), Fail
 }
 
 /// Returns the ACLs that apply to one of these resources, or with `is_exact` those that have its very pattern.
-async fn find(admin: &Admin, resources: &Resources, is_exact: bool) -> Result<Vec<AclBinding>, Failure> {
+async fn find(
+    admin: &Admin,
+    resources: &Resources,
+    is_exact: bool,
+) -> Result<Vec<AclBinding>, Failure> {
     let patterns = resources.patterns();
-    let mut acls =
-        if patterns.is_empty() { admin.describe_acls(&AclFilter::any()).await? } else { Vec::new() };
-    for ResourcePattern { resource_type, name, pattern_type } in patterns {
-        let pattern_type = if is_exact { pattern_type } else { PatternType::Match };
-        let filter = AclFilter { resource_type, name: Some(name), pattern_type, ..AclFilter::any() };
+    let mut acls = if patterns.is_empty() {
+        admin.describe_acls(&AclFilter::any()).await?
+    } else {
+        Vec::new()
+    };
+    for ResourcePattern {
+        resource_type,
+        name,
+        pattern_type,
+    } in patterns
+    {
+        let pattern_type = if is_exact {
+            pattern_type
+        } else {
+            PatternType::Match
+        };
+        let filter = AclFilter {
+            resource_type,
+            name: Some(name),
+            pattern_type,
+            ..AclFilter::any()
+        };
         acls.extend(admin.describe_acls(&filter).await?);
     }
     acls.cold_sort_by(|a, b| (&a.principal, a).cmp(&(&b.principal, b)));
@@ -415,7 +481,11 @@ async fn list(arguments: List) -> Result<(), Failure> {
     if let Some(principal) = &arguments.principal {
         let mut memberships = groups::memberships(&admin).await?;
         memberships.retain(|membership| membership.principal == *principal);
-        let is_member = |group: &str| memberships.iter().any(|membership| membership.pattern.name == group);
+        let is_member = |group: &str| {
+            memberships
+                .iter()
+                .any(|membership| membership.pattern.name == group)
+        };
         acls.retain(|acl| {
             acl.principal == *principal || acl.principal == "User:*" || is_member(&acl.principal)
         });
@@ -433,9 +503,21 @@ async fn list(arguments: List) -> Result<(), Failure> {
 }
 
 async fn delete(arguments: Delete) -> Result<(), Failure> {
-    let Delete { principal, operations, host, deny, yes, resources, cluster } = arguments;
+    let Delete {
+        principal,
+        operations,
+        host,
+        deny,
+        yes,
+        resources,
+        cluster,
+    } = arguments;
     let admin = cluster.connect_to_change().await?;
-    let permission = if deny { AclPermission::Deny } else { AclPermission::Allow };
+    let permission = if deny {
+        AclPermission::Deny
+    } else {
+        AclPermission::Allow
+    };
     let mut acls = find(&admin, &resources, true).await?;
     acls.retain(|acl| {
         (&acl.principal, acl.permission) == (&principal, permission)
@@ -443,10 +525,15 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
             && host.as_ref().is_none_or(|host| *host == acl.host)
     });
     if acls.is_empty() {
-        return Err(Failure::new(Exit::NotFound, format!("{principal} has no such ACL"))
-            .next_step("`mainstem acl list` shows the existing ones"));
+        return Err(
+            Failure::new(Exit::NotFound, format!("{principal} has no such ACL"))
+                .next_step("`mainstem acl list` shows the existing ones"),
+        );
     }
-    let question = format!("delete {} of {principal}?", counted(acls.len() as u64, "ACL"));
+    let question = format!(
+        "delete {} of {principal}?",
+        counted(acls.len() as u64, "ACL")
+    );
     if acls.len() > 1 && !yes && confirm::is_typed() && !confirm::is_confirmed(&question) {
         return Err(Failure::new(Exit::Other, "nothing was deleted"));
     }
@@ -471,9 +558,17 @@ async fn remove(admin: &Admin, acls: &[AclBinding]) -> Result<(), Failure> {
 }
 
 async fn check(arguments: Check) -> Result<(), Failure> {
-    let Check { host: address, member_of, output, rights, cluster } = arguments;
-    let member_of: Vec<_> =
-        member_of.iter().filter_map(|group| group.strip_prefix(security::acl::GROUP_PREFIX)).collect();
+    let Check {
+        host: address,
+        member_of,
+        output,
+        rights,
+        cluster,
+    } = arguments;
+    let member_of: Vec<_> = member_of
+        .iter()
+        .filter_map(|group| group.strip_prefix(security::acl::GROUP_PREFIX))
+        .collect();
     let pairs = rights.pairs()?;
     let is_several = |(pattern, operation): &(ResourcePattern, _)| {
         pattern.pattern_type == PatternType::Prefixed
@@ -490,13 +585,25 @@ async fn check(arguments: Check) -> Result<(), Failure> {
     let admin = Admin::new(&cluster.connect().await?);
     let rules = Rules::fetch(&admin).await?;
     if !member_of.is_empty() && groups::lacks_login_groups(&admin).await {
-        note!("warning: no login has the groups of --member-of, because {}", inspect::acls::NO_LOGIN_GROUPS);
+        note!(
+            "warning: no login has the groups of --member-of, because {}",
+            inspect::acls::NO_LOGIN_GROUPS
+        );
     }
     let decide = |(pattern, operation): &(ResourcePattern, AclOperation)| {
-        let ResourcePattern { resource_type, name, .. } = pattern;
+        let ResourcePattern {
+            resource_type,
+            name,
+            ..
+        } = pattern;
         let principal = &rights.principal;
-        let action =
-            Action { principal, address, operation: *operation, resource_type: *resource_type, name };
+        let action = Action {
+            principal,
+            address,
+            operation: *operation,
+            resource_type: *resource_type,
+            name,
+        };
         let found = rules.explain_in_groups(action, &member_of)?;
         Some(DecisionRow {
             operation: plain(operation.word()),
@@ -506,7 +613,11 @@ async fn check(arguments: Check) -> Result<(), Failure> {
             caveats: found.caveats,
         })
     };
-    let rows: Vec<_> = pairs.iter().map(decide).collect::<Option<_>>().expect("the pairs were checked");
+    let rows: Vec<_> = pairs
+        .iter()
+        .map(decide)
+        .collect::<Option<_>>()
+        .expect("the pairs were checked");
     if output.format == Format::Table {
         for row in &rows {
             output::say(&format!(
@@ -516,10 +627,16 @@ async fn check(arguments: Check) -> Result<(), Failure> {
                 row.resource,
                 row.reason
             ))?;
-            row.caveats.iter().try_for_each(|caveat| output::say(&format!("  note: {caveat}")))?;
+            row.caveats
+                .iter()
+                .try_for_each(|caveat| output::say(&format!("  note: {caveat}")))?;
         }
     } else {
         output::list(output.format, &rows)?;
     }
-    if rows.iter().all(|row| row.allowed) { Ok(()) } else { Err(Failure::ended(Exit::Authorisation)) }
+    if rows.iter().all(|row| row.allowed) {
+        Ok(())
+    } else {
+        Err(Failure::ended(Exit::Authorisation))
+    }
 }

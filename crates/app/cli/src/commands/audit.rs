@@ -60,7 +60,10 @@ impl Row for Entry {
         Column::text("ACTION", |entry| fields(entry, &["action", "mechanism"])),
         Column::text("OUTCOME", |entry| fields(entry, &["outcome"])),
         Column::text("DETAILS", |entry| {
-            fields(entry, &["resource", "operation", "detail", "reason", "groups"])
+            fields(
+                entry,
+                &["resource", "operation", "detail", "reason", "groups"],
+            )
         }),
     ];
 
@@ -70,8 +73,11 @@ impl Row for Entry {
 }
 
 fn fields(entry: &Entry, names: &[&str]) -> String {
-    let values: Vec<_> =
-        names.iter().map(|name| entry.text(name)).filter(|value| !value.is_empty()).collect();
+    let values: Vec<_> = names
+        .iter()
+        .map(|name| entry.text(name))
+        .filter(|value| !value.is_empty())
+        .collect();
     output::or_dash((!values.is_empty()).then(|| values.join("; ")))
 }
 
@@ -103,7 +109,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if arguments.fail_on_gap && !report.gaps.is_empty() {
         return Err(Failure::new(
             Exit::Other,
-            format!("the audit log has {}", counted(report.gaps.len() as u64, "gap")),
+            format!(
+                "the audit log has {}",
+                counted(report.gaps.len() as u64, "gap")
+            ),
         ));
     }
     Ok(())

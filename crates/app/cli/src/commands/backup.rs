@@ -112,8 +112,16 @@ impl From<Error> for Failure {
 
 impl BucketArguments {
     pub(super) fn settings(&self) -> Result<ServerConfig, Failure> {
-        let file = self.config.as_deref().map(roles::read_settings).transpose()?;
-        server_config(file.unwrap_or_default(), roles::environment(), self.overrides.clone())
+        let file = self
+            .config
+            .as_deref()
+            .map(roles::read_settings)
+            .transpose()?;
+        server_config(
+            file.unwrap_or_default(),
+            roles::environment(),
+            self.overrides.clone(),
+        )
     }
 
     /// Returns the chosen timeline, or else all.
@@ -128,19 +136,27 @@ impl BucketArguments {
 }
 
 impl PointArguments {
-    pub(super) async fn choose(&self, config: &ServerConfig) -> Result<(Repository, Point), Failure> {
-        let [repository] =
-            <[Repository; 1]>::try_from(self.bucket.timelines(config).await?).map_err(|all| {
+    pub(super) async fn choose(
+        &self,
+        config: &ServerConfig,
+    ) -> Result<(Repository, Point), Failure> {
+        let [repository] = <[Repository; 1]>::try_from(self.bucket.timelines(config).await?)
+            .map_err(|all| {
                 let what = format!(
                     "the bucket has several timelines: {}",
                     output::joined(all.iter().map(Repository::timeline))
                 );
-                Failure::new(Exit::Usage, what)
-                    .next_step("choose one with --timeline; `mainstem backup list` shows their points")
+                Failure::new(Exit::Usage, what).next_step(
+                    "choose one with --timeline; `mainstem backup list` shows their points",
+                )
             })?;
         let point = match self.point {
-            Some(number) if repository.numbers().await?.contains(&number) => repository.point(number).await?,
-            Some(number) => return Err(Error::NotFound(format!("there is no restore point {number}")).into()),
+            Some(number) if repository.numbers().await?.contains(&number) => {
+                repository.point(number).await?
+            }
+            Some(number) => {
+                return Err(Error::NotFound(format!("there is no restore point {number}")).into());
+            }
             None => repository.point_at(self.at).await?,
         };
         Ok((repository, point))
@@ -159,7 +175,15 @@ async fn list(arguments: &BucketArguments) -> Result<Vec<PointRow>, Failure> {
     for repository in arguments.timelines(&arguments.settings()?).await? {
         for point in repository.points().await? {
             match point {
-                Ok(Point { number, time_ms, cluster_id, topics, partitions, bytes, .. }) => {
+                Ok(Point {
+                    number,
+                    time_ms,
+                    cluster_id,
+                    topics,
+                    partitions,
+                    bytes,
+                    ..
+                }) => {
                     let timeline = repository.timeline().to_owned();
                     rows.push(PointRow {
                         timeline,
@@ -184,7 +208,10 @@ async fn verify(arguments: &PointArguments) -> Result<(), Failure> {
     let (repository, point) = arguments.choose(&config).await?;
     let found = repository.verify(&Host::default(), &config, &point).await?;
     if found.is_empty() {
-        let (partitions, size) = (counted(point.partitions, "partition"), byte_size(point.bytes));
+        let (partitions, size) = (
+            counted(point.partitions, "partition"),
+            byte_size(point.bytes),
+        );
         return output::say(&format!(
             "{} is intact: {partitions}, {size} outside tiered storage",
             describe(&point)
@@ -195,10 +222,16 @@ async fn verify(arguments: &PointArguments) -> Result<(), Failure> {
         if let Some(object) = damage.object
             && let Err(error) = repository.mark_damaged(object).await
         {
-            note!("warning: the object was not marked, so later points will have the same damage: {error}");
+            note!(
+                "warning: the object was not marked, so later points will have the same damage: {error}"
+            );
         }
     }
-    let what = format!("{} has {}", describe(&point), counted(found.len() as u64, "damaged place"));
+    let what = format!(
+        "{} has {}",
+        describe(&point),
+        counted(found.len() as u64, "damaged place")
+    );
     Err(Failure::new(Exit::Other, what).next_step(
         "if the cluster runs, verify its next point; else choose another, or restore with --skip-damaged",
     ))
@@ -209,5 +242,6 @@ pub(super) fn describe(point: &Point) -> String {
 }
 
 fn time(ms: i64) -> String {
-    jiff::Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), |time| format!("{time:.3}"))
+    jiff::Timestamp::from_millisecond(ms)
+        .map_or_else(|_| ms.to_string(), |time| format!("{time:.3}"))
 }

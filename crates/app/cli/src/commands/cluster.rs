@@ -102,7 +102,10 @@ impl Document for Info {
             ("controller", or_dash(self.controller)),
             ("brokers", self.brokers.len().to_string()),
         ];
-        vec![Section::Fields(fields), Section::Grid(Grid::of(&self.brokers))]
+        vec![
+            Section::Fields(fields),
+            Section::Grid(Grid::of(&self.brokers)),
+        ]
     }
 }
 
@@ -153,7 +156,9 @@ impl Row for Replica {
         Column::number("LOG-END-OFFSET", |r| or_dash(r.log_end_offset)),
         Column::number("LAG", |r| or_dash(r.lag)),
         Column::text("LAST-FETCH", |r| or_dash(r.last_fetch_ms.and_then(time))),
-        Column::text("LAST-CAUGHT-UP", |r| or_dash(r.last_caught_up_ms.and_then(time))),
+        Column::text("LAST-CAUGHT-UP", |r| {
+            or_dash(r.last_caught_up_ms.and_then(time))
+        }),
         Column::text("DIRECTORY", |r| or_dash(r.directory.as_ref())),
     ];
 
@@ -163,7 +168,9 @@ impl Row for Replica {
 }
 
 fn time(ms: i64) -> Option<String> {
-    Timestamp::from_millisecond(ms).ok().map(|time| format!("{time:.3}"))
+    Timestamp::from_millisecond(ms)
+        .ok()
+        .map(|time| format!("{time:.3}"))
 }
 
 impl Document for QuorumDocument {
@@ -177,7 +184,10 @@ impl Document for QuorumDocument {
             ("epoch", self.leader_epoch.to_string()),
             ("high watermark", self.high_watermark.to_string()),
         ];
-        vec![Section::Fields(fields), Section::Grid(Grid::of(&self.replicas))]
+        vec![
+            Section::Fields(fields),
+            Section::Grid(Grid::of(&self.replicas)),
+        ]
     }
 }
 
@@ -196,14 +206,21 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 pub(crate) async fn run_quorum(command: QuorumCommand) -> Result<(), Failure> {
     let QuorumCommand::Describe(arguments) = command;
     let admin = Admin::new(&arguments.cluster.connect().await?);
-    output::describe(arguments.output.format, &described(&admin.describe_quorum().await?))
+    output::describe(
+        arguments.output.format,
+        &described(&admin.describe_quorum().await?),
+    )
 }
 
 async fn info(arguments: Arguments) -> Result<(), Failure> {
     let admin = Admin::new(&arguments.cluster.connect().await?);
     let found = inspect::all_brokers(&admin).await?;
-    let running: Vec<_> =
-        found.brokers.iter().filter(|broker| !broker.fenced).map(|broker| broker.id).collect();
+    let running: Vec<_> = found
+        .brokers
+        .iter()
+        .filter(|broker| !broker.fenced)
+        .map(|broker| broker.id)
+        .collect();
     let marks = inspect::marks(&admin, &running).await;
     let brokers = found.brokers.into_iter().map(|broker| Broker {
         id: broker.id.0,
@@ -231,7 +248,11 @@ async fn info(arguments: Arguments) -> Result<(), Failure> {
 async fn features(arguments: Arguments) -> Result<(), Failure> {
     let admin = Admin::new(&arguments.cluster.connect().await?);
     let found = admin.describe_features(None).await?;
-    let mut names: Vec<&String> = found.supported.keys().chain(found.finalized.keys()).collect();
+    let mut names: Vec<&String> = found
+        .supported
+        .keys()
+        .chain(found.finalized.keys())
+        .collect();
     names.cold_sort();
     names.dedup();
     let feature = |name: &String| {
@@ -243,23 +264,38 @@ async fn features(arguments: Arguments) -> Result<(), Failure> {
             finalized: found.finalized.get(name).copied().unwrap_or(0),
         }
     };
-    output::list(arguments.output.format, &names.into_iter().map(feature).collect::<Vec<_>>())
+    output::list(
+        arguments.output.format,
+        &names.into_iter().map(feature).collect::<Vec<_>>(),
+    )
 }
 
 fn described(quorum: &Quorum) -> QuorumDocument {
-    let end = quorum.voters.iter().find(|voter| Some(voter.id) == quorum.leader);
+    let end = quorum
+        .voters
+        .iter()
+        .find(|voter| Some(voter.id) == quorum.leader);
     let end = end.and_then(|leader| leader.log_end_offset);
     let replica = |replica: &QuorumReplica, role| Replica {
         id: replica.id.0,
         directory: replica.directory.as_ref().map(ToString::to_string),
-        role: if Some(replica.id) == quorum.leader { "leader" } else { role },
+        role: if Some(replica.id) == quorum.leader {
+            "leader"
+        } else {
+            role
+        },
         log_end_offset: replica.log_end_offset,
-        lag: end.zip(replica.log_end_offset).map(|(end, own)| (end - own).max(0)),
+        lag: end
+            .zip(replica.log_end_offset)
+            .map(|(end, own)| (end - own).max(0)),
         last_fetch_ms: replica.last_fetch_ms,
         last_caught_up_ms: replica.last_caught_up_ms,
     };
     let voters = quorum.voters.iter().map(|voter| replica(voter, "voter"));
-    let observers = quorum.observers.iter().map(|observer| replica(observer, "observer"));
+    let observers = quorum
+        .observers
+        .iter()
+        .map(|observer| replica(observer, "observer"));
     QuorumDocument {
         leader: quorum.leader.map(|node| node.0),
         leader_epoch: quorum.leader_epoch,

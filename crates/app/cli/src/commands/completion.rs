@@ -38,7 +38,9 @@ fn script(shell: Shell) -> Result<String, Failure> {
         Shell::Powershell => "powershell",
     };
     let shells = completion::shells();
-    let completer = shells.completer(name).expect("the library has these four shells");
+    let completer = shells
+        .completer(name)
+        .expect("the library has these four shells");
     let mut script = Vec::new();
     completer.write_registration("COMPLETE", "mainstem", "mainstem", "mainstem", &mut script)?;
     String::from_utf8(script).map_err(|error| Failure::new(Exit::Other, error.to_string()))
@@ -52,7 +54,10 @@ mod tests {
     fn every_shell_has_a_script() {
         for shell in Shell::value_variants() {
             let script = script(*shell).unwrap();
-            assert!(script.contains("mainstem") && script.contains("COMPLETE"), "{shell:?}: {script}");
+            assert!(
+                script.contains("mainstem") && script.contains("COMPLETE"),
+                "{shell:?}: {script}"
+            );
         }
     }
 }

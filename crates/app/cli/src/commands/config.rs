@@ -101,10 +101,13 @@ struct Setting {
 impl Row for Setting {
     const COLUMNS: &'static [Column<Self>] = &[
         Column::text("NAME", |s| s.name.clone()),
-        Column::text(
-            "VALUE",
-            |s| if s.sensitive { "(hidden)".to_owned() } else { or_dash(s.value.as_ref()) },
-        ),
+        Column::text("VALUE", |s| {
+            if s.sensitive {
+                "(hidden)".to_owned()
+            } else {
+                or_dash(s.value.as_ref())
+            }
+        }),
         Column::text("SOURCE", |s| s.source.to_owned()),
     ];
 
@@ -131,11 +134,16 @@ async fn describe(arguments: Describe) -> Result<(), Failure> {
     let resource = arguments.kind.named(arguments.name.as_deref())?;
     let entries = admin(&arguments.cluster)
         .await?
-        .describe_configs(std::slice::from_ref(&resource), &DescribeConfigsOptions::default())
+        .describe_configs(
+            std::slice::from_ref(&resource),
+            &DescribeConfigsOptions::default(),
+        )
         .await
         .only();
     let entries = entries.map_err(|error| with_missing_topic(error, &resource))?;
-    let shown = entries.into_iter().filter(|entry| arguments.all || entry.source != ConfigSource::Default);
+    let shown = entries
+        .into_iter()
+        .filter(|entry| arguments.all || entry.source != ConfigSource::Default);
     let rows: Vec<Setting> = shown
         .map(|entry| Setting {
             name: entry.name,
@@ -154,8 +162,10 @@ async fn set(arguments: Set) -> Result<(), Failure> {
     let resource = arguments.kind.named(name)?;
     let keys: Vec<&str> = settings.iter().map(|(key, _)| key.as_str()).collect();
     arguments.kind.check_keys(&keys)?;
-    let changes: Vec<ConfigChange> =
-        with_numbers(&settings).into_iter().map(|(key, value)| ConfigChange::Set(key, value)).collect();
+    let changes: Vec<ConfigChange> = with_numbers(&settings)
+        .into_iter()
+        .map(|(key, value)| ConfigChange::Set(key, value))
+        .collect();
     let altered = arguments
         .cluster
         .connect_to_change()
@@ -164,7 +174,11 @@ async fn set(arguments: Set) -> Result<(), Failure> {
         .await
         .only();
     altered.map_err(|error| with_missing_topic(error, &resource))?;
-    output::say(&format!("set {} of {}", keys.join(", "), subject(&resource)))
+    output::say(&format!(
+        "set {} of {}",
+        keys.join(", "),
+        subject(&resource)
+    ))
 }
 
 async fn unset(arguments: Unset) -> Result<(), Failure> {
@@ -175,10 +189,22 @@ async fn unset(arguments: Unset) -> Result<(), Failure> {
     arguments.kind.check_keys(&keys)?;
     let admin = arguments.cluster.connect_to_change().await?;
     check_known(&admin, arguments.kind, &resource, &arguments.keys).await?;
-    let changes: Vec<ConfigChange> = arguments.keys.iter().cloned().map(ConfigChange::Delete).collect();
-    let altered = admin.alter_configs(&[(resource.clone(), changes)], false).await.only();
+    let changes: Vec<ConfigChange> = arguments
+        .keys
+        .iter()
+        .cloned()
+        .map(ConfigChange::Delete)
+        .collect();
+    let altered = admin
+        .alter_configs(&[(resource.clone(), changes)], false)
+        .await
+        .only();
     altered.map_err(|error| with_missing_topic(error, &resource))?;
-    output::say(&format!("unset {} of {}", keys.join(", "), subject(&resource)))
+    output::say(&format!(
+        "unset {} of {}",
+        keys.join(", "),
+        subject(&resource)
+    ))
 }
 
 /// Fails if neither this program nor the broker knows a key. Brokers do not report that: they accept the removal of any
@@ -189,26 +215,39 @@ async fn check_known(
     resource: &Resource,
     keys: &[String],
 ) -> Result<(), Failure> {
-    let unknown: Vec<&String> =
-        keys.iter().filter(|key| config::lookup(kind.scope(), key.as_str()).is_err()).collect();
+    let unknown: Vec<&String> = keys
+        .iter()
+        .filter(|key| config::lookup(kind.scope(), key.as_str()).is_err())
+        .collect();
     if unknown.is_empty() {
         return Ok(());
     }
     let described = admin
-        .describe_configs(std::slice::from_ref(resource), &DescribeConfigsOptions::default())
+        .describe_configs(
+            std::slice::from_ref(resource),
+            &DescribeConfigsOptions::default(),
+        )
         .await
         .only()
         .map_err(|error| with_missing_topic(error, resource))?;
-    match unknown.iter().find(|key| !described.iter().any(|entry| entry.name == ***key)) {
-        Some(key) => Err(Failure::new(Exit::Usage, format!("unknown setting `{key}`"))
-            .next_step("`mainstem config describe --all` lists the existing settings")),
+    match unknown
+        .iter()
+        .find(|key| !described.iter().any(|entry| entry.name == ***key))
+    {
+        Some(key) => Err(
+            Failure::new(Exit::Usage, format!("unknown setting `{key}`"))
+                .next_step("`mainstem config describe --all` lists the existing settings"),
+        ),
         None => Ok(()),
     }
 }
 
 /// Replaces values such as `7d` and `1GiB` by the numbers that brokers take.
 pub(super) fn with_numbers(settings: &[(String, String)]) -> Vec<(String, String)> {
-    settings.iter().map(|(key, value)| (key.clone(), inspect::units::expand(key, value))).collect()
+    settings
+        .iter()
+        .map(|(key, value)| (key.clone(), inspect::units::expand(key, value)))
+        .collect()
 }
 
 /// The name, if there is one, and the settings.
@@ -220,13 +259,15 @@ fn split(words: &[String]) -> Result<NameAndSettings<'_>, Failure> {
         [first, rest @ ..] if !first.contains('=') => (Some(first.as_str()), rest),
         all => (None, all),
     };
-    let wrong = |word: &str, reason: String| Failure::new(Exit::Usage, format!("`{word}`: {reason}"));
-    let settings = settings.iter().map(|word| key_value(word).map_err(|reason| wrong(word, reason)));
+    let wrong =
+        |word: &str, reason: String| Failure::new(Exit::Usage, format!("`{word}`: {reason}"));
+    let settings = settings
+        .iter()
+        .map(|word| key_value(word).map_err(|reason| wrong(word, reason)));
     let settings: Vec<(String, String)> = settings.collect::<Result<_, _>>()?;
     if settings.is_empty() {
-        return Err(
-            Failure::new(Exit::Usage, "nothing to set").next_step("add settings in the form KEY=VALUE")
-        );
+        return Err(Failure::new(Exit::Usage, "nothing to set")
+            .next_step("add settings in the form KEY=VALUE"));
     }
     Ok((name, settings))
 }
@@ -274,7 +315,10 @@ mod tests {
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         for (line, expected) in [
             ("orders a=b", Some((Some("orders"), vec![pair("a", "b")]))),
-            ("a=b c=d=e", Some((None, vec![pair("a", "b"), pair("c", "d=e")]))),
+            (
+                "a=b c=d=e",
+                Some((None, vec![pair("a", "b"), pair("c", "d=e")])),
+            ),
             ("orders", None),
             ("orders payments a=b", None),
             ("orders =b", None),
@@ -287,12 +331,28 @@ mod tests {
     #[test]
     fn what_has_settings_is_named() {
         for (kind, name, expected) in [
-            (ResourceType::Topic, Some("t"), Some(Resource::Topic("t".to_owned()))),
+            (
+                ResourceType::Topic,
+                Some("t"),
+                Some(Resource::Topic("t".to_owned())),
+            ),
             (ResourceType::Topic, None, None),
-            (ResourceType::Broker, Some("1"), Some(Resource::Broker("1".to_owned()))),
-            (ResourceType::Broker, None, Some(Resource::Broker(String::new()))),
+            (
+                ResourceType::Broker,
+                Some("1"),
+                Some(Resource::Broker("1".to_owned())),
+            ),
+            (
+                ResourceType::Broker,
+                None,
+                Some(Resource::Broker(String::new())),
+            ),
             (ResourceType::Broker, Some("one"), None),
-            (ResourceType::Group, Some("g"), Some(Resource::Group("g".to_owned()))),
+            (
+                ResourceType::Group,
+                Some("g"),
+                Some(Resource::Group("g".to_owned())),
+            ),
             (ResourceType::Group, None, None),
         ] {
             assert_eq!(kind.named(name).ok(), expected, "{kind:?} {name:?}");
@@ -305,9 +365,15 @@ mod tests {
             (ResourceType::Topic, "retention.mss", Some("retention.ms")),
             (ResourceType::Topic, "retention.ms", None),
             (ResourceType::Topic, "zzz", None),
-            (ResourceType::Broker, "log.retention.mss", Some("log.retention.ms")),
+            (
+                ResourceType::Broker,
+                "log.retention.mss",
+                Some("log.retention.ms"),
+            ),
         ] {
-            let checked = kind.check_keys(&[key]).map_err(|failure| format!("{failure:?}"));
+            let checked = kind
+                .check_keys(&[key])
+                .map_err(|failure| format!("{failure:?}"));
             match suggestion {
                 None => assert!(checked.is_ok(), "{key}"),
                 Some(nearest) => assert!(checked.unwrap_err().contains(nearest), "{key}"),

@@ -195,30 +195,54 @@ pub(crate) struct Preview {
 pub(crate) fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Run(arguments) => run::run(arguments),
-        Command::List(List { wide, output, worker }) => {
-            output::wide_list(output.format, &all(&Api::new(worker)?)?, wide)
-        }
+        Command::List(List {
+            wide,
+            output,
+            worker,
+        }) => output::wide_list(output.format, &all(&Api::new(worker)?)?, wide),
         Command::Create(arguments) => create(arguments),
         Command::Iceberg(arguments) => iceberg::run(arguments),
-        Command::Status(Status { names, output, worker }) => {
+        Command::Status(Status {
+            names,
+            output,
+            worker,
+        }) => {
             let api = Api::new(worker)?;
-            let (connectors, failure) =
-                if names.is_empty() { (all(&api)?, None) } else { named(&api, &names) };
+            let (connectors, failure) = if names.is_empty() {
+                (all(&api)?, None)
+            } else {
+                named(&api, &names)
+            };
             if failure.is_none() || !connectors.is_empty() {
-                output::list(output.format, &connectors.iter().flat_map(TaskRow::all).collect::<Vec<_>>())?;
+                output::list(
+                    output.format,
+                    &connectors.iter().flat_map(TaskRow::all).collect::<Vec<_>>(),
+                )?;
             }
             failure.map_or(Ok(()), Err)
         }
-        Command::Restart(Restart { names, failed, worker }) => {
+        Command::Restart(Restart {
+            names,
+            failed,
+            worker,
+        }) => {
             let query = format!("restart?includeTasks=true&onlyFailed={failed}");
             each(worker, &names, &Method::POST, &query, "restarted")
         }
         Command::HandOver(arguments) => hand_over(arguments),
         Command::AcceptLoss(arguments) => accept_loss(arguments),
-        Command::Pause(Names { names, worker }) => each(worker, &names, &Method::PUT, "pause", "paused"),
-        Command::Resume(Names { names, worker }) => each(worker, &names, &Method::PUT, "resume", "resumed"),
-        Command::Stop(Names { names, worker }) => each(worker, &names, &Method::PUT, "stop", "stopped"),
-        Command::Delete(Names { names, worker }) => each(worker, &names, &Method::DELETE, "", "deleted"),
+        Command::Pause(Names { names, worker }) => {
+            each(worker, &names, &Method::PUT, "pause", "paused")
+        }
+        Command::Resume(Names { names, worker }) => {
+            each(worker, &names, &Method::PUT, "resume", "resumed")
+        }
+        Command::Stop(Names { names, worker }) => {
+            each(worker, &names, &Method::PUT, "stop", "stopped")
+        }
+        Command::Delete(Names { names, worker }) => {
+            each(worker, &names, &Method::DELETE, "", "deleted")
+        }
         Command::Offsets(arguments) => offsets(arguments),
         Command::Validate(arguments) => validate(arguments),
         Command::Preview(arguments) => preview(arguments),
@@ -243,10 +267,19 @@ fn each(
     Ok(())
 }
 
-fn hand_over(HandOver { to, connectors: Names { names, worker } }: HandOver) -> Result<(), Failure> {
+fn hand_over(
+    HandOver {
+        to,
+        connectors: Names { names, worker },
+    }: HandOver,
+) -> Result<(), Failure> {
     let api = Api::new(worker)?;
     for name in names {
-        api.send(Method::PUT, &format!("{}/owner", connector_path(&name)), Some(&json!({ "owner": to })))?;
+        api.send(
+            Method::PUT,
+            &format!("{}/owner", connector_path(&name)),
+            Some(&json!({ "owner": to })),
+        )?;
         output::say(&format!("{name} belongs to {to}"))?;
     }
     Ok(())
@@ -255,8 +288,17 @@ fn hand_over(HandOver { to, connectors: Names { names, worker } }: HandOver) -> 
 fn accept_loss(Names { names, worker }: Names) -> Result<(), Failure> {
     let api = Api::new(worker)?;
     for name in names {
-        let response = api.send(Method::POST, &format!("{}/accept-loss", connector_path(&name)), None)?;
-        for loss in response["accepted"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        let response = api.send(
+            Method::POST,
+            &format!("{}/accept-loss", connector_path(&name)),
+            None,
+        )?;
+        for loss in response["accepted"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+        {
             output::say(&format!("accepted for {name}: {loss}"))?;
         }
     }
@@ -265,11 +307,21 @@ fn accept_loss(Names { names, worker }: Names) -> Result<(), Failure> {
 
 fn create(Files { files, worker }: Files) -> Result<(), Failure> {
     let api = Api::new(worker)?;
-    let configs = files.iter().map(run::read_connector).collect::<Result<Vec<_>, _>>()?;
+    let configs = files
+        .iter()
+        .map(run::read_connector)
+        .collect::<Result<Vec<_>, _>>()?;
     for (name, config) in configs {
         let is_new = api.send(Method::GET, &connector_path(&name), None).is_err();
-        api.send(Method::PUT, &format!("{}/config", connector_path(&name)), Some(&json!(config)))?;
-        output::say(&format!("{} {name}", if is_new { "created" } else { "changed" }))?;
+        api.send(
+            Method::PUT,
+            &format!("{}/config", connector_path(&name)),
+            Some(&json!(config)),
+        )?;
+        output::say(&format!(
+            "{} {name}",
+            if is_new { "created" } else { "changed" }
+        ))?;
     }
     Ok(())
 }
@@ -310,11 +362,16 @@ impl Row for ConnectorRow {
         Column::text("TYPE", |c| c.connector_type.clone()),
         Column::text("STATE", |c| connector_state(&c.state, &c.tasks).to_owned()),
         Column::text("TASKS", |c| {
-            let running = c.tasks.iter().filter(|task| task["state"] == "RUNNING").count();
+            let running = c
+                .tasks
+                .iter()
+                .filter(|task| task["state"] == "RUNNING")
+                .count();
             format!("{running}/{}", c.tasks.len())
         }),
     ];
-    const WIDE_COLUMNS: &'static [Column<Self>] = &[Column::text("OWNER", |c| or_dash(c.owner.as_ref()))];
+    const WIDE_COLUMNS: &'static [Column<Self>] =
+        &[Column::text("OWNER", |c| or_dash(c.owner.as_ref()))];
 
     fn name(&self) -> String {
         self.name.clone()
@@ -351,11 +408,25 @@ impl TaskRow {
             waits_for: text(&task["waits_for"]),
             health: text(&task["health"]),
             progress: task["progress"].clone(),
-            warnings: task["warnings"].as_array().into_iter().flatten().filter_map(text).collect(),
+            warnings: task["warnings"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(text)
+                .collect(),
         };
         let tasks = connector.tasks.iter().map(task);
-        let (name, state, trace) = (connector.name.clone(), connector.state.clone(), connector.trace.clone());
-        let own = Self { connector: name, state, trace, ..Self::default() };
+        let (name, state, trace) = (
+            connector.name.clone(),
+            connector.state.clone(),
+            connector.trace.clone(),
+        );
+        let own = Self {
+            connector: name,
+            state,
+            trace,
+            ..Self::default()
+        };
         [own].into_iter().chain(tasks).collect()
     }
 }
@@ -372,12 +443,19 @@ impl Row for TaskRow {
                 .as_deref()
                 .map(trace_summary)
                 .or_else(|| Some(format!("waits for {}", t.waits_for.as_ref()?)));
-            first.into_iter().chain(t.warnings.iter().cloned()).collect::<Vec<_>>().join("; ")
+            first
+                .into_iter()
+                .chain(t.warnings.iter().cloned())
+                .collect::<Vec<_>>()
+                .join("; ")
         }),
     ];
 
     fn name(&self) -> String {
-        self.task.map_or_else(|| self.connector.clone(), |task| format!("{}-{task}", self.connector))
+        self.task.map_or_else(
+            || self.connector.clone(),
+            |task| format!("{}-{task}", self.connector),
+        )
     }
 }
 
@@ -386,14 +464,21 @@ fn all(api: &Api) -> Result<Vec<ConnectorRow>, Failure> {
     let Value::Object(all) = api.send(Method::GET, "/connectors?expand=status", None)? else {
         return Ok(Vec::new());
     };
-    Ok(all.into_iter().map(|(_, mut parts)| ConnectorRow::new(parts["status"].take())).collect())
+    Ok(all
+        .into_iter()
+        .map(|(_, mut parts)| ConnectorRow::new(parts["status"].take()))
+        .collect())
 }
 
 /// Returns the connectors with these names that there are, and why another one cannot be shown.
 fn named(api: &Api, names: &[String]) -> (Vec<ConnectorRow>, Option<Failure>) {
     let (mut found, mut failure) = (Vec::new(), None::<Failure>);
     for name in names {
-        match api.send(Method::GET, &format!("{}/status", connector_path(name)), None) {
+        match api.send(
+            Method::GET,
+            &format!("{}/status", connector_path(name)),
+            None,
+        ) {
             Ok(status) => found.push(ConnectorRow::new(status)),
             Err(next) => {
                 // The last one is the result of the command.
@@ -423,7 +508,15 @@ impl Row for OffsetRow {
     }
 }
 
-fn offsets(Offsets { name, set, reset, output, worker }: Offsets) -> Result<(), Failure> {
+fn offsets(
+    Offsets {
+        name,
+        set,
+        reset,
+        output,
+        worker,
+    }: Offsets,
+) -> Result<(), Failure> {
     let api = Api::new(worker)?;
     let path = format!("{}/offsets", connector_path(&name));
     if reset {
@@ -433,7 +526,11 @@ fn offsets(Offsets { name, set, reset, output, worker }: Offsets) -> Result<(), 
     if let Some(file) = set {
         let json: Value = run::read_json(&file)?;
         // What `-o json` printed is the list alone.
-        let body = if json.is_array() { json!({ "offsets": json }) } else { json };
+        let body = if json.is_array() {
+            json!({ "offsets": json })
+        } else {
+            json
+        };
         api.send(Method::PATCH, &path, Some(&body))?;
         return output::say(&format!("set the offsets of {name}"));
     }
@@ -444,14 +541,25 @@ fn offsets(Offsets { name, set, reset, output, worker }: Offsets) -> Result<(), 
             offset: entry["offset"].clone(),
         })
     };
-    let rows: Vec<_> = response["offsets"].as_array().into_iter().flatten().filter_map(row).collect();
+    let rows: Vec<_> = response["offsets"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(row)
+        .collect();
     output::list(output.format, &rows)
 }
 
 /// Returns the path of a request about the plug-in that a configuration names.
 fn of_plugin(config: &Map<String, Value>, what: &str) -> String {
-    let class = config.get("connector.class").and_then(Value::as_str).unwrap_or("unnamed");
-    format!("/connector-plugins/{}/config/{what}", web::percent_encode(class))
+    let class = config
+        .get("connector.class")
+        .and_then(Value::as_str)
+        .unwrap_or("unnamed");
+    format!(
+        "/connector-plugins/{}/config/{what}",
+        web::percent_encode(class)
+    )
 }
 
 fn validate(Files { files, worker }: Files) -> Result<(), Failure> {
@@ -459,11 +567,28 @@ fn validate(Files { files, worker }: Files) -> Result<(), Failure> {
     let mut count = 0;
     for file in &files {
         let (name, config) = run::read_connector(file)?;
-        let response = api.send(Method::PUT, &of_plugin(&config, "validate"), Some(&json!(config)))?;
-        let values = response["configs"].as_array().into_iter().flatten().map(|entry| &entry["value"]);
+        let response = api.send(
+            Method::PUT,
+            &of_plugin(&config, "validate"),
+            Some(&json!(config)),
+        )?;
+        let values = response["configs"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|entry| &entry["value"]);
         let errors = values.flat_map(|value| {
-            let errors = value["errors"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            errors.map(|error| format!("{name}: {}: {error}", value["name"].as_str().unwrap_or_default()))
+            let errors = value["errors"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str);
+            errors.map(|error| {
+                format!(
+                    "{name}: {}: {error}",
+                    value["name"].as_str().unwrap_or_default()
+                )
+            })
         });
         let errors: Vec<_> = errors.collect();
         errors.iter().for_each(|error| note!("{error}"));
@@ -500,14 +625,30 @@ impl RecordRow {
     }
 }
 
-fn preview(Preview { file, max_records, output, worker }: Preview) -> Result<(), Failure> {
+fn preview(
+    Preview {
+        file,
+        max_records,
+        output,
+        worker,
+    }: Preview,
+) -> Result<(), Failure> {
     let api = Api::new(worker)?;
     let (_, config) = run::read_connector(&file)?;
     let path = format!("{}?count={max_records}", of_plugin(&config, "preview"));
     let mut response = api.send(Method::PUT, &path, Some(&json!(config)))?;
-    let Value::Array(records) = response["records"].take() else { return Ok(()) };
-    output::list(output.format, &records.into_iter().map(RecordRow).collect::<Vec<_>>())?;
-    let warnings = response["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let Value::Array(records) = response["records"].take() else {
+        return Ok(());
+    };
+    output::list(
+        output.format,
+        &records.into_iter().map(RecordRow).collect::<Vec<_>>(),
+    )?;
+    let warnings = response["warnings"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
     warnings.for_each(|warning| note!("{warning}"));
     Ok(())
 }
@@ -519,7 +660,10 @@ mod tests {
     #[test]
     fn a_reason_has_all_causes() {
         let ours = "Tolerance exceeded\nCaused by: no JSON\nCaused by: a comma is missing";
-        assert_eq!(trace_summary(ours), "Tolerance exceeded: no JSON: a comma is missing");
+        assert_eq!(
+            trace_summary(ours),
+            "Tolerance exceeded: no JSON: a comma is missing"
+        );
         let java = "org.apache.kafka.connect.errors.ConnectException: Tolerance exceeded\n\tat org.apache.A.b(A.java:1)\n\
                     Caused by: org.apache.kafka.connect.errors.DataException: no JSON\n\t... 13 more";
         assert_eq!(

@@ -66,14 +66,23 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let settings = Settings::review(&properties(arguments)?, (arguments.listen, arguments.port).into())?;
+    let settings = Settings::review(
+        &properties(arguments)?,
+        (arguments.listen, arguments.port).into(),
+    )?;
     roles::warn(settings.notices());
     if !settings.has_login() && !arguments.listen.is_loopback() {
-        note!("warning: the console has no login, so everybody who reaches its port can use the cluster");
+        note!(
+            "warning: the console has no login, so everybody who reaches its port can use the cluster"
+        );
     }
     roles::start_logging(None)?;
-    let aborted =
-        || Failure::new(Exit::Other, "a second signal stopped the console before all requests were finished");
+    let aborted = || {
+        Failure::new(
+            Exit::Other,
+            "a second signal stopped the console before all requests were finished",
+        )
+    };
     roles::run(aborted, async move |node| {
         let (listener, scheme) = (settings.bind()?, settings.scheme());
         let address = node.add(console::start(settings, listener)?);
@@ -83,7 +92,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
 
 fn read(path: &Path) -> Result<Properties, Failure> {
     let wrong = |error: &dyn std::error::Error| {
-        Failure::new(Exit::Usage, format!("cannot read {}: {error}", path.display()))
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read {}: {error}", path.display()),
+        )
     };
     let bytes = fs::read(path).map_err(|error| wrong(&error))?;
     config::read_properties(&bytes).map_err(|error| wrong(&error))
@@ -96,21 +108,40 @@ fn properties(arguments: &Arguments) -> Result<Properties, Failure> {
     };
     if let Some(url) = &arguments.registry {
         // The credentials of one registry must not go to another.
-        if properties.get(schema_registry::URL).is_some_and(|other| other != url) {
+        if properties
+            .get(schema_registry::URL)
+            .is_some_and(|other| other != url)
+        {
             properties.retain(|key, _| !is_registry_property(key));
         }
         properties.insert(schema_registry::URL.to_owned(), url.clone());
     }
-    properties.extend(arguments.sql.clone().map(|url| ("mainstem.console.sql.url".to_owned(), url)));
+    properties.extend(
+        arguments
+            .sql
+            .clone()
+            .map(|url| ("mainstem.console.sql.url".to_owned(), url)),
+    );
     if arguments.read_only {
         properties.insert("mainstem.console.read.only".to_owned(), "true".to_owned());
     }
     for text in &arguments.connect {
-        let (name, url) =
-            text.split_once('=').filter(|(name, _)| !name.contains(':')).unwrap_or(("default", text));
-        if properties.insert(format!("mainstem.console.connect.url.{name}"), url.to_owned()).is_some() {
-            return Err(Failure::new(Exit::Usage, format!("two Connect clusters have the name `{name}`"))
-                .next_step("write each as --connect NAME=URL"));
+        let (name, url) = text
+            .split_once('=')
+            .filter(|(name, _)| !name.contains(':'))
+            .unwrap_or(("default", text));
+        if properties
+            .insert(
+                format!("mainstem.console.connect.url.{name}"),
+                url.to_owned(),
+            )
+            .is_some()
+        {
+            return Err(Failure::new(
+                Exit::Usage,
+                format!("two Connect clusters have the name `{name}`"),
+            )
+            .next_step("write each as --connect NAME=URL"));
         }
     }
     add_rules(arguments, &mut properties);
@@ -121,8 +152,10 @@ fn properties(arguments: &Arguments) -> Result<Properties, Failure> {
 fn add_rules(arguments: &Arguments, properties: &mut Properties) {
     let mut add = |kind: &str, index: usize, settings: &[(&str, &str)]| {
         for (key, value) in settings {
-            properties
-                .insert(format!("mainstem.console.{kind}.option-{index:02}.{key}"), (*value).to_owned());
+            properties.insert(
+                format!("mainstem.console.{kind}.option-{index:02}.{key}"),
+                (*value).to_owned(),
+            );
         }
     };
     for (index, (topics, fields)) in arguments.mask.iter().enumerate() {
@@ -130,21 +163,33 @@ fn add_rules(arguments: &Arguments, properties: &mut Properties) {
     }
     for (index, (topics, text)) in arguments.proto.iter().enumerate() {
         let (file, message) = text.rsplit_once('#').unwrap_or((text, ""));
-        add("protobuf", index, &[("topics", topics), ("file", file), ("value.message", message)]);
+        add(
+            "protobuf",
+            index,
+            &[
+                ("topics", topics),
+                ("file", file),
+                ("value.message", message),
+            ],
+        );
     }
 }
 
 fn add_clusters(arguments: &Arguments, properties: &mut Properties) -> Result<(), Failure> {
     if let Some(profile) = &arguments.cluster.profile {
-        properties.entry("mainstem.console.name".to_owned()).or_insert_with(|| profile.clone());
+        properties
+            .entry("mainstem.console.name".to_owned())
+            .or_insert_with(|| profile.clone());
     }
     for text in &arguments.clusters {
-        let wrong =
-            |what: String| Failure::new(Exit::Usage, what).next_step("write --cluster NAME=HOST:PORT");
+        let wrong = |what: String| {
+            Failure::new(Exit::Usage, what).next_step("write --cluster NAME=HOST:PORT")
+        };
         let (name, own) = match (text.split_once('='), Profiles::of_user()) {
-            (Some((name, servers)), _) => {
-                (name, Properties::from([("bootstrap.servers".to_owned(), servers.to_owned())]))
-            }
+            (Some((name, servers)), _) => (
+                name,
+                Properties::from([("bootstrap.servers".to_owned(), servers.to_owned())]),
+            ),
             (None, Some(profiles)) if !text.contains(':') => (text.as_str(), profiles.get(text)?),
             (None, _) => return Err(wrong(format!("there is no profile `{text}`"))),
         };

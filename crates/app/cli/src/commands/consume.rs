@@ -134,11 +134,22 @@ pub(crate) struct Arguments {
     #[arg(short, long, value_name = "GROUP", conflicts_with = "partition", add = ArgValueCompleter::new(completion::groups))]
     group: Option<String>,
     /// Write only the records with this key. All partitions are searched.
-    #[arg(short, long, value_name = "KEY", allow_negative_numbers = true, conflicts_with = "group")]
+    #[arg(
+        short,
+        long,
+        value_name = "KEY",
+        allow_negative_numbers = true,
+        conflicts_with = "group"
+    )]
     key: Option<String>,
     /// Write only the records for which this SQL condition is true. It can name the fields of the value, `key`, `value`,
     /// `headers['name']`, `partition`, `offset` and `timestamp`.
-    #[arg(short = 'w', long = "where", value_name = "CONDITION", conflicts_with = "group")]
+    #[arg(
+        short = 'w',
+        long = "where",
+        value_name = "CONDITION",
+        conflicts_with = "group"
+    )]
     condition: Option<String>,
     /// Stop after this many records.
     #[arg(short = 'n', short_alias = 'c', long, aliases = ["num", "max-messages"], value_name = "N")]
@@ -192,7 +203,9 @@ impl FromStr for OffsetOrShape {
         if let Ok(shape) = OutputFormat::from_str(text, false) {
             return Ok(Self::OutputFormat(shape));
         }
-        text.parse().map(Self::Offset).map_err(|error| format!("{error}; or value, table or json"))
+        text.parse()
+            .map(Self::Offset)
+            .map_err(|error| format!("{error}; or value, table or json"))
     }
 }
 
@@ -202,7 +215,11 @@ impl Arguments {
             OffsetOrShape::Offset(span) => Some(*span),
             OffsetOrShape::OutputFormat(_) => None,
         });
-        self.offsets.iter().copied().chain(short).fold(Span::default(), Span::and)
+        self.offsets
+            .iter()
+            .copied()
+            .chain(short)
+            .fold(Span::default(), Span::and)
     }
 
     fn shape(&self) -> OutputFormat {
@@ -225,12 +242,22 @@ impl Arguments {
     /// Returns the number of offsets to read, for the progress bar.
     fn total(&self, bounds: &BTreeMap<TopicPartition, Bounds>, span: Span) -> Total {
         let of = |bounds: &Bounds| {
-            let from = bounds.offset(span.from.unwrap_or(Position::Start)).max(bounds.earliest);
-            let until =
-                span.until.map_or(bounds.latest, |position| bounds.offset(position)).min(bounds.latest);
+            let from = bounds
+                .offset(span.from.unwrap_or(Position::Start))
+                .max(bounds.earliest);
+            let until = span
+                .until
+                .map_or(bounds.latest, |position| bounds.offset(position))
+                .min(bounds.latest);
             u64::try_from(until - from).unwrap_or(0)
         };
-        Total::Records(bounds.values().map(of).sum::<u64>().min(self.count.unwrap_or(u64::MAX)))
+        Total::Records(
+            bounds
+                .values()
+                .map(of)
+                .sum::<u64>()
+                .min(self.count.unwrap_or(u64::MAX)),
+        )
     }
 
     /// Returns a decoder if the output shows keys or values with a schema as JSON.
@@ -247,8 +274,8 @@ impl Arguments {
             return Ok(None);
         }
         let is_redirected = is_plain && io::stderr().is_terminal() && !io::stdout().is_terminal();
-        let hint =
-            is_redirected.then_some("records with a schema are written as JSON; --raw writes their bytes");
+        let hint = is_redirected
+            .then_some("records with a schema are written as JSON; --raw writes their bytes");
         let settings = Settings::new(self.registry.as_deref(), &self.cluster)?;
         let mut decoder = Decoder::new(settings, cluster.config().clone(), wanted, hint);
         // Programs behind a pipe, such as `jq` or `produce`, expect the envelope. JSON has both.
@@ -262,7 +289,13 @@ impl Arguments {
             return Ok(None);
         }
         let registry = Settings::new(self.registry.as_deref(), &self.cluster)?;
-        Search::new(self.key.clone(), self.condition.as_deref(), registry, cluster.config().clone()).map(Some)
+        Search::new(
+            self.key.clone(),
+            self.condition.as_deref(),
+            registry,
+            cluster.config().clone(),
+        )
+        .map(Some)
     }
 
     fn renderer(&self) -> Renderer {
@@ -270,7 +303,12 @@ impl Arguments {
             (Some(template), _) => Renderer::Template(template.clone()),
             (None, OutputFormat::Json) => Renderer::Json,
             (None, OutputFormat::Table) => {
-                let widest = self.topics.iter().map(String::len).max().unwrap_or_default();
+                let widest = self
+                    .topics
+                    .iter()
+                    .map(String::len)
+                    .max()
+                    .unwrap_or_default();
                 let topic_width = (self.topics.len() > 1).then(|| widest.max("TOPIC".len()));
                 Renderer::Table { topic_width }
             }
@@ -310,11 +348,19 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         stops = assign(&cluster, &mut consumer, &arguments, span) => stops?,
     };
     let search = arguments.search(&cluster)?.map(Box::new);
-    if progress.is_shown() && search.is_none() && arguments.stops_at_end(span) && arguments.group.is_none() {
+    if progress.is_shown()
+        && search.is_none()
+        && arguments.stops_at_end(span)
+        && arguments.group.is_none()
+    {
         progress.total = arguments.total(&bounds(&cluster, &arguments, span).await?, span);
     }
     let is_patient = arguments.cluster.sets(&["default.api.timeout.ms"])?;
-    let limit = if is_patient { cluster.config().api_timeout } else { outage::DEFAULT_TIMEOUT };
+    let limit = if is_patient {
+        cluster.config().api_timeout
+    } else {
+        outage::DEFAULT_TIMEOUT
+    };
     let copy = ConsumeLoop {
         cluster: &cluster,
         limit: (!arguments.is_endless(span)).then_some(limit),
@@ -323,7 +369,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         search,
         stops: &stops,
         max_records: arguments.count.unwrap_or(u64::MAX),
-        group: arguments.group.is_some().then(|| Group { to_end: arguments.stops_at_end(span) }),
+        group: arguments.group.is_some().then(|| Group {
+            to_end: arguments.stops_at_end(span),
+        }),
         progress,
     };
     // Escape sequences in records are shown as text, so that they cannot control the terminal. If the format itself has
@@ -352,8 +400,11 @@ fn reset_of(span: Span) -> Result<OnOutOfRange, Failure> {
     match (span.from, span.until) {
         (None | Some(Position::Start), None | Some(Position::End)) => Ok(OnOutOfRange::Earliest),
         (Some(Position::End), None) => Ok(OnOutOfRange::Latest),
-        _ => Err(Failure::new(Exit::Usage, "with --group, --offset can only be `start` or `end`")
-            .next_step("`mainstem group reset` moves a group to another offset")),
+        _ => Err(Failure::new(
+            Exit::Usage,
+            "with --group, --offset can only be `start` or `end`",
+        )
+        .next_step("`mainstem group reset` moves a group to another offset")),
     }
 }
 
@@ -371,11 +422,17 @@ async fn assign(
         consumer.subscribe(arguments.topics.iter().map(String::as_str))?;
         return Ok(Stops::default());
     }
-    let end = if arguments.stops_at_end(span) { End::Latest } else { End::Never };
+    let end = if arguments.stops_at_end(span) {
+        End::Latest
+    } else {
+        End::Never
+    };
     let mut stops = Stops::default();
     if !span.needs_bounds() {
         for topic in &arguments.topics {
-            let assigned = consumer.assign_topic(topic, &arguments.partition, span.start(), end).await;
+            let assigned = consumer
+                .assign_topic(topic, &arguments.partition, span.start(), end)
+                .await;
             assigned.map_err(fatal)?;
         }
         return Ok(stops);
@@ -385,8 +442,12 @@ async fn assign(
     let mut starts = Vec::new();
     let mut deleted = None;
     for (at, bounds) in &bounds {
-        let from = bounds.offset(span.from.unwrap_or(Position::Start)).max(bounds.earliest);
-        let until = span.until.map_or(i64::MAX, |position| bounds.offset(position));
+        let from = bounds
+            .offset(span.from.unwrap_or(Position::Start))
+            .max(bounds.earliest);
+        let until = span
+            .until
+            .map_or(i64::MAX, |position| bounds.offset(position));
         if until > from {
             starts.push((at.clone(), Start::Offset(from)));
         }
@@ -395,10 +456,18 @@ async fn assign(
     }
     if let Some((at, bounds, offset)) = deleted.filter(|_| starts.is_empty()) {
         let (earliest, latest) = (bounds.earliest, bounds.latest);
-        return Err(fatal(Error::OffsetOutOfRange { partition: at.to_string(), offset, earliest, latest }));
+        return Err(fatal(Error::OffsetOutOfRange {
+            partition: at.to_string(),
+            offset,
+            earliest,
+            latest,
+        }));
     }
     // If all stops are below the current ends, the consumer can finish at the current ends, even if the log has gaps.
-    if bounds.iter().all(|(at, bounds)| stops.of(at) <= bounds.latest) {
+    if bounds
+        .iter()
+        .all(|(at, bounds)| stops.of(at) <= bounds.latest)
+    {
         reach = End::Latest;
     }
     consumer.assign(&starts, reach).await.map_err(fatal)?;
@@ -413,23 +482,48 @@ async fn bounds(
     let mut bounds: BTreeMap<TopicPartition, Bounds> = BTreeMap::new();
     for topic in &arguments.topics {
         let found = cluster.fresh_topic(topic, OnUnknownTopic::Fail).await?;
-        let all = || found.partitions.iter().map(|partition| partition.index).collect();
-        let wanted: Vec<i32> =
-            if arguments.partition.is_empty() { all() } else { arguments.partition.clone() };
+        let all = || {
+            found
+                .partitions
+                .iter()
+                .map(|partition| partition.index)
+                .collect()
+        };
+        let wanted: Vec<i32> = if arguments.partition.is_empty() {
+            all()
+        } else {
+            arguments.partition.clone()
+        };
         for partition in wanted {
             if found.partition(partition).is_none() {
                 let partitions = found.partitions.len();
-                return Err(Error::UnknownPartition { topic: topic.clone(), partition, partitions }.into());
+                return Err(Error::UnknownPartition {
+                    topic: topic.clone(),
+                    partition,
+                    partitions,
+                }
+                .into());
             }
-            bounds.insert(TopicPartition::new(found.name.clone(), partition), Bounds::default());
+            bounds.insert(
+                TopicPartition::new(found.name.clone(), partition),
+                Bounds::default(),
+            );
         }
     }
     let admin = Admin::new(cluster);
-    for spec in [OffsetSpec::Earliest, OffsetSpec::Latest].into_iter().chain(span.times()) {
+    for spec in [OffsetSpec::Earliest, OffsetSpec::Latest]
+        .into_iter()
+        .chain(span.times())
+    {
         let specs = bounds.keys().map(|at| (at.clone(), spec)).collect_map();
-        let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
+        let listed: Vec<_> = admin
+            .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+            .await
+            .all()?;
         for (at, listed) in listed {
-            let (Some(bounds), Some(offset)) = (bounds.get_mut(&at), listed.offset) else { continue };
+            let (Some(bounds), Some(offset)) = (bounds.get_mut(&at), listed.offset) else {
+                continue;
+            };
             match spec {
                 OffsetSpec::Earliest => bounds.earliest = offset,
                 OffsetSpec::Timestamp(ms) => {
@@ -449,11 +543,23 @@ mod tests {
     #[test]
     fn o_is_an_offset_or_a_format() {
         for (text, expected) in [
-            ("json", Some(OffsetOrShape::OutputFormat(OutputFormat::Json))),
-            ("ndjson", Some(OffsetOrShape::OutputFormat(OutputFormat::Json))),
-            ("value", Some(OffsetOrShape::OutputFormat(OutputFormat::Value))),
+            (
+                "json",
+                Some(OffsetOrShape::OutputFormat(OutputFormat::Json)),
+            ),
+            (
+                "ndjson",
+                Some(OffsetOrShape::OutputFormat(OutputFormat::Json)),
+            ),
+            (
+                "value",
+                Some(OffsetOrShape::OutputFormat(OutputFormat::Value)),
+            ),
             ("-5", Some(OffsetOrShape::Offset("-5".parse().unwrap()))),
-            ("beginning", Some(OffsetOrShape::Offset("start".parse().unwrap()))),
+            (
+                "beginning",
+                Some(OffsetOrShape::Offset("start".parse().unwrap())),
+            ),
             ("yaml", None),
         ] {
             assert_eq!(text.parse::<OffsetOrShape>().ok(), expected, "{text}");

@@ -37,9 +37,17 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     variables.take_default("KAFKA_MAINSTEM_ADMIN_LISTENER", ADMIN_LISTENER);
     let file = image::broker::mounted_file(&variables);
     let role = Role::of(&variables, file.is_some())?;
-    let file = file.as_deref().map(roles::read_settings).transpose()?.unwrap_or_default();
+    let file = file
+        .as_deref()
+        .map(roles::read_settings)
+        .transpose()?
+        .unwrap_or_default();
     if let Some(path) = &arguments.write_settings {
-        return if role == Role::Broker { write_settings(variables, file, path) } else { Ok(()) };
+        return if role == Role::Broker {
+            write_settings(variables, file, path)
+        } else {
+            Ok(())
+        };
     }
     roles::start_filtered_logging(log_filter(&mut variables, role), None)?;
     match role {
@@ -47,16 +55,35 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         Role::Broker => run_broker(variables, file),
         Role::Registry => {
             let settings = services::registry(&mut variables);
-            run_services(variables, Services { registry: Some(settings), ..Services::default() })
+            run_services(
+                variables,
+                Services {
+                    registry: Some(settings),
+                    ..Services::default()
+                },
+            )
         }
         Role::Connect => {
             let settings = services::connect(&mut variables, role.prefix());
-            run_services(variables, Services { connect: Some(settings), ..Services::default() })
+            run_services(
+                variables,
+                Services {
+                    connect: Some(settings),
+                    ..Services::default()
+                },
+            )
         }
         Role::Sql => {
             let connect = services::connect_beside_sql(&mut variables);
             let sql = Some(services::sql(&mut variables));
-            run_services(variables, Services { registry: None, connect, sql })
+            run_services(
+                variables,
+                Services {
+                    registry: None,
+                    connect,
+                    sql,
+                },
+            )
         }
     }
 }
@@ -64,9 +91,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
 /// Returns the level of the root logger, unless Mainstem's own variables set a filter.
 fn log_filter(variables: &mut Variables, role: Role) -> Option<String> {
     let name = format!("{}LOG4J_ROOT_LOGLEVEL", role.prefix());
-    let level = variables.get(&name)?.trim().to_ascii_lowercase().replace("fatal", "off");
+    let level = variables
+        .get(&name)?
+        .trim()
+        .to_ascii_lowercase()
+        .replace("fatal", "off");
     let is_known = ["off", "error", "warn", "info", "debug", "trace"].contains(&level.as_str());
-    if !is_known || variables.get("MAINSTEM_LOG").or(variables.get("RUST_LOG")).is_some() {
+    if !is_known
+        || variables
+            .get("MAINSTEM_LOG")
+            .or(variables.get("RUST_LOG"))
+            .is_some()
+    {
         return None;
     }
     variables.take(&name);
@@ -75,13 +111,19 @@ fn log_filter(variables: &mut Variables, role: Role) -> Option<String> {
 
 fn write_settings(mut variables: Variables, file: Properties, path: &Path) -> Result<(), Failure> {
     let (settings, _) = image::broker::settings(&mut variables, file)?;
-    storage::write_settings(path, &settings)
-        .map_err(|error| Failure::new(Exit::Other, format!("cannot write {}: {error}", path.display())))
+    storage::write_settings(path, &settings).map_err(|error| {
+        Failure::new(
+            Exit::Other,
+            format!("cannot write {}: {error}", path.display()),
+        )
+    })
 }
 
 fn run_platform(mut variables: Variables, mut settings: Properties) -> Result<(), Failure> {
     image::broker::add_variables(&mut variables, &mut settings);
-    let folder = settings.remove("log.dirs").unwrap_or_else(|| storage::data_folder().to_owned());
+    let folder = settings
+        .remove("log.dirs")
+        .unwrap_or_else(|| storage::data_folder().to_owned());
     let of_connect = variables.take_settings("CONNECT_").into_iter();
     settings.extend(of_connect.map(|(key, value)| (format!("connect.{key}"), value)));
     let of_sql = variables.take_settings("KSQL_KSQL_").into_iter();
@@ -90,17 +132,29 @@ fn run_platform(mut variables: Variables, mut settings: Properties) -> Result<()
     roles::warn(&variables.into_warnings());
     // If the folder cannot be written, the start says so, with the next step.
     let _ = storage::mark_for_platform(Path::new(&folder));
-    dev::run_in_container(Path::new(&folder), advertised.as_deref().unwrap_or(PLATFORM_ADDRESSES), settings)
+    dev::run_in_container(
+        Path::new(&folder),
+        advertised.as_deref().unwrap_or(PLATFORM_ADDRESSES),
+        settings,
+    )
 }
 
 fn run_broker(mut variables: Variables, file: Properties) -> Result<(), Failure> {
     let (mut settings, cluster) = image::broker::settings(&mut variables, file)?;
     roles::warn(&variables.into_warnings());
     let is_admin_port_optional = !settings.contains_key("mainstem.admin.listener");
-    settings.entry("mainstem.admin.listener".to_owned()).or_insert_with(|| ADMIN_LISTENER.to_owned());
+    settings
+        .entry("mainstem.admin.listener".to_owned())
+        .or_insert_with(|| ADMIN_LISTENER.to_owned());
     let config = server::parse(settings)?;
     let cluster_id = cluster.prepare(&config)?;
-    server::serve(config, &server::Options { cluster_id, is_admin_port_optional })
+    server::serve(
+        config,
+        &server::Options {
+            cluster_id,
+            is_admin_port_optional,
+        },
+    )
 }
 
 /// The settings of the roles that are clients of a cluster.
@@ -113,9 +167,19 @@ struct Services {
 
 fn run_services(variables: Variables, services: Services) -> Result<(), Failure> {
     roles::warn(&variables.into_warnings());
-    let registry = services.registry.as_ref().map(node::registry::Settings::review).transpose()?;
-    let connect = services.connect.map(node::connect::Settings::review).transpose()?;
-    let sql = services.sql.map(|settings| sql::server::review(settings, None)).transpose()?;
+    let registry = services
+        .registry
+        .as_ref()
+        .map(node::registry::Settings::review)
+        .transpose()?;
+    let connect = services
+        .connect
+        .map(node::connect::Settings::review)
+        .transpose()?;
+    let sql = services
+        .sql
+        .map(|settings| sql::server::review(settings, None))
+        .transpose()?;
     roles::run(roles::server_aborted, async move |node| {
         let mut lines = String::new();
         if let Some(settings) = registry {

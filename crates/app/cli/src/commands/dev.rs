@@ -52,7 +52,12 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<IpAddr>,
     /// Address that Kafka clients are told to connect to. Repeatable: each further one opens the port that it names.
-    #[arg(long, alias = "advertised-listeners", value_name = "HOST[:PORT]", value_delimiter = ',')]
+    #[arg(
+        long,
+        alias = "advertised-listeners",
+        value_name = "HOST[:PORT]",
+        value_delimiter = ','
+    )]
     advertise: Vec<AdvertisedAddress>,
     /// Use any free port wherever no option chooses one.
     #[arg(long)]
@@ -103,7 +108,10 @@ pub(super) fn run_in_container(
     advertised: &str,
     settings: Properties,
 ) -> Result<(), Failure> {
-    let advertise = advertised.split(',').map(str::parse).collect::<Result<_, String>>();
+    let advertise = advertised
+        .split(',')
+        .map(str::parse)
+        .collect::<Result<_, String>>();
     let arguments = Arguments {
         listen: Some(Ipv4Addr::UNSPECIFIED.into()),
         advertise: advertise
@@ -122,10 +130,14 @@ pub(super) fn run_in_container(
 fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Result<(), Failure> {
     let started = Instant::now();
     let listen = arguments.listen.unwrap_or(Ipv4Addr::LOCALHOST.into());
-    let network = Network { listen, advertised: &arguments.advertise };
+    let network = Network {
+        listen,
+        advertised: &arguments.advertise,
+    };
     network.check()?;
     let requested = |port: Option<u16>| port.or(arguments.free_ports.then_some(0));
-    let listener = |role, port, default, option| network.listener(role, requested(port), default, option);
+    let listener =
+        |role, port, default, option| network.listener(role, requested(port), default, option);
     let kafka_port = network.port(requested(arguments.kafka_port), KAFKA_PORT, "--kafka-port")?;
     let admin_port = network.port(requested(arguments.admin_port), ADMIN_PORT, "--admin-port")?;
     let mut properties = network.broker_settings(kafka_port, admin_port)?;
@@ -136,40 +148,76 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
     super::server::warn_of_settings(settings.config());
     roles::run(roles::broker_aborted, async |node| {
         let broker = broker::start(settings).await;
-        let broker =
-            broker.map_err(|error| roles::failure(error, "use --ephemeral or another --data-dir"))?;
+        let broker = broker
+            .map_err(|error| roles::failure(error, "use --ephemeral or another --data-dir"))?;
         let admin = broker.admin_address().map(local);
-        let internal = broker.listeners().into_iter().find(|(name, _)| name == network::INTERNAL);
+        let internal = broker
+            .listeners()
+            .into_iter()
+            .find(|(name, _)| name == network::INTERNAL);
         let public = local(node.add(broker));
         let kafka = internal.map_or(public, |(_, address)| address);
         turn_on_new_features(kafka).await;
-        let connect =
-            listener(connect::NAME, arguments.connect_port, connect::DEFAULT_PORT, "--connect-port")?;
-        let sql = listener(sql::NAME, arguments.sql_port, sql::DEFAULT_PORT, "--sql-port")?;
+        let connect = listener(
+            connect::NAME,
+            arguments.connect_port,
+            connect::DEFAULT_PORT,
+            "--connect-port",
+        )?;
+        let sql = listener(
+            sql::NAME,
+            arguments.sql_port,
+            sql::DEFAULT_PORT,
+            "--sql-port",
+        )?;
         // Their search for a free port comes last, because it passes the ports of the others.
-        let registry =
-            listener(registry::NAME, arguments.registry_port, registry::DEFAULT_PORT, "--registry-port")?;
-        let console =
-            listener(console::NAME, arguments.console_port, console::DEFAULT_PORT, "--console-port")?;
+        let registry = listener(
+            registry::NAME,
+            arguments.registry_port,
+            registry::DEFAULT_PORT,
+            "--registry-port",
+        )?;
+        let console = listener(
+            console::NAME,
+            arguments.console_port,
+            console::DEFAULT_PORT,
+            "--console-port",
+        )?;
         let postgres_port =
             requested(arguments.postgres_port).or(arguments.sql_port.filter(|port| *port == 0));
         let postgres_listener = network.postgres_listener(postgres_port)?;
         let postgres = local(postgres_listener.address());
-        let registry = local(node.add(registry::start(registry_settings(kafka, &network)?, registry)?));
+        let registry = local(node.add(registry::start(
+            registry_settings(kafka, &network)?,
+            registry,
+        )?));
         let settings = connect::Settings::embedded(kafka, &data_dir.path().join("connect.offsets"));
-        let settings = settings.with_registry(registry).with_overrides(overrides.connect)?;
+        let settings = settings
+            .with_registry(registry)
+            .with_overrides(overrides.connect)?;
         roles::warn(settings.notices());
         let connect = local(node.add(connect::start(&settings, connect)?));
-        let settings = sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
-        let settings = settings.with_registry(registry).with_overrides(overrides.sql)?;
+        let settings =
+            sql::Settings::embedded(kafka, connect)?.with_state_dir(&data_dir.path().join("sql"));
+        let settings = settings
+            .with_registry(registry)
+            .with_overrides(overrides.sql)?;
         roles::warn(settings.notices());
         let settings = settings.with_postgres(postgres_listener);
         let sql = local(node.add(sql::start(settings, sql, sql::Mode::OnDemand)?));
-        for (part, address) in [(Part::Registry, registry), (Part::Connectors, connect), (Part::Queries, sql)]
-        {
+        for (part, address) in [
+            (Part::Registry, registry),
+            (Part::Connectors, connect),
+            (Part::Queries, sql),
+        ] {
             schema_registry::announce(data_dir.path(), part, address)?;
         }
-        let settings = console::Settings::embedded(console::Neighbours { kafka, registry, connect, sql })?;
+        let settings = console::Settings::embedded(console::Neighbours {
+            kafka,
+            registry,
+            connect,
+            sql,
+        })?;
         let console = local(node.add(console::start(settings, console)?));
         node.ready().await?;
         let banner = Banner {
@@ -185,16 +233,28 @@ fn serve(arguments: &Arguments, overrides: Overrides, data_dir: &DataDir) -> Res
             has_log_file: !arguments.logs,
             after: started.elapsed(),
         };
-        Ok(if arguments.json { banner.json() } else { banner.screen() })
+        Ok(if arguments.json {
+            banner.json()
+        } else {
+            banner.screen()
+        })
     })
 }
 
 /// Commands find a registry by the address that it names in its group, so that must be one which they can reach.
-fn registry_settings(kafka: SocketAddr, network: &Network<'_>) -> Result<registry::Settings, node::Error> {
-    let Some(host) = network.public_host() else { return registry::Settings::embedded(kafka) };
+fn registry_settings(
+    kafka: SocketAddr,
+    network: &Network<'_>,
+) -> Result<registry::Settings, node::Error> {
+    let Some(host) = network.public_host() else {
+        return registry::Settings::embedded(kafka);
+    };
     registry::Settings::review(&Properties::from([
         ("kafkastore.bootstrap.servers".to_owned(), kafka.to_string()),
-        ("kafkastore.topic.replication.factor".to_owned(), "1".to_owned()),
+        (
+            "kafkastore.topic.replication.factor".to_owned(),
+            "1".to_owned(),
+        ),
         ("host.name".to_owned(), host),
     ]))
 }
@@ -203,26 +263,40 @@ fn registry_settings(kafka: SocketAddr, network: &Network<'_>) -> Result<registr
 /// If one of them is on, the developer has chosen the levels.
 async fn turn_on_new_features(kafka: SocketAddr) {
     let raised = async {
-        let address = Address { host: kafka.ip().to_string(), port: kafka.port() };
+        let address = Address {
+            host: kafka.ip().to_string(),
+            port: kafka.port(),
+        };
         let admin = Admin::new(&Cluster::connect(client::Config::new(vec![address])).await?);
         let features = admin.describe_features(None).await?;
-        if OF_COORDINATORS.iter().any(|name| features.finalized.contains_key(*name)) {
+        if OF_COORDINATORS
+            .iter()
+            .any(|name| features.finalized.contains_key(*name))
+        {
             return Ok(false);
         }
-        let supported =
-            features.supported.into_iter().filter(|(name, _)| OF_COORDINATORS.contains(&name.as_str()));
+        let supported = features
+            .supported
+            .into_iter()
+            .filter(|(name, _)| OF_COORDINATORS.contains(&name.as_str()));
         let updates = supported.map(|(feature, range)| FeatureUpdate {
             feature,
             version_level: range.max,
             upgrade_type: UpgradeType::Upgrade,
         });
-        admin.update_features(&Vec::from_iter(updates), false).await.all::<Vec<_>>()?;
+        admin
+            .update_features(&Vec::from_iter(updates), false)
+            .await
+            .all::<Vec<_>>()?;
         Ok::<_, client::Error>(true)
     };
     match raised.await {
         Ok(false) => {}
         Ok(true) => {
-            note!("turned on the features that this data directory lacked: {}", OF_COORDINATORS.join(", "));
+            note!(
+                "turned on the features that this data directory lacked: {}",
+                OF_COORDINATORS.join(", ")
+            );
         }
         Err(error) => note!(
             "warning: cannot turn on the features of transactions and groups: {}; `mainstem doctor` says how",
@@ -244,10 +318,13 @@ impl DataDir {
         }
         let path = match &arguments.data_dir {
             Some(path) => path.clone(),
-            None => UserFolder::Data.path().map(|data| data.join("mainstem/dev")).ok_or_else(|| {
-                Failure::new(Exit::Usage, "this user has no home directory for the data")
-                    .next_step("choose a directory with --data-dir")
-            })?,
+            None => UserFolder::Data
+                .path()
+                .map(|data| data.join("mainstem/dev"))
+                .ok_or_else(|| {
+                    Failure::new(Exit::Usage, "this user has no home directory for the data")
+                        .next_step("choose a directory with --data-dir")
+                })?,
         };
         Self::kept(&path).map_err(|failure| {
             failure.next_step("choose another directory with --data-dir, or use --ephemeral")
@@ -256,8 +333,12 @@ impl DataDir {
 
     pub(super) fn temporary() -> Result<Self, Failure> {
         let made = tempfile::Builder::new().prefix("mainstem-").tempdir();
-        let failed =
-            |error| Failure::new(Exit::Other, format!("cannot create a temporary directory: {error}"));
+        let failed = |error| {
+            Failure::new(
+                Exit::Other,
+                format!("cannot create a temporary directory: {error}"),
+            )
+        };
         made.map(Self::Temporary).map_err(failed)
     }
 
@@ -266,7 +347,13 @@ impl DataDir {
         let directory = host::fs::create_folder(path, 0o750);
         let made = directory.and_then(|()| host::fs::canonical(path));
         made.map(Self::Kept).map_err(|error| {
-            Failure::new(Exit::Other, format!("cannot create the data directory {}: {error}", path.display()))
+            Failure::new(
+                Exit::Other,
+                format!(
+                    "cannot create the data directory {}: {error}",
+                    path.display()
+                ),
+            )
         })
     }
 
@@ -290,8 +377,13 @@ fn start_logging(arguments: &Arguments, directory: &Path) -> Result<(), Failure>
 /// Returns the directory as a value of `log.dirs`, if it can be one.
 pub(super) fn setting_of(directory: &Path) -> Result<&str, Failure> {
     let Some(directory) = directory.to_str() else {
-        let what = format!("the path of the data directory {} is not UTF-8", directory.display());
-        return Err(Failure::new(Exit::Usage, what).next_step("choose another directory with --data-dir"));
+        let what = format!(
+            "the path of the data directory {} is not UTF-8",
+            directory.display()
+        );
+        return Err(
+            Failure::new(Exit::Usage, what).next_step("choose another directory with --data-dir")
+        );
     };
     if directory.contains(',') {
         return Err(Failure::new(
@@ -315,7 +407,10 @@ fn server_config(
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.streams.initial.rebalance.delay.ms", "0"),
     ];
-    if !settings.keys().any(|key| key.starts_with("rsm.config.storage.")) {
+    if !settings
+        .keys()
+        .any(|key| key.starts_with("rsm.config.storage."))
+    {
         // The folder is made when a topic is tiered.
         defaults.push(("mainstem.remote.url", &remote));
     }
@@ -323,7 +418,9 @@ fn server_config(
         // The data is deleted at the end, so it need not be safe on the disk.
         defaults.push(("mainstem.durability", "os"));
     }
-    let defaults = defaults.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let defaults = defaults
+        .into_iter()
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
     super::server::parse(defaults.chain(settings).collect())
 }
 
@@ -359,7 +456,11 @@ impl Banner<'_> {
 
     fn screen(&self) -> String {
         let mut lines = vec![
-            format!("Mainstem {}  ready in {:.2} s", env!("CARGO_PKG_VERSION"), self.after.as_secs_f64()),
+            format!(
+                "Mainstem {}  ready in {:.2} s",
+                env!("CARGO_PKG_VERSION"),
+                self.after.as_secs_f64()
+            ),
             String::new(),
             format!("  Console  http://{}", self.console),
             format!("  Kafka    {}", self.kafka),
@@ -371,14 +472,26 @@ impl Banner<'_> {
         lines.push(format!("  Connect  http://{}", self.connect));
         lines.push(format!("  SQL      http://{}", self.sql));
         lines.push(format!("  psql     {}", sql::postgres_url(self.postgres)));
-        let fate = if self.is_kept { "" } else { "  (deleted at the end)" };
-        lines.push(format!("  Data     {}{fate}", in_home(self.data_dir, tilde_folder().as_deref())));
+        let fate = if self.is_kept {
+            ""
+        } else {
+            "  (deleted at the end)"
+        };
+        lines.push(format!(
+            "  Data     {}{fate}",
+            in_home(self.data_dir, tilde_folder().as_deref())
+        ));
         if self.has_log_file {
             let log = self.data_dir.join(LOG_FILE);
-            lines.push(format!("  Log      {}", in_home(&log, tilde_folder().as_deref())));
+            lines.push(format!(
+                "  Log      {}",
+                in_home(&log, tilde_folder().as_deref())
+            ));
         }
         let at = match self.kafka.port() {
-            _ if self.kafka.ip() != Ipv4Addr::LOCALHOST => format!(" --bootstrap-server {}", self.kafka),
+            _ if self.kafka.ip() != Ipv4Addr::LOCALHOST => {
+                format!(" --bootstrap-server {}", self.kafka)
+            }
             KAFKA_PORT => String::new(),
             port => format!(" --bootstrap-server localhost:{port}"),
         };
@@ -425,9 +538,11 @@ mod tests {
     #[test]
     fn a_path_in_the_home_is_short() {
         let home = Some(Path::new("/h"));
-        for (path, home, expected) in
-            [("/h/.local/share", home, "~/.local/share"), ("/hh/x", home, "/hh/x"), ("/x", None, "/x")]
-        {
+        for (path, home, expected) in [
+            ("/h/.local/share", home, "~/.local/share"),
+            ("/hh/x", home, "/hh/x"),
+            ("/x", None, "/x"),
+        ] {
             assert_eq!(in_home(Path::new(path), home), expected);
         }
     }
@@ -440,7 +555,11 @@ mod tests {
 
     #[test]
     fn the_commands_to_try_work_as_they_stand() {
-        assert!(banner(9092).screen().contains("\n  mainstem consume greetings\n"));
+        assert!(
+            banner(9092)
+                .screen()
+                .contains("\n  mainstem consume greetings\n")
+        );
         assert!(
             banner(9093)
                 .screen()

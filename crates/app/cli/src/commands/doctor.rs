@@ -83,15 +83,22 @@ impl Arguments {
     /// Returns the parts that decide the exit code. The probe of a broker must not fail for somebody's connector.
     fn required_parts(&self) -> Vec<Part> {
         match self.parts.is_empty() {
-            true => [Part::Brokers, Part::Groups].into_iter().chain(self.platform.named_parts()).collect(),
+            true => [Part::Brokers, Part::Groups]
+                .into_iter()
+                .chain(self.platform.named_parts())
+                .collect(),
             false => self.checked_parts(),
         }
     }
 
     fn verdict(&self, health: &Report) -> Result<(), Failure> {
-        let (required, fail) = (self.required_parts(), |what: String| Err(Failure::new(Exit::Other, what)));
-        let broken =
-            health.findings.iter().filter(|it| it.status == Status::Broken && required.contains(&it.part));
+        let (required, fail) = (self.required_parts(), |what: String| {
+            Err(Failure::new(Exit::Other, what))
+        });
+        let broken = health
+            .findings
+            .iter()
+            .filter(|it| it.status == Status::Broken && required.contains(&it.part));
         let is_unknown = |part: &&Part| match health.parts.get(*part) {
             Some(status) => *status == Status::Unknown && !self.parts.is_empty(),
             None => self.parts.iter().any(|it| it == part.name()),
@@ -106,8 +113,14 @@ impl Arguments {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let (cluster, parts) = (arguments.cluster.connect().await?, arguments.checked_parts());
-    let platform = arguments.platform.find(&cluster, &arguments.cluster, &parts).await?;
+    let (cluster, parts) = (
+        arguments.cluster.connect().await?,
+        arguments.checked_parts(),
+    );
+    let platform = arguments
+        .platform
+        .find(&cluster, &arguments.cluster, &parts)
+        .await?;
     let health = check(&platform, &arguments.required_parts()).await;
     print(arguments.output.format, &health)?;
     if let Some(path) = &arguments.bundle {
@@ -115,7 +128,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         for url in &arguments.broker_metrics {
             let url = rest::url(Some(url.clone()), "", ADMIN_PORT)?;
             let name = url.to_string();
-            bundle["broker_metrics"][name] = Box::pin(arguments.platform.broker_metrics(url)).await?;
+            bundle["broker_metrics"][name] =
+                Box::pin(arguments.platform.broker_metrics(url)).await?;
         }
         write_bundle(path, &bundle)?;
     }
@@ -144,9 +158,20 @@ fn print(format: Format, health: &Report) -> Result<(), Failure> {
     if !matches!(format, Format::Table) {
         return output::list(format, &health.findings);
     }
-    let findings = Vec::from_iter(health.findings.iter().map(|problem| problem.finding.clone()));
-    let checked = ["brokers", "topics", "groups"].map(|name| health.counts.get(name).copied().unwrap_or(0));
-    let mut text = report(&findings, checked, output::width(), output::is_colourful(&io::stdout()));
+    let findings = Vec::from_iter(
+        health
+            .findings
+            .iter()
+            .map(|problem| problem.finding.clone()),
+    );
+    let checked =
+        ["brokers", "topics", "groups"].map(|name| health.counts.get(name).copied().unwrap_or(0));
+    let mut text = report(
+        &findings,
+        checked,
+        output::width(),
+        output::is_colourful(&io::stdout()),
+    );
     // Scripts read the last line.
     let last_line = text.trim_end().rfind('\n').map_or(0, |end| end + 1);
     text.insert_str(
@@ -157,12 +182,22 @@ fn print(format: Format, health: &Report) -> Result<(), Failure> {
 }
 
 fn write_bundle(path: &Path, bundle: &serde_json::Value) -> Result<(), Failure> {
-    let file = host::fs::options_with_mode(0o600).write(true).create_new(true).open(path);
-    file.and_then(|mut file| file.write_all(format!("{bundle:#}\n").as_bytes())).map_err(|error| {
-        Failure::new(Exit::Other, format!("cannot write {}: {error}", path.display()))
+    let file = host::fs::options_with_mode(0o600)
+        .write(true)
+        .create_new(true)
+        .open(path);
+    file.and_then(|mut file| file.write_all(format!("{bundle:#}\n").as_bytes()))
+        .map_err(|error| {
+            Failure::new(
+                Exit::Other,
+                format!("cannot write {}: {error}", path.display()),
+            )
             .next_step("name a new file after --bundle")
-    })?;
-    note!("wrote {}; it has the names of hosts, topics, groups and connectors", path.display());
+        })?;
+    note!(
+        "wrote {}; it has the names of hosts, topics, groups and connectors",
+        path.display()
+    );
     Ok(())
 }
 
@@ -174,15 +209,22 @@ fn report(
     colour: bool,
 ) -> String {
     const INDENT: &str = "         ";
-    let width = width.map_or(usize::MAX, |width| width.saturating_sub(INDENT.len()).max(20));
+    let width = width.map_or(usize::MAX, |width| {
+        width.saturating_sub(INDENT.len()).max(20)
+    });
     let mut text = String::new();
     for finding in findings {
         let severity = format!("{:<9}", finding.severity.name());
-        text += &if colour { painted(finding.severity, &severity) } else { severity };
+        text += &if colour {
+            painted(finding.severity, &severity)
+        } else {
+            severity
+        };
         let _ = writeln!(text, "{}", visible(&finding.subject));
         let next_step = format!("-> {}", finding.next_step);
-        for line in
-            wrapped(&visible(&finding.what), width).iter().chain(&wrapped(&visible(&next_step), width))
+        for line in wrapped(&visible(&finding.what), width)
+            .iter()
+            .chain(&wrapped(&visible(&next_step), width))
         {
             let _ = writeln!(text, "{INDENT}{line}");
         }
@@ -234,7 +276,10 @@ mod tests {
             "checked 1 broker, 0 topics and 0 groups: 1 finding",
             "",
         ];
-        assert_eq!(report(&findings, [1, 0, 0], Some(48), false), expected.join("\n"));
+        assert_eq!(
+            report(&findings, [1, 0, 0], Some(48), false),
+            expected.join("\n")
+        );
         assert!(report(&findings, [1, 0, 0], None, true).contains("\u{1b}[1;31mbroken"));
         assert_eq!(
             report(&[], [0; 3], None, true),

@@ -53,21 +53,27 @@ enum FileType {
 
 fn kind(path: &Path) -> Option<FileType> {
     let name = path.file_name()?.to_str()?;
-    let folder = path.parent().and_then(Path::file_name).and_then(|name| name.to_str()).unwrap_or_default();
+    let folder = path
+        .parent()
+        .and_then(Path::file_name)
+        .and_then(|name| name.to_str())
+        .unwrap_or_default();
     let is_metadata = folder.starts_with("__cluster_metadata");
-    Some(match path.extension().and_then(|extension| extension.to_str()) {
-        Some("log") if is_metadata => FileType::Metadata,
-        Some("log") => FileType::Log,
-        Some("index") => FileType::OffsetIndex,
-        Some("timeindex") => FileType::TimeIndex,
-        Some("txnindex") => FileType::TransactionIndex,
-        Some("snapshot") => FileType::ProducerSnapshot,
-        Some("checkpoint") => FileType::Metadata,
-        Some("properties") | Some("metadata") => FileType::Properties,
-        _ if name == "leader-epoch-checkpoint" => FileType::EpochCheckpoint,
-        _ if name.ends_with("-offset-checkpoint") => FileType::OffsetCheckpoint,
-        _ => return None,
-    })
+    Some(
+        match path.extension().and_then(|extension| extension.to_str()) {
+            Some("log") if is_metadata => FileType::Metadata,
+            Some("log") => FileType::Log,
+            Some("index") => FileType::OffsetIndex,
+            Some("timeindex") => FileType::TimeIndex,
+            Some("txnindex") => FileType::TransactionIndex,
+            Some("snapshot") => FileType::ProducerSnapshot,
+            Some("checkpoint") => FileType::Metadata,
+            Some("properties") | Some("metadata") => FileType::Properties,
+            _ if name == "leader-epoch-checkpoint" => FileType::EpochCheckpoint,
+            _ if name.ends_with("-offset-checkpoint") => FileType::OffsetCheckpoint,
+            _ => return None,
+        },
+    )
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
@@ -75,8 +81,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let mut damage = log::Damage::default();
     for path in &arguments.files {
         let kind = kind(path).ok_or_else(|| {
-            Failure::new(Exit::Usage, format!("{} does not have the name of a log's file", path.display()))
-                .next_step("use a .log, .index, .timeindex, .txnindex, .snapshot or checkpoint file")
+            Failure::new(
+                Exit::Usage,
+                format!("{} does not have the name of a log's file", path.display()),
+            )
+            .next_step("use a .log, .index, .timeindex, .txnindex, .snapshot or checkpoint file")
         })?;
         if arguments.files.len() > 1 && format == Format::Table {
             crate::output::say(&format!("{}:", path.display()))?;
@@ -89,11 +98,20 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             FileType::TimeIndex => all(format, &files::time_index(path, &read(path)?))?,
             FileType::TransactionIndex => all(format, &files::transaction_index(&read(path)?))?,
             FileType::ProducerSnapshot => {
-                all(format, &parsed(path, files::producer_snapshot(&read(path)?))?)?;
+                all(
+                    format,
+                    &parsed(path, files::producer_snapshot(&read(path)?))?,
+                )?;
             }
-            FileType::EpochCheckpoint => all(format, &parsed(path, files::epoch_checkpoint(&text(path)?))?)?,
+            FileType::EpochCheckpoint => all(
+                format,
+                &parsed(path, files::epoch_checkpoint(&text(path)?))?,
+            )?,
             FileType::OffsetCheckpoint => {
-                all(format, &parsed(path, files::offset_checkpoint(&text(path)?))?)?;
+                all(
+                    format,
+                    &parsed(path, files::offset_checkpoint(&text(path)?))?,
+                )?;
             }
             FileType::Properties => all(format, &parsed(path, files::properties(&text(path)?))?)?,
         }
@@ -118,7 +136,11 @@ fn text(path: &Path) -> Result<String, Failure> {
 }
 
 fn cannot_read(path: &Path, error: &std::io::Error) -> Failure {
-    let exit = if error.kind() == std::io::ErrorKind::NotFound { Exit::NotFound } else { Exit::Other };
+    let exit = if error.kind() == std::io::ErrorKind::NotFound {
+        Exit::NotFound
+    } else {
+        Exit::Other
+    };
     Failure::new(exit, format!("cannot read {}: {error}", path.display()))
 }
 
@@ -135,20 +157,44 @@ mod tests {
     fn a_file_is_known_by_its_name() {
         for (path, expected) in [
             ("d/t-0/00000000000000000000.log", Some(FileType::Log)),
-            ("d/__cluster_metadata-0/00000000000000000000.log", Some(FileType::Metadata)),
-            ("d/__cluster_metadata-0/00000000000000000042-0000000001.checkpoint", Some(FileType::Metadata)),
+            (
+                "d/__cluster_metadata-0/00000000000000000000.log",
+                Some(FileType::Metadata),
+            ),
+            (
+                "d/__cluster_metadata-0/00000000000000000042-0000000001.checkpoint",
+                Some(FileType::Metadata),
+            ),
             ("00000000000000000000.index", Some(FileType::OffsetIndex)),
-            ("d/t-0/00000000000000000000.timeindex", Some(FileType::TimeIndex)),
-            ("d/t-0/00000000000000000000.txnindex", Some(FileType::TransactionIndex)),
-            ("d/t-0/00000000000000000007.snapshot", Some(FileType::ProducerSnapshot)),
-            ("d/t-0/leader-epoch-checkpoint", Some(FileType::EpochCheckpoint)),
+            (
+                "d/t-0/00000000000000000000.timeindex",
+                Some(FileType::TimeIndex),
+            ),
+            (
+                "d/t-0/00000000000000000000.txnindex",
+                Some(FileType::TransactionIndex),
+            ),
+            (
+                "d/t-0/00000000000000000007.snapshot",
+                Some(FileType::ProducerSnapshot),
+            ),
+            (
+                "d/t-0/leader-epoch-checkpoint",
+                Some(FileType::EpochCheckpoint),
+            ),
             ("d/t-0/partition.metadata", Some(FileType::Properties)),
             ("d/meta.properties", Some(FileType::Properties)),
-            ("d/log-start-offset-checkpoint", Some(FileType::OffsetCheckpoint)),
+            (
+                "d/log-start-offset-checkpoint",
+                Some(FileType::OffsetCheckpoint),
+            ),
             ("d/README", None),
         ] {
             assert_eq!(kind(Path::new(path)), expected, "{path}");
         }
-        assert_eq!(files::base_offset(Path::new("d/00000000000000000042.index")), 42);
+        assert_eq!(
+            files::base_offset(Path::new("d/00000000000000000042.index")),
+            42
+        );
     }
 }

@@ -15,8 +15,8 @@ use clap_complete::engine::ArgValueCompleter;
 use client::{
     Admin, Error, ErrorCode, TopicPartition,
     admin::{
-        GroupDescription, GroupFilter, GroupListing, GroupMember, GroupState, GroupType, IsolationLevel,
-        OffsetSpec, StreamsMember, StreamsTasks,
+        GroupDescription, GroupFilter, GroupListing, GroupMember, GroupState, GroupType,
+        IsolationLevel, OffsetSpec, StreamsMember, StreamsTasks,
     },
 };
 use inspect::{
@@ -143,11 +143,17 @@ pub(crate) struct DeleteOffsets {
 /// Parses `TOPIC` or `TOPIC:N,N...`.
 fn selection(text: &str) -> Result<PartitionSelection, String> {
     let Some((topic, partitions)) = text.split_once(':') else {
-        return Ok(PartitionSelection { topic: text.to_owned(), partitions: Vec::new() });
+        return Ok(PartitionSelection {
+            topic: text.to_owned(),
+            partitions: Vec::new(),
+        });
     };
     let partitions: Result<Vec<i32>, _> = partitions.split(',').map(str::parse).collect();
     let partitions = partitions.map_err(|_| "expected TOPIC or TOPIC:N,N...".to_owned())?;
-    Ok(PartitionSelection { topic: topic.to_owned(), partitions })
+    Ok(PartitionSelection {
+        topic: topic.to_owned(),
+        partitions,
+    })
 }
 
 #[derive(Debug, Args)]
@@ -174,11 +180,16 @@ impl Row for GroupRow {
     const COLUMNS: &'static [Column<Self>] = &[
         Column::text("GROUP", |g| g.group.clone()),
         Column::text("TYPE", |g| or_dash(g.group_type)),
-        Column::text("PROTOCOL", |g| or_dash(Some(&g.protocol).filter(|name| !name.is_empty()))),
+        Column::text("PROTOCOL", |g| {
+            or_dash(Some(&g.protocol).filter(|name| !name.is_empty()))
+        }),
         Column::text("STATE", |g| or_dash(g.state)),
     ];
     const WIDE_COLUMNS: &'static [Column<Self>] = &[Column::number("LAG", |g| {
-        or_dash(g.lag.map(|records| Count { records, is_exact: !g.lag_estimated }))
+        or_dash(g.lag.map(|records| Count {
+            records,
+            is_exact: !g.lag_estimated,
+        }))
     })];
 
     fn name(&self) -> String {
@@ -301,7 +312,10 @@ impl Document for GroupDocument {
             ("group", self.group.clone()),
             ("type", self.group_type.to_owned()),
             ("state", self.state.to_owned()),
-            ("assignor", or_dash(Some(&self.assignor).filter(|name| !name.is_empty()))),
+            (
+                "assignor",
+                or_dash(Some(&self.assignor).filter(|name| !name.is_empty())),
+            ),
             ("coordinator", self.coordinator.to_string()),
             ("members", self.members.len().to_string()),
             ("lag", total_lag(&self.partitions)),
@@ -310,7 +324,10 @@ impl Document for GroupDocument {
         if let (Some(epoch), Some(assignment)) = (self.epoch, self.assignment_epoch) {
             fields.push(("epoch", format!("{epoch} (assignment {assignment})")));
         }
-        let mut sections = vec![Section::Fields(fields), Section::Grid(Grid::of(&self.partitions))];
+        let mut sections = vec![
+            Section::Fields(fields),
+            Section::Grid(Grid::of(&self.partitions)),
+        ];
         if !self.members.is_empty() {
             sections.push(Section::Grid(Grid::of(&self.members)));
         }
@@ -324,31 +341,57 @@ impl Document for GroupDocument {
 /// Returns the lag of the whole group. Nobody knows the lag of a partition without a committed offset: it depends on
 /// where the consumer will begin.
 fn total_lag(partitions: &[Partition]) -> String {
-    let lags: Vec<i64> = partitions.iter().filter_map(|partition| partition.lag).collect();
+    let lags: Vec<i64> = partitions
+        .iter()
+        .filter_map(|partition| partition.lag)
+        .collect();
     let known = if lags.is_empty() {
         "unknown".to_owned()
     } else {
         lags.into_iter().fold(0, groups::add_lags).to_string()
     };
     // A script expects a number.
-    let is_marked = partitions.iter().any(|partition| partition.lag_estimated) && output::width().is_some();
-    let known = if is_marked { format!("~{known}") } else { known };
-    match partitions.iter().filter(|partition| partition.current_offset.is_none()).count() {
+    let is_marked =
+        partitions.iter().any(|partition| partition.lag_estimated) && output::width().is_some();
+    let known = if is_marked {
+        format!("~{known}")
+    } else {
+        known
+    };
+    match partitions
+        .iter()
+        .filter(|partition| partition.current_offset.is_none())
+        .count()
+    {
         all if all == partitions.len() => format!("{known} (no committed offset)"),
         0 => known,
-        some => format!("{known} (no committed offset in {})", counted(some as u64, "partition")),
+        some => format!(
+            "{known} (no committed offset in {})",
+            counted(some as u64, "partition")
+        ),
     }
 }
 
 /// Returns `None` for a group without lag.
 fn longest_time_lag(partitions: &[Partition]) -> Option<String> {
-    let lagging = || partitions.iter().filter(|partition| partition.lag.is_some_and(|lag| lag > 0));
+    let lagging = || {
+        partitions
+            .iter()
+            .filter(|partition| partition.lag.is_some_and(|lag| lag > 0))
+    };
     lagging().next()?;
     let Some(ms) = lagging().filter_map(|partition| partition.lag_ms).max() else {
         return Some("unknown".to_owned());
     };
-    let prefix = if lagging().any(|partition| partition.lag_ms.is_none()) { "at least " } else { "" };
-    Some(format!("{prefix}{:#}", jiff::SignedDuration::from_secs(ms / 1000)))
+    let prefix = if lagging().any(|partition| partition.lag_ms.is_none()) {
+        "at least "
+    } else {
+        ""
+    };
+    Some(format!(
+        "{prefix}{:#}",
+        jiff::SignedDuration::from_secs(ms / 1000)
+    ))
 }
 
 #[derive(Debug, Serialize)]
@@ -396,9 +439,13 @@ async fn list(arguments: List) -> Result<(), Failure> {
     // Older brokers cannot filter. All their groups are classic.
     let is_wanted = |group: &GroupListing| {
         (arguments.types.is_empty()
-            || arguments.types.contains(&group.group_type.unwrap_or(GroupType::Classic)))
+            || arguments
+                .types
+                .contains(&group.group_type.unwrap_or(GroupType::Classic)))
             && (arguments.states.is_empty()
-                || group.state.is_some_and(|state| arguments.states.contains(&state)))
+                || group
+                    .state
+                    .is_some_and(|state| arguments.states.contains(&state)))
     };
     let groups: Vec<_> = listed.into_iter().filter(is_wanted).collect();
     let mut lags = Vec::new();
@@ -429,21 +476,36 @@ async fn total_lags(admin: &Admin, listed: &[GroupListing]) -> Vec<Option<Count>
     for some in listed.chunks(GROUPS_AT_ONCE) {
         let mut requests = Vec::new();
         for group in some {
-            let (admin, id, kind) = (Admin::new(admin.cluster()), group.group_id.clone(), group.group_type);
-            requests
-                .push(tokio::spawn(Box::pin(async move { groups::positions(&admin, &id, kind).await.ok() })));
+            let (admin, id, kind) = (
+                Admin::new(admin.cluster()),
+                group.group_id.clone(),
+                group.group_type,
+            );
+            requests.push(tokio::spawn(Box::pin(async move {
+                groups::positions(&admin, &id, kind).await.ok()
+            })));
         }
         for request in requests {
             positions.push(request.await.ok().flatten().unwrap_or_default());
         }
     }
-    let ends = log_ends(admin, positions.iter().flat_map(BTreeMap::keys)).await.unwrap_or_default();
-    let lags = Counter::default().lags_of_groups(admin.cluster(), &positions, &ends).await;
+    let ends = log_ends(admin, positions.iter().flat_map(BTreeMap::keys))
+        .await
+        .unwrap_or_default();
+    let lags = Counter::default()
+        .lags_of_groups(admin.cluster(), &positions, &ends)
+        .await;
     let mut totals = Vec::new();
     for ((group, positions), lags) in listed.iter().zip(&positions).zip(lags) {
         warn_beyond_end(&group.group_id, &lags);
-        let records = lags.values().map(|lag| lag.records).reduce(groups::add_lags);
-        let total = records.map(|records| Count { records, is_exact: lags.values().all(|lag| lag.is_exact) });
+        let records = lags
+            .values()
+            .map(|lag| lag.records)
+            .reduce(groups::add_lags);
+        let total = records.map(|records| Count {
+            records,
+            is_exact: lags.values().all(|lag| lag.is_exact),
+        });
         totals.push(total.filter(|_| lags.len() == positions.len()));
     }
     totals
@@ -468,11 +530,17 @@ async fn describe(arguments: Describe) -> Result<(), Failure> {
 }
 
 async fn describe_one(admin: &Admin, name: &str) -> Result<GroupDocument, Error> {
-    let groups::Group { description: group, streams, .. } = groups::describe(admin, name).await?;
+    let groups::Group {
+        description: group,
+        streams,
+        ..
+    } = groups::describe(admin, name).await?;
     let partitions = partitions(admin, &group).await?;
     let assigned = |partitions: &[TopicPartition]| {
-        let assigned =
-            |at: &TopicPartition| AssignedPartition { topic: at.topic.to_string(), partition: at.partition };
+        let assigned = |at: &TopicPartition| AssignedPartition {
+            topic: at.topic.to_string(),
+            partition: at.partition,
+        };
         partitions.iter().map(assigned).collect()
     };
     let members = group.members.iter().map(|member| Member {
@@ -495,14 +563,26 @@ async fn describe_one(admin: &Admin, name: &str) -> Result<GroupDocument, Error>
         epoch: group.group_epoch,
         assignment_epoch: group.assignment_epoch,
         partitions,
-        tasks: streams.iter().flat_map(|streams| &streams.members).flat_map(tasks).collect(),
+        tasks: streams
+            .iter()
+            .flat_map(|streams| &streams.members)
+            .flat_map(tasks)
+            .collect(),
     })
 }
 
 fn tasks(member: &StreamsMember) -> Vec<Task> {
-    let StreamsTasks { active, standby, warmup } = &member.assignment;
+    let StreamsTasks {
+        active,
+        standby,
+        warmup,
+    } = &member.assignment;
     let mut tasks = Vec::new();
-    for (role, by_subtopology) in [("active", active), ("standby", standby), ("warm-up", warmup)] {
+    for (role, by_subtopology) in [
+        ("active", active),
+        ("standby", standby),
+        ("warm-up", warmup),
+    ] {
         for (subtopology, partitions) in by_subtopology {
             tasks.extend(partitions.iter().map(|partition| Task {
                 task: format!("{subtopology}_{partition}"),
@@ -525,15 +605,25 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
     // In a share group, several members read one partition.
     let mut owners: BTreeMap<&TopicPartition, Vec<&str>> = BTreeMap::new();
     for member in &group.members {
-        member.assignment.iter().for_each(|at| owners.entry(at).or_default().push(&member.member_id));
+        member
+            .assignment
+            .iter()
+            .for_each(|at| owners.entry(at).or_default().push(&member.member_id));
     }
-    let known: BTreeSet<&TopicPartition> = positions.keys().chain(owners.keys().copied()).collect_set();
+    let known: BTreeSet<&TopicPartition> =
+        positions.keys().chain(owners.keys().copied()).collect_set();
     let ends = log_ends(admin, known.iter().copied()).await?;
-    let lags = Counter::default().lags(admin.cluster(), &positions, &ends).await;
+    let lags = Counter::default()
+        .lags(admin.cluster(), &positions, &ends)
+        .await;
     warn_beyond_end(&group.group_id, &lags);
     let lag = |at: &TopicPartition| lags.get(at).map(|lag| lag.records);
-    let lagging = positions.iter().filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
-    let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect_map();
+    let lagging = positions
+        .iter()
+        .filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
+    let lagging = lagging
+        .map(|(at, position)| (at.clone(), position.offset))
+        .collect_map();
     let ages = time_lag::measure(admin.cluster(), &lagging, TIME_LAG_TIMEOUT).await;
     let partition = |at: &TopicPartition| {
         let (position, end) = (positions.get(at), ends.get(at).copied());
@@ -544,7 +634,11 @@ async fn partitions(admin: &Admin, group: &GroupDescription) -> Result<Vec<Parti
             log_end_offset: end,
             lag: lag(at),
             lag_estimated: lags.get(at).is_some_and(|lag| !lag.is_exact),
-            lag_ms: if lag(at) == Some(0) { Some(0) } else { ages.get(at).copied() },
+            lag_ms: if lag(at) == Some(0) {
+                Some(0)
+            } else {
+                ages.get(at).copied()
+            },
             member: owners.get(at).map(|members| members.join(",")),
         }
     };
@@ -562,15 +656,26 @@ async fn log_ends<'a>(
         let partition = topic.and_then(|topic| topic.partition(at.partition));
         partition.is_some_and(|partition| partition.leader.is_some())
     };
-    let specs =
-        partitions.filter(|at| has_leader(at)).map(|at| (at.clone(), OffsetSpec::Latest)).collect_map();
-    let ends: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
-    Ok(ends.into_iter().filter_map(|(at, listed)| Some((at, listed.offset?))).collect_map())
+    let specs = partitions
+        .filter(|at| has_leader(at))
+        .map(|at| (at.clone(), OffsetSpec::Latest))
+        .collect_map();
+    let ends: Vec<_> = admin
+        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+        .await
+        .all()?;
+    Ok(ends
+        .into_iter()
+        .filter_map(|(at, listed)| Some((at, listed.offset?)))
+        .collect_map())
 }
 
 async fn offsets(arguments: Offsets) -> Result<(), Failure> {
     let admin = admin(&arguments.cluster).await?;
-    let group_type = groups::describe(&admin, &arguments.group).await?.description.group_type;
+    let group_type = groups::describe(&admin, &arguments.group)
+        .await?
+        .description
+        .group_type;
     let committed = groups::positions(&admin, &arguments.group, Some(group_type)).await?;
     let rows: Vec<OffsetRow> = committed
         .into_iter()
@@ -596,16 +701,27 @@ async fn delete_offsets(arguments: DeleteOffsets) -> Result<(), Failure> {
     }
     let committed = admin.group_offsets(&arguments.group).await?;
     // A group goes with its last offset.
-    let before = Before::new(&admin, (!committed.is_empty()).then(|| arguments.group.clone()));
+    let before = Before::new(
+        &admin,
+        (!committed.is_empty()).then(|| arguments.group.clone()),
+    );
     super::results::print_each(
-        admin.delete_group_offsets(&arguments.group, &partitions).await,
+        admin
+            .delete_group_offsets(&arguments.group, &partitions)
+            .await,
         |at, deleted| {
             unless_own(&before, &arguments.group, deleted)?;
             Ok(match committed.get(at) {
                 Some(removed) => {
-                    format!("deleted offset {} of group `{}` for {at}", removed.offset, arguments.group)
+                    format!(
+                        "deleted offset {} of group `{}` for {at}",
+                        removed.offset, arguments.group
+                    )
                 }
-                None => format!("group `{}` had no committed offset for {at}", arguments.group),
+                None => format!(
+                    "group `{}` had no committed offset for {at}",
+                    arguments.group
+                ),
             })
         },
     )
@@ -613,16 +729,31 @@ async fn delete_offsets(arguments: DeleteOffsets) -> Result<(), Failure> {
 
 async fn delete_share_offsets(admin: &Admin, arguments: &DeleteOffsets) -> Result<(), Failure> {
     let group = &arguments.group;
-    if let Some(selection) = arguments.topics.iter().find(|selection| !selection.partitions.is_empty()) {
-        let what = format!("`{group}` is a share group, whose offsets can be deleted only for whole topics");
+    if let Some(selection) = arguments
+        .topics
+        .iter()
+        .find(|selection| !selection.partitions.is_empty())
+    {
+        let what = format!(
+            "`{group}` is a share group, whose offsets can be deleted only for whole topics"
+        );
         return Err(Failure::new(Exit::Usage, what)
             .next_step(format!("use --topic {}", terminal::word(&selection.topic))));
     }
-    let topics: Vec<String> = arguments.topics.iter().map(|selection| selection.topic.clone()).collect();
-    super::results::print_each(admin.delete_share_group_offsets(group, &topics).await, |topic, deleted| {
-        deleted?;
-        Ok(format!("deleted the offsets of group `{group}` for topic `{topic}`"))
-    })
+    let topics: Vec<String> = arguments
+        .topics
+        .iter()
+        .map(|selection| selection.topic.clone())
+        .collect();
+    super::results::print_each(
+        admin.delete_share_group_offsets(group, &topics).await,
+        |topic, deleted| {
+            deleted?;
+            Ok(format!(
+                "deleted the offsets of group `{group}` for topic `{topic}`"
+            ))
+        },
+    )
 }
 
 async fn delete(arguments: Delete) -> Result<(), Failure> {
@@ -632,10 +763,13 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
         existing.extend(groups::describe(&admin, group).await.map(|_| group.clone()));
     }
     let before = Before::new(&admin, existing);
-    super::results::print_each(admin.delete_groups(&arguments.groups).await, |group, deleted| {
-        unless_own(&before, group, deleted)?;
-        Ok(format!("deleted group `{group}`"))
-    })
+    super::results::print_each(
+        admin.delete_groups(&arguments.groups).await,
+        |group, deleted| {
+            unless_own(&before, group, deleted)?;
+            Ok(format!("deleted group `{group}`"))
+        },
+    )
 }
 
 /// A group that this command has deleted is not missing.
@@ -667,7 +801,10 @@ mod tests {
             instance: None,
             client: "c".to_owned(),
             host: "127.0.0.1".to_owned(),
-            assignment: vec![AssignedPartition { topic: "t".to_owned(), partition: 0 }],
+            assignment: vec![AssignedPartition {
+                topic: "t".to_owned(),
+                partition: 0,
+            }],
             epoch: None,
             target_assignment: None,
         };
@@ -685,13 +822,22 @@ mod tests {
             partitions: vec![partition(0, Some(4), Some("m-1")), partition(1, None, None)],
         };
         let sections = described.sections();
-        let [Section::Fields(fields), Section::Grid(partitions), Section::Grid(members)] =
-            sections.as_slice()
+        let [
+            Section::Fields(fields),
+            Section::Grid(partitions),
+            Section::Grid(members),
+        ] = sections.as_slice()
         else {
             panic!("{sections:?}")
         };
-        assert!(fields.contains(&("lag", "5 (no committed offset in 1 partition)".to_owned())), "{fields:?}");
-        assert!(fields.contains(&("time lag", "2m 5s".to_owned())), "{fields:?}");
+        assert!(
+            fields.contains(&("lag", "5 (no committed offset in 1 partition)".to_owned())),
+            "{fields:?}"
+        );
+        assert!(
+            fields.contains(&("time lag", "2m 5s".to_owned())),
+            "{fields:?}"
+        );
         assert_eq!(
             partitions.draw(false),
             "TOPIC  PARTITION  CURRENT-OFFSET  LOG-END-OFFSET  LAG  MEMBER\n\
@@ -703,13 +849,22 @@ mod tests {
             "MEMBER  INSTANCE  CLIENT  HOST       PARTITIONS\nm-1     -         c       127.0.0.1           1"
         );
         for (partitions, lag) in [
-            (vec![partition(0, Some(4), None), partition(1, Some(9), None)], "5"),
-            (vec![partition(0, None, None)], "unknown (no committed offset)"),
+            (
+                vec![partition(0, Some(4), None), partition(1, Some(9), None)],
+                "5",
+            ),
+            (
+                vec![partition(0, None, None)],
+                "unknown (no committed offset)",
+            ),
             (Vec::new(), "unknown (no committed offset)"),
         ] {
             assert_eq!(total_lag(&partitions), lag);
         }
-        let unused = GroupDocument { members: Vec::new(), ..described };
+        let unused = GroupDocument {
+            members: Vec::new(),
+            ..described
+        };
         assert_eq!(unused.sections().len(), 2);
     }
 }

@@ -24,12 +24,22 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let program = env::current_exe().map_err(|error| {
-        Failure::new(Exit::Other, format!("cannot find the path of this program: {error}"))
+        Failure::new(
+            Exit::Other,
+            format!("cannot find the path of this program: {error}"),
+        )
     })?;
-    let links = kafka_tools::link(&program, &arguments.folder, &scripts::NAMES).map_err(|error| {
-        Failure::new(Exit::Other, format!("cannot create links in {}: {error}", arguments.folder.display()))
+    let links =
+        kafka_tools::link(&program, &arguments.folder, &scripts::NAMES).map_err(|error| {
+            Failure::new(
+                Exit::Other,
+                format!(
+                    "cannot create links in {}: {error}",
+                    arguments.folder.display()
+                ),
+            )
             .next_step("choose another directory")
-    })?;
+        })?;
     let mut out = io::stdout().lock();
     for link in links {
         writeln!(out, "{}", link.display())?;

@@ -90,18 +90,30 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect().await?;
     cluster::reach_brokers(&cluster).await?;
     let admin = Admin::new(&cluster);
-    let known = admin.describe_cluster(DescribeClusterOptions::default()).await?;
+    let known = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?;
     let mut brokers: Vec<_> = known.brokers.iter().map(|broker| broker.id).collect();
-    if let Some(unknown) = arguments.brokers.iter().find(|id| brokers.iter().all(|known| known.0 != **id)) {
-        return Err(Failure::new(Exit::NotFound, format!("there is no broker {unknown}"))
-            .next_step("`mainstem cluster info` shows the existing brokers"));
+    if let Some(unknown) = arguments
+        .brokers
+        .iter()
+        .find(|id| brokers.iter().all(|known| known.0 != **id))
+    {
+        return Err(
+            Failure::new(Exit::NotFound, format!("there is no broker {unknown}"))
+                .next_step("`mainstem cluster info` shows the existing brokers"),
+        );
     }
     if !arguments.brokers.is_empty() {
         brokers.retain(|broker| arguments.brokers.contains(&broker.0));
     }
     let mut rows = Vec::new();
     for (broker, dirs) in admin.describe_log_dirs(&brokers, None).await {
-        rows.extend(dirs?.iter().map(|dir| log_dir_row(broker.0, dir, &arguments.topics)));
+        rows.extend(
+            dirs?
+                .iter()
+                .map(|dir| log_dir_row(broker.0, dir, &arguments.topics)),
+        );
     }
     output::list(arguments.output.format, &rows)
 }

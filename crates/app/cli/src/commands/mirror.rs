@@ -17,7 +17,10 @@ const MOVE: [(&str, &str); 17] = [
     ("mainstem.move", "true"),
     ("clusters", "old,new"),
     ("old->new.enabled", "true"),
-    ("replication.policy.class", "org.apache.kafka.connect.mirror.IdentityReplicationPolicy"),
+    (
+        "replication.policy.class",
+        "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
+    ),
     ("offset-syncs.topic.location", "target"),
     ("exactly.once.source.support", "enabled"),
     ("sync.group.offsets.enabled", "true"),
@@ -113,14 +116,21 @@ struct FlowArguments {
 
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.command {
-        Some(Command::Status { flows, output }) => block_on(status::show(&review(flows)?, output.format)),
+        Some(Command::Status { flows, output }) => {
+            block_on(status::show(&review(flows)?, output.format))
+        }
         Some(Command::Finish(flows)) => block_on(status::finish(&review(flows)?)),
         None => start(arguments),
     }
 }
 
 fn start(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { flows, strict, accept_loss, .. } = arguments;
+    let Arguments {
+        flows,
+        strict,
+        accept_loss,
+        ..
+    } = arguments;
     let compares = strict || flows.from.is_some();
     let mut flows = review(flows)?;
     if accept_loss {
@@ -128,8 +138,12 @@ fn start(arguments: Arguments) -> Result<(), Failure> {
     }
     flows.iter().for_each(|flow| roles::warn(flow.notices()));
     roles::start_logging(None)?;
-    let aborted =
-        || Failure::new(Exit::Other, "a second signal stopped the mirror before all offsets were committed");
+    let aborted = || {
+        Failure::new(
+            Exit::Other,
+            "a second signal stopped the mirror before all offsets were committed",
+        )
+    };
     roles::run(aborted, async move |node| {
         if compares {
             status::check_start(&flows, strict).await?;
@@ -138,38 +152,67 @@ fn start(arguments: Arguments) -> Result<(), Failure> {
             node.add(node::mirror::start(flow)?);
         }
         node.ready().await?;
-        Ok(flows.iter().map(|flow| format!("Mirroring {}\n", flow.name())).collect())
+        Ok(flows
+            .iter()
+            .map(|flow| format!("Mirroring {}\n", flow.name()))
+            .collect())
     })
 }
 
 /// Returns the flows that the arguments choose.
 fn review(arguments: FlowArguments) -> Result<Vec<Settings>, Failure> {
-    let FlowArguments { file, from, to, topics, groups, clusters, overrides } = arguments;
+    let FlowArguments {
+        file,
+        from,
+        to,
+        topics,
+        groups,
+        clusters,
+        overrides,
+    } = arguments;
     let mut properties = Properties::new();
     let is_move = from.is_some();
     if is_move {
         properties.extend(MOVE.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
-    properties.extend(file.as_deref().map(roles::read_settings).transpose()?.unwrap_or_default());
+    properties.extend(
+        file.as_deref()
+            .map(roles::read_settings)
+            .transpose()?
+            .unwrap_or_default(),
+    );
     let flags = [
         ("old.bootstrap.servers", from),
         ("new.bootstrap.servers", to),
         ("topics", topics),
         ("groups", groups),
     ];
-    properties.extend(flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
+    properties.extend(
+        flags
+            .into_iter()
+            .filter_map(|(key, value)| Some((key.to_owned(), value?))),
+    );
     properties.extend(overrides);
     for (what, patterns) in EXCLUDED {
-        if is_move && !properties.keys().any(|key| key.ends_with(&format!("{what}.blacklist"))) {
-            properties.entry(format!("{what}.exclude")).or_insert_with(|| patterns.to_owned());
+        if is_move
+            && !properties
+                .keys()
+                .any(|key| key.ends_with(&format!("{what}.blacklist")))
+        {
+            properties
+                .entry(format!("{what}.exclude"))
+                .or_insert_with(|| patterns.to_owned());
         }
     }
 
     let mut flows = Settings::review(&properties)?;
     flows.retain(|flow| clusters.is_empty() || clusters.iter().any(|alias| alias == flow.target()));
     if flows.is_empty() {
-        return Err(Failure::new(Exit::Usage, format!("no flow to {} is enabled", clusters.join(" or ")))
-            .next_step("name the alias of a target with --clusters, or leave it out"));
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("no flow to {} is enabled", clusters.join(" or ")),
+        )
+        .next_step("name the alias of a target with --clusters, or leave it out"));
     }
     Ok(flows)
 }

@@ -86,30 +86,50 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
         Command::Add { file, name, server } => {
             let (stem, bytes) = read(&file)?;
             let added = server.send(Method::PUT, &path(&name.unwrap_or(stem)), bytes)?;
-            added.iter().try_for_each(|version| output::say(&version.hash))
+            added
+                .iter()
+                .try_for_each(|version| output::say(&version.hash))
         }
-        Command::List { output, server } => {
-            output::list(output.format, &server.send(Method::GET, "/modules", Vec::new())?)
-        }
+        Command::List { output, server } => output::list(
+            output.format,
+            &server.send(Method::GET, "/modules", Vec::new())?,
+        ),
         Command::Delete { module, server } => {
             let deleted = server.send(Method::DELETE, &path(&module), Vec::new())?;
-            deleted.iter().try_for_each(|version| output::say(&format!("deleted {}", version.reference())))
+            deleted
+                .iter()
+                .try_for_each(|version| output::say(&format!("deleted {}", version.reference())))
         }
     }
 }
 
 /// Returns the default name and the bytes of a module.
 pub(super) fn read(path: &Path) -> Result<(String, Vec<u8>), Failure> {
-    let unreadable =
-        |reason: &str| Failure::new(Exit::Usage, format!("cannot read {}: {reason}", path.display()));
+    let unreadable = |reason: &str| {
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read {}: {reason}", path.display()),
+        )
+    };
     let mut bytes = Vec::new();
     File::open(path)
-        .and_then(|file| file.take(wasm::MAX_MODULE_BYTES as u64 + 1).read_to_end(&mut bytes))
+        .and_then(|file| {
+            file.take(wasm::MAX_MODULE_BYTES as u64 + 1)
+                .read_to_end(&mut bytes)
+        })
         .map_err(|error| unreadable(&terminal::without_numbers(&error.to_string())))?;
     if bytes.len() > wasm::MAX_MODULE_BYTES {
-        return Err(unreadable("it is larger than 16 MiB").next_step("build it without debug information"));
+        return Err(
+            unreadable("it is larger than 16 MiB").next_step("build it without debug information")
+        );
     }
-    Ok((path.file_stem().unwrap_or_default().to_string_lossy().into_owned(), bytes))
+    Ok((
+        path.file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned(),
+        bytes,
+    ))
 }
 
 impl ServerArguments {
@@ -117,7 +137,10 @@ impl ServerArguments {
         let url = rest::url(self.url, "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT)?;
         let mut server = rest::Server::with_profile(url, self.login)?;
         server.client.timeout = Some(Duration::from_secs(90));
-        let request = server.request(method, path).header("Content-Type", "application/wasm").body(body);
+        let request = server
+            .request(method, path)
+            .header("Content-Type", "application/wasm")
+            .body(body);
         let response = request.send_blocking().map_err(|error| {
             rest::failure(
                 &error,
@@ -129,7 +152,9 @@ impl ServerArguments {
             return Ok(versions);
         }
         let json: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        let message = json["message"].as_str().filter(|it| !it.starts_with("HTTP 404"));
+        let message = json["message"]
+            .as_str()
+            .filter(|it| !it.starts_with("HTTP 404"));
         let message = message.unwrap_or("this server keeps no modules; choose another with --url");
         Err(match response.status.as_u16() {
             status @ (401 | 403) => rest::refusal(status.into(), message),

@@ -178,7 +178,8 @@ impl Document for Measurement {
 /// Returns a histogram for microseconds up to an hour, with a precision of three digits.
 fn histogram() -> Histogram<u64> {
     let hour = 3_600_000_000;
-    Histogram::new_with_bounds(1, hour, 3).expect("the bounds are in order, and three digits are fine")
+    Histogram::new_with_bounds(1, hour, 3)
+        .expect("the bounds are in order, and three digits are fine")
 }
 
 fn note(histogram: &mut Histogram<u64>, took: Duration) {
@@ -208,7 +209,11 @@ async fn produce(arguments: Produce) -> Result<(), Failure> {
     cluster::reach_brokers(&cluster).await?;
     let producer = Producer::new(&cluster, config);
     let value = payload(arguments.size);
-    let every = if arguments.rate.is_some() { 1 } else { (arguments.records / MAX_TIMED_RECORDS).max(1) };
+    let every = if arguments.rate.is_some() {
+        1
+    } else {
+        (arguments.records / MAX_TIMED_RECORDS).max(1)
+    };
     let (mut timed, mut histogram) = (JoinSet::new(), histogram());
     let mut progress = Progress::new(Total::Records(arguments.records), false);
     let mut interrupt = Interrupt::listen()?;
@@ -225,7 +230,11 @@ async fn produce(arguments: Produce) -> Result<(), Failure> {
                 _ = interrupt.wait() => break,
             }
         }
-        let record = Record { topic: &arguments.topic, value: Some(&value), ..Record::default() };
+        let record = Record {
+            topic: &arguments.topic,
+            value: Some(&value),
+            ..Record::default()
+        };
         let delivery = producer.send(record).await?;
         if number % every == 0 {
             timed.spawn(async move { delivery.wait().await.map(|_| due.elapsed()) });
@@ -266,9 +275,14 @@ async fn consume(arguments: Consume) -> Result<(), Failure> {
     cluster::reach_brokers(&cluster).await?;
     let mut consumer = Consumer::new(&cluster, config);
     let started = Instant::now();
-    consumer.assign_topic(&arguments.topic, &[], Start::Earliest, End::Latest).await?;
+    consumer
+        .assign_topic(&arguments.topic, &[], Start::Earliest, End::Latest)
+        .await?;
     let max_records = arguments.records.unwrap_or(u64::MAX);
-    let mut progress = Progress::new(arguments.records.map_or(Total::Unknown, Total::Records), false);
+    let mut progress = Progress::new(
+        arguments.records.map_or(Total::Unknown, Total::Records),
+        false,
+    );
     let mut interrupt = Interrupt::listen()?;
     while progress.records < max_records && !consumer.is_finished() && !interrupt.is_requested() {
         let polled = tokio::select! {
@@ -289,9 +303,19 @@ async fn consume(arguments: Consume) -> Result<(), Failure> {
     }
     let took = started.elapsed();
     progress.finish("read");
-    if !interrupt.is_requested() && arguments.records.is_some_and(|wanted| progress.records < wanted) {
-        let what = format!("topic `{}` has only {}", arguments.topic, counted(progress.records, "record"));
-        return Err(Failure::new(Exit::NotFound, what).next_step("`mainstem perf produce` writes more"));
+    if !interrupt.is_requested()
+        && arguments
+            .records
+            .is_some_and(|wanted| progress.records < wanted)
+    {
+        let what = format!(
+            "topic `{}` has only {}",
+            arguments.topic,
+            counted(progress.records, "record")
+        );
+        return Err(
+            Failure::new(Exit::NotFound, what).next_step("`mainstem perf produce` writes more")
+        );
     }
     output::describe(
         arguments.output.format,
@@ -309,20 +333,33 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
             format!("--size is {}, but must be at least 16", arguments.size),
         ));
     }
-    let mut config = producer::Config { linger: Duration::ZERO, ..producer::Config::default() };
+    let mut config = producer::Config {
+        linger: Duration::ZERO,
+        ..producer::Config::default()
+    };
     let cluster = arguments.cluster.connect_producer(&mut config).await?;
     cluster::reach_brokers(&cluster).await?;
     let producer = Producer::new(&cluster, config);
     // This record may create the topic. The id of the run marks our records, because the topic may have others.
-    let run: u64 =
-        u64::from_be_bytes(*uuid::Uuid::new_v4().as_bytes().first_chunk().expect("an id has 16 bytes"));
+    let run: u64 = u64::from_be_bytes(
+        *uuid::Uuid::new_v4()
+            .as_bytes()
+            .first_chunk()
+            .expect("an id has 16 bytes"),
+    );
     let mut value = payload(arguments.size);
     value[..8].copy_from_slice(&run.to_be_bytes());
     value[8..16].copy_from_slice(&u64::MAX.to_be_bytes());
-    let warm = Record { topic: &arguments.topic, value: Some(&value), ..Record::default() };
+    let warm = Record {
+        topic: &arguments.topic,
+        value: Some(&value),
+        ..Record::default()
+    };
     producer.send(warm).await?.wait().await?;
     let mut consumer = Consumer::new(&cluster, consumer::Config::default());
-    consumer.assign_topic(&arguments.topic, &[], Start::Latest, End::Never).await?;
+    consumer
+        .assign_topic(&arguments.topic, &[], Start::Latest, End::Never)
+        .await?;
     let interrupt = Interrupt::listen()?;
     let started = Instant::now();
     let (rate, records) = (arguments.rate, arguments.records);
@@ -334,7 +371,11 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
             tokio::time::sleep_until((started + intended(number, rate)).into()).await;
             value[8..16].copy_from_slice(&number.to_be_bytes());
             producer
-                .send(Record { topic: &arguments.topic, value: Some(&value), ..Record::default() })
+                .send(Record {
+                    topic: &arguments.topic,
+                    value: Some(&value),
+                    ..Record::default()
+                })
                 .await?;
         }
         producer.flush().await?;
@@ -350,8 +391,10 @@ async fn latency(arguments: Latency) -> Result<(), Failure> {
                 _ = stopped.wait() => break,
             };
             let Some(batch) = polled? else {
-                let what =
-                    format!("{} did not come back within {TIMEOUT:?}", counted(records - seen, "record"));
+                let what = format!(
+                    "{} did not come back within {TIMEOUT:?}",
+                    counted(records - seen, "record")
+                );
                 return Err(Failure::new(Exit::Timeout, what));
             };
             let now = started.elapsed();
@@ -390,7 +433,12 @@ mod tests {
 
     #[test]
     fn records_are_due_at_their_rate() {
-        for (number, rate, expected) in [(0, 10, 0), (1, 10, 100_000), (15, 10, 1_500_000), (1, 3, 333_333)] {
+        for (number, rate, expected) in [
+            (0, 10, 0),
+            (1, 10, 100_000),
+            (15, 10, 1_500_000),
+            (1, 3, 333_333),
+        ] {
             assert_eq!(intended(number, rate).as_micros(), expected);
         }
     }
@@ -403,7 +451,10 @@ mod tests {
         }
         let found = percentiles(&histogram);
         let near = |found: f64, expected: f64| (found - expected).abs() <= expected / 500.0;
-        assert!(near(found.p50, 500.0) && near(found.p99, 990.0) && near(found.max, 1000.0), "{found:?}");
+        assert!(
+            near(found.p50, 500.0) && near(found.p99, 990.0) && near(found.max, 1000.0),
+            "{found:?}"
+        );
         assert_eq!(found.count, 1000);
         note(&mut histogram, Duration::from_secs(1 << 20));
         assert!(percentiles(&histogram).max >= 3_600_000.0);

@@ -7,7 +7,9 @@ use crate::{
 };
 use clap::Args;
 use client::Cluster;
-use inspect::health::{CheckError, Endpoint, Origin, Part, Platform, RequestFuture, Server, server_groups};
+use inspect::health::{
+    CheckError, Endpoint, Origin, Part, Platform, RequestFuture, Server, server_groups,
+};
 use serde_json::{Value, json};
 use std::{env, sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -36,15 +38,33 @@ pub(crate) struct PlatformArguments {
 impl PlatformArguments {
     /// Returns the parts that have a server on the command line.
     pub(super) fn named_parts(&self) -> impl Iterator<Item = Part> {
-        self.options().into_iter().filter(|(_, urls, ..)| !urls.is_empty()).map(|(part, ..)| part)
+        self.options()
+            .into_iter()
+            .filter(|(_, urls, ..)| !urls.is_empty())
+            .map(|(part, ..)| part)
     }
 
     /// Returns each part with its URLs, its variable and its default port.
     fn options(&self) -> [(Part, &[String], &'static str, u16); 3] {
         [
-            (Part::Connectors, &self.connect[..], "MAINSTEM_CONNECT_URL", node::connect::DEFAULT_PORT),
-            (Part::Queries, &self.sql[..], "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT),
-            (Part::Registry, &self.registry[..], "MAINSTEM_REGISTRY_URL", node::registry::DEFAULT_PORT),
+            (
+                Part::Connectors,
+                &self.connect[..],
+                "MAINSTEM_CONNECT_URL",
+                node::connect::DEFAULT_PORT,
+            ),
+            (
+                Part::Queries,
+                &self.sql[..],
+                "MAINSTEM_SQL_URL",
+                node::sql::DEFAULT_PORT,
+            ),
+            (
+                Part::Registry,
+                &self.registry[..],
+                "MAINSTEM_REGISTRY_URL",
+                node::registry::DEFAULT_PORT,
+            ),
         ]
     }
 
@@ -73,13 +93,19 @@ impl PlatformArguments {
             let server = |server: rest::Server, origin| {
                 let name = server.url.to_string();
                 let is_dev = of_dev == Some(name.replace("//localhost:", "//127.0.0.1:"));
-                Server::new(part, name, if is_dev { Origin::Dev } else { origin }, Arc::new(server))
+                Server::new(
+                    part,
+                    name,
+                    if is_dev { Origin::Dev } else { origin },
+                    Arc::new(server),
+                )
             };
             let named = [typed.join(","), env::var(variable).unwrap_or_default()]
                 .into_iter()
                 .find(|urls| !urls.trim().is_empty());
-            let of_profile =
-                profile.get(schema_registry::URL).filter(|_| part == Part::Registry && named.is_none());
+            let of_profile = profile
+                .get(schema_registry::URL)
+                .filter(|_| part == Part::Registry && named.is_none());
             let Some(urls) = named.as_ref().or(of_profile) else {
                 let groups = groups
                     .iter()
@@ -94,7 +120,9 @@ impl PlatformArguments {
                 continue;
             };
             for url in urls.split(',') {
-                let defaults = of_profile.map(|_| client_settings(&profile)).unwrap_or_default();
+                let defaults = of_profile
+                    .map(|_| client_settings(&profile))
+                    .unwrap_or_default();
                 let (url, login, settings) = (
                     rest::url(Some(url.to_owned()), variable, port),
                     self.login.clone(),
@@ -104,12 +132,21 @@ impl PlatformArguments {
                     true => rest::Server::with_cluster_settings(url?, login, settings),
                     false => rest::Server::with_defaults(url?, login, defaults),
                 };
-                let opened = tokio::task::spawn_blocking(open).await.map_err(std::io::Error::from)?;
+                let opened = tokio::task::spawn_blocking(open)
+                    .await
+                    .map_err(std::io::Error::from)?;
                 servers.push(match opened {
                     // A setting that was meant for other commands must not prevent the check of the brokers.
                     Err(failure) if typed.is_empty() => {
-                        let name = of_profile.map_or(variable, |_| schema_registry::URL).to_owned();
-                        Server::new(part, name, Origin::Setting, Arc::new(BadSetting(failure.line())))
+                        let name = of_profile
+                            .map_or(variable, |_| schema_registry::URL)
+                            .to_owned();
+                        Server::new(
+                            part,
+                            name,
+                            Origin::Setting,
+                            Arc::new(BadSetting(failure.line())),
+                        )
                     }
                     opened => server(opened?, Origin::Setting),
                 });
@@ -123,9 +160,11 @@ impl PlatformArguments {
         let mut server = rest::Server::new(url, self.login.clone())?;
         server.client.timeout = Some(METRICS_TIMEOUT);
         Ok(match server.request(Method::GET, "/metrics").send().await {
-            Ok(page) if page.status.is_success() => {
-                page.text().lines().filter(|line| !line.starts_with('#')).collect()
-            }
+            Ok(page) if page.status.is_success() => page
+                .text()
+                .lines()
+                .filter(|line| !line.starts_with('#'))
+                .collect(),
             Ok(page) => json!({ "missing": format!("HTTP status {}", page.status) }),
             Err(error) => json!({ "missing": error.to_string() }),
         })
@@ -137,7 +176,9 @@ struct BadSetting(String);
 
 impl Endpoint for BadSetting {
     fn request<'a>(&'a self, _: Method, _: &'a str) -> RequestFuture<'a> {
-        Box::pin(std::future::ready(Err(CheckError::Failed(self.0.trim_start_matches("error: ").to_owned()))))
+        Box::pin(std::future::ready(Err(CheckError::Failed(
+            self.0.trim_start_matches("error: ").to_owned(),
+        ))))
     }
 }
 
@@ -145,7 +186,10 @@ impl Endpoint for BadSetting {
 fn client_settings(registry: &config::Properties) -> config::Properties {
     let mut settings = config::Properties::new();
     for (key, value) in registry {
-        match (key.trim_start_matches("schema.registry."), value.split_once(':')) {
+        match (
+            key.trim_start_matches("schema.registry."),
+            value.split_once(':'),
+        ) {
             ("basic.auth.user.info", Some((user, password))) => {
                 settings.insert("sasl.username".to_owned(), user.to_owned());
                 settings.insert("sasl.password".to_owned(), password.to_owned());
@@ -161,6 +205,8 @@ fn client_settings(registry: &config::Properties) -> config::Properties {
 
 impl Endpoint for rest::Server {
     fn request<'a>(&'a self, method: Method, path: &'a str) -> RequestFuture<'a> {
-        Box::pin(std::future::ready(Ok(rest::Server::request(self, method, path))))
+        Box::pin(std::future::ready(Ok(rest::Server::request(
+            self, method, path,
+        ))))
     }
 }

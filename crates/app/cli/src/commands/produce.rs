@@ -181,7 +181,10 @@ fn defaults() -> Config {
 /// Rejects `-`. Kafka allows a topic of this name, but people mean standard input.
 fn topic(name: &str) -> Result<String, String> {
     match name {
-        "-" => Err("write the name of a topic; without a VALUE, records come from standard input".to_owned()),
+        "-" => Err(
+            "write the name of a topic; without a VALUE, records come from standard input"
+                .to_owned(),
+        ),
         name => Ok(name.to_owned()),
     }
 }
@@ -194,14 +197,20 @@ const NEARBY_CONNECT_TIME: Duration = Duration::from_millis(5);
 /// With a near broker, small sizes are fastest, because the bytes stay in the processor's cache. With a distant one,
 /// larger requests are faster, because the number of requests in flight is limited.
 fn sizes(connected_in: Duration) -> (usize, usize) {
-    if connected_in < NEARBY_CONNECT_TIME { (128 << 10, 3 << 20) } else { (512 << 10, 16 << 20) }
+    if connected_in < NEARBY_CONNECT_TIME {
+        (128 << 10, 3 << 20)
+    } else {
+        (512 << 10, 16 << 20)
+    }
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut config = defaults();
     let cluster = arguments.cluster.connect_producer(&mut config).await?;
     config.acks = arguments.acks.map_or(config.acks, Acknowledgement::acks);
-    config.compression = arguments.compression.map_or(config.compression, Method::codec);
+    config.compression = arguments
+        .compression
+        .map_or(config.compression, Method::codec);
     let began = Instant::now();
     cluster::reach_brokers(&cluster).await?;
     let (batch_size, buffer_memory) = sizes(began.elapsed());
@@ -211,23 +220,37 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     {
         // The producer would wait for the partition to be added, but here it is most likely a typo.
         let (topic, partitions) = (arguments.topic, topic.partitions.len());
-        return Err(Error::UnknownPartition { topic, partition, partitions }.into());
+        return Err(Error::UnknownPartition {
+            topic,
+            partition,
+            partitions,
+        }
+        .into());
     }
     if !arguments.cluster.sets(&["batch.size"])? {
         config.batch_size = batch_size;
     }
-    if !arguments.cluster.sets(&["buffer.memory", "queue.buffering.max.kbytes"])? {
+    if !arguments
+        .cluster
+        .sets(&["buffer.memory", "queue.buffering.max.kbytes"])?
+    {
         config.buffer_memory = buffer_memory;
     }
-    let encoders = arguments.schemas.encoders(&arguments.topic, &arguments.cluster)?;
-    let unused_schemas = arguments.schemas.unused(&arguments.topic, &arguments.cluster, &cluster).await?;
+    let encoders = arguments
+        .schemas
+        .encoders(&arguments.topic, &arguments.cluster)?;
+    let unused_schemas = arguments
+        .schemas
+        .unused(&arguments.topic, &arguments.cluster, &cluster)
+        .await?;
     let delivery_timeout = config.delivery_timeout;
     let limits = Limits::new(&cluster, &config);
     let producer = Producer::new(&cluster, config);
     let mut progress = arguments.progress();
     let mut interrupt = Interrupt::listen()?;
     let (sent, ended) = {
-        let mut sending = RecordSender::new(&arguments, &encoders, &producer, limits, &mut progress);
+        let mut sending =
+            RecordSender::new(&arguments, &encoders, &producer, limits, &mut progress);
         sending.unused_schemas = unused_schemas;
         // After a signal nothing more is sent, so the count is final.
         tokio::select! {
@@ -239,7 +262,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     // Delivers the records that were read before a signal or an error in the input.
     progress.clear();
     let what = || {
-        let times = if interrupt.is_requested() { "again" } else { "twice" };
+        let times = if interrupt.is_requested() {
+            "again"
+        } else {
+            "twice"
+        };
         format!(
             "waiting up to {} s until the brokers have acknowledged all records; press Ctrl-C {times} to give them up",
             delivery_timeout.as_secs()
@@ -248,7 +275,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     progress::note_if_slow(producer.flush(), what).await?;
     sent.map_err(|stopped| stopped.failure(progress.records))?;
     if let Some(exit) = ended {
-        note!("stopped after {}, all delivered", counted(progress.records, "record"));
+        note!(
+            "stopped after {}, all delivered",
+            counted(progress.records, "record")
+        );
         return Err(Failure::ended(exit));
     }
     progress.finish(&format!("to `{}`", arguments.topic));
@@ -268,8 +298,9 @@ impl Arguments {
             (0, None) => None,
             (count, _) => return Progress::new(Total::Records(count as u64), false),
         };
-        let total =
-            total.filter(fs::Metadata::is_file).map_or(Total::Unknown, |file| Total::Bytes(file.len()));
+        let total = total
+            .filter(fs::Metadata::is_file)
+            .map_or(Total::Unknown, |file| Total::Bytes(file.len()));
         Progress::new(total, is_stdin && io::stdin().is_terminal())
     }
 
@@ -278,11 +309,16 @@ impl Arguments {
         let file = match &self.lines {
             Some(path) => {
                 let opened = path.clone();
-                run_blocking(move || File::open(opened)).await.map_err(|error| unreadable(path, &error))?
+                run_blocking(move || File::open(opened))
+                    .await
+                    .map_err(|error| unreadable(path, &error))?
             }
             None => {
                 if io::stdin().is_terminal() {
-                    note!("type one record per line, and press {} to finish", host::console::END_OF_INPUT);
+                    note!(
+                        "type one record per line, and press {} to finish",
+                        host::console::END_OF_INPUT
+                    );
                 }
                 stdin_file().map_err(|error| broken(&error))?
             }
@@ -313,7 +349,10 @@ impl Arguments {
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(Exit::Usage, format!("cannot read {}: {error}", path.display()))
+    Failure::new(
+        Exit::Usage,
+        format!("cannot read {}: {error}", path.display()),
+    )
 }
 
 fn broken(error: &io::Error) -> Failure {

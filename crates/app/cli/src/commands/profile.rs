@@ -109,8 +109,12 @@ impl Row for ProfileRow {
     const COLUMNS: &'static [Column<Self>] = &[
         Column::text("PROFILE", |p| p.profile.clone()),
         Column::text("CURRENT", |p| if p.current { "yes" } else { "" }.to_owned()),
-        Column::text("BOOTSTRAP-SERVERS", |p| output::or_dash(p.bootstrap_servers.as_ref())),
-        Column::text("SECURITY", |p| output::or_dash(p.security_protocol.as_ref())),
+        Column::text("BOOTSTRAP-SERVERS", |p| {
+            output::or_dash(p.bootstrap_servers.as_ref())
+        }),
+        Column::text("SECURITY", |p| {
+            output::or_dash(p.security_protocol.as_ref())
+        }),
     ];
 
     fn name(&self) -> String {
@@ -131,8 +135,10 @@ struct Property {
 }
 
 impl Row for Property {
-    const COLUMNS: &'static [Column<Self>] =
-        &[Column::text("PROPERTY", |p| p.key.clone()), Column::text("VALUE", |p| p.value.clone())];
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::text("PROPERTY", |p| p.key.clone()),
+        Column::text("VALUE", |p| p.value.clone()),
+    ];
 
     fn name(&self) -> String {
         self.key.clone()
@@ -145,9 +151,15 @@ impl Document for ProfileDocument {
     }
 
     fn sections(&self) -> Vec<Section> {
-        let row = |(key, value): (&String, &String)| Property { key: key.clone(), value: value.clone() };
+        let row = |(key, value): (&String, &String)| Property {
+            key: key.clone(),
+            value: value.clone(),
+        };
         let rows: Vec<Property> = self.properties.iter().map(row).collect();
-        vec![Section::Fields(vec![("profile", self.profile.clone())]), Section::Grid(Grid::of(&rows))]
+        vec![
+            Section::Fields(vec![("profile", self.profile.clone())]),
+            Section::Grid(Grid::of(&rows)),
+        ]
     }
 }
 
@@ -170,8 +182,13 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
 
 fn choose(profiles: &Profiles, name: &str) -> Result<(), Failure> {
     profiles.choose(name)?;
-    let servers = profiles.get(name)?.remove("bootstrap.servers").unwrap_or_default();
-    output::say(&format!("all commands now use profile `{name}` ({servers})"))
+    let servers = profiles
+        .get(name)?
+        .remove("bootstrap.servers")
+        .unwrap_or_default();
+    output::say(&format!(
+        "all commands now use profile `{name}` ({servers})"
+    ))
 }
 
 fn create(profiles: &Profiles, arguments: Create) -> Result<(), Failure> {
@@ -179,14 +196,21 @@ fn create(profiles: &Profiles, arguments: Create) -> Result<(), Failure> {
         None => Properties::new(),
         Some(path) => {
             let wrong = |error: &dyn std::error::Error| {
-                Failure::new(Exit::Usage, format!("cannot read {}: {error}", path.display()))
+                Failure::new(
+                    Exit::Usage,
+                    format!("cannot read {}: {error}", path.display()),
+                )
             };
             let bytes = fs::read(path).map_err(|error| wrong(&error))?;
             config::read_properties(&bytes).map_err(|error| wrong(&error))?
         }
     };
     properties.extend(arguments.properties);
-    properties.extend(arguments.bootstrap_server.map(|servers| ("bootstrap.servers".to_owned(), servers)));
+    properties.extend(
+        arguments
+            .bootstrap_server
+            .map(|servers| ("bootstrap.servers".to_owned(), servers)),
+    );
     if !properties.contains_key("bootstrap.servers") {
         return Err(Failure::new(
             Exit::Usage,
@@ -197,7 +221,11 @@ fn create(profiles: &Profiles, arguments: Create) -> Result<(), Failure> {
     crate::cluster::check(&properties)?;
     profiles.create(&arguments.name, &properties)?;
     output::say(&format!("created profile `{}`", arguments.name))?;
-    if arguments.is_used { choose(profiles, &arguments.name) } else { Ok(()) }
+    if arguments.is_used {
+        choose(profiles, &arguments.name)
+    } else {
+        Ok(())
+    }
 }
 
 fn list(profiles: &Profiles, format: Format) -> Result<(), Failure> {
@@ -223,20 +251,33 @@ fn show(profiles: &Profiles, arguments: Show) -> Result<(), Failure> {
                 .next_step("choose one with `mainstem profile use`")
         })?,
     };
-    output::describe(arguments.output.format, &profile_document(profiles.get(&name)?, name))
+    output::describe(
+        arguments.output.format,
+        &profile_document(profiles.get(&name)?, name),
+    )
 }
 
 fn profile_document(properties: Properties, profile: String) -> ProfileDocument {
     let visible = |(key, value): (String, String)| {
         if key == crate::schema_registry::URL {
-            return (key, output::joined(value.split(',').map(web::without_credentials)));
+            return (
+                key,
+                output::joined(value.split(',').map(web::without_credentials)),
+            );
         }
         // The value of an unknown key may be a secret with a misspelled key.
         let is_known = client::Properties::known_keys().contains(&key.as_str());
-        let value = if is_secret(&key) || !is_known { "(hidden)".to_owned() } else { value };
+        let value = if is_secret(&key) || !is_known {
+            "(hidden)".to_owned()
+        } else {
+            value
+        };
         (key, value)
     };
-    ProfileDocument { profile, properties: properties.into_iter().map(visible).collect_map() }
+    ProfileDocument {
+        profile,
+        properties: properties.into_iter().map(visible).collect_map(),
+    }
 }
 
 #[cfg(test)]
@@ -245,10 +286,13 @@ mod tests {
 
     #[test]
     fn secrets_are_not_shown() {
-        let properties: Properties =
-            [("sasl.password", "hunter2"), ("sasl.username", "me"), ("sasl.pasword", "hunter2")]
-                .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                .into();
+        let properties: Properties = [
+            ("sasl.password", "hunter2"),
+            ("sasl.username", "me"),
+            ("sasl.pasword", "hunter2"),
+        ]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into();
         let profile_document = profile_document(properties, "p".to_owned());
         let json = serde_json::to_string(&profile_document).unwrap();
         assert_eq!(

@@ -109,28 +109,49 @@ fn quota(text: &str) -> Result<(String, f64), String> {
     if !KEYS.contains(&key.as_str()) {
         return Err(format!("the quotas are {}", KEYS.join(", ")));
     }
-    let limit = value.parse().ok().filter(|limit: &f64| limit.is_finite() && *limit > 0.0);
-    Ok((key, limit.ok_or("expected a number above 0, without a unit")?))
+    let limit = value
+        .parse()
+        .ok()
+        .filter(|limit: &f64| limit.is_finite() && *limit > 0.0);
+    Ok((
+        key,
+        limit.ok_or("expected a number above 0, without a unit")?,
+    ))
 }
 
 impl Entity {
     fn parts(&self) -> QuotaEntity {
         // Quotas name a user without the type of its principal.
-        let user = self.user.as_ref().map(|name| name.strip_prefix("User:").unwrap_or(name).to_owned());
+        let user = self
+            .user
+            .as_ref()
+            .map(|name| name.strip_prefix("User:").unwrap_or(name).to_owned());
         let parts = [
             (QuotaEntityType::User, user, self.default_user),
-            (QuotaEntityType::ClientId, self.client.clone(), self.default_client),
-            (QuotaEntityType::Ip, self.ip.map(|address| address.to_string()), self.default_ip),
+            (
+                QuotaEntityType::ClientId,
+                self.client.clone(),
+                self.default_client,
+            ),
+            (
+                QuotaEntityType::Ip,
+                self.ip.map(|address| address.to_string()),
+                self.default_ip,
+            ),
         ];
-        let named = parts.into_iter().filter(|(_, name, is_default)| name.is_some() || *is_default);
+        let named = parts
+            .into_iter()
+            .filter(|(_, name, is_default)| name.is_some() || *is_default);
         QuotaEntity(named.map(|(kind, name, _)| (kind, name)).collect_map())
     }
 
     fn required(&self) -> Result<QuotaEntity, Failure> {
-        Some(self.parts()).filter(|entity| !entity.0.is_empty()).ok_or_else(|| {
-            Failure::new(Exit::Usage, "nobody is named")
-                .next_step("add --user, --client, --ip or one of their defaults")
-        })
+        Some(self.parts())
+            .filter(|entity| !entity.0.is_empty())
+            .ok_or_else(|| {
+                Failure::new(Exit::Usage, "nobody is named")
+                    .next_step("add --user, --client, --ip or one of their defaults")
+            })
     }
 
     fn filter(&self) -> QuotaFilter {
@@ -139,7 +160,10 @@ impl Entity {
             .0
             .into_iter()
             .map(|(kind, name)| (kind, name.map_or(QuotaMatch::Default, QuotaMatch::Exact)));
-        QuotaFilter { matches: matches.collect_map(), strict: false }
+        QuotaFilter {
+            matches: matches.collect_map(),
+            strict: false,
+        }
     }
 }
 
@@ -168,8 +192,15 @@ impl Row for QuotaRow {
 
 pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     match command {
-        Command::Set(Set { quotas, entity, cluster }) => {
-            let changes = quotas.into_iter().map(|(key, limit)| (key, Some(limit))).collect_map();
+        Command::Set(Set {
+            quotas,
+            entity,
+            cluster,
+        }) => {
+            let changes = quotas
+                .into_iter()
+                .map(|(key, limit)| (key, Some(limit)))
+                .collect_map();
             let entity = entity.required()?;
             alter(&cluster.connect_to_change().await?, entity, changes).await
         }
@@ -183,7 +214,10 @@ async fn alter(
     entity: QuotaEntity,
     changes: BTreeMap<String, Option<f64>>,
 ) -> Result<(), Failure> {
-    admin.alter_quotas(&[(entity.clone(), changes.clone())].into(), false).await.only()?;
+    admin
+        .alter_quotas(&[(entity.clone(), changes.clone())].into(), false)
+        .await
+        .only()?;
     changes.iter().try_for_each(|(key, limit)| match limit {
         Some(limit) => output::say(&format!("set {key}={limit} for {entity}")),
         None => output::say(&format!("removed {key} of {entity}")),
@@ -193,20 +227,43 @@ async fn alter(
 async fn unset(arguments: Unset) -> Result<(), Failure> {
     let entity = arguments.entity.required()?;
     let admin = arguments.cluster.connect_to_change().await?;
-    let present =
-        admin.describe_quotas(&arguments.entity.filter()).await?.remove(&entity).unwrap_or_default();
-    if let Some(key) = arguments.keys.iter().find(|key| !present.contains_key(*key)) {
-        return Err(Failure::new(Exit::NotFound, format!("{entity} has no {key}"))
-            .next_step("`mainstem quota list` shows the existing quotas"));
+    let present = admin
+        .describe_quotas(&arguments.entity.filter())
+        .await?
+        .remove(&entity)
+        .unwrap_or_default();
+    if let Some(key) = arguments
+        .keys
+        .iter()
+        .find(|key| !present.contains_key(*key))
+    {
+        return Err(
+            Failure::new(Exit::NotFound, format!("{entity} has no {key}"))
+                .next_step("`mainstem quota list` shows the existing quotas"),
+        );
     }
-    alter(&admin, entity, arguments.keys.into_iter().map(|key| (key, None)).collect_map()).await
+    alter(
+        &admin,
+        entity,
+        arguments
+            .keys
+            .into_iter()
+            .map(|key| (key, None))
+            .collect_map(),
+    )
+    .await
 }
 
 async fn list(arguments: List) -> Result<(), Failure> {
     let admin = Admin::new(&arguments.cluster.connect().await?);
     let mut rows = Vec::new();
     for (entity, quotas) in admin.describe_quotas(&arguments.entity.filter()).await? {
-        let name = |kind| entity.0.get(&kind).map(|name| name.as_deref().unwrap_or(DEFAULT).to_owned());
+        let name = |kind| {
+            entity
+                .0
+                .get(&kind)
+                .map(|name| name.as_deref().unwrap_or(DEFAULT).to_owned())
+        };
         rows.extend(quotas.into_iter().map(|(key, limit)| QuotaRow {
             user: name(QuotaEntityType::User),
             client_id: name(QuotaEntityType::ClientId),

@@ -38,8 +38,12 @@ pub(crate) struct ServerArguments {
 }
 
 pub(crate) fn run(Command::Server(arguments): Command) -> Result<(), Failure> {
-    let mut properties =
-        arguments.config.as_deref().map(roles::read_settings).transpose()?.unwrap_or_default();
+    let mut properties = arguments
+        .config
+        .as_deref()
+        .map(roles::read_settings)
+        .transpose()?
+        .unwrap_or_default();
     let mut variables = Variables::new(roles::environment());
     properties.extend(services::registry_variables(&mut variables));
     properties.extend(arguments.overrides);
@@ -56,14 +60,19 @@ mod tests {
     fn variables_of_the_container_image_are_settings() {
         for (name, expected) in [
             ("SCHEMA_REGISTRY_HOST_NAME", Some("host.name")),
-            ("SCHEMA_REGISTRY_SCHEMA_REGISTRY_GROUP_ID", Some("schema.registry.group.id")),
+            (
+                "SCHEMA_REGISTRY_SCHEMA_REGISTRY_GROUP_ID",
+                Some("schema.registry.group.id"),
+            ),
             ("SCHEMA_REGISTRY_A__B___C", Some("a_b-c")),
             ("SCHEMA_REGISTRY_HEAP_OPTS", None),
             ("SCHEMA_REGISTRY_PORT_8081_TCP", None),
             ("KAFKA_LOG_DIRS", None),
         ] {
-            let found =
-                services::registry_variables(&mut Variables::new([(name.to_owned(), "x".to_owned())]));
+            let found = services::registry_variables(&mut Variables::new([(
+                name.to_owned(),
+                "x".to_owned(),
+            )]));
             assert_eq!(found.keys().next().map(String::as_str), expected, "{name}");
         }
     }

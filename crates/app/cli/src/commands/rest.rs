@@ -35,27 +35,49 @@ pub(crate) struct LoginArguments {
 impl LoginArguments {
     /// Returns the settings of `--client-config`.
     fn file(&self) -> Result<config::Properties, Failure> {
-        Ok(self.client_config.as_deref().map(super::roles::read_settings).transpose()?.unwrap_or_default())
+        Ok(self
+            .client_config
+            .as_deref()
+            .map(super::roles::read_settings)
+            .transpose()?
+            .unwrap_or_default())
     }
 
     /// Returns the login and the certificates as properties of a client of the schema registry.
     pub(super) fn registry_properties(&self) -> Result<config::Properties, Failure> {
         let file = self.file()?;
         let tls = file.iter().filter(|(key, _)| key.starts_with("ssl."));
-        let mut properties: config::Properties =
-            tls.map(|(key, value)| (format!("schema.registry.{key}"), value.clone())).collect_map();
-        properties
-            .extend(file.clone().into_iter().filter(|(key, _)| crate::cluster::is_registry_property(key)));
+        let mut properties: config::Properties = tls
+            .map(|(key, value)| (format!("schema.registry.{key}"), value.clone()))
+            .collect_map();
+        properties.extend(
+            file.clone()
+                .into_iter()
+                .filter(|(key, _)| crate::cluster::is_registry_property(key)),
+        );
         if let Some(path) = &self.ca_file {
-            properties.retain(|key, _| !key.contains("ssl.truststore.") && !key.contains("ssl.ca."));
             properties
-                .insert("schema.registry.ssl.truststore.location".to_owned(), path.display().to_string());
+                .retain(|key, _| !key.contains("ssl.truststore.") && !key.contains("ssl.ca."));
+            properties.insert(
+                "schema.registry.ssl.truststore.location".to_owned(),
+                path.display().to_string(),
+            );
         }
-        let has_own_login = self.user.is_none() && properties.keys().any(|key| key.contains(".auth."));
-        let token = || if has_own_login { None } else { Tokens::of(&file)?.current() };
+        let has_own_login =
+            self.user.is_none() && properties.keys().any(|key| key.contains(".auth."));
+        let token = || {
+            if has_own_login {
+                None
+            } else {
+                Tokens::of(&file)?.current()
+            }
+        };
         if let Some(credentials) = self.credentials(&file, has_own_login)?.or_else(token) {
             properties.retain(|key, _| !key.contains(".auth."));
-            properties.insert(crate::schema_registry::AUTHORIZATION.to_owned(), credentials.to_header());
+            properties.insert(
+                crate::schema_registry::AUTHORIZATION.to_owned(),
+                credentials.to_header(),
+            );
         }
         Ok(properties)
     }
@@ -68,20 +90,31 @@ impl LoginArguments {
     ) -> Result<Option<Credentials>, Failure> {
         let usage = |message: String| Failure::new(Exit::Usage, message);
         let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
-        Ok(match self.user.as_deref().map(|user| (user, user.split_once(':'))) {
-            Some((_, Some((user, password)))) => Some(password_of(user, password)),
-            Some((user, None)) => {
-                let missing = || {
-                    usage(format!("user `{user}` has no password"))
-                        .next_step(format!("set {PASSWORD_VARIABLE}"))
-                };
-                Some(password_of(user, &variable(PASSWORD_VARIABLE).ok_or_else(missing)?))
-            }
-            None if has_login => None,
-            None => credentials_of(file)
-                .map_err(|expected| usage(format!("`sasl.jaas.config` must be {expected}")))?
-                .or_else(|| Credentials::parse(&format!("Bearer {}", variable(TOKEN_VARIABLE)?))),
-        })
+        Ok(
+            match self
+                .user
+                .as_deref()
+                .map(|user| (user, user.split_once(':')))
+            {
+                Some((_, Some((user, password)))) => Some(password_of(user, password)),
+                Some((user, None)) => {
+                    let missing = || {
+                        usage(format!("user `{user}` has no password"))
+                            .next_step(format!("set {PASSWORD_VARIABLE}"))
+                    };
+                    Some(password_of(
+                        user,
+                        &variable(PASSWORD_VARIABLE).ok_or_else(missing)?,
+                    ))
+                }
+                None if has_login => None,
+                None => credentials_of(file)
+                    .map_err(|expected| usage(format!("`sasl.jaas.config` must be {expected}")))?
+                    .or_else(|| {
+                        Credentials::parse(&format!("Bearer {}", variable(TOKEN_VARIABLE)?))
+                    }),
+            },
+        )
     }
 }
 
@@ -102,7 +135,9 @@ impl Server {
 
     /// Like [`Self::new`], with the trust store and the login of the profile where it [applies](http_login::applies).
     pub(super) fn with_profile(url: Url, login: LoginArguments) -> Result<Self, Failure> {
-        let profile = url.is_https().then(|| crate::cluster::ClusterArguments::default().merged().ok());
+        let profile = url
+            .is_https()
+            .then(|| crate::cluster::ClusterArguments::default().merged().ok());
         Self::with_cluster_settings(url, login, profile.flatten().unwrap_or_default())
     }
 
@@ -112,8 +147,9 @@ impl Server {
         login: LoginArguments,
         mut profile: config::Properties,
     ) -> Result<Self, Failure> {
-        let applies =
-            login.ca_file.is_none() && login.client_config.is_none() && http_login::applies(&profile, &url);
+        let applies = login.ca_file.is_none()
+            && login.client_config.is_none()
+            && http_login::applies(&profile, &url);
         profile.retain(|key, _| {
             applies
                 && http_login::is_inherited(key)
@@ -135,20 +171,34 @@ impl Server {
         (client.tls, _) = tls.map_err(|error| usage(error.to_string()))?;
         let credentials = login.credentials(&file, url.credentials().is_some())?;
         if let Some(path) = login.ca_file {
-            (client.tls.roots, client.tls.roots_opening) = (Roots::Pem(Pem::File(path)), Default::default());
+            (client.tls.roots, client.tls.roots_opening) =
+                (Roots::Pem(Pem::File(path)), Default::default());
         }
         let has_login = credentials.is_some() || url.credentials().is_some();
         let tokens = if has_login { None } else { Tokens::of(&file) };
-        Ok(Self { client, url, credentials, tokens })
+        Ok(Self {
+            client,
+            url,
+            credentials,
+            tokens,
+        })
     }
 
     pub(super) fn without_login(self) -> Self {
-        Self { credentials: None, tokens: None, ..self }
+        Self {
+            credentials: None,
+            tokens: None,
+            ..self
+        }
     }
 
     pub(super) fn request(&self, method: Method, path: &str) -> Request {
         let request = self.client.request(method, &self.url, path);
-        match self.credentials.clone().or_else(|| self.tokens.as_ref()?.current()) {
+        match self
+            .credentials
+            .clone()
+            .or_else(|| self.tokens.as_ref()?.current())
+        {
             Some(credentials) => request.header("Authorization", &credentials.to_header()),
             None => request,
         }
@@ -158,17 +208,30 @@ impl Server {
 /// Returns the failure for the status 401 or 403.
 pub(super) fn refusal(status: u64, message: &str) -> Failure {
     let failure = Failure::new(Exit::Authorisation, message);
-    if status == 401 { failure.next_step("log in with --user or --client-config") } else { failure }
+    if status == 401 {
+        failure.next_step("log in with --user or --client-config")
+    } else {
+        failure
+    }
 }
 
 /// Returns the URL from the command line, or else from the environment variable, or else the default port on this machine.
-pub(super) fn url(argument: Option<String>, variable: &str, default_port: u16) -> Result<Url, Failure> {
+pub(super) fn url(
+    argument: Option<String>,
+    variable: &str,
+    default_port: u16,
+) -> Result<Url, Failure> {
     let variable = || env::var(variable).ok().filter(|url| !url.trim().is_empty());
-    let text = argument.or_else(variable).unwrap_or_else(|| "localhost".to_owned());
+    let text = argument
+        .or_else(variable)
+        .unwrap_or_else(|| "localhost".to_owned());
     Url::parse_with_default_port(text.trim(), default_port).map_err(|error| {
         Failure::new(
             Exit::Usage,
-            format!("cannot use the address {}: {error}", web::without_credentials(text.trim())),
+            format!(
+                "cannot use the address {}: {error}",
+                web::without_credentials(text.trim())
+            ),
         )
         .next_step("write it as http://HOST:PORT or https://HOST:PORT")
     })
@@ -187,8 +250,9 @@ pub(super) fn failure(error: &web::Error, server: &str, how_to_start: &str) -> F
         _ => return Failure::new(Exit::Other, error.to_string()),
     }
     let reason = error.reason();
-    let reason =
-        reason.strip_prefix("cannot be reached: ").map_or_else(|| format!("it {reason}"), str::to_owned);
+    let reason = reason
+        .strip_prefix("cannot be reached: ")
+        .map_or_else(|| format!("it {reason}"), str::to_owned);
     let next_step = match error.kind() {
         ErrorKind::Tls => {
             "check the scheme of the address; --ca-file or SSL_CERT_FILE names a file of trusted certificates"
@@ -199,8 +263,11 @@ pub(super) fn failure(error: &web::Error, server: &str, how_to_start: &str) -> F
         }
         _ => how_to_start.to_owned(),
     };
-    Failure::new(Exit::Connection, format!("cannot reach {server} at {}: {reason}", error.url()))
-        .next_step(next_step)
+    Failure::new(
+        Exit::Connection,
+        format!("cannot reach {server} at {}: {reason}", error.url()),
+    )
+    .next_step(next_step)
 }
 
 #[cfg(test)]
@@ -213,12 +280,24 @@ mod tests {
         for (text, expected) in [
             ("http://host:1/", Some("http://host:1")),
             (" host ", Some("http://host:8083")),
-            ("http://[::1]:8083/connect/", Some("http://[::1]:8083/connect")),
+            (
+                "http://[::1]:8083/connect/",
+                Some("http://[::1]:8083/connect"),
+            ),
             ("https://user:secret@host", Some("https://host:443")),
             ("http://", None),
         ] {
-            assert_eq!(url(text).ok().map(|url| url.to_string()).as_deref(), expected, "{text}");
+            assert_eq!(
+                url(text).ok().map(|url| url.to_string()).as_deref(),
+                expected,
+                "{text}"
+            );
         }
-        assert!(!url("ftp://user:secret@host").unwrap_err().line().contains("secret"));
+        assert!(
+            !url("ftp://user:secret@host")
+                .unwrap_err()
+                .line()
+                .contains("secret")
+        );
     }
 }

@@ -50,15 +50,23 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (repository, point) = arguments.point.choose(&config).await?;
     let folders = output::joined(config.log_dirs().iter().map(|path| path.display()));
     note!("restoring {} into {folders}", describe(&point));
-    let report =
-        Box::pin(backup::restore(&Host::default(), &config, (&repository, &point), &options)).await?;
+    let report = Box::pin(backup::restore(
+        &Host::default(),
+        &config,
+        (&repository, &point),
+        &options,
+    ))
+    .await?;
     for warning in &report.warnings {
         note!("warning: {warning}");
     }
     for damage in &report.skipped {
         note!("warning: left out {damage}");
     }
-    let (replicas, size) = (counted(report.replicas, "partition"), byte_size(report.bytes));
+    let (replicas, size) = (
+        counted(report.replicas, "partition"),
+        byte_size(report.bytes),
+    );
     output::say(&format!(
         "restored node {} of cluster {}: {replicas}, {size}",
         config.node.node_id, point.cluster_id
@@ -71,11 +79,14 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 
 impl Arguments {
     fn options(&self, config: &ServerConfig) -> Result<RestoreOptions, Failure> {
-        if !["log.dirs", "log.dir"].iter().any(|key| config.properties.contains_key(*key)) {
+        if !["log.dirs", "log.dir"]
+            .iter()
+            .any(|key| config.properties.contains_key(*key))
+        {
             let failure = Failure::new(Exit::Usage, "no log directory is named");
-            return Err(
-                failure.next_step("use -c with the settings of the new node, or --override log.dirs=DIR")
-            );
+            return Err(failure.next_step(
+                "use -c with the settings of the new node, or --override log.dirs=DIR",
+            ));
         }
         if self.skip_tiered && self.adopt {
             let failure = Failure::new(
@@ -88,7 +99,10 @@ impl Arguments {
         if self.brokers.is_empty()
             && !(roles.broker && roles.controller && config.controller_addresses().len() <= 1)
         {
-            let failure = Failure::new(Exit::Usage, "these settings are for a cluster of several nodes");
+            let failure = Failure::new(
+                Exit::Usage,
+                "these settings are for a cluster of several nodes",
+            );
             return Err(failure.next_step(
                 "give all of them the same --brokers and --name, such as `--brokers 1,2,3 --name march`",
             ));
@@ -98,10 +112,16 @@ impl Arguments {
             .name
             .clone()
             .unwrap_or_else(|| format!("restore-{:08x}", uuid::Uuid::new_v4().as_fields().0));
-        options.brokers =
-            if self.brokers.is_empty() { vec![config.node.node_id.0] } else { self.brokers.clone() };
-        (options.replication_factor, options.adopts, options.skips_damage) =
-            (self.replication_factor, self.adopt, self.skip_damaged);
+        options.brokers = if self.brokers.is_empty() {
+            vec![config.node.node_id.0]
+        } else {
+            self.brokers.clone()
+        };
+        (
+            options.replication_factor,
+            options.adopts,
+            options.skips_damage,
+        ) = (self.replication_factor, self.adopt, self.skip_damaged);
         options.keeps_records = self.keep_records;
         options.skips_tiered = self.skip_tiered;
         Ok(options)

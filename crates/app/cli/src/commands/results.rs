@@ -11,7 +11,10 @@ pub(super) struct Descriptions<T> {
 
 impl<T> Default for Descriptions<T> {
     fn default() -> Self {
-        Self { documents: Vec::new(), failures: Vec::new() }
+        Self {
+            documents: Vec::new(),
+            failures: Vec::new(),
+        }
     }
 }
 
@@ -29,7 +32,9 @@ impl<T: output::Document> Descriptions<T> {
             output::describe_all(format, &self.documents)?;
         }
         let mut failures = self.failures.into_iter();
-        let Some(first) = failures.next() else { return Ok(()) };
+        let Some(first) = failures.next() else {
+            return Ok(());
+        };
         failures.for_each(|failure| note!("{}", failure.line()));
         Err(first)
     }

@@ -46,11 +46,16 @@ pub(super) fn serve(start: impl FnOnce(&mut Node) -> Result<String, Error>) -> R
 }
 
 /// Starts a schema registry, and returns the line that says where it listens.
-pub(super) fn add_registry(node: &mut Node, settings: node::registry::Settings) -> Result<String, Error> {
+pub(super) fn add_registry(
+    node: &mut Node,
+    settings: node::registry::Settings,
+) -> Result<String, Error> {
     warn(settings.notices());
     let (listener, scheme) = (settings.bind()?, settings.scheme());
     let address = node.add(node::registry::start(settings, listener)?);
-    Ok(format!("The schema registry is ready at {scheme}://{address}\n"))
+    Ok(format!(
+        "The schema registry is ready at {scheme}://{address}\n"
+    ))
 }
 
 /// Starts a SQL server, and returns the line that says where it listens.
@@ -62,9 +67,14 @@ pub(super) fn add_sql(
     warn(settings.notices());
     let (listener, scheme) = (settings.bind()?, settings.scheme());
     let server = node::sql::start(settings, listener, mode)?;
-    let postgres =
-        server.postgres_address().map(|it| format!("psql can connect to {}\n", node::sql::postgres_url(it)));
-    Ok(format!("SQL is ready at {scheme}://{}\n{}", node.add(server), postgres.unwrap_or_default()))
+    let postgres = server
+        .postgres_address()
+        .map(|it| format!("psql can connect to {}\n", node::sql::postgres_url(it)));
+    Ok(format!(
+        "SQL is ready at {scheme}://{}\n{}",
+        node.add(server),
+        postgres.unwrap_or_default()
+    ))
 }
 
 /// `started` is `None` if a signal came during the start.
@@ -119,32 +129,47 @@ pub(super) async fn second_signal(signals: &mut EndSignals) {
 
 /// Returns the failure of a broker whose shutdown a second signal has aborted.
 pub(super) fn broker_aborted() -> Failure {
-    Failure::new(Exit::Other, "a second signal stopped the broker before all logs were closed")
-        .next_step("the next start recovers them")
+    Failure::new(
+        Exit::Other,
+        "a second signal stopped the broker before all logs were closed",
+    )
+    .next_step("the next start recovers them")
 }
 
 /// Returns the same for the other roles.
 pub(super) fn server_aborted() -> Failure {
-    Failure::new(Exit::Other, "a second signal stopped the server before all requests were finished")
+    Failure::new(
+        Exit::Other,
+        "a second signal stopped the server before all requests were finished",
+    )
 }
 
 /// Reads a `.properties` file with the settings of a role.
 pub(super) fn read_settings(path: &Path) -> Result<Properties, Failure> {
-    let failed =
-        |error: &dyn Display| Failure::new(Exit::Usage, format!("cannot read {}: {error}", path.display()));
-    config::read_properties(&fs::read(path).map_err(|error| failed(&error))?).map_err(|error| failed(&error))
+    let failed = |error: &dyn Display| {
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read {}: {error}", path.display()),
+        )
+    };
+    config::read_properties(&fs::read(path).map_err(|error| failed(&error))?)
+        .map_err(|error| failed(&error))
 }
 
 /// Returns the variables of the environment whose names and values are UTF-8.
 pub(super) fn environment() -> impl Iterator<Item = (String, String)> {
-    env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+    env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }
 
 /// Names the variables with this prefix, for a command that takes no settings from the environment.
 pub(super) fn warn_of_variables(prefix: &str) {
     let names = Variables::new(environment()).setting_names(prefix);
     if !names.is_empty() {
-        note!("warning: only `mainstem container` reads these variables: {}", names.join(", "));
+        note!(
+            "warning: only `mainstem container` reads these variables: {}",
+            names.join(", ")
+        );
     }
 }
 
@@ -161,7 +186,10 @@ pub(super) fn start_logging(file: Option<PathBuf>) -> Result<(), Failure> {
 }
 
 /// The same with a filter in place of that of the environment.
-pub(super) fn start_filtered_logging(filter: Option<String>, file: Option<PathBuf>) -> Result<(), Failure> {
+pub(super) fn start_filtered_logging(
+    filter: Option<String>,
+    file: Option<PathBuf>,
+) -> Result<(), Failure> {
     telemetry::start_logging(&telemetry::LogOptions { filter, file })
         .map_err(|error| Failure::new(Exit::Other, with_causes(&error)))
 }
@@ -176,32 +204,36 @@ impl From<Error> for Failure {
 pub(super) fn failure(error: Error, other_directory: &str) -> Failure {
     let (exit, next_step) = match error {
         Error::Cluster(error) => return error.into(),
-        Error::Refused(_) | Error::ConnectStart(_) | Error::SqlRegistry(_) | Error::SqlStatement { .. } => {
-            (Exit::Usage, None)
-        }
+        Error::Refused(_)
+        | Error::ConnectStart(_)
+        | Error::SqlRegistry(_)
+        | Error::SqlStatement { .. } => (Exit::Usage, None),
         Error::MissingFeature(ref missing) => (Exit::Usage, Some(missing.instead)),
         Error::Listeners(_) => (Exit::Usage, Some("write it as http://HOST:PORT")),
-        Error::Bind { .. } => {
-            (Exit::Other, Some("stop the program that uses this address, or choose another port"))
-        }
+        Error::Bind { .. } => (
+            Exit::Other,
+            Some("stop the program that uses this address, or choose another port"),
+        ),
         // The settings of TLS or SASL. The message says what to do.
         Error::BrokerStart(StartError::Bind { ref source, .. })
             if source.kind() == ErrorKind::InvalidData =>
         {
             (Exit::Usage, None)
         }
-        Error::BrokerStart(StartError::Bind { ref address, ref source }) => {
-            (Exit::Other, Some(other_address(address, source.kind())))
-        }
+        Error::BrokerStart(StartError::Bind {
+            ref address,
+            ref source,
+        }) => (Exit::Other, Some(other_address(address, source.kind()))),
         Error::BrokerStart(ref start @ StartError::Storage(_)) if !start.has_advice() => {
             (Exit::Other, Some(other_directory))
         }
         Error::BrokerStart(StartError::Protocol(..) | StartError::NoListener) => {
             (Exit::Usage, Some("change `listeners`"))
         }
-        Error::BrokerFailed(_) => {
-            (Exit::Other, Some("check the disk, then start again; the next start recovers the logs"))
-        }
+        Error::BrokerFailed(_) => (
+            Exit::Other,
+            Some("check the disk, then start again; the next start recovers the logs"),
+        ),
         Error::BrokerStart(_)
         | Error::BrokerStop(_)
         | Error::Runtime { .. }
@@ -218,13 +250,17 @@ pub(super) fn failure(error: Error, other_directory: &str) -> Failure {
 /// What to do if the server cannot listen on an address. Those in `listeners` begin with a name, and that of the admin port does not.
 fn other_address(address: &str, error: ErrorKind) -> &'static str {
     match (address.contains("://"), error) {
-        (true, ErrorKind::AddrInUse) => "stop the program that uses this address, or choose another port",
+        (true, ErrorKind::AddrInUse) => {
+            "stop the program that uses this address, or choose another port"
+        }
         (true, ErrorKind::PermissionDenied) => "choose a port above 1023",
         (true, _) => "change `listeners`",
         (false, ErrorKind::AddrInUse) => {
             "stop the program that uses this address, or choose another port in `mainstem.admin.listener`"
         }
-        (false, ErrorKind::PermissionDenied) => "choose a port above 1023 in `mainstem.admin.listener`",
+        (false, ErrorKind::PermissionDenied) => {
+            "choose a port above 1023 in `mainstem.admin.listener`"
+        }
         (false, _) => "change `mainstem.admin.listener`",
     }
 }

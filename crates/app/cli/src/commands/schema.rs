@@ -115,7 +115,9 @@ impl AccessArguments {
 
 impl RegistryArguments {
     fn api(&self) -> Result<Api, Failure> {
-        self.access.settings(self.registry.as_deref())?.find(&self.access.cluster)
+        self.access
+            .settings(self.registry.as_deref())?
+            .find(&self.access.cluster)
     }
 }
 
@@ -188,8 +190,15 @@ pub(crate) struct Diff {
     registry: RegistryArguments,
 }
 
-const LEVELS: [&str; 7] =
-    ["NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"];
+const LEVELS: [&str; 7] = [
+    "NONE",
+    "BACKWARD",
+    "BACKWARD_TRANSITIVE",
+    "FORWARD",
+    "FORWARD_TRANSITIVE",
+    "FULL",
+    "FULL_TRANSITIVE",
+];
 
 #[derive(Debug, Args)]
 pub(crate) struct Compatibility {

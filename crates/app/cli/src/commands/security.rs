@@ -112,7 +112,11 @@ fn admin_name(text: &str) -> Result<String, String> {
     if Server::ALL.iter().any(|server| server.user() == text) {
         return Err("that is the user of a server; choose another name".to_owned());
     }
-    match !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-@".contains(c)) {
+    match !text.is_empty()
+        && text
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "._-@".contains(c))
+    {
         true => Ok(text.to_owned()),
         false => Err("use letters, digits, `.`, `_`, `-` and `@`".to_owned()),
     }
@@ -126,13 +130,25 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
 }
 
 fn init(arguments: &Init) -> Result<(), Failure> {
-    let Init { folder, nodes, admin, .. } = arguments;
-    let plan = Plan::new(nodes, admin, secrets::new_password() + &secrets::new_password())?;
+    let Init {
+        folder,
+        nodes,
+        admin,
+        ..
+    } = arguments;
+    let plan = Plan::new(
+        nodes,
+        admin,
+        secrets::new_password() + &secrets::new_password(),
+    )?;
     let root = path::absolute(folder).map_err(|error| unwritable(folder, &error))?;
     check_node_dir(arguments.node_dir.as_deref().unwrap_or(&root))?;
     if arguments.node_dir.is_some() && plan.shares_hosts() {
-        return Err(Failure::new(Exit::Usage, "nodes of one host cannot have the same --node-dir")
-            .next_step("leave it out"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "nodes of one host cannot have the same --node-dir",
+        )
+        .next_step("leave it out"));
     }
     create_root(folder)?;
 
@@ -147,51 +163,90 @@ fn init(arguments: &Init) -> Result<(), Failure> {
         ("ssl.truststore.type", "PEM"),
         ("ssl.truststore.certificates", &trusted),
     ];
-    let connection = connection.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    let login = Login { mechanism, name: admin, password: &password, is_token: false };
+    let connection = connection
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into();
+    let login = Login {
+        mechanism,
+        name: admin,
+        password: &password,
+        is_token: false,
+    };
     write_private(&root.join(ADMIN_SETTINGS), &login.settings(connection))?;
 
     let cluster_id = TopicId(uuid::Uuid::new_v4()).to_string();
-    let credential =
-        |login: Login<'_>| format!("{mechanism}=[name={},password={}]", login.name, login.password);
+    let credential = |login: Login<'_>| {
+        format!(
+            "{mechanism}=[name={},password={}]",
+            login.name, login.password
+        )
+    };
     let (mut credentials, mut acls) = (vec![credential(login)], Vec::new());
     for server in Server::ALL {
-        let (own, name, password) = (root.join(server.name()), server.user(), secrets::new_password());
-        let login = Login { name: &name, password: &password, ..login };
+        let (own, name, password) = (
+            root.join(server.name()),
+            server.user(),
+            secrets::new_password(),
+        );
+        let login = Login {
+            name: &name,
+            password: &password,
+            ..login
+        };
         host::fs::create_folder(&own, 0o700).map_err(|error| unwritable(&own, &error))?;
-        let certificate =
-            authority.issue(&[arguments.machine().host], Purpose::Http, arguments.validity.days)?;
+        let certificate = authority.issue(
+            &[arguments.machine().host],
+            Purpose::Http,
+            arguments.validity.days,
+        )?;
         write_private(&own.join(HTTP_CERTIFICATE), &certificate)?;
         write_private(&own.join(CA_CERTIFICATE), &trusted)?;
-        let folder = arguments.node_dir.as_ref().unwrap_or(&root).join(server.name());
+        let folder = arguments
+            .node_dir
+            .as_ref()
+            .unwrap_or(&root)
+            .join(server.name());
         let placement = Placement {
             machine: &arguments.machine(),
             folder: &folder,
             password: &password,
             replicas: nodes.len().min(3),
         };
-        write_private(&own.join(NODE_SETTINGS), &server_file(server, &placement, &plan, login))?;
+        write_private(
+            &own.join(NODE_SETTINGS),
+            &server_file(server, &placement, &plan, login),
+        )?;
         credentials.push(credential(login));
-        acls.extend(
-            server
-                .acls()
-                .into_iter()
-                .map(|acl| Record::from(AccessControlEntryRecord { id: uuid::Uuid::new_v4(), ..acl })),
-        );
+        acls.extend(server.acls().into_iter().map(|acl| {
+            Record::from(AccessControlEntryRecord {
+                id: uuid::Uuid::new_v4(),
+                ..acl
+            })
+        }));
     }
     for (id, node) in (1..).zip(nodes) {
         let own = root.join(format!("node-{id}"));
         host::fs::create_folder(&own, 0o700).map_err(|error| unwritable(&own, &error))?;
-        let certificate =
-            authority.issue(std::slice::from_ref(&node.host), Purpose::Node, arguments.validity.days)?;
+        let certificate = authority.issue(
+            std::slice::from_ref(&node.host),
+            Purpose::Node,
+            arguments.validity.days,
+        )?;
         write_private(&own.join(NODE_CERTIFICATE), &certificate)?;
         write_private(&own.join(CA_CERTIFICATE), &trusted)?;
         let sections = plan.settings(id, arguments.node_dir.as_deref().unwrap_or(&own));
         let text = sections
             .iter()
             .map(|(comment, settings)| format!("# {comment}\n{}", profiles::to_text(settings)));
-        write_private(&own.join(NODE_SETTINGS), &text.collect::<Vec<_>>().join("\n"))?;
-        let settings = plan.settings(id, &own).into_iter().flat_map(|(_, settings)| settings).collect_map();
+        write_private(
+            &own.join(NODE_SETTINGS),
+            &text.collect::<Vec<_>>().join("\n"),
+        )?;
+        let settings = plan
+            .settings(id, &own)
+            .into_iter()
+            .flat_map(|(_, settings)| settings)
+            .collect_map();
         format(settings, &cluster_id, &credentials, &acls)?;
     }
     print_next_steps(arguments)
@@ -200,22 +255,42 @@ fn init(arguments: &Init) -> Result<(), Failure> {
 impl Init {
     /// Returns the host of the HTTP servers, with the port of the console.
     fn machine(&self) -> Node {
-        self.servers
-            .clone()
-            .unwrap_or_else(|| Node { host: self.nodes[0].host.clone(), port: servers::DEFAULT_PORT })
+        self.servers.clone().unwrap_or_else(|| Node {
+            host: self.nodes[0].host.clone(),
+            port: servers::DEFAULT_PORT,
+        })
     }
 }
 
-fn server_file(server: Server, placement: &Placement<'_>, plan: &Plan<'_>, login: Login<'_>) -> String {
+fn server_file(
+    server: Server,
+    placement: &Placement<'_>,
+    plan: &Plan<'_>,
+    login: Login<'_>,
+) -> String {
     let connection = [
         ("bootstrap.servers", plan.bootstrap_servers()),
         ("security.protocol", "SASL_SSL".to_owned()),
         ("ssl.truststore.type", "PEM".to_owned()),
-        ("ssl.truststore.location", placement.folder.join(CA_CERTIFICATE).display().to_string()),
+        (
+            "ssl.truststore.location",
+            placement.folder.join(CA_CERTIFICATE).display().to_string(),
+        ),
     ];
-    let client = login.settings(connection.map(|(key, value)| (key.to_owned(), value)).into());
-    let prefix = if server == Server::Registry { "kafkastore." } else { "" };
-    let client: String = client.lines().flat_map(|line| [prefix, line, "\n"]).collect();
+    let client = login.settings(
+        connection
+            .map(|(key, value)| (key.to_owned(), value))
+            .into(),
+    );
+    let prefix = if server == Server::Registry {
+        "kafkastore."
+    } else {
+        ""
+    };
+    let client: String = client
+        .lines()
+        .flat_map(|line| [prefix, line, "\n"])
+        .collect();
     format!(
         "# This server.\n{}\n# Its own login to the cluster.\n{client}",
         profiles::to_text(&server.settings(placement))
@@ -227,14 +302,19 @@ fn check_node_dir(folder: &Path) -> Result<(), Failure> {
     if folder.is_absolute() && folder.to_str().is_some_and(|text| !text.contains(',')) {
         return Ok(());
     }
-    Err(Failure::new(Exit::Usage, format!("settings cannot name the directory {}", folder.display()))
-        .next_step("choose an absolute path without a comma"))
+    Err(Failure::new(
+        Exit::Usage,
+        format!("settings cannot name the directory {}", folder.display()),
+    )
+    .next_step("choose an absolute path without a comma"))
 }
 
 fn create_root(folder: &Path) -> Result<(), Failure> {
     if fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(Failure::new(Exit::Exists, format!("{} is not empty", folder.display()))
-            .next_step("choose a new directory; `mainstem security issue` renews certificates"));
+        return Err(
+            Failure::new(Exit::Exists, format!("{} is not empty", folder.display()))
+                .next_step("choose a new directory; `mainstem security issue` renews certificates"),
+        );
     }
     let created = fs::create_dir_all(folder).and_then(|()| host::fs::set_mode(folder, 0o700));
     created.map_err(|error| unwritable(folder, &error))
@@ -246,8 +326,10 @@ fn format(
     credentials: &[String],
     acls: &[Record],
 ) -> Result<(), Failure> {
-    let failure = |reason: String| Failure::new(Exit::Other, format!("cannot format a node: {reason}"));
-    let server = ServerConfig::from_properties(settings).map_err(|error| failure(error.to_string()))?;
+    let failure =
+        |reason: String| Failure::new(Exit::Other, format!("cannot format a node: {reason}"));
+    let server =
+        ServerConfig::from_properties(settings).map_err(|error| failure(error.to_string()))?;
     kafka_tools::format_with_records(&server, cluster_id, credentials, acls, false).map_err(failure)
 }
 
@@ -260,21 +342,37 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
     ))?;
     for (id, node) in (1..).zip(&arguments.nodes) {
         let own = folder.join(format!("node-{id}"));
-        let start = shown(arguments.node_dir.as_ref().unwrap_or(&own).join(NODE_SETTINGS));
+        let start = shown(
+            arguments
+                .node_dir
+                .as_ref()
+                .unwrap_or(&own)
+                .join(NODE_SETTINGS),
+        );
         let copy = match &arguments.node_dir {
             Some(target) => format!("copy {} to {} there, and ", own.display(), target.display()),
             None => String::new(),
         };
-        output::say(&format!("node {id} on {}: {copy}run `mainstem server {start}`", node.host))?;
+        output::say(&format!(
+            "node {id} on {}: {copy}run `mainstem server {start}`",
+            node.host
+        ))?;
     }
     for server in Server::ALL {
         let (name, machine) = (server.name(), arguments.machine());
         let target = arguments.node_dir.as_ref().unwrap_or(folder).join(name);
-        let copy = arguments
-            .node_dir
-            .as_ref()
-            .map(|_| format!("copy {} to {} there, and ", folder.join(name).display(), target.display()));
-        let start = format!("mainstem {} {}", server.command(&machine), shown(target.join(NODE_SETTINGS)));
+        let copy = arguments.node_dir.as_ref().map(|_| {
+            format!(
+                "copy {} to {} there, and ",
+                folder.join(name).display(),
+                target.display()
+            )
+        });
+        let start = format!(
+            "mainstem {} {}",
+            server.command(&machine),
+            shown(target.join(NODE_SETTINGS))
+        );
         output::say(&format!(
             "{name} at {}: {}run `{start}`",
             server.url(&machine),
@@ -289,10 +387,20 @@ fn print_next_steps(arguments: &Init) -> Result<(), Failure> {
 }
 
 fn issue(arguments: &Issue) -> Result<(), Failure> {
-    let Issue { folder, hosts, file, http, validity } = arguments;
+    let Issue {
+        folder,
+        hosts,
+        file,
+        http,
+        validity,
+    } = arguments;
     let path = folder.join(CA_KEY);
     let key = fs::read_to_string(&path).map_err(|error| {
-        let exit = if error.kind() == io::ErrorKind::NotFound { Exit::NotFound } else { Exit::Other };
+        let exit = if error.kind() == io::ErrorKind::NotFound {
+            Exit::NotFound
+        } else {
+            Exit::Other
+        };
         Failure::new(exit, format!("cannot read {}: {error}", path.display()))
             .next_step("name the directory that `mainstem security init` has made")
     })?;
@@ -301,8 +409,11 @@ fn issue(arguments: &Issue) -> Result<(), Failure> {
             .is_ok_and(|file| fs::canonicalize(folder.join(name)).is_ok_and(|own| own == file))
     };
     if is_own(CA_KEY) || is_own(CA_CERTIFICATE) {
-        return Err(Failure::new(Exit::Usage, format!("{} belongs to the authority", file.display()))
-            .next_step("choose another --file"));
+        return Err(Failure::new(
+            Exit::Usage,
+            format!("{} belongs to the authority", file.display()),
+        )
+        .next_step("choose another --file"));
     }
     let purpose = if *http { Purpose::Http } else { Purpose::Node };
     let certificate = Authority::with_key(&key)?.issue(hosts, purpose, validity.days)?;
@@ -313,5 +424,9 @@ fn issue(arguments: &Issue) -> Result<(), Failure> {
         let _ = fs::remove_file(&temporary);
         return Err(unwritable(file, &error));
     }
-    output::say(&format!("wrote a key and a certificate for {} to {}", hosts.join(", "), file.display()))
+    output::say(&format!(
+        "wrote a key and a certificate for {} to {}",
+        hosts.join(", "),
+        file.display()
+    ))
 }

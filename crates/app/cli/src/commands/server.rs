@@ -41,11 +41,25 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
             let _ = host::process::terminate(std::process::id());
         });
     }
-    let file = arguments.properties.as_deref().map(roles::read_settings).transpose()?;
-    let config = server_config(file.unwrap_or_default(), roles::environment(), arguments.overrides)?;
+    let file = arguments
+        .properties
+        .as_deref()
+        .map(roles::read_settings)
+        .transpose()?;
+    let config = server_config(
+        file.unwrap_or_default(),
+        roles::environment(),
+        arguments.overrides,
+    )?;
     roles::start_logging(None)?;
     let cluster_id = Variables::new(roles::environment()).take("CLUSTER_ID");
-    serve(config, &Options { cluster_id, is_admin_port_optional: false })
+    serve(
+        config,
+        &Options {
+            cluster_id,
+            is_admin_port_optional: false,
+        },
+    )
 }
 
 /// How a server starts, beside its settings.
@@ -76,7 +90,10 @@ pub(super) fn serve(config: ServerConfig, options: &Options) -> Result<(), Failu
     })
 }
 
-async fn start(settings: node::broker::Settings, options: &Options) -> Result<node::broker::Handle, Failure> {
+async fn start(
+    settings: node::broker::Settings,
+    options: &Options,
+) -> Result<node::broker::Handle, Failure> {
     let mut properties = settings.config().properties.clone();
     let admin = properties.insert("mainstem.admin.listener".to_owned(), String::new());
     match node::broker::start(settings).await {
@@ -105,7 +122,10 @@ pub(super) fn warn_of_settings(config: &ServerConfig) {
 fn of_unknown_listeners(config: &ServerConfig) -> Vec<String> {
     let warning = |key: &String| {
         let (name, _) = key.strip_prefix("listener.name.")?.split_once('.')?;
-        let is_served = config.listeners.iter().any(|listener| listener.name.eq_ignore_ascii_case(name));
+        let is_served = config
+            .listeners
+            .iter()
+            .any(|listener| listener.name.eq_ignore_ascii_case(name));
         let is_known = is_served || config.is_controller_listener(name);
         (!is_known).then(|| format!("`{key}` has no effect: this node has no listener `{name}`"))
     };
@@ -117,7 +137,10 @@ fn without_effect(keys: &WithoutEffect) -> Option<String> {
     let list = |what: &str, keys: &[String]| {
         (!keys.is_empty()).then(|| format!("settings {what}: {}", keys.join(", ")))
     };
-    let lists = [list("that are not acted on yet", &keys.yet), list("without effect here", &keys.ever)];
+    let lists = [
+        list("that are not acted on yet", &keys.yet),
+        list("without effect here", &keys.ever),
+    ];
     let lists: Vec<String> = lists.into_iter().flatten().collect();
     (!lists.is_empty()).then(|| lists.join("; "))
 }
@@ -141,7 +164,8 @@ pub(super) fn server_config(
 }
 
 pub(super) fn parse(properties: Properties) -> Result<ServerConfig, Failure> {
-    ServerConfig::from_properties(properties).map_err(|error| Failure::new(Exit::Usage, error.to_string()))
+    ServerConfig::from_properties(properties)
+        .map_err(|error| Failure::new(Exit::Usage, error.to_string()))
 }
 
 /// The lines that a server prints when it is ready, in the format of Kafka's log.
@@ -163,9 +187,16 @@ impl Banner {
     /// The first line is the one that most tools wait for, because some read no other. The others wait for the last one.
     fn lines(&self, addresses: &[(String, SocketAddr)], now: &Zoned) -> String {
         let time = now.strftime("%Y-%m-%d %H:%M:%S,%3f");
-        let addresses = joined(addresses.iter().map(|(name, address)| format!("{name}://{address}")));
+        let addresses = joined(
+            addresses
+                .iter()
+                .map(|(name, address)| format!("{name}://{address}")),
+        );
         let started = match self.is_for_zookeeper {
-            true => format!("[KafkaServer id={}] started (kafka.server.KafkaServer)", self.node_id),
+            true => format!(
+                "[KafkaServer id={}] started (kafka.server.KafkaServer)",
+                self.node_id
+            ),
             false => format!(
                 "[KafkaRaftServer nodeId={}] Kafka Server started (kafka.server.KafkaRaftServer)",
                 self.node_id
@@ -174,7 +205,10 @@ impl Banner {
         let lines = [
             ready_line(self.node_id, now),
             format!("[{time}] INFO Listening on {addresses} (mainstem.server)"),
-            format!("[{time}] INFO Data is in {} (mainstem.server)", self.log_dirs),
+            format!(
+                "[{time}] INFO Data is in {} (mainstem.server)",
+                self.log_dirs
+            ),
             format!("[{time}] INFO {started}"),
         ];
         lines.join("\n")
@@ -198,7 +232,9 @@ mod tests {
 
     #[test]
     fn the_ready_line_is_what_tools_wait_for() {
-        let now = Timestamp::from_millisecond(1_700_000_000_123).unwrap().to_zoned(TimeZone::UTC);
+        let now = Timestamp::from_millisecond(1_700_000_000_123)
+            .unwrap()
+            .to_zoned(TimeZone::UTC);
         let expected = "[2023-11-14 22:13:20,123] INFO [BrokerLifecycleManager id=1] The broker has been unfenced. \
                         Transitioning from RECOVERY to RUNNING. (kafka.server.BrokerLifecycleManager)";
         assert_eq!(ready_line(1, &now), expected);
@@ -208,8 +244,11 @@ mod tests {
     fn a_server_says_where_it_is() {
         let settings = [("node.id", "1"), ("log.dirs", "/a,/b")];
         let config = ServerConfig::from_properties(settings).unwrap();
-        let now = Timestamp::from_millisecond(1_700_000_000_123).unwrap().to_zoned(TimeZone::UTC);
-        let address = |(name, port): (&str, u16)| (name.to_owned(), SocketAddr::from(([127, 0, 0, 1], port)));
+        let now = Timestamp::from_millisecond(1_700_000_000_123)
+            .unwrap()
+            .to_zoned(TimeZone::UTC);
+        let address =
+            |(name, port): (&str, u16)| (name.to_owned(), SocketAddr::from(([127, 0, 0, 1], port)));
         let addresses = [("PLAINTEXT", 9092), ("CONTROLLER", 9093)].map(address);
         let text = Banner::of(&config).lines(&addresses, &now);
         let lines: Vec<_> = text.lines().collect();
@@ -226,10 +265,21 @@ mod tests {
     #[test]
     fn settings_that_do_nothing_are_one_warning() {
         let line = |settings: &[(&str, &str)]| {
-            without_effect(&ServerConfig::from_properties(settings.iter().copied()).unwrap().without_effect())
+            without_effect(
+                &ServerConfig::from_properties(settings.iter().copied())
+                    .unwrap()
+                    .without_effect(),
+            )
         };
-        assert_eq!(line(&[("num.io.threads", "8"), ("num.partitions", "3")]), None);
-        let all = [("num.io.threads", "9"), ("log.preallocate", "true"), ("super.users", "User:admin")];
+        assert_eq!(
+            line(&[("num.io.threads", "8"), ("num.partitions", "3")]),
+            None
+        );
+        let all = [
+            ("num.io.threads", "9"),
+            ("log.preallocate", "true"),
+            ("super.users", "User:admin"),
+        ];
         let expected = "settings that are not acted on yet: log.preallocate; settings without \
                         effect here: num.io.threads";
         assert_eq!(line(&all).as_deref(), Some(expected));
@@ -237,15 +287,25 @@ mod tests {
 
     #[test]
     fn settings_of_a_listener_that_does_not_exist_are_named() {
-        let keys = ["listener.name.plaintext.max.connections", "listener.name.plain.max.connections"];
+        let keys = [
+            "listener.name.plaintext.max.connections",
+            "listener.name.plain.max.connections",
+        ];
         let config = ServerConfig::from_properties(keys.map(|key| (key, "1"))).unwrap();
-        let expected = format!("`{}` has no effect: this node has no listener `plain`", keys[1]);
+        let expected = format!(
+            "`{}` has no effect: this node has no listener `plain`",
+            keys[1]
+        );
         assert_eq!(of_unknown_listeners(&config), [expected]);
     }
 
     #[test]
     fn this_machine_is_known_by_its_addresses() {
-        for (host, here) in [("127.0.0.1", true), ("localhost", true), ("192.0.2.1", false)] {
+        for (host, here) in [
+            ("127.0.0.1", true),
+            ("localhost", true),
+            ("192.0.2.1", false),
+        ] {
             assert_eq!(is_this_machine(host), here, "{host}");
         }
     }
@@ -253,10 +313,17 @@ mod tests {
     #[test]
     fn the_later_source_counts() {
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        let file: Properties =
-            [pair("num.partitions", "1"), pair("node.id", "7"), pair("log.dirs", "/f")].into();
-        let environment =
-            vec![pair("KAFKA_NUM_PARTITIONS", "2"), pair("KAFKA_LOG_DIRS", "/e"), pair("PATH", "/bin")];
+        let file: Properties = [
+            pair("num.partitions", "1"),
+            pair("node.id", "7"),
+            pair("log.dirs", "/f"),
+        ]
+        .into();
+        let environment = vec![
+            pair("KAFKA_NUM_PARTITIONS", "2"),
+            pair("KAFKA_LOG_DIRS", "/e"),
+            pair("PATH", "/bin"),
+        ];
         let config = server_config(file, environment, vec![pair("log.dirs", "/o")]).unwrap();
         assert_eq!((config.node.node_id.0, config.node.num_partitions), (7, 2));
         assert_eq!(config.log_dirs(), [PathBuf::from("/o")]);
@@ -266,16 +333,28 @@ mod tests {
     #[test]
     fn a_typo_gets_a_suggestion() {
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        let in_file = server_config([pair("log.dir.s", "x")].into(), Vec::new(), Vec::new()).unwrap();
-        assert!(in_file.unknown[0].to_string().contains("did you mean `log.dirs`?"));
+        let in_file =
+            server_config([pair("log.dir.s", "x")].into(), Vec::new(), Vec::new()).unwrap();
+        assert!(
+            in_file.unknown[0]
+                .to_string()
+                .contains("did you mean `log.dirs`?")
+        );
         for (file, over) in [
             (None, Some(pair("num.partitoins", "1"))),
             (None, Some(pair("num.partitions", "many"))),
             (Some(pair("num.partitions", "-3")), None),
         ] {
-            let config = server_config(file.into_iter().collect(), Vec::new(), over.into_iter().collect());
+            let config = server_config(
+                file.into_iter().collect(),
+                Vec::new(),
+                over.into_iter().collect(),
+            );
             let line = format!("{:?}", config.unwrap_err());
-            assert!(line.contains("Usage") && line.contains("num.partitions"), "{line}");
+            assert!(
+                line.contains("Usage") && line.contains("num.partitions"),
+                "{line}"
+            );
         }
     }
 }

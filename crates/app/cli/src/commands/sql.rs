@@ -87,7 +87,14 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
-    let ClientArguments { execute, file, format, define, url, login } = arguments;
+    let ClientArguments {
+        execute,
+        file,
+        format,
+        define,
+        url,
+        login,
+    } = arguments;
     let statements = match &file {
         Some(path) => Some(read(path)?),
         None if !execute.is_empty() => Some(execute.join("\n")),
@@ -105,16 +112,24 @@ fn run_client(arguments: ClientArguments) -> Result<(), Failure> {
 fn read(path: &Path) -> Result<String, Failure> {
     std::fs::read_to_string(path).map_err(|error| {
         let text = terminal::without_numbers(&error.to_string());
-        Failure::new(Exit::Usage, format!("cannot read {}: {text}", path.display()))
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read {}: {text}", path.display()),
+        )
     })
 }
 
 fn read_input() -> Result<String, Failure> {
     let mut statements = String::new();
-    io::stdin().read_to_string(&mut statements).map_err(|error| {
-        let text = terminal::without_numbers(&error.to_string());
-        Failure::new(Exit::Usage, format!("cannot read the statements on standard input: {text}"))
-    })?;
+    io::stdin()
+        .read_to_string(&mut statements)
+        .map_err(|error| {
+            let text = terminal::without_numbers(&error.to_string());
+            Failure::new(
+                Exit::Usage,
+                format!("cannot read the statements on standard input: {text}"),
+            )
+        })?;
     statements.truncate(before_exit(&statements));
     Ok(statements)
 }

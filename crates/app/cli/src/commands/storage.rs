@@ -74,8 +74,9 @@ pub(crate) struct Info {
 /// Reads the id of a cluster: 22 characters of URL-safe base64.
 fn cluster_id(text: &str) -> Result<String, String> {
     let id = text.parse::<TopicId>();
-    id.map(|id| id.to_string())
-        .map_err(|_| "expected 22 characters of URL-safe base64, such as 4L6g3nShT-eMCtK--X86sw".to_owned())
+    id.map(|id| id.to_string()).map_err(|_| {
+        "expected 22 characters of URL-safe base64, such as 4L6g3nShT-eMCtK--X86sw".to_owned()
+    })
 }
 
 #[derive(Debug, Serialize)]
@@ -92,7 +93,9 @@ struct Folder {
 impl Row for Folder {
     const COLUMNS: &'static [Column<Self>] = &[
         Column::text("FOLDER", |f| f.folder.clone()),
-        Column::text("FORMATTED", |f| if f.formatted { "yes" } else { "no" }.to_owned()),
+        Column::text("FORMATTED", |f| {
+            if f.formatted { "yes" } else { "no" }.to_owned()
+        }),
         Column::text("CLUSTER", |f| or_dash(f.cluster_id.as_ref())),
         Column::text("NODE", |f| or_dash(f.node_id.as_ref())),
         Column::text("DIRECTORY", |f| or_dash(f.directory_id.as_ref())),
@@ -107,7 +110,9 @@ impl Row for Folder {
 impl LogDirArguments {
     /// Returns the directories, and the node id if it is in a settings file.
     fn read(&self) -> Result<(Vec<PathBuf>, Option<NodeId>), Failure> {
-        let Some(path) = &self.config else { return Ok((self.folders.clone(), None)) };
+        let Some(path) = &self.config else {
+            return Ok((self.folders.clone(), None));
+        };
         let config = read_settings(path)?;
         let mut folders = config.log_dirs();
         let metadata_dir = config.metadata_log_dir();
@@ -134,22 +139,50 @@ pub(crate) fn run(command: Command) -> Result<(), Failure> {
 
 fn format(arguments: &Format) -> Result<(), Failure> {
     let (folders, configured) = arguments.log_dirs.read()?;
-    let node_id = arguments.node_id.map(NodeId).or(configured).unwrap_or(NodeId(1));
+    let node_id = arguments
+        .node_id
+        .map(NodeId)
+        .or(configured)
+        .unwrap_or(NodeId(1));
     // Checks all directories before it changes one.
-    for folder in folders.iter().filter(|folder| folder.exists() && !arguments.ignore_formatted) {
-        if let Folder { cluster_id: Some(cluster), node_id: Some(node), .. } = describe(folder)? {
+    for folder in folders
+        .iter()
+        .filter(|folder| folder.exists() && !arguments.ignore_formatted)
+    {
+        if let Folder {
+            cluster_id: Some(cluster),
+            node_id: Some(node),
+            ..
+        } = describe(folder)?
+        {
             return Err(formatted(&folder.display().to_string(), &cluster, &node));
         }
     }
     let new_id = || TopicId(uuid::Uuid::new_v4()).to_string();
-    if let Some(path) = arguments.log_dirs.config.as_ref().filter(|_| !arguments.add_scram.is_empty()) {
-        let known = folders.iter().find_map(|folder| describe(folder).ok()?.cluster_id);
+    if let Some(path) = arguments
+        .log_dirs
+        .config
+        .as_ref()
+        .filter(|_| !arguments.add_scram.is_empty())
+    {
+        let known = folders
+            .iter()
+            .find_map(|folder| describe(folder).ok()?.cluster_id);
         if known.is_some() {
             note!("warning: --add-scram has no effect on a directory that is already formatted");
         }
-        let cluster_id = arguments.cluster_id.clone().or(known).unwrap_or_else(new_id);
-        kafka_tools::format_with_credentials(&read_settings(path)?, &cluster_id, &arguments.add_scram, true)
-            .map_err(|reason| Failure::new(Exit::Usage, reason))?;
+        let cluster_id = arguments
+            .cluster_id
+            .clone()
+            .or(known)
+            .unwrap_or_else(new_id);
+        kafka_tools::format_with_credentials(
+            &read_settings(path)?,
+            &cluster_id,
+            &arguments.add_scram,
+            true,
+        )
+        .map_err(|reason| Failure::new(Exit::Usage, reason))?;
         return report(&folders, &cluster_id, node_id);
     }
     let unusable = |error: storage::Error| Failure::new(Exit::Other, with_causes(&error));
@@ -158,18 +191,33 @@ fn format(arguments: &Format) -> Result<(), Failure> {
     if let Some(known) = &existing
         && !arguments.ignore_formatted
     {
-        let all = folders.iter().map(|folder| folder.display().to_string()).collect::<Vec<_>>().join(", ");
-        return Err(formatted(&all, &known.cluster_id, &known.node_id.to_string()));
+        let all = folders
+            .iter()
+            .map(|folder| folder.display().to_string())
+            .collect::<Vec<_>>()
+            .join(", ");
+        return Err(formatted(
+            &all,
+            &known.cluster_id,
+            &known.node_id.to_string(),
+        ));
     }
     let known = existing.map(|known| known.cluster_id);
-    let cluster_id = arguments.cluster_id.clone().or(known).unwrap_or_else(new_id);
+    let cluster_id = arguments
+        .cluster_id
+        .clone()
+        .or(known)
+        .unwrap_or_else(new_id);
     manager.format(&cluster_id, node_id).map_err(unusable)?;
     report(&folders, &cluster_id, node_id)
 }
 
 fn report(folders: &[PathBuf], cluster_id: &str, node_id: NodeId) -> Result<(), Failure> {
     for folder in folders {
-        output::say(&format!("formatted {} for cluster {cluster_id} and node {node_id}", folder.display()))?;
+        output::say(&format!(
+            "formatted {} for cluster {cluster_id} and node {node_id}",
+            folder.display()
+        ))?;
     }
     Ok(())
 }
@@ -181,14 +229,20 @@ fn formatted(folder: &str, cluster: &str, node: &str) -> Failure {
 
 fn info(arguments: &Info) -> Result<(), Failure> {
     let (folders, _) = arguments.log_dirs.read()?;
-    let rows = folders.iter().map(|folder| describe(folder)).collect::<Result<Vec<_>, _>>()?;
+    let rows = folders
+        .iter()
+        .map(|folder| describe(folder))
+        .collect::<Result<Vec<_>, _>>()?;
     output::list(arguments.output.format, &rows)
 }
 
 /// Only reads the directory, because a server may be using it.
 fn describe(folder: &Path) -> Result<Folder, Failure> {
     let entries = fs::read_dir(folder).map_err(|error| {
-        Failure::new(Exit::NotFound, format!("cannot read {}: {error}", folder.display()))
+        Failure::new(
+            Exit::NotFound,
+            format!("cannot read {}: {error}", folder.display()),
+        )
     })?;
     let path = folder.join("meta.properties");
     let properties = match fs::read_to_string(&path) {

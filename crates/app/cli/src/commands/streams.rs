@@ -100,8 +100,10 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 async fn existing(admin: &Admin, id: &str) -> Result<Application, Failure> {
     let application = Application::describe(admin, id).await?;
     if !application.exists() {
-        let failure =
-            Failure::new(Exit::NotFound, format!("application `{id}` has no group and no internal topics"));
+        let failure = Failure::new(
+            Exit::NotFound,
+            format!("application `{id}` has no group and no internal topics"),
+        );
         return Err(failure.next_step("`mainstem group list` shows the ids of all groups"));
     }
     Ok(application)
@@ -112,10 +114,17 @@ async fn reset(arguments: ResetArguments) -> Result<(), Failure> {
     let application = existing(&admin, &arguments.application).await?;
     let mut inputs = arguments.input_topics;
     if inputs.is_empty() {
-        let read = application.topics.iter().filter(|topic| topic.role == Role::Input);
+        let read = application
+            .topics
+            .iter()
+            .filter(|topic| topic.role == Role::Input);
         inputs.extend(read.map(|topic| topic.topic.clone()));
     }
-    let end = if arguments.to_latest { Target::Latest } else { Target::Earliest };
+    let end = if arguments.to_latest {
+        Target::Latest
+    } else {
+        Target::Earliest
+    };
     let mut options = ResetOptions::default();
     options.inputs = vec![(inputs, arguments.to_datetime.map_or(end, Target::Time))];
     (options.internal_topics, options.force) = (arguments.internal_topics, arguments.force);
@@ -128,7 +137,11 @@ async fn reset(arguments: ResetArguments) -> Result<(), Failure> {
         forgets_topology: reset.forgets_topology(),
     };
     output::describe(arguments.output.format, &changes)?;
-    for topic in application.topics.iter().filter(|topic| !reset.deletions().contains(&topic.topic)) {
+    for topic in application
+        .topics
+        .iter()
+        .filter(|topic| !reset.deletions().contains(&topic.topic))
+    {
         if let Some(other) = &topic.other_owner {
             note!(
                 "warning: `{}` stays, because it could belong to `{other}`; if it does not, name it with --internal-topic",
@@ -167,11 +180,19 @@ impl Document for Changes {
 
     fn sections(&self) -> Vec<Section> {
         let mut fields = vec![("application", self.application.clone())];
-        fields.extend(self.deleted_topics.iter().map(|topic| ("delete topic", topic.clone())));
         fields.extend(
-            self.forgets_topology.then(|| ("forget", "the topology of the streams group".to_owned())),
+            self.deleted_topics
+                .iter()
+                .map(|topic| ("delete topic", topic.clone())),
         );
-        vec![Section::Fields(fields), Section::Grid(Grid::of(&self.offsets))]
+        fields.extend(
+            self.forgets_topology
+                .then(|| ("forget", "the topology of the streams group".to_owned())),
+        );
+        vec![
+            Section::Fields(fields),
+            Section::Grid(Grid::of(&self.offsets)),
+        ]
     }
 }
 
@@ -187,7 +208,10 @@ impl Document for Application {
             ("state", or_dash(self.state)),
             ("members", self.members.len().to_string()),
         ];
-        let mut sections = vec![Section::Fields(fields), Section::Grid(Grid::of(&self.topics))];
+        let mut sections = vec![
+            Section::Fields(fields),
+            Section::Grid(Grid::of(&self.topics)),
+        ];
         if !self.members.is_empty() {
             sections.push(Section::Grid(Grid::of(&self.members)));
         }
@@ -202,7 +226,10 @@ impl Row for ApplicationTopic {
         Column::number("PARTITIONS", |t| t.partitions.to_string()),
         Column::number("LAG", |t| or_dash(t.lag)),
         Column::text("NOTE", |t| {
-            t.other_owner.as_ref().map(|id| format!("could belong to {id}")).unwrap_or_default()
+            t.other_owner
+                .as_ref()
+                .map(|id| format!("could belong to {id}"))
+                .unwrap_or_default()
         }),
     ];
 
@@ -216,7 +243,11 @@ impl Row for Member {
         Column::text("CLIENT", |m| m.client.clone()),
         Column::text("HOST", |m| m.host.clone()),
         Column::text("ACTIVE", |m| output::joined(&m.active)),
-        Column::text("STANDBY", |m| m.standby.as_ref().map_or_else(|| "unknown".to_owned(), output::joined)),
+        Column::text("STANDBY", |m| {
+            m.standby
+                .as_ref()
+                .map_or_else(|| "unknown".to_owned(), output::joined)
+        }),
     ];
 
     fn name(&self) -> String {

@@ -82,17 +82,24 @@ pub(crate) struct Expire {
 }
 
 fn principal(text: &str) -> Result<Principal, String> {
-    super::acl::principal(text)?.parse().map_err(|error| format!("{error}"))
+    super::acl::principal(text)?
+        .parse()
+        .map_err(|error| format!("{error}"))
 }
 
 /// Brokers take zero for their default.
 fn period(text: &str) -> Result<Duration, String> {
     let length = times::length(times::span(text)?)?;
-    if length.as_millis() == 0 { Err("expected a time above 0".to_owned()) } else { Ok(length) }
+    if length.as_millis() == 0 {
+        Err("expected a time above 0".to_owned())
+    } else {
+        Ok(length)
+    }
 }
 
 fn time_of(ms: i64) -> String {
-    jiff::Timestamp::from_second(ms / 1000).map_or_else(|_| "never".to_owned(), |time| time.to_string())
+    jiff::Timestamp::from_second(ms / 1000)
+        .map_or_else(|_| "never".to_owned(), |time| time.to_string())
 }
 
 #[derive(Debug, Serialize)]
@@ -141,7 +148,10 @@ impl Document for TokenRow {
     fn sections(&self) -> Vec<Section> {
         let mut fields = vec![("id", self.id.clone())];
         fields.extend(self.secret.clone().map(|secret| ("secret", secret)));
-        fields.extend([("owner", self.owner.clone()), ("expires", self.expires.clone())]);
+        fields.extend([
+            ("owner", self.owner.clone()),
+            ("expires", self.expires.clone()),
+        ]);
         vec![Section::Fields(fields)]
     }
 }
@@ -150,17 +160,30 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Create(arguments) => create(arguments).await,
         Command::List(ListArguments { output, cluster }) => {
-            let tokens = Admin::new(&cluster.connect().await?).describe_tokens(None).await?;
-            output::list(output.format, &tokens.iter().map(TokenRow::of).collect::<Vec<_>>())
+            let tokens = Admin::new(&cluster.connect().await?)
+                .describe_tokens(None)
+                .await?;
+            output::list(
+                output.format,
+                &tokens.iter().map(TokenRow::of).collect::<Vec<_>>(),
+            )
         }
-        Command::Renew(Renew { id, period, cluster }) => {
+        Command::Renew(Renew {
+            id,
+            period,
+            cluster,
+        }) => {
             let admin = cluster.connect_to_change().await?;
-            let expires_ms = admin.renew_token(&find(&admin, &id).await?.hmac, period).await?;
+            let expires_ms = admin
+                .renew_token(&find(&admin, &id).await?.hmac, period)
+                .await?;
             output::say(&format!("token `{id}` expires at {}", time_of(expires_ms)))
         }
         Command::Expire(Expire { id, cluster }) => {
             let admin = cluster.connect_to_change().await?;
-            admin.expire_token(&find(&admin, &id).await?.hmac, None).await?;
+            admin
+                .expire_token(&find(&admin, &id).await?.hmac, None)
+                .await?;
             output::say(&format!("token `{id}` has expired"))
         }
     }
@@ -168,27 +191,59 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 
 /// Requests name a token by its secret, which is not for command lines.
 async fn find(admin: &Admin, id: &str) -> Result<DelegationToken, Failure> {
-    admin.describe_tokens(None).await?.into_iter().find(|token| token.id == id).ok_or_else(|| {
-        Failure::new(Exit::NotFound, format!("token `{id}` does not exist, or you may not see it"))
+    admin
+        .describe_tokens(None)
+        .await?
+        .into_iter()
+        .find(|token| token.id == id)
+        .ok_or_else(|| {
+            Failure::new(
+                Exit::NotFound,
+                format!("token `{id}` does not exist, or you may not see it"),
+            )
             .next_step("`mainstem token list` shows your tokens")
-    })
+        })
 }
 
 async fn create(arguments: Create) -> Result<(), Failure> {
-    let Create { owner, renewers, max_lifetime, file, output, cluster } = arguments;
+    let Create {
+        owner,
+        renewers,
+        max_lifetime,
+        file,
+        output,
+        cluster,
+    } = arguments;
     if let Some(file) = file.as_ref().filter(|file| file.exists()) {
-        return Err(secrets::unwritable(file, &io::ErrorKind::AlreadyExists.into()));
+        return Err(secrets::unwritable(
+            file,
+            &io::ErrorKind::AlreadyExists.into(),
+        ));
     }
     let admin = cluster.connect_to_change().await?;
-    let token = admin.create_token(&NewToken { owner, renewers, max_lifetime }).await?;
+    let token = admin
+        .create_token(&NewToken {
+            owner,
+            renewers,
+            max_lifetime,
+        })
+        .await?;
     let mut secret = Vec::new();
     text::base64(&mut secret, &token.hmac, true);
     let secret = String::from_utf8_lossy(&secret).into_owned();
     if let Some(file) = &file {
-        let own = cluster.merged()?.get("sasl.mechanism").and_then(|name| name.parse().ok());
+        let own = cluster
+            .merged()?
+            .get("sasl.mechanism")
+            .and_then(|name| name.parse().ok());
         let mechanism = own.unwrap_or(ScramMechanism::ScramSha512);
-        let saved =
-            Login { mechanism, name: &token.id, password: &secret, is_token: true }.save(file, &cluster);
+        let saved = Login {
+            mechanism,
+            name: &token.id,
+            password: &secret,
+            is_token: true,
+        }
+        .save(file, &cluster);
         if saved.is_err() {
             // Nobody has its secret, and it expires by itself if this fails.
             let _ = admin.expire_token(&token.hmac, None).await;
@@ -197,6 +252,9 @@ async fn create(arguments: Create) -> Result<(), Failure> {
     }
     output::describe(
         output.format,
-        &TokenRow { secret: file.is_none().then_some(secret), ..TokenRow::of(&token) },
+        &TokenRow {
+            secret: file.is_none().then_some(secret),
+            ..TokenRow::of(&token)
+        },
     )
 }

@@ -53,15 +53,28 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect().await?;
     cluster::reach_brokers(&cluster).await?;
     let mut view = View::default();
-    let health =
-        (Monitor::default(), arguments.platform.find(&cluster, &arguments.cluster, Part::ALL).await?);
+    let health = (
+        Monitor::default(),
+        arguments
+            .platform
+            .find(&cluster, &arguments.cluster, Part::ALL)
+            .await?,
+    );
     if !io::stdout().is_terminal() || !io::stdin().is_terminal() {
         let report = health.0.check(&health.1, HEALTH_WAIT).await;
         let lacks_controller = report.parts.get(&Part::Brokers) == Some(&Status::Broken)
-            && report.findings.iter().any(|it| it.finding.subject == "metadata quorum");
+            && report
+                .findings
+                .iter()
+                .any(|it| it.finding.subject == "metadata quorum");
         // Dead brokers then stay the leaders of their partitions, and each request for them runs into its timeout.
-        let max_wait = if lacks_controller { HEALTH_WAIT } else { Duration::MAX };
-        let sampled = tokio::time::timeout(max_wait, Box::pin(sample_twice(&cluster, &mut view))).await;
+        let max_wait = if lacks_controller {
+            HEALTH_WAIT
+        } else {
+            Duration::MAX
+        };
+        let sampled =
+            tokio::time::timeout(max_wait, Box::pin(sample_twice(&cluster, &mut view))).await;
         let sampled = sampled.unwrap_or_else(|_| {
             view.fail("rates and lags are unknown, because brokers do not respond".to_owned());
             Ok(())
@@ -73,8 +86,14 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut keys = keys();
     loop {
         let screen = Screen::enter()?;
-        let reason =
-            watch(&cluster, &health, &mut view, &mut keys, Duration::from_secs(arguments.interval)).await;
+        let reason = watch(
+            &cluster,
+            &health,
+            &mut view,
+            &mut keys,
+            Duration::from_secs(arguments.interval),
+        )
+        .await;
         drop(screen);
         match reason? {
             CloseReason::Quit => return Ok(()),
@@ -97,7 +116,12 @@ async fn sample_twice(cluster: &Cluster, view: &mut View) -> Result<(), client::
 }
 
 async fn marks(cluster: &Cluster) -> Marks {
-    let brokers: Vec<_> = cluster.metadata().brokers.values().map(|broker| broker.id).collect();
+    let brokers: Vec<_> = cluster
+        .metadata()
+        .brokers
+        .values()
+        .map(|broker| broker.id)
+        .collect();
     inspect::marks(&client::Admin::new(cluster), &brokers).await
 }
 
@@ -116,9 +140,9 @@ async fn watch(
 ) -> Result<CloseReason, Failure> {
     let colour = output::is_colourful(&io::stdout());
     let listen = |signal: Signal| {
-        signal
-            .listen()
-            .map_err(|error| Failure::new(Exit::Other, format!("cannot listen for signals: {error}")))
+        signal.listen().map_err(|error| {
+            Failure::new(Exit::Other, format!("cannot listen for signals: {error}"))
+        })
     };
     let (mut interrupt, mut terminate) = (listen(Signal::Interrupt)?, listen(Signal::Terminate)?);
     let (mut hang_up, mut resize) = (listen(Signal::HangUp)?, listen(Signal::Resize)?);
@@ -207,8 +231,11 @@ struct Screen {
 
 impl Screen {
     fn enter() -> Result<Self, Failure> {
-        let failed = |error| Failure::new(Exit::Other, format!("cannot use this terminal: {error}"));
-        let screen = Self { _mode: RawMode::enter().map_err(failed)? };
+        let failed =
+            |error| Failure::new(Exit::Other, format!("cannot use this terminal: {error}"));
+        let screen = Self {
+            _mode: RawMode::enter().map_err(failed)?,
+        };
         let mut out = io::stdout();
         out.write_all(b"\x1b[?1049h\x1b[?25l")?;
         out.flush()?;
@@ -219,6 +246,8 @@ impl Screen {
 impl Drop for Screen {
     fn drop(&mut self) {
         let mut out = io::stdout();
-        let _ = out.write_all(b"\x1b[?25h\x1b[?1049l").and_then(|()| out.flush());
+        let _ = out
+            .write_all(b"\x1b[?25h\x1b[?1049l")
+            .and_then(|()| out.flush());
     }
 }

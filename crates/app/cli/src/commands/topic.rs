@@ -11,7 +11,8 @@ use crate::{
     confirm::{is_confirmed, is_typed},
     failure::Failure,
     output::{
-        self, Column, Document, Format, Grid, OutputArguments, Row, Section, WideArguments, joined, or_dash,
+        self, Column, Document, Format, Grid, OutputArguments, Row, Section, WideArguments, joined,
+        or_dash,
     },
     resource::ResourceType,
     text::key_value,
@@ -22,8 +23,8 @@ use clap_complete::engine::ArgValueCompleter;
 use client::{
     Admin, Error, ErrorCode, Partition, Topic, TopicPartition,
     admin::{
-        ConfigChange, CreateOptions, DescribeConfigsOptions, IsolationLevel, NewPartitions, NewTopic,
-        OffsetSpec, Resource, TopicRef,
+        ConfigChange, CreateOptions, DescribeConfigsOptions, IsolationLevel, NewPartitions,
+        NewTopic, OffsetSpec, Resource, TopicRef,
     },
 };
 use inspect::{
@@ -169,8 +170,9 @@ impl Row for TopicRow {
         Column::number("PARTITIONS", |t| t.partitions.to_string()),
         Column::number("REPLICAS", |t| t.replication_factor.to_string()),
     ];
-    const WIDE_COLUMNS: &'static [Column<Self>] =
-        &[Column::number("SIZE", |t| or_dash(t.size_bytes.map(byte_size)))];
+    const WIDE_COLUMNS: &'static [Column<Self>] = &[Column::number("SIZE", |t| {
+        or_dash(t.size_bytes.map(byte_size))
+    })];
 
     fn name(&self) -> String {
         self.name.clone()
@@ -205,7 +207,10 @@ struct PartitionRow {
 
 impl PartitionRow {
     fn count(&self) -> Option<Count> {
-        self.records.map(|records| Count { records, is_exact: !self.records_estimated })
+        self.records.map(|records| Count {
+            records,
+            is_exact: !self.records_estimated,
+        })
     }
 }
 
@@ -221,7 +226,10 @@ struct Setting {
 impl Row for PartitionRow {
     const COLUMNS: &'static [Column<Self>] = &[
         Column::number("PARTITION", |p| p.partition.to_string()),
-        Column::text("LEADER", |p| p.leader.map_or("none".to_owned(), |leader| leader.to_string())),
+        Column::text("LEADER", |p| {
+            p.leader
+                .map_or("none".to_owned(), |leader| leader.to_string())
+        }),
         Column::text("REPLICAS", |p| joined(&p.replicas)),
         Column::text("ISR", |p| joined(&p.isr)),
         Column::number("START", |p| or_dash(p.start_offset)),
@@ -244,7 +252,11 @@ impl Document for TopicDocument {
 
     fn sections(&self) -> Vec<Section> {
         let counts: Option<Vec<Count>> = self.partitions.iter().map(PartitionRow::count).collect();
-        let size: Option<u64> = self.partitions.iter().map(|partition| partition.size_bytes).sum();
+        let size: Option<u64> = self
+            .partitions
+            .iter()
+            .map(|partition| partition.size_bytes)
+            .sum();
         let mut fields = vec![
             ("topic", self.name.clone()),
             ("id", self.id.clone()),
@@ -256,11 +268,19 @@ impl Document for TopicDocument {
             fields.push(("size", or_dash(size.map(byte_size))));
         }
         // Only settings of this topic itself. `mainstem config describe --all` shows the others.
-        for config in self.configs.iter().filter(|config| config.source == "topic") {
+        for config in self
+            .configs
+            .iter()
+            .filter(|config| config.source == "topic")
+        {
             let value = config.value.as_deref().unwrap_or("(hidden)");
             fields.push(("config", format!("{}={value}", config.name)));
         }
-        let grid = if self.is_wide { Grid::wide(&self.partitions) } else { Grid::of(&self.partitions) };
+        let grid = if self.is_wide {
+            Grid::wide(&self.partitions)
+        } else {
+            Grid::of(&self.partitions)
+        };
         vec![Section::Fields(fields), Section::Grid(grid)]
     }
 }
@@ -287,18 +307,25 @@ async fn create(arguments: Create) -> Result<(), Failure> {
         ..Default::default()
     };
     let topics: Vec<NewTopic> = arguments.names.iter().map(topic).collect();
-    let missing =
-        partition_counts(&admin, &arguments.names).await.into_iter().filter(|(_, count)| count.is_none());
+    let missing = partition_counts(&admin, &arguments.names)
+        .await
+        .into_iter()
+        .filter(|(_, count)| count.is_none());
     let before = Before::new(&admin, missing.map(|(name, _)| name));
     let results = admin.create_topics(&topics, CreateOptions::default()).await;
     super::results::print_each(results, |name, created| {
         let partitions = match created {
-            Err(error) if before.is_own_success(name, &error, ErrorCode::TOPIC_ALREADY_EXISTS) => None,
+            Err(error) if before.is_own_success(name, &error, ErrorCode::TOPIC_ALREADY_EXISTS) => {
+                None
+            }
             created => created?.partitions,
         };
-        let partitions = partitions.or(arguments.partitions).and_then(|count| u64::try_from(count).ok());
-        let count =
-            partitions.map_or(String::new(), |count| format!(" with {}", counted(count, "partition")));
+        let partitions = partitions
+            .or(arguments.partitions)
+            .and_then(|count| u64::try_from(count).ok());
+        let count = partitions.map_or(String::new(), |count| {
+            format!(" with {}", counted(count, "partition"))
+        });
         Ok(format!("created topic `{name}`{count}"))
     })
 }
@@ -307,12 +334,19 @@ async fn list(arguments: List) -> Result<(), Failure> {
     let (cluster, format) = (arguments.cluster.connect().await?, arguments.output.format);
     let topics = cluster.all_topics().await?;
     let is_wide = arguments.wide.is_wide(format);
-    let sizes = if is_wide { sizes(&Admin::new(&cluster)).await } else { Sizes::new() };
+    let sizes = if is_wide {
+        sizes(&Admin::new(&cluster)).await
+    } else {
+        Sizes::new()
+    };
     // A script that copies all topics must also get those with schemas and statements.
     let is_hidden = |topic: &Topic| {
-        inspect::is_internal(topic) || (is_wide && format == Format::Table && is_platform_topic(&topic.name))
+        inspect::is_internal(topic)
+            || (is_wide && format == Format::Table && is_platform_topic(&topic.name))
     };
-    let shown = topics.iter().filter(|topic| arguments.internal || !is_hidden(topic));
+    let shown = topics
+        .iter()
+        .filter(|topic| arguments.internal || !is_hidden(topic));
     let rows: Vec<TopicRow> = shown
         .map(|topic| TopicRow {
             name: topic.name.to_string(),
@@ -333,19 +367,27 @@ async fn list(arguments: List) -> Result<(), Failure> {
 type Sizes = BTreeMap<TopicPartition, u64>;
 
 async fn sizes(admin: &Admin) -> Sizes {
-    tokio::time::timeout(SIZE_TIMEOUT, Box::pin(inspect::topics::sizes(admin))).await.unwrap_or_default()
+    tokio::time::timeout(SIZE_TIMEOUT, Box::pin(inspect::topics::sizes(admin)))
+        .await
+        .unwrap_or_default()
 }
 
 fn replication_factor(topic: &Topic) -> usize {
-    topic.partitions.first().map_or(0, |partition| partition.replicas.len())
+    topic
+        .partitions
+        .first()
+        .map_or(0, |partition| partition.replicas.len())
 }
 
 async fn describe(arguments: Describe) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect().await?;
     crate::cluster::reach_brokers(&cluster).await?;
     let admin = Admin::new(&cluster);
-    let sizes =
-        if arguments.wide.is_wide(arguments.output.format) { Some(sizes(&admin).await) } else { None };
+    let sizes = if arguments.wide.is_wide(arguments.output.format) {
+        Some(sizes(&admin).await)
+    } else {
+        None
+    };
     let mut results = Descriptions::default();
     for name in &arguments.names {
         results.add(describe_one(&admin, name, sizes.as_ref()).await);
@@ -354,10 +396,17 @@ async fn describe(arguments: Describe) -> Result<(), Failure> {
 }
 
 /// Records are counted only for a wide description, which has sizes.
-async fn describe_one(admin: &Admin, name: &str, sizes: Option<&Sizes>) -> Result<TopicDocument, Failure> {
+async fn describe_one(
+    admin: &Admin,
+    name: &str,
+    sizes: Option<&Sizes>,
+) -> Result<TopicDocument, Failure> {
     let topic = admin.describe_topic(name).await?;
     let resource = Resource::Topic(name.to_owned());
-    let configs = admin.describe_configs(&[resource], &DescribeConfigsOptions::default()).await.only()?;
+    let configs = admin
+        .describe_configs(&[resource], &DescribeConfigsOptions::default())
+        .await
+        .only()?;
     let earliest = offsets(admin, &topic, OffsetSpec::Earliest).await?;
     let latest = offsets(admin, &topic, OffsetSpec::Latest).await?;
     let at = |index: i32| TopicPartition::new(topic.name.clone(), index);
@@ -379,7 +428,9 @@ async fn describe_one(admin: &Admin, name: &str, sizes: Option<&Sizes>) -> Resul
             end_offset: latest.get(&partition.index).copied(),
             records: count.map(|count| count.records),
             records_estimated: count.is_some_and(|count| !count.is_exact),
-            size_bytes: sizes.and_then(|sizes| sizes.get(&at(partition.index))).copied(),
+            size_bytes: sizes
+                .and_then(|sizes| sizes.get(&at(partition.index)))
+                .copied(),
         }
     };
     let configs = configs.into_iter().map(|config| Setting {
@@ -404,11 +455,26 @@ type Offsets = BTreeMap<i32, i64>;
 
 /// Returns the offsets of all partitions that have a leader.
 async fn offsets(admin: &Admin, topic: &Topic, spec: OffsetSpec) -> Result<Offsets, Error> {
-    let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
-    let specs =
-        led.map(|partition| (TopicPartition::new(topic.name.clone(), partition.index), spec)).collect_map();
-    let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
-    Ok(listed.into_iter().filter_map(|(at, listed)| Some((at.partition, listed.offset?))).collect_map())
+    let led = topic
+        .partitions
+        .iter()
+        .filter(|partition| partition.leader.is_some());
+    let specs = led
+        .map(|partition| {
+            (
+                TopicPartition::new(topic.name.clone(), partition.index),
+                spec,
+            )
+        })
+        .collect_map();
+    let listed: Vec<_> = admin
+        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+        .await
+        .all()?;
+    Ok(listed
+        .into_iter()
+        .filter_map(|(at, listed)| Some((at.partition, listed.offset?)))
+        .collect_map())
 }
 
 /// Rejects misspelled topic settings before asking the broker.
@@ -417,25 +483,53 @@ fn check_keys<'a>(keys: impl Iterator<Item = &'a String>) -> Result<(), Failure>
 }
 
 async fn alter(arguments: Alter) -> Result<(), Failure> {
-    check_keys(arguments.configs.iter().map(|(key, _)| key).chain(&arguments.delete_configs))?;
+    check_keys(
+        arguments
+            .configs
+            .iter()
+            .map(|(key, _)| key)
+            .chain(&arguments.delete_configs),
+    )?;
     let admin = arguments.cluster.connect_to_change().await?;
-    let sets = with_numbers(&arguments.configs).into_iter().map(|(key, value)| ConfigChange::Set(key, value));
-    let deletes = arguments.delete_configs.iter().map(|key| ConfigChange::Delete(key.clone()));
+    let sets = with_numbers(&arguments.configs)
+        .into_iter()
+        .map(|(key, value)| ConfigChange::Set(key, value));
+    let deletes = arguments
+        .delete_configs
+        .iter()
+        .map(|key| ConfigChange::Delete(key.clone()));
     let changes: Vec<ConfigChange> = sets.chain(deletes).collect();
     // So that a missing topic gives the same error for every kind of change.
-    let present = admin.describe_topic(&arguments.name).await?.partitions.len();
+    let present = admin
+        .describe_topic(&arguments.name)
+        .await?
+        .partitions
+        .len();
     if !changes.is_empty() {
         let resource = Resource::Topic(arguments.name.clone());
-        admin.alter_configs(&[(resource, changes)], false).await.only()?;
+        admin
+            .alter_configs(&[(resource, changes)], false)
+            .await
+            .only()?;
     }
     if let Some(count) = arguments.partitions {
-        let topic = NewPartitions { topic: arguments.name.clone(), total: count, assignment: None };
+        let topic = NewPartitions {
+            topic: arguments.name.clone(),
+            total: count,
+            assignment: None,
+        };
         let wanted = usize::try_from(count).unwrap_or(0);
         let before = Before::new(&admin, (present < wanted).then(|| arguments.name.clone()));
         if let Err(error) = admin.create_partitions(&[topic], false).await.only() {
             // The same code also refuses a number that is too large.
-            let is_done = before.is_own_success(&arguments.name, &error, ErrorCode::INVALID_PARTITIONS)
-                && admin.describe_topic(&arguments.name).await?.partitions.len() == wanted;
+            let is_done =
+                before.is_own_success(&arguments.name, &error, ErrorCode::INVALID_PARTITIONS)
+                    && admin
+                        .describe_topic(&arguments.name)
+                        .await?
+                        .partitions
+                        .len()
+                        == wanted;
             if !is_done {
                 return Err(error.into());
             }
@@ -447,16 +541,31 @@ async fn alter(arguments: Alter) -> Result<(), Failure> {
 async fn delete(arguments: Delete) -> Result<(), Failure> {
     let admin = arguments.cluster.connect_to_change().await?;
     if !arguments.yes && is_typed() {
-        let names = arguments.names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
-        let noun = if arguments.names.len() == 1 { "topic" } else { "topics" };
+        let names = arguments
+            .names
+            .iter()
+            .map(|name| format!("`{name}`"))
+            .collect::<Vec<_>>()
+            .join(", ");
+        let noun = if arguments.names.len() == 1 {
+            "topic"
+        } else {
+            "topics"
+        };
         if !is_confirmed(&format!("Delete {noun} {names} and all records?")) {
             note!("nothing was deleted");
             return Ok(());
         }
     }
-    let topics: Vec<TopicRef> = arguments.names.iter().map(|name| name.as_str().into()).collect();
-    let existing =
-        partition_counts(&admin, &arguments.names).await.into_iter().filter(|(_, count)| count.is_some());
+    let topics: Vec<TopicRef> = arguments
+        .names
+        .iter()
+        .map(|name| name.as_str().into())
+        .collect();
+    let existing = partition_counts(&admin, &arguments.names)
+        .await
+        .into_iter()
+        .filter(|(_, count)| count.is_some());
     let before = Before::new(&admin, existing.map(|(name, _)| name));
     super::results::print_each(admin.delete_topics(&topics).await, |topic, deleted| {
         let name = match topic {

@@ -170,7 +170,9 @@ impl Document for TransactionDocument {
     }
 
     fn sections(&self) -> Vec<Section> {
-        let started = self.start_time_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        let started = self
+            .start_time_ms
+            .and_then(|ms| Timestamp::from_millisecond(ms).ok());
         let fields = vec![
             ("transactional id", self.transactional_id.clone()),
             ("coordinator", self.coordinator.to_string()),
@@ -179,11 +181,17 @@ impl Document for TransactionDocument {
             ("producer epoch", self.producer_epoch.to_string()),
             (
                 "timeout",
-                format!("{:?}", Duration::from_millis(u64::try_from(self.timeout_ms).unwrap_or(u64::MAX))),
+                format!(
+                    "{:?}",
+                    Duration::from_millis(u64::try_from(self.timeout_ms).unwrap_or(u64::MAX))
+                ),
             ),
             ("started", or_dash(started)),
         ];
-        vec![Section::Fields(fields), Section::Grid(Grid::of(&self.partitions))]
+        vec![
+            Section::Fields(fields),
+            Section::Grid(Grid::of(&self.partitions)),
+        ]
     }
 }
 
@@ -195,7 +203,10 @@ impl Row for OpenTransaction {
         Column::number("PRODUCER-ID", |h| h.producer_id.to_string()),
         Column::number("PRODUCER-EPOCH", |h| h.producer_epoch.to_string()),
         Column::text("LAST-WRITE", |h| {
-            or_dash(h.last_timestamp_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok()))
+            or_dash(
+                h.last_timestamp_ms
+                    .and_then(|ms| Timestamp::from_millisecond(ms).ok()),
+            )
         }),
     ];
 
@@ -225,14 +236,21 @@ async fn list(arguments: List) -> Result<(), Failure> {
         longer_than: arguments.longer_than,
         ..TransactionFilter::default()
     };
-    let found = admin(&arguments.cluster).await?.list_transactions(&filter).await?.all()?;
+    let found = admin(&arguments.cluster)
+        .await?
+        .list_transactions(&filter)
+        .await?
+        .all()?;
     let row = |listing: client::admin::TransactionListing| TransactionRow {
         transactional_id: listing.transactional_id,
         coordinator: listing.coordinator.0,
         producer_id: listing.producer_id,
         state: listing.state.to_string(),
     };
-    output::list(arguments.output.format, &found.into_iter().map(row).collect::<Vec<_>>())
+    output::list(
+        arguments.output.format,
+        &found.into_iter().map(row).collect::<Vec<_>>(),
+    )
 }
 
 async fn describe(arguments: Describe) -> Result<(), Failure> {
@@ -251,7 +269,10 @@ async fn describe(arguments: Describe) -> Result<(), Failure> {
             partitions: found
                 .partitions
                 .iter()
-                .map(|at| Partition { topic: at.topic.to_string(), partition: at.partition })
+                .map(|at| Partition {
+                    topic: at.topic.to_string(),
+                    partition: at.partition,
+                })
                 .collect(),
         });
     }
@@ -263,7 +284,10 @@ async fn abort(arguments: Abort) -> Result<(), Failure> {
     match (arguments.id, arguments.partition, arguments.start_offset) {
         (Some(id), ..) => fence(&admin, &id).await,
         (None, Some(at), Some(offset)) => abort_hanging(&admin, at, offset).await,
-        _ => Err(Failure::new(Exit::Usage, "give a transactional id, or --partition with --start-offset")),
+        _ => Err(Failure::new(
+            Exit::Usage,
+            "give a transactional id, or --partition with --start-offset",
+        )),
     }
 }
 
@@ -277,7 +301,9 @@ async fn fence(admin: &Admin, id: &str) -> Result<(), Failure> {
             format!("fenced the producer of `{id}`, and aborted its open transaction")
         }
         state => {
-            format!("fenced the producer of `{id}`; it had no open transaction, and was in state {state}")
+            format!(
+                "fenced the producer of `{id}`; it had no open transaction, and was in state {state}"
+            )
         }
     })
 }
@@ -293,15 +319,22 @@ async fn abort_hanging(admin: &Admin, at: TopicPartition, offset: i64) -> Result
     };
     // Its coordinator could still commit it in its other partitions.
     if let Some(id) = transactions::transactional_id(admin, &open).await? {
-        let what = format!("the transaction at offset {offset} of {at} does not hang: it belongs to `{id}`");
-        let next_step =
-            format!("`mainstem txn abort {}` aborts it in all its partitions", terminal::word(&id));
+        let what = format!(
+            "the transaction at offset {offset} of {at} does not hang: it belongs to `{id}`"
+        );
+        let next_step = format!(
+            "`mainstem txn abort {}` aborts it in all its partitions",
+            terminal::word(&id)
+        );
         return Err(Failure::new(Exit::Other, what).next_step(next_step));
     }
     let out_of_range = |_| {
         Failure::new(
             Exit::Other,
-            format!("the broker sent an invalid producer epoch, {}", open.producer_epoch),
+            format!(
+                "the broker sent an invalid producer epoch, {}",
+                open.producer_epoch
+            ),
         )
     };
     let abort = AbortTransaction {
@@ -312,19 +345,25 @@ async fn abort_hanging(admin: &Admin, at: TopicPartition, offset: i64) -> Result
         partition: at.clone(),
     };
     admin.abort_transaction(&abort).await?;
-    output::say(&format!("aborted the transaction of producer {} in {at}", open.producer_id))
+    output::say(&format!(
+        "aborted the transaction of producer {} in {at}",
+        open.producer_id
+    ))
 }
 
 async fn find_hanging(arguments: FindHanging) -> Result<(), Failure> {
     let admin = admin(&arguments.cluster).await?;
     let topics = admin.list_topics().await?;
-    if let Some(missing) =
-        arguments.topics.iter().find(|name| topics.iter().all(|topic| *topic.name != ***name))
+    if let Some(missing) = arguments
+        .topics
+        .iter()
+        .find(|name| topics.iter().all(|topic| *topic.name != ***name))
     {
         return Err(client::Error::UnknownTopic(missing.clone()).into());
     }
-    let is_wanted =
-        |name: &str| arguments.topics.is_empty() || arguments.topics.iter().any(|named| named == name);
+    let is_wanted = |name: &str| {
+        arguments.topics.is_empty() || arguments.topics.iter().any(|named| named == name)
+    };
     let mut partitions = Vec::new();
     for topic in topics.iter().filter(|topic| is_wanted(&topic.name)) {
         for partition in &topic.partitions {
@@ -337,7 +376,10 @@ async fn find_hanging(arguments: FindHanging) -> Result<(), Failure> {
     }
     let age_ms = i64::try_from(arguments.older_than.as_millis()).unwrap_or(i64::MAX);
     let before_ms = Timestamp::now().as_millisecond().saturating_sub(age_ms);
-    output::list(arguments.output.format, &transactions::hanging(&admin, &partitions, before_ms).await?)
+    output::list(
+        arguments.output.format,
+        &transactions::hanging(&admin, &partitions, before_ms).await?,
+    )
 }
 
 #[cfg(test)]

@@ -117,9 +117,16 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 }
 
 async fn mechanisms_of(admin: &Admin, user: &str) -> Result<Vec<ScramMechanism>, Failure> {
-    match admin.describe_scram_credentials(&[user.to_owned()]).await.only() {
+    match admin
+        .describe_scram_credentials(&[user.to_owned()])
+        .await
+        .only()
+    {
         Err(error) if error.code() == Some(ErrorCode::RESOURCE_NOT_FOUND) => Ok(Vec::new()),
-        found => Ok(found?.iter().map(|credential| credential.mechanism).collect()),
+        found => Ok(found?
+            .iter()
+            .map(|credential| credential.mechanism)
+            .collect()),
     }
 }
 
@@ -135,54 +142,90 @@ async fn change(
     mechanism: ScramMechanism,
     password: Option<&str>,
 ) -> Result<(), Failure> {
-    let password = password.and_then(|password| SaltedPassword::of(mechanism, password, ITERATIONS));
+    let password =
+        password.and_then(|password| SaltedPassword::of(mechanism, password, ITERATIONS));
     Ok(admin
-        .alter_scram_credentials(&[ScramChange { user: user.to_owned(), mechanism, password }])
+        .alter_scram_credentials(&[ScramChange {
+            user: user.to_owned(),
+            mechanism,
+            password,
+        }])
         .await
         .only()?)
 }
 
 fn read_password() -> Result<String, Failure> {
     let mut line = String::new();
-    let read = io::stdin().lock().take(MAX_PASSWORD_BYTES + 1).read_line(&mut line);
+    let read = io::stdin()
+        .lock()
+        .take(MAX_PASSWORD_BYTES + 1)
+        .read_line(&mut line);
     read.map_err(|error| Failure::new(Exit::Usage, format!("cannot read the password: {error}")))?;
-    let password = line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    let password = line
+        .trim_start_matches('\u{feff}')
+        .trim_end_matches(['\r', '\n']);
     if password.is_empty() || line.len() as u64 > MAX_PASSWORD_BYTES {
-        let what =
-            format!("the password on standard input is empty, or longer than {MAX_PASSWORD_BYTES} bytes");
-        return Err(
-            Failure::new(Exit::Usage, what).next_step("leave --password-stdin out to get a random one")
+        let what = format!(
+            "the password on standard input is empty, or longer than {MAX_PASSWORD_BYTES} bytes"
         );
+        return Err(Failure::new(Exit::Usage, what)
+            .next_step("leave --password-stdin out to get a random one"));
     }
     Ok(password.to_owned())
 }
 
 async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failure> {
-    let SetPassword { name, file, password_stdin, mechanism, cluster } = arguments;
-    let password = if password_stdin { read_password()? } else { secrets::new_password() };
+    let SetPassword {
+        name,
+        file,
+        password_stdin,
+        mechanism,
+        cluster,
+    } = arguments;
+    let password = if password_stdin {
+        read_password()?
+    } else {
+        secrets::new_password()
+    };
     let admin = cluster.connect_to_change().await?;
     let mut mechanisms = mechanisms_of(&admin, &name).await?;
     match (is_new, mechanisms.is_empty()) {
         (true, false) => {
-            return Err(Failure::new(Exit::Exists, format!("user `{name}` already exists"))
-                .next_step("`mainstem user alter` gives it a new password"));
+            return Err(
+                Failure::new(Exit::Exists, format!("user `{name}` already exists"))
+                    .next_step("`mainstem user alter` gives it a new password"),
+            );
         }
         (false, true) => return Err(unknown(&name)),
         _ => {}
     }
-    let mechanism = mechanism.or(mechanisms.last().copied()).unwrap_or(ScramMechanism::ScramSha512);
+    let mechanism = mechanism
+        .or(mechanisms.last().copied())
+        .unwrap_or(ScramMechanism::ScramSha512);
     // First the file: a password that nobody has would lock the user out.
     if let Some(file) = &file {
-        Login { mechanism, name: &name, password: &password, is_token: false }.save(file, &cluster)?;
+        Login {
+            mechanism,
+            name: &name,
+            password: &password,
+            is_token: false,
+        }
+        .save(file, &cluster)?;
     }
     if let Err(failure) = change(&admin, &name, mechanism, Some(&password)).await {
         // After a timeout, the password may be set.
-        if let Some(file) = file.filter(|_| ![Exit::Timeout, Exit::Connection].contains(&failure.exit())) {
+        if let Some(file) =
+            file.filter(|_| ![Exit::Timeout, Exit::Connection].contains(&failure.exit()))
+        {
             let _ = fs::remove_file(file);
         }
         return Err(failure);
     }
-    let done = if is_new { "created user" } else { "changed the password of user" };
+    let done = if is_new {
+        "created user"
+    } else {
+        "changed the password of user"
+    };
     output::say(&match &file {
         Some(file) => format!("{done} `{name}`; its settings are in {}", file.display()),
         None if password_stdin => format!("{done} `{name}`"),
@@ -191,22 +234,35 @@ async fn set_password(arguments: SetPassword, is_new: bool) -> Result<(), Failur
     mechanisms.retain(|other| *other != mechanism);
     for other in mechanisms {
         let changed = change(&admin, &name, other, Some(&password)).await;
-        changed.map_err(|failure| failure.after(&format!("the old password still works with {other}")))?;
+        changed.map_err(|failure| {
+            failure.after(&format!("the old password still works with {other}"))
+        })?;
     }
     Ok(())
 }
 
 async fn list(arguments: ListArguments) -> Result<(), Failure> {
-    let users = Admin::new(&arguments.cluster.connect().await?).list_scram_credentials().await?;
+    let users = Admin::new(&arguments.cluster.connect().await?)
+        .list_scram_credentials()
+        .await?;
     let row = |(user, found): (String, Vec<ScramCredential>)| UserRow {
         user,
-        mechanisms: found.iter().map(|credential| credential.mechanism.word()).collect(),
+        mechanisms: found
+            .iter()
+            .map(|credential| credential.mechanism.word())
+            .collect(),
     };
-    output::list(arguments.output.format, &users.into_iter().map(row).collect::<Vec<_>>())
+    output::list(
+        arguments.output.format,
+        &users.into_iter().map(row).collect::<Vec<_>>(),
+    )
 }
 
 async fn delete(arguments: Delete) -> Result<(), Failure> {
-    let (admin, name) = (arguments.cluster.connect_to_change().await?, &arguments.name);
+    let (admin, name) = (
+        arguments.cluster.connect_to_change().await?,
+        &arguments.name,
+    );
     let mechanisms = mechanisms_of(&admin, name).await?;
     if mechanisms.is_empty() {
         return Err(unknown(name));
@@ -216,13 +272,22 @@ async fn delete(arguments: Delete) -> Result<(), Failure> {
     }
     output::say(&format!("deleted user `{name}`"))?;
     // A cluster without ACLs or tokens refuses these requests.
-    let principal = client::admin::Principal { kind: "User".to_owned(), name: name.clone() };
-    let filter = AclFilter { principal: Some(principal.to_string()), ..AclFilter::any() };
+    let principal = client::admin::Principal {
+        kind: "User".to_owned(),
+        name: name.clone(),
+    };
+    let filter = AclFilter {
+        principal: Some(principal.to_string()),
+        ..AclFilter::any()
+    };
     if let Ok(acls @ [_, ..]) = admin.describe_acls(&filter).await.as_deref() {
         let (count, name) = (counted(acls.len() as u64, "ACL"), word(name));
         note!("warning: the name still has {count}; run `mainstem acl delete {name}`");
     }
-    let tokens = admin.describe_tokens(Some(std::slice::from_ref(&principal))).await.unwrap_or_default();
+    let tokens = admin
+        .describe_tokens(Some(std::slice::from_ref(&principal)))
+        .await
+        .unwrap_or_default();
     for token in tokens.iter().filter(|token| token.owner == principal) {
         note!(
             "warning: token `{}` still logs in as this user, until it expires or a renewer ends it",

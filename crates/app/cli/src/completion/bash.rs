@@ -84,12 +84,20 @@ impl EnvCompleter for Bash {
             let index = words.len() - 1;
             let replaced = env::var(REPLACED).unwrap_or_default();
             let found = completions(command, words, index, folder)?;
-            found.iter().filter_map(|completion| in_place(&completion.text, typed, &replaced)).collect()
+            found
+                .iter()
+                .filter_map(|completion| in_place(&completion.text, typed, &replaced))
+                .collect()
         } else {
             // A script of an earlier version.
-            let index = env::var("_CLAP_COMPLETE_INDEX").ok().and_then(|index| index.parse().ok());
+            let index = env::var("_CLAP_COMPLETE_INDEX")
+                .ok()
+                .and_then(|index| index.parse().ok());
             let found = completions(command, words, index.unwrap_or_default(), folder)?;
-            found.iter().map(|completion| completed::for_bash(&completion.text)).collect()
+            found
+                .iter()
+                .map(|completion| completed::for_bash(&completion.text))
+                .collect()
         };
         out.write_all(texts.join(&separator).as_bytes())
     }
@@ -188,7 +196,11 @@ mod tests {
             ("team a", "'te", "te", Some("team a")),
             ("other", "--group=", "", None),
         ] {
-            assert_eq!(in_place(text, typed, replaced).as_deref(), expected, "{typed}");
+            assert_eq!(
+                in_place(text, typed, replaced).as_deref(),
+                expected,
+                "{typed}"
+            );
         }
     }
 
@@ -196,9 +208,16 @@ mod tests {
     fn argument(line: &str) -> String {
         let folder = tempfile::tempdir().unwrap();
         let mut bash = process::Command::new("bash");
-        let output =
-            bash.args(["-c", &format!("printf '%s|' {line}")]).current_dir(&folder).output().unwrap();
-        assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0, "{line} made a file");
+        let output = bash
+            .args(["-c", &format!("printf '%s|' {line}")])
+            .current_dir(&folder)
+            .output()
+            .unwrap();
+        assert_eq!(
+            std::fs::read_dir(&folder).unwrap().count(),
+            0,
+            "{line} made a file"
+        );
         String::from_utf8(output.stdout).unwrap()
     }
 

@@ -15,10 +15,14 @@ pub(super) fn completions(
     index: usize,
     folder: Option<&Path>,
 ) -> io::Result<Vec<Completion>> {
-    let completions = complete(command, words, index, folder)?.into_iter().map(|candidate| Completion {
-        text: candidate.get_value().to_string_lossy().into_owned(),
-        candidate,
-    });
+    let completions = complete(command, words, index, folder)?
+        .into_iter()
+        .map(|candidate| Completion {
+            text: candidate.get_value().to_string_lossy().into_owned(),
+            candidate,
+        });
     // clap also completes files, and their names may have control characters.
-    Ok(completions.filter(|completion| !completion.text.chars().any(char::is_control)).collect())
+    Ok(completions
+        .filter(|completion| !completion.text.chars().any(char::is_control))
+        .collect())
 }

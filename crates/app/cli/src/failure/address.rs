@@ -25,7 +25,10 @@ pub(super) struct Diagnosis {
 pub(super) fn diagnosis(error: &Error, bootstrap_state: &BootstrapState) -> Option<Diagnosis> {
     let (address, mut what, step) = at_address(error, bootstrap_state.is_connected)?;
     let is_advertised = bootstrap_state.is_connected
-        && bootstrap_state.addresses.iter().all(|bootstrap| bootstrap != address);
+        && bootstrap_state
+            .addresses
+            .iter()
+            .all(|bootstrap| bootstrap != address);
     let next_step = if is_advertised {
         let bootstrap = match bootstrap_state.addresses.as_slice() {
             [one] => one.as_str(),
@@ -39,15 +42,18 @@ pub(super) fn diagnosis(error: &Error, bootstrap_state: &BootstrapState) -> Opti
         if let [_, _, ..] = bootstrap_state.addresses.as_slice()
             && !bootstrap_state.is_connected
         {
-            let _ = write!(what, " (and none of {} works)", bootstrap_state.addresses.join(", "));
+            let _ = write!(
+                what,
+                " (and none of {} works)",
+                bootstrap_state.addresses.join(", ")
+            );
         }
         format!("{step}, or give another address with --bootstrap-server HOST:PORT")
     };
     Some(Diagnosis { what, next_step })
 }
 
-const CHECK_TLS: &str =
-    "check that it is a Kafka port, and whether it needs TLS (-X security.protocol=SSL or SASL_SSL)";
+const CHECK_TLS: &str = "check that it is a Kafka port, and whether it needs TLS (-X security.protocol=SSL or SASL_SSL)";
 const CHECK_BROKER: &str = "check that the broker is still running";
 const CHECK_PORT: &str = "use the port of a Kafka listener";
 
@@ -59,8 +65,9 @@ fn at_address(error: &Error, is_connected: bool) -> Option<(&str, String, &'stat
             let reason = terminal::without_numbers(&source.to_string());
             match reason.strip_prefix("failed to lookup address information: ") {
                 Some(reason) => {
-                    let what =
-                        format!("cannot connect to {address}: its host name does not resolve ({reason})");
+                    let what = format!(
+                        "cannot connect to {address}: its host name does not resolve ({reason})"
+                    );
                     (address, what, "check its spelling")
                 }
                 None => (address, plain(), "start a broker with `mainstem dev`"),
@@ -72,10 +79,18 @@ fn at_address(error: &Error, is_connected: bool) -> Option<(&str, String, &'stat
                         time with -X socket.connection.setup.timeout.ms=10000";
             (address, what, step)
         }
-        Error::Disconnected { address } | Error::ConnectionLost { address, .. } => {
-            (address, plain(), if is_connected { CHECK_BROKER } else { CHECK_TLS })
-        }
-        Error::FrameLength { address, length, .. } => {
+        Error::Disconnected { address } | Error::ConnectionLost { address, .. } => (
+            address,
+            plain(),
+            if is_connected {
+                CHECK_BROKER
+            } else {
+                CHECK_TLS
+            },
+        ),
+        Error::FrameLength {
+            address, length, ..
+        } => {
             let what = match u32::try_from(*length).map(u32::to_be_bytes) {
                 Ok(bytes) if bytes == *b"HTTP" => format!("{address} speaks HTTP, not Kafka"),
                 _ => format!("{address} does not speak Kafka: it sent a frame of {length} bytes"),
@@ -83,12 +98,16 @@ fn at_address(error: &Error, is_connected: bool) -> Option<(&str, String, &'stat
             (address, what, CHECK_PORT)
         }
         Error::OutOfStep { address, .. } => (address, plain(), CHECK_PORT),
-        Error::Malformed { address, .. } if !is_connected => {
-            (address, format!("{address} does not speak Kafka: {}", plain()), CHECK_PORT)
-        }
-        Error::Tls(tls::Error::OnlyTls { address }) => {
-            (address, format!("{address} speaks TLS"), "try -X security.protocol=SSL or SASL_SSL")
-        }
+        Error::Malformed { address, .. } if !is_connected => (
+            address,
+            format!("{address} does not speak Kafka: {}", plain()),
+            CHECK_PORT,
+        ),
+        Error::Tls(tls::Error::OnlyTls { address }) => (
+            address,
+            format!("{address} speaks TLS"),
+            "try -X security.protocol=SSL or SASL_SSL",
+        ),
         Error::Tls(tls::Error::NotTls { address }) => (
             address,
             format!("{address} does not speak TLS"),
@@ -96,12 +115,22 @@ fn at_address(error: &Error, is_connected: bool) -> Option<(&str, String, &'stat
         ),
         Error::GaveUp { after, last } => {
             let (address, what, step) = at_address(last, is_connected)?;
-            (address, format!("gave up after {}: {what}", seconds(*after)), step)
+            (
+                address,
+                format!("gave up after {}: {what}", seconds(*after)),
+                step,
+            )
         }
-        Error::DeliveryTimeout { partition, after, last: Some(last) } => {
+        Error::DeliveryTimeout {
+            partition,
+            after,
+            last: Some(last),
+        } => {
             let (address, what, step) = at_address(last, is_connected)?;
-            let what =
-                format!("a record of {partition} was not delivered within {}: {what}", seconds(*after));
+            let what = format!(
+                "a record of {partition} was not delivered within {}: {what}",
+                seconds(*after)
+            );
             (address, what, step)
         }
         _ => return None,
@@ -120,11 +149,17 @@ mod tests {
     use std::{io, sync::Arc};
 
     fn bootstrap_state(addresses: &str, is_connected: bool) -> BootstrapState {
-        BootstrapState { addresses: addresses.split(',').map(str::to_owned).collect(), is_connected }
+        BootstrapState {
+            addresses: addresses.split(',').map(str::to_owned).collect(),
+            is_connected,
+        }
     }
 
     fn connect(address: &str, source: io::Error) -> Error {
-        Error::Connect { address: address.into(), source: Arc::new(source) }
+        Error::Connect {
+            address: address.into(),
+            source: Arc::new(source),
+        }
     }
 
     fn refused(address: &str) -> Error {
@@ -132,12 +167,19 @@ mod tests {
     }
 
     fn lookup(address: &str) -> Error {
-        connect(address, io::Error::other("failed to lookup address information: Name or service not known"))
+        connect(
+            address,
+            io::Error::other("failed to lookup address information: Name or service not known"),
+        )
     }
 
     #[test]
     fn an_address_that_fails_says_what_to_do() {
-        let frame = |length| Error::FrameLength { address: "a:1".into(), length, limit: 9 };
+        let frame = |length| Error::FrameLength {
+            address: "a:1".into(),
+            length,
+            limit: 9,
+        };
         for (error, bootstrap_state, what, step) in [
             (
                 refused("a:1"),
@@ -158,7 +200,10 @@ mod tests {
                 "spelling",
             ),
             (
-                Error::ConnectTimeout { address: "a:1".into(), after: Duration::from_millis(2500) },
+                Error::ConnectTimeout {
+                    address: "a:1".into(),
+                    after: Duration::from_millis(2500),
+                },
                 bootstrap_state("a:1", false),
                 "a:1 did not answer within 2.5 s",
                 "firewall",
@@ -169,15 +214,24 @@ mod tests {
                 "a:1 speaks HTTP, not Kafka",
                 "the port of a Kafka",
             ),
-            (frame(-5), bootstrap_state("a:1", false), "a:1 does not speak Kafka", "the port of a Kafka"),
             (
-                Error::Disconnected { address: "a:1".into() },
+                frame(-5),
+                bootstrap_state("a:1", false),
+                "a:1 does not speak Kafka",
+                "the port of a Kafka",
+            ),
+            (
+                Error::Disconnected {
+                    address: "a:1".into(),
+                },
                 bootstrap_state("a:1", false),
                 "a:1 closed the connection",
                 "needs TLS",
             ),
             (
-                Error::Disconnected { address: "a:1".into() },
+                Error::Disconnected {
+                    address: "a:1".into(),
+                },
                 bootstrap_state("a:1", true),
                 "a:1 closed the connection",
                 "still running",
@@ -190,13 +244,18 @@ mod tests {
                  `advertised.listeners`",
             ),
             (
-                Error::GaveUp { after: Duration::from_secs(9), last: Box::new(lookup("kafka:9092")) },
+                Error::GaveUp {
+                    after: Duration::from_secs(9),
+                    last: Box::new(lookup("kafka:9092")),
+                },
                 bootstrap_state("a:1,b:2", true),
                 "gave up after 9 s: cannot connect to kafka:9092: its host name does not resolve",
                 "a bootstrap server answered",
             ),
             (
-                Error::Tls(tls::Error::OnlyTls { address: "a:1".into() }),
+                Error::Tls(tls::Error::OnlyTls {
+                    address: "a:1".into(),
+                }),
                 bootstrap_state("a:1", false),
                 "a:1 speaks TLS",
                 "security.protocol=SSL",

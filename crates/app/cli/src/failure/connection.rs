@@ -23,6 +23,13 @@ pub(super) fn connected() -> Option<&'static Cluster> {
 
 /// Returns what an error message about an address needs to know.
 pub(crate) fn bootstrap_state() -> BootstrapState {
-    let addresses = BOOTSTRAP_ADDRESSES.get().into_iter().flatten().map(ToString::to_string);
-    BootstrapState { addresses: addresses.collect(), is_connected: CLUSTER.get().is_some() }
+    let addresses = BOOTSTRAP_ADDRESSES
+        .get()
+        .into_iter()
+        .flatten()
+        .map(ToString::to_string);
+    BootstrapState {
+        addresses: addresses.collect(),
+        is_connected: CLUSTER.get().is_some(),
+    }
 }

@@ -33,7 +33,10 @@ pub(super) const OWN_VARIABLES: [&str; 15] = [
 const COMMANDS: [(&str, &str); 4] = [
     ("BROKER_ID_COMMAND", "broker.id"),
     ("KAFKA_BROKER_ID_COMMAND", "broker.id"),
-    ("KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND", "controller.quorum.voters"),
+    (
+        "KAFKA_CONTROLLER_QUORUM_VOTERS_COMMAND",
+        "controller.quorum.voters",
+    ),
     ("KAFKA_NODE_ID_COMMAND", "node.id"),
 ];
 /// Earlier names of variables.
@@ -64,13 +67,25 @@ pub(super) struct ConfigFolder(PathBuf);
 
 impl ConfigFolder {
     pub(super) fn of(variables: &Variables) -> Self {
-        Self(variables.get("KAFKA_MOUNTED_CONF_DIR").unwrap_or("/bitnami/kafka/config").into())
+        Self(
+            variables
+                .get("KAFKA_MOUNTED_CONF_DIR")
+                .unwrap_or("/bitnami/kafka/config")
+                .into(),
+        )
     }
 
     /// Returns the path of a file. It can also be mounted where Bitnami's image would copy it.
     pub(super) fn file(&self, name: &str) -> PathBuf {
-        let (mounted, copy) = (self.0.join(name), Path::new("/opt/bitnami/kafka/config").join(name));
-        if !mounted.exists() && copy.exists() { copy } else { mounted }
+        let (mounted, copy) = (
+            self.0.join(name),
+            Path::new("/opt/bitnami/kafka/config").join(name),
+        );
+        if !mounted.exists() && copy.exists() {
+            copy
+        } else {
+            mounted
+        }
     }
 }
 
@@ -81,14 +96,23 @@ pub(super) fn indirect_settings(variables: &mut Variables) -> Result<Properties,
         settings.extend(variables.take(name).map(|value| (key.to_owned(), value)));
     }
     for (name, key) in COMMANDS {
-        let Some(command) = variables.take(name) else { continue };
-        let failed = |why: String| Failure::new(Exit::Usage, format!("the command in {name} failed: {why}"));
-        let output = Command::new("bash").args(["-c", &command]).stderr(Stdio::inherit()).output();
+        let Some(command) = variables.take(name) else {
+            continue;
+        };
+        let failed =
+            |why: String| Failure::new(Exit::Usage, format!("the command in {name} failed: {why}"));
+        let output = Command::new("bash")
+            .args(["-c", &command])
+            .stderr(Stdio::inherit())
+            .output();
         let output = output.map_err(|error| failed(error.to_string()))?;
         if !output.status.success() {
             return Err(failed(output.status.to_string()));
         }
-        settings.insert(key.to_owned(), String::from_utf8_lossy(&output.stdout).trim().to_owned());
+        settings.insert(
+            key.to_owned(),
+            String::from_utf8_lossy(&output.stdout).trim().to_owned(),
+        );
     }
     Ok(settings)
 }
@@ -110,26 +134,48 @@ pub(super) fn add_tls(
         }
     }
     let client_auth = variables.take("KAFKA_TLS_CLIENT_AUTH");
-    set_default(settings, "ssl.client.auth", client_auth.as_deref().unwrap_or("required"));
-    let format =
-        variables.take("KAFKA_TLS_TYPE").map_or_else(|| "JKS".to_owned(), |it| it.to_ascii_uppercase());
+    set_default(
+        settings,
+        "ssl.client.auth",
+        client_auth.as_deref().unwrap_or("required"),
+    );
+    let format = variables
+        .take("KAFKA_TLS_TYPE")
+        .map_or_else(|| "JKS".to_owned(), |it| it.to_ascii_uppercase());
     set_default(settings, "ssl.keystore.type", &format);
     set_default(settings, "ssl.truststore.type", &format);
 
     let is_pem = format == "PEM";
     let file = |name: &str| folder.file(&format!("certs/kafka.{name}"));
-    let truststore = variables.take("KAFKA_TLS_TRUSTSTORE_FILE").map(PathBuf::from);
-    let truststore =
-        truststore.unwrap_or_else(|| file(if is_pem { "truststore.pem" } else { "truststore.jks" }));
-    set_default(settings, "ssl.truststore.location", &truststore.to_string_lossy());
+    let truststore = variables
+        .take("KAFKA_TLS_TRUSTSTORE_FILE")
+        .map(PathBuf::from);
+    let truststore = truststore.unwrap_or_else(|| {
+        file(if is_pem {
+            "truststore.pem"
+        } else {
+            "truststore.jks"
+        })
+    });
+    set_default(
+        settings,
+        "ssl.truststore.location",
+        &truststore.to_string_lossy(),
+    );
     if !is_pem {
-        set_default(settings, "ssl.keystore.location", &file("keystore.jks").to_string_lossy());
+        set_default(
+            settings,
+            "ssl.keystore.location",
+            &file("keystore.jks").to_string_lossy(),
+        );
     } else if !settings.contains_key("ssl.keystore.location") {
-        for (key, name) in
-            [("ssl.keystore.key", "keystore.key"), ("ssl.keystore.certificate.chain", "keystore.pem")]
-        {
-            let missing =
-                |error| Failure::new(Exit::Usage, error).next_step("mount it, or change KAFKA_TLS_TYPE");
+        for (key, name) in [
+            ("ssl.keystore.key", "keystore.key"),
+            ("ssl.keystore.certificate.chain", "keystore.pem"),
+        ] {
+            let missing = |error| {
+                Failure::new(Exit::Usage, error).next_step("mount it, or change KAFKA_TLS_TYPE")
+            };
             set_default(settings, key, &read_secret(&file(name)).map_err(missing)?);
         }
     }
@@ -161,7 +207,10 @@ pub(super) fn add_sasl(
     }
     set_default(settings, MECHANISMS, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
     let named_file = variables.jaas_file("KAFKA_OPTS").map(PathBuf::from);
-    let jaas_file = named_file.into_iter().chain([folder.file("kafka_jaas.conf")]).find(|file| file.exists());
+    let jaas_file = named_file
+        .into_iter()
+        .chain([folder.file("kafka_jaas.conf")])
+        .find(|file| file.exists());
     if let Some(file) = &jaas_file {
         set_default(settings, "mainstem.jaas.file", &file.to_string_lossy());
     }
@@ -171,8 +220,13 @@ pub(super) fn add_sasl(
 
     let mut credentials = BTreeMap::new();
     for listener in listeners.keys() {
-        let (own, clients, mechanisms) = if listeners::controller_names(settings).contains(listener) {
-            (Some(&controller), &[][..], "sasl.mechanism.controller.protocol")
+        let (own, clients, mechanisms) = if listeners::controller_names(settings).contains(listener)
+        {
+            (
+                Some(&controller),
+                &[][..],
+                "sasl.mechanism.controller.protocol",
+            )
         } else {
             (
                 (*listener == listeners::inter_broker_name(settings)).then_some(&broker),
@@ -191,8 +245,12 @@ pub(super) fn add_sasl(
         if let Some(mechanisms) = settings.get(mechanisms).cloned() {
             set_default(settings, &own_mechanisms, &mechanisms);
         }
-        for mechanism in Vec::from_iter(listeners::list(settings, &own_mechanisms).map(str::to_owned)) {
-            if let Some(module) = login_module(&mechanism, own, &users).filter(|_| jaas_file.is_none()) {
+        for mechanism in
+            Vec::from_iter(listeners::list(settings, &own_mechanisms).map(str::to_owned))
+        {
+            if let Some(module) =
+                login_module(&mechanism, own, &users).filter(|_| jaas_file.is_none())
+            {
                 set_default(
                     settings,
                     &listener_key(listener, &format!("{mechanism}.sasl.jaas.config")),
@@ -210,8 +268,14 @@ pub(super) fn add_sasl(
 
 fn client_users(variables: &mut Variables) -> Result<Vec<User>, Failure> {
     let mut list = |name: &str, default: &str| -> Result<Vec<String>, Failure> {
-        let text = variables.take_secret(name)?.unwrap_or_else(|| default.to_owned());
-        Ok(text.split([',', ';', ' ']).filter(|entry| !entry.is_empty()).map(str::to_owned).collect())
+        let text = variables
+            .take_secret(name)?
+            .unwrap_or_else(|| default.to_owned());
+        Ok(text
+            .split([',', ';', ' '])
+            .filter(|entry| !entry.is_empty())
+            .map(str::to_owned)
+            .collect())
     };
     let names = list("KAFKA_CLIENT_USERS", "user")?;
     let passwords = list("KAFKA_CLIENT_PASSWORDS", DEFAULT_PASSWORD)?;
@@ -223,7 +287,11 @@ fn client_users(variables: &mut Variables) -> Result<Vec<User>, Failure> {
         );
         return Err(Failure::new(Exit::Usage, what).next_step("give each user one password"));
     }
-    Ok(names.into_iter().zip(passwords).map(|(name, password)| User { name, password }).collect())
+    Ok(names
+        .into_iter()
+        .zip(passwords)
+        .map(|(name, password)| User { name, password })
+        .collect())
 }
 
 /// Returns the user as which nodes log in to each other.
@@ -238,21 +306,34 @@ fn node_user(variables: &mut Variables, prefix: &str, default_name: &str) -> Res
 
 /// Returns the module of a mechanism with passwords. `own` is the user as which this node connects to the listener of others.
 fn login_module(mechanism: &str, own: Option<&User>, users: &[&User]) -> Option<String> {
-    let option =
-        |key: &str, value: &str| format!(" {key}=\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""));
+    let option = |key: &str, value: &str| {
+        format!(
+            " {key}=\"{}\"",
+            value.replace('\\', "\\\\").replace('"', "\\\"")
+        )
+    };
     let mut options = String::new();
     if let Some(own) = own {
-        options.extend([option("username", &own.name), option("password", &own.password)]);
+        options.extend([
+            option("username", &own.name),
+            option("password", &own.password),
+        ]);
     }
     let class = match mechanism {
         "PLAIN" => {
-            options.extend(users.iter().map(|user| option(&format!("user_{}", user.name), &user.password)));
+            options.extend(
+                users
+                    .iter()
+                    .map(|user| option(&format!("user_{}", user.name), &user.password)),
+            );
             "plain.PlainLoginModule"
         }
         "SCRAM-SHA-256" | "SCRAM-SHA-512" => "scram.ScramLoginModule",
         _ => return None,
     };
-    Some(format!("org.apache.kafka.common.security.{class} required{options};"))
+    Some(format!(
+        "org.apache.kafka.common.security.{class} required{options};"
+    ))
 }
 
 fn listener_key(listener: &str, key: &str) -> String {

@@ -42,10 +42,16 @@ pub(crate) fn settings(
     let (is_bitnami, folder) = (bitnami::is_meant(variables), ConfigFolder::of(variables));
     variables.take("KAFKA_MOUNTED_CONF_DIR");
     if variables.take("KAFKA_CREATE_TOPICS").is_some() {
-        variables.warn("KAFKA_CREATE_TOPICS has no effect; run `kafka-topics --create` instead".to_owned());
+        variables.warn(
+            "KAFKA_CREATE_TOPICS has no effect; run `kafka-topics --create` instead".to_owned(),
+        );
     }
     let mut settings = file;
-    let indirect = if is_bitnami { bitnami::indirect_settings(variables)? } else { Properties::new() };
+    let indirect = if is_bitnami {
+        bitnami::indirect_settings(variables)?
+    } else {
+        Properties::new()
+    };
     let exceptions = [&bitnami::OWN_VARIABLES[..], &["KAFKA_REST_"]].concat();
     add_variables_except(variables, &mut settings, &exceptions);
     settings.extend(indirect);
@@ -72,14 +78,16 @@ pub(crate) fn settings(
         cluster.credentials = bitnami::add_sasl(variables, &folder, &mut settings)?;
     }
     if fs::read_dir(INIT_SCRIPTS).is_ok_and(|mut scripts| scripts.next().is_some()) {
-        variables
-            .warn(format!("the scripts in {INIT_SCRIPTS} are not run; run them in a container of their own"));
+        variables.warn(format!(
+            "the scripts in {INIT_SCRIPTS} are not run; run them in a container of their own"
+        ));
     }
     Ok((settings, cluster))
 }
 
 fn has_data(settings: &Properties) -> bool {
-    let mut folders = listeners::list(settings, "log.dirs").chain(listeners::list(settings, "log.dir"));
+    let mut folders =
+        listeners::list(settings, "log.dirs").chain(listeners::list(settings, "log.dir"));
     folders.any(|folder| storage::is_formatted(Path::new(folder)))
 }
 
@@ -108,7 +116,10 @@ fn add_variables_except(variables: &mut Variables, settings: &mut Properties, ex
 fn read_secret_files(variables: &mut Variables, settings: &mut Properties) {
     for (suffix, replacement) in SECRET_FILES {
         for (key, name) in Vec::from_iter(settings.extract_if(.., |key, _| key.ends_with(suffix))) {
-            let (setting, path) = (key.replace(suffix, replacement), Path::new(SECRETS).join(name.trim()));
+            let (setting, path) = (
+                key.replace(suffix, replacement),
+                Path::new(SECRETS).join(name.trim()),
+            );
             let value = if settings.contains_key(&setting) {
                 Err(format!("`{setting}` is set"))
             } else if setting.ends_with(".password") {

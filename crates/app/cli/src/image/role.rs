@@ -20,15 +20,18 @@ impl Role {
     pub(crate) fn of(variables: &Variables, has_broker_file: bool) -> Result<Self, Failure> {
         let choose = format!("set {VARIABLE} to platform, broker, registry, connect or sql");
         if let Some(name) = variables.get(VARIABLE) {
-            let unknown = |_| Failure::new(Exit::Usage, format!("{VARIABLE} is `{name}`")).next_step(choose);
+            let unknown =
+                |_| Failure::new(Exit::Usage, format!("{VARIABLE} is `{name}`")).next_step(choose);
             return Self::from_str(name.trim(), true).map_err(unknown);
         }
         if variables.get("MAINSTEM_ADVERTISE").is_some() {
             return Ok(Self::Platform);
         }
         let roles = [Self::Broker, Self::Registry, Self::Connect, Self::Sql];
-        let mut found: Vec<_> =
-            roles.iter().filter_map(|role| Some((*role, role.evidence(variables)?))).collect();
+        let mut found: Vec<_> = roles
+            .iter()
+            .filter_map(|role| Some((*role, role.evidence(variables)?)))
+            .collect();
         // A stray variable of another role does not count beside one that says where the brokers are.
         if found.iter().any(|(_, name)| is_decisive(name)) {
             found.retain(|(_, name)| is_decisive(name));
@@ -46,23 +49,33 @@ impl Role {
 
     fn without_settings(variables: &Variables) -> Result<Self, Failure> {
         let has = |names: &[&str]| names.iter().any(|name| variables.get(name).is_some());
-        if has(&["ZOOKEEPER_CLIENT_PORT", "ZOO_MY_ID", "ALLOW_ANONYMOUS_LOGIN"]) {
+        if has(&[
+            "ZOOKEEPER_CLIENT_PORT",
+            "ZOO_MY_ID",
+            "ALLOW_ANONYMOUS_LOGIN",
+        ]) {
             let what = "these variables are for ZooKeeper, which Mainstem does not need";
             return Err(Failure::new(Exit::Usage, what).next_step("remove this container"));
         }
         if has(&["KAFKA_REST_BOOTSTRAP_SERVERS"]) {
-            let what = "these variables are for Confluent's REST Proxy, which Mainstem does not have";
-            return Err(
-                Failure::new(Exit::Usage, what).next_step("keep Confluent's image for this container")
-            );
+            let what =
+                "these variables are for Confluent's REST Proxy, which Mainstem does not have";
+            return Err(Failure::new(Exit::Usage, what)
+                .next_step("keep Confluent's image for this container"));
         }
-        Ok(if has(&["ALLOW_PLAINTEXT_LISTENER", "CLUSTER_ID"]) { Self::Broker } else { Self::Platform })
+        Ok(if has(&["ALLOW_PLAINTEXT_LISTENER", "CLUSTER_ID"]) {
+            Self::Broker
+        } else {
+            Self::Platform
+        })
     }
 
     /// Returns the name of a variable that is a setting of this role, a decisive one if there is any.
     fn evidence(self, variables: &Variables) -> Option<String> {
         let names = variables.setting_names(self.prefix()).into_iter();
-        names.filter(|name| !name.starts_with("KAFKA_REST_")).max_by_key(|name| is_decisive(name))
+        names
+            .filter(|name| !name.starts_with("KAFKA_REST_"))
+            .max_by_key(|name| is_decisive(name))
     }
 
     /// Returns how the names of the role's variables begin.
@@ -77,5 +90,9 @@ impl Role {
 }
 
 fn is_decisive(name: &str) -> bool {
-    name.ends_with(if name.starts_with("KAFKA_") { "_LISTENERS" } else { "_BOOTSTRAP_SERVERS" })
+    name.ends_with(if name.starts_with("KAFKA_") {
+        "_LISTENERS"
+    } else {
+        "_BOOTSTRAP_SERVERS"
+    })
 }

@@ -12,7 +12,10 @@ pub(crate) fn registry(variables: &mut Variables) -> Properties {
 
 /// Returns only what the variables of a schema registry say. Its port is in `listeners`.
 pub(crate) fn registry_variables(variables: &mut Variables) -> Properties {
-    variables.take_settings_except("SCHEMA_REGISTRY_", &["SCHEMA_REGISTRY_PORT", "SCHEMA_REGISTRY_SERVICE_"])
+    variables.take_settings_except(
+        "SCHEMA_REGISTRY_",
+        &["SCHEMA_REGISTRY_PORT", "SCHEMA_REGISTRY_SERVICE_"],
+    )
 }
 
 /// Names the file of users that a registry with basic authentication has in its options for Java.
@@ -29,8 +32,14 @@ pub(crate) fn add_registry_users(variables: &Variables, settings: &mut Propertie
 pub(crate) fn connect(variables: &mut Variables, prefix: &str) -> Properties {
     let mut settings = variables.take_settings(prefix);
     if !settings.contains_key("listeners") {
-        let port = settings.remove("rest.port").unwrap_or_else(|| "8083".to_owned());
-        set_default(&mut settings, "listeners", &format!("http://0.0.0.0:{}", port.trim()));
+        let port = settings
+            .remove("rest.port")
+            .unwrap_or_else(|| "8083".to_owned());
+        set_default(
+            &mut settings,
+            "listeners",
+            &format!("http://0.0.0.0:{}", port.trim()),
+        );
     }
     settings
 }

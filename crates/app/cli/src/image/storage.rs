@@ -29,16 +29,25 @@ const SHARED_CLUSTER_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 /// Returns the folder that has data, or else the one that is in a volume. So a volume for another image is not left empty
 /// while the records go away with the container.
 pub(crate) fn data_folder() -> &'static str {
-    let with_data =
-        [OWN_FOLDER].into_iter().chain(OTHER_FOLDERS).find(|folder| is_formatted(Path::new(folder)));
+    let with_data = [OWN_FOLDER]
+        .into_iter()
+        .chain(OTHER_FOLDERS)
+        .find(|folder| is_formatted(Path::new(folder)));
     with_data.unwrap_or_else(|| folder_in_volume(host::machine::mount_points()))
 }
 
 pub(super) fn folder_in_volume(mut volumes: Vec<String>) -> &'static str {
     // Mounts such as `/` are not meant for Kafka's data.
     volumes.retain(|path| path.contains("kafka") || path.contains("kraft") || *path == "/bitnami");
-    let is_in_volume = |folder: &&str| volumes.iter().any(|volume| Path::new(folder).starts_with(volume));
-    OTHER_FOLDERS.into_iter().find(is_in_volume).unwrap_or(OWN_FOLDER)
+    let is_in_volume = |folder: &&str| {
+        volumes
+            .iter()
+            .any(|volume| Path::new(folder).starts_with(volume))
+    };
+    OTHER_FOLDERS
+        .into_iter()
+        .find(is_in_volume)
+        .unwrap_or(OWN_FOLDER)
 }
 
 /// Whether a broker has used this folder by itself. The whole platform also has a file for the address of its registry.
@@ -70,7 +79,11 @@ pub(crate) struct NewCluster {
 
 impl NewCluster {
     pub(super) fn of(variables: &mut Variables, settings: &Properties) -> Result<Self, Failure> {
-        let mut cluster = Self { id: None, controllers: None, credentials: Vec::new() };
+        let mut cluster = Self {
+            id: None,
+            controllers: None,
+            credentials: Vec::new(),
+        };
         for name in ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"] {
             if cluster.id.is_none() {
                 cluster.id = variables.take_secret(name)?;
@@ -89,7 +102,9 @@ impl NewCluster {
         }
         let voters = config.quorum.controller_quorum_voters.0.len();
         let has_others = voters > 1 || self.controllers.is_some();
-        let id = self.id.or_else(|| has_others.then(|| SHARED_CLUSTER_ID.to_owned()));
+        let id = self
+            .id
+            .or_else(|| has_others.then(|| SHARED_CLUSTER_ID.to_owned()));
         let joins = !has_others && config.other_controllers(broker::is_this_machine).is_some();
         // A server that will refuse its settings or its folders says so itself, and nothing is written for it.
         let is_refused = broker::missing_feature(config).is_some()
@@ -105,7 +120,11 @@ impl NewCluster {
         }
         let id = id.unwrap_or_else(|| storage::DirectoryId::random().to_string());
         let mut options = vec![format!("--cluster-id={}", id.trim())];
-        options.extend(self.credentials.iter().map(|credential| format!("--add-scram={credential}")));
+        options.extend(
+            self.credentials
+                .iter()
+                .map(|credential| format!("--add-scram={credential}")),
+        );
         match self.controllers {
             Some(controllers) => options.push(format!("--initial-controllers={controllers}")),
             None if voters == 0 => options.push("--no-initial-controllers".to_owned()),
@@ -118,7 +137,10 @@ impl NewCluster {
         };
         Err(Failure::new(
             Exit::Other,
-            format!("cannot format {}: {why}", config.metadata_log_dir().display()),
+            format!(
+                "cannot format {}: {why}",
+                config.metadata_log_dir().display()
+            ),
         ))
     }
 }
@@ -129,8 +151,12 @@ fn run_format(settings: &Properties, options: &[String]) -> io::Result<Output> {
     config.write_all(file_text(settings).as_bytes())?;
     arguments.write_all(options.join("\n").as_bytes())?;
     let mut command = Command::new(env::current_exe()?);
-    command.args(["kafka-storage", "format", "--config"]).arg(config.path());
-    command.arg(format!("@{}", arguments.path().display())).output()
+    command
+        .args(["kafka-storage", "format", "--config"])
+        .arg(config.path());
+    command
+        .arg(format!("@{}", arguments.path().display()))
+        .output()
 }
 
 /// Writes a `.properties` file that only this user can read.
@@ -142,6 +168,14 @@ pub(crate) fn write_settings(path: &Path, settings: &Properties) -> io::Result<(
 }
 
 fn file_text(settings: &Properties) -> String {
-    let escaped = |value: &str| value.replace('\\', "\\\\").replace('\n', "\\n").replace('\r', "\\r");
-    settings.iter().map(|(key, value)| format!("{key}={}\n", escaped(value))).collect()
+    let escaped = |value: &str| {
+        value
+            .replace('\\', "\\\\")
+            .replace('\n', "\\n")
+            .replace('\r', "\\r")
+    };
+    settings
+        .iter()
+        .map(|(key, value)| format!("{key}={}\n", escaped(value)))
+        .collect()
 }

@@ -4,7 +4,9 @@ use config::{Properties, ServerConfig};
 use std::fs;
 
 fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
-    let pairs = text.split_whitespace().map(|pair| pair.split_once('=').unwrap());
+    let pairs = text
+        .split_whitespace()
+        .map(|pair| pair.split_once('=').unwrap());
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
@@ -21,7 +23,11 @@ fn translate(text: &str) -> Result<(Properties, String), Failure> {
 fn check(variables: &str, expected: &str) {
     let (settings, _) = translate(variables).unwrap();
     for (key, value) in pairs(expected) {
-        assert_eq!(settings.get(&key).cloned().unwrap_or_default(), value, "{key}");
+        assert_eq!(
+            settings.get(&key).cloned().unwrap_or_default(),
+            value,
+            "{key}"
+        );
     }
 }
 
@@ -33,18 +39,34 @@ fn the_variables_choose_the_role() {
             "KAFKA_HEAP_OPTS=x KAFKA_PORT=tcp://a:1 CONNECT_SERVICE_HOST=a SCHEMA_REGISTRY_URL=a",
             Some(Role::Platform),
         ),
-        ("MAINSTEM_ROLE=platform KAFKA_NUM_PARTITIONS=2", Some(Role::Platform)),
+        (
+            "MAINSTEM_ROLE=platform KAFKA_NUM_PARTITIONS=2",
+            Some(Role::Platform),
+        ),
         ("KAFKA_CFG_NODE_ID=0", Some(Role::Broker)),
-        ("KAFKA_LISTENERS=a KAFKA_REST_BOOTSTRAP_SERVERS=a CONNECT_TIMEOUT=1", Some(Role::Broker)),
-        ("CONNECT_BOOTSTRAP_SERVERS=a CONNECT_GROUP_ID=a KAFKA_BOOTSTRAP_SERVERS=a", Some(Role::Connect)),
+        (
+            "KAFKA_LISTENERS=a KAFKA_REST_BOOTSTRAP_SERVERS=a CONNECT_TIMEOUT=1",
+            Some(Role::Broker),
+        ),
+        (
+            "CONNECT_BOOTSTRAP_SERVERS=a CONNECT_GROUP_ID=a KAFKA_BOOTSTRAP_SERVERS=a",
+            Some(Role::Connect),
+        ),
         ("SCHEMA_REGISTRY_HOST_NAME=a", Some(Role::Registry)),
-        ("KSQL_BOOTSTRAP_SERVERS=a KSQL_CONNECT_GROUP_ID=a", Some(Role::Sql)),
+        (
+            "KSQL_BOOTSTRAP_SERVERS=a KSQL_CONNECT_GROUP_ID=a",
+            Some(Role::Sql),
+        ),
         ("KSQL_BOOTSTRAP_SERVERS=a CONNECT_BOOTSTRAP_SERVERS=a", None),
         ("MAINSTEM_ROLE=kafka", None),
         ("ZOOKEEPER_CLIENT_PORT=2181", None),
         ("KAFKA_REST_BOOTSTRAP_SERVERS=a", None),
     ] {
-        assert_eq!(Role::of(&Variables::new(pairs(variables)), false).ok(), expected, "{variables}");
+        assert_eq!(
+            Role::of(&Variables::new(pairs(variables)), false).ok(),
+            expected,
+            "{variables}"
+        );
     }
 }
 
@@ -54,7 +76,10 @@ fn listeners_are_derived_as_each_image_does() {
         "KAFKA_ZOOKEEPER_CONNECT=z KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:1",
         "listeners=PLAINTEXT://0.0.0.0:1",
     );
-    check("KAFKA_CFG_ZOOKEEPER_CONNECT=z KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://a:1", "listeners=");
+    check(
+        "KAFKA_CFG_ZOOKEEPER_CONNECT=z KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://a:1",
+        "listeners=",
+    );
     check("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:1", "listeners=");
     check(
         "KAFKA_ADVERTISED_HOST_NAME=a KAFKA_ADVERTISED_PORT=1",
@@ -68,10 +93,19 @@ fn listeners_are_derived_as_each_image_does() {
 
 #[test]
 fn brokers_that_met_in_zookeeper_need_one_more_line() {
-    for sign in ["KAFKA_BROKER_ID=2", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=2", "KAFKA_BROKER_ID=1"] {
+    for sign in [
+        "KAFKA_BROKER_ID=2",
+        "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=2",
+        "KAFKA_BROKER_ID=1",
+    ] {
         let variables =
             format!("KAFKA_ZOOKEEPER_CONNECT=z KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:1 {sign}");
-        assert!(translate(&variables).unwrap_err().line().contains("KAFKA_CONTROLLER_QUORUM_VOTERS="));
+        assert!(
+            translate(&variables)
+                .unwrap_err()
+                .line()
+                .contains("KAFKA_CONTROLLER_QUORUM_VOTERS=")
+        );
         check(
             &format!("{variables} KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:2,2@b:2"),
             "listeners=PLAINTEXT://0.0.0.0:1,CONTROLLER://:2",
@@ -101,7 +135,9 @@ fn key_stores_and_passwords_come_from_files() {
         "ssl.keystore.location=/etc/kafka/secrets/a.jks ssl.key.password=secret ssl.key.credentials=",
     );
     check(
-        &format!("KAFKA_CFG_LISTENERS=PLAINTEXT://:1,SSL://:2 KAFKA_CERTIFICATE_PASSWORD_FILE={path}"),
+        &format!(
+            "KAFKA_CFG_LISTENERS=PLAINTEXT://:1,SSL://:2 KAFKA_CERTIFICATE_PASSWORD_FILE={path}"
+        ),
         "ssl.keystore.location=/bitnami/kafka/config/certs/kafka.keystore.jks ssl.keystore.password=secret ssl.client.auth=required",
     );
 }
@@ -111,7 +147,9 @@ fn only_files_for_bitnami_get_its_default_user() {
     let listeners = "LISTENERS=PLAINTEXT://:1,SASL_PLAINTEXT://:2";
     let (settings, warnings) = translate(&format!("KAFKA_CFG_{listeners}")).unwrap();
     let key = "listener.name.sasl_plaintext.plain.sasl.jaas.config";
-    assert!(settings[key].ends_with("user_user=\"bitnami\";") && warnings.contains("default password"));
+    assert!(
+        settings[key].ends_with("user_user=\"bitnami\";") && warnings.contains("default password")
+    );
     check(
         &format!("KAFKA_{listeners} ALLOW_PLAINTEXT_LISTENER=yes KAFKA_CFG_NUM_PARTITIONS=2"),
         &format!("{key}="),
@@ -129,8 +167,12 @@ fn no_variable_is_dropped_silently() {
         "CONFLUENT_METRICS_ENABLE",
         "KSQL_A",
     ] {
-        let (_, warnings) = translate(&format!("{name}=secret PATH=/bin KAFKA_SERVICE_HOST=a")).unwrap();
-        assert!(warnings.ends_with(&format!("variables without effect here: {name}")), "{warnings}");
+        let (_, warnings) =
+            translate(&format!("{name}=secret PATH=/bin KAFKA_SERVICE_HOST=a")).unwrap();
+        assert!(
+            warnings.ends_with(&format!("variables without effect here: {name}")),
+            "{warnings}"
+        );
     }
     let (_, warnings) = translate("KAFKA_NUM_PARTITIONS=2 KAFKA_CFG_NUM_PARTITIONS=3").unwrap();
     assert!(warnings.contains("`num.partitions` is set twice"));
@@ -138,10 +180,14 @@ fn no_variable_is_dropped_silently() {
 
 #[test]
 fn sql_and_its_worker_get_their_own_settings() {
-    let mut variables =
-        Variables::new(pairs("KSQL_KSQL_SERVICE_ID=a KSQL_CONNECT_GROUP_ID=b KSQL_CONNECT_REST_PORT=1"));
+    let mut variables = Variables::new(pairs(
+        "KSQL_KSQL_SERVICE_ID=a KSQL_CONNECT_GROUP_ID=b KSQL_CONNECT_REST_PORT=1",
+    ));
     let worker = services::connect_beside_sql(&mut variables);
-    assert_eq!(worker, Some(pairs("group.id=b listeners=http://0.0.0.0:1").collect()));
+    assert_eq!(
+        worker,
+        Some(pairs("group.id=b listeners=http://0.0.0.0:1").collect())
+    );
     assert_eq!(
         services::sql(&mut variables),
         pairs("ksql.service.id=a listeners=http://0.0.0.0:8088").collect()
@@ -156,14 +202,18 @@ fn data_goes_into_the_volume() {
         ("/bitnami/kafka/config", storage::OWN_FOLDER),
         ("/tmp", storage::OWN_FOLDER),
     ] {
-        assert_eq!(storage::folder_in_volume(vec!["/".to_owned(), volume.to_owned()]), expected);
+        assert_eq!(
+            storage::folder_in_volume(vec!["/".to_owned(), volume.to_owned()]),
+            expected
+        );
     }
 }
 
 #[test]
 fn a_file_and_kafkas_variables_win_over_bitnamis() {
     let mut settings = pairs("a=file").collect();
-    let mut variables = Variables::new(pairs("KAFKA_CFG_A=1 KAFKA_CFG_B=1 KAFKA_CFG_C=1 KAFKA_B=2"));
+    let mut variables =
+        Variables::new(pairs("KAFKA_CFG_A=1 KAFKA_CFG_B=1 KAFKA_CFG_C=1 KAFKA_B=2"));
     broker::add_variables(&mut variables, &mut settings);
     assert_eq!(settings, pairs("a=file b=2 c=1").collect());
 }

@@ -3,8 +3,10 @@ use super::variables::Variables;
 use crate::failure::{Exit, Failure};
 use config::Properties;
 
-const OLD_AUTHORIZERS: [&str; 2] =
-    ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
+const OLD_AUTHORIZERS: [&str; 2] = [
+    "kafka.security.authorizer.AclAuthorizer",
+    "kafka.security.auth.SimpleAclAuthorizer",
+];
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const OFFSETS_REPLICAS: &str = "offsets.topic.replication.factor";
 const ADD_VOTERS: &str = "add the same line to each broker, with the id and the host name of all, and start them with empty \
@@ -18,8 +20,9 @@ pub(super) fn replace_values(variables: &mut Variables, settings: &mut Propertie
     if let Some(class) = settings.get_mut("authorizer.class.name")
         && OLD_AUTHORIZERS.contains(&class.trim())
     {
-        variables
-            .warn(format!("StandardAuthorizer replaces {class}; ACLs that are in ZooKeeper are not read"));
+        variables.warn(format!(
+            "StandardAuthorizer replaces {class}; ACLs that are in ZooKeeper are not read"
+        ));
         AUTHORIZER.clone_into(class);
     }
     // This value asks ZooKeeper for any id.
@@ -46,7 +49,11 @@ pub(super) fn check_alone(
     let what = format!(
         "this seems to be one of several brokers that find each other through ZooKeeper, because {sign}"
     );
-    let super_user = if has("authorizer.class.name") { ADD_SUPER_USER } else { "" };
+    let super_user = if has("authorizer.class.name") {
+        ADD_SUPER_USER
+    } else {
+        ""
+    };
     let next_step = format!(
         "{ADD_VOTERS}{super_user}; if it is the only broker, add `KAFKA_PROCESS_ROLES=broker,controller`"
     );
@@ -54,7 +61,12 @@ pub(super) fn check_alone(
 }
 
 fn sign_of_others(settings: &Properties, is_bitnami: bool) -> Option<String> {
-    for key in [OFFSETS_REPLICAS, "default.replication.factor", "min.insync.replicas", "broker.id"] {
+    for key in [
+        OFFSETS_REPLICAS,
+        "default.replication.factor",
+        "min.insync.replicas",
+        "broker.id",
+    ] {
         if let Some(Ok(number @ 2..)) = settings.get(key).map(|value| value.trim().parse::<i32>()) {
             return Some(format!("`{key}` is {number}"));
         }

@@ -77,7 +77,9 @@ fn string(text: &str) -> String {
     /// Words that some YAML parsers do not read as strings, in any case.
     const RESERVED: [&str; 9] = ["null", "true", "false", "yes", "no", "on", "off", "y", "n"];
     let is_plain = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '/')
-        && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"_./-".contains(&b))
+        && text
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || b"_./-".contains(&b))
         && !RESERVED.contains(&text.to_ascii_lowercase().as_str());
     if is_plain {
         return text.to_owned();
@@ -130,9 +132,14 @@ mod tests {
             "a": [1, [2, 3], {"b": [], "c": {"d": {}}}],
             "e f": {"g": true},
         });
-        let expected = "a:\n  - 1\n  - - 2\n    - 3\n  - b: []\n    c:\n      d: {}\n\"e f\":\n  g: true\n";
+        let expected =
+            "a:\n  - 1\n  - - 2\n    - 3\n  - b: []\n    c:\n      d: {}\n\"e f\":\n  g: true\n";
         assert_eq!(render(&value), expected);
-        for (value, expected) in [(json!([]), "[]\n"), (json!({}), "{}\n"), (json!("x"), "x\n")] {
+        for (value, expected) in [
+            (json!([]), "[]\n"),
+            (json!({}), "{}\n"),
+            (json!("x"), "x\n"),
+        ] {
             assert_eq!(render(&value), expected);
         }
     }

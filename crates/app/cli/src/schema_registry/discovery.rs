@@ -30,8 +30,12 @@ fn url_file(part: Part) -> &'static str {
 /// Leaves the address of a server of `mainstem dev` in its data directory.
 pub(crate) fn announce(data_dir: &Path, part: Part, address: SocketAddr) -> Result<(), Failure> {
     let file = data_dir.join(url_file(part));
-    fs::write(&file, format!("http://{address}"))
-        .map_err(|error| Failure::new(Exit::Other, format!("cannot write {}: {error}", file.display())))
+    fs::write(&file, format!("http://{address}")).map_err(|error| {
+        Failure::new(
+            Exit::Other,
+            format!("cannot write {}: {error}", file.display()),
+        )
+    })
 }
 
 /// Returns the comma-separated URLs of the registry's servers. If the group has none and there is a `candidate`, returns
@@ -47,7 +51,10 @@ pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option
         let (Some(candidate), Some(id)) = (candidate, cluster.metadata().cluster_id.clone()) else {
             return Ok(None);
         };
-        let announced = time::timeout(TIMEOUT, announced(&cluster, Part::Registry)).await.ok().flatten();
+        let announced = time::timeout(TIMEOUT, announced(&cluster, Part::Registry))
+            .await
+            .ok()
+            .flatten();
         let candidate = announced.unwrap_or_else(|| candidate.to_owned());
         Ok((cluster_id_of(&candidate).await == Some(id)).then_some(candidate))
     };
@@ -57,8 +64,19 @@ pub(crate) fn discover(config: Config, candidate: Option<&str>) -> Result<Option
         runtime.shutdown_background();
         found
     };
-    let found = thread::scope(|scope| thread::Builder::new().spawn_scoped(scope, run).ok()?.join().ok());
-    found.ok_or_else(|| Failure::new(Exit::Other, "cannot start a thread to look for the schema registry"))?
+    let found = thread::scope(|scope| {
+        thread::Builder::new()
+            .spawn_scoped(scope, run)
+            .ok()?
+            .join()
+            .ok()
+    });
+    found.ok_or_else(|| {
+        Failure::new(
+            Exit::Other,
+            "cannot start a thread to look for the schema registry",
+        )
+    })?
 }
 
 /// Asks all brokers, because asking for the coordinator would make a cluster without groups create its offsets topic.
@@ -78,7 +96,9 @@ pub(crate) async fn members(cluster: &Cluster) -> Option<String> {
         }
         let group = loop {
             match responses.join_next().await? {
-                Ok(Some(group)) if group.protocol_type == "sr" && !group.members.is_empty() => break group,
+                Ok(Some(group)) if group.protocol_type == "sr" && !group.members.is_empty() => {
+                    break group;
+                }
                 _ => {}
             }
         };
@@ -97,19 +117,30 @@ pub(crate) async fn members(cluster: &Cluster) -> Option<String> {
 /// Returns what [`announce`] has left, if the cluster is one broker on this machine.
 pub(crate) async fn announced(cluster: &Cluster, part: Part) -> Option<String> {
     let metadata = cluster.metadata();
-    let [broker] = metadata.brokers.values().collect::<Vec<_>>()[..] else { return None };
+    let [broker] = metadata.brokers.values().collect::<Vec<_>>()[..] else {
+        return None;
+    };
     if broker.address.host != "127.0.0.1" {
         return None;
     }
-    let directories = Admin::new(cluster).describe_log_dirs(&[broker.id], Some(&[])).await.only().ok()?;
+    let directories = Admin::new(cluster)
+        .describe_log_dirs(&[broker.id], Some(&[]))
+        .await
+        .only()
+        .ok()?;
     fs::read_to_string(Path::new(&directories.first()?.path).join(url_file(part))).ok()
 }
 
 async fn cluster_id_of(url: &str) -> Option<String> {
     let mut client = web::Client::new();
     client.timeout = Some(TIMEOUT);
-    let response =
-        client.request(Method::GET, &Url::parse(url).ok()?, "/v1/metadata/id").send().await.ok()?;
+    let response = client
+        .request(Method::GET, &Url::parse(url).ok()?, "/v1/metadata/id")
+        .send()
+        .await
+        .ok()?;
     let metadata: Value = serde_json::from_slice(&response.body).ok()?;
-    metadata["scope"]["clusters"]["kafka-cluster"].as_str().map(str::to_owned)
+    metadata["scope"]["clusters"]["kafka-cluster"]
+        .as_str()
+        .map(str::to_owned)
 }

@@ -7,7 +7,10 @@ impl Dev {
     /// Runs a command of `connect` against the worker beside this broker.
     fn connect(&self, line: &str) -> crate::node::CommandOutput {
         let mut command = binary();
-        command.arg("connect").args(line.split(' ')).args(["--url", &self.connect]);
+        command
+            .arg("connect")
+            .args(line.split(' '))
+            .args(["--url", &self.connect]);
         finish(command, b"")
     }
 }
@@ -26,14 +29,28 @@ fn a_file_goes_through_a_topic_into_another_file() {
         r#"{{"name":"in","config":{{"connector.class":"FileStreamSource","file":"{from}","topic":"lines","last.line.delay.ms":10}}}}"#
     );
     let source = write(&at("in.json"), &source);
-    let sink = format!("name=out\nconnector.class=FileStreamSink\ntopics=lines\nfile={}\n", to.display());
+    let sink = format!(
+        "name=out\nconnector.class=FileStreamSink\ntopics=lines\nfile={}\n",
+        to.display()
+    );
     let sink = write(&at("out.properties"), &sink);
 
     let dev = Dev::ephemeral();
-    assert_eq!(dev.connect(&format!("validate {source} {sink}")).text(), "in is valid\nout is valid\n");
-    let preview = dev.connect(&format!("preview {source} -n 2 -o name")).text();
-    assert!(preview.contains("one") && preview.contains("two"), "{preview}");
-    assert_eq!(dev.connect(&format!("create {source} {sink}")).text(), "created in\ncreated out\n");
+    assert_eq!(
+        dev.connect(&format!("validate {source} {sink}")).text(),
+        "in is valid\nout is valid\n"
+    );
+    let preview = dev
+        .connect(&format!("preview {source} -n 2 -o name"))
+        .text();
+    assert!(
+        preview.contains("one") && preview.contains("two"),
+        "{preview}"
+    );
+    assert_eq!(
+        dev.connect(&format!("create {source} {sink}")).text(),
+        "created in\ncreated out\n"
+    );
     eventually("all lines", || {
         (fs::read_to_string(&to).unwrap_or_default() == "one\ntwo\nthree\n").then_some(())
     });
@@ -43,13 +60,24 @@ fn a_file_goes_through_a_topic_into_another_file() {
     });
     assert_eq!(dev.connect("stop in").text(), "stopped in\n");
     eventually("the position", || {
-        dev.connect("offsets in -o json").text().contains(r#""position": 15"#).then_some(())
+        dev.connect("offsets in -o json")
+            .text()
+            .contains(r#""position": 15"#)
+            .then_some(())
     });
-    assert_eq!(dev.connect("offsets in --reset").text(), "reset the offsets of in\n");
+    assert_eq!(
+        dev.connect("offsets in --reset").text(),
+        "reset the offsets of in\n"
+    );
     assert_eq!(dev.connect("resume in").text(), "resumed in\n");
     let again = "one\ntwo\nthree\n".repeat(2);
-    eventually("all lines again", || (fs::read_to_string(&to).unwrap() == again).then_some(()));
-    assert_eq!(dev.connect("delete in out").text(), "deleted in\ndeleted out\n");
+    eventually("all lines again", || {
+        (fs::read_to_string(&to).unwrap() == again).then_some(())
+    });
+    assert_eq!(
+        dev.connect("delete in out").text(),
+        "deleted in\ndeleted out\n"
+    );
     dev.connect("status in").failed(5, &["in"]);
 }
 
@@ -58,13 +86,26 @@ fn mistakes_are_named() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::ephemeral();
     for (text, expected) in [
-        ("connector.class=FileStreamSorce", "did you mean FileStreamSource?"),
-        ("connector.class=FileStreamSource\ntopc=lines", "did you mean topic?"),
-        ("connector.class=FileStreamSource\ntopic=lines\ntasks.max=many", "Not a number of type INT"),
+        (
+            "connector.class=FileStreamSorce",
+            "did you mean FileStreamSource?",
+        ),
+        (
+            "connector.class=FileStreamSource\ntopc=lines",
+            "did you mean topic?",
+        ),
+        (
+            "connector.class=FileStreamSource\ntopic=lines\ntasks.max=many",
+            "Not a number of type INT",
+        ),
     ] {
         let file = write(&folder.path().join("a.properties"), text);
         let ran = dev.connect(&format!("validate {file}"));
-        assert!(ran.code == Some(2) && ran.errors.contains(expected), "{}", ran.errors);
+        assert!(
+            ran.code == Some(2) && ran.errors.contains(expected),
+            "{}",
+            ran.errors
+        );
     }
 }
 
@@ -89,7 +130,12 @@ fn kafkas_script_works_by_name() {
     let mut standalone = command.spawn().unwrap();
     let seen = || (dev.run("consume lines -e").out == b"a\nb\n").then_some(());
     eventually("both lines", seen);
-    let is_kept = || fs::read(at("connect.offsets")).ok().filter(|bytes| !bytes.is_empty()).map(drop);
+    let is_kept = || {
+        fs::read(at("connect.offsets"))
+            .ok()
+            .filter(|bytes| !bytes.is_empty())
+            .map(drop)
+    };
     eventually("the position", is_kept);
     standalone.kill().unwrap();
     standalone.wait().unwrap();
@@ -100,7 +146,10 @@ fn kafkas_script_for_groups_works_by_name() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::ephemeral();
     let port = testkit::free_port();
-    let alone = format!("bootstrap.servers={}\nlisteners=http://127.0.0.1:{port}\n", dev.kafka);
+    let alone = format!(
+        "bootstrap.servers={}\nlisteners=http://127.0.0.1:{port}\n",
+        dev.kafka
+    );
     let group = format!(
         "{alone}group.id=workers\nconfig.storage.topic=configs\nconfig.storage.replication.factor=1\noffset.storage.topic=offsets\noffset.storage.replication.factor=1\nstatus.storage.topic=statuses\nstatus.storage.replication.factor=1\n"
     );
@@ -135,7 +184,10 @@ fn a_dead_letter_queue_is_replayed_once() {
         out.display()
     );
     let sink = write(&folder.path().join("out.properties"), &sink);
-    assert_eq!(dev.connect(&format!("create {sink}")).text(), "created out\n");
+    assert_eq!(
+        dev.connect(&format!("create {sink}")).text(),
+        "created out\n"
+    );
     let replay = |more: &str| dev.run(format!("connect dlq replay letters {more}").trim_end());
     eventually("the letter", || {
         (replay("--dry-run").out == b"would send 1 of letters to lines\n").then_some(())
@@ -166,7 +218,10 @@ fn the_log_names_what_is_wrong() {
     );
     let missing = at("missing.txt").display().to_string();
     let nowhere = at("no/folder/a.db").display().to_string();
-    let (out, cut) = (at("out.txt").display().to_string(), at("cut.properties").display().to_string());
+    let (out, cut) = (
+        at("out.txt").display().to_string(),
+        at("cut.properties").display().to_string(),
+    );
     let mut files = vec![write(&at("worker.properties"), &worker)];
     for (name, text) in [
         ("waits", format!("connector.class=FileStreamSource\ntopic=lines\nfile={missing}")),
@@ -182,7 +237,10 @@ fn the_log_names_what_is_wrong() {
     }
     let log = at("log");
     let mut command = binary();
-    command.args(["connect", "run"]).args(&files).env("NO_COLOR", "1");
+    command
+        .args(["connect", "run"])
+        .args(&files)
+        .env("NO_COLOR", "1");
     command.stderr(fs::File::create(&log).unwrap());
     let mut running = command.spawn().unwrap();
     for expected in [
@@ -192,7 +250,12 @@ fn the_log_names_what_is_wrong() {
         "the record at offset 0 of texts-0",
         "transforms.cut.exclude: the first record has no field userdi; did you mean userid?",
     ] {
-        eventually(expected, || fs::read_to_string(&log).unwrap().contains(expected).then_some(()));
+        eventually(expected, || {
+            fs::read_to_string(&log)
+                .unwrap()
+                .contains(expected)
+                .then_some(())
+        });
     }
     let url = format!("http://127.0.0.1:{port}");
     let run = |words: &[&str]| {
@@ -201,7 +264,10 @@ fn the_log_names_what_is_wrong() {
         finish(command, b"")
     };
     let status = run(&["status", "reads"]).text();
-    assert!(status.contains("offset 0 of texts-0: ") && status.contains("JSON"), "{status}");
+    assert!(
+        status.contains("offset 0 of texts-0: ") && status.contains("JSON"),
+        "{status}"
+    );
     let validated = run(&["validate", &cut]);
     assert!(
         validated.code == Some(2) && validated.errors.contains("did you mean userid?"),
@@ -209,7 +275,11 @@ fn the_log_names_what_is_wrong() {
         validated.errors
     );
     let preview = run(&["preview", &cut, "-n", "1"]);
-    assert!(preview.code == Some(0) && preview.errors.contains("did you mean userid?"), "{}", preview.errors);
+    assert!(
+        preview.code == Some(0) && preview.errors.contains("did you mean userid?"),
+        "{}",
+        preview.errors
+    );
     running.kill().unwrap();
     running.wait().unwrap();
 }
@@ -224,7 +294,11 @@ fn dev_keeps_connectors_with_their_states_and_offsets() {
         let source = format!(
             "name={name}\nconnector.class=FileStreamSource\nfile={lines}\ntopic={name}\nvalue.converter=StringConverter\n"
         );
-        dev.connect(&format!("create {}", write(&at("source.properties"), &source))).ok();
+        dev.connect(&format!(
+            "create {}",
+            write(&at("source.properties"), &source)
+        ))
+        .ok();
     }
     for line in ["pause paused", "stop stopped", "delete deleted"] {
         dev.connect(line).ok();
@@ -233,7 +307,10 @@ fn dev_keeps_connectors_with_their_states_and_offsets() {
     for is_killed in [true, false] {
         let position = format!(r#""position": {}"#, text.len());
         eventually("the offset is committed", || {
-            dev.connect("offsets runs -o json").text().contains(&position).then_some(())
+            dev.connect("offsets runs -o json")
+                .text()
+                .contains(&position)
+                .then_some(())
         });
         if is_killed {
             dev.kill();
@@ -243,9 +320,14 @@ fn dev_keeps_connectors_with_their_states_and_offsets() {
         text += "more\n";
         write(&at("in.txt"), &text);
         dev = Dev::in_folder(data.path());
-        assert_eq!(dev.connect("list -o name").text(), "paused\nruns\nstopped\n");
+        assert_eq!(
+            dev.connect("list -o name").text(),
+            "paused\nruns\nstopped\n"
+        );
         assert!(dev.connect("status paused").text().contains("PAUSED"));
         assert!(dev.connect("status stopped").text().contains("STOPPED"));
-        eventually("the source goes on", || (dev.run("consume runs -e").text() == text).then_some(()));
+        eventually("the source goes on", || {
+            (dev.run("consume runs -e").text() == text).then_some(())
+        });
     }
 }

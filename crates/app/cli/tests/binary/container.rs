@@ -16,12 +16,25 @@ struct Server {
 impl Server {
     /// Starts a command with variables, and waits for a line that has `ready`.
     fn start(line: &str, variables: &str, ready: &str) -> Self {
-        let variables = variables.split_whitespace().map(|pair| pair.split_once('=').unwrap());
+        let variables = variables
+            .split_whitespace()
+            .map(|pair| pair.split_once('=').unwrap());
         let mut command = binary();
-        command.args(line.split(' ')).envs(variables).env("MAINSTEM_LOG", "error").stdout(Stdio::piped());
-        let mut server = Self { child: command.spawn().unwrap(), ready_line: String::new() };
-        let mut lines = BufReader::new(server.child.stdout.take().unwrap()).lines().map(Result::unwrap);
-        server.ready_line = lines.find(|line| line.contains(ready)).expect("the server starts");
+        command
+            .args(line.split(' '))
+            .envs(variables)
+            .env("MAINSTEM_LOG", "error")
+            .stdout(Stdio::piped());
+        let mut server = Self {
+            child: command.spawn().unwrap(),
+            ready_line: String::new(),
+        };
+        let mut lines = BufReader::new(server.child.stdout.take().unwrap())
+            .lines()
+            .map(Result::unwrap);
+        server.ready_line = lines
+            .find(|line| line.contains(ready))
+            .expect("the server starts");
         server
     }
 }
@@ -62,7 +75,10 @@ fn the_users_of_bitnamis_image_log_in_also_after_a_restart() {
 
 #[test]
 fn each_of_confluents_images_is_replaced() {
-    let (folder, kafka) = (tempfile::tempdir().unwrap(), format!("127.0.0.1:{}", free_port()));
+    let (folder, kafka) = (
+        tempfile::tempdir().unwrap(),
+        format!("127.0.0.1:{}", free_port()),
+    );
     let folder = folder.path().display();
     let variables = format!(
         "KAFKA_ZOOKEEPER_CONNECT=unused KAFKA_LISTENERS=PLAINTEXT://{kafka} KAFKA_LOG_DIRS={folder}/data
@@ -89,7 +105,11 @@ fn each_of_confluents_images_is_replaced() {
         ),
     ] {
         let url = format!("http://127.0.0.1:{}", free_port());
-        let _server = Server::start("container", &format!("{variables} {prefix}_LISTENERS={url}"), &url);
+        let _server = Server::start(
+            "container",
+            &format!("{variables} {prefix}_LISTENERS={url}"),
+            &url,
+        );
         run(&format!("{client} {url}")).ok();
     }
 }
@@ -104,7 +124,10 @@ fn dev_works_although_it_cannot_reach_its_advertised_address() {
     );
     run(&format!("produce orders a -b {second}")).ok();
     let addresses: Value = serde_json::from_str(&dev.ready_line).unwrap();
-    let topics = run(&format!("sql -e SHOW\tTOPICS; --url {}", addresses["sql"].as_str().unwrap()));
+    let topics = run(&format!(
+        "sql -e SHOW\tTOPICS; --url {}",
+        addresses["sql"].as_str().unwrap()
+    ));
     assert!(topics.text().contains("orders"));
 }
 
@@ -121,8 +144,15 @@ fn a_new_controller_joins_a_dynamic_quorum() {
         );
         Server::start("container", &variables, "Kafka Server started")
     };
-    let _first =
-        start(1, &first, &kafka, &format!("KAFKA_INITIAL_CONTROLLERS=1@{first}:EBESExQVFhcYGRobHB0eHw"));
+    let _first = start(
+        1,
+        &first,
+        &kafka,
+        &format!("KAFKA_INITIAL_CONTROLLERS=1@{first}:EBESExQVFhcYGRobHB0eHw"),
+    );
     let _second = start(2, &second, &other, "");
-    run(&format!("topic create both --replication-factor 2 -b {kafka}")).ok();
+    run(&format!(
+        "topic create both --replication-factor 2 -b {kafka}"
+    ))
+    .ok();
 }

@@ -30,30 +30,50 @@ fn run(line: &str) -> CommandOutput {
 /// Runs one of Kafka's tools.
 #[track_caller]
 fn tool(dev: &Dev, name: &str, arguments: &str) -> String {
-    run(&format!("kafka-{name} --bootstrap-server {} {arguments}", dev.kafka)).text()
+    run(&format!(
+        "kafka-{name} --bootstrap-server {} {arguments}",
+        dev.kafka
+    ))
+    .text()
 }
 
 /// Returns the decoded records of all partitions of a topic.
 fn decoded(dev: &Dev, topic: &str) -> Vec<Value> {
-    let folders = fs::read_dir(&dev.data_dir).unwrap().map(|entry| entry.unwrap().path());
-    let is_of_topic =
-        |folder: &Path| folder.file_name().unwrap().to_str().unwrap().starts_with(&format!("{topic}-"));
-    let segments =
-        folders.filter(|folder| is_of_topic(folder)).map(|folder| folder.join("00000000000000000000.log"));
+    let folders = fs::read_dir(&dev.data_dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let is_of_topic = |folder: &Path| {
+        folder
+            .file_name()
+            .unwrap()
+            .to_str()
+            .unwrap()
+            .starts_with(&format!("{topic}-"))
+    };
+    let segments = folders
+        .filter(|folder| is_of_topic(folder))
+        .map(|folder| folder.join("00000000000000000000.log"));
     let mut records = Vec::new();
     for segment in segments.filter(|segment| segment.metadata().is_ok_and(|file| file.len() > 0)) {
         // The broker may be writing the last batch.
         let dumped = run(&format!("dump {} --records -o ndjson", segment.display())).out;
         let lines = String::from_utf8(dumped).unwrap();
-        records
-            .extend(lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["decoded"].take()));
+        records.extend(
+            lines
+                .lines()
+                .map(|line| serde_json::from_str::<Value>(line).unwrap()["decoded"].take()),
+        );
     }
     records
 }
 
 #[track_caller]
 fn expect_record(dev: &Dev, topic: &str, kind: &str) -> Value {
-    eventually(kind, || decoded(dev, topic).into_iter().find(|record| record["type"] == kind))
+    eventually(kind, || {
+        decoded(dev, topic)
+            .into_iter()
+            .find(|record| record["type"] == kind)
+    })
 }
 
 fn findings(dev: &Dev) -> String {
@@ -64,30 +84,74 @@ fn findings(dev: &Dev) -> String {
 fn an_open_transaction_is_shown_and_aborted() {
     let dev = start();
     dev.run("txn describe pay").failed(5, &["pay", "txn list"]);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     let _open = runtime.block_on(async {
-        let cluster = Cluster::connect(Config::new(Address::parse_list(&dev.kafka).unwrap())).await.unwrap();
-        let mut config = producer::Config { transactional_id: Some("pay".to_owned()), ..Default::default() };
+        let cluster = Cluster::connect(Config::new(Address::parse_list(&dev.kafka).unwrap()))
+            .await
+            .unwrap();
+        let mut config = producer::Config {
+            transactional_id: Some("pay".to_owned()),
+            ..Default::default()
+        };
         config.transaction_timeout = std::time::Duration::from_secs(600);
-        let producer = Producer::new(&cluster, config).init_transactions().await.unwrap();
-        let transaction = producer.begin_owned().await.map_err(|(_, error)| error).unwrap();
-        let record = Record { topic: "t", value: Some(b"a"), ..Default::default() };
-        transaction.send(record).await.unwrap().wait().await.unwrap();
+        let producer = Producer::new(&cluster, config)
+            .init_transactions()
+            .await
+            .unwrap();
+        let transaction = producer
+            .begin_owned()
+            .await
+            .map_err(|(_, error)| error)
+            .unwrap();
+        let record = Record {
+            topic: "t",
+            value: Some(b"a"),
+            ..Default::default()
+        };
+        transaction
+            .send(record)
+            .await
+            .unwrap()
+            .wait()
+            .await
+            .unwrap();
         transaction
     });
-    assert_eq!(dev.run("txn list --state ongoing -o json").json()[0]["transactional_id"], "pay");
+    assert_eq!(
+        dev.run("txn list --state ongoing -o json").json()[0]["transactional_id"],
+        "pay"
+    );
     assert_eq!(
         dev.run("txn describe pay -o json").json()["partitions"],
         json!([{ "topic": "t", "partition": 0 }])
     );
     assert!(dev.run("top").text().contains("1 open transaction"));
-    assert_eq!(dev.run("txn find-hanging --older-than 0s -o json").json(), json!([]));
-    dev.run("txn find-hanging --topic other").failed(5, &["other"]);
-    dev.run("txn abort --partition t:0 --start-offset 0").failed(1, &["does not hang", "txn abort pay"]);
-    assert!(dev.run("txn abort pay").text().contains("aborted its open transaction"));
+    assert_eq!(
+        dev.run("txn find-hanging --older-than 0s -o json").json(),
+        json!([])
+    );
+    dev.run("txn find-hanging --topic other")
+        .failed(5, &["other"]);
+    dev.run("txn abort --partition t:0 --start-offset 0")
+        .failed(1, &["does not hang", "txn abort pay"]);
+    assert!(
+        dev.run("txn abort pay")
+            .text()
+            .contains("aborted its open transaction")
+    );
     expect_record(&dev, "t", "Abort");
-    assert_eq!(expect_record(&dev, "__transaction_state", "TransactionLog")["key"]["transactionalId"], "pay");
-    assert!(dev.run("txn abort pay").text().contains("had no open transaction"));
+    assert_eq!(
+        expect_record(&dev, "__transaction_state", "TransactionLog")["key"]["transactionalId"],
+        "pay"
+    );
+    assert!(
+        dev.run("txn abort pay")
+            .text()
+            .contains("had no open transaction")
+    );
 }
 
 #[test]
@@ -96,11 +160,19 @@ fn a_hanging_transaction_is_found_and_aborted() {
     const WITH_VERIFICATION: i16 = 11;
     let dev = start();
     let no_verification = "--add-config transaction.partition.verification.enable=false";
-    tool(&dev, "configs", &format!("--alter --entity-type brokers --entity-default {no_verification}"));
-    let builder =
-        BatchBuilder::new(Compression::None).producer(ProducerId(77), ProducerEpoch(0), 0).transactional();
-    let record =
-        NewRecord { timestamp: testkit::now_ms() - 3_600_000, value: Some(b"a"), ..Default::default() };
+    tool(
+        &dev,
+        "configs",
+        &format!("--alter --entity-type brokers --entity-default {no_verification}"),
+    );
+    let builder = BatchBuilder::new(Compression::None)
+        .producer(ProducerId(77), ProducerEpoch(0), 0)
+        .transactional();
+    let record = NewRecord {
+        timestamp: testkit::now_ms() - 3_600_000,
+        value: Some(b"a"),
+        ..Default::default()
+    };
     let mut request = produce_request("t", 0, batch_of(builder, &[record]));
     request.transactional_id = Some(text("lost"));
     let mut wire = Wire::to(dev.kafka.parse().unwrap());
@@ -109,7 +181,10 @@ fn a_hanging_transaction_is_found_and_aborted() {
             .then_some(())
     });
     let hanging = dev.run("txn find-hanging -o json").json();
-    assert_eq!((&hanging[0]["producer_id"], &hanging[0]["start_offset"]), (&json!(77), &json!(0)));
+    assert_eq!(
+        (&hanging[0]["producer_id"], &hanging[0]["start_offset"]),
+        (&json!(77), &json!(0))
+    );
     assert!(tool(&dev, "transactions", "find-hanging --topic t").contains("77"));
     let command = "txn abort --partition t:0 --start-offset 0";
     assert!(findings(&dev).contains(command), "{}", findings(&dev));
@@ -124,7 +199,9 @@ fn expect_position(dev: &Dev, group: &str, offset: i64, lag: i64) {
     eventually("the group has its offset", || {
         let described = dev.run(&format!("group describe {group} -o json")).json();
         let partition = &described["partitions"][0];
-        (described["state"] == "Empty" && partition["current_offset"] == offset && partition["lag"] == lag)
+        (described["state"] == "Empty"
+            && partition["current_offset"] == offset
+            && partition["lag"] == lag)
             .then_some(())
     });
 }
@@ -133,17 +210,38 @@ fn expect_position(dev: &Dev, group: &str, offset: i64, lag: i64) {
 fn a_share_group_is_described_reset_and_deleted() {
     let dev = start();
     dev.run_with("produce t", b"a\nb\nc\n").ok();
-    tool(&dev, "share-groups", "--reset-offsets --group jobs --topic t --to-earliest --execute");
-    assert_eq!(tool(&dev, "console-share-consumer", "--topic t --group jobs --max-messages 2"), "a\nb\n");
+    tool(
+        &dev,
+        "share-groups",
+        "--reset-offsets --group jobs --topic t --to-earliest --execute",
+    );
+    assert_eq!(
+        tool(
+            &dev,
+            "console-share-consumer",
+            "--topic t --group jobs --max-messages 2"
+        ),
+        "a\nb\n"
+    );
     expect_position(&dev, "jobs", 2, 1);
-    assert_eq!(dev.run("group list --type share -o json").json()[0]["group"], "jobs");
-    assert_eq!(dev.run("group list --type consumer -o json").json(), json!([]));
+    assert_eq!(
+        dev.run("group list --type share -o json").json()[0]["group"],
+        "jobs"
+    );
+    assert_eq!(
+        dev.run("group list --type consumer -o json").json(),
+        json!([])
+    );
     assert!(findings(&dev).contains("has no members and a lag of 1 record"));
     dev.run("group reset jobs --shift-by -1 --execute").ok();
     expect_position(&dev, "jobs", 1, 2);
     assert_eq!(dev.run("group offsets jobs -o json").json()[0]["offset"], 1);
-    assert_eq!(expect_record(&dev, "__share_group_state", "ShareSnapshot")["key"]["groupId"], "jobs");
-    dev.run("group delete-offsets jobs --topic t:0").failed(2, &["whole topics"]);
+    assert_eq!(
+        expect_record(&dev, "__share_group_state", "ShareSnapshot")["key"]["groupId"],
+        "jobs"
+    );
+    dev.run("group delete-offsets jobs --topic t:0")
+        .failed(2, &["whole topics"]);
     dev.run("group delete-offsets jobs --topic t").ok();
     assert_eq!(dev.run("group offsets jobs -o json").json(), json!([]));
     dev.run("group delete jobs").ok();
@@ -154,12 +252,14 @@ fn a_share_group_is_described_reset_and_deleted() {
 fn a_consumer_group_is_described_reset_and_deleted() {
     let dev = start();
     dev.run_with("produce t", b"a\nb\nc\n").ok();
-    let arguments =
-        "--topic t --group new --from-beginning --max-messages 3 --command-property group.protocol=consumer";
+    let arguments = "--topic t --group new --from-beginning --max-messages 3 --command-property group.protocol=consumer";
     assert_eq!(tool(&dev, "console-consumer", arguments), "a\nb\nc\n");
     expect_position(&dev, "new", 3, 0);
     let described = dev.run("group describe new -o json").json();
-    assert!(described["type"] == "Consumer" && described["epoch"].is_i64(), "{described}");
+    assert!(
+        described["type"] == "Consumer" && described["epoch"].is_i64(),
+        "{described}"
+    );
     expect_record(&dev, "__consumer_offsets", "ConsumerGroupMemberMetadata");
     dev.run("group reset new --to-earliest --execute").ok();
     expect_position(&dev, "new", 0, 3);
@@ -184,10 +284,17 @@ fn the_console_consumer_commits_no_record_behind_one_that_stops_it() {
 fn the_console_consumer_commits_nothing_that_it_cannot_print() {
     let dev = start();
     dev.run_with("produce t", b"a\nb\n").ok();
-    let line = format!("--bootstrap-server {} --topic t --group g --from-beginning", dev.kafka);
+    let line = format!(
+        "--bootstrap-server {} --topic t --group g --from-beginning",
+        dev.kafka
+    );
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    let status = binary().arg("kafka-console-consumer").args(line.split(' ')).stdout(writer).status();
+    let status = binary()
+        .arg("kafka-console-consumer")
+        .args(line.split(' '))
+        .stdout(writer)
+        .status();
     assert!(status.unwrap().success());
     expect_position(&dev, "g", 0, 2);
 }
@@ -195,13 +302,19 @@ fn the_console_consumer_commits_nothing_that_it_cannot_print() {
 #[test]
 fn a_streams_group_shows_its_tasks() {
     let dev = start();
-    let subtopology =
-        Subtopology { subtopology_id: text("0"), source_topics: vec![text("t")], ..Default::default() };
+    let subtopology = Subtopology {
+        subtopology_id: text("0"),
+        source_topics: vec![text("t")],
+        ..Default::default()
+    };
     let mut request = StreamsGroupHeartbeatRequest {
         group_id: text("app"),
         member_id: text("m"),
         rebalance_timeout_ms: 300_000,
-        topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
+        topology: Some(Topology {
+            epoch: 0,
+            subtopologies: vec![subtopology],
+        }),
         active_tasks: Some(Vec::new()),
         standby_tasks: Some(Vec::new()),
         warmup_tasks: Some(Vec::new()),
@@ -214,17 +327,23 @@ fn a_streams_group_shows_its_tasks() {
         let response = wire.ask(0, &request);
         (ErrorCode(response.error_code) == ErrorCode::NONE).then_some(())?;
         (request.member_epoch, request.topology) = (response.member_epoch, None);
-        Some(dev.run("group describe app -o json").json()).filter(|described| described["tasks"].is_array())
+        Some(dev.run("group describe app -o json").json())
+            .filter(|described| described["tasks"].is_array())
     });
     assert_eq!(
         described["tasks"],
         json!([{ "task": "0_0", "role": "active", "member": "m", "process": "p" }])
     );
-    assert_eq!((&described["type"], &described["partitions"][0]["member"]), (&json!("Streams"), &json!("m")));
-    dev.run("group reset app --topic t --to-latest --execute").failed(1, &["is in use"]);
+    assert_eq!(
+        (&described["type"], &described["partitions"][0]["member"]),
+        (&json!("Streams"), &json!("m"))
+    );
+    dev.run("group reset app --topic t --to-latest --execute")
+        .failed(1, &["is in use"]);
     request.member_epoch = -1;
     assert_eq!(wire.ask(0, &request).error_code, 0);
-    dev.run("group reset app --topic t --to-latest --execute").ok();
+    dev.run("group reset app --topic t --to-latest --execute")
+        .ok();
     expect_position(&dev, "app", 0, 0);
     dev.run("group delete app").ok();
 }
@@ -233,8 +352,8 @@ fn a_streams_group_shows_its_tasks() {
 fn dev_turns_the_features_on_in_an_older_directory() {
     let folder = tempfile::tempdir().unwrap();
     let dev = Dev::in_folder(folder.path());
-    let features =
-        ["group", "share", "streams", "transaction"].map(|name| format!("--feature {name}.version"));
+    let features = ["group", "share", "streams", "transaction"]
+        .map(|name| format!("--feature {name}.version"));
     tool(&dev, "features", &format!("disable {}", features.join(" ")));
     assert!(findings(&dev).contains("upgrade --feature share.version=2"));
     dev.stop(Signal::TERM);
@@ -242,29 +361,61 @@ fn dev_turns_the_features_on_in_an_older_directory() {
     assert!(!findings(&dev).contains("is off"));
     tool(&dev, "features", "disable --feature share.version");
     dev.stop(Signal::TERM);
-    assert!(findings(&Dev::in_folder(folder.path())).contains("is off"), "a choice stays");
+    assert!(
+        findings(&Dev::in_folder(folder.path())).contains("is off"),
+        "a choice stays"
+    );
 }
 
 #[test]
 fn markers_and_aborted_records_are_not_counted() {
     let dev = start();
-    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(async {
-        let cluster = Cluster::connect(Config::new(Address::parse_list(&dev.kafka).unwrap())).await.unwrap();
-        let config = producer::Config { transactional_id: Some("pay".to_owned()), ..Default::default() };
-        let mut producer = Producer::new(&cluster, config).init_transactions().await.unwrap();
-        for commits in [true, false, true] {
-            let transaction = producer.begin().await.unwrap();
-            let record = Record { topic: "t", value: Some(b"a"), ..Default::default() };
-            transaction.send(record).await.unwrap().wait().await.unwrap();
-            let ended = if commits { transaction.commit().await } else { transaction.abort().await };
-            ended.unwrap();
-        }
-    });
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap()
+        .block_on(async {
+            let cluster = Cluster::connect(Config::new(Address::parse_list(&dev.kafka).unwrap()))
+                .await
+                .unwrap();
+            let config = producer::Config {
+                transactional_id: Some("pay".to_owned()),
+                ..Default::default()
+            };
+            let mut producer = Producer::new(&cluster, config)
+                .init_transactions()
+                .await
+                .unwrap();
+            for commits in [true, false, true] {
+                let transaction = producer.begin().await.unwrap();
+                let record = Record {
+                    topic: "t",
+                    value: Some(b"a"),
+                    ..Default::default()
+                };
+                transaction
+                    .send(record)
+                    .await
+                    .unwrap()
+                    .wait()
+                    .await
+                    .unwrap();
+                let ended = if commits {
+                    transaction.commit().await
+                } else {
+                    transaction.abort().await
+                };
+                ended.unwrap();
+            }
+        });
     let partition = eventually("the last marker", || {
         Some(dev.run("topic describe t -o json").json()["partitions"][0].take())
             .filter(|it| it["end_offset"] == 6)
     });
-    assert_eq!((&partition["records"], &partition["records_estimated"]), (&json!(2), &json!(false)));
+    assert_eq!(
+        (&partition["records"], &partition["records_estimated"]),
+        (&json!(2), &json!(false))
+    );
     for (offset, lag) in [(0, 2), (1, 1), (5, 0)] {
         tool(
             &dev,
@@ -272,6 +423,9 @@ fn markers_and_aborted_records_are_not_counted() {
             &format!("--group g --topic t --reset-offsets --to-offset {offset} --execute"),
         );
         assert_eq!(dev.run("group list -o json").json()[0]["lag"], lag);
-        assert_eq!(dev.run("group describe g -o json").json()["partitions"][0]["lag"], lag);
+        assert_eq!(
+            dev.run("group describe g -o json").json()["partitions"][0]["lag"],
+            lag
+        );
     }
 }

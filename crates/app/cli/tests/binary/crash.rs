@@ -68,25 +68,47 @@ fn create(wire: &mut Wire, next: i64) -> std::io::Result<i16> {
         replication_factor: 1,
         ..Default::default()
     };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 30_000,
+        ..Default::default()
+    };
     Ok(wire.try_ask(7, &request)?.topics[0].error_code)
 }
 
 fn commit(wire: &mut Wire, next: i64) -> std::io::Result<i16> {
-    Ok(wire.try_ask(9, &commit_request(GROUP, "t", 0, next))?.topics[0].partitions[0].error_code)
+    Ok(wire
+        .try_ask(9, &commit_request(GROUP, "t", 0, next))?
+        .topics[0]
+        .partitions[0]
+        .error_code)
 }
 
 fn set(wire: &mut Wire, next: i64) -> std::io::Result<i16> {
     let value = Some(text(&(1_000_000 + next).to_string()));
-    let config = AlterableConfig { name: text("retention.ms"), config_operation: 0, value };
-    let resource =
-        AlterConfigsResource { resource_type: TOPIC_CONFIG, resource_name: text("t"), configs: vec![config] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+    let config = AlterableConfig {
+        name: text("retention.ms"),
+        config_operation: 0,
+        value,
+    };
+    let resource = AlterConfigsResource {
+        resource_type: TOPIC_CONFIG,
+        resource_name: text("t"),
+        configs: vec![config],
+    };
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![resource],
+        validate_only: false,
+    };
     Ok(wire.try_ask(1, &request)?.responses[0].error_code)
 }
 
 fn committed(wire: &mut Wire) -> i64 {
-    let request = OffsetFetchRequest { group_id: text(GROUP), topics: None, ..Default::default() };
+    let request = OffsetFetchRequest {
+        group_id: text(GROUP),
+        topics: None,
+        ..Default::default()
+    };
     wire.ask(7, &request).topics[0].partitions[0].committed_offset
 }
 
@@ -108,8 +130,16 @@ fn what_was_acknowledged_survives_kills() {
         ];
         let enough = |counter: &AtomicI64| counter.load(Ordering::Relaxed) >= 10 * round;
         eventually("everyone is busy", || {
-            let AckCounts { records, topics, commits, settings } = &*acknowledged;
-            [records, topics, commits, settings].into_iter().all(enough).then_some(())
+            let AckCounts {
+                records,
+                topics,
+                commits,
+                settings,
+            } = &*acknowledged;
+            [records, topics, commits, settings]
+                .into_iter()
+                .all(enough)
+                .then_some(())
         });
         dev = dev.kill_and_restart();
         for thread in busy {
@@ -125,7 +155,11 @@ fn check(dev: &Dev, acknowledged: &AckCounts) {
     let count = |counter: &AtomicI64| counter.load(Ordering::Relaxed);
 
     // What was in flight may be there or not, and the producer here sends it again without saying so.
-    let mut values: Vec<i64> = wire.read("t", 0, 0).iter().map(|(_, value)| value.parse().unwrap()).collect();
+    let mut values: Vec<i64> = wire
+        .read("t", 0, 0)
+        .iter()
+        .map(|(_, value)| value.parse().unwrap())
+        .collect();
     values.dedup();
     assert!(values.is_sorted(), "{values:?}");
     assert!(
@@ -133,17 +167,35 @@ fn check(dev: &Dev, acknowledged: &AckCounts) {
         "{acknowledged:?} {values:?}"
     );
 
-    let topics = wire.latest(&MetadataRequest { topics: None, ..Default::default() }).topics;
-    let exists = |name: String| topics.iter().any(|topic| topic.name.as_deref() == Some(&*name));
+    let topics = wire
+        .latest(&MetadataRequest {
+            topics: None,
+            ..Default::default()
+        })
+        .topics;
+    let exists = |name: String| {
+        topics
+            .iter()
+            .any(|topic| topic.name.as_deref() == Some(&*name))
+    };
     let made = count(&acknowledged.topics);
-    assert!((0..made).all(|i| exists(format!("made-{i}"))), "{acknowledged:?}");
+    assert!(
+        (0..made).all(|i| exists(format!("made-{i}"))),
+        "{acknowledged:?}"
+    );
     wire.append(&format!("made-{}", made - 1), 0, &["it can be used"]);
 
-    assert!(committed(&mut wire) >= count(&acknowledged.commits) - 1, "{acknowledged:?}");
+    assert!(
+        committed(&mut wire) >= count(&acknowledged.commits) - 1,
+        "{acknowledged:?}"
+    );
     let described = dev.run("topic describe t -o json").json().to_string();
     let set_to = |i: i64| described.contains(&(1_000_000 + i).to_string());
     let last = count(&acknowledged.settings);
-    assert!(set_to(last - 1) || set_to(last), "{acknowledged:?} {described}");
+    assert!(
+        set_to(last - 1) || set_to(last),
+        "{acknowledged:?} {described}"
+    );
 }
 
 /// A kill tears nothing that was acknowledged. So a bad byte in it is damage, and a start would forget topics.
@@ -153,7 +205,9 @@ fn damage_after_a_kill_is_refused_with_file_and_byte() {
     let dev = Dev::in_folder(folder.path());
     let mut wire = Wire::to(address(&dev));
     wire.create("first", 1);
-    let log = folder.path().join("__cluster_metadata-0/00000000000000000000.log");
+    let log = folder
+        .path()
+        .join("__cluster_metadata-0/00000000000000000000.log");
     let before_last = fs::metadata(&log).unwrap().len();
     wire.create("last", 1);
     dev.kill();
@@ -162,10 +216,23 @@ fn damage_after_a_kill_is_refused_with_file_and_byte() {
     *damaged.last_mut().unwrap() ^= 1;
     fs::write(&log, &damaged).unwrap();
     let mut again = binary();
-    again.args(["dev", "--kafka-port", "0", "--admin-port", "0", "--data-dir"]).arg(folder.path());
+    again
+        .args([
+            "dev",
+            "--kafka-port",
+            "0",
+            "--admin-port",
+            "0",
+            "--data-dir",
+        ])
+        .arg(folder.path());
     let refused = finish(again, b"");
     let index = format!("{} is damaged at byte {before_last}", log.display());
-    assert!(refused.code == Some(1) && refused.errors.contains(&index), "{}", refused.errors);
+    assert!(
+        refused.code == Some(1) && refused.errors.contains(&index),
+        "{}",
+        refused.errors
+    );
     assert_eq!(fs::read(&log).unwrap(), damaged);
     fs::write(&log, &whole).unwrap();
     let dev = Dev::in_folder(folder.path());
@@ -198,14 +265,26 @@ fn compaction_survives_kills() {
                 value: Some(value.as_bytes()),
                 headers: &[],
             };
-            let answer = wire.produce("t", 0, batch_of(BatchBuilder::new(Compression::None), &[record]));
+            let answer = wire.produce(
+                "t",
+                0,
+                batch_of(BatchBuilder::new(Compression::None), &[record]),
+            );
             assert_eq!(answer.error_code, 0);
             last[key] = answer.base_offset;
         }
         dev = dev.kill_and_restart();
-        let offsets: Vec<_> = dev.run("consume t -e -f %o\\n").text().lines().map(str::to_owned).collect();
+        let offsets: Vec<_> = dev
+            .run("consume t -e -f %o\\n")
+            .text()
+            .lines()
+            .map(str::to_owned)
+            .collect();
         for offset in &last {
-            assert!(offsets.contains(&offset.to_string()), "{offset}: {offsets:?}");
+            assert!(
+                offsets.contains(&offset.to_string()),
+                "{offset}: {offsets:?}"
+            );
         }
     }
     eventually("the log is short", || {

@@ -2,14 +2,17 @@
 //! answers are wrong.
 use bytes::Bytes;
 use protocol::{
-    ApiKey, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse, ErrorCode, FetchRequest,
-    FetchResponse, ListOffsetsRequest, ListOffsetsResponse, Message, MetadataResponse, Response,
+    ApiKey, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse, ErrorCode,
+    FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse, Message,
+    MetadataResponse, Response,
     api_versions::response::ApiVersion,
     create_topics::response::CreatableTopicResult,
     encode_response,
     fetch::response::{FetchableTopicResponse, PartitionData},
     list_offsets::response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse},
-    metadata::response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic},
+    metadata::response::{
+        MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+    },
     read_request_header,
 };
 use records::BatchHeader;
@@ -67,7 +70,9 @@ impl Broker {
     /// A sound batch behind the others.
     pub(crate) fn batch(self, values: &[&str]) -> Self {
         let base = self.end();
-        let batch = testkit::tampered(&testkit::batch(values), |header| header.base_offset.0 = base);
+        let batch = testkit::tampered(&testkit::batch(values), |header| {
+            header.base_offset.0 = base
+        });
         self.raw(batch, values.len())
     }
 
@@ -93,7 +98,9 @@ impl Broker {
         let (base, sound) = (self.end(), testkit::batch(&vec!["longer than that"; count]));
         let mut bytes = sound.to_vec();
         bytes[BODY..].fill(0xff);
-        let bytes = testkit::tampered(&bytes.into(), |header: &mut BatchHeader| header.base_offset.0 = base);
+        let bytes = testkit::tampered(&bytes.into(), |header: &mut BatchHeader| {
+            header.base_offset.0 = base
+        });
         self.raw(bytes, count)
     }
 
@@ -116,7 +123,11 @@ impl Broker {
             stream.read_exact(&mut frame)?;
             let mut body = Reader::new(Bytes::from(frame));
             let (key, header) = read_request_header(&mut body).unwrap();
-            let asked = RawRequest { version: header.request_api_version, id: header.correlation_id, body };
+            let asked = RawRequest {
+                version: header.request_api_version,
+                id: header.correlation_id,
+                body,
+            };
             stream.write_all(&self.answer(key, &asked, address))?;
         }
     }
@@ -145,7 +156,11 @@ impl Broker {
         let topic = MetadataResponseTopic {
             error_code: self.topic_error.unwrap_or(ErrorCode::NONE).0,
             name: Some("t".into()),
-            partitions: if self.topic_error.is_some() { Vec::new() } else { vec![partition] },
+            partitions: if self.topic_error.is_some() {
+                Vec::new()
+            } else {
+                vec![partition]
+            },
             ..Default::default()
         };
         let broker = MetadataResponseBroker {
@@ -172,9 +187,15 @@ impl Broker {
             records: Some(Bytes::from(records).into()),
             ..Default::default()
         };
-        let topic =
-            FetchableTopicResponse { topic: "t".into(), partitions: vec![partition], ..Default::default() };
-        FetchResponse { responses: vec![topic], ..Default::default() }
+        let topic = FetchableTopicResponse {
+            topic: "t".into(),
+            partitions: vec![partition],
+            ..Default::default()
+        };
+        FetchResponse {
+            responses: vec![topic],
+            ..Default::default()
+        }
     }
 }
 
@@ -193,7 +214,9 @@ impl RawRequest {
     }
 
     fn answer<R: Response>(&self, response: &R) -> Vec<u8> {
-        encode_response(self.id, response, self.version).unwrap().concat()
+        encode_response(self.id, response, self.version)
+            .unwrap()
+            .concat()
     }
 }
 
@@ -206,9 +229,15 @@ fn offer() -> ApiVersionsResponse {
         (ApiKey::Fetch, 12),
         (ApiKey::CreateTopics, 5),
     ];
-    let api =
-        |(key, max_version): (ApiKey, i16)| ApiVersion { api_key: key as i16, min_version: 0, max_version };
-    ApiVersionsResponse { api_keys: versions.map(api).to_vec(), ..Default::default() }
+    let api = |(key, max_version): (ApiKey, i16)| ApiVersion {
+        api_key: key as i16,
+        min_version: 0,
+        max_version,
+    };
+    ApiVersionsResponse {
+        api_keys: versions.map(api).to_vec(),
+        ..Default::default()
+    }
 }
 
 fn offsets(request: &ListOffsetsRequest, offset: impl Fn(i64) -> i64) -> ListOffsetsResponse {
@@ -224,7 +253,10 @@ fn offsets(request: &ListOffsetsRequest, offset: impl Fn(i64) -> i64) -> ListOff
             })
             .collect(),
     });
-    ListOffsetsResponse { topics: topics.collect(), ..Default::default() }
+    ListOffsetsResponse {
+        topics: topics.collect(),
+        ..Default::default()
+    }
 }
 
 fn created(request: &CreateTopicsRequest, error: Option<ErrorCode>) -> CreateTopicsResponse {
@@ -233,5 +265,8 @@ fn created(request: &CreateTopicsRequest, error: Option<ErrorCode>) -> CreateTop
         error_code: error.unwrap_or(ErrorCode::NONE).0,
         ..Default::default()
     });
-    CreateTopicsResponse { topics: topics.collect(), ..Default::default() }
+    CreateTopicsResponse {
+        topics: topics.collect(),
+        ..Default::default()
+    }
 }

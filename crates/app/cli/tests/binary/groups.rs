@@ -14,9 +14,14 @@ use testkit::eventually;
 
 /// Commits without being a member, as tools do.
 fn commit(dev: &Dev, group: &str, topic: &str, offset: i64) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     runtime.block_on(async {
-        let cluster = Cluster::connect(Config::new(Address::parse_list(&dev.kafka).unwrap())).await.unwrap();
+        let cluster = Cluster::connect(Config::new(Address::parse_list(&dev.kafka).unwrap()))
+            .await
+            .unwrap();
         let coordinator = Admin::new(&cluster).find_coordinator(group).await.unwrap();
         let connection = cluster.node(coordinator).await.unwrap();
         let partition = OffsetCommitRequestPartition {
@@ -35,7 +40,9 @@ fn commit(dev: &Dev, group: &str, topic: &str, offset: i64) {
             ..Default::default()
         };
         const LAST_WITH_NAMES: i16 = 9;
-        let version = connection.version_of::<OffsetCommitRequest>(LAST_WITH_NAMES).unwrap();
+        let version = connection
+            .version_of::<OffsetCommitRequest>(LAST_WITH_NAMES)
+            .unwrap();
         let response = connection.request_in(&request, version).await.unwrap();
         assert_eq!(response.topics[0].partitions[0].error_code, 0);
     });
@@ -46,14 +53,22 @@ fn a_group_shows_its_lag() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
     dev.run_with("produce t", b"a\nb\nc\nd\ne\n").ok();
-    dev.run("group describe readers").failed(5, &["readers", "group list"]);
+    dev.run("group describe readers")
+        .failed(5, &["readers", "group list"]);
     commit(&dev, "readers", "t", 3);
     let list = dev.run("group list -o json").json();
-    assert_eq!((list[0]["group"].as_str(), list[0]["state"].as_str()), (Some("readers"), Some("Empty")));
+    assert_eq!(
+        (list[0]["group"].as_str(), list[0]["state"].as_str()),
+        (Some("readers"), Some("Empty"))
+    );
     let described = dev.run("group describe readers -o json").json();
     let row = &described["partitions"][0];
     assert_eq!(
-        (row["current_offset"].as_i64(), row["log_end_offset"].as_i64(), row["lag"].as_i64()),
+        (
+            row["current_offset"].as_i64(),
+            row["log_end_offset"].as_i64(),
+            row["lag"].as_i64()
+        ),
         (Some(3), Some(5), Some(2))
     );
     let table = dev.run("group describe readers").text();
@@ -66,7 +81,11 @@ fn a_group_shows_its_lag() {
 
 fn committed(dev: &Dev, group: &str) -> i64 {
     let rows = dev.run(&format!("group offsets {group} -o json")).json();
-    rows.as_array().unwrap().iter().map(|row| row["offset"].as_i64().unwrap()).sum()
+    rows.as_array()
+        .unwrap()
+        .iter()
+        .map(|row| row["offset"].as_i64().unwrap())
+        .sum()
 }
 
 #[test]
@@ -80,22 +99,40 @@ fn a_group_reads_on_where_it_was() {
     assert_eq!(dev.run("consume t -g g -e").text(), "d\n");
     assert_eq!(dev.run("consume t -g g -e").text(), "");
     dev.run_with("produce t", b"e\n").ok();
-    assert_eq!(dev.run("consume t -g g -e -X group.protocol=classic").text(), "e\n");
+    assert_eq!(
+        dev.run("consume t -g g -e -X group.protocol=classic")
+            .text(),
+        "e\n"
+    );
     assert_eq!(committed(&dev, "g"), 5);
     // Without a group nothing is committed, and a group of its own begins where it is told.
     assert_eq!(dev.run("consume t -e -n 1").text(), "a\n");
     assert_eq!(committed(&dev, "g"), 5);
-    let mut late = dev.command("consume t -g late -o end").stdout(Stdio::piped()).spawn().unwrap();
+    let mut late = dev
+        .command("consume t -g late -o end")
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     eventually("a member", || {
         let group = dev.run("group describe late -o json");
-        let assigned = |group: Value| !group["members"][0]["assignment"].as_array().unwrap().is_empty();
+        let assigned = |group: Value| {
+            !group["members"][0]["assignment"]
+                .as_array()
+                .unwrap()
+                .is_empty()
+        };
         (group.code == Some(0)
-            && group.json()["members"].as_array().is_some_and(|members| !members.is_empty()))
+            && group.json()["members"]
+                .as_array()
+                .is_some_and(|members| !members.is_empty()))
         .then(|| assigned(dev.run("group describe late -o json").json()))
         .filter(|is_assigned| *is_assigned)
     });
     let shown = dev.run("group describe late").text();
-    assert!(shown.contains("Stable") && shown.contains("mainstem-cli"), "{shown}");
+    assert!(
+        shown.contains("Stable") && shown.contains("mainstem-cli"),
+        "{shown}"
+    );
     let mut lines = BufReader::new(late.stdout.take().unwrap()).lines();
     // It may look for the end only after this is written, so more is written until it sees some.
     let seen = std::thread::scope(|scope| {
@@ -109,9 +146,13 @@ fn a_group_reads_on_where_it_was() {
     send(Signal::INT, &late);
     assert_eq!(wait(&mut late).code(), Some(0));
     assert!(committed(&dev, "late") > 5);
-    assert_eq!(dev.run("group describe late -o json").json()["state"], "Empty");
+    assert_eq!(
+        dev.run("group describe late -o json").json()["state"],
+        "Empty"
+    );
     dev.run("consume t -g g -o 3").failed(2, &["group reset"]);
-    dev.run("consume nowhere -g g -e").failed(5, &["`nowhere` does not exist"]);
+    dev.run("consume nowhere -g g -e")
+        .failed(5, &["`nowhere` does not exist"]);
 }
 
 #[test]
@@ -121,8 +162,13 @@ fn a_member_that_stops_names_only_its_own_partitions() {
     for partition in ["0", "1"] {
         dev.run(&format!("produce t -p {partition} a b")).ok();
     }
-    let start =
-        || dev.command("consume t -g g").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let start = || {
+        dev.command("consume t -g g")
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap()
+    };
     let mut first = start();
     // It has both partitions, and reads both.
     let mut lines = BufReader::new(first.stdout.take().unwrap()).lines();
@@ -131,8 +177,13 @@ fn a_member_that_stops_names_only_its_own_partitions() {
     eventually("a partition for each member", || {
         let group = dev.run("group describe g -o json").json();
         let members = group["members"].as_array()?.clone();
-        let has_one = |member: &Value| member["assignment"].as_array().is_some_and(|all| all.len() == 1);
-        (members.len() == 2 && group["state"] == "Stable" && members.iter().all(has_one)).then_some(())
+        let has_one = |member: &Value| {
+            member["assignment"]
+                .as_array()
+                .is_some_and(|all| all.len() == 1)
+        };
+        (members.len() == 2 && group["state"] == "Stable" && members.iter().all(has_one))
+            .then_some(())
     });
     // A new record in each partition shows that the first member has begun to read its one.
     for partition in ["0", "1"] {
@@ -142,8 +193,16 @@ fn a_member_that_stops_names_only_its_own_partitions() {
     send(Signal::INT, &first);
     assert_eq!(wait(&mut first).code(), Some(0));
     let mut said = String::new();
-    first.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-    assert!(said.starts_with("stopped after 5 records; the next offset is 3 in t-"), "{said}");
+    first
+        .stderr
+        .take()
+        .unwrap()
+        .read_to_string(&mut said)
+        .unwrap();
+    assert!(
+        said.starts_with("stopped after 5 records; the next offset is 3 in t-"),
+        "{said}"
+    );
     send(Signal::INT, &second);
     wait(&mut second);
 }

@@ -29,7 +29,11 @@ fn no_name_gives_orders_to_a_terminal() {
     let says = |ran: CommandOutput| String::from_utf8_lossy(&ran.out).into_owned() + &ran.errors;
     let mut unknown = dev.command("group describe");
     unknown.arg("clear\u{1b}]0;TITLE\u{7}[2J");
-    for shown in [says(dev.run("group list")), says(dev.run("doctor")), says(finish(unknown, b""))] {
+    for shown in [
+        says(dev.run("group list")),
+        says(dev.run("doctor")),
+        says(finish(unknown, b"")),
+    ] {
         let hidden = |c: &char| (c.is_control() && *c != '\n') || *c == '\u{202e}';
         assert!(!shown.chars().any(|c| hidden(&c)), "{shown:?}");
         assert!(shown.contains(r"clear\u{1b}]0;TITLE"), "{shown}");
@@ -41,7 +45,10 @@ fn a_pipe_gets_names_that_other_commands_find() {
     let dev = with_groups();
     let names = dev.run("group list -o name").text();
     for group in GROUPS {
-        assert!(names.lines().any(|name| name == group), "{group:?} is not in {names:?}");
+        assert!(
+            names.lines().any(|name| name == group),
+            "{group:?} is not in {names:?}"
+        );
     }
     let mut delete = dev.command("group delete");
     delete.args(names.lines());
@@ -62,11 +69,19 @@ fn what_the_doctor_advises_can_be_copied() {
     let mut copied = 0;
     for finding in found.as_array().unwrap() {
         let next_step = finding["next_step"].as_str().unwrap();
-        let Some(command) = next_step.split('`').nth(1).filter(|_| next_step.contains("group delete")) else {
+        let Some(command) = next_step
+            .split('`')
+            .nth(1)
+            .filter(|_| next_step.contains("group delete"))
+        else {
             continue;
         };
         let mut bash = Command::new("bash");
-        bash.args(["-c", &format!("mainstem() {{ printf '%s' \"$3\"; }}; {command}")]).current_dir(&folder);
+        bash.args([
+            "-c",
+            &format!("mainstem() {{ printf '%s' \"$3\"; }}; {command}"),
+        ])
+        .current_dir(&folder);
         let named = String::from_utf8(finish(bash, b"").ok()).unwrap();
         assert!(GROUPS.contains(&named.as_str()), "{command}: {named}");
         copied += 1;
@@ -92,7 +107,11 @@ fn a_completed_name_runs_nothing() {
         eval "printf '%s|' ${COMPREPLY[*]}"
     "#;
     let path = Path::new(env!("CARGO_BIN_EXE_mainstem")).parent().unwrap();
-    let path = format!("{}:{}", path.display(), std::env::var("PATH").unwrap_or_default());
+    let path = format!(
+        "{}:{}",
+        path.display(),
+        std::env::var("PATH").unwrap_or_default()
+    );
     for (typed, expected) in [
         ("pay", "payments;touch PWN|"),
         ("bil", "billing$(touch PWN)|"),
@@ -103,8 +122,10 @@ fn a_completed_name_runs_nothing() {
         ("rtl", "|"),
     ] {
         let mut bash = Command::new("bash");
-        bash.args(["-c", test, "bash", &script, typed]).current_dir(&folder);
-        bash.env("MAINSTEM_BOOTSTRAP_SERVER", &dev.kafka).env("PATH", &path);
+        bash.args(["-c", test, "bash", &script, typed])
+            .current_dir(&folder);
+        bash.env("MAINSTEM_BOOTSTRAP_SERVER", &dev.kafka)
+            .env("PATH", &path);
         bash.env("XDG_CONFIG_HOME", "/nonexistent");
         let completed = finish(bash, b"").text();
         assert_eq!(completed, expected, "{typed}");

@@ -19,22 +19,41 @@ struct Local {
 impl Local {
     fn start(folder: &Path) -> Self {
         let mut command = local(folder, &["--json"]);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        BufReader::new(child.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
         let Ok(mut ready) = serde_json::from_str::<Value>(&line) else {
             let mut errors = String::new();
-            child.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
+            child
+                .stderr
+                .take()
+                .unwrap()
+                .read_to_string(&mut errors)
+                .unwrap();
             panic!("the cluster did not start: {errors}");
         };
-        let Value::Array(nodes) = ready["nodes"].take() else { panic!("{line}") };
+        let Value::Array(nodes) = ready["nodes"].take() else {
+            panic!("{line}")
+        };
         Self { child, nodes }
     }
 
     fn run(&self, line: &str, input: &str) -> CommandOutput {
-        let servers: Vec<_> = self.nodes.iter().map(|node| node["kafka"].as_str().unwrap()).collect();
+        let servers: Vec<_> = self
+            .nodes
+            .iter()
+            .map(|node| node["kafka"].as_str().unwrap())
+            .collect();
         let mut command = binary();
-        command.args(line.split(' ')).args(["--bootstrap-server", &servers.join(",")]);
+        command
+            .args(line.split(' '))
+            .args(["--bootstrap-server", &servers.join(",")]);
         finish(command, input.as_bytes())
     }
 
@@ -47,9 +66,15 @@ impl Local {
         let mut command = binary();
         let folder = Path::new(self.nodes[index]["data_dir"].as_str().unwrap());
         command.arg("server").arg(folder.join("server.properties"));
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        BufReader::new(child.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
         assert!(line.contains("RUNNING"), "{line}");
         child
     }
@@ -64,7 +89,10 @@ impl Drop for Local {
 
 fn local(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = binary();
-    command.args(["cluster", "local", "--data-dir"]).arg(folder).args(arguments);
+    command
+        .args(["cluster", "local", "--data-dir"])
+        .arg(folder)
+        .args(arguments);
     command
 }
 
@@ -78,7 +106,10 @@ fn a_local_cluster_loses_nothing_when_nodes_are_killed() {
     let mut cluster = Local::start(folder.path());
     assert_eq!(cluster.nodes.len(), 3);
     cluster.run("topic create t", "").ok();
-    assert_eq!(cluster.run("topic describe t -o json", "").json()["replication_factor"], 3);
+    assert_eq!(
+        cluster.run("topic describe t -o json", "").json()["replication_factor"],
+        3
+    );
     cluster.run("produce t -X acks=all", "first\n").ok();
 
     cluster.kill_node(2);
@@ -86,25 +117,46 @@ fn a_local_cluster_loses_nothing_when_nodes_are_killed() {
     let mut third = cluster.start_by_hand(2);
     cluster.kill_node(0);
     cluster.run("produce t -X acks=all", "third\n").ok();
-    assert_eq!(cluster.run("consume t -e", "").text(), "first\nsecond\nthird\n");
+    assert_eq!(
+        cluster.run("consume t -e", "").text(),
+        "first\nsecond\nthird\n"
+    );
 
     finish(local(folder.path(), &[]), b"").failed(2, &["is in use", "node 2 runs as process"]);
     send(Signal::TERM, &cluster.child);
     let mut said = String::new();
-    cluster.child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
+    cluster
+        .child
+        .stderr
+        .take()
+        .unwrap()
+        .read_to_string(&mut said)
+        .unwrap();
     assert_eq!(wait(&mut cluster.child).code(), Some(0), "{said}");
     assert_eq!(wait(&mut third).code(), Some(0));
-    for words in ["node 3 has ended", "node 1 has ended", "the others go on", "mainstem server /"] {
+    for words in [
+        "node 3 has ended",
+        "node 1 has ended",
+        "the others go on",
+        "mainstem server /",
+    ] {
         assert!(said.contains(words), "`{words}` is not in: {said}");
     }
 
     finish(local(folder.path(), &["-n", "5"]), b"").failed(2, &["has a cluster with -n 3, not 5"]);
     let mut cluster = Local::start(folder.path());
-    assert_eq!(cluster.run("consume t -e", "").text(), "first\nsecond\nthird\n");
+    assert_eq!(
+        cluster.run("consume t -e", "").text(),
+        "first\nsecond\nthird\n"
+    );
     cluster.child.kill().unwrap();
     cluster.child.wait().unwrap();
     eventually("the nodes have ended with the command", || {
-        (!cluster.nodes.iter().any(|node| test_kill_process(pid(node)).is_ok())).then_some(())
+        (!cluster
+            .nodes
+            .iter()
+            .any(|node| test_kill_process(pid(node)).is_ok()))
+        .then_some(())
     });
 }
 

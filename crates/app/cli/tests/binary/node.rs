@@ -16,9 +16,14 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) fn binary() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_mainstem"));
-    for name in
-        ["RUST_LOG", "MAINSTEM_LOG", "MAINSTEM_PROFILE", "MAINSTEM_BOOTSTRAP_SERVER", "NO_COLOR", "COMPLETE"]
-    {
+    for name in [
+        "RUST_LOG",
+        "MAINSTEM_LOG",
+        "MAINSTEM_PROFILE",
+        "MAINSTEM_BOOTSTRAP_SERVER",
+        "NO_COLOR",
+        "COMPLETE",
+    ] {
         command.env_remove(name);
     }
     // No profile of whoever runs the tests.
@@ -91,12 +96,23 @@ impl Dev {
             "0",
         ]);
         command.args(arguments);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        BufReader::new(child.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
         if line.is_empty() {
             let mut complaint = String::new();
-            child.stderr.take().unwrap().read_to_string(&mut complaint).unwrap();
+            child
+                .stderr
+                .take()
+                .unwrap()
+                .read_to_string(&mut complaint)
+                .unwrap();
             panic!("dev did not start: {complaint}");
         }
         let ready: Value = serde_json::from_str(&line).unwrap();
@@ -126,14 +142,20 @@ impl Dev {
     /// Arguments are separated by spaces.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = binary();
-        command.args(line.split(' ')).args(["--bootstrap-server", &self.kafka]);
+        command
+            .args(line.split(' '))
+            .args(["--bootstrap-server", &self.kafka]);
         command
     }
 
     /// What the admin port answers: status and body.
     pub(crate) fn get(&self, path: &str) -> (u16, String) {
         let mut stream = TcpStream::connect(&self.admin).unwrap();
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+        write!(
+            stream,
+            "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
+        )
+        .unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
         let status = answer.split(' ').nth(1).unwrap().parse().unwrap();
@@ -153,7 +175,12 @@ impl Dev {
     pub(crate) fn ended(mut self) -> (Option<i32>, String) {
         let code = wait(&mut self.child).code();
         let mut said = String::new();
-        self.child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
+        self.child
+            .stderr
+            .take()
+            .unwrap()
+            .read_to_string(&mut said)
+            .unwrap();
         (code, said)
     }
 
@@ -177,7 +204,10 @@ pub(crate) fn send(signal: Signal, child: &Child) {
 /// Gives SIGHUP its default action in all processes that start from now on, even if these tests run under `nohup`. A child
 /// inherits an ignored signal, but not a handler, so this process installs one.
 pub(crate) fn reset_hang_up_for_children() {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_io()
+        .build()
+        .unwrap();
     let _context = runtime.enter();
     // Tokio never removes its handler.
     drop(tokio::signal::unix::signal(SignalKind::hangup()).unwrap());
@@ -225,23 +255,44 @@ impl CommandOutput {
     /// Failed with this code and one line that says all of this.
     #[track_caller]
     pub(crate) fn failed(&self, code: i32, says: &[&str]) {
-        assert_eq!((self.code, self.errors.lines().count()), (Some(code), 1), "{}", self.errors);
+        assert_eq!(
+            (self.code, self.errors.lines().count()),
+            (Some(code), 1),
+            "{}",
+            self.errors
+        );
         for words in says {
-            assert!(self.errors.contains(words), "`{words}` is not in: {}", self.errors);
+            assert!(
+                self.errors.contains(words),
+                "`{words}` is not in: {}",
+                self.errors
+            );
         }
     }
 }
 
 pub(crate) fn finish(mut command: Command, input: &[u8]) -> CommandOutput {
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let input = input.to_vec();
     let feeding = thread::spawn(move || {
         // A command that fails does not read to the end.
         let _ = stdin.write_all(&input);
     });
-    let Output { status, stdout, stderr } = child.wait_with_output().unwrap();
+    let Output {
+        status,
+        stdout,
+        stderr,
+    } = child.wait_with_output().unwrap();
     feeding.join().unwrap();
-    CommandOutput { code: status.code(), out: stdout, errors: String::from_utf8_lossy(&stderr).into_owned() }
+    CommandOutput {
+        code: status.code(),
+        out: stdout,
+        errors: String::from_utf8_lossy(&stderr).into_owned(),
+    }
 }

@@ -25,10 +25,16 @@ struct Platform {
 
 impl Platform {
     fn start(token_lifetime_seconds: i64) -> Self {
-        let (provider, kafka) =
-            (Provider::start(token_lifetime_seconds), format!("127.0.0.1:{}", free_port()));
-        let mut platform =
-            Self { provider, kafka, processes: Vec::new(), folder: tempfile::tempdir().unwrap() };
+        let (provider, kafka) = (
+            Provider::start(token_lifetime_seconds),
+            format!("127.0.0.1:{}", free_port()),
+        );
+        let mut platform = Self {
+            provider,
+            kafka,
+            processes: Vec::new(),
+            folder: tempfile::tempdir().unwrap(),
+        };
         platform.write("ca.pem", &platform.provider.certificate);
         platform.write("client.properties", &platform.client(""));
         let server = format!(
@@ -41,7 +47,9 @@ impl Platform {
             grant(),
         );
         platform.serve("server", &server);
-        platform.run("profile create cloud -f client.properties --use").ok();
+        platform
+            .run("profile create cloud -f client.properties --use")
+            .ok();
         platform.wait_for("topic list", "");
         platform.run("topic create orders --partitions 1").ok();
         finish(platform.command("produce orders"), b"first\n").ok();
@@ -65,7 +73,10 @@ impl Platform {
 
     fn command(&self, line: &str) -> Command {
         let mut command = binary();
-        command.args(line.split(' ')).current_dir(&self.folder).env("XDG_CONFIG_HOME", self.folder.path());
+        command
+            .args(line.split(' '))
+            .current_dir(&self.folder)
+            .env("XDG_CONFIG_HOME", self.folder.path());
         command
             .env("HTTPS_PROXY", self.provider.proxy.to_string())
             .env_remove("NO_PROXY")
@@ -91,14 +102,25 @@ impl Platform {
         let name = format!("{}.properties", self.processes.len());
         self.write(&name, settings);
         self.processes.push(
-            self.command(line).arg(name).env("MAINSTEM_LOG", "error").stdout(Stdio::null()).spawn().unwrap(),
+            self.command(line)
+                .arg(name)
+                .env("MAINSTEM_LOG", "error")
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap(),
         );
     }
 
     /// Starts a server whose REST API asks for a login, and returns the options with which a command calls it.
     fn serve_rest(&mut self, line: &str, prefix: &str, more: &str) -> String {
-        let (url, client) = (format!("http://127.0.0.1:{}", free_port()), self.client(prefix));
-        self.serve(line, &format!("{client}listeners={url}\nmainstem.http.authentication=cluster\n{more}"));
+        let (url, client) = (
+            format!("http://127.0.0.1:{}", free_port()),
+            self.client(prefix),
+        );
+        self.serve(
+            line,
+            &format!("{client}listeners={url}\nmainstem.http.authentication=cluster\n{more}"),
+        );
         format!("--url {url} --client-config client.properties")
     }
 }
@@ -113,8 +135,7 @@ impl Drop for Platform {
 }
 
 fn grant() -> String {
-    let options =
-        r#"clientId="shop" clientSecret="hush" ssl.truststore.type="PEM" ssl.truststore.location="ca.pem""#;
+    let options = r#"clientId="shop" clientSecret="hush" ssl.truststore.type="PEM" ssl.truststore.location="ca.pem""#;
     format!("{URL}=https://{HOST}/token\nsasl.jaas.config={LOGIN}Module required {options};")
 }
 
@@ -132,19 +153,37 @@ fn commands_log_in_and_name_what_the_provider_says() {
 
     let fails = |setting: &str, reason: &str| {
         let output = platform.run(&format!("topic list -X {setting}"));
-        assert!(output.code != Some(0) && output.errors.contains(reason), "{}", output.errors);
+        assert!(
+            output.code != Some(0) && output.errors.contains(reason),
+            "{}",
+            output.errors
+        );
     };
-    fails("sasl.oauthbearer.client.secret=other", "401 Unauthorized (invalid_client)");
+    fails(
+        "sasl.oauthbearer.client.secret=other",
+        "401 Unauthorized (invalid_client)",
+    );
     platform.provider.outage.store(usize::MAX, Relaxed);
-    fails("sasl.login.retry.backoff.max.ms=0", "503 Service Unavailable");
+    fails(
+        "sasl.login.retry.backoff.max.ms=0",
+        "503 Service Unavailable",
+    );
 }
 
 #[test]
 fn a_consumer_outlives_its_tokens() {
     let mut platform = Platform::start(3);
     let before = platform.provider.issued.load(Relaxed);
-    platform.processes.push(platform.command("consume orders -n 2").stdout(Stdio::null()).spawn().unwrap());
-    eventually("two refreshes", || (platform.provider.issued.load(Relaxed) >= before + 3).then_some(()));
+    platform.processes.push(
+        platform
+            .command("consume orders -n 2")
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap(),
+    );
+    eventually("two refreshes", || {
+        (platform.provider.issued.load(Relaxed) >= before + 3).then_some(())
+    });
     finish(platform.command("produce orders"), b"second\n").ok();
     assert!(wait(&mut platform.processes[1]).success());
 }
@@ -152,9 +191,14 @@ fn a_consumer_outlives_its_tokens() {
 #[test]
 fn the_registry_and_the_console_log_in() {
     let mut platform = Platform::start(600);
-    let registry = platform.serve_rest("registry server", "kafkastore.", "").replace("--url", "--registry");
+    let registry = platform
+        .serve_rest("registry server", "kafkastore.", "")
+        .replace("--url", "--registry");
     platform.write("order.avsc", r#""string""#);
-    platform.wait_for(&format!("schema register orders-value order.avsc {registry}"), "");
+    platform.wait_for(
+        &format!("schema register orders-value order.avsc {registry}"),
+        "",
+    );
 
     let port = free_port();
     platform.serve(
@@ -162,7 +206,8 @@ fn the_registry_and_the_console_log_in() {
         &(platform.client("") + "mainstem.http.authentication=none"),
     );
     eventually("the console's topics", || {
-        let (mut stream, mut response) = (TcpStream::connect(("127.0.0.1", port)).ok()?, String::new());
+        let (mut stream, mut response) =
+            (TcpStream::connect(("127.0.0.1", port)).ok()?, String::new());
         stream.write_all(b"GET /api/topics HTTP/1.0\r\n\r\n").ok()?;
         stream.read_to_string(&mut response).ok()?;
         response.contains("orders").then_some(())
@@ -183,7 +228,11 @@ fn sql_logs_in_and_a_session_names_no_endpoint() {
     platform.wait_for("consume B -e", "first");
     for prefix in ["", "ksql.streams.producer."] {
         let refused = run(&format!("SET '{prefix}{URL}'='file:ca.pem'; SHOW TOPICS;"));
-        assert!(refused.errors.contains("it is a setting of the server"), "{}", refused.errors);
+        assert!(
+            refused.errors.contains("it is a setting of the server"),
+            "{}",
+            refused.errors
+        );
     }
 }
 
@@ -197,23 +246,40 @@ fn connect_logs_in_and_a_connector_names_only_listed_endpoints() {
     platform.wait_for(&format!("connect list {worker}"), "");
     let create = |name: &str, more: &str| {
         let sink = "connector.class=FileStreamSink\ntopics=orders\nvalue.converter=StringConverter";
-        platform.write("sink.properties", &format!("name={name}\nfile={name}.txt\n{sink}\n{more}"));
+        platform.write(
+            "sink.properties",
+            &format!("name={name}\nfile={name}.txt\n{sink}\n{more}"),
+        );
         platform.run(&format!("connect create sink.properties {worker}"))
     };
-    for (name, more) in [("a", String::new()), ("b", format!("consumer.override.{URL}=https://{HOST}/other"))]
-    {
+    for (name, more) in [
+        ("a", String::new()),
+        ("b", format!("consumer.override.{URL}=https://{HOST}/other")),
+    ] {
         create(name, &more).ok();
         let path = platform.folder.path().join(format!("{name}.txt"));
-        eventually("the record", || fs::read_to_string(&path).ok().filter(|text| text == "first\n"));
+        eventually("the record", || {
+            fs::read_to_string(&path)
+                .ok()
+                .filter(|text| text == "first\n")
+        });
     }
     for setting in [
         format!("consumer.override.{URL}=file:ca.pem"),
         format!("source.cluster.{URL}=https://{HOST}/other/more"),
-        format!("admin.override.sasl.jaas.config={LOGIN}Module required ssl.keystore.location=ca.pem;"),
+        format!(
+            "admin.override.sasl.jaas.config={LOGIN}Module required ssl.keystore.location=ca.pem;"
+        ),
         "producer.override.https.ca.location=ca.pem".to_owned(),
     ] {
         let refused = create("c", &setting);
-        assert!(refused.errors.contains("mainstem.connector.oauth.allowlist"), "{}", refused.errors);
+        assert!(
+            refused
+                .errors
+                .contains("mainstem.connector.oauth.allowlist"),
+            "{}",
+            refused.errors
+        );
     }
 }
 
@@ -224,8 +290,16 @@ fn the_mirror_logs_in_to_its_source_and_its_target() {
     other.run_with("produce returns", b"back\n").ok();
     let flows = "clusters=a,b\na->b.enabled=true\nb->a.enabled=true\ntopics=orders,returns\n\
          offset.storage.replication.factor=1\nconfig.storage.replication.factor=1\nstatus.storage.replication.factor=1";
-    platform
-        .serve("mirror", &format!("{}b.bootstrap.servers={}\n{flows}", platform.client("a."), other.kafka));
-    eventually("the copy", || (other.run("consume a.orders -e").out == b"first\n").then_some(()));
+    platform.serve(
+        "mirror",
+        &format!(
+            "{}b.bootstrap.servers={}\n{flows}",
+            platform.client("a."),
+            other.kafka
+        ),
+    );
+    eventually("the copy", || {
+        (other.run("consume a.orders -e").out == b"first\n").then_some(())
+    });
     platform.wait_for("consume b.returns -e", "back");
 }

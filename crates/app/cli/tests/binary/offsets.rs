@@ -7,15 +7,35 @@ fn a_span_can_have_days() {
     dev.run("topic create t").ok();
     dev.run_with("produce t", b"a\nb\n").ok();
     for span in ["1h", "-24h", "1d", "-7d", "2w"] {
-        assert_eq!(dev.run(&format!("consume t -e -o @{span}")).text(), "a\nb\n", "{span}");
+        assert_eq!(
+            dev.run(&format!("consume t -e -o @{span}")).text(),
+            "a\nb\n",
+            "{span}"
+        );
     }
-    for target in ["--to-datetime 1d", "--by-duration 1d", "--by-duration P1D", "--to-datetime 24h"] {
-        let planned = dev.run(&format!("group reset g --topic t {target} --dry-run -o json")).json();
+    for target in [
+        "--to-datetime 1d",
+        "--by-duration 1d",
+        "--by-duration P1D",
+        "--to-datetime 24h",
+    ] {
+        let planned = dev
+            .run(&format!(
+                "group reset g --topic t {target} --dry-run -o json"
+            ))
+            .json();
         assert_eq!(planned[0]["new_offset"], 0, "{target}");
     }
-    for line in ["consume t -o @yesterday", "group reset g --topic t --to-datetime yesterday"] {
+    for line in [
+        "consume t -o @yesterday",
+        "group reset g --topic t --to-datetime yesterday",
+    ] {
         let refused = dev.run(line);
-        assert!(refused.code == Some(2) && refused.errors.contains("24h, 7d"), "{line}: {}", refused.errors);
+        assert!(
+            refused.code == Some(2) && refused.errors.contains("24h, 7d"),
+            "{line}: {}",
+            refused.errors
+        );
     }
 }
 
@@ -28,9 +48,15 @@ fn a_setting_takes_a_duration() {
         ("config set topic t retention.ms=1h30m", 5_400_000),
     ] {
         dev.run(line).ok();
-        assert!(dev.run("topic describe t").text().contains(&format!("retention.ms={expected}\n")), "{line}");
+        assert!(
+            dev.run("topic describe t")
+                .text()
+                .contains(&format!("retention.ms={expected}\n")),
+            "{line}"
+        );
     }
-    dev.run("topic alter t --config retention.ms=3M").failed(2, &["retention.ms", "3M"]);
+    dev.run("topic alter t --config retention.ms=3M")
+        .failed(2, &["retention.ms", "3M"]);
 }
 
 #[test]
@@ -40,11 +66,25 @@ fn a_range_that_was_deleted_is_an_error() {
     dev.run_with("produce t", &b"x\n".repeat(10)).ok();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("offsets.json");
-    std::fs::write(&file, r#"{"partitions":[{"topic":"t","partition":0,"offset":5}],"version":1}"#).unwrap();
-    dev.run(&format!("kafka-delete-records --offset-json-file {}", file.display())).ok();
+    std::fs::write(
+        &file,
+        r#"{"partitions":[{"topic":"t","partition":0,"offset":5}],"version":1}"#,
+    )
+    .unwrap();
+    dev.run(&format!(
+        "kafka-delete-records --offset-json-file {}",
+        file.display()
+    ))
+    .ok();
     for range in ["0:3", ":5", "0:3 -e"] {
         let failed = dev.run(&format!("consume t -o {range}"));
-        failed.failed(2, &["offset 0 of t-0 is outside 5 to 10", "choose an offset in this range"]);
+        failed.failed(
+            2,
+            &[
+                "offset 0 of t-0 is outside 5 to 10",
+                "choose an offset in this range",
+            ],
+        );
     }
     assert_eq!(dev.run("consume t -o 0:6").text(), "x\n");
     assert_eq!(dev.run("consume t -o 3:3").text(), "");
@@ -57,9 +97,19 @@ fn a_reset_that_cannot_ask_warns_that_it_did_nothing() {
     for (option, is_warning) in [("", true), (" --dry-run", false)] {
         let planned = dev.run(&format!("group reset g --topic t --to-latest{option}"));
         assert_eq!(planned.code, Some(0), "{option}");
-        assert!(planned.errors.contains("nothing was changed"), "{option}: {}", planned.errors);
-        assert_eq!(planned.errors.starts_with("warning: "), is_warning, "{option}: {}", planned.errors);
-        dev.run("group offsets g").failed(5, &["`g` does not exist"]);
+        assert!(
+            planned.errors.contains("nothing was changed"),
+            "{option}: {}",
+            planned.errors
+        );
+        assert_eq!(
+            planned.errors.starts_with("warning: "),
+            is_warning,
+            "{option}: {}",
+            planned.errors
+        );
+        dev.run("group offsets g")
+            .failed(5, &["`g` does not exist"]);
     }
 }
 
@@ -69,8 +119,14 @@ fn a_reset_leaves_the_repartition_topics_of_an_application_alone() {
     for topic in ["orders", "shop-by-city-repartition"] {
         dev.run(&format!("topic create {topic}")).ok();
         dev.run(&format!("produce {topic} a")).ok();
-        dev.run(&format!("group reset shop --topic {topic} --to-latest --execute")).ok();
+        dev.run(&format!(
+            "group reset shop --topic {topic} --to-latest --execute"
+        ))
+        .ok();
     }
     let plan = dev.run("group reset shop --to-earliest --dry-run").text();
-    assert!(plan.contains("orders") && !plan.contains("repartition"), "{plan}");
+    assert!(
+        plan.contains("orders") && !plan.contains("repartition"),
+        "{plan}"
+    );
 }

@@ -12,7 +12,12 @@ use std::{
 
 fn spawn(dev: &Dev, line: &str) -> Child {
     let mut command = dev.command(line);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap()
 }
 
 type StderrLines = Lines<BufReader<std::process::ChildStderr>>;
@@ -39,7 +44,10 @@ fn who_follows_a_topic_hears_of_an_outage_and_misses_nothing() {
     assert_eq!(lines.next().unwrap().unwrap(), "before");
     let kafka = dev.kafka.clone();
     dev.kill();
-    says(&mut said, &format!("no broker answers at {kafka}; trying again"));
+    says(
+        &mut said,
+        &format!("no broker answers at {kafka}; trying again"),
+    );
     let dev = Dev::at(kafka.rsplit(':').next().unwrap(), folder.path());
     // The next line is about the end of the outage: it is reported only once.
     says(&mut said, "a broker answers again");
@@ -78,8 +86,18 @@ fn a_command_with_an_end_does_not_wait_for_ever() {
     for mut child in [reading, counting] {
         assert_eq!(wait(&mut child).code(), Some(3));
         let mut said = String::new();
-        child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-        for words in ["stopped after", "the next offset is", "error: no broker answered for 4 s", "refused"] {
+        child
+            .stderr
+            .take()
+            .unwrap()
+            .read_to_string(&mut said)
+            .unwrap();
+        for words in [
+            "stopped after",
+            "the next offset is",
+            "error: no broker answered for 4 s",
+            "refused",
+        ] {
             assert!(said.contains(words), "`{words}` is not in: {said}");
         }
     }
@@ -87,14 +105,20 @@ fn a_command_with_an_end_does_not_wait_for_ever() {
 
 #[test]
 fn a_partition_that_is_not_served_ends_the_command() {
-    let broker = Broker { fetch_error: Some(ErrorCode::NOT_LEADER_OR_FOLLOWER), ..Broker::default() };
+    let broker = Broker {
+        fetch_error: Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        ..Broker::default()
+    };
     let mut command = binary();
     command
         .args("consume t -e -X default.api.timeout.ms=3000 -b".split(' '))
         .arg(broker.batch(&["a"]).start());
     let CommandOutput { code, errors, .. } = finish(command, b"");
     assert_eq!(code, Some(7), "{errors}");
-    assert!(errors.contains("t-0 sent no records for 3 s; its leader is broker 1"), "{errors}");
+    assert!(
+        errors.contains("t-0 sent no records for 3 s; its leader is broker 1"),
+        "{errors}"
+    );
 }
 
 #[test]
@@ -108,7 +132,11 @@ fn a_member_without_a_partition_does_not_wait_for_ever() {
     assert_eq!(lines.next().unwrap().unwrap(), "a");
     let second = dev.run("consume t -g g -e -X group.instance.id=b -X default.api.timeout.ms=3000");
     assert_eq!(second.code, Some(7), "{}", second.errors);
-    assert!(second.errors.contains("got no partition for 3 s"), "{}", second.errors);
+    assert!(
+        second.errors.contains("got no partition for 3 s"),
+        "{}",
+        second.errors
+    );
     send(Signal::INT, &first);
     assert_eq!(wait(&mut first).code(), Some(0));
 }
@@ -117,7 +145,10 @@ fn a_member_without_a_partition_does_not_wait_for_ever() {
 fn an_interrupted_produce_says_what_it_waits_for() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
-    let mut child = spawn(&dev, "produce t -X linger.ms=60000 -X delivery.timeout.ms=90000");
+    let mut child = spawn(
+        &dev,
+        "produce t -X linger.ms=60000 -X delivery.timeout.ms=90000",
+    );
     let mut said = errors(&mut child);
     let mut input = child.stdin.take().unwrap();
     // More than a pipe holds twice, so the lines of the first read are in the producer before the signal.
@@ -126,7 +157,10 @@ fn an_interrupted_produce_says_what_it_waits_for() {
     }
     dev.kill();
     send(Signal::INT, &child);
-    says(&mut said, "waiting up to 90 s until the brokers have acknowledged all records; press Ctrl-C again");
+    says(
+        &mut said,
+        "waiting up to 90 s until the brokers have acknowledged all records; press Ctrl-C again",
+    );
     send(Signal::INT, &child);
     assert_eq!(wait(&mut child).code(), Some(130));
 }

@@ -7,7 +7,10 @@ fn pages_are_as_the_code_would_write_them() {
     let pages: BTreeMap<String, String> = cli::pages().into_iter().collect();
     for (name, text) in &pages {
         let found = fs::read_to_string(docs.join("commands").join(name)).unwrap_or_default();
-        assert!(found == *text, "docs/reference/commands/{name} is not up to date; run `cargo xtask docs`");
+        assert!(
+            found == *text,
+            "docs/reference/commands/{name} is not up to date; run `cargo xtask docs`"
+        );
     }
     for file in fs::read_dir(docs.join("commands")).unwrap() {
         let name = file.unwrap().file_name().into_string().unwrap();

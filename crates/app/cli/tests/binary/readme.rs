@@ -18,22 +18,33 @@ pub(crate) fn read(path: &str) -> String {
 
 /// Returns the commands of a page with their output, from the code blocks that begin with a prompt.
 pub(crate) fn transcript(page: &str) -> Vec<(&str, &str)> {
-    let blocks = page.split("```").filter_map(|block| block.strip_prefix("text\n$ "));
+    let blocks = page
+        .split("```")
+        .filter_map(|block| block.strip_prefix("text\n$ "));
     let commands = blocks.flat_map(|block| block.split("\n$ "));
     commands
-        .map(|text| text.split_once('\n').map_or((text, ""), |(line, out)| (line, out.trim_end())))
+        .map(|text| {
+            text.split_once('\n')
+                .map_or((text, ""), |(line, out)| (line, out.trim_end()))
+        })
         .collect()
 }
 
 /// Whether a command changes nothing, so that a reader would repeat it until its result is there.
 fn only_reads(command: &str) -> bool {
-    ["mainstem sql -e", "mainstem consume orders", "head "].iter().any(|start| command.starts_with(start))
+    ["mainstem sql -e", "mainstem consume orders", "head "]
+        .iter()
+        .any(|start| command.starts_with(start))
 }
 
 #[track_caller]
 fn check_page(path: &str, commands: usize) {
     let clone = tempfile::tempdir().unwrap();
-    symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"), clone.path().join("examples")).unwrap();
+    symlink(
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"),
+        clone.path().join("examples"),
+    )
+    .unwrap();
     let dev = Dev::ephemeral_in(clone.path());
     let programs = Path::new(env!("CARGO_BIN_EXE_mainstem")).parent().unwrap();
     let run = |command: &str| {
@@ -41,13 +52,23 @@ fn check_page(path: &str, commands: usize) {
         shell
             .args(["-c", &format!("{command} 2>&1")])
             .current_dir(clone.path())
-            .env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default()))
+            .env(
+                "PATH",
+                format!(
+                    "{}:{}",
+                    programs.display(),
+                    std::env::var("PATH").unwrap_or_default()
+                ),
+            )
             .env("MAINSTEM_BOOTSTRAP_SERVER", &dev.kafka)
             .env("MAINSTEM_CONNECT_URL", &dev.connect)
             .env("MAINSTEM_SQL_URL", &dev.sql)
             .env("XDG_CONFIG_HOME", "/nonexistent");
         let output = finish(shell, b"");
-        (output.code, String::from_utf8_lossy(&output.out).trim_end().to_owned())
+        (
+            output.code,
+            String::from_utf8_lossy(&output.out).trim_end().to_owned(),
+        )
     };
     let page = read(path);
     let transcript = transcript(&page);
@@ -76,6 +97,9 @@ fn the_tutorial_is_real() {
 #[test]
 fn the_tutorial_quotes_the_statements_that_it_runs() {
     let tutorial = read("docs/tutorial.md");
-    let quoted = tutorial.split("```").find_map(|block| block.strip_prefix("sql\n")).unwrap();
+    let quoted = tutorial
+        .split("```")
+        .find_map(|block| block.strip_prefix("sql\n"))
+        .unwrap();
     assert!(read("examples/shop/sales.sql").contains(quoted), "{quoted}");
 }

@@ -10,10 +10,15 @@ use std::{
 /// A server on ports that the system chooses, with its data in this folder.
 fn server(folder: &Path) -> Command {
     let mut command = binary();
-    command
-        .arg("server")
-        .arg(write(folder, "listeners=PLAINTEXT://127.0.0.1:0\nnum.partitions=3\nadvertised.lisseners=x\n"));
-    command.args(["--override", "mainstem.admin.listener=127.0.0.1:0", "--override"]);
+    command.arg("server").arg(write(
+        folder,
+        "listeners=PLAINTEXT://127.0.0.1:0\nnum.partitions=3\nadvertised.lisseners=x\n",
+    ));
+    command.args([
+        "--override",
+        "mainstem.admin.listener=127.0.0.1:0",
+        "--override",
+    ]);
     command.arg(format!("log.dirs={}", folder.join("data").display()));
     command
 }
@@ -25,9 +30,15 @@ fn write(folder: &Path, text: &str) -> std::path::PathBuf {
 }
 
 fn start(mut command: Command) -> (Child, String) {
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut line = String::new();
-    BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+    BufReader::new(child.stdout.take().unwrap())
+        .read_line(&mut line)
+        .unwrap();
     (child, line)
 }
 
@@ -35,15 +46,24 @@ fn start(mut command: Command) -> (Child, String) {
 fn says_what_waiting_tools_look_for() {
     let folder = tempfile::tempdir().unwrap();
     let (mut child, line) = start(server(folder.path()));
-    assert!(line.contains("Transitioning from RECOVERY to RUNNING"), "{line}");
+    assert!(
+        line.contains("Transitioning from RECOVERY to RUNNING"),
+        "{line}"
+    );
     assert!(folder.path().join("data/meta.properties").is_file());
     let mut second = server(folder.path());
     second.env("KAFKA_NUM_PARTITIONS", "2");
     let refused = finish(second, b"");
     let last = refused.errors.lines().last().unwrap();
-    assert!(refused.code == Some(1) && last.contains("another server uses"), "{}", refused.errors);
     assert!(
-        refused.errors.contains("`advertised.lisseners`, did you mean `advertised.listeners`?"),
+        refused.code == Some(1) && last.contains("another server uses"),
+        "{}",
+        refused.errors
+    );
+    assert!(
+        refused
+            .errors
+            .contains("`advertised.lisseners`, did you mean `advertised.listeners`?"),
         "{}",
         refused.errors
     );
@@ -57,12 +77,21 @@ fn a_bad_setting_is_one_line_and_names_the_key() {
     let file = write(folder.path(), "num.partitions=-3\n");
     let run = |arguments: &[&str]| {
         let mut command = binary();
-        command.arg("server").args(arguments).args(["--override", "mainstem.admin.listener=127.0.0.1:0"]);
+        command
+            .arg("server")
+            .args(arguments)
+            .args(["--override", "mainstem.admin.listener=127.0.0.1:0"]);
         finish(command, b"")
     };
     run(&[file.to_str().unwrap()]).failed(2, &["num.partitions", "-3"]);
-    run(&["--override", "num.partitons=1"]).failed(2, &["num.partitons", "did you mean `num.partitions`?"]);
-    let all_tls = ["--override", "listeners=SSL://:0", "--override", "security.inter.broker.protocol=SSL"];
+    run(&["--override", "num.partitons=1"])
+        .failed(2, &["num.partitons", "did you mean `num.partitions`?"]);
+    let all_tls = [
+        "--override",
+        "listeners=SSL://:0",
+        "--override",
+        "security.inter.broker.protocol=SSL",
+    ];
     run(&all_tls).failed(2, &["SSL", "ssl.keystore.location"]);
     run(&["no-such.properties"]).failed(2, &["no-such.properties", "No such file"]);
 }
@@ -70,7 +99,10 @@ fn a_bad_setting_is_one_line_and_names_the_key() {
 #[test]
 fn what_would_be_missed_too_late_prevents_the_start() {
     for (settings, says) in [
-        ("authorizer.class.name=a.StandardAuthorizer\nsuper.users=User:a", "loads no Java classes"),
+        (
+            "authorizer.class.name=a.StandardAuthorizer\nsuper.users=User:a",
+            "loads no Java classes",
+        ),
         (
             "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT\ninter.broker.listener.name=PLAINTEXT",
             "Kerberos is not supported",
@@ -97,19 +129,40 @@ fn a_file_is_read_however_it_was_saved() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("any.properties");
     let name = path.to_str().unwrap();
-    for start in [&b"\xef\xbb\xbf"[..], b"# Schl\xfcssel\r", b"\xef\xbb\xbf# \xe9\r\n"] {
+    for start in [
+        &b"\xef\xbb\xbf"[..],
+        b"# Schl\xfcssel\r",
+        b"\xef\xbb\xbf# \xe9\r\n",
+    ] {
         fs::write(&path, [start, b"num.partitions=-3\r\n"].concat()).unwrap();
         let mut server = binary();
         server.args(["server", name]);
         finish(server, b"").failed(2, &["num.partitions", "-3"]);
         fs::write(&path, [start, b"security.protocol=NONE\r"].concat()).unwrap();
         let mut tool = binary();
-        tool.args(["kafka-topics", "--list", "--bootstrap-server", "127.0.0.1:1", "--command-config", name]);
+        tool.args([
+            "kafka-topics",
+            "--list",
+            "--bootstrap-server",
+            "127.0.0.1:1",
+            "--command-config",
+            name,
+        ]);
         let refused = finish(tool, b"");
-        assert!(refused.errors.contains("security.protocol"), "{start:?}: {}", refused.errors);
+        assert!(
+            refused.errors.contains("security.protocol"),
+            "{start:?}: {}",
+            refused.errors
+        );
     }
-    fs::write(&path, "num.partitions=3".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>())
-        .unwrap();
+    fs::write(
+        &path,
+        "num.partitions=3"
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect::<Vec<u8>>(),
+    )
+    .unwrap();
     let mut server = binary();
     server.args(["server", name]);
     finish(server, b"").failed(2, &["UTF-16", "save it as UTF-8"]);
@@ -122,7 +175,10 @@ fn an_empty_folder_is_formatted_with_the_command_in_the_message() {
     let [first, second] = ["data", "second"].map(|name| folder.path().join(name));
     let both = || {
         let mut command = server(folder.path());
-        command.args(["--override", &format!("log.dirs={},{}", first.display(), second.display())]);
+        command.args([
+            "--override",
+            &format!("log.dirs={},{}", first.display(), second.display()),
+        ]);
         command
     };
     let runs = |command: Command| {
@@ -144,14 +200,22 @@ fn an_empty_folder_is_formatted_with_the_command_in_the_message() {
         .args(["--override", "mainstem.format.empty.folders=false"])
         .env("CLUSTER_ID", "5L6g3nShT-eMCtK--X86sw");
     let refused = finish(strict, b"");
-    assert!(refused.code == Some(1) && refused.errors.contains("format.empty.folders"), "{}", refused.errors);
+    assert!(
+        refused.code == Some(1) && refused.errors.contains("format.empty.folders"),
+        "{}",
+        refused.errors
+    );
     assert!(!first.exists() && !second.exists());
     format_as_told(&refused.errors);
     runs(both());
 
     fs::remove_dir_all(&second).unwrap();
     let refused = finish(both(), b"");
-    assert!(refused.code == Some(1) && refused.errors.contains("is the disk mounted?"), "{}", refused.errors);
+    assert!(
+        refused.code == Some(1) && refused.errors.contains("is the disk mounted?"),
+        "{}",
+        refused.errors
+    );
     assert!(!second.exists());
     format_as_told(&refused.errors);
     runs(both());
@@ -165,7 +229,10 @@ fn is_closed(folder: &Path) -> bool {
 #[test]
 fn signals_that_come_together_are_one_stop() {
     reset_hang_up_for_children();
-    for signals in [&[Signal::TERM, Signal::INT, Signal::TERM][..], &[Signal::HUP]] {
+    for signals in [
+        &[Signal::TERM, Signal::INT, Signal::TERM][..],
+        &[Signal::HUP],
+    ] {
         let folder = tempfile::tempdir().unwrap();
         let (mut child, _) = start(server(folder.path()));
         signals.iter().for_each(|signal| send(*signal, &child));
@@ -179,11 +246,17 @@ fn under_nohup_a_server_outlives_its_terminal() {
     let folder = tempfile::tempdir().unwrap();
     let own = server(folder.path());
     let mut command = Command::new("sh");
-    command.args(["-c", "trap '' HUP; exec \"$0\" \"$@\""]).arg(own.get_program()).args(own.get_args());
+    command
+        .args(["-c", "trap '' HUP; exec \"$0\" \"$@\""])
+        .arg(own.get_program())
+        .args(own.get_args());
     let (mut child, line) = start(command);
     assert!(line.contains("RUNNING"), "{line}");
     let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:\t")).unwrap();
+    let ignored = status
+        .lines()
+        .find_map(|line| line.strip_prefix("SigIgn:\t"))
+        .unwrap();
     assert_eq!(u64::from_str_radix(ignored, 16).unwrap() & 1, 1, "{status}");
     send(Signal::TERM, &child);
     assert_eq!(wait(&mut child).code(), Some(0));
@@ -233,7 +306,10 @@ fn idle_connections_leave_files_to_the_data() {
     let address = free_address();
     let own = server(folder.path());
     let mut command = Command::new("sh");
-    command.args(["-c", "ulimit -n 256; exec \"$0\" \"$@\""]).arg(own.get_program()).args(own.get_args());
+    command
+        .args(["-c", "ulimit -n 256; exec \"$0\" \"$@\""])
+        .arg(own.get_program())
+        .args(own.get_args());
     command.args([
         "--override",
         &format!("listeners=PLAINTEXT://{address}"),
@@ -245,7 +321,9 @@ fn idle_connections_leave_files_to_the_data() {
     let address = address.parse().unwrap();
     let mut producer = testkit::Wire::to(address);
     producer.create("t", 8);
-    let idle: Vec<_> = (0..300).map(|_| std::net::TcpStream::connect(address).unwrap()).collect();
+    let idle: Vec<_> = (0..300)
+        .map(|_| std::net::TcpStream::connect(address).unwrap())
+        .collect();
     for round in 0..3 {
         (0..8).for_each(|index| assert_eq!(producer.append("t", index, &["x"]), round, "{index}"));
     }
@@ -273,7 +351,8 @@ fn a_start_after_a_kill_is_quiet() {
             (0..3).for_each(|index| assert_eq!(wire.append("t", index, &["x"]), 0));
             wire.find_coordinator("g");
             assert_eq!(
-                wire.ask(8, &testkit::commit_request("g", "t", 0, 1)).topics[0].partitions[0].error_code,
+                wire.ask(8, &testkit::commit_request("g", "t", 0, 1)).topics[0].partitions[0]
+                    .error_code,
                 0
             );
             child.kill().unwrap();
@@ -291,7 +370,9 @@ fn a_start_after_a_kill_is_quiet() {
 
 fn at(server: &Command, address: &str) -> Command {
     let mut command = binary();
-    command.args(server.get_args()).args(["--override", &format!("listeners=PLAINTEXT://{address}")]);
+    command
+        .args(server.get_args())
+        .args(["--override", &format!("listeners=PLAINTEXT://{address}")]);
     command
 }
 
@@ -316,7 +397,11 @@ impl Drop for AdvertisingServer {
 pub(crate) fn advertising(folder: &Path, other: &str) -> AdvertisingServer {
     let address = free_address();
     let mut command = server(folder);
-    command.args(["--override", &format!("listeners=PLAINTEXT://{address}"), "--override"]);
+    command.args([
+        "--override",
+        &format!("listeners=PLAINTEXT://{address}"),
+        "--override",
+    ]);
     command.arg(format!("advertised.listeners=PLAINTEXT://{other}"));
     let (child, line) = start(command);
     assert!(line.contains("RUNNING"), "{line}");

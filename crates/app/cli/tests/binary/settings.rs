@@ -4,7 +4,10 @@ use std::net::TcpListener;
 
 /// Runs a command whose port is in use. So it ends with exit code 1 if it gets as far as opening the port.
 fn start_on_a_busy_port(command: &str, settings: &[&str]) -> CommandOutput {
-    let (busy, log_dir) = (TcpListener::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
+    let (busy, log_dir) = (
+        TcpListener::bind("127.0.0.1:0").unwrap(),
+        tempfile::tempdir().unwrap(),
+    );
     let address = busy.local_addr().unwrap();
     let own = match command {
         "server" => vec![
@@ -18,8 +21,14 @@ fn start_on_a_busy_port(command: &str, settings: &[&str]) -> CommandOutput {
         ],
     };
     let mut process = binary();
-    process.args(command.split(' ')).env("MAINSTEM_LOG", "error");
-    for setting in own.iter().map(String::as_str).chain(settings.iter().copied()) {
+    process
+        .args(command.split(' '))
+        .env("MAINSTEM_LOG", "error");
+    for setting in own
+        .iter()
+        .map(String::as_str)
+        .chain(settings.iter().copied())
+    {
         process.args(["--override", setting]);
     }
     finish(process, b"")
@@ -29,7 +38,10 @@ fn start_on_a_busy_port(command: &str, settings: &[&str]) -> CommandOutput {
 fn a_refused_setting_is_a_usage_error_before_a_port_opens() {
     for (command, setting) in [
         ("server", "authorizer.class.name=org.example.Authorizer"),
-        ("connect run", "rest.extension.classes=org.example.BasicAuth"),
+        (
+            "connect run",
+            "rest.extension.classes=org.example.BasicAuth",
+        ),
         ("connect run", "producer.ssl.truststore.locaton=trust.pem"),
         ("sql server", "authentication.method=BASIC"),
         ("sql server", "security.protocl=SSL"),
@@ -43,7 +55,8 @@ fn a_refused_setting_is_a_usage_error_before_a_port_opens() {
 #[test]
 fn one_error_names_all_refused_settings() {
     let settings = ["authentication.method=BASIC", "security.protocl=SSL"];
-    start_on_a_busy_port("sql server", &settings).failed(2, &["authentication.method", "security.protocl"]);
+    start_on_a_busy_port("sql server", &settings)
+        .failed(2, &["authentication.method", "security.protocl"]);
 }
 
 #[test]
@@ -53,13 +66,28 @@ fn a_setting_without_effect_is_one_warning_at_any_log_level() {
         ("connect run", &["plugin.path=plugins"], "plugin.path"),
         ("connect run", &[], "listeners"),
         ("sql server", &["clinet.id=me"], "clinet.id"),
-        ("sql server", &["socket.nagle.disable=true"], "socket.nagle.disable"),
+        (
+            "sql server",
+            &["socket.nagle.disable=true"],
+            "socket.nagle.disable",
+        ),
         ("sql server", &[], "listeners"),
     ] {
         let output = start_on_a_busy_port(command, settings);
-        let warnings =
-            output.errors.lines().filter(|line| line.starts_with("warning: ") && line.contains(key));
-        assert_eq!((output.code, warnings.count()), (Some(1), 1), "{command}: {}", output.errors);
-        assert!(output.errors.contains("in use"), "{command}: {}", output.errors);
+        let warnings = output
+            .errors
+            .lines()
+            .filter(|line| line.starts_with("warning: ") && line.contains(key));
+        assert_eq!(
+            (output.code, warnings.count()),
+            (Some(1), 1),
+            "{command}: {}",
+            output.errors
+        );
+        assert!(
+            output.errors.contains("in use"),
+            "{command}: {}",
+            output.errors
+        );
     }
 }

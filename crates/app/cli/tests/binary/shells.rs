@@ -11,8 +11,17 @@ fn run_in(shell: &str, dev: &Dev, test: &str) -> String {
     let program = Path::new(env!("CARGO_BIN_EXE_mainstem")).parent().unwrap();
     let mut command = Command::new(shell);
     command.args(["-c", test, shell]).arg(folder.path());
-    command.env("PATH", format!("{}:{}", program.display(), std::env::var("PATH").unwrap_or_default()));
-    command.env("MAINSTEM_BOOTSTRAP_SERVER", &dev.kafka).env("XDG_CONFIG_HOME", "/nonexistent");
+    command.env(
+        "PATH",
+        format!(
+            "{}:{}",
+            program.display(),
+            std::env::var("PATH").unwrap_or_default()
+        ),
+    );
+    command
+        .env("MAINSTEM_BOOTSTRAP_SERVER", &dev.kafka)
+        .env("XDG_CONFIG_HOME", "/nonexistent");
     let ran = finish(command, b"");
     assert_eq!((ran.code, ran.errors.as_str()), (Some(0), ""), "{ran:?}");
     String::from_utf8(ran.out).unwrap()
@@ -35,7 +44,11 @@ fn bash_completes_words_that_it_splits_or_quotes() {
     // The line, the part that bash replaces, and what it must put there.
     let cases = [
         ("mainstem topic describe ord", "ord", "orders"),
-        (&format!("mainstem consume -b {} gree", dev.kafka), "gree", "green"),
+        (
+            &format!("mainstem consume -b {} gree", dev.kafka),
+            "gree",
+            "green",
+        ),
         ("mainstem consume --group=bil", "bil", "billing"),
         ("mainstem consume --group=", "", r"billing|eu:shop|team\ a"),
         ("mainstem group describe \"team ", "team ", "team a"),
@@ -43,10 +56,16 @@ fn bash_completes_words_that_it_splits_or_quotes() {
         (r"mainstem group describe team\ ", r"team\ ", r"team\ a"),
         ("mainstem group describe eu:s", "s", "shop"),
         ("mainstem topic cre", "cre", "create"),
-        ("mainstem topic create t --config retention.m", "retention.m", "retention.ms="),
+        (
+            "mainstem topic create t --config retention.m",
+            "retention.m",
+            "retention.ms=",
+        ),
     ];
     let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
-    let asks = cases.iter().map(|(line, replaced, _)| format!("ask {} {}\n", quoted(line), quoted(replaced)));
+    let asks = cases
+        .iter()
+        .map(|(line, replaced, _)| format!("ask {} {}\n", quoted(line), quoted(replaced)));
     let test = r#"
         source "$1/_mainstem"
         function=$(complete -p mainstem | sed -E 's/.*-F ([^ ]+).*/\1/')

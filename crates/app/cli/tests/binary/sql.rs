@@ -19,12 +19,28 @@ impl Sql {
     fn start(dev: &Dev) -> Self {
         let mut command = binary();
         let broker = format!("bootstrap.servers={}", dev.kafka);
-        command.args(["sql", "server", "--override", &broker, "--override", "listeners=http://127.0.0.1:0"]);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::inherit()).spawn().unwrap();
+        command.args([
+            "sql",
+            "server",
+            "--override",
+            &broker,
+            "--override",
+            "listeners=http://127.0.0.1:0",
+        ]);
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::inherit())
+            .spawn()
+            .unwrap();
         let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
+        BufReader::new(child.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
         let url = line.trim().rsplit(' ').next().unwrap().to_owned();
-        assert!(url.starts_with("http://"), "the server did not start: {line}");
+        assert!(
+            url.starts_with("http://"),
+            "the server did not start: {line}"
+        );
         Self { child, url }
     }
 
@@ -50,23 +66,36 @@ fn statements_are_answered_in_tables() {
     let dev = Dev::ephemeral();
     let sql = Sql::start(&dev);
     assert_eq!(sql.run(ORDERS).text(), "Stream created\n");
-    sql.run("CREATE TABLE totals AS SELECT city, SUM(price) AS total FROM orders GROUP BY city;").ok();
-    sql.run("INSERT INTO orders VALUES (1, 'Bern', 20); INSERT INTO orders VALUES (2, 'Bern', 30);").ok();
+    sql.run("CREATE TABLE totals AS SELECT city, SUM(price) AS total FROM orders GROUP BY city;")
+        .ok();
+    sql.run(
+        "INSERT INTO orders VALUES (1, 'Bern', 20); INSERT INTO orders VALUES (2, 'Bern', 30);",
+    )
+    .ok();
     eventually("the total", || {
         let found = sql.run("SELECT * FROM totals WHERE city = 'Bern';").text();
         (found == "CITY  TOTAL\nBern  50.0\n").then_some(())
     });
     let push = "SET 'auto.offset.reset'='earliest'; SELECT id FROM orders EMIT CHANGES LIMIT 2;";
     assert_eq!(sql.run(push).text(), "ID\n1\n2\n");
-    sql.run("SELECT * FROM order;").failed(2, &["Did you mean ORDERS?"]);
+    sql.run("SELECT * FROM order;")
+        .failed(2, &["Did you mean ORDERS?"]);
 
     let script = "SHOW STREAMS;\n\n-- a comment\nDROP STREAM order;\nSHOW TABLES;\n";
-    sql.run(script).failed(2, &["statement 2 of 3, in line 4: Stream ORDER does not exist"]);
+    sql.run(script).failed(
+        2,
+        &["statement 2 of 3, in line 4: Stream ORDER does not exist"],
+    );
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("a.sql"), script).unwrap();
     let mut command = binary();
-    command.args(["sql", "--url", &sql.url, "-f", "a.sql"]).current_dir(&folder);
-    finish(command, b"").failed(2, &["a.sql:4: statement 2 of 3: Stream ORDER does not exist"]);
+    command
+        .args(["sql", "--url", &sql.url, "-f", "a.sql"])
+        .current_dir(&folder);
+    finish(command, b"").failed(
+        2,
+        &["a.sql:4: statement 2 of 3: Stream ORDER does not exist"],
+    );
 }
 
 #[test]
@@ -74,10 +103,13 @@ fn a_killed_server_goes_on_where_it_was() {
     let dev = Dev::ephemeral();
     let sql = Sql::start(&dev);
     sql.run(ORDERS).ok();
-    sql.run("CREATE TABLE totals AS SELECT city, SUM(price) AS total FROM orders GROUP BY city;").ok();
+    sql.run("CREATE TABLE totals AS SELECT city, SUM(price) AS total FROM orders GROUP BY city;")
+        .ok();
     sql.run("INSERT INTO orders VALUES (1, 'Bern', 20);").ok();
     let has_total = |sql: &Sql, total: &str| {
-        let found = sql.run("SELECT total FROM totals WHERE city = 'Bern';").text();
+        let found = sql
+            .run("SELECT total FROM totals WHERE city = 'Bern';")
+            .text();
         (found == format!("TOTAL\n{total}\n")).then_some(())
     };
     eventually("the first total", || has_total(&sql, "20.0"));
@@ -92,17 +124,25 @@ fn statements_are_tested_without_a_server() {
     let folder = tempfile::tempdir().unwrap();
     let test = |name: &str, expected: &str| {
         let path = folder.path().join(name);
-        let script =
-            format!("{ORDERS} INSERT INTO orders VALUES (1, 'a', 2); ASSERT VALUES orders {expected};");
+        let script = format!(
+            "{ORDERS} INSERT INTO orders VALUES (1, 'a', 2); ASSERT VALUES orders {expected};"
+        );
         fs::write(&path, script).unwrap();
         let mut command = binary();
         command.args(["sql", "test"]).arg(path);
         finish(command, b"")
     };
-    assert_eq!(test("good.sql", "VALUES (1, 'a', 2)").text(), "passed  statements\n");
+    assert_eq!(
+        test("good.sql", "VALUES (1, 'a', 2)").text(),
+        "passed  statements\n"
+    );
     let failed = test("bad.sql", "VALUES (1, 'a', 3)");
     assert_eq!(failed.code, Some(1));
-    assert!(failed.errors.contains("1 of 1 tests failed"), "{}", failed.errors);
+    assert!(
+        failed.errors.contains("1 of 1 tests failed"),
+        "{}",
+        failed.errors
+    );
 }
 
 #[test]
@@ -113,7 +153,13 @@ fn another_kind_of_server_is_named() {
     let accepting = thread::spawn(move || drop(other.accept()));
     let mut command = binary();
     command.args(["sql", "--url", &url, "-e", "SHOW STREAMS;"]);
-    finish(command, b"").failed(3, &[&format!("cannot reach an SQL server at {url}"), "mainstem sql server"]);
+    finish(command, b"").failed(
+        3,
+        &[
+            &format!("cannot reach an SQL server at {url}"),
+            "mainstem sql server",
+        ],
+    );
     accepting.join().unwrap();
 }
 
@@ -123,10 +169,22 @@ fn a_query_that_fails_after_its_first_row_fails_the_command() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
-        BufReader::new(&stream).read_until(b';', &mut Vec::new()).unwrap();
-        let body = [r#"{"columnNames":["N"]}"#, "[1]", r#"{"error_code":50000,"message":"too slow"}"#, ""]
-            .join("\n");
-        write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+        BufReader::new(&stream)
+            .read_until(b';', &mut Vec::new())
+            .unwrap();
+        let body = [
+            r#"{"columnNames":["N"]}"#,
+            "[1]",
+            r#"{"error_code":50000,"message":"too slow"}"#,
+            "",
+        ]
+        .join("\n");
+        write!(
+            stream,
+            "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .unwrap();
         std::io::copy(&mut stream, &mut std::io::sink())
     });
     let mut command = binary();
@@ -138,31 +196,60 @@ fn a_query_that_fails_after_its_first_row_fails_the_command() {
 fn a_topic_is_queried_without_a_stream() {
     let dev = Dev::ephemeral();
     let sql = Sql::start(&dev);
-    dev.run("topic create pairs shop.notes late empty -p 1").ok();
+    dev.run("topic create pairs shop.notes late empty -p 1")
+        .ok();
     dev.run(r#"produce pairs {"x":1} {"a":5} {"x":2.25}"#).ok();
     dev.run_with("produce pairs", b" \n\n").ok();
     assert_eq!(sql.run("SELECT a FROM pairs;").text(), "A\nnull\n5\nnull\n");
-    assert_eq!(sql.run("SELECT SUM(x) AS total FROM pairs;").text(), "TOTAL\n3.25\n");
-    dev.run_with("produce shop.notes -J", b"{\"value\":\"\"}\n{\"value\":\"tea\"}\n").ok();
-    assert_eq!(sql.run("SELECT * FROM `shop.notes`;").text(), "ROWVAL\n\ntea\n");
+    assert_eq!(
+        sql.run("SELECT SUM(x) AS total FROM pairs;").text(),
+        "TOTAL\n3.25\n"
+    );
+    dev.run_with(
+        "produce shop.notes -J",
+        b"{\"value\":\"\"}\n{\"value\":\"tea\"}\n",
+    )
+    .ok();
+    assert_eq!(
+        sql.run("SELECT * FROM `shop.notes`;").text(),
+        "ROWVAL\n\ntea\n"
+    );
     for name in ["shop.notes", "shop-notes", "'shop.notes'"] {
-        sql.run(&format!("SELECT * FROM {name};")).failed(2, &["backticks"]);
+        sql.run(&format!("SELECT * FROM {name};"))
+            .failed(2, &["backticks"]);
     }
-    sql.run("SELECT * FROM `empty`;").failed(2, &["neither records nor a schema"]);
+    sql.run("SELECT * FROM `empty`;")
+        .failed(2, &["neither records nor a schema"]);
 
     dev.run(r#"produce twins -p 0 {"id":1} {"ID":2}"#).ok();
-    assert_eq!(sql.run("SELECT * FROM twins;").text(), "id    ID\n1     null\nnull  2\n");
+    assert_eq!(
+        sql.run("SELECT * FROM twins;").text(),
+        "id    ID\n1     null\nnull  2\n"
+    );
 
     let refused = sql.run("CREATE STREAM copy AS SELECT a FROM pairs;").errors;
-    sql.run(&refused[refused.find("CREATE STREAM PAIRS").unwrap()..=refused.rfind(");").unwrap() + 1]).ok();
+    sql.run(
+        &refused[refused.find("CREATE STREAM PAIRS").unwrap()..=refused.rfind(");").unwrap() + 1],
+    )
+    .ok();
     sql.run("CREATE STREAM copy AS SELECT a FROM pairs;").ok();
 
     let whole = "{\"n\":1}\n".repeat(1100);
-    dev.run_with("produce late", format!("{whole}{{\"n\":0.5}}\n{whole}").as_bytes()).ok();
+    dev.run_with(
+        "produce late",
+        format!("{whole}{{\"n\":0.5}}\n{whole}").as_bytes(),
+    )
+    .ok();
     let outside_of_sample = sql.run("SELECT SUM(n) FROM late;");
-    assert!(outside_of_sample.errors.contains("0.5 is no BIGINT"), "{outside_of_sample:?}");
+    assert!(
+        outside_of_sample.errors.contains("0.5 is no BIGINT"),
+        "{outside_of_sample:?}"
+    );
     let advice = &outside_of_sample.errors[outside_of_sample.errors.find("SET").unwrap()..];
-    let skipping = format!("{}; SELECT SUM(n) FROM late;", advice.trim_end().trim_end_matches('.'));
+    let skipping = format!(
+        "{}; SELECT SUM(n) FROM late;",
+        advice.trim_end().trim_end_matches('.')
+    );
     assert!(sql.run(&skipping).text().ends_with("\n2200\n"));
 }
 
@@ -176,14 +263,31 @@ fn the_default_json_of_connect_is_understood() {
     let dev = Dev::ephemeral();
     let sql = Sql::start(&dev);
     dev.run(&format!("produce people {RECORD}")).ok();
-    assert_eq!(dev.run("consume people -e --payload").text(), "{\"name\":\"Ada\",\"price\":12.34}\n");
-    assert_eq!(dev.run("consume people -e --where price>12").text().trim(), RECORD);
-    assert_eq!(dev.run("consume people -e -o json").json()["value_decoded"]["name"], "Ada");
-    assert!(dev.run("consume people -e -o table").text().contains(RECORD), "a pipe gets the envelope");
+    assert_eq!(
+        dev.run("consume people -e --payload").text(),
+        "{\"name\":\"Ada\",\"price\":12.34}\n"
+    );
+    assert_eq!(
+        dev.run("consume people -e --where price>12").text().trim(),
+        RECORD
+    );
+    assert_eq!(
+        dev.run("consume people -e -o json").json()["value_decoded"]["name"],
+        "Ada"
+    );
+    assert!(
+        dev.run("consume people -e -o table")
+            .text()
+            .contains(RECORD),
+        "a pipe gets the envelope"
+    );
     for (name, columns) in [
         ("flat", "name STRING, price DECIMAL(6, 2)"),
         ("whole", "payload STRUCT<name STRING>"),
-        ("mixed", "`schema` STRING, payload STRUCT<name STRING>, price STRING"),
+        (
+            "mixed",
+            "`schema` STRING, payload STRUCT<name STRING>, price STRING",
+        ),
     ] {
         sql.run(&format!(
             "CREATE STREAM {name} ({columns}) WITH (KAFKA_TOPIC='people', VALUE_FORMAT='JSON');"
@@ -191,14 +295,25 @@ fn the_default_json_of_connect_is_understood() {
         .ok();
     }
     for source in ["people", "flat"] {
-        assert_eq!(sql.run(&format!("SELECT * FROM {source};")).text(), "NAME  PRICE\nAda   12.34\n");
+        assert_eq!(
+            sql.run(&format!("SELECT * FROM {source};")).text(),
+            "NAME  PRICE\nAda   12.34\n"
+        );
     }
-    dev.run(r#"produce outbox {"schema":null,"payload":{"id":1,"payload":"sent"}}"#).ok();
+    dev.run(r#"produce outbox {"schema":null,"payload":{"id":1,"payload":"sent"}}"#)
+        .ok();
     sql.run("CREATE STREAM nested (id INT, payload STRUCT<payload STRING>) WITH (KAFKA_TOPIC='outbox', VALUE_FORMAT='JSON');").ok();
-    for query in ["SELECT payload AS p FROM outbox;", "SELECT payload->payload AS p FROM nested;"] {
+    for query in [
+        "SELECT payload AS p FROM outbox;",
+        "SELECT payload->payload AS p FROM nested;",
+    ] {
         assert_eq!(sql.run(query).text(), "P\nsent\n");
     }
     for source in ["whole", "mixed"] {
-        assert_eq!(sql.run(&format!("SELECT payload->name AS name FROM {source};")).text(), "NAME\nAda\n");
+        assert_eq!(
+            sql.run(&format!("SELECT payload->name AS name FROM {source};"))
+                .text(),
+            "NAME\nAda\n"
+        );
     }
 }

@@ -18,18 +18,27 @@ fn applications() -> Dev {
     .ok();
     dev.run_with("produce orders", b"a\nb\nc\n").ok();
     for group in ["shop", "shop-eu"] {
-        dev.run(&format!("group reset {group} --topic orders --to-offset 2 --execute")).ok();
+        dev.run(&format!(
+            "group reset {group} --topic orders --to-offset 2 --execute"
+        ))
+        .ok();
     }
     dev
 }
 
 fn topics(dev: &Dev) -> Vec<String> {
     let names = dev.run("topic list -o name").text();
-    names.lines().filter(|name| name.starts_with("shop")).map(str::to_owned).collect()
+    names
+        .lines()
+        .filter(|name| name.starts_with("shop"))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn lag(dev: &Dev, application: &str) -> serde_json::Value {
-    dev.run(&format!("streams describe {application} -o json")).json()["topics"][0]["lag"].clone()
+    dev.run(&format!("streams describe {application} -o json"))
+        .json()["topics"][0]["lag"]
+        .clone()
 }
 
 #[test]
@@ -44,7 +53,8 @@ fn an_application_is_described_and_reset() {
         topic("shop-sums-changelog", "changelog", None, None),
     ]);
     assert_eq!(described["topics"], expected);
-    dev.run("streams describe shoq").failed(5, &["application `shoq` has no group"]);
+    dev.run("streams describe shoq")
+        .failed(5, &["application `shoq` has no group"]);
     dev.run("streams reset shop --internal-topic shop-totals --execute")
         .failed(2, &["`shop-totals` is not an internal topic"]);
 
@@ -76,9 +86,16 @@ fn kafkas_tool_resets_an_application() {
         Done.\n\
         Deleting inferred internal topics [shop-by-city-repartition, shop-sums-changelog]\n\
         Done.\n";
-    assert!(reset("--input-topics orders --shift-by -1 --dry-run").text().ends_with(expected));
+    assert!(
+        reset("--input-topics orders --shift-by -1 --dry-run")
+            .text()
+            .ends_with(expected)
+    );
     assert_eq!((topics(&dev).len(), lag(&dev, "shop")), (4, json!(1)));
-    assert_eq!(reset("--input-topics orders --shift-by -1").text(), expected);
+    assert_eq!(
+        reset("--input-topics orders --shift-by -1").text(),
+        expected
+    );
     assert_eq!((topics(&dev).len(), lag(&dev, "shop")), (2, json!(2)));
 }
 
@@ -92,11 +109,16 @@ async fn member(cluster: &Cluster, changelogs: &[&str]) -> StreamsMember {
     };
     let part = Subtopology {
         id: "0".to_owned(),
-        source_topics: ["orders", "shop-prices-repartition"].map(str::to_owned).into(),
+        source_topics: ["orders", "shop-prices-repartition"]
+            .map(str::to_owned)
+            .into(),
         state_changelog_topics: changelogs.iter().map(info).collect(),
         ..Default::default()
     };
-    let topology = Topology { epoch: 0, subtopologies: vec![part] };
+    let topology = Topology {
+        epoch: 0,
+        subtopologies: vec![part],
+    };
     let mut member = StreamsMember::join(cluster, StreamsConfig::new("shop", topology));
     loop {
         match tokio::time::timeout(TIMEOUT, member.next()).await.unwrap() {
@@ -118,7 +140,9 @@ async fn a_streams_group_is_described_and_reset() {
     let address = broker.address().to_string();
     let run_with = |line: &str, input: &[u8]| -> CommandOutput {
         let mut command = binary();
-        command.args(line.split(' ')).args(["--bootstrap-server", &address]);
+        command
+            .args(line.split(' '))
+            .args(["--bootstrap-server", &address]);
         finish(command, input)
     };
     let run = |line: &str| run_with(line, b"");
@@ -126,7 +150,10 @@ async fn a_streams_group_is_described_and_reset() {
     for topic in ["orders", "shop-prices-repartition"] {
         run_with(&format!("produce {topic}"), b"a\nb\nc\n").ok();
         for group in ["shop", "shop-eu"] {
-            run(&format!("group reset {group} --topic {topic} --to-offset 2 --execute")).ok();
+            run(&format!(
+                "group reset {group} --topic {topic} --to-offset 2 --execute"
+            ))
+            .ok();
         }
     }
     let cluster = Cluster::connect(&address).await.unwrap();
@@ -135,13 +162,21 @@ async fn a_streams_group_is_described_and_reset() {
 
     // The topology knows better than the names of the topics.
     let topic = |topic, role, lag: Option<i64>| json!({"topic": topic, "role": role, "partitions": 1, "lag": lag, "other_owner": null});
-    let inputs =
-        |lag| [topic("orders", "input", Some(lag)), topic("shop-prices-repartition", "input", Some(1))];
+    let inputs = |lag| {
+        [
+            topic("orders", "input", Some(lag)),
+            topic("shop-prices-repartition", "input", Some(1)),
+        ]
+    };
     let [orders, prices] = inputs(1);
     let described = run("streams describe shop -o json").json();
     assert_eq!(
         described["topics"],
-        json!([orders, prices, topic("shop-eu-sums-changelog", "changelog", None)])
+        json!([
+            orders,
+            prices,
+            topic("shop-eu-sums-changelog", "changelog", None)
+        ])
     );
     let first = &described["members"][0];
     assert_eq!(
@@ -151,14 +186,25 @@ async fn a_streams_group_is_described_and_reset() {
 
     run("streams reset shop --execute").failed(1, &["is running", "--force"]);
     let refused = run("kafka-streams-application-reset --application-id shop");
-    assert!(refused.code == Some(1) && refused.errors.contains("is running"), "{}", refused.errors);
+    assert!(
+        refused.code == Some(1) && refused.errors.contains("is running"),
+        "{}",
+        refused.errors
+    );
     let changes = run("streams reset shop --input-topic orders --force --execute -o json").json();
     assert_eq!(changes["deleted_topics"], json!(["shop-eu-sums-changelog"]));
 
     // Another topology is taken, and finds the offsets.
     let next = member(&cluster, &[]).await;
-    assert_eq!(run("streams describe shop -o json").json()["topics"], json!(inputs(3)));
+    assert_eq!(
+        run("streams describe shop -o json").json()["topics"],
+        json!(inputs(3))
+    );
     next.leave().await;
-    run("kafka-streams-application-reset --application-id shop --input-topics orders --to-latest").ok();
-    assert_eq!(run("streams describe shop -o json").json()["topics"], json!(inputs(0)));
+    run("kafka-streams-application-reset --application-id shop --input-topics orders --to-latest")
+        .ok();
+    assert_eq!(
+        run("streams describe shop -o json").json()["topics"],
+        json!(inputs(0))
+    );
 }

@@ -9,7 +9,10 @@ use testkit::{Wire, commit_request, eventually, text};
 
 /// Joins the group `app`, and returns the next heartbeat once the member has its task.
 fn join(wire: &mut Wire) -> StreamsGroupHeartbeatRequest {
-    let changelog = |name: &str| TopicInfo { name: text(name), ..Default::default() };
+    let changelog = |name: &str| TopicInfo {
+        name: text(name),
+        ..Default::default()
+    };
     let subtopology = Subtopology {
         subtopology_id: text("0"),
         source_topics: vec![text("lines")],
@@ -21,7 +24,10 @@ fn join(wire: &mut Wire) -> StreamsGroupHeartbeatRequest {
         member_id: text("one"),
         process_id: Some(text("process")),
         rebalance_timeout_ms: 300_000,
-        topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
+        topology: Some(Topology {
+            epoch: 0,
+            subtopologies: vec![subtopology],
+        }),
         active_tasks: Some(Vec::new()),
         standby_tasks: Some(Vec::new()),
         warmup_tasks: Some(Vec::new()),
@@ -56,7 +62,10 @@ fn a_streams_group_is_described_reset_and_deleted() {
     };
     assert_eq!(wire.ask(9, &commit).topics[0].partitions[0].error_code, 0);
 
-    assert_eq!(tool("--list --state stable"), "GROUP           STATE\napp             Stable\n");
+    assert_eq!(
+        tool("--list --state stable"),
+        "GROUP           STATE\napp             Stable\n"
+    );
     assert_eq!(
         tool("--describe --group app"),
         "GROUP           TOPIC           PARTITION  OFFSET-LAG\n\
@@ -72,10 +81,14 @@ fn a_streams_group_is_described_reset_and_deleted() {
             .ends_with("ACTIVE: 0:[0]; TARGET-ACTIVE: 0:[0]; \n")
     );
     assert!(
-        tool("--describe --group app --state").ends_with(" sticky          Stable                    1\n")
+        tool("--describe --group app --state")
+            .ends_with(" sticky          Stable                    1\n")
     );
     let topology = dev.run(&line("--describe --group app --topology")).out;
-    assert_eq!(topology, b"\nError: No topology description is stored for streams group 'app'.\n");
+    assert_eq!(
+        topology,
+        b"\nError: No topology description is stored for streams group 'app'.\n"
+    );
     let reset = "--reset-offsets --group app --all-input-topics --shift-by -1";
     assert!(
         tool(&format!("{reset} --execute --delete-all-internal-topics"))
@@ -83,14 +96,33 @@ fn a_streams_group_is_described_reset_and_deleted() {
     );
     assert!(tool("--delete --group app").contains("Streams group 'app' is not EMPTY."));
     assert!(
-        tool("--delete-offsets --group app --all-input-topics").contains("GroupSubscribedToTopicException")
+        tool("--delete-offsets --group app --all-input-topics")
+            .contains("GroupSubscribedToTopicException")
     );
 
-    assert_eq!(wire.latest(&StreamsGroupHeartbeatRequest { member_epoch: -1, ..member }).error_code, 0);
-    assert_eq!(tool(&format!("{reset} --dry-run --export")), "lines,0,1\n\n");
-    assert_eq!(tool(&format!("{reset} --execute --export")), "lines,0,1\n\n");
-    assert_eq!(tool(&format!("{reset} --dry-run --export")), "lines,0,0\n\n");
-    assert!(tool("--delete-offsets --group app --input-topic lines").starts_with("Request succeeded"));
+    assert_eq!(
+        wire.latest(&StreamsGroupHeartbeatRequest {
+            member_epoch: -1,
+            ..member
+        })
+        .error_code,
+        0
+    );
+    assert_eq!(
+        tool(&format!("{reset} --dry-run --export")),
+        "lines,0,1\n\n"
+    );
+    assert_eq!(
+        tool(&format!("{reset} --execute --export")),
+        "lines,0,1\n\n"
+    );
+    assert_eq!(
+        tool(&format!("{reset} --dry-run --export")),
+        "lines,0,0\n\n"
+    );
+    assert!(
+        tool("--delete-offsets --group app --input-topic lines").starts_with("Request succeeded")
+    );
     assert_eq!(
         tool("--delete --group app --delete-all-internal-topics"),
         "\nError: The internal topic 'shared' is not inferred as internal and thus will not be deleted with the group \

@@ -25,13 +25,19 @@ struct Terminal {
 
 impl Terminal {
     fn new(columns: u16, lines: u16) -> Self {
-        let master = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
+        let master =
+            openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
         grantpt(&master).unwrap();
         unlockpt(&master).unwrap();
         let name = ptsname(&master, Vec::new()).unwrap();
         let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
         let screen = File::from(rustix::fs::open(name, flags, Mode::empty()).unwrap());
-        let size = Winsize { ws_col: columns, ws_row: lines, ws_xpixel: 0, ws_ypixel: 0 };
+        let size = Winsize {
+            ws_col: columns,
+            ws_row: lines,
+            ws_xpixel: 0,
+            ws_ypixel: 0,
+        };
         tcsetwinsize(&screen, size).unwrap();
         let keys = File::from(master);
         let (mut output, shown) = (keys.try_clone().unwrap(), Arc::new(Mutex::new(Vec::new())));
@@ -42,7 +48,11 @@ impl Terminal {
                 all.lock().unwrap().extend_from_slice(&buffer[..count]);
             }
         });
-        Self { keys, screen, shown }
+        Self {
+            keys,
+            screen,
+            shown,
+        }
     }
 
     fn side(&self) -> Stdio {
@@ -79,8 +89,15 @@ impl Terminal {
 fn shown(mut command: Command, variables: &[(&str, &str)]) -> String {
     let terminal = Terminal::new(80, 24);
     command.envs(variables.iter().copied());
-    let term = variables.iter().find(|(name, _)| *name == "TERM").map_or("xterm", |(_, term)| term);
-    command.env("TERM", term).stdin(Stdio::null()).stdout(terminal.side()).stderr(terminal.side());
+    let term = variables
+        .iter()
+        .find(|(name, _)| *name == "TERM")
+        .map_or("xterm", |(_, term)| term);
+    command
+        .env("TERM", term)
+        .stdin(Stdio::null())
+        .stdout(terminal.side())
+        .stderr(terminal.side());
     let code = wait(&mut command.spawn().unwrap()).code();
     let mut mark = terminal.screen.try_clone().unwrap();
     mark.write_all(b"(end)").unwrap();
@@ -93,8 +110,15 @@ fn shown(mut command: Command, variables: &[(&str, &str)]) -> String {
 fn colour_is_for_terminals_that_want_it() {
     let dev = Dev::ephemeral();
     dev.run("topic create orders").ok();
-    dev.run("topic create careless --config unclean.leader.election.enable=true").ok();
-    for line in ["topic list", "topic describe orders", "cluster info", "doctor", "topic lisst"] {
+    dev.run("topic create careless --config unclean.leader.election.enable=true")
+        .ok();
+    for line in [
+        "topic list",
+        "topic describe orders",
+        "cluster info",
+        "doctor",
+        "topic lisst",
+    ] {
         for (variables, is_colourful) in [
             (&[][..], true),
             (&[("NO_COLOR", "1")], false),
@@ -102,7 +126,11 @@ fn colour_is_for_terminals_that_want_it() {
             (&[("TERM", "dumb")], false),
         ] {
             let shown = shown(dev.command(line), variables);
-            assert_eq!(shown.contains("\u{1b}["), is_colourful, "{line} {variables:?}: {shown}");
+            assert_eq!(
+                shown.contains("\u{1b}["),
+                is_colourful,
+                "{line} {variables:?}: {shown}"
+            );
         }
         for form in ["json", "yaml", "ndjson", "name"] {
             assert!(!shown(dev.command(&format!("topic list -o {form}")), &[]).contains('\u{1b}'));
@@ -116,7 +144,10 @@ fn long_work_shows_how_far_it_is_unless_nobody_looks() {
     dev.run("topic create t").ok();
     let terminal = Terminal::new(80, 24);
     let mut command = dev.command("produce t");
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(terminal.side());
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(terminal.side());
     let mut child = command.spawn().unwrap();
     let mut input = child.stdin.take().unwrap();
     // A line now and then, for longer than it waits between two looks.
@@ -132,7 +163,12 @@ fn long_work_shows_how_far_it_is_unless_nobody_looks() {
     let terminal = Terminal::new(80, 24);
     let file = File::create(folder.path().join("out")).unwrap();
     let mut command = dev.command("consume t -e");
-    let mut child = command.stdin(Stdio::null()).stdout(file).stderr(terminal.side()).spawn().unwrap();
+    let mut child = command
+        .stdin(Stdio::null())
+        .stdout(file)
+        .stderr(terminal.side())
+        .spawn()
+        .unwrap();
     assert!(wait(&mut child).success());
     terminal.until("read in ");
     // On the terminal itself there are only the records.
@@ -153,10 +189,17 @@ fn a_reset_asks_whoever_can_answer() {
         let mut terminal = Terminal::new(80, 24);
         let mut child = terminal.spawn(dev.command("group reset g --topic t --to-latest"));
         terminal.until("Reset 1 partition of group `g`? [y/N] ");
-        assert!(terminal.shown().contains("NEW-OFFSET"), "the plan is shown before");
+        assert!(
+            terminal.shown().contains("NEW-OFFSET"),
+            "the plan is shown before"
+        );
         terminal.press(answer);
         assert!(wait(&mut child).success());
-        assert_eq!(dev.run("group offsets g").code == Some(0), is_done, "{answer:?}");
+        assert_eq!(
+            dev.run("group offsets g").code == Some(0),
+            is_done,
+            "{answer:?}"
+        );
     }
     let terminal = Terminal::new(80, 24);
     let mut child = terminal.spawn(dev.command("group reset g --topic t --to-earliest --dry-run"));
@@ -197,7 +240,8 @@ fn typed(mut command: Command) -> Command {
 fn a_terminal_obeys_no_record() {
     let dev = Dev::ephemeral();
     dev.run("topic create t").ok();
-    dev.run_with("produce t", "a\u{1b}[2J\tb\u{202e}\n".as_bytes()).ok();
+    dev.run_with("produce t", "a\u{1b}[2J\tb\u{202e}\n".as_bytes())
+        .ok();
     for line in [
         "consume t -e",
         "consume t -e -f %v\\n",
@@ -205,7 +249,10 @@ fn a_terminal_obeys_no_record() {
     ] {
         let shown = shown(dev.command(line), &[]);
         assert!(shown.contains(r"a\u{1b}[2J"), "{line}: {shown:?}");
-        assert!(shown.contains(r"b\u{202e}") && !shown.contains("\u{1b}[2J"), "{line}: {shown:?}");
+        assert!(
+            shown.contains(r"b\u{202e}") && !shown.contains("\u{1b}[2J"),
+            "{line}: {shown:?}"
+        );
     }
 }
 
@@ -215,9 +262,21 @@ fn a_terminal_obeys_no_name() {
     dev.run("topic create t").ok();
     let mut reset = dev.command("group reset --topic t --to-earliest --execute");
     reset.arg("a\u{1b}[2J");
-    assert!(wait(&mut reset.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()).success());
+    assert!(
+        wait(
+            &mut reset
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap()
+        )
+        .success()
+    );
     let shown = shown(dev.command("group list -o name"), &[]);
-    assert!(shown.contains(r"a\u{1b}[2J") && !shown.contains('\u{1b}'), "{shown:?}");
+    assert!(
+        shown.contains(r"a\u{1b}[2J") && !shown.contains('\u{1b}'),
+        "{shown:?}"
+    );
 }
 
 const ENTER: &str = "\u{1b}[?1049h";
@@ -228,31 +287,60 @@ fn top_is_alive_and_leaves_the_terminal_as_it_was() {
     let dev = Dev::ephemeral();
     dev.run("topic create orders").ok();
     dev.run("topic create another").ok();
-    dev.run("group reset billing --topic orders --to-earliest --execute").ok();
+    dev.run("group reset billing --topic orders --to-earliest --execute")
+        .ok();
     let mut terminal = Terminal::new(80, 24);
     let modes = |terminal: &Terminal| tcgetattr(&terminal.screen).unwrap().local_modes;
     let before = modes(&terminal);
     let mut child = terminal.spawn(dev.command("top --interval 1"));
-    for words in [ENTER, "1 broker", &dev.kafka, "orders", "billing", "RECORDS/S"] {
+    for words in [
+        ENTER,
+        "1 broker",
+        &dev.kafka,
+        "orders",
+        "billing",
+        "RECORDS/S",
+    ] {
         terminal.until(words);
     }
     assert!(!modes(&terminal).contains(LocalModes::ICANON));
     // Each picture begins at the top left corner.
-    let last = |terminal: &Terminal| terminal.shown().rsplit("\u{1b}[H").next().unwrap().to_owned();
+    let last = |terminal: &Terminal| {
+        terminal
+            .shown()
+            .rsplit("\u{1b}[H")
+            .next()
+            .unwrap()
+            .to_owned()
+    };
     let is_above = |picture: &str, first: &str, second: &str| {
-        picture.find(first).zip(picture.find(second)).is_some_and(|(first, second)| first < second)
+        picture
+            .find(first)
+            .zip(picture.find(second))
+            .is_some_and(|(first, second)| first < second)
     };
     eventually("a rate, and a lag", || {
         dev.run_with("produce orders", b"a\nb\n").ok();
         let picture = last(&terminal);
-        let line = picture.lines().find(|line| line.starts_with("orders "))?.to_owned();
-        let group = picture.lines().find(|line| line.starts_with("billing "))?.to_owned();
-        let number =
-            |line: &str| line.split_whitespace().nth(1).and_then(|number| number.parse::<f64>().ok());
+        let line = picture
+            .lines()
+            .find(|line| line.starts_with("orders "))?
+            .to_owned();
+        let group = picture
+            .lines()
+            .find(|line| line.starts_with("billing "))?
+            .to_owned();
+        let number = |line: &str| {
+            line.split_whitespace()
+                .nth(1)
+                .and_then(|number| number.parse::<f64>().ok())
+        };
         (number(&line)? > 0.0 && number(&group)? > 0.0).then_some(())
     });
     terminal.press("n");
-    eventually("topics by name", || is_above(&last(&terminal), "another ", "orders ").then_some(()));
+    eventually("topics by name", || {
+        is_above(&last(&terminal), "another ", "orders ").then_some(())
+    });
     // Ctrl-Z gives the terminal back until the shell brings it to the foreground again.
     send(Signal::TSTP, &child);
     eventually("a stop", || {
@@ -262,7 +350,9 @@ fn top_is_alive_and_leaves_the_terminal_as_it_was() {
     terminal.until(LEAVE);
     assert_eq!(modes(&terminal), before);
     send(Signal::CONT, &child);
-    eventually("the screen again", || (terminal.shown().matches(ENTER).count() == 2).then_some(()));
+    eventually("the screen again", || {
+        (terminal.shown().matches(ENTER).count() == 2).then_some(())
+    });
     terminal.press("q");
     assert_eq!(wait(&mut child).code(), Some(0));
     terminal.until(LEAVE);
@@ -276,7 +366,10 @@ fn top_is_alive_and_leaves_the_terminal_as_it_was() {
         for line in last(&terminal).split("\r\n") {
             let text: String = line
                 .split('\u{1b}')
-                .map(|part| part.split_once(['m', 'K', 'J']).map_or(part, |(_, text)| text))
+                .map(|part| {
+                    part.split_once(['m', 'K', 'J'])
+                        .map_or(part, |(_, text)| text)
+                })
                 .collect();
             assert!(text.trim_end().chars().count() <= 40, "{text:?}");
         }

@@ -50,12 +50,31 @@ struct Range {
 impl Runs {
     /// Returns whether the entry is an event of a client, and comes for the first time.
     pub(super) fn add(&mut self, entry: &Entry) -> bool {
-        let new_run = || Run { server: entry.text("server").to_owned(), ..Run::default() };
-        let run = self.by_id.entry(entry.text("run").to_owned()).or_insert_with(new_run);
-        let (marker, end, time_ms) = (Marker::parse(entry.text("event")), entry.sequence(), entry.time_ms());
+        let new_run = || Run {
+            server: entry.text("server").to_owned(),
+            ..Run::default()
+        };
+        let run = self
+            .by_id
+            .entry(entry.text("run").to_owned())
+            .or_insert_with(new_run);
+        let (marker, end, time_ms) = (
+            Marker::parse(entry.text("event")),
+            entry.sequence(),
+            entry.time_ms(),
+        );
         run.has_stopped |= marker == Some(Marker::Stop);
-        let is_repeated = run.ranges.range(..end).next_back().is_some_and(|(_, known)| known.end >= end);
-        run.cover(Range { start: end - i64::from(marker.is_none()), end, from_ms: time_ms, to_ms: time_ms });
+        let is_repeated = run
+            .ranges
+            .range(..end)
+            .next_back()
+            .is_some_and(|(_, known)| known.end >= end);
+        run.cover(Range {
+            start: end - i64::from(marker.is_none()),
+            end,
+            from_ms: time_ms,
+            to_ms: time_ms,
+        });
         if marker.is_some() || is_repeated {
             return false;
         }
@@ -89,7 +108,12 @@ impl Runs {
                 let message = format!(
                     "entries {first} to {last} of {server} are missing between {from} and {to}; its log has them with run={id}"
                 );
-                gaps.push(Gap { from_ms, to_ms, missing: Some(last - before.end), message });
+                gaps.push(Gap {
+                    from_ms,
+                    to_ms,
+                    missing: Some(last - before.end),
+                    message,
+                });
             }
             gaps.extend(self.open_end(id, run, now_ms));
         }
@@ -99,19 +123,36 @@ impl Runs {
                 time(from_ms),
                 time(to_ms)
             );
-            gaps.push(Gap { from_ms, to_ms, missing: None, message });
+            gaps.push(Gap {
+                from_ms,
+                to_ms,
+                missing: None,
+                message,
+            });
         }
         if self.by_id.is_empty() {
             let message = "no server has written to the topic in this period".to_owned();
-            gaps.push(Gap { from_ms: 0, to_ms: now_ms, missing: None, message });
+            gaps.push(Gap {
+                from_ms: 0,
+                to_ms: now_ms,
+                missing: None,
+                message,
+            });
         }
         gaps
     }
 
     /// Returns the gap after a run that was killed or cut off.
     fn open_end(&self, id: &str, run: &Run, now_ms: i64) -> Option<Gap> {
-        let last = run.ranges.values().next_back().filter(|_| !run.has_stopped)?;
-        let of_server = self.by_id.values().filter(|other| other.server == run.server);
+        let last = run
+            .ranges
+            .values()
+            .next_back()
+            .filter(|_| !run.has_stopped)?;
+        let of_server = self
+            .by_id
+            .values()
+            .filter(|other| other.server == run.server);
         let starts = of_server.filter_map(|other| Some(other.ranges.values().next()?.from_ms));
         let restart = starts.filter(|start| *start > last.to_ms).min();
         let to_ms = restart.or((now_ms - last.to_ms > SILENCE_MS).then_some(now_ms))?;
@@ -119,7 +160,12 @@ impl Runs {
         let message = format!(
             "{server} went silent after entry {number} at {time}; its log may have more with run={id}"
         );
-        Some(Gap { from_ms: last.to_ms, to_ms, missing: None, message })
+        Some(Gap {
+            from_ms: last.to_ms,
+            to_ms,
+            missing: None,
+            message,
+        })
     }
 }
 

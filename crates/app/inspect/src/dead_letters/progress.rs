@@ -39,16 +39,25 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn read(committed: Option<&CommittedOffset>) -> Self {
-        let Some(CommittedOffset { offset, metadata, .. }) = committed else { return Self::default() };
+        let Some(CommittedOffset {
+            offset, metadata, ..
+        }) = committed
+        else {
+            return Self::default();
+        };
         let parsed = match metadata.strip_prefix(IN_FLIGHT_PREFIX) {
-            Some(end) => end
-                .parse()
-                .ok()
-                .map(|end| Self { in_flight: Some((Scope::Queue, *offset, end)), ..Self::default() }),
+            Some(end) => end.parse().ok().map(|end| Self {
+                in_flight: Some((Scope::Queue, *offset, end)),
+                ..Self::default()
+            }),
             None if metadata.starts_with('{') => serde_json::from_str(metadata).ok(),
             None => Some(Self::default()),
         };
-        Self { offset: *offset, is_unreadable: parsed.is_none(), ..parsed.unwrap_or_default() }
+        Self {
+            offset: *offset,
+            is_unreadable: parsed.is_none(),
+            ..parsed.unwrap_or_default()
+        }
     }
 
     pub(super) fn to_committed(&self) -> CommittedOffset {
@@ -58,7 +67,11 @@ impl Progress {
             Some((Scope::Queue, _, end)) if is_prefix => format!("{IN_FLIGHT_PREFIX}{end}"),
             _ => serde_json::to_string(self).expect("its maps have strings as keys"),
         };
-        CommittedOffset { offset: self.offset, leader_epoch: -1, metadata }
+        CommittedOffset {
+            offset: self.offset,
+            leader_epoch: -1,
+            metadata,
+        }
     }
 
     /// Returns the first offset that may not have been replayed.
@@ -68,7 +81,10 @@ impl Progress {
 
     /// A record that names no connector is part of the replay of each.
     pub(super) fn contains(&self, offset: i64, connector: Option<&str>) -> bool {
-        let end = connector.map_or_else(|| self.connectors.values().max(), |name| self.connectors.get(name));
+        let end = connector.map_or_else(
+            || self.connectors.values().max(),
+            |name| self.connectors.get(name),
+        );
         offset < *end.unwrap_or(&self.offset) || self.records.contains(&offset)
     }
 
@@ -77,12 +93,24 @@ impl Progress {
     }
 
     /// Applies the decision about the batch of an interrupted replay, or fails if one is needed.
-    pub(super) fn resolve(&mut self, at: &TopicPartition, decision: Option<InDoubt>) -> Result<(), Error> {
-        let Some((_, first, end)) = self.in_flight else { return Ok(()) };
+    pub(super) fn resolve(
+        &mut self,
+        at: &TopicPartition,
+        decision: Option<InDoubt>,
+    ) -> Result<(), Error> {
+        let Some((_, first, end)) = self.in_flight else {
+            return Ok(());
+        };
         match decision {
             Some(InDoubt::Send) => self.abort(),
             Some(InDoubt::Skip) => self.finish(),
-            None => return Err(Error::Interrupted { partition: at.clone(), first, last: end - 1 }),
+            None => {
+                return Err(Error::Interrupted {
+                    partition: at.clone(),
+                    first,
+                    last: end - 1,
+                });
+            }
         }
         Ok(())
     }
@@ -103,7 +131,9 @@ impl Progress {
                 let known = self.connectors.entry(name).or_default();
                 *known = end.max(*known);
             }
-            Some((Scope::Record, offset, _)) if !self.records.contains(&offset) => self.records.push(offset),
+            Some((Scope::Record, offset, _)) if !self.records.contains(&offset) => {
+                self.records.push(offset)
+            }
             Some((Scope::Record, ..)) | None => {}
         }
         self.advance(self.offset);
@@ -125,23 +155,36 @@ mod tests {
     use super::*;
 
     fn stored(metadata: &str) -> Progress {
-        Progress::read(Some(&CommittedOffset { offset: 5, leader_epoch: -1, metadata: metadata.to_owned() }))
+        Progress::read(Some(&CommittedOffset {
+            offset: 5,
+            leader_epoch: -1,
+            metadata: metadata.to_owned(),
+        }))
     }
 
     #[test]
     fn an_interrupted_replay_is_not_repeated_without_a_decision() {
         let begin = |metadata: &str, decision| {
             let mut progress = stored(metadata);
-            progress.resolve(&TopicPartition::new("dlq", 0), decision).ok().map(|()| progress.offset())
+            progress
+                .resolve(&TopicPartition::new("dlq", 0), decision)
+                .ok()
+                .map(|()| progress.offset())
         };
         assert_eq!(Progress::read(None).offset(), 0);
         assert_eq!(begin("", None), Some(5));
-        for (metadata, end) in [("sending up to 9", 9), (r#"{"in_flight":["record",5,6]}"#, 6)] {
+        for (metadata, end) in [
+            ("sending up to 9", 9),
+            (r#"{"in_flight":["record",5,6]}"#, 6),
+        ] {
             assert_eq!(begin(metadata, None), None);
             assert_eq!(begin(metadata, Some(InDoubt::Send)), Some(5));
             assert_eq!(begin(metadata, Some(InDoubt::Skip)), Some(end));
         }
-        assert_eq!(stored("sending up to 9").to_committed().metadata, "sending up to 9");
+        assert_eq!(
+            stored("sending up to 9").to_committed().metadata,
+            "sending up to 9"
+        );
     }
 
     #[test]
@@ -156,16 +199,27 @@ mod tests {
             progress.begin(scope, offsets);
             progress.finish();
             progress = Progress::read(Some(&progress.to_committed()));
-            let left = |name| Vec::from_iter((0..10).filter(|it| !progress.contains(*it, Some(name))));
+            let left =
+                |name| Vec::from_iter((0..10).filter(|it| !progress.contains(*it, Some(name))));
             assert_eq!([left("a"), left("b")], [left_of_a, left_of_b]);
-            assert!((0..10).all(|it| progress.contains(it, None) == progress.contains(it, Some("a"))));
+            assert!(
+                (0..10).all(|it| progress.contains(it, None) == progress.contains(it, Some("a")))
+            );
         }
-        assert_eq!((progress.offset(), progress.to_committed().metadata.as_str()), (9, ""));
+        assert_eq!(
+            (progress.offset(), progress.to_committed().metadata.as_str()),
+            (9, "")
+        );
     }
 
     #[test]
     fn unreadable_metadata_is_noticed() {
-        for metadata in ["sending up to x", r#"{"records":[6"#, r#"{"records":"6"}"#, r#"{"ranges":[]}"#] {
+        for metadata in [
+            "sending up to x",
+            r#"{"records":[6"#,
+            r#"{"records":"6"}"#,
+            r#"{"ranges":[]}"#,
+        ] {
             assert!(stored(metadata).is_unreadable, "{metadata}");
         }
         for metadata in ["", "set by hand", "sending up to 9", r#"{"records":[6]}"#] {

@@ -57,18 +57,32 @@ impl Replay {
     ) -> Result<Report, RecordError> {
         let at = TopicPartition::new(self.options.queue.as_str(), partition);
         let missing = || RecordError::Missing(at.clone(), offset);
-        let mut progress = self.progress.remove(&at).filter(|_| offset >= 0).ok_or_else(missing)?;
+        let mut progress = self
+            .progress
+            .remove(&at)
+            .filter(|_| offset >= 0)
+            .ok_or_else(missing)?;
         progress.resolve(&at, self.options.in_doubt)?;
-        let letter = Box::pin(self.fetch(&at, offset, &mut progress)).await?.ok_or_else(missing)?;
+        let letter = Box::pin(self.fetch(&at, offset, &mut progress))
+            .await?
+            .ok_or_else(missing)?;
         if progress.contains(offset, connector_of(&letter)) && !self.options.from_beginning {
             return Err(RecordError::AlreadyReplayed(at, offset));
         }
         if !progress.has_room_for(offset) {
             return Err(RecordError::TooMany(at));
         }
-        let Routing { mut records, obstacle } = self.route(slice::from_ref(&letter)).await?;
+        let Routing {
+            mut records,
+            obstacle,
+        } = self.route(slice::from_ref(&letter)).await?;
         if let Some((offset, obstacle)) = obstacle {
-            return Err(Error::NotReplayable { partition: at, offset, obstacle }.into());
+            return Err(Error::NotReplayable {
+                partition: at,
+                offset,
+                obstacle,
+            }
+            .into());
         }
         let edited = edit.map(|edit| edit.apply(&letter));
         if let Some(((destination, record), edited)) = records.first_mut().zip(edited.as_ref()) {
@@ -96,19 +110,30 @@ impl Replay {
         progress: &mut Progress,
     ) -> Result<Option<ConsumedRecord>, client::Error> {
         let earliest = [(at.clone(), OffsetSpec::Earliest)].into();
-        let log_start = self.admin.list_offsets(&earliest, IsolationLevel::ReadUncommitted).await.only()?;
+        let log_start = self
+            .admin
+            .list_offsets(&earliest, IsolationLevel::ReadUncommitted)
+            .await
+            .only()?;
         progress.advance(log_start.offset.unwrap_or(0));
         let mut consumer = self.consumer();
-        consumer.assign(&[(at.clone(), Start::Offset(offset))], End::Latest).await?;
-        Ok(consumer.next().await?.filter(|record| record.offset == offset))
+        consumer
+            .assign(&[(at.clone(), Start::Offset(offset))], End::Latest)
+            .await?;
+        Ok(consumer
+            .next()
+            .await?
+            .filter(|record| record.offset == offset))
     }
 }
 
 impl Edit {
     fn apply(self, letter: &ConsumedRecord) -> ConsumedRecord {
         let headers = self.headers.into_iter();
-        let headers =
-            headers.map(|(key, value)| ConsumedHeader { key: key.into(), value: value.map(Into::into) });
+        let headers = headers.map(|(key, value)| ConsumedHeader {
+            key: key.into(),
+            value: value.map(Into::into),
+        });
         let mut record = letter.clone();
         (record.key, record.value) = (self.key.map(Into::into), self.value.map(Into::into));
         record.headers = headers.collect();

@@ -8,7 +8,8 @@ use base::CollectOrdered;
 use client::{
     Admin, Error, TopicPartition,
     admin::{
-        GroupFilter, GroupState, GroupType, IsolationLevel, OffsetSpec, TransactionFilter, TransactionState,
+        GroupFilter, GroupState, GroupType, IsolationLevel, OffsetSpec, TransactionFilter,
+        TransactionState,
     },
 };
 use std::{
@@ -28,7 +29,10 @@ impl ClusterState {
     /// Adds groups and transactions.
     pub(super) async fn fetch_activity(&mut self, admin: &Admin, counter: &mut Counter) {
         if let Err(error) = Box::pin(self.fetch_transactions(admin)).await {
-            self.note_error(&error, ("transactions", "describe", "--transactional-id '*'"));
+            self.note_error(
+                &error,
+                ("transactions", "describe", "--transactional-id '*'"),
+            );
         }
         if let Err(error) = Box::pin(self.fetch_groups(admin, counter)).await {
             self.note_error(&error, OFFSETS);
@@ -51,19 +55,28 @@ impl ClusterState {
             requested.extend(led.map(|p| (TopicPartition::new(topic.name.clone(), p.index), spec)));
         }
         let listed = admin.list_offsets(&requested, isolation).await;
-        listed.into_iter().filter_map(|(at, end)| Some((at, end.ok()?.offset?))).collect_map()
+        listed
+            .into_iter()
+            .filter_map(|(at, end)| Some((at, end.ok()?.offset?)))
+            .collect_map()
     }
 
     async fn fetch_transactions(&mut self, admin: &Admin) -> Result<(), Error> {
-        let ends = self.offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await;
+        let ends = self
+            .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadUncommitted)
+            .await;
         // Only a partition whose last stable offset is behind has an open transaction.
-        let stable = self.offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadCommitted).await.into_iter();
+        let stable = self
+            .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadCommitted)
+            .await
+            .into_iter();
         let behind = stable.filter(|(at, stable)| ends.get(at).is_some_and(|end| stable < end));
         let behind: Vec<TopicPartition> = behind.map(|(at, _)| at).collect();
         let hanging = transactions::hanging(admin, &behind, self.now_ms - MIN_HANGING_AGE_MS).await;
         let check = ("hanging transactions", "read", "--topic '*'");
-        self.hanging_transactions =
-            hanging.inspect_err(|error| self.note_error(error, check)).unwrap_or_default();
+        self.hanging_transactions = hanging
+            .inspect_err(|error| self.note_error(error, check))
+            .unwrap_or_default();
         let filter = TransactionFilter {
             states: vec![
                 TransactionState::Ongoing,
@@ -74,9 +87,15 @@ impl ClusterState {
             ..TransactionFilter::default()
         };
         let listed = admin.list_transactions(&filter).await?.found;
-        let ids: Vec<String> = listed.into_iter().map(|listing| listing.transactional_id).collect();
+        let ids: Vec<String> = listed
+            .into_iter()
+            .map(|listing| listing.transactional_id)
+            .collect();
         let described = admin.describe_transactions(&ids).await;
-        self.long_transactions = described.into_iter().filter_map(|(_, found)| found.ok()).collect();
+        self.long_transactions = described
+            .into_iter()
+            .filter_map(|(_, found)| found.ok())
+            .collect();
         Ok(())
     }
 
@@ -84,8 +103,13 @@ impl ClusterState {
     /// range never appears to be outside.
     async fn fetch_groups(&mut self, admin: &Admin, counter: &mut Counter) -> Result<(), Error> {
         let listed = admin.list_groups(&GroupFilter::default()).await?;
-        listed.failed.iter().for_each(|(_, error)| self.note_error(error, OFFSETS));
-        let starts = self.offsets(admin, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted).await;
+        listed
+            .failed
+            .iter()
+            .for_each(|(_, error)| self.note_error(error, OFFSETS));
+        let starts = self
+            .offsets(admin, OffsetSpec::Earliest, IsolationLevel::ReadUncommitted)
+            .await;
         let mut committed = Vec::new();
         for (group, positions) in groups::positions_of_all(admin, listed.found).await {
             match positions {
@@ -93,17 +117,27 @@ impl ClusterState {
                 Err(error) => self.note_error(&error, OFFSETS),
             }
         }
-        let ends = self.offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await;
+        let ends = self
+            .offsets(admin, OffsetSpec::Latest, IsolationLevel::ReadUncommitted)
+            .await;
         let (mut unread, mut readers) = (Vec::new(), Vec::new());
         for (listed, positions) in committed {
-            let mut group = GroupLag { id: listed.group_id, state: listed.state, ..GroupLag::default() };
+            let mut group = GroupLag {
+                id: listed.group_id,
+                state: listed.state,
+                ..GroupLag::default()
+            };
             let is_share = listed.group_type == Some(GroupType::Share);
             for (at, position) in positions {
                 group.has_application_state |=
                     !position.metadata.is_empty() || listed.group_type == Some(GroupType::Streams);
-                let missed =
-                    starts.get(&at).filter(|_| !is_share).map_or(0, |start| (start - position.offset).max(0));
-                group.before_start.extend((missed > 0).then(|| (at.clone(), missed)));
+                let missed = starts
+                    .get(&at)
+                    .filter(|_| !is_share)
+                    .map_or(0, |start| (start - position.offset).max(0));
+                group
+                    .before_start
+                    .extend((missed > 0).then(|| (at.clone(), missed)));
                 match position.lag(ends.get(&at).copied()).map(|lag| lag - missed) {
                     Some(lag @ ..=-1) => group.beyond_end.push((at, -lag)),
                     Some(lag @ 1..) if group.is_idle() && !is_share => {
@@ -116,8 +150,9 @@ impl ClusterState {
             }
             self.groups.push(group);
         }
-        for (reader, count) in
-            readers.into_iter().zip(counter.count(admin.cluster(), &unread, COUNT_TIMEOUT).await)
+        for (reader, count) in readers
+            .into_iter()
+            .zip(counter.count(admin.cluster(), &unread, COUNT_TIMEOUT).await)
         {
             self.groups[reader].lag += count.records;
         }
@@ -130,8 +165,11 @@ pub(super) async fn stuck_groups(admin: &Admin) -> Result<Vec<StuckGroup>, Error
     let (mut rebalancing, mut found) = (Vec::new(), Vec::new());
     for listed in admin.list_groups(&GroupFilter::default()).await?.found {
         if listed.state.is_some_and(is_rebalancing) {
-            rebalancing
-                .extend(groups::describe(admin, &listed.group_id).await.map(|group| group.description));
+            rebalancing.extend(
+                groups::describe(admin, &listed.group_id)
+                    .await
+                    .map(|group| group.description),
+            );
         }
     }
     if rebalancing.is_empty() {
@@ -141,9 +179,13 @@ pub(super) async fn stuck_groups(admin: &Admin) -> Result<Vec<StuckGroup>, Error
     let topics = admin.cluster().all_topics().await?;
     let topics: BTreeSet<&str> = topics.iter().map(|topic| &*topic.name).collect_set();
     for before in rebalancing {
-        let Ok(group) = groups::describe(admin, &before.group_id).await else { continue };
+        let Ok(group) = groups::describe(admin, &before.group_id).await else {
+            continue;
+        };
         let now = &group.description;
-        if is_rebalancing(now.state) && (now.state, now.group_epoch) == (before.state, before.group_epoch) {
+        if is_rebalancing(now.state)
+            && (now.state, now.group_epoch) == (before.state, before.group_epoch)
+        {
             found.push(stuck(&group, &topics));
         }
     }
@@ -152,27 +194,45 @@ pub(super) async fn stuck_groups(admin: &Admin) -> Result<Vec<StuckGroup>, Error
 
 fn is_rebalancing(state: GroupState) -> bool {
     use GroupState::{Assigning, CompletingRebalance, NotReady, PreparingRebalance, Reconciling};
-    matches!(state, PreparingRebalance | CompletingRebalance | Assigning | Reconciling | NotReady)
+    matches!(
+        state,
+        PreparingRebalance | CompletingRebalance | Assigning | Reconciling | NotReady
+    )
 }
 
 fn stuck(group: &groups::Group, topics: &BTreeSet<&str>) -> StuckGroup {
     let description = &group.description;
     let late = description.members.iter().filter(|member| {
-        member.member_epoch.zip(description.assignment_epoch).is_some_and(|(own, target)| own < target)
+        member
+            .member_epoch
+            .zip(description.assignment_epoch)
+            .is_some_and(|(own, target)| own < target)
     });
     let subtopologies = group
         .streams
         .iter()
         .flat_map(|streams| &streams.topology)
         .flat_map(|topology| &topology.subtopologies);
-    let sources: BTreeSet<&String> =
-        subtopologies.flatten().flat_map(|subtopology| &subtopology.source_topics).collect_set();
+    let sources: BTreeSet<&String> = subtopologies
+        .flatten()
+        .flat_map(|subtopology| &subtopology.source_topics)
+        .collect_set();
     StuckGroup {
         id: description.group_id.clone(),
         state: description.state,
         late_members: late
-            .map(|member| format!("`{}` on {}", member.client_id, member.host.trim_start_matches('/')))
+            .map(|member| {
+                format!(
+                    "`{}` on {}",
+                    member.client_id,
+                    member.host.trim_start_matches('/')
+                )
+            })
             .collect(),
-        missing_topics: sources.into_iter().filter(|name| !topics.contains(name.as_str())).cloned().collect(),
+        missing_topics: sources
+            .into_iter()
+            .filter(|name| !topics.contains(name.as_str()))
+            .cloned()
+            .collect(),
     }
 }

@@ -4,7 +4,12 @@ use terminal::counted;
 
 /// Returns one finding for each kind of problem, because all brokers look at the same bucket.
 pub(super) fn findings(state: &ClusterState) -> impl Iterator<Item = Finding> {
-    let detail = |prefix: &str| state.broker_problems.iter().find_map(|(_, line)| line.strip_prefix(prefix));
+    let detail = |prefix: &str| {
+        state
+            .broker_problems
+            .iter()
+            .find_map(|(_, line)| line.strip_prefix(prefix))
+    };
     let count = |prefix: &str| detail(prefix)?.parse::<u64>().ok();
     let all = [
         (
@@ -12,17 +17,25 @@ pub(super) fn findings(state: &ClusterState) -> impl Iterator<Item = Finding> {
             "remove the cause; the brokers keep trying, and clients are not affected",
         ),
         (
-            count("backup late ")
-                .map(|seconds| format!("has made no restore point for {}", counted(seconds, "second"))),
+            count("backup late ").map(|seconds| {
+                format!(
+                    "has made no restore point for {}",
+                    counted(seconds, "second")
+                )
+            }),
             "check that the bucket responds, and that all brokers have mainstem.backup.url; a first upload can take this long",
         ),
         (
-            detail("backup unexpired ").map(|reason| format!("cannot delete old restore points: {reason}")),
+            detail("backup unexpired ")
+                .map(|reason| format!("cannot delete old restore points: {reason}")),
             "check that the brokers may list and delete objects",
         ),
         (
             count("backup damaged ").map(|objects| {
-                format!("has {} in its bucket", counted(objects, "damaged or missing object"))
+                format!(
+                    "has {} in its bucket",
+                    counted(objects, "damaged or missing object")
+                )
             }),
             "the brokers upload those records again; check the next point with `mainstem backup verify`, and the bucket's lifecycle rules",
         ),

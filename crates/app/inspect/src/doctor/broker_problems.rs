@@ -47,12 +47,29 @@ struct DamagedLog<'a> {
 }
 
 impl DamagedLog<'_> {
-    fn finding(&self, state: &ClusterState, kind: &str, count: u64, offset: Option<&str>) -> Option<Finding> {
-        let Self { broker, topic, index } = *self;
+    fn finding(
+        &self,
+        state: &ClusterState,
+        kind: &str,
+        count: u64,
+        offset: Option<&str>,
+    ) -> Option<Finding> {
+        let Self {
+            broker,
+            topic,
+            index,
+        } = *self;
         let what = match kind {
-            "damaged" => format!("has {}, the first at offset {}", counted(count, "damaged place"), offset?),
+            "damaged" => format!(
+                "has {}, the first at offset {}",
+                counted(count, "damaged place"),
+                offset?
+            ),
             "missing" => format!("has lost the records of {}", counted(count, "offset")),
-            "set-aside" => format!("has {} of records that recovery set aside", byte_size(count)),
+            "set-aside" => format!(
+                "has {} of records that recovery set aside",
+                byte_size(count)
+            ),
             _ => return None,
         };
         let (severity, next_step) = match kind {
@@ -77,7 +94,12 @@ impl DamagedLog<'_> {
                 "start the other replicas, if there are any; without them consumers skip these offsets; restore a backup, or write the records again".to_owned(),
             ),
         };
-        Some(Finding { severity, subject: format!("{topic}-{index} on broker {broker}"), what, next_step })
+        Some(Finding {
+            severity,
+            subject: format!("{topic}-{index} on broker {broker}"),
+            what,
+            next_step,
+        })
     }
 
     /// Whether another replica is in sync, and so has the records.

@@ -14,14 +14,23 @@ const NEW_METADATA_VERSION: i16 = 30;
 const SHARE_TOPIC: &str = "__share_group_state";
 
 /// The topics of the coordinators, each with what stops without it.
-pub(super) const INTERNAL_TOPICS: [(&str, &str); 3] =
-    [("__consumer_offsets", "consumer groups"), (STATE_TOPIC, "transactions"), (SHARE_TOPIC, "share groups")];
+pub(super) const INTERNAL_TOPICS: [(&str, &str); 3] = [
+    ("__consumer_offsets", "consumer groups"),
+    (STATE_TOPIC, "transactions"),
+    (SHARE_TOPIC, "share groups"),
+];
 
 /// Features that a cluster of an earlier release has at level 0, each with what it lacks then.
 const FEATURES: [(&str, &str); 4] = [
-    ("group.version", "consumers with group.protocol=consumer are refused"),
+    (
+        "group.version",
+        "consumers with group.protocol=consumer are refused",
+    ),
     ("share.version", "share consumers are refused"),
-    ("streams.version", "applications with group.protocol=streams are refused"),
+    (
+        "streams.version",
+        "applications with group.protocol=streams are refused",
+    ),
     (
         "transaction.version",
         "transactions use the older protocol, in which a delayed request can end the next transaction",
@@ -36,13 +45,28 @@ pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
             hanging.producer_id
         );
         let at = format!("{topic}:{index}");
-        let next_step = format!("run `mainstem txn abort --partition {} --start-offset {offset}`", word(&at));
-        add(findings, Severity::Broken, format!("{topic}-{index}"), what, next_step);
+        let next_step = format!(
+            "run `mainstem txn abort --partition {} --start-offset {offset}`",
+            word(&at)
+        );
+        add(
+            findings,
+            Severity::Broken,
+            format!("{topic}-{index}"),
+            what,
+            next_step,
+        );
     }
     for transaction in &state.long_transactions {
-        let Some(started) = transaction.start_time_ms else { continue };
-        let age = Duration::from_millis(u64::try_from(state.now_ms.saturating_sub(started)).unwrap_or(0));
-        let (id, minutes) = (word(&transaction.transactional_id), counted(age.as_secs() / 60, "minute"));
+        let Some(started) = transaction.start_time_ms else {
+            continue;
+        };
+        let age =
+            Duration::from_millis(u64::try_from(state.now_ms.saturating_sub(started)).unwrap_or(0));
+        let (id, minutes) = (
+            word(&transaction.transactional_id),
+            counted(age.as_secs() / 60, "minute"),
+        );
         let partitions = counted(transaction.partitions.len() as u64, "partition");
         let (what, next_step) = match transaction.state {
             _ if age < LONG_TRANSACTION => continue,
@@ -55,7 +79,9 @@ pub(super) fn transactions(state: &ClusterState, findings: &mut Vec<Finding>) {
                     transaction.timeout.as_secs()
                 ),
             ),
-            TransactionState::PrepareCommit | TransactionState::PrepareAbort if age > transaction.timeout => {
+            TransactionState::PrepareCommit | TransactionState::PrepareAbort
+                if age > transaction.timeout =>
+            {
                 (
                     format!(
                         "began {minutes} ago and is decided, but its markers are missing in {partitions}"
@@ -96,7 +122,10 @@ pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
         }
         let what = match group.late_members.as_slice() {
             [] => format!("stays in state {}", group.state),
-            [one] => format!("stays in state {}, and waits for the client {one}", group.state),
+            [one] => format!(
+                "stays in state {}, and waits for the client {one}",
+                group.state
+            ),
             [first, others @ ..] => {
                 format!(
                     "stays in state {}, and waits for the client {first} and {} more",
@@ -115,13 +144,28 @@ pub(super) fn stuck_groups(state: &ClusterState, findings: &mut Vec<Finding>) {
 pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
     for broker in &state.outdated_brokers {
         let what = "runs an earlier release than other brokers, so transactions and the newer kinds of groups can be off in the whole cluster";
-        add(findings, Severity::Warning, format!("broker {broker}"), what, "upgrade it");
+        add(
+            findings,
+            Severity::Warning,
+            format!("broker {broker}"),
+            what,
+            "upgrade it",
+        );
     }
-    let Some(features) = &state.features else { return };
-    let address = state.running_brokers().into_values().next().unwrap_or("HOST:PORT");
+    let Some(features) = &state.features else {
+        return;
+    };
+    let address = state
+        .running_brokers()
+        .into_values()
+        .next()
+        .unwrap_or("HOST:PORT");
     for (name, supported) in &features.supported {
         let level = features.finalized.get(name).copied().unwrap_or(0);
-        let lack = FEATURES.iter().find(|(feature, _)| feature == name).map(|(_, lack)| lack);
+        let lack = FEATURES
+            .iter()
+            .find(|(feature, _)| feature == name)
+            .map(|(_, lack)| lack);
         let (max, off) = (supported.max, lack.filter(|_| level == 0));
         let what = match off {
             _ if level >= max => continue,
@@ -135,28 +179,53 @@ pub(super) fn features(state: &ClusterState, findings: &mut Vec<Finding>) {
             word(address),
             word(name)
         );
-        add(findings, Severity::Note, format!("feature {name}"), what, next_step);
+        add(
+            findings,
+            Severity::Note,
+            format!("feature {name}"),
+            what,
+            next_step,
+        );
     }
 }
 
 pub(super) fn topic_settings(state: &ClusterState, findings: &mut Vec<Finding>) {
-    for topic in state.topics.iter().filter(|topic| [STATE_TOPIC, SHARE_TOPIC].contains(&&*topic.name)) {
+    for topic in state
+        .topics
+        .iter()
+        .filter(|topic| [STATE_TOPIC, SHARE_TOPIC].contains(&&*topic.name))
+    {
         let name = &*topic.name;
         let mut needed = match name {
-            STATE_TOPIC => vec![("cleanup.policy", "compact", "the state of transactions is deleted by age")],
+            STATE_TOPIC => vec![(
+                "cleanup.policy",
+                "compact",
+                "the state of transactions is deleted by age",
+            )],
             _ => vec![
                 (
                     "cleanup.policy",
                     "delete",
                     "compaction removes acknowledgements, and records are delivered again",
                 ),
-                ("retention.ms", "-1", "the state of share groups is deleted by age"),
+                (
+                    "retention.ms",
+                    "-1",
+                    "the state of share groups is deleted by age",
+                ),
             ],
         };
         // A topic that began on one broker keeps its minimum of 1 when it gets more replicas.
-        let is_replicated = topic.partitions.iter().all(|partition| partition.replicas.len() >= 3);
+        let is_replicated = topic
+            .partitions
+            .iter()
+            .all(|partition| partition.replicas.len() >= 3);
         if is_replicated && state.setting(topic, "min.insync.replicas") == Some("1") {
-            needed.push(("min.insync.replicas", "2", "what only one broker has stored counts as safe"));
+            needed.push((
+                "min.insync.replicas",
+                "2",
+                "what only one broker has stored counts as safe",
+            ));
         }
         for (key, wanted, otherwise) in needed {
             if let Some(value) = state.setting(topic, key).filter(|value| *value != wanted) {

@@ -11,16 +11,30 @@ pub(crate) const SQL_PREFIX: &str = "_confluent-ksql-";
 
 pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
     // A mirror keeps offsets ready for consumers that still read its source.
-    let is_mirror_target = state.topics.iter().any(|topic| topic.name.starts_with("mm2-status."));
+    let is_mirror_target = state
+        .topics
+        .iter()
+        .any(|topic| topic.name.starts_with("mm2-status."));
     // The group of replays never has members, and its lag is the dead letters that nobody has replayed.
-    for group in state.groups.iter().filter(|group| !group.id.starts_with(dead_letters::GROUP)) {
-        let (subject, id, owner) = (format!("group `{}`", group.id), word(&group.id), owner(group));
-        let reset = |partitions: &mut dyn Iterator<Item = &client::TopicPartition>, effect: &str| match owner
-        {
-            Some(owner) => format!("see the status of {owner}, and do not change the group by hand"),
+    for group in state
+        .groups
+        .iter()
+        .filter(|group| !group.id.starts_with(dead_letters::GROUP))
+    {
+        let (subject, id, owner) = (
+            format!("group `{}`", group.id),
+            word(&group.id),
+            owner(group),
+        );
+        let reset = |partitions: &mut dyn Iterator<Item = &client::TopicPartition>,
+                     effect: &str| match owner {
+            Some(owner) => {
+                format!("see the status of {owner}, and do not change the group by hand")
+            }
             None => {
-                let topics: String =
-                    partitions.map(|at| format!("--topic={}:{} ", at.topic, at.partition)).collect();
+                let topics: String = partitions
+                    .map(|at| format!("--topic={}:{} ", at.topic, at.partition))
+                    .collect();
                 format!(
                     "stop its consumers, and run `mainstem group reset {topics}--to-earliest --execute {id}`; {effect}"
                 )
@@ -40,8 +54,14 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
         if let Some((at, missed)) = largest.filter(|_| !group.id.starts_with(SINK_PREFIX)) {
             // A consumer that has read a whole transaction stays before its marker.
             let (severity, lost) = match *missed {
-                1 => (Severity::Note, "has missed a deleted record, or only the marker of a transaction"),
-                _ => (Severity::Warning, "has missed records that were deleted before it read them"),
+                1 => (
+                    Severity::Note,
+                    "has missed a deleted record, or only the marker of a transaction",
+                ),
+                _ => (
+                    Severity::Warning,
+                    "has missed records that were deleted before it read them",
+                ),
             };
             let what = format!(
                 "{lost}: {} in {}-{}",
@@ -54,8 +74,12 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
             add(findings, severity, &subject, what, next_step);
         }
         if group.lag > 0 && group.is_idle() {
-            let what = format!("has no members and a lag of {}", counted(group.lag.unsigned_abs(), "record"));
-            let keep = "keep the group, because records are repeated or skipped without its offsets";
+            let what = format!(
+                "has no members and a lag of {}",
+                counted(group.lag.unsigned_abs(), "record")
+            );
+            let keep =
+                "keep the group, because records are repeated or skipped without its offsets";
             let (severity, next_step) = match owner {
                 Some(owner) => (Severity::Note, format!("see the status of {owner}; {keep}")),
                 None if group.has_application_state || is_mirror_target => {
@@ -75,5 +99,8 @@ pub(super) fn check(state: &ClusterState, findings: &mut Vec<Finding>) {
 
 fn owner(group: &GroupLag) -> Option<&'static str> {
     let owners = [(SINK_PREFIX, "its connector"), (SQL_PREFIX, "its query")];
-    owners.into_iter().find(|(prefix, _)| group.id.starts_with(prefix)).map(|(_, owner)| owner)
+    owners
+        .into_iter()
+        .find(|(prefix, _)| group.id.starts_with(prefix))
+        .map(|(_, owner)| owner)
 }

@@ -32,16 +32,28 @@ struct AffectedPartition<'a> {
 
 impl<'a> ReplicaCheck<'a> {
     pub(super) fn new(running: BTreeMap<NodeId, &'a str>) -> Self {
-        Self { running, affected: BTreeMap::new() }
+        Self {
+            running,
+            affected: BTreeMap::new(),
+        }
     }
 
     /// Checks a partition against its `min.insync.replicas`.
-    pub(super) fn add(&mut self, topic: &'a Topic, partition: &'a Partition, min_isr: Option<usize>) {
+    pub(super) fn add(
+        &mut self,
+        topic: &'a Topic,
+        partition: &'a Partition,
+        min_isr: Option<usize>,
+    ) {
         let (in_sync, all) = (partition.isr.len(), partition.replicas.len());
         let (problem, what) = if partition.leader.is_none() {
-            (Problem::Offline, "has no leader, so nothing can be written or read".to_owned())
-        } else if let Some(needed) =
-            min_isr.map(|min_isr| min_isr.min(all)).filter(|needed| in_sync < *needed)
+            (
+                Problem::Offline,
+                "has no leader, so nothing can be written or read".to_owned(),
+            )
+        } else if let Some(needed) = min_isr
+            .map(|min_isr| min_isr.min(all))
+            .filter(|needed| in_sync < *needed)
         {
             (
                 Problem::UnderMinIsr,
@@ -49,46 +61,86 @@ impl<'a> ReplicaCheck<'a> {
             )
         } else if in_sync < all {
             let isr = ids(&partition.isr);
-            (Problem::UnderReplicated, format!("has {in_sync} of {all} replicas in sync, on brokers {isr}"))
+            (
+                Problem::UnderReplicated,
+                format!("has {in_sync} of {all} replicas in sync, on brokers {isr}"),
+            )
         } else {
             return;
         };
-        self.affected.entry(problem).or_default().push(AffectedPartition { topic, partition, what });
+        self.affected
+            .entry(problem)
+            .or_default()
+            .push(AffectedPartition {
+                topic,
+                partition,
+                what,
+            });
     }
 
     pub(super) fn findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (problem, affected) in &self.affected {
-            let together = if affected.len() > MAX_LISTED { affected.len() } else { 1 };
-            findings.extend(affected.chunks(together).map(|partitions| self.finding(*problem, partitions)));
+            let together = if affected.len() > MAX_LISTED {
+                affected.len()
+            } else {
+                1
+            };
+            findings.extend(
+                affected
+                    .chunks(together)
+                    .map(|partitions| self.finding(*problem, partitions)),
+            );
         }
         findings
     }
 
     fn finding(&self, problem: Problem, affected: &[AffectedPartition<'_>]) -> Finding {
         let (severity, of_many) = match problem {
-            Problem::Offline => (Severity::Broken, "have no leader, so nothing can be written or read"),
-            Problem::UnderMinIsr => (Severity::Broken, "have fewer replicas in sync than `acks=all` needs"),
-            Problem::UnderReplicated => (Severity::Warning, "do not have all their replicas in sync"),
+            Problem::Offline => (
+                Severity::Broken,
+                "have no leader, so nothing can be written or read",
+            ),
+            Problem::UnderMinIsr => (
+                Severity::Broken,
+                "have fewer replicas in sync than `acks=all` needs",
+            ),
+            Problem::UnderReplicated => {
+                (Severity::Warning, "do not have all their replicas in sync")
+            }
         };
         let first = format!("{}-{}", affected[0].topic.name, affected[0].partition.index);
         let (subject, what) = match affected {
             [only] => (first, only.what.clone()),
-            _ => (format!("{first} and {} other partitions", affected.len() - 1), of_many.to_owned()),
+            _ => (
+                format!("{first} and {} other partitions", affected.len() - 1),
+                of_many.to_owned(),
+            ),
         };
         let next_step = match problem {
             Problem::Offline => self.advice_for_offline(affected),
             Problem::UnderMinIsr | Problem::UnderReplicated => self.advice_for_lagging(affected),
         };
-        Finding { severity, subject, what, next_step }
+        Finding {
+            severity,
+            subject,
+            what,
+            next_step,
+        }
     }
 
     fn advice_for_offline(&self, affected: &[AffectedPartition<'_>]) -> String {
-        let replicas = affected.iter().flat_map(|affected| &affected.partition.replicas);
+        let replicas = affected
+            .iter()
+            .flat_map(|affected| &affected.partition.replicas);
         let (running, down): (BTreeSet<&NodeId>, BTreeSet<&NodeId>) =
             replicas.partition(|id| self.running.contains_key(id));
         let partitions = match affected {
-            [only] => format!("--topic {} --partition {}", word(&only.topic.name), only.partition.index),
+            [only] => format!(
+                "--topic {} --partition {}",
+                word(&only.topic.name),
+                only.partition.index
+            ),
             _ => "--all-topic-partitions".to_owned(),
         };
         let Some(address) = running.first().and_then(|id| self.running.get(id)) else {
@@ -114,7 +166,11 @@ impl<'a> ReplicaCheck<'a> {
     fn advice_for_lagging(&self, affected: &[AffectedPartition<'_>]) -> String {
         let [mut down, mut behind, mut leaders] = [const { BTreeSet::<&NodeId>::new() }; 3];
         for AffectedPartition { partition, .. } in affected {
-            for id in partition.replicas.iter().filter(|id| !partition.isr.contains(id)) {
+            for id in partition
+                .replicas
+                .iter()
+                .filter(|id| !partition.isr.contains(id))
+            {
                 if self.running.contains_key(id) {
                     behind.insert(id);
                     leaders.extend(&partition.leader);
@@ -137,5 +193,9 @@ impl<'a> ReplicaCheck<'a> {
 }
 
 fn ids<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
-    nodes.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(",")
+    nodes
+        .into_iter()
+        .map(NodeId::to_string)
+        .collect::<Vec<_>>()
+        .join(",")
 }

@@ -13,7 +13,9 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// Returns all findings, the most urgent first. `describe` words the error of a broker that cannot be reached.
 pub fn diagnose(state: &ClusterState, describe: fn(&Error) -> String) -> Vec<Finding> {
-    let mut findings = Area::ALL.map(|area| diagnose_area(state, area, describe)).concat();
+    let mut findings = Area::ALL
+        .map(|area| diagnose_area(state, area, describe))
+        .concat();
     findings.extend(gaps(state));
     findings.cold_sort_by_key(|finding| finding.severity);
     findings
@@ -52,10 +54,17 @@ pub(crate) fn gaps(state: &ClusterState) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (what, reason) in &state.failed {
         let next_step = "solve the other findings first; then see the logs of the brokers";
-        add(&mut findings, Severity::Warning, *what, format!("cannot be checked: {reason}"), next_step);
+        add(
+            &mut findings,
+            Severity::Warning,
+            *what,
+            format!("cannot be checked: {reason}"),
+            next_step,
+        );
     }
     for (what, operation, resource) in &state.denied {
-        let next_step = format!("an administrator can run `mainstem acl allow USER {operation} {resource}`");
+        let next_step =
+            format!("an administrator can run `mainstem acl allow USER {operation} {resource}`");
         add(
             &mut findings,
             Severity::Note,
@@ -74,8 +83,12 @@ pub(super) fn add(
     what: impl Into<String>,
     next_step: impl Into<String>,
 ) {
-    let finding =
-        Finding { severity, subject: subject.into(), what: what.into(), next_step: next_step.into() };
+    let finding = Finding {
+        severity,
+        subject: subject.into(),
+        what: what.into(),
+        next_step: next_step.into(),
+    };
     findings.push(finding);
 }
 
@@ -87,10 +100,18 @@ fn brokers(state: &ClusterState, describe: fn(&Error) -> String, findings: &mut 
                 "start the broker, or see its log for why it cannot reach the controller; if it is gone for good, `mainstem cluster decommission {}` makes new replicas for it and removes it",
                 broker.id
             );
-            add(findings, Severity::Broken, subject, "is registered, but does not serve clients", next_step);
+            add(
+                findings,
+                Severity::Broken,
+                subject,
+                "is registered, but does not serve clients",
+                next_step,
+            );
         } else if let Some(reason) = broker.connect_error.as_ref().map(describe) {
-            let what =
-                format!("advertises the address {}, which does not work from here: {reason}", broker.address);
+            let what = format!(
+                "advertises the address {}, which does not work from here: {reason}",
+                broker.address
+            );
             let next_step = "start the broker if it is down; otherwise correct its `advertised.listeners`, or make the address reachable";
             add(findings, Severity::Broken, subject, what, next_step);
         }
@@ -111,7 +132,13 @@ fn marks(state: &ClusterState, findings: &mut Vec<Finding>) {
                 ),
             ),
         };
-        add(findings, Severity::Warning, format!("broker {id}"), what, next_step);
+        add(
+            findings,
+            Severity::Warning,
+            format!("broker {id}"),
+            what,
+            next_step,
+        );
     }
 }
 
@@ -123,9 +150,13 @@ fn topics(state: &ClusterState, findings: &mut Vec<Finding>) {
     for topic in &state.topics {
         let subject = format!("topic `{}`", topic.name);
         let setting = |key: &str| state.setting(topic, key);
-        let min_isr: Option<usize> = setting("min.insync.replicas").and_then(|value| value.parse().ok());
+        let min_isr: Option<usize> =
+            setting("min.insync.replicas").and_then(|value| value.parse().ok());
         for partition in &topic.partitions {
-            partition.replicas.iter().for_each(|node| *replicas.entry(node.0).or_default() += 1);
+            partition
+                .replicas
+                .iter()
+                .for_each(|node| *replicas.entry(node.0).or_default() += 1);
             replica_check.add(topic, partition, min_isr);
         }
         replication(state, topic, min_isr, findings);
@@ -134,14 +165,18 @@ fn topics(state: &ClusterState, findings: &mut Vec<Finding>) {
                 "run `mainstem config set topic {} unclean.leader.election.enable=false`",
                 word(&topic.name)
             );
-            let what =
-                "can lose acknowledged records, because a replica that is behind may become the leader";
+            let what = "can lose acknowledged records, because a replica that is behind may become the leader";
             add(findings, Severity::Warning, subject, what, next_step);
         }
     }
     findings.extend(replica_check.findings());
-    for (broker, count) in replicas.into_iter().filter(|(_, count)| *count > MAX_REPLICAS_PER_BROKER) {
-        let what = format!("has {count} replicas, and above {MAX_REPLICAS_PER_BROKER} a restart takes long");
+    for (broker, count) in replicas
+        .into_iter()
+        .filter(|(_, count)| *count > MAX_REPLICAS_PER_BROKER)
+    {
+        let what = format!(
+            "has {count} replicas, and above {MAX_REPLICAS_PER_BROKER} a restart takes long"
+        );
         add(
             findings,
             Severity::Warning,
@@ -153,17 +188,31 @@ fn topics(state: &ClusterState, findings: &mut Vec<Finding>) {
 }
 
 /// Checks that a topic has enough replicas, as far as the cluster has brokers for them.
-fn replication(state: &ClusterState, topic: &Topic, min_isr: Option<usize>, findings: &mut Vec<Finding>) {
+fn replication(
+    state: &ClusterState,
+    topic: &Topic,
+    min_isr: Option<usize>,
+    findings: &mut Vec<Finding>,
+) {
     /// So many replicas let a topic take writes while one broker is down, and still have two copies of them.
     const SAFE_REPLICAS: usize = 3;
-    let counts = topic.partitions.iter().map(|partition| partition.replicas.len());
+    let counts = topic
+        .partitions
+        .iter()
+        .map(|partition| partition.replicas.len());
     let Some(replicas) = counts.min() else { return };
-    let (subject, name, brokers) =
-        (format!("topic `{}`", topic.name), word(&topic.name), state.brokers.len());
+    let (subject, name, brokers) = (
+        format!("topic `{}`", topic.name),
+        word(&topic.name),
+        state.brokers.len(),
+    );
     let wanted = SAFE_REPLICAS.max(min_isr.unwrap_or(1)).min(brokers);
-    let replicate = format!("run `mainstem cluster replicate {name} --replication-factor {wanted}`");
+    let replicate =
+        format!("run `mainstem cluster replicate {name} --replication-factor {wanted}`");
     let has = counted(replicas as u64, "replica");
-    let internal = coordinators::INTERNAL_TOPICS.iter().find(|(name, _)| *topic.name == **name);
+    let internal = coordinators::INTERNAL_TOPICS
+        .iter()
+        .find(|(name, _)| *topic.name == **name);
     if let Some((_, users)) = internal.filter(|_| replicas < SAFE_REPLICAS.min(brokers)) {
         let what = format!(
             "has {has} in a cluster of {brokers} brokers, so the loss of one broker can stop {users}"
@@ -197,8 +246,17 @@ fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
         let dirs = match dirs {
             Ok(dirs) => dirs,
             Err(error) => {
-                let what = format!("does not describe its log directories: {}", with_causes(error));
-                add(findings, Severity::Note, subject, what, "look at the broker's log");
+                let what = format!(
+                    "does not describe its log directories: {}",
+                    with_causes(error)
+                );
+                add(
+                    findings,
+                    Severity::Note,
+                    subject,
+                    what,
+                    "look at the broker's log",
+                );
                 continue;
             }
         };
@@ -206,11 +264,23 @@ fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
             let subject = format!("broker {broker}: {}", dir.path);
             if let Some(error) = &dir.error {
                 let what = format!("cannot be used: {error}");
-                add(findings, Severity::Broken, subject, what, "repair the disk, then restart the broker");
+                add(
+                    findings,
+                    Severity::Broken,
+                    subject,
+                    what,
+                    "repair the disk, then restart the broker",
+                );
                 continue;
             }
-            let (Some(total), Some(usable)) = (dir.total, dir.usable) else { continue };
-            let percent = usable.0.saturating_mul(100).checked_div(total.0).unwrap_or(100);
+            let (Some(total), Some(usable)) = (dir.total, dir.usable) else {
+                continue;
+            };
+            let percent = usable
+                .0
+                .saturating_mul(100)
+                .checked_div(total.0)
+                .unwrap_or(100);
             let severity = match percent {
                 0..2 => Severity::Broken,
                 2..10 => Severity::Warning,
@@ -224,7 +294,10 @@ fn log_dirs(state: &ClusterState, findings: &mut Vec<Finding>) {
 }
 
 fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
-    let offsets = state.topics.iter().find(|topic| &*topic.name == OFFSETS_TOPIC);
+    let offsets = state
+        .topics
+        .iter()
+        .find(|topic| &*topic.name == OFFSETS_TOPIC);
     if let Some(policy) = offsets.and_then(|topic| state.setting(topic, "cleanup.policy"))
         && policy != "compact"
     {
@@ -232,24 +305,42 @@ fn compaction(state: &ClusterState, findings: &mut Vec<Finding>) {
             "has cleanup.policy={policy}, so committed offsets of consumer groups are deleted by age"
         );
         let next_step = "run `mainstem config set topic __consumer_offsets cleanup.policy=compact`";
-        add(findings, Severity::Warning, "topic `__consumer_offsets`", what, next_step);
+        add(
+            findings,
+            Severity::Warning,
+            "topic `__consumer_offsets`",
+            what,
+            next_step,
+        );
     }
     let has_compacted_topics = state.topics.iter().any(|topic| state.is_compacted(topic));
     for cleaner in &state.cleaners {
         if let Some(setting) = cleaner.off.filter(|_| has_compacted_topics) {
-            let what =
-                format!("has {setting}, so topics with cleanup.policy=compact keep all records and grow");
+            let what = format!(
+                "has {setting}, so topics with cleanup.policy=compact keep all records and grow"
+            );
             let next_step = "remove the setting, and restart the broker";
-            add(findings, Severity::Warning, format!("broker {}", cleaner.broker), what, next_step);
+            add(
+                findings,
+                Severity::Warning,
+                format!("broker {}", cleaner.broker),
+                what,
+                next_step,
+            );
         }
         for problem in &cleaner.problems {
             let mut words = problem.splitn(3, ' ');
-            let (Some(partition), Some(kind), Some(rest)) = (words.next(), words.next(), words.next()) else {
+            let (Some(partition), Some(kind), Some(rest)) =
+                (words.next(), words.next(), words.next())
+            else {
                 continue;
             };
             let (what, next_step) = match (kind, rest.parse::<u64>()) {
                 ("late", Ok(seconds)) => (
-                    format!("has waited for compaction for {}", counted(seconds / 3600, "hour")),
+                    format!(
+                        "has waited for compaction for {}",
+                        counted(seconds / 3600, "hour")
+                    ),
                     "raise `log.cleaner.io.max.bytes.per.second` or `log.cleaner.threads` if the disk can do more",
                 ),
                 ("failed", _) => (
@@ -269,7 +360,8 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
     const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
     const MAX_CLOCK_SKEW: Duration = Duration::from_secs(5);
     if state.lacks_controller() {
-        let next_step = "start controllers until a majority of them runs and they reach one another";
+        let next_step =
+            "start controllers until a majority of them runs and they reach one another";
         add(
             findings,
             Severity::Broken,
@@ -280,15 +372,23 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
     }
     let Some(quorum) = &state.quorum else { return };
     let Some(leader) = quorum.leader else { return };
-    let end = quorum.voters.iter().find(|voter| voter.id == leader).and_then(|voter| voter.log_end_offset);
-    // The leader remembers a broker that was removed for some minutes. Nothing depends on it, or on a controller that does not vote.
-    let observers = quorum
-        .observers
+    let end = quorum
+        .voters
         .iter()
-        .filter(|observer| state.brokers.iter().any(|broker| broker.id == observer.id.0));
+        .find(|voter| voter.id == leader)
+        .and_then(|voter| voter.log_end_offset);
+    // The leader remembers a broker that was removed for some minutes. Nothing depends on it, or on a controller that does not vote.
+    let observers = quorum.observers.iter().filter(|observer| {
+        state
+            .brokers
+            .iter()
+            .any(|broker| broker.id == observer.id.0)
+    });
     for replica in quorum.voters.iter().chain(observers) {
         let subject = format!("node {} of the metadata quorum", replica.id);
-        let lag = end.zip(replica.log_end_offset).map_or(0, |(end, own)| end - own);
+        let lag = end
+            .zip(replica.log_end_offset)
+            .map_or(0, |(end, own)| end - own);
         if lag > MAX_LAG {
             add(
                 findings,
@@ -298,7 +398,9 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
                 "see the log of the node",
             );
         }
-        let Some(fetched) = replica.last_fetch_ms.filter(|_| replica.id != leader) else { continue };
+        let Some(fetched) = replica.last_fetch_ms.filter(|_| replica.id != leader) else {
+            continue;
+        };
         let since_fetch_ms = state.now_ms.saturating_sub(fetched);
         if since_fetch_ms > i64::try_from(FETCH_TIMEOUT.as_millis()).unwrap_or(i64::MAX) {
             let what = format!("has not fetched metadata for {} s", since_fetch_ms / 1000);
@@ -310,8 +412,17 @@ fn quorum(state: &ClusterState, findings: &mut Vec<Finding>) {
                 "check that the node runs and can reach the leader",
             );
         } else if -since_fetch_ms > i64::try_from(MAX_CLOCK_SKEW.as_millis()).unwrap_or(i64::MAX) {
-            let what = format!("has a clock that is {} s ahead of this machine's", -since_fetch_ms / 1000);
-            add(findings, Severity::Warning, subject, what, "synchronise the clocks, for example with NTP");
+            let what = format!(
+                "has a clock that is {} s ahead of this machine's",
+                -since_fetch_ms / 1000
+            );
+            add(
+                findings,
+                Severity::Warning,
+                subject,
+                what,
+                "synchronise the clocks, for example with NTP",
+            );
         }
     }
 }

@@ -4,7 +4,10 @@ use crate::{Mark, acls::is_denial, all_brokers, counts::Counter, transactions::O
 use base::{ColdSort, CollectOrdered, NodeId};
 use client::{
     Admin, Cluster, Error, ErrorCode, Topic, TopicPartition,
-    admin::{DescribeConfigsOptions, Features, GroupState, LogDir, Quorum, Resource, TransactionDescription},
+    admin::{
+        DescribeConfigsOptions, Features, GroupState, LogDir, Quorum, Resource,
+        TransactionDescription,
+    },
 };
 use jiff::Timestamp;
 use std::{
@@ -58,9 +61,15 @@ impl ClusterState {
         counter: &Mutex<Counter>,
     ) -> Result<Self, Error> {
         let admin = Admin::new(cluster);
-        let mut state = Self { brokers: Box::pin(brokers(&admin)).await?, ..Self::default() };
+        let mut state = Self {
+            brokers: Box::pin(brokers(&admin)).await?,
+            ..Self::default()
+        };
         state.now_ms = Timestamp::now().as_millisecond();
-        if areas.iter().any(|area| matches!(area, Area::Partitions | Area::Activity)) {
+        if areas
+            .iter()
+            .any(|area| matches!(area, Area::Partitions | Area::Activity))
+        {
             state.topics = cluster.all_topics().await?;
         }
         let reachable: Vec<NodeId> = state.running_brokers().into_keys().collect();
@@ -68,16 +77,22 @@ impl ClusterState {
             match area {
                 Area::Brokers => {}
                 Area::Activity if reachable.is_empty() => {
-                    state.failed.insert("groups and transactions", "no broker can be reached".to_owned());
+                    state.failed.insert(
+                        "groups and transactions",
+                        "no broker can be reached".to_owned(),
+                    );
                 }
                 _ if reachable.is_empty() => {}
                 Area::Quorum => Box::pin(state.fetch_quorum(&admin)).await,
                 Area::Partitions => Box::pin(state.fetch_storage(&admin, &reachable)).await,
-                Area::Activity => Box::pin(state.fetch_activity(&admin, &mut *counter.lock().await)).await,
+                Area::Activity => {
+                    Box::pin(state.fetch_activity(&admin, &mut *counter.lock().await)).await
+                }
                 // The check of the offsets reports groups that cannot be listed.
                 Area::Rebalances => {
-                    state.stuck_groups =
-                        Box::pin(super::activity::stuck_groups(&admin)).await.unwrap_or_default();
+                    state.stuck_groups = Box::pin(super::activity::stuck_groups(&admin))
+                        .await
+                        .unwrap_or_default();
                 }
             }
         }
@@ -117,12 +132,16 @@ impl ClusterState {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             ErrorCode::GROUP_ID_NOT_FOUND,
         ];
-        let is_absent = matches!(error, Error::UnsupportedApi { .. } | Error::UnsupportedVersion { .. })
-            || error.code().is_some_and(|code| absent.contains(&code));
+        let is_absent = matches!(
+            error,
+            Error::UnsupportedApi { .. } | Error::UnsupportedVersion { .. }
+        ) || error.code().is_some_and(|code| absent.contains(&code));
         if is_denial(error) {
             self.denied.insert(check);
         } else if !is_absent {
-            self.failed.entry(check.0).or_insert_with(|| terminal::with_causes(error));
+            self.failed
+                .entry(check.0)
+                .or_insert_with(|| terminal::with_causes(error));
         }
     }
 
@@ -132,13 +151,23 @@ impl ClusterState {
         let runs = |id: &&NodeId| running.contains_key(*id);
         let partitions = || self.topics.iter().flat_map(|topic| &topic.partitions);
         let counts = match area {
-            Area::Brokers => vec![("brokers", self.broker_count()), ("running_brokers", running.len())],
+            Area::Brokers => vec![
+                ("brokers", self.broker_count()),
+                ("running_brokers", running.len()),
+            ],
             Area::Partitions => vec![
                 ("topics", self.topic_count()),
-                ("offline", partitions().filter(|it| it.leader.as_ref().filter(runs).is_none()).count()),
+                (
+                    "offline",
+                    partitions()
+                        .filter(|it| it.leader.as_ref().filter(runs).is_none())
+                        .count(),
+                ),
                 (
                     "under_replicated",
-                    partitions().filter(|it| it.isr.iter().filter(runs).count() < it.replicas.len()).count(),
+                    partitions()
+                        .filter(|it| it.isr.iter().filter(runs).count() < it.replicas.len())
+                        .count(),
                 ),
             ],
             Area::Activity => vec![("groups", self.group_count())],
@@ -164,17 +193,29 @@ impl ClusterState {
 
     /// Whether the cluster is known to have no leading controller. Brokers that end are not fenced then.
     pub(super) fn lacks_controller(&self) -> bool {
-        self.is_quorum_silent || self.quorum.as_ref().is_some_and(|quorum| quorum.leader.is_none())
+        self.is_quorum_silent
+            || self
+                .quorum
+                .as_ref()
+                .is_some_and(|quorum| quorum.leader.is_none())
     }
 
     /// The addresses of the brokers that are not fenced, and respond.
     pub(super) fn running_brokers(&self) -> BTreeMap<NodeId, &str> {
-        let running = self.brokers.iter().filter(|broker| !broker.fenced && broker.connect_error.is_none());
-        running.map(|broker| (NodeId(broker.id), &*broker.address)).collect_map()
+        let running = self
+            .brokers
+            .iter()
+            .filter(|broker| !broker.fenced && broker.connect_error.is_none());
+        running
+            .map(|broker| (NodeId(broker.id), &*broker.address))
+            .collect_map()
     }
 
     pub(super) fn setting(&self, topic: &Topic, key: &str) -> Option<&str> {
-        self.settings.get(&*topic.name)?.get(key).map(String::as_str)
+        self.settings
+            .get(&*topic.name)?
+            .get(key)
+            .map(String::as_str)
     }
 
     pub(super) fn is_compacted(&self, topic: &Topic) -> bool {
@@ -238,7 +279,11 @@ async fn brokers(admin: &Admin) -> Result<Vec<BrokerState>, Error> {
     for broker in all_brokers(admin).await?.brokers {
         let cluster = admin.cluster().clone();
         attempts.spawn(Box::pin(async move {
-            let connect_error = if broker.fenced { None } else { cluster.node(broker.id).await.err() };
+            let connect_error = if broker.fenced {
+                None
+            } else {
+                cluster.node(broker.id).await.err()
+            };
             BrokerState {
                 id: broker.id.0,
                 address: broker.address.to_string(),
@@ -259,7 +304,9 @@ async fn outdated_brokers(admin: &Admin, brokers: &[NodeId]) -> Vec<i32> {
     let (mut outdated, mut has_newer) = (Vec::new(), false);
     for broker in brokers {
         match admin.describe_features(Some(*broker)).await {
-            Ok(features) if features.supported.contains_key("transaction.version") => has_newer = true,
+            Ok(features) if features.supported.contains_key("transaction.version") => {
+                has_newer = true
+            }
             Ok(_) => outdated.push(broker.0),
             Err(_) => {}
         }
@@ -268,21 +315,38 @@ async fn outdated_brokers(admin: &Admin, brokers: &[NodeId]) -> Vec<i32> {
 }
 
 /// The settings of topics that are checked.
-const SETTINGS: [&str; 4] =
-    ["cleanup.policy", "min.insync.replicas", "retention.ms", "unclean.leader.election.enable"];
+const SETTINGS: [&str; 4] = [
+    "cleanup.policy",
+    "min.insync.replicas",
+    "retention.ms",
+    "unclean.leader.election.enable",
+];
 
 impl ClusterState {
     async fn fetch_settings(&mut self, admin: &Admin) {
-        let resources: Vec<Resource> =
-            self.topics.iter().map(|topic| Resource::Topic(topic.name.to_string())).collect();
+        let resources: Vec<Resource> = self
+            .topics
+            .iter()
+            .map(|topic| Resource::Topic(topic.name.to_string()))
+            .collect();
         let names = SETTINGS.map(str::to_owned).to_vec();
-        let options = DescribeConfigsOptions { names: Some(names), ..DescribeConfigsOptions::default() };
+        let options = DescribeConfigsOptions {
+            names: Some(names),
+            ..DescribeConfigsOptions::default()
+        };
         for (resource, entries) in admin.describe_configs(&resources, &options).await {
             if let Err(error) = &entries {
-                self.note_error(error, ("the settings of topics", "describe-configs", "--topic '*'"));
+                self.note_error(
+                    error,
+                    ("the settings of topics", "describe-configs", "--topic '*'"),
+                );
             }
-            let (Resource::Topic(topic), Ok(entries)) = (resource, entries) else { continue };
-            let values = entries.into_iter().filter_map(|entry| Some((entry.name, entry.value?)));
+            let (Resource::Topic(topic), Ok(entries)) = (resource, entries) else {
+                continue;
+            };
+            let values = entries
+                .into_iter()
+                .filter_map(|entry| Some((entry.name, entry.value?)));
             self.settings.insert(topic, values.collect_map());
         }
     }
@@ -309,28 +373,51 @@ impl ClusterState {
             balance::DRAINING,
         ]);
         let names = Some(names.map(str::to_owned).collect());
-        let options = DescribeConfigsOptions { names, ..DescribeConfigsOptions::default() };
-        let entries =
-            admin.describe_configs(&[Resource::Broker(broker.0.to_string())], &options).await.only();
-        let check = ("compaction, damaged logs and cut-off brokers", "describe-configs", "--cluster");
-        let entries = entries.inspect_err(|error| self.note_error(error, check)).unwrap_or_default();
-        let value = |name: &str| entries.iter().find(|entry| entry.name == name)?.value.as_deref();
+        let options = DescribeConfigsOptions {
+            names,
+            ..DescribeConfigsOptions::default()
+        };
+        let entries = admin
+            .describe_configs(&[Resource::Broker(broker.0.to_string())], &options)
+            .await
+            .only();
+        let check = (
+            "compaction, damaged logs and cut-off brokers",
+            "describe-configs",
+            "--cluster",
+        );
+        let entries = entries
+            .inspect_err(|error| self.note_error(error, check))
+            .unwrap_or_default();
+        let value = |name: &str| {
+            entries
+                .iter()
+                .find(|entry| entry.name == name)?
+                .value
+                .as_deref()
+        };
         let lines = |name: &str| value(name).unwrap_or_default().lines().map(str::to_owned);
-        let off = TURNED_OFF
-            .iter()
-            .find(|(key, off, _)| value(key).is_some_and(|value| value.trim().eq_ignore_ascii_case(off)));
-        self.marks.extend(Mark::of(&entries).map(|mark| (broker.0, mark)));
+        let off = TURNED_OFF.iter().find(|(key, off, _)| {
+            value(key).is_some_and(|value| value.trim().eq_ignore_ascii_case(off))
+        });
+        self.marks
+            .extend(Mark::of(&entries).map(|mark| (broker.0, mark)));
         self.cleaners.push(Cleaner {
             broker: broker.0,
             off: off.map(|(.., setting)| *setting),
             problems: lines(CLEANER_PROBLEMS).collect(),
         });
-        self.broker_problems.extend(lines(BROKER_PROBLEMS).map(|line| (broker.0, line)));
+        self.broker_problems
+            .extend(lines(BROKER_PROBLEMS).map(|line| (broker.0, line)));
     }
 }
 
 /// Whether DescribeQuorum failed because the broker found no leading controller to send it to.
 fn lacks_leader(error: &Error) -> bool {
-    let codes = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_CONTROLLER, ErrorCode::REQUEST_TIMED_OUT];
+    let codes = [
+        ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ErrorCode::NOT_CONTROLLER,
+        ErrorCode::REQUEST_TIMED_OUT,
+    ];
     error.is_timeout() || error.code().is_some_and(|code| codes.contains(&code))
 }

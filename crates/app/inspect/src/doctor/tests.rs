@@ -6,8 +6,8 @@ use base::{ByteCount, NodeId};
 use client::{
     Error, Partition, Topic,
     admin::{
-        Features, GroupState, LogDir, Quorum, QuorumReplica, SupportedVersions, TransactionDescription,
-        TransactionState,
+        Features, GroupState, LogDir, Quorum, QuorumReplica, SupportedVersions,
+        TransactionDescription, TransactionState,
     },
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -31,7 +31,10 @@ fn topic(replicas: &[i32], isr: &[i32], leader: Option<i32>) -> Arc<Topic> {
 }
 
 fn with_topic(topic: Arc<Topic>, settings: &[(&str, &str)]) -> ClusterState {
-    let values = settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    let values = settings
+        .iter()
+        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect();
     ClusterState {
         topics: vec![topic],
         settings: [("t".to_owned(), values)].into(),
@@ -41,7 +44,10 @@ fn with_topic(topic: Arc<Topic>, settings: &[(&str, &str)]) -> ClusterState {
 
 fn offsets_topic(policy: &str) -> ClusterState {
     let name = "__consumer_offsets".to_owned();
-    let topic = Topic { name: name.as_str().into(), ..(*topic(&[1], &[1], Some(1))).clone() };
+    let topic = Topic {
+        name: name.as_str().into(),
+        ..(*topic(&[1], &[1], Some(1))).clone()
+    };
     let settings = [("cleanup.policy".to_owned(), policy.to_owned())].into();
     ClusterState {
         topics: vec![Arc::new(topic)],
@@ -53,12 +59,27 @@ fn offsets_topic(policy: &str) -> ClusterState {
 fn cleaner(policy: &str, off: Option<&'static str>, problem: &str) -> ClusterState {
     let problems = problem.lines().map(str::to_owned).collect();
     let state = with_topic(topic(&[1], &[1], Some(1)), &[("cleanup.policy", policy)]);
-    ClusterState { cleaners: vec![Cleaner { broker: 1, off, problems }], ..state }
+    ClusterState {
+        cleaners: vec![Cleaner {
+            broker: 1,
+            off,
+            problems,
+        }],
+        ..state
+    }
 }
 
 fn broker(fenced: bool, connect_error: Option<Error>) -> ClusterState {
-    let broker = BrokerState { id: 1, address: "kafka:9092".to_owned(), fenced, connect_error };
-    ClusterState { brokers: vec![broker], ..ClusterState::default() }
+    let broker = BrokerState {
+        id: 1,
+        address: "kafka:9092".to_owned(),
+        fenced,
+        connect_error,
+    };
+    ClusterState {
+        brokers: vec![broker],
+        ..ClusterState::default()
+    }
 }
 
 fn disk(usable: u64, error: Option<Error>) -> ClusterState {
@@ -70,7 +91,10 @@ fn disk(usable: u64, error: Option<Error>) -> ClusterState {
         cordoned: false,
         replicas: BTreeMap::new(),
     };
-    ClusterState { log_dirs: vec![(1, Ok(vec![dir]))], ..ClusterState::default() }
+    ClusterState {
+        log_dirs: vec![(1, Ok(vec![dir]))],
+        ..ClusterState::default()
+    }
 }
 
 fn quorum(leader: Option<i32>, log_end_offset: i64, last_fetch_ms: i64) -> ClusterState {
@@ -89,12 +113,21 @@ fn quorum(leader: Option<i32>, log_end_offset: i64, last_fetch_ms: i64) -> Clust
         observers: Vec::new(),
         endpoints: BTreeMap::new(),
     };
-    ClusterState { quorum: Some(quorum), now_ms: 100_000, ..ClusterState::default() }
+    ClusterState {
+        quorum: Some(quorum),
+        now_ms: 100_000,
+        ..ClusterState::default()
+    }
 }
 
 fn group(state: GroupState, lag: i64) -> ClusterState {
     ClusterState {
-        groups: vec![GroupLag { id: "g".to_owned(), state: Some(state), lag, ..GroupLag::default() }],
+        groups: vec![GroupLag {
+            id: "g".to_owned(),
+            state: Some(state),
+            lag,
+            ..GroupLag::default()
+        }],
         ..ClusterState::default()
     }
 }
@@ -105,13 +138,23 @@ fn features(level: i16) -> ClusterState {
         finalized: [("f".to_owned(), level)].into(),
         finalized_epoch: None,
     };
-    ClusterState { features: Some(features), ..ClusterState::default() }
+    ClusterState {
+        features: Some(features),
+        ..ClusterState::default()
+    }
 }
 
 fn feature_off(name: &str) -> ClusterState {
     let supported = [(name.to_owned(), SupportedVersions { min: 0, max: 1 })].into();
-    let features = Features { supported, finalized: BTreeMap::new(), finalized_epoch: None };
-    ClusterState { features: Some(features), ..ClusterState::default() }
+    let features = Features {
+        supported,
+        finalized: BTreeMap::new(),
+        finalized_epoch: None,
+    };
+    ClusterState {
+        features: Some(features),
+        ..ClusterState::default()
+    }
 }
 
 /// A transaction with a timeout of 15 minutes.
@@ -134,22 +177,43 @@ fn transaction(state: TransactionState, age_minutes: i64) -> ClusterState {
 }
 
 fn stuck(state: GroupState, late_members: &[&str]) -> ClusterState {
-    let late_members = late_members.iter().map(|member| (*member).to_owned()).collect();
-    let group = StuckGroup { id: "g".to_owned(), state, late_members, missing_topics: Vec::new() };
-    ClusterState { stuck_groups: vec![group], ..ClusterState::default() }
+    let late_members = late_members
+        .iter()
+        .map(|member| (*member).to_owned())
+        .collect();
+    let group = StuckGroup {
+        id: "g".to_owned(),
+        state,
+        late_members,
+        missing_topics: Vec::new(),
+    };
+    ClusterState {
+        stuck_groups: vec![group],
+        ..ClusterState::default()
+    }
 }
 
 /// An internal topic with three replicas and this setting.
 fn internal(name: &str, key: &str, value: &str) -> ClusterState {
-    let topic = Topic { name: name.into(), ..(*topic(&[1, 2, 3], &[1, 2, 3], Some(1))).clone() };
+    let topic = Topic {
+        name: name.into(),
+        ..(*topic(&[1, 2, 3], &[1, 2, 3], Some(1))).clone()
+    };
     let settings = [(name.to_owned(), [(key.to_owned(), value.to_owned())].into())].into();
-    ClusterState { topics: vec![Arc::new(topic)], settings, ..ClusterState::default() }
+    ClusterState {
+        topics: vec![Arc::new(topic)],
+        settings,
+        ..ClusterState::default()
+    }
 }
 
 /// Broker 1 reports a line about itself. The topic has these replicas.
 fn reporting(replicas: &[i32], line: &str) -> ClusterState {
     let state = with_topic(topic(replicas, replicas, Some(1)), &[]);
-    ClusterState { broker_problems: vec![(1, line.to_owned())], ..state }
+    ClusterState {
+        broker_problems: vec![(1, line.to_owned())],
+        ..state
+    }
 }
 
 /// Checks the next step for a topic in a cluster of three brokers, of which those in `down` are fenced.
@@ -169,24 +233,50 @@ fn check_advice(topic: Arc<Topic>, down: &[i32], expected: &str, wrong: &str) {
         ..ClusterState::default()
     };
     let findings = diagnose(&state, Error::to_string);
-    let finding = findings.iter().find(|finding| !finding.subject.starts_with("broker")).unwrap();
-    assert!(finding.next_step.contains(expected) && !finding.next_step.contains(wrong), "{finding:?}");
+    let finding = findings
+        .iter()
+        .find(|finding| !finding.subject.starts_with("broker"))
+        .unwrap();
+    assert!(
+        finding.next_step.contains(expected) && !finding.next_step.contains(wrong),
+        "{finding:?}"
+    );
 }
 
 #[test]
 fn the_advice_fits_the_brokers_that_run() {
     let alone = || topic(&[1, 2, 3], &[1], Some(1));
-    check_advice(alone(), &[], "behind: 2,3; if they do not catch up", "start");
+    check_advice(
+        alone(),
+        &[],
+        "behind: 2,3; if they do not catch up",
+        "start",
+    );
     check_advice(alone(), &[2, 3], "start these brokers again: 2,3", "behind");
-    check_advice(alone(), &[3], "again: 3; these brokers run and are behind: 2;", "2,3");
-    check_advice(topic(&[1], &[], None), &[1], "start these brokers again: 1", "unclean");
+    check_advice(
+        alone(),
+        &[3],
+        "again: 3; these brokers run and are behind: 2;",
+        "2,3",
+    );
+    check_advice(
+        topic(&[1], &[], None),
+        &[1],
+        "start these brokers again: 1",
+        "unclean",
+    );
     check_advice(
         topic(&[1], &[], None),
         &[],
         "host-1:9092 --election-type unclean --topic t --partition 0",
         "start",
     );
-    check_advice(topic(&[1, 2], &[], None), &[1], "again: 1; if the disks are lost", "host-1");
+    check_advice(
+        topic(&[1, 2], &[], None),
+        &[1],
+        "again: 1; if the disks are lost",
+        "host-1",
+    );
 }
 
 #[test]
@@ -198,91 +288,267 @@ fn too_few_replicas_are_not_hidden_by_a_lower_minimum() {
         ("__transaction_state", &[1, 2]),
         ("__share_group_state", &[1, 2]),
     ] {
-        let topic = Arc::new(Topic { name: name.into(), ..(*topic(replicas, replicas, Some(1))).clone() });
-        check_advice(topic, &[], &format!("replicate {name} --replication-factor 3"), "min.insync.replicas");
+        let topic = Arc::new(Topic {
+            name: name.into(),
+            ..(*topic(replicas, replicas, Some(1))).clone()
+        });
+        check_advice(
+            topic,
+            &[],
+            &format!("replicate {name} --replication-factor 3"),
+            "min.insync.replicas",
+        );
     }
 }
 
 #[test]
 fn every_problem_has_a_finding_with_a_next_step() {
     use Severity::{Broken, Note, Warning};
-    let refused = || Error::NoLeader { subject: "disk".to_owned() };
+    let refused = || Error::NoLeader {
+        subject: "disk".to_owned(),
+    };
     for (state, severity, expected) in [
         (broker(true, None), Broken, "does not serve"),
-        (broker(false, Some(refused())), Broken, "advertises the address kafka:9092"),
-        (with_topic(topic(&[1, 2], &[2], None), &[]), Broken, "has no leader"),
-        (with_topic(topic(&[1, 2, 3], &[1, 2], Some(1)), &[]), Warning, "2 of 3 replicas"),
-        (with_topic(topic(&[1, 2, 3], &[1], Some(1)), &[("min.insync.replicas", "2")]), Broken, "acks=all"),
+        (
+            broker(false, Some(refused())),
+            Broken,
+            "advertises the address kafka:9092",
+        ),
+        (
+            with_topic(topic(&[1, 2], &[2], None), &[]),
+            Broken,
+            "has no leader",
+        ),
+        (
+            with_topic(topic(&[1, 2, 3], &[1, 2], Some(1)), &[]),
+            Warning,
+            "2 of 3 replicas",
+        ),
+        (
+            with_topic(
+                topic(&[1, 2, 3], &[1], Some(1)),
+                &[("min.insync.replicas", "2")],
+            ),
+            Broken,
+            "acks=all",
+        ),
         (
             with_topic(topic(&[1], &[1], Some(1)), &[("min.insync.replicas", "2")]),
             Warning,
             "older ones refuse",
         ),
         (
-            with_topic(topic(&[1], &[1], Some(1)), &[("unclean.leader.election.enable", "true")]),
+            with_topic(
+                topic(&[1], &[1], Some(1)),
+                &[("unclean.leader.election.enable", "true")],
+            ),
             Warning,
             "can lose",
         ),
-        (with_topic(topic(&[7; 5000], &[7; 5000], Some(7)), &[]), Warning, "above 4000"),
+        (
+            with_topic(topic(&[7; 5000], &[7; 5000], Some(7)), &[]),
+            Warning,
+            "above 4000",
+        ),
         (disk(5, None), Broken, "0 % of its disk"),
         (disk(50, None), Warning, "5 % of its disk"),
         (disk(500, Some(refused())), Broken, "cannot be used"),
         (
-            ClusterState { log_dirs: vec![(1, Err(refused()))], ..ClusterState::default() },
+            ClusterState {
+                log_dirs: vec![(1, Err(refused()))],
+                ..ClusterState::default()
+            },
             Note,
             "does not describe",
         ),
         (quorum(None, 5000, 99_999), Broken, "has no leader"),
-        (ClusterState { is_quorum_silent: true, ..ClusterState::default() }, Broken, "has no leader"),
-        (reporting(&[1], "metadata-damaged"), Broken, "has a damaged metadata log"),
-        (reporting(&[1], "metadata-repaired"), Note, "has repaired its metadata log"),
-        (reporting(&[1], "backup failed t-0 has no leader"), Warning, "restore point: t-0 has no leader"),
-        (reporting(&[1], "backup late 1000"), Warning, "no restore point for 1000 seconds"),
-        (reporting(&[1], "backup unexpired denied"), Warning, "old restore points: denied"),
-        (reporting(&[1], "backup damaged 2"), Warning, "2 damaged or missing objects"),
+        (
+            ClusterState {
+                is_quorum_silent: true,
+                ..ClusterState::default()
+            },
+            Broken,
+            "has no leader",
+        ),
+        (
+            reporting(&[1], "metadata-damaged"),
+            Broken,
+            "has a damaged metadata log",
+        ),
+        (
+            reporting(&[1], "metadata-repaired"),
+            Note,
+            "has repaired its metadata log",
+        ),
+        (
+            reporting(&[1], "backup failed t-0 has no leader"),
+            Warning,
+            "restore point: t-0 has no leader",
+        ),
+        (
+            reporting(&[1], "backup late 1000"),
+            Warning,
+            "no restore point for 1000 seconds",
+        ),
+        (
+            reporting(&[1], "backup unexpired denied"),
+            Warning,
+            "old restore points: denied",
+        ),
+        (
+            reporting(&[1], "backup damaged 2"),
+            Warning,
+            "2 damaged or missing objects",
+        ),
         (reporting(&[1], "isolated"), Broken, "is cut off"),
-        (reporting(&[1], "tier-failing 2 no route"), Broken, "wait: no route"),
-        (reporting(&[1], "tier-unled 1 no route"), Broken, "no records of 1 partition,"),
-        (reporting(&[1], "tier-waiting 3"), Warning, "broker 3 has no remote store"),
-        (reporting(&[1], "tier-stuck t 0 s3://b/m"), Broken, "s3://b/m is damaged"),
-        (reporting(&[1], "tier-lost t 0 5"), Warning, "lost the object with offset 5"),
-        (reporting(&[1], "tier-fenced t 0 9"), Broken, "later epoch 9"),
-        (reporting(&[1], "tier-missing t 0 5 10"), Broken, "5 to 9 in neither tier"),
-        (reporting(&[1], "tier-damaged t 0 5 10 s3://b/k"), Broken, "s3://b/k is damaged"),
+        (
+            reporting(&[1], "tier-failing 2 no route"),
+            Broken,
+            "wait: no route",
+        ),
+        (
+            reporting(&[1], "tier-unled 1 no route"),
+            Broken,
+            "no records of 1 partition,",
+        ),
+        (
+            reporting(&[1], "tier-waiting 3"),
+            Warning,
+            "broker 3 has no remote store",
+        ),
+        (
+            reporting(&[1], "tier-stuck t 0 s3://b/m"),
+            Broken,
+            "s3://b/m is damaged",
+        ),
+        (
+            reporting(&[1], "tier-lost t 0 5"),
+            Warning,
+            "lost the object with offset 5",
+        ),
+        (
+            reporting(&[1], "tier-fenced t 0 9"),
+            Broken,
+            "later epoch 9",
+        ),
+        (
+            reporting(&[1], "tier-missing t 0 5 10"),
+            Broken,
+            "5 to 9 in neither tier",
+        ),
+        (
+            reporting(&[1], "tier-damaged t 0 5 10 s3://b/k"),
+            Broken,
+            "s3://b/k is damaged",
+        ),
         (reporting(&[1], "session-expired"), Broken, "has no session"),
-        (reporting(&[1], "damaged t 0 2 70"), Broken, "2 damaged places, the first at offset 70"),
-        (reporting(&[1, 2], "damaged t 0 1 70"), Warning, "1 damaged place,"),
-        (reporting(&[1], "missing t 0 6"), Warning, "lost the records of 6 offsets"),
-        (reporting(&[1], "set-aside t 0 600"), Warning, "recovery set aside"),
+        (
+            reporting(&[1], "damaged t 0 2 70"),
+            Broken,
+            "2 damaged places, the first at offset 70",
+        ),
+        (
+            reporting(&[1, 2], "damaged t 0 1 70"),
+            Warning,
+            "1 damaged place,",
+        ),
+        (
+            reporting(&[1], "missing t 0 6"),
+            Warning,
+            "lost the records of 6 offsets",
+        ),
+        (
+            reporting(&[1], "set-aside t 0 600"),
+            Warning,
+            "recovery set aside",
+        ),
         (quorum(Some(1), 10, 99_999), Warning, "4990 records behind"),
-        (quorum(Some(1), 5000, 50_000), Warning, "not fetched metadata for 50 s"),
+        (
+            quorum(Some(1), 5000, 50_000),
+            Warning,
+            "not fetched metadata for 50 s",
+        ),
         (quorum(Some(1), 5000, 110_000), Warning, "10 s ahead"),
         (group(GroupState::Empty, 5), Warning, "a lag of 5 records"),
         (group(GroupState::Empty, 1), Warning, "a lag of 1 record"),
-        (cleaner("compact,delete", Some("log.cleaner.enable=false"), ""), Warning, "keep all records"),
-        (cleaner("compact", None, "t-0 failed it is broken"), Warning, "so it grows: it is broken"),
-        (cleaner("compact", None, "t-0 late 7300"), Warning, "for compaction for 2 hours"),
-        (offsets_topic("delete"), Warning, "are deleted by age"),
-        (features(2), Note, "is at version 2, and the brokers support 3"),
-        (feature_off("share.version"), Note, "is off, so share consumers are refused"),
         (
-            ClusterState { outdated_brokers: vec![2], ..ClusterState::default() },
+            cleaner("compact,delete", Some("log.cleaner.enable=false"), ""),
+            Warning,
+            "keep all records",
+        ),
+        (
+            cleaner("compact", None, "t-0 failed it is broken"),
+            Warning,
+            "so it grows: it is broken",
+        ),
+        (
+            cleaner("compact", None, "t-0 late 7300"),
+            Warning,
+            "for compaction for 2 hours",
+        ),
+        (offsets_topic("delete"), Warning, "are deleted by age"),
+        (
+            features(2),
+            Note,
+            "is at version 2, and the brokers support 3",
+        ),
+        (
+            feature_off("share.version"),
+            Note,
+            "is off, so share consumers are refused",
+        ),
+        (
+            ClusterState {
+                outdated_brokers: vec![2],
+                ..ClusterState::default()
+            },
             Warning,
             "an earlier release",
         ),
-        (transaction(TransactionState::Ongoing, 6), Warning, "is open for 6 minutes"),
-        (transaction(TransactionState::PrepareCommit, 16), Warning, "markers are missing in 1 partition"),
+        (
+            transaction(TransactionState::Ongoing, 6),
+            Warning,
+            "is open for 6 minutes",
+        ),
+        (
+            transaction(TransactionState::PrepareCommit, 16),
+            Warning,
+            "markers are missing in 1 partition",
+        ),
         (stuck(GroupState::NotReady, &[]), Warning, "gets no tasks"),
-        (stuck(GroupState::Reconciling, &["a", "b"]), Note, "waits for the client a and 1 more"),
-        (internal("__transaction_state", "cleanup.policy", "delete"), Warning, "deleted by age"),
-        (internal("__transaction_state", "min.insync.replicas", "1"), Warning, "only one broker"),
-        (internal("__share_group_state", "cleanup.policy", "compact"), Warning, "delivered again"),
-        (internal("__share_group_state", "retention.ms", "5"), Warning, "deleted by age"),
+        (
+            stuck(GroupState::Reconciling, &["a", "b"]),
+            Note,
+            "waits for the client a and 1 more",
+        ),
+        (
+            internal("__transaction_state", "cleanup.policy", "delete"),
+            Warning,
+            "deleted by age",
+        ),
+        (
+            internal("__transaction_state", "min.insync.replicas", "1"),
+            Warning,
+            "only one broker",
+        ),
+        (
+            internal("__share_group_state", "cleanup.policy", "compact"),
+            Warning,
+            "delivered again",
+        ),
+        (
+            internal("__share_group_state", "retention.ms", "5"),
+            Warning,
+            "deleted by age",
+        ),
     ] {
         let findings = diagnose(&state, Error::to_string);
         assert_eq!(findings.len(), 1, "{expected}: {findings:?}");
         assert_eq!(findings[0].severity, severity, "{expected}");
-        assert!(findings[0].what.contains(expected), "{expected}: {findings:?}");
+        assert!(
+            findings[0].what.contains(expected),
+            "{expected}: {findings:?}"
+        );
         assert!(!findings[0].next_step.is_empty());
     }
 }
@@ -297,9 +563,16 @@ fn nobody_is_told_to_delete_offsets_that_a_part_depends_on() {
         ("_confluent-ksql-default_query_CTAS_A_1", false, false),
     ] {
         let mut state = group(GroupState::Empty, 5);
-        (state.groups[0].id, state.groups[0].has_application_state) = (id.to_owned(), has_application_state);
+        (state.groups[0].id, state.groups[0].has_application_state) =
+            (id.to_owned(), has_application_state);
         let findings = diagnose(&state, Error::to_string);
-        assert_eq!(findings.iter().any(|it| it.next_step.contains("group delete")), is_advised, "{id}");
+        assert_eq!(
+            findings
+                .iter()
+                .any(|it| it.next_step.contains("group delete")),
+            is_advised,
+            "{id}"
+        );
     }
 }
 
@@ -308,11 +581,15 @@ fn a_lost_broker_is_not_reported_for_each_partition() {
     let mut state = broker(true, None);
     state.topics = vec![topic(&[1, 2, 3], &[2, 3], Some(2)); 1000];
     let findings = diagnose(&state, Error::to_string);
-    let [fenced, under_replicated] = &findings[..] else { panic!("{findings:?}") };
+    let [fenced, under_replicated] = &findings[..] else {
+        panic!("{findings:?}")
+    };
     assert_eq!(fenced.subject, "broker 1");
     assert_eq!(under_replicated.subject, "t-0 and 999 other partitions");
     assert!(
-        under_replicated.next_step.ends_with("start these brokers again: 1"),
+        under_replicated
+            .next_step
+            .ends_with("start these brokers again: 1"),
         "{}",
         under_replicated.next_step
     );
@@ -323,7 +600,10 @@ fn a_healthy_cluster_has_no_findings() {
     for state in [
         ClusterState::default(),
         broker(false, None),
-        with_topic(topic(&[1, 2, 3], &[1, 2, 3], Some(1)), &[("min.insync.replicas", "2")]),
+        with_topic(
+            topic(&[1, 2, 3], &[1, 2, 3], Some(1)),
+            &[("min.insync.replicas", "2")],
+        ),
         disk(500, None),
         quorum(Some(1), 5000, 99_999),
         group(GroupState::Stable, 5),
@@ -359,15 +639,24 @@ fn a_silent_observer_counts_only_while_it_is_a_registered_broker() {
 
 #[test]
 fn a_marked_broker_is_named_with_the_command_that_ends_the_mark() {
-    for (mark, command) in
-        [(crate::Mark::Maintenance, "maintenance 2 --end"), (crate::Mark::Draining, "decommission 2")]
-    {
+    for (mark, command) in [
+        (crate::Mark::Maintenance, "maintenance 2 --end"),
+        (crate::Mark::Draining, "decommission 2"),
+    ] {
         let findings = diagnose(
-            &ClusterState { marks: [(2, mark)].into(), ..ClusterState::default() },
+            &ClusterState {
+                marks: [(2, mark)].into(),
+                ..ClusterState::default()
+            },
             Error::to_string,
         );
-        let [found] = &findings[..] else { panic!("{findings:?}") };
-        assert!(found.what.contains(mark.name()) && found.next_step.contains(command), "{found:?}");
+        let [found] = &findings[..] else {
+            panic!("{findings:?}")
+        };
+        assert!(
+            found.what.contains(mark.name()) && found.next_step.contains(command),
+            "{found:?}"
+        );
     }
 }
 
@@ -375,8 +664,14 @@ fn a_marked_broker_is_named_with_the_command_that_ends_the_mark() {
 fn one_deleted_offset_can_be_a_marker() {
     for (missed, severity) in [(1, Severity::Note), (2, Severity::Warning)] {
         let before_start = vec![(client::TopicPartition::new("t", 0), missed)];
-        let groups = vec![GroupLag { before_start, ..GroupLag::default() }];
-        let state = ClusterState { groups, ..ClusterState::default() };
+        let groups = vec![GroupLag {
+            before_start,
+            ..GroupLag::default()
+        }];
+        let state = ClusterState {
+            groups,
+            ..ClusterState::default()
+        };
         assert_eq!(diagnose(&state, ToString::to_string)[0].severity, severity);
     }
 }

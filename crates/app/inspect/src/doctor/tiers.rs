@@ -82,5 +82,10 @@ pub(super) fn finding(broker: i32, kind: &str, words: &[&str]) -> Option<Finding
         }
         _ => return None,
     };
-    Some(Finding { severity, subject, what, next_step })
+    Some(Finding {
+        severity,
+        subject,
+        what,
+        next_step,
+    })
 }

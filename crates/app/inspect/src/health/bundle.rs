@@ -52,7 +52,8 @@ pub async fn bundle(platform: &Platform, report: &Report) -> Value {
     bundle["settings"] = section(Box::pin(settings(&platform.cluster))).await;
     bundle["groups"] = section(Box::pin(groups(&platform.cluster))).await;
     for server in &platform.servers {
-        bundle[server.part.name()][&server.name] = section(Box::pin(server_state(platform, server))).await;
+        bundle[server.part.name()][&server.name] =
+            section(Box::pin(server_state(platform, server))).await;
     }
     // It comes last, because a broker without a controller holds this request and all later ones.
     bundle["quorum"] = section(Box::pin(quorum(&platform.cluster))).await;
@@ -73,8 +74,15 @@ async fn section(fetch: Pin<Box<dyn Future<Output = Section> + Send + '_>>) -> V
 
 async fn layout(cluster: &Cluster) -> Section {
     let admin = Admin::new(cluster);
-    let (brokers, topics) = (all_brokers(&admin).await?.brokers, cluster.all_topics().await?);
-    let features = admin.describe_features(None).await.ok().map(|features| features.finalized);
+    let (brokers, topics) = (
+        all_brokers(&admin).await?.brokers,
+        cluster.all_topics().await?,
+    );
+    let features = admin
+        .describe_features(None)
+        .await
+        .ok()
+        .map(|features| features.finalized);
     let ids = |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| node.0));
     let topics = topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|it| {
@@ -95,8 +103,14 @@ async fn layout(cluster: &Cluster) -> Section {
 }
 
 async fn disks(cluster: &Cluster) -> Section {
-    let (brokers, mut disks) = (Vec::from_iter(cluster.metadata().brokers.keys().copied()), Vec::new());
-    for (broker, dirs) in Admin::new(cluster).describe_log_dirs(&brokers, Some(&[])).await {
+    let (brokers, mut disks) = (
+        Vec::from_iter(cluster.metadata().brokers.keys().copied()),
+        Vec::new(),
+    );
+    for (broker, dirs) in Admin::new(cluster)
+        .describe_log_dirs(&brokers, Some(&[]))
+        .await
+    {
         match dirs {
             Err(error) => disks.push(json!({ "broker": broker.0, "missing": error.to_string() })),
             Ok(dirs) => disks.extend(dirs.iter().map(|dir| {
@@ -110,7 +124,10 @@ async fn disks(cluster: &Cluster) -> Section {
 
 async fn quorum(cluster: &Cluster) -> Section {
     let quorum = Admin::new(cluster).describe_quorum().await?;
-    let voters = quorum.voters.iter().map(|it| json!({ "id": it.id.0, "log_end_offset": it.log_end_offset }));
+    let voters = quorum
+        .voters
+        .iter()
+        .map(|it| json!({ "id": it.id.0, "log_end_offset": it.log_end_offset }));
     Ok(
         json!({ "leader": quorum.leader.map(|id| id.0), "epoch": quorum.leader_epoch, "voters": Value::from_iter(voters) }),
     )
@@ -118,22 +135,43 @@ async fn quorum(cluster: &Cluster) -> Section {
 
 /// Returns the settings of brokers and topics that do not have their default.
 async fn settings(cluster: &Cluster) -> Section {
-    let mut resources =
-        Vec::from_iter(cluster.all_topics().await?.iter().map(|it| Resource::Topic(it.name.to_string())));
-    resources.extend(cluster.metadata().brokers.keys().map(|id| Resource::Broker(id.to_string())));
+    let mut resources = Vec::from_iter(
+        cluster
+            .all_topics()
+            .await?
+            .iter()
+            .map(|it| Resource::Topic(it.name.to_string())),
+    );
+    resources.extend(
+        cluster
+            .metadata()
+            .brokers
+            .keys()
+            .map(|id| Resource::Broker(id.to_string())),
+    );
     let mut all = json!({});
-    for (resource, entries) in
-        Admin::new(cluster).describe_configs(&resources, &DescribeConfigsOptions::default()).await
+    for (resource, entries) in Admin::new(cluster)
+        .describe_configs(&resources, &DescribeConfigsOptions::default())
+        .await
     {
         let own = match resource {
             Resource::Topic(name) => &mut all["topics"][name],
             Resource::Broker(id) => &mut all["brokers"][id],
             _ => continue,
         };
-        *own = entries.as_ref().map_or_else(|error| json!({ "missing": error.to_string() }), |_| json!({}));
-        for entry in entries.into_iter().flatten().filter(|entry| entry.source != ConfigSource::Default) {
-            let value =
-                entry.value.as_deref().filter(|value| !entry.sensitive && is_harmless(&entry.name, value));
+        *own = entries.as_ref().map_or_else(
+            |error| json!({ "missing": error.to_string() }),
+            |_| json!({}),
+        );
+        for entry in entries
+            .into_iter()
+            .flatten()
+            .filter(|entry| entry.source != ConfigSource::Default)
+        {
+            let value = entry
+                .value
+                .as_deref()
+                .filter(|value| !entry.sensitive && is_harmless(&entry.name, value));
             own[&entry.name] = value.unwrap_or(HIDDEN).into();
         }
     }
@@ -145,7 +183,9 @@ pub(super) fn is_harmless(key: &str, value: &str) -> bool {
     let has_login = value.contains("://") && value.contains(['@', '?']);
     !(has_login
         || terminal::is_secret(key)
-        || ["access.key", "credential", "user.info", ".header"].iter().any(|it| key.contains(it)))
+        || ["access.key", "credential", "user.info", ".header"]
+            .iter()
+            .any(|it| key.contains(it)))
 }
 
 async fn groups(cluster: &Cluster) -> Section {
@@ -162,7 +202,9 @@ async fn server_state(platform: &Platform, server: &Server) -> Section {
         Part::Connectors => {
             let mut listed = server.get("/connectors?expand=status&expand=info").await?;
             if listed.status.is_server_error() {
-                listed = server.get("/connectors?expand=status&expand=info&java=false").await?;
+                listed = server
+                    .get("/connectors?expand=status&expand=info&java=false")
+                    .await?;
             }
             let listed = json_of(&listed)?;
             for (name, expanded) in listed.as_object().into_iter().flatten() {
@@ -170,19 +212,45 @@ async fn server_state(platform: &Platform, server: &Server) -> Section {
             }
         }
         Part::Queries => {
-            let kept = ["id", "state", "statusCount", "sinkKafkaTopics", "recordErrors", "watermarkHeldBy"];
-            state["queries"] = server.queries().await?.iter().map(|query| masked(query, &kept)).collect();
+            let kept = [
+                "id",
+                "state",
+                "statusCount",
+                "sinkKafkaTopics",
+                "recordErrors",
+                "watermarkHeldBy",
+            ];
+            state["queries"] = server
+                .queries()
+                .await?
+                .iter()
+                .map(|query| masked(query, &kept))
+                .collect();
         }
         _ => {}
     }
-    if let Some(metrics) = server.get("/metrics").await.ok().filter(|response| response.status.is_success()) {
-        state["metrics"] = metrics.text().lines().filter(|line| !line.starts_with('#')).collect();
+    if let Some(metrics) = server
+        .get("/metrics")
+        .await
+        .ok()
+        .filter(|response| response.status.is_success())
+    {
+        state["metrics"] = metrics
+            .text()
+            .lines()
+            .filter(|line| !line.starts_with('#'))
+            .collect();
     }
     Ok(state)
 }
 
 pub(super) fn connector(expanded: &Value) -> Value {
-    let status = |status| masked(status, &["id", "state", "worker_id", "version", "health", "progress"]);
+    let status = |status| {
+        masked(
+            status,
+            &["id", "state", "worker_id", "version", "health", "progress"],
+        )
+    };
     json!({
         "settings": masked(&expanded["info"]["config"], &CONNECTOR_SETTINGS),
         "status": status(&expanded["status"]["connector"]),
@@ -194,7 +262,14 @@ pub(super) fn connector(expanded: &Value) -> Value {
 fn masked(object: &Value, kept: &[&str]) -> Value {
     let mut masked = Map::new();
     for (key, value) in object.as_object().into_iter().flatten() {
-        masked.insert(key.clone(), if kept.contains(&key.as_str()) { value.clone() } else { HIDDEN.into() });
+        masked.insert(
+            key.clone(),
+            if kept.contains(&key.as_str()) {
+                value.clone()
+            } else {
+                HIDDEN.into()
+            },
+        );
     }
     masked.into()
 }

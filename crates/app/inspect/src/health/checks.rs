@@ -37,13 +37,21 @@ pub struct Platform {
 impl Platform {
     /// `describe` words the error of a broker that cannot be reached.
     pub fn new(cluster: Cluster, servers: Vec<Server>, describe: fn(&Error) -> String) -> Self {
-        Self { cluster, servers, parts: Part::ALL.to_vec(), describe }
+        Self {
+            cluster,
+            servers,
+            parts: Part::ALL.to_vec(),
+            describe,
+        }
     }
 
     /// Leaves out the checks of all other parts.
     #[must_use]
     pub fn only(self, parts: &[Part]) -> Self {
-        Self { parts: parts.to_vec(), ..self }
+        Self {
+            parts: parts.to_vec(),
+            ..self
+        }
     }
 
     pub(super) fn checks(&self) -> Vec<Check> {
@@ -62,7 +70,12 @@ impl Platform {
     /// Whether this is a SQL server that has never been used. A request would start it, and create its topics.
     pub(super) async fn is_dormant(&self, server: &Server) -> Result<bool, Error> {
         Ok((server.part, server.origin) == (Part::Queries, Origin::Dev)
-            && !self.cluster.all_topics().await?.iter().any(|topic| topic.name.starts_with(SQL_PREFIX)))
+            && !self
+                .cluster
+                .all_topics()
+                .await?
+                .iter()
+                .any(|topic| topic.name.starts_with(SQL_PREFIX)))
     }
 }
 
@@ -129,8 +142,14 @@ impl Check {
                 Ok(Some(observation))
             }
             Self::MissingAddress(part) => {
-                let groups = Admin::new(cluster).list_groups(&GroupFilter::default()).await?.found;
-                Ok(groups.iter().find_map(|group| missing_address(*part, group)).map(|it| vec![it].into()))
+                let groups = Admin::new(cluster)
+                    .list_groups(&GroupFilter::default())
+                    .await?
+                    .found;
+                Ok(groups
+                    .iter()
+                    .find_map(|group| missing_address(*part, group))
+                    .map(|it| vec![it].into()))
             }
             Self::Mirrors => Box::pin(mirrors::check(cluster)).await,
         }
@@ -147,21 +166,42 @@ fn part_of(area: Area) -> Part {
 /// A broker without a controller holds DescribeQuorum, and with it all later requests of that connection.
 async fn second_client(cluster: &Cluster) -> Result<Cluster, Error> {
     let mut config = cluster.config().clone();
-    config.bootstrap.extend(cluster.metadata().brokers.values().map(|broker| broker.address.clone()));
+    config.bootstrap.extend(
+        cluster
+            .metadata()
+            .brokers
+            .values()
+            .map(|broker| broker.address.clone()),
+    );
     Cluster::connect(config).await
 }
 
-async fn check_area(cluster: &Cluster, area: Area, cache: &Cache, describe: fn(&Error) -> String) -> Outcome {
+async fn check_area(
+    cluster: &Cluster,
+    area: Area,
+    cache: &Cache,
+    describe: fn(&Error) -> String,
+) -> Outcome {
     let state = match ClusterState::fetch_areas(cluster, &[area], &cache.counter).await {
-        Err(error) if area == Area::Brokers => return Err(CheckError::Unreachable(describe(&error))),
+        Err(error) if area == Area::Brokers => {
+            return Err(CheckError::Unreachable(describe(&error)));
+        }
         state => state?,
     };
     let problem = |finding| Problem::of(part_of(area), finding);
-    let mut problems = Vec::from_iter(diagnose_area(&state, area, describe).into_iter().map(problem));
+    let mut problems = Vec::from_iter(
+        diagnose_area(&state, area, describe)
+            .into_iter()
+            .map(problem),
+    );
     problems.extend(gaps(&state).into_iter().map(problem).map(Problem::unknown));
     // That check waits on purpose, so it must not count as overdue.
     let is_absent = area == Area::Rebalances && problems.is_empty();
-    Ok((!is_absent).then(|| Observation { problems, counts: state.counts(area), ..Observation::default() }))
+    Ok((!is_absent).then(|| Observation {
+        problems,
+        counts: state.counts(area),
+        ..Observation::default()
+    }))
 }
 
 async fn check_connect(server: &Server, platform: &Platform) -> Result<Observation, CheckError> {
@@ -177,8 +217,9 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
         listed = server.get("/connectors?expand=status&java=false").await?;
     }
     let listed = json_of(&listed)?;
-    let listed =
-        listed.as_object().ok_or_else(|| CheckError::Failed("its response has no statuses".to_owned()))?;
+    let listed = listed
+        .as_object()
+        .ok_or_else(|| CheckError::Failed("its response has no statuses".to_owned()))?;
     let statuses = Vec::from_iter(listed.values().map(|connector| &connector["status"]));
     let remote = statuses
         .iter()
@@ -194,37 +235,74 @@ async fn check_connect(server: &Server, platform: &Platform) -> Result<Observati
             .unwrap_or_default();
     }
     let now_ms = Timestamp::now().as_millisecond();
-    let mut problems =
-        Vec::from_iter(statuses.iter().flat_map(|status| connectors::problems(status, &groups, now_ms)));
+    let mut problems = Vec::from_iter(
+        statuses
+            .iter()
+            .flat_map(|status| connectors::problems(status, &groups, now_ms)),
+    );
     if let Some(message) = outage {
-        let (what, next_step) =
-            (format!("cannot list its Java connectors: {message}"), "see the log of the Java worker");
-        problems.push(Problem::new(Part::Connectors, Severity::Broken, &server.subject(), &what, next_step));
+        let (what, next_step) = (
+            format!("cannot list its Java connectors: {message}"),
+            "see the log of the Java worker",
+        );
+        problems.push(Problem::new(
+            Part::Connectors,
+            Severity::Broken,
+            &server.subject(),
+            &what,
+            next_step,
+        ));
     }
-    workers.retain(|worker| !platform.servers.iter().any(|it| it.name.split('/').nth(2) == Some(*worker)));
+    workers.retain(|worker| {
+        !platform
+            .servers
+            .iter()
+            .any(|it| it.name.split('/').nth(2) == Some(*worker))
+    });
     if !workers.is_empty() {
         let what = "has tasks on other workers, whose skipped records and warnings are not checked";
-        let next_step =
-            "see the metrics of those workers, or run `mainstem doctor` with `--connect URL` for each";
-        problems.push(Problem::new(Part::Connectors, Severity::Note, &server.subject(), what, next_step));
+        let next_step = "see the metrics of those workers, or run `mainstem doctor` with `--connect URL` for each";
+        problems.push(Problem::new(
+            Part::Connectors,
+            Severity::Note,
+            &server.subject(),
+            what,
+            next_step,
+        ));
     }
-    let owners = statuses.iter().filter_map(|status| status["connector"]["worker_id"].as_str());
-    Ok(Observation { cluster_ids: owners.map(str::to_owned).collect_set(), ..problems.into() })
+    let owners = statuses
+        .iter()
+        .filter_map(|status| status["connector"]["worker_id"].as_str());
+    Ok(Observation {
+        cluster_ids: owners.map(str::to_owned).collect_set(),
+        ..problems.into()
+    })
 }
 
 async fn check_sql(server: &Server) -> Result<Observation, CheckError> {
     let health = server.get("/healthcheck").await?;
-    if let Some(reason) = queries::server_fault(&serde_json::from_slice(&health.body).unwrap_or_default()) {
+    if let Some(reason) =
+        queries::server_fault(&serde_json::from_slice(&health.body).unwrap_or_default())
+    {
         return Ok(vec![not_ready(server, reason)].into());
     }
     let now_ms = Timestamp::now().as_millisecond();
-    let problems =
-        Vec::from_iter(server.queries().await?.iter().flat_map(|query| queries::problems(query, now_ms)));
+    let problems = Vec::from_iter(
+        server
+            .queries()
+            .await?
+            .iter()
+            .flat_map(|query| queries::problems(query, now_ms)),
+    );
     let mut observation = Observation::from(problems);
     if !observation.problems.is_empty()
         && let Ok(info) = server.get("/info").await.and_then(|it| json_of(&it))
     {
-        observation.cluster_ids.extend(info["KsqlServerInfo"]["ksqlServiceId"].as_str().map(str::to_owned));
+        observation.cluster_ids.extend(
+            info["KsqlServerInfo"]["ksqlServiceId"]
+                .as_str()
+                .map(str::to_owned),
+        );
     }
     Ok(observation)
 }
@@ -242,7 +320,11 @@ async fn check_registry(server: &Server) -> Result<Vec<Problem>, CheckError> {
     if metrics.status != StatusCode::OK {
         json_of(&metrics)?;
     }
-    Ok(registry::problems(&server.subject(), server.origin, &metrics.text()))
+    Ok(registry::problems(
+        &server.subject(),
+        server.origin,
+        &metrics.text(),
+    ))
 }
 
 fn not_ready(server: &Server, reason: &str) -> Problem {
@@ -269,7 +351,8 @@ fn missing_address(part: Part, group: &GroupListing) -> Option<Problem> {
         Part::Registry if is_of_servers => "--registry",
         _ => return None,
     };
-    let what = format!("cannot be checked: the group `{id}` belongs to a server whose address is unknown");
+    let what =
+        format!("cannot be checked: the group `{id}` belongs to a server whose address is unknown");
     let next_step = format!("name the server with `{option} URL`");
     Some(Problem::new(part, Severity::Note, part.name(), &what, &next_step).unknown())
 }

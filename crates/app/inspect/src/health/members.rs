@@ -26,21 +26,34 @@ impl ServerGroup {
     /// Returns the address in the metadata of a member.
     pub fn url_of(part: Part, metadata: &[u8]) -> Option<String> {
         if part != Part::Registry {
-            let [_, _, high, low, rest @ ..] = metadata else { return None };
-            return String::from_utf8(rest.get(..usize::from(u16::from_be_bytes([*high, *low])))?.to_vec())
-                .ok();
+            let [_, _, high, low, rest @ ..] = metadata else {
+                return None;
+            };
+            return String::from_utf8(
+                rest.get(..usize::from(u16::from_be_bytes([*high, *low])))?
+                    .to_vec(),
+            )
+            .ok();
         }
         let member: Value = serde_json::from_slice(metadata).ok()?;
         let (host, port) = (member["host"].as_str()?, member["port"].as_u64()?);
-        let host =
-            if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() };
-        let url = format!("{}://{host}:{port}", member["scheme"].as_str().unwrap_or("http"));
+        let host = if host.contains(':') && !host.starts_with('[') {
+            format!("[{host}]")
+        } else {
+            host.to_owned()
+        };
+        let url = format!(
+            "{}://{host}:{port}",
+            member["scheme"].as_str().unwrap_or("http")
+        );
         Some(transport::http::Url::parse(&url).ok()?.to_string())
     }
 
     /// Whether a member has this `HOST:PORT`.
     pub(super) fn has_worker(&self, worker_id: &str) -> bool {
-        self.urls.iter().any(|url| url.split('/').nth(2) == Some(worker_id))
+        self.urls
+            .iter()
+            .any(|url| url.split('/').nth(2) == Some(worker_id))
     }
 }
 
@@ -62,20 +75,34 @@ pub async fn server_groups(cluster: &Cluster) -> Result<Vec<ServerGroup>, Error>
     }
     let mut groups = Vec::new();
     for group in listed.found {
-        let Some(part) = part_of(&group) else { continue };
-        let coordinator = Box::pin(admin.describe_group(&group.group_id)).await?.coordinator;
+        let Some(part) = part_of(&group) else {
+            continue;
+        };
+        let coordinator = Box::pin(admin.describe_group(&group.group_id))
+            .await?
+            .coordinator;
         // The admin client does not return the metadata of members.
         let request = DescribeGroupsRequest {
             groups: vec![group.group_id.clone().into()],
             include_authorized_operations: false,
         };
-        let described = cluster.node(coordinator).await?.request(&request).await?.groups.pop();
+        let described = cluster
+            .node(coordinator)
+            .await?
+            .request(&request)
+            .await?
+            .groups
+            .pop();
         if let Some(described) = described.filter(|described| !described.members.is_empty()) {
             let urls = described
                 .members
                 .iter()
                 .filter_map(|member| ServerGroup::url_of(part, &member.member_metadata));
-            groups.push(ServerGroup { id: group.group_id, part, urls: urls.collect() });
+            groups.push(ServerGroup {
+                id: group.group_id,
+                part,
+                urls: urls.collect(),
+            });
         }
     }
     Ok(groups)

@@ -14,10 +14,17 @@ use std::{collections::BTreeMap, time::Duration};
 pub(super) async fn check(cluster: &Cluster) -> Outcome {
     let mut problems: Option<Vec<Problem>> = None;
     for topic in cluster.all_topics().await? {
-        let source = topic.name.strip_prefix("mm2-status.").and_then(|rest| rest.strip_suffix(".internal"));
+        let source = topic
+            .name
+            .strip_prefix("mm2-status.")
+            .and_then(|rest| rest.strip_suffix(".internal"));
         let Some(source) = source else { continue };
         let found = async {
-            Ok(problem(source, &Box::pin(statuses(cluster, &topic)).await?, &server_groups(cluster).await?))
+            Ok(problem(
+                source,
+                &Box::pin(statuses(cluster, &topic)).await?,
+                &server_groups(cluster).await?,
+            ))
         };
         let unknown = |error: CheckError| Some(error.problem(Part::Mirrors, &subject(source)));
         let found = found.await.unwrap_or_else(unknown);
@@ -28,12 +35,12 @@ pub(super) async fn check(cluster: &Cluster) -> Outcome {
 
 /// Returns the latest status of each connector and task.
 async fn statuses(cluster: &Cluster, topic: &Topic) -> Result<Vec<Value>, Error> {
-    let starts = Vec::from_iter(
-        topic
-            .partitions
-            .iter()
-            .map(|it| (TopicPartition::new(topic.name.clone(), it.index), Start::Offset(0))),
-    );
+    let starts = Vec::from_iter(topic.partitions.iter().map(|it| {
+        (
+            TopicPartition::new(topic.name.clone(), it.index),
+            Start::Offset(0),
+        )
+    }));
     let mut latest = BTreeMap::<String, Value>::new();
     let config = consumer::Config {
         on_out_of_range: OnOutOfRange::Earliest,
@@ -43,7 +50,9 @@ async fn statuses(cluster: &Cluster, topic: &Topic) -> Result<Vec<Value>, Error>
     let mut consumer = Consumer::new(cluster, config);
     consumer.assign(&starts, End::Latest).await?;
     while !consumer.is_finished() {
-        let Some(batch) = consumer.poll(Duration::from_millis(100)).await? else { continue };
+        let Some(batch) = consumer.poll(Duration::from_millis(100)).await? else {
+            continue;
+        };
         for record in batch.records() {
             let record = record?;
             let key = String::from_utf8_lossy(record.key.unwrap_or_default());
@@ -64,9 +73,19 @@ fn subject(source: &str) -> String {
 
 pub(super) fn problem(source: &str, statuses: &[Value], groups: &[ServerGroup]) -> Option<Problem> {
     let problem = |severity, what: &str, next_step: &str| {
-        Some(Problem::new(Part::Mirrors, severity, &subject(source), what, next_step))
+        Some(Problem::new(
+            Part::Mirrors,
+            severity,
+            &subject(source),
+            what,
+            next_step,
+        ))
     };
-    let in_state = |state: &'static str| statuses.iter().filter(move |status| status["state"] == state);
+    let in_state = |state: &'static str| {
+        statuses
+            .iter()
+            .filter(move |status| status["state"] == state)
+    };
     if let Some(trace) = in_state("FAILED").find_map(|status| status["trace"].as_str()) {
         return match trace.split_once(LOSS_ADVICE) {
             Some((loss, _)) => problem(
@@ -90,7 +109,11 @@ pub(super) fn problem(source: &str, statuses: &[Value], groups: &[ServerGroup]) 
     };
     if !groups.iter().any(is_own) {
         // A mirror that is stopped in order gives up its tasks.
-        let severity = if in_state("RUNNING").next().is_some() { Broken } else { Warning };
+        let severity = if in_state("RUNNING").next().is_some() {
+            Broken
+        } else {
+            Warning
+        };
         let next_step = format!(
             "start it again; after a cutover, `mainstem topic delete mm2-status.{source}.internal --yes` ends this finding and keeps its offsets"
         );

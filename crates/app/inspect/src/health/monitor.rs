@@ -31,7 +31,11 @@ impl Monitor {
     /// Waits until no check of these parts runs. A check ends after two minutes at the latest.
     pub async fn wait_for(&self, parts: &[Part]) {
         let is_awaited = |state: &CheckState| state.is_running() && parts.contains(&state.part);
-        let _ = self.states.subscribe().wait_for(|all| !all.iter().any(is_awaited)).await;
+        let _ = self
+            .states
+            .subscribe()
+            .wait_for(|all| !all.iter().any(is_awaited))
+            .await;
     }
 
     /// Returns what is known now.
@@ -60,7 +64,13 @@ impl Monitor {
 
     async fn run(self, index: usize, check: Check, platform: Platform) {
         let outcome = timeout(CHECK_TIMEOUT, Box::pin(check.run(&platform, &self.cache))).await;
-        let late = |_| Err(CheckError::Failed(format!("no response for {} s", CHECK_TIMEOUT.as_secs())));
-        self.states.send_modify(|states| states[index].end(Instant::now(), outcome.unwrap_or_else(late)));
+        let late = |_| {
+            Err(CheckError::Failed(format!(
+                "no response for {} s",
+                CHECK_TIMEOUT.as_secs()
+            )))
+        };
+        self.states
+            .send_modify(|states| states[index].end(Instant::now(), outcome.unwrap_or_else(late)));
     }
 }

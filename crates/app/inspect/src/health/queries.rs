@@ -17,18 +17,33 @@ pub(super) fn problems(query: &Value, now_ms: i64) -> Vec<Problem> {
     let id = query["id"].as_str().unwrap_or_default();
     let (subject, mut problems) = (format!("query `{id}`"), Vec::new());
     let mut add = |severity, what: &str, next_step: &str| {
-        problems.push(Problem::new(Part::Queries, severity, &subject, what, next_step));
+        problems.push(Problem::new(
+            Part::Queries,
+            severity,
+            &subject,
+            what,
+            next_step,
+        ));
     };
-    let is = |state: &str| query["state"] == state || query["statusCount"][state].as_u64() > Some(0);
+    let is =
+        |state: &str| query["state"] == state || query["statusCount"][state].as_u64() > Some(0);
     if is("ERROR") || is("UNRESPONSIVE") {
-        let reason = trace_summary(query["reason"].as_str().unwrap_or("the server's log says why"));
+        let reason = trace_summary(
+            query["reason"]
+                .as_str()
+                .unwrap_or("the server's log says why"),
+        );
         add(
             Broken,
             &format!("has failed: {reason}"),
             "remove the cause; the query then starts again from its last commit",
         );
     } else if is("PAUSED") {
-        add(Note, "is paused", &format!("to go on, run the statement `RESUME {id};`"));
+        add(
+            Note,
+            "is paused",
+            &format!("to go on, run the statement `RESUME {id};`"),
+        );
     } else if let Some(what) = query["waitsFor"].as_str() {
         add(
             Broken,

@@ -4,12 +4,25 @@ use crate::doctor::Severity::{Note, Warning};
 
 pub(super) fn problems(subject: &str, origin: Origin, metrics: &str) -> Vec<Problem> {
     let value = |name: &str| {
-        let mut samples = metrics.lines().filter_map(|line| line.strip_prefix("mainstem_registry_"));
-        samples.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<u64>().ok())
+        let mut samples = metrics
+            .lines()
+            .filter_map(|line| line.strip_prefix("mainstem_registry_"));
+        samples.find_map(|line| {
+            line.strip_prefix(name)?
+                .strip_prefix(' ')?
+                .parse::<u64>()
+                .ok()
+        })
     };
     let mut problems = Vec::new();
     let mut add = |severity, what: &str, next_step| {
-        problems.push(Problem::new(Part::Registry, severity, subject, what, next_step));
+        problems.push(Problem::new(
+            Part::Registry,
+            severity,
+            subject,
+            what,
+            next_step,
+        ));
     };
     // The registry of `mainstem dev` holds no election before its first write.
     if value("leader_known") == Some(0) && origin != Origin::Dev && value("subjects") > Some(0) {

@@ -27,8 +27,14 @@ pub enum Part {
 
 impl Part {
     /// All parts.
-    pub const ALL: &[Self] =
-        &[Self::Brokers, Self::Groups, Self::Connectors, Self::Queries, Self::Registry, Self::Mirrors];
+    pub const ALL: &[Self] = &[
+        Self::Brokers,
+        Self::Groups,
+        Self::Connectors,
+        Self::Queries,
+        Self::Registry,
+        Self::Mirrors,
+    ];
 
     /// Returns the name in lower case, as it is serialized.
     pub fn name(self) -> &'static str {
@@ -87,9 +93,23 @@ pub struct Problem {
 }
 
 impl Problem {
-    pub(super) fn new(part: Part, severity: Severity, subject: &str, what: &str, next_step: &str) -> Self {
+    pub(super) fn new(
+        part: Part,
+        severity: Severity,
+        subject: &str,
+        what: &str,
+        next_step: &str,
+    ) -> Self {
         let [subject, what, next_step] = [subject, what, next_step].map(str::to_owned);
-        Self::of(part, Finding { severity, subject, what, next_step })
+        Self::of(
+            part,
+            Finding {
+                severity,
+                subject,
+                what,
+                next_step,
+            },
+        )
     }
 
     pub(super) fn of(part: Part, finding: Finding) -> Self {
@@ -98,11 +118,20 @@ impl Problem {
             Severity::Warning => Status::Warning,
             Severity::Note => Status::Healthy,
         };
-        Self { finding, part, status, server: None, is_stale: false }
+        Self {
+            finding,
+            part,
+            status,
+            server: None,
+            is_stale: false,
+        }
     }
 
     pub(super) fn unknown(self) -> Self {
-        Self { status: Status::Unknown, ..self }
+        Self {
+            status: Status::Unknown,
+            ..self
+        }
     }
 
     /// Returns the first clause of the finding, with `N` for each number. It stays the same while the problem lasts, and
@@ -110,7 +139,12 @@ impl Problem {
     pub fn cause(&self) -> String {
         let clause = self.finding.what.split(": ").next().unwrap_or_default();
         let is_number = |word: &str| word.starts_with(|first: char| first.is_ascii_digit());
-        Vec::from_iter(clause.split(' ').map(|word| if is_number(word) { "N" } else { word })).join(" ")
+        Vec::from_iter(
+            clause
+                .split(' ')
+                .map(|word| if is_number(word) { "N" } else { word }),
+        )
+        .join(" ")
     }
 }
 
@@ -141,7 +175,10 @@ pub struct Report {
 impl Report {
     /// Returns each part with its status, in one line.
     pub fn summary(&self) -> String {
-        let parts = self.parts.iter().map(|(part, status)| format!("{} {}", part.name(), status.name()));
+        let parts = self
+            .parts
+            .iter()
+            .map(|(part, status)| format!("{} {}", part.name(), status.name()));
         Vec::from_iter(parts).join(", ")
     }
 }

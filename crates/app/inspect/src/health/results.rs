@@ -35,7 +35,10 @@ pub(super) struct Observation {
 
 impl From<Vec<Problem>> for Observation {
     fn from(problems: Vec<Problem>) -> Self {
-        Self { problems, ..Self::default() }
+        Self {
+            problems,
+            ..Self::default()
+        }
     }
 }
 
@@ -61,7 +64,17 @@ pub(super) struct CheckState {
 impl CheckState {
     pub(super) fn new(part: Part, subject: String, is_present: bool) -> Self {
         let (running_since, ended, durations, wait, observation, error) = Default::default();
-        Self { part, subject, is_present, running_since, ended, durations, wait, observation, error }
+        Self {
+            part,
+            subject,
+            is_present,
+            running_since,
+            ended,
+            durations,
+            wait,
+            observation,
+            error,
+        }
     }
 
     pub(super) fn with_wait(self, wait: Duration) -> Self {
@@ -83,7 +96,11 @@ impl CheckState {
 
     /// Returns when the running check is overdue.
     fn deadline(&self) -> Option<Instant> {
-        let max_delay = if self.ended.is_some() { MAX_DELAY } else { MAX_FIRST_DELAY };
+        let max_delay = if self.ended.is_some() {
+            MAX_DELAY
+        } else {
+            MAX_FIRST_DELAY
+        };
         Some(self.running_since? + self.expected_duration() + max_delay)
     }
 
@@ -91,7 +108,14 @@ impl CheckState {
     pub(super) fn start_if_due(&mut self, now: Instant) -> bool {
         let pause = match self.error {
             Some(CheckError::Denied(_)) => DENIAL_PAUSE,
-            _ if self.observation.problems.iter().any(|it| it.status == Status::Unknown) => MAX_PAUSE,
+            _ if self
+                .observation
+                .problems
+                .iter()
+                .any(|it| it.status == Status::Unknown) =>
+            {
+                MAX_PAUSE
+            }
             _ => (self.usual_duration() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE),
         };
         let is_due = !self.is_running() && self.ended.is_none_or(|ended| now >= ended + pause);
@@ -126,11 +150,21 @@ impl CheckState {
         }
         let since = self.running_since?;
         let waited = now.saturating_duration_since(since);
-        let max_age = if self.expected_duration() >= MIN_SLOW_DURATION { MAX_AGE_IF_SLOW } else { MAX_AGE };
+        let max_age = if self.expected_duration() >= MIN_SLOW_DURATION {
+            MAX_AGE_IF_SLOW
+        } else {
+            MAX_AGE
+        };
         let (severity, what) = if now >= self.deadline()? {
-            (Severity::Warning, format!("cannot be checked: no response for {} s", waited.as_secs()))
+            (
+                Severity::Warning,
+                format!("cannot be checked: no response for {} s", waited.as_secs()),
+            )
         } else if self.ended.is_none_or(|ended| since > ended + max_age) {
-            (Severity::Note, "cannot be judged yet: the check is running".to_owned())
+            (
+                Severity::Note,
+                "cannot be judged yet: the check is running".to_owned(),
+            )
         } else {
             return None;
         };
@@ -140,8 +174,13 @@ impl CheckState {
 }
 
 pub(super) fn time_until_overdue(checks: &[CheckState], now: Instant) -> Option<Duration> {
-    let deadlines = checks.iter().filter(|check| check.is_present).filter_map(CheckState::deadline);
-    deadlines.filter_map(|deadline| deadline.checked_duration_since(now)).min()
+    let deadlines = checks
+        .iter()
+        .filter(|check| check.is_present)
+        .filter_map(CheckState::deadline);
+    deadlines
+        .filter_map(|deadline| deadline.checked_duration_since(now))
+        .min()
 }
 
 pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
@@ -153,18 +192,27 @@ pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
             report.counts.extend(&check.observation.counts);
         }
         let status = report.parts.entry(check.part).or_insert(Status::Healthy);
-        let found = check.observation.problems.iter().map(|problem| Problem { is_stale, ..problem.clone() });
+        let found = check.observation.problems.iter().map(|problem| Problem {
+            is_stale,
+            ..problem.clone()
+        });
         for problem in doubt.into_iter().chain(found) {
             *status = problem.status.min(*status);
             all.push((problem, &check.observation.cluster_ids));
         }
     }
-    all.cold_sort_by_key(|(problem, _)| (problem.finding.severity, problem.status, problem.is_stale));
+    all.cold_sort_by_key(|(problem, _)| {
+        (problem.finding.severity, problem.status, problem.is_stale)
+    });
     // The workers of one cluster report the same failures. Servers that have names instead of URLs are different clusters.
     let mut clusters: BTreeMap<String, Vec<&BTreeSet<String>>> = BTreeMap::new();
     let key = |problem: &Problem| format!("{} {}", problem.finding.subject, problem.finding.what);
     for (problem, ids) in all {
-        if problem.server.as_ref().is_some_and(|name| name.contains("://")) {
+        if problem
+            .server
+            .as_ref()
+            .is_some_and(|name| name.contains("://"))
+        {
             let known = clusters.entry(key(&problem)).or_default();
             if known.iter().any(|other| !other.is_disjoint(ids)) {
                 continue;
@@ -175,7 +223,9 @@ pub(super) fn report(checks: &[CheckState], now: Instant) -> Report {
     }
     for problem in &mut report.findings {
         if let Some(server) = &problem.server
-            && clusters.get(&key(problem)).is_some_and(|known| known.len() > 1)
+            && clusters
+                .get(&key(problem))
+                .is_some_and(|known| known.len() > 1)
         {
             problem.finding.next_step = format!("on {server}: {}", problem.finding.next_step);
         }

@@ -29,8 +29,9 @@ pub enum CheckError {
 
 impl CheckError {
     pub(super) fn problem(&self, part: Part, subject: &str) -> Problem {
-        let problem =
-            |severity, next_step| Problem::new(part, severity, subject, &self.to_string(), next_step);
+        let problem = |severity, next_step| {
+            Problem::new(part, severity, subject, &self.to_string(), next_step)
+        };
         match self {
             Self::Unreachable(_) => {
                 problem(Severity::Broken, "start it, or check its address and the network")
@@ -53,7 +54,11 @@ impl CheckError {
 
 impl From<client::Error> for CheckError {
     fn from(error: client::Error) -> Self {
-        if is_denial(&error) { Self::Denied(with_causes(&error)) } else { Self::Failed(with_causes(&error)) }
+        if is_denial(&error) {
+            Self::Denied(with_causes(&error))
+        } else {
+            Self::Failed(with_causes(&error))
+        }
     }
 }
 
@@ -106,7 +111,12 @@ pub struct Server {
 impl Server {
     /// Returns a server of this part. Findings have its name, so that must be free of credentials.
     pub fn new(part: Part, name: String, origin: Origin, endpoint: Arc<dyn Endpoint>) -> Self {
-        Self { part, name, origin, endpoint }
+        Self {
+            part,
+            name,
+            origin,
+            endpoint,
+        }
     }
 
     pub(super) fn subject(&self) -> String {
@@ -124,8 +134,9 @@ impl Server {
 
     /// Returns the queries of a SQL server.
     pub(super) async fn queries(&self) -> Result<Vec<Value>, CheckError> {
-        let response =
-            json_of(&Box::pin(self.send("/ksql", Some(json!({ "ksql": "SHOW QUERIES;" })))).await?)?;
+        let response = json_of(
+            &Box::pin(self.send("/ksql", Some(json!({ "ksql": "SHOW QUERIES;" })))).await?,
+        )?;
         let queries = response[0]["queries"].as_array().cloned();
         queries.ok_or_else(|| CheckError::Failed("its response has no list of queries".to_owned()))
     }
@@ -133,15 +144,25 @@ impl Server {
     async fn send(&self, path: &str, body: Option<Value>) -> Result<Response, CheckError> {
         let exchange = async {
             let request = match body {
-                Some(body) => self.endpoint.request(Method::POST, path).await?.json(body.to_string()),
+                Some(body) => self
+                    .endpoint
+                    .request(Method::POST, path)
+                    .await?
+                    .json(body.to_string()),
                 None => self.endpoint.request(Method::GET, path).await?,
             };
             Ok(request.send().await?)
         };
         let late = |_| {
-            Err(CheckError::Unreachable(format!("a request has timed out after {} s", TIMEOUT.as_secs())))
+            Err(CheckError::Unreachable(format!(
+                "a request has timed out after {} s",
+                TIMEOUT.as_secs()
+            )))
         };
-        match tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(late) {
+        match tokio::time::timeout(TIMEOUT, exchange)
+            .await
+            .unwrap_or_else(late)
+        {
             Err(CheckError::Unreachable(reason) | CheckError::Failed(reason))
                 if self.origin == Origin::Group =>
             {
@@ -165,5 +186,7 @@ pub(super) fn json_of(response: &Response) -> Result<Value, CheckError> {
 /// Returns the reason that a response gives for an error.
 pub(super) fn message_of(response: &Response) -> String {
     let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    body["message"].as_str().map_or_else(|| format!("HTTP status {}", response.status), str::to_owned)
+    body["message"]
+        .as_str()
+        .map_or_else(|| format!("HTTP status {}", response.status), str::to_owned)
 }

@@ -6,10 +6,17 @@ use super::{
 use balance::{Cluster, DRAINING, FORMER_ORDERS, MAINTENANCE, Plan};
 use base::NodeId;
 
-pub(super) async fn run(runner: &mut Runner<'_>, cluster: &Cluster, mut plan: Plan) -> Result<(), Error> {
+pub(super) async fn run(
+    runner: &mut Runner<'_>,
+    cluster: &Cluster,
+    mut plan: Plan,
+) -> Result<(), Error> {
     let brokers: Vec<NodeId> = runner.goal.drain.iter().copied().collect();
-    let has_replicas =
-        |cluster: &Cluster| brokers.iter().any(|id| cluster.partitions_on(*id).next().is_some());
+    let has_replicas = |cluster: &Cluster| {
+        brokers
+            .iter()
+            .any(|id| cluster.partitions_on(*id).next().is_some())
+    };
     let mut cluster = cluster.clone();
     // Topics that are created meanwhile can get replicas on these brokers, so one plan may not be enough.
     loop {

@@ -1,6 +1,7 @@
 //! Sends the requests of an [`Execution`], and outlasts brokers and controllers that restart meanwhile.
 use super::{
-    Error, Event, Listener, Options, is_deleted, is_transient, observer::Observer, throttles::Throttles,
+    Error, Event, Listener, Options, is_deleted, is_transient, observer::Observer,
+    throttles::Throttles,
 };
 use balance::{Cluster, DRAINING, Execution, Goal, Move, PartitionId, Plan, Progress, Step};
 use base::{CollectOrdered, NodeId};
@@ -39,10 +40,25 @@ pub(super) struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    pub(super) fn new(observer: Observer, goal: Goal, options: Options, listener: Listener<'a>) -> Self {
+    pub(super) fn new(
+        observer: Observer,
+        goal: Goal,
+        options: Options,
+        listener: Listener<'a>,
+    ) -> Self {
         let (total, reasons) = (Progress::default(), BTreeSet::new());
         let (interval, latency) = (MIN_INTERVAL, Duration::ZERO);
-        Self { observer, goal, options, total, listener, reasons, interval, latency, can_guard_factor: true }
+        Self {
+            observer,
+            goal,
+            options,
+            total,
+            listener,
+            reasons,
+            interval,
+            latency,
+            can_guard_factor: true,
+        }
     }
 
     /// Describes the cluster. While it does not respond, tries again until the timeout.
@@ -98,13 +114,15 @@ impl<'a> Runner<'a> {
                 }
                 Err(error) if is_transient(&error) => {
                     // A broker that is gone can be emptied without a mark.
-                    if self.goal.drain.contains(&broker) && !self.cluster().await?.is_alive(broker) {
+                    if self.goal.drain.contains(&broker) && !self.cluster().await?.is_alive(broker)
+                    {
                         return Ok(());
                     }
                     if start.elapsed() >= self.options.timeout {
                         return Err(error.into());
                     }
-                    self.wait([format!("broker {broker} does not respond")]).await;
+                    self.wait([format!("broker {broker} does not respond")])
+                        .await;
                 }
                 marked => return Ok(marked?),
             }
@@ -117,9 +135,12 @@ impl<'a> Runner<'a> {
         loop {
             let unregistered = self.observer.admin.unregister_broker(broker).await;
             match unregistered {
-                Err(error) if error.code() == Some(ErrorCode::BROKER_ID_NOT_REGISTERED) => return Ok(()),
+                Err(error) if error.code() == Some(ErrorCode::BROKER_ID_NOT_REGISTERED) => {
+                    return Ok(());
+                }
                 Err(error) if is_transient(&error) && start.elapsed() < self.options.timeout => {
-                    self.wait(["the controllers do not respond".to_owned()]).await;
+                    self.wait(["the controllers do not respond".to_owned()])
+                        .await;
                 }
                 unregistered => return Ok(unregistered?),
             }
@@ -146,7 +167,8 @@ impl<'a> Runner<'a> {
                 }
                 Err(error) => return Err(error),
             }
-            let is_waiting = step.start.is_empty() && (step.elect.is_empty() || !step.pauses.is_empty());
+            let is_waiting =
+                step.start.is_empty() && (step.elect.is_empty() || !step.pauses.is_empty());
             if is_waiting && stalled >= self.options.timeout {
                 return Err(Error::Stalled {
                     after: self.options.timeout,
@@ -184,27 +206,37 @@ impl<'a> Runner<'a> {
         if self.goal.copies() {
             let throttles = match throttles {
                 Some(throttles) => throttles,
-                None => {
-                    throttles.insert(Throttles::read(&self.observer, cluster, self.options.throttle).await?)
-                }
+                None => throttles
+                    .insert(Throttles::read(&self.observer, cluster, self.options.throttle).await?),
             };
             match step.is_done {
                 true => throttles.remove(cluster).await?,
-                false => throttles.apply(cluster, &step.start).await.map_err(Error::Throttle)?,
+                false => throttles
+                    .apply(cluster, &step.start)
+                    .await
+                    .map_err(Error::Throttle)?,
             }
         }
         self.start(&step.start).await?;
         let due: Vec<TopicPartition> = step.elect.iter().map(at).collect();
-        let harmless = [ErrorCode::ELECTION_NOT_NEEDED, ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE];
-        Ok(first_failure(admin.elect_leaders(ElectionType::Preferred, &due).await, &harmless)?)
+        let harmless = [
+            ErrorCode::ELECTION_NOT_NEEDED,
+            ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
+        ];
+        Ok(first_failure(
+            admin.elect_leaders(ElectionType::Preferred, &due).await,
+            &harmless,
+        )?)
     }
 
     async fn start(&mut self, moves: &[Move]) -> Result<(), client::Error> {
         for changes_factor in [false, true] {
-            let chosen =
-                moves.iter().filter(|planned| planned.changes_replication_factor() == changes_factor);
-            let targets: BTreeMap<_, _> =
-                chosen.map(|planned| (at(&planned.partition), Some(planned.to.clone()))).collect_map();
+            let chosen = moves
+                .iter()
+                .filter(|planned| planned.changes_replication_factor() == changes_factor);
+            let targets: BTreeMap<_, _> = chosen
+                .map(|planned| (at(&planned.partition), Some(planned.to.clone())))
+                .collect_map();
             let admin = &self.observer.admin;
             let may_change = changes_factor || !self.can_guard_factor;
             match first_failure(admin.alter_reassignments(&targets, may_change).await, &[]) {
@@ -240,7 +272,11 @@ pub async fn cancel(admin: &Admin, brokers: &BTreeSet<NodeId>) -> Result<usize, 
         }
     }
     let mut cancelled = Vec::new();
-    for (id, partition) in cluster.partitions.iter_mut().filter(|(_, partition)| partition.is_reassigning()) {
+    for (id, partition) in cluster
+        .partitions
+        .iter_mut()
+        .filter(|(_, partition)| partition.is_reassigning())
+    {
         if brokers.is_empty() || partition.removing.iter().any(|id| brokers.contains(id)) {
             cancelled.push(id.clone());
             partition.adding.clear();
@@ -248,31 +284,58 @@ pub async fn cancel(admin: &Admin, brokers: &BTreeSet<NodeId>) -> Result<usize, 
         }
     }
     cancel_reassignments(admin, &cancelled).await?;
-    Throttles::read(&observer, &cluster, None).await?.remove(&cluster).await?;
+    Throttles::read(&observer, &cluster, None)
+        .await?
+        .remove(&cluster)
+        .await?;
     Ok(cancelled.len())
 }
 
-async fn cancel_reassignments(admin: &Admin, partitions: &[PartitionId]) -> Result<(), client::Error> {
+async fn cancel_reassignments(
+    admin: &Admin,
+    partitions: &[PartitionId],
+) -> Result<(), client::Error> {
     let targets = partitions.iter().map(|id| (at(id), None)).collect_map();
-    first_failure(admin.alter_reassignments(&targets, true).await, &[ErrorCode::NO_REASSIGNMENT_IN_PROGRESS])
+    first_failure(
+        admin.alter_reassignments(&targets, true).await,
+        &[ErrorCode::NO_REASSIGNMENT_IN_PROGRESS],
+    )
 }
 
-async fn mark(admin: &Admin, broker: NodeId, name: &str, value: Option<&str>) -> Result<(), client::Error> {
+async fn mark(
+    admin: &Admin,
+    broker: NodeId,
+    name: &str,
+    value: Option<&str>,
+) -> Result<(), client::Error> {
     let name = name.to_owned();
     let change = match value {
         Some(value) => ConfigChange::Set(name, value.to_owned()),
         None => ConfigChange::Delete(name),
     };
-    admin.alter_configs(&[(Resource::Broker(broker.to_string()), vec![change])], false).await.only()
+    admin
+        .alter_configs(
+            &[(Resource::Broker(broker.to_string()), vec![change])],
+            false,
+        )
+        .await
+        .only()
 }
 
 fn at(id: &PartitionId) -> TopicPartition {
     TopicPartition::new(id.topic.clone(), id.index)
 }
 
-fn first_failure(results: Each<TopicPartition, ()>, harmless: &[ErrorCode]) -> Result<(), client::Error> {
+fn first_failure(
+    results: Each<TopicPartition, ()>,
+    harmless: &[ErrorCode],
+) -> Result<(), client::Error> {
     let matters = |error: &client::Error| {
         !is_deleted(error) && !error.code().is_some_and(|code| harmless.contains(&code))
     };
-    results.into_iter().filter_map(|(_, result)| result.err()).find(matters).map_or(Ok(()), Err)
+    results
+        .into_iter()
+        .filter_map(|(_, result)| result.err())
+        .find(matters)
+        .map_or(Ok(()), Err)
 }

@@ -31,8 +31,9 @@ impl Throttles {
         cluster: &Cluster,
         rate: Option<NonZeroU64>,
     ) -> Result<Self, Error> {
-        let settings =
-            observer.topic_settings(cluster.partitions.keys().map(|id| &*id.topic), &REPLICAS).await?;
+        let settings = observer
+            .topic_settings(cluster.partitions.keys().map(|id| &*id.topic), &REPLICAS)
+            .await?;
         let value = |entries: &[ConfigEntry], name: &str| {
             entries
                 .iter()
@@ -40,20 +41,41 @@ impl Throttles {
                 .and_then(|entry| entry.value.clone())
                 .unwrap_or_default()
         };
-        let lists = settings
-            .iter()
-            .map(|(topic, entries)| (topic.as_str().into(), REPLICAS.map(|name| value(entries, name))));
-        Ok(Self { admin: observer.admin.clone(), rate, lists: lists.collect_map(), limited: BTreeSet::new() })
+        let lists = settings.iter().map(|(topic, entries)| {
+            (
+                topic.as_str().into(),
+                REPLICAS.map(|name| value(entries, name)),
+            )
+        });
+        Ok(Self {
+            admin: observer.admin.clone(),
+            rate,
+            lists: lists.collect_map(),
+            limited: BTreeSet::new(),
+        })
     }
 
     /// Throttles the reassignments that run or are about to start, and no others.
-    pub(super) async fn apply(&mut self, cluster: &Cluster, starting: &[Move]) -> Result<(), Error> {
-        let wanted = if self.rate.is_some() { throttle::lists(cluster, starting) } else { Lists::new() };
+    pub(super) async fn apply(
+        &mut self,
+        cluster: &Cluster,
+        starting: &[Move],
+    ) -> Result<(), Error> {
+        let wanted = if self.rate.is_some() {
+            throttle::lists(cluster, starting)
+        } else {
+            Lists::new()
+        };
         if let Some(rate) = self.rate.filter(|_| !wanted.is_empty()) {
-            let new: Vec<NodeId> =
-                alive(cluster).into_iter().filter(|id| !self.limited.contains(id)).collect();
+            let new: Vec<NodeId> = alive(cluster)
+                .into_iter()
+                .filter(|id| !self.limited.contains(id))
+                .collect();
             let changes = RATES.map(|name| ConfigChange::Set(name.to_owned(), rate.to_string()));
-            self.admin.alter_configs(&for_brokers(&new, &changes), false).await.all::<Vec<_>>()?;
+            self.admin
+                .alter_configs(&for_brokers(&new, &changes), false)
+                .await
+                .all::<Vec<_>>()?;
             self.limited.extend(new);
         }
         self.set_lists(wanted).await
@@ -67,7 +89,10 @@ impl Throttles {
         self.set_lists(Lists::new()).await?;
         let changes = RATES.map(|name| ConfigChange::Delete(name.to_owned()));
         self.limited.clear();
-        let results = self.admin.alter_configs(&for_brokers(&alive(cluster), &changes), false).await;
+        let results = self
+            .admin
+            .alter_configs(&for_brokers(&alive(cluster), &changes), false)
+            .await;
         // A broker that has just stopped keeps its rate, which limits nothing without the lists.
         results
             .into_iter()
@@ -85,11 +110,20 @@ impl Throttles {
         let requests: Vec<_> = changes
             .iter()
             .map(|(topic, changes)| {
-                (Resource::Topic(topic.to_string()), changes.iter().cloned().map(change).collect())
+                (
+                    Resource::Topic(topic.to_string()),
+                    changes.iter().cloned().map(change).collect(),
+                )
             })
             .collect();
         for (_, result) in self.admin.alter_configs(&requests, false).await {
-            result.or_else(|error| if is_deleted(&error) { Ok(()) } else { Err(error) })?;
+            result.or_else(|error| {
+                if is_deleted(&error) {
+                    Ok(())
+                } else {
+                    Err(error)
+                }
+            })?;
         }
         for (topic, changes) in changes {
             let lists = self.lists.entry(topic).or_default();
@@ -102,5 +136,8 @@ impl Throttles {
 }
 
 fn for_brokers(brokers: &[NodeId], changes: &[ConfigChange]) -> Vec<(Resource, Vec<ConfigChange>)> {
-    brokers.iter().map(|id| (Resource::Broker(id.to_string()), changes.to_vec())).collect()
+    brokers
+        .iter()
+        .map(|id| (Resource::Broker(id.to_string()), changes.to_vec()))
+        .collect()
 }

@@ -21,7 +21,12 @@ use sql_plan::{
 const MAX_LENGTH: usize = 4000;
 const MAX_PROGRAMS: usize = 64;
 /// A missing field is NULL of the first of these types that fits.
-const NULL_TYPES: [SqlType; 4] = [SqlType::String, SqlType::Bigint, SqlType::Boolean, SqlType::Integer];
+const NULL_TYPES: [SqlType; 4] = [
+    SqlType::String,
+    SqlType::Bigint,
+    SqlType::Boolean,
+    SqlType::Integer,
+];
 
 /// Why a text is not a condition.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -98,7 +103,8 @@ const BUDGET_BYTES: usize = 32 << 20;
 fn explain(error: RowError) -> String {
     let text = error.0.into_owned();
     if text == OVER_BUDGET {
-        return "the filter builds more than its memory budget for a record; use a SELECT".to_owned();
+        return "the filter builds more than its memory budget for a record; use a SELECT"
+            .to_owned();
     }
     text
 }
@@ -113,17 +119,28 @@ impl Condition {
         let root = split(&parse_expression(text)?, &mut parts)?;
         let now_ms = jiff::Timestamp::now().as_millisecond();
         let scratch = Scratch::new(now_ms, now_ms.cast_unsigned()).with_budget(BUDGET_BYTES);
-        Ok(Self { root, parts, scratch, misfits: None })
+        Ok(Self {
+            root,
+            parts,
+            scratch,
+            misfits: None,
+        })
     }
 
     /// Whether the condition needs this part of a record.
     pub fn reads(&self, side: Side) -> bool {
-        self.parts.iter().flat_map(|part| &part.references).any(|reference| reference.reads(side))
+        self.parts
+            .iter()
+            .flat_map(|part| &part.references)
+            .any(|reference| reference.reads(side))
     }
 
     /// Whether the condition needs the header with this name.
     pub fn reads_header(&self, name: &[u8]) -> bool {
-        self.parts.iter().flat_map(|part| &part.references).any(|reference| reference.reads_header(name))
+        self.parts
+            .iter()
+            .flat_map(|part| &part.references)
+            .any(|reference| reference.reads_header(name))
     }
 
     /// Whether the condition is true for a record.
@@ -145,7 +162,11 @@ impl Condition {
             if outcome.defects() != (0, false)
                 && let Some([key, value]) = other.get_or_insert_with(&mut *decode_other)
             {
-                let subject = Subject { key: key.as_ref(), value: value.as_ref(), ..*subject };
+                let subject = Subject {
+                    key: key.as_ref(),
+                    value: value.as_ref(),
+                    ..*subject
+                };
                 let second = part.evaluate(&Documents::new(&subject), &mut self.scratch);
                 outcome = std::cmp::min_by_key(outcome, second, Outcome::defects);
             }
@@ -163,13 +184,20 @@ impl Condition {
 
     /// Returns sentences on the names that no record had, and on the records that could not be judged.
     pub fn notes(&self) -> Vec<String> {
-        let references = self.parts.iter().flat_map(|part| part.references.iter().zip(&part.seen));
+        let references = self
+            .parts
+            .iter()
+            .flat_map(|part| part.references.iter().zip(&part.seen));
         let missing = references.filter(|(_, seen)| **seen == (true, false));
-        let mut notes: Vec<_> =
-            missing.map(|(it, _)| format!("no record so far has a value for {}", it.name)).collect();
+        let mut notes: Vec<_> = missing
+            .map(|(it, _)| format!("no record so far has a value for {}", it.name))
+            .collect();
         notes.dedup();
         notes.extend(self.misfits.iter().map(|(count, reason)| {
-            format!("the filter does not fit {}: {reason}", terminal::counted(*count, "record"))
+            format!(
+                "the filter does not fit {}: {reason}",
+                terminal::counted(*count, "record")
+            )
         }));
         notes
     }
@@ -183,7 +211,9 @@ impl Logic {
             Self::Not(inner) => inner.evaluate(part).map(|value| !value),
             Self::Both(decisive, left, right) => match left.evaluate(part) {
                 Some(left) if left == *decisive => Some(left),
-                left => right.evaluate(part).filter(|right| right == decisive || left.is_some()),
+                left => right
+                    .evaluate(part)
+                    .filter(|right| right == decisive || left.is_some()),
             },
         }
     }
@@ -198,7 +228,9 @@ fn parse_expression(text: &str) -> Result<Expression> {
         )));
     }
     let text = text.trim().trim_end_matches(';');
-    let has_keyword = text.get(..6).is_some_and(|start| start.eq_ignore_ascii_case("where "));
+    let has_keyword = text
+        .get(..6)
+        .is_some_and(|start| start.eq_ignore_ascii_case("where "));
     let text = reference::with_arrows(if has_keyword { &text[6..] } else { text });
     let statements = text::parse(&format!("SELECT * FROM t WHERE {text}\n;")).map_err(|error| {
         // The position is one in the statement, and the list of expected words is long.
@@ -225,15 +257,21 @@ fn parse_expression(text: &str) -> Result<Expression> {
             limit: None,
             ..
         })) => Ok(filter.clone()),
-        _ => Err(InvalidCondition("the filter takes only the condition of a WHERE clause".to_owned())),
+        _ => Err(InvalidCondition(
+            "the filter takes only the condition of a WHERE clause".to_owned(),
+        )),
     }
 }
 
 fn split(expression: &Expression, parts: &mut Vec<Part>) -> Result<Logic> {
     Ok(match expression {
-        Expression::Logical { or, left, right, .. } => {
-            Logic::Both(*or, Box::new(split(left, parts)?), Box::new(split(right, parts)?))
-        }
+        Expression::Logical {
+            or, left, right, ..
+        } => Logic::Both(
+            *or,
+            Box::new(split(left, parts)?),
+            Box::new(split(right, parts)?),
+        ),
         Expression::Not(inner) => Logic::Not(Box::new(split(inner, parts)?)),
         _ => {
             parts.push(Part::new(expression)?);
@@ -247,7 +285,9 @@ impl Part {
         let (mut references, mut unknown) = (Vec::<Reference>::new(), None);
         let expression = original.rewrite(&mut |part| {
             if let Expression::Call(call) = part {
-                unknown = unknown.take().or(Functions::built_in().find(&call.name).err());
+                unknown = unknown
+                    .take()
+                    .or(Functions::built_in().find(&call.name).err());
             }
             let reference = Reference::of(part)?;
             let column = Expression::column(reference.name.as_str());
@@ -274,12 +314,19 @@ impl Part {
         let is_pattern = matches!(self.expression, Expression::Like { .. });
         let read = |reference: &Reference| {
             let (kind, value) = reference.read(documents, is_pattern);
-            let time = value.as_str().filter(|_| self.compares_times).and_then(times::sortable);
+            let time = value
+                .as_str()
+                .filter(|_| self.compares_times)
+                .and_then(times::sortable);
             (kind, time.map_or(value, |time| Value::from(time.as_str())))
         };
         let mut row: Vec<Typed> = self.references.iter().map(read).collect();
         for ((kind, _), (was_missing, was_there)) in row.iter().zip(&mut self.seen) {
-            *(if kind.is_some() { was_there } else { was_missing }) = true;
+            *(if kind.is_some() {
+                was_there
+            } else {
+                was_missing
+            }) = true;
         }
         let mut index = self.program(&row);
         if self.programs[index].1.is_err() {
@@ -290,17 +337,27 @@ impl Part {
         let missing_fields = row.iter().filter(|(kind, _)| kind.is_none()).count();
         let values: Vec<Value> = row.into_iter().map(|(_, value)| value).collect();
         let result = match &self.programs[index].1 {
-            Ok(program) => program.run(&values, scratch).map(|it| it.as_bool()).map_err(explain),
+            Ok(program) => program
+                .run(&values, scratch)
+                .map(|it| it.as_bool())
+                .map_err(explain),
             Err(_) if missing_fields > 0 => Ok(None),
             Err(reason) => Err(reason.clone()),
         };
-        Outcome { result, missing_fields }
+        Outcome {
+            result,
+            missing_fields,
+        }
     }
 
     /// Returns the index of the program for the types of a row.
     fn program(&mut self, row: &[Typed]) -> usize {
         let kinds = || row.iter().map(|(kind, _)| kind);
-        if let Some(index) = self.programs.iter().position(|(known, _)| known.iter().eq(kinds())) {
+        if let Some(index) = self
+            .programs
+            .iter()
+            .position(|(known, _)| known.iter().eq(kinds()))
+        {
             return index;
         }
         if self.programs.len() >= MAX_PROGRAMS {
@@ -312,15 +369,24 @@ impl Part {
                 kind: kind.as_ref().unwrap_or(null_type).clone(),
             };
             let columns: Vec<_> = self.references.iter().zip(kinds()).map(column).collect();
-            let program = compile(&self.expression, &Scope::new(&columns, Functions::built_in()));
-            let program = program.map_err(|error| error.message.replace('`', "").replace('\n', " "))?;
+            let program = compile(
+                &self.expression,
+                &Scope::new(&columns, Functions::built_in()),
+            );
+            let program =
+                program.map_err(|error| error.message.replace('`', "").replace('\n', " "))?;
             match &program.kind {
                 Some(SqlType::Boolean) | None => Ok(program),
-                Some(kind) => Err(format!("{} is {kind}, and not true or false", self.expression)),
+                Some(kind) => Err(format!(
+                    "{} is {kind}, and not true or false",
+                    self.expression
+                )),
             }
         };
         let first = compile_with(&NULL_TYPES[0]);
-        let program = NULL_TYPES[1..].iter().fold(first, |found, kind| found.or_else(|_| compile_with(kind)));
+        let program = NULL_TYPES[1..]
+            .iter()
+            .fold(first, |found, kind| found.or_else(|_| compile_with(kind)));
         self.programs.push((kinds().cloned().collect(), program));
         self.programs.len() - 1
     }

@@ -61,25 +61,38 @@ pub struct Field<'a> {
 impl<'a> Field<'a> {
     /// Returns a field that shows the bytes as this text.
     pub fn new(format: &'static str, text: impl Into<Cow<'a, str>>, bytes: &[u8]) -> Self {
-        Self { format, text: text.into(), is_json: false, size: bytes.len(), schema_id: None, problem: None }
+        Self {
+            format,
+            text: text.into(),
+            is_json: false,
+            size: bytes.len(),
+            schema_id: None,
+            problem: None,
+        }
     }
 
     /// Reads what Connect's `JsonConverter` writes with schemas. The text is the payload, with readable decimals and dates.
     pub fn connect_json(bytes: &[u8]) -> Option<Self> {
         let payload = Envelope::parse(bytes)?.payload().ok()?;
-        Some(Self { is_json: true, ..Self::new("connect-json", payload, bytes) })
+        Some(Self {
+            is_json: true,
+            ..Self::new("connect-json", payload, bytes)
+        })
     }
 
     /// Whether this is the key that somebody looks for. A string in JSON matches with and without its quotes.
     pub fn is_key(&self, wanted: &str) -> bool {
-        let is_quoted = || matches!(Json::parse(&self.text), Ok(Json::String(text)) if text == wanted);
+        let is_quoted =
+            || matches!(Json::parse(&self.text), Ok(Json::String(text)) if text == wanted);
         self.text == wanted || (self.text.starts_with('"') && is_quoted())
     }
 
     /// Shows the bytes as hexadecimal digits.
     pub fn hex(bytes: &[u8]) -> Self {
         let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
-        let digits = bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]);
+        let digits = bytes
+            .iter()
+            .flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]);
         Self::new("binary", digits.collect::<String>(), bytes)
     }
 
@@ -89,13 +102,22 @@ impl<'a> Field<'a> {
             4 => ("int32", i32::from_be_bytes(bytes.try_into().ok()?).into()),
             _ => ("int64", i64::from_be_bytes(bytes.try_into().ok()?)),
         };
-        Some(Self { is_json: true, ..Self::new(format, number.to_string(), bytes) })
+        Some(Self {
+            is_json: true,
+            ..Self::new(format, number.to_string(), bytes)
+        })
     }
 
     fn float(bytes: &[u8]) -> Option<Self> {
         let (format, text) = match bytes.len() {
-            4 => ("float32", format!("{:?}", f32::from_be_bytes(bytes.try_into().ok()?))),
-            _ => ("float64", format!("{:?}", f64::from_be_bytes(bytes.try_into().ok()?))),
+            4 => (
+                "float32",
+                format!("{:?}", f32::from_be_bytes(bytes.try_into().ok()?)),
+            ),
+            _ => (
+                "float64",
+                format!("{:?}", f64::from_be_bytes(bytes.try_into().ok()?)),
+            ),
         };
         Some(Self {
             is_json: text.ends_with(|last: char| last.is_ascii_digit()),
@@ -106,7 +128,10 @@ impl<'a> Field<'a> {
     /// Recognises bytes without a schema. Numbers are a guess, so only values that are usual for them count.
     pub fn plain(bytes: &'a [u8]) -> Self {
         let is_control = |byte: &u8| *byte < 0x20 && !matches!(byte, b'\t' | b'\n' | b'\r' | 0x1b);
-        if let Some(text) = str::from_utf8(bytes).ok().filter(|_| !bytes.iter().any(is_control)) {
+        if let Some(text) = str::from_utf8(bytes)
+            .ok()
+            .filter(|_| !bytes.iter().any(is_control))
+        {
             return Self::new("text", text, bytes);
         }
         let number = match (bytes.len(), bytes.first()) {
@@ -119,18 +144,21 @@ impl<'a> Field<'a> {
 
     /// Reads bytes without a schema.
     pub fn with_format(format: Format, bytes: &'a [u8]) -> Self {
-        let misfit =
-            |what: &str| Self { problem: Some(format!("these bytes are not {what}")), ..Self::hex(bytes) };
+        let misfit = |what: &str| Self {
+            problem: Some(format!("these bytes are not {what}")),
+            ..Self::hex(bytes)
+        };
         match format {
             Format::Auto => Self::plain(bytes),
             Format::Hex => Self::hex(bytes),
-            Format::Text => {
-                str::from_utf8(bytes).map_or_else(|_| misfit("UTF-8"), |it| Self::new("text", it, bytes))
-            }
+            Format::Text => str::from_utf8(bytes)
+                .map_or_else(|_| misfit("UTF-8"), |it| Self::new("text", it, bytes)),
             Format::Integer => {
                 Self::integer(bytes).unwrap_or_else(|| misfit("an integer of 2, 4 or 8 bytes"))
             }
-            Format::Float => Self::float(bytes).unwrap_or_else(|| misfit("a number of 4 or 8 bytes")),
+            Format::Float => {
+                Self::float(bytes).unwrap_or_else(|| misfit("a number of 4 or 8 bytes"))
+            }
         }
     }
 

@@ -8,7 +8,9 @@ use balance::{Cluster, Progress};
 use base::NodeId;
 use client::{
     Admin, Producer,
-    admin::{ConfigChange, ConfigSource, CreateOptions, DescribeConfigsOptions, NewTopic, Resource},
+    admin::{
+        ConfigChange, ConfigSource, CreateOptions, DescribeConfigsOptions, NewTopic, Resource,
+    },
     producer,
 };
 use mainstem_inspect::moves::{Error, Operation, Options, Proposal};
@@ -38,14 +40,29 @@ impl Nodes {
             ("mainstem.durability", "os"),
         ];
         let (listeners, id) = (format!("CONTROLLER://{address}"), CONTROLLER.to_string());
-        let own = [("node.id", &*id), ("process.roles", "controller"), ("listeners", &listeners)];
+        let own = [
+            ("node.id", &*id),
+            ("process.roles", "controller"),
+            ("listeners", &listeners),
+        ];
         let controller = TestBroker::with(&[&common[..], settings, &own].concat());
-        let settings: Vec<_> =
-            common.iter().chain(settings).map(|(key, value)| (*key, (*value).to_owned())).collect();
+        let settings: Vec<_> = common
+            .iter()
+            .chain(settings)
+            .map(|(key, value)| (*key, (*value).to_owned()))
+            .collect();
         let first = broker(1, &settings);
-        let admin = Admin::new(&client::Cluster::connect(first.address().to_string()).await.unwrap());
-        let mut nodes =
-            Self { brokers: BTreeMap::from([(1, first)]), admin, settings, _controller: controller };
+        let admin = Admin::new(
+            &client::Cluster::connect(first.address().to_string())
+                .await
+                .unwrap(),
+        );
+        let mut nodes = Self {
+            brokers: BTreeMap::from([(1, first)]),
+            admin,
+            settings,
+            _controller: controller,
+        };
         for id in 2..=count {
             nodes.add(id).await;
         }
@@ -54,26 +71,45 @@ impl Nodes {
 
     async fn add(&mut self, id: i32) {
         self.brokers.insert(id, broker(id, &self.settings));
-        self.until("the broker is known", |cluster| cluster.is_alive(NodeId(id))).await;
+        self.until("the broker is known", |cluster| {
+            cluster.is_alive(NodeId(id))
+        })
+        .await;
     }
 
     async fn stop(&mut self, id: i32) {
         self.brokers.get_mut(&id).unwrap().stop();
         self.until("the broker is fenced", |cluster| {
             !cluster.is_alive(NodeId(id))
-                && cluster.partitions.values().all(|partition| partition.leader != Some(NodeId(id)))
+                && cluster
+                    .partitions
+                    .values()
+                    .all(|partition| partition.leader != Some(NodeId(id)))
         })
         .await;
     }
 
     /// Creates a topic with these replicas, and writes a record of this size to each partition.
     async fn create(&self, name: &str, replicas: &[&[i32]], bytes: usize) {
-        let assignment = replicas.iter().map(|ids| ids.iter().copied().map(NodeId).collect()).collect();
-        let topic = NewTopic { name: name.to_owned(), assignment, ..NewTopic::default() };
-        self.admin.create_topic(&topic, CreateOptions::default()).await.unwrap();
+        let assignment = replicas
+            .iter()
+            .map(|ids| ids.iter().copied().map(NodeId).collect())
+            .collect();
+        let topic = NewTopic {
+            name: name.to_owned(),
+            assignment,
+            ..NewTopic::default()
+        };
+        self.admin
+            .create_topic(&topic, CreateOptions::default())
+            .await
+            .unwrap();
         for broker in self.brokers.values() {
             testkit::eventually("each broker knows the topic", || {
-                let request = protocol::MetadataRequest { topics: None, ..Default::default() };
+                let request = protocol::MetadataRequest {
+                    topics: None,
+                    ..Default::default()
+                };
                 broker
                     .connect()
                     .latest(&request)
@@ -86,8 +122,10 @@ impl Nodes {
     }
 
     async fn write(&self, topic: &str, partitions: usize, bytes: usize) {
-        let (producer, value) =
-            (Producer::new(self.admin.cluster(), producer::Config::default()), vec![b'x'; bytes]);
+        let (producer, value) = (
+            Producer::new(self.admin.cluster(), producer::Config::default()),
+            vec![b'x'; bytes],
+        );
         for partition in (0..).take(partitions) {
             let record = producer::Record {
                 topic,
@@ -101,7 +139,11 @@ impl Nodes {
 
     async fn set(&self, resource: Resource, key: &str, value: &str) {
         let change = ConfigChange::Set(key.to_owned(), value.to_owned());
-        self.admin.alter_configs(&[(resource, vec![change])], false).await.only().unwrap();
+        self.admin
+            .alter_configs(&[(resource, vec![change])], false)
+            .await
+            .only()
+            .unwrap();
     }
 
     /// Waits until the cluster meets a condition, and returns it.
@@ -123,7 +165,11 @@ impl Nodes {
     /// Waits until nothing moves, and the brokers have so many replicas.
     async fn until_replicas(&self, expected: &[(i32, usize)]) -> Cluster {
         let counts = |cluster: &Cluster| {
-            cluster.loads().iter().map(|(id, load)| (id.0, load.replicas)).collect::<Vec<_>>()
+            cluster
+                .loads()
+                .iter()
+                .map(|(id, load)| (id.0, load.replicas))
+                .collect::<Vec<_>>()
         };
         self.until(&format!("{expected:?}"), |cluster| {
             !cluster.is_reassigning() && counts(cluster) == expected
@@ -133,15 +179,31 @@ impl Nodes {
 
     /// Waits until the topic `t` and broker 1 have so many settings of their own about throttles.
     async fn until_throttles(&self, expected: usize) {
-        let (resources, deadline) =
-            ([Resource::Topic("t".to_owned()), Resource::Broker("1".to_owned())], Instant::now() + TIMEOUT);
+        let (resources, deadline) = (
+            [
+                Resource::Topic("t".to_owned()),
+                Resource::Broker("1".to_owned()),
+            ],
+            Instant::now() + TIMEOUT,
+        );
         loop {
-            let described = self.admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await;
-            let entries = described.into_iter().flat_map(|(_, entries)| entries.unwrap());
-            let own = entries
-                .filter(|entry| matches!(entry.source, ConfigSource::Topic | ConfigSource::DynamicBroker));
-            let names: Vec<String> =
-                own.map(|entry| entry.name).filter(|name| name.contains(".throttled.")).collect();
+            let described = self
+                .admin
+                .describe_configs(&resources, &DescribeConfigsOptions::default())
+                .await;
+            let entries = described
+                .into_iter()
+                .flat_map(|(_, entries)| entries.unwrap());
+            let own = entries.filter(|entry| {
+                matches!(
+                    entry.source,
+                    ConfigSource::Topic | ConfigSource::DynamicBroker
+                )
+            });
+            let names: Vec<String> = own
+                .map(|entry| entry.name)
+                .filter(|name| name.contains(".throttled."))
+                .collect();
             if names.len() == expected {
                 return;
             }
@@ -155,14 +217,21 @@ impl Nodes {
     }
 
     async fn run(&self, operation: Operation) -> Result<Progress, Error> {
-        self.propose(operation, options()).await?.execute(&mut drop).await
+        self.propose(operation, options())
+            .await?
+            .execute(&mut drop)
+            .await
     }
 }
 
 fn broker(id: i32, settings: &[(&'static str, String)]) -> TestBroker {
     let id = id.to_string();
     let settings = settings.iter().map(|(key, value)| (*key, value.as_str()));
-    TestBroker::with(&settings.chain([("node.id", &*id), ("process.roles", "broker")]).collect::<Vec<_>>())
+    TestBroker::with(
+        &settings
+            .chain([("node.id", &*id), ("process.roles", "broker")])
+            .collect::<Vec<_>>(),
+    )
 }
 
 fn options() -> Options {

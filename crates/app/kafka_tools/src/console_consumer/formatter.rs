@@ -29,7 +29,9 @@ impl Formatter {
     pub(super) fn named(class: Option<&str>, properties: &Pairs) -> Result<Self, String> {
         const REMOTE: &str = "org.apache.kafka.server.log.remote.metadata.storage.serialization.\
                               RemoteLogMetadataSerde$RemoteLogMetadataFormatter";
-        let Some(class) = class else { return Ok(Self::Default(Columns::new(properties))) };
+        let Some(class) = class else {
+            return Ok(Self::Default(Columns::new(properties)));
+        };
         if class == REMOTE {
             return Ok(Self::Remote);
         }
@@ -74,9 +76,13 @@ impl Formatter {
         shared: &ShareRecord<'_>,
     ) -> Result<(), String> {
         match self {
-            Self::Default(columns) | Self::Logging(columns) => {
-                columns.write(out, partition, kind, &shared.record, Some(shared.delivery_count))
-            }
+            Self::Default(columns) | Self::Logging(columns) => columns.write(
+                out,
+                partition,
+                kind,
+                &shared.record,
+                Some(shared.delivery_count),
+            ),
             _ => self.write(out, partition, kind, &shared.record),
         }
     }
@@ -90,9 +96,18 @@ mod tests {
     fn classes_are_those_of_kafka() {
         for (class, is_known) in [
             ("org.apache.kafka.tools.consumer.NoOpMessageFormatter", true),
-            ("org.apache.kafka.tools.consumer.OffsetsMessageFormatter", true),
-            ("org.apache.kafka.tools.consumer.group.share.ShareGroupStateMessageFormatter", true),
-            ("org.apache.kafka.connect.mirror.formatters.HeartbeatFormatter", true),
+            (
+                "org.apache.kafka.tools.consumer.OffsetsMessageFormatter",
+                true,
+            ),
+            (
+                "org.apache.kafka.tools.consumer.group.share.ShareGroupStateMessageFormatter",
+                true,
+            ),
+            (
+                "org.apache.kafka.connect.mirror.formatters.HeartbeatFormatter",
+                true,
+            ),
             (
                 "org.apache.kafka.server.log.remote.metadata.storage.serialization.RemoteLogMetadataSerde\
                  $RemoteLogMetadataFormatter",
@@ -101,7 +116,11 @@ mod tests {
             ("OffsetsMessageFormatter", false),
             ("org.apache.kafka.tools.consumer.HeartbeatFormatter", false),
         ] {
-            assert_eq!(Formatter::named(Some(class), &Pairs::new()).is_ok(), is_known, "{class}");
+            assert_eq!(
+                Formatter::named(Some(class), &Pairs::new()).is_ok(),
+                is_known,
+                "{class}"
+            );
         }
     }
 }

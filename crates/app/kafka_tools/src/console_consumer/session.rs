@@ -16,17 +16,56 @@ use terminal::ForPeople;
 
 pub(crate) const COMMON_OPTIONS: &[Opt] = &[
     value("topic", "String: topic", "The topic to read."),
-    value("consumer-property", "String: consumer_prop", "The old name of --command-property."),
-    value("command-property", "String: consumer_prop", "A setting of the consumer, as KEY=VALUE."),
-    value("command-config", "String: config file", "A file of settings of the consumer."),
-    value("formatter", "String: class", "The class of one of Kafka's formatters."),
-    value("property", "String: prop", "The old name of --formatter-property."),
-    value("formatter-config", "String: config file", "A file of such properties."),
-    value("max-messages", "Integer: num_messages", "Maximum number of records to read."),
+    value(
+        "consumer-property",
+        "String: consumer_prop",
+        "The old name of --command-property.",
+    ),
+    value(
+        "command-property",
+        "String: consumer_prop",
+        "A setting of the consumer, as KEY=VALUE.",
+    ),
+    value(
+        "command-config",
+        "String: config file",
+        "A file of settings of the consumer.",
+    ),
+    value(
+        "formatter",
+        "String: class",
+        "The class of one of Kafka's formatters.",
+    ),
+    value(
+        "property",
+        "String: prop",
+        "The old name of --formatter-property.",
+    ),
+    value(
+        "formatter-config",
+        "String: config file",
+        "A file of such properties.",
+    ),
+    value(
+        "max-messages",
+        "Integer: num_messages",
+        "Maximum number of records to read.",
+    ),
     BOOTSTRAP_SERVER,
-    value("key-deserializer", "String: deserializer for keys", "The class that deserializes keys."),
-    value("value-deserializer", "String: deserializer for values", "The class that deserializes values."),
-    flag("enable-systest-events", "Print an event when the consumer has shut down."),
+    value(
+        "key-deserializer",
+        "String: deserializer for keys",
+        "The class that deserializes keys.",
+    ),
+    value(
+        "value-deserializer",
+        "String: deserializer for values",
+        "The class that deserializes values.",
+    ),
+    flag(
+        "enable-systest-events",
+        "Print an event when the consumer has shut down.",
+    ),
 ];
 
 /// Timeout for closing the consumer.
@@ -34,8 +73,13 @@ pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Like [`Arguments::rename`], with the messages of these tools.
 pub(crate) fn rename(args: &mut Arguments, renamed: &[(&'static str, &'static str)]) -> Outcome {
-    if let Some((old, new)) = renamed.iter().find(|(old, new)| args.has(old) && args.has(new)) {
-        return Err(args.usage_error(format!("Options --{old} and --{new} cannot be specified together.")));
+    if let Some((old, new)) = renamed
+        .iter()
+        .find(|(old, new)| args.has(old) && args.has(new))
+    {
+        return Err(args.usage_error(format!(
+            "Options --{old} and --{new} cannot be specified together."
+        )));
     }
     for (old, new) in renamed {
         if args.renamed(old, new) {
@@ -50,15 +94,17 @@ pub(crate) fn rename(args: &mut Arguments, renamed: &[(&'static str, &'static st
 pub(crate) fn formatter_of(args: &mut Arguments) -> Result<Formatter, Stop> {
     rename(args, &[("property", "formatter-property")])?;
     let mut properties = client::read_properties(args.get("formatter-config")?)?;
-    for (option, key) in
-        [("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")]
-    {
+    for (option, key) in [
+        ("key-deserializer", "key.deserializer"),
+        ("value-deserializer", "value.deserializer"),
+    ] {
         if let Some(class) = args.get(option)?.filter(|class| !class.is_empty()) {
             properties.insert(key.to_owned(), class.to_owned());
         }
     }
     properties.extend(client::key_values(args.all("formatter-property")));
-    Formatter::named(args.get("formatter")?, &properties).map_err(|unknown| args.usage_error(unknown))
+    Formatter::named(args.get("formatter")?, &properties)
+        .map_err(|unknown| args.usage_error(unknown))
 }
 
 /// Returns the group that `--group` and the properties agree on. `file_option` is for the message if they differ.
@@ -102,11 +148,16 @@ pub(crate) struct IdleTimer {
 
 impl IdleTimer {
     pub(crate) fn start(timeout: Option<Duration>) -> Self {
-        Self { timeout: timeout.unwrap_or(Duration::MAX), started: Instant::now() }
+        Self {
+            timeout: timeout.unwrap_or(Duration::MAX),
+            started: Instant::now(),
+        }
     }
 
     pub(crate) fn poll_timeout(&self) -> Duration {
-        self.timeout.saturating_sub(self.started.elapsed()).min(Duration::from_secs(3600))
+        self.timeout
+            .saturating_sub(self.started.elapsed())
+            .min(Duration::from_secs(3600))
     }
 
     /// Decides whether to poll again. After an error or the timeout, it prints the reason.

@@ -31,9 +31,15 @@ pub(super) fn lines(chunk: &[u8]) -> impl Iterator<Item = &[u8]> {
         if rest.is_empty() {
             return None;
         }
-        let Some(at) = memchr::memchr2(b'\n', b'\r', rest) else { return Some(std::mem::take(&mut rest)) };
+        let Some(at) = memchr::memchr2(b'\n', b'\r', rest) else {
+            return Some(std::mem::take(&mut rest));
+        };
         let line = &rest[..at];
-        let length = if rest[at..].starts_with(b"\r\n") { 2 } else { 1 };
+        let length = if rest[at..].starts_with(b"\r\n") {
+            2
+        } else {
+            1
+        };
         rest = &rest[at + length..];
         Some(line)
     })
@@ -41,20 +47,46 @@ pub(super) fn lines(chunk: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 impl LineReader {
     pub(super) fn new(properties: &Pairs) -> Result<Self, String> {
-        let text = |key: &str, default: &str| properties.get(key).map_or(default, String::as_str).to_owned();
+        let text = |key: &str, default: &str| {
+            properties
+                .get(key)
+                .map_or(default, String::as_str)
+                .to_owned()
+        };
         let flag = |key: &str| text(key, "").trim().eq_ignore_ascii_case("true");
         let null_marker = properties.get("null.marker").cloned();
-        let names = ["headers.delimiter", "headers.separator", "headers.key.separator", "key.separator"];
-        let [delimiter, between, within, key] =
-            [text(names[0], "\t"), text(names[1], ","), text(names[2], ":"), text(names[3], "\t")];
+        let names = [
+            "headers.delimiter",
+            "headers.separator",
+            "headers.key.separator",
+            "key.separator",
+        ];
+        let [delimiter, between, within, key] = [
+            text(names[0], "\t"),
+            text(names[1], ","),
+            text(names[2], ":"),
+            text(names[3], "\t"),
+        ];
         for (first, second, same) in [
             (names[0], names[1], delimiter == between),
             (names[0], names[2], delimiter == within),
             (names[1], names[2], between == within),
             ("null.marker", names[3], null_marker.as_ref() == Some(&key)),
-            ("null.marker", names[1], null_marker.as_ref() == Some(&between)),
-            ("null.marker", names[0], null_marker.as_ref() == Some(&delimiter)),
-            ("null.marker", names[2], null_marker.as_ref() == Some(&within)),
+            (
+                "null.marker",
+                names[1],
+                null_marker.as_ref() == Some(&between),
+            ),
+            (
+                "null.marker",
+                names[0],
+                null_marker.as_ref() == Some(&delimiter),
+            ),
+            (
+                "null.marker",
+                names[2],
+                null_marker.as_ref() == Some(&within),
+            ),
         ] {
             if same {
                 return Err(format!("{first} and {second} may not be equal"));
@@ -87,7 +119,9 @@ impl LineReader {
     }
 
     fn is_null(&self, text: &[u8]) -> bool {
-        self.null_marker.as_deref().is_some_and(|marker| marker.as_bytes() == text)
+        self.null_marker
+            .as_deref()
+            .is_some_and(|marker| marker.as_bytes() == text)
     }
 
     /// Returns the text before the separator and the text after it.
@@ -98,13 +132,17 @@ impl LineReader {
         line: &[u8],
         called: &str,
     ) -> Result<(Option<&'a [u8]>, &'a [u8]), String> {
-        let Some(separator) = separator else { return Ok((None, rest)) };
+        let Some(separator) = separator else {
+            return Ok((None, rest));
+        };
         match memmem::find(rest, separator.as_bytes()) {
             Some(at) => Ok((Some(&rest[..at]), &rest[at + separator.len()..])),
             None if self.ignore_errors => Ok((None, rest)),
             None => {
                 let (number, line) = (self.line, String::from_utf8_lossy(line));
-                Err(format!("No {called} found on line number {number}: '{line}'"))
+                Err(format!(
+                    "No {called} found on line number {number}: '{line}'"
+                ))
             }
         }
     }
@@ -121,10 +159,15 @@ impl LineReader {
     fn header<'a>(&self, pair: &'a [u8]) -> Result<Header<'a>, String> {
         let Some(at) = memmem::find(pair, self.within_header.as_bytes()) else {
             if self.ignore_errors {
-                return Ok(Header { key: pair, value: None });
+                return Ok(Header {
+                    key: pair,
+                    value: None,
+                });
             }
             let (number, pair) = (self.line, String::from_utf8_lossy(pair));
-            return Err(format!("No header key separator found in pair '{pair}' on line number {number}"));
+            return Err(format!(
+                "No header key separator found in pair '{pair}' on line number {number}"
+            ));
         };
         let (key, value) = (&pair[..at], &pair[at + self.within_header.len()..]);
         if self.is_null(key) {
@@ -133,7 +176,10 @@ impl LineReader {
                 "Header keys should not be equal to the null marker '{marker}' as they can't be null"
             ));
         }
-        Ok(Header { key, value: Some(value).filter(|value| !self.is_null(value)) })
+        Ok(Header {
+            key,
+            value: Some(value).filter(|value| !self.is_null(value)),
+        })
     }
 }
 
@@ -143,17 +189,29 @@ mod tests {
 
     fn reader(properties: &[(&str, &str)]) -> Result<LineReader, String> {
         LineReader::new(
-            &properties.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+            &properties
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+                .collect(),
         )
     }
 
     /// `key|value|header=value,...`, with `-` for none.
     fn shown(parsed: &ParsedLine<'_>) -> String {
-        let text =
-            |bytes: Option<&[u8]>| bytes.map_or("-".to_owned(), |b| String::from_utf8_lossy(b).into_owned());
-        let headers: Vec<_> =
-            parsed.headers.iter().map(|h| format!("{}={}", text(Some(h.key)), text(h.value))).collect();
-        format!("{}|{}|{}", text(parsed.key), text(parsed.value), headers.join(","))
+        let text = |bytes: Option<&[u8]>| {
+            bytes.map_or("-".to_owned(), |b| String::from_utf8_lossy(b).into_owned())
+        };
+        let headers: Vec<_> = parsed
+            .headers
+            .iter()
+            .map(|h| format!("{}={}", text(Some(h.key)), text(h.value)))
+            .collect();
+        format!(
+            "{}|{}|{}",
+            text(parsed.key),
+            text(parsed.value),
+            headers.join(",")
+        )
     }
 
     #[test]
@@ -171,11 +229,19 @@ mod tests {
             (&[][..], "a\tb", Ok("-|a\tb|")),
             (&[key], "a\tb", Ok("a|b|")),
             (&[key, ("key.separator", "=>")], "a=>b=>c", Ok("a|b=>c|")),
-            (&[key], "ab", Err("No key separator found on line number 1: 'ab'")),
+            (
+                &[key],
+                "ab",
+                Err("No key separator found on line number 1: 'ab'"),
+            ),
             (&[key, ignore], "ab", Ok("-|ab|")),
             (&[headers, key], "h:1,i:2\tk\tv", Ok("k|v|h=1,i=2")),
             (&[headers], "h:1,,\tv", Ok("-|v|h=1")),
-            (&[headers], "h\tv", Err("No header key separator found in pair 'h' on line number 1")),
+            (
+                &[headers],
+                "h\tv",
+                Err("No header key separator found in pair 'h' on line number 1"),
+            ),
             (&[headers, ignore], "h\tv", Ok("-|v|h=-")),
             (&[key, null], "N\tN", Ok("-|-|")),
             (&[headers, null], "h:N\tv", Ok("-|v|h=-")),
@@ -195,12 +261,18 @@ mod tests {
     #[test]
     fn separators_differ() {
         for (properties, message) in [
-            (&[("headers.delimiter", ",")][..], "headers.delimiter and headers.separator may not be equal"),
+            (
+                &[("headers.delimiter", ",")][..],
+                "headers.delimiter and headers.separator may not be equal",
+            ),
             (
                 &[("headers.key.separator", ",")],
                 "headers.separator and headers.key.separator may not be equal",
             ),
-            (&[("null.marker", "\t")], "null.marker and key.separator may not be equal"),
+            (
+                &[("null.marker", "\t")],
+                "null.marker and key.separator may not be equal",
+            ),
         ] {
             assert_eq!(reader(properties).unwrap_err(), message);
         }

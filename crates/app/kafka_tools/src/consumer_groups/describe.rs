@@ -12,8 +12,8 @@ use crate::{
 use ::client::{
     Admin, TopicPartition,
     admin::{
-        DescribeGroupsOptions, GroupDescription, GroupMember, GroupState, IsolationLevel, ListedOffset,
-        OffsetSpec,
+        DescribeGroupsOptions, GroupDescription, GroupMember, GroupState, IsolationLevel,
+        ListedOffset, OffsetSpec,
     },
 };
 use base::{ColdSort, CollectOrdered};
@@ -24,10 +24,15 @@ use std::{
 use terminal::ForPeople;
 
 pub(super) async fn describe(args: &Arguments, admin: &Admin, groups: &[String]) -> Outcome {
-    let described = admin.describe_consumer_groups(groups, DescribeGroupsOptions::default()).await;
+    let described = admin
+        .describe_consumer_groups(groups, DescribeGroupsOptions::default())
+        .await;
     let mut by_id = BTreeMap::new();
     for (group, answer) in described {
-        by_id.insert(group, answer.map_err(|error| Stop::Failed(errors::exception(&error)))?);
+        by_id.insert(
+            group,
+            answer.map_err(|error| Stop::Failed(errors::exception(&error)))?,
+        );
     }
     let verbose = args.has("verbose");
     let mut views = Vec::new();
@@ -73,14 +78,29 @@ impl PartitionRow {
 }
 
 /// Partitions with an owner, busiest member first, then those that only have an offset.
-async fn rows(admin: &Admin, group: &str, description: &GroupDescription) -> Result<Vec<PartitionRow>, Stop> {
+async fn rows(
+    admin: &Admin,
+    group: &str,
+    description: &GroupDescription,
+) -> Result<Vec<PartitionRow>, Stop> {
     let committed = reset::committed(admin, group).await?;
-    let assigned: BTreeSet<&TopicPartition> =
-        description.members.iter().flat_map(|member| &member.assignment).collect_set();
-    let all: BTreeSet<TopicPartition> =
-        committed.keys().chain(assigned.iter().copied()).cloned().collect_set();
-    let (_, leaderless) = reset::existing_partitions(admin, &all).await.map_err(|error| execution(&error))?;
-    let specs = all.difference(&leaderless).map(|at| (at.clone(), OffsetSpec::Latest)).collect_map();
+    let assigned: BTreeSet<&TopicPartition> = description
+        .members
+        .iter()
+        .flat_map(|member| &member.assignment)
+        .collect_set();
+    let all: BTreeSet<TopicPartition> = committed
+        .keys()
+        .chain(assigned.iter().copied())
+        .cloned()
+        .collect_set();
+    let (_, leaderless) = reset::existing_partitions(admin, &all)
+        .await
+        .map_err(|error| execution(&error))?;
+    let specs = all
+        .difference(&leaderless)
+        .map(|at| (at.clone(), OffsetSpec::Latest))
+        .collect_map();
     let ends: BTreeMap<TopicPartition, ListedOffset> = admin
         .list_offsets(&specs, IsolationLevel::ReadUncommitted)
         .await
@@ -88,21 +108,36 @@ async fn rows(admin: &Admin, group: &str, description: &GroupDescription) -> Res
         .map_err(|error| execution(&error))?;
     let row = |at: &TopicPartition, owner: Option<[String; 3]>| PartitionRow {
         at: at.clone(),
-        leader_epoch: committed.get(at).map(|offset| offset.leader_epoch).filter(|epoch| *epoch >= 0),
+        leader_epoch: committed
+            .get(at)
+            .map(|offset| offset.leader_epoch)
+            .filter(|epoch| *epoch >= 0),
         current: committed.get(at).map(|offset| offset.offset),
         end: ends.get(at).and_then(|end| end.offset),
         owner,
     };
-    let mut members: Vec<&GroupMember> =
-        description.members.iter().filter(|member| !member.assignment.is_empty()).collect();
+    let mut members: Vec<&GroupMember> = description
+        .members
+        .iter()
+        .filter(|member| !member.assignment.is_empty())
+        .collect();
     members.cold_sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
     for member in members {
-        let owner = [member.member_id.clone(), member.host.clone(), member.client_id.clone()];
+        let owner = [
+            member.member_id.clone(),
+            member.host.clone(),
+            member.client_id.clone(),
+        ];
         let owned: BTreeSet<&TopicPartition> = member.assignment.iter().collect_set();
         rows.extend(owned.into_iter().map(|at| row(at, Some(owner.clone()))));
     }
-    rows.extend(committed.keys().filter(|at| !assigned.contains(at)).map(|at| row(at, None)));
+    rows.extend(
+        committed
+            .keys()
+            .filter(|at| !assigned.contains(at))
+            .map(|at| row(at, None)),
+    );
     Ok(rows)
 }
 
@@ -110,12 +145,21 @@ async fn rows(admin: &Admin, group: &str, description: &GroupDescription) -> Res
 fn has_rows(group: &GroupDescription, rows: usize) -> io::Result<bool> {
     match group.state {
         GroupState::Dead => {
-            print_error(&format!("Consumer group '{}' does not exist.", group.group_id))?;
+            print_error(&format!(
+                "Consumer group '{}' does not exist.",
+                group.group_id
+            ))?;
             return Ok(false);
         }
-        GroupState::Empty => complain!("\nConsumer group '{}' has no active members.", group.group_id),
+        GroupState::Empty => complain!(
+            "\nConsumer group '{}' has no active members.",
+            group.group_id
+        ),
         GroupState::Stable => {}
-        _ => complain!("\nWarning: Consumer group '{}' is rebalancing.", group.group_id),
+        _ => complain!(
+            "\nWarning: Consumer group '{}' is rebalancing.",
+            group.group_id
+        ),
     }
     Ok(rows > 0)
 }
@@ -130,10 +174,18 @@ fn print_offsets(
         return Ok(());
     }
     let cells = |row: &PartitionRow| {
-        let mut cells = vec![group.group_id.clone(), row.at.topic.to_string(), row.at.partition.to_string()];
+        let mut cells = vec![
+            group.group_id.clone(),
+            row.at.topic.to_string(),
+            row.at.partition.to_string(),
+        ];
         cells.push(or_dash(row.leader_epoch));
         cells.extend([row.current, row.end, row.lag()].map(or_dash));
-        cells.extend(row.owner.clone().unwrap_or_else(|| ["-"; 3].map(str::to_owned)));
+        cells.extend(
+            row.owner
+                .clone()
+                .unwrap_or_else(|| ["-"; 3].map(str::to_owned)),
+        );
         cells
     };
     let columns = &[
@@ -148,7 +200,11 @@ fn print_offsets(
         Growing("HOST", 15),
         Fixed("CLIENT-ID", 0),
     ];
-    Table { columns, rows: rows.iter().map(cells).collect() }.print(out, verbose)
+    Table {
+        columns,
+        rows: rows.iter().map(cells).collect(),
+    }
+    .print(out, verbose)
 }
 
 /// `t:0,1;u:0`, or a dash.
@@ -160,25 +216,43 @@ pub(crate) fn assignment(partitions: &[TopicPartition]) -> String {
     if by_topic.is_empty() {
         return "-".to_owned();
     }
-    join(by_topic.iter().map(|(topic, partitions)| format!("{topic}:{}", join(partitions, ","))), ";")
+    join(
+        by_topic
+            .iter()
+            .map(|(topic, partitions)| format!("{topic}:{}", join(partitions, ","))),
+        ";",
+    )
 }
 
 fn print_members(out: &mut impl Write, group: &GroupDescription, verbose: bool) -> io::Result<()> {
     // The heading comes even without members.
     has_rows(group, group.members.len())?;
     let members = &group.members;
-    let current: Vec<String> = members.iter().map(|member| assignment(&member.assignment)).collect();
+    let current: Vec<String> = members
+        .iter()
+        .map(|member| assignment(&member.assignment))
+        .collect();
     let target: Vec<String> = members
         .iter()
         .map(|member| assignment(member.target_assignment.as_deref().unwrap_or_default()))
         .collect();
     let with_instance = members.iter().any(|member| member.instance_id.is_some());
-    let is_migrating =
-        [true, false].iter().all(|side| members.iter().any(|member| member.upgraded == Some(*side)));
-    let shown = if group.state == GroupState::Dead { &[][..] } else { &members[..] };
+    let is_migrating = [true, false]
+        .iter()
+        .all(|side| members.iter().any(|member| member.upgraded == Some(*side)));
+    let shown = if group.state == GroupState::Dead {
+        &[][..]
+    } else {
+        &members[..]
+    };
     let id_width = width(15, shown.iter().map(|_| group.group_id.as_str()));
     let member_width = width(15, shown.iter().map(|member| member.member_id.as_str()));
-    let instance_width = width(17, shown.iter().filter_map(|member| member.instance_id.as_deref()));
+    let instance_width = width(
+        17,
+        shown
+            .iter()
+            .filter_map(|member| member.instance_id.as_deref()),
+    );
     let host_width = width(15, shown.iter().map(|member| member.host.as_str()));
     let client_width = width(15, shown.iter().map(|member| member.client_id.as_str()));
     let current_width = width(20, current.iter().map(String::as_str));
@@ -190,10 +264,16 @@ fn print_members(out: &mut impl Write, group: &GroupDescription, verbose: bool) 
         if with_instance {
             write!(out, "{instance:instance_width$} ")?;
         }
-        write!(out, "{host:host_width$} {client:client_width$} {partitions:15} ")?;
+        write!(
+            out,
+            "{host:host_width$} {client:client_width$} {partitions:15} "
+        )?;
         if verbose {
             let [epoch, current, target_epoch, target, upgraded] = more;
-            write!(out, "{epoch:15} {current:current_width$} {target_epoch:15} {target:target_width$}")?;
+            write!(
+                out,
+                "{epoch:15} {current:current_width$} {target_epoch:15} {target:target_width$}"
+            )?;
             if is_migrating {
                 write!(out, " {upgraded}")?;
             }
@@ -204,7 +284,13 @@ fn print_members(out: &mut impl Write, group: &GroupDescription, verbose: bool) 
         "GROUP",
         ["CONSUMER-ID", "GROUP-INSTANCE-ID", "HOST", "CLIENT-ID"],
         "#PARTITIONS",
-        ["CURRENT-EPOCH", "CURRENT-ASSIGNMENT", "TARGET-EPOCH", "TARGET-ASSIGNMENT", "UPGRADED"],
+        [
+            "CURRENT-EPOCH",
+            "CURRENT-ASSIGNMENT",
+            "TARGET-EPOCH",
+            "TARGET-ASSIGNMENT",
+            "UPGRADED",
+        ],
     )?;
     for (member, (current, target)) in members.iter().zip(current.iter().zip(&target)) {
         let instance = member.instance_id.as_deref().unwrap_or_default();
@@ -234,9 +320,16 @@ fn print_state(
         return Ok(());
     }
     let metadata = admin.cluster().metadata();
-    let address = metadata.brokers.get(&group.coordinator).map(|broker| broker.address.to_string());
+    let address = metadata
+        .brokers
+        .get(&group.coordinator)
+        .map(|broker| broker.address.to_string());
     let coordinator = format!("{}  ({})", or_dash(address), group.coordinator);
-    let assignor = if group.assignor.is_empty() { "-" } else { &group.assignor };
+    let assignor = if group.assignor.is_empty() {
+        "-"
+    } else {
+        &group.assignor
+    };
     let row = vec![
         group.group_id.clone(),
         coordinator,
@@ -255,5 +348,9 @@ fn print_state(
         Verbose("TARGET-ASSIGNMENT-EPOCH", 25),
         Fixed("#MEMBERS", 0),
     ];
-    Table { columns, rows: vec![row] }.print(out, verbose)
+    Table {
+        columns,
+        rows: vec![row],
+    }
+    .print(out, verbose)
 }

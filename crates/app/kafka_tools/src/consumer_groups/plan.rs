@@ -51,7 +51,13 @@ pub(super) fn read(text: &str, groups: &[&str]) -> Result<BTreeMap<String, NewOf
     let mut plan: BTreeMap<String, NewOffsets> = BTreeMap::new();
     let lines: Vec<&str> = text.trim_end_matches('\n').split('\n').collect();
     let of_one_group = match groups {
-        [group] if lines.first().is_some_and(|line| without_group(line).is_some()) => Some(*group),
+        [group]
+            if lines
+                .first()
+                .is_some_and(|line| without_group(line).is_some()) =>
+        {
+            Some(*group)
+        }
         _ => None,
     };
     for line in lines {
@@ -59,7 +65,9 @@ pub(super) fn read(text: &str, groups: &[&str]) -> Result<BTreeMap<String, NewOf
         let (group, (at, offset)) = match of_one_group {
             Some(group) => (group.to_owned(), without_group(line).ok_or_else(wrong)?),
             None => {
-                let mut cells = cells(line).filter(|cells| cells.len() == 4).ok_or_else(wrong)?;
+                let mut cells = cells(line)
+                    .filter(|cells| cells.len() == 4)
+                    .ok_or_else(wrong)?;
                 (cells.remove(0), target(&cells).ok_or_else(wrong)?)
             }
         };
@@ -73,8 +81,13 @@ fn without_group(line: &str) -> Option<(TopicPartition, i64)> {
 }
 
 fn target(cells: &[String]) -> Option<(TopicPartition, i64)> {
-    let [topic, partition, offset] = cells else { return None };
-    Some((TopicPartition::new(topic.as_str(), partition.trim().parse().ok()?), offset.trim().parse().ok()?))
+    let [topic, partition, offset] = cells else {
+        return None;
+    };
+    Some((
+        TopicPartition::new(topic.as_str(), partition.trim().parse().ok()?),
+        offset.trim().parse().ok()?,
+    ))
 }
 
 #[cfg(test)]
@@ -93,7 +106,10 @@ mod tests {
             ("a-topic-of-25-characters.", "\"a-topic-of-25-characters.\""),
         ] {
             assert_eq!(cell(text), written);
-            assert_eq!(cells(&format!("{written},1")), Some(vec![text.to_owned(), "1".to_owned()]));
+            assert_eq!(
+                cells(&format!("{written},1")),
+                Some(vec![text.to_owned(), "1".to_owned()])
+            );
         }
         for line in ["\"a", "\"a\"b,1"] {
             assert_eq!(cells(line), None, "{line}");

@@ -31,9 +31,9 @@ const SCENARIOS: &[&str] = &[
 pub(crate) fn check(args: &Arguments) -> Outcome {
     match (args.has("dry-run"), args.has("execute")) {
         (true, true) => {
-            return Err(
-                args.usage_error("Option [reset-offsets] only accepts one of [execute] and [dry-run]")
-            );
+            return Err(args.usage_error(
+                "Option [reset-offsets] only accepts one of [execute] and [dry-run]",
+            ));
         }
         (false, false) => complain!(
             "WARN: No action will be performed as the --execute option is missing. In version 5.0, this command will \
@@ -43,7 +43,11 @@ pub(crate) fn check(args: &Arguments) -> Outcome {
         _ => {}
     }
     for scenario in SCENARIOS {
-        let others: Vec<&str> = SCENARIOS.iter().copied().filter(|other| other != scenario).collect();
+        let others: Vec<&str> = SCENARIOS
+            .iter()
+            .copied()
+            .filter(|other| other != scenario)
+            .collect();
         args.forbid(scenario, &others)?;
     }
     Ok(())
@@ -72,22 +76,41 @@ pub(crate) async fn partitions(
 ) -> Result<Vec<TopicPartition>, TopicArgumentError> {
     let argument = |message: String| TopicArgumentError::Argument(args.usage_error(message));
     let Some((topic, list)) = text.split_once(':') else {
-        let topic = admin.describe_topic(text).await.map_err(TopicArgumentError::Topic)?;
-        return Ok(topic.partitions.iter().map(|p| TopicPartition::new(text, p.index)).collect());
+        let topic = admin
+            .describe_topic(text)
+            .await
+            .map_err(TopicArgumentError::Topic)?;
+        return Ok(topic
+            .partitions
+            .iter()
+            .map(|p| TopicPartition::new(text, p.index))
+            .collect());
     };
     if topic.is_empty() || list.is_empty() || list.contains(':') {
-        return Err(argument(format!("Invalid topic arg '{text}', expected topic name and partitions")));
+        return Err(argument(format!(
+            "Invalid topic arg '{text}', expected topic name and partitions"
+        )));
     }
     let read = |partition: &str| {
-        let wrong = || argument(format!("Invalid partition '{partition}' specified in topic arg '{text}''"));
-        Ok(TopicPartition::new(topic, partition.parse().map_err(|_| wrong())?))
+        let wrong = || {
+            argument(format!(
+                "Invalid partition '{partition}' specified in topic arg '{text}''"
+            ))
+        };
+        Ok(TopicPartition::new(
+            topic,
+            partition.parse().map_err(|_| wrong())?,
+        ))
     };
     split(list, ',').into_iter().map(read).collect()
 }
 
 pub(super) async fn reset(args: &Arguments, admin: &Admin, groups: &[String]) -> Outcome {
     let mut new_offsets: BTreeMap<String, Offsets> = BTreeMap::new();
-    for (group, answer) in admin.describe_consumer_groups(groups, DescribeGroupsOptions::default()).await {
+    for (group, answer) in admin
+        .describe_consumer_groups(groups, DescribeGroupsOptions::default())
+        .await
+    {
         let state = match answer {
             Ok(group) => group.state,
             Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => GroupState::Dead,
@@ -116,22 +139,39 @@ async fn reset_one(args: &Arguments, admin: &Admin, group: &str) -> Result<Offse
             wanted.extend(partitions(args, admin, topic).await?);
         }
     } else if !args.has("from-file") {
-        return Err(args.usage_error("One of the reset scopes should be defined: --all-topics, --topic."));
+        return Err(
+            args.usage_error("One of the reset scopes should be defined: --all-topics, --topic.")
+        );
     }
     check_partitions(admin, &wanted).await?;
     let offsets = target(args, admin, group, wanted).await?;
     let offsets: Offsets = offsets
         .into_iter()
-        .map(|(at, offset)| (at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() }))
+        .map(|(at, offset)| {
+            (
+                at,
+                CommittedOffset {
+                    offset,
+                    leader_epoch: -1,
+                    metadata: String::new(),
+                },
+            )
+        })
         .collect_map();
     if args.has("execute") {
-        admin.alter_group_offsets(group, &offsets).await.all::<Vec<_>>()?;
+        admin
+            .alter_group_offsets(group, &offsets)
+            .await
+            .all::<Vec<_>>()?;
     }
     Ok(offsets)
 }
 
 pub(super) async fn committed(admin: &Admin, group: &str) -> Result<Offsets, Stop> {
-    admin.group_offsets(group).await.map_err(|error| execution(&error))
+    admin
+        .group_offsets(group)
+        .await
+        .map_err(|error| execution(&error))
 }
 
 type Partitions = BTreeSet<TopicPartition>;
@@ -157,18 +197,30 @@ pub(crate) async fn existing_partitions(
 }
 
 pub(crate) async fn check_partitions(admin: &Admin, wanted: &Partitions) -> Outcome {
-    let (existing_partitions, leaderless) =
-        existing_partitions(admin, wanted).await.map_err(|error| execution(&error))?;
+    let (existing_partitions, leaderless) = existing_partitions(admin, wanted)
+        .await
+        .map_err(|error| execution(&error))?;
     let names = |partitions: &[&TopicPartition]| {
-        join(partitions.iter().map(|at| format!("{}-{}", at.topic, at.partition)), ",")
+        join(
+            partitions
+                .iter()
+                .map(|at| format!("{}-{}", at.topic, at.partition)),
+            ",",
+        )
     };
     let missing: Vec<_> = wanted.difference(&existing_partitions).collect();
     if !missing.is_empty() {
-        return Err(Stop::Failed(format!("The partitions \"{}\" do not exist", names(&missing))));
+        return Err(Stop::Failed(format!(
+            "The partitions \"{}\" do not exist",
+            names(&missing)
+        )));
     }
     let leaderless: Vec<_> = wanted.intersection(&leaderless).collect();
     if !leaderless.is_empty() {
-        return Err(Stop::Failed(format!("The partitions \"{}\" have no leader", names(&leaderless))));
+        return Err(Stop::Failed(format!(
+            "The partitions \"{}\" have no leader",
+            names(&leaderless)
+        )));
     }
     Ok(())
 }
@@ -182,7 +234,11 @@ pub(crate) async fn target(
     wanted: Partitions,
 ) -> Result<NewOffsets, Stop> {
     if let Some(offset) = first_number(args, "to-offset")? {
-        return in_range(admin, wanted.into_iter().map(|at| (at, offset)).collect_map()).await;
+        return in_range(
+            admin,
+            wanted.into_iter().map(|at| (at, offset)).collect_map(),
+        )
+        .await;
     }
     if args.has("to-earliest") {
         return listed(admin, wanted, OffsetSpec::Earliest).await;
@@ -208,14 +264,19 @@ pub(crate) async fn target(
         return at_time(admin, wanted, times::date_time(text).map_err(Stop::Failed)?).await;
     }
     if let Some(text) = args.get("by-duration")? {
-        let age = times::duration(text).ok_or_else(|| Stop::failed("Text cannot be parsed to a Duration"))?;
+        let age = times::duration(text)
+            .ok_or_else(|| Stop::failed("Text cannot be parsed to a Duration"))?;
         return at_time(admin, wanted, times::before_now(age)).await;
     }
     if let Some(file) = args.all("from-file").next() {
-        let text = fs::read_to_string(file)
-            .map_err(|_| Stop::Failed(format!("java.io.IOException: Unable to read file {file}")))?;
+        let text = fs::read_to_string(file).map_err(|_| {
+            Stop::Failed(format!("java.io.IOException: Unable to read file {file}"))
+        })?;
         let groups: Vec<&str> = args.all("group").collect();
-        let Some(offsets) = plan::read(&text, &groups).map_err(Stop::Failed)?.remove(group) else {
+        let Some(offsets) = plan::read(&text, &groups)
+            .map_err(Stop::Failed)?
+            .remove(group)
+        else {
             print_error(&format!("No reset plan for group {group} found."))?;
             return Ok(NewOffsets::new());
         };
@@ -223,8 +284,9 @@ pub(crate) async fn target(
     }
     if args.has("to-current") {
         let committed = committed(admin, group).await?;
-        let (known, unknown): (BTreeSet<_>, BTreeSet<_>) =
-            wanted.into_iter().partition(|at| committed.contains_key(at));
+        let (known, unknown): (BTreeSet<_>, BTreeSet<_>) = wanted
+            .into_iter()
+            .partition(|at| committed.contains_key(at));
         let mut offsets = listed(admin, unknown, OffsetSpec::Latest).await?;
         offsets.extend(known.into_iter().filter_map(|at| {
             let offset = committed.get(&at)?.offset;
@@ -238,17 +300,28 @@ pub(crate) async fn target(
     )))
 }
 
-pub(crate) async fn listed(admin: &Admin, wanted: Partitions, spec: OffsetSpec) -> Result<NewOffsets, Stop> {
+pub(crate) async fn listed(
+    admin: &Admin,
+    wanted: Partitions,
+    spec: OffsetSpec,
+) -> Result<NewOffsets, Stop> {
     let specs = wanted.into_iter().map(|at| (at, spec)).collect_map();
-    let offsets = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all::<Vec<_>>();
+    let offsets = admin
+        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+        .await
+        .all::<Vec<_>>();
     let offsets = offsets.map_err(|error| execution(&error))?;
-    Ok(offsets.into_iter().map(|(at, found)| (at, found.offset.unwrap_or(-1))).collect_map())
+    Ok(offsets
+        .into_iter()
+        .map(|(at, found)| (at, found.offset.unwrap_or(-1)))
+        .collect_map())
 }
 
 /// A partition without a record at or after the time gets its log end offset.
 async fn at_time(admin: &Admin, wanted: Partitions, ms: i64) -> Result<NewOffsets, Stop> {
     let found = listed(admin, wanted, OffsetSpec::Timestamp(ms)).await?;
-    let (mut found, none): (NewOffsets, NewOffsets) = found.into_iter().partition(|(_, offset)| *offset >= 0);
+    let (mut found, none): (NewOffsets, NewOffsets) =
+        found.into_iter().partition(|(_, offset)| *offset >= 0);
     for at in none.keys() {
         tell!(
             "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
@@ -262,14 +335,32 @@ async fn at_time(admin: &Admin, wanted: Partitions, ms: i64) -> Result<NewOffset
 
 /// Offsets outside the log become its beginning or end, with a warning.
 async fn in_range(admin: &Admin, wanted: NewOffsets) -> Result<NewOffsets, Stop> {
-    let earliest = listed(admin, wanted.keys().cloned().collect_set(), OffsetSpec::Earliest).await?;
-    let latest = listed(admin, wanted.keys().cloned().collect_set(), OffsetSpec::Latest).await?;
+    let earliest = listed(
+        admin,
+        wanted.keys().cloned().collect_set(),
+        OffsetSpec::Earliest,
+    )
+    .await?;
+    let latest = listed(
+        admin,
+        wanted.keys().cloned().collect_set(),
+        OffsetSpec::Latest,
+    )
+    .await?;
     let mut kept = NewOffsets::new();
     for (at, offset) in wanted {
         let (first, last) = (earliest[&at], latest[&at]);
-        let bounded = if offset > last { last } else { offset.max(first) };
+        let bounded = if offset > last {
+            last
+        } else {
+            offset.max(first)
+        };
         if bounded != offset {
-            let (is, bound) = if offset > last { ("higher", "latest") } else { ("lower", "earliest") };
+            let (is, bound) = if offset > last {
+                ("higher", "latest")
+            } else {
+                ("lower", "earliest")
+            };
             complain!(
                 "WARN New offset ({offset}) is {is} than {bound} offset for topic partition {}-{}. Value will be set to \
                  {bounded}.",
@@ -284,7 +375,9 @@ async fn in_range(admin: &Admin, wanted: NewOffsets) -> Result<NewOffsets, Stop>
 
 /// The first of several.
 fn first_number(args: &Arguments, name: &str) -> Result<Option<i64>, Stop> {
-    let Some(text) = args.all(name).next() else { return Ok(None) };
+    let Some(text) = args.all(name).next() else {
+        return Ok(None);
+    };
     let wrong = || Stop::Failed(format!("Cannot parse argument '{text}' of option {name}"));
     text.parse().map(Some).map_err(|_| wrong())
 }
@@ -293,23 +386,54 @@ pub(crate) fn print(args: &Arguments, offsets: &BTreeMap<String, Offsets>) -> Ou
     let out = &mut ForPeople::stdout();
     let rows: Vec<(&String, &TopicPartition, i64)> = offsets
         .iter()
-        .flat_map(|(group, offsets)| offsets.iter().map(move |(at, committed)| (group, at, committed.offset)))
+        .flat_map(|(group, offsets)| {
+            offsets
+                .iter()
+                .map(move |(at, committed)| (group, at, committed.offset))
+        })
         .collect();
     if args.has("export") {
         let is_single = args.all("group").count() == 1;
         for (group, at, offset) in rows {
-            let group = if is_single { String::new() } else { format!("{},", plan::cell(group)) };
-            writeln!(out, "{group}{},{},{offset}", plan::cell(&at.topic), at.partition)?;
+            let group = if is_single {
+                String::new()
+            } else {
+                format!("{},", plan::cell(group))
+            };
+            writeln!(
+                out,
+                "{group}{},{},{offset}",
+                plan::cell(&at.topic),
+                at.partition
+            )?;
         }
         return Ok(writeln!(out)?);
     }
-    let group_width = offsets.keys().map(|group| group.chars().count()).max().unwrap_or(0).max(15);
-    let topic_width = rows.iter().map(|(_, at, _)| at.topic.chars().count()).max().unwrap_or(0).max(15);
+    let group_width = offsets
+        .keys()
+        .map(|group| group.chars().count())
+        .max()
+        .unwrap_or(0)
+        .max(15);
+    let topic_width = rows
+        .iter()
+        .map(|(_, at, _)| at.topic.chars().count())
+        .max()
+        .unwrap_or(0)
+        .max(15);
     if !offsets.is_empty() {
-        write!(out, "\n{:group_width$} {:topic_width$} {:10} NEW-OFFSET", "GROUP", "TOPIC", "PARTITION")?;
+        write!(
+            out,
+            "\n{:group_width$} {:topic_width$} {:10} NEW-OFFSET",
+            "GROUP", "TOPIC", "PARTITION"
+        )?;
     }
     for (group, at, offset) in rows {
-        write!(out, "\n{group:group_width$} {:topic_width$} {:<10} {offset}", &*at.topic, at.partition)?;
+        write!(
+            out,
+            "\n{group:group_width$} {:topic_width$} {:<10} {offset}",
+            &*at.topic, at.partition
+        )?;
     }
     Ok(writeln!(out)?)
 }

@@ -12,13 +12,19 @@ pub(crate) fn date_time(text: &str) -> Result<i64, String> {
                 .to_owned(),
         );
     };
-    let text = if time.contains(['+', '-', 'Z']) { text.to_owned() } else { format!("{text}Z") };
-    milliseconds(&text).ok_or_else(|| format!("java.text.ParseException: Unparseable date: \"{text}\""))
+    let text = if time.contains(['+', '-', 'Z']) {
+        text.to_owned()
+    } else {
+        format!("{text}Z")
+    };
+    milliseconds(&text)
+        .ok_or_else(|| format!("java.text.ParseException: Unparseable date: \"{text}\""))
 }
 
 fn milliseconds(text: &str) -> Option<i64> {
-    let form =
-        Regex::new(r"^(\d+)-(\d+)-(\d+)T(\d+):(\d+):(\d+)\.(\d+)(?:Z|([+-])([01]\d|2[0-3])(?::([0-5]\d))?)");
+    let form = Regex::new(
+        r"^(\d+)-(\d+)-(\d+)T(\d+):(\d+):(\d+)\.(\d+)(?:Z|([+-])([01]\d|2[0-3])(?::([0-5]\d))?)",
+    );
     let parts = form.expect("the expression is fixed").captures(text)?;
     let civil = jiff::civil::DateTime::new(
         number(&parts[1])?,
@@ -29,8 +35,17 @@ fn milliseconds(text: &str) -> Option<i64> {
         number(&parts[6])?,
         number::<i32>(&parts[7]).filter(|ms| *ms < 1000)? * 1_000_000,
     );
-    let in_utc = civil.ok()?.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_millisecond();
-    let part = |at| parts.get(at).map_or(Some(0), |digits| number::<i64>(digits.as_str()));
+    let in_utc = civil
+        .ok()?
+        .to_zoned(jiff::tz::TimeZone::UTC)
+        .ok()?
+        .timestamp()
+        .as_millisecond();
+    let part = |at| {
+        parts
+            .get(at)
+            .map_or(Some(0), |digits| number::<i64>(digits.as_str()))
+    };
     let offset = (part(9)? * 60 + part(10)?) * 60_000;
     Some(if parts.get(8).is_some_and(|sign| sign.as_str() == "-") {
         in_utc + offset
@@ -56,13 +71,17 @@ pub(crate) fn duration(text: &str) -> Option<i128> {
     let mut seconds: i64 = 0;
     for (at, unit) in [(2, 86_400), (4, 3600), (5, 60), (6, 1)] {
         if let Some(count) = parts.get(at) {
-            seconds = seconds.checked_add(count.as_str().parse::<i64>().ok()?.checked_mul(unit)?)?;
+            seconds =
+                seconds.checked_add(count.as_str().parse::<i64>().ok()?.checked_mul(unit)?)?;
         }
     }
     let fraction = parts.get(7).map_or("", |digits| digits.as_str());
     let fraction: i128 = format!("{fraction:0<9}").parse().ok()?;
-    let is_negative = parts.get(6).is_some_and(|count| count.as_str().starts_with('-'));
-    let total = i128::from(seconds) * 1_000_000_000 + if is_negative { -fraction } else { fraction };
+    let is_negative = parts
+        .get(6)
+        .is_some_and(|count| count.as_str().starts_with('-'));
+    let total =
+        i128::from(seconds) * 1_000_000_000 + if is_negative { -fraction } else { fraction };
     Some(if &parts[1] == "-" { -total } else { total })
 }
 
@@ -78,7 +97,11 @@ mod tests {
 
     #[test]
     fn times_are_read_as_java_reads_them() {
-        let unparseable = |text: &str| Err(format!("java.text.ParseException: Unparseable date: \"{text}\""));
+        let unparseable = |text: &str| {
+            Err(format!(
+                "java.text.ParseException: Unparseable date: \"{text}\""
+            ))
+        };
         for (text, expected) in [
             ("1970-01-01T00:00:01.000", Ok(1000)),
             ("1970-01-01T00:00:01.000Z", Ok(1000)),
@@ -89,14 +112,31 @@ mod tests {
             ("1970-01-01T00:00:01.000Zulu", Ok(1000)),
             ("1970-01-01T00:00:01", unparseable("1970-01-01T00:00:01Z")),
             ("1970-01-01T00:00:01Z", unparseable("1970-01-01T00:00:01Z")),
-            ("1970-01-01T00:00:01.1000", unparseable("1970-01-01T00:00:01.1000Z")),
-            ("1970-02-30T00:00:01.000", unparseable("1970-02-30T00:00:01.000Z")),
-            ("1970-01-01T24:00:00.000", unparseable("1970-01-01T24:00:00.000Z")),
+            (
+                "1970-01-01T00:00:01.1000",
+                unparseable("1970-01-01T00:00:01.1000Z"),
+            ),
+            (
+                "1970-02-30T00:00:01.000",
+                unparseable("1970-02-30T00:00:01.000Z"),
+            ),
+            (
+                "1970-01-01T24:00:00.000",
+                unparseable("1970-01-01T24:00:00.000Z"),
+            ),
         ] {
             assert_eq!(date_time(text), expected, "{text}");
         }
-        assert!(date_time("1970-01-01").unwrap_err().contains("does not contain a 'T'"));
-        assert!(date_time("1970-01-01T").unwrap_err().contains("does not contain a 'T'"));
+        assert!(
+            date_time("1970-01-01")
+                .unwrap_err()
+                .contains("does not contain a 'T'")
+        );
+        assert!(
+            date_time("1970-01-01T")
+                .unwrap_err()
+                .contains("does not contain a 'T'")
+        );
     }
 
     #[test]

@@ -3,7 +3,11 @@ use ::client::TopicPartition;
 use std::collections::BTreeSet;
 
 pub(super) fn header(is_detailed: bool) -> String {
-    let first = if is_detailed { "time, threadId" } else { "start.time, end.time" };
+    let first = if is_detailed {
+        "time, threadId"
+    } else {
+        "start.time, end.time"
+    };
     format!(
         "{first}, data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, fetch.time.ms, \
          fetch.MB.sec, fetch.nMsg.sec"
@@ -27,7 +31,12 @@ pub(super) struct Stats {
 
 impl Stats {
     pub(super) fn new(started: i64, interval_ms: i64) -> Self {
-        Self { all: Count::default(), told: Count::default(), told_at: started, interval_ms }
+        Self {
+            all: Count::default(),
+            told: Count::default(),
+            told_at: started,
+            interval_ms,
+        }
     }
 
     pub(super) fn records(&self) -> i64 {
@@ -42,14 +51,25 @@ impl Stats {
         if elapsed_ms < self.interval_ms {
             return None;
         }
-        let part =
-            Count { records: self.all.records - self.told.records, bytes: self.all.bytes - self.told.bytes };
+        let part = Count {
+            records: self.all.records - self.told.records,
+            bytes: self.all.bytes - self.told.bytes,
+        };
         (self.told, self.told_at) = (self.all, now);
-        Some(Report { all: self.all, part, elapsed_ms })
+        Some(Report {
+            all: self.all,
+            part,
+            elapsed_ms,
+        })
     }
 
     /// Between two times, of which the group took `joined_ms`.
-    pub(super) fn total_line(&self, times: &[String; 2], elapsed_ms: i64, joined_ms: i64) -> String {
+    pub(super) fn total_line(
+        &self,
+        times: &[String; 2],
+        elapsed_ms: i64,
+        joined_ms: i64,
+    ) -> String {
         let (megabytes, records) = (megabytes(self.all.bytes), self.all.records as f64);
         let fetching_ms = elapsed_ms - joined_ms;
         let [all, fetching] = [elapsed_ms, fetching_ms].map(|ms| ms as f64 / 1000.0);
@@ -81,7 +101,13 @@ impl Report {
         let elapsed = self.elapsed_ms as f64 / 1000.0;
         let fetching_ms = self.elapsed_ms - joined_ms;
         let fetching = fetching_ms as f64 / 1000.0;
-        let per_second = |value: f64| if fetching_ms <= 0 { 0.0 } else { value / fetching };
+        let per_second = |value: f64| {
+            if fetching_ms <= 0 {
+                0.0
+            } else {
+                value / fetching
+            }
+        };
         format!(
             "{time}, 0, {}, {}, {}, {}, {joined_ms}, {fetching_ms}, {}, {}",
             four(megabytes(self.all.bytes)),
@@ -118,7 +144,12 @@ pub(super) struct Joins {
 
 impl Joins {
     pub(super) fn new(started: i64) -> Self {
-        Self { owned: BTreeSet::new(), since: started, total_ms: 0, round_ms: 0 }
+        Self {
+            owned: BTreeSet::new(),
+            since: started,
+            total_ms: 0,
+            round_ms: 0,
+        }
     }
 
     pub(super) fn revoked(&mut self, now: i64, partitions: &[TopicPartition]) {
@@ -174,9 +205,24 @@ mod tests {
     fn the_end_is_told() {
         let times = ["A".to_owned(), "B".to_owned()];
         for (bytes, elapsed_ms, joined_ms, expected) in [
-            (1 << 20, 2000, 1000, "A, B, 1.0000, 0.5000, 1, 0.5000, 1000, 1000, 1.0000, 1.0000"),
-            (1 << 20, 1000, 1000, "A, B, 1.0000, 1.0000, 1, 1.0000, 1000, 0, Infinity, Infinity"),
-            (0, 1000, 1000, "A, B, 0.0000, 0.0000, 1, 1.0000, 1000, 0, NaN, Infinity"),
+            (
+                1 << 20,
+                2000,
+                1000,
+                "A, B, 1.0000, 0.5000, 1, 0.5000, 1000, 1000, 1.0000, 1.0000",
+            ),
+            (
+                1 << 20,
+                1000,
+                1000,
+                "A, B, 1.0000, 1.0000, 1, 1.0000, 1000, 0, Infinity, Infinity",
+            ),
+            (
+                0,
+                1000,
+                1000,
+                "A, B, 0.0000, 0.0000, 1, 1.0000, 1000, 0, NaN, Infinity",
+            ),
         ] {
             let mut stats = Stats::new(0, 5000);
             assert_eq!(stats.count(10, bytes), None);
@@ -191,7 +237,10 @@ mod tests {
         joins.assigned(130, &[a.clone(), b.clone()]);
         joins.revoked(150, std::slice::from_ref(&a));
         joins.assigned(190, std::slice::from_ref(&a));
-        assert_eq!((joins.total(), joins.end_round(), joins.end_round()), (30, 30, 0));
+        assert_eq!(
+            (joins.total(), joins.end_round(), joins.end_round()),
+            (30, 30, 0)
+        );
         joins.revoked(200, &[a, b]);
         joins.assigned(207, &[]);
         assert_eq!((joins.total(), joins.end_round()), (37, 7));

@@ -52,12 +52,22 @@ impl CoordinatorRecord {
         let number = reader.read_i16()?;
         let find = |kind| {
             let is_it = |layout: &&Layout| layout.kind == kind && layout.number == Some(number);
-            layouts.iter().find(is_it).ok_or(RecordError::Unknown(number))
+            layouts
+                .iter()
+                .find(is_it)
+                .ok_or(RecordError::Unknown(number))
         };
         let layout = find(Kind::Key)?;
         let name = layout.name;
         let key = json::read(layout, &mut reader, layout.versions.0)?;
-        let Some(value) = value else { return Ok(Self { number, name, key, value: None }) };
+        let Some(value) = value else {
+            return Ok(Self {
+                number,
+                name,
+                key,
+                value: None,
+            });
+        };
         let mut reader = Reader::new(value.to_vec());
         let version = reader.read_i16()?;
         let layout = find(Kind::Value)?;
@@ -65,7 +75,16 @@ impl CoordinatorRecord {
         if layout.name == "TransactionLogValue" {
             name_status(&mut data);
         }
-        Ok(Self { number, name, key, value: Some(VersionedMessage { version, name: layout.name, data }) })
+        Ok(Self {
+            number,
+            name,
+            key,
+            value: Some(VersionedMessage {
+                version,
+                name: layout.name,
+                data,
+            }),
+        })
     }
 }
 
@@ -81,6 +100,10 @@ fn name_status(data: &mut Value) {
         "PrepareEpochFence",
     ];
     let status = data["transactionStatus"].as_i64().unwrap_or_default();
-    let name = usize::try_from(status).ok().and_then(|status| NAMES.get(status).copied());
-    data["transactionStatus"] = name.map_or_else(|| status.to_string(), str::to_owned).into();
+    let name = usize::try_from(status)
+        .ok()
+        .and_then(|status| NAMES.get(status).copied());
+    data["transactionStatus"] = name
+        .map_or_else(|| status.to_string(), str::to_owned)
+        .into();
 }

@@ -44,7 +44,9 @@ pub(super) fn read<T>(
 }
 
 fn number(reader: &mut Reader, what: &str) -> Result<i16, String> {
-    let value = reader.read_varint().map_err(|_| format!("Error while reading {what}"))?;
+    let value = reader
+        .read_varint()
+        .map_err(|_| format!("Error while reading {what}"))?;
     i16::try_from(value).map_err(|_| format!("Value for {what} was too large."))
 }
 
@@ -63,17 +65,28 @@ mod tests {
             (&[1, 0x94, 0, 3], Ok((20, 3))),
             (&[], Err("Error while reading frame version")),
             (&[0xff; 5], Err("Error while reading frame version")),
-            (&[0x80, 0x80, 2], Err("Value for frame version was too large.")),
+            (
+                &[0x80, 0x80, 2],
+                Err("Value for frame version was too large."),
+            ),
             (&[2, 20, 0], Err(unknown)),
             (&[1], Err("Error while reading type")),
             (&[1, 0x80, 0x80, 2, 0], Err("Value for type was too large.")),
             (&[1, 20], Err("Error while reading version")),
-            (&[1, 20, 0x80, 0x80, 2], Err("Value for version was too large.")),
+            (
+                &[1, 20, 0x80, 0x80, 2],
+                Err("Value for version was too large."),
+            ),
             (
                 &[1, 99, 0],
-                Err("org.apache.kafka.common.errors.UnsupportedVersionException: Unknown metadata id 99"),
+                Err(
+                    "org.apache.kafka.common.errors.UnsupportedVersionException: Unknown metadata id 99",
+                ),
             ),
-            (&[1, 20, 0, 7, 7], Err("Found 2 byte(s) of garbage after 20")),
+            (
+                &[1, 20, 0, 7, 7],
+                Err("Found 2 byte(s) of garbage after 20"),
+            ),
         ] {
             let found = read(Some(value), METADATA_RECORDS, |layout, _, version| {
                 Ok((layout.number.unwrap_or_default(), version))
@@ -85,10 +98,17 @@ mod tests {
             );
         }
         let failed: Result<(), String> =
-            read(Some(&[1, 20, 0]), METADATA_RECORDS, |_, reader, _| reader.skip(1));
-        assert_eq!(failed.unwrap_err(), "Failed to deserialize record with type 20");
+            read(Some(&[1, 20, 0]), METADATA_RECORDS, |_, reader, _| {
+                reader.skip(1)
+            });
+        assert_eq!(
+            failed.unwrap_err(),
+            "Failed to deserialize record with type 20"
+        );
         let preview = read(Some(&[0, 20, 0]), METADATA_RECORDS, |_, _, _| Ok(())).unwrap_err();
-        assert!(preview.starts_with("Could not deserialize metadata record with frame version 0. "));
+        assert!(
+            preview.starts_with("Could not deserialize metadata record with frame version 0. ")
+        );
         assert!(read(None, METADATA_RECORDS, |_, _, _| Ok(())).is_err());
     }
 }

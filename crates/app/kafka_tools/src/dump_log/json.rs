@@ -7,12 +7,24 @@ use std::collections::BTreeMap;
 use wire::{DecodeError, Reader};
 
 /// Takes a message off the front of the reader.
-pub(super) fn read(layout: &Layout, reader: &mut Reader, version: i16) -> Result<Value, DecodeError> {
+pub(super) fn read(
+    layout: &Layout,
+    reader: &mut Reader,
+    version: i16,
+) -> Result<Value, DecodeError> {
     if !layout.has(version) {
-        return Err(DecodeError::UnsupportedVersion { message: layout.name, version });
+        return Err(DecodeError::UnsupportedVersion {
+            message: layout.name,
+            version,
+        });
     }
     let is_flexible = layout.flexible.is_some_and(|first| version >= first);
-    Decoder { layout, version, is_flexible }.structure(0, reader)
+    Decoder {
+        layout,
+        version,
+        is_flexible,
+    }
+    .structure(0, reader)
 }
 
 pub(super) fn base64_bytes(text: &str) -> Option<Vec<u8>> {
@@ -36,9 +48,13 @@ impl Decoder<'_> {
         }
         if self.is_flexible {
             reader.read_tagged_fields(|tag, reader| {
-                let Some(field) = fields().find(|field| field.tag == Some(tag)) else { return Ok(false) };
+                let Some(field) = fields().find(|field| field.tag == Some(tag)) else {
+                    return Ok(false);
+                };
                 let value = match field.base {
-                    Base::Struct(_) if !field.array && field.nullable && reader.read_varint()? == 0 => {
+                    Base::Struct(_)
+                        if !field.array && field.nullable && reader.read_varint()? == 0 =>
+                    {
                         Value::Null
                     }
                     Base::Struct(number) if !field.array => self.structure(number, reader)?,
@@ -51,15 +67,19 @@ impl Decoder<'_> {
             })?;
         }
         // In the order of the message, wherever they stood.
-        let named = fields().filter_map(|field| Some((camel(field.name), found.remove(field.name)?)));
+        let named =
+            fields().filter_map(|field| Some((camel(field.name), found.remove(field.name)?)));
         Ok(Value::Object(named.collect::<Map<_, _>>()))
     }
 
     fn field(self, field: &Field, reader: &mut Reader) -> Result<Value, DecodeError> {
         if field.array {
-            let Some(count) = reader.read_array_len(self.is_flexible)? else { return null(field) };
-            let items: Result<Vec<Value>, DecodeError> =
-                (0..count).map(|_| self.item(field, false, reader)).collect();
+            let Some(count) = reader.read_array_len(self.is_flexible)? else {
+                return null(field);
+            };
+            let items: Result<Vec<Value>, DecodeError> = (0..count)
+                .map(|_| self.item(field, false, reader))
+                .collect();
             return items.map(Value::Array);
         }
         match self.item(field, field.nullable, reader)? {
@@ -68,7 +88,12 @@ impl Decoder<'_> {
         }
     }
 
-    fn item(self, field: &Field, nullable: bool, reader: &mut Reader) -> Result<Value, DecodeError> {
+    fn item(
+        self,
+        field: &Field,
+        nullable: bool,
+        reader: &mut Reader,
+    ) -> Result<Value, DecodeError> {
         let is_flexible = self.is_flexible;
         Ok(match field.base {
             Base::Bool => reader.read_bool()?.into(),
@@ -142,7 +167,10 @@ mod tests {
     };
 
     fn shown<M: Message>(layouts: &[Layout], message: &M, version: i16) -> String {
-        let layout = layouts.iter().find(|layout| layout.name == M::NAME).unwrap();
+        let layout = layouts
+            .iter()
+            .find(|layout| layout.name == M::NAME)
+            .unwrap();
         let mut reader = Reader::new(message.to_bytes(version).unwrap());
         let value = read(layout, &mut reader, version).unwrap();
         reader.finish().unwrap();
@@ -160,9 +188,18 @@ mod tests {
         };
         for (version, expected) in [
             (0, r#"{"offset":5,"metadata":"m\"","commitTimestamp":9}"#),
-            (1, r#"{"offset":5,"metadata":"m\"","commitTimestamp":9,"expireTimestamp":-1}"#),
-            (3, r#"{"offset":5,"leaderEpoch":7,"metadata":"m\"","commitTimestamp":9}"#),
-            (4, r#"{"offset":5,"leaderEpoch":7,"metadata":"m\"","commitTimestamp":9}"#),
+            (
+                1,
+                r#"{"offset":5,"metadata":"m\"","commitTimestamp":9,"expireTimestamp":-1}"#,
+            ),
+            (
+                3,
+                r#"{"offset":5,"leaderEpoch":7,"metadata":"m\"","commitTimestamp":9}"#,
+            ),
+            (
+                4,
+                r#"{"offset":5,"leaderEpoch":7,"metadata":"m\"","commitTimestamp":9}"#,
+            ),
         ] {
             assert_eq!(shown(GROUP_RECORDS, &value, version), expected, "{version}");
         }
@@ -200,7 +237,10 @@ mod tests {
 
     #[test]
     fn tagged_fields_are_shown_where_they_are_set() {
-        let mut change = PartitionChangeRecord { partition_id: 1, ..Default::default() };
+        let mut change = PartitionChangeRecord {
+            partition_id: 1,
+            ..Default::default()
+        };
         let id = "AAAAAAAAAAAAAAAAAAAAAA";
         let plain = format!(r#"{{"partitionId":1,"topicId":"{id}"}}"#);
         assert_eq!(shown(METADATA_RECORDS, &change, 2), plain);
@@ -211,7 +251,10 @@ mod tests {
 
     #[test]
     fn what_is_cut_off_or_too_new_is_an_error() {
-        let layout = GROUP_RECORDS.iter().find(|layout| layout.kind == Kind::Value).unwrap();
+        let layout = GROUP_RECORDS
+            .iter()
+            .find(|layout| layout.kind == Kind::Value)
+            .unwrap();
         assert!(read(layout, &mut Reader::new(vec![0; 7]), 0).is_err());
         assert!(read(layout, &mut Reader::new(vec![0; 99]), 9).is_err());
     }

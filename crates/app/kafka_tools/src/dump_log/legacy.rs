@@ -50,9 +50,9 @@ pub(super) struct Message {
 impl Message {
     /// `bytes` begin with the CRC.
     pub(super) fn parse(offset: i64, bytes: Bytes) -> Result<Self, String> {
-        let head: &[u8; MIN_LEN] = bytes
-            .first_chunk()
-            .ok_or_else(|| format!("Record size is less than the minimum record overhead ({MIN_LEN})"))?;
+        let head: &[u8; MIN_LEN] = bytes.first_chunk().ok_or_else(|| {
+            format!("Record size is less than the minimum record overhead ({MIN_LEN})")
+        })?;
         let [c0, c1, c2, c3, magic, attributes, timestamp @ ..] = *head;
         let magic = i8::from_be_bytes([magic]);
         Ok(Self {
@@ -60,7 +60,11 @@ impl Message {
             crc: u32::from_be_bytes([c0, c1, c2, c3]),
             magic,
             attributes,
-            timestamp: if magic == 0 { -1 } else { i64::from_be_bytes(timestamp) },
+            timestamp: if magic == 0 {
+                -1
+            } else {
+                i64::from_be_bytes(timestamp)
+            },
             bytes,
         })
     }
@@ -88,7 +92,11 @@ impl Message {
     }
 
     fn key_at(&self) -> usize {
-        if self.magic == 0 { KEY_AT_V0 } else { KEY_AT_V1 }
+        if self.magic == 0 {
+            KEY_AT_V0
+        } else {
+            KEY_AT_V1
+        }
     }
 
     fn value_at(&self) -> Result<usize, String> {
@@ -115,13 +123,19 @@ impl Message {
 
     fn size(&self, at: usize) -> Result<i32, String> {
         let size = self.bytes.get(at..).and_then(|rest| rest.first_chunk());
-        size.map(|size| i32::from_be_bytes(*size)).ok_or_else(|| self.ends(at.saturating_add(4)))
+        size.map(|size| i32::from_be_bytes(*size))
+            .ok_or_else(|| self.ends(at.saturating_add(4)))
     }
 
     fn sized(&self, at: usize) -> Result<Option<&[u8]>, String> {
-        let Ok(size) = usize::try_from(self.size(at)?) else { return Ok(None) };
+        let Ok(size) = usize::try_from(self.size(at)?) else {
+            return Ok(None);
+        };
         let (start, end) = (at + 4, (at + 4).saturating_add(size));
-        self.bytes.get(start..end).map(Some).ok_or_else(|| self.ends(end))
+        self.bytes
+            .get(start..end)
+            .map(Some)
+            .ok_or_else(|| self.ends(end))
     }
 
     fn ends(&self, wanted: usize) -> String {
@@ -136,9 +150,12 @@ impl Message {
             return Ok(Records::One(Some(self.clone())));
         }
         let inner = WrappedMessages(self.inflate(compression)?);
-        let last = inner.clone().try_fold(None, |_, message| message.map(|message| Some(message.offset)))?;
-        let last =
-            last.ok_or_else(|| "Found invalid compressed record set with no inner records".to_owned())?;
+        let last = inner.clone().try_fold(None, |_, message| {
+            message.map(|message| Some(message.offset))
+        })?;
+        let last = last.ok_or_else(|| {
+            "Found invalid compressed record set with no inner records".to_owned()
+        })?;
         // Those of v1 are counted from the first; a wrapper at 0 is one that no broker has given an offset.
         let base_offset = match (self.magic, self.offset) {
             (0, _) | (_, 0) => 0,
@@ -150,14 +167,21 @@ impl Message {
             }
             (_, wrapper) => wrapper.wrapping_sub(last),
         };
-        let append_time = (self.timestamp_type() == TimestampType::LogAppendTime).then_some(self.timestamp);
-        Ok(Records::Wrapped { inner, base_offset, append_time })
+        let append_time =
+            (self.timestamp_type() == TimestampType::LogAppendTime).then_some(self.timestamp);
+        Ok(Records::Wrapped {
+            inner,
+            base_offset,
+            append_time,
+        })
     }
 
     fn inflate(&self, compression: Compression) -> Result<Bytes, String> {
         let magic = self.magic;
         if !(0..=1).contains(&magic) {
-            return Err(format!("Invalid wrapper magic found in legacy deep record iterator {magic}"));
+            return Err(format!(
+                "Invalid wrapper magic found in legacy deep record iterator {magic}"
+            ));
         }
         if compression == Compression::Zstd {
             return Err(format!(
@@ -169,7 +193,9 @@ impl Message {
         })?;
         let mut inflated = Vec::new();
         let inflate = match (compression, magic) {
-            (Compression::Lz4, 0) => records::inflate_lz4_of_v0(value, DEFAULT_INFLATED_LIMIT, &mut inflated),
+            (Compression::Lz4, 0) => {
+                records::inflate_lz4_of_v0(value, DEFAULT_INFLATED_LIMIT, &mut inflated)
+            }
             _ => compression.inflate(value, DEFAULT_INFLATED_LIMIT, &mut inflated),
         };
         inflate.map_err(|error| terminal::with_causes(&error))?;
@@ -180,7 +206,11 @@ impl Message {
 /// The records of a message, one after another.
 pub(super) enum Records {
     One(Option<Message>),
-    Wrapped { inner: WrappedMessages, base_offset: i64, append_time: Option<i64> },
+    Wrapped {
+        inner: WrappedMessages,
+        base_offset: i64,
+        append_time: Option<i64>,
+    },
 }
 
 impl Iterator for Records {
@@ -189,7 +219,11 @@ impl Iterator for Records {
     fn next(&mut self) -> Option<Self::Item> {
         let (inner, base_offset, append_time) = match self {
             Self::One(message) => return message.take().map(Ok),
-            Self::Wrapped { inner, base_offset, append_time } => (inner, *base_offset, *append_time),
+            Self::Wrapped {
+                inner,
+                base_offset,
+                append_time,
+            } => (inner, *base_offset, *append_time),
         };
         let whole = |mut message: Message| {
             if message.compression()? != Compression::None {
@@ -251,27 +285,47 @@ mod tests {
     }
 
     fn entry(offset: i64, message: &[u8]) -> Vec<u8> {
-        [&offset.to_be_bytes()[..], &(message.len() as i32).to_be_bytes(), message].concat()
+        [
+            &offset.to_be_bytes()[..],
+            &(message.len() as i32).to_be_bytes(),
+            message,
+        ]
+        .concat()
     }
 
     fn parse(offset: i64, message: Vec<u8>) -> Message {
         Message::parse(offset, message.into()).unwrap()
     }
 
-    fn wrapper(magic: i8, attributes: u8, offset: i64, compression: Compression, inner: &[u8]) -> Message {
+    fn wrapper(
+        magic: i8,
+        attributes: u8,
+        offset: i64,
+        compression: Compression,
+        inner: &[u8],
+    ) -> Message {
         let mut value = Vec::new();
         Codec::from(compression).compress(inner, &mut value);
-        parse(offset, message(magic, attributes | compression.id(), 9, None, Some(&value)))
+        parse(
+            offset,
+            message(magic, attributes | compression.id(), 9, None, Some(&value)),
+        )
     }
 
     fn records(message: &Message) -> Result<Vec<(i64, i64)>, String> {
-        message.records()?.map(|record| record.map(|record| (record.offset, record.timestamp))).collect()
+        message
+            .records()?
+            .map(|record| record.map(|record| (record.offset, record.timestamp)))
+            .collect()
     }
 
     #[test]
     fn fields_stand_where_the_format_says() {
-        let (v0, create, append) =
-            (TimestampType::None, TimestampType::CreateTime, TimestampType::LogAppendTime);
+        let (v0, create, append) = (
+            TimestampType::None,
+            TimestampType::CreateTime,
+            TimestampType::LogAppendTime,
+        );
         for (magic, attributes, key, value, kind, timestamp) in [
             (0, 0, None, Some(&b"v"[..]), v0, -1),
             (0, LOG_APPEND_TIME, Some(&b""[..]), None, v0, -1),
@@ -282,7 +336,10 @@ mod tests {
             let len = |field: Option<&[u8]>| field.map_or(-1, |field| field.len() as i32);
             assert!(read.is_valid());
             assert_eq!((read.key(), read.value()), (Ok(key), Ok(value)));
-            assert_eq!((read.key_size(), read.value_size()), (Ok(len(key)), Ok(len(value))));
+            assert_eq!(
+                (read.key_size(), read.value_size()),
+                (Ok(len(key)), Ok(len(value)))
+            );
             assert_eq!((read.timestamp_type(), read.timestamp), (kind, timestamp));
         }
         let mut flipped = message(0, 0, 0, None, Some(b"v"));
@@ -293,7 +350,8 @@ mod tests {
     #[test]
     fn offsets_within_v1_are_counted_from_the_first() {
         let inner = |magic, first: i64| {
-            let each = |offset, timestamp| entry(offset, &message(magic, 0, timestamp, None, Some(b"v")));
+            let each =
+                |offset, timestamp| entry(offset, &message(magic, 0, timestamp, None, Some(b"v")));
             [each(first, 5), each(first + 2, 6)].concat()
         };
         let (gzip, lz4) = (Compression::Gzip, Compression::Lz4);
@@ -302,12 +360,30 @@ mod tests {
             (1, 0, 12, gzip, inner(1, 0), [(10, 5), (12, 6)]),
             (1, LOG_APPEND_TIME, 12, lz4, inner(1, 0), [(10, 9), (12, 9)]),
             (1, 0, 0, Compression::Snappy, inner(1, 0), [(0, 5), (2, 6)]),
-            (1, LOG_APPEND_TIME, 12, gzip, inner(0, 0), [(10, -1), (12, -1)]),
+            (
+                1,
+                LOG_APPEND_TIME,
+                12,
+                gzip,
+                inner(0, 0),
+                [(10, -1), (12, -1)],
+            ),
             // What is cut off after them is left out.
-            (1, 0, 2, gzip, [inner(1, 0), inner(1, 0)[..30].to_vec()].concat(), [(0, 5), (2, 6)]),
+            (
+                1,
+                0,
+                2,
+                gzip,
+                [inner(1, 0), inner(1, 0)[..30].to_vec()].concat(),
+                [(0, 5), (2, 6)],
+            ),
         ] {
             let wrapper = wrapper(magic, attributes, offset, compression, &inner);
-            assert_eq!(records(&wrapper).unwrap(), expected, "{magic} {compression} {offset}");
+            assert_eq!(
+                records(&wrapper).unwrap(),
+                expected,
+                "{magic} {compression} {offset}"
+            );
         }
     }
 
@@ -319,27 +395,58 @@ mod tests {
             let inner = entry(0, &message(magic, 0, 5, None, Some(b"v")));
             Codec::from(Compression::Lz4).compress(&inner, &mut value);
             value[6] ^= 1;
-            let wrapper = parse(0, message(magic, Compression::Lz4.id(), 5, None, Some(&value)));
+            let wrapper = parse(
+                0,
+                message(magic, Compression::Lz4.id(), 5, None, Some(&value)),
+            );
             assert_eq!(records(&wrapper).is_ok(), is_read, "{magic}");
         }
     }
 
     #[test]
     fn what_is_wrong_is_told_and_never_a_panic() {
-        let gzip = |magic, offset, inner: &[u8]| wrapper(magic, 0, offset, Compression::Gzip, inner);
+        let gzip =
+            |magic, offset, inner: &[u8]| wrapper(magic, 0, offset, Compression::Gzip, inner);
         let compressed = message(0, Compression::Gzip.id(), 0, None, Some(b"x"));
         let below = entry(2, &message(1, 0, 0, None, Some(b"v")));
         for (wrapper, reason) in [
-            (parse(0, message(0, 5, 0, None, None)), "Unknown compression type id: 5"),
-            (parse(0, message(0, 4, 0, None, None)), "Invalid wrapper compressionType found"),
-            (parse(0, message(2, 1, 0, None, None)), "Invalid wrapper magic found"),
-            (parse(0, message(0, 1, 0, None, None)), "null value (magic = 0)"),
-            (parse(0, message(0, 1, 0, None, Some(b"no gzip"))), "the gzip data is broken"),
+            (
+                parse(0, message(0, 5, 0, None, None)),
+                "Unknown compression type id: 5",
+            ),
+            (
+                parse(0, message(0, 4, 0, None, None)),
+                "Invalid wrapper compressionType found",
+            ),
+            (
+                parse(0, message(2, 1, 0, None, None)),
+                "Invalid wrapper magic found",
+            ),
+            (
+                parse(0, message(0, 1, 0, None, None)),
+                "null value (magic = 0)",
+            ),
+            (
+                parse(0, message(0, 1, 0, None, Some(b"no gzip"))),
+                "the gzip data is broken",
+            ),
             (gzip(0, 0, b""), "no inner records"),
-            (gzip(0, 0, &entry(0, b"short")), "Record size is less than the minimum record overhead (14)"),
-            (gzip(0, 0, &[0xff; 12]), "Record size is less than the minimum record overhead (14)"),
-            (gzip(0, 0, &entry(0, &compressed)), "Inner messages must not be compressed"),
-            (gzip(1, 1, &below), "wrapper offset '1' is less than the last inner message offset '2'"),
+            (
+                gzip(0, 0, &entry(0, b"short")),
+                "Record size is less than the minimum record overhead (14)",
+            ),
+            (
+                gzip(0, 0, &[0xff; 12]),
+                "Record size is less than the minimum record overhead (14)",
+            ),
+            (
+                gzip(0, 0, &entry(0, &compressed)),
+                "Inner messages must not be compressed",
+            ),
+            (
+                gzip(1, 1, &below),
+                "wrapper offset '1' is less than the last inner message offset '2'",
+            ),
         ] {
             let found = records(&wrapper).unwrap_err();
             assert!(found.contains(reason), "{found}");
@@ -348,13 +455,21 @@ mod tests {
             let whole = message(magic, 0, 0, Some(b"key"), Some(b"value"));
             for len in MIN_LEN..whole.len() {
                 let cut = parse(0, whole[..len].to_vec());
-                assert!(cut.value().unwrap_err().contains(" bytes, of "), "{magic} {len}");
+                assert!(
+                    cut.value().unwrap_err().contains(" bytes, of "),
+                    "{magic} {len}"
+                );
             }
             for at in 0..whole.len() {
                 let mut other = whole.clone();
                 other[at] = 0x7f;
                 let other = parse(i64::MIN, other);
-                let _ = (other.is_valid(), other.key(), other.value(), records(&other));
+                let _ = (
+                    other.is_valid(),
+                    other.key(),
+                    other.value(),
+                    records(&other),
+                );
             }
         }
         assert!(Message::parse(0, Bytes::from_static(&[0; MIN_LEN - 1])).is_err());

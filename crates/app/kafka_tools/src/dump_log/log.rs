@@ -92,7 +92,9 @@ impl Log {
         if i8::from_be_bytes([magic]) < MAGIC {
             let offset = i64::from_be_bytes([o0, o1, o2, o3, o4, o5, o6, o7]);
             let message = Message::parse(offset, bytes.slice(LOG_OVERHEAD..));
-            return message.map(|message| Some(Batch::Legacy(message))).map_err(Stop::Failed);
+            return message
+                .map(|message| Some(Batch::Legacy(message)))
+                .map_err(Stop::Failed);
         }
         match RecordBatch::parse(bytes) {
             Ok(batch) => Ok(Some(Batch::Current(Box::new(batch)))),

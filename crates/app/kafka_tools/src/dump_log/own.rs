@@ -30,7 +30,10 @@ pub(super) const OPTIONS: &[(&str, InternalTopic)] = &[
     ("offsets-decoder", InternalTopic::Offsets),
     ("transaction-log-decoder", InternalTopic::Transactions),
     ("cluster-metadata-decoder", InternalTopic::ClusterMetadata),
-    ("remote-log-metadata-decoder", InternalTopic::RemoteLogMetadata),
+    (
+        "remote-log-metadata-decoder",
+        InternalTopic::RemoteLogMetadata,
+    ),
     ("share-group-state-decoder", InternalTopic::ShareGroupState),
 ];
 
@@ -39,7 +42,10 @@ type KeyAndPayload = (Option<String>, Option<String>);
 
 impl InternalTopic {
     pub(super) fn requested(args: &Arguments) -> Option<Self> {
-        OPTIONS.iter().find(|(name, _)| args.has(name)).map(|(_, own)| *own)
+        OPTIONS
+            .iter()
+            .find(|(name, _)| args.has(name))
+            .map(|(_, own)| *own)
     }
 
     pub(super) fn show(
@@ -54,13 +60,15 @@ impl InternalTopic {
             Self::ShareGroupState => SHARE_RECORDS,
             Self::ClusterMetadata => {
                 let shown = metadata(value);
-                let shown = shown.unwrap_or_else(|reason| format!("Error at {offset}, skipping. {reason}"));
+                let shown =
+                    shown.unwrap_or_else(|reason| format!("Error at {offset}, skipping. {reason}"));
                 return Ok((None, Some(shown)));
             }
             Self::RemoteLogMetadata => {
                 let shown = remote::show(value);
-                let shown =
-                    shown.unwrap_or_else(|reason| format!("Error at offset {offset}, skipping. {reason}"));
+                let shown = shown.unwrap_or_else(|reason| {
+                    format!("Error at offset {offset}, skipping. {reason}")
+                });
                 return Ok((None, Some(shown)));
             }
         };
@@ -71,12 +79,16 @@ impl InternalTopic {
         })?;
         Ok(match of_coordinator(layouts, key, value) {
             Ok((key, payload)) => (Some(key), Some(payload)),
-            Err(RecordError::Unknown(kind)) => {
-                (Some(format!("Unknown record type {kind} at offset {offset}, skipping.")), None)
-            }
-            Err(RecordError::Unreadable(error)) => {
-                (Some(format!("Error at offset {offset}, skipping. {error}")), None)
-            }
+            Err(RecordError::Unknown(kind)) => (
+                Some(format!(
+                    "Unknown record type {kind} at offset {offset}, skipping."
+                )),
+                None,
+            ),
+            Err(RecordError::Unreadable(error)) => (
+                Some(format!("Error at offset {offset}, skipping. {error}")),
+                None,
+            ),
         })
     }
 }
@@ -86,13 +98,20 @@ fn of_coordinator(
     key: &[u8],
     value: Option<&[u8]>,
 ) -> Result<(String, String), RecordError> {
-    let CoordinatorRecord { number, key, value, .. } = CoordinatorRecord::read(layouts, key, value)?;
+    let CoordinatorRecord {
+        number, key, value, ..
+    } = CoordinatorRecord::read(layouts, key, value)?;
     let key = json!({ "type": number.to_string(), "data": key }).to_string();
-    let Some(mut value) = value else { return Ok((key, "<DELETE>".to_owned())) };
+    let Some(mut value) = value else {
+        return Ok((key, "<DELETE>".to_owned()));
+    };
     if value.name == "GroupMetadataValue" {
         open_members(&mut value.data);
     }
-    Ok((key, json!({ "version": value.version.to_string(), "data": value.data }).to_string()))
+    Ok((
+        key,
+        json!({ "version": value.version.to_string(), "data": value.data }).to_string(),
+    ))
 }
 
 /// A record of the metadata log has no key: its value says what it is.
@@ -116,7 +135,8 @@ pub(super) fn control(kind: ControlType, value: &[u8]) -> Option<Result<String, 
     let layout = CONTROL_RECORDS.iter().find(|layout| layout.name == name)?;
     // It begins with its own version.
     let version = Reader::new(value.to_vec()).read_i16();
-    let data = version.and_then(|version| json::read(layout, &mut Reader::new(value.to_vec()), version));
+    let data =
+        version.and_then(|version| json::read(layout, &mut Reader::new(value.to_vec()), version));
     Some(data.map(|data| format!("{head} {data}")))
 }
 
@@ -138,12 +158,15 @@ fn open_members(data: &mut Value) {
         return;
     }
     for member in data["members"].as_array_mut().into_iter().flatten() {
-        for (field, name) in
-            [("subscription", "ConsumerProtocolSubscription"), ("assignment", "ConsumerProtocolAssignment")]
-        {
+        for (field, name) in [
+            ("subscription", "ConsumerProtocolSubscription"),
+            ("assignment", "ConsumerProtocolAssignment"),
+        ] {
             let opened = member[field].as_str().and_then(|text| {
                 let mut reader = Reader::new(json::base64_bytes(text)?);
-                let layout = CONSUMER_PROTOCOL.iter().find(|layout| layout.name == name)?;
+                let layout = CONSUMER_PROTOCOL
+                    .iter()
+                    .find(|layout| layout.name == name)?;
                 let version = reader.read_i16().ok()?;
                 json::read(layout, &mut reader, version).ok()
             });
@@ -161,12 +184,18 @@ mod tests {
         Message,
         consumer_protocol::ConsumerProtocolAssignment,
         control_records::LeaderChangeMessage,
-        group_records::{GroupMetadataKey, GroupMetadataValue, group_metadata_value::MemberMetadata},
+        group_records::{
+            GroupMetadataKey, GroupMetadataValue, group_metadata_value::MemberMetadata,
+        },
         to_record_key, to_record_value,
         transaction_records::{TransactionLogKey, TransactionLogValue},
     };
 
-    fn shown(own: InternalTopic, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<KeyAndPayload, Stop> {
+    fn shown(
+        own: InternalTopic,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> Result<KeyAndPayload, Stop> {
         own.show(7, key, value)
     }
 
@@ -187,7 +216,10 @@ mod tests {
         };
         let value = to_record_value(&value, 3).unwrap();
         let (key_text, payload) = shown(InternalTopic::Offsets, Some(&key), Some(&value)).unwrap();
-        assert_eq!(key_text.as_deref(), Some(r#"{"type":"2","data":{"group":"g"}}"#));
+        assert_eq!(
+            key_text.as_deref(),
+            Some(r#"{"type":"2","data":{"group":"g"}}"#)
+        );
         let payload = payload.unwrap();
         for part in [
             r#"{"version":"3","data":{"protocolType":"consumer","#,
@@ -195,16 +227,29 @@ mod tests {
         ] {
             assert!(payload.contains(part), "{payload}");
         }
-        assert_eq!(shown(InternalTopic::Offsets, Some(&key), None).unwrap().1.as_deref(), Some("<DELETE>"));
+        assert_eq!(
+            shown(InternalTopic::Offsets, Some(&key), None)
+                .unwrap()
+                .1
+                .as_deref(),
+            Some("<DELETE>")
+        );
     }
 
     #[test]
     fn the_state_of_a_transaction_has_its_name() {
-        let key = to_record_key(&TransactionLogKey { transactional_id: "x".into() }).unwrap();
+        let key = to_record_key(&TransactionLogKey {
+            transactional_id: "x".into(),
+        })
+        .unwrap();
         for (transaction_status, name) in [(0, "Empty"), (4, "CompleteCommit"), (99, "99")] {
-            let value = TransactionLogValue { transaction_status, ..Default::default() };
+            let value = TransactionLogValue {
+                transaction_status,
+                ..Default::default()
+            };
             let value = to_record_value(&value, 0).unwrap();
-            let (_, payload) = shown(InternalTopic::Transactions, Some(&key), Some(&value)).unwrap();
+            let (_, payload) =
+                shown(InternalTopic::Transactions, Some(&key), Some(&value)).unwrap();
             let part = format!(r#""transactionStatus":"{name}","#);
             assert!(payload.as_deref().unwrap().contains(&part), "{payload:?}");
         }
@@ -213,14 +258,20 @@ mod tests {
     #[test]
     fn records_of_metadata_say_what_they_are() {
         for (value, expected) in [
-            (&[1, 20, 0, 0][..], r#"{"type":"NO_OP_RECORD","version":0,"data":{}}"#),
+            (
+                &[1, 20, 0, 0][..],
+                r#"{"type":"NO_OP_RECORD","version":0,"data":{}}"#,
+            ),
             (&[1, 9, 0], "Error at 7, skipping. "),
             (&[1, 99, 0], "Error at 7, skipping. "),
             (&[], "Error at 7, skipping. "),
         ] {
             let (key, payload) = shown(InternalTopic::ClusterMetadata, None, Some(value)).unwrap();
             assert_eq!(key, None);
-            assert!(payload.as_deref().unwrap().starts_with(expected), "{payload:?}");
+            assert!(
+                payload.as_deref().unwrap().starts_with(expected),
+                "{payload:?}"
+            );
         }
     }
 
@@ -236,9 +287,20 @@ mod tests {
 
     #[test]
     fn notes_of_the_quorum_are_shown() {
-        let message = LeaderChangeMessage { leader_id: 1, ..Default::default() }.to_bytes(0).unwrap();
-        let expected = r#"LeaderChange: {"version":0,"leaderId":1,"voters":[],"grantingVoters":[]}"#;
-        assert_eq!(control(ControlType::LeaderChange, &message).unwrap().unwrap(), expected);
+        let message = LeaderChangeMessage {
+            leader_id: 1,
+            ..Default::default()
+        }
+        .to_bytes(0)
+        .unwrap();
+        let expected =
+            r#"LeaderChange: {"version":0,"leaderId":1,"voters":[],"grantingVoters":[]}"#;
+        assert_eq!(
+            control(ControlType::LeaderChange, &message)
+                .unwrap()
+                .unwrap(),
+            expected
+        );
         assert!(control(ControlType::LeaderChange, &[0]).unwrap().is_err());
         assert!(control(ControlType::Commit, &message).is_none());
     }
@@ -246,7 +308,10 @@ mod tests {
     #[test]
     fn what_is_of_another_kind_is_told_by_offset() {
         for (key, expected) in [
-            (&[0, 99][..], "Unknown record type 99 at offset 7, skipping."),
+            (
+                &[0, 99][..],
+                "Unknown record type 99 at offset 7, skipping.",
+            ),
             (&[0], "Error at offset 7, skipping. "),
             (&[0, 2, 0, 9, 1], "Error at offset 7, skipping. "),
         ] {
@@ -254,6 +319,11 @@ mod tests {
             assert!(key.as_deref().unwrap().starts_with(expected), "{key:?}");
             assert_eq!(payload, None);
         }
-        assert!(shown(InternalTopic::Offsets, None, None).unwrap_err().message().contains("a missing key"));
+        assert!(
+            shown(InternalTopic::Offsets, None, None)
+                .unwrap_err()
+                .message()
+                .contains("a missing key")
+        );
     }
 }

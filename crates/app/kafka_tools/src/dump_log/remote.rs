@@ -6,24 +6,36 @@ use base::{CollectOrdered, TopicId};
 use protocol::{
     layouts::REMOTE_LOG_METADATA_RECORDS,
     remote_log_metadata_records::{
-        RemoteLogMetadataRecord, RemoteLogSegmentMetadataRecord, RemoteLogSegmentMetadataSnapshotRecord,
-        RemoteLogSegmentMetadataUpdateRecord, RemotePartitionDeleteMetadataRecord,
+        RemoteLogMetadataRecord, RemoteLogSegmentMetadataRecord,
+        RemoteLogSegmentMetadataSnapshotRecord, RemoteLogSegmentMetadataUpdateRecord,
+        RemotePartitionDeleteMetadataRecord,
     },
 };
 use std::{collections::BTreeMap, fmt::Display};
 use uuid::Uuid;
 
 /// By their numbers.
-const SEGMENT_STATES: [&str; 4] =
-    ["COPY_SEGMENT_STARTED", "COPY_SEGMENT_FINISHED", "DELETE_SEGMENT_STARTED", "DELETE_SEGMENT_FINISHED"];
-const DELETE_STATES: [&str; 3] =
-    ["DELETE_PARTITION_MARKED", "DELETE_PARTITION_STARTED", "DELETE_PARTITION_FINISHED"];
+const SEGMENT_STATES: [&str; 4] = [
+    "COPY_SEGMENT_STARTED",
+    "COPY_SEGMENT_FINISHED",
+    "DELETE_SEGMENT_STARTED",
+    "DELETE_SEGMENT_FINISHED",
+];
+const DELETE_STATES: [&str; 3] = [
+    "DELETE_PARTITION_MARKED",
+    "DELETE_PARTITION_STARTED",
+    "DELETE_PARTITION_FINISHED",
+];
 
 /// What is printed of a value, or why Kafka can make nothing of it.
 pub(crate) fn show(value: Option<&[u8]>) -> Result<String, String> {
-    let record = frame::read(value, REMOTE_LOG_METADATA_RECORDS, |layout, reader, version| {
-        RemoteLogMetadataRecord::decode(layout.number.unwrap_or(-1), reader, version)
-    })?;
+    let record = frame::read(
+        value,
+        REMOTE_LOG_METADATA_RECORDS,
+        |layout, reader, version| {
+            RemoteLogMetadataRecord::decode(layout.number.unwrap_or(-1), reader, version)
+        },
+    )?;
     match record {
         RemoteLogMetadataRecord::RemoteLogSegmentMetadata(record) => segment(&record),
         RemoteLogMetadataRecord::RemoteLogSegmentMetadataUpdate(record) => update(&record),
@@ -44,7 +56,10 @@ fn segment(record: &RemoteLogSegmentMetadataRecord) -> Result<String, String> {
             "Unexpected end offset = {end}. EndOffset for a remote segment cannot be less than startOffset = {start}"
         ));
     }
-    let epochs = record.segment_leader_epochs.iter().map(|entry| (entry.leader_epoch, entry.offset));
+    let epochs = record
+        .segment_leader_epochs
+        .iter()
+        .map(|entry| (entry.leader_epoch, entry.offset));
     let epochs = leader_epochs(epochs)?;
     let state = segment_state(record.remote_log_segment_state)?;
     let id = &record.remote_log_segment_id;
@@ -54,7 +69,10 @@ fn segment(record: &RemoteLogSegmentMetadataRecord) -> Result<String, String> {
         &[
             (
                 "remoteLogSegmentId",
-                &segment_id(&topic_partition(partition.id, &partition.name, partition.partition), id.id),
+                &segment_id(
+                    &topic_partition(partition.id, &partition.name, partition.partition),
+                    id.id,
+                ),
             ),
             ("startOffset", &start),
             ("endOffset", &end),
@@ -63,7 +81,10 @@ fn segment(record: &RemoteLogSegmentMetadataRecord) -> Result<String, String> {
             ("eventTimestampMs", &record.event_timestamp_ms),
             ("segmentLeaderEpochs", &epochs),
             ("segmentSizeInBytes", &record.segment_size_in_bytes),
-            ("customMetadata", &custom_metadata(record.custom_metadata.as_deref())),
+            (
+                "customMetadata",
+                &custom_metadata(record.custom_metadata.as_deref()),
+            ),
             ("state", &state),
             ("txnIdxEmpty", &record.txn_index_empty),
         ],
@@ -79,9 +100,15 @@ fn update(record: &RemoteLogSegmentMetadataUpdateRecord) -> Result<String, Strin
         &[
             (
                 "remoteLogSegmentId",
-                &segment_id(&topic_partition(partition.id, &partition.name, partition.partition), id.id),
+                &segment_id(
+                    &topic_partition(partition.id, &partition.name, partition.partition),
+                    id.id,
+                ),
             ),
-            ("customMetadata", &custom_metadata(record.custom_metadata.as_deref())),
+            (
+                "customMetadata",
+                &custom_metadata(record.custom_metadata.as_deref()),
+            ),
             ("state", &state),
             ("eventTimestampMs", &record.event_timestamp_ms),
             ("brokerId", &record.broker_id),
@@ -96,7 +123,10 @@ fn delete(record: &RemotePartitionDeleteMetadataRecord) -> Result<String, String
     Ok(object(
         "RemotePartitionDeleteMetadata",
         &[
-            ("topicPartition", &topic_partition(partition.id, &partition.name, partition.partition)),
+            (
+                "topicPartition",
+                &topic_partition(partition.id, &partition.name, partition.partition),
+            ),
             ("state", &state),
             ("eventTimestampMs", &record.event_timestamp_ms),
             ("brokerId", &record.broker_id),
@@ -107,7 +137,10 @@ fn delete(record: &RemotePartitionDeleteMetadataRecord) -> Result<String, String
 /// Its broker and its time are not shown.
 fn snapshot(record: &RemoteLogSegmentMetadataSnapshotRecord) -> Result<String, String> {
     let state = segment_state(record.remote_log_segment_state)?;
-    let epochs = record.segment_leader_epochs.iter().map(|entry| (entry.leader_epoch, entry.offset));
+    let epochs = record
+        .segment_leader_epochs
+        .iter()
+        .map(|entry| (entry.leader_epoch, entry.offset));
     let epochs = leader_epochs(epochs)?;
     Ok(object(
         "RemoteLogSegmentMetadataSnapshot",
@@ -118,7 +151,10 @@ fn snapshot(record: &RemoteLogSegmentMetadataSnapshotRecord) -> Result<String, S
             ("maxTimestampMs", &record.max_timestamp_ms),
             ("segmentLeaderEpochs", &epochs),
             ("segmentSizeInBytes", &record.segment_size_in_bytes),
-            ("customMetadata", &custom_metadata(record.custom_metadata.as_deref())),
+            (
+                "customMetadata",
+                &custom_metadata(record.custom_metadata.as_deref()),
+            ),
             ("state", &state),
             ("txnIdxEmpty", &record.txn_index_empty),
         ],
@@ -127,7 +163,10 @@ fn snapshot(record: &RemoteLogSegmentMetadataSnapshotRecord) -> Result<String, S
 
 /// `Name{first=1, second=2}`.
 fn object(name: &str, fields: &[(&str, &dyn Display)]) -> String {
-    let fields: Vec<String> = fields.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let fields: Vec<String> = fields
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
     format!("{name}{{{}}}", fields.join(", "))
 }
 
@@ -136,7 +175,10 @@ fn topic_partition(id: Uuid, name: &str, partition: i32) -> String {
 }
 
 fn segment_id(topic_partition: &str, id: Uuid) -> String {
-    object("RemoteLogSegmentId", &[("topicIdPartition", &topic_partition), ("id", &TopicId(id))])
+    object(
+        "RemoteLogSegmentId",
+        &[("topicIdPartition", &topic_partition), ("id", &TopicId(id))],
+    )
 }
 
 /// In their order; of two of the same epoch the last counts.
@@ -145,7 +187,10 @@ fn leader_epochs(entries: impl Iterator<Item = (i32, i64)>) -> Result<String, St
     if entries.is_empty() {
         return Err("segmentLeaderEpochs can not be null or empty".to_owned());
     }
-    let entries: Vec<String> = entries.iter().map(|(epoch, offset)| format!("{epoch}={offset}")).collect();
+    let entries: Vec<String> = entries
+        .iter()
+        .map(|(epoch, offset)| format!("{epoch}={offset}"))
+        .collect();
     Ok(format!("{{{}}}", entries.join(", ")))
 }
 
@@ -183,7 +228,9 @@ mod tests {
     /// What is shown of a record, which is what Kafka's tool shows of the same bytes.
     fn shown<R: Record>(record: &R) -> Result<String, String> {
         let number = u8::try_from(R::KEY).unwrap();
-        show(Some(&[&[1, number, 0], &record.to_bytes(0).unwrap()[..]].concat()))
+        show(Some(
+            &[&[1, number, 0], &record.to_bytes(0).unwrap()[..]].concat(),
+        ))
     }
 
     #[track_caller]
@@ -192,7 +239,10 @@ mod tests {
     }
 
     fn segment() -> RemoteLogSegmentMetadataRecord {
-        let epoch = |leader_epoch, offset| of_segment::SegmentLeaderEpochEntry { leader_epoch, offset };
+        let epoch = |leader_epoch, offset| of_segment::SegmentLeaderEpochEntry {
+            leader_epoch,
+            offset,
+        };
         RemoteLogSegmentMetadataRecord {
             remote_log_segment_id: of_segment::RemoteLogSegmentIdEntry {
                 topic_id_partition: of_segment::TopicIdPartitionEntry {
@@ -237,16 +287,25 @@ mod tests {
             change(&mut record);
             record
         };
-        let negative = "Unexpected start offset = -1. StartOffset for a remote segment cannot be negative";
-        let before =
-            "Unexpected end offset = 4. EndOffset for a remote segment cannot be less than startOffset = 5";
+        let negative =
+            "Unexpected start offset = -1. StartOffset for a remote segment cannot be negative";
+        let before = "Unexpected end offset = 4. EndOffset for a remote segment cannot be less than startOffset = 5";
         let no_epochs = "segmentLeaderEpochs can not be null or empty";
         for (record, reason) in [
             (changed(|record| record.start_offset = -1), negative),
             (changed(|record| record.end_offset = 4), before),
-            (changed(|record| record.segment_leader_epochs.clear()), no_epochs),
-            (changed(|record| record.remote_log_segment_state = 4), "state can not be null"),
-            (changed(|record| record.remote_log_segment_state = -1), "state can not be null"),
+            (
+                changed(|record| record.segment_leader_epochs.clear()),
+                no_epochs,
+            ),
+            (
+                changed(|record| record.remote_log_segment_state = 4),
+                "state can not be null",
+            ),
+            (
+                changed(|record| record.remote_log_segment_state = -1),
+                "state can not be null",
+            ),
         ] {
             check(&record, Err(reason));
         }
@@ -311,7 +370,10 @@ mod tests {
             segment_id: SEGMENT,
             start_offset: -1,
             end_offset: -2,
-            segment_leader_epochs: vec![of_snapshot::SegmentLeaderEpochEntry { leader_epoch: 4, offset: 6 }],
+            segment_leader_epochs: vec![of_snapshot::SegmentLeaderEpochEntry {
+                leader_epoch: 4,
+                offset: 6,
+            }],
             remote_log_segment_state: 2,
             ..Default::default()
         };
@@ -328,12 +390,18 @@ mod tests {
     #[test]
     fn what_is_no_such_record() {
         for (value, reason) in [
-            (&[1, 1, 0, 3][..], "Failed to deserialize record with type 1"),
+            (
+                &[1, 1, 0, 3][..],
+                "Failed to deserialize record with type 1",
+            ),
             (
                 b"text",
                 "Could not deserialize metadata record due to unknown frame version 116(only frame version 1 is supported)",
             ),
-            (&[1, 4, 0], "org.apache.kafka.common.errors.UnsupportedVersionException: Unknown metadata id 4"),
+            (
+                &[1, 4, 0],
+                "org.apache.kafka.common.errors.UnsupportedVersionException: Unknown metadata id 4",
+            ),
         ] {
             assert_eq!(show(Some(value)).unwrap_err(), reason);
         }

@@ -38,7 +38,9 @@ impl Table {
                 line.push(format!("{cell:width$}"));
             }
         }
-        lines.iter().try_for_each(|line| writeln!(out, "{}", line.join(" ")))
+        lines
+            .iter()
+            .try_for_each(|line| writeln!(out, "{}", line.join(" ")))
     }
 }
 
@@ -48,11 +50,20 @@ mod tests {
 
     #[test]
     fn columns_have_kafkas_widths() {
-        let columns = &[Growing("A", 2), Fixed("B", 3), Verbose("C", 2), Fixed("D", 0)];
-        let table = Table { columns, rows: vec![["long", "longer", "c", "d"].map(String::from).to_vec()] };
-        for (is_verbose, expected) in
-            [(false, "\nA    B   D\nlong longer d\n"), (true, "\nA    B   C  D\nlong longer c  d\n")]
-        {
+        let columns = &[
+            Growing("A", 2),
+            Fixed("B", 3),
+            Verbose("C", 2),
+            Fixed("D", 0),
+        ];
+        let table = Table {
+            columns,
+            rows: vec![["long", "longer", "c", "d"].map(String::from).to_vec()],
+        };
+        for (is_verbose, expected) in [
+            (false, "\nA    B   D\nlong longer d\n"),
+            (true, "\nA    B   C  D\nlong longer c  d\n"),
+        ] {
             let mut out = Vec::new();
             table.print(&mut out, is_verbose).unwrap();
             assert_eq!(String::from_utf8(out).unwrap(), expected);

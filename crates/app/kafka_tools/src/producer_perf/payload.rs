@@ -37,11 +37,17 @@ impl Payloads {
     /// As the command line says; a file is read here.
     pub(super) fn of(args: &Arguments, size: Option<i32>, seed: u64) -> Result<Self, Stop> {
         let source = match (args.get("payload-file")?, size) {
-            (Some(file), _) => Source::Parts(parts(file, args.get("payload-delimiter")?.unwrap_or("\\n"))?),
+            (Some(file), _) => Source::Parts(parts(
+                file,
+                args.get("payload-delimiter")?.unwrap_or("\\n"),
+            )?),
             (None, Some(size)) => Source::Random(vec![0; usize::try_from(size).unwrap_or(0)]),
             (None, None) => Source::Numbers(String::new()),
         };
-        Ok(Self { random: Xorshift::new(seed), source })
+        Ok(Self {
+            random: Xorshift::new(seed),
+            source,
+        })
     }
 
     pub(super) fn next(&mut self, number: u64) -> &[u8] {
@@ -69,9 +75,15 @@ fn parts(file: &str, delimiter: &str) -> Result<Vec<Vec<u8>>, Stop> {
     if text.is_empty() {
         return Err(Stop::failed("File does not exist or empty file provided."));
     }
-    let delimiter = regex::Regex::new(delimiter)
-        .map_err(|_| Stop::Failed(format!("--payload-delimiter {delimiter} is no regular expression")))?;
-    let mut parts: Vec<Vec<u8>> = delimiter.split(&text).map(|part| part.as_bytes().to_vec()).collect();
+    let delimiter = regex::Regex::new(delimiter).map_err(|_| {
+        Stop::Failed(format!(
+            "--payload-delimiter {delimiter} is no regular expression"
+        ))
+    })?;
+    let mut parts: Vec<Vec<u8>> = delimiter
+        .split(&text)
+        .map(|part| part.as_bytes().to_vec())
+        .collect();
     parts.pop_if(|last| last.is_empty());
     tell!("Number of records read: {}", parts.len());
     match parts.is_empty() {
@@ -97,7 +109,9 @@ impl Keys {
         let seed: i64 = args.number("random-seed")?.unwrap_or(0);
         let distribution = args.get("key-distribution")?.unwrap_or("none");
         let Ok(count) = range.map(u64::try_from).transpose() else {
-            return Ok(Err("--record-key-range should be greater than zero.".to_owned()));
+            return Ok(Err(
+                "--record-key-range should be greater than zero.".to_owned()
+            ));
         };
         Ok(match (distribution, count) {
             (_, Some(0)) => Err("--record-key-range should be greater than zero.".to_owned()),

@@ -37,7 +37,11 @@ impl Totals {
         // What took less than a millisecond has no rate by this clock.
         let elapsed = elapsed_ms.max(1) as f64;
         let mib = 1000.0 * self.bytes as f64 / elapsed / f64::from(1 << 20);
-        (1000.0 * self.count as f64 / elapsed, mib, self.latency as f64 / self.count as f64)
+        (
+            1000.0 * self.count as f64 / elapsed,
+            mib,
+            self.latency as f64 / self.count as f64,
+        )
     }
 }
 
@@ -121,7 +125,9 @@ mod tests {
         assert!(stats.record(10, 10, 1 << 20).is_empty());
         assert_eq!(
             stats.record(1000, 30, 1 << 20),
-            ["2 records sent, 2.0 records/sec (2.00 MB/sec), 20.0 ms avg latency, 30.0 ms max latency."]
+            [
+                "2 records sent, 2.0 records/sec (2.00 MB/sec), 20.0 ms avg latency, 30.0 ms max latency."
+            ]
         );
         stats.silence();
         assert!(stats.record(2000, 5, 0).is_empty());
@@ -136,7 +142,11 @@ mod tests {
     fn a_run_within_a_millisecond_has_a_rate() {
         let mut stats = Stats::new(7, 1, 1000, false);
         assert!(stats.record(7, 0, 1 << 20).is_empty());
-        assert!(stats.total_line(7).starts_with("1 records sent, 1000.000000 records/sec (1000.00 MB/sec)"));
+        assert!(
+            stats
+                .total_line(7)
+                .starts_with("1 records sent, 1000.000000 records/sec (1000.00 MB/sec)")
+        );
     }
 
     #[test]
@@ -144,6 +154,10 @@ mod tests {
         let mut stats = Stats::new(0, 2, 10, true);
         assert_eq!(stats.record(10, 1, 1)[0], "In steady state.");
         assert_eq!(stats.record(20, 1, 1).len(), 1);
-        assert!(stats.total_line(20).starts_with("2 steady state records sent, "));
+        assert!(
+            stats
+                .total_line(20)
+                .starts_with("2 steady state records sent, ")
+        );
     }
 }

@@ -11,7 +11,8 @@ pub(super) fn topics(text: &str) -> Result<BTreeSet<String>, Stop> {
     let (mut topics, mut twice) = (BTreeSet::new(), BTreeSet::new());
     for entry in entries(text, "topics")? {
         let name = entry.get("topic").and_then(Value::as_str);
-        let name = name.ok_or_else(|| Stop::Failed(format!("Expected a topic, received {entry}")))?;
+        let name =
+            name.ok_or_else(|| Stop::Failed(format!("Expected a topic, received {entry}")))?;
         if !topics.insert(name.to_owned()) {
             twice.insert(name.to_owned());
         }
@@ -42,10 +43,16 @@ pub(super) fn whole_assignment(text: &str) -> Result<Assignment, Stop> {
     let mut found = BTreeMap::new();
     let (mut twice, mut repeated) = (BTreeSet::new(), Vec::new());
     for (at, replicas) in list {
-        let again = replicas.iter().enumerate().filter(|(place, id)| replicas[..*place].contains(id));
+        let again = replicas
+            .iter()
+            .enumerate()
+            .filter(|(place, id)| replicas[..*place].contains(id));
         let again: BTreeSet<NodeId> = again.map(|(_, id)| *id).collect_set();
         if !again.is_empty() {
-            repeated.push(format!("{at} contains multiple entries for {}", join(again, ",")));
+            repeated.push(format!(
+                "{at} contains multiple entries for {}",
+                join(again, ",")
+            ));
         }
         if found.insert(at.clone(), replicas).is_some() {
             twice.insert(at);
@@ -71,30 +78,51 @@ fn entries(text: &str, name: &str) -> Result<Vec<Value>, Stop> {
     let mut json: Value = serde_json::from_str(text)
         .map_err(|error| Stop::Failed(format!("The input string is not a valid JSON: {error}")))?;
     if !json.is_object() {
-        return Err(Stop::Failed(format!("Expected JSON object, received {json}")));
+        return Err(Stop::Failed(format!(
+            "Expected JSON object, received {json}"
+        )));
     }
     match json.get("version").map(Value::as_i64) {
         None | Some(Some(1)) => {}
-        _ => return Err(Stop::Failed(format!("Not supported version field value {}", json["version"]))),
+        _ => {
+            return Err(Stop::Failed(format!(
+                "Not supported version field value {}",
+                json["version"]
+            )));
+        }
     }
     match json.get_mut(name).map(Value::take) {
         None => Ok(Vec::new()),
         Some(Value::Array(entries)) => Ok(entries),
-        Some(other) => Err(Stop::Failed(format!("Expected JSON array, received {other}"))),
+        Some(other) => Err(Stop::Failed(format!(
+            "Expected JSON array, received {other}"
+        ))),
     }
 }
 
 fn partition(entry: &Value) -> Result<(TopicPartition, Vec<NodeId>), Stop> {
     let number = |value: &Value| i32::try_from(value.as_i64()?).ok();
     let read = || {
-        let at = TopicPartition::new(entry.get("topic")?.as_str()?, number(entry.get("partition")?)?);
+        let at = TopicPartition::new(
+            entry.get("topic")?.as_str()?,
+            number(entry.get("partition")?)?,
+        );
         let replicas = entry.get("replicas")?.as_array()?.iter();
-        Some((at, replicas.map(|id| number(id).map(NodeId)).collect::<Option<Vec<_>>>()?))
+        Some((
+            at,
+            replicas
+                .map(|id| number(id).map(NodeId))
+                .collect::<Option<Vec<_>>>()?,
+        ))
     };
     let (at, replicas) = read().ok_or_else(|| {
-        Stop::Failed(format!("Expected a topic, a partition and its replicas, received {entry}"))
+        Stop::Failed(format!(
+            "Expected a topic, a partition and its replicas, received {entry}"
+        ))
     })?;
-    let Some(directories) = entry.get("log_dirs") else { return Ok((at, replicas)) };
+    let Some(directories) = entry.get("log_dirs") else {
+        return Ok((at, replicas));
+    };
     let directories = directories
         .as_array()
         .ok_or_else(|| Stop::Failed(format!("Expected JSON array, received {directories}")))?;
@@ -117,10 +145,24 @@ pub(super) fn directories(text: &str) -> Result<Directories, Stop> {
     let mut directories = Directories::new();
     for entry in entries(text, "partitions")? {
         let (at, replicas) = partition(&entry)?;
-        let paths =
-            entry.get("log_dirs").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
-        for (broker, path) in replicas.into_iter().zip(paths).filter(|(_, path)| *path != "any") {
-            directories.insert(PartitionReplica { partition: at.clone(), broker }, path.to_owned());
+        let paths = entry
+            .get("log_dirs")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str);
+        for (broker, path) in replicas
+            .into_iter()
+            .zip(paths)
+            .filter(|(_, path)| *path != "any")
+        {
+            directories.insert(
+                PartitionReplica {
+                    partition: at.clone(),
+                    broker,
+                },
+                path.to_owned(),
+            );
         }
     }
     Ok(directories)
@@ -161,7 +203,8 @@ mod tests {
 
     #[test]
     fn topics_are_read_or_refused() {
-        let read = topics(r#"{"topics": [{"topic": "foo"}, {"topic": "bar"}], "version": 1}"#).unwrap();
+        let read =
+            topics(r#"{"topics": [{"topic": "foo"}, {"topic": "bar"}], "version": 1}"#).unwrap();
         assert_eq!(read, ["bar", "foo"].map(str::to_owned).into());
         for (text, expected) in [
             (
@@ -181,7 +224,10 @@ mod tests {
     fn what_cannot_be_carried_out_is_refused() {
         for (partitions, expected) in [
             ("", "Partition reassignment list cannot be empty"),
-            (r#"{"topic":"a","partition":0,"replicas":[]}"#, "Partition replica list cannot be empty"),
+            (
+                r#"{"topic":"a","partition":0,"replicas":[]}"#,
+                "Partition replica list cannot be empty",
+            ),
             (
                 r#"{"topic":"a","partition":0,"replicas":[1]},{"topic":"a","partition":0,"replicas":[2]}"#,
                 "Partition reassignment contains duplicate topic partitions: a-0",
@@ -203,7 +249,11 @@ mod tests {
                 r#"Expected a log directory or "any" for partition a-0, received 7"#,
             ),
         ] {
-            check(whole_assignment(&format!(r#"{{"partitions":[{partitions}]}}"#)), expected, partitions);
+            check(
+                whole_assignment(&format!(r#"{{"partitions":[{partitions}]}}"#)),
+                expected,
+                partitions,
+            );
         }
     }
 }

@@ -53,7 +53,10 @@ pub(super) async fn start(
         if began.elapsed() >= timeout {
             let (plural, names) = (
                 plural(pending.len()),
-                join(by_broker(pending).iter().map(|(replica, _)| name(replica)), ","),
+                join(
+                    by_broker(pending).iter().map(|(replica, _)| name(replica)),
+                    ",",
+                ),
             );
             return Err(Stop::Failed(format!(
                 "Timed out before log directory move{plural} could be started for: {names}"
@@ -64,14 +67,25 @@ pub(super) async fn start(
 }
 
 /// Prints the state of each move, or an empty line. Returns whether any still runs.
-pub(super) async fn verify(admin: &Admin, out: &mut impl Write, wanted: &Directories) -> Result<bool, Stop> {
+pub(super) async fn verify(
+    admin: &Admin,
+    out: &mut impl Write,
+    wanted: &Directories,
+) -> Result<bool, Stop> {
     let found = describe(admin, wanted).await?;
     writeln!(
         out,
         "{}",
-        join(found.iter().map(|(replica, dirs)| status(replica, &wanted[replica], dirs)), "\n")
+        join(
+            found
+                .iter()
+                .map(|(replica, dirs)| status(replica, &wanted[replica], dirs)),
+            "\n"
+        )
     )?;
-    Ok(found.iter().any(|(_, dirs)| dirs.future.is_some() || dirs.current.is_none()))
+    Ok(found
+        .iter()
+        .any(|(_, dirs)| dirs.future.is_some() || dirs.current.is_none()))
 }
 
 /// Moves the replicas that are being copied back to where they are.
@@ -81,12 +95,19 @@ pub(super) async fn cancel(
     wanted: &Directories,
     timeout: Duration,
 ) -> Outcome {
-    let moving = describe(admin, wanted).await?.into_iter().filter(|(_, dirs)| dirs.future.is_some());
-    let back: Directories =
-        moving.filter_map(|(replica, dirs)| Some((replica, dirs.current?.0))).collect_map();
+    let moving = describe(admin, wanted)
+        .await?
+        .into_iter()
+        .filter(|(_, dirs)| dirs.future.is_some());
+    let back: Directories = moving
+        .filter_map(|(replica, dirs)| Some((replica, dirs.current?.0)))
+        .collect_map();
     if back.is_empty() {
         // Kafka's tool has no end of line here either.
-        return Ok(write!(out, "None of the specified partition moves are active.")?);
+        return Ok(write!(
+            out,
+            "None of the specified partition moves are active."
+        )?);
     }
     start(admin, out, back, timeout).await
 }
@@ -96,10 +117,17 @@ async fn describe(
     wanted: &Directories,
 ) -> Result<Vec<(PartitionReplica, ReplicaLogDirs)>, Stop> {
     let replicas: Vec<PartitionReplica> = wanted.keys().cloned().collect();
-    Ok(by_broker(admin.describe_replica_log_dirs(&replicas).await.all::<Vec<_>>()?))
+    Ok(by_broker(
+        admin
+            .describe_replica_log_dirs(&replicas)
+            .await
+            .all::<Vec<_>>()?,
+    ))
 }
 
-fn by_broker<T>(items: impl IntoIterator<Item = (PartitionReplica, T)>) -> Vec<(PartitionReplica, T)> {
+fn by_broker<T>(
+    items: impl IntoIterator<Item = (PartitionReplica, T)>,
+) -> Vec<(PartitionReplica, T)> {
     let mut items: Vec<_> = items.into_iter().collect();
     items.cold_sort_by_key(|(replica, _)| replica.broker);
     items
@@ -117,7 +145,10 @@ fn status(replica: &PartitionReplica, wanted: &str, found: &ReplicaLogDirs) -> S
              the broker."
         ),
         (_, Some((future, _))) if future == wanted => {
-            format!("Reassignment of replica {} is still in progress.", name(replica))
+            format!(
+                "Reassignment of replica {} is still in progress.",
+                name(replica)
+            )
         }
         (_, Some((future, _))) => {
             format!(
@@ -125,7 +156,10 @@ fn status(replica: &PartitionReplica, wanted: &str, found: &ReplicaLogDirs) -> S
             )
         }
         (Some((current, _)), None) if current == wanted => {
-            format!("Reassignment of replica {} completed successfully.", name(replica))
+            format!(
+                "Reassignment of replica {} completed successfully.",
+                name(replica)
+            )
         }
         (Some((current, _)), None) => {
             format!(

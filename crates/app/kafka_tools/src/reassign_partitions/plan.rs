@@ -56,31 +56,54 @@ pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assign
     let mut topics: BTreeMap<&Arc<str>, Vec<Partition<'_>>> = BTreeMap::new();
     for (at, replicas) in current {
         let stay = replicas.iter().filter_map(place).collect();
-        topics.entry(&at.topic).or_default().push(Partition { at, wanted: replicas.len(), replicas: stay });
+        topics.entry(&at.topic).or_default().push(Partition {
+            at,
+            wanted: replicas.len(),
+            replicas: stay,
+        });
     }
     let none = || vec![0; brokers.len()];
     let (mut replicas, mut leaders) = (none(), none());
     for partition in topics.values().flatten() {
-        partition.replicas.iter().for_each(|broker| replicas[*broker] += 1);
+        partition
+            .replicas
+            .iter()
+            .for_each(|broker| replicas[*broker] += 1);
     }
     let mut proposed = Assignment::new();
     for mut partitions in topics.into_values() {
-        let mut load = Load { of_topic: none(), total: replicas };
+        let mut load = Load {
+            of_topic: none(),
+            total: replicas,
+        };
         for broker in partitions.iter().flat_map(|partition| &partition.replicas) {
             load.of_topic[*broker] += 1;
         }
-        partitions.iter_mut().for_each(|partition| partition.fill(brokers, &mut load));
-        until_settled(&mut partitions, |partition| partition.move_one(brokers, &mut load));
+        partitions
+            .iter_mut()
+            .for_each(|partition| partition.fill(brokers, &mut load));
+        until_settled(&mut partitions, |partition| {
+            partition.move_one(brokers, &mut load)
+        });
         replicas = load.total;
-        let mut load = Load { of_topic: none(), total: leaders };
+        let mut load = Load {
+            of_topic: none(),
+            total: leaders,
+        };
         partitions
             .iter()
             .filter_map(|partition| partition.replicas.first())
             .for_each(|first| load.add(*first));
-        until_settled(&mut partitions, |partition| partition.change_leader(&mut load));
+        until_settled(&mut partitions, |partition| {
+            partition.change_leader(&mut load)
+        });
         leaders = load.total;
         proposed.extend(partitions.into_iter().map(|partition| {
-            let replicas = partition.replicas.into_iter().map(|broker| brokers[broker].id).collect();
+            let replicas = partition
+                .replicas
+                .into_iter()
+                .map(|broker| brokers[broker].id)
+                .collect();
             (partition.at.clone(), replicas)
         }));
     }
@@ -88,7 +111,10 @@ pub(super) fn propose(current: &Assignment, brokers: &[Broker]) -> Result<Assign
 }
 
 /// Improves one partition after the other, until none can be improved.
-fn until_settled(partitions: &mut [Partition<'_>], mut improve: impl FnMut(&mut Partition<'_>) -> bool) {
+fn until_settled(
+    partitions: &mut [Partition<'_>],
+    mut improve: impl FnMut(&mut Partition<'_>) -> bool,
+) {
     loop {
         let mut has_changed = false;
         for partition in &mut *partitions {
@@ -110,9 +136,13 @@ struct Partition<'a> {
 impl Partition<'_> {
     /// How many other replicas are in the broker's rack.
     fn neighbours(&self, brokers: &[Broker], broker: usize) -> usize {
-        let Some(rack) = &brokers[broker].rack else { return 0 };
+        let Some(rack) = &brokers[broker].rack else {
+            return 0;
+        };
         let others = self.replicas.iter().filter(|other| **other != broker);
-        others.filter(|other| brokers[**other].rack.as_ref() == Some(rack)).count()
+        others
+            .filter(|other| brokers[**other].rack.as_ref() == Some(rack))
+            .count()
     }
 
     /// The best broker that has no replica yet.
@@ -135,7 +165,9 @@ impl Partition<'_> {
             let present = self.replicas.remove(slot);
             load.remove(present);
             let value = |broker| (self.neighbours(brokers, broker), load.of(broker));
-            let best = self.best(brokers, load).filter(|best| value(*best) < value(present));
+            let best = self
+                .best(brokers, load)
+                .filter(|best| value(*best) < value(present));
             let chosen = best.unwrap_or(present);
             self.replicas.insert(slot, chosen);
             load.add(chosen);
@@ -148,9 +180,13 @@ impl Partition<'_> {
 
     /// Puts the replica first whose broker leads less.
     fn change_leader(&mut self, load: &mut Load) -> bool {
-        let Some(first) = self.replicas.first().copied() else { return false };
+        let Some(first) = self.replicas.first().copied() else {
+            return false;
+        };
         load.remove(first);
-        let best = (0..self.replicas.len()).min_by_key(|slot| load.of(self.replicas[*slot])).unwrap_or(0);
+        let best = (0..self.replicas.len())
+            .min_by_key(|slot| load.of(self.replicas[*slot]))
+            .unwrap_or(0);
         self.replicas.swap(0, best);
         load.add(self.replicas[0]);
         best != 0
@@ -163,39 +199,62 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn brokers(ids: impl IntoIterator<Item = i32>, racks: i32) -> Vec<Broker> {
-        let broker = |id| Broker { id: NodeId(id), rack: (racks > 0).then(|| (id % racks).to_string()) };
+        let broker = |id| Broker {
+            id: NodeId(id),
+            rack: (racks > 0).then(|| (id % racks).to_string()),
+        };
         ids.into_iter().map(broker).collect()
     }
 
     fn topic(name: &str, partitions: &[&[i32]]) -> Assignment {
         let partition = |(index, replicas): (i32, &&[i32])| {
-            (TopicPartition::new(name, index), replicas.iter().copied().map(NodeId).collect())
+            (
+                TopicPartition::new(name, index),
+                replicas.iter().copied().map(NodeId).collect(),
+            )
         };
         (0..).zip(partitions).map(partition).collect()
     }
 
     /// How many replicas are new.
     fn copies(before: &Assignment, after: &Assignment) -> usize {
-        let new =
-            after.iter().map(|(at, replicas)| replicas.iter().filter(|id| !before[at].contains(id)).count());
+        let new = after.iter().map(|(at, replicas)| {
+            replicas
+                .iter()
+                .filter(|id| !before[at].contains(id))
+                .count()
+        });
         new.sum()
     }
 
     /// Each count once: how many replicas or leaders a broker has.
     fn counts<'a>(brokers: &[Broker], list: impl Iterator<Item = &'a NodeId>) -> BTreeSet<usize> {
         let list: Vec<_> = list.collect();
-        brokers.iter().map(|broker| list.iter().filter(|id| ***id == broker.id).count()).collect()
+        brokers
+            .iter()
+            .map(|broker| list.iter().filter(|id| ***id == broker.id).count())
+            .collect()
     }
 
     #[track_caller]
     fn check_even(plan: &Assignment, brokers: &[Broker]) {
         let replicas = counts(brokers, plan.values().flatten());
-        let leaders = counts(brokers, plan.values().filter_map(|replicas| replicas.first()));
+        let leaders = counts(
+            brokers,
+            plan.values().filter_map(|replicas| replicas.first()),
+        );
         for counts in [replicas, leaders] {
-            assert!(counts.last().unwrap() - counts.first().unwrap() <= 1, "{counts:?}: {plan:?}");
+            assert!(
+                counts.last().unwrap() - counts.first().unwrap() <= 1,
+                "{counts:?}: {plan:?}"
+            );
         }
         for replicas in plan.values() {
-            assert_eq!(replicas.iter().collect::<BTreeSet<_>>().len(), replicas.len(), "{plan:?}");
+            assert_eq!(
+                replicas.iter().collect::<BTreeSet<_>>().len(),
+                replicas.len(),
+                "{plan:?}"
+            );
         }
     }
 
@@ -227,7 +286,10 @@ mod tests {
     #[test]
     fn topics_of_one_partition_are_spread_together() {
         let names: Vec<String> = (0..12).map(|number| format!("topic-{number}")).collect();
-        let current: Assignment = names.iter().flat_map(|name| topic(name, &[&[1, 2, 3]])).collect();
+        let current: Assignment = names
+            .iter()
+            .flat_map(|name| topic(name, &[&[1, 2, 3]]))
+            .collect();
         let all = brokers(1..=6, 0);
         let plan = propose(&current, &all).unwrap();
         check_even(&plan, &all);
@@ -248,6 +310,9 @@ mod tests {
     #[test]
     fn there_must_be_a_broker_for_each_replica() {
         let refused = propose(&topic("t", &[&[1, 2, 3]]), &brokers(1..=2, 0)).unwrap_err();
-        assert_eq!(refused.message(), "Replication factor: 3 larger than available brokers: 2.");
+        assert_eq!(
+            refused.message(),
+            "Replication factor: 3 larger than available brokers: 2."
+        );
     }
 }

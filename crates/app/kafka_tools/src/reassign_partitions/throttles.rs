@@ -37,7 +37,10 @@ pub(super) async fn limit_replication(
             .map(|(key, list)| ConfigChange::Set((*key).to_owned(), list.join(",")));
         (Resource::Topic(topic.to_owned()), changes.collect())
     };
-    admin.alter_configs(&lists.into_iter().map(of_topic).collect::<Vec<_>>(), false).await.all::<Vec<_>>()?;
+    admin
+        .alter_configs(&lists.into_iter().map(of_topic).collect::<Vec<_>>(), false)
+        .await
+        .all::<Vec<_>>()?;
     // A broker that is gone sends nothing, and cannot be given a rate.
     set_rates(admin, &brokers & &live_brokers(admin).await?, &RATES, rate).await
 }
@@ -48,11 +51,27 @@ fn senders_and_receivers<'a>(
     target: &'a Assignment,
 ) -> BTreeMap<&'a TopicPartition, [BTreeSet<NodeId>; 2]> {
     let sides = |from: &[NodeId], to: &[NodeId]| {
-        [from.iter().copied().collect_set(), to.iter().copied().filter(|id| !from.contains(id)).collect_set()]
+        [
+            from.iter().copied().collect_set(),
+            to.iter()
+                .copied()
+                .filter(|id| !from.contains(id))
+                .collect_set(),
+        ]
     };
     let mut copies = BTreeMap::new();
-    for (at, Reassignment { replicas, adding, .. }) in moving {
-        let from: Vec<NodeId> = replicas.iter().copied().filter(|id| !adding.contains(id)).collect();
+    for (
+        at,
+        Reassignment {
+            replicas, adding, ..
+        },
+    ) in moving
+    {
+        let from: Vec<NodeId> = replicas
+            .iter()
+            .copied()
+            .filter(|id| !adding.contains(id))
+            .collect();
         copies.insert(at, sides(&from, adding));
     }
     copies.extend(target.iter().map(|(at, to)| (at, sides(&current[at], to))));
@@ -65,32 +84,57 @@ pub(super) async fn limit_log_dirs(admin: &Admin, brokers: BTreeSet<NodeId>, rat
 }
 
 async fn set_rates(admin: &Admin, brokers: BTreeSet<NodeId>, keys: &[&str], rate: i64) -> Outcome {
-    let changes = || keys.iter().map(|key| ConfigChange::Set((*key).to_owned(), rate.to_string())).collect();
-    let changes: Vec<_> = brokers.iter().map(|id| (Resource::Broker(id.to_string()), changes())).collect();
+    let changes = || {
+        keys.iter()
+            .map(|key| ConfigChange::Set((*key).to_owned(), rate.to_string()))
+            .collect()
+    };
+    let changes: Vec<_> = brokers
+        .iter()
+        .map(|id| (Resource::Broker(id.to_string()), changes()))
+        .collect();
     admin.alter_configs(&changes, false).await.all::<Vec<_>>()?;
     Ok(())
 }
 
 /// Removes the throttles of all brokers, and of the topics in the assignment.
 pub(super) async fn clear(admin: &Admin, out: &mut impl Write, target: &Assignment) -> Outcome {
-    let delete =
-        |keys: &[&str]| keys.iter().map(|key| ConfigChange::Delete((*key).to_owned())).collect::<Vec<_>>();
+    let delete = |keys: &[&str]| {
+        keys.iter()
+            .map(|key| ConfigChange::Delete((*key).to_owned()))
+            .collect::<Vec<_>>()
+    };
     let brokers = live_brokers(admin).await?;
     let topics: BTreeSet<&str> = target.keys().map(|at| &*at.topic).collect_set();
     let (count, list) = (brokers.len(), join(&brokers, ","));
-    writeln!(out, "Clearing broker-level throttles on broker{} {list}", plural(count))?;
+    writeln!(
+        out,
+        "Clearing broker-level throttles on broker{} {list}",
+        plural(count)
+    )?;
     let rates = [RATES[0], RATES[1], LOG_DIR_RATE];
-    let changes: Vec<_> =
-        brokers.iter().map(|id| (Resource::Broker(id.to_string()), delete(&rates))).collect();
+    let changes: Vec<_> = brokers
+        .iter()
+        .map(|id| (Resource::Broker(id.to_string()), delete(&rates)))
+        .collect();
     admin.alter_configs(&changes, false).await.all::<Vec<_>>()?;
-    writeln!(out, "Clearing topic-level throttles on topic{} {}", plural(topics.len()), join(&topics, ","))?;
-    let changes: Vec<_> =
-        topics.iter().map(|name| (Resource::Topic((*name).to_owned()), delete(&REPLICAS))).collect();
+    writeln!(
+        out,
+        "Clearing topic-level throttles on topic{} {}",
+        plural(topics.len()),
+        join(&topics, ",")
+    )?;
+    let changes: Vec<_> = topics
+        .iter()
+        .map(|name| (Resource::Topic((*name).to_owned()), delete(&REPLICAS)))
+        .collect();
     admin.alter_configs(&changes, false).await.all::<Vec<_>>()?;
     Ok(())
 }
 
 async fn live_brokers(admin: &Admin) -> Result<BTreeSet<NodeId>, ::client::Error> {
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
+    let cluster = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?;
     Ok(cluster.brokers.iter().map(|broker| broker.id).collect_set())
 }

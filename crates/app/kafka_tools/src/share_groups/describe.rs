@@ -26,8 +26,12 @@ use std::{
 use terminal::ForPeople;
 
 pub(super) async fn describe(args: &Arguments, admin: &Admin, groups: &[String]) -> Outcome {
-    let described = admin.describe_share_groups(groups, DescribeGroupsOptions::default()).await;
-    let groups: BTreeMap<_, _> = described.all().map_err(|error| Stop::Failed(errors::exception(&error)))?;
+    let described = admin
+        .describe_share_groups(groups, DescribeGroupsOptions::default())
+        .await;
+    let groups: BTreeMap<_, _> = described
+        .all()
+        .map_err(|error| Stop::Failed(errors::exception(&error)))?;
     for group in groups.values() {
         let table = if args.has("members") {
             members(group)?
@@ -46,7 +50,11 @@ pub(super) async fn describe(args: &Arguments, admin: &Admin, groups: &[String])
 async fn offsets(admin: &Admin, group: &GroupDescription) -> Result<Option<Table>, Stop> {
     let offsets = start_offsets(admin, &group.group_id).await?;
     if offsets.is_empty() {
-        writeln!(ForPeople::stdout(), "\nShare group '{}' has no offset information.", group.group_id)?;
+        writeln!(
+            ForPeople::stdout(),
+            "\nShare group '{}' has no offset information.",
+            group.group_id
+        )?;
         return Ok(None);
     }
     let rows = offsets.iter().map(|(at, offset)| {
@@ -67,12 +75,17 @@ async fn offsets(admin: &Admin, group: &GroupDescription) -> Result<Option<Table
         Fixed("START-OFFSET", 13),
         Fixed("LAG", 0),
     ];
-    Ok(Some(Table { columns, rows: rows.collect() }))
+    Ok(Some(Table {
+        columns,
+        rows: rows.collect(),
+    }))
 }
 
 fn warn_about_state(group: &GroupDescription) -> io::Result<()> {
     match group.state {
-        GroupState::Dead => print_error(&format!("Share group '{}' does not exist.", group.group_id))?,
+        GroupState::Dead => {
+            print_error(&format!("Share group '{}' does not exist.", group.group_id))?
+        }
         GroupState::Empty => complain!("\nShare group '{}' has no active members.", group.group_id),
         _ => {}
     }
@@ -91,7 +104,11 @@ fn members(group: &GroupDescription) -> io::Result<Option<Table>> {
             member.client_id.clone(),
             member.assignment.len().to_string(),
             or_dash(member.member_epoch),
-            if member.assignment.is_empty() { String::new() } else { assignment(&member.assignment) },
+            if member.assignment.is_empty() {
+                String::new()
+            } else {
+                assignment(&member.assignment)
+            },
         ]
     });
     let columns = &[
@@ -103,13 +120,19 @@ fn members(group: &GroupDescription) -> io::Result<Option<Table>> {
         Verbose("MEMBER-EPOCH", 13),
         Fixed("ASSIGNMENT", 0),
     ];
-    Ok((!members.is_empty()).then(|| Table { columns, rows: rows.collect() }))
+    Ok((!members.is_empty()).then(|| Table {
+        columns,
+        rows: rows.collect(),
+    }))
 }
 
 fn state(admin: &Admin, group: &GroupDescription) -> io::Result<Table> {
     warn_about_state(group)?;
     let metadata = admin.cluster().metadata();
-    let address = metadata.brokers.get(&group.coordinator).map(|broker| broker.address.to_string());
+    let address = metadata
+        .brokers
+        .get(&group.coordinator)
+        .map(|broker| broker.address.to_string());
     let row = vec![
         group.group_id.clone(),
         format!("{}  ({})", or_dash(address), group.coordinator),
@@ -126,5 +149,8 @@ fn state(admin: &Admin, group: &GroupDescription) -> io::Result<Table> {
         Verbose("ASSIGNMENT-EPOCH", 17),
         Fixed("#MEMBERS", 0),
     ];
-    Ok(Table { columns, rows: vec![row] })
+    Ok(Table {
+        columns,
+        rows: vec![row],
+    })
 }

@@ -9,7 +9,9 @@ use crate::{
 };
 use ::client::{
     Admin, ErrorCode, TopicPartition,
-    admin::{CommittedOffset, DescribeGroupsOptions, GroupState, OffsetSpec, OffsetsOf, ShareGroupOffset},
+    admin::{
+        CommittedOffset, DescribeGroupsOptions, GroupState, OffsetSpec, OffsetsOf, ShareGroupOffset,
+    },
 };
 use base::CollectOrdered;
 use std::{
@@ -19,8 +21,14 @@ use std::{
 use terminal::ForPeople;
 
 const SCOPES: &[&str] = &["all-topics", "from-file", "topic"];
-const SCENARIOS: &[&str] =
-    &["from-file", "to-current", "to-datetime", "to-earliest", "to-latest", "to-offset"];
+const SCENARIOS: &[&str] = &[
+    "from-file",
+    "to-current",
+    "to-datetime",
+    "to-earliest",
+    "to-latest",
+    "to-offset",
+];
 
 pub(super) fn check_reset(args: &Arguments) -> Outcome {
     let refuse = |what: &str| Err(args.usage_error(format!("Option [reset-offsets] {what}")));
@@ -44,10 +52,18 @@ pub(super) async fn start_offsets(
     admin: &Admin,
     group: &str,
 ) -> Result<BTreeMap<TopicPartition, ShareGroupOffset>, Stop> {
-    let all = OffsetsOf { group: group.to_owned(), partitions: None };
+    let all = OffsetsOf {
+        group: group.to_owned(),
+        partitions: None,
+    };
     let listed = admin.list_share_group_offsets(&[all]).await.only()?;
     for (at, error) in &listed.failed {
-        complain!("WARN Skipping the offset of {}-{}: {}", at.topic, at.partition, errors::message(error));
+        complain!(
+            "WARN Skipping the offset of {}-{}: {}",
+            at.topic,
+            at.partition,
+            errors::message(error)
+        );
     }
     Ok(listed.offsets)
 }
@@ -58,7 +74,11 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin) -> Outcome {
         complain!("{message}");
         Err(Stop::Quietly(1))
     };
-    match admin.describe_share_groups(&[group.to_owned()], DescribeGroupsOptions::default()).await.only() {
+    match admin
+        .describe_share_groups(&[group.to_owned()], DescribeGroupsOptions::default())
+        .await
+        .only()
+    {
         Ok(found) if matches!(found.state, GroupState::Empty | GroupState::Dead) => {}
         Ok(_) => return refuse(&format!("Share group '{group}' is not empty.")),
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {}
@@ -66,15 +86,35 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin) -> Outcome {
     }
     let offsets = new_offsets(args, admin, group).await?;
     if args.has("execute") {
-        admin.alter_share_group_offsets(group, &offsets).await.all::<Vec<_>>()?;
+        admin
+            .alter_share_group_offsets(group, &offsets)
+            .await
+            .all::<Vec<_>>()?;
     }
-    let shown = |(at, offset)| (at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() });
-    let by_group =
-        (!offsets.is_empty()).then(|| (group.to_owned(), offsets.into_iter().map(shown).collect_map()));
+    let shown = |(at, offset)| {
+        (
+            at,
+            CommittedOffset {
+                offset,
+                leader_epoch: -1,
+                metadata: String::new(),
+            },
+        )
+    };
+    let by_group = (!offsets.is_empty()).then(|| {
+        (
+            group.to_owned(),
+            offsets.into_iter().map(shown).collect_map(),
+        )
+    });
     reset::print(args, &by_group.into_iter().collect_map())
 }
 
-async fn new_offsets(args: &Arguments, admin: &Admin, group: &str) -> Result<reset::NewOffsets, Stop> {
+async fn new_offsets(
+    args: &Arguments,
+    admin: &Admin,
+    group: &str,
+) -> Result<reset::NewOffsets, Stop> {
     let current = match args.has("all-topics") || args.has("to-current") {
         true => start_offsets(admin, group).await?,
         false => BTreeMap::new(),
@@ -90,7 +130,11 @@ async fn new_offsets(args: &Arguments, admin: &Admin, group: &str) -> Result<res
     if !args.has("to-current") {
         return reset::target(args, admin, group, wanted).await;
     }
-    let without_offset = wanted.iter().filter(|at| !current.contains_key(at)).cloned().collect_set();
+    let without_offset = wanted
+        .iter()
+        .filter(|at| !current.contains_key(at))
+        .cloned()
+        .collect_set();
     let mut offsets = reset::listed(admin, without_offset, OffsetSpec::Latest).await?;
     offsets.extend(
         current
@@ -103,21 +147,30 @@ async fn new_offsets(args: &Arguments, admin: &Admin, group: &str) -> Result<res
 
 pub(super) async fn delete(args: &Arguments, admin: &Admin) -> Outcome {
     let topics: BTreeSet<String> = args.all("topic").map(str::to_owned).collect_set();
-    let results = admin.delete_share_group_offsets(args.require("group")?, &Vec::from_iter(topics)).await;
+    let results = admin
+        .delete_share_group_offsets(args.require("group")?, &Vec::from_iter(topics))
+        .await;
     let results: BTreeMap<String, _> = results.into_iter().collect_map();
     if let Some(error) = results.values().find_map(|result| result.as_ref().err()) {
         match error.code() {
-            Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
+            Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+            }
             Some(
                 ErrorCode::INVALID_GROUP_ID
                 | ErrorCode::GROUP_ID_NOT_FOUND
                 | ErrorCode::GROUP_AUTHORIZATION_FAILED
                 | ErrorCode::NON_EMPTY_GROUP,
             ) => print_error(&errors::message(error))?,
-            _ => print_error(&format!("Encounter some unknown error: {}", errors::exception(error)))?,
+            _ => print_error(&format!(
+                "Encounter some unknown error: {}",
+                errors::exception(error)
+            ))?,
         }
     }
-    let (out, width) = (&mut ForPeople::stdout(), width(15, results.keys().map(String::as_str)));
+    let (out, width) = (
+        &mut ForPeople::stdout(),
+        width(15, results.keys().map(String::as_str)),
+    );
     write!(out, "\n{:width$} STATUS", "TOPIC")?;
     for (topic, result) in &results {
         match result {

@@ -22,7 +22,12 @@ use std::{
 /// The first level of `metadata.version` with SCRAM credentials: 3.5-IV2.
 const FIRST_WITH_SCRAM: i16 = 11;
 
-pub(super) fn run(out: &mut dyn Write, args: &Arguments, server: &ServerConfig, more: &[Record]) -> Outcome {
+pub(super) fn run(
+    out: &mut dyn Write,
+    args: &Arguments,
+    server: &ServerConfig,
+    more: &[Record],
+) -> Outcome {
     let cluster_id = args.require("cluster-id")?;
     let voters = first_voters(args, server)?;
     let (release, mut records) = first_records(args, server)?;
@@ -36,12 +41,17 @@ pub(super) fn run(out: &mut dyn Write, args: &Arguments, server: &ServerConfig, 
         )));
     }
     if empty.is_empty() {
-        return Ok(writeln!(out, "All of the log directories are already formatted.")?);
+        return Ok(writeln!(
+            out,
+            "All of the log directories are already formatted."
+        )?);
     }
     writeln!(out, "Bootstrap metadata: {}", shown(&records, release))?;
     let metadata_dir = server.metadata_log_dir();
     let is_own = |id| id == server.node.node_id;
-    let vote = voters.as_ref().and_then(|voters| voters.keys().find(|key| is_own(key.id)));
+    let vote = voters
+        .as_ref()
+        .and_then(|voters| voters.keys().find(|key| is_own(key.id)));
     let unusable = |error: ::storage::Error| Stop::Failed(terminal::with_causes(&error));
     let all: Vec<PathBuf> = formatted.into_iter().chain(empty.iter().cloned()).collect();
     let manager = LogManager::open(StorageOptions::new(all)).map_err(unusable)?;
@@ -54,15 +64,24 @@ pub(super) fn run(out: &mut dyn Write, args: &Arguments, server: &ServerConfig, 
             (true, Some(_), None) => "dynamic metadata directory",
             (true, Some(_), Some(_)) => "dynamic metadata voter directory",
         };
-        writeln!(out, "Formatting {kind} {} with metadata.version {release}.", folder.display())?;
+        writeln!(
+            out,
+            "Formatting {kind} {} with metadata.version {release}.",
+            folder.display()
+        )?;
         leave(folder, &records, voters.as_ref().filter(|_| is_metadata)).map_err(|error| {
-            Stop::Failed(format!("cannot leave the first metadata in {}: {error}", folder.display()))
+            Stop::Failed(format!(
+                "cannot leave the first metadata in {}: {error}",
+                folder.display()
+            ))
         })?;
         if let Some(vote) = vote.filter(|_| is_metadata) {
             manager.name_directory(folder, DirectoryId(vote.directory));
         }
     }
-    manager.format(cluster_id, server.node.node_id).map_err(unusable)
+    manager
+        .format(cluster_id, server.node.node_id)
+        .map_err(unusable)
 }
 
 /// Written before `meta.properties`, so that a directory can be formatted again after a crash in between.
@@ -116,21 +135,33 @@ fn first_voters(args: &Arguments, server: &ServerConfig) -> Result<Option<Voters
              controller.quorum.bootstrap.servers instead.",
         ));
     }
-    let listener = server.network.controller_listener_names.first().map_or("CONTROLLER", String::as_str);
+    let listener = server
+        .network
+        .controller_listener_names
+        .first()
+        .map_or("CONTROLLER", String::as_str);
     if let Some(text) = args.get("initial-controllers")? {
         return voters::parse(text, listener).map(Some);
     }
     if args.has("standalone") {
         if !is_controller {
-            return Err(Stop::failed("You can only use --standalone on a controller."));
+            return Err(Stop::failed(
+                "You can only use --standalone on a controller.",
+            ));
         }
-        let own = own_endpoint(server).ok_or_else(|| Stop::failed("No controller listeners found."))?;
+        let own =
+            own_endpoint(server).ok_or_else(|| Stop::failed("No controller listeners found."))?;
         let host = match own.host.as_str() {
             "" | "0.0.0.0" => "localhost".to_owned(),
             host if host.contains(':') => format!("[{host}]"),
             host => host.to_owned(),
         };
-        let text = format!("{}@{host}:{}:{}", server.node.node_id, own.port, DirectoryId::random());
+        let text = format!(
+            "{}@{host}:{}:{}",
+            server.node.node_id,
+            own.port,
+            DirectoryId::random()
+        );
         return voters::parse(&text, listener).map(Some);
     }
     if is_controller && !has_static_voters(server) && !args.has("no-initial-controllers") {
@@ -148,30 +179,42 @@ fn own_endpoint(server: &ServerConfig) -> Option<&Listener> {
         let mut all = server.advertised_listeners.iter().chain(&server.listeners);
         all.find(|own| own.name.eq_ignore_ascii_case(name))
     };
-    server.network.controller_listener_names.iter().find_map(named)
+    server
+        .network
+        .controller_listener_names
+        .iter()
+        .find_map(named)
 }
 
 /// The level of `metadata.version` and the records that a new cluster begins with.
 fn first_records(args: &Arguments, server: &ServerConfig) -> Result<(i16, Vec<Record>), Stop> {
     let is_unstable = features::is_unstable_enabled(&server.properties);
     let release = args.get("release-version")?;
-    let release = release.map(|text| features::release_level(text, is_unstable)).transpose()?;
+    let release = release
+        .map(|text| features::release_level(text, is_unstable))
+        .transpose()?;
     let mut requested = BTreeMap::new();
     for text in args.all("feature") {
         let (name, level) = features::name_and_level(text)?;
         requested.insert(name, level);
     }
-    let levels = features::first_levels(release, &requested, !has_static_voters(server), is_unstable)?;
+    let levels =
+        features::first_levels(release, &requested, !has_static_voters(server), is_unstable)?;
     let release = levels[features::METADATA_VERSION];
     let level = |(name, level): (&str, i16)| {
-        Record::from(FeatureLevelRecord { name: name.into(), feature_level: level })
+        Record::from(FeatureLevelRecord {
+            name: name.into(),
+            feature_level: level,
+        })
     };
     // The level of kraft.version is no metadata: it stands with the voters.
     let others = levels.into_iter().filter(|(name, level)| {
         *level > 0 && ![features::METADATA_VERSION, features::KRAFT_VERSION].contains(name)
     });
-    let mut records: Vec<Record> =
-        std::iter::once((features::METADATA_VERSION, release)).chain(others).map(level).collect();
+    let mut records: Vec<Record> = std::iter::once((features::METADATA_VERSION, release))
+        .chain(others)
+        .map(level)
+        .collect();
     for text in args.all("add-scram") {
         if release < FIRST_WITH_SCRAM {
             return Err(Stop::Failed(format!(
@@ -188,7 +231,10 @@ fn first_records(args: &Arguments, server: &ServerConfig) -> Result<(i16, Vec<Re
 fn shown(records: &[Record], metadata_version: i16) -> String {
     let shown = records.iter().map(|record| {
         let body = match record {
-            Record::FeatureLevel(FeatureLevelRecord { name, feature_level }) => {
+            Record::FeatureLevel(FeatureLevelRecord {
+                name,
+                feature_level,
+            }) => {
                 format!("FeatureLevelRecord(name='{name}', featureLevel={feature_level})")
             }
             Record::UserScramCredential(credential) => shown_credential(credential),
@@ -203,10 +249,24 @@ fn shown(records: &[Record], metadata_version: i16) -> String {
 }
 
 fn shown_credential(credential: &UserScramCredentialRecord) -> String {
-    let UserScramCredentialRecord { name, mechanism, salt, stored_key, server_key, iterations } = credential;
+    let UserScramCredentialRecord {
+        name,
+        mechanism,
+        salt,
+        stored_key,
+        server_key,
+        iterations,
+    } = credential;
     let mut shown = format!("UserScramCredentialRecord(name='{name}', mechanism={mechanism}");
-    for (key, bytes) in [("salt", salt), ("storedKey", stored_key), ("serverKey", server_key)] {
-        let bytes: Vec<String> = bytes.iter().map(|byte| byte.cast_signed().to_string()).collect();
+    for (key, bytes) in [
+        ("salt", salt),
+        ("storedKey", stored_key),
+        ("serverKey", server_key),
+    ] {
+        let bytes: Vec<String> = bytes
+            .iter()
+            .map(|byte| byte.cast_signed().to_string())
+            .collect();
         let _ = write!(shown, ", {key}=[{}]", bytes.join(", "));
     }
     let _ = write!(shown, ", iterations={iterations})");
@@ -222,25 +282,43 @@ mod tests {
         for (listeners, advertised, endpoint) in [
             ("B://:39093,A://:39094", "", "A :39094"),
             ("A://0.0.0.0:39094,B://:39093", "", "A 0.0.0.0:39094"),
-            ("B://:39093,A://:39094", "B://there:1,PLAINTEXT://here:3", "A :39094"),
-            ("B://:39093,A://:39094", "B://there:1,A://here:2,PLAINTEXT://here:3", "A here:2"),
+            (
+                "B://:39093,A://:39094",
+                "B://there:1,PLAINTEXT://here:3",
+                "A :39094",
+            ),
+            (
+                "B://:39093,A://:39094",
+                "B://there:1,A://here:2,PLAINTEXT://here:3",
+                "A here:2",
+            ),
         ] {
             let listeners = format!("PLAINTEXT://:9092,{listeners}");
             let properties = [
                 ("process.roles", "broker,controller"),
                 ("node.id", "1"),
                 ("controller.listener.names", "A,B"),
-                ("listener.security.protocol.map", "A:PLAINTEXT,B:PLAINTEXT,PLAINTEXT:PLAINTEXT"),
+                (
+                    "listener.security.protocol.map",
+                    "A:PLAINTEXT,B:PLAINTEXT,PLAINTEXT:PLAINTEXT",
+                ),
                 ("controller.quorum.bootstrap.servers", "127.0.0.1:39094"),
                 ("listeners", &listeners),
                 ("advertised.listeners", advertised),
             ];
-            let set = properties.into_iter().filter(|(_, value)| !value.is_empty());
-            let set: config::Properties =
-                set.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+            let set = properties
+                .into_iter()
+                .filter(|(_, value)| !value.is_empty());
+            let set: config::Properties = set
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect();
             let server = ServerConfig::from_properties(set).unwrap();
             let found = own_endpoint(&server).unwrap();
-            assert_eq!(format!("{} {}:{}", found.name, found.host, found.port), endpoint, "{listeners}");
+            assert_eq!(
+                format!("{} {}:{}", found.name, found.host, found.port),
+                endpoint,
+                "{listeners}"
+            );
         }
     }
 }

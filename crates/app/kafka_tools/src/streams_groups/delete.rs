@@ -14,8 +14,9 @@ use terminal::ForPeople;
 
 pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>) -> Outcome {
     let listed = listings(admin, Vec::new()).await?.into_iter();
-    let states: BTreeMap<String, Option<GroupState>> =
-        listed.map(|group| (group.group_id, group.state)).collect_map();
+    let states: BTreeMap<String, Option<GroupState>> = listed
+        .map(|group| (group.group_id, group.state))
+        .collect_map();
     let (mut empty, mut failed, mut topics) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
     for group in groups.into_iter().collect_set() {
         if let Some(reason) = obstacle(&group, states.get(&group).copied()) {
@@ -23,7 +24,10 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>)
             continue;
         }
         if args.has("delete-all-internal-topics") {
-            topics.insert(group.clone(), internal_topics(&description(admin, &group).await?)?);
+            topics.insert(
+                group.clone(),
+                internal_topics(&description(admin, &group).await?)?,
+            );
         }
         empty.push(group);
     }
@@ -33,7 +37,10 @@ pub(super) async fn delete(args: &Arguments, admin: &Admin, groups: Vec<String>)
     let mut topic_failures = BTreeMap::new();
     for (group, topics) in &topics {
         for (topic, error) in delete_topics(admin, topics).await {
-            writeln!(ForPeople::stdout(), "Failed to delete internal topic: {topic}")?;
+            writeln!(
+                ForPeople::stdout(),
+                "Failed to delete internal topic: {topic}"
+            )?;
             topic_failures.entry(group).or_insert(error);
         }
     }
@@ -74,14 +81,23 @@ fn obstacle(group: &str, state: Option<Option<GroupState>>) -> Option<String> {
 fn print_groups(deleted: &[String], failed: &BTreeMap<String, String>) -> io::Result<()> {
     let (out, names) = (&mut ForPeople::stdout(), join(deleted, "', '"));
     if failed.is_empty() {
-        return writeln!(out, "Deletion of requested streams groups ('{names}') was successful.");
+        return writeln!(
+            out,
+            "Deletion of requested streams groups ('{names}') was successful."
+        );
     }
     writeln!(out, "\nError: Deletion of some streams groups failed:")?;
     for (group, reason) in failed {
-        writeln!(out, "* Group '{group}' could not be deleted due to: {reason}")?;
+        writeln!(
+            out,
+            "* Group '{group}' could not be deleted due to: {reason}"
+        )?;
     }
     if !deleted.is_empty() {
-        writeln!(out, "\nThese streams groups were deleted successfully: '{names}'.")?;
+        writeln!(
+            out,
+            "\nThese streams groups were deleted successfully: '{names}'."
+        )?;
     }
     Ok(())
 }
@@ -89,11 +105,19 @@ fn print_groups(deleted: &[String], failed: &BTreeMap<String, String>) -> io::Re
 /// Returns the repartition and changelog topics that are the group's own. Says so of those that it leaves out, unless
 /// they are input topics too.
 pub(super) fn internal_topics(group: &StreamsGroupDescription) -> io::Result<BTreeSet<String>> {
-    let inputs: BTreeSet<&String> = subtopologies(group).flat_map(|part| &part.source_topics).collect_set();
-    let named = subtopologies(group)
-        .flat_map(|part| part.repartition_source_topics.iter().chain(&part.state_changelog_topics));
+    let inputs: BTreeSet<&String> = subtopologies(group)
+        .flat_map(|part| &part.source_topics)
+        .collect_set();
+    let named = subtopologies(group).flat_map(|part| {
+        part.repartition_source_topics
+            .iter()
+            .chain(&part.state_changelog_topics)
+    });
     let (id, mut own) = (&group.group_id, BTreeSet::new());
-    for topic in named.map(|topic| &topic.name).filter(|topic| !inputs.contains(topic)) {
+    for topic in named
+        .map(|topic| &topic.name)
+        .filter(|topic| !inputs.contains(topic))
+    {
         if is_named_by_streams(topic, id) {
             own.insert(topic.clone());
         } else {
@@ -108,23 +132,41 @@ pub(super) fn internal_topics(group: &StreamsGroupDescription) -> io::Result<BTr
 
 fn is_named_by_streams(topic: &str, application: &str) -> bool {
     let ends = |name: &str, endings: &[&str]| endings.iter().any(|ending| name.ends_with(ending));
-    let numbered =
-        topic.strip_suffix("-topic").map(|name| name.trim_end_matches(|c: char| c.is_ascii_digit()));
-    let joins = ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-"];
-    let named =
-        ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
-    topic.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'))
+    let numbered = topic
+        .strip_suffix("-topic")
+        .map(|name| name.trim_end_matches(|c: char| c.is_ascii_digit()));
+    let joins = [
+        "-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-",
+        "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-",
+    ];
+    let named = [
+        "-changelog",
+        "-repartition",
+        "-subscription-registration-topic",
+        "-subscription-response-topic",
+    ];
+    topic
+        .strip_prefix(application)
+        .is_some_and(|rest| rest.starts_with('-'))
         && (ends(topic, &named) || numbered.is_some_and(|name| ends(name, &joins)))
 }
 
 /// Returns the topics that could not be deleted.
-pub(super) async fn delete_topics(admin: &Admin, topics: &BTreeSet<String>) -> Vec<(String, Error)> {
+pub(super) async fn delete_topics(
+    admin: &Admin,
+    topics: &BTreeSet<String>,
+) -> Vec<(String, Error)> {
     let names: Vec<TopicRef> = topics.iter().map(|topic| topic.as_str().into()).collect();
     let failure = |(topic, result)| match (topic, result) {
         (TopicRef::Name(name), Err(error)) => Some((name, error)),
         _ => None,
     };
-    admin.delete_topics(&names).await.into_iter().filter_map(failure).collect()
+    admin
+        .delete_topics(&names)
+        .await
+        .into_iter()
+        .filter_map(failure)
+        .collect()
 }
 
 #[cfg(test)]
@@ -137,7 +179,10 @@ mod tests {
             ("app-counts-changelog", true),
             ("app-words-repartition", true),
             ("app-albums-subscription-response-topic", true),
-            ("app-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic", true),
+            (
+                "app-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic",
+                true,
+            ),
             ("apple-counts-changelog", false),
             ("app-orders", false),
             ("app-7-topic", false),

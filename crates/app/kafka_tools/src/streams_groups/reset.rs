@@ -29,11 +29,19 @@ pub(super) async fn reset(args: &Arguments, admin: &Admin, groups: &[String]) ->
     }
     let out = &mut ForPeople::stdout();
     if !new_offsets.is_empty() {
-        write!(out, "\n{:30} {:30} {:10} {:15}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")?;
+        write!(
+            out,
+            "\n{:30} {:30} {:10} {:15}",
+            "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"
+        )?;
     }
     for (group, offsets) in &new_offsets {
         for (at, committed) in offsets {
-            write!(out, "\n{group:30} {:30} {:<10} {:<15}", &*at.topic, at.partition, committed.offset)?;
+            write!(
+                out,
+                "\n{group:30} {:30} {:<10} {:<15}",
+                &*at.topic, at.partition, committed.offset
+            )?;
         }
     }
     Ok(writeln!(out)?)
@@ -54,15 +62,29 @@ async fn reset_one(args: &Arguments, admin: &Admin, id: &str) -> Result<Offsets,
         return Ok(Offsets::new());
     }
     let Some(wanted) = scope(args, admin, id).await? else {
-        print_error(&format!("One or more topics are not part of the group '{id}'."))?;
+        print_error(&format!(
+            "One or more topics are not part of the group '{id}'."
+        ))?;
         return Ok(Offsets::new());
     };
     let offsets = target(args, admin, id, wanted).await?.into_iter();
     let offsets: Offsets = offsets
-        .map(|(at, offset)| (at, CommittedOffset { offset, leader_epoch: -1, metadata: String::new() }))
+        .map(|(at, offset)| {
+            (
+                at,
+                CommittedOffset {
+                    offset,
+                    leader_epoch: -1,
+                    metadata: String::new(),
+                },
+            )
+        })
         .collect_map();
     if args.has("execute") {
-        admin.alter_group_offsets(id, &offsets).await.all::<Vec<_>>()?;
+        admin
+            .alter_group_offsets(id, &offsets)
+            .await
+            .all::<Vec<_>>()?;
         if let Some(group) = &group {
             delete_internal_topics(args, admin, group).await?;
         }
@@ -71,14 +93,18 @@ async fn reset_one(args: &Arguments, admin: &Admin, id: &str) -> Result<Offsets,
 }
 
 /// Returns the partitions to reset, or `None` if the group has no offset for one that was named.
-async fn scope(args: &Arguments, admin: &Admin, id: &str) -> Result<Option<BTreeSet<TopicPartition>>, Stop> {
+async fn scope(
+    args: &Arguments,
+    admin: &Admin,
+    id: &str,
+) -> Result<Option<BTreeSet<TopicPartition>>, Stop> {
     if args.has("all-input-topics") {
         return input_partitions(admin, id).await.map(Some);
     }
     if !args.has("input-topic") && !args.has("from-file") {
-        return Err(
-            args.usage_error("One of the reset scopes should be defined: --all-input-topics, --input-topic.")
-        );
+        return Err(args.usage_error(
+            "One of the reset scopes should be defined: --all-input-topics, --input-topic.",
+        ));
     }
     let mut wanted = BTreeSet::new();
     for topic in args.all("input-topic") {
@@ -86,13 +112,23 @@ async fn scope(args: &Arguments, admin: &Admin, id: &str) -> Result<Option<BTree
     }
     check_partitions(admin, &wanted).await?;
     let committed = admin.group_offsets(id).await?;
-    Ok(wanted.iter().all(|at| committed.contains_key(at)).then_some(wanted))
+    Ok(wanted
+        .iter()
+        .all(|at| committed.contains_key(at))
+        .then_some(wanted))
 }
 
-async fn delete_internal_topics(args: &Arguments, admin: &Admin, group: &StreamsGroupDescription) -> Outcome {
+async fn delete_internal_topics(
+    args: &Arguments,
+    admin: &Admin,
+    group: &StreamsGroupDescription,
+) -> Outcome {
     let topics = match args.has("delete-all-internal-topics") {
         true => delete::internal_topics(group)?,
-        false => args.all("delete-internal-topic").map(str::to_owned).collect_set(),
+        false => args
+            .all("delete-internal-topic")
+            .map(str::to_owned)
+            .collect_set(),
     };
     let reason = match delete::delete_topics(admin, &topics).await.first() {
         None => return Ok(()),
@@ -101,5 +137,8 @@ async fn delete_internal_topics(args: &Arguments, admin: &Admin, group: &Streams
         }
         Some((_, error)) => format!("due to {}", errors::exception(error)),
     };
-    Ok(print_error(&format!("Deleting internal topics for group '{}' failed {reason}", group.group_id))?)
+    Ok(print_error(&format!(
+        "Deleting internal topics for group '{}' failed {reason}",
+        group.group_id
+    ))?)
 }

@@ -24,7 +24,12 @@ pub(super) async fn print(admin: &Admin, group: &StreamsGroupDescription) -> Res
         include_topology_description: true,
         ..Default::default()
     };
-    let response = admin.cluster().node(group.coordinator).await?.request(&request).await?;
+    let response = admin
+        .cluster()
+        .node(group.coordinator)
+        .await?
+        .request(&request)
+        .await?;
     let described = response.groups.into_iter().next().unwrap_or_default();
     if described.error_code != ErrorCode::NONE.0 {
         return Err(Stop::failed(ErrorCode(described.error_code).message()));
@@ -35,7 +40,9 @@ pub(super) async fn print(admin: &Admin, group: &StreamsGroupDescription) -> Res
             "The broker failed to fetch the topology description for streams group '{id}'. See the broker logs for \
              details."
         ))?,
-        None => print_error(&format!("No topology description is stored for streams group '{id}'."))?,
+        None => print_error(&format!(
+            "No topology description is stored for streams group '{id}'."
+        ))?,
     }
     Ok(described.topology_description.is_some())
 }
@@ -46,11 +53,20 @@ fn format(topology: &TopologyDescription) -> String {
         .subtopologies
         .iter()
         .map(|part| (part.subtopology_id.to_string(), part.nodes.iter().collect()));
-    let globals = topology.global_stores.iter().zip(topology.subtopologies.len()..).map(|(store, id)| {
-        (format!("{id} for global store (will not generate tasks)"), vec![&store.source, &store.processor])
-    });
+    let globals = topology
+        .global_stores
+        .iter()
+        .zip(topology.subtopologies.len()..)
+        .map(|(store, id)| {
+            (
+                format!("{id} for global store (will not generate tasks)"),
+                vec![&store.source, &store.processor],
+            )
+        });
     let part = |(title, nodes): (String, Vec<&Node>)| {
-        let lines = nodes.iter().map(|node| format!("    {}\n", format_node(node, &nodes)));
+        let lines = nodes
+            .iter()
+            .map(|node| format!("    {}\n", format_node(node, &nodes)));
         format!("   Sub-topology: {title}\n{}\n", join(lines, ""))
     };
     format!("Topologies:\n{}", join(parts.chain(globals).map(part), ""))
@@ -58,12 +74,23 @@ fn format(topology: &TopologyDescription) -> String {
 
 fn format_node(node: &Node, all: &[&Node]) -> String {
     let sorted = |names: &[Text]| join(names.iter().collect_set(), ", ");
-    let or_none = |names: &[Text]| if names.is_empty() { "none".to_owned() } else { sorted(names) };
-    let before = all.iter().filter(|other| other.successors.contains(&node.name));
+    let or_none = |names: &[Text]| {
+        if names.is_empty() {
+            "none".to_owned()
+        } else {
+            sorted(names)
+        }
+    };
+    let before = all
+        .iter()
+        .filter(|other| other.successors.contains(&node.name));
     let before = or_none(&before.map(|other| other.name.clone()).collect::<Vec<_>>());
     let (name, after) = (&node.name, or_none(&node.successors));
     match node.node_type {
-        SOURCE => format!("Source: {name} (topics: [{}])\n      --> {after}", sorted(&node.source_topics)),
+        SOURCE => format!(
+            "Source: {name} (topics: [{}])\n      --> {after}",
+            sorted(&node.source_topics)
+        ),
         SINK => format!(
             "Sink: {name} (topic: {})\n      <-- {before}",
             node.sink_topic.as_deref().unwrap_or("null")
@@ -90,8 +117,15 @@ mod tests {
             stores: vec!["counts".into()],
             successors: successors.iter().map(|name| (*name).into()).collect(),
         };
-        let nodes = vec![node("in", SOURCE, &["count"]), node("count", 2, &["to"]), node("to", SINK, &[])];
-        let subtopologies = vec![TopologyDescriptionSubtopology { subtopology_id: "0".into(), nodes }];
+        let nodes = vec![
+            node("in", SOURCE, &["count"]),
+            node("count", 2, &["to"]),
+            node("to", SINK, &[]),
+        ];
+        let subtopologies = vec![TopologyDescriptionSubtopology {
+            subtopology_id: "0".into(),
+            nodes,
+        }];
         let expected = "Topologies:
    Sub-topology: 0
     Source: in (topics: [a, b])
@@ -103,6 +137,12 @@ mod tests {
       <-- count
 
 ";
-        assert_eq!(format(&TopologyDescription { subtopologies, global_stores: Vec::new() }), expected);
+        assert_eq!(
+            format(&TopologyDescription {
+                subtopologies,
+                global_stores: Vec::new()
+            }),
+            expected
+        );
     }
 }

@@ -41,7 +41,11 @@ pub fn pages() -> Vec<(String, String)> {
         // Of two classes with one short name, that name means the first.
         let is_taken = pages.iter().any(|(file, _)| *file == format!("{name}.md"));
         let file = format!("{}.md", if is_taken { class.as_str() } else { name });
-        let kind = if plugin.kind() == Kind::Source { "source" } else { "sink" };
+        let kind = if plugin.kind() == Kind::Source {
+            "source"
+        } else {
+            "sink"
+        };
         index += &format!("| [{name}]({file}) | {kind} | `{package}` |\n");
         let policy = definition.policy();
         let is_ruled = |key: &&str| policy.knows(key) && definition.get(key).is_none();
@@ -63,10 +67,14 @@ mod tests {
 
     #[test]
     fn the_pages_are_fresh() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/connectors");
+        let folder =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/connectors");
         for (name, text) in super::pages() {
             let is_fresh = fs::read_to_string(folder.join(&name)).is_ok_and(|found| found == text);
-            assert!(is_fresh, "docs/reference/connectors/{name} is stale; run `cargo xtask docs`");
+            assert!(
+                is_fresh,
+                "docs/reference/connectors/{name} is stale; run `cargo xtask docs`"
+            );
         }
     }
 }

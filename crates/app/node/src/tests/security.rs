@@ -17,8 +17,8 @@ use base64::{
 use client::{
     Admin, Cluster,
     admin::{
-        AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, CLUSTER_NAME, NewToken,
-        PatternType, ResourcePattern, SaltedPassword, ScramChange, ScramMechanism,
+        AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, CLUSTER_NAME,
+        NewToken, PatternType, ResourcePattern, SaltedPassword, ScramChange, ScramMechanism,
     },
     tls::{Pem, Roots},
 };
@@ -76,7 +76,10 @@ fn signed_jwt(claims: Value, signer: u8) -> String {
     let signed = [json!({"alg": "EdDSA", "kid": "1"}), claims]
         .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
         .join(".");
-    format!("Bearer {signed}.{}", URL_SAFE_NO_PAD.encode(key(signer).sign(signed.as_bytes())))
+    format!(
+        "Bearer {signed}.{}",
+        URL_SAFE_NO_PAD.encode(key(signer).sign(signed.as_bytes()))
+    )
 }
 
 /// A cluster whose users have the password `secret`. `admin` is a super user, and `nobody` has no rights.
@@ -92,17 +95,30 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
-        let (mut node, folder, mut http) =
-            (Node::default(), tempfile::tempdir().unwrap(), web::Client::new());
+        let (mut node, folder, mut http) = (
+            Node::default(),
+            tempfile::tempdir().unwrap(),
+            web::Client::new(),
+        );
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-        fs::write(folder.path().join("key.pem"), own.cert.pem() + &own.signing_key.serialize_pem()).unwrap();
+        fs::write(
+            folder.path().join("key.pem"),
+            own.cert.pem() + &own.signing_key.serialize_pem(),
+        )
+        .unwrap();
         fs::write(folder.path().join("ca.pem"), own.cert.pem()).unwrap();
         let public = json!({"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": URL_SAFE_NO_PAD.encode(key(1).public_key())});
-        fs::write(folder.path().join("keys.json"), json!({ "keys": [public] }).to_string()).unwrap();
+        fs::write(
+            folder.path().join("keys.json"),
+            json!({ "keys": [public] }).to_string(),
+        )
+        .unwrap();
         let log = Arc::new(fs::File::create(folder.path().join("log")).unwrap());
         tracing_subscriber::fmt().with_writer(log).init();
-        (http.tls.roots, http.timeout) =
-            (Roots::Pem(Pem::Text(own.cert.pem())), Some(Duration::from_secs(120)));
+        (http.tls.roots, http.timeout) = (
+            Roots::Pem(Pem::Text(own.cert.pem())),
+            Some(Duration::from_secs(120)),
+        );
         let (bootstrap, admin_port) = match std::env::var("MAINSTEM_TEST_BOOTSTRAP") {
             Ok(address) => (address, None),
             Err(_) => {
@@ -113,22 +129,34 @@ impl Fixture {
                      mainstem.audit.topic.enable=true\nmainstem.audit.topic.writers=User:admin\n\
                      sasl.oauthbearer.jwks.endpoint.url=file://{path}/keys.json\n{BROKER}{OAUTHBEARER}"
                 );
-                let config = ServerConfig::from_properties(config::parse_properties(&own).unwrap()).unwrap();
-                let broker = broker::start(broker::Settings::review(config).unwrap()).await.unwrap();
+                let config =
+                    ServerConfig::from_properties(config::parse_properties(&own).unwrap()).unwrap();
+                let broker = broker::start(broker::Settings::review(config).unwrap())
+                    .await
+                    .unwrap();
                 let admin_port = broker.admin_address();
                 (node.add(broker).to_string(), admin_port)
             }
         };
         let admin = admin_of(&bootstrap, "admin").await;
-        Self { node, folder, bootstrap, admin, admin_port, http }
+        Self {
+            node,
+            folder,
+            bootstrap,
+            admin,
+            admin_port,
+            http,
+        }
     }
 
     /// Returns the settings of a server with `https` on a free port. `{folder}` in `more` stands for the folder.
     fn settings(&self, more: &str) -> Properties {
         let (bootstrap, port) = (&self.bootstrap, testkit::free_port());
         let more = more.replace("{folder}", self.folder.path().to_str().unwrap());
-        let text =
-            format!("{}\nlisteners=https://127.0.0.1:{port}\n{more}", client_settings(bootstrap, "admin"));
+        let text = format!(
+            "{}\nlisteners=https://127.0.0.1:{port}\n{more}",
+            client_settings(bootstrap, "admin")
+        );
         config::parse_properties(&text).unwrap()
     }
 
@@ -149,16 +177,31 @@ impl Fixture {
         resource_type: AclResourceType,
         prefix: &str,
     ) {
-        let pattern_type = if prefix == CLUSTER_NAME { PatternType::Literal } else { PatternType::Prefixed };
+        let pattern_type = if prefix == CLUSTER_NAME {
+            PatternType::Literal
+        } else {
+            PatternType::Prefixed
+        };
         let binding = |&operation| AclBinding {
-            pattern: ResourcePattern { resource_type, name: prefix.to_owned(), pattern_type },
+            pattern: ResourcePattern {
+                resource_type,
+                name: prefix.to_owned(),
+                pattern_type,
+            },
             principal: format!("User:{user}"),
             host: "*".to_owned(),
             operation,
             permission: AclPermission::Allow,
         };
         let bindings: Vec<_> = operations.iter().map(binding).collect();
-        assert!(self.admin.create_acls(&bindings).await.0.iter().all(|(_, result)| result.is_ok()));
+        assert!(
+            self.admin
+                .create_acls(&bindings)
+                .await
+                .0
+                .iter()
+                .all(|(_, result)| result.is_ok())
+        );
         eventually("the ACLs are there", async || {
             let known = self.admin.describe_acls(&AclFilter::any()).await.unwrap();
             bindings.iter().all(|binding| known.contains(binding))
@@ -171,9 +214,16 @@ impl Fixture {
         let (method, path) = call.split_once(' ').unwrap();
         let url = Url::parse(&format!("https://{server}")).unwrap();
         let request = self.http.request(method.parse().unwrap(), &url, path);
-        let request = if body.is_null() { request } else { request.json(body.to_string()) };
+        let request = if body.is_null() {
+            request
+        } else {
+            request.json(body.to_string())
+        };
         let (user, password) = caller.split_once(':').unwrap_or((caller, "secret"));
-        let basic = Credentials::Password { user: user.to_owned(), password: password.to_owned() };
+        let basic = Credentials::Password {
+            user: user.to_owned(),
+            password: password.to_owned(),
+        };
         match caller {
             "" => request,
             header if header.contains(' ') => request.header("Authorization", header),
@@ -181,8 +231,18 @@ impl Fixture {
         }
     }
 
-    async fn send(&self, server: SocketAddr, caller: &str, call: &str, body: &Value) -> (u16, String) {
-        let response = self.request(server, caller, call, body).send().await.unwrap();
+    async fn send(
+        &self,
+        server: SocketAddr,
+        caller: &str,
+        call: &str,
+        body: &Value,
+    ) -> (u16, String) {
+        let response = self
+            .request(server, caller, call, body)
+            .send()
+            .await
+            .unwrap();
         (response.status.as_u16(), response.text())
     }
 
@@ -191,19 +251,39 @@ impl Fixture {
     }
 
     /// Sends each route as a stranger and as a user without rights. Only the routes that are named may need less than a right.
-    async fn walk(&self, server: SocketAddr, routes: &[Route], open: &[&str], for_all_users: &[&str]) {
+    async fn walk(
+        &self,
+        server: SocketAddr,
+        routes: &[Route],
+        open: &[&str],
+        for_all_users: &[&str],
+    ) {
         for route in routes {
-            let parts: Vec<_> =
-                route.path.split('/').map(|part| if part.starts_with('{') { "0" } else { part }).collect();
-            let (call, name) =
-                (format!("{} {}", route.method, parts.join("/")), format!("{} {}", route.method, route.path));
-            let found = [self.status(server, "", &call).await, self.status(server, "nobody", &call).await];
+            let parts: Vec<_> = route
+                .path
+                .split('/')
+                .map(|part| if part.starts_with('{') { "0" } else { part })
+                .collect();
+            let (call, name) = (
+                format!("{} {}", route.method, parts.join("/")),
+                format!("{} {}", route.method, route.path),
+            );
+            let found = [
+                self.status(server, "", &call).await,
+                self.status(server, "nobody", &call).await,
+            ];
             match route.need {
                 Need::Nothing => {
-                    assert!(open.contains(&name.as_str()) && !found.contains(&401), "{name}: {found:?}");
+                    assert!(
+                        open.contains(&name.as_str()) && !found.contains(&401),
+                        "{name}: {found:?}"
+                    );
                 }
                 _ if for_all_users.contains(&name.as_str()) => {
-                    assert!(found[0] == 401 && ![401, 403, 503].contains(&found[1]), "{name}: {found:?}");
+                    assert!(
+                        found[0] == 401 && ![401, 403, 503].contains(&found[1]),
+                        "{name}: {found:?}"
+                    );
                 }
                 _ => assert_eq!(found, [401, 403], "{name}"),
             }
@@ -218,10 +298,20 @@ impl Fixture {
             mechanism,
             password: SaltedPassword::of(mechanism, "secret", 4096),
         };
-        assert!(self.admin.alter_scram_credentials(&[change]).await.0[0].1.is_ok());
+        assert!(
+            self.admin.alter_scram_credentials(&[change]).await.0[0]
+                .1
+                .is_ok()
+        );
         let token = self.admin.create_token(&NewToken::default()).await.unwrap();
         // This also waits for the user and the token.
-        self.allow("scram", &[AclOperation::Describe], AclResourceType::Cluster, CLUSTER_NAME).await;
+        self.allow(
+            "scram",
+            &[AclOperation::Describe],
+            AclResourceType::Cluster,
+            CLUSTER_NAME,
+        )
+        .await;
         let bearer = format!("Bearer {}:{}", token.id, BASE64.encode(&token.hmac));
         let wrong = format!("Bearer {}:wrong", token.id);
         let jwts = [
@@ -246,7 +336,9 @@ impl Fixture {
                 (&bearer, 200),
             ];
             for (caller, expected) in others.into_iter().chain(jwts.clone()) {
-                let (status, text) = self.send(server, caller, "GET /metrics", &Value::Null).await;
+                let (status, text) = self
+                    .send(server, caller, "GET /metrics", &Value::Null)
+                    .await;
                 assert_eq!(status, expected, "{server} {caller}: {text}");
                 assert_eq!(
                     text.contains("mainstem_http_certificate_expiry_timestamp_seconds{"),
@@ -270,7 +362,10 @@ async fn admin_of(bootstrap: &str, user: &str) -> Admin {
 
 async fn cluster_of(bootstrap: &str, user: &str) -> Cluster {
     let mut config = client::Config::new(Vec::new());
-    client::Properties::parse(&client_settings(bootstrap, user)).unwrap().apply(&mut config).unwrap();
+    client::Properties::parse(&client_settings(bootstrap, user))
+        .unwrap()
+        .apply(&mut config)
+        .unwrap();
     Cluster::connect(config).await.unwrap()
 }
 

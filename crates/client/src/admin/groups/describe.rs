@@ -89,7 +89,11 @@ impl Admin {
                 include_authorized_operations: options.authorized_operations,
             },
             |requested, response| {
-                Ok(response.groups.into_iter().map(|group| read_consumer(requested.broker, &group)).collect())
+                Ok(response
+                    .groups
+                    .into_iter()
+                    .map(|group| read_consumer(requested.broker, &group))
+                    .collect())
             },
         );
         let described = new.await;
@@ -113,7 +117,9 @@ impl Admin {
 
     /// Returns a consumer group. See [`Admin::describe_consumer_groups`].
     pub async fn describe_group(&self, group: &str) -> Result<GroupDescription, Error> {
-        self.describe_consumer_groups(&[group.to_owned()], DescribeGroupsOptions::default()).await.only()
+        self.describe_consumer_groups(&[group.to_owned()], DescribeGroupsOptions::default())
+            .await
+            .only()
     }
 
     /// Returns groups of the classic protocol, for any purpose.
@@ -129,7 +135,11 @@ impl Admin {
                 include_authorized_operations: options.authorized_operations && version >= 3,
             },
             |requested, response| {
-                Ok(response.groups.into_iter().map(|group| read_classic(requested.broker, &group)).collect())
+                Ok(response
+                    .groups
+                    .into_iter()
+                    .map(|group| read_classic(requested.broker, &group))
+                    .collect())
             },
         )
         .await
@@ -148,7 +158,11 @@ impl Admin {
                 include_authorized_operations: options.authorized_operations,
             },
             |requested, response| {
-                Ok(response.groups.into_iter().map(|group| read_share(requested.broker, &group)).collect())
+                Ok(response
+                    .groups
+                    .into_iter()
+                    .map(|group| read_share(requested.broker, &group))
+                    .collect())
             },
         )
         .await
@@ -165,7 +179,11 @@ type GroupResult = (String, Result<GroupDescription, Error>);
 
 fn read_consumer(coordinator: NodeId, group: &consumer::DescribedGroup) -> GroupResult {
     let group_id = group.group_id.to_string();
-    let response = check(subject(&group_id), group.error_code, group.error_message.as_deref());
+    let response = check(
+        subject(&group_id),
+        group.error_code,
+        group.error_message.as_deref(),
+    );
     let response = response.map(|()| GroupDescription {
         group_id: group_id.clone(),
         group_type: GroupType::Consumer,
@@ -193,7 +211,11 @@ fn read_consumer_member(member: &consumer::Member) -> GroupMember {
         client_id: member.client_id.to_string(),
         host: member.client_host.to_string(),
         member_epoch: Some(member.member_epoch),
-        subscribed_topics: member.subscribed_topic_names.iter().map(ToString::to_string).collect(),
+        subscribed_topics: member
+            .subscribed_topic_names
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         subscribed_pattern: member
             .subscribed_topic_regex
             .as_ref()
@@ -207,7 +229,11 @@ fn read_consumer_member(member: &consumer::Member) -> GroupMember {
 
 fn read_share(coordinator: NodeId, group: &share::DescribedGroup) -> GroupResult {
     let group_id = group.group_id.to_string();
-    let response = check(subject(&group_id), group.error_code, group.error_message.as_deref());
+    let response = check(
+        subject(&group_id),
+        group.error_code,
+        group.error_message.as_deref(),
+    );
     let response = response.map(|()| GroupDescription {
         group_id: group_id.clone(),
         group_type: GroupType::Share,
@@ -232,9 +258,15 @@ fn read_share_member(member: &share::Member) -> GroupMember {
         client_id: member.client_id.to_string(),
         host: member.client_host.to_string(),
         member_epoch: Some(member.member_epoch),
-        subscribed_topics: member.subscribed_topic_names.iter().map(ToString::to_string).collect(),
+        subscribed_topics: member
+            .subscribed_topic_names
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         subscribed_pattern: None,
-        assignment: flatten(topics.map(|topic| (topic.topic_name.as_str(), topic.partitions.as_slice()))),
+        assignment: flatten(
+            topics.map(|topic| (topic.topic_name.as_str(), topic.partitions.as_slice())),
+        ),
         target_assignment: None,
         upgraded: None,
     }
@@ -242,7 +274,11 @@ fn read_share_member(member: &share::Member) -> GroupMember {
 
 fn read_classic(coordinator: NodeId, group: &classic::DescribedGroup) -> GroupResult {
     let group_id = group.group_id.to_string();
-    let response = check(subject(&group_id), group.error_code, group.error_message.as_deref());
+    let response = check(
+        subject(&group_id),
+        group.error_code,
+        group.error_message.as_deref(),
+    );
     let response = response.map(|()| GroupDescription {
         group_id: group_id.clone(),
         group_type: GroupType::Classic,
@@ -277,7 +313,11 @@ fn read_classic_member(member: &classic::DescribedGroupMember) -> GroupMember {
 
 fn flatten<'a>(topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> Vec<TopicPartition> {
     let mut partitions: Vec<TopicPartition> = topics
-        .flat_map(|(topic, partitions)| partitions.iter().map(move |p| TopicPartition::new(topic, *p)))
+        .flat_map(|(topic, partitions)| {
+            partitions
+                .iter()
+                .map(move |p| TopicPartition::new(topic, *p))
+        })
         .collect();
     partitions.cold_sort();
     partitions
@@ -318,7 +358,10 @@ mod tests {
         for (bytes, expected) in cases {
             let read = read_assignment(Bytes::from_static(bytes)).ok();
             let names = read.map(|list| list.iter().map(ToString::to_string).collect::<Vec<_>>());
-            assert_eq!(names, expected.map(|list| list.iter().map(ToString::to_string).collect()));
+            assert_eq!(
+                names,
+                expected.map(|list| list.iter().map(ToString::to_string).collect())
+            );
         }
     }
 }

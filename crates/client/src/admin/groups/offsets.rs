@@ -6,8 +6,9 @@ use crate::{
 };
 use base::CollectOrdered;
 use protocol::{
-    AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest,
-    ErrorCode, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchResponse,
+    AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsRequest, ErrorCode, OffsetCommitRequest, OffsetDeleteRequest,
+    OffsetFetchRequest, OffsetFetchResponse,
     alter_share_group_offsets::request::{
         AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
     },
@@ -18,7 +19,9 @@ use protocol::{
     },
     offset_commit::request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic},
     offset_delete::request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic},
-    offset_fetch::request::{OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics},
+    offset_fetch::request::{
+        OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+    },
 };
 use std::collections::BTreeMap;
 
@@ -44,7 +47,10 @@ pub struct OffsetsOf {
 
 impl From<&str> for OffsetsOf {
     fn from(group: &str) -> Self {
-        Self { group: group.to_owned(), partitions: None }
+        Self {
+            group: group.to_owned(),
+            partitions: None,
+        }
     }
 }
 
@@ -89,12 +95,16 @@ impl Admin {
         require_stable: bool,
     ) -> impl Future<Output = Each<String, GroupOffsets>> + Send + 'a {
         boxed(async move {
-            let only: BTreeMap<&str, &Option<Vec<TopicPartition>>> =
-                groups.iter().map(|of| (of.group.as_str(), &of.partitions)).collect_map();
+            let only: BTreeMap<&str, &Option<Vec<TopicPartition>>> = groups
+                .iter()
+                .map(|of| (of.group.as_str(), &of.partitions))
+                .collect_map();
             self.each(
-                Call::new(groups.iter().map(|of| of.group.clone()), |group| coordinator(group))
-                    .max_version(LAST_WITH_NAMES)
-                    .batch(groups_in_one),
+                Call::new(groups.iter().map(|of| of.group.clone()), |group| {
+                    coordinator(group)
+                })
+                .max_version(LAST_WITH_NAMES)
+                .batch(groups_in_one),
                 |groups, version| {
                     let requested = groups.iter().map(|group| {
                         let partitions = only.get(group.as_str()).and_then(|only| only.as_deref());
@@ -116,7 +126,10 @@ impl Admin {
         &self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
-        let offsets = self.list_group_offsets(&[group.into()], false).await.only()?;
+        let offsets = self
+            .list_group_offsets(&[group.into()], false)
+            .await
+            .only()?;
         match offsets.failed.into_iter().next() {
             Some((_, error)) => Err(error),
             None => Ok(offsets.committed),
@@ -130,7 +143,8 @@ impl Admin {
         group: &str,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
     ) -> Each<TopicPartition, ()> {
-        self.commit_as(&GroupMetadata::of_group(group), offsets).await
+        self.commit_as(&GroupMetadata::of_group(group), offsets)
+            .await
     }
 
     /// Commits offsets as a member of a classic, consumer or streams group. It is for members that are not a
@@ -157,7 +171,8 @@ impl Admin {
         boxed(async move {
             let group = member.group_id.as_str();
             self.each(
-                Call::new(offsets.keys().cloned(), |_| coordinator(group)).max_version(LAST_WITH_NAMES),
+                Call::new(offsets.keys().cloned(), |_| coordinator(group))
+                    .max_version(LAST_WITH_NAMES),
                 |partitions, version| OffsetCommitRequest {
                     group_id: group.into(),
                     generation_id_or_member_epoch: member.generation,
@@ -190,7 +205,13 @@ impl Admin {
                     let mut responses = Vec::new();
                     for topic in &response.topics {
                         for p in &topic.partitions {
-                            responses.push(about(group, &topic.name, p.partition_index, p.error_code, None));
+                            responses.push(about(
+                                group,
+                                &topic.name,
+                                p.partition_index,
+                                p.error_code,
+                                None,
+                            ));
                         }
                     }
                     Ok(responses)
@@ -213,10 +234,15 @@ impl Admin {
                 group_id: group.into(),
                 topics: by_topic(
                     partitions.iter().map(|at| {
-                        let partition = OffsetDeleteRequestPartition { partition_index: at.partition };
+                        let partition = OffsetDeleteRequestPartition {
+                            partition_index: at.partition,
+                        };
                         (at.topic.as_ref(), partition)
                     }),
-                    |name, partitions| OffsetDeleteRequestTopic { name: name.into(), partitions },
+                    |name, partitions| OffsetDeleteRequestTopic {
+                        name: name.into(),
+                        partitions,
+                    },
                 ),
             },
             |_, response| {
@@ -224,7 +250,13 @@ impl Admin {
                 let mut responses = Vec::new();
                 for topic in &response.topics {
                     for p in &topic.partitions {
-                        responses.push(about(group, &topic.name, p.partition_index, p.error_code, None));
+                        responses.push(about(
+                            group,
+                            &topic.name,
+                            p.partition_index,
+                            p.error_code,
+                            None,
+                        ));
                     }
                 }
                 Ok(responses)
@@ -234,24 +266,38 @@ impl Admin {
     }
 
     /// Returns the positions of share groups.
-    pub async fn list_share_group_offsets(&self, groups: &[OffsetsOf]) -> Each<String, ShareGroupOffsets> {
-        let only: BTreeMap<&str, &Option<Vec<TopicPartition>>> =
-            groups.iter().map(|of| (of.group.as_str(), &of.partitions)).collect_map();
+    pub async fn list_share_group_offsets(
+        &self,
+        groups: &[OffsetsOf],
+    ) -> Each<String, ShareGroupOffsets> {
+        let only: BTreeMap<&str, &Option<Vec<TopicPartition>>> = groups
+            .iter()
+            .map(|of| (of.group.as_str(), &of.partitions))
+            .collect_map();
         let requested = |group: &String| DescribeShareGroupOffsetsRequestGroup {
             group_id: group.into(),
-            topics: only.get(group.as_str()).and_then(|only| only.as_deref()).map(|partitions| {
-                by_topic(
-                    partitions.iter().map(|at| (at.topic.as_ref(), at.partition)),
-                    |topic_name, partitions| DescribeShareGroupOffsetsRequestTopic {
-                        topic_name: topic_name.into(),
-                        partitions,
-                    },
-                )
-            }),
+            topics: only
+                .get(group.as_str())
+                .and_then(|only| only.as_deref())
+                .map(|partitions| {
+                    by_topic(
+                        partitions
+                            .iter()
+                            .map(|at| (at.topic.as_ref(), at.partition)),
+                        |topic_name, partitions| DescribeShareGroupOffsetsRequestTopic {
+                            topic_name: topic_name.into(),
+                            partitions,
+                        },
+                    )
+                }),
         };
         self.each(
-            Call::new(groups.iter().map(|of| of.group.clone()), |group| coordinator(group)),
-            |groups, _| DescribeShareGroupOffsetsRequest { groups: groups.iter().map(requested).collect() },
+            Call::new(groups.iter().map(|of| of.group.clone()), |group| {
+                coordinator(group)
+            }),
+            |groups, _| DescribeShareGroupOffsetsRequest {
+                groups: groups.iter().map(requested).collect(),
+            },
             |_, response| Ok(response.groups.iter().map(read_share_offsets).collect()),
         )
         .await
@@ -282,7 +328,11 @@ impl Admin {
                 ),
             },
             |_, response| {
-                check(subject(group), response.error_code, response.error_message.as_deref())?;
+                check(
+                    subject(group),
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )?;
                 let mut responses = Vec::new();
                 for topic in &response.responses {
                     for p in &topic.partitions {
@@ -303,22 +353,35 @@ impl Admin {
     }
 
     /// Deletes the positions of a share group without members for these topics.
-    pub async fn delete_share_group_offsets(&self, group: &str, topics: &[String]) -> Each<String, ()> {
+    pub async fn delete_share_group_offsets(
+        &self,
+        group: &str,
+        topics: &[String],
+    ) -> Each<String, ()> {
         self.each(
             Call::new(topics.iter().cloned(), |_| coordinator(group)),
             |topics, _| DeleteShareGroupOffsetsRequest {
                 group_id: group.into(),
                 topics: topics
                     .iter()
-                    .map(|topic| DeleteShareGroupOffsetsRequestTopic { topic_name: topic.into() })
+                    .map(|topic| DeleteShareGroupOffsetsRequestTopic {
+                        topic_name: topic.into(),
+                    })
                     .collect(),
             },
             |_, response| {
-                check(subject(group), response.error_code, response.error_message.as_deref())?;
+                check(
+                    subject(group),
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )?;
                 let responses = response.responses.iter().map(|topic| {
                     let name = topic.topic_name.to_string();
                     let of = format!("{} at topic `{name}`", subject(group));
-                    (name, check(of, topic.error_code, topic.error_message.as_deref()))
+                    (
+                        name,
+                        check(of, topic.error_code, topic.error_message.as_deref()),
+                    )
                 });
                 Ok(responses.collect())
             },
@@ -355,17 +418,21 @@ fn fetch_request<'a>(
         if version < 8 {
             request.group_id = group.into();
             request.topics = partitions.map(|partitions| {
-                by_topic(partitions, |name, partition_indexes| OffsetFetchRequestTopic {
-                    name: name.into(),
-                    partition_indexes,
+                by_topic(partitions, |name, partition_indexes| {
+                    OffsetFetchRequestTopic {
+                        name: name.into(),
+                        partition_indexes,
+                    }
                 })
             });
         } else {
             let topics = partitions.map(|partitions| {
-                by_topic(partitions, |name, partition_indexes| OffsetFetchRequestTopics {
-                    name: name.into(),
-                    partition_indexes,
-                    ..Default::default()
+                by_topic(partitions, |name, partition_indexes| {
+                    OffsetFetchRequestTopics {
+                        name: name.into(),
+                        partition_indexes,
+                        ..Default::default()
+                    }
                 })
             });
             request.groups.push(OffsetFetchRequestGroup {
@@ -378,7 +445,10 @@ fn fetch_request<'a>(
     request
 }
 
-fn read_fetched(requested: &[String], response: &OffsetFetchResponse) -> ItemResults<String, GroupOffsets> {
+fn read_fetched(
+    requested: &[String],
+    response: &OffsetFetchResponse,
+) -> ItemResults<String, GroupOffsets> {
     let mut responses = Vec::new();
     // Before version 8, the response is about one group and does not name it.
     if let ([group], true) = (requested, response.groups.is_empty()) {
@@ -391,7 +461,10 @@ fn read_fetched(requested: &[String], response: &OffsetFetchResponse) -> ItemRes
                 metadata: p.metadata.as_deref(),
             })
         });
-        responses.push((group.clone(), read_group(group, response.error_code, partitions)));
+        responses.push((
+            group.clone(),
+            read_group(group, response.error_code, partitions),
+        ));
     }
     for group in &response.groups {
         let partitions = group.topics.iter().flat_map(|topic| {
@@ -425,14 +498,30 @@ fn read_group<'a>(
 ) -> Result<GroupOffsets, Error> {
     check(subject(group), code, None)?;
     let mut offsets = GroupOffsets::default();
-    for FetchedOffsets { at, code, offset, leader_epoch, metadata } in partitions {
+    for FetchedOffsets {
+        at,
+        code,
+        offset,
+        leader_epoch,
+        metadata,
+    } in partitions
+    {
         match check(format!("{} at {at}", subject(group)), code, None) {
             // Ask for all offsets again when the transaction may have ended.
-            Err(error) if error.code() == Some(ErrorCode::UNSTABLE_OFFSET_COMMIT) => return Err(error),
+            Err(error) if error.code() == Some(ErrorCode::UNSTABLE_OFFSET_COMMIT) => {
+                return Err(error);
+            }
             Err(error) => offsets.failed.push((at, error)),
             Ok(()) if offset >= 0 => {
                 let metadata = metadata.unwrap_or_default().to_owned();
-                offsets.committed.insert(at, CommittedOffset { offset, leader_epoch, metadata });
+                offsets.committed.insert(
+                    at,
+                    CommittedOffset {
+                        offset,
+                        leader_epoch,
+                        metadata,
+                    },
+                );
             }
             Ok(()) => {}
         }
@@ -444,12 +533,23 @@ fn read_share_offsets(
     group: &DescribeShareGroupOffsetsResponseGroup,
 ) -> (String, Result<ShareGroupOffsets, Error>) {
     let name = group.group_id.to_string();
-    let response = check(subject(&name), group.error_code, group.error_message.as_deref()).map(|()| {
+    let response = check(
+        subject(&name),
+        group.error_code,
+        group.error_message.as_deref(),
+    )
+    .map(|()| {
         let mut offsets = ShareGroupOffsets::default();
         for topic in &group.topics {
             for p in &topic.partitions {
                 let message = p.error_message.as_deref();
-                match about(&name, &topic.topic_name, p.partition_index, p.error_code, message) {
+                match about(
+                    &name,
+                    &topic.topic_name,
+                    p.partition_index,
+                    p.error_code,
+                    message,
+                ) {
                     (at, Err(error)) => offsets.failed.push((at, error)),
                     (at, Ok(())) if p.start_offset >= 0 => {
                         let lag = (p.lag >= 0).then_some(p.lag);
@@ -479,43 +579,76 @@ mod tests {
 
     #[test]
     fn one_group_or_many_by_version() {
-        let only = [TopicPartition::new("t", 1), TopicPartition::new("u", 0), TopicPartition::new("t", 0)];
+        let only = [
+            TopicPartition::new("t", 1),
+            TopicPartition::new("u", 0),
+            TopicPartition::new("t", 0),
+        ];
         let old = fetch_request([("g", Some(&only[..]))].into_iter(), 7);
         assert_eq!((old.group_id.as_str(), old.groups.len()), ("g", 0));
-        let topics: Vec<_> =
-            old.topics.unwrap().into_iter().map(|t| (t.name.to_string(), t.partition_indexes)).collect();
-        assert_eq!(topics, [("t".to_owned(), vec![1, 0]), ("u".to_owned(), vec![0])]);
+        let topics: Vec<_> = old
+            .topics
+            .unwrap()
+            .into_iter()
+            .map(|t| (t.name.to_string(), t.partition_indexes))
+            .collect();
+        assert_eq!(
+            topics,
+            [("t".to_owned(), vec![1, 0]), ("u".to_owned(), vec![0])]
+        );
         assert!(fetch_request([("g", None)].into_iter(), 7).topics.is_none());
 
         let new = fetch_request([("g", None), ("h", Some(&only[..1]))].into_iter(), 8);
         assert_eq!((new.group_id.as_str(), new.groups.len()), ("", 2));
         assert!(new.groups[0].topics.is_none());
-        assert_eq!(new.groups[1].topics.as_ref().unwrap()[0].partition_indexes, [1]);
+        assert_eq!(
+            new.groups[1].topics.as_ref().unwrap()[0].partition_indexes,
+            [1]
+        );
     }
 
     /// Partitions 0 to 2: committed at 5, not committed, and with this code.
     fn responses(code: ErrorCode) -> [OffsetFetchResponse; 2] {
         let rows = [(0, 5, 0), (1, -1, 0), (2, -1, code.0)];
-        let old = rows.map(|(partition_index, committed_offset, error_code)| OffsetFetchResponsePartition {
-            partition_index,
-            committed_offset,
-            error_code,
-            ..Default::default()
+        let old = rows.map(|(partition_index, committed_offset, error_code)| {
+            OffsetFetchResponsePartition {
+                partition_index,
+                committed_offset,
+                error_code,
+                ..Default::default()
+            }
         });
-        let new = rows.map(|(partition_index, committed_offset, error_code)| OffsetFetchResponsePartitions {
-            partition_index,
-            committed_offset,
-            error_code,
-            ..Default::default()
+        let new = rows.map(|(partition_index, committed_offset, error_code)| {
+            OffsetFetchResponsePartitions {
+                partition_index,
+                committed_offset,
+                error_code,
+                ..Default::default()
+            }
         });
-        let old = OffsetFetchResponseTopic { name: "t".into(), partitions: old.to_vec() };
-        let new =
-            OffsetFetchResponseTopics { name: "t".into(), partitions: new.to_vec(), ..Default::default() };
-        let group =
-            OffsetFetchResponseGroup { group_id: "g".into(), topics: vec![new], ..Default::default() };
+        let old = OffsetFetchResponseTopic {
+            name: "t".into(),
+            partitions: old.to_vec(),
+        };
+        let new = OffsetFetchResponseTopics {
+            name: "t".into(),
+            partitions: new.to_vec(),
+            ..Default::default()
+        };
+        let group = OffsetFetchResponseGroup {
+            group_id: "g".into(),
+            topics: vec![new],
+            ..Default::default()
+        };
         [
-            OffsetFetchResponse { topics: vec![old], ..Default::default() },
-            OffsetFetchResponse { groups: vec![group], ..Default::default() },
+            OffsetFetchResponse {
+                topics: vec![old],
+                ..Default::default()
+            },
+            OffsetFetchResponse {
+                groups: vec![group],
+                ..Default::default()
+            },
         ]
     }
 

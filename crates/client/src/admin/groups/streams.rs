@@ -2,12 +2,15 @@ use super::{GroupState, coordinator, subject};
 use crate::{
     Address, Error,
     admin::{
-        AclOperation, Admin, DescribeGroupsOptions, Each, acls::authorized_operations, check, route::Call,
+        AclOperation, Admin, DescribeGroupsOptions, Each, acls::authorized_operations, check,
+        route::Call,
     },
     group::heartbeat::LEAVE_EPOCH,
 };
 use base::{CollectOrdered, NodeId};
-use protocol::{StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, streams_group_describe::response};
+use protocol::{
+    StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest, streams_group_describe::response,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A group of Kafka Streams (KIP-1071).
@@ -142,7 +145,11 @@ impl Admin {
                 ..Default::default()
             },
             |requested, response| {
-                Ok(response.groups.iter().map(|group| read(requested.broker, group)).collect())
+                Ok(response
+                    .groups
+                    .iter()
+                    .map(|group| read(requested.broker, group))
+                    .collect())
             },
         )
         .await
@@ -150,7 +157,11 @@ impl Admin {
 
     /// Removes members from a streams group, by sending the last heartbeat in their place. A member that still runs
     /// joins again.
-    pub async fn remove_streams_members(&self, group: &str, member_ids: &[String]) -> Each<String, ()> {
+    pub async fn remove_streams_members(
+        &self,
+        group: &str,
+        member_ids: &[String],
+    ) -> Each<String, ()> {
         self.each(
             Call::new(member_ids.iter().cloned(), |_| coordinator(group)).batch(|_| 1),
             |member_ids, _| StreamsGroupHeartbeatRequest {
@@ -160,8 +171,18 @@ impl Admin {
                 ..Default::default()
             },
             |requested, response| {
-                let left = || check(subject(group), response.error_code, response.error_message.as_deref());
-                Ok(requested.keys.iter().map(|member_id| (member_id.clone(), left())).collect())
+                let left = || {
+                    check(
+                        subject(group),
+                        response.error_code,
+                        response.error_message.as_deref(),
+                    )
+                };
+                Ok(requested
+                    .keys
+                    .iter()
+                    .map(|member_id| (member_id.clone(), left()))
+                    .collect())
             },
         )
         .await
@@ -173,7 +194,11 @@ fn read(
     group: &response::DescribedGroup,
 ) -> (String, Result<StreamsGroupDescription, Error>) {
     let group_id = group.group_id.to_string();
-    let response = check(subject(&group_id), group.error_code, group.error_message.as_deref());
+    let response = check(
+        subject(&group_id),
+        group.error_code,
+        group.error_message.as_deref(),
+    );
     let response = response.map(|()| StreamsGroupDescription {
         group_id: group_id.clone(),
         state: group.group_state.parse().unwrap_or(GroupState::Unknown),
@@ -198,7 +223,11 @@ fn read_subtopology(subtopology: &response::Subtopology) -> Subtopology {
     let infos = |topics: &[response::TopicInfo]| topics.iter().map(read_topic_info).collect();
     Subtopology {
         id: subtopology.subtopology_id.to_string(),
-        source_topics: subtopology.source_topics.iter().map(ToString::to_string).collect(),
+        source_topics: subtopology
+            .source_topics
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         repartition_sink_topics: subtopology
             .repartition_sink_topics
             .iter()
@@ -219,7 +248,10 @@ fn read_topic_info(topic: &response::TopicInfo) -> TopicInfo {
 }
 
 fn read_pairs(pairs: &[response::KeyValue]) -> BTreeMap<String, String> {
-    pairs.iter().map(|pair| (pair.key.to_string(), pair.value.to_string())).collect_map()
+    pairs
+        .iter()
+        .map(|pair| (pair.key.to_string(), pair.value.to_string()))
+        .collect_map()
 }
 
 fn read_member(member: &response::Member) -> StreamsMember {
@@ -232,13 +264,17 @@ fn read_member(member: &response::Member) -> StreamsMember {
         host: member.client_host.to_string(),
         topology_epoch: member.topology_epoch,
         process_id: member.process_id.to_string(),
-        user_endpoint: member
-            .user_endpoint
-            .as_ref()
-            .map(|endpoint| Address { host: endpoint.host.to_string(), port: endpoint.port }),
+        user_endpoint: member.user_endpoint.as_ref().map(|endpoint| Address {
+            host: endpoint.host.to_string(),
+            port: endpoint.port,
+        }),
         client_tags: read_pairs(&member.client_tags),
         task_offsets: member.task_offsets.iter().map(read_task_offset).collect(),
-        task_end_offsets: member.task_end_offsets.iter().map(read_task_offset).collect(),
+        task_end_offsets: member
+            .task_end_offsets
+            .iter()
+            .map(read_task_offset)
+            .collect(),
         assignment: read_tasks(&member.assignment),
         target_assignment: read_tasks(&member.target_assignment),
         classic: member.is_classic,
@@ -255,7 +291,10 @@ fn read_task_offset(task: &response::TaskOffset) -> TaskOffset {
 
 fn read_tasks(assignment: &response::Assignment) -> StreamsTasks {
     let tasks = |tasks: &[response::TaskIds]| {
-        tasks.iter().map(|task| (task.subtopology_id.to_string(), task.partitions.clone())).collect_map()
+        tasks
+            .iter()
+            .map(|task| (task.subtopology_id.to_string(), task.partitions.clone()))
+            .collect_map()
     };
     StreamsTasks {
         active: tasks(&assignment.active_tasks),

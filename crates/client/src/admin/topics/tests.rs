@@ -9,17 +9,21 @@ fn page(topics: &[(&str, &[i32])], next: Option<(&str, i32)>) -> DescribeTopicPa
         name: Some((*name).into()),
         partitions: partitions
             .iter()
-            .map(|&partition_index| DescribeTopicPartitionsResponsePartition {
-                partition_index,
-                ..Default::default()
-            })
+            .map(
+                |&partition_index| DescribeTopicPartitionsResponsePartition {
+                    partition_index,
+                    ..Default::default()
+                },
+            )
             .collect(),
         ..Default::default()
     };
     DescribeTopicPartitionsResponse {
         topics: topics.iter().map(topic).collect(),
-        next_cursor: next
-            .map(|(topic, partition_index)| NextCursor { topic_name: topic.into(), partition_index }),
+        next_cursor: next.map(|(topic, partition_index)| NextCursor {
+            topic_name: topic.into(),
+            partition_index,
+        }),
         ..Default::default()
     }
 }
@@ -31,15 +35,20 @@ fn check_pages(pages: Vec<DescribeTopicPartitionsResponse>, requested: &[&str], 
     let mut requests = Vec::new();
     let mut pages = pages.into_iter();
     while let Some((names, cursor)) = collected.next_request() {
-        let from =
-            cursor.map_or(String::new(), |at| format!(" from {}-{}", at.topic_name, at.partition_index));
+        let from = cursor.map_or(String::new(), |at| {
+            format!(" from {}-{}", at.topic_name, at.partition_index)
+        });
         requests.push(format!("{}{from}", names.concat()));
         collected.read(&pages.next().expect("no question is left without a page"));
     }
     assert_eq!(requests, requested);
     let shown = collected.finish().into_iter().map(|(topic, response)| {
-        let partitions =
-            response.map(|t| t.partitions.iter().map(|p| p.index.to_string()).collect::<String>());
+        let partitions = response.map(|t| {
+            t.partitions
+                .iter()
+                .map(|p| p.index.to_string())
+                .collect::<String>()
+        });
         let shown = partitions.unwrap_or_else(|_| "failed".to_owned());
         format!("{}:{shown}", topic.name().unwrap())
     });
@@ -55,7 +64,11 @@ fn pages_are_put_together() {
         page(&[("a", &[2]), ("b", &[0])], Some(("c", 0))),
         page(&[("c", &[1, 0])], None),
     ];
-    check_pages(three, &["abc", "abc from a-2", "c from c-0"], "a:012 b:0 c:01");
+    check_pages(
+        three,
+        &["abc", "abc from a-2", "c from c-0"],
+        "a:012 b:0 c:01",
+    );
 }
 
 #[test]
@@ -78,11 +91,26 @@ fn a_topic_is_answered_as_it_was_named() {
     };
     let none = ErrorCode::NONE;
     for (requested, response, expected) in [
-        (TopicRef::from("t"), deleted(Some("t"), none), TopicRef::from("t")),
-        (TopicRef::from(id), deleted(Some("t"), none), TopicRef::from(id)),
-        (TopicRef::from(id), deleted(None, ErrorCode::UNKNOWN_TOPIC_ID), TopicRef::from(id)),
+        (
+            TopicRef::from("t"),
+            deleted(Some("t"), none),
+            TopicRef::from("t"),
+        ),
+        (
+            TopicRef::from(id),
+            deleted(Some("t"), none),
+            TopicRef::from(id),
+        ),
+        (
+            TopicRef::from(id),
+            deleted(None, ErrorCode::UNKNOWN_TOPIC_ID),
+            TopicRef::from(id),
+        ),
     ] {
         let (key, outcome) = read_deleted(&ids_of(&[requested]), &response);
-        assert_eq!((key, outcome.is_ok()), (expected, response.error_code == none.0));
+        assert_eq!(
+            (key, outcome.is_ok()),
+            (expected, response.error_code == none.0)
+        );
     }
 }

@@ -13,8 +13,10 @@ use std::{collections::BTreeMap, sync::Arc};
 pub(super) fn assign(members: &[&Member], topics: &SubscribedTopics<'_>) -> Plan {
     let mut places = members.to_vec();
     places.cold_sort_by_key(|member| member.place());
-    let mut shares: Vec<Share<'_>> =
-        topics.iter().map(|(topic, partitions)| Share::new(topic, partitions, &places)).collect();
+    let mut shares: Vec<Share<'_>> = topics
+        .iter()
+        .map(|(topic, partitions)| Share::new(topic, partitions, &places))
+        .collect();
 
     let mut plan = nothing(members);
     if shares.iter().any(|share| share.racks_matter) {
@@ -31,9 +33,20 @@ pub(super) fn assign(members: &[&Member], topics: &SubscribedTopics<'_>) -> Plan
 fn match_racks(shares: &mut [Share<'_>], plan: &mut Plan) {
     let mut alike: BTreeMap<(Vec<&str>, usize), Vec<&mut Share<'_>>> = BTreeMap::new();
     for share in shares {
-        if share.consumers.iter().any(|consumer| consumer.member.rack().is_some()) {
-            let ids = share.consumers.iter().map(|consumer| consumer.member.id.as_ref()).collect();
-            alike.entry((ids, share.partitions.len())).or_default().push(share);
+        if share
+            .consumers
+            .iter()
+            .any(|consumer| consumer.member.rack().is_some())
+        {
+            let ids = share
+                .consumers
+                .iter()
+                .map(|consumer| consumer.member.id.as_ref())
+                .collect();
+            alike
+                .entry((ids, share.partitions.len()))
+                .or_default()
+                .push(share);
         }
     }
     for mut group in alike.into_values() {
@@ -53,12 +66,21 @@ fn match_racks(shares: &mut [Share<'_>], plan: &mut Plan) {
 /// each nearby.
 fn match_co_partitioned(shares: &mut [&mut Share<'_>], plan: &mut Plan) {
     let [first, ..] = shares else { return };
-    let (partitions, mut open) = (first.partitions.len(), (0..first.consumers.len()).collect::<Vec<_>>());
+    let (partitions, mut open) = (
+        first.partitions.len(),
+        (0..first.consumers.len()).collect::<Vec<_>>(),
+    );
     for partition in 0..partitions {
         let suits = |share: &&mut Share<'_>, consumer: usize| {
-            share.due(consumer) > 0 && is_near(share.consumers[consumer].member, &share.partitions[partition])
+            share.due(consumer) > 0
+                && is_near(
+                    share.consumers[consumer].member,
+                    &share.partitions[partition],
+                )
         };
-        let Some(at) = open.iter().position(|&consumer| shares.iter().all(|share| suits(share, consumer)))
+        let Some(at) = open
+            .iter()
+            .position(|&consumer| shares.iter().all(|share| suits(share, consumer)))
         else {
             continue;
         };
@@ -99,12 +121,17 @@ struct Consumer<'a> {
 impl<'a> Share<'a> {
     fn new(topic: &'a Arc<str>, partitions: &'a [Racks], places: &[&'a Member]) -> Self {
         let subscribers = places.iter().filter(|member| member.subscribes_to(topic));
-        let consumers: Vec<_> = subscribers.map(|&member| Consumer { member, given: 0 }).collect();
+        let consumers: Vec<_> = subscribers
+            .map(|&member| Consumer { member, given: 0 })
+            .collect();
         let all_racks: Vec<&Racks> = partitions.iter().collect();
         Self {
             topic,
             partitions,
-            racks_matter: racks_matter(consumers.iter().map(|consumer| consumer.member), &all_racks),
+            racks_matter: racks_matter(
+                consumers.iter().map(|consumer| consumer.member),
+                &all_racks,
+            ),
             unassigned: (0..partitions.len()).collect(),
             quota: partitions.len() / consumers.len(),
             extras: partitions.len() % consumers.len(),
@@ -117,7 +144,12 @@ impl<'a> Share<'a> {
         (self.quota + usize::from(self.extras > 0)).saturating_sub(self.consumers[consumer].given)
     }
 
-    fn give_while_due(&mut self, consumer: usize, suits: impl Fn(&Member, &Racks) -> bool, plan: &mut Plan) {
+    fn give_while_due(
+        &mut self,
+        consumer: usize,
+        suits: impl Fn(&Member, &Racks) -> bool,
+        plan: &mut Plan,
+    ) {
         let mut due = self.due(consumer);
         let (member, partitions) = (self.consumers[consumer].member, self.partitions);
         let taken = self.unassigned.extract_if(.., |partition| {
@@ -136,9 +168,13 @@ impl<'a> Share<'a> {
         if had <= self.quota && *given > self.quota {
             self.extras -= 1;
         }
-        let entry = plan.get_mut(&member.id).expect("every member is in the plan");
+        let entry = plan
+            .get_mut(&member.id)
+            .expect("every member is in the plan");
         entry.extend(
-            partitions.iter().map(|&partition| TopicPartition::new(self.topic.clone(), index(partition))),
+            partitions
+                .iter()
+                .map(|&partition| TopicPartition::new(self.topic.clone(), index(partition))),
         );
     }
 }

@@ -11,7 +11,9 @@ pub(super) fn assign(members: &[&Member], topics: &SubscribedTopics<'_>) -> Plan
     let mut turns = circle.iter().cycle();
     for (&topic, racks) in topics {
         for partition in 0..racks.len() {
-            let next = turns.find(|member| member.subscribes_to(topic)).expect("somebody subscribes to it");
+            let next = turns
+                .find(|member| member.subscribes_to(topic))
+                .expect("somebody subscribes to it");
             let given = plan.get_mut(&next.id).expect("every member is in the plan");
             given.insert(TopicPartition::new(topic.clone(), index(partition)));
         }

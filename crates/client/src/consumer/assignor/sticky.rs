@@ -68,7 +68,9 @@ pub(super) fn assign(
     let group = Group::new(members, topics);
     let claims: Vec<Claim> = members.iter().map(|member| claim(member)).collect();
     let previous = PreviousClaims::new(&group, &claims);
-    let owners = match members.iter().all(|other| other.subscription.topics == members[0].subscription.topics)
+    let owners = match members
+        .iter()
+        .all(|other| other.subscription.topics == members[0].subscription.topics)
     {
         true => alike::assign(&group, &previous),
         false => general::assign(&group, &previous),
@@ -78,7 +80,9 @@ pub(super) fn assign(
             continue;
         }
         let Partition { topic, index, .. } = group.partitions[number];
-        let given = plan.get_mut(&members[member].id).expect("every member is in the plan");
+        let given = plan
+            .get_mut(&members[member].id)
+            .expect("every member is in the plan");
         given.insert(TopicPartition::new(group.topics[topic].name.clone(), index));
     }
     plan
@@ -90,8 +94,13 @@ impl<'a> Group<'a> {
         for (topic, (&name, &all)) in subscribed.iter().enumerate() {
             let first = partitions.len();
             let numbered = all.iter().enumerate();
-            partitions.extend(numbered.map(|(at, racks)| Partition { topic, index: index(at), racks }));
-            let subscribers = (0..members.len()).filter(|&member| members[member].subscribes_to(name));
+            partitions.extend(numbered.map(|(at, racks)| Partition {
+                topic,
+                index: index(at),
+                racks,
+            }));
+            let subscribers =
+                (0..members.len()).filter(|&member| members[member].subscribes_to(name));
             topics.push(Topic {
                 name,
                 partitions: first..partitions.len(),
@@ -100,29 +109,45 @@ impl<'a> Group<'a> {
         }
         let racks: Vec<&Racks> = partitions.iter().map(|partition| partition.racks).collect();
         let racks_matter = racks_matter(members.iter().copied(), &racks);
-        Self { members, topics, partitions, racks_matter }
+        Self {
+            members,
+            topics,
+            partitions,
+            racks_matter,
+        }
     }
 
     /// Returns the number of a partition. `None` if it does not exist or has no subscriber.
     fn number_of(&self, at: &TopicPartition) -> Option<usize> {
-        let topic = self.topics.binary_search_by(|topic| topic.name.cmp(&at.topic)).ok()?;
+        let topic = self
+            .topics
+            .binary_search_by(|topic| topic.name.cmp(&at.topic))
+            .ok()?;
         let Range { start, end } = self.topics[topic].partitions;
         let number = start.checked_add(usize::try_from(at.partition).ok()?)?;
         (number < end).then_some(number)
     }
 
     fn subscribes_to(&self, member: usize, topic: usize) -> bool {
-        self.topics[topic].subscribers.binary_search(&member).is_ok()
+        self.topics[topic]
+            .subscribers
+            .binary_search(&member)
+            .is_ok()
     }
 
     /// Whether the member is far from the partition. A member without a rack is far from none.
     fn is_far(&self, member: usize, partition: usize) -> bool {
         let racks = self.partitions[partition].racks;
-        self.racks_matter && self.members[member].rack().is_some_and(|rack| !racks.contains(rack))
+        self.racks_matter
+            && self.members[member]
+                .rack()
+                .is_some_and(|rack| !racks.contains(rack))
     }
 
     fn is_in_its_rack(&self, member: usize, partition: usize) -> bool {
         let racks = self.partitions[partition].racks;
-        self.members[member].rack().is_some_and(|rack| racks.contains(rack))
+        self.members[member]
+            .rack()
+            .is_some_and(|rack| racks.contains(rack))
     }
 }

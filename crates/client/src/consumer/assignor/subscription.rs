@@ -79,7 +79,13 @@ pub enum Error {
 
 impl Default for Subscription {
     fn default() -> Self {
-        Self { topics: BTreeSet::new(), user_data: None, owned: BTreeSet::new(), generation: -1, rack: None }
+        Self {
+            topics: BTreeSet::new(),
+            user_data: None,
+            owned: BTreeSet::new(),
+            generation: -1,
+            rack: None,
+        }
     }
 }
 
@@ -96,15 +102,25 @@ impl Subscription {
         use consumer_protocol_subscription::TopicPartition as Owned;
         let owned = by_topic(&self.owned).into_iter();
         let message = ConsumerProtocolSubscription {
-            topics: self.topics.iter().map(|topic| topic.as_ref().into()).collect(),
+            topics: self
+                .topics
+                .iter()
+                .map(|topic| topic.as_ref().into())
+                .collect(),
             user_data: self.user_data.clone(),
             owned_partitions: owned
-                .map(|(topic, partitions)| Owned { topic: topic.into(), partitions })
+                .map(|(topic, partitions)| Owned {
+                    topic: topic.into(),
+                    partitions,
+                })
                 .collect(),
             generation_id: self.generation,
             rack_id: self.rack.as_deref().map(Into::into),
         };
-        encode(&message, version).map_err(|source| Error::Encode { what: SUBSCRIPTION, source })
+        encode(&message, version).map_err(|source| Error::Encode {
+            what: SUBSCRIPTION,
+            source,
+        })
     }
 
     /// Decodes the subscription of `member`.
@@ -112,11 +128,18 @@ impl Subscription {
         let message: ConsumerProtocolSubscription = decode(SUBSCRIPTION, member, bytes.into())?;
         let owned = message.owned_partitions.iter();
         Ok(Self {
-            topics: message.topics.iter().map(|topic| topic.as_str().into()).collect_set(),
+            topics: message
+                .topics
+                .iter()
+                .map(|topic| topic.as_str().into())
+                .collect_set(),
             user_data: message.user_data,
             owned: flat(owned.map(|owned| (owned.topic.as_str(), &owned.partitions[..]))),
             generation: message.generation_id.max(-1),
-            rack: message.rack_id.filter(|rack| !rack.as_str().is_empty()).map(String::from),
+            rack: message
+                .rack_id
+                .filter(|rack| !rack.as_str().is_empty())
+                .map(String::from),
         })
     }
 }
@@ -132,11 +155,17 @@ impl Assignment {
         let assigned = by_topic(&self.partitions).into_iter();
         let message = ConsumerProtocolAssignment {
             assigned_partitions: assigned
-                .map(|(topic, partitions)| Assigned { topic: topic.into(), partitions })
+                .map(|(topic, partitions)| Assigned {
+                    topic: topic.into(),
+                    partitions,
+                })
                 .collect(),
             user_data: self.user_data.clone(),
         };
-        encode(&message, version).map_err(|source| Error::Encode { what: ASSIGNMENT, source })
+        encode(&message, version).map_err(|source| Error::Encode {
+            what: ASSIGNMENT,
+            source,
+        })
     }
 
     /// Decodes the assignment of `member`.
@@ -144,7 +173,9 @@ impl Assignment {
         let message: ConsumerProtocolAssignment = decode(ASSIGNMENT, member, bytes.into())?;
         let assigned = message.assigned_partitions.iter();
         Ok(Self {
-            partitions: flat(assigned.map(|assigned| (assigned.topic.as_str(), &assigned.partitions[..]))),
+            partitions: flat(
+                assigned.map(|assigned| (assigned.topic.as_str(), &assigned.partitions[..])),
+            ),
             user_data: message.user_data,
         })
     }
@@ -158,11 +189,19 @@ fn encode<M: Message>(message: &M, version: i16) -> Result<Bytes, EncodeError> {
 }
 
 fn decode<M: Message>(what: &'static str, member: &str, bytes: Bytes) -> Result<M, Error> {
-    let malformed = |source| Error::Malformed { what, member: member.to_owned(), source };
+    let malformed = |source| Error::Malformed {
+        what,
+        member: member.to_owned(),
+        source,
+    };
     let mut reader = Reader::new(bytes);
     let version = reader.read_i16().map_err(malformed)?;
     if version < 0 {
-        return Err(Error::Version { what, member: member.to_owned(), version });
+        return Err(Error::Version {
+            what,
+            member: member.to_owned(),
+            version,
+        });
     }
     M::decode(&mut reader, version.min(*M::VERSIONS.end())).map_err(malformed)
 }
@@ -176,11 +215,16 @@ pub(super) fn by_topic(partitions: &BTreeSet<TopicPartition>) -> BTreeMap<&str, 
     topics
 }
 
-pub(super) fn flat<'a>(topics: impl Iterator<Item = (&'a str, &'a [i32])>) -> BTreeSet<TopicPartition> {
+pub(super) fn flat<'a>(
+    topics: impl Iterator<Item = (&'a str, &'a [i32])>,
+) -> BTreeSet<TopicPartition> {
     let mut all = BTreeSet::new();
     for (topic, partitions) in topics {
         let topic: Arc<str> = topic.into();
-        all.extend(partitions.iter().map(|&partition| TopicPartition { topic: topic.clone(), partition }));
+        all.extend(partitions.iter().map(|&partition| TopicPartition {
+            topic: topic.clone(),
+            partition,
+        }));
     }
     all
 }

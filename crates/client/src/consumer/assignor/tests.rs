@@ -4,7 +4,9 @@
 mod encoding;
 mod properties;
 
-use super::{Assignor, Member, Plan, RebalanceProtocol, Subscription, Topics, UnknownAssignor, topics_of};
+use super::{
+    Assignor, Member, Plan, RebalanceProtocol, Subscription, Topics, UnknownAssignor, topics_of,
+};
 use crate::{Address, Broker, Metadata, Partition, Topic, TopicPartition};
 use base::NodeId;
 use std::{
@@ -24,12 +26,19 @@ fn member(assignor: Assignor, text: &str) -> Member {
         None => (head, None),
     };
     let (topics, owned) = tail.split_once('<').unwrap_or((tail, "#-1"));
-    let (owned, generation) = owned.split_once('#').expect("what is owned has a generation");
+    let (owned, generation) = owned
+        .split_once('#')
+        .expect("what is owned has a generation");
     let owned = partitions(owned);
     let generation = generation.parse().expect("a generation is a number");
     let subscription = Subscription {
-        topics: topics.chars().map(|topic| topic.to_string().into()).collect(),
-        user_data: assignor.user_data(generation, &owned).expect("it can be encoded"),
+        topics: topics
+            .chars()
+            .map(|topic| topic.to_string().into())
+            .collect(),
+        user_data: assignor
+            .user_data(generation, &owned)
+            .expect("it can be encoded"),
         owned: match assignor.rebalance_protocol() {
             RebalanceProtocol::Eager => BTreeSet::new(),
             RebalanceProtocol::Cooperative => owned,
@@ -37,12 +46,17 @@ fn member(assignor: Assignor, text: &str) -> Member {
         generation,
         rack,
     };
-    Member { id: id.into(), instance_id, subscription }
+    Member {
+        id: id.into(),
+        instance_id,
+        subscription,
+    }
 }
 
 fn partitions(text: &str) -> BTreeSet<TopicPartition> {
     let each = text.split('.').filter(|one| !one.is_empty());
-    each.map(|one| TopicPartition::new(&one[..1], one[1..].parse().expect("an index"))).collect()
+    each.map(|one| TopicPartition::new(&one[..1], one[1..].parse().expect("an index")))
+        .collect()
 }
 
 fn topics(text: &str) -> Topics {
@@ -51,12 +65,17 @@ fn topics(text: &str) -> Topics {
         ("=", count) => vec![BTreeSet::new(); count.parse().expect("a number of partitions")],
         (_, all) => all.split(',').map(racks).collect(),
     };
-    text.split_whitespace().map(|text| (Arc::from(&text[..1]), topic(text))).collect()
+    text.split_whitespace()
+        .map(|text| (Arc::from(&text[..1]), topic(text)))
+        .collect()
 }
 
 fn written(plan: &Plan) -> String {
     let given = |(id, given): (&Arc<str>, &BTreeSet<TopicPartition>)| {
-        let names = given.iter().map(|at| format!("{}{}", at.topic, at.partition)).collect::<Vec<_>>();
+        let names = given
+            .iter()
+            .map(|at| format!("{}{}", at.topic, at.partition))
+            .collect::<Vec<_>>();
         format!("{id}={}", names.join("."))
     };
     plan.iter().map(given).collect::<Vec<_>>().join(" ")
@@ -85,17 +104,30 @@ fn differs_from_kafka_where_kafka_breaks_its_own_rules() {
 
 #[track_caller]
 fn check(table: &str) {
-    let lines = table.lines().map(str::trim).filter(|line| !line.starts_with('#'));
+    let lines = table
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with('#'));
     let wrong = lines.filter_map(|line| {
         let columns: Vec<&str> = line.split('|').map(str::trim).collect();
-        let [assignor, all, members, expected, ..] = columns[..] else { panic!("four columns: {line}") };
+        let [assignor, all, members, expected, ..] = columns[..] else {
+            panic!("four columns: {line}")
+        };
         let assignor: Assignor = assignor.parse().expect("a known assignor");
-        let members: Vec<_> = members.split_whitespace().map(|text| member(assignor, text)).collect();
+        let members: Vec<_> = members
+            .split_whitespace()
+            .map(|text| member(assignor, text))
+            .collect();
         let got = written(&assignor.assign(&members, &topics(all)));
         (got != expected).then(|| format!("{line}\n    got {got}"))
     });
     let wrong: Vec<_> = wrong.collect();
-    assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(
+        wrong.is_empty(),
+        "{} differ:\n{}",
+        wrong.len(),
+        wrong.join("\n")
+    );
 }
 
 #[test]
@@ -103,10 +135,22 @@ fn names_are_kafkas() {
     for (text, expected) in [
         ("range", Some(Assignor::Range)),
         (" roundrobin ", Some(Assignor::RoundRobin)),
-        ("org.apache.kafka.clients.consumer.RangeAssignor", Some(Assignor::Range)),
-        ("org.apache.kafka.clients.consumer.RoundRobinAssignor", Some(Assignor::RoundRobin)),
-        ("org.apache.kafka.clients.consumer.StickyAssignor", Some(Assignor::Sticky)),
-        ("org.apache.kafka.clients.consumer.CooperativeStickyAssignor", Some(Assignor::CooperativeSticky)),
+        (
+            "org.apache.kafka.clients.consumer.RangeAssignor",
+            Some(Assignor::Range),
+        ),
+        (
+            "org.apache.kafka.clients.consumer.RoundRobinAssignor",
+            Some(Assignor::RoundRobin),
+        ),
+        (
+            "org.apache.kafka.clients.consumer.StickyAssignor",
+            Some(Assignor::Sticky),
+        ),
+        (
+            "org.apache.kafka.clients.consumer.CooperativeStickyAssignor",
+            Some(Assignor::CooperativeSticky),
+        ),
         ("sticky", Some(Assignor::Sticky)),
         ("cooperative-sticky", Some(Assignor::CooperativeSticky)),
         ("RangeAssignor", None),
@@ -117,10 +161,14 @@ fn names_are_kafkas() {
     for assignor in Assignor::ALL {
         assert_eq!(assignor.to_string().parse(), Ok(assignor));
     }
-    let error = "fair".parse::<Assignor>().expect_err("there is no such assignor");
+    let error = "fair"
+        .parse::<Assignor>()
+        .expect_err("there is no such assignor");
     assert_eq!(error, UnknownAssignor("fair".to_owned()));
     assert!(
-        error.to_string().starts_with("`fair` is not an assignor; use one of range, roundrobin"),
+        error
+            .to_string()
+            .starts_with("`fair` is not an assignor; use one of range, roundrobin"),
         "{error}"
     );
 }
@@ -142,7 +190,10 @@ fn a_member_is_cooperative_if_all_its_assignors_are() {
 fn replicas_have_the_racks_of_their_brokers() {
     let broker = |id, rack: Option<&str>| Broker {
         id: NodeId(id),
-        address: Address { host: "h".to_owned(), port: 1 },
+        address: Address {
+            host: "h".to_owned(),
+            port: 1,
+        },
         rack: rack.map(str::to_owned),
     };
     let partition = |index, replicas: &[i32]| Partition {
@@ -161,7 +212,10 @@ fn replicas_have_the_racks_of_their_brokers() {
     };
     let brokers = [broker(1, Some("x")), broker(2, Some("y")), broker(3, None)];
     let metadata = Metadata {
-        brokers: brokers.into_iter().map(|broker| (broker.id, broker)).collect(),
+        brokers: brokers
+            .into_iter()
+            .map(|broker| (broker.id, broker))
+            .collect(),
         topics: [(topic.name.clone(), Arc::new(topic))].into(),
         ..Default::default()
     };

@@ -22,7 +22,10 @@ use std::{
 use tokio::sync::oneshot;
 
 /// The errors for a topic that was deleted. Its offsets are no longer needed.
-const GONE: &[ErrorCode] = &[ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::UNKNOWN_TOPIC_ID];
+const GONE: &[ErrorCode] = &[
+    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode::UNKNOWN_TOPIC_ID,
+];
 
 /// A commit that is in progress, if there is one.
 #[derive(Debug, Default)]
@@ -31,9 +34,11 @@ pub(in crate::consumer) struct Commit(Option<oneshot::Receiver<Result<(), Error>
 impl Commit {
     pub(in crate::consumer) async fn result(self) -> Result<(), Error> {
         match self.0 {
-            Some(response) => response
-                .await
-                .unwrap_or_else(|_| Err(Error::Awaited { what: "the response to a commit".to_owned() })),
+            Some(response) => response.await.unwrap_or_else(|_| {
+                Err(Error::Awaited {
+                    what: "the response to a commit".to_owned(),
+                })
+            }),
             None => Ok(()),
         }
     }
@@ -51,17 +56,33 @@ impl State {
     fn consumed(&self) -> Offsets {
         let metadata = self.cluster.metadata();
         let consumed = |at: &TopicPartition| {
-            let Position { offset, leader_epoch } = self.fetcher.consumed(at)?;
+            let Position {
+                offset,
+                leader_epoch,
+            } = self.fetcher.consumed(at)?;
             let metadata = String::new();
-            Some((at.clone(), CommittedOffset { offset, leader_epoch: leader_epoch.unwrap_or(-1), metadata }))
+            Some((
+                at.clone(),
+                CommittedOffset {
+                    offset,
+                    leader_epoch: leader_epoch.unwrap_or(-1),
+                    metadata,
+                },
+            ))
         };
         let is_there = |at: &&TopicPartition| !self.fetcher.is_of_former_topic(at, &metadata);
-        self.fetcher.assigned().filter(is_there).filter_map(consumed).collect_map()
+        self.fetcher
+            .assigned()
+            .filter(is_there)
+            .filter_map(consumed)
+            .collect_map()
     }
 
     /// As [`State::consumed`], without the offsets that the group already has.
     fn consumed_since(&self, now: Instant) -> Offsets {
-        let Some(group) = &self.group else { return Offsets::new() };
+        let Some(group) = &self.group else {
+            return Offsets::new();
+        };
         let longest = (!group.is_subscribed).then_some(RENEWED_AFTER);
         let mut offsets = self.consumed();
         offsets.retain(|at, offset| !group.order.has(at, offset, now, longest));
@@ -78,14 +99,23 @@ impl State {
 
     /// Commits everything that was read, if `enable.auto.commit` is on.
     pub(in crate::consumer) fn commit_all(&mut self) -> Commit {
-        if self.group.as_ref().is_none_or(|group| group.auto_commit.is_none()) {
+        if self
+            .group
+            .as_ref()
+            .is_none_or(|group| group.auto_commit.is_none())
+        {
             return Commit::default();
         }
-        self.commit_unless(self.consumed_since(Instant::now()), GONE).unwrap_or_default()
+        self.commit_unless(self.consumed_since(Instant::now()), GONE)
+            .unwrap_or_default()
     }
 
     /// Commits in the background. Repeats the commit after errors, except those with one of these codes.
-    fn commit_unless(&mut self, offsets: Offsets, unless: &'static [ErrorCode]) -> Result<Commit, Error> {
+    fn commit_unless(
+        &mut self,
+        offsets: Offsets,
+        unless: &'static [ErrorCode],
+    ) -> Result<Commit, Error> {
         if self.group.is_none() {
             return Err(Error::NoGroup);
         }
@@ -98,7 +128,11 @@ impl State {
             let is_stored = result.is_ok();
             // The caller may have been dropped.
             let unheard = response.send(result).err().unwrap_or(Ok(()));
-            GroupDone::Committed { before_revoking: None, is_stored, result: unheard }
+            GroupDone::Committed {
+                before_revoking: None,
+                is_stored,
+                result: unheard,
+            }
         });
         Ok(Commit(Some(result)))
     }
@@ -107,7 +141,11 @@ impl State {
         let mut offsets = self.consumed_since(now);
         // These are already being committed, and their revocation waits for that.
         offsets.retain(|at, _| !self.fetcher.is_withheld(at));
-        if let Some(auto) = self.group.as_mut().and_then(|group| group.auto_commit.as_mut()) {
+        if let Some(auto) = self
+            .group
+            .as_mut()
+            .and_then(|group| group.auto_commit.as_mut())
+        {
             auto.due_at = now + auto.interval;
         }
         if offsets.is_empty() {
@@ -120,7 +158,11 @@ impl State {
                     Ok(identity) => committer.commit_once(&identity, &mut wanted).await,
                     Err(error) => Err(error),
                 };
-                GroupDone::Committed { before_revoking: None, is_stored: result.is_ok(), result }
+                GroupDone::Committed {
+                    before_revoking: None,
+                    is_stored: result.is_ok(),
+                    result,
+                }
             }
         });
     }
@@ -134,7 +176,11 @@ impl State {
         }
         self.begin_commit(offsets, |committer, mut wanted| async move {
             let result = committer.commit(&mut wanted, GONE).await;
-            GroupDone::Committed { before_revoking: Some(commit), is_stored: result.is_ok(), result }
+            GroupDone::Committed {
+                before_revoking: Some(commit),
+                is_stored: result.is_ok(),
+                result,
+            }
         });
     }
 
@@ -146,14 +192,19 @@ impl State {
         let topic_ids = self.fetcher.topic_ids(offsets.keys());
         let Some(group) = &mut self.group else { return };
         let committer = group.committer(&self.cluster);
-        let wanted = group.order.desired(committer.identity(), offsets, topic_ids);
+        let wanted = group
+            .order
+            .desired(committer.identity(), offsets, topic_ids);
         group.commits_under_way += 1;
         let job = job(committer, wanted);
-        self.jobs.spawn(boxed(async move { JobResult::Group(job.await) }));
+        self.jobs
+            .spawn(boxed(async move { JobResult::Group(job.await) }));
     }
 
     pub(in crate::consumer) fn committer(&self) -> Option<Committer> {
-        self.group.as_ref().map(|group| group.committer(&self.cluster))
+        self.group
+            .as_ref()
+            .map(|group| group.committer(&self.cluster))
     }
 
     /// Looks up the committed offsets of new partitions.
@@ -161,8 +212,9 @@ impl State {
         let Some(group) = &mut self.group else { return };
         let lacking = self.fetcher.without_position();
         let lacking = lacking.filter_map(|at| Some((at.clone(), self.fetcher.number(at)?)));
-        let numbers: BTreeMap<TopicPartition, u64> =
-            lacking.filter(|(at, number)| group.requested.get(at) != Some(number)).collect_map();
+        let numbers: BTreeMap<TopicPartition, u64> = lacking
+            .filter(|(at, number)| group.requested.get(at) != Some(number))
+            .collect_map();
         if numbers.is_empty() {
             return;
         }
@@ -179,7 +231,11 @@ impl State {
         let Some(group) = &mut self.group else { return };
         match done {
             GroupDone::LookedUp(numbers, found) => self.take_committed(now, numbers, found),
-            GroupDone::Committed { before_revoking, is_stored, result } => {
+            GroupDone::Committed {
+                before_revoking,
+                is_stored,
+                result,
+            } => {
                 group.commits_under_way -= 1;
                 if let Some(commit) = before_revoking {
                     group.rebalance.committed(commit, commit_outcome(&result));
@@ -203,7 +259,9 @@ impl State {
         found: Result<BTreeMap<TopicPartition, CommittedOffset>, Error>,
     ) {
         let Some(group) = &mut self.group else { return };
-        group.requested.retain(|at, number| numbers.get(at) != Some(number));
+        group
+            .requested
+            .retain(|at, number| numbers.get(at) != Some(number));
         let found = match found {
             Ok(found) => found,
             // The call has already waited between its attempts. The next poll asks again.
@@ -237,7 +295,9 @@ impl State {
                 Some(start) => begin.push((at, start)),
                 None => {
                     self.fetcher.halt(&at);
-                    self.errors.push_back(Error::NoOffset { partition: at.to_string() });
+                    self.errors.push_back(Error::NoOffset {
+                        partition: at.to_string(),
+                    });
                 }
             }
         }

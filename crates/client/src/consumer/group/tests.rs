@@ -3,8 +3,8 @@ use super::{super::*, DesiredState, Identity, LastPoll, Link, MemberError, Membe
 use crate::{Address, Config as ClientConfig, admin::CommittedOffset, fake};
 use futures_util::FutureExt as _;
 use protocol::{
-    ApiKey, ErrorCode, FindCoordinatorResponse, Message as _, MetadataResponse, OffsetCommitRequest,
-    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
+    ApiKey, ErrorCode, FindCoordinatorResponse, Message as _, MetadataResponse,
+    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse,
     metadata::response::{MetadataResponsePartition, MetadataResponseTopic},
     offset_commit::response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic},
     offset_fetch::response::{OffsetFetchResponsePartition, OffsetFetchResponseTopic},
@@ -67,11 +67,13 @@ async fn broker(script: Shared) -> Address {
                 ApiKey::OffsetCommit if script.is_silent => Some(Vec::new()),
                 ApiKey::OffsetCommit => {
                     let request =
-                        OffsetCommitRequest::decode(&mut requested.body, requested.version).unwrap();
+                        OffsetCommitRequest::decode(&mut requested.body, requested.version)
+                            .unwrap();
                     Some(requested.respond(&script.commit(&request)))
                 }
                 ApiKey::OffsetFetch => {
-                    let request = OffsetFetchRequest::decode(&mut requested.body, requested.version).unwrap();
+                    let request =
+                        OffsetFetchRequest::decode(&mut requested.body, requested.version).unwrap();
                     Some(requested.respond(&script.look_up(&request)))
                 }
                 _ => None,
@@ -84,7 +86,10 @@ async fn broker(script: Shared) -> Address {
 fn metadata(port: u16) -> MetadataResponse {
     let topic = |name: &str| MetadataResponseTopic {
         name: Some(name.into()),
-        partitions: vec![MetadataResponsePartition { leader_id: 1, ..Default::default() }],
+        partitions: vec![MetadataResponsePartition {
+            leader_id: 1,
+            ..Default::default()
+        }],
         ..Default::default()
     };
     fake::metadata(port, vec![topic("t"), topic("u")])
@@ -104,7 +109,10 @@ impl Script {
             if code == ErrorCode::NONE {
                 self.stored.insert(topic.name.to_string(), offset);
             }
-            let partition = OffsetCommitResponsePartition { partition_index: 0, error_code: code.0 };
+            let partition = OffsetCommitResponsePartition {
+                partition_index: 0,
+                error_code: code.0,
+            };
             topics.push(OffsetCommitResponseTopic {
                 name: topic.name.clone(),
                 partitions: vec![partition],
@@ -112,59 +120,110 @@ impl Script {
             });
         }
         self.commits.push(came.join(" "));
-        OffsetCommitResponse { topics, ..Default::default() }
+        OffsetCommitResponse {
+            topics,
+            ..Default::default()
+        }
     }
 
     fn look_up(&mut self, request: &OffsetFetchRequest) -> OffsetFetchResponse {
         self.looked_up += 1;
-        let topics = request.topics.iter().flatten().map(|topic| OffsetFetchResponseTopic {
-            name: topic.name.clone(),
-            partitions: vec![OffsetFetchResponsePartition {
-                committed_offset: self.stored.get(topic.name.as_str()).copied().unwrap_or(-1),
-                ..Default::default()
-            }],
-        });
+        let topics = request
+            .topics
+            .iter()
+            .flatten()
+            .map(|topic| OffsetFetchResponseTopic {
+                name: topic.name.clone(),
+                partitions: vec![OffsetFetchResponsePartition {
+                    committed_offset: self.stored.get(topic.name.as_str()).copied().unwrap_or(-1),
+                    ..Default::default()
+                }],
+            });
         let code = self.look_up_refusals.pop_front().unwrap_or(ErrorCode::NONE);
-        OffsetFetchResponse { topics: topics.collect(), error_code: code.0, ..Default::default() }
+        OffsetFetchResponse {
+            topics: topics.collect(),
+            error_code: code.0,
+            ..Default::default()
+        }
     }
 }
 
 /// Of a group that nothing is subscribed in.
 async fn consumer(script: &Shared, config: Config) -> Consumer {
-    let backoff = crate::Backoff { initial: Duration::from_millis(1), max: Duration::from_millis(1) };
+    let backoff = crate::Backoff {
+        initial: Duration::from_millis(1),
+        max: Duration::from_millis(1),
+    };
     // What is tried again is tried for so long.
     let api_timeout = Duration::from_millis(500);
     let bootstrap = vec![broker(script.clone()).await];
-    let config_of_client = ClientConfig { backoff, api_timeout, ..ClientConfig::new(bootstrap) };
+    let config_of_client = ClientConfig {
+        backoff,
+        api_timeout,
+        ..ClientConfig::new(bootstrap)
+    };
     let cluster = Cluster::connect(config_of_client).await.unwrap();
-    Consumer::new(&cluster, Config { group_id: Some("g".to_owned()), ..config })
+    Consumer::new(
+        &cluster,
+        Config {
+            group_id: Some("g".to_owned()),
+            ..config
+        },
+    )
 }
 
 fn without_auto_commit() -> Config {
-    Config { auto_commit_interval: None, ..Default::default() }
+    Config {
+        auto_commit_interval: None,
+        ..Default::default()
+    }
 }
 
 fn place(consumer: &mut Consumer, positions: &[(&str, i64)]) {
     for (topic, offset) in positions {
-        consumer.state().place(at(topic), Some((*offset).into()), None);
+        consumer
+            .state()
+            .place(at(topic), Some((*offset).into()), None);
     }
 }
 
 fn offsets(offsets: &[(&str, i64)]) -> BTreeMap<TopicPartition, CommittedOffset> {
-    let committed = |offset| CommittedOffset { offset, leader_epoch: -1, metadata: String::new() };
-    offsets.iter().map(|(topic, offset)| (at(topic), committed(*offset))).collect()
+    let committed = |offset| CommittedOffset {
+        offset,
+        leader_epoch: -1,
+        metadata: String::new(),
+    };
+    offsets
+        .iter()
+        .map(|(topic, offset)| (at(topic), committed(*offset)))
+        .collect()
 }
 
 /// Makes the consumer a member of its group that has not polled yet, as whose membership the test speaks.
 fn subscribe(consumer: &mut Consumer) -> watch::Sender<MemberStatus> {
-    let identity = Identity { generation: 1, member_id: "m".to_owned() };
-    let (speaks, view) =
-        watch::channel(MemberStatus { identity, is_stable: true, ..MemberStatus::default() });
+    let identity = Identity {
+        generation: 1,
+        member_id: "m".to_owned(),
+    };
+    let (speaks, view) = watch::channel(MemberStatus {
+        identity,
+        is_stable: true,
+        ..MemberStatus::default()
+    });
     let polled = LastPoll::new(Instant::now());
-    let (desired_state, member) = (watch::Sender::new(DesiredState::default()), tokio::spawn(async {}));
+    let (desired_state, member) = (
+        watch::Sender::new(DesiredState::default()),
+        tokio::spawn(async {}),
+    );
     let mut state = consumer.state();
     let group = state.group.as_mut().unwrap();
-    group.link = Some(Link { desired_state, view, polled, last_error: None, member });
+    group.link = Some(Link {
+        desired_state,
+        view,
+        polled,
+        last_error: None,
+        member,
+    });
     group.is_subscribed = true;
     drop(state);
     speaks
@@ -198,15 +257,25 @@ async fn a_commit_in_the_background_does_not_undo_a_later_one() {
     let mut consumer = consumer(&script, without_auto_commit()).await;
     place(&mut consumer, &[("t", 10), ("u", 5)]);
     consumer.commit_soon();
-    consumer.commit_offsets(&offsets(&[("t", 200)])).await.unwrap();
+    consumer
+        .commit_offsets(&offsets(&[("t", 200)]))
+        .await
+        .unwrap();
     settle(&mut consumer).await;
-    assert_eq!(script.lock().unwrap().stored, [("t".to_owned(), 200)].into());
+    assert_eq!(
+        script.lock().unwrap().stored,
+        [("t".to_owned(), 200)].into()
+    );
 }
 
 #[tokio::test]
 async fn a_refused_commit_in_the_background_does_not_come_back() {
     let script = Shared::default();
-    script.lock().unwrap().refusals.push_back(ErrorCode::NOT_COORDINATOR);
+    script
+        .lock()
+        .unwrap()
+        .refusals
+        .push_back(ErrorCode::NOT_COORDINATOR);
     let mut consumer = consumer(&script, without_auto_commit()).await;
     place(&mut consumer, &[("t", 10)]);
     consumer.commit_soon();
@@ -231,7 +300,11 @@ async fn the_end_waits_for_commits_in_the_background() {
 
 #[tokio::test]
 async fn a_commit_in_the_background_is_tried_once() {
-    for code in [ErrorCode::NOT_COORDINATOR, ErrorCode::STALE_MEMBER_EPOCH, ErrorCode::ILLEGAL_GENERATION] {
+    for code in [
+        ErrorCode::NOT_COORDINATOR,
+        ErrorCode::STALE_MEMBER_EPOCH,
+        ErrorCode::ILLEGAL_GENERATION,
+    ] {
         let script = Shared::default();
         script.lock().unwrap().refusals.push_back(code);
         let mut consumer = consumer(&script, without_auto_commit()).await;
@@ -257,7 +330,10 @@ async fn only_what_is_not_stored_yet_is_committed_again() {
     consumer.commit_soon();
     settle(&mut consumer).await;
     assert_eq!(script.lock().unwrap().commits, ["t=10 u=5", "u=5"]);
-    let error = consumer.commit_offsets(&offsets(&[("t", 11), ("u", 6)])).await.unwrap_err();
+    let error = consumer
+        .commit_offsets(&offsets(&[("t", 11), ("u", 6)]))
+        .await
+        .unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let script = script.lock().unwrap();
     assert_eq!(script.commits[2], "t=11 u=6");
@@ -280,7 +356,14 @@ async fn a_deleted_topic_does_not_hold_up_what_is_committed_before_partitions_go
 async fn each_assignment_looks_for_what_is_committed() {
     for on_out_of_range in [OnOutOfRange::Fail, OnOutOfRange::Earliest] {
         let script = Shared::default();
-        let mut consumer = consumer(&script, Config { on_out_of_range, ..Default::default() }).await;
+        let mut consumer = consumer(
+            &script,
+            Config {
+                on_out_of_range,
+                ..Default::default()
+            },
+        )
+        .await;
         for times in 1..=3 {
             consumer.assign_committed([at("t")]).unwrap();
             // Nothing is committed, which is asked once.
@@ -288,7 +371,11 @@ async fn each_assignment_looks_for_what_is_committed() {
                 consumer.state().look_for_committed();
                 settle(&mut consumer).await;
             }
-            assert_eq!(script.lock().unwrap().looked_up, times, "{on_out_of_range:?}");
+            assert_eq!(
+                script.lock().unwrap().looked_up,
+                times,
+                "{on_out_of_range:?}"
+            );
             if times == 1 {
                 consumer.unassign(&at("t"));
             }
@@ -314,8 +401,11 @@ async fn what_others_may_commit_meanwhile_is_not_known_of_a_new_assignment() {
 #[tokio::test]
 async fn a_member_that_is_not_known_waits_before_it_looks_again() {
     let script = Shared::default();
-    let refusals =
-        [ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION, ErrorCode::STALE_MEMBER_EPOCH];
+    let refusals = [
+        ErrorCode::UNKNOWN_MEMBER_ID,
+        ErrorCode::ILLEGAL_GENERATION,
+        ErrorCode::STALE_MEMBER_EPOCH,
+    ];
     script.lock().unwrap().look_up_refusals.extend(refusals);
     script.lock().unwrap().stored.insert("t".to_owned(), 7);
     let mut consumer = consumer(&script, Config::default()).await;
@@ -323,7 +413,10 @@ async fn a_member_that_is_not_known_waits_before_it_looks_again() {
     consumer.state().look_for_committed();
     settle(&mut consumer).await;
     assert_eq!(script.lock().unwrap().looked_up, 4);
-    assert_eq!(consumer.position(&at("t")).map(|position| position.offset), Some(7));
+    assert_eq!(
+        consumer.position(&at("t")).map(|position| position.offset),
+        Some(7)
+    );
 }
 
 /// Where nobody is subscribed only the age of a commit keeps an offset.
@@ -334,9 +427,15 @@ async fn an_offset_that_does_not_move_is_committed_again_before_it_is_old() {
     place(&mut consumer, &[("t", 10)]);
     let start = Instant::now();
     for (seconds, expected) in [(0, 1), (15, 1), (30, 2)] {
-        consumer.state().commit_soon(start + Duration::from_secs(seconds));
+        consumer
+            .state()
+            .commit_soon(start + Duration::from_secs(seconds));
         settle(&mut consumer).await;
-        assert_eq!(script.lock().unwrap().commits, vec!["t=10"; expected], "after {seconds} s");
+        assert_eq!(
+            script.lock().unwrap().commits,
+            vec!["t=10"; expected],
+            "after {seconds} s"
+        );
     }
 }
 
@@ -357,7 +456,11 @@ async fn a_seek_back_is_committed_after_a_commit_of_which_nothing_was_heard() {
     let mut consumer = consumer(&script, without_auto_commit()).await;
     place(&mut consumer, &[("t", 50)]);
     consumer.commit().await.unwrap();
-    script.lock().unwrap().refusals.push_back(ErrorCode::REQUEST_TIMED_OUT);
+    script
+        .lock()
+        .unwrap()
+        .refusals
+        .push_back(ErrorCode::REQUEST_TIMED_OUT);
     for offset in [100, 50] {
         consumer.seek(&at("t"), offset).unwrap();
         consumer.commit_soon();
@@ -392,7 +495,15 @@ async fn polls_of_a_listener_count_and_leave_the_processor_to_others() {
     let membership = subscribe(&mut consumer);
     let began = Instant::now();
     let state = consumer.state.clone();
-    consumer.state().group.as_mut().unwrap().auto_commit.as_mut().unwrap().due_at = due_at;
+    consumer
+        .state()
+        .group
+        .as_mut()
+        .unwrap()
+        .auto_commit
+        .as_mut()
+        .unwrap()
+        .due_at = due_at;
     membership.send_modify(|view| view.is_stable = false);
     let mut own = Consumer {
         state: state.clone(),
@@ -402,7 +513,20 @@ async fn polls_of_a_listener_count_and_leave_the_processor_to_others() {
     };
     let wakes = wakes(async move { own.poll(LONG).await }).await;
     assert!(wakes < 100, "{wakes}");
-    assert!(state.lock().unwrap().group.as_ref().unwrap().link.as_ref().unwrap().polled.last() >= began);
+    assert!(
+        state
+            .lock()
+            .unwrap()
+            .group
+            .as_ref()
+            .unwrap()
+            .link
+            .as_ref()
+            .unwrap()
+            .polled
+            .last()
+            >= began
+    );
 }
 
 #[tokio::test]

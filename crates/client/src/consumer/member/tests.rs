@@ -8,10 +8,11 @@ use crate::{
 use base::TopicId;
 use futures_util::FutureExt as _;
 use protocol::{
-    ApiKey, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ErrorCode, FetchResponse,
-    FindCoordinatorResponse, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupResponse,
-    Message as _, MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetCommitResponse,
-    OffsetFetchRequest, OffsetFetchResponse, SyncGroupRequest, SyncGroupResponse,
+    ApiKey, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ErrorCode,
+    FetchResponse, FindCoordinatorResponse, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse,
+    LeaveGroupResponse, Message as _, MetadataRequest, MetadataResponse, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, SyncGroupRequest,
+    SyncGroupResponse,
     consumer_group_heartbeat::response::{Assignment, TopicPartitions},
     join_group::response::JoinGroupResponseMember,
     metadata::response::{MetadataResponsePartition, MetadataResponseTopic},
@@ -60,21 +61,25 @@ impl Script {
                 (ApiKey::ConsumerGroupHeartbeat, 0),
             ])),
             ApiKey::Metadata => {
-                let request = MetadataRequest::decode(&mut requested.body, requested.version).unwrap();
+                let request =
+                    MetadataRequest::decode(&mut requested.body, requested.version).unwrap();
                 let all_or_some = request.topics.is_none_or(|topics| !topics.is_empty());
                 Some(requested.respond(&self.metadata(port, all_or_some)))
             }
-            ApiKey::FindCoordinator => {
-                Some(requested.respond(&FindCoordinatorResponse { node_id: 1, ..Default::default() }))
-            }
+            ApiKey::FindCoordinator => Some(requested.respond(&FindCoordinatorResponse {
+                node_id: 1,
+                ..Default::default()
+            })),
             ApiKey::JoinGroup => {
-                let request = JoinGroupRequest::decode(&mut requested.body, requested.version).unwrap();
+                let request =
+                    JoinGroupRequest::decode(&mut requested.body, requested.version).unwrap();
                 self.generation += 1;
                 let member_id = match request.member_id.as_str() {
                     "" => format!("m{}", self.generation).as_str().into(),
                     _ => request.member_id.clone(),
                 };
-                self.requested.push(format!("join {}", request.member_id.as_str()));
+                self.requested
+                    .push(format!("join {}", request.member_id.as_str()));
                 let protocol = request.protocols.into_iter().next().unwrap();
                 let member = JoinGroupResponseMember {
                     member_id: member_id.clone(),
@@ -91,20 +96,28 @@ impl Script {
                 }))
             }
             ApiKey::SyncGroup => {
-                let request = SyncGroupRequest::decode(&mut requested.body, requested.version).unwrap();
+                let request =
+                    SyncGroupRequest::decode(&mut requested.body, requested.version).unwrap();
                 let assignment = request.assignments.into_iter().next().unwrap().assignment;
-                Some(requested.respond(&SyncGroupResponse { assignment, ..Default::default() }))
+                Some(requested.respond(&SyncGroupResponse {
+                    assignment,
+                    ..Default::default()
+                }))
             }
             ApiKey::Heartbeat => {
                 let error_code = self.heartbeat_error.0;
-                Some(requested.respond(&HeartbeatResponse { error_code, ..Default::default() }))
+                Some(requested.respond(&HeartbeatResponse {
+                    error_code,
+                    ..Default::default()
+                }))
             }
             ApiKey::LeaveGroup => {
                 self.requested.push("leave".to_owned());
                 Some(requested.respond(&LeaveGroupResponse::default()))
             }
             ApiKey::OffsetFetch => {
-                let request = OffsetFetchRequest::decode(&mut requested.body, requested.version).unwrap();
+                let request =
+                    OffsetFetchRequest::decode(&mut requested.body, requested.version).unwrap();
                 let topic = |topic: protocol::offset_fetch::request::OffsetFetchRequestTopic| {
                     let partition = |partition_index| OffsetFetchResponsePartition {
                         partition_index,
@@ -112,41 +125,62 @@ impl Script {
                         ..Default::default()
                     };
                     let partitions = topic.partition_indexes.into_iter().map(partition).collect();
-                    OffsetFetchResponseTopic { name: topic.name, partitions }
-                };
-                let topics = request.topics.into_iter().flatten().map(topic).collect();
-                Some(requested.respond(&OffsetFetchResponse { topics, ..Default::default() }))
-            }
-            ApiKey::OffsetCommit => {
-                let request = OffsetCommitRequest::decode(&mut requested.body, requested.version).unwrap();
-                self.requested.push(format!("commit @{}", request.generation_id_or_member_epoch));
-                let topic = |topic: protocol::offset_commit::request::OffsetCommitRequestTopic| {
-                    let partitions = topic.partitions.iter().map(|partition| OffsetCommitResponsePartition {
-                        partition_index: partition.partition_index,
-                        ..Default::default()
-                    });
-                    OffsetCommitResponseTopic {
+                    OffsetFetchResponseTopic {
                         name: topic.name,
-                        partitions: partitions.collect(),
-                        ..Default::default()
+                        partitions,
                     }
                 };
+                let topics = request.topics.into_iter().flatten().map(topic).collect();
+                Some(requested.respond(&OffsetFetchResponse {
+                    topics,
+                    ..Default::default()
+                }))
+            }
+            ApiKey::OffsetCommit => {
+                let request =
+                    OffsetCommitRequest::decode(&mut requested.body, requested.version).unwrap();
+                self.requested
+                    .push(format!("commit @{}", request.generation_id_or_member_epoch));
+                let topic =
+                    |topic: protocol::offset_commit::request::OffsetCommitRequestTopic| {
+                        let partitions = topic.partitions.iter().map(|partition| {
+                            OffsetCommitResponsePartition {
+                                partition_index: partition.partition_index,
+                                ..Default::default()
+                            }
+                        });
+                        OffsetCommitResponseTopic {
+                            name: topic.name,
+                            partitions: partitions.collect(),
+                            ..Default::default()
+                        }
+                    };
                 let topics = request.topics.into_iter().map(topic).collect();
-                Some(requested.respond(&OffsetCommitResponse { topics, ..Default::default() }))
+                Some(requested.respond(&OffsetCommitResponse {
+                    topics,
+                    ..Default::default()
+                }))
             }
             ApiKey::ConsumerGroupHeartbeat => {
                 let request =
-                    ConsumerGroupHeartbeatRequest::decode(&mut requested.body, requested.version).unwrap();
+                    ConsumerGroupHeartbeatRequest::decode(&mut requested.body, requested.version)
+                        .unwrap();
                 let joins = request.member_epoch == 0;
                 if request.member_epoch <= 0 {
-                    self.requested.push(if joins { "join" } else { "leave" }.to_owned());
+                    self.requested
+                        .push(if joins { "join" } else { "leave" }.to_owned());
                 }
                 let partitions = (0..self.partitions).collect();
-                let all = vec![TopicPartitions { topic_id: TopicId::METADATA.0, partitions }];
+                let all = vec![TopicPartitions {
+                    topic_id: TopicId::METADATA.0,
+                    partitions,
+                }];
                 Some(requested.respond(&ConsumerGroupHeartbeatResponse {
                     member_epoch: if request.member_epoch < 0 { -1 } else { 1 },
                     heartbeat_interval_ms: 10,
-                    assignment: joins.then_some(Assignment { topic_partitions: all }),
+                    assignment: joins.then_some(Assignment {
+                        topic_partitions: all,
+                    }),
                     ..Default::default()
                 }))
             }
@@ -173,8 +207,15 @@ impl Script {
         self.metadata_asked += 1;
         let starts_over = self.starts_over > 0;
         self.starts_over = self.starts_over.saturating_sub(1);
-        let code = if starts_over { ErrorCode::REBOOTSTRAP_REQUIRED } else { ErrorCode::NONE };
-        MetadataResponse { error_code: code.0, ..fake::metadata(port, topics) }
+        let code = if starts_over {
+            ErrorCode::REBOOTSTRAP_REQUIRED
+        } else {
+            ErrorCode::NONE
+        };
+        MetadataResponse {
+            error_code: code.0,
+            ..fake::metadata(port, topics)
+        }
     }
 }
 
@@ -183,7 +224,10 @@ async fn coordinator(partitions: i32) -> (Shared, Cluster) {
 }
 
 /// With other settings of the client.
-async fn coordinator_and(partitions: i32, set: impl FnOnce(&mut ClientConfig)) -> (Shared, Cluster) {
+async fn coordinator_and(
+    partitions: i32,
+    set: impl FnOnce(&mut ClientConfig),
+) -> (Shared, Cluster) {
     let script = Arc::new(Mutex::new(Script {
         requested: Vec::new(),
         generation: 0,
@@ -196,11 +240,19 @@ async fn coordinator_and(partitions: i32, set: impl FnOnce(&mut ClientConfig)) -
     let serves = script.clone();
     let address: Address = fake::listen("127.0.0.1", move |socket| {
         let (script, port) = (serves.clone(), socket.local_addr().unwrap().port());
-        fake::converse(socket, move |requested| script.lock().unwrap().respond(port, requested))
+        fake::converse(socket, move |requested| {
+            script.lock().unwrap().respond(port, requested)
+        })
     })
     .await;
-    let backoff = Backoff { initial: Duration::from_millis(1), max: Duration::from_millis(1) };
-    let mut config = ClientConfig { backoff, ..ClientConfig::new(vec![address]) };
+    let backoff = Backoff {
+        initial: Duration::from_millis(1),
+        max: Duration::from_millis(1),
+    };
+    let mut config = ClientConfig {
+        backoff,
+        ..ClientConfig::new(vec![address])
+    };
     set(&mut config);
     (script, Cluster::connect(config).await.unwrap())
 }
@@ -227,14 +279,23 @@ async fn poll_until(consumer: &mut Consumer, script: &Shared, partitions: usize)
 async fn a_subscription_may_follow_the_end_of_another_at_once() {
     for group_protocol in [GroupProtocol::Classic, GroupProtocol::Consumer] {
         let (script, cluster) = coordinator(2).await;
-        let mut consumer = Consumer::new(&cluster, Config { group_protocol, ..config() });
+        let mut consumer = Consumer::new(
+            &cluster,
+            Config {
+                group_protocol,
+                ..config()
+            },
+        );
         consumer.subscribe(["t"]).unwrap();
         poll_until(&mut consumer, &script, 2).await;
         consumer.unsubscribe().await.unwrap();
         consumer.subscribe(["t"]).unwrap();
         poll_until(&mut consumer, &script, 2).await;
         let requested = script.lock().unwrap().requested.clone();
-        assert_eq!(requested.iter().map(|said| said.trim()).collect::<Vec<_>>(), ["join", "leave", "join"]);
+        assert_eq!(
+            requested.iter().map(|said| said.trim()).collect::<Vec<_>>(),
+            ["join", "leave", "join"]
+        );
     }
 }
 
@@ -244,15 +305,31 @@ async fn the_end_of_a_subscription_may_be_given_up_half_way() {
     for group_protocol in [GroupProtocol::Classic, GroupProtocol::Consumer] {
         let (script, cluster) = coordinator(2).await;
         let auto_commit_interval = Some(Duration::from_secs(3600));
-        let mut consumer =
-            Consumer::new(&cluster, Config { group_protocol, auto_commit_interval, ..config() });
+        let mut consumer = Consumer::new(
+            &cluster,
+            Config {
+                group_protocol,
+                auto_commit_interval,
+                ..config()
+            },
+        );
         consumer.subscribe(["t"]).unwrap();
         poll_until(&mut consumer, &script, 2).await;
         consumer.seek(&TopicPartition::new("t", 0), 7).unwrap();
-        assert!(consumer.unsubscribe().now_or_never().is_none(), "it waits for the commit");
+        assert!(
+            consumer.unsubscribe().now_or_never().is_none(),
+            "it waits for the commit"
+        );
         consumer.subscribe(["t"]).unwrap();
-        let requested =
-            || script.lock().unwrap().requested.iter().map(|said| said.trim().to_owned()).collect::<Vec<_>>();
+        let requested = || {
+            script
+                .lock()
+                .unwrap()
+                .requested
+                .iter()
+                .map(|said| said.trim().to_owned())
+                .collect::<Vec<_>>()
+        };
         let deadline = Instant::now() + LIMIT;
         while requested().len() < 4 {
             assert!(Instant::now() < deadline, "{:?}", requested());
@@ -285,7 +362,13 @@ async fn what_comes_after_the_end_of_a_subscription_is_void() {
 async fn who_waits_in_a_poll_is_not_stuck() {
     let (script, cluster) = coordinator(0).await;
     let max_poll_interval = Duration::from_millis(100);
-    let mut consumer = Consumer::new(&cluster, Config { max_poll_interval, ..config() });
+    let mut consumer = Consumer::new(
+        &cluster,
+        Config {
+            max_poll_interval,
+            ..config()
+        },
+    );
     consumer.subscribe(["t"]).unwrap();
     consumer.poll(max_poll_interval * 4).await.unwrap();
     assert_eq!(script.lock().unwrap().requested, ["join "]);
@@ -321,7 +404,11 @@ async fn a_topic_that_may_not_be_read_is_an_error_and_the_member_stays() {
             break error;
         }
     };
-    assert_eq!(error.code(), Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED), "{error}");
+    assert_eq!(
+        error.code(),
+        Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+        "{error}"
+    );
     {
         let mut script = script.lock().unwrap();
         (script.topic_error, script.partitions) = (ErrorCode::NONE, 2);
@@ -332,14 +419,22 @@ async fn a_topic_that_may_not_be_read_is_an_error_and_the_member_stays() {
         // It may be told once more, of what was asked before.
         let _ = consumer.poll(STEP).await;
     }
-    assert!(!script.lock().unwrap().requested.contains(&"leave".to_owned()));
+    assert!(
+        !script
+            .lock()
+            .unwrap()
+            .requested
+            .contains(&"leave".to_owned())
+    );
 }
 
 /// A client that starts over from its bootstrap addresses knows no topic for a moment.
 #[tokio::test]
 async fn a_failure_to_ask_for_topics_is_no_news_of_them() {
-    let (script, cluster) =
-        coordinator_and(2, |config| config.metadata_max_age = Duration::from_millis(10)).await;
+    let (script, cluster) = coordinator_and(2, |config| {
+        config.metadata_max_age = Duration::from_millis(10)
+    })
+    .await;
     let mut consumer = Consumer::new(&cluster, config());
     consumer.subscribe(["t"]).unwrap();
     poll_until(&mut consumer, &script, 2).await;
@@ -360,7 +455,11 @@ async fn a_failure_to_ask_for_topics_is_no_news_of_them() {
 struct Log(Arc<Mutex<Vec<&'static str>>>);
 
 impl RebalanceListener for Log {
-    fn revoked<'a>(&'a mut self, _: &'a mut Consumer, _: &'a [TopicPartition]) -> ListenerFuture<'a> {
+    fn revoked<'a>(
+        &'a mut self,
+        _: &'a mut Consumer,
+        _: &'a [TopicPartition],
+    ) -> ListenerFuture<'a> {
         self.0.lock().unwrap().push("revoked");
         Box::pin(async {})
     }
@@ -377,7 +476,13 @@ async fn who_is_in_no_generation_commits_nothing() {
     for closes in [false, true] {
         let (script, cluster) = coordinator(2).await;
         let auto_commit_interval = Some(Duration::from_secs(3600));
-        let mut consumer = Consumer::new(&cluster, Config { auto_commit_interval, ..config() });
+        let mut consumer = Consumer::new(
+            &cluster,
+            Config {
+                auto_commit_interval,
+                ..config()
+            },
+        );
         let log = Log::default();
         consumer.on_rebalance(log.clone());
         consumer.subscribe(["t"]).unwrap();
@@ -385,9 +490,19 @@ async fn who_is_in_no_generation_commits_nothing() {
         let at = TopicPartition::new("t", 0);
         consumer.seek(&at, 7).unwrap();
         script.lock().unwrap().heartbeat_error = ErrorCode::UNKNOWN_MEMBER_ID;
-        let offset = CommittedOffset { offset: 6, leader_epoch: -1, metadata: String::new() };
+        let offset = CommittedOffset {
+            offset: 6,
+            leader_epoch: -1,
+            metadata: String::new(),
+        };
         let offsets = BTreeMap::from([(at, offset)]);
-        let unchecked = |script: &Shared| script.lock().unwrap().requested.contains(&"commit @-1".to_owned());
+        let unchecked = |script: &Shared| {
+            script
+                .lock()
+                .unwrap()
+                .requested
+                .contains(&"commit @-1".to_owned())
+        };
         let error = loop {
             let result = consumer.commit_offsets(&offsets).await;
             assert!(!unchecked(&script));

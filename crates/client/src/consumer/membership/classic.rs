@@ -87,7 +87,10 @@ impl Classic {
         };
         let member = group::Classic::new(of_group, now);
         Self {
-            polls: Polls { last: now, longest: settings.max_poll_interval },
+            polls: Polls {
+                last: now,
+                longest: settings.max_poll_interval,
+            },
             settings,
             before: (Partitions::new(), member.identity().generation),
             member,
@@ -119,7 +122,10 @@ impl Classic {
     pub(super) fn leave(&mut self, choice: Option<Leave>) {
         self.is_expired = false;
         self.member.leave(choice);
-        self.ownership = Ownership { done: self.ownership.done + 1, ..Ownership::default() };
+        self.ownership = Ownership {
+            done: self.ownership.done + 1,
+            ..Ownership::default()
+        };
         self.watched = None;
     }
 
@@ -135,7 +141,9 @@ impl Classic {
     /// Takes over the number of partitions of each topic, for the leader of the group. `None` is no news of a topic.
     pub(in crate::consumer) fn topics_are(&mut self, count: impl Fn(&str) -> Option<usize>) {
         let has_changed = |watched: &PartitionCounts| {
-            watched.iter().any(|(topic, known)| count(topic).is_some_and(|count| count != *known))
+            watched
+                .iter()
+                .any(|(topic, known)| count(topic).is_some_and(|count| count != *known))
         };
         if self.member.is_stable() && self.watched.as_ref().is_some_and(has_changed) {
             self.rejoin("the partitions of a topic changed");
@@ -190,7 +198,10 @@ impl Classic {
             self.member.leave(None);
             self.is_expired = true;
         }
-        if self.member.wants_to_join() && self.ownership.is_settled() && self.member.can_request(now) {
+        if self.member.wants_to_join()
+            && self.ownership.is_settled()
+            && self.member.can_request(now)
+        {
             let revoked = self.before_joining();
             if revoked.is_empty() {
                 return Some(MemberRequest::Join(self.join()));
@@ -251,7 +262,10 @@ impl Classic {
         match response {
             Ok(MemberResponse::MemberId(member_id)) => self.member.is_named(member_id),
             Ok(MemberResponse::Joined(round)) => self.member.has_joined(round),
-            Ok(MemberResponse::Assigned { assignments, watched }) => {
+            Ok(MemberResponse::Assigned {
+                assignments,
+                watched,
+            }) => {
                 self.watched = Some(watched);
                 self.member.has_assigned(assignments);
             }
@@ -263,7 +277,11 @@ impl Classic {
                     self.lose();
                 }
                 // The consumer learns it from the change of its partitions.
-                return if let NextStep::FellOut = then { NextStep::Nothing } else { then };
+                return if let NextStep::FellOut = then {
+                    NextStep::Nothing
+                } else {
+                    then
+                };
             }
         }
         NextStep::Nothing

@@ -73,7 +73,10 @@ pub(in crate::consumer) struct Modern {
 impl Modern {
     pub(in crate::consumer) fn new(settings: Settings, member_id: String, now: Instant) -> Self {
         Self {
-            polls: Polls { last: now, longest: settings.max_poll_interval },
+            polls: Polls {
+                last: now,
+                longest: settings.max_poll_interval,
+            },
             heartbeats: Heartbeats::new(settings.backoff),
             settings,
             member_id,
@@ -109,7 +112,10 @@ impl Modern {
         }
         self.is_expired = false;
         self.begin_leaving(choice);
-        self.ownership = Ownership { done: self.ownership.done + 1, ..Ownership::default() };
+        self.ownership = Ownership {
+            done: self.ownership.done + 1,
+            ..Ownership::default()
+        };
     }
 
     fn begin_leaving(&mut self, choice: Option<Leave>) {
@@ -127,18 +133,29 @@ impl Modern {
     }
 
     /// Takes over the names of topics.
-    pub(in crate::consumer) fn learn(&mut self, names: impl IntoIterator<Item = (TopicId, Arc<str>)>) {
+    pub(in crate::consumer) fn learn(
+        &mut self,
+        names: impl IntoIterator<Item = (TopicId, Arc<str>)>,
+    ) {
         self.names.extend(names);
         let is_wanted = |id: &TopicId| self.target.contains_key(id);
-        let owned: BTreeSet<Arc<str>> =
-            self.ownership.owned().iter().map(|at| at.topic.clone()).collect_set();
-        self.names.retain(|id, name| is_wanted(id) || owned.contains(name));
+        let owned: BTreeSet<Arc<str>> = self
+            .ownership
+            .owned()
+            .iter()
+            .map(|at| at.topic.clone())
+            .collect_set();
+        self.names
+            .retain(|id, name| is_wanted(id) || owned.contains(name));
         self.reconcile();
     }
 
     /// Returns the ids of assigned topics whose names are not known yet.
     pub(in crate::consumer) fn nameless(&self) -> impl Iterator<Item = TopicId> {
-        self.target.keys().copied().filter(|id| !self.names.contains_key(id))
+        self.target
+            .keys()
+            .copied()
+            .filter(|id| !self.names.contains_key(id))
     }
 
     pub(super) fn ownership(&self) -> &Ownership {
@@ -146,7 +163,10 @@ impl Modern {
     }
 
     pub(super) fn identity(&self) -> Identity {
-        Identity { generation: self.heartbeats.generation(), member_id: self.member_id.clone() }
+        Identity {
+            generation: self.heartbeats.generation(),
+            member_id: self.member_id.clone(),
+        }
     }
 
     pub(super) fn is_stable(&self) -> bool {
@@ -179,10 +199,16 @@ impl Modern {
         if !self.is_stable() || !self.ownership.is_settled() {
             return;
         }
-        let named = self.target.iter().filter_map(|(id, partitions)| Some((self.names.get(id)?, partitions)));
+        let named = self
+            .target
+            .iter()
+            .filter_map(|(id, partitions)| Some((self.names.get(id)?, partitions)));
         let target: Partitions = named
             .flat_map(|(topic, partitions)| {
-                partitions.iter().map(|&partition| TopicPartition { topic: topic.clone(), partition })
+                partitions.iter().map(|&partition| TopicPartition {
+                    topic: topic.clone(),
+                    partition,
+                })
             })
             .collect_set();
         let owned = self.ownership.owned();
@@ -195,10 +221,16 @@ impl Modern {
     }
 
     fn owned_by_id(&self) -> ById {
-        let mut ids: BTreeMap<&Arc<str>, TopicId> =
-            self.names.iter().map(|(id, name)| (name, *id)).collect_map();
+        let mut ids: BTreeMap<&Arc<str>, TopicId> = self
+            .names
+            .iter()
+            .map(|(id, name)| (name, *id))
+            .collect_map();
         // A topic that was deleted and created again has two ids for a while. Use the one that is assigned.
-        let assigned = self.target.keys().filter_map(|id| Some((self.names.get(id)?, *id)));
+        let assigned = self
+            .target
+            .keys()
+            .filter_map(|id| Some((self.names.get(id)?, *id)));
         ids.extend(assigned);
         let mut owned = ById::new();
         for at in self.ownership.owned() {
@@ -231,12 +263,14 @@ impl Modern {
                 let owned = self.owned_by_id();
                 let (subscription, reported_owned) = match &self.reported {
                     None => (Some(self.subscription.clone()), None),
-                    Some((reported, had)) => {
-                        ((*reported != self.subscription).then(|| self.subscription.clone()), Some(had))
-                    }
+                    Some((reported, had)) => (
+                        (*reported != self.subscription).then(|| self.subscription.clone()),
+                        Some(had),
+                    ),
                 };
                 // Report the partitions only when no change is in progress.
-                let is_due = |had: &ById| self.ownership.is_settled() && (self.owes_report || *had != owned);
+                let is_due =
+                    |had: &ById| self.ownership.is_settled() && (self.owes_report || *had != owned);
                 let is_news = reported_owned.is_none_or(is_due);
                 if subscription.is_none() && !is_news && !self.heartbeats.is_due(now) {
                     return None;
@@ -271,7 +305,11 @@ impl Modern {
     /// Returns when to call [`Modern::next`] again, after it has returned nothing at `now`.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
         let expires_at = self.needs_polls().then(|| self.polls.expires_at());
-        self.heartbeats.wake_at(now).into_iter().chain(expires_at).min()
+        self.heartbeats
+            .wake_at(now)
+            .into_iter()
+            .chain(expires_at)
+            .min()
     }
 
     pub(super) fn on_response(
@@ -290,7 +328,9 @@ impl Modern {
                 self.reconcile();
             }
             // The consumer has subscribed again meanwhile.
-            Outcome::Left if !self.is_expired && self.subscription != Subscription::Nothing => self.join(),
+            Outcome::Left if !self.is_expired && self.subscription != Subscription::Nothing => {
+                self.join()
+            }
             Outcome::Left | Outcome::Stale => {}
             Outcome::Fenced => {
                 self.ownership.lose();

@@ -15,7 +15,9 @@ use CommitOutcome::*;
 use Event::*;
 
 fn partitions(of: &[i32]) -> Partitions {
-    of.iter().map(|&partition| TopicPartition::new("t", partition)).collect()
+    of.iter()
+        .map(|&partition| TopicPartition::new("t", partition))
+        .collect()
 }
 
 fn revoke(number: u64, of: &[i32]) -> Event {
@@ -32,7 +34,10 @@ fn lose(number: u64, of: &[i32]) -> Event {
 }
 
 fn shown(what: &str, partitions: &Partitions) -> String {
-    let numbers: String = partitions.iter().map(|at| format!(" {}", at.partition)).collect();
+    let numbers: String = partitions
+        .iter()
+        .map(|at| format!(" {}", at.partition))
+        .collect();
     format!("{what}{numbers}")
 }
 
@@ -63,7 +68,9 @@ fn check(events: Vec<Event>, expected: &[&str]) {
                     rebalance.listener_notified().expect("something was told");
                 match &change {
                     Change::Assign(partitions) => owned.extend(partitions.iter().cloned()),
-                    Change::Revoke(gone) | Change::Lose(gone) => owned.retain(|at| !gone.contains(at)),
+                    Change::Revoke(gone) | Change::Lose(gone) => {
+                        owned.retain(|at| !gone.contains(at))
+                    }
                 }
                 seen.push(format!(
                     "done {}",
@@ -74,11 +81,20 @@ fn check(events: Vec<Event>, expected: &[&str]) {
         }
         // A poll that is given up and begun again changes nothing.
         for _ in 0..2 {
-            let standing = GroupState { change: group.0.as_ref(), is_member: group.1 };
-            seen.extend(rebalance.next(standing, || owned.clone()).map(|step| match step {
-                Step::Commit(commit, partitions) => shown(&format!("commit {commit}:"), &partitions),
-                Step::Tell(told) => change(&told),
-            }));
+            let standing = GroupState {
+                change: group.0.as_ref(),
+                is_member: group.1,
+            };
+            seen.extend(
+                rebalance
+                    .next(standing, || owned.clone())
+                    .map(|step| match step {
+                        Step::Commit(commit, partitions) => {
+                            shown(&format!("commit {commit}:"), &partitions)
+                        }
+                        Step::Tell(told) => change(&told),
+                    }),
+            );
         }
     }
     assert_eq!(seen, expected);
@@ -87,10 +103,23 @@ fn check(events: Vec<Event>, expected: &[&str]) {
 #[test]
 fn a_revocation_commits_and_then_tells_once() {
     check(vec![revoke(7, &[1])], &["commit 1: 1"]);
-    check(vec![revoke(7, &[1]), Ends(1, Ended)], &["commit 1: 1", "revoked 1"]);
-    check(vec![revoke(7, &[1]), Ends(1, Ended), Hears], &["commit 1: 1", "revoked 1", "done 7"]);
     check(
-        vec![revoke(7, &[1]), Ends(1, Ended), Hears, assign(8, &[2]), Hears, Group(None, true)],
+        vec![revoke(7, &[1]), Ends(1, Ended)],
+        &["commit 1: 1", "revoked 1"],
+    );
+    check(
+        vec![revoke(7, &[1]), Ends(1, Ended), Hears],
+        &["commit 1: 1", "revoked 1", "done 7"],
+    );
+    check(
+        vec![
+            revoke(7, &[1]),
+            Ends(1, Ended),
+            Hears,
+            assign(8, &[2]),
+            Hears,
+            Group(None, true),
+        ],
         &["commit 1: 1", "revoked 1", "done 7", "assigned 2", "done 8"],
     );
 }
@@ -99,12 +128,30 @@ fn a_revocation_commits_and_then_tells_once() {
 fn what_is_others_by_now_is_lost() {
     // Before the poll, while the commit goes on, by its response, and between the commit and the telling.
     check(vec![lose(8, &[0, 1]), Hears], &["lost 0 1", "done 8"]);
-    check(vec![revoke(7, &[1]), lose(8, &[0, 1]), Hears], &["commit 1: 1", "lost 0 1", "done 8"]);
-    check(vec![revoke(7, &[1]), Ends(1, NotAMember), Hears], &["commit 1: 1", "lost 1", "done 7"]);
-    check(vec![Group(Some((7, Change::Revoke(partitions(&[1])))), false), Hears], &["lost 1", "done 7"]);
+    check(
+        vec![revoke(7, &[1]), lose(8, &[0, 1]), Hears],
+        &["commit 1: 1", "lost 0 1", "done 8"],
+    );
+    check(
+        vec![revoke(7, &[1]), Ends(1, NotAMember), Hears],
+        &["commit 1: 1", "lost 1", "done 7"],
+    );
+    check(
+        vec![
+            Group(Some((7, Change::Revoke(partitions(&[1])))), false),
+            Hears,
+        ],
+        &["lost 1", "done 7"],
+    );
     // The response to a commit that was given up says nothing of the next.
     check(
-        vec![revoke(7, &[1]), lose(8, &[0]), Ends(1, NotAMember), Hears, revoke(9, &[1])],
+        vec![
+            revoke(7, &[1]),
+            lose(8, &[0]),
+            Ends(1, NotAMember),
+            Hears,
+            revoke(9, &[1]),
+        ],
         &["commit 1: 1", "lost 0", "done 8", "commit 2: 1"],
     );
 }
@@ -112,7 +159,13 @@ fn what_is_others_by_now_is_lost() {
 #[test]
 fn what_was_told_stays_told() {
     check(
-        vec![revoke(7, &[1]), Ends(1, Ended), lose(8, &[0, 1]), Hears, Hears],
+        vec![
+            revoke(7, &[1]),
+            Ends(1, Ended),
+            lose(8, &[0, 1]),
+            Hears,
+            Hears,
+        ],
         &["commit 1: 1", "revoked 1", "done 7", "lost 0", "done 8"],
     );
     check(
@@ -123,14 +176,42 @@ fn what_was_told_stays_told() {
 
 #[test]
 fn a_consumer_parts_from_all_that_it_has() {
-    check(vec![Parts, Ends(1, Ended), Hears], &["commit 1: 0 1", "revoked 0 1", "done parting"]);
+    check(
+        vec![Parts, Ends(1, Ended), Hears],
+        &["commit 1: 0 1", "revoked 0 1", "done parting"],
+    );
     // After the change under way, and in place of what else the group wants.
     check(
-        vec![revoke(7, &[1]), Parts, Ends(1, Ended), Hears, assign(8, &[2]), Ends(2, Ended), Hears],
-        &["commit 1: 1", "revoked 1", "done 7", "commit 2: 0", "revoked 0", "done parting", "assigned 2"],
+        vec![
+            revoke(7, &[1]),
+            Parts,
+            Ends(1, Ended),
+            Hears,
+            assign(8, &[2]),
+            Ends(2, Ended),
+            Hears,
+        ],
+        &[
+            "commit 1: 1",
+            "revoked 1",
+            "done 7",
+            "commit 2: 0",
+            "revoked 0",
+            "done parting",
+            "assigned 2",
+        ],
     );
     // From a group that has put it out.
-    check(vec![lose(8, &[0, 1]), Hears, Parts], &["lost 0 1", "done 8", "lost"]);
-    check(vec![Group(None, false), Parts, Hears], &["lost 0 1", "done parting"]);
-    check(vec![Parts, lose(8, &[0, 1]), Hears], &["commit 1: 0 1", "lost 0 1", "done parting", "lost"]);
+    check(
+        vec![lose(8, &[0, 1]), Hears, Parts],
+        &["lost 0 1", "done 8", "lost"],
+    );
+    check(
+        vec![Group(None, false), Parts, Hears],
+        &["lost 0 1", "done parting"],
+    );
+    check(
+        vec![Parts, lose(8, &[0, 1]), Hears],
+        &["commit 1: 0 1", "lost 0 1", "done parting", "lost"],
+    );
 }

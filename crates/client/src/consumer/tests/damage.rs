@@ -46,20 +46,28 @@ async fn read(by: By, responses: &[Bytes], then: NextStep) -> String {
         let read = match by {
             By::Poll => consumer.poll(Duration::from_millis(5)).await.map(|batch| {
                 let batch = batch.into_iter().collect::<Vec<_>>();
-                let offsets =
-                    batch.iter().flat_map(|batch| batch.records().map(|record| record.unwrap().offset.0));
+                let offsets = batch
+                    .iter()
+                    .flat_map(|batch| batch.records().map(|record| record.unwrap().offset.0));
                 offsets.collect::<Vec<_>>()
             }),
-            By::Next => {
-                consumer.next().await.map(|record| record.map(|record| record.offset).into_iter().collect())
-            }
+            By::Next => consumer
+                .next()
+                .await
+                .map(|record| record.map(|record| record.offset).into_iter().collect()),
         };
         match read {
             Ok(offsets) => shown.extend(offsets.iter().map(i64::to_string)),
             Err(error) => {
-                let Error::Records { offset, .. } = &error else { panic!("{error}") };
+                let Error::Records { offset, .. } = &error else {
+                    panic!("{error}")
+                };
                 errors += 1;
-                assert_eq!(consumer.position(&at(0)).unwrap().offset, 5, "nothing is passed over");
+                assert_eq!(
+                    consumer.position(&at(0)).unwrap().offset,
+                    5,
+                    "nothing is passed over"
+                );
                 if errors % 3 != 0 {
                     continue;
                 }
@@ -88,18 +96,34 @@ async fn damage_on_the_way_is_mended_and_other_damage_stays_an_error() {
     let without = "0 1 2 3 4 !5 10 11 12 13 14";
     for (responses, then, expected) in [
         (vec![bad.clone(), whole.clone()], NextStep::Retries, all),
-        (vec![headless.clone(), whole.clone()], NextStep::Retries, all),
+        (
+            vec![headless.clone(), whole.clone()],
+            NextStep::Retries,
+            all,
+        ),
         (vec![bad.clone()], NextStep::Skips, without),
         (vec![bad.clone()], NextStep::Seeks(10), without),
         (vec![bad.clone()], NextStep::Retries, "0 1 2 3 4 !5 !5"),
         // It is tried anew after a seek, also to the same place.
-        (vec![bad.clone(), bad, whole], NextStep::Seeks(5), "0 1 2 3 4 !5 5 6 7 8 9 10 11 12 13 14"),
+        (
+            vec![bad.clone(), bad, whole],
+            NextStep::Seeks(5),
+            "0 1 2 3 4 !5 5 6 7 8 9 10 11 12 13 14",
+        ),
         // Nobody knows where the next one begins.
-        (vec![headless], NextStep::Skips, "0 1 2 3 4 !5 stuck !5 stuck"),
+        (
+            vec![headless],
+            NextStep::Skips,
+            "0 1 2 3 4 !5 stuck !5 stuck",
+        ),
         (vec![old], NextStep::Skips, without),
     ] {
         for by in [By::Poll, By::Next] {
-            assert_eq!(read(by, &responses, then).await, expected, "{by:?} {then:?}");
+            assert_eq!(
+                read(by, &responses, then).await,
+                expected,
+                "{by:?} {then:?}"
+            );
         }
     }
 }

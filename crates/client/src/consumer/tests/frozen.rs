@@ -11,7 +11,10 @@ async fn freezing_leader(successor: u16) -> Address {
         let mut own = response.brokers[0].clone();
         (own.node_id, own.port) = (2, socket.local_addr().unwrap().port().into());
         response.brokers.push(own);
-        response.topics[0].partitions.iter_mut().for_each(|partition| partition.leader_id = 2);
+        response.topics[0]
+            .partitions
+            .iter_mut()
+            .for_each(|partition| partition.leader_id = 2);
         fake::converse(socket, move |request| {
             is_frozen.fetch_or(request.key == ApiKey::Fetch, Ordering::Relaxed);
             Some(match request.key {
@@ -30,13 +33,28 @@ async fn freezing_leader(successor: u16) -> Address {
 
 #[tokio::test]
 async fn a_frozen_leader_is_left_before_the_request_times_out() {
-    let script = Script { leader_epoch: 1, log: [(0, [batch(0)].into())].into(), ..Script::default() };
+    let script = Script {
+        leader_epoch: 1,
+        log: [(0, [batch(0)].into())].into(),
+        ..Script::default()
+    };
     let successor = broker(Arc::new(Mutex::new(script)), LATEST).await;
     let config = ClientConfig::new(vec![freezing_leader(successor.port).await]);
     let request_timeout = Duration::from_secs(3600);
-    let cluster = Cluster::connect(ClientConfig { request_timeout, ..config }).await.unwrap();
+    let cluster = Cluster::connect(ClientConfig {
+        request_timeout,
+        ..config
+    })
+    .await
+    .unwrap();
     assert_eq!(cluster.leader("t", 0).await.unwrap(), base::NodeId(2));
     let mut consumer = Consumer::new(&cluster, Config::default());
     consumer.state().place(at(0), Some(0.into()), None);
-    assert!(consumer.poll(Duration::from_secs(60)).await.unwrap().is_some());
+    assert!(
+        consumer
+            .poll(Duration::from_secs(60))
+            .await
+            .unwrap()
+            .is_some()
+    );
 }

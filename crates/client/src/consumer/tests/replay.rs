@@ -7,17 +7,24 @@ use records::RecordBatch;
 fn compacted() -> Bytes {
     let whole = RecordBatch::parse(batch(5)).unwrap();
     let mut kept = BatchBuilder::replacing(whole.header());
-    kept.keep(&whole.records(1000).unwrap().iter().next().unwrap().unwrap()).unwrap();
+    kept.keep(&whole.records(1000).unwrap().iter().next().unwrap().unwrap())
+        .unwrap();
     kept.build()
 }
 
 /// The end of a transaction, at offset 10.
 fn marker() -> Bytes {
     let (id, epoch) = (ProducerId(1), ProducerEpoch(0));
-    let mut builder =
-        BatchBuilder::new(Compression::None).base_offset(Offset(10)).producer(id, epoch, -1).transactional();
+    let mut builder = BatchBuilder::new(Compression::None)
+        .base_offset(Offset(10))
+        .producer(id, epoch, -1)
+        .transactional();
     builder = builder.control();
-    let commit = NewRecord { key: Some(&[0, 0, 0, 1]), value: Some(&[0; 6]), ..Default::default() };
+    let commit = NewRecord {
+        key: Some(&[0, 0, 0, 1]),
+        value: Some(&[0; 6]),
+        ..Default::default()
+    };
     builder.append(&commit).unwrap();
     builder.build()
 }
@@ -28,7 +35,8 @@ async fn replay(ends: &[i64]) -> Replay {
     {
         let log = &mut script.lock().unwrap().log;
         log.extend(
-            [(0, batch(0)), (5, compacted()), (10, marker())].map(|(offset, batch)| (offset, [batch].into())),
+            [(0, batch(0)), (5, compacted()), (10, marker())]
+                .map(|(offset, batch)| (offset, [batch].into())),
         );
         log.insert(11, VecDeque::new());
     }
@@ -42,17 +50,27 @@ async fn replay_of(script: &Shared, ends: &[i64]) -> Replay {
         script.ends.extend(ends);
     }
     let address = broker(script.clone(), LATEST).await;
-    let cluster = Cluster::connect(ClientConfig::new(vec![address])).await.unwrap();
-    Replay::open(&cluster, ["t"], Config::default()).await.unwrap()
+    let cluster = Cluster::connect(ClientConfig::new(vec![address]))
+        .await
+        .unwrap();
+    Replay::open(&cluster, ["t"], Config::default())
+        .await
+        .unwrap()
 }
 
 #[track_caller]
 fn check(ends: &[i64], expected: &[i64], position: i64) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
     runtime.block_on(async {
         let (mut replay, mut offsets) = (replay(ends).await, Vec::new());
         let caught_up = replay.catch_up(|record| offsets.push(record.offset));
-        tokio::time::timeout(Duration::from_secs(30), caught_up).await.expect("the end is reached").unwrap();
+        tokio::time::timeout(Duration::from_secs(30), caught_up)
+            .await
+            .expect("the end is reached")
+            .unwrap();
         assert_eq!(offsets, expected);
         assert_eq!(replay.positions()[&at(0)].offset, position);
     });
@@ -76,12 +94,22 @@ fn an_end_that_was_cut_off_is_not_waited_for() {
 #[tokio::test]
 async fn a_position_behind_the_end_is_no_end() {
     let script = Shared::default();
-    script.lock().unwrap().log.extend([(0, [batch(0)].into()), (5, VecDeque::new())]);
+    script
+        .lock()
+        .unwrap()
+        .log
+        .extend([(0, [batch(0)].into()), (5, VecDeque::new())]);
     let mut replay = replay_of(&script, &[5, 3]).await;
     let mut offsets = Vec::new();
-    replay.catch_up(|record| offsets.push(record.offset)).await.unwrap();
+    replay
+        .catch_up(|record| offsets.push(record.offset))
+        .await
+        .unwrap();
     script.lock().unwrap().leader_epoch = 2;
-    replay.catch_up(|record| offsets.push(record.offset)).await.unwrap();
+    replay
+        .catch_up(|record| offsets.push(record.offset))
+        .await
+        .unwrap();
     assert_eq!(replay.positions()[&at(0)].offset, 3);
     offsets.push(replay.next().await.unwrap().offset);
     assert_eq!(offsets, [0, 1, 2, 3, 4, 3]);
@@ -91,10 +119,19 @@ async fn a_position_behind_the_end_is_no_end() {
 async fn what_follows_the_end_comes_next_and_only_once() {
     let mut replay = replay(&[2, 4]).await;
     let mut offsets = Vec::new();
-    replay.catch_up(|record| offsets.push(record.offset)).await.unwrap();
+    replay
+        .catch_up(|record| offsets.push(record.offset))
+        .await
+        .unwrap();
     offsets.push(replay.next().await.unwrap().offset);
-    replay.catch_up(|record| offsets.push(record.offset)).await.unwrap();
-    replay.catch_up(|record| offsets.push(record.offset)).await.unwrap();
+    replay
+        .catch_up(|record| offsets.push(record.offset))
+        .await
+        .unwrap();
+    replay
+        .catch_up(|record| offsets.push(record.offset))
+        .await
+        .unwrap();
     offsets.push(replay.next().await.unwrap().offset);
     assert_eq!(offsets, [0, 1, 2, 3, 4]);
 }

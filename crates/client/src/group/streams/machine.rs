@@ -105,7 +105,10 @@ impl Machine {
     }
 
     pub(super) fn identity(&self) -> Identity {
-        Identity { generation: self.heartbeats.generation(), member_id: self.member_id.clone() }
+        Identity {
+            generation: self.heartbeats.generation(),
+            member_id: self.member_id.clone(),
+        }
     }
 
     pub(super) fn is_stable(&self) -> bool {
@@ -161,7 +164,10 @@ impl Machine {
             Phase::Joining => Some(StreamsTasks::default()),
             Phase::Stable => {
                 let is_settled = self.change == Change::None;
-                let is_news = self.reported.as_ref().is_none_or(|reported| *reported != self.owned);
+                let is_news = self
+                    .reported
+                    .as_ref()
+                    .is_none_or(|reported| *reported != self.owned);
                 let reports = is_settled && (is_news || self.owes_report);
                 if !reports && !self.heartbeats.is_due(now) {
                     return None;
@@ -203,7 +209,9 @@ impl Machine {
             Outcome::Failed(error) => self.lose(StreamsEvent::Failed(error)),
             Outcome::Retry(then) => {
                 self.reported = None;
-                let NextStep::Report(error) = then else { return then };
+                let NextStep::Report(error) = then else {
+                    return then;
+                };
                 // The member stays, so that it works when the permission is given.
                 if !std::mem::replace(&mut self.is_refused, true) {
                     self.events.push_back((None, StreamsEvent::Refused(error)));
@@ -217,10 +225,15 @@ impl Machine {
         self.is_refused = false;
         if reply.statuses != self.statuses {
             self.statuses.clone_from(&reply.statuses);
-            self.events.push_back((None, StreamsEvent::Statuses(reply.statuses)));
+            self.events
+                .push_back((None, StreamsEvent::Statuses(reply.statuses)));
         }
         self.endpoint_epoch = reply.endpoint_epoch;
-        self.events.extend(reply.endpoints.map(|endpoints| (None, StreamsEvent::Endpoints(endpoints))));
+        self.events.extend(
+            reply
+                .endpoints
+                .map(|endpoints| (None, StreamsEvent::Endpoints(endpoints))),
+        );
         if let Some(tasks) = reply.tasks {
             self.target = tasks;
             self.owes_report = true;
@@ -234,7 +247,10 @@ impl Machine {
         let is_due = self.heartbeats.phase() == Phase::Stable && self.change == Change::None;
         if is_due && (self.target != self.owned || (self.is_new && self.has_target)) {
             self.is_new = false;
-            self.begin(Change::To(self.target.clone()), StreamsEvent::Tasks(self.target.clone()));
+            self.begin(
+                Change::To(self.target.clone()),
+                StreamsEvent::Tasks(self.target.clone()),
+            );
         }
     }
 

@@ -49,18 +49,27 @@ impl Accumulator {
         self.drain_ready(now, &is_connected)
     }
 
-    fn drain_ready(&mut self, now: Instant, is_connected: impl Fn(NodeId) -> bool) -> DrainedBatches {
+    fn drain_ready(
+        &mut self,
+        now: Instant,
+        is_connected: impl Fn(NodeId) -> bool,
+    ) -> DrainedBatches {
         let mut drained = DrainedBatches::default();
         let mut building: BTreeMap<NodeId, Request> = BTreeMap::new();
         self.forget_idle();
         self.renew();
         let rules = self.rules(now);
-        if self.transactions.as_ref().is_some_and(|transactions| transactions.identity().is_none()) {
+        if self
+            .transactions
+            .as_ref()
+            .is_some_and(|transactions| transactions.identity().is_none())
+        {
             return drained;
         }
         if self.config.idempotent && self.identity.is_none() {
-            let wants =
-                |queue: &PartitionQueue| queue.needs_epoch() || queue.sendable(&rules) == SendReadiness::Now;
+            let wants = |queue: &PartitionQueue| {
+                queue.needs_epoch() || queue.sendable(&rules) == SendReadiness::Now
+            };
             drained.wants_identity = self.fatal.is_none() && self.busy_queues().any(wants);
             return drained;
         }
@@ -76,16 +85,25 @@ impl Accumulator {
                 if queue.sendable(&rules) != SendReadiness::Now {
                     continue;
                 }
-                let Some(leader) = queues.topic.partitions.get(partition).and_then(|p| p.leader) else {
+                let Some(leader) = queues
+                    .topic
+                    .partitions
+                    .get(partition)
+                    .and_then(|p| p.leader)
+                else {
                     let name = &queues.topic.name;
-                    let none = || Error::NoLeader { subject: format!("{name}-{partition}") };
+                    let none = || Error::NoLeader {
+                        subject: format!("{name}-{partition}"),
+                    };
                     queue.last_error.get_or_insert_with(none);
                     drained.leaderless.insert(name.clone());
                     continue;
                 };
                 if let Some(transactions) = &self.transactions
-                    && !transactions
-                        .may_send(&TopicPartition::new(queues.topic.name.clone(), partition as i32))
+                    && !transactions.may_send(&TopicPartition::new(
+                        queues.topic.name.clone(),
+                        partition as i32,
+                    ))
                 {
                     continue;
                 }
@@ -96,15 +114,19 @@ impl Accumulator {
                 }
                 let request = building.entry(leader).or_default();
                 let is_new_to_request = request.partitions.insert((topic, partition));
-                let fits =
-                    is_new_to_request && request.size + queue.next_size() <= self.config.max_request_size;
+                let fits = is_new_to_request
+                    && request.size + queue.next_size() <= self.config.max_request_size;
                 if !request.batches.is_empty() && !fits {
                     let done = std::mem::take(request);
                     *self.requests.entry(leader).or_default() += 1;
                     drained.requests.push((leader, done.batches));
                     request.partitions.insert((topic, partition));
                 }
-                if self.requests.get(&leader).is_some_and(|&flying| flying >= self.config.max_in_flight) {
+                if self
+                    .requests
+                    .get(&leader)
+                    .is_some_and(|&flying| flying >= self.config.max_in_flight)
+                {
                     stalled.insert(leader);
                     continue;
                 }
@@ -116,7 +138,11 @@ impl Accumulator {
                 }
             }
         }
-        self.turn = if partitions == 0 { 0 } else { (self.turn + 1) % partitions };
+        self.turn = if partitions == 0 {
+            0
+        } else {
+            (self.turn + 1) % partitions
+        };
         self.note_stalled(now, &stalled);
         for (leader, request) in building {
             if !request.batches.is_empty() {
@@ -129,12 +155,17 @@ impl Accumulator {
 
     /// Records which brokers accept nothing although there are batches for them.
     fn note_stalled(&mut self, now: Instant, stalled: &BTreeSet<NodeId>) {
-        let Some(timeout) = self.config.availability_timeout else { return };
+        let Some(timeout) = self.config.availability_timeout else {
+            return;
+        };
         self.stalled.retain(|node, _| stalled.contains(node));
         for node in stalled {
             self.stalled.entry(*node).or_insert(now);
         }
-        let late = self.stalled.iter().filter(|(_, since)| **since + timeout <= now);
+        let late = self
+            .stalled
+            .iter()
+            .filter(|(_, since)| **since + timeout <= now);
         self.silent = late.map(|(node, _)| *node).collect_set();
     }
 
@@ -143,7 +174,11 @@ impl Accumulator {
             now,
             linger: self.config.linger,
             // Without sequence numbers, a later batch could overtake a repeated one.
-            max_in_flight: if self.config.idempotent { self.config.max_in_flight } else { 1 },
+            max_in_flight: if self.config.idempotent {
+                self.config.max_in_flight
+            } else {
+                1
+            },
             identity: self.identity,
             numbered: self.config.idempotent,
         }
@@ -157,11 +192,19 @@ impl Accumulator {
                 SendReadiness::At(at) => Some(at),
                 SendReadiness::Now | SendReadiness::No => None,
             };
-            let expires = queue.oldest().map(|created| created + self.config.delivery_timeout);
+            let expires = queue
+                .oldest()
+                .map(|created| created + self.config.delivery_timeout);
             ready.into_iter().chain(expires).min()
         });
-        let request = self.transactions.as_ref().and_then(|transactions| transactions.wake_at(now));
-        times.chain(request).chain(self.closes_at.filter(|until| *until > now)).min()
+        let request = self
+            .transactions
+            .as_ref()
+            .and_then(|transactions| transactions.wake_at(now));
+        times
+            .chain(request)
+            .chain(self.closes_at.filter(|until| *until > now))
+            .min()
     }
 
     /// Removes partitions without open batches from the list of busy ones.
@@ -177,10 +220,14 @@ impl Accumulator {
     /// Begins a new epoch if a sequence number is lost. Brokers accept it without a request. When all epochs are used
     /// up, the producer asks for a new id. Each partition follows when its batches of the old epoch are done.
     pub(super) fn renew(&mut self) {
-        let Some(identity) = self.identity else { return };
+        let Some(identity) = self.identity else {
+            return;
+        };
         // Only the coordinator gives a transactional producer a new epoch.
-        let is_over =
-            self.transactions.is_none() && self.busy_queues().any(|queue| queue.needs_epoch_after(identity));
+        let is_over = self.transactions.is_none()
+            && self
+                .busy_queues()
+                .any(|queue| queue.needs_epoch_after(identity));
         if is_over {
             let next = identity.epoch.0.checked_add(1).map(ProducerEpoch);
             self.identity = next.map(|epoch| Identity { epoch, ..identity });

@@ -31,7 +31,11 @@ impl Accumulator {
     pub(in crate::producer) fn note_error(&mut self, node: Option<NodeId>, error: &Error) {
         for &(topic, partition) in &self.busy {
             let queues = &mut self.topics[topic];
-            let leader = queues.topic.partitions.get(partition).and_then(|partition| partition.leader);
+            let leader = queues
+                .topic
+                .partitions
+                .get(partition)
+                .and_then(|partition| partition.leader);
             if node.is_none() || leader == node {
                 queues.partitions[partition].last_error = Some(error.clone());
             }
@@ -54,8 +58,11 @@ impl Accumulator {
         batch: Batch,
         outcome: Result<Ack, Error>,
     ) -> bool {
-        let is_failed =
-            self.fatal.is_some() || self.transactions.as_ref().is_some_and(Transactions::is_fatal);
+        let is_failed = self.fatal.is_some()
+            || self
+                .transactions
+                .as_ref()
+                .is_some_and(Transactions::is_fatal);
         let has_moved = self.leader_of(&batch).is_some_and(|leader| leader != node);
         let transactional = self.transactions.is_some();
         let was_last_attempt = batch.attempts > self.config.retries;
@@ -83,7 +90,10 @@ impl Accumulator {
                 if let Some(stamp) = batch.stamp {
                     queue.acknowledged(stamp, batch.record_count());
                 }
-                let unknown = Ack { base_offset: None, log_append_time: None };
+                let unknown = Ack {
+                    base_offset: None,
+                    log_append_time: None,
+                };
                 self.end(batch, Ok(outcome.unwrap_or(unknown)));
             }
             Verdict::Again { .. } | Verdict::Behind if was_last_attempt || is_given_up => {
@@ -108,7 +118,10 @@ impl Accumulator {
             Verdict::Split => {
                 self.max_batch_size = self.config.batch_size;
                 let size = batch.size();
-                let codec = self.codecs.as_ref().and_then(|codecs| codecs.get(batch.topic()));
+                let codec = self
+                    .codecs
+                    .as_ref()
+                    .and_then(|codecs| codecs.get(batch.topic()));
                 let parts = batch.split(codec.unwrap_or(self.config.compression));
                 self.memory.take(parts.iter().map(Batch::size).sum());
                 self.memory.give_back(size);
@@ -132,23 +145,39 @@ impl Accumulator {
     /// Fails the batches that have expired, whether they wait or are in flight.
     pub(in crate::producer) fn expire(&mut self, now: Instant) {
         let after = self.config.delivery_timeout;
-        let Some(deadline) = now.checked_sub(after) else { return };
+        let Some(deadline) = now.checked_sub(after) else {
+            return;
+        };
         let (mut waiting, mut flying) = (Vec::new(), Vec::new());
         self.each_busy_queue(|queue| {
             if queue.oldest().is_some_and(|created| created <= deadline) {
                 let last = queue.last_error.clone();
-                flying
-                    .extend(queue.give_up_in_flight(deadline).into_iter().map(|batch| (batch, last.clone())));
-                waiting.extend(queue.take_expired(deadline).into_iter().map(|batch| (batch, last.clone())));
+                flying.extend(
+                    queue
+                        .give_up_in_flight(deadline)
+                        .into_iter()
+                        .map(|batch| (batch, last.clone())),
+                );
+                waiting.extend(
+                    queue
+                        .take_expired(deadline)
+                        .into_iter()
+                        .map(|batch| (batch, last.clone())),
+                );
             }
         });
         let late = |topic: &str, partition: i32, last: Option<Error>| {
             let partition = format!("{topic}-{partition}");
-            Error::DeliveryTimeout { partition, after, last: last.map(Box::new) }
+            Error::DeliveryTimeout {
+                partition,
+                after,
+                last: last.map(Box::new),
+            }
         };
         for (delivery, last) in flying {
-            let last = last
-                .unwrap_or_else(|| Error::Awaited { what: "the response to the last attempt".to_owned() });
+            let last = last.unwrap_or_else(|| Error::Awaited {
+                what: "the response to the last attempt".to_owned(),
+            });
             let error = late(&delivery.topic, delivery.partition, Some(last));
             if let Some(transactions) = &mut self.transactions {
                 transactions.batch_failed(&error);

@@ -20,17 +20,30 @@ const PARTITIONS: [i32; 2] = [1, 2];
 
 impl Play {
     fn new(change: impl FnOnce(&mut Config)) -> Self {
-        let mut config =
-            Config { batch_size: BATCH, linger: Duration::from_millis(10), ..Default::default() };
+        let mut config = Config {
+            batch_size: BATCH,
+            linger: Duration::from_millis(10),
+            ..Default::default()
+        };
         change(&mut config);
-        let backoff = Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(1) };
+        let backoff = Backoff {
+            initial: Duration::from_millis(100),
+            max: Duration::from_secs(1),
+        };
         let mut accumulator = Accumulator::new(config, backoff, 1);
         accumulator.set_topic(topic(&PARTITIONS));
         if accumulator.config.idempotent {
-            accumulator.set_identity(Identity { id: ProducerId(7), epoch: ProducerEpoch(0) });
+            accumulator.set_identity(Identity {
+                id: ProducerId(7),
+                epoch: ProducerEpoch(0),
+            });
         }
-        let mut play =
-            Self { accumulator, start: Instant::now(), flying: Vec::new(), deliveries: Vec::new() };
+        let mut play = Self {
+            accumulator,
+            start: Instant::now(),
+            flying: Vec::new(),
+            deliveries: Vec::new(),
+        };
         play.acquaint();
         play
     }
@@ -38,8 +51,16 @@ impl Play {
     /// As if each partition's broker had taken a batch of the epoch already.
     fn acquaint(&mut self) {
         self.accumulator.renew();
-        for queue in self.accumulator.topics.iter_mut().flat_map(|queues| &mut queues.partitions) {
-            self.accumulator.identity.into_iter().for_each(|identity| queue.follow(identity));
+        for queue in self
+            .accumulator
+            .topics
+            .iter_mut()
+            .flat_map(|queues| &mut queues.partitions)
+        {
+            self.accumulator
+                .identity
+                .into_iter()
+                .for_each(|identity| queue.follow(identity));
             queue.is_known_to_broker = true;
         }
     }
@@ -64,9 +85,15 @@ impl Play {
         self.accumulator.append(|| now, &record_for(partition))
     }
 
-    fn append_from(&mut self, ticket: &Ticket, ms: u64, partition: i32) -> Result<AppendResult, AppendError> {
+    fn append_from(
+        &mut self,
+        ticket: &Ticket,
+        ms: u64,
+        partition: i32,
+    ) -> Result<AppendResult, AppendError> {
         let now = self.at(ms);
-        self.accumulator.append_from(Some(ticket.number), || now, &record_for(partition))
+        self.accumulator
+            .append_from(Some(ticket.number), || now, &record_for(partition))
     }
 
     /// What is sent at this time: per request its broker, and each batch as `partition/sequence+records`.
@@ -79,7 +106,8 @@ impl Play {
         for (node, batches) in drained.requests {
             let names: Vec<String> = batches.iter().map(name).collect();
             shown.push(format!("{node}: {}", names.join(" ")));
-            self.flying.extend(batches.into_iter().map(|batch| (node, batch)));
+            self.flying
+                .extend(batches.into_iter().map(|batch| (node, batch)));
         }
         assert_eq!(shown, expected, "at {ms} ms");
     }
@@ -87,10 +115,17 @@ impl Play {
     /// The broker answers for the batch of this name.
     #[track_caller]
     fn responds(&mut self, ms: u64, batch: &str, code: ErrorCode) {
-        let at = self.flying.iter().position(|(_, flying)| name(flying) == batch).expect("it is under way");
+        let at = self
+            .flying
+            .iter()
+            .position(|(_, flying)| name(flying) == batch)
+            .expect("it is under way");
         let (node, flying) = self.flying.remove(at);
         let outcome = crate::admin::check("t", code.0, None);
-        let outcome = outcome.map(|()| Ack { base_offset: Some(100), log_append_time: None });
+        let outcome = outcome.map(|()| Ack {
+            base_offset: Some(100),
+            log_append_time: None,
+        });
         let now = self.at(ms);
         self.accumulator.request_ended(node);
         self.accumulator.batch_ended(now, node, flying, outcome);
@@ -98,38 +133,58 @@ impl Play {
 
     /// Of each record in the order appended: `.` open, an offset, or the code of the failure.
     fn outcomes(&self) -> String {
-        let shown = self.deliveries.iter().map(|delivery| match delivery.outcome() {
-            None => ".".to_owned(),
-            Some(Ok(delivered)) => delivered.offset.map_or("?".to_owned(), |offset| offset.to_string()),
-            Some(Err(Error::DeliveryTimeout { .. })) => "late".to_owned(),
-            Some(Err(error)) => error.code().map_or("error".to_owned(), |code| code.to_string()),
-        });
+        let shown = self
+            .deliveries
+            .iter()
+            .map(|delivery| match delivery.outcome() {
+                None => ".".to_owned(),
+                Some(Ok(delivered)) => delivered
+                    .offset
+                    .map_or("?".to_owned(), |offset| offset.to_string()),
+                Some(Err(Error::DeliveryTimeout { .. })) => "late".to_owned(),
+                Some(Err(error)) => error
+                    .code()
+                    .map_or("error".to_owned(), |code| code.to_string()),
+            });
         shown.collect::<Vec<_>>().join(" ")
     }
 }
 
 fn record_for(partition: i32) -> AddressedRecord<'static> {
-    let record = NewRecord { timestamp: 0, value: Some(&[b'x'; 80]), ..Default::default() };
-    AddressedRecord { topic: "t", partition: Some(partition), record }
+    let record = NewRecord {
+        timestamp: 0,
+        value: Some(&[b'x'; 80]),
+        ..Default::default()
+    };
+    AddressedRecord {
+        topic: "t",
+        partition: Some(partition),
+        record,
+    }
 }
 
 fn name(batch: &Batch) -> String {
-    let stamp = batch.stamp.map_or("-".to_owned(), |stamp| match stamp.identity.epoch.0 {
-        0 => stamp.base_sequence.to_string(),
-        epoch => format!("e{epoch}:{}", stamp.base_sequence),
-    });
+    let stamp = batch
+        .stamp
+        .map_or("-".to_owned(), |stamp| match stamp.identity.epoch.0 {
+            0 => stamp.base_sequence.to_string(),
+            epoch => format!("e{epoch}:{}", stamp.base_sequence),
+        });
     format!("{}/{stamp}+{}", batch.partition(), batch.record_count())
 }
 
 fn topic(leaders: &[i32]) -> Arc<Topic> {
-    let partitions = leaders.iter().zip(0..).map(|(&leader, index)| crate::Partition {
-        index,
-        leader: (leader > 0).then_some(NodeId(leader)),
-        leader_epoch: 0,
-        replicas: Vec::new(),
-        isr: Vec::new(),
-        offline_replicas: Vec::new(),
-    });
+    let partitions = leaders
+        .iter()
+        .zip(0..)
+        .map(|(&leader, index)| crate::Partition {
+            index,
+            leader: (leader > 0).then_some(NodeId(leader)),
+            leader_epoch: 0,
+            replicas: Vec::new(),
+            isr: Vec::new(),
+            offline_replicas: Vec::new(),
+        });
     Arc::new(Topic {
         name: "t".into(),
         id: TopicId::METADATA,
@@ -159,14 +214,20 @@ fn a_request_takes_one_batch_of_each_partition_of_its_broker() {
     for partition in [0, 1, 2] {
         play.append(0, partition, 8);
     }
-    play.sends(0, &["1: 0/0+4 2/0+4", "2: 1/0+4", "1: 0/4+4 2/4+4", "2: 1/4+4"]);
+    play.sends(
+        0,
+        &["1: 0/0+4 2/0+4", "2: 1/0+4", "1: 0/4+4 2/4+4", "2: 1/4+4"],
+    );
 }
 
 #[test]
 fn no_more_than_five_requests_are_under_way_to_a_broker() {
     let mut play = Play::new(|_| {});
     play.append(0, 0, 4 * 7);
-    play.sends(0, &["1: 0/0+4", "1: 0/4+4", "1: 0/8+4", "1: 0/12+4", "1: 0/16+4"]);
+    play.sends(
+        0,
+        &["1: 0/0+4", "1: 0/4+4", "1: 0/8+4", "1: 0/12+4", "1: 0/16+4"],
+    );
     play.responds(1, "0/0+4", ErrorCode::NONE);
     play.sends(1, &["1: 0/20+4"]);
 }
@@ -174,7 +235,10 @@ fn no_more_than_five_requests_are_under_way_to_a_broker() {
 #[test]
 fn the_first_batch_of_a_partition_goes_alone() {
     let mut play = Play::new(|_| {});
-    play.accumulator.set_identity(Identity { id: ProducerId(8), epoch: ProducerEpoch(0) });
+    play.accumulator.set_identity(Identity {
+        id: ProducerId(8),
+        epoch: ProducerEpoch(0),
+    });
     play.append(0, 0, 12);
     play.append(0, 1, 4);
     play.sends(0, &["1: 0/0+4", "2: 1/0+4"]);
@@ -188,9 +252,10 @@ fn the_first_batch_of_a_partition_goes_alone() {
 
 #[test]
 fn without_sequences_one_batch_of_a_partition_is_under_way() {
-    for change in
-        [|config: &mut Config| config.idempotent = false, |config: &mut Config| config.acks = Acks::Leader]
-    {
+    for change in [
+        |config: &mut Config| config.idempotent = false,
+        |config: &mut Config| config.acks = Acks::Leader,
+    ] {
         let mut play = Play::new(change);
         play.append(0, 0, 8);
         play.append(0, 1, 4);
@@ -251,7 +316,10 @@ fn a_lost_sequence_starts_an_epoch_where_the_old_one_is_finished() {
     play.responds(202, "0/e1:0+4", ErrorCode::NONE);
     play.responds(202, "1/e1:0+4", ErrorCode::NONE);
     let invalid = ["INVALID_RECORD"; 4].join(" ");
-    assert_eq!(play.outcomes(), format!("{invalid} 100 101 102 103 100 101 102 103 100 101 102 103"));
+    assert_eq!(
+        play.outcomes(),
+        format!("{invalid} 100 101 102 103 100 101 102 103 100 101 102 103")
+    );
 }
 
 #[test]
@@ -265,7 +333,12 @@ fn what_waits_too_long_is_given_up() {
     play.sends(500, &[]);
     // The first batch had room for three more, so one record of the second moment is in another batch.
     assert_eq!(play.outcomes(), "late late late late .");
-    assert!(play.accumulator.drain(play.at(500), |_| true).leaderless.contains("t"));
+    assert!(
+        play.accumulator
+            .drain(play.at(500), |_| true)
+            .leaderless
+            .contains("t")
+    );
 }
 
 #[test]
@@ -288,7 +361,11 @@ fn what_failed_as_often_as_it_may_is_given_up() {
     play.responds(1, "0/-+4", passing);
     play.sends(1, &["1: 0/-+4"]);
     play.responds(2, "0/-+4", ErrorCode::NONE);
-    assert!(play.outcomes().ends_with("100 101 102 103"), "{}", play.outcomes());
+    assert!(
+        play.outcomes().ends_with("100 101 102 103"),
+        "{}",
+        play.outcomes()
+    );
 }
 
 /// Appends until there is no room, and takes a place among those who wait for some.
@@ -310,12 +387,20 @@ fn memory_is_bounded_and_freed() {
     assert!((7..10).contains(&appended), "{appended}");
     // Batches on their way out will make room; the open one goes on lingering.
     let drained = play.accumulator.drain(play.at(0), |_| true);
-    let batches: Vec<Batch> = drained.requests.into_iter().flat_map(|(_, batches)| batches).collect();
+    let batches: Vec<Batch> = drained
+        .requests
+        .into_iter()
+        .flat_map(|(_, batches)| batches)
+        .collect();
     assert_eq!(batches.len() + 1, play.accumulator.outstanding().len());
     assert!(play.accumulator.memory.is_exhausted());
     for batch in batches {
-        let ack = Ack { base_offset: Some(0), log_append_time: None };
-        play.accumulator.batch_ended(play.at(1), NodeId(1), batch, Ok(ack));
+        let ack = Ack {
+            base_offset: Some(0),
+            log_append_time: None,
+        };
+        play.accumulator
+            .batch_ended(play.at(1), NodeId(1), batch, Ok(ack));
     }
     assert!(play.try_append(1, 0).is_err(), "who waits comes first");
     assert!(play.append_from(&ticket, 1, 0).is_ok());
@@ -335,7 +420,10 @@ fn a_broker_without_connection_is_asked_for() {
     play.append(0, 0, 4);
     play.append(0, 1, 4);
     let drained = play.accumulator.drain(play.at(0), |node| node == NodeId(2));
-    assert_eq!(drained.unconnected.into_iter().collect::<Vec<_>>(), [NodeId(1)]);
+    assert_eq!(
+        drained.unconnected.into_iter().collect::<Vec<_>>(),
+        [NodeId(1)]
+    );
     assert_eq!(drained.requests.len(), 1);
 }
 
@@ -355,7 +443,12 @@ fn errors_mean_what_they_mean() {
     use Verdict::{Again, Behind, Delivered, Failed, NewEpoch, Split};
     for (code, numbered, oldest, expected) in [
         (E::NOT_LEADER_OR_FOLLOWER, true, true, Again { pause: true }),
-        (E::NOT_ENOUGH_REPLICAS_AFTER_APPEND, true, true, Again { pause: true }),
+        (
+            E::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+            true,
+            true,
+            Again { pause: true },
+        ),
         (E::DUPLICATE_SEQUENCE_NUMBER, true, true, Delivered),
         (E::OUT_OF_ORDER_SEQUENCE_NUMBER, true, false, Behind),
         (E::OUT_OF_ORDER_SEQUENCE_NUMBER, true, true, NewEpoch),
@@ -366,7 +459,11 @@ fn errors_mean_what_they_mean() {
         (E::INVALID_RECORD, false, true, Failed),
     ] {
         let error = Error::refused("t", code.0, None);
-        assert_eq!(judge(&error, numbered, oldest), expected, "{code} {numbered} {oldest}");
+        assert_eq!(
+            judge(&error, numbered, oldest),
+            expected,
+            "{code} {numbered} {oldest}"
+        );
     }
 }
 
@@ -386,13 +483,19 @@ fn a_batch_too_large_for_the_broker_goes_in_halves() {
     play.responds(3, "0/2+1", ErrorCode::NONE);
     // One record cannot be divided.
     play.responds(3, "0/3+1", ErrorCode::MESSAGE_TOO_LARGE);
-    assert_eq!(play.outcomes(), "100 101 100 MESSAGE_TOO_LARGE 100 101 102 103");
+    assert_eq!(
+        play.outcomes(),
+        "100 101 100 MESSAGE_TOO_LARGE 100 101 102 103"
+    );
     assert_eq!(play.accumulator.memory.used(), 0);
 }
 
 #[test]
 fn larger_batches_are_made_until_a_broker_refuses_one() {
-    for code in [ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::RECORD_LIST_TOO_LARGE] {
+    for code in [
+        ErrorCode::MESSAGE_TOO_LARGE,
+        ErrorCode::RECORD_LIST_TOO_LARGE,
+    ] {
         let mut play = Play::new(|config| config.max_request_size = 850);
         play.accumulator.allow_batches_up_to(usize::MAX);
         play.append(0, 0, 12);
@@ -400,7 +503,10 @@ fn larger_batches_are_made_until_a_broker_refuses_one() {
         play.responds(1, "0/0+8", code);
         play.responds(1, "0/8+4", ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
         play.append(1, 0, 8);
-        play.sends(1, &["1: 0/0+4", "1: 0/4+4", "1: 0/8+4", "1: 0/12+4", "1: 0/16+4"]);
+        play.sends(
+            1,
+            &["1: 0/0+4", "1: 0/4+4", "1: 0/8+4", "1: 0/12+4", "1: 0/16+4"],
+        );
     }
 }
 
@@ -426,21 +532,34 @@ fn a_batch_follows_a_leader_that_is_known_without_a_pause() {
 fn transactional() -> Play {
     use super::super::transactions::BrokerFeatures;
     let mut play = Play::new(|config| config.transactional_id = Some("tx".to_owned()));
-    assert!(matches!(play.try_append(0, 0), Err(AppendError::Failed(Error::NotInTransaction))));
-    play.accumulator.init_transactions("tx".to_owned(), Promise::default());
+    assert!(matches!(
+        play.try_append(0, 0),
+        Err(AppendError::Failed(Error::NotInTransaction))
+    ));
+    play.accumulator
+        .init_transactions("tx".to_owned(), Promise::default());
     play.accumulator
         .transactions()
         .unwrap()
-        .learn(BrokerFeatures { second_protocol: true, raises_epochs: true });
+        .learn(BrokerFeatures {
+            second_protocol: true,
+            raises_epochs: true,
+        });
     let now = play.at(0);
     for response in [
         CoordinatorResponse::Coordinator(NodeId(1)),
-        CoordinatorResponse::Identity(Identity { id: ProducerId(7), epoch: ProducerEpoch(0) }),
+        CoordinatorResponse::Identity(Identity {
+            id: ProducerId(7),
+            epoch: ProducerEpoch(0),
+        }),
     ] {
         let request = play.accumulator.next_coordinator_request(now).unwrap();
         play.accumulator.on_response(now, &request, Ok(response));
     }
-    assert!(matches!(play.try_append(0, 0), Err(AppendError::Failed(Error::NotInTransaction))));
+    assert!(matches!(
+        play.try_append(0, 0),
+        Err(AppendError::Failed(Error::NotInTransaction))
+    ));
     play.accumulator.transactions().unwrap().begin().unwrap();
     play.acquaint();
     play
@@ -456,10 +575,23 @@ fn the_end_of_a_transaction_waits_for_its_batches_and_brings_an_epoch() {
     play.responds(1, "0/0+4", ErrorCode::NONE);
     assert_eq!(play.accumulator.next_coordinator_request(play.at(1)), None);
     play.responds(1, "0/4+1", ErrorCode::NONE);
-    let request = play.accumulator.next_coordinator_request(play.at(1)).unwrap();
-    assert!(matches!(request, CoordinatorRequest::End { commit: true, .. }));
-    let next = Identity { id: ProducerId(7), epoch: ProducerEpoch(1) };
-    play.accumulator.on_response(play.at(1), &request, Ok(CoordinatorResponse::Ended(Some(next))));
+    let request = play
+        .accumulator
+        .next_coordinator_request(play.at(1))
+        .unwrap();
+    assert!(matches!(
+        request,
+        CoordinatorRequest::End { commit: true, .. }
+    ));
+    let next = Identity {
+        id: ProducerId(7),
+        epoch: ProducerEpoch(1),
+    };
+    play.accumulator.on_response(
+        play.at(1),
+        &request,
+        Ok(CoordinatorResponse::Ended(Some(next))),
+    );
     play.accumulator.transactions().unwrap().begin().unwrap();
     play.append(2, 0, 4);
     play.sends(2, &["1: 0/e1:0+4"]);
@@ -492,7 +624,10 @@ fn a_lost_sequence_fails_the_transaction_and_what_came_after() {
     play.sends(0, &["1: 0/0+4", "1: 0/4+4"]);
     play.responds(1, "0/4+4", ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     play.responds(1, "0/0+4", ErrorCode::INVALID_RECORD);
-    assert!(matches!(play.try_append(1, 0), Err(AppendError::Failed(Error::TransactionAborted { .. }))));
+    assert!(matches!(
+        play.try_append(1, 0),
+        Err(AppendError::Failed(Error::TransactionAborted { .. }))
+    ));
     assert_eq!(play.accumulator.next_coordinator_request(play.at(1)), None);
     play.accumulator.end_transaction(false).unwrap();
     assert!(matches!(
@@ -504,11 +639,17 @@ fn a_lost_sequence_fails_the_transaction_and_what_came_after() {
 
 #[test]
 fn a_broker_that_takes_nothing_is_left_out_of_the_choice() {
-    let mut play = Play::new(|config| config.availability_timeout = Some(Duration::from_millis(50)));
+    let mut play =
+        Play::new(|config| config.availability_timeout = Some(Duration::from_millis(50)));
     play.append(0, 0, 4);
     for ms in [0, 49, 50] {
-        play.accumulator.drain(play.at(ms), |node| node == NodeId(2));
-        assert_eq!(play.accumulator.silent.contains(&NodeId(1)), ms >= 50, "{ms}");
+        play.accumulator
+            .drain(play.at(ms), |node| node == NodeId(2));
+        assert_eq!(
+            play.accumulator.silent.contains(&NodeId(1)),
+            ms >= 50,
+            "{ms}"
+        );
     }
     play.accumulator.drain(play.at(51), |_| true);
     assert!(play.accumulator.silent.is_empty());
@@ -610,12 +751,15 @@ fn a_batch_that_overtook_one_at_the_leader_before_waits_for_it() {
 
 #[test]
 fn what_lingers_goes_when_nothing_else_makes_room() {
-    let mut play =
-        Play::new(|config| (config.buffer_memory, config.linger) = (600, Duration::from_secs(3600)));
+    let mut play = Play::new(|config| {
+        (config.buffer_memory, config.linger) = (600, Duration::from_secs(3600))
+    });
     play.append(0, 0, 4);
     play.append(0, 1, 1);
     play.sends(0, &["1: 0/0+4"]);
-    let Err(AppendError::Full { size }) = play.try_append(0, 1) else { panic!("there is no room") };
+    let Err(AppendError::Full { size }) = play.try_append(0, 1) else {
+        panic!("there is no room")
+    };
     let ticket = play.accumulator.queue_up(size);
     // What is under way may make room.
     play.sends(1, &[]);
@@ -640,10 +784,19 @@ fn a_topic_that_lost_partitions_takes_records_for_the_rest() {
                 Err(other) => panic!("{other:?}"),
             }
         }
-        let record = NewRecord { key: Some(b"k"), ..Default::default() };
+        let record = NewRecord {
+            key: Some(b"k"),
+            ..Default::default()
+        };
         let now = play.at(0);
-        let anywhere =
-            play.accumulator.append(|| now, &AddressedRecord { topic: "t", partition: None, record });
+        let anywhere = play.accumulator.append(
+            || now,
+            &AddressedRecord {
+                topic: "t",
+                partition: None,
+                record,
+            },
+        );
         assert_eq!(anywhere.is_ok(), exist > 0, "{exist}");
     }
 }
@@ -687,14 +840,20 @@ fn a_lost_sequence_does_not_stop_the_partitions_of_a_broker_that_is_well() {
 #[test]
 fn a_producer_whose_epochs_are_used_up_asks_for_another_id() {
     let mut play = Play::new(|_| {});
-    let last = Identity { id: ProducerId(7), epoch: ProducerEpoch(i16::MAX) };
+    let last = Identity {
+        id: ProducerId(7),
+        epoch: ProducerEpoch(i16::MAX),
+    };
     play.accumulator.set_identity(last);
     play.append(0, 0, 8);
     play.sends(0, &["1: 0/e32767:0+4", "1: 0/e32767:4+4"]);
     play.responds(1, "0/e32767:0+4", ErrorCode::INVALID_RECORD);
     assert!(play.accumulator.drain(play.at(1), |_| true).wants_identity);
     play.responds(2, "0/e32767:4+4", ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
-    play.accumulator.set_identity(Identity { id: ProducerId(8), epoch: ProducerEpoch(0) });
+    play.accumulator.set_identity(Identity {
+        id: ProducerId(8),
+        epoch: ProducerEpoch(0),
+    });
     play.sends(2, &["1: 0/0+4"]);
 }
 
@@ -705,9 +864,21 @@ fn what_is_under_way_for_too_long_is_given_up_and_keeps_its_sequence() {
         (E::NONE, E::NONE, &["1: 0/8+4"][..]),
         (E::NOT_ENOUGH_REPLICAS_AFTER_APPEND, E::NONE, &["1: 0/8+4"]),
         // The broker does not have the first.
-        (E::NOT_ENOUGH_REPLICAS, E::OUT_OF_ORDER_SEQUENCE_NUMBER, &["1: 0/e1:0+4", "1: 0/e1:4+4"]),
-        (E::INVALID_RECORD, E::OUT_OF_ORDER_SEQUENCE_NUMBER, &["1: 0/e1:0+4", "1: 0/e1:4+4"]),
-        (E::MESSAGE_TOO_LARGE, E::OUT_OF_ORDER_SEQUENCE_NUMBER, &["1: 0/e1:0+4", "1: 0/e1:4+4"]),
+        (
+            E::NOT_ENOUGH_REPLICAS,
+            E::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            &["1: 0/e1:0+4", "1: 0/e1:4+4"],
+        ),
+        (
+            E::INVALID_RECORD,
+            E::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            &["1: 0/e1:0+4", "1: 0/e1:4+4"],
+        ),
+        (
+            E::MESSAGE_TOO_LARGE,
+            E::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            &["1: 0/e1:0+4", "1: 0/e1:4+4"],
+        ),
     ] {
         let mut play = Play::new(|config| config.delivery_timeout = Duration::from_millis(500));
         play.append(0, 0, 4);
@@ -724,7 +895,11 @@ fn what_is_under_way_for_too_long_is_given_up_and_keeps_its_sequence() {
         play.responds(503, "0/4+4", second);
         play.append(504, 0, 4);
         play.sends(504, expected);
-        assert!(play.outcomes().starts_with("late late late late "), "{first}: {}", play.outcomes());
+        assert!(
+            play.outcomes().starts_with("late late late late "),
+            "{first}: {}",
+            play.outcomes()
+        );
     }
 }
 
@@ -756,9 +931,17 @@ fn partitions_without_batches_cost_nothing() {
     }
     let drained = play.accumulator.drain(play.at(10), |_| true);
     assert_eq!(play.accumulator.busy.len(), 1000);
-    for batch in drained.requests.into_iter().flat_map(|(_, batches)| batches) {
-        let ack = Ack { base_offset: Some(0), log_append_time: None };
-        play.accumulator.batch_ended(play.at(11), NodeId(1), batch, Ok(ack));
+    for batch in drained
+        .requests
+        .into_iter()
+        .flat_map(|(_, batches)| batches)
+    {
+        let ack = Ack {
+            base_offset: Some(0),
+            log_append_time: None,
+        };
+        play.accumulator
+            .batch_ended(play.at(11), NodeId(1), batch, Ok(ack));
     }
     play.append(12, 7, 4);
     play.sends(12, &["1: 7/1+4"]);
@@ -775,7 +958,11 @@ fn topics_that_nobody_writes_to_are_not_asked_about() {
     let idle = MAX_IDLE.as_millis() as u64;
     for (ms, expected) in [(0, &["t"][..]), (idle - 1, &["t"]), (idle, &["t"])] {
         let topics = play.accumulator.topics(play.at(ms));
-        assert_eq!(topics.iter().map(AsRef::as_ref).collect::<Vec<&str>>(), expected, "{ms}");
+        assert_eq!(
+            topics.iter().map(AsRef::as_ref).collect::<Vec<&str>>(),
+            expected,
+            "{ms}"
+        );
     }
     play.sends(0, &["1: 0/0+4"]);
     play.responds(1, "0/0+4", ErrorCode::NONE);
@@ -812,17 +999,35 @@ fn a_producer_that_is_dropped_ends_its_transaction_first() {
         (Some(true), true, true),
     ] {
         let mut play = closed_in_transaction(end, is_delivered);
-        assert!(matches!(play.try_append(1, 0), Err(AppendError::Failed(Error::Closed))));
+        assert!(matches!(
+            play.try_append(1, 0),
+            Err(AppendError::Failed(Error::Closed))
+        ));
         if !is_delivered {
             assert_eq!(play.accumulator.next_coordinator_request(play.at(1)), None);
             play.responds(1, "0/0+4", ErrorCode::NONE);
         }
-        assert!(!play.accumulator.is_finished(play.at(1)), "{end:?} {is_delivered}");
-        let request = play.accumulator.next_coordinator_request(play.at(1)).unwrap();
-        let CoordinatorRequest::End { commit, .. } = request else { panic!("{request:?}") };
+        assert!(
+            !play.accumulator.is_finished(play.at(1)),
+            "{end:?} {is_delivered}"
+        );
+        let request = play
+            .accumulator
+            .next_coordinator_request(play.at(1))
+            .unwrap();
+        let CoordinatorRequest::End { commit, .. } = request else {
+            panic!("{request:?}")
+        };
         assert_eq!(commit, expected, "{end:?} {is_delivered}");
-        let next = Identity { id: ProducerId(7), epoch: ProducerEpoch(1) };
-        play.accumulator.on_response(play.at(2), &request, Ok(CoordinatorResponse::Ended(Some(next))));
+        let next = Identity {
+            id: ProducerId(7),
+            epoch: ProducerEpoch(1),
+        };
+        play.accumulator.on_response(
+            play.at(2),
+            &request,
+            Ok(CoordinatorResponse::Ended(Some(next))),
+        );
         assert!(play.accumulator.is_finished(play.at(2)));
     }
 }
@@ -831,26 +1036,39 @@ fn a_producer_that_is_dropped_ends_its_transaction_first() {
 #[test]
 fn a_producer_that_is_dropped_aborts_what_its_coordinator_refuses_to_commit() {
     let mut play = closed_in_transaction(Some(true), true);
-    let request = play.accumulator.next_coordinator_request(play.at(1)).unwrap();
-    assert!(matches!(request, CoordinatorRequest::End { commit: true, .. }), "{request:?}");
+    let request = play
+        .accumulator
+        .next_coordinator_request(play.at(1))
+        .unwrap();
+    assert!(
+        matches!(request, CoordinatorRequest::End { commit: true, .. }),
+        "{request:?}"
+    );
     let refusal = Error::refused("tx", ErrorCode::TRANSACTION_ABORTABLE.0, None);
-    play.accumulator.on_response(play.at(2), &request, Err(refusal));
+    play.accumulator
+        .on_response(play.at(2), &request, Err(refusal));
     let request = play.accumulator.next_coordinator_request(play.at(2));
-    assert!(matches!(request, Some(CoordinatorRequest::End { commit: false, .. })), "{request:?}");
+    assert!(
+        matches!(request, Some(CoordinatorRequest::End { commit: false, .. })),
+        "{request:?}"
+    );
 }
 
 #[test]
 fn a_producer_that_is_dropped_does_not_wait_for_ever_for_its_coordinator() {
     let play = closed_in_transaction(None, true);
     assert_eq!(play.accumulator.wake_at(play.at(1)), Some(play.at(1000)));
-    assert!(!play.accumulator.is_finished(play.at(999)) && play.accumulator.is_finished(play.at(1000)));
+    assert!(
+        !play.accumulator.is_finished(play.at(999)) && play.accumulator.is_finished(play.at(1000))
+    );
 }
 
 #[test]
 fn a_transaction_with_a_refused_record_can_only_be_aborted() {
     let mut play = transactional();
     play.append(0, 0, 4);
-    play.accumulator.record_refused(&Error::RecordTooLarge { size: 2, limit: 1 });
+    play.accumulator
+        .record_refused(&Error::RecordTooLarge { size: 2, limit: 1 });
     let error = play.accumulator.end_transaction(true).unwrap_err();
     assert!(
         matches!(&error, Error::TransactionAborted { cause: Some(cause) } if matches!(**cause, Error::RecordTooLarge { .. }))

@@ -9,20 +9,37 @@ struct Play {
     initialized: Promise,
 }
 
-const FIRST: BrokerFeatures = BrokerFeatures { second_protocol: false, raises_epochs: true };
-const SECOND: BrokerFeatures = BrokerFeatures { second_protocol: true, raises_epochs: true };
+const FIRST: BrokerFeatures = BrokerFeatures {
+    second_protocol: false,
+    raises_epochs: true,
+};
+const SECOND: BrokerFeatures = BrokerFeatures {
+    second_protocol: true,
+    raises_epochs: true,
+};
 
 fn identity(epoch: i16) -> Identity {
-    Identity { id: ProducerId(7), epoch: ProducerEpoch(epoch) }
+    Identity {
+        id: ProducerId(7),
+        epoch: ProducerEpoch(epoch),
+    }
 }
 
 impl Play {
     fn new(features: BrokerFeatures) -> Self {
-        let backoff = Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(1) };
+        let backoff = Backoff {
+            initial: Duration::from_millis(100),
+            max: Duration::from_secs(1),
+        };
         let initialized = Promise::default();
         let mut transactions = Transactions::new("tx".to_owned(), backoff, initialized.clone());
         transactions.learn(features);
-        Self { transactions, start: Instant::now(), requested: None, initialized }
+        Self {
+            transactions,
+            start: Instant::now(),
+            requested: None,
+            initialized,
+        }
     }
 
     /// With its first epoch.
@@ -62,34 +79,53 @@ impl Play {
     #[track_caller]
     fn sends_with(&mut self, ms: u64, undelivered: bool, expected: &str) {
         let request = self.transactions.next(self.at(ms), undelivered);
-        assert_eq!(request.as_ref().map_or("-".to_owned(), name), expected, "at {ms} ms");
+        assert_eq!(
+            request.as_ref().map_or("-".to_owned(), name),
+            expected,
+            "at {ms} ms"
+        );
         self.requested = request;
     }
 
     #[track_caller]
     fn responds(&mut self, ms: u64, response: CoordinatorResponse) {
         let request = self.requested.take().expect("something was asked");
-        self.transactions.on_response(self.at(ms), &request, Ok(response));
+        self.transactions
+            .on_response(self.at(ms), &request, Ok(response));
     }
 
     #[track_caller]
     fn refuses(&mut self, ms: u64, code: ErrorCode) {
         let request = self.requested.take().expect("something was asked");
-        self.transactions.on_response(self.at(ms), &request, Err(Error::refused("t", code.0, None)));
+        self.transactions.on_response(
+            self.at(ms),
+            &request,
+            Err(Error::refused("t", code.0, None)),
+        );
     }
 
     /// The connection breaks before the response comes.
     #[track_caller]
     fn loses(&mut self, ms: u64) {
         let request = self.requested.take().expect("something was asked");
-        let lost = Error::Disconnected { address: "b".into() };
-        self.transactions.on_response(self.at(ms), &request, Err(lost));
+        let lost = Error::Disconnected {
+            address: "b".into(),
+        };
+        self.transactions
+            .on_response(self.at(ms), &request, Err(lost));
     }
 
     fn offsets(&mut self) -> Promise {
-        let committed = CommittedOffset { offset: 5, leader_epoch: -1, metadata: String::new() };
-        let offsets = [0, 1].map(|partition| (TopicPartition::new("t", partition), committed.clone()));
-        self.transactions.send_offsets(BTreeMap::from(offsets), GroupMetadata::of_group("g")).unwrap()
+        let committed = CommittedOffset {
+            offset: 5,
+            leader_epoch: -1,
+            metadata: String::new(),
+        };
+        let offsets =
+            [0, 1].map(|partition| (TopicPartition::new("t", partition), committed.clone()));
+        self.transactions
+            .send_offsets(BTreeMap::from(offsets), GroupMetadata::of_group("g"))
+            .unwrap()
     }
 
     fn state(&self) -> &'static str {
@@ -123,15 +159,27 @@ fn name(request: &CoordinatorRequest) -> String {
             let names: Vec<String> = offsets.keys().map(ToString::to_string).collect();
             format!("{node}: offsets {}", names.join(" "))
         }
-        CoordinatorRequest::End { node, identity, commit, .. } => {
-            format!("{node}: {} {}", if *commit { "commit" } else { "abort" }, identity.epoch.0)
+        CoordinatorRequest::End {
+            node,
+            identity,
+            commit,
+            ..
+        } => {
+            format!(
+                "{node}: {} {}",
+                if *commit { "commit" } else { "abort" },
+                identity.epoch.0
+            )
         }
     }
 }
 
 fn partitions(responses: &[(i32, ErrorCode)]) -> CoordinatorResponse {
     CoordinatorResponse::Partitions(
-        responses.iter().map(|(at, code)| (TopicPartition::new("t", *at), *code)).collect(),
+        responses
+            .iter()
+            .map(|(at, code)| (TopicPartition::new("t", *at), *code))
+            .collect(),
     )
 }
 
@@ -219,13 +267,18 @@ fn what_holds_nothing_is_not_ended_by_the_coordinator() {
 
 #[test]
 fn a_failed_batch_is_followed_by_an_abort_and_another_epoch() {
-    for (features, requests, epoch) in
-        [(FIRST, &["1: abort 0", "1: identity after 0"][..], 1), (SECOND, &["1: abort 0"], 1)]
-    {
+    for (features, requests, epoch) in [
+        (FIRST, &["1: abort 0", "1: identity after 0"][..], 1),
+        (SECOND, &["1: abort 0"], 1),
+    ] {
         let mut play = Play::open(features);
-        play.transactions.batch_failed(&Error::refused("t-0", ErrorCode::INVALID_RECORD.0, None));
+        play.transactions
+            .batch_failed(&Error::refused("t-0", ErrorCode::INVALID_RECORD.0, None));
         assert_eq!(play.state(), "abortable");
-        assert!(matches!(play.transactions.end(true), Err(Error::TransactionAborted { .. })));
+        assert!(matches!(
+            play.transactions.end(true),
+            Err(Error::TransactionAborted { .. })
+        ));
         assert!(play.transactions.check_open().is_err());
         let ended = play.transactions.end(false).unwrap();
         play.sends_with(1, true, "-");
@@ -235,7 +288,9 @@ fn a_failed_batch_is_followed_by_an_abort_and_another_epoch() {
                 Some(CoordinatorRequest::End { second: true, .. }) => {
                     play.responds(2, CoordinatorResponse::Ended(Some(identity(1))));
                 }
-                Some(CoordinatorRequest::End { .. }) => play.responds(2, CoordinatorResponse::Ended(None)),
+                Some(CoordinatorRequest::End { .. }) => {
+                    play.responds(2, CoordinatorResponse::Ended(None))
+                }
                 _ => play.responds(2, CoordinatorResponse::Identity(identity(1))),
             }
         }
@@ -246,8 +301,12 @@ fn a_failed_batch_is_followed_by_an_abort_and_another_epoch() {
 
 #[test]
 fn an_old_coordinator_cannot_leave_an_epoch_behind() {
-    let mut play = Play::open(BrokerFeatures { second_protocol: false, raises_epochs: false });
-    play.transactions.batch_failed(&Error::refused("t-0", ErrorCode::INVALID_RECORD.0, None));
+    let mut play = Play::open(BrokerFeatures {
+        second_protocol: false,
+        raises_epochs: false,
+    });
+    play.transactions
+        .batch_failed(&Error::refused("t-0", ErrorCode::INVALID_RECORD.0, None));
     assert_eq!(play.state(), "failed");
 }
 
@@ -276,7 +335,10 @@ fn a_commit_that_fails_can_only_be_aborted() {
     let ended = play.transactions.end(true).unwrap();
     play.sends(0, "1: commit 0");
     play.refuses(0, ErrorCode::TRANSACTION_ABORTABLE);
-    assert_eq!((shown(&ended).as_str(), play.state()), ("aborted", "abortable"));
+    assert_eq!(
+        (shown(&ended).as_str(), play.state()),
+        ("aborted", "abortable")
+    );
     play.sends(0, "-");
     play.transactions.end(false).unwrap();
     play.sends(0, "1: abort 0");
@@ -327,9 +389,17 @@ fn the_first_partition_waits_less_for_the_transaction_before() {
 fn offsets_that_were_committed_are_not_asked_for_again() {
     let mut play = Play::open(SECOND);
     let offsets = play.offsets();
-    play.transactions.group_coordinators.insert("g".to_owned(), NodeId(2));
+    play.transactions
+        .group_coordinators
+        .insert("g".to_owned(), NodeId(2));
     play.sends(0, "2: offsets t-0 t-1");
-    play.responds(0, partitions(&[(0, ErrorCode::NONE), (1, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)]));
+    play.responds(
+        0,
+        partitions(&[
+            (0, ErrorCode::NONE),
+            (1, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
+        ]),
+    );
     play.sends(100, "2: offsets t-1");
     play.responds(100, partitions(&[(1, ErrorCode::NOT_COORDINATOR)]));
     play.sends(300, "coordinator of g");
@@ -356,22 +426,112 @@ fn refusals_mean_what_they_mean() {
     use ErrorCode as E;
     for (code, at_init, at_add, at_offsets, at_end) in [
         (E::PRODUCER_FENCED, "fenced", "fenced", "fenced", "fenced"),
-        (E::INVALID_PRODUCER_EPOCH, "fenced", "fenced", "fenced", "fenced"),
-        (E::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "failed", "failed", "failed", "failed"),
-        (E::INVALID_PRODUCER_ID_MAPPING, "failed", "failed", "failed", "failed"),
+        (
+            E::INVALID_PRODUCER_EPOCH,
+            "fenced",
+            "fenced",
+            "fenced",
+            "fenced",
+        ),
+        (
+            E::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            "failed",
+            "failed",
+            "failed",
+            "failed",
+        ),
+        (
+            E::INVALID_PRODUCER_ID_MAPPING,
+            "failed",
+            "failed",
+            "failed",
+            "failed",
+        ),
         (E::INVALID_TXN_STATE, "failed", "failed", "failed", "failed"),
-        (E::INVALID_TRANSACTION_TIMEOUT, "failed", "abortable", "failed", "failed"),
-        (E::UNKNOWN_PRODUCER_ID, "failed", "abortable", "abortable", "abortable"),
-        (E::TRANSACTION_ABORTABLE, "failed", "abortable", "abortable", "abortable"),
-        (E::TOPIC_AUTHORIZATION_FAILED, "failed", "abortable", "failed", "failed"),
-        (E::GROUP_AUTHORIZATION_FAILED, "failed", "abortable", "abortable", "abortable"),
-        (E::FENCED_INSTANCE_ID, "failed", "abortable", "abortable", "failed"),
-        (E::ILLEGAL_GENERATION, "failed", "abortable", "abortable", "failed"),
-        (E::UNKNOWN_MEMBER_ID, "failed", "abortable", "abortable", "failed"),
-        (E::COORDINATOR_LOAD_IN_PROGRESS, "initializing", "open", "open", "committing"),
-        (E::CONCURRENT_TRANSACTIONS, "initializing", "open", "open", "committing"),
-        (E::NOT_COORDINATOR, "initializing", "open", "open", "committing"),
-        (E::REBOOTSTRAP_REQUIRED, "initializing", "open", "open", "committing"),
+        (
+            E::INVALID_TRANSACTION_TIMEOUT,
+            "failed",
+            "abortable",
+            "failed",
+            "failed",
+        ),
+        (
+            E::UNKNOWN_PRODUCER_ID,
+            "failed",
+            "abortable",
+            "abortable",
+            "abortable",
+        ),
+        (
+            E::TRANSACTION_ABORTABLE,
+            "failed",
+            "abortable",
+            "abortable",
+            "abortable",
+        ),
+        (
+            E::TOPIC_AUTHORIZATION_FAILED,
+            "failed",
+            "abortable",
+            "failed",
+            "failed",
+        ),
+        (
+            E::GROUP_AUTHORIZATION_FAILED,
+            "failed",
+            "abortable",
+            "abortable",
+            "abortable",
+        ),
+        (
+            E::FENCED_INSTANCE_ID,
+            "failed",
+            "abortable",
+            "abortable",
+            "failed",
+        ),
+        (
+            E::ILLEGAL_GENERATION,
+            "failed",
+            "abortable",
+            "abortable",
+            "failed",
+        ),
+        (
+            E::UNKNOWN_MEMBER_ID,
+            "failed",
+            "abortable",
+            "abortable",
+            "failed",
+        ),
+        (
+            E::COORDINATOR_LOAD_IN_PROGRESS,
+            "initializing",
+            "open",
+            "open",
+            "committing",
+        ),
+        (
+            E::CONCURRENT_TRANSACTIONS,
+            "initializing",
+            "open",
+            "open",
+            "committing",
+        ),
+        (
+            E::NOT_COORDINATOR,
+            "initializing",
+            "open",
+            "open",
+            "committing",
+        ),
+        (
+            E::REBOOTSTRAP_REQUIRED,
+            "initializing",
+            "open",
+            "open",
+            "committing",
+        ),
     ] {
         let mut play = Play::new(FIRST);
         play.sends(0, "coordinator");
@@ -388,7 +548,9 @@ fn refusals_mean_what_they_mean() {
 
         let mut play = Play::open(SECOND);
         play.offsets();
-        play.transactions.group_coordinators.insert("g".to_owned(), NodeId(2));
+        play.transactions
+            .group_coordinators
+            .insert("g".to_owned(), NodeId(2));
         play.sends(0, "2: offsets t-0 t-1");
         play.responds(0, partitions(&[(0, E::NONE), (1, code)]));
         assert_eq!(play.state(), at_offsets, "{code} to TxnOffsetCommit");
@@ -407,16 +569,28 @@ fn a_fenced_producer_stays_fenced() {
     let error = Error::refused("t-0", ErrorCode::PRODUCER_FENCED.0, None);
     play.transactions.batch_failed(&error);
     assert_eq!(play.state(), "fenced");
-    assert!(matches!(play.transactions.end(false), Err(Error::ProducerFenced { .. })));
-    assert!(matches!(play.transactions.begin(), Err(Error::ProducerFenced { .. })));
-    assert!(play.transactions.is_settled() && !play.transactions.may_send(&TopicPartition::new("t", 0)));
+    assert!(matches!(
+        play.transactions.end(false),
+        Err(Error::ProducerFenced { .. })
+    ));
+    assert!(matches!(
+        play.transactions.begin(),
+        Err(Error::ProducerFenced { .. })
+    ));
+    assert!(
+        play.transactions.is_settled() && !play.transactions.may_send(&TopicPartition::new("t", 0))
+    );
     play.sends(0, "-");
 }
 
 #[test]
 fn a_producer_epoch_that_brokers_refuse_may_only_have_timed_out() {
     let mut play = Play::open(FIRST);
-    play.transactions.batch_failed(&Error::refused("t-0", ErrorCode::INVALID_PRODUCER_EPOCH.0, None));
+    play.transactions.batch_failed(&Error::refused(
+        "t-0",
+        ErrorCode::INVALID_PRODUCER_EPOCH.0,
+        None,
+    ));
     assert_eq!(play.state(), "abortable");
     play.transactions.end(false).unwrap();
     play.sends(0, "1: abort 0");
@@ -430,14 +604,18 @@ fn a_commit_that_fails_when_nobody_waits_is_aborted_by_the_next_beginning() {
     assert!(!play.transactions.abort_unheld());
     play.transactions.end(true).unwrap();
     assert!(!play.transactions.abort_unheld());
-    play.transactions.batch_failed(&Error::refused("t-0", ErrorCode::INVALID_RECORD.0, None));
+    play.transactions
+        .batch_failed(&Error::refused("t-0", ErrorCode::INVALID_RECORD.0, None));
     play.sends(0, "-");
     assert!(play.transactions.abort_unheld() && !play.transactions.abort_unheld());
     play.sends(0, "1: abort 0");
     play.responds(0, CoordinatorResponse::Ended(Some(identity(1))));
     assert_eq!(play.state(), "ready");
     // Whoever begins hears once what became of the commit.
-    assert!(matches!(play.transactions.begin(), Err(Error::TransactionAborted { cause: Some(_) })));
+    assert!(matches!(
+        play.transactions.begin(),
+        Err(Error::TransactionAborted { cause: Some(_) })
+    ));
     play.transactions.begin().unwrap();
 }
 

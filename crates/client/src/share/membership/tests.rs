@@ -9,14 +9,21 @@ struct Play {
 
 impl Play {
     fn new(topics: &[&str]) -> Self {
-        let backoff = Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(1) };
-        let mut play = Self { membership: Membership::new(backoff), start: Instant::now() };
+        let backoff = Backoff {
+            initial: Duration::from_millis(100),
+            max: Duration::from_secs(1),
+        };
+        let mut play = Self {
+            membership: Membership::new(backoff),
+            start: Instant::now(),
+        };
         play.subscribes(topics);
         play
     }
 
     fn subscribes(&mut self, topics: &[&str]) {
-        self.membership.subscribe(topics.iter().map(|&topic| topic.to_owned()).collect());
+        self.membership
+            .subscribe(topics.iter().map(|&topic| topic.to_owned()).collect());
     }
 
     /// The heartbeat at this time as `epoch topics`; `=` says that the topics are known, `-` that there is none.
@@ -25,7 +32,11 @@ impl Play {
         let sent = self.membership.next(self.start + Duration::from_millis(ms));
         let shown = sent.as_ref().map_or("-".to_owned(), |sent| {
             let topics = sent.topics.as_ref().map_or("=".to_owned(), |topics| {
-                topics.iter().map(String::as_str).collect::<Vec<_>>().join(",")
+                topics
+                    .iter()
+                    .map(String::as_str)
+                    .collect::<Vec<_>>()
+                    .join(",")
             });
             format!("{} {topics}", sent.epoch)
         });
@@ -33,15 +44,24 @@ impl Play {
     }
 
     fn receives(&mut self, ms: u64, epoch: i32, partitions: Option<&[i32]>) {
-        let assignment = partitions
-            .map(|partitions| BTreeMap::from([(TopicId::METADATA, partitions.iter().copied().collect())]));
-        let told = HeartbeatReply { epoch, interval: Duration::from_secs(5), assignment };
+        let assignment = partitions.map(|partitions| {
+            BTreeMap::from([(TopicId::METADATA, partitions.iter().copied().collect())])
+        });
+        let told = HeartbeatReply {
+            epoch,
+            interval: Duration::from_secs(5),
+            assignment,
+        };
         self.respond(ms, Ok(told));
     }
 
     fn respond(&mut self, ms: u64, response: Result<HeartbeatReply, Error>) -> NextStep {
-        assert!(self.membership.heartbeats.in_flight().is_some(), "no heartbeat was sent");
-        self.membership.on_response(self.start + Duration::from_millis(ms), response)
+        assert!(
+            self.membership.heartbeats.in_flight().is_some(),
+            "no heartbeat was sent"
+        );
+        self.membership
+            .on_response(self.start + Duration::from_millis(ms), response)
     }
 
     fn refused(&mut self, ms: u64, code: ErrorCode) -> NextStep {
@@ -49,7 +69,12 @@ impl Play {
     }
 
     fn partitions(&self) -> Vec<i32> {
-        self.membership.assignment().values().flatten().copied().collect()
+        self.membership
+            .assignment()
+            .values()
+            .flatten()
+            .copied()
+            .collect()
     }
 }
 

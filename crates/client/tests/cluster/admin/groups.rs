@@ -5,8 +5,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use client::{
     Admin, Cluster, Connection, ErrorCode, TopicPartition,
     admin::{
-        AclOperation, CommittedOffset, CoordinatorKind, DescribeGroupsOptions, GroupFilter, GroupState,
-        GroupType, MemberRef, OffsetsOf,
+        AclOperation, CommittedOffset, CoordinatorKind, DescribeGroupsOptions, GroupFilter,
+        GroupState, GroupType, MemberRef, OffsetsOf,
     },
 };
 use protocol::{
@@ -16,7 +16,11 @@ use protocol::{
 use std::collections::BTreeMap;
 
 fn committed(offset: i64) -> CommittedOffset {
-    CommittedOffset { offset, leader_epoch: -1, metadata: format!("at {offset}") }
+    CommittedOffset {
+        offset,
+        leader_epoch: -1,
+        metadata: format!("at {offset}"),
+    }
 }
 
 /// Version 0, one topic, `partitions` of it if any are assigned, no user data.
@@ -26,8 +30,9 @@ fn consumer_bytes(topic: &str, partitions: Option<&[i32]>) -> Bytes {
     bytes.put_i32(1);
     bytes.put_i16(i16::try_from(topic.len()).unwrap());
     bytes.put_slice(topic.as_bytes());
-    for partition in
-        partitions.into_iter().flat_map(|list| std::iter::once(list.len() as i32).chain(list.to_vec()))
+    for partition in partitions
+        .into_iter()
+        .flat_map(|list| std::iter::once(list.len() as i32).chain(list.to_vec()))
     {
         bytes.put_i32(partition);
     }
@@ -80,30 +85,62 @@ async fn join(cluster: &Cluster, group: &str, topic: &str) -> (Connection, Strin
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn offsets_are_set_read_and_forgotten() {
     let (cluster, admin) = admin().await;
-    let [one, two] = [basics::topic(&cluster, "one").await, basics::topic(&cluster, "two").await];
+    let [one, two] = [
+        basics::topic(&cluster, "one").await,
+        basics::topic(&cluster, "two").await,
+    ];
     let at = |topic: &str| TopicPartition::new(topic, 0);
     let (group, other) = (environment::unique("group"), environment::unique("other"));
     let offsets: BTreeMap<_, _> = [(at(&one), committed(3)), (at(&two), committed(5))].into();
-    admin.alter_group_offsets(&group, &offsets).await.all::<Vec<_>>().unwrap();
+    admin
+        .alter_group_offsets(&group, &offsets)
+        .await
+        .all::<Vec<_>>()
+        .unwrap();
     assert_eq!(admin.group_offsets(&group).await.unwrap(), offsets);
 
     let only = OffsetsOf {
         group: group.clone(),
         partitions: Some(vec![at(&two), TopicPartition::new(two.as_str(), 7)]),
     };
-    let answers = admin.list_group_offsets(&[only, other.as_str().into()], true).await;
+    let answers = admin
+        .list_group_offsets(&[only, other.as_str().into()], true)
+        .await;
     let answers: BTreeMap<_, _> = answers.all().unwrap();
-    assert_eq!(answers[&group].committed, BTreeMap::from([(at(&two), committed(5))]));
+    assert_eq!(
+        answers[&group].committed,
+        BTreeMap::from([(at(&two), committed(5))])
+    );
     assert!(answers[&other].committed.is_empty() && answers[&other].failed.is_empty());
 
     let missing = TopicPartition::new(environment::unique("missing"), 0);
-    let mut deleted = admin.delete_group_offsets(&group, &[missing, at(&one)]).await.into_iter();
-    assert_eq!(refusal(deleted.next().unwrap().1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let mut deleted = admin
+        .delete_group_offsets(&group, &[missing, at(&one)])
+        .await
+        .into_iter();
+    assert_eq!(
+        refusal(deleted.next().unwrap().1),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
     deleted.next().unwrap().1.unwrap();
-    assert_eq!(admin.group_offsets(&group).await.unwrap().into_keys().collect::<Vec<_>>(), [at(&two)]);
+    assert_eq!(
+        admin
+            .group_offsets(&group)
+            .await
+            .unwrap()
+            .into_keys()
+            .collect::<Vec<_>>(),
+        [at(&two)]
+    );
 
-    let mut deleted = admin.delete_groups(&[other, group.clone()]).await.into_iter();
-    assert_eq!(refusal(deleted.next().unwrap().1), ErrorCode::GROUP_ID_NOT_FOUND);
+    let mut deleted = admin
+        .delete_groups(&[other, group.clone()])
+        .await
+        .into_iter();
+    assert_eq!(
+        refusal(deleted.next().unwrap().1),
+        ErrorCode::GROUP_ID_NOT_FOUND
+    );
     deleted.next().unwrap().1.unwrap();
     assert!(admin.group_offsets(&group).await.unwrap().is_empty());
 }
@@ -116,23 +153,45 @@ async fn groups_are_listed_by_state_type_and_protocol() {
     let (stable, empty) = (environment::unique("stable"), environment::unique("empty"));
     join(&cluster, &stable, &topic).await;
     let offsets = [(TopicPartition::new(topic.as_str(), 0), committed(1))].into();
-    admin.alter_group_offsets(&empty, &offsets).await.only().unwrap();
+    admin
+        .alter_group_offsets(&empty, &offsets)
+        .await
+        .only()
+        .unwrap();
     let listed = async |filter: GroupFilter| {
         let listed = admin.list_groups(&filter).await.unwrap().all().unwrap();
-        let ours = listed.into_iter().filter(|group| group.group_id == stable || group.group_id == empty);
-        ours.map(|group| (group.group_id, group.state, group.group_type)).collect::<Vec<_>>()
+        let ours = listed
+            .into_iter()
+            .filter(|group| group.group_id == stable || group.group_id == empty);
+        ours.map(|group| (group.group_id, group.state, group.group_type))
+            .collect::<Vec<_>>()
     };
     let classic = Some(GroupType::Classic);
     let is_stable = (stable.clone(), Some(GroupState::Stable), classic);
     let is_empty = (empty.clone(), Some(GroupState::Empty), classic);
-    assert_eq!(listed(GroupFilter::default()).await, [is_empty.clone(), is_stable.clone()]);
-    let states = GroupFilter { states: vec![GroupState::Stable], ..Default::default() };
+    assert_eq!(
+        listed(GroupFilter::default()).await,
+        [is_empty.clone(), is_stable.clone()]
+    );
+    let states = GroupFilter {
+        states: vec![GroupState::Stable],
+        ..Default::default()
+    };
     assert_eq!(listed(states).await, std::slice::from_ref(&is_stable));
-    let types = GroupFilter { types: vec![GroupType::Classic], ..Default::default() };
+    let types = GroupFilter {
+        types: vec![GroupType::Classic],
+        ..Default::default()
+    };
     assert_eq!(listed(types).await.len(), 2);
-    let types = GroupFilter { types: vec![GroupType::Share], ..Default::default() };
+    let types = GroupFilter {
+        types: vec![GroupType::Share],
+        ..Default::default()
+    };
     assert!(listed(types).await.is_empty());
-    let protocols = GroupFilter { protocol_types: vec!["consumer".to_owned()], ..Default::default() };
+    let protocols = GroupFilter {
+        protocol_types: vec!["consumer".to_owned()],
+        ..Default::default()
+    };
     assert_eq!(listed(protocols).await, [is_stable]);
 }
 
@@ -142,20 +201,46 @@ async fn a_classic_group_is_described_and_emptied() {
     let (cluster, admin) = admin().await;
     let topic = basics::topic(&cluster, "classic").await;
     let at = TopicPartition::new(topic.as_str(), 0);
-    let (group, missing) = (environment::unique("classic"), environment::unique("missing"));
+    let (group, missing) = (
+        environment::unique("classic"),
+        environment::unique("missing"),
+    );
     let (_connection, member) = join(&cluster, &group, &topic).await;
 
-    let options = DescribeGroupsOptions { authorized_operations: true };
-    let mut answers =
-        admin.describe_consumer_groups(&[missing.clone(), group.clone()], options).await.into_iter();
-    assert_eq!(refusal(answers.next().unwrap().1), ErrorCode::GROUP_ID_NOT_FOUND);
+    let options = DescribeGroupsOptions {
+        authorized_operations: true,
+    };
+    let mut answers = admin
+        .describe_consumer_groups(&[missing.clone(), group.clone()], options)
+        .await
+        .into_iter();
+    assert_eq!(
+        refusal(answers.next().unwrap().1),
+        ErrorCode::GROUP_ID_NOT_FOUND
+    );
     let described = answers.next().unwrap().1.unwrap();
-    assert_eq!((described.group_type, described.state), (GroupType::Classic, GroupState::Stable));
-    assert_eq!((described.protocol_type.as_str(), described.assignor.as_str()), ("consumer", "range"));
-    let found = admin.find_coordinators(CoordinatorKind::Group, &[missing, group.clone()]).await;
+    assert_eq!(
+        (described.group_type, described.state),
+        (GroupType::Classic, GroupState::Stable)
+    );
+    assert_eq!(
+        (
+            described.protocol_type.as_str(),
+            described.assignor.as_str()
+        ),
+        ("consumer", "range")
+    );
+    let found = admin
+        .find_coordinators(CoordinatorKind::Group, &[missing, group.clone()])
+        .await;
     let found: Vec<_> = found.all().unwrap();
     assert_eq!(described.coordinator, found[1].1);
-    assert!(described.authorized_operations.unwrap().contains(&AclOperation::Read));
+    assert!(
+        described
+            .authorized_operations
+            .unwrap()
+            .contains(&AclOperation::Read)
+    );
     assert_eq!(described.members.len(), 1);
     assert_eq!(described.members[0].member_id, member);
     assert_eq!(described.members[0].assignment, std::slice::from_ref(&at));
@@ -165,17 +250,37 @@ async fn a_classic_group_is_described_and_emptied() {
     assert_eq!(refused, ErrorCode::UNKNOWN_MEMBER_ID);
     let refused = refusal(admin.delete_group_offsets(&group, &[at]).await.only());
     assert_eq!(refused, ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC);
-    assert_eq!(refusal(admin.delete_group(&group).await), ErrorCode::NON_EMPTY_GROUP);
+    assert_eq!(
+        refusal(admin.delete_group(&group).await),
+        ErrorCode::NON_EMPTY_GROUP
+    );
 
-    let members = [MemberRef::Instance("nobody".to_owned()), MemberRef::Member(member)];
-    let mut removed = admin.remove_members(&group, &members, "for a test").await.into_iter();
-    assert_eq!(refusal(removed.next().unwrap().1), ErrorCode::UNKNOWN_MEMBER_ID);
+    let members = [
+        MemberRef::Instance("nobody".to_owned()),
+        MemberRef::Member(member),
+    ];
+    let mut removed = admin
+        .remove_members(&group, &members, "for a test")
+        .await
+        .into_iter();
+    assert_eq!(
+        refusal(removed.next().unwrap().1),
+        ErrorCode::UNKNOWN_MEMBER_ID
+    );
     removed.next().unwrap().1.unwrap();
     until("empty", async || {
         (admin.describe_group(&group).await.unwrap().state == GroupState::Empty).then_some(())
     })
     .await;
     join(&cluster, &group, &topic).await;
-    assert_eq!(admin.remove_all_members(&group, "for a test").await.unwrap().0.len(), 1);
+    assert_eq!(
+        admin
+            .remove_all_members(&group, "for a test")
+            .await
+            .unwrap()
+            .0
+            .len(),
+        1
+    );
     until("deleted", async || admin.delete_group(&group).await.ok()).await;
 }

@@ -46,24 +46,42 @@ async fn a_consumer_group_is_described() {
     let target = vec![TopicPartition::new(topic.as_str(), 0)];
     let described = until("a target", async || {
         let described = admin.describe_group(&group).await.unwrap();
-        let [member] = described.members.as_slice() else { panic!("{described:?}") };
+        let [member] = described.members.as_slice() else {
+            panic!("{described:?}")
+        };
         if member.target_assignment.as_ref() == Some(&target) {
             return Some(described);
         }
         // A topic that the coordinator did not know yet is found when a member is heard.
         let member_epoch = member.member_epoch.unwrap();
-        connection.request(&ConsumerGroupHeartbeatRequest { member_epoch, ..request.clone() }).await.unwrap();
+        connection
+            .request(&ConsumerGroupHeartbeatRequest {
+                member_epoch,
+                ..request.clone()
+            })
+            .await
+            .unwrap();
         None
     })
     .await;
-    assert_eq!((described.group_type, described.assignor.as_str()), (GroupType::Consumer, "uniform"));
+    assert_eq!(
+        (described.group_type, described.assignor.as_str()),
+        (GroupType::Consumer, "uniform")
+    );
     assert!(described.group_epoch >= Some(joined.member_epoch));
-    let [member] = described.members.as_slice() else { panic!("{described:?}") };
-    assert_eq!((member.instance_id.as_deref(), member.rack_id.as_deref()), (Some("static"), Some("here")));
+    let [member] = described.members.as_slice() else {
+        panic!("{described:?}")
+    };
+    assert_eq!(
+        (member.instance_id.as_deref(), member.rack_id.as_deref()),
+        (Some("static"), Some("here"))
+    );
     assert!(member.member_epoch >= Some(joined.member_epoch) && member.upgraded == Some(true));
     assert_eq!(member.subscribed_topics, [topic.as_str()]);
     // A classic question about it is answered as if it were not there.
-    let classic = admin.describe_classic_groups(std::slice::from_ref(&group), Default::default()).await;
+    let classic = admin
+        .describe_classic_groups(std::slice::from_ref(&group), Default::default())
+        .await;
     assert_eq!(refusal(classic.only()), ErrorCode::GROUP_ID_NOT_FOUND);
     request.member_epoch = -1;
     connection.request(&request).await.unwrap();
@@ -91,15 +109,36 @@ async fn a_share_group_is_described_and_its_offsets_moved() {
         (joined.error_code == ErrorCode::NONE.0).then_some(joined)
     })
     .await;
-    let options = DescribeGroupsOptions { authorized_operations: true };
-    let described = admin.describe_share_groups(std::slice::from_ref(&group), options).await.only().unwrap();
-    assert_eq!((described.group_type, described.members.len()), (GroupType::Share, 1));
+    let options = DescribeGroupsOptions {
+        authorized_operations: true,
+    };
+    let described = admin
+        .describe_share_groups(std::slice::from_ref(&group), options)
+        .await
+        .only()
+        .unwrap();
+    assert_eq!(
+        (described.group_type, described.members.len()),
+        (GroupType::Share, 1)
+    );
     assert!(described.authorized_operations.is_some());
-    let filter = GroupFilter { types: vec![GroupType::Share], ..Default::default() };
+    let filter = GroupFilter {
+        types: vec![GroupType::Share],
+        ..Default::default()
+    };
     let listed = admin.list_groups(&filter).await.unwrap().all().unwrap();
-    assert!(listed.iter().any(|listed| listed.group_id == group && listed.protocol_type == "share"));
+    assert!(
+        listed
+            .iter()
+            .any(|listed| listed.group_id == group && listed.protocol_type == "share")
+    );
     let offsets = [(at.clone(), 4)].into();
-    let refused = refusal(admin.alter_share_group_offsets(&group, &offsets).await.only());
+    let refused = refusal(
+        admin
+            .alter_share_group_offsets(&group, &offsets)
+            .await
+            .only(),
+    );
     assert_eq!(refused, ErrorCode::NON_EMPTY_GROUP);
 
     request.member_epoch = -1;
@@ -113,18 +152,36 @@ async fn a_share_group_is_described_and_its_offsets_moved() {
     .await
     .into_iter()
     .skip(1);
-    assert_eq!(refusal(altered.next().unwrap().1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    for of in [group.as_str().into(), OffsetsOf { group: group.clone(), partitions: Some(vec![at.clone()]) }]
-    {
+    assert_eq!(
+        refusal(altered.next().unwrap().1),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
+    for of in [
+        group.as_str().into(),
+        OffsetsOf {
+            group: group.clone(),
+            partitions: Some(vec![at.clone()]),
+        },
+    ] {
         let listed = admin.list_share_group_offsets(&[of]).await.only().unwrap();
         assert_eq!(listed.offsets[&at].start_offset, 4);
         assert_eq!(listed.offsets[&at].lag, Some(6));
     }
     let missing = environment::unique("missing");
-    let mut deleted = admin.delete_share_group_offsets(&group, &[topic, missing]).await.into_iter();
+    let mut deleted = admin
+        .delete_share_group_offsets(&group, &[topic, missing])
+        .await
+        .into_iter();
     deleted.next().unwrap().1.unwrap();
-    assert_eq!(refusal(deleted.next().unwrap().1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    let listed = admin.list_share_group_offsets(&[group.as_str().into()]).await.only().unwrap();
+    assert_eq!(
+        refusal(deleted.next().unwrap().1),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
+    let listed = admin
+        .list_share_group_offsets(&[group.as_str().into()])
+        .await
+        .only()
+        .unwrap();
     assert!(listed.offsets.is_empty());
     admin.delete_group(&group).await.unwrap();
 }
@@ -145,7 +202,10 @@ async fn a_streams_group_is_described() {
         group_id: group.as_str().into(),
         member_id: member_id().await.into(),
         rebalance_timeout_ms: 30_000,
-        topology: Some(Topology { epoch: 0, subtopologies: vec![subtopology] }),
+        topology: Some(Topology {
+            epoch: 0,
+            subtopologies: vec![subtopology],
+        }),
         active_tasks: Some(Vec::new()),
         standby_tasks: Some(Vec::new()),
         warmup_tasks: Some(Vec::new()),
@@ -160,9 +220,13 @@ async fn a_streams_group_is_described() {
     })
     .await;
     let described = until("assigned", async || {
-        let described = admin.describe_streams_groups(std::slice::from_ref(&group), Default::default()).await;
+        let described = admin
+            .describe_streams_groups(std::slice::from_ref(&group), Default::default())
+            .await;
         let described = described.only().unwrap();
-        let [member] = described.members.as_slice() else { panic!("{described:?}") };
+        let [member] = described.members.as_slice() else {
+            panic!("{described:?}")
+        };
         if !member.target_assignment.active.is_empty() {
             return Some(described);
         }
@@ -178,9 +242,17 @@ async fn a_streams_group_is_described() {
     })
     .await;
     let topology = described.topology.unwrap();
-    assert_eq!(topology.subtopologies.unwrap()[0].source_topics, [topic.as_str()]);
-    let [member] = described.members.as_slice() else { panic!("one member") };
-    assert_eq!((member.process_id.as_str(), member.classic), ("process", false));
+    assert_eq!(
+        topology.subtopologies.unwrap()[0].source_topics,
+        [topic.as_str()]
+    );
+    let [member] = described.members.as_slice() else {
+        panic!("one member")
+    };
+    assert_eq!(
+        (member.process_id.as_str(), member.classic),
+        ("process", false)
+    );
     assert_eq!(member.target_assignment.active["0"], [0]);
     assert_ne!(described.state, GroupState::Unknown);
     request.member_epoch = -1;

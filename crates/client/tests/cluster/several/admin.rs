@@ -12,7 +12,12 @@ async fn orders_are_carried_out_while_the_controller_dies() {
     let cluster = cluster().await;
     let admin = Admin::new(&cluster);
     let known = topic(&cluster, "known", &[&[1, 2, 3]], &[]).await;
-    let victim = admin.describe_quorum().await.unwrap().leader.expect("the quorum has a leader");
+    let victim = admin
+        .describe_quorum()
+        .await
+        .unwrap()
+        .leader
+        .expect("the quorum has a leader");
     kill(victim).await;
 
     let created = NewTopic {
@@ -32,11 +37,16 @@ async fn orders_are_carried_out_while_the_controller_dies() {
     let changes = [(resource.clone(), vec![change])];
     admin.alter_configs(&changes, false).await.only().unwrap();
     let quorum = admin.describe_quorum().await.unwrap();
-    assert!(quorum.leader.is_some_and(|leader| leader != victim), "{quorum:?}");
+    assert!(
+        quorum.leader.is_some_and(|leader| leader != victim),
+        "{quorum:?}"
+    );
 
     super::until("the new topic and the new setting", async || {
         let topic = admin.describe_topic(&created.name).await.ok()?;
-        let described = admin.describe_configs(std::slice::from_ref(&resource), &Default::default()).await;
+        let described = admin
+            .describe_configs(std::slice::from_ref(&resource), &Default::default())
+            .await;
         let entries = described.only().ok()?;
         let retention = entries.iter().find(|entry| entry.name == "retention.ms")?;
         (topic.partitions.len() == 2 && retention.value.as_deref() == Some("123456")).then_some(())

@@ -10,7 +10,10 @@ use std::time::Instant;
 
 async fn reader(cluster: &Cluster, topic: &str, config: Config) -> Consumer {
     let mut consumer = Consumer::new(cluster, config);
-    consumer.assign_topic(topic, &[], Start::Earliest, End::Never).await.unwrap();
+    consumer
+        .assign_topic(topic, &[], Start::Earliest, End::Never)
+        .await
+        .unwrap();
     consumer
 }
 
@@ -20,8 +23,12 @@ async fn read(consumer: &mut Consumer, count: usize) -> Vec<i32> {
     let mut values = Vec::new();
     while values.len() < count {
         assert!(began.elapsed() < LIMIT, "{} of {count} came", values.len());
-        let Some(batch) = consumer.poll(STEP).await.unwrap() else { continue };
-        let texts = batch.records().map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()));
+        let Some(batch) = consumer.poll(STEP).await.unwrap() else {
+            continue;
+        };
+        let texts = batch
+            .records()
+            .map(|record| String::from_utf8(record.unwrap().value.unwrap().to_vec()));
         values.extend(texts.map(|text| text.unwrap().parse::<i32>().unwrap()));
     }
     values
@@ -31,7 +38,10 @@ async fn read(consumer: &mut Consumer, count: usize) -> Vec<i32> {
 async fn replayed(replay: &mut Replay) -> Vec<i32> {
     let mut values = Vec::new();
     let number = |value: &[u8]| std::str::from_utf8(value).unwrap().parse().unwrap();
-    replay.catch_up(|record| values.push(number(&record.value.unwrap()))).await.unwrap();
+    replay
+        .catch_up(|record| values.push(number(&record.value.unwrap())))
+        .await
+        .unwrap();
     values
 }
 
@@ -47,8 +57,16 @@ async fn the_follower_in_the_rack_serves_until_it_dies() {
     let at = TopicPartition::new(topic.as_str(), 0);
     let [far, near] = [NodeId(1), NodeId(3)];
     let mut consumers = Vec::new();
-    for (rack, served_by) in [(None, None), (Some("a"), None), (Some("c"), Some(near)), (Some("x"), None)] {
-        let config = Config { rack: rack.map(str::to_owned), ..Config::default() };
+    for (rack, served_by) in [
+        (None, None),
+        (Some("a"), None),
+        (Some("c"), Some(near)),
+        (Some("x"), None),
+    ] {
+        let config = Config {
+            rack: rack.map(str::to_owned),
+            ..Config::default()
+        };
         consumers.push((reader(&cluster, &topic, config).await, served_by));
     }
     fill(&cluster, &topic, 1, 0..100).await;
@@ -87,14 +105,22 @@ async fn a_leader_that_says_nothing_is_left_for_the_next() {
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn a_log_that_was_cut_is_noticed() {
     let cluster = cluster().await;
-    let unclean = [("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")];
+    let unclean = [
+        ("unclean.leader.election.enable", "true"),
+        ("min.insync.replicas", "1"),
+    ];
     let topic = topic(&cluster, "cut", &[&[1, 2]], &unclean).await;
     let at = TopicPartition::new(topic.as_str(), 0);
     let [first, second] = [NodeId(1), NodeId(2)];
-    let policy = |policy| Config { on_out_of_range: policy, ..Default::default() };
+    let policy = |policy| Config {
+        on_out_of_range: policy,
+        ..Default::default()
+    };
     let mut resets = reader(&cluster, &topic, policy(OnOutOfRange::Latest)).await;
     let mut fails = reader(&cluster, &topic, policy(OnOutOfRange::Fail)).await;
-    let mut replay = Replay::open(&cluster, [topic.as_str()], Config::default()).await.unwrap();
+    let mut replay = Replay::open(&cluster, [topic.as_str()], Config::default())
+        .await
+        .unwrap();
     fill(&cluster, &topic, 1, 0..10).await;
     kill(second).await;
     until("a leader without follower", async || {
@@ -124,7 +150,12 @@ async fn a_log_that_was_cut_is_noticed() {
             Err(error) => break error,
         }
     };
-    let Error::LogTruncated { offset, divergent, .. } = error else { panic!("{error}") };
+    let Error::LogTruncated {
+        offset, divergent, ..
+    } = error
+    else {
+        panic!("{error}")
+    };
     assert_eq!((offset, divergent), (20, Some(10)));
     fails.seek(&at, 10).unwrap();
     assert_eq!(read(&mut fails, 15).await, numbers(100..115));

@@ -35,7 +35,10 @@ async fn coordinator_ends(cluster: Cluster, protocol: GroupProtocol, end: impl A
     let mut second = Consumer::new(&cluster, patient(&group, protocol));
     second.on_rebalance(log.clone());
     second.subscribe([topic.as_str()]).unwrap();
-    poll_until(&mut [&mut first, &mut second], |assigned, _| sizes(assigned) == [2, 2]).await;
+    poll_until(&mut [&mut first, &mut second], |assigned, _| {
+        sizes(assigned) == [2, 2]
+    })
+    .await;
     fill(&cluster, &topic, PARTITIONS, 0..100).await;
     let mut read = poll_until(&mut [&mut first, &mut second], |_, read| read.len() >= 100).await;
     first.commit().await.unwrap();
@@ -54,13 +57,21 @@ async fn coordinator_ends(cluster: Cluster, protocol: GroupProtocol, end: impl A
     first.commit().await.unwrap();
     second.commit().await.unwrap();
     let described = Admin::new(&cluster).group_offsets(&group).await.unwrap();
-    assert_eq!(described.values().map(|committed| committed.offset).collect::<Vec<_>>(), [50; 4]);
+    assert_eq!(
+        described
+            .values()
+            .map(|committed| committed.offset)
+            .collect::<Vec<_>>(),
+        [50; 4]
+    );
     assert_eq!(log.take(), Vec::<String>::new(), "nothing was given up");
 
     // A rebalance works there as well.
     let mut third = Consumer::new(&cluster, patient(&group, protocol));
     third.subscribe([topic.as_str()]).unwrap();
-    let shared = |assigned: &[_]| sizes(assigned).iter().sum::<usize>() == 4 && !sizes(assigned).contains(&0);
+    let shared = |assigned: &[_]| {
+        sizes(assigned).iter().sum::<usize>() == 4 && !sizes(assigned).contains(&0)
+    };
     let all = &mut [&mut first, &mut second, &mut third];
     read.extend(poll_until(all, |assigned, _| shared(assigned)).await);
     fill(&cluster, &topic, PARTITIONS, 200..300).await;
@@ -100,7 +111,10 @@ async fn member_vanishes(protocol: GroupProtocol) {
     let cluster = cluster().await;
     let topic = topic(&cluster, "vanishes", &ASSIGNMENT, &[]).await;
     let group = environment::unique("group");
-    let brief = || Config { session_timeout: Duration::from_secs(2), ..patient(&group, protocol) };
+    let brief = || Config {
+        session_timeout: Duration::from_secs(2),
+        ..patient(&group, protocol)
+    };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     {
         let (config, topic, brief) = (config(), topic.clone(), brief());
@@ -121,7 +135,10 @@ async fn member_vanishes(protocol: GroupProtocol) {
     let mut read = poll_until(&mut [&mut stays], |_, read| read.len() == 50).await;
     runtime.shutdown_background();
     read.extend(
-        poll_until(&mut [&mut stays], |assigned, read| sizes(assigned) == [4] && read.len() == 50).await,
+        poll_until(&mut [&mut stays], |assigned, read| {
+            sizes(assigned) == [4] && read.len() == 50
+        })
+        .await,
     );
     assert_eq!(sorted(read), (0..100).collect::<Vec<_>>());
     stays.close(LIMIT).await.unwrap();

@@ -22,7 +22,10 @@ impl Protocol for Count {
 
     fn assign(&mut self, _: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)> {
         let count = Bytes::from(members.len().to_string());
-        members.iter().map(|member| (member.member_id.clone(), count.clone())).collect()
+        members
+            .iter()
+            .map(|member| (member.member_id.clone(), count.clone()))
+            .collect()
     }
 }
 
@@ -34,7 +37,9 @@ async fn all_know(members: &mut [&mut Member<Count>]) {
         assert!(began.elapsed() < LIMIT, "{know:?}");
         for (index, member) in members.iter_mut().enumerate() {
             match tokio::time::timeout(Duration::from_millis(20), member.next()).await {
-                Ok(Event::Joined { assignment, .. }) => know[index] = assignment == expected.as_str(),
+                Ok(Event::Joined { assignment, .. }) => {
+                    know[index] = assignment == expected.as_str()
+                }
                 Ok(Event::Rejoining) | Err(_) => {}
                 Ok(event) => panic!("{event:?}"),
             }

@@ -1,7 +1,7 @@
 //! An idempotent producer with keys and many batches in flight.
 use super::{
-    LIMIT, NODES, STEP, cluster, config, freeze, impatient_cluster, kill, leader, read_all, start, stop,
-    thaw, topic, until, whole,
+    LIMIT, NODES, STEP, cluster, config, freeze, impatient_cluster, kill, leader, read_all, start,
+    stop, thaw, topic, until, whole,
 };
 use base::NodeId;
 use client::{
@@ -34,8 +34,12 @@ struct Stream {
 impl Stream {
     fn start(cluster: &Cluster, topic: &str) -> Self {
         // Small batches, so that many are under way; little room, so that it waits for brokers rather than fill memory.
-        let config =
-            Config { batch_size: 300, linger: Duration::ZERO, buffer_memory: 40_000, ..Default::default() };
+        let config = Config {
+            batch_size: 300,
+            linger: Duration::ZERO,
+            buffer_memory: 40_000,
+            ..Default::default()
+        };
         let producer = Producer::new(cluster, config);
         let stop = Arc::new(AtomicBool::new(false));
         let sent = Arc::new(AtomicUsize::new(0));
@@ -67,22 +71,38 @@ impl Stream {
     /// Waits until it has sent some more, so that records lie between two steps of a test however fast these are.
     async fn goes_on(&self) {
         let goal = self.sent.load(Ordering::Relaxed) + 300;
-        until("more records", async || (self.sent.load(Ordering::Relaxed) >= goal).then_some(())).await;
+        until("more records", async || {
+            (self.sent.load(Ordering::Relaxed) >= goal).then_some(())
+        })
+        .await;
     }
 
     /// Every record is there once, where the broker said, and those of a partition are in the order of sending.
     async fn check(self, cluster: &Cluster, topic: &str) {
         self.goes_on().await;
         self.stop.store(true, Ordering::Relaxed);
-        let deliveries = tokio::time::timeout(LIMIT, self.task).await.expect("it flushes").unwrap();
+        let deliveries = tokio::time::timeout(LIMIT, self.task)
+            .await
+            .expect("it flushes")
+            .unwrap();
         let mut expected: BTreeMap<i32, Vec<(Option<i64>, String)>> = BTreeMap::new();
         for (number, delivery) in deliveries.iter().enumerate() {
             let delivered = delivery.wait().await.unwrap();
-            expected.entry(delivered.partition).or_default().push((delivered.offset, number.to_string()));
+            expected
+                .entry(delivered.partition)
+                .or_default()
+                .push((delivered.offset, number.to_string()));
         }
-        assert!(deliveries.len() > 500, "only {} were sent", deliveries.len());
+        assert!(
+            deliveries.len() > 500,
+            "only {} were sent",
+            deliveries.len()
+        );
         let found = read_all(cluster, topic).await;
-        assert_eq!(found.keys().collect::<Vec<_>>(), expected.keys().collect::<Vec<_>>());
+        assert_eq!(
+            found.keys().collect::<Vec<_>>(),
+            expected.keys().collect::<Vec<_>>()
+        );
         for (partition, expected) in expected {
             let found = &found[&partition];
             for ((offset, value), (said, sent)) in found.iter().zip(&expected) {
@@ -103,9 +123,16 @@ async fn reassign(cluster: &Cluster, at: &TopicPartition, replicas: &[i32]) {
     let admin = Admin::new(cluster);
     let nodes: Vec<NodeId> = replicas.iter().copied().map(NodeId).collect();
     let first = nodes[0];
-    admin.alter_reassignments(&[(at.clone(), Some(nodes))].into(), true).await.only().unwrap();
+    admin
+        .alter_reassignments(&[(at.clone(), Some(nodes))].into(), true)
+        .await
+        .only()
+        .unwrap();
     until("the end of a reassignment", async || {
-        let moving = admin.list_reassignments(Some(std::slice::from_ref(at))).await.ok()?;
+        let moving = admin
+            .list_reassignments(Some(std::slice::from_ref(at)))
+            .await
+            .ok()?;
         moving.is_empty().then_some(())
     })
     .await;
@@ -117,7 +144,10 @@ async fn elect(cluster: &Cluster, at: &TopicPartition, preferred: NodeId) {
     let admin = Admin::new(cluster);
     until("the preferred leader", async || {
         // It may be the leader already, or not be in sync yet.
-        let _ = admin.elect_leaders(ElectionType::Preferred, std::slice::from_ref(at)).await.only();
+        let _ = admin
+            .elect_leaders(ElectionType::Preferred, std::slice::from_ref(at))
+            .await
+            .only();
         let topic = admin.describe_topic(&at.topic).await.ok()?;
         (topic.partition(at.partition)?.leader == Some(preferred)).then_some(())
     })
@@ -131,17 +161,31 @@ async fn records_are_there_once_and_in_order_while_leaders_move() {
     let topic = topic(&cluster, "moved", &[&[1, 2], &[2, 3], &[3, 1]], &[]).await;
     let stream = Stream::start(&cluster, &topic);
     // Two are moved to other brokers, one after the other; with the last only the order of replicas changes.
-    for (partition, replicas) in
-        [(0, [2, 3]), (1, [3, 1]), (2, [1, 3]), (0, [3, 1]), (2, [3, 1]), (1, [1, 2])]
-    {
+    for (partition, replicas) in [
+        (0, [2, 3]),
+        (1, [3, 1]),
+        (2, [1, 3]),
+        (0, [3, 1]),
+        (2, [3, 1]),
+        (1, [1, 2]),
+    ] {
         stream.goes_on().await;
-        reassign(&cluster, &TopicPartition::new(topic.as_str(), partition), &replicas).await;
+        reassign(
+            &cluster,
+            &TopicPartition::new(topic.as_str(), partition),
+            &replicas,
+        )
+        .await;
     }
     stream.check(&cluster, &topic).await;
 }
 
 /// The leader of a partition goes and comes back.
-async fn leader_goes(cluster: Cluster, goes: impl AsyncFn(NodeId), comes_back: impl AsyncFn(NodeId)) {
+async fn leader_goes(
+    cluster: Cluster,
+    goes: impl AsyncFn(NodeId),
+    comes_back: impl AsyncFn(NodeId),
+) {
     let topic = topic(&cluster, "left", &EVERYWHERE, &[]).await;
     let stream = Stream::start(&cluster, &topic);
     let (victim, at) = (NodeId(NODES[1]), TopicPartition::new(topic.as_str(), 1));
@@ -183,9 +227,19 @@ async fn records_that_no_broker_takes_in_time_are_given_up() {
     let only = NodeId(NODES[0]);
     let topic = topic(&cluster, "late", &[&[only.0]], &[]).await;
     let delivery_timeout = Duration::from_secs(5);
-    let producer = Producer::new(&cluster, Config { delivery_timeout, ..Default::default() });
+    let producer = Producer::new(
+        &cluster,
+        Config {
+            delivery_timeout,
+            ..Default::default()
+        },
+    );
     let send = async |value: &str| {
-        let record = Record { topic: &topic, value: Some(value.as_bytes()), ..Default::default() };
+        let record = Record {
+            topic: &topic,
+            value: Some(value.as_bytes()),
+            ..Default::default()
+        };
         producer.send(record).await.unwrap()
     };
     send("before").await.wait().await.unwrap();
@@ -197,22 +251,52 @@ async fn records_that_no_broker_takes_in_time_are_given_up() {
     let behind = send("behind").await;
     for delivery in deliveries.iter().chain([&behind]) {
         let error = delivery.wait().await.unwrap_err();
-        let Error::DeliveryTimeout { after, .. } = &error else { panic!("{error}") };
+        let Error::DeliveryTimeout { after, .. } = &error else {
+            panic!("{error}")
+        };
         assert_eq!(*after, delivery_timeout);
         assert!(error.is_timeout(), "{error}");
-        assert!(sent.elapsed() >= delivery_timeout, "after {:?}", sent.elapsed());
+        assert!(
+            sent.elapsed() >= delivery_timeout,
+            "after {:?}",
+            sent.elapsed()
+        );
     }
-    assert!(sent.elapsed() < 2 * delivery_timeout, "after {:?}", sent.elapsed());
-    assert!(matches!(producer.flush().await, Err(Error::DeliveryTimeout { .. })));
+    assert!(
+        sent.elapsed() < 2 * delivery_timeout,
+        "after {:?}",
+        sent.elapsed()
+    );
+    assert!(matches!(
+        producer.flush().await,
+        Err(Error::DeliveryTimeout { .. })
+    ));
 
     thaw(only).await;
-    let after = until("a broker that is back", async || send("after").await.wait().await.ok()).await;
+    let after = until("a broker that is back", async || {
+        send("after").await.wait().await.ok()
+    })
+    .await;
     let found = &read_all(&cluster, &topic).await[&0];
     let values: Vec<&str> = found.iter().map(|(_, value)| value.as_str()).collect();
-    assert_eq!(found.iter().find(|(offset, _)| Some(*offset) == after.offset).unwrap().1, "after");
-    assert_eq!((values[0], *values.last().unwrap()), ("before", "after"), "{values:?}");
+    assert_eq!(
+        found
+            .iter()
+            .find(|(offset, _)| Some(*offset) == after.offset)
+            .unwrap()
+            .1,
+        "after"
+    );
+    assert_eq!(
+        (values[0], *values.last().unwrap()),
+        ("before", "after"),
+        "{values:?}"
+    );
     for late in ["late 1", "late 2", "behind"] {
-        assert!(values.iter().filter(|value| **value == late).count() <= 1, "{values:?}");
+        assert!(
+            values.iter().filter(|value| **value == late).count() <= 1,
+            "{values:?}"
+        );
     }
 }
 
@@ -224,17 +308,32 @@ async fn a_refusal_that_names_the_new_leader_is_enough() {
     let others = cluster().await;
     let mut config = config();
     // The first paces metadata, the second cuts short the pause of all that is repeated.
-    config.backoff = Backoff { initial: 10 * LIMIT, max: 2 * STEP };
+    config.backoff = Backoff {
+        initial: 10 * LIMIT,
+        max: 2 * STEP,
+    };
     let cluster = Cluster::connect(config).await.unwrap();
     let topic = topic(&others, "hinted", &EVERYWHERE[..1], &[]).await;
     let at = TopicPartition::new(topic.as_str(), 0);
     let producer = Producer::new(&cluster, Config::default());
     let mut consumer = Consumer::new(&cluster, consumer::Config::default());
-    consumer.assign_topic(&topic, &[], Start::Earliest, End::Never).await.unwrap();
-    for (end, leader, consumer_is_first) in
-        [(1, 1, false), (2, 2, true), (3, 3, false), (4, 1, true), (5, 2, false)]
-    {
-        reassign(&others, &at, &[leader, leader % 3 + 1, (leader + 1) % 3 + 1]).await;
+    consumer
+        .assign_topic(&topic, &[], Start::Earliest, End::Never)
+        .await
+        .unwrap();
+    for (end, leader, consumer_is_first) in [
+        (1, 1, false),
+        (2, 2, true),
+        (3, 3, false),
+        (4, 1, true),
+        (5, 2, false),
+    ] {
+        reassign(
+            &others,
+            &at,
+            &[leader, leader % 3 + 1, (leader + 1) % 3 + 1],
+        )
+        .await;
         let knows = || cluster.metadata().leader(&topic, 0) == Some(NodeId(leader));
         if consumer_is_first {
             until("a hint for the consumer", async || {
@@ -243,9 +342,16 @@ async fn a_refusal_that_names_the_new_leader_is_enough() {
             })
             .await;
         }
-        let record = Record { topic: &topic, value: Some(b"v"), ..Default::default() };
+        let record = Record {
+            topic: &topic,
+            value: Some(b"v"),
+            ..Default::default()
+        };
         let delivery = producer.send(record).await.unwrap();
-        tokio::time::timeout(LIMIT, delivery.wait()).await.expect("the producer finds the leader").unwrap();
+        tokio::time::timeout(LIMIT, delivery.wait())
+            .await
+            .expect("the producer finds the leader")
+            .unwrap();
         assert!(knows());
         until("the record", async || {
             let _ = consumer.poll(STEP).await.unwrap();

@@ -15,10 +15,16 @@ const PARTITIONS: i32 = 3;
 async fn read(members: &mut [ShareConsumer], seen: &mut BTreeMap<i32, u32>, count: usize) {
     let began = Instant::now();
     while seen.len() < count {
-        assert!(began.elapsed() < LIMIT, "{} of {count} were seen", seen.len());
+        assert!(
+            began.elapsed() < LIMIT,
+            "{} of {count} were seen",
+            seen.len()
+        );
         for member in &mut *members {
             // What is lost with a broker is given out again.
-            let Ok(Some(batch)) = member.poll(STEP).await else { continue };
+            let Ok(Some(batch)) = member.poll(STEP).await else {
+                continue;
+            };
             for given in batch.records() {
                 let value = String::from_utf8(given.record.value.unwrap().to_vec()).unwrap();
                 *seen.entry(value.parse().unwrap()).or_default() += 1;
@@ -30,7 +36,10 @@ async fn read(members: &mut [ShareConsumer], seen: &mut BTreeMap<i32, u32>, coun
 async fn from_the_beginning(cluster: &Cluster, group: &str) {
     let change = ConfigChange::Set("share.auto.offset.reset".to_owned(), "earliest".to_owned());
     let group = Resource::Group(group.to_owned());
-    for (_, outcome) in Admin::new(cluster).alter_configs(&[(group, vec![change])], false).await {
+    for (_, outcome) in Admin::new(cluster)
+        .alter_configs(&[(group, vec![change])], false)
+        .await
+    {
         outcome.unwrap();
     }
 }
@@ -40,7 +49,13 @@ async fn from_the_beginning(cluster: &Cluster, group: &str) {
 #[ignore = "needs a cluster; run by cargo xtask interop client"]
 async fn every_record_is_given_out_although_the_coordinator_dies() {
     let cluster = cluster().await;
-    let topic = topic(&cluster, "shared", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]], &[]).await;
+    let topic = topic(
+        &cluster,
+        "shared",
+        &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2]],
+        &[],
+    )
+    .await;
     from_the_beginning(&cluster, &topic).await;
     let mut members = [0, 1].map(|_| {
         let config = Config {
@@ -68,7 +83,10 @@ async fn every_record_is_given_out_although_the_coordinator_dies() {
     };
     read(&mut members, &mut seen, 600).await;
     filling.await.unwrap();
-    let again: Vec<_> = seen.iter().filter(|(number, times)| **number < 300 && **times > 1).collect();
+    let again: Vec<_> = seen
+        .iter()
+        .filter(|(number, times)| **number < 300 && **times > 1)
+        .collect();
     assert!(again.is_empty(), "accepted, and given out again: {again:?}");
     for member in members {
         member.close(LIMIT).await.unwrap();

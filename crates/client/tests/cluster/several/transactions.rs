@@ -12,7 +12,11 @@ use client::{
 
 async fn coordinator(cluster: &Cluster, id: &str) -> NodeId {
     let asked = [id.to_owned()];
-    Admin::new(cluster).find_coordinators(CoordinatorKind::Transaction, &asked).await.only().unwrap()
+    Admin::new(cluster)
+        .find_coordinators(CoordinatorKind::Transaction, &asked)
+        .await
+        .only()
+        .unwrap()
 }
 
 /// One has a transaction open when it dies, the other has ended one.
@@ -63,10 +67,17 @@ async fn transactions_outlive_their_coordinator() {
 async fn offsets_reach_the_next_coordinator_of_their_group() {
     let cluster = cluster().await;
     let topic = topic(&cluster, "offsets", &[&[1, 2, 3]], &[]).await;
-    let (group, at) = (GroupMetadata::of_group(&topic), TopicPartition::new(topic.as_str(), 0));
+    let (group, at) = (
+        GroupMetadata::of_group(&topic),
+        TopicPartition::new(topic.as_str(), 0),
+    );
     let mut producer = producer(&cluster, &topic).await;
     let offset = |offset| {
-        let committed = CommittedOffset { offset, leader_epoch: -1, metadata: String::new() };
+        let committed = CommittedOffset {
+            offset,
+            leader_epoch: -1,
+            metadata: String::new(),
+        };
         [(at.clone(), committed)]
     };
     let transaction = producer.begin().await.unwrap();

@@ -25,11 +25,16 @@ async fn heartbeats_go_on_while_the_program_computes() {
     let heartbeats = Arc::new(AtomicU64::new(0));
     let counted = heartbeats.clone();
     place.proxy.set_rule(move |exchange| {
-        counted.fetch_add(u64::from(exchange.key == ApiKey::Heartbeat), Ordering::Relaxed);
+        counted.fetch_add(
+            u64::from(exchange.key == ApiKey::Heartbeat),
+            Ordering::Relaxed,
+        );
         Fate::Pass
     });
     // Nothing is awaited here.
-    eventually("heartbeats", || (heartbeats.load(Ordering::Relaxed) >= 5).then_some(()));
+    eventually("heartbeats", || {
+        (heartbeats.load(Ordering::Relaxed) >= 5).then_some(())
+    });
     member.commit().await.unwrap();
 }
 
@@ -38,7 +43,10 @@ async fn heartbeats_go_on_while_the_program_computes() {
 async fn who_comes_back_too_late_hears_of_a_loss() {
     let place = Place::new(2).await;
     place.fill(2, 0..10).await;
-    let config = || Config { max_poll_interval: Duration::from_secs(1), ..config(Assignor::Range) };
+    let config = || Config {
+        max_poll_interval: Duration::from_secs(1),
+        ..config(Assignor::Range)
+    };
     let log = Log::default();
     let mut first = place.member(config());
     first.on_rebalance(log.clone());

@@ -4,8 +4,8 @@ use client::{
     Admin, Bytes, Error, ErrorCode,
     consumer::{self, Assignor, GroupProtocol},
     group::{
-        self, Event, JoinedMember, Member, Protocol, Round, StreamsConfig, StreamsMember, Subtopology,
-        Topology,
+        self, Event, JoinedMember, Member, Protocol, Round, StreamsConfig, StreamsMember,
+        Subtopology, Topology,
     },
     share::{self, ShareConsumer},
 };
@@ -34,7 +34,10 @@ impl Protocol for Empty {
     }
 
     fn assign(&mut self, _: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)> {
-        members.iter().map(|member| (member.member_id.clone(), Bytes::new())).collect()
+        members
+            .iter()
+            .map(|member| (member.member_id.clone(), Bytes::new()))
+            .collect()
     }
 }
 
@@ -42,7 +45,11 @@ impl Protocol for Empty {
 async fn slow_place(keys: [ApiKey; 2]) -> Place {
     let place = Place::new(1).await;
     place.proxy.set_rule(move |exchange| {
-        if keys.contains(&exchange.key) { Fate::DelayAnswer(Duration::from_millis(50)) } else { Fate::Pass }
+        if keys.contains(&exchange.key) {
+            Fate::DelayAnswer(Duration::from_millis(50))
+        } else {
+            Fate::Pass
+        }
     });
     place
 }
@@ -51,7 +58,11 @@ async fn slow_place(keys: [ApiKey; 2]) -> Place {
 async fn requests(place: &Place, count: u64) {
     let began = Instant::now();
     while place.proxy.faults() < count {
-        assert!(began.elapsed() < LIMIT, "{} of {count} requests came", place.proxy.faults());
+        assert!(
+            began.elapsed() < LIMIT,
+            "{} of {count} requests came",
+            place.proxy.faults()
+        );
         sleep(TICK).await;
     }
 }
@@ -63,8 +74,11 @@ async fn joined(member: &mut Member<Empty>) {
 #[tokio::test]
 async fn a_classic_member_leaves_at_any_step() {
     let place = slow_place([ApiKey::JoinGroup, ApiKey::SyncGroup]).await;
-    let config =
-        group::Config { session_timeout: SESSION, rebalance_timeout: SESSION, ..group::Config::new("g") };
+    let config = group::Config {
+        session_timeout: SESSION,
+        rebalance_timeout: SESSION,
+        ..group::Config::new("g")
+    };
     for step in 0..=CLASSIC_STEPS {
         let count = place.proxy.faults() + step;
         let mut first = Member::join(&place.cluster, config.clone(), Empty);
@@ -84,8 +98,11 @@ async fn a_classic_member_leaves_at_any_step() {
 #[tokio::test]
 async fn a_classic_consumer_leaves_at_any_step() {
     let place = slow_place([ApiKey::JoinGroup, ApiKey::SyncGroup]).await;
-    let config =
-        consumer::Config { session_timeout: SESSION, max_poll_interval: SESSION, ..config(Assignor::Range) };
+    let config = consumer::Config {
+        session_timeout: SESSION,
+        max_poll_interval: SESSION,
+        ..config(Assignor::Range)
+    };
     for step in 0..=CLASSIC_STEPS {
         let count = place.proxy.faults() + step;
         let first = place.member(config.clone());
@@ -122,7 +139,13 @@ async fn a_member_of_a_consumer_group_leaves_at_any_step() {
         });
         requests(&place, count).await;
         member.close(LIMIT).await.unwrap();
-        has_no_members(admin.describe_group("g").await.map(|group| group.members.len()), step);
+        has_no_members(
+            admin
+                .describe_group("g")
+                .await
+                .map(|group| group.members.len()),
+            step,
+        );
     }
 }
 
@@ -130,15 +153,24 @@ async fn a_member_of_a_consumer_group_leaves_at_any_step() {
 async fn a_streams_member_leaves_at_any_step() {
     let place = slow_place([ApiKey::FindCoordinator, ApiKey::StreamsGroupHeartbeat]).await;
     let admin = Admin::new(&place.direct().await);
-    let part =
-        Subtopology { id: "0".to_owned(), source_topics: [TOPIC.to_owned()].into(), ..Default::default() };
-    let topology = Topology { epoch: 0, subtopologies: vec![part] };
+    let part = Subtopology {
+        id: "0".to_owned(),
+        source_topics: [TOPIC.to_owned()].into(),
+        ..Default::default()
+    };
+    let topology = Topology {
+        epoch: 0,
+        subtopologies: vec![part],
+    };
     for step in 0..=HEARTBEAT_STEPS {
         let count = place.proxy.faults() + step;
         let member = StreamsMember::join(&place.cluster, StreamsConfig::new("g", topology.clone()));
         requests(&place, count).await;
         member.leave().await;
-        let group = admin.describe_streams_groups(&["g".to_owned()], Default::default()).await.only();
+        let group = admin
+            .describe_streams_groups(&["g".to_owned()], Default::default())
+            .await
+            .only();
         has_no_members(group.map(|group| group.members.len()), step);
     }
 }
@@ -151,12 +183,18 @@ async fn a_share_consumer_leaves_at_any_step() {
         let count = place.proxy.faults() + step;
         let mut member = ShareConsumer::new(
             &place.cluster,
-            share::Config { group_id: "g".to_owned(), ..Default::default() },
+            share::Config {
+                group_id: "g".to_owned(),
+                ..Default::default()
+            },
         );
         member.subscribe([TOPIC]);
         requests(&place, count).await;
         member.close(LIMIT).await.unwrap();
-        let group = admin.describe_share_groups(&["g".to_owned()], Default::default()).await.only();
+        let group = admin
+            .describe_share_groups(&["g".to_owned()], Default::default())
+            .await
+            .only();
         has_no_members(group.map(|group| group.members.len()), step);
     }
 }

@@ -8,14 +8,19 @@ use std::time::Instant;
 
 /// Waits a moment for the next event, and shows it. Of records, only their partition.
 async fn next(member: &mut Consumer) -> Option<String> {
-    let event = tokio::time::timeout(TICK * 10, member.next_event()).await.ok()?;
+    let event = tokio::time::timeout(TICK * 10, member.next_event())
+        .await
+        .ok()?;
     let (what, partitions) = match event.unwrap().expect("a subscription has no end") {
         Event::Records(batch) => ("records", vec![batch.at]),
         Event::Assigned(partitions) => ("assigned", partitions),
         Event::Revoked(partitions) => ("revoked", partitions),
         Event::Lost(partitions) => ("lost", partitions),
     };
-    let numbers: String = partitions.iter().map(|at| format!(" {}", at.partition)).collect();
+    let numbers: String = partitions
+        .iter()
+        .map(|at| format!(" {}", at.partition))
+        .collect();
     Some(format!("{what}{numbers}"))
 }
 
@@ -23,7 +28,10 @@ async fn next(member: &mut Consumer) -> Option<String> {
 async fn until(member: &mut Consumer, expected: &str) -> Vec<String> {
     let (began, mut before) = (Instant::now(), Vec::new());
     loop {
-        assert!(began.elapsed() < LIMIT, "{expected} does not come: {before:?}");
+        assert!(
+            began.elapsed() < LIMIT,
+            "{expected} does not come: {before:?}"
+        );
         match next(member).await {
             Some(event) if event.starts_with(expected) => return before,
             event => before.extend(event),
@@ -35,12 +43,20 @@ async fn until(member: &mut Consumer, expected: &str) -> Vec<String> {
 async fn partitions_go_when_the_program_has_carried_out_the_event() {
     for assignor in [Assignor::Range, Assignor::CooperativeSticky] {
         let place = Place::new(2).await;
-        let config = Config { auto_commit_interval: None, ..config(assignor) };
+        let config = Config {
+            auto_commit_interval: None,
+            ..config(assignor)
+        };
         let mut first = place.member(config.clone());
         assert_eq!(until(&mut first, "assigned 0 1").await, [""; 0]);
         assert_eq!(sizes(&[&first]), [2]);
         place.fill(2, 0..10).await;
-        let is_read = |first: &Consumer| first.positions().values().all(|position| position.offset == 5);
+        let is_read = |first: &Consumer| {
+            first
+                .positions()
+                .values()
+                .all(|position| position.offset == 5)
+        };
         while first.positions().len() < 2 || !is_read(&first) {
             let event = next(&mut first).await;
             assert!(event.is_none_or(|event| event.starts_with("records")));
@@ -53,19 +69,31 @@ async fn partitions_go_when_the_program_has_carried_out_the_event() {
             if let Some(event) = next(&mut first).await {
                 break event;
             }
-            assert!(next(&mut second).await.is_none_or(|event| event == "assigned"));
+            assert!(
+                next(&mut second)
+                    .await
+                    .is_none_or(|event| event == "assigned")
+            );
         };
         assert!(revoked.starts_with("revoked"), "{revoked}");
         // It has time to finish its work.
         for _ in 0..5 {
-            assert!(next(&mut second).await.is_none_or(|event| event == "assigned"));
+            assert!(
+                next(&mut second)
+                    .await
+                    .is_none_or(|event| event == "assigned")
+            );
         }
         assert_eq!(sizes(&[&first, &second]), [2, 0]);
         first.commit().await.unwrap();
         while sizes(&[&first, &second]) != [1, 1] {
             assert!(began.elapsed() < LIMIT, "{assignor:?}");
             for member in [&mut first, &mut second] {
-                assert!(next(member).await.is_none_or(|event| event.starts_with("assigned")));
+                assert!(
+                    next(member)
+                        .await
+                        .is_none_or(|event| event.starts_with("assigned"))
+                );
             }
         }
         // What was committed is not read again.
@@ -81,7 +109,10 @@ async fn another_call_or_a_listener_carries_changes_out() {
     until(&mut member, "assigned").await;
     let at = TopicPartition::new(super::TOPIC, 0);
     member.seek(&at, 1).unwrap();
-    assert!(member.poll(TICK * 10).await.unwrap().is_none(), "it begins where the program said");
+    assert!(
+        member.poll(TICK * 10).await.unwrap().is_none(),
+        "it begins where the program said"
+    );
     member.seek(&at, 0).unwrap();
     until(&mut member, "records").await;
 
@@ -91,6 +122,10 @@ async fn another_call_or_a_listener_carries_changes_out() {
     let began = Instant::now();
     while !log.take().iter().any(|line| line.starts_with("assigned")) {
         assert!(began.elapsed() < LIMIT, "the listener hears nothing");
-        assert!(next(&mut member).await.is_none_or(|event| event.starts_with("records")));
+        assert!(
+            next(&mut member)
+                .await
+                .is_none_or(|event| event.starts_with("records"))
+        );
     }
 }

@@ -25,22 +25,36 @@ impl Protocol for Words {
     }
 
     fn metadata(&mut self) -> Vec<(String, Bytes)> {
-        ["v2", "v1"].map(|name| (name.to_owned(), Bytes::from_static(self.0.as_bytes()))).into()
+        ["v2", "v1"]
+            .map(|name| (name.to_owned(), Bytes::from_static(self.0.as_bytes())))
+            .into()
     }
 
     fn assign(&mut self, round: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)> {
         assert_eq!(round.protocol, "v2");
-        let mut words: Vec<&str> =
-            members.iter().map(|one| std::str::from_utf8(&one.metadata).unwrap()).collect();
+        let mut words: Vec<&str> = members
+            .iter()
+            .map(|one| std::str::from_utf8(&one.metadata).unwrap())
+            .collect();
         words.sort_unstable();
         let all = Bytes::from(words.join(" "));
-        members.iter().map(|member| (member.member_id.clone(), all.clone())).collect()
+        members
+            .iter()
+            .map(|member| (member.member_id.clone(), all.clone()))
+            .collect()
     }
 }
 
 fn member(cluster: &Cluster, word: &'static str) -> Member<Words> {
     let heartbeat_interval = Duration::from_millis(20);
-    Member::join(cluster, Config { heartbeat_interval, ..Config::new("g") }, Words(word))
+    Member::join(
+        cluster,
+        Config {
+            heartbeat_interval,
+            ..Config::new("g")
+        },
+        Words(word),
+    )
 }
 
 /// Lets all members go on until each was told these words last. Returns the last event of another kind, and who leads.
@@ -52,7 +66,13 @@ async fn agree(members: &mut [&mut Member<Words>], expected: &str) -> (&'static 
         for (index, member) in members.iter_mut().enumerate() {
             match tokio::time::timeout(TICK, member.next()).await {
                 Err(_) => {}
-                Ok(Event::Joined { assignment, member_id, leader, generation, .. }) => {
+                Ok(Event::Joined {
+                    assignment,
+                    member_id,
+                    leader,
+                    generation,
+                    ..
+                }) => {
                     heard[index] = assignment == expected;
                     leads = if member_id == leader { index } else { leads };
                     assert_eq!(
@@ -104,17 +124,42 @@ async fn only_present_members_commit_offsets() {
     let mut a = member(&place.cluster, "a");
     agree(&mut [&mut a], "a").await;
     let admin = Admin::new(&place.cluster);
-    let offset = |offset| CommittedOffset { offset, leader_epoch: -1, metadata: "m".to_owned() };
+    let offset = |offset| CommittedOffset {
+        offset,
+        leader_epoch: -1,
+        metadata: "m".to_owned(),
+    };
     let at = TopicPartition::new(super::TOPIC, 0);
     let offsets = |number| [(at.clone(), offset(number))].into();
-    admin.commit_as(a.metadata(), &offsets(1)).await.only().unwrap();
-    let stranger = GroupMetadata { member_id: "b".to_owned(), ..a.metadata().clone() };
-    let past = GroupMetadata { generation: a.metadata().generation - 1, ..a.metadata().clone() };
-    for (member, code) in [(stranger, ErrorCode::UNKNOWN_MEMBER_ID), (past, ErrorCode::ILLEGAL_GENERATION)] {
-        let error = admin.commit_as(&member, &offsets(2)).await.only().unwrap_err();
+    admin
+        .commit_as(a.metadata(), &offsets(1))
+        .await
+        .only()
+        .unwrap();
+    let stranger = GroupMetadata {
+        member_id: "b".to_owned(),
+        ..a.metadata().clone()
+    };
+    let past = GroupMetadata {
+        generation: a.metadata().generation - 1,
+        ..a.metadata().clone()
+    };
+    for (member, code) in [
+        (stranger, ErrorCode::UNKNOWN_MEMBER_ID),
+        (past, ErrorCode::ILLEGAL_GENERATION),
+    ] {
+        let error = admin
+            .commit_as(&member, &offsets(2))
+            .await
+            .only()
+            .unwrap_err();
         assert_eq!(error.code(), Some(code), "{error}");
     }
-    let error = admin.alter_group_offsets("g", &offsets(2)).await.only().unwrap_err();
+    let error = admin
+        .alter_group_offsets("g", &offsets(2))
+        .await
+        .only()
+        .unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::UNKNOWN_MEMBER_ID));
     assert_eq!(admin.group_offsets("g").await.unwrap(), offsets(1));
 }
@@ -124,7 +169,10 @@ async fn a_member_that_was_removed_learns_it_and_comes_back() {
     let place = Place::new(1).await;
     let mut a = member(&place.cluster, "a");
     agree(&mut [&mut a], "a").await;
-    Admin::new(&place.cluster).remove_all_members("g", "a test").await.unwrap();
+    Admin::new(&place.cluster)
+        .remove_all_members("g", "a test")
+        .await
+        .unwrap();
     assert_eq!(agree(&mut [&mut a], "a").await.0, "lost");
 }
 
@@ -140,7 +188,11 @@ async fn a_consumer_that_closes_leaves_its_group_or_stays() {
             super::poll(&mut consumer).await;
         }
         consumer.close_with(leave, LIMIT).await.unwrap();
-        assert_eq!(admin.describe_group("g").await.unwrap().members.len(), stay, "{leave:?}");
+        assert_eq!(
+            admin.describe_group("g").await.unwrap().members.len(),
+            stay,
+            "{leave:?}"
+        );
         // Nobody waits for the one that stays.
         admin.remove_all_members("g", "a test").await.unwrap();
     }
@@ -155,10 +207,15 @@ async fn heartbeats_go_on_while_the_program_computes() {
     let heartbeats = Arc::new(AtomicU64::new(0));
     let counted = heartbeats.clone();
     place.proxy.set_rule(move |exchange| {
-        counted.fetch_add(u64::from(exchange.key == ApiKey::Heartbeat), Ordering::Relaxed);
+        counted.fetch_add(
+            u64::from(exchange.key == ApiKey::Heartbeat),
+            Ordering::Relaxed,
+        );
         Fate::Pass
     });
-    eventually("heartbeats", || (heartbeats.load(Ordering::Relaxed) >= 5).then_some(()));
+    eventually("heartbeats", || {
+        (heartbeats.load(Ordering::Relaxed) >= 5).then_some(())
+    });
 }
 
 #[tokio::test]
@@ -171,7 +228,10 @@ async fn a_group_of_another_kind_refuses_the_member_until_it_is_gone() {
     }
     let mut a = member(&place.cluster, "a");
     let event = tokio::time::timeout(LIMIT, a.next()).await.unwrap();
-    assert!(matches!(&event, Event::Failed(error) if error.code().is_some()), "{event:?}");
+    assert!(
+        matches!(&event, Event::Failed(error) if error.code().is_some()),
+        "{event:?}"
+    );
     consumer.close(LIMIT).await.unwrap();
     assert_eq!(agree(&mut [&mut a], "a").await, ("", 0));
 }
@@ -182,11 +242,13 @@ async fn members_agree_after_a_bad_network() {
     let place = Place::new(1).await;
     let (mut a, mut b) = (member(&place.cluster, "a"), member(&place.cluster, "b"));
     let count = Arc::new(AtomicU64::new(0));
-    place.proxy.set_rule(move |_| match count.fetch_add(1, Ordering::Relaxed) % 5 {
-        0 => Fate::DelayAnswer(Duration::from_millis(50)),
-        3 => Fate::Silence,
-        _ => Fate::Pass,
-    });
+    place
+        .proxy
+        .set_rule(move |_| match count.fetch_add(1, Ordering::Relaxed) % 5 {
+            0 => Fate::DelayAnswer(Duration::from_millis(50)),
+            3 => Fate::Silence,
+            _ => Fate::Pass,
+        });
     for _ in 0..20 {
         for member in [&mut a, &mut b] {
             let _ = tokio::time::timeout(TICK * 10, member.next()).await;

@@ -21,7 +21,9 @@ async fn a_rebalance_goes_on_through_calls_that_are_given_up() {
         let mut first = place.member(config(assignor));
         first.on_rebalance(log.clone());
         read(&mut first, 100).await;
-        place.proxy.set_rule(|_| Fate::DelayAnswer(Duration::from_millis(10)));
+        place
+            .proxy
+            .set_rule(|_| Fate::DelayAnswer(Duration::from_millis(10)));
         let mut second = place.member(config(assignor));
         let began = Instant::now();
         while sizes(&[&first, &second]) != [1, 1] {
@@ -34,8 +36,15 @@ async fn a_rebalance_goes_on_through_calls_that_are_given_up() {
         }
         let mut heard = log.take();
         heard.retain(|line| line.starts_with("revok"));
-        assert_eq!(heard.len(), 2, "{assignor:?}: of each change once, and to its end: {heard:?}");
-        assert!(heard[0].starts_with("revoking") && heard[1].starts_with("revoked"), "{heard:?}");
+        assert_eq!(
+            heard.len(),
+            2,
+            "{assignor:?}: of each change once, and to its end: {heard:?}"
+        );
+        assert!(
+            heard[0].starts_with("revoking") && heard[1].starts_with("revoked"),
+            "{heard:?}"
+        );
     }
 }
 
@@ -64,7 +73,11 @@ async fn polls_return_while_a_commit_is_not_answered() {
         assert_eq!(poll(&mut second).await, [0; 0]);
         polls += u64::from(commits.load(Ordering::Relaxed) > 0);
     }
-    assert_eq!(sizes(&[&first, &second]), [2, 0], "nothing goes before its commit");
+    assert_eq!(
+        sizes(&[&first, &second]),
+        [2, 0],
+        "nothing goes before its commit"
+    );
     place.proxy.behave();
     place.proxy.cut();
     while sizes(&[&first, &second]) != [1, 1] {
@@ -84,6 +97,9 @@ async fn a_leader_may_take_longer_to_assign_than_its_session() {
         _ => Fate::Pass,
     });
     let session_timeout = Duration::from_millis(600);
-    let mut member = place.member(Config { session_timeout, ..config(Assignor::Range) });
+    let mut member = place.member(Config {
+        session_timeout,
+        ..config(Assignor::Range)
+    });
     read(&mut member, 10).await;
 }

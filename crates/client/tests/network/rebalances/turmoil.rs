@@ -44,7 +44,10 @@ async fn live(cluster: &Cluster, config: Config, random: &mut StdRng, seen: &See
     let mut consumer = Consumer::new(cluster, config);
     consumer.subscribe([TOPIC]).unwrap();
     let see = |value: Option<&[u8]>| {
-        let number = std::str::from_utf8(value.unwrap()).unwrap().parse().unwrap();
+        let number = std::str::from_utf8(value.unwrap())
+            .unwrap()
+            .parse()
+            .unwrap();
         seen.lock().unwrap().insert(number);
     };
     for _ in 0..random.random_range(0..200) {
@@ -54,7 +57,9 @@ async fn live(cluster: &Cluster, config: Config, random: &mut StdRng, seen: &See
             1 => consumer.commit_soon(),
             2..5 => {
                 if let Ok(Some(batch)) = consumer.poll(patience).await {
-                    batch.records().for_each(|record| see(record.unwrap().value));
+                    batch
+                        .records()
+                        .for_each(|record| see(record.unwrap().value));
                 }
             }
             _ => {
@@ -77,10 +82,17 @@ async fn no_record_is_missed() {
     let mut random = StdRng::seed_from_u64(seed);
     let assignor = [Assignor::Range, Assignor::CooperativeSticky][random.random_range(0..2)];
     let place = Place::new(PARTITIONS).await;
-    let beginning = CommittedOffset { offset: 0, leader_epoch: -1, metadata: String::new() };
+    let beginning = CommittedOffset {
+        offset: 0,
+        leader_epoch: -1,
+        metadata: String::new(),
+    };
     let partitions =
         (0..PARTITIONS).map(|partition| (TopicPartition::new(TOPIC, partition), beginning.clone()));
-    Consumer::new(&place.cluster, member(assignor)).commit_offsets(&partitions.collect()).await.unwrap();
+    Consumer::new(&place.cluster, member(assignor))
+        .commit_offsets(&partitions.collect())
+        .await
+        .unwrap();
 
     let seen = Seen::default();
     place.proxy.follow(FaultPlan::new(seed));
@@ -97,14 +109,22 @@ async fn no_record_is_missed() {
     }
     const PIECES: i32 = 20;
     for piece in 0..PIECES {
-        place.fill(PARTITIONS, piece * RECORDS / PIECES..(piece + 1) * RECORDS / PIECES).await;
+        place
+            .fill(
+                PARTITIONS,
+                piece * RECORDS / PIECES..(piece + 1) * RECORDS / PIECES,
+            )
+            .await;
         tokio::time::sleep(TURMOIL / PIECES.unsigned_abs()).await;
     }
     while let Some(ended) = members.join_next().await {
         ended.unwrap();
     }
     let faults = place.proxy.faults();
-    println!("{faults} faults; {} of {RECORDS} records were seen by then", seen.lock().unwrap().len());
+    println!(
+        "{faults} faults; {} of {RECORDS} records were seen by then",
+        seen.lock().unwrap().len()
+    );
     assert!(faults > 0);
     place.proxy.behave();
     place.proxy.cut();
@@ -113,14 +133,24 @@ async fn no_record_is_missed() {
     let began = Instant::now();
     let has_read_all = |last: &Consumer| {
         let assigned = last.assignment();
-        assigned.len() == PARTITIONS as usize && assigned.iter().all(|at| last.current_lag(at) == Some(0))
+        assigned.len() == PARTITIONS as usize
+            && assigned.iter().all(|at| last.current_lag(at) == Some(0))
     };
     while !has_read_all(&last) {
-        assert!(began.elapsed() < LIMIT, "seed {seed}: the last member has {:?}", last.positions());
+        assert!(
+            began.elapsed() < LIMIT,
+            "seed {seed}: the last member has {:?}",
+            last.positions()
+        );
         let numbers = poll(&mut last).await;
         seen.lock().unwrap().extend(numbers);
     }
     let seen = seen.lock().unwrap();
-    let missed: Vec<i32> = (0..RECORDS).filter(|number| !seen.contains(number)).collect();
-    assert!(missed.is_empty(), "seed {seed}, {faults} faults: nobody saw {missed:?}");
+    let missed: Vec<i32> = (0..RECORDS)
+        .filter(|number| !seen.contains(number))
+        .collect();
+    assert!(
+        missed.is_empty(),
+        "seed {seed}, {faults} faults: nobody saw {missed:?}"
+    );
 }

@@ -73,14 +73,17 @@ impl StatusUpdate {
 
 impl LocalWork {
     pub(crate) fn new(is_exactly_once: bool) -> Self {
-        Self { is_exactly_once, ..Self::default() }
+        Self {
+            is_exactly_once,
+            ..Self::default()
+        }
     }
 
     /// Whether this run of a task is still here, and belongs to the newest generation of its connector's tasks.
     pub(crate) fn is_current(&self, id: &TaskId, run: u64, configs: &Configs) -> bool {
-        self.tasks
-            .get(id)
-            .is_some_and(|task| task.run == run && task.generation == configs.generation(&id.connector))
+        self.tasks.get(id).is_some_and(|task| {
+            task.run == run && task.generation == configs.generation(&id.connector)
+        })
     }
 
     /// Returns what others must know since the last call.
@@ -96,7 +99,12 @@ impl LocalWork {
 
     /// Tells others the last status of a connector or task again, if it is here.
     pub(crate) fn repeat_status(&mut self, part: Part) {
-        self.updates.extend(self.statuses.get(&part).cloned().map(|status| StatusUpdate { part, status }));
+        self.updates.extend(
+            self.statuses
+                .get(&part)
+                .cloned()
+                .map(|status| StatusUpdate { part, status }),
+        );
     }
 
     /// Starts and stops what differs from `parts` and their configurations. `restarts` reads from a connector's
@@ -110,9 +118,9 @@ impl LocalWork {
     ) -> Vec<Action> {
         let is_configured = |part: &&Part| match part {
             Part::Connector(name) => configs.connector(name).is_some(),
-            Part::Task(id) => {
-                configs.connector(&id.connector).is_some_and(|connector| id.task < connector.tasks.len())
-            }
+            Part::Task(id) => configs
+                .connector(&id.connector)
+                .is_some_and(|connector| id.task < connector.tasks.len()),
         };
         let wanted: BTreeSet<_> = parts.iter().filter(is_configured).cloned().collect_set();
         let mut actions = self.give_up(|part| !wanted.contains(part), configs);
@@ -120,16 +128,24 @@ impl LocalWork {
             match part {
                 Part::Connector(name) => actions.extend(self.follow_connector(&name, configs)),
                 Part::Task(id) => {
-                    let connector = configs.connector(&id.connector).expect("it was looked for above");
+                    let connector = configs
+                        .connector(&id.connector)
+                        .expect("it was looked for above");
                     // With another configuration, the connector first divides its work anew.
                     let divided = connector.divided.as_ref().unwrap_or(&connector.config);
                     let config = (divided.clone(), connector.tasks[id.task].clone());
                     let is_paused = configs.target(&id.connector) == Target::Paused;
-                    let generation = configs.generation(&id.connector).filter(|_| self.is_exactly_once);
+                    let generation = configs
+                        .generation(&id.connector)
+                        .filter(|_| self.is_exactly_once);
                     match self.tasks.get_mut(&id) {
                         Some(task) if task.config == config && task.generation == generation => {
                             if std::mem::replace(&mut task.is_paused, is_paused) != is_paused {
-                                let action = if is_paused { Action::PauseTask } else { Action::ResumeTask };
+                                let action = if is_paused {
+                                    Action::PauseTask
+                                } else {
+                                    Action::ResumeTask
+                                };
                                 actions.push(action(id));
                             }
                         }
@@ -163,28 +179,53 @@ impl LocalWork {
         let did_run = before.is_some_and(|before| before.target == Target::Running);
         self.run += 1;
         let state = target.initial_state();
-        let connector = Connector { run: self.run, config: config.clone(), target, state };
+        let connector = Connector {
+            run: self.run,
+            config: config.clone(),
+            target,
+            state,
+        };
         self.connectors.insert(name.to_owned(), connector);
         if target == Target::Running {
-            return Some(Action::StartConnector { name: name.to_owned(), run: self.run });
+            return Some(Action::StartConnector {
+                name: name.to_owned(),
+                run: self.run,
+            });
         }
         self.set_status(Part::Connector(name.to_owned()), state);
-        did_run.then(|| Action::StopConnector { name: name.to_owned(), is_deleted: false })
+        did_run.then(|| Action::StopConnector {
+            name: name.to_owned(),
+            is_deleted: false,
+        })
     }
 
     /// Stops what others may get.
-    pub(crate) fn give_up(&mut self, is_over: impl Fn(&Part) -> bool, configs: &Configs) -> Vec<Action> {
+    pub(crate) fn give_up(
+        &mut self,
+        is_over: impl Fn(&Part) -> bool,
+        configs: &Configs,
+    ) -> Vec<Action> {
         let connectors = self.connectors.keys().cloned().map(Part::Connector);
-        let parts: Vec<_> =
-            self.tasks.keys().cloned().map(Part::Task).chain(connectors).filter(is_over).collect();
+        let parts: Vec<_> = self
+            .tasks
+            .keys()
+            .cloned()
+            .map(Part::Task)
+            .chain(connectors)
+            .filter(is_over)
+            .collect();
         let mut actions = Vec::new();
         for part in parts {
             let is_deleted = configs.connector(part.connector()).is_none();
             actions.push(match &part {
                 Part::Connector(name) => {
                     let connector = self.connectors.remove(name);
-                    self.given_up.extend(connector.map(|connector| (name.clone(), connector.config)));
-                    Action::StopConnector { name: name.clone(), is_deleted }
+                    self.given_up
+                        .extend(connector.map(|connector| (name.clone(), connector.config)));
+                    Action::StopConnector {
+                        name: name.clone(),
+                        is_deleted,
+                    }
                 }
                 Part::Task(id) => {
                     self.tasks.remove(id);
@@ -205,7 +246,11 @@ impl LocalWork {
         let task = self.tasks.get_mut(id)?;
         (task.run, task.state) = (self.run, State::Unassigned);
         task.timer.note_start(now);
-        Some(Action::StartTask { id: id.clone(), run: self.run, is_paused: task.is_paused })
+        Some(Action::StartTask {
+            id: id.clone(),
+            run: self.run,
+            is_paused: task.is_paused,
+        })
     }
 
     /// Returns the configurations with which a task starts: its connector's, and its own.
@@ -232,8 +277,14 @@ impl LocalWork {
         {
             self.run += 1;
             (connector.run, connector.state) = (self.run, State::Restarting);
-            actions.push(Action::StartConnector { name: restart.connector.clone(), run: self.run });
-            self.set_status(Part::Connector(restart.connector.clone()), State::Restarting);
+            actions.push(Action::StartConnector {
+                name: restart.connector.clone(),
+                run: self.run,
+            });
+            self.set_status(
+                Part::Connector(restart.connector.clone()),
+                State::Restarting,
+            );
         }
         let tasks = self.tasks.iter().filter(|(id, task)| {
             restart.includes_tasks && id.connector == restart.connector && is_wanted(task.state)
@@ -252,14 +303,26 @@ impl LocalWork {
 
     /// Notes that a connector has divided its work, or why it cannot. Returns whether this start of it is the present one.
     pub(crate) fn divided(&mut self, name: &str, run: u64, failure: Option<String>) -> bool {
-        let Some(connector) = self.connectors.get_mut(name).filter(|connector| connector.run == run) else {
+        let Some(connector) = self
+            .connectors
+            .get_mut(name)
+            .filter(|connector| connector.run == run)
+        else {
             return false;
         };
-        let state = if failure.is_some() { State::Failed } else { State::Running };
+        let state = if failure.is_some() {
+            State::Failed
+        } else {
+            State::Running
+        };
         if std::mem::replace(&mut connector.state, state) != state || failure.is_some() {
             self.set_status(
                 Part::Connector(name.to_owned()),
-                Status { state, trace: failure, worker_id: None },
+                Status {
+                    state,
+                    trace: failure,
+                    worker_id: None,
+                },
             );
         }
         true
@@ -267,7 +330,11 @@ impl LocalWork {
 
     /// Notes that a task works, or has paused.
     pub(crate) fn started(&mut self, id: &TaskId, run: u64, is_paused: bool) {
-        let state = if is_paused { State::Paused } else { State::Running };
+        let state = if is_paused {
+            State::Paused
+        } else {
+            State::Running
+        };
         if let Some(task) = self.tasks.get_mut(id).filter(|task| task.run == run) {
             task.state = state;
             self.set_status(Part::Task(id.clone()), state);
@@ -277,11 +344,16 @@ impl LocalWork {
     /// Tells others when a running task stops getting its work done, and when that is over. `problem` returns what it waits for.
     pub(crate) fn note_problems(&mut self, problem: impl Fn(&TaskId) -> Option<String>) {
         for (part, status) in &mut self.statuses {
-            let (Part::Task(id), State::Running) = (part, status.state) else { continue };
+            let (Part::Task(id), State::Running) = (part, status.state) else {
+                continue;
+            };
             let problem = problem(id);
             if problem.is_some() != status.trace.is_some() {
                 status.trace = problem.map(|what| format!("waits for {what}"));
-                self.updates.push(StatusUpdate { part: part.clone(), status: status.clone() });
+                self.updates.push(StatusUpdate {
+                    part: part.clone(),
+                    status: status.clone(),
+                });
             }
         }
     }
@@ -297,14 +369,23 @@ impl LocalWork {
 
     /// Starts the failed tasks again whose pause is over.
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<Action> {
-        let due = self.tasks.iter().filter(|(_, task)| task.timer.due().is_some_and(|at| at <= now));
+        let due = self
+            .tasks
+            .iter()
+            .filter(|(_, task)| task.timer.due().is_some_and(|at| at <= now));
         let due: Vec<_> = due.map(|(id, _)| id.clone()).collect();
-        due.iter().filter_map(|id| self.restart_task(now, id)).collect()
+        due.iter()
+            .filter_map(|id| self.restart_task(now, id))
+            .collect()
     }
 
     /// Returns how long the caller can wait until it must call [`LocalWork::tick`]. `None` if nothing is planned.
     pub(crate) fn next_tick(&self, now: Instant) -> Option<Duration> {
-        let next = self.tasks.values().filter_map(|task| task.timer.due()).min()?;
+        let next = self
+            .tasks
+            .values()
+            .filter_map(|task| task.timer.due())
+            .min()?;
         Some(next.saturating_duration_since(now))
     }
 }

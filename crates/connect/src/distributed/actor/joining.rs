@@ -56,7 +56,8 @@ impl client::group::Protocol for Workers {
     }
 
     fn metadata(&mut self) -> Vec<(String, Bytes)> {
-        self.membership.offers(self.protocol, &self.url, self.configs.offset())
+        self.membership
+            .offers(self.protocol, &self.url, self.configs.offset())
     }
 
     fn assign(&mut self, round: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)> {
@@ -69,7 +70,10 @@ impl client::group::Protocol for Workers {
             }
         };
         let members: BTreeMap<_, _> = members.iter().filter_map(read).collect_map();
-        self.present = members.values().map(|member| worker_id(&member.url).to_owned()).collect_set();
+        self.present = members
+            .values()
+            .map(|member| worker_id(&member.url).to_owned())
+            .collect_set();
         let joined = JoinResult {
             generation: round.generation,
             last_completed: self.last_completed,
@@ -78,7 +82,9 @@ impl client::group::Protocol for Workers {
             members,
         };
         let told = self.leader.decide(Instant::now(), joined, &self.configs);
-        told.into_iter().map(|(member, assignment)| (member, assignment.encode(protocol))).collect()
+        told.into_iter()
+            .map(|(member, assignment)| (member, assignment.encode(protocol)))
+            .collect()
     }
 }
 
@@ -134,12 +140,15 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
     }
     let cluster = shared.clients.cluster().await?;
     // Earlier versions of Mainstem's broker lack this API, and a producer would wait for them without an explanation.
-    if config.exactly_once != SourceSupport::Disabled && !cluster.any().await?.has(ApiKey::WriteTxnMarkers) {
+    if config.exactly_once != SourceSupport::Disabled
+        && !cluster.any().await?.has(ApiKey::WriteTxnMarkers)
+    {
         return Err(Error::new(
             "`exactly.once.source.support` needs transactions, which a broker of this cluster lacks; upgrade it, or set `disabled`",
         ));
     }
-    let open = |topic: &GroupTopic| Replay::open(&cluster, [topic.name.clone()], topics::committed());
+    let open =
+        |topic: &GroupTopic| Replay::open(&cluster, [topic.name.clone()], topics::committed());
     let (mut configs, mut statuses) = (open(&config.configs).await?, open(&config.statuses).await?);
     let mut workers = Workers {
         protocol: config.protocol,
@@ -159,5 +168,12 @@ async fn try_open(shared: &Arc<WorkerContext>, config: &GroupConfig) -> Result<G
     statuses.catch_up(apply).await?;
     let producer = shared.clients.producer(&Settings::new()).await?;
     let member = Member::join(&cluster, config.member.clone(), workers);
-    Ok(GroupClients { cluster, configs, statuses, producer, member, known })
+    Ok(GroupClients {
+        cluster,
+        configs,
+        statuses,
+        producer,
+        member,
+        known,
+    })
 }

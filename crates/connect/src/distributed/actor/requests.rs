@@ -9,8 +9,8 @@ use crate::{
         statuses::{StatusRecord, WorkerStatus},
     },
     herder::{
-        Connector, Herder, NewConnector, Refusal, Request, ResetTopics, SetTargetState, State, Status,
-        Target, TaskId, restarts::Restarts,
+        Connector, Herder, NewConnector, Refusal, Request, ResetTopics, SetTargetState, State,
+        Status, Target, TaskId, restarts::Restarts,
     },
     runtime::messages::Problem,
 };
@@ -18,14 +18,32 @@ use base::CollectOrdered;
 use std::time::Instant;
 
 impl Actor {
-    pub(super) async fn put_tasks(&mut self, connector: String, tasks: Vec<Settings>) -> Result<(), Problem> {
+    pub(super) async fn put_tasks(
+        &mut self,
+        connector: String,
+        tasks: Vec<Settings>,
+    ) -> Result<(), Problem> {
         self.claim_leadership().await?;
-        if self.member.protocol().configs.connector(&connector).is_none() {
+        if self
+            .member
+            .protocol()
+            .configs
+            .connector(&connector)
+            .is_none()
+        {
             return Err(Refusal::UnknownConnector(connector).into());
         }
-        let commit = ConfigRecord::Commit { connector: connector.clone(), tasks: tasks.len() };
-        let task =
-            |(task, config)| ConfigRecord::Task { id: TaskId { connector: connector.clone(), task }, config };
+        let commit = ConfigRecord::Commit {
+            connector: connector.clone(),
+            tasks: tasks.len(),
+        };
+        let task = |(task, config)| ConfigRecord::Task {
+            id: TaskId {
+                connector: connector.clone(),
+                task,
+            },
+            config,
+        };
         let records: Vec<_> = tasks.into_iter().enumerate().map(task).collect();
         // The commit says that all of them are there.
         self.write(&records).await?;
@@ -33,15 +51,23 @@ impl Actor {
     }
 
     /// Sets the level of a logger in all workers (KIP-976).
-    pub(super) async fn set_log_level(&mut self, logger: String, level: String) -> Result<(), Problem> {
-        Ok(self.write(&[ConfigRecord::LogLevel { logger, level }]).await?)
+    pub(super) async fn set_log_level(
+        &mut self,
+        logger: String,
+        level: String,
+    ) -> Result<(), Problem> {
+        Ok(self
+            .write(&[ConfigRecord::LogLevel { logger, level }])
+            .await?)
     }
 
     pub(super) async fn request(&mut self, request: Request) -> Result<Option<Connector>, Refusal> {
         let name = request.connector().to_owned();
         let is_for_any_worker = matches!(
             request,
-            SetTargetState(_, Target::Running | Target::Paused) | Request::RestartTask(_) | ResetTopics(_)
+            SetTargetState(_, Target::Running | Target::Paused)
+                | Request::RestartTask(_)
+                | ResetTopics(_)
         );
         if self.is_leader && !is_for_any_worker {
             self.claim_leadership().await?;
@@ -57,42 +83,91 @@ impl Actor {
         let (needs_leader, records) = match request {
             Request::Create(_, new, target) => {
                 let target = Some(target).filter(|target| *target != Target::Running);
-                let target = target
-                    .map(|target| ConfigRecord::Target { connector: connector(), target: Some(target) });
-                let config = ConfigRecord::Connector { name: connector(), config: Some(new.config) };
+                let target = target.map(|target| ConfigRecord::Target {
+                    connector: connector(),
+                    target: Some(target),
+                });
+                let config = ConfigRecord::Connector {
+                    name: connector(),
+                    config: Some(new.config),
+                };
                 (true, target.into_iter().chain([config]).collect())
             }
-            Request::Put(_, new) => {
-                (true, vec![ConfigRecord::Connector { name: connector(), config: Some(new.config) }])
-            }
+            Request::Put(_, new) => (
+                true,
+                vec![ConfigRecord::Connector {
+                    name: connector(),
+                    config: Some(new.config),
+                }],
+            ),
             Request::Delete(_) => {
-                let target = ConfigRecord::Target { connector: connector(), target: None };
-                (true, vec![ConfigRecord::Connector { name: connector(), config: None }, target])
+                let target = ConfigRecord::Target {
+                    connector: connector(),
+                    target: None,
+                };
+                (
+                    true,
+                    vec![
+                        ConfigRecord::Connector {
+                            name: connector(),
+                            config: None,
+                        },
+                        target,
+                    ],
+                )
             }
             SetTargetState(_, target) => {
-                let mut records = vec![ConfigRecord::Target { connector: connector(), target: Some(target) }];
+                let mut records = vec![ConfigRecord::Target {
+                    connector: connector(),
+                    target: Some(target),
+                }];
                 if target == Target::Stopped {
                     // First, so that a connector that is stopped never has tasks.
-                    records.insert(0, ConfigRecord::Commit { connector: connector(), tasks: 0 });
+                    records.insert(
+                        0,
+                        ConfigRecord::Commit {
+                            connector: connector(),
+                            tasks: 0,
+                        },
+                    );
                 }
                 (target == Target::Stopped, records)
             }
-            Request::Restart { includes_tasks, only_failed, .. } => (
+            Request::Restart {
+                includes_tasks,
+                only_failed,
+                ..
+            } => (
                 true,
-                vec![ConfigRecord::Restart(Restart { connector: connector(), includes_tasks, only_failed })],
+                vec![ConfigRecord::Restart(Restart {
+                    connector: connector(),
+                    includes_tasks,
+                    only_failed,
+                })],
             ),
             Request::RestartTask(id) => {
                 if known.is_none_or(|known| id.task >= known.tasks.len()) {
                     return Err(Refusal::UnknownTask(id));
                 }
-                let action = self.assigned.restart_task(Instant::now(), &id).ok_or(Refusal::Rebalancing)?;
+                let action = self
+                    .assigned
+                    .restart_task(Instant::now(), &id)
+                    .ok_or(Refusal::Rebalancing)?;
                 self.carry_out(vec![action]).await;
                 return Ok(self.shown(&name));
             }
             ResetTopics(_) => {
-                let topics: Vec<_> = self.known.topics(&name).map(|known| known.topic.clone()).collect();
+                let topics: Vec<_> = self
+                    .known
+                    .topics(&name)
+                    .map(|known| known.topic.clone())
+                    .collect();
                 for topic in topics {
-                    let record = StatusRecord::Topic { connector: connector(), topic, first_use: None };
+                    let record = StatusRecord::Topic {
+                        connector: connector(),
+                        topic,
+                        first_use: None,
+                    };
                     self.send_status(&record.encode()).await;
                 }
                 return Ok(self.shown(&name));
@@ -125,7 +200,11 @@ impl Actor {
                         let trace = format!(
                             "the worker {worker} is gone; others take over after `scheduled.rebalance.max.delay.ms`, {delay:?}"
                         );
-                        Status { state: State::Unassigned, trace: Some(trace), ..said }
+                        Status {
+                            state: State::Unassigned,
+                            trace: Some(trace),
+                            ..said
+                        }
                     }
                     _ => said,
                 }
@@ -140,15 +219,23 @@ impl Actor {
                     limit: None,
                 };
                 let task = |(task, config): (usize, &Settings)| {
-                    let id = TaskId { connector: name.to_owned(), task };
+                    let id = TaskId {
+                        connector: name.to_owned(),
+                        task,
+                    };
                     (config.clone(), status(self.known.task(&id)))
                 };
                 let tasks = known.tasks.iter().enumerate().map(task).collect();
-                let has_task_configs = !known.is_incomplete && known.divided.as_ref() == Some(&known.config);
+                let has_task_configs =
+                    !known.is_incomplete && known.divided.as_ref() == Some(&known.config);
                 let mut connector =
                     Connector::shared(new, now, configs.target(name), tasks, has_task_configs);
                 connector.status = status(self.known.connector(name));
-                connector.topics = self.known.topics(name).map(|known| known.topic.clone()).collect_set();
+                connector.topics = self
+                    .known
+                    .topics(name)
+                    .map(|known| known.topic.clone())
+                    .collect_set();
                 (name.to_owned(), connector)
             };
             self.view = configs.connectors().map(shown).collect();

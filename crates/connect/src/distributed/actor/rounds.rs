@@ -26,11 +26,20 @@ impl Actor {
     pub(super) async fn event(&mut self, event: Event) {
         match event {
             Event::Rejoining => {
-                self.shared.metrics.membership().begin_rebalance(Instant::now());
+                self.shared
+                    .metrics
+                    .membership()
+                    .begin_rebalance(Instant::now());
                 let stops = self.member.protocol_mut().membership.prepare();
                 self.give_up(&stops).await;
             }
-            Event::Joined { generation, member_id, leader, protocol, assignment } => {
+            Event::Joined {
+                generation,
+                member_id,
+                leader,
+                protocol,
+                assignment,
+            } => {
                 self.is_rejoining = false;
                 let Ok(assignment) = Assignment::decode(assignment) else {
                     tracing::warn!(
@@ -41,7 +50,10 @@ impl Actor {
                 };
                 self.protocol = Protocol::named(&protocol).unwrap_or(Protocol::Eager);
                 self.is_leader = member_id == leader;
-                self.shared.metrics.membership().end_rebalance(Instant::now(), self.is_leader);
+                self.shared
+                    .metrics
+                    .membership()
+                    .end_rebalance(Instant::now(), self.is_leader);
                 self.generation = Some(generation);
                 tracing::info!(
                     generation,
@@ -54,7 +66,9 @@ impl Actor {
                 }
                 let workers = self.member.protocol_mut();
                 workers.last_completed = Some(generation);
-                let stops = workers.membership.receive(Instant::now(), self.protocol, assignment);
+                let stops = workers
+                    .membership
+                    .receive(Instant::now(), self.protocol, assignment);
                 self.give_up(&stops).await;
                 if !self.is_leader {
                     self.leader_producer = None;
@@ -88,14 +102,18 @@ impl Actor {
         (self.generation, self.is_leader, self.is_rejoining) = (None, false, false);
         self.leader_producer = None;
         self.member.protocol_mut().membership.leave();
-        let actions = self.assigned.give_up(|_| true, &self.member.protocol().configs);
+        let actions = self
+            .assigned
+            .give_up(|_| true, &self.member.protocol().configs);
         self.carry_out(actions).await;
         self.announce();
     }
 
     async fn give_up(&mut self, parts: &[Part]) {
         let parts: BTreeSet<_> = parts.iter().collect_set();
-        let actions = self.assigned.give_up(|part| parts.contains(part), &self.member.protocol().configs);
+        let actions = self
+            .assigned
+            .give_up(|part| parts.contains(part), &self.member.protocol().configs);
         self.carry_out(actions).await;
         // Others start the tasks once this worker joins, and theirs must be the last status.
         self.publish().await;
@@ -105,9 +123,13 @@ impl Actor {
     pub(super) async fn step(&mut self) {
         while self.generation.is_some() && !self.is_rejoining {
             let workers = self.member.protocol_mut();
-            match workers.membership.step(Instant::now(), workers.configs.offset()) {
+            match workers
+                .membership
+                .step(Instant::now(), workers.configs.offset())
+            {
                 Step::CatchUp(offset) => {
-                    if !self.read_to_end().await || self.member.protocol().configs.offset() < offset {
+                    if !self.read_to_end().await || self.member.protocol().configs.offset() < offset
+                    {
                         tracing::warn!(offset, "cannot read the newest configurations in time");
                         sleep(RETRY_BACKOFF).await;
                         self.rejoin("the configurations could not be read");
@@ -139,15 +161,24 @@ impl Actor {
         let workers = self.member.protocol();
         let restarts = |settings: &Settings| self.shared.restarts_as_written(settings);
         let parts = workers.membership.parts();
-        let actions = self.assigned.follow(Instant::now(), &workers.configs, parts, restarts);
+        let actions = self
+            .assigned
+            .follow(Instant::now(), &workers.configs, parts, restarts);
         self.carry_out(actions).await;
     }
 
     /// Tells the REST API who can do what.
     pub(super) fn announce(&self) {
         let workers = self.member.protocol();
-        let last = workers.membership.last().filter(|_| self.generation.is_some());
-        let owners = if self.is_leader { workers.leader.owners().clone() } else { BTreeMap::new() };
+        let last = workers
+            .membership
+            .last()
+            .filter(|_| self.generation.is_some());
+        let owners = if self.is_leader {
+            workers.leader.owners().clone()
+        } else {
+            BTreeMap::new()
+        };
         self.channels.group_view.send_replace(GroupView {
             is_ready: last.is_some(),
             problem: None,

@@ -93,15 +93,22 @@ impl Actor {
         }
         let id = leader_transactional_id(&self.config.member.group_id);
         let claim = async {
-            let producer = self.shared.clients.transactional_producer(&Settings::new(), id, WRITE).await?;
+            let producer = self
+                .shared
+                .clients
+                .transactional_producer(&Settings::new(), id, WRITE)
+                .await?;
             self.catch_up().await?;
             Ok::<_, Error>(producer)
         };
         let claimed = timeout(WRITE, Box::pin(claim)).await;
-        let claimed = claimed.unwrap_or_else(|_| Err(Error::new(format!("no response within {WRITE:?}"))));
-        let failed =
-            |error| Error::new("the leader cannot write to the topic of configurations").because(error);
-        self.leader_producer = Some(claimed.map_err(|error| Refusal::Failed(failed(error).trace()))?);
+        let claimed =
+            claimed.unwrap_or_else(|_| Err(Error::new(format!("no response within {WRITE:?}"))));
+        let failed = |error| {
+            Error::new("the leader cannot write to the topic of configurations").because(error)
+        };
+        self.leader_producer =
+            Some(claimed.map_err(|error| Refusal::Failed(failed(error).trace()))?);
         Ok(())
     }
 
@@ -112,10 +119,13 @@ impl Actor {
         let late = |_| Refusal::Failed(FAILED.to_owned());
         let failed = |error| Refusal::Failed(Error::new(FAILED).because(error).trace());
         let is_for_any_worker = |record: &ConfigRecord| {
-            matches!(record, ConfigRecord::Target { .. } | ConfigRecord::LogLevel { .. })
+            matches!(
+                record,
+                ConfigRecord::Target { .. } | ConfigRecord::LogLevel { .. }
+            )
         };
-        let is_plain =
-            self.config.exactly_once == SourceSupport::Disabled || records.iter().all(is_for_any_worker);
+        let is_plain = self.config.exactly_once == SourceSupport::Disabled
+            || records.iter().all(is_for_any_worker);
         let records: Vec<_> = records.iter().map(ConfigRecord::encode).collect();
         let topic = &self.config.configs.name;
         let written = async {
@@ -139,19 +149,31 @@ impl Actor {
             self.leader_producer = Some(producer);
             Ok::<_, client::Error>(())
         };
-        timeout(WRITE, Box::pin(written)).await.map_err(late)?.map_err(failed)?;
-        timeout(WRITE, self.catch_up()).await.map_err(late)?.map_err(failed)
+        timeout(WRITE, Box::pin(written))
+            .await
+            .map_err(late)?
+            .map_err(failed)?;
+        timeout(WRITE, self.catch_up())
+            .await
+            .map_err(late)?
+            .map_err(failed)
     }
 
     pub(super) fn key_age(&self) -> Option<Duration> {
         let key = self.member.protocol().configs.session_key()?;
         let created = UNIX_EPOCH + Duration::from_millis(key.created.try_into().ok()?);
-        Some(SystemTime::now().duration_since(created).unwrap_or_default())
+        Some(
+            SystemTime::now()
+                .duration_since(created)
+                .unwrap_or_default(),
+        )
     }
 
     /// Gives the group a new key for requests between workers when it has none, or an old one.
     pub(super) async fn renew_key(&mut self) {
-        let is_valid = self.key_age().is_some_and(|age| age < self.config.key_lifetime);
+        let is_valid = self
+            .key_age()
+            .is_some_and(|age| age < self.config.key_lifetime);
         if !self.is_leader || self.protocol != Protocol::Sessioned || is_valid {
             return;
         }
@@ -163,7 +185,11 @@ impl Actor {
         if SystemRandom::new().fill(&mut key).is_err() {
             return tracing::error!("the operating system gives no random numbers for a key");
         }
-        let key = SessionKey { key, algorithm: HMAC.to_owned(), created: now_millis() };
+        let key = SessionKey {
+            key,
+            algorithm: HMAC.to_owned(),
+            created: now_millis(),
+        };
         if let Err(error) = self.write(&[ConfigRecord::SessionKey(key)]).await {
             tracing::warn!(%error, "the workers have no new key for their requests");
             sleep(RETRY_BACKOFF).await;

@@ -19,8 +19,13 @@ use tokio::time::timeout;
 
 /// Takes a record of the topic. Returns the connector or task that it has a status of.
 pub(super) fn note(statuses: &mut Statuses, record: &ConsumedRecord) -> Option<Part> {
-    let read = statuses.read_part(record.key.as_deref().unwrap_or_default(), record.value.as_deref());
-    read.inspect_err(|error| tracing::warn!("{error}")).ok().flatten()
+    let read = statuses.read_part(
+        record.key.as_deref().unwrap_or_default(),
+        record.value.as_deref(),
+    );
+    read.inspect_err(|error| tracing::warn!("{error}"))
+        .ok()
+        .flatten()
 }
 
 pub(super) fn status(known: Option<&WorkerStatus>) -> Status {
@@ -65,7 +70,10 @@ impl Actor {
                     generation: known.generation.saturating_add(1),
                     ..known.clone()
                 };
-                records.push(StatusRecord::Task { id: id.clone(), status: Some(status) });
+                records.push(StatusRecord::Task {
+                    id: id.clone(),
+                    status: Some(status),
+                });
             }
         }
         for record in records {
@@ -77,12 +85,18 @@ impl Actor {
     pub(super) async fn publish(&mut self) {
         for updates in self.assigned.take_updates() {
             let is_end = updates.is_end();
-            let StatusUpdate { part, status: Status { state, trace, .. } } = updates;
+            let StatusUpdate {
+                part,
+                status: Status { state, trace, .. },
+            } = updates;
             let status = WorkerStatus {
                 state,
                 trace,
                 worker_id: self.config.worker_id().to_owned(),
-                generation: self.generation.or(self.member.protocol().last_completed).unwrap_or(0),
+                generation: self
+                    .generation
+                    .or(self.member.protocol().last_completed)
+                    .unwrap_or(0),
                 version: self.version(part.connector()),
             };
             let may_write = !is_end
@@ -103,7 +117,9 @@ impl Actor {
 
     /// Returns the ends of a connector's tasks that were told to stop, on all workers.
     pub(super) async fn ends(&mut self, connector: &str) -> Vec<EndSignal> {
-        let Self { statuses, known, .. } = self;
+        let Self {
+            statuses, known, ..
+        } = self;
         let mut parts = Vec::new();
         let apply: RecordHandler<'_> = &mut |record| parts.extend(note(known, &record));
         let newest = Box::pin(statuses.catch_up(apply));
@@ -145,13 +161,22 @@ impl Actor {
         let configs = &self.member.protocol().configs;
         let mut records = Vec::new();
         for (id, _) in self.known.all_tasks() {
-            if configs.connector(&id.connector).is_none_or(|connector| id.task >= connector.tasks.len()) {
-                records.push(StatusRecord::Task { id: id.clone(), status: None });
+            if configs
+                .connector(&id.connector)
+                .is_none_or(|connector| id.task >= connector.tasks.len())
+            {
+                records.push(StatusRecord::Task {
+                    id: id.clone(),
+                    status: None,
+                });
             }
         }
         for (name, _) in self.known.connectors() {
             if configs.connector(name).is_none() {
-                records.push(StatusRecord::Connector { name: name.to_owned(), status: None });
+                records.push(StatusRecord::Connector {
+                    name: name.to_owned(),
+                    status: None,
+                });
                 let topics = self.known.topics(name).map(|topic| topic.topic.clone());
                 let connector = || name.to_owned();
                 records.extend(topics.map(|topic| StatusRecord::Topic {

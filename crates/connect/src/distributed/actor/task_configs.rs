@@ -23,7 +23,9 @@ impl Actor {
     pub(super) async fn report(&mut self, report: Report) {
         match report {
             TaskConfigs { name, run, tasks } => {
-                if self.assigned.divided(&name, run, tasks.as_ref().err().cloned())
+                if self
+                    .assigned
+                    .divided(&name, run, tasks.as_ref().err().cloned())
                     && let Ok(tasks) = tasks
                 {
                     let tasks = self.with_class(&name, tasks);
@@ -32,14 +34,33 @@ impl Actor {
             }
             Report::Started { id, run, is_paused } => self.assigned.started(&id, run, is_paused),
             Report::Failed { id, run, trace } => {
-                self.assigned.failed(Instant::now(), &id, run, Error::new(trace).into());
+                self.assigned
+                    .failed(Instant::now(), &id, run, Error::new(trace).into());
             }
             Report::Topic { connector, topic } => {
-                let is_known = self.known.topics(&connector).any(|known| known.topic == topic);
+                let is_known = self
+                    .known
+                    .topics(&connector)
+                    .any(|known| known.topic == topic);
                 if !is_known && self.shared.config.boolean("topic.tracking.enable") {
-                    let task = TaskId { connector: connector.clone(), task: 0 };
-                    let first_use = Some(TopicUse { topic: topic.clone(), task, discovered: now_millis() });
-                    self.send_status(&StatusRecord::Topic { connector, topic, first_use }.encode()).await;
+                    let task = TaskId {
+                        connector: connector.clone(),
+                        task: 0,
+                    };
+                    let first_use = Some(TopicUse {
+                        topic: topic.clone(),
+                        task,
+                        discovered: now_millis(),
+                    });
+                    self.send_status(
+                        &StatusRecord::Topic {
+                            connector,
+                            topic,
+                            first_use,
+                        }
+                        .encode(),
+                    )
+                    .await;
                 }
             }
         }
@@ -49,12 +70,20 @@ impl Actor {
     fn with_class(&self, name: &str, mut tasks: Vec<Settings>) -> Vec<Settings> {
         const KEY: &str = "task.class";
         let known = self.member.protocol().configs.connector(name);
-        let class = known.and_then(|known| known.tasks.first()?.get(KEY).cloned()).or_else(|| {
-            let plugin =
-                lookup::connector(&self.shared.catalogue, self.assigned.connector_config(name)?).ok()?;
-            // Nearly all connectors in Java name their classes so.
-            Some(format!("{}Task", plugin.connector.class.trim_end_matches("Connector")))
-        });
+        let class = known
+            .and_then(|known| known.tasks.first()?.get(KEY).cloned())
+            .or_else(|| {
+                let plugin = lookup::connector(
+                    &self.shared.catalogue,
+                    self.assigned.connector_config(name)?,
+                )
+                .ok()?;
+                // Nearly all connectors in Java name their classes so.
+                Some(format!(
+                    "{}Task",
+                    plugin.connector.class.trim_end_matches("Connector")
+                ))
+            });
         if let Some(class) = class {
             for task in &mut tasks {
                 task.entry(KEY.to_owned()).or_insert_with(|| class.clone());
@@ -71,7 +100,13 @@ impl Actor {
                 && connector.divided.as_ref() == Some(&connector.config)
         };
         self.cancel_submission(&name);
-        if self.member.protocol().configs.connector(&name).is_none_or(is_known) {
+        if self
+            .member
+            .protocol()
+            .configs
+            .connector(&name)
+            .is_none_or(is_known)
+        {
             return;
         }
         let (link, connector) = (self.link.clone(), name.clone());

@@ -104,7 +104,11 @@ impl Kind {
 impl Load {
     fn new(member: &str, parts: impl Iterator<Item = Part>) -> Self {
         let (connectors, tasks) = parts.partition(|part| Kind::of(part) == Kind::Connector);
-        Self { member: member.to_owned(), connectors, tasks }
+        Self {
+            member: member.to_owned(),
+            connectors,
+            tasks,
+        }
     }
 
     fn parts(&self, kind: Kind) -> &[Part] {
@@ -152,7 +156,11 @@ impl Assignor {
 
     /// Decides a round.
     pub fn assign(&mut self, now: Instant, round: &Round) -> Decision {
-        let Round { configured, members, .. } = round;
+        let Round {
+            configured,
+            members,
+            ..
+        } = round;
         if self.generation != round.last_completed {
             // Whatever the last decision was, perhaps nobody has heard of it.
             self.previous.clear();
@@ -175,11 +183,18 @@ impl Assignor {
         let is_over = |part: &&Part| deleted.contains(*part) || repeated.contains(*part);
         let mut revocations: Revocations = members
             .iter()
-            .map(|(member, parts)| (member.clone(), parts.iter().filter(is_over).cloned().collect_set()))
+            .map(|(member, parts)| {
+                (
+                    member.clone(),
+                    parts.iter().filter(is_over).cloned().collect_set(),
+                )
+            })
             .collect_map();
         let mut loads: Vec<_> = members
             .iter()
-            .map(|(member, parts)| Load::new(member, parts.iter().filter(|part| !is_over(part)).cloned()))
+            .map(|(member, parts)| {
+                Load::new(member, parts.iter().filter(|part| !is_over(part)).cloned())
+            })
             .collect();
 
         let mut to_assign: Vec<_> = created.into_iter().collect();
@@ -190,7 +205,11 @@ impl Assignor {
             self.has_balanced = false;
         }
         for kind in Kind::ALL {
-            distribute(&mut loads, kind, to_assign.iter().filter(|part| Kind::of(part) == kind));
+            distribute(
+                &mut loads,
+                kind,
+                to_assign.iter().filter(|part| Kind::of(part) == kind),
+            );
         }
 
         self.revoked = revocations.values().flatten().cloned().collect_set();
@@ -202,12 +221,30 @@ impl Assignor {
 
         let share = |load: Load| {
             let before: BTreeSet<_> = members[&load.member].iter().collect_set();
-            let starts = load.all().filter(|part| !before.contains(part)).cloned().collect();
-            let stops = revocations.remove(&load.member).unwrap_or_default().into_iter().collect();
+            let starts = load
+                .all()
+                .filter(|part| !before.contains(part))
+                .cloned()
+                .collect();
+            let stops = revocations
+                .remove(&load.member)
+                .unwrap_or_default()
+                .into_iter()
+                .collect();
             let runs = load.all().cloned().collect();
-            (load.member, Share { starts, stops, runs })
+            (
+                load.member,
+                Share {
+                    starts,
+                    stops,
+                    runs,
+                },
+            )
         };
-        Decision { members: loads.into_iter().map(share).collect_map(), delay: self.delay }
+        Decision {
+            members: loads.into_iter().map(share).collect_map(),
+            delay: self.delay,
+        }
     }
 
     /// Decides about work whose worker is gone. Returns what is treated like new work.
@@ -216,7 +253,10 @@ impl Assignor {
             self.forget_delay();
             return Vec::new();
         }
-        let are_all_here = self.members.iter().all(|member| loads.iter().any(|load| load.member == *member));
+        let are_all_here = self
+            .members
+            .iter()
+            .all(|member| loads.iter().any(|load| load.member == *member));
         if (self.due.is_none() && are_all_here) || self.max_delay.is_zero() {
             // Without an absent worker, it was a decision that has not arrived.
             return lost.iter().cloned().collect();
@@ -245,7 +285,9 @@ impl Assignor {
                 self.candidates.push(load.member.clone());
             }
         }
-        self.delay = self.due.map_or(self.max_delay, |due| (due - now).min(self.max_delay));
+        self.delay = self
+            .due
+            .map_or(self.max_delay, |due| (due - now).min(self.max_delay));
         self.due = now.checked_add(self.delay);
         Vec::new()
     }
@@ -281,10 +323,15 @@ impl Assignor {
         }
         self.has_balanced = true;
         for load in loads {
-            let Some(parts) = surplus.get(&load.member) else { continue };
+            let Some(parts) = surplus.get(&load.member) else {
+                continue;
+            };
             load.connectors.retain(|part| !parts.contains(part));
             load.tasks.retain(|part| !parts.contains(part));
-            revocations.entry(load.member.clone()).or_default().extend(parts.iter().cloned());
+            revocations
+                .entry(load.member.clone())
+                .or_default()
+                .extend(parts.iter().cloned());
         }
     }
 
@@ -302,11 +349,19 @@ fn surplus(configured: &BTreeSet<Part>, loads: &[Load]) -> Revocations {
         return surplus;
     }
     for kind in Kind::ALL {
-        let total = configured.iter().filter(|part| Kind::of(part) == kind).count();
+        let total = configured
+            .iter()
+            .filter(|part| Kind::of(part) == kind)
+            .count();
         let least = total / loads.len();
         // So many members have one more than the others.
         let mut extras = total % loads.len();
-        let having = |count| loads.iter().filter(|load| load.parts(kind).len() == count).count();
+        let having = |count| {
+            loads
+                .iter()
+                .filter(|load| load.parts(kind).len() == count)
+                .count()
+        };
         if having(least + 1) == extras && having(least) + extras == loads.len() {
             continue;
         }
@@ -316,7 +371,10 @@ fn surplus(configured: &BTreeSet<Part>, loads: &[Load]) -> Revocations {
             let parts = load.parts(kind);
             let count = parts.len() - least - usize::from(has_extra);
             if count > 0 {
-                surplus.entry(load.member.clone()).or_default().extend(parts[..count].iter().cloned());
+                surplus
+                    .entry(load.member.clone())
+                    .or_default()
+                    .extend(parts[..count].iter().cloned());
             }
         }
     }
@@ -326,10 +384,15 @@ fn surplus(configured: &BTreeSet<Part>, loads: &[Load]) -> Revocations {
 /// Gives parts to the members with the fewest of their kind, in turn.
 fn distribute<'a>(loads: &mut [Load], kind: Kind, parts: impl Iterator<Item = &'a Part>) {
     let mut parts = parts.peekable();
-    loads.cold_sort_by(|a, b| (a.parts(kind).len(), &a.member).cmp(&(b.parts(kind).len(), &b.member)));
+    loads.cold_sort_by(|a, b| {
+        (a.parts(kind).len(), &a.member).cmp(&(b.parts(kind).len(), &b.member))
+    });
     while parts.peek().is_some() && !loads.is_empty() {
         let least = loads[0].parts(kind).len();
-        let end = loads.iter().position(|load| load.parts(kind).len() > least).unwrap_or(loads.len());
+        let end = loads
+            .iter()
+            .position(|load| load.parts(kind).len() > least)
+            .unwrap_or(loads.len());
         for (load, part) in loads[..end].iter_mut().zip(&mut parts) {
             load.assign(part.clone());
         }

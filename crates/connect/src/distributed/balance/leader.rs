@@ -44,7 +44,10 @@ pub struct JoinResult {
 impl Leader {
     /// `max_delay` is the setting `scheduled.rebalance.max.delay.ms`.
     pub fn new(max_delay: Duration) -> Self {
-        Self { assignor: Assignor::new(max_delay), owners: BTreeMap::new() }
+        Self {
+            assignor: Assignor::new(max_delay),
+            owners: BTreeMap::new(),
+        }
     }
 
     /// Returns the address of the worker that runs each part, for requests that only this worker can carry out. Other
@@ -60,12 +63,25 @@ impl Leader {
         joined: JoinResult,
         configs: &Configs,
     ) -> BTreeMap<String, Assignment> {
-        let JoinResult { generation, last_completed, protocol, leader, members } = joined;
+        let JoinResult {
+            generation,
+            last_completed,
+            protocol,
+            leader,
+            members,
+        } = joined;
         self.owners.clear();
-        let newest = members.values().map(|member| member.config_offset).max().unwrap_or(-1);
+        let newest = members
+            .values()
+            .map(|member| member.config_offset)
+            .max()
+            .unwrap_or(-1);
         let blank = Assignment {
             is_mismatch: configs.offset() < newest,
-            leader_url: members.get(&leader).map(|member| member.url.clone()).unwrap_or_default(),
+            leader_url: members
+                .get(&leader)
+                .map(|member| member.url.clone())
+                .unwrap_or_default(),
             leader,
             config_offset: newest.max(configs.offset()),
             assigned: Vec::new(),
@@ -73,30 +89,64 @@ impl Leader {
             delay: Duration::ZERO,
         };
         if blank.is_mismatch {
-            return members.into_keys().map(|member| (member, blank.clone())).collect_map();
+            return members
+                .into_keys()
+                .map(|member| (member, blank.clone()))
+                .collect_map();
         }
         let configured = configured(configs);
         let url = |member: &str| members[member].url.clone();
         if protocol == Protocol::Eager {
             let given = eager::assign(&configured, &members.keys().cloned().collect_set());
             for (member, parts) in &given {
-                self.owners.extend(parts.iter().map(|part| (part.clone(), url(member))));
+                self.owners
+                    .extend(parts.iter().map(|part| (part.clone(), url(member))));
             }
             return given
                 .into_iter()
-                .map(|(member, assigned)| (member, Assignment { assigned, ..blank.clone() }))
+                .map(|(member, assigned)| {
+                    (
+                        member,
+                        Assignment {
+                            assigned,
+                            ..blank.clone()
+                        },
+                    )
+                })
                 .collect_map();
         }
-        let runs =
-            |member: &Metadata| member.runs.as_ref().map(|runs| runs.assigned.clone()).unwrap_or_default();
-        let runs = members.iter().map(|(member, metadata)| (member.clone(), runs(metadata))).collect_map();
-        let round = Round { generation, last_completed, configured, members: runs };
+        let runs = |member: &Metadata| {
+            member
+                .runs
+                .as_ref()
+                .map(|runs| runs.assigned.clone())
+                .unwrap_or_default()
+        };
+        let runs = members
+            .iter()
+            .map(|(member, metadata)| (member.clone(), runs(metadata)))
+            .collect_map();
+        let round = Round {
+            generation,
+            last_completed,
+            configured,
+            members: runs,
+        };
         let decision = self.assignor.assign(now, &round);
         let mut told = BTreeMap::new();
         for (member, share) in decision.members {
-            self.owners.extend(share.runs.into_iter().map(|part| (part, url(&member))));
+            self.owners
+                .extend(share.runs.into_iter().map(|part| (part, url(&member))));
             let (assigned, revoked, delay) = (share.starts, share.stops, decision.delay);
-            told.insert(member, Assignment { assigned, revoked, delay, ..blank.clone() });
+            told.insert(
+                member,
+                Assignment {
+                    assigned,
+                    revoked,
+                    delay,
+                    ..blank.clone()
+                },
+            );
         }
         told
     }
@@ -108,7 +158,12 @@ pub fn configured(configs: &Configs) -> BTreeSet<Part> {
     for (name, connector) in configs.connectors() {
         parts.insert(Part::Connector(name.to_owned()));
         let tasks = 0..connector.tasks.len();
-        parts.extend(tasks.map(|task| Part::Task(TaskId { connector: name.to_owned(), task })));
+        parts.extend(tasks.map(|task| {
+            Part::Task(TaskId {
+                connector: name.to_owned(),
+                task,
+            })
+        }));
     }
     parts
 }

@@ -35,8 +35,14 @@ pub enum Step {
 impl Membership {
     /// Returns the names of the protocols that this worker can speak, best first, with what it says in each.
     pub fn offers(&self, best: Protocol, url: &str, config_offset: i64) -> Vec<(String, Bytes)> {
-        let metadata = Metadata { url: url.to_owned(), config_offset, runs: self.last.clone() };
-        best.and_older().map(|protocol| (protocol.name().to_owned(), metadata.encode(protocol))).collect()
+        let metadata = Metadata {
+            url: url.to_owned(),
+            config_offset,
+            runs: self.last.clone(),
+        };
+        best.and_older()
+            .map(|protocol| (protocol.name().to_owned(), metadata.encode(protocol)))
+            .collect()
     }
 
     /// Returns what this worker has.
@@ -56,18 +62,39 @@ impl Membership {
 
     /// Notes that a round begins. Returns what must stop before the worker joins it.
     pub fn prepare(&mut self) -> Vec<Part> {
-        if self.protocol == Some(Protocol::Eager) { self.leave() } else { Vec::new() }
+        if self.protocol == Some(Protocol::Eager) {
+            self.leave()
+        } else {
+            Vec::new()
+        }
     }
 
     /// Notes that this worker is no member any longer. Returns what must stop: others may have it already.
     pub fn leave(&mut self) -> Vec<Part> {
-        std::mem::take(self).last.map(|last| last.assigned).unwrap_or_default()
+        std::mem::take(self)
+            .last
+            .map(|last| last.assigned)
+            .unwrap_or_default()
     }
 
     /// Notes the result of a round. Returns what must stop.
-    pub fn receive(&mut self, now: Instant, protocol: Protocol, mut assignment: Assignment) -> Vec<Part> {
-        let before = self.last.take().map(|last| last.assigned).unwrap_or_default();
-        let known: BTreeSet<_> = assignment.revoked.iter().chain(&assignment.assigned).cloned().collect_set();
+    pub fn receive(
+        &mut self,
+        now: Instant,
+        protocol: Protocol,
+        mut assignment: Assignment,
+    ) -> Vec<Part> {
+        let before = self
+            .last
+            .take()
+            .map(|last| last.assigned)
+            .unwrap_or_default();
+        let known: BTreeSet<_> = assignment
+            .revoked
+            .iter()
+            .chain(&assignment.assigned)
+            .cloned()
+            .collect_set();
         let rest = before.into_iter().filter(|part| !known.contains(part));
         let mut stops = assignment.revoked.clone();
         if protocol > Protocol::Eager {
@@ -76,14 +103,20 @@ impl Membership {
             // An older worker has joined. The others still have what they had under a newer protocol.
             stops.extend(rest);
         }
-        self.due = if assignment.delay.is_zero() { None } else { now.checked_add(assignment.delay) };
+        self.due = if assignment.delay.is_zero() {
+            None
+        } else {
+            now.checked_add(assignment.delay)
+        };
         (self.last, self.protocol, self.is_settled) = (Some(assignment), Some(protocol), false);
         stops
     }
 
     /// Decides what to do, given how far this worker has read the topic of configurations.
     pub fn step(&mut self, now: Instant, config_offset: i64) -> Step {
-        let Some(last) = &mut self.last else { return Step::Rejoin };
+        let Some(last) = &mut self.last else {
+            return Step::Rejoin;
+        };
         if !self.is_settled && config_offset < last.config_offset {
             return Step::CatchUp(last.config_offset);
         }
@@ -94,6 +127,8 @@ impl Membership {
             return Step::Rejoin;
         }
         self.is_settled = true;
-        Step::Run { rejoins: !std::mem::take(&mut last.revoked).is_empty() }
+        Step::Run {
+            rejoins: !std::mem::take(&mut last.revoked).is_empty(),
+        }
     }
 }

@@ -33,12 +33,16 @@ impl Protocol {
 
     /// Returns the protocol with a name, as the group has it.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Eager, Self::Compatible, Self::Sessioned].into_iter().find(|protocol| protocol.name() == name)
+        [Self::Eager, Self::Compatible, Self::Sessioned]
+            .into_iter()
+            .find(|protocol| protocol.name() == name)
     }
 
     /// Returns all protocols that a worker offers to the group, best first.
     pub fn and_older(self) -> impl Iterator<Item = Self> {
-        [Self::Sessioned, Self::Compatible, Self::Eager].into_iter().filter(move |protocol| *protocol <= self)
+        [Self::Sessioned, Self::Compatible, Self::Eager]
+            .into_iter()
+            .filter(move |protocol| *protocol <= self)
     }
 
     fn version(self) -> i16 {
@@ -116,7 +120,11 @@ impl Metadata {
                 runs = Some(Assignment::decode(take(&mut bytes, length)?)?);
             }
         }
-        Ok(Self { url, config_offset, runs })
+        Ok(Self {
+            url,
+            config_offset,
+            runs,
+        })
     }
 }
 
@@ -151,22 +159,41 @@ impl Assignment {
             delay = bytes.try_get_i32().map_err(|_| MalformedMessage)?;
         }
         let delay = Duration::from_millis(u64::try_from(delay).unwrap_or(0));
-        Ok(Self { is_mismatch, leader, leader_url, config_offset, assigned, revoked, delay })
+        Ok(Self {
+            is_mismatch,
+            leader,
+            leader_url,
+            config_offset,
+            assigned,
+            revoked,
+            delay,
+        })
     }
 }
 
 /// A version that is newer begins with the fields of this one.
 fn version(bytes: &mut Bytes) -> Result<i16, MalformedMessage> {
-    bytes.try_get_i16().ok().filter(|version| *version >= 0).ok_or(MalformedMessage)
+    bytes
+        .try_get_i16()
+        .ok()
+        .filter(|version| *version >= 0)
+        .ok_or(MalformedMessage)
 }
 
 fn take(bytes: &mut Bytes, length: usize) -> Result<Bytes, MalformedMessage> {
-    if length <= bytes.len() { Ok(bytes.split_to(length)) } else { Err(MalformedMessage) }
+    if length <= bytes.len() {
+        Ok(bytes.split_to(length))
+    } else {
+        Err(MalformedMessage)
+    }
 }
 
 fn text(bytes: &mut Bytes) -> Result<String, MalformedMessage> {
-    let length =
-        bytes.try_get_i16().ok().and_then(|length| usize::try_from(length).ok()).ok_or(MalformedMessage)?;
+    let length = bytes
+        .try_get_i16()
+        .ok()
+        .and_then(|length| usize::try_from(length).ok())
+        .ok_or(MalformedMessage)?;
     String::from_utf8(take(bytes, length)?.into()).map_err(|_| MalformedMessage)
 }
 
@@ -180,7 +207,10 @@ fn parts(bytes: &mut Bytes) -> Result<Vec<Part>, MalformedMessage> {
                 CONNECTOR => Part::Connector(connector.clone()),
                 task => {
                     let task = usize::try_from(task).map_err(|_| MalformedMessage)?;
-                    Part::Task(TaskId { connector: connector.clone(), task })
+                    Part::Task(TaskId {
+                        connector: connector.clone(),
+                        task,
+                    })
                 }
             });
         }
@@ -202,7 +232,11 @@ fn put_parts(bytes: &mut Vec<u8>, parts: &[Part]) {
     let mut positions = std::collections::HashMap::new();
     let mut connectors: Vec<(&str, Vec<i32>)> = Vec::new();
     let is_task = |part: &&Part| matches!(part, Part::Task(_));
-    for part in parts.iter().filter(|part| !is_task(part)).chain(parts.iter().filter(is_task)) {
+    for part in parts
+        .iter()
+        .filter(|part| !is_task(part))
+        .chain(parts.iter().filter(is_task))
+    {
         let number = match part {
             Part::Connector(_) => CONNECTOR,
             Part::Task(id) => length(id.task),

@@ -100,7 +100,9 @@ pub struct SessionKey {
 
 impl fmt::Debug for SessionKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SessionKey").field("algorithm", &self.algorithm).finish_non_exhaustive()
+        f.debug_struct("SessionKey")
+            .field("algorithm", &self.algorithm)
+            .finish_non_exhaustive()
     }
 }
 
@@ -109,13 +111,17 @@ impl ConfigRecord {
     pub fn encode(&self) -> TopicRecord {
         let properties = |config: &Settings| json!({ "properties": config });
         match self {
-            Self::Connector { name, config } => {
-                TopicRecord::new(format!("{CONNECTOR}{name}"), config.as_ref().map(properties))
+            Self::Connector { name, config } => TopicRecord::new(
+                format!("{CONNECTOR}{name}"),
+                config.as_ref().map(properties),
+            ),
+            Self::Task { id, config } => {
+                TopicRecord::new(format!("{TASK}{id}"), Some(properties(config)))
             }
-            Self::Task { id, config } => TopicRecord::new(format!("{TASK}{id}"), Some(properties(config))),
-            Self::Commit { connector, tasks } => {
-                TopicRecord::new(format!("{COMMIT}{connector}"), Some(json!({ "tasks": tasks })))
-            }
+            Self::Commit { connector, tasks } => TopicRecord::new(
+                format!("{COMMIT}{connector}"),
+                Some(json!({ "tasks": tasks })),
+            ),
             Self::Target { connector, target } => {
                 // Workers that do not know `state.v2` cannot stop a connector, so they pause it.
                 let value = target.map(|target| match target {
@@ -125,16 +131,26 @@ impl ConfigRecord {
                 });
                 TopicRecord::new(format!("{TARGET}{connector}"), value)
             }
-            Self::Restart(Restart { connector, includes_tasks, only_failed }) => {
+            Self::Restart(Restart {
+                connector,
+                includes_tasks,
+                only_failed,
+            }) => {
                 let value = json!({ "include-tasks": includes_tasks, "only-failed": only_failed });
                 TopicRecord::new(format!("{RESTART}{connector}"), Some(value))
             }
-            Self::Fenced { connector, tasks } => {
-                TopicRecord::new(format!("{FENCING}{connector}"), Some(json!({ "task-count": tasks })))
-            }
-            Self::SessionKey(SessionKey { key, algorithm, created }) => {
+            Self::Fenced { connector, tasks } => TopicRecord::new(
+                format!("{FENCING}{connector}"),
+                Some(json!({ "task-count": tasks })),
+            ),
+            Self::SessionKey(SessionKey {
+                key,
+                algorithm,
+                created,
+            }) => {
                 let key = BASE64.encode(key);
-                let value = json!({ "key": key, "algorithm": algorithm, "creation-timestamp": created });
+                let value =
+                    json!({ "key": key, "algorithm": algorithm, "creation-timestamp": created });
                 TopicRecord::new(SESSION_KEY, Some(value))
             }
             Self::LogLevel { logger, level } => {
@@ -146,22 +162,34 @@ impl ConfigRecord {
     fn decode(key: &str, value: Option<&Value>) -> Result<Self, String> {
         if let Some(connector) = key.strip_prefix(TARGET) {
             let target = value.map(target).transpose()?;
-            return Ok(Self::Target { connector: connector.to_owned(), target });
+            return Ok(Self::Target {
+                connector: connector.to_owned(),
+                target,
+            });
         }
         if let Some(name) = key.strip_prefix(CONNECTOR) {
             if name.len() > i16::MAX as usize {
                 return Err("its name is too long for messages to the group".to_owned());
             }
             let config = value.map(properties).transpose()?;
-            return Ok(Self::Connector { name: name.to_owned(), config });
+            return Ok(Self::Connector {
+                name: name.to_owned(),
+                config,
+            });
         }
         let value = value.ok_or("it has no value")?;
         if let Some(id) = key.strip_prefix(TASK) {
-            return Ok(Self::Task { id: task_id(id)?, config: properties(value)? });
+            return Ok(Self::Task {
+                id: task_id(id)?,
+                config: properties(value)?,
+            });
         }
         if let Some(connector) = key.strip_prefix(COMMIT) {
             let tasks = number::<u32>(value, "tasks")? as usize;
-            return Ok(Self::Commit { connector: connector.to_owned(), tasks });
+            return Ok(Self::Commit {
+                connector: connector.to_owned(),
+                tasks,
+            });
         }
         if let Some(connector) = key.strip_prefix(RESTART) {
             if !value.is_object() {
@@ -177,15 +205,30 @@ impl ConfigRecord {
         }
         if let Some(connector) = key.strip_prefix(FENCING) {
             let tasks = number::<u32>(value, "task-count")? as usize;
-            return Ok(Self::Fenced { connector: connector.to_owned(), tasks });
+            return Ok(Self::Fenced {
+                connector: connector.to_owned(),
+                tasks,
+            });
         }
         if key == SESSION_KEY {
-            let key = BASE64.decode(text(value, "key")?).map_err(|_| "its field `key` is no base64")?;
-            let (algorithm, created) = (text(value, "algorithm")?, number(value, "creation-timestamp")?);
-            return Ok(Self::SessionKey(SessionKey { key, algorithm, created }));
+            let key = BASE64
+                .decode(text(value, "key")?)
+                .map_err(|_| "its field `key` is no base64")?;
+            let (algorithm, created) = (
+                text(value, "algorithm")?,
+                number(value, "creation-timestamp")?,
+            );
+            return Ok(Self::SessionKey(SessionKey {
+                key,
+                algorithm,
+                created,
+            }));
         }
         if let Some(logger) = key.strip_prefix(LOGGER) {
-            return Ok(Self::LogLevel { logger: logger.to_owned(), level: text(value, "level")? });
+            return Ok(Self::LogLevel {
+                logger: logger.to_owned(),
+                level: text(value, "level")?,
+            });
         }
         Err("no worker writes such a key".to_owned())
     }
@@ -193,7 +236,9 @@ impl ConfigRecord {
 
 /// A setting whose value is null counts as missing, as it does in Kafka Connect.
 fn properties(value: &Value) -> Result<Settings, String> {
-    let properties = value["properties"].as_object().ok_or("its field `properties` is no object")?;
+    let properties = value["properties"]
+        .as_object()
+        .ok_or("its field `properties` is no object")?;
     let properties = properties.iter().filter(|(_, value)| !value.is_null());
     let text = |(key, value): (&String, &Value)| match value.as_str() {
         Some(value) => Ok((key.clone(), value.to_owned())),
@@ -204,7 +249,9 @@ fn properties(value: &Value) -> Result<Settings, String> {
 
 fn target(value: &Value) -> Result<Target, String> {
     // Workers before KIP-875 write the field `state` alone.
-    let target = value["state.v2"].as_str().or_else(|| value["state"].as_str());
+    let target = value["state.v2"]
+        .as_str()
+        .or_else(|| value["state"].as_str());
     match target.ok_or("its field `state` is no text")? {
         "STARTED" => Ok(Target::Running),
         "PAUSED" => Ok(Target::Paused),
@@ -277,7 +324,9 @@ pub struct Fencing {
 impl Fencing {
     /// Returns how many transactional ids must be fenced before this many tasks start. A single task fences its only predecessor itself.
     pub(crate) fn zombies(self, tasks: usize) -> usize {
-        self.tasks.filter(|before| (*before, tasks) != (1, 1)).unwrap_or(0)
+        self.tasks
+            .filter(|before| (*before, tasks) != (1, 1))
+            .unwrap_or(0)
     }
 }
 
@@ -303,7 +352,9 @@ impl Configs {
 
     /// Returns all connectors with their names.
     pub fn connectors(&self) -> impl Iterator<Item = (&str, &ConnectorConfig)> {
-        self.connectors.iter().map(|(name, connector)| (name.as_str(), connector))
+        self.connectors
+            .iter()
+            .map(|(name, connector)| (name.as_str(), connector))
     }
 
     /// Returns the connector with this name.
@@ -339,7 +390,10 @@ impl Configs {
         value: Option<&[u8]>,
     ) -> Result<Option<Change>, BrokenRecord> {
         let key = String::from_utf8_lossy(key);
-        let broken = |reason| BrokenRecord { key: key.clone().into_owned(), reason };
+        let broken = |reason| BrokenRecord {
+            key: key.clone().into_owned(),
+            reason,
+        };
         let value = json(value).map_err(broken)?;
         // Kafka Connect does not count records that are no JSON. If this did, workers of the two kinds would never
         // agree on how far they have read.
@@ -349,7 +403,10 @@ impl Configs {
 
     fn apply(&mut self, record: ConfigRecord) -> Option<Change> {
         match record {
-            ConfigRecord::Connector { name, config: Some(config) } => {
+            ConfigRecord::Connector {
+                name,
+                config: Some(config),
+            } => {
                 self.connectors.entry(name.clone()).or_default().config = config;
                 Some(Change::Connector(name))
             }
@@ -359,7 +416,10 @@ impl Configs {
                 self.connectors.remove(&name).map(|_| Change::Deleted(name))
             }
             ConfigRecord::Task { id, config } => {
-                self.uncommitted.entry(id.connector).or_default().insert(id.task, config);
+                self.uncommitted
+                    .entry(id.connector)
+                    .or_default()
+                    .insert(id.task, config);
                 None
             }
             ConfigRecord::Commit { connector, tasks } => self.commit(connector, tasks),
@@ -370,11 +430,18 @@ impl Configs {
                     None => self.targets.remove(&connector),
                 };
                 let has_changed = target.is_some_and(|target| target != before);
-                (has_changed && self.connectors.contains_key(&connector)).then_some(Change::Target(connector))
+                (has_changed && self.connectors.contains_key(&connector))
+                    .then_some(Change::Target(connector))
             }
             ConfigRecord::Restart(restart) => Some(Change::Restart(restart)),
             ConfigRecord::Fenced { connector, tasks } => {
-                self.fencing.insert(connector, Fencing { tasks: Some(tasks), is_needed: false });
+                self.fencing.insert(
+                    connector,
+                    Fencing {
+                        tasks: Some(tasks),
+                        is_needed: false,
+                    },
+                );
                 None
             }
             ConfigRecord::SessionKey(key) => {
@@ -394,7 +461,9 @@ impl Configs {
         connector.is_incomplete = !(0..tasks).all(|task| uncommitted.contains_key(&task));
         connector.tasks.clear();
         if !connector.is_incomplete {
-            connector.tasks.extend((0..tasks).filter_map(|task| uncommitted.remove(&task)));
+            connector
+                .tasks
+                .extend((0..tasks).filter_map(|task| uncommitted.remove(&task)));
             connector.divided = Some(connector.config.clone());
         }
         self.fencing.entry(name.clone()).or_default().is_needed = true;

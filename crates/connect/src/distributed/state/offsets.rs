@@ -30,13 +30,17 @@ struct Position {
 impl Offsets {
     /// Returns the positions of a connector.
     pub fn of(&self, connector: &str) -> SourceOffsets {
-        self.stored(connector).parse().expect("only objects are kept")
+        self.stored(connector)
+            .parse()
+            .expect("only objects are kept")
     }
 
     pub(crate) fn stored(&self, connector: &str) -> StoredOffsets {
         let positions = self.connectors.get(connector).into_iter().flatten();
         StoredOffsets(
-            positions.map(|(partition, position)| (partition.clone(), position.offset.clone())).collect(),
+            positions
+                .map(|(partition, position)| (partition.clone(), position.offset.clone()))
+                .collect(),
         )
     }
 
@@ -45,7 +49,9 @@ impl Offsets {
         let positions = self.connectors.get(connector).into_iter().flatten();
         let unusual = positions.filter(|(_, position)| position.key.is_some());
         let unusual = unusual.map(|(partition, position)| (partition.clone(), position.clone()));
-        Self { connectors: [(connector.to_owned(), unusual.collect())].into() }
+        Self {
+            connectors: [(connector.to_owned(), unusual.collect())].into(),
+        }
     }
 
     /// Returns the record that stores a position, or forgets it.
@@ -55,26 +61,47 @@ impl Offsets {
         partition: &SourcePartition,
         offset: Option<&SourceOffset>,
     ) -> TopicRecord {
-        let known = self.connectors.get(connector).and_then(|it| it.get(&text(partition))?.key.as_deref());
+        let known = self
+            .connectors
+            .get(connector)
+            .and_then(|it| it.get(&text(partition))?.key.as_deref());
         let key = known.map_or_else(|| key_of(connector, partition), <[u8]>::to_vec);
-        TopicRecord { key, value: offset.map(|offset| in_javas_order(offset).to_string().into_bytes()) }
+        TopicRecord {
+            key,
+            value: offset.map(|offset| in_javas_order(offset).to_string().into_bytes()),
+        }
     }
 
     /// Takes the next record of the topic.
     pub fn read(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), BrokenRecord> {
-        let broken = |reason: String| BrokenRecord { key: String::from_utf8_lossy(key).into_owned(), reason };
+        let broken = |reason: String| BrokenRecord {
+            key: String::from_utf8_lossy(key).into_owned(),
+            reason,
+        };
         let form = "its key is not `[\"CONNECTOR\",{PART OF THE SOURCE}]`";
         let (connector, partition): (String, Document) =
             serde_json::from_slice(key).map_err(|_| broken(form.to_owned()))?;
         let key: Option<Box<[u8]>> = (key != key_of(&connector, &partition)).then(|| key.into());
-        let (partition, positions) = (text(&partition), self.connectors.entry(connector).or_default());
+        let (partition, positions) = (
+            text(&partition),
+            self.connectors.entry(connector).or_default(),
+        );
         match json(value).map_err(broken)? {
             Some(offset @ Value::Object(_)) => {
-                positions.insert(partition, Position { key, offset: offset.to_string().as_str().into() });
+                positions.insert(
+                    partition,
+                    Position {
+                        key,
+                        offset: offset.to_string().as_str().into(),
+                    },
+                );
             }
             Some(_) => return Err(broken("its value is no object".to_owned())),
             // Another order of the same fields is another key. Its end says nothing about this one.
-            None if positions.get(&partition).is_some_and(|known| known.key == key) => {
+            None if positions
+                .get(&partition)
+                .is_some_and(|known| known.key == key) =>
+            {
                 positions.remove(&partition);
             }
             None => {}
@@ -91,12 +118,19 @@ fn text(partition: &Document) -> Box<str> {
 }
 
 fn key_of(connector: &str, partition: &Document) -> Vec<u8> {
-    Value::from(vec![connector.into(), in_javas_order(partition)]).to_string().into_bytes()
+    Value::from(vec![connector.into(), in_javas_order(partition)])
+        .to_string()
+        .into_bytes()
 }
 
 /// Returns the fields in the order in which a `java.util.HashMap` of default size has them.
 fn in_javas_order(document: &Document) -> Value {
     let mut fields: Vec<_> = document.iter().collect();
     java::sort_in_hash_order(&mut fields, |(key, _)| key);
-    Value::Object(fields.into_iter().map(|(key, value)| (key.clone(), value.clone())).collect::<Map<_, _>>())
+    Value::Object(
+        fields
+            .into_iter()
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect::<Map<_, _>>(),
+    )
 }

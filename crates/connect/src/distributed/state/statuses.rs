@@ -39,11 +39,19 @@ pub struct WorkerStatus {
 impl WorkerStatus {
     /// Whether this may take the place of what is known.
     fn may_replace(&self, known: Option<&Self>) -> bool {
-        known.is_none_or(|known| known.worker_id == self.worker_id || known.generation <= self.generation)
+        known.is_none_or(|known| {
+            known.worker_id == self.worker_id || known.generation <= self.generation
+        })
     }
 
     fn encode(&self) -> Value {
-        let Self { state, trace, worker_id, generation, version } = self;
+        let Self {
+            state,
+            trace,
+            worker_id,
+            generation,
+            version,
+        } = self;
         json!({
             "state": state,
             "trace": trace,
@@ -116,21 +124,33 @@ impl StatusRecord {
     /// Returns the record as Kafka Connect writes it.
     pub fn encode(&self) -> TopicRecord {
         match self {
-            Self::Connector { name, status } => {
-                TopicRecord::new(format!("{CONNECTOR}{name}"), status.as_ref().map(WorkerStatus::encode))
-            }
-            Self::Task { id, status } => {
-                TopicRecord::new(format!("{TASK}{id}"), status.as_ref().map(WorkerStatus::encode))
-            }
-            Self::Topic { connector, topic, first_use } => {
-                let value = first_use.as_ref().map(|TopicUse { topic, task, discovered }| {
-                    json!({ "topic": {
+            Self::Connector { name, status } => TopicRecord::new(
+                format!("{CONNECTOR}{name}"),
+                status.as_ref().map(WorkerStatus::encode),
+            ),
+            Self::Task { id, status } => TopicRecord::new(
+                format!("{TASK}{id}"),
+                status.as_ref().map(WorkerStatus::encode),
+            ),
+            Self::Topic {
+                connector,
+                topic,
+                first_use,
+            } => {
+                let value = first_use.as_ref().map(
+                    |TopicUse {
+                         topic,
+                         task,
+                         discovered,
+                     }| {
+                        json!({ "topic": {
                         "name": topic,
                         "connector": task.connector,
                         "task": task.task,
                         "discoverTimestamp": discovered,
                     } })
-                });
+                    },
+                );
                 TopicRecord::new(format!("{TOPIC}{topic}{OF_CONNECTOR}{connector}"), value)
             }
         }
@@ -139,22 +159,40 @@ impl StatusRecord {
     fn decode(key: &str, value: Option<&Value>) -> Result<Self, String> {
         if let Some(name) = key.strip_prefix(CONNECTOR) {
             let status = value.map(WorkerStatus::decode).transpose()?;
-            return Ok(Self::Connector { name: name.to_owned(), status });
+            return Ok(Self::Connector {
+                name: name.to_owned(),
+                status,
+            });
         }
         if let Some(id) = key.strip_prefix(TASK) {
-            return Ok(Self::Task { id: task_id(id)?, status: value.map(WorkerStatus::decode).transpose()? });
+            return Ok(Self::Task {
+                id: task_id(id)?,
+                status: value.map(WorkerStatus::decode).transpose()?,
+            });
         }
-        let names = key.strip_prefix(TOPIC).and_then(|names| names.split_once(OF_CONNECTOR));
+        let names = key
+            .strip_prefix(TOPIC)
+            .and_then(|names| names.split_once(OF_CONNECTOR));
         let (topic, connector) = names.ok_or("no worker writes such a key")?;
         let first_use = |value: &Value| {
             let value = &value["topic"];
-            let task =
-                TaskId { connector: text(value, "connector")?, task: number::<u32>(value, "task")? as usize };
+            let task = TaskId {
+                connector: text(value, "connector")?,
+                task: number::<u32>(value, "task")? as usize,
+            };
             let discovered = number(value, "discoverTimestamp")?;
-            Ok::<_, String>(TopicUse { topic: text(value, "name")?, task, discovered })
+            Ok::<_, String>(TopicUse {
+                topic: text(value, "name")?,
+                task,
+                discovered,
+            })
         };
         let first_use = value.map(first_use).transpose()?;
-        Ok(Self::Topic { connector: connector.to_owned(), topic: topic.to_owned(), first_use })
+        Ok(Self::Topic {
+            connector: connector.to_owned(),
+            topic: topic.to_owned(),
+            first_use,
+        })
     }
 }
 
@@ -177,7 +215,9 @@ impl Statuses {
 
     /// Returns the statuses of all connectors, with their names.
     pub fn connectors(&self) -> impl Iterator<Item = (&str, &WorkerStatus)> {
-        self.connectors.iter().map(|(name, status)| (name.as_str(), status))
+        self.connectors
+            .iter()
+            .map(|(name, status)| (name.as_str(), status))
     }
 
     /// Returns the tasks of all connectors.
@@ -191,22 +231,39 @@ impl Statuses {
     }
 
     /// Returns all tasks of a connector that have a status, by number.
-    pub fn tasks<'a>(&'a self, connector: &'a str) -> impl Iterator<Item = (&'a TaskId, &'a WorkerStatus)> {
-        let first = TaskId { connector: connector.to_owned(), task: 0 };
-        self.tasks.range(first..).take_while(move |(id, _)| id.connector == connector)
+    pub fn tasks<'a>(
+        &'a self,
+        connector: &'a str,
+    ) -> impl Iterator<Item = (&'a TaskId, &'a WorkerStatus)> {
+        let first = TaskId {
+            connector: connector.to_owned(),
+            task: 0,
+        };
+        self.tasks
+            .range(first..)
+            .take_while(move |(id, _)| id.connector == connector)
     }
 
     /// Returns the workers that have started tasks of a connector and have not said that these ended. A worker that died says
     /// nothing more. Tasks count here even if nothing else is known about them any longer.
     pub fn workers_with_tasks<'a>(&'a self, connector: &'a str) -> impl Iterator<Item = &'a str> {
-        let first = TaskId { connector: connector.to_owned(), task: 0 };
-        let running = self.running.range(first..).take_while(move |(id, _)| id.connector == connector);
+        let first = TaskId {
+            connector: connector.to_owned(),
+            task: 0,
+        };
+        let running = self
+            .running
+            .range(first..)
+            .take_while(move |(id, _)| id.connector == connector);
         running.map(|(_, worker)| worker.as_str())
     }
 
     /// Returns the topics that a connector uses.
     pub fn topics(&self, connector: &str) -> impl Iterator<Item = &TopicUse> {
-        self.topics.get(connector).into_iter().flat_map(BTreeMap::values)
+        self.topics
+            .get(connector)
+            .into_iter()
+            .flat_map(BTreeMap::values)
     }
 
     /// Whether a worker may write this failure or end of a connector.
@@ -232,10 +289,19 @@ impl Statuses {
     ) -> Result<Option<Part>, BrokenRecord> {
         let key = String::from_utf8_lossy(key);
         let record = json(value).and_then(|value| StatusRecord::decode(&key, value.as_ref()));
-        let record = record.map_err(|reason| BrokenRecord { key: key.into_owned(), reason })?;
+        let record = record.map_err(|reason| BrokenRecord {
+            key: key.into_owned(),
+            reason,
+        })?;
         let part = match &record {
-            StatusRecord::Connector { name, status: Some(_) } => Some(Part::Connector(name.clone())),
-            StatusRecord::Task { id, status: Some(_) } => Some(Part::Task(id.clone())),
+            StatusRecord::Connector {
+                name,
+                status: Some(_),
+            } => Some(Part::Connector(name.clone())),
+            StatusRecord::Task {
+                id,
+                status: Some(_),
+            } => Some(Part::Task(id.clone())),
             _ => None,
         };
         self.apply(record);
@@ -244,15 +310,24 @@ impl Statuses {
 
     fn apply(&mut self, record: StatusRecord) {
         match record {
-            StatusRecord::Connector { name, status: Some(status) } => {
+            StatusRecord::Connector {
+                name,
+                status: Some(status),
+            } => {
                 self.connectors.insert(name, status);
             }
             StatusRecord::Connector { name, status: None } => {
                 self.connectors.remove(&name);
                 self.tasks.retain(|id, _| id.connector != name);
             }
-            StatusRecord::Task { id, status: Some(status) } => {
-                if !matches!(status.state, State::Unassigned | State::Failed | State::Stopped) {
+            StatusRecord::Task {
+                id,
+                status: Some(status),
+            } => {
+                if !matches!(
+                    status.state,
+                    State::Unassigned | State::Failed | State::Stopped
+                ) {
                     self.running.insert(id.clone(), status.worker_id.clone());
                 } else if self.running.get(&id) == Some(&status.worker_id) {
                     self.running.remove(&id);
@@ -260,17 +335,30 @@ impl Statuses {
                 let runs_elsewhere = |known: &WorkerStatus| {
                     known.state == State::Running && known.generation >= status.generation
                 };
-                if status.state != State::Unassigned || !self.tasks.get(&id).is_some_and(runs_elsewhere) {
+                if status.state != State::Unassigned
+                    || !self.tasks.get(&id).is_some_and(runs_elsewhere)
+                {
                     self.tasks.insert(id, status);
                 }
             }
             StatusRecord::Task { id, status: None } => {
                 self.tasks.remove(&id);
             }
-            StatusRecord::Topic { connector, topic, first_use: Some(first_use) } => {
-                self.topics.entry(connector).or_default().insert(topic, first_use);
+            StatusRecord::Topic {
+                connector,
+                topic,
+                first_use: Some(first_use),
+            } => {
+                self.topics
+                    .entry(connector)
+                    .or_default()
+                    .insert(topic, first_use);
             }
-            StatusRecord::Topic { connector, topic, first_use: None } => {
+            StatusRecord::Topic {
+                connector,
+                topic,
+                first_use: None,
+            } => {
                 if let Some(topics) = self.topics.get_mut(&connector) {
                     topics.remove(&topic);
                 }

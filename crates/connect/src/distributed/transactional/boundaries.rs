@@ -47,14 +47,23 @@ impl Boundaries {
 
     /// Adds a record that was sent, dropped or skipped.
     pub(super) fn add(&mut self, name: &SourcePartition, offset: Option<SourceOffset>) {
-        if !self.partitions.get(self.last).is_some_and(|last| Arc::ptr_eq(&last.name, name)) {
+        if !self
+            .partitions
+            .get(self.last)
+            .is_some_and(|last| Arc::ptr_eq(&last.name, name))
+        {
             self.last = *self.indexes.entry(name.clone()).or_insert_with(|| {
-                self.partitions.push(Partition { name: name.clone(), offset: None, is_covered: true });
+                self.partitions.push(Partition {
+                    name: name.clone(),
+                    offset: None,
+                    is_covered: true,
+                });
                 self.partitions.len() - 1
             });
         }
         let partition = &mut self.partitions[self.last];
-        self.uncovered = self.uncovered + usize::from(offset.is_none()) - usize::from(!partition.is_covered);
+        self.uncovered =
+            self.uncovered + usize::from(offset.is_none()) - usize::from(!partition.is_covered);
         partition.is_covered = offset.is_some();
         if offset.is_some() {
             partition.offset = offset;
@@ -67,7 +76,9 @@ impl Boundaries {
     }
 
     pub(super) fn end_poll(&mut self, now: Instant) {
-        if self.boundary == Boundary::Poll || self.deadline().is_some_and(|deadline| deadline <= now) {
+        if self.boundary == Boundary::Poll
+            || self.deadline().is_some_and(|deadline| deadline <= now)
+        {
             self.request_commit();
         }
     }

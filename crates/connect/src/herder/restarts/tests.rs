@@ -30,6 +30,9 @@ fn a_pause_does_not_count_as_recovery() {
 fn an_error_rules_out_a_restart_whatever_its_text() {
     let now = Instant::now();
     let mut timer = timer(now);
-    assert_eq!(timer.note_failure(now, Error::new("[hidden]").without_restart().into()), "[hidden]");
+    assert_eq!(
+        timer.note_failure(now, Error::new("[hidden]").without_restart().into()),
+        "[hidden]"
+    );
     assert_eq!(timer.due(), None);
 }

@@ -23,16 +23,29 @@ impl SinkTask for Nothing {
 fn catalogue() -> Catalogue {
     let definition = || ConfigDef::new().define(Key::new("file", Type::String));
     let connectors = vec![
-        ConnectorPlugin::source("org.example.FileStreamSourceConnector", definition(), |_| Ok(Nothing)),
-        ConnectorPlugin::sink("org.example.FileStreamSinkConnector", definition(), |_| Ok(Nothing)),
+        ConnectorPlugin::source(
+            "org.example.FileStreamSourceConnector",
+            definition(),
+            |_| Ok(Nothing),
+        ),
+        ConnectorPlugin::sink("org.example.FileStreamSinkConnector", definition(), |_| {
+            Ok(Nothing)
+        }),
     ];
-    Catalogue { connectors, ..Catalogue::default() }
+    Catalogue {
+        connectors,
+        ..Catalogue::default()
+    }
 }
 
 #[test]
 fn connectors_have_three_names() {
     let catalogue = catalogue();
-    for name in ["org.example.FileStreamSinkConnector", "FileStreamSinkConnector", "FileStreamSink"] {
+    for name in [
+        "org.example.FileStreamSinkConnector",
+        "FileStreamSinkConnector",
+        "FileStreamSink",
+    ] {
         assert_eq!(catalogue.connector(name).expect(name).kind(), Kind::Sink);
     }
 }
@@ -41,11 +54,20 @@ fn connectors_have_three_names() {
 fn a_misspelled_class_gets_a_suggestion() {
     let check = |name: &str, advice: &str| {
         let error = catalogue().connector(name).expect_err(name).to_string();
-        assert!(error.contains(advice) && error.contains("mainstem.java.worker.url"), "{error}");
-        assert!(error.contains("run Apache Kafka's worker") && error.contains("`group.id`"), "{error}");
+        assert!(
+            error.contains(advice) && error.contains("mainstem.java.worker.url"),
+            "{error}"
+        );
+        assert!(
+            error.contains("run Apache Kafka's worker") && error.contains("`group.id`"),
+            "{error}"
+        );
     };
     check("FileStreamSnk", "did you mean FileStreamSink?");
-    check("org.example.FileStreamSorceConnector", "did you mean org.example.FileStreamSourceConnector?");
+    check(
+        "org.example.FileStreamSorceConnector",
+        "did you mean org.example.FileStreamSourceConnector?",
+    );
     check(
         "Jdbc",
         "available are: org.example.FileStreamSourceConnector, org.example.FileStreamSinkConnector",
@@ -59,6 +81,9 @@ async fn sinks_share_partitions_and_simple_sources_have_one_task() {
         let catalogue = catalogue();
         let plugin = &catalogue.connector(name).expect(name).connector;
         let mut connector = plugin.create(&settings).expect("the settings are right");
-        assert_eq!(connector.tasks(3).await.expect("it has tasks"), vec![settings.clone(); count]);
+        assert_eq!(
+            connector.tasks(3).await.expect("it has tasks"),
+            vec![settings.clone(); count]
+        );
     }
 }

@@ -88,13 +88,20 @@ pub(super) struct Json {
 impl Json {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let encoder = Encoder {
-            numeric_decimals: config.string("decimal.format").eq_ignore_ascii_case("NUMERIC"),
+            numeric_decimals: config
+                .string("decimal.format")
+                .eq_ignore_ascii_case("NUMERIC"),
             defaults: config.boolean("replace.null.with.default"),
         };
-        let schemas = SchemaCache::new(usize::try_from(config.int("schemas.cache.size")).unwrap_or(0));
+        let schemas =
+            SchemaCache::new(usize::try_from(config.int("schemas.cache.size")).unwrap_or(0));
         let fixed = match config.optional_string("schema.content").unwrap_or_default() {
             "" => None,
-            text => schemas.read(&Arc::new(text.to_owned().into()), 0..text.len(), encoder.defaults)?,
+            text => schemas.read(
+                &Arc::new(text.to_owned().into()),
+                0..text.len(),
+                encoder.defaults,
+            )?,
         };
         Ok(Self {
             has_schemas: config.boolean("schemas.enable"),
@@ -106,17 +113,26 @@ impl Json {
     }
 
     fn read(&self, bytes: Option<&Bytes>, is_exact: bool) -> Result<Data> {
-        let Some(bytes) = bytes else { return Ok(Data::null()) };
+        let Some(bytes) = bytes else {
+            return Ok(Data::null());
+        };
         let buffer = Arc::new(bytes.clone());
         let mut reader = Reader::new(&buffer);
         reader.is_exact = is_exact;
         let decoded = match (self.has_schemas, &self.fixed) {
             _ if reader.is_at_end() => {
-                return if self.has_schemas { Err(no_envelope()) } else { Ok(Data::null()) };
+                return if self.has_schemas {
+                    Err(no_envelope())
+                } else {
+                    Ok(Data::null())
+                };
             }
             (true, Some(schema)) => {
                 let value = decode(&mut reader, Some(schema), self.encoder.defaults)?;
-                Data { schema: Some(Arc::clone(schema)), value }
+                Data {
+                    schema: Some(Arc::clone(schema)),
+                    value,
+                }
             }
             (true, None) => self.decode_envelope(&mut reader)?,
             (false, _) => Data::schemaless(decode(&mut reader, None, self.encoder.defaults)?),
@@ -126,14 +142,18 @@ impl Json {
 
     /// Reads `{"schema": ..., "payload": ...}`. The payload is read at once if its schema came first.
     fn decode_envelope(&self, reader: &mut Reader<'_>) -> Result<Data> {
-        let Token::Object = reader.token()? else { return Err(no_envelope()) };
+        let Token::Object = reader.token()? else {
+            return Err(no_envelope());
+        };
         let (mut schema, mut payload, mut value) = (None, None, None);
         let mut first = true;
         while let Some(name) = reader.key(&mut first)? {
             match &*name {
                 "schema" => schema = Some(self.schemas.read_next(reader, self.encoder.defaults)?),
                 "payload" => match &schema {
-                    Some(schema) => value = Some(decode(reader, schema.as_deref(), self.encoder.defaults)?),
+                    Some(schema) => {
+                        value = Some(decode(reader, schema.as_deref(), self.encoder.defaults)?)
+                    }
                     None => payload = Some(reader.skip()?),
                 },
                 _ => return Err(no_envelope()),
@@ -142,9 +162,11 @@ impl Json {
         let schema = schema.ok_or_else(no_envelope)?;
         let value = match (value, payload) {
             (Some(value), _) => value,
-            (None, Some(range)) => {
-                decode(&mut reader.at(range.start), schema.as_deref(), self.encoder.defaults)?
-            }
+            (None, Some(range)) => decode(
+                &mut reader.at(range.start),
+                schema.as_deref(),
+                self.encoder.defaults,
+            )?,
             (None, None) => return Err(no_envelope()),
         };
         Ok(Data { schema, value })
@@ -180,7 +202,8 @@ impl Converter for Json {
         if self.has_schemas {
             json.push(b'}');
         }
-        self.expected_size.store((json.len() + SIZE_MARGIN).min(MAX_EXPECTED_SIZE), Relaxed);
+        self.expected_size
+            .store((json.len() + SIZE_MARGIN).min(MAX_EXPECTED_SIZE), Relaxed);
         Ok(Some(json.into()))
     }
 
@@ -210,14 +233,21 @@ fn absent(schema: &Schema, defaults: bool) -> Result<Value> {
     match schema.default() {
         Some(default) if defaults => Ok(default.clone()),
         _ if schema.is_optional() => Ok(Value::Null),
-        _ => Err(Error::new(format!("Invalid null value for required {} field", schema.kind().name()))),
+        _ => Err(Error::new(format!(
+            "Invalid null value for required {} field",
+            schema.kind().name()
+        ))),
     }
 }
 
 /// Whether a number has other digits than the shortest text of the nearest double. That keeps any 15.
 fn loses_digits(text: &str, nearest: f64) -> bool {
     let digits = |text: &str| {
-        let all = text.split(['e', 'E']).next().unwrap_or(text).replace(['-', '.'], "");
+        let all = text
+            .split(['e', 'E'])
+            .next()
+            .unwrap_or(text)
+            .replace(['-', '.'], "");
         all.trim_matches('0').to_owned()
     };
     text.len() > 15 && nearest != 0.0 && digits(text) != digits(&format!("{nearest:e}"))
@@ -231,7 +261,8 @@ fn decode_plain(reader: &mut Reader<'_>, token: Token<'_>) -> Result<Value> {
         Token::Number(text) => {
             // What neither type can hold keeps its digits.
             let whole = text.parse::<i64>().ok().map(Value::from);
-            let is_kept = |value: &f64| value.is_finite() && !(reader.is_exact && loses_digits(text, *value));
+            let is_kept =
+                |value: &f64| value.is_finite() && !(reader.is_exact && loses_digits(text, *value));
             let float = || text.parse::<f64>().ok().filter(is_kept).map(Value::from);
             let has_fraction = text.contains(['.', 'e', 'E']);
             match whole.or_else(|| if has_fraction { float() } else { None }) {
@@ -251,14 +282,22 @@ fn decode_plain(reader: &mut Reader<'_>, token: Token<'_>) -> Result<Value> {
             let (mut entries, mut first) = (Vec::new(), true);
             while let Some(key) = reader.key(&mut first)? {
                 let token = reader.token()?;
-                entries.push((Value::String(reader.share(key)), decode_plain(reader, token)?));
+                entries.push((
+                    Value::String(reader.share(key)),
+                    decode_plain(reader, token)?,
+                ));
             }
             Value::unique_map(entries.into())
         }
     })
 }
 
-fn decode_as(reader: &mut Reader<'_>, schema: &Schema, token: Token<'_>, defaults: bool) -> Result<Value> {
+fn decode_as(
+    reader: &mut Reader<'_>,
+    schema: &Schema,
+    token: Token<'_>,
+    defaults: bool,
+) -> Result<Value> {
     if let Some(logical) = schema.logical() {
         return decode_logical(logical, &token);
     }
@@ -268,19 +307,27 @@ fn decode_as(reader: &mut Reader<'_>, schema: &Schema, token: Token<'_>, default
         (Kind::Int16, Token::Number(text)) => Value::Int16(integer(text, "INT16")?),
         (Kind::Int32, Token::Number(text)) => Value::Int32(integer(text, "INT32")?),
         (Kind::Int64, Token::Number(text)) => Value::Int64(integer(text, "INT64")?),
-        (Kind::Float32, Token::Number(text)) => Value::Float32(text.parse().map_err(|_| no_number(text))?),
-        (Kind::Float64, Token::Number(text)) => Value::Float64(text.parse().map_err(|_| no_number(text))?),
+        (Kind::Float32, Token::Number(text)) => {
+            Value::Float32(text.parse().map_err(|_| no_number(text))?)
+        }
+        (Kind::Float64, Token::Number(text)) => {
+            Value::Float64(text.parse().map_err(|_| no_number(text))?)
+        }
         // JSON has no such numbers, so they are written as strings.
         (Kind::Float32, Token::String(text)) if special(&text).is_some() =>
         {
-            #[expect(clippy::cast_possible_truncation, reason = "none of them loses anything")]
+            #[expect(
+                clippy::cast_possible_truncation,
+                reason = "none of them loses anything"
+            )]
             Value::Float32(special(&text).unwrap_or_default() as f32)
         }
         (Kind::Float64, Token::String(text)) if special(&text).is_some() => special(&text).into(),
         (Kind::String, Token::String(text)) => reader.share(text).into(),
-        (Kind::Bytes, Token::String(text)) => {
-            BASE64.decode(&*text).map_err(|_| Error::new("Invalid bytes field: it is not Base64"))?.into()
-        }
+        (Kind::Bytes, Token::String(text)) => BASE64
+            .decode(&*text)
+            .map_err(|_| Error::new("Invalid bytes field: it is not Base64"))?
+            .into(),
         (Kind::Array(items), Token::Array) => {
             let (mut values, mut first) = (Vec::new(), true);
             while reader.element(&mut first)? {
@@ -288,7 +335,9 @@ fn decode_as(reader: &mut Reader<'_>, schema: &Schema, token: Token<'_>, default
             }
             Value::Array(values.into())
         }
-        (Kind::Map(keys, values), token) => return decode_map(reader, keys, values, &token, defaults),
+        (Kind::Map(keys, values), token) => {
+            return decode_map(reader, keys, values, &token, defaults);
+        }
         (Kind::Struct(fields), Token::Object) => {
             let mut row: Vec<Option<Value>> = vec![None; fields.len()];
             let (mut first, mut next) = (true, 0);
@@ -338,7 +387,10 @@ fn decode_map(
     match (keys.kind(), token) {
         (Kind::String, Token::Object) => {
             while let Some(key) = reader.key(&mut first)? {
-                entries.push((Value::String(reader.share(key)), decode(reader, Some(values), defaults)?));
+                entries.push((
+                    Value::String(reader.share(key)),
+                    decode(reader, Some(values), defaults)?,
+                ));
             }
         }
         (Kind::String, other) => {
@@ -390,7 +442,9 @@ fn decode_pair(
         count += 1;
     }
     if count != 2 {
-        return Err(Error::new(format!("Found invalid map entry, expected length 2 but found :{count}")));
+        return Err(Error::new(format!(
+            "Found invalid map entry, expected length 2 but found :{count}"
+        )));
     }
     Ok(pair.into())
 }
@@ -410,13 +464,17 @@ fn decode_logical(logical: Logical, token: &Token<'_>) -> Result<Value> {
     Ok(match (logical, token) {
         (Logical::Decimal { .. }, Token::Number(text)) => text.parse::<Decimal>()?.into(),
         (Logical::Decimal { scale }, Token::String(text)) => {
-            let bytes = BASE64.decode(&**text).map_err(|_| Error::new("Invalid bytes for Decimal field"))?;
+            let bytes = BASE64
+                .decode(&**text)
+                .map_err(|_| Error::new("Invalid bytes for Decimal field"))?;
             Decimal::from_signed_bytes(&bytes, scale).into()
         }
         (Logical::Decimal { .. }, _) => return Err(wrong("Decimal", "numeric or bytes")),
         (Logical::Date, _) => Value::Date(days_or_millis.ok_or_else(|| wrong("Date", "integer"))?),
         (Logical::Time, _) => Value::Time(days_or_millis.ok_or_else(|| wrong("Time", "integer"))?),
-        (Logical::Timestamp, _) => Value::Timestamp(whole.ok_or_else(|| wrong("Timestamp", "integral"))?),
+        (Logical::Timestamp, _) => {
+            Value::Timestamp(whole.ok_or_else(|| wrong("Timestamp", "integral"))?)
+        }
     })
 }
 

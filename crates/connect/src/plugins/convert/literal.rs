@@ -13,7 +13,8 @@ const DAY_MS: i64 = 86_400_000;
 
 static DATE: LazyLock<SimpleDateFormat> = LazyLock::new(|| format_of("yyyy-MM-dd"));
 static TIME: LazyLock<SimpleDateFormat> = LazyLock::new(|| format_of("HH:mm:ss.SSS'Z'"));
-static TIMESTAMP: LazyLock<SimpleDateFormat> = LazyLock::new(|| format_of("yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"));
+static TIMESTAMP: LazyLock<SimpleDateFormat> =
+    LazyLock::new(|| format_of("yyyy-MM-dd'T'HH:mm:ss.SSS'Z'"));
 
 fn format_of(pattern: &str) -> SimpleDateFormat {
     SimpleDateFormat::new(pattern).expect("the pattern is one of SimpleDateFormat")
@@ -48,7 +49,9 @@ fn write(out: &mut String, data: View<'_>, embedded: bool) {
                 Kind::Array(items) => Some(items),
                 _ => None,
             });
-            list(out, ['[', ']'], items.iter(), |out, value| write(out, View { schema, value }, true));
+            list(out, ['[', ']'], items.iter(), |out, value| {
+                write(out, View { schema, value }, true)
+            });
         }
         Value::Map(entries) => {
             let (keys, values) = match data.schema.map(|schema| schema.kind()) {
@@ -56,13 +59,34 @@ fn write(out: &mut String, data: View<'_>, embedded: bool) {
                 _ => (None, None),
             };
             list(out, ['{', '}'], entries.iter(), |out, (key, value)| {
-                write(out, View { schema: keys, value: key }, true);
+                write(
+                    out,
+                    View {
+                        schema: keys,
+                        value: key,
+                    },
+                    true,
+                );
                 out.push(':');
-                write(out, View { schema: values, value }, true);
+                write(
+                    out,
+                    View {
+                        schema: values,
+                        value,
+                    },
+                    true,
+                );
             });
         }
         Value::Struct(_) => list(out, ['{', '}'], data.fields(), |out, (name, value)| {
-            write(out, View { schema: None, value: &Value::String(name.clone()) }, true);
+            write(
+                out,
+                View {
+                    schema: None,
+                    value: &Value::String(name.clone()),
+                },
+                true,
+            );
             out.push(':');
             write(out, value.or_default(), true);
         }),
@@ -87,7 +111,11 @@ fn list<T>(
 /// Writes midnight as a date, as Java does. Java has one class for dates, times and timestamps, and guesses from the number which one
 /// it is. So it writes everything before 1970-01-02 as a time, and the day is lost. Ours keeps it.
 fn timestamp(millis: i64) -> String {
-    let format = if millis >= DAY_MS && millis % DAY_MS == 0 { &DATE } else { &TIMESTAMP };
+    let format = if millis >= DAY_MS && millis % DAY_MS == 0 {
+        &DATE
+    } else {
+        &TIMESTAMP
+    };
     format.format(millis)
 }
 
@@ -96,8 +124,17 @@ pub(crate) fn parse(text: &str) -> Data {
     if text.is_empty() {
         return Data::new(Schema::string(), "");
     }
-    let found = Parser { text, position: 0, next: None, depth: 0 }.value(false);
-    found.map_or_else(|_| Data::new(Schema::string(), text), Option::unwrap_or_default)
+    let found = Parser {
+        text,
+        position: 0,
+        next: None,
+        depth: 0,
+    }
+    .value(false);
+    found.map_or_else(
+        |_| Data::new(Schema::string(), text),
+        Option::unwrap_or_default,
+    )
 }
 
 /// Follows Kafka's parser step by step, so that an odd text becomes the same value. But a text that only begins with a number
@@ -226,8 +263,13 @@ impl<'a> Parser<'a> {
         let token = trim(token);
         let digit = token.starts_with(|first: char| first.is_ascii_digit());
         let found = if digit { self.temporal(token) } else { None };
-        let found =
-            found.or_else(|| if digit || token.starts_with(['+', '-']) { number(token) } else { None });
+        let found = found.or_else(|| {
+            if digit || token.starts_with(['+', '-']) {
+                number(token)
+            } else {
+                None
+            }
+        });
         // Java stops here whatever follows, and makes 10 of `10:30`.
         match found.filter(|_| embedded || !self.has_next()) {
             Some(found) => Ok(Some(found)),
@@ -271,7 +313,9 @@ impl<'a> Parser<'a> {
                 let Some(schema) = common.schema else {
                     return Ok(Data::schemaless(Value::Array(items.into())));
                 };
-                let items = items.into_iter().map(|item| convert(&schema, item).map_err(|_| NotALiteral));
+                let items = items
+                    .into_iter()
+                    .map(|item| convert(&schema, item).map_err(|_| NotALiteral));
                 let items = items.collect::<Parsed<Box<[_]>>>()?;
                 return Ok(Data::new(Schema::array(schema), Value::Array(items)));
             }
@@ -300,15 +344,19 @@ impl<'a> Parser<'a> {
                     return Ok(Data::schemaless(Value::Map(entries.into())));
                 };
                 let fits = |schema: &Schema, value| convert(schema, value).map_err(|_| NotALiteral);
-                let entries =
-                    entries.into_iter().map(|(key, value)| Ok((fits(&keys, key)?, fits(&values, value)?)));
+                let entries = entries
+                    .into_iter()
+                    .map(|(key, value)| Ok((fits(&keys, key)?, fits(&values, value)?)));
                 let entries = entries.collect::<Parsed<Box<[_]>>>()?;
                 return Ok(Data::new(Schema::map(keys, values), Value::Map(entries)));
             }
             if self.skip(",") {
                 return Err(NotALiteral);
             }
-            let key = self.value(true)?.filter(|key| !key.value.is_null()).ok_or(NotALiteral)?;
+            let key = self
+                .value(true)?
+                .filter(|key| !key.value.is_null())
+                .ok_or(NotALiteral)?;
             if !self.skip(":") {
                 return Err(NotALiteral);
             }
@@ -335,16 +383,23 @@ struct CommonSchema {
 
 impl CommonSchema {
     fn merge(&mut self, item: Option<&Data>) {
-        let Some(new) = item.and_then(|item| item.schema.as_ref()).filter(|_| !self.impossible) else {
+        let Some(new) = item
+            .and_then(|item| item.schema.as_ref())
+            .filter(|_| !self.impossible)
+        else {
             return;
         };
         let wider = match &self.schema {
             None => Some(new),
-            Some(old) if std::mem::discriminant(old.kind()) == std::mem::discriminant(new.kind()) => {
+            Some(old)
+                if std::mem::discriminant(old.kind()) == std::mem::discriminant(new.kind()) =>
+            {
                 Some(new)
             }
             Some(old) => match (width(old.kind()), width(new.kind())) {
-                (Some(old_width), Some(new_width)) => Some(if old_width > new_width { old } else { new }),
+                (Some(old_width), Some(new_width)) => {
+                    Some(if old_width > new_width { old } else { new })
+                }
                 _ => None,
             },
         };
@@ -370,9 +425,18 @@ fn temporal(text: &str) -> Option<Data> {
     let text = text.replace(r"\:", ":");
     let data = |schema: Schema, value| Some(Data::new(schema, value));
     match text.len() {
-        10 => data(Schema::date(), Value::Date(i32::try_from(DATE.parse(&text)?.div_euclid(DAY_MS)).ok()?)),
-        13 => data(Schema::time(), Value::Time(i32::try_from(TIME.parse(&text)?).ok()?)),
-        24 => data(Schema::timestamp(), Value::Timestamp(TIMESTAMP.parse(&text)?)),
+        10 => data(
+            Schema::date(),
+            Value::Date(i32::try_from(DATE.parse(&text)?.div_euclid(DAY_MS)).ok()?),
+        ),
+        13 => data(
+            Schema::time(),
+            Value::Time(i32::try_from(TIME.parse(&text)?).ok()?),
+        ),
+        24 => data(
+            Schema::timestamp(),
+            Value::Timestamp(TIMESTAMP.parse(&text)?),
+        ),
         _ => None,
     }
 }
@@ -383,7 +447,9 @@ fn number(token: &str) -> Option<Data> {
         return None;
     }
     let number: Decimal = token.parse().ok()?;
-    let whole = number.with_scale(0).and_then(|whole| i64::try_from(whole.unscaled_i128()?).ok());
+    let whole = number
+        .with_scale(0)
+        .and_then(|whole| i64::try_from(whole.unscaled_i128()?).ok());
     if let Some(whole) = whole {
         return Some(match whole {
             _ if i64::from(whole as i8) == whole => Data::new(Schema::int8(), whole as i8),
@@ -405,11 +471,18 @@ fn number(token: &str) -> Option<Data> {
 }
 
 /// Gives a value another type. A text is read for that, and a number is cut to the width of its type.
-#[expect(clippy::cast_possible_truncation, reason = "numbers are cut, as in Java")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "numbers are cut, as in Java"
+)]
 pub(crate) fn convert(schema: &Schema, value: Value) -> Result<Value> {
     if value.is_null() {
         let needed = "Unable to convert a null value to a schema that requires a value";
-        return if schema.is_optional() { Ok(Value::Null) } else { Err(Error::new(needed)) };
+        return if schema.is_optional() {
+            Ok(Value::Null)
+        } else {
+            Err(Error::new(needed))
+        };
     }
     let read = |value: Value| match &value {
         Value::String(text) => parse(text).value,
@@ -419,7 +492,9 @@ pub(crate) fn convert(schema: &Schema, value: Value) -> Result<Value> {
         (Some(Logical::Decimal { .. }), _) => match value {
             Value::Decimal(_) => value,
             Value::String(text) => text.parse::<Decimal>()?.into(),
-            other => java::double_to_string(double(&other)?).parse::<Decimal>()?.into(),
+            other => java::double_to_string(double(&other)?)
+                .parse::<Decimal>()?
+                .into(),
         },
         (Some(logical), _) => match (logical, read(value)) {
             (_, value @ (Value::Date(_) | Value::Time(_) | Value::Timestamp(_))) => value,
@@ -439,9 +514,12 @@ pub(crate) fn convert(schema: &Schema, value: Value) -> Result<Value> {
         },
         (None, Kind::String) => Value::string(format(&Data::schemaless(value))),
         (None, Kind::Array(items)) => match read(value) {
-            Value::Array(values) => {
-                Value::Array(values.into_iter().map(|value| convert(items, value)).collect::<Result<_>>()?)
-            }
+            Value::Array(values) => Value::Array(
+                values
+                    .into_iter()
+                    .map(|value| convert(items, value))
+                    .collect::<Result<_>>()?,
+            ),
             other => return Err(no_conversion(&other, schema)),
         },
         (None, Kind::Map(keys, values)) => match read(value) {
@@ -465,7 +543,9 @@ fn long(value: &Value) -> Result<i64> {
         Value::String(text) => text.parse::<Decimal>().ok().map(|number| number.to_i64()),
         Value::Decimal(number) => Some(number.to_i64()),
         #[expect(clippy::cast_possible_truncation, reason = "as in Java")]
-        other => other.as_i64().or_else(|| other.as_f64().map(|number| number as i64)),
+        other => other
+            .as_i64()
+            .or_else(|| other.as_f64().map(|number| number as i64)),
     };
     parsed.ok_or_else(|| no_number(value))
 }
@@ -479,9 +559,15 @@ fn double(value: &Value) -> Result<f64> {
 }
 
 fn no_conversion(value: &Value, schema: &Schema) -> Error {
-    Error::new(format!("Unable to convert {value} (class {}) to {schema}", value.java_class()))
+    Error::new(format!(
+        "Unable to convert {value} (class {}) to {schema}",
+        value.java_class()
+    ))
 }
 
 fn no_number(value: &Value) -> Error {
-    Error::new(format!("Unable to convert {value} (class {}) to a number", value.java_class()))
+    Error::new(format!(
+        "Unable to convert {value} (class {}) to a number",
+        value.java_class()
+    ))
 }

@@ -31,7 +31,11 @@ macro_rules! number {
                     Value::$variant(number) => Some(Bytes::copy_from_slice(&number.to_be_bytes())),
                     _ => None,
                 },
-                read: |bytes| Some(Value::$variant(<$type>::from_be_bytes(bytes.try_into().ok()?))),
+                read: |bytes| {
+                    Some(Value::$variant(<$type>::from_be_bytes(
+                        bytes.try_into().ok()?,
+                    )))
+                },
                 size: size_of::<$type>(),
             }
         };
@@ -51,13 +55,18 @@ impl Converter for Number {
         }
         let bytes = (self.write)(&data.value).ok_or_else(|| {
             let class = data.value.java_class();
-            Error::new(format!("Failed to serialize to {} (was class {class})", self.name))
+            Error::new(format!(
+                "Failed to serialize to {} (was class {class})",
+                self.name
+            ))
         })?;
         Ok(Some(bytes))
     }
 
     fn decode(&self, _: &str, bytes: Option<&Bytes>) -> Result<Data> {
-        let Some(bytes) = bytes else { return Ok(fixed(self.schema, Value::Null)) };
+        let Some(bytes) = bytes else {
+            return Ok(fixed(self.schema, Value::Null));
+        };
         let value = (self.read)(bytes).ok_or_else(|| {
             let Self { name, class, size, .. } = self;
             Error::new(format!(

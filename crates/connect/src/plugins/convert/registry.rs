@@ -21,18 +21,27 @@ use std::sync::{Arc, Once};
 /// Class, settings and constructor of each.
 pub(super) fn each() -> [(&'static str, ConfigDef, Create<dyn Converter>); 3] {
     [
-        ("io.confluent.connect.avro.AvroConverter", avro_definition(), |config| create(config, Format::Avro)),
-        ("io.confluent.connect.json.JsonSchemaConverter", json_definition(), |config| {
-            create(config, Format::Json)
-        }),
-        ("io.confluent.connect.protobuf.ProtobufConverter", protobuf_definition(), |config| {
-            create(config, Format::Protobuf)
-        }),
+        (
+            "io.confluent.connect.avro.AvroConverter",
+            avro_definition(),
+            |config| create(config, Format::Avro),
+        ),
+        (
+            "io.confluent.connect.json.JsonSchemaConverter",
+            json_definition(),
+            |config| create(config, Format::Json),
+        ),
+        (
+            "io.confluent.connect.protobuf.ProtobufConverter",
+            protobuf_definition(),
+            |config| create(config, Format::Protobuf),
+        ),
     ]
 }
 
 pub(super) fn create(config: &Config, format: Format) -> Result<Box<dyn Converter>> {
-    RegistryConverter::new(config, format).map(|converter| -> Box<dyn Converter> { Box::new(converter) })
+    RegistryConverter::new(config, format)
+        .map(|converter| -> Box<dyn Converter> { Box::new(converter) })
 }
 
 const BY_TOPIC: &str = "io.confluent.kafka.serializers.subject.TopicNameStrategy";
@@ -45,10 +54,17 @@ const ID_FROM_BOTH: &str = "io.confluent.kafka.serializers.schema.id.DualSchemaI
 
 fn definition() -> ConfigDef {
     let key = |name: &str, kind, default: &str, doc: &str| {
-        Key::new(name, kind).default(default).importance(Importance::Medium).doc(doc)
+        Key::new(name, kind)
+            .default(default)
+            .importance(Importance::Medium)
+            .doc(doc)
     };
-    let optional =
-        |name: &str, kind, doc: &str| Key::new(name, kind).optional().importance(Importance::Medium).doc(doc);
+    let optional = |name: &str, kind, doc: &str| {
+        Key::new(name, kind)
+            .optional()
+            .importance(Importance::Medium)
+            .doc(doc)
+    };
     let strategy = |name: &str, what: &str| {
         let doc = format!(
             "Under which subject the registry has the schemas of {what}: that of the topic, of the record's name, or of both."
@@ -63,7 +79,9 @@ fn definition() -> ConfigDef {
         let doc = "Whether a header may name the schema, or only the front of the data.";
         key(name, Type::Class, ID_FROM_BOTH, doc).one_of(&[ID_FROM_BOTH, ID_FROM_FRONT])
     };
-    let url = Key::new("schema.registry.url", Type::List).importance(Importance::High).non_empty();
+    let url = Key::new("schema.registry.url", Type::List)
+        .importance(Importance::High)
+        .non_empty();
     common()
         .with_policy(policy::common())
         .with_review(policy::review)
@@ -119,7 +137,8 @@ fn scrub_invalid_names() -> Key {
 }
 
 fn ignore_default_for_nullables() -> Key {
-    let doc = "Whether a null in an optional field is written as null, even if the field has a default.";
+    let doc =
+        "Whether a null in an optional field is written as null, even if the field has a default.";
     flag("ignore.default.for.nullables", false, doc)
 }
 
@@ -151,7 +170,9 @@ pub(super) fn avro_definition() -> ConfigDef {
 }
 
 fn json_definition() -> ConfigDef {
-    let decimals = Key::new("decimal.format", Type::String).default("BASE64").importance(Importance::Low);
+    let decimals = Key::new("decimal.format", Type::String)
+        .default("BASE64")
+        .importance(Importance::Low);
     definition()
         .define(
             decimals
@@ -232,11 +253,21 @@ struct RegistryConverter {
 impl RegistryConverter {
     fn new(config: &Config, format: Format) -> Result<Self> {
         let is_key = config.optional_string("converter.type") == Some("key");
-        let strategy =
-            config.string(if is_key { "key.subject.name.strategy" } else { "value.subject.name.strategy" });
-        let id_serializer = if is_key { "key.schema.id.serializer" } else { "value.schema.id.serializer" };
-        let id_deserializer =
-            if is_key { "key.schema.id.deserializer" } else { "value.schema.id.deserializer" };
+        let strategy = config.string(if is_key {
+            "key.subject.name.strategy"
+        } else {
+            "value.subject.name.strategy"
+        });
+        let id_serializer = if is_key {
+            "key.schema.id.serializer"
+        } else {
+            "value.schema.id.serializer"
+        };
+        let id_deserializer = if is_key {
+            "key.schema.id.deserializer"
+        } else {
+            "value.schema.id.deserializer"
+        };
         let names = match strategy {
             BY_RECORD => SubjectNameStrategy::Record,
             BY_BOTH => SubjectNameStrategy::TopicRecord,
@@ -252,7 +283,11 @@ impl RegistryConverter {
         } else {
             SchemaSource::Lookup
         };
-        let mut options = Options { names, writing, ..Options::default() };
+        let mut options = Options {
+            names,
+            writing,
+            ..Options::default()
+        };
         let mut mapping = Mapping::default();
         mapping.confluent_text = true;
         mapping.reads_with_latest = config.boolean("use.latest.version");
@@ -268,7 +303,10 @@ impl RegistryConverter {
                     && config.settings().contains_key("mainstem.bytes.with.length");
             }
             Format::Json => {
-                if config.string("decimal.format").eq_ignore_ascii_case("NUMERIC") {
+                if config
+                    .string("decimal.format")
+                    .eq_ignore_ascii_case("NUMERIC")
+                {
                     options.decimals = Decimals::Numeric;
                 }
                 mapping.optional_for_nonrequired = config.boolean("use.optional.for.nonrequired");
@@ -288,15 +326,21 @@ impl RegistryConverter {
                 mapping.index_for_unions = config.boolean("generate.index.for.unions");
             }
         }
-        mapping.scrub_invalid_names = format != Format::Json && config.boolean("scrub.invalid.names");
+        mapping.scrub_invalid_names =
+            format != Format::Json && config.boolean("scrub.invalid.names");
         mapping.ignore_default_for_nullables = config.boolean("ignore.default.for.nullables");
         let lacks_defaults = format == Format::Protobuf || !options.avro.connect_meta_data;
         mapping.null_defaults = match config.settings().get("ignore.default.for.nullables") {
             None if format == Format::Protobuf => NullDefaults::UnlessNullable,
-            Some(_) if lacks_defaults && !mapping.ignore_default_for_nullables => NullDefaults::Always,
+            Some(_) if lacks_defaults && !mapping.ignore_default_for_nullables => {
+                NullDefaults::Always
+            }
             _ => NullDefaults::Never,
         };
-        let settings = config.settings().iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let settings = config
+            .settings()
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
         let client = registry::Config::read(settings).map_err(|error| failed(&error))?;
         let client = client.ok_or_else(|| Error::new("`schema.registry.url` is empty"))?;
         let registry = Arc::new(registry::Client::new(client));
@@ -308,7 +352,8 @@ impl RegistryConverter {
             mapping,
             reads_id_header: config.string(id_deserializer) == ID_FROM_BOTH,
             writes_id_header: config.string(id_serializer) == ID_IN_HEADER,
-            latest_warning: (mapping.reads_with_latest && writing != SchemaSource::Latest).then(Once::new),
+            latest_warning: (mapping.reads_with_latest && writing != SchemaSource::Latest)
+                .then(Once::new),
         })
     }
 }
@@ -345,16 +390,24 @@ impl Converter for RegistryConverter {
         }
         if let Some(warning) = &self.latest_warning {
             let condition = "with `auto.register.schemas=false`, and without `use.schema.id`";
-            warning.call_once(|| tracing::warn!("`use.latest.version` applies to writing only {condition}"));
+            warning.call_once(|| {
+                tracing::warn!("`use.latest.version` applies to writing only {condition}")
+            });
         }
-        let bytes = self.codec.encode(topic, schema, &data.value).map_err(|error| failed(&error))?;
+        let bytes = self
+            .codec
+            .encode(topic, schema, &data.value)
+            .map_err(|error| failed(&error))?;
         Ok(Some(bytes.into()))
     }
 
     fn decode(&self, topic: &str, bytes: Option<&Bytes>) -> Result<Data> {
         match bytes {
             None => Ok(Data::null()),
-            Some(bytes) => self.codec.decode_in_topic(topic, bytes).map_err(|error| failed(&error)),
+            Some(bytes) => self
+                .codec
+                .decode_in_topic(topic, bytes)
+                .map_err(|error| failed(&error)),
         }
     }
 
@@ -363,7 +416,9 @@ impl Converter for RegistryConverter {
     }
 
     fn split_schema_id(&self, encoded: &Bytes) -> Result<Option<(Bytes, Bytes)>> {
-        let split = self.writes_id_header.then(|| self.codec.move_id_to_header(encoded));
+        let split = self
+            .writes_id_header
+            .then(|| self.codec.move_id_to_header(encoded));
         split.transpose().map_err(|error| failed(&error))
     }
 }
@@ -400,22 +455,36 @@ mod tests {
                 }
                 let mut body = vec![0; length];
                 reader.read_exact(&mut body).unwrap();
-                let response = if length > 0 { r#"{"id":7}"#.to_owned() } else { known.clone() };
+                let response = if length > 0 {
+                    r#"{"id":7}"#.to_owned()
+                } else {
+                    known.clone()
+                };
                 if length > 0 {
                     known = String::from_utf8(body).unwrap();
                 }
-                write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{response}", response.len())
-                    .unwrap();
+                write!(
+                    stream,
+                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{response}",
+                    response.len()
+                )
+                .unwrap();
             }
         });
         format!("http://{address}")
     }
 
     fn converter(class: &str, url: &str, more: &[(&str, &str)]) -> Result<Box<dyn Converter>> {
-        let (_, definition, create) = each().into_iter().find(|(name, ..)| name.ends_with(class)).unwrap();
+        let (_, definition, create) = each()
+            .into_iter()
+            .find(|(name, ..)| name.ends_with(class))
+            .unwrap();
         let all = [("converter.type", "value"), ("schema.registry.url", url)];
-        let settings: Settings =
-            all.iter().chain(more).map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let settings: Settings = all
+            .iter()
+            .chain(more)
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
         create(&definition.parse(&settings)?)
     }
 
@@ -433,12 +502,19 @@ mod tests {
             let bytes = converter.encode("people", &data).unwrap().unwrap();
             assert_eq!(bytes[..5], [0, 0, 0, 0, 7], "{class}");
             let read = converter.decode("people", Some(&bytes)).unwrap();
-            assert_eq!((read.value, read.schema.unwrap().name()), (ada.clone(), Some("Person")), "{class}");
+            assert_eq!(
+                (read.value, read.schema.unwrap().name()),
+                (ada.clone(), Some("Person")),
+                "{class}"
+            );
             assert_eq!(converter.encode("people", &Data::null()).unwrap(), None);
             assert_eq!(converter.decode("people", None).unwrap(), Data::null());
             assert!(converter.encode("people", &Data::schemaless(1)).is_err());
             assert!(
-                !converter.decode("people", Some(&Bytes::from_static(b"{}"))).unwrap_err().is_retriable()
+                !converter
+                    .decode("people", Some(&Bytes::from_static(b"{}")))
+                    .unwrap_err()
+                    .is_retriable()
             );
         }
     }
@@ -446,46 +522,88 @@ mod tests {
     #[test]
     fn settings_change_the_mapping_of_schemas() {
         let price = Schema::int32().optional().with_default(5).unwrap();
-        let fields = Schema::structure().field("unit price", price).field("id", Schema::int32());
-        let data = Data::new(fields.build().unwrap(), Value::Struct([Value::Null, 1.into()].into()));
+        let fields = Schema::structure()
+            .field("unit price", price)
+            .field("id", Schema::int32());
+        let data = Data::new(
+            fields.build().unwrap(),
+            Value::Struct([Value::Null, 1.into()].into()),
+        );
         let round_trip = |class, flags: &[&str]| -> Result<Data> {
             let flags: Vec<_> = flags.iter().map(|flag| (*flag, "true")).collect();
             let converter = converter(class, &registry(), &flags)?;
             converter.decode("t", converter.encode("t", &data)?.as_ref())
         };
         let (scrub, keep_null) = ("scrub.invalid.names", "ignore.default.for.nullables");
-        assert!(round_trip("AvroConverter", &[]).unwrap_err().to_string().contains("Illegal character"));
-        assert_eq!(round_trip("AvroConverter", &[scrub]).unwrap().to_string(), "Struct{unit_price=5,id=1}");
-        assert_eq!(round_trip("AvroConverter", &[scrub, keep_null]).unwrap().to_string(), "Struct{id=1}");
-        assert!(round_trip("ProtobufConverter", &[scrub]).unwrap().get("unit_price").is_some());
+        assert!(
+            round_trip("AvroConverter", &[])
+                .unwrap_err()
+                .to_string()
+                .contains("Illegal character")
+        );
+        assert_eq!(
+            round_trip("AvroConverter", &[scrub]).unwrap().to_string(),
+            "Struct{unit_price=5,id=1}"
+        );
+        assert_eq!(
+            round_trip("AvroConverter", &[scrub, keep_null])
+                .unwrap()
+                .to_string(),
+            "Struct{id=1}"
+        );
+        assert!(
+            round_trip("ProtobufConverter", &[scrub])
+                .unwrap()
+                .get("unit_price")
+                .is_some()
+        );
         for (flags, is_optional) in [(&[][..], false), (&["use.optional.for.nonrequired"], true)] {
-            let schema = round_trip("JsonSchemaConverter", flags).unwrap().schema.unwrap();
-            assert_eq!(schema.field("id").unwrap().schema.is_optional(), is_optional);
+            let schema = round_trip("JsonSchemaConverter", flags)
+                .unwrap()
+                .schema
+                .unwrap();
+            assert_eq!(
+                schema.field("id").unwrap().schema.is_optional(),
+                is_optional
+            );
         }
     }
 
     #[test]
     fn a_wrapper_of_protobuf_is_read_as_its_value() {
         let file = r#"syntax = "proto3"; import "google/protobuf/wrappers.proto"; message M { google.protobuf.Int32Value n = 1; }"#;
-        let url = registry_with(serde_json::json!({ "schemaType": "PROTOBUF", "schema": file }).to_string());
+        let url = registry_with(
+            serde_json::json!({ "schemaType": "PROTOBUF", "schema": file }).to_string(),
+        );
         let record = Bytes::from_static(&[0, 0, 0, 0, 7, 0, 10, 2, 8, 3]);
-        let read = converter("ProtobufConverter", &url, &[]).unwrap().decode("t", Some(&record)).unwrap();
+        let read = converter("ProtobufConverter", &url, &[])
+            .unwrap()
+            .decode("t", Some(&record))
+            .unwrap();
         assert_eq!(read.to_string(), "Struct{n=3}");
     }
 
     #[test]
     fn nothing_is_written_with_a_schema_that_asks_for_encryption() {
         let rule = r#"{"name":"pii","kind":"TRANSFORM","type":"ENCRYPT","mode":"WRITEREAD"}"#;
-        let url = registry_with(format!(r#"{{"schema":"\"int\"","ruleSet":{{"domainRules":[{rule}]}}}}"#));
+        let url = registry_with(format!(
+            r#"{{"schema":"\"int\"","ruleSet":{{"domainRules":[{rule}]}}}}"#
+        ));
         let by_id = [("auto.register.schemas", "false"), ("use.schema.id", "7")];
         let converter = converter("AvroConverter", &url, &by_id).unwrap();
-        let error = converter.encode("t", &Data::new(Schema::int32(), 1)).unwrap_err().to_string();
+        let error = converter
+            .encode("t", &Data::new(Schema::int32(), 1))
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("rules cannot be executed"), "{error}");
     }
 
     #[test]
     fn only_what_depends_on_a_record_may_skip_it() {
-        let refused = |code| schema::Error::Refused { code, message: String::new() };
+        let refused = |code| schema::Error::Refused {
+            code,
+            message: String::new(),
+        };
         for (error, may_skip) in [
             (schema::Error::Data(String::new()), true),
             (schema::Error::NotFound(String::new()), true),
@@ -494,9 +612,19 @@ mod tests {
             (refused(40301), false),
             (refused(42205), false),
             (schema::Error::Setting(String::new()), false),
-            (schema::Error::Unreachable { url: String::new(), reason: String::new() }, false),
+            (
+                schema::Error::Unreachable {
+                    url: String::new(),
+                    reason: String::new(),
+                },
+                false,
+            ),
         ] {
-            assert_eq!(!failed(&error).is_unrelated_to_record(), may_skip, "{error:?}");
+            assert_eq!(
+                !failed(&error).is_unrelated_to_record(),
+                may_skip,
+                "{error:?}"
+            );
         }
     }
 
@@ -505,12 +633,30 @@ mod tests {
         let source = ("basic.auth.credentials.source", "SASL_INHERIT");
         for (url, more, expected) in [
             ("", &[][..], "schema.registry.url"),
-            ("me:secret@host", &[], "is not the address of a schema registry"),
-            ("http://host", &[source, ("basic.auth.user.info", "me:secret")], "can be URL or USER_INFO"),
-            ("http://host", &[("value.subject.name.strategy", "Mine")], "TopicNameStrategy"),
+            (
+                "me:secret@host",
+                &[],
+                "is not the address of a schema registry",
+            ),
+            (
+                "http://host",
+                &[source, ("basic.auth.user.info", "me:secret")],
+                "can be URL or USER_INFO",
+            ),
+            (
+                "http://host",
+                &[("value.subject.name.strategy", "Mine")],
+                "TopicNameStrategy",
+            ),
         ] {
-            let error = converter("AvroConverter", url, more).err().unwrap().to_string();
-            assert!(error.contains(expected) && !error.contains("secret"), "{error}");
+            let error = converter("AvroConverter", url, more)
+                .err()
+                .unwrap()
+                .to_string();
+            assert!(
+                error.contains(expected) && !error.contains("secret"),
+                "{error}"
+            );
         }
     }
 }

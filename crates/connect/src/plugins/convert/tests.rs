@@ -11,22 +11,33 @@ use schema::data::{Data, Schema, Value};
 
 fn settings(more: &[(&str, &str)]) -> Settings {
     let all = [("converter.type", "value")].iter().chain(more);
-    all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+    all.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+        .collect()
 }
 
 fn json(more: &[(&str, &str)]) -> Box<dyn Converter> {
-    let plugin =
-        all().into_iter().find(|plugin| plugin.class.ends_with("JsonConverter")).expect("it is there");
-    plugin.create(&settings(more)).expect("the settings are right")
+    let plugin = all()
+        .into_iter()
+        .find(|plugin| plugin.class.ends_with("JsonConverter"))
+        .expect("it is there");
+    plugin
+        .create(&settings(more))
+        .expect("the settings are right")
 }
 
 #[test]
 fn equal_schemas_are_read_once() {
     let json = json(&[]);
-    let read = |text: &'static str| json.decode("t", Some(&Bytes::from_static(text.as_bytes()))).expect(text);
+    let read = |text: &'static str| {
+        json.decode("t", Some(&Bytes::from_static(text.as_bytes())))
+            .expect(text)
+    };
     let first = read(r#"{"schema":{"type":"array","items":{"type":"string"}},"payload":["a"]}"#);
     let second = read(r#"{"schema":{"type":"array","items":{"type":"string"}},"payload":[]}"#);
-    let (first, second) = (first.schema.expect("a schema"), second.schema.expect("a schema"));
+    let (first, second) = (
+        first.schema.expect("a schema"),
+        second.schema.expect("a schema"),
+    );
     assert!(std::sync::Arc::ptr_eq(&first, &second));
 }
 
@@ -35,32 +46,57 @@ fn no_more_schemas_are_kept_than_the_settings_allow() {
     let json = json(&[("schemas.cache.size", "2")]);
     for version in 0..5 {
         let schema = Schema::int32().with_version(version);
-        let bytes = json.encode("t", &Data::new(schema, version)).expect("a number").expect("a text");
-        assert_eq!(json.decode("t", Some(&bytes)).expect("our own text").value, Value::Int32(version));
+        let bytes = json
+            .encode("t", &Data::new(schema, version))
+            .expect("a number")
+            .expect("a text");
+        assert_eq!(
+            json.decode("t", Some(&bytes)).expect("our own text").value,
+            Value::Int32(version)
+        );
     }
 }
 
 #[test]
 fn strings_share_the_memory_of_the_record() {
     let bytes = Bytes::from_static(br#"{"name":"a long enough text"}"#);
-    let data = json(&[("schemas.enable", "false")]).decode("t", Some(&bytes)).expect("good JSON");
-    let text = data.get("name").expect("an entry").value.as_str().expect("a text");
+    let data = json(&[("schemas.enable", "false")])
+        .decode("t", Some(&bytes))
+        .expect("good JSON");
+    let text = data
+        .get("name")
+        .expect("an entry")
+        .value
+        .as_str()
+        .expect("a text");
     assert_eq!(text.as_ptr(), bytes[9..].as_ptr());
 }
 
 fn definition(class: &str) -> ConfigDef {
-    all().into_iter().find(|plugin| plugin.class.ends_with(&format!(".{class}Converter"))).unwrap().definition
+    all()
+        .into_iter()
+        .find(|plugin| plugin.class.ends_with(&format!(".{class}Converter")))
+        .unwrap()
+        .definition
 }
 
 #[test]
 fn each_setting_is_obeyed_named_or_refused() {
     let latest = "use.latest.version=true";
     for (class, given, expected) in [
-        ("Avro", "scrub.invalid.names=true flatten.singleton.unions=TRUE", "obeyed"),
+        (
+            "Avro",
+            "scrub.invalid.names=true flatten.singleton.unions=TRUE",
+            "obeyed",
+        ),
         ("Avro", "schemas.enable=true", "named"),
         ("Avro", "specific.avro.reader=true", "named"),
         ("Avro", latest, "obeyed"),
-        ("Avro", &format!("{latest} auto.register.schemas=false"), "obeyed"),
+        (
+            "Avro",
+            &format!("{latest} auto.register.schemas=false"),
+            "obeyed",
+        ),
         ("Avro", "use.schema.id=3", "named"),
         (
             "Avro",
@@ -70,11 +106,27 @@ fn each_setting_is_obeyed_named_or_refused() {
         ("Avro", "flatten.singleton.unions=false", "refused"),
         ("Avro", "use.latest.with.metadata=major=1", "refused"),
         ("Avro", "rule.executors=encrypt", "refused"),
-        ("Avro", "validation.rules.execution=AFTER_DOMAIN_RULES", "refused"),
-        ("JsonSchema", "use.optional.for.nonrequired=true json.fail.invalid.schema=false", "obeyed"),
-        ("JsonSchema", "json.fail.invalid.schema=true normalize.schemas=true", "obeyed"),
+        (
+            "Avro",
+            "validation.rules.execution=AFTER_DOMAIN_RULES",
+            "refused",
+        ),
+        (
+            "JsonSchema",
+            "use.optional.for.nonrequired=true json.fail.invalid.schema=false",
+            "obeyed",
+        ),
+        (
+            "JsonSchema",
+            "json.fail.invalid.schema=true normalize.schemas=true",
+            "obeyed",
+        ),
         ("JsonSchema", "json.indent.output=true", "refused"),
-        ("Protobuf", "optional.for.nullables=true wrapper.for.nullables=true", "named"),
+        (
+            "Protobuf",
+            "optional.for.nullables=true wrapper.for.nullables=true",
+            "named",
+        ),
         (
             "Protobuf",
             "int.for.enums=true flatten.unions=true enhanced.protobuf.schema.support=true",
@@ -85,7 +137,10 @@ fn each_setting_is_obeyed_named_or_refused() {
         ("String", "schemas.enable=false", "named"),
         ("String", "value.serializer.encoding=UTF-16", "refused"),
     ] {
-        let pairs: Vec<_> = given.split(' ').map(|pair| pair.split_once('=').unwrap()).collect();
+        let pairs: Vec<_> = given
+            .split(' ')
+            .map(|pair| pair.split_once('=').unwrap())
+            .collect();
         let verdict = match definition(class).review(&settings(&pairs)) {
             Ok(notices) if notices.is_empty() => "obeyed",
             Ok(_) => "named",
@@ -135,7 +190,9 @@ fn every_obeyed_setting_is_read() {
     ] {
         let policy = definition(class).policy();
         // The worker sets `converter.type`, and only the converters with a registry need it.
-        let keys = policy.obeyed().filter(|key| !client.knows(key) && *key != "converter.type");
+        let keys = policy
+            .obeyed()
+            .filter(|key| !client.knows(key) && *key != "converter.type");
         testkit::check_settings_are_read(keys, folder.join(format!("{file}.rs")));
     }
 }

@@ -68,7 +68,8 @@ impl Strings {
         };
         Ok(Self {
             encoding,
-            dates: SimpleDateFormat::new("EEE MMM dd HH:mm:ss zzz yyyy").expect("the pattern is valid"),
+            dates: SimpleDateFormat::new("EEE MMM dd HH:mm:ss zzz yyyy")
+                .expect("the pattern is valid"),
         })
     }
 }
@@ -89,7 +90,9 @@ impl Converter for Strings {
     }
 
     fn decode(&self, _: &str, bytes: Option<&Bytes>) -> Result<Data> {
-        let Some(bytes) = bytes else { return Ok(fixed(&OPTIONAL_STRING, Value::Null)) };
+        let Some(bytes) = bytes else {
+            return Ok(fixed(&OPTIONAL_STRING, Value::Null));
+        };
         let text = match self.encoding {
             Encoding::Utf8 => {
                 let whole = Text::shared(&Arc::new(bytes.clone()), 0..bytes.len());
@@ -105,8 +108,12 @@ fn write(text: &str, encoding: Encoding) -> Vec<u8> {
     match encoding {
         Encoding::Utf8 => text.as_bytes().to_vec(),
         Encoding::Bytes(last) => {
-            let byte =
-                |character: char| u8::try_from(character).ok().filter(|_| character <= last).unwrap_or(b'?');
+            let byte = |character: char| {
+                u8::try_from(character)
+                    .ok()
+                    .filter(|_| character <= last)
+                    .unwrap_or(b'?')
+            };
             text.chars().map(byte).collect()
         }
         Encoding::Utf16 if text.is_empty() => Vec::new(),
@@ -124,14 +131,19 @@ fn write(text: &str, encoding: Encoding) -> Vec<u8> {
 
 fn read(bytes: &[u8], encoding: Encoding) -> String {
     let units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
+        let units: Vec<u16> = bytes
+            .chunks_exact(2)
+            .map(|pair| unit([pair[0], pair[1]]))
+            .collect();
         String::from_utf16_lossy(&units)
     };
     match encoding {
         Encoding::Utf8 => String::from_utf8_lossy(bytes).into_owned(),
         Encoding::Bytes(last) => {
             let character = |&byte: &u8| {
-                Some(char::from(byte)).filter(|character| *character <= last).unwrap_or('\u{fffd}')
+                Some(char::from(byte))
+                    .filter(|character| *character <= last)
+                    .unwrap_or('\u{fffd}')
             };
             bytes.iter().map(character).collect()
         }

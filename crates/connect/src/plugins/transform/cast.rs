@@ -75,7 +75,12 @@ fn kind(name: &str) -> Result<Kind, String> {
                  FLOAT32, FLOAT64, BOOLEAN, STRING]"
             ));
         }
-        _ => return Err(format!("Invalid type found in casting spec: {}", name.trim())),
+        _ => {
+            return Err(format!(
+                "Invalid type found in casting spec: {}",
+                name.trim()
+            ));
+        }
     })
 }
 
@@ -89,7 +94,12 @@ pub(super) struct Cast {
 impl Cast {
     pub(super) fn new(config: &Config, part: Part) -> Result<Self> {
         let casts = casts(config.list("spec")).map_err(Error::new)?;
-        Ok(Self { part, casts, defaults: config.boolean(REPLACE_NULL), schemas: PerSchema::default() })
+        Ok(Self {
+            part,
+            casts,
+            defaults: config.boolean(REPLACE_NULL),
+            schemas: PerSchema::default(),
+        })
     }
 }
 
@@ -101,7 +111,10 @@ impl Transformation for Cast {
     fn named_fields(&self) -> Vec<(&'static str, &str)> {
         match &self.casts {
             Casts::Whole(_) => Vec::new(),
-            Casts::Fields(casts) => casts.iter().map(|(field, _)| ("spec", field.as_str())).collect(),
+            Casts::Fields(casts) => casts
+                .iter()
+                .map(|(field, _)| ("spec", field.as_str()))
+                .collect(),
         }
     }
 
@@ -114,8 +127,10 @@ impl Transformation for Cast {
             Casts::Whole(kind) => {
                 data.value = cast(&data.value, kind)?;
                 if let Some(schema) = &mut data.schema {
-                    *schema =
-                        Arc::clone(self.schemas.get(schema, || Ok(whole_schema(schema, kind)?.into()))?);
+                    *schema = Arc::clone(
+                        self.schemas
+                            .get(schema, || Ok(whole_schema(schema, kind)?.into()))?,
+                    );
                 }
             }
             Casts::Fields(casts) => cast_fields(data, casts, self.defaults, &mut self.schemas)?,
@@ -146,7 +161,10 @@ fn cast_fields(
             values[field.index] = cast(&values[field.index], kind)?;
         }
     }
-    data.schema = Some(Arc::clone(schemas.get(&schema, || Ok(struct_schema(&schema, casts)?.into()))?));
+    data.schema =
+        Some(Arc::clone(schemas.get(&schema, || {
+            Ok(struct_schema(&schema, casts)?.into())
+        })?));
     data.value = Value::Struct(values.into());
     Ok(())
 }
@@ -199,11 +217,17 @@ fn cast(value: &Value, kind: &Kind) -> Result<Value> {
         }
         _ if *kind == Kind::String => return Ok(text(value)),
         Value::String(text) => return parse(text, kind),
-        Value::Bytes(_) => return Err(Error::new("Unexpected type in Cast transformation: class [B")),
+        Value::Bytes(_) => {
+            return Err(Error::new(
+                "Unexpected type in Cast transformation: class [B",
+            ));
+        }
         Value::Boolean(value) => Number::Whole((*value).into()),
         Value::Int8(value) => Number::Whole((*value).into()),
         Value::Int16(value) => Number::Whole((*value).into()),
-        Value::Int32(value) | Value::Date(value) | Value::Time(value) => Number::Whole((*value).into()),
+        Value::Int32(value) | Value::Date(value) | Value::Time(value) => {
+            Number::Whole((*value).into())
+        }
         Value::Int64(value) | Value::Timestamp(value) => Number::Whole(*value),
         Value::Float32(value) => Number::Float((*value).into()),
         Value::Float64(value) => Number::Float(*value),
@@ -270,7 +294,11 @@ fn parse(text: &str, kind: &Kind) -> Result<Value> {
         Kind::Float64 => java_float(text).and_then(number::<f64>),
         _ => Some(Value::Boolean(text.eq_ignore_ascii_case("true"))),
     };
-    value.ok_or_else(|| Error::new(format!("Value ({text}) was out of range for requested data type")))
+    value.ok_or_else(|| {
+        Error::new(format!(
+            "Value ({text}) was out of range for requested data type"
+        ))
+    })
 }
 
 /// The part that Rust reads of a text that Java takes as a float; `None` if Java does not take it.
@@ -280,8 +308,10 @@ fn java_float(text: &str) -> Option<&str> {
     if matches!(number, "NaN" | "Infinity") {
         return Some(text);
     }
-    let digits =
-        |text: &str| text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-'));
+    let digits = |text: &str| {
+        text.bytes()
+            .all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-'))
+    };
     let text = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
     digits(text).then_some(text)
 }

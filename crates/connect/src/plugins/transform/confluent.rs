@@ -23,5 +23,9 @@ pub(super) fn all() -> [Plugin<dyn Transformation>; 3] {
         with_common_policy(router::definition()),
         |config| boxed(router::Router::new(config)?),
     );
-    [filter(Part::Key, "Key"), filter(Part::Value, "Value"), router]
+    [
+        filter(Part::Key, "Key"),
+        filter(Part::Value, "Value"),
+        router,
+    ]
 }

@@ -123,7 +123,11 @@ impl Convert {
         Ok(Self {
             part,
             field: config.string("field").into(),
-            conversion: Conversion { target, format, precision },
+            conversion: Conversion {
+                target,
+                format,
+                precision,
+            },
             defaults: config.boolean(REPLACE_NULL),
             schemas: PerSchema::default(),
         })
@@ -137,7 +141,10 @@ impl Transformation for Convert {
 
     fn named_fields(&self) -> Vec<(&'static str, &str)> {
         // Without a name, the whole key or value is the timestamp.
-        Some(("field", self.field.as_str())).filter(|(_, field)| !field.is_empty()).into_iter().collect()
+        Some(("field", self.field.as_str()))
+            .filter(|(_, field)| !field.is_empty())
+            .into_iter()
+            .collect()
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
@@ -172,7 +179,10 @@ impl Transformation for Convert {
                 };
                 all.field(field.name.clone(), schema)
             });
-            Ok(all.build_like(&schema)?.with_optional(schema.is_optional()).into())
+            Ok(all
+                .build_like(&schema)?
+                .with_optional(schema.is_optional())
+                .into())
         })?;
         data.schema = Some(Arc::clone(updated));
         Ok(Some(record))
@@ -199,7 +209,9 @@ fn known_type(schema: &Schema) -> Result<()> {
     match (schema.logical(), schema.kind()) {
         (Some(Logical::Date | Logical::Time | Logical::Timestamp), _)
         | (None, Kind::String | Kind::Int64) => Ok(()),
-        _ => Err(Error::new(format!("Schema {schema} does not correspond to a known timestamp type format"))),
+        _ => Err(Error::new(format!(
+            "Schema {schema} does not correspond to a known timestamp type format"
+        ))),
     }
 }
 
@@ -248,9 +260,12 @@ impl Conversion {
 
     fn write(&self, millis: i64) -> Result<Value> {
         Ok(match self.target {
-            Target::String => {
-                Value::string(self.format.as_ref().map(|format| format.format(millis)).unwrap_or_default())
-            }
+            Target::String => Value::string(
+                self.format
+                    .as_ref()
+                    .map(|format| format.format(millis))
+                    .unwrap_or_default(),
+            ),
             Target::Unix => Value::Int64(match self.precision {
                 Precision::Seconds => millis / 1000,
                 Precision::Millis => millis,
@@ -259,11 +274,13 @@ impl Conversion {
             }),
             Target::Date => {
                 let days = i32::try_from(millis.div_euclid(DAY_MS));
-                Value::Date(days.map_err(|_| Error::new(format!("{millis} ms after 1970 is no date")))?)
+                Value::Date(
+                    days.map_err(|_| Error::new(format!("{millis} ms after 1970 is no date")))?,
+                )
             }
-            Target::Time => {
-                Value::Time(i32::try_from(millis.rem_euclid(DAY_MS)).expect("a day has fewer milliseconds"))
-            }
+            Target::Time => Value::Time(
+                i32::try_from(millis.rem_euclid(DAY_MS)).expect("a day has fewer milliseconds"),
+            ),
             Target::Timestamp => Value::Timestamp(millis),
         })
     }

@@ -43,7 +43,12 @@ impl Transformation for Extract {
     }
 
     fn named_fields(&self) -> Vec<(&'static str, &str)> {
-        self.path.steps().first().map(|field| ("field", field.as_str())).into_iter().collect()
+        self.path
+            .steps()
+            .first()
+            .map(|field| ("field", field.as_str()))
+            .into_iter()
+            .collect()
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
@@ -53,13 +58,18 @@ impl Transformation for Extract {
             check_parents(&self.path, data.view())?;
         }
         let found = self.path.in_value(data.view());
-        let found = if self.defaults { found.map(|found| found.or_default()) } else { found };
+        let found = if self.defaults {
+            found.map(|found| found.or_default())
+        } else {
+            found
+        };
         let value = found.map(|found| found.value.clone()).unwrap_or_default();
         let schema = match &data.schema {
             None => None,
             Some(schema) => {
                 let field = self.path.in_schema(schema);
-                let field = field.ok_or_else(|| Error::new(format!("Unknown field: {}", self.text)))?;
+                let field =
+                    field.ok_or_else(|| Error::new(format!("Unknown field: {}", self.text)))?;
                 Some(field.schema.clone())
             }
         };
@@ -72,9 +82,21 @@ impl Transformation for Extract {
 fn check(data: &Data) -> Result<()> {
     let (good, needed) = match (&data.schema, &data.value) {
         (_, Value::Null) => return Ok(()),
-        (None, value) => (matches!(value, Value::Map(_)), "Only Map objects supported in absence of schema"),
-        (Some(_), value) => (matches!(value, Value::Struct(_)), "Only Struct objects supported"),
+        (None, value) => (
+            matches!(value, Value::Map(_)),
+            "Only Map objects supported in absence of schema",
+        ),
+        (Some(_), value) => (
+            matches!(value, Value::Struct(_)),
+            "Only Struct objects supported",
+        ),
     };
     let found = data.value.java_class();
-    if good { Ok(()) } else { Err(Error::new(format!("{needed} for [field extraction], found: {found}"))) }
+    if good {
+        Ok(())
+    } else {
+        Err(Error::new(format!(
+            "{needed} for [field extraction], found: {found}"
+        )))
+    }
 }

@@ -29,7 +29,11 @@ pub(super) struct Flatten {
 
 impl Flatten {
     pub(super) fn new(config: &Config, part: Part) -> Result<Self> {
-        Ok(Self { part, delimiter: config.string("delimiter").to_owned(), schemas: PerSchema::default() })
+        Ok(Self {
+            part,
+            delimiter: config.string("delimiter").to_owned(),
+            schemas: PerSchema::default(),
+        })
     }
 }
 
@@ -53,8 +57,12 @@ impl Transformation for Flatten {
         let fields = schema.fields().expect("a struct was taken");
         let updated = self.schemas.get(&schema, || {
             let delimiter = &self.delimiter;
-            let flat =
-                Parent { delimiter, prefix: "", optional: schema.is_optional(), default: schema.default() };
+            let flat = Parent {
+                delimiter,
+                prefix: "",
+                optional: schema.is_optional(),
+                default: schema.default(),
+            };
             let builder = flat.add(fields, Schema::structure())?;
             Ok(builder.build_like(&schema)?.into())
         })?;
@@ -67,7 +75,11 @@ impl Transformation for Flatten {
 }
 
 fn full_name(prefix: &str, delimiter: &str, name: &str) -> Text {
-    if prefix.is_empty() { name.into() } else { format!("{prefix}{delimiter}{name}").into() }
+    if prefix.is_empty() {
+        name.into()
+    } else {
+        format!("{prefix}{delimiter}{name}").into()
+    }
 }
 
 fn flatten_map(
@@ -80,7 +92,10 @@ fn flatten_map(
         let name = match &key {
             Value::String(name) => full_name(prefix, delimiter, name),
             other => {
-                return Err(Error::new(format!("a name in a map is not a text but {}", other.java_class())));
+                return Err(Error::new(format!(
+                    "a name in a map is not a text but {}",
+                    other.java_class()
+                )));
             }
         };
         match value {
@@ -108,7 +123,9 @@ fn flatten_struct(fields: &Fields, values: Option<Vec<Value>>, flat: &mut Vec<Va
             None => Value::Null,
         };
         match (field.schema.fields(), value) {
-            (Some(inner), Value::Struct(values)) => flatten_struct(inner, Some(values.into_vec()), flat),
+            (Some(inner), Value::Struct(values)) => {
+                flatten_struct(inner, Some(values.into_vec()), flat)
+            }
             (Some(inner), _) => flatten_struct(inner, None, flat),
             (None, value) => flat.push(value),
         }
@@ -131,12 +148,21 @@ impl Parent<'_> {
             let name = full_name(self.prefix, self.delimiter, &field.name);
             let schema = &field.schema;
             let optional = self.optional || schema.is_optional();
-            let inherited = self.default.and_then(|default| default.as_struct()?.get(field.index));
-            let default = schema.default().or(inherited).filter(|default| !default.is_null());
+            let inherited = self
+                .default
+                .and_then(|default| default.as_struct()?.get(field.index));
+            let default = schema
+                .default()
+                .or(inherited)
+                .filter(|default| !default.is_null());
             all = match schema.kind() {
-                Kind::Struct(inner) => {
-                    Parent { delimiter: self.delimiter, prefix: &name, optional, default }.add(inner, all)?
+                Kind::Struct(inner) => Parent {
+                    delimiter: self.delimiter,
+                    prefix: &name,
+                    optional,
+                    default,
                 }
+                .add(inner, all)?,
                 Kind::Map(..) => {
                     return Err(Error::new(format!(
                         "Flatten transformation does not support MAP for record with schemas (for field {name})."

@@ -1,7 +1,8 @@
 //! DropHeaders, InsertHeader, and HeaderFrom, which turns fields into headers.
 
 use super::{
-    Part, PerSchema, REPLACE_NULL, is, names, replace_null, replace_with_default, take_map, take_struct,
+    Part, PerSchema, REPLACE_NULL, is, names, replace_null, replace_with_default, take_map,
+    take_struct,
 };
 use crate::{
     Error, Result,
@@ -15,7 +16,9 @@ use schema::data::{Data, Schema, Text, Value};
 use std::{mem, sync::Arc};
 
 pub(super) fn drop_definition() -> ConfigDef {
-    let headers = Key::new("headers", Type::List).non_empty().importance(Importance::High);
+    let headers = Key::new("headers", Type::List)
+        .non_empty()
+        .importance(Importance::High);
     ConfigDef::new().define(headers.doc("Names of the headers to remove."))
 }
 
@@ -33,7 +36,9 @@ impl Transformation for DropHeaders {
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
-        record.headers.retain(|header| !self.0.contains(&header.key));
+        record
+            .headers
+            .retain(|header| !self.0.contains(&header.key));
         Ok(Some(record))
     }
 }
@@ -51,7 +56,10 @@ pub(super) struct InsertHeader(Header);
 impl InsertHeader {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let value = literal::parse(config.string("value.literal"));
-        Ok(Self(Header { key: config.string("header").into(), value }))
+        Ok(Self(Header {
+            key: config.string("header").into(),
+            value,
+        }))
     }
 }
 
@@ -67,7 +75,11 @@ impl Transformation for InsertHeader {
 }
 
 pub(super) fn from_definition() -> ConfigDef {
-    let list = |name| Key::new(name, Type::List).non_empty().importance(Importance::High);
+    let list = |name| {
+        Key::new(name, Type::List)
+            .non_empty()
+            .importance(Importance::High)
+    };
     ConfigDef::of(vec![
         list("fields").doc("Names of the fields that become headers."),
         list("headers").doc("Names of the headers, in the order of the fields."),
@@ -99,7 +111,11 @@ impl HeaderFrom {
         }
         Ok(Self {
             part,
-            names: fields.iter().zip(headers).map(|(field, header)| (field.into(), header.into())).collect(),
+            names: fields
+                .iter()
+                .zip(headers)
+                .map(|(field, header)| (field.into(), header.into()))
+                .collect(),
             moves: config.string("operation") == "move",
             defaults: config.boolean(REPLACE_NULL),
             schemas: PerSchema::default(),
@@ -107,7 +123,11 @@ impl HeaderFrom {
     }
 
     fn purpose(&self) -> &'static str {
-        if self.moves { "header move" } else { "header copy" }
+        if self.moves {
+            "header move"
+        } else {
+            "header copy"
+        }
     }
 }
 
@@ -117,7 +137,10 @@ impl Transformation for HeaderFrom {
     }
 
     fn named_fields(&self) -> Vec<(&'static str, &str)> {
-        self.names.iter().map(|(field, _)| ("fields", field.as_str())).collect()
+        self.names
+            .iter()
+            .map(|(field, _)| ("fields", field.as_str()))
+            .collect()
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
@@ -126,7 +149,10 @@ impl Transformation for HeaderFrom {
         match data.schema.clone() {
             // A tombstone has no fields. Kafka's class fails at it.
             _ if data.value.is_null() => {
-                let header = |(_, header): &(_, Text)| Header { key: header.clone(), value: Data::null() };
+                let header = |(_, header): &(_, Text)| Header {
+                    key: header.clone(),
+                    value: Data::null(),
+                };
                 headers.extend(self.names.iter().map(header));
             }
             None => self.read_map(data, &mut headers)?,
@@ -141,8 +167,14 @@ impl HeaderFrom {
     fn read_map(&self, data: &mut Data, headers: &mut Vec<Header>) -> Result<()> {
         let mut entries = take_map(data, self.purpose())?;
         for (field, header) in &self.names {
-            let value = entries.iter().find(|(name, _)| is(name, field)).map(|(_, value)| value.clone());
-            headers.push(Header { key: header.clone(), value: Data::schemaless(value.unwrap_or_default()) });
+            let value = entries
+                .iter()
+                .find(|(name, _)| is(name, field))
+                .map(|(_, value)| value.clone());
+            headers.push(Header {
+                key: header.clone(),
+                value: Data::schemaless(value.unwrap_or_default()),
+            });
         }
         if self.moves {
             entries.retain(|(name, _)| !self.names.iter().any(|(field, _)| is(name, field)));
@@ -157,17 +189,26 @@ impl HeaderFrom {
         schema: &Arc<Schema>,
         headers: &mut Vec<Header>,
     ) -> Result<()> {
-        let mut values = take_struct(data, schema.fields(), self.moves && self.defaults, self.purpose())?;
+        let mut values = take_struct(
+            data,
+            schema.fields(),
+            self.moves && self.defaults,
+            self.purpose(),
+        )?;
         for (name, header) in &self.names {
-            let field =
-                schema.field(name).ok_or_else(|| Error::new(format!("Field does not exist: {name}")))?;
+            let field = schema
+                .field(name)
+                .ok_or_else(|| Error::new(format!("Field does not exist: {name}")))?;
             let mut value = values[field.index].clone();
             if self.defaults {
                 replace_with_default(field, &mut value);
             }
             headers.push(Header {
                 key: header.clone(),
-                value: Data { schema: Some(field.schema.clone()), value },
+                value: Data {
+                    schema: Some(field.schema.clone()),
+                    value,
+                },
             });
         }
         if self.moves {

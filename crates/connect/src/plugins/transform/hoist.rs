@@ -12,8 +12,9 @@ use schema::data::{Schema, Text, Value};
 use std::{mem, sync::Arc};
 
 pub(super) fn definition() -> ConfigDef {
-    ConfigDef::new()
-        .define(Key::new("field", Type::String).doc("Name of the field that gets the whole key or value."))
+    ConfigDef::new().define(
+        Key::new("field", Type::String).doc("Name of the field that gets the whole key or value."),
+    )
 }
 
 pub(super) struct Hoist {
@@ -24,7 +25,11 @@ pub(super) struct Hoist {
 
 impl Hoist {
     pub(super) fn new(config: &Config, part: Part) -> Result<Self> {
-        Ok(Self { part, field: config.string("field").into(), schemas: PerSchema::default() })
+        Ok(Self {
+            part,
+            field: config.string("field").into(),
+            schemas: PerSchema::default(),
+        })
     }
 }
 
@@ -40,7 +45,10 @@ impl Transformation for Hoist {
             None => Value::Map([(Value::String(self.field.clone()), value)].into()),
             Some(schema) => {
                 let wrapped = self.schemas.get(schema, || {
-                    Ok(Schema::structure().field(self.field.clone(), Arc::clone(schema)).build()?.into())
+                    Ok(Schema::structure()
+                        .field(self.field.clone(), Arc::clone(schema))
+                        .build()?
+                        .into())
                 })?;
                 *schema = Arc::clone(wrapped);
                 Value::Struct([value].into())

@@ -22,21 +22,31 @@ pub(super) fn all() -> [Plugin<dyn Transformation>; 5] {
         Plugin::new(class, with_common_policy(ConfigDef::of(keys)), create)
     };
     [
-        plugin("CopyValue", fields::copy_keys(), |config| boxed(fields::CopyValue::new(config))),
-        plugin("DebeziumTransform", events::keys(), |config| boxed(events::Debezium::new(config))),
+        plugin("CopyValue", fields::copy_keys(), |config| {
+            boxed(fields::CopyValue::new(config))
+        }),
+        plugin("DebeziumTransform", events::keys(), |config| {
+            boxed(events::Debezium::new(config))
+        }),
         plugin("DmsTransform", Vec::new(), |_| boxed(events::Dms)),
         plugin("JsonToMapTransform", json_to_map::keys(), |config| {
             boxed(json_to_map::JsonToMap::new(config))
         }),
-        plugin("KafkaMetadataTransform", fields::metadata_keys(), |config| {
-            boxed(fields::Metadata::new(config)?)
-        }),
+        plugin(
+            "KafkaMetadataTransform",
+            fields::metadata_keys(),
+            |config| boxed(fields::Metadata::new(config)?),
+        ),
     ]
 }
 
 /// Apache's classes always replace nulls, which falsifies captured rows.
 fn replace_null() -> Key {
-    keys::flag(REPLACE_NULL, false, "Whether a field that is null and has a default value gets that value.")
+    keys::flag(
+        REPLACE_NULL,
+        false,
+        "Whether a field that is null and has a default value gets that value.",
+    )
 }
 
 /// Adds fields to structs and maps.
@@ -47,7 +57,10 @@ struct Appender {
 
 impl Appender {
     fn new(replaces_null: bool) -> Self {
-        Self { replaces_null, schemas: PerSchema::default() }
+        Self {
+            replaces_null,
+            schemas: PerSchema::default(),
+        }
     }
 
     /// The schemas of `added` must be the same in all calls with the same schema of `data`.
@@ -55,7 +68,9 @@ impl Appender {
         const PURPOSE: &str = "adding fields";
         let Some(schema) = data.schema.take() else {
             let mut entries = take_map(data, PURPOSE)?;
-            added.into_iter().for_each(|(name, field)| put(&mut entries, &name, field.value));
+            added
+                .into_iter()
+                .for_each(|(name, field)| put(&mut entries, &name, field.value));
             data.value = Value::Map(entries.into());
             return Ok(());
         };
@@ -63,8 +78,13 @@ impl Appender {
         let extended = self.schemas.get(&schema, || {
             let mut all = Schema::structure().fields(schema.fields().into_iter().flatten());
             for (name, field) in &added {
-                all =
-                    all.field(name.clone(), field.schema.clone().expect("a field for a struct has a schema"));
+                all = all.field(
+                    name.clone(),
+                    field
+                        .schema
+                        .clone()
+                        .expect("a field for a struct has a schema"),
+                );
             }
             Ok(all.build_like(&schema)?.into())
         })?;
@@ -79,6 +99,12 @@ fn child_of(parent: &Data, schema: &Arc<Schema>, values: Vec<Value>) -> Data {
     if parent.schema.is_some() {
         return Data::new(Arc::clone(schema), Value::Struct(values.into()));
     }
-    let names = schema.fields().into_iter().flatten().map(|field| Value::String(field.name.clone()));
-    Data::schemaless(Value::map(names.zip(values).filter(|(_, value)| !value.is_null())))
+    let names = schema
+        .fields()
+        .into_iter()
+        .flatten()
+        .map(|field| Value::String(field.name.clone()));
+    Data::schemaless(Value::map(
+        names.zip(values).filter(|(_, value)| !value.is_null()),
+    ))
 }

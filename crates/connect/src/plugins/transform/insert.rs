@@ -24,15 +24,31 @@ enum Source {
 }
 
 const SOURCES: [(&str, Source, &str); 5] = [
-    ("topic.field", Source::Topic, "Name of the field for the record's topic."),
-    ("partition.field", Source::Partition, "Name of the field for the record's partition."),
+    (
+        "topic.field",
+        Source::Topic,
+        "Name of the field for the record's topic.",
+    ),
+    (
+        "partition.field",
+        Source::Partition,
+        "Name of the field for the record's partition.",
+    ),
     (
         "offset.field",
         Source::Offset,
         "Name of the field for the record's offset. Only sink connectors have it.",
     ),
-    ("timestamp.field", Source::Timestamp, "Name of the field for the record's timestamp."),
-    ("static.field", Source::Static, "Name of the field for the string in `static.value`."),
+    (
+        "timestamp.field",
+        Source::Timestamp,
+        "Name of the field for the record's timestamp.",
+    ),
+    (
+        "static.field",
+        Source::Static,
+        "Name of the field for the string in `static.value`.",
+    ),
 ];
 
 pub(super) fn definition() -> ConfigDef {
@@ -44,7 +60,10 @@ pub(super) fn definition() -> ConfigDef {
         definition = definition.define(keys::optional(key, &documentation));
     }
     definition
-        .define(keys::optional("static.value", "The string for the field in `static.field`."))
+        .define(keys::optional(
+            "static.value",
+            "The string for the field in `static.field`.",
+        ))
         .define(replace_null())
 }
 
@@ -74,14 +93,21 @@ impl InsertedField {
             Source::Offset => Schema::int64(),
             Source::Timestamp => Schema::timestamp(),
         };
-        Self { name: name.into(), schema: schema.with_optional(optional).into(), source }
+        Self {
+            name: name.into(),
+            schema: schema.with_optional(optional).into(),
+            source,
+        }
     }
 }
 
 impl Insert {
     pub(super) fn new(config: &Config, part: Part) -> Result<Self> {
-        let named =
-            |(key, source, _)| config.optional_string(key).map(|name| InsertedField::new(source, name));
+        let named = |(key, source, _)| {
+            config
+                .optional_string(key)
+                .map(|name| InsertedField::new(source, name))
+        };
         let fields: Vec<_> = SOURCES.into_iter().filter_map(named).collect();
         if fields.is_empty() {
             return Err(Error::new("No field insertion configured"));
@@ -93,7 +119,13 @@ impl Insert {
             )));
         }
         let (static_value, defaults) = (static_value.into(), config.boolean(REPLACE_NULL));
-        Ok(Self { part, fields, static_value, defaults, schemas: PerSchema::default() })
+        Ok(Self {
+            part,
+            fields,
+            static_value,
+            defaults,
+            schemas: PerSchema::default(),
+        })
     }
 
     /// The value of a field; null if the record has none.
@@ -103,7 +135,9 @@ impl Insert {
             Source::Partition => facts.partition.into(),
             Source::Offset => facts.offset.map(Value::Int64).ok_or_else(|| {
                 let found = "org.apache.kafka.connect.source.SourceRecord";
-                Error::new(format!("Only SinkRecord supported for [{PURPOSE}], found: {found}"))
+                Error::new(format!(
+                    "Only SinkRecord supported for [{PURPOSE}], found: {found}"
+                ))
             })?,
             Source::Timestamp => facts.timestamp.map_or(Value::Null, Value::Timestamp),
             Source::Static => self.static_value.clone(),
@@ -155,8 +189,9 @@ impl Transformation for Insert {
         }
         let updated = self.schemas.get(&schema, || {
             let old = Schema::structure().fields(schema.fields().into_iter().flatten());
-            let all =
-                self.fields.iter().fold(old, |all, field| all.field(&*field.name, Arc::clone(&field.schema)));
+            let all = self.fields.iter().fold(old, |all, field| {
+                all.field(&*field.name, Arc::clone(&field.schema))
+            });
             Ok(all.build_like(&schema)?.into())
         })?;
         data.schema = Some(Arc::clone(updated));

@@ -62,7 +62,10 @@ impl Transformation for Mask {
     }
 
     fn named_fields(&self) -> Vec<(&'static str, &str)> {
-        self.fields.iter().map(|field| ("fields", field.as_str())).collect()
+        self.fields
+            .iter()
+            .map(|field| ("fields", field.as_str()))
+            .collect()
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
@@ -98,8 +101,10 @@ fn replaced(value: &Value, replacement: &Text) -> Result<Value> {
         Value::Decimal(_) => {
             let number = replacement.parse::<Decimal>();
             return number.map(Into::into).map_err(|error| {
-                Error::new(format!("Unable to convert {replacement} (class java.lang.String) to number"))
-                    .because(error)
+                Error::new(format!(
+                    "Unable to convert {replacement} (class java.lang.String) to number"
+                ))
+                .because(error)
             });
         }
         Value::Int8(_) => Schema::int8(),
@@ -135,7 +140,10 @@ fn empty(value: &Value) -> Result<Value> {
         Value::Array(_) => Value::Array(Box::default()),
         Value::Map(_) => Value::Map(Box::default()),
         Value::Null | Value::Bytes(_) | Value::Struct(_) => {
-            return Err(Error::new(format!("Cannot mask value of type: class {}", value.java_class())));
+            return Err(Error::new(format!(
+                "Cannot mask value of type: class {}",
+                value.java_class()
+            )));
         }
     })
 }

@@ -32,7 +32,8 @@ impl SetMetadata {
     pub(super) fn new(config: &Config, part: Part) -> Result<Self> {
         let name = config.optional_string("schema.name").map(Text::from);
         let version = config.optional_int("schema.version");
-        let version = version.map(|version| i32::try_from(version).expect("the definition says INT"));
+        let version =
+            version.map(|version| i32::try_from(version).expect("the definition says INT"));
         if name.is_none() && version.is_none() {
             return Err(Error::new("Neither schema name nor version configured"));
         }
@@ -60,7 +61,8 @@ impl Transformation for SetMetadata {
             return Err(Error::new("Schema required for [updating schema metadata]"));
         };
         if matches!(data.value, Value::Struct(_)) {
-            data.value = Value::Struct(take_struct(data, schema.fields(), self.defaults, "")?.into());
+            data.value =
+                Value::Struct(take_struct(data, schema.fields(), self.defaults, "")?.into());
         }
         let updated = self.schemas.get(&schema, || {
             let mut updated = (*schema).clone();

@@ -3,7 +3,9 @@
 use super::{Part, PerSchema, REPLACE_NULL, names, put, replace_null, take_map, take_struct};
 use crate::{
     Result,
-    config_def::{Config, ConfigDef, Key, Policy, Refusal, Settings, Type, Value as Setting, Verdict},
+    config_def::{
+        Config, ConfigDef, Key, Policy, Refusal, Settings, Type, Value as Setting, Verdict,
+    },
     connector::Transformation,
     payload::Parts,
     record::Record,
@@ -14,25 +16,35 @@ use std::{collections::HashMap, mem, sync::Arc};
 pub(super) fn definition() -> ConfigDef {
     let list = |name| Key::new(name, Type::List).default("");
     ConfigDef::of(vec![
-        list("exclude")
-            .doc("Fields to remove, also if `include` names them. The old name `blacklist` works too."),
-        list("include")
-            .doc("Fields to keep. If none is named, all are kept. The old name `whitelist` works too."),
-        list("renames").doc("New names, as `old:new` with commas between them.").check(|value| match value {
-            Setting::List(pairs) => pairs.iter().try_for_each(|pair| match renaming(pair) {
-                Some(_) => Ok(()),
-                None => Err(format!("Invalid rename mapping: {pair}")),
+        list("exclude").doc(
+            "Fields to remove, also if `include` names them. The old name `blacklist` works too.",
+        ),
+        list("include").doc(
+            "Fields to keep. If none is named, all are kept. The old name `whitelist` works too.",
+        ),
+        list("renames")
+            .doc("New names, as `old:new` with commas between them.")
+            .check(|value| match value {
+                Setting::List(pairs) => pairs.iter().try_for_each(|pair| match renaming(pair) {
+                    Some(_) => Ok(()),
+                    None => Err(format!("Invalid rename mapping: {pair}")),
+                }),
+                _ => Ok(()),
             }),
-            _ => Ok(()),
-        }),
         replace_null(),
     ])
     .with_policy(
         Policy::new()
             .obey(["blacklist", "whitelist"])
             // A misspelled name would let a field through that should be removed.
-            .refuse(["exclude*"], "unknown setting; the fields to remove are in `exclude`")
-            .refuse(["include*"], "unknown setting; the fields to keep are in `include`"),
+            .refuse(
+                ["exclude*"],
+                "unknown setting; the fields to remove are in `exclude`",
+            )
+            .refuse(
+                ["include*"],
+                "unknown setting; the fields to keep are in `include`",
+            ),
     )
     .with_review(conflicts)
 }
@@ -46,17 +58,27 @@ fn conflicts(settings: &Settings) -> Vec<Verdict> {
     let conflict = |[new, old]: [&str; 2]| {
         let [new_fields, old_fields] = [new, old].map(|key| fields(settings, key));
         (!new_fields.is_empty() && !old_fields.is_empty() && new_fields != old_fields).then(|| {
-            let reason =
-                format!("it is the old name of `{new}`, which lists other fields; put them all into `{new}`");
+            let reason = format!(
+                "it is the old name of `{new}`, which lists other fields; put them all into `{new}`"
+            );
             Verdict::Refused(Refusal::new(old, &settings[old], reason))
         })
     };
-    [EXCLUDE, INCLUDE].into_iter().filter_map(conflict).collect()
+    [EXCLUDE, INCLUDE]
+        .into_iter()
+        .filter_map(conflict)
+        .collect()
 }
 
 fn fields(settings: &Settings, key: &str) -> Vec<Text> {
-    let list = settings.get(key).map(|list| list.trim()).filter(|list| !list.is_empty());
-    list.into_iter().flat_map(|list| list.split(',')).map(|name| name.trim().into()).collect()
+    let list = settings
+        .get(key)
+        .map(|list| list.trim())
+        .filter(|list| !list.is_empty());
+    list.into_iter()
+        .flat_map(|list| list.split(','))
+        .map(|name| name.trim().into())
+        .collect()
 }
 
 /// The fields that one setting lists.
@@ -68,8 +90,14 @@ struct FieldList {
 impl FieldList {
     fn new(config: &Config, [new, old]: [&'static str; 2]) -> Self {
         match names(config, new) {
-            listed if listed.is_empty() => Self { key: old, fields: fields(config.settings(), old) },
-            listed => Self { key: new, fields: listed },
+            listed if listed.is_empty() => Self {
+                key: old,
+                fields: fields(config.settings(), old),
+            },
+            listed => Self {
+                key: new,
+                fields: listed,
+            },
         }
     }
 
@@ -83,7 +111,8 @@ impl FieldList {
 }
 
 fn renaming(pair: &str) -> Option<(&str, &str)> {
-    pair.split_once(':').filter(|(old, new)| !old.is_empty() && !new.is_empty() && !new.contains(':'))
+    pair.split_once(':')
+        .filter(|(old, new)| !old.is_empty() && !new.is_empty() && !new.contains(':'))
 }
 
 pub(super) struct Replace {
@@ -102,7 +131,8 @@ struct Selection {
 
 impl Selection {
     fn keeps(&self, name: &str) -> bool {
-        !self.exclude.contains(name) && (self.include.fields.is_empty() || self.include.contains(name))
+        !self.exclude.contains(name)
+            && (self.include.fields.is_empty() || self.include.contains(name))
     }
 
     fn schema(&self, schema: &Schema) -> Result<(Arc<Schema>, Vec<usize>)> {
@@ -112,20 +142,31 @@ impl Selection {
             let name = self.renames.get(&field.name).unwrap_or(&field.name);
             all.field(name.clone(), Arc::clone(&field.schema))
         });
-        Ok((renamed.build_like(schema)?.into(), kept.iter().map(|field| field.index).collect()))
+        Ok((
+            renamed.build_like(schema)?.into(),
+            kept.iter().map(|field| field.index).collect(),
+        ))
     }
 }
 
 impl Replace {
     pub(super) fn new(config: &Config, part: Part) -> Result<Self> {
-        let renames = config.list("renames").iter().filter_map(|pair| renaming(pair));
+        let renames = config
+            .list("renames")
+            .iter()
+            .filter_map(|pair| renaming(pair));
         let renames = renames.map(|(old, new)| (old.into(), new.into())).collect();
         let selection = Selection {
             exclude: FieldList::new(config, EXCLUDE),
             include: FieldList::new(config, INCLUDE),
             renames,
         };
-        Ok(Self { part, selection, defaults: config.boolean(REPLACE_NULL), schemas: PerSchema::default() })
+        Ok(Self {
+            part,
+            selection,
+            defaults: config.boolean(REPLACE_NULL),
+            schemas: PerSchema::default(),
+        })
     }
 }
 
@@ -135,9 +176,17 @@ impl Transformation for Replace {
     }
 
     fn named_fields(&self) -> Vec<(&'static str, &str)> {
-        let Selection { exclude, include, renames } = &self.selection;
+        let Selection {
+            exclude,
+            include,
+            renames,
+        } = &self.selection;
         let renamed = renames.keys().map(|field| ("renames", field.as_str()));
-        exclude.named().chain(include.named()).chain(renamed).collect()
+        exclude
+            .named()
+            .chain(include.named())
+            .chain(renamed)
+            .collect()
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
@@ -152,7 +201,11 @@ impl Transformation for Replace {
                 match &key {
                     Value::String(name) if !self.selection.keeps(name) => {}
                     Value::String(name) => {
-                        put(&mut kept, self.selection.renames.get(name).unwrap_or(name), value);
+                        put(
+                            &mut kept,
+                            self.selection.renames.get(name).unwrap_or(name),
+                            value,
+                        );
                     }
                     _ => kept.push((key, value)),
                 }
@@ -161,9 +214,16 @@ impl Transformation for Replace {
             return Ok(Some(record));
         };
         let mut values = take_struct(data, schema.fields(), self.defaults, PURPOSE)?;
-        let (updated, indexes) = self.schemas.get(&schema, || self.selection.schema(&schema))?;
+        let (updated, indexes) = self
+            .schemas
+            .get(&schema, || self.selection.schema(&schema))?;
         data.schema = Some(Arc::clone(updated));
-        data.value = Value::Struct(indexes.iter().map(|&index| mem::take(&mut values[index])).collect());
+        data.value = Value::Struct(
+            indexes
+                .iter()
+                .map(|&index| mem::take(&mut values[index]))
+                .collect(),
+        );
         Ok(Some(record))
     }
 }

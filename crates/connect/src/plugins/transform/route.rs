@@ -20,7 +20,9 @@ pub(super) fn regex_definition() -> ConfigDef {
                 .doc("Regular expression that the whole name of the topic must match.")
                 .check(is_pattern),
         )
-        .define(key("replacement").doc("The new name. `$1` stands for what the first group matched."))
+        .define(
+            key("replacement").doc("The new name. `$1` stands for what the first group matched."),
+        )
 }
 
 /// Validates a setting that is a regular expression.
@@ -44,12 +46,20 @@ impl ByRegex {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let (regex, replacement) = (config.string("regex"), config.string("replacement"));
         let invalid = |error| Error::new(format!("Invalid regex: {error}"));
-        let (whole, first) =
-            (AnchoredPattern::new(regex).map_err(invalid)?, Pattern::new(regex).map_err(invalid)?);
+        let (whole, first) = (
+            AnchoredPattern::new(regex).map_err(invalid)?,
+            Pattern::new(regex).map_err(invalid)?,
+        );
         first.check_replacement(replacement).map_err(|error| {
-            Error::new(format!("Invalid value {replacement} for configuration replacement: {error}"))
+            Error::new(format!(
+                "Invalid value {replacement} for configuration replacement: {error}"
+            ))
         })?;
-        Ok(Self { whole, first, replacement: replacement.to_owned() })
+        Ok(Self {
+            whole,
+            first,
+            replacement: replacement.to_owned(),
+        })
     }
 }
 
@@ -59,11 +69,19 @@ impl Transformation for ByRegex {
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
-        let failed =
-            |error| Error::new(format!("cannot match the pattern `{}`: {error}", self.whole.as_str()));
+        let failed = |error| {
+            Error::new(format!(
+                "cannot match the pattern `{}`: {error}",
+                self.whole.as_str()
+            ))
+        };
         if self.whole.matches(&record.topic).map_err(failed)? {
             // As in Java, the whole name must match, but the first match inside it is what is replaced.
-            record.topic = self.first.replace_first(&record.topic, &self.replacement).map_err(failed)?.into();
+            record.topic = self
+                .first
+                .replace_first(&record.topic, &self.replacement)
+                .map_err(failed)?
+                .into();
         }
         Ok(Some(record))
     }
@@ -89,9 +107,14 @@ impl ByTimestamp {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let pattern = config.string("timestamp.format");
         let timestamp = SimpleDateFormat::new(pattern).map_err(|error| {
-            Error::new(format!("`{pattern}` is not a pattern of SimpleDateFormat: {error}"))
+            Error::new(format!(
+                "`{pattern}` is not a pattern of SimpleDateFormat: {error}"
+            ))
         })?;
-        Ok(Self { topic: config.string("topic.format").to_owned(), timestamp })
+        Ok(Self {
+            topic: config.string("topic.format").to_owned(),
+            timestamp,
+        })
     }
 }
 
@@ -101,11 +124,16 @@ impl Transformation for ByTimestamp {
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
-        let timestamp = record
-            .timestamp
-            .ok_or_else(|| Error::new(format!("Timestamp missing on record of topic {}", record.topic)))?;
+        let timestamp = record.timestamp.ok_or_else(|| {
+            Error::new(format!(
+                "Timestamp missing on record of topic {}",
+                record.topic
+            ))
+        })?;
         let named = self.topic.replace("${topic}", &record.topic);
-        record.topic = named.replace("${timestamp}", &self.timestamp.format(timestamp)).into();
+        record.topic = named
+            .replace("${timestamp}", &self.timestamp.format(timestamp))
+            .into();
         Ok(Some(record))
     }
 }

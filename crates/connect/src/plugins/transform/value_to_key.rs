@@ -1,6 +1,8 @@
 //! ValueToKey: makes the key out of fields of the value.
 
-use super::{PerSchema, REPLACE_NULL, check_parents, field_syntax, names, path_syntax, replace_null};
+use super::{
+    PerSchema, REPLACE_NULL, check_parents, field_syntax, names, path_syntax, replace_null,
+};
 use crate::{
     Error, Result,
     config_def::{Config, ConfigDef, Importance, Key, Type},
@@ -38,9 +40,13 @@ struct KeyLayout {
 
 impl ValueToKey {
     pub(super) fn new(config: &Config) -> Result<Self> {
-        let with_path = |name: Text| FieldPath::parse(&name, path_syntax(config)).map(|path| (name, path));
+        let with_path =
+            |name: Text| FieldPath::parse(&name, path_syntax(config)).map(|path| (name, path));
         Ok(Self {
-            fields: names(config, "fields").into_iter().map(with_path).collect::<Result<_, _>>()?,
+            fields: names(config, "fields")
+                .into_iter()
+                .map(with_path)
+                .collect::<Result<_, _>>()?,
             defaults: config.boolean(REPLACE_NULL),
             schemas: PerSchema::default(),
         })
@@ -53,7 +59,10 @@ impl Transformation for ValueToKey {
     }
 
     fn named_fields(&self) -> Vec<(&'static str, &str)> {
-        self.fields.iter().filter_map(|(_, path)| Some(("fields", path.steps().first()?.as_str()))).collect()
+        self.fields
+            .iter()
+            .filter_map(|(_, path)| Some(("fields", path.steps().first()?.as_str())))
+            .collect()
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
@@ -61,15 +70,27 @@ impl Transformation for ValueToKey {
             (None, Value::Map(_)) => {
                 let entry = |(name, path): &(Text, FieldPath)| {
                     check_parents(path, record.value.view())?;
-                    let value = path.in_value(record.value.view()).map(|found| found.value.clone());
+                    let value = path
+                        .in_value(record.value.view())
+                        .map(|found| found.value.clone());
                     Ok((Value::String(name.clone()), value.unwrap_or_default()))
                 };
-                Data::schemaless(Value::Map(self.fields.iter().map(entry).collect::<Result<_>>()?))
+                Data::schemaless(Value::Map(
+                    self.fields.iter().map(entry).collect::<Result<_>>()?,
+                ))
             }
             (Some(schema), value @ Value::Struct(_)) => {
-                let layout = self.schemas.get(schema, || key_layout(schema, &self.fields))?;
-                let values = layout.sources.iter().map(|steps| follow(value, steps, self.defaults));
-                Data::new(Arc::clone(&layout.schema), Value::Struct(values.collect::<Result<_>>()?))
+                let layout = self
+                    .schemas
+                    .get(schema, || key_layout(schema, &self.fields))?;
+                let values = layout
+                    .sources
+                    .iter()
+                    .map(|steps| follow(value, steps, self.defaults));
+                Data::new(
+                    Arc::clone(&layout.schema),
+                    Value::Struct(values.collect::<Result<_>>()?),
+                )
             }
             (schema, value) => {
                 let needed = match schema {
@@ -91,15 +112,19 @@ fn key_layout(schema: &Schema, fields: &[(Text, FieldPath)]) -> Result<KeyLayout
     for (name, path) in fields {
         let (mut parent, mut steps) = (schema, Vec::new());
         for step in path.steps() {
-            let field =
-                parent.field(step).ok_or_else(|| Error::new(format!("Field does not exist: {name}")))?;
+            let field = parent
+                .field(step)
+                .ok_or_else(|| Error::new(format!("Field does not exist: {name}")))?;
             steps.push(field.clone());
             parent = &field.schema;
         }
         key = key.field(name.clone(), parent.clone());
         sources.push(steps);
     }
-    Ok(KeyLayout { schema: key.build()?.into(), sources })
+    Ok(KeyLayout {
+        schema: key.build()?.into(),
+        sources,
+    })
 }
 
 /// Returns the value at the end of the steps. It is null if a struct on the way is null.
@@ -107,10 +132,16 @@ fn follow<'a>(mut value: &'a Value, steps: &'a [Field], defaults: bool) -> Resul
     for field in steps {
         let Some(inner) = value.as_struct().and_then(|values| values.get(field.index)) else {
             // Otherwise the key would not be a value of its schema.
-            steps.last().map_or(Ok(()), |last| last.schema.validate(&Value::Null))?;
+            steps
+                .last()
+                .map_or(Ok(()), |last| last.schema.validate(&Value::Null))?;
             return Ok(Value::Null);
         };
-        value = field.schema.default().filter(|_| defaults && inner.is_null()).unwrap_or(inner);
+        value = field
+            .schema
+            .default()
+            .filter(|_| defaults && inner.is_null())
+            .unwrap_or(inner);
     }
     Ok(value.clone())
 }

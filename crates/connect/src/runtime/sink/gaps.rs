@@ -27,27 +27,44 @@ pub(super) struct Gap {
 impl Gap {
     fn of(error: &client::Error) -> Option<Self> {
         let (partition, offset, resume) = match error {
-            client::Error::OffsetOutOfRange { partition, offset, earliest, .. } => {
-                (partition, *offset, *earliest)
-            }
-            client::Error::LogTruncated { partition, offset, divergent } => {
-                (partition, *offset, divergent.unwrap_or(0))
-            }
+            client::Error::OffsetOutOfRange {
+                partition,
+                offset,
+                earliest,
+                ..
+            } => (partition, *offset, *earliest),
+            client::Error::LogTruncated {
+                partition,
+                offset,
+                divergent,
+            } => (partition, *offset, divergent.unwrap_or(0)),
             _ => return None,
         };
         let (topic, number) = partition.rsplit_once('-')?;
-        Some(Self { at: TopicPartition::new(topic, number.parse().ok()?), offset, resume })
+        Some(Self {
+            at: TopicPartition::new(topic, number.parse().ok()?),
+            offset,
+            resume,
+        })
     }
 }
 
 impl Sink {
     /// Handles an error of the consumer.
-    pub(super) async fn recover(&mut self, consumer: &mut Consumer, error: client::Error) -> Result<()> {
-        let Some(gap) = Gap::of(&error) else { return Err(error.into()) };
+    pub(super) async fn recover(
+        &mut self,
+        consumer: &mut Consumer,
+        error: client::Error,
+    ) -> Result<()> {
+        let Some(gap) = Gap::of(&error) else {
+            return Err(error.into());
+        };
         let Gap { at, offset, resume } = &gap;
         // The partition may have been moved since.
         if !consumer.assignment().contains(at)
-            || consumer.position(at).is_some_and(|position| position.offset != *offset)
+            || consumer
+                .position(at)
+                .is_some_and(|position| position.offset != *offset)
         {
             return Ok(());
         }
@@ -116,7 +133,10 @@ impl Sink {
 
     fn warn_until(&self, message: String, expiry: Option<Instant>) {
         tracing::warn!(task = %self.context.id, "{message}");
-        self.context.metrics.health().warn(message, expiry.map(Instant::into_std));
+        self.context
+            .metrics
+            .health()
+            .warn(message, expiry.map(Instant::into_std));
     }
 
     /// Moves the group to where the logs have parted, because nobody can find that place once they have grown again.
@@ -127,12 +147,20 @@ impl Sink {
             "the log of {at} has lost its end: the sink was at offset {offset}, and may have written records that Kafka no longer has; \
              it would go on at offset {resume}"
         );
-        let (mut resumes, deadline) =
-            (gaps.into_iter().map(|gap| (gap.at, gap.resume)).collect_map(), Instant::now() + SURVEY_TIME);
+        let (mut resumes, deadline) = (
+            gaps.into_iter()
+                .map(|gap| (gap.at, gap.resume))
+                .collect_map(),
+            Instant::now() + SURVEY_TIME,
+        );
         while Instant::now() < deadline
             && let Ok(event) = timeout_at(deadline, consumer.next_event()).await
         {
-            let gap = event.err().as_ref().and_then(Gap::of).filter(|gap| gap.resume < gap.offset);
+            let gap = event
+                .err()
+                .as_ref()
+                .and_then(Gap::of)
+                .filter(|gap| gap.resume < gap.offset);
             resumes.extend(gap.map(|gap| (gap.at, gap.resume)));
         }
         if resumes.len() > 1 {
@@ -144,20 +172,30 @@ impl Sink {
         }
         let commit = |(at, resume): (TopicPartition, i64)| {
             // What the sink has not made durable comes again.
-            let offset = self.committed.get(&at).map_or(0, |committed| resume.min(*committed));
+            let offset = self
+                .committed
+                .get(&at)
+                .map_or(0, |committed| resume.min(*committed));
             self.taken.remove(&at);
-            let commit = self.logs.commit(&at, offset.into(), Some((TRUNCATED, id.as_str().into())));
+            let commit =
+                self.logs
+                    .commit(&at, offset.into(), Some((TRUNCATED, id.as_str().into())));
             (at, commit)
         };
         let commits = resumes.into_iter().map(commit).collect_map();
         if let Err(error) = consumer.commit_offsets(&commits).await {
-            message += &format!("; set that offset yourself, because it could not be committed: {error}");
+            message +=
+                &format!("; set that offset yourself, because it could not be committed: {error}");
         }
         Error::loss(&id, message)
     }
 
     /// Writes what was read of a deleted topic, and begins with the new one of its name.
-    pub(super) async fn follow_new_topic(&mut self, consumer: &mut Consumer, topic: &str) -> Result<()> {
+    pub(super) async fn follow_new_topic(
+        &mut self,
+        consumer: &mut Consumer,
+        topic: &str,
+    ) -> Result<()> {
         while self.has_records() && !self.context.is_paused() {
             if self.batch.is_empty() {
                 self.convert().await?;
@@ -167,13 +205,19 @@ impl Sink {
             }
         }
         self.commit(consumer).await?;
-        let partitions: Vec<_> = self.partitions.iter().filter(|at| *at.topic == *topic).cloned().collect();
+        let partitions: Vec<_> = self
+            .partitions
+            .iter()
+            .filter(|at| *at.topic == *topic)
+            .cloned()
+            .collect();
         self.give_up(&partitions).await?;
         let old = self.logs.forget(topic);
         self.note_new_topic(topic, &old.to_string())?;
         let (count, assignment) = (self.logs.partition_count(topic), consumer.assignment());
         let exists = |at: &TopicPartition| {
-            assignment.contains(at) && usize::try_from(at.partition).is_ok_and(|index| index < count)
+            assignment.contains(at)
+                && usize::try_from(at.partition).is_ok_and(|index| index < count)
         };
         let partitions: Vec<_> = partitions.into_iter().filter(exists).collect();
         consumer.seek_to(&partitions, Start::Earliest).await?;

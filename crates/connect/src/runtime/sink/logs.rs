@@ -61,7 +61,8 @@ impl Logs {
             };
             self.ids.insert(topic.clone(), id);
             if !id.is_none() {
-                self.new_identities.push((topic.clone(), self.identity(topic)));
+                self.new_identities
+                    .push((topic.clone(), self.identity(topic)));
             }
         }
         Ok(self.identity(topic))
@@ -77,12 +78,23 @@ impl Logs {
     }
 
     pub(super) fn partition_count(&self, topic: &str) -> usize {
-        self.cluster.metadata().topics.get(topic).map_or(0, |topic| topic.partitions.len())
+        self.cluster
+            .metadata()
+            .topics
+            .get(topic)
+            .map_or(0, |topic| topic.partitions.len())
     }
 
     fn identity(&self, topic: &str) -> TopicIdentity {
-        let topic_id = self.ids.get(topic).filter(|id| !id.is_none()).map(ToString::to_string);
-        TopicIdentity { cluster_id: self.cluster.metadata().cluster_id.clone(), topic_id }
+        let topic_id = self
+            .ids
+            .get(topic)
+            .filter(|id| !id.is_none())
+            .map(ToString::to_string);
+        TopicIdentity {
+            cluster_id: self.cluster.metadata().cluster_id.clone(),
+            topic_id,
+        }
     }
 
     /// Returns a topic that has another id now.
@@ -91,7 +103,11 @@ impl Logs {
         if Arc::ptr_eq(&metadata, &self.checked) {
             return None;
         }
-        let topic = self.ids.keys().find(|topic| self.is_recreated(topic)).cloned();
+        let topic = self
+            .ids
+            .keys()
+            .find(|topic| self.is_recreated(topic))
+            .cloned();
         if topic.is_none() {
             self.checked = metadata;
         }
@@ -99,10 +115,17 @@ impl Logs {
     }
 
     pub(super) fn is_recreated(&self, topic: &str) -> bool {
-        let present = self.cluster.metadata().topics.get(topic).map(|topic| topic.id);
+        let present = self
+            .cluster
+            .metadata()
+            .topics
+            .get(topic)
+            .map(|topic| topic.id);
         present
             .zip(self.ids.get(topic))
-            .is_some_and(|(present, known)| !present.is_none() && !known.is_none() && present != *known)
+            .is_some_and(|(present, known)| {
+                !present.is_none() && !known.is_none() && present != *known
+            })
     }
 
     /// Returns the commit of a position. `note` is one more member for its metadata.
@@ -133,10 +156,10 @@ impl Logs {
         let text = |name: &str| metadata[name].as_str().map(str::to_owned);
         let mut position = CommittedPosition::default();
         position.offset = commit.offset;
-        match self
-            .identity(&at.topic)
-            .change_since(&TopicIdentity { cluster_id: text("cluster_id"), topic_id: text("topic_id") })
-        {
+        match self.identity(&at.topic).change_since(&TopicIdentity {
+            cluster_id: text("cluster_id"),
+            topic_id: text("topic_id"),
+        }) {
             Some(TopicChange::Recreated) => return Ok(None),
             // A mirror translates the offset, and copies the metadata.
             Some(TopicChange::OtherCluster) => {}

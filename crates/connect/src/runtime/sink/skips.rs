@@ -15,12 +15,29 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Sink {
     /// Fails with a loss if a seek to one of these offsets would pass records that the task has not written.
-    pub(super) async fn check_skips(&mut self, consumer: &mut Consumer, targets: &Offsets) -> Result<()> {
+    pub(super) async fn check_skips(
+        &mut self,
+        consumer: &mut Consumer,
+        targets: &Offsets,
+    ) -> Result<()> {
         let mut gaps = Vec::new();
-        for (at, &offset) in targets.iter().filter(|(at, _)| self.partitions.contains(*at)) {
-            let first = self.batch.iter().find(|record| record.at == *at).map(|record| &record.offset);
-            let resume = *first.or(self.taken.get(at)).or(self.committed.get(at)).unwrap_or(&0);
-            let last = self.task.last_written(at).filter(|last| (resume..offset).contains(&last.offset));
+        for (at, &offset) in targets
+            .iter()
+            .filter(|(at, _)| self.partitions.contains(*at))
+        {
+            let first = self
+                .batch
+                .iter()
+                .find(|record| record.at == *at)
+                .map(|record| &record.offset);
+            let resume = *first
+                .or(self.taken.get(at))
+                .or(self.committed.get(at))
+                .unwrap_or(&0);
+            let last = self
+                .task
+                .last_written(at)
+                .filter(|last| (resume..offset).contains(&last.offset));
             let Some(last) = last else { continue };
             match is_in_log(&self.logs.cluster, at, last).await? {
                 Some(true) => {}
@@ -37,9 +54,14 @@ impl Sink {
         }
         // One decision also covers the partitions that the task has not looked at yet.
         for (at, &offset) in &self.committed {
-            let is_known = targets.contains_key(at) || self.batch.iter().any(|record| record.at == *at);
+            let is_known =
+                targets.contains_key(at) || self.batch.iter().any(|record| record.at == *at);
             if !is_known && self.taken.get(at) <= Some(&offset) {
-                gaps.push(Gap { at: at.clone(), offset, resume: offset });
+                gaps.push(Gap {
+                    at: at.clone(),
+                    offset,
+                    resume: offset,
+                });
             }
         }
         Err(self.lose_tails(consumer, gaps).await)
@@ -47,10 +69,21 @@ impl Sink {
 }
 
 /// Returns whether a log has this record. `None` if it has no record at that offset, as after compaction.
-async fn is_in_log(cluster: &Cluster, at: &TopicPartition, wanted: Fingerprint) -> Result<Option<bool>> {
-    let config = Config { on_out_of_range: OnOutOfRange::Fail, prefetch: 0, ..Config::default() };
+async fn is_in_log(
+    cluster: &Cluster,
+    at: &TopicPartition,
+    wanted: Fingerprint,
+) -> Result<Option<bool>> {
+    let config = Config {
+        on_out_of_range: OnOutOfRange::Fail,
+        prefetch: 0,
+        ..Config::default()
+    };
     let mut reader = Consumer::new(cluster, config);
-    match reader.assign(&[(at.clone(), Start::Offset(wanted.offset))], End::Latest).await {
+    match reader
+        .assign(&[(at.clone(), Start::Offset(wanted.offset))], End::Latest)
+        .await
+    {
         Err(client::Error::OffsetOutOfRange { latest, .. }) => {
             return Ok((wanted.offset > latest).then_some(false));
         }
@@ -60,7 +93,9 @@ async fn is_in_log(cluster: &Cluster, at: &TopicPartition, wanted: Fingerprint) 
         return Ok(Some(false));
     }
     while !reader.is_finished() {
-        let Some(batch) = reader.poll(READ_TIMEOUT).await? else { continue };
+        let Some(batch) = reader.poll(READ_TIMEOUT).await? else {
+            continue;
+        };
         if let Some(record) = batch.into_records().next().transpose()? {
             return Ok((record.offset == wanted.offset).then(|| Fingerprint::of(&record) == wanted));
         }

@@ -59,8 +59,19 @@ impl PreparedRecord {
 
     /// Keeps it for a dead letter.
     pub(super) fn retain(self, from: Origin<'_>) -> RetainedRecord {
-        let Self { topic, partition, timestamp, encoded } = self;
-        RetainedRecord { topic, partition, timestamp, encoded, from: (from.0.clone(), from.1.cloned()) }
+        let Self {
+            topic,
+            partition,
+            timestamp,
+            encoded,
+        } = self;
+        RetainedRecord {
+            topic,
+            partition,
+            timestamp,
+            encoded,
+            from: (from.0.clone(), from.1.cloned()),
+        }
     }
 }
 
@@ -76,7 +87,9 @@ pub(crate) async fn prepare(
     let transformed = opened.and_then(|()| context.transform(record));
     if let Ok(Some(record)) = &transformed {
         // This comes before the converters, which can register a schema for the topic.
-        context.writable_topics.require(&context.guard, &record.topic)?;
+        context
+            .writable_topics
+            .require(&context.guard, &record.topic)?;
     }
     let (record, failure) = match transformed {
         Ok(Some(record)) => match context.repeat(|chain| chain.encode(&record)).await {
@@ -86,7 +99,8 @@ pub(crate) async fn prepare(
         Ok(None) => return Ok(Preparation::Dropped),
         Err(failure) => (original, failure),
     };
-    let letter = record.and_then(|record| letter_of(context, dead_letters, &record, from, &failure));
+    let letter =
+        record.and_then(|record| letter_of(context, dead_letters, &record, from, &failure));
     context.skip(failure, &place(from.0, from.1))?;
     Ok(Preparation::Refused(letter))
 }
@@ -99,7 +113,11 @@ pub(crate) fn unreadable(
     error: Error,
 ) -> Result<Option<DeadLetter>> {
     let from = (&record.partition, record.offset.as_ref());
-    let failure = Failure { stage: Stage::TaskPoll, class: "the task".to_owned(), error };
+    let failure = Failure {
+        stage: Stage::TaskPoll,
+        class: "the task".to_owned(),
+        error,
+    };
     let letter = letter_of(context, dead_letters, &record.record, from, &failure);
     context.skip(failure, &place(from.0, from.1))?;
     Ok(letter)
@@ -115,10 +133,22 @@ fn letter_of(
 ) -> Option<DeadLetter> {
     let queue = dead_letters?.topic.as_str();
     // No schema may be registered for a topic that the owner may not write.
-    let is_foreign = !context.guard.has(web::Operation::Write.on_topic(&*record.topic));
-    let renamed = is_foreign.then(|| Record { topic: queue.into(), ..record.clone() });
-    let encoded = context.chain.encode_or_describe(renamed.as_ref().unwrap_or(record));
-    letter(context, dead_letters, &PreparedRecord::new(record, encoded).retain(from), failure)
+    let is_foreign = !context
+        .guard
+        .has(web::Operation::Write.on_topic(&*record.topic));
+    let renamed = is_foreign.then(|| Record {
+        topic: queue.into(),
+        ..record.clone()
+    });
+    let encoded = context
+        .chain
+        .encode_or_describe(renamed.as_ref().unwrap_or(record));
+    letter(
+        context,
+        dead_letters,
+        &PreparedRecord::new(record, encoded).retain(from),
+        failure,
+    )
 }
 
 /// Makes a dead letter of a record, if records may be skipped.

@@ -29,11 +29,18 @@ pub(super) struct ConnectorRun {
 impl ConnectorRun {
     /// Runs the connector until it must stop, and starts it again after each failure.
     pub(super) async fn supervise(self: Arc<Self>) {
-        let Some((secrets, resolved)) = self.resolve().await else { return };
+        let Some((secrets, resolved)) = self.resolve().await else {
+            return;
+        };
         let mut timer = RestartTimer::new(self.shared.restarts(&resolved), Instant::now());
-        while let Err(error) = isolated(Box::pin(self.clone().generate_task_configs(resolved.clone()))).await
+        while let Err(error) = isolated(Box::pin(
+            self.clone().generate_task_configs(resolved.clone()),
+        ))
+        .await
         {
-            self.report(Err(secrets.hide(&timer.note_failure(Instant::now(), error.into()))));
+            self.report(Err(
+                secrets.hide(&timer.note_failure(Instant::now(), error.into()))
+            ));
             if self.wait_for_restart(&mut timer).await.is_none() {
                 return;
             }
@@ -43,8 +50,11 @@ impl ConnectorRun {
     /// Looks up the references. With an owner, it tries again, because the cluster or a right can come back.
     async fn resolve(&self) -> Option<(Secrets, Settings)> {
         let has_owner = self.written.contains_key(OWNER);
-        let restarts =
-            if has_owner { self.shared.restarts_as_written(&self.written) } else { <_>::default() };
+        let restarts = if has_owner {
+            self.shared.restarts_as_written(&self.written)
+        } else {
+            <_>::default()
+        };
         let mut timer = RestartTimer::new(restarts, Instant::now());
         loop {
             match self.shared.resolve_with_secrets(&self.written).await {
@@ -70,7 +80,9 @@ impl ConnectorRun {
         let notices = review::stored(&shared.catalogue, &shared.defaults, &settings)?;
         // In standalone mode, the request that created the connector has just logged them.
         if shared.defaults.is_distributed {
-            notices.iter().for_each(|notice| tracing::warn!(connector = self.name, "{notice}"));
+            notices
+                .iter()
+                .for_each(|notice| tracing::warn!(connector = self.name, "{notice}"));
         }
         let guard = admit(shared, &self.written).await?;
         let max_tasks = shared.parse(&settings)?.count("tasks.max");
@@ -78,8 +90,15 @@ impl ConnectorRun {
         let work = async {
             loop {
                 let tasks = connector.tasks(max_tasks).await?;
-                let tasks = tasks.into_iter().map(|own| as_written(own, &self.written, &settings)).collect();
-                self.report(within_limit(&self.name, tasks, shared.task_limit(&settings)));
+                let tasks = tasks
+                    .into_iter()
+                    .map(|own| as_written(own, &self.written, &settings))
+                    .collect();
+                self.report(within_limit(
+                    &self.name,
+                    tasks,
+                    shared.task_limit(&settings),
+                ));
                 connector.changed().await?;
             }
         };
@@ -93,17 +112,27 @@ impl ConnectorRun {
     fn report(&self, tasks: Result<Vec<Settings>, String>) {
         self.startup.end(tasks.is_ok());
         if let Err(trace) = &tasks {
-            tracing::error!(connector = self.name, error = trace, "the connector has failed");
+            tracing::error!(
+                connector = self.name,
+                error = trace,
+                "the connector has failed"
+            );
         }
-        let _ =
-            self.reports.send(Event::Report(TaskConfigs { name: self.name.clone(), run: self.run, tasks }));
+        let _ = self.reports.send(Event::Report(TaskConfigs {
+            name: self.name.clone(),
+            run: self.run,
+            tasks,
+        }));
     }
 }
 
 /// Puts references back where a connector handed on what they stand for, so that nobody sees secrets in a task's settings.
 fn as_written(mut own: Settings, written: &Settings, resolved: &Settings) -> Settings {
     for (key, value) in &mut own {
-        if let Some(reference) = written.get(key).filter(|_| resolved.get(key) == Some(value)) {
+        if let Some(reference) = written
+            .get(key)
+            .filter(|_| resolved.get(key) == Some(value))
+        {
             value.clone_from(reference);
         }
     }

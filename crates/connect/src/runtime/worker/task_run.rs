@@ -60,11 +60,17 @@ pub(super) struct TaskRun {
 impl TaskRun {
     /// Runs the task until it must stop, and reports a failure.
     pub(super) async fn supervise(self: Arc<Self>) {
-        let Err(cause) = self.outcome().await else { return };
+        let Err(cause) = self.outcome().await else {
+            return;
+        };
         self.startup.end(false);
-        let error = without_record(&cause.trace).filter(|_| self.hides_records()).unwrap_or(&cause.trace);
+        let error = without_record(&cause.trace)
+            .filter(|_| self.hides_records())
+            .unwrap_or(&cause.trace);
         tracing::error!(task = %self.id, error, "the task has failed");
-        let _ = self.reports.send(Event::TaskFailure(self.id.clone(), self.run, cause));
+        let _ = self
+            .reports
+            .send(Event::TaskFailure(self.id.clone(), self.run, cause));
     }
 
     /// Whether the log leaves out why a record has failed. With a login, not all who read the log may read the topics.
@@ -82,7 +88,11 @@ impl TaskRun {
         let work: Step<'static, Result<()>> =
             Box::pin(self.clone().work_unless_lost(resolved, secrets.clone()));
         let mut work = tokio::spawn(work);
-        let grace = self.shared.config.millis("task.shutdown.graceful.timeout.ms").unwrap_or_default();
+        let grace = self
+            .shared
+            .config
+            .millis("task.shutdown.graceful.timeout.ms")
+            .unwrap_or_default();
         let overdue = async {
             stop_requested(self.commands.clone()).await;
             sleep(grace).await;
@@ -101,19 +111,30 @@ impl TaskRun {
 
     /// Fails with the stored losses of the connector, or runs the task and stores its loss.
     async fn work_unless_lost(self: Arc<Self>, settings: Settings, secrets: Secrets) -> Result<()> {
-        let (losses, metrics) =
-            (Losses::new(&*self.shared.offsets, &self.id.connector), self.shared.metrics.of(&self.id));
+        let (losses, metrics) = (
+            Losses::new(&*self.shared.offsets, &self.id.connector),
+            self.shared.metrics.of(&self.id),
+        );
         let accepted = losses.check().await;
-        metrics.health().has_loss = accepted.as_ref().is_err_and(|error| !error.allows_restart());
+        metrics.health().has_loss = accepted
+            .as_ref()
+            .is_err_and(|error| !error.allows_restart());
         let Err(error) = Box::pin(self.work(settings, secrets.clone(), &accepted?)).await else {
             return Ok(());
         };
-        let Some(id) = error.loss_id() else { return Err(error) };
+        let Some(id) = error.loss_id() else {
+            return Err(error);
+        };
         metrics.health().has_loss = true;
         Err(losses.record(id, &secrets.hide(&error.trace())).await)
     }
 
-    async fn work(&self, settings: Settings, secrets: Secrets, accepted: &AcceptedLosses) -> Result<()> {
+    async fn work(
+        &self,
+        settings: Settings,
+        secrets: Secrets,
+        accepted: &AcceptedLosses,
+    ) -> Result<()> {
         let shared = &self.shared;
         // In distributed mode, tasks start from stored settings, also if their connector has failed.
         review::stored(&shared.catalogue, &shared.defaults, &settings)?;
@@ -132,7 +153,13 @@ impl TaskRun {
                 (
                     self.sources.run(
                         shared,
-                        Source { context, task, topics, dead_letters, support },
+                        Source {
+                            context,
+                            task,
+                            topics,
+                            dead_letters,
+                            support,
+                        },
                         &config,
                     ),
                     cluster,
@@ -141,9 +168,14 @@ impl TaskRun {
             Task::Sink(mut task) => {
                 task.accept_losses(accepted);
                 let dead_letters = DeadLetters::open(&shared.clients, &config).await?;
-                let (cluster, own) = shared.clients.consumer_config(&self.id.connector, &settings).await?;
+                let (cluster, own) = shared
+                    .clients
+                    .consumer_config(&self.id.connector, &settings)
+                    .await?;
                 // The worker's own settings can name another group.
-                guard.require(web::Operation::Read.on_group(own.group_id.clone().unwrap_or_default()))?;
+                guard.require(
+                    web::Operation::Read.on_group(own.group_id.clone().unwrap_or_default()),
+                )?;
                 let logs = Logs::new(
                     cluster.clone(),
                     shared.offsets.clone(),
@@ -152,7 +184,10 @@ impl TaskRun {
                     accepted.clone(),
                 );
                 let consumer = Consumer::new(&cluster, own);
-                (Box::pin(Sink::new(context, task, dead_letters, logs).run(consumer, &config)), cluster)
+                (
+                    Box::pin(Sink::new(context, task, dead_letters, logs).run(consumer, &config)),
+                    cluster,
+                )
             }
         };
         let denial = select! {
@@ -161,7 +196,10 @@ impl TaskRun {
             denial = guard.revoked() => denial,
         };
         // The loop stops at its next step. It commits what it has moved, so that this is not repeated.
-        let grace = shared.config.millis("task.shutdown.graceful.timeout.ms").unwrap_or_default();
+        let grace = shared
+            .config
+            .millis("task.shutdown.graceful.timeout.ms")
+            .unwrap_or_default();
         worse(Err(denial), timeout(grace, run).await.unwrap_or(Ok(())))
     }
 
@@ -170,10 +208,14 @@ impl TaskRun {
         let (admin, metrics) = (Admin::new(cluster), self.shared.metrics.of(&self.id));
         loop {
             sleep(PROBE_INTERVAL).await;
-            let response =
-                timeout(PROBE_INTERVAL, admin.describe_cluster(DescribeClusterOptions::default())).await;
-            metrics.health().is_kafka_silent =
-                response.ok().is_none_or(|response| response.is_err_and(|error| error.is_timeout()));
+            let response = timeout(
+                PROBE_INTERVAL,
+                admin.describe_cluster(DescribeClusterOptions::default()),
+            )
+            .await;
+            metrics.health().is_kafka_silent = response
+                .ok()
+                .is_none_or(|response| response.is_err_and(|error| error.is_timeout()));
         }
     }
 
@@ -185,8 +227,14 @@ impl TaskRun {
             chain: Chain::new(&shared.catalogue, &shared.config, config.settings())?,
             policy: Policy::new(config),
             stall: config.millis("task.stall.timeout.ms"),
-            flush_interval: shared.config.millis("offset.flush.interval.ms").unwrap_or(Duration::MAX),
-            flush_timeout: shared.config.millis("offset.flush.timeout.ms").unwrap_or_default(),
+            flush_interval: shared
+                .config
+                .millis("offset.flush.interval.ms")
+                .unwrap_or(Duration::MAX),
+            flush_timeout: shared
+                .config
+                .millis("offset.flush.timeout.ms")
+                .unwrap_or_default(),
             budget: shared.budget.clone(),
             metrics: shared.metrics.of(&self.id),
             startup: self.startup.clone(),

@@ -10,11 +10,18 @@ use std::{fs, path::Path};
 /// Reviews a worker. `expected` has the keys without effect, or the refused ones, each behind `!`.
 #[track_caller]
 fn check(given: &str, expected: &str) {
-    let pairs = given.split_whitespace().map(|pair| pair.split_once('=').unwrap());
-    let settings = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    let pairs = given
+        .split_whitespace()
+        .map(|pair| pair.split_once('=').unwrap());
+    let settings = pairs
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .collect();
     let found: Vec<_> = match review_settings(&Catalogue::new(Vec::new()), &settings) {
         Ok(notices) => notices.into_iter().map(|notice| notice.key).collect(),
-        Err(Refusals(refusals)) => refusals.iter().map(|refusal| format!("!{}", refusal.key)).collect(),
+        Err(Refusals(refusals)) => refusals
+            .iter()
+            .map(|refusal| format!("!{}", refusal.key))
+            .collect(),
     };
     assert_eq!(found.join(" "), expected);
 }
@@ -50,16 +57,28 @@ fn protection_that_the_worker_lacks_is_refused() {
 #[test]
 fn exactly_once_needs_distributed_mode() {
     for value in ["preparing", "ENABLED"] {
-        check(&format!("exactly.once.source.support={value}"), "!exactly.once.source.support");
-        check(&format!("group.id=g exactly.once.source.support={value}"), "");
+        check(
+            &format!("exactly.once.source.support={value}"),
+            "!exactly.once.source.support",
+        );
+        check(
+            &format!("group.id=g exactly.once.source.support={value}"),
+            "",
+        );
     }
-    check("group.id=g exactly.once.source.support=enabled producer.acks=1", "!producer.acks");
+    check(
+        "group.id=g exactly.once.source.support=enabled producer.acks=1",
+        "!producer.acks",
+    );
     check("producer.transactional.id=a", "producer.transactional.id");
 }
 
 #[test]
 fn values_that_ask_for_what_happens_anyway_are_accepted() {
-    check("rest.extension.classes= admin.listeners= ssl.client.auth=none rest.advertised.listener=HTTP", "");
+    check(
+        "rest.extension.classes= admin.listeners= ssl.client.auth=none rest.advertised.listener=HTTP",
+        "",
+    );
     check(
         "group.id=g exactly.once.source.support=DISABLED inter.worker.key.size=256 config.storage.segment.ms=1",
         "",
@@ -77,7 +96,10 @@ fn a_login_needs_signed_requests_and_https_a_certificate() {
         "listeners=https://localhost:8443 ssl.keystore.location=a ssl.cipher.suites=TLS_AES_256_GCM_SHA384",
         "",
     );
-    check("group.id=g mainstem.http.authentication=cluster connect.protocol=eager", "!connect.protocol");
+    check(
+        "group.id=g mainstem.http.authentication=cluster connect.protocol=eager",
+        "!connect.protocol",
+    );
 }
 
 #[test]
@@ -93,8 +115,14 @@ fn settings_without_effect_are_named() {
         check(given, given.split('=').next().unwrap());
     }
     check("offset.storage.file.filename=offsets", "");
-    check("group.id=g offset.storage.file.filename=offsets", "offset.storage.file.filename");
-    check("listeners=http://localhost:1,http://localhost:2", "http://localhost:2");
+    check(
+        "group.id=g offset.storage.file.filename=offsets",
+        "offset.storage.file.filename",
+    );
+    check(
+        "listeners=http://localhost:1,http://localhost:2",
+        "http://localhost:2",
+    );
 }
 
 /// The settings of Kafka's worker that ours does not define, without those of its clients.
@@ -123,35 +151,59 @@ const OF_SOURCES: &[&str] = &["connector.plugin.version"];
 
 #[test]
 fn every_setting_of_kafka_has_a_rule() {
-    let (worker, source) =
-        (definition().policy(), connector::definition(Kind::Source, &Defaults::default()).policy());
-    OF_STANDALONE_MODE.iter().chain(OF_DISTRIBUTED_MODE).for_each(|key| assert!(worker.knows(key), "{key}"));
-    OF_SOURCES.iter().for_each(|key| assert!(source.knows(key), "{key}"));
+    let (worker, source) = (
+        definition().policy(),
+        connector::definition(Kind::Source, &Defaults::default()).policy(),
+    );
+    OF_STANDALONE_MODE
+        .iter()
+        .chain(OF_DISTRIBUTED_MODE)
+        .for_each(|key| assert!(worker.knows(key), "{key}"));
+    OF_SOURCES
+        .iter()
+        .for_each(|key| assert!(source.knows(key), "{key}"));
 }
 
 #[test]
 fn every_obeyed_setting_is_read() {
     let connector = |kind| connector::definition(kind, &Defaults::default()).policy();
-    let policies = [definition().policy(), connector(Kind::Source), connector(Kind::Sink)];
+    let policies = [
+        definition().policy(),
+        connector(Kind::Source),
+        connector(Kind::Sink),
+    ];
     // These are read behind their prefix.
     let is_read_otherwise = |key: &&str| key.ends_with(".storage.replication.factor");
     let of_port = web::Dialect::Connect.policy();
-    let keys =
-        policies.iter().flat_map(Policy::obeyed).filter(|key| !is_read_otherwise(key) && !of_port.knows(key));
+    let keys = policies
+        .iter()
+        .flat_map(Policy::obeyed)
+        .filter(|key| !is_read_otherwise(key) && !of_port.knows(key));
     testkit::check_settings_are_read(keys, concat!(env!("CARGO_MANIFEST_DIR"), "/src"));
 }
 
 #[test]
 fn the_reference_page_is_fresh() {
     let exactly_once = crate::settings::exactly_once::SourceSupport::Enabled;
-    let defaults = Defaults { is_distributed: true, exactly_once, ..Defaults::default() };
+    let defaults = Defaults {
+        is_distributed: true,
+        exactly_once,
+        ..Defaults::default()
+    };
     let connector = |kind| connector::definition(kind, &defaults);
     let (source, sink) = (connector(Kind::Source), connector(Kind::Sink));
     let select = |all: &ConfigDef, is_selected: &dyn Fn(&Key) -> bool| {
-        all.keys().iter().filter(|key| is_selected(key)).cloned().fold(ConfigDef::new(), ConfigDef::define)
+        all.keys()
+            .iter()
+            .filter(|key| is_selected(key))
+            .cloned()
+            .fold(ConfigDef::new(), ConfigDef::define)
     };
-    let differs =
-        |key: &Key, other: &ConfigDef| other.get(&key.name).is_none_or(|other| other.default != key.default);
+    let differs = |key: &Key, other: &ConfigDef| {
+        other
+            .get(&key.name)
+            .is_none_or(|other| other.default != key.default)
+    };
     let page = format!(
         "# Settings of the worker
 
@@ -186,10 +238,14 @@ with `topic.creation.default.partitions`, `topic.creation.default.replication.fa
         source.to_markdown(OF_SOURCES),
         select(&sink, &|key| differs(key, &source)).to_markdown(&[]),
     );
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/worker-settings.md");
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/worker-settings.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::write(&path, &page).unwrap();
     }
     let is_fresh = fs::read_to_string(&path).is_ok_and(|committed| committed == page);
-    assert!(is_fresh, "docs/reference/worker-settings.md is stale: run this test with MAINSTEM_WRITE_DOCS=1");
+    assert!(
+        is_fresh,
+        "docs/reference/worker-settings.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
+    );
 }

@@ -8,8 +8,8 @@ use connect::{
     config_def::{Config, ConfigDef},
     connector::{Connector, SinkReply, SinkTask, SourceTask, Step},
     record::{
-        Record, SinkRecord, SourceOffset, SourceOffsets, SourcePartition, SourceRecord, WrittenRecord,
-        offset_tombstone,
+        Record, SinkRecord, SourceOffset, SourceOffsets, SourcePartition, SourceRecord,
+        WrittenRecord, offset_tombstone,
     },
     transactions::{ExactlyOnceSupport, TransactionContext},
 };
@@ -71,7 +71,11 @@ impl SourceTask for Files {
             partition: file("full"),
             offset: Some(line(number)),
         };
-        let records = if self.polls == 1 { (1..=3).map(record).collect() } else { Vec::new() };
+        let records = if self.polls == 1 {
+            (1..=3).map(record).collect()
+        } else {
+            Vec::new()
+        };
         Box::pin(async { Ok(records) })
     }
 
@@ -97,10 +101,22 @@ impl SourceTask for Files {
 
     fn written<'a>(&'a mut self, records: &'a [WrittenRecord]) -> Step<'a, Result<()>> {
         let pair = |record: &WrittenRecord| {
-            assert_eq!((&*record.at.topic, &record.source_partition), ("t", &file("full")));
-            (record.source_offset.as_ref().unwrap()["line"].as_i64().unwrap(), record.offset.unwrap())
+            assert_eq!(
+                (&*record.at.topic, &record.source_partition),
+                ("t", &file("full"))
+            );
+            (
+                record.source_offset.as_ref().unwrap()["line"]
+                    .as_i64()
+                    .unwrap(),
+                record.offset.unwrap(),
+            )
         };
-        self.seen.lock().unwrap().written.extend(records.iter().map(pair));
+        self.seen
+            .lock()
+            .unwrap()
+            .written
+            .extend(records.iter().map(pair));
         Box::pin(async { Ok(()) })
     }
 
@@ -122,8 +138,15 @@ impl SinkTask for Rotating {
         let now = std::time::Instant::now();
         self.open += records.len();
         if records.is_empty() {
-            assert!(self.due.take().is_some_and(|due| due <= now), "nobody asked for this call");
-            self.seen.lock().unwrap().closed.push(std::mem::take(&mut self.open));
+            assert!(
+                self.due.take().is_some_and(|due| due <= now),
+                "nobody asked for this call"
+            );
+            self.seen
+                .lock()
+                .unwrap()
+                .closed
+                .push(std::mem::take(&mut self.open));
         } else {
             self.due = Some(now + Duration::from_millis(50));
         }
@@ -142,7 +165,10 @@ async fn check(support: &str, boundary: &str, expected: &[i64]) {
         ("transaction.state.log.num.partitions", "1"),
     ]);
     broker.connect().create("t", 1);
-    let (address, seen) = (broker.address().to_string(), Arc::new(Mutex::new(Seen::default())));
+    let (address, seen) = (
+        broker.address().to_string(),
+        Arc::new(Mutex::new(Seen::default())),
+    );
     let (sources, sinks) = (seen.clone(), seen.clone());
     let files = move |config: &Config| {
         let producer = &config.clients().unwrap().producer;
@@ -151,13 +177,21 @@ async fn check(support: &str, boundary: &str, expected: &[i64]) {
             .unwrap()
             .producers
             .push(["bootstrap.servers", "linger.ms"].map(|key| producer[key].clone()));
-        Ok(Files { settings: config.settings().clone(), polls: 0, seen: sources.clone() })
+        Ok(Files {
+            settings: config.settings().clone(),
+            polls: 0,
+            seen: sources.clone(),
+        })
     };
     let mut catalogue = plugins::catalogue(&Arc::default());
     catalogue.connectors = vec![
         ConnectorPlugin::source("Files", ConfigDef::new(), files.clone()).with_connector(files),
         ConnectorPlugin::sink("Rotating", ConfigDef::new(), move |_| {
-            Ok(Rotating { open: 0, due: None, seen: sinks.clone() })
+            Ok(Rotating {
+                open: 0,
+                due: None,
+                seen: sinks.clone(),
+            })
         }),
     ];
     let more = [
@@ -174,23 +208,40 @@ async fn check(support: &str, boundary: &str, expected: &[i64]) {
         (file("empty"), line(0)),
         (file("gone"), offset_tombstone()),
     ]);
-    eventually("all ends", || async { (seen.lock().unwrap().delivered == ends).then_some(()) }).await;
+    eventually("all ends", || async {
+        (seen.lock().unwrap().delivered == ends).then_some(())
+    })
+    .await;
     let stored = exactly_once::must(&worker, "GET", "/connectors/in/offsets", Value::Null).await;
     assert_eq!(stored["offsets"].as_array().unwrap().len(), 2, "{stored}");
 
     let cluster = Cluster::connect(address.clone()).await.unwrap();
-    let config =
-        consumer::Config { isolation: client::admin::IsolationLevel::ReadCommitted, ..<_>::default() };
+    let config = consumer::Config {
+        isolation: client::admin::IsolationLevel::ReadCommitted,
+        ..<_>::default()
+    };
     let mut read: Vec<(i64, i64)> = Vec::new();
     let mut replay = Replay::open(&cluster, ["t"], config).await.unwrap();
     let deadline = Instant::now() + TIMEOUT;
     while read.len() < expected.len() && Instant::now() < deadline {
         let number = |value: &[u8]| str::from_utf8(value).unwrap().parse().unwrap();
-        replay.catch_up(|record| read.push((number(&record.value.unwrap()), record.offset))).await.unwrap();
+        replay
+            .catch_up(|record| read.push((number(&record.value.unwrap()), record.offset)))
+            .await
+            .unwrap();
     }
-    assert_eq!(read.iter().map(|(number, _)| *number).collect::<Vec<_>>(), expected);
+    assert_eq!(
+        read.iter().map(|(number, _)| *number).collect::<Vec<_>>(),
+        expected
+    );
     assert_eq!(seen.lock().unwrap().written, read);
-    assert!(seen.lock().unwrap().producers.iter().all(|producer| *producer == [address.as_str(), "2"]));
+    assert!(
+        seen.lock()
+            .unwrap()
+            .producers
+            .iter()
+            .all(|producer| *producer == [address.as_str(), "2"])
+    );
 
     exactly_once::must(
         &worker,
@@ -200,7 +251,10 @@ async fn check(support: &str, boundary: &str, expected: &[i64]) {
     )
     .await;
     let closed = || seen.lock().unwrap().closed.iter().sum::<usize>();
-    eventually("closed files", || async { (closed() == expected.len()).then_some(()) }).await;
+    eventually("closed files", || async {
+        (closed() == expected.len()).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,9 @@ use std::sync::atomic::Ordering::SeqCst;
 async fn a_sink_gets_its_records_when_its_system_is_back() {
     let place = Fixture::new();
     place.world.is_away.store(true, SeqCst);
-    place.collect("t", &[("errors.retry.delay.max.ms", "20")]).await;
+    place
+        .collect("t", &[("errors.retry.delay.max.ms", "20")])
+        .await;
     place.numbers("t", 20).await;
     let retried = || async {
         place
@@ -26,11 +28,17 @@ async fn a_sink_gets_its_records_when_its_system_is_back() {
     let port = place.serve().await;
     let status = "GET /connectors/collect/status HTTP/1.0\r\nHost: localhost\r\n\r\n";
     let (_, answer) = requests::ask(port, status.to_owned()).await;
-    assert!(answer.contains(r#""waits_for":"another attempt: the database is away""#), "{answer}");
+    assert!(
+        answer.contains(r#""waits_for":"another attempt: the database is away""#),
+        "{answer}"
+    );
     assert!(place.world.taken().is_empty());
     place.world.is_away.store(false, SeqCst);
     let all: Vec<u64> = (0..20).collect();
-    eventually("all numbers", || async { (place.world.taken() == all).then_some(()) }).await;
+    eventually("all numbers", || async {
+        (place.world.taken() == all).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,18 +49,32 @@ async fn a_task_that_panics_or_hangs_fails_alone_and_starts_again() {
         (&place.world.hangs, "`put` has made no progress"),
     ] {
         switch.store(true, SeqCst);
-        let soon = [("task.stall.timeout.ms", "300"), ("errors.restart.delay.ms", "500")];
+        let soon = [
+            ("task.stall.timeout.ms", "300"),
+            ("errors.restart.delay.ms", "500"),
+        ];
         place.collect("t", &soon).await;
         place.numbers("t", 5).await;
         let trace = place.state("collect", State::Failed).await;
         assert!(trace.contains(expected), "{trace}");
         place.state("numbers", State::Running).await;
         switch.store(false, SeqCst);
-        eventually("all numbers", || async { (place.world.taken() == [0, 1, 2, 3, 4]).then_some(()) }).await;
+        eventually("all numbers", || async {
+            (place.world.taken() == [0, 1, 2, 3, 4]).then_some(())
+        })
+        .await;
         place.state("collect", State::Running).await;
         place.world.taken.lock().unwrap().clear();
-        place.connect.request(connect::herder::Request::Delete("collect".to_owned())).await.unwrap();
-        place.connect.request(connect::herder::Request::Delete("numbers".to_owned())).await.unwrap();
+        place
+            .connect
+            .request(connect::herder::Request::Delete("collect".to_owned()))
+            .await
+            .unwrap();
+        place
+            .connect
+            .request(connect::herder::Request::Delete("numbers".to_owned()))
+            .await
+            .unwrap();
         reset(&place).await;
     }
 }
@@ -60,15 +82,24 @@ async fn a_task_that_panics_or_hangs_fails_alone_and_starts_again() {
 /// Lets the next connectors of these names begin anew.
 async fn reset(place: &Fixture) {
     use connect::herder::Target;
-    for (name, class, more) in
-        [("collect", "Collect", ("topics", "t")), ("numbers", "Numbers", ("topic", "t"))]
-    {
+    for (name, class, more) in [
+        ("collect", "Collect", ("topics", "t")),
+        ("numbers", "Numbers", ("topic", "t")),
+    ] {
         let mut config = settings(&[("connector.class", class), more]);
         config.insert("count".to_owned(), "0".to_owned());
-        place.connect.create(name, config, Target::Stopped).await.unwrap();
+        place
+            .connect
+            .create(name, config, Target::Stopped)
+            .await
+            .unwrap();
         let forgotten = || async { place.connect.alter_offsets(name, None).await.ok() };
         eventually("the offsets can be changed", forgotten).await;
-        place.connect.request(connect::herder::Request::Delete(name.to_owned())).await.unwrap();
+        place
+            .connect
+            .request(connect::herder::Request::Delete(name.to_owned()))
+            .await
+            .unwrap();
     }
     let address = place.settings["bootstrap.servers"].as_str();
     let admin = client::Admin::new(&Cluster::connect(address).await.unwrap());
@@ -86,7 +117,10 @@ async fn bad_records_become_dead_letters() {
     ];
     place.collect("t", &letters).await;
     place.numbers("t", 8).await;
-    eventually("the good ones", || async { (place.world.taken() == [0, 1, 2, 4, 6, 7]).then_some(()) }).await;
+    eventually("the good ones", || async {
+        (place.world.taken() == [0, 1, 2, 4, 6, 7]).then_some(())
+    })
+    .await;
     for (number, letter) in ["3", "5"].into_iter().zip(read(&place, "letters", 2).await) {
         assert_eq!(letter.value.as_deref(), Some(number.as_bytes()));
         let header = |name: &str| header(&letter, &format!("__connect.errors.{name}"));
@@ -101,11 +135,19 @@ async fn bad_records_become_dead_letters() {
 
 /// Returns the first records of a topic.
 async fn read(place: &Fixture, topic: &str, count: usize) -> Vec<ConsumedRecord> {
-    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str()).await.unwrap();
+    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str())
+        .await
+        .unwrap();
     let admin = client::Admin::new(&cluster);
-    eventually("the topic", || async { admin.describe_topic(topic).await.ok() }).await;
+    eventually("the topic", || async {
+        admin.describe_topic(topic).await.ok()
+    })
+    .await;
     let mut consumer = client::Consumer::new(&cluster, client::consumer::Config::default());
-    consumer.assign_topic(topic, &[], Start::Earliest, End::Never).await.unwrap();
+    consumer
+        .assign_topic(topic, &[], Start::Earliest, End::Never)
+        .await
+        .unwrap();
     let mut records = Vec::new();
     while records.len() < count {
         records.push(consumer.next().await.unwrap().unwrap());
@@ -114,7 +156,11 @@ async fn read(place: &Fixture, topic: &str, count: usize) -> Vec<ConsumedRecord>
 }
 
 fn header(record: &ConsumedRecord, name: &str) -> String {
-    let header = record.headers.iter().find(|header| header.key == name).unwrap();
+    let header = record
+        .headers
+        .iter()
+        .find(|header| header.key == name)
+        .unwrap();
     String::from_utf8(header.value.as_ref().unwrap().to_vec()).unwrap()
 }
 
@@ -141,14 +187,25 @@ async fn bad_records_of_sources_become_dead_letters() {
     ] {
         assert_eq!(header(&letter, name), expected, "{name}");
     }
-    let values = read(&place, "t", 7).await.into_iter().map(|record| record.value.unwrap());
-    assert_eq!(values.collect::<Vec<_>>(), ["0", "1", "2", "4", "5", "6", "7"]);
+    let values = read(&place, "t", 7)
+        .await
+        .into_iter()
+        .map(|record| record.value.unwrap());
+    assert_eq!(
+        values.collect::<Vec<_>>(),
+        ["0", "1", "2", "4", "5", "6", "7"]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_is_too_large_becomes_a_shortened_letter() {
     let place = Fixture::new();
-    let more = [("topic", "t"), ("count", "8"), ("large", "3"), ("errors.restart.delay.ms", "-1")];
+    let more = [
+        ("topic", "t"),
+        ("count", "8"),
+        ("large", "3"),
+        ("errors.restart.delay.ms", "-1"),
+    ];
     place.put("numbers", "Numbers", &more).await.unwrap();
     let trace = place.state("numbers", State::Failed).await;
     assert!(
@@ -170,48 +227,103 @@ async fn a_record_that_is_too_large_becomes_a_shortened_letter() {
         let letter = read(&place, &letters, 1).await.remove(0);
         assert_eq!(letter.value, None);
         assert_eq!(header(&letter, "__connect.errors.stage"), "KAFKA_PRODUCE");
-        assert_eq!(header(&letter, "mainstem.errors.left.out"), "the value of 2000000 bytes");
-        let values = read(&place, topic, 7).await.into_iter().map(|record| record.value.unwrap());
-        assert_eq!(values.collect::<Vec<_>>(), ["0", "1", "2", "4", "5", "6", "7"]);
+        assert_eq!(
+            header(&letter, "mainstem.errors.left.out"),
+            "the value of 2000000 bytes"
+        );
+        let values = read(&place, topic, 7)
+            .await
+            .into_iter()
+            .map(|record| record.value.unwrap());
+        assert_eq!(
+            values.collect::<Vec<_>>(),
+            ["0", "1", "2", "4", "5", "6", "7"]
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_check_of_a_sink_looks_at_its_records() {
     let place = Fixture::new();
-    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str()).await.unwrap();
+    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str())
+        .await
+        .unwrap();
     let producer = client::Producer::new(&cluster, client::producer::Config::default());
-    let config = settings(&[("name", "c"), ("connector.class", "Collect"), ("topics", "t")]);
+    let config = settings(&[
+        ("name", "c"),
+        ("connector.class", "Collect"),
+        ("topics", "t"),
+    ]);
     for (value, expected) in [("unreadable", &["value.converter"][..]), ("1", &[])] {
-        let record = client::producer::Record { topic: "t", value: Some(value.as_bytes()), ..<_>::default() };
+        let record = client::producer::Record {
+            topic: "t",
+            value: Some(value.as_bytes()),
+            ..<_>::default()
+        };
         producer.send(record).await.unwrap().wait().await.unwrap();
         let infos = place.connect.validate(&config).await.unwrap();
-        let wrong = infos.configs.iter().map(|info| &info.value).filter(|value| !value.errors.is_empty());
-        assert_eq!(wrong.map(|value| value.name.as_str()).collect::<Vec<_>>(), expected);
+        let wrong = infos
+            .configs
+            .iter()
+            .map(|info| &info.value)
+            .filter(|value| !value.errors.is_empty());
+        assert_eq!(
+            wrong.map(|value| value.name.as_str()).collect::<Vec<_>>(),
+            expected
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_source_cannot_read_is_skipped_if_it_may() {
     let place = Fixture::new();
-    let more = [("topic", "t"), ("count", "5"), ("unreadable", "2"), ("errors.restart.delay.ms", "-1")];
+    let more = [
+        ("topic", "t"),
+        ("count", "5"),
+        ("unreadable", "2"),
+        ("errors.restart.delay.ms", "-1"),
+    ];
     place.put("numbers", "Numbers", &more).await.unwrap();
     let trace = place.state("numbers", State::Failed).await;
-    assert!(trace.contains(r#"the record before {"next":3} of {"of":"numbers"}"#), "{trace}");
+    assert!(
+        trace.contains(r#"the record before {"next":3} of {"of":"numbers"}"#),
+        "{trace}"
+    );
     assert!(trace.contains("a number that cannot be read"), "{trace}");
     let config = [&[("name", "n"), ("connector.class", "Numbers")][..], &more].concat();
     let previewed = place.connect.preview(&settings(&config), 10).await.unwrap();
     assert_eq!(previewed.records.len(), 4, "{previewed:?}");
-    assert!(previewed.warnings[0].starts_with("the connector fails at a record: "), "{previewed:?}");
-    let tolerant = [("errors.tolerance", "all"), ("errors.deadletterqueue.topic.name", "letters")];
-    let config = [&[("name", "n"), ("connector.class", "Numbers")][..], &more, &tolerant].concat();
+    assert!(
+        previewed.warnings[0].starts_with("the connector fails at a record: "),
+        "{previewed:?}"
+    );
+    let tolerant = [
+        ("errors.tolerance", "all"),
+        ("errors.deadletterqueue.topic.name", "letters"),
+    ];
+    let config = [
+        &[("name", "n"), ("connector.class", "Numbers")][..],
+        &more,
+        &tolerant,
+    ]
+    .concat();
     let previewed = place.connect.preview(&settings(&config), 10).await.unwrap();
-    assert_eq!((previewed.records.len(), previewed.warnings.len()), (4, 1), "{previewed:?}");
-    place.put("numbers", "Numbers", &[&more[..], &tolerant].concat()).await.unwrap();
+    assert_eq!(
+        (previewed.records.len(), previewed.warnings.len()),
+        (4, 1),
+        "{previewed:?}"
+    );
+    place
+        .put("numbers", "Numbers", &[&more[..], &tolerant].concat())
+        .await
+        .unwrap();
     let letter = read(&place, "letters", 1).await.remove(0);
     assert_eq!(letter.value.as_deref(), Some(&b"2"[..]));
     assert_eq!(header(&letter, "__connect.errors.stage"), "TASK_POLL");
-    let values = read(&place, "t", 4).await.into_iter().map(|record| record.value.unwrap());
+    let values = read(&place, "t", 4)
+        .await
+        .into_iter()
+        .map(|record| record.value.unwrap());
     assert_eq!(
         values.collect::<Vec<_>>(),
         ["0", "1", "3", "4"],
@@ -223,10 +335,16 @@ async fn what_a_source_cannot_read_is_skipped_if_it_may() {
 async fn a_task_that_starts_again_repeats_no_dead_letter() {
     let place = Fixture::new();
     place.numbers("t", 3).await;
-    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str()).await.unwrap();
+    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str())
+        .await
+        .unwrap();
     read(&place, "t", 3).await;
     let producer = client::Producer::new(&cluster, client::producer::Config::default());
-    let record = client::producer::Record { topic: "t", value: Some(b"unreadable"), ..<_>::default() };
+    let record = client::producer::Record {
+        topic: "t",
+        value: Some(b"unreadable"),
+        ..<_>::default()
+    };
     producer.send(record).await.unwrap().wait().await.unwrap();
     place.world.panics.store(true, SeqCst);
     let more = [
@@ -245,11 +363,17 @@ async fn a_task_that_starts_again_repeats_no_dead_letter() {
     };
     eventually("some restarts", failures).await;
     place.world.panics.store(false, SeqCst);
-    eventually("all numbers", || async { (place.world.taken() == [0, 1, 2]).then_some(()) }).await;
+    eventually("all numbers", || async {
+        (place.world.taken() == [0, 1, 2]).then_some(())
+    })
+    .await;
     place.connect.stop().await;
     read(&place, "letters", 1).await;
     let mut consumer = client::Consumer::new(&cluster, client::consumer::Config::default());
-    consumer.assign_topic("letters", &[], Start::Earliest, End::Latest).await.unwrap();
+    consumer
+        .assign_topic("letters", &[], Start::Earliest, End::Latest)
+        .await
+        .unwrap();
     let mut count = 0;
     while consumer.next().await.unwrap().is_some() {
         count += 1;
@@ -261,9 +385,14 @@ async fn a_task_that_starts_again_repeats_no_dead_letter() {
 async fn without_tolerance_a_bad_record_stops_the_task() {
     let place = Fixture::new();
     place.world.bad.lock().unwrap().insert(0);
-    place.collect("t", &[("errors.restart.delay.ms", "-1")]).await;
+    place
+        .collect("t", &[("errors.restart.delay.ms", "-1")])
+        .await;
     place.numbers("t", 3).await;
     let trace = place.state("collect", State::Failed).await;
-    assert!(trace.contains("Tolerance exceeded") && trace.contains("a bad number"), "{trace}");
+    assert!(
+        trace.contains("Tolerance exceeded") && trace.contains("a bad number"),
+        "{trace}"
+    );
     assert!(trace.contains("the record at offset 0 of t-0"), "{trace}");
 }

@@ -30,9 +30,18 @@ struct Counters {
 
 impl Connector for Counters {
     fn tasks(&mut self, max_tasks: usize) -> Step<'_, Result<Vec<Settings>>> {
-        let shares: &[&str] = if max_tasks == 1 { &["0,1000"] } else { &["0", "1000"] };
-        let task =
-            |share: &&str| self.settings.clone().into_iter().chain(settings(&[("firsts", share)])).collect();
+        let shares: &[&str] = if max_tasks == 1 {
+            &["0,1000"]
+        } else {
+            &["0", "1000"]
+        };
+        let task = |share: &&str| {
+            self.settings
+                .clone()
+                .into_iter()
+                .chain(settings(&[("firsts", share)]))
+                .collect()
+        };
         let tasks = shares.iter().map(task).collect();
         Box::pin(async { Ok(tasks) })
     }
@@ -48,9 +57,14 @@ impl Connector for Counters {
 
 impl SourceTask for Counters {
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
-        for first in self.settings["firsts"].split(',').map(|first| first.parse::<u64>().unwrap()) {
+        for first in self.settings["firsts"]
+            .split(',')
+            .map(|first| first.parse::<u64>().unwrap())
+        {
             let partition = Arc::new([("first".to_owned(), first.into())].into());
-            let next = from.get(&partition).map_or(first, |offset| offset["next"].as_u64().unwrap());
+            let next = from
+                .get(&partition)
+                .map_or(first, |offset| offset["next"].as_u64().unwrap());
             self.counters.push((partition, first, next));
         }
         Box::pin(async { Ok(()) })
@@ -63,7 +77,11 @@ impl SourceTask for Counters {
                 let record = Record::new("t", Data::schemaless(Field::string(next.to_string())));
                 *next += 1;
                 let offset = Some([("next".to_owned(), (*next).into())].into());
-                records.push(SourceRecord { record, partition: partition.clone(), offset });
+                records.push(SourceRecord {
+                    record,
+                    partition: partition.clone(),
+                    offset,
+                });
             }
         }
         Box::pin(async { Ok(records) })
@@ -97,8 +115,15 @@ impl Platform {
             ("transaction.state.log.num.partitions", "2"),
         ]);
         broker.connect().create("t", 1);
-        let cluster = Cluster::connect(broker.address().to_string()).await.unwrap();
-        Self { cluster, world: Arc::default(), limit: Arc::default(), broker }
+        let cluster = Cluster::connect(broker.address().to_string())
+            .await
+            .unwrap();
+        Self {
+            cluster,
+            world: Arc::default(),
+            limit: Arc::default(),
+            broker,
+        }
     }
 
     async fn worker(&self, support: &str) -> Worker {
@@ -108,7 +133,11 @@ impl Platform {
     async fn worker_at(&self, broker: std::net::SocketAddr, support: &str) -> Worker {
         let limit = self.limit.clone();
         let new = move |config: &connect::config_def::Config| {
-            Ok(Counters { settings: config.settings().clone(), limit: limit.clone(), counters: Vec::new() })
+            Ok(Counters {
+                settings: config.settings().clone(),
+                limit: limit.clone(),
+                counters: Vec::new(),
+            })
         };
         let definition = ConfigDef::new().define(Key::new("abort.before", Type::Long).optional());
         let mut catalogue = plugins::catalogue(&self.world);
@@ -127,17 +156,32 @@ impl Platform {
     }
 
     async fn records(&self, topic: &str, isolation: IsolationLevel) -> Vec<ConsumedRecord> {
-        let config = consumer::Config { isolation, ..consumer::Config::default() };
+        let config = consumer::Config {
+            isolation,
+            ..consumer::Config::default()
+        };
         let mut records = Vec::new();
         let mut replay = Replay::open(&self.cluster, [topic], config).await.unwrap();
-        replay.catch_up(|record| records.push(record)).await.unwrap();
+        replay
+            .catch_up(|record| records.push(record))
+            .await
+            .unwrap();
         records
     }
 
     async fn numbers(&self, isolation: IsolationLevel) -> Vec<u64> {
-        let number =
-            |record: ConsumedRecord| str::from_utf8(&record.value.unwrap()).unwrap().parse().unwrap();
-        let mut numbers: Vec<_> = self.records("t", isolation).await.into_iter().map(number).collect();
+        let number = |record: ConsumedRecord| {
+            str::from_utf8(&record.value.unwrap())
+                .unwrap()
+                .parse()
+                .unwrap()
+        };
+        let mut numbers: Vec<_> = self
+            .records("t", isolation)
+            .await
+            .into_iter()
+            .map(number)
+            .collect();
         numbers.sort_unstable();
         numbers
     }
@@ -157,7 +201,10 @@ impl Platform {
     /// Waits until a number is in the topic, if only in an open transaction.
     async fn has_written(&self, number: u64) {
         eventually("the number", || async {
-            self.numbers(ReadUncommitted).await.contains(&number).then_some(())
+            self.numbers(ReadUncommitted)
+                .await
+                .contains(&number)
+                .then_some(())
         })
         .await;
     }
@@ -169,11 +216,26 @@ impl Platform {
             transaction_timeout: Duration::from_secs(900),
             ..producer::Config::default()
         };
-        let producer = Producer::new(&self.cluster, config).init_transactions().await.unwrap();
+        let producer = Producer::new(&self.cluster, config)
+            .init_transactions()
+            .await
+            .unwrap();
         let transaction = producer.begin_owned().await.unwrap();
         let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
-        let record = producer::Record { topic, partition: Some(0), key, value, ..<_>::default() };
-        transaction.send(record).await.unwrap().wait().await.unwrap();
+        let record = producer::Record {
+            topic,
+            partition: Some(0),
+            key,
+            value,
+            ..<_>::default()
+        };
+        transaction
+            .send(record)
+            .await
+            .unwrap()
+            .wait()
+            .await
+            .unwrap();
         transaction
     }
 }
@@ -186,7 +248,10 @@ fn both(count: u64) -> impl Iterator<Item = u64> {
 pub(super) async fn must(worker: &Worker, method: &str, path: &str, body: Value) -> Value {
     eventually(&format!("success of {method} {path}"), || async {
         let (status, answer) = worker.ask(method, path, &body).await;
-        assert!(status < 300 || status == 404 || status == 500, "{status} {answer}");
+        assert!(
+            status < 300 || status == 404 || status == 500,
+            "{status} {answer}"
+        );
         (status < 300).then_some(answer)
     })
     .await
@@ -206,7 +271,10 @@ async fn put(worker: &Worker, more: &[(&str, &str)]) {
 async fn has_offsets(worker: &Worker, expected: Value) {
     eventually(&format!("the offsets {expected}"), || async {
         let answer = must(worker, "GET", "/connectors/c/offsets", Value::Null).await;
-        let nexts = answer["offsets"].as_array()?.iter().map(|position| position["offset"]["next"].clone());
+        let nexts = answer["offsets"]
+            .as_array()?
+            .iter()
+            .map(|position| position["offset"]["next"].clone());
         let mut nexts: Vec<_> = nexts.collect();
         nexts.sort_by_key(Value::as_u64);
         (json!(nexts) == expected).then_some(())
@@ -220,8 +288,11 @@ async fn a_worker_that_is_cut_off_in_a_transaction_repeats_nothing() {
     let proxy = Proxy::start(platform.broker.address());
     let zombie = platform.worker_at(proxy.address(), "enabled").await;
     platform.limit.store(25, SeqCst);
-    let config =
-        [("tasks.max", "2"), ("transaction.boundary", "connector"), ("exactly.once.support", "required")];
+    let config = [
+        ("tasks.max", "2"),
+        ("transaction.boundary", "connector"),
+        ("exactly.once.support", "required"),
+    ];
     put(&zombie, &config).await;
     platform.has_written(24).await;
     platform.has_written(1024).await;
@@ -234,10 +305,15 @@ async fn a_worker_that_is_cut_off_in_a_transaction_repeats_nothing() {
     platform.limit.store(50, SeqCst);
     platform.has_exactly(both(50)).await;
     // The workers share the tasks again, and the follower has the leader fence.
-    successor.runs_on("c", 2, &[zombie.id(), successor.id()].into()).await;
+    successor
+        .runs_on("c", 2, &[zombie.id(), successor.id()].into())
+        .await;
     platform.limit.store(60, SeqCst);
     platform.has_exactly(both(60)).await;
-    assert!(platform.numbers(ReadUncommitted).await.len() >= 130, "the open transactions were aborted");
+    assert!(
+        platform.numbers(ReadUncommitted).await.len() >= 130,
+        "the open transactions were aborted"
+    );
 
     let sink = json!({ "connector.class": "Collect", "topics": "t" });
     must(&successor, "PUT", "/connectors/collect/config", sink).await;
@@ -265,7 +341,9 @@ async fn the_leader_fences_a_task_that_the_next_generation_does_not_have() {
     put(&worker, &[("tasks.max", "1")]).await;
     eventually("the task count record", || async {
         let records = platform.records("configs", ReadCommitted).await;
-        let last = records.into_iter().rfind(|record| record.key.as_deref() == Some(b"tasks-fencing-c"))?;
+        let last = records
+            .into_iter()
+            .rfind(|record| record.key.as_deref() == Some(b"tasks-fencing-c"))?;
         (last.value.as_deref() == Some(br#"{"task-count":1}"#)).then_some(())
     })
     .await;
@@ -273,7 +351,10 @@ async fn the_leader_fences_a_task_that_the_next_generation_does_not_have() {
     platform.limit.store(20, SeqCst);
     platform.has_exactly(both(20)).await;
     let (status, answer) = worker.ask("PUT", "/connectors/c/fence", &Value::Null).await;
-    assert_eq!((status, &answer["message"]), (400, &json!("Internal request missing required signature")));
+    assert_eq!(
+        (status, &answer["message"]),
+        (400, &json!("Internal request missing required signature"))
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -283,12 +364,22 @@ async fn the_late_failure_of_a_zombie_does_not_stay_in_the_status() {
     put(&worker, &[]).await;
     worker.runs_on("c", 1, &[worker.id()].into()).await;
     let late = r#"{"state":"FAILED","trace":"fenced","worker_id":"zombie:1","generation":0}"#;
-    platform.begin("zombie", "statuses", "status-task-c-0", late).await.commit().await.1.unwrap();
+    platform
+        .begin("zombie", "statuses", "status-task-c-0", late)
+        .await
+        .commit()
+        .await
+        .1
+        .unwrap();
     eventually("the worker corrects the status", || async {
         let records = platform.records("statuses", ReadCommitted).await;
-        let mut later =
-            records.iter().skip_while(|record| record.value.as_deref() != Some(late.as_bytes())).skip(1);
-        later.any(|record| record.key.as_deref() == Some(b"status-task-c-0")).then_some(())
+        let mut later = records
+            .iter()
+            .skip_while(|record| record.value.as_deref() != Some(late.as_bytes()))
+            .skip(1);
+        later
+            .any(|record| record.key.as_deref() == Some(b"status-task-c-0"))
+            .then_some(())
     })
     .await;
     worker.runs_on("c", 1, &[worker.id()].into()).await;
@@ -297,17 +388,42 @@ async fn the_late_failure_of_a_zombie_does_not_stay_in_the_status() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_task_waits_for_offsets_behind_an_open_transaction() {
     let platform = Platform::new().await;
-    platform.broker.connect().create_with("offsets", 1, &[("cleanup.policy", "compact")]);
+    platform
+        .broker
+        .connect()
+        .create_with("offsets", 1, &[("cleanup.policy", "compact")]);
     let worker = platform.worker("enabled").await;
     let key = r#"["c",{"first":0}]"#;
-    platform.begin("earlier", "offsets", key, r#"{"next":2}"#).await.commit().await.1.unwrap();
-    let open = platform.begin("other", "offsets", r#"["c",{"first":1000}]"#, r#"{"next":1009}"#).await;
-    platform.begin("earlier", "offsets", key, r#"{"next":5}"#).await.commit().await.1.unwrap();
+    platform
+        .begin("earlier", "offsets", key, r#"{"next":2}"#)
+        .await
+        .commit()
+        .await
+        .1
+        .unwrap();
+    let open = platform
+        .begin(
+            "other",
+            "offsets",
+            r#"["c",{"first":1000}]"#,
+            r#"{"next":1009}"#,
+        )
+        .await;
+    platform
+        .begin("earlier", "offsets", key, r#"{"next":5}"#)
+        .await
+        .commit()
+        .await
+        .1
+        .unwrap();
     platform.limit.store(10, SeqCst);
     put(&worker, &[]).await;
     eventually("the task waits", || async {
         let status = must(&worker, "GET", "/connectors/c/status", Value::Null).await;
-        status["tasks"][0]["waits_for"].as_str()?.contains("open transactions").then_some(())
+        status["tasks"][0]["waits_for"]
+            .as_str()?
+            .contains("open transactions")
+            .then_some(())
     })
     .await;
     open.abort().await.1.unwrap();
@@ -320,12 +436,26 @@ async fn offsets_of_a_connector_move_to_its_own_topic_and_can_be_altered() {
     let worker = platform.worker("enabled").await;
     platform.limit.store(20, SeqCst);
     // Aborted records are not read again.
-    put(&worker, &[("transaction.boundary", "connector"), ("abort.before", "10")]).await;
+    put(
+        &worker,
+        &[
+            ("transaction.boundary", "connector"),
+            ("abort.before", "10"),
+        ],
+    )
+    .await;
     platform.has_exactly(both(20).skip(10)).await;
     has_offsets(&worker, json!([20, 1020])).await;
 
     must(&worker, "PUT", "/connectors/c/stop", Value::Null).await;
-    put(&worker, &[("offsets.storage.topic", "own"), ("transaction.boundary", "interval")]).await;
+    put(
+        &worker,
+        &[
+            ("offsets.storage.topic", "own"),
+            ("transaction.boundary", "interval"),
+        ],
+    )
+    .await;
     let altered = json!({ "offsets": [{ "partition": { "first": 0 }, "offset": { "next": 25 } }] });
     must(&worker, "PATCH", "/connectors/c/offsets", altered).await;
     platform.limit.store(30, SeqCst);
@@ -334,7 +464,11 @@ async fn offsets_of_a_connector_move_to_its_own_topic_and_can_be_altered() {
     platform.has_exactly(first_run()).await;
     has_offsets(&worker, json!([30, 1030])).await;
     let own = platform.records("own", ReadCommitted).await;
-    assert!(own.iter().any(|record| record.value.as_deref() == Some(br#"{"next":1030}"#)), "{own:?}");
+    assert!(
+        own.iter()
+            .any(|record| record.value.as_deref() == Some(br#"{"next":1030}"#)),
+        "{own:?}"
+    );
 
     must(&worker, "PUT", "/connectors/c/stop", Value::Null).await;
     must(&worker, "DELETE", "/connectors/c/offsets", Value::Null).await;
@@ -365,7 +499,9 @@ async fn a_pause_commits_the_open_transaction_and_bad_records_are_skipped() {
     })
     .await;
     must(&worker, "PUT", "/connectors/c/pause", Value::Null).await;
-    platform.has_exactly((0..9).filter(|number| *number != 3)).await;
+    platform
+        .has_exactly((0..9).filter(|number| *number != 3))
+        .await;
     has_offsets(&worker, json!([10])).await;
 }
 
@@ -374,13 +510,23 @@ async fn what_cannot_be_exactly_once_is_refused() {
     let platform = Platform::new().await;
     let worker = platform.worker("enabled").await;
     let refusal = async |worker: &Worker, config: Value| {
-        let (status, answer) = worker.ask("PUT", "/connectors/refused/config", &config).await;
+        let (status, answer) = worker
+            .ask("PUT", "/connectors/refused/config", &config)
+            .await;
         assert_eq!(status, 400, "{answer}");
         answer["message"].as_str().unwrap().to_owned()
     };
     for (key, value, expected) in [
-        ("exactly.once.support", "REQUIRED", "does not implement the API required for preflight validation"),
-        ("transaction.boundary", "connector", "does not support connector-defined transaction boundaries"),
+        (
+            "exactly.once.support",
+            "REQUIRED",
+            "does not implement the API required for preflight validation",
+        ),
+        (
+            "transaction.boundary",
+            "connector",
+            "does not support connector-defined transaction boundaries",
+        ),
         ("transaction.boundary", "batch", "poll, interval, connector"),
         ("transaction.boundary.interval.ms", "-1", "at least 0"),
     ] {
@@ -394,12 +540,18 @@ async fn what_cannot_be_exactly_once_is_refused() {
     // The stored connector does not quietly run with a weaker guarantee.
     let worker = platform.worker("preparing").await;
     let expected = "does not have exactly-once source support enabled";
-    let message =
-        refusal(&worker, json!({ "connector.class": "Counters", "exactly.once.support": "required" })).await;
+    let message = refusal(
+        &worker,
+        json!({ "connector.class": "Counters", "exactly.once.support": "required" }),
+    )
+    .await;
     assert!(message.contains(expected), "{message}");
     eventually("the task has failed", || async {
         let status = must(&worker, "GET", "/connectors/c/status", Value::Null).await;
-        status["tasks"][0]["trace"].as_str()?.contains(expected).then_some(())
+        status["tasks"][0]["trace"]
+            .as_str()?
+            .contains(expected)
+            .then_some(())
     })
     .await;
 }
@@ -407,12 +559,35 @@ async fn what_cannot_be_exactly_once_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sink_gets_no_aborted_records_and_commits_behind_the_markers() {
     let platform = Platform::new().await;
-    platform.begin("a", "t", "", "1").await.abort().await.1.unwrap();
-    platform.begin("a", "t", "", "2").await.commit().await.1.unwrap();
-    platform.begin("a", "t", "", "3").await.abort().await.1.unwrap();
+    platform
+        .begin("a", "t", "", "1")
+        .await
+        .abort()
+        .await
+        .1
+        .unwrap();
+    platform
+        .begin("a", "t", "", "2")
+        .await
+        .commit()
+        .await
+        .1
+        .unwrap();
+    platform
+        .begin("a", "t", "", "3")
+        .await
+        .abort()
+        .await
+        .1
+        .unwrap();
     let worker = platform.worker("disabled").await;
-    must(&worker, "PUT", "/connectors/c/config", json!({ "connector.class": "Collect", "topics": "t" }))
-        .await;
+    must(
+        &worker,
+        "PUT",
+        "/connectors/c/config",
+        json!({ "connector.class": "Collect", "topics": "t" }),
+    )
+    .await;
     eventually("the offset behind the last marker", || async {
         let answer = must(&worker, "GET", "/connectors/c/offsets", Value::Null).await;
         (answer["offsets"][0]["offset"]["kafka_offset"].as_i64()? >= 6).then_some(())

@@ -10,7 +10,10 @@ use std::sync::atomic::Ordering::SeqCst;
 
 async fn taken(place: &Fixture, count: u64) {
     let all: Vec<u64> = (0..count).collect();
-    eventually("all numbers", || async { (place.world.taken() == all).then_some(()) }).await;
+    eventually("all numbers", || async {
+        (place.world.taken() == all).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -24,7 +27,10 @@ async fn every_record_arrives_once_and_in_order() {
     place.collect("t", &[]).await;
     place.numbers("t", 1500).await;
     taken(&place, 1500).await;
-    assert_eq!(place.connect.connector("numbers").await.unwrap().topics, ["t".to_owned()].into());
+    assert_eq!(
+        place.connect.connector("numbers").await.unwrap().topics,
+        ["t".to_owned()].into()
+    );
     assert!(place.folder.path().join("offsets").exists());
 }
 
@@ -33,23 +39,43 @@ async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance
     let place = Fixture::new();
     place.world.is_slow.store(true, SeqCst);
     place.numbers("t", 1).await;
-    place.collect("t", &[("consumer.override.heartbeat.interval.ms", "20")]).await;
+    place
+        .collect("t", &[("consumer.override.heartbeat.interval.ms", "20")])
+        .await;
     taken(&place, 1).await;
     place.numbers("t", 20).await;
     let read = r#"sink_record_read_total{connector="collect",task="0"} 20"#;
     eventually("the next records are read", || async {
-        place.connect.metrics().await.unwrap().contains(read).then_some(())
+        place
+            .connect
+            .metrics()
+            .await
+            .unwrap()
+            .contains(read)
+            .then_some(())
     })
     .await;
     // Another member makes the sink give up its partition, and get it back.
-    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str()).await.unwrap();
-    let config = consumer::Config { group_id: Some("connect-collect".to_owned()), ..Default::default() };
+    let cluster = Cluster::connect(place.settings["bootstrap.servers"].as_str())
+        .await
+        .unwrap();
+    let config = consumer::Config {
+        group_id: Some("connect-collect".to_owned()),
+        ..Default::default()
+    };
     let mut other = Consumer::new(&cluster, config);
     other.subscribe(["other"]).unwrap();
     let other = tokio::spawn(async move { while other.next_event().await.is_ok() {} });
     let admin = Admin::new(&cluster);
     eventually("a second member", || async {
-        (admin.describe_group("connect-collect").await.ok()?.members.len() == 2).then_some(())
+        (admin
+            .describe_group("connect-collect")
+            .await
+            .ok()?
+            .members
+            .len()
+            == 2)
+            .then_some(())
     })
     .await;
     // The result is the same if the sink hears of it later.
@@ -65,7 +91,11 @@ async fn a_sink_reads_ahead_during_a_write_and_repeats_nothing_after_a_rebalance
 async fn a_paused_connector_moves_nothing() {
     let place = Fixture::new();
     place.collect("t", &[]).await;
-    let aim = |target| place.connect.request(Request::Aim("collect".to_owned(), target));
+    let aim = |target| {
+        place
+            .connect
+            .request(Request::Aim("collect".to_owned(), target))
+    };
     place.state("collect", State::Running).await;
     aim(Target::Paused).await.unwrap();
     place.state("collect", State::Paused).await;
@@ -87,26 +117,55 @@ async fn offsets_can_be_set_while_a_connector_is_stopped() {
     place.collect("t", &[]).await;
     taken(&place, 10).await;
     let position = |partition: &[(&str, serde_json::Value)], (key, value): (&str, u64)| Position {
-        partition: Some(partition.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect()),
+        partition: Some(
+            partition
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), value.clone()))
+                .collect(),
+        ),
         offset: Some([(key.to_owned(), value.into())].into()),
     };
-    let at = position(&[("kafka_topic", "t".into()), ("kafka_partition", 0.into())], ("kafka_offset", 7));
-    let refused = place.connect.alter_offsets("collect", Some(vec![at.clone()])).await;
+    let at = position(
+        &[("kafka_topic", "t".into()), ("kafka_partition", 0.into())],
+        ("kafka_offset", 7),
+    );
+    let refused = place
+        .connect
+        .alter_offsets("collect", Some(vec![at.clone()]))
+        .await;
     assert!(matches!(refused, Err(Problem::Invalid(text)) if text.contains("STOPPED")));
     for name in ["collect", "numbers"] {
-        place.connect.request(Request::Aim(name.to_owned(), Target::Stopped)).await.unwrap();
+        place
+            .connect
+            .request(Request::Aim(name.to_owned(), Target::Stopped))
+            .await
+            .unwrap();
     }
-    place.connect.alter_offsets("collect", Some(vec![at.clone()])).await.unwrap();
+    place
+        .connect
+        .alter_offsets("collect", Some(vec![at.clone()]))
+        .await
+        .unwrap();
     assert_eq!(place.connect.offsets("collect").await.unwrap(), [at]);
     let next = position(&[("of", "numbers".into())], ("next", 9));
-    place.connect.alter_offsets("numbers", Some(vec![next.clone()])).await.unwrap();
+    place
+        .connect
+        .alter_offsets("numbers", Some(vec![next.clone()]))
+        .await
+        .unwrap();
     assert_eq!(place.connect.offsets("numbers").await.unwrap(), [next]);
     for name in ["numbers", "collect"] {
-        place.connect.request(Request::Aim(name.to_owned(), Target::Running)).await.unwrap();
+        place
+            .connect
+            .request(Request::Aim(name.to_owned(), Target::Running))
+            .await
+            .unwrap();
     }
     let expected: Vec<u64> = (0..10).chain(7..10).chain([9]).collect();
-    eventually("what was asked for again", || async { (place.world.taken() == expected).then_some(()) })
-        .await;
+    eventually("what was asked for again", || async {
+        (place.world.taken() == expected).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -115,7 +174,8 @@ async fn figures_tell_how_fast_a_task_is_and_when_it_made_its_last_step() {
     place.numbers("t", 100).await;
     let figure = |page: &str, name: &str| {
         let start = format!("kafka_connect_{name}{{connector=\"numbers\",task=\"0\"}} ");
-        page.lines().find_map(|line| line.strip_prefix(start.as_str())?.parse::<f64>().ok())
+        page.lines()
+            .find_map(|line| line.strip_prefix(start.as_str())?.parse::<f64>().ok())
     };
     eventually("a rate", || async {
         let page = place.connect.metrics().await.unwrap();
@@ -133,7 +193,10 @@ async fn figures_tell_how_fast_a_task_is_and_when_it_made_its_last_step() {
     };
     let progress = || async { task().await["last_progress_ms"].as_u64() };
     let first = eventually("a step", progress).await;
-    eventually("a later step", || async { progress().await.filter(|at| *at > first) }).await;
+    eventually("a later step", || async {
+        progress().await.filter(|at| *at > first)
+    })
+    .await;
     eventually("a reason to wait", || async {
         (task().await["waits_for"] == "a larger count").then_some(())
     })
@@ -147,12 +210,18 @@ async fn a_sink_says_that_it_waits_for_its_group() {
     let port = place.serve().await;
     let is_waiting = || async {
         let request = "GET /connectors/collect/status HTTP/1.0\r\nHost: localhost\r\n\r\n";
-        requests::ask(port, request.to_owned()).await.1.contains(r#""waits_for":"its consumer group"#)
+        requests::ask(port, request.to_owned())
+            .await
+            .1
+            .contains(r#""waits_for":"its consumer group"#)
     };
     eventually("a reason", || async { is_waiting().await.then_some(()) }).await;
     place.numbers("t", 3).await;
     taken(&place, 3).await;
-    eventually("no reason", || async { (!is_waiting().await).then_some(()) }).await;
+    eventually("no reason", || async {
+        (!is_waiting().await).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -162,7 +231,11 @@ async fn a_resumed_task_starts_only_after_the_stopped_one_has_ended() {
     place.state("numbers", State::Running).await;
     place.world.ends_slowly.store(true, SeqCst);
     for target in [Target::Stopped, Target::Running] {
-        place.connect.request(Request::Aim("numbers".to_owned(), target)).await.unwrap();
+        place
+            .connect
+            .request(Request::Aim("numbers".to_owned(), target))
+            .await
+            .unwrap();
     }
     place.state("numbers", State::Running).await;
     place.world.ends_slowly.store(false, SeqCst);

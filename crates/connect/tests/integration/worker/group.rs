@@ -31,7 +31,12 @@ impl Worker {
         Self::of(plugins::catalogue(world), broker, delay, more)
     }
 
-    pub(super) fn of(catalogue: Catalogue, broker: &str, delay: &str, more: &[(&str, &str)]) -> Self {
+    pub(super) fn of(
+        catalogue: Catalogue,
+        broker: &str,
+        delay: &str,
+        more: &[(&str, &str)],
+    ) -> Self {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -55,20 +60,36 @@ impl Worker {
             ("consumer.session.timeout.ms", "6000"),
         ]);
         all.extend(settings(more));
-        let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build()
+            .unwrap();
         let connect = {
             let _inside = runtime.enter();
             let connect = Connect::start(catalogue, &all).unwrap();
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-            runtime.spawn(connect::rest::serve(connect.clone(), listener, std::future::pending()));
+            runtime.spawn(connect::rest::serve(
+                connect.clone(),
+                listener,
+                std::future::pending(),
+            ));
             connect
         };
-        Self { connect, port, runtime: Some(runtime) }
+        Self {
+            connect,
+            port,
+            runtime: Some(runtime),
+        }
     }
 
     /// Sends a request, again and again while the group has no answer for it.
     pub(super) async fn ask(&self, method: &str, path: &str, body: &Value) -> (u16, Value) {
-        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
         let request = format!(
             "{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
@@ -76,7 +97,11 @@ impl Worker {
         eventually(&format!("an answer to {method} {path}"), || async {
             let (status, answer) = ask(self.port, request.clone()).await;
             let answer = serde_json::from_str(&answer).unwrap_or_default();
-            if status == 409 { None } else { Some((status, answer)) }
+            if status == 409 {
+                None
+            } else {
+                Some((status, answer))
+            }
         })
         .await
     }
@@ -91,15 +116,27 @@ impl Worker {
 
     /// Waits until a connector has this many tasks, and they run on these workers.
     pub(super) async fn runs_on(&self, connector: &str, tasks: usize, expected: &BTreeSet<String>) {
-        eventually(&format!("{tasks} tasks of {connector} run on {expected:?}"), || async {
-            let (_, status) = self.ask("GET", &format!("/connectors/{connector}/status"), &Value::Null).await;
-            let all = status["tasks"].as_array()?;
-            let running = all.iter().filter(|task| task["state"] == "RUNNING").count();
-            let workers = all.iter().map(|task| task["worker_id"].as_str().unwrap().to_owned());
-            let is_so =
-                running == tasks && all.len() == tasks && workers.collect::<BTreeSet<_>>() == *expected;
-            is_so.then_some(())
-        })
+        eventually(
+            &format!("{tasks} tasks of {connector} run on {expected:?}"),
+            || async {
+                let (_, status) = self
+                    .ask(
+                        "GET",
+                        &format!("/connectors/{connector}/status"),
+                        &Value::Null,
+                    )
+                    .await;
+                let all = status["tasks"].as_array()?;
+                let running = all.iter().filter(|task| task["state"] == "RUNNING").count();
+                let workers = all
+                    .iter()
+                    .map(|task| task["worker_id"].as_str().unwrap().to_owned());
+                let is_so = running == tasks
+                    && all.len() == tasks
+                    && workers.collect::<BTreeSet<_>>() == *expected;
+                is_so.then_some(())
+            },
+        )
         .await;
     }
 
@@ -130,7 +167,10 @@ async fn taken(world: &World, count: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_share_tasks_and_take_over_from_one_that_is_lost() {
-    let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0"), ("num.partitions", "4")]);
+    let broker = TestBroker::with(&[
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("num.partitions", "4"),
+    ]);
     let world = Arc::new(World::default());
     let mut workers: Vec<_> = (0..2).map(|_| Worker::start(&broker, &world)).collect();
     for worker in &workers {
@@ -138,9 +178,13 @@ async fn workers_share_tasks_and_take_over_from_one_that_is_lost() {
     }
     // One of the two is not the leader, and passes the requests on.
     let collect = json!({ "connector.class": "Collect", "topics": "t", "tasks.max": "3" });
-    let (status, answer) = workers[0].ask("PUT", "/connectors/numbers/config", &numbers(1000)).await;
+    let (status, answer) = workers[0]
+        .ask("PUT", "/connectors/numbers/config", &numbers(1000))
+        .await;
     assert_eq!(status, 201, "{answer}");
-    let (status, answer) = workers[1].ask("PUT", "/connectors/collect/config", &collect).await;
+    let (status, answer) = workers[1]
+        .ask("PUT", "/connectors/collect/config", &collect)
+        .await;
     assert_eq!(status, 201, "{answer}");
     taken(&world, 1000).await;
     let both = workers.iter().map(Worker::id).collect();
@@ -148,19 +192,26 @@ async fn workers_share_tasks_and_take_over_from_one_that_is_lost() {
     // One dies while records flow.
     let left = workers.remove(0);
     let lost = workers.remove(0);
-    left.ask("PUT", "/connectors/numbers/config", &numbers(3000)).await;
+    left.ask("PUT", "/connectors/numbers/config", &numbers(3000))
+        .await;
     drop(lost);
     left.runs_on("collect", 3, &[left.id()].into()).await;
     taken(&world, 3000).await;
     // Another one comes, and knows everything.
     let new = Worker::start(&broker, &world);
     new.is_ready().await;
-    let (status, answer) = new.ask("GET", "/connectors/numbers/config", &Value::Null).await;
+    let (status, answer) = new
+        .ask("GET", "/connectors/numbers/config", &Value::Null)
+        .await;
     assert_eq!((status, &answer["count"]), (200, &json!("3000")));
-    let (status, _) = new.ask("PUT", "/connectors/numbers/stop", &Value::Null).await;
+    let (status, _) = new
+        .ask("PUT", "/connectors/numbers/stop", &Value::Null)
+        .await;
     assert_eq!(status, 204);
     eventually("the last position", || async {
-        let (_, offsets) = new.ask("GET", "/connectors/numbers/offsets", &Value::Null).await;
+        let (_, offsets) = new
+            .ask("GET", "/connectors/numbers/offsets", &Value::Null)
+            .await;
         (offsets["offsets"][0]["offset"] == json!({ "next": 3000 })).then_some(())
     })
     .await;
@@ -202,10 +253,14 @@ async fn offsets_change_once_tasks_have_ended_on_all_workers() {
     for name in names {
         let (status, _) = ask("PUT", format!("/connectors/{name}/stop"), Value::Null).await;
         assert_eq!(status, 204);
-        let (status, answer) = ask("DELETE", format!("/connectors/{name}/offsets"), Value::Null).await;
+        let (status, answer) =
+            ask("DELETE", format!("/connectors/{name}/offsets"), Value::Null).await;
         assert_eq!(status, 200, "{answer}");
         let running = world.running.lock().unwrap().clone();
-        assert!(!running.iter().any(|topic| **topic == *name), "{name} still runs");
+        assert!(
+            !running.iter().any(|topic| **topic == *name),
+            "{name} still runs"
+        );
         let (_, offsets) = ask("GET", format!("/connectors/{name}/offsets"), Value::Null).await;
         assert_eq!(offsets, json!({ "offsets": [] }));
     }
@@ -220,9 +275,13 @@ async fn a_log_level_for_the_cluster_is_told_to_all_workers() {
     let path = "/admin/loggers/org.apache.kafka.connect?scope=cluster";
     let (status, _) = worker.ask("PUT", path, &json!({ "level": "debug" })).await;
     assert_eq!(status, 204);
-    let cluster = client::Cluster::connect(broker.address().to_string().as_str()).await.unwrap();
+    let cluster = client::Cluster::connect(broker.address().to_string().as_str())
+        .await
+        .unwrap();
     let mut replay =
-        client::Replay::open(&cluster, ["configs"], client::consumer::Config::default()).await.unwrap();
+        client::Replay::open(&cluster, ["configs"], client::consumer::Config::default())
+            .await
+            .unwrap();
     let mut told = None;
     let logger: &[u8] = b"logger-cluster-org.apache.kafka.connect";
     let note = |record: client::consumer::ConsumedRecord| {
@@ -236,7 +295,10 @@ async fn a_log_level_for_the_cluster_is_told_to_all_workers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tasks_of_a_lost_worker_do_not_look_as_if_they_ran() {
-    let broker = TestBroker::with(&[("group.initial.rebalance.delay.ms", "0"), ("num.partitions", "4")]);
+    let broker = TestBroker::with(&[
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("num.partitions", "4"),
+    ]);
     let world = Arc::new(World::default());
     // The first one leads.
     let leader = Worker::with_delay(&broker, &world, "600000");
@@ -244,19 +306,35 @@ async fn tasks_of_a_lost_worker_do_not_look_as_if_they_ran() {
     let other = Worker::with_delay(&broker, &world, "600000");
     other.is_ready().await;
     let collect = json!({ "connector.class": "Collect", "topics": "t", "tasks.max": "4" });
-    leader.ask("PUT", "/connectors/numbers/config", &numbers(10)).await;
-    leader.ask("PUT", "/connectors/collect/config", &collect).await;
-    leader.runs_on("collect", 4, &[leader.id(), other.id()].into()).await;
+    leader
+        .ask("PUT", "/connectors/numbers/config", &numbers(10))
+        .await;
+    leader
+        .ask("PUT", "/connectors/collect/config", &collect)
+        .await;
+    leader
+        .runs_on("collect", 4, &[leader.id(), other.id()].into())
+        .await;
     let lost = other.id();
     drop(other);
     eventually("the tasks of the lost worker have none", || async {
-        let (_, status) = leader.ask("GET", "/connectors/collect/status", &Value::Null).await;
-        let tasks = status["tasks"].as_array()?.iter().filter(|task| task["worker_id"] == lost.as_str());
+        let (_, status) = leader
+            .ask("GET", "/connectors/collect/status", &Value::Null)
+            .await;
+        let tasks = status["tasks"]
+            .as_array()?
+            .iter()
+            .filter(|task| task["worker_id"] == lost.as_str());
         let is_said = |task: &Value| {
             task["state"] == "UNASSIGNED"
-                && task["trace"].as_str().is_some_and(|trace| trace.contains("is gone"))
+                && task["trace"]
+                    .as_str()
+                    .is_some_and(|trace| trace.contains("is gone"))
         };
-        tasks.map(is_said).reduce(|all, one| all && one)?.then_some(())
+        tasks
+            .map(is_said)
+            .reduce(|all, one| all && one)?
+            .then_some(())
     })
     .await;
 }
@@ -269,7 +347,10 @@ async fn a_worker_without_its_cluster_says_so() {
     let worker = Worker::at(&address, &Arc::new(World::default()), "0");
     let (status, answer) = worker.ask("GET", "/connectors", &Value::Null).await;
     assert_eq!(status, 503, "{answer}");
-    assert!(answer["message"].as_str().unwrap().contains(&address), "{answer}");
+    assert!(
+        answer["message"].as_str().unwrap().contains(&address),
+        "{answer}"
+    );
     let (status, health) = worker.ask("GET", "/health", &Value::Null).await;
     assert_eq!((status, &health["message"]), (503, &answer["message"]));
 }
@@ -283,7 +364,13 @@ async fn a_stored_configuration_that_is_refused_fails_only_its_connector() {
     let mut overriding = numbers(10);
     overriding["producer.override.linger.ms"] = "5".into();
     for (name, config) in [("overriding", &overriding), ("plain", &numbers(10))] {
-        assert_eq!(lenient.ask("PUT", &format!("/connectors/{name}/config"), config).await.0, 201);
+        assert_eq!(
+            lenient
+                .ask("PUT", &format!("/connectors/{name}/config"), config)
+                .await
+                .0,
+            201
+        );
         lenient.runs_on(name, 1, &[lenient.id()].into()).await;
     }
     lenient.connect.stop().await;
@@ -293,15 +380,30 @@ async fn a_stored_configuration_that_is_refused_fails_only_its_connector() {
     strict.runs_on("plain", 1, &[strict.id()].into()).await;
     let reason = "The 'None' policy does not allow 'linger.ms'";
     eventually("the connector and its task have failed", || async {
-        let (_, status) = strict.ask("GET", "/connectors/overriding/status", &Value::Null).await;
-        let has_failed =
-            |part: &Value| part["state"] == "FAILED" && part["trace"].as_str().unwrap().contains(reason);
-        (has_failed(&status["connector"]) && status["tasks"].as_array()?.iter().all(has_failed)).then_some(())
+        let (_, status) = strict
+            .ask("GET", "/connectors/overriding/status", &Value::Null)
+            .await;
+        let has_failed = |part: &Value| {
+            part["state"] == "FAILED" && part["trace"].as_str().unwrap().contains(reason)
+        };
+        (has_failed(&status["connector"]) && status["tasks"].as_array()?.iter().all(has_failed))
+            .then_some(())
     })
     .await;
-    let (status, refusal) = strict.ask("PATCH", "/connectors/plain/config", &overriding).await;
-    assert!(status == 400 && refusal["message"].as_str().unwrap().contains(reason), "{refusal}");
+    let (status, refusal) = strict
+        .ask("PATCH", "/connectors/plain/config", &overriding)
+        .await;
+    assert!(
+        status == 400 && refusal["message"].as_str().unwrap().contains(reason),
+        "{refusal}"
+    );
     let repair = json!({ "producer.override.linger.ms": null });
-    assert_eq!(strict.ask("PATCH", "/connectors/overriding/config", &repair).await.0, 200);
+    assert_eq!(
+        strict
+            .ask("PATCH", "/connectors/overriding/config", &repair)
+            .await
+            .0,
+        200
+    );
     strict.runs_on("overriding", 1, &[strict.id()].into()).await;
 }

@@ -8,7 +8,9 @@ use std::{ops::Range, sync::atomic::Ordering::SeqCst};
 
 impl Fixture {
     async fn cluster(&self) -> Cluster {
-        Cluster::connect(self.settings["bootstrap.servers"].as_str()).await.unwrap()
+        Cluster::connect(self.settings["bootstrap.servers"].as_str())
+            .await
+            .unwrap()
     }
 
     /// Writes to the topic `t`, which is created if it is missing.
@@ -28,8 +30,15 @@ impl Fixture {
     }
 
     async fn commit(&self, offset: i64, metadata: String) {
-        let commit =
-            [(TopicPartition::new("t", 0), CommittedOffset { offset, leader_epoch: -1, metadata })].into();
+        let commit = [(
+            TopicPartition::new("t", 0),
+            CommittedOffset {
+                offset,
+                leader_epoch: -1,
+                metadata,
+            },
+        )]
+        .into();
         Admin::new(&self.cluster().await)
             .alter_group_offsets("connect-collect", &commit)
             .await
@@ -39,22 +48,40 @@ impl Fixture {
 
     async fn has_taken(&self, numbers: Range<u64>) {
         eventually("the last number", || async {
-            self.world.taken().contains(&(numbers.end - 1)).then_some(())
+            self.world
+                .taken()
+                .contains(&(numbers.end - 1))
+                .then_some(())
         })
         .await;
         assert_eq!(self.world.taken(), numbers.collect::<Vec<_>>());
     }
 
     async fn has_metric(&self, name: &str, connector: &str, value: u64) {
-        let line = format!("mainstem_connect_task_{name}{{connector=\"{connector}\",task=\"0\"}} {value}\n");
-        eventually(&line, || async { self.connect.metrics().await.unwrap().contains(&line).then_some(()) })
-            .await;
+        let line = format!(
+            "mainstem_connect_task_{name}{{connector=\"{connector}\",task=\"0\"}} {value}\n"
+        );
+        eventually(&line, || async {
+            self.connect
+                .metrics()
+                .await
+                .unwrap()
+                .contains(&line)
+                .then_some(())
+        })
+        .await;
     }
 }
 
 async fn trace_in_state(worker: &Worker, name: &str, state: &str) -> String {
     eventually(state, || async {
-        let (_, task) = worker.ask("GET", &format!("/connectors/{name}/tasks/0/status"), &Value::Null).await;
+        let (_, task) = worker
+            .ask(
+                "GET",
+                &format!("/connectors/{name}/tasks/0/status"),
+                &Value::Null,
+            )
+            .await;
         (task["state"] == state).then(|| task["trace"].to_string())
     })
     .await
@@ -79,10 +106,16 @@ async fn a_loss_outlives_its_worker_until_it_is_accepted() {
     assert_eq!(place.connect.offsets("numbers").await.unwrap(), []);
 
     place.world.has_gap.store(true, SeqCst);
-    assert_eq!(place.connect.accept_loss("numbers").await.unwrap(), ["numbers are missing"]);
+    assert_eq!(
+        place.connect.accept_loss("numbers").await.unwrap(),
+        ["numbers are missing"]
+    );
     place.collect("t", &[]).await;
     place.has_taken(0..5).await;
-    assert!(matches!(place.connect.accept_loss("numbers").await, Err(Problem::Invalid(_))));
+    assert!(matches!(
+        place.connect.accept_loss("numbers").await,
+        Err(Problem::Invalid(_))
+    ));
     // A gap at another position needs another decision.
     place.numbers("t", 6).await;
     place.state("numbers", State::Failed).await;
@@ -91,8 +124,14 @@ async fn a_loss_outlives_its_worker_until_it_is_accepted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loss_moves_with_its_task_and_ends_with_a_reset() {
     let place = Fixture::new();
-    let start =
-        || Worker::of(plugins::catalogue(&place.world), &place.settings["bootstrap.servers"], "0", &[]);
+    let start = || {
+        Worker::of(
+            plugins::catalogue(&place.world),
+            &place.settings["bootstrap.servers"],
+            "0",
+            &[],
+        )
+    };
     place.world.has_gap.store(true, SeqCst);
     let first = start();
     first.is_ready().await;
@@ -110,7 +149,13 @@ async fn a_loss_moves_with_its_task_and_ends_with_a_reset() {
     second.is_ready().await;
     assert_eq!(trace_in_state(&second, "n", "FAILED").await, trace);
     for (method, path) in [("PUT", "stop"), ("DELETE", "offsets"), ("PUT", "resume")] {
-        assert!(second.ask(method, &format!("/connectors/n/{path}"), &Value::Null).await.0 < 300);
+        assert!(
+            second
+                .ask(method, &format!("/connectors/n/{path}"), &Value::Null)
+                .await
+                .0
+                < 300
+        );
     }
     trace_in_state(&second, "n", "RUNNING").await;
 }
@@ -122,20 +167,37 @@ async fn a_group_reads_restart_delays_from_providers_and_shares_lasting_outages(
     std::fs::write(&file, "delay=1234\n").unwrap();
     let providers = [
         ("config.providers", "file"),
-        ("config.providers.file.class", "org.apache.kafka.common.config.provider.FileConfigProvider"),
+        (
+            "config.providers.file.class",
+            "org.apache.kafka.common.config.provider.FileConfigProvider",
+        ),
     ];
-    let worker =
-        Worker::of(plugins::catalogue(&place.world), &place.settings["bootstrap.servers"], "0", &providers);
+    let worker = Worker::of(
+        plugins::catalogue(&place.world),
+        &place.settings["bootstrap.servers"],
+        "0",
+        &providers,
+    );
     worker.is_ready().await;
     place.produce(0..1).await;
     place.world.panics.store(true, SeqCst);
     let config = json!({"connector.class": "Collect", "topics": "t", "errors.restart.delay.ms": format!("${{file:{}:delay}}", file.display())});
-    assert_eq!(worker.ask("PUT", "/connectors/c/config", &config).await.0, 201);
-    assert!(trace_in_state(&worker, "c", "FAILED").await.contains("Starts again after 1.234s"));
+    assert_eq!(
+        worker.ask("PUT", "/connectors/c/config", &config).await.0,
+        201
+    );
+    assert!(
+        trace_in_state(&worker, "c", "FAILED")
+            .await
+            .contains("Starts again after 1.234s")
+    );
     place.world.is_away.store(true, SeqCst);
     place.world.panics.store(false, SeqCst);
     eventually("the outage in the topic of statuses", || async {
-        trace_in_state(&worker, "c", "RUNNING").await.contains("the database is away").then_some(())
+        trace_in_state(&worker, "c", "RUNNING")
+            .await
+            .contains("the database is away")
+            .then_some(())
     })
     .await;
 }
@@ -146,7 +208,12 @@ async fn a_sink_beyond_the_log_end_skips_nothing_when_the_log_has_grown() {
     place.produce(0..3).await;
     place.commit(10, String::new()).await;
     place.collect("t", &[]).await;
-    assert!(place.state("collect", State::Failed).await.contains("t-0 has lost its end"));
+    assert!(
+        place
+            .state("collect", State::Failed)
+            .await
+            .contains("t-0 has lost its end")
+    );
     place.produce(3..20).await;
     place.connect.accept_loss("collect").await.unwrap();
     place.has_taken(0..20).await;
@@ -157,10 +224,15 @@ async fn a_sink_beyond_the_log_end_skips_nothing_when_the_log_has_grown() {
 async fn a_sink_reads_a_new_topic_of_the_same_name_from_its_beginning() {
     let place = Fixture::new();
     place.produce(0..5).await;
-    place.commit(3, json!({"topic_id": "of an earlier topic"}).to_string()).await;
+    place
+        .commit(3, json!({"topic_id": "of an earlier topic"}).to_string())
+        .await;
     place.collect("t", &[]).await;
     place.has_taken(0..5).await;
-    Admin::new(&place.cluster().await).delete_topic("t").await.unwrap();
+    Admin::new(&place.cluster().await)
+        .delete_topic("t")
+        .await
+        .unwrap();
     place.produce(5..20).await;
     place.has_taken(0..20).await;
     place.has_metric("warnings", "collect", 1).await;
@@ -173,10 +245,21 @@ async fn records_that_were_deleted_unread_are_a_warning_or_a_loss() {
         place.produce(0..9).await;
         place.commit(2, String::new()).await;
         let admin = Admin::new(&place.cluster().await);
-        admin.delete_records(&[(TopicPartition::new("t", 0), 5)].into()).await.all::<Vec<_>>().unwrap();
-        place.collect("t", &[("errors.deleted.records", behavior)]).await;
+        admin
+            .delete_records(&[(TopicPartition::new("t", 0), 5)].into())
+            .await
+            .all::<Vec<_>>()
+            .unwrap();
+        place
+            .collect("t", &[("errors.deleted.records", behavior)])
+            .await;
         if behavior == "fail" {
-            assert!(place.state("collect", State::Failed).await.contains("offsets 2 to 4 of t-0"));
+            assert!(
+                place
+                    .state("collect", State::Failed)
+                    .await
+                    .contains("offsets 2 to 4 of t-0")
+            );
             place.connect.accept_loss("collect").await.unwrap();
         }
         place.has_taken(5..9).await;
@@ -192,11 +275,21 @@ async fn a_topic_that_was_created_again_under_a_stopped_sink_is_a_warning_or_a_l
         place.collect("t", &[]).await;
         place.has_taken(0..5).await;
         place.restart().await;
-        Admin::new(&place.cluster().await).delete_topic("t").await.unwrap();
+        Admin::new(&place.cluster().await)
+            .delete_topic("t")
+            .await
+            .unwrap();
         place.produce(5..20).await;
-        place.collect("t", &[("errors.deleted.records", behavior)]).await;
+        place
+            .collect("t", &[("errors.deleted.records", behavior)])
+            .await;
         if behavior == "fail" {
-            assert!(place.state("collect", State::Failed).await.contains("t was created again"));
+            assert!(
+                place
+                    .state("collect", State::Failed)
+                    .await
+                    .contains("t was created again")
+            );
             place.connect.accept_loss("collect").await.unwrap();
         }
         place.has_taken(0..20).await;
@@ -221,7 +314,12 @@ async fn a_sink_skips_to_its_own_offset_only_if_the_log_has_its_last_record() {
         if offset == written.offset {
             place.has_taken(7..9).await;
         } else {
-            assert!(place.state("collect", State::Failed).await.contains("would go on at offset 2"));
+            assert!(
+                place
+                    .state("collect", State::Failed)
+                    .await
+                    .contains("would go on at offset 2")
+            );
             place.connect.accept_loss("collect").await.unwrap();
             place.has_taken(2..9).await;
         }

@@ -65,12 +65,18 @@ pub(crate) fn catalogue(world: &Arc<World>) -> Catalogue {
     let (world, sources) = (world.clone(), world.clone());
     let connectors = vec![
         ConnectorPlugin::source("org.example.NumbersConnector", numbers, move |config| {
-            if config.settings().get("password").is_some_and(|password| password == "[hidden]") {
+            if config
+                .settings()
+                .get("password")
+                .is_some_and(|password| password == "[hidden]")
+            {
                 return Err(Error::new("this is not the password"));
             }
             Ok(Numbers::new(config, sources.clone()))
         }),
-        ConnectorPlugin::sink("org.example.CollectConnector", collect, move |_| Ok(Collect(world.clone()))),
+        ConnectorPlugin::sink("org.example.CollectConnector", collect, move |_| {
+            Ok(Collect(world.clone()))
+        }),
     ];
     let empty = ConfigDef::new;
     Catalogue {
@@ -79,10 +85,14 @@ pub(crate) fn catalogue(world: &Arc<World>) -> Catalogue {
             let text: Box<dyn Converter> = Box::new(Text);
             Ok(text)
         })],
-        header_converters: vec![Plugin::new("org.example.TextHeaderConverter", empty(), |_| {
-            let text: Box<dyn HeaderConverter> = Box::new(Text);
-            Ok(text)
-        })],
+        header_converters: vec![Plugin::new(
+            "org.example.TextHeaderConverter",
+            empty(),
+            |_| {
+                let text: Box<dyn HeaderConverter> = Box::new(Text);
+                Ok(text)
+            },
+        )],
         ..Catalogue::default()
     }
 }
@@ -110,7 +120,10 @@ impl Drop for Numbers {
             std::thread::sleep(Duration::from_millis(300));
         }
         let mut running = self.world.running.lock().unwrap();
-        let own = running.iter().position(|topic| *topic == self.topic).unwrap();
+        let own = running
+            .iter()
+            .position(|topic| *topic == self.topic)
+            .unwrap();
         running.swap_remove(own);
     }
 }
@@ -122,7 +135,11 @@ impl Numbers {
         let topic: Arc<str> = config.string("topic").into();
         world.running.lock().unwrap().push(topic.clone());
         let (count, batch) = (number("count"), number("batch"));
-        let (bad, unreadable, large) = (config.int("bad"), config.int("unreadable"), config.int("large"));
+        let (bad, unreadable, large) = (
+            config.int("bad"),
+            config.int("unreadable"),
+            config.int("large"),
+        );
         Self {
             topic,
             next: 0,
@@ -140,12 +157,13 @@ impl Numbers {
 
 impl SourceTask for Numbers {
     fn start<'a>(&'a mut self, from: &'a SourceOffsets) -> Step<'a, Result<()>> {
-        self.next = from.get(&self.partition).map_or(0, |offset| offset["next"].as_u64().unwrap());
-        let gap = self
-            .world
-            .has_gap
-            .load(SeqCst)
-            .then(|| self.accepted.check(&self.next.to_string(), "numbers are missing"));
+        self.next = from
+            .get(&self.partition)
+            .map_or(0, |offset| offset["next"].as_u64().unwrap());
+        let gap = self.world.has_gap.load(SeqCst).then(|| {
+            self.accepted
+                .check(&self.next.to_string(), "numbers are missing")
+        });
         Box::pin(async { gap.unwrap_or(Ok(())) })
     }
 
@@ -201,7 +219,11 @@ impl SinkTask for Collect {
     }
 
     fn restore(&mut self, _: &TopicPartition, committed: &CommittedPosition) {
-        self.0.last_written.lock().unwrap().take_if(|_| committed.is_truncated);
+        self.0
+            .last_written
+            .lock()
+            .unwrap()
+            .take_if(|_| committed.is_truncated);
     }
 
     fn put<'a>(&'a mut self, records: &'a [SinkRecord]) -> Step<'a, Result<SinkReply>> {
@@ -216,7 +238,9 @@ impl SinkTask for Collect {
             }
             let mut reply = SinkReply::default();
             if let Some(first) = records.first()
-                && let Some(last) = self.last_written(&first.at).filter(|last| last.offset >= first.offset)
+                && let Some(last) = self
+                    .last_written(&first.at)
+                    .filter(|last| last.offset >= first.offset)
             {
                 reply.rewind.insert(first.at.clone(), last.offset + 1);
                 return Ok(reply);
@@ -248,7 +272,9 @@ fn encode(data: &Data) -> Result<Option<Bytes>> {
 }
 
 fn decode(bytes: Option<&Bytes>) -> Result<Data> {
-    let Some(bytes) = bytes else { return Ok(Data::null()) };
+    let Some(bytes) = bytes else {
+        return Ok(Data::null());
+    };
     match std::str::from_utf8(bytes) {
         Ok(text) if text != "unreadable" => Ok(Data::schemaless(Value::string(text))),
         _ => Err(Error::new("this is no text")),

@@ -1,8 +1,8 @@
 //! Checks that a sink skips nothing in silence when its topic or its other system changes.
 
 use super::{
-    AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP, Moment, Outcome, Supervisor,
-    System, silent,
+    AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP, Moment, Outcome,
+    Supervisor, System, silent,
 };
 use crate::{
     Result,
@@ -39,11 +39,19 @@ pub async fn check_sink_disruption(
     moment: Moment,
 ) -> Outcome {
     let mut run = Run::new(plugin, "first-cluster", "first-topic");
-    assert_eq!(run.write(system, IN_BACKUP).await, Outcome::Complete, "before the backup");
+    assert_eq!(
+        run.write(system, IN_BACKUP).await,
+        Outcome::Complete,
+        "before the backup"
+    );
     if disruption == Disruption::Restore {
         system.back_up().await;
     }
-    assert_eq!(run.write(system, AFTER_BACKUP).await, Outcome::Complete, "before {disruption:?}");
+    assert_eq!(
+        run.write(system, AFTER_BACKUP).await,
+        Outcome::Complete,
+        "before {disruption:?}"
+    );
     if moment == Moment::Stopped {
         run.task = None;
     }
@@ -63,7 +71,11 @@ pub async fn check_sink_disruption(
         Outcome::Stopped(_) => return outcome,
         Outcome::Complete => first_kept..AFTER_DISRUPTION.end,
         Outcome::Loss(_) => {
-            assert_eq!(run.write(system, 0..0).await, Outcome::Complete, "after the loss was accepted");
+            assert_eq!(
+                run.write(system, 0..0).await,
+                Outcome::Complete,
+                "after the loss was accepted"
+            );
             AFTER_DISRUPTION
         }
     };
@@ -90,8 +102,10 @@ struct Run<'a> {
 
 impl<'a> Run<'a> {
     fn new(plugin: &'a ConnectorPlugin, cluster_id: &str, topic_id: &str) -> Self {
-        let identity =
-            TopicIdentity { cluster_id: Some(cluster_id.to_owned()), topic_id: Some(topic_id.to_owned()) };
+        let identity = TopicIdentity {
+            cluster_id: Some(cluster_id.to_owned()),
+            topic_id: Some(topic_id.to_owned()),
+        };
         let (at, supervisor) = (TopicPartition::new("conformance", 0), Supervisor::default());
         Self {
             plugin,
@@ -169,7 +183,11 @@ impl<'a> Run<'a> {
             }
         };
         let batch = &self.log[self.log.partition_point(|record| record.offset < self.next)..];
-        if !batch.is_empty() || task.call_again_at().is_some_and(|at| at <= std::time::Instant::now()) {
+        if !batch.is_empty()
+            || task
+                .call_again_at()
+                .is_some_and(|at| at <= std::time::Instant::now())
+        {
             let reply = task.put(batch).await?;
             if let Some((_, error)) = reply.rejected.into_iter().next() {
                 return Err(error);

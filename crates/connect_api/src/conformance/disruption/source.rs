@@ -1,8 +1,8 @@
 //! Checks that a source skips nothing in silence when its other system changes.
 
 use super::{
-    AFTER_ACCEPTANCE, AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP, Moment,
-    Outcome, Supervisor, System, silent,
+    AFTER_ACCEPTANCE, AFTER_BACKUP, AFTER_DISRUPTION, BACKOFF, DEADLINE, Disruption, IN_BACKUP,
+    Moment, Outcome, Supervisor, System, silent,
 };
 use crate::{
     Result,
@@ -35,14 +35,28 @@ pub async fn check_source_disruption(
     moment: Moment,
 ) -> Outcome {
     let (supervisor, committed, seen) = Default::default();
-    let mut run = Run { plugin, task: None, supervisor, committed, seen };
+    let mut run = Run {
+        plugin,
+        task: None,
+        supervisor,
+        committed,
+        seen,
+    };
     system.write(IN_BACKUP).await;
-    assert_eq!(run.read(system, IN_BACKUP).await, Outcome::Complete, "before the backup");
+    assert_eq!(
+        run.read(system, IN_BACKUP).await,
+        Outcome::Complete,
+        "before the backup"
+    );
     if disruption == Disruption::Restore {
         system.back_up().await;
     }
     system.write(AFTER_BACKUP).await;
-    assert_eq!(run.read(system, AFTER_BACKUP).await, Outcome::Complete, "before {disruption:?}");
+    assert_eq!(
+        run.read(system, AFTER_BACKUP).await,
+        Outcome::Complete,
+        "before {disruption:?}"
+    );
     if moment == Moment::Stopped {
         run.task = None;
     }
@@ -51,7 +65,11 @@ pub async fn check_source_disruption(
     let outcome = run.read(system, AFTER_DISRUPTION).await;
     if let Outcome::Loss(_) = outcome {
         // The task may go on at the end of the log, so it starts before more is written.
-        assert_eq!(run.read(system, 0..0).await, Outcome::Complete, "after the loss was accepted");
+        assert_eq!(
+            run.read(system, 0..0).await,
+            Outcome::Complete,
+            "after the loss was accepted"
+        );
         system.write(AFTER_ACCEPTANCE).await;
         assert_eq!(
             run.read(system, AFTER_ACCEPTANCE).await,
@@ -74,14 +92,19 @@ impl Run<'_> {
     async fn read(&mut self, system: &impl SourceSystem, numbers: Range<u64>) -> Outcome {
         let deadline = Instant::now() + DEADLINE;
         loop {
-            let Ok(polled) = timeout(DEADLINE, self.poll(&system.settings())).await else { return silent() };
+            let Ok(polled) = timeout(DEADLINE, self.poll(&system.settings())).await else {
+                return silent();
+            };
             let is_late = Instant::now() >= deadline;
             match polled {
                 Ok(records) => {
                     self.supervisor.failures = 0;
-                    self.seen.extend(records.iter().filter_map(|record| system.number(record)));
-                    let missing: Vec<_> =
-                        numbers.clone().filter(|number| !self.seen.contains(number)).collect();
+                    self.seen
+                        .extend(records.iter().filter_map(|record| system.number(record)));
+                    let missing: Vec<_> = numbers
+                        .clone()
+                        .filter(|number| !self.seen.contains(number))
+                        .collect();
                     if missing.is_empty() {
                         return Outcome::Complete;
                     }
@@ -110,7 +133,9 @@ impl Run<'_> {
     fn reason(&self) -> Option<Outcome> {
         let task = self.task.as_ref()?;
         let silence = task.progress().silence(Instant::now().into_std());
-        silence.map(|_| silent()).or_else(|| task.waits_for().map(Outcome::Stopped))
+        silence
+            .map(|_| silent())
+            .or_else(|| task.waits_for().map(Outcome::Stopped))
     }
 
     /// Starts a task if there is none, polls it, and commits.
@@ -139,7 +164,8 @@ impl Run<'_> {
             task.delivered(&positions).await?;
         }
         self.committed.extend(positions);
-        self.committed.retain(|_, offset| !is_offset_tombstone(offset));
+        self.committed
+            .retain(|_, offset| !is_offset_tombstone(offset));
         Ok(records)
     }
 }

@@ -15,7 +15,9 @@ impl Kind {
         Some(match self {
             Self::HexBytes | Self::Unknown => modes.binary.value(marker),
             Self::Vector(vector) => vector.placeholder(numbers),
-            Self::Array(item) if **item == Self::Named("Uuid") => Value::array([Value::string(AS_UUID)]),
+            Self::Array(item) if **item == Self::Named("Uuid") => {
+                Value::array([Value::string(AS_UUID)])
+            }
             Self::Array(item) => {
                 let element: fn(i8) -> Value = match item.value(item.zero(), modes)? {
                     Value::Boolean(_) => return Some(Value::array(bits(marker))),
@@ -44,7 +46,10 @@ fn of_same_type(example: &Value, marker: &[u8]) -> Option<Value> {
         Value::Map(_) => Value::map([(text(), text())]),
         Value::Decimal(zero) => decimal(Decimal::from_signed_bytes(marker, zero.scale())),
         Value::Struct(fields) => Value::Struct(
-            fields.iter().map(|it| of_same_type(it, marker).unwrap_or_else(|| it.clone())).collect(),
+            fields
+                .iter()
+                .map(|it| of_same_type(it, marker).unwrap_or_else(|| it.clone()))
+                .collect(),
         ),
         _ => return None,
     })
@@ -62,8 +67,17 @@ mod tests {
     #[test]
     fn each_large_type_has_a_placeholder_that_fits_its_schema_and_is_recognised() {
         use Kind::*;
-        let large =
-            [Text, HexBytes, Hstore, VariableDecimal, Decimal { precision: 9, scale: 2 }, BitDigits(99)];
+        let large = [
+            Text,
+            HexBytes,
+            Hstore,
+            VariableDecimal,
+            Decimal {
+                precision: 9,
+                scale: 2,
+            },
+            BitDigits(99),
+        ];
         let small = [
             Boolean,
             Int16,
@@ -80,15 +94,33 @@ mod tests {
             Interval,
             Named("Uuid"),
         ];
-        let mut kinds: Vec<_> =
-            large.iter().chain(&small).map(|item| Array(Box::new(item.clone()))).collect();
+        let mut kinds: Vec<_> = large
+            .iter()
+            .chain(&small)
+            .map(|item| Array(Box::new(item.clone())))
+            .collect();
         kinds.extend(large);
-        kinds
-            .extend([self::Shape::Path, self::Shape::Polygon, self::Shape::PostgisGeometry].map(Kind::Shape));
+        kinds.extend(
+            [
+                self::Shape::Path,
+                self::Shape::Polygon,
+                self::Shape::PostgisGeometry,
+            ]
+            .map(Kind::Shape),
+        );
         kinds.extend([self::Vector::Floats, self::Vector::Sparse].map(Kind::Vector));
-        let plain = Modes { placeholder: PLACEHOLDER.into(), money_scale: 2, ..Modes::default() };
+        let plain = Modes {
+            placeholder: PLACEHOLDER.into(),
+            money_scale: 2,
+            ..Modes::default()
+        };
         for modes in [
-            Modes { binary: BinaryMode::Hex, time: TimeMode::Connect, hstore_as_map: true, ..plain.clone() },
+            Modes {
+                binary: BinaryMode::Hex,
+                time: TimeMode::Connect,
+                hstore_as_map: true,
+                ..plain.clone()
+            },
             Modes {
                 binary: BinaryMode::Base64UrlSafe,
                 time: TimeMode::IsoText,
@@ -98,12 +130,19 @@ mod tests {
             plain,
         ] {
             for kind in &kinds {
-                let (schema, value) = (kind.schema(&modes), kind.placeholder(&modes).unwrap_or_default());
+                let (schema, value) = (
+                    kind.schema(&modes),
+                    kind.placeholder(&modes).unwrap_or_default(),
+                );
                 assert!(
-                    schema.validate(&value).is_ok() && is_placeholder(Data::new(schema, value).view()),
+                    schema.validate(&value).is_ok()
+                        && is_placeholder(Data::new(schema, value).view()),
                     "{kind:?}"
                 );
-                let zero = Data::new(kind.schema(&modes), kind.value(kind.zero(), &modes).unwrap());
+                let zero = Data::new(
+                    kind.schema(&modes),
+                    kind.value(kind.zero(), &modes).unwrap(),
+                );
                 assert!(!is_placeholder(zero.view()), "{kind:?}");
             }
         }

@@ -129,7 +129,15 @@ pub(super) fn zoned_timestamp(text: &str, digits: u8) -> Option<String> {
 
 pub(super) fn zoned_time(text: &str) -> Option<String> {
     let (micros, mut out) = (time_in_utc(text)?, String::new());
-    write_time(&mut out, if text == "24:00:00+00" { DAY } else { micros.rem_euclid(DAY) }, None);
+    write_time(
+        &mut out,
+        if text == "24:00:00+00" {
+            DAY
+        } else {
+            micros.rem_euclid(DAY)
+        },
+        None,
+    );
     Some(out + "Z")
 }
 
@@ -151,28 +159,49 @@ pub(super) fn interval(text: &str, as_text: bool) -> Option<Value> {
     }
     if as_text {
         let (hours, minutes) = (micros / (3600 * SECOND), micros / (60 * SECOND) % 60);
-        let seconds = schema::data::Decimal::new((micros % (60 * SECOND)).into(), 6).to_plain_string();
+        let seconds =
+            schema::data::Decimal::new((micros % (60 * SECOND)).into(), 6).to_plain_string();
         let seconds = seconds.trim_end_matches('0').trim_end_matches('.');
-        return Some(Value::string(format!("P{years}Y{months}M{days}DT{hours}H{minutes}M{seconds}S")));
+        return Some(Value::string(format!(
+            "P{years}Y{months}M{days}DT{hours}H{minutes}M{seconds}S"
+        )));
     }
-    let seconds = (i128::from(years) * 12 + i128::from(months)) * 2_629_800 + i128::from(days) * 86_400;
-    i64::try_from(seconds * i128::from(SECOND) + i128::from(micros)).ok().map(Value::Int64)
+    let seconds =
+        (i128::from(years) * 12 + i128::from(months)) * 2_629_800 + i128::from(days) * 86_400;
+    i64::try_from(seconds * i128::from(SECOND) + i128::from(micros))
+        .ok()
+        .map(Value::Int64)
 }
 
 /// Returns the days since 1970, and the time that follows the date.
 fn split_date(text: &str) -> Option<(i64, &str)> {
-    let (text, is_bc) = text.strip_suffix(" BC").map_or((text, false), |text| (text, true));
+    let (text, is_bc) = text
+        .strip_suffix(" BC")
+        .map_or((text, false), |text| (text, true));
     let (date, time) = text.split_once(' ').unwrap_or((text, ""));
     let mut parts = date.split('-');
     let year = i64::from(parts.next()?.parse::<u32>().ok()?);
-    let mut next = |max| parts.next()?.parse::<i64>().ok().filter(|number| (1..=max).contains(number));
-    Some((days_from_date(if is_bc { 1 - year } else { year }, next(12)?, next(31)?), time))
+    let mut next = |max| {
+        parts
+            .next()?
+            .parse::<i64>()
+            .ok()
+            .filter(|number| (1..=max).contains(number))
+    };
+    Some((
+        days_from_date(if is_bc { 1 - year } else { year }, next(12)?, next(31)?),
+        time,
+    ))
 }
 
 /// Returns microseconds since 1970. A time without an offset counts as UTC.
 fn instant(text: &str) -> Option<i64> {
     let (days, time) = split_date(text)?;
-    days.checked_mul(DAY)?.checked_add(if time.is_empty() { 0 } else { time_in_utc(time)? })
+    days.checked_mul(DAY)?.checked_add(if time.is_empty() {
+        0
+    } else {
+        time_in_utc(time)?
+    })
 }
 
 fn time_in_utc(text: &str) -> Option<i64> {
@@ -193,7 +222,11 @@ fn duration(text: &str) -> Option<i64> {
     for (digit, unit) in fraction.chars().zip([100_000, 10_000, 1000, 100, 10, 1]) {
         micros = micros.checked_add(i64::from(digit.to_digit(10)?) * unit)?;
     }
-    Some(if text.starts_with('-') { -micros } else { micros })
+    Some(if text.starts_with('-') {
+        -micros
+    } else {
+        micros
+    })
 }
 
 fn iso(write: impl FnOnce(&mut String)) -> Value {
@@ -221,7 +254,13 @@ pub(crate) fn write_date(out: &mut String, days: i64) {
 /// Writes a duration that is not negative. Its fraction has `digits` digits, or else as few as it needs.
 pub(crate) fn write_time(out: &mut String, micros: i64, digits: Option<u8>) {
     let (seconds, fraction) = (micros / SECOND, micros % SECOND);
-    let _ = write!(out, "{:02}:{:02}:{:02}.{fraction:06}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+    let _ = write!(
+        out,
+        "{:02}:{:02}:{:02}.{fraction:06}",
+        seconds / 3600,
+        seconds / 60 % 60,
+        seconds % 60
+    );
     let end = match digits {
         Some(digits) => out.len() - 6_usize.saturating_sub(digits.into()),
         None => out.trim_end_matches('0').len(),

@@ -19,7 +19,9 @@ impl Vector {
     pub(super) fn schema(self) -> Schema {
         match self {
             Self::Doubles => named(Schema::array(Schema::float64()), "data.DoubleVector"),
-            Self::Floats | Self::Binary => named(Schema::array(Schema::float32()), "data.FloatVector"),
+            Self::Floats | Self::Binary => {
+                named(Schema::array(Schema::float32()), "data.FloatVector")
+            }
             Self::Sparse => {
                 let entries = Schema::map(Schema::int16(), Schema::float64());
                 let parts = structure([("dimensions", Schema::int16()), ("vector", entries)]);
@@ -31,7 +33,10 @@ impl Vector {
     pub(super) fn value(self, raw: &[u8]) -> Option<Value> {
         let text = || str::from_utf8(raw).ok();
         let list = |number: fn(&str) -> Option<Value>| {
-            let items = text()?.strip_prefix('[')?.strip_suffix(']')?.split_terminator(',');
+            let items = text()?
+                .strip_prefix('[')?
+                .strip_suffix(']')?
+                .split_terminator(',');
             items.map(number).collect::<Option<_>>().map(Value::Array)
         };
         match self {
@@ -41,14 +46,28 @@ impl Vector {
                 let (entries, dimensions) = text()?.strip_prefix('{')?.split_once("}/")?;
                 let entry = |entry: &str| {
                     let (index, number) = entry.split_once(':')?;
-                    Some((Value::Int16(index.parse().ok()?), Value::Float64(number.parse().ok()?)))
+                    Some((
+                        Value::Int16(index.parse().ok()?),
+                        Value::Float64(number.parse().ok()?),
+                    ))
                 };
-                let entries = entries.split_terminator(',').map(entry).collect::<Option<_>>()?;
-                Some(Value::Struct([Value::Int16(dimensions.parse().ok()?), Value::Map(entries)].into()))
+                let entries = entries
+                    .split_terminator(',')
+                    .map(entry)
+                    .collect::<Option<_>>()?;
+                Some(Value::Struct(
+                    [Value::Int16(dimensions.parse().ok()?), Value::Map(entries)].into(),
+                ))
             }
             Self::Binary => {
-                let (floats, []) = raw.as_chunks() else { return None };
-                Some(Value::array(floats.iter().map(|bytes| Value::Float32(f32::from_le_bytes(*bytes)))))
+                let (floats, []) = raw.as_chunks() else {
+                    return None;
+                };
+                Some(Value::array(
+                    floats
+                        .iter()
+                        .map(|bytes| Value::Float32(f32::from_le_bytes(*bytes))),
+                ))
             }
         }
     }
@@ -57,10 +76,13 @@ impl Vector {
     pub(super) fn placeholder(self, bytes: impl Iterator<Item = i8>) -> Value {
         match self {
             Self::Doubles => Value::array(bytes.map(|byte| Value::Float64(byte.into()))),
-            Self::Floats | Self::Binary => Value::array(bytes.map(|byte| Value::Float32(byte.into()))),
+            Self::Floats | Self::Binary => {
+                Value::array(bytes.map(|byte| Value::Float32(byte.into())))
+            }
             Self::Sparse => {
-                let entries =
-                    (1..i16::MAX).map(Value::Int16).zip(bytes.map(|byte| Value::Float64(byte.into())));
+                let entries = (1..i16::MAX)
+                    .map(Value::Int16)
+                    .zip(bytes.map(|byte| Value::Float64(byte.into())));
                 Value::Struct([Value::Int16(0), Value::map(entries)].into())
             }
         }
@@ -85,14 +107,22 @@ mod tests {
             (Vector::Doubles, &b"[1,-2.5e-1]"[..], Some("[1.0, -0.25]")),
             (Vector::Floats, b"[0.5]", Some("[0.5]")),
             (Vector::Binary, b"\0\0\x80\x3f", Some("[1.0]")),
-            (Vector::Sparse, b"{1:2.5,4:1}/9", Some("Struct{dimensions=9,vector={1=2.5, 4=1.0}}")),
+            (
+                Vector::Sparse,
+                b"{1:2.5,4:1}/9",
+                Some("Struct{dimensions=9,vector={1=2.5, 4=1.0}}"),
+            ),
             (Vector::Sparse, b"{1:1}/40000", None),
             (Vector::Binary, b"\0", None),
         ] {
-            let shown =
-                vector.value(raw).map(|value| schema::data::Data::new(vector.schema(), value).to_string());
+            let shown = vector
+                .value(raw)
+                .map(|value| schema::data::Data::new(vector.schema(), value).to_string());
             assert_eq!(shown.as_deref(), expected);
-            vector.schema().validate(&vector.placeholder([95, 100].into_iter())).unwrap();
+            vector
+                .schema()
+                .validate(&vector.placeholder([95, 100].into_iter()))
+                .unwrap();
         }
     }
 }

@@ -28,8 +28,11 @@ const VARIABLES: [(&str, &str); 5] = [
 impl Mysql {
     pub(super) async fn server(&mut self) -> Result<Server> {
         // Newer versions of MariaDB number some collations only in the second table.
-        let mut collations =
-            records(self, "SELECT id, character_set_name FROM information_schema.collations").await?;
+        let mut collations = records(
+            self,
+            "SELECT id, character_set_name FROM information_schema.collations",
+        )
+        .await?;
         if collations.iter().any(|[id, _]| id.is_empty()) {
             collations = records(
                 self,
@@ -37,8 +40,13 @@ impl Mysql {
             )
             .await?;
         }
-        let charsets = collations.into_iter().filter_map(|[id, name]| Some((id.parse().ok()?, name)));
-        Ok(Server { is_mariadb: self.is_mariadb, charsets: charsets.collect() })
+        let charsets = collations
+            .into_iter()
+            .filter_map(|[id, name]| Some((id.parse().ok()?, name)));
+        Ok(Server {
+            is_mariadb: self.is_mariadb,
+            charsets: charsets.collect(),
+        })
     }
 
     pub(super) async fn all_tables(&mut self) -> Result<Vec<TableId>> {
@@ -51,16 +59,33 @@ impl Mysql {
     }
 
     pub(super) async fn describe_table(&mut self, id: &TableId) -> Result<Option<Description>> {
-        let place =
-            format!("table_schema = {} AND table_name = {}", SQL.text(&id.namespace), SQL.text(&id.name));
+        let place = format!(
+            "table_schema = {} AND table_name = {}",
+            SQL.text(&id.namespace),
+            SQL.text(&id.name)
+        );
         let sql = format!(
             "SELECT column_name, data_type, column_type, is_nullable, column_default IS NULL, column_default, extra, \
              COALESCE(datetime_precision, numeric_precision, character_maximum_length), numeric_scale, column_key \
              FROM information_schema.columns WHERE {place} ORDER BY ordinal_position"
         );
-        let mut description = Description { id: id.clone(), from: SQL.table(id), ..Description::default() };
-        for [name, type_name, full_type, is_nullable, has_no_default, default, extra, length, scale, key] in
-            records(self, &sql).await?
+        let mut description = Description {
+            id: id.clone(),
+            from: SQL.table(id),
+            ..Description::default()
+        };
+        for [
+            name,
+            type_name,
+            full_type,
+            is_nullable,
+            has_no_default,
+            default,
+            extra,
+            length,
+            scale,
+            key,
+        ] in records(self, &sql).await?
         {
             let kind = kind(
                 &type_name,
@@ -74,7 +99,9 @@ impl Mysql {
                 .then(|| default_value(&kind, &default, self.is_mariadb, is_expression))
                 .flatten();
             let length = length.parse().ok().filter(|_| type_name.ends_with("char"));
-            description.primary_key.extend((key == "PRI").then_some(description.columns.len()));
+            description
+                .primary_key
+                .extend((key == "PRI").then_some(description.columns.len()));
             description.columns.push(Column {
                 name,
                 kind,
@@ -92,23 +119,31 @@ impl Mysql {
             );
             let indexes: Vec<[String; 2]> = records(self, &sql).await?;
             let columns = |index: &[[String; 2]]| {
-                index.iter().map(|[_, name]| description.position(name)).collect::<Option<Vec<_>>>()
+                index
+                    .iter()
+                    .map(|[_, name]| description.position(name))
+                    .collect::<Option<Vec<_>>>()
             };
             let key = &description.primary_key;
             let is_key = |found: &Vec<usize>| {
                 found.len() == key.len() && found.iter().all(|index| key.contains(index))
             };
-            let ordered = indexes.chunk_by(|a, b| a[0] == b[0]).filter_map(columns).find(is_key);
+            let ordered = indexes
+                .chunk_by(|a, b| a[0] == b[0])
+                .filter_map(columns)
+                .find(is_key);
             description.primary_key = ordered.unwrap_or(description.primary_key);
         }
         Ok((!description.columns.is_empty()).then_some(description))
     }
 
     pub(super) async fn variable(&mut self, name: &str) -> Result<Option<String>> {
-        Ok(records(self, &format!("SHOW GLOBAL VARIABLES LIKE '{name}'"))
-            .await?
-            .pop()
-            .map(|[_, value]| value))
+        Ok(
+            records(self, &format!("SHOW GLOBAL VARIABLES LIKE '{name}'"))
+                .await?
+                .pop()
+                .map(|[_, value]| value),
+        )
     }
 
     /// Checks what the log needs of the server.
@@ -121,12 +156,17 @@ impl Mysql {
             );
         }
         let scope = if self.is_mariadb { "GLOBAL" } else { "PERSIST" };
-        let keep = if self.is_mariadb { "put it into the option file, and " } else { "" };
+        let keep = if self.is_mariadb {
+            "put it into the option file, and "
+        } else {
+            ""
+        };
         for (name, wanted) in VARIABLES {
             match self.variable(name).await? {
                 Some(value) if value != wanted => {
-                    problems
-                        .push(format!("with {name}={value}; {keep}run: SET {scope} {name} = '{wanted}';"));
+                    problems.push(format!(
+                        "with {name}={value}; {keep}run: SET {scope} {name} = '{wanted}';"
+                    ));
                 }
                 None if name == "binlog_row_metadata" => {
                     problems.push("that is older than MySQL 8.0 or MariaDB 10.5".to_owned());
@@ -144,7 +184,8 @@ impl Mysql {
     pub(super) async fn check_logging(&mut self) -> Result<Option<Finding>> {
         let settings = self.settings.clone();
         let finding = |problem: String, is_demanded: bool| {
-            let message = format!("names a server that {problem} in its option file, and restart it");
+            let message =
+                format!("names a server that {problem} in its option file, and restart it");
             if is_demanded && settings.on_bad_event == OnFailure::Fail {
                 return Some(Finding::new("database.hostname", message));
             }
@@ -157,7 +198,10 @@ impl Mysql {
             "log_slave_updates"
         };
         if self.variable(name).await?.as_deref() == Some("OFF") && self.is_replica().await? {
-            return Ok(finding(format!("does not log what it replicates; set {name}"), true));
+            return Ok(finding(
+                format!("does not log what it replicates; set {name}"),
+                true,
+            ));
         }
         let [_, _, only, ignored, _] = unless_denied(self.log_status().await)?;
         if only.is_empty() && ignored.is_empty() {
@@ -165,7 +209,11 @@ impl Mysql {
         }
         let is_logged = |id: &TableId| {
             let names = |list: &str| list.split(',').any(|name| name == id.namespace.as_str());
-            if only.is_empty() { !names(&ignored) } else { names(&only) }
+            if only.is_empty() {
+                !names(&ignored)
+            } else {
+                names(&only)
+            }
         };
         let mut tables = self.all_tables().await?;
         tables.retain(|id| settings.reads(id));
@@ -186,10 +234,15 @@ impl Mysql {
                 "SHOW GLOBAL STATUS WHERE variable_name IN ('Slaves_running', 'wsrep_connected')",
             )
             .await?;
-            return Ok(status.iter().any(|[_, value]| !matches!(value.as_str(), "0" | "OFF")));
+            return Ok(status
+                .iter()
+                .any(|[_, value]| !matches!(value.as_str(), "0" | "OFF")));
         }
-        let channels: Vec<[String; 12]> = unless_denied(records(self, "SHOW REPLICA STATUS").await)?;
-        Ok(channels.iter().any(|[.., is_applying]| is_applying == "Yes"))
+        let channels: Vec<[String; 12]> =
+            unless_denied(records(self, "SHOW REPLICA STATUS").await)?;
+        Ok(channels
+            .iter()
+            .any(|[.., is_applying]| is_applying == "Yes"))
     }
 
     pub(super) async fn check_log(&mut self) -> Result<Vec<Finding>> {
@@ -204,18 +257,29 @@ impl Mysql {
         const TABLES: &str = "SELECT table_schema, table_name, 'whose log has its history as rows' FROM information_schema.tables \
             WHERE table_type = 'SYSTEM VERSIONED' UNION SELECT table_schema, table_name, 'whose compressed columns cannot be read' \
             FROM information_schema.columns WHERE column_type LIKE '%COMPRESSED*/'";
-        let tables = if self.is_mariadb { records(self, TABLES).await? } else { Vec::new() };
-        let tables =
-            tables.into_iter().map(|[database, name, reason]| (TableId::new(&database, &name), reason));
+        let tables = if self.is_mariadb {
+            records(self, TABLES).await?
+        } else {
+            Vec::new()
+        };
+        let tables = tables
+            .into_iter()
+            .map(|[database, name, reason]| (TableId::new(&database, &name), reason));
         let captured = tables.filter(|(id, _)| self.settings.captures(id));
         Ok(captured
-            .map(|(id, reason)| Finding::new("table.exclude.list", format!("must name `{id}`, {reason}")))
+            .map(|(id, reason)| {
+                Finding::new("table.exclude.list", format!("must name `{id}`, {reason}"))
+            })
             .collect())
     }
 
     pub(super) async fn check_all(&mut self) -> Result<Vec<Finding>> {
         let settings = self.settings.clone();
-        let mut findings = if settings.follows_log() { self.check_log().await? } else { Vec::new() };
+        let mut findings = if settings.follows_log() {
+            self.check_log().await?
+        } else {
+            Vec::new()
+        };
         let grants = rows(self, "SHOW GRANTS").await?.concat();
         let has = |names: &[&str], is_global: bool| {
             let grants = grants
@@ -223,12 +287,14 @@ impl Mysql {
                 .filter_map(|grant| grant.split_once(" ON "))
                 .filter(|(_, on)| !is_global || on.starts_with("*.*"));
             grants.into_iter().any(|(granted, _)| {
-                granted.contains("ALL PRIVILEGES") || names.iter().any(|name| granted.contains(name))
+                granted.contains("ALL PRIVILEGES")
+                    || names.iter().any(|name| granted.contains(name))
             })
         };
         let has_snapshot = settings.snapshot_mode != SnapshotMode::NoData;
-        let locks =
-            has_snapshot && !self.is_mariadb && settings.config.lowercase("snapshot.locking.mode") != "none";
+        let locks = has_snapshot
+            && !self.is_mariadb
+            && settings.config.lowercase("snapshot.locking.mode") != "none";
         let needs = [
             ("SELECT", has(&["SELECT"], false)),
             (
@@ -237,24 +303,40 @@ impl Mysql {
             ),
             (
                 "REPLICATION CLIENT",
-                !settings.follows_log() || has(&["REPLICATION CLIENT", "BINLOG MONITOR", "SUPER"], true),
+                !settings.follows_log()
+                    || has(&["REPLICATION CLIENT", "BINLOG MONITOR", "SUPER"], true),
             ),
             (
                 "RELOAD",
-                !settings.follows_log() || !locks || has(&["RELOAD", "FLUSH_TABLES", "LOCK TABLES"], false),
+                !settings.follows_log()
+                    || !locks
+                    || has(&["RELOAD", "FLUSH_TABLES", "LOCK TABLES"], false),
             ),
         ];
-        let missing: Vec<_> = needs.into_iter().filter(|(_, is_met)| !is_met).map(|(name, _)| name).collect();
+        let missing: Vec<_> = needs
+            .into_iter()
+            .filter(|(_, is_met)| !is_met)
+            .map(|(name, _)| name)
+            .collect();
         if !missing.is_empty() {
             let account = scalar(self, "SELECT CURRENT_USER()").await?;
             let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
-            let sql =
-                format!("GRANT {} ON *.* TO {}@{}", missing.join(", "), SQL.quote(user), SQL.quote(host));
-            findings.push(Finding::new("database.user", format!("lacks privileges; run: {sql};")));
+            let sql = format!(
+                "GRANT {} ON *.* TO {}@{}",
+                missing.join(", "),
+                SQL.quote(user),
+                SQL.quote(host)
+            );
+            findings.push(Finding::new(
+                "database.user",
+                format!("lacks privileges; run: {sql};"),
+            ));
         }
         if self.variable("server_id").await? == Some(self.server_id.to_string()) {
-            findings
-                .push(Finding::new("database.server.id", "is the id of the server itself; choose another"));
+            findings.push(Finding::new(
+                "database.server.id",
+                "is the id of the server itself; choose another",
+            ));
         }
         if let Some(id) = &settings.signal_table
             && self.describe_table(id).await?.is_none()
@@ -267,11 +349,20 @@ impl Mysql {
 
 /// Returns an empty result for a query that the user may not run, or that the server does not know.
 pub(super) fn unless_denied<T: Default>(result: Result<T>) -> Result<T> {
-    result.or_else(|error| if error.is_retriable() { Err(error) } else { Ok(T::default()) })
+    result.or_else(|error| {
+        if error.is_retriable() {
+            Err(error)
+        } else {
+            Ok(T::default())
+        }
+    })
 }
 
 fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) -> Kind {
-    let (digits, is_unsigned) = (u8::try_from(length).unwrap_or(0), full_type.contains("unsigned"));
+    let (digits, is_unsigned) = (
+        u8::try_from(length).unwrap_or(0),
+        full_type.contains("unsigned"),
+    );
     match name {
         "tinyint" => integer_kind(1, is_unsigned),
         "smallint" => integer_kind(2, is_unsigned),
@@ -280,7 +371,10 @@ fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) 
         "bigint" => integer_kind(8, is_unsigned),
         "float" => Kind::Float32,
         "double" => Kind::Float64,
-        "decimal" => Kind::Decimal { precision: length, scale },
+        "decimal" => Kind::Decimal {
+            precision: length,
+            scale,
+        },
         "bit" => Kind::BitBytes(length),
         "year" => Kind::Year,
         "date" => Kind::Date,
@@ -297,7 +391,10 @@ fn kind(name: &str, full_type: &str, length: i32, scale: i32, is_mariadb: bool) 
         "vector" => Kind::Vector(Vector::Binary),
         _ if name.ends_with("char") || name.ends_with("text") => Kind::Text,
         _ if name.ends_with("binary") || name.ends_with("blob") => Kind::Bytes,
-        _ if ["geom", "multi", "linestring", "polygon"].iter().any(|start| name.starts_with(start)) => {
+        _ if ["geom", "multi", "linestring", "polygon"]
+            .iter()
+            .any(|start| name.starts_with(start)) =>
+        {
             Kind::Shape(Shape::MysqlGeometry)
         }
         _ => Kind::Unknown,
@@ -327,14 +424,20 @@ fn literals(text: &str) -> Vec<String> {
 }
 
 /// MariaDB shows a default as an expression, and MySQL as its value. As in Debezium, the current time counts as 1970.
-fn default_value(kind: &Kind, shown: &str, is_mariadb: bool, is_expression: bool) -> Option<Vec<u8>> {
+fn default_value(
+    kind: &Kind,
+    shown: &str,
+    is_mariadb: bool,
+    is_expression: bool,
+) -> Option<Vec<u8>> {
     let is_time = matches!(kind, Kind::Timestamp(_) | Kind::ZonedTimestamp(_));
     match kind {
         _ if is_time && shown.to_ascii_lowercase().starts_with("current_timestamp") => {
             Some(kind.zero().to_vec())
         }
         Kind::BitBytes(bits) => {
-            let number = u64::from_str_radix(shown.strip_prefix("b'")?.strip_suffix('\'')?, 2).ok()?;
+            let number =
+                u64::from_str_radix(shown.strip_prefix("b'")?.strip_suffix('\'')?, 2).ok()?;
             Some(
                 number
                     .to_be_bytes()

@@ -2,7 +2,9 @@
 
 use super::{
     super::{
-        database::{Change, Database, Entry, Origin, Review, TextRow, explain, now, records, rows, scalar},
+        database::{
+            Change, Database, Entry, Origin, Review, TextRow, explain, now, records, rows, scalar,
+        },
         field::Kind,
         flavor::Flavor,
         names::TableId,
@@ -57,7 +59,9 @@ pub(crate) struct Mysql {
 }
 
 async fn open(settings: &Settings) -> Result<TextSession> {
-    let mut session = TextSession::connect(&settings.address).await.map_err(explain)?;
+    let mut session = TextSession::connect(&settings.address)
+        .await
+        .map_err(explain)?;
     session.run(SESSION).await.map_err(explain)?;
     Ok(session)
 }
@@ -72,14 +76,19 @@ fn decoding(hex: &str, charset: &str) -> String {
 
 pub(super) fn explain_log(error: LogError) -> Error {
     match error {
-        LogError::Refused(reason) => Error::new(format!("the server cannot send its binary log: {reason}")),
+        LogError::Refused(reason) => {
+            Error::new(format!("the server cannot send its binary log: {reason}"))
+        }
         LogError::Other(error) => explain(error),
     }
 }
 
 impl Mysql {
     pub(crate) async fn connect(settings: &Arc<Settings>) -> Result<Self> {
-        let server_id = settings.config.optional_int("database.server.id").and_then(|id| id.try_into().ok());
+        let server_id = settings
+            .config
+            .optional_int("database.server.id")
+            .and_then(|id| id.try_into().ok());
         let mut mysql = Self {
             settings: Arc::clone(settings),
             is_mariadb: false,
@@ -96,7 +105,9 @@ impl Mysql {
             last_change: None,
             mark: Position::default(),
         };
-        mysql.is_mariadb = scalar(&mut mysql, "SELECT VERSION()").await?.contains("MariaDB");
+        mysql.is_mariadb = scalar(&mut mysql, "SELECT VERSION()")
+            .await?
+            .contains("MariaDB");
         mysql.identity = mysql.identify().await?;
         mysql.log = Log::new(settings, mysql.server().await?);
         mysql.log.source.micros = now() / 1_000_000 * 1_000_000;
@@ -140,16 +151,23 @@ impl Mysql {
 
     /// Returns the file and position up to which MariaDB's queries see the log.
     async fn visible_end(&mut self) -> Result<[String; 2]> {
-        let status: Vec<[String; 2]> = records(self, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
-        let value = |end| status.iter().find(|[name, _]| name.ends_with(end)).map(|[_, value]| value.clone());
+        let status: Vec<[String; 2]> =
+            records(self, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
+        let value = |end| {
+            status
+                .iter()
+                .find(|[name, _]| name.ends_with(end))
+                .map(|[_, value]| value.clone())
+        };
         Ok(["file", "position"].map(|end| value(end).unwrap_or_default()))
     }
 
     /// Reads an offset. What the server has purged of sources that are not captured is no gap.
     async fn stored_position(&mut self, offset: &Document) -> Result<Position> {
         let mut position = Position::of(offset);
-        position.file_time =
-            history::stored(offset).filter(|(server, _)| *server == self.identity).map(|(_, time)| time);
+        position.file_time = history::stored(offset)
+            .filter(|(server, _)| *server == self.identity)
+            .map(|(_, time)| time);
         if let Some(gtids) = position.gtids.as_mut().filter(|_| !self.is_mariadb) {
             let purged = scalar(self, "SELECT @@global.gtid_purged").await?;
             let is_left_out = |source: &str| !self.settings.gtid_sources.allows(source);
@@ -158,11 +176,24 @@ impl Mysql {
         Ok(position)
     }
 
-    pub(super) async fn position(&mut self, file: &str, pos: &str, mut gtids: String) -> Result<Position> {
-        let pos = pos.parse().map_err(|_| Error::new("the server does not say where its binary log ends"))?;
+    pub(super) async fn position(
+        &mut self,
+        file: &str,
+        pos: &str,
+        mut gtids: String,
+    ) -> Result<Position> {
+        let pos = pos
+            .parse()
+            .map_err(|_| Error::new("the server does not say where its binary log ends"))?;
         if self.is_mariadb {
-            gtids = scalar(self, &format!("SELECT BINLOG_GTID_POS({}, {pos})", Flavor::Mariadb.text(file)))
-                .await?;
+            gtids = scalar(
+                self,
+                &format!(
+                    "SELECT BINLOG_GTID_POS({}, {pos})",
+                    Flavor::Mariadb.text(file)
+                ),
+            )
+            .await?;
         } else if self.variable("gtid_mode").await?.as_deref() != Some("ON") {
             gtids.clear();
         }
@@ -176,7 +207,12 @@ impl Mysql {
 
     async fn begin_transaction(&mut self) -> Result<()> {
         rows(self, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
-        rows(self, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY").await.map(drop)
+        rows(
+            self,
+            "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
+        )
+        .await
+        .map(drop)
     }
 
     /// Begins a snapshot, and returns where in the log it stands.
@@ -187,7 +223,11 @@ impl Mysql {
             return self.position(&file, &pos, String::new()).await;
         }
         let is_locked = self.settings.config.lowercase("snapshot.locking.mode") != "none";
-        let lock = if is_locked { Some(self.lock().await?) } else { None };
+        let lock = if is_locked {
+            Some(self.lock().await?)
+        } else {
+            None
+        };
         let position = self.end_of_log().await?;
         // Only a transaction in the set of GTIDs is sure to be visible.
         if !is_locked && position.gtids.is_none() {
@@ -208,13 +248,23 @@ impl Mysql {
     async fn lock(&mut self) -> Result<TextSession> {
         let mut session = open(&self.settings).await?;
         let seconds = (self.settings.config.int("snapshot.lock.timeout.ms") / 1000).max(1);
-        session.run(&format!("SET lock_wait_timeout = {seconds}")).await.map_err(explain)?;
+        session
+            .run(&format!("SET lock_wait_timeout = {seconds}"))
+            .await
+            .map_err(explain)?;
         match session.run("FLUSH LOCAL TABLES WITH READ LOCK").await {
             Err(error) if !error.is_retriable() => {
-                let tables: Vec<_> =
-                    self.tables().await?.iter().map(|id| Flavor::Mysql.table(id) + " READ").collect();
+                let tables: Vec<_> = self
+                    .tables()
+                    .await?
+                    .iter()
+                    .map(|id| Flavor::Mysql.table(id) + " READ")
+                    .collect();
                 if !tables.is_empty() {
-                    session.run(&format!("LOCK TABLES {}", tables.join(", "))).await.map_err(explain)?;
+                    session
+                        .run(&format!("LOCK TABLES {}", tables.join(", ")))
+                        .await
+                        .map_err(explain)?;
                 }
             }
             locked => locked.map_err(explain)?,
@@ -266,18 +316,33 @@ impl Mysql {
             }
         }
         if !places.is_empty() {
-            let decoded = rows(self, &format!("SELECT {}", expressions.join(", "))).await?.concat();
-            places.into_iter().zip(decoded).for_each(|(place, text)| *place = text.into());
+            let decoded = rows(self, &format!("SELECT {}", expressions.join(", ")))
+                .await?
+                .concat();
+            places
+                .into_iter()
+                .zip(decoded)
+                .for_each(|(place, text)| *place = text.into());
         }
         Ok(())
     }
 
     async fn decode_labels(&mut self, number: u32, description: &mut Description) -> Result<()> {
         for (index, column) in description.columns.iter_mut().enumerate() {
-            let Some(labels) = self.log.labels(number, index) else { continue };
-            let Some(charset) = labels.undecoded.take() else { continue };
-            let expressions: Vec<_> = labels.texts.iter().map(|hex| decoding(hex, &charset)).collect();
-            let texts = rows(self, &format!("SELECT {}", expressions.join(", "))).await?.concat();
+            let Some(labels) = self.log.labels(number, index) else {
+                continue;
+            };
+            let Some(charset) = labels.undecoded.take() else {
+                continue;
+            };
+            let expressions: Vec<_> = labels
+                .texts
+                .iter()
+                .map(|hex| decoding(hex, &charset))
+                .collect();
+            let texts = rows(self, &format!("SELECT {}", expressions.join(", ")))
+                .await?
+                .concat();
             if let (Kind::Enum(all) | Kind::Set(all), Some(labels)) =
                 (&mut column.kind, self.log.labels(number, index))
             {
@@ -289,8 +354,18 @@ impl Mysql {
 
     fn receive(&mut self, event: Event) {
         let header = event.header();
-        let (kind, seconds, server_id) = (header.event_type_raw(), header.timestamp(), header.server_id());
-        let header = Header { kind, seconds, server_id, size: header.event_size(), end: header.log_pos() };
+        let (kind, seconds, server_id) = (
+            header.event_type_raw(),
+            header.timestamp(),
+            header.server_id(),
+        );
+        let header = Header {
+            kind,
+            seconds,
+            server_id,
+            size: header.event_size(),
+            end: header.log_pos(),
+        };
         self.events.push(header, event, Event::data);
     }
 
@@ -298,14 +373,20 @@ impl Mysql {
         if let Some(entry) = self.following.take() {
             return Ok(entry);
         }
-        let event = if self.log.has_rows() { None } else { self.events.pop() };
+        let event = if self.log.has_rows() {
+            None
+        } else {
+            self.events.pop()
+        };
         let entry = match event {
             Some((header, event)) => self.log.read(header, event.data()),
             None => self.log.next_row(),
         };
         let (file, pos) = (&self.log.position.file, self.log.source.pos);
         match entry.map_err(|reason| {
-            Error::new(format!("the binary log cannot be read at {file}:{pos}: {reason}"))
+            Error::new(format!(
+                "the binary log cannot be read at {file}:{pos}: {reason}"
+            ))
         })? {
             Entry::Table(number, mut description) => {
                 self.decode_labels(number, &mut description).await?;
@@ -318,8 +399,10 @@ impl Mysql {
                 let Some(id) = self.log.undescribed(number).cloned() else {
                     return Ok(Entry::Truncate(number));
                 };
-                let description =
-                    self.describe_table(&id).await?.unwrap_or(Description { id, ..Description::default() });
+                let description = self.describe_table(&id).await?.unwrap_or(Description {
+                    id,
+                    ..Description::default()
+                });
                 self.following = Some(Entry::Truncate(number));
                 Ok(Entry::Table(number, Box::new(description)))
             }
@@ -349,7 +432,12 @@ impl Database for Mysql {
 
     fn tables(&mut self) -> Step<'_, Result<Vec<TableId>>> {
         Box::pin(async {
-            Ok(self.all_tables().await?.into_iter().filter(|id| self.settings.captures(id)).collect())
+            Ok(self
+                .all_tables()
+                .await?
+                .into_iter()
+                .filter(|id| self.settings.captures(id))
+                .collect())
         })
     }
 
@@ -369,15 +457,19 @@ impl Database for Mysql {
             let position = self.stored_position(offset).await?;
             match self.open_stream(&position, self.server_id).await? {
                 Ok(_) => Ok(None),
-                Err(LogError::Refused(reason)) => {
-                    Ok(Some(format!("the binary log does not have the offset ({reason})")))
-                }
+                Err(LogError::Refused(reason)) => Ok(Some(format!(
+                    "the binary log does not have the offset ({reason})"
+                ))),
                 Err(error) => Err(explain_log(error)),
             }
         })
     }
 
-    fn start<'a>(&'a mut self, offset: Option<&'a Document>, snapshot: bool) -> Step<'a, Result<()>> {
+    fn start<'a>(
+        &'a mut self,
+        offset: Option<&'a Document>,
+        snapshot: bool,
+    ) -> Step<'a, Result<()>> {
         Box::pin(self.start_at(offset, snapshot))
     }
 
@@ -398,7 +490,9 @@ impl Database for Mysql {
     }
 
     fn is_before_snapshot(&self) -> bool {
-        self.snapshot_at.as_ref().is_some_and(|at| self.done.is_before(at))
+        self.snapshot_at
+            .as_ref()
+            .is_some_and(|at| self.done.is_before(at))
     }
 
     fn end_snapshot(&mut self) -> Step<'_, Result<()>> {
@@ -449,7 +543,10 @@ impl Database for Mysql {
             return;
         }
         // Within a transaction only the row changes, and a set of GTIDs is not cheap to copy.
-        if position.pos == self.done.pos && position.row.is_some() && position.file == self.done.file {
+        if position.pos == self.done.pos
+            && position.row.is_some()
+            && position.file == self.done.file
+        {
             self.done.row = position.row;
         } else {
             self.done.clone_from(position);
@@ -464,7 +561,9 @@ impl Database for Mysql {
 
     fn origin(&mut self, table: &TableId, is_read: bool) -> Origin {
         let (source, position) = (&self.log.source, &self.log.position);
-        let name = Some(table.name.clone()).filter(|name| !name.is_empty()).into();
+        let name = Some(table.name.clone())
+            .filter(|name| !name.is_empty())
+            .into();
         let (file, zero) = (Value::String(position.file.clone()), Value::Int32(0));
         let rest = match is_read {
             true => [
@@ -488,12 +587,21 @@ impl Database for Mysql {
                 source.query.clone().into(),
             ],
         };
-        Origin { micros: source.micros, database: table.namespace.clone(), sequence: Value::Null, rest }
+        Origin {
+            micros: source.micros,
+            database: table.namespace.clone(),
+            sequence: Value::Null,
+            rest,
+        }
     }
 
     fn transaction_id(&self) -> String {
         let at = || format!("file={},pos={}", self.done.file, self.done.pos);
-        self.log.source.gtid.as_ref().map_or_else(at, |gtid| gtid.to_string())
+        self.log
+            .source
+            .gtid
+            .as_ref()
+            .map_or_else(at, |gtid| gtid.to_string())
     }
 
     fn sees_log(&mut self) -> Step<'_, Result<bool>> {
@@ -501,10 +609,15 @@ impl Database for Mysql {
             Ok(match self.last_change.clone() {
                 Some((file, pos, _)) if self.is_mariadb => {
                     let [end_file, end] = self.visible_end().await?;
-                    Position::at(&file, pos).is_before(&Position::at(&end_file, end.parse().unwrap_or(0)))
+                    Position::at(&file, pos)
+                        .is_before(&Position::at(&end_file, end.parse().unwrap_or(0)))
                 }
                 Some((_, _, Some(gtid))) => {
-                    scalar(self, &format!("SELECT GTID_SUBSET('{gtid}', @@global.gtid_executed)")).await?
+                    scalar(
+                        self,
+                        &format!("SELECT GTID_SUBSET('{gtid}', @@global.gtid_executed)"),
+                    )
+                    .await?
                         == "1"
                 }
                 _ => true,
@@ -520,7 +633,10 @@ impl Database for Mysql {
                 gtids = scalar(self, "SELECT @@global.gtid_binlog_pos").await?;
             }
             let gtids = GtidSet::parse(&gtids).filter(|gtids| !gtids.is_empty());
-            self.mark = Position { gtids, ..Position::at(&file, pos.parse().unwrap_or(0)) };
+            self.mark = Position {
+                gtids,
+                ..Position::at(&file, pos.parse().unwrap_or(0))
+            };
             Ok(())
         })
     }

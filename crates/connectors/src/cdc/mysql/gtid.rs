@@ -31,11 +31,18 @@ impl GtidSet {
     /// Returns `None` for other text.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut set = Self::default();
-        for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+        for part in text
+            .split(',')
+            .map(str::trim)
+            .filter(|part| !part.is_empty())
+        {
             let Some((uuid, intervals)) = part.split_once(':') else {
                 let mut numbers = part.split('-');
                 let domain = numbers.next()?.parse().ok()?;
-                set.domains.insert(domain, (numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?));
+                set.domains.insert(
+                    domain,
+                    (numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?),
+                );
                 continue;
             };
             let server = u128::from_str_radix(&uuid.replace('-', ""), 16).ok()?;
@@ -46,7 +53,10 @@ impl GtidSet {
                     continue;
                 }
                 let (first, last) = interval.split_once('-').unwrap_or((interval, interval));
-                set.add_interval((server, tag.clone()), (first.parse().ok()?, last.parse().ok()?));
+                set.add_interval(
+                    (server, tag.clone()),
+                    (first.parse().ok()?, last.parse().ok()?),
+                );
             }
         }
         Some(set)
@@ -58,27 +68,46 @@ impl GtidSet {
 
     pub(super) fn add(&mut self, gtid: Gtid) {
         match gtid {
-            Gtid::Mysql { server, tag, number } => self.add_interval((server, tag), (number, number)),
-            Gtid::Mariadb { domain, server, number } => drop(self.domains.insert(domain, (server, number))),
+            Gtid::Mysql {
+                server,
+                tag,
+                number,
+            } => self.add_interval((server, tag), (number, number)),
+            Gtid::Mariadb {
+                domain,
+                server,
+                number,
+            } => drop(self.domains.insert(domain, (server, number))),
         }
     }
 
     /// Adds what another set has of the servers whose UUIDs are `wanted`.
     pub(super) fn add_sources(&mut self, other: Self, wanted: impl Fn(&str) -> bool) {
-        for (server, intervals) in other.intervals.into_iter().filter(|(server, _)| wanted(&uuid(server.0))) {
-            intervals.into_iter().for_each(|interval| self.add_interval(server.clone(), interval));
+        for (server, intervals) in other
+            .intervals
+            .into_iter()
+            .filter(|(server, _)| wanted(&uuid(server.0)))
+        {
+            intervals
+                .into_iter()
+                .for_each(|interval| self.add_interval(server.clone(), interval));
         }
     }
 
     /// Keeps the servers that `gtid.source.includes` would match as `wanted`.
     pub(super) fn retain_sources(&mut self, wanted: impl Fn(&str) -> bool) {
-        self.intervals.retain(|(server, _), _| wanted(&uuid(*server)));
-        self.domains.retain(|domain, (server, _)| wanted(&format!("{domain}-{server}")));
+        self.intervals
+            .retain(|(server, _), _| wanted(&uuid(*server)));
+        self.domains
+            .retain(|domain, (server, _)| wanted(&format!("{domain}-{server}")));
     }
 
     fn add_interval(&mut self, server: (u128, String), interval: (u64, u64)) {
         let intervals = self.intervals.entry(server).or_default();
-        intervals.insert(intervals.partition_point(|known| *known < interval), interval);
+        intervals.insert(
+            intervals.partition_point(|known| *known < interval),
+            interval,
+        );
         intervals.dedup_by(|next, last| {
             let touches = next.0 <= last.1.saturating_add(1);
             if touches {
@@ -90,7 +119,9 @@ impl GtidSet {
 
     pub(super) fn contains(&self, other: &Self) -> bool {
         let has = |server, (first, last): &(u64, u64)| {
-            self.intervals.get(server).is_some_and(|own| own.iter().any(|it| it.0 <= *first && *last <= it.1))
+            self.intervals
+                .get(server)
+                .is_some_and(|own| own.iter().any(|it| it.0 <= *first && *last <= it.1))
         };
         other
             .intervals
@@ -106,13 +137,15 @@ impl GtidSet {
 impl Gtid {
     /// Reads the event of a GTID with a tag, and the time of its commit. Each field follows its number.
     pub(super) fn read_tagged(mut input: Input<'_>) -> Option<(Self, i64)> {
-        let (_version, _size, _last_required) = (input.byte()?, input.variable()?, input.variable()?);
+        let (_version, _size, _last_required) =
+            (input.byte()?, input.variable()?, input.variable()?);
         let (mut server, mut tag, mut number) = (0, String::new(), 0);
         loop {
             match input.variable()? {
                 1 => {
-                    server =
-                        (0..16).try_fold(0, |bytes, _| Some(bytes << 8 | u128::from(input.variable()?)))?;
+                    server = (0..16).try_fold(0, |bytes, _| {
+                        Some(bytes << 8 | u128::from(input.variable()?))
+                    })?;
                 }
                 // The lowest bit is the sign.
                 2 => number = input.variable()? >> 1,
@@ -120,7 +153,16 @@ impl Gtid {
                     let length = input.variable()?.try_into().ok()?;
                     tag = str::from_utf8(input.take(length)?).ok()?.into();
                 }
-                6 => return Some((Self::Mysql { server, tag, number }, input.variable()?.cast_signed())),
+                6 => {
+                    return Some((
+                        Self::Mysql {
+                            server,
+                            tag,
+                            number,
+                        },
+                        input.variable()?.cast_signed(),
+                    ));
+                }
                 _ => drop(input.variable()?),
             }
         }
@@ -138,11 +180,19 @@ impl Gtid {
 impl fmt::Display for Gtid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Mysql { server, tag, number } if !tag.is_empty() => {
+            Self::Mysql {
+                server,
+                tag,
+                number,
+            } if !tag.is_empty() => {
                 write!(f, "{}:{tag}:{number}", uuid(*server))
             }
             Self::Mysql { server, number, .. } => write!(f, "{}:{number}", uuid(*server)),
-            Self::Mariadb { domain, server, number } => write!(f, "{domain}-{server}-{number}"),
+            Self::Mariadb {
+                domain,
+                server,
+                number,
+            } => write!(f, "{domain}-{server}-{number}"),
         }
     }
 }
@@ -152,15 +202,26 @@ impl fmt::Display for GtidSet {
         let (mut separator, mut last_server) = ("", None);
         for ((server, tag), intervals) in &self.intervals {
             if last_server.replace(server) != Some(server) {
-                write!(f, "{}{}", std::mem::replace(&mut separator, ","), uuid(*server))?;
+                write!(
+                    f,
+                    "{}{}",
+                    std::mem::replace(&mut separator, ","),
+                    uuid(*server)
+                )?;
             }
             if !tag.is_empty() {
                 write!(f, ":{tag}")?;
             }
-            intervals.iter().try_for_each(|(first, last)| write!(f, ":{first}-{last}"))?;
+            intervals
+                .iter()
+                .try_for_each(|(first, last)| write!(f, ":{first}-{last}"))?;
         }
         for (domain, (server, number)) in &self.domains {
-            write!(f, "{}{domain}-{server}-{number}", std::mem::replace(&mut separator, ","))?;
+            write!(
+                f,
+                "{}{domain}-{server}-{number}",
+                std::mem::replace(&mut separator, ",")
+            )?;
         }
         Ok(())
     }
@@ -176,7 +237,11 @@ mod tests {
         let mut set = GtidSet::parse(&format!("{server}:5-6:1-3,\n{}:9", uuid(8))).unwrap();
         let whole = GtidSet::parse(&format!("{server}:1-6")).unwrap();
         assert!(!set.contains(&whole));
-        set.add(Gtid::Mysql { server: 7, tag: String::new(), number: 4 });
+        set.add(Gtid::Mysql {
+            server: 7,
+            tag: String::new(),
+            number: 4,
+        });
         assert!(set.contains(&whole) && !whole.contains(&set));
         assert_eq!(set.to_string(), format!("{server}:1-6,{}:9-9", uuid(8)));
         let tagged = GtidSet::parse(&format!("{server}:admin:1,{server}:1-6")).unwrap();

@@ -16,13 +16,19 @@ const KEY: &str = "mainstem_history";
 
 pub(super) fn store(offset: &mut Document, server: &str, position: &Position) {
     if let Some(time) = position.file_time {
-        offset.insert(KEY.to_owned(), format!("{server}:{time}:{}", position.file).into());
+        offset.insert(
+            KEY.to_owned(),
+            format!("{server}:{time}:{}", position.file).into(),
+        );
     }
 }
 
 /// Returns the server of an offset and the time of its file. `None` if it has neither, or if its file was set by hand.
 pub(super) fn stored(offset: &Document) -> Option<(&str, u32)> {
-    let rest = offset.get(KEY)?.as_str()?.strip_suffix(offset.get("file")?.as_str()?)?;
+    let rest = offset
+        .get(KEY)?
+        .as_str()?
+        .strip_suffix(offset.get("file")?.as_str()?)?;
     let (server, time) = rest.strip_suffix(':')?.rsplit_once(':')?;
     Some((server, time.parse().ok()?))
 }
@@ -41,8 +47,10 @@ impl Mysql {
 
     pub(super) async fn file_time(&self, file: &str) -> Result<u32> {
         const FORMAT_DESCRIPTION: u8 = 15;
-        let (mut stream, mut event) =
-            self.open_stream(&Position::at(file, 4), self.server_id).await?.map_err(explain_log)?;
+        let (mut stream, mut event) = self
+            .open_stream(&Position::at(file, 4), self.server_id)
+            .await?
+            .map_err(explain_log)?;
         while event.header().event_type_raw() != FORMAT_DESCRIPTION {
             event = stream.next().await.map_err(explain_log)?;
         }
@@ -52,13 +60,24 @@ impl Mysql {
     /// Returns the end of each file.
     async fn files(&mut self) -> Result<Vec<Position>> {
         let files = unless_denied(records(self, "SHOW BINARY LOGS").await)?;
-        Ok(files.iter().map(|[name, size]| Position::at(name, size.parse().unwrap_or(0))).collect())
+        Ok(files
+            .iter()
+            .map(|[name, size]| Position::at(name, size.parse().unwrap_or(0)))
+            .collect())
     }
 
     /// Returns why the log before the offset is not the one that was read.
     pub(super) async fn compare_history(&mut self, offset: &Document) -> Result<Option<String>> {
-        let (Some((server, time)), Position { file, pos, gtids, row, .. }) =
-            (stored(offset), Position::of(offset))
+        let (
+            Some((server, time)),
+            Position {
+                file,
+                pos,
+                gtids,
+                row,
+                ..
+            },
+        ) = (stored(offset), Position::of(offset))
         else {
             return Ok(None);
         };
@@ -66,7 +85,11 @@ impl Mysql {
             return self.compare_gtids(gtids).await;
         }
         let files = self.files().await?;
-        let is_same = match (files.iter().find(|end| end.file == file), files.first(), gtids) {
+        let is_same = match (
+            files.iter().find(|end| end.file == file),
+            files.first(),
+            gtids,
+        ) {
             (Some(end), ..) => {
                 end.pos >= pos + u64::from(row.is_some()) && self.file_time(&file).await? == time
             }
@@ -79,9 +102,8 @@ impl Mysql {
                     .is_some_and(|purged| purged.contains(&gtids))
             }
             // The user may not list the files.
-            (None, None, _) => {
-                unless_denied(self.file_time(&file).await.map(Some))?.is_none_or(|found| found == time)
-            }
+            (None, None, _) => unless_denied(self.file_time(&file).await.map(Some))?
+                .is_none_or(|found| found == time),
             // The server will refuse the offset.
             (None, Some(_), None) => true,
         };
@@ -90,9 +112,13 @@ impl Mysql {
 
     async fn compare_gtids(&mut self, mut read: GtidSet) -> Result<Option<String>> {
         read.retain_sources(|source| self.settings.gtid_sources.allows(source));
-        let name = if self.is_mariadb { "gtid_current_pos" } else { "gtid_executed" };
-        let executed =
-            GtidSet::parse(&scalar(self, &format!("SELECT @@global.{name}")).await?).unwrap_or_default();
+        let name = if self.is_mariadb {
+            "gtid_current_pos"
+        } else {
+            "gtid_executed"
+        };
+        let executed = GtidSet::parse(&scalar(self, &format!("SELECT @@global.{name}")).await?)
+            .unwrap_or_default();
         if executed.contains(&read) {
             return Ok(None);
         }
@@ -100,21 +126,28 @@ impl Mysql {
             "the server lacks transactions that were read from another one: it has `{executed}`, and the offset `{read}`"
         );
         // A replica can still catch up.
-        if self.is_replica().await? { Err(Error::retriable(reason)) } else { Ok(Some(reason)) }
+        if self.is_replica().await? {
+            Err(Error::retriable(reason))
+        } else {
+            Ok(Some(reason))
+        }
     }
 
     /// Fails with a loss if the server leaves captured tables out of its log.
     pub(super) async fn require_logging(&mut self) -> Result<()> {
-        self.check_logging()
-            .await?
-            .map_or(Ok(()), |it| Err(Error::loss(GAP, format!("{} {}", it.key, it.message))))
+        self.check_logging().await?.map_or(Ok(()), |it| {
+            Err(Error::loss(GAP, format!("{} {}", it.key, it.message)))
+        })
     }
 
     pub(super) async fn review_all(&mut self, position: Position) -> Result<Review> {
         self.require_logging().await?;
         let files = self.files().await?;
         let bytes_from = |index: usize| files[index..].iter().map(|end| end.pos).sum::<u64>();
-        let unread = files.iter().position(|end| end.file == position.file).map(bytes_from);
+        let unread = files
+            .iter()
+            .position(|end| end.file == position.file)
+            .map(bytes_from);
         Ok(Review {
             findings: self.check_server().await?,
             lag_bytes: unread.map(|bytes| bytes.saturating_sub(position.pos)),

@@ -12,7 +12,9 @@ const MAX_DEPTH: u32 = 101;
 const LITERAL: u8 = 4;
 
 pub(super) fn write(binary: &[u8], out: &mut String) -> Option<()> {
-    let Some((kind, data)) = binary.split_first() else { return write!(out, "null").ok() };
+    let Some((kind, data)) = binary.split_first() else {
+        return write!(out, "null").ok();
+    };
     // Several offsets could point to one value.
     let max_length = out.len() + 8 * binary.len() + 64;
     Writer { out, max_length }.value(*kind, data, 0)
@@ -29,7 +31,9 @@ impl Writer<'_> {
         let json = match kind {
             _ if depth > MAX_DEPTH || self.out.len() > self.max_length => return None,
             0..=3 => return self.container(kind, data, depth),
-            LITERAL => [Json::Null, true.into(), false.into()].into_iter().nth(input.byte()?.into())?,
+            LITERAL => [Json::Null, true.into(), false.into()]
+                .into_iter()
+                .nth(input.byte()?.into())?,
             5 => values::signed(input.little(2)?, 2).into(),
             6 => input.little(2)?.into(),
             7 => values::signed(input.little(4)?, 4).into(),
@@ -48,7 +52,11 @@ impl Writer<'_> {
         let (is_object, width) = (kind < 2, if kind & 1 == 0 { 2 } else { 4 });
         let mut entries = Input(data);
         let (count, _size) = (entries.size(width)?, entries.size(width)?);
-        let mut keys = Input(entries.take(if is_object { count.checked_mul(width + 2)? } else { 0 })?);
+        let mut keys = Input(entries.take(if is_object {
+            count.checked_mul(width + 2)?
+        } else {
+            0
+        })?);
         self.out.push(if is_object { '{' } else { '[' });
         for index in 0..count {
             if index > 0 {
@@ -62,7 +70,11 @@ impl Writer<'_> {
             let is_inline = matches!(kind, LITERAL | 5 | 6) || width == 4 && matches!(kind, 7 | 8);
             self.value(
                 kind,
-                if is_inline { entry } else { data.get(Input(entry).size(width)?..)? },
+                if is_inline {
+                    entry
+                } else {
+                    data.get(Input(entry).size(width)?..)?
+                },
                 depth + 1,
             )?;
         }
@@ -85,7 +97,12 @@ impl Writer<'_> {
                 _ => values::datetime_of_packed(packed.unsigned_abs(), self.out),
             }
         } else {
-            write!(self.out, "base64:type{column_type}:{}", STANDARD.encode(data)).ok()?;
+            write!(
+                self.out,
+                "base64:type{column_type}:{}",
+                STANDARD.encode(data)
+            )
+            .ok()?;
         }
         self.out.push('"');
         Some(())

@@ -146,19 +146,30 @@ impl Log {
         if header.end != 0 {
             self.source.pos = header.end.saturating_sub(header.size).into();
         }
-        let before = self.transaction.as_ref().map_or(0, |transaction| transaction.events);
+        let before = self
+            .transaction
+            .as_ref()
+            .map_or(0, |transaction| transaction.events);
         if let Some(transaction) = &mut self.transaction {
             transaction.end = transaction.end.max(header.end.into());
             transaction.events += u64::from(before > 0);
         } else if header.kind != 4 && header.end != 0 {
             let begins = matches!(header.kind, 2 | 33 | 34 | 42 | 162);
-            self.position.pos =
-                self.position.pos.max(if begins { self.source.pos } else { header.end.into() });
+            self.position.pos = self.position.pos.max(if begins {
+                self.source.pos
+            } else {
+                header.end.into()
+            });
         }
         if header.seconds != 0 {
-            let commit = self.transaction.as_ref().and_then(|transaction| transaction.micros);
-            (self.source.micros, self.source.server_id) =
-                (commit.unwrap_or(i64::from(header.seconds) * 1_000_000), header.server_id);
+            let commit = self
+                .transaction
+                .as_ref()
+                .and_then(|transaction| transaction.micros);
+            (self.source.micros, self.source.server_id) = (
+                commit.unwrap_or(i64::from(header.seconds) * 1_000_000),
+                header.server_id,
+            );
         }
         self.decode(header, Input(body), before)
             .unwrap_or_else(|| Err(format!("an event of the type {} is malformed", header.kind)))
@@ -173,29 +184,41 @@ impl Log {
             38 => {
                 let is_one_phase = input.byte()? != 0;
                 let transaction = self.transaction.as_mut().filter(|_| !is_one_phase);
-                self.prepared.extend(transaction.and_then(|it| Some((it.xid.take()?, it.has_rows))));
+                self.prepared
+                    .extend(transaction.and_then(|it| Some((it.xid.take()?, it.has_rows))));
                 return Some(Ok(self.commit(index)));
             }
             16 => return Some(Ok(self.commit(index))),
             19 => return self.table(input),
-            23..=25 | 30..=32 | 39 | 166..=171 => return self.begin_rows(header.kind, input, index),
+            23..=25 | 30..=32 | 39 | 166..=171 => {
+                return self.begin_rows(header.kind, input, index);
+            }
             26 => {
-                return self
-                    .refuse_statement(header, "the server reports that it could not log some changes");
+                return self.refuse_statement(
+                    header,
+                    "the server reports that it could not log some changes",
+                );
             }
             29 if self.settings.includes_query => {
                 self.source.query = Some(String::from_utf8_lossy(input.0.get(1..)?).into());
             }
             33 | 34 => {
-                let (_, server, number) =
-                    (input.byte()?, u128::from_be_bytes(input.take(16)?.try_into().ok()?), input.little(8)?);
+                let (_, server, number) = (
+                    input.byte()?,
+                    u128::from_be_bytes(input.take(16)?.try_into().ok()?),
+                    input.little(8)?,
+                );
                 let micros = input
                     .take(17)
                     .and_then(|_| input.little(7))
                     .map(|time| (time & ((1 << 55) - 1)).cast_signed());
                 self.open(
                     header,
-                    (header.kind == 33).then_some(Gtid::Mysql { server, tag: String::new(), number }),
+                    (header.kind == 33).then_some(Gtid::Mysql {
+                        server,
+                        tag: String::new(),
+                        number,
+                    }),
                     micros,
                 );
             }
@@ -205,7 +228,15 @@ impl Log {
             }
             162 => {
                 let (number, domain) = (input.little(8)?, input.little(4)?.try_into().ok()?);
-                self.open(header, Some(Gtid::Mariadb { domain, server: header.server_id, number }), None);
+                self.open(
+                    header,
+                    Some(Gtid::Mariadb {
+                        domain,
+                        server: header.server_id,
+                        number,
+                    }),
+                    None,
+                );
                 if input.byte()? & 1 == 0 {
                     return Some(Ok(self.begin(header)));
                 }
@@ -231,26 +262,43 @@ impl Log {
         // A stream that begins at GTIDs names the start of the file, although it skips what was read.
         let name = str::from_utf8(name).ok()?;
         if self.position.file.as_str() != name || self.position.file_time.is_none() {
-            (self.position.file, self.position.pos, self.position.file_time) = (name.into(), pos, None);
+            (
+                self.position.file,
+                self.position.pos,
+                self.position.file_time,
+            ) = (name.into(), pos, None);
         }
         Some(())
     }
 
     fn open(&mut self, header: Header, gtid: Option<Gtid>, micros: Option<i64>) {
-        let sources =
-            Some(&self.settings.gtid_sources).filter(|it| self.settings.filters_sources && !it.is_open());
-        let is_left_out =
-            gtid.as_ref().zip(sources).is_some_and(|(gtid, sources)| !sources.allows(&gtid.source()));
-        (self.source.gtid, self.source.thread, self.source.query) =
-            (gtid.as_ref().map(|gtid| gtid.to_string().into()), None, None);
-        self.transaction =
-            Some(Transaction { gtid, micros, is_left_out, end: header.end.into(), ..Transaction::default() });
+        let sources = Some(&self.settings.gtid_sources)
+            .filter(|it| self.settings.filters_sources && !it.is_open());
+        let is_left_out = gtid
+            .as_ref()
+            .zip(sources)
+            .is_some_and(|(gtid, sources)| !sources.allows(&gtid.source()));
+        (self.source.gtid, self.source.thread, self.source.query) = (
+            gtid.as_ref().map(|gtid| gtid.to_string().into()),
+            None,
+            None,
+        );
+        self.transaction = Some(Transaction {
+            gtid,
+            micros,
+            is_left_out,
+            end: header.end.into(),
+            ..Transaction::default()
+        });
         self.position.row = None;
     }
 
     fn begin(&mut self, header: Header) -> Entry {
         self.transaction
-            .get_or_insert_with(|| Transaction { end: header.end.into(), ..Transaction::default() })
+            .get_or_insert_with(|| Transaction {
+                end: header.end.into(),
+                ..Transaction::default()
+            })
             .events = 1;
         // Another server can divide the same transaction into other events. Its rows are then sent again.
         let is_same = |resumed: &Position| {
@@ -258,13 +306,21 @@ impl Log {
                 || resumed.file == self.position.file
                     && [self.position.pos, self.source.pos].contains(&resumed.pos)
         };
-        self.position.row = self.resumed.take().filter(is_same).and_then(|resumed| resumed.row);
+        self.position.row = self
+            .resumed
+            .take()
+            .filter(is_same)
+            .and_then(|resumed| resumed.row);
         Entry::Begin
     }
 
     fn commit(&mut self, index: u64) -> Entry {
         let transaction = self.transaction.take().unwrap_or_default();
-        self.is_repeated = self.position.row.take().is_some_and(|(event, _)| index <= event);
+        self.is_repeated = self
+            .position
+            .row
+            .take()
+            .is_some_and(|(event, _)| index <= event);
         self.position.pos = self.position.pos.max(transaction.end);
         match (&mut self.position.gtids, transaction.gtid) {
             (Some(gtids), Some(gtid)) => gtids.add(gtid),
@@ -281,7 +337,9 @@ impl Log {
             )));
         }
         self.settings.report.count_dropped();
-        self.settings.on_bad_event.log(&format!("changes in the binary log are skipped: {reason}"));
+        self.settings
+            .on_bad_event
+            .log(&format!("changes in the binary log are skipped: {reason}"));
         Some(Ok(Entry::Nothing))
     }
 
@@ -296,7 +354,11 @@ impl Log {
 
     /// Handles a rollback whose first rows have left the lookahead. Debezium goes on there, too.
     fn warn_of_rollback(&self) {
-        if self.transaction.as_ref().is_some_and(|transaction| transaction.has_rows) {
+        if self
+            .transaction
+            .as_ref()
+            .is_some_and(|transaction| transaction.has_rows)
+        {
             let Position { file, pos, .. } = &self.position;
             self.settings.report.note_divergence(format!("the transaction at {file}:{pos} has rolled back changes whose events were sent and stay; raise binlog.buffer.size"));
         }
@@ -305,7 +367,9 @@ impl Log {
     /// Triggers, views and functions can lead from any table to a captured one.
     fn warn_of_statement(&self, table: Option<&TableId>) {
         if table.is_none_or(|table| table.namespace.as_str() != "mysql") {
-            let subject = table.map_or("that calls a function".to_owned(), |table| format!("on `{table}`"));
+            let subject = table.map_or("that calls a function".to_owned(), |table| {
+                format!("on `{table}`")
+            });
             self.settings.report.note_divergence(format!("the log has a statement {subject} in place of its rows, and lacks what that has changed in captured tables; keep binlog_format at ROW in all sessions"));
         }
     }
@@ -318,13 +382,22 @@ impl Log {
             (Some(true) | None, false) => "was rolled back, and the events of its changes stay",
             _ => return,
         };
-        self.settings.report.note_divergence(format!("the XA transaction {xid} {problem}"));
+        self.settings
+            .report
+            .note_divergence(format!("the XA transaction {xid} {problem}"));
     }
 
     fn statement(&mut self, header: Header, input: Input<'_>) -> Option<Outcome> {
-        let Query { thread, database, sql } = Query::read(header.kind, input.0)?;
+        let Query {
+            thread,
+            database,
+            sql,
+        } = Query::read(header.kind, input.0)?;
         let [database, sql] = [database, sql].map(String::from_utf8_lossy);
-        let index = self.transaction.as_ref().map_or(0, |transaction| transaction.events);
+        let index = self
+            .transaction
+            .as_ref()
+            .map_or(0, |transaction| transaction.events);
         let entry = match classify(&database, &sql) {
             Statement::Begin if index == 0 => {
                 self.source.thread = (!self.server.is_mariadb).then_some(thread);
@@ -387,7 +460,10 @@ impl Log {
                     }
                 }
                 if is_captured && self.settings.schema_changes {
-                    Entry::SchemaChange { table, ddl: sql.into_owned() }
+                    Entry::SchemaChange {
+                        table,
+                        ddl: sql.into_owned(),
+                    }
                 } else {
                     Entry::Nothing
                 }
@@ -395,8 +471,10 @@ impl Log {
             _ => Entry::Nothing,
         };
         if index == 0 {
-            self.transaction
-                .get_or_insert_with(|| Transaction { end: header.end.into(), ..Transaction::default() });
+            self.transaction.get_or_insert_with(|| Transaction {
+                end: header.end.into(),
+                ..Transaction::default()
+            });
             self.commit(0);
         } else {
             self.is_repeated = self.position.row.is_some_and(|last| (index - 1, 0) <= last);
@@ -408,28 +486,48 @@ impl Log {
     /// Returns the number of a table in entries, or `None` if it is not captured.
     fn number(&mut self, id: &TableId) -> Option<u32> {
         *self.numbers.entry(id.clone()).or_insert_with(|| {
-            let number = u32::try_from(self.tables.len()).ok().filter(|_| self.settings.reads(id))?;
-            self.tables.push(KnownTable { described_by: Vec::new(), encodings: Vec::new() });
+            let number = u32::try_from(self.tables.len())
+                .ok()
+                .filter(|_| self.settings.reads(id))?;
+            self.tables.push(KnownTable {
+                described_by: Vec::new(),
+                encodings: Vec::new(),
+            });
             Some(number)
         })
     }
 
     /// Returns the name of a table whose columns the last entries have not described.
     pub(super) fn undescribed(&self, number: u32) -> Option<&TableId> {
-        let (id, _) = self.numbers.iter().find(|(_, known)| **known == Some(number))?;
-        self.tables[number as usize].described_by.is_empty().then_some(id)
+        let (id, _) = self
+            .numbers
+            .iter()
+            .find(|(_, known)| **known == Some(number))?;
+        self.tables[number as usize]
+            .described_by
+            .is_empty()
+            .then_some(id)
     }
 
     /// Returns the columns of a table whose texts only the server can decode, each with its character set.
     pub(super) fn foreign_texts(&self, number: u32) -> impl Iterator<Item = (usize, &str)> {
-        self.tables[number as usize].encodings.iter().enumerate().filter_map(|(index, encoding)| {
-            match encoding {
-                Encoding::String { charset: Charset::Other(collation), .. } => {
-                    Some((index, self.server.charsets.get(collation).map_or("", String::as_str)))
-                }
+        self.tables[number as usize]
+            .encodings
+            .iter()
+            .enumerate()
+            .filter_map(|(index, encoding)| match encoding {
+                Encoding::String {
+                    charset: Charset::Other(collation),
+                    ..
+                } => Some((
+                    index,
+                    self.server
+                        .charsets
+                        .get(collation)
+                        .map_or("", String::as_str),
+                )),
                 _ => None,
-            }
-        })
+            })
     }
 
     pub(super) fn labels(&mut self, number: u32, column: usize) -> Option<&mut Labels> {
@@ -440,16 +538,28 @@ impl Log {
     }
 
     fn table(&mut self, mut input: Input<'_>) -> Option<Outcome> {
-        let (logged, _flags, id) = (input.little(6)?, input.take(2)?, table_map::name(&mut input)?);
-        let number = if self.transaction.as_ref()?.is_left_out { None } else { self.number(&id) };
+        let (logged, _flags, id) = (
+            input.little(6)?,
+            input.take(2)?,
+            table_map::name(&mut input)?,
+        );
+        let number = if self.transaction.as_ref()?.is_left_out {
+            None
+        } else {
+            self.number(&id)
+        };
         self.transaction.as_mut()?.tables.insert(logged, number);
-        let Some(number) = number.filter(|number| self.tables[*number as usize].described_by != input.0)
+        let Some(number) =
+            number.filter(|number| self.tables[*number as usize].described_by != input.0)
         else {
             return Some(Ok(Entry::Nothing));
         };
         Some(match table_map::columns(&id, input, &self.server) {
             Ok((description, encodings)) => {
-                self.tables[number as usize] = KnownTable { described_by: input.0.to_vec(), encodings };
+                self.tables[number as usize] = KnownTable {
+                    described_by: input.0.to_vec(),
+                    encodings,
+                };
                 Ok(Entry::Table(number, Box::new(description)))
             }
             Err(problem) => {
@@ -461,18 +571,36 @@ impl Log {
 
     /// Adds to a table of the log what only the catalog has, for the columns that are still of the same type.
     pub(super) fn complete(&mut self, number: u32, logged: &mut Description, today: &Description) {
-        for (column, encoding) in logged.columns.iter_mut().zip(&mut self.tables[number as usize].encodings) {
-            let Some(known) = today.position(&column.name).map(|index| &today.columns[index]) else {
+        for (column, encoding) in logged
+            .columns
+            .iter_mut()
+            .zip(&mut self.tables[number as usize].encodings)
+        {
+            let Some(known) = today
+                .position(&column.name)
+                .map(|index| &today.columns[index])
+            else {
                 continue;
             };
-            if let Encoding::String { charset: charset @ Charset::Binary, padded: 4 | 16, .. } = encoding
+            if let Encoding::String {
+                charset: charset @ Charset::Binary,
+                padded: 4 | 16,
+                ..
+            } = encoding
                 && matches!(known.type_name.as_str(), "uuid" | "inet4" | "inet6")
             {
-                *charset = if known.type_name == "uuid" { Charset::Uuid } else { Charset::Address };
+                *charset = if known.type_name == "uuid" {
+                    Charset::Uuid
+                } else {
+                    Charset::Address
+                };
                 column.kind = known.kind.clone();
             }
             if known.kind == column.kind {
-                *column = Column { optional: column.optional, ..known.clone() };
+                *column = Column {
+                    optional: column.optional,
+                    ..known.clone()
+                };
             }
         }
     }
@@ -488,7 +616,9 @@ impl Log {
             .get(&logged)
             .copied()
             .or((logged == NO_TABLE).then_some(None))?;
-        let Some(table) = table else { return Some(Ok(Entry::Nothing)) };
+        let Some(table) = table else {
+            return Some(Ok(Entry::Nothing));
+        };
         match kind {
             39 => {
                 return self.refuse(
@@ -526,15 +656,32 @@ impl Log {
     }
 
     pub(crate) fn next_row(&mut self) -> Outcome {
-        let Some(rows) = &mut self.rows else { return Ok(Entry::Nothing) };
-        let (encodings, mut input) =
-            (&self.tables[rows.table as usize].encodings, Input(&rows.body[rows.at..]));
-        let mut row = |is_there: bool| {
-            is_there.then(|| self.decoder.row(encodings, &mut input).ok_or("a row is malformed")).transpose()
+        let Some(rows) = &mut self.rows else {
+            return Ok(Entry::Nothing);
         };
-        let (before, after) =
-            (row(rows.operation != Operation::Create)?, row(rows.operation != Operation::Delete)?);
-        let change = Change { table: rows.table, operation: rows.operation, before, after };
+        let (encodings, mut input) = (
+            &self.tables[rows.table as usize].encodings,
+            Input(&rows.body[rows.at..]),
+        );
+        let mut row = |is_there: bool| {
+            is_there
+                .then(|| {
+                    self.decoder
+                        .row(encodings, &mut input)
+                        .ok_or("a row is malformed")
+                })
+                .transpose()
+        };
+        let (before, after) = (
+            row(rows.operation != Operation::Create)?,
+            row(rows.operation != Operation::Delete)?,
+        );
+        let change = Change {
+            table: rows.table,
+            operation: rows.operation,
+            before,
+            after,
+        };
         (self.source.row, rows.at) = (rows.id.1, rows.body.len() - input.0.len());
         rows.id.1 += 1;
         self.is_repeated = self.position.row >= Some(rows.id);

@@ -31,7 +31,9 @@ fn has_rows(header: &Header) -> bool {
 }
 
 fn savepoint(name: &[u8]) -> String {
-    String::from_utf8_lossy(name).trim_matches(['`', '"']).to_lowercase()
+    String::from_utf8_lossy(name)
+        .trim_matches(['`', '"'])
+        .to_lowercase()
 }
 
 impl<E> Lookahead<E> {
@@ -52,9 +54,15 @@ impl<E> Lookahead<E> {
         // The server writes these statements itself, always in this form.
         let sql = Query::read(header.kind, body(&event)).map_or(&[][..], |query| query.sql);
         if let Some(name) = sql.strip_prefix(b"SAVEPOINT ") {
-            self.savepoints.insert(savepoint(name), self.first + self.events.len() as u64);
+            self.savepoints
+                .insert(savepoint(name), self.first + self.events.len() as u64);
         } else if let Some(name) = sql.strip_prefix(b"ROLLBACK TO ") {
-            if self.savepoints.get(&savepoint(name)).copied().is_some_and(|number| self.undo(number)) {
+            if self
+                .savepoints
+                .get(&savepoint(name))
+                .copied()
+                .is_some_and(|number| self.undo(number))
+            {
                 header.kind = IGNORABLE;
             }
         } else if sql == b"ROLLBACK" && self.undo(0) {
@@ -74,7 +82,12 @@ impl<E> Lookahead<E> {
     /// Leaves out the rows from an event on. Returns whether all of them were still here.
     fn undo(&mut self, from: u64) -> bool {
         let kept = usize::try_from(from.saturating_sub(self.first)).unwrap_or(usize::MAX);
-        for (header, _) in self.events.iter_mut().skip(kept).filter(|(header, _)| has_rows(header)) {
+        for (header, _) in self
+            .events
+            .iter_mut()
+            .skip(kept)
+            .filter(|(header, _)| has_rows(header))
+        {
             header.kind = IGNORABLE;
         }
         self.last_released.is_none_or(|last| last < from)
@@ -86,7 +99,11 @@ impl<E> Lookahead<E> {
     }
 
     pub(super) fn pop(&mut self) -> Option<(Header, E)> {
-        let (header, event) = if self.is_ready() { self.events.pop_front()? } else { return None };
+        let (header, event) = if self.is_ready() {
+            self.events.pop_front()?
+        } else {
+            return None;
+        };
         if self.is_holding && has_rows(&header) {
             self.last_released = Some(self.first);
         }
@@ -107,7 +124,11 @@ mod tests {
             for sql in log.split(';') {
                 let (kind, size) = if sql == "rows" { (30, 3 << 20) } else { (2, 0) };
                 lookahead.push(
-                    Header { kind, size, ..Header::default() },
+                    Header {
+                        kind,
+                        size,
+                        ..Header::default()
+                    },
                     [&[0; 14], sql.as_bytes()].concat(),
                     Vec::as_slice,
                 );
@@ -117,7 +138,11 @@ mod tests {
         };
         check(0, "BEGIN;rows", &[2]);
         check(0, "rows;COMMIT;rows;ROLLBACK", &[30, 2, 28, 16]);
-        check(0, "rows;rows;SAVEPOINT `a`;rows;ROLLBACK TO `A`;COMMIT", &[30, 30, 2, 28, 28, 2]);
+        check(
+            0,
+            "rows;rows;SAVEPOINT `a`;rows;ROLLBACK TO `A`;COMMIT",
+            &[30, 30, 2, 28, 28, 2],
+        );
         check(0, "rows;rows;rows;ROLLBACK", &[30, 28, 28, 2]);
         check(9, "rows;rows;rows;ROLLBACK", &[28, 28, 28, 16]);
     }

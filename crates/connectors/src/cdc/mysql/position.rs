@@ -23,7 +23,11 @@ pub(super) struct Position {
 
 impl Position {
     pub(super) fn at(file: &str, pos: u64) -> Self {
-        Self { file: file.into(), pos, ..Self::default() }
+        Self {
+            file: file.into(),
+            pos,
+            ..Self::default()
+        }
     }
 
     pub(super) fn of(offset: &Document) -> Self {
@@ -33,7 +37,9 @@ impl Position {
             file: text("file").unwrap_or_default().into(),
             file_time: None,
             pos: number("pos").unwrap_or(4),
-            gtids: text("gtids").and_then(GtidSet::parse).filter(|gtids| !gtids.is_empty()),
+            gtids: text("gtids")
+                .and_then(GtidSet::parse)
+                .filter(|gtids| !gtids.is_empty()),
             row: number("event").map(|event| (event, number("row").unwrap_or(0))),
         }
     }
@@ -57,7 +63,9 @@ impl Position {
         match (&self.gtids, &other.gtids) {
             (Some(own), Some(others)) => !own.contains(others),
             // The number in a file's name gets more digits after 999999.
-            _ => (self.file.len(), &self.file, self.pos) < (other.file.len(), &other.file, other.pos),
+            _ => {
+                (self.file.len(), &self.file, self.pos) < (other.file.len(), &other.file, other.pos)
+            }
         }
     }
 }

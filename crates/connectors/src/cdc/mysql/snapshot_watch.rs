@@ -35,7 +35,11 @@ impl SnapshotWatch {
         while self.position.is_before(&end) {
             let Some(stream) = &mut self.stream else {
                 self.stream = Some(
-                    mysql.open_stream(&self.position, random_server_id()).await?.map_err(explain_log)?.0,
+                    mysql
+                        .open_stream(&self.position, random_server_id())
+                        .await?
+                        .map_err(explain_log)?
+                        .0,
                 );
                 continue;
             };
@@ -43,10 +47,14 @@ impl SnapshotWatch {
             let (kind, body) = (event.header().event_type_raw(), event.data());
             self.position.pos = self.position.pos.max(event.header().log_pos().into());
             if kind == ROTATE {
-                self.position = Position::at(&String::from_utf8_lossy(body.get(8..).unwrap_or_default()), 4);
+                self.position = Position::at(
+                    &String::from_utf8_lossy(body.get(8..).unwrap_or_default()),
+                    4,
+                );
             } else if let Some(Query { sql, .. }) = Query::read(kind, body) {
                 self.has_xa_commit |= sql.starts_with(b"XA COMMIT");
-                self.swapped_names.extend(swapped_names(&String::from_utf8_lossy(sql)));
+                self.swapped_names
+                    .extend(swapped_names(&String::from_utf8_lossy(sql)));
             }
         }
         Ok(())
@@ -65,8 +73,10 @@ impl Mysql {
             }
             let at = self.begin_snapshot().await?;
             let is_clear = self.prepared().await?.is_empty();
-            let mut watch =
-                SnapshotWatch { position: Position::at(&at.file, at.pos), ..SnapshotWatch::default() };
+            let mut watch = SnapshotWatch {
+                position: Position::at(&at.file, at.pos),
+                ..SnapshotWatch::default()
+            };
             watch.catch_up(self).await?;
             if is_clear && !watch.has_xa_commit {
                 self.watch = Some(watch);
@@ -81,7 +91,10 @@ impl Mysql {
 
     /// MySQL shows them only to a user with `XA_RECOVER_ADMIN`. For others, the log warns at the commit.
     async fn prepared(&mut self) -> Result<Vec<String>> {
-        Ok(unless_denied(records(self, "XA RECOVER").await)?.into_iter().map(|[_, _, _, xid]| xid).collect())
+        Ok(unless_denied(records(self, "XA RECOVER").await)?
+            .into_iter()
+            .map(|[_, _, _, xid]| xid)
+            .collect())
     }
 
     /// Gives the transactions that are prepared now half a second to end. Returns one that has not.
@@ -100,10 +113,23 @@ impl Mysql {
 
     /// Keeps a table under its name until the snapshot ends. Fails if it has been swapped already.
     pub(super) async fn pin(&mut self, id: &TableId) -> Result<()> {
-        let Some(mut watch) = self.watch.take() else { return Ok(()) };
-        unless_denied(rows(self, &format!("SELECT 1 FROM {} LIMIT 0", Flavor::Mysql.table(id))).await)?;
+        let Some(mut watch) = self.watch.take() else {
+            return Ok(());
+        };
+        unless_denied(
+            rows(
+                self,
+                &format!("SELECT 1 FROM {} LIMIT 0", Flavor::Mysql.table(id)),
+            )
+            .await,
+        )?;
         watch.catch_up(self).await?;
-        if self.watch.insert(watch).swapped_names.contains(&id.name.to_lowercase()) {
+        if self
+            .watch
+            .insert(watch)
+            .swapped_names
+            .contains(&id.name.to_lowercase())
+        {
             return Err(Error::retriable(format!(
                 "the table `{id}` was changed during the snapshot, which is resumed"
             )));

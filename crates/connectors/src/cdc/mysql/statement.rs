@@ -36,12 +36,23 @@ impl<'a> Query<'a> {
             _ => return None,
         };
         let mut input = Input(body);
-        let (thread, _duration, name_length, _error) =
-            (input.little(4)?, input.take(4)?, input.size(1)?, input.take(2)?);
+        let (thread, _duration, name_length, _error) = (
+            input.little(4)?,
+            input.take(4)?,
+            input.size(1)?,
+            input.take(2)?,
+        );
         let variables = input.size(2)?;
-        let (_, database, _) =
-            (input.take(load_data_bytes + variables)?, input.take(name_length)?, input.byte()?);
-        Some(Self { thread, database, sql: input.0 })
+        let (_, database, _) = (
+            input.take(load_data_bytes + variables)?,
+            input.take(name_length)?,
+            input.byte()?,
+        );
+        Some(Self {
+            thread,
+            database,
+            sql: input.0,
+        })
     }
 }
 
@@ -55,7 +66,9 @@ pub(super) fn classify(database: &str, sql: &str) -> Statement {
     let words = words(sql, MAX_WORDS);
     let is = |index: usize, keywords: &str| is_keyword(words.get(index), keywords);
     let skip = |from: usize, keywords: &str| {
-        (from..MAX_WORDS).find(|index| !is(*index, keywords)).unwrap_or(MAX_WORDS)
+        (from..MAX_WORDS)
+            .find(|index| !is(*index, keywords))
+            .unwrap_or(MAX_WORDS)
     };
     let word = |index: usize| words.get(index).map_or("", |(word, _)| word.as_str());
     let table = |at: usize| match is(at + 1, ".") {
@@ -64,7 +77,13 @@ pub(super) fn classify(database: &str, sql: &str) -> Statement {
     };
     let object = skip(1, "OR REPLACE UNIQUE FULLTEXT SPATIAL ONLINE IGNORE");
     let name = skip(object + 1, "IF NOT EXISTS");
-    let xid = || sql.splitn(3, ' ').nth(2).unwrap_or_default().trim().to_owned();
+    let xid = || {
+        sql.splitn(3, ' ')
+            .nth(2)
+            .unwrap_or_default()
+            .trim()
+            .to_owned()
+    };
     match () {
         () if is(0, "BEGIN") || is(0, "XA") && is(1, "START") => Statement::Begin,
         () if is(0, "XA") && is(1, "END") => Statement::XaEnd(xid()),
@@ -76,13 +95,16 @@ pub(super) fn classify(database: &str, sql: &str) -> Statement {
         // The log has them only if a function has changed rows.
         () if is(0, "SELECT DO") => Statement::Change(Vec::new()),
         () if is(0, "TRUNCATE") => Statement::Truncate(table(skip(1, "TABLE"))),
-        () if is(0, "INSERT REPLACE") => {
-            Statement::Change(vec![table(skip(1, "LOW_PRIORITY HIGH_PRIORITY DELAYED IGNORE INTO"))])
-        }
+        () if is(0, "INSERT REPLACE") => Statement::Change(vec![table(skip(
+            1,
+            "LOW_PRIORITY HIGH_PRIORITY DELAYED IGNORE INTO",
+        ))]),
         () if is(0, "UPDATE DELETE WITH LOAD") => Statement::Change(joined_tables(database, sql)),
         () if !is(0, "CREATE ALTER DROP RENAME") => Statement::Other,
         () if is(object, "TABLE TABLES") => Statement::Definition(table(name)),
-        () if is(object, "INDEX") => Statement::Definition(table(skip(name + 1, "USING BTREE HASH ON"))),
+        () if is(object, "INDEX") => {
+            Statement::Definition(table(skip(name + 1, "USING BTREE HASH ON")))
+        }
         () if is(object, "DATABASE SCHEMA") => Statement::Definition(TableId::new(word(name), "")),
         () => Statement::Other,
     }
@@ -94,7 +116,10 @@ fn without_variables(sql: &str) -> &str {
         return sql;
     }
     let is_for = |it: &[u8]| it.trim_ascii().eq_ignore_ascii_case(b"FOR");
-    sql.as_bytes().windows(5).position(is_for).map_or(sql, |at| &sql[at + 5..])
+    sql.as_bytes()
+        .windows(5)
+        .position(is_for)
+        .map_or(sql, |at| &sql[at + 5..])
 }
 
 /// Returns the words of a statement that gives a table the rows of another one, in lower case. The names of the tables are among them.
@@ -104,8 +129,14 @@ pub(super) fn swapped_names(sql: &str) -> Vec<String> {
         return Vec::new();
     }
     let words = words(sql, usize::MAX);
-    let swaps = words.iter().any(|word| is_keyword(Some(word), "RENAME EXCHANGE CONVERT IMPORT"));
-    words.iter().filter(|_| swaps).map(|(word, _)| word.to_lowercase()).collect()
+    let swaps = words
+        .iter()
+        .any(|word| is_keyword(Some(word), "RENAME EXCHANGE CONVERT IMPORT"));
+    words
+        .iter()
+        .filter(|_| swaps)
+        .map(|(word, _)| word.to_lowercase())
+        .collect()
 }
 
 /// Returns the tables in which a definition adds or removes rows, which the log then does not have. A dropped database has an empty name.
@@ -126,8 +157,9 @@ pub(super) fn moved_tables(database: &str, sql: &str) -> Vec<TableId> {
     if !(0..words.len()).any(moves_rows) {
         return Vec::new();
     }
-    let precedes_name =
-        |at: &usize| is(*at, "TABLE TABLES") || renames(*at) || is(0, "DROP RENAME") && is(*at, ", TO");
+    let precedes_name = |at: &usize| {
+        is(*at, "TABLE TABLES") || renames(*at) || is(0, "DROP RENAME") && is(*at, ", TO")
+    };
     let name = |before: usize| {
         let at = (before + 1..words.len()).find(|at| !is(*at, "IF NOT EXISTS TO AS"))?;
         Some(if is(at + 1, ".") {
@@ -136,7 +168,10 @@ pub(super) fn moved_tables(database: &str, sql: &str) -> Vec<TableId> {
             TableId::new(database, word(at))
         })
     };
-    (0..words.len()).filter(precedes_name).filter_map(name).collect()
+    (0..words.len())
+        .filter(precedes_name)
+        .filter_map(name)
+        .collect()
 }
 
 /// Returns the tables before the `SET` of an update, or before the `WHERE` of a delete.
@@ -150,7 +185,12 @@ fn joined_tables(database: &str, sql: &str) -> Vec<TableId> {
             break;
         }
         let is_name = !is(index, "LOW_PRIORITY QUICK IGNORE FROM SELECT (");
-        if is_name && is(index - 1, "UPDATE LOW_PRIORITY IGNORE FROM USING JOIN STRAIGHT_JOIN TABLE ,") {
+        if is_name
+            && is(
+                index - 1,
+                "UPDATE LOW_PRIORITY IGNORE FROM USING JOIN STRAIGHT_JOIN TABLE ,",
+            )
+        {
             tables.push(match words.get(index + 2).filter(|_| is(index + 1, ".")) {
                 Some((name, _)) => TableId::new(word, name),
                 None => TableId::new(database, word),
@@ -171,7 +211,9 @@ fn words(mut rest: &str, max: usize) -> Vec<(String, bool)> {
     let mut words = Vec::new();
     while words.len() < max {
         rest = rest.trim_start();
-        let Some(first) = rest.chars().next() else { break };
+        let Some(first) = rest.chars().next() else {
+            break;
+        };
         if let Some(comment) = rest.strip_prefix("/*") {
             rest = comment.split_once("*/").map_or("", |(_, after)| after);
         } else if first == '#' || rest.starts_with("-- ") {
@@ -185,8 +227,9 @@ fn words(mut rest: &str, max: usize) -> Vec<(String, bool)> {
             }
             words.push((parts.join(&first.to_string()), true));
         } else {
-            let end = rest
-                .find(|it: char| it.is_ascii() && !it.is_ascii_alphanumeric() && !matches!(it, '_' | '$'));
+            let end = rest.find(|it: char| {
+                it.is_ascii() && !it.is_ascii_alphanumeric() && !matches!(it, '_' | '$')
+            });
             let word;
             (word, rest) = rest.split_at(end.unwrap_or(rest.len()).max(first.len_utf8()));
             words.push((word.to_owned(), false));
@@ -203,15 +246,24 @@ mod tests {
     fn all_tables_whose_rows_move_are_found() {
         for (sql, expected) in [
             ("RENAME TABLE a TO b, x.c TO a", "db.a db.b x.c db.a"),
-            ("DROP TABLE IF EXISTS `a`,`b` /* generated by server */", "db.a db.b"),
+            (
+                "DROP TABLE IF EXISTS `a`,`b` /* generated by server */",
+                "db.a db.b",
+            ),
             ("ALTER TABLE a ADD n int, RENAME TO b", "db.a db.b"),
-            ("ALTER TABLE a EXCHANGE PARTITION p WITH TABLE b", "db.a db.b"),
+            (
+                "ALTER TABLE a EXCHANGE PARTITION p WITH TABLE b",
+                "db.a db.b",
+            ),
             ("ALTER TABLE a DROP PARTITION p, q", "db.a"),
             ("DROP SCHEMA IF EXISTS x", "x."),
             ("ALTER TABLE a RENAME COLUMN m TO n, DROP o", ""),
             ("DROP INDEX i ON a", ""),
         ] {
-            let tables: Vec<_> = moved_tables("db", sql).iter().map(ToString::to_string).collect();
+            let tables: Vec<_> = moved_tables("db", sql)
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             assert_eq!(tables.join(" "), expected, "{sql}");
         }
     }
@@ -221,23 +273,47 @@ mod tests {
         let table = TableId::new;
         for (sql, expected) in [
             ("/* app */ truncate `a``b`", Truncate(table("db", "a`b"))),
-            ("TRUNCATE TABLE other . \"table\"", Truncate(table("other", "table"))),
-            ("insert ignore into t(a) values (1)", Change(vec![table("db", "t")])),
+            (
+                "TRUNCATE TABLE other . \"table\"",
+                Truncate(table("other", "table")),
+            ),
+            (
+                "insert ignore into t(a) values (1)",
+                Change(vec![table("db", "t")]),
+            ),
             (
                 "update ignore a x, b join y.c on x.n = 1 set x.m = 2, k = 3",
                 Change(vec![table("db", "a"), table("db", "b"), table("y", "c")]),
             ),
-            ("DELETE x FROM a x WHERE n IN (SELECT n FROM b)", Change(vec![table("db", "a")])),
-            ("WITH c AS (SELECT 1 WHERE 1) UPDATE t SET n = 1", Change(vec![table("db", "t")])),
-            ("-- why\nCREATE TABLE IF NOT EXISTS x.größe(a int)", Definition(table("x", "größe"))),
-            ("CREATE UNIQUE INDEX i ON t (a)", Definition(table("db", "t"))),
+            (
+                "DELETE x FROM a x WHERE n IN (SELECT n FROM b)",
+                Change(vec![table("db", "a")]),
+            ),
+            (
+                "WITH c AS (SELECT 1 WHERE 1) UPDATE t SET n = 1",
+                Change(vec![table("db", "t")]),
+            ),
+            (
+                "-- why\nCREATE TABLE IF NOT EXISTS x.größe(a int)",
+                Definition(table("x", "größe")),
+            ),
+            (
+                "CREATE UNIQUE INDEX i ON t (a)",
+                Definition(table("db", "t")),
+            ),
             ("DROP DATABASE IF EXISTS x", Definition(table("x", ""))),
             ("CREATE USER me IDENTIFIED BY 'secret'", Other),
             ("XA START X'01'", Begin),
             ("`", Other),
-            ("XA ROLLBACK X'01',X'',1", XaRollback("X'01',X'',1".to_owned())),
+            (
+                "XA ROLLBACK X'01',X'',1",
+                XaRollback("X'01',X'',1".to_owned()),
+            ),
             ("SELECT `db`.`f`()", Change(Vec::new())),
-            ("SET STATEMENT binlog_format='MIXED' FOR DELETE FROM t", Change(vec![table("db", "t")])),
+            (
+                "SET STATEMENT binlog_format='MIXED' FOR DELETE FROM t",
+                Change(vec![table("db", "t")]),
+            ),
             (
                 "LOAD DATA INFILE '/set/a' INTO TABLE `t` FIELDS TERMINATED BY ',' (a, b)",
                 Change(vec![table("db", "t")]),

@@ -68,10 +68,19 @@ fn read<'a>(
 ) -> Option<(Description, Vec<Encoding>)> {
     let (types, mut parameters) = (input.counted()?, Input(input.counted()?));
     let nullable = input.take(types.len().div_ceil(8))?;
-    let mut metadata = Metadata { fields: [Input(&[]); 12], server, numbers: 0, texts: [0; 2] };
+    let mut metadata = Metadata {
+        fields: [Input(&[]); 12],
+        server,
+        numbers: 0,
+        texts: [0; 2],
+    };
     while let Some(kind) = input.byte() {
         let value = Input(input.counted()?);
-        metadata.fields.get_mut(usize::from(kind)).into_iter().for_each(|field| *field = value);
+        metadata
+            .fields
+            .get_mut(usize::from(kind))
+            .into_iter()
+            .for_each(|field| *field = value);
     }
     if metadata.field(NAMES).0.is_empty() {
         *problem = "has a change that was logged without the names of its columns. Run: SET GLOBAL binlog_row_metadata = 'FULL'; \
@@ -79,10 +88,17 @@ fn read<'a>(
             .to_owned();
         return None;
     }
-    let (mut description, mut encodings) =
-        (Description { id: id.clone(), ..Description::default() }, Vec::new());
+    let (mut description, mut encodings) = (
+        Description {
+            id: id.clone(),
+            ..Description::default()
+        },
+        Vec::new(),
+    );
     for (index, code) in types.iter().enumerate() {
-        let name = str::from_utf8(metadata.field(NAMES).counted()?).ok()?.to_owned();
+        let name = str::from_utf8(metadata.field(NAMES).counted()?)
+            .ok()?
+            .to_owned();
         let Some((kind, encoding)) = metadata.column(*code, &mut parameters) else {
             *problem = format!(
                 "has the column `{name}` in the format {code}, which cannot be read; convert it, or exclude the table"
@@ -108,8 +124,12 @@ fn read<'a>(
         description.primary_key.push(index);
         metadata.field(PRIMARY_KEY_WITH_PREFIXES).packed()?;
     }
-    (!types.is_empty() && description.primary_key.iter().all(|index| *index < types.len()))
-        .then_some((description, encodings))
+    (!types.is_empty()
+        && description
+            .primary_key
+            .iter()
+            .all(|index| *index < types.len()))
+    .then_some((description, encodings))
 }
 
 pub(super) fn integer_kind(bytes: usize, is_unsigned: bool) -> Kind {
@@ -138,7 +158,9 @@ impl<'a> Metadata<'a> {
         let count = &mut self.texts[usize::from(kind == DEFAULT_LABEL_CHARSET)];
         let index = std::mem::replace(count, *count + 1);
         let mut defaults = *self.field(kind);
-        let mut collation = defaults.packed().or_else(|| self.field(kind + 1).packed())?;
+        let mut collation = defaults
+            .packed()
+            .or_else(|| self.field(kind + 1).packed())?;
         while let Some((column, own)) = defaults.packed().zip(defaults.packed()) {
             if column == index {
                 collation = own;
@@ -148,12 +170,17 @@ impl<'a> Metadata<'a> {
             self.server
                 .charsets
                 .get(&collation)
-                .map_or(Charset::Other(collation), |name| Charset::named(name, collation)),
+                .map_or(Charset::Other(collation), |name| {
+                    Charset::named(name, collation)
+                }),
         )
     }
 
     fn labels(&mut self, kind: u8) -> Option<Labels> {
-        let (charset, count) = (self.charset(DEFAULT_LABEL_CHARSET)?, self.field(kind).packed()?);
+        let (charset, count) = (
+            self.charset(DEFAULT_LABEL_CHARSET)?,
+            self.field(kind).packed()?,
+        );
         let undecoded = if let Charset::Other(collation) = charset {
             self.server.charsets.get(&collation).cloned()
         } else {
@@ -164,52 +191,102 @@ impl<'a> Metadata<'a> {
             if undecoded.is_some() {
                 return Some(to_hex(bytes));
             }
-            charset.decode(bytes).or_else(|| String::from_utf8(bytes.to_vec()).ok())
+            charset
+                .decode(bytes)
+                .or_else(|| String::from_utf8(bytes.to_vec()).ok())
         };
-        Some(Labels { texts: (0..count).map(label).collect::<Option<_>>()?, undecoded })
+        Some(Labels {
+            texts: (0..count).map(label).collect::<Option<_>>()?,
+            undecoded,
+        })
     }
 
     fn string(&mut self, prefix: usize, length: usize) -> Option<(Kind, Encoding)> {
         let charset = self.charset(DEFAULT_CHARSET)?;
-        let (kind, padded) = if charset == Charset::Binary { (Kind::Bytes, length) } else { (Kind::Text, 0) };
-        Some((kind, Encoding::String { prefix, charset, padded }))
+        let (kind, padded) = if charset == Charset::Binary {
+            (Kind::Bytes, length)
+        } else {
+            (Kind::Text, 0)
+        };
+        Some((
+            kind,
+            Encoding::String {
+                prefix,
+                charset,
+                padded,
+            },
+        ))
     }
 
     fn column(&mut self, code: u8, parameters: &mut Input<'_>) -> Option<(Kind, Encoding)> {
         let prefix_for = |length: usize| if length < 256 { 1 } else { 2 };
-        let binary = |prefix| Encoding::String { prefix, charset: Charset::Binary, padded: 0 };
+        let binary = |prefix| Encoding::String {
+            prefix,
+            charset: Charset::Binary,
+            padded: 0,
+        };
         Some(match code {
             1..=3 | 8 | 9 => {
-                let (bytes, is_unsigned) =
-                    ([0, 1, 2, 4, 0, 0, 0, 0, 8, 3][usize::from(code)], self.is_unsigned()?);
-                (integer_kind(bytes, is_unsigned), Encoding::Integer { bytes, is_unsigned })
+                let (bytes, is_unsigned) = (
+                    [0, 1, 2, 4, 0, 0, 0, 0, 8, 3][usize::from(code)],
+                    self.is_unsigned()?,
+                );
+                (
+                    integer_kind(bytes, is_unsigned),
+                    Encoding::Integer { bytes, is_unsigned },
+                )
             }
             4 | 5 => {
                 self.is_unsigned().zip(parameters.byte())?;
-                if code == 4 { (Kind::Float32, Encoding::Float) } else { (Kind::Float64, Encoding::Double) }
+                if code == 4 {
+                    (Kind::Float32, Encoding::Float)
+                } else {
+                    (Kind::Float64, Encoding::Double)
+                }
             }
             246 => {
-                let (precision, scale, _) = (parameters.byte()?, parameters.byte()?, self.is_unsigned()?);
+                let (precision, scale, _) =
+                    (parameters.byte()?, parameters.byte()?, self.is_unsigned()?);
                 (
-                    Kind::Decimal { precision: precision.into(), scale: scale.into() },
+                    Kind::Decimal {
+                        precision: precision.into(),
+                        scale: scale.into(),
+                    },
                     Encoding::Decimal { precision, scale },
                 )
             }
             13 => self.is_unsigned().map(|_| (Kind::Year, Encoding::Year))?,
             10 | 14 => (Kind::Date, Encoding::Date),
-            17 => {
-                parameters.byte().map(|digits| (Kind::ZonedTimestamp(digits), Encoding::Timestamp(digits)))?
-            }
-            18 => parameters.byte().map(|digits| (Kind::Timestamp(digits), Encoding::Datetime(digits)))?,
-            19 => parameters.byte().map(|digits| (Kind::Time(digits), Encoding::Time(digits)))?,
+            17 => parameters
+                .byte()
+                .map(|digits| (Kind::ZonedTimestamp(digits), Encoding::Timestamp(digits)))?,
+            18 => parameters
+                .byte()
+                .map(|digits| (Kind::Timestamp(digits), Encoding::Datetime(digits)))?,
+            19 => parameters
+                .byte()
+                .map(|digits| (Kind::Time(digits), Encoding::Time(digits)))?,
             16 => {
                 let bits = u16::from(parameters.byte()?) + 8 * u16::from(parameters.byte()?);
-                (Kind::BitBytes(bits.into()), Encoding::Bits { bytes: bits.div_ceil(8).into() })
+                (
+                    Kind::BitBytes(bits.into()),
+                    Encoding::Bits {
+                        bytes: bits.div_ceil(8).into(),
+                    },
+                )
             }
             15 | 253 => self.string(prefix_for(parameters.size(2)?), 0)?,
             252 => self.string(parameters.size(1)?, 0)?,
-            245 => (Kind::Named("Json"), Encoding::Json { prefix: parameters.size(1)? }),
-            242 => (Kind::Vector(Vector::Binary), self.string(parameters.size(1)?, 0)?.1),
+            245 => (
+                Kind::Named("Json"),
+                Encoding::Json {
+                    prefix: parameters.size(1)?,
+                },
+            ),
+            242 => (
+                Kind::Vector(Vector::Binary),
+                self.string(parameters.size(1)?, 0)?.1,
+            ),
             255 => {
                 if self.server.is_mariadb {
                     self.charset(DEFAULT_CHARSET)?;
@@ -222,12 +299,18 @@ impl<'a> Metadata<'a> {
                 (Kind::Shape(shape), binary(parameters.size(1)?))
             }
             254 => match (parameters.byte()?, parameters.size(1)?) {
-                (247, bytes) => self
-                    .labels(ENUM_LABELS)
-                    .map(|labels| (Kind::Enum(labels.texts.join(",")), Encoding::Enum { bytes, labels }))?,
-                (248, bytes) => self
-                    .labels(SET_LABELS)
-                    .map(|labels| (Kind::Set(labels.texts.join(",")), Encoding::Set { bytes, labels }))?,
+                (247, bytes) => self.labels(ENUM_LABELS).map(|labels| {
+                    (
+                        Kind::Enum(labels.texts.join(",")),
+                        Encoding::Enum { bytes, labels },
+                    )
+                })?,
+                (248, bytes) => self.labels(SET_LABELS).map(|labels| {
+                    (
+                        Kind::Set(labels.texts.join(",")),
+                        Encoding::Set { bytes, labels },
+                    )
+                })?,
                 // Two bits of the type are the inverted upper bits of the length.
                 (kind, low) => {
                     let length = usize::from(!kind & 0x30) << 4 | low;

@@ -94,17 +94,32 @@ impl Charset {
         const FROM_0X80: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
         match self {
             Self::Latin1 if !bytes.is_ascii() => {
-                let special =
-                    |byte: u8| FROM_0X80.chars().nth(byte.checked_sub(0x80).filter(|it| *it < 32)?.into());
-                Some(bytes.iter().map(|byte| special(*byte).unwrap_or(char::from(*byte))).collect())
+                let special = |byte: u8| {
+                    FROM_0X80
+                        .chars()
+                        .nth(byte.checked_sub(0x80).filter(|it| *it < 32)?.into())
+                };
+                Some(
+                    bytes
+                        .iter()
+                        .map(|byte| special(*byte).unwrap_or(char::from(*byte)))
+                        .collect(),
+                )
             }
             Self::Utf16 => {
-                let units = bytes.as_chunks().0.iter().map(|pair| u16::from_be_bytes(*pair));
+                let units = bytes
+                    .as_chunks()
+                    .0
+                    .iter()
+                    .map(|pair| u16::from_be_bytes(*pair));
                 char::decode_utf16(units).map(Result::ok).collect()
             }
-            Self::Utf32 => {
-                bytes.as_chunks().0.iter().map(|four| char::from_u32(u32::from_be_bytes(*four))).collect()
-            }
+            Self::Utf32 => bytes
+                .as_chunks()
+                .0
+                .iter()
+                .map(|four| char::from_u32(u32::from_be_bytes(*four)))
+                .collect(),
             Self::Uuid => Some(uuid(u128::from_be_bytes(bytes.try_into().ok()?))),
             Self::Address => match <[u8; 4]>::try_from(bytes) {
                 Ok(short) => Some(Ipv4Addr::from(short).to_string()),
@@ -125,8 +140,10 @@ pub(super) struct RowDecoder {
 impl RowDecoder {
     /// Reads a row that has all columns.
     pub(super) fn row(&mut self, encodings: &[Encoding], input: &mut Input<'_>) -> Option<Row> {
-        let (nulls, mut row) =
-            (input.take(encodings.len().div_ceil(8))?, Vec::with_capacity(encodings.len()));
+        let (nulls, mut row) = (
+            input.take(encodings.len().div_ceil(8))?,
+            Vec::with_capacity(encodings.len()),
+        );
         for (index, encoding) in encodings.iter().enumerate() {
             if nulls[index / 8] >> (index % 8) & 1 == 1 {
                 row.push(Raw::Null);
@@ -146,7 +163,11 @@ impl RowDecoder {
         text.clear();
         match encoding {
             Encoding::Bits { bytes } => buffer.extend_from_slice(input.take(*bytes)?),
-            Encoding::String { prefix, charset, padded } => {
+            Encoding::String {
+                prefix,
+                charset,
+                padded,
+            } => {
                 buffer.extend_from_slice(input.prefixed(*prefix)?);
                 buffer.resize(buffer.len().max(*padded), 0);
                 if let Some(decoded) = charset.decode(buffer) {
@@ -163,38 +184,69 @@ impl RowDecoder {
 
 fn write(encoding: &Encoding, input: &mut Input<'_>, out: &mut String) -> Option<()> {
     match encoding {
-        Encoding::Integer { bytes, is_unsigned: true } => write!(out, "{}", input.little(*bytes)?).ok()?,
-        Encoding::Integer { bytes, .. } => write!(out, "{}", signed(input.little(*bytes)?, *bytes)).ok()?,
-        Encoding::Float => write!(out, "{:e}", f32::from_bits(input.little(4)?.try_into().ok()?)).ok()?,
+        Encoding::Integer {
+            bytes,
+            is_unsigned: true,
+        } => write!(out, "{}", input.little(*bytes)?).ok()?,
+        Encoding::Integer { bytes, .. } => {
+            write!(out, "{}", signed(input.little(*bytes)?, *bytes)).ok()?
+        }
+        Encoding::Float => write!(
+            out,
+            "{:e}",
+            f32::from_bits(input.little(4)?.try_into().ok()?)
+        )
+        .ok()?,
         Encoding::Double => write!(out, "{:e}", f64::from_bits(input.little(8)?)).ok()?,
         Encoding::Decimal { precision, scale } => decimal(*precision, *scale, input, out)?,
         Encoding::Year => {
-            write!(out, "{:04}", input.little(1).map(|year| if year == 0 { 0 } else { year + 1900 })?)
-                .ok()?;
+            write!(
+                out,
+                "{:04}",
+                input
+                    .little(1)
+                    .map(|year| if year == 0 { 0 } else { year + 1900 })?
+            )
+            .ok()?;
         }
         Encoding::Date => {
             let date = input.little(3)?;
-            write!(out, "{:04}-{:02}-{:02}", date >> 9, date >> 5 & 15, date & 31).ok()?;
+            write!(
+                out,
+                "{:04}-{:02}-{:02}",
+                date >> 9,
+                date >> 5 & 15,
+                date & 31
+            )
+            .ok()?;
         }
         Encoding::Time(digits) => {
             // The whole is a number with an offset, so the fraction of a negative time is negative, too.
             let bytes = fraction_bytes(*digits);
             let time = input.big(3 + bytes)?.cast_signed() - (0x80_0000 << (8 * bytes));
-            let (whole, fraction) = (time.abs() >> (8 * bytes), time.abs() & ((1 << (8 * bytes)) - 1));
-            time_of_packed(time.signum() * ((whole << 24) + fraction * FRACTION_UNITS[bytes]), out);
+            let (whole, fraction) = (
+                time.abs() >> (8 * bytes),
+                time.abs() & ((1 << (8 * bytes)) - 1),
+            );
+            time_of_packed(
+                time.signum() * ((whole << 24) + fraction * FRACTION_UNITS[bytes]),
+                out,
+            );
         }
         Encoding::Datetime(digits) => {
             let whole = input.big(5)? & 0x7f_ffff_ffff;
             datetime_of_packed(whole << 24 | fraction(*digits, input)?.unsigned_abs(), out);
         }
-        Encoding::Timestamp(digits) => match (input.big(4)?.cast_signed(), fraction(*digits, input)?) {
-            (0, 0) => out.push_str("0000-00-00 00:00:00"),
-            (seconds, micros) => {
-                write_date(out, seconds / 86_400);
-                out.push(' ');
-                write_time(out, seconds % 86_400 * SECOND + micros, Some(*digits));
+        Encoding::Timestamp(digits) => {
+            match (input.big(4)?.cast_signed(), fraction(*digits, input)?) {
+                (0, 0) => out.push_str("0000-00-00 00:00:00"),
+                (seconds, micros) => {
+                    write_date(out, seconds / 86_400);
+                    out.push(' ');
+                    write_time(out, seconds % 86_400 * SECOND + micros, Some(*digits));
+                }
             }
-        },
+        }
         Encoding::Enum { bytes, labels } => {
             if let Some(index) = input.size(*bytes)?.checked_sub(1) {
                 out.push_str(labels.texts.get(index)?);
@@ -202,8 +254,17 @@ fn write(encoding: &Encoding, input: &mut Input<'_>, out: &mut String) -> Option
         }
         Encoding::Set { bytes, labels } => {
             let bits = input.little(*bytes)?;
-            let chosen = labels.texts.iter().zip(0..64).filter(|(_, bit)| bits >> bit & 1 == 1);
-            out.push_str(&chosen.map(|(label, _)| label.as_str()).collect::<Vec<_>>().join(","));
+            let chosen = labels
+                .texts
+                .iter()
+                .zip(0..64)
+                .filter(|(_, bit)| bits >> bit & 1 == 1);
+            out.push_str(
+                &chosen
+                    .map(|(label, _)| label.as_str())
+                    .collect::<Vec<_>>()
+                    .join(","),
+            );
         }
         Encoding::Json { prefix } => json::write(input.prefixed(*prefix)?, out)?,
         Encoding::Bits { .. } | Encoding::String { .. } => return None,
@@ -228,7 +289,13 @@ pub(super) fn signed(number: u64, bytes: usize) -> i64 {
 }
 
 pub(super) fn date_of_packed(date: u64, out: &mut String) {
-    let _ = write!(out, "{:04}-{:02}-{:02}", (date >> 5) / 13, (date >> 5) % 13, date & 31);
+    let _ = write!(
+        out,
+        "{:04}-{:02}-{:02}",
+        (date >> 5) / 13,
+        (date >> 5) % 13,
+        date & 31
+    );
 }
 
 /// Writes hours, minutes and seconds of 10, 6 and 6 bits, and microseconds of 24.
@@ -251,16 +318,25 @@ pub(super) fn datetime_of_packed(packed: u64, out: &mut String) {
 }
 
 /// Reads groups of nine digits in four bytes each, with a shorter group at both ends. A negative number has all bits inverted.
-pub(super) fn decimal(precision: u8, scale: u8, input: &mut Input<'_>, out: &mut String) -> Option<()> {
+pub(super) fn decimal(
+    precision: u8,
+    scale: u8,
+    input: &mut Input<'_>,
+    out: &mut String,
+) -> Option<()> {
     const BYTES: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
-    let (whole, scale) = (usize::from(precision.checked_sub(scale)?), usize::from(scale));
+    let (whole, scale) = (
+        usize::from(precision.checked_sub(scale)?),
+        usize::from(scale),
+    );
     let is_negative = *input.0.first()? < 0x80;
     let mut is_first = true;
     let mut group = |digits: usize, out: &mut String| {
         if digits > 0 {
             let bits = 8 * BYTES[digits];
             let sign = u64::from(std::mem::take(&mut is_first)) << (bits - 1);
-            let number = input.big(BYTES[digits])? ^ sign ^ if is_negative { (1 << bits) - 1 } else { 0 };
+            let number =
+                input.big(BYTES[digits])? ^ sign ^ if is_negative { (1 << bits) - 1 } else { 0 };
             write!(out, "{number:0digits$}").ok()?;
         }
         Some(())
@@ -272,8 +348,13 @@ pub(super) fn decimal(precision: u8, scale: u8, input: &mut Input<'_>, out: &mut
         .into_iter()
         .chain(std::iter::repeat_n(9, whole / 9))
         .try_for_each(|digits| group(digits, out))?;
-    let zeros = out[start..out.len() - 1].bytes().take_while(|digit| *digit == b'0').count();
+    let zeros = out[start..out.len() - 1]
+        .bytes()
+        .take_while(|digit| *digit == b'0')
+        .count();
     out.drain(start..start + zeros);
     out.push_str(if scale > 0 { "." } else { "" });
-    std::iter::repeat_n(9, scale / 9).chain([scale % 9]).try_for_each(|digits| group(digits, out))
+    std::iter::repeat_n(9, scale / 9)
+        .chain([scale % 9])
+        .try_for_each(|digits| group(digits, out))
 }

@@ -84,11 +84,17 @@ impl Postgres {
                 is_owned,
             ] = flags.map(|it| it == "t");
             let id = TableId::new(&schema, &name);
-            let wanted = settings.identities.iter().find(|(tables, _)| tables.matches(&id.to_string()));
-            let new_identity =
-                wanted.map(|(_, it)| it.clone()).filter(|it| *it != identity && settings.reads(&id));
-            let has_identity =
-                has_identity || new_identity.as_ref().is_some_and(|it| it != "DEFAULT" && it != "NOTHING");
+            let wanted = settings
+                .identities
+                .iter()
+                .find(|(tables, _)| tables.matches(&id.to_string()));
+            let new_identity = wanted
+                .map(|(_, it)| it.clone())
+                .filter(|it| *it != identity && settings.reads(&id));
+            let has_identity = has_identity
+                || new_identity
+                    .as_ref()
+                    .is_some_and(|it| it != "DEFAULT" && it != "NOTHING");
             Candidate {
                 id,
                 entry: entry.parse().ok(),
@@ -103,7 +109,11 @@ impl Postgres {
                 new_identity,
             }
         };
-        Ok(records(self, &sql).await?.into_iter().map(candidate).collect())
+        Ok(records(self, &sql)
+            .await?
+            .into_iter()
+            .map(candidate)
+            .collect())
     }
 
     /// Describes a table for a snapshot, with the columns and rows that the publication has of it.
@@ -119,7 +129,11 @@ impl Postgres {
         let Some([oid, kind, condition, published]) = records(self, &sql).await?.pop() else {
             return Ok(None);
         };
-        let from = format!("{}{}", if kind == "p" { "" } else { "ONLY " }, SQL.table(id));
+        let from = format!(
+            "{}{}",
+            if kind == "p" { "" } else { "ONLY " },
+            SQL.table(id)
+        );
         let oid = oid.parse().unwrap_or_default();
         if self.snapshot_at.is_some() {
             self.pin(oid, id, &from).await?;
@@ -127,23 +141,36 @@ impl Postgres {
         let mut attributes = self.attributes(oid).await?;
         if let Ok(published) = serde_json::from_str::<Vec<String>>(&published) {
             // A publication of all columns does not always list the generated ones.
-            if attributes.iter().any(|it| !published.contains(&it.name) && !it.is_generated) {
+            if attributes
+                .iter()
+                .any(|it| !published.contains(&it.name) && !it.is_generated)
+            {
                 attributes.retain(|attribute| published.contains(&attribute.name));
             }
         }
-        let columns: Vec<_> =
-            attributes.iter().map(|it| (it.name.as_str(), it.type_oid, it.modifier)).collect();
+        let columns: Vec<_> = attributes
+            .iter()
+            .map(|it| (it.name.as_str(), it.type_oid, it.modifier))
+            .collect();
         let condition = Some(condition).filter(|condition| !condition.is_empty());
-        Ok(Some(Description { from, condition, ..self.description(id, &columns, &attributes).await? }))
+        Ok(Some(Description {
+            from,
+            condition,
+            ..self.description(id, &columns, &attributes).await?
+        }))
     }
 
     /// Keeps a table as it is until the snapshot ends. A table that was rewritten since the snapshot began would look empty to it.
     async fn pin(&mut self, oid: u32, id: &TableId, from: &str) -> Result<()> {
         let changed = || {
-            Error::retriable(format!("the table `{id}` was changed during the snapshot, which is resumed"))
+            Error::retriable(format!(
+                "the table `{id}` was changed during the snapshot, which is resumed"
+            ))
         };
-        let is_same =
-            format!("SELECT 1 WHERE pg_catalog.to_regclass({})::oid = {oid}", SQL.text(&SQL.table(id)));
+        let is_same = format!(
+            "SELECT 1 WHERE pg_catalog.to_regclass({})::oid = {oid}",
+            SQL.text(&SQL.table(id))
+        );
         if rows(self, &is_same).await?.is_empty() {
             return Err(changed());
         }
@@ -152,31 +179,45 @@ impl Postgres {
             "SELECT 1 FROM pg_catalog.pg_class WHERE relkind = 'r' AND relfilenode IS DISTINCT FROM pg_catalog.pg_relation_filenode(oid) \
              AND oid IN (SELECT {oid} UNION SELECT relid::oid FROM pg_catalog.pg_partition_tree({oid}))"
         );
-        if rows(self, &rewritten).await?.is_empty() { Ok(()) } else { Err(changed()) }
+        if rows(self, &rewritten).await?.is_empty() {
+            Ok(())
+        } else {
+            Err(changed())
+        }
     }
 
     /// Describes a table of the log. Its columns and types are those of that time. Defaults and `NOT NULL` are those of today.
     pub(super) async fn describe_relation(&mut self, relation: &Relation) -> Result<Description> {
         let attributes = self.attributes(relation.oid).await?;
-        let columns: Vec<_> =
-            relation.columns.iter().map(|it| (it.name.as_str(), it.type_oid, it.modifier)).collect();
-        for attribute in
-            attributes.iter().filter(|it| it.is_generated && columns.iter().all(|column| column.0 != it.name))
+        let columns: Vec<_> = relation
+            .columns
+            .iter()
+            .map(|it| (it.name.as_str(), it.type_oid, it.modifier))
+            .collect();
+        for attribute in attributes
+            .iter()
+            .filter(|it| it.is_generated && columns.iter().all(|column| column.0 != it.name))
         {
             let name = format!("{}.{}", relation.id, attribute.name);
             if self.settings.columns.allows(&name) {
                 self.settings.report.warn(format!("only snapshots have the generated column `{name}`, so a copy of it gets stale; name it in column.exclude.list"));
             }
         }
-        let mut description = self.description(&relation.id, &columns, &attributes).await?;
-        let identity: Vec<usize> =
-            (0..columns.len()).filter(|index| relation.columns[*index].is_identity).collect();
+        let mut description = self
+            .description(&relation.id, &columns, &attributes)
+            .await?;
+        let identity: Vec<usize> = (0..columns.len())
+            .filter(|index| relation.columns[*index].is_identity)
+            .collect();
         let key = &mut description.primary_key;
-        let is_same = key.len() == identity.len() && key.iter().all(|index| identity.contains(index));
+        let is_same =
+            key.len() == identity.len() && key.iter().all(|index| identity.contains(index));
         if relation.identity == b'd' && !identity.is_empty() && !is_same
             || relation.identity == b'i' && key.is_empty()
         {
-            identity.iter().for_each(|index| description.columns[*index].optional = false);
+            identity
+                .iter()
+                .for_each(|index| description.columns[*index].optional = false);
             *key = identity;
         }
         Ok(description)
@@ -188,8 +229,13 @@ impl Postgres {
         columns: &[(&str, u32, i32)],
         attributes: &[Attribute],
     ) -> Result<Description> {
-        let types = self.types(columns.iter().map(|(_, oid, _)| oid.to_string()).collect()).await?;
-        let mut description = Description { id: id.clone(), ..Description::default() };
+        let types = self
+            .types(columns.iter().map(|(_, oid, _)| oid.to_string()).collect())
+            .await?;
+        let mut description = Description {
+            id: id.clone(),
+            ..Description::default()
+        };
         for (name, type_oid, modifier) in columns {
             let mut column = types.column(name, *type_oid, *modifier);
             if let Some(attribute) = attributes.iter().find(|attribute| attribute.name == *name) {
@@ -198,10 +244,19 @@ impl Postgres {
             }
             description.columns.push(column);
         }
-        let mut key: Vec<_> = attributes.iter().filter_map(|it| Some((it.key_order?, &it.name))).collect();
+        let mut key: Vec<_> = attributes
+            .iter()
+            .filter_map(|it| Some((it.key_order?, &it.name)))
+            .collect();
         key.cold_sort();
-        let key: Option<_> = key.into_iter().map(|(_, name)| description.position(name)).collect();
-        Ok(Description { primary_key: key.unwrap_or_default(), ..description })
+        let key: Option<_> = key
+            .into_iter()
+            .map(|(_, name)| description.position(name))
+            .collect();
+        Ok(Description {
+            primary_key: key.unwrap_or_default(),
+            ..description
+        })
     }
 
     async fn attributes(&mut self, oid: u32) -> Result<Vec<Attribute>> {
@@ -212,8 +267,15 @@ impl Postgres {
              FROM pg_catalog.pg_attribute LEFT JOIN pg_catalog.pg_attrdef ON adrelid = attrelid AND adnum = attnum \
              WHERE attrelid = {oid} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
         );
-        let attribute = |[name, type_oid, modifier, is_required, default, key_order, is_generated]: [String;
-                             7]| Attribute {
+        let attribute = |[
+            name,
+            type_oid,
+            modifier,
+            is_required,
+            default,
+            key_order,
+            is_generated,
+        ]: [String; 7]| Attribute {
             is_generated: is_generated == "t",
             name,
             type_oid: type_oid.parse().unwrap_or_default(),
@@ -222,7 +284,11 @@ impl Postgres {
             default,
             key_order: key_order.parse().ok(),
         };
-        Ok(records(self, &sql).await?.into_iter().map(attribute).collect())
+        Ok(records(self, &sql)
+            .await?
+            .into_iter()
+            .map(attribute)
+            .collect())
     }
 
     /// Reads these types, and those that they are made of.
@@ -245,7 +311,9 @@ impl Postgres {
                 "e" => Form::Enum(labels),
                 _ => Form::Other,
             };
-            types.by_oid.insert(oid.parse().unwrap_or_default(), Type { name, form });
+            types
+                .by_oid
+                .insert(oid.parse().unwrap_or_default(), Type { name, form });
             types.money_scale = money_scale.parse().unwrap_or(2);
         }
         Ok(types)

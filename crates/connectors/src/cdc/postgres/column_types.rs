@@ -33,9 +33,14 @@ pub(super) struct Types {
 impl Types {
     /// Returns an optional column without a default.
     pub(super) fn column(&self, name: &str, oid: u32, modifier: i32) -> Column {
-        let type_name = self.by_oid.get(&oid).map_or_else(|| oid.to_string(), |found| found.name.clone());
+        let type_name = self
+            .by_oid
+            .get(&oid)
+            .map_or_else(|| oid.to_string(), |found| found.name.clone());
         let has_length = matches!(type_name.as_str(), "varchar" | "bpchar");
-        let length = usize::try_from(modifier.saturating_sub(4)).ok().filter(|_| has_length);
+        let length = usize::try_from(modifier.saturating_sub(4))
+            .ok()
+            .filter(|_| has_length);
         Column {
             name: name.to_owned(),
             kind: self.kind(oid, modifier),
@@ -48,7 +53,9 @@ impl Types {
     }
 
     fn kind(&self, oid: u32, modifier: i32) -> Kind {
-        let Some(Type { name, form }) = self.by_oid.get(&oid) else { return Kind::Unknown };
+        let Some(Type { name, form }) = self.by_oid.get(&oid) else {
+            return Kind::Unknown;
+        };
         match form {
             Form::Base => self.base(name, modifier),
             Form::Domain(base, own) => self.kind(*base, *own),
@@ -73,12 +80,15 @@ impl Types {
             "float8" => Kind::Float64,
             "numeric" if modifier < 4 => Kind::VariableDecimal,
             // The scale has eleven bits, and can be negative.
-            "numeric" => Kind::Decimal { precision: (modifier - 4) >> 16, scale: (modifier - 4) << 21 >> 21 },
+            "numeric" => Kind::Decimal {
+                precision: (modifier - 4) >> 16,
+                scale: (modifier - 4) << 21 >> 21,
+            },
             "money" => Kind::Money(self.money_scale),
             "bit" | "varbit" => Kind::BitDigits(if modifier < 1 { i32::MAX } else { modifier }),
-            "text" | "varchar" | "bpchar" | "char" | "name" | "citext" | "isbn" | "inet" | "cidr"
-            | "macaddr" | "macaddr8" | "int4range" | "int8range" | "numrange" | "tsrange" | "tstzrange"
-            | "daterange" => Kind::Text,
+            "text" | "varchar" | "bpchar" | "char" | "name" | "citext" | "isbn" | "inet"
+            | "cidr" | "macaddr" | "macaddr8" | "int4range" | "int8range" | "numrange"
+            | "tsrange" | "tstzrange" | "daterange" => Kind::Text,
             "json" | "jsonb" => Kind::Named("Json"),
             "xml" => Kind::Named("Xml"),
             "uuid" => Kind::Named("Uuid"),
@@ -113,14 +123,15 @@ impl Types {
 pub(super) fn default_value(column: &Column, expression: &str) -> Option<Vec<u8>> {
     const TYPES: &str = "bit varbit bool bpchar varchar text numeric float4 float8 int2 int4 int8 json jsonb xml uuid date time \
                          timestamp timestamptz interval";
-    let has_defaults =
-        matches!(column.kind, Kind::Enum(_)) || TYPES.split(' ').any(|name| name == column.type_name);
+    let has_defaults = matches!(column.kind, Kind::Enum(_))
+        || TYPES.split(' ').any(|name| name == column.type_name);
     if !has_defaults || expression.is_empty() || expression.starts_with("NULL") {
         return None;
     }
     let inner = expression.strip_prefix('(').unwrap_or(expression);
-    let name =
-        inner.find(|it: char| !it.is_ascii_alphanumeric() && !matches!(it, '_' | '.')).unwrap_or(inner.len());
+    let name = inner
+        .find(|it: char| !it.is_ascii_alphanumeric() && !matches!(it, '_' | '.'))
+        .unwrap_or(inner.len());
     if name > 0 && inner[name..].starts_with('(')
         || inner.starts_with("CURRENT_")
         || inner.starts_with("LOCALTIME")
@@ -132,6 +143,15 @@ pub(super) fn default_value(column: &Column, expression: &str) -> Option<Vec<u8>
             _ => column.kind.zero().to_vec(),
         });
     }
-    let Some((_, quoted)) = expression.split_once('\'') else { return Some(expression.into()) };
-    Some(quoted.replace("''", "\0").split('\'').next()?.replace('\0', "'").into())
+    let Some((_, quoted)) = expression.split_once('\'') else {
+        return Some(expression.into());
+    };
+    Some(
+        quoted
+            .replace("''", "\0")
+            .split('\'')
+            .next()?
+            .replace('\0', "'")
+            .into(),
+    )
 }

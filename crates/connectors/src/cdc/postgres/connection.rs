@@ -3,8 +3,8 @@
 use super::{
     super::{
         database::{
-            Database, Entry, GAP, IMPASSABLE_GAP, Operation, Origin, Review, TextRow, explain, now, rows,
-            scalar,
+            Database, Entry, GAP, IMPASSABLE_GAP, Operation, Origin, Review, TextRow, explain, now,
+            rows, scalar,
         },
         flavor::Flavor,
         names::{Filter, Patterns, TableId},
@@ -82,7 +82,9 @@ pub(crate) struct Postgres {
 }
 
 async fn open(settings: &Settings, is_replication: bool) -> Result<TextSession> {
-    let mut session = TextSession::connect(&settings.address, is_replication).await.map_err(explain)?;
+    let mut session = TextSession::connect(&settings.address, is_replication)
+        .await
+        .map_err(explain)?;
     session.run(SESSION).await.map_err(explain)?;
     Ok(session)
 }
@@ -148,18 +150,29 @@ impl Postgres {
             false => Flavor::Postgres.quote(self.slot_name()),
         };
         let is_failover = !is_temporary && self.settings.config.boolean("slot.failover");
-        let options = if is_failover { "(SNAPSHOT 'export', FAILOVER)" } else { "EXPORT_SNAPSHOT" };
+        let options = if is_failover {
+            "(SNAPSHOT 'export', FAILOVER)"
+        } else {
+            "EXPORT_SNAPSHOT"
+        };
         tracing::info!(
             connector = self.settings.name,
             "creating the slot {slot}, which waits for open transactions"
         );
         let mut session = open(&self.settings, true).await?;
         let created = session
-            .run(&format!("CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput {options}"))
+            .run(&format!(
+                "CREATE_REPLICATION_SLOT {slot} LOGICAL pgoutput {options}"
+            ))
             .await
             .map_err(explain)?;
         let column = |index: usize| {
-            String::from_utf8_lossy(created.get(index).and_then(|it| it.as_deref()).unwrap_or_default())
+            String::from_utf8_lossy(
+                created
+                    .get(index)
+                    .and_then(|it| it.as_deref())
+                    .unwrap_or_default(),
+            )
         };
         let lsn = parse_lsn(&column(1))
             .ok_or_else(|| Error::new("the server has not said where the new slot begins"))?;
@@ -179,7 +192,10 @@ impl Postgres {
         self.read = offset.map(Position::of).unwrap_or_default();
         if !self.settings.follows_log() {
             if snapshot {
-                self.read = Position { commit: self.end_of_log("insert").await?, change: None };
+                self.read = Position {
+                    commit: self.end_of_log("insert").await?,
+                    change: None,
+                };
                 rows(self, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await?;
                 self.snapshot_at = Some(self.read.commit);
             }
@@ -191,13 +207,22 @@ impl Postgres {
         }
         let stored = offset.and_then(|offset| History::of(offset, self.read.commit));
         let stored = stored.filter(|stored| stored.publication == self.history.publication);
-        self.coverage = stored.and(offset).and_then(Coverage::of).unwrap_or_default();
+        self.coverage = stored
+            .and(offset)
+            .and_then(Coverage::of)
+            .unwrap_or_default();
         let missing = self.compare_publication().await?;
         self.prepare().await?;
         let still_missing = self.compare_publication().await?;
-        self.inventory = stored.and(offset).and_then(Inventory::of).unwrap_or_default();
+        self.inventory = stored
+            .and(offset)
+            .and_then(Inventory::of)
+            .unwrap_or_default();
         self.compare_inventory().await?;
-        for id in missing.iter().filter(|id| offset.is_some() && !snapshot && !still_missing.contains(id)) {
+        for id in missing
+            .iter()
+            .filter(|id| offset.is_some() && !snapshot && !still_missing.contains(id))
+        {
             self.settings.report.warn(format!(
                 "`{id}` is captured from now on; its earlier rows come only with an incremental snapshot"
             ));
@@ -219,10 +244,15 @@ impl Postgres {
                 self.create_slot(false, snapshot).await?
             }
         };
-        let last = stored.filter(|_| self.confirmed <= self.read.commit).map(|stored| stored.last);
+        let last = stored
+            .filter(|_| self.confirmed <= self.read.commit)
+            .map(|stored| stored.last);
         self.read.commit = self.read.commit.max(self.confirmed);
         self.replay = last.and_then(|last| Replay::new(self.confirmed, self.read.commit, last));
-        self.history.last = last.unwrap_or(LastCommit { lsn: self.read.commit, micros: 0 });
+        self.history.last = last.unwrap_or(LastCommit {
+            lsn: self.read.commit,
+            micros: 0,
+        });
         Ok(())
     }
 
@@ -232,18 +262,42 @@ impl Postgres {
             Ok(session) => session,
             // The check knows how to fix it.
             Err(error) => {
-                return Err(self.check_replication().await?.0.into_iter().next().map_or(error, Error::from));
+                return Err(self
+                    .check_replication()
+                    .await?
+                    .0
+                    .into_iter()
+                    .next()
+                    .map_or(error, Error::from));
             }
         };
         let row = session.run("IDENTIFY_SYSTEM").await.map_err(explain)?;
-        let number = |index: usize| str::from_utf8(row.get(index)?.as_deref()?).ok()?.parse().ok();
+        let number = |index: usize| {
+            str::from_utf8(row.get(index)?.as_deref()?)
+                .ok()?
+                .parse()
+                .ok()
+        };
         let [system, timeline] = [0, 1].map(|index| number(index).unwrap_or(0));
         let publication = checksum(Crc32IsoHdlc, self.publication().as_bytes());
-        Ok((History { system, timeline, publication, last: LastCommit::default() }, session))
+        Ok((
+            History {
+                system,
+                timeline,
+                publication,
+                last: LastCommit::default(),
+            },
+            session,
+        ))
     }
 
     async fn compare_history(&mut self, stored: History, position: u64) -> Result<Option<String>> {
-        let (History { system, timeline, .. }, mut session) = self.identify().await?;
+        let (
+            History {
+                system, timeline, ..
+            },
+            mut session,
+        ) = self.identify().await?;
         if system != stored.system {
             return Ok(Some(format!(
                 "the offset is of the database system {}, and the server is {system}",
@@ -262,17 +316,25 @@ impl Postgres {
                 Err(error) => return Err(explain(error)),
             };
         }
-        Ok(stored.divergence(position, &String::from_utf8_lossy(&file.unwrap_or_default())))
+        Ok(stored.divergence(
+            position,
+            &String::from_utf8_lossy(&file.unwrap_or_default()),
+        ))
     }
 
     /// Returns whether a message lies before the offset. Fails if the log there is not the one that was read.
     fn is_replayed(&mut self, lsn: u64, message: &Message) -> Result<bool> {
-        let Some(replay) = &mut self.replay else { return Ok(false) };
+        let Some(replay) = &mut self.replay else {
+            return Ok(false);
+        };
         let verdict = match *message {
             Message::Relation(_) => return Ok(false),
             Message::Begin { commit, micros, .. } => {
                 self.in_transaction = true;
-                replay.begin(LastCommit { lsn: commit, micros })
+                replay.begin(LastCommit {
+                    lsn: commit,
+                    micros,
+                })
             }
             Message::Commit { .. } => {
                 self.in_transaction = false;
@@ -280,7 +342,10 @@ impl Postgres {
             }
             Message::Keepalive if !self.in_transaction => replay.reach(lsn),
             // Its position is that of its end.
-            Message::Logical { is_transactional: false, .. } => replay.reach(lsn.saturating_sub(1)),
+            Message::Logical {
+                is_transactional: false,
+                ..
+            } => replay.reach(lsn.saturating_sub(1)),
             _ => Verdict::Repeated,
         };
         match verdict {
@@ -329,12 +394,17 @@ impl Postgres {
         }
         // Before its first commit, Debezium confirms the last change.
         let known = if commit == 0 {
-            offset.get("lsn").and_then(serde_json::Value::as_u64).unwrap_or(0)
+            offset
+                .get("lsn")
+                .and_then(serde_json::Value::as_u64)
+                .unwrap_or(0)
         } else {
             commit
         };
         if slot.confirmed <= known {
-            let Some(history) = history else { return Ok(None) };
+            let Some(history) = history else {
+                return Ok(None);
+            };
             return self.compare_history(history, commit).await;
         }
         let moved = format!(
@@ -347,19 +417,31 @@ impl Postgres {
                 "{moved}; if nothing was lost, set offset.mismatch.strategy=trust_slot"
             )));
         }
-        self.settings.report.warn(format!("{moved}; changes between them are not captured"));
+        self.settings
+            .report
+            .warn(format!("{moved}; changes between them are not captured"));
         Ok(None)
     }
 
     async fn start_stream(&mut self) -> Result<()> {
-        let publication = Flavor::Postgres.quote(self.publication()).replace('\'', "''");
+        let publication = Flavor::Postgres
+            .quote(self.publication())
+            .replace('\'', "''");
         let from = self.replay.map_or(self.read.commit, |replay| replay.from);
         let (slot, lsn) = (Flavor::Postgres.quote(self.slot_name()), show_lsn(from));
-        let messages = if self.version >= 14 { ", messages 'true'" } else { "" };
+        let messages = if self.version >= 14 {
+            ", messages 'true'"
+        } else {
+            ""
+        };
         let command = format!(
             "START_REPLICATION SLOT {slot} LOGICAL {lsn} (proto_version '1', publication_names '{publication}'{messages})"
         );
-        let stream = open(&self.settings, true).await?.replicate(&command).await.map_err(explain)?;
+        let stream = open(&self.settings, true)
+            .await?
+            .replicate(&command)
+            .await
+            .map_err(explain)?;
         // The server would silently begin at the slot. Now that the slot is taken, nobody else can move it.
         if self.slot().await?.is_none_or(|slot| slot.confirmed > from) {
             return Err(Error::retriable("another client has moved the slot"));
@@ -383,7 +465,10 @@ impl Postgres {
     /// Notes a change of the open transaction.
     fn count(&mut self, lsn: u64, kind: &'static str) {
         self.change = self.change.next(lsn, kind);
-        self.is_repeated = self.read.change.is_some_and(|last| last.covers(self.change));
+        self.is_repeated = self
+            .read
+            .change
+            .is_some_and(|last| last.covers(self.change));
         if !self.is_repeated {
             self.read.change = Some(self.change);
         }
@@ -391,14 +476,18 @@ impl Postgres {
 
     async fn next_entry(&mut self) -> Result<Entry> {
         self.is_repeated = false;
-        let Some((lsn, message)) = self.pending.pop_front() else { return Ok(Entry::Nothing) };
+        let Some((lsn, message)) = self.pending.pop_front() else {
+            return Ok(Entry::Nothing);
+        };
         if self.is_replayed(lsn, &message)? {
             return Ok(Entry::Nothing);
         }
         let limit = self.snapshot_at.unwrap_or(u64::MAX);
         let is_after_snapshot = match message {
             Message::Begin { commit, .. } => commit >= limit,
-            Message::Logical { is_transactional, .. } => !is_transactional && lsn > limit,
+            Message::Logical {
+                is_transactional, ..
+            } => !is_transactional && lsn > limit,
             _ => false,
         };
         if is_after_snapshot {
@@ -412,10 +501,21 @@ impl Postgres {
                 Entry::Nothing
             }
             Message::Keepalive | Message::Type => Entry::Nothing,
-            Message::Begin { commit, micros, xid } => {
-                self.history.last = LastCommit { lsn: commit, micros };
+            Message::Begin {
+                commit,
+                micros,
+                xid,
+            } => {
+                self.history.last = LastCommit {
+                    lsn: commit,
+                    micros,
+                };
                 (self.in_transaction, self.micros, self.replication_origin) = (true, micros, None);
-                self.change = ChangeId { xid, lsn, ..ChangeId::default() };
+                self.change = ChangeId {
+                    xid,
+                    lsn,
+                    ..ChangeId::default()
+                };
                 if self.recent.len() == MAX_RECENT {
                     self.recent.pop_front();
                 }
@@ -424,7 +524,10 @@ impl Postgres {
             }
             Message::Commit { end } => {
                 (self.in_transaction, self.change.lsn) = (false, end);
-                self.read = Position { commit: end, change: None };
+                self.read = Position {
+                    commit: end,
+                    change: None,
+                };
                 Entry::Commit
             }
             Message::Origin { lsn, name } => {
@@ -434,7 +537,10 @@ impl Postgres {
             Message::Relation(relation) if self.settings.reads(&relation.id) => {
                 self.wanted.insert(relation.oid);
                 self.await_visibility().await?;
-                Entry::Table(relation.oid, Box::new(self.describe_relation(&relation).await?))
+                Entry::Table(
+                    relation.oid,
+                    Box::new(self.describe_relation(&relation).await?),
+                )
             }
             Message::Relation(relation) => {
                 self.wanted.remove(&relation.oid);
@@ -447,7 +553,11 @@ impl Postgres {
                     _ => "DELETE",
                 };
                 self.count(lsn, kind);
-                if self.wanted.contains(&change.table) { Entry::Change(change) } else { Entry::Nothing }
+                if self.wanted.contains(&change.table) {
+                    Entry::Change(change)
+                } else {
+                    Entry::Nothing
+                }
             }
             Message::Truncate(mut tables) => {
                 self.count(lsn, "TRUNCATE");
@@ -455,14 +565,26 @@ impl Postgres {
                 if !tables.is_empty() {
                     self.pending.push_front((lsn, Message::Truncate(tables)));
                 }
-                first.filter(|oid| self.wanted.contains(oid)).map_or(Entry::Nothing, Entry::Truncate)
+                first
+                    .filter(|oid| self.wanted.contains(oid))
+                    .map_or(Entry::Nothing, Entry::Truncate)
             }
-            Message::Logical { is_transactional, prefix, content } => {
+            Message::Logical {
+                is_transactional,
+                prefix,
+                content,
+            } => {
                 if is_transactional {
                     self.count(lsn, "MESSAGE");
                 } else {
-                    (self.read.commit, self.change, self.micros) =
-                        (lsn, ChangeId { lsn, ..ChangeId::default() }, now());
+                    (self.read.commit, self.change, self.micros) = (
+                        lsn,
+                        ChangeId {
+                            lsn,
+                            ..ChangeId::default()
+                        },
+                        now(),
+                    );
                 }
                 if self.messages.allows(&prefix) {
                     Entry::Message { prefix, content }
@@ -489,7 +611,8 @@ impl Database for Postgres {
 
     fn tables(&mut self) -> Step<'_, Result<Vec<TableId>>> {
         Box::pin(async {
-            let (tables, has_publication) = (self.candidates().await?, self.has_publication().await?);
+            let (tables, has_publication) =
+                (self.candidates().await?, self.has_publication().await?);
             Ok(tables
                 .into_iter()
                 .filter(|table| self.is_captured(table, has_publication))
@@ -506,7 +629,11 @@ impl Database for Postgres {
         Box::pin(self.find_gap(offset))
     }
 
-    fn start<'a>(&'a mut self, offset: Option<&'a Document>, snapshot: bool) -> Step<'a, Result<()>> {
+    fn start<'a>(
+        &'a mut self,
+        offset: Option<&'a Document>,
+        snapshot: bool,
+    ) -> Step<'a, Result<()>> {
         Box::pin(async move {
             self.start_at(offset, snapshot).await?;
             self.advance();
@@ -542,7 +669,9 @@ impl Database for Postgres {
 
     /// A change that is older than its table's entry in the publication is from before the table dropped out.
     fn is_before_gap(&self, table: &TableId) -> bool {
-        self.published_by.get(table).is_some_and(|xid| precedes(self.change.xid, *xid))
+        self.published_by
+            .get(table)
+            .is_some_and(|xid| precedes(self.change.xid, *xid))
     }
 
     fn end_snapshot(&mut self) -> Step<'_, Result<()>> {
@@ -551,13 +680,20 @@ impl Database for Postgres {
     }
 
     fn follow(&mut self) -> Step<'_, Result<()>> {
-        Box::pin(async { if self.stream.is_some() { Ok(()) } else { self.start_stream().await } })
+        Box::pin(async {
+            if self.stream.is_some() {
+                Ok(())
+            } else {
+                self.start_stream().await
+            }
+        })
     }
 
     fn wait(&mut self) -> Step<'_, Result<()>> {
         Box::pin(async {
             if let Some(stream) = self.stream.as_mut().filter(|_| self.pending.is_empty()) {
-                let malformed = || Error::new("the server has sent a message that is not one of pgoutput");
+                let malformed =
+                    || Error::new("the server has sent a message that is not one of pgoutput");
                 let data = stream.next().await.map_err(|error| match error.class {
                     ErrorClass::NoPublication => Error::loss(
                         IMPASSABLE_GAP,
@@ -565,7 +701,8 @@ impl Database for Postgres {
                     ),
                     _ => explain(error),
                 })?;
-                self.pending.push_back(pgoutput::decode(data).ok_or_else(malformed)?);
+                self.pending
+                    .push_back(pgoutput::decode(data).ok_or_else(malformed)?);
             }
             Ok(())
         })
@@ -592,7 +729,11 @@ impl Database for Postgres {
     }
 
     fn origin(&mut self, table: &TableId, is_read: bool) -> Origin {
-        let lsn = if is_read { self.read.commit } else { self.change.lsn };
+        let lsn = if is_read {
+            self.read.commit
+        } else {
+            self.change.lsn
+        };
         let xid = Some(i64::from(self.change.xid)).filter(|xid| !is_read && *xid != 0);
         let (origin, origin_lsn) = self.replication_origin.clone().filter(|_| !is_read).unzip();
         let is_incremental = is_read && self.snapshot_at.is_none();
@@ -651,7 +792,8 @@ impl Database for Postgres {
         Box::pin(async {
             let (name, sql) = (self.slot_name().to_owned(), self.drop_slot());
             if self.slot().await?.is_none()
-                || self.settings.config.boolean("slot.drop.on.stop") && self.drop_when_free(&sql).await
+                || self.settings.config.boolean("slot.drop.on.stop")
+                    && self.drop_when_free(&sql).await
             {
                 return Ok(Vec::new());
             }

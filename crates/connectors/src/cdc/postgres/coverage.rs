@@ -29,19 +29,28 @@ pub(super) struct Coverage {
 impl Coverage {
     pub(super) fn of(offset: &Document) -> Option<Self> {
         let (newest_entry, tables) = offset.get(KEY)?.as_str()?.split_once(':')?;
-        Some(Self { tables: TableSet::parse(tables)?, newest_entry: newest_entry.parse().ok()? })
+        Some(Self {
+            tables: TableSet::parse(tables)?,
+            newest_entry: newest_entry.parse().ok()?,
+        })
     }
 
     pub(super) fn store(&self, offset: &mut Document) {
         if self.newest_entry != 0 {
-            offset.insert(KEY.to_owned(), format!("{}:{}", self.newest_entry, self.tables).into());
+            offset.insert(
+                KEY.to_owned(),
+                format!("{}:{}", self.newest_entry, self.tables).into(),
+            );
         }
     }
 }
 
 impl Postgres {
     fn is_filtered(&self) -> bool {
-        self.settings.config.lowercase("publication.autocreate.mode") == "filtered"
+        self.settings
+            .config
+            .lowercase("publication.autocreate.mode")
+            == "filtered"
     }
 
     /// Fails if a table has dropped out of the publication. Returns the others that the settings ask for and the publication lacks.
@@ -52,7 +61,8 @@ impl Postgres {
         let newest_entry = self.coverage.newest_entry;
         // Without an include list, a publication of the user's own chooses the tables.
         let is_demanded = self.is_filtered() || !settings.tables.include.is_empty();
-        for table @ Candidate { id, .. } in tables.iter().filter(|table| settings.reads(&table.id)) {
+        for table @ Candidate { id, .. } in tables.iter().filter(|table| settings.reads(&table.id))
+        {
             let was_listed = self.coverage.tables.contains(id);
             if let Some(entry) = table.entry {
                 if was_listed && entry > newest_entry {
@@ -62,7 +72,11 @@ impl Postgres {
                 self.coverage.newest_entry = self.coverage.newest_entry.max(entry);
             } else if is_demanded && !table.is_covered {
                 if was_listed {
-                    let kind = if self.has_publication().await? { GAP } else { IMPASSABLE_GAP };
+                    let kind = if self.has_publication().await? {
+                        GAP
+                    } else {
+                        IMPASSABLE_GAP
+                    };
                     return Err(Error::loss(
                         kind,
                         format!(
@@ -89,9 +103,14 @@ impl Postgres {
             SQL.text(self.publication()),
             self.slot_name()
         );
-        let entry =
-            |[schema, name, xid]: [String; 3]| Some((TableId::new(&schema, &name), xid.parse::<u32>().ok()?));
-        Ok(records(self, &sql).await?.into_iter().filter_map(entry).collect())
+        let entry = |[schema, name, xid]: [String; 3]| {
+            Some((TableId::new(&schema, &name), xid.parse::<u32>().ok()?))
+        };
+        Ok(records(self, &sql)
+            .await?
+            .into_iter()
+            .filter_map(entry)
+            .collect())
     }
 
     async fn warn_of_unlogged(&mut self) -> Result<()> {
@@ -118,20 +137,33 @@ impl Postgres {
         if !self.is_filtered() || self.version < 13 || rows(self, &sql).await?.is_empty() {
             return Ok(());
         }
-        for Candidate { id, is_partitioned, has_primary_key, entry, .. } in self.candidates().await? {
+        for Candidate {
+            id,
+            is_partitioned,
+            has_primary_key,
+            entry,
+            ..
+        } in self.candidates().await?
+        {
             // PostgreSQL would refuse the updates of a new partition without a key.
-            if !is_partitioned || !has_primary_key || entry.is_some() || !self.settings.captures(&id) {
+            if !is_partitioned
+                || !has_primary_key
+                || entry.is_some()
+                || !self.settings.captures(&id)
+            {
                 continue;
             }
-            let sql =
-                format!("ALTER PUBLICATION {} ADD TABLE {}", SQL.quote(self.publication()), SQL.table(&id));
+            let sql = format!(
+                "ALTER PUBLICATION {} ADD TABLE {}",
+                SQL.quote(self.publication()),
+                SQL.table(&id)
+            );
             match rows(self, &sql).await {
                 Ok(_) => tracing::info!(connector = self.settings.name, "{sql}"),
                 Err(error) if error.is_retriable() => return Err(error),
-                Err(error) => self
-                    .settings
-                    .report
-                    .warn(format!("new partitions of `{id}` will not be captured ({error}); run: {sql};")),
+                Err(error) => self.settings.report.warn(format!(
+                    "new partitions of `{id}` will not be captured ({error}); run: {sql};"
+                )),
             }
         }
         Ok(())
@@ -141,11 +173,14 @@ impl Postgres {
         let missing = self.compare_publication().await?;
         self.compare_inventory().await?;
         self.warn_of_unlogged().await?;
-        let (mut findings, publication) = (self.check_tables().await?, SQL.quote(self.publication()));
+        let (mut findings, publication) =
+            (self.check_tables().await?, SQL.quote(self.publication()));
         if !self.has_publication().await? {
             findings.push(Finding::new(
                 "publication.name",
-                format!("names {publication}, which was dropped; create it again before the next change"),
+                format!(
+                    "names {publication}, which was dropped; create it again before the next change"
+                ),
             ));
         }
         findings.extend(missing.iter().map(|id| {
@@ -156,7 +191,10 @@ impl Postgres {
             "SELECT restart_lsn - '0/0' FROM pg_catalog.pg_replication_slots WHERE slot_name = '{}'",
             self.slot_name()
         );
-        let start = records(self, &sql).await?.pop().and_then(|[lsn]| lsn.parse().ok());
+        let start = records(self, &sql)
+            .await?
+            .pop()
+            .and_then(|[lsn]| lsn.parse().ok());
         let end = self.end_of_log("flush").await?;
         Ok(Review {
             findings,

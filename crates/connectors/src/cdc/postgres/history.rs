@@ -29,8 +29,13 @@ pub(super) struct LastCommit {
 impl History {
     /// Returns `None` if the offset has no history, or if its position was set by hand.
     pub(super) fn of(offset: &Document, position: u64) -> Option<Self> {
-        let numbers = offset.get(KEY)?.as_str()?.split(':').map(|number| number.parse().ok());
-        let [system, timeline, publication, lsn, micros, end] = numbers.collect::<Option<Vec<u64>>>()?[..]
+        let numbers = offset
+            .get(KEY)?
+            .as_str()?
+            .split(':')
+            .map(|number| number.parse().ok());
+        let [system, timeline, publication, lsn, micros, end] =
+            numbers.collect::<Option<Vec<u64>>>()?[..]
         else {
             return None;
         };
@@ -38,12 +43,20 @@ impl History {
             system,
             timeline,
             publication,
-            last: LastCommit { lsn, micros: micros.cast_signed() },
+            last: LastCommit {
+                lsn,
+                micros: micros.cast_signed(),
+            },
         })
     }
 
     pub(super) fn store(self, offset: &mut Document, position: u64) {
-        let Self { system, timeline, publication, last: LastCommit { lsn, micros } } = self;
+        let Self {
+            system,
+            timeline,
+            publication,
+            last: LastCommit { lsn, micros },
+        } = self;
         if system != 0 {
             offset.insert(
                 KEY.to_owned(),
@@ -57,7 +70,10 @@ impl History {
         let timeline = self.timeline;
         let end = |line: &str| {
             let mut words = line.split_whitespace();
-            words.next().filter(|word| word.parse() == Ok(timeline)).and_then(|_| parse_lsn(words.next()?))
+            words
+                .next()
+                .filter(|word| word.parse() == Ok(timeline))
+                .and_then(|_| parse_lsn(words.next()?))
         };
         match file.lines().find_map(end) {
             Some(end) if end >= position => None,
@@ -66,9 +82,9 @@ impl History {
                 show_lsn(end),
                 show_lsn(position)
             )),
-            None => {
-                Some(format!("the offset is of the timeline {timeline}, which is not in the server's past"))
-            }
+            None => Some(format!(
+                "the offset is of the timeline {timeline}, which is not in the server's past"
+            )),
         }
     }
 }
@@ -95,7 +111,12 @@ impl Replay {
     /// Returns `None` if there is nothing to compare.
     pub(super) fn new(from: u64, to: u64, last: LastCommit) -> Option<Self> {
         let awaits_last = last.micros != 0 && last.lsn >= from;
-        (from < to || awaits_last).then_some(Self { from, to, last, awaits_last })
+        (from < to || awaits_last).then_some(Self {
+            from,
+            to,
+            last,
+            awaits_last,
+        })
     }
 
     pub(super) fn begin(&mut self, transaction: LastCommit) -> Verdict {
@@ -127,8 +148,15 @@ mod tests {
         let commit = |(lsn, micros)| LastCommit { lsn, micros };
         let check = |last, log: &[(u64, i64)], expected| {
             let mut replay = Replay::new(10, 50, commit(last)).unwrap();
-            let verdict = log.iter().map(|it| replay.begin(commit(*it))).find(|it| *it != Repeated);
-            assert_eq!(verdict.unwrap_or(replay.reach(99)), expected, "{last:?} {log:?}");
+            let verdict = log
+                .iter()
+                .map(|it| replay.begin(commit(*it)))
+                .find(|it| *it != Repeated);
+            assert_eq!(
+                verdict.unwrap_or(replay.reach(99)),
+                expected,
+                "{last:?} {log:?}"
+            );
         };
         check((30, 7), &[(20, 1), (30, 7), (50, 8)], Verified);
         check((30, 7), &[(30, 8)], Diverged);
@@ -143,9 +171,19 @@ mod tests {
 
     #[test]
     fn an_offset_must_lie_before_the_end_of_its_timeline() {
-        let file = "1\t0/10\tno recovery target specified\n\n3\t0/20\tno recovery target specified\n";
-        let holds =
-            |(timeline, lsn)| History { timeline, ..History::default() }.divergence(lsn, file).is_none();
-        assert_eq!([(1, 16), (1, 17), (2, 1), (3, 32)].map(holds), [true, false, false, true]);
+        let file =
+            "1\t0/10\tno recovery target specified\n\n3\t0/20\tno recovery target specified\n";
+        let holds = |(timeline, lsn)| {
+            History {
+                timeline,
+                ..History::default()
+            }
+            .divergence(lsn, file)
+            .is_none()
+        };
+        assert_eq!(
+            [(1, 16), (1, 17), (2, 1), (3, 32)].map(holds),
+            [true, false, false, true]
+        );
     }
 }

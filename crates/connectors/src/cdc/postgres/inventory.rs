@@ -54,19 +54,41 @@ fn mix(key: u64) -> u64 {
 impl Inventory {
     pub(super) fn of(offset: &Document) -> Option<Self> {
         let text = offset.get(KEY)?.as_str()?;
-        let mut numbers = text.split([',', '*']).map(|number| u64::from_str_radix(number, 16).ok());
-        let empty = Self { publication: numbers.next()??, ..Self::default() };
+        let mut numbers = text
+            .split([',', '*'])
+            .map(|number| u64::from_str_radix(number, 16).ok());
+        let empty = Self {
+            publication: numbers.next()??,
+            ..Self::default()
+        };
         Some(if text.contains('*') {
-            Self { digest: Digest { max_key: numbers.next()??, sum: numbers.next()?? }, ..empty }
+            Self {
+                digest: Digest {
+                    max_key: numbers.next()??,
+                    sum: numbers.next()??,
+                },
+                ..empty
+            }
         } else {
-            Self { keys: numbers.collect::<Option<_>>()?, text: Some(text.to_owned()), ..empty }
+            Self {
+                keys: numbers.collect::<Option<_>>()?,
+                text: Some(text.to_owned()),
+                ..empty
+            }
         })
     }
 
     pub(super) fn store(&self, offset: &mut Document) {
-        let Self { publication, digest: Digest { max_key, sum }, .. } = self;
+        let Self {
+            publication,
+            digest: Digest { max_key, sum },
+            ..
+        } = self;
         if *publication != 0 {
-            let text = self.text.clone().unwrap_or_else(|| format!("{publication:x}*{max_key:x}*{sum:x}"));
+            let text = self
+                .text
+                .clone()
+                .unwrap_or_else(|| format!("{publication:x}*{max_key:x}*{sum:x}"));
             offset.insert(KEY.to_owned(), text.into());
         }
     }
@@ -78,8 +100,10 @@ impl Inventory {
 
     fn insert(&mut self, key: u64, id: TableId) {
         self.keys.insert(key);
-        self.digest =
-            Digest { max_key: self.digest.max_key.max(key), sum: self.digest.sum.wrapping_add(mix(key)) };
+        self.digest = Digest {
+            max_key: self.digest.max_key.max(key),
+            sum: self.digest.sum.wrapping_add(mix(key)),
+        };
         self.names.push(id);
         self.text.take_if(|_| self.keys.len() > MAX_LISTED);
         if let Some(text) = &mut self.text {
@@ -92,9 +116,16 @@ impl Postgres {
     /// Reports what has changed since the last comparison.
     pub(super) async fn compare_inventory(&mut self) -> Result<()> {
         let (settings, name) = (self.settings.clone(), SQL.text(self.publication()));
-        let sql = format!("SELECT oid, puballtables FROM pg_catalog.pg_publication WHERE pubname = {name}");
-        let Some([publication, has_all]) = records(self, &sql).await?.pop() else { return Ok(()) };
-        let (publication, is_first) = (publication.parse().unwrap_or(0), self.inventory.publication == 0);
+        let sql = format!(
+            "SELECT oid, puballtables FROM pg_catalog.pg_publication WHERE pubname = {name}"
+        );
+        let Some([publication, has_all]) = records(self, &sql).await?.pop() else {
+            return Ok(());
+        };
+        let (publication, is_first) = (
+            publication.parse().unwrap_or(0),
+            self.inventory.publication == 0,
+        );
         if !is_first && publication != self.inventory.publication {
             settings.report.note_divergence(format!(
                 "the publication `{}` was created again, and the log may lack what was changed without it",
@@ -108,8 +139,11 @@ impl Postgres {
              UNION SELECT oid, pg_catalog.pg_partition_ancestors(oid)::oid FROM pg_catalog.pg_class WHERE relkind = 'r' AND relispartition) \
              SELECT l.oid, p.oid, nspname, relname FROM leaves l JOIN published p ON p.oid = ancestor ORDER BY 1, 2"
         );
-        let mut next =
-            Inventory { publication, text: Some(format!("{publication:x}")), ..Inventory::default() };
+        let mut next = Inventory {
+            publication,
+            text: Some(format!("{publication:x}")),
+            ..Inventory::default()
+        };
         let mut departed = self.inventory.keys.clone();
         let mut unlisted = self.inventory.sole_digest().unwrap_or_default();
         for [oid, published, schema, name] in records(self, &sql).await? {
@@ -122,7 +156,10 @@ impl Postgres {
             if key <= unlisted.max_key {
                 unlisted.sum = unlisted.sum.wrapping_sub(mix(key));
             } else if is_new {
-                match self.has_earlier_rows(&oid, has_all != "t" || oid != published).await? {
+                match self
+                    .has_earlier_rows(&oid, has_all != "t" || oid != published)
+                    .await?
+                {
                     Some(Ok(true)) => settings.report.note_moved_rows(&id),
                     Some(Ok(false)) => {}
                     Some(Err(error)) => {
@@ -153,8 +190,13 @@ impl Postgres {
     async fn report_departures(&mut self, departed: HashSet<u64>) -> Result<()> {
         let (tables, report) = (self.candidates().await?, &self.settings.report);
         for gone in departed {
-            let (oid, mut names) =
-                (gone >> 32, tables.iter().map(|table| &table.id).chain(&self.inventory.names));
+            let (oid, mut names) = (
+                gone >> 32,
+                tables
+                    .iter()
+                    .map(|table| &table.id)
+                    .chain(&self.inventory.names),
+            );
             match names.find(|id| key(oid, id) == gone) {
                 Some(id) if self.settings.captures(id) => report.note_moved_rows(id),
                 Some(_) => {}
@@ -170,7 +212,11 @@ impl Postgres {
     /// The inner error says why its rows cannot be read.
     ///
     /// Its first rows are compared with the catalog's row of that statement, by their transactions and commands.
-    async fn has_earlier_rows(&mut self, oid: &str, needs_parent: bool) -> Result<Option<Result<bool>>> {
+    async fn has_earlier_rows(
+        &mut self,
+        oid: &str,
+        needs_parent: bool,
+    ) -> Result<Option<Result<bool>>> {
         // Renaming a table rewrites the row of its type. The row of a system column stays as it was created.
         let sql = format!(
             "SELECT c.oid::regclass, COALESCE(i.xmin, t.xmin), COALESCE(i.cmin, t.cmin), a.xmin, pg_catalog.has_table_privilege(c.oid, 'SELECT') \
@@ -178,7 +224,8 @@ impl Postgres {
              JOIN pg_catalog.pg_type t ON t.oid = reltype JOIN pg_catalog.pg_attribute a ON attrelid = c.oid AND attname = 'ctid' \
              LEFT JOIN pg_catalog.pg_inherits i ON inhrelid = c.oid AND relispartition AND {needs_parent} WHERE c.oid = {oid}"
         );
-        let Some([table, xid, command, creator, may_read]) = records(self, &sql).await?.pop() else {
+        let Some([table, xid, command, creator, may_read]) = records(self, &sql).await?.pop()
+        else {
             return Ok(None);
         };
         let is_older = creator != xid;

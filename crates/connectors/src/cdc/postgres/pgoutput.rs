@@ -73,15 +73,24 @@ pub(crate) fn decode(mut data: Bytes) -> Option<(u64, Message)> {
             micros: data.try_get_i64().ok()?.checked_add(EPOCH)?,
             xid: data.try_get_u32().ok()?,
         },
-        b'C' => Message::Commit { end: take(data, 17)?.slice(9..).get_u64() },
-        b'O' => Message::Origin { lsn: data.try_get_u64().ok()?, name: text(data)? },
+        b'C' => Message::Commit {
+            end: take(data, 17)?.slice(9..).get_u64(),
+        },
+        b'O' => Message::Origin {
+            lsn: data.try_get_u64().ok()?,
+            name: text(data)?,
+        },
         b'R' => Message::Relation(relation(data)?),
         b'I' => Message::Change(change(data, Operation::Create)?),
         b'U' => Message::Change(change(data, Operation::Update)?),
         b'D' => Message::Change(change(data, Operation::Delete)?),
         b'T' => {
             let count = take(data, 5)?.get_u32();
-            Message::Truncate((0..count).map(|_| data.try_get_u32().ok()).collect::<Option<_>>()?)
+            Message::Truncate(
+                (0..count)
+                    .map(|_| data.try_get_u32().ok())
+                    .collect::<Option<_>>()?,
+            )
         }
         b'M' => Message::Logical {
             is_transactional: take(data, 9)?[0] & 1 == 1,
@@ -109,7 +118,10 @@ fn text(data: &mut Bytes) -> Option<String> {
 }
 
 fn relation(data: &mut Bytes) -> Option<Relation> {
-    let (oid, id) = (data.try_get_u32().ok()?, TableId::new(&text(data)?, &text(data)?));
+    let (oid, id) = (
+        data.try_get_u32().ok()?,
+        TableId::new(&text(data)?, &text(data)?),
+    );
     let (identity, count) = (data.try_get_u8().ok()?, data.try_get_u16().ok()?);
     let column = |_| {
         Some(RelationColumn {
@@ -119,11 +131,21 @@ fn relation(data: &mut Bytes) -> Option<Relation> {
             modifier: data.try_get_i32().ok()?,
         })
     };
-    Some(Relation { oid, id, identity, columns: (0..count).map(column).collect::<Option<_>>()? })
+    Some(Relation {
+        oid,
+        id,
+        identity,
+        columns: (0..count).map(column).collect::<Option<_>>()?,
+    })
 }
 
 fn change(data: &mut Bytes, operation: Operation) -> Option<Change> {
-    let mut change = Change { table: data.try_get_u32().ok()?, operation, before: None, after: None };
+    let mut change = Change {
+        table: data.try_get_u32().ok()?,
+        operation,
+        before: None,
+        after: None,
+    };
     while let Ok(kind) = data.try_get_u8() {
         match kind {
             // A key has null in all other columns.
@@ -133,8 +155,11 @@ fn change(data: &mut Bytes, operation: Operation) -> Option<Change> {
             _ => return None,
         }
     }
-    let is_whole =
-        if operation == Operation::Delete { change.before.is_some() } else { change.after.is_some() };
+    let is_whole = if operation == Operation::Delete {
+        change.before.is_some()
+    } else {
+        change.after.is_some()
+    };
     is_whole.then_some(change)
 }
 

@@ -19,7 +19,12 @@ pub(super) struct ChangeId {
 
 impl ChangeId {
     pub(super) fn next(self, lsn: u64, kind: &'static str) -> Self {
-        Self { xid: self.xid, lsn, count: if lsn == self.lsn { self.count + 1 } else { 1 }, kind }
+        Self {
+            xid: self.xid,
+            lsn,
+            count: if lsn == self.lsn { self.count + 1 } else { 1 },
+            kind,
+        }
     }
 
     pub(super) fn covers(self, other: Self) -> bool {
@@ -38,8 +43,9 @@ impl Position {
     pub(super) fn of(offset: &Document) -> Self {
         let number = |key: &str| offset.get(key).and_then(Json::as_u64);
         let kind = offset.get("messageType").and_then(Json::as_str);
-        let kind =
-            ["INSERT", "UPDATE", "DELETE", "TRUNCATE", "MESSAGE"].into_iter().find(|it| Some(*it) == kind);
+        let kind = ["INSERT", "UPDATE", "DELETE", "TRUNCATE", "MESSAGE"]
+            .into_iter()
+            .find(|it| Some(*it) == kind);
         let change = || {
             // A `txId` can have the epoch in its upper half.
             let xid = u32::try_from(number("txId")? & u64::from(u32::MAX)).ok()?;
@@ -52,12 +58,17 @@ impl Position {
         };
         // The offset of a snapshot has only `lsn`.
         let of_snapshot = number("lsn").filter(|_| !offset.contains_key("lsn_proc"));
-        Self { commit: number("lsn_commit").or(of_snapshot).unwrap_or(0), change: change() }
+        Self {
+            commit: number("lsn_commit").or(of_snapshot).unwrap_or(0),
+            change: change(),
+        }
     }
 
     /// `micros` is the time of the last commit.
     pub(super) fn offset(self, micros: i64) -> Document {
-        let (lsn, kind) = self.change.map_or((self.commit, "COMMIT"), |change| (change.lsn, change.kind));
+        let (lsn, kind) = self
+            .change
+            .map_or((self.commit, "COMMIT"), |change| (change.lsn, change.kind));
         let mut entries: Vec<(&str, Json)> = vec![
             ("lsn", lsn.into()),
             ("lsn_proc", lsn.into()),
@@ -66,7 +77,10 @@ impl Position {
             ("ts_usec", micros.into()),
         ];
         if let Some(change) = self.change {
-            entries.extend([("txId", change.xid.into()), ("lsn_events_processed", change.count.into())]);
+            entries.extend([
+                ("txId", change.xid.into()),
+                ("lsn_events_processed", change.count.into()),
+            ]);
         }
         document(entries)
     }
@@ -101,6 +115,9 @@ mod tests {
     fn a_snapshot_sees_neither_running_nor_later_transactions() {
         let seen = |snapshot| [u32::MAX, 5, 6, 8, 9].map(|xid| is_visible(xid, snapshot));
         assert_eq!(seen("5:9:5,8"), [true, false, true, false, false]);
-        assert_eq!(seen("4294967302:4294967302:"), [true, true, false, false, false]);
+        assert_eq!(
+            seen("4294967302:4294967302:"),
+            [true, true, false, false, false]
+        );
     }
 }

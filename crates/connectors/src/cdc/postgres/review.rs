@@ -39,9 +39,12 @@ impl Postgres {
             SQL.text(self.publication())
         );
         let published: Option<[String; 3]> = records(self, &sql).await?.pop();
-        let is_published = |index: usize| published.as_ref().is_none_or(|flags| flags[index] == "t");
+        let is_published =
+            |index: usize| published.as_ref().is_none_or(|flags| flags[index] == "t");
         let is_wanted = |index: usize| {
-            !settings.skipped.contains(&[Operation::Create, Operation::Update, Operation::Delete][index])
+            !settings
+                .skipped
+                .contains(&[Operation::Create, Operation::Update, Operation::Delete][index])
         };
         if (0..3).any(|index| is_wanted(index) && !is_published(index)) {
             let sql = format!(
@@ -57,18 +60,27 @@ impl Postgres {
         if (1..3).any(|index| is_wanted(index) && is_published(index)) {
             let keyless = self.tables_without_logged_keys().await?;
             let lacks_key = |table: &&Candidate| {
-                let is_keyless =
-                    if table.has_identity { keyless.contains(&table.id) } else { table.is_published };
+                let is_keyless = if table.has_identity {
+                    keyless.contains(&table.id)
+                } else {
+                    table.is_published
+                };
                 is_keyless
                     && !table.is_partitioned
                     && table.new_identity.is_none()
                     && self.is_captured(table, has_publication)
             };
-            let statements: Vec<_> =
-                tables.iter().filter(lacks_key).map(|table| SQL.full_rows(&table.id)).collect();
+            let statements: Vec<_> = tables
+                .iter()
+                .filter(lacks_key)
+                .map(|table| SQL.full_rows(&table.id))
+                .collect();
             if !statements.is_empty() {
                 let problem = "has tables whose updates and deletes cannot be captured, because the log lacks their keys";
-                findings.push(Finding::new("table.include.list", format!("{problem}; {}", run(statements))));
+                findings.push(Finding::new(
+                    "table.include.list",
+                    format!("{problem}; {}", run(statements)),
+                ));
             }
         }
 
@@ -91,14 +103,21 @@ impl Postgres {
     /// Returns the tables whose replica identity lacks a column of the key of their events.
     async fn tables_without_logged_keys(&mut self) -> Result<BTreeSet<TableId>> {
         let settings = self.settings.clone();
-        let identities = if settings.key_columns.is_empty() { "= 'i'" } else { "<> 'f'" };
+        let identities = if settings.key_columns.is_empty() {
+            "= 'i'"
+        } else {
+            "<> 'f'"
+        };
         let mut tables = BTreeSet::new();
         for [schema, name, column, is_primary] in
             records(self, &format!("{UNLOGGED_COLUMNS} {identities}")).await?
         {
             let id = TableId::new(&schema, &name);
-            let chosen: Vec<_> =
-                settings.key_columns.iter().filter(|(tables, ..)| tables.matches(&id.to_string())).collect();
+            let chosen: Vec<_> = settings
+                .key_columns
+                .iter()
+                .filter(|(tables, ..)| tables.matches(&id.to_string()))
+                .collect();
             if chosen.is_empty() && is_primary == "t"
                 || chosen.iter().any(|(.., columns)| columns.matches(&column))
             {

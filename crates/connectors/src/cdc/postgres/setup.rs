@@ -31,16 +31,28 @@ pub(super) struct Slot {
 pub(super) fn run(statements: impl IntoIterator<Item = String>) -> String {
     let all: Vec<_> = statements.into_iter().collect();
     let more = all.len().saturating_sub(MAX_STATEMENTS);
-    let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
+    let rest = if more > 0 {
+        format!(" and {more} more")
+    } else {
+        String::new()
+    };
     format!("run: {};{rest}", all[..all.len() - more].join("; "))
 }
 
 fn list(tables: &[&Candidate]) -> String {
-    tables.iter().map(|table| SQL.table(&table.id)).collect::<Vec<_>>().join(", ")
+    tables
+        .iter()
+        .map(|table| SQL.table(&table.id))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn set_identity(table: &Candidate) -> Option<String> {
-    Some(format!("ALTER TABLE {} REPLICA IDENTITY {}", SQL.table(&table.id), table.new_identity.as_ref()?))
+    Some(format!(
+        "ALTER TABLE {} REPLICA IDENTITY {}",
+        SQL.table(&table.id),
+        table.new_identity.as_ref()?
+    ))
 }
 
 impl Postgres {
@@ -62,7 +74,13 @@ impl Postgres {
         );
         let slot = |[confirmed, is_lost, plugin, other_database, other_user]: [String; 5]| {
             let confirmed = parse_lsn(&confirmed).unwrap_or_default();
-            Slot { confirmed, is_lost: is_lost == "t", plugin, other_database, other_user }
+            Slot {
+                confirmed,
+                is_lost: is_lost == "t",
+                plugin,
+                other_database,
+                other_user,
+            }
         };
         Ok(records(self, &sql).await?.pop().map(slot))
     }
@@ -78,15 +96,29 @@ impl Postgres {
     /// Whether a publication that the connector creates has the changes of a table under its own name.
     pub(super) fn would_publish(&self, table: &Candidate) -> bool {
         let via_root = self.settings.config.boolean("publish.via.partition.root");
-        if via_root { !table.is_partition } else { !table.is_partitioned }
+        if via_root {
+            !table.is_partition
+        } else {
+            !table.is_partitioned
+        }
     }
 
     /// Returns the statement that creates or completes the publication, and the tables that it adds.
-    fn publish<'a>(&self, tables: &'a [Candidate], exists: bool) -> Option<(String, Vec<&'a Candidate>)> {
-        let (name, mode) =
-            (SQL.quote(self.publication()), self.settings.config.lowercase("publication.autocreate.mode"));
-        let mut added: Vec<_> =
-            tables.iter().filter(|table| !table.is_published && self.would_publish(table)).collect();
+    fn publish<'a>(
+        &self,
+        tables: &'a [Candidate],
+        exists: bool,
+    ) -> Option<(String, Vec<&'a Candidate>)> {
+        let (name, mode) = (
+            SQL.quote(self.publication()),
+            self.settings
+                .config
+                .lowercase("publication.autocreate.mode"),
+        );
+        let mut added: Vec<_> = tables
+            .iter()
+            .filter(|table| !table.is_published && self.would_publish(table))
+            .collect();
         if mode != "all_tables" {
             added.retain(|table| mode != "no_tables" && self.settings.reads(&table.id));
         }
@@ -100,7 +132,11 @@ impl Postgres {
             _ => format!(" FOR TABLE {}", list(&added)),
         };
         let via_root = self.settings.config.boolean("publish.via.partition.root");
-        let options = if via_root { " WITH (publish_via_partition_root = true)" } else { "" };
+        let options = if via_root {
+            " WITH (publish_via_partition_root = true)"
+        } else {
+            ""
+        };
         Some((format!("CREATE PUBLICATION {name}{what}{options}"), added))
     }
 
@@ -110,7 +146,13 @@ impl Postgres {
         if let Some(finding) = findings.into_iter().next() {
             return Err(finding.into());
         }
-        for sql in self.candidates().await?.iter().filter_map(set_identity).chain(statement) {
+        for sql in self
+            .candidates()
+            .await?
+            .iter()
+            .filter_map(set_identity)
+            .chain(statement)
+        {
             tracing::info!(connector = self.settings.name, "{sql}");
 
             rows(self, &sql).await?;
@@ -141,58 +183,98 @@ impl Postgres {
             pg_catalog.has_database_privilege(pg_catalog.current_database(), 'CREATE'), rolname, \
             pg_catalog.current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_catalog.pg_replication_slots), \
             pg_catalog.current_setting('max_replication_slots')::int + 10 FROM pg_catalog.pg_roles WHERE rolname = current_user";
-        let [wal_level, may_replicate, is_superuser, may_create, user, free_slots, more_slots] =
-            records(self, FACTS).await?.pop().unwrap_or_default();
+        let [
+            wal_level,
+            may_replicate,
+            is_superuser,
+            may_create,
+            user,
+            free_slots,
+            more_slots,
+        ] = records(self, FACTS).await?.pop().unwrap_or_default();
         let mut findings = Vec::new();
         let mut note = |key: &str, message: String| findings.push(Finding::new(key, message));
         let restart = |problem: &str, setting: &str| {
-            format!("names a server {problem}; run: ALTER SYSTEM SET {setting}; and restart the server")
+            format!(
+                "names a server {problem}; run: ALTER SYSTEM SET {setting}; and restart the server"
+            )
         };
         if wal_level != "logical" {
-            note("database.hostname", restart(&format!("with wal_level={wal_level}"), "wal_level = logical"));
+            note(
+                "database.hostname",
+                restart(
+                    &format!("with wal_level={wal_level}"),
+                    "wal_level = logical",
+                ),
+            );
         }
         if may_replicate != "t" {
             note(
                 "database.user",
-                format!("may not replicate; run: ALTER ROLE {} REPLICATION;", SQL.quote(&user)),
+                format!(
+                    "may not replicate; run: ALTER ROLE {} REPLICATION;",
+                    SQL.quote(&user)
+                ),
             );
         }
         if self.settings.config.boolean("slot.failover") && self.version < 17 {
             note(
                 "slot.failover",
-                format!("needs PostgreSQL 17, and the server has {}; remove it", self.version),
+                format!(
+                    "needs PostgreSQL 17, and the server has {}; remove it",
+                    self.version
+                ),
             );
         }
         match self.slot().await? {
-            Some(slot) => self.check_slot(&slot).into_iter().for_each(|message| note("slot.name", message)),
+            Some(slot) => self
+                .check_slot(&slot)
+                .into_iter()
+                .for_each(|message| note("slot.name", message)),
             None if free_slots == "0" => {
                 note(
                     "database.hostname",
-                    restart("without a free slot", &format!("max_replication_slots = {more_slots}")),
+                    restart(
+                        "without a free slot",
+                        &format!("max_replication_slots = {more_slots}"),
+                    ),
                 );
             }
             None => {}
         }
         let (tables, exists) = (self.candidates().await?, self.has_publication().await?);
-        let foreign: Vec<_> =
-            tables.iter().filter(|table| !table.is_owned).filter_map(set_identity).collect();
+        let foreign: Vec<_> = tables
+            .iter()
+            .filter(|table| !table.is_owned)
+            .filter_map(set_identity)
+            .collect();
         if !foreign.is_empty() {
             note(
                 "replica.identity.autoset.values",
                 format!("names tables of other owners; {}", run(foreign)),
             );
         }
-        let Some((sql, added)) = self.publish(&tables, exists) else { return Ok((findings, None)) };
-        let mode = self.settings.config.lowercase("publication.autocreate.mode");
-        let may_publish =
-            mode != "all_tables" && (exists || may_create == "t") && added.iter().all(|table| table.is_owned);
+        let Some((sql, added)) = self.publish(&tables, exists) else {
+            return Ok((findings, None));
+        };
+        let mode = self
+            .settings
+            .config
+            .lowercase("publication.autocreate.mode");
+        let may_publish = mode != "all_tables"
+            && (exists || may_create == "t")
+            && added.iter().all(|table| table.is_owned);
         if mode == "disabled" || is_superuser != "t" && !may_publish {
             note(
                 "publication.name",
-                format!("is missing or lacks tables, and the connector may not change that; run: {sql};"),
+                format!(
+                    "is missing or lacks tables, and the connector may not change that; run: {sql};"
+                ),
             );
         }
-        let keyless = added.iter().filter(|table| !table.has_identity && !table.is_partitioned);
+        let keyless = added
+            .iter()
+            .filter(|table| !table.has_identity && !table.is_partitioned);
         let statements: Vec<_> = keyless.map(|table| SQL.full_rows(&table.id)).collect();
         if !statements.is_empty() {
             let problem = "would have tables without a primary key, and PostgreSQL would then refuse their updates and deletes";
@@ -209,12 +291,19 @@ impl Postgres {
 
     /// A slot in use is no reason for a task to fail. Its last user may not have noticed the end of its connection yet.
     async fn check_slot_is_free(&mut self) -> Result<Option<Finding>> {
-        let usable = self.slot().await?.filter(|slot| self.check_slot(slot).is_none());
-        let Some(pid) = usable.map(|slot| slot.other_user).filter(|pid| !pid.is_empty()) else {
+        let usable = self
+            .slot()
+            .await?
+            .filter(|slot| self.check_slot(slot).is_none());
+        let Some(pid) = usable
+            .map(|slot| slot.other_user)
+            .filter(|pid| !pid.is_empty())
+        else {
             return Ok(None);
         };
-        let advice =
-            format!("choose another name, or stop that client, or run: SELECT pg_terminate_backend({pid});");
+        let advice = format!(
+            "choose another name, or stop that client, or run: SELECT pg_terminate_backend({pid});"
+        );
         Ok(Some(Finding::new(
             "slot.name",
             format!("names a slot that is in use by the process {pid}; {advice}"),
@@ -223,11 +312,19 @@ impl Postgres {
 
     fn check_slot(&self, slot: &Slot) -> Option<String> {
         let other = format!("choose another name, or run: {};", self.drop_slot());
-        let Slot { plugin, other_database, .. } = slot;
+        let Slot {
+            plugin,
+            other_database,
+            ..
+        } = slot;
         if !other_database.is_empty() {
-            Some(format!("names a slot of the database `{other_database}`; {other}"))
+            Some(format!(
+                "names a slot of the database `{other_database}`; {other}"
+            ))
         } else if plugin != "pgoutput" {
-            Some(format!("names a slot for `{plugin}`, not for pgoutput; {other}"))
+            Some(format!(
+                "names a slot for `{plugin}`, not for pgoutput; {other}"
+            ))
         } else {
             None
         }
@@ -247,8 +344,12 @@ impl Postgres {
             let (schema, table) = (SQL.quote(&table.id.namespace), SQL.table(&table.id));
             format!("GRANT USAGE ON SCHEMA {schema} TO {user}; GRANT SELECT ON {table} TO {user}")
         };
-        let grants: Vec<_> =
-            tables.iter().filter(is_read).filter(|table| !table.may_select).map(grant).collect();
+        let grants: Vec<_> = tables
+            .iter()
+            .filter(is_read)
+            .filter(|table| !table.may_select)
+            .map(grant)
+            .collect();
         if !grants.is_empty() {
             findings.push(Finding::new(
                 "database.user",
@@ -259,7 +360,11 @@ impl Postgres {
             return Ok(findings);
         }
         let is_signal = |table: &Candidate| settings.signal_table.as_ref() == Some(&table.id);
-        if let Some(id) = settings.signal_table.as_ref().filter(|_| !tables.iter().any(is_signal)) {
+        if let Some(id) = settings
+            .signal_table
+            .as_ref()
+            .filter(|_| !tables.iter().any(is_signal))
+        {
             findings.push(SQL.missing_signal_table(id));
         }
         let is_named = |table: &&Candidate| {
@@ -267,12 +372,16 @@ impl Postgres {
         };
         let named: Vec<_> = tables.iter().filter(is_named).collect();
         let is_filtered = settings.config.lowercase("publication.autocreate.mode") == "filtered";
-        let is_missing =
-            |table: &&Candidate| !table.is_published && !table.is_partition && !table.is_partitioned;
+        let is_missing = |table: &&Candidate| {
+            !table.is_published && !table.is_partition && !table.is_partitioned
+        };
         let missing: Vec<_> = named.iter().copied().filter(is_missing).collect();
         if exists && !is_filtered && !missing.is_empty() {
-            let sql =
-                format!("ALTER PUBLICATION {} ADD TABLE {}", SQL.quote(self.publication()), list(&missing));
+            let sql = format!(
+                "ALTER PUBLICATION {} ADD TABLE {}",
+                SQL.quote(self.publication()),
+                list(&missing)
+            );
             findings.push(Finding::new(
                 "table.include.list",
                 format!("names tables that the publication lacks; run: {sql};"),
@@ -280,8 +389,9 @@ impl Postgres {
         }
         let has_partitions = named.iter().any(|table| table.is_partition);
         findings.extend(self.check_log_contents(&tables, exists).await?);
-        if let Some(root) =
-            named.iter().find(|it| it.is_partitioned && !has_partitions && !self.is_captured(it, exists))
+        if let Some(root) = named
+            .iter()
+            .find(|it| it.is_partitioned && !has_partitions && !self.is_captured(it, exists))
         {
             let sql = format!(
                 "ALTER PUBLICATION {} SET (publish_via_partition_root = true)",

@@ -9,7 +9,14 @@ use connect_api::config_def::{
 pub(crate) fn definition(flavor: Flavor) -> ConfigDef {
     let definition = ConfigDef::new()
         .define_group("Connection", connection(flavor))
-        .define_group("Replication", if flavor == Flavor::Postgres { postgres() } else { mysql(flavor) })
+        .define_group(
+            "Replication",
+            if flavor == Flavor::Postgres {
+                postgres()
+            } else {
+                mysql(flavor)
+            },
+        )
         .define_group("Filters", filters(flavor))
         .define_group("Snapshots", snapshots())
         .define_group("Events", events())
@@ -22,7 +29,11 @@ fn old_name(name: &str, new: &str) -> Key {
 }
 
 fn connection(flavor: Flavor) -> Vec<Key> {
-    let port = if flavor == Flavor::Postgres { 5432 } else { 3306 };
+    let port = if flavor == Flavor::Postgres {
+        5432
+    } else {
+        3306
+    };
     vec![
         text(
             "topic.prefix",
@@ -32,7 +43,9 @@ fn connection(flavor: Flavor) -> Vec<Key> {
         .importance(Importance::High),
         old_name("database.server.name", "topic.prefix"),
         required("database.hostname", "The host of the database server."),
-        int("database.port", port, "Its port.").at_least(1).at_most(65_535),
+        int("database.port", port, "Its port.")
+            .at_least(1)
+            .at_most(65_535),
         required("database.user", "The user's name in the database."),
         secret("database.password", "The user's password.").importance(Importance::High),
         text(
@@ -46,7 +59,12 @@ fn connection(flavor: Flavor) -> Vec<Key> {
             "How often in a row to connect again before the task fails. -1 has no limit.",
         )
         .at_least(-1),
-        int("max.batch.size", 2048, "Maximum number of records in a poll.").at_least(1),
+        int(
+            "max.batch.size",
+            2048,
+            "Maximum number of records in a poll.",
+        )
+        .at_least(1),
         int(
             "status.update.interval.ms",
             10_000,
@@ -59,15 +77,26 @@ fn connection(flavor: Flavor) -> Vec<Key> {
 fn postgres() -> Vec<Key> {
     let is_slot_name = |value: &Value| {
         let name = value.to_string();
-        let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
+        let is_allowed =
+            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         let is_valid = (1..64).contains(&name.len()) && name.bytes().all(is_allowed);
-        is_valid.then_some(()).ok_or_else(|| "Must be at most 63 small letters, digits and `_`".to_owned())
+        is_valid
+            .then_some(())
+            .ok_or_else(|| "Must be at most 63 small letters, digits and `_`".to_owned())
     };
     vec![
         required("database.dbname", "The database to capture."),
-        text("slot.name", "debezium", "The replication slot. Each connector needs its own.")
-            .check(is_slot_name),
-        flag("slot.failover", false, "Creates a slot that standbys keep a copy of. Needs PostgreSQL 17."),
+        text(
+            "slot.name",
+            "debezium",
+            "The replication slot. Each connector needs its own.",
+        )
+        .check(is_slot_name),
+        flag(
+            "slot.failover",
+            false,
+            "Creates a slot that standbys keep a copy of. Needs PostgreSQL 17.",
+        ),
         flag(
             "slot.drop.on.stop",
             false,
@@ -75,11 +104,21 @@ fn postgres() -> Vec<Key> {
         ),
         choice(
             "offset.mismatch.strategy",
-            &["trust_offset", "trust_slot", "trust_greater_lsn", "no_validation"],
+            &[
+                "trust_offset",
+                "trust_slot",
+                "trust_greater_lsn",
+                "no_validation",
+            ],
             "`trust_offset` fails if the slot has moved past the connector's offset. `trust_slot`, `trust_greater_lsn` and \
              `no_validation` go on at the slot, with a warning.",
         ),
-        text("publication.name", "dbz_publication", "The publication whose changes are read.").non_empty(),
+        text(
+            "publication.name",
+            "dbz_publication",
+            "The publication whose changes are read.",
+        )
+        .non_empty(),
         choice(
             "publication.autocreate.mode",
             &["all_tables", "filtered", "no_tables", "disabled"],
@@ -101,7 +140,11 @@ fn postgres() -> Vec<Key> {
             "",
             "Patterns for the prefixes of the logical decoding messages to capture.",
         ),
-        text("message.prefix.exclude.list", "", "Patterns for those to leave out."),
+        text(
+            "message.prefix.exclude.list",
+            "",
+            "Patterns for those to leave out.",
+        ),
     ]
 }
 
@@ -160,35 +203,66 @@ text(
 
 fn filters(flavor: Flavor) -> Vec<Key> {
     let namespaces = match flavor {
-        Flavor::Postgres => {
-            ["schema.include.list", "schema.whitelist", "schema.exclude.list", "schema.blacklist"]
-        }
-        _ => ["database.include.list", "database.whitelist", "database.exclude.list", "database.blacklist"],
+        Flavor::Postgres => [
+            "schema.include.list",
+            "schema.whitelist",
+            "schema.exclude.list",
+            "schema.blacklist",
+        ],
+        _ => [
+            "database.include.list",
+            "database.whitelist",
+            "database.exclude.list",
+            "database.blacklist",
+        ],
     };
-    let outer = if flavor == Flavor::Postgres { "schema" } else { "database" };
+    let outer = if flavor == Flavor::Postgres {
+        "schema"
+    } else {
+        "database"
+    };
     let lists = [
         (namespaces, outer.to_owned()),
         (
-            ["table.include.list", "table.whitelist", "table.exclude.list", "table.blacklist"],
+            [
+                "table.include.list",
+                "table.whitelist",
+                "table.exclude.list",
+                "table.blacklist",
+            ],
             format!("{outer}.table"),
         ),
         (
-            ["column.include.list", "column.whitelist", "column.exclude.list", "column.blacklist"],
+            [
+                "column.include.list",
+                "column.whitelist",
+                "column.exclude.list",
+                "column.blacklist",
+            ],
             format!("{outer}.table.column"),
         ),
     ];
-    let keys = lists.into_iter().flat_map(|([include, old_include, exclude, old_exclude], form)| {
-        [
-            text(
-                include,
-                "",
-                &format!("Regular expressions for the `{form}` names to capture. Empty for all."),
-            ),
-            text(exclude, "", &format!("Regular expressions for the `{form}` names to leave out.")),
-            old_name(old_include, include),
-            old_name(old_exclude, exclude),
-        ]
-    });
+    let keys =
+        lists
+            .into_iter()
+            .flat_map(|([include, old_include, exclude, old_exclude], form)| {
+                [
+                    text(
+                        include,
+                        "",
+                        &format!(
+                            "Regular expressions for the `{form}` names to capture. Empty for all."
+                        ),
+                    ),
+                    text(
+                        exclude,
+                        "",
+                        &format!("Regular expressions for the `{form}` names to leave out."),
+                    ),
+                    old_name(old_include, include),
+                    old_name(old_exclude, exclude),
+                ]
+            });
     keys.collect()
 }
 
@@ -333,10 +407,21 @@ fn events() -> Vec<Key> {
 
 fn types(flavor: Flavor) -> Vec<Key> {
     let times: &[&str] = match flavor {
-        Flavor::Postgres => {
-            &["adaptive", "adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"]
-        }
-        _ => &["adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"],
+        Flavor::Postgres => &[
+            "adaptive",
+            "adaptive_time_microseconds",
+            "connect",
+            "isostring",
+            "microseconds",
+            "nanoseconds",
+        ],
+        _ => &[
+            "adaptive_time_microseconds",
+            "connect",
+            "isostring",
+            "microseconds",
+            "nanoseconds",
+        ],
     };
     let mut keys = vec![
         choice(
@@ -347,7 +432,10 @@ fn types(flavor: Flavor) -> Vec<Key> {
         choice(
             "time.precision.mode",
             times,
-            &format!("The form of dates and times without a zone: `{}`.", times.join("`, `")),
+            &format!(
+                "The form of dates and times without a zone: `{}`.",
+                times.join("`, `")
+            ),
         ),
         choice(
             "binary.handling.mode",
@@ -364,7 +452,11 @@ fn types(flavor: Flavor) -> Vec<Key> {
             "",
             "Regular expressions for columns whose schemas get their name, type and declared length as parameters.",
         ),
-        text("datatype.propagate.source.type", "", "The same, for names with a type in place of the column."),
+        text(
+            "datatype.propagate.source.type",
+            "",
+            "The same, for names with a type in place of the column.",
+        ),
     ];
     if flavor == Flavor::Postgres {
         keys.extend([

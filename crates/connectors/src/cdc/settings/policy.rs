@@ -22,8 +22,14 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "snapshot.max.threads snapshot.max.threads.multiplier legacy.snapshot.max.threads snapshot.tables.order.by.row.count",
         "the snapshot reads one table at a time, in the order of their names",
     ),
-    ("snapshot.delay.ms streaming.delay.ms", "an interrupted snapshot is resumed, so nothing waits"),
-    ("snapshot.isolation.mode", "the snapshot always sees one consistent state"),
+    (
+        "snapshot.delay.ms streaming.delay.ms",
+        "an interrupted snapshot is resumed, so nothing waits",
+    ),
+    (
+        "snapshot.isolation.mode",
+        "the snapshot always sees one consistent state",
+    ),
     (
         "retriable.restart.connector.wait.ms slot.max.retries slot.retry.delay.ms errors.retry.delay.initial.ms \
          signal.emit.failure.backoff.ms signal.emit.failure.max.retries",
@@ -43,9 +49,15 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "custom.metric.tags custom.sanitize.pattern statistics.metrics.enabled",
         "the connector has the worker's metrics, and no JMX",
     ),
-    ("guardrail.collections.max guardrail.collections.limit.action", "the number of tables has no limit"),
+    (
+        "guardrail.collections.max guardrail.collections.limit.action",
+        "the number of tables has no limit",
+    ),
     ("include.schema.comments", "schemas have no comments"),
-    ("notification.* openlineage.*", "the connector reports its progress in the log"),
+    (
+        "notification.* openlineage.*",
+        "the connector reports its progress in the log",
+    ),
 ];
 
 /// Each with the values that ask for what happens anyway, and the reason.
@@ -59,7 +71,11 @@ const REFUSED: &[(&str, &[&str], &str)] = &[
         NO_CLASSES,
     ),
     ("snapshot.query.mode", &["select_all"], NO_CLASSES),
-    ("source.struct.version", &["v2"], "`source` always has its second form; remove it"),
+    (
+        "source.struct.version",
+        &["v2"],
+        "`source` always has its second form; remove it",
+    ),
 ];
 
 /// Returns the rules that hold for every database.
@@ -75,45 +91,95 @@ pub(crate) fn common_policy() -> Policy {
 }
 
 pub(super) fn apply(definition: ConfigDef, flavor: Flavor) -> ConfigDef {
-    let mut policy =
-        common_policy().obey(["column.mask.*", "column.truncate.*", "snapshot.select.statement.overrides.*"]);
+    let mut policy = common_policy().obey([
+        "column.mask.*",
+        "column.truncate.*",
+        "snapshot.select.statement.overrides.*",
+    ]);
     policy = policy.obey(["signal.consumer.*"]);
-    let policy = if flavor == Flavor::Postgres { postgres(policy) } else { mysql(policy, flavor) };
+    let policy = if flavor == Flavor::Postgres {
+        postgres(policy)
+    } else {
+        mysql(policy, flavor)
+    };
     let definition = definition.with_policy(policy);
     let known = definition.policy();
     // All others with these prefixes are parameters for the driver, which the review judges.
     let parameters = Policy::new().obey(["database.*", "driver.*"]);
-    definition.with_policy(parameters).with_review(move |settings| review(settings, flavor, &known))
+    definition
+        .with_policy(parameters)
+        .with_review(move |settings| review(settings, flavor, &known))
 }
 
 fn postgres(policy: Policy) -> Policy {
     const FLUSH: &str = "the connector confirms the slot up to its committed offset; remove it";
     policy
-        .without_effect_if("plugin.name", |name| name != "pgoutput", "the connector always uses pgoutput")
-        .refuse_unless("plugin.name", &["pgoutput"], "the connector always uses pgoutput; remove it")
+        .without_effect_if(
+            "plugin.name",
+            |name| name != "pgoutput",
+            "the connector always uses pgoutput",
+        )
+        .refuse_unless(
+            "plugin.name",
+            &["pgoutput"],
+            "the connector always uses pgoutput; remove it",
+        )
         .without_effect(
             ["snapshot.locking.mode", "snapshot.lock.timeout.ms"],
             "the snapshot is consistent without locks",
         )
-        .without_effect(["include.schema.changes"], "PostgreSQL's log has no DDL statements")
         .without_effect(
-            ["binlog.buffer.size", "database.server.id", "database.include.list", "database.whitelist"],
+            ["include.schema.changes"],
+            "PostgreSQL's log has no DDL statements",
+        )
+        .without_effect(
+            [
+                "binlog.buffer.size",
+                "database.server.id",
+                "database.include.list",
+                "database.whitelist",
+            ],
             "it is for MySQL",
         )
         .without_effect(["xmin.fetch.interval.ms"], "`source.xmin` is always null")
-        .refuse(["slot.stream.params"], "the options of pgoutput cannot be set; remove it")
-        .refuse(["toasted.value.placeholder"], "its name is now `unavailable.value.placeholder`")
-        .refuse_unless("truncate.handling.mode", &["skip"], "set skipped.operations=none in its place")
+        .refuse(
+            ["slot.stream.params"],
+            "the options of pgoutput cannot be set; remove it",
+        )
+        .refuse(
+            ["toasted.value.placeholder"],
+            "its name is now `unavailable.value.placeholder`",
+        )
+        .refuse_unless(
+            "truncate.handling.mode",
+            &["skip"],
+            "set skipped.operations=none in its place",
+        )
         .refuse_unless("flush.lsn.source", &["true"], FLUSH)
-        .refuse_unless("lsn.flush.mode", &["connector", "connector_and_driver"], FLUSH)
-        .refuse_unless("topic.naming.strategy", &["io.debezium.schema.SchemaTopicNamingStrategy"], NO_CLASSES)
+        .refuse_unless(
+            "lsn.flush.mode",
+            &["connector", "connector_and_driver"],
+            FLUSH,
+        )
+        .refuse_unless(
+            "topic.naming.strategy",
+            &["io.debezium.schema.SchemaTopicNamingStrategy"],
+            NO_CLASSES,
+        )
 }
 
 fn mysql(mut policy: Policy, flavor: Flavor) -> Policy {
     if flavor == Flavor::Mariadb {
-        policy = policy.without_effect(["include.query"], "`source.query` is always null for MariaDB");
+        policy = policy.without_effect(
+            ["include.query"],
+            "`source.query` is always null for MariaDB",
+        );
     }
-    let zones = ["database.connectionTimeZone", "database.serverTimezone", "database.timezone"];
+    let zones = [
+        "database.connectionTimeZone",
+        "database.serverTimezone",
+        "database.timezone",
+    ];
     let stores = ["database.ssl.truststore*", "database.ssl.keystore*"];
     policy
         .without_effect(zones, "`TIMESTAMP` is always read in UTC")
@@ -151,7 +217,8 @@ fn mysql(mut policy: Policy, flavor: Flavor) -> Policy {
 
 /// Returns the name that a setting has as a parameter for the driver.
 fn parameter(key: &str) -> Option<&str> {
-    key.strip_prefix("driver.").or_else(|| key.strip_prefix("database."))
+    key.strip_prefix("driver.")
+        .or_else(|| key.strip_prefix("database."))
 }
 
 pub(super) fn driver_settings(settings: &Settings) -> BTreeMap<String, String> {
@@ -159,18 +226,26 @@ pub(super) fn driver_settings(settings: &Settings) -> BTreeMap<String, String> {
         .iter()
         .filter(|(_, value)| !value.trim().is_empty())
         .filter(|(key, _)| *key != "database.password");
-    given.filter_map(|(key, value)| Some((parameter(key)?.to_owned(), value.trim().to_owned()))).collect_map()
+    given
+        .filter_map(|(key, value)| Some((parameter(key)?.to_owned(), value.trim().to_owned())))
+        .collect_map()
 }
 
 fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {
-    let dialect = if flavor == Flavor::Postgres { Dialect::Postgres } else { Dialect::Mysql };
+    let dialect = if flavor == Flavor::Postgres {
+        Dialect::Postgres
+    } else {
+        Dialect::Mysql
+    };
     let judge = |(key, value): (&String, &String)| {
         let name = parameter(key).filter(|_| !known.knows(key))?;
         Some(parameters::judge_setting(dialect, key, name, value))
     };
     let mut verdicts: Vec<_> = settings.iter().filter_map(judge).collect();
     let consumer = Policy::new().include(SIGNAL_CONSUMER, client::properties::consumer_policy());
-    let of_consumer = settings.iter().filter(|(key, _)| key.starts_with(SIGNAL_CONSUMER));
+    let of_consumer = settings
+        .iter()
+        .filter(|(key, _)| key.starts_with(SIGNAL_CONSUMER));
     verdicts.extend(of_consumer.map(|(key, value)| consumer.judge(key, value)));
     let channels = settings.get(CHANNELS).map_or("", String::as_str);
     let has_channel = |name: &str| channels.split(',').any(|channel| channel.trim() == name);
@@ -178,20 +253,42 @@ fn review(settings: &Settings, flavor: Flavor, known: &Policy) -> Vec<Verdict> {
         let reason = "signals come only from a table or a topic; remove `file`";
         verdicts.push(Verdict::Refused(Refusal::new(CHANNELS, channels, reason)));
     }
-    let has = |key: &str| settings.get(key).is_some_and(|value| !matches!(value.trim(), "" | "0"));
+    let has = |key: &str| {
+        settings
+            .get(key)
+            .is_some_and(|value| !matches!(value.trim(), "" | "0"))
+    };
     let mut note = |key: &str, applies: bool, reason: &str| {
         verdicts.extend((has(key) && applies).then(|| Verdict::NoEffect(Notice::new(key, reason))));
     };
-    note(CHANNELS, has_channel("jmx"), "the worker has no JMX; the other channels work");
-    note("signal.kafka.topic", !has_channel("kafka"), "`signal.enabled.channels` lacks `kafka`");
-    note("heartbeat.action.query", !has("heartbeat.interval.ms"), "`heartbeat.interval.ms` is 0");
-    let is_extended = settings.get("snapshot.locking.mode").is_some_and(|mode| mode == "extended");
+    note(
+        CHANNELS,
+        has_channel("jmx"),
+        "the worker has no JMX; the other channels work",
+    );
+    note(
+        "signal.kafka.topic",
+        !has_channel("kafka"),
+        "`signal.enabled.channels` lacks `kafka`",
+    );
+    note(
+        "heartbeat.action.query",
+        !has("heartbeat.interval.ms"),
+        "`heartbeat.interval.ms` is 0",
+    );
+    let is_extended = settings
+        .get("snapshot.locking.mode")
+        .is_some_and(|mode| mode == "extended");
     note(
         "snapshot.locking.mode",
         is_extended && flavor != Flavor::Postgres,
         "the lock ends when the snapshot has begun",
     );
     let differs = settings.get("topic.prefix") != settings.get("database.server.name");
-    note("database.server.name", has("topic.prefix") && differs, "`topic.prefix` replaces it");
+    note(
+        "database.server.name",
+        has("topic.prefix") && differs,
+        "`topic.prefix` replaces it",
+    );
     verdicts
 }

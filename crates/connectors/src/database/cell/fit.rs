@@ -18,21 +18,25 @@ use schema::data::{Decimal, Kind as SchemaKind, Value, View};
 /// 9999, they probably count something else, and do not fit. Debezium's schemas say what their numbers count.
 pub(crate) fn fit(value: View<'_>, column: &Column, zone: &Zone) -> Result<Cell, TypeMismatch> {
     if let (Kind::Array(_) | Kind::Other(_), Value::Array(_)) = (&column.kind, value.value) {
-        return Ok(Cell::Text(array_text(value, column, &|item, element| fit(item, element, zone))?.into()));
+        return Ok(Cell::Text(
+            array_text(value, column, &|item, element| fit(item, element, zone))?.into(),
+        ));
     }
     let cell = fit_untimed(value, column)?;
     match (&column.kind, &cell) {
         (Kind::Timestamp { zoned: false }, Cell::Local(_)) => Ok(cell),
-        (Kind::Timestamp { zoned }, _) => {
-            Ok(cell.instant(zone).map_or(cell, |at| timestamp(at, *zoned, zone)))
-        }
+        (Kind::Timestamp { zoned }, _) => Ok(cell
+            .instant(zone)
+            .map_or(cell, |at| timestamp(at, *zoned, zone))),
         (Kind::Date, Cell::Instant(at)) => {
             let days = i32::try_from(zone.to_local(*at).div_euclid(DAY));
-            days.map(Cell::Date).map_err(|_| TypeMismatch::new(&value, &column.kind.to_string()))
+            days.map(Cell::Date)
+                .map_err(|_| TypeMismatch::new(&value, &column.kind.to_string()))
         }
         (Kind::Date, Cell::Local(at)) => {
             let days = i32::try_from(at.div_euclid(DAY));
-            days.map(Cell::Date).map_err(|_| TypeMismatch::new(&value, &column.kind.to_string()))
+            days.map(Cell::Date)
+                .map_err(|_| TypeMismatch::new(&value, &column.kind.to_string()))
         }
         // Without a zone, the server would take that of the session.
         (Kind::ZonedTime, Cell::Time(_)) => Ok(Cell::Text(format!("{cell}+00").into())),
@@ -52,19 +56,33 @@ pub(crate) fn fit_epoch(
         Value::String(text) => text.trim().parse().ok(),
         _ => return fit(value, column, zone),
     };
-    let micros = count.and_then(|count: i128| i64::try_from(count.div_euclid(per_microsecond.into())).ok());
+    let micros =
+        count.and_then(|count: i128| i64::try_from(count.div_euclid(per_microsecond.into())).ok());
     let micros = micros.ok_or_else(|| TypeMismatch::new(&value, &column.kind.to_string()))?;
     match column.kind {
         Kind::Timestamp { zoned } => Ok(timestamp(micros, zoned, zone)),
-        _ => fit(View { schema: None, value: &Value::Timestamp(micros.div_euclid(1000)) }, column, zone),
+        _ => fit(
+            View {
+                schema: None,
+                value: &Value::Timestamp(micros.div_euclid(1000)),
+            },
+            column,
+            zone,
+        ),
     }
 }
 
 /// Fails if a column would lose digits of a number although it declares no fewer. SQLite keeps 15 digits, and MySQL at most 30 places
 /// behind the point. A column with fewer places rounds, as it does for everybody.
-pub(crate) fn keep_digits(cell: Cell, column: &Column, dialect: Dialect) -> Result<Cell, TypeMismatch> {
+pub(crate) fn keep_digits(
+    cell: Cell,
+    column: &Column,
+    dialect: Dialect,
+) -> Result<Cell, TypeMismatch> {
     const MAX_SCALE: i32 = 30;
-    let (Kind::Numeric { scale, .. }, Cell::Decimal(number)) = (&column.kind, &cell) else { return Ok(cell) };
+    let (Kind::Numeric { scale, .. }, Cell::Decimal(number)) = (&column.kind, &cell) else {
+        return Ok(cell);
+    };
     if dialect == Dialect::Postgres {
         return Ok(cell);
     }
@@ -79,7 +97,11 @@ pub(crate) fn keep_digits(cell: Cell, column: &Column, dialect: Dialect) -> Resu
         let is_integer = places.is_empty() && whole.parse::<i64>().is_ok();
         is_integer || digits.trim_end_matches('0').len() <= 15
     };
-    if is_kept { Ok(cell) } else { Err(TypeMismatch::new(&plain(number), &column.kind.to_string())) }
+    if is_kept {
+        Ok(cell)
+    } else {
+        Err(TypeMismatch::new(&plain(number), &column.kind.to_string()))
+    }
 }
 
 /// A number that counts what its schema of Debezium says. Its timestamps are what a clock showed.
@@ -99,7 +121,11 @@ fn debezium_time(schema: &str, number: i64) -> Option<Cell> {
 
 /// An instant as a column holds it: `zoned` columns hold instants, the others what a clock shows.
 fn timestamp(instant: i64, zoned: bool, zone: &Zone) -> Cell {
-    if zoned { Cell::Instant(instant) } else { Cell::Local(zone.to_local(instant)) }
+    if zoned {
+        Cell::Instant(instant)
+    } else {
+        Cell::Local(zone.to_local(instant))
+    }
 }
 
 fn fit_untimed(value: View<'_>, column: &Column) -> Result<Cell, TypeMismatch> {
@@ -122,9 +148,13 @@ fn fit_untimed(value: View<'_>, column: &Column) -> Result<Cell, TypeMismatch> {
         integer => {
             let number = integer.as_i64().ok_or_else(mismatch)?;
             let schema = value.schema.and_then(|schema| schema.name());
-            let has_times =
-                matches!(column.kind, Kind::Date | Kind::Time | Kind::ZonedTime | Kind::Timestamp { .. });
-            let time = schema.filter(|_| has_times).and_then(|name| debezium_time(name, number));
+            let has_times = matches!(
+                column.kind,
+                Kind::Date | Kind::Time | Kind::ZonedTime | Kind::Timestamp { .. }
+            );
+            let time = schema
+                .filter(|_| has_times)
+                .and_then(|name| debezium_time(name, number));
             time.unwrap_or(Cell::Integer(number))
         }
     };
@@ -149,8 +179,11 @@ fn fit_untimed(value: View<'_>, column: &Column) -> Result<Cell, TypeMismatch> {
         (Kind::Int64, _) => within(i64::MIN, i64::MAX),
         (Kind::UnsignedInt64, _) => within(0, i64::MAX).or_else(|error| {
             let number = to_decimal(&plain).and_then(|number| number.with_scale(0));
-            let fits =
-                |number: &Decimal| number.unscaled_i128().is_some_and(|number| u64::try_from(number).is_ok());
+            let fits = |number: &Decimal| {
+                number
+                    .unscaled_i128()
+                    .is_some_and(|number| u64::try_from(number).is_ok())
+            };
             number.filter(fits).map(Cell::Decimal).ok_or(error)
         }),
         (Kind::Year, Cell::Date(days)) => Ok(Cell::Integer(date_from_days((*days).into()).0)),
@@ -158,7 +191,9 @@ fn fit_untimed(value: View<'_>, column: &Column) -> Result<Cell, TypeMismatch> {
         (Kind::Float32 | Kind::Float64, Cell::Float(_)) => Ok(plain),
         // PostgreSQL's `money` has more digits than a double.
         (Kind::Float64, Cell::Decimal(number)) if number.scale() == 2 => Ok(plain),
-        (Kind::Float32 | Kind::Float64, _) => to_float(&plain).map(Cell::Float).ok_or_else(mismatch),
+        (Kind::Float32 | Kind::Float64, _) => {
+            to_float(&plain).map(Cell::Float).ok_or_else(mismatch)
+        }
         (Kind::Numeric { .. }, Cell::Instant(micros)) => Ok(Cell::Integer(micros.div_euclid(1000))),
         (Kind::Numeric { .. }, Cell::Date(days)) => Ok(Cell::Integer((*days).into())),
         (Kind::Numeric { .. }, Cell::Time(micros)) => Ok(Cell::Integer(micros.div_euclid(1000))),
@@ -168,8 +203,12 @@ fn fit_untimed(value: View<'_>, column: &Column) -> Result<Cell, TypeMismatch> {
         (Kind::Bytes, Cell::Bytes(_)) => Ok(plain),
         (Kind::Bytes, Cell::Text(text)) => Ok(Cell::Bytes(text.clone().into_blob())),
         (Kind::Bytes, _) => Err(mismatch()),
-        (Kind::Json, Cell::Text(text)) if serde_json::from_str::<serde_json::Value>(text).is_err() => {
-            Ok(Cell::Text(serde_json::Value::from(text.as_str()).to_string().into()))
+        (Kind::Json, Cell::Text(text))
+            if serde_json::from_str::<serde_json::Value>(text).is_err() =>
+        {
+            Ok(Cell::Text(
+                serde_json::Value::from(text.as_str()).to_string().into(),
+            ))
         }
         (Kind::String | Kind::Json, Cell::Bytes(bytes)) => {
             let text = std::str::from_utf8(bytes).map_err(|_| mismatch())?;
@@ -181,7 +220,9 @@ fn fit_untimed(value: View<'_>, column: &Column) -> Result<Cell, TypeMismatch> {
             Cell::Integer(days) => Ok(Cell::Date(i32::try_from(days).map_err(|_| mismatch())?)),
             _ => Err(mismatch()),
         },
-        (Kind::Time | Kind::ZonedTime, Cell::Integer(millis)) => Ok(Cell::Time(millis.saturating_mul(1000))),
+        (Kind::Time | Kind::ZonedTime, Cell::Integer(millis)) => {
+            Ok(Cell::Time(millis.saturating_mul(1000)))
+        }
         (Kind::Timestamp { .. }, Cell::Integer(FOREVER)) => Ok(Cell::Instant(i64::MAX)),
         (Kind::Timestamp { .. }, Cell::Integer(NEVER)) => Ok(Cell::Instant(i64::MIN)),
         (Kind::Timestamp { .. }, Cell::Integer(_)) => {
@@ -213,16 +254,29 @@ pub(crate) fn array_text(
         Kind::Array(element) => (**element).clone(),
         other => other.clone(),
     };
-    let element = Column { name: String::new(), kind, optional: true };
+    let element = Column {
+        name: String::new(),
+        kind,
+        optional: true,
+    };
     let text = |item: View<'_>| match item.value {
         Value::Null => Ok("NULL".to_owned()),
         Value::Array(_) if element.kind != Kind::Json => array_text(item, column, fit),
         _ => {
             let text = fit(item, &element)?.to_string();
-            Ok(format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")))
+            Ok(format!(
+                "\"{}\"",
+                text.replace('\\', "\\\\").replace('"', "\\\"")
+            ))
         }
     };
-    Ok(format!("{{{}}}", items(array).map(text).collect::<Result<Vec<_>, _>>()?.join(",")))
+    Ok(format!(
+        "{{{}}}",
+        items(array)
+            .map(text)
+            .collect::<Result<Vec<_>, _>>()?
+            .join(",")
+    ))
 }
 
 fn items(array: View<'_>) -> impl Iterator<Item = View<'_>> {
@@ -230,7 +284,12 @@ fn items(array: View<'_>) -> impl Iterator<Item = View<'_>> {
         Some(SchemaKind::Array(items)) => Some(items),
         _ => None,
     };
-    array.value.as_array().into_iter().flatten().map(move |value| View { schema, value })
+    array
+        .value
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(move |value| View { schema, value })
 }
 
 /// A nested value as JSON, for columns of text.
@@ -250,20 +309,35 @@ fn to_json(value: View<'_>) -> String {
         Value::Float64(value) => Json::from(*value),
         // It was a number of plain JSON, with more digits than a double has.
         Value::Decimal(number) if value.schema.is_none() => return number.to_string(),
-        Value::Array(_) => return format!("[{}]", items(value).map(to_json).collect::<Vec<_>>().join(",")),
+        Value::Array(_) => {
+            return format!(
+                "[{}]",
+                items(value).map(to_json).collect::<Vec<_>>().join(",")
+            );
+        }
         Value::Map(entries) => {
             let schema = match value.schema.map(|schema| schema.kind()) {
                 Some(SchemaKind::Map(_, values)) => Some(values),
                 _ => None,
             };
             return object(
-                entries.iter().map(|(key, value)| (key.to_string(), View { schema, value })).collect(),
+                entries
+                    .iter()
+                    .map(|(key, value)| (key.to_string(), View { schema, value }))
+                    .collect(),
             );
         }
         Value::Struct(_) => {
-            return object(value.fields().map(|(name, value)| (name.to_string(), value)).collect());
+            return object(
+                value
+                    .fields()
+                    .map(|(name, value)| (name.to_string(), value))
+                    .collect(),
+            );
         }
-        other => other.as_i64().map_or_else(|| Json::from(other.to_string()), Json::from),
+        other => other
+            .as_i64()
+            .map_or_else(|| Json::from(other.to_string()), Json::from),
     };
     plain.to_string()
 }

@@ -45,7 +45,8 @@ impl Granularity {
     /// `None` if nanoseconds do not fit 64 bits, as after the year 2262.
     fn value(self, instant: i64, zone: &Zone) -> Option<Value> {
         let is_infinite = matches!(instant, i64::MIN | i64::MAX);
-        let count = |nanos: bool| i128::from(instant) * if nanos && !is_infinite { 1000 } else { 1 };
+        let count =
+            |nanos: bool| i128::from(instant) * if nanos && !is_infinite { 1000 } else { 1 };
         Some(match self {
             Self::Logical if instant == i64::MAX => Value::Timestamp(FOREVER),
             Self::Logical if instant == i64::MIN => Value::Timestamp(NEVER),
@@ -59,7 +60,9 @@ impl Granularity {
                 let time = Cell::Time(local.rem_euclid(DAY) / SECOND * SECOND);
                 let zeros = if nanos { "000" } else { "" };
                 let fraction = local.rem_euclid(SECOND);
-                Value::string(format!("{year:04}-{month:02}-{day:02}T{time}.{fraction:06}{zeros}"))
+                Value::string(format!(
+                    "{year:04}-{month:02}-{day:02}T{time}.{fraction:06}{zeros}"
+                ))
             }
         })
     }
@@ -73,14 +76,19 @@ pub(crate) fn to_value(
     zone: &Zone,
 ) -> Result<Value, TypeMismatch> {
     use schema::data::{Kind as Target, Logical, Rounding};
-    let mismatch = |cell: &Cell| TypeMismatch::new(cell, schema.name().unwrap_or(schema.kind().name()));
+    let mismatch =
+        |cell: &Cell| TypeMismatch::new(cell, schema.name().unwrap_or(schema.kind().name()));
     if let Some(logical) = schema.logical() {
         return Ok(match (logical, cell) {
             (_, Cell::Null) => Value::Null,
             (Logical::Decimal { scale }, _) => {
                 let number = to_decimal(cell).ok_or_else(|| mismatch(cell))?;
                 // Java's drivers round half up.
-                Value::from(number.round(scale, Rounding::HalfUp).ok_or_else(|| mismatch(cell))?)
+                Value::from(
+                    number
+                        .round(scale, Rounding::HalfUp)
+                        .ok_or_else(|| mismatch(cell))?,
+                )
             }
             (Logical::Date, Cell::Date(days)) => Value::Date(*days),
             (Logical::Date, Cell::Text(text)) if text.len() == 10 => match parse_time(text) {
@@ -90,16 +98,20 @@ pub(crate) fn to_value(
                 _ => return Err(mismatch(cell)),
             },
             (Logical::Date, _) => {
-                let local = cell.instant(zone).map(|at| zone.to_local(at)).ok_or_else(|| mismatch(cell))?;
+                let local = cell
+                    .instant(zone)
+                    .map(|at| zone.to_local(at))
+                    .ok_or_else(|| mismatch(cell))?;
                 Value::Date(i32::try_from(local.div_euclid(DAY)).map_err(|_| mismatch(cell))?)
             }
             (Logical::Time, _) => {
                 let micros = cell.time().ok_or_else(|| mismatch(cell))?;
                 Value::Time(i32::try_from(micros.div_euclid(1000)).map_err(|_| mismatch(cell))?)
             }
-            (Logical::Timestamp, _) => {
-                cell.instant(zone).and_then(|at| granularity.value(at, zone)).ok_or_else(|| mismatch(cell))?
-            }
+            (Logical::Timestamp, _) => cell
+                .instant(zone)
+                .and_then(|at| granularity.value(at, zone))
+                .ok_or_else(|| mismatch(cell))?,
         });
     }
     let integer = |cell: &Cell| to_integer(cell).ok_or_else(|| mismatch(cell));
@@ -108,16 +120,27 @@ pub(crate) fn to_value(
         (Target::Boolean, Cell::Boolean(value)) => Value::Boolean(*value),
         (Target::Boolean, cell) => Value::Boolean(integer(cell)? != 0),
         (Target::Int8, cell) => Value::Int8(integer(cell)?.try_into().map_err(|_| mismatch(cell))?),
-        (Target::Int16, cell) => Value::Int16(integer(cell)?.try_into().map_err(|_| mismatch(cell))?),
-        (Target::Int32, cell) => Value::Int32(integer(cell)?.try_into().map_err(|_| mismatch(cell))?),
+        (Target::Int16, cell) => {
+            Value::Int16(integer(cell)?.try_into().map_err(|_| mismatch(cell))?)
+        }
+        (Target::Int32, cell) => {
+            Value::Int32(integer(cell)?.try_into().map_err(|_| mismatch(cell))?)
+        }
         (Target::Int64 | Target::String, cell @ (Cell::Instant(_) | Cell::Local(_)))
             if granularity != Granularity::Logical =>
         {
-            cell.instant(zone).and_then(|at| granularity.value(at, zone)).ok_or_else(|| mismatch(cell))?
+            cell.instant(zone)
+                .and_then(|at| granularity.value(at, zone))
+                .ok_or_else(|| mismatch(cell))?
         }
         (Target::Int64, cell) => Value::Int64(integer(cell)?),
-        #[expect(clippy::cast_possible_truncation, reason = "the column has single precision")]
-        (Target::Float32, cell) => Value::Float32(to_float(cell).ok_or_else(|| mismatch(cell))? as f32),
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the column has single precision"
+        )]
+        (Target::Float32, cell) => {
+            Value::Float32(to_float(cell).ok_or_else(|| mismatch(cell))? as f32)
+        }
         (Target::Float64, cell) => Value::Float64(to_float(cell).ok_or_else(|| mismatch(cell))?),
         (Target::String, Cell::Text(text)) => Value::String(text.clone()),
         (Target::String, cell) => Value::string(cell.to_string()),
@@ -132,7 +155,10 @@ pub(super) fn to_integer(cell: &Cell) -> Option<i64> {
         Cell::Integer(value) => Some(*value),
         Cell::Boolean(value) => Some((*value).into()),
         Cell::Decimal(value) => value.with_scale(0)?.unscaled_i128()?.try_into().ok(),
-        #[expect(clippy::cast_possible_truncation, reason = "the value is whole and small enough")]
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "the value is whole and small enough"
+        )]
         Cell::Float(value) if value.fract() == 0.0 && value.abs() < 9e15 => Some(*value as i64),
         Cell::Text(text) => text.trim().parse().ok(),
         _ => None,

@@ -48,22 +48,43 @@ impl Connection {
             .await
             .map_err(|error| explain(&error, &place))?;
         let (max_packet_bytes, is_in_utc) = facts.unwrap_or((usize::MAX, false));
-        let server =
-            Server { client, place, zero, max_packet_bytes, is_in_utc, columns: HashMap::new(), changes: 0 };
-        Ok(Self { server: Arc::new(Mutex::new(server)) })
+        let server = Server {
+            client,
+            place,
+            zero,
+            max_packet_bytes,
+            is_in_utc,
+            columns: HashMap::new(),
+            changes: 0,
+        };
+        Ok(Self {
+            server: Arc::new(Mutex::new(server)),
+        })
     }
 }
 
 impl Server {
     async fn run(&mut self, sql: &str) -> Result<(), Error> {
-        self.client.query_drop(sql).await.map_err(|error| explain(&error, &self.place))
+        self.client
+            .query_drop(sql)
+            .await
+            .map_err(|error| explain(&error, &self.place))
     }
 
     async fn rows(&mut self, sql: &str, parameters: &[Cell]) -> Result<Vec<Row>, Error> {
-        let rows: Vec<mysql_async::Row> =
-            self.client.exec(sql, values(parameters)).await.map_err(|error| explain(&error, &self.place))?;
-        let kinds = rows.first().map(|row| kinds(row.columns_ref())).unwrap_or_default();
-        Ok(rows.into_iter().map(|row| cells(row, &kinds, self.zero)).collect())
+        let rows: Vec<mysql_async::Row> = self
+            .client
+            .exec(sql, values(parameters))
+            .await
+            .map_err(|error| explain(&error, &self.place))?;
+        let kinds = rows
+            .first()
+            .map(|row| kinds(row.columns_ref()))
+            .unwrap_or_default();
+        Ok(rows
+            .into_iter()
+            .map(|row| cells(row, &kinds, self.zero))
+            .collect())
     }
 
     /// In a transaction, it also keeps others from changing the table.
@@ -74,20 +95,34 @@ impl Server {
         const WITHOUT_TRANSACTIONS: &str = "\
             SELECT 1 FROM information_schema.tables WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ? \
             AND engine IN (SELECT engine FROM information_schema.engines WHERE transactions = 'NO')";
-        let name = Quoting { dialect: Dialect::Mysql, always: true }.table(table);
+        let name = Quoting {
+            dialect: Dialect::Mysql,
+            always: true,
+        }
+        .table(table);
         let failed = |error| explain(&error, &self.place);
-        let found =
-            self.client.query_iter(format!("SELECT * FROM {name} WHERE 1 = 0")).await.map_err(failed)?;
+        let found = self
+            .client
+            .query_iter(format!("SELECT * FROM {name} WHERE 1 = 0"))
+            .await
+            .map_err(failed)?;
         let all = found.columns().unwrap_or_default();
         found.drop_result().await.map_err(failed)?;
-        let numbered = all.iter().find(|column| column.flags().contains(ColumnFlags::AUTO_INCREMENT_FLAG));
-        let catalog = table.catalog.as_ref().map_or(Cell::Null, |name| Cell::Text(name.into()));
+        let numbered = all
+            .iter()
+            .find(|column| column.flags().contains(ColumnFlags::AUTO_INCREMENT_FLAG));
+        let catalog = table
+            .catalog
+            .as_ref()
+            .map_or(Cell::Null, |name| Cell::Text(name.into()));
         let names = [catalog, Cell::Text(table.name.as_str().into())];
         let columns: Vec<Column> = all.iter().map(written_column).collect();
         let before = self.columns.insert(table.clone(), columns.clone());
         self.changes += u64::from(before.is_some_and(|before| before != columns));
-        let instants =
-            columns.iter().zip(kinds(&all)).filter(|(_, kind)| *kind == Kind::Timestamp { zoned: true });
+        let instants = columns
+            .iter()
+            .zip(kinds(&all))
+            .filter(|(_, kind)| *kind == Kind::Timestamp { zoned: true });
         Ok(Table {
             instants: instants.map(|(column, _)| column.name.clone()).collect(),
             columns,
@@ -106,10 +141,18 @@ impl Server {
         parts: &mpsc::Sender<Result<Vec<Row>, Error>>,
     ) -> Result<Part, Error> {
         let failed = |error| explain(&error, &self.place);
-        let mut rows =
-            self.client.exec_iter(statement.sql, values(&statement.parameters)).await.map_err(failed)?;
+        let mut rows = self
+            .client
+            .exec_iter(statement.sql, values(&statement.parameters))
+            .await
+            .map_err(failed)?;
         let kinds: Vec<Kind> = kinds(rows.columns_ref());
-        let _ = columns.send(rows.columns_ref().iter().map(|found| self.zero.column(found)).collect());
+        let _ = columns.send(
+            rows.columns_ref()
+                .iter()
+                .map(|found| self.zero.column(found))
+                .collect(),
+        );
         let mut part = Part::default();
         while let Some(row) = rows.next().await.map_err(failed)? {
             if let Some(full) = part.add(cells(row, &kinds, self.zero)) {
@@ -119,7 +162,11 @@ impl Server {
         Ok(part)
     }
 
-    async fn write(&mut self, planned_for: &[(&TableName, &Table)], writes: &[Write]) -> Result<(), Error> {
+    async fn write(
+        &mut self,
+        planned_for: &[(&TableName, &Table)],
+        writes: &[Write],
+    ) -> Result<(), Error> {
         /// What a parameter takes beside its value: its type and its length, or the text of a number.
         const OVERHEAD: usize = 80;
         self.run("START TRANSACTION").await?;
@@ -136,7 +183,10 @@ impl Server {
                     let message = format!(
                         "the row has about {bytes} bytes, and the database's max_allowed_packet is {limit}"
                     );
-                    return Err(Error { class: ErrorClass::Data, message });
+                    return Err(Error {
+                        class: ErrorClass::Data,
+                        message,
+                    });
                 }
                 self.execute_with_instants(&sql, row).await?;
             }
@@ -155,27 +205,51 @@ impl Database for Connection {
                 ORDER BY table_schema, table_name";
             let table = |row: Row| {
                 let [catalog, name, kind] = row.try_into().ok()?;
-                let table =
-                    TableName { catalog: Some(catalog.to_string()), schema: None, name: name.to_string() };
+                let table = TableName {
+                    catalog: Some(catalog.to_string()),
+                    schema: None,
+                    name: name.to_string(),
+                };
                 Some((table, kind.to_string()))
             };
-            Ok(self.server.lock().await.rows(sql, &[]).await?.into_iter().filter_map(table).collect())
+            Ok(self
+                .server
+                .lock()
+                .await
+                .rows(sql, &[])
+                .await?
+                .into_iter()
+                .filter_map(table)
+                .collect())
         })
     }
 
     fn describe<'a>(&'a mut self, table: &'a TableName) -> Step<'a, Option<Table>> {
-        Box::pin(async move { super::unless_missing(self.server.lock().await.describe(table).await) })
+        Box::pin(
+            async move { super::unless_missing(self.server.lock().await.describe(table).await) },
+        )
     }
 
     fn query<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, Vec<Row>> {
-        Box::pin(async move { self.server.lock().await.rows(&statement.sql, &statement.parameters).await })
+        Box::pin(async move {
+            self.server
+                .lock()
+                .await
+                .rows(&statement.sql, &statement.parameters)
+                .await
+        })
     }
 
     fn read<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, RowStream> {
         Box::pin(async move {
-            let (mut server, statement) = (Arc::clone(&self.server).lock_owned().await, statement.clone());
+            let (mut server, statement) = (
+                Arc::clone(&self.server).lock_owned().await,
+                statement.clone(),
+            );
             let ((sender, parts), (begun, columns)) = (mpsc::channel(1), oneshot::channel());
-            tokio::spawn(async move { Part::finish(server.fetch(statement, begun, &sender), &sender).await });
+            tokio::spawn(async move {
+                Part::finish(server.fetch(statement, begun, &sender), &sender).await
+            });
             let mut stream = RowStream::new(Vec::new(), parts);
             match columns.await {
                 Ok(columns) => stream.columns = columns,
@@ -198,7 +272,10 @@ impl Database for Connection {
         Box::pin(async move {
             let mut server = self.server.lock().await;
             let outcome = server.write(planned_for, writes).await;
-            if outcome.as_ref().is_err_and(|error| error.class != ErrorClass::Unavailable) {
+            if outcome
+                .as_ref()
+                .is_err_and(|error| error.class != ErrorClass::Unavailable)
+            {
                 server.run("ROLLBACK").await?;
             }
             outcome
@@ -230,5 +307,8 @@ fn explain(error: &mysql_async::Error, place: &str) -> Error {
         1118 | 1267 | 1300 | 3854 | 3988 | 1526 | 1369 | 3819 | 1644 => ErrorClass::Data,
         _ => Error::class_of_state(&reply.state).unwrap_or(ErrorClass::Statement),
     };
-    Error { class, message: format!("the database says: {}", reply.message) }
+    Error {
+        class,
+        message: format!("the database says: {}", reply.message),
+    }
 }

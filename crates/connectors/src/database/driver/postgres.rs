@@ -47,9 +47,17 @@ struct Server {
 
 impl Connection {
     pub(super) async fn open(address: &Address) -> Result<Self, Error> {
-        let (session, is_read_only) =
-            (login::connect(address, false).await?, address.flag("readOnly") == Some(true));
-        Ok(Self { server: Arc::new(Mutex::new(Server { session, types: Types::default(), is_read_only })) })
+        let (session, is_read_only) = (
+            login::connect(address, false).await?,
+            address.flag("readOnly") == Some(true),
+        );
+        Ok(Self {
+            server: Arc::new(Mutex::new(Server {
+                session,
+                types: Types::default(),
+                is_read_only,
+            })),
+        })
     }
 }
 
@@ -57,11 +65,22 @@ impl Server {
     async fn rows(&mut self, sql: &str, parameters: &[Cell]) -> Result<Vec<Row>, Error> {
         self.session.statement(sql, parameters)?;
         let result = self.session.run().await?.pop().unwrap_or_default();
-        result.rows.iter().map(|row| cells(&result.fields, row)).collect()
+        result
+            .rows
+            .iter()
+            .map(|row| cells(&result.fields, row))
+            .collect()
     }
 
     fn begin(&mut self) -> Result<(), Error> {
-        self.session.statement(if self.is_read_only { "BEGIN READ ONLY" } else { "BEGIN" }, &[])
+        self.session.statement(
+            if self.is_read_only {
+                "BEGIN READ ONLY"
+            } else {
+                "BEGIN"
+            },
+            &[],
+        )
     }
 
     /// Commits the transaction, or rolls it back after an error.
@@ -102,49 +121,94 @@ impl Server {
             UNION ALL SELECT 'unique', i.indexrelid, a.attname, a.attnum FROM pg_catalog.pg_index i JOIN pg_catalog.pg_attribute a \
             ON a.attrelid = i.indrelid AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]) WHERE i.indrelid = $1::regclass \
             AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL ORDER BY 1, 2, 4";
-        let name = Quoting { dialect: Dialect::Postgres, always: true }.table(table);
+        let name = Quoting {
+            dialect: Dialect::Postgres,
+            always: true,
+        }
+        .table(table);
         // Without running it, this needs no right to read.
         self.session.parse(&format!("SELECT * FROM {name}"))?;
         self.session.describe()?;
-        self.session.statement(FACTS, &[Cell::Text(name.as_str().into())])?;
+        self.session
+            .statement(FACTS, &[Cell::Text(name.as_str().into())])?;
         let mut results = self.session.run().await?;
-        let (facts, all) = (results.pop().unwrap_or_default(), results.pop().unwrap_or_default());
+        let (facts, all) = (
+            results.pop().unwrap_or_default(),
+            results.pop().unwrap_or_default(),
+        );
         let (mut filled, mut generated, mut keys) = (HashSet::new(), None, Vec::new());
         for row in &facts.rows {
-            let [fact, index, column, _] = &cells(&facts.fields, row)?[..] else { continue };
+            let [fact, index, column, _] = &cells(&facts.fields, row)?[..] else {
+                continue;
+            };
             match &*fact.to_string() {
                 "filled" => drop(filled.insert(column.to_string())),
                 "generated" => drop(generated.get_or_insert(column.to_string())),
                 _ => keys.push(vec![index.clone(), column.clone()]),
             }
         }
-        let columns = self.columns(&all.fields, |field| filled.contains(&field.name)).await?;
+        let columns = self
+            .columns(&all.fields, |field| filled.contains(&field.name))
+            .await?;
         let unique = super::unique_keys(&keys);
-        let element = |field: &Field| Some((field.name.clone(), arrays::element_type(field.type_id)?));
-        let (element_types, max_name_bytes) =
-            (all.fields.iter().filter_map(element).collect_map(), Some(MAX_NAME_BYTES));
-        Ok(Table { columns, unique, generated, max_name_bytes, element_types, ..Table::default() })
+        let element =
+            |field: &Field| Some((field.name.clone(), arrays::element_type(field.type_id)?));
+        let (element_types, max_name_bytes) = (
+            all.fields.iter().filter_map(element).collect_map(),
+            Some(MAX_NAME_BYTES),
+        );
+        Ok(Table {
+            columns,
+            unique,
+            generated,
+            max_name_bytes,
+            element_types,
+            ..Table::default()
+        })
     }
 
     /// Begins a transaction with a portal for the statement.
-    async fn open_portal(&mut self, statement: &Statement) -> Result<(Vec<Field>, Vec<Column>), Error> {
+    async fn open_portal(
+        &mut self,
+        statement: &Statement,
+    ) -> Result<(Vec<Field>, Vec<Column>), Error> {
         self.begin()?;
         self.session.statement(
-            &format!("SELECT pg_catalog.pg_try_advisory_xact_lock_shared({0}, {0})", super::READER_LOCK),
+            &format!(
+                "SELECT pg_catalog.pg_try_advisory_xact_lock_shared({0}, {0})",
+                super::READER_LOCK
+            ),
             &[],
         )?;
         self.session.parse(&statement.sql)?;
         self.session.describe()?;
         self.session.bind(PORTAL, &statement.parameters)?;
-        let fields = self.session.run().await?.into_iter().nth(1).unwrap_or_default().fields;
+        let fields = self
+            .session
+            .run()
+            .await?
+            .into_iter()
+            .nth(1)
+            .unwrap_or_default()
+            .fields;
         // Only the columns of tables are known not to be null.
-        let tables: Vec<String> = fields.iter().map(|field| field.origin.0.to_string()).collect();
-        let sql =
-            "SELECT attrelid, attnum FROM pg_catalog.pg_attribute WHERE attnotnull AND attrelid = ANY ($1)";
-        let filled = self.rows(sql, &[Cell::Text(format!("{{{}}}", tables.join(",")).into())]).await?;
+        let tables: Vec<String> = fields
+            .iter()
+            .map(|field| field.origin.0.to_string())
+            .collect();
+        let sql = "SELECT attrelid, attnum FROM pg_catalog.pg_attribute WHERE attnotnull AND attrelid = ANY ($1)";
+        let filled = self
+            .rows(
+                sql,
+                &[Cell::Text(format!("{{{}}}", tables.join(",")).into())],
+            )
+            .await?;
         let is_filled = |field: &Field| {
             filled.iter().any(|row| {
-                *row == [Cell::Integer(field.origin.0.into()), Cell::Integer(field.origin.1.into())]
+                *row == [
+                    Cell::Integer(field.origin.0.into()),
+                    Cell::Integer(field.origin.1.into()),
+                ]
             })
         };
         let columns = self.columns(&fields, is_filled).await?;
@@ -174,13 +238,21 @@ impl Server {
                     Event::Ready => break,
                 }
             }
-            count = if started.elapsed() < QUICK_FETCH { count * 2 } else { count / 2 }
-                .clamp(FIRST_FETCH_ROWS, MAX_FETCH_ROWS);
+            count = if started.elapsed() < QUICK_FETCH {
+                count * 2
+            } else {
+                count / 2
+            }
+            .clamp(FIRST_FETCH_ROWS, MAX_FETCH_ROWS);
         }
         Ok(part)
     }
 
-    async fn write(&mut self, planned_for: &[(&TableName, &Table)], writes: &[Write]) -> Result<(), Error> {
+    async fn write(
+        &mut self,
+        planned_for: &[(&TableName, &Table)],
+        writes: &[Write],
+    ) -> Result<(), Error> {
         self.begin()?;
         for (name, table) in planned_for {
             if self.describe(name).await? != **table {
@@ -188,7 +260,12 @@ impl Server {
             }
         }
         let mut parsed = "";
-        for Write { sql, parameters, arrays } in writes {
+        for Write {
+            sql,
+            parameters,
+            arrays,
+        } in writes
+        {
             if std::mem::replace(&mut parsed, sql) != sql {
                 self.session.parse(sql)?;
             }
@@ -202,7 +279,8 @@ impl Server {
             let column = |(at, element): (usize, &_)| {
                 arrays::encode(*element, parameters.iter().map(move |row| &row[at]))
             };
-            self.session.bind_arrays(&arrays.iter().enumerate().map(column).collect::<Vec<_>>())?;
+            self.session
+                .bind_arrays(&arrays.iter().enumerate().map(column).collect::<Vec<_>>())?;
             self.execute().await?;
         }
         self.session.run().await.map(drop)
@@ -233,18 +311,33 @@ impl Database for Connection {
             let table = |row: Row| {
                 let [catalog, schema, name, kind] = row.try_into().ok()?;
                 let (catalog, schema) = (Some(catalog.to_string()), Some(schema.to_string()));
-                Some((TableName { catalog, schema, name: name.to_string() }, kind.to_string()))
+                Some((
+                    TableName {
+                        catalog,
+                        schema,
+                        name: name.to_string(),
+                    },
+                    kind.to_string(),
+                ))
             };
             Ok(rows.into_iter().filter_map(table).collect())
         })
     }
 
     fn describe<'a>(&'a mut self, table: &'a TableName) -> Step<'a, Option<Table>> {
-        Box::pin(async move { super::unless_missing(self.server.lock().await.describe(table).await) })
+        Box::pin(
+            async move { super::unless_missing(self.server.lock().await.describe(table).await) },
+        )
     }
 
     fn query<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, Vec<Row>> {
-        Box::pin(async move { self.server.lock().await.rows(&statement.sql, &statement.parameters).await })
+        Box::pin(async move {
+            self.server
+                .lock()
+                .await
+                .rows(&statement.sql, &statement.parameters)
+                .await
+        })
     }
 
     fn read<'a>(&'a mut self, statement: &'a Statement) -> Step<'a, RowStream> {
@@ -291,11 +384,16 @@ impl Database for Connection {
 fn cells(fields: &[Field], row: &DataRow) -> Result<Row, Error> {
     let mut cells = Vec::with_capacity(fields.len());
     for (field, range) in fields.iter().zip(row.ranges()) {
-        let cell = range.map_or(Some(Cell::Null), |range| columns::decode(field.type_id, &row.0, range));
+        let cell = range.map_or(Some(Cell::Null), |range| {
+            columns::decode(field.type_id, &row.0, range)
+        });
         cells.push(cell.ok_or_else(|| Error {
             // The rest of the response is unread, so the connection cannot be used again.
             class: ErrorClass::Unavailable,
-            message: format!("a value of the column `{}` does not have the form of its type", field.name),
+            message: format!(
+                "a value of the column `{}` does not have the form of its type",
+                field.name
+            ),
         })?);
     }
     Ok(cells)

@@ -35,16 +35,20 @@ impl Connection {
         let (jobs, queue) = channel::<Job>();
         let (opened, result) = oneshot::channel();
         let (file, shown) = (address.database.clone(), place.clone());
-        let mut flags =
-            OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_URI | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let mut flags = OpenFlags::SQLITE_OPEN_READ_WRITE
+            | OpenFlags::SQLITE_OPEN_URI
+            | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         flags.set(OpenFlags::SQLITE_OPEN_CREATE, create);
-        let busy_timeout =
-            address.parameter("busy_timeout").unwrap_or("5000").parse().map_err(|_| Error {
+        let busy_timeout = address
+            .parameter("busy_timeout")
+            .unwrap_or("5000")
+            .parse()
+            .map_err(|_| Error {
                 class: ErrorClass::Statement,
                 message: "busy_timeout is not a number of milliseconds".to_owned(),
             })?;
-        let pragmas =
-            ["foreign_keys", "query_only"].map(|name| address.flag(name).map(|is_on| (name, is_on)));
+        let pragmas = ["foreign_keys", "query_only"]
+            .map(|name| address.flag(name).map(|is_on| (name, is_on)));
         let work = move || {
             let open = || {
                 let connection = rusqlite::Connection::open_with_flags(&file, flags)?;
@@ -66,7 +70,10 @@ impl Connection {
             class: ErrorClass::Unavailable,
             message: format!("no thread for SQLite: {error}"),
         };
-        thread::Builder::new().name("sqlite".to_owned()).spawn(work).map_err(failed)?;
+        thread::Builder::new()
+            .name("sqlite".to_owned())
+            .spawn(work)
+            .map_err(failed)?;
         result.await.map_err(|_| gone(&place))??;
         Ok(Self { jobs, place })
     }
@@ -78,13 +85,21 @@ impl Connection {
     ) -> Result<T, Error> {
         let (sender, result) = oneshot::channel();
         let job = move |connection: &mut rusqlite::Connection| drop(sender.send(job(connection)));
-        self.jobs.send(Box::new(job)).map_err(|_| gone(&self.place))?;
-        result.await.map_err(|_| gone(&self.place))?.map_err(|error| explain(&error, &self.place))
+        self.jobs
+            .send(Box::new(job))
+            .map_err(|_| gone(&self.place))?;
+        result
+            .await
+            .map_err(|_| gone(&self.place))?
+            .map_err(|error| explain(&error, &self.place))
     }
 }
 
 fn gone(place: &str) -> Error {
-    Error { class: ErrorClass::Unavailable, message: format!("{place} was closed") }
+    Error {
+        class: ErrorClass::Unavailable,
+        message: format!("{place} was closed"),
+    }
 }
 
 impl Database for Connection {
@@ -110,9 +125,14 @@ impl Database for Connection {
         Box::pin(self.run(move |connection| {
             let mut statement = connection.prepare(&sql)?;
             let count = statement.column_count();
-            let row =
-                |row: &rusqlite::Row<'_>| (0..count).map(|index| Ok(plain(row.get_ref(index)?))).collect();
-            statement.query_map(params_from_iter(parameters.iter().map(Parameter)), row)?.collect()
+            let row = |row: &rusqlite::Row<'_>| {
+                (0..count)
+                    .map(|index| Ok(plain(row.get_ref(index)?)))
+                    .collect()
+            };
+            statement
+                .query_map(params_from_iter(parameters.iter().map(Parameter)), row)?
+                .collect()
         }))
     }
 
@@ -127,9 +147,12 @@ impl Database for Connection {
                 let mut statement = connection.prepare(&sql)?;
                 // Columns without a declared type take that of the first value.
                 let found = {
-                    let mut rows = statement.query(params_from_iter(parameters.iter().map(Parameter)))?;
+                    let mut rows =
+                        statement.query(params_from_iter(parameters.iter().map(Parameter)))?;
                     let cells = |row: &rusqlite::Row<'_>| {
-                        (0..).map_while(|index| row.get_ref(index).ok().map(plain)).collect::<Row>()
+                        (0..)
+                            .map_while(|index| row.get_ref(index).ok().map(plain))
+                            .collect::<Row>()
                     };
                     let first = rows.next()?.map(cells);
                     drop(rows);
@@ -138,7 +161,8 @@ impl Database for Connection {
                 if let Some(begun) = begun.take() {
                     let _ = begun.send(Ok(found.clone()));
                 }
-                let mut rows = statement.query(params_from_iter(parameters.iter().map(Parameter)))?;
+                let mut rows =
+                    statement.query(params_from_iter(parameters.iter().map(Parameter)))?;
                 let mut part = Part::default();
                 while let Some(row) = rows.next()? {
                     let cells = (0..found.len()).map(|index| Ok(plain(row.get_ref(index)?)));
@@ -161,8 +185,13 @@ impl Database for Connection {
             }
         };
         Box::pin(async move {
-            self.jobs.send(Box::new(job)).map_err(|_| gone(&self.place))?;
-            Ok(RowStream::new(columns.await.map_err(|_| gone(&self.place))??, parts))
+            self.jobs
+                .send(Box::new(job))
+                .map_err(|_| gone(&self.place))?;
+            Ok(RowStream::new(
+                columns.await.map_err(|_| gone(&self.place))??,
+                parts,
+            ))
         })
     }
 
@@ -177,8 +206,10 @@ impl Database for Connection {
         writes: &'a [Write],
     ) -> Step<'a, ()> {
         let writes = writes.to_vec();
-        let planned_for: Vec<_> =
-            planned_for.iter().map(|(name, table)| ((*name).clone(), (*table).clone())).collect();
+        let planned_for: Vec<_> = planned_for
+            .iter()
+            .map(|(name, table)| ((*name).clone(), (*table).clone()))
+            .collect();
         let written = self.run(move |connection| {
             // It takes the lock at once, so that it cannot fail half way because another one writes.
             let transaction =
@@ -200,37 +231,65 @@ impl Database for Connection {
     }
 }
 
-fn describe(connection: &rusqlite::Connection, table: &TableName) -> rusqlite::Result<Option<Table>> {
-    let quoted = Quoting { dialect: Dialect::Sqlite, always: true }.table(table);
+fn describe(
+    connection: &rusqlite::Connection,
+    table: &TableName,
+) -> rusqlite::Result<Option<Table>> {
+    let quoted = Quoting {
+        dialect: Dialect::Sqlite,
+        always: true,
+    }
+    .table(table);
     let texts = |sql: &str, name: &str| {
         let mut statement = connection.prepare(sql)?;
-        statement.query_map([name], |row| row.get::<_, String>(0))?.collect::<rusqlite::Result<Vec<_>>>()
+        statement
+            .query_map([name], |row| row.get::<_, String>(0))?
+            .collect::<rusqlite::Result<Vec<_>>>()
     };
     if texts("SELECT name FROM pragma_table_info(?)", &table.name)?.is_empty() {
         return Ok(None);
     }
-    let columns = columns(&connection.prepare(&format!("SELECT * FROM {quoted}"))?, None);
-    let primary = texts("SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk", &table.name)?;
+    let columns = columns(
+        &connection.prepare(&format!("SELECT * FROM {quoted}"))?,
+        None,
+    );
+    let primary = texts(
+        "SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk",
+        &table.name,
+    )?;
     let mut unique = Vec::new();
     let whole = "SELECT name FROM pragma_index_list(?) WHERE \"unique\" = 1 AND partial = 0";
     for index in texts(whole, &table.name)? {
-        unique.push(texts("SELECT coalesce(name, '') FROM pragma_index_info(?)", &index)?);
+        unique.push(texts(
+            "SELECT coalesce(name, '') FROM pragma_index_info(?)",
+            &index,
+        )?);
     }
     // A single INTEGER PRIMARY KEY is the number that SQLite gives to each row.
     let generated = match primary.as_slice() {
-        [only] => columns.iter().find(|column| column.name == *only && column.kind == Kind::Int64),
+        [only] => columns
+            .iter()
+            .find(|column| column.name == *only && column.kind == Kind::Int64),
         _ => None,
     };
     let generated = generated.map(|column| column.name.clone());
     if !primary.is_empty() {
         unique.push(primary);
     }
-    Ok(Some(Table { columns, unique, generated, ..Table::default() }))
+    Ok(Some(Table {
+        columns,
+        unique,
+        generated,
+        ..Table::default()
+    }))
 }
 
 fn explain(error: &rusqlite::Error, place: &str) -> Error {
     let duplicate = error.sqlite_error().is_some_and(|error| {
-        matches!(error.extended_code.get(), ffi::SQLITE_CONSTRAINT_UNIQUE | ffi::SQLITE_CONSTRAINT_PRIMARYKEY)
+        matches!(
+            error.extended_code.get(),
+            ffi::SQLITE_CONSTRAINT_UNIQUE | ffi::SQLITE_CONSTRAINT_PRIMARYKEY
+        )
     });
     let class = match error.sqlite_error_code() {
         _ if duplicate => ErrorClass::Duplicate,
@@ -241,7 +300,10 @@ fn explain(error: &rusqlite::Error, place: &str) -> Error {
         }
         _ => ErrorClass::Statement,
     };
-    Error { class, message: format!("SQLite says of {place}: {error}") }
+    Error {
+        class,
+        message: format!("SQLite says of {place}: {error}"),
+    }
 }
 
 struct Parameter<'a>(&'a Cell);
@@ -271,10 +333,16 @@ fn columns(statement: &rusqlite::Statement<'_>, first: Option<&Row>) -> Vec<Colu
             _ => Kind::String,
         });
         // The number of a row is never null, though nobody declares it so.
-        let number = column.decl_type().is_some_and(|declared| declared.eq_ignore_ascii_case("INTEGER"));
+        let number = column
+            .decl_type()
+            .is_some_and(|declared| declared.eq_ignore_ascii_case("INTEGER"));
         let about = statement.column_metadata(index).ok().flatten();
         let filled = about.is_some_and(|(.., filled, primary, _)| filled || primary && number);
-        Column { name: column.name().to_owned(), kind, optional: !filled }
+        Column {
+            name: column.name().to_owned(),
+            kind,
+            optional: !filled,
+        }
     };
     statement.columns().enumerate().map(column).collect()
 }
@@ -283,7 +351,10 @@ fn columns(statement: &rusqlite::Statement<'_>, first: Option<&Row>) -> Vec<Colu
 fn kind(declared: &str) -> Kind {
     let upper = declared.to_ascii_uppercase();
     let (name, digits) = upper.split_once('(').unwrap_or((&upper, ""));
-    let mut digits = digits.trim_end_matches(')').split(',').map(|number| number.trim().parse().unwrap_or(0));
+    let mut digits = digits
+        .trim_end_matches(')')
+        .split(',')
+        .map(|number| number.trim().parse().unwrap_or(0));
     match name.trim() {
         "BOOLEAN" | "BOOL" => Kind::Boolean,
         "TINYINT" => Kind::Int8,
@@ -292,11 +363,17 @@ fn kind(declared: &str) -> Kind {
         "TIME" => Kind::Time,
         "DATETIME" | "TIMESTAMP" => Kind::Timestamp { zoned: false },
         "JSON" => Kind::Json,
-        "DECIMAL" | "NUMERIC" | "NUMBER" => {
-            Kind::Numeric { precision: digits.next().unwrap_or(0), scale: digits.next().unwrap_or(0) }
-        }
+        "DECIMAL" | "NUMERIC" | "NUMBER" => Kind::Numeric {
+            precision: digits.next().unwrap_or(0),
+            scale: digits.next().unwrap_or(0),
+        },
         name if name.contains("INT") => Kind::Int64,
-        name if ["REAL", "FLOA", "DOUB"].iter().any(|part| name.contains(part)) => Kind::Float64,
+        name if ["REAL", "FLOA", "DOUB"]
+            .iter()
+            .any(|part| name.contains(part)) =>
+        {
+            Kind::Float64
+        }
         name if ["BLOB", "BINARY"].iter().any(|part| name.contains(part)) => Kind::Bytes,
         _ => Kind::String,
     }
@@ -321,8 +398,20 @@ mod tests {
         for (declared, expected) in [
             ("INTEGER", Kind::Int64),
             ("varchar(20)", Kind::String),
-            ("DECIMAL(10, 2)", Kind::Numeric { precision: 10, scale: 2 }),
-            ("NUMERIC", Kind::Numeric { precision: 0, scale: 0 }),
+            (
+                "DECIMAL(10, 2)",
+                Kind::Numeric {
+                    precision: 10,
+                    scale: 2,
+                },
+            ),
+            (
+                "NUMERIC",
+                Kind::Numeric {
+                    precision: 0,
+                    scale: 0,
+                },
+            ),
             ("UNSIGNED BIG INT", Kind::Int64),
             ("DATETIME", Kind::Timestamp { zoned: false }),
             ("double precision", Kind::Float64),

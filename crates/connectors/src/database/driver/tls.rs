@@ -54,21 +54,28 @@ impl Tls {
         let (mut store, mut named) = (RootCertStore::empty(), Vec::new());
         if verification != Verification::None {
             named = roots.map(certificates).transpose()?.unwrap_or_default();
-            let all =
-                if roots.is_some() { named.clone() } else { rustls_native_certs::load_native_certs().certs };
+            let all = if roots.is_some() {
+                named.clone()
+            } else {
+                rustls_native_certs::load_native_certs().certs
+            };
             store.add_parsable_certificates(all);
         }
-        let verifier =
-            Verifier { verification, store, named, algorithms: provider.signature_verification_algorithms };
+        let verifier = Verifier {
+            verification,
+            store,
+            named,
+            algorithms: provider.signature_verification_algorithms,
+        };
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("ring has the ciphers of TLS 1.2 and 1.3")
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         let config = match identity {
-            Some((certificate, key)) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(
-                client_identity(certificate, key)?,
-            ))),
+            Some((certificate, key)) => builder.with_client_cert_resolver(Arc::new(
+                SingleCertAndKey::from(client_identity(certificate, key)?),
+            )),
             None => builder.with_no_client_auth(),
         };
         Ok(Self(Arc::new(config).into()))
@@ -90,9 +97,14 @@ fn certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
         return Ok(vec![bytes.into()]);
     }
     let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    let found: Vec<_> =
-        CertificateDer::pem_slice_iter(text).collect::<Result<_, _>>().map_err(|error| failed(&error))?;
-    if found.is_empty() { Err(failed(&"the file has none in PEM or DER")) } else { Ok(found) }
+    let found: Vec<_> = CertificateDer::pem_slice_iter(text)
+        .collect::<Result<_, _>>()
+        .map_err(|error| failed(&error))?;
+    if found.is_empty() {
+        Err(failed(&"the file has none in PEM or DER"))
+    } else {
+        Ok(found)
+    }
 }
 
 /// pgjdbc wants the key in DER, and libpq in PEM. Whether it belongs to the certificate is for the server to say.
@@ -119,7 +131,10 @@ struct Verifier {
 impl Verifier {
     /// Whether the certificate is one of the named ones, or is of version 1 and signed by one.
     fn is_named(&self, der: &CertificateDer<'_>, certificate: &CertificateFields<'_>) -> bool {
-        let mut issuers = self.named.iter().filter_map(|named| CertificateFields::parse(named)?.as_issuer());
+        let mut issuers = self
+            .named
+            .iter()
+            .filter_map(|named| CertificateFields::parse(named)?.as_issuer());
         self.named.iter().any(|named| named == der)
             || certificate.is_version_1
                 && issuers.any(|issuer| certificate.is_issued_by(&issuer, &self.algorithms))
@@ -153,7 +168,9 @@ impl ServerCertVerifier for Verifier {
         if self.is_named(der, &certificate) {
             certificate.check_validity(now)?;
         } else {
-            let parsed = parsed.as_ref().map_err(|_| CertificateError::UnknownIssuer)?;
+            let parsed = parsed
+                .as_ref()
+                .map_err(|_| CertificateError::UnknownIssuer)?;
             verify_server_cert_signed_by_trust_anchor(
                 parsed,
                 &self.store,
@@ -162,8 +179,12 @@ impl ServerCertVerifier for Verifier {
                 self.algorithms.all,
             )?;
         }
-        if self.verification == Verification::Host && !has_common_name(&certificate, &name.to_str()) {
-            verify_server_name(&parsed.map_err(|_| CertificateError::NotValidForName)?, name)?;
+        if self.verification == Verification::Host && !has_common_name(&certificate, &name.to_str())
+        {
+            verify_server_name(
+                &parsed.map_err(|_| CertificateError::NotValidForName)?,
+                name,
+            )?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -184,7 +205,10 @@ impl ServerCertVerifier for Verifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
         use SignatureScheme::{RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512};
-        if matches!(signed.scheme, RSA_PKCS1_SHA256 | RSA_PKCS1_SHA384 | RSA_PKCS1_SHA512) {
+        if matches!(
+            signed.scheme,
+            RSA_PKCS1_SHA256 | RSA_PKCS1_SHA384 | RSA_PKCS1_SHA512
+        ) {
             return Err(rustls::PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into());
         }
         self.verify_signature(message, der, signed)
@@ -197,12 +221,15 @@ impl ServerCertVerifier for Verifier {
 
 /// Whether the common name is that of a host. It counts only if there are no alternative names.
 fn has_common_name(certificate: &CertificateFields<'_>, host: &str) -> bool {
-    certificate.only_name().is_some_and(|name| match (name.strip_prefix("*."), host.split_once('.')) {
-        // No wildcard stands for a part of an IP address.
-        (Some(domain), Some((_, own))) => {
-            !host.ends_with(|last: char| last.is_ascii_digit()) && domain.eq_ignore_ascii_case(own)
+    certificate.only_name().is_some_and(|name| {
+        match (name.strip_prefix("*."), host.split_once('.')) {
+            // No wildcard stands for a part of an IP address.
+            (Some(domain), Some((_, own))) => {
+                !host.ends_with(|last: char| last.is_ascii_digit())
+                    && domain.eq_ignore_ascii_case(own)
+            }
+            _ => name.eq_ignore_ascii_case(host),
         }
-        _ => name.eq_ignore_ascii_case(host),
     })
 }
 
@@ -212,11 +239,21 @@ mod tests {
     use rcgen::{CertificateParams, DnType, KeyPair};
 
     fn self_signed(common_name: &str, alternatives: &[&str]) -> Vec<u8> {
-        let mut params =
-            CertificateParams::new(alternatives.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>())
-                .unwrap();
-        params.distinguished_name.push(DnType::CommonName, common_name);
-        params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
+        let mut params = CertificateParams::new(
+            alternatives
+                .iter()
+                .map(|name| (*name).to_owned())
+                .collect::<Vec<_>>(),
+        )
+        .unwrap();
+        params
+            .distinguished_name
+            .push(DnType::CommonName, common_name);
+        params
+            .self_signed(&KeyPair::generate().unwrap())
+            .unwrap()
+            .der()
+            .to_vec()
     }
 
     #[test]

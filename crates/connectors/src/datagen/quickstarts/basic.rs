@@ -2,8 +2,8 @@
 
 use super::{
     Generator::{
-        self, Address, Cents, Count, Double, InTurn, Int, Lists, Long, Maps, NumberInTurn, Numbered, OneOf,
-        Round, Struct, Text,
+        self, Address, Cents, Count, Double, InTurn, Int, Lists, Long, Maps, NumberInTurn,
+        Numbered, OneOf, Round, Struct, Text,
     },
     Quickstart,
 };
@@ -47,11 +47,17 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
             ("_time", Count(1, 10)),
             ("request", OneOf(PATHS)),
             ("status", OneOf(&["200", "302", "404", "405", "406", "407"])),
-            ("bytes", OneOf(&["278", "1289", "2048", "4006", "4096", "14096"])),
+            (
+                "bytes",
+                OneOf(&["278", "1289", "2048", "4006", "4096", "14096"]),
+            ),
             ("referrer", OneOf(&["-"])),
             (
                 "agent",
-                OneOf(&["Mozilla/5.0 (X11; Linux x86_64)", "Mozilla/5.0 (compatible; ExampleBot/1.0)"]),
+                OneOf(&[
+                    "Mozilla/5.0 (X11; Linux x86_64)",
+                    "Mozilla/5.0 (compatible; ExampleBot/1.0)",
+                ]),
             ),
         ],
     },
@@ -59,7 +65,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         name: "clickstream_codes",
         record: "clickstream.codes",
         key: 0,
-        fields: &[("code", NumberInTurn(CODES)), ("definition", InTurn(DEFINITIONS))],
+        fields: &[
+            ("code", NumberInTurn(CODES)),
+            ("definition", InTurn(DEFINITIONS)),
+        ],
     },
     Quickstart {
         name: "clickstream_users",
@@ -69,9 +78,29 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
             ("user_id", Round(1, 40)),
             ("username", Numbered("user", 1, 40)),
             ("registered_at", A_YEAR),
-            ("first_name", OneOf(&["Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret"])),
-            ("last_name", OneOf(&["Hill", "Jones", "Meyer", "Miller", "Rossi", "Sato", "Silva", "Smith"])),
-            ("city", OneOf(&["Berlin", "Frankfurt", "London", "New York", "Palo Alto", "Raleigh"])),
+            (
+                "first_name",
+                OneOf(&[
+                    "Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret",
+                ]),
+            ),
+            (
+                "last_name",
+                OneOf(&[
+                    "Hill", "Jones", "Meyer", "Miller", "Rossi", "Sato", "Silva", "Smith",
+                ]),
+            ),
+            (
+                "city",
+                OneOf(&[
+                    "Berlin",
+                    "Frankfurt",
+                    "London",
+                    "New York",
+                    "Palo Alto",
+                    "Raleigh",
+                ]),
+            ),
             ("level", OneOf(&["Gold", "Platinum", "Silver"])),
         ],
     },
@@ -101,7 +130,11 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         name: "pageviews",
         record: "ksql.pageviews",
         key: 0,
-        fields: &[("viewtime", Count(1, 10)), ("userid", USER), ("pageid", Numbered("Page_", 1, 99))],
+        fields: &[
+            ("viewtime", Count(1, 10)),
+            ("userid", USER),
+            ("pageid", Numbered("Page_", 1, 99)),
+        ],
     },
     Quickstart {
         name: "ratings",
@@ -114,7 +147,16 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
             ("route_id", Int(1, 10_000)),
             ("rating_time", Count(1, 10)),
             ("channel", OneOf(&["android", "iOS", "iOS-test", "web"])),
-            ("message", OneOf(&["thank you", "it was late", "meh", "would fly again", "the food was cold"])),
+            (
+                "message",
+                OneOf(&[
+                    "thank you",
+                    "it was late",
+                    "meh",
+                    "would fly again",
+                    "the food was cold",
+                ]),
+            ),
         ],
     },
     Quickstart {
@@ -125,9 +167,16 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
             ("id", Round(1, 40)),
             (
                 "name",
-                InTurn(&["Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret", "Radia"]),
+                InTurn(&[
+                    "Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret", "Radia",
+                ]),
             ),
-            ("city", InTurn(&["Berlin", "Lagos", "Lima", "Mumbai", "Osaka", "Paris", "Toronto"])),
+            (
+                "city",
+                InTurn(&[
+                    "Berlin", "Lagos", "Lima", "Mumbai", "Osaka", "Paris", "Toronto",
+                ]),
+            ),
             ("level", OneOf(&["Bronze", "Silver", "Gold"])),
         ],
     },
@@ -138,7 +187,12 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         fields: &[
             ("order_id", Count(1000, 1)),
             ("customer_id", Int(1, 40)),
-            ("item", OneOf(&["coffee", "grinder", "kettle", "mug", "scale", "tea", "teapot"])),
+            (
+                "item",
+                OneOf(&[
+                    "coffee", "grinder", "kettle", "mug", "scale", "tea", "teapot",
+                ]),
+            ),
             ("quantity", Int(1, 5)),
             ("price", Cents(250, 4999)),
         ],
@@ -150,7 +204,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         fields: &[
             ("side", OneOf(&["BUY", "SELL"])),
             ("quantity", Int(1, 5000)),
-            ("symbol", OneOf(&["ZBZX", "ZJZZT", "ZTEST", "ZVV", "ZVZZT", "ZWZZT", "ZXZZT"])),
+            (
+                "symbol",
+                OneOf(&["ZBZX", "ZJZZT", "ZTEST", "ZVV", "ZVZZT", "ZWZZT", "ZXZZT"]),
+            ),
             ("price", Int(5, 1000)),
             ("account", OneOf(&["ABC123", "LMN456", "XYZ789"])),
             ("userid", USER),
@@ -160,7 +217,12 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         name: "users",
         record: "ksql.users",
         key: 1,
-        fields: &[("registertime", A_YEAR), ("userid", USER), ("regionid", REGION), ("gender", GENDER)],
+        fields: &[
+            ("registertime", A_YEAR),
+            ("userid", USER),
+            ("regionid", REGION),
+            ("gender", GENDER),
+        ],
     },
     Quickstart {
         name: "users_",
@@ -173,7 +235,12 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
             ("gender", GENDER),
             (
                 "interests",
-                Lists(&[&["Game", "News"], &["Game", "Sport"], &["News", "Movies"], &["News", "Travel"]]),
+                Lists(&[
+                    &["Game", "News"],
+                    &["Game", "Sport"],
+                    &["News", "Movies"],
+                    &["News", "Travel"],
+                ]),
             ),
             (
                 "contactinfo",

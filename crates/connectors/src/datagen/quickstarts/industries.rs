@@ -5,8 +5,8 @@
 
 use super::{
     Generator::{
-        self, Address, Array, Cents, Count, CountDouble, CountInt, Day, Double, Id, InTurn, Int, Long, Money,
-        OneOf, Pattern, Round, Struct, Text, Timestamp,
+        self, Address, Array, Cents, Count, CountDouble, CountInt, Day, Double, Id, InTurn, Int,
+        Long, Money, OneOf, Pattern, Round, Struct, Text, Timestamp,
     },
     Quickstart,
     basic::USER,
@@ -17,17 +17,28 @@ type Fields = &'static [(&'static str, Generator)];
 const YEAR_2021: i64 = 1_609_459_200_000;
 const CLOCK: Generator = Timestamp(&Count(YEAR_2021, 100_000));
 const DAY: Generator = Day(18_000, 19_000);
-const FIRST_NAME: Generator =
-    InTurn(&["Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret", "Radia"]);
-const LAST_NAME: Generator = InTurn(&["Hill", "Jones", "Meyer", "Miller", "Rossi", "Sato", "Silva"]);
-const FULL_NAME: Generator = InTurn(&["Ada Hill", "Alan Meyer", "Grace Sato", "Ken Rossi", "Lynn Silva"]);
+const FIRST_NAME: Generator = InTurn(&[
+    "Ada", "Alan", "Barbara", "Edsger", "Grace", "Ken", "Lynn", "Margaret", "Radia",
+]);
+const LAST_NAME: Generator =
+    InTurn(&["Hill", "Jones", "Meyer", "Miller", "Rossi", "Sato", "Silva"]);
+const FULL_NAME: Generator = InTurn(&[
+    "Ada Hill",
+    "Alan Meyer",
+    "Grace Sato",
+    "Ken Rossi",
+    "Lynn Silva",
+]);
 const EMAIL: Generator = Pattern("??????@example.com");
 const WORD: Generator = Pattern("??????");
 const VEHICLE: Generator = Int(1000, 1049);
 const EMPLOYEE: Generator = Int(1000, 1099);
 const SHOE: Generator = Id(1, &Int(1, 50));
 const SHOE_CUSTOMER: Generator = Id(2, &Int(1, 50));
-const COORDINATES: Fields = &[("latitude", Double(37.0, 40.0)), ("longitude", Double(-122.0, -119.0))];
+const COORDINATES: Fields = &[
+    ("latitude", Double(37.0, 40.0)),
+    ("longitude", Double(-122.0, -119.0)),
+];
 const ENDPOINT: Fields = &[("ip", Address), ("port", Int(1024, 65_535))];
 const ORDER_LINE: Fields = &[
     ("product_id", Int(1, 100)),
@@ -55,7 +66,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         key: 0,
         fields: &[
             ("card_id", Round(1, 24)),
-            ("card_number", Long(4_000_000_000_000_000, 4_000_009_999_999_999)),
+            (
+                "card_number",
+                Long(4_000_000_000_000_000, 4_000_009_999_999_999),
+            ),
             ("cvv", Int(100, 999)),
             ("expiration_date", OneOf(&["03/29", "07/30", "11/31"])),
         ],
@@ -106,7 +120,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         key: 0,
         fields: &[
             ("id", Round(1000, 100)),
-            ("room_name", OneOf(&["Beginners", "League", "Masters", "Practice"])),
+            (
+                "room_name",
+                OneOf(&["Beginners", "League", "Masters", "Practice"]),
+            ),
             ("created_date", CLOCK),
         ],
     },
@@ -125,7 +142,11 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         name: "gaming_players",
         record: "gaming.gaming_players",
         key: 0,
-        fields: &[("player_id", Round(1001, 100)), ("player_name", FULL_NAME), ("ip", Address)],
+        fields: &[
+            ("player_id", Round(1001, 100)),
+            ("player_name", FULL_NAME),
+            ("ip", Address),
+        ],
     },
     Quickstart {
         name: "insurance_customer_activity",
@@ -134,7 +155,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         fields: &[
             ("activity_id", CountInt(1, 1)),
             ("customer_id", Int(1, 150)),
-            ("activity_type", OneOf(&["mobile_open", "new_account", "web_open"])),
+            (
+                "activity_type",
+                OneOf(&["mobile_open", "new_account", "web_open"]),
+            ),
             ("propensity_to_churn", Double(0.01, 1.0)),
             ("ip_address", Address),
         ],
@@ -160,7 +184,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         key: 0,
         fields: &[
             ("offer_id", Round(1, 5)),
-            ("offer_name", InTurn(&["home", "car", "life", "travel", "no_offer"])),
+            (
+                "offer_name",
+                InTurn(&["home", "car", "life", "travel", "no_offer"]),
+            ),
             ("offer_url", Pattern("https://example.com/offers/?????")),
         ],
     },
@@ -168,7 +195,11 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         name: "inventory",
         record: "ksql.inventory",
         key: 0,
-        fields: &[("id", Count(0, 1)), ("quantity", Count(0, 1)), ("productid", Count(0, 1))],
+        fields: &[
+            ("id", Count(0, 1)),
+            ("quantity", Count(0, 1)),
+            ("productid", Count(0, 1)),
+        ],
     },
     Quickstart {
         name: "payroll_bonus",
@@ -177,7 +208,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         fields: &[
             ("employee_id", EMPLOYEE),
             ("bonus", Int(10, 50)),
-            ("ts", Timestamp(&Long(YEAR_2021, YEAR_2021 + 365 * 86_400_000))),
+            (
+                "ts",
+                Timestamp(&Long(YEAR_2021, YEAR_2021 + 365 * 86_400_000)),
+            ),
         ],
     },
     Quickstart {
@@ -216,7 +250,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
             ("coupon_code", Int(1000, 2000)),
             ("date", DAY),
             ("status", OneOf(&["accepted"])),
-            ("order_lines", Array(4, &Struct("pizza_orders.order_line", ORDER_LINE))),
+            (
+                "order_lines",
+                Array(4, &Struct("pizza_orders.order_line", ORDER_LINE)),
+            ),
         ],
     },
     Quickstart {
@@ -260,7 +297,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         key: 0,
         fields: &[
             ("id", Count(0, 1)),
-            ("item_type", OneOf(&["book", "hat", "kettle", "lamp", "pillow", "umbrella"])),
+            (
+                "item_type",
+                OneOf(&["book", "hat", "kettle", "lamp", "pillow", "umbrella"]),
+            ),
             ("quantity", Long(1, 10)),
             ("price_per_unit", Money(1000, 5000)),
         ],
@@ -312,8 +352,16 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         key: 0,
         fields: &[
             ("id", Id(1, &Round(1, 50))),
-            ("brand", InTurn(&["Alder", "Birch", "Cedar", "Larch", "Maple"])),
-            ("name", InTurn(&["Hiker", "Loafer", "Runner", "Sandal", "Sprinter", "Walker", "Wader"])),
+            (
+                "brand",
+                InTurn(&["Alder", "Birch", "Cedar", "Larch", "Maple"]),
+            ),
+            (
+                "name",
+                InTurn(&[
+                    "Hiker", "Loafer", "Runner", "Sandal", "Sprinter", "Walker", "Wader",
+                ]),
+            ),
             ("sale_price", Int(2000, 20_000)),
             ("rating", Cents(0, 500)),
         ],
@@ -326,7 +374,10 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
             ("hostname", Address),
             ("action", OneOf(&["allow", "deny"])),
             ("l4", OneOf(&["tcp"])),
-            ("access_group", OneOf(&["admin", "group-1", "group-2", "group-3", "group-4"])),
+            (
+                "access_group",
+                OneOf(&["admin", "group-1", "group-2", "group-3", "group-4"]),
+            ),
             ("source", Struct("siem_logs.source", ENDPOINT)),
             ("destination", Struct("siem_logs.destination", ENDPOINT)),
         ],
@@ -337,7 +388,12 @@ pub(super) const QUICKSTARTS: &[Quickstart] = &[
         key: 0,
         fields: &[
             ("store_id", Round(1, 7)),
-            ("city", InTurn(&["Austin", "Boston", "Denver", "Miami", "Omaha", "Reno", "Tulsa"])),
+            (
+                "city",
+                InTurn(&[
+                    "Austin", "Boston", "Denver", "Miami", "Omaha", "Reno", "Tulsa",
+                ]),
+            ),
             ("state", InTurn(&["TX", "MA", "CO", "FL", "NE", "NV", "OK"])),
         ],
     },

@@ -1,7 +1,7 @@
 //! Reads the types of an Avro schema with their `arg.properties`. The schema itself has been checked before.
 use super::{
-    Affixes, Iteration, MAX_DEPTH, MAX_RECORD_SIZE, Node, Pattern, Real, Steps, Text, put_bytes, put_long,
-    read_file,
+    Affixes, Iteration, MAX_DEPTH, MAX_RECORD_SIZE, Node, Pattern, Real, Steps, Text, put_bytes,
+    put_long, read_file,
 };
 use serde_json::{Value as Json, json};
 use std::{collections::HashMap, ops::Range};
@@ -15,7 +15,12 @@ const LONG: Range<i128> = i64::MIN as i128..i64::MAX as i128;
 
 /// Returns the nodes of all types. The first is that of the schema itself.
 pub(super) fn nodes(schema: &Json) -> Result<Vec<Node>> {
-    let mut reader = Reader { nodes: Vec::new(), named: HashMap::new(), open: Vec::new(), path: Vec::new() };
+    let mut reader = Reader {
+        nodes: Vec::new(),
+        named: HashMap::new(),
+        open: Vec::new(),
+        path: Vec::new(),
+    };
     match reader.add(schema, "") {
         Ok(_) => Ok(reader.nodes),
         Err(reason) if reader.path.is_empty() => Err(reason),
@@ -34,16 +39,25 @@ struct Reader<'a> {
 }
 
 fn type_name(schema: &Json) -> &str {
-    schema.as_str().or(schema["type"].as_str()).unwrap_or("union")
+    schema
+        .as_str()
+        .or(schema["type"].as_str())
+        .unwrap_or("union")
 }
 
 fn full_name(namespace: &str, name: &str) -> String {
-    if name.contains('.') || namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") }
+    if name.contains('.') || namespace.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{namespace}.{name}")
+    }
 }
 
 /// Returns the namespace in which the parts of a type are named.
 fn inner_namespace<'a>(schema: &'a Json, outer: &'a str) -> &'a str {
-    let own = schema["name"].as_str().and_then(|name| Some(name.rsplit_once('.')?.0));
+    let own = schema["name"]
+        .as_str()
+        .and_then(|name| Some(name.rsplit_once('.')?.0));
     own.or(schema["namespace"].as_str()).unwrap_or(outer)
 }
 
@@ -54,7 +68,9 @@ fn items(list: &Json) -> &[Json] {
 impl<'a> Reader<'a> {
     fn find(&self, schema: &Json, namespace: &str) -> Option<&(usize, &'a Json, String)> {
         let name = schema.as_str()?;
-        self.named.get(&full_name(namespace, name)).or_else(|| self.named.get(name))
+        self.named
+            .get(&full_name(namespace, name))
+            .or_else(|| self.named.get(name))
     }
 
     fn push(&mut self, node: Node) -> usize {
@@ -64,13 +80,20 @@ impl<'a> Reader<'a> {
 
     fn add(&mut self, schema: &'a Json, namespace: &str) -> Result<usize> {
         if let Some(&(known, ..)) = self.find(schema, namespace) {
-            return Ok(if self.open.contains(&known) { self.push(Node::Recursion(known)) } else { known });
+            return Ok(if self.open.contains(&known) {
+                self.push(Node::Recursion(known))
+            } else {
+                known
+            });
         }
         let (index, namespace) = (self.push(Node::Null), inner_namespace(schema, namespace));
         if let ("record" | "error" | "enum" | "fixed", Some(name)) =
             (type_name(schema), schema["name"].as_str())
         {
-            self.named.insert(full_name(namespace, name), (index, schema, namespace.to_owned()));
+            self.named.insert(
+                full_name(namespace, name),
+                (index, schema, namespace.to_owned()),
+            );
         }
         self.open.push(index);
         // Also with options, since it may define types that others use.
@@ -83,10 +106,15 @@ impl<'a> Reader<'a> {
     fn node(&mut self, schema: &'a Json, namespace: &str) -> Result<Node> {
         let properties = &schema[PROPERTIES];
         Ok(match type_name(schema) {
-            "union" if items(schema).is_empty() => return Err("an empty union has no values".to_owned()),
-            "union" => {
-                Node::Union(items(schema).iter().map(|it| self.add(it, namespace)).collect::<Result<_>>()?)
+            "union" if items(schema).is_empty() => {
+                return Err("an empty union has no values".to_owned());
             }
+            "union" => Node::Union(
+                items(schema)
+                    .iter()
+                    .map(|it| self.add(it, namespace))
+                    .collect::<Result<_>>()?,
+            ),
             "record" | "error" => {
                 let mut fields = Vec::new();
                 for field in items(&schema["fields"]) {
@@ -102,12 +130,16 @@ impl<'a> Reader<'a> {
                 }
                 Node::Record(fields)
             }
-            "array" => {
-                Node::Array { items: self.add(&schema["items"], namespace)?, length: length(properties)? }
-            }
+            "array" => Node::Array {
+                items: self.add(&schema["items"], namespace)?,
+                length: length(properties)?,
+            },
             "map" => {
                 // Without annotations, a key is one character.
-                let annotations = properties.get("keys").cloned().unwrap_or_else(|| json!({ "length": 1 }));
+                let annotations = properties
+                    .get("keys")
+                    .cloned()
+                    .unwrap_or_else(|| json!({ "length": 1 }));
                 let key = json!({ "type": "string", PROPERTIES: annotations });
                 let keys = self.listed(&key, "")?.map_or_else(|| scalar(&key), Ok)?;
                 Node::Map {
@@ -122,11 +154,18 @@ impl<'a> Reader<'a> {
 
     /// Returns the node for `options`, if the type has them. Also checks the annotations as a whole.
     fn listed(&self, schema: &Json, namespace: &str) -> Result<Option<Node>> {
-        let Some(properties) = schema.get(PROPERTIES) else { return Ok(None) };
-        let names = properties.as_object().ok_or_else(|| format!("`{PROPERTIES}` must be an object"))?.keys();
+        let Some(properties) = schema.get(PROPERTIES) else {
+            return Ok(None);
+        };
+        let names = properties
+            .as_object()
+            .ok_or_else(|| format!("`{PROPERTIES}` must be an object"))?
+            .keys();
         let has = |name: &&str| properties.get(name).is_some();
-        let sources: Vec<&str> =
-            ["options", "iteration", "range", "regex", "length"].into_iter().filter(has).collect();
+        let sources: Vec<&str> = ["options", "iteration", "range", "regex", "length"]
+            .into_iter()
+            .filter(has)
+            .collect();
         if let [first @ ("options" | "iteration"), second, ..] = sources[..] {
             return Err(format!("`{first}` and `{second}` exclude each other"));
         }
@@ -143,20 +182,29 @@ impl<'a> Reader<'a> {
                 (Some(path), Some("json")) => {
                     let text = read_file(path)?;
                     let values = serde_json::Deserializer::from_str(&text).into_iter();
-                    values.collect::<serde_json::Result<_>>().map_err(|error| format!("{path}: {error}"))?
+                    values
+                        .collect::<serde_json::Result<_>>()
+                        .map_err(|error| format!("{path}: {error}"))?
                 }
                 _ => {
                     return Err(
-                        r#"`options` must be a list, or {"file": PATH, "encoding": "json"}"#.to_owned()
+                        r#"`options` must be a list, or {"file": PATH, "encoding": "json"}"#
+                            .to_owned(),
                     );
                 }
             },
         };
         let encode = |option: &Json| {
             let mut bytes = Vec::new();
-            let encoded = self.encode(option, (schema, namespace), 0, &mut bytes).map(|()| bytes);
+            let encoded = self
+                .encode(option, (schema, namespace), 0, &mut bytes)
+                .map(|()| bytes);
             encoded.ok_or_else(|| {
-                format!("the option {:.100} is not of the type {}", option.to_string(), type_name(schema))
+                format!(
+                    "the option {:.100} is not of the type {}",
+                    option.to_string(),
+                    type_name(schema)
+                )
             })
         };
         match options.iter().map(encode).collect::<Result<Vec<_>>>()? {
@@ -173,8 +221,11 @@ impl<'a> Reader<'a> {
         depth: usize,
         out: &mut Vec<u8>,
     ) -> Option<()> {
-        let known = self.find(schema, namespace).map(|(_, schema, namespace)| (*schema, namespace.as_str()));
-        let (schema, namespace) = known.unwrap_or_else(|| (schema, inner_namespace(schema, namespace)));
+        let known = self
+            .find(schema, namespace)
+            .map(|(_, schema, namespace)| (*schema, namespace.as_str()));
+        let (schema, namespace) =
+            known.unwrap_or_else(|| (schema, inner_namespace(schema, namespace)));
         let inner = |value, schema, out: &mut Vec<u8>| {
             (depth < MAX_DEPTH && out.len() < MAX_RECORD_SIZE)
                 .then(|| self.encode(value, (schema, namespace), depth + 1, out))?
@@ -187,9 +238,19 @@ impl<'a> Reader<'a> {
             "float" => Real::Float.put(value.as_f64()?, out),
             "double" => Real::Double.put(value.as_f64()?, out),
             "string" | "bytes" => put_bytes(value.as_str()?.as_bytes(), out),
-            "fixed" => out.extend(value.as_str().filter(|text| schema["size"] == text.len())?.as_bytes()),
+            "fixed" => out.extend(
+                value
+                    .as_str()
+                    .filter(|text| schema["size"] == text.len())?
+                    .as_bytes(),
+            ),
             "enum" => {
-                put_long(items(&schema["symbols"]).iter().position(|symbol| symbol == value)? as i128, out);
+                put_long(
+                    items(&schema["symbols"])
+                        .iter()
+                        .position(|symbol| symbol == value)? as i128,
+                    out,
+                );
             }
             "array" => {
                 for item in value.as_array()? {
@@ -217,7 +278,10 @@ impl<'a> Reader<'a> {
             _ => {
                 for field in schema["fields"].as_array()? {
                     inner(
-                        value.as_object()?.get(field["name"].as_str()?).or(field.get("default"))?,
+                        value
+                            .as_object()?
+                            .get(field["name"].as_str()?)
+                            .or(field.get("default"))?,
                         &field["type"],
                         out,
                     )?;
@@ -234,7 +298,9 @@ fn is_obeyed(annotation: &str, schema: &Json) -> bool {
         "options" | "iteration" => true,
         "range" => is_decimal || matches!(type_, "int" | "long" | "float" | "double"),
         "length" => !is_decimal && matches!(type_, "string" | "bytes" | "array" | "map"),
-        "regex" | "prefix" | "suffix" => type_ == "string" && schema[PROPERTIES].get("options").is_none(),
+        "regex" | "prefix" | "suffix" => {
+            type_ == "string" && schema[PROPERTIES].get("options").is_none()
+        }
         "odds" => type_ == "boolean",
         "keys" => type_ == "map",
         _ => false,
@@ -246,11 +312,16 @@ fn scalar(schema: &Json) -> Result<Node> {
     if let Some(steps) = properties.get("iteration") {
         return iteration(type_, steps, properties).map(Node::Iteration);
     }
-    let size = schema["size"].as_u64().and_then(|size| usize::try_from(size).ok());
+    let size = schema["size"]
+        .as_u64()
+        .and_then(|size| usize::try_from(size).ok());
     if size.is_some_and(|size| size > MAX_RECORD_SIZE) {
         return Err(format!("`size` must be at most {MAX_RECORD_SIZE}"));
     }
-    let (range, logical) = (&properties["range"], schema["logicalType"].as_str().unwrap_or_default());
+    let (range, logical) = (
+        &properties["range"],
+        schema["logicalType"].as_str().unwrap_or_default(),
+    );
     Ok(match (type_, logical) {
         ("boolean", _) => match real(properties, "odds")?.unwrap_or(0.5) {
             odds @ 0.0..=1.0 => Node::Boolean(odds),
@@ -260,22 +331,43 @@ fn scalar(schema: &Json) -> Result<Node> {
         ("int" | "long", _) => {
             let all = if type_ == "int" { INT } else { LONG };
             let bound = |name| integer(range, name, &all);
-            Node::Integer(ordered(bound("min")?.unwrap_or(all.start)..bound("max")?.unwrap_or(all.end))?)
+            Node::Integer(ordered(
+                bound("min")?.unwrap_or(all.start)..bound("max")?.unwrap_or(all.end),
+            )?)
         }
         ("float" | "double", _) => {
             let (kind, max) = real_kind(type_);
             let bounds = real(range, "min")?.unwrap_or(-max)..real(range, "max")?.unwrap_or(max);
-            Node::Real(kind, if range.is_null() { 0.0..1.0 } else { ordered(bounds)? })
+            Node::Real(
+                kind,
+                if range.is_null() {
+                    0.0..1.0
+                } else {
+                    ordered(bounds)?
+                },
+            )
         }
         ("string", _) => {
             let pattern = string(properties, "regex")?.map(Pattern::new).transpose()?;
-            Node::Text(Text { pattern, length: length(properties)?, affixes: affixes(properties)? })
+            Node::Text(Text {
+                pattern,
+                length: length(properties)?,
+                affixes: affixes(properties)?,
+            })
         }
         ("bytes" | "fixed", "decimal") => {
-            let digits = |name| schema[name].as_u64().map_or(0, |digits| digits.min(38) as u32);
-            let (limit, unit) = (10_i128.pow(digits("precision")), 10_f64.powf(digits("scale").into()));
+            let digits = |name| {
+                schema[name]
+                    .as_u64()
+                    .map_or(0, |digits| digits.min(38) as u32)
+            };
+            let (limit, unit) = (
+                10_i128.pow(digits("precision")),
+                10_f64.powf(digits("scale").into()),
+            );
             let bound = |name| {
-                real(range, name).map(|it| it.map(|it| ((it * unit).round() as i128).clamp(1 - limit, limit)))
+                real(range, name)
+                    .map(|it| it.map(|it| ((it * unit).round() as i128).clamp(1 - limit, limit)))
             };
             Node::Decimal(
                 ordered(bound("min")?.unwrap_or(1 - limit)..bound("max")?.unwrap_or(limit))?,
@@ -293,7 +385,11 @@ fn scalar(schema: &Json) -> Result<Node> {
 }
 
 fn real_kind(type_: &str) -> (Real, f64) {
-    if type_ == "float" { (Real::Float, f32::MAX.into()) } else { (Real::Double, f64::MAX) }
+    if type_ == "float" {
+        (Real::Float, f32::MAX.into())
+    } else {
+        (Real::Double, f64::MAX)
+    }
 }
 
 fn iteration(type_: &str, given: &Json, properties: &Json) -> Result<Iteration> {
@@ -305,11 +401,19 @@ fn iteration(type_: &str, given: &Json, properties: &Json) -> Result<Iteration> 
         "int" | "long" | "string" => {
             let all = if type_ == "long" { LONG } else { INT };
             let steps = steps(&|name| integer(given, name, &all), all.clone())?;
-            Ok(Iteration::Integer(steps, (type_ == "string").then(|| affixes(properties)).transpose()?))
+            Ok(Iteration::Integer(
+                steps,
+                (type_ == "string")
+                    .then(|| affixes(properties))
+                    .transpose()?,
+            ))
         }
         "float" | "double" => {
             let (kind, max) = real_kind(type_);
-            Ok(Iteration::Real(kind, steps(&|name| real(given, name), -max..max)?))
+            Ok(Iteration::Real(
+                kind,
+                steps(&|name| real(given, name), -max..max)?,
+            ))
         }
         _ => Err(format!("`iteration` is not possible for the type {type_}")),
     }
@@ -321,13 +425,23 @@ fn steps<T: Copy + PartialOrd + From<i8>>(
 ) -> Result<Steps<T>> {
     let start = get("start")?.ok_or("`iteration` needs `start`")?;
     let (restart, zero) = (get("restart")?, T::from(0));
-    let step = get("step")?
-        .unwrap_or_else(|| T::from(if restart.is_some_and(|restart| restart < start) { -1 } else { 1 }));
+    let step = get("step")?.unwrap_or_else(|| {
+        T::from(if restart.is_some_and(|restart| restart < start) {
+            -1
+        } else {
+            1
+        })
+    });
     let restart = restart.unwrap_or(if step > zero { all.end } else { all.start });
     if step == zero || restart == start || (restart > start) != (step > zero) {
         return Err("`step` of `iteration` must lead from `start` to `restart`".to_owned());
     }
-    Ok(Steps { start, restart, step, initial: get("initial")?.unwrap_or(start) })
+    Ok(Steps {
+        start,
+        restart,
+        step,
+        initial: get("initial")?.unwrap_or(start),
+    })
 }
 
 fn length(properties: &Json) -> Result<Range<usize>> {
@@ -364,16 +478,30 @@ fn member<'j, T>(
     read: impl Fn(&'j Json) -> Option<T>,
 ) -> Result<Option<T>> {
     let read = |value| {
-        read(value).ok_or_else(|| format!("`{name}` is {:.100}, and must be {expected}", value.to_string()))
+        read(value).ok_or_else(|| {
+            format!(
+                "`{name}` is {:.100}, and must be {expected}",
+                value.to_string()
+            )
+        })
     };
     object.get(name).map(read).transpose()
 }
 
 /// The end of `bounds` is allowed.
 fn integer(object: &Json, name: &str, bounds: &Range<i128>) -> Result<Option<i128>> {
-    let read =
-        |value: &Json| value.as_i64().map(i128::from).filter(|it| (bounds.start..=bounds.end).contains(it));
-    member(object, name, &format!("an integer from {} to {}", bounds.start, bounds.end), read)
+    let read = |value: &Json| {
+        value
+            .as_i64()
+            .map(i128::from)
+            .filter(|it| (bounds.start..=bounds.end).contains(it))
+    };
+    member(
+        object,
+        name,
+        &format!("an integer from {} to {}", bounds.start, bounds.end),
+        read,
+    )
 }
 
 fn real(object: &Json, name: &str) -> Result<Option<f64>> {

@@ -31,14 +31,25 @@ impl Pattern {
         let hir = regex_syntax::parse(regex).map_err(|error| {
             format!(
                 "`regex` is invalid: {}",
-                error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ")
+                error
+                    .to_string()
+                    .lines()
+                    .last()
+                    .unwrap_or_default()
+                    .trim_start_matches("error: ")
             )
         })?;
-        let (min, max) = (hir.properties().minimum_len(), hir.properties().maximum_len());
+        let (min, max) = (
+            hir.properties().minimum_len(),
+            hir.properties().maximum_len(),
+        );
         if min.is_none_or(|min| min > MAX_STEPS / 4) {
             return Err("`regex` matches no text, or only very long ones".to_owned());
         }
-        Ok(Self { root: Part::of(&hir), has_one_length: min == max })
+        Ok(Self {
+            root: Part::of(&hir),
+            has_one_length: min == max,
+        })
     }
 
     /// Returns a matching text, with a length as near to the wanted one as can be found.
@@ -67,7 +78,9 @@ impl Part {
     fn of(hir: &Hir) -> Self {
         match hir.kind() {
             HirKind::Empty | HirKind::Look(_) => Self::Sequence(Vec::new()),
-            HirKind::Literal(literal) => Self::Literal(String::from_utf8_lossy(&literal.0).into_owned()),
+            HirKind::Literal(literal) => {
+                Self::Literal(String::from_utf8_lossy(&literal.0).into_owned())
+            }
             HirKind::Class(Class::Unicode(class)) => Self::class(class),
             HirKind::Class(Class::Bytes(class)) => {
                 Self::class(&class.to_unicode_class().unwrap_or_else(ClassUnicode::empty))
@@ -89,9 +102,15 @@ impl Part {
         let mut ascii = ClassUnicode::new([ClassUnicodeRange::new(' ', '~')]);
         ascii.intersect(class);
         let is_large = class.iter().map(ClassUnicodeRange::len).sum::<usize>() > MAX_LISTED;
-        let class = if is_large && !ascii.ranges().is_empty() { &ascii } else { class };
-        let ranges: Vec<Range<u32>> =
-            class.iter().map(|it| u32::from(it.start())..u32::from(it.end()) + 1).collect();
+        let class = if is_large && !ascii.ranges().is_empty() {
+            &ascii
+        } else {
+            class
+        };
+        let ranges: Vec<Range<u32>> = class
+            .iter()
+            .map(|it| u32::from(it.start())..u32::from(it.end()) + 1)
+            .collect();
         match ranges.iter().map(|range| range.end - range.start).sum() {
             0 => Self::Sequence(Vec::new()),
             count => Self::Class(ranges, count),
@@ -105,17 +124,32 @@ impl Part {
             Self::Literal(literal) => text.push_str(literal),
             Self::Class(ranges, count) => {
                 let index = random.random_range(0..*count) as usize;
-                text.extend(ranges.iter().cloned().flatten().nth(index).and_then(char::from_u32));
+                text.extend(
+                    ranges
+                        .iter()
+                        .cloned()
+                        .flatten()
+                        .nth(index)
+                        .and_then(char::from_u32),
+                );
             }
             Self::Repetition { part, min, max } => {
                 for done in 0..random.random_range(*min..=max.unwrap_or(min + limit)) {
-                    if *steps + text.len() > if done < *min { 4 * MAX_STEPS } else { MAX_STEPS } {
+                    if *steps + text.len()
+                        > if done < *min {
+                            4 * MAX_STEPS
+                        } else {
+                            MAX_STEPS
+                        }
+                    {
                         break;
                     }
                     part.generate(limit, random, text, steps);
                 }
             }
-            Self::Sequence(parts) => parts.iter().for_each(|part| part.generate(limit, random, text, steps)),
+            Self::Sequence(parts) => parts
+                .iter()
+                .for_each(|part| part.generate(limit, random, text, steps)),
             Self::Choice(parts) => {
                 parts[random.random_range(0..parts.len())].generate(limit, random, text, steps);
             }

@@ -10,7 +10,10 @@ use schema::{
 const MAX_DEPTH: usize = 100;
 
 pub(super) fn parse(body: &[u8]) -> Result<Value> {
-    let mut reader = Reader::new(body.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(body), &Dialect::CONNECT);
+    let mut reader = Reader::new(
+        body.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(body),
+        &Dialect::CONNECT,
+    );
     let value = read(&mut reader, 0)?;
     reader.finish().map_err(invalid)?;
     Ok(value)
@@ -22,7 +25,9 @@ fn invalid(error: json::Error) -> Error {
 
 fn read(reader: &mut Reader<'_>, depth: usize) -> Result<Value> {
     if depth > MAX_DEPTH {
-        return Err(Error::new(format!("the response has more than {MAX_DEPTH} levels")));
+        return Err(Error::new(format!(
+            "the response has more than {MAX_DEPTH} levels"
+        )));
     }
     let mut first = true;
     Ok(match reader.token().map_err(invalid)? {
@@ -55,18 +60,27 @@ fn number(text: &str) -> Result<Value> {
     let is_exact = |float: &f64| {
         exact.is_zero()
             || float.is_normal()
-                && format!("{float:e}").parse::<Decimal>().is_ok_and(|it| exact.compare(&it).is_eq())
+                && format!("{float:e}")
+                    .parse::<Decimal>()
+                    .is_ok_and(|it| exact.compare(&it).is_eq())
     };
-    let float = text.parse::<f64>().ok().filter(|_| text.contains(['.', 'e', 'E'])).filter(is_exact);
+    let float = text
+        .parse::<f64>()
+        .ok()
+        .filter(|_| text.contains(['.', 'e', 'E']))
+        .filter(is_exact);
     Ok(float.map_or_else(|| exact.into(), Value::Float64))
 }
 
 /// Follows a JSON Pointer (RFC 6901).
 pub(super) fn find<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
-    pointer.split('/').skip(1).try_fold(value, |parent, step| match parent {
-        Value::Array(items) => items.get(step.parse::<usize>().ok()?),
-        _ => parent.entry(&step.replace("~1", "/").replace("~0", "~")),
-    })
+    pointer
+        .split('/')
+        .skip(1)
+        .try_fold(value, |parent, step| match parent {
+            Value::Array(items) => items.get(step.parse::<usize>().ok()?),
+            _ => parent.entry(&step.replace("~1", "/").replace("~0", "~")),
+        })
 }
 
 /// Does not depend on the order of members. Offsets store it, so the formula must not change.
@@ -86,7 +100,10 @@ pub(super) fn checksum(value: &Value) -> u64 {
 /// Returns the first 64 bits of SHA-256.
 pub(super) fn digest(bytes: &[u8]) -> u64 {
     let whole = ring::digest::digest(&ring::digest::SHA256, bytes);
-    whole.as_ref().first_chunk().map_or(0, |first| u64::from_be_bytes(*first))
+    whole
+        .as_ref()
+        .first_chunk()
+        .map_or(0, |first| u64::from_be_bytes(*first))
 }
 
 /// Derives the schemas of one entity's records. A null or an empty array gets the type that its field has in other records.
@@ -118,7 +135,10 @@ fn fill(sample: &mut Value, value: &Value) {
     }
     match (sample, value) {
         (Value::Map(known), Value::Map(entries)) => {
-            known.iter_mut().zip(entries).for_each(|(known, entry)| fill(&mut known.1, &entry.1));
+            known
+                .iter_mut()
+                .zip(entries)
+                .for_each(|(known, entry)| fill(&mut known.1, &entry.1));
         }
         (Value::Array(known), Value::Array(items)) => {
             let mut element = known.first_mut().map(std::mem::take).unwrap_or_default();
@@ -131,7 +151,11 @@ fn fill(sample: &mut Value, value: &Value) {
 
 /// Returns one schema for all these values. Nulls alone are strings.
 fn schema_of(values: &[&Value]) -> Option<Schema> {
-    let values: Vec<_> = values.iter().copied().filter(|value| !value.is_null()).collect();
+    let values: Vec<_> = values
+        .iter()
+        .copied()
+        .filter(|value| !value.is_null())
+        .collect();
     if !values.windows(2).all(|pair| is_alike(pair[0], pair[1])) {
         return None;
     }
@@ -144,14 +168,20 @@ fn schema_of(values: &[&Value]) -> Option<Schema> {
             Schema::decimal(number.scale()).with_parameter("mainstem.json.number", "true")
         }
         Some(Value::Array(_)) => {
-            let items: Vec<_> = values.iter().filter_map(|value| value.as_array()).flatten().collect();
+            let items: Vec<_> = values
+                .iter()
+                .filter_map(|value| value.as_array())
+                .flatten()
+                .collect();
             Schema::array(schema_of(&items)?)
         }
         Some(Value::Map(entries)) => {
             let mut builder = Schema::structure();
             for (index, (name, _)) in entries.iter().enumerate() {
-                let members: Vec<_> =
-                    values.iter().filter_map(|value| Some(&value.as_map()?[index].1)).collect();
+                let members: Vec<_> = values
+                    .iter()
+                    .filter_map(|value| Some(&value.as_map()?[index].1))
+                    .collect();
                 builder = builder.field(name.as_str()?, schema_of(&members)?);
             }
             builder.build().ok()?
@@ -163,7 +193,10 @@ fn schema_of(values: &[&Value]) -> Option<Schema> {
 
 fn is_alike(a: &Value, b: &Value) -> bool {
     match (a, b) {
-        (Value::Map(a), Value::Map(b)) => a.iter().map(|(name, _)| name).eq(b.iter().map(|(name, _)| name)),
+        (Value::Map(a), Value::Map(b)) => a
+            .iter()
+            .map(|(name, _)| name)
+            .eq(b.iter().map(|(name, _)| name)),
         (Value::Decimal(a), Value::Decimal(b)) => a.scale() == b.scale(),
         _ => std::mem::discriminant(a) == std::mem::discriminant(b),
     }
@@ -172,9 +205,12 @@ fn is_alike(a: &Value, b: &Value) -> bool {
 fn with_structs(value: Value) -> Value {
     match value {
         Value::Array(items) => Value::array(items.into_iter().map(with_structs)),
-        Value::Map(entries) => {
-            Value::Struct(entries.into_iter().map(|(_, value)| with_structs(value)).collect())
-        }
+        Value::Map(entries) => Value::Struct(
+            entries
+                .into_iter()
+                .map(|(_, value)| with_structs(value))
+                .collect(),
+        ),
         scalar => scalar,
     }
 }
@@ -190,12 +226,17 @@ mod tests {
                 r#"{"a":0.1,"b":0.12345678901234567891,"c":18446744073709551616}"#,
                 "Struct{a=0.1,b=0.12345678901234567891,c=18446744073709551616}",
             ),
-            (r#"{"a":[{"b":null},{"b":1}]}"#, "Struct{a=[Struct{}, Struct{b=1}]}"),
+            (
+                r#"{"a":[{"b":null},{"b":1}]}"#,
+                "Struct{a=[Struct{}, Struct{b=1}]}",
+            ),
             (r#"{"a":[{"b":1},{"c":1}]}"#, "{a=[{b=1}, {c=1}]}"),
             (r#"{"a":[1,"x"]}"#, "{a=[1, x]}"),
         ] {
             let data = Schemas::default().apply(parse(text.as_bytes()).unwrap());
-            data.schema.iter().for_each(|schema| schema.validate(&data.value).unwrap());
+            data.schema
+                .iter()
+                .for_each(|schema| schema.validate(&data.value).unwrap());
             assert_eq!(data.to_string(), expected);
         }
         for text in ["<html>", "{} {}", &"[".repeat(100_000)] {
@@ -205,8 +246,8 @@ mod tests {
 
     #[test]
     fn a_null_keeps_the_type_that_its_field_has_elsewhere() {
-        let values =
-            [r#"{"a":null,"b":[1]}"#, r#"{"a":1,"b":[]}"#].map(|text| parse(text.as_bytes()).unwrap());
+        let values = [r#"{"a":null,"b":[1]}"#, r#"{"a":1,"b":[]}"#]
+            .map(|text| parse(text.as_bytes()).unwrap());
         let mut schemas = Schemas::default();
         schemas.learn(&values);
         let [first, second] = values.map(|value| schemas.apply(value).schema);

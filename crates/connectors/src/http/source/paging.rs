@@ -92,12 +92,18 @@ impl Paging {
     pub(super) fn new(config: &Config, has_offset: bool) -> Result<Self> {
         let pointer = |key: &str| match config.string(key) {
             text if text.starts_with('/') => Ok(text.to_owned()),
-            text => {
-                Err(refusal(key, format!("is `{text}`, but must be a JSON Pointer, such as `/result/items`")))
+            text => Err(refusal(
+                key,
+                format!("is `{text}`, but must be a JSON Pointer, such as `/result/items`"),
+            )),
+        };
+        let optional = |key: &str| {
+            if matches!(config.string(key), "" | "/") {
+                Ok(String::new())
+            } else {
+                pointer(key)
             }
         };
-        let optional =
-            |key: &str| if matches!(config.string(key), "" | "/") { Ok(String::new()) } else { pointer(key) };
         let mode = match config.lowercase("http.offset.mode").as_str() {
             "cursor_pagination" => Mode::Cursor(optional("http.next.page.json.pointer")?),
             "page_number" if !has_offset => {
@@ -110,16 +116,25 @@ impl Paging {
         };
         let initial = config.string("http.initial.offset").to_owned();
         if matches!(mode, Mode::Count | Mode::PageNumber) && initial.parse::<i64>().is_err() {
-            let text =
-                format!("is `{initial}`, but must be the number of the first record or page, such as 0");
+            let text = format!(
+                "is `{initial}`, but must be the number of the first record or page, such as 0"
+            );
             return Err(refusal("http.initial.offset", text));
         }
         let data_pointer = optional("http.response.data.json.pointer")?;
-        Ok(Self { mode, initial, data_pointer, id_pointer: optional("mainstem.id.json.pointer")? })
+        Ok(Self {
+            mode,
+            initial,
+            data_pointer,
+            id_pointer: optional("mainstem.id.json.pointer")?,
+        })
     }
 
     pub(super) fn start(&self) -> Position {
-        Position { offset: self.initial.clone(), ..Position::default() }
+        Position {
+            offset: self.initial.clone(),
+            ..Position::default()
+        }
     }
 
     pub(super) fn resume(&self, stored: &SourceOffset) -> Result<Position> {
@@ -127,12 +142,18 @@ impl Paging {
         if matches!(self.mode, Mode::Count | Mode::PageNumber) {
             counted(&position.offset, 0)?;
         }
-        Ok(if self.mode == Mode::Snapshot { self.start() } else { position })
+        Ok(if self.mode == Mode::Snapshot {
+            self.start()
+        } else {
+            position
+        })
     }
 
     /// Returns the number of the following page, if pages have numbers.
     pub(super) fn following(&self, position: &Position) -> Result<Option<String>> {
-        (self.mode == Mode::PageNumber).then(|| counted(&position.offset, 1)).transpose()
+        (self.mode == Mode::PageNumber)
+            .then(|| counted(&position.offset, 1))
+            .transpose()
     }
 
     /// Reads a response with this header `Link`.
@@ -148,27 +169,35 @@ impl Paging {
             Some(single) => vec![single.clone()],
         };
         let (next, lacks_cursor) = match &self.mode {
-            Mode::Cursor(pointer) if pointer.is_empty() => (links.and_then(next_link), links.is_none()),
-            Mode::Cursor(pointer) => {
-                (offset_at(&response, pointer)?, json::find(&response, pointer).is_none())
+            Mode::Cursor(pointer) if pointer.is_empty() => {
+                (links.and_then(next_link), links.is_none())
             }
+            Mode::Cursor(pointer) => (
+                offset_at(&response, pointer)?,
+                json::find(&response, pointer).is_none(),
+            ),
             _ => (None, false),
         };
-        let missing =
-            |key: &str, pointer: &str| refusal(key, format!("is `{pointer}`, which a record does not have"));
+        let missing = |key: &str, pointer: &str| {
+            refusal(key, format!("is `{pointer}`, which a record does not have"))
+        };
         let (mut checksums, mut offsets) = (Vec::new(), Vec::new());
         for item in &items {
             let id = json::find(item, &self.id_pointer)
                 .ok_or_else(|| missing("mainstem.id.json.pointer", &self.id_pointer))?;
             if let Mode::Chain(pointer) = &self.mode {
                 offsets.push(
-                    offset_at(item, pointer)?.ok_or_else(|| missing("http.offset.json.pointer", pointer))?,
+                    offset_at(item, pointer)?
+                        .ok_or_else(|| missing("http.offset.json.pointer", pointer))?,
                 );
             }
             // A record with a new offset is a new version.
             checksums.push(
                 checksum(id)
-                    ^ offsets.last().map_or(0, |offset| json::digest(offset.as_bytes())).rotate_left(1),
+                    ^ offsets
+                        .last()
+                        .map_or(0, |offset| json::digest(offset.as_bytes()))
+                        .rotate_left(1),
             );
         }
         Ok(Page {
@@ -186,45 +215,74 @@ impl Paging {
     /// also after a restore.
     pub(super) fn checks_history(&self, position: &Position) -> bool {
         match self.mode {
-            Mode::Cursor(_) => position.last.as_ref().is_some_and(|last| last.request == position.offset),
+            Mode::Cursor(_) => position
+                .last
+                .as_ref()
+                .is_some_and(|last| last.request == position.offset),
             Mode::Chain(_) => !is_time(&position.offset),
             _ => true,
         }
     }
 
     /// Looks for the last record in a new response to the request that returned it.
-    pub(super) fn history(&self, position: &Position, last: &LastRecord, page: &Page) -> Result<History> {
+    pub(super) fn history(
+        &self,
+        position: &Position,
+        last: &LastRecord,
+        page: &Page,
+    ) -> Result<History> {
         if page.checksums.get(last.index) == Some(&last.checksum) {
             return Ok(History::Intact);
         }
-        Ok(match (&self.mode, page.checksums.iter().position(|it| *it == last.checksum)) {
-            (Mode::Count, Some(index)) if index < last.index => History::Shifted(Position {
-                offset: counted(&position.offset, -(last.index - index).cast_signed())?,
-                last: Some(LastRecord { index, ..last.clone() }),
-                ..position.clone()
-            }),
-            (Mode::Chain(_), Some(_)) => History::Intact,
-            (Mode::Cursor(_) | Mode::PageNumber, Some(index))
-                if index < last.index && last.request == position.offset =>
-            {
-                History::Intact
-            }
-            _ => History::Changed,
-        })
+        Ok(
+            match (
+                &self.mode,
+                page.checksums.iter().position(|it| *it == last.checksum),
+            ) {
+                (Mode::Count, Some(index)) if index < last.index => History::Shifted(Position {
+                    offset: counted(&position.offset, -(last.index - index).cast_signed())?,
+                    last: Some(LastRecord {
+                        index,
+                        ..last.clone()
+                    }),
+                    ..position.clone()
+                }),
+                (Mode::Chain(_), Some(_)) => History::Intact,
+                (Mode::Cursor(_) | Mode::PageNumber, Some(index))
+                    if index < last.index && last.request == position.offset =>
+                {
+                    History::Intact
+                }
+                _ => History::Changed,
+            },
+        )
     }
 
     /// Returns what is new in the page at `from`.
     pub(super) fn advance(&self, from: &Position, page: Page) -> Result<Batch> {
         let (count, mut end, mut warning) = (page.items.len(), from.clone(), None);
         let mut notice = page.lacks_data.then_some(NO_DATA);
-        if let Some(&checksum) = page.checksums.last().filter(|_| self.mode != Mode::Snapshot) {
-            end.last = Some(LastRecord { request: from.offset.clone(), index: count - 1, checksum });
+        if let Some(&checksum) = page
+            .checksums
+            .last()
+            .filter(|_| self.mode != Mode::Snapshot)
+        {
+            end.last = Some(LastRecord {
+                request: from.offset.clone(),
+                index: count - 1,
+                checksum,
+            });
             end.page_size = count.max(from.page_size);
             end.seen.clone_from(&page.checksums);
             match self.mode {
                 Mode::Count => {
-                    (end.offset, end.seen) = (counted(&from.offset, count.cast_signed())?, Vec::new());
-                    notice = from.last.as_ref().filter(|last| last.checksum == checksum).map(|_| SAME_PAGE);
+                    (end.offset, end.seen) =
+                        (counted(&from.offset, count.cast_signed())?, Vec::new());
+                    notice = from
+                        .last
+                        .as_ref()
+                        .filter(|last| last.checksum == checksum)
+                        .map(|_| SAME_PAGE);
                 }
                 Mode::Chain(_) => (notice, warning) = follow_chain(&page.offsets, &mut end),
                 Mode::PageNumber => {
@@ -233,39 +291,67 @@ impl Paging {
                 _ if page.next.as_ref() == Some(&from.offset) && page.checksums == from.seen => {
                     notice = Some(SAME_PAGE);
                 }
-                _ => notice = (page.lacks_cursor && from.offset == self.initial).then_some(NO_CURSOR),
+                _ => {
+                    notice = (page.lacks_cursor && from.offset == self.initial).then_some(NO_CURSOR)
+                }
             }
         }
         let items = unseen(page.items, &page.checksums, &from.seen);
         let continues = page.next.is_some() && !items.is_empty();
         // A pointer that has never found a record must not lead past all pages.
-        if let Some(next) =
-            page.next.filter(|next| *next != from.offset && (!page.lacks_data || from.last.is_some()))
+        if let Some(next) = page
+            .next
+            .filter(|next| *next != from.offset && (!page.lacks_data || from.last.is_some()))
         {
             (end.offset, end.seen) = (next, Vec::new());
         }
         let has_more = notice.is_none() && (continues || count > 0 && end.offset != from.offset);
-        Ok(Batch { items, end, has_more, notice, warning })
+        Ok(Batch {
+            items,
+            end,
+            has_more,
+            notice,
+            warning,
+        })
     }
 }
 
 /// Moves a position behind a page with these offsets. Returns the notice and the warning of its batch.
-fn follow_chain(offsets: &[String], end: &mut Position) -> (Option<&'static str>, Option<&'static str>) {
-    let Some(last) = offsets.last() else { return (None, None) };
+fn follow_chain(
+    offsets: &[String],
+    end: &mut Position,
+) -> (Option<&'static str>, Option<&'static str>) {
+    let Some(last) = offsets.last() else {
+        return (None, None);
+    };
     let from = std::mem::replace(&mut end.offset, last.clone());
-    if is_before(&offsets[0], &from) || offsets.windows(2).any(|pair| is_before(&pair[1], &pair[0])) {
+    if is_before(&offsets[0], &from) || offsets.windows(2).any(|pair| is_before(&pair[1], &pair[0]))
+    {
         return (None, Some(UNORDERED));
     }
-    let (may_be_full, previous) =
-        (offsets.len() >= end.page_size, offsets.iter().rfind(|offset| *offset != last));
+    let (may_be_full, previous) = (
+        offsets.len() >= end.page_size,
+        offsets.iter().rfind(|offset| *offset != last),
+    );
     let has_ties = is_time(last) || offsets.windows(2).any(|pair| pair[0] == pair[1]);
     // More records can have the last offset, and a service that begins behind it would skip them.
-    if let Some(previous) = previous.filter(|previous| may_be_full && has_ties && **previous != from) {
+    if let Some(previous) =
+        previous.filter(|previous| may_be_full && has_ties && **previous != from)
+    {
         end.offset.clone_from(previous);
     }
-    end.seen.drain(..offsets.iter().position(|offset| *offset == end.offset).unwrap_or(0));
+    end.seen.drain(
+        ..offsets
+            .iter()
+            .position(|offset| *offset == end.offset)
+            .unwrap_or(0),
+    );
     let doubt = (may_be_full && previous.is_none()).then_some(ONE_OFFSET);
-    if *last == from { (doubt, None) } else { (None, doubt.filter(|_| offsets.len() > 1)) }
+    if *last == from {
+        (doubt, None)
+    } else {
+        (None, doubt.filter(|_| offsets.len() > 1))
+    }
 }
 
 /// Leaves out one item for each checksum that was seen, so that equal records keep their number.
@@ -288,7 +374,9 @@ fn unseen(items: Vec<Value>, checksums: &[u64], seen: &[u64]) -> Vec<Value> {
 fn is_time(offset: &str) -> bool {
     match offset.parse::<f64>() {
         Ok(number) => (1e9..4e9).contains(&number) || (1e12..4e12).contains(&number),
-        Err(_) => offset.get(..10).is_some_and(|date| date.parse::<jiff::civil::Date>().is_ok()),
+        Err(_) => offset
+            .get(..10)
+            .is_some_and(|date| date.parse::<jiff::civil::Date>().is_ok()),
     }
 }
 
@@ -296,7 +384,9 @@ fn is_time(offset: &str) -> bool {
 fn is_before(a: &str, b: &str) -> bool {
     let numbers = || Some(a.parse::<f64>().ok()? < b.parse::<f64>().ok()?);
     let instants = || Some(a.parse::<jiff::Timestamp>().ok()? < b.parse::<jiff::Timestamp>().ok()?);
-    numbers().or_else(instants).unwrap_or_else(|| is_time(a) && is_time(b) && a < b)
+    numbers()
+        .or_else(instants)
+        .unwrap_or_else(|| is_time(a) && is_time(b) && a < b)
 }
 
 /// Returns the target with the relation `next` in a header `Link` (RFC 8288).
@@ -308,11 +398,16 @@ fn next_link(header: &str) -> Option<String> {
             .is_some_and(|names| names.split(['"', ' ', ',']).any(|name| name == "next"))
     };
     let mut links = header.split('<').filter_map(|link| link.split_once('>'));
-    links.find(|(_, parameters)| parameters.split(';').any(is_next)).map(|(target, _)| target.to_owned())
+    links
+        .find(|(_, parameters)| parameters.split(';').any(is_next))
+        .map(|(target, _)| target.to_owned())
 }
 
 fn counted(offset: &str, records: isize) -> Result<String> {
-    let sum = offset.parse::<i64>().ok().and_then(|offset| offset.checked_add(records.try_into().ok()?));
+    let sum = offset
+        .parse::<i64>()
+        .ok()
+        .and_then(|offset| offset.checked_add(records.try_into().ok()?));
     let wrong = || {
         Error::new(format!(
             "this http.offset.mode cannot count from the offset `{offset}`; set or reset the offsets"

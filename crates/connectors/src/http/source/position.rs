@@ -32,7 +32,12 @@ pub(super) struct LastRecord {
 impl Position {
     pub(super) fn to_offset(&self) -> SourceOffset {
         let mut offset = document([("offset", self.offset.as_str().into())]);
-        if let Some(LastRecord { request, index, checksum }) = self.last.clone() {
+        if let Some(LastRecord {
+            request,
+            index,
+            checksum,
+        }) = self.last.clone()
+        {
             offset.extend(document([
                 ("last_request", request.into()),
                 ("last_index", index.into()),
@@ -59,9 +64,22 @@ impl Position {
         let checksum = |text: &str| u64::from_str_radix(text, 16).ok();
         let last = || {
             let (request, index) = (text("last_request")?.to_owned(), count("last_index")?);
-            Some(LastRecord { request, index, checksum: checksum(text("last_checksum")?)? })
+            Some(LastRecord {
+                request,
+                index,
+                checksum: checksum(text("last_checksum")?)?,
+            })
         };
-        let seen = text("seen").unwrap_or_default().split(' ').filter_map(checksum).collect();
-        Ok(Self { offset, last: last(), seen, page_size: count("page_size").unwrap_or(0) })
+        let seen = text("seen")
+            .unwrap_or_default()
+            .split(' ')
+            .filter_map(checksum)
+            .collect();
+        Ok(Self {
+            offset,
+            last: last(),
+            seen,
+            page_size: count("page_size").unwrap_or(0),
+        })
     }
 }

@@ -27,25 +27,47 @@ impl Service {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let mut client = settings::client(config)?;
         client.max_response_bytes = config.count("mainstem.response.max.bytes");
-        let (url, has_cursors) =
-            (config.string("url"), choice::is(config, "http.offset.mode", "CURSOR_PAGINATION"));
-        let link_prefix = url.strip_suffix(OFFSET).filter(|prefix| has_cursors && !prefix.ends_with('='));
-        let url = link_prefix
-            .map_or_else(|| url.to_owned(), |prefix| joined(prefix, config.string("http.initial.offset")));
-        if config.boolean("https.ssl.enabled") && !url.to_ascii_lowercase().starts_with("https://") {
-            return Err(refusal("https.ssl.enabled", "is true, but the URL does not begin with https://"));
+        let (url, has_cursors) = (
+            config.string("url"),
+            choice::is(config, "http.offset.mode", "CURSOR_PAGINATION"),
+        );
+        let link_prefix = url
+            .strip_suffix(OFFSET)
+            .filter(|prefix| has_cursors && !prefix.ends_with('='));
+        let url = link_prefix.map_or_else(
+            || url.to_owned(),
+            |prefix| joined(prefix, config.string("http.initial.offset")),
+        );
+        if config.boolean("https.ssl.enabled") && !url.to_ascii_lowercase().starts_with("https://")
+        {
+            return Err(refusal(
+                "https.ssl.enabled",
+                "is true, but the URL does not begin with https://",
+            ));
         }
         let target = Target::parse("url", &url)?;
-        let mut path = if link_prefix.is_some() { String::new() } else { target.template().to_owned() };
+        let mut path = if link_prefix.is_some() {
+            String::new()
+        } else {
+            target.template().to_owned()
+        };
         let parameters = config
             .string("http.request.parameters")
             .split(config.string("http.request.parameters.separator"));
-        for parameter in parameters.map(str::trim).filter(|parameter| !parameter.is_empty()) {
+        for parameter in parameters
+            .map(str::trim)
+            .filter(|parameter| !parameter.is_empty())
+        {
             path.push(if path.contains('?') { '&' } else { '?' });
             path += &parameter.replace('&', "%26").replace('#', "%23");
         }
-        if config.non_empty_secret("bearer.token").is_some() && !choice::is(config, "auth.type", "BEARER") {
-            return Err(refusal("bearer.token", "is set, but auth.type is not BEARER"));
+        if config.non_empty_secret("bearer.token").is_some()
+            && !choice::is(config, "auth.type", "BEARER")
+        {
+            return Err(refusal(
+                "bearer.token",
+                "is set, but auth.type is not BEARER",
+            ));
         }
         let keys = ["http.request.headers", "http.request.sensitive.headers"];
         let method = [Method::POST, Method::PUT]
@@ -57,7 +79,11 @@ impl Service {
             method: method.unwrap_or(Method::GET),
             path: path.replace(' ', "%20"),
             body: config.string("http.request.body").to_owned(),
-            headers: settings::headers(config, keys, config.string("http.request.headers.separator"))?,
+            headers: settings::headers(
+                config,
+                keys,
+                config.string("http.request.headers.separator"),
+            )?,
             login: Login::with_mode_key(config, "oauth2.client.mode")?,
             has_cursors,
             link_prefix: link_prefix.map(str::to_owned),
@@ -69,14 +95,24 @@ impl Service {
     }
 
     pub(super) fn has_entity(&self) -> bool {
-        [&self.path, &self.body].into_iter().chain(&self.link_prefix).any(|text| text.contains(ENTITY))
+        [&self.path, &self.body]
+            .into_iter()
+            .chain(&self.link_prefix)
+            .any(|text| text.contains(ENTITY))
     }
 
     /// An outage is a retriable error, and every other response is returned.
-    pub(super) fn send<'a>(&'a mut self, entity: &'a str, offset: &'a str) -> Step<'a, Result<Response>> {
+    pub(super) fn send<'a>(
+        &'a mut self,
+        entity: &'a str,
+        offset: &'a str,
+    ) -> Step<'a, Result<Response>> {
         Box::pin(async move {
             let path = self.path(entity, offset)?;
-            let body = self.body.replace(ENTITY, &escaped(entity)).replace(OFFSET, &escaped(offset));
+            let body = self
+                .body
+                .replace(ENTITY, &escaped(entity))
+                .replace(OFFSET, &escaped(offset));
             let mut may_renew = true;
             loop {
                 let mut request = self
@@ -103,7 +139,8 @@ impl Service {
                     _ => service::failure("the service", &error),
                 });
                 let response = service::unless_outage("the service", response?)?;
-                if response.status != StatusCode::UNAUTHORIZED || !may_renew || !self.login.renew() {
+                if response.status != StatusCode::UNAUTHORIZED || !may_renew || !self.login.renew()
+                {
                     return Ok(response);
                 }
                 may_renew = false;
@@ -115,11 +152,16 @@ impl Service {
     fn path(&self, entity: &str, offset: &str) -> Result<String> {
         // An entity can be several segments of the path.
         let entity = percent_encode(entity).replace("%2F", "/");
-        let path = self.path.replace(ENTITY, &entity).replace(OFFSET, &percent_encode(offset));
+        let path = self
+            .path
+            .replace(ENTITY, &entity)
+            .replace(OFFSET, &percent_encode(offset));
         if let Some(prefix) = &self.link_prefix {
             let mut link = self.path_of(&joined(prefix, offset).replace(ENTITY, &entity))?;
             for parameter in path.get(1..).unwrap_or_default().split_terminator('&') {
-                if !link.split(['?', '&']).any(|known| known.split('=').next() == parameter.split('=').next())
+                if !link
+                    .split(['?', '&'])
+                    .any(|known| known.split('=').next() == parameter.split('=').next())
                 {
                     link.push(if link.contains('?') { '&' } else { '?' });
                     link += parameter;
@@ -127,10 +169,17 @@ impl Service {
             }
             return Ok(link);
         }
-        match offset.chars().next().filter(|_| self.has_cursors && !self.has_offset()) {
+        match offset
+            .chars()
+            .next()
+            .filter(|_| self.has_cursors && !self.has_offset())
+        {
             None => Ok(path),
             Some('/') => Ok(offset.to_owned()),
-            Some('?') => Ok(format!("{}{offset}", path.split('?').next().unwrap_or_default())),
+            Some('?') => Ok(format!(
+                "{}{offset}",
+                path.split('?').next().unwrap_or_default()
+            )),
             Some(_) => self.path_of(offset),
         }
     }
@@ -141,7 +190,10 @@ impl Service {
             Ok((server, path)) if server.authority() == self.server.authority() => Ok(path),
             Ok((server, _)) => Err(refusal(
                 "url",
-                format!("names another server than the link to the next page: {}", server.authority()),
+                format!(
+                    "names another server than the link to the next page: {}",
+                    server.authority()
+                ),
             )),
             Err(_) => Err(refusal(
                 "url",

@@ -12,9 +12,14 @@ use connect_api::config_def::{
 };
 
 /// Beginnings of the settings that the sink has, too.
-const SHARED: [&str; 5] = ["connection.", "oauth2.", "http.proxy.", "http.connect.", "http.request.timeout."];
-const ADDRESSES: &str =
-    "a connector does not limit its own addresses; give it to a team, whose hosts the worker limits";
+const SHARED: [&str; 5] = [
+    "connection.",
+    "oauth2.",
+    "http.proxy.",
+    "http.connect.",
+    "http.request.timeout.",
+];
+const ADDRESSES: &str = "a connector does not limit its own addresses; give it to a team, whose hosts the worker limits";
 
 pub(in crate::http) fn definition() -> ConfigDef {
     let mut keys = vec![
@@ -63,17 +68,35 @@ pub(in crate::http) fn definition() -> ConfigDef {
     );
     let policy = Policy::new()
         .obey(["https.*"])
-        .without_effect(["confluent.license", "confluent.topic", "confluent.topic.*"], "no licence is needed")
         .without_effect(
-            ["max.retries", "retry.backoff.ms", "retry.backoff.policy", "retry.on.status.codes"],
+            ["confluent.license", "confluent.topic", "confluent.topic.*"],
+            "no licence is needed",
+        )
+        .without_effect(
+            [
+                "max.retries",
+                "retry.backoff.ms",
+                "retry.backoff.policy",
+                "retry.on.status.codes",
+            ],
             "the worker retries after 408, 429 and 5xx, as long as the outage lasts",
         )
-        .without_effect(["max.in.flight.requests"], "a task sends one request at a time")
         .without_effect(
-            ["sensitive.headers.list", "sensitive.headers.validation.enabled"],
+            ["max.in.flight.requests"],
+            "a task sends one request at a time",
+        )
+        .without_effect(
+            [
+                "sensitive.headers.list",
+                "sensitive.headers.validation.enabled",
+            ],
             "all headers are hidden",
         )
-        .refuse_unless("oauth2.client.auth.mode", &["header"], "the source calls it oauth2.client.mode")
+        .refuse_unless(
+            "oauth2.client.auth.mode",
+            &["header"],
+            "the source calls it oauth2.client.mode",
+        )
         .refuse_unless(
             "use.http.offset.json.pointer.as.string",
             &["true"],
@@ -81,11 +104,20 @@ pub(in crate::http) fn definition() -> ConfigDef {
         )
         .refuse_unless("connection.disallow.*", &["false"], ADDRESSES)
         .refuse(["connection.allow.cidr.ranges"], ADDRESSES)
-        .refuse(["output.data.format"], "a converter chooses the format; set value.converter")
-        .refuse_unless("oauth2.jwt.enabled", &["false"], "this grant is not supported; use a client secret");
-    ConfigDef::of(keys).with_policy(policy).with_review(|settings| {
-        let mut settings = settings.clone();
-        settings.remove("https.ssl.enabled");
-        endpoint::review_tls(TLS_PREFIX, &settings)
-    })
+        .refuse(
+            ["output.data.format"],
+            "a converter chooses the format; set value.converter",
+        )
+        .refuse_unless(
+            "oauth2.jwt.enabled",
+            &["false"],
+            "this grant is not supported; use a client secret",
+        );
+    ConfigDef::of(keys)
+        .with_policy(policy)
+        .with_review(|settings| {
+            let mut settings = settings.clone();
+            settings.remove("https.ssl.enabled");
+            endpoint::review_tls(TLS_PREFIX, &settings)
+        })
 }

@@ -27,12 +27,19 @@ fn rules() -> Rules {
         excluded: Vec::new(),
         tables_of_topics: Vec::new(),
         zone: Zone::new(jiff::tz::TimeZone::UTC),
-        epoch_fields: EpochFields { names: Vec::new(), per_microsecond: 1 },
+        epoch_fields: EpochFields {
+            names: Vec::new(),
+            per_microsecond: 1,
+        },
     }
 }
 
 fn users() -> Table {
-    let column = |name: &str, kind| Column { name: name.to_owned(), kind, optional: true };
+    let column = |name: &str, kind| Column {
+        name: name.to_owned(),
+        kind,
+        optional: true,
+    };
     Table {
         columns: vec![
             column("id", Kind::Int32),
@@ -47,19 +54,40 @@ fn users() -> Table {
 }
 
 fn record(key: Value, value: Value) -> SinkRecord {
-    let record = Record { key: Data::schemaless(key), ..Record::new("users", Data::schemaless(value)) };
-    SinkRecord { record, at: TopicPartition { topic: "users".into(), partition: 2 }, offset: 40 }
+    let record = Record {
+        key: Data::schemaless(key),
+        ..Record::new("users", Data::schemaless(value))
+    };
+    SinkRecord {
+        record,
+        at: TopicPartition {
+            topic: "users".into(),
+            partition: 2,
+        },
+        offset: 40,
+    }
 }
 
 /// Shows the change, its columns and its values, or why there is none.
 fn plan(rules: &Rules, record: &SinkRecord) -> String {
-    let (table, place) =
-        (rules.table("users").expect("it is a name"), Coordinates::new(record, rules.key_mode));
-    match rules.row(&table, record, None, &place).and_then(|row| row.fit(Some(&users()), &rules.zone, None)) {
+    let (table, place) = (
+        rules.table("users").expect("it is a name"),
+        Coordinates::new(record, rules.key_mode),
+    );
+    match rules
+        .row(&table, record, None, &place)
+        .and_then(|row| row.fit(Some(&users()), &rules.zone, None))
+    {
         Ok((shape, values)) => {
             let shape = shape.expect("it is the first row");
             let values: Vec<String> = values.iter().map(ToString::to_string).collect();
-            format!("{:?} {:?} {:?} {}", shape.change, shape.keys, shape.others, values.join(" "))
+            format!(
+                "{:?} {:?} {:?} {}",
+                shape.change,
+                shape.keys,
+                shape.others,
+                values.join(" ")
+            )
         }
         Err(reason) => reason.to_string(),
     }
@@ -77,29 +105,63 @@ fn key_modes() {
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
     check(rules(), Value::Null, r#"Insert [] ["id", "Name"] 1 Ada"#);
     check(
-        Rules { key_mode: KeyMode::Kafka, ..rules() },
+        Rules {
+            key_mode: KeyMode::Kafka,
+            ..rules()
+        },
         Value::Null,
         r#"InsertOnce ["__connect_topic", "__connect_partition", "__connect_offset"] ["id", "Name"] users 2 40 1 Ada"#,
     );
-    let upsert = Rules { insert_mode: InsertMode::Upsert, key_fields: names(&["id"]), ..rules() };
-    let by_value = Rules { key_mode: KeyMode::RecordValue, ..upsert.clone() };
-    let by_key = Rules { key_mode: KeyMode::RecordKey, ..upsert };
-    check(by_value.clone(), Value::Null, r#"Upsert ["id"] ["Name"] 1 Ada"#);
-    check(by_key.clone(), 9.into(), r#"Upsert ["id"] ["Name"] 9 Ada"#);
-    check(by_key.clone(), Value::map([("id", 8)]), r#"Upsert ["id"] ["Name"] 8 Ada"#);
+    let upsert = Rules {
+        insert_mode: InsertMode::Upsert,
+        key_fields: names(&["id"]),
+        ..rules()
+    };
+    let by_value = Rules {
+        key_mode: KeyMode::RecordValue,
+        ..upsert.clone()
+    };
+    let by_key = Rules {
+        key_mode: KeyMode::RecordKey,
+        ..upsert
+    };
     check(
-        Rules { insert_mode: InsertMode::Update, ..by_key.clone() },
+        by_value.clone(),
+        Value::Null,
+        r#"Upsert ["id"] ["Name"] 1 Ada"#,
+    );
+    check(by_key.clone(), 9.into(), r#"Upsert ["id"] ["Name"] 9 Ada"#);
+    check(
+        by_key.clone(),
+        Value::map([("id", 8)]),
+        r#"Upsert ["id"] ["Name"] 8 Ada"#,
+    );
+    check(
+        Rules {
+            insert_mode: InsertMode::Update,
+            ..by_key.clone()
+        },
         9.into(),
         r#"Update ["id"] ["Name"] Ada 9"#,
     );
-    check(Rules { fields: names(&["id"]), ..rules() }, Value::Null, r#"Insert [] ["id"] 1"#);
+    check(
+        Rules {
+            fields: names(&["id"]),
+            ..rules()
+        },
+        Value::Null,
+        r#"Insert [] ["id"] 1"#,
+    );
     check(
         by_key,
         Value::Null,
         "the record has no key, and pk.mode=record_key needs one; set it with ValueToKey",
     );
     check(
-        Rules { key_fields: names(&["name"]), ..by_value },
+        Rules {
+            key_fields: names(&["name"]),
+            ..by_value
+        },
         Value::Null,
         "table `users` has no primary key or unique index on `Name`, which insert.mode=upsert needs; create one, or name \
              the columns of its key in pk.fields",
@@ -108,21 +170,47 @@ fn key_modes() {
 
 #[test]
 fn tombstones_delete_rows() {
-    let rules =
-        Rules { key_mode: KeyMode::RecordKey, key_fields: vec!["id".to_owned()], delete: true, ..rules() };
-    assert_eq!(plan(&rules, &record(5.into(), Value::Null)), r#"Delete ["id"] [] 5"#);
-    let kept = plan(&Rules { delete: false, ..rules }, &record(5.into(), Value::Null));
+    let rules = Rules {
+        key_mode: KeyMode::RecordKey,
+        key_fields: vec!["id".to_owned()],
+        delete: true,
+        ..rules()
+    };
+    assert_eq!(
+        plan(&rules, &record(5.into(), Value::Null)),
+        r#"Delete ["id"] [] 5"#
+    );
+    let kept = plan(
+        &Rules {
+            delete: false,
+            ..rules
+        },
+        &record(5.into(), Value::Null),
+    );
     assert!(kept.contains("delete.enabled=true"), "{kept}");
 }
 
 #[test]
 fn what_does_not_fit_is_named() {
-    let check =
-        |value: Value, expected: &str| assert_eq!(plan(&rules(), &record(Value::Null, value)), expected);
-    check(Value::map([("id", "x")]), "field `id`: the value `x` does not fit the type integer");
-    check(Value::map([("age", 1), ("size", 2)]), "table `users` has no column for `age`, `size`");
-    let plain = Rules { plain_column: Some("name".to_owned()), ..rules() };
-    assert_eq!(plan(&plain, &record(Value::Null, "text".into())), r#"Insert [] ["Name"] text"#);
+    let check = |value: Value, expected: &str| {
+        assert_eq!(plan(&rules(), &record(Value::Null, value)), expected)
+    };
+    check(
+        Value::map([("id", "x")]),
+        "field `id`: the value `x` does not fit the type integer",
+    );
+    check(
+        Value::map([("age", 1), ("size", 2)]),
+        "table `users` has no column for `age`, `size`",
+    );
+    let plain = Rules {
+        plain_column: Some("name".to_owned()),
+        ..rules()
+    };
+    assert_eq!(
+        plan(&plain, &record(Value::Null, "text".into())),
+        r#"Insert [] ["Name"] text"#
+    );
     check(
         "text".into(),
         "the record's value is `text`, not an object with fields; put it into one with HoistField",
@@ -132,36 +220,83 @@ fn what_does_not_fit_is_named() {
 #[test]
 fn topics_name_tables() {
     let check = |format: &str, normalize, expected: &str| {
-        let rules = Rules { table_format: format.to_owned(), normalize, ..rules() };
-        assert_eq!(rules.table("shop.users-1").expect("it is a name").to_string(), expected);
+        let rules = Rules {
+            table_format: format.to_owned(),
+            normalize,
+            ..rules()
+        };
+        assert_eq!(
+            rules
+                .table("shop.users-1")
+                .expect("it is a name")
+                .to_string(),
+            expected
+        );
     };
     check("${topic}", false, "shop.users-1");
     check("kafka_${topic}", true, "kafka_shop_users_1");
     check("audit.all", false, "audit.all");
     check("`${topic}`", true, "shop_users_1");
     let parts = |dialect, format: &str, topic: &str| {
-        let rules = Rules { dialect, table_format: format.to_owned(), ..rules() };
-        let TableName { catalog, schema, name } = rules.table(topic).expect("it is a name");
-        [catalog, schema, Some(name)].into_iter().flatten().collect::<Vec<_>>()
+        let rules = Rules {
+            dialect,
+            table_format: format.to_owned(),
+            ..rules()
+        };
+        let TableName {
+            catalog,
+            schema,
+            name,
+        } = rules.table(topic).expect("it is a name");
+        [catalog, schema, Some(name)]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
     };
     use Dialect::{Mysql, Postgres, Sqlite};
     assert_eq!(parts(Mysql, "${topic}", "shop.users"), ["shop", "users"]);
     assert_eq!(parts(Mysql, "`${topic}`", "shop.users"), ["shop.users"]);
-    assert_eq!(parts(Mysql, "copies.`${topic}`", "eu.shop.users"), ["copies", "eu.shop.users"]);
-    assert_eq!(parts(Mysql, "kafka_${topic}", "eu.shop.users"), ["kafka_eu.shop.users"]);
-    assert_eq!(parts(Postgres, "${topic}", "shop.public.users"), ["shop", "public", "users"]);
-    assert_eq!(parts(Postgres, "${topic}", "eu.public.users"), ["eu.public.users"]);
-    assert_eq!(parts(Postgres, r#""${topic}""#, "public.users"), ["public.users"]);
+    assert_eq!(
+        parts(Mysql, "copies.`${topic}`", "eu.shop.users"),
+        ["copies", "eu.shop.users"]
+    );
+    assert_eq!(
+        parts(Mysql, "kafka_${topic}", "eu.shop.users"),
+        ["kafka_eu.shop.users"]
+    );
+    assert_eq!(
+        parts(Postgres, "${topic}", "shop.public.users"),
+        ["shop", "public", "users"]
+    );
+    assert_eq!(
+        parts(Postgres, "${topic}", "eu.public.users"),
+        ["eu.public.users"]
+    );
+    assert_eq!(
+        parts(Postgres, r#""${topic}""#, "public.users"),
+        ["public.users"]
+    );
     assert_eq!(parts(Sqlite, "${topic}", "public.users"), ["public.users"]);
 }
 
 #[test]
 fn other_unique_columns_are_noticed() {
     let check = |unique: &[&[&str]], generated: Option<&str>, expected: bool| {
-        let unique = unique.iter().map(|names| names.iter().map(|name| (*name).to_owned()).collect());
+        let unique = unique
+            .iter()
+            .map(|names| names.iter().map(|name| (*name).to_owned()).collect());
         let generated = generated.map(str::to_owned);
-        let table = Table { columns: Vec::new(), unique: unique.collect(), generated, ..Table::default() };
-        assert_eq!(table.has_other_key(&["id".to_owned()], &["email".to_owned()]), expected, "{table:?}");
+        let table = Table {
+            columns: Vec::new(),
+            unique: unique.collect(),
+            generated,
+            ..Table::default()
+        };
+        assert_eq!(
+            table.has_other_key(&["id".to_owned()], &["email".to_owned()]),
+            expected,
+            "{table:?}"
+        );
     };
     check(&[&["id"]], Some("id"), false);
     check(&[&["id"], &["email"]], None, true);
@@ -188,12 +323,21 @@ fn neighbours_are_written_together() {
         (Some(Change::Upsert), 1),
     ];
     for ((change, id), value) in changes.into_iter().zip(0..) {
-        append(&mut groups, change.map(shape), vec![Cell::Integer(id), Cell::Integer(value)]);
+        append(
+            &mut groups,
+            change.map(shape),
+            vec![Cell::Integer(id), Cell::Integer(value)],
+        );
     }
-    assert_eq!(groups.iter().map(Group::runs).collect::<Vec<_>>(), [vec![2, 1], vec![1], vec![1]]);
+    assert_eq!(
+        groups.iter().map(Group::runs).collect::<Vec<_>>(),
+        [vec![2, 1], vec![1], vec![1]]
+    );
     groups.iter_mut().for_each(Group::keep_last);
-    let values: Vec<Vec<&Cell>> =
-        groups.iter().map(|group| group.rows.iter().map(|row| &row[1]).collect()).collect();
+    let values: Vec<Vec<&Cell>> = groups
+        .iter()
+        .map(|group| group.rows.iter().map(|row| &row[1]).collect())
+        .collect();
     let [b, c, d, e] = [1, 2, 3, 4].map(Cell::Integer);
     assert_eq!(values, [vec![&b, &c], vec![&d], vec![&e]]);
 }
@@ -201,11 +345,25 @@ fn neighbours_are_written_together() {
 #[test]
 fn rows_of_the_same_shape_are_recognised() {
     let (rules, record) = (rules(), record(Value::Null, person()));
-    let (table, place) =
-        (rules.table("users").expect("it is a name"), Coordinates::new(&record, rules.key_mode));
-    let row = rules.row(&table, &record, None, &place).expect("it has fields");
-    let fit = |last: Option<&Shape>| row.fit(Some(&users()), &rules.zone, last).expect("it fits").0;
+    let (table, place) = (
+        rules.table("users").expect("it is a name"),
+        Coordinates::new(&record, rules.key_mode),
+    );
+    let row = rules
+        .row(&table, &record, None, &place)
+        .expect("it has fields");
+    let fit = |last: Option<&Shape>| {
+        row.fit(Some(&users()), &rules.zone, last)
+            .expect("it fits")
+            .0
+    };
     let first = fit(None);
     assert!(first.is_some() && fit(first.as_ref()).is_none());
-    assert_eq!(fit(Some(&Shape { change: Change::Delete, ..first.clone().expect("it is there") })), first);
+    assert_eq!(
+        fit(Some(&Shape {
+            change: Change::Delete,
+            ..first.clone().expect("it is there")
+        })),
+        first
+    );
 }

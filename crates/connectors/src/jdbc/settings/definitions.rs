@@ -49,7 +49,10 @@ fn access_keys() -> Vec<Key> {
 /// Defines settings of Confluent's connector that the policy names or refuses, so that forms still show them.
 fn accepted(names: &[&str]) -> Vec<Key> {
     let doc = "Accepted for configurations of Confluent's connector. It has no effect here, or only some values are allowed.";
-    names.iter().map(|name| optional(name, doc).importance(Low)).collect()
+    names
+        .iter()
+        .map(|name| optional(name, doc).importance(Low))
+        .collect()
 }
 
 /// Returns the settings of `JdbcSourceConnector`.
@@ -147,7 +150,10 @@ pub(crate) fn source_definition() -> ConfigDef {
     ]);
     let database = access_keys().into_iter().chain(database).collect();
     let policy = Policy::new()
-        .without_effect(["max.buffer.size", "poll.linger.ms"], "rows are read when the worker asks for them")
+        .without_effect(
+            ["max.buffer.size", "poll.linger.ms"],
+            "rows are read when the worker asks for them",
+        )
         .without_effect(
             ["query.retry.attempts"],
             "a query is retried for as long as the database is unavailable",
@@ -170,8 +176,7 @@ pub(crate) fn source_definition() -> ConfigDef {
 }
 
 fn with_common_rules(definition: ConfigDef) -> ConfigDef {
-    const NO_CLASSES: &str =
-        "the connector cannot load Java classes; use a configuration provider in `connection.password`";
+    const NO_CLASSES: &str = "the connector cannot load Java classes; use a configuration provider in `connection.password`";
     let policy = Policy::new()
         .obey(["connection.*"])
         .without_effect(["dialect.name"], "`connection.url` says which database it is")
@@ -192,12 +197,16 @@ fn with_common_rules(definition: ConfigDef) -> ConfigDef {
 /// Judges the parameters for the driver: those in `connection.url`, and the settings behind `connection.`.
 pub(super) fn review_parameters(settings: &Settings) -> Vec<Verdict> {
     // Creating the connector reports a wrong URL.
-    let Some(Ok(address)) = settings.get("connection.url").map(|url| Address::parse(url)) else {
+    let Some(Ok(address)) = settings
+        .get("connection.url")
+        .map(|url| Address::parse(url))
+    else {
         return Vec::new();
     };
     let in_url = address.parameters.iter().map(|(name, value)| {
         // What looks like an unknown parameter can be the rest of a password with `&`.
-        let is_shown = address.password.is_none() || parameters::spelling(address.dialect, name).is_some();
+        let is_shown =
+            address.password.is_none() || parameters::spelling(address.dialect, name).is_some();
         let name_shown = if is_shown { name.as_str() } else { "..." };
         match parameters::judge(address.dialect, name, value) {
             Verdict::Obeyed => Verdict::Obeyed,
@@ -213,7 +222,12 @@ pub(super) fn review_parameters(settings: &Settings) -> Vec<Verdict> {
         }
     });
     let as_settings = driver_settings(settings).map(|(name, value)| {
-        parameters::judge_setting(address.dialect, &format!("connection.{name}"), &name, &value)
+        parameters::judge_setting(
+            address.dialect,
+            &format!("connection.{name}"),
+            &name,
+            &value,
+        )
     });
     in_url.chain(as_settings).collect()
 }
@@ -297,10 +311,15 @@ pub(super) fn sink_keys() -> ConfigDef {
         ),
     ];
     let tables = vec![
-        flag("auto.create", false, "Creates tables that are missing, from the schema of the records."),
+        flag(
+            "auto.create",
+            false,
+            "Creates tables that are missing, from the schema of the records.",
+        ),
         flag("auto.evolve", false, "Adds columns that are missing."),
     ];
-    let retries = vec![
+    let retries =
+        vec![
         int(
             "max.retries",
             10,
@@ -309,12 +328,22 @@ pub(super) fn sink_keys() -> ConfigDef {
         .at_least(0),
         int("retry.backoff.ms", 3000, "Backoff before a batch is retried.").at_least(0),
     ];
-    let others =
-        accepted(&["date.calendar.system", "mssql.use.merge.holdlock", "table.types", "trim.sensitive.log"]);
+    let others = accepted(&[
+        "date.calendar.system",
+        "mssql.use.merge.holdlock",
+        "table.types",
+        "trim.sensitive.log",
+    ]);
     let policy = Policy::new()
         .without_effect(["mssql.use.merge.holdlock"], "it is for SQL Server")
-        .without_effect(["table.types"], "the sink writes to the table or view that has the name")
-        .without_effect(["table.whitelist", "table.blacklist"], "it is a setting of the source")
+        .without_effect(
+            ["table.types"],
+            "the sink writes to the table or view that has the name",
+        )
+        .without_effect(
+            ["table.whitelist", "table.blacklist"],
+            "it is a setting of the source",
+        )
         .refuse_unless(
             "trim.sensitive.log",
             &["false"],

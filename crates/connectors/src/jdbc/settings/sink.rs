@@ -36,13 +36,15 @@ impl Sink {
             _ => KeyMode::None,
         };
         if insert_mode != InsertMode::Insert && key_mode == KeyMode::None {
-            let message =
-                "must say what identifies a row for this insert.mode: record_key, record_value or kafka";
+            let message = "must say what identifies a row for this insert.mode: record_key, record_value or kafka";
             return Err(Finding::new("pk.mode", message));
         }
         let delete = config.boolean("delete.enabled");
         if delete && key_mode != KeyMode::RecordKey {
-            return Err(Finding::new("pk.mode", "must be record_key when delete.enabled=true"));
+            return Err(Finding::new(
+                "pk.mode",
+                "must be record_key when delete.enabled=true",
+            ));
         }
         let key_fields = config.list("pk.fields").to_vec();
         if key_mode == KeyMode::Kafka && !matches!(key_fields.len(), 0 | 3) {
@@ -73,7 +75,9 @@ impl Sink {
                 delete,
                 epoch_fields: EpochFields {
                     names: config.list("timestamp.fields.list").to_vec(),
-                    per_microsecond: if config.lowercase("timestamp.precision.mode") == "nanoseconds" {
+                    per_microsecond: if config.lowercase("timestamp.precision.mode")
+                        == "nanoseconds"
+                    {
                         1000
                     } else {
                         1

@@ -59,7 +59,13 @@ pub(crate) enum Mode {
 }
 
 impl Mode {
-    pub(super) const NAMES: &[&str] = &["", "bulk", "timestamp", "incrementing", "timestamp+incrementing"];
+    pub(super) const NAMES: &[&str] = &[
+        "",
+        "bulk",
+        "timestamp",
+        "incrementing",
+        "timestamp+incrementing",
+    ];
 
     pub(crate) fn has_timestamp(self) -> bool {
         matches!(self, Self::Timestamp | Self::TimestampIncrementing)
@@ -82,7 +88,9 @@ pub(crate) struct Columns {
 impl Columns {
     /// Returns the columns of a table, or of the query.
     fn of(&self, table: Option<&TableName>) -> Result<Vec<String>, String> {
-        let Some(table) = table else { return Ok(self.names.clone()) };
+        let Some(table) = table else {
+            return Ok(self.names.clone());
+        };
         for (pattern, names) in &self.by_table {
             if matches(pattern, table)? {
                 return Ok(names.clone());
@@ -94,18 +102,29 @@ impl Columns {
     /// Reads `PATTERN:[a|b]`.
     fn parse(names: &[String], by_table: &[String]) -> Result<Self, String> {
         let entry = |text: &String| {
-            let wrong = || format!("`{text}` is not of the form PATTERN:COLUMN or PATTERN:[COLUMN|COLUMN]");
+            let wrong =
+                || format!("`{text}` is not of the form PATTERN:COLUMN or PATTERN:[COLUMN|COLUMN]");
             let (table, names) = text.rsplit_once(':').ok_or_else(wrong)?;
             let names = names.trim().trim_start_matches('[').trim_end_matches(']');
-            let names: Vec<String> = names.split('|').map(|name| name.trim().to_owned()).collect();
+            let names: Vec<String> = names
+                .split('|')
+                .map(|name| name.trim().to_owned())
+                .collect();
             if names.iter().any(String::is_empty) {
                 Err(wrong())
             } else {
                 Ok((pattern(table.trim())?, names))
             }
         };
-        let names = names.iter().filter(|name| !name.is_empty()).cloned().collect();
-        Ok(Self { names, by_table: by_table.iter().map(entry).collect::<Result<_, _>>()? })
+        let names = names
+            .iter()
+            .filter(|name| !name.is_empty())
+            .cloned()
+            .collect();
+        Ok(Self {
+            names,
+            by_table: by_table.iter().map(entry).collect::<Result<_, _>>()?,
+        })
     }
 }
 
@@ -118,18 +137,22 @@ impl Source {
             "timestamp" => Mode::Timestamp,
             "timestamp+incrementing" => Mode::TimestampIncrementing,
             _ => {
-                let message = "must be one of bulk, incrementing, timestamp and timestamp+incrementing";
+                let message =
+                    "must be one of bulk, incrementing, timestamp and timestamp+incrementing";
                 return Err(Finding::new("mode", message));
             }
         };
         let is_renamed = config.settings().contains_key("transforms");
         if !is_renamed && !is_legal_in_topics(config.string("topic.prefix")) {
-            let message =
-                "can only have letters, digits, `.`, `_` and `-`, as it becomes the name of a topic";
+            let message = "can only have letters, digits, `.`, `_` and `-`, as it becomes the name of a topic";
             return Err(Finding::new("topic.prefix", message));
         }
-        let masked = config.password("query.masked").map(|query| query.reveal().to_owned());
-        let query = optional(config, "query").or(masked).filter(|query| !query.trim().is_empty());
+        let masked = config
+            .password("query.masked")
+            .map(|query| query.reveal().to_owned());
+        let query = optional(config, "query")
+            .or(masked)
+            .filter(|query| !query.trim().is_empty());
         let selection = selection(config)?;
         if query.is_some() && !(selection.whitelist.is_empty() && selection.include.is_empty()) {
             return Err(Finding::new(
@@ -138,14 +161,20 @@ impl Source {
             ));
         }
         let columns = |mapping: &str, names: Vec<String>| {
-            Columns::parse(&names, config.list(mapping)).map_err(|reason| Finding::new(mapping, reason))
+            Columns::parse(&names, config.list(mapping))
+                .map_err(|reason| Finding::new(mapping, reason))
         };
         let timestamps = config.list("timestamp.column.name").to_vec();
         let timestamps = columns("timestamp.columns.mapping", timestamps)?;
         if mode.has_timestamp() && timestamps.names.is_empty() && timestamps.by_table.is_empty() {
-            return Err(Finding::new("timestamp.column.name", "names no column, and this mode needs one"));
+            return Err(Finding::new(
+                "timestamp.column.name",
+                "names no column, and this mode needs one",
+            ));
         }
-        let incrementing = optional(config, "incrementing.column.name").into_iter().collect();
+        let incrementing = optional(config, "incrementing.column.name")
+            .into_iter()
+            .collect();
         let incrementing = columns("incrementing.column.mapping", incrementing)?;
         if query.is_some() && mode.has_incrementing() && incrementing.names.is_empty() {
             return Err(Finding::new(
@@ -153,16 +182,24 @@ impl Source {
                 "names no column, and a query needs one in this mode",
             ));
         }
-        let numeric =
-            match (config.optional_string("numeric.mapping"), config.boolean("numeric.precision.mapping")) {
-                (Some(name), _) => NumericMapping::parse(&name.to_ascii_lowercase()),
-                (None, true) => NumericMapping::PrecisionOnly,
-                (None, false) => NumericMapping::None,
-            };
+        let numeric = match (
+            config.optional_string("numeric.mapping"),
+            config.boolean("numeric.precision.mapping"),
+        ) {
+            (Some(name), _) => NumericMapping::parse(&name.to_ascii_lowercase()),
+            (None, true) => NumericMapping::PrecisionOnly,
+            (None, false) => NumericMapping::None,
+        };
         let delay = config.optional_int("timestamp.delay.interval.ms");
-        let ahead = delay.map_or(0, |millis| millis.min(0).saturating_neg().saturating_mul(1000));
+        let ahead = delay.map_or(0, |millis| {
+            millis.min(0).saturating_neg().saturating_mul(1000)
+        });
         let delay = delay.and_then(|millis| u64::try_from(millis).ok());
-        let tables = config.settings().get("tables").map(|tables| split_list(tables)).unwrap_or_default();
+        let tables = config
+            .settings()
+            .get("tables")
+            .map(|tables| split_list(tables))
+            .unwrap_or_default();
         Ok(Self {
             mode,
             query,
@@ -174,7 +211,10 @@ impl Source {
             incrementing,
             timestamps,
             timestamp_initial: config.optional_int("timestamp.initial"),
-            delay: delay.map_or_else(|| usual_delay(access.address.dialect, mode), Duration::from_millis),
+            delay: delay.map_or_else(
+                || usual_delay(access.address.dialect, mode),
+                Duration::from_millis,
+            ),
             ahead,
             waits_for_others: access.address.dialect == Dialect::Postgres,
             fails_on_restore: config.boolean("mainstem.fail.on.restore"),
@@ -189,7 +229,10 @@ impl Source {
             batch_rows: config.count("batch.max.rows"),
             poll_interval: config.millis("poll.interval.ms").unwrap_or_default(),
             table_poll_interval: config.millis("table.poll.interval.ms").unwrap_or_default(),
-            tables: tables.iter().map(|name| TableName::parse(access.address.dialect, name)).collect(),
+            tables: tables
+                .iter()
+                .map(|name| TableName::parse(access.address.dialect, name))
+                .collect(),
             awaited: config.settings().get("tables.awaited").cloned(),
             access,
         })
@@ -204,14 +247,22 @@ impl Source {
     pub(crate) fn order(&self, table: Option<&TableName>) -> Result<Order, DatabaseError> {
         let of = |columns: &Columns| columns.of(table).map_err(DatabaseError::permanent);
         Ok(Order {
-            timestamps: if self.mode.has_timestamp() { of(&self.timestamps)? } else { Vec::new() },
-            incrementing: of(&self.incrementing)?.into_iter().next().filter(|_| self.mode.has_incrementing()),
+            timestamps: if self.mode.has_timestamp() {
+                of(&self.timestamps)?
+            } else {
+                Vec::new()
+            },
+            incrementing: of(&self.incrementing)?
+                .into_iter()
+                .next()
+                .filter(|_| self.mode.has_incrementing()),
         })
     }
 }
 
 fn is_legal_in_topics(text: &str) -> bool {
-    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-'))
+    text.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-'))
 }
 
 fn selection(config: &Config) -> Result<Selection, Finding> {
@@ -228,7 +279,10 @@ fn selection(config: &Config) -> Result<Selection, Finding> {
         exclude: patterns("table.exclude.list")?,
     };
     if !selection.whitelist.is_empty() && !selection.blacklist.is_empty() {
-        return Err(Finding::new("table.blacklist", "cannot be used together with table.whitelist"));
+        return Err(Finding::new(
+            "table.blacklist",
+            "cannot be used together with table.whitelist",
+        ));
     }
     Ok(selection)
 }

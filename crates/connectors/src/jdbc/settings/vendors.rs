@@ -44,14 +44,18 @@ impl Vendor {
     pub(crate) fn definition(self) -> ConfigDef {
         let review = |settings: &Settings| {
             let mut others = settings.clone();
-            others.retain(|key, _| !key.strip_prefix("connection.").is_some_and(is_own_connection_setting));
+            others.retain(|key, _| {
+                !key.strip_prefix("connection.")
+                    .is_some_and(is_own_connection_setting)
+            });
             review_parameters(&others)
         };
         match self {
             Self::Confluent => sink_definition(),
-            Self::Debezium => {
-                debezium_definition().merge(sink_keys()).with_policy(debezium_policy()).with_review(review)
-            }
+            Self::Debezium => debezium_definition()
+                .merge(sink_keys())
+                .with_policy(debezium_policy())
+                .with_review(review),
             Self::Aiven => aiven_definition().merge(sink_definition()),
         }
     }
@@ -72,7 +76,8 @@ impl Vendor {
         let rules = Arc::make_mut(&mut sink.rules);
         if self == Self::Debezium {
             let fields = |key| config.list(key).iter().map(|entry| scoped(entry)).collect();
-            (rules.included, rules.excluded) = (fields("field.include.list"), fields("field.exclude.list"));
+            (rules.included, rules.excluded) =
+                (fields("field.include.list"), fields("field.exclude.list"));
             (rules.is_debezium, rules.truncate) = (true, config.boolean("truncate.enabled"));
         } else {
             for entry in config.list("topics.to.tables.mapping") {
@@ -83,7 +88,9 @@ impl Vendor {
                     )
                 };
                 let (topic, table) = entry.split_once(':').ok_or_else(wrong)?;
-                rules.tables_of_topics.push((topic.trim().to_owned(), table.trim().to_owned()));
+                rules
+                    .tables_of_topics
+                    .push((topic.trim().to_owned(), table.trim().to_owned()));
             }
         }
         Ok(sink)
@@ -94,7 +101,9 @@ impl Vendor {
 fn scoped(entry: &str) -> (Option<String>, String) {
     entry
         .rsplit_once(':')
-        .map_or((None, entry.to_owned()), |(topic, field)| (Some(topic.to_owned()), field.to_owned()))
+        .map_or((None, entry.to_owned()), |(topic, field)| {
+            (Some(topic.to_owned()), field.to_owned())
+        })
 }
 
 fn set_quoting(settings: &mut Settings, always: bool) {
@@ -111,26 +120,45 @@ fn translate_debezium(config: &Config, settings: &mut Settings) {
     }
     set_quoting(settings, config.boolean("quote.identifiers"));
     let evolves = config.string("schema.evolution") == "basic";
-    for (key, value) in
-        [("auto.create", evolves), ("auto.evolve", evolves), ("replace.null.with.default", false)]
-    {
-        settings.entry(key.to_owned()).or_insert_with(|| value.to_string());
+    for (key, value) in [
+        ("auto.create", evolves),
+        ("auto.evolve", evolves),
+        ("replace.null.with.default", false),
+    ] {
+        settings
+            .entry(key.to_owned())
+            .or_insert_with(|| value.to_string());
     }
 }
 
 fn debezium_definition() -> ConfigDef {
     let keys = vec![
         optional("connection.username", "The user's name in the database."),
-        optional("primary.key.mode", "What identifies a row, as in `pk.mode`. Deletes need `record_key`."),
-        optional("primary.key.fields", "The fields of the key, as in `pk.fields`."),
+        optional(
+            "primary.key.mode",
+            "What identifies a row, as in `pk.mode`. Deletes need `record_key`.",
+        ),
+        optional(
+            "primary.key.fields",
+            "The fields of the key, as in `pk.fields`.",
+        ),
         optional(
             "collection.name.format",
             "The table for a topic. `${topic}` is the topic's name, with `_` for each dot.",
         ),
-        optional("use.time.zone", "The time zone of the database, as in `db.timezone`."),
+        optional(
+            "use.time.zone",
+            "The time zone of the database, as in `db.timezone`.",
+        ),
         optional("database.time_zone", "The old name of `use.time.zone`."),
-        optional("flush.max.retries", "How often to retry a batch, as in `max.retries`."),
-        optional("flush.retry.delay.ms", "Backoff before a batch is retried, as in `retry.backoff.ms`."),
+        optional(
+            "flush.max.retries",
+            "How often to retry a batch, as in `max.retries`.",
+        ),
+        optional(
+            "flush.retry.delay.ms",
+            "Backoff before a batch is retried, as in `retry.backoff.ms`.",
+        ),
         text(
             "schema.evolution",
             "none",
@@ -142,23 +170,43 @@ fn debezium_definition() -> ConfigDef {
             false,
             "Deletes all rows of a table at a truncate event. Otherwise the event is skipped.",
         ),
-        flag("quote.identifiers", false, "Puts all names into quotes, so that their case counts."),
+        flag(
+            "quote.identifiers",
+            false,
+            "Puts all names into quotes, so that their case counts.",
+        ),
         flag(
             "replace.null.with.default",
             false,
             "Writes the default of a field's schema where a flattened row has null.",
         ),
-        list("field.include.list", "", "Fields to write, each as `field` or `topic:field`. Empty for all."),
-        list("field.exclude.list", "", "Fields to leave out, in the same form."),
+        list(
+            "field.include.list",
+            "",
+            "Fields to write, each as `field` or `topic:field`. Empty for all.",
+        ),
+        list(
+            "field.exclude.list",
+            "",
+            "Fields to leave out, in the same form.",
+        ),
     ];
     ConfigDef::of(keys).with_policy(Policy::new())
 }
 
 fn debezium_policy() -> Policy {
     const NO_CLASSES: &str = "the connector cannot load Java classes; remove it";
-    let tuning = ["connection.pool.*", "connection.provider", "connection.restart.on.errors", "hibernate.*"];
+    let tuning = [
+        "connection.pool.*",
+        "connection.provider",
+        "connection.restart.on.errors",
+        "hibernate.*",
+    ];
     Policy::new()
-        .without_effect(tuning, "each task has one connection, which it opens again by itself")
+        .without_effect(
+            tuning,
+            "each task has one connection, which it opens again by itself",
+        )
         .without_effect(["dialect.*"], "`connection.url` says which database it is")
         .refuse_unless(
             "collection.naming.strategy",
@@ -179,9 +227,21 @@ fn debezium_policy() -> Policy {
 
 fn aiven_definition() -> ConfigDef {
     let keys = vec![
-        text("insert.mode", "insert", "`insert`, `upsert` or `update`. `multi` means `insert`."),
-        flag("sql.quote.identifiers", true, "Puts all names into quotes, so that their case counts."),
-        list("topics.to.tables.mapping", "", "Tables for some topics, each as `topic:table`."),
+        text(
+            "insert.mode",
+            "insert",
+            "`insert`, `upsert` or `update`. `multi` means `insert`.",
+        ),
+        flag(
+            "sql.quote.identifiers",
+            true,
+            "Puts all names into quotes, so that their case counts.",
+        ),
+        list(
+            "topics.to.tables.mapping",
+            "",
+            "Tables for some topics, each as `topic:table`.",
+        ),
     ];
     ConfigDef::of(keys).with_policy(Policy::new())
 }

@@ -38,8 +38,12 @@ impl Clock {
     ) -> Result<Now, Error> {
         let sql = match dialect {
             Dialect::Postgres => "SELECT pg_catalog.clock_timestamp()",
-            Dialect::Mysql => "SELECT UTC_TIMESTAMP(6), NOW(6), FROM_UNIXTIME(UNIX_TIMESTAMP() + 3601)",
-            Dialect::Sqlite => return Ok(self.of(jiff::Timestamp::now().as_microsecond(), None, zone)),
+            Dialect::Mysql => {
+                "SELECT UTC_TIMESTAMP(6), NOW(6), FROM_UNIXTIME(UNIX_TIMESTAMP() + 3601)"
+            }
+            Dialect::Sqlite => {
+                return Ok(self.of(jiff::Timestamp::now().as_microsecond(), None, zone));
+            }
         };
         let times = times(database, sql, Vec::new()).await?;
         let utc = times
@@ -62,7 +66,10 @@ impl Clock {
             (Self::Session, Some(session)) => (session, session),
             (_, session) => (local, session.unwrap_or(local)),
         };
-        Now { earliest: one.min(other), latest: one.max(other) }
+        Now {
+            earliest: one.min(other),
+            latest: one.max(other),
+        }
     }
 }
 
@@ -73,12 +80,21 @@ pub(super) async fn session_time(
     zone: &Zone,
 ) -> Result<i64, Error> {
     let seconds = vec![Cell::Integer(instant.div_euclid(SECOND))];
-    let shown = times(database, "SELECT FROM_UNIXTIME(?)", seconds).await?.into_iter().flatten().next();
-    Ok(shown.and_then(|shown| zone.to_instant(shown + instant.rem_euclid(SECOND))).unwrap_or(instant))
+    let shown = times(database, "SELECT FROM_UNIXTIME(?)", seconds)
+        .await?
+        .into_iter()
+        .flatten()
+        .next();
+    Ok(shown
+        .and_then(|shown| zone.to_instant(shown + instant.rem_euclid(SECOND)))
+        .unwrap_or(instant))
 }
 
 /// Returns whether the clock of MySQL's session is behind that of `db.timezone`, now or in half a year.
-pub(super) async fn is_session_behind(database: &mut dyn Database, zone: &Zone) -> Result<bool, Error> {
+pub(super) async fn is_session_behind(
+    database: &mut dyn Database,
+    zone: &Zone,
+) -> Result<bool, Error> {
     let now = jiff::Timestamp::now().as_microsecond();
     for instant in [now, now + 182 * DAY] {
         if session_time(database, instant, zone).await? < instant {
@@ -98,7 +114,10 @@ async fn times(
         _ => None,
     };
     Ok(database
-        .query(&Statement { sql: sql.to_owned(), parameters })
+        .query(&Statement {
+            sql: sql.to_owned(),
+            parameters,
+        })
         .await?
         .into_iter()
         .flatten()
@@ -124,7 +143,10 @@ mod tests {
             let day = if utc > "12" { 24 } else { 25 };
             let utc: jiff::Timestamp = format!("2026-10-{day}T{utc}Z").parse().unwrap();
             let now = Clock::Local.of(utc.as_microsecond(), None, &berlin).latest;
-            assert_eq!(Cell::Local(berlin.to_local(now)).to_string(), format!("2026-10-25 {shown}:00"));
+            assert_eq!(
+                Cell::Local(berlin.to_local(now)).to_string(),
+                format!("2026-10-25 {shown}:00")
+            );
         }
     }
 }

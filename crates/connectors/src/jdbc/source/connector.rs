@@ -60,7 +60,9 @@ async fn find_tables(
     let all = database.tables().await?;
     let selected = |(table, kind): &(TableName, String)| {
         let fits = |pattern: &Option<String>, part: &Option<String>| {
-            pattern.as_ref().is_none_or(|pattern| like(pattern, part.as_deref().unwrap_or_default()))
+            pattern
+                .as_ref()
+                .is_none_or(|pattern| like(pattern, part.as_deref().unwrap_or_default()))
         };
         // Tables of other databases on the server count only if somebody asks for them.
         let home = &settings.access.address.database;
@@ -68,11 +70,16 @@ async fn find_tables(
             && settings.catalog_pattern.is_none()
             && !home.is_empty()
             && table.catalog.as_ref() != Some(home);
-        Ok(settings.table_types.iter().any(|wanted| wanted.eq_ignore_ascii_case(kind))
+        Ok(settings
+            .table_types
+            .iter()
+            .any(|wanted| wanted.eq_ignore_ascii_case(kind))
             && !elsewhere
             && fits(&settings.catalog_pattern, &table.catalog)
             && fits(&settings.schema_pattern, &table.schema)
-            && settings.selection.contains(settings.access.address.dialect, table)?)
+            && settings
+                .selection
+                .contains(settings.access.address.dialect, table)?)
     };
     let (mut found, mut others) = (Vec::new(), Vec::new());
     for table in all {
@@ -86,9 +93,11 @@ async fn find_tables(
 }
 
 fn topic_collision(tables: &[TableName]) -> Option<String> {
-    let names: Vec<String> = duplicates(tables).into_iter().map(ToString::to_string).collect();
-    let advice =
-        "would share a topic, as topics are named after the last part; choose one of them in table.whitelist";
+    let names: Vec<String> = duplicates(tables)
+        .into_iter()
+        .map(ToString::to_string)
+        .collect();
+    let advice = "would share a topic, as topics are named after the last part; choose one of them in table.whitelist";
     (!names.is_empty()).then(|| format!("the tables {} {advice}", names.join(", ")))
 }
 
@@ -183,27 +192,43 @@ async fn examine(settings: &Source) -> Result<Vec<Finding>, DatabaseError> {
         let select = select(settings, Rows::Query(query.clone()), settings.order(None)?);
         let tried = database.query(&select.columns()).await;
         let tried = tried.err().filter(|error| !error.is_retriable());
-        return Ok(tried.map(|error| Finding::new("query", error.message)).into_iter().collect());
+        return Ok(tried
+            .map(|error| Finding::new("query", error.message))
+            .into_iter()
+            .collect());
     }
     let (tables, others) = find_tables(settings, &mut *database).await?;
-    let mut findings: Vec<Finding> =
-        topic_collision(&tables).map(|reason| Finding::new("table.whitelist", reason)).into_iter().collect();
-    findings.extend(MissingTable::find(settings, &tables, &others).iter().map(MissingTable::finding));
-    for table in tables.iter().filter(|table| !settings.may_be_topic(&table.name)) {
-        let message =
-            format!("the name of the table `{table}` cannot be that of a topic; change it with RegexRouter");
+    let mut findings: Vec<Finding> = topic_collision(&tables)
+        .map(|reason| Finding::new("table.whitelist", reason))
+        .into_iter()
+        .collect();
+    findings.extend(
+        MissingTable::find(settings, &tables, &others)
+            .iter()
+            .map(MissingTable::finding),
+    );
+    for table in tables
+        .iter()
+        .filter(|table| !settings.may_be_topic(&table.name))
+    {
+        let message = format!(
+            "the name of the table `{table}` cannot be that of a topic; change it with RegexRouter"
+        );
         findings.push(Finding::new("table.whitelist", message));
     }
     for table in tables.iter().filter(|_| settings.mode != Mode::Bulk) {
         let about = database.describe(table).await?.unwrap_or_default();
         let order = settings.order(Some(table))?;
-        match order.resolve(settings.mode.has_incrementing(), &about, settings.validate_non_null) {
+        match order.resolve(
+            settings.mode.has_incrementing(),
+            &about,
+            settings.validate_non_null,
+        ) {
             Ok(order) if settings.access.address.dialect != Dialect::Sqlite => {
                 let mismatches = order.mismatches(&about).into_iter();
-                findings.extend(
-                    mismatches
-                        .map(|(key, reason)| Finding::new(key, format!("the table `{table}` {reason}"))),
-                );
+                findings.extend(mismatches.map(|(key, reason)| {
+                    Finding::new(key, format!("the table `{table}` {reason}"))
+                }));
             }
             // SQLite's columns hold anything.
             Ok(_) => {}

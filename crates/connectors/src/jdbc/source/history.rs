@@ -14,7 +14,8 @@ use crate::{
         position::Position,
         select::{Rows, Select},
         witness::{
-            KEY, NO_ROW, Verdict, Witness, counter_query, counter_setup, epoch_query, hash_columns, hash_row,
+            KEY, NO_ROW, Verdict, Witness, counter_query, counter_setup, epoch_query, hash_columns,
+            hash_row,
         },
     },
 };
@@ -39,7 +40,11 @@ pub(super) struct History {
 }
 
 impl History {
-    pub(super) fn new(name: String, offset: Option<&SourceOffset>, accepted: Option<AcceptedLosses>) -> Self {
+    pub(super) fn new(
+        name: String,
+        offset: Option<&SourceOffset>,
+        accepted: Option<AcceptedLosses>,
+    ) -> Self {
         let witness = offset.and_then(Witness::of);
         Self {
             name,
@@ -65,13 +70,26 @@ impl History {
         let earlier = self.witness.filter(|witness| witness.position == position);
         // The id must be the same for the task that starts from the stored offset.
         let stored = earlier.filter(|_| self.is_stored).unwrap_or_default();
-        let id = format!("{}:{position}:{}:{}", self.name, stored.epoch, stored.values[0]);
-        if self.accepted.as_ref().is_some_and(|accepted| accepted.contains(&id)) {
+        let id = format!(
+            "{}:{position}:{}:{}",
+            self.name, stored.epoch, stored.values[0]
+        );
+        if self
+            .accepted
+            .as_ref()
+            .is_some_and(|accepted| accepted.contains(&id))
+        {
             (*last, self.witness, self.accepted) = (None, None, Some(AcceptedLosses::default()));
             return self.read_epoch(database, select).await.map(|()| None);
         }
-        let Some(found) = self.read_if_due(database, select, position).await? else { return Ok(None) };
-        let first = Witness { columns: 0, is_mutable: self.is_mutable(), ..found };
+        let Some(found) = self.read_if_due(database, select, position).await? else {
+            return Ok(None);
+        };
+        let first = Witness {
+            columns: 0,
+            is_mutable: self.is_mutable(),
+            ..found
+        };
         let (mut verdict, witness) = earlier.unwrap_or(first).compare(found);
         if verdict == Verdict::Shortened {
             verdict = witness.compare_counter(read_counter(database, select).await?);
@@ -88,12 +106,18 @@ impl History {
                 "rows of {name} up to its offset have changed, which mode=incrementing does not send; if the table was restored or emptied, reset the offset"
             ));
         }
-        Ok((self.witness.replace(witness) != Some(witness) && self.is_stored).then(|| offset(witness)))
+        Ok(
+            (self.witness.replace(witness) != Some(witness) && self.is_stored)
+                .then(|| offset(witness)),
+        )
     }
 
     /// Returns the offset behind a row. Only the last rows of a poll are worth their hashes.
     pub(super) fn advance(&mut self, select: &Select, row: &LastRow<'_>) -> SourceOffset {
-        let previous = row.previous.map(hash_row).or(self.witness.map(|witness| witness.values[0]));
+        let previous = row
+            .previous
+            .map(hash_row)
+            .or(self.witness.map(|witness| witness.values[0]));
         let witness = Witness {
             position: row.number,
             epoch: self.epoch.unwrap_or(0),
@@ -148,10 +172,17 @@ impl History {
                 self.name
             ));
         }
-        Ok(found.ok().map(|found| Witness { epoch: self.epoch.unwrap_or(0), ..found }))
+        Ok(found.ok().map(|found| Witness {
+            epoch: self.epoch.unwrap_or(0),
+            ..found
+        }))
     }
 
-    async fn read_epoch(&mut self, database: &mut dyn Database, select: &Select) -> Result<(), Stop> {
+    async fn read_epoch(
+        &mut self,
+        database: &mut dyn Database,
+        select: &Select,
+    ) -> Result<(), Stop> {
         if self.epoch.is_some() {
             self.epoch = match database.query(&epoch_query(select)).await {
                 Err(error) if error.class == ErrorClass::Statement => None,
@@ -172,20 +203,34 @@ pub(super) struct LastRow<'a> {
 }
 
 /// Returns a witness without its epoch.
-async fn read_rows(database: &mut dyn Database, select: &Select, position: i64) -> Result<Witness, Error> {
-    let mut stream = database.read(&select.last_two_up_to(Cell::Integer(position))).await?;
+async fn read_rows(
+    database: &mut dyn Database,
+    select: &Select,
+    position: i64,
+) -> Result<Witness, Error> {
+    let mut stream = database
+        .read(&select.last_two_up_to(Cell::Integer(position)))
+        .await?;
     let mut rows = Vec::new();
     while let Some(row) = stream.next().await? {
         rows.push(row);
     }
-    let index = select.order.incrementing.as_ref().and_then(|name| column_index(&stream.columns, name));
+    let index = select
+        .order
+        .incrementing
+        .as_ref()
+        .and_then(|name| column_index(&stream.columns, name));
     let [number, previous] = [0, 1].map(|row: usize| number_of(rows.get(row)?.get(index?)?));
     // A join can give several rows the same number, and they come in any order.
     let is_ambiguous = number.is_some() && number == previous;
     Ok(Witness {
         position,
         number: number.unwrap_or(NO_ROW),
-        columns: if is_ambiguous { 0 } else { hash_columns(select, &stream.columns) },
+        columns: if is_ambiguous {
+            0
+        } else {
+            hash_columns(select, &stream.columns)
+        },
         values: [0, 1].map(|row: usize| rows.get(row).map_or(0, |row| hash_row(row))),
         ..Witness::default()
     })
@@ -193,7 +238,9 @@ async fn read_rows(database: &mut dyn Database, select: &Select, position: i64) 
 
 /// Returns `None` if there is no counter, or if the user may not read it.
 async fn read_counter(database: &mut dyn Database, select: &Select) -> Result<Option<i64>, Error> {
-    let Some(statement) = counter_query(select) else { return Ok(None) };
+    let Some(statement) = counter_query(select) else {
+        return Ok(None);
+    };
     let rows = async {
         if let Some(sql) = counter_setup(select) {
             database.define(sql).await?;
@@ -207,7 +254,11 @@ async fn read_counter(database: &mut dyn Database, select: &Select) -> Result<Op
 }
 
 fn offset(witness: Witness) -> SourceOffset {
-    let mut offset = Position { incrementing: Some(witness.position), ..Position::default() }.to_offset();
+    let mut offset = Position {
+        incrementing: Some(witness.position),
+        ..Position::default()
+    }
+    .to_offset();
     offset.insert(KEY.to_owned(), witness.to_text().into());
     offset
 }

@@ -99,13 +99,18 @@ impl Reader {
                 let topic = format!("{}{}", settings.topic_prefix, table.name);
                 let partitions = position::partitions_of_table(table);
                 // Whole tables have no position. Java names them without a version of the protocol.
-                let partitions =
-                    if bulk { partitions.into_iter().rev().take(1).collect() } else { partitions };
+                let partitions = if bulk {
+                    partitions.into_iter().rev().take(1).collect()
+                } else {
+                    partitions
+                };
                 (format!("table `{table}`"), topic, partitions)
             }
-            Rows::Query(_) => {
-                ("the query".to_owned(), settings.topic_prefix.clone(), vec![position::partition_of_query()])
-            }
+            Rows::Query(_) => (
+                "the query".to_owned(),
+                settings.topic_prefix.clone(),
+                vec![position::partition_of_query()],
+            ),
         };
         let (partition, begin) = position::find(partitions, stored);
         // With a timestamp, new rows come behind the position also after a restore.
@@ -121,7 +126,11 @@ impl Reader {
             begin: Some(begin),
             pending_offset: None,
             select: None,
-            writers: if settings.mode.has_timestamp() { Writers::Any } else { Writers::OfDatabase },
+            writers: if settings.mode.has_timestamp() {
+                Writers::Any
+            } else {
+                Writers::OfDatabase
+            },
             clock: Clock::Utc,
             marks_session_time: false,
             last: Last::default(),
@@ -143,7 +152,10 @@ impl Reader {
 
     /// Whether the last poll has left no rows behind.
     pub(super) fn is_caught_up(&self) -> bool {
-        let has_limit = self.select.as_ref().is_some_and(|select| !select.suffix.trim().is_empty());
+        let has_limit = self
+            .select
+            .as_ref()
+            .is_some_and(|select| !select.suffix.trim().is_empty());
         self.is_read
             && !has_limit
             && !self.is_reading()
@@ -153,13 +165,23 @@ impl Reader {
     }
 
     pub(super) fn take_position(&mut self) -> Option<(SourcePartition, SourceOffset)> {
-        self.pending_offset.take().map(|offset| (Arc::clone(&self.partition), offset))
+        self.pending_offset
+            .take()
+            .map(|offset| (Arc::clone(&self.partition), offset))
     }
 
     pub(super) fn waits_for(&self) -> impl Iterator<Item = String> {
-        let retry =
-            self.retry.iter().map(|retry| format!("{}, which cannot be read: {}", self.name, retry.reason));
-        retry.chain(self.ahead.iter().chain(&self.held).chain(&self.disorder).cloned())
+        let retry = self
+            .retry
+            .iter()
+            .map(|retry| format!("{}, which cannot be read: {}", self.name, retry.reason));
+        retry.chain(
+            self.ahead
+                .iter()
+                .chain(&self.held)
+                .chain(&self.disorder)
+                .cloned(),
+        )
     }
 
     /// Forgets what was under way. Reading goes on after the last row that was handed over.
@@ -176,15 +198,25 @@ impl Reader {
         let failures = before.map_or(0, |before| before.failures);
         let backoff = settings.access.backoff;
         self.due = Instant::now()
-            + backoff.saturating_mul(2_u32.saturating_pow(failures)).min(settings.poll_interval.max(backoff));
-        self.retry = Some(RetryState { reason, is_permanent, failures: failures.saturating_add(1) });
+            + backoff
+                .saturating_mul(2_u32.saturating_pow(failures))
+                .min(settings.poll_interval.max(backoff));
+        self.retry = Some(RetryState {
+            reason,
+            is_permanent,
+            failures: failures.saturating_add(1),
+        });
         // Its columns may have changed.
         self.select = None;
         self.abandon();
     }
 
     /// Begins to read, if there are rows that can be read now.
-    pub(super) async fn open(&mut self, database: &mut dyn Database, settings: &Source) -> Result<(), Stop> {
+    pub(super) async fn open(
+        &mut self,
+        database: &mut dyn Database,
+        settings: &Source,
+    ) -> Result<(), Stop> {
         if self.select.is_none() {
             self.select = self.prepare(database, settings).await?;
         }
@@ -193,7 +225,9 @@ impl Reader {
             return Err(Stop::Later);
         };
         if let Some(history) = &mut self.history
-            && let Some(offset) = history.check(database, &select, &mut self.last.incrementing).await?
+            && let Some(offset) = history
+                .check(database, &select, &mut self.last.incrementing)
+                .await?
         {
             self.pending_offset = Some(offset);
         }
@@ -256,7 +290,9 @@ impl Reader {
                 && let Some(instant) = self.first_time(database, &select, settings).await?
             {
                 // The newest row shows how the column stores times.
-                let newest = one(database.query(&select.newest(&Last::default(), None)).await?);
+                let newest = one(database
+                    .query(&select.newest(&Last::default(), None))
+                    .await?);
                 if newest == Cell::Null {
                     return Ok(None);
                 }
@@ -279,7 +315,8 @@ impl Reader {
         empty.next().await?;
         let is_zoned = |name: &String| {
             let is_it = |column: &Column| {
-                column.name.eq_ignore_ascii_case(name) && column.kind == Kind::Timestamp { zoned: true }
+                column.name.eq_ignore_ascii_case(name)
+                    && column.kind == Kind::Timestamp { zoned: true }
             };
             empty.columns.iter().any(is_it)
         };
@@ -298,7 +335,11 @@ impl Reader {
             (Some(time), _) => Some(time),
             (None, Some(-1)) => {
                 let timestamp = Some(self.clock.now(database, dialect, zone).await?.earliest);
-                let first = Position { timestamp, is_session_time: self.marks_session_time, ..stored };
+                let first = Position {
+                    timestamp,
+                    is_session_time: self.marks_session_time,
+                    ..stored
+                };
                 (self.begin, self.pending_offset) = (Some(first), Some(first.to_offset()));
                 timestamp
             }
@@ -315,22 +356,33 @@ impl Reader {
     ) -> Result<(Cell, Duration), Stop> {
         let zone = &settings.access.zone;
         let mut newest = one(database.query(&select.newest(&self.last, None)).await?);
-        let Some(instant) = newest.instant(zone).filter(|_| settings.mode.has_timestamp()) else {
+        let Some(instant) = newest
+            .instant(zone)
+            .filter(|_| settings.mode.has_timestamp())
+        else {
             self.ahead = None;
             return Ok((newest, settings.delay));
         };
         // After a row from the future, all others would seem to be old. It has to wait for its time, or for the end of its day.
-        let now = self.clock.now(database, settings.access.address.dialect, zone).await?;
-        let limit = now.latest.saturating_add(settings.ahead) - if newest.is_day() { DAY } else { 0 };
+        let now = self
+            .clock
+            .now(database, settings.access.address.dialect, zone)
+            .await?;
+        let limit =
+            now.latest.saturating_add(settings.ahead) - if newest.is_day() { DAY } else { 0 };
         let awaited = awaited(&self.name, &newest, instant.saturating_sub(limit));
         if let (Some(awaited), None) = (&awaited, &self.ahead) {
             tracing::warn!("rows wait for {awaited}");
         }
         self.ahead = awaited;
         if instant > limit {
-            newest = one(database.query(&select.newest(&self.last, Some(newest.alike(limit, zone)))).await?);
+            newest = one(database
+                .query(&select.newest(&self.last, Some(newest.alike(limit, zone))))
+                .await?);
         }
-        let rest = newest.instant(zone).map_or(Duration::ZERO, |at| rest_of_unit(at, now.earliest));
+        let rest = newest
+            .instant(zone)
+            .map_or(Duration::ZERO, |at| rest_of_unit(at, now.earliest));
         Ok((newest, settings.delay.max(rest)))
     }
 
@@ -360,11 +412,15 @@ impl Reader {
             self.held = None;
         }
         let next = self.gate.next(now, &open);
-        if let Some((time, transactions)) =
-            self.gate.held_back(now).filter(|(time, _)| time.as_secs() >= 60 && self.held.is_none())
+        if let Some((time, transactions)) = self
+            .gate
+            .held_back(now)
+            .filter(|(time, _)| time.as_secs() >= 60 && self.held.is_none())
         {
-            self.held =
-                Some(format!("transactions that may add earlier rows to {}: {transactions}", self.name));
+            self.held = Some(format!(
+                "transactions that may add earlier rows to {}: {transactions}",
+                self.name
+            ));
             tracing::warn!(
                 "new rows of {} have waited for {} s, as transactions are open that may add earlier ones: {transactions}",
                 self.name,
@@ -387,13 +443,20 @@ impl Reader {
     fn open_query(&mut self, mut stream: RowStream, settings: &Source) -> Result<OpenQuery, Stop> {
         // MySQL knows that itself.
         if self.rows.may_add_nulls() && settings.access.address.dialect != Dialect::Mysql {
-            stream.columns.iter_mut().for_each(|column| column.optional = true);
+            stream
+                .columns
+                .iter_mut()
+                .for_each(|column| column.optional = true);
         }
-        let known = self.schema.as_ref().filter(|(columns, _)| *columns == stream.columns);
+        let known = self
+            .schema
+            .as_ref()
+            .filter(|(columns, _)| *columns == stream.columns);
         let schema = match known {
             Some((_, schema)) => Arc::clone(schema),
             None => {
-                let schema = RowSchema::new(self.rows.schema_name(), &stream.columns, &settings.mapping);
+                let schema =
+                    RowSchema::new(self.rows.schema_name(), &stream.columns, &settings.mapping);
                 let schema = Arc::new(schema.map_err(|error| Stop::Unreadable(error.to_string()))?);
                 if !schema.left_out.is_empty() {
                     tracing::warn!(
@@ -410,10 +473,18 @@ impl Reader {
             column_index(&stream.columns, name)
                 .ok_or_else(|| Stop::Unreadable(format!("it has no column `{name}`")))
         };
-        let order = self.select.as_ref().map(|select| select.order.clone()).unwrap_or_default();
+        let order = self
+            .select
+            .as_ref()
+            .map(|select| select.order.clone())
+            .unwrap_or_default();
         Ok(OpenQuery {
             schema,
-            timestamps: order.timestamps.iter().map(find).collect::<Result<_, _>>()?,
+            timestamps: order
+                .timestamps
+                .iter()
+                .map(find)
+                .collect::<Result<_, _>>()?,
             incrementing: order.incrementing.iter().map(find).next().transpose()?,
             stream,
             held: None,
@@ -456,11 +527,22 @@ impl Reader {
         Ok(())
     }
 
-    fn add_witness(&mut self, record: &mut SourceRecord, cells: &[Cell], previous: Option<&[Cell]>) {
-        if let (Some(history), Some(select), Some(reading)) = (&mut self.history, &self.select, &self.stream)
+    fn add_witness(
+        &mut self,
+        record: &mut SourceRecord,
+        cells: &[Cell],
+        previous: Option<&[Cell]>,
+    ) {
+        if let (Some(history), Some(select), Some(reading)) =
+            (&mut self.history, &self.select, &self.stream)
             && let Some(number) = self.last.incrementing.as_ref().and_then(number_of)
         {
-            let row = LastRow { number, columns: &reading.stream.columns, cells, previous };
+            let row = LastRow {
+                number,
+                columns: &reading.stream.columns,
+                cells,
+                previous,
+            };
             record.offset = Some(history.advance(select, &row));
         }
     }
@@ -476,17 +558,26 @@ impl Reader {
     fn record(&mut self, row: &[Cell], settings: &Source) -> Result<SourceRecord, Stop> {
         let reading = self.stream.as_ref().expect("the row came from it");
         let time = |row: &[Cell]| {
-            let mut cells = reading.timestamps.iter().filter_map(|&index| row.get(index));
+            let mut cells = reading
+                .timestamps
+                .iter()
+                .filter_map(|&index| row.get(index));
             cells.find(|cell| **cell != Cell::Null).cloned()
         };
-        let number = reading.incrementing.and_then(|index| row.get(index)).cloned();
+        let number = reading
+            .incrementing
+            .and_then(|index| row.get(index))
+            .cloned();
         let place = || match (&number, time(row)) {
             (Some(number), _) => format!("the row with the number {number}"),
             (None, Some(time)) => format!("the row of {time}"),
             (None, None) => "a row".to_owned(),
         };
         let failed = |reason: String| Stop::Unreadable(format!("{}: {reason}", place()));
-        let mut position = Position { is_session_time: self.marks_session_time, ..Position::default() };
+        let mut position = Position {
+            is_session_time: self.marks_session_time,
+            ..Position::default()
+        };
         if let Some(number) = &number {
             position.incrementing = Some(number_of(number).ok_or_else(|| {
                 failed("incrementing.column.name needs a column of 64-bit integers".to_owned())
@@ -495,7 +586,8 @@ impl Reader {
         let timestamp = time(row);
         if let Some(time) = &timestamp {
             let instant = time.instant(&settings.access.zone);
-            position.timestamp = Some(instant.ok_or_else(|| failed(format!("`{time}` is not a time")))?);
+            position.timestamp =
+                Some(instant.ok_or_else(|| failed(format!("`{time}` is not a time")))?);
         }
         // Rows with the same time and number belong together, as those of a join: after a restart, all of them come again.
         let complete = reading.held.as_ref().is_none_or(|next| {
@@ -509,14 +601,22 @@ impl Reader {
             offset: (has_position && complete).then(|| position.to_offset()),
         };
         let record = match reading.schema.value(row, &settings.mapping) {
-            Ok(value) => Ok(record(Data { schema: Some(Arc::clone(&reading.schema.schema)), value })),
+            Ok(value) => Ok(record(Data {
+                schema: Some(Arc::clone(&reading.schema.schema)),
+                value,
+            })),
             Err(mismatch) => {
                 let message = format!("{}, {}: {mismatch}", self.name, place());
-                Err(Stop::Failure(Error::new(message).about(record(texts(&reading.stream.columns, row)))))
+                Err(Stop::Failure(
+                    Error::new(message).about(record(texts(&reading.stream.columns, row))),
+                ))
             }
         };
         if has_position && complete {
-            self.last = Last { timestamp, incrementing: number };
+            self.last = Last {
+                timestamp,
+                incrementing: number,
+            };
             self.pending_offset = None;
         }
         record
@@ -536,14 +636,24 @@ fn awaited(table: &str, newest: &Cell, ahead: i64) -> Option<String> {
         Cell::Instant(_) => "",
         _ => "; if the column has local times, set db.timezone to their time zone",
     };
-    (ahead > MAX_CLOCK_SKEW)
-        .then(|| format!("the time of the newest row of {table}, {newest}, which is in the future{advice}"))
+    (ahead > MAX_CLOCK_SKEW).then(|| {
+        format!("the time of the newest row of {table}, {newest}, which is in the future{advice}")
+    })
 }
 
 /// Returns a row as texts, for people who look for an error.
 fn texts(columns: &[Column], row: &[Cell]) -> Data {
-    let text = |cell: &Cell| if *cell == Cell::Null { Value::Null } else { Value::string(cell.to_string()) };
-    let cells = columns.iter().zip(row).map(|(column, cell)| (column.name.as_str(), text(cell)));
+    let text = |cell: &Cell| {
+        if *cell == Cell::Null {
+            Value::Null
+        } else {
+            Value::string(cell.to_string())
+        }
+    };
+    let cells = columns
+        .iter()
+        .zip(row)
+        .map(|(column, cell)| (column.name.as_str(), text(cell)));
     Data::schemaless(Value::map(cells))
 }
 
@@ -555,7 +665,11 @@ fn one(rows: Vec<Row>) -> Cell {
 /// Finds a column by its exact name, or else whatever its case.
 pub(super) fn column_index(columns: &[Column], name: &str) -> Option<usize> {
     let exact = columns.iter().position(|column| column.name == name);
-    exact.or_else(|| columns.iter().position(|column| column.name.eq_ignore_ascii_case(name)))
+    exact.or_else(|| {
+        columns
+            .iter()
+            .position(|column| column.name.eq_ignore_ascii_case(name))
+    })
 }
 
 /// Returns the value of an incrementing column.

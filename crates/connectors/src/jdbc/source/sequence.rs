@@ -16,8 +16,15 @@ pub(super) async fn disorder(
     column: &str,
 ) -> Result<Option<String>, Error> {
     let parameters = vec![Cell::Text(table.into()), Cell::Text(column.into())];
-    let rows = database.query(&Statement { sql: CACHE.to_owned(), parameters }).await?;
-    let Some([sequence, cache]) = rows.first().map(Vec::as_slice) else { return Ok(None) };
+    let rows = database
+        .query(&Statement {
+            sql: CACHE.to_owned(),
+            parameters,
+        })
+        .await?;
+    let Some([sequence, cache]) = rows.first().map(Vec::as_slice) else {
+        return Ok(None);
+    };
     let advice = format!(
         "`ALTER SEQUENCE {sequence} CACHE 1`: with CACHE {cache}, rows of {table} get their numbers out of order, and some are missed"
     );

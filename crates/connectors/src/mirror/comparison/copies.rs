@@ -21,8 +21,14 @@ use std::collections::BTreeMap;
 
 type Verdict = (Severity, &'static str);
 
-const LOST: Verdict = (Severity::Conflict, "the target lacks the oldest records of the source");
-const EXPIRED: Verdict = (Severity::Note, "retention has deleted more in the target than in the source");
+const LOST: Verdict = (
+    Severity::Conflict,
+    "the target lacks the oldest records of the source",
+);
+const EXPIRED: Verdict = (
+    Severity::Note,
+    "retention has deleted more in the target than in the source",
+);
 const SIZE_UNKNOWN: Verdict = (
     Severity::Waiting,
     "the target begins later than the source, and DescribeLogDirs does not tell whether retention.bytes explains that; \
@@ -36,12 +42,22 @@ impl Comparison {
         [source, target]: [&Logs; 2],
         report: &mut Report,
     ) -> Result<()> {
-        let (no_runs, mut doubtful, mut starts) = (Runs::default(), Vec::new(), [Vec::new(), Vec::new()]);
+        let (no_runs, mut doubtful, mut starts) =
+            (Runs::default(), Vec::new(), [Vec::new(), Vec::new()]);
         for (at, log) in source {
-            let (remote, runs) = (self.topics.policy.remote_partition(at), runs.get(at).unwrap_or(&no_runs));
-            let (Some(copy), Some(position)) = (target.get(&remote), positions.get(at)) else { continue };
+            let (remote, runs) = (
+                self.topics.policy.remote_partition(at),
+                runs.get(at).unwrap_or(&no_runs),
+            );
+            let (Some(copy), Some(position)) = (target.get(&remote), positions.get(at)) else {
+                continue;
+            };
             if runs.translate(log.end).is_some_and(|end| copy.end < end) {
-                report.add(Severity::Conflict, &at.to_string(), "the target has lost the last copies");
+                report.add(
+                    Severity::Conflict,
+                    &at.to_string(),
+                    "the target has lost the last copies",
+                );
             } else if position.next > log.start && runs.translate(log.start) < Some(copy.start) {
                 starts[0].push((at.clone(), Start::Earliest));
                 starts[1].push((remote.clone(), Start::Earliest));
@@ -52,21 +68,33 @@ impl Comparison {
         let copies = self.target.first_records(&starts[1]).await?;
         for (at, remote, runs, next) in doubtful {
             let logs = [source[at], target[&remote]];
-            let mut copy = CopyStart { logs, runs, next, first: copies.get(&remote), is_verbatim: true };
-            let Some(first) = originals.get(at).filter(|first| copy.lacks(first)) else { continue };
+            let mut copy = CopyStart {
+                logs,
+                runs,
+                next,
+                first: copies.get(&remote),
+                is_verbatim: true,
+            };
+            let Some(first) = originals.get(at).filter(|first| copy.lacks(first)) else {
+                continue;
+            };
             let entries = settings(&self.topics.source, &at.topic).await?;
             copy.is_verbatim = self.topics.policy.is_move
                 && !self.config.settings().contains_key("transforms")
                 && !has_policy(&entries, "compact");
             if copy.lacks(first) {
-                let is_kept =
-                    self.first_to_keep(at, *first, &entries).await?.is_some_and(|it| copy.lacks(&it));
+                let is_kept = self
+                    .first_to_keep(at, *first, &entries)
+                    .await?
+                    .is_some_and(|it| copy.lacks(&it));
                 let (severity, message) = match retention(&entries, "retention.bytes") {
                     _ if !is_kept => EXPIRED,
                     None => LOST,
                     Some(limit) => {
-                        let sizes =
-                            [size(&self.topics.source, at).await, size(&self.topics.target, &remote).await];
+                        let sizes = [
+                            size(&self.topics.source, at).await,
+                            size(&self.topics.target, &remote).await,
+                        ];
                         verdict_by_size(sizes, limit as usize)
                     }
                 };
@@ -83,14 +111,29 @@ impl Comparison {
         first: FirstRecord,
         entries: &[ConfigEntry],
     ) -> Result<Option<FirstRecord>> {
-        let Some(retention_ms) = retention(entries, "retention.ms") else { return Ok(Some(first)) };
+        let Some(retention_ms) = retention(entries, "retention.ms") else {
+            return Ok(Some(first));
+        };
         let oldest = (jiff::Timestamp::now().as_millisecond() - retention_ms).max(0);
         let wanted = [(at.clone(), OffsetSpec::Timestamp(oldest))].into();
-        let listed = self.topics.source.list_offsets(&wanted, IsolationLevel::ReadCommitted).await.only();
-        let Some(offset) = listed.map_err(|error| failure("read the source", error))?.offset else {
+        let listed = self
+            .topics
+            .source
+            .list_offsets(&wanted, IsolationLevel::ReadCommitted)
+            .await
+            .only();
+        let Some(offset) = listed
+            .map_err(|error| failure("read the source", error))?
+            .offset
+        else {
             return Ok(None);
         };
-        Ok(self.source.first_records(&[(at.clone(), Start::Offset(offset))]).await?.get(at).copied())
+        Ok(self
+            .source
+            .first_records(&[(at.clone(), Start::Offset(offset))])
+            .await?
+            .get(at)
+            .copied())
     }
 }
 
@@ -108,17 +151,33 @@ fn verdict_by_size(sizes: [Option<usize>; 2], limit: usize) -> Verdict {
 /// Returns the bytes that the leader of a partition has on its disks, if there is a leader and it tells.
 async fn size(admin: &Admin, at: &TopicPartition) -> Option<usize> {
     let topic = admin.describe_topic(&at.topic).await.ok()?;
-    let leader = topic.partitions.iter().find(|it| it.index == at.partition)?.leader?;
-    let folders = admin.describe_log_dirs(&[leader], Some(std::slice::from_ref(at))).await.only().ok()?;
-    folders.iter().find_map(|it| it.replicas.get(at)?.current).map(|it| it.size.as_usize())
+    let leader = topic
+        .partitions
+        .iter()
+        .find(|it| it.index == at.partition)?
+        .leader?;
+    let folders = admin
+        .describe_log_dirs(&[leader], Some(std::slice::from_ref(at)))
+        .await
+        .only()
+        .ok()?;
+    folders
+        .iter()
+        .find_map(|it| it.replicas.get(at)?.current)
+        .map(|it| it.size.as_usize())
 }
 
 fn retention(entries: &[ConfigEntry], key: &str) -> Option<i64> {
-    value_of(entries, key)?.parse::<i64>().ok().filter(|limit| *limit >= 0 && has_policy(entries, "delete"))
+    value_of(entries, key)?
+        .parse::<i64>()
+        .ok()
+        .filter(|limit| *limit >= 0 && has_policy(entries, "delete"))
 }
 
 fn has_policy(entries: &[ConfigEntry], policy: &str) -> bool {
-    value_of(entries, "cleanup.policy").unwrap_or("delete").contains(policy)
+    value_of(entries, "cleanup.policy")
+        .unwrap_or("delete")
+        .contains(policy)
 }
 
 /// What is known about the beginning of a partition's copy.
@@ -162,9 +221,16 @@ mod tests {
     #[test]
     fn a_missing_beginning_is_found_without_its_offset_syncs() {
         let mut runs = Runs::default();
-        runs.add(Run { first: 50, last: 59, downstream_last: 49 });
+        runs.add(Run {
+            first: 50,
+            last: 59,
+            downstream_last: 49,
+        });
         let record = |offset: i64| FirstRecord {
-            sample: Sample { offset, checksum: offset.unsigned_abs() },
+            sample: Sample {
+                offset,
+                checksum: offset.unsigned_abs(),
+            },
             timestamp: offset,
         };
         for (starts, first_copy, expected) in [
@@ -178,9 +244,21 @@ mod tests {
             ([50, 41], Some(51), true),
             ([60, 51], None, false),
         ] {
-            let (logs, first) =
-                (starts.map(|start| Log { topic_id: None, start, end: 70 }), first_copy.map(record));
-            let copy = CopyStart { logs, runs: &runs, next: 60, first: first.as_ref(), is_verbatim: true };
+            let (logs, first) = (
+                starts.map(|start| Log {
+                    topic_id: None,
+                    start,
+                    end: 70,
+                }),
+                first_copy.map(record),
+            );
+            let copy = CopyStart {
+                logs,
+                runs: &runs,
+                next: 60,
+                first: first.as_ref(),
+                is_verbatim: true,
+            };
             assert_eq!(copy.lacks(&record(starts[0])), expected, "{starts:?}");
         }
     }

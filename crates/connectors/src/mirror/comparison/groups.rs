@@ -36,23 +36,38 @@ struct Translations {
 impl Comparison {
     pub(super) async fn compare_groups(&self, stage: Stage, report: &mut Report) -> Result<String> {
         let filter = Filter::groups(&self.checkpoints)?;
-        let (groups, left_out): (Vec<_>, Vec<_>) = groups_with_states(&self.topics.source, "source")
-            .await?
+        let (groups, left_out): (Vec<_>, Vec<_>) =
+            groups_with_states(&self.topics.source, "source")
+                .await?
+                .into_iter()
+                .partition(|group| filter.allows(&group.group_id));
+        report.add_left_out(
+            &left_out
+                .iter()
+                .map(|group| group.group_id.as_str())
+                .collect::<Vec<_>>(),
+        );
+        let (shared, groups): (Vec<_>, Vec<_>) = groups
             .into_iter()
-            .partition(|group| filter.allows(&group.group_id));
-        report.add_left_out(&left_out.iter().map(|group| group.group_id.as_str()).collect::<Vec<_>>());
-        let (shared, groups): (Vec<_>, Vec<_>) =
-            groups.into_iter().partition(|it| it.group_type == Some(GroupType::Share));
+            .partition(|it| it.group_type == Some(GroupType::Share));
         for group in shared {
             let message = "is a share group, whose state is not copied; set its offsets, and add it to `groups.exclude`";
             report.add(Severity::Conflict, &group.group_id, message);
         }
         let (in_target, mut count) = (groups_with_states(&self.topics.target, "target").await?, 0);
-        let translations =
-            if stage == Stage::Start { Translations::default() } else { self.translations().await? };
-        for group in groups.iter().filter(|group| !WITHOUT_OFFSETS.contains(&group.protocol_type.as_str())) {
+        let translations = if stage == Stage::Start {
+            Translations::default()
+        } else {
+            self.translations().await?
+        };
+        for group in groups
+            .iter()
+            .filter(|group| !WITHOUT_OFFSETS.contains(&group.protocol_type.as_str()))
+        {
             let name = &group.group_id;
-            let is_in_target = in_target.iter().any(|it| it.group_id == *name && has_members(it));
+            let is_in_target = in_target
+                .iter()
+                .any(|it| it.group_id == *name && has_members(it));
             if stage == Stage::Start && !is_in_target {
                 continue;
             }
@@ -66,8 +81,14 @@ impl Comparison {
             if is_in_target {
                 let target = offsets(&self.topics.target, name).await?;
                 let has_moved = !has_members(group)
-                    && source.keys().all(|at| target.contains_key(&self.topics.policy.remote_partition(at)));
-                let severity = if has_moved { Severity::Note } else { Severity::Conflict };
+                    && source
+                        .keys()
+                        .all(|at| target.contains_key(&self.topics.policy.remote_partition(at)));
+                let severity = if has_moved {
+                    Severity::Note
+                } else {
+                    Severity::Conflict
+                };
                 report.add(
                     severity,
                     name,
@@ -80,7 +101,8 @@ impl Comparison {
                     "has members in the source; stop them, or add it to `groups.exclude`",
                 );
             } else {
-                self.compare_offsets((name, &source), &translations, report).await?;
+                self.compare_offsets((name, &source), &translations, report)
+                    .await?;
                 count += 1;
             }
         }
@@ -96,13 +118,23 @@ impl Comparison {
         let (target, no_runs) = (offsets(&self.topics.target, group).await?, Runs::default());
         for (at, upstream) in source {
             // Offsets can outlive their topic.
-            let Some(log) = known.source.get(at) else { continue };
-            let remote = self.topics.policy.remote_partition(at);
-            let (Some(offset), Some(copy)) = (target.get(&remote), known.target.get(&remote)) else {
-                report.add(Severity::Waiting, group, &format!("has no offset for {at} in the target"));
+            let Some(log) = known.source.get(at) else {
                 continue;
             };
-            let checkpoint = known.checkpoints.get(group).and_then(|all| all.get(&remote));
+            let remote = self.topics.policy.remote_partition(at);
+            let (Some(offset), Some(copy)) = (target.get(&remote), known.target.get(&remote))
+            else {
+                report.add(
+                    Severity::Waiting,
+                    group,
+                    &format!("has no offset for {at} in the target"),
+                );
+                continue;
+            };
+            let checkpoint = known
+                .checkpoints
+                .get(group)
+                .and_then(|all| all.get(&remote));
             let runs = known.runs.get(at).unwrap_or(&no_runs);
             let safe = safe_offsets(*upstream, [log, copy], runs, checkpoint);
             let place = format!("is at {offset} of {at} in the target");
@@ -116,12 +148,19 @@ impl Comparison {
                 );
                 report.add(Severity::Conflict, group, &message);
             } else if offset < safe.start() {
-                report.add(Severity::Waiting, group, &format!("{place}, and not yet at {}", safe.start()));
+                report.add(
+                    Severity::Waiting,
+                    group,
+                    &format!("{place}, and not yet at {}", safe.start()),
+                );
             } else if offset > safe.end() {
                 // A running mirror commits offsets for records that it has copied since the logs were listed.
                 let now = self.target.logs(&|it| *it == remote).await?;
-                let severity =
-                    if now.get(&remote) == Some(copy) { Severity::Conflict } else { Severity::Waiting };
+                let severity = if now.get(&remote) == Some(copy) {
+                    Severity::Conflict
+                } else {
+                    Severity::Waiting
+                };
                 report.add(
                     severity,
                     group,
@@ -142,14 +181,25 @@ impl Comparison {
             })
             .await?;
         let (runs, [source, target]) = (self.runs().await?, self.logs().await?);
-        Ok(Translations { runs, checkpoints, source, target })
+        Ok(Translations {
+            runs,
+            checkpoints,
+            source,
+            target,
+        })
     }
 
     pub(super) async fn runs(&self) -> Result<BTreeMap<TopicPartition, Runs>> {
         let is_in_source = Side::of_offset_syncs(&self.config) == Side::Source;
-        let cluster = if is_in_source { &self.source } else { &self.target };
-        let (topic, mut runs) =
-            (self.topics.policy.offset_syncs_topic(is_in_source), BTreeMap::<_, Runs>::new());
+        let cluster = if is_in_source {
+            &self.source
+        } else {
+            &self.target
+        };
+        let (topic, mut runs) = (
+            self.topics.policy.offset_syncs_topic(is_in_source),
+            BTreeMap::<_, Runs>::new(),
+        );
         cluster
             .read_topic(&topic, &mut |record| {
                 if let Some((at, run)) = read_offset_sync(record) {
@@ -178,9 +228,16 @@ fn safe_offsets(
 ) -> RangeInclusive<i64> {
     let possible = runs.right_offsets(upstream);
     // A checkpoint can come from offset syncs that compaction has removed since.
-    let checkpoint = checkpoint.filter(|it| it.upstream <= upstream && possible.contains(&it.downstream));
-    let proven = checkpoint.map_or(*possible.start(), |it| it.downstream).max(target.start);
-    *possible.start()..=if upstream >= source.end { target.end } else { proven.min(target.end) }
+    let checkpoint =
+        checkpoint.filter(|it| it.upstream <= upstream && possible.contains(&it.downstream));
+    let proven = checkpoint
+        .map_or(*possible.start(), |it| it.downstream)
+        .max(target.start);
+    *possible.start()..=if upstream >= source.end {
+        target.end
+    } else {
+        proven.min(target.end)
+    }
 }
 
 /// Brokers before Kafka 2.6 list groups without their states.
@@ -189,11 +246,15 @@ async fn groups_with_states(admin: &Admin, side: &str) -> Result<Vec<GroupListin
     for group in &mut groups {
         if group.state.is_none() {
             let names = std::slice::from_ref(&group.group_id);
-            let described =
-                admin.describe_classic_groups(names, DescribeGroupsOptions::default()).await.only();
+            let described = admin
+                .describe_classic_groups(names, DescribeGroupsOptions::default())
+                .await
+                .only();
             group.state = Some(
                 described
-                    .map_err(|error| failure(&format!("describe the group {}", group.group_id), error))?
+                    .map_err(|error| {
+                        failure(&format!("describe the group {}", group.group_id), error)
+                    })?
                     .state,
             );
         }
@@ -209,7 +270,10 @@ async fn offsets(admin: &Admin, group: &str) -> Result<BTreeMap<TopicPartition, 
             .filter(|(_, offset)| *offset >= 0)
             .collect_map()),
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(BTreeMap::new()),
-        Err(error) => Err(failure(&format!("read the offsets of the group {group}"), error)),
+        Err(error) => Err(failure(
+            &format!("read the offsets of the group {group}"),
+            error,
+        )),
     }
 }
 
@@ -221,8 +285,16 @@ mod tests {
     #[test]
     fn only_a_proven_offset_is_safe() {
         let mut runs = Runs::default();
-        runs.add(Run { first: 50, last: 59, downstream_last: 49 });
-        let [source, target] = [60, 51].map(|end| Log { topic_id: None, start: 0, end });
+        runs.add(Run {
+            first: 50,
+            last: 59,
+            downstream_last: 49,
+        });
+        let [source, target] = [60, 51].map(|end| Log {
+            topic_id: None,
+            start: 0,
+            end,
+        });
         for (upstream, checkpoint, expected) in [
             (55, None, 45..=45),
             (60, None, 50..=51),
@@ -235,8 +307,14 @@ mod tests {
                 downstream,
                 metadata: String::new(),
             });
-            assert_eq!(safe_offsets(upstream, [&source, &target], &runs, checkpoint.as_ref()), expected);
+            assert_eq!(
+                safe_offsets(upstream, [&source, &target], &runs, checkpoint.as_ref()),
+                expected
+            );
         }
-        assert_eq!(safe_offsets(20, [&source, &target], &Runs::default(), None), 0..=0);
+        assert_eq!(
+            safe_offsets(20, [&source, &target], &Runs::default(), None),
+            0..=0
+        );
     }
 }

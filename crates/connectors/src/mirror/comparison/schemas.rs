@@ -20,7 +20,9 @@ impl Comparison {
         self.source.read_topic(TOPIC, &mut note).await?;
         let mut compare = |record: &ConsumedRecord| {
             if let Some((id, schema)) = read_schema(record)
-                && source.get(&id).is_some_and(|known| !known.contains(&schema))
+                && source
+                    .get(&id)
+                    .is_some_and(|known| !known.contains(&schema))
             {
                 clash = Some(id);
             }
@@ -28,7 +30,11 @@ impl Comparison {
         self.target.read_topic(TOPIC, &mut compare).await?;
         if let Some(id) = clash {
             report
-                .add(Severity::Conflict, TOPIC, &format!("has another schema with the id {id} in the target"))
+                .add(
+                    Severity::Conflict,
+                    TOPIC,
+                    &format!("has another schema with the id {id} in the target"),
+                )
                 .is_fatal = true;
         }
         Ok(())
@@ -38,8 +44,13 @@ impl Comparison {
 /// Returns the id of a schema with its context, and the checksum of its text.
 fn read_schema(record: &ConsumedRecord) -> Option<(String, u64)> {
     let value: Value = serde_json::from_slice(record.value.as_ref()?).ok()?;
-    let context = value["subject"].as_str()?.strip_prefix(":.").and_then(|rest| rest.split_once(':'));
-    let context = context.map(|(name, _)| format!(" of the context .{name}")).unwrap_or_default();
+    let context = value["subject"]
+        .as_str()?
+        .strip_prefix(":.")
+        .and_then(|rest| rest.split_once(':'));
+    let context = context
+        .map(|(name, _)| format!(" of the context .{name}"))
+        .unwrap_or_default();
     Some((
         format!("{}{context}", value["id"].as_i64()?),
         checksum(Crc64Nvme, value["schema"].as_str()?.as_bytes()),

@@ -22,14 +22,23 @@ impl Comparison {
         Ok(topics)
     }
 
-    pub(super) async fn compare_settings(&self, stage: Stage, report: &mut Report) -> Result<String> {
+    pub(super) async fn compare_settings(
+        &self,
+        stage: Stage,
+        report: &mut Report,
+    ) -> Result<String> {
         let copies = list(&self.topics.target, "list the topics of the target").await?;
-        let (copies, mut count) = (copies.iter().map(|copy| (&*copy.name, copy)).collect_map(), 0);
+        let (copies, mut count) = (
+            copies.iter().map(|copy| (&*copy.name, copy)).collect_map(),
+            0,
+        );
         let mut waiting = BTreeSet::new();
         for topic in self.copied_topics().await? {
             let wanted = settings(&self.topics.source, &topic.name).await?;
             waiting.extend(deferred(&wanted).filter(|_| stage == Stage::Start));
-            let Some(copy) = copies.get(self.topics.policy.remote_topic(&topic.name).as_str()).copied()
+            let Some(copy) = copies
+                .get(self.topics.policy.remote_topic(&topic.name).as_str())
+                .copied()
             else {
                 continue;
             };
@@ -48,8 +57,13 @@ impl Comparison {
                     continue;
                 };
                 let message = format!("needs {key}={value} in place of {present}");
-                report.add(Severity::Unfinished, &topic.name, &message).repair =
-                    Some(Repair::Setting { topic: copy.name.to_string(), key, value });
+                report
+                    .add(Severity::Unfinished, &topic.name, &message)
+                    .repair = Some(Repair::Setting {
+                    topic: copy.name.to_string(),
+                    key,
+                    value,
+                });
             }
             count += 1;
         }
@@ -82,7 +96,10 @@ impl Comparison {
                 return Ok("the source has no ACLs".to_owned());
             }
         };
-        let (topics, groups) = (self.copied_topics().await?, Filter::groups(&self.checkpoints)?);
+        let (topics, groups) = (
+            self.copied_topics().await?,
+            Filter::groups(&self.checkpoints)?,
+        );
         let is_moved = |pattern: &ResourcePattern| match pattern.resource_type {
             AclResourceType::Topic => {
                 self.topics.is_copied(&pattern.name)
@@ -107,7 +124,11 @@ impl Comparison {
         if stage == Stage::Cutover {
             for acl in missing {
                 report
-                    .add(Severity::Unfinished, &acl.principal, &format!("needs {}", describe(acl)))
+                    .add(
+                        Severity::Unfinished,
+                        &acl.principal,
+                        &format!("needs {}", describe(acl)),
+                    )
                     .repair = Some(Repair::Acl(acl.clone()));
             }
         } else if let count @ 1.. = missing.filter(|acl| !copies.contains(acl)).count() {
@@ -117,12 +138,27 @@ impl Comparison {
                 &format!("{count} ACLs are not copied before `mainstem mirror finish`"),
             );
         }
-        for acl in target.difference(&needed).filter(|acl| is_moved(&acl.pattern) && !copies.contains(acl)) {
-            let locks_out = !source.contains(acl) && needed.iter().any(|allow| acls::overrides(acl, allow));
-            let severity = if locks_out { Severity::Conflict } else { Severity::Note };
-            report.add(severity, &acl.principal, &format!("has only in the target: {}", describe(acl)));
+        for acl in target
+            .difference(&needed)
+            .filter(|acl| is_moved(&acl.pattern) && !copies.contains(acl))
+        {
+            let locks_out =
+                !source.contains(acl) && needed.iter().any(|allow| acls::overrides(acl, allow));
+            let severity = if locks_out {
+                Severity::Conflict
+            } else {
+                Severity::Note
+            };
+            report.add(
+                severity,
+                &acl.principal,
+                &format!("has only in the target: {}", describe(acl)),
+            );
         }
-        Ok(format!("ACLs of the source that the target has: {}", needed.len()))
+        Ok(format!(
+            "ACLs of the source that the target has: {}",
+            needed.len()
+        ))
     }
 }
 
@@ -146,11 +182,18 @@ fn compare_partitions(topic: &Topic, copy: &Topic, report: &mut Report) {
 
 fn describe(acl: &AclBinding) -> String {
     let AclBinding {
-        pattern: ResourcePattern { resource_type, name, pattern_type },
+        pattern:
+            ResourcePattern {
+                resource_type,
+                name,
+                pattern_type,
+            },
         host,
         operation,
         permission,
         ..
     } = acl;
-    format!("{permission} {operation} on the {pattern_type} {resource_type} {name} from the host {host}")
+    format!(
+        "{permission} {operation} on the {pattern_type} {resource_type} {name} from the host {host}"
+    )
 }

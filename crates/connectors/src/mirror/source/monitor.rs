@@ -30,7 +30,11 @@ impl Monitor {
     pub(super) async fn snapshot(&self) -> Result<Arc<Snapshot>> {
         let target_ids = self.target.topic_ids().await?;
         let source = self.source.logs(&|at| self.partitions.contains(at)).await?;
-        Ok(Arc::new(Snapshot { taken: Instant::now(), source, target_ids }))
+        Ok(Arc::new(Snapshot {
+            taken: Instant::now(),
+            source,
+            target_ids,
+        }))
     }
 
     /// Takes snapshots until the returned task is dropped.

@@ -47,7 +47,10 @@ pub(super) enum Verification {
 }
 
 pub(super) fn assigned(config: &Config) -> Result<Partitions> {
-    let (policy, purged) = (ReplicationPolicy::new(config), Patterns::purged_topics(config)?);
+    let (policy, purged) = (
+        ReplicationPolicy::new(config),
+        Patterns::purged_topics(config)?,
+    );
     let partition = |name: &str| {
         let (topic, index) = name.rsplit_once('-')?;
         let at = TopicPartition::new(topic, index.parse().ok()?);
@@ -67,7 +70,11 @@ pub(super) fn assigned(config: &Config) -> Result<Partitions> {
         };
         Some((at, partition))
     };
-    let names = config.settings().get(ASSIGNED).map_or("", String::as_str).split_terminator(',');
+    let names = config
+        .settings()
+        .get(ASSIGNED)
+        .map_or("", String::as_str)
+        .split_terminator(',');
     names
         .map(|name| partition(name).ok_or_else(|| Error::new(format!("`{name}` is no partition"))))
         .try_collect_map()
@@ -82,9 +89,12 @@ pub(super) fn pass_gaps(
 ) -> Result<u64> {
     let (mut gaps, mut losses, mut id, mut deleted) = (Vec::new(), Vec::new(), String::new(), 0);
     for (at, partition) in partitions {
-        let (Some(position), Some(log)) = (partition.position(), now.source.get(at)) else { continue };
+        let (Some(position), Some(log)) = (partition.position(), now.source.get(at)) else {
+            continue;
+        };
         let gap = position.gap(log, now.target_ids.get(&partition.remote.topic).copied());
-        let Some(gap) = gap.or((partition.verification == Verification::Failed).then_some(Gap::Diverged))
+        let Some(gap) =
+            gap.or((partition.verification == Verification::Failed).then_some(Gap::Diverged))
         else {
             continue;
         };
@@ -94,7 +104,10 @@ pub(super) fn pass_gaps(
             deleted += log.start.abs_diff(position.next);
         }
         if !(gap == Gap::Deleted && partition.is_purged) {
-            id += &format!("{at} {} {:?} {:?} ", position.next, position.history.sample, log.topic_id);
+            id += &format!(
+                "{at} {} {:?} {:?} ",
+                position.next, position.history.sample, log.topic_id
+            );
             losses.push(description);
         }
         gaps.push(partition);
@@ -102,9 +115,14 @@ pub(super) fn pass_gaps(
     if !losses.is_empty() && reset == OnOutOfRange::Fail {
         let more = losses.drain(losses.len().min(MAX_DESCRIBED)..).count();
         losses.extend((more > 0).then(|| format!("{more} more partitions have gaps")));
-        losses
-            .push("once that is accepted, all that the source has of such a partition is copied".to_owned());
-        accepted.check(&format!("{:x}", checksum(Crc64Nvme, id.as_bytes())), &losses.join("; "))?;
+        losses.push(
+            "once that is accepted, all that the source has of such a partition is copied"
+                .to_owned(),
+        );
+        accepted.check(
+            &format!("{:x}", checksum(Crc64Nvme, id.as_bytes())),
+            &losses.join("; "),
+        )?;
     }
     for partition in gaps {
         (partition.next, partition.history, partition.committed) = (None, History::default(), 0);
@@ -115,24 +133,39 @@ pub(super) fn pass_gaps(
 
 impl Partition {
     pub(super) fn position(&self) -> Option<Position> {
-        self.next.map(|next| Position { next, history: self.history })
+        self.next.map(|next| Position {
+            next,
+            history: self.history,
+        })
     }
 
     /// Appends the copies of a batch, and returns their size.
-    pub(super) fn copy(&mut self, batch: FetchedBatch, copies: &mut Vec<SourceRecord>) -> Result<u64> {
+    pub(super) fn copy(
+        &mut self,
+        batch: FetchedBatch,
+        copies: &mut Vec<SourceRecord>,
+    ) -> Result<u64> {
         let (mut history, mut bytes) = (String::new(), 0);
         for record in batch.into_records() {
-            let record = record.map_err(|error| Error::new("cannot read the source").because(error))?;
+            let record =
+                record.map_err(|error| Error::new("cannot read the source").because(error))?;
             if history.is_empty() {
                 self.history.leader_epoch = record.leader_epoch;
                 self.history.sample = Some(Sample::of(&record));
                 history = self.history.to_string();
             }
-            bytes +=
-                [&record.key, &record.value].into_iter().flatten().map(|it| it.len() as u64).sum::<u64>();
+            bytes += [&record.key, &record.value]
+                .into_iter()
+                .flatten()
+                .map(|it| it.len() as u64)
+                .sum::<u64>();
             self.next = Some(record.offset + 1);
             let offset = Some(source_offset(record.offset, &history));
-            copies.push(SourceRecord { record: self.record(record), partition: self.source.clone(), offset });
+            copies.push(SourceRecord {
+                record: self.record(record),
+                partition: self.source.clone(),
+                offset,
+            });
         }
         Ok(bytes)
     }

@@ -9,17 +9,29 @@ const OLD_BINARY: u8 = 2;
 
 impl Document {
     pub(in crate::mongodb) fn decode(bytes: &[u8]) -> Result<Self> {
-        Reader { rest: bytes, mode: Mode::Exact }.whole()
+        Reader {
+            rest: bytes,
+            mode: Mode::Exact,
+        }
+        .whole()
     }
 
     /// Replaces invalid UTF-8 by U+FFFD, as Java's driver does. MongoDB stores such texts.
     pub(in crate::mongodb) fn decode_lossy(bytes: &[u8]) -> Result<Self> {
-        Reader { rest: bytes, mode: Mode::Lossy }.whole()
+        Reader {
+            rest: bytes,
+            mode: Mode::Lossy,
+        }
+        .whole()
     }
 
     /// Leaves the documents of a cursor's batch as [`Bson::Binary`], so that only one of them at a time is a tree in memory.
     pub(in crate::mongodb) fn decode_response(bytes: &[u8]) -> Result<Self> {
-        Reader { rest: bytes, mode: Mode::Response }.whole()
+        Reader {
+            rest: bytes,
+            mode: Mode::Response,
+        }
+        .whole()
     }
 
     pub(in crate::mongodb) fn encode(&self) -> Result<Vec<u8>> {
@@ -47,7 +59,9 @@ impl<'a> Reader<'a> {
         let length = self.rest.len();
         let document = self.document(0).filter(|_| self.rest.is_empty());
         document.ok_or_else(|| {
-            Error::new(format!("these {length} bytes are not a BSON document with texts in UTF-8"))
+            Error::new(format!(
+                "these {length} bytes are not a BSON document with texts in UTF-8"
+            ))
         })
     }
 
@@ -67,14 +81,19 @@ impl<'a> Reader<'a> {
 
     /// Takes a part that begins with its whole length.
     fn framed(&mut self) -> Option<&'a [u8]> {
-        self.take(i32::from_le_bytes(*self.rest.first_chunk()?).try_into().ok()?)
+        self.take(
+            i32::from_le_bytes(*self.rest.first_chunk()?)
+                .try_into()
+                .ok()?,
+        )
     }
 
     fn terminated(&mut self, length: usize) -> Option<Text> {
         let bytes = self.take(length)?.strip_suffix(b"\0")?;
         match std::str::from_utf8(bytes) {
             Ok(text) => Some(text.into()),
-            Err(_) => (self.mode != Mode::Exact).then(|| String::from_utf8_lossy(bytes).into_owned().into()),
+            Err(_) => (self.mode != Mode::Exact)
+                .then(|| String::from_utf8_lossy(bytes).into_owned().into()),
         }
     }
 
@@ -89,7 +108,10 @@ impl<'a> Reader<'a> {
 
     fn elements(&mut self, depth: usize) -> Option<Self> {
         let rest = self.framed()?.get(4..)?.strip_suffix(b"\0")?;
-        (depth <= MAX_DEPTH).then_some(Self { rest, mode: self.mode })
+        (depth <= MAX_DEPTH).then_some(Self {
+            rest,
+            mode: self.mode,
+        })
     }
 
     fn document(&mut self, depth: usize) -> Option<Document> {
@@ -99,7 +121,11 @@ impl<'a> Reader<'a> {
             let is_batch = self.mode == Mode::Response
                 && depth == 1
                 && matches!(name.as_str(), "firstBatch" | "nextBatch");
-            let value = if is_batch { elements.array(depth, true) } else { elements.value(tag, depth + 1) };
+            let value = if is_batch {
+                elements.array(depth, true)
+            } else {
+                elements.value(tag, depth + 1)
+            };
             fields.push((name, value?));
         }
         Some(Document(fields))
@@ -188,7 +214,10 @@ fn write_array(out: &mut Vec<u8>, items: &[Bson], depth: usize) -> Result<()> {
 
 fn write_name(out: &mut Vec<u8>, name: &[u8]) -> Result<()> {
     if name.contains(&0) {
-        return Err(Error::new(format!("BSON allows no zero byte in `{}`", name.escape_ascii())));
+        return Err(Error::new(format!(
+            "BSON allows no zero byte in `{}`",
+            name.escape_ascii()
+        )));
     }
     out.extend_from_slice(name);
     out.push(0);
@@ -220,7 +249,9 @@ fn write_element(out: &mut Vec<u8>, name: &[u8], value: &Bson, depth: usize) -> 
         Bson::ObjectId(id) => out.extend_from_slice(id),
         Bson::Boolean(truth) => out.push(u8::from(*truth)),
         Bson::Date(number) | Bson::Int64(number) => out.extend_from_slice(&number.to_le_bytes()),
-        Bson::Regex(parts) => parts.iter().try_for_each(|part| write_name(out, part.as_utf8()))?,
+        Bson::Regex(parts) => parts
+            .iter()
+            .try_for_each(|part| write_name(out, part.as_utf8()))?,
         Bson::DbPointer(pointer) => {
             write_string(out, &pointer.0);
             out.extend_from_slice(&pointer.1);

@@ -12,10 +12,21 @@ const NAN: u128 = 0b11111 << 122;
 /// Returns `None` for NaN and the infinities.
 pub(in crate::mongodb) fn to_decimal(bytes: [u8; 16]) -> Option<Decimal> {
     let bits = u128::from_le_bytes(bytes);
-    let (exponent, coefficient) =
-        if (bits >> 125) & 3 == 3 { (bits >> 111, 0) } else { (bits >> 113, bits & ((1 << 113) - 1)) };
-    let coefficient = if coefficient < LIMIT { coefficient as i128 } else { 0 };
-    let unscaled = if bits & SIGN == 0 { coefficient } else { -coefficient };
+    let (exponent, coefficient) = if (bits >> 125) & 3 == 3 {
+        (bits >> 111, 0)
+    } else {
+        (bits >> 113, bits & ((1 << 113) - 1))
+    };
+    let coefficient = if coefficient < LIMIT {
+        coefficient as i128
+    } else {
+        0
+    };
+    let unscaled = if bits & SIGN == 0 {
+        coefficient
+    } else {
+        -coefficient
+    };
     (bits & INFINITY != INFINITY).then(|| Decimal::new(unscaled, BIAS - (exponent & 0x3fff) as i32))
 }
 
@@ -44,7 +55,12 @@ pub(in crate::mongodb) fn from_decimal(number: &Decimal) -> Option<[u8; 16]> {
 
 pub(super) fn parse(text: &str) -> Option<[u8; 16]> {
     let sign = if text.starts_with('-') { SIGN } else { 0 };
-    let bits = match text.strip_prefix(['-', '+']).unwrap_or(text).to_ascii_lowercase().as_str() {
+    let bits = match text
+        .strip_prefix(['-', '+'])
+        .unwrap_or(text)
+        .to_ascii_lowercase()
+        .as_str()
+    {
         "nan" => NAN,
         "inf" | "infinity" => INFINITY,
         _ if text.len() > 10_000 => return None,

@@ -11,9 +11,15 @@ use std::collections::HashMap;
 
 pub(in crate::mongodb) fn value(text: &str) -> Result<Bson> {
     let mut parser = Parser(text);
-    parser.value(0).filter(|_| parser.0.trim_ascii().is_empty()).ok_or_else(|| {
-        Error::new(format!("the text is not valid Extended JSON near byte {}", text.len() - parser.0.len()))
-    })
+    parser
+        .value(0)
+        .filter(|_| parser.0.trim_ascii().is_empty())
+        .ok_or_else(|| {
+            Error::new(format!(
+                "the text is not valid Extended JSON near byte {}",
+                text.len() - parser.0.len()
+            ))
+        })
 }
 
 pub(in crate::mongodb) fn document(text: &str) -> Result<Document> {
@@ -30,7 +36,11 @@ pub(in crate::mongodb) fn date(text: &str) -> Option<i64> {
     }
     // This also covers the last day of the year 9999, which a `Timestamp` lacks.
     let local = text.trim_end_matches('Z').parse::<DateTime>().ok()?;
-    local.duration_since(Offset::UTC.to_datetime(Timestamp::UNIX_EPOCH)).as_millis().try_into().ok()
+    local
+        .duration_since(Offset::UTC.to_datetime(Timestamp::UNIX_EPOCH))
+        .as_millis()
+        .try_into()
+        .ok()
 }
 
 pub(in crate::mongodb) fn uuid(text: &str) -> Option<Bson> {
@@ -106,9 +116,15 @@ impl<'a> Parser<'a> {
             // Java's driver does not need the comma, and published pipelines lack some.
             self.skip(b',');
         }
-        let is_wrapper =
-            fields.len() <= 2 && fields.first().is_some_and(|it| it.0.as_utf8().starts_with(b"$"));
-        if is_wrapper { unwrap(Document(fields)) } else { Some(Document(fields).into()) }
+        let is_wrapper = fields.len() <= 2
+            && fields
+                .first()
+                .is_some_and(|it| it.0.as_utf8().starts_with(b"$"));
+        if is_wrapper {
+            unwrap(Document(fields))
+        } else {
+            Some(Document(fields).into())
+        }
     }
 
     fn list(&mut self, end: u8, depth: usize) -> Option<Vec<Bson>> {
@@ -125,9 +141,17 @@ impl<'a> Parser<'a> {
         self.take(1)?;
         let mut text = String::new();
         loop {
-            let plain = self.take(self.0.bytes().position(|byte| byte == quote || byte == b'\\')?)?;
+            let plain = self.take(
+                self.0
+                    .bytes()
+                    .position(|byte| byte == quote || byte == b'\\')?,
+            )?;
             if self.take(1)? != "\\" {
-                return Some(if text.is_empty() { plain.into() } else { (text + plain).into() });
+                return Some(if text.is_empty() {
+                    plain.into()
+                } else {
+                    (text + plain).into()
+                });
             }
             text.push_str(plain);
             text.push(match self.take(1)? {
@@ -165,7 +189,11 @@ fn literal(word: &str) -> Option<Bson> {
         "MinKey" => Bson::MinKey,
         "MaxKey" => Bson::MaxKey,
         _ if word.contains(['.', 'e', 'E', 'N', 'I']) => Bson::Double(word.parse().ok()?),
-        _ => word.parse().map(Bson::Int32).or_else(|_| word.parse().map(Bson::Int64)).ok()?,
+        _ => word
+            .parse()
+            .map(Bson::Int32)
+            .or_else(|_| word.parse().map(Bson::Int64))
+            .ok()?,
     })
 }
 
@@ -174,19 +202,24 @@ fn call(name: &str, arguments: &[Bson]) -> Option<Bson> {
     let integer = |value: &Bson| value.as_i64().or_else(|| value.as_str()?.parse().ok());
     Some(match (name, arguments) {
         ("$oid" | "ObjectId", [id]) => Bson::ObjectId(from_hex(id.as_str()?)?.try_into().ok()?),
-        ("$date" | "ISODate" | "Date", [time]) => Bson::Date(time.as_i64().or_else(|| date(time.as_str()?))?),
+        ("$date" | "ISODate" | "Date", [time]) => {
+            Bson::Date(time.as_i64().or_else(|| date(time.as_str()?))?)
+        }
         ("$numberInt" | "NumberInt", [number]) => Bson::Int32(integer(number)?.try_into().ok()?),
         ("$numberLong" | "NumberLong", [number]) => Bson::Int64(integer(number)?),
         ("$numberDouble", [number]) => Bson::Double(number.as_str()?.parse().ok()?),
-        ("$numberDecimal" | "NumberDecimal", [number]) => Bson::Decimal(decimal::parse(number.as_str()?)?),
+        ("$numberDecimal" | "NumberDecimal", [number]) => {
+            Bson::Decimal(decimal::parse(number.as_str()?)?)
+        }
         ("$uuid" | "UUID", [text]) => uuid(text.as_str()?)?,
         ("$symbol", [text]) => Bson::Symbol(text.as_str()?.into()),
         ("$code", [text]) => Bson::Code(text.as_str()?.into()),
         ("Timestamp", [seconds, counter]) => timestamp(seconds.as_i64()?, counter.as_i64()?)?,
         ("BinData", [subtype, bytes]) => binary(bytes.as_str()?, subtype)?,
-        ("RegExp", [pattern, rest @ ..]) => {
-            regex(pattern.as_str()?, rest.first().map_or(Some(""), Bson::as_str)?)
-        }
+        ("RegExp", [pattern, rest @ ..]) => regex(
+            pattern.as_str()?,
+            rest.first().map_or(Some(""), Bson::as_str)?,
+        ),
         ("$minKey" | "MinKey", _) => Bson::MinKey,
         ("$maxKey" | "MaxKey", _) => Bson::MaxKey,
         ("$undefined", _) => Bson::Undefined,
@@ -199,16 +232,20 @@ fn unwrap(document: Document) -> Option<Bson> {
     if let [(name, value)] = document.0.as_slice() {
         let inner = value.as_document();
         return match name.as_str() {
-            "$oid" | "$date" | "$numberInt" | "$numberLong" | "$numberDouble" | "$numberDecimal"
-            | "$uuid" | "$symbol" | "$code" | "$minKey" | "$maxKey" | "$undefined" => {
-                call(name, std::slice::from_ref(value))
-            }
+            "$oid" | "$date" | "$numberInt" | "$numberLong" | "$numberDouble"
+            | "$numberDecimal" | "$uuid" | "$symbol" | "$code" | "$minKey" | "$maxKey"
+            | "$undefined" => call(name, std::slice::from_ref(value)),
             "$timestamp" => timestamp(inner?.int("t")?, inner?.int("i")?),
             "$binary" => binary(inner?.text("base64")?, inner?.get("subType")?),
             "$regularExpression" => Some(regex(inner?.text("pattern")?, inner?.text("options")?)),
             "$dbPointer" => {
-                let Bson::ObjectId(id) = inner?.get("$id")? else { return None };
-                Some(Bson::DbPointer(Box::new((inner?.text("$ref")?.into(), *id))))
+                let Bson::ObjectId(id) = inner?.get("$id")? else {
+                    return None;
+                };
+                Some(Bson::DbPointer(Box::new((
+                    inner?.text("$ref")?.into(),
+                    *id,
+                ))))
             }
             _ => Some(document.into()),
         };
@@ -231,12 +268,20 @@ pub(in crate::mongodb) fn timestamp(seconds: i64, counter: i64) -> Option<Bson> 
 }
 
 fn binary(base64: &str, subtype: &Bson) -> Option<Bson> {
-    let subtype = subtype.as_i64().or_else(|| i64::from_str_radix(subtype.as_str()?, 16).ok())?;
-    Some(Bson::Binary(subtype.try_into().ok()?, BASE64_STANDARD.decode(base64).ok()?.into()))
+    let subtype = subtype
+        .as_i64()
+        .or_else(|| i64::from_str_radix(subtype.as_str()?, 16).ok())?;
+    Some(Bson::Binary(
+        subtype.try_into().ok()?,
+        BASE64_STANDARD.decode(base64).ok()?.into(),
+    ))
 }
 
 fn regex(pattern: &str, options: &str) -> Bson {
     let mut options: Vec<char> = options.chars().collect();
     options.cold_sort();
-    Bson::Regex(Box::new([pattern.into(), String::from_iter(options).into()]))
+    Bson::Regex(Box::new([
+        pattern.into(),
+        String::from_iter(options).into(),
+    ]))
 }

@@ -21,7 +21,11 @@ fn damaged_input_is_an_error_or_another_document() {
         let mut damaged = bytes.clone();
         damaged[index] ^= 0xff;
         if let Ok(document) = Document::decode(&damaged) {
-            assert!(JsonStyle::spaced(Dialect::Simplified).document(&document).ends_with('}'));
+            assert!(
+                JsonStyle::spaced(Dialect::Simplified)
+                    .document(&document)
+                    .ends_with('}')
+            );
         }
     }
     for (end, _) in ALL_TYPES.trim().char_indices() {
@@ -44,9 +48,10 @@ fn no_number_is_rounded() {
 
 #[test]
 fn the_syntax_of_the_shell_is_read() {
-    let found =
-        read_json::value("[{$match: {a: /^x/mi, 'b': new Date('1970-01-02'), c: 1, c: NumberLong(2)}}]")
-            .unwrap();
+    let found = read_json::value(
+        "[{$match: {a: /^x/mi, 'b': new Date('1970-01-02'), c: 1, c: NumberLong(2)}}]",
+    )
+    .unwrap();
     assert_eq!(
         JsonStyle::spaced(Dialect::Strict).value(&found),
         r#"[{"$match": {"a": {"$regex": "^x", "$options": "im"}, "b": {"$date": 86400000}, "c": {"$numberLong": "2"}}}]"#

@@ -33,22 +33,30 @@ impl JsonStyle {
     pub(in crate::mongodb) const RELAXED: Self = Self::spaced(Dialect::Relaxed);
 
     pub(in crate::mongodb) const fn spaced(dialect: Dialect) -> Self {
-        Self { dialect, comma: ", " }
+        Self {
+            dialect,
+            comma: ", ",
+        }
     }
 
     pub(in crate::mongodb) const fn compact(dialect: Dialect) -> Self {
-        Self { dialect, comma: "," }
+        Self {
+            dialect,
+            comma: ",",
+        }
     }
 
     pub(in crate::mongodb) fn document(self, document: &Document) -> String {
         let mut out = String::with_capacity(64 * document.0.len().min(16));
-        self.write_document(&mut out, document).expect("a string takes any text");
+        self.write_document(&mut out, document)
+            .expect("a string takes any text");
         out
     }
 
     pub(in crate::mongodb) fn value(self, value: &Bson) -> String {
         let mut out = String::new();
-        self.write(&mut out, value).expect("a string takes any text");
+        self.write(&mut out, value)
+            .expect("a string takes any text");
         out
     }
 
@@ -83,15 +91,23 @@ impl JsonStyle {
             (Bson::Boolean(truth), _) => write!(out, "{truth}"),
             (Bson::Int32(number), Canonical) => write!(out, r#"{{"$numberInt": "{number}"}}"#),
             (Bson::Int32(number), _) => write!(out, "{number}"),
-            (Bson::Int64(number), Strict | Canonical) => write!(out, r#"{{"$numberLong": "{number}"}}"#),
+            (Bson::Int64(number), Strict | Canonical) => {
+                write!(out, r#"{{"$numberLong": "{number}"}}"#)
+            }
             (Bson::Int64(number), _) => write!(out, "{number}"),
             (Bson::Double(number), Strict) => out.write_str(&double(*number)),
             (Bson::Double(number), Relaxed | Simplified) if number.is_finite() => {
                 out.write_str(&double(*number))
             }
-            (Bson::Double(number), _) => write!(out, r#"{{"$numberDouble": "{}"}}"#, double(*number)),
+            (Bson::Double(number), _) => {
+                write!(out, r#"{{"$numberDouble": "{}"}}"#, double(*number))
+            }
             (Bson::Decimal(bits), Simplified) => write_string(out, &decimal::to_text(*bits)),
-            (Bson::Decimal(bits), _) => write!(out, r#"{{"$numberDecimal": "{}"}}"#, decimal::to_text(*bits)),
+            (Bson::Decimal(bits), _) => write!(
+                out,
+                r#"{{"$numberDecimal": "{}"}}"#,
+                decimal::to_text(*bits)
+            ),
             (Bson::ObjectId(id), Simplified) => write_string(out, &to_hex(id)),
             (Bson::ObjectId(id), _) => write!(out, r#"{{"$oid": "{}"}}"#, to_hex(id)),
             (Bson::Date(millis), Strict) => write!(out, r#"{{"$date": {millis}}}"#),
@@ -101,9 +117,16 @@ impl JsonStyle {
             }
             (Bson::Date(millis), _) => write!(out, r#"{{"$date": {{"$numberLong": "{millis}"}}}}"#),
             (Bson::Timestamp(time), _) => {
-                write!(out, r#"{{"$timestamp": {{"t": {}{comma}"i": {}}}}}"#, time >> 32, *time as u32)
+                write!(
+                    out,
+                    r#"{{"$timestamp": {{"t": {}{comma}"i": {}}}}}"#,
+                    time >> 32,
+                    *time as u32
+                )
             }
-            (Bson::Binary(_, bytes), Simplified) => write_string(out, &BASE64_STANDARD.encode(bytes)),
+            (Bson::Binary(_, bytes), Simplified) => {
+                write_string(out, &BASE64_STANDARD.encode(bytes))
+            }
             _ => self.write_document(out, &self.wrapper(value)),
         }
     }
@@ -117,7 +140,10 @@ impl JsonStyle {
                 if is_strict {
                     return Document::of("$binary", bytes).with("$type", subtype);
                 }
-                Document::of("$binary", Document::of("base64", bytes).with("subType", subtype))
+                Document::of(
+                    "$binary",
+                    Document::of("base64", bytes).with("subType", subtype),
+                )
             }
             Bson::Regex(parts) if is_strict => {
                 Document::of("$regex", &*parts[0]).with("$options", &*parts[1])
@@ -127,7 +153,8 @@ impl JsonStyle {
                 Document::of("pattern", &*parts[0]).with("options", &*parts[1]),
             ),
             Bson::DbPointer(pointer) => {
-                let reference = Document::of("$ref", &*pointer.0).with("$id", Bson::ObjectId(pointer.1));
+                let reference =
+                    Document::of("$ref", &*pointer.0).with("$id", Bson::ObjectId(pointer.1));
                 if self.dialect == Dialect::Canonical {
                     Document::of("$dbPointer", reference)
                 } else {
@@ -135,7 +162,9 @@ impl JsonStyle {
                 }
             }
             Bson::Code(code) => Document::of("$code", code.as_str()),
-            Bson::CodeWithScope(code) => Document::of("$code", &*code.0).with("$scope", code.1.clone()),
+            Bson::CodeWithScope(code) => {
+                Document::of("$code", &*code.0).with("$scope", code.1.clone())
+            }
             Bson::Symbol(symbol) => Document::of("$symbol", symbol.as_str()),
             _ => Document::of("$undefined", true),
         }
@@ -177,23 +206,35 @@ fn iso_date(millis: i64) -> String {
         .expect("it is before 2370")
         .to_string();
     let (year, rest) = text.split_at(4);
-    let year = year.parse::<i64>().expect("it begins with the year") + 400 * millis.div_euclid(CYCLE_MS);
-    if (0..10_000).contains(&year) { format!("{year:04}{rest}") } else { format!("{year:+05}{rest}") }
+    let year =
+        year.parse::<i64>().expect("it begins with the year") + 400 * millis.div_euclid(CYCLE_MS);
+    if (0..10_000).contains(&year) {
+        format!("{year:04}{rest}")
+    } else {
+        format!("{year:+05}{rest}")
+    }
 }
 
 fn write_string(out: &mut String, text: &str) -> fmt::Result {
     static ESCAPED: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r#"["\\\p{Lm}\p{M}\p{C}\p{Zl}\p{Zp}\x{10000}-\x{10FFFF}]"#).expect("the pattern is valid")
+        Regex::new(r#"["\\\p{Lm}\p{M}\p{C}\p{Zl}\p{Zp}\x{10000}-\x{10FFFF}]"#)
+            .expect("the pattern is valid")
     });
     out.push('"');
     let mut written = 0;
-    if text.bytes().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\' | 127..)) {
+    if text
+        .bytes()
+        .any(|byte| matches!(byte, ..b' ' | b'"' | b'\\' | 127..))
+    {
         for found in ESCAPED.find_iter(text) {
             out.push_str(&text[written..found.start()]);
             written = found.end();
             match "\"\\\u{8}\u{c}\n\r\t".find(found.as_str()) {
                 Some(index) => out.extend(['\\', char::from(b"\"\\bfnrt"[index])]),
-                None => found.as_str().encode_utf16().try_for_each(|unit| write!(out, "\\u{unit:04x}"))?,
+                None => found
+                    .as_str()
+                    .encode_utf16()
+                    .try_for_each(|unit| write!(out, "\\u{unit:04x}"))?,
             }
         }
     }

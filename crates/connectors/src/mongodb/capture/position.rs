@@ -35,7 +35,11 @@ pub(in crate::mongodb) struct Position {
 
 impl Position {
     pub(super) fn at_time(time: u64) -> Self {
-        Self { start_time: Some(time), generation: time.to_string(), ..Self::default() }
+        Self {
+            start_time: Some(time),
+            generation: time.to_string(),
+            ..Self::default()
+        }
     }
 
     pub(super) fn time(&self) -> Option<u64> {
@@ -68,7 +72,8 @@ impl OffsetFormat {
     pub(in crate::mongodb) fn read(self, offset: &SourceOffset) -> Result<Option<Position>> {
         let text = |key: &str| offset.get(key).and_then(Json::as_str);
         let number = |key: &str| offset.get(key).and_then(Json::as_u64);
-        let is_copying = offset.contains_key("copy") || offset.get("initsync") == Some(&Json::Bool(true));
+        let is_copying =
+            offset.contains_key("copy") || offset.get("initsync") == Some(&Json::Bool(true));
         let token = match self {
             Self::MongoDb => text("_id").and_then(|json| read_json::document(json).ok()),
             Self::Debezium => text("resume_token").and_then(debezium_token),
@@ -91,8 +96,8 @@ impl OffsetFormat {
             ));
             return if is_copying { Ok(None) } else { Err(error) };
         }
-        position.generation =
-            text(GENERATION).map_or_else(|| position.time().unwrap_or(0).to_string(), str::to_owned);
+        position.generation = text(GENERATION)
+            .map_or_else(|| position.time().unwrap_or(0).to_string(), str::to_owned);
         Ok(Some(position))
     }
 
@@ -103,7 +108,10 @@ impl OffsetFormat {
             Self::Debezium => vec![
                 ("sec", (time >> 32).into()),
                 ("ord", (time as u32).into()),
-                ("resume_token", BASE64_STANDARD.encode(token.encode().ok()?).into()),
+                (
+                    "resume_token",
+                    BASE64_STANDARD.encode(token.encode().ok()?).into(),
+                ),
             ],
         };
         match (position.copy.as_deref(), self) {
@@ -113,8 +121,16 @@ impl OffsetFormat {
             (Some(signal), _) => fields.push((SIGNAL, signal.into())),
         }
         fields.push((GENERATION, position.generation.as_str().into()));
-        fields.extend(position.replica_set.as_deref().map(|id| (REPLICA_SET, Json::from(id))));
-        for (key, time) in [(LAST_EVENT, position.last_event), (OPLOG_ENTRY, position.oplog_entry)] {
+        fields.extend(
+            position
+                .replica_set
+                .as_deref()
+                .map(|id| (REPLICA_SET, Json::from(id))),
+        );
+        for (key, time) in [
+            (LAST_EVENT, position.last_event),
+            (OPLOG_ENTRY, position.oplog_entry),
+        ] {
             fields.extend(time.map(|time| (key, Json::from(time.to_string()))));
         }
         Some(document(fields))

@@ -23,7 +23,10 @@ pub(super) const AWAIT_MS: i32 = 1000;
 
 /// Opens the change stream. The first batch is empty, so the response comes at once.
 pub(super) fn watch(plan: &Plan, position: &Position, stages: &[Bson]) -> Request<'static> {
-    let Namespace { database, collection } = &plan.scope;
+    let Namespace {
+        database,
+        collection,
+    } = &plan.scope;
     let mut options = position.start();
     options.0.extend_from_slice(&plan.stream_options.0);
     if database.is_empty() {
@@ -31,32 +34,54 @@ pub(super) fn watch(plan: &Plan, position: &Position, stages: &[Bson]) -> Reques
     }
     let mut pipeline = vec![Bson::from(Document::of("$changeStream", options))];
     pipeline.extend_from_slice(stages);
-    let target = if collection.is_empty() { Bson::Int32(1) } else { collection.as_str().into() };
+    let target = if collection.is_empty() {
+        Bson::Int32(1)
+    } else {
+        collection.as_str().into()
+    };
     let mut command = Document::of("aggregate", target)
         .with("pipeline", pipeline)
         .with("cursor", Document::of("batchSize", 0));
     if let Some(collation) = &plan.collation {
         command.set("collation", collation.clone().into());
     }
-    Request::new(if database.is_empty() { "admin" } else { database }, command)
+    Request::new(
+        if database.is_empty() {
+            "admin"
+        } else {
+            database
+        },
+        command,
+    )
 }
 
 /// Returns the resume token behind the last change so far.
-pub(in crate::mongodb) async fn present_token(client: &mut Client, plan: &Plan) -> Result<Document> {
+pub(in crate::mongodb) async fn present_token(
+    client: &mut Client,
+    plan: &Plan,
+) -> Result<Document> {
     if !client.is_replicated().await? {
         return Err(Error::new(
             "a standalone MongoDB has no change streams; start it with --replSet, and run rs.initiate()",
         ));
     }
-    let cursor = Cursor::new(client.send(watch(plan, &Position::default(), &plan.pipeline)).await?)?;
+    let cursor = Cursor::new(
+        client
+            .send(watch(plan, &Position::default(), &plan.pipeline))
+            .await?,
+    )?;
     client.send(cursor.kill()).await?;
-    cursor.resume_token.ok_or_else(|| Error::new("MongoDB has opened a change stream without a resume token"))
+    cursor
+        .resume_token
+        .ok_or_else(|| Error::new("MongoDB has opened a change stream without a resume token"))
 }
 
 /// Returns `None` from a router, and to a user who may not read the replica set's configuration.
 pub(super) async fn replica_set_id(client: &mut Client) -> Result<Option<String>> {
     let response = client.send(Request::admin("replSetGetConfig")).await?;
-    let Some(Bson::ObjectId(id)) = response.find("config.settings.replicaSetId") else { return Ok(None) };
+    let Some(Bson::ObjectId(id)) = response.find("config.settings.replicaSetId") else {
+        return Ok(None);
+    };
     Ok(Some(to_hex(id)))
 }
 
@@ -83,11 +108,17 @@ pub(super) async fn other_history(
     if let Some(found) = replica_set_id(client).await? {
         let stored = position.replica_set.get_or_insert_with(|| found.clone());
         if *stored != found {
-            return Ok(Some(format!("the offset is from the replica set {stored}, and this is {found}")));
+            return Ok(Some(format!(
+                "the offset is from the replica set {stored}, and this is {found}"
+            )));
         }
     }
     let entry = match position.oplog_entry {
-        Some(time) => client.oplog_entry(time.max(position.last_event.unwrap_or(0))).await?,
+        Some(time) => {
+            client
+                .oplog_entry(time.max(position.last_event.unwrap_or(0)))
+                .await?
+        }
         None => OplogEntry::Unknown,
     };
     let is_missing = match (entry, position.last_event) {
@@ -96,7 +127,8 @@ pub(super) async fn other_history(
     };
     if is_missing {
         return Ok(Some(
-            "the oplog lacks an entry that it had, so this is a restored or another deployment".to_owned(),
+            "the oplog lacks an entry that it had, so this is a restored or another deployment"
+                .to_owned(),
         ));
     }
     position.oplog_entry = client.committed_oplog_entry().await?;
@@ -121,9 +153,14 @@ async fn lacks_event(client: &mut Client, plan: &Plan, time: u64) -> Result<bool
             client.send(cursor.kill()).await?;
             return Ok(first.and_then(|event| time_of(event.document("_id")?)) != Some(time));
         }
-        request = cursor.get_more().with("batchSize", 1).with("maxTimeMS", AWAIT_MS);
+        request = cursor
+            .get_more()
+            .with("batchSize", 1)
+            .with("maxTimeMS", AWAIT_MS);
     }
-    Err(Error::retriable("MongoDB's oplog has not reached the last event that was read"))
+    Err(Error::retriable(
+        "MongoDB's oplog has not reached the last event that was read",
+    ))
 }
 
 pub(super) async fn collections(client: &mut Client, scope: &Namespace) -> Result<Vec<Namespace>> {
@@ -132,13 +169,22 @@ pub(super) async fn collections(client: &mut Client, scope: &Namespace) -> Resul
     }
     let (mut databases, mut found) = (vec![scope.database.clone()], Vec::new());
     if scope.database.is_empty() {
-        let response = client.run(Request::admin("listDatabases").with("nameOnly", true)).await?;
-        let names = response.items("databases").iter().filter_map(|it| it.as_document()?.text("name"));
-        databases = names.filter(|name| !SYSTEM_DATABASES.contains(name)).map(str::to_owned).collect();
+        let response = client
+            .run(Request::admin("listDatabases").with("nameOnly", true))
+            .await?;
+        let names = response
+            .items("databases")
+            .iter()
+            .filter_map(|it| it.as_document()?.text("name"));
+        databases = names
+            .filter(|name| !SYSTEM_DATABASES.contains(name))
+            .map(str::to_owned)
+            .collect();
     }
     for database in databases {
-        let command =
-            Document::of("listCollections", 1).with("nameOnly", true).with("authorizedCollections", true);
+        let command = Document::of("listCollections", 1)
+            .with("nameOnly", true)
+            .with("authorizedCollections", true);
         let listed = client.list(Request::new(&database, command)).await?;
         // A view has no changes, so its copy would go stale.
         let names = listed
@@ -159,8 +205,15 @@ pub(super) async fn copy(
     (from, pipeline): &(Namespace, Vec<Bson>),
 ) -> Result<Document> {
     let mut concern = Document::of("level", "majority");
-    let applied = client.run(Request::admin("ping")).await?.timestamp("operationTime");
-    let before_stream = position.token.as_ref().and_then(time_of).map(|time| time.saturating_sub(1));
+    let applied = client
+        .run(Request::admin("ping"))
+        .await?
+        .timestamp("operationTime");
+    let before_stream = position
+        .token
+        .as_ref()
+        .and_then(time_of)
+        .map(|time| time.saturating_sub(1));
     if let Some(time) = applied.max(before_stream) {
         concern.set("afterClusterTime", Bson::Timestamp(time));
     }
@@ -171,5 +224,9 @@ pub(super) async fn copy(
         .with("readConcern", concern);
     let response = client.send(Request::new(&from.database, command)).await?;
     let is_behind = applied < before_stream && response.int("code") == Some(INVALID_OPTIONS);
-    if is_behind { Err(Error::retriable(describe(&response))) } else { Ok(response) }
+    if is_behind {
+        Err(Error::retriable(describe(&response)))
+    } else {
+        Ok(response)
+    }
 }

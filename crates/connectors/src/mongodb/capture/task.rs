@@ -92,13 +92,21 @@ impl Task {
     }
 
     fn resume(&mut self, from: &SourceOffsets) -> Result<()> {
-        let channel = self.plan.signal_channel.clone().filter(|_| !self.is_preview);
-        self.signals = channel.map(|channel| SignalTopic::open(channel, from.get(&self.plan.partition)));
-        let stored =
-            from.get(&self.plan.partition).map(|offset| self.plan.offsets.read(offset)).transpose()?;
+        let channel = self
+            .plan
+            .signal_channel
+            .clone()
+            .filter(|_| !self.is_preview);
+        self.signals =
+            channel.map(|channel| SignalTopic::open(channel, from.get(&self.plan.partition)));
+        let stored = from
+            .get(&self.plan.partition)
+            .map(|offset| self.plan.offsets.read(offset))
+            .transpose()?;
         let is_new = stored.is_none();
         let position = stored.unwrap_or_else(|| self.plan.start_time.map(Position::at_time));
-        let Some(mut position) = position.filter(|it| !self.accepted.contains(&it.generation)) else {
+        let Some(mut position) = position.filter(|it| !self.accepted.contains(&it.generation))
+        else {
             return Ok(());
         };
         if self.plan.copy == CopyMode::Never {
@@ -114,7 +122,9 @@ impl Task {
         if matches!(self.phase, Phase::Streaming(_))
             && let Some(signal) = self.signals.as_mut().and_then(SignalTopic::next)
         {
-            let effect = self.format.signal(&signal.kind, signal.data.unwrap_or_default().to_string());
+            let effect = self
+                .format
+                .signal(&signal.kind, signal.data.unwrap_or_default().to_string());
             self.apply(effect);
         }
         // After an error the cursor is gone. The copy of the collection begins again, or the stream at its position.
@@ -162,10 +172,18 @@ impl Task {
         let replica_set = requests::replica_set_id(&mut self.client).await?;
         let token = Some(requests::present_token(&mut self.client, &self.plan).await?);
         let copy = (self.plan.copy != CopyMode::Never).then(String::new);
-        self.phase =
-            if copy.is_some() && !self.is_preview { Phase::AwaitingFirstCommit } else { Phase::Resuming };
-        self.position =
-            Position { token, copy, replica_set, generation: uuid(rand::random()), ..Position::default() };
+        self.phase = if copy.is_some() && !self.is_preview {
+            Phase::AwaitingFirstCommit
+        } else {
+            Phase::Resuming
+        };
+        self.position = Position {
+            token,
+            copy,
+            replica_set,
+            generation: uuid(rand::random()),
+            ..Position::default()
+        };
         Ok(())
     }
 
@@ -183,15 +201,23 @@ impl Task {
             let mut all = requests::collections(&mut self.client, &self.plan.scope).await?;
             all.cold_sort();
             self.format.begin_copy(signal);
-            let chosen = all
-                .into_iter()
-                .filter_map(|from| self.format.copy_pipeline(&from, signal).map(|stages| (from, stages)));
+            let chosen = all.into_iter().filter_map(|from| {
+                self.format
+                    .copy_pipeline(&from, signal)
+                    .map(|stages| (from, stages))
+            });
             self.phase = Phase::Copying(chosen.collect());
             return Ok(());
         }
         self.phase = Phase::Streaming(Document::default());
-        let response =
-            self.client.send(requests::watch(&self.plan, &self.position, &self.plan.pipeline)).await?;
+        let response = self
+            .client
+            .send(requests::watch(
+                &self.plan,
+                &self.position,
+                &self.plan.pipeline,
+            ))
+            .await?;
         self.receive(response)
     }
 
@@ -202,7 +228,12 @@ impl Task {
             return self.report_gap(&reason);
         }
         let newest = response.timestamp("operationTime");
-        let reached = self.cursor.insert(Cursor::new(response)?).resume_token.as_ref().and_then(time_of);
+        let reached = self
+            .cursor
+            .insert(Cursor::new(response)?)
+            .resume_token
+            .as_ref()
+            .and_then(time_of);
         self.progress.lag_time = newest
             .zip(reached)
             .map(|(newest, reached)| Duration::from_secs(newest.saturating_sub(reached) >> 32));
@@ -232,11 +263,16 @@ impl Task {
         let limit = records.len() + self.plan.max_poll_records;
         while bytes <= room
             && records.len() < limit
-            && let Some(encoded) = self.cursor.as_mut().and_then(|cursor| cursor.batch.pop_front())
+            && let Some(encoded) = self
+                .cursor
+                .as_mut()
+                .and_then(|cursor| cursor.batch.pop_front())
         {
             bytes += encoded.len();
             let document = self.decode(&encoded).map_err(Error::unrelated_to_record)?;
-            let Some(mut document) = self.assemble(document) else { continue };
+            let Some(mut document) = self.assemble(document) else {
+                continue;
+            };
             let copied = if let Phase::Copying(remaining) = &self.phase {
                 remaining.front().map(|it| &it.0)
             } else {
@@ -252,8 +288,9 @@ impl Task {
                     let good = self.with_position(records);
                     let value = Data::new(Schema::string(), JsonStyle::RELAXED.document(&document));
                     self.pass(document);
-                    let bad =
-                        self.with_position(vec![Record::new(self.plan.scope.to_string(), value)]).remove(0);
+                    let bad = self
+                        .with_position(vec![Record::new(self.plan.scope.to_string(), value)])
+                        .remove(0);
                     self.failure = Some(error.about(bad));
                     return Ok(good);
                 }
@@ -269,7 +306,8 @@ impl Task {
             Effect::None => {}
             Effect::Dropped(reason) => report::count_dropped(&mut self.progress, reason),
             Effect::Copy(signal) => {
-                (self.position.copy, self.phase, self.cursor) = (Some(signal), Phase::Resuming, None);
+                (self.position.copy, self.phase, self.cursor) =
+                    (Some(signal), Phase::Resuming, None);
             }
         }
     }
@@ -285,7 +323,10 @@ impl Task {
     fn decode(&mut self, encoded: &[u8]) -> Result<Document> {
         Document::decode(encoded).or_else(|_| {
             let document = Document::decode_lossy(encoded)?;
-            let id = document.find("documentKey._id").or(document.get("_id")).unwrap_or(&Bson::Null);
+            let id = document
+                .find("documentKey._id")
+                .or(document.get("_id"))
+                .unwrap_or(&Bson::Null);
             let id = JsonStyle::RELAXED.value(id);
             report::warn(
                 &mut self.progress,
@@ -297,9 +338,16 @@ impl Task {
 
     /// Joins the fragments of `$changeStreamSplitLargeEvent`. Returns `None` before the last.
     fn assemble(&mut self, mut document: Document) -> Option<Document> {
-        let Phase::Streaming(fragments) = &mut self.phase else { return Some(document) };
-        let Some(split) = document.take_document("splitEvent") else { return Some(document) };
-        document.0.into_iter().for_each(|(name, value)| fragments.set(&name, value));
+        let Phase::Streaming(fragments) = &mut self.phase else {
+            return Some(document);
+        };
+        let Some(split) = document.take_document("splitEvent") else {
+            return Some(document);
+        };
+        document
+            .0
+            .into_iter()
+            .for_each(|(name, value)| fragments.set(&name, value));
         (split.int("fragment") == split.int("of")).then(|| mem::take(fragments))
     }
 
@@ -315,10 +363,18 @@ impl Task {
 
     /// The position also follows the changes of other collections, so that it stays within the oplog.
     fn end_batch(&mut self, records: &mut Vec<Record>) {
-        let (Phase::Streaming(fragments), Some(cursor)) = (&self.phase, &mut self.cursor) else { return };
+        let (Phase::Streaming(fragments), Some(cursor)) = (&self.phase, &mut self.cursor) else {
+            return;
+        };
         let is_complete = cursor.batch.is_empty() && fragments.0.is_empty();
-        let Some(token) = cursor.resume_token.take_if(|_| is_complete) else { return };
-        if self.plan.heartbeat_interval.is_some_and(|interval| self.last_heartbeat.elapsed() >= interval) {
+        let Some(token) = cursor.resume_token.take_if(|_| is_complete) else {
+            return;
+        };
+        if self
+            .plan
+            .heartbeat_interval
+            .is_some_and(|interval| self.last_heartbeat.elapsed() >= interval)
+        {
             self.last_heartbeat = Instant::now();
             records.push(self.format.heartbeat(&token));
         }
@@ -330,8 +386,11 @@ impl Task {
 
     /// The offset of the last record covers the others.
     fn with_position(&mut self, records: Vec<Record>) -> Vec<SourceRecord> {
-        let wrap =
-            |record| SourceRecord { record, partition: Arc::clone(&self.plan.partition), offset: None };
+        let wrap = |record| SourceRecord {
+            record,
+            partition: Arc::clone(&self.plan.partition),
+            offset: None,
+        };
         let mut records: Vec<_> = records.into_iter().map(wrap).collect();
         if let Some(last) = records.last_mut() {
             last.offset = self.offset();
@@ -352,7 +411,9 @@ impl SourceTask for Task {
             progress.last_contact = self.client.last_contact;
         }
         if let Phase::Copying(remaining) = &self.phase {
-            progress.gauges.push(("snapshot_remaining_tables", remaining.len() as u64));
+            progress
+                .gauges
+                .push(("snapshot_remaining_tables", remaining.len() as u64));
         }
         progress
     }
@@ -366,7 +427,11 @@ impl SourceTask for Task {
             if let Some(failure) = self.failure.take() {
                 return Err(failure);
             }
-            if self.cursor.as_ref().is_none_or(|cursor| cursor.batch.is_empty()) {
+            if self
+                .cursor
+                .as_ref()
+                .is_none_or(|cursor| cursor.batch.is_empty())
+            {
                 self.step().await.map_err(Error::unrelated_to_record)?;
             }
             self.drain(room.as_usize())
@@ -378,7 +443,10 @@ impl SourceTask for Task {
             return SourceOffsets::new();
         }
         self.reported = self.position.clone();
-        self.offset().map(|offset| (Arc::clone(&self.plan.partition), offset)).into_iter().collect()
+        self.offset()
+            .map(|offset| (Arc::clone(&self.plan.partition), offset))
+            .into_iter()
+            .collect()
     }
 
     fn will_be_shown(&mut self) {

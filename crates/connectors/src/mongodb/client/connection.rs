@@ -41,19 +41,30 @@ impl Connection {
             }
             None => Box::new(socket),
         };
-        Ok(Self { stream, address: address.to_owned(), hello: Document::default(), compressor: None })
+        Ok(Self {
+            stream,
+            address: address.to_owned(),
+            hello: Document::default(),
+            compressor: None,
+        })
     }
 
     /// Returns the response, also if it reports an error.
     pub(super) async fn send(&mut self, request: &Request<'_>) -> Result<Document> {
         let response = self.exchange(encode(request)?).await;
         let failed = |error: io::Error| {
-            Error::retriable(format!("the connection to MongoDB at {} failed: {error}", self.address))
+            Error::retriable(format!(
+                "the connection to MongoDB at {} failed: {error}",
+                self.address
+            ))
         };
         let body = response.map_err(failed)?;
         // The flags and the kind of the section come first. The first flag announces a checksum.
         let checksum_bytes = body.first().map_or(0, |flags| usize::from(flags & 1) * 4);
-        Document::decode_response(body.get(5..body.len().saturating_sub(checksum_bytes)).unwrap_or_default())
+        Document::decode_response(
+            body.get(5..body.len().saturating_sub(checksum_bytes))
+                .unwrap_or_default(),
+        )
     }
 
     /// Returns the response without its header.
@@ -67,19 +78,33 @@ impl Connection {
         self.stream.flush().await?;
         let mut header = [0_u8; HEADER_BYTES];
         self.stream.read_exact(&mut header).await?;
-        let (Some(length @ HEADER_BYTES..=MAX_MESSAGE_BYTES), Some(code @ (OP_MSG | OP_COMPRESSED))) =
-            (word(&header, 0).map(|length| length as usize), word(&header, 3))
+        let (
+            Some(length @ HEADER_BYTES..=MAX_MESSAGE_BYTES),
+            Some(code @ (OP_MSG | OP_COMPRESSED)),
+        ) = (
+            word(&header, 0).map(|length| length as usize),
+            word(&header, 3),
+        )
         else {
             return Err(other_protocol());
         };
         let mut body = vec![0; length - HEADER_BYTES];
         self.stream.read_exact(&mut body).await?;
-        if code == OP_MSG { Ok(body) } else { decompress(self.compressor.ok_or_else(other_protocol)?, &body) }
+        if code == OP_MSG {
+            Ok(body)
+        } else {
+            decompress(self.compressor.ok_or_else(other_protocol)?, &body)
+        }
     }
 }
 
 fn word(bytes: &[u8], index: usize) -> Option<u32> {
-    bytes.as_chunks::<4>().0.get(index).copied().map(u32::from_le_bytes)
+    bytes
+        .as_chunks::<4>()
+        .0
+        .get(index)
+        .copied()
+        .map(u32::from_le_bytes)
 }
 
 fn other_protocol() -> io::Error {
@@ -87,7 +112,9 @@ fn other_protocol() -> io::Error {
 }
 
 fn compress(compressor: Compressor, body: &[u8]) -> io::Result<Vec<u8>> {
-    let mut message = [0, 1, 0, OP_COMPRESSED, OP_MSG, body.len() as u32].map(u32::to_le_bytes).concat();
+    let mut message = [0, 1, 0, OP_COMPRESSED, OP_MSG, body.len() as u32]
+        .map(u32::to_le_bytes)
+        .concat();
     message.push(compressor as u8);
     message.extend(compressor.compress(body)?);
     Ok(message)
@@ -96,7 +123,9 @@ fn compress(compressor: Compressor, body: &[u8]) -> io::Result<Vec<u8>> {
 /// A response has the compressor of its request.
 fn decompress(compressor: Compressor, body: &[u8]) -> io::Result<Vec<u8>> {
     let length = word(body, 1).unwrap_or(0) as usize;
-    if word(body, 0) != Some(OP_MSG) || length > MAX_MESSAGE_BYTES || body.get(8) != Some(&(compressor as u8))
+    if word(body, 0) != Some(OP_MSG)
+        || length > MAX_MESSAGE_BYTES
+        || body.get(8) != Some(&(compressor as u8))
     {
         return Err(other_protocol());
     }
@@ -117,7 +146,9 @@ fn encode(request: &Request<'_>) -> Result<Vec<u8>> {
         message.extend_from_slice(&(size as u32).to_le_bytes());
         message.extend_from_slice(name.as_bytes());
         message.push(0);
-        documents.iter().for_each(|document| message.extend_from_slice(document));
+        documents
+            .iter()
+            .for_each(|document| message.extend_from_slice(document));
     }
     Ok(message)
 }

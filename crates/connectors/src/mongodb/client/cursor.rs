@@ -18,12 +18,21 @@ pub(in crate::mongodb) struct Cursor {
 impl Cursor {
     pub(in crate::mongodb) fn new(response: Document) -> Result<Self> {
         let mut cursor = check(response)?.take_document("cursor").unwrap_or_default();
-        let (Some(id), Some(Bson::Array(batch))) =
-            (cursor.int("id"), cursor.remove("firstBatch").or_else(|| cursor.remove("nextBatch")))
-        else {
+        let (Some(id), Some(Bson::Array(batch))) = (
+            cursor.int("id"),
+            cursor
+                .remove("firstBatch")
+                .or_else(|| cursor.remove("nextBatch")),
+        ) else {
             return Err(Error::new("MongoDB's response has no cursor"));
         };
-        let bytes = |item| if let Bson::Binary(_, bytes) = item { bytes } else { Box::default() };
+        let bytes = |item| {
+            if let Bson::Binary(_, bytes) = item {
+                bytes
+            } else {
+                Box::default()
+            }
+        };
         Ok(Self {
             id,
             namespace: cursor.text("ns").unwrap_or_default().to_owned(),
@@ -33,7 +42,10 @@ impl Cursor {
     }
 
     pub(in crate::mongodb) fn first(&self) -> Result<Option<Document>> {
-        self.batch.front().map(|bytes| Document::decode_lossy(bytes)).transpose()
+        self.batch
+            .front()
+            .map(|bytes| Document::decode_lossy(bytes))
+            .transpose()
     }
 
     pub(in crate::mongodb) fn is_open(&self) -> bool {
@@ -42,7 +54,10 @@ impl Cursor {
 
     pub(in crate::mongodb) fn get_more(&self) -> Request<'static> {
         let (database, collection) = self.namespace.split_once('.').unwrap_or_default();
-        Request::new(database, Document::of("getMore", self.id).with("collection", collection))
+        Request::new(
+            database,
+            Document::of("getMore", self.id).with("collection", collection),
+        )
     }
 
     pub(in crate::mongodb) fn kill(&self) -> Request<'static> {

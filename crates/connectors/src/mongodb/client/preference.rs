@@ -33,7 +33,10 @@ impl ReadPreference {
     pub(super) fn set(&mut self, option: &str, value: &str) -> Option<()> {
         match option {
             "readpreference" => {
-                self.mode = MODES.iter().find(|(name, _)| name.eq_ignore_ascii_case(value))?.1;
+                self.mode = MODES
+                    .iter()
+                    .find(|(name, _)| name.eq_ignore_ascii_case(value))?
+                    .1;
             }
             "readpreferencetags" => {
                 let mut tags = Document::default();
@@ -60,7 +63,9 @@ impl ReadPreference {
             (Mode::SecondaryPreferred, true) => Ok(usize::MAX),
             (Mode::Nearest, true) => self.tag_rank(hello),
             (Mode::Primary, false) => Err("is not the primary"),
-            _ if !hello.is_true("secondary") || hello.is_true("hidden") => Err("is no visible secondary"),
+            _ if !hello.is_true("secondary") || hello.is_true("hidden") => {
+                Err("is no visible secondary")
+            }
             _ if self.is_stale(hello) => Err("is further behind than maxStalenessSeconds"),
             (mode, _) => Ok(self.tag_rank(hello)? + usize::from(mode == Mode::PrimaryPreferred)),
         }
@@ -70,7 +75,10 @@ impl ReadPreference {
     pub(super) fn document(&self) -> Document {
         let mut document = Document::of("mode", MODES[self.mode as usize].0);
         if !self.tag_sets.is_empty() {
-            document.set("tags", Bson::Array(self.tag_sets.iter().cloned().map(Bson::from).collect()));
+            document.set(
+                "tags",
+                Bson::Array(self.tag_sets.iter().cloned().map(Bson::from).collect()),
+            );
         }
         if let Some(seconds) = self.max_staleness_seconds {
             document.set("maxStalenessSeconds", seconds.into());
@@ -80,17 +88,28 @@ impl ReadPreference {
 
     fn tag_rank(&self, hello: &Document) -> Result<usize, &'static str> {
         let tags = hello.document("tags");
-        let has = |set: &Document| set.0.iter().all(|tag| tags.is_some_and(|tags| tags.0.contains(tag)));
+        let has = |set: &Document| {
+            set.0
+                .iter()
+                .all(|tag| tags.is_some_and(|tags| tags.0.contains(tag)))
+        };
         if self.tag_sets.is_empty() {
             Ok(0)
         } else {
-            self.tag_sets.iter().position(has).ok_or("lacks the readPreferenceTags")
+            self.tag_sets
+                .iter()
+                .position(has)
+                .ok_or("lacks the readPreferenceTags")
         }
     }
 
     /// An idle primary writes every ten seconds.
     fn is_stale(&self, hello: &Document) -> bool {
-        match (hello.get("localTime"), hello.find("lastWrite.lastWriteDate"), self.max_staleness_seconds) {
+        match (
+            hello.get("localTime"),
+            hello.find("lastWrite.lastWriteDate"),
+            self.max_staleness_seconds,
+        ) {
             (Some(Bson::Date(now)), Some(Bson::Date(written)), Some(limit)) => {
                 now.saturating_sub(*written) / 1000 > i64::from(limit)
             }
@@ -114,16 +133,29 @@ mod tests {
             ("primaryPreferred", Some(0)),
             ("secondaryPreferred", Some(1)),
             ("secondary&maxStalenessSeconds=90", Some(2)),
-            ("nearest&readPreferenceTags=dc:b,use:x&readPreferenceTags=", Some(2)),
+            (
+                "nearest&readPreferenceTags=dc:b,use:x&readPreferenceTags=",
+                Some(2),
+            ),
             ("secondaryPreferred&readPreferenceTags=dc:c", Some(0)),
             ("secondary&readPreferenceTags=dc:c", None),
         ] {
-            let preference =
-                Uri::parse(&format!("mongodb://h/?readPreference={options}")).unwrap().read_preference;
+            let preference = Uri::parse(&format!("mongodb://h/?readPreference={options}"))
+                .unwrap()
+                .read_preference;
             let rank = |index: usize| {
-                Some((preference.rank(&read_json::document(members[index]).unwrap()).ok()?, index))
+                Some((
+                    preference
+                        .rank(&read_json::document(members[index]).unwrap())
+                        .ok()?,
+                    index,
+                ))
             };
-            assert_eq!((0..3).filter_map(rank).min().map(|best| best.1), expected, "{options}");
+            assert_eq!(
+                (0..3).filter_map(rank).min().map(|best| best.1),
+                expected,
+                "{options}"
+            );
         }
     }
 }

@@ -19,30 +19,49 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn name_servers() -> Vec<SocketAddr> {
     let text = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    let address =
-        |line: &str| line.strip_prefix("nameserver")?.split_whitespace().next()?.parse::<IpAddr>().ok();
-    text.lines().filter_map(address).map(|ip| SocketAddr::new(ip, 53)).collect()
+    let address = |line: &str| {
+        line.strip_prefix("nameserver")?
+            .split_whitespace()
+            .next()?
+            .parse::<IpAddr>()
+            .ok()
+    };
+    text.lines()
+        .filter_map(address)
+        .map(|ip| SocketAddr::new(ip, 53))
+        .collect()
 }
 
 pub(super) async fn resolve(uri: &mut Uri, servers: &[SocketAddr]) -> Result<()> {
     let name = uri.hosts[0].to_ascii_lowercase();
-    let service = format!("_{}._tcp.{name}", uri.option("srvservicename").unwrap_or("mongodb"));
+    let service = format!(
+        "_{}._tcp.{name}",
+        uri.option("srvservicename").unwrap_or("mongodb")
+    );
     uri.hosts = look_up(servers, &service, SRV).await?;
     if uri.hosts.is_empty() {
         return Err(Error::retriable(format!("`{service}` has no SRV record")));
     }
     // DNS is not authenticated, so it must not send the login to another domain.
-    let domain = name.split_once('.').map(|it| it.1).filter(|it| it.contains('.')).unwrap_or(&name);
+    let domain = name
+        .split_once('.')
+        .map(|it| it.1)
+        .filter(|it| it.contains('.'))
+        .unwrap_or(&name);
     let suffix = format!(".{domain}");
-    if let Some(host) =
-        uri.hosts.iter().find(|it| !it.rsplit_once(':').is_some_and(|it| it.0.ends_with(&suffix)))
-    {
-        return Err(Error::new(format!("`{service}` names `{host}`, which is outside of `{domain}`")));
+    if let Some(host) = uri.hosts.iter().find(|it| {
+        !it.rsplit_once(':')
+            .is_some_and(|it| it.0.ends_with(&suffix))
+    }) {
+        return Err(Error::new(format!(
+            "`{service}` names `{host}`, which is outside of `{domain}`"
+        )));
     }
     for option in look_up(servers, &name, TXT).await?.join("&").split('&') {
         let (key, value) = option.split_once('=').unwrap_or_default();
         let key = key.to_ascii_lowercase();
-        if matches!(key.as_str(), "authsource" | "replicaset" | "loadbalanced") && uri.option(&key).is_none()
+        if matches!(key.as_str(), "authsource" | "replicaset" | "loadbalanced")
+            && uri.option(&key).is_none()
         {
             uri.set(&key, value)?;
         }
@@ -70,7 +89,12 @@ async fn look_up(servers: &[SocketAddr], name: &str, kind: u8) -> Result<Vec<Str
 }
 
 async fn exchange(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
-    let socket = UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await?;
+    let socket = UdpSocket::bind(if server.is_ipv4() {
+        "0.0.0.0:0"
+    } else {
+        "[::]:0"
+    })
+    .await?;
     socket.connect(server).await?;
     socket.send(query).await?;
     let mut response = vec![0_u8; 4096];
@@ -79,7 +103,9 @@ async fn exchange(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     response.truncate(length);
     if is_truncated {
         let mut stream = TcpStream::connect(server).await?;
-        stream.write_all(&[&(query.len() as u16).to_be_bytes()[..], query].concat()).await?;
+        stream
+            .write_all(&[&(query.len() as u16).to_be_bytes()[..], query].concat())
+            .await?;
         response = vec![0; usize::from(stream.read_u16().await?)];
         stream.read_exact(&mut response).await?;
     }
@@ -88,7 +114,11 @@ async fn exchange(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
 
 /// Returns `HOST:PORT` of each SRV record, or the text of each TXT record.
 fn records(query: &[u8], response: &[u8], kind: u8) -> Option<Vec<String>> {
-    let number = |at: usize| Some(usize::from(u16::from_be_bytes(*response.get(at..)?.first_chunk()?)));
+    let number = |at: usize| {
+        Some(usize::from(u16::from_be_bytes(
+            *response.get(at..)?.first_chunk()?,
+        )))
+    };
     // The code 3 says that the name does not exist.
     if !response.starts_with(&query[..2]) || !matches!(number(2)? & 15, 0 | 3) {
         return None;
@@ -144,8 +174,11 @@ mod tests {
     #[test]
     fn compressed_names_are_read_and_loops_end() {
         let query = b"id\x01\0\0\x01\0\0\0\0\0\0\x02db\x04test\0\0\x21\0\x01";
-        let mut response =
-            [&query[..], &b"\xc0\x0c\0\x21\0\x01\0\0\0\0\0\x0a\0\0\0\0\x69\x89\x01a\xc0\x0c"[..]].concat();
+        let mut response = [
+            &query[..],
+            &b"\xc0\x0c\0\x21\0\x01\0\0\0\0\0\x0a\0\0\0\0\x69\x89\x01a\xc0\x0c"[..],
+        ]
+        .concat();
         response[7] = 1;
         assert_eq!(records(query, &response, SRV).unwrap(), ["a.db.test:27017"]);
         assert!((0..response.len()).all(|end| records(query, &response[..end], SRV).is_none()));

@@ -12,7 +12,8 @@ const READ_PREFERENCE: &str = "maxstalenessseconds readpreference readpreference
 /// An unknown option with one of these in its name would protect data or choose a route.
 const PROTECTIVE_PARTS: &str = "auth cert proxy ssl tls tsl";
 /// Java's driver ignores them too, and still checks the certificate.
-const RELAXATIONS: &str = "ssl_cert_reqs sslvalidate tlsallowinvalidcertificates tlsdisableocspendpointcheck";
+const RELAXATIONS: &str =
+    "ssl_cert_reqs sslvalidate tlsallowinvalidcertificates tlsdisableocspendpointcheck";
 
 #[derive(Clone, Default)]
 pub(in crate::mongodb) struct Uri {
@@ -32,8 +33,11 @@ pub(in crate::mongodb) struct Uri {
 impl Uri {
     /// No error quotes the text, which can have a password.
     pub(in crate::mongodb) fn parse(text: &str) -> Result<Self> {
-        let Some((scheme @ ("mongodb" | "mongodb+srv"), rest)) = text.trim().split_once("://") else {
-            return Err(Error::new("the connection string must begin with mongodb:// or mongodb+srv://"));
+        let Some((scheme @ ("mongodb" | "mongodb+srv"), rest)) = text.trim().split_once("://")
+        else {
+            return Err(Error::new(
+                "the connection string must begin with mongodb:// or mongodb+srv://",
+            ));
         };
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
@@ -47,9 +51,17 @@ impl Uri {
             database: decode(database),
             ..Self::default()
         };
-        let has_cut_password =
-            database.contains('@') || query.split('=').next().is_some_and(|name| name.contains('@'));
-        if has_cut_password || uri.hosts.iter().any(|host| split_address(&with_port(host)).is_none()) {
+        let has_cut_password = database.contains('@')
+            || query
+                .split('=')
+                .next()
+                .is_some_and(|name| name.contains('@'));
+        if has_cut_password
+            || uri
+                .hosts
+                .iter()
+                .any(|host| split_address(&with_port(host)).is_none())
+        {
             return Err(Error::new(
                 "the connection string has an invalid host or port; percent-encode its password",
             ));
@@ -74,7 +86,10 @@ impl Uri {
         };
         let is_valid = match key {
             "w" => value != "0",
-            "authmechanism" => has("DEFAULT SCRAM-SHA-1 SCRAM-SHA-256 MONGODB-X509 PLAIN", value),
+            "authmechanism" => has(
+                "DEFAULT SCRAM-SHA-1 SCRAM-SHA-256 MONGODB-X509 PLAIN",
+                value,
+            ),
             "loadbalanced" => value == "false",
             "compressors" => value
                 .split_terminator(',')
@@ -88,8 +103,12 @@ impl Uri {
                     "the connection string has an `@` in an option; percent-encode its password",
                 ));
             }
-            _ if PROTECTIVE_PARTS.split(' ').any(|part| key.contains(part)) && !has(RELAXATIONS, key) => {
-                return Err(Error::new(format!("the option `{name}` is not supported; remove it")));
+            _ if PROTECTIVE_PARTS.split(' ').any(|part| key.contains(part))
+                && !has(RELAXATIONS, key) =>
+            {
+                return Err(Error::new(format!(
+                    "the option `{name}` is not supported; remove it"
+                )));
             }
             _ => {
                 self.options_without_effect.push(name.to_owned());
@@ -110,11 +129,16 @@ impl Uri {
     }
 
     pub(super) fn flag(&self, name: &str) -> Option<bool> {
-        self.option(name).map(|value| value.eq_ignore_ascii_case("true"))
+        self.option(name)
+            .map(|value| value.eq_ignore_ascii_case("true"))
     }
 
     pub(super) fn timeout(&self, name: &str) -> Option<Duration> {
-        self.option(name)?.parse::<u64>().ok().filter(|millis| *millis > 0).map(Duration::from_millis)
+        self.option(name)?
+            .parse::<u64>()
+            .ok()
+            .filter(|millis| *millis > 0)
+            .map(Duration::from_millis)
     }
 
     /// As in Java's driver, one host without `replicaSet` means that server, whatever its role.
@@ -130,15 +154,22 @@ fn has(words: &str, word: &str) -> bool {
 
 /// Java's driver reads a plus as a space.
 fn decode(text: &str) -> String {
-    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
+    percent_decode_str(&text.replace('+', " "))
+        .decode_utf8_lossy()
+        .into_owned()
 }
 
 pub(super) fn with_port(host: &str) -> String {
-    if host.ends_with(']') || !host.contains(':') { format!("{host}:27017") } else { host.to_owned() }
+    if host.ends_with(']') || !host.contains(':') {
+        format!("{host}:27017")
+    } else {
+        host.to_owned()
+    }
 }
 
 pub(super) fn split_address(address: &str) -> Option<(&str, u16)> {
-    let (host, port) =
-        address.rsplit_once(':').filter(|(host, _)| !host.is_empty() && !host.contains('%'))?;
+    let (host, port) = address
+        .rsplit_once(':')
+        .filter(|(host, _)| !host.is_empty() && !host.contains('%'))?;
     Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }

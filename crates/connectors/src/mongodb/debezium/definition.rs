@@ -14,26 +14,47 @@ pub(super) const ADJUSTMENTS: &[&str] = &["none", "avro", "avro_unicode"];
 pub(in crate::mongodb) fn definition() -> ConfigDef {
     let connection = vec![
         optional("mongodb.connection.string", "The connection string."),
-        optional("mongodb.hosts", "Its old form: `REPLICA_SET/HOST:PORT,HOST:PORT`."),
+        optional(
+            "mongodb.hosts",
+            "Its old form: `REPLICA_SET/HOST:PORT,HOST:PORT`.",
+        ),
         flag(
             "mongodb.members.auto.discover",
             true,
             "Whether the other members are found through `mongodb.hosts`.",
         ),
-        optional("mongodb.user", "The user, in place of that of the connection string."),
+        optional(
+            "mongodb.user",
+            "The user, in place of that of the connection string.",
+        ),
         secret("mongodb.password", "Its password."),
-        text("mongodb.authsource", "admin", "The database that has this user."),
+        text(
+            "mongodb.authsource",
+            "admin",
+            "The database that has this user.",
+        ),
         flag("mongodb.ssl.enabled", false, "Whether connections use TLS."),
         flag(
             "mongodb.ssl.invalid.hostname.allowed",
             false,
             "Whether the certificate may be for another host.",
         ),
-        optional("mongodb.ssl.truststore", "The file with trusted certificates: JKS, PKCS#12 or PEM."),
+        optional(
+            "mongodb.ssl.truststore",
+            "The file with trusted certificates: JKS, PKCS#12 or PEM.",
+        ),
         secret("mongodb.ssl.truststore.password", "Its password."),
-        optional("mongodb.ssl.keystore", "The file with the client's certificate and key."),
+        optional(
+            "mongodb.ssl.keystore",
+            "The file with the client's certificate and key.",
+        ),
         secret("mongodb.ssl.keystore.password", "Its password."),
-        int("mongodb.connect.timeout.ms", 10_000, "The time for opening a connection.").at_least(0),
+        int(
+            "mongodb.connect.timeout.ms",
+            10_000,
+            "The time for opening a connection.",
+        )
+        .at_least(0),
         int(
             "mongodb.socket.timeout.ms",
             0,
@@ -42,26 +63,70 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
         .at_least(0),
     ];
     let selection = vec![
-        choice("capture.scope", &["deployment", "database", "collection"], "What the change stream watches."),
-        text("capture.target", "", "That `DATABASE` or `DATABASE.COLLECTION`."),
-        optional("database.include.list", "Patterns of the databases to capture."),
-        optional("database.exclude.list", "Patterns of the databases to leave out."),
-        optional("collection.include.list", "Patterns of the `DATABASE.COLLECTION` to capture."),
+        choice(
+            "capture.scope",
+            &["deployment", "database", "collection"],
+            "What the change stream watches.",
+        ),
+        text(
+            "capture.target",
+            "",
+            "That `DATABASE` or `DATABASE.COLLECTION`.",
+        ),
+        optional(
+            "database.include.list",
+            "Patterns of the databases to capture.",
+        ),
+        optional(
+            "database.exclude.list",
+            "Patterns of the databases to leave out.",
+        ),
+        optional(
+            "collection.include.list",
+            "Patterns of the `DATABASE.COLLECTION` to capture.",
+        ),
         optional("collection.exclude.list", "Patterns of those to leave out."),
-        optional("database.whitelist", "The old name of `database.include.list`."),
-        optional("database.blacklist", "The old name of `database.exclude.list`."),
-        optional("collection.whitelist", "The old name of `collection.include.list`."),
-        optional("collection.blacklist", "The old name of `collection.exclude.list`."),
-        choice("filters.match.mode", &["regex", "literal"], "Whether these lists have patterns or names."),
+        optional(
+            "database.whitelist",
+            "The old name of `database.include.list`.",
+        ),
+        optional(
+            "database.blacklist",
+            "The old name of `database.exclude.list`.",
+        ),
+        optional(
+            "collection.whitelist",
+            "The old name of `collection.include.list`.",
+        ),
+        optional(
+            "collection.blacklist",
+            "The old name of `collection.exclude.list`.",
+        ),
+        choice(
+            "filters.match.mode",
+            &["regex", "literal"],
+            "Whether these lists have patterns or names.",
+        ),
         list(
             "field.exclude.list",
             "",
             "Fields to remove, as `DATABASE.COLLECTION.PATH`. The first two can have `*`.",
         ),
         list("field.blacklist", "", "Its old name."),
-        list("field.renames", "", "Fields to rename, as `DATABASE.COLLECTION.PATH:NAME`."),
-        list("skipped.operations", "t", "Operations without events: `c`, `u` or `d`."),
-        optional("cursor.pipeline", "Aggregation stages for the change stream."),
+        list(
+            "field.renames",
+            "",
+            "Fields to rename, as `DATABASE.COLLECTION.PATH:NAME`.",
+        ),
+        list(
+            "skipped.operations",
+            "t",
+            "Operations without events: `c`, `u` or `d`.",
+        ),
+        optional(
+            "cursor.pipeline",
+            "Aggregation stages for the change stream.",
+        ),
         choice(
             "cursor.pipeline.order",
             &["internal_first", "user_first", "user_only"],
@@ -82,7 +147,14 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
     let snapshots = vec![
         choice(
             "snapshot.mode",
-            &["initial", "no_data", "never", "initial_only", "always", "when_needed"],
+            &[
+                "initial",
+                "no_data",
+                "never",
+                "initial_only",
+                "always",
+                "when_needed",
+            ],
             "When existing documents are read.",
         ),
         text(
@@ -119,12 +191,23 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
             "",
             "Its cluster, with settings behind `signal.consumer.`. Default: the worker's.",
         ),
-        text("signal.kafka.groupId", "kafka-signal", "The group with Debezium's position in that topic."),
+        text(
+            "signal.kafka.groupId",
+            "kafka-signal",
+            "The group with Debezium's position in that topic.",
+        ),
     ];
     let events = vec![
-        optional("topic.prefix", "Begins the names of topics, and names the offset."),
+        optional(
+            "topic.prefix",
+            "Begins the names of topics, and names the offset.",
+        ),
         optional("mongodb.name", "Its old name."),
-        text("topic.delimiter", ".", "Stands between the parts of a topic's name."),
+        text(
+            "topic.delimiter",
+            ".",
+            "Stands between the parts of a topic's name.",
+        ),
         choice(
             "capture.mode",
             &[
@@ -150,8 +233,16 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
             ADJUSTMENTS,
             "How the names of schemas are made valid for Avro.",
         ),
-        flag("tombstones.on.delete", true, "Whether a tombstone follows a delete."),
-        flag("extended.headers.enabled", true, "Whether events have the headers `__debezium.context.*`."),
+        flag(
+            "tombstones.on.delete",
+            true,
+            "Whether a tombstone follows a delete.",
+        ),
+        flag(
+            "extended.headers.enabled",
+            true,
+            "Whether events have the headers `__debezium.context.*`.",
+        ),
         int("max.batch.size", 2048, "The most records in one poll.").at_least(1),
         int(
             "heartbeat.interval.ms",
@@ -159,7 +250,11 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
             "The time between heartbeats. 0 for none; the offset moves without them.",
         )
         .at_least(0),
-        text("topic.heartbeat.prefix", "__debezium-heartbeat", "Begins the name of their topic."),
+        text(
+            "topic.heartbeat.prefix",
+            "__debezium-heartbeat",
+            "Begins the name of their topic.",
+        ),
         optional("topic.heartbeat.name", "The whole name of that topic."),
     ];
     let policy = common_policy()

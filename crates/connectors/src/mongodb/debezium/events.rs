@@ -39,13 +39,19 @@ struct Collection {
 
 impl Collection {
     fn json(&self, document: Option<&mut Document>, style: JsonStyle) -> Result<Value> {
-        let Some(document) = document else { return Ok(Value::Null) };
-        self.rules.iter().try_for_each(|rule| rule.apply(document))?;
+        let Some(document) = document else {
+            return Ok(Value::Null);
+        };
+        self.rules
+            .iter()
+            .try_for_each(|rule| rule.apply(document))?;
         Ok(style.document(document).into())
     }
 
     fn update(&self, description: Option<Document>, style: JsonStyle) -> Result<Value> {
-        let Some(mut description) = description else { return Ok(Value::Null) };
+        let Some(mut description) = description else {
+            return Ok(Value::Null);
+        };
         let updated = self.json(description.take_document("updatedFields").as_mut(), style)?;
         let path = |path: &Bson| {
             self.rules
@@ -56,12 +62,34 @@ impl Collection {
         let truncation = |item: &Bson| {
             let item = item.as_document()?;
             Some(Value::Struct(
-                [path(item.get("field")?)?, Value::Int32(item.int("newSize")?.try_into().ok()?)].into(),
+                [
+                    path(item.get("field")?)?,
+                    Value::Int32(item.int("newSize")?.try_into().ok()?),
+                ]
+                .into(),
             ))
         };
-        let array = |items: Vec<Value>| if items.is_empty() { Value::Null } else { Value::array(items) };
-        let truncated = array(description.items("truncatedArrays").iter().filter_map(truncation).collect());
-        let removed = array(description.items("removedFields").iter().filter_map(path).collect());
+        let array = |items: Vec<Value>| {
+            if items.is_empty() {
+                Value::Null
+            } else {
+                Value::array(items)
+            }
+        };
+        let truncated = array(
+            description
+                .items("truncatedArrays")
+                .iter()
+                .filter_map(truncation)
+                .collect(),
+        );
+        let removed = array(
+            description
+                .items("removedFields")
+                .iter()
+                .filter_map(path)
+                .collect(),
+        );
         Ok(Value::Struct([removed, updated, truncated].into()))
     }
 }
@@ -101,7 +129,11 @@ impl Events {
                 Vec::new()
             },
             document_style,
-            update_style: if mode == "legacy" { JsonStyle::RELAXED } else { document_style },
+            update_style: if mode == "legacy" {
+                JsonStyle::RELAXED
+            } else {
+                document_style
+            },
             skipped: config.list("skipped.operations").to_vec(),
             is_incremental: false,
             envelope: envelope(),
@@ -122,7 +154,9 @@ impl Events {
         let collection = Collection {
             namespace: namespace.clone(),
             topic: topic.as_str().into(),
-            key: structure([("id", Schema::string())]).with_name(name("Key")).into(),
+            key: structure([("id", Schema::string())])
+                .with_name(name("Key"))
+                .into(),
             envelope: self.envelope.clone().with_name(name("Envelope")).into(),
             rules: self
                 .rules
@@ -134,20 +168,35 @@ impl Events {
         if self.collections.len() == MAX_CACHED_COLLECTIONS {
             self.collections.clear();
         }
-        let captured = self.selection.allows(namespace).then(|| Arc::new(collection));
+        let captured = self
+            .selection
+            .allows(namespace)
+            .then(|| Arc::new(collection));
         self.collections.insert(namespace.clone(), captured.clone());
         captured
     }
 
-    fn record(&self, collection: &Collection, event: &mut Document, operation: &str) -> Result<Record> {
+    fn record(
+        &self,
+        collection: &Collection,
+        event: &mut Document,
+        operation: &str,
+    ) -> Result<Record> {
         let id = event.find("documentKey._id");
         let id = id.map(|id| JsonStyle::compact(Dialect::Relaxed).value(id));
         // They leave the event first, so that a dead letter has no excluded field.
-        let [mut before, mut after, update] =
-            ["fullDocumentBeforeChange", "fullDocument", "updateDescription"]
-                .map(|name| event.take_document(name));
-        let id =
-            id.ok_or_else(|| Error::new(format!("a document of `{}` has no `_id`", collection.namespace)))?;
+        let [mut before, mut after, update] = [
+            "fullDocumentBeforeChange",
+            "fullDocument",
+            "updateDescription",
+        ]
+        .map(|name| event.take_document(name));
+        let id = id.ok_or_else(|| {
+            Error::new(format!(
+                "a document of `{}` has no `_id`",
+                collection.namespace
+            ))
+        })?;
         let fields = [
             collection.json(before.as_mut(), self.document_style)?,
             collection.json(after.as_mut(), self.document_style)?,
@@ -157,30 +206,53 @@ impl Events {
             Value::Int64(now() / 1000),
             Value::Null,
         ];
-        let key = Data::new(Arc::clone(&collection.key), Value::Struct([Value::from(id)].into()));
-        let value = Data::new(Arc::clone(&collection.envelope), Value::Struct(fields.into()));
-        Ok(Record { key, headers: self.headers.clone(), ..Record::new(Arc::clone(&collection.topic), value) })
+        let key = Data::new(
+            Arc::clone(&collection.key),
+            Value::Struct([Value::from(id)].into()),
+        );
+        let value = Data::new(
+            Arc::clone(&collection.envelope),
+            Value::Struct(fields.into()),
+        );
+        Ok(Record {
+            key,
+            headers: self.headers.clone(),
+            ..Record::new(Arc::clone(&collection.topic), value)
+        })
     }
 
     fn source(&self, namespace: &Namespace, event: &Document, is_snapshot: bool) -> Value {
         let time = event.timestamp("clusterTime");
-        let wall_time =
-            if let Some(Bson::Date(millis)) = event.get("wallTime") { Some(*millis) } else { None };
+        let wall_time = if let Some(Bson::Date(millis)) = event.get("wallTime") {
+            Some(*millis)
+        } else {
+            None
+        };
         let millis = wall_time.or(time.map(|time| (time >> 32) as i64 * 1000));
-        let [millis, micros, nanos] = times(millis.map_or_else(now, |millis| millis.saturating_mul(1000)));
+        let [millis, micros, nanos] =
+            times(millis.map_or_else(now, |millis| millis.saturating_mul(1000)));
         let fields = [
             Value::from(concat!("mainstem-", env!("CARGO_PKG_VERSION"))),
             "mongodb".into(),
             self.prefix.as_str().into(),
             millis,
-            is_snapshot.then_some(if self.is_incremental { "incremental" } else { "true" }).into(),
+            is_snapshot
+                .then_some(if self.is_incremental {
+                    "incremental"
+                } else {
+                    "true"
+                })
+                .into(),
             namespace.database.as_str().into(),
             Value::Null,
             micros,
             nanos,
             namespace.collection.as_str().into(),
             Value::Int32(time.map_or(-1, |time| time as i32)),
-            event.get("lsid").map(|id| JsonStyle::compact(Dialect::Strict).value(id)).into(),
+            event
+                .get("lsid")
+                .map(|id| JsonStyle::compact(Dialect::Strict).value(id))
+                .into(),
             event.int("txnNumber").into(),
             wall_time.into(),
         ];
@@ -205,18 +277,24 @@ impl Format for Events {
         }
         let [database, name, kind] =
             ["ns.db", "ns.coll", "operationType"].map(|path| event.text(path).unwrap_or_default());
-        let namespace = copied.cloned().unwrap_or_else(|| Namespace::new(database, name));
+        let namespace = copied
+            .cloned()
+            .unwrap_or_else(|| Namespace::new(database, name));
         let effect = match event.document("fullDocument") {
             _ if matches!(kind, "invalidate" | "dropDatabase") => return Ok(Effect::None),
             _ if namespace.collection.is_empty() => {
                 return Err(Error::new("cursor.pipeline must keep `ns`").unrelated_to_record());
             }
-            Some(signal) if kind == "insert" && self.selection.signals.as_ref() == Some(&namespace) => {
+            Some(signal)
+                if kind == "insert" && self.selection.signals.as_ref() == Some(&namespace) =>
+            {
                 selection::signal(signal)
             }
             _ => Effect::None,
         };
-        let Some(collection) = self.collection(&namespace) else { return Ok(effect) };
+        let Some(collection) = self.collection(&namespace) else {
+            return Ok(effect);
+        };
         let operation = match kind {
             _ if copied.is_some() => "r",
             "insert" => "c",
@@ -236,7 +314,10 @@ impl Format for Events {
         if !self.skipped.iter().any(|skipped| skipped == operation) {
             let record = self.record(&collection, event, operation)?;
             let has_tombstone = operation == "d" && self.config.boolean("tombstones.on.delete");
-            let tombstone = has_tombstone.then(|| Record { value: Data::null(), ..record.clone() });
+            let tombstone = has_tombstone.then(|| Record {
+                value: Data::null(),
+                ..record.clone()
+            });
             out.push(record);
             out.extend(tombstone);
         }
@@ -248,8 +329,10 @@ impl Format for Events {
     }
 
     fn begin_copy(&mut self, signal: &str) {
-        self.is_incremental = read_json::document(signal)
-            .is_ok_and(|data| data.text("type").is_none_or(|kind| !kind.eq_ignore_ascii_case("blocking")));
+        self.is_incremental = read_json::document(signal).is_ok_and(|data| {
+            data.text("type")
+                .is_none_or(|kind| !kind.eq_ignore_ascii_case("blocking"))
+        });
     }
 
     fn end_copy(&self, last: &mut Record) {
@@ -265,22 +348,33 @@ impl Format for Events {
 
     fn heartbeat(&self, _: &Document) -> Record {
         let data = |name: &str, field, value: Value| {
-            Data::new(named(structure([field]), name), Value::Struct([value].into()))
+            Data::new(
+                named(structure([field]), name),
+                Value::Struct([value].into()),
+            )
         };
         let key = data(
             "connector.common.ServerNameKey",
             ("serverName", Schema::string()),
             self.prefix.as_str().into(),
         );
-        let value =
-            data("connector.common.Heartbeat", ("ts_ms", Schema::int64()), Value::Int64(now() / 1000));
+        let value = data(
+            "connector.common.Heartbeat",
+            ("ts_ms", Schema::int64()),
+            Value::Int64(now() / 1000),
+        );
         let topic = names::topic(
             &[self.config.string("topic.heartbeat.prefix"), &self.prefix],
             self.config.string("topic.delimiter"),
         );
         Record {
             key,
-            ..Record::new(self.config.non_empty_string("topic.heartbeat.name").unwrap_or(&topic), value)
+            ..Record::new(
+                self.config
+                    .non_empty_string("topic.heartbeat.name")
+                    .unwrap_or(&topic),
+                value,
+            )
         }
     }
 }
@@ -289,9 +383,15 @@ fn envelope() -> Schema {
     let json = |name: &'static str| (name, named(Schema::string(), "data.Json").optional());
     let number = |name: &'static str| (name, Schema::int64().optional());
     let part = |name: &str, fields: Vec<_>| {
-        named(structure(fields), &format!("connector.mongodb.changestream.{name}"))
+        named(
+            structure(fields),
+            &format!("connector.mongodb.changestream.{name}"),
+        )
     };
-    let truncated = part("truncatedarray", vec![("field", Schema::string()), ("size", Schema::int32())]);
+    let truncated = part(
+        "truncatedarray",
+        vec![("field", Schema::string()), ("size", Schema::int32())],
+    );
     let update = vec![
         ("removedFields", Schema::array(Schema::string()).optional()),
         json("updatedFields"),
@@ -308,7 +408,10 @@ fn envelope() -> Schema {
     structure(vec![
         json("before"),
         json("after"),
-        ("updateDescription", part("updatedescription", update).optional()),
+        (
+            "updateDescription",
+            part("updatedescription", update).optional(),
+        ),
         ("source", named(structure(source), "connector.mongo.Source")),
         ("op", Schema::string().optional()),
         number("ts_ms"),

@@ -17,14 +17,18 @@ pub(super) struct FieldRule {
 impl FieldRule {
     pub(super) fn all(config: &Config) -> Result<Vec<Self>> {
         let mut rules = Vec::new();
-        for (key, renames) in
-            [("field.exclude.list", false), ("field.blacklist", false), ("field.renames", true)]
-        {
+        for (key, renames) in [
+            ("field.exclude.list", false),
+            ("field.blacklist", false),
+            ("field.renames", true),
+        ] {
             for text in config.list(key) {
                 let (field, new_name) = text
                     .split_once(':')
                     .filter(|_| renames)
-                    .map_or((text.as_str(), None), |(field, name)| (field, Some(name.trim().to_owned())));
+                    .map_or((text.as_str(), None), |(field, name)| {
+                        (field, Some(name.trim().to_owned()))
+                    });
                 let mut names: Vec<String> = field.trim().split('.').map(str::to_owned).collect();
                 if names.len() < 3 || renames != new_name.is_some() {
                     return Err(invalid(
@@ -38,7 +42,11 @@ impl FieldRule {
                 let path = names.split_off(2);
                 let collections =
                     Patterns::parse(key, &regex::escape(&names.join(".")).replace("\\*", ".*"))?;
-                rules.push(Self { collections, path, new_name });
+                rules.push(Self {
+                    collections,
+                    path,
+                    new_name,
+                });
             }
         }
         Ok(rules)
@@ -48,9 +56,9 @@ impl FieldRule {
         let mut has_clash = false;
         self.visit(document, 0, &mut has_clash);
         match &self.new_name {
-            Some(name) if has_clash => {
-                Err(Error::new(format!("field.renames would overwrite the field `{name}`")))
-            }
+            Some(name) if has_clash => Err(Error::new(format!(
+                "field.renames would overwrite the field `{name}`"
+            ))),
             _ => Ok(()),
         }
     }
@@ -63,7 +71,9 @@ impl FieldRule {
     fn visit(&self, document: &mut Document, depth: usize, has_clash: &mut bool) {
         let mut renamed = Vec::new();
         document.0.retain_mut(|(name, value)| {
-            let Some((new_name, inner_depth)) = self.follow(name, depth) else { return false };
+            let Some((new_name, inner_depth)) = self.follow(name, depth) else {
+                return false;
+            };
             if let Some(depth) = inner_depth {
                 value.for_each_document(&mut |inner| self.visit(inner, depth, has_clash));
             }

@@ -19,11 +19,22 @@ use schema::data::{Data, Schema, Value};
 use std::sync::Arc;
 
 pub(super) fn plugin() -> Plugin<dyn Transformation> {
-    let key = choice("array_handling_mode", &["array", "document"], "With `document`, an array is a struct.");
+    let key = choice(
+        "array_handling_mode",
+        &["array", "document"],
+        "With `document`, an array is a struct.",
+    );
     let create = |config: &Config| -> Result<Box<dyn Transformation>> {
         let has_arrays = config.lowercase("array_handling_mode") == "array";
-        let structs = Structs { names: Adjustment::None, has_arrays, last_event: LastSchema::default() };
-        Ok(Box::new(EventExpansion { structs, has_warned: false }))
+        let structs = Structs {
+            names: Adjustment::None,
+            has_arrays,
+            last_event: LastSchema::default(),
+        };
+        Ok(Box::new(EventExpansion {
+            structs,
+            has_warned: false,
+        }))
     };
     Plugin::new(
         "org.apache.iceberg.connect.transforms.MongoDebeziumTransform",
@@ -40,14 +51,24 @@ struct EventExpansion {
 impl EventExpansion {
     /// Returns the documents before and after an event.
     fn images(&mut self, event: &Data, id: &Bson) -> Result<[Option<Document>; 2]> {
-        let parse =
-            |name| event.get(name).and_then(|it| it.value.as_str()).map(read_json::document).transpose();
+        let parse = |name| {
+            event
+                .get(name)
+                .and_then(|it| it.value.as_str())
+                .map(read_json::document)
+                .transpose()
+        };
         let (before, after) = (parse("before")?, parse("after")?);
         if after.is_some() {
             return Ok([before, after]);
         }
-        let mut document = before.clone().unwrap_or_else(|| Document::of("_id", id.clone()));
-        let Some(update) = event.get("updateDescription").filter(|it| !it.value.is_null()) else {
+        let mut document = before
+            .clone()
+            .unwrap_or_else(|| Document::of("_id", id.clone()));
+        let Some(update) = event
+            .get("updateDescription")
+            .filter(|it| !it.value.is_null())
+        else {
             return Ok([Some(document), None]);
         };
         // That also happens if the document was deleted before the source looked it up.
@@ -57,14 +78,24 @@ impl EventExpansion {
             );
         }
         let items = |name| {
-            if let Some(Value::Array(items)) = update.get(name).map(|it| it.value) { &items[..] } else { &[] }
+            if let Some(Value::Array(items)) = update.get(name).map(|it| it.value) {
+                &items[..]
+            } else {
+                &[]
+            }
         };
         let updated = read_json::document(
-            update.get("updatedFields").and_then(|it| it.value.as_str()).unwrap_or("{}"),
+            update
+                .get("updatedFields")
+                .and_then(|it| it.value.as_str())
+                .unwrap_or("{}"),
         )?;
         let removed = items("removedFields").iter().filter_map(Value::as_str);
-        let mut paths = removed.clone().chain(updated.0.iter().map(|(path, _)| path.as_str()));
-        if before.is_some() && (paths.any(|path| path.contains('.')) || !items("truncatedArrays").is_empty())
+        let mut paths = removed
+            .clone()
+            .chain(updated.0.iter().map(|(path, _)| path.as_str()));
+        if before.is_some()
+            && (paths.any(|path| path.contains('.')) || !items("truncatedArrays").is_empty())
         {
             return Err(Error::new(
                 "an update of a nested value has no `after`; give the source a capture.mode with `update_full`, and post images",
@@ -89,7 +120,11 @@ impl Transformation for EventExpansion {
         }
         // A heartbeat.
         if record.key.get("serverName").is_some() {
-            return Ok(Some(Record { key: Data::null(), value: Data::null(), ..record }));
+            return Ok(Some(Record {
+                key: Data::null(),
+                value: Data::null(),
+                ..record
+            }));
         }
         let (id, name) = (
             record.key.get("id").and_then(|it| it.value.as_str()),
@@ -100,7 +135,10 @@ impl Transformation for EventExpansion {
         })?;
         let id = read_json::value(id)?;
         let (mut builder, mut values) = (Schema::structure(), Vec::new());
-        for (field, image) in ["before", "after"].into_iter().zip(self.images(&record.value, &id)?) {
+        for (field, image) in ["before", "after"]
+            .into_iter()
+            .zip(self.images(&record.value, &id)?)
+        {
             if let Some(document) = image {
                 let (schema, value) = self.structs.convert("", document)?;
                 builder = builder.field(field, schema.optional());
@@ -108,16 +146,25 @@ impl Transformation for EventExpansion {
             }
         }
         for (field, content) in record.value.view().fields() {
-            if let Some(schema) = content.schema.filter(|_| !matches!(field.as_str(), "before" | "after")) {
+            if let Some(schema) = content
+                .schema
+                .filter(|_| !matches!(field.as_str(), "before" | "after"))
+            {
                 builder = builder.field(field.clone(), Arc::clone(schema));
                 values.push(content.value.clone());
             }
         }
         let value = Data::new(
-            self.structs.last_event.share(builder.build()?.with_name(name)),
+            self.structs
+                .last_event
+                .share(builder.build()?.with_name(name)),
             Value::Struct(values.into()),
         );
         let (schema, key) = self.structs.convert("", Document::of("id", id))?;
-        Ok(Some(Record { key: Data::new(schema, key), value, ..record }))
+        Ok(Some(Record {
+            key: Data::new(schema, key),
+            value,
+            ..record
+        }))
     }
 }

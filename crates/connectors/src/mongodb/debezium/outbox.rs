@@ -25,10 +25,26 @@ use connect_api::{
 
 pub(super) fn plugin(router: Plugin<dyn Transformation>) -> Plugin<dyn Transformation> {
     let keys = vec![
-        text("collection.field.event.id", "_id", "The field that becomes the header `id`."),
-        text("collection.field.event.key", "aggregateid", "The field that becomes the key."),
-        text("collection.field.event.payload", "payload", "The field that becomes the value."),
-        text("collection.field.event.timestamp", "", "The field that becomes the timestamp."),
+        text(
+            "collection.field.event.id",
+            "_id",
+            "The field that becomes the header `id`.",
+        ),
+        text(
+            "collection.field.event.key",
+            "aggregateid",
+            "The field that becomes the key.",
+        ),
+        text(
+            "collection.field.event.payload",
+            "payload",
+            "The field that becomes the value.",
+        ),
+        text(
+            "collection.field.event.timestamp",
+            "",
+            "The field that becomes the timestamp.",
+        ),
         text(
             "collection.field.event.schema.version",
             "",
@@ -74,12 +90,21 @@ pub(super) fn plugin(router: Plugin<dyn Transformation>) -> Plugin<dyn Transform
             .iter()
             .map(|(key, value)| (key.replace("collection.", "table."), value.clone()))
             .collect_map();
-        settings
-            .insert("table.field.event.id".to_owned(), config.string("collection.field.event.id").to_owned());
+        settings.insert(
+            "table.field.event.id".to_owned(),
+            config.string("collection.field.event.id").to_owned(),
+        );
         settings.remove("table.expand.json.payload");
-        let structs =
-            Structs { names: Adjustment::None, has_arrays: true, last_event: LastSchema::default() };
-        Ok(Box::new(MongoEventRouter { router: router.create(&settings)?, config: config.clone(), structs }))
+        let structs = Structs {
+            names: Adjustment::None,
+            has_arrays: true,
+            last_event: LastSchema::default(),
+        };
+        Ok(Box::new(MongoEventRouter {
+            router: router.create(&settings)?,
+            config: config.clone(),
+            structs,
+        }))
     };
     Plugin::new(
         "io.debezium.connector.mongodb.transforms.outbox.MongoEventRouter",
@@ -96,13 +121,19 @@ struct MongoEventRouter {
 
 impl Transformation for MongoEventRouter {
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
-        let after = record.value.get("after").filter(|after| after.schema.is_some());
+        let after = record
+            .value
+            .get("after")
+            .filter(|after| after.schema.is_some());
         let Some(json) = after.and_then(|after| after.value.as_str()) else {
             return self.router.apply(record);
         };
         let mut document = read_json::document(json)?;
-        let [payload, timestamp] = ["collection.field.event.payload", "collection.field.event.timestamp"]
-            .map(|key| self.config.string(key));
+        let [payload, timestamp] = [
+            "collection.field.event.payload",
+            "collection.field.event.timestamp",
+        ]
+        .map(|key| self.config.string(key));
         if let Some(millis) = document.int(timestamp) {
             document.set(timestamp, Bson::Date(millis));
         }
@@ -112,7 +143,9 @@ impl Transformation for MongoEventRouter {
             let json = indent(&JsonStyle::compact(Dialect::Canonical).document(inner));
             document.set(payload, json.into());
         }
-        record.value = self.structs.with_after(&record.value, document, Some("io.debezium.data.Json"))?;
+        record.value =
+            self.structs
+                .with_after(&record.value, document, Some("io.debezium.data.Json"))?;
         self.router.apply(record)
     }
 }

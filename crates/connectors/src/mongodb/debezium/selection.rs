@@ -22,33 +22,62 @@ impl Snapshot {
     fn of_config(config: &Config) -> Result<Self> {
         const COLLECTIONS: &str = "snapshot.include.collection.list";
         const QUERIES: &str = "snapshot.collection.filter.overrides";
-        let (texts, mut queries) = (config.with_prefix("snapshot.collection.filter.overrides."), Vec::new());
+        let (texts, mut queries) = (
+            config.with_prefix("snapshot.collection.filter.overrides."),
+            Vec::new(),
+        );
         for name in config.list(QUERIES) {
-            let query = texts.get(name).and_then(|text| read_json::document(text).ok());
-            let query = query
-                .ok_or_else(|| invalid(QUERIES, &format!("`{QUERIES}.{name}` must be a query in JSON")))?;
+            let query = texts
+                .get(name)
+                .and_then(|text| read_json::document(text).ok());
+            let query = query.ok_or_else(|| {
+                invalid(
+                    QUERIES,
+                    &format!("`{QUERIES}.{name}` must be a query in JSON"),
+                )
+            })?;
             queries.push((Patterns::parse(QUERIES, &regex::escape(name))?, query));
         }
-        Ok(Self { collections: Patterns::parse(COLLECTIONS, config.string(COLLECTIONS))?, queries })
+        Ok(Self {
+            collections: Patterns::parse(COLLECTIONS, config.string(COLLECTIONS))?,
+            queries,
+        })
     }
 
     fn of_signal(data: &str) -> Result<Self> {
         let (data, mut queries) = (read_json::document(data)?, Vec::new());
-        let names: Vec<&str> = data.items("data-collections").iter().filter_map(Bson::as_str).collect();
+        let names: Vec<&str> = data
+            .items("data-collections")
+            .iter()
+            .filter_map(Bson::as_str)
+            .collect();
         let collections = Patterns::parse("data-collections", &names.join(",").replace('"', ""))?;
         if collections.is_empty() {
             return Err(Error::new("it has no `data-collections`"));
         }
-        for condition in data.items("additional-conditions").iter().filter_map(Bson::as_document) {
+        for condition in data
+            .items("additional-conditions")
+            .iter()
+            .filter_map(Bson::as_document)
+        {
             let [name, query] =
                 ["data-collection", "filter"].map(|key| condition.text(key).unwrap_or_default());
-            queries.push((Patterns::parse("data-collection", name)?, read_json::document(query)?));
+            queries.push((
+                Patterns::parse("data-collection", name)?,
+                read_json::document(query)?,
+            ));
         }
-        Ok(Self { collections, queries })
+        Ok(Self {
+            collections,
+            queries,
+        })
     }
 
     fn pipeline(&self, name: &str) -> Option<Vec<Bson>> {
-        let queries = self.queries.iter().filter(|(collection, _)| collection.matches(name));
+        let queries = self
+            .queries
+            .iter()
+            .filter(|(collection, _)| collection.matches(name));
         let stages = queries.map(|(_, query)| Bson::from(Document::of("$match", query.clone())));
         (self.collections.is_empty() || self.collections.matches(name)).then(|| stages.collect())
     }
@@ -65,8 +94,18 @@ impl Selection {
     pub(super) fn new(config: &Config) -> Result<Self> {
         let is_literal = config.lowercase("filters.match.mode") == "literal";
         let patterns = |key: &str, old_key: &str| {
-            let list = config.non_empty_string(key).or(config.non_empty_string(old_key)).unwrap_or_default();
-            Patterns::parse(key, &if is_literal { regex::escape(list) } else { list.to_owned() })
+            let list = config
+                .non_empty_string(key)
+                .or(config.non_empty_string(old_key))
+                .unwrap_or_default();
+            Patterns::parse(
+                key,
+                &if is_literal {
+                    regex::escape(list)
+                } else {
+                    list.to_owned()
+                },
+            )
         };
         Ok(Self {
             databases: Filter {
@@ -86,18 +125,27 @@ impl Selection {
     }
 
     pub(super) fn allows(&self, namespace: &Namespace) -> bool {
-        self.databases.allows(&namespace.database) && self.collections.allows(&namespace.to_string())
+        self.databases.allows(&namespace.database)
+            && self.collections.allows(&namespace.to_string())
     }
 
     /// Returns the stage that keeps the events of other collections on the server.
     pub(super) fn stage(&self) -> Bson {
-        let apply = |operator: &str, arguments: Vec<Bson>| Bson::from(Document::of(operator, arguments));
-        let name = apply("$concat", vec!["$ns.db".into(), ".".into(), "$ns.coll".into()]);
+        let apply =
+            |operator: &str, arguments: Vec<Bson>| Bson::from(Document::of(operator, arguments));
+        let name = apply(
+            "$concat",
+            vec!["$ns.db".into(), ".".into(), "$ns.coll".into()],
+        );
         let mut conditions = Vec::new();
-        for (filter, input) in [(&self.databases, Bson::from("$ns.db")), (&self.collections, name.clone())] {
+        for (filter, input) in [
+            (&self.databases, Bson::from("$ns.db")),
+            (&self.collections, name.clone()),
+        ] {
             for (patterns, is_included) in [(&filter.include, true), (&filter.exclude, false)] {
                 if !patterns.is_empty() {
-                    let test = Document::of("input", input.clone()).with("regex", patterns.to_regex());
+                    let test =
+                        Document::of("input", input.clone()).with("regex", patterns.to_regex());
                     conditions.push(apply(
                         "$eq",
                         vec![Document::of("$regexMatch", test).into(), is_included.into()],
@@ -107,9 +155,14 @@ impl Selection {
         }
         let mut alternatives = vec![apply("$and", conditions)];
         alternatives.extend(
-            self.signals.as_ref().map(|signals| apply("$eq", vec![name, signals.to_string().into()])),
+            self.signals
+                .as_ref()
+                .map(|signals| apply("$eq", vec![name, signals.to_string().into()])),
         );
-        alternatives.push(apply("$eq", vec!["$operationType".into(), "invalidate".into()]));
+        alternatives.push(apply(
+            "$eq",
+            vec!["$operationType".into(), "invalidate".into()],
+        ));
         Document::of("$match", Document::of("$expr", apply("$or", alternatives))).into()
     }
 
@@ -126,7 +179,9 @@ impl Selection {
 /// Reads a document of the signal collection.
 pub(super) fn signal(document: &Document) -> Effect {
     let data = document.get("data").unwrap_or(&Bson::Null);
-    let data = data.as_str().map_or_else(|| JsonStyle::RELAXED.value(data), str::to_owned);
+    let data = data
+        .as_str()
+        .map_or_else(|| JsonStyle::RELAXED.value(data), str::to_owned);
     effect(document.text("type").unwrap_or_default(), data)
 }
 

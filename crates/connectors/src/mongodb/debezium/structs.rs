@@ -29,7 +29,9 @@ impl Structs {
     }
 
     fn simplify_fields(&self, document: &mut Document) {
-        document.0.retain(|(_, value)| !matches!(value, Bson::Undefined));
+        document
+            .0
+            .retain(|(_, value)| !matches!(value, Bson::Undefined));
         for (name, value) in &mut document.0 {
             if self.names != Adjustment::None {
                 *name = self.names.field_name(name).into();
@@ -45,7 +47,9 @@ impl Structs {
             Bson::Decimal(bits) => *value = decimal::to_text(*bits).into(),
             Bson::Code(text) | Bson::Symbol(text) => *value = Bson::String(mem::take(text)),
             Bson::Regex(parts) => {
-                *value = Document::of("regex", &*parts[0]).with("options", &*parts[1]).into();
+                *value = Document::of("regex", &*parts[0])
+                    .with("options", &*parts[1])
+                    .into();
             }
             Bson::Document(document) => self.simplify_fields(document),
             Bson::Array(items) => {
@@ -69,9 +73,15 @@ impl Structs {
         document: Document,
         name_of_after: Option<&str>,
     ) -> Result<Data> {
-        let name = event.schema.as_ref().and_then(|schema| schema.name()).unwrap_or(".Envelope");
-        let (schema, after) =
-            self.convert(name_of_after.unwrap_or(name.trim_end_matches(".Envelope")), document)?;
+        let name = event
+            .schema
+            .as_ref()
+            .and_then(|schema| schema.name())
+            .unwrap_or(".Envelope");
+        let (schema, after) = self.convert(
+            name_of_after.unwrap_or(name.trim_end_matches(".Envelope")),
+            document,
+        )?;
         let (mut builder, mut values) = (Schema::structure().field("after", schema), vec![after]);
         for (name, field) in event.view().fields() {
             if let Some(schema) = field.schema.filter(|_| name.as_str() != "after") {
@@ -79,6 +89,9 @@ impl Structs {
                 values.push(field.value.clone());
             }
         }
-        Ok(Data::new(self.last_event.share(builder.build()?.with_name(name)), Value::Struct(values.into())))
+        Ok(Data::new(
+            self.last_event.share(builder.build()?.with_name(name)),
+            Value::Struct(values.into()),
+        ))
     }
 }

@@ -12,8 +12,8 @@ const MAX_BATCH_BYTES: usize = 8 << 20;
 const INVALID_NAMESPACE: i64 = 73;
 /// Codes that blame one document: its values, names, size or keys, or a validator. No other error may skip a record.
 const BAD_RECORDS: &[i64] = &[
-    2, 9, 14, 15, 22, 28, 40, 52, 53, 54, 55, 56, 57, 61, 66, 73, 121, 171, 10334, 11000, 16755, 16766,
-    17280, 17419, 17420,
+    2, 9, 14, 15, 22, 28, 40, 52, 53, 54, 55, 56, 57, 61, 66, 73, 121, 171, 10334, 11000, 16755,
+    16766, 17280, 17419, 17420,
 ];
 
 pub(super) struct Batch {
@@ -38,9 +38,17 @@ impl Batch {
         }
     }
 
-    pub(super) fn takes(&self, topic: &Arc<Topic>, namespace: &Arc<Namespace>, command: Command) -> bool {
+    pub(super) fn takes(
+        &self,
+        topic: &Arc<Topic>,
+        namespace: &Arc<Namespace>,
+        command: Command,
+    ) -> bool {
         let has_room = self.bytes < MAX_BATCH_BYTES && self.records.len() != topic.max_batch_size;
-        has_room && Arc::ptr_eq(&self.topic, topic) && self.namespace == *namespace && self.command == command
+        has_room
+            && Arc::ptr_eq(&self.topic, topic)
+            && self.namespace == *namespace
+            && self.command == command
     }
 
     pub(super) fn push(&mut self, record: usize, statement: Vec<u8>) {
@@ -79,11 +87,20 @@ impl Batch {
             return Err(Error::new(describe(error)));
         }
         let (mut refused, mut tried) = (Vec::new(), self.records.len());
-        for error in response.items("writeErrors").iter().filter_map(Bson::as_document) {
-            let index = error.int("index").and_then(|index| usize::try_from(index).ok());
-            let is_bad_record = error.int("code").is_some_and(|code| BAD_RECORDS.contains(&code));
+        for error in response
+            .items("writeErrors")
+            .iter()
+            .filter_map(Bson::as_document)
+        {
+            let index = error
+                .int("index")
+                .and_then(|index| usize::try_from(index).ok());
+            let is_bad_record = error
+                .int("code")
+                .is_some_and(|code| BAD_RECORDS.contains(&code));
             let error = Error::new(describe(error));
-            let Some(index) = index.filter(|index| is_bad_record && *index < self.records.len()) else {
+            let Some(index) = index.filter(|index| is_bad_record && *index < self.records.len())
+            else {
                 return Err(error);
             };
             refused.push((self.records[index], error));

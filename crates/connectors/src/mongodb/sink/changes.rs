@@ -26,7 +26,10 @@ const CLASSES: &[(&str, Handler)] = &[
 
 pub(super) fn handler(config: &Config) -> Result<Option<Handler>> {
     const KEY: &str = "change.data.capture.handler";
-    config.non_empty_string(KEY).map(|name| class(KEY, name, "sink.cdc", CLASSES)).transpose()
+    config
+        .non_empty_string(KEY)
+        .map(|name| class(KEY, name, "sink.cdc", CLASSES))
+        .transpose()
 }
 
 fn missing(field: &str) -> Error {
@@ -50,7 +53,10 @@ fn required(event: &mut Document, name: &str) -> Result<Document> {
 }
 
 fn change_stream(mut event: Document, _: &mut Documents<'_>) -> Result<Vec<Write>> {
-    match event.text("operationType").ok_or_else(|| missing("operationType"))? {
+    match event
+        .text("operationType")
+        .ok_or_else(|| missing("operationType"))?
+    {
         "delete" => Ok(vec![Write::Delete(required(&mut event, "documentKey")?)]),
         "insert" | "replace" | "update" => {
             upsert(required(&mut event, "documentKey")?, event, "fullDocument")
@@ -60,7 +66,12 @@ fn change_stream(mut event: Document, _: &mut Documents<'_>) -> Result<Vec<Write
 }
 
 fn debezium_document(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Write>> {
-    let id = read_json::value(documents.get(Side::Key)?.text("id").ok_or_else(|| missing("id"))?)?;
+    let id = read_json::value(
+        documents
+            .get(Side::Key)?
+            .text("id")
+            .ok_or_else(|| missing("id"))?,
+    )?;
     let filter = Document::of("_id", id);
     // Debezium 1 sent the entry of the oplog.
     match (part(&mut event, "patch")?, event.text("op")) {
@@ -73,7 +84,11 @@ fn debezium_document(mut event: Document, documents: &mut Documents<'_>) -> Resu
             operators.remove("$v");
             let is_valid = operators.get("$set").or(operators.get("$unset")).is_some();
             if is_valid {
-                Ok(vec![Write::Update { filter, operators, upsert: false }])
+                Ok(vec![Write::Update {
+                    filter,
+                    operators,
+                    upsert: false,
+                }])
             } else {
                 Err(missing("patch"))
             }
@@ -89,20 +104,31 @@ fn upsert(filter: Document, mut event: Document, name: &str) -> Result<Vec<Write
     }
     let mut update = part(&mut event, "updateDescription")?.ok_or_else(|| missing(name))?;
     let ambiguous = part(&mut update, "disambiguatedPaths")?.unwrap_or_default();
-    if let Some((path, _)) =
-        ambiguous.0.iter().find(|(path, _)| ambiguous.items(path).len() != path.split('.').count())
+    if let Some((path, _)) = ambiguous
+        .0
+        .iter()
+        .find(|(path, _)| ambiguous.items(path).len() != path.split('.').count())
     {
         return Err(Error::new(format!(
             "a name in the path `{path}` has a dot; let the source send whole documents"
         )));
     }
     let mut truncations = Document::default();
-    for array in update.items("truncatedArrays").iter().filter_map(Bson::as_document) {
+    for array in update
+        .items("truncatedArrays")
+        .iter()
+        .filter_map(Bson::as_document)
+    {
         let (path, size) = array
             .text("field")
             .zip(array.int("newSize").or(array.int("size")))
             .ok_or_else(|| missing("truncatedArrays"))?;
-        truncations.set(path, Document::of("$each", Bson::Array(Vec::new())).with("$slice", size).into());
+        truncations.set(
+            path,
+            Document::of("$each", Bson::Array(Vec::new()))
+                .with("$slice", size)
+                .into(),
+        );
     }
     let removed = update
         .items("removedFields")
@@ -110,14 +136,25 @@ fn upsert(filter: Document, mut event: Document, name: &str) -> Result<Vec<Write
         .filter_map(Bson::as_str)
         .map(|path| (path.into(), Bson::from("")));
     let removed = Document(removed.collect());
-    let changes =
-        Document::of("$set", part(&mut update, "updatedFields")?.unwrap_or_default()).with("$unset", removed);
+    let changes = Document::of(
+        "$set",
+        part(&mut update, "updatedFields")?.unwrap_or_default(),
+    )
+    .with("$unset", removed);
     let mut writes = Vec::new();
     // One update cannot both shorten an array and change its items.
     for mut operators in [Document::of("$push", truncations), changes] {
-        operators.0.retain(|(_, fields)| fields.as_document().is_some_and(|fields| !fields.0.is_empty()));
+        operators.0.retain(|(_, fields)| {
+            fields
+                .as_document()
+                .is_some_and(|fields| !fields.0.is_empty())
+        });
         if !operators.0.is_empty() {
-            writes.push(Write::Update { filter: filter.clone(), operators, upsert: false });
+            writes.push(Write::Update {
+                filter: filter.clone(),
+                operators,
+                upsert: false,
+            });
         }
     }
     Ok(writes)
@@ -146,14 +183,19 @@ fn debezium_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Ve
     let row = documents.source.record.value.get("after");
     document.0.retain(|(name, value)| {
         is_new
-            || !row
-                .and_then(|row| row.get(name))
-                .map_or_else(|| is_placeholder(Data::schemaless(plain_value(value)).view()), is_placeholder)
+            || !row.and_then(|row| row.get(name)).map_or_else(
+                || is_placeholder(Data::schemaless(plain_value(value)).view()),
+                is_placeholder,
+            )
     });
     Ok(vec![if document.0.len() == columns {
         Write::Replace { filter, document }
     } else {
-        Write::Update { filter, operators: Document::of("$set", document), upsert: true }
+        Write::Update {
+            filter,
+            operators: Document::of("$set", document),
+            upsert: true,
+        }
     }])
 }
 
@@ -165,7 +207,10 @@ fn plain_value(value: &Bson) -> Value {
         Bson::Boolean(truth) => Value::Boolean(*truth),
         Bson::Array(items) => Value::Array(items.iter().map(plain_value).collect()),
         Bson::Document(map) => Value::Map(
-            map.0.iter().map(|(key, item)| (Value::String(key.clone()), plain_value(item))).collect(),
+            map.0
+                .iter()
+                .map(|(key, item)| (Value::String(key.clone()), plain_value(item)))
+                .collect(),
         ),
         other => other.as_i64().into(),
     }
@@ -174,8 +219,9 @@ fn plain_value(value: &Bson) -> Value {
 /// Qlik Replicate can leave out each of the wrappers `message`, `headers` and `data`.
 fn qlik_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Write>> {
     let mut message = event.take_document("message").unwrap_or(event);
-    let operation =
-        ["headers.operation", "operation", "headers_operation"].iter().find_map(|path| message.text(path));
+    let operation = ["headers.operation", "operation", "headers_operation"]
+        .iter()
+        .find_map(|path| message.text(path));
     let operation = operation.unwrap_or_default().to_ascii_lowercase();
     let before = part(&mut message, "beforeData")?;
     let data = part(&mut message, "data")?;
@@ -186,7 +232,9 @@ fn qlik_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Wr
     {
         return Err(missing("data"));
     }
-    let mut row = data.or_else(|| before.clone().filter(|_| operation == "delete")).unwrap_or(message);
+    let mut row = data
+        .or_else(|| before.clone().filter(|_| operation == "delete"))
+        .unwrap_or(message);
     let key = documents.take(Side::Key)?;
     let by_key = (!key.0.is_empty()).then(|| Document::of("_id", key));
     Ok(vec![match operation.as_str() {
@@ -195,12 +243,20 @@ fn qlik_row(mut event: Document, documents: &mut Documents<'_>) -> Result<Vec<Wr
             document: row,
         },
         "update" => {
-            row.0.retain(|column| before.as_ref().is_none_or(|before| !before.0.contains(column)));
+            row.0.retain(|column| {
+                before
+                    .as_ref()
+                    .is_none_or(|before| !before.0.contains(column))
+            });
             let filter = by_key.or(before).ok_or_else(|| missing("beforeData"))?;
             if row.0.is_empty() {
                 return Ok(Vec::new());
             }
-            Write::Update { filter, operators: Document::of("$set", row), upsert: true }
+            Write::Update {
+                filter,
+                operators: Document::of("$set", row),
+                upsert: true,
+            }
         }
         "delete" => Write::Delete(by_key.unwrap_or(row)),
         _ => return Err(missing("operation")),

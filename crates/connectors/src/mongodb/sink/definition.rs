@@ -6,14 +6,32 @@ use connect_api::config_def::{
     keys::{choice, flag, int, list, long, optional, required, text},
 };
 
-const PROJECTIONS: &[&str] = &["", "none", "allowlist", "blocklist", "whitelist", "blacklist"];
+const PROJECTIONS: &[&str] = &[
+    "",
+    "none",
+    "allowlist",
+    "blocklist",
+    "whitelist",
+    "blacklist",
+];
 
 pub(in crate::mongodb) fn definition() -> ConfigDef {
     let policy = Policy::new()
         .obey(["topic.override.*"])
-        .without_effect(["max.num.retries", "retries.defer.timeout"], "the worker retries an outage")
-        .refuse_unless("field.renamer.regex", &["[]"], "its name is `field.renamer.regexp`")
-        .refuse_unless("csfle.enabled", &["false"], "the connector does not encrypt fields")
+        .without_effect(
+            ["max.num.retries", "retries.defer.timeout"],
+            "the worker retries an outage",
+        )
+        .refuse_unless(
+            "field.renamer.regex",
+            &["[]"],
+            "its name is `field.renamer.regexp`",
+        )
+        .refuse_unless(
+            "csfle.enabled",
+            &["false"],
+            "the connector does not encrypt fields",
+        )
         .refuse_unless(
             "timeseries.timefield.auto.convert.locale.language.tag",
             &["en", "en-US"],
@@ -33,24 +51,41 @@ pub(in crate::mongodb) fn definition() -> ConfigDef {
 
 /// The settings that `topic.override.TOPIC.` can replace.
 pub(super) fn topic_keys() -> Vec<Key> {
-    let class =
-        |key: &str, name: &str, doc: &str| text(key, &format!("com.mongodb.kafka.connect.sink.{name}"), doc);
+    let class = |key: &str, name: &str, doc: &str| {
+        text(key, &format!("com.mongodb.kafka.connect.sink.{name}"), doc)
+    };
     vec![
         required("database", "The database to write to."),
-        optional("collection", "The collection. By default it has the name of the topic."),
+        optional(
+            "collection",
+            "The collection. By default it has the name of the topic.",
+        ),
         class(
             "namespace.mapper",
             "namespace.mapping.DefaultNamespaceMapper",
             "`FieldPathNamespaceMapper` takes both from the record.",
         ),
-        optional("namespace.mapper.key.database.field", "The field of the key that names the database."),
-        optional("namespace.mapper.key.collection.field", "The field of the key that names the collection."),
-        optional("namespace.mapper.value.database.field", "The field of the value that names the database."),
+        optional(
+            "namespace.mapper.key.database.field",
+            "The field of the key that names the database.",
+        ),
+        optional(
+            "namespace.mapper.key.collection.field",
+            "The field of the key that names the collection.",
+        ),
+        optional(
+            "namespace.mapper.value.database.field",
+            "The field of the value that names the database.",
+        ),
         optional(
             "namespace.mapper.value.collection.field",
             "The field of the value that names the collection.",
         ),
-        flag("namespace.mapper.error.if.invalid", false, "Whether a record without such a field is bad."),
+        flag(
+            "namespace.mapper.error.if.invalid",
+            false,
+            "Whether a record without such a field is bad.",
+        ),
         class(
             "document.id.strategy",
             "processor.id.strategy.BsonOidStrategy",
@@ -71,22 +106,46 @@ pub(super) fn topic_keys() -> Vec<Key> {
             PROJECTIONS,
             "Whether `PartialKeyStrategy` keeps or removes the listed fields.",
         ),
-        list("document.id.strategy.partial.key.projection.list", "", "Those fields."),
+        list(
+            "document.id.strategy.partial.key.projection.list",
+            "",
+            "Those fields.",
+        ),
         choice(
             "document.id.strategy.partial.value.projection.type",
             PROJECTIONS,
             "The same for `PartialValueStrategy`.",
         ),
-        list("document.id.strategy.partial.value.projection.list", "", "Those fields."),
+        list(
+            "document.id.strategy.partial.value.projection.list",
+            "",
+            "Those fields.",
+        ),
         list(
             "post.processor.chain",
             "com.mongodb.kafka.connect.sink.processor.DocumentIdAdder",
             "The steps that change a document.",
         ),
-        choice("key.projection.type", PROJECTIONS, "The default of the type for `PartialKeyStrategy`."),
-        list("key.projection.list", "", "The paths for a projector of keys. They can have `*` and `**`."),
-        choice("value.projection.type", PROJECTIONS, "The default of the type for `PartialValueStrategy`."),
-        list("value.projection.list", "", "The paths for a projector of values."),
+        choice(
+            "key.projection.type",
+            PROJECTIONS,
+            "The default of the type for `PartialKeyStrategy`.",
+        ),
+        list(
+            "key.projection.list",
+            "",
+            "The paths for a projector of keys. They can have `*` and `**`.",
+        ),
+        choice(
+            "value.projection.type",
+            PROJECTIONS,
+            "The default of the type for `PartialValueStrategy`.",
+        ),
+        list(
+            "value.projection.list",
+            "",
+            "The paths for a projector of values.",
+        ),
         text(
             "field.renamer.mapping",
             "[]",
@@ -102,7 +161,11 @@ pub(super) fn topic_keys() -> Vec<Key> {
             "writemodel.strategy.DefaultWriteModelStrategy",
             "The write for a record.",
         ),
-        flag("delete.on.null.values", false, "Whether a tombstone deletes. Otherwise it is a bad record."),
+        flag(
+            "delete.on.null.values",
+            false,
+            "Whether a tombstone deletes. Otherwise it is a bad record.",
+        ),
         class(
             "delete.writemodel.strategy",
             "writemodel.strategy.DeleteOneDefaultStrategy",
@@ -112,10 +175,28 @@ pub(super) fn topic_keys() -> Vec<Key> {
             "change.data.capture.handler",
             "The class that applies change events, in place of strategies and post processors.",
         ),
-        flag("change.data.capture.handler.remove.null.values", false, "Whether it leaves out null fields."),
-        int("max.batch.size", 0, "The most writes in one request. 0 for no limit.").at_least(0),
-        flag("bulk.write.ordered", true, "Whether the server keeps the order of the writes in a request."),
-        int("rate.limiting.every.n", 0, "After so many requests, the task pauses.").at_least(0),
+        flag(
+            "change.data.capture.handler.remove.null.values",
+            false,
+            "Whether it leaves out null fields.",
+        ),
+        int(
+            "max.batch.size",
+            0,
+            "The most writes in one request. 0 for no limit.",
+        )
+        .at_least(0),
+        flag(
+            "bulk.write.ordered",
+            true,
+            "Whether the server keeps the order of the writes in a request.",
+        ),
+        int(
+            "rate.limiting.every.n",
+            0,
+            "After so many requests, the task pauses.",
+        )
+        .at_least(0),
         int("rate.limiting.timeout", 0, "That pause, in milliseconds.").at_least(0),
         choice(
             "mongo.errors.tolerance",
@@ -132,8 +213,12 @@ pub(super) fn topic_keys() -> Vec<Key> {
             &["", "seconds", "minutes", "hours"],
             "The usual time between two measurements.",
         ),
-        long("timeseries.expire.after.seconds", 0, "The age at which measurements are deleted. 0 for never.")
-            .at_least(0),
+        long(
+            "timeseries.expire.after.seconds",
+            0,
+            "The age at which measurements are deleted. 0 for never.",
+        )
+        .at_least(0),
         flag(
             "timeseries.timefield.auto.convert",
             false,

@@ -18,7 +18,10 @@ pub(super) struct Documents<'a> {
 
 impl<'a> Documents<'a> {
     pub(super) fn new(source: &'a SinkRecord) -> Self {
-        Self { source, converted: [None, None] }
+        Self {
+            source,
+            converted: [None, None],
+        }
     }
 
     pub(super) fn is_tombstone(&self) -> bool {
@@ -33,8 +36,14 @@ impl<'a> Documents<'a> {
 
     pub(super) fn take(&mut self, side: Side) -> Result<Document> {
         let record = &self.source.record;
-        let (name, data) = if side == Side::Key { ("key", &record.key) } else { ("value", &record.value) };
-        let converted = self.converted[side as usize].take().map_or_else(|| document(data), Ok);
+        let (name, data) = if side == Side::Key {
+            ("key", &record.key)
+        } else {
+            ("value", &record.value)
+        };
+        let converted = self.converted[side as usize]
+            .take()
+            .map_or_else(|| document(data), Ok);
         converted.map_err(|error| Error::new(format!("the {name} is not a document: {error}")))
     }
 }
@@ -70,15 +79,22 @@ fn bson(value: &Value, schema: Option<&Schema>) -> Result<Bson> {
         Value::Float64(number) => Bson::Double(*number),
         Value::String(text) => Bson::String(text.clone()),
         Value::Bytes(bytes) => Bson::Binary(0, bytes.as_slice().into()),
-        Value::Decimal(number) => Bson::Decimal(decimal::from_decimal(number).ok_or_else(|| {
-            Error::new(format!("{number} does not fit into the 34 digits of a Decimal128"))
-        })?),
+        Value::Decimal(number) => {
+            Bson::Decimal(decimal::from_decimal(number).ok_or_else(|| {
+                Error::new(format!(
+                    "{number} does not fit into the 34 digits of a Decimal128"
+                ))
+            })?)
+        }
         Value::Date(days) => Bson::Date(i64::from(*days) * 86_400_000),
         Value::Time(millis) => Bson::Date((*millis).into()),
         Value::Timestamp(millis) => Bson::Date(*millis),
-        Value::Array(items) => {
-            Bson::Array(items.iter().map(|item| bson(item, inner)).collect::<Result<_>>()?)
-        }
+        Value::Array(items) => Bson::Array(
+            items
+                .iter()
+                .map(|item| bson(item, inner))
+                .collect::<Result<_>>()?,
+        ),
         Value::Map(entries) => {
             let mut fields: Vec<(Text, Bson)> = Vec::with_capacity(entries.len());
             for (key, item) in entries {
@@ -99,7 +115,11 @@ fn bson(value: &Value, schema: Option<&Schema>) -> Result<Bson> {
                 .iter()
                 .zip(values)
             {
-                let item = field.schema.default().filter(|_| item.is_null()).unwrap_or(item);
+                let item = field
+                    .schema
+                    .default()
+                    .filter(|_| item.is_null())
+                    .unwrap_or(item);
                 fields.push((field.name.clone(), bson(item, Some(&*field.schema))?));
             }
             Document(fields).into()

@@ -58,14 +58,25 @@ impl History {
     }
 
     pub(super) fn bookmark(&self, at: &TopicPartition) -> Option<String> {
-        let Bookmark { namespace, stored_id, oplog_entry, document } = self.bookmarks.get(at)?;
-        let id = stored_id.clone().or_else(|| self.collection_ids.get(namespace)?.clone());
+        let Bookmark {
+            namespace,
+            stored_id,
+            oplog_entry,
+            document,
+        } = self.bookmarks.get(at)?;
+        let id = stored_id
+            .clone()
+            .or_else(|| self.collection_ids.get(namespace)?.clone());
         // Other ids can be long or personal.
-        let document = document.clone().filter(|id| matches!(id, Bson::ObjectId(_)) || id.as_i64().is_some());
+        let document = document
+            .clone()
+            .filter(|id| matches!(id, Bson::ObjectId(_)) || id.as_i64().is_some());
         let mut fields = Document::of("ns", namespace.to_string());
-        for (name, value) in
-            [("uuid", id.map(Bson::from)), ("ts", oplog_entry.map(Bson::Timestamp)), ("_id", document)]
-        {
+        for (name, value) in [
+            ("uuid", id.map(Bson::from)),
+            ("ts", oplog_entry.map(Bson::Timestamp)),
+            ("_id", document),
+        ] {
             fields.0.extend(value.map(|value| (name.into(), value)));
         }
         Some(JsonStyle::compact(Dialect::Relaxed).document(&fields))
@@ -73,7 +84,9 @@ impl History {
 
     pub(super) fn restore(&mut self, at: &TopicPartition, bookmark: &str) {
         let fields = read_json::document(bookmark).unwrap_or_default();
-        let Some(namespace) = fields.text("ns").map(Namespace::parse) else { return };
+        let Some(namespace) = fields.text("ns").map(Namespace::parse) else {
+            return;
+        };
         let bookmark = Bookmark {
             namespace,
             stored_id: fields.text("uuid").map(str::to_owned),
@@ -102,21 +115,38 @@ impl History {
         partitions: &[&TopicPartition],
         response: &Document,
     ) {
-        let entry = response.timestamp("opTime.ts").filter(|_| self.can_read_oplog);
-        let (mut end, mut upserts) =
-            (0, response.items("upserted").iter().filter_map(Bson::as_document).peekable());
+        let entry = response
+            .timestamp("opTime.ts")
+            .filter(|_| self.can_read_oplog);
+        let (mut end, mut upserts) = (
+            0,
+            response
+                .items("upserted")
+                .iter()
+                .filter_map(Bson::as_document)
+                .peekable(),
+        );
         for run in partitions.chunk_by(|a, b| a == b) {
             end += run.len() as i64;
             let last =
-                std::iter::from_fn(|| upserts.next_if(|upsert| upsert.int("index") < Some(end))).last();
-            let old = self.bookmarks.remove(run[0]).filter(|old| old.namespace == *namespace);
+                std::iter::from_fn(|| upserts.next_if(|upsert| upsert.int("index") < Some(end)))
+                    .last();
+            let old = self
+                .bookmarks
+                .remove(run[0])
+                .filter(|old| old.namespace == *namespace);
             let document = last
                 .and_then(|upsert| upsert.get("_id").cloned())
                 .or_else(|| old?.document)
                 .filter(|_| entry.is_none());
             self.bookmarks.insert(
                 run[0].clone(),
-                Bookmark { namespace: namespace.clone(), stored_id: None, oplog_entry: entry, document },
+                Bookmark {
+                    namespace: namespace.clone(),
+                    stored_id: None,
+                    oplog_entry: entry,
+                    document,
+                },
             );
         }
     }
@@ -158,14 +188,20 @@ impl History {
     async fn compare_collections(&mut self, client: &mut Client) -> Result<Option<Gap>> {
         self.watch(client).await?;
         if self.collection_ids.len() > MAX_COLLECTIONS {
-            self.collection_ids
-                .retain(|namespace, _| self.bookmarks.values().any(|it| it.namespace == *namespace));
+            self.collection_ids.retain(|namespace, _| {
+                self.bookmarks.values().any(|it| it.namespace == *namespace)
+            });
         }
         let is_router = client.is_router().await?;
         for (namespace, known) in &mut self.collection_ids {
-            let Some(found) = id_of(client, namespace).await? else { continue };
-            let mut bookmarks =
-                self.bookmarks.values_mut().filter(|it| it.namespace == *namespace).peekable();
+            let Some(found) = id_of(client, namespace).await? else {
+                continue;
+            };
+            let mut bookmarks = self
+                .bookmarks
+                .values_mut()
+                .filter(|it| it.namespace == *namespace)
+                .peekable();
             // A collection of the past may be dropped on purpose, and resharding changes the UUID.
             let is_loss = bookmarks.peek().is_some() && (found.is_empty() || !is_router);
             let mut ids = known
@@ -174,7 +210,10 @@ impl History {
                 .chain(bookmarks.filter_map(|it| it.stored_id.take()));
             if let Some(old) = ids.find(|id| !id.is_empty() && *id != found) {
                 let reason = format!("the collection `{namespace}` was dropped or replaced");
-                return Ok(Some(Gap { loss_id: is_loss.then_some(old), reason }));
+                return Ok(Some(Gap {
+                    loss_id: is_loss.then_some(old),
+                    reason,
+                }));
             }
         }
         Ok(None)
@@ -187,16 +226,27 @@ impl Bookmark {
         if let Some(time) = self.oplog_entry
             && let OplogEntry::Missing { next } = client.oplog_entry(time).await?
         {
-            let reason =
-                format!("MongoDB was restored or has rolled back, and lacks writes to `{namespace}`");
-            return Ok(Some(Gap { loss_id: Some(format!("oplog before {next}")), reason }));
+            let reason = format!(
+                "MongoDB was restored or has rolled back, and lacks writes to `{namespace}`"
+            );
+            return Ok(Some(Gap {
+                loss_id: Some(format!("oplog before {next}")),
+                reason,
+            }));
         }
-        let Some(id) = &self.document else { return Ok(None) };
+        let Some(id) = &self.document else {
+            return Ok(None);
+        };
         let filter = Document::of("_id", Document::of("$eq", id.clone()));
         let found = Cursor::new(client.send(Request::find_one(namespace, filter)).await?);
         let reason = format!(
             "the last new document of `{namespace}` is gone: it was deleted, or MongoDB was restored"
         );
-        Ok(found.is_ok_and(|cursor| cursor.batch.is_empty()).then_some(Gap { loss_id: None, reason }))
+        Ok(found
+            .is_ok_and(|cursor| cursor.batch.is_empty())
+            .then_some(Gap {
+                loss_id: None,
+                reason,
+            }))
     }
 }

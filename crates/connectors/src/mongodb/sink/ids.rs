@@ -38,7 +38,10 @@ const CLASSES: &[(&str, Origin)] = &[
     ("ProvidedInKeyStrategy", Origin::Provided(Side::Key)),
     ("ProvidedInValueStrategy", Origin::Provided(Side::Value)),
     ("UuidProvidedInKeyStrategy", Origin::ProvidedUuid(Side::Key)),
-    ("UuidProvidedInValueStrategy", Origin::ProvidedUuid(Side::Value)),
+    (
+        "UuidProvidedInValueStrategy",
+        Origin::ProvidedUuid(Side::Value),
+    ),
 ];
 
 pub(super) struct IdStrategy {
@@ -51,7 +54,12 @@ pub(super) struct IdStrategy {
 impl IdStrategy {
     pub(super) fn new(config: &Config) -> Result<Self> {
         const KEY: &str = "document.id.strategy";
-        let origin = class(KEY, config.string(KEY), "sink.processor.id.strategy", CLASSES)?;
+        let origin = class(
+            KEY,
+            config.string(KEY),
+            "sink.processor.id.strategy",
+            CLASSES,
+        )?;
         Ok(Self {
             origin,
             projection: if let Origin::Partial(side) = origin {
@@ -88,14 +96,20 @@ impl IdStrategy {
             Origin::ObjectId => Some(object_id()),
             Origin::Uuid if self.has_binary_uuids => Some(binary_uuid()),
             Origin::Uuid => Some(uuid(random_uuid()).into()),
-            Origin::Coordinates => {
-                Some(format!("{}#{}#{}", source.record.topic, source.at.partition, source.offset).into())
-            }
+            Origin::Coordinates => Some(
+                format!(
+                    "{}#{}#{}",
+                    source.record.topic, source.at.partition, source.offset
+                )
+                .into(),
+            ),
             Origin::FullKey => self.part(documents, Side::Key)?,
             Origin::Partial(side) => self.part(documents, side)?,
-            Origin::Provided(side) => {
-                documents.get(side)?.get("_id").filter(|id| **id != Bson::Null).cloned()
-            }
+            Origin::Provided(side) => documents
+                .get(side)?
+                .get("_id")
+                .filter(|id| **id != Bson::Null)
+                .cloned(),
             Origin::ProvidedUuid(side) => match documents.get(side)?.get("_id") {
                 Some(id @ Bson::Binary(3 | UUID_SUBTYPE, _)) => Some(id.clone()),
                 other => other.and_then(Bson::as_str).and_then(read_json::uuid),
@@ -129,11 +143,25 @@ fn projection(config: &Config, side: Side) -> Result<Projection> {
             "value.projection.list",
         ],
     };
-    let paths = config.list(if config.list(paths).is_empty() { default_paths } else { paths });
-    match config.lowercase(if config.string(kind).is_empty() { default_kind } else { kind }).as_str() {
+    let paths = config.list(if config.list(paths).is_empty() {
+        default_paths
+    } else {
+        paths
+    });
+    match config
+        .lowercase(if config.string(kind).is_empty() {
+            default_kind
+        } else {
+            kind
+        })
+        .as_str()
+    {
         "allowlist" | "whitelist" => Ok(Projection::allowing(paths)),
         "blocklist" | "blacklist" => Ok(Projection::blocking(paths)),
-        _ => Err(invalid(kind, &"it must be AllowList or BlockList for this document.id.strategy")),
+        _ => Err(invalid(
+            kind,
+            &"it must be AllowList or BlockList for this document.id.strategy",
+        )),
     }
 }
 

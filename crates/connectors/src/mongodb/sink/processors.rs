@@ -36,12 +36,24 @@ const CLASSES: &[(&str, Constructor)] = &[
     ("DocumentIdAdder", |_| Ok(Processor::Id)),
     ("KafkaMetaAdder", |_| Ok(Processor::Coordinates)),
     ("NullFieldValueRemover", |_| Ok(Processor::NullRemover)),
-    ("AllowListKeyProjector", |config| Ok(projector(config, Side::Key, Projection::allowing))),
-    ("AllowListValueProjector", |config| Ok(projector(config, Side::Value, Projection::allowing))),
-    ("BlockListKeyProjector", |config| Ok(projector(config, Side::Key, Projection::blocking))),
-    ("BlockListValueProjector", |config| Ok(projector(config, Side::Value, Projection::blocking))),
-    ("field.renaming.RenameByMapping", |config| renamer(config, "field.renamer.mapping")),
-    ("field.renaming.RenameByRegExp", |config| renamer(config, "field.renamer.regexp")),
+    ("AllowListKeyProjector", |config| {
+        Ok(projector(config, Side::Key, Projection::allowing))
+    }),
+    ("AllowListValueProjector", |config| {
+        Ok(projector(config, Side::Value, Projection::allowing))
+    }),
+    ("BlockListKeyProjector", |config| {
+        Ok(projector(config, Side::Key, Projection::blocking))
+    }),
+    ("BlockListValueProjector", |config| {
+        Ok(projector(config, Side::Value, Projection::blocking))
+    }),
+    ("field.renaming.RenameByMapping", |config| {
+        renamer(config, "field.renamer.mapping")
+    }),
+    ("field.renaming.RenameByRegExp", |config| {
+        renamer(config, "field.renamer.regexp")
+    }),
 ];
 
 impl Processor {
@@ -50,7 +62,9 @@ impl Processor {
         const FORMAT: &str = "timeseries.timefield.auto.convert.date.format";
         let mut chain = Vec::new();
         for name in config.list(CHAIN) {
-            let name = name.replace("Whitelist", "AllowList").replace("Blacklist", "BlockList");
+            let name = name
+                .replace("Whitelist", "AllowList")
+                .replace("Blacklist", "BlockList");
             chain.push(class(CHAIN, &name, "sink.processor", CLASSES)?(config)?);
         }
         if !chain.iter().any(|step| matches!(step, Self::Id)) {
@@ -59,8 +73,14 @@ impl Processor {
         if let Some(field) = config.non_empty_string("timeseries.timefield")
             && config.boolean("timeseries.timefield.auto.convert")
         {
-            let format = config.non_empty_string(FORMAT).map(DateTimeFormatter::new).transpose();
-            chain.push(Self::TimeField(field.to_owned(), format.map_err(|error| invalid(FORMAT, &error))?));
+            let format = config
+                .non_empty_string(FORMAT)
+                .map(DateTimeFormatter::new)
+                .transpose();
+            chain.push(Self::TimeField(
+                field.to_owned(),
+                format.map_err(|error| invalid(FORMAT, &error))?,
+            ));
         }
         Ok(chain)
     }
@@ -80,7 +100,11 @@ impl Processor {
                 let value = documents.get(Side::Value)?;
                 value.set(
                     "topic-partition-offset",
-                    format!("{}-{}-{}", source.record.topic, source.at.partition, source.offset).into(),
+                    format!(
+                        "{}-{}-{}",
+                        source.record.topic, source.at.partition, source.offset
+                    )
+                    .into(),
                 );
                 if let Some(time) = source.record.timestamp {
                     value.set("CREATE_TIME", time.into());
@@ -115,7 +139,11 @@ impl Processor {
 fn projector(config: &Config, side: Side, create: fn(&[String]) -> Projection) -> Processor {
     Processor::Projector(
         side,
-        create(config.list(if side == Side::Key { "key.projection.list" } else { "value.projection.list" })),
+        create(config.list(if side == Side::Key {
+            "key.projection.list"
+        } else {
+            "value.projection.list"
+        })),
     )
 }
 
@@ -123,11 +151,16 @@ fn renamer(config: &Config, key: &str) -> Result<Processor> {
     let mut rules = Vec::new();
     for rule in objects(config, key)?.iter().filter_map(Bson::as_document) {
         let text = |name: &str| {
-            rule.text(name).map(str::to_owned).ok_or_else(|| invalid(key, &format!("a rule lacks `{name}`")))
+            rule.text(name)
+                .map(str::to_owned)
+                .ok_or_else(|| invalid(key, &format!("a rule lacks `{name}`")))
         };
         let failed = |error: java::Error| invalid(key, &error);
         rules.push(if key.ends_with("mapping") {
-            Renaming::Exact { path: text("oldName")?, name: text("newName")? }
+            Renaming::Exact {
+                path: text("oldName")?,
+                name: text("newName")?,
+            }
         } else {
             let paths = AnchoredPattern::new(&text("regexp")?).map_err(failed)?;
             Renaming::Pattern(Box::new((
@@ -157,7 +190,9 @@ fn rename(document: &mut Document, parent: &str, rules: &[Renaming]) -> Result<(
     }
     for (name, value) in renamed {
         if document.get(&name).is_some() {
-            return Err(Error::new(format!("a field cannot be renamed to `{parent}.{name}`, which exists")));
+            return Err(Error::new(format!(
+                "a field cannot be renamed to `{parent}.{name}`, which exists"
+            )));
         }
         document.set(&name, value);
     }
@@ -169,7 +204,9 @@ fn new_name(parent: &str, old: &str, rules: &[Renaming]) -> Result<String, java:
     for rule in rules {
         match rule {
             Renaming::Exact { path, name } if *path == whole => new.clone_from(name),
-            Renaming::Pattern(rule) if rule.0.matches(&whole)? => new = rule.1.replace_all(&new, &rule.2)?,
+            Renaming::Pattern(rule) if rule.0.matches(&whole)? => {
+                new = rule.1.replace_all(&new, &rule.2)?
+            }
             _ => {}
         }
     }

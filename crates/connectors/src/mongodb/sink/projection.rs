@@ -9,16 +9,25 @@ pub(super) struct Projection {
 
 impl Projection {
     pub(super) fn allowing(paths: &[String]) -> Self {
-        Self { paths: paths.to_vec(), is_allow_list: true }
+        Self {
+            paths: paths.to_vec(),
+            is_allow_list: true,
+        }
     }
 
     pub(super) fn blocking(paths: &[String]) -> Self {
-        Self { paths: paths.to_vec(), is_allow_list: false }
+        Self {
+            paths: paths.to_vec(),
+            is_allow_list: false,
+        }
     }
 
     pub(super) fn apply(&self, document: &mut Document) {
         if self.is_allow_list {
-            allow(document, &self.paths.iter().map(String::as_str).collect::<Vec<_>>());
+            allow(
+                document,
+                &self.paths.iter().map(String::as_str).collect::<Vec<_>>(),
+            );
         } else {
             self.paths.iter().for_each(|path| block(document, path));
         }
@@ -30,7 +39,10 @@ fn split(path: &str) -> (&str, &str) {
 }
 
 fn covers_all_of(step: &str, name: &str) -> bool {
-    step == "**" || step.strip_suffix('*').is_some_and(|start| !start.is_empty() && name.starts_with(start))
+    step == "**"
+        || step
+            .strip_suffix('*')
+            .is_some_and(|start| !start.is_empty() && name.starts_with(start))
 }
 
 /// As in the original, the name of a nested document allows none of its fields.
@@ -40,8 +52,10 @@ fn allow(document: &mut Document, paths: &[&str]) {
         if steps.clone().any(|(step, _)| covers_all_of(step, name)) {
             return true;
         }
-        let below: Vec<&str> =
-            steps.filter(|(step, _)| ["*", name].contains(step)).map(|(_, rest)| rest).collect();
+        let below: Vec<&str> = steps
+            .filter(|(step, _)| ["*", name].contains(step))
+            .map(|(_, rest)| rest)
+            .collect();
         value.for_each_document(&mut |inner| allow(inner, &below));
         !below.is_empty() || paths.contains(&name)
     });
@@ -55,7 +69,11 @@ fn block(document: &mut Document, path: &str) {
         if !rest.is_empty() && ["*", name].contains(&step) {
             value.for_each_document(&mut |inner| block(inner, rest));
         }
-        if step == "*" { value.as_document().is_some() } else { name != path && !covers_all_of(step, name) }
+        if step == "*" {
+            value.as_document().is_some()
+        } else {
+            name != path && !covers_all_of(step, name)
+        }
     });
 }
 

@@ -34,38 +34,65 @@ impl Strategy {
         use Identity::{BusinessKey, Id};
         let is_time_series = config.non_empty_string("timeseries.timefield").is_some();
         let classes = [
-            ("DefaultWriteModelStrategy", if is_time_series { Self::Insert } else { Self::Replace(Id) }),
+            (
+                "DefaultWriteModelStrategy",
+                if is_time_series {
+                    Self::Insert
+                } else {
+                    Self::Replace(Id)
+                },
+            ),
             ("InsertOneDefaultStrategy", Self::Insert),
             ("ReplaceOneDefaultStrategy", Self::Replace(Id)),
             ("ReplaceOneBusinessKeyStrategy", Self::Replace(BusinessKey)),
             ("UpdateOneDefaultStrategy", Self::Update(Id)),
             ("UpdateOneTimestampsStrategy", Self::UpdateWithTimes(Id)),
-            ("UpdateOneBusinessKeyTimestampStrategy", Self::UpdateWithTimes(BusinessKey)),
+            (
+                "UpdateOneBusinessKeyTimestampStrategy",
+                Self::UpdateWithTimes(BusinessKey),
+            ),
             ("DeleteOneDefaultStrategy", Self::Delete(Id)),
             ("DeleteOneBusinessKeyStrategy", Self::Delete(BusinessKey)),
-            ("DeleteOneTombstoneBusinessKeyStrategy", Self::Delete(BusinessKey)),
+            (
+                "DeleteOneTombstoneBusinessKeyStrategy",
+                Self::Delete(BusinessKey),
+            ),
         ];
-        class(key, config.string(key), "sink.writemodel.strategy", &classes)
+        class(
+            key,
+            config.string(key),
+            "sink.writemodel.strategy",
+            &classes,
+        )
     }
 
     pub(super) fn write(self, documents: &mut Documents<'_>, ids: &IdStrategy) -> Result<Write> {
         let mut document = documents.take(Side::Value)?;
-        let upsert = |filter, operators| Write::Update { filter, operators, upsert: true };
+        let upsert = |filter, operators| Write::Update {
+            filter,
+            operators,
+            upsert: true,
+        };
         Ok(match self {
             Self::Insert => Write::Insert(document),
-            Self::Replace(identity) => {
-                Write::Replace { filter: identity.filter(document.remove("_id"), ids)?, document }
-            }
-            Self::Update(identity) => {
-                upsert(identity.filter(document.remove("_id"), ids)?, Document::of("$set", document))
-            }
+            Self::Replace(identity) => Write::Replace {
+                filter: identity.filter(document.remove("_id"), ids)?,
+                document,
+            },
+            Self::Update(identity) => upsert(
+                identity.filter(document.remove("_id"), ids)?,
+                Document::of("$set", document),
+            ),
             Self::UpdateWithTimes(identity) => {
                 let (filter, now) = (
                     identity.filter(document.remove("_id"), ids)?,
                     Bson::Date(jiff::Timestamp::now().as_millisecond()),
                 );
                 let set = Document::of("$set", document.with("_modifiedTS", now.clone()));
-                upsert(filter, set.with("$setOnInsert", Document::of("_insertedTS", now)))
+                upsert(
+                    filter,
+                    set.with("$setOnInsert", Document::of("_insertedTS", now)),
+                )
             }
             Self::Delete(identity) if documents.is_tombstone() => {
                 Write::Delete(identity.filter(Some(ids.id(documents)?), ids)?)

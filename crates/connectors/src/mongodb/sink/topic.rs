@@ -45,12 +45,18 @@ impl Topic {
     pub(super) fn check_all(config: &Config) -> Result<()> {
         let known = topic_keys();
         for key in config.with_prefix(OVERRIDE).keys() {
-            let topic =
-                known.iter().filter_map(|it| key.strip_suffix(it.name.as_str())?.strip_suffix('.')).min();
+            let topic = known
+                .iter()
+                .filter_map(|it| key.strip_suffix(it.name.as_str())?.strip_suffix('.'))
+                .min();
             Self::new(
                 config,
-                topic
-                    .ok_or_else(|| invalid(&format!("{OVERRIDE}{key}"), &"it names no setting of a topic"))?,
+                topic.ok_or_else(|| {
+                    invalid(
+                        &format!("{OVERRIDE}{key}"),
+                        &"it names no setting of a topic",
+                    )
+                })?,
             )?;
         }
         Self::new(config, "").map(drop)
@@ -61,8 +67,10 @@ impl Topic {
         let mut settings = config.settings().clone();
         settings.extend(config.with_prefix(&format!("{OVERRIDE}{name}.")));
         let config = ConfigDef::of(topic_keys()).parse(&settings)?;
-        let (ids, delete) =
-            (IdStrategy::new(&config)?, Strategy::new(&config, "delete.writemodel.strategy")?);
+        let (ids, delete) = (
+            IdStrategy::new(&config)?,
+            Strategy::new(&config, "delete.writemodel.strategy")?,
+        );
         let can_delete = ids.is_from_key() && matches!(delete, Strategy::Delete(_));
         if config.boolean(DELETES) && !can_delete {
             return Err(invalid(
@@ -99,7 +107,13 @@ impl Topic {
     pub(super) fn statements(&self, record: &SinkRecord) -> Result<Statements> {
         let mut documents = Documents::new(record);
         let namespace = self.namespace(&mut documents)?;
-        Ok((namespace, self.writes(&mut documents)?.into_iter().map(Write::encode).collect::<Result<_>>()?))
+        Ok((
+            namespace,
+            self.writes(&mut documents)?
+                .into_iter()
+                .map(Write::encode)
+                .collect::<Result<_>>()?,
+        ))
     }
 
     fn writes(&self, documents: &mut Documents<'_>) -> Result<Vec<Write>> {
@@ -109,7 +123,11 @@ impl Topic {
             (Some(handler), false) => {
                 let mut writes = handler(documents.take(Side::Value)?, documents)?;
                 for write in writes.iter_mut().filter(|_| self.removes_nulls) {
-                    if let Write::Replace { document, .. } | Write::Update { operators: document, .. } = write
+                    if let Write::Replace { document, .. }
+                    | Write::Update {
+                        operators: document,
+                        ..
+                    } = write
                     {
                         remove_nulls(document);
                     }
@@ -121,7 +139,9 @@ impl Topic {
             })?,
             (None, false) => self.strategy,
         };
-        self.processors.iter().try_for_each(|step| step.apply(documents, &self.ids))?;
+        self.processors
+            .iter()
+            .try_for_each(|step| step.apply(documents, &self.ids))?;
         Ok(vec![strategy.write(documents, &self.ids)?])
     }
 
@@ -130,7 +150,9 @@ impl Topic {
         for (index, field) in self.namespace_fields.iter().enumerate() {
             let Some((side, path)) = field else { continue };
             match documents.get(*side)?.text(path) {
-                Some(name) if index == 0 => Arc::make_mut(&mut namespace).database = name.to_owned(),
+                Some(name) if index == 0 => {
+                    Arc::make_mut(&mut namespace).database = name.to_owned()
+                }
                 Some(name) => Arc::make_mut(&mut namespace).collection = name.to_owned(),
                 None if self.config.boolean("namespace.mapper.error.if.invalid") => {
                     return Err(Error::new(format!(
@@ -146,7 +168,10 @@ impl Topic {
 
 fn namespace_fields(config: &Config) -> Result<[Option<(Side, String)>; 2]> {
     const KEY: &str = "namespace.mapper";
-    let classes = [("DefaultNamespaceMapper", false), ("FieldPathNamespaceMapper", true)];
+    let classes = [
+        ("DefaultNamespaceMapper", false),
+        ("FieldPathNamespaceMapper", true),
+    ];
     if !class(KEY, config.string(KEY), "sink.namespace.mapping", &classes)? {
         return Ok([None, None]);
     }
@@ -159,10 +184,19 @@ fn namespace_fields(config: &Config) -> Result<[Option<(Side, String)>; 2]> {
         (None, path) => Ok(path.map(|path| (Side::Value, path.to_owned()))),
     };
     match [
-        field("namespace.mapper.key.database.field", "namespace.mapper.value.database.field")?,
-        field("namespace.mapper.key.collection.field", "namespace.mapper.value.collection.field")?,
+        field(
+            "namespace.mapper.key.database.field",
+            "namespace.mapper.value.database.field",
+        )?,
+        field(
+            "namespace.mapper.key.collection.field",
+            "namespace.mapper.value.collection.field",
+        )?,
     ] {
-        [None, None] => Err(invalid(KEY, &"it needs a field for the database or the collection")),
+        [None, None] => Err(invalid(
+            KEY,
+            &"it needs a field for the database or the collection",
+        )),
         fields => Ok(fields),
     }
 }

@@ -8,8 +8,15 @@ const MAX_STATEMENT_BYTES: usize = (16 << 20) + 4096;
 
 pub(super) enum Write {
     Insert(Document),
-    Replace { filter: Document, document: Document },
-    Update { filter: Document, operators: Document, upsert: bool },
+    Replace {
+        filter: Document,
+        document: Document,
+    },
+    Update {
+        filter: Document,
+        operators: Document,
+        upsert: bool,
+    },
     Delete(Document),
 }
 
@@ -22,14 +29,22 @@ impl Write {
         let (command, statement) = match self {
             Self::Insert(document) => (("insert", "documents"), document),
             Self::Replace { document, .. } if has_operator(&document) => {
-                return Err(Error::new("the first field of the document begins with `$`; rename it"));
+                return Err(Error::new(
+                    "the first field of the document begins with `$`; rename it",
+                ));
             }
-            Self::Replace { filter, document } => {
-                (UPDATE, query(filter)?.with("u", document).with("upsert", true))
-            }
-            Self::Update { filter, operators, upsert } => {
-                (UPDATE, query(filter)?.with("u", operators).with("upsert", upsert))
-            }
+            Self::Replace { filter, document } => (
+                UPDATE,
+                query(filter)?.with("u", document).with("upsert", true),
+            ),
+            Self::Update {
+                filter,
+                operators,
+                upsert,
+            } => (
+                UPDATE,
+                query(filter)?.with("u", operators).with("upsert", upsert),
+            ),
             Self::Delete(filter) => (("delete", "deletes"), query(filter)?.with("limit", 1)),
         };
         let bytes = statement.encode()?;
@@ -44,12 +59,22 @@ impl Write {
 }
 
 fn has_operator(document: &Document) -> bool {
-    document.0.first().is_some_and(|(name, _)| name.as_utf8().starts_with(b"$"))
+    document
+        .0
+        .first()
+        .is_some_and(|(name, _)| name.as_utf8().starts_with(b"$"))
 }
 
 fn query(mut filter: Document) -> Result<Document> {
-    if filter.0.is_empty() || filter.0.iter().any(|(name, _)| name.as_utf8().starts_with(b"$")) {
-        return Err(Error::new("the fields that identify the document are missing, or begin with `$`"));
+    if filter.0.is_empty()
+        || filter
+            .0
+            .iter()
+            .any(|(name, _)| name.as_utf8().starts_with(b"$"))
+    {
+        return Err(Error::new(
+            "the fields that identify the document are missing, or begin with `$`",
+        ));
     }
     for (_, value) in &mut filter.0 {
         if matches!(value, Bson::Regex(_)) || value.as_document().is_some_and(has_operator) {

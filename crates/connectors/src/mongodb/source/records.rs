@@ -26,14 +26,25 @@ enum Output {
 }
 
 impl Output {
-    fn new(config: &Config, format_key: &str, schema_key: &str, default: fn() -> Schema) -> Result<Self> {
+    fn new(
+        config: &Config,
+        format_key: &str,
+        schema_key: &str,
+        default: fn() -> Schema,
+    ) -> Result<Self> {
         Ok(match config.lowercase(format_key).as_str() {
             "json" => Self::Json(Schema::string().into()),
             "bson" => Self::Bson(Schema::bytes().into()),
             _ => {
-                let given = object(config, schema_key)?.as_ref().map(schemas::parse).transpose();
+                let given = object(config, schema_key)?
+                    .as_ref()
+                    .map(schemas::parse)
+                    .transpose();
                 Self::Struct(
-                    given.map_err(|error| invalid(schema_key, &error))?.unwrap_or_else(default).into(),
+                    given
+                        .map_err(|error| invalid(schema_key, &error))?
+                        .unwrap_or_else(default)
+                        .into(),
                 )
             }
         })
@@ -41,7 +52,9 @@ impl Output {
 
     fn data(&mut self, document: &Document, style: JsonStyle) -> Result<Data> {
         let schema = match self {
-            Self::Json(schema) => return Ok(Data::new(Arc::clone(schema), style.document(document))),
+            Self::Json(schema) => {
+                return Ok(Data::new(Arc::clone(schema), style.document(document)));
+            }
             Self::Bson(schema) => return Ok(Data::new(Arc::clone(schema), document.encode()?)),
             Self::Struct(schema) => Arc::clone(schema),
             Self::Inferred(last) => last.share(Naming::MongoDb.structure(ROOT, &[document])?),
@@ -73,13 +86,25 @@ impl Records {
             ("ExtendedJson", Dialect::Canonical),
             ("SimplifiedJson", Dialect::Simplified),
         ];
-        let names =
-            copy_key(config, "startup.mode.copy.existing.namespace.regex", "copy.existing.namespace.regex");
-        let stages = copy_key(config, "startup.mode.copy.existing.pipeline", "copy.existing.pipeline");
+        let names = copy_key(
+            config,
+            "startup.mode.copy.existing.namespace.regex",
+            "copy.existing.namespace.regex",
+        );
+        let stages = copy_key(
+            config,
+            "startup.mode.copy.existing.pipeline",
+            "copy.existing.pipeline",
+        );
         Ok(Self {
             config: config.clone(),
             topics: Topics::new(config)?,
-            key: Output::new(config, "output.format.key", "output.schema.key", schemas::default_key)?,
+            key: Output::new(
+                config,
+                "output.format.key",
+                "output.schema.key",
+                schemas::default_key,
+            )?,
             value: match Output::new(
                 config,
                 "output.format.value",
@@ -100,18 +125,33 @@ impl Records {
             uses_document_key: config.boolean("change.stream.document.key.as.key"),
             is_document_only: config.boolean("publish.full.document.only"),
             has_tombstones: config.boolean("publish.full.document.only.tombstone.on.delete"),
-            copied_names: Pattern::new(config.string(names)).map_err(|error| invalid(names, &error))?,
+            copied_names: Pattern::new(config.string(names))
+                .map_err(|error| invalid(names, &error))?,
             copy_stages: [objects(config, stages)?, objects(config, "pipeline")?],
         })
     }
 
-    fn tolerate(&self, error: Error, parts: [&Document; 2], out: &mut Vec<Record>) -> Result<Effect> {
-        let tolerance = self.config.non_empty_string("mongo.errors.tolerance").map(str::to_ascii_lowercase);
-        let is_tolerant =
-            tolerance.is_some() || connect_api::config_def::tolerates_errors(self.config.settings());
-        let queue = self.config.non_empty_string("mongo.errors.deadletterqueue.topic.name");
-        let queue = queue
-            .or_else(|| self.config.settings().get("errors.deadletterqueue.topic.name").map(String::as_str));
+    fn tolerate(
+        &self,
+        error: Error,
+        parts: [&Document; 2],
+        out: &mut Vec<Record>,
+    ) -> Result<Effect> {
+        let tolerance = self
+            .config
+            .non_empty_string("mongo.errors.tolerance")
+            .map(str::to_ascii_lowercase);
+        let is_tolerant = tolerance.is_some()
+            || connect_api::config_def::tolerates_errors(self.config.settings());
+        let queue = self
+            .config
+            .non_empty_string("mongo.errors.deadletterqueue.topic.name");
+        let queue = queue.or_else(|| {
+            self.config
+                .settings()
+                .get("errors.deadletterqueue.topic.name")
+                .map(String::as_str)
+        });
         if tolerance.as_deref() == Some("none") {
             return Err(error.unrelated_to_record());
         }
@@ -121,7 +161,10 @@ impl Records {
         if let Some(topic) = queue.filter(|topic| !topic.is_empty()) {
             let [key, value] =
                 parts.map(|part| Data::new(Schema::string(), JsonStyle::RELAXED.document(part)));
-            out.push(Record { key, ..Record::new(topic, value) });
+            out.push(Record {
+                key,
+                ..Record::new(topic, value)
+            });
         }
         Ok(Effect::Dropped(format!("an event was skipped: {error}")))
     }
@@ -135,14 +178,22 @@ impl Format for Records {
             .with("operationType", "insert")
             .with(
                 "ns",
-                Document::of("db", namespace.database.as_str()).with("coll", namespace.collection.as_str()),
+                Document::of("db", namespace.database.as_str())
+                    .with("coll", namespace.collection.as_str()),
             )
             .with("documentKey", key)
             .with("fullDocument", "$$ROOT");
         let [before, after] = self.copy_stages.clone();
-        let mut stages = [before, vec![Document::of("$replaceWith", event).into()], after].concat();
+        let mut stages = [
+            before,
+            vec![Document::of("$replaceWith", event).into()],
+            after,
+        ]
+        .concat();
         stages.retain(|stage| {
-            stage.as_document().is_none_or(|it| it.get("$changeStreamSplitLargeEvent").is_none())
+            stage
+                .as_document()
+                .is_none_or(|it| it.get("$changeStreamSplitLargeEvent").is_none())
         });
         Some(stages)
     }
@@ -163,19 +214,22 @@ impl Format for Records {
         let Some(database) = event.text("ns.db") else {
             return Ok(match event.text("operationType") {
                 Some("invalidate") => Effect::None,
-                _ => {
-                    Effect::Dropped("events have no topic, because `pipeline` removes their `ns`".to_owned())
-                }
+                _ => Effect::Dropped(
+                    "events have no topic, because `pipeline` removes their `ns`".to_owned(),
+                ),
             });
         };
-        let topic = self.topics.of(database, event.text("ns.coll").unwrap_or_default());
+        let topic = self
+            .topics
+            .of(database, event.text("ns.coll").unwrap_or_default());
         let document = match event.get("fullDocument") {
             _ if !self.is_document_only => Some(event),
             Some(Bson::Document(document)) => Some(document),
             None if self.has_tombstones => None,
             _ => {
                 return Ok(Effect::Dropped(
-                    "publish.full.document.only skips deletes and other events without a document".to_owned(),
+                    "publish.full.document.only skips deletes and other events without a document"
+                        .to_owned(),
                 ));
             }
         };
@@ -188,9 +242,14 @@ impl Format for Records {
                 &token
             }
         };
-        let value = document.map_or(Ok(Data::null()), |document| self.value.data(document, self.style));
+        let value = document.map_or(Ok(Data::null()), |document| {
+            self.value.data(document, self.style)
+        });
         match (self.key.data(key, self.style), value) {
-            (Ok(key), Ok(value)) => out.push(Record { key, ..Record::new(topic, value) }),
+            (Ok(key), Ok(value)) => out.push(Record {
+                key,
+                ..Record::new(topic, value)
+            }),
             (Err(error), _) | (_, Err(error)) => {
                 return self.tolerate(error, [key, document.unwrap_or(event)], out);
             }

@@ -20,10 +20,11 @@ pub(super) fn default_key() -> Schema {
 pub(super) fn default_value() -> Schema {
     let required = |name: &'static str| (name, Schema::string());
     let text = |name: &'static str| (name, Schema::string().optional());
-    let record = |name: &'static str, fields: Vec<_>| (name, structure(fields).with_name(name).optional());
+    let record =
+        |name: &'static str, fields: Vec<_>| (name, structure(fields).with_name(name).optional());
     let namespace = |name| record(name, vec![required("db"), text("coll")]);
-    let truncated =
-        structure(vec![required("field"), ("newSize", Schema::int32())]).with_name("truncatedArray");
+    let truncated = structure(vec![required("field"), ("newSize", Schema::int32())])
+        .with_name("truncatedArray");
     let update = vec![
         text("updatedFields"),
         ("removedFields", Schema::array(Schema::string()).optional()),
@@ -60,7 +61,10 @@ impl Records {
             return Err(Error::new("a record with a name is expected"));
         };
         let name = full_name(name, record.text("namespace").unwrap_or(namespace));
-        let (mut builder, namespace) = (Schema::structure(), name.rsplit_once('.').unwrap_or_default().0);
+        let (mut builder, namespace) = (
+            Schema::structure(),
+            name.rsplit_once('.').unwrap_or_default().0,
+        );
         for field in record.items("fields") {
             let parts = field
                 .as_document()
@@ -86,7 +90,11 @@ impl Records {
                 JsonStyle::RELAXED.value(kind)
             ))
         };
-        let part = |name: &str| kind.as_document().and_then(|it| it.get(name)).ok_or_else(unsupported);
+        let part = |name: &str| {
+            kind.as_document()
+                .and_then(|it| it.get(name))
+                .ok_or_else(unsupported)
+        };
         Ok(match kind {
             Bson::Array(union) => match union.as_slice() {
                 [null, other] | [other, null] if null.as_str() == Some("null") => {
@@ -97,7 +105,9 @@ impl Records {
             Bson::Document(document) => match document.text("type") {
                 Some("record") => self.record(document, namespace)?,
                 Some("array") => Schema::array(self.schema(part("items")?, namespace)?),
-                Some("map") => Schema::map(Schema::string(), self.schema(part("values")?, namespace)?),
+                Some("map") => {
+                    Schema::map(Schema::string(), self.schema(part("values")?, namespace)?)
+                }
                 _ => self.schema(part("type")?, namespace)?,
             },
             _ => match kind.as_str().unwrap_or_default() {
@@ -108,12 +118,20 @@ impl Records {
                 "float" => Schema::float32(),
                 "double" => Schema::float64(),
                 "boolean" => Schema::boolean(),
-                name => self.0.get(&full_name(name, namespace)).cloned().ok_or_else(unsupported)?,
+                name => self
+                    .0
+                    .get(&full_name(name, namespace))
+                    .cloned()
+                    .ok_or_else(unsupported)?,
             },
         })
     }
 }
 
 fn full_name(name: &str, namespace: &str) -> String {
-    if name.contains('.') || namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") }
+    if name.contains('.') || namespace.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{namespace}.{name}")
+    }
 }

@@ -24,9 +24,12 @@ impl Topics {
         let (mut map, mut templates) = (object(config, MAP)?.unwrap_or_default(), Vec::new());
         map.0.retain(|(_, topic)| topic.as_str() != Some(""));
         for (name, topic) in &map.0 {
-            let topic = topic.as_str().filter(|it| !expand(it, "", "", "").contains(['{', '}']));
-            let topic =
-                topic.ok_or_else(|| invalid(MAP, &format!("`{name}` needs a text with known variables")))?;
+            let topic = topic
+                .as_str()
+                .filter(|it| !expand(it, "", "", "").contains(['{', '}']));
+            let topic = topic.ok_or_else(|| {
+                invalid(MAP, &format!("`{name}` needs a text with known variables"))
+            })?;
             if let Some(pattern) = name.strip_prefix('/') {
                 templates.push((
                     AnchoredPattern::new(pattern).map_err(|error| invalid(MAP, &error))?,
@@ -34,9 +37,16 @@ impl Topics {
                 ));
             }
         }
-        let [prefix, suffix, separator] =
-            ["topic.prefix", "topic.suffix", "topic.separator"].map(|key| config.string(key).to_owned());
-        Ok(Self { prefix, suffix, separator, map, templates, last: None })
+        let [prefix, suffix, separator] = ["topic.prefix", "topic.suffix", "topic.separator"]
+            .map(|key| config.string(key).to_owned());
+        Ok(Self {
+            prefix,
+            suffix,
+            separator,
+            map,
+            templates,
+            last: None,
+        })
     }
 
     pub(super) fn of(&mut self, database: &str, collection: &str) -> Arc<str> {
@@ -48,15 +58,26 @@ impl Topics {
         }
         let namespace = Namespace::new(database, collection);
         let name = namespace.to_string();
-        let template = self.templates.iter().find(|(pattern, _)| pattern.matches(&name).unwrap_or(false));
+        let template = self
+            .templates
+            .iter()
+            .find(|(pattern, _)| pattern.matches(&name).unwrap_or(false));
         let middle = match (self.map.text(&name), self.map.text(database), template) {
             (Some(topic), ..) => topic.to_owned(),
             (_, Some(mapped), _) => self.join(vec![mapped, collection]),
             (.., Some((_, template))) => expand(template, database, collection, &self.separator),
-            _ => self.map.text("*").map_or_else(|| self.join(vec![database, collection]), str::to_owned),
+            _ => self
+                .map
+                .text("*")
+                .map_or_else(|| self.join(vec![database, collection]), str::to_owned),
         };
-        let topic: Arc<str> =
-            self.join(vec![self.prefix.as_str(), middle.as_str(), self.suffix.as_str()]).into();
+        let topic: Arc<str> = self
+            .join(vec![
+                self.prefix.as_str(),
+                middle.as_str(),
+                self.suffix.as_str(),
+            ])
+            .into();
         self.last = Some((namespace, Arc::clone(&topic)));
         topic
     }
@@ -77,5 +98,9 @@ fn expand(template: &str, database: &str, collection: &str, separator: &str) -> 
         ("{coll_sep}", ["", collection, beside]),
         ("{sep_coll_sep}", [beside, collection, beside]),
     ];
-    variables.into_iter().fold(template.to_owned(), |text, (name, parts)| text.replace(name, &parts.concat()))
+    variables
+        .into_iter()
+        .fold(template.to_owned(), |text, (name, parts)| {
+            text.replace(name, &parts.concat())
+        })
 }

@@ -10,7 +10,8 @@ use connect::{
     conformance::{
         Disruption::{self, OtherCluster, Recreate, RecreateTopic, Restore, Silence},
         Moment::{self, Running, Stopped},
-        Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_disruption, check_source_disruption,
+        Outcome, Relay, SinkSystem, SourceSystem, System, check_sink_disruption,
+        check_source_disruption,
     },
     record::Record,
 };
@@ -42,17 +43,27 @@ impl Numbers {
     async fn create_table(&self) {
         self.database.run("DROP TABLE IF EXISTS numbers").await;
         if self.connector != Connector::Sink {
-            self.database.run("CREATE TABLE numbers (id serial PRIMARY KEY, number bigint)").await;
+            self.database
+                .run("CREATE TABLE numbers (id serial PRIMARY KEY, number bigint)")
+                .await;
         }
     }
 }
 
 impl System for Numbers {
     fn settings(&self) -> Settings {
-        let ((server, name), port) = (parts(&self.database), self.relay.address().port().to_string());
-        let url = server.direct_address(name).replace(&server.port.to_string(), &port);
+        let ((server, name), port) = (
+            parts(&self.database),
+            self.relay.address().port().to_string(),
+        );
+        let url = server
+            .direct_address(name)
+            .replace(&server.port.to_string(), &port);
         let jdbc = |more: &[_]| {
-            runner::settings(&self.database, &[more, &[("connection.url", url.as_str())]].concat())
+            runner::settings(
+                &self.database,
+                &[more, &[("connection.url", url.as_str())]].concat(),
+            )
         };
         match self.connector {
             Connector::Capture => settings(&self.database, &[("database.port", &port)]),
@@ -62,9 +73,11 @@ impl System for Numbers {
                 ("incrementing.column.name", "id"),
                 ("query", "SELECT * FROM numbers"),
             ]),
-            Connector::Sink => {
-                jdbc(&[("pk.mode", "kafka"), ("auto.create", "true"), ("table.name.format", "numbers")])
-            }
+            Connector::Sink => jdbc(&[
+                ("pk.mode", "kafka"),
+                ("auto.create", "true"),
+                ("table.name.format", "numbers"),
+            ]),
         }
     }
 
@@ -83,9 +96,15 @@ impl System for Numbers {
             Recreate => self.create_table().await,
             Silence => self.relay.silence_open_connections(),
             OtherCluster if self.connector != Connector::Sink => {
-                let (other, name) = (database(self.which).await, parts(&self.database).1.to_owned());
+                let (other, name) = (
+                    database(self.which).await,
+                    parts(&self.database).1.to_owned(),
+                );
                 other.run(&format!("CREATE DATABASE {name}")).await;
-                self.database = Database::Server { server: parts(&other).0, name };
+                self.database = Database::Server {
+                    server: parts(&other).0,
+                    name,
+                };
                 self.relay = relay(&self.database).await;
                 self.create_table().await;
             }
@@ -117,8 +136,14 @@ impl SourceSystem for Numbers {
 
 impl SinkSystem for Numbers {
     fn record(&self, number: u64) -> Record {
-        let schema = Schema::structure().field("number", Schema::int64()).build().unwrap();
-        Record::new("conformance", Data::new(schema, Value::Struct([number.cast_signed().into()].into())))
+        let schema = Schema::structure()
+            .field("number", Schema::int64())
+            .build()
+            .unwrap();
+        Record::new(
+            "conformance",
+            Data::new(schema, Value::Struct([number.cast_signed().into()].into())),
+        )
     }
 
     async fn stored(&mut self) -> Vec<u64> {
@@ -137,11 +162,17 @@ async fn check(
     (connector, disruption, moment): (Connector, Disruption, Moment),
 ) {
     println!("{connector:?}, {disruption:?}, {moment:?}");
-    let mut system = Numbers { connector, which, relay: relay(&database).await, database };
+    let mut system = Numbers {
+        connector,
+        which,
+        relay: relay(&database).await,
+        database,
+    };
     system.create_table().await;
     let outcome = match connector {
         Connector::Capture => {
-            check_source_disruption(plugin(&system.settings()), &mut system, disruption, moment).await
+            check_source_disruption(plugin(&system.settings()), &mut system, disruption, moment)
+                .await
         }
         Connector::Source | Connector::Query => {
             check_source_disruption(&runner::source_plugin(), &mut system, disruption, moment).await
@@ -153,15 +184,21 @@ async fn check(
     let is_expected = match (connector, disruption) {
         // The slot is taken until the server's `wal_sender_timeout` ends the old connection.
         (Connector::Capture, Silence) if let Outcome::Stopped(reason) = &outcome => {
-            which == Which::Postgres && (reason.contains("is active for PID") || reason.contains("silent"))
+            which == Which::Postgres
+                && (reason.contains("is active for PID") || reason.contains("silent"))
         }
         (Connector::Capture, Recreate | Silence) | (Connector::Sink, Restore | Recreate) => {
             outcome == Outcome::Complete
         }
-        (Connector::Sink, _) | (Connector::Source, Silence) => matches!(outcome, Outcome::Stopped(_)),
+        (Connector::Sink, _) | (Connector::Source, Silence) => {
+            matches!(outcome, Outcome::Stopped(_))
+        }
         _ => matches!(outcome, Outcome::Loss(_)),
     };
-    assert!(is_expected, "{connector:?}, {disruption:?}, {moment:?}: {outcome:?}");
+    assert!(
+        is_expected,
+        "{connector:?}, {disruption:?}, {moment:?}: {outcome:?}"
+    );
 }
 
 async fn another_history_is_noticed(which: Which) {
@@ -179,12 +216,27 @@ async fn another_history_is_noticed(which: Which) {
                 || cases_factor() > 1
                 || moment == Stopped && connector != Connector::Sink
             {
-                check(which, Database::on(server).await, (connector, disruption, moment)).await;
+                check(
+                    which,
+                    Database::on(server).await,
+                    (connector, disruption, moment),
+                )
+                .await;
             }
         }
     }
-    check(which, Database::on(server).await, (Connector::Sink, RecreateTopic, Stopped)).await;
-    check(which, Database::on(server).await, (Connector::Query, Restore, Stopped)).await;
+    check(
+        which,
+        Database::on(server).await,
+        (Connector::Sink, RecreateTopic, Stopped),
+    )
+    .await;
+    check(
+        which,
+        Database::on(server).await,
+        (Connector::Query, Restore, Stopped),
+    )
+    .await;
 }
 on_each_server!(another_history_is_noticed);
 
@@ -194,7 +246,11 @@ async fn a_silent_connection_is_noticed() {
     let mut checks = Vec::new();
     for which in [Which::Postgres, Which::Mariadb] {
         for connector in [Connector::Capture, Connector::Source, Connector::Sink] {
-            checks.push(check(which, database(which).await, (connector, Silence, Running)));
+            checks.push(check(
+                which,
+                database(which).await,
+                (connector, Silence, Running),
+            ));
         }
     }
     join_all(checks).await;
@@ -209,8 +265,10 @@ async fn a_sink_warns_if_the_row_of_its_last_commit_is_gone() {
         connect_api::loss::CommittedPosition::default(),
     );
     for (id, warnings) in [(1, 0), (2, 0), (3, 1)] {
-        let (mut sink, records) =
-            (runner::sink(&settings).await, [runner::json("t", id, [("id", id.into())])]);
+        let (mut sink, records) = (
+            runner::sink(&settings).await,
+            [runner::json("t", id, [("id", id.into())])],
+        );
         sink.restore(&records[0].at, &committed);
         sink.put(&records).await.unwrap();
         assert_eq!(sink.progress().warnings.len(), warnings);

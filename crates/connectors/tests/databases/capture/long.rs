@@ -50,22 +50,42 @@ impl Worker {
     fn start(broker: &TestBroker, folder: &Path) -> Self {
         let url = format!("http://127.0.0.1:{}", testkit::free_port());
         let file = folder.join("worker.properties");
-        fs::write(&file, format!("{WORKER}bootstrap.servers={}\nlisteners={url}\n", broker.address()))
+        fs::write(
+            &file,
+            format!(
+                "{WORKER}bootstrap.servers={}\nlisteners={url}\n",
+                broker.address()
+            ),
+        )
+        .unwrap();
+        let log = fs::File::options()
+            .create(true)
+            .append(true)
+            .open(folder.join("log"))
             .unwrap();
-        let log = fs::File::options().create(true).append(true).open(folder.join("log")).unwrap();
         let mut command =
             Command::new(std::env::var_os("MAINSTEM_BINARY").expect("the suite names the program"));
-        command.args(["connect", "run"]).arg(file).stdout(log.try_clone().unwrap()).stderr(log);
+        command
+            .args(["connect", "run"])
+            .arg(file)
+            .stdout(log.try_clone().unwrap())
+            .stderr(log);
         Self(command.spawn().unwrap(), Url::parse(&url).unwrap())
     }
 
     async fn put(&self, name: &str, mut settings: Settings) {
         settings.extend(pairs(&[("name", name)]));
-        let (path, body) = (format!("/connectors/{name}/config"), serde_json::to_string(&settings).unwrap());
+        let (path, body) = (
+            format!("/connectors/{name}/config"),
+            serde_json::to_string(&settings).unwrap(),
+        );
         let started = Instant::now();
         loop {
-            let response =
-                web::Client::new().request(Method::PUT, &self.1, &path).json(body.clone()).send().await;
+            let response = web::Client::new()
+                .request(Method::PUT, &self.1, &path)
+                .json(body.clone())
+                .send()
+                .await;
             match response.map(|response| (response.status.as_u16(), response.text())) {
                 Ok((200 | 201, _)) => return,
                 Ok((400, text)) => panic!("{text}"),
@@ -127,7 +147,11 @@ async fn the_copy_ends_equal(kind: Kind) {
     let (folder, is_done) = (tempfile::tempdir().unwrap(), AtomicBool::new(false));
     let topic = format!("shop.{}.items", namespace(&source));
     let count = async |condition| {
-        target.rows(&format!("SELECT count(*) FROM events {condition}")).await[0].parse::<usize>().unwrap()
+        target
+            .rows(&format!("SELECT count(*) FROM events {condition}"))
+            .await[0]
+            .parse::<usize>()
+            .unwrap()
     };
     let log = || fs::read_to_string(folder.path().join("log")).unwrap();
     let wait_for = async |holds: &mut dyn FnMut(usize, bool) -> bool| {
@@ -140,7 +164,11 @@ async fn the_copy_ends_equal(kind: Kind) {
                 return;
             }
             let end = || log().lines().rev().take(30).collect::<Vec<_>>().join("\n");
-            assert!(started.elapsed() < TIMEOUT, "no progress; the log ends with:\n{}", end());
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "no progress; the log ends with:\n{}",
+                end()
+            );
             sleep(Duration::from_millis(200)).await;
         }
     };
@@ -156,7 +184,9 @@ async fn the_copy_ends_equal(kind: Kind) {
             ("primary.key.mode", "record_key"),
             ("collection.name.format", "items"),
         ];
-        worker.put("copy", sink_settings(&target, DEBEZIUM, &copy)).await;
+        worker
+            .put("copy", sink_settings(&target, DEBEZIUM, &copy))
+            .await;
         let events = [
             ("topics", topic.as_str()),
             ("pk.mode", "kafka"),
@@ -168,14 +198,22 @@ async fn the_copy_ends_equal(kind: Kind) {
             ("transforms.unwrap.delete.handling.mode", "rewrite"),
             ("transforms.unwrap.add.fields", "op"),
         ];
-        worker.put("events", sink_settings(&target, "JdbcSinkConnector", &events)).await;
+        worker
+            .put(
+                "events",
+                sink_settings(&target, "JdbcSinkConnector", &events),
+            )
+            .await;
         worker.put("source", settings(&source, &own)).await;
         let mut read_at_kills = Vec::new();
         for kill in 0..20 {
             // The first half of the kills meets the snapshot, and the second half the log.
             if kill == 10 {
                 worker
-                    .put("source", settings(&source, &[&own[..], &[("max.batch.size", "500")]].concat()))
+                    .put(
+                        "source",
+                        settings(&source, &[&own[..], &[("max.batch.size", "500")]].concat()),
+                    )
                     .await;
                 wait_for(&mut |_, _| log().contains("the snapshot is complete")).await;
             }
@@ -198,12 +236,22 @@ async fn the_copy_ends_equal(kind: Kind) {
     let ((_worker, read_at_kills), ()) = tokio::join!(harm, write(&source, &is_done));
     wait_for(&mut |_, is_equal| is_equal).await;
     let read = count("WHERE __op = 'r'").await;
-    let repeated =
-        "SELECT id FROM events GROUP BY id, __op, CASE WHEN __op <> 'r' THEN version END HAVING count(*) > 1";
-    assert_eq!(target.rows(repeated).await, [""; 0], "rows with repeated events");
+    let repeated = "SELECT id FROM events GROUP BY id, __op, CASE WHEN __op <> 'r' THEN version END HAVING count(*) > 1";
+    assert_eq!(
+        target.rows(repeated).await,
+        [""; 0],
+        "rows with repeated events"
+    );
     let starts = log().matches("the snapshot reads the table").count();
-    assert!(starts > 1, "no kill met the snapshot: {read_at_kills:?} of {read} rows");
-    println!("{} events; the snapshot of {read} rows was resumed {} times", count("").await, starts - 1);
+    assert!(
+        starts > 1,
+        "no kill met the snapshot: {read_at_kills:?} of {read} rows"
+    );
+    println!(
+        "{} events; the snapshot of {read} rows was resumed {} times",
+        count("").await,
+        starts - 1
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

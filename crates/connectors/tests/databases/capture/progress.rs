@@ -9,34 +9,62 @@ const NOTES: &str = "CREATE TABLE notes (id int PRIMARY KEY, note varchar(20));"
 
 async fn each_offset_in_the_log_resumes_behind_its_record(which: Which) {
     let database = database(which).await;
-    database.run(&format!("{NOTES} CREATE TABLE other (id int PRIMARY KEY)")).await;
-    let more =
-        [("max.batch.size", "1"), ("provide.transaction.metadata", "true"), ("table.whitelist", "NS.notes")];
+    database
+        .run(&format!("{NOTES} CREATE TABLE other (id int PRIMARY KEY)"))
+        .await;
+    let more = [
+        ("max.batch.size", "1"),
+        ("provide.transaction.metadata", "true"),
+        ("table.whitelist", "NS.notes"),
+    ];
     let settings = settings(&database, &more);
-    let mut capture = Capture { commits: false, ..Capture::new(&settings).await };
+    let mut capture = Capture {
+        commits: false,
+        ..Capture::new(&settings).await
+    };
     database.run("BEGIN; INSERT INTO notes VALUES (1, 'a'), (2, 'b'); INSERT INTO other VALUES (1); UPDATE notes SET id = 3 WHERE id = 1; COMMIT").await;
     if which == Which::Postgres {
         // The transaction that begins first commits last, and `COPY` writes its rows at one position.
         let early = database.postgres().await;
-        early.batch_execute("BEGIN; COPY notes (id) FROM PROGRAM 'seq 4 6'").await.unwrap();
+        early
+            .batch_execute("BEGIN; COPY notes (id) FROM PROGRAM 'seq 4 6'")
+            .await
+            .unwrap();
         database.run("INSERT INTO notes VALUES (7, 'c')").await;
         early.batch_execute("COMMIT").await.unwrap();
     }
     database.run("INSERT INTO notes VALUES (9, 'end')").await;
-    let all = capture.until(|record| line(record) == "notes c 9,end").await;
+    let all = capture
+        .until(|record| line(record) == "notes c 9,end")
+        .await;
     drop(capture);
     let counts = |records: &[connect::record::SourceRecord]| -> Vec<String> {
-        let count =
-            |it: &connect::record::SourceRecord| it.record.value.get("transaction").map(|it| it.to_string());
-        records.iter().map(|record| format!("{} {:?}", line(record), count(record))).collect()
+        let count = |it: &connect::record::SourceRecord| {
+            it.record.value.get("transaction").map(|it| it.to_string())
+        };
+        records
+            .iter()
+            .map(|record| format!("{} {:?}", line(record), count(record)))
+            .collect()
     };
-    let resumable: Vec<_> = (0..all.len() - 1).filter(|index| all[*index].offset.is_some()).collect();
+    let resumable: Vec<_> = (0..all.len() - 1)
+        .filter(|index| all[*index].offset.is_some())
+        .collect();
     assert!(resumable.len() >= 4, "{:?}", lines(&all));
     for index in resumable {
-        let mut capture =
-            Capture { commits: false, ..Capture::start(&settings, &offsets(&all[..=index])).await };
-        let rest = capture.until(|record| line(record) == "notes c 9,end").await;
-        assert_eq!(counts(&rest), counts(&all[index + 1..]), "after {:?}", all[index].offset);
+        let mut capture = Capture {
+            commits: false,
+            ..Capture::start(&settings, &offsets(&all[..=index])).await
+        };
+        let rest = capture
+            .until(|record| line(record) == "notes c 9,end")
+            .await;
+        assert_eq!(
+            counts(&rest),
+            counts(&all[index + 1..]),
+            "after {:?}",
+            all[index].offset
+        );
     }
 }
 on_each_server!(each_offset_in_the_log_resumes_behind_its_record);
@@ -49,7 +77,10 @@ async fn an_interrupted_snapshot_goes_on_after_the_changes_since(which: Which) {
     if which == Which::Postgres {
         database.run("ALTER TABLE b REPLICA IDENTITY FULL").await;
     }
-    let settings = settings(&database, &[("max.batch.size", "1"), ("tombstones.on.delete", "false")]);
+    let settings = settings(
+        &database,
+        &[("max.batch.size", "1"), ("tombstones.on.delete", "false")],
+    );
     let mut capture = Capture::new(&settings).await;
     assert_eq!(capture.until_line("a r it's,2,old").await.len(), 1);
     let from = capture.offsets.clone();
@@ -58,8 +89,12 @@ async fn an_interrupted_snapshot_goes_on_after_the_changes_since(which: Which) {
         .run("DELETE FROM a WHERE n = 2; UPDATE a SET note = 'new' WHERE k = 'x'; INSERT INTO b VALUES (3)")
         .await;
     let mut capture = Capture::start(&settings, &from).await;
-    let mut records = capture.until(|record| line(record).starts_with("a r")).await;
-    database.run("UPDATE a SET note = 'later' WHERE k = 'y'").await;
+    let mut records = capture
+        .until(|record| line(record).starts_with("a r"))
+        .await;
+    database
+        .run("UPDATE a SET note = 'later' WHERE k = 'y'")
+        .await;
     records.extend(capture.until(|record| line(record).contains("later")).await);
     assert!(line(&records[0]).starts_with("a d it's,2,"));
     let expected = [
@@ -75,7 +110,10 @@ async fn an_interrupted_snapshot_goes_on_after_the_changes_since(which: Which) {
     assert_eq!(lines(&records[1..]), expected);
     // A table without a key is sent as a whole.
     assert_eq!(
-        records[5..8].iter().map(|record| record.offset.is_some()).collect::<Vec<_>>(),
+        records[5..8]
+            .iter()
+            .map(|record| record.offset.is_some())
+            .collect::<Vec<_>>(),
         [false, false, true]
     );
 }
@@ -84,9 +122,13 @@ on_each_server!(an_interrupted_snapshot_goes_on_after_the_changes_since);
 async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: Which) {
     let database = database(which).await;
     let rows: Vec<_> = (0..60).map(|id| format!("({id}, '0')")).collect();
-    let signals =
-        "CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32) NOT NULL, data varchar(2048))";
-    database.run(&format!("{NOTES} {signals}; INSERT INTO notes VALUES {}", rows.join(","))).await;
+    let signals = "CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32) NOT NULL, data varchar(2048))";
+    database
+        .run(&format!(
+            "{NOTES} {signals}; INSERT INTO notes VALUES {}",
+            rows.join(",")
+        ))
+        .await;
     let more = [
         ("snapshot.mode", "no_data"),
         ("table.include.list", "NS.notes"),
@@ -103,12 +145,17 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
     database.run(&format!("INSERT INTO signals VALUES ('0', 'execute-snapshot', 'no JSON'), ('1', 'execute-snapshot', '{data}')")).await;
     let (mut state, mut reads, deadline) = (BTreeMap::new(), Vec::new(), Instant::now() + TIMEOUT);
     for round in 1.. {
-        database.run(&format!("UPDATE notes SET note = '{round}' WHERE id = {}", round * 11 % 50)).await;
+        database
+            .run(&format!(
+                "UPDATE notes SET note = '{round}' WHERE id = {}",
+                round * 11 % 50
+            ))
+            .await;
         capture.go_on(deadline).await.unwrap();
         for record in std::mem::take(&mut capture.ahead) {
             let row = record.record.value.get("after").unwrap();
-            let [id, note] =
-                ["id", "note"].map(|name| row.get(name).unwrap().to_string().parse::<i32>().unwrap());
+            let [id, note] = ["id", "note"]
+                .map(|name| row.get(name).unwrap().to_string().parse::<i32>().unwrap());
             assert!(
                 state.insert(id, note).is_none_or(|earlier| earlier <= note),
                 "row {id} went back in time"
@@ -122,7 +169,10 @@ async fn a_signal_starts_a_snapshot_that_survives_restarts_under_changes(which: 
             capture = Capture::start(&settings, &capture.offsets.clone()).await;
         }
     }
-    assert!(state.keys().copied().eq(0..50) && reads.is_sorted_by(|a, b| a < b), "{reads:?}");
+    assert!(
+        state.keys().copied().eq(0..50) && reads.is_sorted_by(|a, b| a < b),
+        "{reads:?}"
+    );
 }
 on_each_server!(a_signal_starts_a_snapshot_that_survives_restarts_under_changes);
 
@@ -131,8 +181,11 @@ async fn old_changes_keep_the_columns_of_their_time(which: Which) {
     database.run(NOTES).await;
     let settings = settings(&database, &[("snapshot.mode", "never")]);
     let from = Capture::new(&settings).await.offsets;
-    let required =
-        if which == Which::Postgres { "ALTER note SET NOT NULL" } else { "MODIFY note varchar(20) NOT NULL" };
+    let required = if which == Which::Postgres {
+        "ALTER note SET NOT NULL"
+    } else {
+        "MODIFY note varchar(20) NOT NULL"
+    };
     for sql in [
         "INSERT INTO notes VALUES (1, NULL)",
         "UPDATE notes SET note = 'a'",
@@ -142,11 +195,22 @@ async fn old_changes_keep_the_columns_of_their_time(which: Which) {
     ] {
         database.run(sql).await;
     }
-    let records = Capture::start(&settings, &from).await.until(|record| line(record) == "gone c 5").await;
-    assert_eq!(lines(&records), ["notes c 1,null", "notes u 1,a", "notes c 2,b,3", "gone c 5"]);
+    let records = Capture::start(&settings, &from)
+        .await
+        .until(|record| line(record) == "gone c 5")
+        .await;
+    assert_eq!(
+        lines(&records),
+        ["notes c 1,null", "notes u 1,a", "notes c 2,b,3", "gone c 5"]
+    );
     assert_eq!(records[3].record.key.to_string(), "Struct{id=5}");
     for value in records.iter().map(|record| &record.record.value) {
-        value.schema.as_ref().unwrap().validate(&value.value).unwrap();
+        value
+            .schema
+            .as_ref()
+            .unwrap()
+            .validate(&value.value)
+            .unwrap();
     }
 }
 on_each_server!(old_changes_keep_the_columns_of_their_time);
@@ -158,21 +222,42 @@ async fn a_value_that_does_not_fit_is_a_bad_record(which: Which) {
     } else {
         ("bigint unsigned", "18446744073709551615")
     };
-    database.run(&format!("CREATE TABLE t (id int PRIMARY KEY, n {kind})")).await;
+    database
+        .run(&format!("CREATE TABLE t (id int PRIMARY KEY, n {kind})"))
+        .await;
     let strict = settings(&database, &[("snapshot.mode", "no_data")]);
-    let mut capture = Capture { commits: false, ..Capture::new(&strict).await };
-    database.run(&format!("INSERT INTO t VALUES (1, NULL), (2, {value}), (3, NULL)")).await;
+    let mut capture = Capture {
+        commits: false,
+        ..Capture::new(&strict).await
+    };
+    database
+        .run(&format!(
+            "INSERT INTO t VALUES (1, NULL), (2, {value}), (3, NULL)"
+        ))
+        .await;
     let mut error = capture.failure().await;
     assert!(
-        error.to_string().contains(".t.n` does not fit its field; set ") && error.take_record().is_some(),
+        error
+            .to_string()
+            .contains(".t.n` does not fit its field; set ")
+            && error.take_record().is_some(),
         "{error}"
     );
     let before = capture.offsets.clone();
-    assert_eq!(capture.until_line("t c 3,null").await, ["t c 1,null", "t c 3,null"]);
-    drop(capture);
-    let lenient = settings(&database, &[("event.converting.failure.handling.mode", "warn")]);
     assert_eq!(
-        Capture::start(&lenient, &before).await.until_line("t c 3,null").await,
+        capture.until_line("t c 3,null").await,
+        ["t c 1,null", "t c 3,null"]
+    );
+    drop(capture);
+    let lenient = settings(
+        &database,
+        &[("event.converting.failure.handling.mode", "warn")],
+    );
+    assert_eq!(
+        Capture::start(&lenient, &before)
+            .await
+            .until_line("t c 3,null")
+            .await,
         ["t c 2,null", "t c 3,null"]
     );
 }
@@ -180,8 +265,15 @@ on_each_server!(a_value_that_does_not_fit_is_a_bad_record);
 
 async fn snapshot_modes_and_heartbeats(which: Which) {
     let database = database(which).await;
-    database.run(&format!("{NOTES} INSERT INTO notes VALUES (1, 'a'), (2, 'b')")).await;
-    let query = format!("snapshot.select.statement.overrides.{}.notes", namespace(&database));
+    database
+        .run(&format!(
+            "{NOTES} INSERT INTO notes VALUES (1, 'a'), (2, 'b')"
+        ))
+        .await;
+    let query = format!(
+        "snapshot.select.statement.overrides.{}.notes",
+        namespace(&database)
+    );
     let only = [
         ("snapshot.mode", "initial_only"),
         ("snapshot.select.statement.overrides", "NS.notes"),
@@ -190,8 +282,11 @@ async fn snapshot_modes_and_heartbeats(which: Which) {
     let mut capture = Capture::start(&settings(&database, &only), &SourceOffsets::new()).await;
     assert_eq!(capture.until_line("notes r 2,null").await.len(), 1);
     let beat = "UPDATE NS.notes SET note = 'beat' WHERE id = 2";
-    let always =
-        [("snapshot.mode", "always"), ("heartbeat.interval.ms", "60000"), ("heartbeat.action.query", beat)];
+    let always = [
+        ("snapshot.mode", "always"),
+        ("heartbeat.interval.ms", "60000"),
+        ("heartbeat.action.query", beat),
+    ];
     let always = settings(&database, &always);
     let mut capture = Capture::new(&always).await;
     assert_eq!(
@@ -199,6 +294,9 @@ async fn snapshot_modes_and_heartbeats(which: Which) {
         ["notes r 1,a", "notes r 2,b", "shop -", "notes u 2,beat"]
     );
     capture = Capture::start(&always, &capture.offsets.clone()).await;
-    assert_eq!(capture.until_line("shop -").await, ["notes r 1,a", "notes r 2,beat", "shop -"]);
+    assert_eq!(
+        capture.until_line("shop -").await,
+        ["notes r 1,a", "notes r 2,beat", "shop -"]
+    );
 }
 on_each_server!(snapshot_modes_and_heartbeats);

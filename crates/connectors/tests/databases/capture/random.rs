@@ -36,19 +36,28 @@ struct Run {
 impl Run {
     async fn step(&mut self) {
         self.version += 1;
-        let (version, server, table) =
-            (self.version, parts(&self.database).0, TABLES[self.random.random_range(0..2)]);
-        let [id, other] = [(); 2].map(|()| self.random.random_range(0..self.partitions * PARTITION_IDS));
-        let update = format!("UPDATE {table} SET version = {version} WHERE id BETWEEN {id} AND {id} + 9");
+        let (version, server, table) = (
+            self.version,
+            parts(&self.database).0,
+            TABLES[self.random.random_range(0..2)],
+        );
+        let [id, other] =
+            [(); 2].map(|()| self.random.random_range(0..self.partitions * PARTITION_IDS));
+        let update =
+            format!("UPDATE {table} SET version = {version} WHERE id BETWEEN {id} AND {id} + 9");
         let delete = format!("DELETE FROM {table} WHERE id = {id}");
         let choice = self.random.random_range(0..100);
         println!("step {version}: {choice} on {table} {id} {other}");
         let sql = match choice {
             0..20 => {
-                format!("BEGIN; {delete}; INSERT INTO {table} (id, version) VALUES ({id}, {version}); COMMIT")
+                format!(
+                    "BEGIN; {delete}; INSERT INTO {table} (id, version) VALUES ({id}, {version}); COMMIT"
+                )
             }
             20..30 => update,
-            30..36 => format!("BEGIN; {delete}; UPDATE {table} SET id = {id} WHERE id = {other}; COMMIT"),
+            30..36 => {
+                format!("BEGIN; {delete}; UPDATE {table} SET id = {id} WHERE id = {other}; COMMIT")
+            }
             36..40 => format!(
                 "BEGIN; {update}; SAVEPOINT a; DELETE FROM {table}; CREATE TEMPORARY TABLE x (n int); ROLLBACK TO a; COMMIT"
             ),
@@ -73,7 +82,9 @@ impl Run {
             64..68 => return self.back_up_or_restore().await,
             68..71 => return self.compare().await,
             _ => {
-                self.database.run(&format!("UPDATE marks SET version = {version}")).await;
+                self.database
+                    .run(&format!("UPDATE marks SET version = {version}"))
+                    .await;
                 for _ in 0..2 {
                     self.capture.commits = self.random.random_bool(0.5);
                     self.poll(Instant::now() + TIMEOUT).await;
@@ -86,18 +97,31 @@ impl Run {
 
     /// Changes tables. A snapshot holds locks on those that it has read, and nobody polls it meanwhile, so its task is killed.
     async fn define(&mut self, sql: &str) {
-        if self.is_in_snapshot() && !self.capture.task.progress().gauges.contains(&("snapshot_rows", 0)) {
+        if self.is_in_snapshot()
+            && !self
+                .capture
+                .task
+                .progress()
+                .gauges
+                .contains(&("snapshot_rows", 0))
+        {
             self.restart().await;
         }
         self.database.run(sql).await;
     }
 
     fn is_in_snapshot(&self) -> bool {
-        self.capture.offsets.values().any(|offset| offset.contains_key("snapshot"))
+        self.capture
+            .offsets
+            .values()
+            .any(|offset| offset.contains_key("snapshot"))
     }
 
     async fn add_partition(&mut self) {
-        let (from, to) = (self.partitions * PARTITION_IDS, (self.partitions + 1) * PARTITION_IDS);
+        let (from, to) = (
+            self.partitions * PARTITION_IDS,
+            (self.partitions + 1) * PARTITION_IDS,
+        );
         self.partitions += 1;
         self.define(&match self.which {
             Which::Postgres => {
@@ -129,24 +153,42 @@ impl Run {
     }
 
     async fn restart(&mut self) {
-        self.capture = Capture::accepting(&self.settings, &self.capture.offsets, &self.accepted).await;
+        self.capture =
+            Capture::accepting(&self.settings, &self.capture.offsets, &self.accepted).await;
     }
 
     /// After a loss, the copy begins anew.
     async fn poll(&mut self, deadline: Instant) {
         if let Err(error) = self.capture.go_on(deadline).await {
             println!("{error}");
-            let id = error.loss_id().filter(|id| self.may_lose && !self.accepted.contains(id));
-            self.accepted.insert(id.expect("only a restore or a swap fails the task"));
+            let id = error
+                .loss_id()
+                .filter(|id| self.may_lose && !self.accepted.contains(id));
+            self.accepted
+                .insert(id.expect("only a restore or a swap fails the task"));
             self.copy.clear();
             self.restart().await;
         }
         for SourceRecord { record, .. } in std::mem::take(&mut self.capture.ahead) {
-            let table = record.topic.rsplit('.').next().unwrap().split('_').next().unwrap().to_owned();
+            let table = record
+                .topic
+                .rsplit('.')
+                .next()
+                .unwrap()
+                .split('_')
+                .next()
+                .unwrap()
+                .to_owned();
             // Heartbeats keep the polls short.
-            let Some(id) = record.key.get("id") else { continue };
+            let Some(id) = record.key.get("id") else {
+                continue;
+            };
             let key = (table, id.value.as_i64().unwrap());
-            match record.value.get("after").and_then(|row| row.get("version")?.value.as_i64()) {
+            match record
+                .value
+                .get("after")
+                .and_then(|row| row.get("version")?.value.as_i64())
+            {
                 Some(version) => self.copy.insert(key, version),
                 None => self.copy.remove(&key),
             };
@@ -155,7 +197,9 @@ impl Run {
 
     async fn compare(&mut self) {
         self.version += 1;
-        self.database.run(&format!("UPDATE marks SET version = {}", self.version)).await;
+        self.database
+            .run(&format!("UPDATE marks SET version = {}", self.version))
+            .await;
         // A new task compares the publication at once.
         if self.may_lose && self.which == Which::Postgres {
             self.restart().await;
@@ -171,10 +215,14 @@ impl Run {
         }
         for table in TABLES {
             let rows = self.copy.iter().filter(|((name, _), _)| name == table);
-            let rows: Vec<_> = rows.map(|((_, id), version)| format!("{id}|{version}")).collect();
+            let rows: Vec<_> = rows
+                .map(|((_, id), version)| format!("{id}|{version}"))
+                .collect();
             assert_eq!(
                 rows,
-                self.database.rows(&format!("SELECT id, version FROM {table} ORDER BY id")).await,
+                self.database
+                    .rows(&format!("SELECT id, version FROM {table} ORDER BY id"))
+                    .await,
                 "{table}"
             );
         }
@@ -186,13 +234,18 @@ async fn the_copy_equals_the_source_or_the_task_says_why(which: Which) {
     let database = own_database(which, &[]).await;
     let first = match which {
         Which::Postgres => {
-            format!("; CREATE TABLE parts_0 PARTITION OF parts FOR VALUES FROM (0) TO ({PARTITION_IDS})")
+            format!(
+                "; CREATE TABLE parts_0 PARTITION OF parts FOR VALUES FROM (0) TO ({PARTITION_IDS})"
+            )
         }
         _ => format!("(PARTITION p0 VALUES LESS THAN ({PARTITION_IDS}))"),
     };
     let (columns, rows) = (
         "(id int PRIMARY KEY, version int)",
-        (0..PARTITION_IDS).map(|id| format!("({id}, 0)")).collect::<Vec<_>>().join(","),
+        (0..PARTITION_IDS)
+            .map(|id| format!("({id}, 0)"))
+            .collect::<Vec<_>>()
+            .join(","),
     );
     database.run(&format!(
         "CREATE TABLE items {columns}; CREATE TABLE ghost {columns}; CREATE TABLE marks {columns}; CREATE TABLE parts {columns} PARTITION BY RANGE (id) {first};

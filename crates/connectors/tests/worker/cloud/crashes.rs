@@ -40,9 +40,18 @@ pub(super) struct Worker {
 impl Worker {
     pub(super) fn start(broker: &TestBroker, folder: &Path) -> Self {
         let port = testkit::free_port();
-        let (file, url) = (folder.join(format!("{port}.properties")), format!("http://127.0.0.1:{port}"));
-        fs::write(&file, format!("{SETTINGS}bootstrap.servers={}\nlisteners={url}\n", broker.address()))
-            .unwrap();
+        let (file, url) = (
+            folder.join(format!("{port}.properties")),
+            format!("http://127.0.0.1:{port}"),
+        );
+        fs::write(
+            &file,
+            format!(
+                "{SETTINGS}bootstrap.servers={}\nlisteners={url}\n",
+                broker.address()
+            ),
+        )
+        .unwrap();
         let binary = std::env::var_os("MAINSTEM_BINARY").expect("the suite names the program");
         let log = fs::File::create(file.with_extension("log")).unwrap();
         let process = Command::new(binary)
@@ -51,33 +60,58 @@ impl Worker {
             .stdout(log.try_clone().unwrap())
             .stderr(log)
             .spawn();
-        Self { process: process.unwrap(), url: Url::parse(&url).unwrap() }
+        Self {
+            process: process.unwrap(),
+            url: Url::parse(&url).unwrap(),
+        }
     }
 
     fn signal(&self, signal: &str) {
         assert!(
-            Command::new("kill").args([signal, &self.process.id().to_string()]).status().unwrap().success()
+            Command::new("kill")
+                .args([signal, &self.process.id().to_string()])
+                .status()
+                .unwrap()
+                .success()
         );
     }
 
     async fn put(&self, class: &str, settings: Settings) {
         let settings = with(
             settings,
-            &[("name", class), ("connector.class", class), ("topics", "orders"), ("tasks.max", "2")],
+            &[
+                ("name", class),
+                ("connector.class", class),
+                ("topics", "orders"),
+                ("tasks.max", "2"),
+            ],
         );
         self.create(class, &settings).await;
     }
 
     pub(super) async fn create(&self, name: &str, settings: &Settings) {
-        let (path, body) = (format!("/connectors/{name}/config"), serde_json::to_string(settings).unwrap());
+        let (path, body) = (
+            format!("/connectors/{name}/config"),
+            serde_json::to_string(settings).unwrap(),
+        );
         let started = Instant::now();
         loop {
-            let response =
-                Client::new().request(Method::PUT, &self.url, &path).json(body.clone()).send().await;
-            if response.as_ref().is_ok_and(|response| response.status.is_success()) {
+            let response = Client::new()
+                .request(Method::PUT, &self.url, &path)
+                .json(body.clone())
+                .send()
+                .await;
+            if response
+                .as_ref()
+                .is_ok_and(|response| response.status.is_success())
+            {
                 return;
             }
-            assert!(started.elapsed() < TIMEOUT, "{:?}", response.map(|response| response.text()));
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "{:?}",
+                response.map(|response| response.text())
+            );
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
@@ -100,17 +134,31 @@ fn no_record_is_lost_or_repeated() {
     ]);
     let (folder, mut wire) = (tempfile::tempdir().unwrap(), broker.connect());
     wire.create("orders", PARTITIONS);
-    let mut workers = [Worker::start(&broker, folder.path()), Worker::start(&broker, folder.path())];
+    let mut workers = [
+        Worker::start(&broker, folder.path()),
+        Worker::start(&broker, folder.path()),
+    ];
     let (snowflake, realtime) = runtime.block_on(async {
-        let (snowflake, realtime) = (snowflake_server::start().await, realtime_server::start().await);
-        workers[0].put("SnowflakeStreamingSinkConnector", snowflake.1).await;
+        let (snowflake, realtime) = (
+            snowflake_server::start().await,
+            realtime_server::start().await,
+        );
+        workers[0]
+            .put("SnowflakeStreamingSinkConnector", snowflake.1)
+            .await;
         workers[0].put("FirebaseSinkConnector", realtime.1).await;
-        workers[0].put("FirestoreSinkConnector", firestore::settings("crashes")).await;
+        workers[0]
+            .put("FirestoreSinkConnector", firestore::settings("crashes"))
+            .await;
         (snowflake.0, realtime.0)
     });
     let stored = || {
         let documents = runtime.block_on(firestore::numbers("crashes"));
-        [snowflake.lock().unwrap().numbers(), realtime.lock().unwrap().numbers(), documents]
+        [
+            snowflake.lock().unwrap().numbers(),
+            realtime.lock().unwrap().numbers(),
+            documents,
+        ]
     };
     let mut written = 0;
     // Writes until all sinks have passed the records that exist now, so that each harm meets sinks at work.

@@ -39,12 +39,21 @@ impl<S: Clone> Service<S> {
         proxy: &str,
         numbers: fn(&S) -> Vec<i64>,
     ) -> Self {
-        let server =
-            settings.values().find_map(|url| url.strip_prefix("http://")?.split('/').next()?.parse().ok());
+        let server = settings
+            .values()
+            .find_map(|url| url.strip_prefix("http://")?.split('/').next()?.parse().ok());
         let relay = Relay::start(server.unwrap()).await;
-        let (backup, settings) =
-            (state.lock().unwrap().clone(), with(settings, &[(proxy, &relay.address().to_string())]));
-        Self { state, backup, settings, relay, numbers }
+        let (backup, settings) = (
+            state.lock().unwrap().clone(),
+            with(settings, &[(proxy, &relay.address().to_string())]),
+        );
+        Self {
+            state,
+            backup,
+            settings,
+            relay,
+            numbers,
+        }
     }
 }
 
@@ -72,12 +81,18 @@ impl<S: Clone> SinkSystem for Service<S> {
     }
 
     async fn stored(&mut self) -> Vec<u64> {
-        (self.numbers)(&self.state.lock().unwrap()).into_iter().map(i64::unsigned_abs).collect()
+        (self.numbers)(&self.state.lock().unwrap())
+            .into_iter()
+            .map(i64::unsigned_abs)
+            .collect()
     }
 }
 
 pub(super) fn record(number: u64) -> Record {
-    Record { timestamp: Some(number.cast_signed()), ..Record::new("orders", data(&json!({"n": number}))) }
+    Record {
+        timestamp: Some(number.cast_signed()),
+        ..Record::new("orders", data(&json!({"n": number})))
+    }
 }
 
 /// Runs all cases at once. `stops` has the disruptions that stop the sink; after the others, all new records must be there.
@@ -116,11 +131,18 @@ impl Index {
     }
 
     fn answer(&mut self, call: &Call) -> Answer {
-        let lines: Vec<Value> = call.body.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        let lines: Vec<Value> = call
+            .body
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
         if call.method == "PUT" {
             self.meta = lines[0]["_meta"].clone();
         }
-        let items: Vec<_> = lines.chunks_exact(2).map(|pair| self.write(&pair[0], &pair[1])).collect();
+        let items: Vec<_> = lines
+            .chunks_exact(2)
+            .map(|pair| self.write(&pair[0], &pair[1]))
+            .collect();
         let body = if items.is_empty() {
             json!({"orders": {"mappings": {"_meta": self.meta}, "settings": {"index": self.settings}}})
         } else {
@@ -134,8 +156,10 @@ impl Index {
         if document["n"].is_string() {
             return json!({"index": {"status": 400}});
         }
-        let known =
-            self.documents.entry(target["_id"].as_str().unwrap().to_owned()).or_insert((-1, Value::Null));
+        let known = self
+            .documents
+            .entry(target["_id"].as_str().unwrap().to_owned())
+            .or_insert((-1, Value::Null));
         let version = target["version"].as_i64().unwrap_or(known.0 + 1);
         if version <= known.0 {
             return json!({"index": {"status": 409}});
@@ -145,7 +169,10 @@ impl Index {
     }
 
     fn numbers(&self) -> Vec<i64> {
-        self.documents.values().map(|(_, document)| document["n"].as_i64().unwrap()).collect()
+        self.documents
+            .values()
+            .map(|(_, document)| document["n"].as_i64().unwrap())
+            .collect()
     }
 }
 
@@ -165,17 +192,37 @@ async fn each_sink_writes_all_new_records_or_stops() {
         numbers.extend(serde_json::from_str::<Value>(&call.body).unwrap()["n"].as_i64());
         (StatusCode::OK, String::new())
     };
-    let service =
-        async || Service::new(serve("http.api.url", collect).await, "http.proxy.host", Vec::clone).await;
+    let service = async || {
+        Service::new(
+            serve("http.api.url", collect).await,
+            "http.proxy.host",
+            Vec::clone,
+        )
+        .await
+    };
     let index = async || {
-        Service::new(Index::start(&[("key.ignore", "true")]).await, "proxy.host", Index::numbers).await
+        Service::new(
+            Index::start(&[("key.ignore", "true")]).await,
+            "proxy.host",
+            Index::numbers,
+        )
+        .await
     };
     let tree = async || {
-        Service::new(realtime_server::start().await, "proxy.url", realtime_server::Database::numbers).await
+        Service::new(
+            realtime_server::start().await,
+            "proxy.url",
+            realtime_server::Database::numbers,
+        )
+        .await
     };
     let table = async || {
-        Service::new(snowflake_server::start().await, "jvm.proxy.host", snowflake_server::Snowflake::numbers)
-            .await
+        Service::new(
+            snowflake_server::start().await,
+            "jvm.proxy.host",
+            snowflake_server::Snowflake::numbers,
+        )
+        .await
     };
     tokio::join!(
         check(http::sink(), service, &[Silence]),
@@ -191,7 +238,10 @@ async fn a_sink_that_cannot_check_for_a_restore_says_so() {
         if call.path.contains("/_settings") || call.path.contains("/documents/") {
             (StatusCode::BAD_REQUEST, String::new())
         } else if call.path.ends_with(":commit") {
-            (StatusCode::OK, json!({"writeResults": [{"updateTime": "1"}]}).to_string())
+            (
+                StatusCode::OK,
+                json!({"writeResults": [{"updateTime": "1"}]}).to_string(),
+            )
         } else {
             index.answer(call)
         }
@@ -199,13 +249,29 @@ async fn a_sink_that_cannot_check_for_a_restore_says_so() {
     let mut committed = CommittedPosition::default();
     committed.bookmark = Some("1".to_owned());
     for (plugin, key, more) in [
-        (elasticsearch::sink(), "connection.url", ("key.ignore", "true")),
-        (firebase::firestore_sink(), "firestore.url", ("gcp.firebase.project.id", "shop")),
+        (
+            elasticsearch::sink(),
+            "connection.url",
+            ("key.ignore", "true"),
+        ),
+        (
+            firebase::firestore_sink(),
+            "firestore.url",
+            ("gcp.firebase.project.id", "shop"),
+        ),
     ] {
         let mut task = support::task(&plugin, &with(serve(key, answer).await.1, &[more])).await;
         task.restore(&support::partition(), &committed);
         task.assigned(&[support::partition()]).await.unwrap();
-        task.put(&support::records(0, &[(json!("a"), json!({"n": 1}))])).await.unwrap();
-        assert!(task.progress().warnings.concat().contains("may go unnoticed"), "{key}");
+        task.put(&support::records(0, &[(json!("a"), json!({"n": 1}))]))
+            .await
+            .unwrap();
+        assert!(
+            task.progress()
+                .warnings
+                .concat()
+                .contains("may go unnoticed"),
+            "{key}"
+        );
     }
 }

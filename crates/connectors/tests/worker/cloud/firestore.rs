@@ -1,7 +1,9 @@
 //! On Google's emulator, whose address is in `FIRESTORE_EMULATOR_HOST`. Each test has its own project.
 
 use super::disruptions;
-use super::support::{assert_rejected, findings, numbered, partition, read_with_google, records, task, with};
+use super::support::{
+    assert_rejected, findings, numbered, partition, read_with_google, records, task, with,
+};
 use connect::{
     config_def::Settings,
     conformance::{Disruption, Relay, SinkSystem, System, check_sink_exactly_once},
@@ -18,7 +20,11 @@ use web::{Client, Method, Url};
 pub(super) fn settings(project: &str) -> Settings {
     with(
         Settings::new(),
-        &[("name", "sink"), ("firestore.url", &url()), ("gcp.firebase.project.id", project)],
+        &[
+            ("name", "sink"),
+            ("firestore.url", &url()),
+            ("gcp.firebase.project.id", project),
+        ],
     )
 }
 
@@ -36,8 +42,11 @@ pub(super) async fn documents(project: &str) -> BTreeMap<String, Json> {
     let request = Client::new()
         .request(Method::POST, &Url::parse(&url()).unwrap(), &path)
         .header("Authorization", "Bearer owner");
-    let response =
-        request.json(r#"{"structuredQuery":{"from":[{"collectionId":"orders"}]}}"#).send().await.unwrap();
+    let response = request
+        .json(r#"{"structuredQuery":{"from":[{"collectionId":"orders"}]}}"#)
+        .send()
+        .await
+        .unwrap();
     let results: Vec<Json> = serde_json::from_slice(&response.body).unwrap();
     let entry = |result: &Json| {
         let id = result["document"]["name"].as_str()?.rsplit('/').next()?;
@@ -50,7 +59,13 @@ pub(super) async fn numbers(project: &str) -> Vec<i64> {
     documents(project)
         .await
         .values()
-        .map(|fields| fields["n"]["integerValue"].as_str().unwrap().parse().unwrap())
+        .map(|fields| {
+            fields["n"]["integerValue"]
+                .as_str()
+                .unwrap()
+                .parse()
+                .unwrap()
+        })
         .collect()
 }
 
@@ -58,8 +73,14 @@ pub(super) async fn numbers(project: &str) -> Vec<i64> {
 #[ignore = "needs Firestore's emulator; run by cargo xtask interop cloud"]
 async fn each_record_is_one_document_beside_zombies() {
     let stored = async || numbers("zombies").await;
-    check_sink_exactly_once(&firestore_sink(), &settings("zombies"), numbered(200), stored, testkit::seed())
-        .await;
+    check_sink_exactly_once(
+        &firestore_sink(),
+        &settings("zombies"),
+        numbered(200),
+        stored,
+        testkit::seed(),
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -69,8 +90,19 @@ async fn a_replaced_task_cannot_write_an_old_value() {
     let version = |n: i64| records(n, &[(json!("key"), json!({"n": n}))]);
     let mut zombie = task(&plugin, &settings).await;
     zombie.put(&version(0)).await.unwrap();
-    task(&plugin, &settings).await.put(&version(2)).await.unwrap();
-    assert!(zombie.put(&version(1)).await.unwrap_err().to_string().contains("another task writes orders-0"));
+    task(&plugin, &settings)
+        .await
+        .put(&version(2))
+        .await
+        .unwrap();
+    assert!(
+        zombie
+            .put(&version(1))
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("another task writes orders-0")
+    );
     assert_eq!(numbers("fenced").await, [2]);
 }
 
@@ -92,8 +124,12 @@ async fn keys_stay_in_their_collection_and_only_bad_records_are_rejected() {
         (json!("gone"), json!({"n": 9})),
         (json!("gone"), json!(null)),
     ];
-    let rejected =
-        task(&firestore_sink(), &settings("keys")).await.put(&records(0, &batch)).await.unwrap().rejected;
+    let rejected = task(&firestore_sink(), &settings("keys"))
+        .await
+        .put(&records(0, &batch))
+        .await
+        .unwrap()
+        .rejected;
     let reasons = [
         (3, "`grid`"),
         (4, "`__x__`"),
@@ -103,7 +139,10 @@ async fn keys_stay_in_their_collection_and_only_bad_records_are_rejected() {
         (8, "empty"),
     ];
     assert_rejected(&rejected, &reasons);
-    assert_eq!(Vec::from_iter(documents("keys").await.into_keys()), ["%5F_id__", "7", "a%2Fb%2Fc"]);
+    assert_eq!(
+        Vec::from_iter(documents("keys").await.into_keys()),
+        ["%5F_id__", "7", "a%2Fb%2Fc"]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -112,12 +151,29 @@ async fn an_update_keeps_other_fields() {
     let settings = with(settings("update"), &[("insert.mode", "update")]);
     assert_eq!(findings(&firestore_sink(), &settings).await, "");
     assert!(
-        findings(&firestore_sink(), &with(settings.clone(), &[("collection", "a/b")]))
-            .await
-            .starts_with("collection is `a/b`")
+        findings(
+            &firestore_sink(),
+            &with(settings.clone(), &[("collection", "a/b")])
+        )
+        .await
+        .starts_with("collection is `a/b`")
     );
-    let batch = records(0, &[(json!("k"), json!({"a.b": 1, "`": 1})), (json!("k"), json!({"a.b": 2}))]);
-    assert_rejected(&task(&firestore_sink(), &settings).await.put(&batch).await.unwrap().rejected, &[]);
+    let batch = records(
+        0,
+        &[
+            (json!("k"), json!({"a.b": 1, "`": 1})),
+            (json!("k"), json!({"a.b": 2})),
+        ],
+    );
+    assert_rejected(
+        &task(&firestore_sink(), &settings)
+            .await
+            .put(&batch)
+            .await
+            .unwrap()
+            .rejected,
+        &[],
+    );
     assert_eq!(
         documents("update").await["k"],
         json!({"a.b": {"integerValue": "2"}, "`": {"integerValue": "1"}})
@@ -135,7 +191,10 @@ async fn googles_library_reads_every_type() {
         ("price", Value::Decimal(Box::new(Decimal::new(1250, 2)))),
         ("day", Value::Date(19_844)),
         ("at", Value::Timestamp(1_714_564_800_123)),
-        ("image", Value::from(Some(bytes::Bytes::from_static(&[0, 255])))),
+        (
+            "image",
+            Value::from(Some(bytes::Bytes::from_static(&[0, 255]))),
+        ),
         (
             "lines",
             Value::array([
@@ -146,7 +205,12 @@ async fn googles_library_reads_every_type() {
         ),
     ]));
     assert_rejected(
-        &task(&firestore_sink(), &settings("types")).await.put(&batch).await.unwrap().rejected,
+        &task(&firestore_sink(), &settings("types"))
+            .await
+            .put(&batch)
+            .await
+            .unwrap()
+            .rejected,
         &[],
     );
     let expected = json!({"k": {
@@ -159,7 +223,10 @@ async fn googles_library_reads_every_type() {
         "image": r"b'\x00\xff'",
         "lines": "[{'town': 'Zürich 🏔'}, True, 1e-07]",
     }});
-    assert_eq!(read_with_google(&["firestore", &host(), "types"]).await, expected);
+    assert_eq!(
+        read_with_google(&["firestore", &host(), "types"]).await,
+        expected
+    );
 }
 
 struct Project {
@@ -169,7 +236,10 @@ struct Project {
 
 impl System for Project {
     fn settings(&self) -> Settings {
-        with(settings(&self.name), &[("firestore.url", &format!("http://{}", self.relay.address()))])
+        with(
+            settings(&self.name),
+            &[("firestore.url", &format!("http://{}", self.relay.address()))],
+        )
     }
 
     /// The emulator goes back to the empty database.
@@ -179,9 +249,14 @@ impl System for Project {
         if disruption == Disruption::Silence {
             self.relay.silence_all_connections();
         } else if matches!(disruption, Disruption::Restore | Disruption::Recreate) {
-            let path = format!("/emulator/v1/projects/{}/databases/(default)/documents", self.name);
-            let response =
-                Client::new().request(Method::DELETE, &Url::parse(&url()).unwrap(), &path).send().await;
+            let path = format!(
+                "/emulator/v1/projects/{}/databases/(default)/documents",
+                self.name
+            );
+            let response = Client::new()
+                .request(Method::DELETE, &Url::parse(&url()).unwrap(), &path)
+                .send()
+                .await;
             assert!(response.unwrap().status.is_success());
         }
     }
@@ -193,7 +268,11 @@ impl SinkSystem for Project {
     }
 
     async fn stored(&mut self) -> Vec<u64> {
-        numbers(&self.name).await.into_iter().map(i64::unsigned_abs).collect()
+        numbers(&self.name)
+            .await
+            .into_iter()
+            .map(i64::unsigned_abs)
+            .collect()
     }
 }
 
@@ -210,8 +289,14 @@ async fn all_new_records_are_written_after_a_disruption() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Firestore's emulator; run by cargo xtask interop cloud"]
 async fn a_database_that_has_gone_back_is_a_warning() {
-    let mut project = Project { name: "back".to_owned(), relay: Relay::start(host().parse().unwrap()).await };
-    let (settings, batch) = (project.settings(), records(0, &[(json!("k"), json!({"n": 1}))]));
+    let mut project = Project {
+        name: "back".to_owned(),
+        relay: Relay::start(host().parse().unwrap()).await,
+    };
+    let (settings, batch) = (
+        project.settings(),
+        records(0, &[(json!("k"), json!({"n": 1}))]),
+    );
     let resume = async |task: &mut dyn SinkTask| {
         let mut committed = CommittedPosition::default();
         committed.bookmark = task.bookmark(&partition());

@@ -6,7 +6,8 @@ use connect::{
     catalogue::TaskPlugin,
     config_def::Settings,
     conformance::{
-        Disruption, Moment, Outcome, Relay, SourceSystem, System, check_source, check_source_disruption,
+        Disruption, Moment, Outcome, Relay, SourceSystem, System, check_source,
+        check_source_disruption,
     },
     record::Record,
 };
@@ -17,7 +18,12 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-const MODES: [&str; 4] = ["SIMPLE_INCREMENTING", "CHAINING", "CURSOR_PAGINATION", "PAGE_NUMBER"];
+const MODES: [&str; 4] = [
+    "SIMPLE_INCREMENTING",
+    "CHAINING",
+    "CURSOR_PAGINATION",
+    "PAGE_NUMBER",
+];
 
 #[derive(Default)]
 struct Feed {
@@ -35,13 +41,34 @@ fn respond(feed: &mut Feed, call: &Call) -> Answer {
         feed.outage = feed.outage.saturating_sub(1);
         return (StatusCode::SERVICE_UNAVAILABLE, String::new());
     }
-    let after: usize = call.query.get("after").unwrap_or(&call.body).parse().unwrap_or(0);
-    let after = if call.path == "/PAGE_NUMBER" { after * 3 } else { after };
-    let items: Vec<_> =
-        (1..).zip(&feed.numbers).skip(after).take(3).map(|(id, n)| json!({ "id": id, "n": n })).collect();
+    let after: usize = call
+        .query
+        .get("after")
+        .unwrap_or(&call.body)
+        .parse()
+        .unwrap_or(0);
+    let after = if call.path == "/PAGE_NUMBER" {
+        after * 3
+    } else {
+        after
+    };
+    let items: Vec<_> = (1..)
+        .zip(&feed.numbers)
+        .skip(after)
+        .take(3)
+        .map(|(id, n)| json!({ "id": id, "n": n }))
+        .collect();
     let next = Some(after + 3).filter(|next| *next < feed.numbers.len());
-    let link = next.map(|next| format!("http://{}/?after={next}", call.headers["host"].to_str().unwrap()));
-    (StatusCode::OK, json!({ "items": items, "next": next, "link": link }).to_string())
+    let link = next.map(|next| {
+        format!(
+            "http://{}/?after={next}",
+            call.headers["host"].to_str().unwrap()
+        )
+    });
+    (
+        StatusCode::OK,
+        json!({ "items": items, "next": next, "link": link }).to_string(),
+    )
 }
 
 struct Service {
@@ -98,8 +125,16 @@ impl SourceSystem for Service {
 #[tokio::test]
 async fn dropped_tasks_resume_in_all_modes() {
     let no_query = ("http.request.parameters", "");
-    let in_body = [no_query, ("http.request.method", "POST"), ("http.request.body", "${offset}")];
-    let by_link = [no_query, ("http.initial.offset", ""), ("http.next.page.json.pointer", "/link")];
+    let in_body = [
+        no_query,
+        ("http.request.method", "POST"),
+        ("http.request.body", "${offset}"),
+    ];
+    let by_link = [
+        no_query,
+        ("http.initial.offset", ""),
+        ("http.next.page.json.pointer", "/link"),
+    ];
     for (mode, more) in [
         (MODES[1], &in_body[..]),
         (MODES[2], &by_link[..]),
@@ -116,13 +151,20 @@ async fn dropped_tasks_resume_in_all_modes() {
 #[tokio::test]
 async fn another_history_is_a_loss_and_an_outage_is_none() {
     for mode in MODES {
-        for disruption in
-            [Disruption::Restore, Disruption::Recreate, Disruption::OtherCluster, Disruption::Silence]
-        {
+        for disruption in [
+            Disruption::Restore,
+            Disruption::Recreate,
+            Disruption::OtherCluster,
+            Disruption::Silence,
+        ] {
             for moment in [Moment::Running, Moment::Stopped] {
-                let outcome =
-                    check_source_disruption(&source(), &mut Service::start(mode).await, disruption, moment)
-                        .await;
+                let outcome = check_source_disruption(
+                    &source(),
+                    &mut Service::start(mode).await,
+                    disruption,
+                    moment,
+                )
+                .await;
                 let is_right = match disruption {
                     Disruption::Silence => outcome == Outcome::Complete,
                     _ => matches!(outcome, Outcome::Loss(_)),
@@ -135,7 +177,10 @@ async fn another_history_is_a_loss_and_an_outage_is_none() {
 
 #[tokio::test]
 async fn validation_names_what_is_wrong() {
-    let (mut service, second) = (Service::start(MODES[1]).await, Service::start(MODES[1]).await);
+    let (mut service, second) = (
+        Service::start(MODES[1]).await,
+        Service::start(MODES[1]).await,
+    );
     let other = second.settings();
     service.write(0..1).await;
     assert_eq!(findings(&source(), &service.settings()).await, "");
@@ -147,12 +192,21 @@ async fn validation_names_what_is_wrong() {
     for (more, part) in [
         (&foreign_link[..], "another server"),
         (&[("bearer.token", "wrong")][..], "401"),
-        (&[("mainstem.response.max.bytes", "9")][..], "mainstem.response.max.bytes"),
+        (
+            &[("mainstem.response.max.bytes", "9")][..],
+            "mainstem.response.max.bytes",
+        ),
         (&[("https.ssl.enabled", "true")][..], "https://"),
         (&[("auth.type", "NONE")][..], "bearer.token is set"),
         (&[("http.offset.json.pointer", "id")][..], "JSON Pointer"),
-        (&[("http.offset.json.pointer", "/absent")][..], "does not have"),
-        (&[("topic.name.pattern", "${entityName}")][..], "entity.names"),
+        (
+            &[("http.offset.json.pointer", "/absent")][..],
+            "does not have",
+        ),
+        (
+            &[("topic.name.pattern", "${entityName}")][..],
+            "entity.names",
+        ),
     ] {
         let found = findings(&source(), &with(service.settings(), more)).await;
         assert!(found.contains(part), "{more:?}: {found}");
@@ -163,10 +217,18 @@ async fn validation_names_what_is_wrong() {
 async fn a_failing_entity_does_not_hold_up_the_others() {
     let mut service = Service::start(MODES[0]).await;
     service.write(0..1).await;
-    let more =
-        [("entity.names", "broken,sound"), ("http.request.parameters", "after=${offset}&${entityName}=1")];
-    let TaskPlugin::Source(create) = source().task else { panic!("it is a source") };
-    let config = source().connector.definition.parse(&with(service.settings(), &more)).unwrap();
+    let more = [
+        ("entity.names", "broken,sound"),
+        ("http.request.parameters", "after=${offset}&${entityName}=1"),
+    ];
+    let TaskPlugin::Source(create) = source().task else {
+        panic!("it is a source")
+    };
+    let config = source()
+        .connector
+        .definition
+        .parse(&with(service.settings(), &more))
+        .unwrap();
     let (mut task, room) = (create(&config).unwrap(), client::ByteCount::mib(1));
     assert!(task.poll(room).await.unwrap_err().is_retriable());
     assert_eq!(task.poll(room).await.unwrap().len(), 1);

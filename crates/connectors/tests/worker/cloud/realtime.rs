@@ -11,9 +11,17 @@ use serde_json::{Value, json};
 #[ignore = "needs openssl; run by cargo xtask interop cloud"]
 async fn a_record_that_comes_again_is_not_pushed_twice() {
     let (server, settings) = realtime_server::start().await;
-    let (settings, stored) =
-        (with(settings, &[("insert.mode", "push")]), async || server.lock().unwrap().numbers());
-    check_sink_exactly_once(&realtime_sink(), &settings, numbered(1000), stored, testkit::seed()).await;
+    let (settings, stored) = (with(settings, &[("insert.mode", "push")]), async || {
+        server.lock().unwrap().numbers()
+    });
+    check_sink_exactly_once(
+        &realtime_sink(),
+        &settings,
+        numbered(1000),
+        stored,
+        testkit::seed(),
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,10 +47,16 @@ async fn a_batch_has_the_effect_of_its_records_one_by_one() {
             }
             results.push(server.lock().unwrap().root["shop"]["orders"].clone());
         }
-        assert!(results.iter().all(|result| *result == results[0]), "{mode}: {results:?}");
+        assert!(
+            results.iter().all(|result| *result == results[0]),
+            "{mode}: {results:?}"
+        );
         match mode {
             "set" => {
-                assert_eq!(results[0], json!({"a%2Eb%2Fc": {"y": "9007199254740993"}, "again": {"y": 2}}));
+                assert_eq!(
+                    results[0],
+                    json!({"a%2Eb%2Fc": {"y": "9007199254740993"}, "again": {"y": 2}})
+                );
             }
             "update" => assert_eq!(
                 results[0],
@@ -67,7 +81,10 @@ async fn only_bad_records_are_rejected() {
         (json!("e"), json!({"n": 5})),
     ];
     let (batch, mut task) = (records(0, &batch), task(&realtime_sink(), &settings).await);
-    for status in [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE] {
+    for status in [
+        StatusCode::TOO_MANY_REQUESTS,
+        StatusCode::SERVICE_UNAVAILABLE,
+    ] {
         server.lock().unwrap().outage = Some(status);
         assert!(task.put(&batch).await.unwrap_err().is_retriable());
     }
@@ -76,7 +93,12 @@ async fn only_bad_records_are_rejected() {
         let rejected = task.put(&batch).await.unwrap().rejected;
         assert_rejected(
             &rejected,
-            &[(1, "`unit.price`"), (2, "769 bytes"), (3, "32 levels"), (4, "Invalid data")],
+            &[
+                (1, "`unit.price`"),
+                (2, "769 bytes"),
+                (3, "32 levels"),
+                (4, "Invalid data"),
+            ],
         );
         let mut server = server.lock().unwrap();
         assert_eq!((server.numbers(), server.logins), (vec![0, 5], logins));
@@ -91,10 +113,23 @@ async fn mistakes_name_their_setting() {
     let (server, settings) = realtime_server::start().await;
     let address = server.lock().unwrap().address.clone();
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, format!("\u{feff}{}\r\n", credentials(&address, &KEYS.private))).unwrap();
-    let check = async |more: &[(&str, &str)]| findings(&realtime_sink(), &with(settings.clone(), more)).await;
+    std::fs::write(
+        &file,
+        format!("\u{feff}{}\r\n", credentials(&address, &KEYS.private)),
+    )
+    .unwrap();
+    let check = async |more: &[(&str, &str)]| {
+        findings(&realtime_sink(), &with(settings.clone(), more)).await
+    };
     assert_eq!(
-        check(&[(JSON, ""), ("gcp.firebase.credentials.path", file.path().to_str().unwrap())]).await,
+        check(&[
+            (JSON, ""),
+            (
+                "gcp.firebase.credentials.path",
+                file.path().to_str().unwrap()
+            )
+        ])
+        .await,
         ""
     );
     assert!(
@@ -102,12 +137,27 @@ async fn mistakes_name_their_setting() {
             .await
             .contains("that Google refuses: 400 invalid_grant")
     );
-    assert!(check(&[(JSON, "{}")]).await.contains("has no `private_key`"));
+    assert!(
+        check(&[(JSON, "{}")])
+            .await
+            .contains("has no `private_key`")
+    );
 
-    let wrong = [("gcp.firebase.database.reference", &*format!("http://{address}/shop?ns=other"))];
-    assert!(check(&wrong).await.starts_with("gcp.firebase.database.reference"));
+    let wrong = [(
+        "gcp.firebase.database.reference",
+        &*format!("http://{address}/shop?ns=other"),
+    )];
+    assert!(
+        check(&wrong)
+            .await
+            .starts_with("gcp.firebase.database.reference")
+    );
     let mut task = task(&realtime_sink(), &with(settings, &wrong)).await;
-    assert!(task.put(&records(0, &[(json!("a"), json!(1))])).await.is_err());
+    assert!(
+        task.put(&records(0, &[(json!("a"), json!(1))]))
+            .await
+            .is_err()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -120,6 +170,10 @@ async fn googles_library_sends_and_reads_the_same() {
         .await
         .unwrap();
     let address = server.lock().unwrap().address.clone();
-    let read = read_with_google(&["realtime", &address, &credentials(&address, &KEYS.private)]).await;
-    assert_eq!(read, json!({"orders": {"ours": {"n": 1}, "theirs": {"n": 2}}}));
+    let read =
+        read_with_google(&["realtime", &address, &credentials(&address, &KEYS.private)]).await;
+    assert_eq!(
+        read,
+        json!({"orders": {"ours": {"n": 1}, "theirs": {"n": 2}}})
+    );
 }

@@ -22,8 +22,14 @@ pub(super) async fn start() -> (Arc<Mutex<Database>>, Settings) {
     let server = Arc::new(Mutex::new(Database::default()));
     let address = support::serve(&server, Database::answer).await;
     let settings = [
-        ("gcp.firebase.database.reference", &*format!("http://{address}/shop?ns=demo")),
-        ("gcp.firebase.credentials.json", &credentials(&address, &KEYS.private)),
+        (
+            "gcp.firebase.database.reference",
+            &*format!("http://{address}/shop?ns=demo"),
+        ),
+        (
+            "gcp.firebase.credentials.json",
+            &credentials(&address, &KEYS.private),
+        ),
     ];
     server.lock().unwrap().address = address;
     (server, support::with(Settings::new(), &settings))
@@ -46,15 +52,18 @@ impl Database {
             return error(status, "try later");
         }
         if call.path == "/token" {
-            let claims =
-                support::verified_claims(&support::form(&call.body)["assertion"]).unwrap_or_default();
+            let claims = support::verified_claims(&support::form(&call.body)["assertion"])
+                .unwrap_or_default();
             if claims["iss"] != "sink@demo.invalid"
                 || claims["aud"] != format!("http://{}/token", self.address)
             {
                 return error(StatusCode::BAD_REQUEST, "invalid_grant");
             }
             self.logins += 1;
-            return (StatusCode::OK, json!({"access_token": token, "expires_in": 3599}).to_string());
+            return (
+                StatusCode::OK,
+                json!({"access_token": token, "expires_in": 3599}).to_string(),
+            );
         }
         if ![token.as_str(), "owner"].contains(&call.bearer()) {
             return error(StatusCode::UNAUTHORIZED, "Unauthorized request.");
@@ -67,33 +76,55 @@ impl Database {
             return error(StatusCode::BAD_REQUEST, "no such database");
         };
         if call.method == "GET" {
-            return (StatusCode::OK, self.root.pointer(base).unwrap_or(&Value::Null).to_string());
+            return (
+                StatusCode::OK,
+                self.root.pointer(base).unwrap_or(&Value::Null).to_string(),
+            );
         }
-        assert_eq!((call.method.as_str(), call.query["print"].as_str()), ("PATCH", "silent"));
+        assert_eq!(
+            (call.method.as_str(), call.query["print"].as_str()),
+            ("PATCH", "silent")
+        );
         let update: serde_json::Map<String, Value> = serde_json::from_str(&call.body).unwrap();
-        let has_ancestor =
-            |path: &String| path.match_indices('/').any(|(end, _)| update.contains_key(&path[..end]));
+        let has_ancestor = |path: &String| {
+            path.match_indices('/')
+                .any(|(end, _)| update.contains_key(&path[..end]))
+        };
         // The text `refuse me` stands for a rule that the connector does not know.
-        if update.keys().any(|path| has_ancestor(path) || path.contains(['.', '$', '#', '[', ']']))
+        if update
+            .keys()
+            .any(|path| has_ancestor(path) || path.contains(['.', '$', '#', '[', ']']))
             || call.body.contains("refuse me")
         {
             return error(StatusCode::BAD_REQUEST, "Invalid data");
         }
         for (path, value) in update {
-            set(&mut self.root, &format!("{base}/{path}").split('/').skip(1).collect::<Vec<_>>(), value);
+            set(
+                &mut self.root,
+                &format!("{base}/{path}")
+                    .split('/')
+                    .skip(1)
+                    .collect::<Vec<_>>(),
+                value,
+            );
         }
         (StatusCode::NO_CONTENT, String::new())
     }
 
     /// Returns the field `n` of each node below `/shop/orders`.
     pub(super) fn numbers(&self) -> Vec<i64> {
-        let nodes = self.root["shop"]["orders"].as_object().into_iter().flatten();
+        let nodes = self.root["shop"]["orders"]
+            .as_object()
+            .into_iter()
+            .flatten();
         nodes.map(|(_, node)| node["n"].as_i64().unwrap()).collect()
     }
 }
 
 fn set(node: &mut Value, path: &[&str], value: Value) {
-    let [name, rest @ ..] = path else { return *node = value };
+    let [name, rest @ ..] = path else {
+        return *node = value;
+    };
     if !node.is_object() {
         *node = json!({});
     }

@@ -15,22 +15,41 @@ use std::sync::{Arc, Mutex};
 
 /// Keeps `OPERATION INDEX ID` of each action.
 fn answer(actions: &mut Vec<String>, call: &Call) -> Answer {
-    let lines = call.body.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let lines = call
+        .body
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap());
     let mut items = Vec::new();
-    for (operation, target) in lines.filter_map(|line| line.as_object()?.clone().into_iter().next()) {
+    for (operation, target) in lines.filter_map(|line| line.as_object()?.clone().into_iter().next())
+    {
         if let Some(index) = target["_index"].as_str() {
-            actions.push(format!("{operation} {index} {}", target["_id"].as_str().unwrap_or("-")));
+            actions.push(format!(
+                "{operation} {index} {}",
+                target["_id"].as_str().unwrap_or("-")
+            ));
             items.push(json!({operation: {"status": 200}}));
         }
     }
     (StatusCode::OK, json!({"items": items}).to_string())
 }
 
-async fn actions(plugin: &ConnectorPlugin, more: &[(&str, &str)], records: &[SinkRecord]) -> Vec<String> {
+async fn actions(
+    plugin: &ConnectorPlugin,
+    more: &[(&str, &str)],
+    records: &[SinkRecord],
+) -> Vec<String> {
     let actions = Arc::new(Mutex::new(Vec::new()));
     let url = format!("http://{}", support::serve(&actions, answer).await);
     let settings = with(with(Settings::new(), more), &[("connection.url", &url)]);
-    assert_rejected(&task(plugin, &settings).await.put(records).await.unwrap().rejected, &[]);
+    assert_rejected(
+        &task(plugin, &settings)
+            .await
+            .put(records)
+            .await
+            .unwrap()
+            .rejected,
+        &[],
+    );
     actions.lock().unwrap().clone()
 }
 
@@ -38,9 +57,17 @@ async fn actions(plugin: &ConnectorPlugin, more: &[(&str, &str)], records: &[Sin
 async fn topics_that_are_routed_to_one_index_share_no_ids() {
     let mut records = records(5, &[(json!(null), json!({"n": 1}))]);
     records[0].record.topic = "all".into();
-    for (topics, expected) in [("orders", "index all all+0+5"), ("orders,returns", "index all orders+0+5")] {
+    for (topics, expected) in [
+        ("orders", "index all all+0+5"),
+        ("orders,returns", "index all orders+0+5"),
+    ] {
         assert_eq!(
-            actions(&sink(), &[("key.ignore", "true"), ("topics", topics)], &records).await,
+            actions(
+                &sink(),
+                &[("key.ignore", "true"), ("topics", topics)],
+                &records
+            )
+            .await,
             [expected]
         );
     }
@@ -57,10 +84,22 @@ async fn a_tombstone_without_a_key_deletes_nothing() {
 
 #[tokio::test]
 async fn the_settings_of_aiven_choose_ids_and_indexes() {
-    let records = records(0, &[(json!("a"), json!({"n": 1})), (json!("a"), json!(null))]);
+    let records = records(
+        0,
+        &[(json!("a"), json!({"n": 1})), (json!("a"), json!(null))],
+    );
     for (more, expected) in [
-        ([("key.ignore", "true"), ("key.ignore.id.strategy", "record.key")], "index orders a"),
-        ([("key.ignore", "true"), ("key.ignore.id.strategy", "none")], "index orders -"),
+        (
+            [
+                ("key.ignore", "true"),
+                ("key.ignore.id.strategy", "record.key"),
+            ],
+            "index orders a",
+        ),
+        (
+            [("key.ignore", "true"), ("key.ignore.id.strategy", "none")],
+            "index orders -",
+        ),
         (
             [
                 ("existing.resource.type", "index_alias"),
@@ -69,7 +108,10 @@ async fn the_settings_of_aiven_choose_ids_and_indexes() {
             "index live a",
         ),
     ] {
-        assert_eq!(actions(&opensearch_sink(), &more, &records).await, [expected]);
+        assert_eq!(
+            actions(&opensearch_sink(), &more, &records).await,
+            [expected]
+        );
     }
     assert!(
         opensearch_sink()
@@ -88,9 +130,13 @@ async fn versions_of_an_earlier_topic_are_a_loss_and_then_give_way() {
         task.accept_losses(accepted);
         task.identify_topic(
             "orders",
-            &TopicIdentity { cluster_id: None, topic_id: Some(topic_id.to_owned()) },
+            &TopicIdentity {
+                cluster_id: None,
+                topic_id: Some(topic_id.to_owned()),
+            },
         );
-        task.put(&records(offset, &[(json!("a"), json!({"n": offset}))])).await
+        task.put(&records(offset, &[(json!("a"), json!({"n": offset}))]))
+            .await
     };
     let mut accepted = AcceptedLosses::default();
     write("old", 9, &accepted).await.unwrap();
@@ -106,28 +152,46 @@ async fn skipped_documents_and_placeholders_leave_a_trace() {
     let batch = records(
         0,
         &[
-            (json!("a"), json!({"n": 1, "text": "__debezium_unavailable_value"})),
+            (
+                json!("a"),
+                json!({"n": 1, "text": "__debezium_unavailable_value"}),
+            ),
             (json!("b"), json!({"n": "two"})),
         ],
     );
-    let mut inserts =
-        task(&sink(), &Index::start(&[("behavior.on.malformed.documents", "warn")]).await.1).await;
+    let mut inserts = task(
+        &sink(),
+        &Index::start(&[("behavior.on.malformed.documents", "warn")])
+            .await
+            .1,
+    )
+    .await;
     inserts.put(&batch).await.unwrap();
     assert_eq!(inserts.progress().dropped_records, 1);
     assert!(inserts.progress().warnings[0].contains("`text`"));
     let (index, settings) = Index::start(&[("write.method", "upsert")]).await;
     task(&sink(), &settings).await.put(&batch).await.unwrap();
-    assert_eq!(index.lock().unwrap().documents["a"].1["doc"], json!({"n": 1}));
+    assert_eq!(
+        index.lock().unwrap().documents["a"].1["doc"],
+        json!({"n": 1})
+    );
 }
 
 #[tokio::test]
 async fn versions_of_a_lost_log_end_are_a_loss_and_then_give_way() {
     let (index, settings) = Index::start(&[]).await;
     let write = async |offset, is_truncated, accepted: &AcceptedLosses| {
-        let (mut task, mut committed) = (task(&sink(), &settings).await, CommittedPosition::default());
+        let (mut task, mut committed) =
+            (task(&sink(), &settings).await, CommittedPosition::default());
         committed.is_truncated = is_truncated;
         task.accept_losses(accepted);
-        task.identify_topic("orders", &TopicIdentity { cluster_id: None, topic_id: Some("id".to_owned()) });
+        task.identify_topic(
+            "orders",
+            &TopicIdentity {
+                cluster_id: None,
+                topic_id: Some("id".to_owned()),
+            },
+        );
         task.restore(&partition(), &committed);
         task.put(&records(offset, &[(json!("a"), json!({"n": offset}))]))
             .await
@@ -156,10 +220,13 @@ async fn an_index_that_was_created_again_or_restored_is_a_warning() {
         index.lock().unwrap().settings = uuids.clone();
         let mut task = task(&sink(), &settings).await;
         task.restore(&partition(), &committed);
-        task.put(&records(committed.offset, &[(json!("a"), json!({"n": 1}))])).await.unwrap();
+        task.put(&records(committed.offset, &[(json!("a"), json!({"n": 1}))]))
+            .await
+            .unwrap();
         assert_eq!(task.progress().warnings.len(), warnings, "{uuids}");
         assert_eq!(task.call_again_at().is_none(), uuids.is_null());
-        (committed.offset, committed.bookmark) = (committed.offset + 1, task.bookmark(&partition()));
+        (committed.offset, committed.bookmark) =
+            (committed.offset + 1, task.bookmark(&partition()));
     }
 }
 
@@ -167,22 +234,39 @@ async fn an_index_that_was_created_again_or_restored_is_a_warning() {
 async fn a_passing_failure_leaves_no_warning_and_hides_no_restore() {
     let answer: fn(&mut StatusCode, &Call) -> Answer = |status, _| {
         let settings = json!({"orders": {"settings": {"index": {"uuid": "new"}}}});
-        (*status, if status.is_success() { settings.to_string() } else { String::new() })
+        (
+            *status,
+            if status.is_success() {
+                settings.to_string()
+            } else {
+                String::new()
+            },
+        )
     };
-    for failure in [StatusCode::TOO_MANY_REQUESTS, StatusCode::BAD_GATEWAY, StatusCode::FORBIDDEN] {
+    for failure in [
+        StatusCode::TOO_MANY_REQUESTS,
+        StatusCode::BAD_GATEWAY,
+        StatusCode::FORBIDDEN,
+    ] {
         let status = Arc::new(Mutex::new(failure));
         let url = format!("http://{}", support::serve(&status, answer).await);
         let mut task = task(&sink(), &with(Settings::new(), &[("connection.url", &url)])).await;
         let mut committed = CommittedPosition::default();
         committed.bookmark = Some("old: orders".to_owned());
         task.restore(&partition(), &committed);
-        assert_eq!(task.put(&[]).await.is_ok(), failure == StatusCode::FORBIDDEN);
+        assert_eq!(
+            task.put(&[]).await.is_ok(),
+            failure == StatusCode::FORBIDDEN
+        );
         *status.lock().unwrap() = StatusCode::OK;
         // Another topic of the index makes its check due.
         committed.bookmark = Some("new: orders".to_owned());
         task.restore(&client::TopicPartition::new("returns", 0), &committed);
         task.put(&[]).await.unwrap();
         let warnings = task.progress().warnings;
-        assert!(matches!(&warnings[..], [only] if only.contains("deleted or restored")), "{warnings:?}");
+        assert!(
+            matches!(&warnings[..], [only] if only.contains("deleted or restored")),
+            "{warnings:?}"
+        );
     }
 }

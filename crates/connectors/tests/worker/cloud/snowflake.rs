@@ -45,20 +45,29 @@ async fn rows_have_columns_or_content() {
         ("price", Value::Decimal(Box::new(Decimal::new(1250, 2)))),
         ("day", Value::Date(19_844)),
         ("at", Value::Timestamp(253_402_300_799_000)),
-        ("image", Value::from(Some(bytes::Bytes::from_static(&[0, 255])))),
+        (
+            "image",
+            Value::from(Some(bytes::Bytes::from_static(&[0, 255]))),
+        ),
     ]));
-    batch[0].record.headers.push(Header { key: "tries".into(), value: Data::schemaless(Value::Int32(3)) });
+    batch[0].record.headers.push(Header {
+        key: "tries".into(),
+        value: Data::schemaless(Value::Int32(3)),
+    });
     let classic = with(
         settings.clone(),
-        &[("name", "old"), ("snowflake.metadata.all", "false"), ("behavior.on.null.values", "IGNORE")],
+        &[
+            ("name", "old"),
+            ("snowflake.metadata.all", "false"),
+            ("behavior.on.null.values", "IGNORE"),
+        ],
     );
     for (plugin, settings) in [(sink(), settings), (classic_sink(), classic)] {
         let mut task = task(&plugin, &settings).await;
         task.put(&batch).await.unwrap();
         settle(&mut *task).await;
     }
-    let value =
-        json!({"price": 12.5, "day": "2024-05-01", "at": "9999-12-31T23:59:59.000Z", "image": "00ff"});
+    let value = json!({"price": 12.5, "day": "2024-05-01", "at": "9999-12-31T23:59:59.000Z", "image": "00ff"});
     let mut row = value.clone();
     row["RECORD_METADATA"] = json!({"topic": "orders", "partition": 0, "offset": 7, "CreateTime": 1_700_000_000_000_i64, "key": "k", "headers": {"tries": "3"}});
     let server = server.lock().unwrap();
@@ -68,7 +77,10 @@ async fn rows_have_columns_or_content() {
     assert_eq!(server.tables["orders"][0], row);
     assert_eq!(server.tables["orders"][1]["RECORD_METADATA"]["key"], 1);
     assert_eq!(server.tables["ORDERS"], [json!({"RECORD_CONTENT": value})]);
-    assert!(server.statements[1].contains(r#""ORDERS" (RECORD_METADATA variant, RECORD_CONTENT variant)"#));
+    assert!(
+        server.statements[1]
+            .contains(r#""ORDERS" (RECORD_METADATA variant, RECORD_CONTENT variant)"#)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -76,15 +88,35 @@ async fn rows_have_columns_or_content() {
 async fn tables_and_pipes_of_the_user_are_used() {
     let (server, settings) = snowflake_server::start().await;
     let settings = with(settings, &[("snowflake.autocreate.table.type", "none")]);
-    let (mut task, batch) = (task(&sink(), &settings).await, records(0, &[(json!(null), json!({"n": 0}))]));
+    let (mut task, batch) = (
+        task(&sink(), &settings).await,
+        records(0, &[(json!(null), json!({"n": 0}))]),
+    );
     assert!(task.wants_exact_numbers());
-    assert!(task.put(&batch).await.unwrap_err().to_string().contains(r#""orders" does not exist"#));
-    server.lock().unwrap().tables.extend(["orders", "MASKED"].map(|name| (name.to_owned(), Vec::new())));
-    server.lock().unwrap().pipes.insert("orders".to_owned(), "MASKED".to_owned());
+    assert!(
+        task.put(&batch)
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains(r#""orders" does not exist"#)
+    );
+    server
+        .lock()
+        .unwrap()
+        .tables
+        .extend(["orders", "MASKED"].map(|name| (name.to_owned(), Vec::new())));
+    server
+        .lock()
+        .unwrap()
+        .pipes
+        .insert("orders".to_owned(), "MASKED".to_owned());
     task.put(&batch).await.unwrap();
     settle(&mut *task).await;
     let server = server.lock().unwrap();
-    assert_eq!(["orders", "MASKED"].map(|name| server.tables[name].len()), [0, 1]);
+    assert_eq!(
+        ["orders", "MASKED"].map(|name| server.tables[name].len()),
+        [0, 1]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -99,13 +131,23 @@ async fn no_row_passes_a_rejected_record_before_the_worker_has_dealt_with_it() {
         json!({"n": 4}),
     ];
     let mut task = task(&sink(), &settings).await;
-    let reply = task.put(&records(0, &values.map(|value| (json!(null), value)))).await.unwrap();
+    let reply = task
+        .put(&records(0, &values.map(|value| (json!(null), value))))
+        .await
+        .unwrap();
     assert_rejected(
         &reply.rejected,
-        &[(1, "HoistField"), (2, "the same column"), (3, "Snowflake takes 4000000")],
+        &[
+            (1, "HoistField"),
+            (2, "the same column"),
+            (3, "Snowflake takes 4000000"),
+        ],
     );
     for durable in [0, 1, 1] {
-        assert_eq!(task.flush().await.unwrap(), Durable::Before([(partition(), durable)].into()));
+        assert_eq!(
+            task.flush().await.unwrap(),
+            Durable::Before([(partition(), durable)].into())
+        );
     }
     assert_eq!(server.lock().unwrap().numbers(), [0]);
     settle(&mut *task).await;
@@ -120,7 +162,10 @@ async fn outages_expired_tokens_and_lost_responses_are_no_bad_records() {
     task.put(&batch(0)).await.unwrap();
     server.lock().unwrap().loses_response = true;
     assert!(task.put(&batch(1)).await.unwrap_err().is_retriable());
-    for status in [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE] {
+    for status in [
+        StatusCode::TOO_MANY_REQUESTS,
+        StatusCode::SERVICE_UNAVAILABLE,
+    ] {
         server.lock().unwrap().outage = Some(status);
         assert!(task.put(&batch(1)).await.unwrap_err().is_retriable());
     }
@@ -128,7 +173,10 @@ async fn outages_expired_tokens_and_lost_responses_are_no_bad_records() {
     assert!(task.put(&batch(1)).await.unwrap().rewind.is_empty());
     server.lock().unwrap().token_generation += 1;
     assert!(task.put(&batch(2)).await.unwrap_err().is_retriable());
-    assert_eq!(task.put(&batch(2)).await.unwrap().rewind, [(partition(), 1)].into());
+    assert_eq!(
+        task.put(&batch(2)).await.unwrap().rewind,
+        [(partition(), 1)].into()
+    );
     task.put(&[batch(1), batch(2)].concat()).await.unwrap();
     settle(&mut *task).await;
     assert_eq!(server.lock().unwrap().numbers(), [0, 1, 2]);
@@ -143,18 +191,46 @@ async fn refused_rows_and_a_topic_that_begins_again_fail_the_task() {
     first.put(&batch).await.unwrap();
     first.flush().await.unwrap();
     let error = first.flush().await.unwrap_err();
-    assert!(!error.is_retriable() && error.to_string().contains("refused 1 rows"), "{error}");
+    assert!(
+        !error.is_retriable() && error.to_string().contains("refused 1 rows"),
+        "{error}"
+    );
 
-    assert!(error.to_string().contains("has no ERROR_LOGGING"), "{error}");
-    assert_eq!(first.flush().await.unwrap_err().loss_id(), error.loss_id(), "no offset passes the row");
+    assert!(
+        error.to_string().contains("has no ERROR_LOGGING"),
+        "{error}"
+    );
+    assert_eq!(
+        first.flush().await.unwrap_err().loss_id(),
+        error.loss_id(),
+        "no offset passes the row"
+    );
     // A task finds the refusal even if its predecessor has told nobody.
-    assert_eq!(task(&sink(), &settings).await.put(&batch).await.unwrap_err().loss_id(), error.loss_id());
+    assert_eq!(
+        task(&sink(), &settings)
+            .await
+            .put(&batch)
+            .await
+            .unwrap_err()
+            .loss_id(),
+        error.loss_id()
+    );
 
     let (mut second, mut accepted) = (task(&sink(), &settings).await, AcceptedLosses::default());
     accepted.insert(error.loss_id().unwrap());
     second.accept_losses(&accepted);
-    assert_eq!(second.put(&batch).await.unwrap().rewind, [(partition(), 1)].into());
-    assert!(second.put(&batch).await.unwrap_err().to_string().contains("created again"));
+    assert_eq!(
+        second.put(&batch).await.unwrap().rewind,
+        [(partition(), 1)].into()
+    );
+    assert!(
+        second
+            .put(&batch)
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("created again")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -163,20 +239,43 @@ async fn keys_work_as_people_paste_them_and_mistakes_name_their_setting() {
     const KEY: &str = "snowflake.private.key";
     const PASSPHRASE: &str = "snowflake.private.key.passphrase";
     let (_server, settings) = snowflake_server::start().await;
-    let bare = |pem: &str| pem.lines().filter(|line| !line.starts_with('-')).collect::<Vec<_>>().join(" ");
-    let check = async |more: &[(&str, &str)]| findings(&sink(), &with(settings.clone(), more)).await;
-    for key in [bare(&KEYS.private), KEYS.private.replace('\n', "\r\n"), KEYS.private.replace('\n', r"\n")] {
-        assert_eq!(check(&[(KEY, &key), ("snowflake.role.name", "writer")]).await, "");
+    let bare = |pem: &str| {
+        pem.lines()
+            .filter(|line| !line.starts_with('-'))
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    let check =
+        async |more: &[(&str, &str)]| findings(&sink(), &with(settings.clone(), more)).await;
+    for key in [
+        bare(&KEYS.private),
+        KEYS.private.replace('\n', "\r\n"),
+        KEYS.private.replace('\n', r"\n"),
+    ] {
+        assert_eq!(
+            check(&[(KEY, &key), ("snowflake.role.name", "writer")]).await,
+            ""
+        );
     }
     for key in [bare(&KEYS.encrypted), KEYS.encrypted.clone()] {
         assert_eq!(check(&[(KEY, &key), (PASSPHRASE, "secret")]).await, "");
         assert!(check(&[(KEY, &key)]).await.contains("passphrase"));
-        assert!(check(&[(KEY, &key), (PASSPHRASE, "wrong")]).await.contains("passphrase"));
+        assert!(
+            check(&[(KEY, &key), (PASSPHRASE, "wrong")])
+                .await
+                .contains("passphrase")
+        );
     }
     assert!(
-        check(&[(KEY, &KEYS.foreign)]).await.starts_with("snowflake.private.key is refused for 127.LOADER")
+        check(&[(KEY, &KEYS.foreign)])
+            .await
+            .starts_with("snowflake.private.key is refused for 127.LOADER")
     );
-    assert!(check(&[("snowflake.schema.name", "other")]).await.starts_with("snowflake.schema.name"));
+    assert!(
+        check(&[("snowflake.schema.name", "other")])
+            .await
+            .starts_with("snowflake.schema.name")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -185,7 +284,10 @@ async fn back_pressure_keeps_the_channel_and_its_rows() {
     let (server, settings) = snowflake_server::start().await;
     let mut task = task(&sink(), &settings).await;
     task.put(&batch(0)).await.unwrap();
-    for (n, status) in [(1, StatusCode::TOO_MANY_REQUESTS), (2, StatusCode::SERVICE_UNAVAILABLE)] {
+    for (n, status) in [
+        (1, StatusCode::TOO_MANY_REQUESTS),
+        (2, StatusCode::SERVICE_UNAVAILABLE),
+    ] {
         server.lock().unwrap().outage = Some(status);
         assert!(task.put(&batch(n)).await.unwrap_err().is_retriable());
         server.lock().unwrap().outage = None;
@@ -205,7 +307,12 @@ async fn a_plain_token_counts_unless_the_log_was_truncated() {
     settle(&mut *first).await;
     server.lock().unwrap().shorten_tokens();
     assert_eq!(
-        task(&sink(), &settings).await.put(&batch(3)).await.unwrap().rewind,
+        task(&sink(), &settings)
+            .await
+            .put(&batch(3))
+            .await
+            .unwrap()
+            .rewind,
         [(partition(), 8)].into()
     );
     let (mut last, mut committed) = (task(&sink(), &settings).await, CommittedPosition::default());
@@ -225,11 +332,18 @@ async fn rows_that_do_not_fit_are_bad_records_on_the_client_side() {
         ["N", "NUMBER(2,0)", "COLUMN", "N"],
         ["B", "BINARY(9)", "COLUMN", "Y"]
     ]);
-    let names = ["name", "enable_schema_evolution", "error_logging"].map(|name| json!({"name": name}));
+    let names =
+        ["name", "enable_schema_evolution", "error_logging"].map(|name| json!({"name": name}));
     let shown = json!({"resultSetMetaData": {"rowType": names}, "data": [["orders", "N", "ON"]]});
-    server.lock().unwrap().results =
-        vec![("describe table", json!({"data": columns})), ("show tables", shown)];
-    server.lock().unwrap().tables.insert("orders".to_owned(), Vec::new());
+    server.lock().unwrap().results = vec![
+        ("describe table", json!({"data": columns})),
+        ("show tables", shown),
+    ];
+    server
+        .lock()
+        .unwrap()
+        .tables
+        .insert("orders".to_owned(), Vec::new());
     let settings = with(settings, &[("snowflake.validation", "client_side")]);
     let values = [
         json!({"n": "two"}),
@@ -239,8 +353,19 @@ async fn rows_that_do_not_fit_are_bad_records_on_the_client_side() {
         json!({"n": 99, "b": "00ff"}),
     ];
     let mut task = task(&sink(), &settings).await;
-    let reply = task.put(&records(0, &values.map(|value| (json!(null), value)))).await.unwrap();
-    assert_rejected(&reply.rejected, &[(0, "`n`"), (1, "NUMBER(2,0)"), (2, "NOT NULL"), (3, "no column X")]);
+    let reply = task
+        .put(&records(0, &values.map(|value| (json!(null), value))))
+        .await
+        .unwrap();
+    assert_rejected(
+        &reply.rejected,
+        &[
+            (0, "`n`"),
+            (1, "NUMBER(2,0)"),
+            (2, "NOT NULL"),
+            (3, "no column X"),
+        ],
+    );
     settle(&mut *task).await;
     assert!(task.progress().warnings.is_empty());
     assert_eq!(server.lock().unwrap().tables["orders"][0]["b"], "AP8=");
@@ -253,28 +378,57 @@ async fn a_new_channel_goes_on_behind_the_classic_one() {
     let (server, settings) = snowflake_server::start().await;
     let put = async |mode, result: &str| {
         server.lock().unwrap().results = vec![(CALL, json!({"data": [[result]]}))];
-        task(&sink(), &with(settings.clone(), &[("snowflake.streaming.classic.offset.migration", mode)]))
-            .await
-            .put(&batch(0))
-            .await
+        task(
+            &sink(),
+            &with(
+                settings.clone(),
+                &[("snowflake.streaming.classic.offset.migration", mode)],
+            ),
+        )
+        .await
+        .put(&batch(0))
+        .await
     };
-    let (missing, found) =
-        (r#"{"ssv1_channel_found":false}"#, r#"{"ssv1_channel_found":true,"migrated_offset":41}"#);
-    assert!(put("strict", missing).await.unwrap_err().to_string().contains("no classic channel ORDERS_0"));
+    let (missing, found) = (
+        r#"{"ssv1_channel_found":false}"#,
+        r#"{"ssv1_channel_found":true,"migrated_offset":41}"#,
+    );
+    assert!(
+        put("strict", missing)
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("no classic channel ORDERS_0")
+    );
     assert!(put("best_effort", missing).await.unwrap().rewind.is_empty());
-    assert_eq!(put("strict", found).await.unwrap().rewind, [(partition(), 42)].into());
+    assert_eq!(
+        put("strict", found).await.unwrap().rewind,
+        [(partition(), 42)].into()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs openssl; run by cargo xtask interop cloud"]
 async fn the_next_task_names_the_record_behind_which_it_goes_on() {
     let (_server, settings) = snowflake_server::start().await;
-    let fingerprints = [Fingerprint { offset: 6, checksum: 1 }, Fingerprint { offset: 7, checksum: 2 }];
+    let fingerprints = [
+        Fingerprint {
+            offset: 6,
+            checksum: 1,
+        },
+        Fingerprint {
+            offset: 7,
+            checksum: 2,
+        },
+    ];
     let mut first = task(&sink(), &settings).await;
     first.identify_records(&mut fingerprints.into_iter());
     first.put(&[batch(6), batch(7)].concat()).await.unwrap();
     settle(&mut *first).await;
     let mut second = task(&sink(), &settings).await;
-    assert_eq!(second.put(&batch(3)).await.unwrap().rewind, [(partition(), 8)].into());
+    assert_eq!(
+        second.put(&batch(3)).await.unwrap().rewind,
+        [(partition(), 8)].into()
+    );
     assert_eq!(second.last_written(&partition()), Some(fingerprints[1]));
 }

@@ -60,12 +60,17 @@ pub(super) async fn start() -> (Arc<Mutex<Snowflake>>, Settings) {
 /// Returns the name that a part of a path stands for.
 fn resolve(part: &str) -> String {
     let name = web::percent_decode(part);
-    let quoted = name.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    let quoted = name
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'));
     quoted.map_or_else(|| name.to_uppercase(), |name| name.replace(r#""""#, "\""))
 }
 
 fn error(status: u16, code: &str) -> Answer {
-    (StatusCode::from_u16(status).unwrap(), json!({"code": code, "message": code}).to_string())
+    (
+        StatusCode::from_u16(status).unwrap(),
+        json!({"code": code, "message": code}).to_string(),
+    )
 }
 
 impl Snowflake {
@@ -75,7 +80,11 @@ impl Snowflake {
         }
         let token = format!("scoped-{}", self.token_generation);
         let is_streaming = call.path.contains("/databases/");
-        if !(if is_streaming { call.bearer() == token } else { self.is_signed(call.bearer()) }) {
+        if !(if is_streaming {
+            call.bearer() == token
+        } else {
+            self.is_signed(call.bearer())
+        }) {
             return error(401, "the token is invalid");
         }
         match call.path.as_str() {
@@ -83,31 +92,49 @@ impl Snowflake {
             "/oauth/token" if support::form(&call.body)["scope"].ends_with(&self.address) => {
                 (StatusCode::OK, token)
             }
-            "/api/v2/statements" if call.headers.contains_key("user-agent") => self.execute(&call.body),
+            "/api/v2/statements" if call.headers.contains_key("user-agent") => {
+                self.execute(&call.body)
+            }
             _ if is_streaming => self.stream(call),
             _ => error(400, "no such route"),
         }
     }
 
     fn stream(&mut self, call: &Call) -> Answer {
-        let parts: Vec<_> = call.path.split_once("/databases/").unwrap().1.split(['/', ':']).collect();
+        let parts: Vec<_> = call
+            .path
+            .split_once("/databases/")
+            .unwrap()
+            .1
+            .split(['/', ':'])
+            .collect();
         let [database, "schemas", schema, "pipes", pipe, rest @ ..] = &parts[..] else {
             return error(404, "no such route");
         };
         let pipe = resolve(pipe);
-        let table = self.pipes.get(&pipe).map(String::as_str).or(pipe.strip_suffix("-STREAMING"));
+        let table = self
+            .pipes
+            .get(&pipe)
+            .map(String::as_str)
+            .or(pipe.strip_suffix("-STREAMING"));
         let is_known = [resolve(database), resolve(schema)] == ["SHOP", "PUBLIC"];
-        let Some(table) =
-            table.filter(|table| is_known && self.tables.contains_key(*table)).map(str::to_owned)
+        let Some(table) = table
+            .filter(|table| is_known && self.tables.contains_key(*table))
+            .map(str::to_owned)
         else {
             return error(404, "ERR_PIPE_DOES_NOT_EXIST_OR_NOT_AUTHORIZED");
         };
         match (call.method.as_str(), rest) {
-            ("PUT", ["channels", name]) => {
-                self.open(table, &name.to_uppercase(), &serde_json::from_str(&call.body).unwrap())
-            }
+            ("PUT", ["channels", name]) => self.open(
+                table,
+                &name.to_uppercase(),
+                &serde_json::from_str(&call.body).unwrap(),
+            ),
             ("POST", ["channels", name, "rows"]) => self.append(&name.to_uppercase(), call),
-            ("POST", ["pipe-info"]) => (StatusCode::OK, json!({"parameter_overrides": {}}).to_string()),
+            ("POST", ["pipe-info"]) => (
+                StatusCode::OK,
+                json!({"parameter_overrides": {}}).to_string(),
+            ),
             ("POST", ["bulk-channel-status"]) => self.statuses(&call.body),
             _ => error(404, "no such route"),
         }
@@ -116,15 +143,23 @@ impl Snowflake {
     fn is_signed(&mut self, token: &str) -> bool {
         // The account is the first label of the host.
         let issuer = format!("127.LOADER.SHA256:{}", KEYS.fingerprint);
-        let is_right = |claims: Value| claims["iss"] == issuer.as_str() && claims["sub"] == "127.LOADER";
+        let is_right =
+            |claims: Value| claims["iss"] == issuer.as_str() && claims["sub"] == "127.LOADER";
         self.verified.contains(token)
-            || support::verified_claims(token).is_some_and(is_right) && self.verified.insert(token.to_owned())
+            || support::verified_claims(token).is_some_and(is_right)
+                && self.verified.insert(token.to_owned())
     }
 
     fn execute(&mut self, body: &str) -> Answer {
-        let statement =
-            serde_json::from_str::<Value>(body).unwrap()["statement"].as_str().unwrap().to_owned();
-        if let Some((_, result)) = self.results.iter().find(|(start, _)| statement.starts_with(start)) {
+        let statement = serde_json::from_str::<Value>(body).unwrap()["statement"]
+            .as_str()
+            .unwrap()
+            .to_owned();
+        if let Some((_, result)) = self
+            .results
+            .iter()
+            .find(|(start, _)| statement.starts_with(start))
+        {
             return (StatusCode::OK, result.to_string());
         }
         let table = statement.split('"').nth(5).unwrap_or_default().to_owned();
@@ -142,8 +177,13 @@ impl Snowflake {
     }
 
     fn open(&mut self, table: String, name: &str, options: &Value) -> Answer {
-        let channel =
-            self.channels.entry(name.to_owned()).or_insert_with(|| Channel { table, ..Channel::default() });
+        let channel = self
+            .channels
+            .entry(name.to_owned())
+            .or_insert_with(|| Channel {
+                table,
+                ..Channel::default()
+            });
         if options["fail_on_uncommitted_rows"] == true && !channel.uncommitted.is_empty() {
             self.commit_oldest(name);
             return error(409, "ERR_CHANNEL_HAS_UNCOMMITTED_DATA");
@@ -166,48 +206,80 @@ impl Snowflake {
         }
         assert!(call.body.len() <= 4_000_000 && call.body.ends_with('\n'));
         channel.row_sequencer += 1;
-        let rows = call.body.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        channel.uncommitted.push_back((call.query["endOffsetToken"].clone(), rows));
-        let answer = (StatusCode::OK, json!({"next_continuation_token": channel.continuation()}).to_string());
+        let rows = call
+            .body
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
+        channel
+            .uncommitted
+            .push_back((call.query["endOffsetToken"].clone(), rows));
+        let answer = (
+            StatusCode::OK,
+            json!({"next_continuation_token": channel.continuation()}).to_string(),
+        );
         // A busy channel commits without being asked.
         if channel.uncommitted.len() > 2 || self.loses_response {
             self.commit_oldest(name);
         }
-        if std::mem::take(&mut self.loses_response) { error(500, "lost") } else { answer }
+        if std::mem::take(&mut self.loses_response) {
+            error(500, "lost")
+        } else {
+            answer
+        }
     }
 
     /// Reports first and commits then, so that the report is always late.
     fn statuses(&mut self, body: &str) -> Answer {
         let mut statuses = json!({});
-        for name in serde_json::from_str::<Value>(body).unwrap()["channel_names"].as_array().unwrap() {
+        for name in serde_json::from_str::<Value>(body).unwrap()["channel_names"]
+            .as_array()
+            .unwrap()
+        {
             let name = name.as_str().unwrap();
             if let Some(channel) = self.channels.get(name) {
                 statuses[name] = channel.status(name);
                 self.commit_oldest(name);
             }
         }
-        (StatusCode::OK, json!({"channel_statuses": statuses}).to_string())
+        (
+            StatusCode::OK,
+            json!({"channel_statuses": statuses}).to_string(),
+        )
     }
 
     /// A row with the member `wrong_type` does not fit its table.
     fn commit_oldest(&mut self, name: &str) {
         let channel = self.channels.get_mut(name).unwrap();
-        let Some((token, rows)) = channel.uncommitted.pop_front() else { return };
-        let (good, bad): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row["wrong_type"].is_null());
+        let Some((token, rows)) = channel.uncommitted.pop_front() else {
+            return;
+        };
+        let (good, bad): (Vec<_>, Vec<_>) = rows
+            .into_iter()
+            .partition(|row| row["wrong_type"].is_null());
         self.tables.get_mut(&channel.table).unwrap().extend(good);
         (channel.committed, channel.errors) = (Some(token), channel.errors + bad.len() as u64);
     }
 
     /// Leaves only the offset in each token, as Snowflake's connector and earlier releases write it.
     pub(super) fn shorten_tokens(&mut self) {
-        for token in self.channels.values_mut().filter_map(|channel| channel.committed.as_mut()) {
+        for token in self
+            .channels
+            .values_mut()
+            .filter_map(|channel| channel.committed.as_mut())
+        {
             token.truncate(token.find(':').unwrap());
         }
     }
 
     /// Returns the column `n` of the table `orders`.
     pub(super) fn numbers(&self) -> Vec<i64> {
-        self.tables.get("orders").into_iter().flatten().map(|row| row["n"].as_i64().unwrap()).collect()
+        self.tables
+            .get("orders")
+            .into_iter()
+            .flatten()
+            .map(|row| row["n"].as_i64().unwrap())
+            .collect()
     }
 }
 

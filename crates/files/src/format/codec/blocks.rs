@@ -22,7 +22,8 @@ impl BlockCodec {
         match self {
             // Three bytes of Snappy stand for at most 64.
             Self::Snappy
-                if snap::raw::decompress_len(packed)? > max_size.min(packed.len().saturating_mul(22)) =>
+                if snap::raw::decompress_len(packed)?
+                    > max_size.min(packed.len().saturating_mul(22)) =>
             {
                 Err(too_large(max_size))
             }
@@ -30,8 +31,10 @@ impl BlockCodec {
             Self::Lz4 => {
                 // One byte of LZ4 stands for at most 255.
                 let mut plain = vec![0; max_size.min(packed.len().saturating_mul(255))];
-                let length = lz4_flex::block::decompress_into(packed, &mut plain)
-                    .map_err(|error| io::Error::other(format!("a block of LZ4 is damaged: {error}")))?;
+                let length =
+                    lz4_flex::block::decompress_into(packed, &mut plain).map_err(|error| {
+                        io::Error::other(format!("a block of LZ4 is damaged: {error}"))
+                    })?;
                 plain.truncate(length);
                 Ok(plain)
             }
@@ -61,28 +64,43 @@ enum Framing {
 
 impl<'a> Blocks<'a> {
     pub(super) fn hadoop(source: Source<'a>, codec: BlockCodec) -> Self {
-        Self { framing: Framing::Hadoop { codec, missing: 0 }, ..Self::lzop(source) }
+        Self {
+            framing: Framing::Hadoop { codec, missing: 0 },
+            ..Self::lzop(source)
+        }
     }
 
     pub(super) fn lzop(source: Source<'a>) -> Self {
-        Self { source: BufReader::new(source), framing: Framing::LzopHeader, plain: Bytes::new() }
+        Self {
+            source: BufReader::new(source),
+            framing: Framing::LzopHeader,
+            plain: Bytes::new(),
+        }
     }
 
     fn advance(&mut self) -> io::Result<Framing> {
         Ok(match self.framing {
-            Framing::Hadoop { codec, missing: 0 } => {
-                Framing::Hadoop { codec, missing: self.number()? as usize }
-            }
+            Framing::Hadoop { codec, missing: 0 } => Framing::Hadoop {
+                codec,
+                missing: self.number()? as usize,
+            },
             Framing::Hadoop { codec, missing } => {
                 let length = self.number()?;
-                self.plain = codec.decompress(&self.exactly(length)?, missing.min(MAX_BLOCK_SIZE))?.into();
-                Framing::Hadoop { codec, missing: missing - self.plain.len() }
+                self.plain = codec
+                    .decompress(&self.exactly(length)?, missing.min(MAX_BLOCK_SIZE))?
+                    .into();
+                Framing::Hadoop {
+                    codec,
+                    missing: missing - self.plain.len(),
+                }
             }
             Framing::LzopHeader => {
                 let header = self.exactly(34)?;
                 let flags = (&header[17..]).get_u32();
                 if !header.starts_with(b"\x89LZO") || flags & EXTENSIONS != 0 {
-                    return Err(io::Error::other("the header of lzop is damaged, or names a filter"));
+                    return Err(io::Error::other(
+                        "the header of lzop is damaged, or names a filter",
+                    ));
                 }
                 // The name of the file, and the checksum of the header.
                 self.exactly(u32::from(header[33]) + 4)?;
@@ -100,8 +118,12 @@ impl<'a> Blocks<'a> {
 
     fn lzop_block(&mut self, flags: u32, size: u32) -> io::Result<Vec<u8>> {
         let length = self.number()?;
-        let adler = (flags & PLAIN_ADLER != 0).then(|| self.number()).transpose()?;
-        let crc = (flags & PLAIN_CRC != 0).then(|| self.number()).transpose()?;
+        let adler = (flags & PLAIN_ADLER != 0)
+            .then(|| self.number())
+            .transpose()?;
+        let crc = (flags & PLAIN_CRC != 0)
+            .then(|| self.number())
+            .transpose()?;
         let plain = if length == size {
             self.exactly(length)?
         } else {
@@ -111,7 +133,11 @@ impl<'a> Blocks<'a> {
         let is_whole = plain.len() == size as usize
             && adler.is_none_or(|sum| sum == adler32(&plain))
             && crc.is_none_or(|sum| sum == crate::format::crc32(&plain));
-        if is_whole { Ok(plain) } else { Err(damaged_lzo()) }
+        if is_whole {
+            Ok(plain)
+        } else {
+            Err(damaged_lzo())
+        }
     }
 
     fn number(&mut self) -> io::Result<u32> {
@@ -129,7 +155,10 @@ impl<'a> Blocks<'a> {
 impl Read for Blocks<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.plain.is_empty() {
-            let may_end = matches!(self.framing, Framing::Hadoop { missing: 0, .. } | Framing::LzopHeader);
+            let may_end = matches!(
+                self.framing,
+                Framing::Hadoop { missing: 0, .. } | Framing::LzopHeader
+            );
             if may_end && self.source.fill_buf()?.is_empty() {
                 return Ok(0);
             }
@@ -142,7 +171,9 @@ impl Read for Blocks<'_> {
 fn adler32(bytes: &[u8]) -> u32 {
     const MODULUS: u64 = 65_521;
     // The sums of a block of the maximum size fit into 64 bits.
-    let add = |(low, high): (u64, u64), byte: &u8| (low + u64::from(*byte), high + low + u64::from(*byte));
+    let add = |(low, high): (u64, u64), byte: &u8| {
+        (low + u64::from(*byte), high + low + u64::from(*byte))
+    };
     let (low, high) = bytes.iter().fold((1, 0), add);
     (((high % MODULUS) << 16) | (low % MODULUS)) as u32
 }

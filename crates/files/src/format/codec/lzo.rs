@@ -6,7 +6,11 @@
 /// Returns `None` if the block is damaged, or larger than `max_size`.
 pub(super) fn decompress(packed: &[u8], max_size: usize) -> Option<Vec<u8>> {
     let (mut block, mut out) = (Block(packed), Vec::new());
-    let mut literals = if *packed.first()? > 17 { block.byte()? - 17 } else { 0 };
+    let mut literals = if *packed.first()? > 17 {
+        block.byte()? - 17
+    } else {
+        0
+    };
     loop {
         out.extend_from_slice(block.0.split_off(..literals)?);
         let code = block.byte()?;
@@ -28,7 +32,11 @@ pub(super) fn decompress(packed: &[u8], max_size: usize) -> Option<Vec<u8>> {
                 let (length, word) = (block.length(code, 31)? + 2, block.word()?);
                 (length, (word >> 2) + 1, word)
             }
-            _ => ((code >> 5) + 1, (block.byte()? << 3) + ((code >> 2) & 7) + 1, code),
+            _ => (
+                (code >> 5) + 1,
+                (block.byte()? << 3) + ((code >> 2) & 7) + 1,
+                code,
+            ),
         };
         let (start, end) = (out.len().checked_sub(distance)?, out.len() + length);
         if end > max_size {

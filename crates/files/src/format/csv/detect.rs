@@ -15,11 +15,13 @@ const SAMPLE_ROWS: usize = 50;
 const MAX_TITLE_ROWS: usize = 10;
 /// Fewer codes below a word can be chance.
 const MIN_CODE_ROWS: usize = 3;
-const PLACEHOLDERS: [&str; 11] =
-    ["-", "--", "?", "\\N", "#N/A", "n/a", "NA", "NaN", "none", "null", "unknown"];
+const PLACEHOLDERS: [&str; 11] = [
+    "-", "--", "?", "\\N", "#N/A", "n/a", "NA", "NaN", "none", "null", "unknown",
+];
 /// Words that end the names of columns, and hardly ever a title.
-const COLUMN_WORDS: [&str; 10] =
-    ["id", "key", "name", "email", "city", "address", "label", "tags", "text", "value"];
+const COLUMN_WORDS: [&str; 10] = [
+    "id", "key", "name", "email", "city", "address", "label", "tags", "text", "value",
+];
 
 /// The first rows that have a value, without comments.
 pub(super) struct Sample {
@@ -54,7 +56,10 @@ impl Wording {
         let is_column_name = |cell| {
             let text = dialect.text(row, cell).trim().to_lowercase();
             let mut words = text.rsplit([' ', '_']);
-            words.next().is_some_and(|last| COLUMN_WORDS.contains(&last)) && words.count() <= 1
+            words
+                .next()
+                .is_some_and(|last| COLUMN_WORDS.contains(&last))
+                && words.count() <= 1
         };
         Self {
             has_column_name: cells.iter().any(is_column_name),
@@ -85,8 +90,12 @@ impl Content {
     fn of(text: &str) -> Self {
         match text.trim() {
             "" => Self::Empty,
-            text if PLACEHOLDERS.iter().any(|it| it.eq_ignore_ascii_case(text)) => Self::Placeholder,
-            text if text.contains(char::is_numeric) && !text.contains(char::is_alphabetic) => Self::Number,
+            text if PLACEHOLDERS.iter().any(|it| it.eq_ignore_ascii_case(text)) => {
+                Self::Placeholder
+            }
+            text if text.contains(char::is_numeric) && !text.contains(char::is_alphabetic) => {
+                Self::Number
+            }
             text if text.contains(|it: char| it.is_numeric() || it == '@') => Self::Code,
             _ => Self::Text,
         }
@@ -95,7 +104,10 @@ impl Content {
 
 impl Row {
     fn filled(&self) -> usize {
-        self.cells.iter().filter(|cell| **cell != Content::Empty).count()
+        self.cells
+            .iter()
+            .filter(|cell| **cell != Content::Empty)
+            .count()
     }
 
     fn has_only_first_cell(&self) -> bool {
@@ -104,7 +116,11 @@ impl Row {
 
     /// A header whose first cells alone are empty is that of an index without a name.
     fn may_be_title(&self) -> bool {
-        let unnamed = self.cells.iter().take_while(|cell| **cell == Content::Empty).count();
+        let unnamed = self
+            .cells
+            .iter()
+            .take_while(|cell| **cell == Content::Empty)
+            .count();
         !self.cells.is_empty()
             && (unnamed == 0 || unnamed + self.filled() < self.cells.len())
             && 2 * self.filled() <= self.cells.len().max(2)
@@ -121,11 +137,17 @@ pub(super) struct Title {
 
 impl Sample {
     pub(super) fn new(bytes: &[u8], is_final: bool, dialect: &Dialect, options: &Options) -> Self {
-        let mut sample = Self { rows: Vec::new(), commented_width: None, has_stray_quotes: false };
-        let (mut cells, mut start, mut follows_empty_row, mut plain_rows) = (Vec::new(), 0, false, 0);
+        let mut sample = Self {
+            rows: Vec::new(),
+            commented_width: None,
+            has_stray_quotes: false,
+        };
+        let (mut cells, mut start, mut follows_empty_row, mut plain_rows) =
+            (Vec::new(), 0, false, 0);
         for _ in 0..10 * SAMPLE_ROWS {
             let rest = &bytes[start..];
-            let Some((_, line)) = first_line(rest, is_final).filter(|_| plain_rows < SAMPLE_ROWS) else {
+            let Some((_, line)) = first_line(rest, is_final).filter(|_| plain_rows < SAMPLE_ROWS)
+            else {
                 break;
             };
             let mut wording = Wording::default();
@@ -139,13 +161,21 @@ impl Sample {
                 Split::Row(length, total) => {
                     // Only the widths count in another character set.
                     let row = str::from_utf8(&rest[..length]);
-                    wording = row.map(|row| Wording::of(row, &cells, dialect)).unwrap_or_default();
-                    let content =
-                        |cell| row.map_or(Content::Text, |row| Content::of(&dialect.text(row, cell)));
+                    wording = row
+                        .map(|row| Wording::of(row, &cells, dialect))
+                        .unwrap_or_default();
+                    let content = |cell| {
+                        row.map_or(Content::Text, |row| Content::of(&dialect.text(row, cell)))
+                    };
                     (cells.iter().map(content).collect(), total)
                 }
             };
-            let row = Row { start, cells: contents, follows_empty_row, wording };
+            let row = Row {
+                start,
+                cells: contents,
+                follows_empty_row,
+                wording,
+            };
             follows_empty_row = !row.cells.is_empty() && row.filled() == 0;
             if !follows_empty_row {
                 plain_rows += usize::from(rest[0] != b'#');
@@ -162,22 +192,35 @@ impl Sample {
     /// `#` begins no comment in a table of one column, or in one with rows of data that begin with it.
     fn remove_comments(&mut self, bytes: &[u8], has_header: bool) {
         let has_hash = |row: &&Row| bytes[row.start] == b'#';
-        let widths: Vec<_> =
-            self.rows.iter().filter(|row| !has_hash(row)).map(|row| row.cells.len()).collect();
+        let widths: Vec<_> = self
+            .rows
+            .iter()
+            .filter(|row| !has_hash(row))
+            .map(|row| row.cells.len())
+            .collect();
         let count = |width: &&usize| widths.iter().filter(|other| other == width).count();
-        let Some(&width @ 2..) = widths.iter().rev().max_by_key(count) else { return };
-        let mut data = self.rows.iter().filter(|row| row.cells.len() == width).skip(has_header.into());
+        let Some(&width @ 2..) = widths.iter().rev().max_by_key(count) else {
+            return;
+        };
+        let mut data = self
+            .rows
+            .iter()
+            .filter(|row| row.cells.len() == width)
+            .skip(has_header.into());
         if !data.any(|row| has_hash(&row)) {
             self.commented_width = Some(width);
             self.rows.retain(|row| {
-                row.cells.len() == width || !looks_like_comment(&bytes[row.start..], row.cells.len())
+                row.cells.len() == width
+                    || !looks_like_comment(&bytes[row.start..], row.cells.len())
             });
         }
     }
 
     /// Whether the first row can be a comment as well as the header, because the second can be the header too.
     pub(super) fn begins_ambiguously(&self, bytes: &[u8]) -> bool {
-        let [first, second, ..] = &self.rows[..] else { return false };
+        let [first, second, ..] = &self.rows[..] else {
+            return false;
+        };
         bytes[first.start..].starts_with(b"# ")
             && first.cells.len() == 1
             && matches!(second.cells[..], [only] if only.has_letters())
@@ -186,7 +229,11 @@ impl Sample {
     /// Tries the rows that are half empty, and then only those with a single value, because a table can be half empty too.
     pub(super) fn title(&self, dialect: &Dialect, options: &Options) -> Option<Title> {
         let title = |is_part: fn(&Row) -> bool| {
-            self.title_of(self.rows.iter().take_while(|row| is_part(row)).count(), dialect, options)
+            self.title_of(
+                self.rows.iter().take_while(|row| is_part(row)).count(),
+                dialect,
+                options,
+            )
         };
         match title(Row::may_be_title) {
             Some(sparse) if sparse.is_skipped => Some(sparse),
@@ -196,8 +243,13 @@ impl Sample {
 
     /// A title is certain if the row below it has names above a column of numbers or codes, or if an empty row sets its single values apart.
     fn title_of(&self, rows: usize, dialect: &Dialect, options: &Options) -> Option<Title> {
-        let (titles, [header, below @ ..]) = self.rows.split_at(rows) else { return None };
-        let data: Vec<_> = below.iter().filter(|row| row.cells.len() == header.cells.len()).collect();
+        let (titles, [header, below @ ..]) = self.rows.split_at(rows) else {
+            return None;
+        };
+        let data: Vec<_> = below
+            .iter()
+            .filter(|row| row.cells.len() == header.cells.len())
+            .collect();
         let is_table = header.cells.len() > 1 && !data.is_empty() && 2 * data.len() >= below.len();
         if !(1..=MAX_TITLE_ROWS).contains(&rows)
             || !is_table
@@ -207,16 +259,16 @@ impl Sample {
         }
         let has = |column: usize, content| data.iter().any(|row| row.cells[column] == content);
         let is_name = |(column, name): (usize, &Content)| {
-            let has_codes =
-                data.len() >= MIN_CODE_ROWS && data.iter().all(|row| row.cells[column] == Content::Code);
+            let has_codes = data.len() >= MIN_CODE_ROWS
+                && data.iter().all(|row| row.cells[column] == Content::Code);
             let has_numbers = has(column, Content::Number)
                 && ![Content::Text, Content::Code, Content::Placeholder]
                     .into_iter()
                     .any(|it| has(column, it));
             name.has_letters() && has_numbers || *name == Content::Text && has_codes
         };
-        let has_names =
-            !header.cells.contains(&Content::Number) && header.cells.iter().enumerate().any(is_name);
+        let has_names = !header.cells.contains(&Content::Number)
+            && header.cells.iter().enumerate().any(is_name);
         // Spreadsheets write no bars. In one column of lists, an empty row is a missing value. Some files have one behind each row.
         let is_apart = header.follows_empty_row
             && !data.iter().all(|row| row.follows_empty_row)
@@ -237,7 +289,11 @@ impl Sample {
                 && !header.wording.has_capitals
                 && data.iter().all(|row| row.wording.has_capitals);
         let is_likely = has_shape && !first.has_column_name && (!may_be_lists || reads_as_header);
-        Some(Title { rows, end: header.start, is_skipped: has_names || is_apart || is_likely })
+        Some(Title {
+            rows,
+            end: header.start,
+            is_skipped: has_names || is_apart || is_likely,
+        })
     }
 }
 
@@ -251,7 +307,8 @@ pub(super) fn looks_like_comment(row: &[u8], cells: usize) -> bool {
 }
 
 pub(super) fn has_escape(row: &[u8]) -> bool {
-    memchr::memchr_iter(b'\\', row).any(|at| matches!(row.get(at + 1), Some(b't' | b'n' | b'r' | b'\\')))
+    memchr::memchr_iter(b'\\', row)
+        .any(|at| matches!(row.get(at + 1), Some(b't' | b'n' | b'r' | b'\\')))
 }
 
 pub(super) fn has_escaped_quote(line: &[u8]) -> bool {
@@ -262,14 +319,31 @@ pub(super) fn has_escaped_quote(line: &[u8]) -> bool {
 /// Also returns whether the file has one column only because a possible title counts as its header.
 pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> (u8, bool) {
     let (mut best, mut may_have_title) = ((0, b','), false);
-    let order = if has_only_commas_of_values(bytes) { *b"\x01;\t|," } else { *b"\x01,;\t|" };
-    for separator in order.into_iter().filter(|it| memchr::memchr(*it, bytes).is_some()) {
-        let dialect = Dialect { separator: vec![separator], ..options.dialect.clone() };
+    let order = if has_only_commas_of_values(bytes) {
+        *b"\x01;\t|,"
+    } else {
+        *b"\x01,;\t|"
+    };
+    for separator in order
+        .into_iter()
+        .filter(|it| memchr::memchr(*it, bytes).is_some())
+    {
+        let dialect = Dialect {
+            separator: vec![separator],
+            ..options.dialect.clone()
+        };
         let sample = Sample::new(bytes, is_final, &dialect, options);
-        let title = options.detects_title().then(|| sample.title(&dialect, options)).flatten();
+        let title = options
+            .detects_title()
+            .then(|| sample.title(&dialect, options))
+            .flatten();
         may_have_title |= title.is_some();
         let rows = &sample.rows[title.filter(|it| it.is_skipped).map_or(0, |it| it.rows)..];
-        let width = rows.iter().map(|row| row.cells.len()).find(|width| *width > 0).unwrap_or(0);
+        let width = rows
+            .iter()
+            .map(|row| row.cells.len())
+            .find(|width| *width > 0)
+            .unwrap_or(0);
         let same = rows.iter().filter(|row| row.cells.len() == width).count();
         if width > 1 && (separator == b',' || 2 * same > rows.len()) && same > best.0 {
             best = (same, separator);
@@ -280,6 +354,8 @@ pub(super) fn separator(bytes: &[u8], is_final: bool, options: &Options) -> (u8,
 
 /// Whether each comma of the first lines stands between digits or before a blank, as in `Price, net` and `1,50`.
 fn has_only_commas_of_values(bytes: &[u8]) -> bool {
-    let mut parts = bytes[..bytes.len().min(16 << 10)].windows(3).filter(|part| part[1] == b',');
+    let mut parts = bytes[..bytes.len().min(16 << 10)]
+        .windows(3)
+        .filter(|part| part[1] == b',');
     parts.all(|part| part[2] == b' ' || part[0].is_ascii_digit() && part[2].is_ascii_digit())
 }

@@ -26,10 +26,17 @@ impl Layout {
         }
         while options.has_header && first.pop_if(|name| name.is_empty()).is_some() {}
         match &options.columns {
-            Columns::Declared { schema, ignores_case } => {
-                Self::declared(schema, options.has_header.then_some(first), *ignores_case)
-            }
-            Columns::Found { names, types, schema_name, numbered, is_optional } => {
+            Columns::Declared {
+                schema,
+                ignores_case,
+            } => Self::declared(schema, options.has_header.then_some(first), *ignores_case),
+            Columns::Found {
+                names,
+                types,
+                schema_name,
+                numbered,
+                is_optional,
+            } => {
                 if !options.has_header {
                     first.fill(String::new());
                 }
@@ -43,7 +50,11 @@ impl Layout {
                 }
                 let (mut builder, mut taken) = (Schema::structure(), HashSet::new());
                 for (index, name) in names.iter().enumerate() {
-                    let mut name = if name.is_empty() { numbered(index + 1) } else { name.clone() };
+                    let mut name = if name.is_empty() {
+                        numbered(index + 1)
+                    } else {
+                        name.clone()
+                    };
                     while !taken.insert(name.clone()) {
                         name = format!("{name}_{}", index + 1);
                     }
@@ -52,9 +63,16 @@ impl Layout {
                 }
                 let schema = builder.build().map_err(|error| error.to_string())?;
                 let schema = schema_name.iter().fold(schema, Schema::with_name).into();
-                let (targets, blank) =
-                    ((0..names.len()).map(Some).collect(), vec![Value::Null; names.len()].into());
-                Ok(Self { schema, targets, blank, ignored: Vec::new() })
+                let (targets, blank) = (
+                    (0..names.len()).map(Some).collect(),
+                    vec![Value::Null; names.len()].into(),
+                );
+                Ok(Self {
+                    schema,
+                    targets,
+                    blank,
+                    ignored: Vec::new(),
+                })
             }
         }
     }
@@ -65,11 +83,16 @@ impl Layout {
         ignores_case: bool,
     ) -> Result<Self, String> {
         let fields = schema.fields().ok_or("the schema is no struct")?;
-        let names = header.unwrap_or_else(|| fields.iter().map(|field| field.name.to_string()).collect());
-        let (mut targets, mut ignored, mut is_filled) = (Vec::new(), Vec::new(), vec![false; fields.len()]);
+        let names =
+            header.unwrap_or_else(|| fields.iter().map(|field| field.name.to_string()).collect());
+        let (mut targets, mut ignored, mut is_filled) =
+            (Vec::new(), Vec::new(), vec![false; fields.len()]);
         for name in &names {
-            let similar =
-                || fields.iter().find(|field| ignores_case && field.name.eq_ignore_ascii_case(name));
+            let similar = || {
+                fields
+                    .iter()
+                    .find(|field| ignores_case && field.name.eq_ignore_ascii_case(name))
+            };
             let target = fields.named(name).or_else(similar).map(|field| field.index);
             match target {
                 Some(index) if is_filled[index] => {
@@ -80,16 +103,35 @@ impl Layout {
             }
             targets.push(target);
         }
-        let shown = || names.iter().take(20).cloned().collect::<Vec<_>>().join(", ");
+        let shown = || {
+            names
+                .iter()
+                .take(20)
+                .cloned()
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
         if !is_filled.contains(&true) {
-            return Err(format!("the header names no field of value.schema; it has: {}", shown()));
+            return Err(format!(
+                "the header names no field of value.schema; it has: {}",
+                shown()
+            ));
         }
-        let blank = fields.iter().map(|field| match typed::absent(&field.schema) {
-            Err(_) if !is_filled[field.index] => {
-                Err(format!("the header lacks the column {}; it has: {}", field.name, shown()))
-            }
-            value => Ok(value.unwrap_or_default()),
-        });
-        Ok(Self { schema: schema.clone(), targets, blank: blank.collect::<Result<_, _>>()?, ignored })
+        let blank = fields
+            .iter()
+            .map(|field| match typed::absent(&field.schema) {
+                Err(_) if !is_filled[field.index] => Err(format!(
+                    "the header lacks the column {}; it has: {}",
+                    field.name,
+                    shown()
+                )),
+                value => Ok(value.unwrap_or_default()),
+            });
+        Ok(Self {
+            schema: schema.clone(),
+            targets,
+            blank: blank.collect::<Result<_, _>>()?,
+            ignored,
+        })
     }
 }

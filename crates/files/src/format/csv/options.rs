@@ -121,7 +121,10 @@ impl Default for Options {
 
 pub(crate) enum Columns {
     /// Columns fill the fields of their names. Without a header they have the order of the fields.
-    Declared { schema: Arc<Schema>, ignores_case: bool },
+    Declared {
+        schema: Arc<Schema>,
+        ignores_case: bool,
+    },
     /// Each column is a field. `names` replace those of the header, and without `types` all are strings.
     Found {
         names: Vec<String>,

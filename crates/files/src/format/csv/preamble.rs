@@ -20,20 +20,37 @@ pub(super) struct Form {
 
 pub(super) fn pass(text: &mut TextInput, options: &Options) -> Result<Form, Fault> {
     for _ in 0..options.skipped_lines.unwrap_or(0) {
-        let Some((_, total)) = text.line()? else { break };
+        let Some((_, total)) = text.line()? else {
+            break;
+        };
         text.consume(total, 1);
     }
-    let mut dialect = Dialect { separator: separator(text, options)?, ..options.dialect.clone() };
+    let mut dialect = Dialect {
+        separator: separator(text, options)?,
+        ..options.dialect.clone()
+    };
     let mut sample = Sample::new(text.rest(), text.is_final(), &dialect, options);
-    let mut fallback = options.tries_backslash.then(|| Dialect { escape: Some(b'\\'), ..dialect.clone() });
-    let SettingNames { quote, skipped_lines, .. } = options.names;
+    let mut fallback = options.tries_backslash.then(|| Dialect {
+        escape: Some(b'\\'),
+        ..dialect.clone()
+    });
+    let SettingNames {
+        quote,
+        skipped_lines,
+        ..
+    } = options.names;
     if options.detects_quoting
         && dialect.quote.is_some()
         && matches!(dialect.separator[..], [b'\t' | CONTROL_A])
     {
-        fallback = Some(Dialect { quote: None, ..dialect.clone() });
+        fallback = Some(Dialect {
+            quote: None,
+            ..dialect.clone()
+        });
         if let Some(plain) = fallback.take_if(|_| sample.has_stray_quotes) {
-            text.input.note(&format!("quotes are plain text, since some enclose no value ({quote})"));
+            text.input.note(&format!(
+                "quotes are plain text, since some enclose no value ({quote})"
+            ));
             sample = Sample::new(text.rest(), text.is_final(), &plain, options);
             dialect = plain;
         }
@@ -44,16 +61,25 @@ pub(super) fn pass(text: &mut TextInput, options: &Options) -> Result<Form, Faul
                 .to_owned(),
         ));
     }
-    match sample.title(&dialect, options).filter(|_| options.detects_title()) {
+    match sample
+        .title(&dialect, options)
+        .filter(|_| options.detects_title())
+    {
         Some(title) if title.is_skipped => {
             let lines = count_lines(&text.rest()[..title.end]);
-            text.input.note(&format!("a title above the header is skipped ({skipped_lines}=0 keeps it)"));
+            text.input.note(&format!(
+                "a title above the header is skipped ({skipped_lines}=0 keeps it)"
+            ));
             text.consume(title.end, lines);
         }
         Some(_) => text.input.note(&possible_title(skipped_lines)),
         None => {}
     }
-    Ok(Form { dialect, fallback, commented_width: sample.commented_width })
+    Ok(Form {
+        dialect,
+        fallback,
+        commented_width: sample.commented_width,
+    })
 }
 
 fn separator(text: &mut TextInput, options: &Options) -> Result<Vec<u8>, Fault> {

@@ -52,16 +52,30 @@ impl Dialect {
             let opening = blanks(at);
             if let Some(quote) = self.quote.filter(|quote| bytes.get(opening) == Some(quote)) {
                 let Some(closing) = self.closing_quote(bytes, opening + 1, quote) else {
-                    return if is_final { Split::Malformed(bytes.len()) } else { Split::NeedsMore };
+                    return if is_final {
+                        Split::Malformed(bytes.len())
+                    } else {
+                        Split::NeedsMore
+                    };
                 };
-                cells.push(Cell { range: opening + 1..closing, is_quoted: true });
+                cells.push(Cell {
+                    range: opening + 1..closing,
+                    is_quoted: true,
+                });
                 at = blanks(closing + 1);
             } else {
                 let start = at;
-                while bytes.get(at).is_some_and(|byte| !matches!(byte, b'\n' | b'\r')) && !is_separator(at) {
+                while bytes
+                    .get(at)
+                    .is_some_and(|byte| !matches!(byte, b'\n' | b'\r'))
+                    && !is_separator(at)
+                {
                     at += 1;
                 }
-                cells.push(Cell { range: start..at, is_quoted: false });
+                cells.push(Cell {
+                    range: start..at,
+                    is_quoted: false,
+                });
             }
             if is_separator(at) {
                 at += self.separator.len();
@@ -91,14 +105,27 @@ impl Dialect {
     pub(super) fn text<'a>(&self, row: &'a str, cell: &Cell) -> Cow<'a, str> {
         let mut text = &row[cell.range.clone()];
         if !cell.is_quoted {
-            text = if self.trims_start { text.trim_ascii_start() } else { text };
-            text = if self.trims_end { text.trim_ascii_end() } else { text };
+            text = if self.trims_start {
+                text.trim_ascii_start()
+            } else {
+                text
+            };
+            text = if self.trims_end {
+                text.trim_ascii_end()
+            } else {
+                text
+            };
             if self.quote.is_some() {
                 return text.into();
             }
         }
-        let is_special = |byte: u8| Some(byte) == self.quote || Some(byte) == self.escape || byte == b'\r';
-        if text.bytes().any(is_special) { self.unescape(text).into() } else { text.into() }
+        let is_special =
+            |byte: u8| Some(byte) == self.quote || Some(byte) == self.escape || byte == b'\r';
+        if text.bytes().any(is_special) {
+            self.unescape(text).into()
+        } else {
+            text.into()
+        }
     }
 
     fn unescape(&self, text: &str) -> String {

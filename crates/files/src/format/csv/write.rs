@@ -13,19 +13,30 @@ pub(crate) struct CsvWriter {
 
 impl CsvWriter {
     pub(crate) fn new(schema: Option<Arc<Schema>>) -> Self {
-        Self { schema, names: None }
+        Self {
+            schema,
+            names: None,
+        }
     }
 }
 
 impl Writer for CsvWriter {
     fn write(&mut self, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
-        let (mut text, fields) = (String::new(), self.schema.as_ref().and_then(|schema| schema.fields()));
+        let (mut text, fields) = (
+            String::new(),
+            self.schema.as_ref().and_then(|schema| schema.fields()),
+        );
         let new_names: Option<Vec<Value>> = match (fields, value) {
             (Some(_), Value::Struct(_)) | (_, Value::Map(_)) if self.names.is_some() => None,
-            (Some(fields), Value::Struct(_)) => {
-                Some(fields.iter().map(|field| field.name.clone().into()).collect())
+            (Some(fields), Value::Struct(_)) => Some(
+                fields
+                    .iter()
+                    .map(|field| field.name.clone().into())
+                    .collect(),
+            ),
+            (_, Value::Map(entries)) => {
+                Some(entries.iter().map(|(name, _)| name.clone()).collect())
             }
-            (_, Value::Map(entries)) => Some(entries.iter().map(|(name, _)| name.clone()).collect()),
             _ => return Err("CsvFormat needs structs or JSON objects".to_owned()),
         };
         if let Some(names) = &new_names {
@@ -33,15 +44,19 @@ impl Writer for CsvWriter {
         }
         match (fields, value) {
             (Some(fields), Value::Struct(values)) => {
-                row(&mut text, &mut fields.iter().map(|field| Some(&*field.schema)).zip(values))?;
+                row(
+                    &mut text,
+                    &mut fields.iter().map(|field| Some(&*field.schema)).zip(values),
+                )?;
             }
             _ => {
                 let entries = value.as_map().unwrap_or_default();
                 let names = new_names.iter().chain(&self.names).flatten().enumerate();
                 row(
                     &mut text,
-                    &mut names
-                        .map(|(index, name)| (None, find(entries, index, name).unwrap_or(&Value::Null))),
+                    &mut names.map(|(index, name)| {
+                        (None, find(entries, index, name).unwrap_or(&Value::Null))
+                    }),
                 )?;
             }
         }
@@ -51,7 +66,9 @@ impl Writer for CsvWriter {
     }
 
     fn fits(&self, value: &Value) -> bool {
-        let (Some(names), Value::Map(entries)) = (&self.names, value) else { return true };
+        let (Some(names), Value::Map(entries)) = (&self.names, value) else {
+            return true;
+        };
         entries
             .iter()
             .enumerate()
@@ -61,10 +78,18 @@ impl Writer for CsvWriter {
 
 /// Finds a member, which is most likely at `index`.
 fn find<'a>(entries: &'a [(Value, Value)], index: usize, name: &Value) -> Option<&'a Value> {
-    entries.get(index).into_iter().chain(entries).find(|(key, _)| key == name).map(|(_, value)| value)
+    entries
+        .get(index)
+        .into_iter()
+        .chain(entries)
+        .find(|(key, _)| key == name)
+        .map(|(_, value)| value)
 }
 
-fn row(out: &mut String, cells: &mut dyn Iterator<Item = (Option<&Schema>, &Value)>) -> Result<(), String> {
+fn row(
+    out: &mut String,
+    cells: &mut dyn Iterator<Item = (Option<&Schema>, &Value)>,
+) -> Result<(), String> {
     for (index, (schema, value)) in cells.enumerate() {
         if index > 0 {
             out.push(',');
@@ -76,13 +101,15 @@ fn row(out: &mut String, cells: &mut dyn Iterator<Item = (Option<&Schema>, &Valu
                 continue;
             }
             Value::Decimal(number) => number.to_plain_string(),
-            Value::Date(days) => java::time::date(*days).map_err(|error| error.to_string())?.to_string(),
-            Value::Time(millis) => {
-                civil::Time::MIN.wrapping_add(SignedDuration::from_millis((*millis).into())).to_string()
-            }
-            Value::Timestamp(millis) => {
-                Timestamp::from_millisecond(*millis).map_err(|error| error.to_string())?.to_string()
-            }
+            Value::Date(days) => java::time::date(*days)
+                .map_err(|error| error.to_string())?
+                .to_string(),
+            Value::Time(millis) => civil::Time::MIN
+                .wrapping_add(SignedDuration::from_millis((*millis).into()))
+                .to_string(),
+            Value::Timestamp(millis) => Timestamp::from_millisecond(*millis)
+                .map_err(|error| error.to_string())?
+                .to_string(),
             value => json::to_text(schema, value)?.trim_matches('"').to_owned(),
         };
         cell(out, &text);

@@ -20,23 +20,30 @@ impl Framing {
     fn detect(text: &mut TextInput) -> Result<Self, Fault> {
         let start = text.rest().trim_ascii_start();
         if !start.starts_with(b"[") {
-            let is_object = |line: &[u8]| line.starts_with(b"{") && value_length(line, true, true).is_some();
+            let is_object =
+                |line: &[u8]| line.starts_with(b"{") && value_length(line, true, true).is_some();
             let has_lines = start.split(|byte| *byte == b'\n').take(5).any(is_object);
             return Ok(if has_lines { Self::Lines } else { Self::Values });
         }
         text.look_ahead(|rest| rest.trim_ascii().contains(&b'\n'))?;
         let start = text.rest().trim_ascii_start();
-        let Some(length) = value_length(start, true, true) else { return Ok(Self::Array { is_open: false }) };
-        let (rest, has_objects) = (&start[length..], start[1..].trim_ascii_start().starts_with(b"{"));
+        let Some(length) = value_length(start, true, true) else {
+            return Ok(Self::Array { is_open: false });
+        };
+        let (rest, has_objects) = (
+            &start[length..],
+            start[1..].trim_ascii_start().starts_with(b"{"),
+        );
         match rest.iter().position(|byte| !byte.is_ascii_whitespace()) {
             Some(next) if rest[..next].contains(&b'\n') => Ok(Self::Lines),
             Some(_) => Ok(Self::Values),
             None if has_objects || start == b"[]" => Ok(Self::Array { is_open: false }),
-            None if !text.input.is_settled => {
-                Err(Fault::Incomplete("the file has one line with an array".to_owned()))
-            }
+            None if !text.input.is_settled => Err(Fault::Incomplete(
+                "the file has one line with an array".to_owned(),
+            )),
             None => {
-                text.input.note("each element of the only array is a record (json.lines)");
+                text.input
+                    .note("each element of the only array is a record (json.lines)");
                 Ok(Self::Array { is_open: false })
             }
         }
@@ -51,7 +58,11 @@ pub(super) struct Frames {
 impl Frames {
     pub(super) fn open(input: Input, options: &Options) -> Result<Self, Fault> {
         let mut text = TextInput::open(input, options.charset)?;
-        let framing = if options.has_lines { Framing::Lines } else { Framing::detect(&mut text)? };
+        let framing = if options.has_lines {
+            Framing::Lines
+        } else {
+            Framing::detect(&mut text)?
+        };
         Ok(Self { text, framing })
     }
 
@@ -61,12 +72,18 @@ impl Frames {
     }
 
     pub(super) fn consume(&mut self, length: usize) {
-        let lines = if self.framing == Framing::Lines { 0 } else { count_lines(&self.text.rest()[..length]) };
+        let lines = if self.framing == Framing::Lines {
+            0
+        } else {
+            count_lines(&self.text.rest()[..length])
+        };
         self.text.consume(length, lines);
     }
 
     pub(super) fn bookmark(&self) -> Option<Bookmark> {
-        self.text.bookmark().filter(|_| self.framing != Framing::Array { is_open: false })
+        self.text
+            .bookmark()
+            .filter(|_| self.framing != Framing::Array { is_open: false })
     }
 
     /// Goes on at a bookmark. Returns `false` if that is not possible.
@@ -83,11 +100,22 @@ impl Frames {
         loop {
             match (self.text.rest().first().copied(), self.framing) {
                 (Some(b'\n'), _) => self.text.consume(1, 1),
-                (Some(b' ' | b'\t' | b'\r'), _) | (Some(b','), Framing::Array { is_open: true }) => {
+                (Some(b' ' | b'\t' | b'\r'), _)
+                | (Some(b','), Framing::Array { is_open: true }) => {
                     self.text.consume(1, 0);
                 }
-                (Some(b'['), Framing::Array { is_open: is_open @ false })
-                | (Some(b']'), Framing::Array { is_open: is_open @ true }) => {
+                (
+                    Some(b'['),
+                    Framing::Array {
+                        is_open: is_open @ false,
+                    },
+                )
+                | (
+                    Some(b']'),
+                    Framing::Array {
+                        is_open: is_open @ true,
+                    },
+                ) => {
                     self.framing = Framing::Array { is_open: !is_open };
                     self.text.consume(1, 0);
                 }
@@ -113,12 +141,15 @@ impl Frames {
             } else if let Some(length) = length.filter(|it| {
                 rest[0] == b'{'
                     && matches!(
-                        rest[*it..].iter().find(|byte| !matches!(byte, b' ' | b'\t')),
+                        rest[*it..]
+                            .iter()
+                            .find(|byte| !matches!(byte, b' ' | b'\t')),
                         None | Some(b'{' | b'\n' | b'\r')
                     )
             }) {
                 return Ok(length);
-            } else if let Some(end) = memchr::memchr(b'\n', rest).or(is_final.then_some(rest.len())) {
+            } else if let Some(end) = memchr::memchr(b'\n', rest).or(is_final.then_some(rest.len()))
+            {
                 return Ok(end);
             }
             self.text.extend()?;
@@ -129,7 +160,10 @@ impl Frames {
 /// Returns the length of the first value, by its brackets and quotes alone. It is at least 1.
 fn value_length(bytes: &[u8], is_final: bool, must_end_in_line: bool) -> Option<usize> {
     if !matches!(bytes.first()?, b'{' | b'[' | b'"') {
-        let end = bytes.iter().skip(1).position(|byte| byte.is_ascii_whitespace() || b",]{".contains(byte));
+        let end = bytes
+            .iter()
+            .skip(1)
+            .position(|byte| byte.is_ascii_whitespace() || b",]{".contains(byte));
         return end.map(|end| end + 1).or(is_final.then_some(bytes.len()));
     }
     let (mut depth, mut is_in_string, mut is_escaped) = (0_usize, false, false);

@@ -13,12 +13,19 @@ pub(crate) struct TypeHistory {
 
 impl TypeHistory {
     pub(crate) fn new(evolves: bool) -> Self {
-        Self { known: Mutex::default(), evolves }
+        Self {
+            known: Mutex::default(),
+            evolves,
+        }
     }
 
     /// Gives the shape of a file the types that it lacks, and keeps those that it has. Returns a note if some are still unknown.
     pub(super) fn complete(&self, shape: &mut Shape) -> Option<&'static str> {
-        let mut known = self.known.lock().ok().filter(|_| *shape != Shape::Unknown)?;
+        let mut known = self
+            .known
+            .lock()
+            .ok()
+            .filter(|_| *shape != Shape::Unknown)?;
         if known.fields() > MAX_FIELDS_OF_FILE {
             *known = Shape::Unknown;
         }

@@ -38,7 +38,12 @@ pub(super) struct Inference {
 
 impl Inference {
     pub(super) fn new(strings: Option<String>) -> Self {
-        Self { strings, of_file: None, has_misfits: true, last: None }
+        Self {
+            strings,
+            of_file: None,
+            has_misfits: true,
+            last: None,
+        }
     }
 
     pub(super) fn observe(&self, survey: &mut Survey, json: &str) {
@@ -78,7 +83,10 @@ impl Inference {
     }
 
     fn build(&self, shape: &Shape) -> Schema {
-        self.strings.iter().fold(shape.schema().with_optional(*shape == Shape::Unknown), Schema::with_name)
+        self.strings.iter().fold(
+            shape.schema().with_optional(*shape == Shape::Unknown),
+            Schema::with_name,
+        )
     }
 }
 
@@ -98,7 +106,9 @@ fn value(reader: &mut Reader<'_>, buffer: &Arc<Bytes>, schema: &Schema) -> Optio
         (Token::Number(text), Kind::Int64) => Value::Int64(text.parse().ok()?),
         (Token::Number(text), Kind::Float64) => Value::Float64(text.parse().ok()?),
         (Token::Number(text), _) => {
-            let Some(Logical::Decimal { scale }) = schema.logical() else { return None };
+            let Some(Logical::Decimal { scale }) = schema.logical() else {
+                return None;
+            };
             text.parse::<Decimal>().ok()?.with_scale(scale)?.into()
         }
         (Token::Array, Kind::Array(items)) => {
@@ -111,7 +121,9 @@ fn value(reader: &mut Reader<'_>, buffer: &Arc<Bytes>, schema: &Schema) -> Optio
         (Token::Object, Kind::Struct(fields)) => {
             let (mut values, mut next) = (vec![Value::Null; fields.len()], 0);
             while let Some(name) = reader.key(&mut is_first).ok()? {
-                let expected = fields.get(next).filter(|field| field.name.as_utf8() == name.as_bytes());
+                let expected = fields
+                    .get(next)
+                    .filter(|field| field.name.as_utf8() == name.as_bytes());
                 let Some(field) = expected.or_else(|| fields.named(&name)) else {
                     pass_untyped(reader)?;
                     continue;

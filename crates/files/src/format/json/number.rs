@@ -12,15 +12,21 @@ pub(super) fn parse(text: &str, prefers_decimal: bool) -> Option<Value> {
         return Some(Value::Int64(integer));
     }
     let is_float = text.contains(['e', 'E']) || text.contains('.') && !prefers_decimal;
-    let double = text.parse().ok().filter(|it| is_float && is_shortest_text(text, *it));
-    double.map(Value::Float64).or_else(|| text.parse::<Decimal>().ok().map(Value::from))
+    let double = text
+        .parse()
+        .ok()
+        .filter(|it| is_float && is_shortest_text(text, *it));
+    double
+        .map(Value::Float64)
+        .or_else(|| text.parse::<Decimal>().ok().map(Value::from))
 }
 
 /// Whether a number is the text of a double, also one with more digits than needed, such as `0.10000000000000001`.
 pub(super) fn is_double(text: &str) -> bool {
     is_short(text)
         || text.parse().is_ok_and(|nearest: f64| {
-            let is_long_text = || digits(text) == digits(&format!("{nearest:.*e}", DOUBLE_DIGITS - 1));
+            let is_long_text =
+                || digits(text) == digits(&format!("{nearest:.*e}", DOUBLE_DIGITS - 1));
             is_shortest_text(text, nearest) || nearest.abs() < 1e15 && is_long_text()
         })
 }
@@ -43,5 +49,9 @@ fn is_shortest_text(text: &str, nearest: f64) -> bool {
 
 fn digits(text: &str) -> String {
     let mantissa = text.split(['e', 'E']).next().unwrap_or(text);
-    mantissa.trim_matches(['-', '0', '.']).chars().filter(|it| *it != '.').collect()
+    mantissa
+        .trim_matches(['-', '0', '.'])
+        .chars()
+        .filter(|it| *it != '.')
+        .collect()
 }

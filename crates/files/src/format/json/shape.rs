@@ -32,7 +32,11 @@ pub(super) struct Numbers {
 }
 
 impl Numbers {
-    const NONE: Self = Self { are_longs: true, are_doubles: true, digits: (0, 0) };
+    const NONE: Self = Self {
+        are_longs: true,
+        are_doubles: true,
+        digits: (0, 0),
+    };
 
     fn with(self, text: &str) -> Option<Self> {
         let (whole, scale) = number::extent(text);
@@ -48,7 +52,10 @@ impl Numbers {
         let wider = Self {
             are_longs: self.are_longs && other.are_longs,
             are_doubles: self.are_doubles && other.are_doubles,
-            digits: (self.digits.0.max(other.digits.0), self.digits.1.max(other.digits.1)),
+            digits: (
+                self.digits.0.max(other.digits.0),
+                self.digits.1.max(other.digits.1),
+            ),
         };
         wider.has_type().then_some(wider)
     }
@@ -81,7 +88,9 @@ impl Shape {
         match self.visit(json, None) {
             Err(Misfit::TooNarrow) => {
                 let mut wider = self.clone();
-                wider.visit(json, Some(max_fields.saturating_sub(self.fields()))).map(|()| *self = wider)
+                wider
+                    .visit(json, Some(max_fields.saturating_sub(self.fields())))
+                    .map(|()| *self = wider)
             }
             outcome => outcome,
         }
@@ -89,8 +98,13 @@ impl Shape {
 
     /// Compares the shape with a value. With `room` for so many new fields, it also changes.
     pub(super) fn visit(&mut self, json: &str, room: Option<usize>) -> Result<(), Misfit> {
-        let mut visitor = Visitor { reader: Reader::from_text(json, &Dialect::CONNECT), room };
-        visitor.visit(self, 0).and_then(|()| Ok(visitor.reader.finish()?))
+        let mut visitor = Visitor {
+            reader: Reader::from_text(json, &Dialect::CONNECT),
+            room,
+        };
+        visitor
+            .visit(self, 0)
+            .and_then(|()| Ok(visitor.reader.finish()?))
     }
 
     /// Like [`Shape::widen`], but adds only the names of an object's members.
@@ -135,17 +149,29 @@ impl Shape {
     pub(super) fn schema(&self) -> Schema {
         let schema = match self {
             Self::Boolean => Schema::boolean(),
-            Self::Number(Numbers { are_longs: true, .. }) => Schema::int64(),
-            Self::Number(Numbers { are_doubles: true, .. }) => Schema::float64(),
-            Self::Number(Numbers { digits: (whole, scale), .. }) => Schema::decimal(*scale)
-                .with_parameter(DECIMAL_PRECISION, USUAL_PRECISION.max(whole + scale).to_string())
+            Self::Number(Numbers {
+                are_longs: true, ..
+            }) => Schema::int64(),
+            Self::Number(Numbers {
+                are_doubles: true, ..
+            }) => Schema::float64(),
+            Self::Number(Numbers {
+                digits: (whole, scale),
+                ..
+            }) => Schema::decimal(*scale)
+                .with_parameter(
+                    DECIMAL_PRECISION,
+                    USUAL_PRECISION.max(whole + scale).to_string(),
+                )
                 .with_parameter(NUMERIC_DECIMAL, "true"),
             Self::Unknown | Self::String => Schema::string(),
             Self::Array(items) => Schema::array(items.schema()),
             Self::Object(fields) => {
-                let builder = fields.iter().fold(Schema::structure(), |builder, (name, shape)| {
-                    builder.field(name.clone(), shape.schema())
-                });
+                let builder = fields
+                    .iter()
+                    .fold(Schema::structure(), |builder, (name, shape)| {
+                        builder.field(name.clone(), shape.schema())
+                    });
                 builder.build().expect("a shape has each name once")
             }
         };
@@ -175,7 +201,9 @@ impl Visitor<'_> {
             };
         }
         match (shape, token) {
-            (_, Token::Null) | (Shape::Boolean, Token::Boolean(_)) | (Shape::String, Token::String(_)) => {}
+            (_, Token::Null)
+            | (Shape::Boolean, Token::Boolean(_))
+            | (Shape::String, Token::String(_)) => {}
             (Shape::Number(numbers), Token::Number(text)) => {
                 let wider = numbers.with(text).ok_or(Misfit::OtherType)?;
                 if wider != *numbers && self.room.is_none() {
@@ -209,12 +237,17 @@ fn find_or_add(
     next: usize,
     room: &mut Option<usize>,
 ) -> Result<usize, Misfit> {
-    if let Some(index) =
-        (next..fields.len()).chain(0..next).find(|it| fields[*it].0.as_utf8() == name.as_bytes())
+    if let Some(index) = (next..fields.len())
+        .chain(0..next)
+        .find(|it| fields[*it].0.as_utf8() == name.as_bytes())
     {
         return Ok(index);
     }
-    *room = Some(room.ok_or(Misfit::TooNarrow)?.checked_sub(1).ok_or(Misfit::TooManyFields)?);
+    *room = Some(
+        room.ok_or(Misfit::TooNarrow)?
+            .checked_sub(1)
+            .ok_or(Misfit::TooManyFields)?,
+    );
     fields.push((name.into(), Shape::Unknown));
     Ok(fields.len() - 1)
 }

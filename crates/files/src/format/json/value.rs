@@ -13,8 +13,14 @@ pub(super) const MAX_DEPTH: usize = 100;
 
 /// Parses JSON that lies in `buffer`. Numbers that no long or double holds are decimals, and with `is_exact` so are all fractions.
 pub(super) fn parse(text: &str, buffer: &Arc<Bytes>, is_exact: bool) -> Result<Value, String> {
-    let mut parser = Parser { reader: json::Reader::from_text(text, &Dialect::CONNECT), buffer, is_exact };
-    let parsed = parser.value(0).and_then(|value| Ok(parser.reader.finish().map(|()| value)?));
+    let mut parser = Parser {
+        reader: json::Reader::from_text(text, &Dialect::CONNECT),
+        buffer,
+        is_exact,
+    };
+    let parsed = parser
+        .value(0)
+        .and_then(|value| Ok(parser.reader.finish().map(|()| value)?));
     parsed.map_err(|error| format!("the text is no JSON: {error}"))
 }
 
@@ -34,7 +40,9 @@ impl Parser<'_> {
             Token::Null => Value::Null,
             Token::Boolean(value) => value.into(),
             Token::String(text) => Text::borrowed_from(self.buffer, text).into(),
-            Token::Number(text) => number::parse(text, self.is_exact).ok_or("a number is out of range")?,
+            Token::Number(text) => {
+                number::parse(text, self.is_exact).ok_or("a number is out of range")?
+            }
             Token::Array => {
                 let mut elements = Vec::new();
                 while self.reader.element(&mut is_first)? {
@@ -45,7 +53,10 @@ impl Parser<'_> {
             Token::Object => {
                 let mut members = Vec::new();
                 while let Some(name) = self.reader.key(&mut is_first)? {
-                    members.push((Text::borrowed_from(self.buffer, name).into(), self.value(depth + 1)?));
+                    members.push((
+                        Text::borrowed_from(self.buffer, name).into(),
+                        self.value(depth + 1)?,
+                    ));
                 }
                 Value::Map(members.into())
             }
@@ -61,8 +72,11 @@ pub(crate) struct JsonWriter {
 impl Writer for JsonWriter {
     fn write(&mut self, value: &Value, out: &mut Vec<u8>) -> Result<(), String> {
         let start = out.len();
-        let written =
-            self.value(&mut json::Writer::new(out, &Dialect::CONNECT), self.schema.as_deref(), value);
+        let written = self.value(
+            &mut json::Writer::new(out, &Dialect::CONNECT),
+            self.schema.as_deref(),
+            value,
+        );
         out.push(b'\n');
         written.inspect_err(|_| out.truncate(start))
     }
@@ -82,9 +96,15 @@ impl JsonWriter {
                     self.value(out, Some(&field.schema), value)
                 })?;
             }
-            (_, Value::Struct(_)) => return Err("a struct without a schema has no names to write".to_owned()),
+            (_, Value::Struct(_)) => {
+                return Err("a struct without a schema has no names to write".to_owned());
+            }
             (kind, Value::Array(values)) => {
-                let items = if let Some(Kind::Array(items)) = kind { Some(&**items) } else { None };
+                let items = if let Some(Kind::Array(items)) = kind {
+                    Some(&**items)
+                } else {
+                    None
+                };
                 out.array(values, |out, value| self.value(out, items, value))?;
             }
             (kind, Value::Map(entries)) => {
@@ -94,7 +114,11 @@ impl JsonWriter {
                     (None, None)
                 };
                 let has_names = keys.is_none_or(|keys| *keys.kind() == Kind::String);
-                if has_names && entries.iter().all(|(key, _)| matches!(key, Value::String(_))) {
+                if has_names
+                    && entries
+                        .iter()
+                        .all(|(key, _)| matches!(key, Value::String(_)))
+                {
                     out.object(entries, |out, (key, value)| {
                         out.key(key.as_str().unwrap_or_default());
                         self.value(out, values, value)
@@ -110,7 +134,9 @@ impl JsonWriter {
             (_, scalar) => match (schema.and_then(Schema::logical), scalar) {
                 (Some(Logical::Decimal { scale }), Value::Decimal(number))
                     if !self.has_numeric_decimals
-                        && schema.and_then(|it| it.parameter(NUMERIC_DECIMAL)).is_none() =>
+                        && schema
+                            .and_then(|it| it.parameter(NUMERIC_DECIMAL))
+                            .is_none() =>
                 {
                     let scaled = number
                         .with_scale(scale)
@@ -126,7 +152,17 @@ impl JsonWriter {
 
 /// Returns a value as JSON, with decimals as numbers.
 pub(crate) fn to_text(schema: Option<&Schema>, value: &Value) -> Result<String, String> {
-    let (writer, mut out) = (JsonWriter { schema: None, has_numeric_decimals: true }, Vec::new());
-    writer.value(&mut json::Writer::new(&mut out, &Dialect::STANDARD), schema, value)?;
+    let (writer, mut out) = (
+        JsonWriter {
+            schema: None,
+            has_numeric_decimals: true,
+        },
+        Vec::new(),
+    );
+    writer.value(
+        &mut json::Writer::new(&mut out, &Dialect::STANDARD),
+        schema,
+        value,
+    )?;
     String::from_utf8(out).map_err(|error| error.to_string())
 }

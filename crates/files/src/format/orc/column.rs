@@ -59,10 +59,27 @@ enum Values {
     Date(Integers, Calendar),
     Float(Stream),
     Double(Stream),
-    Direct { lengths: Integers, bytes: Stream, kind: Kind },
-    Dictionary { indexes: Integers, dictionary: Dictionary, kind: Kind },
-    Decimal { digits: Stream, scales: Integers, scale: i32 },
-    Timestamp { seconds: Integers, fractions: Integers, clock: Clock, precision: Precision },
+    Direct {
+        lengths: Integers,
+        bytes: Stream,
+        kind: Kind,
+    },
+    Dictionary {
+        indexes: Integers,
+        dictionary: Dictionary,
+        kind: Kind,
+    },
+    Decimal {
+        digits: Stream,
+        scales: Integers,
+        scale: i32,
+    },
+    Timestamp {
+        seconds: Integers,
+        fractions: Integers,
+        clock: Clock,
+        precision: Precision,
+    },
     List(Integers),
     Map(Integers),
     Struct,
@@ -72,44 +89,84 @@ enum Values {
 impl Column {
     pub(super) fn open(of: &Type, stripe: &Stripe<'_>) -> Result<Self> {
         use StreamKind::{Data, Length, Present, Secondary};
-        let info = stripe.columns.get(of.id).ok_or_else(|| damaged("a column has no encoding"))?;
+        let info = stripe
+            .columns
+            .get(of.id)
+            .ok_or_else(|| damaged("a column has no encoding"))?;
         let stream = |kind| stripe.stream(info, kind);
         let signed = |kind| Integers::new(stream(kind), Sign::Zigzag, info.has_runs_v2);
         let unsigned = |kind| Integers::new(stream(kind), Sign::Unsigned, info.has_runs_v2);
         let values = match (of.kind, info.dictionary_size) {
             (kind @ (Kind::String | Kind::Binary), Some(size)) => {
-                stripe.memory.reserve(size.saturating_mul(size_of::<u32>()))?;
-                let dictionary = Dictionary::read(stream(StreamKind::Dictionary), unsigned(Length), size)?;
-                Values::Dictionary { indexes: unsigned(Data), dictionary, kind }
+                stripe
+                    .memory
+                    .reserve(size.saturating_mul(size_of::<u32>()))?;
+                let dictionary =
+                    Dictionary::read(stream(StreamKind::Dictionary), unsigned(Length), size)?;
+                Values::Dictionary {
+                    indexes: unsigned(Data),
+                    dictionary,
+                    kind,
+                }
             }
             (_, Some(_)) => return Err(damaged("a column that is no string has a dictionary")),
-            (kind @ (Kind::String | Kind::Binary), _) => {
-                Values::Direct { lengths: unsigned(Length), bytes: stream(Data), kind }
-            }
+            (kind @ (Kind::String | Kind::Binary), _) => Values::Direct {
+                lengths: unsigned(Length),
+                bytes: stream(Data),
+                kind,
+            },
             (Kind::Boolean, _) => Values::Boolean(Booleans::new(stream(Data))),
             (Kind::Byte, _) => Values::Byte(ByteRuns::new(stream(Data))),
-            (Kind::Short, _) => Values::Integer(signed(Data), |it| it.try_into().ok().map(Value::Int16)),
-            (Kind::Int, _) => Values::Integer(signed(Data), |it| it.try_into().ok().map(Value::Int32)),
+            (Kind::Short, _) => {
+                Values::Integer(signed(Data), |it| it.try_into().ok().map(Value::Int16))
+            }
+            (Kind::Int, _) => {
+                Values::Integer(signed(Data), |it| it.try_into().ok().map(Value::Int32))
+            }
             (Kind::Long, _) => Values::Integer(signed(Data), |it| Some(Value::Int64(it))),
             (Kind::Date, _) => Values::Date(signed(Data), stripe.file.calendar),
             (Kind::Float, _) => Values::Float(stream(Data)),
             (Kind::Double, _) => Values::Double(stream(Data)),
-            (Kind::Decimal { scale }, _) => {
-                Values::Decimal { digits: stream(Data), scales: signed(Secondary), scale }
-            }
+            (Kind::Decimal { scale }, _) => Values::Decimal {
+                digits: stream(Data),
+                scales: signed(Secondary),
+                scale,
+            },
             (Kind::Timestamp | Kind::Instant, _) => {
-                let zone = if of.kind == Kind::Instant { "UTC" } else { &stripe.writer_zone };
-                let (clock, precision) = (Clock::new(zone, stripe.file.calendar)?, stripe.file.precision);
-                Values::Timestamp { seconds: signed(Data), fractions: unsigned(Secondary), clock, precision }
+                let zone = if of.kind == Kind::Instant {
+                    "UTC"
+                } else {
+                    &stripe.writer_zone
+                };
+                let (clock, precision) = (
+                    Clock::new(zone, stripe.file.calendar)?,
+                    stripe.file.precision,
+                );
+                Values::Timestamp {
+                    seconds: signed(Data),
+                    fractions: unsigned(Secondary),
+                    clock,
+                    precision,
+                }
             }
             (Kind::List, _) => Values::List(unsigned(Length)),
             (Kind::Map, _) => Values::Map(unsigned(Length)),
             (Kind::Struct, _) => Values::Struct,
             (Kind::Union, _) => Values::Union(ByteRuns::new(stream(Data))),
         };
-        let present = Some(stream(Present)).filter(|it| !it.is_empty()).map(Booleans::new);
-        let children = of.children.iter().map(|child| Self::open(child, stripe)).collect::<Result<_>>()?;
-        Ok(Self { present, values, children })
+        let present = Some(stream(Present))
+            .filter(|it| !it.is_empty())
+            .map(Booleans::new);
+        let children = of
+            .children
+            .iter()
+            .map(|child| Self::open(child, stripe))
+            .collect::<Result<_>>()?;
+        Ok(Self {
+            present,
+            values,
+            children,
+        })
     }
 
     pub(super) fn next(&mut self, row: &mut Row) -> Result<Value> {
@@ -123,30 +180,55 @@ impl Column {
             Values::Boolean(values) => values.next()?.into(),
             Values::Byte(values) => Value::Int8(values.next()?.cast_signed()),
             Values::Integer(values, convert) => row.check(convert(values.next()?), OUT_OF_RANGE),
-            Values::Date(days, calendar) => {
-                row.check(calendar.day(days.next()?).try_into().ok().map(Value::Date), OUT_OF_RANGE)
-            }
+            Values::Date(days, calendar) => row.check(
+                calendar.day(days.next()?).try_into().ok().map(Value::Date),
+                OUT_OF_RANGE,
+            ),
             Values::Float(bytes) => f32::from_le_bytes(bytes.array()?).into(),
             Values::Double(bytes) => f64::from_le_bytes(bytes.array()?).into(),
-            Values::Direct { lengths, bytes, kind } => {
+            Values::Direct {
+                lengths,
+                bytes,
+                kind,
+            } => {
                 let length = lengths.next_size()?;
                 row.grow(length)?;
                 string(&bytes.bytes(length)?, *kind, row)
             }
-            Values::Dictionary { indexes, dictionary, kind } => {
+            Values::Dictionary {
+                indexes,
+                dictionary,
+                kind,
+            } => {
                 let bytes = dictionary.get(indexes.next_size()?)?;
                 row.grow(bytes.len())?;
                 string(bytes, *kind, row)
             }
-            Values::Decimal { digits, scales, scale } => {
+            Values::Decimal {
+                digits,
+                scales,
+                scale,
+            } => {
                 let zigzag = digits.varint()?;
                 let unscaled = (zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed();
-                let number = i8::try_from(scales.next()?).ok().map(|own| Decimal::new(unscaled, own.into()));
-                row.check(number.and_then(|it| it.with_scale(*scale)).map(Value::from), OUT_OF_RANGE)
+                let number = i8::try_from(scales.next()?)
+                    .ok()
+                    .map(|own| Decimal::new(unscaled, own.into()));
+                row.check(
+                    number.and_then(|it| it.with_scale(*scale)).map(Value::from),
+                    OUT_OF_RANGE,
+                )
             }
-            Values::Timestamp { seconds, fractions, clock, precision } => {
-                timestamp(clock.nanos(seconds.next()?, fractions.next()?), *precision, row)
-            }
+            Values::Timestamp {
+                seconds,
+                fractions,
+                clock,
+                precision,
+            } => timestamp(
+                clock.nanos(seconds.next()?, fractions.next()?),
+                *precision,
+                row,
+            ),
             Values::List(lengths) => {
                 let length = lengths.next_size()?;
                 row.grow(length.saturating_mul(size_of::<Value>()))?;
@@ -161,7 +243,10 @@ impl Column {
                 row.grow(length.saturating_mul(2 * size_of::<Value>()))?;
                 for _ in 0..length {
                     let key = Some(children[0].next(row)?).filter(|key| !key.is_null());
-                    entries.push((row.check(key, "the key of a map is null"), children[1].next(row)?));
+                    entries.push((
+                        row.check(key, "the key of a map is null"),
+                        children[1].next(row)?,
+                    ));
                 }
                 Value::Map(entries.into())
             }
@@ -174,7 +259,9 @@ impl Column {
             }
             Values::Union(tags) => {
                 let (mut values, tag) = (nulls(children.len(), row)?, usize::from(tags.next()?));
-                let child = children.get_mut(tag).ok_or_else(|| damaged("a union lacks a member"))?;
+                let child = children
+                    .get_mut(tag)
+                    .ok_or_else(|| damaged("a union lacks a member"))?;
                 values[tag] = child.next(row)?;
                 Value::Struct(values)
             }
@@ -190,8 +277,10 @@ fn nulls(count: usize, row: &mut Row) -> Result<Box<[Value]>> {
 fn string(bytes: &[u8], kind: Kind, row: &mut Row) -> Value {
     match kind {
         Kind::Binary => bytes.into(),
-        _ => str::from_utf8(bytes)
-            .map_or_else(|_| row.reject(bytes.into(), "a string is not UTF-8"), Value::from),
+        _ => str::from_utf8(bytes).map_or_else(
+            |_| row.reject(bytes.into(), "a string is not UTF-8"),
+            Value::from,
+        ),
     }
 }
 

@@ -15,7 +15,8 @@ impl<'a> Message<'a> {
     pub(super) fn parse(bytes: &'a [u8]) -> Result<Self> {
         let mut rest = Self(bytes);
         while !rest.0.is_empty() {
-            rest.field().ok_or_else(|| damaged("its metadata is no Protobuf"))?;
+            rest.field()
+                .ok_or_else(|| damaged("its metadata is no Protobuf"))?;
         }
         Ok(Self(bytes))
     }
@@ -23,7 +24,11 @@ impl<'a> Message<'a> {
     /// Returns an integer, which is 0 if it is absent.
     pub(super) fn number(mut self, wanted: u64) -> u64 {
         let found = std::iter::from_fn(|| self.field()).find(|(number, _)| *number == wanted);
-        if let Some((_, Field::Number(value))) = found { value } else { 0 }
+        if let Some((_, Field::Number(value))) = found {
+            value
+        } else {
+            0
+        }
     }
 
     /// Returns the strings or messages of a field.

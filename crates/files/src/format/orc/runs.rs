@@ -16,7 +16,11 @@ pub(super) struct ByteRuns {
 
 impl ByteRuns {
     pub(super) fn new(stream: Stream) -> Self {
-        Self { stream, left: 0, repeated: None }
+        Self {
+            stream,
+            left: 0,
+            repeated: None,
+        }
     }
 
     pub(super) fn next(&mut self) -> Result<u8> {
@@ -40,7 +44,11 @@ pub(super) struct Booleans {
 
 impl Booleans {
     pub(super) fn new(stream: Stream) -> Self {
-        Self { bytes: ByteRuns::new(stream), byte: 0, mask: 0 }
+        Self {
+            bytes: ByteRuns::new(stream),
+            byte: 0,
+            mask: 0,
+        }
     }
 
     pub(super) fn next(&mut self) -> Result<bool> {
@@ -78,7 +86,13 @@ pub(super) struct Integers {
 
 impl Integers {
     pub(super) fn new(stream: Stream, sign: Sign, is_v2: bool) -> Self {
-        Self { stream, sign, is_v2, run: Vec::new(), at: 0 }
+        Self {
+            stream,
+            sign,
+            is_v2,
+            run: Vec::new(),
+            at: 0,
+        }
     }
 
     pub(super) fn next(&mut self) -> Result<i64> {
@@ -86,7 +100,11 @@ impl Integers {
             self.run.clear();
             self.at = 0;
             let header = self.stream.byte()?;
-            if self.is_v2 { self.read_v2(header) } else { self.read_v1(header.into()) }?;
+            if self.is_v2 {
+                self.read_v2(header)
+            } else {
+                self.read_v1(header.into())
+            }?;
         }
         self.at += 1;
         Ok(self.run[self.at - 1])
@@ -125,12 +143,22 @@ impl Integers {
     /// Values are offsets from a base. A list of patches adds the high bits of the few large ones.
     fn read_patched(&mut self, bits: u32, count: usize) -> Result<()> {
         let [third, fourth] = self.stream.array()?;
-        let (base_bytes, patch_bits, gap_bits) =
-            ((third >> 5) + 1, width(third & 31), u32::from(fourth >> 5) + 1);
+        let (base_bytes, patch_bits, gap_bits) = (
+            (third >> 5) + 1,
+            width(third & 31),
+            u32::from(fourth >> 5) + 1,
+        );
         let (base, sign_bit) = (self.big_endian(base_bytes)?, 1_i64 << (8 * base_bytes - 1));
-        let base = if base & sign_bit == 0 { base } else { -(base & !sign_bit) };
+        let base = if base & sign_bit == 0 {
+            base
+        } else {
+            -(base & !sign_bit)
+        };
         let wrong = || damaged("a patch lies outside its run");
-        let entry_bits = (0..32).map(width).find(|it| *it >= patch_bits + gap_bits).ok_or_else(wrong)?;
+        let entry_bits = (0..32)
+            .map(width)
+            .find(|it| *it >= patch_bits + gap_bits)
+            .ok_or_else(wrong)?;
         self.unpack(bits, count, Sign::Unsigned)?;
         self.unpack(entry_bits, usize::from(fourth & 31), Sign::Unsigned)?;
         let ((values, patches), mut index) = (self.run.split_at_mut(count), 0);
@@ -139,7 +167,9 @@ impl Integers {
             *values.get_mut(index).ok_or_else(wrong)? |=
                 (*entry & ((1 << patch_bits) - 1)).unbounded_shl(bits);
         }
-        values.iter_mut().for_each(|value| *value = value.wrapping_add(base));
+        values
+            .iter_mut()
+            .for_each(|value| *value = value.wrapping_add(base));
         self.run.truncate(count);
         Ok(())
     }
@@ -151,14 +181,19 @@ impl Integers {
         self.push_sequence(first, step, fixed);
         self.unpack(width(code), count - fixed, Sign::Unsigned)?;
         for index in fixed..count {
-            let delta = if step < 0 { self.run[index].wrapping_neg() } else { self.run[index] };
+            let delta = if step < 0 {
+                self.run[index].wrapping_neg()
+            } else {
+                self.run[index]
+            };
             self.run[index] = self.run[index - 1].wrapping_add(delta);
         }
         Ok(())
     }
 
     fn push_sequence(&mut self, first: i64, step: i64, count: usize) {
-        self.run.extend((0..count as i64).map(|index| first.wrapping_add(step.wrapping_mul(index))));
+        self.run
+            .extend((0..count as i64).map(|index| first.wrapping_add(step.wrapping_mul(index))));
     }
 
     /// Appends values that are packed with their highest bit first.
@@ -182,10 +217,13 @@ impl Integers {
 
     fn big_endian(&mut self, length: u8) -> Result<i64> {
         let mut bytes = [0; 8];
-        self.stream.fill(&mut bytes[8 - usize::from(length)..]).map(|()| i64::from_be_bytes(bytes))
+        self.stream
+            .fill(&mut bytes[8 - usize::from(length)..])
+            .map(|()| i64::from_be_bytes(bytes))
     }
 }
 
 fn width(code: u8) -> u32 {
-    code.checked_sub(24).map_or(u32::from(code) + 1, |index| WIDE[usize::from(index)])
+    code.checked_sub(24)
+        .map_or(u32::from(code) + 1, |index| WIDE[usize::from(index)])
 }

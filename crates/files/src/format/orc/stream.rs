@@ -26,7 +26,12 @@ pub(super) struct Memory(Arc<AtomicUsize>);
 
 impl Memory {
     pub(super) fn reserve(&self, size: usize) -> Result<()> {
-        if self.0.fetch_add(size, Ordering::Relaxed).saturating_add(size) > MAX_MEMORY {
+        if self
+            .0
+            .fetch_add(size, Ordering::Relaxed)
+            .saturating_add(size)
+            > MAX_MEMORY
+        {
             return Err(invalid(
                 "needs more than 512 MiB for one stripe; write it with a smaller orc.stripe.size",
             ));
@@ -60,7 +65,11 @@ impl Compression {
             6 => Some(Method::Stream(Codec::Brotli)),
             _ => return Err(invalid(&format!("has the unknown codec {kind}"))),
         };
-        let chunk_size = if chunk_size == 0 { CHUNK_SIZE } else { MAX_BLOCK_SIZE.min(chunk_size as usize) };
+        let chunk_size = if chunk_size == 0 {
+            CHUNK_SIZE
+        } else {
+            MAX_BLOCK_SIZE.min(chunk_size as usize)
+        };
         Ok(Self { method, chunk_size })
     }
 }
@@ -90,8 +99,21 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    pub(super) fn new(input: Input, range: Range<u64>, compression: Compression, memory: Memory) -> Self {
-        Self { input, range, fetched: Bytes::new(), chunk: Bytes::new(), compression, memory, reserved: 0 }
+    pub(super) fn new(
+        input: Input,
+        range: Range<u64>,
+        compression: Compression,
+        memory: Memory,
+    ) -> Self {
+        Self {
+            input,
+            range,
+            fetched: Bytes::new(),
+            chunk: Bytes::new(),
+            compression,
+            memory,
+            reserved: 0,
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -163,7 +185,9 @@ impl Stream {
     /// A chunk begins with three bytes, which have its length and whether it is stored without compression.
     fn next_chunk(&mut self) -> Result<()> {
         self.chunk = match self.compression.method {
-            None => self.take(((self.range.end - self.range.start) as usize).clamp(1, CHUNK_SIZE))?,
+            None => {
+                self.take(((self.range.end - self.range.start) as usize).clamp(1, CHUNK_SIZE))?
+            }
             Some(method) => {
                 let header = self.take(3)?.get_uint_le(3) as usize;
                 match (self.take(header >> 1)?, header & 1) {
@@ -181,7 +205,10 @@ impl Stream {
 
     fn take(&mut self, length: usize) -> Result<Bytes> {
         if self.fetched.len() < length {
-            let end = self.range.end.min(self.range.start + (length + CHUNK_SIZE) as u64);
+            let end = self
+                .range
+                .end
+                .min(self.range.start + (length + CHUNK_SIZE) as u64);
             self.fetched = self.input.read(self.range.start..end)?;
         }
         if self.fetched.len() < length {

@@ -25,12 +25,17 @@ pub(super) struct StripeInfo {
 impl StripeInfo {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self> {
         let message = Message::parse(bytes)?;
-        let [start, indexes, data, footer, rows] = [1, 2, 3, 4, 5].map(|field| message.number(field));
+        let [start, indexes, data, footer, rows] =
+            [1, 2, 3, 4, 5].map(|field| message.number(field));
         let end = start.saturating_add(indexes).saturating_add(data);
         if footer == 0 {
             return Err(damaged("a stripe has no footer"));
         }
-        Ok(Self { start, footer: end..end.saturating_add(footer), rows })
+        Ok(Self {
+            start,
+            footer: end..end.saturating_add(footer),
+            rows,
+        })
     }
 }
 
@@ -64,23 +69,34 @@ impl<'a> Stripe<'a> {
         let (input, origin) = match info.footer.end {
             end if end > file.input.size => return Err(damaged("a stripe lies outside it")),
             end if end - info.start > MAX_FETCH_SIZE => (file.input.clone(), 0),
-            end => (Input::from_bytes(file.input.read(info.start..end)?), info.start),
+            end => (
+                Input::from_bytes(file.input.read(info.start..end)?),
+                info.start,
+            ),
         };
         let (mut position, end) = (info.start - origin, info.footer.start - origin);
-        let footer =
-            Stream::new(input.clone(), end..info.footer.end - origin, file.compression, Memory::default());
+        let footer = Stream::new(
+            input.clone(),
+            end..info.footer.end - origin,
+            file.compression,
+            Memory::default(),
+        );
         let footer = footer.into_vec(MAX_BLOCK_SIZE)?;
         let footer = Message::parse(&footer)?;
-        let mut columns: Vec<_> =
-            footer.parts(ENCODINGS).take(MAX_COLUMNS).map(column).collect::<Result<_>>()?;
+        let mut columns: Vec<_> = footer
+            .parts(ENCODINGS)
+            .take(MAX_COLUMNS)
+            .map(column)
+            .collect::<Result<_>>()?;
         for stream in footer.parts(STREAMS) {
             let stream = Message::parse(stream)?;
             let [kind, column, length] = [1, 2, 3].map(|field| stream.number(field));
             if length > end - position {
                 return Err(damaged("a stream lies outside its stripe"));
             }
-            if let Some(range) =
-                columns.get_mut(column as usize).and_then(|it| it.streams.get_mut(kind as usize))
+            if let Some(range) = columns
+                .get_mut(column as usize)
+                .and_then(|it| it.streams.get_mut(kind as usize))
             {
                 *range = position..position + length;
             }
@@ -88,12 +104,23 @@ impl<'a> Stripe<'a> {
         }
         let writer_zone =
             String::from_utf8_lossy(footer.parts(WRITER_ZONE).next().unwrap_or_default()).into();
-        Ok(Self { file, input, columns, writer_zone, memory: Memory::default() })
+        Ok(Self {
+            file,
+            input,
+            columns,
+            writer_zone,
+            memory: Memory::default(),
+        })
     }
 
     pub(super) fn stream(&self, column: &ColumnInfo, kind: StreamKind) -> Stream {
         let range = column.streams[kind as usize].clone();
-        Stream::new(self.input.clone(), range, self.file.compression, self.memory.clone())
+        Stream::new(
+            self.input.clone(),
+            range,
+            self.file.compression,
+            self.memory.clone(),
+        )
     }
 }
 
@@ -104,5 +131,9 @@ fn column(encoding: &[u8]) -> Result<ColumnInfo> {
         return Err(damaged("a column has an unknown encoding"));
     };
     let dictionary_size = (kind & 1 == 1).then_some(size as usize);
-    Ok(ColumnInfo { streams: Default::default(), has_runs_v2: kind >= 2, dictionary_size })
+    Ok(ColumnInfo {
+        streams: Default::default(),
+        has_runs_v2: kind >= 2,
+        dictionary_size,
+    })
 }

@@ -21,7 +21,10 @@ pub(super) struct Calendar {
 impl Calendar {
     /// Takes the two numbers of the footer. Java's writer, the number 0, is hybrid unless it says otherwise.
     pub(super) fn new(writer: u64, calendar: u64) -> Self {
-        Self { is_of_java: writer == 0, is_hybrid: calendar == 1 || (writer, calendar) == (0, 0) }
+        Self {
+            is_of_java: writer == 0,
+            is_hybrid: calendar == 1 || (writer, calendar) == (0, 0),
+        }
     }
 
     /// Returns the day that has the writer's year, month and day in the Gregorian calendar.
@@ -45,10 +48,19 @@ pub(super) struct Clock {
 impl Clock {
     pub(super) fn new(zone: &str, calendar: Calendar) -> Result<Self> {
         let unknown = || invalid(&format!("was written in the unknown time zone {zone}"));
-        let zone =
-            if zone.is_empty() { TimeZone::UTC } else { java::time::zone(zone).map_err(|_| unknown())? };
-        let epoch = zone.to_timestamp(civil::date(2015, 1, 1).into()).map_err(|_| unknown())?;
-        Ok(Self { zone, epoch_seconds: epoch.as_second(), calendar })
+        let zone = if zone.is_empty() {
+            TimeZone::UTC
+        } else {
+            java::time::zone(zone).map_err(|_| unknown())?
+        };
+        let epoch = zone
+            .to_timestamp(civil::date(2015, 1, 1).into())
+            .map_err(|_| unknown())?;
+        Ok(Self {
+            zone,
+            epoch_seconds: epoch.as_second(),
+            calendar,
+        })
     }
 
     /// Returns what the clock showed, in nanoseconds since its 1970. The last three bits of `fraction` count its zeros.
@@ -60,14 +72,17 @@ impl Clock {
         let seconds = seconds - i64::from(seconds < 0 && nanos > 999_999);
         let local = seconds.saturating_add(self.offset_seconds(seconds));
         let day = i128::from(self.calendar.day(local.div_euclid(DAY_SECONDS)));
-        (day * i128::from(DAY_SECONDS) + i128::from(local.rem_euclid(DAY_SECONDS))) * 1_000_000_000 + nanos
+        (day * i128::from(DAY_SECONDS) + i128::from(local.rem_euclid(DAY_SECONDS))) * 1_000_000_000
+            + nanos
     }
 
     fn offset_seconds(&self, seconds: i64) -> i64 {
         let at = |time| i64::from(self.zone.to_offset(time).seconds());
         if self.calendar.is_of_java && seconds < JAVA_HISTORY_SECONDS {
             // Java takes the latest standard time, which is the lower offset of winter and summer.
-            return at(Timestamp::MAX).min(at(Timestamp::MAX - jiff::SignedDuration::from_hours(180 * 24)));
+            return at(Timestamp::MAX).min(at(
+                Timestamp::MAX - jiff::SignedDuration::from_hours(180 * 24)
+            ));
         }
         at(Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX))
     }

@@ -47,8 +47,16 @@ pub(super) enum Kind {
 }
 
 impl Type {
-    pub(super) fn root(messages: &mut dyn Iterator<Item = &[u8]>, precision: Precision) -> Result<Self> {
-        Builder { messages, count: 0, precision }.next(0)
+    pub(super) fn root(
+        messages: &mut dyn Iterator<Item = &[u8]>,
+        precision: Precision,
+    ) -> Result<Self> {
+        Builder {
+            messages,
+            count: 0,
+            precision,
+        }
+        .next(0)
     }
 
     /// Whether a value takes anything from a stream. Otherwise no end of a stream limits the number of values.
@@ -66,9 +74,15 @@ struct Builder<'a, 'b> {
 impl Builder<'_, '_> {
     fn next(&mut self, depth: usize) -> Result<Type> {
         if depth > MAX_DEPTH || self.count == MAX_COLUMNS {
-            return Err(invalid(&format!("has more than {MAX_DEPTH} levels or {MAX_COLUMNS} columns")));
+            return Err(invalid(&format!(
+                "has more than {MAX_DEPTH} levels or {MAX_COLUMNS} columns"
+            )));
         }
-        let message = Message::parse(self.messages.next().ok_or_else(|| damaged("a type is missing"))?)?;
+        let message = Message::parse(
+            self.messages
+                .next()
+                .ok_or_else(|| damaged("a type is missing"))?,
+        )?;
         let (id, mut children) = (self.count, Vec::new());
         self.count += 1;
         for child in message.numbers(SUBTYPES) {
@@ -82,7 +96,9 @@ impl Builder<'_, '_> {
             id,
             kind,
             children,
-            schema: schema.with_optional(depth > 0 || kind != Kind::Struct).into(),
+            schema: schema
+                .with_optional(depth > 0 || kind != Kind::Struct)
+                .into(),
         })
     }
 
@@ -105,15 +121,22 @@ impl Builder<'_, '_> {
                 // Avro has maps only for keys that are not optional.
                 (
                     Kind::Map,
-                    Schema::map(Schema::clone(&keys.schema).with_optional(false), values.schema.clone()),
+                    Schema::map(
+                        Schema::clone(&keys.schema).with_optional(false),
+                        values.schema.clone(),
+                    ),
                 )
             }
             (12, _) => {
-                let mut names =
-                    message.parts(FIELD_NAMES).map(|name| String::from_utf8_lossy(name).into_owned());
+                let mut names = message
+                    .parts(FIELD_NAMES)
+                    .map(|name| String::from_utf8_lossy(name).into_owned());
                 (Kind::Struct, structure(&mut names, children)?)
             }
-            (13, _) => (Kind::Union, structure(&mut (1..).map(|number| format!("field{number}")), children)?),
+            (13, _) => (
+                Kind::Union,
+                structure(&mut (1..).map(|number| format!("field{number}")), children)?,
+            ),
             (14, []) => {
                 let (digits, scale) = match (message.number(PRECISION), message.number(SCALE)) {
                     // Hive 0.11 declared neither.
@@ -136,8 +159,10 @@ impl Builder<'_, '_> {
 fn structure(names: &mut dyn Iterator<Item = String>, children: &[Type]) -> Result<Schema> {
     let mut builder = Schema::structure();
     for child in children {
-        builder =
-            builder.field(names.next().ok_or_else(|| damaged("a field has no name"))?, child.schema.clone());
+        builder = builder.field(
+            names.next().ok_or_else(|| damaged("a field has no name"))?,
+            child.schema.clone(),
+        );
     }
     builder.build().map_err(|error| damaged(&error.to_string()))
 }

@@ -8,20 +8,41 @@ use std::io;
 pub(super) fn decompress(page: &mut Page, compression: Compression, size: usize) -> io::Result<()> {
     let (bytes, levels) = match page {
         Page::DataPage { buf, .. } | Page::DictionaryPage { buf, .. } => (buf, 0),
-        Page::DataPageV2 { is_compressed: false, .. } => return Ok(()),
-        Page::DataPageV2 { buf, def_levels_byte_len, rep_levels_byte_len, .. } => {
-            (buf, *def_levels_byte_len as usize + *rep_levels_byte_len as usize)
-        }
+        Page::DataPageV2 {
+            is_compressed: false,
+            ..
+        } => return Ok(()),
+        Page::DataPageV2 {
+            buf,
+            def_levels_byte_len,
+            rep_levels_byte_len,
+            ..
+        } => (
+            buf,
+            *def_levels_byte_len as usize + *rep_levels_byte_len as usize,
+        ),
     };
-    let damaged = || io::Error::other(format!("a page does not have its {size} bytes, so it is damaged"));
+    let damaged = || {
+        io::Error::other(format!(
+            "a page does not have its {size} bytes, so it is damaged"
+        ))
+    };
     let (levels, packed) = bytes.split_at_checked(levels).ok_or_else(damaged)?;
     let values = match size.saturating_sub(levels.len()) {
         0 => Vec::new(),
         size => values(packed, compression, size)?,
     };
-    let plain = if levels.is_empty() { values } else { [levels, &values[..]].concat() };
+    let plain = if levels.is_empty() {
+        values
+    } else {
+        [levels, &values[..]].concat()
+    };
     *bytes = plain.into();
-    if bytes.len() == size { Ok(()) } else { Err(damaged()) }
+    if bytes.len() == size {
+        Ok(())
+    } else {
+        Err(damaged())
+    }
 }
 
 fn values(packed: &[u8], compression: Compression, size: usize) -> io::Result<Vec<u8>> {

@@ -26,7 +26,13 @@ pub(super) fn decoded_size(page: &Page, level_kinds: usize, batch_values: usize)
 
 /// Returns what follows the levels. In the first version of pages, each kind of them begins with its length.
 fn values(page: &Page, level_kinds: usize) -> Option<&[u8]> {
-    if let Page::DataPageV2 { buf, def_levels_byte_len, rep_levels_byte_len, .. } = page {
+    if let Page::DataPageV2 {
+        buf,
+        def_levels_byte_len,
+        rep_levels_byte_len,
+        ..
+    } = page
+    {
         return buf.get(*def_levels_byte_len as usize + *rep_levels_byte_len as usize..);
     }
     (0..level_kinds).try_fold(&page.buffer()[..], |rest, _| {
@@ -48,7 +54,12 @@ impl Header {
         let [block_size, miniblocks, count, first] = [number()?, number()?, number()?, number()?];
         let miniblock_size = block_size.checked_div(miniblocks)?;
         let first = unzigzag(first as u64) as u32;
-        (count <= page.num_values() as usize).then_some(Self { miniblocks, miniblock_size, count, first })
+        (count <= page.num_values() as usize).then_some(Self {
+            miniblocks,
+            miniblock_size,
+            count,
+            first,
+        })
     }
 
     /// A block has its minimum, the bit width of each miniblock, and the miniblocks that are in use.
@@ -64,7 +75,9 @@ impl Header {
                 }
                 let deltas = rest.split_off(..self.miniblock_size.checked_mul(width)? / 8)?;
                 for index in 0..count {
-                    value = value.wrapping_add(min_delta).wrapping_add(unpack(deltas, index, width)?);
+                    value = value
+                        .wrapping_add(min_delta)
+                        .wrapping_add(unpack(deltas, index, width)?);
                     (sum, max) = (sum + value as usize, max.max(value as usize));
                 }
                 left -= count;
@@ -81,9 +94,17 @@ mod tests {
     #[test]
     fn a_page_has_no_more_lengths_than_values() {
         let lengths = |count: u8| [0x80, 1, 4, count, 0, 20, 1, 9, 9, 9, 2, 0, 0, 0];
-        for (prefixes, suffixes, expected) in [(3, 3, Some(6 * 4 + 10 + 21)), (4, 3, None), (3, 4, None)] {
+        for (prefixes, suffixes, expected) in
+            [(3, 3, Some(6 * 4 + 10 + 21)), (4, 3, None), (3, 4, None)]
+        {
             let page = Page::DataPage {
-                buf: [&[2, 0, 0, 0, 6, 1][..], &lengths(prefixes), &lengths(suffixes)].concat().into(),
+                buf: [
+                    &[2, 0, 0, 0, 6, 1][..],
+                    &lengths(prefixes),
+                    &lengths(suffixes),
+                ]
+                .concat()
+                .into(),
                 num_values: 3,
                 encoding: Encoding::DELTA_BYTE_ARRAY,
                 def_level_encoding: Encoding::RLE,

@@ -25,7 +25,12 @@ pub(crate) enum Cell<'a> {
 }
 
 /// Appends an entry to a row. The maximum depth of a schema keeps the levels below 256.
-pub(crate) fn spool(column: usize, (definition, repetition): (i16, i16), cell: Cell<'_>, out: &mut Vec<u8>) {
+pub(crate) fn spool(
+    column: usize,
+    (definition, repetition): (i16, i16),
+    cell: Cell<'_>,
+    out: &mut Vec<u8>,
+) {
     let [low, high] = (column as u16).to_le_bytes();
     let head = |tag| [low, high, definition as u8, repetition as u8, tag];
     match cell {
@@ -75,7 +80,9 @@ impl<'a> Encoder<'a> {
         }
         let mut group = file.next_row_group()?;
         for column in columns {
-            let mut writer = group.next_column()?.expect("the columns are those of the schema");
+            let mut writer = group
+                .next_column()?
+                .expect("the columns are those of the schema");
             column.write(writer.untyped())?;
             writer.close()?;
         }
@@ -129,11 +136,15 @@ impl Column {
         fn all<T>(words: &[u64], convert: impl FnMut(u64) -> T) -> Vec<T> {
             words.iter().copied().map(convert).collect()
         }
-        let (words, definitions, repetitions) =
-            (&self.words, Some(&self.definitions[..]), Some(&self.repetitions[..]));
+        let (words, definitions, repetitions) = (
+            &self.words,
+            Some(&self.definitions[..]),
+            Some(&self.repetitions[..]),
+        );
         let (mut rest, mut start) = (Bytes::from(self.bytes), 0);
-        let mut next =
-            |end: u64| ByteArray::from(rest.split_to((end - std::mem::replace(&mut start, end)) as usize));
+        let mut next = |end: u64| {
+            ByteArray::from(rest.split_to((end - std::mem::replace(&mut start, end)) as usize))
+        };
         match writer {
             ColumnWriter::BoolColumnWriter(it) => {
                 it.write_batch(&all(words, |word| word != 0), definitions, repetitions)
@@ -144,9 +155,11 @@ impl Column {
             ColumnWriter::Int64ColumnWriter(it) => {
                 it.write_batch(&all(words, u64::cast_signed), definitions, repetitions)
             }
-            ColumnWriter::FloatColumnWriter(it) => {
-                it.write_batch(&all(words, |word| f32::from_bits(word as u32)), definitions, repetitions)
-            }
+            ColumnWriter::FloatColumnWriter(it) => it.write_batch(
+                &all(words, |word| f32::from_bits(word as u32)),
+                definitions,
+                repetitions,
+            ),
             ColumnWriter::DoubleColumnWriter(it) => {
                 it.write_batch(&all(words, f64::from_bits), definitions, repetitions)
             }
@@ -158,7 +171,9 @@ impl Column {
                 definitions,
                 repetitions,
             ),
-            _ => Err(ParquetError::General("no column is written with this type".to_owned())),
+            _ => Err(ParquetError::General(
+                "no column is written with this type".to_owned(),
+            )),
         }
     }
 }

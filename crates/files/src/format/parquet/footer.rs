@@ -23,13 +23,22 @@ const MAX_DEPTH: usize = 64;
 const STRUCT: u8 = 12;
 
 pub(super) fn read(input: &Input) -> Result<ParquetMetaData> {
-    let invalid = |reason: &str| ParquetError::General(format!("the footer is damaged, or {reason}"));
-    let footer = fetch(input).ok_or_else(|| invalid(&format!("needs more than {MAX_MEMORY_KEY}")))?;
-    let mut trimmer =
-        Trimmer { rest: &footer, out: Vec::new(), path: Vec::new(), children: 0, groups: Vec::new() };
+    let invalid =
+        |reason: &str| ParquetError::General(format!("the footer is damaged, or {reason}"));
+    let footer =
+        fetch(input).ok_or_else(|| invalid(&format!("needs more than {MAX_MEMORY_KEY}")))?;
+    let mut trimmer = Trimmer {
+        rest: &footer,
+        out: Vec::new(),
+        path: Vec::new(),
+        children: 0,
+        groups: Vec::new(),
+    };
     let is_whole = trimmer.value(STRUCT, 0).is_some();
     if trimmer.groups.len() > MAX_SCHEMA_DEPTH {
-        return Err(invalid(&format!("its schema has more than {MAX_SCHEMA_DEPTH} levels")));
+        return Err(invalid(&format!(
+            "its schema has more than {MAX_SCHEMA_DEPTH} levels"
+        )));
     }
     if !is_whole {
         return Err(invalid("has a field of a wrong type"));
@@ -42,7 +51,9 @@ fn fetch(input: &Input) -> Option<Bytes> {
     let end = input.size.checked_sub(8)?;
     let length = u32::from_le_bytes(*input.read(end..input.size).ok()?.first_chunk()?);
     // The footer is held twice.
-    let start = end.checked_sub(length.into()).filter(|_| length as usize <= input.max_memory / 2)?;
+    let start = end
+        .checked_sub(length.into())
+        .filter(|_| length as usize <= input.max_memory / 2)?;
     input.read(start..end).ok()
 }
 
@@ -76,13 +87,22 @@ impl<'a> Trimmer<'a> {
             _ if depth > MAX_DEPTH => None,
             // Booleans and bytes, integers, doubles, strings, lists or sets, maps, and UUIDs.
             1..=3 => self.copy(1).map(drop),
-            4..=6 if self.path == CHILDREN_PATH => self.varint().map(|zigzag| self.children = zigzag >> 1),
+            4..=6 if self.path == CHILDREN_PATH => {
+                self.varint().map(|zigzag| self.children = zigzag >> 1)
+            }
             4..=6 => self.varint().map(drop),
             7 => self.copy(8).map(drop),
-            8 => self.varint().and_then(|length| self.copy(length as usize)).map(drop),
+            8 => self
+                .varint()
+                .and_then(|length| self.copy(length as usize))
+                .map(drop),
             9 | 10 => {
                 let header = self.copy(1)?[0];
-                let count = if header >> 4 == 15 { self.varint()? } else { u64::from(header >> 4) };
+                let count = if header >> 4 == 15 {
+                    self.varint()?
+                } else {
+                    u64::from(header >> 4)
+                };
                 (0..count).try_for_each(|_| self.value(header & 15, depth + 1))
             }
             11 => {
@@ -94,7 +114,9 @@ impl<'a> Trimmer<'a> {
                 })
             }
             13 => self.copy(16).map(drop),
-            STRUCT if self.path == ELEMENT_PATH => self.fields(depth).and_then(|()| self.end_element()),
+            STRUCT if self.path == ELEMENT_PATH => {
+                self.fields(depth).and_then(|()| self.end_element())
+            }
             STRUCT => self.fields(depth),
             _ => None,
         }

@@ -50,11 +50,15 @@ impl Leaf {
                     if units == 1000 { "Micro" } else { "Nano" },
                     if is_timestamp { "Timestamp" } else { "Time" },
                 );
-                (Self::Plain, Schema::int64().with_name(format!("io.debezium.time.{unit}{kind}")))
+                (
+                    Self::Plain,
+                    Schema::int64().with_name(format!("io.debezium.time.{unit}{kind}")),
+                )
             }
         };
-        let decimal =
-            |scale, digits: i32| Schema::decimal(scale).with_parameter(DECIMAL_PRECISION, digits.to_string());
+        let decimal = |scale, digits: i32| {
+            Schema::decimal(scale).with_parameter(DECIMAL_PRECISION, digits.to_string())
+        };
         match (info.logical_type_ref(), info.converted_type()) {
             (Some(LogicalType::Timestamp(it)), _) => temporal(true, units(&it.unit)),
             (Some(LogicalType::Time(it)), _) => temporal(false, units(&it.unit)),
@@ -65,10 +69,13 @@ impl Leaf {
             (_, Converted::TIME_MILLIS) => temporal(false, 1),
             (_, Converted::TIME_MICROS) => temporal(false, 1000),
             (_, Converted::DATE) => (Self::Date, Schema::date()),
-            (_, Converted::DECIMAL) => {
-                (Self::Decimal(column.get_scale()), decimal(column.get_scale(), column.get_precision()))
+            (_, Converted::DECIMAL) => (
+                Self::Decimal(column.get_scale()),
+                decimal(column.get_scale(), column.get_precision()),
+            ),
+            (_, Converted::UTF8 | Converted::ENUM | Converted::JSON) => {
+                (Self::String, Schema::string())
             }
-            (_, Converted::UTF8 | Converted::ENUM | Converted::JSON) => (Self::String, Schema::string()),
             (_, Converted::INT_8) => (Self::Int8, Schema::int8()),
             (_, Converted::INT_16 | Converted::UINT_8) => (Self::Int16, Schema::int16()),
             (_, Converted::UINT_32) => (Self::Unsigned32, Schema::int64()),
@@ -83,7 +90,9 @@ impl Leaf {
                 Physical::INT96 => temporal(true, 1000),
                 Physical::FLOAT => (Self::Plain, Schema::float32()),
                 Physical::DOUBLE => (Self::Plain, Schema::float64()),
-                Physical::BYTE_ARRAY | Physical::FIXED_LEN_BYTE_ARRAY => (Self::Plain, Schema::bytes()),
+                Physical::BYTE_ARRAY | Physical::FIXED_LEN_BYTE_ARRAY => {
+                    (Self::Plain, Schema::bytes())
+                }
             },
         }
     }
@@ -116,20 +125,34 @@ impl Leaf {
         let nanos = (i128::from(words[1].cast_signed()) << 32) + i128::from(words[0]);
         if let Self::Nanoseconds = self {
             let days = i128::from(words[2].cast_signed()) - EPOCH_DAY;
-            return (Precision::Nanoseconds.timestamp(days * 86_400_000_000_000 + nanos), false);
+            return (
+                Precision::Nanoseconds.timestamp(days * 86_400_000_000_000 + nanos),
+                false,
+            );
         }
-        (self.int64(time.to_micros()), matches!(self, Self::Plain) && nanos % 1000 != 0)
+        (
+            self.int64(time.to_micros()),
+            matches!(self, Self::Plain) && nanos % 1000 != 0,
+        )
     }
 
     pub(super) fn bytes(self, bytes: &[u8]) -> Option<Value> {
         Some(match self {
             Self::String => str::from_utf8(bytes).ok()?.into(),
-            Self::Decimal(scale) => {
-                (bytes.len() <= 512).then(|| Decimal::from_signed_bytes(bytes, scale))?.into()
-            }
+            Self::Decimal(scale) => (bytes.len() <= 512)
+                .then(|| Decimal::from_signed_bytes(bytes, scale))?
+                .into(),
             Self::Uuid => {
                 let hex = format!("{:032x}", u128::from_be_bytes(bytes.try_into().ok()?));
-                [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-").into()
+                [
+                    &hex[..8],
+                    &hex[8..12],
+                    &hex[12..16],
+                    &hex[16..20],
+                    &hex[20..],
+                ]
+                .join("-")
+                .into()
             }
             Self::Float16 => {
                 let bits = u16::from_le_bytes(bytes.try_into().ok()?);
@@ -140,7 +163,11 @@ impl Leaf {
                     31 => f32::NAN,
                     exponent => (1.0 + fraction) * 2_f32.powi(i32::from(exponent) - 15),
                 };
-                Value::Float32(if bits >> 15 == 1 { -magnitude } else { magnitude })
+                Value::Float32(if bits >> 15 == 1 {
+                    -magnitude
+                } else {
+                    magnitude
+                })
             }
             _ => bytes.into(),
         })

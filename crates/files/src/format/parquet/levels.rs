@@ -18,7 +18,13 @@ pub(super) struct BatchSizes {
 impl BatchSizes {
     pub(super) fn new(batch_rows: usize, max_level: i16) -> Self {
         let width = (i16::BITS - max_level.leading_zeros()) as usize;
-        Self { batch_rows, width, rows: 0, values: 0, max_values: 0 }
+        Self {
+            batch_rows,
+            width,
+            rows: 0,
+            values: 0,
+            max_values: 0,
+        }
     }
 
     /// Returns the number of values in the largest batch that the next page is part of. `None` if its levels are damaged.
@@ -28,7 +34,11 @@ impl BatchSizes {
         match page {
             _ if self.width == 0 => {}
             Page::DictionaryPage { .. } => {}
-            Page::DataPage { buf, rep_level_encoding: Encoding::RLE, .. } => {
+            Page::DataPage {
+                buf,
+                rep_level_encoding: Encoding::RLE,
+                ..
+            } => {
                 self.add_runs(buf.get(4..)?, count)?;
             }
             Page::DataPage { buf, .. } => self.add_packed(buf, count)?,
@@ -45,7 +55,11 @@ impl BatchSizes {
             if is_packed {
                 self.add_packed(rest, count)?;
                 rest = rest.get(length * self.width..).unwrap_or_default();
-            } else if rest.split_off(..self.width.div_ceil(8))?.iter().all(|byte| *byte == 0) {
+            } else if rest
+                .split_off(..self.width.div_ceil(8))?
+                .iter()
+                .all(|byte| *byte == 0)
+            {
                 (0..count).for_each(|_| self.add_row());
             } else {
                 self.add_values(count);
@@ -82,8 +96,12 @@ impl BatchSizes {
 /// Returns one of several numbers that have `width` bits each, at most 32.
 pub(super) fn unpack(bytes: &[u8], index: usize, width: usize) -> Option<u32> {
     let start = index * width;
-    let bytes = bytes.get(start / 8..(start + width).div_ceil(8)).filter(|_| width <= 32)?;
-    let bits = bytes.iter().rfold(0, |bits, byte| (bits << 8) | u64::from(*byte));
+    let bytes = bytes
+        .get(start / 8..(start + width).div_ceil(8))
+        .filter(|_| width <= 32)?;
+    let bits = bytes
+        .iter()
+        .rfold(0, |bits, byte| (bits << 8) | u64::from(*byte));
     Some(((bits >> (start % 8)) & ((1 << width) - 1)) as u32)
 }
 

@@ -13,7 +13,11 @@ pub(super) struct Memory {
 
 impl Memory {
     pub(super) fn new(limit: usize) -> Self {
-        Self { limit, used: 0.into(), of_batch: 0.into() }
+        Self {
+            limit,
+            used: 0.into(),
+            of_batch: 0.into(),
+        }
     }
 
     pub(super) fn reserve(&self, size: usize) -> Result<()> {

@@ -46,18 +46,26 @@ impl ChunkReader for Chunk {
     }
 
     fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes> {
-        let end = start.checked_add(length as u64).filter(|end| *end <= self.input.size);
-        let end = end.ok_or_else(|| ParquetError::EOF("a page lies outside the file".to_owned()))?;
+        let end = start
+            .checked_add(length as u64)
+            .filter(|end| *end <= self.input.size);
+        let end =
+            end.ok_or_else(|| ParquetError::EOF("a page lies outside the file".to_owned()))?;
         let header = self.next_header.swap(end, Relaxed).min(start);
         let bytes = self.input.read(header..end)?;
-        self.plain_size.store(plain_size(&bytes).ok_or_else(|| damaged("names no size"))?, Relaxed);
+        self.plain_size.store(
+            plain_size(&bytes).ok_or_else(|| damaged("names no size"))?,
+            Relaxed,
+        );
         Ok(bytes.slice(bytes.len().min((start - header) as usize)..))
     }
 }
 
 /// A header begins with the type and the size. Thrift has a short and a long form for the number of a field.
 fn plain_size(header: &[u8]) -> Option<usize> {
-    let ([0x14..=0x16, _, rest @ ..] | [4..=6, 2, _, rest @ ..]) = header else { return None };
+    let ([0x14..=0x16, _, rest @ ..] | [4..=6, 2, _, rest @ ..]) = header else {
+        return None;
+    };
     let mut rest = match rest {
         [0x14..=0x16, rest @ ..] | [4..=6, 4, rest @ ..] => rest,
         _ => return None,
@@ -89,10 +97,17 @@ impl CheckedPages {
     ) -> Result<Self> {
         // Some writers give a dictionary that does not exist the offset 0.
         let dictionary = column.dictionary_page_offset().filter(|offset| *offset > 0);
-        let builder = column.clone().into_builder().set_compression(Compression::UNCOMPRESSED);
+        let builder = column
+            .clone()
+            .into_builder()
+            .set_compression(Compression::UNCOMPRESSED);
         let raw = builder.set_dictionary_page_offset(dictionary).build()?;
         let start = u64::try_from(dictionary.unwrap_or(column.data_page_offset()))?;
-        let chunk = Arc::new(Chunk { input: input.clone(), next_header: start.into(), plain_size: 0.into() });
+        let chunk = Arc::new(Chunk {
+            input: input.clone(),
+            next_header: start.into(),
+            plain_size: 0.into(),
+        });
         Ok(Self {
             pages: SerializedPageReader::new(chunk.clone(), &raw, rows, None)?,
             chunk,
@@ -106,13 +121,21 @@ impl CheckedPages {
 
     /// Decompresses a page, and returns what is reserved for it.
     fn inflate(&self, page: &mut Page) -> Result<usize> {
-        let (compression, size) = (self.column.compression(), self.chunk.plain_size.load(Relaxed));
+        let (compression, size) = (
+            self.column.compression(),
+            self.chunk.plain_size.load(Relaxed),
+        );
         if compression == Compression::UNCOMPRESSED {
-            return self.memory.reserve(page.buffer().len()).map(|()| page.buffer().len());
+            return self
+                .memory
+                .reserve(page.buffer().len())
+                .map(|()| page.buffer().len());
         }
         // Not all writers get the size of a column right.
         if size > MAX_BLOCK_SIZE.max(self.column.uncompressed_size() as usize) {
-            return Err(damaged(&format!("claims {size} bytes, more than its column has")));
+            return Err(damaged(&format!(
+                "claims {size} bytes, more than its column has"
+            )));
         }
         self.memory.reserve(size)?;
         decompress(page, compression, size)?;
@@ -122,31 +145,49 @@ impl CheckedPages {
     /// Reserves what the values of a data page will take, in place of those of the page before.
     fn reserve_values(&mut self, page: &Page, size: usize) -> Result<()> {
         let leaf = self.column.column_descr();
-        let level_kinds = usize::from(leaf.max_rep_level() > 0) + usize::from(leaf.max_def_level() > 0);
-        let values = self.batches.largest(page).ok_or_else(|| damaged("has too few levels"))?;
+        let level_kinds =
+            usize::from(leaf.max_rep_level() > 0) + usize::from(leaf.max_def_level() > 0);
+        let values = self
+            .batches
+            .largest(page)
+            .ok_or_else(|| damaged("has too few levels"))?;
         let deltas = deltas::decoded_size(page, level_kinds, values)
             .ok_or_else(|| damaged("has more lengths than values"))?;
         // The values of the current batch can point into the page before.
         self.memory.release_after_batch(self.page_size);
         self.memory.release(self.batch_size);
         // A value is decoded once, and then takes a place in each group above it.
-        (self.page_size, self.batch_size) =
-            (size + deltas, values * size_of::<Value>() * (leaf.path().parts().len() + 1));
+        (self.page_size, self.batch_size) = (
+            size + deltas,
+            values * size_of::<Value>() * (leaf.path().parts().len() + 1),
+        );
         self.memory.reserve(deltas + self.batch_size)
     }
 }
 
 impl PageReader for CheckedPages {
     fn get_next_page(&mut self) -> Result<Option<Page>> {
-        let Some(mut page) = self.pages.get_next_page()? else { return Ok(None) };
+        let Some(mut page) = self.pages.get_next_page()? else {
+            return Ok(None);
+        };
         let (size, count) = (self.inflate(&mut page)?, page.num_values() as usize);
         let is_dictionary = matches!(page, Page::DictionaryPage { .. });
         if count > MAX_VALUES || is_dictionary && count > size + 1 {
             return Err(damaged(&format!("claims {count} values")));
         }
         if is_dictionary {
-            let is_bytes = matches!(self.column.column_type(), Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY);
-            self.memory.reserve(count * if is_bytes { size_of::<ByteArray>() } else { size_of::<i64>() })?;
+            let is_bytes = matches!(
+                self.column.column_type(),
+                Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY
+            );
+            self.memory.reserve(
+                count
+                    * if is_bytes {
+                        size_of::<ByteArray>()
+                    } else {
+                        size_of::<i64>()
+                    },
+            )?;
         } else {
             self.reserve_values(&page, size)?;
         }

@@ -44,13 +44,18 @@ pub(crate) struct ParquetReader {
 impl ParquetReader {
     pub(crate) fn open(input: Input, precision: Precision) -> Result<Self, Fault> {
         if !b"PAR1".starts_with(&input.read(0..4)?) {
-            return Err(Fault::Invalid("the file is no Parquet file, or it is encrypted".to_owned()));
+            return Err(Fault::Invalid(
+                "the file is no Parquet file, or it is encrypted".to_owned(),
+            ));
         }
         if input.size < 12 || input.read(input.size - 4..input.size)? != b"PAR1"[..] {
-            return Err(Fault::Incomplete("the Parquet file has no footer, so it is truncated".to_owned()));
+            return Err(Fault::Incomplete(
+                "the Parquet file has no footer, so it is truncated".to_owned(),
+            ));
         }
         let file = guarded(|| footer::read(&input))?;
-        let (root, leaves) = tree::build(file.file_metadata().schema(), precision).map_err(Fault::Invalid)?;
+        let (root, leaves) =
+            tree::build(file.file_metadata().schema(), precision).map_err(Fault::Invalid)?;
         Ok(Self {
             file,
             memory: Memory::new(input.max_memory).into(),
@@ -68,10 +73,16 @@ impl ParquetReader {
     /// Restricts a new reader to the top-level fields with these ids, and returns their schema. Times keep their own units.
     pub(crate) fn select(&mut self, ids: &[i32]) -> Result<Type, String> {
         let schema = self.file.file_metadata().schema_descr();
-        let is_wanted =
-            |field: &Type| field.get_basic_info().has_id() && ids.contains(&field.get_basic_info().id());
-        let fields: Vec<_> =
-            schema.root_schema().get_fields().iter().filter(|field| is_wanted(field)).cloned().collect();
+        let is_wanted = |field: &Type| {
+            field.get_basic_info().has_id() && ids.contains(&field.get_basic_info().id())
+        };
+        let fields: Vec<_> = schema
+            .root_schema()
+            .get_fields()
+            .iter()
+            .filter(|field| is_wanted(field))
+            .cloned()
+            .collect();
         if fields.is_empty() {
             return Err(format!("it has none of the field ids {ids:?}"));
         }
@@ -98,7 +109,8 @@ impl ParquetReader {
             self.next_group += 1;
             self.rows_in_group = group.num_rows().try_into()?;
             self.columns.clear();
-            (self.memory, self.batch_rows) = (Memory::new(self.input.max_memory).into(), batch_rows(group));
+            (self.memory, self.batch_rows) =
+                (Memory::new(self.input.max_memory).into(), batch_rows(group));
             let rows = [self.rows_in_group, self.batch_rows];
             for &(index, leaf) in self.leaves.iter().filter(|_| self.rows_in_group > 0) {
                 let pages = Box::new(CheckedPages::open(
@@ -107,8 +119,10 @@ impl ParquetReader {
                     rows,
                     self.memory.clone(),
                 )?);
-                self.columns
-                    .push(Column::new(get_column_reader(group.schema_descr().column(index), pages), leaf));
+                self.columns.push(Column::new(
+                    get_column_reader(group.schema_descr().column(index), pages),
+                    leaf,
+                ));
             }
         }
         self.rows_in_batch = self.rows_in_group.min(self.batch_rows);
@@ -116,7 +130,10 @@ impl ParquetReader {
         self.rows_in_group -= self.rows_in_batch;
         for (index, column) in self.columns.iter_mut().enumerate() {
             if column.read(self.rows_in_batch, &self.input, &self.memory)? != self.rows_in_batch {
-                return Err(ParquetError::General(format!("column {} has too few rows", index + 1)));
+                return Err(ParquetError::General(format!(
+                    "column {} has too few rows",
+                    index + 1
+                )));
             }
         }
         Ok(true)
@@ -138,13 +155,18 @@ impl Reader for ParquetReader {
             return Ok(Some(Item::Record(data)));
         }
         let reason = "a string is not UTF-8, or a number is outside its type".to_owned();
-        Ok(Some(Item::Bad { reason, bytes: data.to_string().into() }))
+        Ok(Some(Item::Bad {
+            reason,
+            bytes: data.to_string().into(),
+        }))
     }
 
     fn skip(&mut self, records: u64, _: Option<Bookmark>) -> u64 {
         let mut passed = 0;
         for group in self.file.row_groups() {
-            let Some(rows) = u64::try_from(group.num_rows()).ok().filter(|rows| *rows <= records - passed)
+            let Some(rows) = u64::try_from(group.num_rows())
+                .ok()
+                .filter(|rows| *rows <= records - passed)
             else {
                 break;
             };
@@ -159,7 +181,8 @@ impl Reader for ParquetReader {
 fn batch_rows(group: &RowGroupMetaData) -> usize {
     let size = group.columns().iter().fold(0_usize, |size, column| {
         let values = (column.num_values() as usize).saturating_mul(size_of::<Value>());
-        size.saturating_add(values).saturating_add(column.uncompressed_size() as usize)
+        size.saturating_add(values)
+            .saturating_add(column.uncompressed_size() as usize)
     });
     (BATCH_BYTES.saturating_mul(group.num_rows() as usize) / size.max(1)).clamp(1, BATCH_ROWS)
 }
@@ -175,7 +198,11 @@ fn guarded<T>(read: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, Fault
 fn assemble(node: &Node, columns: &mut [Column], is_valid: &mut bool) -> Option<Value> {
     let first = node.columns.start;
     let definition = columns[first].definition()?;
-    let mut pass = || columns[node.columns.clone()].iter_mut().for_each(|column| column.at += 1);
+    let mut pass = || {
+        columns[node.columns.clone()]
+            .iter_mut()
+            .for_each(|column| column.at += 1)
+    };
     if definition < node.definition {
         pass();
         return Some(Value::Null);
@@ -208,7 +235,11 @@ fn assemble(node: &Node, columns: &mut [Column], is_valid: &mut bool) -> Option<
                 }
                 has_more = columns[first].repetitions.get(columns[first].at) == Some(repetition);
             }
-            if parts.len() == 1 { Value::Array(elements.into()) } else { Value::Map(entries.into()) }
+            if parts.len() == 1 {
+                Value::Array(elements.into())
+            } else {
+                Value::Map(entries.into())
+            }
         }
     })
 }
@@ -229,7 +260,15 @@ struct Column {
 impl Column {
     fn new(reader: ColumnReader, leaf: Leaf) -> Self {
         let values = Vec::new().into_iter();
-        Self { reader, leaf, definitions: Vec::new(), repetitions: Vec::new(), at: 0, length: 0, values }
+        Self {
+            reader,
+            leaf,
+            definitions: Vec::new(),
+            repetitions: Vec::new(),
+            at: 0,
+            length: 0,
+            values,
+        }
     }
 
     fn definition(&self) -> Option<i16> {
@@ -241,7 +280,12 @@ impl Column {
         self.definitions.clear();
         self.repetitions.clear();
         let (batch, leaf) = (
-            Batch { rows, memory, definitions: &mut self.definitions, repetitions: &mut self.repetitions },
+            Batch {
+                rows,
+                memory,
+                definitions: &mut self.definitions,
+                repetitions: &mut self.repetitions,
+            },
             self.leaf,
         );
         let (rows, values) = match &mut self.reader {
@@ -282,10 +326,17 @@ impl Batch<'_> {
         convert: &dyn Fn(&T::T) -> Option<Value>,
     ) -> Result<(usize, Vec<Option<Value>>), ParquetError> {
         let mut values = Vec::new();
-        let (rows, ..) =
-            reader.read_records(self.rows, Some(self.definitions), Some(self.repetitions), &mut values)?;
+        let (rows, ..) = reader.read_records(
+            self.rows,
+            Some(self.definitions),
+            Some(self.repetitions),
+            &mut values,
+        )?;
         // Each use of an entry of the dictionary becomes a copy.
-        let size = values.iter().map(|value| AsBytes::as_bytes(value).len()).sum();
+        let size = values
+            .iter()
+            .map(|value| AsBytes::as_bytes(value).len())
+            .sum();
         self.memory.reserve(size)?;
         self.memory.release_after_batch(size);
         Ok((rows, values.iter().map(convert).collect()))

@@ -32,7 +32,10 @@ pub(super) enum Shape {
 
 /// Returns the tree of a file's schema, and the type of each column.
 pub(super) fn build(root: &Type, precision: Precision) -> Result<(Node, Vec<Leaf>), String> {
-    let mut builder = Builder { leaves: Vec::new(), precision };
+    let mut builder = Builder {
+        leaves: Vec::new(),
+        precision,
+    };
     let node = builder.content(root, Levels::default(), false)?;
     Ok((node, builder.leaves))
 }
@@ -46,7 +49,11 @@ struct Levels {
 
 impl Levels {
     fn repeated(self) -> Self {
-        Self { definition: self.definition + 1, repetition: self.repetition + 1, ..self }
+        Self {
+            definition: self.definition + 1,
+            repetition: self.repetition + 1,
+            ..self
+        }
     }
 }
 
@@ -59,9 +66,14 @@ impl Builder {
     fn field(&mut self, field: &Type, levels: Levels) -> Result<Node, String> {
         match repetition(field) {
             Repetition::REQUIRED => self.content(field, levels, false),
-            Repetition::OPTIONAL => {
-                self.content(field, Levels { definition: levels.definition + 1, ..levels }, true)
-            }
+            Repetition::OPTIONAL => self.content(
+                field,
+                Levels {
+                    definition: levels.definition + 1,
+                    ..levels
+                },
+                true,
+            ),
             Repetition::REPEATED => {
                 let element = self.content(field, levels.repeated(), false)?;
                 Ok(repeated(vec![element], levels, false))
@@ -70,13 +82,23 @@ impl Builder {
     }
 
     /// Builds the node of a field, apart from its repetition.
-    fn content(&mut self, field: &Type, mut levels: Levels, is_optional: bool) -> Result<Node, String> {
+    fn content(
+        &mut self,
+        field: &Type,
+        mut levels: Levels,
+        is_optional: bool,
+    ) -> Result<Node, String> {
         let (first, definition) = (self.leaves.len(), levels.definition);
         if field.is_primitive() {
             let (leaf, schema) = Leaf::of(field, self.precision);
             self.leaves.push(leaf);
             let schema = schema.with_optional(is_optional).into();
-            return Ok(Node { definition, columns: first..first + 1, shape: Shape::Leaf, schema });
+            return Ok(Node {
+                definition,
+                columns: first..first + 1,
+                shape: Shape::Leaf,
+                schema,
+            });
         }
         levels.depth += 1;
         if levels.depth > MAX_DEPTH {
@@ -86,7 +108,8 @@ impl Builder {
         let parts = match (field.get_basic_info().converted_type(), children) {
             (_, []) => return Err(format!("the struct {} has no fields", field.name())),
             (ConvertedType::LIST, [inner]) if repetition(inner) == Repetition::REPEATED => {
-                let is_element = inner.name() == "array" || inner.name() == format!("{}_tuple", field.name());
+                let is_element =
+                    inner.name() == "array" || inner.name() == format!("{}_tuple", field.name());
                 vec![match fields(inner) {
                     [element] if !is_element && repetition(element) != Repetition::REPEATED => {
                         self.field(element, levels.repeated())?
@@ -95,7 +118,8 @@ impl Builder {
                 }]
             }
             (ConvertedType::MAP | ConvertedType::MAP_KEY_VALUE, [inner])
-                if repetition(inner) == Repetition::REPEATED && matches!(fields(inner).len(), 1 | 2) =>
+                if repetition(inner) == Repetition::REPEATED
+                    && matches!(fields(inner).len(), 1 | 2) =>
             {
                 fields(inner)
                     .iter()
@@ -103,14 +127,19 @@ impl Builder {
                     .collect::<Result<_, _>>()?
             }
             _ => {
-                let nodes: Vec<_> =
-                    children.iter().map(|child| self.field(child, levels)).collect::<Result<_, _>>()?;
+                let nodes: Vec<_> = children
+                    .iter()
+                    .map(|child| self.field(child, levels))
+                    .collect::<Result<_, _>>()?;
                 let named = children.iter().zip(&nodes);
                 let builder = named.fold(Schema::structure(), |builder, (child, node)| {
                     builder.field(child.name(), node.schema.clone())
                 });
-                let schema =
-                    builder.build().map_err(|error| error.to_string())?.with_optional(is_optional).into();
+                let schema = builder
+                    .build()
+                    .map_err(|error| error.to_string())?
+                    .with_optional(is_optional)
+                    .into();
                 return Ok(Node {
                     definition,
                     columns: first..self.leaves.len(),
@@ -133,15 +162,26 @@ fn repeated(parts: Vec<Node>, levels: Levels, is_optional: bool) -> Node {
         definition: levels.definition,
         columns: first.columns.start..last.columns.end,
         schema: schema.with_optional(is_optional).into(),
-        shape: Shape::Repeated { repetition: levels.repetition + 1, parts },
+        shape: Shape::Repeated {
+            repetition: levels.repetition + 1,
+            parts,
+        },
     }
 }
 
 fn repetition(field: &Type) -> Repetition {
     let info = field.get_basic_info();
-    if info.has_repetition() { info.repetition() } else { Repetition::REQUIRED }
+    if info.has_repetition() {
+        info.repetition()
+    } else {
+        Repetition::REQUIRED
+    }
 }
 
 fn fields(field: &Type) -> &[Arc<Type>] {
-    if field.is_group() { field.get_fields() } else { &[] }
+    if field.is_group() {
+        field.get_fields()
+    } else {
+        &[]
+    }
 }

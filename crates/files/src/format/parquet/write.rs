@@ -32,7 +32,11 @@ impl Encoding {
     }
 
     pub(crate) fn writer(&mut self, schema: &Arc<Schema>) -> Result<ParquetWriter, String> {
-        let table = match self.last.take().filter(|last| Schema::same(&last.schema, schema)) {
+        let table = match self
+            .last
+            .take()
+            .filter(|last| Schema::same(&last.schema, schema))
+        {
             Some(table) => table,
             None => Table::new(schema, self.codec)?.into(),
         };
@@ -49,22 +53,34 @@ struct Table {
 
 impl Table {
     fn new(schema: &Arc<Schema>, codec: Compression) -> Result<Self, String> {
-        let fields = schema
-            .fields()
-            .ok_or_else(|| format!("Parquet needs structs, but the value is {}", schema.kind().name()))?;
+        let fields = schema.fields().ok_or_else(|| {
+            format!(
+                "Parquet needs structs, but the value is {}",
+                schema.kind().name()
+            )
+        })?;
         let fields: Result<_, _> = fields
             .iter()
             .map(|field| column_type(&field.name, &field.schema, field.schema.is_optional()))
             .collect();
         let builder = Type::group_type_builder(schema.name().unwrap_or("ConnectDefault"));
-        let message =
-            fields.and_then(|it| builder.with_fields(it).build()).map_err(|error| error.to_string())?;
+        let message = fields
+            .and_then(|it| builder.with_fields(it).build())
+            .map_err(|error| error.to_string())?;
         let (root, leaves) = tree::build(&message, Precision::Exact)?;
         if leaves.len() > MAX_COLUMNS {
             return Err(format!("the value has more than {MAX_COLUMNS} columns"));
         }
-        let properties = WriterProperties::builder().set_compression(codec).build().into();
-        let table = Self { schema: schema.clone(), message: message.into(), root, properties };
+        let properties = WriterProperties::builder()
+            .set_compression(codec)
+            .build()
+            .into();
+        let table = Self {
+            schema: schema.clone(),
+            message: message.into(),
+            root,
+            properties,
+        };
         table.begin_file().map_err(|error| error.to_string())?;
         Ok(table)
     }
@@ -82,7 +98,9 @@ impl Writer for ParquetWriter {
         let start = out.len();
         out.extend_from_slice(&[0; 4]);
         let length = shred(&self.0.root, &self.0.schema, value, (0, 0), out)
-            .and_then(|()| u32::try_from(out.len() - start - 4).map_err(|_| " is too large".to_owned()))
+            .and_then(|()| {
+                u32::try_from(out.len() - start - 4).map_err(|_| " is too large".to_owned())
+            })
             .inspect_err(|_| out.truncate(start))
             .map_err(|reason| format!("the value{reason}"))?;
         out[start..start + 4].copy_from_slice(&length.to_le_bytes());
@@ -90,29 +108,48 @@ impl Writer for ParquetWriter {
     }
 
     fn encode<'a>(&self, appended: Box<dyn Read + 'a>) -> Box<dyn Read + 'a> {
-        Box::new(Encoder::new(appended, self.0.begin_file().expect("the table has begun a file before")))
+        Box::new(Encoder::new(
+            appended,
+            self.0
+                .begin_file()
+                .expect("the table has begun a file before"),
+        ))
     }
 }
 
 fn column_type(name: &str, schema: &Schema, is_optional: bool) -> Result<Arc<Type>, ParquetError> {
-    let repetition = if is_optional { Repetition::OPTIONAL } else { Repetition::REQUIRED };
+    let repetition = if is_optional {
+        Repetition::OPTIONAL
+    } else {
+        Repetition::REQUIRED
+    };
     let group = |name, repetition, logical, fields| {
-        let builder = Type::group_type_builder(name).with_repetition(repetition).with_logical_type(logical);
+        let builder = Type::group_type_builder(name)
+            .with_repetition(repetition)
+            .with_logical_type(logical);
         builder.with_fields(fields).build().map(Arc::new)
     };
     let (physical, logical) = match (schema.logical(), schema.kind()) {
         (Some(Logical::Decimal { scale }), _) => {
             let precision = precision(schema, scale);
-            let builder =
-                Type::primitive_type_builder(name, Physical::BYTE_ARRAY).with_repetition(repetition);
+            let builder = Type::primitive_type_builder(name, Physical::BYTE_ARRAY)
+                .with_repetition(repetition);
             let builder = builder.with_logical_type(Some(LogicalType::decimal(scale, precision)));
-            return builder.with_scale(scale).with_precision(precision).build().map(Arc::new);
+            return builder
+                .with_scale(scale)
+                .with_precision(precision)
+                .build()
+                .map(Arc::new);
         }
         (Some(Logical::Date), _) => (Physical::INT32, Some(LogicalType::Date)),
-        (Some(Logical::Time), _) => (Physical::INT32, Some(LogicalType::time(true, TimeUnit::MILLIS))),
-        (Some(Logical::Timestamp), _) => {
-            (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MILLIS)))
-        }
+        (Some(Logical::Time), _) => (
+            Physical::INT32,
+            Some(LogicalType::time(true, TimeUnit::MILLIS)),
+        ),
+        (Some(Logical::Timestamp), _) => (
+            Physical::INT64,
+            Some(LogicalType::timestamp(true, TimeUnit::MILLIS)),
+        ),
         (_, Kind::Int8) => (Physical::INT32, Some(LogicalType::integer(8, true))),
         (_, Kind::Int16) => (Physical::INT32, Some(LogicalType::integer(16, true))),
         (_, Kind::Int32) => (Physical::INT32, None),
@@ -132,8 +169,10 @@ fn column_type(name: &str, schema: &Schema, is_optional: bool) -> Result<Arc<Typ
             return group(name, repetition, Some(LogicalType::List), vec![list]);
         }
         (_, Kind::Map(keys, values)) => {
-            let parts =
-                vec![column_type("key", keys, false)?, column_type("value", values, values.is_optional())?];
+            let parts = vec![
+                column_type("key", keys, false)?,
+                column_type("value", values, values.is_optional())?,
+            ];
             return group(
                 name,
                 repetition,
@@ -173,10 +212,16 @@ fn shred(
     out: &mut Vec<u8>,
 ) -> Result<(), String> {
     let mut mark = |definition| {
-        node.columns.clone().for_each(|column| spool(column, (definition, levels.1), Cell::Absent, out));
+        node.columns
+            .clone()
+            .for_each(|column| spool(column, (definition, levels.1), Cell::Absent, out));
     };
-    let element =
-        |index: usize, repetition: i16| (node.definition + 1, if index == 0 { levels.1 } else { repetition });
+    let element = |index: usize, repetition: i16| {
+        (
+            node.definition + 1,
+            if index == 0 { levels.1 } else { repetition },
+        )
+    };
     match (&node.shape, schema.kind(), or_default(Some(schema), value)) {
         (_, _, Value::Null) if node.definition > levels.0 => mark(levels.0),
         (_, _, Value::Null) => return Err(" is null, but not optional".to_owned()),
@@ -192,8 +237,14 @@ fn shred(
             if values.len() == nodes.len() =>
         {
             for ((child, field), value) in nodes.iter().zip(fields).zip(values) {
-                shred(child, &field.schema, value, (node.definition, levels.1), out)
-                    .map_err(|reason| format!(".{}{reason}", field.name))?;
+                shred(
+                    child,
+                    &field.schema,
+                    value,
+                    (node.definition, levels.1),
+                    out,
+                )
+                .map_err(|reason| format!(".{}{reason}", field.name))?;
             }
         }
         (Shape::Repeated { repetition, parts }, Kind::Array(items), Value::Array(values)) => {
@@ -219,20 +270,28 @@ fn shred(
 }
 
 /// Returns the physical value of a leaf. A decimal is put into `digits`.
-fn cell<'a>(schema: &Schema, value: &'a Value, digits: &'a mut Vec<u8>) -> Result<Cell<'a>, String> {
+fn cell<'a>(
+    schema: &Schema,
+    value: &'a Value,
+    digits: &'a mut Vec<u8>,
+) -> Result<Cell<'a>, String> {
     Ok(Cell::Word(match (schema.logical(), schema.kind(), value) {
         (_, Kind::String, Value::String(text)) => return Ok(Cell::Bytes(text.as_utf8())),
         (None, Kind::Bytes, Value::Bytes(bytes)) => return Ok(Cell::Bytes(bytes)),
         (_, Kind::Boolean, Value::Boolean(value)) => (*value).into(),
         (_, Kind::Int8, Value::Int8(number)) => *number as u64,
         (_, Kind::Int16, Value::Int16(number)) => *number as u64,
-        (_, Kind::Int32, Value::Int32(number) | Value::Date(number) | Value::Time(number)) => *number as u64,
+        (_, Kind::Int32, Value::Int32(number) | Value::Date(number) | Value::Time(number)) => {
+            *number as u64
+        }
         (_, Kind::Int64, Value::Int64(number) | Value::Timestamp(number)) => *number as u64,
         (_, Kind::Float32, Value::Float32(number)) => number.to_bits().into(),
         (_, Kind::Float64, Value::Float64(number)) => number.to_bits(),
         (Some(Logical::Decimal { scale }), _, Value::Decimal(number)) => {
             let precision = precision(schema, scale);
-            let scaled = number.with_scale(scale).filter(|it| it.precision() <= precision as usize);
+            let scaled = number
+                .with_scale(scale)
+                .filter(|it| it.precision() <= precision as usize);
             *digits = scaled
                 .ok_or_else(|| format!(" is {number}, which is no DECIMAL({precision}, {scale})"))?
                 .to_signed_bytes();

@@ -41,7 +41,10 @@ impl FolderCatalog {
         };
         let storage = Storage::new(config.settings(), given, Some(root.clone()))?;
         storage.access.require(&root)?;
-        Ok(Self { warehouse, storage: storage.into() })
+        Ok(Self {
+            warehouse,
+            storage: storage.into(),
+        })
     }
 
     fn location(&self, name: &str) -> String {
@@ -53,13 +56,18 @@ impl FolderCatalog {
     }
 
     fn read(&self, uri: &str) -> Result<Option<Bytes>> {
-        let Some(input) = self.storage.open_if_found(uri)? else { return Ok(None) };
+        let Some(input) = self.storage.open_if_found(uri)? else {
+            return Ok(None);
+        };
         if input.size > MAX_METADATA_SIZE {
             return Err(Error::new(format!(
                 "{uri} has more than {MAX_METADATA_SIZE} bytes; expire some snapshots"
             )));
         }
-        input.read(0..input.size).map(Some).map_err(|error| unreadable(&input, error.into()))
+        input
+            .read(0..input.size)
+            .map(Some)
+            .map_err(|error| unreadable(&input, error.into()))
     }
 
     fn newest_listed(&self, name: &str) -> Result<Option<i64>> {
@@ -88,9 +96,17 @@ impl FolderCatalog {
     fn write_hint(&self, name: &str, number: i64) -> Result<()> {
         // Hadoop's client for local files would compare the hint with the checksum of an earlier one.
         if self.warehouse.starts_with("file:") {
-            self.storage.delete(&format!("{}/metadata/.version-hint.text.crc", self.location(name)))?;
+            self.storage.delete(&format!(
+                "{}/metadata/.version-hint.text.crc",
+                self.location(name)
+            ))?;
         }
-        self.storage.write(&(self.location(name) + HINT), &mut number.to_string().as_bytes()).map(drop)
+        self.storage
+            .write(
+                &(self.location(name) + HINT),
+                &mut number.to_string().as_bytes(),
+            )
+            .map(drop)
     }
 }
 
@@ -98,13 +114,16 @@ impl Catalog for FolderCatalog {
     fn load(&self, name: &str) -> Result<Option<Version>> {
         // Reading it fails while another task replaces it. An outage fails the listing too.
         let hint = self.read(&(self.location(name) + HINT)).ok().flatten();
-        let hint =
-            hint.and_then(|bytes| str::from_utf8(&bytes).ok()?.trim().parse::<u32>().ok()).map(i64::from);
+        let hint = hint
+            .and_then(|bytes| str::from_utf8(&bytes).ok()?.trim().parse::<u32>().ok())
+            .map(i64::from);
         let first = match hint {
             Some(number) if self.storage.exists(&self.file(name, number))? => hint,
             _ => self.newest_listed(name)?,
         };
-        let Some(mut number) = first else { return Ok(None) };
+        let Some(mut number) = first else {
+            return Ok(None);
+        };
         while self.storage.exists(&self.file(name, number + 1))? {
             number += 1;
         }
@@ -113,18 +132,27 @@ impl Catalog for FolderCatalog {
             self.write_hint(name, number)?;
         }
         let file = self.file(name, number);
-        let bytes =
-            self.read(&file)?.ok_or_else(|| Error::retriable(format!("{file} has just been deleted")))?;
+        let bytes = self
+            .read(&file)?
+            .ok_or_else(|| Error::retriable(format!("{file} has just been deleted")))?;
         let json = serde_json::from_slice(&bytes)
             .map_err(|error| Error::new(format!("{file} is damaged: {error}")))?;
-        Ok(Some(Version { metadata: Metadata::parse(json)?, file, storage: self.storage.clone() }))
+        Ok(Some(Version {
+            metadata: Metadata::parse(json)?,
+            file,
+            storage: self.storage.clone(),
+        }))
     }
 
     fn create(&self, name: &str, definition: &Definition) -> Result<()> {
         if self.newest_listed(name)?.is_some() {
             return Ok(());
         }
-        let json = definition.to_metadata(&uuid::Uuid::new_v4().to_string(), &self.location(name), now_ms());
+        let json = definition.to_metadata(
+            &uuid::Uuid::new_v4().to_string(),
+            &self.location(name),
+            now_ms(),
+        );
         // The second attempt tests the store.
         if self.create_version(name, 1, &json)? && self.create_version(name, 1, &json)? {
             self.storage.delete(&self.file(name, 1))?;
@@ -139,11 +167,20 @@ impl Catalog for FolderCatalog {
     fn commit(&self, name: &str, base: &Version, update: &Update) -> Result<bool> {
         let number = number_of(&base.file).expect("this catalog has named the file");
         let oldest = number - base.metadata.max_previous_versions();
-        if oldest > 0 && base.metadata.flag("write.metadata.delete-after-commit.enabled") == Some(true) {
+        if oldest > 0
+            && base
+                .metadata
+                .flag("write.metadata.delete-after-commit.enabled")
+                == Some(true)
+        {
             self.storage.delete(&self.file(name, oldest))?;
         }
         // A task that was frozen can find a deleted number free again. No load finds that version, so the task sees that it has lost.
-        self.create_version(name, number + 1, &base.metadata.apply(update, &base.file, now_ms()))
+        self.create_version(
+            name,
+            number + 1,
+            &base.metadata.apply(update, &base.file, now_ms()),
+        )
     }
 
     fn is_service(&self) -> bool {

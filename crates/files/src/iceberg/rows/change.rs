@@ -28,27 +28,50 @@ pub(crate) struct Event<'a> {
 
 impl<'a> Event<'a> {
     pub(crate) fn append(record: &'a Record) -> Self {
-        Self { change: Change::Write(record.value.view()), record, before: None, source: None }
+        Self {
+            change: Change::Write(record.value.view()),
+            record,
+            before: None,
+            source: None,
+        }
     }
 
     /// Understands tombstones, Debezium's change events, and rows with their operation in `cdc_field`.
     pub(crate) fn upsert(record: &'a Record, cdc_field: Option<&str>) -> Result<Self, String> {
-        let (key, value, mut event) = (record.key.view(), record.value.view(), Self::append(record));
+        let (key, value, mut event) =
+            (record.key.view(), record.value.view(), Self::append(record));
         if value.value.is_null() {
-            return Ok(Self { change: Change::Delete(key), ..event });
+            return Ok(Self {
+                change: Change::Delete(key),
+                ..event
+            });
         }
         let (field, old, new) = if let Some([source, before, after]) = envelope(value) {
-            (event.source, event.before) = (Some(source), Some(before).filter(|it| !it.value.is_null()));
+            (event.source, event.before) =
+                (Some(source), Some(before).filter(|it| !it.value.is_null()));
             ("op", event.before.unwrap_or(key), after)
         } else {
             // `DebeziumTransform` adds this header, and its deletes would otherwise be written as rows.
-            event.source = record.header("__debezium.source").map(|source| source.view());
-            let implied = event.source.and_then(|_| value.get("_cdc")).map(|_| "_cdc.op");
-            let Some(field) = cdc_field.or(implied) else { return Ok(event) };
+            event.source = record
+                .header("__debezium.source")
+                .map(|source| source.view());
+            let implied = event
+                .source
+                .and_then(|_| value.get("_cdc"))
+                .map(|_| "_cdc.op");
+            let Some(field) = cdc_field.or(implied) else {
+                return Ok(event);
+            };
             (field, value, value)
         };
-        let operation = lookup(value, field).and_then(|it| it.value.as_str()).unwrap_or_default();
-        let is_one_of = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(operation));
+        let operation = lookup(value, field)
+            .and_then(|it| it.value.as_str())
+            .unwrap_or_default();
+        let is_one_of = |words: &[&str]| {
+            words
+                .iter()
+                .any(|word| word.eq_ignore_ascii_case(operation))
+        };
         event.change = if is_one_of(&["c", "u", "r", "i", "insert", "update"]) {
             Change::Write(new)
         } else if is_one_of(&["d", "delete"]) {
@@ -71,22 +94,35 @@ impl<'a> Event<'a> {
 
     /// Returns the position if this is the delete or the create of an update that has changed the key. The two share it.
     pub(crate) fn key_change(&self) -> Option<LogPosition> {
-        self.record.header("__debezium.newkey").or(self.record.header("__debezium.oldkey"))?;
+        self.record
+            .header("__debezium.newkey")
+            .or(self.record.header("__debezium.oldkey"))?;
         self.position()
     }
 
     /// Returns `SCHEMA.TABLE` in the database.
     pub(crate) fn source_table(&self) -> Option<String> {
         let text = |name: &str| self.source?.get(name)?.value.as_str();
-        Some(format!("{}.{}", text("schema").or(text("db"))?, text("table")?))
+        Some(format!(
+            "{}.{}",
+            text("schema").or(text("db"))?,
+            text("table")?
+        ))
     }
 }
 
 /// Returns the source and the rows before and after, if the value is a change event of Debezium.
 fn envelope(value: View<'_>) -> Option<[View<'_>; 3]> {
     value.get("op")?;
-    let source = value.get("source").filter(|source| source.get("connector").is_some())?;
+    let source = value
+        .get("source")
+        .filter(|source| source.get("connector").is_some())?;
     let (before, after) = (value.get("before"), value.get("after"));
-    let absent = View { schema: None, value: &schema::data::Value::Null };
-    before.or(after).map(|_| [source, before.unwrap_or(absent), after.unwrap_or(absent)])
+    let absent = View {
+        schema: None,
+        value: &schema::data::Value::Null,
+    };
+    before
+        .or(after)
+        .map(|_| [source, before.unwrap_or(absent), after.unwrap_or(absent)])
 }

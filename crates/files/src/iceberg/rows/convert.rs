@@ -18,23 +18,43 @@ pub(crate) struct Row {
 }
 
 impl Row {
-    pub(crate) fn new(schema: &Type, view: View<'_>, rules: Rules, is_upsert: bool) -> Result<Self, String> {
-        let mut converter = Converter { rules, unchanged: Vec::new(), unknown: Vec::new() };
+    pub(crate) fn new(
+        schema: &Type,
+        view: View<'_>,
+        rules: Rules,
+        is_upsert: bool,
+    ) -> Result<Self, String> {
+        let mut converter = Converter {
+            rules,
+            unchanged: Vec::new(),
+            unknown: Vec::new(),
+        };
         let values = converter
             .fields(schema.children(), view, is_upsert)
             .map_err(|reason| format!("value{reason}"))?;
-        Ok(Self { values, unchanged: converter.unchanged, unknown: converter.unknown })
+        Ok(Self {
+            values,
+            unchanged: converter.unchanged,
+            unknown: converter.unknown,
+        })
     }
 }
 
 /// Returns the values of the id columns. They are fields of `view`, or `view` itself is the only one.
 pub(crate) fn ids(columns: &[Column], view: View<'_>, rules: Rules) -> Result<Vec<Value>, String> {
-    let mut converter = Converter { rules, unchanged: Vec::new(), unknown: Vec::new() };
+    let mut converter = Converter {
+        rules,
+        unchanged: Vec::new(),
+        unknown: Vec::new(),
+    };
     // Debezium's key of a document has `_id` as `id`.
-    let is_document_key = matches!(columns, [column] if column.name == "_id") && members(view).count() == 1;
+    let is_document_key =
+        matches!(columns, [column] if column.name == "_id") && members(view).count() == 1;
     let view = view.get("id").filter(|_| is_document_key).unwrap_or(view);
     let values = match columns {
-        [column] if !is_object(view.value) => converter.value(column, view).map(|value| vec![value]),
+        [column] if !is_object(view.value) => {
+            converter.value(column, view).map(|value| vec![value])
+        }
         _ => converter.fields(columns, view, false),
     };
     values.map_err(|reason| format!("key{reason}"))
@@ -65,16 +85,23 @@ impl Converter {
                     return Err(format!(" has two fields for the column {name}"));
                 }
                 Some(at) => {
-                    values[at] =
-                        self.value(&columns[at], field).map_err(|reason| format!(".{name}{reason}"))?;
+                    values[at] = self
+                        .value(&columns[at], field)
+                        .map_err(|reason| format!(".{name}{reason}"))?;
                 }
                 None if field.value.is_null() => {}
                 None => self.unknown.push(name.clone()),
             }
         }
         for (at, (column, value)) in columns.iter().zip(&values).enumerate() {
-            if column.is_required && value.is_null() && !(has_placeholders && self.unchanged.contains(&at)) {
-                return Err(format!(".{} is missing, but the column is required", column.name));
+            if column.is_required
+                && value.is_null()
+                && !(has_placeholders && self.unchanged.contains(&at))
+            {
+                return Err(format!(
+                    ".{} is missing, but the column is required",
+                    column.name
+                ));
             }
         }
         Ok(values)
@@ -113,7 +140,10 @@ impl Converter {
     fn round(&self, kind: &Type, view: View<'_>) -> Result<Value, String> {
         match scalar::round(kind, view) {
             Some(value) if self.rules.rounds => Ok(value),
-            Some(_) => Err(mismatch(view, &kind.name()) + "; iceberg.tables.rounding-enabled=true rounds it"),
+            Some(_) => {
+                Err(mismatch(view, &kind.name())
+                    + "; iceberg.tables.rounding-enabled=true rounds it")
+            }
             None => Err(mismatch(view, &kind.name())),
         }
     }
@@ -121,7 +151,9 @@ impl Converter {
 
 fn is_object(value: &Value) -> bool {
     match value {
-        Value::Map(entries) => entries.iter().all(|(key, _)| matches!(key, Value::String(_))),
+        Value::Map(entries) => entries
+            .iter()
+            .all(|(key, _)| matches!(key, Value::String(_))),
         other => matches!(other, Value::Struct(_)),
     }
 }

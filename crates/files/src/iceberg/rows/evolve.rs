@@ -61,7 +61,8 @@ impl Evolution {
         for column in columns {
             let path = format!("{parent}{}", column.name);
             let other = paths.insert(path.to_lowercase(), column.id);
-            if column.name.is_empty() || other.is_some_and(|other| other.max(column.id) > self.last_stored_id)
+            if column.name.is_empty()
+                || other.is_some_and(|other| other.max(column.id) > self.last_stored_id)
             {
                 return Err(format!(
                     "the column name {} is empty or ambiguous; use ReplaceField, or iceberg.tables.schema-case-insensitive",
@@ -74,7 +75,10 @@ impl Evolution {
     }
 
     fn columns(&mut self, view: View<'_>) -> Vec<Column> {
-        fields(view).into_iter().filter_map(|(name, field)| self.column(name, field)).collect()
+        fields(view)
+            .into_iter()
+            .filter_map(|(name, field)| self.column(name, field))
+            .collect()
     }
 
     /// Returns `None` if the value does not tell its type, as a null or an empty array without a schema.
@@ -91,41 +95,62 @@ impl Evolution {
 
     fn nested(&mut self, view: View<'_>) -> Option<Type> {
         let declared = |index| part(view, index, &Value::Null);
-        Some(match (view.schema.map(|schema| schema.kind()), view.value) {
-            (Some(Kind::Array(_)), _) => Type::List(Box::new([self.column("element", declared(0))?])),
-            (Some(Kind::Map(..)), _) => {
-                let key = Column { is_required: true, ..self.column("key", declared(0))? };
-                Type::Map(Box::new([key, self.column("value", declared(1))?]))
-            }
-            (_, Value::Array(items)) => {
-                let element = items.iter().find_map(|item| self.column("element", part(view, 0, item)))?;
-                let mut list = Type::List(Box::new([element]));
-                self.widen(&mut list, view);
-                list
-            }
-            _ => Type::Struct(Some(self.columns(view)).filter(|columns| !columns.is_empty())?),
-        })
+        Some(
+            match (view.schema.map(|schema| schema.kind()), view.value) {
+                (Some(Kind::Array(_)), _) => {
+                    Type::List(Box::new([self.column("element", declared(0))?]))
+                }
+                (Some(Kind::Map(..)), _) => {
+                    let key = Column {
+                        is_required: true,
+                        ..self.column("key", declared(0))?
+                    };
+                    Type::Map(Box::new([key, self.column("value", declared(1))?]))
+                }
+                (_, Value::Array(items)) => {
+                    let element = items
+                        .iter()
+                        .find_map(|item| self.column("element", part(view, 0, item)))?;
+                    let mut list = Type::List(Box::new([element]));
+                    self.widen(&mut list, view);
+                    list
+                }
+                _ => Type::Struct(Some(self.columns(view)).filter(|columns| !columns.is_empty())?),
+            },
+        )
     }
 
     fn widen(&mut self, kind: &mut Type, view: View<'_>) {
         match kind {
             Type::Struct(columns) => self.widen_struct(columns, view),
             Type::List(parts) => {
-                self.widen_part(&mut parts[0], view, &mut view.value.as_array().unwrap_or_default().iter());
+                self.widen_part(
+                    &mut parts[0],
+                    view,
+                    &mut view.value.as_array().unwrap_or_default().iter(),
+                );
             }
             Type::Map(parts) => self.widen_part(
                 &mut parts[1],
                 view,
-                &mut view.value.as_map().unwrap_or_default().iter().map(|it| &it.1),
+                &mut view
+                    .value
+                    .as_map()
+                    .unwrap_or_default()
+                    .iter()
+                    .map(|it| &it.1),
             ),
-            _ if view.schema.is_none() && (view.value.is_null() || scalar::convert(kind, view).is_some()) => {
-            }
+            _ if view.schema.is_none()
+                && (view.value.is_null() || scalar::convert(kind, view).is_some()) => {}
             Type::Int if primitive(view) == Some(Type::Long) => *kind = Type::Long,
             Type::Float if primitive(view) == Some(Type::Double) => *kind = Type::Double,
             Type::Decimal { precision, .. } => {
-                let declared =
-                    view.schema.and_then(|schema| schema.parameter(DECIMAL_PRECISION)?.parse::<i32>().ok());
-                *precision = declared.unwrap_or(MAX_PRECISION).clamp(*precision, MAX_PRECISION);
+                let declared = view
+                    .schema
+                    .and_then(|schema| schema.parameter(DECIMAL_PRECISION)?.parse::<i32>().ok());
+                *precision = declared
+                    .unwrap_or(MAX_PRECISION)
+                    .clamp(*precision, MAX_PRECISION);
             }
             _ => {}
         }
@@ -166,7 +191,9 @@ impl Evolution {
     }
 
     fn widen_column(&mut self, column: &mut Column, view: View<'_>) {
-        let is_optional = view.schema.map_or(view.value.is_null(), |schema| schema.is_optional());
+        let is_optional = view
+            .schema
+            .map_or(view.value.is_null(), |schema| schema.is_optional());
         column.is_required &= !is_optional || self.identifier_ids.contains(&column.id);
         // JSON writes the doubles 1.0 and 1.5 as `[1, 1.5]`.
         if column.id > self.last_stored_id
@@ -184,19 +211,33 @@ fn fields(view: View<'_>) -> Vec<(&Text, View<'_>)> {
     match view.schema.and_then(|schema| schema.fields()) {
         Some(fields) => fields
             .iter()
-            .map(|field| (&field.name, View { schema: Some(&field.schema), value: &Value::Null }))
+            .map(|field| {
+                (
+                    &field.name,
+                    View {
+                        schema: Some(&field.schema),
+                        value: &Value::Null,
+                    },
+                )
+            })
             .collect(),
         None => members(view).collect(),
     }
 }
 
 fn depth(columns: &[Column]) -> usize {
-    columns.iter().map(|column| 1 + depth(column.kind.children())).max().unwrap_or(0)
+    columns
+        .iter()
+        .map(|column| 1 + depth(column.kind.children()))
+        .max()
+        .unwrap_or(0)
 }
 
 fn primitive(view: View<'_>) -> Option<Type> {
-    let decimal =
-        |scale: i32| Type::Decimal { precision: MAX_PRECISION, scale: scale.clamp(0, MAX_PRECISION) };
+    let decimal = |scale: i32| Type::Decimal {
+        precision: MAX_PRECISION,
+        scale: scale.clamp(0, MAX_PRECISION),
+    };
     let Some(schema) = view.schema else {
         return Some(match view.value {
             Value::Boolean(_) => Type::Boolean,
@@ -211,20 +252,22 @@ fn primitive(view: View<'_>) -> Option<Type> {
             Value::Null | Value::Array(_) | Value::Map(_) | Value::Struct(_) => return None,
         });
     };
-    Some(match (schema.logical(), debezium_name(view), schema.kind()) {
-        (Some(Logical::Decimal { scale }), ..) => decimal(scale),
-        (Some(Logical::Date), ..) | (_, "time.Date", _) => Type::Date,
-        (Some(Logical::Time), ..) | (_, "time.Time" | "time.MicroTime", _) => Type::Time,
-        (Some(Logical::Timestamp), ..) | (_, "time.ZonedTimestamp", _) => Type::TimestampTz,
-        (_, "time.Timestamp" | "time.MicroTimestamp", _) => Type::Timestamp,
-        (.., Kind::String) if schema.name() == Some("uuid") => Type::Uuid,
-        (_, scalar::VARIABLE_SCALE, _) | (.., Kind::String) => Type::String,
-        (.., Kind::Boolean) => Type::Boolean,
-        (.., Kind::Int8 | Kind::Int16 | Kind::Int32) => Type::Int,
-        (.., Kind::Int64) => Type::Long,
-        (.., Kind::Float32) => Type::Float,
-        (.., Kind::Float64) => Type::Double,
-        (.., Kind::Bytes) => Type::Binary,
-        (.., Kind::Array(_) | Kind::Map(..) | Kind::Struct(_)) => return None,
-    })
+    Some(
+        match (schema.logical(), debezium_name(view), schema.kind()) {
+            (Some(Logical::Decimal { scale }), ..) => decimal(scale),
+            (Some(Logical::Date), ..) | (_, "time.Date", _) => Type::Date,
+            (Some(Logical::Time), ..) | (_, "time.Time" | "time.MicroTime", _) => Type::Time,
+            (Some(Logical::Timestamp), ..) | (_, "time.ZonedTimestamp", _) => Type::TimestampTz,
+            (_, "time.Timestamp" | "time.MicroTimestamp", _) => Type::Timestamp,
+            (.., Kind::String) if schema.name() == Some("uuid") => Type::Uuid,
+            (_, scalar::VARIABLE_SCALE, _) | (.., Kind::String) => Type::String,
+            (.., Kind::Boolean) => Type::Boolean,
+            (.., Kind::Int8 | Kind::Int16 | Kind::Int32) => Type::Int,
+            (.., Kind::Int64) => Type::Long,
+            (.., Kind::Float32) => Type::Float,
+            (.., Kind::Float64) => Type::Double,
+            (.., Kind::Bytes) => Type::Binary,
+            (.., Kind::Array(_) | Kind::Map(..) | Kind::Struct(_)) => return None,
+        },
+    )
 }

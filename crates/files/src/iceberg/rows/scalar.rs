@@ -29,16 +29,27 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
         (Type::Double, Value::Float32(_)) | (Type::Uuid, Value::String(_)) => {
             kind.promote(view.value.clone())?
         }
-        (Type::Boolean, Value::String(text)) => text.to_ascii_lowercase().parse::<bool>().ok()?.into(),
+        (Type::Boolean, Value::String(text)) => {
+            text.to_ascii_lowercase().parse::<bool>().ok()?.into()
+        }
         (Type::Int | Type::Long, value) => {
-            let integer =
-                value.as_i64().or_else(|| number(view)?.with_scale(0)?.unscaled_i128()?.try_into().ok());
+            let integer = value.as_i64().or_else(|| {
+                number(view)?
+                    .with_scale(0)?
+                    .unscaled_i128()?
+                    .try_into()
+                    .ok()
+            });
             kind.promote(integer?.into())?
         }
-        (Type::Float, Value::Float64(wide)) if wide.is_nan() || f64::from(*wide as f32) == *wide => {
+        (Type::Float, Value::Float64(wide))
+            if wide.is_nan() || f64::from(*wide as f32) == *wide =>
+        {
             (*wide as f32).into()
         }
-        (Type::Double, Value::Int64(number)) if number.unsigned_abs() <= 1 << 53 => (*number as f64).into(),
+        (Type::Double, Value::Int64(number)) if number.unsigned_abs() <= 1 << 53 => {
+            (*number as f64).into()
+        }
         // JSON has no numbers for these.
         (Type::Float | Type::Double, Value::String(text))
             if ["NaN", "Infinity", "-Infinity"].contains(&text.as_str()) =>
@@ -47,9 +58,18 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
         }
         (Type::Float | Type::Double, _) => {
             let exact = number(view)?;
-            let value: Value =
-                if *kind == Type::Float { (exact.to_f64() as f32).into() } else { exact.to_f64().into() };
-            number(View { schema: None, value: &value })?.compare(&exact).is_eq().then_some(value)?
+            let value: Value = if *kind == Type::Float {
+                (exact.to_f64() as f32).into()
+            } else {
+                exact.to_f64().into()
+            };
+            number(View {
+                schema: None,
+                value: &value,
+            })?
+            .compare(&exact)
+            .is_eq()
+            .then_some(value)?
         }
         (Type::Decimal { .. }, _) => kind.promote(number(view)?.into())?,
         (Type::Date, Value::Date(days)) => (*days).into(),
@@ -59,15 +79,23 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
             kind.promote(value.clone())?
         }
         (Type::Date, _) => kind.promote(divide(timestamp(view)?, MICROS_PER_DAY * 1000)?.into())?,
-        (Type::Time, _) => {
-            divide(time(view)?, 1000).filter(|micros| (0..MICROS_PER_DAY).contains(micros))?.into()
-        }
+        (Type::Time, _) => divide(time(view)?, 1000)
+            .filter(|micros| (0..MICROS_PER_DAY).contains(micros))?
+            .into(),
         (Type::Timestamp | Type::TimestampTz, _) => divide(timestamp(view)?, 1000)?.into(),
         (Type::Uuid, Value::Bytes(bytes)) if bytes.len() == 16 => view.value.clone(),
-        (Type::Fixed(length), Value::Bytes(bytes)) if bytes.len() == *length as usize => view.value.clone(),
+        (Type::Fixed(length), Value::Bytes(bytes)) if bytes.len() == *length as usize => {
+            view.value.clone()
+        }
         (Type::Binary | Type::Fixed(_), Value::String(text)) if view.schema.is_none() => {
             let bytes = Value::from(BASE64_STANDARD.decode(text.as_utf8()).ok()?);
-            convert(kind, View { schema: None, value: &bytes })?
+            convert(
+                kind,
+                View {
+                    schema: None,
+                    value: &bytes,
+                },
+            )?
         }
         (Type::String, Value::Bytes(_)) => return None,
         (Type::String, value)
@@ -75,7 +103,9 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
         {
             number(view)?.to_plain_string().into()
         }
-        (Type::String, value) => to_text(view.schema.map(|schema| &**schema), value).ok()?.into(),
+        (Type::String, value) => to_text(view.schema.map(|schema| &**schema), value)
+            .ok()?
+            .into(),
         _ => return None,
     })
 }
@@ -84,10 +114,18 @@ pub(super) fn convert(kind: &Type, view: View<'_>) -> Option<Value> {
 pub(super) fn round(kind: &Type, view: View<'_>) -> Option<Value> {
     let micros = |nanos: i128| i64::try_from(nanos.div_euclid(1000)).ok();
     Some(match kind {
-        Type::Float => Some(number(view)?.to_f64() as f32).filter(|it| it.is_finite())?.into(),
-        Type::Double => Some(number(view)?.to_f64()).filter(|it| it.is_finite())?.into(),
-        Type::Decimal { scale, .. } => kind.promote(number(view)?.round(*scale, Rounding::HalfUp)?.into())?,
-        Type::Time => micros(time(view)?).filter(|micros| (0..MICROS_PER_DAY).contains(micros))?.into(),
+        Type::Float => Some(number(view)?.to_f64() as f32)
+            .filter(|it| it.is_finite())?
+            .into(),
+        Type::Double => Some(number(view)?.to_f64())
+            .filter(|it| it.is_finite())?
+            .into(),
+        Type::Decimal { scale, .. } => {
+            kind.promote(number(view)?.round(*scale, Rounding::HalfUp)?.into())?
+        }
+        Type::Time => micros(time(view)?)
+            .filter(|micros| (0..MICROS_PER_DAY).contains(micros))?
+            .into(),
         Type::Timestamp | Type::TimestampTz => micros(timestamp(view)?)?.into(),
         _ => return None,
     })
@@ -112,9 +150,12 @@ fn number(view: View<'_>) -> Option<Decimal> {
 fn time(view: View<'_>) -> Option<i128> {
     match view.value {
         Value::Time(millis) => Some(i128::from(*millis) * 1_000_000),
-        Value::String(text) => {
-            Some(text.parse::<civil::Time>().ok()?.duration_since(civil::Time::midnight()).as_nanos())
-        }
+        Value::String(text) => Some(
+            text.parse::<civil::Time>()
+                .ok()?
+                .duration_since(civil::Time::midnight())
+                .as_nanos(),
+        ),
         _ => nanos(view),
     }
 }
@@ -132,9 +173,16 @@ fn timestamp(view: View<'_>) -> Option<i128> {
             if pieces.offset().is_none() && pieces.time_zone_annotation().is_some() {
                 return None;
             }
-            let local = pieces.date().to_datetime(pieces.time().unwrap_or(civil::Time::midnight()));
-            let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC).duration_since(Offset::UTC);
-            Some((local.duration_since(civil::datetime(1970, 1, 1, 0, 0, 0, 0)) - offset).as_nanos())
+            let local = pieces
+                .date()
+                .to_datetime(pieces.time().unwrap_or(civil::Time::midnight()));
+            let offset = pieces
+                .to_numeric_offset()
+                .unwrap_or(Offset::UTC)
+                .duration_since(Offset::UTC);
+            Some(
+                (local.duration_since(civil::datetime(1970, 1, 1, 0, 0, 0, 0)) - offset).as_nanos(),
+            )
         }
         _ => nanos(view),
     }
@@ -156,7 +204,10 @@ fn nanos(view: View<'_>) -> Option<i128> {
 /// Divides, if there is no remainder.
 fn divide(number: i128, divisor: i64) -> Option<i64> {
     let divisor = i128::from(divisor);
-    (number % divisor == 0).then_some(number / divisor)?.try_into().ok()
+    (number % divisor == 0)
+        .then_some(number / divisor)?
+        .try_into()
+        .ok()
 }
 
 #[cfg(test)]
@@ -165,7 +216,10 @@ mod tests {
 
     #[test]
     fn a_value_is_kept_exactly_or_refused() {
-        let money = || Type::Decimal { precision: 4, scale: 2 };
+        let money = || Type::Decimal {
+            precision: 4,
+            scale: 2,
+        };
         let cases: [(Type, Value, Option<Value>); 11] = [
             (Type::Timestamp, 1_700_000_000_000_000_i64.into(), None),
             (Type::Long, 2.0_f64.into(), Some(2_i64.into())),
@@ -176,11 +230,29 @@ mod tests {
             (money(), 0.1_f64.into(), Some(Decimal::new(10, 2).into())),
             (money(), "100".into(), None),
             (Type::Date, "1969-12-31".into(), Some(Value::Int32(-1))),
-            (Type::TimestampTz, "1970-01-01T01:00:00.000001+01:00".into(), Some(1_i64.into())),
-            (Type::TimestampTz, "9999-12-31T00:00:00Z".into(), Some(253_402_214_400_000_000_i64.into())),
+            (
+                Type::TimestampTz,
+                "1970-01-01T01:00:00.000001+01:00".into(),
+                Some(1_i64.into()),
+            ),
+            (
+                Type::TimestampTz,
+                "9999-12-31T00:00:00Z".into(),
+                Some(253_402_214_400_000_000_i64.into()),
+            ),
         ];
         for (kind, value, expected) in cases {
-            assert_eq!(convert(&kind, View { schema: None, value: &value }), expected, "{value:?}");
+            assert_eq!(
+                convert(
+                    &kind,
+                    View {
+                        schema: None,
+                        value: &value
+                    }
+                ),
+                expected,
+                "{value:?}"
+            );
         }
     }
 }

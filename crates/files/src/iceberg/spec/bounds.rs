@@ -21,7 +21,9 @@ impl Bounds {
             Value::Null => self.nulls += 1,
             Value::Float32(number) if number.is_nan() => self.nans += 1,
             Value::Float64(number) if number.is_nan() => self.nans += 1,
-            _ if self.lower.is_null() => (self.lower, self.upper) = (detached(value), detached(value)),
+            _ if self.lower.is_null() => {
+                (self.lower, self.upper) = (detached(value), detached(value))
+            }
             _ if is_less(&self.upper, value) => self.upper = detached(value),
             _ if is_less(value, &self.lower) => self.lower = detached(value),
             _ => {}
@@ -29,7 +31,10 @@ impl Bounds {
     }
 
     /// Takes the counts of values, nulls and NaNs, and the two bounds in their binary form.
-    pub(crate) fn restore(kind: &Type, [values, nulls, nans, lower, upper]: &[Value; 5]) -> Option<Self> {
+    pub(crate) fn restore(
+        kind: &Type,
+        [values, nulls, nans, lower, upper]: &[Value; 5],
+    ) -> Option<Self> {
         let parse = |bound: &Value| from_bytes(kind, bound.as_bytes()?);
         let (lower, upper) = parse(lower).zip(parse(upper)).unwrap_or_default();
         Some(Self {
@@ -42,7 +47,11 @@ impl Bounds {
     }
 
     pub(crate) fn merge(&mut self, other: &Self) {
-        let counts = (self.values + other.values, self.nulls + other.nulls, self.nans + other.nans);
+        let counts = (
+            self.values + other.values,
+            self.nulls + other.nulls,
+            self.nans + other.nans,
+        );
         self.add(&other.lower);
         self.add(&other.upper);
         (self.values, self.nulls, self.nans) = counts;
@@ -87,9 +96,12 @@ pub(crate) fn detached(value: &Value) -> Value {
         Value::Bytes(bytes) => bytes.detached().into(),
         Value::Struct(values) => Value::Struct(values.iter().map(detached).collect()),
         Value::Array(values) => Value::Array(values.iter().map(detached).collect()),
-        Value::Map(entries) => {
-            Value::Map(entries.iter().map(|(key, value)| (detached(key), detached(value))).collect())
-        }
+        Value::Map(entries) => Value::Map(
+            entries
+                .iter()
+                .map(|(key, value)| (detached(key), detached(value)))
+                .collect(),
+        ),
         other => other.clone(),
     }
 }
@@ -134,7 +146,10 @@ fn from_bytes(kind: &Type, bytes: &[u8]) -> Option<Value> {
 
 /// Returns bytes that stay the same when an int is promoted to a long.
 pub(crate) fn to_stable_bytes(value: &Value) -> Option<Vec<u8>> {
-    value.as_i64().map(|number| number.to_le_bytes().into()).or_else(|| to_bytes(value))
+    value
+        .as_i64()
+        .map(|number| number.to_le_bytes().into())
+        .or_else(|| to_bytes(value))
 }
 
 #[cfg(test)]
@@ -145,7 +160,10 @@ mod tests {
     fn check(values: &[Value], lower: &[u8], upper: Option<&[u8]>) {
         let mut bounds = Bounds::default();
         values.iter().for_each(|value| bounds.add(value));
-        assert_eq!((bounds.lower(2).as_deref(), bounds.upper(2).as_deref()), (Some(lower), upper));
+        assert_eq!(
+            (bounds.lower(2).as_deref(), bounds.upper(2).as_deref()),
+            (Some(lower), upper)
+        );
     }
 
     #[test]
@@ -153,8 +171,16 @@ mod tests {
         check(&["ab".into(), Value::Null], b"ab", Some(b"ab"));
         check(&["abc".into()], b"ab", Some(b"ac"));
         check(&["a\u{10ffff}c".into(), "a".into()], b"a", Some(b"b"));
-        check(&["a\u{d7ff}c".into(), "a".into()], b"a", Some("a\u{e000}".as_bytes()));
+        check(
+            &["a\u{d7ff}c".into(), "a".into()],
+            b"a",
+            Some("a\u{e000}".as_bytes()),
+        );
         check(&[vec![255_u8; 3].into()], &[255, 255], None);
-        check(&[f64::NAN, 0.0, -0.0].map(Value::from), &(-0.0_f64).to_le_bytes(), Some(&[0; 8]));
+        check(
+            &[f64::NAN, 0.0, -0.0].map(Value::from),
+            &(-0.0_f64).to_le_bytes(),
+            Some(&[0; 8]),
+        );
     }
 }

@@ -70,12 +70,20 @@ impl Type {
     pub(crate) fn parse(json: &Json) -> Result<Self> {
         let part = |name: &str| -> Result<Column> {
             let is_required = name == "key" || json[format!("{name}-required")] == true;
-            Ok(Column::new(id(json, &format!("{name}-id"))?, name, is_required, Self::parse(&json[name])?))
+            Ok(Column::new(
+                id(json, &format!("{name}-id"))?,
+                name,
+                is_required,
+                Self::parse(&json[name])?,
+            ))
         };
         Ok(match json["type"].as_str() {
-            Some("struct") => {
-                Self::Struct(items(&json["fields"]).iter().map(Column::parse).collect::<Result<_>>()?)
-            }
+            Some("struct") => Self::Struct(
+                items(&json["fields"])
+                    .iter()
+                    .map(Column::parse)
+                    .collect::<Result<_>>()?,
+            ),
             Some("list") => Self::List(Box::new([part("element")?])),
             Some("map") => Self::Map(Box::new([part("key")?, part("value")?])),
             _ => json.as_str().and_then(Self::primitive).ok_or_else(|| {
@@ -90,7 +98,9 @@ impl Type {
         if let Some(rest) = name.strip_prefix("decimal(") {
             let (precision, scale) = rest.strip_suffix(')')?.split_once(',')?;
             let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
-            return (1..=MAX_PRECISION).contains(&precision).then_some(Self::Decimal { precision, scale });
+            return (1..=MAX_PRECISION)
+                .contains(&precision)
+                .then_some(Self::Decimal { precision, scale });
         }
         if let Some(rest) = name.strip_prefix("fixed[") {
             return rest.strip_suffix(']')?.trim().parse().ok().map(Self::Fixed);
@@ -105,7 +115,12 @@ impl Type {
             Self::Struct(_) => "struct".to_owned(),
             Self::List(_) => "list".to_owned(),
             Self::Map(_) => "map".to_owned(),
-            _ => NAMES.iter().find(|it| it.1 == *self).expect("all other types have a name").0.to_owned(),
+            _ => NAMES
+                .iter()
+                .find(|it| it.1 == *self)
+                .expect("all other types have a name")
+                .0
+                .to_owned(),
         }
     }
 
@@ -114,7 +129,14 @@ impl Type {
         match self {
             Self::Struct(columns) => json["fields"] = columns.iter().map(Column::to_json).collect(),
             Self::List(_) | Self::Map(_) => {
-                for Column { id, name, is_required, kind, .. } in self.children() {
+                for Column {
+                    id,
+                    name,
+                    is_required,
+                    kind,
+                    ..
+                } in self.children()
+                {
                     json[format!("{name}-id")] = (*id).into();
                     json[name] = kind.to_json();
                     if name != "key" {
@@ -145,9 +167,15 @@ impl Type {
             _ => return,
         };
         for column in columns {
-            if let Some(field) = items(mapping).iter().find(|field| field["field-id"] == column.id) {
-                column.aliases =
-                    items(&field["names"]).iter().filter_map(Json::as_str).map(str::to_owned).collect();
+            if let Some(field) = items(mapping)
+                .iter()
+                .find(|field| field["field-id"] == column.id)
+            {
+                column.aliases = items(&field["names"])
+                    .iter()
+                    .filter_map(Json::as_str)
+                    .map(str::to_owned)
+                    .collect();
                 column.kind.map_names(&field["fields"]);
             }
         }
@@ -159,10 +187,15 @@ impl Type {
 
     /// Finds a column in nested structs, and returns it with the indexes that lead to it.
     pub(crate) fn find(&self, id: i32) -> Option<(Vec<usize>, &Column)> {
-        let Self::Struct(columns) = self else { return None };
+        let Self::Struct(columns) = self else {
+            return None;
+        };
         columns.iter().enumerate().find_map(|(index, column)| {
-            let (mut path, found) =
-                if column.id == id { (Vec::new(), column) } else { column.kind.find(id)? };
+            let (mut path, found) = if column.id == id {
+                (Vec::new(), column)
+            } else {
+                column.kind.find(id)?
+            };
             path.insert(0, index);
             Some((path, found))
         })
@@ -170,11 +203,16 @@ impl Type {
 
     /// Finds a column by its name, with dots between nested structs.
     pub(crate) fn named(&self, name: &str) -> Option<&Column> {
-        let Self::Struct(columns) = self else { return None };
-        columns.iter().find(|column| column.name == name).or_else(|| {
-            let (parent, rest) = name.split_once('.')?;
-            self.named(parent)?.kind.named(rest)
-        })
+        let Self::Struct(columns) = self else {
+            return None;
+        };
+        columns
+            .iter()
+            .find(|column| column.name == name)
+            .or_else(|| {
+                let (parent, rest) = name.split_once('.')?;
+                self.named(parent)?.kind.named(rest)
+            })
     }
 
     /// Gives a primitive value from a file its form in a row. The file may be older than a promotion of the type.
@@ -203,9 +241,11 @@ impl Type {
                     .then_some(number)?
                     .into()
             }
-            (Self::Uuid, Value::String(text)) => {
-                uuid::Uuid::try_parse(&text).ok()?.as_bytes().as_slice().into()
-            }
+            (Self::Uuid, Value::String(text)) => uuid::Uuid::try_parse(&text)
+                .ok()?
+                .as_bytes()
+                .as_slice()
+                .into(),
             (Self::Boolean, value @ Value::Boolean(_))
             | (Self::Float, value @ Value::Float32(_))
             | (Self::Double, value @ Value::Float64(_))
@@ -216,13 +256,23 @@ impl Type {
     }
 
     pub(crate) fn parquet_fields(&self) -> Result<Vec<Arc<ParquetType>>, ParquetError> {
-        self.children().iter().map(|column| column.to_parquet().map(Arc::new)).collect()
+        self.children()
+            .iter()
+            .map(|column| column.to_parquet().map(Arc::new))
+            .collect()
     }
 }
 
 impl Column {
     pub(crate) fn new(id: i32, name: &str, is_required: bool, kind: Type) -> Self {
-        Self { id, name: name.to_owned(), is_required, kind, doc: None, aliases: Vec::new() }
+        Self {
+            id,
+            name: name.to_owned(),
+            is_required,
+            kind,
+            doc: None,
+            aliases: Vec::new(),
+        }
     }
 
     fn parse(json: &Json) -> Result<Self> {
@@ -232,8 +282,16 @@ impl Column {
                 "the column {name} has a default, which the sink cannot apply; use a table without defaults"
             )));
         }
-        let column = Self::new(id(json, "id")?, name, json["required"] == true, Type::parse(&json["type"])?);
-        Ok(Self { doc: json["doc"].as_str().map(str::to_owned), ..column })
+        let column = Self::new(
+            id(json, "id")?,
+            name,
+            json["required"] == true,
+            Type::parse(&json["type"])?,
+        );
+        Ok(Self {
+            doc: json["doc"].as_str().map(str::to_owned),
+            ..column
+        })
     }
 
     fn to_json(&self) -> Json {
@@ -245,17 +303,27 @@ impl Column {
     }
 
     fn to_parquet(&self) -> Result<ParquetType, ParquetError> {
-        let repetition = if self.is_required { Repetition::REQUIRED } else { Repetition::OPTIONAL };
-        let group =
-            || ParquetType::group_type_builder(&self.name).with_repetition(repetition).with_id(Some(self.id));
+        let repetition = if self.is_required {
+            Repetition::REQUIRED
+        } else {
+            Repetition::OPTIONAL
+        };
+        let group = || {
+            ParquetType::group_type_builder(&self.name)
+                .with_repetition(repetition)
+                .with_id(Some(self.id))
+        };
         let repeated = |name: &str, logical| {
             let inner = ParquetType::group_type_builder(name).with_repetition(Repetition::REPEATED);
             let inner = inner.with_fields(self.kind.parquet_fields()?).build()?;
-            group().with_logical_type(Some(logical)).with_fields(vec![Arc::new(inner)]).build()
+            group()
+                .with_logical_type(Some(logical))
+                .with_fields(vec![Arc::new(inner)])
+                .build()
         };
         let leaf = |physical, logical| {
-            let builder =
-                ParquetType::primitive_type_builder(&self.name, physical).with_logical_type(logical);
+            let builder = ParquetType::primitive_type_builder(&self.name, physical)
+                .with_logical_type(logical);
             builder.with_repetition(repetition).with_id(Some(self.id))
         };
         let builder = match self.kind {
@@ -268,12 +336,23 @@ impl Column {
             Type::Float => leaf(Physical::FLOAT, None),
             Type::Double => leaf(Physical::DOUBLE, None),
             Type::Date => leaf(Physical::INT32, Some(LogicalType::Date)),
-            Type::Time => leaf(Physical::INT64, Some(LogicalType::time(false, TimeUnit::MICROS))),
-            Type::Timestamp => leaf(Physical::INT64, Some(LogicalType::timestamp(false, TimeUnit::MICROS))),
-            Type::TimestampTz => leaf(Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
+            Type::Time => leaf(
+                Physical::INT64,
+                Some(LogicalType::time(false, TimeUnit::MICROS)),
+            ),
+            Type::Timestamp => leaf(
+                Physical::INT64,
+                Some(LogicalType::timestamp(false, TimeUnit::MICROS)),
+            ),
+            Type::TimestampTz => leaf(
+                Physical::INT64,
+                Some(LogicalType::timestamp(true, TimeUnit::MICROS)),
+            ),
             Type::String => leaf(Physical::BYTE_ARRAY, Some(LogicalType::String)),
             Type::Binary => leaf(Physical::BYTE_ARRAY, None),
-            Type::Uuid => leaf(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::Uuid)).with_length(16),
+            Type::Uuid => {
+                leaf(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::Uuid)).with_length(16)
+            }
             Type::Fixed(length) => leaf(Physical::FIXED_LEN_BYTE_ARRAY, None).with_length(length),
             Type::Decimal { precision, scale } => {
                 let logical = Some(LogicalType::decimal(scale, precision));
@@ -297,5 +376,7 @@ pub(crate) fn decimal_size(precision: i32) -> usize {
 
 /// Returns the digits of a decimal in a row.
 pub(crate) fn unscaled(number: &Decimal) -> i128 {
-    number.unscaled_i128().expect("a decimal in a row has at most 38 digits")
+    number
+        .unscaled_i128()
+        .expect("a decimal in a row has at most 38 digits")
 }

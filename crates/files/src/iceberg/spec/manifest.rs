@@ -28,8 +28,11 @@ const DETAILS: [&str; 11] = [
     "referenced_data_file",
 ];
 /// Each status, with its name in the counts of a manifest list.
-const COUNTS: [(Status, &str); 3] =
-    [(Status::Added, "added"), (Status::Existing, "existing"), (Status::Deleted, "deleted")];
+const COUNTS: [(Status, &str); 3] = [
+    (Status::Added, "added"),
+    (Status::Existing, "existing"),
+    (Status::Deleted, "deleted"),
+];
 pub(crate) const PARQUET: &str = "PARQUET";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,10 +96,14 @@ pub(crate) struct Stamp {
 
 impl Entry {
     pub(crate) fn parse(record: View<'_>, manifest: &Manifest, spec: &Spec) -> Result<Self> {
-        let file = record.get("data_file").ok_or_else(|| invalid("data_file"))?;
+        let file = record
+            .get("data_file")
+            .ok_or_else(|| invalid("data_file"))?;
         let values = spec.promote(field(file, "partition").as_struct().unwrap_or_default())?;
         let mut details = Vec::new();
-        DETAILS.iter().for_each(|name| write_optional(field(file, name), &mut details));
+        DETAILS
+            .iter()
+            .for_each(|name| write_optional(field(file, name), &mut details));
         let content = match field(file, "content").as_i64() {
             None | Some(0) => Content::Data,
             Some(1) => Content::PositionDeletes,
@@ -104,15 +111,24 @@ impl Entry {
         };
         let status = long(record, "status")?;
         Ok(Self {
-            status: COUNTS.iter().find(|it| it.0 as i64 == status).ok_or_else(|| invalid("status"))?.0,
-            snapshot_id: field(record, "snapshot_id").as_i64().unwrap_or(manifest.snapshot_id),
+            status: COUNTS
+                .iter()
+                .find(|it| it.0 as i64 == status)
+                .ok_or_else(|| invalid("status"))?
+                .0,
+            snapshot_id: field(record, "snapshot_id")
+                .as_i64()
+                .unwrap_or(manifest.snapshot_id),
             sequences: ["sequence_number", "file_sequence_number"]
                 .map(|name| field(record, name).as_i64().unwrap_or(manifest.sequence)),
             file: ContentFile {
                 content,
                 path: string(file, "file_path")?,
                 format: string(file, "file_format")?.to_ascii_uppercase(),
-                partition: Partition { spec_id: spec.id, values: values.iter().map(detached).collect() },
+                partition: Partition {
+                    spec_id: spec.id,
+                    values: values.iter().map(detached).collect(),
+                },
                 rows: long(file, "record_count")?,
                 size: long(file, "file_size_in_bytes")?,
                 details,
@@ -121,7 +137,12 @@ impl Entry {
     }
 
     fn write(&self, spec: &Spec, bounds: &mut [Bounds], out: &mut Vec<u8>) -> Result<()> {
-        let Self { status, snapshot_id, sequences, file } = self;
+        let Self {
+            status,
+            snapshot_id,
+            sequences,
+            file,
+        } = self;
         write_long(*status as i64, out);
         for number in [*snapshot_id, sequences[0], sequences[1]] {
             write_optional(&number.into(), out);
@@ -129,14 +150,19 @@ impl Entry {
         write_long(file.content as i64, out);
         write_bytes(file.path.as_bytes(), out);
         write_bytes(file.format.as_bytes(), out);
-        for ((value, field), bounds) in
-            spec.promote(&file.partition.values)?.iter().zip(&spec.fields).zip(bounds)
+        for ((value, field), bounds) in spec
+            .promote(&file.partition.values)?
+            .iter()
+            .zip(&spec.fields)
+            .zip(bounds)
         {
             bounds.add(value);
             write_long((!value.is_null()).into(), out);
             match (&field.kind, value) {
                 (Type::Decimal { precision, .. }, Value::Decimal(number)) => {
-                    out.extend_from_slice(&unscaled(number).to_be_bytes()[16 - decimal_size(*precision)..]);
+                    out.extend_from_slice(
+                        &unscaled(number).to_be_bytes()[16 - decimal_size(*precision)..],
+                    );
                 }
                 (Type::Uuid | Type::Fixed(_), Value::Bytes(bytes)) => out.extend_from_slice(bytes),
                 _ => write_value(value, out),
@@ -159,8 +185,9 @@ impl Manifest {
             rows[index] = long(record, &format!("{name}_rows_count"))?;
         }
         let summary = |value: &Value| <&[Value; 4]>::try_from(value.as_struct()?).ok().cloned();
-        let summaries: Option<Vec<_>> =
-            field(record, "partitions").as_array().and_then(|all| all.iter().map(summary).collect());
+        let summaries: Option<Vec<_>> = field(record, "partitions")
+            .as_array()
+            .and_then(|all| all.iter().map(summary).collect());
         let or_zero = |name| field(record, name).as_i64().unwrap_or(0);
         Ok(Self {
             path: string(record, "manifest_path")?,
@@ -184,8 +211,10 @@ impl Manifest {
         metadata: &Metadata,
         stamp: Stamp,
     ) -> Result<(Self, Vec<u8>)> {
-        let (spec, has_deletes) =
-            (metadata.spec(entries[0].file.partition.spec_id)?, entries[0].file.content != Content::Data);
+        let (spec, has_deletes) = (
+            metadata.spec(entries[0].file.partition.spec_id)?,
+            entries[0].file.content != Content::Data,
+        );
         let (mut bounds, mut records) = (vec![Bounds::default(); spec.fields.len()], Vec::new());
         for entry in entries {
             let mut record = Vec::new();
@@ -194,13 +223,22 @@ impl Manifest {
         }
         let partition_fields: Json = spec.fields.iter().map(avro_field).collect();
         let header = [
-            ("avro.schema", include_str!("manifest_entry.avsc").replace("[]", &partition_fields.to_string())),
+            (
+                "avro.schema",
+                include_str!("manifest_entry.avsc").replace("[]", &partition_fields.to_string()),
+            ),
             ("schema", metadata.schema_json().to_string()),
-            ("schema-id", metadata.counter("current-schema-id").to_string()),
+            (
+                "schema-id",
+                metadata.counter("current-schema-id").to_string(),
+            ),
             ("partition-spec", spec.text),
             ("partition-spec-id", spec.id.to_string()),
             ("format-version", metadata.version.to_string()),
-            ("content", if has_deletes { "deletes" } else { "data" }.to_owned()),
+            (
+                "content",
+                if has_deletes { "deletes" } else { "data" }.to_owned(),
+            ),
         ];
         let bytes = container(&header, &records, stamp.sync_marker())?;
         let with = |status: Status| entries.iter().filter(move |entry| entry.status == status);
@@ -250,7 +288,11 @@ impl Manifest {
             self.min_sequence,
             self.snapshot_id,
         ];
-        numbers.iter().chain(&self.files).chain(&self.rows).for_each(|number| write_long(*number, &mut out));
+        numbers
+            .iter()
+            .chain(&self.files)
+            .chain(&self.rows)
+            .for_each(|number| write_long(*number, &mut out));
         out.extend_from_slice(&self.partitions);
         write_optional(&Value::Null, &mut out);
         write_optional(&self.first_row_id.into(), &mut out);
@@ -273,7 +315,10 @@ pub(crate) fn encode_list(manifests: &[Manifest], version: i32, stamp: Stamp) ->
     ];
     Ok(container(
         &header,
-        &manifests.iter().map(Manifest::to_record).collect::<Vec<_>>(),
+        &manifests
+            .iter()
+            .map(Manifest::to_record)
+            .collect::<Vec<_>>(),
         stamp.sync_marker(),
     )?)
 }
@@ -282,11 +327,15 @@ pub(crate) fn encode_list(manifests: &[Manifest], version: i32, stamp: Stamp) ->
 pub(crate) fn encode_details(columns: &[(i32, [Value; 5])]) -> Vec<u8> {
     let mut details = vec![Value::Null; DETAILS.len()];
     for (index, detail) in details[1..=5].iter_mut().enumerate() {
-        let known = columns.iter().filter(|(_, metrics)| !metrics[index].is_null());
+        let known = columns
+            .iter()
+            .filter(|(_, metrics)| !metrics[index].is_null());
         *detail = Value::map(known.map(|(id, metrics)| (*id, metrics[index].clone())));
     }
     let mut out = Vec::new();
-    details.iter().for_each(|detail| write_optional(detail, &mut out));
+    details
+        .iter()
+        .for_each(|detail| write_optional(detail, &mut out));
     out
 }
 
@@ -299,7 +348,10 @@ pub(crate) fn decode_details(mut details: &[u8]) -> Option<Metrics> {
         let is_present = long(&mut details)? == 1;
         while is_present && let count @ 1.. = long(&mut details)? {
             for _ in 0..count {
-                let (id, number) = (i32::try_from(long(&mut details)?).ok()?, long(&mut details)?);
+                let (id, number) = (
+                    i32::try_from(long(&mut details)?).ok()?,
+                    long(&mut details)?,
+                );
                 let value = if name.ends_with("bounds") {
                     Value::from(details.split_off(..usize::try_from(number).ok()?)?)
                 } else {
@@ -319,7 +371,9 @@ fn encode_summaries(summaries: &[[Value; 4]]) -> Vec<u8> {
     write_long(1, &mut out);
     write_array(summaries.len(), &mut out, &|index, out| {
         write_value(&summaries[index][0], out);
-        summaries[index][1..].iter().for_each(|value| write_optional(value, out));
+        summaries[index][1..]
+            .iter()
+            .for_each(|value| write_optional(value, out));
     });
     out
 }
@@ -372,13 +426,18 @@ fn write_value(value: &Value, out: &mut Vec<u8>) {
         Value::Bytes(bytes) => write_bytes(bytes, out),
         Value::Struct(values) => values.iter().for_each(|value| write_value(value, out)),
         Value::Array(values) => {
-            write_array(values.len(), out, &|index, out| write_value(&values[index], out));
+            write_array(values.len(), out, &|index, out| {
+                write_value(&values[index], out)
+            });
         }
         Value::Map(entries) => write_array(entries.len(), out, &|index, out| {
             write_value(&entries[index].0, out);
             write_value(&entries[index].1, out);
         }),
-        other => other.as_i64().into_iter().for_each(|number| write_long(number, out)),
+        other => other
+            .as_i64()
+            .into_iter()
+            .for_each(|number| write_long(number, out)),
     }
 }
 
@@ -399,5 +458,8 @@ fn long(record: View<'_>, name: &str) -> Result<i64> {
 }
 
 fn string(record: View<'_>, name: &str) -> Result<String> {
-    field(record, name).as_str().map(str::to_owned).ok_or_else(|| invalid(name))
+    field(record, name)
+        .as_str()
+        .map(str::to_owned)
+        .ok_or_else(|| invalid(name))
 }

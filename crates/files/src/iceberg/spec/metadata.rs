@@ -45,8 +45,15 @@ pub(crate) struct Definition {
 
 /// An atomic change of the metadata.
 pub(crate) enum Update {
-    Schema { schema: Json, last_column_id: i32 },
-    Snapshot { branch: String, snapshot: Json, properties: Settings },
+    Schema {
+        schema: Json,
+        last_column_id: i32,
+    },
+    Snapshot {
+        branch: String,
+        snapshot: Json,
+        properties: Settings,
+    },
     Expiry(Vec<i64>),
 }
 
@@ -65,7 +72,12 @@ impl Metadata {
         }
         let mut snapshots = BTreeMap::new();
         for snapshot in items(&json["snapshots"]) {
-            let number = |key| snapshot.get(key).and_then(Json::as_i64).ok_or_else(|| invalid(key));
+            let number = |key| {
+                snapshot
+                    .get(key)
+                    .and_then(Json::as_i64)
+                    .ok_or_else(|| invalid(key))
+            };
             let snapshot = Snapshot {
                 id: number("snapshot-id")?,
                 sequence: number("sequence-number").unwrap_or(0),
@@ -75,12 +87,17 @@ impl Metadata {
             };
             snapshots.insert(snapshot.id, snapshot);
         }
-        if let Some(key) =
-            ["refs", "properties"].into_iter().find(|key| !json[*key].is_object() && !json[*key].is_null())
+        if let Some(key) = ["refs", "properties"]
+            .into_iter()
+            .find(|key| !json[*key].is_object() && !json[*key].is_null())
         {
             return Err(invalid(key));
         }
-        let mut schema = Type::parse(find(&json["schemas"], "schema-id", &json["current-schema-id"]))?;
+        let mut schema = Type::parse(find(
+            &json["schemas"],
+            "schema-id",
+            &json["current-schema-id"],
+        ))?;
         if let Some(text) = json["properties"][NAME_MAPPING].as_str() {
             schema.map_names(&serde_json::from_str(text).map_err(|_| invalid(NAME_MAPPING))?);
         }
@@ -96,7 +113,11 @@ impl Metadata {
     }
 
     pub(crate) fn schema_json(&self) -> &Json {
-        find(&self.json["schemas"], "schema-id", &self.json["current-schema-id"])
+        find(
+            &self.json["schemas"],
+            "schema-id",
+            &self.json["current-schema-id"],
+        )
     }
 
     pub(crate) fn summary(&self, snapshot: &Snapshot) -> &Json {
@@ -112,7 +133,8 @@ impl Metadata {
     }
 
     pub(crate) fn flag(&self, key: &str) -> Option<bool> {
-        self.property(key).map(|value| value.eq_ignore_ascii_case("true"))
+        self.property(key)
+            .map(|value| value.eq_ignore_ascii_case("true"))
     }
 
     /// Returns a number at the top of the metadata, or 0.
@@ -140,17 +162,24 @@ impl Metadata {
 
     /// Returns the id of a branch's newest snapshot, if the branch exists.
     pub(crate) fn reference(&self, branch: &str) -> Option<i64> {
-        let current = self.json["current-snapshot-id"].as_i64().filter(|id| branch == MAIN && *id != -1);
-        self.json["refs"][branch]["snapshot-id"].as_i64().or(current)
+        let current = self.json["current-snapshot-id"]
+            .as_i64()
+            .filter(|id| branch == MAIN && *id != -1);
+        self.json["refs"][branch]["snapshot-id"]
+            .as_i64()
+            .or(current)
     }
 
     /// Returns the parent of the next commit to a branch. A new branch starts from `main`.
     pub(crate) fn head(&self, branch: &str) -> Result<Option<&Snapshot>> {
         if self.json["refs"][branch]["type"] == "tag" {
-            return Err(Error::new(format!("{branch} is a tag; name a branch in commit-branch")));
+            return Err(Error::new(format!(
+                "{branch} is a tag; name a branch in commit-branch"
+            )));
         }
         let id = self.reference(branch).or_else(|| self.reference(MAIN));
-        id.map(|id| self.snapshots.get(&id).ok_or_else(|| invalid("refs"))).transpose()
+        id.map(|id| self.snapshots.get(&id).ok_or_else(|| invalid("refs")))
+            .transpose()
     }
 
     /// Returns a snapshot and those before it, the newest first.
@@ -174,18 +203,29 @@ impl Metadata {
 
     /// Returns a branch that is moved to a snapshot, with its rules of retention.
     pub(crate) fn moved_branch(&self, branch: &str, snapshot: &Json) -> Json {
-        let mut moved = Json::Object(self.json["refs"][branch].as_object().cloned().unwrap_or_default());
+        let mut moved = Json::Object(
+            self.json["refs"][branch]
+                .as_object()
+                .cloned()
+                .unwrap_or_default(),
+        );
         moved["snapshot-id"] = snapshot["snapshot-id"].clone();
         moved["type"] = "branch".into();
         moved
     }
 
     pub(crate) fn schema_update(&self, schema: &Type, last_column_id: i32) -> Update {
-        let last_id = items(&self.json["schemas"]).iter().filter_map(|it| it["schema-id"].as_i64()).max();
+        let last_id = items(&self.json["schemas"])
+            .iter()
+            .filter_map(|it| it["schema-id"].as_i64())
+            .max();
         let mut schema = schema.to_json();
         schema["schema-id"] = (last_id.unwrap_or(0) + 1).into();
         schema["identifier-field-ids"] = self.identifier_ids().into();
-        Update::Schema { schema, last_column_id }
+        Update::Schema {
+            schema,
+            last_column_id,
+        }
     }
 
     pub(crate) fn identifier_ids(&self) -> Vec<i32> {
@@ -196,7 +236,8 @@ impl Metadata {
     }
 
     pub(crate) fn max_snapshot_age_ms(&self) -> i64 {
-        self.numeric_property(MAX_SNAPSHOT_AGE).unwrap_or(DEFAULT_SNAPSHOT_AGE_MS)
+        self.numeric_property(MAX_SNAPSHOT_AGE)
+            .unwrap_or(DEFAULT_SNAPSHOT_AGE_MS)
     }
 
     /// Returns the snapshots that neither their age, a branch nor a tag keeps, the oldest first.
@@ -208,7 +249,11 @@ impl Metadata {
             .filter(|it| age_ms(it) > self.max_snapshot_age_ms())
             .map(|it| it.id)
             .collect_set();
-        let names = self.json["refs"].as_object().into_iter().flatten().map(|(name, _)| name.as_str());
+        let names = self.json["refs"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(|(name, _)| name.as_str());
         for name in names.chain([MAIN]) {
             let rules = &self.json["refs"][name];
             let count = rules["min-snapshots-to-keep"]
@@ -230,7 +275,9 @@ impl Metadata {
 
     /// Returns how many earlier metadata files are kept.
     pub(crate) fn max_previous_versions(&self) -> i64 {
-        self.numeric_property("write.metadata.previous-versions-max").unwrap_or(100).max(1)
+        self.numeric_property("write.metadata.previous-versions-max")
+            .unwrap_or(100)
+            .max(1)
     }
 
     /// Returns the metadata after an update, as a catalog service would. `file` is where this version is stored.
@@ -239,14 +286,25 @@ impl Metadata {
         json["last-updated-ms"] = now_ms.max(updated_ms).into();
         let log = list(&mut json, "metadata-log");
         log.push(json!({ "timestamp-ms": updated_ms, "metadata-file": file }));
-        log.drain(..log.len().saturating_sub(self.max_previous_versions() as usize));
+        log.drain(
+            ..log
+                .len()
+                .saturating_sub(self.max_previous_versions() as usize),
+        );
         match update {
-            Update::Schema { schema, last_column_id } => {
+            Update::Schema {
+                schema,
+                last_column_id,
+            } => {
                 list(&mut json, "schemas").push(schema.clone());
                 json["current-schema-id"] = schema["schema-id"].clone();
                 json["last-column-id"] = (*last_column_id).into();
             }
-            Update::Snapshot { branch, snapshot, properties } => {
+            Update::Snapshot {
+                branch,
+                snapshot,
+                properties,
+            } => {
                 list(&mut json, "snapshots").push(snapshot.clone());
                 json["last-sequence-number"] = snapshot["sequence-number"].clone();
                 json["refs"][branch] = self.moved_branch(branch, snapshot);
@@ -263,8 +321,11 @@ impl Metadata {
                 }
             }
             Update::Expiry(ids) => {
-                let is_expired =
-                    |entry: &Json| entry["snapshot-id"].as_i64().is_some_and(|id| ids.contains(&id));
+                let is_expired = |entry: &Json| {
+                    entry["snapshot-id"]
+                        .as_i64()
+                        .is_some_and(|id| ids.contains(&id))
+                };
                 for key in ["snapshots", "statistics", "partition-statistics"] {
                     list(&mut json, key).retain(|entry| !is_expired(entry));
                 }
@@ -305,7 +366,10 @@ impl Definition {
 }
 
 fn find<'a>(array: &'a Json, key: &str, id: &Json) -> &'a Json {
-    items(array).iter().rfind(|item| item[key] == *id).unwrap_or(&Json::Null)
+    items(array)
+        .iter()
+        .rfind(|item| item[key] == *id)
+        .unwrap_or(&Json::Null)
 }
 
 fn list<'a>(json: &'a mut Json, key: &str) -> &'a mut Vec<Json> {

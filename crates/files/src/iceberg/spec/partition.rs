@@ -48,9 +48,13 @@ impl Spec {
         let mut fields = Vec::new();
         for field in items(&json["fields"]) {
             let (source_id, transform) = (id(field, "source-id")?, text(field, "transform")?);
-            let (path, source) =
-                schema.find(source_id).map(|(path, column)| (path, column.kind.clone())).unzip();
-            let source = source.or_else(|| find_dropped(source_id)).ok_or_else(|| invalid("source-id"))?;
+            let (path, source) = schema
+                .find(source_id)
+                .map(|(path, column)| (path, column.kind.clone()))
+                .unzip();
+            let source = source
+                .or_else(|| find_dropped(source_id))
+                .ok_or_else(|| invalid("source-id"))?;
             let (transform, kind) = Transform::bind(transform, &source)?;
             fields.push(Field {
                 id: id(field, "field-id")?,
@@ -61,36 +65,61 @@ impl Spec {
                 path,
             });
         }
-        Ok(Self { id: id(json, "spec-id")?, fields, text: json["fields"].to_string() })
+        Ok(Self {
+            id: id(json, "spec-id")?,
+            fields,
+            text: json["fields"].to_string(),
+        })
     }
 
     pub(crate) fn partition_of(&self, row: &[Value]) -> Result<Partition, String> {
         let value = |field: &Field| {
             let source = field.path.as_ref().and_then(|path| {
-                path[1..].iter().try_fold(&row[path[0]], |value, index| value.as_struct()?.get(*index))
+                path[1..]
+                    .iter()
+                    .try_fold(&row[path[0]], |value, index| value.as_struct()?.get(*index))
             });
-            let result =
-                field.transform.apply(source.unwrap_or(&Value::Null)).and_then(|it| field.kind.promote(it));
-            result
-                .ok_or_else(|| format!("the partition value {} is outside the range of its type", field.name))
+            let result = field
+                .transform
+                .apply(source.unwrap_or(&Value::Null))
+                .and_then(|it| field.kind.promote(it));
+            result.ok_or_else(|| {
+                format!(
+                    "the partition value {} is outside the range of its type",
+                    field.name
+                )
+            })
         };
-        Ok(Partition { spec_id: self.id, values: self.fields.iter().map(value).collect::<Result<_, _>>()? })
+        Ok(Partition {
+            spec_id: self.id,
+            values: self.fields.iter().map(value).collect::<Result<_, _>>()?,
+        })
     }
 
     /// Returns the value that all rows of a partition have in a column, if the spec says so.
     pub(crate) fn identity_value(&self, column_id: i32, partition: &Partition) -> Option<Value> {
-        let is_identity =
-            |field: &Field| field.source_id == column_id && matches!(field.transform, Transform::Identity);
-        let (field, value) =
-            self.fields.iter().zip(&partition.values).find(|(field, _)| is_identity(field))?;
+        let is_identity = |field: &Field| {
+            field.source_id == column_id && matches!(field.transform, Transform::Identity)
+        };
+        let (field, value) = self
+            .fields
+            .iter()
+            .zip(&partition.values)
+            .find(|(field, _)| is_identity(field))?;
         field.kind.promote(value.clone())
     }
 
     /// Gives the values of a partition the present types of their fields.
     pub(crate) fn promote(&self, values: &[Value]) -> Result<Vec<Value>> {
-        let promoted: Option<_> =
-            self.fields.iter().zip(values).map(|(field, value)| field.kind.promote(value.clone())).collect();
-        promoted.filter(|_| values.len() == self.fields.len()).ok_or_else(|| invalid("partition"))
+        let promoted: Option<_> = self
+            .fields
+            .iter()
+            .zip(values)
+            .map(|(field, value)| field.kind.promote(value.clone()))
+            .collect();
+        promoted
+            .filter(|_| values.len() == self.fields.len())
+            .ok_or_else(|| invalid("partition"))
     }
 }
 
@@ -108,20 +137,33 @@ impl Term {
             is_inside = character == '(' || (is_inside && character != ')');
             character == ',' && !is_inside
         });
-        terms.map(str::trim).filter(|term| !term.is_empty()).map(Self::parse).collect()
+        terms
+            .map(str::trim)
+            .filter(|term| !term.is_empty())
+            .map(Self::parse)
+            .collect()
     }
 
     fn parse(text: &str) -> Option<Self> {
         let Some((function, rest)) = text.split_once('(') else {
-            return Some(Self { column: text.to_owned(), transform: "identity".to_owned() });
+            return Some(Self {
+                column: text.to_owned(),
+                transform: "identity".to_owned(),
+            });
         };
-        let (function, arguments) = (function.trim().trim_end_matches('s'), rest.strip_suffix(')')?);
+        let (function, arguments) = (
+            function.trim().trim_end_matches('s'),
+            rest.strip_suffix(')')?,
+        );
         let (column, transform) = match arguments.split_once(',') {
             Some((column, width)) => (column, format!("{function}[{}]", width.trim())),
             None => (arguments, function.to_owned()),
         };
         Transform::parse(&transform)?;
-        Some(Self { column: column.trim().to_owned(), transform })
+        Some(Self {
+            column: column.trim().to_owned(),
+            transform,
+        })
     }
 
     /// Returns the field at this index of a new table's spec.
@@ -160,7 +202,12 @@ enum Transform {
 
 impl Transform {
     fn parse(text: &str) -> Option<Self> {
-        let width = |rest: &str| rest.strip_suffix(']')?.parse::<i32>().ok().filter(|width| *width > 0);
+        let width = |rest: &str| {
+            rest.strip_suffix(']')?
+                .parse::<i32>()
+                .ok()
+                .filter(|width| *width > 0)
+        };
         Some(match text.split_once('[').unwrap_or((text, "")) {
             ("identity", "") => Self::Identity,
             ("bucket", rest) => Self::Bucket(width(rest)?),
@@ -177,9 +224,14 @@ impl Transform {
     /// Returns a transform with the type of its result.
     fn bind(text: &str, source: &Type) -> Result<(Self, Type)> {
         let unfit = || {
-            Error::new(format!("the partition transform {text} does not apply to the type {}", source.name()))
+            Error::new(format!(
+                "the partition transform {text} does not apply to the type {}",
+                source.name()
+            ))
         };
-        let transform = Self::parse(text).filter(|_| source.is_primitive()).ok_or_else(unfit)?;
+        let transform = Self::parse(text)
+            .filter(|_| source.is_primitive())
+            .ok_or_else(unfit)?;
         let result = match (transform, source) {
             (Self::Bucket(_), Type::Boolean | Type::Float | Type::Double) => return Err(unfit()),
             (Self::Identity | Self::Void, _)
@@ -190,7 +242,9 @@ impl Transform {
             (Self::Day, Type::Date | Type::Timestamp | Type::TimestampTz) => Type::Date,
             (Self::Bucket(_), _)
             | (Self::Year | Self::Month, Type::Date)
-            | (Self::Year | Self::Month | Self::Hour, Type::Timestamp | Type::TimestampTz) => Type::Int,
+            | (Self::Year | Self::Month | Self::Hour, Type::Timestamp | Type::TimestampTz) => {
+                Type::Int
+            }
             _ => return Err(unfit()),
         };
         Ok((transform, result))
@@ -209,12 +263,17 @@ impl Transform {
             }
             (Self::Truncate(width), Value::Decimal(number)) => {
                 let digits = unscaled(number);
-                return Some(Decimal::new(digits - digits.rem_euclid(width.into()), number.scale()).into());
+                return Some(
+                    Decimal::new(digits - digits.rem_euclid(width.into()), number.scale()).into(),
+                );
             }
-            (Self::Truncate(width), _) => {
-                value.as_i64()?.div_euclid(width.into()).checked_mul(width.into())?
+            (Self::Truncate(width), _) => value
+                .as_i64()?
+                .div_euclid(width.into())
+                .checked_mul(width.into())?,
+            (Self::Bucket(count), _) => {
+                ((murmur3(&to_stable_bytes(value)?) & i32::MAX) % count).into()
             }
-            (Self::Bucket(count), _) => ((murmur3(&to_stable_bytes(value)?) & i32::MAX) % count).into(),
             (Self::Year, _) => months(days()?).div_euclid(12),
             (Self::Month, _) => months(days()?),
             (Self::Day, _) => days()?,
@@ -228,17 +287,27 @@ fn months(days: i64) -> i64 {
     const DAYS_PER_CYCLE: i64 = 146_097;
     let date = jiff::civil::date(1970, 1, 1)
         + jiff::SignedDuration::from_hours(days.rem_euclid(DAYS_PER_CYCLE) * 24);
-    (days.div_euclid(DAYS_PER_CYCLE) * 400 + i64::from(date.year()) - 1970) * 12 + i64::from(date.month()) - 1
+    (days.div_euclid(DAYS_PER_CYCLE) * 400 + i64::from(date.year()) - 1970) * 12
+        + i64::from(date.month())
+        - 1
 }
 
 /// MurmurHash3 with 32 bits and the seed 0.
 fn murmur3(bytes: &[u8]) -> i32 {
     let mut hash = 0_u32;
     for chunk in bytes.chunks(4) {
-        let word = chunk.iter().rfold(0_u32, |word, byte| (word << 8) | u32::from(*byte));
-        hash ^= word.wrapping_mul(0xcc9e_2d51).rotate_left(15).wrapping_mul(0x1b87_3593);
+        let word = chunk
+            .iter()
+            .rfold(0_u32, |word, byte| (word << 8) | u32::from(*byte));
+        hash ^= word
+            .wrapping_mul(0xcc9e_2d51)
+            .rotate_left(15)
+            .wrapping_mul(0x1b87_3593);
         if chunk.len() == 4 {
-            hash = hash.rotate_left(13).wrapping_mul(5).wrapping_add(0xe654_6b64);
+            hash = hash
+                .rotate_left(13)
+                .wrapping_mul(5)
+                .wrapping_add(0xe654_6b64);
         }
     }
     hash ^= bytes.len() as u32;

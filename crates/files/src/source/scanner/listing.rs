@@ -50,11 +50,15 @@ impl Scanner {
         if errors.len() == count && count > 0 {
             return Err(errors.swap_remove(0).into());
         }
-        for (folder, reason) in problems.iter().filter(|(folder, _)| !self.problems.contains_key(folder)) {
+        for (folder, reason) in problems
+            .iter()
+            .filter(|(folder, _)| !self.problems.contains_key(folder))
+        {
             tracing::warn!(folder, reason, "cannot list a folder");
         }
         if errors.is_empty() {
-            self.problems.retain(|name, _| found.problems.contains(name));
+            self.problems
+                .retain(|name, _| found.problems.contains(name));
             self.halt_at.take_if(|name| !found.problems.contains(name));
             self.scans += 1;
         }
@@ -70,11 +74,14 @@ impl Scanner {
             );
         }
         self.problems.extend(problems);
-        self.set_aside.retain(|(root, path, _)| !matches!(if_found(self.stores[*root].stat(path)), Ok(None)));
+        self.set_aside
+            .retain(|(root, path, _)| !matches!(if_found(self.stores[*root].stat(path)), Ok(None)));
         if self.plan.max_scans.is_some() {
             for queued in &found.queue {
                 let name = self.plan.name(&self.roots[queued.root], &queued.entry);
-                self.files.entry(name).or_insert_with(|| FileState::new(Progress::default()));
+                self.files
+                    .entry(name)
+                    .or_insert_with(|| FileState::new(Progress::default()));
             }
         }
         found.queue.sort_unstable_by(|a, b| self.compare(a, b));
@@ -109,15 +116,27 @@ impl Scanner {
     }
 
     fn list(&self, index: usize, now: Instant, found: &mut ScanResult) -> store::Result<()> {
-        let (root, takes_new) = (&self.roots[index], self.plan.max_scans.is_none_or(|max| self.scans < max));
+        let (root, takes_new) = (
+            &self.roots[index],
+            self.plan.max_scans.is_none_or(|max| self.scans < max),
+        );
         self.stores[index].list(&root.path, self.plan.is_recursive, &mut |entry| {
             found.has_files = true;
-            if found.table_log.is_none() && root.relative(&entry.path).is_some_and(is_of_versioned_table) {
+            if found.table_log.is_none()
+                && root
+                    .relative(&entry.path)
+                    .is_some_and(is_of_versioned_table)
+            {
                 found.table_log = Some(entry.path.clone());
             }
-            let Some(route) = self.plan.route(root, &entry) else { return };
+            let Some(route) = self.plan.route(root, &entry) else {
+                return;
+            };
             let name = self.plan.name(root, &entry);
-            let tracked = self.files.get(&name).inspect(|tracked| tracked.found_at.set(now));
+            let tracked = self
+                .files
+                .get(&name)
+                .inspect(|tracked| tracked.found_at.set(now));
             let hash = route.origin.map_or_else(
                 || java::hash_code(&name),
                 |(partition, _)| java::hash_code(&route.topic).wrapping_add(partition),
@@ -126,37 +145,61 @@ impl Scanner {
                 return;
             }
             if tracked.map_or(takes_new, |tracked| self.has_work(tracked, index, &entry)) {
-                let unread_bytes = tracked.map_or(entry.size, |it| it.progress.unread_bytes(&entry));
-                found.queue.push(QueuedFile { root: index, entry, route, unread_bytes });
+                let unread_bytes =
+                    tracked.map_or(entry.size, |it| it.progress.unread_bytes(&entry));
+                found.queue.push(QueuedFile {
+                    root: index,
+                    entry,
+                    route,
+                    unread_bytes,
+                });
             }
-            found.problems.extend(self.problems.contains_key(&name).then_some(name));
+            found
+                .problems
+                .extend(self.problems.contains_key(&name).then_some(name));
         })
     }
 
     /// Deletes the offsets of files that have been gone for long. A listing lacks files that the settings leave out, so the store is asked.
     fn forget_deleted_files(&mut self) {
-        let Some(delay) = self.plan.forget_time else { return };
+        let Some(delay) = self.plan.forget_time else {
+            return;
+        };
         let (now, mut deleted) = (Instant::now(), Vec::new());
-        let missing = self.files.iter().filter(|(_, tracked)| now - tracked.found_at.get() >= delay);
-        for (name, tracked) in missing.take(self.plan.batch_size).take_while(|_| now.elapsed() < POLL_TIME) {
+        let missing = self
+            .files
+            .iter()
+            .filter(|(_, tracked)| now - tracked.found_at.get() >= delay);
+        for (name, tracked) in missing
+            .take(self.plan.batch_size)
+            .take_while(|_| now.elapsed() < POLL_TIME)
+        {
             let mut stores = self.roots.iter().zip(&self.stores);
-            match stores.find_map(|(root, store)| Some(if_found(store.stat(&self.plan.path(root, name)?)))) {
+            match stores
+                .find_map(|(root, store)| Some(if_found(store.stat(&self.plan.path(root, name)?))))
+            {
                 Some(Ok(None)) => deleted.push(name.clone()),
                 _ => tracked.found_at.set(now),
             }
         }
         for name in deleted {
             self.files.remove(&name);
-            self.positions.insert(self.partition(&name), offset_tombstone());
+            self.positions
+                .insert(self.partition(&name), offset_tombstone());
         }
     }
 
     fn compare(&self, a: &QueuedFile, b: &QueuedFile) -> Ordering {
         let origin = |queued: &QueuedFile| queued.route.origin.map(|(_, offset)| offset);
-        let configured =
-            self.plan.order.iter().map(|compare| compare(&a.entry, &b.entry)).find(|order| order.is_ne());
-        configured
-            .unwrap_or_else(|| (origin(a), a.root, &a.entry.path).cmp(&(origin(b), b.root, &b.entry.path)))
+        let configured = self
+            .plan
+            .order
+            .iter()
+            .map(|compare| compare(&a.entry, &b.entry))
+            .find(|order| order.is_ne());
+        configured.unwrap_or_else(|| {
+            (origin(a), a.root, &a.entry.path).cmp(&(origin(b), b.root, &b.entry.path))
+        })
     }
 }
 

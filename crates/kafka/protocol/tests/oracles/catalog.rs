@@ -9,7 +9,9 @@ pub(crate) fn schema_files() -> Vec<File> {
 
 pub(crate) fn schema_messages() -> BTreeMap<String, Message> {
     let messages = schema_files().into_iter().flat_map(|file| file.messages);
-    messages.map(|message| (message.name.clone(), message)).collect()
+    messages
+        .map(|message| (message.name.clone(), message))
+        .collect()
 }
 
 /// One of the crate's messages.
@@ -21,7 +23,10 @@ pub(crate) struct Codec {
     pub(crate) transcode: fn(&[u8], i16) -> Result<Vec<u8>, wire::DecodeError>,
 }
 
-fn decode<M: mainstem_protocol::Message>(bytes: &[u8], version: i16) -> Result<(), wire::DecodeError> {
+fn decode<M: mainstem_protocol::Message>(
+    bytes: &[u8],
+    version: i16,
+) -> Result<(), wire::DecodeError> {
     M::from_bytes(Bytes::copy_from_slice(bytes), version).map(drop)
 }
 
@@ -30,14 +35,26 @@ fn transcode<M: mainstem_protocol::Message>(
     version: i16,
 ) -> Result<Vec<u8>, wire::DecodeError> {
     let message = M::from_bytes(Bytes::copy_from_slice(bytes), version)?;
-    let again = message.to_bytes(version).expect("what was decoded has an encoding");
-    assert_eq!(message.encoded_len(version), Ok(again.len()), "{} v{version}", M::NAME);
+    let again = message
+        .to_bytes(version)
+        .expect("what was decoded has an encoding");
+    assert_eq!(
+        message.encoded_len(version),
+        Ok(again.len()),
+        "{} v{version}",
+        M::NAME
+    );
     Ok(again.into())
 }
 
 fn codec<M: mainstem_protocol::Message>(name: &'static str) -> Codec {
     assert_eq!(M::NAME, name);
-    Codec { name, versions: M::VERSIONS, decode: decode::<M>, transcode: transcode::<M> }
+    Codec {
+        name,
+        versions: M::VERSIONS,
+        decode: decode::<M>,
+        transcode: transcode::<M>,
+    }
 }
 
 pub(crate) fn codecs() -> Vec<Codec> {

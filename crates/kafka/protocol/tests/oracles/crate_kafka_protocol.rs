@@ -44,9 +44,15 @@ fn another_codec_agrees() {
                 let bytes = make(message, version, seed);
                 match theirs(message.kind, api, &bytes, version) {
                     Ok(again) if again == bytes => compared += 1,
-                    Ok(_) => problems.push(format!("{} v{version} seed {seed}: other bytes", message.name)),
+                    Ok(_) => problems.push(format!(
+                        "{} v{version} seed {seed}: other bytes",
+                        message.name
+                    )),
                     Err(error) => {
-                        problems.push(format!("{} v{version} seed {seed}: {error:#}", message.name));
+                        problems.push(format!(
+                            "{} v{version} seed {seed}: {error:#}",
+                            message.name
+                        ));
                     }
                 }
             }

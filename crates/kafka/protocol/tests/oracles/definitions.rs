@@ -29,8 +29,11 @@ fn our_schema_says_what_kafkas_definitions_say() {
         .flat_map(|file| &file.messages)
         .map(|message| (message.name.as_str(), message))
         .collect();
-    let apis: BTreeMap<i16, &Api> =
-        files.iter().flat_map(|file| &file.apis).map(|api| (api.key, api)).collect();
+    let apis: BTreeMap<i16, &Api> = files
+        .iter()
+        .flat_map(|file| &file.apis)
+        .map(|api| (api.key, api))
+        .collect();
     let mut problems = Vec::new();
     let mut seen = BTreeSet::new();
     for definition in &theirs {
@@ -64,32 +67,71 @@ fn our_schema_says_what_kafkas_definitions_say() {
         };
         same("kind", format!("{:?}", message.kind), format!("{kind:?}"));
         same("key", format!("{:?}", message.key), format!("{key:?}"));
-        same("versions", format!("{:?}", message.versions), format!("{versions:?}"));
+        same(
+            "versions",
+            format!("{:?}", message.versions),
+            format!("{versions:?}"),
+        );
         let flexible = range(text(definition, "flexibleVersions")).map(|versions| versions.0);
-        same("flexible", format!("{:?}", message.flexible), format!("{flexible:?}"));
-        let shared: &[Value] = definition["commonStructs"].as_array().map_or(&[], |structs| structs);
+        same(
+            "flexible",
+            format!("{:?}", message.flexible),
+            format!("{flexible:?}"),
+        );
+        let shared: &[Value] = definition["commonStructs"]
+            .as_array()
+            .map_or(&[], |structs| structs);
         let comparison = Comparison { message, shared };
-        comparison.fields(message.root(), &definition["fields"], versions, name, &mut problems);
+        comparison.fields(
+            message.root(),
+            &definition["fields"],
+            versions,
+            name,
+            &mut problems,
+        );
     }
     // Those of tiered storage lie in another folder of Kafka's sources than all others, and may not have been copied.
-    let absent: &[&str] = if seen.iter().any(|name| TIERED.contains(name)) { &[] } else { TIERED };
-    let unseen = ours.keys().filter(|name| !seen.contains(*name) && !absent.contains(name));
+    let absent: &[&str] = if seen.iter().any(|name| TIERED.contains(name)) {
+        &[]
+    } else {
+        TIERED
+    };
+    let unseen = ours
+        .keys()
+        .filter(|name| !seen.contains(*name) && !absent.contains(name));
     problems.extend(unseen.map(|name| format!("{name}: not Kafka's")));
     assert!(problems.is_empty(), "{}", problems.join("\n"));
     println!("{} messages compared", seen.len());
 }
 
-fn compare_api(definition: &Value, versions: Option<Versions>, api: &Api, problems: &mut Vec<String>) {
-    let listeners = definition["listeners"].as_array().into_iter().flatten().filter_map(Value::as_str);
+fn compare_api(
+    definition: &Value,
+    versions: Option<Versions>,
+    api: &Api,
+    problems: &mut Vec<String>,
+) {
+    let listeners = definition["listeners"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
     let theirs = (
         text(definition, "name").unwrap().strip_suffix("Request"),
         versions,
         range(text(definition, "flexibleVersions")).map(|versions| versions.0),
-        definition["latestVersionUnstable"].as_bool().unwrap_or(false),
+        definition["latestVersionUnstable"]
+            .as_bool()
+            .unwrap_or(false),
         listeners.collect::<BTreeSet<_>>(),
     );
     let listeners = api.listeners.iter().map(String::as_str).collect();
-    let ours = (Some(api.name.as_str()), api.versions, api.flexible, api.unstable, listeners);
+    let ours = (
+        Some(api.name.as_str()),
+        api.versions,
+        api.flexible,
+        api.unstable,
+        listeners,
+    );
     if ours != theirs {
         problems.push(format!("api {}: {ours:?}, not {theirs:?}", api.key));
     }
@@ -115,8 +157,9 @@ impl Comparison<'_> {
         let mut ours = ours.fields.iter().filter(reached);
         for field in theirs.as_array().unwrap() {
             let tagged = range(text(field, "taggedVersions"));
-            let Some(versions) =
-                range(text(field, "versions")).or(tagged).and_then(|range| range.within(versions))
+            let Some(versions) = range(text(field, "versions"))
+                .or(tagged)
+                .and_then(|range| range.within(versions))
             else {
                 continue;
             };
@@ -132,7 +175,10 @@ impl Comparison<'_> {
                 problems.push(format!("{path}: {ours}, not {theirs}"));
             }
             if let Base::Struct(name) = &our.base {
-                let common = self.shared.iter().find(|common| text(common, "name") == Some(name));
+                let common = self
+                    .shared
+                    .iter()
+                    .find(|common| text(common, "name") == Some(name));
                 let theirs = common.map_or(&field["fields"], |common| &common["fields"]);
                 self.fields(self.message.find(name), theirs, versions, &path, problems);
             }
@@ -155,7 +201,11 @@ fn description(field: &Field, reached: Versions) -> String {
     };
     line(&Line {
         name: &field.name,
-        kind: if field.array { format!("[]{base}") } else { base },
+        kind: if field.array {
+            format!("[]{base}")
+        } else {
+            base
+        },
         versions: field.versions.within(reached),
         nullable: field.nullable.and_then(|range| range.within(reached)),
         default,
@@ -171,10 +221,16 @@ fn described(field: &Value, versions: Versions) -> String {
         Value::Null if kind == "records" => "null".to_owned(),
         Value::Null => "0".to_owned(),
         Value::Bool(value) => i32::from(*value).to_string(),
-        value => match value.as_str().map_or_else(|| value.to_string(), str::to_lowercase).as_str() {
+        value => match value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_lowercase)
+            .as_str()
+        {
             "" | "false" => "0".to_owned(),
             "true" => "1".to_owned(),
-            number if number.starts_with("0x") => i64::from_str_radix(&number[2..], 16).unwrap().to_string(),
+            number if number.starts_with("0x") => {
+                i64::from_str_radix(&number[2..], 16).unwrap().to_string()
+            }
             other => other.to_owned(),
         },
     };
@@ -182,7 +238,11 @@ fn described(field: &Value, versions: Versions) -> String {
     line(&Line {
         name: text(field, "name").unwrap(),
         // A field of records that cannot be null has no default worth the name.
-        default: if kind == "records" && nullable.is_none() { "0".to_owned() } else { default },
+        default: if kind == "records" && nullable.is_none() {
+            "0".to_owned()
+        } else {
+            default
+        },
         kind,
         versions: Some(versions),
         nullable,
@@ -210,7 +270,15 @@ struct Line<'a> {
 }
 
 fn line(line: &Line<'_>) -> String {
-    let Line { kind, versions, nullable, default, tag, flags: [key, ignorable, fixed], .. } = line;
+    let Line {
+        kind,
+        versions,
+        nullable,
+        default,
+        tag,
+        flags: [key, ignorable, fixed],
+        ..
+    } = line;
     format!(
         "{} {kind} {versions:?} nullable {nullable:?} = {default} tag {tag:?} key {key} ignorable {ignorable} \
          fixed {fixed} @{}",
@@ -224,8 +292,12 @@ fn joined(name: &str) -> String {
 }
 
 fn folder() -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).unwrap();
-    let shared = std::env::var_os("MAINSTEM_SHARED").map_or_else(|| root.join("../shared"), PathBuf::from);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(3)
+        .unwrap();
+    let shared =
+        std::env::var_os("MAINSTEM_SHARED").map_or_else(|| root.join("../shared"), PathBuf::from);
     shared.join("kafka-messages")
 }
 
@@ -235,10 +307,15 @@ fn definitions(folder: &Path) -> Vec<Value> {
         let path = entry.unwrap().path();
         if path.is_dir() {
             definitions.extend(self::definitions(&path));
-        } else if path.extension().is_some_and(|extension| extension == "json") {
+        } else if path
+            .extension()
+            .is_some_and(|extension| extension == "json")
+        {
             let text = std::fs::read_to_string(&path).unwrap();
-            let without_comments: Vec<&str> =
-                text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+            let without_comments: Vec<&str> = text
+                .lines()
+                .filter(|line| !line.trim_start().starts_with("//"))
+                .collect();
             definitions.push(serde_json::from_str(&without_comments.join("\n")).unwrap());
         }
     }

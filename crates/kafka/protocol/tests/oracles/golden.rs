@@ -5,13 +5,18 @@ use std::collections::BTreeMap;
 /// Decodes each line `NAME VERSION HEX` and expects the same bytes back.
 #[track_caller]
 fn check(fixture: &str, at_least: usize) {
-    let codecs: BTreeMap<&str, _> = codecs().into_iter().map(|codec| (codec.name, codec)).collect();
+    let codecs: BTreeMap<&str, _> = codecs()
+        .into_iter()
+        .map(|codec| (codec.name, codec))
+        .collect();
     let mut checked = 0;
     for line in fixture.lines().filter(|line| !line.starts_with('#')) {
         let words: Vec<&str> = line.split(' ').collect();
-        let [name, version, hex] = words[..] else { panic!("`{line}` is not NAME VERSION HEX") };
-        let again =
-            (codecs[name].transcode)(&unhex(hex), version.parse().unwrap()).map(|bytes| to_hex(&bytes));
+        let [name, version, hex] = words[..] else {
+            panic!("`{line}` is not NAME VERSION HEX")
+        };
+        let again = (codecs[name].transcode)(&unhex(hex), version.parse().unwrap())
+            .map(|bytes| to_hex(&bytes));
         assert_eq!(again.as_deref(), Ok(hex), "{name} v{version}");
         checked += 1;
     }
@@ -19,7 +24,10 @@ fn check(fixture: &str, at_least: usize) {
 }
 
 fn unhex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    (0..text.len())
+        .step_by(2)
+        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
+        .collect()
 }
 
 fn to_hex(bytes: &[u8]) -> String {

@@ -37,7 +37,13 @@ pub(crate) struct Maker<'a> {
 /// Random bytes of one message; equal seeds give equal bytes.
 pub(crate) fn make(message: &Message, version: i16, seed: u64) -> Vec<u8> {
     let flexible = message.is_flexible(version);
-    let mut maker = Maker { message, version, flexible, plain: false, chance: Chance(seed) };
+    let mut maker = Maker {
+        message,
+        version,
+        flexible,
+        plain: false,
+        chance: Chance(seed),
+    };
     let mut bytes = Vec::new();
     maker.fields(message.root(), 0, &mut bytes);
     bytes
@@ -83,9 +89,15 @@ impl Maker<'_> {
 
     fn field(&mut self, field: &Field, depth: usize, out: &mut Vec<u8>) {
         let compact = self.flexible && !field.fixed;
-        let nullable = field.nullable.is_some_and(|versions| versions.contains(self.version));
-        let null =
-            nullable && if self.plain { field.default == Default::Null } else { self.chance.one_in(4) };
+        let nullable = field
+            .nullable
+            .is_some_and(|versions| versions.contains(self.version));
+        let null = nullable
+            && if self.plain {
+                field.default == Default::Null
+            } else {
+                self.chance.one_in(4)
+            };
         if matches!(field.base, Base::Struct(_)) && !field.array {
             // A tagged struct says 0 or 1 where others say -1 or 1.
             match (nullable, null, field.tag) {
@@ -96,9 +108,17 @@ impl Maker<'_> {
             }
             return self.value(field, depth, out);
         }
-        let fixed_width = if field.base == Base::String && !field.array { 2 } else { 4 };
+        let fixed_width = if field.base == Base::String && !field.array {
+            2
+        } else {
+            4
+        };
         if null {
-            return if compact { out.push(0) } else { out.extend(&[0xff; 4][..fixed_width]) };
+            return if compact {
+                out.push(0)
+            } else {
+                out.extend(&[0xff; 4][..fixed_width])
+            };
         }
         if field.array {
             let count = if self.plain {

@@ -15,7 +15,9 @@ pub(super) trait Blocks: Default {
     fn compress(records: &[u8], out: &mut Vec<u8>) {
         out.extend_from_slice(Self::HEADER);
         let mut writer = Self::default();
-        records.chunks(Self::LEN).for_each(|block| writer.write(block, out));
+        records
+            .chunks(Self::LEN)
+            .for_each(|block| writer.write(block, out));
         out.extend_from_slice(Self::END);
     }
 }
@@ -40,7 +42,10 @@ impl Encoder {
             Compression::Gzip => Format::Gzip(gzip::encoder(codec.level(), out)),
             Compression::Snappy => Format::Snappy(Box::new(InBlocks::new(out))),
             Compression::Lz4 => Format::Lz4(InBlocks::new(out)),
-            Compression::Zstd => Format::Zstd(Box::new(zstandard::BufferedEncoder::new(codec.level(), out))),
+            Compression::Zstd => Format::Zstd(Box::new(zstandard::BufferedEncoder::new(
+                codec.level(),
+                out,
+            ))),
         })
     }
 
@@ -97,7 +102,11 @@ struct InBlocks<B> {
 impl<B: Blocks> InBlocks<B> {
     fn new(mut out: BoundedBuffer) -> Self {
         out.bytes.extend_from_slice(B::HEADER);
-        Self { writer: B::default(), waiting: Vec::with_capacity(B::LEN), out }
+        Self {
+            writer: B::default(),
+            waiting: Vec::with_capacity(B::LEN),
+            out,
+        }
     }
 
     fn write(&mut self, mut piece: &[u8]) -> io::Result<()> {
@@ -116,7 +125,11 @@ impl<B: Blocks> InBlocks<B> {
         self.writer.write(&self.waiting, &mut self.out.bytes);
         self.waiting.clear();
         // One block more than the limit does no harm.
-        if self.out.bytes.len() > self.out.limit { Err(io::ErrorKind::FileTooLarge.into()) } else { Ok(()) }
+        if self.out.bytes.len() > self.out.limit {
+            Err(io::ErrorKind::FileTooLarge.into())
+        } else {
+            Ok(())
+        }
     }
 
     fn finish(mut self) -> io::Result<BoundedBuffer> {

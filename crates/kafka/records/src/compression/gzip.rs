@@ -8,11 +8,17 @@ use std::io::{self, Read, Write};
 
 pub(super) fn compress(records: &[u8], level: Option<i32>, out: &mut Vec<u8>) {
     let mut encoder = encoder(level, out);
-    encoder.write_all(records).and_then(|()| encoder.finish()).expect("a Vec takes every byte");
+    encoder
+        .write_all(records)
+        .and_then(|()| encoder.finish())
+        .expect("a Vec takes every byte");
 }
 
 pub(super) fn encoder<W: Write>(level: Option<i32>, out: W) -> GzEncoder<W> {
-    GzEncoder::new(out, level.map_or(Level::default(), |level| Level::new(level.unsigned_abs())))
+    GzEncoder::new(
+        out,
+        level.map_or(Level::default(), |level| Level::new(level.unsigned_abs())),
+    )
 }
 
 /// Several members one after another are one stream, as Java reads them.
@@ -28,7 +34,10 @@ pub(super) struct Members<'a> {
 
 impl<'a> Members<'a> {
     pub(super) fn new(compressed: &'a [u8]) -> Self {
-        Self { member: GzDecoder::new(compressed), is_first: true }
+        Self {
+            member: GzDecoder::new(compressed),
+            is_first: true,
+        }
     }
 }
 
@@ -44,7 +53,10 @@ impl Read for Members<'_> {
             if read > 0 || rest.is_empty() || !is_begun {
                 return Ok(read);
             }
-            *self = Self { member: GzDecoder::new(rest), is_first: false };
+            *self = Self {
+                member: GzDecoder::new(rest),
+                is_first: false,
+            };
         }
     }
 }

@@ -8,8 +8,8 @@
 //! Source: the LZ4 frame format description; KIP-57 (the header checksum as the format says, since message format v1).
 use super::{Fault, Output, encoder::Blocks, stream::Pieces, xxh32::xxh32};
 use lz4_flex::block::{
-    CompressTable, DecompressError, compress_into_with_table, decompress_into, decompress_into_with_dict,
-    get_maximum_output_size,
+    CompressTable, DecompressError, compress_into_with_table, decompress_into,
+    decompress_into_with_dict, get_maximum_output_size,
 };
 use std::{io, ops::Range};
 
@@ -69,8 +69,13 @@ pub(super) fn inflate(
     if frame.content_checksum && input.u32()? != xxh32(out.inflated()) {
         return Err(Fault::broken("the checksum of the content is wrong"));
     }
-    if frame.content_size.is_some_and(|size| size != out.inflated().len() as u64) {
-        return Err(Fault::broken("the content is not of the size that the frame says"));
+    if frame
+        .content_size
+        .is_some_and(|size| size != out.inflated().len() as u64)
+    {
+        return Err(Fault::broken(
+            "the content is not of the size that the frame says",
+        ));
     }
     Ok(())
 }
@@ -78,10 +83,18 @@ pub(super) fn inflate(
 fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<(), Fault> {
     let (end, room_left) = (out.bytes.len(), out.room_left());
     // A byte of a block stands for at most 255. One more than is left tells a full block from one that is too large.
-    let most = block.len().saturating_mul(255).min(frame.max_block_len).min(room_left.saturating_add(1));
+    let most = block
+        .len()
+        .saturating_mul(255)
+        .min(frame.max_block_len)
+        .min(room_left.saturating_add(1));
     out.bytes.resize(end + most, 0);
     let (before, room) = out.bytes.split_at_mut(end);
-    let window = if frame.linked { &before[out.start.max(end.saturating_sub(WINDOW))..] } else { &[] };
+    let window = if frame.linked {
+        &before[out.start.max(end.saturating_sub(WINDOW))..]
+    } else {
+        &[]
+    };
     let inflated = match window {
         [] => decompress_into(block, room),
         _ => decompress_into_with_dict(block, room, window),
@@ -89,8 +102,15 @@ fn inflate_block(frame: &Frame, block: &[u8], out: &mut Output<'_>) -> Result<()
     match inflated {
         Ok(written) if written <= room_left => out.bytes.truncate(end + written),
         Ok(_) => return Err(Fault::TooLarge),
-        Err(DecompressError::OutputTooSmall { .. }) if most > room_left => return Err(Fault::TooLarge),
-        Err(error) => return Err(Fault::Broken(io::Error::new(io::ErrorKind::InvalidData, error))),
+        Err(DecompressError::OutputTooSmall { .. }) if most > room_left => {
+            return Err(Fault::TooLarge);
+        }
+        Err(error) => {
+            return Err(Fault::Broken(io::Error::new(
+                io::ErrorKind::InvalidData,
+                error,
+            )));
+        }
     }
     Ok(())
 }
@@ -107,7 +127,11 @@ impl<'a> Stream<'a> {
     pub(super) fn new(compressed: &'a [u8]) -> Result<Self, Fault> {
         let mut input = Input(compressed);
         let frame = Frame::read(&mut input, HeadChecksum::Verified)?;
-        Ok(Self { frame, input, is_done: false })
+        Ok(Self {
+            frame,
+            input,
+            is_done: false,
+        })
     }
 }
 
@@ -120,7 +144,11 @@ impl Pieces for Stream<'_> {
                 None => self.is_done = true,
                 Some(Block::Stored(bytes)) => buffer.extend_from_slice(bytes),
                 Some(Block::Compressed(block)) => {
-                    let mut out = Output { start: 0, bytes: buffer, limit: usize::MAX };
+                    let mut out = Output {
+                        start: 0,
+                        bytes: buffer,
+                        limit: usize::MAX,
+                    };
                     inflate_block(&self.frame, block, &mut out)?;
                 }
             }
@@ -157,7 +185,11 @@ impl Frame {
         if self.block_checksums && input.u32()? != xxh32(block) {
             return Err(Fault::broken("the checksum of a block is wrong"));
         }
-        Ok(Some(if length & STORED != 0 { Block::Stored(block) } else { Block::Compressed(block) }))
+        Ok(Some(if length & STORED != 0 {
+            Block::Stored(block)
+        } else {
+            Block::Compressed(block)
+        }))
     }
 
     fn read(input: &mut Input<'_>, head_checksum: HeadChecksum) -> Result<Self, Fault> {
@@ -174,9 +206,17 @@ impl Frame {
         }
         let max_block_len = match sizes >> 4 {
             id @ 4..=7 => 1usize << (8 + 2 * id),
-            _ => return Err(Fault::broken("the frame's largest block has a size that does not exist")),
+            _ => {
+                return Err(Fault::broken(
+                    "the frame's largest block has a size that does not exist",
+                ));
+            }
         };
-        let content_size = if flags & 0b1000 != 0 { Some(u64::from_le_bytes(*input.array()?)) } else { None };
+        let content_size = if flags & 0b1000 != 0 {
+            Some(u64::from_le_bytes(*input.array()?))
+        } else {
+            None
+        };
         let checksum = xxh32(&descriptor[..descriptor.len() - input.0.len()]) >> 8;
         let is_right = input.take(1)? == [checksum as u8];
         if !is_right && head_checksum == HeadChecksum::Verified {
@@ -196,13 +236,19 @@ struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
     fn take(&mut self, len: usize) -> Result<&'a [u8], Fault> {
-        let (taken, rest) = self.0.split_at_checked(len).ok_or(Fault::broken("the frame is cut off"))?;
+        let (taken, rest) = self
+            .0
+            .split_at_checked(len)
+            .ok_or(Fault::broken("the frame is cut off"))?;
         self.0 = rest;
         Ok(taken)
     }
 
     fn array<const N: usize>(&mut self) -> Result<&'a [u8; N], Fault> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(Fault::broken("the frame is cut off"))?;
+        let (taken, rest) = self
+            .0
+            .split_first_chunk()
+            .ok_or(Fault::broken("the frame is cut off"))?;
         self.0 = rest;
         Ok(taken)
     }

@@ -30,8 +30,10 @@ impl Blocks for Writer {
     fn write(&mut self, block: &[u8], out: &mut Vec<u8>) {
         let length_at = out.len();
         out.resize(length_at + 4 + max_compress_len(block.len()), 0);
-        let written =
-            self.0.compress(block, &mut out[length_at + 4..]).expect("the buffer takes the worst case");
+        let written = self
+            .0
+            .compress(block, &mut out[length_at + 4..])
+            .expect("the buffer takes the worst case");
         out[length_at..length_at + 4].copy_from_slice(&(written as u32).to_be_bytes());
         out.truncate(length_at + 4 + written);
     }
@@ -47,7 +49,11 @@ struct BlockFraming<'a> {
 
 impl<'a> BlockFraming<'a> {
     fn new(compressed: &'a [u8]) -> Self {
-        Self { rest: compressed, is_java: compressed.starts_with(&MAGIC), is_begun: false }
+        Self {
+            rest: compressed,
+            is_java: compressed.starts_with(&MAGIC),
+            is_begun: false,
+        }
     }
 
     fn next(&mut self) -> Result<Option<&'a [u8]>, Fault> {
@@ -56,10 +62,15 @@ impl<'a> BlockFraming<'a> {
         }
         // Streams may follow one another, each with its header.
         while self.rest.starts_with(&MAGIC) {
-            self.rest = self.rest.get(JAVA_HEADER.len()..).ok_or(Fault::broken("the header is cut off"))?;
+            self.rest = self
+                .rest
+                .get(JAVA_HEADER.len()..)
+                .ok_or(Fault::broken("the header is cut off"))?;
         }
         // Less than a length is the end, too, as it is to Java.
-        let Some((length, after)) = self.rest.split_first_chunk() else { return Ok(None) };
+        let Some((length, after)) = self.rest.split_first_chunk() else {
+            return Ok(None);
+        };
         let (block, after) = after
             .split_at_checked(u32::from_be_bytes(*length) as usize)
             .ok_or(Fault::broken("a block is cut off"))?;
@@ -73,7 +84,9 @@ pub(super) fn inflate(compressed: &[u8], out: &mut Output<'_>) -> Result<(), Fau
     let mut blocks = BlockFraming::new(compressed);
     while let Some(block) = blocks.next()? {
         let room = out.grow(claimed_length(block)?)?;
-        decoder.decompress(block, room).map_err(|error| Fault::Broken(error.into()))?;
+        decoder
+            .decompress(block, room)
+            .map_err(|error| Fault::Broken(error.into()))?;
     }
     Ok(())
 }
@@ -96,7 +109,10 @@ pub(super) struct Stream<'a> {
 
 impl<'a> Stream<'a> {
     pub(super) fn new(compressed: &'a [u8]) -> Self {
-        Self { blocks: BlockFraming::new(compressed), long: None }
+        Self {
+            blocks: BlockFraming::new(compressed),
+            long: None,
+        }
     }
 }
 
@@ -110,7 +126,9 @@ impl Pieces for Stream<'_> {
                 }
                 self.long = None;
             }
-            let Some(block) = self.blocks.next()? else { return Ok(0..0) };
+            let Some(block) = self.blocks.next()? else {
+                return Ok(0..0);
+            };
             let claimed = claimed_length(block)?;
             if claimed > WHOLE_BLOCK {
                 self.long = Some(LongBlock::new(block, claimed));
@@ -146,7 +164,12 @@ impl<'a> LongBlock<'a> {
     fn new(block: &'a [u8], claimed: usize) -> Self {
         // The length in front is a number in groups of seven bits.
         let length = block.iter().take_while(|byte| **byte >= 0x80).count() + 1;
-        Self { rest: &block[length..], left: claimed, literal: 0, end: 0 }
+        Self {
+            rest: &block[length..],
+            left: claimed,
+            literal: 0,
+            end: 0,
+        }
     }
 
     fn next(&mut self, buffer: &mut Vec<u8>) -> Result<Range<usize>, Fault> {
@@ -176,7 +199,11 @@ impl<'a> LongBlock<'a> {
         let high = usize::from(tag >> 2);
         let (length, back) = match tag & 3 {
             0 => {
-                self.literal = if high < 60 { high } else { self.number(high - 59)? } + 1;
+                self.literal = if high < 60 {
+                    high
+                } else {
+                    self.number(high - 59)?
+                } + 1;
                 return Ok(());
             }
             1 => ((high & 7) + 4, (high >> 3) << 8 | self.number(1)?),
@@ -197,12 +224,18 @@ impl<'a> LongBlock<'a> {
     }
 
     fn produced(&mut self, length: usize) -> Result<(), Fault> {
-        self.left = self.left.checked_sub(length).ok_or(Fault::broken("a block is longer than it says"))?;
+        self.left = self
+            .left
+            .checked_sub(length)
+            .ok_or(Fault::broken("a block is longer than it says"))?;
         Ok(())
     }
 
     fn take(&mut self, length: usize) -> Result<&'a [u8], Fault> {
-        let (taken, rest) = self.rest.split_at_checked(length).ok_or(Fault::broken("a block is cut off"))?;
+        let (taken, rest) = self
+            .rest
+            .split_at_checked(length)
+            .ok_or(Fault::broken("a block is cut off"))?;
         self.rest = rest;
         Ok(taken)
     }
@@ -211,6 +244,7 @@ impl<'a> LongBlock<'a> {
     fn number(&mut self, length: usize) -> Result<usize, Fault> {
         let mut bytes = [0; 8];
         bytes[..length].copy_from_slice(self.take(length)?);
-        usize::try_from(u64::from_le_bytes(bytes)).map_err(|_| Fault::broken("a number is too large"))
+        usize::try_from(u64::from_le_bytes(bytes))
+            .map_err(|_| Fault::broken("a number is too large"))
     }
 }

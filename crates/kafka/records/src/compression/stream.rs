@@ -46,7 +46,11 @@ pub(crate) struct Inflater<'a> {
 
 impl<'a> Inflater<'a> {
     /// `None` where nothing is compressed.
-    pub(crate) fn new(compression: Compression, body: &'a [u8], limit: usize) -> Result<Option<Self>, Error> {
+    pub(crate) fn new(
+        compression: Compression,
+        body: &'a [u8],
+        limit: usize,
+    ) -> Result<Option<Self>, Error> {
         let pieces: Result<Box<dyn Pieces + 'a>, Fault> = match compression {
             Compression::None => return Ok(None),
             Compression::Gzip => Ok(Box::new(FromReader(gzip::Members::new(body)))),
@@ -55,7 +59,14 @@ impl<'a> Inflater<'a> {
             Compression::Zstd => Ok(Box::new(FromReader(zstandard::Frames::new(body)))),
         };
         let pieces = pieces.map_err(|fault| fault.of(compression, limit))?;
-        Ok(Some(Self { compression, pieces, buffer: BUFFER.take(), piece: 0..0, limit, inflated: 0 }))
+        Ok(Some(Self {
+            compression,
+            pieces,
+            buffer: BUFFER.take(),
+            piece: 0..0,
+            limit,
+            inflated: 0,
+        }))
     }
 
     pub(crate) fn piece(&self) -> &[u8] {
@@ -84,7 +95,11 @@ impl Drop for Inflater<'_> {
 
 impl fmt::Debug for Inflater<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Inflater({}, {} of {} bytes)", self.compression, self.inflated, self.limit)
+        write!(
+            f,
+            "Inflater({}, {} of {} bytes)",
+            self.compression, self.inflated, self.limit
+        )
     }
 }
 
@@ -94,7 +109,11 @@ mod tests {
     use crate::Codec;
 
     /// All pieces in one, with the length of the longest.
-    fn inflate(compression: Compression, body: &[u8], limit: usize) -> Result<(Vec<u8>, usize), Error> {
+    fn inflate(
+        compression: Compression,
+        body: &[u8],
+        limit: usize,
+    ) -> Result<(Vec<u8>, usize), Error> {
         let mut inflater = Inflater::new(compression, body, limit)?.expect("a codec");
         let (mut all, mut longest) = (Vec::new(), 0);
         loop {
@@ -113,7 +132,9 @@ mod tests {
     fn data(length: usize) -> Vec<u8> {
         let mut state = 1u64;
         let mut noise = || {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
             (state >> 56) as u8
         };
         let mut data: Vec<u8> = (0..length.min(100_000)).map(|_| noise()).collect();
@@ -135,7 +156,10 @@ mod tests {
                 Codec::new(compression).compress(&data, &mut body);
                 let (inflated, longest) = inflate(compression, &body, length).expect("it is whole");
                 assert!(inflated == data, "{compression}, {length} bytes");
-                assert!(longest <= PIECE, "{compression}: a piece of {longest} bytes");
+                assert!(
+                    longest <= PIECE,
+                    "{compression}: a piece of {longest} bytes"
+                );
                 if let Some(less) = length.checked_sub(1) {
                     let error = inflate(compression, &body, less).expect_err("one byte too many");
                     assert!(
@@ -151,10 +175,16 @@ mod tests {
     #[test]
     fn a_long_block_of_snappy_comes_in_pieces() {
         let data = data(5 << 20);
-        let block = snap::raw::Encoder::new().compress_vec(&data).expect("it is not too long");
-        let (inflated, longest) = inflate(Compression::Snappy, &block, data.len()).expect("it is whole");
+        let block = snap::raw::Encoder::new()
+            .compress_vec(&data)
+            .expect("it is not too long");
+        let (inflated, longest) =
+            inflate(Compression::Snappy, &block, data.len()).expect("it is whole");
         assert!(inflated == data);
-        assert!(longest <= (1 << 20) + (1 << 16), "a piece of {longest} bytes");
+        assert!(
+            longest <= (1 << 20) + (1 << 16),
+            "a piece of {longest} bytes"
+        );
         for end in (0..block.len()).step_by(99_991) {
             inflate(Compression::Snappy, &block[..end], data.len()).expect_err("it is cut off");
         }
@@ -165,13 +195,19 @@ mod tests {
         const FRAMES: &str = include_str!("../../tests/golden/codec-frames.txt");
         for line in FRAMES.lines() {
             let (name, hex) = line.split_once(' ').expect("a name and a frame");
-            let compression: Compression =
-                name.split('-').next().expect("a codec").parse().expect("a known codec");
+            let compression: Compression = name
+                .split('-')
+                .next()
+                .expect("a codec")
+                .parse()
+                .expect("a known codec");
             let digit = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex");
             let frame: Vec<u8> = (0..hex.len()).step_by(2).map(digit).collect();
             let pieces = inflate(compression, &frame, 1 << 20).map(|(inflated, _)| inflated);
             let mut whole = Vec::new();
-            compression.inflate(&frame, 1 << 20, &mut whole).expect(name);
+            compression
+                .inflate(&frame, 1 << 20, &mut whole)
+                .expect(name);
             // Kafka's own clients cannot read blocks that refer to others.
             if name.contains("linked") {
                 assert!(matches!(pieces, Err(Error::Inflate { .. })), "{name}");
@@ -185,13 +221,19 @@ mod tests {
     fn what_follows_a_gzip_member_is_another_or_nothing() {
         let mut member = Vec::new();
         Codec::new(Compression::Gzip).compress(b"one", &mut member);
-        for (after, expected) in
-            [(&member[..], &b"oneone"[..]), (b"garbage", b"one"), (&[0x1f, 0x8b, 8], b"one")]
-        {
+        for (after, expected) in [
+            (&member[..], &b"oneone"[..]),
+            (b"garbage", b"one"),
+            (&[0x1f, 0x8b, 8], b"one"),
+        ] {
             let body = [&member, after].concat();
-            assert_eq!(inflate(Compression::Gzip, &body, 100).expect("a member").0, expected);
+            assert_eq!(
+                inflate(Compression::Gzip, &body, 100).expect("a member").0,
+                expected
+            );
         }
-        inflate(Compression::Gzip, &member[..member.len() - 1], 100).expect_err("its end is missing");
+        inflate(Compression::Gzip, &member[..member.len() - 1], 100)
+            .expect_err("its end is missing");
         inflate(Compression::Gzip, b"", 100).expect_err("there is no member");
     }
 }

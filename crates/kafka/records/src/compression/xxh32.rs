@@ -1,10 +1,20 @@
 //! XXH32 with seed 0, the checksum of LZ4 frames. Source: the xxHash format description.
 
-const PRIME: [u32; 5] = [0x9e37_79b1, 0x85eb_ca77, 0xc2b2_ae3d, 0x27d4_eb2f, 0x1656_67b1];
+const PRIME: [u32; 5] = [
+    0x9e37_79b1,
+    0x85eb_ca77,
+    0xc2b2_ae3d,
+    0x27d4_eb2f,
+    0x1656_67b1,
+];
 
 pub(super) fn xxh32(input: &[u8]) -> u32 {
     let (stripes, rest) = input.as_chunks::<16>();
-    let mut hash = if stripes.is_empty() { PRIME[4] } else { converge(stripes) };
+    let mut hash = if stripes.is_empty() {
+        PRIME[4]
+    } else {
+        converge(stripes)
+    };
     hash = hash.wrapping_add(input.len() as u32);
     let (words, bytes) = rest.as_chunks::<4>();
     for word in words {
@@ -21,7 +31,12 @@ pub(super) fn xxh32(input: &[u8]) -> u32 {
 }
 
 fn converge(stripes: &[[u8; 16]]) -> u32 {
-    let mut lanes = [PRIME[0].wrapping_add(PRIME[1]), PRIME[1], 0, 0u32.wrapping_sub(PRIME[0])];
+    let mut lanes = [
+        PRIME[0].wrapping_add(PRIME[1]),
+        PRIME[1],
+        0,
+        0u32.wrapping_sub(PRIME[0]),
+    ];
     for stripe in stripes {
         let (words, _) = stripe.as_chunks::<4>();
         for (lane, word) in lanes.iter_mut().zip(words) {
@@ -29,7 +44,10 @@ fn converge(stripes: &[[u8; 16]]) -> u32 {
             *lane = lane.rotate_left(13).wrapping_mul(PRIME[0]);
         }
     }
-    let rotated = [1, 7, 12, 18].into_iter().zip(lanes).map(|(by, lane)| lane.rotate_left(by));
+    let rotated = [1, 7, 12, 18]
+        .into_iter()
+        .zip(lanes)
+        .map(|(by, lane)| lane.rotate_left(by));
     rotated.fold(0, u32::wrapping_add)
 }
 

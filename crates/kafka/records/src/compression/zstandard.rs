@@ -42,7 +42,12 @@ pub(super) struct BufferedEncoder<W: Write> {
 
 impl<W: Write> BufferedEncoder<W> {
     pub(super) fn new(level: Option<i32>, out: W) -> Self {
-        Self { level, waiting: Vec::new(), out: Some(out), stream: None }
+        Self {
+            level,
+            waiting: Vec::new(),
+            out: Some(out),
+            stream: None,
+        }
     }
 
     pub(super) fn write(&mut self, piece: &[u8]) -> io::Result<()> {
@@ -52,7 +57,9 @@ impl<W: Write> BufferedEncoder<W> {
         }
         if let Some(out) = self.out.take() {
             let level = self.level.unwrap_or(DEFAULT_COMPRESSION_LEVEL);
-            let stream = self.stream.insert(Encoder::new(out, level).expect("the level is in range"));
+            let stream = self
+                .stream
+                .insert(Encoder::new(out, level).expect("the level is in range"));
             stream.write_all(&std::mem::take(&mut self.waiting))?;
         }
         self.stream.as_mut().expect("it has begun").write_all(piece)
@@ -98,7 +105,11 @@ pub(super) struct Frames<'a> {
 impl<'a> Frames<'a> {
     pub(super) fn new(compressed: &'a [u8]) -> Self {
         let context = CONTEXT.take().unwrap_or_else(DCtx::create);
-        Self { context: Some(context), rest: compressed, is_open: false }
+        Self {
+            context: Some(context),
+            rest: compressed,
+            is_open: false,
+        }
     }
 }
 
@@ -106,10 +117,13 @@ impl Read for Frames<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let context = self.context.as_mut().expect("it is there until the end");
         while self.is_open || !self.rest.is_empty() {
-            let (mut input, mut output) = (InBuffer::around(self.rest), OutBuffer::around(&mut *buffer));
-            let missing = context.decompress_stream(&mut output, &mut input).map_err(|code| {
-                io::Error::new(io::ErrorKind::InvalidData, zstd_safe::get_error_name(code))
-            })?;
+            let (mut input, mut output) =
+                (InBuffer::around(self.rest), OutBuffer::around(&mut *buffer));
+            let missing = context
+                .decompress_stream(&mut output, &mut input)
+                .map_err(|code| {
+                    io::Error::new(io::ErrorKind::InvalidData, zstd_safe::get_error_name(code))
+                })?;
             let (read, written) = (input.pos(), output.pos());
             self.rest = &self.rest[read..];
             self.is_open = missing > 0;

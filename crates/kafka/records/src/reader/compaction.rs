@@ -39,7 +39,9 @@ pub fn visit_records(
     limit: usize,
     visitor: &mut impl RecordVisitor,
 ) -> Result<(), Error> {
-    let RecordReader { batch, mut input, .. } = RecordReader::new(header, body, limit)?;
+    let RecordReader {
+        batch, mut input, ..
+    } = RecordReader::new(header, body, limit)?;
     for index in 0..header.record_count {
         let visited = visit_next(&mut input, &batch, visitor);
         input.check(index, visited)?;
@@ -62,15 +64,23 @@ fn visit_next(
 ) -> Result<(), RecordFault> {
     let unread = input.unread();
     let mut rest = unread;
-    let length = varint::read_i32(&mut rest).ok().and_then(|length| usize::try_from(length).ok());
+    let length = varint::read_i32(&mut rest)
+        .ok()
+        .and_then(|length| usize::try_from(length).ok());
     let whole = length.and_then(|length| rest.split_at_checked(length));
-    let Some((mut record, after)) = whole else { return visit_across_pieces(input, batch, visitor) };
+    let Some((mut record, after)) = whole else {
+        return visit_across_pieces(input, batch, visitor);
+    };
     let read = RawRecord::from(&mut record)?;
     if let Some(key) = read.key {
         visitor.key_piece(key);
     }
     let offset = offset_of(batch, read.offset_delta)?;
-    visitor.record(KeyedRecord { offset, has_key: read.key.is_some(), has_value: read.value.is_some() });
+    visitor.record(KeyedRecord {
+        offset,
+        has_key: read.key.is_some(),
+        has_value: read.value.is_some(),
+    });
     input.at += unread.len() - after.len();
     Ok(())
 }
@@ -91,7 +101,11 @@ fn visit_across_pieces(
     }
     let has_value = record.i32()? >= 0;
     record.take(record.left)?;
-    visitor.record(KeyedRecord { offset, has_key: key_length.is_some(), has_value });
+    visitor.record(KeyedRecord {
+        offset,
+        has_key: key_length.is_some(),
+        has_value,
+    });
     Ok(())
 }
 
@@ -116,10 +130,15 @@ pub fn retain_records(
     mut keep: impl FnMut(i32) -> bool,
 ) -> Result<RecordBatch, Error> {
     let codec = Codec::new(header.compression()?);
-    let RecordReader { batch, mut input, .. } = RecordReader::new(header, body, limit)?;
+    let RecordReader {
+        batch, mut input, ..
+    } = RecordReader::new(header, body, limit)?;
     let mut encoder = recompress::encoder(codec, usize::MAX);
     let mut write = |bytes: &[u8]| encoder.write(bytes).expect("there is no limit");
-    let mut kept = BatchHeader { record_count: 0, ..*header };
+    let mut kept = BatchHeader {
+        record_count: 0,
+        ..*header
+    };
     if let Some(horizon) = delete_horizon {
         kept.attributes = kept.attributes.with_delete_horizon(true);
         kept.base_timestamp = horizon;
@@ -130,7 +149,14 @@ pub fn retain_records(
     }
     let mut head = Vec::new();
     for index in 0..header.record_count {
-        let copied = copy_next(&mut input, &mut head, header, &kept, keep(index), &mut write);
+        let copied = copy_next(
+            &mut input,
+            &mut head,
+            header,
+            &kept,
+            keep(index),
+            &mut write,
+        );
         if let Some(timestamp_delta) = input.check(index, copied)? {
             kept.record_count += 1;
             if has_own_times {
@@ -158,7 +184,10 @@ fn copy_next(
     let attributes = record.byte()?;
     let timestamp_delta = record.i64()?;
     let offset_delta = record.i32()?;
-    let new_delta = from.base_timestamp.wrapping_add(timestamp_delta).wrapping_sub(to.base_timestamp);
+    let new_delta = from
+        .base_timestamp
+        .wrapping_add(timestamp_delta)
+        .wrapping_sub(to.base_timestamp);
     let length = 1 + varint::len_i64(new_delta) + varint::len_i32(offset_delta) + record.left;
     head.clear();
     varint::write_i64(length as i64, head);
@@ -173,7 +202,10 @@ fn copy_next(
 impl<'r, 'a> AcrossPieces<'r, 'a> {
     /// The next record, with its length read.
     fn begin(input: &'r mut Input<'a>) -> Result<Self, RecordFault> {
-        let mut record = Self { input, left: usize::MAX };
+        let mut record = Self {
+            input,
+            left: usize::MAX,
+        };
         let length = record.i32()?;
         record.left = usize::try_from(length).map_err(|_| RecordFault::NegativeLength(length))?;
         Ok(record)
@@ -216,11 +248,9 @@ mod tests {
 
     /// Keys and values of all lengths, so that some lie across two pieces of a codec.
     fn batch(compression: Compression, records: i64) -> RecordBatch {
-        let mut builder = BatchBuilder::new(compression).base_offset(Offset(100)).producer(
-            ProducerId(7),
-            ProducerEpoch(1),
-            40,
-        );
+        let mut builder = BatchBuilder::new(compression)
+            .base_offset(Offset(100))
+            .producer(ProducerId(7), ProducerEpoch(1), 40);
         for i in 0..records {
             let key = vec![b'a' + (i % 20) as u8; (i * 37 % 3000) as usize];
             let value = vec![i as u8; (i * 101 % 5000) as usize];
@@ -228,7 +258,10 @@ mod tests {
                 timestamp: 1000 - i % 7,
                 key: (i % 5 != 4).then_some(&key),
                 value: (i % 3 != 2).then_some(&value),
-                headers: &[crate::Header { key: b"h", value: None }],
+                headers: &[crate::Header {
+                    key: b"h",
+                    value: None,
+                }],
             };
             builder.append_at(Offset(100 + 2 * i), &record).unwrap();
         }
@@ -244,10 +277,17 @@ mod tests {
             let records = batch.records(LIMIT).unwrap();
             let expected = records.iter().map(Result::unwrap).map(|record| {
                 let (has_key, has_value) = (record.key.is_some(), record.value.is_some());
-                let keyed = KeyedRecord { offset: record.offset, has_key, has_value };
+                let keyed = KeyedRecord {
+                    offset: record.offset,
+                    has_key,
+                    has_value,
+                };
                 (record.key.unwrap_or_default().to_vec(), keyed)
             });
-            assert!(seen.records == expected.collect::<Vec<_>>(), "{compression}");
+            assert!(
+                seen.records == expected.collect::<Vec<_>>(),
+                "{compression}"
+            );
             let cut = &batch.body_slice()[..batch.body_len() - 1];
             visit_records(batch.header(), cut, LIMIT, &mut Seen::default()).unwrap_err();
         }
@@ -259,22 +299,49 @@ mod tests {
             let original = batch(compression, 300);
             for horizon in [None, Some(987_654)] {
                 let keep = |index: i32| index % 7 == 3;
-                let kept =
-                    retain_records(original.header(), original.body_slice(), LIMIT, horizon, keep).unwrap();
+                let kept = retain_records(
+                    original.header(),
+                    original.body_slice(),
+                    LIMIT,
+                    horizon,
+                    keep,
+                )
+                .unwrap();
                 kept.verify_crc().unwrap();
                 assert_eq!(kept.delete_horizon(), horizon);
                 assert_eq!(
-                    (kept.base_offset, kept.last_offset(), kept.last_sequence(), kept.compression().unwrap()),
-                    (original.base_offset, original.last_offset(), original.last_sequence(), compression)
+                    (
+                        kept.base_offset,
+                        kept.last_offset(),
+                        kept.last_sequence(),
+                        kept.compression().unwrap()
+                    ),
+                    (
+                        original.base_offset,
+                        original.last_offset(),
+                        original.last_sequence(),
+                        compression
+                    )
                 );
                 let [before, after] = [&original, &kept].map(|batch| batch.records(LIMIT).unwrap());
-                let expected: Vec<_> =
-                    before.iter().map(Result::unwrap).enumerate().filter(|(i, _)| keep(*i as i32)).collect();
+                let expected: Vec<_> = before
+                    .iter()
+                    .map(Result::unwrap)
+                    .enumerate()
+                    .filter(|(i, _)| keep(*i as i32))
+                    .collect();
                 let after: Vec<_> = after.iter().map(Result::unwrap).collect();
-                assert!(after.iter().eq(expected.iter().map(|(_, record)| record)), "{compression}");
-                assert_eq!(Some(kept.max_timestamp), after.iter().map(|record| record.timestamp).max());
+                assert!(
+                    after.iter().eq(expected.iter().map(|(_, record)| record)),
+                    "{compression}"
+                );
+                assert_eq!(
+                    Some(kept.max_timestamp),
+                    after.iter().map(|record| record.timestamp).max()
+                );
                 // Once there is a horizon, it stays.
-                let again = retain_records(kept.header(), kept.body_slice(), LIMIT, None, |_| true).unwrap();
+                let again = retain_records(kept.header(), kept.body_slice(), LIMIT, None, |_| true)
+                    .unwrap();
                 assert_eq!(again, kept);
             }
         }

@@ -24,7 +24,11 @@ impl Tree {
             steps: 0,
         };
         let found = comparison.compare(self.root, writer.root);
-        if comparison.steps > MAX_STEPS { vec![Difference::too_complex("/")] } else { found }
+        if comparison.steps > MAX_STEPS {
+            vec![Difference::too_complex("/")]
+        } else {
+            found
+        }
     }
 }
 
@@ -42,7 +46,11 @@ struct Comparison<'a> {
 
 impl<'a> Comparison<'a> {
     fn compare(&mut self, reader: NodeId, writer: NodeId) -> Vec<Difference> {
-        self.steps += if self.depth == MAX_DEPTH { MAX_STEPS } else { 1 };
+        self.steps += if self.depth == MAX_DEPTH {
+            MAX_STEPS
+        } else {
+            1
+        };
         if self.steps > MAX_STEPS {
             return Vec::new();
         }
@@ -79,9 +87,18 @@ impl<'a> Comparison<'a> {
         match (&readers[reader].kind, &writers[writer].kind) {
             (_, Kind::Union(branches)) => self.each_branch(reader, branches),
             (Kind::Union(branches), _) => self.any_branch(reader, branches, writer),
-            (Kind::Array(reader), Kind::Array(writer)) => self.compare_at("items".into(), *reader, *writer),
-            (Kind::Map(reader), Kind::Map(writer)) => self.compare_at("values".into(), *reader, *writer),
-            (Kind::Record { fields: wanted, .. }, Kind::Record { fields: written, .. }) => {
+            (Kind::Array(reader), Kind::Array(writer)) => {
+                self.compare_at("items".into(), *reader, *writer)
+            }
+            (Kind::Map(reader), Kind::Map(writer)) => {
+                self.compare_at("values".into(), *reader, *writer)
+            }
+            (
+                Kind::Record { fields: wanted, .. },
+                Kind::Record {
+                    fields: written, ..
+                },
+            ) => {
                 let mut found = self.without_parts(reader, writer);
                 self.record_fields(wanted, written, &mut found);
                 found
@@ -96,9 +113,10 @@ impl<'a> Comparison<'a> {
         for (index, branch) in branches.iter().enumerate() {
             if matches!(self.reader[reader].kind, Kind::Union(_)) {
                 let cause = self.compare_branch(reader, *branch).into_iter().next();
-                found.extend(
-                    cause.map(|cause| Difference { path: self.path_to(&[&index.to_string()]), ..cause }),
-                );
+                found.extend(cause.map(|cause| Difference {
+                    path: self.path_to(&[&index.to_string()]),
+                    ..cause
+                }));
             } else {
                 found.extend(self.compare_at(index.to_string(), reader, *branch));
             }
@@ -108,14 +126,21 @@ impl<'a> Comparison<'a> {
     }
 
     /// Some branch of the reader's union must read the writer.
-    fn any_branch(&mut self, union: NodeId, branches: &[NodeId], writer: NodeId) -> Vec<Difference> {
+    fn any_branch(
+        &mut self,
+        union: NodeId,
+        branches: &[NodeId],
+        writer: NodeId,
+    ) -> Vec<Difference> {
         let (readers, written, mut cause) = (self.reader, &self.writer[writer], None);
         self.steps += branches.len() / 8;
         for branch in branches {
             let node = &readers[*branch];
-            let is_alike = node.kind.keyword() == written.kind.keyword() && node.reads_name_of(written);
+            let is_alike =
+                node.kind.keyword() == written.kind.keyword() && node.reads_name_of(written);
             if is_alike || node.kind.promotes(&written.kind) {
-                let Some(difference) = self.compare_branch(*branch, writer).into_iter().next() else {
+                let Some(difference) = self.compare_branch(*branch, writer).into_iter().next()
+                else {
                     return Vec::new();
                 };
                 cause = cause.or(Some(difference));
@@ -125,27 +150,51 @@ impl<'a> Comparison<'a> {
     }
 
     /// If the union has a branch of the right type and name, `cause` says what is wrong with it.
-    fn missing_branch(&self, union: NodeId, writer: NodeId, cause: Option<Difference>) -> Vec<Difference> {
+    fn missing_branch(
+        &self,
+        union: NodeId,
+        writer: NodeId,
+        cause: Option<Difference>,
+    ) -> Vec<Difference> {
         let (union, written) = (self.reader.describe(union), self.writer.describe(writer));
         let (description, advice) = match cause {
             Some(cause) => (cause.description, cause.advice),
             None => (
-                format!("{} can be {written} in the writer, but only {union} in the reader", self.subject()),
+                format!(
+                    "{} can be {written} in the writer, but only {union} in the reader",
+                    self.subject()
+                ),
                 format!("keep {written} in the reader's union"),
             ),
         };
-        vec![Difference { kind: "MISSING_UNION_BRANCH", path: self.path_to(&[]), description, advice }]
+        vec![Difference {
+            kind: "MISSING_UNION_BRANCH",
+            path: self.path_to(&[]),
+            description,
+            advice,
+        }]
     }
 
-    fn record_fields(&mut self, wanted: &'a [Field], written: &'a [Field], found: &mut Vec<Difference>) {
+    fn record_fields(
+        &mut self,
+        wanted: &'a [Field],
+        written: &'a [Field],
+        found: &mut Vec<Difference>,
+    ) {
         self.steps += wanted.len() + written.len();
-        let written: HashMap<&str, NodeId> =
-            written.iter().map(|field| (&*field.name, field.type_)).collect();
+        let written: HashMap<&str, NodeId> = written
+            .iter()
+            .map(|field| (&*field.name, field.type_))
+            .collect();
         for (index, field) in wanted.iter().enumerate() {
             self.path.push(format!("fields/{index}"));
             self.fields.push(&field.name);
-            let names = std::iter::once(&*field.name).chain(field.aliases.iter().map(String::as_str));
-            match names.filter_map(|name| written.get(name).copied()).collect::<Vec<_>>()[..] {
+            let names =
+                std::iter::once(&*field.name).chain(field.aliases.iter().map(String::as_str));
+            match names
+                .filter_map(|name| written.get(name).copied())
+                .collect::<Vec<_>>()[..]
+            {
                 [] if field.default.is_some() => {}
                 [writer] => found.extend(self.compare_at("type".into(), field.type_, writer)),
                 ref matches => found.push(self.unmatched(field, matches.len())),
@@ -164,17 +213,32 @@ impl<'a> Comparison<'a> {
                 "{subject} of the reader matches {matches} fields of the writer by its name and aliases"
             );
             let advice = "remove the alias that names another field".to_owned();
-            return Difference { kind: "AMBIGUOUS_ALIAS", path: self.path_to(&[]), description, advice };
+            return Difference {
+                kind: "AMBIGUOUS_ALIAS",
+                path: self.path_to(&[]),
+                description,
+                advice,
+            };
         }
-        let description = format!("{subject} has no default in the reader, and the writer does not have it");
-        let advice =
-            format!("give `{}` a default; if it was renamed, list its other name in `aliases`", field.name);
+        let description =
+            format!("{subject} has no default in the reader, and the writer does not have it");
+        let advice = format!(
+            "give `{}` a default; if it was renamed, list its other name in `aliases`",
+            field.name
+        );
         // The default of an enum stands for unknown symbols, not for a missing field. Java reports that as a wrong type.
         let (kind, path) = match self.reader[field.type_].kind {
-            Kind::Enum { default: Some(_), .. } => ("TYPE_MISMATCH", self.path_to(&["type"])),
+            Kind::Enum {
+                default: Some(_), ..
+            } => ("TYPE_MISMATCH", self.path_to(&["type"])),
             _ => ("READER_FIELD_MISSING_DEFAULT_VALUE", self.path_to(&[])),
         };
-        Difference { kind, path, description, advice }
+        Difference {
+            kind,
+            path,
+            description,
+            advice,
+        }
     }
 
     /// Compares the kinds, names, sizes and symbols of two types.
@@ -185,8 +249,12 @@ impl<'a> Comparison<'a> {
         {
             return Vec::new();
         }
-        if let (Kind::Enum { symbols, .. }, Kind::Enum { symbols: written, .. }) =
-            (&reader.kind, &writer.kind)
+        if let (
+            Kind::Enum { symbols, .. },
+            Kind::Enum {
+                symbols: written, ..
+            },
+        ) = (&reader.kind, &writer.kind)
         {
             self.steps += symbols.len() + written.len();
         }
@@ -194,13 +262,20 @@ impl<'a> Comparison<'a> {
         let mut found = Vec::new();
         let mut add = |kind, parts: &[&str], reason: String, advice: String| {
             let description = format!("{} {reason}", self.subject());
-            found.push(Difference { kind, path: self.path_to(parts), description, advice });
+            found.push(Difference {
+                kind,
+                path: self.path_to(parts),
+                description,
+                advice,
+            });
         };
         if reader.kind.keyword() != writer.kind.keyword() {
             let advice = match writer.kind {
                 Kind::Null => "keep \"null\" in the reader's type".to_owned(),
                 _ => {
-                    format!("keep the type {written}, or add a new field of the type {wanted} with a default")
+                    format!(
+                        "keep the type {written}, or add a new field of the type {wanted} with a default"
+                    )
                 }
             };
             add(
@@ -222,7 +297,8 @@ impl<'a> Comparison<'a> {
         }
         match (&reader.kind, &writer.kind) {
             (Kind::Fixed(wanted), Kind::Fixed(written)) if wanted != written => {
-                let reason = format!("has {written} bytes in the writer and {wanted} in the reader");
+                let reason =
+                    format!("has {written} bytes in the writer and {wanted} in the reader");
                 add(
                     "FIXED_SIZE_MISMATCH",
                     &["size"],
@@ -230,15 +306,28 @@ impl<'a> Comparison<'a> {
                     "keep the size, or add a new field with a default".to_owned(),
                 );
             }
-            (Kind::Enum { symbols, default: None }, Kind::Enum { symbols: written, .. }) => {
+            (
+                Kind::Enum {
+                    symbols,
+                    default: None,
+                },
+                Kind::Enum {
+                    symbols: written, ..
+                },
+            ) => {
                 let known: HashSet<&str> = symbols.iter().map(|symbol| &**symbol).collect();
-                let missing = written.iter().map(|symbol| &**symbol).filter(|symbol| !known.contains(symbol));
+                let missing = written
+                    .iter()
+                    .map(|symbol| &**symbol)
+                    .filter(|symbol| !known.contains(symbol));
                 let missing = missing.take(20).collect::<Vec<_>>().join(", ");
                 if written.iter().any(|symbol| !known.contains(&**symbol)) {
-                    let reason =
-                        format!("can be {missing} in the writer, which the reader's enum {wanted} lacks");
-                    let advice =
-                        format!("keep these symbols, or give the reader's enum {wanted} a `default` symbol");
+                    let reason = format!(
+                        "can be {missing} in the writer, which the reader's enum {wanted} lacks"
+                    );
+                    let advice = format!(
+                        "keep these symbols, or give the reader's enum {wanted} a `default` symbol"
+                    );
                     add("MISSING_ENUM_SYMBOLS", &["symbols"], reason, advice);
                 }
             }
@@ -248,7 +337,12 @@ impl<'a> Comparison<'a> {
     }
 
     fn path_to(&self, more: &[&str]) -> String {
-        let parts: Vec<&str> = self.path.iter().map(String::as_str).chain(more.iter().copied()).collect();
+        let parts: Vec<&str> = self
+            .path
+            .iter()
+            .map(String::as_str)
+            .chain(more.iter().copied())
+            .collect();
         format!("/{}", parts.join("/"))
     }
 

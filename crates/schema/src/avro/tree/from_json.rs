@@ -3,7 +3,9 @@
 //! A union takes a plain value, or Avro's own form `{"TYPE": value}`. A field that is left out gets its default, or null.
 //! A date or a time is its number, or ISO 8601 text.
 
-use super::{BytesAs, Field, Kind, MAX_VALUE_DEPTH, Node, NodeId, Tree, times::TimeType, to_json::too_deep};
+use super::{
+    BytesAs, Field, Kind, MAX_VALUE_DEPTH, Node, NodeId, Tree, times::TimeType, to_json::too_deep,
+};
 use crate::{
     Error,
     avro::binary::{count, long, prefixed, remove_length},
@@ -37,8 +39,18 @@ impl Tree {
         out: &mut Vec<u8>,
     ) -> Result<()> {
         let json = Json::parse(text, false).map_err(|error| Error::data(error.to_string()))?;
-        let steps = text.len().saturating_mul(MAX_STEPS_PER_BYTE).saturating_add(MAX_STEPS);
-        Encoder { tree: self, bytes_as, is_default: false, steps, out }.value(id, &json, 0)
+        let steps = text
+            .len()
+            .saturating_mul(MAX_STEPS_PER_BYTE)
+            .saturating_add(MAX_STEPS);
+        Encoder {
+            tree: self,
+            bytes_as,
+            is_default: false,
+            steps,
+            out,
+        }
+        .value(id, &json, 0)
     }
 
     /// Returns the bytes of a field's default.
@@ -67,16 +79,22 @@ struct Encoder<'a> {
 
 impl Encoder<'_> {
     fn value(&mut self, id: NodeId, json: &Json, depth: usize) -> Result<()> {
-        self.steps =
-            self.steps.checked_sub(1).ok_or_else(|| Error::data("the record has too many values"))?;
+        self.steps = self
+            .steps
+            .checked_sub(1)
+            .ok_or_else(|| Error::data("the record has too many values"))?;
         let tree = self.tree;
         match (&tree[id].kind, &json.content) {
             _ if depth == MAX_VALUE_DEPTH => Err(too_deep()),
             (Kind::Array(items), Content::Array(values)) => self.array(*items, values, depth + 1),
             (Kind::Map(values), Content::Object(entries)) => self.map(*values, entries, depth + 1),
-            (Kind::Record { fields, .. }, Content::Object(values)) => self.record(fields, values, depth + 1),
+            (Kind::Record { fields, .. }, Content::Object(values)) => {
+                self.record(fields, values, depth + 1)
+            }
             (Kind::Union(branches), _) => self.union(id, branches, json, depth + 1),
-            _ => self.scalar(&tree[id], json).ok_or_else(|| self.mismatch(id, json)),
+            _ => self
+                .scalar(&tree[id], json)
+                .ok_or_else(|| self.mismatch(id, json)),
         }
     }
 
@@ -119,7 +137,10 @@ impl Encoder<'_> {
 
     fn absent(&mut self, field: &Field, depth: usize) -> Result<()> {
         let Some(default) = &field.default else {
-            let null = Json { offset: 0, content: Content::Null };
+            let null = Json {
+                offset: 0,
+                content: Content::Null,
+            };
             return self
                 .value(field.type_, &null, depth)
                 .map_err(|_| Error::data("it is missing, and has no default"));
@@ -135,25 +156,44 @@ impl Encoder<'_> {
         let (tree, start) = (self.tree, self.out.len());
         // Text stands for a time only where no other branch can be meant.
         let is_ambiguous = json.as_str().is_some() && tree.only_value(branches).is_none();
-        let may_fit = |branch: NodeId| !(is_ambiguous && matches!(tree[branch].kind, Kind::Int | Kind::Long));
-        let plain =
-            branches.iter().enumerate().filter(|(_, it)| may_fit(**it)).map(|(index, _)| (index, json));
-        let wrapper = json.as_object().filter(|members| members.len() == 1 && !self.is_default);
-        let named = wrapper.and_then(|members| members.iter().next()).and_then(|(name, value)| {
-            let find =
-                |name_of: fn(&Node) -> &str| branches.iter().position(|it| name_of(&tree[*it]) == name);
-            Some((find(Node::full_name).or_else(|| find(Node::short_name))?, value))
-        });
+        let may_fit =
+            |branch: NodeId| !(is_ambiguous && matches!(tree[branch].kind, Kind::Int | Kind::Long));
+        let plain = branches
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| may_fit(**it))
+            .map(|(index, _)| (index, json));
+        let wrapper = json
+            .as_object()
+            .filter(|members| members.len() == 1 && !self.is_default);
+        let named = wrapper
+            .and_then(|members| members.iter().next())
+            .and_then(|(name, value)| {
+                let find = |name_of: fn(&Node) -> &str| {
+                    branches.iter().position(|it| name_of(&tree[*it]) == name)
+                };
+                Some((
+                    find(Node::full_name).or_else(|| find(Node::short_name))?,
+                    value,
+                ))
+            });
         // A map or a record may look like the form with a name. The form that records are printed in goes first.
         let only = tree.only_value(branches);
-        let (first, last) = if only.is_some() { (None, named) } else { (named, None) };
+        let (first, last) = if only.is_some() {
+            (None, named)
+        } else {
+            (named, None)
+        };
         let mut cause = None;
         for (index, value) in first.into_iter().chain(plain).chain(last) {
             count(self.out, index);
-            let Err(error) = self.value(branches[index], value, depth) else { return Ok(()) };
+            let Err(error) = self.value(branches[index], value, depth) else {
+                return Ok(());
+            };
             self.out.truncate(start);
-            let is_meant =
-                named.map_or(only == Some(branches[index]), |(_, inner)| std::ptr::eq(inner, value));
+            let is_meant = named.map_or(only == Some(branches[index]), |(_, inner)| {
+                std::ptr::eq(inner, value)
+            });
             if self.steps == 0 {
                 return Err(error);
             } else if is_meant {
@@ -164,7 +204,10 @@ impl Encoder<'_> {
     }
 
     fn scalar(&mut self, node: &Node, json: &Json) -> Option<()> {
-        let special = || json.as_str().filter(|text| matches!(*text, "NaN" | "Infinity" | "-Infinity"));
+        let special = || {
+            json.as_str()
+                .filter(|text| matches!(*text, "NaN" | "Infinity" | "-Infinity"))
+        };
         match &node.kind {
             Kind::Null => json.is_null().then_some(())?,
             Kind::Boolean => self.out.push(json.as_bool()?.into()),
@@ -175,15 +218,22 @@ impl Encoder<'_> {
             Kind::Long => long(self.out, json.as_number()?),
             Kind::Float => {
                 let number = json.as_number::<f32>().filter(|it| it.is_finite());
-                self.out.extend(number.or_else(|| special()?.parse().ok())?.to_le_bytes());
+                self.out
+                    .extend(number.or_else(|| special()?.parse().ok())?.to_le_bytes());
             }
             Kind::Double => {
                 let number = json.as_number::<f64>().filter(|it| it.is_finite());
-                self.out.extend(number.or_else(|| special()?.parse().ok())?.to_le_bytes());
+                self.out
+                    .extend(number.or_else(|| special()?.parse().ok())?.to_le_bytes());
             }
             Kind::String => prefixed(self.out, json.as_str()?.as_bytes()),
             Kind::Enum { symbols, .. } => {
-                count(self.out, symbols.iter().position(|symbol| Some(&**symbol) == json.as_str())?);
+                count(
+                    self.out,
+                    symbols
+                        .iter()
+                        .position(|symbol| Some(&**symbol) == json.as_str())?,
+                );
             }
             Kind::Bytes => {
                 let bytes = self.bytes(node, json)?;
@@ -195,8 +245,13 @@ impl Encoder<'_> {
                 if padding > 0 && (json.as_str().is_some() || padding > MAX_STEPS) {
                     return None;
                 }
-                let sign = if bytes.first().is_some_and(|first| *first >= 0x80) { 0xff } else { 0 };
-                self.out.extend(std::iter::repeat_n(sign, padding).chain(bytes));
+                let sign = if bytes.first().is_some_and(|first| *first >= 0x80) {
+                    0xff
+                } else {
+                    0
+                };
+                self.out
+                    .extend(std::iter::repeat_n(sign, padding).chain(bytes));
             }
             _ => return None,
         }
@@ -208,11 +263,15 @@ impl Encoder<'_> {
             (Some(text), BytesAs::Latin1) => text.chars().map(|it| u8::try_from(it).ok()).collect(),
             (Some(text), BytesAs::Base64) => BASE64.decode(text).ok(),
             (None, _) => {
-                let (precision, scale) = node.decimal().filter(|(_, scale)| *scale <= MAX_DECIMAL_DIGITS)?;
+                let (precision, scale) = node
+                    .decimal()
+                    .filter(|(_, scale)| *scale <= MAX_DECIMAL_DIGITS)?;
                 let decimal = json.as_number::<Decimal>()?;
-                let is_small = (-MAX_DECIMAL_DIGITS..=MAX_DECIMAL_DIGITS).contains(&decimal.scale());
+                let is_small =
+                    (-MAX_DECIMAL_DIGITS..=MAX_DECIMAL_DIGITS).contains(&decimal.scale());
                 let decimal = is_small.then(|| decimal.with_scale(scale))??;
-                (decimal.precision() <= usize::try_from(precision).ok()?).then(|| decimal.to_signed_bytes())
+                (decimal.precision() <= usize::try_from(precision).ok()?)
+                    .then(|| decimal.to_signed_bytes())
             }
         }
     }
@@ -221,7 +280,11 @@ impl Encoder<'_> {
         let expected = match (self.tree[id].decimal(), &self.tree[id].kind) {
             (Some((precision, scale)), _) => format!("decimal({precision}, {scale})"),
             (_, Kind::Enum { symbols, .. }) => {
-                format!("{} ({})", self.tree.describe(id), symbols[..symbols.len().min(20)].join(", "))
+                format!(
+                    "{} ({})",
+                    self.tree.describe(id),
+                    symbols[..symbols.len().min(20)].join(", ")
+                )
             }
             _ => self.tree.describe(id),
         };
@@ -236,9 +299,19 @@ impl Encoder<'_> {
 
 /// Refuses a member that the record has no field for, since it would be lost.
 fn check_names(fields: &[Field], values: &Members) -> Result<()> {
-    if fields.iter().filter(|field| values.get(&field.name).is_some()).count() == values.len() {
+    if fields
+        .iter()
+        .filter(|field| values.get(&field.name).is_some())
+        .count()
+        == values.len()
+    {
         return Ok(());
     }
-    let unknown = values.iter().find(|(name, _)| fields.iter().all(|field| *field.name != **name));
-    Err(Error::data(format!("the schema has no field `{}`", unknown.map_or("", |(name, _)| name))))
+    let unknown = values
+        .iter()
+        .find(|(name, _)| fields.iter().all(|field| *field.name != **name));
+    Err(Error::data(format!(
+        "the schema has no field `{}`",
+        unknown.map_or("", |(name, _)| name)
+    )))
 }

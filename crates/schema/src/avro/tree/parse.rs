@@ -10,8 +10,18 @@ use std::collections::{HashMap, HashSet};
 
 type Result<T> = std::result::Result<T, ParseError>;
 
-const RESERVED: [&str; 10] =
-    ["doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases"];
+const RESERVED: [&str; 10] = [
+    "doc",
+    "fields",
+    "items",
+    "name",
+    "namespace",
+    "size",
+    "symbols",
+    "values",
+    "type",
+    "aliases",
+];
 const RESERVED_IN_FIELDS: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
 /// Names are repeated in full names and in messages, so a long one would cost its length many times.
 const MAX_NAME_BYTES: usize = 1_000;
@@ -21,10 +31,22 @@ const MAX_DEFAULT_CHECKS: usize = 2_000_000;
 impl Tree {
     /// Parses a schema. `used` has the names and texts of those that it uses, each after those that it uses itself.
     pub(crate) fn parse(text: &str, used: &[(&str, &str)]) -> Result<Self> {
-        let tree = Self { nodes: Vec::new(), root: NodeId(0), referenced: Vec::new(), flaw: None };
-        let mut parser = Parser { tree, text, defined: HashMap::new(), undefined: HashMap::new() };
+        let tree = Self {
+            nodes: Vec::new(),
+            root: NodeId(0),
+            referenced: Vec::new(),
+            flaw: None,
+        };
+        let mut parser = Parser {
+            tree,
+            text,
+            defined: HashMap::new(),
+            undefined: HashMap::new(),
+        };
         for (name, text) in used {
-            let root = parser.document(text).map_err(|error| error.in_reference(name))?;
+            let root = parser
+                .document(text)
+                .map_err(|error| error.in_reference(name))?;
             parser.tree.referenced.push(root);
         }
         // The references are registered already, so their flaws do not count.
@@ -36,7 +58,9 @@ impl Tree {
         // The printers stop at the referenced types, or go into them.
         for known in [&[][..], &tree.referenced] {
             if !tree.is_shallow(tree.root, &mut known.iter().copied().collect(), 0) {
-                return Err(ParseError::new(format!("the schema has more than {MAX_DEPTH} levels")));
+                return Err(ParseError::new(format!(
+                    "the schema has more than {MAX_DEPTH} levels"
+                )));
             }
         }
         Ok(tree)
@@ -62,12 +86,16 @@ impl Tree {
             return false;
         }
         *checks -= 1;
-        let mut is_valid = |id: NodeId, json: &Json| self.is_default_of(id, json, depth + 1, checks);
+        let mut is_valid =
+            |id: NodeId, json: &Json| self.is_default_of(id, json, depth + 1, checks);
         match (&self[id].kind, &json.content) {
             (Kind::Null, Content::Null)
             | (Kind::Boolean, Content::Boolean(_))
             | (Kind::Float | Kind::Double, Content::Number(_))
-            | (Kind::String | Kind::Bytes | Kind::Fixed(_) | Kind::Enum { .. }, Content::String(_)) => true,
+            | (
+                Kind::String | Kind::Bytes | Kind::Fixed(_) | Kind::Enum { .. },
+                Content::String(_),
+            ) => true,
             (Kind::Int, _) => json.as_number::<i32>().is_some(),
             (Kind::Long, _) => json.as_number::<i64>().is_some(),
             (Kind::Array(items), Content::Array(values)) => {
@@ -78,7 +106,10 @@ impl Tree {
             }
             (Kind::Union(branches), _) => branches.iter().any(|branch| is_valid(*branch, json)),
             (Kind::Record { fields, .. }, Content::Object(values)) => fields.iter().all(|field| {
-                values.get(&field.name).or(field.default.as_ref()).is_some_and(|it| is_valid(field.type_, it))
+                values
+                    .get(&field.name)
+                    .or(field.default.as_ref())
+                    .is_some_and(|it| is_valid(field.type_, it))
             }),
             _ => false,
         }
@@ -87,31 +118,44 @@ impl Tree {
     /// Whether two types have the same structure. Docs and aliases do not count.
     fn is_same(&self, left: &Node, right: &Node) -> bool {
         let text = |members: &Members| -> Vec<(String, String)> {
-            members.sorted().into_iter().map(|(name, value)| (name.to_owned(), value.fingerprint())).collect()
+            members
+                .sorted()
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value.fingerprint()))
+                .collect()
         };
         let is_same = |left: &NodeId, right: &NodeId| {
-            left == right || (self[*left].name.is_none() && self.is_same(&self[*left], &self[*right]))
+            left == right
+                || (self[*left].name.is_none() && self.is_same(&self[*left], &self[*right]))
         };
         let is_same_field = |(left, right): (&Field, &Field)| {
-            (&left.name, left.order, left.default.as_ref().map(Json::fingerprint), text(&left.properties))
-                == (
-                    &right.name,
-                    right.order,
-                    right.default.as_ref().map(Json::fingerprint),
-                    text(&right.properties),
-                )
-                && is_same(&left.type_, &right.type_)
+            (
+                &left.name,
+                left.order,
+                left.default.as_ref().map(Json::fingerprint),
+                text(&left.properties),
+            ) == (
+                &right.name,
+                right.order,
+                right.default.as_ref().map(Json::fingerprint),
+                text(&right.properties),
+            ) && is_same(&left.type_, &right.type_)
         };
         text(&left.properties) == text(&right.properties)
             && match (&left.kind, &right.kind) {
                 (Kind::Fixed(left), Kind::Fixed(right)) => left == right,
-                (Kind::Enum { symbols: left, .. }, Kind::Enum { symbols: right, .. }) => left == right,
+                (Kind::Enum { symbols: left, .. }, Kind::Enum { symbols: right, .. }) => {
+                    left == right
+                }
                 (Kind::Array(left), Kind::Array(right)) | (Kind::Map(left), Kind::Map(right)) => {
                     is_same(left, right)
                 }
                 (Kind::Union(left), Kind::Union(right)) => {
                     left.len() == right.len()
-                        && left.iter().zip(right).all(|(left, right)| is_same(left, right))
+                        && left
+                            .iter()
+                            .zip(right)
+                            .all(|(left, right)| is_same(left, right))
                 }
                 (Kind::Record { fields: left, .. }, Kind::Record { fields: right, .. }) => {
                     left.len() == right.len() && left.iter().zip(right).all(is_same_field)
@@ -136,8 +180,13 @@ impl<'a> Parser<'a> {
         self.text = text;
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"._".contains(&byte);
         let root = if text.starts_with(char::is_alphabetic) && text.bytes().all(is_name) {
-            let json = Json { offset: 0, content: Content::String(text.into()) };
-            self.flaw(&json, || format!("a schema is JSON; write {json} with the quotes"));
+            let json = Json {
+                offset: 0,
+                content: Content::String(text.into()),
+            };
+            self.flaw(&json, || {
+                format!("a schema is JSON; write {json} with the quotes")
+            });
             self.named(text, &json, "")
         } else {
             self.type_(&Json::parse(text, true)?, "", 0)?
@@ -147,7 +196,9 @@ impl<'a> Parser<'a> {
             Some((name, (_, offset))) => Err(ParseError::at(
                 text,
                 *offset,
-                format!("the type {name} is not defined; define it, or add a reference to its schema"),
+                format!(
+                    "the type {name} is not defined; define it, or add a reference to its schema"
+                ),
             )),
         }
     }
@@ -163,7 +214,11 @@ impl<'a> Parser<'a> {
     }
 
     fn add(&mut self, kind: Kind, properties: Members) -> NodeId {
-        self.tree.nodes.push(Node { kind, name: None, properties });
+        self.tree.nodes.push(Node {
+            kind,
+            name: None,
+            properties,
+        });
         NodeId(self.tree.nodes.len() - 1)
     }
 
@@ -184,13 +239,20 @@ impl<'a> Parser<'a> {
         if let Some(kind) = Kind::primitive(name) {
             return self.add(kind, Members::default());
         }
-        let full = if name.contains('.') { name.to_owned() } else { full_name(name, namespace) };
+        let full = if name.contains('.') {
+            name.to_owned()
+        } else {
+            full_name(name, namespace)
+        };
         let known = self.defined.get(&full).or_else(|| self.defined.get(name));
         if let Some(id) = known.or_else(|| self.undefined.get(&full).map(|(id, _)| id)) {
             return *id;
         }
         let id = self.add(Kind::Fixed(0), Members::default());
-        self.tree.nodes[id.0].name = Some(Box::new(Name { full: full.clone(), ..Name::default() }));
+        self.tree.nodes[id.0].name = Some(Box::new(Name {
+            full: full.clone(),
+            ..Name::default()
+        }));
         self.undefined.insert(full, (id, json.offset));
         id
     }
@@ -207,23 +269,35 @@ impl<'a> Parser<'a> {
             }
             let name = self.tree[id].full_name().to_owned();
             if let Some(name) = names.replace(name) {
-                self.flaw(branch, || format!("the union has two branches of the type {name}"));
+                self.flaw(branch, || {
+                    format!("the union has two branches of the type {name}")
+                });
             }
             ids.push(id);
         }
         Ok(self.add(Kind::Union(ids), Members::default()))
     }
 
-    fn object(&mut self, json: &Json, members: &Members, namespace: &str, depth: usize) -> Result<NodeId> {
+    fn object(
+        &mut self,
+        json: &Json,
+        members: &Members,
+        namespace: &str,
+        depth: usize,
+    ) -> Result<NodeId> {
         let type_ = self.require(json, "type", "the schema")?;
         let kind = match type_.as_str().unwrap_or_default() {
             keyword @ ("record" | "error" | "enum" | "fixed") => {
                 return self.definition(keyword, json, namespace, depth);
             }
-            "array" => {
-                Kind::Array(self.type_(self.require(json, "items", "the array")?, namespace, depth)?)
+            "array" => Kind::Array(self.type_(
+                self.require(json, "items", "the array")?,
+                namespace,
+                depth,
+            )?),
+            "map" => {
+                Kind::Map(self.type_(self.require(json, "values", "the map")?, namespace, depth)?)
             }
-            "map" => Kind::Map(self.type_(self.require(json, "values", "the map")?, namespace, depth)?),
             keyword => match Kind::primitive(keyword) {
                 Some(kind) => kind,
                 None => {
@@ -238,27 +312,42 @@ impl<'a> Parser<'a> {
     }
 
     fn require<'j>(&self, json: &'j Json, name: &str, what: &str) -> Result<&'j Json> {
-        json.get(name).ok_or_else(|| self.error(json, format!("{what} has no `{name}`")))
+        json.get(name)
+            .ok_or_else(|| self.error(json, format!("{what} has no `{name}`")))
     }
 
     fn require_array<'j>(&self, json: &'j Json, name: &str, what: &str) -> Result<&'j [Json]> {
         let value = self.require(json, name, what)?;
-        value.as_array().ok_or_else(|| self.error(value, format!("`{name}` is {value}; expected an array")))
+        value
+            .as_array()
+            .ok_or_else(|| self.error(value, format!("`{name}` is {value}; expected an array")))
     }
 
     fn string<'j>(&self, json: &'j Json, what: &str) -> Result<&'j str> {
         let text = json.as_str().filter(|text| text.len() <= MAX_NAME_BYTES);
         text.ok_or_else(|| {
-            self.error(json, format!("{what} is {json}; expected a string of at most {MAX_NAME_BYTES} bytes"))
+            self.error(
+                json,
+                format!("{what} is {json}; expected a string of at most {MAX_NAME_BYTES} bytes"),
+            )
         })
     }
 
-    fn definition(&mut self, keyword: &str, json: &Json, namespace: &str, depth: usize) -> Result<NodeId> {
+    fn definition(
+        &mut self,
+        keyword: &str,
+        json: &Json,
+        namespace: &str,
+        depth: usize,
+    ) -> Result<NodeId> {
         let name = self.name(keyword, json, namespace)?;
         let kind = match keyword {
             "enum" => self.enumeration(json, &name.full)?,
             "fixed" => self.fixed(json, &name.full)?,
-            _ => Kind::Record { fields: self.fields(json, &name.full, depth)?, is_error: keyword == "error" },
+            _ => Kind::Record {
+                fields: self.fields(json, &name.full, depth)?,
+                is_error: keyword == "error",
+            },
         };
         self.define(json, name, kind)
     }
@@ -266,16 +355,24 @@ impl<'a> Parser<'a> {
     fn define(&mut self, json: &Json, name: Box<Name>, kind: Kind) -> Result<NodeId> {
         let is_enum = matches!(kind, Kind::Enum { .. });
         let is_free = |name: &str| !(RESERVED.contains(&name) || (is_enum && name == "default"));
-        let properties = json.as_object().map(|members| members.filtered(&is_free)).unwrap_or_default();
+        let properties = json
+            .as_object()
+            .map(|members| members.filtered(&is_free))
+            .unwrap_or_default();
         let full = name.full.clone();
-        let node = Node { kind, name: Some(name), properties };
+        let node = Node {
+            kind,
+            name: Some(name),
+            properties,
+        };
         if let Some(&known) = self.defined.get(&full) {
             if self.tree.is_same(&self.tree[known], &node) {
                 return Ok(known);
             }
-            return Err(
-                self.error(json, format!("{full} is defined twice; rename one, or use its name alone"))
-            );
+            return Err(self.error(
+                json,
+                format!("{full} is defined twice; rename one, or use its name alone"),
+            ));
         }
         let id = match self.undefined.remove(&full) {
             Some((id, _)) => id,
@@ -297,19 +394,28 @@ impl<'a> Parser<'a> {
             self.check_name(written, part);
         }
         if Kind::primitive(&full).is_some() {
-            return Err(self.error(written, format!("{full} is a primitive type; choose another name")));
+            return Err(self.error(
+                written,
+                format!("{full} is a primitive type; choose another name"),
+            ));
         }
         let mut aliases = Vec::new();
         for alias in self.aliases(json) {
             self.check_name(json, split_name(&alias).1);
             aliases.push(full_name(&alias, split_name(&full).0));
         }
-        Ok(Box::new(Name { full, doc: doc(json), aliases: distinct(aliases) }))
+        Ok(Box::new(Name {
+            full,
+            doc: doc(json),
+            aliases: distinct(aliases),
+        }))
     }
 
     fn check_name(&mut self, json: &Json, name: &str) {
         let is_valid = name.starts_with(|first: char| !first.is_ascii_digit())
-            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+            && name
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if !is_valid {
             self.flaw(json, || {
                 format!(
@@ -320,21 +426,33 @@ impl<'a> Parser<'a> {
     }
 
     fn aliases(&mut self, json: &Json) -> Vec<String> {
-        let Some(list) = json.get("aliases") else { return Vec::new() };
-        let names =
-            list.as_array().and_then(|list| list.iter().map(|it| it.as_str().map(str::to_owned)).collect());
+        let Some(list) = json.get("aliases") else {
+            return Vec::new();
+        };
+        let names = list.as_array().and_then(|list| {
+            list.iter()
+                .map(|it| it.as_str().map(str::to_owned))
+                .collect()
+        });
         if names.is_none() {
-            self.flaw(list, || format!("`aliases` is {list}; expected an array of strings"));
+            self.flaw(list, || {
+                format!("`aliases` is {list}; expected an array of strings")
+            });
         }
         distinct(names.unwrap_or_default())
     }
 
     fn fixed(&self, json: &Json, name: &str) -> Result<Kind> {
         let size = self.require(json, "size", name)?;
-        let number = size.as_number::<i32>().and_then(|size| usize::try_from(size).ok());
-        number
-            .map(Kind::Fixed)
-            .ok_or_else(|| self.error(size, format!("`size` is {size}; expected a number of bytes")))
+        let number = size
+            .as_number::<i32>()
+            .and_then(|size| usize::try_from(size).ok());
+        number.map(Kind::Fixed).ok_or_else(|| {
+            self.error(
+                size,
+                format!("`size` is {size}; expected a number of bytes"),
+            )
+        })
     }
 
     fn enumeration(&mut self, json: &Json, name: &str) -> Result<Kind> {
@@ -347,10 +465,15 @@ impl<'a> Parser<'a> {
             }
             symbols.push(symbol.into());
         }
-        let wanted = json.get("default").filter(|default| default.as_str().is_some());
-        let default = wanted.and_then(|wanted| symbols.iter().position(|it| Some(&**it) == wanted.as_str()));
+        let wanted = json
+            .get("default")
+            .filter(|default| default.as_str().is_some());
+        let default =
+            wanted.and_then(|wanted| symbols.iter().position(|it| Some(&**it) == wanted.as_str()));
         if let (Some(wanted), None) = (wanted, default) {
-            self.flaw(wanted, || format!("the default {wanted} is not a symbol of {name}"));
+            self.flaw(wanted, || {
+                format!("the default {wanted} is not a symbol of {name}")
+            });
         }
         Ok(Kind::Enum { symbols, default })
     }
@@ -379,41 +502,67 @@ impl<'a> Parser<'a> {
 
     fn add_field(&mut self, json: &Json, name: &str, type_: NodeId, fields: &mut Vec<Field>) {
         let order = json.get("order").and_then(|order| {
-            let is_it = |known: &&str| order.as_str().is_some_and(|order| order.eq_ignore_ascii_case(known));
-            let known = ["ascending", "descending", "ignore"].into_iter().find(is_it);
+            let is_it = |known: &&str| {
+                order
+                    .as_str()
+                    .is_some_and(|order| order.eq_ignore_ascii_case(known))
+            };
+            let known = ["ascending", "descending", "ignore"]
+                .into_iter()
+                .find(is_it);
             if known.is_none() {
-                self.flaw(order, || format!("`order` is {order}; expected ascending, descending or ignore"));
+                self.flaw(order, || {
+                    format!("`order` is {order}; expected ascending, descending or ignore")
+                });
             }
             known.filter(|known| *known != "ascending")
         });
         let mut default = json.get("default").cloned();
         // A number may be written as a string, since JSON has no NaN.
         if let (Kind::Float | Kind::Double, Some(default)) = (&self.tree[type_].kind, &mut default)
-            && let Some(number) = default.as_str().and_then(|text| text.trim().parse::<f64>().ok())
+            && let Some(number) = default
+                .as_str()
+                .and_then(|text| text.trim().parse::<f64>().ok())
             && number.is_finite()
         {
             default.content = Content::Number(java::double_to_string(number).into());
         }
         let is_free = |name: &str| !RESERVED_IN_FIELDS.contains(&name);
-        let properties = json.as_object().map(|members| members.filtered(&is_free)).unwrap_or_default();
+        let properties = json
+            .as_object()
+            .map(|members| members.filtered(&is_free))
+            .unwrap_or_default();
         let aliases = self.aliases(json);
-        fields.push(Field { name: name.into(), type_, doc: doc(json), default, order, aliases, properties });
+        fields.push(Field {
+            name: name.into(),
+            type_,
+            doc: doc(json),
+            default,
+            order,
+            aliases,
+            properties,
+        });
     }
 
     /// Checks the defaults of the records from the node `first` on. It needs all types, so it comes last.
     fn check_defaults(&mut self, first: usize) {
         let (tree, mut checks) = (&self.tree, MAX_DEFAULT_CHECKS);
-        let fields = tree.nodes[first..].iter().flat_map(|node| match &node.kind {
-            Kind::Record { fields, .. } => &fields[..],
-            _ => &[],
-        });
-        let invalid =
-            fields.filter_map(|field| Some((field, field.default.as_ref()?))).find(|(field, default)| {
+        let fields = tree.nodes[first..]
+            .iter()
+            .flat_map(|node| match &node.kind {
+                Kind::Record { fields, .. } => &fields[..],
+                _ => &[],
+            });
+        let invalid = fields
+            .filter_map(|field| Some((field, field.default.as_ref()?)))
+            .find(|(field, default)| {
                 let is_special = matches!(tree[field.type_].kind, Kind::Float | Kind::Double)
                     && matches!(default.as_str(), Some("NaN" | "Infinity" | "-Infinity"));
                 !is_special && !tree.is_default_of(field.type_, default, 0, &mut checks)
             });
-        let Some((field, default)) = invalid.filter(|_| tree.flaw.is_none()) else { return };
+        let Some((field, default)) = invalid.filter(|_| tree.flaw.is_none()) else {
+            return;
+        };
         let (name, type_) = (&field.name, tree.describe(field.type_));
         let advice = if default.is_null() {
             "add \"null\" to its type, or change the default"

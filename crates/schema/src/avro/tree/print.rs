@@ -25,17 +25,40 @@ impl Tree {
     fn print(&self, known: &[NodeId], normalizes: bool) -> String {
         let mut text = String::new();
         let out = Writer::new(&mut text, &Dialect::SCHEMA);
-        let layout = Layout { sorted: normalizes, numbers: Numbers::Doubles };
-        Printer { tree: self, out, known: known.iter().copied().collect(), layout, normalizes }
-            .type_(self.root, "");
+        let layout = Layout {
+            sorted: normalizes,
+            numbers: Numbers::Doubles,
+        };
+        Printer {
+            tree: self,
+            out,
+            known: known.iter().copied().collect(),
+            layout,
+            normalizes,
+        }
+        .type_(self.root, "");
         text
     }
 
     /// Names a type for a message.
     pub(super) fn describe(&self, id: NodeId) -> String {
-        let Kind::Union(branches) = &self[id].kind else { return self[id].full_name().to_owned() };
-        let names: Vec<&str> = branches.iter().take(8).map(|branch| self[*branch].full_name()).collect();
-        format!("[{}{}]", names.join(", "), if branches.len() > names.len() { ", …" } else { "" })
+        let Kind::Union(branches) = &self[id].kind else {
+            return self[id].full_name().to_owned();
+        };
+        let names: Vec<&str> = branches
+            .iter()
+            .take(8)
+            .map(|branch| self[*branch].full_name())
+            .collect();
+        format!(
+            "[{}{}]",
+            names.join(", "),
+            if branches.len() > names.len() {
+                ", …"
+            } else {
+                ""
+            }
+        )
     }
 }
 
@@ -52,7 +75,9 @@ impl Printer<'_> {
     fn type_(&mut self, id: NodeId, namespace: &str) {
         let node = &self.tree[id];
         match (&node.kind, &node.name) {
-            (_, Some(name)) if !self.known.insert(id) => self.out.string(relative(&name.full, namespace)),
+            (_, Some(name)) if !self.known.insert(id) => {
+                self.out.string(relative(&name.full, namespace))
+            }
             (_, Some(name)) => self.definition(node, name, namespace),
             (Kind::Union(branches), _) => {
                 self.out.raw("[");
@@ -64,7 +89,11 @@ impl Printer<'_> {
             }
             (Kind::Array(inner) | Kind::Map(inner), _) => {
                 self.begin(node.kind.keyword());
-                self.key(if matches!(node.kind, Kind::Array(_)) { "items" } else { "values" });
+                self.key(if matches!(node.kind, Kind::Array(_)) {
+                    "items"
+                } else {
+                    "values"
+                });
                 self.type_(*inner, namespace);
                 self.properties(&node.properties, &[]);
                 self.out.raw("}");
@@ -81,10 +110,19 @@ impl Printer<'_> {
     fn definition(&mut self, node: &Node, name: &Name, outer: &str) {
         let (namespace, short) = split_name(&name.full);
         let is_error = matches!(node.kind, Kind::Record { is_error: true, .. }) && !self.normalizes;
-        self.begin(if is_error { "error" } else { node.kind.keyword() });
+        self.begin(if is_error {
+            "error"
+        } else {
+            node.kind.keyword()
+        });
         self.text("name", Some(short));
         self.text("namespace", (namespace != outer).then_some(namespace));
-        self.text("doc", name.doc.as_deref().filter(|doc| !(self.normalizes && doc.is_empty())));
+        self.text(
+            "doc",
+            name.doc
+                .as_deref()
+                .filter(|doc| !(self.normalizes && doc.is_empty())),
+        );
         match &node.kind {
             Kind::Record { fields, .. } => {
                 self.out.raw(",\"fields\":[");
@@ -114,8 +152,13 @@ impl Printer<'_> {
         self.text("doc", field.doc.as_deref());
         if let Some(default) = &field.default {
             self.key("default");
-            let typed = self.normalizes.then(|| typed(self.tree, field.type_, default));
-            typed.as_ref().unwrap_or(default).write(&mut self.out, self.layout);
+            let typed = self
+                .normalizes
+                .then(|| typed(self.tree, field.type_, default));
+            typed
+                .as_ref()
+                .unwrap_or(default)
+                .write(&mut self.out, self.layout);
         }
         self.text("order", field.order);
         self.aliases(&field.aliases, None);
@@ -137,9 +180,18 @@ impl Printer<'_> {
 
     /// Writes properties. When it normalises, `first` come in their order, and then the others sorted.
     fn properties(&mut self, properties: &Members, first: &[&str]) {
-        let mut list = if self.normalizes { properties.sorted() } else { properties.iter().collect() };
+        let mut list = if self.normalizes {
+            properties.sorted()
+        } else {
+            properties.iter().collect()
+        };
         if self.normalizes {
-            list.cold_sort_by_key(|(name, _)| first.iter().position(|it| it == name).unwrap_or(first.len()));
+            list.cold_sort_by_key(|(name, _)| {
+                first
+                    .iter()
+                    .position(|it| it == name)
+                    .unwrap_or(first.len())
+            });
         }
         for (name, value) in list {
             self.key(name);
@@ -180,12 +232,20 @@ fn relative<'a>(full: &'a str, namespace: &str) -> &'a str {
     let (own, short) = split_name(full);
     let is_keyword = Kind::primitive(short).is_some()
         || ["record", "enum", "array", "map", "union", "fixed"].contains(&short);
-    if own == namespace && !is_keyword { short } else { full }
+    if own == namespace && !is_keyword {
+        short
+    } else {
+        full
+    }
 }
 
 /// Returns the properties that define a valid logical type.
 fn logical_properties(node: &Node) -> &'static [&'static str] {
-    match (node.properties.text("logicalType").unwrap_or_default(), &node.kind, node.decimal()) {
+    match (
+        node.properties.text("logicalType").unwrap_or_default(),
+        &node.kind,
+        node.decimal(),
+    ) {
         (.., Some((_, 0))) => &["logicalType", "precision"],
         (.., Some(_)) => &["logicalType", "precision", "scale"],
         ("date" | "time-millis", Kind::Int, _)
@@ -218,9 +278,12 @@ fn typed(tree: &Tree, id: NodeId, json: &Json) -> Json {
             };
             Content::Number(text.into())
         }
-        (Kind::Array(items), Content::Array(values)) => {
-            Content::Array(values.iter().map(|value| typed(tree, *items, value)).collect())
-        }
+        (Kind::Array(items), Content::Array(values)) => Content::Array(
+            values
+                .iter()
+                .map(|value| typed(tree, *items, value))
+                .collect(),
+        ),
         (Kind::Map(values), Content::Object(entries)) => {
             let mut members = Members::default();
             for (name, value) in entries.iter() {
@@ -230,7 +293,10 @@ fn typed(tree: &Tree, id: NodeId, json: &Json) -> Json {
         }
         (Kind::Record { fields, .. }, Content::Object(values)) => {
             let mut members = values.clone();
-            for (field, value) in fields.iter().filter_map(|field| Some((field, values.get(&field.name)?))) {
+            for (field, value) in fields
+                .iter()
+                .filter_map(|field| Some((field, values.get(&field.name)?)))
+            {
                 members.insert(&field.name, typed(tree, field.type_, value));
             }
             Content::Object(members)
@@ -250,5 +316,8 @@ fn typed(tree: &Tree, id: NodeId, json: &Json) -> Json {
         }
         _ => return json.clone(),
     };
-    Json { offset: json.offset, content }
+    Json {
+        offset: json.offset,
+        content,
+    }
 }

@@ -57,14 +57,21 @@ enum Source {
 
 impl Resolver {
     pub(crate) fn new(reader: &Tree, writer: Arc<Tree>) -> Result<Self> {
-        let mut planner =
-            Planner { reader, writer: &writer, pairs: Vec::new(), known: HashMap::new(), size: 0 };
+        let mut planner = Planner {
+            reader,
+            writer: &writer,
+            pairs: Vec::new(),
+            known: HashMap::new(),
+            size: 0,
+        };
         planner.step_for(reader.root, writer.root);
         let mut steps = Vec::new();
         while let Some(&(reader, writer)) = planner.pairs.get(steps.len()) {
             steps.push(planner.plan(reader, writer));
             if planner.size + steps.len() > MAX_PLAN_SIZE {
-                return Err(Error::schema("it is too large to be resolved against the reader's schema"));
+                return Err(Error::schema(
+                    "it is too large to be resolved against the reader's schema",
+                ));
             }
         }
         Ok(Self { writer, steps })
@@ -77,10 +84,21 @@ impl Resolver {
 
     pub(crate) fn translate(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<()> {
         let bare = self.writer.is_bare_bytes().then(|| with_length(payload));
-        self.run(0, &mut Input::new(bare.as_deref().unwrap_or(payload), 0), out, 0)
+        self.run(
+            0,
+            &mut Input::new(bare.as_deref().unwrap_or(payload), 0),
+            out,
+            0,
+        )
     }
 
-    fn run(&self, step: usize, input: &mut Input<'_>, out: &mut Vec<u8>, depth: usize) -> Result<()> {
+    fn run(
+        &self,
+        step: usize,
+        input: &mut Input<'_>,
+        out: &mut Vec<u8>,
+        depth: usize,
+    ) -> Result<()> {
         input.count(1)?;
         match &self.steps[step] {
             _ if depth == MAX_VALUE_DEPTH => Err(too_deep()),
@@ -95,7 +113,10 @@ impl Resolver {
         }
     }
 
-    #[expect(clippy::cast_precision_loss, reason = "the specification promotes integers so")]
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "the specification promotes integers so"
+    )]
     fn scalar(&self, step: &Step, input: &mut Input<'_>, out: &mut Vec<u8>) -> Result<()> {
         match step {
             Step::Copy(id) => {
@@ -107,9 +128,16 @@ impl Resolver {
             Step::Rescale(rescaling) => rescaling.translate(input, out)?,
             Step::IntegerToFloat => out.extend((input.long()? as f32).to_le_bytes()),
             Step::IntegerToDouble => out.extend((input.long()? as f64).to_le_bytes()),
-            Step::FloatToDouble => out.extend(f64::from(f32::from_le_bytes(input.array()?)).to_le_bytes()),
+            Step::FloatToDouble => {
+                out.extend(f64::from(f32::from_le_bytes(input.array()?)).to_le_bytes())
+            }
             Step::Enum(symbols) => {
-                count(out, symbols[input.index(symbols.len())?].clone().map_err(Error::Data)?);
+                count(
+                    out,
+                    symbols[input.index(symbols.len())?]
+                        .clone()
+                        .map_err(Error::Data)?,
+                );
             }
             Step::Fail(reason) => return Err(Error::data(reason)),
             _ => unreachable!("the other steps have parts"),
@@ -164,7 +192,9 @@ impl Resolver {
         for source in wanted {
             match source {
                 Source::Writer(index) => out.extend_from_within(bounds[*index]..bounds[index + 1]),
-                Source::Default(bytes) => input.count(1 + bytes.len() / 16).map(|()| out.extend(bytes))?,
+                Source::Default(bytes) => input
+                    .count(1 + bytes.len() / 16)
+                    .map(|()| out.extend(bytes))?,
             }
         }
         out.drain(in_writers_order);
@@ -182,10 +212,12 @@ impl Resolver {
             Kind::Double => input.take(8).map(drop),
             Kind::Fixed(size) => input.take(*size).map(drop),
             Kind::Bytes | Kind::String => input.prefixed().map(drop),
-            Kind::Union(branches) => self.skip(branches[input.index(branches.len())?], input, depth + 1),
-            Kind::Record { fields, .. } => {
-                fields.iter().try_for_each(|it| self.skip(it.type_, input, depth + 1))
+            Kind::Union(branches) => {
+                self.skip(branches[input.index(branches.len())?], input, depth + 1)
             }
+            Kind::Record { fields, .. } => fields
+                .iter()
+                .try_for_each(|it| self.skip(it.type_, input, depth + 1)),
             kind @ (Kind::Array(inner) | Kind::Map(inner)) => {
                 let mut left = 0;
                 while input.has_item(&mut left)? {
@@ -227,13 +259,20 @@ impl Planner<'_> {
                 "the record has a value of the type {written}, which cannot be read as {wanted}"
             ))
         };
-        let same_value = || Rescaling::between(wanted, written).map_or(Step::Copy(writer), Step::Rescale);
+        let same_value =
+            || Rescaling::between(wanted, written).map_or(Step::Copy(writer), Step::Rescale);
         match (&wanted.kind, &written.kind) {
-            (_, Kind::Union(branches)) => {
-                Step::FromUnion(branches.iter().map(|it| self.step_for(reader, *it)).collect())
-            }
+            (_, Kind::Union(branches)) => Step::FromUnion(
+                branches
+                    .iter()
+                    .map(|it| self.step_for(reader, *it))
+                    .collect(),
+            ),
             (Kind::Union(branches), _) => match self.branch(branches, writer) {
-                Some(branch) => Step::IntoUnion { branch, step: self.step_for(branches[branch], writer) },
+                Some(branch) => Step::IntoUnion {
+                    branch,
+                    step: self.step_for(branches[branch], writer),
+                },
                 None => mismatch(),
             },
             (Kind::Array(reader), Kind::Array(writer)) | (Kind::Map(reader), Kind::Map(writer)) => {
@@ -242,28 +281,35 @@ impl Planner<'_> {
                     has_keys: matches!(wanted.kind, Kind::Map(_)),
                 }
             }
-            (Kind::Record { fields, .. }, Kind::Record { fields: known, .. }) => {
-                self.record(fields, known).unwrap_or_else(|error| Step::Fail(error.to_string()))
-            }
+            (Kind::Record { fields, .. }, Kind::Record { fields: known, .. }) => self
+                .record(fields, known)
+                .unwrap_or_else(|error| Step::Fail(error.to_string())),
             (Kind::Enum { symbols, default }, Kind::Enum { symbols: known, .. })
                 if wanted.reads_name_of(written) =>
             {
                 self.size += symbols.len() + known.len();
-                let indexes: HashMap<&str, usize> = symbols.iter().map(|symbol| &**symbol).zip(0..).collect();
+                let indexes: HashMap<&str, usize> =
+                    symbols.iter().map(|symbol| &**symbol).zip(0..).collect();
                 let index = |symbol: &str| {
                     let index = indexes.get(symbol).copied().or(*default);
-                    index.ok_or_else(|| format!("the enum {} has no symbol {symbol}", wanted.full_name()))
+                    index.ok_or_else(|| {
+                        format!("the enum {} has no symbol {symbol}", wanted.full_name())
+                    })
                 };
                 Step::Enum(known.iter().map(|symbol| index(symbol)).collect())
             }
-            (Kind::Fixed(size), Kind::Fixed(known)) if size == known && wanted.reads_name_of(written) => {
+            (Kind::Fixed(size), Kind::Fixed(known))
+                if size == known && wanted.reads_name_of(written) =>
+            {
                 same_value()
             }
             (Kind::Fixed(_) | Kind::Enum { .. }, _) => mismatch(),
             (Kind::Float, Kind::Int | Kind::Long) => Step::IntegerToFloat,
             (Kind::Double, Kind::Int | Kind::Long) => Step::IntegerToDouble,
             (Kind::Double, Kind::Float) => Step::FloatToDouble,
-            (kind, known) if kind.keyword() == known.keyword() || kind.promotes(known) => same_value(),
+            (kind, known) if kind.keyword() == known.keyword() || kind.promotes(known) => {
+                same_value()
+            }
             _ => mismatch(),
         }
     }
@@ -271,7 +317,10 @@ impl Planner<'_> {
     /// Chooses the branch with the writer's full name, else one with a name that matches, else one that promotes it.
     fn branch(&mut self, branches: &[NodeId], writer: NodeId) -> Option<usize> {
         self.size += branches.len() / 8;
-        let (nodes, written) = (|| branches.iter().map(|branch| &self.reader[*branch]), &self.writer[writer]);
+        let (nodes, written) = (
+            || branches.iter().map(|branch| &self.reader[*branch]),
+            &self.writer[writer],
+        );
         let is_alike = |kind: &Kind| kind.keyword() == written.kind.keyword();
         (nodes().position(|it| is_alike(&it.kind) && it.full_name() == written.full_name()))
             .or_else(|| nodes().position(|it| is_alike(&it.kind) && it.reads_name_of(written)))
@@ -280,13 +329,19 @@ impl Planner<'_> {
 
     fn record(&mut self, wanted: &[Field], written: &[Field]) -> Result<Step> {
         self.size += wanted.len() + written.len();
-        let indexes: HashMap<&str, usize> = written.iter().map(|field| &*field.name).zip(0..).collect();
+        let indexes: HashMap<&str, usize> =
+            written.iter().map(|field| &*field.name).zip(0..).collect();
         let mut steps: Vec<_> = written.iter().map(|field| (field.type_, None)).collect();
         let mut sources = Vec::with_capacity(wanted.len());
         for field in wanted {
-            let mut names = std::iter::once(&*field.name).chain(field.aliases.iter().map(String::as_str));
-            let index =
-                names.find_map(|name| indexes.get(name).copied().filter(|index| steps[*index].1.is_none()));
+            let mut names =
+                std::iter::once(&*field.name).chain(field.aliases.iter().map(String::as_str));
+            let index = names.find_map(|name| {
+                indexes
+                    .get(name)
+                    .copied()
+                    .filter(|index| steps[*index].1.is_none())
+            });
             sources.push(match (index, &field.default) {
                 (Some(index), _) => {
                     steps[index].1 = Some(self.step_for(field.type_, written[index].type_));

@@ -12,38 +12,76 @@ fn record(fields: &str) -> String {
 }
 
 fn refusal(text: &str) -> String {
-    ParsedSchema::parse(Format::Avro, text, &[]).and_then(|schema| schema.validate()).unwrap_err().to_string()
+    ParsedSchema::parse(Format::Avro, text, &[])
+        .and_then(|schema| schema.validate())
+        .unwrap_err()
+        .to_string()
 }
 
 #[test]
 fn errors_have_a_line_and_a_column() {
     for (text, expected) in [
-        ("{\n  \"type\": \"record\",\n  \"name\": }", "line 3, column 11: expected a value"),
+        (
+            "{\n  \"type\": \"record\",\n  \"name\": }",
+            "line 3, column 11: expected a value",
+        ),
         ("\u{feff}[\"é\", 3]", "line 1, column 7: 3 is not a type"),
-        ("// first\r\n/* é */ \"Missing\"", "line 2, column 9: the type Missing is not defined"),
+        (
+            "// first\r\n/* é */ \"Missing\"",
+            "line 2, column 9: the type Missing is not defined",
+        ),
         ("\"int\" \"int\"", "line 1, column 7: expected the end"),
         (r#"["int",["long"]]"#, "line 1, column 8: a union cannot be"),
-        (r#"{"type":"fixed","name":"F","size":-1}"#, "line 1, column 35: `size` is -1"),
-        (&record(r#"{"name":"a","type":"int"},{"name":"a","type":"int"}"#), "two fields have the name `a`"),
+        (
+            r#"{"type":"fixed","name":"F","size":-1}"#,
+            "line 1, column 35: `size` is -1",
+        ),
+        (
+            &record(r#"{"name":"a","type":"int"},{"name":"a","type":"int"}"#),
+            "two fields have the name `a`",
+        ),
         ("", "line 1, column 1"),
     ] {
-        assert!(refusal(text).contains(expected), "{text}: {}", refusal(text));
+        assert!(
+            refusal(text).contains(expected),
+            "{text}: {}",
+            refusal(text)
+        );
     }
 }
 
 #[test]
 fn stored_schemas_may_have_what_new_ones_may_not() {
     for (text, expected) in [
-        (&*record(r#"{"name":"a","type":"string","default":null}"#), "the default null of the field `a`"),
-        (&record(r#"{"name":"a","type":"R","default":{}}"#), "the default {} of the field `a`"),
-        (&record(r#"{"name":"unit price","type":"int"}"#), "`unit price` is not a valid name"),
-        (r#"{"type":"enum","name":"my-shop.E","symbols":[]}"#, "`my-shop` is not a valid name"),
-        (r#"{"type":"enum","name":"E","symbols":["A"],"default":"B"}"#, "is not a symbol of E"),
+        (
+            &*record(r#"{"name":"a","type":"string","default":null}"#),
+            "the default null of the field `a`",
+        ),
+        (
+            &record(r#"{"name":"a","type":"R","default":{}}"#),
+            "the default {} of the field `a`",
+        ),
+        (
+            &record(r#"{"name":"unit price","type":"int"}"#),
+            "`unit price` is not a valid name",
+        ),
+        (
+            r#"{"type":"enum","name":"my-shop.E","symbols":[]}"#,
+            "`my-shop` is not a valid name",
+        ),
+        (
+            r#"{"type":"enum","name":"E","symbols":["A"],"default":"B"}"#,
+            "is not a symbol of E",
+        ),
         (r#"["int","int"]"#, "two branches of the type int"),
         ("string", "with the quotes"),
     ] {
         parse(text);
-        assert!(refusal(text).contains(expected), "{text}: {}", refusal(text));
+        assert!(
+            refusal(text).contains(expected),
+            "{text}: {}",
+            refusal(text)
+        );
     }
     parse(&record(
         r#"{"name":"a","type":["string","null"],"default":null},{"name":"b","type":"float","default":"NaN"}"#,
@@ -55,8 +93,9 @@ fn stored_schemas_may_have_what_new_ones_may_not() {
 #[test]
 fn huge_and_deep_schemas_are_refused() {
     assert!(refusal(&record(&" ".repeat(10_000_000))).contains("the maximum is 4194304"));
-    let nested =
-        |open: &str, close: &str, levels| format!("{}\"int\"{}", open.repeat(levels), close.repeat(levels));
+    let nested = |open: &str, close: &str, levels| {
+        format!("{}\"int\"{}", open.repeat(levels), close.repeat(levels))
+    };
     for levels in [300, 10_000] {
         assert!(refusal(&nested(r#"{"type":"array","items":"#, "}", levels)).contains("levels"));
     }
@@ -67,12 +106,26 @@ fn huge_and_deep_schemas_are_refused() {
             (n + 1) % 5_000
         )
     };
-    assert!(refusal(&format!("[{}]", (0..5_000).map(link).collect::<Vec<_>>().join(","))).contains("levels"));
+    assert!(
+        refusal(&format!(
+            "[{}]",
+            (0..5_000).map(link).collect::<Vec<_>>().join(",")
+        ))
+        .contains("levels")
+    );
 
-    let open =
-        |n: usize| format!(r#"{{"type":"record","name":"T{n}","fields":[{{"name":"f","type":["null","#);
-    let deep = parse(&format!("{}\"int\"{}", (0..120).map(open).collect::<String>(), "]}]}".repeat(120)));
-    assert_eq!(parse(&deep.normalized_text()).incompatibilities(&deep, Policy::Strict), []);
+    let open = |n: usize| {
+        format!(r#"{{"type":"record","name":"T{n}","fields":[{{"name":"f","type":["null","#)
+    };
+    let deep = parse(&format!(
+        "{}\"int\"{}",
+        (0..120).map(open).collect::<String>(),
+        "]}]}".repeat(120)
+    ));
+    assert_eq!(
+        parse(&deep.normalized_text()).incompatibilities(&deep, Policy::Strict),
+        []
+    );
 }
 
 #[test]
@@ -93,18 +146,32 @@ fn normalising_sorts_properties_and_types_defaults() {
 fn referenced_types_are_named_or_written_out() {
     let fixed = r#"{"type":"fixed","name":"F","namespace":"n","size":1}"#;
     let parse = |text: &str| {
-        let reference = ResolvedReference { name: "n.F".into(), text: text.into() };
+        let reference = ResolvedReference {
+            name: "n.F".into(),
+            text: text.into(),
+        };
         ParsedSchema::parse(Format::Avro, r#"["null", "n.F"]"#, &[reference])
     };
     assert_eq!(parse(fixed).unwrap().canonical_text(), r#"["null","n.F"]"#);
-    assert_eq!(parse(fixed).unwrap().resolved_text().unwrap(), format!(r#"["null",{fixed}]"#));
-    assert!(parse("{").unwrap_err().to_string().starts_with("in the reference `n.F`: line 1, column 2"));
+    assert_eq!(
+        parse(fixed).unwrap().resolved_text().unwrap(),
+        format!(r#"["null",{fixed}]"#)
+    );
+    assert!(
+        parse("{")
+            .unwrap_err()
+            .to_string()
+            .starts_with("in the reference `n.F`: line 1, column 2")
+    );
 }
 
 #[test]
 fn incompatibilities_name_the_field_the_reason_and_the_way_out() {
     let home = |fields: &str| {
-        record(&format!(r#"{{"name":"home","type":["null",{}]}}"#, record(fields).replace('R', "A")))
+        record(&format!(
+            r#"{{"name":"home","type":["null",{}]}}"#,
+            record(fields).replace('R', "A")
+        ))
     };
     let typed = |type_: &str| record(&format!(r#"{{"name":"a","type":{type_}}}"#));
     for (reader, writer, expected) in [
@@ -118,14 +185,26 @@ fn incompatibilities_name_the_field_the_reason_and_the_way_out() {
             typed(r#""long""#),
             "the field `a` can be long in the writer, which the reader's int cannot read; keep",
         ),
-        (typed(r#""int""#), typed(r#"["int","null"]"#), "keep \"null\" in the reader's type"),
-        (typed(r#"["int","null"]"#), typed(r#""string""#), "only [int, null] in the reader; keep string"),
+        (
+            typed(r#""int""#),
+            typed(r#"["int","null"]"#),
+            "keep \"null\" in the reader's type",
+        ),
+        (
+            typed(r#"["int","null"]"#),
+            typed(r#""string""#),
+            "only [int, null] in the reader; keep string",
+        ),
         (
             typed(r#"{"type":"enum","name":"E","symbols":["A"]}"#),
             typed(r#"{"type":"enum","name":"E","symbols":["A","B"]}"#),
             "can be B in the writer, which the reader's enum E lacks",
         ),
-        (record("").replace('R', "S"), record(""), "add \"R\" to the `aliases` of S"),
+        (
+            record("").replace('R', "S"),
+            record(""),
+            "add \"R\" to the `aliases` of S",
+        ),
         (
             record(r#"{"name":"a","type":"int","aliases":["b"]}"#),
             record(r#"{"name":"a","type":"int"},{"name":"b","type":"int"}"#),
@@ -133,7 +212,10 @@ fn incompatibilities_name_the_field_the_reason_and_the_way_out() {
         ),
     ] {
         let found = parse(&reader).incompatibilities(&parse(&writer), Policy::Strict);
-        assert!(matches!(&found[..], [only] if only.to_string().contains(expected)), "{found:#?}");
+        assert!(
+            matches!(&found[..], [only] if only.to_string().contains(expected)),
+            "{found:#?}"
+        );
     }
 }
 
@@ -146,7 +228,10 @@ fn json_is_validated_and_completed() {
     ));
     let round_trip = |json: &str| {
         let (mut bytes, mut text) = (Vec::new(), String::new());
-        match schema.from_json(json, None, &mut bytes).and_then(|()| schema.to_json(&bytes, &mut text)) {
+        match schema
+            .from_json(json, None, &mut bytes)
+            .and_then(|()| schema.to_json(&bytes, &mut text))
+        {
             Ok(()) => text,
             Err(error) => format!("{error}{bytes:?}"),
         }
@@ -160,8 +245,14 @@ fn json_is_validated_and_completed() {
             r#"{"id":1,"note":{"string":"x"},"price":1.5,"any":2}"#,
             r#"{"id":1,"note":"x","n":3,"price":1.50,"any":{"int":2}}"#,
         ),
-        (r#"{"id":1,"note":7}"#, "field `note`: 7 is not a value of the type string[]"),
-        (r#"{"id":1,"price":123.45}"#, "field `price`: 123.45 is not a value of the type decimal(4, 2)[]"),
+        (
+            r#"{"id":1,"note":7}"#,
+            "field `note`: 7 is not a value of the type string[]",
+        ),
+        (
+            r#"{"id":1,"price":123.45}"#,
+            "field `price`: 123.45 is not a value of the type decimal(4, 2)[]",
+        ),
         (
             r#"{"id":1,"any":{"R":{"id":1.5}}}"#,
             "field `any`: field `id`: 1.5 is not a value of the type long[]",
@@ -184,9 +275,21 @@ fn damaged_records_are_errors() {
         (r#""int""#, &[2, 2], "1 more bytes"),
     ] {
         let mut text = String::from("before");
-        let error = parse(schema).to_json(bytes, &mut text).unwrap_err().to_string();
-        assert!(error.contains(expected) && text == "before", "{schema}: {error}");
+        let error = parse(schema)
+            .to_json(bytes, &mut text)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains(expected) && text == "before",
+            "{schema}: {error}"
+        );
     }
     let deep = format!("{}null{}", r#"{"next":"#.repeat(490), "}".repeat(490));
-    assert!(parse(&list).from_json(&deep, None, &mut Vec::new()).unwrap_err().to_string().contains("levels"));
+    assert!(
+        parse(&list)
+            .from_json(&deep, None, &mut Vec::new())
+            .unwrap_err()
+            .to_string()
+            .contains("levels")
+    );
 }

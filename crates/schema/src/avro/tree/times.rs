@@ -14,34 +14,51 @@ pub(super) struct TimeType {
 
 impl TimeType {
     pub(super) fn of(node: &Node) -> Option<Self> {
-        let name = node.properties.text("logicalType").or_else(|| node.properties.text("connect.name"))?;
+        let name = node
+            .properties
+            .text("logicalType")
+            .or_else(|| node.properties.text("connect.name"))?;
         let time = |unit_nanos| (unit_nanos, "1970-01-01T", "Z");
-        let (unit_nanos, prefix, suffix) = match (&node.kind, name.trim_start_matches("io.debezium.")) {
-            (Kind::Int, "date" | "time.Date") => (86_400 * SECOND, "", "T00:00:00Z"),
-            (Kind::Int, "time-millis" | "time.Time") => time(1_000_000),
-            (Kind::Long, "time-micros" | "time.MicroTime") => time(1_000),
-            (Kind::Long, "timestamp-millis") => (1_000_000, "", ""),
-            (Kind::Long, "timestamp-micros") => (1_000, "", ""),
-            (Kind::Long, "timestamp-nanos") => (1, "", ""),
-            (Kind::Long, "local-timestamp-millis" | "time.Timestamp") => (1_000_000, "", "Z"),
-            (Kind::Long, "local-timestamp-micros" | "time.MicroTimestamp") => (1_000, "", "Z"),
-            (Kind::Long, "local-timestamp-nanos" | "time.NanoTimestamp") => (1, "", "Z"),
-            _ => return None,
-        };
-        Some(Self { unit_nanos, prefix, suffix })
+        let (unit_nanos, prefix, suffix) =
+            match (&node.kind, name.trim_start_matches("io.debezium.")) {
+                (Kind::Int, "date" | "time.Date") => (86_400 * SECOND, "", "T00:00:00Z"),
+                (Kind::Int, "time-millis" | "time.Time") => time(1_000_000),
+                (Kind::Long, "time-micros" | "time.MicroTime") => time(1_000),
+                (Kind::Long, "timestamp-millis") => (1_000_000, "", ""),
+                (Kind::Long, "timestamp-micros") => (1_000, "", ""),
+                (Kind::Long, "timestamp-nanos") => (1, "", ""),
+                (Kind::Long, "local-timestamp-millis" | "time.Timestamp") => (1_000_000, "", "Z"),
+                (Kind::Long, "local-timestamp-micros" | "time.MicroTimestamp") => (1_000, "", "Z"),
+                (Kind::Long, "local-timestamp-nanos" | "time.NanoTimestamp") => (1, "", "Z"),
+                _ => return None,
+            };
+        Some(Self {
+            unit_nanos,
+            prefix,
+            suffix,
+        })
     }
 
     pub(super) fn print(&self, number: i64) -> Option<String> {
         let nanos = i128::from(number) * self.unit_nanos;
-        let text =
-            timestamp_text(nanos.div_euclid(SECOND).try_into().ok()?, nanos.rem_euclid(SECOND) as i64)?;
-        Some(text.strip_prefix(self.prefix)?.strip_suffix(self.suffix)?.to_owned())
+        let text = timestamp_text(
+            nanos.div_euclid(SECOND).try_into().ok()?,
+            nanos.rem_euclid(SECOND) as i64,
+        )?;
+        Some(
+            text.strip_prefix(self.prefix)?
+                .strip_suffix(self.suffix)?
+                .to_owned(),
+        )
     }
 
     pub(super) fn parse(&self, text: &str) -> Option<i64> {
         let (seconds, nanos) = timestamp(&[self.prefix, text, self.suffix].concat())?;
         let nanos = i128::from(seconds) * SECOND + i128::from(nanos);
-        (nanos / self.unit_nanos).try_into().ok().filter(|_| nanos % self.unit_nanos == 0)
+        (nanos / self.unit_nanos)
+            .try_into()
+            .ok()
+            .filter(|_| nanos % self.unit_nanos == 0)
     }
 }
 
@@ -56,11 +73,24 @@ mod tests {
             ("int", "date", "2147483647", "2147483647"),
             ("int", "time-millis", "3600001", r#""01:00:00.001""#),
             ("long", "time-micros", "-1", "-1"),
-            ("long", "timestamp-millis", "-1", r#""1969-12-31T23:59:59.999Z""#),
-            ("long", "local-timestamp-micros", "1700000000000001", r#""2023-11-14T22:13:20.000001""#),
+            (
+                "long",
+                "timestamp-millis",
+                "-1",
+                r#""1969-12-31T23:59:59.999Z""#,
+            ),
+            (
+                "long",
+                "local-timestamp-micros",
+                "1700000000000001",
+                r#""2023-11-14T22:13:20.000001""#,
+            ),
         ] {
-            let tree =
-                Tree::parse(&format!(r#"["null",{{"type":"{kind}","logicalType":"{name}"}}]"#), &[]).unwrap();
+            let tree = Tree::parse(
+                &format!(r#"["null",{{"type":"{kind}","logicalType":"{name}"}}]"#),
+                &[],
+            )
+            .unwrap();
             let (mut bytes, mut again, mut text) = (Vec::new(), Vec::new(), String::new());
             tree.encode_json(number, &mut bytes).unwrap();
             tree.to_json_with_dates(&bytes, &mut text).unwrap();

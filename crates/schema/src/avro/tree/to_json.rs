@@ -30,11 +30,19 @@ impl Tree {
         let bare = self.is_bare_bytes().then(|| with_length(payload));
         let mut input = Input::new(bare.as_deref().unwrap_or(payload), 0);
         let out = Writer::new(out, &Dialect::STANDARD);
-        Printer { tree: self, input: &mut input, bytes_as: BytesAs::Latin1, shows_dates, out }
-            .value(self.root, 0)?;
+        Printer {
+            tree: self,
+            input: &mut input,
+            bytes_as: BytesAs::Latin1,
+            shows_dates,
+            out,
+        }
+        .value(self.root, 0)?;
         match input.left() {
             0 => Ok(()),
-            left => Err(Error::data(format!("the record has {left} more bytes than its schema describes"))),
+            left => Err(Error::data(format!(
+                "the record has {left} more bytes than its schema describes"
+            ))),
         }
     }
 
@@ -46,7 +54,14 @@ impl Tree {
         out: &mut String,
     ) -> Result<()> {
         let out = Writer::new(out, &Dialect::STANDARD);
-        Printer { tree: self, input, bytes_as, shows_dates: false, out }.value(id, 0)
+        Printer {
+            tree: self,
+            input,
+            bytes_as,
+            shows_dates: false,
+            out,
+        }
+        .value(id, 0)
     }
 }
 
@@ -115,20 +130,32 @@ impl Printer<'_, '_> {
     fn scalar(&mut self, node: &Node) -> Result<()> {
         match &node.kind {
             Kind::Boolean => self.out.scalar(&self.input.boolean()?.into()),
-            Kind::Int if self.shows_dates => self.input.int().map(|it| self.time(node, it.into()))?,
+            Kind::Int if self.shows_dates => {
+                self.input.int().map(|it| self.time(node, it.into()))?
+            }
             Kind::Long if self.shows_dates => self.input.long().map(|it| self.time(node, it))?,
             Kind::Int => self.out.scalar(&self.input.int()?.into()),
             Kind::Long => self.out.scalar(&self.input.long()?.into()),
-            Kind::Float => self.out.scalar(&f32::from_le_bytes(self.input.array()?).into()),
-            Kind::Double => self.out.scalar(&f64::from_le_bytes(self.input.array()?).into()),
+            Kind::Float => self
+                .out
+                .scalar(&f32::from_le_bytes(self.input.array()?).into()),
+            Kind::Double => self
+                .out
+                .scalar(&f64::from_le_bytes(self.input.array()?).into()),
             Kind::String => self.out.string(self.input.text()?),
             Kind::Enum { symbols, .. } => {
                 let symbol = &symbols[self.input.index(symbols.len())?];
                 self.input.count(symbol.len() / NAME_BYTES_PER_VALUE)?;
                 self.out.string(symbol);
             }
-            Kind::Bytes => self.input.prefixed().and_then(|bytes| self.bytes(node, bytes))?,
-            Kind::Fixed(size) => self.input.take(*size).and_then(|bytes| self.bytes(node, bytes))?,
+            Kind::Bytes => self
+                .input
+                .prefixed()
+                .and_then(|bytes| self.bytes(node, bytes))?,
+            Kind::Fixed(size) => self
+                .input
+                .take(*size)
+                .and_then(|bytes| self.bytes(node, bytes))?,
             _ => self.out.raw("null"),
         }
         Ok(())
@@ -144,12 +171,17 @@ impl Printer<'_, '_> {
     fn bytes(&mut self, node: &Node, bytes: &[u8]) -> Result<()> {
         match (node.decimal(), self.bytes_as) {
             (Some(_), _) if bytes.len() > MAX_DECIMAL_BYTES => {
-                return Err(Error::data(format!("a decimal has more than {MAX_DECIMAL_BYTES} bytes")));
+                return Err(Error::data(format!(
+                    "a decimal has more than {MAX_DECIMAL_BYTES} bytes"
+                )));
             }
-            (Some((_, scale)), _) => self.out.scalar(&Decimal::from_signed_bytes(bytes, scale).into()),
+            (Some((_, scale)), _) => self
+                .out
+                .scalar(&Decimal::from_signed_bytes(bytes, scale).into()),
             (None, BytesAs::Base64) => self.out.base64(bytes),
             (None, BytesAs::Latin1) => {
-                self.out.string(&bytes.iter().copied().map(char::from).collect::<String>());
+                self.out
+                    .string(&bytes.iter().copied().map(char::from).collect::<String>());
             }
         }
         Ok(())

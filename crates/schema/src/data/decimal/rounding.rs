@@ -33,7 +33,11 @@ impl Decimal {
             Ordering::Less => {
                 // Beyond all digits, only the sign matters.
                 let digits = i64::try_from(self.precision()).ok()?;
-                quotient(&self.unscaled(), &power_of_ten((-shift).min(digits + 1))?, rounding)
+                quotient(
+                    &self.unscaled(),
+                    &power_of_ten((-shift).min(digits + 1))?,
+                    rounding,
+                )
             }
         };
         Some(Self::from_bigint(unscaled, scale))
@@ -46,7 +50,11 @@ impl Decimal {
             return None;
         }
         let shift = i64::from(scale) + i64::from(divisor.scale) - i64::from(self.scale);
-        let (dividend, divisor, factor) = (self.unscaled(), divisor.unscaled(), power_of_ten(shift.abs())?);
+        let (dividend, divisor, factor) = (
+            self.unscaled(),
+            divisor.unscaled(),
+            power_of_ten(shift.abs())?,
+        );
         let unscaled = if shift >= 0 {
             quotient(&(dividend.as_ref() * factor), &divisor, rounding)
         } else {
@@ -62,7 +70,9 @@ impl Decimal {
 }
 
 fn power_of_ten(exponent: i64) -> Option<BigInt> {
-    let exponent = u32::try_from(exponent).ok().filter(|exponent| *exponent <= MAX_EXPONENT)?;
+    let exponent = u32::try_from(exponent)
+        .ok()
+        .filter(|exponent| *exponent <= MAX_EXPONENT)?;
     Some(BigInt::from(10).pow(exponent))
 }
 
@@ -110,10 +120,17 @@ mod tests {
             ("-9E-2000000000", 0, ["0", "0", "0", "-1", "0"]),
         ] {
             let round = |mode| decimal(number).round(scale, mode).unwrap().to_string();
-            assert_eq!([HalfUp, HalfCeiling, Down, Floor, Ceiling].map(round), expected, "{number}");
+            assert_eq!(
+                [HalfUp, HalfCeiling, Down, Floor, Ceiling].map(round),
+                expected,
+                "{number}"
+            );
         }
         let large = decimal(&format!("{}.5", "9".repeat(50)));
-        assert_eq!(large.round(0, HalfUp), Some(decimal(&format!("1{}", "0".repeat(50)))));
+        assert_eq!(
+            large.round(0, HalfUp),
+            Some(decimal(&format!("1{}", "0".repeat(50))))
+        );
         assert_eq!(decimal("1").round(10_001, Down), None);
     }
 

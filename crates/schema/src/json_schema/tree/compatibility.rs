@@ -79,10 +79,15 @@ impl Changes {
         path: &str,
         values: &dyn Fn() -> Option<(String, String)>,
     ) {
-        let breaks = verdict == Breaking || (verdict == Verdict::Tolerated && self.policy == Policy::Strict);
+        let breaks =
+            verdict == Breaking || (verdict == Verdict::Tolerated && self.policy == Policy::Strict);
         self.breaks |= breaks;
         if (breaks || self.lists_all) && self.list.len() < MAX_DIFFERENCES {
-            self.list.push(Change { kind, path: path.to_owned(), values: values() });
+            self.list.push(Change {
+                kind,
+                path: path.to_owned(),
+                values: values(),
+            });
         }
     }
 
@@ -90,8 +95,15 @@ impl Changes {
     pub(super) fn include(&mut self, inner: &Self, path: &str) {
         self.breaks |= inner.breaks;
         for change in inner.list.iter().take(MAX_DIFFERENCES - self.list.len()) {
-            let separator = if path.is_empty() || change.path.is_empty() { "" } else { "/" };
-            self.list.push(Change { path: format!("{path}{separator}{}", change.path), ..change.clone() });
+            let separator = if path.is_empty() || change.path.is_empty() {
+                ""
+            } else {
+                "/"
+            };
+            self.list.push(Change {
+                path: format!("{path}{separator}{}", change.path),
+                ..change.clone()
+            });
         }
     }
 
@@ -109,12 +121,17 @@ impl Changes {
             (None, Some(_)) => (false, added),
             (Some(_), None) => (true, removed),
             (Some(writer), Some(reader)) if writer.compare(reader).is_lt() => (is_upper, increased),
-            (Some(writer), Some(reader)) if writer.compare(reader).is_gt() => (!is_upper, decreased),
+            (Some(writer), Some(reader)) if writer.compare(reader).is_gt() => {
+                (!is_upper, decreased)
+            }
             _ => return,
         };
-        self.add_with(if is_looser { Compatible } else { Breaking }, kind, keyword, &|| {
-            Some(shown(writer, reader))
-        });
+        self.add_with(
+            if is_looser { Compatible } else { Breaking },
+            kind,
+            keyword,
+            &|| Some(shown(writer, reader)),
+        );
     }
 
     pub(super) fn count(
@@ -124,14 +141,31 @@ impl Changes {
         writer: Option<i64>,
         reader: Option<i64>,
     ) {
-        self.limit(keyword, kinds, writer.map(Decimal::from).as_ref(), reader.map(Decimal::from).as_ref());
+        self.limit(
+            keyword,
+            kinds,
+            writer.map(Decimal::from).as_ref(),
+            reader.map(Decimal::from).as_ref(),
+        );
     }
 
     fn strings(&mut self, writer: &Text, reader: &Text) {
-        self.count("maxLength", limit_kinds!("MAX_LENGTH"), writer.length.max, reader.length.max);
-        self.count("minLength", limit_kinds!("MIN_LENGTH"), writer.length.min, reader.length.min);
-        let (writer, reader) =
-            (writer.pattern.as_ref().map(|it| &it.text), reader.pattern.as_ref().map(|it| &it.text));
+        self.count(
+            "maxLength",
+            limit_kinds!("MAX_LENGTH"),
+            writer.length.max,
+            reader.length.max,
+        );
+        self.count(
+            "minLength",
+            limit_kinds!("MIN_LENGTH"),
+            writer.length.min,
+            reader.length.min,
+        );
+        let (writer, reader) = (
+            writer.pattern.as_ref().map(|it| &it.text),
+            reader.pattern.as_ref().map(|it| &it.text),
+        );
         let (verdict, kind) = match (writer, reader) {
             _ if writer == reader => return,
             (None, _) => (Breaking, "PATTERN_ADDED"),
@@ -143,8 +177,18 @@ impl Changes {
 
     fn numbers(&mut self, writer: &Number, reader: &Number) {
         for (keyword, kinds, writer, reader) in [
-            ("maximum", limit_kinds!("MAXIMUM"), &writer.maximum, &reader.maximum),
-            ("minimum", limit_kinds!("MINIMUM"), &writer.minimum, &reader.minimum),
+            (
+                "maximum",
+                limit_kinds!("MAXIMUM"),
+                &writer.maximum,
+                &reader.maximum,
+            ),
+            (
+                "minimum",
+                limit_kinds!("MINIMUM"),
+                &writer.minimum,
+                &reader.minimum,
+            ),
             (
                 "exclusiveMaximum",
                 limit_kinds!("EXCLUSIVE_MAXIMUM"),
@@ -175,7 +219,9 @@ impl Changes {
             _ => Some((Breaking, "MULTIPLE_OF_CHANGED")),
         };
         if let Some((verdict, kind)) = change {
-            self.add_with(verdict, kind, "multipleOf", &|| Some(shown(divisors.0, divisors.1)));
+            self.add_with(verdict, kind, "multipleOf", &|| {
+                Some(shown(divisors.0, divisors.1))
+            });
         }
         match (writer.is_integer, reader.is_integer) {
             (true, false) => self.add(Compatible, "TYPE_EXTENDED", ""),
@@ -189,24 +235,40 @@ impl Changes {
     }
 
     fn enums(&mut self, writer: &[Json], reader: &[Json]) {
-        let [written, read] = [writer, reader].map(|it| it.iter().map(Json::fingerprint).collect_set());
+        let [written, read] =
+            [writer, reader].map(|it| it.iter().map(Json::fingerprint).collect_set());
         let (verdict, kind) = match (written.is_subset(&read), read.is_subset(&written)) {
             (true, true) => return,
             (true, false) => (Compatible, "ENUM_ARRAY_EXTENDED"),
             (false, true) => (Breaking, "ENUM_ARRAY_NARROWED"),
             (false, false) => (Breaking, "ENUM_ARRAY_CHANGED"),
         };
-        let missing = || writer.iter().filter(|value| !read.contains(&value.fingerprint())).take(10);
+        let missing = || {
+            writer
+                .iter()
+                .filter(|value| !read.contains(&value.fingerprint()))
+                .take(10)
+        };
         self.add_with(verdict, kind, "enum", &|| {
-            Some((missing().map(Json::to_string).collect::<Vec<_>>().join(", "), String::new()))
+            Some((
+                missing()
+                    .map(Json::to_string)
+                    .collect::<Vec<_>>()
+                    .join(", "),
+                String::new(),
+            ))
         });
     }
 }
 
 fn shown(writer: Option<impl ToString>, reader: Option<impl ToString>) -> (String, String) {
-    let show =
-        |value: Option<String>| value.map_or_else(|| "absent".to_owned(), |value| format!("{value:.80}"));
-    (show(writer.map(|it| it.to_string())), show(reader.map(|it| it.to_string())))
+    let show = |value: Option<String>| {
+        value.map_or_else(|| "absent".to_owned(), |value| format!("{value:.80}"))
+    };
+    (
+        show(writer.map(|it| it.to_string())),
+        show(reader.map(|it| it.to_string())),
+    )
 }
 
 impl Tree {
@@ -218,7 +280,12 @@ impl Tree {
     }
 
     /// Returns `None` if the schemas are too complex.
-    pub(super) fn changes(&self, writer: &Self, policy: Policy, lists_all: bool) -> Option<Rc<Changes>> {
+    pub(super) fn changes(
+        &self,
+        writer: &Self,
+        policy: Policy,
+        lists_all: bool,
+    ) -> Option<Rc<Changes>> {
         let (results, breaking) = Default::default();
         let mut comparison = Comparison {
             writer,
@@ -235,8 +302,10 @@ impl Tree {
         loop {
             let changes = comparison.compare(writer.root, self.root)?;
             let known = comparison.breaking.len();
-            let breaking =
-                comparison.results.drain().filter_map(|(pair, it)| Some((pair, it.filter(|it| it.breaks)?)));
+            let breaking = comparison
+                .results
+                .drain()
+                .filter_map(|(pair, it)| Some((pair, it.filter(|it| it.breaks)?)));
             comparison.breaking.extend(breaking);
             if !std::mem::take(&mut comparison.has_assumed) || comparison.breaking.len() == known {
                 return Some(changes);
@@ -284,12 +353,22 @@ impl Comparison<'_> {
             }
             None => self.results.insert(pair, None),
         };
-        let mut changes = Changes { policy: self.policy, lists_all: self.lists_all, ..Changes::default() };
+        let mut changes = Changes {
+            policy: self.policy,
+            lists_all: self.lists_all,
+            ..Changes::default()
+        };
         self.depth += 1;
         self.schemas(writer, reader, &mut changes)?;
         self.depth -= 1;
         // What is kept counts too, which bounds the memory.
-        self.spend(4 + changes.list.iter().map(|change| 3 + change.path.len() / 32).sum::<usize>())?;
+        self.spend(
+            4 + changes
+                .list
+                .iter()
+                .map(|change| 3 + change.path.len() / 32)
+                .sum::<usize>(),
+        )?;
         let changes = Rc::new(changes);
         self.results.insert(pair, Some(Rc::clone(&changes)));
         Some(changes)
@@ -338,7 +417,9 @@ impl Comparison<'_> {
                 self.spend(writer.iter().chain(reader).map(Json::weight).sum())?;
                 changes.enums(writer, reader);
             }
-            (Kind::Const(writer), Kind::Const(reader)) if writer.fingerprint() != reader.fingerprint() => {
+            (Kind::Const(writer), Kind::Const(reader))
+                if writer.fingerprint() != reader.fingerprint() =>
+            {
                 changes.add_with(Breaking, "ENUM_ARRAY_CHANGED", "const", &|| {
                     Some(shown(Some(writer), Some(reader)))
                 });
@@ -350,7 +431,10 @@ impl Comparison<'_> {
 
     fn annotations(&self, writer: NodeId, reader: NodeId, changes: &mut Changes) {
         let value = |tree: &Tree, id: NodeId, keywords: &[&str]| {
-            keywords.iter().find_map(|keyword| tree[id].annotations.get(keyword)).map(Json::fingerprint)
+            keywords
+                .iter()
+                .find_map(|keyword| tree[id].annotations.get(keyword))
+                .map(Json::fingerprint)
         };
         for (keywords, kind) in [
             (&["$id", "id"][..], "ID_CHANGED"),
@@ -368,13 +452,21 @@ impl Comparison<'_> {
     fn other_kinds(&mut self, writer: NodeId, reader: NodeId, changes: &mut Changes) -> Option<()> {
         let (written, read) = (&self.writer[writer].kind, &self.reader[reader].kind);
         let (candidates, kind): (Vec<(NodeId, NodeId)>, _) = match (written, read) {
-            (_, Kind::Combination(sum)) if sum.parts.len() == 1 || sum.criterion != Criterion::All => {
-                (sum.parts.iter().map(|part| (writer, *part)).collect(), "SUM_TYPE_EXTENDED")
+            (_, Kind::Combination(sum))
+                if sum.parts.len() == 1 || sum.criterion != Criterion::All =>
+            {
+                (
+                    sum.parts.iter().map(|part| (writer, *part)).collect(),
+                    "SUM_TYPE_EXTENDED",
+                )
             }
             (Kind::Combination(product), _)
                 if product.parts.len() == 1 || product.criterion == Criterion::All =>
             {
-                (product.parts.iter().map(|part| (*part, reader)).collect(), "PRODUCT_TYPE_NARROWED")
+                (
+                    product.parts.iter().map(|part| (*part, reader)).collect(),
+                    "PRODUCT_TYPE_NARROWED",
+                )
             }
             _ => (Vec::new(), ""),
         };
@@ -389,7 +481,8 @@ impl Comparison<'_> {
             }
         }
         // Connect's decimals are bytes, whether they are written as numbers or as strings.
-        let is_bytes = |tree: &Tree, id: NodeId| tree[id].annotations.text("connect.type") == Some("bytes");
+        let is_bytes =
+            |tree: &Tree, id: NodeId| tree[id].annotations.text("connect.type") == Some("bytes");
         let are_bytes = is_bytes(self.writer, writer) && is_bytes(self.reader, reader);
         if !(matches!(written, Kind::Never) || matches!(read, Kind::Any) || are_bytes) {
             let values = || Some((describe(self.writer, writer), describe(self.reader, reader)));
@@ -399,13 +492,17 @@ impl Comparison<'_> {
     }
 
     fn negations(&mut self, writer: NodeId, reader: NodeId, changes: &mut Changes) -> Option<()> {
-        let swap =
-            |it: &mut Self| (it.writer, it.reader, it.is_swapped) = (it.reader, it.writer, !it.is_swapped);
+        let swap = |it: &mut Self| {
+            (it.writer, it.reader, it.is_swapped) = (it.reader, it.writer, !it.is_swapped)
+        };
         swap(self);
         let breaks = self.compare(reader, writer)?.breaks;
         swap(self);
-        let (verdict, kind) =
-            if breaks { (Breaking, "NOT_TYPE_EXTENDED") } else { (Compatible, "NOT_TYPE_NARROWED") };
+        let (verdict, kind) = if breaks {
+            (Breaking, "NOT_TYPE_EXTENDED")
+        } else {
+            (Compatible, "NOT_TYPE_NARROWED")
+        };
         changes.add(verdict, kind, "not");
         Some(())
     }
@@ -420,7 +517,8 @@ impl Comparison<'_> {
             return Some(());
         }
         let (written, read) = (&writer.distinct, &reader.distinct);
-        let mut fits = |left: usize, right: usize| Some(!self.compare(written[left], read[right])?.breaks);
+        let mut fits =
+            |left: usize, right: usize| Some(!self.compare(written[left], read[right])?.breaks);
         let partners = maximum_matching(written.len(), read.len(), &mut fits)?;
         self.pairs(writer, reader, &partners, changes)
     }
@@ -435,7 +533,11 @@ impl Comparison<'_> {
     ) -> Option<()> {
         let (written, read) = (&writer.distinct, &reader.distinct);
         let path = |index: usize| format!("{}/{index}", writer.criterion.keyword());
-        for (index, partner) in partners.iter().enumerate().filter_map(|(index, it)| Some((index, (*it)?))) {
+        for (index, partner) in partners
+            .iter()
+            .enumerate()
+            .filter_map(|(index, it)| Some((index, (*it)?)))
+        {
             self.nested(written[index], read[partner], &path(index), changes)?;
         }
         if partners.iter().flatten().count() == written.len().min(read.len()) {
@@ -443,10 +545,18 @@ impl Comparison<'_> {
         }
         // The first branches without a partner are most likely two versions of one.
         let taken: BTreeSet<usize> = partners.iter().flatten().copied().collect_set();
-        let (left, right) =
-            (partners.iter().position(Option::is_none)?, (0..read.len()).find(|it| !taken.contains(it))?);
+        let (left, right) = (
+            partners.iter().position(Option::is_none)?,
+            (0..read.len()).find(|it| !taken.contains(it))?,
+        );
         let cause = self.compare(written[left], read[right])?;
-        let cause = || cause.list.first().map(explain).map(|it| (it.description, it.advice));
+        let cause = || {
+            cause
+                .list
+                .first()
+                .map(explain)
+                .map(|it| (it.description, it.advice))
+        };
         changes.add_with(Breaking, "COMBINED_TYPE_SUBSCHEMAS_CHANGED", "", &cause);
         Some(())
     }
@@ -461,8 +571,12 @@ impl Changes {
                 || (is_single && (reads_single || reader.criterion == Criterion::One))
                 || (reads_single && writer.criterion == Criterion::All);
             if !is_extended {
-                let values =
-                    || Some(shown(Some(writer.criterion.keyword()), Some(reader.criterion.keyword())));
+                let values = || {
+                    Some(shown(
+                        Some(writer.criterion.keyword()),
+                        Some(reader.criterion.keyword()),
+                    ))
+                };
                 self.add_with(Breaking, "COMBINED_TYPE_CHANGED", "", &values);
                 return false;
             }
@@ -485,8 +599,18 @@ impl Changes {
 
 /// Names the kind of a schema for a message, and those of its first parts.
 fn describe(tree: &Tree, id: NodeId) -> String {
-    let Kind::Combination(combination) = &tree[id].kind else { return tree[id].kind.keyword().to_owned() };
-    let parts: Vec<_> =
-        combination.parts.iter().take(8).map(|part| tree[tree.target(*part)].kind.keyword()).collect();
-    parts.join(if combination.criterion == Criterion::All { " and " } else { " or " })
+    let Kind::Combination(combination) = &tree[id].kind else {
+        return tree[id].kind.keyword().to_owned();
+    };
+    let parts: Vec<_> = combination
+        .parts
+        .iter()
+        .take(8)
+        .map(|part| tree[tree.target(*part)].kind.keyword())
+        .collect();
+    parts.join(if combination.criterion == Criterion::All {
+        " and "
+    } else {
+        " or "
+    })
 }

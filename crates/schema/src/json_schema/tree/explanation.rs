@@ -7,7 +7,10 @@ const LENIENT: &str = "or set `compatibilityPolicy` to LENIENT";
 
 pub(super) fn explain(change: &Change) -> Difference {
     let (subject, keyword) = subject(&change.path);
-    let (written, read) = change.values.as_ref().map_or(("", ""), |(written, read)| (written, read));
+    let (written, read) = change
+        .values
+        .as_ref()
+        .map_or(("", ""), |(written, read)| (written, read));
     let (reason, advice): (String, String) = match change.kind {
         "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL" | "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL" => (
             "is described only by the reader, and the writer allows additional properties, so its records may have any value there".into(),
@@ -94,5 +97,12 @@ fn subject(path: &str) -> (String, &str) {
             _ => keyword = part,
         }
     }
-    (if name.is_empty() { "the value".to_owned() } else { format!("the property `{name}`") }, keyword)
+    (
+        if name.is_empty() {
+            "the value".to_owned()
+        } else {
+            format!("the property `{name}`")
+        },
+        keyword,
+    )
 }

@@ -15,7 +15,10 @@ pub(super) fn maximum_matching(
         // A breadth-first search for a path that ends at a free item. `from` has the left item that reached each right one.
         let (mut from, mut queue, mut end) = (Vec::new(), VecDeque::from([item]), None);
         while let (None, Some(current)) = (end, queue.pop_front()) {
-            for other in (next..right).chain(0..next).filter(|other| owners[*other].is_none()) {
+            for other in (next..right)
+                .chain(0..next)
+                .filter(|other| owners[*other].is_none())
+            {
                 if fits(current, other)? {
                     end = Some((current, other));
                     break;
@@ -36,7 +39,9 @@ pub(super) fn maximum_matching(
         next = end.map_or(next, |(_, other)| other + 1);
         while let Some((current, other)) = end {
             owners[other] = Some(current);
-            end = partners[current].replace(other).and_then(|former| Some((from[former]?, former)));
+            end = partners[current]
+                .replace(other)
+                .and_then(|former| Some((from[former]?, former)));
         }
     }
     Some(partners)

@@ -3,8 +3,8 @@
 //! A schema gets its node when it is first met, and is read later from a queue. So neither depth nor cycles cost stack.
 
 use super::{
-    Additional, Array, Bounds, Combination, Criterion, Kind, Node, NodeId, Number, Object, Pattern, Text,
-    Tree,
+    Additional, Array, Bounds, Combination, Criterion, Kind, Node, NodeId, Number, Object, Pattern,
+    Text, Tree,
     locations::{Draft, Location, Locations, Scope},
 };
 use crate::{
@@ -24,7 +24,17 @@ type Result<T> = std::result::Result<T, ParseError>;
 const ANNOTATIONS: [&str; 3] = ["title", "description", "default"];
 /// The keywords that show a type where `type` does not name it.
 const KEYWORDS: [(&str, &[&str]); 4] = [
-    ("array", &["items", "additionalItems", "minItems", "maxItems", "uniqueItems", "contains"]),
+    (
+        "array",
+        &[
+            "items",
+            "additionalItems",
+            "minItems",
+            "maxItems",
+            "uniqueItems",
+            "contains",
+        ],
+    ),
     (
         "object",
         &[
@@ -38,12 +48,28 @@ const KEYWORDS: [(&str, &[&str]); 4] = [
             "propertyNames",
         ],
     ),
-    ("number", &["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"]),
+    (
+        "number",
+        &[
+            "minimum",
+            "maximum",
+            "exclusiveMinimum",
+            "exclusiveMaximum",
+            "multipleOf",
+        ],
+    ),
     ("string", &["minLength", "maxLength", "pattern"]),
 ];
 const MODERN_KEYWORDS: [(&str, &[&str]); 2] = [
     ("array", &["prefixItems", "unevaluatedItems"]),
-    ("object", &["dependentRequired", "dependentSchemas", "unevaluatedProperties"]),
+    (
+        "object",
+        &[
+            "dependentRequired",
+            "dependentSchemas",
+            "unevaluatedProperties",
+        ],
+    ),
 ];
 
 impl Tree {
@@ -51,8 +77,9 @@ impl Tree {
     pub(crate) fn parse(text: &str, used: &[(&str, &str)]) -> Result<Self> {
         let parse = |text| check_size(text).and_then(|()| Json::parse(text, false));
         let document = parse(text)?;
-        let references =
-            used.iter().map(|(name, text)| Ok((*name, parse(text).map_err(|it| it.in_reference(name))?)));
+        let references = used
+            .iter()
+            .map(|(name, text)| Ok((*name, parse(text).map_err(|it| it.in_reference(name))?)));
         let references = references.collect::<Result<Vec<_>>>()?;
         let locations = Locations::new(&document, &references);
         let (root, scope) = locations.root.clone();
@@ -72,9 +99,16 @@ impl Tree {
             (parser.owner, parser.current) = (id, location);
             parser.read()?;
         }
-        let Parser { mut nodes, flaw, .. } = parser;
+        let Parser {
+            mut nodes, flaw, ..
+        } = parser;
         shorten_references(&mut nodes);
-        Ok(Self { document, nodes, root, flaw })
+        Ok(Self {
+            document,
+            nodes,
+            root,
+            flaw,
+        })
     }
 }
 
@@ -94,17 +128,20 @@ struct Parser<'a> {
 
 impl<'a> Parser<'a> {
     fn enqueue(&mut self, location: Location<'a>) -> NodeId {
-        *self.known.entry((location.1.document, location.0.offset)).or_insert_with(|| {
-            let id = NodeId(self.nodes.len());
-            self.nodes.push(Node {
-                kind: Kind::Any,
-                annotations: Members::default(),
-                owner: id,
-                is_part_of_type: false,
-            });
-            self.queue.push_back((id, location));
-            id
-        })
+        *self
+            .known
+            .entry((location.1.document, location.0.offset))
+            .or_insert_with(|| {
+                let id = NodeId(self.nodes.len());
+                self.nodes.push(Node {
+                    kind: Kind::Any,
+                    annotations: Members::default(),
+                    owner: id,
+                    is_part_of_type: false,
+                });
+                self.queue.push_back((id, location));
+                id
+            })
     }
 
     fn child(&mut self, json: &'a Json) -> NodeId {
@@ -113,7 +150,12 @@ impl<'a> Parser<'a> {
 
     /// Adds a node for some of the keywords of the current schema.
     fn part(&mut self, kind: Kind, is_part_of_type: bool) -> NodeId {
-        self.nodes.push(Node { kind, annotations: Members::default(), owner: self.owner, is_part_of_type });
+        self.nodes.push(Node {
+            kind,
+            annotations: Members::default(),
+            owner: self.owner,
+            is_part_of_type,
+        });
         NodeId(self.nodes.len() - 1)
     }
 
@@ -135,7 +177,12 @@ impl<'a> Parser<'a> {
     }
 
     fn error(&self, json: &Json, message: String) -> ParseError {
-        match self.scope().document.checked_sub(1).map(|index| self.used[index]) {
+        match self
+            .scope()
+            .document
+            .checked_sub(1)
+            .map(|index| self.used[index])
+        {
             None => ParseError::at(self.text, json.offset, message),
             Some((name, text)) => ParseError::at(text, json.offset, message).in_reference(name),
         }
@@ -158,7 +205,8 @@ impl<'a> Parser<'a> {
 
     fn flaw(&mut self, json: &Json, keyword: &str, expected: &str) {
         if self.flaw.is_none() && self.scope().document == 0 {
-            self.flaw = Some(self.error(json, format!("`{keyword}` is {json}; expected {expected}")));
+            self.flaw =
+                Some(self.error(json, format!("`{keyword}` is {json}; expected {expected}")));
         }
     }
 
@@ -174,8 +222,9 @@ impl<'a> Parser<'a> {
                 }
                 // Confluent's registry drops the ids of the newer drafts.
                 let id = if self.is_modern() { "title" } else { id };
-                let keeps =
-                    |name: &str| name == id || ANNOTATIONS.contains(&name) || name.starts_with("connect.");
+                let keeps = |name: &str| {
+                    name == id || ANNOTATIONS.contains(&name) || name.starts_with("connect.")
+                };
                 self.nodes[self.owner.0].annotations = members.filtered(&keeps);
                 let mut kinds = self.kinds()?;
                 if kinds.len() > 1 {
@@ -196,9 +245,10 @@ impl<'a> Parser<'a> {
                 }
             }
             _ => {
-                return Err(
-                    self.error(json, format!("{json} is not a schema; expected an object or a boolean"))
-                );
+                return Err(self.error(
+                    json,
+                    format!("{json} is not a schema; expected an object or a boolean"),
+                ));
             }
         };
         self.nodes[self.owner.0].kind = kind;
@@ -208,32 +258,43 @@ impl<'a> Parser<'a> {
     /// Returns a kind for each group of keywords in the current schema.
     fn kinds(&mut self) -> Result<Vec<Kind>> {
         let mut kinds = Vec::new();
-        let dynamic = ["$dynamicRef", "$recursiveRef"].map(|keyword| self.since(Draft::Modern, keyword));
+        let dynamic =
+            ["$dynamicRef", "$recursiveRef"].map(|keyword| self.since(Draft::Modern, keyword));
         for reference in [self.get("$ref")].into_iter().chain(dynamic).flatten() {
             kinds.push(self.reference(reference)?);
             if !self.is_modern() {
                 return Ok(kinds);
             }
         }
-        kinds
-            .extend(self.typed("enum", "an array", Json::as_array).map(|values| Kind::Enum(values.to_vec())));
+        kinds.extend(
+            self.typed("enum", "an array", Json::as_array)
+                .map(|values| Kind::Enum(values.to_vec())),
+        );
         for criterion in [Criterion::All, Criterion::One, Criterion::Any] {
-            if let Some(list) = self.typed(criterion.keyword(), "an array of schemas", Json::as_array) {
-                let (parts, mut seen): (Vec<NodeId>, _) =
-                    (list.iter().map(|it| self.child(it)).collect(), HashSet::new());
+            if let Some(list) =
+                self.typed(criterion.keyword(), "an array of schemas", Json::as_array)
+            {
+                let (parts, mut seen): (Vec<NodeId>, _) = (
+                    list.iter().map(|it| self.child(it)).collect(),
+                    HashSet::new(),
+                );
                 let distinct = parts
                     .iter()
                     .zip(list)
                     .filter(|(_, json)| list.len() == 1 || seen.insert(json.fingerprint()));
                 let distinct = distinct.map(|(id, _)| *id).collect();
-                kinds.push(Kind::Combination(Combination { criterion, parts, distinct }));
+                kinds.push(Kind::Combination(Combination {
+                    criterion,
+                    parts,
+                    distinct,
+                }));
             }
         }
         kinds.extend(self.get("not").map(|json| Kind::Not(self.child(json))));
         kinds.extend(self.since(Draft::Six, "const").cloned().map(Kind::Const));
         self.types(&mut kinds)?;
-        let branches =
-            ["if", "then", "else"].map(|keyword| self.since(Draft::Seven, keyword).map(|it| self.child(it)));
+        let branches = ["if", "then", "else"]
+            .map(|keyword| self.since(Draft::Seven, keyword).map(|it| self.child(it)));
         if branches.iter().any(Option::is_some) {
             kinds.push(Kind::Conditional(branches));
         }
@@ -241,8 +302,9 @@ impl<'a> Parser<'a> {
     }
 
     fn reference(&mut self, json: &Json) -> Result<Kind> {
-        let uri =
-            json.as_str().ok_or_else(|| self.error(json, format!("`$ref` is {json}; expected a string")))?;
+        let uri = json
+            .as_str()
+            .ok_or_else(|| self.error(json, format!("`$ref` is {json}; expected a string")))?;
         match self.locations.find(uri, self.scope()) {
             Some(target) => Ok(Kind::Reference(self.enqueue(target))),
             None if Draft::named(uri).is_some() => Ok(Kind::Any),
@@ -258,31 +320,41 @@ impl<'a> Parser<'a> {
     fn types(&mut self, kinds: &mut Vec<Kind>) -> Result<()> {
         let written = self.get("type");
         let (mut names, mut named) = (Vec::new(), Vec::new());
-        for json in written.map_or(&[][..], |json| json.as_array().unwrap_or(std::slice::from_ref(json))) {
+        for json in written.map_or(&[][..], |json| {
+            json.as_array().unwrap_or(std::slice::from_ref(json))
+        }) {
             let name = json.as_str().unwrap_or_default();
             if !names.contains(&name) {
                 let expected = "string, number, integer, boolean, object, array or null";
                 let kind = self.of_type(name, true);
-                named.push(
-                    kind.ok_or_else(|| {
-                        self.error(json, format!("{json} is not a type; expected {expected}"))
-                    })?,
-                );
+                named.push(kind.ok_or_else(|| {
+                    self.error(json, format!("{json} is not a type; expected {expected}"))
+                })?);
                 names.push(name);
             }
         }
         if written.is_some_and(|json| json.as_array().is_some()) {
-            let parts = named.into_iter().map(|kind| self.part(kind, true)).collect();
+            let parts = named
+                .into_iter()
+                .map(|kind| self.part(kind, true))
+                .collect();
             kinds.push(combination(Criterion::Any, parts));
         } else {
             kinds.append(&mut named);
         }
         for (name, keywords) in KEYWORDS {
-            let modern = MODERN_KEYWORDS.iter().filter(|(it, _)| *it == name && self.is_modern());
-            let has_keyword =
-                keywords.iter().chain(modern.flat_map(|(_, it)| *it)).any(|it| self.constrains(it))
-                    || (name == "string" && !self.is_modern() && self.get("format").is_some());
-            if has_keyword && !names.contains(&name) && !(name == "number" && names.contains(&"integer")) {
+            let modern = MODERN_KEYWORDS
+                .iter()
+                .filter(|(it, _)| *it == name && self.is_modern());
+            let has_keyword = keywords
+                .iter()
+                .chain(modern.flat_map(|(_, it)| *it))
+                .any(|it| self.constrains(it))
+                || (name == "string" && !self.is_modern() && self.get("format").is_some());
+            if has_keyword
+                && !names.contains(&name)
+                && !(name == "number" && names.contains(&"integer"))
+            {
                 kinds.extend(self.of_type(name, false));
             }
         }
@@ -295,32 +367,64 @@ impl<'a> Parser<'a> {
             matches!(keyword, "properties" | "patternProperties")
                 && json.as_object().is_some_and(Members::is_empty)
         };
-        self.get(keyword).is_some_and(|json| !(self.is_modern() && is_empty_list(json)))
+        self.get(keyword)
+            .is_some_and(|json| !(self.is_modern() && is_empty_list(json)))
     }
 
     fn of_type(&mut self, name: &str, has_type: bool) -> Option<Kind> {
         Some(match name {
             "null" => Kind::Null,
             "boolean" => Kind::Boolean,
-            "integer" | "number" => {
-                Kind::Number(Number { has_type, is_integer: name == "integer", ..self.number() }.into())
-            }
+            "integer" | "number" => Kind::Number(
+                Number {
+                    has_type,
+                    is_integer: name == "integer",
+                    ..self.number()
+                }
+                .into(),
+            ),
             "string" => {
-                let pattern = self.typed("pattern", "a regular expression", |json| pattern(json.as_str()?));
-                Kind::String(Text { has_type, length: self.bounds("minLength", "maxLength"), pattern }.into())
+                let pattern = self.typed("pattern", "a regular expression", |json| {
+                    pattern(json.as_str()?)
+                });
+                Kind::String(
+                    Text {
+                        has_type,
+                        length: self.bounds("minLength", "maxLength"),
+                        pattern,
+                    }
+                    .into(),
+                )
             }
-            "array" => Kind::Array(Array { has_type, ..self.array() }.into()),
-            "object" => Kind::Object(Object { has_type, ..self.object() }.into()),
+            "array" => Kind::Array(
+                Array {
+                    has_type,
+                    ..self.array()
+                }
+                .into(),
+            ),
+            "object" => Kind::Object(
+                Object {
+                    has_type,
+                    ..self.object()
+                }
+                .into(),
+            ),
             _ => return None,
         })
     }
 
     fn bounds(&mut self, min: &str, max: &str) -> Bounds {
         let integer = |json: &Json| {
-            let number = json.as_number::<Decimal>().filter(|it| (-18..=18).contains(&it.scale()))?;
+            let number = json
+                .as_number::<Decimal>()
+                .filter(|it| (-18..=18).contains(&it.scale()))?;
             i64::try_from(number.with_scale(0)?.unscaled_i128()?).ok()
         };
-        Bounds { min: self.typed(min, "an integer", integer), max: self.typed(max, "an integer", integer) }
+        Bounds {
+            min: self.typed(min, "an integer", integer),
+            max: self.typed(max, "an integer", integer),
+        }
     }
 
     fn number(&mut self) -> Number {
@@ -330,14 +434,25 @@ impl<'a> Parser<'a> {
             if self.scope().draft > Draft::Four {
                 return (limit, self.typed(exclusive, "a number", Json::as_number));
             }
-            let is_exclusive = self.typed(exclusive, "a boolean in draft 4", Json::as_bool) == Some(true);
+            let is_exclusive =
+                self.typed(exclusive, "a boolean in draft 4", Json::as_bool) == Some(true);
             (limit.clone(), limit.filter(|_| is_exclusive))
         };
         let (minimum, exclusive_minimum) = limits("minimum", "exclusiveMinimum");
         let (maximum, exclusive_maximum) = limits("maximum", "exclusiveMaximum");
-        let not_zero = |json: &Json| json.as_number::<Decimal>().filter(|it| it.unscaled_i128() != Some(0));
+        let not_zero = |json: &Json| {
+            json.as_number::<Decimal>()
+                .filter(|it| it.unscaled_i128() != Some(0))
+        };
         let multiple_of = self.typed("multipleOf", "a number other than 0", not_zero);
-        Number { minimum, maximum, exclusive_minimum, exclusive_maximum, multiple_of, ..Number::default() }
+        Number {
+            minimum,
+            maximum,
+            exclusive_minimum,
+            exclusive_maximum,
+            multiple_of,
+            ..Number::default()
+        }
     }
 
     fn additional(&mut self, json: Option<&'a Json>) -> Additional {
@@ -350,7 +465,10 @@ impl<'a> Parser<'a> {
     }
 
     fn array(&mut self) -> Array {
-        let mut array = Array { length: self.bounds("minItems", "maxItems"), ..Array::default() };
+        let mut array = Array {
+            length: self.bounds("minItems", "maxItems"),
+            ..Array::default()
+        };
         array.is_unique = self.typed("uniqueItems", "a boolean", Json::as_bool) == Some(true);
         let items = self.get("items");
         let prefix = self
@@ -365,53 +483,82 @@ impl<'a> Parser<'a> {
             }
             (None, None) => {
                 array.items = items.map(|json| self.child(json));
-                (&[][..], self.get("additionalItems").filter(|_| !self.is_modern()))
+                (
+                    &[][..],
+                    self.get("additionalItems").filter(|_| !self.is_modern()),
+                )
             }
         };
         // Before 2020-12, `additionalItems` has no effect on values unless `items` is a list.
         array.limits_rest = self.is_modern() || items.is_some_and(|it| it.as_array().is_some());
         array.prefix = prefix.iter().map(|json| self.child(json)).collect();
         array.additional = self.additional(additional);
-        array.unevaluated = self.since(Draft::Modern, "unevaluatedItems").map(|json| self.child(json));
-        array.contains = self.since(Draft::Six, "contains").map(|json| self.child(json));
+        array.unevaluated = self
+            .since(Draft::Modern, "unevaluatedItems")
+            .map(|json| self.child(json));
+        array.contains = self
+            .since(Draft::Six, "contains")
+            .map(|json| self.child(json));
         if self.is_modern() && array.contains.is_some() {
             let bounds = self.bounds("minContains", "maxContains");
-            array.contained = Bounds { min: bounds.min.or(Some(1)), ..bounds };
+            array.contained = Bounds {
+                min: bounds.min.or(Some(1)),
+                ..bounds
+            };
         }
         array
     }
 
     fn object(&mut self) -> Object {
-        let mut object =
-            Object { length: self.bounds("minProperties", "maxProperties"), ..Object::default() };
+        let mut object = Object {
+            length: self.bounds("minProperties", "maxProperties"),
+            ..Object::default()
+        };
         for (name, json) in self.members("properties") {
             object.properties.push((name.into(), self.child(json)));
         }
         object.by_name = (0..object.properties.len()).collect();
-        object.by_name.cold_sort_by_key(|position| &object.properties[*position].0);
-        object.required =
-            self.typed("required", "an array with the names of properties", names).unwrap_or_default();
+        object
+            .by_name
+            .cold_sort_by_key(|position| &object.properties[*position].0);
+        object.required = self
+            .typed("required", "an array with the names of properties", names)
+            .unwrap_or_default();
         for (text, json) in self.members("patternProperties") {
             match pattern(text) {
                 Some(pattern) => object.patterns.push((pattern, self.child(json))),
                 None => self.flaw(
-                    &Json { offset: json.offset, content: Content::String(text.into()) },
+                    &Json {
+                        offset: json.offset,
+                        content: Content::String(text.into()),
+                    },
                     "patternProperties",
                     "a regular expression",
                 ),
             }
         }
         object.additional = self.additional(self.get("additionalProperties"));
-        object.unevaluated = self.since(Draft::Modern, "unevaluatedProperties").map(|json| self.child(json));
-        object.names = self.since(Draft::Six, "propertyNames").map(|json| self.child(json));
-        let keywords =
-            if self.is_modern() { &["dependentRequired", "dependentSchemas"][..] } else { &["dependencies"] };
+        object.unevaluated = self
+            .since(Draft::Modern, "unevaluatedProperties")
+            .map(|json| self.child(json));
+        object.names = self
+            .since(Draft::Six, "propertyNames")
+            .map(|json| self.child(json));
+        let keywords = if self.is_modern() {
+            &["dependentRequired", "dependentSchemas"][..]
+        } else {
+            &["dependencies"]
+        };
         for keyword in keywords {
             for (name, json) in self.members(keyword) {
                 match names(json) {
                     Some(names) if names.is_empty() => {}
                     Some(names) => _ = object.dependent_required.insert(name.into(), names),
-                    None => _ = object.dependent_schemas.insert(name.into(), self.child(json)),
+                    None => {
+                        _ = object
+                            .dependent_schemas
+                            .insert(name.into(), self.child(json))
+                    }
                 }
             }
         }
@@ -419,16 +566,25 @@ impl<'a> Parser<'a> {
     }
 
     fn members(&mut self, keyword: &str) -> impl Iterator<Item = (&'a str, &'a Json)> + use<'a> {
-        self.typed(keyword, "an object", Json::as_object).into_iter().flat_map(Members::iter)
+        self.typed(keyword, "an object", Json::as_object)
+            .into_iter()
+            .flat_map(Members::iter)
     }
 }
 
 fn combination(criterion: Criterion, parts: Vec<NodeId>) -> Kind {
-    Kind::Combination(Combination { criterion, distinct: parts.clone(), parts })
+    Kind::Combination(Combination {
+        criterion,
+        distinct: parts.clone(),
+        parts,
+    })
 }
 
 fn names(json: &Json) -> Option<BTreeSet<Box<str>>> {
-    json.as_array()?.iter().map(|name| name.as_str().map(Box::from)).collect()
+    json.as_array()?
+        .iter()
+        .map(|name| name.as_str().map(Box::from))
+        .collect()
 }
 
 /// Returns a pattern unless a bracket is unpaired. The dialects of regular expressions differ, so no more is refused.
@@ -437,7 +593,10 @@ fn pattern(text: &str) -> Option<Pattern> {
     while let Some(character) = characters.next() {
         match character {
             '\\' if characters.next()? == 'Q' => {
-                return Some(Pattern { text: text.into(), compiled: OnceLock::new() });
+                return Some(Pattern {
+                    text: text.into(),
+                    compiled: OnceLock::new(),
+                });
             }
             '[' | ']' => in_class = character == '[',
             '(' if !in_class => groups += 1,
@@ -445,7 +604,10 @@ fn pattern(text: &str) -> Option<Pattern> {
             _ => {}
         }
     }
-    (groups == 0 && !in_class).then(|| Pattern { text: text.into(), compiled: OnceLock::new() })
+    (groups == 0 && !in_class).then(|| Pattern {
+        text: text.into(),
+        compiled: OnceLock::new(),
+    })
 }
 
 /// Makes each reference point past other references. A cycle of references alone allows any value.

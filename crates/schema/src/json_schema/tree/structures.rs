@@ -53,7 +53,10 @@ macro_rules! kinds {
                 concat!($one, "_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL"),
             ],
             additional: (concat!("additional", $keyword), kinds!("ADDITIONAL_", $all)),
-            unevaluated: (concat!("unevaluated", $keyword), kinds!("UNEVALUATED_", $all)),
+            unevaluated: (
+                concat!("unevaluated", $keyword),
+                kinds!("UNEVALUATED_", $all),
+            ),
         }
     };
     ($model:literal, $all:literal) => {
@@ -81,8 +84,14 @@ impl Tree {
 
     /// An object with patterns is never open, even for a name that matches none of them.
     fn content_for(&self, object: &Object, name: &str) -> Content {
-        let matching = object.patterns.iter().find(|(pattern, _)| pattern.occurs_in(name) == Some(true));
-        match (matching, self.content(object.additional, object.unevaluated)) {
+        let matching = object
+            .patterns
+            .iter()
+            .find(|(pattern, _)| pattern.occurs_in(name) == Some(true));
+        match (
+            matching,
+            self.content(object.additional, object.unevaluated),
+        ) {
             (Some((_, id)), _) => Content::Partial(*id),
             (None, Content::Open) if !object.patterns.is_empty() => Content::Closed,
             (None, content) => content,
@@ -95,7 +104,12 @@ impl Tree {
 }
 
 impl Comparison<'_> {
-    pub(super) fn objects(&mut self, writer: &Object, reader: &Object, changes: &mut Changes) -> Option<()> {
+    pub(super) fn objects(
+        &mut self,
+        writer: &Object,
+        reader: &Object,
+        changes: &mut Changes,
+    ) -> Option<()> {
         let patterns = 1 + writer.patterns.len() + reader.patterns.len();
         self.spend((writer.properties.len() + reader.properties.len()) * patterns)?;
         self.required(writer, reader, changes);
@@ -112,7 +126,11 @@ impl Comparison<'_> {
                 )?,
             }
         }
-        for (name, read) in reader.properties.iter().filter(|(name, _)| writer.property(name).is_none()) {
+        for (name, read) in reader
+            .properties
+            .iter()
+            .filter(|(name, _)| writer.property(name).is_none())
+        {
             let content = self.writer.content_for(writer, name);
             self.added_property(
                 *read,
@@ -125,24 +143,36 @@ impl Comparison<'_> {
         self.dependencies(writer, reader, changes)?;
         self.additional(writer.additional, reader.additional, &PROPERTIES, changes)?;
         self.unevaluated(writer.unevaluated, reader.unevaluated, &PROPERTIES, changes)?;
-        changes.count("maxProperties", limit_kinds!("MAX_PROPERTIES"), writer.length.max, reader.length.max);
-        changes.count("minProperties", limit_kinds!("MIN_PROPERTIES"), writer.length.min, reader.length.min);
+        changes.count(
+            "maxProperties",
+            limit_kinds!("MAX_PROPERTIES"),
+            writer.length.max,
+            reader.length.max,
+        );
+        changes.count(
+            "minProperties",
+            limit_kinds!("MIN_PROPERTIES"),
+            writer.length.min,
+            reader.length.min,
+        );
         Some(())
     }
 
     /// Only properties that both schemas describe count here.
     fn required(&self, writer: &Object, reader: &Object, changes: &mut Changes) {
         for (name, _) in &writer.properties {
-            let (verdict, kind) =
-                match (reader.property(name), writer.required.contains(name), reader.required.contains(name))
-                {
-                    (Some(_), true, false) => (Compatible, "REQUIRED_ATTRIBUTE_REMOVED"),
-                    (Some(id), false, true) if self.reader.has_default(id) => {
-                        (Compatible, "REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED")
-                    }
-                    (Some(_), false, true) => (Breaking, "REQUIRED_ATTRIBUTE_ADDED"),
-                    _ => continue,
-                };
+            let (verdict, kind) = match (
+                reader.property(name),
+                writer.required.contains(name),
+                reader.required.contains(name),
+            ) {
+                (Some(_), true, false) => (Compatible, "REQUIRED_ATTRIBUTE_REMOVED"),
+                (Some(id), false, true) if self.reader.has_default(id) => {
+                    (Compatible, "REQUIRED_ATTRIBUTE_WITH_DEFAULT_ADDED")
+                }
+                (Some(_), false, true) => (Breaking, "REQUIRED_ATTRIBUTE_ADDED"),
+                _ => continue,
+            };
             changes.add(verdict, kind, &property_path("required", name));
         }
     }
@@ -157,20 +187,38 @@ impl Comparison<'_> {
         changes: &mut Changes,
     ) -> Option<()> {
         if let Content::Partial(model) = content {
-            self.covered(model, id, (PROPERTIES.added_to_partial, Tolerated), path, changes)?;
+            self.covered(
+                model,
+                id,
+                (PROPERTIES.added_to_partial, Tolerated),
+                path,
+                changes,
+            )?;
         }
         let (verdict, kind) = match (content, is_required, self.reader.has_default(id)) {
-            (Content::Open, ..) if matches!(self.reader[id].kind, Kind::Any) => {
-                (Compatible, "PROPERTY_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL")
+            (Content::Open, ..) if matches!(self.reader[id].kind, Kind::Any) => (
+                Compatible,
+                "PROPERTY_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL",
+            ),
+            (Content::Open, true, true) => (
+                Tolerated,
+                "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL",
+            ),
+            (Content::Open, true, false) => {
+                (Breaking, "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL")
             }
-            (Content::Open, true, true) => {
-                (Tolerated, "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL")
+            (Content::Open, false, _) => {
+                (Tolerated, "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL")
             }
-            (Content::Open, true, false) => (Breaking, "REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
-            (Content::Open, false, _) => (Tolerated, "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"),
-            (_, true, true) => (Compatible, "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_UNOPEN_CONTENT_MODEL"),
+            (_, true, true) => (
+                Compatible,
+                "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_UNOPEN_CONTENT_MODEL",
+            ),
             (_, true, false) => (Breaking, "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL"),
-            (_, false, _) => (Compatible, "OPTIONAL_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL"),
+            (_, false, _) => (
+                Compatible,
+                "OPTIONAL_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL",
+            ),
         };
         changes.add(verdict, kind, path);
         Some(())
@@ -189,7 +237,13 @@ impl Comparison<'_> {
         match content {
             Content::Open => changes.add(Compatible, kinds.removed_from_open, path),
             Content::Partial(model) => {
-                self.covered(id, model, (kinds.removed_from_partial, kinds.doubtful), path, changes)?;
+                self.covered(
+                    id,
+                    model,
+                    (kinds.removed_from_partial, kinds.doubtful),
+                    path,
+                    changes,
+                )?;
             }
             Content::Closed if matches!(self.writer[id].kind, Kind::Never) => {
                 changes.add(Compatible, with_false, path);
@@ -217,7 +271,12 @@ impl Comparison<'_> {
         Some(())
     }
 
-    fn dependencies(&mut self, writer: &Object, reader: &Object, changes: &mut Changes) -> Option<()> {
+    fn dependencies(
+        &mut self,
+        writer: &Object,
+        reader: &Object,
+        changes: &mut Changes,
+    ) -> Option<()> {
         let path = |name: &str| property_path("dependencies", name);
         for (name, written) in &writer.dependent_required {
             self.spend(written.len())?;
@@ -231,10 +290,14 @@ impl Comparison<'_> {
             changes.add(verdict, kind, &path(name));
         }
         self.spend(
-            reader.dependent_required.len() + reader.dependent_schemas.len() + writer.dependent_schemas.len(),
+            reader.dependent_required.len()
+                + reader.dependent_schemas.len()
+                + writer.dependent_schemas.len(),
         )?;
-        for name in
-            reader.dependent_required.keys().filter(|name| !writer.dependent_required.contains_key(*name))
+        for name in reader
+            .dependent_required
+            .keys()
+            .filter(|name| !writer.dependent_required.contains_key(*name))
         {
             changes.add(Breaking, "DEPENDENCY_ARRAY_ADDED", &path(name));
         }
@@ -244,8 +307,10 @@ impl Comparison<'_> {
                 None => changes.add(Compatible, "DEPENDENCY_SCHEMA_REMOVED", &path(name)),
             }
         }
-        for name in
-            reader.dependent_schemas.keys().filter(|name| !writer.dependent_schemas.contains_key(*name))
+        for name in reader
+            .dependent_schemas
+            .keys()
+            .filter(|name| !writer.dependent_schemas.contains_key(*name))
         {
             changes.add(Breaking, "DEPENDENCY_SCHEMA_ADDED", &path(name));
         }
@@ -282,8 +347,13 @@ impl Comparison<'_> {
         changes: &mut Changes,
     ) -> Option<()> {
         let (keyword, [allowed, forbidden, extended, narrowed]) = kinds.unevaluated;
-        match (writer.map(|id| &self.writer[id].kind), reader.map(|id| &self.reader[id].kind)) {
-            (None, None) | (Some(Kind::Never), Some(Kind::Never)) | (Some(Kind::Any), Some(Kind::Any)) => {}
+        match (
+            writer.map(|id| &self.writer[id].kind),
+            reader.map(|id| &self.reader[id].kind),
+        ) {
+            (None, None)
+            | (Some(Kind::Never), Some(Kind::Never))
+            | (Some(Kind::Any), Some(Kind::Any)) => {}
             (Some(Kind::Never), _) => changes.add(Compatible, allowed, keyword),
             (_, Some(Kind::Never)) => changes.add(kinds.doubtful, forbidden, keyword),
             (Some(_), None | Some(Kind::Any)) => changes.add(Compatible, extended, keyword),
@@ -293,7 +363,12 @@ impl Comparison<'_> {
         Some(())
     }
 
-    pub(super) fn arrays(&mut self, writer: &Array, reader: &Array, changes: &mut Changes) -> Option<()> {
+    pub(super) fn arrays(
+        &mut self,
+        writer: &Array,
+        reader: &Array,
+        changes: &mut Changes,
+    ) -> Option<()> {
         match (writer.items, reader.items) {
             (Some(writer), Some(reader)) => _ = self.nested(writer, reader, "items", changes)?,
             (Some(_), None) => changes.add(Compatible, "SCHEMA_REMOVED", "items"),
@@ -303,8 +378,18 @@ impl Comparison<'_> {
         self.prefixes(writer, reader, changes)?;
         self.additional(writer.additional, reader.additional, &ITEMS, changes)?;
         self.unevaluated(writer.unevaluated, reader.unevaluated, &ITEMS, changes)?;
-        changes.count("maxItems", limit_kinds!("MAX_ITEMS"), writer.length.max, reader.length.max);
-        changes.count("minItems", limit_kinds!("MIN_ITEMS"), writer.length.min, reader.length.min);
+        changes.count(
+            "maxItems",
+            limit_kinds!("MAX_ITEMS"),
+            writer.length.max,
+            reader.length.max,
+        );
+        changes.count(
+            "minItems",
+            limit_kinds!("MIN_ITEMS"),
+            writer.length.min,
+            reader.length.min,
+        );
         match (writer.is_unique, reader.is_unique) {
             (true, false) => changes.add(Compatible, "UNIQUE_ITEMS_REMOVED", "uniqueItems"),
             (false, true) => changes.add(Breaking, "UNIQUE_ITEMS_ADDED", "uniqueItems"),
@@ -332,14 +417,30 @@ impl Comparison<'_> {
             self.spend(1)?;
             let path = format!("items/{index}");
             match (writer.prefix.get(index), reader.prefix.get(index), written) {
-                (Some(writer), Some(reader), _) => _ = self.nested(*writer, *reader, &path, changes)?,
-                (Some(writer), None, _) => self.removed(*writer, read, &ITEMS, &path, changes)?,
-                (None, Some(reader), Content::Open) if matches!(self.reader[*reader].kind, Kind::Any) => {
-                    changes.add(Compatible, "ITEM_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL", &path);
+                (Some(writer), Some(reader), _) => {
+                    _ = self.nested(*writer, *reader, &path, changes)?
                 }
-                (None, _, Content::Open) => changes.add(Breaking, "ITEM_ADDED_TO_OPEN_CONTENT_MODEL", &path),
+                (Some(writer), None, _) => self.removed(*writer, read, &ITEMS, &path, changes)?,
+                (None, Some(reader), Content::Open)
+                    if matches!(self.reader[*reader].kind, Kind::Any) =>
+                {
+                    changes.add(
+                        Compatible,
+                        "ITEM_WITH_EMPTY_SCHEMA_ADDED_TO_OPEN_CONTENT_MODEL",
+                        &path,
+                    );
+                }
+                (None, _, Content::Open) => {
+                    changes.add(Breaking, "ITEM_ADDED_TO_OPEN_CONTENT_MODEL", &path)
+                }
                 (None, reader, Content::Partial(model)) => {
-                    self.covered(model, *reader?, (ITEMS.added_to_partial, Breaking), &path, changes)?;
+                    self.covered(
+                        model,
+                        *reader?,
+                        (ITEMS.added_to_partial, Breaking),
+                        &path,
+                        changes,
+                    )?;
                 }
                 (None, _, Content::Closed) => {
                     changes.add(Compatible, "ITEM_ADDED_TO_CLOSED_CONTENT_MODEL", &path);

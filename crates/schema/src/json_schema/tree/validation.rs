@@ -3,8 +3,8 @@
 //! Not here: dynamic scopes. `$dynamicRef` and `$recursiveRef` are followed as `$ref` is.
 
 use super::{
-    Additional, Array, Bounds, Combination, Criterion, Kind, NodeId, Number, Object, Pattern, Text, Tree,
-    is_multiple,
+    Additional, Array, Bounds, Combination, Criterion, Kind, NodeId, Number, Object, Pattern, Text,
+    Tree, is_multiple,
 };
 use crate::{
     Error,
@@ -29,7 +29,11 @@ enum Failure {
 type Outcome = Result<(), Box<Failure>>;
 
 fn require(holds: bool, reason: impl FnOnce() -> String) -> Outcome {
-    if holds { Ok(()) } else { Err(Failure::Invalid(Vec::new(), reason()).into()) }
+    if holds {
+        Ok(())
+    } else {
+        Err(Failure::Invalid(Vec::new(), reason()).into())
+    }
 }
 
 impl Tree {
@@ -44,11 +48,23 @@ impl Tree {
 
     /// Fails unless a record meets all constraints.
     pub(crate) fn check(&self, record: &[u8]) -> Result<(), Error> {
-        let text = std::str::from_utf8(record).map_err(|_| Error::data("the record is not UTF-8"))?;
+        let text =
+            std::str::from_utf8(record).map_err(|_| Error::data("the record is not UTF-8"))?;
         let json = Json::parse(text, false).map_err(|error| Error::data(error.to_string()))?;
-        let steps = text.len().saturating_mul(MAX_STEPS_PER_BYTE).saturating_add(MAX_STEPS);
-        Validator { tree: self, steps, depth: 0 }.check(self.root, &json).map_err(|failure| match *failure {
-            Failure::Invalid(path, reason) if path.is_empty() => Error::data(format!("the value {reason}")),
+        let steps = text
+            .len()
+            .saturating_mul(MAX_STEPS_PER_BYTE)
+            .saturating_add(MAX_STEPS);
+        Validator {
+            tree: self,
+            steps,
+            depth: 0,
+        }
+        .check(self.root, &json)
+        .map_err(|failure| match *failure {
+            Failure::Invalid(path, reason) if path.is_empty() => {
+                Error::data(format!("the value {reason}"))
+            }
             Failure::Invalid(path, reason) => Error::data(format!(
                 "the property `{}` {reason}",
                 path.into_iter().rev().collect::<Vec<_>>().join(".")
@@ -73,8 +89,12 @@ enum Member<'a> {
 
 impl Validator<'_> {
     fn spend(&mut self, steps: usize) -> Outcome {
-        let left = self.steps.checked_sub(steps).filter(|_| self.depth < MAX_DEPTH);
-        let reason = "the value and its schema have too many levels or alternatives to be validated";
+        let left = self
+            .steps
+            .checked_sub(steps)
+            .filter(|_| self.depth < MAX_DEPTH);
+        let reason =
+            "the value and its schema have too many levels or alternatives to be validated";
         self.steps = left.ok_or_else(|| Failure::Undecided(reason.to_owned()))?;
         Ok(())
     }
@@ -84,7 +104,9 @@ impl Validator<'_> {
         let (tree, id) = (self.tree, self.tree.target(id));
         self.depth += 1;
         let outcome = match (&tree[id].kind, &json.content) {
-            (Kind::Object(object), Content::Object(members)) => self.object(id, object, members, json),
+            (Kind::Object(object), Content::Object(members)) => {
+                self.object(id, object, members, json)
+            }
             (Kind::Array(array), Content::Array(items)) => self.array(id, array, items, json),
             (Kind::Combination(combination), _) => self.combination(combination, json),
             (kind, _) => self.other(kind, json),
@@ -122,14 +144,18 @@ impl Validator<'_> {
                     format!("is {}; expected one of {}", show(json), first.join(", "))
                 })
             }
-            (Kind::Const(value), _) => {
-                require(is_equal(value, json), || format!("is {}; expected {value}", show(json)))
-            }
-            (Kind::Not(inner), _) => {
-                require(!self.accepts(*inner, json)?, || "matches the schema under `not`".to_owned())
-            }
+            (Kind::Const(value), _) => require(is_equal(value, json), || {
+                format!("is {}; expected {value}", show(json))
+            }),
+            (Kind::Not(inner), _) => require(!self.accepts(*inner, json)?, || {
+                "matches the schema under `not`".to_owned()
+            }),
             (Kind::Conditional([Some(condition), then, otherwise]), _) => {
-                let branch = if self.accepts(*condition, json)? { then } else { otherwise };
+                let branch = if self.accepts(*condition, json)? {
+                    then
+                } else {
+                    otherwise
+                };
                 branch.map_or(Ok(()), |branch| self.check(branch, json))
             }
             _ => require(kind.required_type().is_none(), || {
@@ -140,10 +166,19 @@ impl Validator<'_> {
 
     fn combination(&mut self, combination: &Combination, json: &Json) -> Outcome {
         if combination.criterion == Criterion::All {
-            return combination.parts.iter().try_for_each(|part| self.check(*part, json));
+            return combination
+                .parts
+                .iter()
+                .try_for_each(|part| self.check(*part, json));
         }
         let (mut matches, mut cause) = (0, None::<Box<Failure>>);
-        let depth = |failure: &Failure| if let Failure::Invalid(path, _) = failure { path.len() } else { 0 };
+        let depth = |failure: &Failure| {
+            if let Failure::Invalid(path, _) = failure {
+                path.len()
+            } else {
+                0
+            }
+        };
         for part in &combination.parts {
             match self.check(*part, json) {
                 Ok(()) if combination.criterion == Criterion::Any => return Ok(()),
@@ -151,7 +186,11 @@ impl Validator<'_> {
                 Err(failure) if matches!(*failure, Failure::Undecided(_)) => return Err(failure),
                 // The branch that got furthest is most likely the one that was meant.
                 Err(_) if cause.is_some() && matches!(self.tree[*part].kind, Kind::Null) => {}
-                Err(failure) if cause.as_ref().is_none_or(|known| depth(known) <= depth(&failure)) => {
+                Err(failure)
+                    if cause
+                        .as_ref()
+                        .is_none_or(|known| depth(known) <= depth(&failure)) =>
+                {
                     cause = Some(failure);
                 }
                 Err(_) => {}
@@ -170,13 +209,19 @@ impl Validator<'_> {
         check_count(items.len(), array.length, "items")?;
         let (mut contained, mut seen) = (0, HashSet::new());
         for (index, item) in items.iter().enumerate() {
-            let rest = if array.limits_rest { array.additional } else { Additional::Absent };
+            let rest = if array.limits_rest {
+                array.additional
+            } else {
+                Additional::Absent
+            };
             match (array.prefix.get(index).copied().or(array.items), rest) {
                 (Some(schema), _) | (None, Additional::Schema(schema)) => {
                     self.check_at(&index, schema, item)?;
                 }
                 (None, rest) => {
-                    require(rest != Additional::Forbidden, || format!("has more than {index} items"))?;
+                    require(rest != Additional::Forbidden, || {
+                        format!("has more than {index} items")
+                    })?;
                 }
             }
             if let Some(schema) = array.unevaluated
@@ -187,18 +232,30 @@ impl Validator<'_> {
             require(!array.is_unique || seen.insert(item.fingerprint()), || {
                 format!("has the item {item} twice")
             })?;
-            contained += usize::from(array.contains.map_or(Ok(false), |schema| self.accepts(schema, item))?);
+            contained += usize::from(
+                array
+                    .contains
+                    .map_or(Ok(false), |schema| self.accepts(schema, item))?,
+            );
         }
-        let bounds = Bounds { min: array.contained.min.or(array.contains.map(|_| 1)), ..array.contained };
+        let bounds = Bounds {
+            min: array.contained.min.or(array.contains.map(|_| 1)),
+            ..array.contained
+        };
         check_count(contained, bounds, "items that match `contains`")
     }
 
     fn object(&mut self, id: NodeId, object: &Object, members: &Members, json: &Json) -> Outcome {
         self.spend(members.len() * (1 + object.patterns.len()))?;
         check_count(members.len(), object.length, "properties")?;
-        let dependent = members.iter().filter_map(|(name, _)| object.dependent_required.get(name)).flatten();
+        let dependent = members
+            .iter()
+            .filter_map(|(name, _)| object.dependent_required.get(name))
+            .flatten();
         for name in object.required.iter().chain(dependent) {
-            require(members.get(name).is_some(), || format!("lacks the required property `{name}`"))?;
+            require(members.get(name).is_some(), || {
+                format!("lacks the required property `{name}`")
+            })?;
         }
         for (name, value) in members.iter() {
             self.property(object, name, value)?;
@@ -226,9 +283,18 @@ impl Validator<'_> {
             schemas.extend(object.additional.schema());
         }
         if let Some(schema) = object.names {
-            self.check_at(&name, schema, &Json { offset: 0, content: Content::String(name.into()) })?;
+            self.check_at(
+                &name,
+                schema,
+                &Json {
+                    offset: 0,
+                    content: Content::String(name.into()),
+                },
+            )?;
         }
-        schemas.into_iter().try_for_each(|schema| self.check_at(&name, schema, value))
+        schemas
+            .into_iter()
+            .try_for_each(|schema| self.check_at(&name, schema, value))
     }
 
     /// Whether a schema that applies to `json` has a keyword for one of its members. `asker` has `unevaluated…`.
@@ -247,7 +313,10 @@ impl Validator<'_> {
             };
             match (&tree[id].kind, member) {
                 (Kind::Object(object), Member::Property(name)) => {
-                    let is_matched = object.patterns.iter().any(|(it, _)| it.occurs_in(name) == Some(true));
+                    let is_matched = object
+                        .patterns
+                        .iter()
+                        .any(|(it, _)| it.occurs_in(name) == Some(true));
                     if is_matched
                         || object.property(name).is_some()
                         || covers_rest(object.additional, object.unevaluated)
@@ -266,13 +335,16 @@ impl Validator<'_> {
                     if index < array.prefix.len()
                         || array.items.is_some()
                         || covers_rest(array.additional, array.unevaluated)
-                        || array.contains.map_or(Ok(false), |schema| self.accepts(schema, item))? =>
+                        || array
+                            .contains
+                            .map_or(Ok(false), |schema| self.accepts(schema, item))? =>
                 {
                     return Ok(true);
                 }
                 (Kind::Combination(combination), _) => {
                     for part in &combination.parts {
-                        let applies = combination.criterion == Criterion::All || tree[*part].is_part_of_type;
+                        let applies =
+                            combination.criterion == Criterion::All || tree[*part].is_part_of_type;
                         if applies || self.accepts(*part, json)? {
                             pending.push(*part);
                         }
@@ -314,7 +386,10 @@ fn show(json: &Json) -> String {
 
 fn occurs(pattern: &Pattern, text: &str) -> Result<bool, Box<Failure>> {
     let undecided = || {
-        Failure::Undecided(format!("the pattern `{:.80}` is not supported, or takes too long", pattern.text))
+        Failure::Undecided(format!(
+            "the pattern `{:.80}` is not supported, or takes too long",
+            pattern.text
+        ))
     };
     Ok(pattern.occurs_in(text).ok_or_else(undecided)?)
 }
@@ -322,31 +397,55 @@ fn occurs(pattern: &Pattern, text: &str) -> Result<bool, Box<Failure>> {
 fn check_count(count: usize, bounds: Bounds, what: &str) -> Outcome {
     let count = i64::try_from(count).unwrap_or(i64::MAX);
     let (min, max) = (bounds.min.unwrap_or(0), bounds.max.unwrap_or(i64::MAX));
-    require(count >= min, || format!("has {count} {what}; expected at least {min}"))?;
-    require(count <= max, || format!("has {count} {what}; expected at most {max}"))
+    require(count >= min, || {
+        format!("has {count} {what}; expected at least {min}")
+    })?;
+    require(count <= max, || {
+        format!("has {count} {what}; expected at most {max}")
+    })
 }
 
 fn check_string(schema: &Text, text: &str) -> Outcome {
     check_count(text.chars().count(), schema.length, "characters")?;
-    let Some(pattern) = &schema.pattern else { return Ok(()) };
-    require(occurs(pattern, text)?, || format!("does not match the pattern `{:.80}`", pattern.text))
+    let Some(pattern) = &schema.pattern else {
+        return Ok(());
+    };
+    require(occurs(pattern, text)?, || {
+        format!("does not match the pattern `{:.80}`", pattern.text)
+    })
 }
 
 fn check_number(schema: &Number, json: &Json) -> Outcome {
-    let number: Decimal =
-        json.as_number().ok_or_else(|| Failure::Undecided(format!("{json} is out of range")))?;
-    require(!schema.is_integer || is_multiple(&number, &1.into()), || {
-        format!("is {json}; expected integer")
-    })?;
+    let number: Decimal = json
+        .as_number()
+        .ok_or_else(|| Failure::Undecided(format!("{json} is out of range")))?;
+    require(
+        !schema.is_integer || is_multiple(&number, &1.into()),
+        || format!("is {json}; expected integer"),
+    )?;
     let holds = |limit: &Option<Decimal>, test: fn(std::cmp::Ordering) -> bool, words: &str| {
         limit.as_ref().map_or(Ok(()), |it| {
-            require(test(number.compare(it)), || format!("is {json}; expected {words} {it}"))
+            require(test(number.compare(it)), || {
+                format!("is {json}; expected {words} {it}")
+            })
         })
     };
     holds(&schema.minimum, std::cmp::Ordering::is_ge, "at least")?;
     holds(&schema.maximum, std::cmp::Ordering::is_le, "at most")?;
-    holds(&schema.exclusive_minimum, std::cmp::Ordering::is_gt, "more than")?;
-    holds(&schema.exclusive_maximum, std::cmp::Ordering::is_lt, "less than")?;
-    let Some(divisor) = &schema.multiple_of else { return Ok(()) };
-    require(is_multiple(&number, divisor), || format!("is {json}; expected a multiple of {divisor}"))
+    holds(
+        &schema.exclusive_minimum,
+        std::cmp::Ordering::is_gt,
+        "more than",
+    )?;
+    holds(
+        &schema.exclusive_maximum,
+        std::cmp::Ordering::is_lt,
+        "less than",
+    )?;
+    let Some(divisor) = &schema.multiple_of else {
+        return Ok(());
+    };
+    require(is_multiple(&number, divisor), || {
+        format!("is {json}; expected a multiple of {divisor}")
+    })
 }

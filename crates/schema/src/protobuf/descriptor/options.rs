@@ -37,10 +37,22 @@ const OMITTED: [&str; 6] = [
 
 /// A file that uses the types of all options. None of them contains itself.
 static TYPES: LazyLock<File> = LazyLock::new(|| {
-    let targets = [FILE, MESSAGE, FIELD, ENUM, ENUM_VALUE, ONEOF, EXTENSION_RANGE, SERVICE, METHOD];
-    let field = |(Target(name, _), number)| format!("google.protobuf.{name}Options f{number} = {number};");
+    let targets = [
+        FILE,
+        MESSAGE,
+        FIELD,
+        ENUM,
+        ENUM_VALUE,
+        ONEOF,
+        EXTENSION_RANGE,
+        SERVICE,
+        METHOD,
+    ];
+    let field =
+        |(Target(name, _), number)| format!("google.protobuf.{name}Options f{number} = {number};");
     let fields: String = targets.into_iter().zip(2_u32..).map(field).collect();
-    let text = format!("syntax = \"proto3\"; message Options {{ confluent.Meta meta = 1; {fields} }}");
+    let text =
+        format!("syntax = \"proto3\"; message Options {{ confluent.Meta meta = 1; {fields} }}");
     File::parse(&text, &[]).expect("the built-in files have these types")
 });
 
@@ -58,15 +70,24 @@ impl Target {
 
     /// Reads the options in a field of a descriptor.
     pub(super) fn read(self, owner: &Decoded<'_>, number: u32) -> Result<Vec<ProtoOption>, Error> {
-        let Some(encoded) = owner.messages(number)?.pop() else { return Ok(Vec::new()) };
+        let Some(encoded) = owner.messages(number)?.pop() else {
+            return Ok(Vec::new());
+        };
         let mut options = Vec::new();
-        for field in self.message().fields.iter().filter(|field| !OMITTED.contains(&field.name())) {
+        for field in self
+            .message()
+            .fields
+            .iter()
+            .filter(|field| !OMITTED.contains(&field.name()))
+        {
             let values = read_values(&encoded, field)?.into_iter();
             options.extend(values.map(|value| ProtoOption::new(field.name(), false, value)));
         }
         if let (Some(name), Some(meta)) = (self.1, encoded.messages(META_NUMBER)?.pop()) {
             let meta = read_message(&meta, message_named("confluent.Meta"))?;
-            options.extend((!meta.is_empty()).then(|| ProtoOption::new(name, true, Constant::Message(meta))));
+            options.extend(
+                (!meta.is_empty()).then(|| ProtoOption::new(name, true, Constant::Message(meta))),
+            );
         }
         Ok(options)
     }
@@ -78,10 +99,18 @@ impl Target {
             if !option.is_custom {
                 let message = self.message();
                 if let Some(index) = message.by_name.get(&option.name) {
-                    write_values(&message.fields[*index], &option.nested_value(), &mut encoder);
+                    write_values(
+                        &message.fields[*index],
+                        &option.nested_value(),
+                        &mut encoder,
+                    );
                 }
             } else if Some(option.name.trim_start_matches('.')) == self.1 {
-                write_message(message_named("confluent.Meta"), &option.nested_value(), &mut meta);
+                write_message(
+                    message_named("confluent.Meta"),
+                    &option.nested_value(),
+                    &mut meta,
+                );
             }
         }
         if !meta.0.is_empty() {
@@ -93,7 +122,10 @@ impl Target {
     }
 }
 
-fn read_message(encoded: &Decoded<'_>, message: &Message) -> Result<Vec<(String, Constant)>, Error> {
+fn read_message(
+    encoded: &Decoded<'_>,
+    message: &Message,
+) -> Result<Vec<(String, Constant)>, Error> {
     let mut fields = Vec::new();
     for field in &message.fields {
         let mut values = read_values(encoded, field)?;
@@ -118,7 +150,12 @@ pub(in crate::protobuf) fn has_value_first(key: &str) -> bool {
 
 fn read_values(encoded: &Decoded<'_>, field: &Field) -> Result<Vec<Constant>, Error> {
     let words = |word: &dyn Fn(i32) -> Option<String>| -> Vec<Constant> {
-        encoded.integers(field.number).into_iter().filter_map(word).map(Constant::Word).collect()
+        encoded
+            .integers(field.number)
+            .into_iter()
+            .filter_map(word)
+            .map(Constant::Word)
+            .collect()
     };
     Ok(match field.type_ {
         Type::Scalar(Scalar::String) => encoded.texts(field.number).map(Constant::String).collect(),
@@ -127,13 +164,21 @@ fn read_values(encoded: &Decoded<'_>, field: &Field) -> Result<Vec<Constant>, Er
         Type::Enum(index) => words(&|value| TYPES.enums[index].name_of(value).map(str::to_owned)),
         Type::Message(index) => {
             let read = |inner| read_message(inner, &TYPES.messages[index]).map(Constant::Message);
-            encoded.messages(field.number)?.iter().map(read).collect::<Result<_, _>>()?
+            encoded
+                .messages(field.number)?
+                .iter()
+                .map(read)
+                .collect::<Result<_, _>>()?
         }
     })
 }
 
 fn write_message(message: &Message, value: &Constant, encoder: &mut Encoder) {
-    for field in message.by_number.iter().map(|index| &message.fields[*index]) {
+    for field in message
+        .by_number
+        .iter()
+        .map(|index| &message.fields[*index])
+    {
         if let Some(value) = value.field(field.name()) {
             write_values(field, value, encoder);
         }

@@ -1,7 +1,9 @@
 //! From a file to its descriptor, as `?format=serialized` asks for it.
 use super::{Encoder, options};
 use crate::protobuf::{
-    syntax::{self, Constant, Definitions, Label, ProtoOption, Reserved, Service, integer, qualified},
+    syntax::{
+        self, Constant, Definitions, Label, ProtoOption, Reserved, Service, integer, qualified,
+    },
     tree::{Definition, File, Scalar, Type},
 };
 use std::{collections::BTreeSet, sync::Arc};
@@ -11,12 +13,19 @@ const TYPE_ENUM: i32 = 14;
 
 pub(in crate::protobuf) fn write(file: &File) -> Vec<u8> {
     let source = &file.source;
-    let mut writer = Writer { file, used_files: BTreeSet::new() };
+    let mut writer = Writer {
+        file,
+        used_files: BTreeSet::new(),
+    };
     let mut body = Encoder::default();
     for message in &source.definitions.messages {
         body.message(4, &writer.message(&source.package, message));
     }
-    source.definitions.enums.iter().for_each(|it| body.message(5, &enumeration(it)));
+    source
+        .definitions
+        .enums
+        .iter()
+        .for_each(|it| body.message(5, &enumeration(it)));
     for service in &source.services {
         body.message(6, &writer.service(service));
     }
@@ -30,7 +39,12 @@ pub(in crate::protobuf) fn write(file: &File) -> Vec<u8> {
     // A client loads a descriptor only if all its imports exist, and if they have all the types that it uses.
     let mut listed = BTreeSet::new();
     let imports = source.imports.iter().map(|name| (name.as_str(), false));
-    let imports = imports.chain(source.public_imports.iter().map(|name| (name.as_str(), true)));
+    let imports = imports.chain(
+        source
+            .public_imports
+            .iter()
+            .map(|name| (name.as_str(), true)),
+    );
     let imports = imports.chain(writer.used_files.iter().map(|name| (&**name, false)));
     let imports = imports.filter(|(name, _)| file.has_file(name) && listed.insert(*name));
     for ((name, is_public), index) in imports.zip(0..) {
@@ -66,7 +80,11 @@ impl Writer<'_> {
             return (TYPE_MESSAGE, name.to_owned());
         };
         self.used_files.extend(found.file.clone());
-        let number = if matches!(found.definition, Definition::Enum(_)) { TYPE_ENUM } else { TYPE_MESSAGE };
+        let number = if matches!(found.definition, Definition::Enum(_)) {
+            TYPE_ENUM
+        } else {
+            TYPE_MESSAGE
+        };
         (number, format!(".{}", found.full_name))
     }
 
@@ -74,7 +92,11 @@ impl Writer<'_> {
         let (file, scope) = (self.file, qualified(outer, &message.name));
         let mut encoder = Encoder::named(&message.name);
         let mut oneofs = Vec::new();
-        for oneof in message.oneofs.iter().filter(|oneof| !oneof.fields.is_empty()) {
+        for oneof in message
+            .oneofs
+            .iter()
+            .filter(|oneof| !oneof.fields.is_empty())
+        {
             for field in &oneof.fields {
                 encoder.message(2, &self.field(&scope, field, Owner::Oneof(oneofs.len())));
             }
@@ -99,14 +121,23 @@ impl Writer<'_> {
         } else {
             &[]
         };
-        for field in linked.iter().filter(|field| field.syntax.key_type.is_some()) {
-            let Type::Message(entry) = field.type_ else { continue };
+        for field in linked
+            .iter()
+            .filter(|field| field.syntax.key_type.is_some())
+        {
+            let Type::Message(entry) = field.type_ else {
+                continue;
+            };
             let mut encoded = self.message(&scope, &file.messages[entry].syntax);
             let option = ProtoOption::new("map_entry", false, Constant::Word("true".to_owned()));
             options::MESSAGE.write(&[option], &mut encoded, 7);
             encoder.message(3, &encoded);
         }
-        message.definitions.enums.iter().for_each(|it| encoder.message(4, &enumeration(it)));
+        message
+            .definitions
+            .enums
+            .iter()
+            .for_each(|it| encoder.message(4, &enumeration(it)));
         for statement in &message.extensions {
             for mut range in statement.ranges.iter().filter_map(|it| range(it, 1)) {
                 options::EXTENSION_RANGE.write(&statement.options, &mut range, 3);
@@ -124,10 +155,19 @@ impl Writer<'_> {
         self.file.source.is_proto3() && field.label == Some(Label::Optional)
     }
 
-    fn extends(&mut self, scope: &str, definitions: &Definitions, owner: &mut Encoder, number: u32) {
+    fn extends(
+        &mut self,
+        scope: &str,
+        definitions: &Definitions,
+        owner: &mut Encoder,
+        number: u32,
+    ) {
         for extend in &definitions.extends {
             for field in &extend.fields {
-                owner.message(number, &self.field(scope, field, Owner::Extend(&extend.message)));
+                owner.message(
+                    number,
+                    &self.field(scope, field, Owner::Extend(&extend.message)),
+                );
             }
         }
     }
@@ -138,12 +178,19 @@ impl Writer<'_> {
             encoder.text(2, &self.resolve(scope, message).1);
         }
         encoder.integer(3, field.number);
-        let unlabelled = if field.key_type.is_some() { Label::Repeated } else { Label::Optional };
+        let unlabelled = if field.key_type.is_some() {
+            Label::Repeated
+        } else {
+            Label::Optional
+        };
         encoder.integer(4, field.label.unwrap_or(unlabelled) as i32);
         let scalar = Scalar::named(&field.type_name);
         if field.key_type.is_some() {
             encoder.integer(5, TYPE_MESSAGE);
-            encoder.text(6, &format!(".{scope}.{}Entry", syntax::camel_case(&field.name, true)));
+            encoder.text(
+                6,
+                &format!(".{scope}.{}Entry", syntax::camel_case(&field.name, true)),
+            );
         } else if let Some(scalar) = scalar {
             encoder.integer(5, scalar as i32);
         } else {
@@ -151,7 +198,11 @@ impl Writer<'_> {
             encoder.integer(5, number);
             encoder.text(6, &name);
         }
-        if let Some(default) = field.default.as_ref().filter(|_| !self.file.source.is_proto3()) {
+        if let Some(default) = field
+            .default
+            .as_ref()
+            .filter(|_| !self.file.source.is_proto3())
+        {
             encoder.text(7, &default_text(default, scalar));
         }
         options::FIELD.write(&field.options, &mut encoder, 8);
@@ -217,8 +268,17 @@ fn enumeration(found: &syntax::Enum) -> Encoder {
     encoder
 }
 
-fn reserved(statements: &[Vec<Reserved>], owner: &mut Encoder, (ranges, names): (u32, u32), excess: i32) {
-    statements.iter().flatten().filter_map(|it| range(it, excess)).for_each(|it| owner.message(ranges, &it));
+fn reserved(
+    statements: &[Vec<Reserved>],
+    owner: &mut Encoder,
+    (ranges, names): (u32, u32),
+    excess: i32,
+) {
+    statements
+        .iter()
+        .flatten()
+        .filter_map(|it| range(it, excess))
+        .for_each(|it| owner.message(ranges, &it));
     for reserved in statements.iter().flatten() {
         if let Reserved::Name(name) = reserved {
             owner.text(names, name);
@@ -228,7 +288,9 @@ fn reserved(statements: &[Vec<Reserved>], owner: &mut Encoder, (ranges, names): 
 
 /// `excess` is how far the end lies behind the last number: 1 in messages, and 0 in enums.
 fn range(range: &Reserved, excess: i32) -> Option<Encoder> {
-    let Reserved::Numbers(first, last) = range else { return None };
+    let Reserved::Numbers(first, last) = range else {
+        return None;
+    };
     let mut encoder = Encoder::default();
     encoder.integer(1, *first);
     encoder.integer(2, last.unwrap_or(*first).saturating_add(excess));

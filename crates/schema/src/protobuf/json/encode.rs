@@ -16,8 +16,12 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 type Result<T> = std::result::Result<T, Error>;
 
 pub(in crate::protobuf) fn encode(file: &File, message: usize, json: &str) -> Result<Vec<u8>> {
-    let mut encoder =
-        Encoder { file, reader: Reader::from_text(json, &Dialect::STANDARD), path: Vec::new(), depth: 0 };
+    let mut encoder = Encoder {
+        file,
+        reader: Reader::from_text(json, &Dialect::STANDARD),
+        path: Vec::new(),
+        depth: 0,
+    };
     let bytes = encoder.message(message).map_err(|error| match error {
         Error::Data(text) if !encoder.path.is_empty() => {
             Error::Data(format!("field `{}`: {text}", encoder.path.join(".")))
@@ -43,15 +47,25 @@ impl<'a> Encoder<'a> {
 
     fn open(&mut self, wanted: &Token<'_>) -> Result<()> {
         let token = self.reader.token()?;
-        let name = if *wanted == Token::Object { "an object" } else { "an array" };
-        if token == *wanted { Ok(()) } else { Err(unexpected(name, &token)) }
+        let name = if *wanted == Token::Object {
+            "an object"
+        } else {
+            "an array"
+        };
+        if token == *wanted {
+            Ok(())
+        } else {
+            Err(unexpected(name, &token))
+        }
     }
 
     fn message(&mut self, index: usize) -> Result<Vec<u8>> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
             self.path.truncate(3);
-            return Err(Error::data(format!("the value is nested more than {MAX_DEPTH} levels deep")));
+            return Err(Error::data(format!(
+                "the value is nested more than {MAX_DEPTH} levels deep"
+            )));
         }
         let (message, mut bytes) = (&self.file.messages[index], Vec::new());
         match (well_known(message), self.peek()?) {
@@ -85,14 +99,19 @@ impl<'a> Encoder<'a> {
                 self.reader.skip()?;
                 continue;
             }
-            let field =
-                &message.fields[*message.by_name.get(&*name).ok_or_else(|| unknown_field(message, &name))?];
+            let field = &message.fields[*message
+                .by_name
+                .get(&*name)
+                .ok_or_else(|| unknown_field(message, &name))?];
             self.path.push(field.name());
             let mut bytes = Vec::new();
             if self.peek()? == Token::Null && (field.is_repeated || !self.takes_null(field.type_)) {
                 self.reader.token()?;
             } else {
-                if let Some(other) = field.oneof.and_then(|oneof| oneofs.insert(oneof, field.name())) {
+                if let Some(other) = field
+                    .oneof
+                    .and_then(|oneof| oneofs.insert(oneof, field.name()))
+                {
                     return Err(Error::data(format!(
                         "it is in a oneof with `{other}`, so only one of them can be set"
                     )));
@@ -104,9 +123,13 @@ impl<'a> Encoder<'a> {
             }
             self.path.pop();
         }
-        let is_missing = |it: &&Field| it.is_required() && fields.get(&it.number).is_none_or(Vec::is_empty);
+        let is_missing =
+            |it: &&Field| it.is_required() && fields.get(&it.number).is_none_or(Vec::is_empty);
         match message.fields.iter().find(is_missing) {
-            Some(field) => Err(Error::data(format!("the required field `{}` is missing", field.name()))),
+            Some(field) => Err(Error::data(format!(
+                "the required field `{}` is missing",
+                field.name()
+            ))),
             None => Ok(fields.into_values().flatten().collect()),
         }
     }
@@ -130,7 +153,8 @@ impl<'a> Encoder<'a> {
                     _ => Token::String(name.clone()),
                 };
                 let mut entry = Vec::new();
-                self.scalar(key.type_, &token, &mut buffer)?.write(1, &mut entry);
+                self.scalar(key.type_, &token, &mut buffer)?
+                    .write(1, &mut entry);
                 if !keys.insert(entry.clone()) {
                     return Err(Error::data(format!("the key `{name:.60}` comes twice")));
                 }
@@ -151,7 +175,10 @@ impl<'a> Encoder<'a> {
             }
         } else {
             match self.value(field.type_, &mut buffer)? {
-                Encoded::Varint(0) | Encoded::Fixed32(0) | Encoded::Fixed64(0) | Encoded::Bytes([])
+                Encoded::Varint(0)
+                | Encoded::Fixed32(0)
+                | Encoded::Fixed64(0)
+                | Encoded::Bytes([])
                     if !field.has_presence => {}
                 value => value.write(field.number, bytes),
             }
@@ -169,7 +196,12 @@ impl<'a> Encoder<'a> {
         self.scalar(type_, &token, buffer)
     }
 
-    fn scalar<'b>(&self, type_: Type, token: &Token<'_>, buffer: &'b mut Vec<u8>) -> Result<Encoded<'b>> {
+    fn scalar<'b>(
+        &self,
+        type_: Type,
+        token: &Token<'_>,
+        buffer: &'b mut Vec<u8>,
+    ) -> Result<Encoded<'b>> {
         let varint = |number: i64| Encoded::Varint(number.cast_unsigned());
         let encoded = match (type_, token) {
             (Type::Scalar(Scalar::String), Token::String(text)) => {
@@ -187,16 +219,25 @@ impl<'a> Encoder<'a> {
             (Type::Enum(_), Token::Number(text)) => number(Scalar::Int32, text),
             (Type::Enum(index), _) => {
                 let found = &self.file.enums[index];
-                let number = if let Token::String(name) = token { found.by_name.get(&**name) } else { None };
+                let number = if let Token::String(name) = token {
+                    found.by_name.get(&**name)
+                } else {
+                    None
+                };
                 let names = || listed(found.syntax.values.iter().map(|value| value.name.as_str()));
                 Some(varint(
-                    (*number.ok_or_else(|| unexpected(&format!("one of {}", names()), token))?).into(),
+                    (*number.ok_or_else(|| unexpected(&format!("one of {}", names()), token))?)
+                        .into(),
                 ))
             }
             _ => None,
         };
-        encoded
-            .ok_or_else(|| unexpected(&format!("a value of the type {}", self.file.type_name(type_)), token))
+        encoded.ok_or_else(|| {
+            unexpected(
+                &format!("a value of the type {}", self.file.type_name(type_)),
+                token,
+            )
+        })
     }
 
     /// The message of a type that the schema lacks is read in Base64.
@@ -216,9 +257,12 @@ impl<'a> Encoder<'a> {
         if count == 0 {
             return Ok(());
         }
-        let (url, end) =
-            (url.ok_or_else(|| Error::data("an `Any` needs the member `@type`"))?, self.reader.clone());
-        let message = message_of_url(self.file, &url).map(|index| (index, &self.file.messages[index]));
+        let (url, end) = (
+            url.ok_or_else(|| Error::data("an `Any` needs the member `@type`"))?,
+            self.reader.clone(),
+        );
+        let message =
+            message_of_url(self.file, &url).map(|index| (index, &self.file.messages[index]));
         let packed = match (message, value.filter(|_| count == 2)) {
             (Some((_, message)), _) if well_known(message).is_none() => {
                 self.reader = start;
@@ -230,7 +274,9 @@ impl<'a> Encoder<'a> {
             }
             (None, Some(mut value)) => base64(&value.token()?)?,
             (Some(_), None) => {
-                return Err(Error::data(format!("`{url:.200}` needs the member `value`, and no other")));
+                return Err(Error::data(format!(
+                    "`{url:.200}` needs the member `value`, and no other"
+                )));
             }
             (None, None) => {
                 return Err(Error::data(format!(
@@ -239,8 +285,9 @@ impl<'a> Encoder<'a> {
             }
         };
         self.reader = end;
-        for (number, part) in
-            [(1, url.as_bytes()), (2, &packed)].into_iter().filter(|(_, part)| !part.is_empty())
+        for (number, part) in [(1, url.as_bytes()), (2, &packed)]
+            .into_iter()
+            .filter(|(_, part)| !part.is_empty())
         {
             Encoded::Bytes(part).write(number, bytes);
         }
@@ -250,12 +297,20 @@ impl<'a> Encoder<'a> {
 
 /// Encodes a timestamp, a duration or a field mask.
 fn special_string(kind: WellKnown, token: &Token<'_>, bytes: &mut Vec<u8>) -> Result<()> {
-    let text = if let Token::String(text) = token { Some(&**text) } else { None };
+    let text = if let Token::String(text) = token {
+        Some(&**text)
+    } else {
+        None
+    };
     let (parts, expected) = match kind {
-        WellKnown::Timestamp => {
-            (text.and_then(time_text::timestamp), "a timestamp such as \"2024-02-29T10:00:00Z\"")
-        }
-        WellKnown::Duration => (text.and_then(time_text::duration), "a duration such as \"1.5s\""),
+        WellKnown::Timestamp => (
+            text.and_then(time_text::timestamp),
+            "a timestamp such as \"2024-02-29T10:00:00Z\"",
+        ),
+        WellKnown::Duration => (
+            text.and_then(time_text::duration),
+            "a duration such as \"1.5s\"",
+        ),
         _ => {
             let paths = text
                 .ok_or_else(|| unexpected("a string with paths", token))?
@@ -266,7 +321,10 @@ fn special_string(kind: WellKnown, token: &Token<'_>, bytes: &mut Vec<u8>) -> Re
         }
     };
     let (seconds, nanos) = parts.ok_or_else(|| unexpected(expected, token))?;
-    for (number, part) in [(1, seconds), (2, nanos)].into_iter().filter(|(_, part)| *part != 0) {
+    for (number, part) in [(1, seconds), (2, nanos)]
+        .into_iter()
+        .filter(|(_, part)| *part != 0)
+    {
         Encoded::Varint(part.cast_unsigned()).write(number, bytes);
     }
     Ok(())
@@ -278,12 +336,18 @@ fn number(scalar: Scalar, text: &str) -> Option<Encoded<'static>> {
     let signed = || i64::try_from(integer(text)?).ok();
     let narrow = || i32::try_from(integer(text)?).ok();
     Some(match scalar {
-        Scalar::Float => {
-            Encoded::Fixed32(text.parse().ok().filter(|it: &f32| it.is_finite() || is_special)?.to_bits())
-        }
-        Scalar::Double => {
-            Encoded::Fixed64(text.parse().ok().filter(|it: &f64| it.is_finite() || is_special)?.to_bits())
-        }
+        Scalar::Float => Encoded::Fixed32(
+            text.parse()
+                .ok()
+                .filter(|it: &f32| it.is_finite() || is_special)?
+                .to_bits(),
+        ),
+        Scalar::Double => Encoded::Fixed64(
+            text.parse()
+                .ok()
+                .filter(|it: &f64| it.is_finite() || is_special)?
+                .to_bits(),
+        ),
         Scalar::Int32 => Encoded::Varint(i64::from(narrow()?).cast_unsigned()),
         Scalar::Int64 => Encoded::Varint(signed()?.cast_unsigned()),
         Scalar::Uint32 => Encoded::Varint(u32::try_from(integer(text)?).ok()?.into()),
@@ -304,16 +368,30 @@ fn integer(text: &str) -> Option<i128> {
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     let fraction = fraction.trim_end_matches('0');
     let digits: i128 = format!("{whole}{fraction}").parse().ok()?;
-    let exponent = exponent.parse::<i32>().ok()?.checked_sub(fraction.len().try_into().ok()?)?;
+    let exponent = exponent
+        .parse::<i32>()
+        .ok()?
+        .checked_sub(fraction.len().try_into().ok()?)?;
     let power = 10_i128.checked_pow(exponent.unsigned_abs())?;
-    if exponent < 0 { (digits % power == 0).then_some(digits / power) } else { digits.checked_mul(power) }
+    if exponent < 0 {
+        (digits % power == 0).then_some(digits / power)
+    } else {
+        digits.checked_mul(power)
+    }
 }
 
 /// Reads both alphabets, with or without padding.
 fn base64(token: &Token<'_>) -> Result<Vec<u8>> {
-    let standard = |text: &str| text.trim_end_matches('=').replace('-', "+").replace('_', "/");
-    let bytes =
-        if let Token::String(text) = token { STANDARD_NO_PAD.decode(standard(text)).ok() } else { None };
+    let standard = |text: &str| {
+        text.trim_end_matches('=')
+            .replace('-', "+")
+            .replace('_', "/")
+    };
+    let bytes = if let Token::String(text) = token {
+        STANDARD_NO_PAD.decode(standard(text)).ok()
+    } else {
+        None
+    };
     bytes.ok_or_else(|| unexpected("bytes in Base64", token))
 }
 
@@ -331,7 +409,10 @@ fn unexpected(expected: &str, token: &Token<'_>) -> Error {
 
 fn unknown_field(message: &Message, name: &str) -> Error {
     let names = listed(message.fields.iter().map(Field::name));
-    Error::data(format!("{} has no field `{name:.60}`; it has {names}", message.full_name()))
+    Error::data(format!(
+        "{} has no field `{name:.60}`; it has {names}",
+        message.full_name()
+    ))
 }
 
 fn listed<'n>(names: impl ExactSizeIterator<Item = &'n str>) -> String {

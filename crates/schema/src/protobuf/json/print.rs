@@ -23,9 +23,23 @@ type Values<'a> = [(u32, Encoded<'a>)];
 const MAX_BYTES: usize = 16 << 20;
 const MAX_BYTES_PER_BYTE: usize = 256;
 
-pub(in crate::protobuf) fn print(file: &File, message: usize, bytes: &[u8], out: &mut String) -> Result<()> {
-    let limit = bytes.len().saturating_mul(MAX_BYTES_PER_BYTE).saturating_add(MAX_BYTES + out.len());
-    Printer { file, out, limit, depth: 0 }.message(message, bytes)
+pub(in crate::protobuf) fn print(
+    file: &File,
+    message: usize,
+    bytes: &[u8],
+    out: &mut String,
+) -> Result<()> {
+    let limit = bytes
+        .len()
+        .saturating_mul(MAX_BYTES_PER_BYTE)
+        .saturating_add(MAX_BYTES + out.len());
+    Printer {
+        file,
+        out,
+        limit,
+        depth: 0,
+    }
+    .message(message, bytes)
 }
 
 struct Printer<'a> {
@@ -46,7 +60,11 @@ impl Printer<'_> {
         if !self.out.ends_with(['{', '[']) {
             self.out.push(',');
         }
-        if self.out.len() > self.limit { Err(Error::data("the record has too many values")) } else { Ok(()) }
+        if self.out.len() > self.limit {
+            Err(Error::data("the record has too many values"))
+        } else {
+            Ok(())
+        }
     }
 
     fn key(&mut self, name: &str) -> Result<()> {
@@ -58,11 +76,17 @@ impl Printer<'_> {
     fn message(&mut self, index: usize, bytes: &[u8]) -> Result<()> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(Error::data(format!("the record is nested more than {MAX_DEPTH} levels deep")));
+            return Err(Error::data(format!(
+                "the record is nested more than {MAX_DEPTH} levels deep"
+            )));
         }
         let message = &self.file.messages[index];
         let values = values(message, bytes)?;
-        let is_complete = || values.iter().all(|(number, _)| message.field(*number).is_some());
+        let is_complete = || {
+            values
+                .iter()
+                .all(|(number, _)| message.field(*number).is_some())
+        };
         match well_known(message).filter(|_| is_complete()) {
             Some(kind) if self.well_known(kind, message, &values)? => {}
             _ => {
@@ -77,11 +101,16 @@ impl Printer<'_> {
 
     fn members(&mut self, message: &Message, values: &Values<'_>) -> Result<()> {
         self.limit = self.limit.saturating_sub(message.fields.len());
-        for field in message.by_number.iter().map(|index| &message.fields[*index]) {
+        for field in message
+            .by_number
+            .iter()
+            .map(|index| &message.fields[*index])
+        {
             let own = values_of(values, field.number);
             if !own.is_empty() || !field.has_presence {
                 self.key(&field.json_name)?;
-                self.field(field, own).map_err(|error| error.in_field(field.name()))?;
+                self.field(field, own)
+                    .map_err(|error| error.in_field(field.name()))?;
             }
         }
         let groups = values.chunk_by(|left, right| left.0 == right.0);
@@ -135,7 +164,11 @@ impl Printer<'_> {
         let merged: Vec<u8>;
         let value = match (type_, own) {
             (Type::Message(_), [_, _, ..]) => {
-                merged = own.iter().map(|(_, value)| content(*value)).collect::<Result<Vec<_>>>()?.concat();
+                merged = own
+                    .iter()
+                    .map(|(_, value)| content(*value))
+                    .collect::<Result<Vec<_>>>()?
+                    .concat();
                 Encoded::Bytes(&merged)
             }
             (_, [.., (_, last)]) => *last,
@@ -174,7 +207,10 @@ impl Printer<'_> {
         Ok(())
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "Protobuf cuts integers that are too long")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "Protobuf cuts integers that are too long"
+    )]
     fn value(&mut self, type_: Type, value: Encoded<'_>) -> Result<()> {
         if type_.wire() != value.wire() {
             return Err(wrong_type());
@@ -188,29 +224,40 @@ impl Printer<'_> {
         let scalar = match type_ {
             Type::Message(index) => return self.message(index, bytes),
             Type::Enum(index) if is_null_value(file, index) => Value::Null,
-            Type::Enum(index) => {
-                file.enums[index].name_of(bits as i32).map_or(Value::Int32(bits as i32), Value::from)
-            }
+            Type::Enum(index) => file.enums[index]
+                .name_of(bits as i32)
+                .map_or(Value::Int32(bits as i32), Value::from),
             Type::Scalar(Scalar::Int32 | Scalar::Sfixed32) => Value::Int32(bits as i32),
             Type::Scalar(Scalar::Uint32 | Scalar::Fixed32) => Value::Int64((bits as u32).into()),
             Type::Scalar(Scalar::Sint32) => Value::Int64(from_zigzag((bits as u32).into())),
             Type::Scalar(Scalar::Int64 | Scalar::Sfixed64) => {
                 Value::String(bits.cast_signed().to_string().into())
             }
-            Type::Scalar(Scalar::Uint64 | Scalar::Fixed64) => Value::String(bits.to_string().into()),
+            Type::Scalar(Scalar::Uint64 | Scalar::Fixed64) => {
+                Value::String(bits.to_string().into())
+            }
             Type::Scalar(Scalar::Sint64) => Value::String(from_zigzag(bits).to_string().into()),
             Type::Scalar(Scalar::Float) => Value::Float32(f32::from_bits(bits as u32)),
             Type::Scalar(Scalar::Double) => Value::Float64(f64::from_bits(bits)),
             Type::Scalar(Scalar::Bool) => Value::Boolean(bits != 0),
-            Type::Scalar(Scalar::String) => return text(value).map(|text| self.writer().string(text)),
-            Type::Scalar(Scalar::Bytes) => return content(value).map(|bytes| self.writer().base64(bytes)),
+            Type::Scalar(Scalar::String) => {
+                return text(value).map(|text| self.writer().string(text));
+            }
+            Type::Scalar(Scalar::Bytes) => {
+                return content(value).map(|bytes| self.writer().base64(bytes));
+            }
         };
         self.writer().scalar(&scalar);
         Ok(())
     }
 
     /// Returns `false` if the value has no special form, such as a timestamp beyond the year 9999.
-    fn well_known(&mut self, kind: WellKnown, message: &Message, values: &Values<'_>) -> Result<bool> {
+    fn well_known(
+        &mut self,
+        kind: WellKnown,
+        message: &Message,
+        values: &Values<'_>,
+    ) -> Result<bool> {
         let last = |number| values_of(values, number).last().map(|(_, value)| *value);
         let integer = |number| match last(number) {
             Some(Encoded::Varint(bits)) => Ok(bits.cast_signed().max(-i64::MAX)),
@@ -222,24 +269,32 @@ impl Printer<'_> {
                 return self.field(&message.fields[0], values).map(|()| true);
             }
             WellKnown::Value => {
-                match values.first().and_then(|(number, _)| message.field(*number)) {
+                match values
+                    .first()
+                    .and_then(|(number, _)| message.field(*number))
+                {
                     Some(field) => self.field(field, values)?,
                     None => self.out.push_str("null"),
                 }
                 return Ok(true);
             }
             WellKnown::Any => {
-                let [url, packed] = [1, 2].map(|number| last(number).unwrap_or(Encoded::Bytes(&[])));
+                let [url, packed] =
+                    [1, 2].map(|number| last(number).unwrap_or(Encoded::Bytes(&[])));
                 return self.any(text(url)?, content(packed)?).map(|()| true);
             }
             WellKnown::Timestamp => time_text::timestamp_text(integer(1)?, integer(2)?),
             WellKnown::Duration => time_text::duration_text(integer(1)?, integer(2)?),
             WellKnown::FieldMask => {
-                let paths = values.iter().map(|(_, path)| text(*path).map(|path| camel_case(path, false)));
+                let paths = values
+                    .iter()
+                    .map(|(_, path)| text(*path).map(|path| camel_case(path, false)));
                 Some(paths.collect::<Result<Vec<_>>>()?.join(","))
             }
         };
-        Ok(string.inspect(|string| self.writer().string(string)).is_some())
+        Ok(string
+            .inspect(|string| self.writer().string(string))
+            .is_some())
     }
 
     /// The message of a type that the schema lacks is written in Base64.
@@ -252,7 +307,9 @@ impl Printer<'_> {
                 Some((_, message)) if well_known(message).is_none() => {
                     self.members(message, &values(message, packed)?)?;
                 }
-                Some((index, _)) => self.key("value").and_then(|()| self.message(index, packed))?,
+                Some((index, _)) => self
+                    .key("value")
+                    .and_then(|()| self.message(index, packed))?,
                 None => self.key("value").map(|()| self.writer().base64(packed))?,
             }
         }
@@ -266,8 +323,10 @@ fn values<'a>(message: &Message, bytes: &'a [u8]) -> Result<Vec<(u32, Encoded<'a
     let mut values = Input(bytes).fields()?;
     if !message.syntax.oneofs.is_empty() {
         let oneof = |number: u32| message.field(number)?.oneof;
-        let last: HashMap<usize, u32> =
-            values.iter().filter_map(|(it, _)| Some((oneof(*it)?, *it))).collect();
+        let last: HashMap<usize, u32> = values
+            .iter()
+            .filter_map(|(it, _)| Some((oneof(*it)?, *it)))
+            .collect();
         values.retain(|(number, _)| oneof(*number).is_none_or(|oneof| last[&oneof] == *number));
     }
     values.sort_by_key(|(number, _)| *number);
@@ -279,7 +338,11 @@ fn values_of<'v, 'a>(values: &'v Values<'a>, number: u32) -> &'v Values<'a> {
 }
 
 fn content(value: Encoded<'_>) -> Result<&[u8]> {
-    if let Encoded::Bytes(bytes) = value { Ok(bytes) } else { Err(wrong_type()) }
+    if let Encoded::Bytes(bytes) = value {
+        Ok(bytes)
+    } else {
+        Err(wrong_type())
+    }
 }
 
 fn text(value: Encoded<'_>) -> Result<&str> {

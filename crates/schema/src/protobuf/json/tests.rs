@@ -20,9 +20,18 @@ fn records_are_those_of_googles_library() {
     for (json, bytes) in [
         ("{}", ""),
         (r#"{"smallInt":0}"#, "0800"),
-        (r#"{"smallInt":-1,"big":"18446744073709551615"}"#, "08ffffffffffffffffff0110ffffffffffffffffff01"),
-        (r#"{"signed":"-9223372036854775808","fixed":4294967295}"#, "18ffffffffffffffffff0125ffffffff"),
-        (r#"{"real":"-Infinity","half":0.1}"#, "29000000000000f0ff35cdcccc3d"),
+        (
+            r#"{"smallInt":-1,"big":"18446744073709551615"}"#,
+            "08ffffffffffffffffff0110ffffffffffffffffff01",
+        ),
+        (
+            r#"{"signed":"-9223372036854775808","fixed":4294967295}"#,
+            "18ffffffffffffffffff0125ffffffff",
+        ),
+        (
+            r#"{"real":"-Infinity","half":0.1}"#,
+            "29000000000000f0ff35cdcccc3d",
+        ),
         (r#"{"blob":"/+8=","kind":"ONE"}"#, "3a02ffef4001"),
         (r#"{"kind":7}"#, "4007"),
         (r#"{"next":{"next":{"b":false}}}"#, "4a044a026000"),
@@ -43,7 +52,10 @@ fn records_are_those_of_googles_library() {
             r#"{"wrapped":"0","mask":"next.smallInt,big"}"#,
             "8a01009201150a0e6e6578742e736d616c6c5f696e740a03626967",
         ),
-        (r#"{"any":{"@type":"t/M","a":"x"}}"#, "9a010a0a03742f4d12035a0178"),
+        (
+            r#"{"any":{"@type":"t/M","a":"x"}}"#,
+            "9a010a0a03742f4d12035a0178",
+        ),
         (
             r#"{"any":{"@type":"t/google.protobuf.Duration","value":"3s"}}"#,
             "9a01200a1a742f676f6f676c652e70726f746f6275662e4475726174696f6e12020803",
@@ -60,43 +72,81 @@ fn encoded(json: &str) -> Result<String, String> {
         .unwrap()
         .encode_json(json, None, &mut bytes)
         .map_err(|error| error.to_string())?;
-    Ok(bytes[1..].iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(bytes[1..]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect())
 }
 
 fn printed(hex: &str) -> Result<String, String> {
-    let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
-    let (payload, mut json) = ([0].into_iter().chain(bytes).collect::<Vec<_>>(), String::new());
-    File::parse(SCHEMA, &[]).unwrap().to_json(&payload, &mut json).map_err(|error| error.to_string())?;
+    let bytes = (0..hex.len())
+        .step_by(2)
+        .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap());
+    let (payload, mut json) = (
+        [0].into_iter().chain(bytes).collect::<Vec<_>>(),
+        String::new(),
+    );
+    File::parse(SCHEMA, &[])
+        .unwrap()
+        .to_json(&payload, &mut json)
+        .map_err(|error| error.to_string())?;
     Ok(json)
 }
 
 #[test]
 fn other_spellings_give_the_same_record() {
     for (json, standard) in [
-        (r#"{"big":1.5e3,"small_int":"7","a":null}"#, r#"{"smallInt":7,"big":"1500"}"#),
-        (r#"{"blob":"_-8","kind":1}"#, r#"{"blob":"/+8=","kind":"ONE"}"#),
-        (r#"{"at":"2024-03-01T00:30:00.1+01:00"}"#, r#"{"at":"2024-02-29T23:30:00.100Z"}"#),
-        (r#"{"any":{"value":"AQ==","@type":"t/Other"}}"#, r#"{"any":{"@type":"t/Other","value":"AQ=="}}"#),
+        (
+            r#"{"big":1.5e3,"small_int":"7","a":null}"#,
+            r#"{"smallInt":7,"big":"1500"}"#,
+        ),
+        (
+            r#"{"blob":"_-8","kind":1}"#,
+            r#"{"blob":"/+8=","kind":"ONE"}"#,
+        ),
+        (
+            r#"{"at":"2024-03-01T00:30:00.1+01:00"}"#,
+            r#"{"at":"2024-02-29T23:30:00.100Z"}"#,
+        ),
+        (
+            r#"{"any":{"value":"AQ==","@type":"t/Other"}}"#,
+            r#"{"any":{"@type":"t/Other","value":"AQ=="}}"#,
+        ),
     ] {
         assert_eq!(printed(&encoded(json).unwrap()).as_deref(), Ok(standard));
     }
     // The last member of a `oneof` counts, messages are merged, lists need not be packed, and unknown fields are shown.
     assert_eq!(printed("60015a0178").unwrap(), r#"{"a":"x"}"#);
-    assert_eq!(printed("4a0208014a021002").unwrap(), r#"{"next":{"smallInt":1,"big":"2"}}"#);
-    assert_eq!(printed("520408010802").unwrap(), r#"{"lists":{"packed":[-1,1],"names":{},"text":""}}"#);
-    assert_eq!(printed("a00605ab060801ac06").unwrap(), r#"{"100":["5"],"101":["CAE="]}"#);
+    assert_eq!(
+        printed("4a0208014a021002").unwrap(),
+        r#"{"next":{"smallInt":1,"big":"2"}}"#
+    );
+    assert_eq!(
+        printed("520408010802").unwrap(),
+        r#"{"lists":{"packed":[-1,1],"names":{},"text":""}}"#
+    );
+    assert_eq!(
+        printed("a00605ab060801ac06").unwrap(),
+        r#"{"100":["5"],"101":["CAE="]}"#
+    );
 }
 
 #[test]
 fn wrong_values_are_refused_with_their_field() {
     for (json, expected) in [
-        (r#"{"next":{"smallInt":2147483648}}"#, "field `next.small_int`: expected a value of the type int32"),
+        (
+            r#"{"next":{"smallInt":2147483648}}"#,
+            "field `next.small_int`: expected a value of the type int32",
+        ),
         (r#"{"smallInt":1.5}"#, "but found 1.5"),
         (r#"{"big":-1}"#, "uint64"),
         (r#"{"half":1e39}"#, "float"),
         (r#"{"a":5}"#, "string"),
         (r#"{"kind":"TWO"}"#, "expected one of ZERO, ONE"),
-        (r#"{"nxet":{}}"#, "M has no field `nxet`; it has a, b, small_int"),
+        (
+            r#"{"nxet":{}}"#,
+            "M has no field `nxet`; it has a, b, small_int",
+        ),
         (r#"{"a":"","b":true}"#, "in a oneof with `a`"),
         (r#"{"smallInt":1,"small_int":2}"#, "twice"),
         (r#"{"at":"2023-02-29T00:00:00Z"}"#, "expected a timestamp"),
@@ -120,6 +170,10 @@ fn damaged_records_are_errors() {
         Encoded::Bytes(&inner).write(9, &mut outer);
         outer
     };
-    let deep: String = (0..10_000).fold(Vec::new(), nest).iter().map(|byte| format!("{byte:02x}")).collect();
+    let deep: String = (0..10_000)
+        .fold(Vec::new(), nest)
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
     assert!(printed(&deep).unwrap_err().contains("levels"));
 }

@@ -3,7 +3,9 @@ use crate::{
     ParseError,
     protobuf::{
         parser,
-        syntax::{Definitions, Enum, Field, MAX_DEPTH, Message, Position, Source, error, qualified},
+        syntax::{
+            Definitions, Enum, Field, MAX_DEPTH, Message, Position, Source, error, qualified,
+        },
     },
 };
 use std::{
@@ -50,12 +52,19 @@ pub(in crate::protobuf) fn built_in_files() -> &'static [(Arc<str>, Arc<Source>)
         let file = |section: &str| {
             let (name, body) = section.split_once('\n')?;
             let package = name.rsplit_once('/')?.0.replace('/', ".");
-            let syntax = if name.ends_with("/descriptor.proto") { "proto2" } else { "proto3" };
-            let source = parser::parse(&format!("syntax = \"{syntax}\"; package {package}; {body}")).ok()?;
+            let syntax = if name.ends_with("/descriptor.proto") {
+                "proto2"
+            } else {
+                "proto3"
+            };
+            let source =
+                parser::parse(&format!("syntax = \"{syntax}\"; package {package}; {body}")).ok()?;
             Some((Arc::from(name), Arc::new(source)))
         };
         let sections = include_str!("../built_in.txt").split("\n// file ").skip(1);
-        sections.map(|section| file(section).expect("the built-in files are valid")).collect()
+        sections
+            .map(|section| file(section).expect("the built-in files are valid"))
+            .collect()
     });
     &FILES
 }
@@ -63,7 +72,9 @@ pub(in crate::protobuf) fn built_in_files() -> &'static [(Arc<str>, Arc<Source>)
 static BUILT_IN_NAMES: LazyLock<Names> = LazyLock::new(|| {
     let mut names = Names::default();
     for (name, source) in built_in_files() {
-        names.declare_file(Some(name), source, &mut Vec::new()).expect("the built-in files are valid");
+        names
+            .declare_file(Some(name), source, &mut Vec::new())
+            .expect("the built-in files are valid");
     }
     names
 });
@@ -77,28 +88,50 @@ impl Names {
         declared: &mut Vec<Arc<Declaration>>,
     ) -> Result<(), ParseError> {
         if source.package.split('.').count() > MAX_DEPTH {
-            return Err(error(None, format!("the package has more than {MAX_DEPTH} parts")));
+            return Err(error(
+                None,
+                format!("the package has more than {MAX_DEPTH} parts"),
+            ));
         }
         let parts = source.package.split('.').filter(|part| !part.is_empty());
-        let package = parts.fold(self, |names, part| names.children.entry(part.to_owned()).or_default());
-        Declarer { file, source, declared }.declare_all(package, &source.package, &source.definitions)
+        let package = parts.fold(self, |names, part| {
+            names.children.entry(part.to_owned()).or_default()
+        });
+        Declarer {
+            file,
+            source,
+            declared,
+        }
+        .declare_all(package, &source.package, &source.definitions)
     }
 
     /// Returns the message or the enum that a name means in a scope.
-    pub(in crate::protobuf) fn find_type(&self, scope: &str, name: &str) -> Option<&Arc<Declaration>> {
+    pub(in crate::protobuf) fn find_type(
+        &self,
+        scope: &str,
+        name: &str,
+    ) -> Option<&Arc<Declaration>> {
         self.find(scope, name, false)
     }
 
     /// Returns the extension that the name of a custom option means in a scope.
-    pub(in crate::protobuf) fn find_extension(&self, scope: &str, name: &str) -> Option<&Arc<Declaration>> {
+    pub(in crate::protobuf) fn find_extension(
+        &self,
+        scope: &str,
+        name: &str,
+    ) -> Option<&Arc<Declaration>> {
         self.find(scope, name, true)
     }
 
     fn find(&self, scope: &str, name: &str, is_extension: bool) -> Option<&Arc<Declaration>> {
-        let (scope, name) = name.strip_prefix('.').map_or((scope, name), |name| ("", name));
+        let (scope, name) = name
+            .strip_prefix('.')
+            .map_or((scope, name), |name| ("", name));
         let built_in = BUILT_IN_NAMES.innermost(scope, name, is_extension);
         // The last of two equal ones wins, so a reference replaces a built-in file.
-        let found = built_in.into_iter().chain(self.innermost(scope, name, is_extension));
+        let found = built_in
+            .into_iter()
+            .chain(self.innermost(scope, name, is_extension));
         found.max_by_key(|declaration| declaration.full_name.len())
     }
 
@@ -106,9 +139,14 @@ impl Names {
         let mut parts = scope.split('.');
         let scopes = std::iter::successors(Some(self), |names| names.children.get(parts.next()?));
         let declarations = scopes.filter_map(|names| {
-            name.split('.').try_fold(names, |names, part| names.children.get(part))?.declaration.as_ref()
+            name.split('.')
+                .try_fold(names, |names, part| names.children.get(part))?
+                .declaration
+                .as_ref()
         });
-        declarations.filter(|it| matches!(it.definition, Definition::Extension(_)) == is_extension).last()
+        declarations
+            .filter(|it| matches!(it.definition, Definition::Extension(_)) == is_extension)
+            .last()
     }
 }
 
@@ -119,17 +157,37 @@ struct Declarer<'a> {
 }
 
 impl Declarer<'_> {
-    fn declare_all(&mut self, names: &mut Names, scope: &str, all: &Definitions) -> Result<(), ParseError> {
+    fn declare_all(
+        &mut self,
+        names: &mut Names,
+        scope: &str,
+        all: &Definitions,
+    ) -> Result<(), ParseError> {
         for message in &all.messages {
             let definition = Definition::Message(Arc::clone(message));
-            let inner = self.declare(names, scope, (&message.name, message.position), definition)?;
-            self.declare_all(inner, &qualified(scope, &message.name), &message.definitions)?;
+            let inner =
+                self.declare(names, scope, (&message.name, message.position), definition)?;
+            self.declare_all(
+                inner,
+                &qualified(scope, &message.name),
+                &message.definitions,
+            )?;
         }
         for it in &all.enums {
-            self.declare(names, scope, (&it.name, it.position), Definition::Enum(Arc::clone(it)))?;
+            self.declare(
+                names,
+                scope,
+                (&it.name, it.position),
+                Definition::Enum(Arc::clone(it)),
+            )?;
         }
         for it in all.extends.iter().flat_map(|extend| &extend.fields) {
-            self.declare(names, scope, (&it.name, it.position), Definition::Extension(Arc::clone(it)))?;
+            self.declare(
+                names,
+                scope,
+                (&it.name, it.position),
+                Definition::Extension(Arc::clone(it)),
+            )?;
         }
         Ok(())
     }
@@ -149,11 +207,20 @@ impl Declarer<'_> {
             ));
         }
         let inner = names.children.entry(name.to_owned()).or_default();
-        if inner.declaration.as_ref().is_some_and(|known| Arc::ptr_eq(&known.source, self.source)) {
+        if inner
+            .declaration
+            .as_ref()
+            .is_some_and(|known| Arc::ptr_eq(&known.source, self.source))
+        {
             return Err(error(position, format!("`{full_name}` is defined twice")));
         }
         let (file, source) = (self.file.cloned(), Arc::clone(self.source));
-        let declaration = Arc::new(Declaration { full_name, file, source, definition });
+        let declaration = Arc::new(Declaration {
+            full_name,
+            file,
+            source,
+            definition,
+        });
         self.declared.push(Arc::clone(&declaration));
         inner.declaration = Some(declaration);
         Ok(inner)

@@ -13,7 +13,13 @@ use storage::{LogConfig, LogManager, StorageOptions};
 const METADATA_LOG: &str = "__cluster_metadata-0";
 const META_PROPERTIES: &str = "meta.properties";
 /// What a new file system has, and what `kafka-storage format` writes. That tool names the first voters of a dynamic quorum.
-const FORMATTED: [&str; 5] = ["lost+found", ".lock", META_PROPERTIES, "bootstrap.checkpoint", METADATA_LOG];
+const FORMATTED: [&str; 5] = [
+    "lost+found",
+    ".lock",
+    META_PROPERTIES,
+    "bootstrap.checkpoint",
+    METADATA_LOG,
+];
 
 pub(super) fn check_unused(
     fs: &dyn FileSystem,
@@ -23,17 +29,27 @@ pub(super) fn check_unused(
     let folders = marker::folders(config);
     let is_unfinished = marker::check_finished(fs, config).is_err();
     for folder in &folders {
-        let names = |folder: &Path| fs.list(folder).unwrap_or_default().into_iter().map(|entry| entry.name);
+        let names = |folder: &Path| {
+            fs.list(folder)
+                .unwrap_or_default()
+                .into_iter()
+                .map(|entry| entry.name)
+        };
         let is_ours = is_unfinished && marker::read(fs, folder).is_some();
-        let identity = config::read_properties(&fs.read(&folder.join(META_PROPERTIES)).unwrap_or_default())
-            .unwrap_or_default();
+        let identity =
+            config::read_properties(&fs.read(&folder.join(META_PROPERTIES)).unwrap_or_default())
+                .unwrap_or_default();
         let used = names(folder)
             .find(|name| !is_ours && !FORMATTED.contains(&name.as_str()) && !name.ends_with(".tmp"))
-            .or_else(|| names(&folder.join(METADATA_LOG)).find(|name| !name.ends_with(".checkpoint")));
+            .or_else(|| {
+                names(&folder.join(METADATA_LOG)).find(|name| !name.ends_with(".checkpoint"))
+            });
         let why = match (used, identity.get("cluster.id")) {
             (Some(name), _) => format!("is not empty: it has `{name}`"),
             (None, Some(other)) if other != cluster_id => {
-                format!("is formatted for cluster `{other}`, and the restore point is of `{cluster_id}`")
+                format!(
+                    "is formatted for cluster `{other}`, and the restore point is of `{cluster_id}`"
+                )
             }
             (None, _) => continue,
         };
@@ -46,7 +62,11 @@ pub(super) fn check_unused(
 }
 
 /// Locks and formats the folders, and removes what an unfinished restore has left.
-pub(super) fn begin(host: &Host, config: &ServerConfig, cluster_id: &str) -> Result<LogManager, Error> {
+pub(super) fn begin(
+    host: &Host,
+    config: &ServerConfig,
+    cluster_id: &str,
+) -> Result<LogManager, Error> {
     let mut options = StorageOptions::new(config.log_dirs());
     (options.file_system, options.threads) = (host.files.clone(), host.threads.clone());
     options.metadata_directory = Some(config.metadata_log_dir());
@@ -69,7 +89,11 @@ fn clear(fs: &dyn FileSystem, folder: &Path) -> io::Result<()> {
         .filter(|entry| entry.name != marker::FILE && !FORMATTED.contains(&entry.name.as_str()))
     {
         let path = folder.join(&entry.name);
-        if entry.is_folder { fs.remove_folder(&path) } else { fs.remove_file(&path) }?;
+        if entry.is_folder {
+            fs.remove_folder(&path)
+        } else {
+            fs.remove_file(&path)
+        }?;
     }
     Ok(())
 }
@@ -95,7 +119,7 @@ pub(super) fn finish(
             .and_then(|()| quorum::bootstrap::write_records_on(fs, &dir, records));
         written.map_err(|error| Error::Folder(dir, error))?;
     }
-    marker::folders(config)
-        .into_iter()
-        .try_for_each(|folder| marker::write(fs, &folder, plan).map_err(|error| Error::Folder(folder, error)))
+    marker::folders(config).into_iter().try_for_each(|folder| {
+        marker::write(fs, &folder, plan).map_err(|error| Error::Folder(folder, error))
+    })
 }

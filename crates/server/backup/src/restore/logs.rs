@@ -36,7 +36,9 @@ impl LogWriter<'_> {
         for source in sources {
             let (log, copy) = (self.create(source)?, source.copy);
             if let Some(tiered) = &self.tiered {
-                report.warnings.extend(tiered.resume(source, &log, self.skips_damage).await?);
+                report
+                    .warnings
+                    .extend(tiered.resume(source, &log, self.skips_damage).await?);
             }
             if log.log_end_offset() < copy.from {
                 log.truncate_fully_and_start_at(copy.from)?;
@@ -55,7 +57,10 @@ impl LogWriter<'_> {
                     batches => {
                         let (log, batches) = (log.clone(), batches?);
                         report.bytes += batches.len() as u64;
-                        self.host.threads.blocking(move || append(&log, batches, now_ms)).await??;
+                        self.host
+                            .threads
+                            .blocking(move || append(&log, batches, now_ms))
+                            .await??;
                     }
                 }
             }
@@ -68,9 +73,13 @@ impl LogWriter<'_> {
     }
 
     fn create(&self, source: &Source<'_>) -> Result<Arc<Log>, storage::Error> {
-        let topic = retention::topic_config(self.image, &self.config.properties, &source.topic.name);
-        let config =
-            LogConfig { durability: Durability::Os, flush_messages: i64::MAX, ..LogConfig::new(&topic, 1) };
+        let topic =
+            retention::topic_config(self.image, &self.config.properties, &source.topic.name);
+        let config = LogConfig {
+            durability: Durability::Os,
+            flush_messages: i64::MAX,
+            ..LogConfig::new(&topic, 1)
+        };
         let create = CreateLog {
             partition: source.partition.clone(),
             topic_id: Some(source.topic.id),

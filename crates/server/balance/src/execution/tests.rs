@@ -12,16 +12,35 @@ impl Scene {
     fn new(batch_size: usize) -> Self {
         let mut cluster = cluster(3, &[&[1, 2], &[1, 2], &[1, 2]]);
         (0..3).for_each(|index| partition(&mut cluster, index).sizes = vec![(NodeId(1), 100)]);
-        let plan = plan(&cluster, &Goal { spread_leaders: false, ..Goal::drain([NodeId(2)]) });
+        let plan = plan(
+            &cluster,
+            &Goal {
+                spread_leaders: false,
+                ..Goal::drain([NodeId(2)])
+            },
+        );
         let now = Instant::now();
-        Self { cluster, execution: Execution::new(plan, Limits { batch_size, min_free: Some(50) }, now), now }
+        Self {
+            cluster,
+            execution: Execution::new(
+                plan,
+                Limits {
+                    batch_size,
+                    min_free: Some(50),
+                },
+                now,
+            ),
+            now,
+        }
     }
 
     /// Takes the step of five seconds later, and carries it out.
     fn step(&mut self) -> Step {
         self.now += Duration::from_secs(5);
         let step = self.execution.step(&self.cluster, self.now);
-        step.start.iter().for_each(|planned| begin(&mut self.cluster, planned));
+        step.start
+            .iter()
+            .for_each(|planned| begin(&mut self.cluster, planned));
         step.cancel.iter().for_each(|id| self.cancel(id.index));
         step
     }
@@ -44,7 +63,12 @@ fn moves_run_in_batches_and_count_what_is_copied() {
     assert_eq!(scene.step(), Step::default());
     assert_eq!(
         scene.execution.progress(),
-        Progress { moves: 3, bytes: 300, copied: 40, ..Progress::default() }
+        Progress {
+            moves: 3,
+            bytes: 300,
+            copied: 40,
+            ..Progress::default()
+        }
     );
     complete(&mut scene.cluster);
     assert_eq!(scene.step().start.len(), 1);
@@ -52,13 +76,23 @@ fn moves_run_in_batches_and_count_what_is_copied() {
     assert!(scene.step().is_done);
     assert_eq!(
         scene.execution.progress(),
-        Progress { moves: 3, completed: 3, skipped: 0, bytes: 300, copied: 300 }
+        Progress {
+            moves: 3,
+            completed: 3,
+            skipped: 0,
+            bytes: 300,
+            copied: 300
+        }
     );
 }
 
 #[test]
 fn a_request_that_was_lost_is_repeated() {
-    let Scene { cluster, mut execution, now } = Scene::new(2);
+    let Scene {
+        cluster,
+        mut execution,
+        now,
+    } = Scene::new(2);
     assert_eq!(execution.step(&cluster, now), execution.step(&cluster, now));
 }
 
@@ -67,12 +101,21 @@ fn a_disk_that_fills_cancels_its_moves_until_there_is_room() {
     let mut scene = Scene::new(9);
     scene.set_free(250);
     let step = scene.step();
-    assert_eq!((step.start.len(), step.pauses), (2, [Pause::DiskFull(NodeId(3))].into()));
+    assert_eq!(
+        (step.start.len(), step.pauses),
+        (2, [Pause::DiskFull(NodeId(3))].into())
+    );
     scene.set_free(49);
     assert_eq!(scene.step().cancel, [id(0), id(1)]);
     scene.set_free(149);
     for _ in 0..5 {
-        assert_eq!(scene.step(), Step { pauses: [Pause::DiskFull(NodeId(3))].into(), ..Step::default() });
+        assert_eq!(
+            scene.step(),
+            Step {
+                pauses: [Pause::DiskFull(NodeId(3))].into(),
+                ..Step::default()
+            }
+        );
     }
     scene.set_free(350);
     assert_eq!(scene.step().start.len(), 3);
@@ -84,9 +127,18 @@ fn moves_wait_for_a_broker_that_is_away() {
     assert_eq!(scene.step().start.len(), 1);
     stop(&mut scene.cluster, 3);
     for _ in 0..3 {
-        assert_eq!(scene.step(), Step { pauses: [Pause::BrokerAway(NodeId(3))].into(), ..Step::default() });
+        assert_eq!(
+            scene.step(),
+            Step {
+                pauses: [Pause::BrokerAway(NodeId(3))].into(),
+                ..Step::default()
+            }
+        );
     }
-    assert_eq!(scene.execution.stalled_for(scene.now), Duration::from_secs(10));
+    assert_eq!(
+        scene.execution.stalled_for(scene.now),
+        Duration::from_secs(10)
+    );
     broker(&mut scene.cluster, 3).is_alive = true;
     complete(&mut scene.cluster);
     assert_eq!(scene.step().start.len(), 1);
@@ -100,7 +152,10 @@ fn what_somebody_else_has_cancelled_changed_or_deleted_is_left_alone() {
     scene.cancel(0);
     *partition(&mut scene.cluster, 1) = healthy(nodes(&[1, 2, 3]), 100);
     scene.cluster.partitions.remove(&id(2));
-    assert_eq!((scene.step(), scene.step()), (Step::default(), Step::default()));
+    assert_eq!(
+        (scene.step(), scene.step()),
+        (Step::default(), Step::default())
+    );
     assert!(scene.step().is_done);
     assert_eq!(scene.execution.progress().skipped, 3);
 }
@@ -111,7 +166,13 @@ fn preferred_leaders_are_elected_before_the_end() {
     let mut execution = Execution::new(plan(&cluster, &Goal::leaders()), Limits::default(), now);
     let planned = execution.step(&cluster, now).start.remove(0);
     begin(&mut cluster, &planned);
-    assert_eq!(execution.step(&cluster, now), Step { elect: vec![planned.partition], ..Step::default() });
+    assert_eq!(
+        execution.step(&cluster, now),
+        Step {
+            elect: vec![planned.partition],
+            ..Step::default()
+        }
+    );
     complete(&mut cluster);
     assert!(execution.step(&cluster, now).is_done);
 }

@@ -66,7 +66,8 @@ impl PlannedPartition<'_> {
 
     /// Makes the broker the preferred leader. The others keep their order.
     pub(super) fn put_first(&mut self, broker: usize) {
-        self.replicas.sort_by_key(|replica| replica.broker != broker);
+        self.replicas
+            .sort_by_key(|replica| replica.broker != broker);
     }
 
     /// Puts these brokers behind all others.
@@ -79,14 +80,29 @@ impl<'a> Layout<'a> {
     /// Starts from the targets of the running reassignments.
     pub(super) fn new(cluster: &'a Cluster, goal: &Goal) -> Self {
         let brokers = brokers(cluster, goal);
-        let indexes: BTreeMap<NodeId, usize> = brokers.iter().map(|broker| broker.id).zip(0..).collect_map();
-        let mut layout = Self { brokers, partitions: Vec::new(), topic_replicas: BTreeMap::new() };
+        let indexes: BTreeMap<NodeId, usize> = brokers
+            .iter()
+            .map(|broker| broker.id)
+            .zip(0..)
+            .collect_map();
+        let mut layout = Self {
+            brokers,
+            partitions: Vec::new(),
+            topic_replicas: BTreeMap::new(),
+        };
         for (index, (id, state)) in cluster.partitions.iter().enumerate() {
             let previous = layout.partitions.last();
-            let topic =
-                previous.filter(|other| other.id.topic == id.topic).map_or(index, |other| other.topic);
+            let topic = previous
+                .filter(|other| other.id.topic == id.topic)
+                .map_or(index, |other| other.topic);
             let size = state.size().into();
-            layout.partitions.push(PlannedPartition { id, state, size, topic, replicas: Vec::new() });
+            layout.partitions.push(PlannedPartition {
+                id,
+                state,
+                size,
+                topic,
+                replicas: Vec::new(),
+            });
             for broker in state.target() {
                 layout.add(index, indexes[&broker]);
             }
@@ -96,34 +112,50 @@ impl<'a> Layout<'a> {
 
     /// Returns the brokers that may get replicas and leaders.
     pub(super) fn available(&self) -> Vec<usize> {
-        (0..self.brokers.len()).filter(|broker| self.brokers[*broker].is_available).collect()
+        (0..self.brokers.len())
+            .filter(|broker| self.brokers[*broker].is_available)
+            .collect()
     }
 
     /// Whether the broker has a replica of the partition today, so that nothing is copied to it.
     pub(super) fn has_today(&self, partition: usize, broker: usize) -> bool {
-        self.partitions[partition].state.replicas.contains(&self.brokers[broker].id)
+        self.partitions[partition]
+            .state
+            .replicas
+            .contains(&self.brokers[broker].id)
     }
 
     pub(super) fn has_room(&self, partition: usize, broker: usize) -> bool {
-        self.brokers[broker].room.is_none_or(|room| room >= self.partitions[partition].size)
+        self.brokers[broker]
+            .room
+            .is_none_or(|room| room >= self.partitions[partition].size)
             || self.has_today(partition, broker)
     }
 
     /// Returns how many replicas of the partition are in the rack of the broker.
     pub(super) fn in_rack_of(&self, partition: usize, broker: usize) -> usize {
         let rack = self.brokers[broker].rack;
-        self.partitions[partition].brokers().filter(|other| self.brokers[*other].rack == rack).count()
+        self.partitions[partition]
+            .brokers()
+            .filter(|other| self.brokers[*other].rack == rack)
+            .count()
     }
 
     /// Returns how many replicas of the partition's topic the broker has.
     pub(super) fn of_same_topic(&self, partition: usize, broker: usize) -> i64 {
-        self.topic_replicas.get(&(self.partitions[partition].topic, broker)).copied().unwrap_or(0)
+        self.topic_replicas
+            .get(&(self.partitions[partition].topic, broker))
+            .copied()
+            .unwrap_or(0)
     }
 
     /// Returns all partitions of the partition's topic.
     pub(super) fn topic_of(&self, partition: usize) -> Range<usize> {
         let topic = self.partitions[partition].topic;
-        topic..self.partitions.partition_point(|other| other.topic <= topic)
+        topic
+            ..self
+                .partitions
+                .partition_point(|other| other.topic <= topic)
     }
 
     /// Returns how many partitions of the partition's topic one of so many brokers may have to lead.
@@ -152,13 +184,17 @@ impl<'a> Layout<'a> {
     pub(super) fn add(&mut self, partition: usize, broker: usize) {
         let position = self.brokers[broker].held.len();
         self.brokers[broker].held.push(partition);
-        self.partitions[partition].replicas.push(Replica { broker, position });
+        self.partitions[partition]
+            .replicas
+            .push(Replica { broker, position });
         self.count(partition, broker, 1);
     }
 
     /// Removes a replica, and returns its place in the order of the replicas.
     pub(super) fn remove(&mut self, partition: usize, broker: usize) -> usize {
-        let place = self.partitions[partition].brokers().position(|other| other == broker);
+        let place = self.partitions[partition]
+            .brokers()
+            .position(|other| other == broker);
         let place = place.expect("only a replica that exists is removed");
         let position = self.partitions[partition].replicas.remove(place).position;
         let held = &mut self.brokers[broker].held;
@@ -187,11 +223,27 @@ impl<'a> Layout<'a> {
     /// Returns what differs from the cluster.
     pub(super) fn moves(&self, includes_running: bool) -> Vec<Move> {
         let of_partition = |planned: &PlannedPartition<'_>| {
-            let to: Vec<NodeId> = planned.brokers().map(|broker| self.brokers[broker].id).collect();
+            let to: Vec<NodeId> = planned
+                .brokers()
+                .map(|broker| self.brokers[broker].id)
+                .collect();
             let (from, size) = (planned.state.origin(), planned.state.size());
-            let running = planned.state.is_reassigning().then(|| planned.state.target());
-            let is_included = if running.is_some() { includes_running } else { to != from };
-            is_included.then(|| Move { partition: planned.id.clone(), from, to, running, size })
+            let running = planned
+                .state
+                .is_reassigning()
+                .then(|| planned.state.target());
+            let is_included = if running.is_some() {
+                includes_running
+            } else {
+                to != from
+            };
+            is_included.then(|| Move {
+                partition: planned.id.clone(),
+                from,
+                to,
+                running,
+                size,
+            })
         };
         self.partitions.iter().filter_map(of_partition).collect()
     }
@@ -199,9 +251,18 @@ impl<'a> Layout<'a> {
 
 fn brokers(cluster: &Cluster, goal: &Goal) -> Vec<PlannedBroker> {
     let mut ids: BTreeSet<NodeId> = cluster.brokers.keys().copied().collect_set();
-    ids.extend(cluster.partitions.values().flat_map(|partition| &partition.replicas));
-    let racks: BTreeMap<_, usize> =
-        cluster.brokers.values().map(|broker| &broker.rack).zip(0..).collect_map();
+    ids.extend(
+        cluster
+            .partitions
+            .values()
+            .flat_map(|partition| &partition.replicas),
+    );
+    let racks: BTreeMap<_, usize> = cluster
+        .brokers
+        .values()
+        .map(|broker| &broker.rack)
+        .zip(0..)
+        .collect_map();
     let room = cluster.room(goal.min_free);
     let planned = |id| {
         let (broker, is_drained) = (cluster.brokers.get(&id), goal.drain.contains(&id));
@@ -221,6 +282,8 @@ fn brokers(cluster: &Cluster, goal: &Goal) -> Vec<PlannedBroker> {
 
 /// Returns a number that looks random, and is the same for the same argument. It spreads choices over the topics.
 pub(super) fn scramble(number: usize) -> usize {
-    let mixed = (number as u64).wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let mixed = (number as u64)
+        .wrapping_add(1)
+        .wrapping_mul(0x9e37_79b9_7f4a_7c15);
     ((mixed ^ (mixed >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 32) as usize
 }

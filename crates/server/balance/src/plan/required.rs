@@ -14,7 +14,9 @@ pub(super) fn place(layout: &mut Layout<'_>, goal: &Goal) -> Vec<Obstacle> {
     let needs_change = |partition: &usize| {
         let planned = &layout.partitions[*partition];
         factor(layout, *partition) != planned.brokers().count()
-            || planned.brokers().any(|broker| layout.brokers[broker].is_drained)
+            || planned
+                .brokers()
+                .any(|broker| layout.brokers[broker].is_drained)
     };
     let mut partitions: Vec<usize> = (0..layout.partitions.len()).filter(needs_change).collect();
     // The large ones first, so that the small ones can even out the sizes.
@@ -29,7 +31,11 @@ pub(super) fn place(layout: &mut Layout<'_>, goal: &Goal) -> Vec<Obstacle> {
             let after = racks(layout, partition);
             if after < racks_before && !goal.allow_fewer_racks {
                 let partition = layout.partitions[partition].id.clone();
-                return Err(Obstacle::TooFewRacks { partition, before: racks_before, after });
+                return Err(Obstacle::TooFewRacks {
+                    partition,
+                    before: racks_before,
+                    after,
+                });
             }
             Ok(())
         });
@@ -52,7 +58,10 @@ fn reconsider(layout: &mut Layout<'_>, partition: usize, available: &[usize]) {
         .collect();
     for broker in new {
         layout.remove(partition, broker);
-        layout.add(partition, best_target(layout, partition, available).unwrap_or(broker));
+        layout.add(
+            partition,
+            best_target(layout, partition, available).unwrap_or(broker),
+        );
     }
 }
 
@@ -67,18 +76,35 @@ fn change(
     if planned.state.leader.is_none() {
         return Err(Obstacle::Offline(id.clone()));
     }
-    let drained: Vec<usize> = planned.brokers().filter(|broker| layout.brokers[*broker].is_drained).collect();
+    let drained: Vec<usize> = planned
+        .brokers()
+        .filter(|broker| layout.brokers[*broker].is_drained)
+        .collect();
     let mut count = planned.brokers().count() - drained.len();
-    let possible = count + available.iter().filter(|broker| !planned.is_on(**broker)).count();
+    let possible = count
+        + available
+            .iter()
+            .filter(|broker| !planned.is_on(**broker))
+            .count();
     if possible < factor {
-        return Err(Obstacle::TooFewBrokers { partition: id.clone(), needed: factor, possible });
+        return Err(Obstacle::TooFewBrokers {
+            partition: id.clone(),
+            needed: factor,
+            possible,
+        });
     }
     for broker in drained {
         layout.remove(partition, broker);
     }
     while count < factor {
         let target = best_target(layout, partition, available);
-        layout.add(partition, target.ok_or_else(|| Obstacle::NoRoom { partition: id.clone(), size })?);
+        layout.add(
+            partition,
+            target.ok_or_else(|| Obstacle::NoRoom {
+                partition: id.clone(),
+                size,
+            })?,
+        );
         count += 1;
     }
     for _ in factor..count {
@@ -89,18 +115,33 @@ fn change(
 
 /// Returns the broker for a new replica: in the rack with the fewest of them, and there the one with the lowest load. A broker
 /// that has too few replicas to lead its share of the topic comes before that one.
-pub(super) fn best_target(layout: &Layout<'_>, partition: usize, available: &[usize]) -> Option<usize> {
+pub(super) fn best_target(
+    layout: &Layout<'_>,
+    partition: usize,
+    available: &[usize],
+) -> Option<usize> {
     let planned = &layout.partitions[partition];
-    let candidates =
-        available.iter().copied().filter(|to| !planned.is_on(*to) && layout.has_room(partition, *to));
+    let candidates = available
+        .iter()
+        .copied()
+        .filter(|to| !planned.is_on(*to) && layout.has_room(partition, *to));
     let share = layout.leader_share(partition, available.len());
     candidates.min_by_key(|to| {
         let broker = &layout.brokers[*to];
         // A replica counts as much as 1 MiB, so that counts decide among small partitions and sizes among large ones.
         let load = broker.bytes + ((broker.held.len() as i128) << 20);
-        let load = if planned.size >> 20 == 0 { broker.held.len() as i128 } else { load };
+        let load = if planned.size >> 20 == 0 {
+            broker.held.len() as i128
+        } else {
+            load
+        };
         let of_topic = layout.of_same_topic(partition, *to).min(share);
-        (layout.in_rack_of(partition, *to), !layout.has_today(partition, *to), of_topic, load)
+        (
+            layout.in_rack_of(partition, *to),
+            !layout.has_today(partition, *to),
+            of_topic,
+            load,
+        )
     })
 }
 
@@ -117,11 +158,16 @@ fn least_useful(layout: &Layout<'_>, partition: usize) -> usize {
             broker.held.len(),
         )
     };
-    planned.brokers().max_by_key(uselessness).expect("the partition has more replicas than it shall have")
+    planned
+        .brokers()
+        .max_by_key(uselessness)
+        .expect("the partition has more replicas than it shall have")
 }
 
 fn racks(layout: &Layout<'_>, partition: usize) -> usize {
-    let racks = layout.partitions[partition].brokers().filter_map(|broker| layout.brokers[broker].rack);
+    let racks = layout.partitions[partition]
+        .brokers()
+        .filter_map(|broker| layout.brokers[broker].rack);
     racks.collect_set().len()
 }
 

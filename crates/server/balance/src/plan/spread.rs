@@ -27,7 +27,10 @@ pub(super) fn spread(layout: &mut Layout<'_>) {
 
 /// Moves replicas from a rack that has two more of a partition than another. Returns whether any has moved.
 fn spread_over_racks(layout: &mut Layout<'_>, available: &[usize]) -> bool {
-    let racks: BTreeSet<_> = available.iter().map(|broker| layout.brokers[*broker].rack).collect_set();
+    let racks: BTreeSet<_> = available
+        .iter()
+        .map(|broker| layout.brokers[*broker].rack)
+        .collect_set();
     if racks.len() < 2 {
         return false;
     }
@@ -41,11 +44,21 @@ fn spread_over_racks(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     has_moved
 }
 
-fn move_to_other_rack(layout: &Layout<'_>, partition: usize, available: &[usize]) -> Option<(usize, usize)> {
+fn move_to_other_rack(
+    layout: &Layout<'_>,
+    partition: usize,
+    available: &[usize],
+) -> Option<(usize, usize)> {
     let planned = &layout.partitions[partition];
-    let sources = planned.brokers().filter(|broker| layout.brokers[*broker].is_available);
-    let from =
-        sources.max_by_key(|from| (layout.in_rack_of(partition, *from), layout.brokers[*from].held.len()))?;
+    let sources = planned
+        .brokers()
+        .filter(|broker| layout.brokers[*broker].is_available);
+    let from = sources.max_by_key(|from| {
+        (
+            layout.in_rack_of(partition, *from),
+            layout.brokers[*from].held.len(),
+        )
+    })?;
     let crowd = layout.in_rack_of(partition, from);
     if crowd < 2 || !planned.is_settled() {
         return None;
@@ -57,15 +70,24 @@ fn move_to_other_rack(layout: &Layout<'_>, partition: usize, available: &[usize]
 /// Gives the brokers with few replicas their share of each topic, so that they can lead it. The smallest topics come first, because
 /// a single replica matters most to them. Returns whether any replica has moved.
 fn share_topics(layout: &mut Layout<'_>, available: &[usize]) -> bool {
-    let total: usize = available.iter().map(|broker| layout.brokers[*broker].held.len()).sum();
+    let total: usize = available
+        .iter()
+        .map(|broker| layout.brokers[*broker].held.len())
+        .sum();
     let average = total / available.len().max(1);
-    let mut topics: Vec<usize> = layout.partitions.iter().map(|planned| planned.topic).collect();
+    let mut topics: Vec<usize> = layout
+        .partitions
+        .iter()
+        .map(|planned| planned.topic)
+        .collect();
     topics.dedup();
     topics.retain(|topic| layout.topic_of(*topic).len() > 1);
     topics.cold_sort_by_key(|topic| layout.topic_of(*topic).len());
     let mut moves = 0;
     for topic in topics {
-        while let Some((partition, from, to)) = move_in_topic(layout, topic, available, average, moves) {
+        while let Some((partition, from, to)) =
+            move_in_topic(layout, topic, available, average, moves)
+        {
             layout.replace(partition, from, to);
             moves += 1;
         }
@@ -81,24 +103,41 @@ fn move_in_topic(
     average: usize,
     round: usize,
 ) -> Option<(usize, usize, usize)> {
-    let counts =
-        |broker: &usize| (layout.of_same_topic(topic, *broker), layout.brokers[*broker].held.len(), *broker);
+    let counts = |broker: &usize| {
+        (
+            layout.of_same_topic(topic, *broker),
+            layout.brokers[*broker].held.len(),
+            *broker,
+        )
+    };
     let ranked = available.iter().map(counts).collect_set();
     let partitions = layout.topic_of(topic);
     let start = topic + scramble(round) % partitions.len();
     for &(fewest, _, to) in ranked.iter().filter(|(_, held, _)| *held < average) {
-        for &(.., from) in
-            ranked.iter().rev().filter(|(most, held, _)| *most >= fewest + 2 && *held > average)
+        for &(.., from) in ranked
+            .iter()
+            .rev()
+            .filter(|(most, held, _)| *most >= fewest + 2 && *held > average)
         {
             let mean_size = |broker: usize| {
                 layout.brokers[broker].bytes / layout.brokers[broker].held.len().max(1) as i128
             };
-            let sign = if mean_size(to) < mean_size(from) { -1 } else { 1 };
-            let movable = (start..partitions.end).chain(topic..start).filter(|partition| {
-                layout.partitions[*partition].is_on(from) && layout.can_move(*partition, from, to)
-            });
+            let sign = if mean_size(to) < mean_size(from) {
+                -1
+            } else {
+                1
+            };
+            let movable = (start..partitions.end)
+                .chain(topic..start)
+                .filter(|partition| {
+                    layout.partitions[*partition].is_on(from)
+                        && layout.can_move(*partition, from, to)
+                });
             let cost = |partition: &usize| {
-                (layout.has_today(*partition, from), sign * layout.partitions[*partition].size)
+                (
+                    layout.has_today(*partition, from),
+                    sign * layout.partitions[*partition].size,
+                )
             };
             if let Some(partition) = movable.take(SAMPLE).min_by_key(cost) {
                 return Some((partition, from, to));
@@ -111,12 +150,18 @@ fn move_in_topic(
 /// Moves replicas from the broker with the most to the one with the fewest. Returns whether any has moved.
 fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
     let count = |layout: &Layout<'_>, broker: usize| (layout.brokers[broker].held.len(), broker);
-    let mut by_count: BTreeSet<_> = available.iter().map(|broker| count(layout, *broker)).collect_set();
+    let mut by_count: BTreeSet<_> = available
+        .iter()
+        .map(|broker| count(layout, *broker))
+        .collect_set();
     let brokers = layout.brokers.len();
     let (mut is_blocked, mut is_served) = (vec![false; brokers * brokers], vec![false; brokers]);
     let mut moves = 0;
     while let Some(&(fewest, to)) = by_count.iter().find(|(_, broker)| !is_served[*broker]) {
-        let mut sources = by_count.iter().rev().take_while(|(count, _)| *count >= fewest + 2);
+        let mut sources = by_count
+            .iter()
+            .rev()
+            .take_while(|(count, _)| *count >= fewest + 2);
         let Some(&(most, from)) = sources.find(|(_, from)| !is_blocked[from * brokers + to]) else {
             is_served[to] = true;
             continue;
@@ -137,7 +182,8 @@ fn even_counts(layout: &mut Layout<'_>, available: &[usize]) -> bool {
 /// Returns the replica to move between two brokers. It evens out their sizes, and their shares of its topic.
 fn choose(layout: &Layout<'_>, from: usize, to: usize, round: usize) -> Option<usize> {
     let (source, target) = (&layout.brokers[from], &layout.brokers[to]);
-    let ideal = (source.bytes - target.bytes).max(0) / (source.held.len() - target.held.len()) as i128;
+    let ideal =
+        (source.bytes - target.bytes).max(0) / (source.held.len() - target.held.len()) as i128;
     // A replica is compared with others that are far away in the list, and so mostly of other topics.
     let (count, start) = (source.held.len(), scramble(round));
     let stride = (count / SAMPLE).max(1);
@@ -149,13 +195,22 @@ fn choose(layout: &Layout<'_>, from: usize, to: usize, round: usize) -> Option<u
         let distance = (layout.partitions[*partition].size - ideal).abs();
         let surplus = layout.of_same_topic(*partition, from) - layout.of_same_topic(*partition, to);
         // A replica that is planned and not there yet changes its target for free.
-        (layout.has_today(*partition, from), surplus < 1, distance / unit, Reverse(surplus), distance)
+        (
+            layout.has_today(*partition, from),
+            surplus < 1,
+            distance / unit,
+            Reverse(surplus),
+            distance,
+        )
     })
 }
 
 /// Exchanges large replicas of full brokers for small ones of empty brokers. Returns whether any has moved.
 fn even_sizes(layout: &mut Layout<'_>, available: &[usize]) -> bool {
-    let total: i128 = available.iter().map(|broker| layout.brokers[*broker].bytes).sum();
+    let total: i128 = available
+        .iter()
+        .map(|broker| layout.brokers[*broker].bytes)
+        .sum();
     let average = total / available.len().max(1) as i128;
     let mut by_size = available.to_vec();
     by_size.sort_by_key(|broker| layout.brokers[*broker].bytes);
@@ -173,12 +228,17 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
     if gap(layout) <= (average / SIZE_TOLERANCE_DIVISOR).max(MIN_SIZE_TOLERANCE) {
         return false;
     }
-    let (large, mut small) = (movable_by_size(layout, from, to), movable_by_size(layout, to, from));
+    let (large, mut small) = (
+        movable_by_size(layout, from, to),
+        movable_by_size(layout, to, from),
+    );
     small.reverse();
     let mut has_moved = false;
     for partition in large.into_iter().rev() {
         // One of them has reached the average. What is left is better given to another broker, or taken from one.
-        if has_moved && (layout.brokers[from].bytes <= average || layout.brokers[to].bytes >= average) {
+        if has_moved
+            && (layout.brokers[from].bytes <= average || layout.brokers[to].bytes >= average)
+        {
             break;
         }
         let keeps_counts_even = layout.brokers[from].held.len() > layout.brokers[to].held.len();
@@ -214,7 +274,10 @@ fn exchange(layout: &mut Layout<'_>, from: usize, to: usize, average: i128) -> b
 /// Returns the replicas that can move, the smallest first.
 fn movable_by_size(layout: &Layout<'_>, from: usize, to: usize) -> Vec<usize> {
     let held = layout.brokers[from].held.iter().copied();
-    let mut movable: Vec<usize> = held.filter(|partition| layout.can_move(*partition, from, to)).collect();
-    movable.sort_by_cached_key(|partition| (layout.partitions[*partition].size, scramble(*partition)));
+    let mut movable: Vec<usize> = held
+        .filter(|partition| layout.can_move(*partition, from, to))
+        .collect();
+    movable
+        .sort_by_cached_key(|partition| (layout.partitions[*partition].size, scramble(*partition)));
     movable
 }

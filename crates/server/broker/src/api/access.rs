@@ -37,8 +37,15 @@ pub(crate) struct Access<'a> {
 impl<'a> Access<'a> {
     pub(super) fn of(context: &'a RequestContext) -> Self {
         let node = context.node();
-        let judge = node.access_control.as_ref().map(|control| (&control.authorizer, node.image()));
-        Self { context, judge, denials: Cell::new(0) }
+        let judge = node
+            .access_control
+            .as_ref()
+            .map(|control| (&control.authorizer, node.image()));
+        Self {
+            context,
+            judge,
+            denials: Cell::new(0),
+        }
     }
 
     pub(crate) fn has_authorizer(&self) -> bool {
@@ -48,11 +55,16 @@ impl<'a> Access<'a> {
     /// Checks a permission that the request needs. A denial goes to the audit log.
     pub(crate) fn require(&self, permission: Permission, name: &str) -> Result<(), ErrorCode> {
         self.assert_is_declared(permission);
-        let Some((_, image)) = &self.judge else { return Ok(()) };
+        let Some((_, image)) = &self.judge else {
+            return Ok(());
+        };
         // A forwarded request has another principal than its connection.
         let is_own = self.context.forwarded_for.is_none();
         let mut grants = is_own.then(|| self.context.connection.grants.lock());
-        if grants.as_ref().is_some_and(|grants| grants.contains(image, permission, name)) {
+        if grants
+            .as_ref()
+            .is_some_and(|grants| grants.contains(image, permission, name))
+        {
             return Ok(());
         }
         let verdict = self.verdict(permission, name);
@@ -74,9 +86,18 @@ impl<'a> Access<'a> {
 
     /// Like [`Self::require`], for a topic that is named by its id. If it were unknown now and known to the handler, it would go
     /// unchecked, so an unknown id is an error, too.
-    pub(crate) fn require_by_id(&self, permission: Permission, id: TopicId) -> Result<(), ErrorCode> {
-        let Some((_, image)) = &self.judge else { return Ok(()) };
-        self.require(permission, &image.topic(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name)
+    pub(crate) fn require_by_id(
+        &self,
+        permission: Permission,
+        id: TopicId,
+    ) -> Result<(), ErrorCode> {
+        let Some((_, image)) = &self.judge else {
+            return Ok(());
+        };
+        self.require(
+            permission,
+            &image.topic(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.name,
+        )
     }
 
     /// Whether the sender has a permission. For filters and alternatives, where a lack is no denial.
@@ -111,12 +132,24 @@ impl<'a> Access<'a> {
     }
 
     /// Returns the bit field of the operations that the sender may do to a resource, if it has requested it.
-    pub(crate) fn operations_if(&self, is_requested: bool, resource_type: ResourceType, name: &str) -> i32 {
+    pub(crate) fn operations_if(
+        &self,
+        is_requested: bool,
+        resource_type: ResourceType,
+        name: &str,
+    ) -> i32 {
         if !is_requested {
             return NOT_REQUESTED;
         }
         let is_allowed = |operation: &Operation| {
-            self.verdict(Permission { operation: *operation, resource_type }, name).is_allowed()
+            self.verdict(
+                Permission {
+                    operation: *operation,
+                    resource_type,
+                },
+                name,
+            )
+            .is_allowed()
         };
         resource_type
             .operations()
@@ -138,11 +171,19 @@ impl<'a> Access<'a> {
     /// Returns a function that tells which topics the sender may describe, for work that outlives the request.
     pub(crate) fn describable_topics(&self) -> Option<impl Fn(&str) -> bool + Send + Sync + use<>> {
         self.judge.as_ref()?;
-        let (node, requester) = (self.context.services().node.clone(), self.context.requester());
-        let (node, principal, address) =
-            (Arc::downgrade(&node), requester.principal.clone(), requester.address);
+        let (node, requester) = (
+            self.context.services().node.clone(),
+            self.context.requester(),
+        );
+        let (node, principal, address) = (
+            Arc::downgrade(&node),
+            requester.principal.clone(),
+            requester.address,
+        );
         Some(move |topic: &str| {
-            let Some(node) = node.upgrade() else { return false };
+            let Some(node) = node.upgrade() else {
+                return false;
+            };
             let (subject, image) = (principal.at(address), node.image());
             node.access_control.as_ref().is_none_or(|control| {
                 control
@@ -164,12 +205,33 @@ impl<'a> Access<'a> {
         requester.principal.at(requester.address)
     }
 
-    fn verdict(&self, Permission { operation, resource_type }: Permission, name: &str) -> Verdict<'_> {
-        let Some((authorizer, image)) = &self.judge else { return Verdict::NoAclFound { is_allowed: true } };
-        if let Some(is_allowed) = self.by_audit_topic(Permission { operation, resource_type }, name) {
+    fn verdict(
+        &self,
+        Permission {
+            operation,
+            resource_type,
+        }: Permission,
+        name: &str,
+    ) -> Verdict<'_> {
+        let Some((authorizer, image)) = &self.judge else {
+            return Verdict::NoAclFound { is_allowed: true };
+        };
+        if let Some(is_allowed) = self.by_audit_topic(
+            Permission {
+                operation,
+                resource_type,
+            },
+            name,
+        ) {
             return Verdict::NoAclFound { is_allowed };
         }
-        authorizer.authorize_member(image.acl_index(), self.subject(), operation, resource_type, name)
+        authorizer.authorize_member(
+            image.acl_index(),
+            self.subject(),
+            operation,
+            resource_type,
+            name,
+        )
     }
 
     /// Whether the rules of the audit topic allow something, if they come before the ACLs.
@@ -184,9 +246,15 @@ impl<'a> Access<'a> {
 
     /// Writes a denial to the audit log, and returns its error.
     #[cold]
-    pub(super) fn deny(&self, permission: Permission, name: &str, reason: &dyn Display) -> ErrorCode {
+    pub(super) fn deny(
+        &self,
+        permission: Permission,
+        name: &str,
+        reason: &dyn Display,
+    ) -> ErrorCode {
         if self.denials.replace(self.denials.get().saturating_add(1)) < MAX_AUDITED_DENIALS {
-            let (context, resource) = (self.context, format!("{}:{name}", permission.resource_type));
+            let (context, resource) =
+                (self.context, format!("{}:{name}", permission.resource_type));
             let operation = permission.operation.name();
             audit::explained_denial(
                 context.actor(),
@@ -201,10 +269,20 @@ impl<'a> Access<'a> {
 
     fn assert_is_declared(&self, permission: Permission) {
         if cfg!(debug_assertions) {
-            let RequestContext { connection, header, .. } = self.context;
-            let spec = connection.served.iter().find(|spec| spec.key as i16 == header.request_api_key);
-            let is_declared = spec.is_some_and(|spec| spec.authorization.permissions().contains(&permission));
-            assert!(is_declared, "the SPEC of {} lacks {permission:?}", self.context.api_name());
+            let RequestContext {
+                connection, header, ..
+            } = self.context;
+            let spec = connection
+                .served
+                .iter()
+                .find(|spec| spec.key as i16 == header.request_api_key);
+            let is_declared =
+                spec.is_some_and(|spec| spec.authorization.permissions().contains(&permission));
+            assert!(
+                is_declared,
+                "the SPEC of {} lacks {permission:?}",
+                self.context.api_name()
+            );
         }
     }
 }

@@ -3,7 +3,9 @@
 //! A script that adds an ACL or a user goes on at once. The response of a controller on another node does not say where its records
 //! are in the log, so the broker waits until it sees their effect.
 use super::request::RequestContext;
-use ::metadata::{AccessControlEntry, MetadataImage, QuotaEntity, ScramMechanism, controller::Decide};
+use ::metadata::{
+    AccessControlEntry, MetadataImage, QuotaEntity, ScramMechanism, controller::Decide,
+};
 use base::CollectOrdered;
 use protocol::*;
 use std::time::Duration;
@@ -14,7 +16,12 @@ const NONE: i16 = ErrorCode::NONE.0;
 
 pub(crate) trait AccessChange: Decide + Clone + Send + Sync + 'static {
     /// Whether the image has all that the response reports as done.
-    fn is_in(&self, response: &Self::Response, image: &MetadataImage, context: &RequestContext) -> bool;
+    fn is_in(
+        &self,
+        response: &Self::Response,
+        image: &MetadataImage,
+        context: &RequestContext,
+    ) -> bool;
 }
 
 impl RequestContext {
@@ -24,7 +31,8 @@ impl RequestContext {
     {
         let response = self.send_to_controller(request.clone()).await;
         if !self.services().controller.is_local() {
-            self.wait_briefly(&|image| request.is_in(&response, image, self)).await;
+            self.wait_briefly(&|image| request.is_in(&response, image, self))
+                .await;
         }
         response
     }
@@ -47,19 +55,33 @@ macro_rules! has_acl {
             operation: $acl.operation,
             permission_type: $acl.permission_type,
         };
-        entry.to_acl().is_some_and(|acl| $image.acl_index().contains(&acl))
+        entry
+            .to_acl()
+            .is_some_and(|acl| $image.acl_index().contains(&acl))
     }};
 }
 
 impl AccessChange for CreateAclsRequest {
-    fn is_in(&self, response: &CreateAclsResponse, image: &MetadataImage, _: &RequestContext) -> bool {
+    fn is_in(
+        &self,
+        response: &CreateAclsResponse,
+        image: &MetadataImage,
+        _: &RequestContext,
+    ) -> bool {
         let mut created = self.creations.iter().zip(&response.results);
-        created.all(|(acl, result)| result.error_code != NONE || has_acl!(image, acl, resource_pattern_type))
+        created.all(|(acl, result)| {
+            result.error_code != NONE || has_acl!(image, acl, resource_pattern_type)
+        })
     }
 }
 
 impl AccessChange for DeleteAclsRequest {
-    fn is_in(&self, response: &DeleteAclsResponse, image: &MetadataImage, _: &RequestContext) -> bool {
+    fn is_in(
+        &self,
+        response: &DeleteAclsResponse,
+        image: &MetadataImage,
+        _: &RequestContext,
+    ) -> bool {
         !response
             .filter_results
             .iter()
@@ -70,9 +92,15 @@ impl AccessChange for DeleteAclsRequest {
 
 impl AccessChange for AlterUserScramCredentialsRequest {
     fn is_in(&self, response: &Self::Response, image: &MetadataImage, _: &RequestContext) -> bool {
-        let failed = response.results.iter().filter(|result| result.error_code != NONE);
+        let failed = response
+            .results
+            .iter()
+            .filter(|result| result.error_code != NONE);
         let failed: std::collections::BTreeSet<_> = failed.map(|result| &result.user).collect_set();
-        let deleted = self.deletions.iter().map(|deletion| (&deletion.name, deletion.mechanism, None));
+        let deleted = self
+            .deletions
+            .iter()
+            .map(|deletion| (&deletion.name, deletion.mechanism, None));
         let set = self
             .upsertions
             .iter()
@@ -88,16 +116,28 @@ impl AccessChange for AlterUserScramCredentialsRequest {
 impl AccessChange for AlterClientQuotasRequest {
     fn is_in(&self, response: &Self::Response, image: &MetadataImage, _: &RequestContext) -> bool {
         let has_entry = |entry: &alter_client_quotas::request::EntryData| {
-            let parts = entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone()));
-            let stored = image.quota(&QuotaEntity::new(parts.collect()));
-            entry
-                .ops
+            let parts = entry
+                .entity
                 .iter()
-                .all(|op| stored.and_then(|values| values.get(&op.key)) == (!op.remove).then_some(&op.value))
+                .map(|part| (part.entity_type.clone(), part.entity_name.clone()));
+            let stored = image.quota(&QuotaEntity::new(parts.collect()));
+            entry.ops.iter().all(|op| {
+                stored.and_then(|values| values.get(&op.key)) == (!op.remove).then_some(&op.value)
+            })
         };
         // Kafka's controllers answer in another order, so the failed entries are only counted.
-        let failures = response.entries.iter().filter(|entry| entry.error_code != NONE).count();
-        self.validate_only || self.entries.iter().filter(|entry| !has_entry(entry)).count() <= failures
+        let failures = response
+            .entries
+            .iter()
+            .filter(|entry| entry.error_code != NONE)
+            .count();
+        self.validate_only
+            || self
+                .entries
+                .iter()
+                .filter(|entry| !has_entry(entry))
+                .count()
+                <= failures
     }
 }
 
@@ -108,7 +148,12 @@ impl AccessChange for CreateDelegationTokenRequest {
 }
 
 /// Whether the token with this HMAC expires at this time, or is gone.
-fn has_expiry(image: &MetadataImage, context: &RequestContext, hmac: &[u8], expiry_ms: i64) -> bool {
+fn has_expiry(
+    image: &MetadataImage,
+    context: &RequestContext,
+    hmac: &[u8],
+    expiry_ms: i64,
+) -> bool {
     let config = context.node().config.delegation_tokens();
     let is_its_id = security::delegation::is_hmac_of(config.secret().unwrap_or_default(), hmac);
     !image
@@ -117,13 +162,25 @@ fn has_expiry(image: &MetadataImage, context: &RequestContext, hmac: &[u8], expi
 }
 
 impl AccessChange for RenewDelegationTokenRequest {
-    fn is_in(&self, response: &Self::Response, image: &MetadataImage, context: &RequestContext) -> bool {
-        response.error_code != NONE || has_expiry(image, context, &self.hmac, response.expiry_timestamp_ms)
+    fn is_in(
+        &self,
+        response: &Self::Response,
+        image: &MetadataImage,
+        context: &RequestContext,
+    ) -> bool {
+        response.error_code != NONE
+            || has_expiry(image, context, &self.hmac, response.expiry_timestamp_ms)
     }
 }
 
 impl AccessChange for ExpireDelegationTokenRequest {
-    fn is_in(&self, response: &Self::Response, image: &MetadataImage, context: &RequestContext) -> bool {
-        response.error_code != NONE || has_expiry(image, context, &self.hmac, response.expiry_timestamp_ms)
+    fn is_in(
+        &self,
+        response: &Self::Response,
+        image: &MetadataImage,
+        context: &RequestContext,
+    ) -> bool {
+        response.error_code != NONE
+            || has_expiry(image, context, &self.hmac, response.expiry_timestamp_ms)
     }
 }

@@ -39,7 +39,10 @@ pub(crate) struct ChangeLog {
 
 impl ChangeLog {
     pub(super) fn new(context: &RequestContext, changes: Vec<Change>) -> Self {
-        Self { context: context.clone(), changes }
+        Self {
+            context: context.clone(),
+            changes,
+        }
     }
 
     /// For topics that another request than CreateTopics creates.
@@ -49,22 +52,38 @@ impl ChangeLog {
     ) -> Self {
         Self::new(
             context,
-            names.into_iter().map(|name| change(topic(name), "created automatically")).collect(),
+            names
+                .into_iter()
+                .map(|name| change(topic(name), "created automatically"))
+                .collect(),
         )
     }
 
     /// All other topics were created.
     pub(crate) fn set_creation_results(&mut self, failures: &[(Text, ErrorCode)]) {
-        let failures: BTreeMap<_, _> = failures.iter().map(|(name, code)| (topic(name), *code)).collect_map();
+        let failures: BTreeMap<_, _> = failures
+            .iter()
+            .map(|(name, code)| (topic(name), *code))
+            .collect_map();
         for change in &mut self.changes {
-            change.result = Some(failures.get(&change.resource).copied().unwrap_or(ErrorCode::NONE));
+            change.result = Some(
+                failures
+                    .get(&change.resource)
+                    .copied()
+                    .unwrap_or(ErrorCode::NONE),
+            );
         }
     }
 }
 
 impl Drop for ChangeLog {
     fn drop(&mut self) {
-        for Change { resource, detail, result } in &self.changes {
+        for Change {
+            resource,
+            detail,
+            result,
+        } in &self.changes
+        {
             let is_certain = match *result {
                 Some(ErrorCode::NONE) => true,
                 // A controller that has lost its lead may have written the change before.
@@ -88,7 +107,11 @@ impl Drop for ChangeLog {
 }
 
 fn change(resource: String, detail: impl Into<String>) -> Change {
-    Change { resource, detail: detail.into(), result: None }
+    Change {
+        resource,
+        detail: detail.into(),
+        result: None,
+    }
 }
 
 fn topic(name: &str) -> String {
@@ -104,24 +127,41 @@ fn partition(topic: &str, index: i32) -> String {
 }
 
 fn list(items: impl IntoIterator<Item = impl Display>) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+    items
+        .into_iter()
+        .map(|item| item.to_string())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// No changes if the request only validates.
 fn unless(validate_only: bool, changes: impl Iterator<Item = Change>) -> Vec<Change> {
-    if validate_only { Vec::new() } else { changes.collect() }
+    if validate_only {
+        Vec::new()
+    } else {
+        changes.collect()
+    }
 }
 
 fn set_all(changes: &mut [Change], code: i16) {
-    changes.iter_mut().for_each(|change| change.result = Some(ErrorCode(code)));
+    changes
+        .iter_mut()
+        .for_each(|change| change.result = Some(ErrorCode(code)));
 }
 
 fn set_in_order(changes: &mut [Change], codes: impl Iterator<Item = i16>) {
-    changes.iter_mut().zip(codes).for_each(|(change, code)| change.result = Some(ErrorCode(code)));
+    changes
+        .iter_mut()
+        .zip(codes)
+        .for_each(|(change, code)| change.result = Some(ErrorCode(code)));
 }
 
 /// `code` is that of the whole response. A resource that is named twice has changed if one of its results says so.
-fn set_by_resource(changes: &mut [Change], code: i16, results: impl Iterator<Item = (String, i16)>) {
+fn set_by_resource(
+    changes: &mut [Change],
+    code: i16,
+    results: impl Iterator<Item = (String, i16)>,
+) {
     if code != ErrorCode::NONE.0 {
         return set_all(changes, code);
     }
@@ -132,7 +172,9 @@ fn set_by_resource(changes: &mut [Change], code: i16, results: impl Iterator<Ite
             *known = code;
         }
     }
-    changes.iter_mut().for_each(|change| change.result = codes.get(&change.resource).copied().map(ErrorCode));
+    changes
+        .iter_mut()
+        .for_each(|change| change.result = codes.get(&change.resource).copied().map(ErrorCode));
 }
 
 #[cfg(test)]
@@ -141,11 +183,20 @@ mod tests {
     use protocol::*;
 
     /// Returns resource, detail and result of each change.
-    fn describe<R: Request>(auditor: &Auditor<R>, request: &R, response: &R::Response) -> Vec<String> {
+    fn describe<R: Request>(
+        auditor: &Auditor<R>,
+        request: &R,
+        response: &R::Response,
+    ) -> Vec<String> {
         let mut changes = (auditor.changes)(request);
         (auditor.results)(response, &mut changes);
         let line = |change: &Change| {
-            format!("{} {} {:?}", change.resource, change.detail, change.result.map(|code| code.0))
+            format!(
+                "{} {} {:?}",
+                change.resource,
+                change.detail,
+                change.result.map(|code| code.0)
+            )
         };
         changes.iter().map(line).collect()
     }
@@ -164,9 +215,15 @@ mod tests {
             config_operation: 0,
             value: Some("7".into()),
         });
-        let resource =
-            AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: configs.into() };
-        let mut request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        let resource = AlterConfigsResource {
+            resource_type: 4,
+            resource_name: "1".into(),
+            configs: configs.into(),
+        };
+        let mut request = IncrementalAlterConfigsRequest {
+            resources: vec![resource],
+            validate_only: false,
+        };
         assert_eq!(
             describe(&INCREMENTAL_ALTER_CONFIGS, &request, &Default::default()),
             [
@@ -204,7 +261,10 @@ mod tests {
         };
         assert_eq!(
             describe(&ALTER_USER_SCRAM_CREDENTIALS, &request, &response),
-            ["USER:a set SCRAM-SHA-512 Some(0)", "USER:b set SCRAM-SHA-512 Some(93)"]
+            [
+                "USER:a set SCRAM-SHA-512 Some(0)",
+                "USER:b set SCRAM-SHA-512 Some(93)"
+            ]
         );
         let token = CreateDelegationTokenResponse {
             principal_type: "User".into(),

@@ -22,7 +22,9 @@ impl Authorization {
     pub(super) fn permissions(self) -> &'static [Permission] {
         match self {
             Self::Anyone => &[],
-            Self::AllOf(permissions) | Self::AnyOf(permissions) | Self::ByRequest(permissions) => permissions,
+            Self::AllOf(permissions) | Self::AnyOf(permissions) | Self::ByRequest(permissions) => {
+                permissions
+            }
         }
     }
 }
@@ -44,14 +46,20 @@ pub(crate) use permission;
 impl Permission {
     pub(crate) const fn new(operation: Operation, resource_type: ResourceType) -> Self {
         // Kafka accepts this one for DeleteTopics, but never lists it among the authorized operations.
-        let mut exists = matches!((operation, resource_type), (Operation::Delete, ResourceType::Cluster));
+        let mut exists = matches!(
+            (operation, resource_type),
+            (Operation::Delete, ResourceType::Cluster)
+        );
         let mut operations = resource_type.operations();
         while let [first, rest @ ..] = operations {
             exists |= first.to_wire() == operation.to_wire();
             operations = rest;
         }
         assert!(exists, "the resource type has no such operation");
-        Self { operation, resource_type }
+        Self {
+            operation,
+            resource_type,
+        }
     }
 
     /// The error for a client that lacks it.

@@ -22,7 +22,10 @@ pub(crate) fn check_broker(
     name: &Text,
     change: &dyn Fn(&mut Properties),
 ) -> Result<(), ResourceError> {
-    let invalid = |message| ResourceError { code: ErrorCode::INVALID_REQUEST, message };
+    let invalid = |message| ResourceError {
+        code: ErrorCode::INVALID_REQUEST,
+        message,
+    };
     if resource_type != ConfigResourceType::Broker.to_wire() || name.is_empty() {
         return Ok(());
     }
@@ -32,8 +35,11 @@ pub(crate) fn check_broker(
     if node.security.listeners().is_empty() {
         return Ok(());
     }
-    let stored =
-        node.image().config(&ConfigResource::broker(node.node_id)).map(to_properties).unwrap_or_default();
+    let stored = node
+        .image()
+        .config(&ConfigResource::broker(node.node_id))
+        .map(to_properties)
+        .unwrap_or_default();
     let mut own = stored.clone();
     change(&mut own);
     dynamic_config::check_security(node, &own, &stored).map_err(invalid)
@@ -58,6 +64,12 @@ pub(crate) async fn answer_each<Resource, Response>(
         false => ask(others).await,
     }
     .into_iter();
-    let mut answered = || answered.next().expect("there is a response for each resource");
-    here.into_iter().map(|here| here.unwrap_or_else(&mut answered)).collect()
+    let mut answered = || {
+        answered
+            .next()
+            .expect("there is a response for each resource")
+    };
+    here.into_iter()
+        .map(|here| here.unwrap_or_else(&mut answered))
+        .collect()
 }

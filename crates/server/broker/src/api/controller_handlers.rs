@@ -17,12 +17,13 @@ use ::metadata::controller::Decide;
 use base::ColdSort;
 use protocol::{
     AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
-    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterUserScramCredentialsRequest, ApiKey,
-    AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
-    ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest, CreatePartitionsRequest,
-    CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest, ElectLeadersRequest, ErrorCode,
-    ExpireDelegationTokenRequest, IncrementalAlterConfigsRequest, ListPartitionReassignmentsRequest,
-    RenewDelegationTokenRequest, UnregisterBrokerRequest, UnregisterControllerRequest, UpdateFeaturesRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterUserScramCredentialsRequest,
+    ApiKey, AssignReplicasToDirsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
+    ControllerRegistrationRequest, CreateAclsRequest, CreateDelegationTokenRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest,
+    ElectLeadersRequest, ErrorCode, ExpireDelegationTokenRequest, IncrementalAlterConfigsRequest,
+    ListPartitionReassignmentsRequest, RenewDelegationTokenRequest, UnregisterBrokerRequest,
+    UnregisterControllerRequest, UpdateFeaturesRequest,
 };
 use quorum::Quorum;
 use std::sync::{Arc, LazyLock};
@@ -38,8 +39,10 @@ mod tests;
 
 const FOR_NODES: Authorization = Authorization::AllOf(&[permission!(ClusterAction on Cluster)]);
 const FOR_OPERATORS: Authorization = Authorization::AllOf(&[permission!(Alter on Cluster)]);
-const FOR_BOTH: Authorization =
-    Authorization::AnyOf(&[permission!(Alter on Cluster), permission!(ClusterAction on Cluster)]);
+const FOR_BOTH: Authorization = Authorization::AnyOf(&[
+    permission!(Alter on Cluster),
+    permission!(ClusterAction on Cluster),
+]);
 
 /// Requests that the handlers of the listeners for clients answer.
 const AS_ON_BROKERS: [ApiKey; 8] = [
@@ -121,11 +124,21 @@ decided! {
 /// Every API that this listener serves, in the order of keys.
 pub(crate) fn specs() -> &'static [&'static ApiSpec] {
     static SORTED: LazyLock<Vec<&'static ApiSpec>> = LazyLock::new(|| {
-        let for_nodes = [ApiKey::Fetch, ApiKey::Envelope, ApiKey::FetchSnapshot, ApiKey::BrokerRegistration];
+        let for_nodes = [
+            ApiKey::Fetch,
+            ApiKey::Envelope,
+            ApiKey::FetchSnapshot,
+            ApiKey::BrokerRegistration,
+        ];
         let for_operators = [ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter];
-        let nodes = DECIDED_FOR_NODES.iter().chain(&for_nodes).map(|key| (*key, FOR_NODES));
+        let nodes = DECIDED_FOR_NODES
+            .iter()
+            .chain(&for_nodes)
+            .map(|key| (*key, FOR_NODES));
         let operators = for_operators.into_iter().map(|key| (key, FOR_OPERATORS));
-        let clients = DECIDED_FOR_CLIENTS.iter().map(|spec| (spec.key, spec.authorization));
+        let clients = DECIDED_FOR_CLIENTS
+            .iter()
+            .map(|spec| (spec.key, spec.authorization));
         let spec = |(key, authorization): (ApiKey, _)| ApiSpec {
             key,
             versions: key.stable_versions(),
@@ -138,7 +151,10 @@ pub(crate) fn specs() -> &'static [&'static ApiSpec] {
             .map(spec)
             .collect::<Vec<_>>()
             .leak();
-        let shared = routes::specs().iter().copied().filter(|spec| AS_ON_BROKERS.contains(&spec.key));
+        let shared = routes::specs()
+            .iter()
+            .copied()
+            .filter(|spec| AS_ON_BROKERS.contains(&spec.key));
         let mut specs: Vec<_> = specs.iter().chain(shared).collect();
         specs.cold_sort_by_key(|spec| spec.key as i16);
         specs
@@ -146,32 +162,36 @@ pub(crate) fn specs() -> &'static [&'static ApiSpec] {
     &SORTED
 }
 
-pub(crate) fn route(context: RequestContext, key: ApiKey, body: Reader) -> Result<Invocation, Error> {
+pub(crate) fn route(
+    context: RequestContext,
+    key: ApiKey,
+    body: Reader,
+) -> Result<Invocation, Error> {
     match key {
-        ApiKey::Fetch => {
-            alone(context, body, async |context, request| fetch::handle(&context, request).await)
-        }
+        ApiKey::Fetch => alone(context, body, async |context, request| {
+            fetch::handle(&context, request).await
+        }),
         ApiKey::IncrementalAlterConfigs => alone(context, body, async |context, request| {
             alter_configs_or_log_levels(&context, request).await
         }),
-        ApiKey::Envelope => {
-            alone(context, body, async |context, request| envelope::handle(&context, request).await)
-        }
-        ApiKey::FetchSnapshot => {
-            alone(context, body, async |context, request| fetch_snapshot::handle(&context, request).await)
-        }
-        ApiKey::BrokerRegistration => {
-            alone(context, body, async |context, request| register_broker(&context, request).await)
-        }
-        ApiKey::DescribeCluster => {
-            alone(context, body, async |context, request| describe_cluster::handle(&context, &request))
-        }
-        ApiKey::AddRaftVoter => {
-            alone(context, body, async |context, request| raft_voters::add(&context, request).await)
-        }
-        ApiKey::RemoveRaftVoter => {
-            alone(context, body, async |context, request| raft_voters::remove(&context, request).await)
-        }
+        ApiKey::Envelope => alone(context, body, async |context, request| {
+            envelope::handle(&context, request).await
+        }),
+        ApiKey::FetchSnapshot => alone(context, body, async |context, request| {
+            fetch_snapshot::handle(&context, request).await
+        }),
+        ApiKey::BrokerRegistration => alone(context, body, async |context, request| {
+            register_broker(&context, request).await
+        }),
+        ApiKey::DescribeCluster => alone(context, body, async |context, request| {
+            describe_cluster::handle(&context, &request)
+        }),
+        ApiKey::AddRaftVoter => alone(context, body, async |context, request| {
+            raft_voters::add(&context, request).await
+        }),
+        ApiKey::RemoveRaftVoter => alone(context, body, async |context, request| {
+            raft_voters::remove(&context, request).await
+        }),
         shared if AS_ON_BROKERS.contains(&shared) => routes::route(context, shared, body),
         other => route_decided(context, other, body),
     }
@@ -179,7 +199,11 @@ pub(crate) fn route(context: RequestContext, key: ApiKey, body: Reader) -> Resul
 
 /// This node's member of the quorum.
 fn voter(context: &RequestContext) -> &Quorum {
-    context.services().controller.voter().expect("only a controller has this listener")
+    context
+        .services()
+        .controller
+        .voter()
+        .expect("only a controller has this listener")
 }
 
 async fn decide<R>(context: &RequestContext, version: i16, request: R) -> R::Response
@@ -205,7 +229,11 @@ async fn alter_configs_or_log_levels(
     request: IncrementalAlterConfigsRequest,
 ) -> protocol::IncrementalAlterConfigsResponse {
     let loggers = ::metadata::ConfigResourceType::BrokerLogger.to_wire();
-    if request.resources.iter().any(|resource| resource.resource_type == loggers) {
+    if request
+        .resources
+        .iter()
+        .any(|resource| resource.resource_type == loggers)
+    {
         return handlers::incremental_alter_configs::handle(context, request).await;
     }
     decide(context, context.version(), request).await

@@ -21,22 +21,44 @@ pub(crate) fn start(
     frame: Bytes,
 ) -> Result<(ApiKey, Invocation), Error> {
     let length = frame.len();
-    let Some([k0, k1, v0, v1]) = frame.first_chunk().copied() else { return Err(Error::NoHeader(length)) };
+    let Some([k0, k1, v0, v1]) = frame.first_chunk().copied() else {
+        return Err(Error::NoHeader(length));
+    };
     let (raw_key, version) = (i16::from_be_bytes([k0, k1]), i16::from_be_bytes([v0, v1]));
     let key = ApiKey::try_from(raw_key).map_err(|_| Error::UnknownKey(raw_key))?;
-    let spec = connection.served.iter().find(|spec| spec.key == key).ok_or(Error::UnknownKey(raw_key))?;
+    let spec = connection
+        .served
+        .iter()
+        .find(|spec| spec.key == key)
+        .ok_or(Error::UnknownKey(raw_key))?;
     if !spec.versions.contains(&version) {
         if key == ApiKey::ApiVersions {
             let refused = handlers::api_versions::refuse_version(connection, &frame);
-            return Ok((key, Invocation::InOrder(Reply::Ready(refused.ok_or(Error::NoHeader(length))?))));
+            return Ok((
+                key,
+                Invocation::InOrder(Reply::Ready(refused.ok_or(Error::NoHeader(length))?)),
+            ));
         }
-        return Err(Error::UnsupportedVersion { key, version, served: spec.versions.clone() });
+        return Err(Error::UnsupportedVersion {
+            key,
+            version,
+            served: spec.versions.clone(),
+        });
     }
     let mut reader = Reader::new(frame);
-    let header = RequestHeader::decode(&mut reader, key.request_header_version(version))
-        .map_err(|source| Error::Malformed { key, version, source })?;
+    let header = RequestHeader::decode(&mut reader, key.request_header_version(version)).map_err(
+        |source| Error::Malformed {
+            key,
+            version,
+            source,
+        },
+    )?;
     connection.counters.api(key).request(version);
-    let context = RequestContext { connection: connection.clone(), header, forwarded_for: None };
+    let context = RequestContext {
+        connection: connection.clone(),
+        header,
+        forwarded_for: None,
+    };
     throttling::charge_request(&context, key, length);
     let started = match connection.is_for_controllers {
         true => controller_handlers::route(context, key, reader)?,
@@ -51,10 +73,16 @@ pub(crate) async fn produce(
     requests: Vec<(RequestContext, ProduceRequest)>,
     buffer: ReadBuffer,
 ) -> Vec<Reply> {
-    let responders: Vec<_> =
-        requests.iter().map(|(context, _)| Responder::new(context, ApiKey::Produce)).collect();
+    let responders: Vec<_> = requests
+        .iter()
+        .map(|(context, _)| Responder::new(context, ApiKey::Produce))
+        .collect();
     let phases = handlers::produce::begin_all(requests, buffer).await;
-    responders.into_iter().zip(phases).map(|(responder, phase)| responder.reply(phase)).collect()
+    responders
+        .into_iter()
+        .zip(phases)
+        .map(|(responder, phase)| responder.reply(phase))
+        .collect()
 }
 
 #[cfg(test)]
@@ -77,7 +105,9 @@ mod tests {
         let mut request = testkit::produce_request("t", 0, testkit::batch(&["x"]));
         let unknown = testkit::produce_request("unknown", 0, testkit::batch(&["x"]));
         request.topic_data.extend(unknown.topic_data);
-        let frame = protocol::encode_request(1, None, &request, 12).unwrap().concat();
+        let frame = protocol::encode_request(1, None, &request, 12)
+            .unwrap()
+            .concat();
         let frame = Bytes::from(frame).slice(4..);
         let connection = Arc::new(ConnectionContext {
             services: server.services().clone(),
@@ -94,12 +124,18 @@ mod tests {
             share: Default::default(),
             throttle: Default::default(),
         });
-        let Ok((_, Invocation::Produce(context, request))) = start(&connection, frame.clone()) else {
+        let Ok((_, Invocation::Produce(context, request))) = start(&connection, frame.clone())
+        else {
             panic!("a produce request");
         };
-        let buffer = ReadBuffer { size: frame.len(), used: frame.len() };
+        let buffer = ReadBuffer {
+            size: frame.len(),
+            used: frame.len(),
+        };
         let mut replies = produce(vec![(context, request)], buffer).await;
-        let Some(Reply::Later(reply)) = replies.pop() else { panic!("the disk is held") };
+        let Some(Reply::Later(reply)) = replies.pop() else {
+            panic!("the disk is held")
+        };
         assert!(frame.is_unique());
         drop(disk);
         assert!(matches!(reply.await, Response::Segments(_)));

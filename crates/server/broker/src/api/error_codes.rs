@@ -117,11 +117,15 @@ error_codes! {
 
 impl ErrorCodes for AddPartitionsToTxnResponse {
     fn each_error_code(&self, note: impl FnMut(i16)) {
-        let of_brokers =
-            self.results_by_transaction.iter().flat_map(|transaction| &transaction.topic_results);
+        let of_brokers = self
+            .results_by_transaction
+            .iter()
+            .flat_map(|transaction| &transaction.topic_results);
         let topics = self.results_by_topic_v3_and_below.iter().chain(of_brokers);
         let partitions = topics.flat_map(|topic| &topic.results_by_partition);
-        partitions.map(|partition| partition.partition_error_code).for_each(note);
+        partitions
+            .map(|partition| partition.partition_error_code)
+            .for_each(note);
     }
 }
 
@@ -164,16 +168,45 @@ mod tests {
 
     #[test]
     fn every_part_of_an_answer_counts() {
-        let partition = |error_code| PartitionData { error_code, ..Default::default() };
-        let topic =
-            FetchableTopicResponse { partitions: vec![partition(0), partition(3)], ..Default::default() };
-        check(&FetchResponse { error_code: 70, ..Default::default() }, &[70]);
+        let partition = |error_code| PartitionData {
+            error_code,
+            ..Default::default()
+        };
+        let topic = FetchableTopicResponse {
+            partitions: vec![partition(0), partition(3)],
+            ..Default::default()
+        };
         check(
-            &FetchResponse { responses: vec![topic.clone(), topic], ..Default::default() },
+            &FetchResponse {
+                error_code: 70,
+                ..Default::default()
+            },
+            &[70],
+        );
+        check(
+            &FetchResponse {
+                responses: vec![topic.clone(), topic],
+                ..Default::default()
+            },
             &[0, 0, 3, 0, 3],
         );
-        check(&FindCoordinatorResponse { error_code: 15, ..Default::default() }, &[15]);
-        let coordinators = vec![Coordinator { error_code: 15, ..Default::default() }];
-        check(&FindCoordinatorResponse { coordinators, ..Default::default() }, &[15]);
+        check(
+            &FindCoordinatorResponse {
+                error_code: 15,
+                ..Default::default()
+            },
+            &[15],
+        );
+        let coordinators = vec![Coordinator {
+            error_code: 15,
+            ..Default::default()
+        }];
+        check(
+            &FindCoordinatorResponse {
+                coordinators,
+                ..Default::default()
+            },
+            &[15],
+        );
     }
 }

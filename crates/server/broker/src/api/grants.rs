@@ -19,11 +19,25 @@ pub(crate) struct Grants {
 }
 
 impl Grants {
-    pub(super) fn contains(&self, image: &Arc<MetadataImage>, permission: Permission, name: &str) -> bool {
-        self.is_of(image) && self.granted.iter().any(|granted| granted.0 == permission && *granted.1 == *name)
+    pub(super) fn contains(
+        &self,
+        image: &Arc<MetadataImage>,
+        permission: Permission,
+        name: &str,
+    ) -> bool {
+        self.is_of(image)
+            && self
+                .granted
+                .iter()
+                .any(|granted| granted.0 == permission && *granted.1 == *name)
     }
 
-    pub(super) fn insert(&mut self, image: &Arc<MetadataImage>, permission: Permission, name: &str) {
+    pub(super) fn insert(
+        &mut self,
+        image: &Arc<MetadataImage>,
+        permission: Permission,
+        name: &str,
+    ) {
         if !self.is_of(image) {
             self.image = Arc::downgrade(image);
             self.granted.clear();
@@ -50,10 +64,15 @@ mod tests {
         let (mut grants, image) = (Grants::default(), Arc::default());
         grants.insert(&image, READ, "a");
         assert!(grants.contains(&image, READ, "a"));
-        for (permission, name) in
-            [(READ, "ab"), (permission!(Write on Topic), "a"), (permission!(Read on Group), "a")]
-        {
-            assert!(!grants.contains(&image, permission, name), "{permission:?} {name}");
+        for (permission, name) in [
+            (READ, "ab"),
+            (permission!(Write on Topic), "a"),
+            (permission!(Read on Group), "a"),
+        ] {
+            assert!(
+                !grants.contains(&image, permission, name),
+                "{permission:?} {name}"
+            );
         }
         drop(image);
         let next = Arc::default();

@@ -5,7 +5,8 @@
 use super::{
     error_codes::ErrorCodes,
     request::{
-        ConnectionContext, Outcome, Part, Pending, Phase, Reply, RequestContext, Response, ResponseWithFiles,
+        ConnectionContext, Outcome, Part, Pending, Phase, Reply, RequestContext, Response,
+        ResponseWithFiles,
     },
     rules::{self, Rule},
     throttling::ThrottleTime,
@@ -23,9 +24,17 @@ pub(crate) enum Error {
     #[error("API key {0} is not served here")]
     UnknownKey(i16),
     #[error("{key:?} version {version} is not served, {} to {} are", served.start(), served.end())]
-    UnsupportedVersion { key: ApiKey, version: i16, served: RangeInclusive<i16> },
+    UnsupportedVersion {
+        key: ApiKey,
+        version: i16,
+        served: RangeInclusive<i16>,
+    },
     #[error("malformed {key:?} version {version}")]
-    Malformed { key: ApiKey, version: i16, source: DecodeError },
+    Malformed {
+        key: ApiKey,
+        version: i16,
+        source: DecodeError,
+    },
 }
 
 /// A request on its way.
@@ -40,7 +49,11 @@ pub(crate) enum Invocation {
 
 pub(super) fn decode<R: Request>(context: &RequestContext, mut body: Reader) -> Result<R, Error> {
     let version = context.version();
-    R::decode(&mut body, version).map_err(|source| Error::Malformed { key: R::KEY, version, source })
+    R::decode(&mut body, version).map_err(|source| Error::Malformed {
+        key: R::KEY,
+        version,
+        source,
+    })
 }
 
 /// Prepares a handler that runs once all earlier requests of its connection are answered.
@@ -68,7 +81,10 @@ where
             Ok(admission) => admission,
             Err(refusal) => return responder.encode(refusal),
         };
-        let ResponseWithFiles { mut response, files } = handle(context, request).await.into();
+        let ResponseWithFiles {
+            mut response,
+            files,
+        } = handle(context, request).await.into();
         admission.finish(&mut response);
         fill(responder.encode(response), files)
     })))
@@ -102,7 +118,9 @@ where
             }))
         }
     };
-    Ok(Invocation::InOrder(Responder::new(context, R::KEY).reply(phase)))
+    Ok(Invocation::InOrder(
+        Responder::new(context, R::KEY).reply(phase),
+    ))
 }
 
 /// What a response needs of its request. It keeps none of the request's memory alive.
@@ -138,8 +156,13 @@ impl Responder {
         }
     }
 
-    fn encode<R: protocol::Response + ErrorCodes + ThrottleTime>(&self, mut response: R) -> Response {
-        self.connection.throttle.announce(response.throttle_time_ms());
+    fn encode<R: protocol::Response + ErrorCodes + ThrottleTime>(
+        &self,
+        mut response: R,
+    ) -> Response {
+        self.connection
+            .throttle
+            .announce(response.throttle_time_ms());
         let api = self.connection.counters.api(self.key);
         response.each_error_code(|code| api.error(code));
         match protocol::encode_response(self.correlation_id, &response, self.version) {
@@ -163,7 +186,9 @@ fn fill(encoded: Response, files: Vec<FileRecords>) -> Response {
     };
     let mut files = files.into_iter();
     let part = |segment: Bytes| match segment.is_empty() {
-        true => Part::File(Box::new(files.next().expect("there is a file for each room"))),
+        true => Part::File(Box::new(
+            files.next().expect("there is a file for each room"),
+        )),
         false => Part::Memory(segment),
     };
     Response::Parts(segments.into_iter().map(part).collect())

@@ -28,7 +28,10 @@ pub(crate) fn alter(
     resource: &AlterConfigsResource,
     validate_only: bool,
 ) -> Result<(), ResourceError> {
-    let invalid = |message: String| ResourceError { code: ErrorCode::INVALID_REQUEST, message };
+    let invalid = |message: String| ResourceError {
+        code: ErrorCode::INVALID_REQUEST,
+        message,
+    };
     let name = &resource.resource_name;
     if **name != *node.node_id.to_string() {
         return Err(invalid(format!(
@@ -41,12 +44,18 @@ pub(crate) fn alter(
     for config in &resource.configs {
         let logger = &config.name;
         if !named.insert(logger) {
-            return Err(invalid(format!("logger `{logger}` is named more than once")));
+            return Err(invalid(format!(
+                "logger `{logger}` is named more than once"
+            )));
         }
         let level = match config.config_operation {
             config_operation::SET => Some(level(config.value.as_deref(), logger)?),
             config_operation::DELETE => None,
-            other => return Err(invalid(format!("operation {other} cannot be done on logger `{logger}`"))),
+            other => {
+                return Err(invalid(format!(
+                    "operation {other} cannot be done on logger `{logger}`"
+                )));
+            }
         };
         changes.push((logger.to_string(), level));
     }
@@ -55,11 +64,18 @@ pub(crate) fn alter(
             LoggerError::Unknown(_) => ErrorCode::INVALID_CONFIG,
             LoggerError::Root => ErrorCode::INVALID_REQUEST,
         };
-        ResourceError { code, message: error.to_string() }
+        ResourceError {
+            code,
+            message: error.to_string(),
+        }
     })?;
     if !validate_only {
         for (logger, level) in changes {
-            tracing::warn!(logger, level = level.map(LogLevel::name), "log level changed");
+            tracing::warn!(
+                logger,
+                level = level.map(LogLevel::name),
+                "log level changed"
+            );
         }
     }
     Ok(())
@@ -68,7 +84,10 @@ pub(crate) fn alter(
 fn level(value: Option<&str>, logger: &str) -> Result<LogLevel, ResourceError> {
     let Some(value) = value else {
         let message = format!("logger `{logger}` has no level to be set");
-        return Err(ResourceError { code: ErrorCode::INVALID_REQUEST, message });
+        return Err(ResourceError {
+            code: ErrorCode::INVALID_REQUEST,
+            message,
+        });
     };
     LogLevel::parse(value).ok_or_else(|| ResourceError {
         code: ErrorCode::INVALID_CONFIG,

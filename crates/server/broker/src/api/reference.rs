@@ -21,13 +21,26 @@ The two APIs for [client metrics](../security/quotas.md#client-metrics) are adve
 fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
     table(&mut page, "Listeners for clients", dispatch::specs());
-    table(&mut page, "Listeners for controllers", controller_handlers::specs());
+    table(
+        &mut page,
+        "Listeners for controllers",
+        controller_handlers::specs(),
+    );
     page
 }
 
 fn table(page: &mut String, title: &str, specs: &[&ApiSpec]) {
-    write!(page, "\n## {title}\n\n| key | API | versions | permission |\n|---:|---|---|---|\n").unwrap();
-    for ApiSpec { key, versions, authorization } in specs {
+    write!(
+        page,
+        "\n## {title}\n\n| key | API | versions | permission |\n|---:|---|---|---|\n"
+    )
+    .unwrap();
+    for ApiSpec {
+        key,
+        versions,
+        authorization,
+    } in specs
+    {
         let versions = match (versions.start(), versions.end()) {
             (first, last) if first == last => first.to_string(),
             (first, last) => format!("{first} to {last}"),
@@ -36,16 +49,30 @@ fn table(page: &mut String, title: &str, specs: &[&ApiSpec]) {
             Authorization::Anyone => "none".to_owned(),
             Authorization::AllOf(all) => list(all, " and "),
             Authorization::AnyOf(any) => list(any, " or "),
-            Authorization::ByRequest(some) => format!("depends on the request: {}", list(some, ", ")),
+            Authorization::ByRequest(some) => {
+                format!("depends on the request: {}", list(some, ", "))
+            }
         };
-        writeln!(page, "| {} | {} | {versions} | {permission} |", *key as i16, key.name()).unwrap();
+        writeln!(
+            page,
+            "| {} | {} | {versions} | {permission} |",
+            *key as i16,
+            key.name()
+        )
+        .unwrap();
     }
 }
 
 fn list(permissions: &[Permission], separator: &str) -> String {
-    let text =
-        |Permission { operation, resource_type }: &Permission| format!("{operation:?} on {resource_type:?}");
-    permissions.iter().map(text).collect::<Vec<_>>().join(separator)
+    let text = |Permission {
+                    operation,
+                    resource_type,
+                }: &Permission| format!("{operation:?} on {resource_type:?}");
+    permissions
+        .iter()
+        .map(text)
+        .collect::<Vec<_>>()
+        .join(separator)
 }
 
 #[test]
@@ -55,5 +82,8 @@ fn the_reference_page_is_fresh() {
         fs::write(&path, page()).unwrap();
     }
     let committed = fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == page(), "docs/reference/apis.md is stale: run this test with MAINSTEM_WRITE_DOCS=1");
+    assert!(
+        committed == page(),
+        "docs/reference/apis.md is stale: run this test with MAINSTEM_WRITE_DOCS=1"
+    );
 }

@@ -76,15 +76,25 @@ impl RequestContext {
 
     pub(crate) fn requester(&self) -> Requester<'_> {
         match self.forwarded_for.as_deref() {
-            Some((principal, address)) => Requester { principal, address: *address },
-            None => Requester { principal: &self.connection.principal, address: self.connection.peer.ip() },
+            Some((principal, address)) => Requester {
+                principal,
+                address: *address,
+            },
+            None => Requester {
+                principal: &self.connection.principal,
+                address: self.connection.peer.ip(),
+            },
         }
     }
 
     /// The requester, as the audit log names it.
     pub(crate) fn actor(&self) -> Actor<'_> {
         let Requester { principal, address } = self.requester();
-        Actor { principal: principal.as_str(), address, listener: self.listener_name() }
+        Actor {
+            principal: principal.as_str(),
+            address,
+            listener: self.listener_name(),
+        }
     }
 
     pub(crate) fn api_name(&self) -> &'static str {
@@ -97,7 +107,10 @@ impl RequestContext {
         R: Decide + Send + Sync + 'static,
         R::Response: Send + 'static,
     {
-        self.services().controller.respond_to(self.requester(), request, self.version()).await
+        self.services()
+            .controller
+            .respond_to(self.requester(), request, self.version())
+            .await
     }
 
     pub(crate) fn version(&self) -> i16 {
@@ -156,7 +169,10 @@ pub(crate) struct ResponseWithFiles<R> {
 
 impl<R> From<R> for ResponseWithFiles<R> {
     fn from(response: R) -> Self {
-        Self { response, files: Vec::new() }
+        Self {
+            response,
+            files: Vec::new(),
+        }
     }
 }
 

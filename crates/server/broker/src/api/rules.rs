@@ -49,9 +49,17 @@ pub(super) struct Admission<R: Rule> {
 }
 
 /// Applies the rule of a request.
-pub(super) fn admit<R: Rule>(context: &RequestContext, request: &mut R) -> Result<Admission<R>, R::Response> {
-    let applies = !R::IS_OPEN && (R::APPLIES_WITHOUT_AUTHORIZER || context.node().access_control.is_some());
-    let amendment = if applies { request.check(&context.access())? } else { None };
+pub(super) fn admit<R: Rule>(
+    context: &RequestContext,
+    request: &mut R,
+) -> Result<Admission<R>, R::Response> {
+    let applies =
+        !R::IS_OPEN && (R::APPLIES_WITHOUT_AUTHORIZER || context.node().access_control.is_some());
+    let amendment = if applies {
+        request.check(&context.access())?
+    } else {
+        None
+    };
     Ok(Admission {
         amendment: amendment.map(|amendment| (context.clone(), amendment)),
         changes: R::AUDITOR.map(|auditor| ChangeLog::new(context, (auditor.changes)(request))),
@@ -77,7 +85,11 @@ impl<R: Rule> Admission<R> {
 pub(super) fn loading(context: &RequestContext) -> Option<super::request::Pending<()>> {
     static HAS_WARNED: AtomicBool = AtomicBool::new(false);
     // The other listeners open after the load.
-    let control = context.node().access_control.as_ref().filter(|_| context.connection.is_for_controllers)?;
+    let control = context
+        .node()
+        .access_control
+        .as_ref()
+        .filter(|_| context.connection.is_for_controllers)?;
     let principal = context.requester().principal.as_str();
     if control.can_decide(principal) {
         return None;

@@ -53,18 +53,46 @@ impl Services {
     pub(crate) fn reasons_not_ready(&self) -> Vec<&'static str> {
         let node = &self.node;
         let is_broker = node.config.node.process_roles.broker;
-        let is_fenced = node.image().broker(node.node_id).is_none_or(|broker| broker.fenced);
-        let has_leader = self.controller.voter().is_some_and(|voter| voter.leader().is_some());
+        let is_fenced = node
+            .image()
+            .broker(node.node_id)
+            .is_none_or(|broker| broker.fenced);
+        let has_leader = self
+            .controller
+            .voter()
+            .is_some_and(|voter| voter.leader().is_some());
         let reasons = [
-            (node.is_isolated(), "the broker is cut off from the controllers and the other brokers"),
+            (
+                node.is_isolated(),
+                "the broker is cut off from the controllers and the other brokers",
+            ),
             (is_broker && is_fenced, "the broker is fenced"),
             // A broker serves its partitions without a controller.
-            (!is_broker && !has_leader, "no controller leads, or this one cannot reach it"),
+            (
+                !is_broker && !has_leader,
+                "no controller leads, or this one cannot reach it",
+            ),
             (self.groups.runtime.is_loading(), "groups are loading"),
-            (self.persister.coordinator.runtime.is_loading(), "share state is loading"),
-            (self.transactions.runtime.is_loading(), "transactions are loading"),
-            (self.storage.describe().iter().any(|directory| directory.offline), "a log directory is offline"),
+            (
+                self.persister.coordinator.runtime.is_loading(),
+                "share state is loading",
+            ),
+            (
+                self.transactions.runtime.is_loading(),
+                "transactions are loading",
+            ),
+            (
+                self.storage
+                    .describe()
+                    .iter()
+                    .any(|directory| directory.offline),
+                "a log directory is offline",
+            ),
         ];
-        reasons.into_iter().filter(|(holds, _)| *holds).map(|(_, reason)| reason).collect()
+        reasons
+            .into_iter()
+            .filter(|(holds, _)| *holds)
+            .map(|(_, reason)| reason)
+            .collect()
     }
 }

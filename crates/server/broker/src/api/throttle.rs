@@ -25,7 +25,10 @@ impl Throttle {
         if !self.may_be_muted.load(Relaxed) {
             return None;
         }
-        let until = self.muted_until.lock().filter(|until| *until > Instant::now());
+        let until = self
+            .muted_until
+            .lock()
+            .filter(|until| *until > Instant::now());
         self.may_be_muted.store(until.is_some(), Relaxed);
         until
     }
@@ -40,8 +43,10 @@ impl Throttle {
             let begun = quotas.is_set(QuotaType::Request).then(Instant::now);
             let polled = connection.as_mut().poll(context);
             if let Some(begun) = begun {
-                self.busy_nanos
-                    .fetch_add(u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX), Relaxed);
+                self.busy_nanos.fetch_add(
+                    u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX),
+                    Relaxed,
+                );
             }
             polled
         })

@@ -76,11 +76,22 @@ fn charge_time(context: &RequestContext, is_exempt: bool) {
 }
 
 fn charge(context: &RequestContext, quota_type: QuotaType, amount: f64) {
-    context.connection.throttle.mute(context.node().quotas.charge(quota_type, client(context), amount));
+    context
+        .connection
+        .throttle
+        .mute(
+            context
+                .node()
+                .quotas
+                .charge(quota_type, client(context), amount),
+        );
 }
 
 fn client(context: &RequestContext) -> Client<'_> {
-    Client { user: &context.connection.principal.name, id: context.client_id() }
+    Client {
+        user: &context.connection.principal.name,
+        id: context.client_id(),
+    }
 }
 
 /// Before their login, all clients would share the quota of one user.

@@ -13,7 +13,8 @@ use base::{CollectOrdered, NodeId};
 use config::BackupConfig;
 use parking_lot::Mutex;
 use protocol::{
-    DescribeConfigsRequest, DescribeConfigsResponse, describe_configs::request::DescribeConfigsResource,
+    DescribeConfigsRequest, DescribeConfigsResponse,
+    describe_configs::request::DescribeConfigsResource,
 };
 use std::{
     collections::BTreeMap,
@@ -71,7 +72,11 @@ pub(super) async fn run(
             Some(_) if backoff > FIRST_BACKOFF => backoff.min(interval).max(pinned.min(MAX_PAUSE)),
             Some(_) => backoff.min(interval),
         };
-        backoff = if failure.is_some() { MAX_BACKOFF.min(backoff * 2) } else { FIRST_BACKOFF };
+        backoff = if failure.is_some() {
+            MAX_BACKOFF.min(backoff * 2)
+        } else {
+            FIRST_BACKOFF
+        };
         coordinator.status.lock().note_attempt(begun, failure);
         tokio::time::sleep(pause).await;
     }
@@ -79,14 +84,22 @@ pub(super) async fn run(
 
 impl Coordinator {
     async fn round(&mut self) -> Result<(), Error> {
-        let number = self.survey().await.inspect_err(|_| self.node.set_backup_horizon_ms(i64::MIN))?;
+        let number = self
+            .survey()
+            .await
+            .inspect_err(|_| self.node.set_backup_horizon_ms(i64::MIN))?;
         let (image, coordinator) = (self.node.image(), self.node.node_id);
         if messages::coordinator(&image) != Some(coordinator) {
             self.status.lock().expiry_failure = None;
             return Ok(());
         }
         let brokers: Vec<_> = image.live_brokers().map(|broker| broker.id).collect();
-        let request = Request { step: Step::Cancel, coordinator, point: number, attempt: rand::random() };
+        let request = Request {
+            step: Step::Cancel,
+            coordinator,
+            point: number,
+            attempt: rand::random(),
+        };
         let begun = Instant::now();
         let point = self.make_point(&brokers, request).await;
         self.pinned = begun.elapsed();
@@ -95,7 +108,9 @@ impl Coordinator {
         }
         let point = point?;
         if number == 1 {
-            tracing::warn!("the bucket had no restore point of this cluster, and has its first one now");
+            tracing::warn!(
+                "the bucket had no restore point of this cluster, and has its first one now"
+            );
         }
         tracing::debug!(number, bytes = point.bytes, "a restore point is written");
         self.status.lock().newest = Some(point.clone());
@@ -112,19 +127,30 @@ impl Coordinator {
         }
         repository.check_owner(&image).await?;
         let numbers = repository.numbers().await?;
-        let newest = repository.first_intact(&mut numbers.iter().rev().copied()).await?;
-        newest.iter().try_for_each(|point| repository.check_lineage(point, &image))?;
-        let oldest = repository.first_intact(&mut numbers.iter().copied()).await?;
-        self.node.set_backup_horizon_ms(oldest.map_or(i64::MIN, |point| point.time_ms));
+        let newest = repository
+            .first_intact(&mut numbers.iter().rev().copied())
+            .await?;
+        newest
+            .iter()
+            .try_for_each(|point| repository.check_lineage(point, &image))?;
+        let oldest = repository
+            .first_intact(&mut numbers.iter().copied())
+            .await?;
+        self.node
+            .set_backup_horizon_ms(oldest.map_or(i64::MIN, |point| point.time_ms));
         let damaged_objects = repository.damaged_objects().await?.len();
         let mut status = self.status.lock();
-        (status.newest, status.points, status.damaged_objects) = (newest, numbers.len(), damaged_objects);
+        (status.newest, status.points, status.damaged_objects) =
+            (newest, numbers.len(), damaged_objects);
         Ok(numbers.last().map_or(1, |last| last + 1))
     }
 
     async fn make_point(&self, brokers: &[NodeId], request: Request) -> Result<Point, Error> {
         let step = |step| Request { step, ..request };
-        check_leaders(&self.ask(brokers, step(Step::Prepare)).await?, &self.node.image())?;
+        check_leaders(
+            &self.ask(brokers, step(Step::Prepare)).await?,
+            &self.node.image(),
+        )?;
         let time_ms = self.node.now_ms();
         let held = self.ask(brokers, step(Step::Hold)).await?;
         let image = self.node.image();
@@ -132,7 +158,10 @@ impl Coordinator {
         check_leaders(&held, &image)?;
         let (mut uploading, mut indexes) = (brokers.to_vec(), Vec::new());
         while !uploading.is_empty() {
-            for (broker, response) in self.ask(&std::mem::take(&mut uploading), step(Step::Upload)).await? {
+            for (broker, response) in self
+                .ask(&std::mem::take(&mut uploading), step(Step::Upload))
+                .await?
+            {
                 match ObjectId::parse(&response) {
                     Some(index) => indexes.push((broker, index)),
                     None => uploading.push(broker),
@@ -140,34 +169,64 @@ impl Coordinator {
             }
         }
         self.repository
-            .commit((request.point, time_ms), (&self.node.cluster_id, &image, &self.node.config), indexes)
+            .commit(
+                (request.point, time_ms),
+                (&self.node.cluster_id, &image, &self.node.config),
+                indexes,
+            )
             .await
     }
 
     /// Sends a request to all these brokers at once. Fails unless all succeed.
-    async fn ask(&self, brokers: &[NodeId], request: Request) -> Result<Vec<(NodeId, String)>, Error> {
+    async fn ask(
+        &self,
+        brokers: &[NodeId],
+        request: Request,
+    ) -> Result<Vec<(NodeId, String)>, Error> {
         let me = self.node.node_id;
-        let others =
-            brokers.iter().filter(|id| **id != me).map(|id| (*id, to_wire(*id, request))).collect_map();
-        let own = async { if brokers.contains(&me) { Some(self.inbox.call(request).await) } else { None } };
+        let others = brokers
+            .iter()
+            .filter(|id| **id != me)
+            .map(|id| (*id, to_wire(*id, request)))
+            .collect_map();
+        let own = async {
+            if brokers.contains(&me) {
+                Some(self.inbox.call(request).await)
+            } else {
+                None
+            }
+        };
         let (others, mut own) = tokio::join!(self.other_brokers.request_each(others), own);
         let mut responses = Vec::new();
         for &id in brokers {
-            let response = if id == me { own.take() } else { others.get(&id).map(from_wire) };
+            let response = if id == me {
+                own.take()
+            } else {
+                others.get(&id).map(from_wire)
+            };
             let response = response.unwrap_or_else(|| Err("it does not respond".to_owned()));
-            responses.push((id, response.map_err(|why| Error::NotReady(format!("broker {id}: {why}")))?));
+            responses.push((
+                id,
+                response.map_err(|why| Error::NotReady(format!("broker {id}: {why}")))?,
+            ));
         }
         Ok(responses)
     }
 
     async fn expire(&mut self, newest: &Point) {
-        let interval =
-            MAX_EXPIRY_INTERVAL.min(self.config.mainstem_backup_retention_ms / EXPIRIES_PER_RETENTION);
-        if self.last_expiry.is_some_and(|last| last.elapsed() < interval) {
+        let interval = MAX_EXPIRY_INTERVAL
+            .min(self.config.mainstem_backup_retention_ms / EXPIRIES_PER_RETENTION);
+        if self
+            .last_expiry
+            .is_some_and(|last| last.elapsed() < interval)
+        {
             return;
         }
-        let failure =
-            self.repository.expire(newest, self.config.retained_since_ms(newest.time_ms)).await.err();
+        let failure = self
+            .repository
+            .expire(newest, self.config.retained_since_ms(newest.time_ms))
+            .await
+            .err();
         match &failure {
             Some(error) => tracing::warn!(%error, "old restore points were not deleted"),
             None => self.last_expiry = Some(Instant::now()),
@@ -191,7 +250,9 @@ fn check_leaders(responses: &[(NodeId, String)], image: &MetadataImage) -> Resul
     let differing = responses.iter().find(|(id, response)| {
         let (fingerprint, offset) = response.split_once(' ').unwrap_or_default();
         fingerprint.parse() != Ok(expected.remove(id).unwrap_or(0))
-            || !offset.parse().is_ok_and(|offset: i64| offset <= image.last_offset().0)
+            || !offset
+                .parse()
+                .is_ok_and(|offset: i64| offset <= image.last_offset().0)
     });
     match differing.map(|(id, _)| id).or(expected.keys().next()) {
         Some(id) => Err(Error::NotReady(format!(
@@ -207,7 +268,10 @@ fn to_wire(broker: NodeId, request: Request) -> DescribeConfigsRequest {
         resource_name: broker.to_string().into(),
         configuration_keys: Some(vec![request.to_string().into()]),
     };
-    DescribeConfigsRequest { resources: vec![resource], ..Default::default() }
+    DescribeConfigsRequest {
+        resources: vec![resource],
+        ..Default::default()
+    }
 }
 
 fn from_wire(response: &DescribeConfigsResponse) -> Response {

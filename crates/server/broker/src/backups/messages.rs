@@ -23,7 +23,13 @@ pub(super) enum Step {
     Cancel,
 }
 
-const STEPS: [Step; 5] = [Step::Prepare, Step::Hold, Step::Release, Step::Upload, Step::Cancel];
+const STEPS: [Step; 5] = [
+    Step::Prepare,
+    Step::Hold,
+    Step::Release,
+    Step::Upload,
+    Step::Cancel,
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Request {
@@ -80,10 +86,17 @@ pub(super) fn coordinator(image: &MetadataImage) -> Option<NodeId> {
 /// Returns a number for a partition in a leader epoch. Combined by XOR, these stand for all that a broker leads.
 pub(super) fn fingerprint(topic: TopicId, index: i32, epoch: LeaderEpoch) -> u64 {
     let (high, low) = topic.0.as_u64_pair();
-    let words = [high, low, index.cast_unsigned().into(), epoch.0.cast_unsigned().into(), 0, 0];
-    words
-        .into_iter()
-        .fold(0, |hash: u64, word| (hash ^ (hash >> 32) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15))
+    let words = [
+        high,
+        low,
+        index.cast_unsigned().into(),
+        epoch.0.cast_unsigned().into(),
+        0,
+        0,
+    ];
+    words.into_iter().fold(0, |hash: u64, word| {
+        (hash ^ (hash >> 32) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    })
 }
 
 /// Leads to the participant of this broker.
@@ -100,6 +113,8 @@ impl Inbox {
         let (sender, response) = oneshot::channel();
         // Then the sender of the response is dropped, too.
         let _ = self.0.send((request, sender)).await;
-        response.await.unwrap_or_else(|_| Err("it has dropped the attempt".to_owned()))
+        response
+            .await
+            .unwrap_or_else(|_| Err("it has dropped the attempt".to_owned()))
     }
 }

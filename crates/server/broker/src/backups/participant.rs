@@ -63,11 +63,20 @@ pub(super) async fn run(
     status: Arc<Mutex<Status>>,
     calls: mpsc::Receiver<Call>,
 ) {
-    let rate = CopyRate(node.clone(), Pace::new("remote.log.manager.copy.max.bytes.per.second"));
-    let mut uploader =
-        Uploader::new(repository, node.host.threads.clone(), node.node_id).with_throttle(Box::new(rate));
-    let mut participant =
-        Participant { config: node.config.backup(), node, topics, status, calls, next: None };
+    let rate = CopyRate(
+        node.clone(),
+        Pace::new("remote.log.manager.copy.max.bytes.per.second"),
+    );
+    let mut uploader = Uploader::new(repository, node.host.threads.clone(), node.node_id)
+        .with_throttle(Box::new(rate));
+    let mut participant = Participant {
+        config: node.config.backup(),
+        node,
+        topics,
+        status,
+        calls,
+        next: None,
+    };
     while let Some((request, sender)) = participant.receive().await {
         let response = match request.step {
             Step::Prepare => participant.describe(&participant.led()),
@@ -100,13 +109,24 @@ impl Participant {
     }
 
     /// Waits for the next step of an attempt. Any other request ends the attempt.
-    async fn expect(&mut self, expected: Request, deadline: Instant) -> Option<oneshot::Sender<Response>> {
+    async fn expect(
+        &mut self,
+        expected: Request,
+        deadline: Instant,
+    ) -> Option<oneshot::Sender<Response>> {
         self.next = timeout_at(deadline, self.receive()).await.ok()?;
-        self.next.take_if(|(request, _)| *request == expected).map(|(_, sender)| sender)
+        self.next
+            .take_if(|(request, _)| *request == expected)
+            .map(|(_, sender)| sender)
     }
 
     fn led(&self) -> Vec<Arc<Partition>> {
-        self.topics.load().iter().flat_map(|topic| topic.partitions.values()).cloned().collect()
+        self.topics
+            .load()
+            .iter()
+            .flat_map(|topic| topic.partitions.values())
+            .cloned()
+            .collect()
     }
 
     fn describe(&self, partitions: &[Arc<Partition>]) -> Response {
@@ -118,28 +138,44 @@ impl Participant {
                 ));
             }
             if partition.log.is_tiered() && manifest(partition).is_none() {
-                return Err(format!("{name} has not read its manifest from tiered storage yet"));
+                return Err(format!(
+                    "{name} has not read its manifest from tiered storage yet"
+                ));
             }
         }
-        Ok(format!("{} {}", fingerprint(partitions), self.node.applied_offset()))
+        Ok(format!(
+            "{} {}",
+            fingerprint(partitions),
+            self.node.applied_offset()
+        ))
     }
 
     /// Holds all partitions until the coordinator releases them. Returns their logs at that moment.
-    async fn cut(&mut self, request: Request, sender: oneshot::Sender<Response>) -> Option<Vec<LogCut>> {
+    async fn cut(
+        &mut self,
+        request: Request,
+        sender: oneshot::Sender<Response>,
+    ) -> Option<Vec<LogCut>> {
         if StorageBug::BackupWithoutHold.is_planted() {
-            tokio::time::sleep(Duration::from_millis(200) * self.node.node_id.0.unsigned_abs()).await;
+            tokio::time::sleep(Duration::from_millis(200) * self.node.node_id.0.unsigned_abs())
+                .await;
         }
         let (hold, begun) = (Hold(self.led()), Instant::now());
         // Before the hold: a leader that was not settled then may have had too low a high watermark.
         let (before, is_settled) = (fingerprint(&hold.0), self.describe(&hold.0));
         let cuts = hold.0.iter().map(|partition| cut(partition)).collect();
-        sender.send(is_settled.and_then(|_| self.describe(&hold.0))).ok()?;
+        sender
+            .send(is_settled.and_then(|_| self.describe(&hold.0)))
+            .ok()?;
         if StorageBug::BackupWithoutHold.is_planted() {
             drop(Hold(hold.0.clone()));
         }
         let sender = self
             .expect(
-                Request { step: Step::Release, ..request },
+                Request {
+                    step: Step::Release,
+                    ..request
+                },
                 begun + self.config.mainstem_backup_max_hold_ms,
             )
             .await;
@@ -148,22 +184,46 @@ impl Participant {
             fingerprint(&self.led()) == before && hold.0.iter().all(|partition| partition.leads());
         drop(hold);
         self.status.lock().last_hold = begun.elapsed();
-        sender?.send(is_unchanged.then(String::new).ok_or_else(|| "a leader has changed".to_owned())).ok()?;
+        sender?
+            .send(
+                is_unchanged
+                    .then(String::new)
+                    .ok_or_else(|| "a leader has changed".to_owned()),
+            )
+            .ok()?;
         is_unchanged.then_some(cuts)
     }
 
-    async fn upload(&mut self, request: Request, uploader: &mut Uploader, cuts: Vec<LogCut>) -> Option<()> {
+    async fn upload(
+        &mut self,
+        request: Request,
+        uploader: &mut Uploader,
+        cuts: Vec<LogCut>,
+    ) -> Option<()> {
         let now_ms = self.node.now_ms();
-        let mut upload =
-            Box::pin(uploader.upload(request.point, cuts, self.config.retained_since_ms(now_ms)..now_ms));
+        let mut upload = Box::pin(uploader.upload(
+            request.point,
+            cuts,
+            self.config.retained_since_ms(now_ms)..now_ms,
+        ));
         loop {
             let sender = self
-                .expect(Request { step: Step::Upload, ..request }, Instant::now() + COORDINATOR_TIMEOUT)
+                .expect(
+                    Request {
+                        step: Step::Upload,
+                        ..request
+                    },
+                    Instant::now() + COORDINATOR_TIMEOUT,
+                )
                 .await?;
             match timeout(POLL_WAIT, &mut upload).await {
                 Ok(index) => {
                     return sender
-                        .send(index.map(|id| id.to_string()).map_err(|error| error.to_string()))
+                        .send(
+                            index
+                                .map(|id| id.to_string())
+                                .map_err(|error| error.to_string()),
+                        )
                         .ok();
                 }
                 Err(_) => sender.send(Ok(String::new())).ok()?,
@@ -187,12 +247,20 @@ fn cut(partition: &Partition) -> LogCut {
 }
 
 fn manifest(partition: &Partition) -> Option<Arc<tier::Manifest>> {
-    partition.tier.get()?.manifest().filter(|_| partition.log.is_tiered())
+    partition
+        .tier
+        .get()?
+        .manifest()
+        .filter(|_| partition.log.is_tiered())
 }
 
 fn fingerprint(partitions: &[Arc<Partition>]) -> u64 {
     partitions.iter().fold(0, |all, partition| {
-        all ^ messages::fingerprint(partition.topic_id, partition.index, partition.leader_epoch())
+        all ^ messages::fingerprint(
+            partition.topic_id,
+            partition.index,
+            partition.leader_epoch(),
+        )
     })
 }
 
@@ -211,14 +279,22 @@ mod tests {
         let (hold, end) = (Hold(vec![partition.clone()]), cut(&partition).end);
         producer.send(
             9,
-            &ProduceRequest { acks: -1, ..testkit::produce_request("t", 0, testkit::batch(&["x"])) },
+            &ProduceRequest {
+                acks: -1,
+                ..testkit::produce_request("t", 0, testkit::batch(&["x"]))
+            },
         );
         testkit::eventually("the leader could commit", || {
-            partition.inspect(replication::Leader::high_watermark).filter(|new| *new > end)
+            partition
+                .inspect(replication::Leader::high_watermark)
+                .filter(|new| *new > end)
         });
         assert_eq!(partition.high_watermark(), end);
         assert!(!producer.has_bytes_within(Duration::from_millis(20)));
         drop(hold);
-        assert_eq!(producer.receive::<ProduceRequest>(9).1.responses[0].partition_responses[0].error_code, 0);
+        assert_eq!(
+            producer.receive::<ProduceRequest>(9).1.responses[0].partition_responses[0].error_code,
+            0
+        );
     }
 }

@@ -23,7 +23,12 @@ pub(crate) struct Status {
 
 impl Status {
     pub(super) fn new(interval: Duration, started_ms: i64, newest: Option<Point>) -> Self {
-        Self { interval, started_ms, newest, ..Self::default() }
+        Self {
+            interval,
+            started_ms,
+            newest,
+            ..Self::default()
+        }
     }
 
     pub(super) fn note_attempt(&mut self, begun: Instant, failure: Option<Error>) {
@@ -39,39 +44,64 @@ impl Status {
         tracing::debug!(reason, "an attempt at a restore point has failed");
         let is_lasting = self.failing_since.get_or_insert(begun).elapsed() >= FAILURE_TOLERANCE;
         if (is_lasting || error.is_refusal()) && self.failure.replace(reason.clone()).is_none() {
-            tracing::error!(reason, "no restore point can be made; the broker keeps trying");
+            tracing::error!(
+                reason,
+                "no restore point can be made; the broker keeps trying"
+            );
         }
     }
 
     fn age(&self, now_ms: i64) -> Duration {
-        let since_ms = self.newest.as_ref().map_or(self.started_ms, |point| point.time_ms);
+        let since_ms = self
+            .newest
+            .as_ref()
+            .map_or(self.started_ms, |point| point.time_ms);
         Duration::from_millis(u64::try_from(now_ms - since_ms).unwrap_or(0))
     }
 
     /// Returns lines for `mainstem doctor`.
     pub(crate) fn problems(&self, now_ms: i64) -> Vec<String> {
         // A broker that is not the coordinator learns of a point up to one interval late.
-        let (age, max_age) =
-            (self.age(now_ms), self.interval.saturating_mul(3).saturating_add(FAILURE_TOLERANCE * 2));
+        let (age, max_age) = (
+            self.age(now_ms),
+            self.interval
+                .saturating_mul(3)
+                .saturating_add(FAILURE_TOLERANCE * 2),
+        );
         let lines = [
-            self.failure.as_ref().map(|reason| format!("backup failed {reason}")),
+            self.failure
+                .as_ref()
+                .map(|reason| format!("backup failed {reason}")),
             (age > max_age).then(|| format!("backup late {}", age.as_secs())),
-            self.expiry_failure.as_ref().map(|reason| format!("backup unexpired {reason}")),
+            self.expiry_failure
+                .as_ref()
+                .map(|reason| format!("backup unexpired {reason}")),
             (self.damaged_objects > 0).then(|| format!("backup damaged {}", self.damaged_objects)),
         ];
-        lines.into_iter().flatten().map(|line| line.replace('\n', " ")).collect()
+        lines
+            .into_iter()
+            .flatten()
+            .map(|line| line.replace('\n', " "))
+            .collect()
     }
 
     pub(crate) fn write_metrics(&self, now_ms: i64, encoder: &mut Encoder) {
-        let help =
-            "Age of the newest restore point that this broker knows. Without one, the time since its start.";
-        encoder.gauge("mainstem_backup_age_seconds", help, self.age(now_ms).as_secs_f64());
+        let help = "Age of the newest restore point that this broker knows. Without one, the time since its start.";
+        encoder.gauge(
+            "mainstem_backup_age_seconds",
+            help,
+            self.age(now_ms).as_secs_f64(),
+        );
         encoder.gauge(
             "mainstem_backup_interval_seconds",
             "The wanted time between two restore points.",
             self.interval.as_secs_f64(),
         );
-        encoder.gauge("mainstem_backup_points", "Restore points in the bucket.", self.points);
+        encoder.gauge(
+            "mainstem_backup_points",
+            "Restore points in the bucket.",
+            self.points,
+        );
         let bytes = self.newest.as_ref().map_or(0, |point| point.bytes);
         encoder.gauge(
             "mainstem_backup_size_bytes",

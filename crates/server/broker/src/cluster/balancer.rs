@@ -33,11 +33,19 @@ pub(crate) async fn run(node: Arc<NodeContext>, controller: Arc<ControllerClient
     loop {
         let settings = Settings::of(&node, &node.image());
         if settings.is_enabled && controller.voter().is_some_and(Quorum::is_leader) {
-            balancer.get_or_insert_with(|| Balancer::new(&node, &controller)).tick(settings).await;
+            balancer
+                .get_or_insert_with(|| Balancer::new(&node, &controller))
+                .tick(settings)
+                .await;
         } else {
             balancer = None;
         }
-        tokio::time::sleep(if settings.is_enabled { TICK.min(settings.interval) } else { TICK }).await;
+        tokio::time::sleep(if settings.is_enabled {
+            TICK.min(settings.interval)
+        } else {
+            TICK
+        })
+        .await;
     }
 }
 
@@ -65,10 +73,17 @@ impl Settings {
     /// Reads the four settings by themselves, which is much cheaper than resolving all settings of the node.
     fn of(node: &NodeContext, image: &MetadataImage) -> Self {
         let text = |key: &str| {
-            let resources = [ConfigResource::broker(node.node_id), ConfigResource::CLUSTER];
-            let dynamic = resources.iter().find_map(|resource| image.config_value(resource, key));
+            let resources = [
+                ConfigResource::broker(node.node_id),
+                ConfigResource::CLUSTER,
+            ];
+            let dynamic = resources
+                .iter()
+                .find_map(|resource| image.config_value(resource, key));
             let default = || config::lookup(Scope::Broker, key).ok()?.default.clone();
-            let value = dynamic.map(ToString::to_string).or_else(|| node.config.properties.get(key).cloned());
+            let value = dynamic
+                .map(ToString::to_string)
+                .or_else(|| node.config.properties.get(key).cloned());
             value.or_else(default).unwrap_or_default()
         };
         let number = |key: &str| text(key).trim().parse::<u64>().ok();
@@ -100,7 +115,10 @@ impl Balancer {
     fn new(node: &Arc<NodeContext>, controller: &Arc<ControllerClient>) -> Self {
         Self {
             node: node.clone(),
-            requests: Requests { node: node.clone(), controller: controller.clone() },
+            requests: Requests {
+                node: node.clone(),
+                controller: controller.clone(),
+            },
             sizes: SizeReader::new(node),
             trigger: Trigger::default(),
             last_check: None,
@@ -111,13 +129,19 @@ impl Balancer {
     }
 
     async fn tick(&mut self, settings: Settings) {
-        if self.running.is_none() && self.last_check.is_some_and(|last| last.elapsed() < settings.interval) {
+        if self.running.is_none()
+            && self
+                .last_check
+                .is_some_and(|last| last.elapsed() < settings.interval)
+        {
             return;
         }
         self.last_check = Some(Instant::now());
         let image = self.node.image();
         let mut cluster = view::of(&image, image.topics());
-        let lost = self.trigger.lost_brokers(&cluster, settings.broker_timeout, Instant::now().into_std());
+        let lost =
+            self.trigger
+                .lost_brokers(&cluster, settings.broker_timeout, Instant::now().into_std());
         // Replicas for a broker that is lost come before anything else.
         self.running.take_if(|(_, known)| !lost.is_subset(known));
         if self.running.is_some() || self.trigger.has_work(&cluster, &lost) {
@@ -140,13 +164,23 @@ impl Balancer {
         self.warn(plan.obstacles.first().map(ToString::to_string));
         if !plan.moves.is_empty() {
             let (partitions, bytes) = (plan.moves.len(), plan.bytes());
-            tracing::info!(partitions, bytes, ?lost, "the automatic balancer begins to move replicas");
-            self.running = Some((Execution::new(plan, Limits::default(), Instant::now().into_std()), lost));
+            tracing::info!(
+                partitions,
+                bytes,
+                ?lost,
+                "the automatic balancer begins to move replicas"
+            );
+            self.running = Some((
+                Execution::new(plan, Limits::default(), Instant::now().into_std()),
+                lost,
+            ));
         }
     }
 
     async fn step(&mut self, cluster: &Cluster, throttle: u64) -> Result<(), quorum::Error> {
-        let Some((execution, _)) = &mut self.running else { return Ok(()) };
+        let Some((execution, _)) = &mut self.running else {
+            return Ok(());
+        };
         let now = Instant::now().into_std();
         let step = execution.step(cluster, now);
         if step.is_done || execution.stalled_for(now) >= STALL_TIMEOUT {

@@ -35,7 +35,10 @@ use tokio::{
 use transport::Backoff;
 
 /// Pauses between attempts to reach a broker, and between connections that it closes at once.
-const RECONNECT: Backoff = Backoff { initial: Duration::from_millis(5), max: Duration::from_secs(1) };
+const RECONNECT: Backoff = Backoff {
+    initial: Duration::from_millis(5),
+    max: Duration::from_secs(1),
+};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between attempts to connect after a connection was closed.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
@@ -46,11 +49,17 @@ pub(crate) async fn watch_brokers(node: Arc<NodeContext>, voter: Quorum) {
     let mut tasks = BTreeMap::new();
     loop {
         let image = changes.image();
-        let others = image.live_brokers().filter(|broker| broker.id != node.node_id);
-        let others: BTreeMap<_, _> = others.map(|broker| ((broker.id, broker.epoch), broker)).collect_map();
+        let others = image
+            .live_brokers()
+            .filter(|broker| broker.id != node.node_id);
+        let others: BTreeMap<_, _> = others
+            .map(|broker| ((broker.id, broker.epoch), broker))
+            .collect_map();
         tasks.retain(|registration, _| others.contains_key(registration));
         for (registration, broker) in others {
-            tasks.entry(registration).or_insert_with(|| BrokerWatch::start(&node, &voter, broker));
+            tasks
+                .entry(registration)
+                .or_insert_with(|| BrokerWatch::start(&node, &voter, broker));
         }
         if changes.next().await.is_none() {
             return;
@@ -69,10 +78,22 @@ struct BrokerWatch {
 
 impl BrokerWatch {
     /// Returns `None` for a broker without a listener.
-    fn start(node: &Arc<NodeContext>, voter: &Quorum, broker: &BrokerRegistration) -> Option<AbortOnDrop> {
-        let endpoint = broker.endpoint(&inter_broker_listener(&node.config)).or(broker.endpoints.first())?;
+    fn start(
+        node: &Arc<NodeContext>,
+        voter: &Quorum,
+        broker: &BrokerRegistration,
+    ) -> Option<AbortOnDrop> {
+        let endpoint = broker
+            .endpoint(&inter_broker_listener(&node.config))
+            .or(broker.endpoints.first())?;
         let (node, voter, endpoint) = (node.clone(), voter.clone(), endpoint.clone());
-        let watch = Self { node, voter, broker: broker.id, epoch: broker.epoch, endpoint };
+        let watch = Self {
+            node,
+            voter,
+            broker: broker.id,
+            epoch: broker.epoch,
+            endpoint,
+        };
         Some(AbortOnDrop(tasks::spawn(watch.run())))
     }
 
@@ -85,7 +106,11 @@ impl BrokerWatch {
                 self.wait_until_closed(stream).await;
                 let closed_at = Instant::now();
                 // A process that is ending may accept one more connection. A proxy accepts all, and closes them.
-                short_lived = if closed_at - opened < RECONNECT.max { short_lived + 1 } else { 0 };
+                short_lived = if closed_at - opened < RECONNECT.max {
+                    short_lived + 1
+                } else {
+                    0
+                };
                 sleep(RECONNECT.wait(short_lived, rand::random())).await;
                 next = self.probe(address, closed_at).await;
             }
@@ -97,7 +122,14 @@ impl BrokerWatch {
         let Endpoint { host, port, .. } = &self.endpoint;
         let mut failures = 0_u32;
         loop {
-            for address in self.node.host.network.look_up(host, *port).await.unwrap_or_default() {
+            for address in self
+                .node
+                .host
+                .network
+                .look_up(host, *port)
+                .await
+                .unwrap_or_default()
+            {
                 if let Ok(stream) = self.connect(address).await {
                     return (stream, address);
                 }
@@ -119,7 +151,10 @@ impl BrokerWatch {
         while closed_at.elapsed() < self.node.config.node.broker_session_timeout_ms {
             match self.connect(address).await {
                 Ok(stream) => return Some(stream),
-                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused && self.voter.is_leader() => {
+                Err(error)
+                    if error.kind() == io::ErrorKind::ConnectionRefused
+                        && self.voter.is_leader() =>
+                {
                     if !std::mem::replace(&mut is_logged, true) {
                         tracing::info!(%broker, %address, "the broker closed its connection and refuses new ones, so its session ends early");
                     }

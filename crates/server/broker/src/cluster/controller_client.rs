@@ -29,7 +29,8 @@ pub(crate) type OnDecision<R> = Option<Box<dyn FnOnce(&<R as Request>::Response)
 /// A response of any API. With it, the code that waits for the quorum is compiled once.
 type AnyResponse = Box<dyn Any + Send>;
 type AnyDecider = Box<
-    dyn FnOnce(&MetadataImage, &mut Moment<'_>) -> Result<Decision<AnyResponse>, ::metadata::Error> + Send,
+    dyn FnOnce(&MetadataImage, &mut Moment<'_>) -> Result<Decision<AnyResponse>, ::metadata::Error>
+        + Send,
 >;
 
 #[derive(Debug)]
@@ -42,7 +43,11 @@ pub(crate) struct ControllerClient {
 impl ControllerClient {
     pub(crate) fn new(node: Arc<NodeContext>, voter: Option<Quorum>) -> Self {
         let remote = RemoteController::new(&node);
-        Self { node, voter, remote }
+        Self {
+            node,
+            voter,
+            remote,
+        }
     }
 
     /// This node's member of the metadata quorum, if it is a controller.
@@ -84,12 +89,18 @@ impl ControllerClient {
             if let Some(on_decision) = on_decision {
                 on_decision(&reply);
             }
-            Ok(Decision { records, reply: Box::new(reply) as AnyResponse })
+            Ok(Decision {
+                records,
+                reply: Box::new(reply) as AnyResponse,
+            })
         });
-        let CommittedDecision { offset, reply } = self.commit_any(requester, version, decide).await?;
+        let CommittedDecision { offset, reply } =
+            self.commit_any(requester, version, decide).await?;
         Ok(CommittedDecision {
             offset,
-            reply: *reply.downcast().expect("it is the response to this request"),
+            reply: *reply
+                .downcast()
+                .expect("it is the response to this request"),
         })
     }
 
@@ -100,8 +111,11 @@ impl ControllerClient {
         decide: AnyDecider,
     ) -> Result<CommittedDecision<AnyResponse>, Error> {
         let voter = self.voter().ok_or(Error::NotLeader { leader: None })?;
-        let quorum =
-            QuorumMembers::new(self.node.node_id, voter.members(), features::kraft_version(&self.node));
+        let quorum = QuorumMembers::new(
+            self.node.node_id,
+            voter.members(),
+            features::kraft_version(&self.node),
+        );
         let settings = ControllerSettings {
             node: self.node.clone(),
             quorum,
@@ -113,7 +127,17 @@ impl ControllerClient {
             let mut random = StdRng::seed_from_u64(seed);
             let mut ids = || Uuid::from_u128(random.random());
             let now = Instant::now();
-            decide(image, &mut Moment { version, settings: &settings, seed, ids: &mut ids, now, sessions })
+            decide(
+                image,
+                &mut Moment {
+                    version,
+                    settings: &settings,
+                    seed,
+                    ids: &mut ids,
+                    now,
+                    sessions,
+                },
+            )
         };
         voter.decide_with_sessions(decide).await
     }
@@ -143,7 +167,8 @@ impl ControllerClient {
                 () = self.elected() => {}
             }
         }
-        self.commit(Some(requester), request, version, on_decision).await
+        self.commit(Some(requester), request, version, on_decision)
+            .await
     }
 
     /// Like [`Self::commit_for`], with a failure in the response. If this node decides, the decision is also applied here.
@@ -158,7 +183,10 @@ impl ControllerClient {
         R::Response: Send + 'static,
     {
         let request = Arc::new(request);
-        match self.commit_for(requester, request.clone(), version, None).await {
+        match self
+            .commit_for(requester, request.clone(), version, None)
+            .await
+        {
             Ok(CommittedDecision { offset, reply }) => {
                 self.node.wait_until_applied(offset).await;
                 reply
@@ -216,7 +244,8 @@ impl ControllerClient {
                 () = self.elected() => {}
             }
         }
-        self.commit(None, Arc::new(request), *R::VERSIONS.end(), None).await
+        self.commit(None, Arc::new(request), *R::VERSIONS.end(), None)
+            .await
     }
 
     /// Like [`Self::send`]. If this node decides, the decision is also applied here.

@@ -2,7 +2,9 @@
 //!
 //! What is inside begins with an API key that Kafka does not have. Only nodes that call themselves `mainstem` in ApiVersions may send
 //! it, so that no other program is taken for a controller by mistake.
-use ::transport::{Address, Backoff, Chain, Config, Connection, Credentials, Dialer, Peers, Purpose};
+use ::transport::{
+    Address, Backoff, Chain, Config, Connection, Credentials, Dialer, Peers, Purpose,
+};
 use base::NodeId;
 use bytes::Bytes;
 use config::ServerConfig;
@@ -24,7 +26,10 @@ const CONTROLLER_MESSAGE: i16 = 10_000;
 /// What a controller calls itself in ApiVersions.
 pub(crate) const SOFTWARE: &str = "mainstem";
 /// Pauses before a controller that cannot be reached is tried again. Raft has its own, which are longer.
-const RECONNECT: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_millis(200) };
+const RECONNECT: Backoff = Backoff {
+    initial: Duration::from_millis(50),
+    max: Duration::from_millis(200),
+};
 /// A controller with a new disk can be at a new address, while messages for its former disk still go to the old one.
 const ADDRESSES_PER_CONTROLLER: usize = 2;
 
@@ -78,10 +83,20 @@ impl ControllerConnections {
     /// Returns the address at which this node reaches a controller that listens at these endpoints.
     pub(crate) fn address(&self, endpoints: &[VoterEndpoint]) -> Option<Address> {
         // The credentials are for the first of this node's listeners.
-        let named =
-            |name: &String| endpoints.iter().find(|endpoint| name.eq_ignore_ascii_case(&endpoint.listener));
-        let endpoint = self.listeners.iter().find_map(named).or(endpoints.first())?;
-        Some(Address { host: endpoint.host.to_string(), port: endpoint.port })
+        let named = |name: &String| {
+            endpoints
+                .iter()
+                .find(|endpoint| name.eq_ignore_ascii_case(&endpoint.listener))
+        };
+        let endpoint = self
+            .listeners
+            .iter()
+            .find_map(named)
+            .or(endpoints.first())?;
+        Some(Address {
+            host: endpoint.host.to_string(),
+            port: endpoint.port,
+        })
     }
 
     /// Returns the connections to a controller that listens at these endpoints.
@@ -91,12 +106,18 @@ impl ControllerConnections {
             .ok_or_else(|| io::Error::other(format!("controller {id} has no address")))?;
         let mut routes = self.routes.lock();
         let routes = routes.entry(id).or_default();
-        let known = routes.iter().position(|route| route.address == address).and_then(|at| routes.remove(at));
+        let known = routes
+            .iter()
+            .position(|route| route.address == address)
+            .and_then(|at| routes.remove(at));
         let route = known.unwrap_or_else(|| {
             let dialer = Dialer::with_credentials(self.config.clone(), self.credentials());
             let peers = Peers::new(dialer, RECONNECT).in_cluster(&self.cluster_id);
             peers.set_addresses(BTreeMap::from([(id, address.clone())]));
-            Route { address, peers: Arc::new(peers) }
+            Route {
+                address,
+                peers: Arc::new(peers),
+            }
         });
         let peers = route.peers.clone();
         routes.push_front(route);
@@ -116,11 +137,19 @@ impl ControllerNetwork for ControllerConnections {
         let peers = self.peers(to, endpoints);
         Box::pin(async move {
             let connection = connect(peers?, to, purpose).await?;
-            let request = EnvelopeRequest { request_data: wrap(&message), ..Default::default() };
+            let request = EnvelopeRequest {
+                request_data: wrap(&message),
+                ..Default::default()
+            };
             let response = async {
-                let pending =
-                    connection.send(&request, connection.version_of::<EnvelopeRequest>(i16::MAX)?)?;
-                pending.waiting_also(transfer_time(message.len())).response().await
+                let pending = connection.send(
+                    &request,
+                    connection.version_of::<EnvelopeRequest>(i16::MAX)?,
+                )?;
+                pending
+                    .waiting_also(transfer_time(message.len()))
+                    .response()
+                    .await
             };
             let response = response.await.map_err(|error| to_io(&error))?;
             let code = ErrorCode(response.error_code);
@@ -131,7 +160,9 @@ impl ControllerNetwork for ControllerConnections {
                         ErrorCode::DUPLICATE_VOTER => io::ErrorKind::AlreadyExists,
                         _ => io::ErrorKind::Other,
                     };
-                    let text = format!("controller {to} refused a message ({code}); its log has the reason");
+                    let text = format!(
+                        "controller {to} refused a message ({code}); its log has the reason"
+                    );
                     Err(io::Error::new(kind, text))
                 }
             }
@@ -146,7 +177,11 @@ impl ControllerNetwork for ControllerConnections {
         self.credentials.clone()
     }
 
-    fn closed(&self, to: NodeId, endpoints: &[VoterEndpoint]) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    fn closed(
+        &self,
+        to: NodeId,
+        endpoints: &[VoterEndpoint],
+    ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let peers = self.peers(to, endpoints);
         Box::pin(async move {
             if let Ok(peers) = peers
@@ -166,7 +201,10 @@ async fn connect(peers: Arc<Peers>, to: NodeId, purpose: MessagePurpose) -> io::
         MessagePurpose::Snapshot => Purpose::Fetcher(0),
     };
     let connecting = tokio::spawn(async move { peers.connection(to, purpose).await });
-    connecting.await.map_err(io::Error::other)?.map_err(|error| to_io(&error))
+    connecting
+        .await
+        .map_err(io::Error::other)?
+        .map_err(|error| to_io(&error))
 }
 
 /// Keeps the kind of a failure to connect, by which the quorum knows that a process has ended.
@@ -184,7 +222,9 @@ fn wrap(message: &Bytes) -> Bytes {
 
 /// Returns the message of a controller, if that is what an Envelope holds.
 pub(crate) fn unwrap(request: &Bytes) -> Option<Bytes> {
-    request.starts_with(&CONTROLLER_MESSAGE.to_be_bytes()).then(|| request.slice(size_of::<i16>()..))
+    request
+        .starts_with(&CONTROLLER_MESSAGE.to_be_bytes())
+        .then(|| request.slice(size_of::<i16>()..))
 }
 
 #[cfg(test)]
@@ -195,12 +235,25 @@ mod tests {
     #[tokio::test]
     async fn a_controller_that_has_ended_is_closed_and_refuses_connections() {
         let config =
-            ServerConfig::from_properties([("controller.quorum.request.timeout.ms", "60000")]).unwrap();
-        let network = ControllerConnections::new(&config, "cluster", Network::Real, Credentials::default());
+            ServerConfig::from_properties([("controller.quorum.request.timeout.ms", "60000")])
+                .unwrap();
+        let network =
+            ControllerConnections::new(&config, "cluster", Network::Real, Credentials::default());
         let port = testkit::free_port();
-        let endpoints = [VoterEndpoint { listener: "CONTROLLER".into(), host: "127.0.0.1".into(), port }];
+        let endpoints = [VoterEndpoint {
+            listener: "CONTROLLER".into(),
+            host: "127.0.0.1".into(),
+            port,
+        }];
         network.closed(NodeId(2), &endpoints).await;
-        let sent = network.send(NodeId(2), &endpoints, MessagePurpose::Election, Bytes::new()).await;
+        let sent = network
+            .send(
+                NodeId(2),
+                &endpoints,
+                MessagePurpose::Election,
+                Bytes::new(),
+            )
+            .await;
         assert_eq!(sent.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
     }
 }

@@ -33,13 +33,24 @@ pub(crate) struct ControllerSettings {
 impl ConfigSchema for ControllerSettings {
     fn validate(&self, resource: &ConfigResource, values: &ConfigValues) -> Result<(), String> {
         let target = target(resource).ok_or("log levels are not kept")?;
-        let stored = self.node.image().config(resource).map(to_properties).unwrap_or_default();
+        let stored = self
+            .node
+            .image()
+            .config(resource)
+            .map(to_properties)
+            .unwrap_or_default();
         let properties = to_properties(values);
         config::check_changes(target, &properties, &stored).map_err(|error| error.to_string())?;
-        let reviewed = self.node.config.review_changes(target, &properties, &stored);
+        let reviewed = self
+            .node
+            .config
+            .review_changes(target, &properties, &stored);
         let notices = reviewed.map_err(|refusals| refusals.to_string())?;
         if target == Target::Group {
-            self.node.config.check_group_changes(&properties, &stored).map_err(|error| error.to_string())?;
+            self.node
+                .config
+                .check_group_changes(&properties, &stored)
+                .map_err(|error| error.to_string())?;
         }
         if target == Target::Topic {
             check_tiering(&self.node, &resource.name, &properties, &stored)?;
@@ -63,13 +74,22 @@ impl ConfigSchema for ControllerSettings {
 
     fn default_value(&self, resource_type: ConfigResourceType, key: &str) -> Option<Text> {
         let entries = match resource_type {
-            ConfigResourceType::Topic => config_view::of_topic(&self.node, &ConfigValues::default()),
+            ConfigResourceType::Topic => {
+                config_view::of_topic(&self.node, &ConfigValues::default())
+            }
             _ => {
-                let default = config::lookup(scope(resource_type)?, key).ok()?.default.clone();
+                let default = config::lookup(scope(resource_type)?, key)
+                    .ok()?
+                    .default
+                    .clone();
                 return default.map(Text::from);
             }
         };
-        entries.into_iter().find(|entry| entry.name == key)?.value.map(Text::from)
+        entries
+            .into_iter()
+            .find(|entry| entry.name == key)?
+            .value
+            .map(Text::from)
     }
 }
 
@@ -81,19 +101,30 @@ fn check_tiering(
     stored: &Properties,
 ) -> Result<(), String> {
     let [is_tiered, was_tiered] = [values, stored].map(|values| {
-        values.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        values
+            .get("remote.storage.enable")
+            .is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     });
-    let has_store = || node.image().brokers().any(|broker| store_of(broker).is_some());
+    let has_store = || {
+        node.image()
+            .brokers()
+            .any(|broker| store_of(broker).is_some())
+    };
     let refusal = |reason| Err(format!("cannot use `remote.storage.enable=true`: {reason}"));
     match (was_tiered, is_tiered) {
         (false, false) => Ok(()),
         // Kafka has stored the value, and it has no effect here.
         (true, _) if !has_store() => Ok(()),
-        _ if !has_store() => refusal("tiered storage is off; start the brokers with `mainstem.remote.url`"),
+        _ if !has_store() => {
+            refusal("tiered storage is off; start the brokers with `mainstem.remote.url`")
+        }
         (false, _) if internal_topics::is_internal(topic) => {
             refusal("brokers read this internal topic from their own disks")
         }
-        _ => tier::policy::check(&config_view::proposed_topic_config(node, values), was_tiered),
+        _ => tier::policy::check(
+            &config_view::proposed_topic_config(node, values),
+            was_tiered,
+        ),
     }
 }
 
@@ -105,13 +136,17 @@ pub(crate) fn warn_about_stored(node: &NodeContext) {
         );
     }
     for (resource, values) in node.image().configs() {
-        let Some(target) = target(resource) else { continue };
+        let Some(target) = target(resource) else {
+            continue;
+        };
         if target == Target::Group {
             for problem in config_view::group_settings(node, &node.image(), values).1 {
                 tracing::warn!(%resource, "{problem}");
             }
         }
-        let reviewed = node.config.review_changes(target, &to_properties(values), &Properties::new());
+        let reviewed =
+            node.config
+                .review_changes(target, &to_properties(values), &Properties::new());
         for refusal in reviewed.err().into_iter().flat_map(|refusals| refusals.0) {
             tracing::warn!(%resource, "{}", Notice::new(&refusal.key, refusal.reason));
         }
@@ -185,7 +220,9 @@ impl Settings for ControllerSettings {
     }
 
     fn delegation_tokens(&self) -> Option<TokenContext<'_>> {
-        let config = self.tokens.get_or_init(|| self.node.config.delegation_tokens());
+        let config = self
+            .tokens
+            .get_or_init(|| self.node.config.delegation_tokens());
         let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
         Some(TokenContext {
             secret: config.secret()?,

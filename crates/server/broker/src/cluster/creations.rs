@@ -65,7 +65,9 @@ impl Creations {
     pub(crate) fn begin(&self, client: &Client, topics: &[NewTopic]) -> Attempt<'_> {
         let now = Instant::now();
         let mut by_name = self.by_name.lock();
-        by_name.retain(|_, creation| creation.waiting > 0 || creation.until > now && creation.is_of_use());
+        by_name.retain(|_, creation| {
+            creation.waiting > 0 || creation.until > now && creation.is_of_use()
+        });
         let mut made = HashMap::with_capacity(topics.len());
         for topic in topics {
             let name = topic.name.detached();
@@ -82,15 +84,24 @@ impl Creations {
                 Some(_) => continue,
                 None => {
                     let (client, of_topic) = (client.clone(), CreatedTopic::default());
-                    let creation =
-                        Creation { client, wanted, made: of_topic.clone(), waiting: 1, until: now };
+                    let creation = Creation {
+                        client,
+                        wanted,
+                        made: of_topic.clone(),
+                        waiting: 1,
+                        until: now,
+                    };
                     by_name.insert(name.clone(), creation);
                     of_topic
                 }
             };
             made.insert(name, of_topic);
         }
-        Attempt { creations: self, made, answered: false }
+        Attempt {
+            creations: self,
+            made,
+            answered: false,
+        }
     }
 }
 
@@ -115,7 +126,9 @@ impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         let mut by_name = self.creations.by_name.lock();
         for (name, made) in &self.made {
-            let Some(creation) = by_name.get_mut(name).filter(|creation| Arc::ptr_eq(&creation.made, made))
+            let Some(creation) = by_name
+                .get_mut(name)
+                .filter(|creation| Arc::ptr_eq(&creation.made, made))
             else {
                 continue;
             };
@@ -135,11 +148,18 @@ mod tests {
     use bytes::Bytes;
 
     fn client(id: &'static str) -> Client {
-        Client { id: Text::from(id), address: [127, 0, 0, 1].into() }
+        Client {
+            id: Text::from(id),
+            address: [127, 0, 0, 1].into(),
+        }
     }
 
     fn topic(partitions: i32) -> NewTopic {
-        NewTopic { name: Text::from("t"), partitions, ..NewTopic::default() }
+        NewTopic {
+            name: Text::from("t"),
+            partitions,
+            ..NewTopic::default()
+        }
     }
 
     #[test]
@@ -148,7 +168,14 @@ mod tests {
         let text = |range| Text::from_utf8(request.slice(range)).unwrap();
         let configs = vec![(text(1..4), Some(text(4..9)))];
         let creations = Creations::default();
-        drop(creations.begin(&client("a"), &[NewTopic { name: text(0..1), configs, ..topic(1) }]));
+        drop(creations.begin(
+            &client("a"),
+            &[NewTopic {
+                name: text(0..1),
+                configs,
+                ..topic(1)
+            }],
+        ));
         assert_eq!(creations.by_name.lock().len(), 1);
         assert!(request.is_unique());
     }
@@ -165,7 +192,10 @@ mod tests {
     fn a_wish_is_known_again_until_it_is_answered() {
         let creations = Creations::default();
         let name = Text::from("t");
-        let created = CreatableTopicResult { num_partitions: 3, ..Default::default() };
+        let created = CreatableTopicResult {
+            num_partitions: 3,
+            ..Default::default()
+        };
         // Whether another request finds what the first one made.
         let finds = |client: &Client, partitions| {
             let attempt = creations.begin(client, &[topic(partitions)]);
@@ -191,7 +221,10 @@ mod tests {
             unheard.made()[&name].set(created.clone()).unwrap();
             assert!(!finds(&client(other), partitions), "{other} {partitions}");
             drop(unheard);
-            assert!(finds(&client("a"), 3), "the other request does not take its place");
+            assert!(
+                finds(&client("a"), 3),
+                "the other request does not take its place"
+            );
         }
     }
 }

@@ -16,7 +16,11 @@ const THREADS: [&str; 6] = [
 ];
 
 /// What may be 0 in the file, but not be set to 0 while the broker runs.
-const POSITIVE: [&str; 3] = ["log.cleaner.threads", "max.connection.creation.rate", "max.connections"];
+const POSITIVE: [&str; 3] = [
+    "log.cleaner.threads",
+    "max.connection.creation.rate",
+    "max.connections",
+];
 
 /// Returns the file's settings under those made at run time.
 pub(crate) fn current(node: &NodeContext, image: &MetadataImage) -> Result<ServerConfig, Error> {
@@ -43,9 +47,12 @@ pub(crate) fn check(
     values: &ConfigValues,
 ) -> Result<(), String> {
     let image = node.image();
-    let after = effective(node, &image, Some((resource, values))).map_err(|error| error.to_string())?;
+    let after =
+        effective(node, &image, Some((resource, values))).map_err(|error| error.to_string())?;
     if let Ok(before) = effective(node, &image, None) {
-        THREADS.into_iter().try_for_each(|key| check_threads(key, &before, &after))?;
+        THREADS
+            .into_iter()
+            .try_for_each(|key| check_threads(key, &before, &after))?;
     }
     node.security.check(&after)?;
     let is_zero = |key: &str, value: &str| {
@@ -68,19 +75,33 @@ pub(crate) fn check_security(
     own: &Properties,
     stored: &Properties,
 ) -> Result<(), String> {
-    let cluster = node.image().config(&ConfigResource::CLUSTER).map(to_properties).unwrap_or_default();
-    let after = config::check_changes(Target::Broker, own, stored)
-        .and_then(|()| node.config.with_dynamic(&readable(cluster), &readable(own.clone())));
+    let cluster = node
+        .image()
+        .config(&ConfigResource::CLUSTER)
+        .map(to_properties)
+        .unwrap_or_default();
+    let after = config::check_changes(Target::Broker, own, stored).and_then(|()| {
+        node.config
+            .with_dynamic(&readable(cluster), &readable(own.clone()))
+    });
     after.map_or(Ok(()), |after| node.security.check(&after))
 }
 
 fn check_threads(key: &str, before: &ServerConfig, after: &ServerConfig) -> Result<(), String> {
-    let (Ok(before), Ok(after)) = (before.number(key), after.number(key)) else { return Ok(()) };
+    let (Ok(before), Ok(after)) = (before.number(key), after.number(key)) else {
+        return Ok(());
+    };
     if after < before / 2 {
-        return Err(format!("`{key}` is {before}, so it may become {} at least, not {after}", before / 2));
+        return Err(format!(
+            "`{key}` is {before}, so it may become {} at least, not {after}",
+            before / 2
+        ));
     }
     if after > before * 2 {
-        return Err(format!("`{key}` is {before}, so it may become {} at most, not {after}", before * 2));
+        return Err(format!(
+            "`{key}` is {before}, so it may become {} at most, not {after}",
+            before * 2
+        ));
     }
     Ok(())
 }
@@ -92,10 +113,20 @@ fn effective(
     instead: Option<(&ConfigResource, &ConfigValues)>,
 ) -> Result<ServerConfig, Error> {
     let set = |resource| {
-        let instead = instead.filter(|(other, _)| **other == resource).map(|(_, values)| values);
-        readable(instead.or_else(|| image.config(&resource)).map(to_properties).unwrap_or_default())
+        let instead = instead
+            .filter(|(other, _)| **other == resource)
+            .map(|(_, values)| values);
+        readable(
+            instead
+                .or_else(|| image.config(&resource))
+                .map(to_properties)
+                .unwrap_or_default(),
+        )
     };
-    node.config.with_dynamic(&set(ConfigResource::CLUSTER), &set(ConfigResource::broker(node.node_id)))
+    node.config.with_dynamic(
+        &set(ConfigResource::CLUSTER),
+        &set(ConfigResource::broker(node.node_id)),
+    )
 }
 
 #[cfg(test)]
@@ -121,12 +152,12 @@ mod tests {
             name: Text::from("log.segment.bytes"),
             value: Some(Text::from("16384")),
         };
-        let planted = server
-            .services()
-            .controller
-            .voter()
-            .unwrap()
-            .decide(|_| Ok(Decision { records: vec![Record::from(old)], reply: () }));
+        let planted = server.services().controller.voter().unwrap().decide(|_| {
+            Ok(Decision {
+                records: vec![Record::from(old)],
+                reply: (),
+            })
+        });
         planted.await.unwrap();
         let mut wire = server.connect();
         for resource_name in ["", "1"].map(Text::from) {
@@ -135,9 +166,15 @@ mod tests {
                 config_operation: 0,
                 value: Some(Text::from("50")),
             };
-            let resource =
-                AlterConfigsResource { resource_type: BROKER, resource_name, configs: vec![change] };
-            let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+            let resource = AlterConfigsResource {
+                resource_type: BROKER,
+                resource_name,
+                configs: vec![change],
+            };
+            let request = IncrementalAlterConfigsRequest {
+                resources: vec![resource],
+                validate_only: false,
+            };
             let answer = wire.latest(&request).responses.remove(0);
             assert_eq!((answer.error_code, answer.error_message), (0, None));
         }
@@ -155,7 +192,15 @@ mod tests {
             value: Some(Text::from("0")),
         };
         let voter = server.services().controller.voter().unwrap();
-        voter.decide(|_| Ok(Decision { records: vec![Record::from(old)], reply: () })).await.unwrap();
+        voter
+            .decide(|_| {
+                Ok(Decision {
+                    records: vec![Record::from(old)],
+                    reply: (),
+                })
+            })
+            .await
+            .unwrap();
         let mut wire = server.connect();
         for (key, value, expected) in [
             ("max.connections", Some("50"), ErrorCode::NONE),
@@ -168,10 +213,20 @@ mod tests {
                 config_operation,
                 value: value.map(Text::from),
             }];
-            let resource =
-                AlterConfigsResource { resource_type: BROKER, resource_name: Text::from("1"), configs };
-            let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-            assert_eq!(ErrorCode(wire.latest(&request).responses[0].error_code), expected, "{key}={value:?}");
+            let resource = AlterConfigsResource {
+                resource_type: BROKER,
+                resource_name: Text::from("1"),
+                configs,
+            };
+            let request = IncrementalAlterConfigsRequest {
+                resources: vec![resource],
+                validate_only: false,
+            };
+            assert_eq!(
+                ErrorCode(wire.latest(&request).responses[0].error_code),
+                expected,
+                "{key}={value:?}"
+            );
         }
     }
 }

@@ -24,7 +24,11 @@ pub(crate) struct Feature {
 }
 
 const fn feature(name: &'static str, min: i16, max: i16, default_level: i16) -> Feature {
-    Feature { name, range: VersionRange { min, max }, default_level }
+    Feature {
+        name,
+        range: VersionRange { min, max },
+        default_level,
+    }
 }
 
 /// Kafka's 3.3-IV3, the oldest level that Kafka 4 reads.
@@ -49,29 +53,44 @@ pub(crate) const SUPPORTED: &[Feature] = &[
 /// `controller.quorum.voters` has level 1 once a record says so.
 pub(crate) fn kraft_version(node: &NodeContext) -> VersionRange {
     match node.metadata.voter_set() {
-        VoterSet::InSettings | VoterSet::Fixed => {
-            VersionRange { min: node.image().feature_level(feature::KRAFT_VERSION), max: 1 }
-        }
+        VoterSet::InSettings | VoterSet::Fixed => VersionRange {
+            min: node.image().feature_level(feature::KRAFT_VERSION),
+            max: 1,
+        },
         _ => VersionRange { min: 1, max: 1 },
     }
 }
 
 /// What a registration says that this server can work with.
 pub(crate) fn registered() -> BTreeMap<Text, VersionRange> {
-    let offered = SUPPORTED.iter().map(|feature| (feature.name, feature.range));
+    let offered = SUPPORTED
+        .iter()
+        .map(|feature| (feature.name, feature.range));
     let mark = (COORDINATORS_MARK, VersionRange { min: 0, max: 1 });
-    offered.chain([mark]).map(|(name, range)| (Text::from_static(name), range)).collect_map()
+    offered
+        .chain([mark])
+        .map(|(name, range)| (Text::from_static(name), range))
+        .collect_map()
 }
 
 /// What a registration says about the broker's remote store.
 pub(crate) fn store_mark(node: &NodeContext) -> Option<(Text, VersionRange)> {
-    Some((format!("{STORE_MARK}{}", node.store_id.get()?).into(), VersionRange { min: 0, max: 1 }))
+    Some((
+        format!("{STORE_MARK}{}", node.store_id.get()?).into(),
+        VersionRange { min: 0, max: 1 },
+    ))
 }
 
 /// What a registration says about keepalives.
 pub(crate) fn witness_mark(node: &NodeContext) -> Option<(Text, VersionRange)> {
-    let is_witness = node.config.node.process_roles.controller && node.config.silence_timeout().is_some();
-    is_witness.then(|| (Text::from_static(WITNESS_MARK), VersionRange { min: 0, max: 1 }))
+    let is_witness =
+        node.config.node.process_roles.controller && node.config.silence_timeout().is_some();
+    is_witness.then(|| {
+        (
+            Text::from_static(WITNESS_MARK),
+            VersionRange { min: 0, max: 1 },
+        )
+    })
 }
 
 /// Waits until the first records of a new cluster are applied. A controller can lead before it has committed them, and a broker
@@ -99,9 +118,15 @@ pub(crate) fn check_cluster(node: &NodeContext) -> Result<(), StartError> {
 }
 
 fn refusal(missing: &[Missing], controller: &Address) -> StartError {
-    let is_one_way =
-        |missing: &&Missing| [feature::METADATA_VERSION, feature::KRAFT_VERSION].contains(&&*missing.name);
-    if let Some(Missing { name, level, highest }) = missing.iter().find(is_one_way) {
+    let is_one_way = |missing: &&Missing| {
+        [feature::METADATA_VERSION, feature::KRAFT_VERSION].contains(&&*missing.name)
+    };
+    if let Some(Missing {
+        name,
+        level,
+        highest,
+    }) = missing.iter().find(is_one_way)
+    {
         return StartError::Register(format!(
             "the cluster is at level {level} of `{name}`, and this broker supports levels up to {highest}; that feature cannot be \
              lowered, so use a newer version of Mainstem"
@@ -128,13 +153,21 @@ struct Missing {
 
 fn missing(image: &MetadataImage) -> Vec<Missing> {
     let highest = |name: &str| supported(name).map_or(0, |range| range.max);
-    let features =
-        image.features().map(|(name, level)| Missing { name: name.clone(), level, highest: highest(name) });
-    features.filter(|feature| feature.level > feature.highest).collect()
+    let features = image.features().map(|(name, level)| Missing {
+        name: name.clone(),
+        level,
+        highest: highest(name),
+    });
+    features
+        .filter(|feature| feature.level > feature.highest)
+        .collect()
 }
 
 pub(crate) fn supported(name: &str) -> Option<VersionRange> {
-    SUPPORTED.iter().find(|feature| feature.name == name).map(|feature| feature.range)
+    SUPPORTED
+        .iter()
+        .find(|feature| feature.name == name)
+        .map(|feature| feature.range)
 }
 
 /// What this broker makes of metadata that it `found`, of Kafka or of who formatted the folder: features that it does not know
@@ -157,8 +190,10 @@ pub(crate) fn adopt(found: Vec<Record>, ours: Vec<Record>) -> Result<Vec<Record>
         }
         record => Ok(Some(record)),
     };
-    let adopted: Result<Vec<Record>, Error> =
-        found.into_iter().filter_map(|record| fits(record).transpose()).collect();
+    let adopted: Result<Vec<Record>, Error> = found
+        .into_iter()
+        .filter_map(|record| fits(record).transpose())
+        .collect();
     let mut adopted = adopted?;
     let has_eligible_leader_replicas = adopted.iter().any(|record| match record {
         Record::FeatureLevel(level) => {
@@ -181,7 +216,9 @@ fn out_of_range(level: &FeatureLevelRecord, range: VersionRange) -> Error {
     let (name, found) = (&level.name, level.feature_level);
     let VersionRange { min, max } = range;
     let advice = match found < min {
-        true => "raise it with the Kafka that wrote it (kafka-features upgrade), or format the folder anew",
+        true => {
+            "raise it with the Kafka that wrote it (kafka-features upgrade), or format the folder anew"
+        }
         false => {
             "nothing was changed; use a newer version of Mainstem, or format the folder anew with a lower --release-version"
         }
@@ -192,8 +229,13 @@ fn out_of_range(level: &FeatureLevelRecord, range: VersionRange) -> Error {
 }
 
 fn sets_the_same(record: &Record, other: &ConfigRecord) -> bool {
-    let place =
-        |record: &ConfigRecord| (record.resource_type, record.resource_name.clone(), record.name.clone());
+    let place = |record: &ConfigRecord| {
+        (
+            record.resource_type,
+            record.resource_name.clone(),
+            record.name.clone(),
+        )
+    };
     matches!(record, Record::Config(record) if place(record) == place(other))
 }
 
@@ -212,58 +254,127 @@ mod tests {
             (feature::METADATA_VERSION, 30),
             ("kraft.version", 1),
         ] {
-            image.apply(&FeatureLevelRecord { name: name.into(), feature_level }.into()).unwrap();
+            image
+                .apply(
+                    &FeatureLevelRecord {
+                        name: name.into(),
+                        feature_level,
+                    }
+                    .into(),
+                )
+                .unwrap();
         }
-        let feature = |name: &str, level, highest| Missing { name: name.into(), level, highest };
-        assert_eq!(missing(&image), [feature("group.version", 2, 1), feature("new.version", 1, 0)]);
+        let feature = |name: &str, level, highest| Missing {
+            name: name.into(),
+            level,
+            highest,
+        };
+        assert_eq!(
+            missing(&image),
+            [feature("group.version", 2, 1), feature("new.version", 1, 0)]
+        );
     }
 
     #[test]
     fn only_downgrades_that_kafka_carries_out_are_advised() {
-        let feature = |name: &str, level, highest| Missing { name: name.into(), level, highest };
-        let advice =
-            |missing: &[Missing]| refusal(missing, &Address { host: "c".to_owned(), port: 9093 }).to_string();
+        let feature = |name: &str, level, highest| Missing {
+            name: name.into(),
+            level,
+            highest,
+        };
+        let advice = |missing: &[Missing]| {
+            refusal(
+                missing,
+                &Address {
+                    host: "c".to_owned(),
+                    port: 9093,
+                },
+            )
+            .to_string()
+        };
         let lowered = advice(&[feature("share.version", 2, 0)]);
         assert!(
             lowered.ends_with("--bootstrap-controller c:9093 downgrade --feature share.version=0"),
             "{lowered}"
         );
-        let newer = advice(&[feature("share.version", 2, 0), feature(feature::METADATA_VERSION, 36, 33)]);
-        assert!(newer.contains("level 36 of `metadata.version`") && !newer.contains("downgrade"), "{newer}");
+        let newer = advice(&[
+            feature("share.version", 2, 0),
+            feature(feature::METADATA_VERSION, 36, 33),
+        ]);
+        assert!(
+            newer.contains("level 36 of `metadata.version`") && !newer.contains("downgrade"),
+            "{newer}"
+        );
     }
 
     #[test]
     fn what_is_adopted_fits_this_broker() {
         let level = |name: &str, feature_level: i16| {
-            Record::from(FeatureLevelRecord { name: name.into(), feature_level })
+            Record::from(FeatureLevelRecord {
+                name: name.into(),
+                feature_level,
+            })
         };
         let ours = [bootstrap(&[]), vec![cluster_min_in_sync_replicas(2)]].concat();
-        let (newest, elr) = (feature::MAX_METADATA_VERSION_LEVEL, feature::ELIGIBLE_LEADER_REPLICAS_VERSION);
+        let (newest, elr) = (
+            feature::MAX_METADATA_VERSION_LEVEL,
+            feature::ELIGIBLE_LEADER_REPLICAS_VERSION,
+        );
         let version = level(feature::METADATA_VERSION, newest);
         for (found, adopted) in [
             (vec![version.clone()], vec![version.clone()]),
-            (vec![version.clone(), level("no.such", 1)], vec![version.clone()]),
+            (
+                vec![version.clone(), level("no.such", 1)],
+                vec![version.clone()],
+            ),
             (
                 vec![version.clone(), level("transaction.version", 2)],
                 vec![version.clone(), level("transaction.version", 2)],
             ),
-            (vec![level(feature::METADATA_VERSION, 21)], vec![level(feature::METADATA_VERSION, 21)]),
+            (
+                vec![level(feature::METADATA_VERSION, 21)],
+                vec![level(feature::METADATA_VERSION, 21)],
+            ),
             (
                 vec![version.clone(), level(elr, 1)],
-                vec![version.clone(), level(elr, 1), cluster_min_in_sync_replicas(2)],
+                vec![
+                    version.clone(),
+                    level(elr, 1),
+                    cluster_min_in_sync_replicas(2),
+                ],
             ),
             (
-                vec![version.clone(), level(elr, 1), cluster_min_in_sync_replicas(1)],
+                vec![
+                    version.clone(),
+                    level(elr, 1),
+                    cluster_min_in_sync_replicas(1),
+                ],
                 vec![version, level(elr, 1), cluster_min_in_sync_replicas(1)],
             ),
         ] {
-            assert_eq!(adopt(found.clone(), ours.clone()).unwrap(), adopted, "{found:?}");
+            assert_eq!(
+                adopt(found.clone(), ours.clone()).unwrap(),
+                adopted,
+                "{found:?}"
+            );
         }
         let old = level(feature::METADATA_VERSION, OLDEST_METADATA_VERSION - 1);
-        let too_new =
-            adopt(vec![level(feature::METADATA_VERSION, newest + 1)], Vec::new()).unwrap_err().to_string();
-        assert!(too_new.contains("at level 34 of `metadata.version`"), "{too_new}");
-        let refused = adopt(vec![old, level(elr, 1)], ours).unwrap_err().to_string();
-        assert!(refused.contains("at level 6 of `metadata.version`, and levels 7 to 33"), "{refused}");
+        let too_new = adopt(
+            vec![level(feature::METADATA_VERSION, newest + 1)],
+            Vec::new(),
+        )
+        .unwrap_err()
+        .to_string();
+        assert!(
+            too_new.contains("at level 34 of `metadata.version`"),
+            "{too_new}"
+        );
+        let refused = adopt(vec![old, level(elr, 1)], ours)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            refused.contains("at level 6 of `metadata.version`, and levels 7 to 33"),
+            "{refused}"
+        );
     }
 }

@@ -28,7 +28,9 @@ pub(crate) fn cluster_id(
     let (files, dir) = (&*host.files, config.metadata_log_dir());
     let file = dir.join(META_PROPERTIES);
     let owner = quorum::owner(files, &dir)?;
-    let found = storage.meta_properties().map(|properties| properties.cluster_id);
+    let found = storage
+        .meta_properties()
+        .map(|properties| properties.cluster_id);
     let refuse = |why| Err(unusable(&dir, why));
     if let Some(owner) = owner.as_ref().filter(|_| !files::exists(files, &file)) {
         return refuse(format!(
@@ -36,7 +38,11 @@ pub(crate) fn cluster_id(
             contents(config, &dir, owner)
         ));
     }
-    let Some(LogOwner { cluster_id: known, directory_id }) = owner else {
+    let Some(LogOwner {
+        cluster_id: known,
+        directory_id,
+    }) = owner
+    else {
         if files::exists(files, &dir.join(RECOVERY_POINTS)) && is_from_zookeeper(files, &file) {
             return refuse(
                 "it was written by an Apache Kafka that used ZooKeeper; nothing was changed; first migrate that cluster to KRaft with Kafka \
@@ -68,14 +74,22 @@ pub(crate) fn cluster_id(
 }
 
 pub(crate) fn differs_in_one_bit(one: &[u8], other: &[u8]) -> bool {
-    one.len() == other.len() && one.iter().zip(other).map(|(a, b)| (a ^ b).count_ones()).sum::<u32>() == 1
+    one.len() == other.len()
+        && one
+            .iter()
+            .zip(other)
+            .map(|(a, b)| (a ^ b).count_ones())
+            .sum::<u32>()
+            == 1
 }
 
 /// Whether the settings name a controller on another node.
 pub(crate) fn has_other_controllers(config: &ServerConfig, network: &Network) -> bool {
     !config.node.process_roles.controller
         || config.quorum.controller_quorum_voters.0.len() > 1
-        || config.other_controllers(|host| network.is_own_name(host)).is_some()
+        || config
+            .other_controllers(|host| network.is_own_name(host))
+            .is_some()
 }
 
 pub(crate) fn new_cluster_id() -> String {
@@ -85,14 +99,22 @@ pub(crate) fn new_cluster_id() -> String {
 
 /// Refuses a log directory. `why` also says what to do.
 pub(crate) fn unusable(dir: &Path, why: String) -> StartError {
-    storage::Error::Malformed { path: dir.to_owned(), what: LOG_DIRECTORY, why }.into()
+    storage::Error::Malformed {
+        path: dir.to_owned(),
+        what: LOG_DIRECTORY,
+        why,
+    }
+    .into()
 }
 
 /// With KRaft, the version is always 1.
 fn is_from_zookeeper(files: &dyn FileSystem, file: &Path) -> bool {
     let text = files.read(file).unwrap_or_default();
-    config::read_properties(&text)
-        .is_ok_and(|properties| properties.get("version").is_some_and(|version| version == "0"))
+    config::read_properties(&text).is_ok_and(|properties| {
+        properties
+            .get("version")
+            .is_some_and(|version| version == "0")
+    })
 }
 
 /// Adds to the refusal of a damaged `meta.properties` what must be in it.
@@ -101,7 +123,14 @@ pub(crate) fn explain_damage(
     config: &ServerConfig,
     error: storage::Error,
 ) -> StartError {
-    let storage::Error::Malformed { path, what: META_PROPERTIES, why } = &error else { return error.into() };
+    let storage::Error::Malformed {
+        path,
+        what: META_PROPERTIES,
+        why,
+    } = &error
+    else {
+        return error.into();
+    };
     match path.parent() {
         Some(dir) if path.ends_with(META_PROPERTIES) => {
             refuse_file(files, config, dir, &format!("is damaged ({why})"))
@@ -118,7 +147,9 @@ pub(crate) fn explain_voter(
 ) -> StartError {
     match error {
         // Several voters in the settings have no directory ids, so the file cannot be the cause.
-        quorum::Error::AnotherVoter { .. } if config.quorum.controller_quorum_voters.0.len() > 1 => {
+        quorum::Error::AnotherVoter { .. }
+            if config.quorum.controller_quorum_voters.0.len() > 1 =>
+        {
             let why = "its metadata log did not begin with these controller.quorum.voters; nothing was changed; to add controllers, set \
                        controller.quorum.bootstrap.servers in place of that setting, and run kafka-metadata-quorum add-controller";
             unusable(&config.metadata_log_dir(), why.to_owned())
@@ -134,7 +165,9 @@ pub(crate) fn explain_voter(
 }
 
 fn refuse_file(files: &dyn FileSystem, config: &ServerConfig, dir: &Path, why: &str) -> StartError {
-    let owner = quorum::owner(files, &config.metadata_log_dir()).ok().flatten();
+    let owner = quorum::owner(files, &config.metadata_log_dir())
+        .ok()
+        .flatten();
     let contents = owner.map_or_else(String::new, |owner| contents(config, dir, &owner));
     unusable(
         dir,
@@ -147,11 +180,25 @@ fn refuse_file(files: &dyn FileSystem, config: &ServerConfig, dir: &Path, why: &
 /// What must be in the file of this directory, as far as the metadata log knows. It knows the id of its own directory only; another
 /// gets a new one.
 fn contents(config: &ServerConfig, dir: &Path, owner: &LogOwner) -> String {
-    let LogOwner { cluster_id: Some(cluster_id), directory_id } = owner else { return String::new() };
-    let lines = format!("version=1, cluster.id={cluster_id}, node.id={}", config.node.node_id);
+    let LogOwner {
+        cluster_id: Some(cluster_id),
+        directory_id,
+    } = owner
+    else {
+        return String::new();
+    };
+    let lines = format!(
+        "version=1, cluster.id={cluster_id}, node.id={}",
+        config.node.node_id
+    );
     match directory_id {
-        _ if *dir != *config.metadata_log_dir() => format!(", or write it anew with the lines {lines}"),
-        Some(id) => format!(", or write it anew with the lines {lines}, directory.id={}", TopicId(*id)),
+        _ if *dir != *config.metadata_log_dir() => {
+            format!(", or write it anew with the lines {lines}")
+        }
+        Some(id) => format!(
+            ", or write it anew with the lines {lines}, directory.id={}",
+            TopicId(*id)
+        ),
         None => String::new(),
     }
 }
@@ -162,7 +209,9 @@ pub(crate) fn controller_endpoints(config: &ServerConfig, network: &Network) -> 
     let mut endpoints: Vec<VoterEndpoint> = Vec::new();
     // What is advertised comes first, and counts.
     for listener in config.advertised_listeners.iter().chain(&config.listeners) {
-        let is_known = endpoints.iter().any(|endpoint| *endpoint.listener == *listener.name);
+        let is_known = endpoints
+            .iter()
+            .any(|endpoint| *endpoint.listener == *listener.name);
         if is_known || !config.is_controller_listener(&listener.name) {
             continue;
         }
@@ -191,15 +240,27 @@ mod tests {
     fn each_listener_of_the_controller_is_an_endpoint() {
         let listeners = "PLAINTEXT://a:9092,CONTROLLER://a:9093,OTHER://a:9094";
         let found = |settings: &[(&str, &str)]| {
-            let config = ServerConfig::from_properties(settings.iter().copied()).expect("good settings");
+            let config =
+                ServerConfig::from_properties(settings.iter().copied()).expect("good settings");
             let endpoints = controller_endpoints(&config, &Network::Real).into_iter();
-            let texts =
-                endpoints.map(|VoterEndpoint { listener, host, port }| format!("{listener}://{host}:{port}"));
+            let texts = endpoints.map(
+                |VoterEndpoint {
+                     listener,
+                     host,
+                     port,
+                 }| format!("{listener}://{host}:{port}"),
+            );
             texts.collect::<Vec<_>>()
         };
         let names = ("controller.listener.names", "CONTROLLER,OTHER");
-        assert_eq!(found(&[("listeners", "PLAINTEXT://a:9092")]), Vec::<String>::new());
-        assert_eq!(found(&[("listeners", listeners), names]), ["CONTROLLER://a:9093", "OTHER://a:9094"]);
+        assert_eq!(
+            found(&[("listeners", "PLAINTEXT://a:9092")]),
+            Vec::<String>::new()
+        );
+        assert_eq!(
+            found(&[("listeners", listeners), names]),
+            ["CONTROLLER://a:9093", "OTHER://a:9094"]
+        );
         let advertised = ("advertised.listeners", "PLAINTEXT://a:9092,OTHER://b:19094");
         assert_eq!(
             found(&[("listeners", listeners), names, advertised]),

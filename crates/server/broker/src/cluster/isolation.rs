@@ -35,18 +35,29 @@ async fn ask_without_session(node: &NodeContext, others: &OtherBrokers, session_
     sleep_until(session_end).await;
     loop {
         let image = node.image();
-        let ids = image.live_brokers().map(|broker| broker.id).filter(|id| *id != node.node_id);
-        let requests: BTreeMap<NodeId, _> =
-            ids.map(|id| (id, DescribeClusterRequest::default())).collect_map();
+        let ids = image
+            .live_brokers()
+            .map(|broker| broker.id)
+            .filter(|id| *id != node.node_id);
+        let requests: BTreeMap<NodeId, _> = ids
+            .map(|id| (id, DescribeClusterRequest::default()))
+            .collect_map();
         let asked = requests.len();
         let responses = others.request_each(requests).await;
         let is_valid = |response: &&DescribeClusterResponse| {
             response.error_code == ErrorCode::NONE.0 && response.cluster_id == node.cluster_id
         };
         let lists_this_broker = |response: &DescribeClusterResponse| {
-            response.brokers.iter().any(|broker| broker.broker_id == node.node_id.0)
+            response
+                .brokers
+                .iter()
+                .any(|broker| broker.broker_id == node.node_id.0)
         };
-        let listed: Vec<bool> = responses.values().filter(is_valid).map(lists_this_broker).collect();
+        let listed: Vec<bool> = responses
+            .values()
+            .filter(is_valid)
+            .map(lists_this_broker)
+            .collect();
         set_contact(node, contact_without_session(asked, &listed));
         sleep(node.config.node.broker_heartbeat_interval_ms).await;
     }
@@ -55,7 +66,11 @@ async fn ask_without_session(node: &NodeContext, others: &OtherBrokers, session_
 /// `listed` says for each broker that responded whether it counts this one among the unfenced brokers.
 fn contact_without_session(asked: usize, listed: &[bool]) -> Contact {
     let has_majority = 2 * (listed.len() + 1) > asked + 1;
-    if has_majority && !listed.contains(&false) { Contact::BrokersOnly } else { Contact::Isolated }
+    if has_majority && !listed.contains(&false) {
+        Contact::BrokersOnly
+    } else {
+        Contact::Isolated
+    }
 }
 
 fn set_contact(node: &NodeContext, contact: Contact) {
@@ -63,7 +78,9 @@ fn set_contact(node: &NodeContext, contact: Contact) {
         return;
     }
     match contact {
-        Contact::Controller => tracing::info!("this broker has a session with the controller again"),
+        Contact::Controller => {
+            tracing::info!("this broker has a session with the controller again")
+        }
         Contact::BrokersOnly => tracing::warn!(
             "this broker has no session with a controller; it goes on serving, because most brokers respond and none knows it as fenced"
         ),
@@ -92,7 +109,11 @@ mod tests {
             (4, &[true], Isolated),
             (4, &[true, true], BrokersOnly),
         ] {
-            assert_eq!(contact_without_session(asked, listed), expected, "{listed:?} of {asked}");
+            assert_eq!(
+                contact_without_session(asked, listed),
+                expected,
+                "{listed:?} of {asked}"
+            );
         }
     }
 }

@@ -27,19 +27,42 @@ const KEEPALIVES_PER_TIMEOUT: u32 = 8;
 const LOOKUP_THREADS: usize = 4;
 
 /// Sends keepalives until it is aborted. `watch` is that of this node's controller.
-pub(crate) async fn run(node: Arc<NodeContext>, source: MetadataSource, watch: Option<Arc<SilenceWatch>>) {
-    let Some(timeout) = node.config.silence_timeout() else { return };
+pub(crate) async fn run(
+    node: Arc<NodeContext>,
+    source: MetadataSource,
+    watch: Option<Arc<SilenceWatch>>,
+) {
+    let Some(timeout) = node.config.silence_timeout() else {
+        return;
+    };
     wait_for_witnesses(&node).await;
-    let thread = match node.host.threads.tasks("keepalives".to_owned(), LOOKUP_THREADS) {
+    let thread = match node
+        .host
+        .threads
+        .tasks("keepalives".to_owned(), LOOKUP_THREADS)
+    {
         Ok(thread) => thread,
         Err(error) => {
             tracing::warn!(%error, "this node sends no keepalives, so its failure may cost the session timeout");
             return;
         }
     };
-    let (network, credentials) = (node.host.network.clone(), node.security.to_controllers.clone());
-    let connections = ControllerConnections::new(&node.config, &node.cluster_id, network, credentials);
-    thread.spawn(Arc::new(Sender { node, source, watch, connections, timeout }).run());
+    let (network, credentials) = (
+        node.host.network.clone(),
+        node.security.to_controllers.clone(),
+    );
+    let connections =
+        ControllerConnections::new(&node.config, &node.cluster_id, network, credentials);
+    thread.spawn(
+        Arc::new(Sender {
+            node,
+            source,
+            watch,
+            connections,
+            timeout,
+        })
+        .run(),
+    );
     let _thread = AbandonOnDrop(Some(thread));
     pending::<()>().await;
 }
@@ -73,9 +96,9 @@ impl Sender {
             let witnesses = witnesses(&self.node);
             for (id, endpoints) in self.source.voter_endpoints(&self.node.config) {
                 if id != self.node.node_id && witnesses.contains(&id) {
-                    under_way
-                        .entry(id)
-                        .or_insert_with(|| AbortOnDrop(tasks::spawn(self.clone().send(id, endpoints))));
+                    under_way.entry(id).or_insert_with(|| {
+                        AbortOnDrop(tasks::spawn(self.clone().send(id, endpoints)))
+                    });
                 }
             }
             sleep(self.timeout / KEEPALIVES_PER_TIMEOUT).await;
@@ -84,15 +107,26 @@ impl Sender {
 
     /// A failure is not logged, because the log may be on a disk that stalls.
     async fn send(self: Arc<Self>, id: NodeId, endpoints: Vec<VoterEndpoint>) {
-        let Ok(peers) = self.connections.peers(id, &endpoints) else { return };
-        let Ok(connection) = peers.connection(id, Purpose::Heartbeat).await else { return };
+        let Ok(peers) = self.connections.peers(id, &endpoints) else {
+            return;
+        };
+        let Ok(connection) = peers.connection(id, Purpose::Heartbeat).await else {
+            return;
+        };
         let keepalive = Keepalive {
             node: self.node.node_id,
             broker_epoch: self.node.broker_epoch(),
             timeout: self.timeout,
-            suspects: self.watch.as_ref().map(|watch| watch.suspects()).unwrap_or_default(),
+            suspects: self
+                .watch
+                .as_ref()
+                .map(|watch| watch.suspects())
+                .unwrap_or_default(),
         };
-        let request = EnvelopeRequest { request_data: message::encode(&keepalive), ..Default::default() };
+        let request = EnvelopeRequest {
+            request_data: message::encode(&keepalive),
+            ..Default::default()
+        };
         if let Ok(response) = connection.request(&request).await
             && let MetadataSource::Observer(observer) = &self.source
             && let Some(epoch) = response.response_data.and_then(message::decode_response)

@@ -43,7 +43,11 @@ impl Lease {
             Some(_) => answered + length,
             None => sent,
         };
-        *session = Some(Session { sent, end: sent + length, informed });
+        *session = Some(Session {
+            sent,
+            end: sent + length,
+            informed,
+        });
     }
 
     /// This broker asks for other leaders, and may be the last to hear of them.
@@ -53,19 +57,29 @@ impl Lease {
 
     /// Whether this broker was certainly not fenced at this time.
     pub(crate) fn covers(&self, time: Instant) -> bool {
-        self.session.lock().is_some_and(|Session { sent, end, informed }| {
-            (informed..end.min(sent + Sessions::MINIMUM)).contains(&time)
-        })
+        self.session.lock().is_some_and(
+            |Session {
+                 sent,
+                 end,
+                 informed,
+             }| { (informed..end.min(sent + Sessions::MINIMUM)).contains(&time) },
+        )
     }
 
     /// Whether the session has not timed out, and the metadata here is not from before it. The controller may have ended it early.
     pub(crate) fn has_session(&self, time: Instant) -> bool {
-        self.session.lock().is_some_and(|session| (session.informed..session.end).contains(&time))
+        self.session
+            .lock()
+            .is_some_and(|session| (session.informed..session.end).contains(&time))
     }
 
     /// Has a heartbeat sent soon, unless the controller has accepted one that was sent since this time.
     pub(crate) fn request_renewal(&self, since: Instant) {
-        if self.session.lock().is_some_and(|session| session.sent < since) {
+        if self
+            .session
+            .lock()
+            .is_some_and(|session| session.sent < since)
+        {
             self.renewal.notify_one();
         }
     }
@@ -84,7 +98,11 @@ mod tests {
     fn a_lease_ends_when_the_controller_could_end_the_session() {
         let (lease, start) = (Lease::default(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
-        let covered = |lease: &Lease| (0..40_000).filter(|ms| lease.covers(at(*ms))).collect::<Vec<_>>();
+        let covered = |lease: &Lease| {
+            (0..40_000)
+                .filter(|ms| lease.covers(at(*ms)))
+                .collect::<Vec<_>>()
+        };
         assert!(covered(&lease).is_empty());
         for (sent, answered, expected) in [
             (2000, 2000, 2000..2250),
@@ -95,7 +113,11 @@ mod tests {
             (29_000, 29_000, 23_000..29_250),
         ] {
             lease.renew(at(sent), at(answered), Duration::from_secs(9));
-            assert_eq!(covered(&lease), expected.collect::<Vec<_>>(), "after the heartbeat at {sent}");
+            assert_eq!(
+                covered(&lease),
+                expected.collect::<Vec<_>>(),
+                "after the heartbeat at {sent}"
+            );
         }
         lease.give_up();
         assert!(covered(&lease).is_empty());

@@ -46,7 +46,10 @@ pub(crate) struct Lifecycle {
 
 impl Lifecycle {
     /// Registers this broker, and returns when it may lead partitions.
-    pub(crate) async fn join(&self, listeners: Vec<AdvertisedListener>) -> Result<Heartbeats, StartError> {
+    pub(crate) async fn join(
+        &self,
+        listeners: Vec<AdvertisedListener>,
+    ) -> Result<Heartbeats, StartError> {
         let timeout = self.node.config.node.initial_broker_registration_timeout_ms;
         let mut last_refusal = None;
         let joined = tokio::time::timeout(timeout, async {
@@ -54,8 +57,11 @@ impl Lifecycle {
             let mut heartbeats = Heartbeats::start(self.clone());
             heartbeats.unfenced().await;
             // Clients that ask this broker for the cluster shall find it there.
-            let is_live =
-                |image: &MetadataImage| image.broker(self.node.node_id).is_some_and(|broker| !broker.fenced);
+            let is_live = |image: &MetadataImage| {
+                image
+                    .broker(self.node.node_id)
+                    .is_some_and(|broker| !broker.fenced)
+            };
             self.node.wait_for_metadata(is_live).await;
             Ok(heartbeats)
         });
@@ -79,17 +85,26 @@ impl Lifecycle {
         listeners: Vec<AdvertisedListener>,
         last_refusal: &mut Option<quorum::Error>,
     ) -> Result<(), StartError> {
-        let restored = backup::restored_epoch(&*self.node.host.files, &self.node.config, &self.node.image());
+        let restored = backup::restored_epoch(
+            &*self.node.host.files,
+            &self.node.config,
+            &self.node.image(),
+        );
         let registration = BrokerRegistrationRequest {
             broker_id: self.node.node_id.0,
             cluster_id: self.node.cluster_id.clone(),
             // The last process may have been killed before it had the answer to its registration.
-            incarnation_id: self.storage.unfinished_run().unwrap_or_else(|| Uuid::from_u128(rand::random())),
+            incarnation_id: self
+                .storage
+                .unfinished_run()
+                .unwrap_or_else(|| Uuid::from_u128(rand::random())),
             listeners,
-            features: self.supported_features(|name, range| broker_registration::request::Feature {
-                name,
-                min_supported_version: range.min,
-                max_supported_version: range.max,
+            features: self.supported_features(|name, range| {
+                broker_registration::request::Feature {
+                    name,
+                    min_supported_version: range.min,
+                    max_supported_version: range.max,
+                }
             }),
             rack: self.node.config.node.broker_rack.clone().map(Text::from),
             log_dirs: self.directories(),
@@ -99,7 +114,10 @@ impl Lifecycle {
                 .0,
             ..Default::default()
         };
-        let (start, session) = (Instant::now(), self.node.config.node.broker_session_timeout_ms);
+        let (start, session) = (
+            Instant::now(),
+            self.node.config.node.broker_session_timeout_ms,
+        );
         let (mut is_waiting, mut is_taken) = (false, false);
         loop {
             match self.controller.send_and_apply(registration.clone()).await {
@@ -107,7 +125,9 @@ impl Lifecycle {
                     let epoch = BrokerEpoch(registered.broker_epoch);
                     let storage = self.storage.clone();
                     // Without an answer, the broker is being stopped.
-                    let _ = tasks::blocking(&self.node.host.threads, move || storage.begin_run(epoch)).await;
+                    let _ =
+                        tasks::blocking(&self.node.host.threads, move || storage.begin_run(epoch))
+                            .await;
                     self.node.set_broker_epoch(epoch);
                     // A heartbeat before that would not unfence the broker.
                     self.node.wait_until_applied(Offset(epoch.0)).await;
@@ -160,10 +180,12 @@ impl Lifecycle {
         let registration = ControllerRegistrationRequest {
             controller_id: self.node.node_id.0,
             incarnation_id: Uuid::from_u128(rand::random()),
-            features: self.supported_features(|name, range| controller_registration::request::Feature {
-                name,
-                min_supported_version: range.min,
-                max_supported_version: range.max,
+            features: self.supported_features(|name, range| {
+                controller_registration::request::Feature {
+                    name,
+                    min_supported_version: range.min,
+                    max_supported_version: range.max,
+                }
             }),
             ..Default::default()
         };
@@ -171,7 +193,9 @@ impl Lifecycle {
             match self.controller.send_and_apply(registration.clone()).await {
                 Err(error) if is_retriable(&error) => tokio::time::sleep(SHORT_INTERVAL).await,
                 registered => {
-                    return registered.map(drop).map_err(|error| StartError::Register(error.to_string()));
+                    return registered
+                        .map(drop)
+                        .map_err(|error| StartError::Register(error.to_string()));
                 }
             }
         }
@@ -190,13 +214,26 @@ impl Lifecycle {
     /// The log directories that this server has. A folder that cannot be read does not say its id, so the registration keeps the ids
     /// from before. Otherwise the next start could take an empty folder in its place for a new one.
     fn directories(&self) -> Vec<Uuid> {
-        let (offline, online): (Vec<_>, Vec<_>) =
-            self.storage.describe().into_iter().partition(|directory| directory.offline);
-        let mut ids: Vec<_> = online.iter().map(|directory| directory.directory_id.0).collect();
+        let (offline, online): (Vec<_>, Vec<_>) = self
+            .storage
+            .describe()
+            .into_iter()
+            .partition(|directory| directory.offline);
+        let mut ids: Vec<_> = online
+            .iter()
+            .map(|directory| directory.directory_id.0)
+            .collect();
         let image = self.node.image();
-        if let Some(before) = image.broker(self.node.node_id).filter(|_| !offline.is_empty()) {
-            let others: Vec<_> =
-                before.directories.iter().map(|id| id.0).filter(|id| !ids.contains(id)).collect();
+        if let Some(before) = image
+            .broker(self.node.node_id)
+            .filter(|_| !offline.is_empty())
+        {
+            let others: Vec<_> = before
+                .directories
+                .iter()
+                .map(|id| id.0)
+                .filter(|id| !ids.contains(id))
+                .collect();
             ids.extend(others);
         }
         ids
@@ -230,13 +267,22 @@ impl Drop for Heartbeats {
 impl Heartbeats {
     fn start(lifecycle: Lifecycle) -> Self {
         let (leaving, wants_to_leave) = watch::channel(false);
-        let first = HeartbeatStatus { is_fenced: true, may_stop: false, answered: Instant::now() };
+        let first = HeartbeatStatus {
+            is_fenced: true,
+            may_stop: false,
+            answered: Instant::now(),
+        };
         let (said, status) = watch::channel(first);
         let (renewed, renewals) = watch::channel(Instant::now());
         // It ends with the other task.
         tasks::spawn(isolation::track_contact(lifecycle.node.clone(), renewals));
         let task = tasks::spawn(lifecycle.clone().beat(wants_to_leave, said, renewed));
-        Self { task, lifecycle, leaving, status }
+        Self {
+            task,
+            lifecycle,
+            leaving,
+            status,
+        }
     }
 
     async fn unfenced(&mut self) {
@@ -249,7 +295,9 @@ impl Heartbeats {
     /// Nodes that stop together lose their controllers before all of them are done. So a controller that does not answer is waited for
     /// only if another broker is left, and others that could lead the controllers.
     pub(crate) async fn leave(&self) {
-        let Lifecycle { node, controller, .. } = &self.lifecycle;
+        let Lifecycle {
+            node, controller, ..
+        } = &self.lifecycle;
         let image = node.image();
         let others = image.live_brokers().any(|broker| broker.id != node.node_id);
         let is_alone = controller.is_local() && !others;
@@ -263,7 +311,9 @@ impl Heartbeats {
         self.leaving.send_replace(true);
         let mut status = self.status.clone();
         loop {
-            let HeartbeatStatus { may_stop, answered, .. } = *status.borrow_and_update();
+            let HeartbeatStatus {
+                may_stop, answered, ..
+            } = *status.borrow_and_update();
             let deadline = match self.lifecycle.can_hand_over() {
                 // After that time, the controllers have given the partitions to others by themselves.
                 true => answered + session,
@@ -282,8 +332,14 @@ impl Lifecycle {
     /// Whether another broker can take partitions over, and there can be a controller that says so.
     fn can_hand_over(&self) -> bool {
         let image = self.node.image();
-        let has_others = image.brokers().any(|other| other.id != self.node.node_id && other.is_active());
-        has_others && !self.controller.voter().is_some_and(Quorum::has_lost_majority)
+        let has_others = image
+            .brokers()
+            .any(|other| other.id != self.node.node_id && other.is_active());
+        has_others
+            && !self
+                .controller
+                .voter()
+                .is_some_and(Quorum::has_lost_majority)
     }
 
     async fn beat(
@@ -316,7 +372,12 @@ impl Lifecycle {
                         tracing::info!("the controller takes this broker's heartbeats again");
                     }
                     failures = 0;
-                    let BrokerHeartbeatResponse { is_fenced, should_shut_down, is_caught_up, .. } = reply;
+                    let BrokerHeartbeatResponse {
+                        is_fenced,
+                        should_shut_down,
+                        is_caught_up,
+                        ..
+                    } = reply;
                     // It may have lost partitions while it was silent, without being fenced.
                     is_behind = sends_keepalives && !is_caught_up;
                     said.send_replace(HeartbeatStatus {
@@ -330,7 +391,11 @@ impl Lifecycle {
                     } else if !is_fenced && (is_remote || self.leads_controllers().await) {
                         let answered = Instant::now().into_std();
                         if !is_behind {
-                            self.lease.renew(sent.into_std(), answered, config.broker_session_timeout_ms);
+                            self.lease.renew(
+                                sent.into_std(),
+                                answered,
+                                config.broker_session_timeout_ms,
+                            );
                         }
                         renewed.send_replace(sent);
                     }
@@ -363,14 +428,26 @@ impl Lifecycle {
 
     /// Whether a majority of the voters confirms that this node leads. Its controller accepts heartbeats also when it is cut off.
     async fn leads_controllers(&self) -> bool {
-        let Some(voter) = self.controller.voter() else { return false };
+        let Some(voter) = self.controller.voter() else {
+            return false;
+        };
         let timeout = self.node.config.quorum.controller_quorum_request_timeout_ms;
-        matches!(tokio::time::timeout(timeout, voter.linearizable()).await, Ok(Ok(_)))
+        matches!(
+            tokio::time::timeout(timeout, voter.linearizable()).await,
+            Ok(Ok(_))
+        )
     }
 
     /// Log directories that went offline while this server ran.
     fn offline_directories(&self) -> Vec<Uuid> {
-        let offline = self.storage.describe().into_iter().filter(|directory| directory.offline);
-        offline.map(|directory| directory.directory_id.0).filter(|id| !id.is_nil()).collect()
+        let offline = self
+            .storage
+            .describe()
+            .into_iter()
+            .filter(|directory| directory.offline);
+        offline
+            .map(|directory| directory.directory_id.0)
+            .filter(|id| !id.is_nil())
+            .collect()
     }
 }

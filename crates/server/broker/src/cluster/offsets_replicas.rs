@@ -16,8 +16,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Each topic with the setting for its number of replicas.
 const TOPICS: [(&str, &str); 4] = [
     (OFFSETS_TOPIC, "offsets.topic.replication.factor"),
-    (TRANSACTIONS_TOPIC, "transaction.state.log.replication.factor"),
-    (SHARE_TOPIC, "share.coordinator.state.topic.replication.factor"),
+    (
+        TRANSACTIONS_TOPIC,
+        "transaction.state.log.replication.factor",
+    ),
+    (
+        SHARE_TOPIC,
+        "share.coordinator.state.topic.replication.factor",
+    ),
     (telemetry::audit::TOPIC, "offsets.topic.replication.factor"),
 ];
 
@@ -29,16 +35,25 @@ pub(crate) async fn run(node: Arc<NodeContext>, controller: Arc<ControllerClient
 }
 
 async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str, setting: &str) {
-    let configured =
-        node.config.number(setting).ok().and_then(|count| usize::try_from(count).ok()).unwrap_or(1);
+    let configured = node
+        .config
+        .number(setting)
+        .ok()
+        .and_then(|count| usize::try_from(count).ok())
+        .unwrap_or(1);
     let mut known = BTreeSet::new();
     let (mut is_due, mut has_warned, mut checked) = (true, false, None);
     loop {
         tokio::time::sleep(INTERVAL).await;
         let image = node.image();
-        let before = std::mem::replace(&mut known, image.brokers().map(|broker| broker.id).collect_set());
+        let before = std::mem::replace(
+            &mut known,
+            image.brokers().map(|broker| broker.id).collect_set(),
+        );
         is_due |= !known.is_subset(&before);
-        let Some(topic) = image.topic_named(name) else { continue };
+        let Some(topic) = image.topic_named(name) else {
+            continue;
+        };
         if !is_due || checked.replace(image.next_offset()) == Some(image.next_offset()) {
             continue;
         }
@@ -50,8 +65,9 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
             .unwrap_or(configured);
         is_due = replicas < configured;
         // One replica is all that a node can have that is alone, and that nobody has asked for more.
-        let is_expected =
-            known.len() == 1 && controller.voter().is_some() && !node.config.properties.contains_key(setting);
+        let is_expected = known.len() == 1
+            && controller.voter().is_some()
+            && !node.config.properties.contains_key(setting);
         if is_due && !is_expected && !std::mem::replace(&mut has_warned, true) {
             tracing::warn!(
                 replicas,
@@ -59,7 +75,11 @@ async fn complete(node: &NodeContext, controller: &ControllerClient, name: &str,
                 "{name} has fewer replicas than {setting}; it gets the others as soon as there are enough brokers"
             );
         }
-        let moves = if is_due { missing_replicas(node, &image, topic, configured) } else { Vec::new() };
+        let moves = if is_due {
+            missing_replicas(node, &image, topic, configured)
+        } else {
+            Vec::new()
+        };
         if !moves.is_empty() {
             request(controller, name, &moves).await;
             checked = None;
@@ -75,9 +95,16 @@ fn missing_replicas(
     configured: usize,
 ) -> Vec<Move> {
     let cluster = view::of(image, [topic]);
-    let available = cluster.brokers.values().filter(|broker| broker.is_available()).count();
-    let mut moves =
-        balance::plan(&cluster, &Goal::replicate([(*topic.name).into()], configured.min(available))).moves;
+    let available = cluster
+        .brokers
+        .values()
+        .filter(|broker| broker.is_available())
+        .count();
+    let mut moves = balance::plan(
+        &cluster,
+        &Goal::replicate([(*topic.name).into()], configured.min(available)),
+    )
+    .moves;
     moves.retain(|planned| {
         let is_led_here = cluster.partitions[&planned.partition].leader == Some(node.node_id);
         is_led_here && planned.running.is_none() && planned.to.len() > planned.from.len()
@@ -86,18 +113,31 @@ fn missing_replicas(
 }
 
 async fn request(controller: &ControllerClient, name: &str, moves: &[Move]) {
-    let request =
-        view::reassignments(moves.iter().map(|planned| (&planned.partition, Some(&planned.to[..]))));
+    let request = view::reassignments(
+        moves
+            .iter()
+            .map(|planned| (&planned.partition, Some(&planned.to[..]))),
+    );
     let response = match controller.send_and_apply(request).await {
         Ok(response) => response,
         Err(error) => return tracing::warn!(%error, "cannot add replicas to {name}"),
     };
-    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    let partitions = response
+        .responses
+        .iter()
+        .flat_map(|topic| &topic.partitions);
     let mut results = partitions.map(|partition| (partition.error_code, &partition.error_message));
-    match results.find(|(code, _)| *code != 0).unwrap_or((response.error_code, &response.error_message)) {
+    match results
+        .find(|(code, _)| *code != 0)
+        .unwrap_or((response.error_code, &response.error_message))
+    {
         (0, _) => tracing::info!(partitions = moves.len(), "{name} gets more replicas"),
         (code, message) => {
-            tracing::warn!(code, reason = message.as_deref(), "cannot add replicas to {name}");
+            tracing::warn!(
+                code,
+                reason = message.as_deref(),
+                "cannot add replicas to {name}"
+            );
         }
     }
 }

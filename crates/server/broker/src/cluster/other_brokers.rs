@@ -9,7 +9,10 @@ use transport::{Address, Backoff, Config, Dialer, Peers, Purpose};
 
 /// How long a broker may take to accept a connection, and to respond to a short request.
 const TIMEOUT: Duration = Duration::from_secs(2);
-const RECONNECT: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_millis(200) };
+const RECONNECT: Backoff = Backoff {
+    initial: Duration::from_millis(50),
+    max: Duration::from_millis(200),
+};
 
 /// One connection to each broker, at the listener that brokers use among themselves. None is opened before it is needed.
 ///
@@ -39,7 +42,11 @@ impl OtherBrokers {
         };
         let dialer = Dialer::with_credentials(connections, node.security.to_brokers.clone());
         let peers = Arc::new(Peers::new(dialer, RECONNECT).in_cluster(&node.cluster_id));
-        Self { node, peers, addresses_at: Mutex::new(Offset::NONE) }
+        Self {
+            node,
+            peers,
+            addresses_at: Mutex::new(Offset::NONE),
+        }
     }
 
     /// Sends a request in the highest version that both brokers have, and waits for the response. Nothing is retried.
@@ -53,7 +60,10 @@ impl OtherBrokers {
     }
 
     /// Sends all requests at the same time. Returns the responses that came in time.
-    pub(crate) async fn request_each<R>(&self, requests: BTreeMap<NodeId, R>) -> BTreeMap<NodeId, R::Response>
+    pub(crate) async fn request_each<R>(
+        &self,
+        requests: BTreeMap<NodeId, R>,
+    ) -> BTreeMap<NodeId, R::Response>
     where
         R: Request + Send + Sync + 'static,
         R::Response: Send + 'static,
@@ -63,7 +73,8 @@ impl OtherBrokers {
         for (id, request) in requests {
             let peers = self.peers.clone();
             pending.spawn(async move {
-                let response = tokio::time::timeout(TIMEOUT, peers.request(id, Purpose::Control, &request));
+                let response =
+                    tokio::time::timeout(TIMEOUT, peers.request(id, Purpose::Control, &request));
                 Some((id, response.await.ok()?.ok()?))
             });
         }
@@ -82,7 +93,13 @@ impl OtherBrokers {
         }
         let addresses = image.brokers().filter_map(|broker| {
             let endpoint = broker.endpoint(&self.node.config.inter_broker_listener)?;
-            Some((broker.id, Address { host: endpoint.host.to_string(), port: endpoint.port }))
+            Some((
+                broker.id,
+                Address {
+                    host: endpoint.host.to_string(),
+                    port: endpoint.port,
+                },
+            ))
         });
         self.peers.set_addresses(addresses.collect_map());
     }

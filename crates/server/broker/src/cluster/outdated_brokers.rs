@@ -33,7 +33,9 @@ pub(crate) async fn run(node: Arc<NodeContext>) {
                 && release(broker) == Release::Unknown
                 && known.get(&broker.id) != Some(&broker.epoch)
         });
-        let mut epochs: BTreeMap<_, _> = unknown.map(|broker| (broker.id, broker.epoch)).collect_map();
+        let mut epochs: BTreeMap<_, _> = unknown
+            .map(|broker| (broker.id, broker.epoch))
+            .collect_map();
         if epochs.is_empty() {
             match changes.next().await {
                 Some(_) => continue,
@@ -45,9 +47,15 @@ pub(crate) async fn run(node: Arc<NodeContext>) {
             if response.error_code != ErrorCode::NONE.0 {
                 continue;
             }
-            let Some(epoch) = epochs.remove(&id) else { continue };
+            let Some(epoch) = epochs.remove(&id) else {
+                continue;
+            };
             known.insert(id, epoch);
-            if response.supported_features.iter().all(|feature| *feature.name != *TRANSACTION_VERSION) {
+            if response
+                .supported_features
+                .iter()
+                .all(|feature| *feature.name != *TRANSACTION_VERSION)
+            {
                 tracing::warn!(broker = %id, "transactions and the newer kinds of groups are off until this broker is upgraded");
                 node.note_outdated_broker(id, epoch);
             }

@@ -23,7 +23,11 @@ pub(crate) struct ProducerIds {
 
 impl ProducerIds {
     pub(crate) fn new(node: Arc<NodeContext>, controller: Arc<ControllerClient>) -> Self {
-        Self { node, controller, block: Mutex::default() }
+        Self {
+            node,
+            controller,
+            block: Mutex::default(),
+        }
     }
 
     /// An id that nobody has had, for a producer of this node. What is left of a block when the broker stops is never used.
@@ -36,7 +40,10 @@ impl ProducerIds {
             };
             // Nothing here follows the record, so that a producer need not wait for topics that are being made.
             let allocated = self.controller.send(Purpose::Control, request).await?.reply;
-            *block = Some(Block { next: allocated.producer_id_start, left: allocated.producer_id_len });
+            *block = Some(Block {
+                next: allocated.producer_id_start,
+                left: allocated.producer_id_len,
+            });
         }
         let block = block.as_mut().expect("a block was just allocated");
         let id = ProducerId(block.next);

@@ -54,7 +54,10 @@ impl SilenceWatch {
 
     /// Ticks until it is aborted. `ping_shards` waits for each thread that reads keepalives, so that one that stalls counts as a pause
     /// of this controller.
-    pub(crate) async fn run_witness<F: Future<Output = ()>>(self: Arc<Self>, ping_shards: impl Fn() -> F) {
+    pub(crate) async fn run_witness<F: Future<Output = ()>>(
+        self: Arc<Self>,
+        ping_shards: impl Fn() -> F,
+    ) {
         wait_for_witnesses(&self.node).await;
         loop {
             sleep(self.tick_interval).await;
@@ -83,13 +86,24 @@ impl SilenceWatch {
         // The decision may wait for its turn, so it reads the witness only then.
         let decide = move |image: &_, sessions: &mut Sessions| {
             let (witness, now) = (watch.witness.lock().clone(), Instant::now());
-            Ok(match witness.confirmed(now).into_iter().find(|node| node.id == broker) {
-                Some(node) => sessions.replace_silent(image, node, &witness.overdue(now), now),
-                None => Decision::reply(false),
-            })
+            Ok(
+                match witness
+                    .confirmed(now)
+                    .into_iter()
+                    .find(|node| node.id == broker)
+                {
+                    Some(node) => sessions.replace_silent(image, node, &witness.overdue(now), now),
+                    None => Decision::reply(false),
+                },
+            )
         };
         // After a failure, the next tick tries again.
-        if self.voter.decide_with_sessions(decide).await.is_ok_and(|committed| committed.reply) {
+        if self
+            .voter
+            .decide_with_sessions(decide)
+            .await
+            .is_ok_and(|committed| committed.reply)
+        {
             tracing::warn!(%broker, "the broker is silent for mainstem.silence.timeout.ms; other in-sync replicas take its partitions");
         }
     }
@@ -104,8 +118,11 @@ pub(super) async fn wait_for_witnesses(node: &NodeContext) {
 /// Returns the controllers whose registration asks for keepalives.
 pub(super) fn witnesses(node: &NodeContext) -> BTreeSet<NodeId> {
     let image = node.image();
-    let marked = image
-        .controllers()
-        .filter(|controller| controller.features.keys().any(|name| **name == *WITNESS_MARK));
+    let marked = image.controllers().filter(|controller| {
+        controller
+            .features
+            .keys()
+            .any(|name| **name == *WITNESS_MARK)
+    });
     marked.map(|controller| controller.id).collect_set()
 }

@@ -6,12 +6,23 @@ use std::sync::Arc;
 
 /// Runs until it is aborted. Only the leading controller acts.
 pub(crate) async fn run(node: Arc<NodeContext>, voter: Quorum) {
-    let interval = node.config.delegation_tokens().delegation_token_expiry_check_interval_ms;
+    let interval = node
+        .config
+        .delegation_tokens()
+        .delegation_token_expiry_check_interval_ms;
     loop {
         tokio::time::sleep(interval).await;
         let now_ms = node.now_ms();
-        while voter.is_leader() && node.image().delegation_tokens().any(|token| token.is_expired(now_ms)) {
-            if let Err(error) = voter.decide(move |image| Ok(remove_expired_tokens(image, now_ms))).await {
+        while voter.is_leader()
+            && node
+                .image()
+                .delegation_tokens()
+                .any(|token| token.is_expired(now_ms))
+        {
+            if let Err(error) = voter
+                .decide(move |image| Ok(remove_expired_tokens(image, now_ms)))
+                .await
+            {
                 tracing::warn!(%error, "expired delegation tokens were not removed");
                 break;
             }

@@ -36,7 +36,11 @@ pub(crate) struct TopicCreator {
 
 impl TopicCreator {
     pub(crate) fn new(node: Arc<NodeContext>, controller: Arc<ControllerClient>) -> Self {
-        Self { node, controller, creations: Creations::default() }
+        Self {
+            node,
+            controller,
+            creations: Creations::default(),
+        }
     }
 
     /// Creates topics for a client, which may ask for the second time because it has not heard the first answer.
@@ -48,18 +52,27 @@ impl TopicCreator {
         version: i16,
     ) -> CreateTopicsResponse {
         let topics: Vec<NewTopic> = request.topics.iter().map(NewTopic::from).collect();
-        let client = Client { id: Text::copy_from(client_id), address: requester.address };
+        let client = Client {
+            id: Text::copy_from(client_id),
+            address: requester.address,
+        };
         let attempt = self.creations.begin(&client, &topics);
         let made = attempt.made();
         let remember = move |response: &CreateTopicsResponse| {
-            for topic in response.topics.iter().filter(|topic| topic.error_code == ErrorCode::NONE.0) {
+            for topic in response
+                .topics
+                .iter()
+                .filter(|topic| topic.error_code == ErrorCode::NONE.0)
+            {
                 if let Some(made) = made.get(&topic.name) {
                     // Somebody who deletes a topic between two attempts has it made anew, and told so.
                     let _ = made.set(topic.clone());
                 }
             }
         };
-        let mut response = self.create(Some(requester), request, version, Some(Box::new(remember))).await;
+        let mut response = self
+            .create(Some(requester), request, version, Some(Box::new(remember)))
+            .await;
         let image = self.node.image();
         for topic in &mut response.topics {
             if topic.error_code == ErrorCode::TOPIC_ALREADY_EXISTS.0
@@ -69,7 +82,8 @@ impl TopicCreator {
                 *topic = made.clone();
             }
         }
-        let timed_out = |topic: &CreatableTopicResult| topic.error_code == ErrorCode::REQUEST_TIMED_OUT.0;
+        let timed_out =
+            |topic: &CreatableTopicResult| topic.error_code == ErrorCode::REQUEST_TIMED_OUT.0;
         if !response.topics.iter().any(timed_out) {
             attempt.answer();
         }
@@ -89,9 +103,15 @@ impl TopicCreator {
         let created = async {
             let CommittedDecision { offset, reply } = match requester {
                 Some(requester) => {
-                    self.controller.commit_for(requester, request.clone(), version, on_decision).await?
+                    self.controller
+                        .commit_for(requester, request.clone(), version, on_decision)
+                        .await?
                 }
-                None => self.controller.send(Purpose::Control, CreateTopicsRequest::clone(&request)).await?,
+                None => {
+                    self.controller
+                        .send(Purpose::Control, CreateTopicsRequest::clone(&request))
+                        .await?
+                }
             };
             self.node.wait_until_applied(offset).await;
             if offset == Offset::NONE && !request.validate_only {
@@ -102,7 +122,9 @@ impl TopicCreator {
                         || image.was_deleted(TopicId(topic.topic_id))
                 };
                 self.node
-                    .wait_for_metadata(|image| reply.topics.iter().all(|topic| is_known(topic, image)))
+                    .wait_for_metadata(|image| {
+                        reply.topics.iter().all(|topic| is_known(topic, image))
+                    })
                     .await;
             }
             Ok::<_, quorum::Error>(reply)
@@ -111,7 +133,8 @@ impl TopicCreator {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => request.refuse(version, error.code(), &error.to_string()),
             Err(_) => {
-                let message = format!("the topic was not created within {timeout:?}; it may still be");
+                let message =
+                    format!("the topic was not created within {timeout:?}; it may still be");
                 request.refuse(version, ErrorCode::REQUEST_TIMED_OUT, &message)
             }
         }
@@ -132,8 +155,12 @@ impl TopicCreator {
     ) -> Vec<(Text, ErrorCode)> {
         let brokers = self.node.image().brokers().count();
         let with_defaults = |name: &Text| {
-            let mut topic =
-                NewTopic { name: name.clone(), partitions: -1, replication_factor: -1, ..Default::default() };
+            let mut topic = NewTopic {
+                name: name.clone(),
+                partitions: -1,
+                replication_factor: -1,
+                ..Default::default()
+            };
             // The controllers of Apache Kafka leave that to the brokers.
             internal_topics::complete(&mut topic, &self.node.config, brokers);
             CreatableTopic {
@@ -158,7 +185,9 @@ impl TopicCreator {
         let mut failed = Vec::new();
         for topic in created {
             match ErrorCode(topic.error_code) {
-                ErrorCode::NONE => tracing::info!(topic = %topic.name, "topic created automatically"),
+                ErrorCode::NONE => {
+                    tracing::info!(topic = %topic.name, "topic created automatically")
+                }
                 code => {
                     let reason = topic.error_message.as_deref().unwrap_or_default();
                     tracing::info!(topic = %topic.name, %code, reason, "topic not created");

@@ -19,15 +19,25 @@ impl AccessControl {
         let settings = config.authorizer();
         let invalid = |message: String| {
             let source = io::Error::new(io::ErrorKind::InvalidInput, message);
-            StartError::Bind { address: config.network.listeners.join(","), source }
+            StartError::Bind {
+                address: config.network.listeners.join(","),
+                source,
+            }
         };
         let audit_topic = AuditTopic::of(&settings).map_err(invalid)?;
         if !settings.is_enabled() {
             return Ok(None);
         }
-        let authorizer = Authorizer::new(&settings.super_users, settings.allow_everyone_if_no_acl_found)
-            .map_err(|error| invalid(format!("super.users: {error}")))?;
-        Ok(Some(Self { authorizer, audit_topic, is_loaded: watch::Sender::new(false) }))
+        let authorizer = Authorizer::new(
+            &settings.super_users,
+            settings.allow_everyone_if_no_acl_found,
+        )
+        .map_err(|error| invalid(format!("super.users: {error}")))?;
+        Ok(Some(Self {
+            authorizer,
+            audit_topic,
+            is_loaded: watch::Sender::new(false),
+        }))
     }
 
     /// Says that the image has the ACLs of the cluster.
@@ -42,6 +52,10 @@ impl AccessControl {
 
     pub(crate) async fn wait_until_loaded(&self) {
         // The sender lives in `self`.
-        let _ = self.is_loaded.subscribe().wait_for(|is_loaded| *is_loaded).await;
+        let _ = self
+            .is_loaded
+            .subscribe()
+            .wait_for(|is_loaded| *is_loaded)
+            .await;
     }
 }

@@ -7,8 +7,7 @@ use security::acl::{InvalidPrincipal, Operation};
 use std::time::Duration;
 
 /// Why a request is denied, for the audit log and the client.
-pub(crate) const PROTECTED: &str =
-    "the audit topic is protected: only `mainstem.audit.topic.writers` write it, and nobody alters it";
+pub(crate) const PROTECTED: &str = "the audit topic is protected: only `mainstem.audit.topic.writers` write it, and nobody alters it";
 
 /// The defaults of a cluster can change while it runs. None of them may remove entries, or have them refused.
 const FIXED_SETTINGS: [(&str, &str); 6] = [
@@ -35,18 +34,34 @@ impl AuditTopic {
         if !settings.is_enabled() {
             return Err("mainstem.audit.topic.enable: only an authorizer can protect the topic; set `authorizer.class.name`".to_owned());
         }
-        let writers = settings.mainstem_audit_topic_writers.split(';').map(str::trim);
-        let writers: Vec<_> = writers.filter(|name| !name.is_empty()).map(str::to_owned).collect();
+        let writers = settings
+            .mainstem_audit_topic_writers
+            .split(';')
+            .map(str::trim);
+        let writers: Vec<_> = writers
+            .filter(|name| !name.is_empty())
+            .map(str::to_owned)
+            .collect();
         if let Some(name) = writers.iter().find(|name| !name.contains(':')) {
-            return Err(format!("mainstem.audit.topic.writers: {}", InvalidPrincipal(name.clone())));
+            return Err(format!(
+                "mainstem.audit.topic.writers: {}",
+                InvalidPrincipal(name.clone())
+            ));
         }
-        Ok(Some(Self { writers, retention: settings.mainstem_audit_topic_retention_ms }))
+        Ok(Some(Self {
+            writers,
+            retention: settings.mainstem_audit_topic_retention_ms,
+        }))
     }
 
     /// Whether an operation is allowed, or `None` if the ACLs decide.
     pub(crate) fn allows(&self, principal: &Principal, operation: Operation) -> Option<bool> {
         // An administrator can get a delegation token of any user.
-        let is_writer = !principal.is_token && self.writers.iter().any(|writer| writer == principal.as_str());
+        let is_writer = !principal.is_token
+            && self
+                .writers
+                .iter()
+                .any(|writer| writer == principal.as_str());
         match operation {
             Operation::Write => Some(is_writer),
             Operation::Describe => is_writer.then_some(true),
@@ -62,7 +77,9 @@ impl AuditTopic {
 
     /// Replaces stored settings of the topic by those that this node goes by.
     pub(super) fn fix_settings(&self, stored: &mut Properties) {
-        let retention = self.retention.map_or_else(|| "-1".to_owned(), |time| time.as_millis().to_string());
+        let retention = self
+            .retention
+            .map_or_else(|| "-1".to_owned(), |time| time.as_millis().to_string());
         stored.insert("retention.ms".to_owned(), retention);
         for (key, value) in FIXED_SETTINGS {
             stored.insert(key.to_owned(), value.to_owned());

@@ -56,7 +56,14 @@ impl ClientMetrics {
     pub(crate) fn new(config: &ServerConfig) -> Self {
         let (refused_pushes, dropped_values, subscriptions, instances) = Default::default();
         let max_bytes = config.client_quotas().telemetry_max_bytes.as_usize();
-        Self { max_bytes, refused_pushes, dropped_values, subscriptions, instances, begun: Instant::now() }
+        Self {
+            max_bytes,
+            refused_pushes,
+            dropped_values,
+            subscriptions,
+            instances,
+            begun: Instant::now(),
+        }
     }
 
     /// Takes the subscriptions of an image. A client learns of a change at its next push.
@@ -79,7 +86,10 @@ impl ClientMetrics {
     /// Returns what a client is asked for, and whether it may ask now.
     pub(crate) fn subscribe(&self, client: &ClientInstance<'_>) -> (Demand, Result<(), ErrorCode>) {
         let demand = self.demand(client);
-        let result = self.instances.lock().get(client.instance_id, &demand, self.begun.elapsed());
+        let result = self
+            .instances
+            .lock()
+            .get(client.instance_id, &demand, self.begun.elapsed());
         (demand, result)
     }
 
@@ -98,40 +108,68 @@ impl ClientMetrics {
         self.instances.lock().reports(self.begun.elapsed())
     }
 
-    fn store(&self, client: &ClientInstance<'_>, request: &PushTelemetryRequest) -> Result<(), ErrorCode> {
-        let (demand, id, now) = (self.demand(client), client.instance_id, self.begun.elapsed());
-        let compression =
-            u8::try_from(request.compression_type).ok().and_then(|id| Compression::from_id(id).ok());
+    fn store(
+        &self,
+        client: &ClientInstance<'_>,
+        request: &PushTelemetryRequest,
+    ) -> Result<(), ErrorCode> {
+        let (demand, id, now) = (
+            self.demand(client),
+            client.instance_id,
+            self.begun.elapsed(),
+        );
+        let compression = u8::try_from(request.compression_type)
+            .ok()
+            .and_then(|id| Compression::from_id(id).ok());
         let checked = match compression {
             _ if request.subscription_id != demand.id() => Err(ErrorCode::UNKNOWN_SUBSCRIPTION_ID),
             None => Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE),
-            Some(_) if request.metrics.len() > self.max_bytes => Err(ErrorCode::TELEMETRY_TOO_LARGE),
+            Some(_) if request.metrics.len() > self.max_bytes => {
+                Err(ErrorCode::TELEMETRY_TOO_LARGE)
+            }
             Some(compression) => Ok(compression),
         };
-        self.instances.lock().push(id, &demand, (request.terminating, checked.err()), now)?;
+        self.instances
+            .lock()
+            .push(id, &demand, (request.terminating, checked.err()), now)?;
         if request.metrics.is_empty() || demand.prefixes.is_empty() {
             return Ok(());
         }
         let mut data = Vec::new();
-        let inflated = checked?.inflate(&request.metrics, MAX_INFLATION * self.max_bytes, &mut data);
+        let inflated =
+            checked?.inflate(&request.metrics, MAX_INFLATION * self.max_bytes, &mut data);
         inflated.map_err(|_| ErrorCode::INVALID_RECORD)?;
-        let names = [client.client_id.to_owned(), base::TopicId(id).to_string(), client.user.to_owned()];
-        let (report, dropped) = Report::read(&data, names, &demand).map_err(|_| ErrorCode::INVALID_RECORD)?;
+        let names = [
+            client.client_id.to_owned(),
+            base::TopicId(id).to_string(),
+            client.user.to_owned(),
+        ];
+        let (report, dropped) =
+            Report::read(&data, names, &demand).map_err(|_| ErrorCode::INVALID_RECORD)?;
         let count = report.series.len() as u64;
         let is_stored = self.instances.lock().store(id, report, now);
-        self.dropped_values.fetch_add(dropped + if is_stored { 0 } else { count }, Relaxed);
+        self.dropped_values
+            .fetch_add(dropped + if is_stored { 0 } else { count }, Relaxed);
         Ok(())
     }
 
     fn demand(&self, client: &ClientInstance<'_>) -> Demand {
-        let (name, version) =
-            client.software.as_ref().map_or(("unknown", "unknown"), |(name, version)| (name, version));
+        let (name, version) = client
+            .software
+            .as_ref()
+            .map_or(("unknown", "unknown"), |(name, version)| (name, version));
         let selectors = [
-            ("client_instance_id", &*base::TopicId(client.instance_id).to_string()),
+            (
+                "client_instance_id",
+                &*base::TopicId(client.instance_id).to_string(),
+            ),
             ("client_id", client.client_id),
             ("client_software_name", name),
             ("client_software_version", version),
-            ("client_source_address", &client.peer.ip().to_canonical().to_string()),
+            (
+                "client_source_address",
+                &client.peer.ip().to_canonical().to_string(),
+            ),
             ("client_source_port", &client.peer.port().to_string()),
         ];
         Demand::of(&self.subscriptions.load(), &selectors)

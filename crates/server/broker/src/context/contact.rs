@@ -19,8 +19,17 @@ pub(super) fn leader_without(isolated: NodeId, partition: &Partition) -> Option<
     if partition.leader != Some(isolated) || partition.replicas.len() == 1 {
         return partition.leader;
     }
-    let others = partition.replicas.iter().copied().filter(|id| *id != isolated);
-    others.min_by_key(|id| (!partition.isr.contains(id), !partition.eligible_leader_replicas.contains(id)))
+    let others = partition
+        .replicas
+        .iter()
+        .copied()
+        .filter(|id| *id != isolated);
+    others.min_by_key(|id| {
+        (
+            !partition.isr.contains(id),
+            !partition.eligible_leader_replicas.contains(id),
+        )
+    })
 }
 
 #[cfg(test)]
@@ -42,7 +51,11 @@ mod tests {
                 vec![::metadata::DirectoryId::UNASSIGNED; replicas.len()],
                 ids(isr),
             );
-            assert_eq!(leader_without(NodeId(1), &partition), Some(NodeId(expected)), "{replicas:?} {isr:?}");
+            assert_eq!(
+                leader_without(NodeId(1), &partition),
+                Some(NodeId(expected)),
+                "{replicas:?} {isr:?}"
+            );
         }
     }
 }

@@ -67,7 +67,10 @@ impl StartError {
         matches!(
             self,
             Self::Features { .. }
-                | Self::Storage(storage::Error::Malformed { what: LOG_DIRECTORY | REMOTE_STORE, .. })
+                | Self::Storage(storage::Error::Malformed {
+                    what: LOG_DIRECTORY | REMOTE_STORE,
+                    ..
+                })
         )
     }
 }

@@ -17,14 +17,18 @@ pub(crate) const WITNESS_MARK: &str = "mainstem.witness";
 pub(crate) const STORE_MARK: &str = "mainstem.remote.";
 
 pub(crate) fn store_of(broker: &BrokerRegistration) -> Option<&str> {
-    broker.features.keys().find_map(|name| name.strip_prefix(STORE_MARK))
+    broker
+        .features
+        .keys()
+        .find_map(|name| name.strip_prefix(STORE_MARK))
 }
 
 impl NodeContext {
     /// Returns the level of a feature that this node works with.
     pub(crate) fn feature_level(&self, name: &str) -> i16 {
         let image = self.image();
-        match feature::OF_COORDINATORS.contains(&name) && self.outdated_broker_in(&image).is_some() {
+        match feature::OF_COORDINATORS.contains(&name) && self.outdated_broker_in(&image).is_some()
+        {
             true => 0,
             false => image.feature_level(name),
         }
@@ -41,7 +45,10 @@ impl NodeContext {
             Release::Outdated => true,
             Release::Unknown => self.outdated_brokers.lock().get(&broker.id) == Some(&broker.epoch),
         };
-        image.brokers().find(|broker| is_outdated(broker)).map(|broker| broker.id)
+        image
+            .brokers()
+            .find(|broker| is_outdated(broker))
+            .map(|broker| broker.id)
     }
 
     /// Records that a broker of [`Release::Unknown`] is outdated, for as long as it has this registration.

@@ -29,9 +29,16 @@ impl GroupSettingsCache {
         let own = image.config(&resource);
         let mut entries = self.0.lock();
         if entries.next_offset != Some(image.next_offset()) {
-            *entries = Entries { next_offset: Some(image.next_offset()), by_group: BTreeMap::new() };
+            *entries = Entries {
+                next_offset: Some(image.next_offset()),
+                by_group: BTreeMap::new(),
+            };
         }
         let resolve = || Arc::new(resolve(own.unwrap_or(&ConfigValues::default())));
-        entries.by_group.entry(own.map(|_| resource.name.clone())).or_insert_with(resolve).clone()
+        entries
+            .by_group
+            .entry(own.map(|_| resource.name.clone()))
+            .or_insert_with(resolve)
+            .clone()
     }
 }

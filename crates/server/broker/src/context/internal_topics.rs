@@ -23,7 +23,9 @@ pub(crate) fn is_internal(topic: &str) -> bool {
 
 /// The partition of an internal topic that has a key, such as a group id. `None` while the topic does not exist.
 pub(crate) fn partition_of(image: &MetadataImage, topic: &str, key: &str) -> Option<i32> {
-    let count = i32::try_from(image.topic_named(topic)?.partitions.len()).ok().filter(|count| *count > 0)?;
+    let count = i32::try_from(image.topic_named(topic)?.partitions.len())
+        .ok()
+        .filter(|count| *count > 0)?;
     Some(txn::partition_for(key, count))
 }
 
@@ -34,7 +36,11 @@ pub(crate) fn coordinator_of(
     topic: &str,
     key: &str,
 ) -> Option<NodeId> {
-    node.leader_for_clients(image.topic_named(topic)?.partition(partition_of(image, topic, key)?)?)
+    node.leader_for_clients(
+        image
+            .topic_named(topic)?
+            .partition(partition_of(image, topic, key)?)?,
+    )
 }
 
 /// What Kafka's coordinators make a topic with.
@@ -50,7 +56,9 @@ struct TopicTemplate {
 
 /// Fills in what a new topic leaves open if it is an internal one.
 pub(crate) fn complete(topic: &mut NewTopic, config: &ServerConfig, registered_brokers: usize) {
-    let Some(template) = template(&topic.name, config) else { return };
+    let Some(template) = template(&topic.name, config) else {
+        return;
+    };
     let mut replicas = first_replicas(template.replication_factor_key, config, registered_brokers);
     if let Some(assignment) = topic.assignments.first() {
         replicas = i64::try_from(assignment.replicas.len()).unwrap_or(i64::MAX);
@@ -64,14 +72,24 @@ pub(crate) fn complete(topic: &mut NewTopic, config: &ServerConfig, registered_b
         replicas = topic.replication_factor.into();
     }
     // With fewer replicas than must be in sync nothing could be written.
-    let in_sync = template.min_insync_replicas.map(|count| count.min(replicas).max(1));
-    let others = template.others.iter().map(|(key, value)| (*key, (*value).to_owned()));
+    let in_sync = template
+        .min_insync_replicas
+        .map(|count| count.min(replicas).max(1));
+    let others = template
+        .others
+        .iter()
+        .map(|(key, value)| (*key, (*value).to_owned()));
     let configs = others
-        .chain([("segment.bytes", template.segment_bytes.max(MIN_SEGMENT_BYTES).to_string())])
+        .chain([(
+            "segment.bytes",
+            template.segment_bytes.max(MIN_SEGMENT_BYTES).to_string(),
+        )])
         .chain(in_sync.map(|count| ("min.insync.replicas", count.to_string())));
     for (key, value) in configs {
         if !topic.configs.iter().any(|(given, _)| **given == *key) {
-            topic.configs.push((Text::from_static(key), Some(Text::from(value))));
+            topic
+                .configs
+                .push((Text::from_static(key), Some(Text::from(value))));
         }
     }
 }
@@ -82,8 +100,14 @@ pub(crate) fn complete(topic: &mut NewTopic, config: &ServerConfig, registered_b
 /// Kafka's default of 3 would keep a smaller cluster waiting for ever, and so would any setting above 1 on a node that is alone. There
 /// the topic starts with fewer replicas, and `offsets_replicas` adds the others when brokers join.
 fn first_replicas(key: &str, config: &ServerConfig, registered_brokers: usize) -> i64 {
-    let configured = config.number(key).expect("the key is known, and its value was checked at the start");
-    let has_both_roles = config.node.process_roles == ProcessRoles { broker: true, controller: true };
+    let configured = config
+        .number(key)
+        .expect("the key is known, and its value was checked at the start");
+    let has_both_roles = config.node.process_roles
+        == ProcessRoles {
+            broker: true,
+            controller: true,
+        };
     let controllers = config.controller_addresses().len().max(1);
     if config.properties.contains_key(key) && !(has_both_roles && controllers == 1) {
         return configured;
@@ -97,14 +121,21 @@ fn first_replicas(key: &str, config: &ServerConfig, registered_brokers: usize) -
 const MIN_SEGMENT_BYTES: i64 = 1 << 20;
 
 fn template(topic: &str, config: &ServerConfig) -> Option<TopicTemplate> {
-    let number = |key| config.number(key).expect("the key is known, and its value was checked at the start");
+    let number = |key| {
+        config
+            .number(key)
+            .expect("the key is known, and its value was checked at the start")
+    };
     let template = match topic {
         OFFSETS_TOPIC => TopicTemplate {
             partitions: number("offsets.topic.num.partitions"),
             replication_factor_key: "offsets.topic.replication.factor",
             min_insync_replicas: None,
             segment_bytes: number("offsets.topic.segment.bytes"),
-            others: &[("cleanup.policy", "compact"), ("compression.type", "producer")],
+            others: &[
+                ("cleanup.policy", "compact"),
+                ("compression.type", "producer"),
+            ],
         },
         TRANSACTIONS_TOPIC => TopicTemplate {
             partitions: number("transaction.state.log.num.partitions"),
@@ -123,7 +154,11 @@ fn template(topic: &str, config: &ServerConfig) -> Option<TopicTemplate> {
             replication_factor_key: "share.coordinator.state.topic.replication.factor",
             min_insync_replicas: Some(number("share.coordinator.state.topic.min.isr")),
             segment_bytes: number("share.coordinator.state.topic.segment.bytes"),
-            others: &[("cleanup.policy", "delete"), ("compression.type", "producer"), ("retention.ms", "-1")],
+            others: &[
+                ("cleanup.policy", "delete"),
+                ("compression.type", "producer"),
+                ("retention.ms", "-1"),
+            ],
         },
         // A node that does not protect the topic yet must remove nothing.
         telemetry::audit::TOPIC => TopicTemplate {
@@ -150,11 +185,19 @@ mod tests {
     /// The topic `name`, of which a client says so much, on a cluster of `brokers`.
     #[track_caller]
     fn check(name: &str, given: NewTopic, brokers: usize, numbers: (i32, i16), expected: &[&str]) {
-        let mut topic = NewTopic { name: Text::from(name), ..given };
+        let mut topic = NewTopic {
+            name: Text::from(name),
+            ..given
+        };
         complete(&mut topic, &ServerConfig::default(), brokers);
-        assert_eq!((topic.partitions, topic.replication_factor), numbers, "{name}");
-        let text =
-            |(key, value): &(Text, Option<Text>)| format!("{key}={}", value.as_deref().unwrap_or("null"));
+        assert_eq!(
+            (topic.partitions, topic.replication_factor),
+            numbers,
+            "{name}"
+        );
+        let text = |(key, value): &(Text, Option<Text>)| {
+            format!("{key}={}", value.as_deref().unwrap_or("null"))
+        };
         let mut configs: Vec<String> = topic.configs.iter().map(text).collect();
         configs.sort_unstable();
         assert_eq!(configs, expected, "{name}");
@@ -162,11 +205,22 @@ mod tests {
 
     #[test]
     fn what_is_left_open_is_as_kafka_makes_it() {
-        let open = || NewTopic { partitions: -1, replication_factor: -1, ..NewTopic::default() };
-        let offsets = ["cleanup.policy=compact", "compression.type=producer", "segment.bytes=104857600"];
+        let open = || NewTopic {
+            partitions: -1,
+            replication_factor: -1,
+            ..NewTopic::default()
+        };
+        let offsets = [
+            "cleanup.policy=compact",
+            "compression.type=producer",
+            "segment.bytes=104857600",
+        ];
         check(OFFSETS_TOPIC, open(), 5, (50, 3), &offsets);
         check(OFFSETS_TOPIC, open(), 0, (50, 1), &offsets);
-        for (live, replicas, in_sync) in [(1, 1, "min.insync.replicas=1"), (3, 3, "min.insync.replicas=2")] {
+        for (live, replicas, in_sync) in [
+            (1, 1, "min.insync.replicas=1"),
+            (3, 3, "min.insync.replicas=2"),
+        ] {
             let transactions = [
                 "cleanup.policy=compact",
                 "compression.type=uncompressed",
@@ -174,7 +228,13 @@ mod tests {
                 "segment.bytes=104857600",
                 "unclean.leader.election.enable=false",
             ];
-            check(TRANSACTIONS_TOPIC, open(), live, (50, replicas), &transactions);
+            check(
+                TRANSACTIONS_TOPIC,
+                open(),
+                live,
+                (50, replicas),
+                &transactions,
+            );
             let share = [
                 "cleanup.policy=delete",
                 "compression.type=producer",
@@ -192,27 +252,59 @@ mod tests {
     fn a_node_of_three_waits_for_the_others() {
         let replicas = |settings: &[(&str, &str)]| {
             let common = [("controller.listener.names", "CONTROLLER")];
-            let settings = common.iter().chain(settings).map(|(key, value)| (*key, *value));
+            let settings = common
+                .iter()
+                .chain(settings)
+                .map(|(key, value)| (*key, *value));
             let config = ServerConfig::from_properties(settings).unwrap();
-            let mut topic =
-                NewTopic { name: OFFSETS_TOPIC.into(), replication_factor: -1, ..NewTopic::default() };
+            let mut topic = NewTopic {
+                name: OFFSETS_TOPIC.into(),
+                replication_factor: -1,
+                ..NewTopic::default()
+            };
             complete(&mut topic, &config, 1);
             topic.replication_factor
         };
         let voters = ("controller.quorum.voters", "1@a:9093,2@b:9093,3@c:9093");
-        let servers = ("controller.quorum.bootstrap.servers", "a:9093,b:9093,c:9093");
+        let servers = (
+            "controller.quorum.bootstrap.servers",
+            "a:9093,b:9093,c:9093",
+        );
         let listeners = ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093");
         let factor = |value| ("offsets.topic.replication.factor", value);
         for quorum in [voters, servers] {
             assert_eq!(
-                replicas(&[quorum, listeners, ("node.id", "1"), ("process.roles", "broker,controller")]),
+                replicas(&[
+                    quorum,
+                    listeners,
+                    ("node.id", "1"),
+                    ("process.roles", "broker,controller")
+                ]),
                 3
             );
-            assert_eq!(replicas(&[quorum, ("node.id", "4"), ("process.roles", "broker")]), 1);
-            assert_eq!(replicas(&[quorum, ("node.id", "4"), ("process.roles", "broker"), factor("2")]), 2);
-            assert_eq!(replicas(&[quorum, listeners, ("node.id", "1"), factor("5")]), 5);
+            assert_eq!(
+                replicas(&[quorum, ("node.id", "4"), ("process.roles", "broker")]),
+                1
+            );
+            assert_eq!(
+                replicas(&[
+                    quorum,
+                    ("node.id", "4"),
+                    ("process.roles", "broker"),
+                    factor("2")
+                ]),
+                2
+            );
+            assert_eq!(
+                replicas(&[quorum, listeners, ("node.id", "1"), factor("5")]),
+                5
+            );
         }
-        assert_eq!(replicas(&[factor("3")]), 1, "a node that is alone does not wait");
+        assert_eq!(
+            replicas(&[factor("3")]),
+            1,
+            "a node that is alone does not wait"
+        );
     }
 
     #[test]
@@ -220,10 +312,17 @@ mod tests {
         let given = NewTopic {
             partitions: 3,
             replication_factor: 1,
-            configs: vec![(Text::from_static("segment.bytes"), Some(Text::from_static("2000000")))],
+            configs: vec![(
+                Text::from_static("segment.bytes"),
+                Some(Text::from_static("2000000")),
+            )],
             ..NewTopic::default()
         };
-        let expected = ["cleanup.policy=compact", "compression.type=producer", "segment.bytes=2000000"];
+        let expected = [
+            "cleanup.policy=compact",
+            "compression.type=producer",
+            "segment.bytes=2000000",
+        ];
         check(OFFSETS_TOPIC, given, 3, (3, 1), &expected);
     }
 }

@@ -49,7 +49,9 @@ pub(crate) struct MetadataCounters {
 impl Metrics {
     pub(crate) fn new(shards: usize, listeners: usize) -> Self {
         Self {
-            shards: (0..shards.max(1)).map(|index| Arc::new(ShardCounters::new(index, listeners))).collect(),
+            shards: (0..shards.max(1))
+                .map(|index| Arc::new(ShardCounters::new(index, listeners)))
+                .collect(),
             flushes: Arc::default(),
             metadata: MetadataCounters::default(),
             watched_brokers: AtomicUsize::new(0),
@@ -72,7 +74,10 @@ impl Metrics {
 
     /// A count of all topics together.
     pub(crate) fn of_all_topics(&self, which: fn(&TopicCounters) -> &Counter) -> u64 {
-        self.shards.iter().map(|shard| which(&shard.topics).get()).sum()
+        self.shards
+            .iter()
+            .map(|shard| which(&shard.topics).get())
+            .sum()
     }
 }
 
@@ -106,7 +111,9 @@ impl ShardCounters {
             bytes_read: Counter::new(),
             bytes_written: Counter::new(),
             topics: TopicCounters::default(),
-            connections: (0..listeners).map(|_| ConnectionCounters::default()).collect(),
+            connections: (0..listeners)
+                .map(|_| ConnectionCounters::default())
+                .collect(),
             apis: [const { OnceLock::new() }; API_SLOTS],
             runtime: OnceLock::new(),
         }
@@ -117,7 +124,12 @@ impl ShardCounters {
     }
 
     /// Counts something of a topic.
-    pub(crate) fn of_topic(&self, topic: &TopicShards, which: fn(&TopicCounters) -> &Counter, count: u64) {
+    pub(crate) fn of_topic(
+        &self,
+        topic: &TopicShards,
+        which: fn(&TopicCounters) -> &Counter,
+        count: u64,
+    ) {
         which(&self.topics).add(count);
         which(&topic[self.index].0).add(count);
     }
@@ -125,13 +137,19 @@ impl ShardCounters {
     /// A connection is there until this is dropped.
     pub(crate) fn connection(self: &Arc<Self>, listener: usize) -> OpenConnection {
         self.connections[listener].opened.increment();
-        OpenConnection { counters: self.clone(), listener }
+        OpenConnection {
+            counters: self.clone(),
+            listener,
+        }
     }
 
     /// A request is waiting until this is dropped.
     pub(crate) fn waiting(self: &Arc<Self>, key: ApiKey) -> WaitGuard {
         self.api(key).waits.increment();
-        WaitGuard { counters: self.clone(), key }
+        WaitGuard {
+            counters: self.clone(),
+            key,
+        }
     }
 }
 
@@ -195,13 +213,25 @@ impl ApiCounters {
     }
 
     pub(crate) fn error(&self, code: i16) {
-        self.errors[usize::try_from(i32::from(code) + 1).unwrap_or(0).min(ERROR_SLOTS - 1)].increment();
+        self.errors[usize::try_from(i32::from(code) + 1)
+            .unwrap_or(0)
+            .min(ERROR_SLOTS - 1)]
+        .increment();
     }
 
     /// A request is done: `writing` and `written` are when its answer began to be written and when it was.
     pub(crate) fn done(&self, request: &ResponseInfo, writing: Instant, written: Instant) {
-        let ResponseInfo { request_info: RequestInfo { bytes, received, begun, .. }, waited_from, answered } =
-            *request;
+        let ResponseInfo {
+            request_info:
+                RequestInfo {
+                    bytes,
+                    received,
+                    begun,
+                    ..
+                },
+            waited_from,
+            answered,
+        } = *request;
         let waited_from = waited_from.unwrap_or(answered);
         for (stage, from, to) in [
             (Stage::RequestQueue, received, begun),
@@ -215,7 +245,8 @@ impl ApiCounters {
                 self.stages[stage as usize].record_duration(to - from);
             }
         }
-        self.stages[Stage::Total as usize].record_duration(written.saturating_duration_since(received));
+        self.stages[Stage::Total as usize]
+            .record_duration(written.saturating_duration_since(received));
         self.request_bytes.record(bytes as u64);
     }
 }
@@ -232,8 +263,14 @@ pub(crate) enum Stage {
 }
 
 impl Stage {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Total, Self::RequestQueue, Self::Local, Self::Remote, Self::ResponseQueue, Self::ResponseSend];
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Total,
+        Self::RequestQueue,
+        Self::Local,
+        Self::Remote,
+        Self::ResponseQueue,
+        Self::ResponseSend,
+    ];
 }
 
 /// A request that was read whole.
@@ -340,10 +377,14 @@ impl Totals {
 
 impl ApiTotals {
     fn add(&mut self, api: &ApiCounters) {
-        for (totals, counters, first) in
-            [(&mut self.versions, &api.versions[..], 0), (&mut self.errors, &api.errors[..], -1)]
-        {
-            for (number, counter) in (first..).zip(counters).filter(|(_, counter)| counter.get() > 0) {
+        for (totals, counters, first) in [
+            (&mut self.versions, &api.versions[..], 0),
+            (&mut self.errors, &api.errors[..], -1),
+        ] {
+            for (number, counter) in (first..)
+                .zip(counters)
+                .filter(|(_, counter)| counter.get() > 0)
+            {
                 *totals.entry(number).or_default() += counter.get();
             }
         }
@@ -372,7 +413,11 @@ mod tests {
     fn there_is_a_slot_for_everything() {
         for spec in dispatch::specs() {
             assert!(slot(spec.key) < API_SLOTS - 1, "{:?}", spec.key);
-            assert!(usize::from(spec.versions.end().unsigned_abs()) < VERSION_SLOTS, "{:?}", spec.key);
+            assert!(
+                usize::from(spec.versions.end().unsigned_abs()) < VERSION_SLOTS,
+                "{:?}",
+                spec.key
+            );
         }
         assert!(ErrorCode::all().all(|code| i32::from(code.0) + 1 < ERROR_SLOTS as i32));
     }
@@ -389,10 +434,21 @@ mod tests {
     ) {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        let request_info = RequestInfo { key: ApiKey::Fetch, bytes: 100, received: start, begun: at(begun) };
-        let request = ResponseInfo { request_info, waited_from: waited_from.map(at), answered: at(answered) };
+        let request_info = RequestInfo {
+            key: ApiKey::Fetch,
+            bytes: 100,
+            received: start,
+            begun: at(begun),
+        };
+        let request = ResponseInfo {
+            request_info,
+            waited_from: waited_from.map(at),
+            answered: at(answered),
+        };
         let shard = ShardCounters::new(0, 1);
-        shard.api(ApiKey::Fetch).done(&request, at(writing), at(written));
+        shard
+            .api(ApiKey::Fetch)
+            .done(&request, at(writing), at(written));
         let mut totals = Totals::default();
         totals.add(&shard);
         let api = totals.api(ApiKey::Fetch).expect("it was counted");
@@ -411,19 +467,37 @@ mod tests {
     #[test]
     fn shards_are_added_up_and_what_waits_is_counted_while_it_does() {
         let metrics = Metrics::new(2, 1);
-        let waits: Vec<_> = metrics.shards.iter().map(|shard| shard.waiting(ApiKey::Produce)).collect();
-        let connections: Vec<_> = metrics.shards.iter().map(|shard| shard.connection(0)).collect();
+        let waits: Vec<_> = metrics
+            .shards
+            .iter()
+            .map(|shard| shard.waiting(ApiKey::Produce))
+            .collect();
+        let connections: Vec<_> = metrics
+            .shards
+            .iter()
+            .map(|shard| shard.connection(0))
+            .collect();
         for (shard, version) in metrics.shards.iter().zip([3, 3]) {
             shard.api(ApiKey::Produce).request(version);
-            shard.api(ApiKey::Produce).error(ErrorCode::UNKNOWN_SERVER_ERROR.0);
+            shard
+                .api(ApiKey::Produce)
+                .error(ErrorCode::UNKNOWN_SERVER_ERROR.0);
         }
         let totals = metrics.totals();
         let produce = totals.api(ApiKey::Produce).expect("it was counted");
-        assert_eq!((&produce.versions, produce.waiting), (&BTreeMap::from([(3, 2)]), 2));
+        assert_eq!(
+            (&produce.versions, produce.waiting),
+            (&BTreeMap::from([(3, 2)]), 2)
+        );
         assert_eq!(produce.errors, BTreeMap::from([(-1, 2)]));
         drop((waits, connections));
         let totals = metrics.totals();
         assert_eq!(totals.api(ApiKey::Produce).map(|api| api.waiting), Some(0));
-        assert!(totals.shards.iter().all(|shard| shard.connections == [(1, 1)]));
+        assert!(
+            totals
+                .shards
+                .iter()
+                .all(|shard| shard.connections == [(1, 1)])
+        );
     }
 }

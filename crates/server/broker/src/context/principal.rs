@@ -34,7 +34,8 @@ impl Principal {
 
     /// Reads `TYPE:NAME`.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        text.split_once(':').map(|(principal_type, name)| Self::new(principal_type, name))
+        text.split_once(':')
+            .map(|(principal_type, name)| Self::new(principal_type, name))
     }
 
     fn new(principal_type: &str, name: &str) -> Self {
@@ -43,7 +44,10 @@ impl Principal {
 
     /// The same principal, authenticated with a delegation token.
     pub(crate) fn by_token(self) -> Self {
-        Self { is_token: true, ..self }
+        Self {
+            is_token: true,
+            ..self
+        }
     }
 
     pub(crate) fn as_str(&self) -> &str {
@@ -52,7 +56,11 @@ impl Principal {
 
     /// Returns what the authorizer needs to know of this client.
     pub(crate) fn at(&self, address: IpAddr) -> Member<'_> {
-        Subject { principal: self.as_str(), address }.in_groups(&self.identity.groups)
+        Subject {
+            principal: self.as_str(),
+            address,
+        }
+        .in_groups(&self.identity.groups)
     }
 
     pub(crate) fn is_anonymous(&self) -> bool {
@@ -61,9 +69,12 @@ impl Principal {
 
     /// Writes the field `request_principal` of an Envelope.
     pub(crate) fn encode(&self) -> Bytes {
-        let mut bytes =
-            [&ENVELOPE_VERSION.to_be_bytes()[..], &compact(&self.principal_type), &compact(&self.name)]
-                .concat();
+        let mut bytes = [
+            &ENVELOPE_VERSION.to_be_bytes()[..],
+            &compact(&self.principal_type),
+            &compact(&self.name),
+        ]
+        .concat();
         let has_groups = !self.identity.groups.is_empty();
         bytes.extend([u8::from(self.is_token), u8::from(has_groups)]);
         if has_groups {
@@ -78,17 +89,29 @@ impl Principal {
     /// Reads that field.
     pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
         let mut reader = Reader::new(bytes);
-        reader.read_i16().ok().filter(|version| *version == ENVELOPE_VERSION)?;
-        let plain = Self::new(&reader.read_string(true).ok()?, &reader.read_string(true).ok()?);
+        reader
+            .read_i16()
+            .ok()
+            .filter(|version| *version == ENVELOPE_VERSION)?;
+        let plain = Self::new(
+            &reader.read_string(true).ok()?,
+            &reader.read_string(true).ok()?,
+        );
         let (is_token, mut principal) = (reader.read_bool().ok()?, Some(plain));
         let read = reader.read_tagged_fields(|tag, field| {
             if tag == GROUPS_TAG {
                 let text = field.take(field.remaining())?;
-                principal = str::from_utf8(&text).ok().and_then(Identity::parse).map(Self::from);
+                principal = str::from_utf8(&text)
+                    .ok()
+                    .and_then(Identity::parse)
+                    .map(Self::from);
             }
             Ok(tag == GROUPS_TAG)
         });
-        read.ok().and(principal).map(|principal| Self { is_token, ..principal })
+        read.ok().and(principal).map(|principal| Self {
+            is_token,
+            ..principal
+        })
     }
 }
 
@@ -103,7 +126,12 @@ impl From<Identity> for Principal {
     fn from(identity: Identity) -> Self {
         let (principal_type, name) = identity.principal.split_once(':').unwrap_or_default();
         let (principal_type, name) = (Text::copy_from(principal_type), Text::copy_from(name));
-        Self { principal_type, name, is_token: false, identity: Arc::new(identity) }
+        Self {
+            principal_type,
+            name,
+            is_token: false,
+            identity: Arc::new(identity),
+        }
     }
 }
 
@@ -122,10 +150,14 @@ mod tests {
     #[test]
     fn an_envelope_has_the_groups_and_keeps_kafkas_format() {
         for groups in [&[][..], &["shop", &"x".repeat(300)]] {
-            let principal = Principal::from(Identity::new("User:a:b".to_owned(), groups)).by_token();
+            let principal =
+                Principal::from(Identity::new("User:a:b".to_owned(), groups)).by_token();
             let mut reader = Reader::new(principal.encode().slice(2..));
             let data = DefaultPrincipalData::decode(&mut reader, ENVELOPE_VERSION).unwrap();
-            assert_eq!((&*data.name, data.token_authenticated, reader.remaining()), ("a:b", true, 0));
+            assert_eq!(
+                (&*data.name, data.token_authenticated, reader.remaining()),
+                ("a:b", true, 0)
+            );
             assert_eq!(Principal::decode(principal.encode()), Some(principal));
         }
     }

@@ -63,11 +63,16 @@ impl Quotas {
     pub(crate) fn configure(&self, image: &MetadataImage) {
         let mut rules = Rules::default();
         for (entity, values) in image.quotas() {
-            values.iter().for_each(|(key, limit)| rules.insert(entity, key, *limit));
+            values
+                .iter()
+                .for_each(|(key, limit)| rules.insert(entity, key, *limit));
         }
         let is_set = QuotaType::ALL.map(|quota_type| rules.has(quota_type));
         self.rules.store(Arc::new(rules));
-        self.is_set.iter().zip(is_set).for_each(|(flag, is_set)| flag.store(is_set, Relaxed));
+        self.is_set
+            .iter()
+            .zip(is_set)
+            .for_each(|(flag, is_set)| flag.store(is_set, Relaxed));
     }
 
     /// Whether anybody has a quota of this type.
@@ -77,7 +82,12 @@ impl Quotas {
     }
 
     /// Records use, and returns how long the client must wait.
-    pub(crate) fn charge(&self, quota_type: QuotaType, client: Client<'_>, amount: f64) -> Duration {
+    pub(crate) fn charge(
+        &self,
+        quota_type: QuotaType,
+        client: Client<'_>,
+        amount: f64,
+    ) -> Duration {
         let wait = self.with_client(quota_type, client, |account| {
             account.add(amount);
             account.throttle()
@@ -104,13 +114,19 @@ impl Quotas {
             account.add(amount);
             Ok(account.allowance())
         });
-        admitted.unwrap_or(Ok(f64::INFINITY)).map_err(|wait| self.count(quota_type, wait))
+        admitted
+            .unwrap_or(Ok(f64::INFINITY))
+            .map_err(|wait| self.count(quota_type, wait))
     }
 
     /// Counts a new connection. If there are too many, returns how long it must be held before it is closed.
     pub(crate) fn admit_connection(&self, address: IpAddr) -> Result<(), Duration> {
-        let quota = self.is_set(QuotaType::Connection).then(|| self.rules.load().of_address(address));
-        let Some(quota) = quota.flatten() else { return Ok(()) };
+        let quota = self
+            .is_set(QuotaType::Connection)
+            .then(|| self.rules.load().of_address(address));
+        let Some(quota) = quota.flatten() else {
+            return Ok(());
+        };
         let wait = self.with_account(quota, |account| {
             account.add(1.0);
             let wait = account.throttle();
@@ -119,7 +135,11 @@ impl Quotas {
             }
             wait
         });
-        if wait.is_zero() { Ok(()) } else { Err(self.count(QuotaType::Connection, wait)) }
+        if wait.is_zero() {
+            Ok(())
+        } else {
+            Err(self.count(QuotaType::Connection, wait))
+        }
     }
 
     pub(crate) fn throttles(&self, quota_type: QuotaType) -> u64 {
@@ -130,7 +150,12 @@ impl Quotas {
     pub(crate) fn usage(&self) -> Vec<Usage> {
         let (now, mut all) = (self.begun.elapsed(), Vec::new());
         for ledger in &self.ledgers {
-            all.extend(ledger.lock().usage(now).filter(|usage| self.is_set(usage.quota_type)));
+            all.extend(
+                ledger
+                    .lock()
+                    .usage(now)
+                    .filter(|usage| self.is_set(usage.quota_type)),
+            );
         }
         all
     }
@@ -141,16 +166,25 @@ impl Quotas {
         client: Client<'_>,
         work: impl FnOnce(&mut Account) -> T,
     ) -> Option<T> {
-        let quota = self.is_set(quota_type).then(|| self.rules.load().of_client(quota_type, client))??;
+        let quota = self
+            .is_set(quota_type)
+            .then(|| self.rules.load().of_client(quota_type, client))??;
         Some(self.with_account(quota, work))
     }
 
     fn with_account<T>(&self, quota: Quota<'_>, work: impl FnOnce(&mut Account) -> T) -> T {
         let hash = self.hasher.hash_one(quota.group);
-        let windows =
-            if quota.group.quota_type == QuotaType::Mutation { self.mutation_windows } else { self.windows };
+        let windows = if quota.group.quota_type == QuotaType::Mutation {
+            self.mutation_windows
+        } else {
+            self.windows
+        };
         let now = self.begun.elapsed();
-        work(self.ledgers[hash as usize % LEDGERS].lock().account(hash, quota, windows, now))
+        work(
+            self.ledgers[hash as usize % LEDGERS]
+                .lock()
+                .account(hash, quota, windows, now),
+        )
     }
 
     fn count(&self, quota_type: QuotaType, wait: Duration) -> Duration {

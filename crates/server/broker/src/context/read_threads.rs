@@ -2,7 +2,9 @@
 use std::{future, panic};
 
 /// Does what may have to wait for a disk, on a thread of the shard where nobody else waits for it.
-pub(crate) async fn on_read_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(crate) async fn on_read_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) => match error.try_into_panic() {

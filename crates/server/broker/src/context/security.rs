@@ -60,19 +60,33 @@ impl Security {
             dynamic: Mutex::default(),
         };
         let roles = config.node.process_roles;
-        let own = config.listeners.iter().map(|listener| listener.name.clone());
-        let served: Vec<_> =
-            own.filter(|name| roles.controller || !config.is_controller_listener(name)).collect();
+        let own = config
+            .listeners
+            .iter()
+            .map(|listener| listener.name.clone());
+        let served: Vec<_> = own
+            .filter(|name| roles.controller || !config.is_controller_listener(name))
+            .collect();
         let for_brokers = inter_broker_listener(config);
-        let for_controllers =
-            config.network.controller_listener_names.first().map(|name| name.to_ascii_uppercase());
+        let for_controllers = config
+            .network
+            .controller_listener_names
+            .first()
+            .map(|name| name.to_ascii_uppercase());
         // A controller without a listener is alone.
-        let for_controllers = for_controllers.filter(|name| !roles.controller || served.contains(name));
-        let mut names: Vec<_> = served.iter().chain([&for_brokers]).chain(&for_controllers).collect();
+        let for_controllers =
+            for_controllers.filter(|name| !roles.controller || served.contains(name));
+        let mut names: Vec<_> = served
+            .iter()
+            .chain([&for_brokers])
+            .chain(&for_controllers)
+            .collect();
         names.cold_sort();
         names.dedup();
         for name in names {
-            let protocol = config.protocol_of(name).unwrap_or(SecurityProtocol::Plaintext);
+            let protocol = config
+                .protocol_of(name)
+                .unwrap_or(SecurityProtocol::Plaintext);
             if protocol == SecurityProtocol::Plaintext {
                 continue;
             }
@@ -80,14 +94,16 @@ impl Security {
                 name if Some(name) == for_controllers.as_ref() => {
                     Some((Target::Controllers, security.to_controllers.clone()))
                 }
-                name if *name == for_brokers => Some((Target::Brokers, security.to_brokers.clone())),
+                name if *name == for_brokers => {
+                    Some((Target::Brokers, security.to_brokers.clone()))
+                }
                 _ => None,
             };
             let is_served = served.contains(name);
             let settings = security.settings(&Properties::new());
-            match settings
-                .and_then(|settings| SecureListener::load(name, protocol, is_served, outbound, &settings))
-            {
+            match settings.and_then(|settings| {
+                SecureListener::load(name, protocol, is_served, outbound, &settings)
+            }) {
                 Ok(listener) => security.listeners.push(Arc::new(listener)),
                 // Kafka's controllers never connect to brokers, so their files need not say how.
                 Err(reason) if *name == for_brokers && !is_served => {
@@ -97,7 +113,12 @@ impl Security {
                         "this controller cannot run the automatic balancer"
                     );
                 }
-                Err(reason) => return Err(Error { listener: name.clone(), reason }),
+                Err(reason) => {
+                    return Err(Error {
+                        listener: name.clone(),
+                        reason,
+                    });
+                }
             }
         }
         for (key, reason) in unused_settings(config) {
@@ -132,13 +153,22 @@ impl Security {
         let (before, after) = (self.settings(&present).ok(), self.settings(&changes)?);
         // A broken file of one listener must not prevent the repair of another one.
         let is_concerned = |listener: &&Arc<SecureListener>| {
-            before.as_ref().is_none_or(|before| listener.differs(before, &after))
+            before
+                .as_ref()
+                .is_none_or(|before| listener.differs(before, &after))
         };
-        self.listeners.iter().filter(is_concerned).try_for_each(|listener| {
-            listener
-                .check(&after)
-                .map_err(|reason| Error { listener: listener.name.clone(), reason }.to_string())
-        })
+        self.listeners
+            .iter()
+            .filter(is_concerned)
+            .try_for_each(|listener| {
+                listener.check(&after).map_err(|reason| {
+                    Error {
+                        listener: listener.name.clone(),
+                        reason,
+                    }
+                    .to_string()
+                })
+            })
     }
 
     /// Follows changes of files and of the keys of identity providers, until it is aborted.
@@ -148,7 +178,11 @@ impl Security {
         }
         let mut key_sources = JoinSet::new();
         loop {
-            for source in self.listeners.iter().filter_map(|listener| listener.unwatched_key_source()) {
+            for source in self
+                .listeners
+                .iter()
+                .filter_map(|listener| listener.unwatched_key_source())
+            {
                 key_sources.spawn(source.run());
             }
             tokio::time::sleep(RELOAD_INTERVAL).await;
@@ -171,7 +205,9 @@ impl Security {
         let changed = config.properties.iter().filter(|(key, value)| {
             providers::is_security_setting(key) && self.file.properties.get(*key) != Some(value)
         });
-        changed.map(|(key, value)| (key.clone(), value.clone())).collect_map()
+        changed
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect_map()
     }
 
     fn settings(&self, dynamic: &Properties) -> Result<ServerConfig, String> {
@@ -184,14 +220,21 @@ impl Security {
 /// The name of the listener between brokers. A node that is only a controller has not worked it out.
 pub(crate) fn inter_broker_listener(config: &ServerConfig) -> String {
     let name = config.network.inter_broker_listener_name.as_deref();
-    name.unwrap_or(config.network.security_inter_broker_protocol.name()).to_ascii_uppercase()
+    name.unwrap_or(config.network.security_inter_broker_protocol.name())
+        .to_ascii_uppercase()
 }
 
 /// Finds settings that look as if they protected a listener, and that Kafka ignores, too.
 fn unused_settings(config: &ServerConfig) -> Vec<(&str, &'static str)> {
     let mut unused = Vec::new();
-    for key in config.properties.keys().filter(|key| providers::is_security_setting(key)) {
-        let Some((listener, _)) = key.strip_prefix("listener.name.").and_then(|rest| rest.split_once('.'))
+    for key in config
+        .properties
+        .keys()
+        .filter(|key| providers::is_security_setting(key))
+    {
+        let Some((listener, _)) = key
+            .strip_prefix("listener.name.")
+            .and_then(|rest| rest.split_once('.'))
         else {
             continue;
         };
@@ -201,9 +244,15 @@ fn unused_settings(config: &ServerConfig) -> Vec<(&str, &'static str)> {
             unused.push((key, "`listener.security.protocol.map` has no such listener"));
         }
     }
-    let is_requested = config.properties.get("ssl.client.auth").is_some_and(|value| value.trim() != "none");
+    let is_requested = config
+        .properties
+        .get("ssl.client.auth")
+        .is_some_and(|value| value.trim() != "none");
     let ignores_it = |listener: &config::Listener| {
-        let own = format!("listener.name.{}.ssl.client.auth", listener.name.to_ascii_lowercase());
+        let own = format!(
+            "listener.name.{}.ssl.client.auth",
+            listener.name.to_ascii_lowercase()
+        );
         listener.protocol == SecurityProtocol::SaslSsl && !config.properties.contains_key(&own)
     };
     if is_requested && config.listeners.iter().any(ignores_it) {
@@ -224,15 +273,23 @@ mod tests {
         for (key, value, is_unused) in [
             ("listener.name.sasl_ssl.ssl.client.auth", "required", false),
             ("listener.name.SASL_SSL.ssl.client.auth", "required", true),
-            ("listener.name.sasl_ssl.PLAIN.sasl.jaas.config", "M required;", true),
+            (
+                "listener.name.sasl_ssl.PLAIN.sasl.jaas.config",
+                "M required;",
+                true,
+            ),
             ("listener.name.other.ssl.client.auth", "required", true),
             ("ssl.client.auth", "required", true),
             ("ssl.client.auth", "none", false),
         ] {
-            let config =
-                ServerConfig::from_properties([("listeners", "PLAINTEXT://:1,SASL_SSL://:2"), (key, value)]);
+            let config = ServerConfig::from_properties([
+                ("listeners", "PLAINTEXT://:1,SASL_SSL://:2"),
+                (key, value),
+            ]);
             assert_eq!(
-                unused_settings(&config.unwrap()).iter().any(|(named, _)| *named == key),
+                unused_settings(&config.unwrap())
+                    .iter()
+                    .any(|(named, _)| *named == key),
                 is_unused,
                 "{key}"
             );

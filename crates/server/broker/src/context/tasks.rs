@@ -37,11 +37,17 @@ pub(crate) fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> BlockingTask<T> {
     let handle = blocking_boxed(threads, Box::new(move || Box::new(work())));
-    BlockingTask { handle, output: PhantomData }
+    BlockingTask {
+        handle,
+        output: PhantomData,
+    }
 }
 
 #[inline(never)]
-fn blocking_boxed(threads: &Threads, work: Box<dyn FnOnce() -> AnyOutput + Send>) -> JoinHandle<AnyOutput> {
+fn blocking_boxed(
+    threads: &Threads,
+    work: Box<dyn FnOnce() -> AnyOutput + Send>,
+) -> JoinHandle<AnyOutput> {
     threads.blocking(work)
 }
 

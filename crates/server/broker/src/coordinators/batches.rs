@@ -77,8 +77,12 @@ impl<R: BatchRequest> fmt::Debug for Batcher<R> {
 
 impl<R: BatchRequest> Batcher<R> {
     pub(super) fn new(node: &Arc<NodeContext>) -> Arc<Self> {
-        let connections = std::array::from_fn(|_| OtherBrokers::with_timeout(node.clone(), REQUEST_TIMEOUT));
-        Arc::new(Self { connections, queues: Mutex::default() })
+        let connections =
+            std::array::from_fn(|_| OtherBrokers::with_timeout(node.clone(), REQUEST_TIMEOUT));
+        Arc::new(Self {
+            connections,
+            queues: Mutex::default(),
+        })
     }
 
     /// Queues an item now. The returned future waits for its results. Nothing is retried.
@@ -89,11 +93,15 @@ impl<R: BatchRequest> Batcher<R> {
     ) -> impl Future<Output = PartitionCodes> + Send + use<R> {
         let (receipt, results) = oneshot::channel();
         let mut queues = self.queues.lock();
-        let new = || Queue { waiting: VecDeque::new(), is_busy: [false; CONNECTIONS] };
+        let new = || Queue {
+            waiting: VecDeque::new(),
+            is_busy: [false; CONNECTIONS],
+        };
         let queue = queues.entry(broker).or_insert_with(new);
         queue.waiting.push_back((item, receipt));
         let free = queue.is_busy.iter().position(|is_busy| !is_busy);
-        free.into_iter().for_each(|connection| queue.is_busy[connection] = true);
+        free.into_iter()
+            .for_each(|connection| queue.is_busy[connection] = true);
         drop(queues);
         if let Some(connection) = free {
             tasks::spawn(self.clone().drain(broker, connection));
@@ -119,7 +127,11 @@ impl<R: BatchRequest> Batcher<R> {
     }
 
     /// Takes the next batch, or frees the connection.
-    fn next_request(&self, broker: NodeId, connection: usize) -> Option<(R, BTreeMap<R::Key, Receipt>)> {
+    fn next_request(
+        &self,
+        broker: NodeId,
+        connection: usize,
+    ) -> Option<(R, BTreeMap<R::Key, Receipt>)> {
         let mut queues = self.queues.lock();
         let queue = queues.get_mut(&broker)?;
         let (mut items, mut receipts, mut later) = (Vec::new(), BTreeMap::new(), Vec::new());
@@ -135,7 +147,10 @@ impl<R: BatchRequest> Batcher<R> {
                 }
             }
         }
-        later.into_iter().rev().for_each(|waiting| queue.waiting.push_front(waiting));
+        later
+            .into_iter()
+            .rev()
+            .for_each(|waiting| queue.waiting.push_front(waiting));
         queue.is_busy[connection] = !items.is_empty();
         (!items.is_empty()).then(|| (R::of(items), receipts))
     }

@@ -1,5 +1,7 @@
 //! Asks the leader of a partition where a leader epoch ends in its log. A position of that epoch beyond its end points into a lost tail.
-use crate::{cluster::other_brokers::OtherBrokers, context::NodeContext, partitions::topics::Topics};
+use crate::{
+    cluster::other_brokers::OtherBrokers, context::NodeContext, partitions::topics::Topics,
+};
 use base::{LeaderEpoch, NodeId, Offset};
 use group::share::PartitionId;
 use protocol::{
@@ -22,7 +24,12 @@ pub(crate) struct EpochEnds {
 
 impl EpochEnds {
     pub(crate) fn new(node: Arc<NodeContext>, topics: Arc<Topics>) -> Self {
-        Self { other_brokers: OtherBrokers::new(node.clone()), node, topics, rewinds: AtomicU64::new(0) }
+        Self {
+            other_brokers: OtherBrokers::new(node.clone()),
+            node,
+            topics,
+            rewinds: AtomicU64::new(0),
+        }
     }
 
     /// Returns the ends that the leaders have told. The current epoch, and any later one, ends where the log does.
@@ -34,16 +41,25 @@ impl EpochEnds {
         let mut ends = BTreeMap::new();
         let mut requests = BTreeMap::<NodeId, OffsetForLeaderEpochRequest>::new();
         for (id @ (topic_id, index), epoch) in epochs {
-            let Some((topic, known)) = image.topic(topic_id).zip(image.partition(topic_id, index)) else {
+            let Some((topic, known)) = image.topic(topic_id).zip(image.partition(topic_id, index))
+            else {
                 continue;
             };
             let (current, epoch) = (known.leader_epoch, epoch.min(known.leader_epoch));
             if known.leader == Some(self.node.node_id) {
-                let led =
-                    self.topics.partition(&topic.name, index).filter(|led| led.leader_epoch() == current);
-                ends.extend(led.and_then(|led| led.end_of_epoch(epoch)).map(|end| (id, end.end_offset)));
+                let led = self
+                    .topics
+                    .partition(&topic.name, index)
+                    .filter(|led| led.leader_epoch() == current);
+                ends.extend(
+                    led.and_then(|led| led.end_of_epoch(epoch))
+                        .map(|end| (id, end.end_offset)),
+                );
             } else if let Some(leader) = known.leader {
-                let new = || OffsetForLeaderEpochRequest { replica_id: -1, topics: Vec::new() };
+                let new = || OffsetForLeaderEpochRequest {
+                    replica_id: -1,
+                    topics: Vec::new(),
+                };
                 let topics = &mut requests.entry(leader).or_insert_with(new).topics;
                 let partition = OffsetForLeaderPartition {
                     partition: index,
@@ -59,10 +75,16 @@ impl EpochEnds {
                 }
             }
         }
-        for topic in
-            self.other_brokers.request_each(requests).await.into_values().flat_map(|response| response.topics)
+        for topic in self
+            .other_brokers
+            .request_each(requests)
+            .await
+            .into_values()
+            .flat_map(|response| response.topics)
         {
-            let Some(topic_id) = image.topic_id(&topic.topic) else { continue };
+            let Some(topic_id) = image.topic_id(&topic.topic) else {
+                continue;
+            };
             let told = topic
                 .partitions
                 .iter()

@@ -15,8 +15,8 @@ use arc_swap::ArcSwap;
 use base::CollectOrdered;
 use events::GroupEvents;
 use group::{
-    Cluster, Effect, Error, Failure, ForgetTopics, GroupConfig, GroupId, GroupOperation, GroupShard,
-    GroupSummary, GroupType, List, ListAll, SetCluster,
+    Cluster, Effect, Error, Failure, ForgetTopics, GroupConfig, GroupId, GroupOperation,
+    GroupShard, GroupSummary, GroupType, List, ListAll, SetCluster,
 };
 use patterns::PatternSearcher;
 use records::Compression;
@@ -51,17 +51,27 @@ impl GroupCoordinator {
         };
         let cluster = Arc::new(ArcSwap::from_pointee(view::initial(node)));
         let current = cluster.clone();
-        let new_shard = move || GroupShard::new(shard_config.clone(), Cluster::clone(&current.load()));
+        let new_shard =
+            move || GroupShard::new(shard_config.clone(), Cluster::clone(&current.load()));
         let events = Arc::new(GroupEvents::default());
         let effects = Effects {
             events: events.clone(),
             persister: persister.clone(),
             patterns: PatternSearcher::new(node.host.threads.clone()),
         };
-        let carry_out =
-            move |shard: &Arc<CoordinatorShard<GroupShard>>, effect| effects.carry_out(shard, effect);
-        let runtime = CoordinatorRuntime::new(options, node.host.threads.clone(), new_shard, carry_out);
-        Self { runtime, events, persister, epoch_ends, node: node.clone(), cluster }
+        let carry_out = move |shard: &Arc<CoordinatorShard<GroupShard>>, effect| {
+            effects.carry_out(shard, effect)
+        };
+        let runtime =
+            CoordinatorRuntime::new(options, node.host.threads.clone(), new_shard, carry_out);
+        Self {
+            runtime,
+            events,
+            persister,
+            epoch_ends,
+            node: node.clone(),
+            cluster,
+        }
     }
 
     /// The topics, features and settings that groups go by.
@@ -76,7 +86,9 @@ impl GroupCoordinator {
 
     /// Tells all shards about the changes that led to `image`. The caller is the one that also creates shards.
     pub(crate) fn apply_metadata(&self, image: &MetadataImage, changes: &Changes) {
-        let Some(cluster) = view::updated(&self.cluster(), &self.node, image, changes) else { return };
+        let Some(cluster) = view::updated(&self.cluster(), &self.node, image, changes) else {
+            return;
+        };
         self.cluster.store(Arc::new(cluster.clone()));
         for shard in self.runtime.shards() {
             shard.notify(SetCluster(cluster.clone()).into_request());
@@ -134,8 +146,14 @@ impl GroupCoordinator {
         }
     }
 
-    fn shard_of(&self, group_id: &GroupId) -> Result<Arc<CoordinatorShard<GroupShard>>, Unavailable> {
-        let count = self.runtime.partition_count().ok_or(Unavailable::NotCoordinator)?;
+    fn shard_of(
+        &self,
+        group_id: &GroupId,
+    ) -> Result<Arc<CoordinatorShard<GroupShard>>, Unavailable> {
+        let count = self
+            .runtime
+            .partition_count()
+            .ok_or(Unavailable::NotCoordinator)?;
         self.runtime.shard(group::partition_for(group_id, count))
     }
 }
@@ -151,11 +169,18 @@ impl Effects {
     /// Runs without the shard's lock, and must not block.
     fn carry_out(&self, shard: &Arc<CoordinatorShard<GroupShard>>, effect: Effect) {
         match effect {
-            Effect::ConsumerEvent(group_id, event) => self.events.record_consumer_event(&group_id, &event),
+            Effect::ConsumerEvent(group_id, event) => {
+                self.events.record_consumer_event(&group_id, &event)
+            }
             Effect::SearchPatterns(search) => self.patterns.start(shard, *search),
-            Effect::InitializeShareState(request) => self.persister.start_initializing(shard, request),
+            Effect::InitializeShareState(request) => {
+                self.persister.start_initializing(shard, request)
+            }
             Effect::Notice(notice) => self.events.record_notice(&notice),
-            effect => tracing::error!(?effect, "a group has asked for work that this broker cannot do"),
+            effect => tracing::error!(
+                ?effect,
+                "a group has asked for work that this broker cannot do"
+            ),
         }
     }
 }

@@ -64,8 +64,17 @@ impl PendingMarker {
 }
 
 impl MarkerWriter {
-    pub(super) fn new(node: &Arc<NodeContext>, topics: Arc<Topics>, groups: Arc<GroupCoordinator>) -> Self {
-        Self { node: node.clone(), topics, groups, other_leaders: Batcher::new(node) }
+    pub(super) fn new(
+        node: &Arc<NodeContext>,
+        topics: Arc<Topics>,
+        groups: Arc<GroupCoordinator>,
+    ) -> Self {
+        Self {
+            node: node.clone(),
+            topics,
+            groups,
+            other_leaders: Batcher::new(node),
+        }
     }
 
     /// Appends a marker to a partition that this broker leads.
@@ -83,8 +92,10 @@ impl MarkerWriter {
         marker: &Marker,
     ) -> Result<oneshot::Receiver<Result<(), ErrorCode>>, ErrorCode> {
         let table = self.topics.load();
-        let partition =
-            table.by_name(topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?.partition(index)?;
+        let partition = table
+            .by_name(topic)
+            .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?
+            .partition(index)?;
         if partition.is_in_doubt(marker.producer.id) {
             // Kafka's coordinators, too, send the marker again after this error.
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
@@ -105,8 +116,11 @@ impl MarkerWriter {
             return Ok(partition.committed(partition.append_marker(marker, self.node.now_ms())?));
         }
         // The groups must see the marker in the order of their log.
-        let shard =
-            self.groups.runtime.shard(partition.index).map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+        let shard = self
+            .groups
+            .runtime
+            .shard(partition.index)
+            .map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         Ok(shard.partition.committed(shard.append_marker(marker)?))
     }
 
@@ -116,7 +130,9 @@ impl MarkerWriter {
         shard: Arc<CoordinatorShard<txn::Shard>>,
         effect: WriteMarkers,
     ) {
-        if effect.after > Offset::ZERO && shard.partition.committed(effect.after).await != Ok(Ok(())) {
+        if effect.after > Offset::ZERO
+            && shard.partition.committed(effect.after).await != Ok(Ok(()))
+        {
             // The partition commits nothing any more, so it gets another leader.
             return;
         }
@@ -125,16 +141,34 @@ impl MarkerWriter {
             marker.end = EndOfTransaction::Abort;
         }
         if TransactionBug::LastPartitionAborted.is_planted() {
-            let last = effect.partitions.iter().skip(1).last().into_iter().collect();
-            self.write_once(&Marker { end: EndOfTransaction::Abort, ..marker }, &last).await;
+            let last = effect
+                .partitions
+                .iter()
+                .skip(1)
+                .last()
+                .into_iter()
+                .collect();
+            self.write_once(
+                &Marker {
+                    end: EndOfTransaction::Abort,
+                    ..marker
+                },
+                &last,
+            )
+            .await;
         }
-        let WriteMarkers { id, mut partitions, .. } = effect;
+        let WriteMarkers {
+            id, mut partitions, ..
+        } = effect;
         let (begun, mut warn_after, mut backoff) = (Instant::now(), WARN_AFTER, FIRST_BACKOFF);
         while !shard.is_closed() {
             let failed = self.write_once(&marker, &partitions).await;
             let Some(((topic, index), code)) = failed.first_key_value() else {
                 // If a crash takes the record of the completion, the markers are written again.
-                return shard.notify_unflushed(Request::MarkersWritten { id, producer: marker.producer });
+                return shard.notify_unflushed(Request::MarkersWritten {
+                    id,
+                    producer: marker.producer,
+                });
             };
             if begun.elapsed() >= warn_after {
                 warn_after *= 2;
@@ -143,7 +177,10 @@ impl MarkerWriter {
                     "a transaction cannot end, because a partition does not take its marker; check the partition's leader and replicas"
                 );
             }
-            partitions = failed.keys().map(|(topic, index)| (topic, *index)).collect();
+            partitions = failed
+                .keys()
+                .map(|(topic, index)| (topic, *index))
+                .collect();
             tokio::time::sleep(backoff).await;
             backoff = (backoff * 2).min(MAX_BACKOFF);
         }
@@ -153,7 +190,9 @@ impl MarkerWriter {
     async fn write_once(&self, marker: &Marker, partitions: &Partitions) -> PartitionCodes {
         let mut by_leader = self.by_leader(partitions);
         let leaderless = by_leader.remove(&None).unwrap_or_default();
-        let here = by_leader.remove(&Some(self.node.node_id)).unwrap_or_default();
+        let here = by_leader
+            .remove(&Some(self.node.node_id))
+            .unwrap_or_default();
         let mut codes: PartitionCodes = leaderless
             .iter()
             .map(|(topic, index)| ((topic.clone(), index), ErrorCode::LEADER_NOT_AVAILABLE))
@@ -161,7 +200,11 @@ impl MarkerWriter {
         let mut sent = Vec::new();
         for (leader, partitions) in by_leader {
             sent.extend(leader.map(|leader| {
-                (leader, self.other_leaders.send(leader, item(marker, &partitions)), partitions)
+                (
+                    leader,
+                    self.other_leaders.send(leader, item(marker, &partitions)),
+                    partitions,
+                )
             }));
         }
         let appended: Vec<_> = storage::batch_flushes(|| {
@@ -173,15 +216,22 @@ impl MarkerWriter {
             codes.insert(partition, pending.result().await);
         }
         for (leader, results, partitions) in sent {
-            let results =
-                while_leading(results, || self.by_leader(&partitions).contains_key(&Some(leader))).await;
+            let results = while_leading(results, || {
+                self.by_leader(&partitions).contains_key(&Some(leader))
+            })
+            .await;
             for (topic, index) in partitions.iter() {
                 let partition = (topic.clone(), index);
-                let code = results.get(&partition).copied().unwrap_or(ErrorCode::NETWORK_EXCEPTION);
+                let code = results
+                    .get(&partition)
+                    .copied()
+                    .unwrap_or(ErrorCode::NETWORK_EXCEPTION);
                 codes.insert(partition, code);
             }
         }
-        codes.retain(|_, code| !matches!(*code, ErrorCode::NONE | ErrorCode::INVALID_PRODUCER_EPOCH));
+        codes.retain(|_, code| {
+            !matches!(*code, ErrorCode::NONE | ErrorCode::INVALID_PRODUCER_EPOCH)
+        });
         codes
     }
 
@@ -190,8 +240,14 @@ impl MarkerWriter {
         let image = self.node.image();
         let mut by_leader = BTreeMap::<_, Partitions>::new();
         for (topic, index) in partitions.iter() {
-            if let Some(partition) = image.topic_named(topic).and_then(|topic| topic.partition(index)) {
-                by_leader.entry(partition.leader).or_default().insert(topic, index);
+            if let Some(partition) = image
+                .topic_named(topic)
+                .and_then(|topic| topic.partition(index))
+            {
+                by_leader
+                    .entry(partition.leader)
+                    .or_default()
+                    .insert(topic, index);
             }
         }
         by_leader
@@ -199,8 +255,10 @@ impl MarkerWriter {
 }
 
 fn item(marker: &Marker, partitions: &Partitions) -> WritableTxnMarker {
-    let topic =
-        |(name, partition_indexes): (Text, Vec<i32>)| WritableTxnMarkerTopic { name, partition_indexes };
+    let topic = |(name, partition_indexes): (Text, Vec<i32>)| WritableTxnMarkerTopic {
+        name,
+        partition_indexes,
+    };
     WritableTxnMarker {
         producer_id: marker.producer.id.0,
         producer_epoch: marker.producer.epoch.0,

@@ -41,12 +41,17 @@ pub(crate) struct ShareError {
 
 impl ShareError {
     pub(crate) fn new(code: ErrorCode, message: impl std::fmt::Display) -> Self {
-        Self { code, message: error_message(message) }
+        Self {
+            code,
+            message: error_message(message),
+        }
     }
 
     /// Returns the error code and the error message of a response.
     pub(crate) fn fields<T>(result: &Result<T, Self>) -> (i16, Option<Text>) {
-        result.as_ref().err().map_or((0, None), |error| (error.code.0, Some(error.message.clone())))
+        result.as_ref().err().map_or((0, None), |error| {
+            (error.code.0, Some(error.message.clone()))
+        })
     }
 
     /// Whether the coordinator is on its way to another broker, or cannot write at the moment.
@@ -61,7 +66,10 @@ impl ShareError {
 
 impl From<ErrorCode> for ShareError {
     fn from(code: ErrorCode) -> Self {
-        Self { code, message: Text::from_static(code.message()) }
+        Self {
+            code,
+            message: Text::from_static(code.message()),
+        }
     }
 }
 
@@ -94,7 +102,10 @@ impl Persister {
         Self {
             coordinator: Arc::new(ShareCoordinator::new(node.clone(), &config, epoch_ends)),
             // The coordinator's own timeout comes first, so that its response arrives.
-            other_brokers: OtherBrokers::with_timeout(node.clone(), timeout + Duration::from_secs(1)),
+            other_brokers: OtherBrokers::with_timeout(
+                node.clone(),
+                timeout + Duration::from_secs(1),
+            ),
             node,
             topic_creator,
             timeout,
@@ -104,7 +115,10 @@ impl Persister {
     /// Like [`Self::execute`], for one partition.
     pub(crate) async fn execute_one(&self, key: &ShareKey, operation: Operation) -> StateResult {
         let operations = [((key.topic_id, key.partition), operation)];
-        self.execute(&key.group_id, &operations).await.pop().expect("each operation has a result")
+        self.execute(&key.group_id, &operations)
+            .await
+            .pop()
+            .expect("each operation has a result")
     }
 
     /// Carries out operations of one kind, and returns their results in order. Retries until the write timeout.
@@ -116,7 +130,10 @@ impl Persister {
         let mut results: Vec<StateResult> =
             vec![Err(ErrorCode::COORDINATOR_NOT_AVAILABLE.into()); operations.len()];
         if self.node.image().topic_id(SHARE_TOPIC).is_none() {
-            if operations.iter().all(|(_, operation)| *operation == Operation::Summarize) {
+            if operations
+                .iter()
+                .all(|(_, operation)| *operation == Operation::Summarize)
+            {
                 return vec![Ok(ShareState::default()); operations.len()];
             }
             self.topic_creator.create_internal(SHARE_TOPIC).await;
@@ -126,12 +143,17 @@ impl Persister {
         loop {
             for (broker, places) in self.by_coordinator(group_id, operations, &pending) {
                 let some: Vec<_> = places.iter().map(|place| &operations[*place]).collect();
-                for (place, result) in places.into_iter().zip(self.send(broker, group_id, &some).await) {
+                for (place, result) in places
+                    .into_iter()
+                    .zip(self.send(broker, group_id, &some).await)
+                {
                     results[place] = result;
                 }
             }
             pending.retain(|place| {
-                results[*place].as_ref().is_err_and(|e| self.passes(e, operations[*place].0))
+                results[*place]
+                    .as_ref()
+                    .is_err_and(|e| self.passes(e, operations[*place].0))
             });
             if pending.is_empty() || Instant::now() + backoff >= deadline {
                 return results;
@@ -144,7 +166,8 @@ impl Persister {
     /// Whether a later attempt can succeed. The coordinator may not know yet of a partition that is known here.
     pub(crate) fn passes(&self, error: &ShareError, (topic_id, index): PartitionId) -> bool {
         let is_unknown = error.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-        error.is_unavailable() || (is_unknown && self.node.image().partition(topic_id, index).is_some())
+        error.is_unavailable()
+            || (is_unknown && self.node.image().partition(topic_id, index).is_some())
     }
 
     /// Initializes state in the background, and reports to the shard of the group.
@@ -154,31 +177,53 @@ impl Persister {
         request: InitializeState,
     ) {
         let (persister, shard) = (self.clone(), shard.clone());
-        tasks::spawn(async move { shard.notify(persister.initialize(request).await.into_request()) });
+        tasks::spawn(
+            async move { shard.notify(persister.initialize(request).await.into_request()) },
+        );
     }
 
     /// A topic is reported only if all its partitions succeeded, so that they all start by the same rule.
     async fn initialize(&self, request: InitializeState) -> Initialized {
-        let InitializeState { group_id, state_epoch, topics, .. } = request;
+        let InitializeState {
+            group_id,
+            state_epoch,
+            topics,
+            ..
+        } = request;
         let operations = topics.iter().flat_map(|(topic, start_offset)| {
-            let operation = Operation::Initialize { state_epoch, start_offset: *start_offset };
-            topic.partitions.iter().map(move |index| ((topic.topic_id, *index), operation.clone()))
+            let operation = Operation::Initialize {
+                state_epoch,
+                start_offset: *start_offset,
+            };
+            topic
+                .partitions
+                .iter()
+                .map(move |index| ((topic.topic_id, *index), operation.clone()))
         });
         let operations: Vec<_> = operations.collect();
         let results = self.execute(&group_id, &operations).await;
         let mut failed = BTreeMap::new();
         for (((topic_id, _), _), result) in operations.iter().zip(results) {
             // State of a newer epoch is as good.
-            if let Some(error) = result.err().filter(|error| error.code != ErrorCode::FENCED_STATE_EPOCH) {
+            if let Some(error) = result
+                .err()
+                .filter(|error| error.code != ErrorCode::FENCED_STATE_EPOCH)
+            {
                 failed.insert(*topic_id, error);
             }
         }
         for (topic_id, error) in &failed {
             tracing::warn!(group = %group_id, %topic_id, %error, "share state was not initialized; the next heartbeat retries");
         }
-        let partitions =
-            operations.iter().map(|(id, _)| *id).filter(|(topic_id, _)| !failed.contains_key(topic_id));
-        Initialized { group_id, partitions: partitions.collect(), has_failures: !failed.is_empty() }
+        let partitions = operations
+            .iter()
+            .map(|(id, _)| *id)
+            .filter(|(topic_id, _)| !failed.contains_key(topic_id));
+        Initialized {
+            group_id,
+            partitions: partitions.collect(),
+            has_failures: !failed.is_empty(),
+        }
     }
 
     /// Sorts the operations at these places by their coordinator, and leaves out those that have none.
@@ -206,9 +251,17 @@ impl Persister {
         operations: &[&(PartitionId, Operation)],
     ) -> Vec<StateResult> {
         if broker != self.node.node_id {
-            return Box::pin(requests::send(&self.other_brokers, broker, group_id, operations)).await;
+            return Box::pin(requests::send(
+                &self.other_brokers,
+                broker,
+                group_id,
+                operations,
+            ))
+            .await;
         }
-        let operations = operations.iter().map(|(id, operation)| (*id, operation.clone()));
+        let operations = operations
+            .iter()
+            .map(|(id, operation)| (*id, operation.clone()));
         self.coordinator.begin_all(group_id, operations).await
     }
 }

@@ -33,7 +33,9 @@ use std::{
 
 /// A coordinator that can move between threads, and whose errors can say that it is unavailable.
 pub(crate) trait StateMachine:
-    Coordinator<Request: Send, Reply: Send, Error: Send + From<Unavailable>, Effect: Send> + Send + 'static
+    Coordinator<Request: Send, Reply: Send, Error: Send + From<Unavailable>, Effect: Send>
+    + Send
+    + 'static
 {
 }
 
@@ -84,7 +86,9 @@ pub(crate) struct CoordinatorRuntime<C: StateMachine> {
 
 impl<C: StateMachine> fmt::Debug for CoordinatorRuntime<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CoordinatorRuntime").field("options", &self.options).finish_non_exhaustive()
+        f.debug_struct("CoordinatorRuntime")
+            .field("options", &self.options)
+            .finish_non_exhaustive()
     }
 }
 
@@ -117,7 +121,8 @@ impl<C: StateMachine> CoordinatorRuntime<C> {
 
     /// This broker leads a partition of the internal topic from now on.
     pub(crate) fn lead(&self, partition: &Arc<Partition>) {
-        let shard = CoordinatorShard::new(partition.clone(), self.options, self.effect_handler.clone());
+        let shard =
+            CoordinatorShard::new(partition.clone(), self.options, self.effect_handler.clone());
         if let Some(previous) = self.shards.write().insert(partition.index, shard.clone()) {
             previous.close();
         }
@@ -139,7 +144,11 @@ impl<C: StateMachine> CoordinatorRuntime<C> {
     }
 
     pub(crate) fn shard(&self, index: i32) -> Result<Arc<CoordinatorShard<C>>, Unavailable> {
-        self.shards.read().get(&index).cloned().ok_or(Unavailable::NotCoordinator)
+        self.shards
+            .read()
+            .get(&index)
+            .cloned()
+            .ok_or(Unavailable::NotCoordinator)
     }
 
     /// All shards, in the order of their partitions.

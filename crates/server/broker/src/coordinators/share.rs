@@ -75,9 +75,14 @@ impl SharePartitions {
         client_memory: Arc<ClientMemory>,
     ) -> Self {
         let max_sessions =
-            usize::try_from(node.config.modern_groups().group_share_max_share_sessions).unwrap_or(1);
+            usize::try_from(node.config.modern_groups().group_share_max_share_sessions)
+                .unwrap_or(1);
         Self {
-            dead_letters: Arc::new(DeadLetterWriter::new(node.clone(), topics.clone(), topic_creator)),
+            dead_letters: Arc::new(DeadLetterWriter::new(
+                node.clone(),
+                topics.clone(),
+                topic_creator,
+            )),
             shared: Arc::new(Shared {
                 node,
                 persister,
@@ -107,7 +112,12 @@ impl SharePartitions {
         let loaded: Vec<_> = self.shared.loaded.lock().values().cloned().collect();
         loaded
             .iter()
-            .filter_map(|loaded| Some((loaded.key.clone(), loaded.inspect(|locks| locks.in_flight())?)))
+            .filter_map(|loaded| {
+                Some((
+                    loaded.key.clone(),
+                    loaded.inspect(|locks| locks.in_flight())?,
+                ))
+            })
             .collect()
     }
 
@@ -119,12 +129,25 @@ impl SharePartitions {
         acknowledgements: &Acknowledgements,
     ) -> Result<impl Future<Output = Result<(), ShareError>> + Send + use<>, ShareError> {
         let partition = self.led(id)?;
-        let loaded = self.shared.loaded.lock().get(&ShareKey::new(&session.group_id, id)).cloned();
-        let not_held = || locks::Error::NotHeld(acknowledgements.first_offset().unwrap_or_default());
-        let applied =
-            loaded.filter(|loaded| loaded.continues_on(&partition)).ok_or_else(not_held).and_then(|loaded| {
+        let loaded = self
+            .shared
+            .loaded
+            .lock()
+            .get(&ShareKey::new(&session.group_id, id))
+            .cloned();
+        let not_held =
+            || locks::Error::NotHeld(acknowledgements.first_offset().unwrap_or_default());
+        let applied = loaded
+            .filter(|loaded| loaded.continues_on(&partition))
+            .ok_or_else(not_held)
+            .and_then(|loaded| {
                 let revision = loaded.update(|locks, limits| {
-                    locks.acknowledge(Instant::now(), &session.member_id, acknowledgements, limits)?;
+                    locks.acknowledge(
+                        Instant::now(),
+                        &session.member_id,
+                        acknowledgements,
+                        limits,
+                    )?;
                     Ok(locks.revision())
                 });
                 Ok((revision.unwrap_or_else(|| Err(not_held()))?, loaded))
@@ -145,7 +168,9 @@ impl SharePartitions {
         let first = ShareKey::new(&session.group_id, (TopicId::NONE, i32::MIN));
         let of_group: Vec<_> = {
             let loaded = self.shared.loaded.lock();
-            let of_group = loaded.range(first..).take_while(|(key, _)| key.group_id == session.group_id);
+            let of_group = loaded
+                .range(first..)
+                .take_while(|(key, _)| key.group_id == session.group_id);
             of_group.map(|(_, loaded)| loaded.clone()).collect()
         };
         for loaded in of_group.iter().filter(|loaded| loaded.partition.leads()) {
@@ -155,7 +180,10 @@ impl SharePartitions {
 
     fn led(&self, (topic_id, index): PartitionId) -> Result<Arc<Partition>, ErrorCode> {
         let topics = self.topics.load();
-        let partition = topics.by_id(topic_id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?.partition(index)?;
+        let partition = topics
+            .by_id(topic_id)
+            .ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?
+            .partition(index)?;
         if !partition.leads() || (self.shared.node.is_isolated() && partition.has_followers()) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
@@ -163,21 +191,35 @@ impl SharePartitions {
     }
 
     /// Returns a share partition, and begins to load it if need be.
-    fn open(&self, group_id: &GroupId, id: PartitionId) -> Result<Arc<LoadedPartition>, ShareError> {
+    fn open(
+        &self,
+        group_id: &GroupId,
+        id: PartitionId,
+    ) -> Result<Arc<LoadedPartition>, ShareError> {
         let partition = self.led(id)?;
         let key = ShareKey::new(group_id, id);
         let mut all = self.shared.loaded.lock();
-        if let Some(loaded) = all.get(&key).filter(|loaded| loaded.continues_on(&partition)) {
+        if let Some(loaded) = all
+            .get(&key)
+            .filter(|loaded| loaded.continues_on(&partition))
+        {
             return Ok(loaded.clone());
         }
-        let key = ShareKey { group_id: GroupId(group_id.0.detached()), ..key };
+        let key = ShareKey {
+            group_id: GroupId(group_id.0.detached()),
+            ..key
+        };
         let loaded = Arc::new(LoadedPartition::new(&self.shared, key.clone(), partition));
         let replaced = all.insert(key, loaded.clone());
         drop(all);
         if let Some(replaced) = replaced {
             replaced.close(None);
         }
-        tasks::spawn(storing::run(self.shared.clone(), loaded.clone(), self.dead_letters.clone()));
+        tasks::spawn(storing::run(
+            self.shared.clone(),
+            loaded.clone(),
+            self.dead_letters.clone(),
+        ));
         Ok(loaded)
     }
 }

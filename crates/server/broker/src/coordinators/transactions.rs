@@ -109,24 +109,49 @@ impl TransactionCoordinator {
         id: &Text,
         action: Action,
     ) -> impl Future<Output = Result<Reply, Error>> + Send + use<> {
-        self.submit(id, Request::Act { id: id.clone(), action, spare_id: None })
+        self.submit(
+            id,
+            Request::Act {
+                id: id.clone(),
+                action,
+                spare_id: None,
+            },
+        )
     }
 
     /// Carries out InitProducerId or EndTxn, and returns the id and epoch that the producer continues with.
-    pub(crate) async fn advance_producer(&self, id: &Text, action: Action) -> Result<Producer, ErrorCode> {
+    pub(crate) async fn advance_producer(
+        &self,
+        id: &Text,
+        action: Action,
+    ) -> Result<Producer, ErrorCode> {
         if matches!(action, Action::Init(_)) {
             self.report_lost_tail(id);
         }
         let mut reply = self.begin(id, action.clone()).await;
         if reply == Err(Error::NeedsProducerId) {
             // Clients retry this error, and not all of those of the controller.
-            let spare_id =
-                self.producer_ids.next().await.map_err(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
-            reply = self.submit(id, Request::Act { id: id.clone(), action, spare_id: Some(spare_id) }).await;
+            let spare_id = self
+                .producer_ids
+                .next()
+                .await
+                .map_err(|_| ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)?;
+            reply = self
+                .submit(
+                    id,
+                    Request::Act {
+                        id: id.clone(),
+                        action,
+                        spare_id: Some(spare_id),
+                    },
+                )
+                .await;
         }
         match reply {
             Ok(Reply::Producer(producer)) => Ok(producer),
-            Ok(other) => unreachable!("the reply to an init or an end is a producer, not {other:?}"),
+            Ok(other) => {
+                unreachable!("the reply to an init or an end is a producer, not {other:?}")
+            }
             Err(error) => {
                 tracing::debug!(transactional_id = %id, %error, "request refused");
                 Err(error.code())
@@ -163,7 +188,10 @@ impl TransactionCoordinator {
     }
 
     fn shard_of(&self, id: &str) -> Result<Arc<CoordinatorShard<Shard>>, Unavailable> {
-        let count = self.runtime.partition_count().ok_or(Unavailable::NotCoordinator)?;
+        let count = self
+            .runtime
+            .partition_count()
+            .ok_or(Unavailable::NotCoordinator)?;
         self.runtime.shard(txn::partition_for(id, count))
     }
 }

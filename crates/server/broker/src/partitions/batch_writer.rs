@@ -34,7 +34,10 @@ pub(crate) struct WriteError {
 
 impl WriteError {
     fn new(code: ErrorCode, message: impl Display) -> Self {
-        Self { code, message: message.to_string() }
+        Self {
+            code,
+            message: message.to_string(),
+        }
     }
 }
 
@@ -49,11 +52,21 @@ impl BatchWriter {
         let timeout = Duration::from_millis(u64::from(TIMEOUT_MS) + 1000);
         let other_brokers = OtherBrokers::with_timeout(node.clone(), timeout);
         let pool = DecompressionPool::new(node.host.threads.clone());
-        Self { node, topics, other_brokers, pool }
+        Self {
+            node,
+            topics,
+            other_brokers,
+            pool,
+        }
     }
 
     /// Does what Produce does with `acks=all`. Nothing is retried.
-    pub(crate) async fn write(&self, name: &str, index: i32, records: Bytes) -> Result<(), WriteError> {
+    pub(crate) async fn write(
+        &self,
+        name: &str,
+        index: i32,
+        records: Bytes,
+    ) -> Result<(), WriteError> {
         let topic = self.topics.load().by_name(name).cloned();
         if let Some(topic) = &topic
             && let Ok(partition) = topic.partition(index)
@@ -82,29 +95,62 @@ impl BatchWriter {
         };
         let batch = produced.validate_on_pool(&self.pool).await;
         let batch = batch.map_err(|error| {
-            WriteError::new(error.code, error.message.as_deref().unwrap_or(error.code.message()))
+            WriteError::new(
+                error.code,
+                error.message.as_deref().unwrap_or(error.code.message()),
+            )
         })?;
-        let appended = partition.append(Append::new(batch.into_bytes(), partition.leader_epoch(), now_ms));
-        let appended = appended.map_err(|error| WriteError::new(storage_error_code(&error), error))?;
+        let appended = partition.append(Append::new(
+            batch.into_bytes(),
+            partition.leader_epoch(),
+            now_ms,
+        ));
+        let appended =
+            appended.map_err(|error| WriteError::new(storage_error_code(&error), error))?;
         let committed = partition.committed(appended.last_offset.next()).await;
         Ok(committed.unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))?)
     }
 
     async fn produce(&self, name: &str, index: i32, records: Bytes) -> Result<(), WriteError> {
         let image = self.node.image();
-        let topic = image.topic_named(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        let leader = image.partition(topic.id, index).and_then(|partition| partition.leader);
-        let leader =
-            leader.filter(|leader| *leader != self.node.node_id).ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
-        let partition_data = vec![PartitionProduceData { index, records: Some(records.into()) }];
-        let topic_data =
-            vec![TopicProduceData { name: topic.name.clone(), topic_id: topic.id.0, partition_data }];
-        let request =
-            ProduceRequest { transactional_id: None, acks: ALL, timeout_ms: TIMEOUT_MS.into(), topic_data };
+        let topic = image
+            .topic_named(name)
+            .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+        let leader = image
+            .partition(topic.id, index)
+            .and_then(|partition| partition.leader);
+        let leader = leader
+            .filter(|leader| *leader != self.node.node_id)
+            .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
+        let partition_data = vec![PartitionProduceData {
+            index,
+            records: Some(records.into()),
+        }];
+        let topic_data = vec![TopicProduceData {
+            name: topic.name.clone(),
+            topic_id: topic.id.0,
+            partition_data,
+        }];
+        let request = ProduceRequest {
+            transactional_id: None,
+            acks: ALL,
+            timeout_ms: TIMEOUT_MS.into(),
+            topic_data,
+        };
         let response = self.other_brokers.send(leader, &request).await;
-        let response = response.map_err(|error| WriteError::new(ErrorCode::NETWORK_EXCEPTION, error))?;
-        let result = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
-        match result.map(|result| (ErrorCode(result.error_code), result.error_message.as_deref())) {
+        let response =
+            response.map_err(|error| WriteError::new(ErrorCode::NETWORK_EXCEPTION, error))?;
+        let result = response
+            .responses
+            .iter()
+            .flat_map(|topic| &topic.partition_responses)
+            .next();
+        match result.map(|result| {
+            (
+                ErrorCode(result.error_code),
+                result.error_message.as_deref(),
+            )
+        }) {
             Some((ErrorCode::NONE, _)) => Ok(()),
             Some((code, message)) => Err(WriteError::new(code, message.unwrap_or(code.message()))),
             None => Err(ErrorCode::NETWORK_EXCEPTION.into()),

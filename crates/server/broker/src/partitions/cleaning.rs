@@ -192,8 +192,12 @@ impl Cleaning {
     pub(crate) fn gauges(&self) -> Gauges {
         let shared = self.shared.lock();
         let rounds = || shared.rounds.iter();
-        let sum = |bytes: fn(&Report) -> u64| rounds().map(|round| bytes(&round.report)).sum::<u64>();
-        let (before, after) = (sum(|report| report.bytes_before), sum(|report| report.bytes_after));
+        let sum =
+            |bytes: fn(&Report) -> u64| rounds().map(|round| bytes(&round.report)).sum::<u64>();
+        let (before, after) = (
+            sum(|report| report.bytes_before),
+            sum(|report| report.bytes_after),
+        );
         let utilizations = rounds().map(|round| round.report.key_map_utilization);
         Gauges {
             max_dirty_ratio: shared.schedule.max_dirty_ratio(),
@@ -201,7 +205,11 @@ impl Cleaning {
             kept_ratio: after as f64 / before.max(1) as f64,
             max_clean_time: rounds().map(|round| round.took).max().unwrap_or_default(),
             max_key_map_utilization: utilizations.fold(0.0, f64::max),
-            dead_threads: if shared.has_failed { shared.settings.threads } else { 0 },
+            dead_threads: if shared.has_failed {
+                shared.settings.threads
+            } else {
+                0
+            },
             since_last_look: shared.last_look.map(|at| at.elapsed()),
         }
     }
@@ -222,7 +230,8 @@ impl Cleaning {
         let (rate, now) = (shared.settings.bytes_per_second, Instant::now());
         let until = now + shared.throttle.pause(now, bytes, rate);
         loop {
-            if shared.is_stopping || !Arc::ptr_eq(&shared.cleaner, cleaner) || !log.config().compact {
+            if shared.is_stopping || !Arc::ptr_eq(&shared.cleaner, cleaner) || !log.config().compact
+            {
                 return ControlFlow::Break(());
             }
             let now = Instant::now();
@@ -234,7 +243,8 @@ impl Cleaning {
             if now >= until || !self.has_threads || shared.settings.bytes_per_second != rate {
                 return ControlFlow::Continue(());
             }
-            self.changed.wait_until(&mut shared, until.min(now + CONFIG_CHECK_INTERVAL));
+            self.changed
+                .wait_until(&mut shared, until.min(now + CONFIG_CHECK_INTERVAL));
         }
     }
 
@@ -250,7 +260,9 @@ impl Cleaning {
             Outcome::Failed(reason) => Some(reason.clone()),
             _ => None,
         };
-        let pause = shared.schedule.end(partition, outcome, settings.backoff, Instant::now());
+        let pause = shared
+            .schedule
+            .end(partition, outcome, settings.backoff, Instant::now());
         drop(shared);
         let next_try_s = pause.unwrap_or_default().as_secs();
         match failure {
@@ -287,15 +299,22 @@ struct Replicas {
 
 impl Replicas {
     fn has_others(&self, topic: TopicId, index: i32) -> bool {
-        self.node.image().partition(topic, index).is_some_and(|partition| partition.replicas.len() > 1)
+        self.node
+            .image()
+            .partition(topic, index)
+            .is_some_and(|partition| partition.replicas.len() > 1)
     }
 
     /// Whether every replica of a partition has all committed records. Without a session, the metadata here may be old.
     fn are_all_in_sync(&self, topic: TopicId, index: i32) -> bool {
-        self.node.image().partition(topic, index).is_some_and(|partition| {
-            partition.replicas.len() == 1
-                || partition.isr.len() == partition.replicas.len() && self.lease.has_session(Instant::now())
-        })
+        self.node
+            .image()
+            .partition(topic, index)
+            .is_some_and(|partition| {
+                partition.replicas.len() == 1
+                    || partition.isr.len() == partition.replicas.len()
+                        && self.lease.has_session(Instant::now())
+            })
     }
 }
 
@@ -331,7 +350,12 @@ impl Cleaning {
         let _stop = StopAtEnd(self.clone());
         let (mut rounds, mut due) = (JoinSet::new(), DueLogs::default());
         loop {
-            let pause = self.shared.lock().settings.backoff.clamp(MIN_BACKOFF, MAX_BACKOFF);
+            let pause = self
+                .shared
+                .lock()
+                .settings
+                .backoff
+                .clamp(MIN_BACKOFF, MAX_BACKOFF);
             tokio::select! {
                 biased;
                 Some(_) = rounds.join_next() => {}
@@ -342,7 +366,9 @@ impl Cleaning {
                 if due.needs_scan() {
                     due = self.scan_on_thread(replicas.clone()).await;
                 }
-                let Some(candidate) = due.next(&self) else { break };
+                let Some(candidate) = due.next(&self) else {
+                    break;
+                };
                 let cleaning = self.clone();
                 let round = tasks::blocking(&self.threads, move || cleaning.clean(&candidate));
                 rounds.spawn(round);
@@ -373,7 +399,9 @@ impl Cleaning {
                     continue;
                 }
                 // A lost marker decides which records stay, and a repair brings back what a tombstone has deleted.
-                if log.missing_from(base::Offset::ZERO).is_some() && replicas.has_others(topic.id, index) {
+                if log.missing_from(base::Offset::ZERO).is_some()
+                    && replicas.has_others(topic.id, index)
+                {
                     continue;
                 }
                 match Candidate::of(log, config, now_ms) {
@@ -448,7 +476,9 @@ impl Cleaning {
         let begun = Instant::now();
         let mut pace = |bytes| self.keep_pace(&cleaner, candidate.log(), bytes);
         // The storage is ready for a round that ends at any moment.
-        let cleaned = catch_unwind(AssertUnwindSafe(|| cleaner.clean(candidate, unix_ms(), &mut pace)));
+        let cleaned = catch_unwind(AssertUnwindSafe(|| {
+            cleaner.clean(candidate, unix_ms(), &mut pace)
+        }));
         let took = begun.elapsed();
         match cleaned {
             Ok(Ok(report)) => {
@@ -467,7 +497,11 @@ impl Cleaning {
 }
 
 fn log_report(partition: &TopicPartition, report: &Report, took: Duration) {
-    let Report { bytes_before, bytes_after, .. } = *report;
+    let Report {
+        bytes_before,
+        bytes_after,
+        ..
+    } = *report;
     let took_ms = took.as_millis();
     tracing::info!(%partition, bytes_before, bytes_after, took_ms, "a log was compacted");
     if report.records_without_key > 0 {

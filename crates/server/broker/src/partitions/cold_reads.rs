@@ -21,7 +21,10 @@ impl ColdReads {
     /// Waits for the steps that are running, if a fetch would otherwise overtake them.
     pub(crate) async fn catch_up(&self) {
         let running = {
-            let State { read_ahead, running } = &mut *self.0.lock();
+            let State {
+                read_ahead,
+                running,
+            } = &mut *self.0.lock();
             running.take_if(|_| read_ahead.is_behind())
         };
         if let Some(running) = running {
@@ -37,12 +40,16 @@ impl ColdReads {
         partitions: usize,
         threads: &Threads,
     ) {
-        let State { read_ahead, running } = &mut *self.0.lock();
+        let State {
+            read_ahead,
+            running,
+        } = &mut *self.0.lock();
         // Before the steps are planned, so that they begin where the last ones have ended.
         let is_idle = running.as_ref().is_none_or(JoinHandle::is_finished);
         let steps = read_ahead.advance(response, MAX_BYTES / partitions.max(1));
         if is_idle && !steps.is_empty() {
-            *running = Some(threads.blocking(move || steps.into_iter().for_each(ReadAheadStep::run)));
+            *running =
+                Some(threads.blocking(move || steps.into_iter().for_each(ReadAheadStep::run)));
         }
     }
 }

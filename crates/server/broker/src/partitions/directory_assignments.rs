@@ -40,8 +40,12 @@ impl DirectoryAssigner {
             loop {
                 tokio::time::sleep(PAUSE).await;
                 // Only then do new replicas have their logs.
-                self.node.wait_until_applied(changes.image().last_offset()).await;
-                let Some(request) = self.unreported() else { break };
+                self.node
+                    .wait_until_applied(changes.image().last_offset())
+                    .await;
+                let Some(request) = self.unreported() else {
+                    break;
+                };
                 if let Err(error) = self.controller.send_and_apply(request).await {
                     tracing::warn!(%error, "the controller does not know yet in which log directories the replicas are");
                 }
@@ -58,21 +62,35 @@ impl DirectoryAssigner {
         let mut count = 0;
         for log in self.storage.logs() {
             let (partition, directory) = (log.partition(), log.directory_id());
-            let Some(topic) = image.topic_named(&partition.topic) else { continue };
-            let known =
-                topic.partition(partition.partition).and_then(|known| known.directory(self.node.node_id));
-            let is_known = known.is_none_or(|known| known.0 == directory.0 || has_one && known.is_reserved());
+            let Some(topic) = image.topic_named(&partition.topic) else {
+                continue;
+            };
+            let known = topic
+                .partition(partition.partition)
+                .and_then(|known| known.directory(self.node.node_id));
+            let is_known =
+                known.is_none_or(|known| known.0 == directory.0 || has_one && known.is_reserved());
             if is_known || directory.0.is_nil() || log.topic_id() != Some(topic.id) {
                 continue;
             }
-            let partition = PartitionData { partition_index: partition.partition };
-            directories.entry(directory.0).or_default().entry(topic.id.0).or_default().push(partition);
+            let partition = PartitionData {
+                partition_index: partition.partition,
+            };
+            directories
+                .entry(directory.0)
+                .or_default()
+                .entry(topic.id.0)
+                .or_default()
+                .push(partition);
             count += 1;
             if count == MAX_REPLICAS {
                 break;
             }
         }
-        let topic = |(topic_id, partitions)| TopicData { topic_id, partitions };
+        let topic = |(topic_id, partitions)| TopicData {
+            topic_id,
+            partitions,
+        };
         let directory = |(id, topics): (Uuid, BTreeMap<_, _>)| DirectoryData {
             id,
             topics: topics.into_iter().map(topic).collect(),
@@ -93,7 +111,8 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn the_controller_learns_where_replicas_are() {
         let folders = tempfile::tempdir().unwrap();
-        let [first, second] = ["a", "b"].map(|name| folders.path().join(name).display().to_string());
+        let [first, second] =
+            ["a", "b"].map(|name| folders.path().join(name).display().to_string());
         let server = TestServer::start(&[("log.dirs", &format!("{first},{second}"))]).await;
         tokio::task::block_in_place(|| server.connect().create("t", 4));
         let services = server.services();
@@ -101,20 +120,37 @@ mod tests {
             let topic = image.topic_named("t").unwrap();
             topic.partitions.iter().all(|(index, partition)| {
                 let log = services.topics.partition("t", *index).unwrap().log.clone();
-                partition.directory(services.node.node_id).map(|id| id.0) == Some(log.directory_id().0)
+                partition.directory(services.node.node_id).map(|id| id.0)
+                    == Some(log.directory_id().0)
             })
         };
-        let told = tokio::time::timeout(Duration::from_secs(20), services.node.wait_for_metadata(is_known));
+        let told = tokio::time::timeout(
+            Duration::from_secs(20),
+            services.node.wait_for_metadata(is_known),
+        );
         told.await.expect("the controller knows all four");
-        let used: std::collections::BTreeSet<_> =
-            services.storage.logs().iter().map(|log| log.directory_id().0).collect();
+        let used: std::collections::BTreeSet<_> = services
+            .storage
+            .logs()
+            .iter()
+            .map(|log| log.directory_id().0)
+            .collect();
         assert_eq!(used.len(), 2);
 
         let log = services.topics.partition("t", 0).unwrap().log.clone();
-        let other = services.storage.directories().into_iter().find(|id| *id != log.directory_id()).unwrap();
+        let other = services
+            .storage
+            .directories()
+            .into_iter()
+            .find(|id| *id != log.directory_id())
+            .unwrap();
         services.storage.move_log(log.partition(), other).unwrap();
-        let has_moved = |image: &::metadata::MetadataImage| log.directory_id() == other && is_known(image);
-        let told = tokio::time::timeout(Duration::from_secs(20), services.node.wait_for_metadata(has_moved));
+        let has_moved =
+            |image: &::metadata::MetadataImage| log.directory_id() == other && is_known(image);
+        let told = tokio::time::timeout(
+            Duration::from_secs(20),
+            services.node.wait_for_metadata(has_moved),
+        );
         told.await.expect("the controller knows of the move");
     }
 }

@@ -31,8 +31,13 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
                 looked_at = Instant::now();
                 resting.clear();
             }
-            let all = storage.moves().into_iter().map(|described| described.partition);
-            running = all.filter(|partition| !resting.contains(partition)).collect();
+            let all = storage
+                .moves()
+                .into_iter()
+                .map(|described| described.partition);
+            running = all
+                .filter(|partition| !resting.contains(partition))
+                .collect();
         }
         if running.is_empty() {
             tokio::time::sleep(IDLE).await;
@@ -40,10 +45,15 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, moved:
         }
         let step = |partition: &TopicPartition| {
             let (storage, partition, now_ms) = (storage.clone(), partition.clone(), node.now_ms());
-            tasks::blocking(&node.host.threads, move || storage.continue_move(&partition, max_bytes, now_ms))
+            tasks::blocking(&node.host.threads, move || {
+                storage.continue_move(&partition, max_bytes, now_ms)
+            })
         };
-        let steps: Vec<_> =
-            running.iter().take(threads).map(|partition| (partition.clone(), step(partition))).collect();
+        let steps: Vec<_> = running
+            .iter()
+            .take(threads)
+            .map(|partition| (partition.clone(), step(partition)))
+            .collect();
         for (partition, step) in steps {
             match step.await {
                 Ok(MoveProgress::Copied(bytes)) if bytes > 0 => {

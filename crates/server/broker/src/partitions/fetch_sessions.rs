@@ -61,7 +61,10 @@ pub(crate) struct LastResponse {
 }
 
 impl LastResponse {
-    pub(crate) const NOTHING: Self = Self { high_watermark: Offset::NONE, log_start_offset: Offset::NONE };
+    pub(crate) const NOTHING: Self = Self {
+        high_watermark: Offset::NONE,
+        log_start_offset: Offset::NONE,
+    };
 }
 
 #[derive(Debug)]
@@ -120,8 +123,15 @@ impl Session {
         let turn = self.take_turn();
         self.order.insert(turn, key.clone());
         let number = self.news.as_mut().map_or(0, |news| news.add(&key));
-        self.partitions
-            .insert(key, WatchedPartitions { interest, told: LastResponse::NOTHING, turn, number });
+        self.partitions.insert(
+            key,
+            WatchedPartitions {
+                interest,
+                told: LastResponse::NOTHING,
+                turn,
+                number,
+            },
+        );
     }
 
     fn forget(&mut self, key: &PartitionKey) {
@@ -150,21 +160,33 @@ impl Session {
     }
 
     fn wanted(&self) -> Vec<(PartitionKey, Interest)> {
-        self.order.values().map(|key| (key.clone(), self.partitions[key].interest)).collect()
+        self.order
+            .values()
+            .map(|key| (key.clone(), self.partitions[key].interest))
+            .collect()
     }
 
     /// The partitions that are due, in the order of fairness.
     fn due(&self) -> Vec<(PartitionKey, Interest)> {
-        let Some(news) = &self.news else { return self.wanted() };
-        let due = news.due.iter().filter_map(|number| news.by_number.get(number));
+        let Some(news) = &self.news else {
+            return self.wanted();
+        };
+        let due = news
+            .due
+            .iter()
+            .filter_map(|number| news.by_number.get(number));
         let mut due: Vec<_> = due.map(|key| (&self.partitions[key], key)).collect();
         due.sort_unstable_by_key(|(watched, _)| watched.turn);
-        due.into_iter().map(|(watched, key)| (key.clone(), watched.interest)).collect()
+        due.into_iter()
+            .map(|(watched, key)| (key.clone(), watched.interest))
+            .collect()
     }
 
     /// Makes partitions due that have woken the waiter. Returns whether there are any.
     fn take_changes(&mut self) -> bool {
-        let Some(news) = &mut self.news else { return false };
+        let Some(news) = &mut self.news else {
+            return false;
+        };
         let mut woken = news.waiter.take_changed();
         woken.retain(|number| news.by_number.contains_key(number));
         let is_any = !woken.is_empty();
@@ -242,7 +264,11 @@ pub(crate) struct FetchSessions {
 
 impl FetchSessions {
     pub(crate) fn new(slots: usize, most_partitions: usize) -> Self {
-        Self { slots, most_partitions, sessions: HashMap::new() }
+        Self {
+            slots,
+            most_partitions,
+            sessions: HashMap::new(),
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -250,7 +276,10 @@ impl FetchSessions {
     }
 
     pub(crate) fn partition_count(&self) -> usize {
-        self.sessions.values().map(|session| session.partitions.len()).sum()
+        self.sessions
+            .values()
+            .map(|session| session.partitions.len())
+            .sum()
     }
 
     /// Admits a request. `new_id` draws a candidate for a new session's id; zero and ids in use are passed over.
@@ -263,7 +292,11 @@ impl FetchSessions {
         match request.epoch {
             FINAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
-                Ok(AdmittedFetch { session_id: NO_SESSION, incremental: false, wanted: request.partitions })
+                Ok(AdmittedFetch {
+                    session_id: NO_SESSION,
+                    incremental: false,
+                    wanted: request.partitions,
+                })
             }
             INITIAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
@@ -280,16 +313,26 @@ impl FetchSessions {
         key: &PartitionKey,
         answered: PartitionResponse,
     ) -> bool {
-        let Some(session) = self.sessions.get_mut(&admitted.session_id) else { return true };
+        let Some(session) = self.sessions.get_mut(&admitted.session_id) else {
+            return true;
+        };
         let turn = answered.has_records.then(|| session.take_turn());
-        let Some(watched) = session.partitions.get_mut(key) else { return true };
+        let Some(watched) = session.partitions.get_mut(key) else {
+            return true;
+        };
         let has_news = answered.has_records || answered.must_tell || watched.told != answered.told;
         // An error was told instead of the marks, which are news again once it has passed.
-        watched.told = if answered.must_tell { LastResponse::NOTHING } else { answered.told };
+        watched.told = if answered.must_tell {
+            LastResponse::NOTHING
+        } else {
+            answered.told
+        };
         if let Some(news) = &mut session.news {
             // A fetch that looked at everything has not registered the session's waiter.
-            let is_due =
-                !admitted.incremental || answered.has_records || answered.must_tell || answered.has_more;
+            let is_due = !admitted.incremental
+                || answered.has_records
+                || answered.must_tell
+                || answered.has_more;
             match is_due {
                 true => drop(news.due.insert(watched.number)),
                 false => drop(news.due.remove(&watched.number)),
@@ -303,11 +346,23 @@ impl FetchSessions {
         has_news || !admitted.incremental
     }
 
-    fn open(&mut self, now_ms: i64, request: Request, mut new_id: impl FnMut() -> i32) -> AdmittedFetch {
+    fn open(
+        &mut self,
+        now_ms: i64,
+        request: Request,
+        mut new_id: impl FnMut() -> i32,
+    ) -> AdmittedFetch {
         let wanted = request.partitions;
         let too_many = self.partition_count() + wanted.len() > self.most_partitions;
-        if wanted.is_empty() || too_many || !self.make_room(now_ms, (request.from_follower, wanted.len())) {
-            return AdmittedFetch { session_id: NO_SESSION, incremental: false, wanted };
+        if wanted.is_empty()
+            || too_many
+            || !self.make_room(now_ms, (request.from_follower, wanted.len()))
+        {
+            return AdmittedFetch {
+                session_id: NO_SESSION,
+                incremental: false,
+                wanted,
+            };
         }
         let session_id = std::iter::repeat_with(|| new_id() & i32::MAX)
             .find(|id| *id != NO_SESSION && !self.sessions.contains_key(id))
@@ -327,14 +382,24 @@ impl FetchSessions {
             session.watch(key.clone(), *interest);
         }
         self.sessions.insert(session_id, session);
-        AdmittedFetch { session_id, incremental: false, wanted }
+        AdmittedFetch {
+            session_id,
+            incremental: false,
+            wanted,
+        }
     }
 
     fn resume(&mut self, now_ms: i64, request: Request) -> Result<AdmittedFetch, Error> {
         let session_id = request.session_id;
-        let session = self.sessions.get_mut(&session_id).ok_or(Error::SessionIdNotFound(session_id))?;
+        let session = self
+            .sessions
+            .get_mut(&session_id)
+            .ok_or(Error::SessionIdNotFound(session_id))?;
         if session.next_epoch != request.epoch {
-            return Err(Error::InvalidEpoch { sent: request.epoch, expected: session.next_epoch });
+            return Err(Error::InvalidEpoch {
+                sent: request.epoch,
+                expected: session.next_epoch,
+            });
         }
         if session.by_id != request.by_id {
             return Err(Error::MixedNaming);
@@ -347,35 +412,71 @@ impl FetchSessions {
             session.forget(key);
         }
         session.last_used_ms = now_ms;
-        session.next_epoch = if request.epoch == i32::MAX { 1 } else { request.epoch + 1 };
-        let (is_empty, has_grown) = (session.partitions.is_empty(), session.partitions.len() > before);
+        session.next_epoch = if request.epoch == i32::MAX {
+            1
+        } else {
+            request.epoch + 1
+        };
+        let (is_empty, has_grown) = (
+            session.partitions.is_empty(),
+            session.partitions.len() > before,
+        );
         // A client that is answered without a session begins a new one.
         if is_empty || has_grown && self.partition_count() > self.most_partitions {
-            let wanted = self.sessions.remove(&session_id).map_or(Vec::new(), |session| session.wanted());
-            return Ok(AdmittedFetch { session_id: NO_SESSION, incremental: false, wanted });
+            let wanted = self
+                .sessions
+                .remove(&session_id)
+                .map_or(Vec::new(), |session| session.wanted());
+            return Ok(AdmittedFetch {
+                session_id: NO_SESSION,
+                incremental: false,
+                wanted,
+            });
         }
-        let session = self.sessions.get_mut(&session_id).expect("it was found above");
+        let session = self
+            .sessions
+            .get_mut(&session_id)
+            .expect("it was found above");
         session.take_changes();
-        Ok(AdmittedFetch { session_id, incremental: true, wanted: session.due() })
+        Ok(AdmittedFetch {
+            session_id,
+            incremental: true,
+            wanted: session.due(),
+        })
     }
 
     /// What a follower's fetch needs to wait for news. `None` if it looks at everything.
     pub(crate) fn registration(&self, admitted: &AdmittedFetch) -> Option<Registration> {
-        let session = self.sessions.get(&admitted.session_id).filter(|_| admitted.incremental)?;
+        let session = self
+            .sessions
+            .get(&admitted.session_id)
+            .filter(|_| admitted.incremental)?;
         let news = session.news.as_ref()?;
-        let watched = admitted.wanted.iter().map(|(key, _)| session.partitions.get(key));
+        let watched = admitted
+            .wanted
+            .iter()
+            .map(|(key, _)| session.partitions.get(key));
         let (numbers, told) = watched
             .map(|watched| {
-                watched.map_or((0, LastResponse::NOTHING), |watched| (watched.number, watched.told))
+                watched.map_or((0, LastResponse::NOTHING), |watched| {
+                    (watched.number, watched.told)
+                })
             })
             .unzip();
-        Some(Registration { waiter: news.waiter.clone(), numbers, told })
+        Some(Registration {
+            waiter: news.waiter.clone(),
+            numbers,
+            told,
+        })
     }
 
     /// What a follower's fetch looks at now that it has waited. `None` if nothing has come since.
     pub(crate) fn news(&mut self, admitted: &AdmittedFetch) -> Option<AdmittedFetch> {
         let session = self.sessions.get_mut(&admitted.session_id)?;
-        session.take_changes().then(|| AdmittedFetch { wanted: session.due(), ..admitted.clone() })
+        session.take_changes().then(|| AdmittedFetch {
+            wanted: session.due(),
+            ..admitted.clone()
+        })
     }
 
     /// Whether a slot is free now for a newcomer of this [worth](Session::worth).
@@ -390,7 +491,9 @@ impl FetchSessions {
             .filter(|(_, session)| now_ms - session.last_used_ms > EVICTION_AGE_MS)
             .min_by_key(|(id, session)| (session.last_used_ms, **id));
         let least_worth = || {
-            let may_go = |session: &Session| session.is_settled() || (for_follower && !session.from_follower);
+            let may_go = |session: &Session| {
+                session.is_settled() || (for_follower && !session.from_follower)
+            };
             let candidates = self.sessions.iter().filter(|(_, session)| may_go(session));
             let least = candidates.min_by_key(|(id, session)| (session.worth(), **id));
             least.filter(|(_, session)| session.worth() < worth)
@@ -405,7 +508,10 @@ mod tests {
     use super::*;
 
     fn key(partition: i32) -> PartitionKey {
-        PartitionKey { topic: TopicKey::Name(Text::from("t")), partition }
+        PartitionKey {
+            topic: TopicKey::Name(Text::from("t")),
+            partition,
+        }
     }
 
     fn at(offset: i64) -> Interest {
@@ -430,7 +536,11 @@ mod tests {
     }
 
     fn partitions_of(admitted: &AdmittedFetch) -> Vec<i32> {
-        admitted.wanted.iter().map(|(key, _)| key.partition).collect()
+        admitted
+            .wanted
+            .iter()
+            .map(|(key, _)| key.partition)
+            .collect()
     }
 
     fn open(sessions: &mut FetchSessions, now_ms: i64, partitions: &[i32]) -> AdmittedFetch {
@@ -439,25 +549,46 @@ mod tests {
             next += 1;
             next
         };
-        sessions.admit(now_ms, request(0, INITIAL_EPOCH, partitions, &[]), ids).unwrap()
+        sessions
+            .admit(now_ms, request(0, INITIAL_EPOCH, partitions, &[]), ids)
+            .unwrap()
     }
 
     fn told(high_watermark: i64, has_records: bool) -> PartitionResponse {
-        let told = LastResponse { high_watermark: Offset(high_watermark), log_start_offset: Offset(0) };
-        PartitionResponse { told, has_records, must_tell: false, has_more: false }
+        let told = LastResponse {
+            high_watermark: Offset(high_watermark),
+            log_start_offset: Offset(0),
+        };
+        PartitionResponse {
+            told,
+            has_records,
+            must_tell: false,
+            has_more: false,
+        }
     }
 
     #[test]
     fn an_incremental_fetch_keeps_adds_and_forgets() {
         let mut sessions = FetchSessions::new(2, 100);
         let first = open(&mut sessions, 0, &[0, 1]);
-        assert_eq!((first.incremental, partitions_of(&first)), (false, vec![0, 1]));
+        assert_eq!(
+            (first.incremental, partitions_of(&first)),
+            (false, vec![0, 1])
+        );
         let id = first.session_id;
-        let steps: [(&[i32], &[i32], &[i32]); 3] =
-            [(&[], &[], &[0, 1]), (&[2], &[0], &[1, 2]), (&[0], &[], &[1, 2, 0])];
+        let steps: [(&[i32], &[i32], &[i32]); 3] = [
+            (&[], &[], &[0, 1]),
+            (&[2], &[0], &[1, 2]),
+            (&[0], &[], &[1, 2, 0]),
+        ];
         for (epoch, (added, forgotten, expected)) in (1..).zip(steps) {
-            let next = sessions.admit(1, request(id, epoch, added, forgotten), || 1).unwrap();
-            assert_eq!((next.incremental, partitions_of(&next)), (true, expected.to_vec()));
+            let next = sessions
+                .admit(1, request(id, epoch, added, forgotten), || 1)
+                .unwrap();
+            assert_eq!(
+                (next.incremental, partitions_of(&next)),
+                (true, expected.to_vec())
+            );
         }
     }
 
@@ -466,19 +597,42 @@ mod tests {
         let mut sessions = FetchSessions::new(2, 100);
         let id = open(&mut sessions, 0, &[0]).session_id;
         let mut refused = |request: Request| sessions.admit(1, request, || 1).unwrap_err();
-        assert_eq!(refused(request(id + 1, 1, &[], &[])), Error::SessionIdNotFound(id + 1));
-        assert_eq!(refused(request(id, 2, &[], &[])), Error::InvalidEpoch { sent: 2, expected: 1 });
-        assert_eq!(refused(Request { by_id: true, ..request(id, 1, &[], &[]) }), Error::MixedNaming);
+        assert_eq!(
+            refused(request(id + 1, 1, &[], &[])),
+            Error::SessionIdNotFound(id + 1)
+        );
+        assert_eq!(
+            refused(request(id, 2, &[], &[])),
+            Error::InvalidEpoch {
+                sent: 2,
+                expected: 1
+            }
+        );
+        assert_eq!(
+            refused(Request {
+                by_id: true,
+                ..request(id, 1, &[], &[])
+            }),
+            Error::MixedNaming
+        );
     }
 
     #[test]
     fn an_emptied_or_closed_session_is_gone() {
         let mut sessions = FetchSessions::new(2, 100);
         let id = open(&mut sessions, 0, &[0]).session_id;
-        assert_eq!(sessions.admit(1, request(id, 1, &[], &[0]), || 1).unwrap().session_id, NO_SESSION);
+        assert_eq!(
+            sessions
+                .admit(1, request(id, 1, &[], &[0]), || 1)
+                .unwrap()
+                .session_id,
+            NO_SESSION
+        );
         assert_eq!(sessions.len(), 0);
         let id = open(&mut sessions, 0, &[0]).session_id;
-        sessions.admit(1, request(id, FINAL_EPOCH, &[0], &[]), || 1).unwrap();
+        sessions
+            .admit(1, request(id, FINAL_EPOCH, &[0], &[]), || 1)
+            .unwrap();
         assert_eq!(sessions.len(), 0);
     }
 
@@ -487,15 +641,32 @@ mod tests {
         let mut sessions = FetchSessions::new(1, 100);
         let first = open(&mut sessions, 0, &[0, 1, 2]);
         for partition in 0..3 {
-            assert!(sessions.note(&first, &key(partition), told(5, false)), "a full answer names everything");
+            assert!(
+                sessions.note(&first, &key(partition), told(5, false)),
+                "a full answer names everything"
+            );
         }
-        let second = sessions.admit(1, request(first.session_id, 1, &[], &[]), || 1).unwrap();
+        let second = sessions
+            .admit(1, request(first.session_id, 1, &[], &[]), || 1)
+            .unwrap();
         assert!(sessions.note(&second, &key(0), told(6, true)));
         assert!(!sessions.note(&second, &key(1), told(5, false)));
-        assert!(sessions.note(&second, &key(2), PartitionResponse { must_tell: true, ..told(5, false) }));
-        let third = sessions.admit(1, request(first.session_id, 2, &[], &[]), || 1).unwrap();
+        assert!(sessions.note(
+            &second,
+            &key(2),
+            PartitionResponse {
+                must_tell: true,
+                ..told(5, false)
+            }
+        ));
+        let third = sessions
+            .admit(1, request(first.session_id, 2, &[], &[]), || 1)
+            .unwrap();
         assert_eq!(partitions_of(&third), [1, 2, 0]);
-        assert!(sessions.note(&third, &key(2), told(5, false)), "after an error the marks are news");
+        assert!(
+            sessions.note(&third, &key(2), told(5, false)),
+            "after an error the marks are news"
+        );
         assert!(!sessions.note(&third, &key(0), told(6, false)));
     }
 
@@ -503,25 +674,50 @@ mod tests {
     #[test]
     fn a_follower_looks_at_what_may_have_news() {
         let mut sessions = FetchSessions::new(1, 100);
-        let from_follower = |request| Request { from_follower: true, ..request };
-        let first =
-            sessions.admit(0, from_follower(request(0, INITIAL_EPOCH, &[0, 1, 2, 3], &[])), || 7).unwrap();
+        let from_follower = |request| Request {
+            from_follower: true,
+            ..request
+        };
+        let first = sessions
+            .admit(
+                0,
+                from_follower(request(0, INITIAL_EPOCH, &[0, 1, 2, 3], &[])),
+                || 7,
+            )
+            .unwrap();
         for partition in 0..4 {
             sessions.note(&first, &key(partition), told(5, false));
         }
         let mut epoch = 0;
         let mut resume = |sessions: &mut FetchSessions, named: &[i32]| {
             epoch += 1;
-            sessions.admit(1, from_follower(request(first.session_id, epoch, named, &[])), || 1).unwrap()
+            sessions
+                .admit(
+                    1,
+                    from_follower(request(first.session_id, epoch, named, &[])),
+                    || 1,
+                )
+                .unwrap()
         };
         let all = resume(&mut sessions, &[]);
-        assert_eq!(partitions_of(&all), [0, 1, 2, 3], "no partition can wake the session yet");
+        assert_eq!(
+            partitions_of(&all),
+            [0, 1, 2, 3],
+            "no partition can wake the session yet"
+        );
         let registration = sessions.registration(&all).unwrap();
         let partitions: [crate::partitions::waiters::Waiters; 4] = Default::default();
         for (place, partition) in partitions.iter().enumerate() {
             partition.register(&registration.waiter, registration.of(place).0);
             let has_more = place == 1;
-            sessions.note(&all, &key(place as i32), PartitionResponse { has_more, ..told(5, false) });
+            sessions.note(
+                &all,
+                &key(place as i32),
+                PartitionResponse {
+                    has_more,
+                    ..told(5, false)
+                },
+            );
         }
         assert!(sessions.news(&all).is_none());
         partitions[2].wake_all();
@@ -539,11 +735,32 @@ mod tests {
     fn a_full_cache_gives_up_stale_sessions_and_prefers_followers() {
         let mut sessions = FetchSessions::new(1, 100);
         assert_ne!(open(&mut sessions, 0, &[0]).session_id, NO_SESSION);
-        assert_eq!(open(&mut sessions, EVICTION_AGE_MS, &[0]).session_id, NO_SESSION);
-        assert_ne!(open(&mut sessions, EVICTION_AGE_MS + 1, &[0]).session_id, NO_SESSION);
-        let follower = Request { from_follower: true, ..request(0, INITIAL_EPOCH, &[0], &[]) };
-        assert_eq!(sessions.admit(EVICTION_AGE_MS + 2, follower.clone(), || 7).unwrap().session_id, 7);
-        assert_eq!(sessions.admit(EVICTION_AGE_MS + 3, follower, || 8).unwrap().session_id, NO_SESSION);
+        assert_eq!(
+            open(&mut sessions, EVICTION_AGE_MS, &[0]).session_id,
+            NO_SESSION
+        );
+        assert_ne!(
+            open(&mut sessions, EVICTION_AGE_MS + 1, &[0]).session_id,
+            NO_SESSION
+        );
+        let follower = Request {
+            from_follower: true,
+            ..request(0, INITIAL_EPOCH, &[0], &[])
+        };
+        assert_eq!(
+            sessions
+                .admit(EVICTION_AGE_MS + 2, follower.clone(), || 7)
+                .unwrap()
+                .session_id,
+            7
+        );
+        assert_eq!(
+            sessions
+                .admit(EVICTION_AGE_MS + 3, follower, || 8)
+                .unwrap()
+                .session_id,
+            NO_SESSION
+        );
     }
 
     /// Opens a session of so many partitions, uses it up to `used_ms`, and returns whether one of `newcomers`
@@ -553,7 +770,9 @@ mod tests {
         let all = |count: i32| (0..count).collect::<Vec<_>>();
         let id = open(&mut sessions, 0, &all(partitions)).session_id;
         for (epoch, now_ms) in (1..).zip([used_ms / 2, used_ms]) {
-            sessions.admit(now_ms, request(id, epoch, &[], &[]), || 1).unwrap();
+            sessions
+                .admit(now_ms, request(id, epoch, &[], &[]), || 1)
+                .unwrap();
         }
         open(&mut sessions, used_ms + 1, &all(newcomers)).session_id != NO_SESSION
     }
@@ -568,7 +787,10 @@ mod tests {
             (2, settled - 1, 3, false),
         ] {
             let found = is_displaced(partitions, used_ms, newcomers);
-            assert_eq!(found, expected, "{newcomers} for {partitions} after {used_ms} ms");
+            assert_eq!(
+                found, expected,
+                "{newcomers} for {partitions} after {used_ms} ms"
+            );
         }
     }
 
@@ -578,10 +800,18 @@ mod tests {
         let id = open(&mut sessions, 0, &[0, 1, 2]).session_id;
         assert_ne!(id, NO_SESSION);
         let second = open(&mut sessions, 0, &[0, 1, 2]);
-        assert_eq!((second.session_id, partitions_of(&second)), (NO_SESSION, vec![0, 1, 2]));
+        assert_eq!(
+            (second.session_id, partitions_of(&second)),
+            (NO_SESSION, vec![0, 1, 2])
+        );
         assert_ne!(open(&mut sessions, 0, &[0]).session_id, NO_SESSION);
-        let grown = sessions.admit(1, request(id, 1, &[3, 4], &[]), || 1).unwrap();
+        let grown = sessions
+            .admit(1, request(id, 1, &[3, 4], &[]), || 1)
+            .unwrap();
         assert_eq!((grown.session_id, grown.incremental), (NO_SESSION, false));
-        assert_eq!((partitions_of(&grown), sessions.partition_count()), (vec![0, 1, 2, 3, 4], 1));
+        assert_eq!(
+            (partitions_of(&grown), sessions.partition_count()),
+            (vec![0, 1, 2, 3, 4], 1)
+        );
     }
 }

@@ -104,7 +104,15 @@ impl FollowerPartition {
             may_have_joined: false,
         };
         let (role, waiters) = (Mutex::new(Some(role)), Waiters::default());
-        Arc::new(Self { key, log, leader, leader_epoch, tier: OnceLock::new(), role, waiters })
+        Arc::new(Self {
+            key,
+            log,
+            leader,
+            leader_epoch,
+            tier: OnceLock::new(),
+            role,
+            waiters,
+        })
     }
 
     /// Ends the role. When this returns, nothing is being done to the log any more.
@@ -119,32 +127,61 @@ impl FollowerPartition {
         &self,
         change: &dyn Fn(&Log) -> Result<(), storage::Error>,
     ) -> Result<(), storage::Error> {
-        self.role.lock().as_ref().map_or(Ok(()), |_| change(&self.log))
+        self.role
+            .lock()
+            .as_ref()
+            .map_or(Ok(()), |_| change(&self.log))
     }
 
     /// Takes over what the metadata says. Returns whether that is new.
     pub(super) fn set_copying(&self, copying: Copying) -> bool {
-        self.role.lock().as_mut().is_some_and(|role| std::mem::replace(&mut role.copying, copying) != copying)
+        self.role
+            .lock()
+            .as_mut()
+            .is_some_and(|role| std::mem::replace(&mut role.copying, copying) != copying)
     }
 
     pub(super) fn lane(&self, now: Instant) -> Lane {
         let role = self.role.lock();
-        let Some(Role { copying, caught_up_until, .. }) = &*role else { return Lane::InSync };
+        let Some(Role {
+            copying,
+            caught_up_until,
+            ..
+        }) = &*role
+        else {
+            return Lane::InSync;
+        };
         match copying {
-            _ if copying.is_in_sync || caught_up_until.is_some_and(|until| now <= until) => Lane::InSync,
-            Copying { is_throttled: true, .. } => Lane::Throttled,
-            Copying { is_moving: true, .. } | Copying { has_throttled_leader: true, .. } => Lane::CatchingUp,
+            _ if copying.is_in_sync || caught_up_until.is_some_and(|until| now <= until) => {
+                Lane::InSync
+            }
+            Copying {
+                is_throttled: true, ..
+            } => Lane::Throttled,
+            Copying {
+                is_moving: true, ..
+            }
+            | Copying {
+                has_throttled_leader: true,
+                ..
+            } => Lane::CatchingUp,
             _ => Lane::InSync,
         }
     }
 
     /// Whether producers may be waiting for the next fetch.
     pub(super) fn is_awaited(&self) -> bool {
-        self.role.lock().as_ref().is_some_and(|role| role.copying.is_in_sync || role.may_have_joined)
+        self.role
+            .lock()
+            .as_ref()
+            .is_some_and(|role| role.copying.is_in_sync || role.may_have_joined)
     }
 
     pub(super) fn is_moving(&self) -> bool {
-        self.role.lock().as_ref().is_some_and(|role| role.copying.is_moving)
+        self.role
+            .lock()
+            .as_ref()
+            .is_some_and(|role| role.copying.is_moving)
     }
 
     /// Whether a consumer can read here (KIP-392). It would pass over records that are missing.
@@ -159,7 +196,14 @@ impl FollowerPartition {
 
     pub(super) fn next(&self, now: Instant) -> Next {
         let role = self.role.lock();
-        let Some(Role { follower, resting_until, .. }) = &*role else { return Next::Nothing };
+        let Some(Role {
+            follower,
+            resting_until,
+            ..
+        }) = &*role
+        else {
+            return Next::Nothing;
+        };
         match resting_until.filter(|until| *until > now) {
             Some(until) => Next::Rest(until),
             None if self.log.durable_end_offset() < self.log.log_end_offset() => {
@@ -185,7 +229,8 @@ impl FollowerPartition {
         }
         let (sender, receiver) = oneshot::channel();
         // The fetcher may have been stopped.
-        self.log.request_flush(end, Box::new(move |flushed| drop(sender.send(flushed))));
+        self.log
+            .request_flush(end, Box::new(move |flushed| drop(sender.send(flushed))));
         Some(receiver)
     }
 
@@ -204,9 +249,12 @@ impl FollowerPartition {
         let high_watermark = self.log.high_watermark();
         let follower = &mut role.follower;
         let done = missing(&self.log).and_then(|missing| match missing {
-            None => {
-                carry_out(&self.log, follower.answered(asked, answer, &WholeLog(&self.log)), records, now_ms)
-            }
+            None => carry_out(
+                &self.log,
+                follower.answered(asked, answer, &WholeLog(&self.log)),
+                records,
+                now_ms,
+            ),
             Some(gap) => {
                 let step = follower.answered(asked, answer, &before(&self.log, gap));
                 repair(&self.log, gap, answer, step, records, now_ms)
@@ -215,7 +263,12 @@ impl FollowerPartition {
         match done {
             Ok(rest) => {
                 role.resting_until = rest.map(|rest| now + rest);
-                if let Answer::Records { end, high_watermark, .. } = *answer {
+                if let Answer::Records {
+                    end,
+                    high_watermark,
+                    ..
+                } = *answer
+                {
                     role.may_have_joined = asked.offset >= high_watermark;
                     if end >= high_watermark {
                         role.caught_up_until = now.checked_add(lag_time_max);
@@ -234,7 +287,8 @@ impl FollowerPartition {
                 }
                 let asked = role.follower.next(&WholeLog(&self.log));
                 if let Step::Retry(rest) =
-                    role.follower.answered(&asked, &Answer::Refused, &WholeLog(&self.log))
+                    role.follower
+                        .answered(&asked, &Answer::Refused, &WholeLog(&self.log))
                 {
                     role.resting_until = Some(now + rest);
                 }
@@ -281,7 +335,9 @@ fn repair(
             }
         }
         // Nobody needs the records of the gap any more.
-        (Step::StartAt(offset), _) if offset < log.log_end_offset() => raise_log_start(log, offset)?,
+        (Step::StartAt(offset), _) if offset < log.log_end_offset() => {
+            raise_log_start(log, offset)?
+        }
         (Step::Retry(_), Answer::OutOfRange { end, .. }) if *end <= gap.from => {
             return carry_out(log, Step::Truncate(gap.from), records, now_ms);
         }
@@ -319,7 +375,11 @@ fn raise_log_start(log: &Log, to: Offset) -> Result<(), storage::Error> {
 fn begin_with_whole_batch(log: &Log, records: &[u8]) -> Result<(), storage::Error> {
     let end = log.log_end_offset();
     match BatchHeader::read(records) {
-        Ok(first) if log.earliest_offset() == end && first.base_offset < end && end < first.next_offset() => {
+        Ok(first)
+            if log.earliest_offset() == end
+                && first.base_offset < end
+                && end < first.next_offset() =>
+        {
             log.truncate_fully_and_start_at(first.base_offset)
         }
         _ => Ok(()),
@@ -327,9 +387,17 @@ fn begin_with_whole_batch(log: &Log, records: &[u8]) -> Result<(), storage::Erro
 }
 
 /// Returns how long to wait before the next fetch.
-fn carry_out(log: &Log, step: Step, records: Bytes, now_ms: i64) -> Result<Option<Duration>, storage::Error> {
+fn carry_out(
+    log: &Log,
+    step: Step,
+    records: Bytes,
+    now_ms: i64,
+) -> Result<Option<Duration>, storage::Error> {
     match step {
-        Step::Append { log_start, high_watermark } => {
+        Step::Append {
+            log_start,
+            high_watermark,
+        } => {
             raise_log_start(log, log_start)?;
             let start = log.earliest_offset();
             if !records.is_empty() {
@@ -355,7 +423,8 @@ fn carry_out(log: &Log, step: Step, records: Bytes, now_ms: i64) -> Result<Optio
 }
 
 fn report_truncation(log: &Log, to: Offset) {
-    let (partition, end, high_watermark) = (log.partition(), log.log_end_offset(), log.high_watermark());
+    let (partition, end, high_watermark) =
+        (log.partition(), log.log_end_offset(), log.high_watermark());
     if to < high_watermark {
         // Only an unclean election takes back what was committed.
         tracing::error!(%partition, %to, %end, %high_watermark, "the new leader lacks committed records; they are removed");

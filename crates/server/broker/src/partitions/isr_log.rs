@@ -39,24 +39,39 @@ impl IsrLog {
     pub(crate) fn note(&mut self, update: &PartitionUpdate, led: Option<&Partition>, now: Instant) {
         let Some(before) = &update.before else { return };
         let after = &update.partition;
-        let left = before.isr.iter().filter(|id| !after.isr.contains(id)).map(|id| (*id, Direction::Left));
-        let joined =
-            after.isr.iter().filter(|id| !before.isr.contains(id)).map(|id| (*id, Direction::Joined));
+        let left = before
+            .isr
+            .iter()
+            .filter(|id| !after.isr.contains(id))
+            .map(|id| (*id, Direction::Left));
+        let joined = after
+            .isr
+            .iter()
+            .filter(|id| !before.isr.contains(id))
+            .map(|id| (*id, Direction::Joined));
         for (id, direction) in left.chain(joined) {
-            let known =
-                led.and_then(|led| led.inspect(|leader| (leader.lag_of(id), leader.caught_up_at(id))));
+            let known = led
+                .and_then(|led| led.inspect(|leader| (leader.lag_of(id), leader.caught_up_at(id))));
             let (lag, caught_up_at) = known.unwrap_or_default();
             let name = || format!("{}-{}", update.topic.name, update.index);
             if !self.takes_line(now) {
                 let summary = self.unlogged.entry((id, direction));
-                let summary =
-                    summary.or_insert_with(|| Summary { partitions: 0, example: name(), max_lag: None });
+                let summary = summary.or_insert_with(|| Summary {
+                    partitions: 0,
+                    example: name(),
+                    max_lag: None,
+                });
                 summary.partitions += 1;
                 summary.max_lag = summary.max_lag.max(lag);
                 continue;
             }
             let (partition, replica) = (name(), id.0);
-            let isr = after.isr.iter().map(NodeId::to_string).collect::<Vec<_>>().join(",");
+            let isr = after
+                .isr
+                .iter()
+                .map(NodeId::to_string)
+                .collect::<Vec<_>>()
+                .join(",");
             let behind_ms = caught_up_at.map(|at| now.saturating_duration_since(at).as_millis());
             match direction {
                 Direction::Joined => {
@@ -84,7 +99,11 @@ impl IsrLog {
         }
         self.lines = 0;
         for ((NodeId(replica), direction), summary) in std::mem::take(&mut self.unlogged) {
-            let Summary { partitions, example, max_lag } = summary;
+            let Summary {
+                partitions,
+                example,
+                max_lag,
+            } = summary;
             match direction {
                 Direction::Left => {
                     tracing::warn!(replica, partitions, %example, max_lag, "a replica has left the in-sync replicas of more partitions");
@@ -112,6 +131,9 @@ mod tests {
     fn each_period_has_a_bounded_number_of_lines() {
         let (mut log, start) = (IsrLog::default(), Instant::now());
         let mut lines = |at| (0..1000).filter(|_| log.takes_line(start + at)).count();
-        assert_eq!([Duration::ZERO, PERIOD / 2, PERIOD].map(&mut lines), [MAX_LINES, 0, MAX_LINES]);
+        assert_eq!(
+            [Duration::ZERO, PERIOD / 2, PERIOD].map(&mut lines),
+            [MAX_LINES, 0, MAX_LINES]
+        );
     }
 }

@@ -6,8 +6,11 @@ use ::metadata::ConfigResource;
 pub(super) fn number(node: &NodeContext, key: &str) -> u64 {
     let image = node.image();
     let set = |resource| image.config(&resource)?.get(key)?.trim().parse().ok();
-    let dynamic = set(ConfigResource::broker(node.node_id)).or_else(|| set(ConfigResource::CLUSTER));
-    dynamic.or_else(|| node.config.number(key).ok()?.try_into().ok()).unwrap_or(0)
+    let dynamic =
+        set(ConfigResource::broker(node.node_id)).or_else(|| set(ConfigResource::CLUSTER));
+    dynamic
+        .or_else(|| node.config.number(key).ok()?.try_into().ok())
+        .unwrap_or(0)
 }
 
 /// The same for a switch that is off by default.
@@ -15,6 +18,12 @@ pub(super) fn flag(node: &NodeContext, key: &str) -> bool {
     let image = node.image();
     let is_on = |value: &str| value.trim().eq_ignore_ascii_case("true");
     let set = |resource| Some(is_on(image.config(&resource)?.get(key)?));
-    let dynamic = set(ConfigResource::broker(node.node_id)).or_else(|| set(ConfigResource::CLUSTER));
-    dynamic.unwrap_or_else(|| node.config.properties.get(key).is_some_and(|value| is_on(value)))
+    let dynamic =
+        set(ConfigResource::broker(node.node_id)).or_else(|| set(ConfigResource::CLUSTER));
+    dynamic.unwrap_or_else(|| {
+        node.config
+            .properties
+            .get(key)
+            .is_some_and(|value| is_on(value))
+    })
 }

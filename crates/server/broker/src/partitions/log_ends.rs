@@ -30,7 +30,10 @@ impl LogEnds for LogPrefix<'_> {
 
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
         let found = WholeLog(self.0).end_of_epoch(epoch.min(self.last_epoch()?))?;
-        Some(EpochEnd { end: found.end.min(self.end()), ..found })
+        Some(EpochEnd {
+            end: found.end.min(self.end()),
+            ..found
+        })
     }
 }
 
@@ -64,7 +67,13 @@ impl LogEnds for WholeLog<'_> {
 
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
         let known = self.0.latest_epoch()?.min(epoch);
-        let EpochEndOffset { leader_epoch, end_offset } = self.0.end_offset_for_epoch(known)?;
-        Some(EpochEnd { epoch: leader_epoch, end: end_offset })
+        let EpochEndOffset {
+            leader_epoch,
+            end_offset,
+        } = self.0.end_offset_for_epoch(known)?;
+        Some(EpochEnd {
+            epoch: leader_epoch,
+            end: end_offset,
+        })
     }
 }

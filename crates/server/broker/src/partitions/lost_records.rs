@@ -11,7 +11,8 @@ use storage::AppendInfo;
 impl Partition {
     /// Whether another replica is about to lead if this one lacks records. It takes the lock that producers need.
     pub(crate) fn expects_successor(&self) -> bool {
-        self.inspect(|leader| leader.expects_successor(Instant::now())).unwrap_or(true)
+        self.inspect(|leader| leader.expects_successor(Instant::now()))
+            .unwrap_or(true)
     }
 
     /// Refuses a consumer while records are lost here and may be elsewhere. That holds for all offsets, because a lost marker
@@ -27,8 +28,10 @@ impl Partition {
     /// still needs them gets `OFFSET_OUT_OF_RANGE`. With followers it must not, because they would delete their copies.
     pub(crate) fn first_offset(&self) -> Offset {
         let mut start = self.log.earliest_offset();
-        while let Some(gap) =
-            self.log.missing_from(start).filter(|gap| gap.from <= start && !self.has_followers())
+        while let Some(gap) = self
+            .log
+            .missing_from(start)
+            .filter(|gap| gap.from <= start && !self.has_followers())
         {
             start = gap.to;
         }
@@ -37,10 +40,15 @@ impl Partition {
 
     /// Refuses to acknowledge a repeated batch whose first copy is lost. The producer then sends it in a new epoch, or aborts.
     pub(crate) fn check_duplicate(&self, info: &AppendInfo) -> Result<(), ErrorCode> {
-        let is_lost =
-            || self.log.missing_from(info.first_offset).is_some_and(|gap| gap.from <= info.last_offset);
+        let is_lost = || {
+            self.log
+                .missing_from(info.first_offset)
+                .is_some_and(|gap| gap.from <= info.last_offset)
+        };
         match info.duplicate && is_lost() {
-            true => self.check_complete().and(Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)),
+            true => self
+                .check_complete()
+                .and(Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)),
             false => Ok(()),
         }
     }

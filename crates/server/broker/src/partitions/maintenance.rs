@@ -21,10 +21,15 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
     let log = &node.config.log;
     let delay = log.log_initial_task_delay_ms;
     let mut tasks = Vec::new();
-    let mut every =
-        |delay, period, job: Job| tasks.extend(every(&node.host.threads, storage, delay, period, job));
-    every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |storage| storage.maintain(unix_ms()));
-    every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |_| telemetry::audit::flush());
+    let mut every = |delay, period, job: Job| {
+        tasks.extend(every(&node.host.threads, storage, delay, period, job))
+    };
+    every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |storage| {
+        storage.maintain(unix_ms())
+    });
+    every(MAINTENANCE_INTERVAL, MAINTENANCE_INTERVAL, |_| {
+        telemetry::audit::flush()
+    });
     every(delay, log.log_retention_check_interval_ms, |storage| {
         let removed = storage.apply_retention(unix_ms());
         if removed > 0 {
@@ -35,13 +40,21 @@ pub(crate) fn spawn(node: &NodeContext, storage: &Arc<LogManager>) -> Vec<JoinHa
     every(period, period, |storage| {
         report("high watermarks", storage.checkpoint_high_watermarks());
     });
-    every(delay, log.log_flush_offset_checkpoint_interval_ms, |storage| {
-        report("recovery points", storage.checkpoint_recovery_points());
-    });
+    every(
+        delay,
+        log.log_flush_offset_checkpoint_interval_ms,
+        |storage| {
+            report("recovery points", storage.checkpoint_recovery_points());
+        },
+    );
     // At once, because the next start reports the file as missing if there are high watermarks.
-    every(Duration::ZERO, log.log_flush_start_offset_checkpoint_interval_ms, |storage| {
-        report("log start offsets", storage.checkpoint_log_start_offsets());
-    });
+    every(
+        Duration::ZERO,
+        log.log_flush_start_offset_checkpoint_interval_ms,
+        |storage| {
+            report("log start offsets", storage.checkpoint_log_start_offsets());
+        },
+    );
     tasks
 }
 
@@ -71,7 +84,9 @@ fn every(
 
 fn ticks(delay: Duration, period: Duration) -> Interval {
     // A delay of Kafka's "never" has no instant.
-    let first = Instant::now().checked_add(delay).unwrap_or_else(|| Instant::now() + FAR);
+    let first = Instant::now()
+        .checked_add(delay)
+        .unwrap_or_else(|| Instant::now() + FAR);
     let mut ticks = interval_at(first, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks

@@ -23,7 +23,11 @@ pub(crate) struct Pace {
 
 impl Pace {
     pub(crate) fn new(key: &'static str) -> Self {
-        Self { key, debt: 0.0, paid_at: Instant::now() }
+        Self {
+            key,
+            debt: 0.0,
+            paid_at: Instant::now(),
+        }
     }
 
     /// Waits until the rate has paid for all steps so far, and is not 0. Returns how many bytes the next one should have.
@@ -60,9 +64,11 @@ mod tests {
 
     #[test]
     fn the_average_is_the_rate() {
-        for (steps, bytes, rate, expected_ms) in
-            [(10, 1000, 1000, 10_000), (10_000, 1, 1000, 10_000), (1000, 1 << 20, u64::MAX, 0)]
-        {
+        for (steps, bytes, rate, expected_ms) in [
+            (10, 1000, 1000, 10_000),
+            (10_000, 1, 1000, 10_000),
+            (1000, 1 << 20, u64::MAX, 0),
+        ] {
             let mut pace = Pace::new("");
             let (start, mut now) = (pace.paid_at, pace.paid_at);
             for _ in 0..steps {

@@ -20,8 +20,8 @@ use parking_lot::Mutex;
 use protocol::ErrorCode;
 use records::control::{EndTransactionMarker, Placement, end_transaction};
 use replication::{
-    CommitQueue, EpochEnd, FetchPosition, InSyncReplica, IsrChange, Leader, Mismatch, Progress, Registration,
-    Settings,
+    CommitQueue, EpochEnd, FetchPosition, InSyncReplica, IsrChange, Leader, Mismatch, Progress,
+    Registration, Settings,
 };
 use std::{
     collections::BTreeSet,
@@ -147,7 +147,9 @@ impl Partition {
         isr: Vec<NodeId>,
     ) {
         self.update(|leader| {
-            let altered = leader.partition().altered(leader_epoch, partition_epoch, isr);
+            let altered = leader
+                .partition()
+                .altered(leader_epoch, partition_epoch, isr);
             let progress = leader.decided(&altered);
             self.note_replicas(leader);
             progress
@@ -165,14 +167,25 @@ impl Partition {
     }
 
     fn begin_epoch(self: &Arc<Self>, leadership: Leadership) {
-        let Leadership { me, partition, settings, tells_commits } = leadership;
+        let Leadership {
+            me,
+            partition,
+            settings,
+            tells_commits,
+        } = leadership;
         self.tells_commits.store(tells_commits, Relaxed);
         let epoch = partition.leader_epoch;
         // From now on, the log refuses what comes from an earlier epoch.
         self.log.start_leader_epoch(epoch);
         {
             let mut present = self.leader.lock();
-            let leader = Leader::new(me, partition, &WholeLog(&self.log), settings, Instant::now());
+            let leader = Leader::new(
+                me,
+                partition,
+                &WholeLog(&self.log),
+                settings,
+                Instant::now(),
+            );
             self.epoch_start.store(leader.epoch_start().0, Release);
             self.note_replicas(&leader);
             *present = Some(leader);
@@ -192,8 +205,10 @@ impl Partition {
     }
 
     fn note_replicas(&self, leader: &Leader) {
-        self.has_followers.store(leader.partition().replicas.len() > 1, Release);
-        self.has_enough_replicas.store(leader.has_enough_replicas(), Release);
+        self.has_followers
+            .store(leader.partition().replicas.len() > 1, Release);
+        self.has_enough_replicas
+            .store(leader.has_enough_replicas(), Release);
     }
 
     /// Whether a client that knows this partition under `sent` may go on (KIP-320).
@@ -205,25 +220,39 @@ impl Partition {
     pub(crate) fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEndOffset> {
         if epoch == self.leader_epoch() {
             // The newest epoch has no end yet: it reaches to the end of the log, records or not.
-            return Some(EpochEndOffset { leader_epoch: epoch, end_offset: self.log.log_end_offset() });
+            return Some(EpochEndOffset {
+                leader_epoch: epoch,
+                end_offset: self.log.log_end_offset(),
+            });
         }
         self.log.end_offset_for_epoch(epoch)
     }
 
     /// Another replica in this rack that a consumer should read from at an offset. `None` if the leader is as near (KIP-392).
-    pub(crate) fn nearest(&self, rack: &str, offset: Offset, image: &MetadataImage) -> Option<NodeId> {
+    pub(crate) fn nearest(
+        &self,
+        rack: &str,
+        offset: Offset,
+        image: &MetadataImage,
+    ) -> Option<NodeId> {
         // Only the leader reads from the tier, and a follower may have deleted whatever is there.
-        if self.remote().is_some_and(|remote| remote.manifest().is_none_or(|manifest| offset < manifest.end))
-        {
+        if self.remote().is_some_and(|remote| {
+            remote
+                .manifest()
+                .is_none_or(|manifest| offset < manifest.end)
+        }) {
             return None;
         }
         let is_there = |id: NodeId| {
-            image.broker(id).is_some_and(|broker| broker.is_active() && broker.rack.as_deref() == Some(rack))
+            image
+                .broker(id)
+                .is_some_and(|broker| broker.is_active() && broker.rack.as_deref() == Some(rack))
         };
         let leader = self.leader.lock();
         let leader = leader.as_ref().filter(|leader| !is_there(leader.me()))?;
         let near = leader.readable_at(offset).filter(|(id, _)| is_there(*id));
-        near.max_by_key(|(id, end)| (*end, std::cmp::Reverse(*id))).map(|(id, _)| id)
+        near.max_by_key(|(id, end)| (*end, std::cmp::Reverse(*id)))
+            .map(|(id, _)| id)
     }
 
     /// Removes the records below `offset` from view, here and then on the followers.
@@ -234,7 +263,10 @@ impl Partition {
     }
 
     pub(crate) fn is_in_sync(&self, replica: NodeId) -> bool {
-        self.leader.lock().as_ref().is_some_and(|leader| leader.partition().isr.contains(&replica))
+        self.leader
+            .lock()
+            .as_ref()
+            .is_some_and(|leader| leader.partition().isr.contains(&replica))
     }
 
     /// Takes note that another broker led until now.
@@ -252,7 +284,10 @@ impl Partition {
         else {
             return false;
         };
-        self.excused_gaps.lock().as_mut().is_some_and(|gaps| gaps.excuse(producer_id, sent, expected))
+        self.excused_gaps
+            .lock()
+            .as_mut()
+            .is_some_and(|gaps| gaps.excuse(producer_id, sent, expected))
     }
 
     /// Returns the last election that may have cost records. A leader that comes back with a whole, flushed log has lost none.
@@ -270,7 +305,11 @@ impl Partition {
     /// Returns whether that is a change.
     pub(crate) fn set_in_doubt(&self, producer: ProducerId, is_in_doubt: bool) -> bool {
         let mut all = self.in_doubt.lock();
-        let has_changed = if is_in_doubt { all.insert(producer) } else { all.remove(&producer) };
+        let has_changed = if is_in_doubt {
+            all.insert(producer)
+        } else {
+            all.remove(&producer)
+        };
         self.has_doubts.store(!all.is_empty(), Release);
         has_changed
     }
@@ -282,7 +321,11 @@ impl Partition {
     /// Whether the throttle limits what a follower gets. It never does for one that producers wait for.
     pub(crate) fn throttles(&self, follower: NodeId) -> bool {
         self.is_throttled.load(Relaxed)
-            && self.leader.lock().as_ref().is_some_and(|leader| !leader.waits_for(follower))
+            && self
+                .leader
+                .lock()
+                .as_ref()
+                .is_some_and(|leader| !leader.waits_for(follower))
     }
 
     /// Looks at the leader's decisions. `None` if this broker leads no longer.
@@ -292,12 +335,18 @@ impl Partition {
 
     /// Whether another replica could lead at once.
     pub(crate) fn has_others_in_sync(&self) -> bool {
-        self.leader.lock().as_ref().is_some_and(|leader| leader.partition().isr.len() > 1)
+        self.leader
+            .lock()
+            .as_ref()
+            .is_some_and(|leader| leader.partition().isr.len() > 1)
     }
 
     /// Whether every other replica that could lead goes on fetching from this one since then.
     pub(crate) fn all_fetched_since(&self, time: Instant) -> bool {
-        self.leader.lock().as_ref().is_some_and(|leader| leader.all_fetched_since(time))
+        self.leader
+            .lock()
+            .as_ref()
+            .is_some_and(|leader| leader.all_fetched_since(time))
     }
 
     pub(crate) fn leads(&self) -> bool {
@@ -307,7 +356,10 @@ impl Partition {
     /// The offset below which no live replica has records any more. `None` while one has not said that, or another broker leads.
     pub(crate) fn low_watermark(&self, image: &MetadataImage) -> Option<Offset> {
         let is_alive = |id| image.broker(id).is_some_and(|broker| !broker.fenced);
-        self.leader.lock().as_ref()?.low_watermark(self.log.earliest_offset(), is_alive)
+        self.leader
+            .lock()
+            .as_ref()?
+            .low_watermark(self.log.earliest_offset(), is_alive)
     }
 
     pub(crate) fn high_watermark(&self) -> Offset {
@@ -335,29 +387,48 @@ impl Partition {
     pub(crate) fn release(&self) {
         self.update(|leader| {
             self.is_held.store(false, Relaxed);
-            let high_watermark = Some(leader.high_watermark()).filter(|new| *new > self.high_watermark());
-            Progress { high_watermark, propose: None }
+            let high_watermark =
+                Some(leader.high_watermark()).filter(|new| *new > self.high_watermark());
+            Progress {
+                high_watermark,
+                propose: None,
+            }
         });
     }
 
     /// Whether the log up to the high watermark is all that was ever committed, and no transaction there is in doubt.
     pub(crate) fn is_settled(&self) -> bool {
-        self.knows_high_watermark() && !self.has_doubts.load(Acquire) && self.check_complete().is_ok()
+        self.knows_high_watermark()
+            && !self.has_doubts.load(Acquire)
+            && self.check_complete().is_ok()
     }
 
     /// Appends and, once the append is committed, lets readers see it.
     pub(crate) fn append(self: &Arc<Self>, append: Append) -> Result<AppendInfo, storage::Error> {
-        self.append_all(vec![append]).pop().expect("one batch has one result")
+        self.append_all(vec![append])
+            .pop()
+            .expect("one batch has one result")
     }
 
     /// Appends without a flush of its own. If the batch needs one, it is committed with the next append or [`Self::request_flush`].
     pub(crate) fn append_unflushed(&self, append: Append) -> Result<AppendInfo, storage::Error> {
-        self.append_all_unflushed(vec![append]).pop().expect("one batch has one result")
+        self.append_all_unflushed(vec![append])
+            .pop()
+            .expect("one batch has one result")
     }
 
     /// Appends the marker that ends a transaction. Returns the offset after it.
-    pub(crate) fn append_marker(self: &Arc<Self>, marker: &Marker, now_ms: i64) -> Result<Offset, ErrorCode> {
-        let Marker { producer, end, coordinator_epoch, version } = *marker;
+    pub(crate) fn append_marker(
+        self: &Arc<Self>,
+        marker: &Marker,
+        now_ms: i64,
+    ) -> Result<Offset, ErrorCode> {
+        let Marker {
+            producer,
+            end,
+            coordinator_epoch,
+            version,
+        } = *marker;
         if producer.id.0 < 0 || producer.epoch.0 < 0 {
             return Err(ErrorCode::INVALID_REQUEST);
         }
@@ -365,15 +436,26 @@ impl Partition {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
         }
         let epoch = self.leader_epoch();
-        let placement =
-            Placement { base_offset: Offset::ZERO, partition_leader_epoch: epoch, timestamp: now_ms };
+        let placement = Placement {
+            base_offset: Offset::ZERO,
+            partition_leader_epoch: epoch,
+            timestamp: now_ms,
+        };
         let committed = end == EndOfTransaction::Commit;
-        let record = EndTransactionMarker { committed, coordinator_epoch: coordinator_epoch.0 };
-        let mut append =
-            Append::new(end_transaction(placement, producer.id, producer.epoch, record), epoch, now_ms);
+        let record = EndTransactionMarker {
+            committed,
+            coordinator_epoch: coordinator_epoch.0,
+        };
+        let mut append = Append::new(
+            end_transaction(placement, producer.id, producer.epoch, record),
+            epoch,
+            now_ms,
+        );
         append.origin = AppendOrigin::Coordinator;
         append.transaction_version = version.number().into();
-        self.append(append).map(|info| info.last_offset.next()).map_err(|error| storage_error_code(&error))
+        self.append(append)
+            .map(|info| info.last_offset.next())
+            .map_err(|error| storage_error_code(&error))
     }
 
     /// Appends batches in order; as many results, of which each stands alone.
@@ -389,7 +471,10 @@ impl Partition {
         results
     }
 
-    fn append_all_unflushed(&self, appends: Vec<Append>) -> Vec<Result<AppendInfo, storage::Error>> {
+    fn append_all_unflushed(
+        &self,
+        appends: Vec<Append>,
+    ) -> Vec<Result<AppendInfo, storage::Error>> {
         let results = self.log.append_all_as_leader(appends);
         let appended = || results.iter().flatten();
         if self.has_followers.load(Relaxed) && appended().next().is_some() {
@@ -454,7 +539,10 @@ impl Partition {
     ) -> Result<Option<EpochEnd>, ErrorCode> {
         let registration = |id| {
             let broker = image.broker(id)?;
-            Some(Registration { epoch: broker.epoch, is_active: broker.is_active() })
+            Some(Registration {
+                epoch: broker.epoch,
+                is_active: broker.is_active(),
+            })
         };
         if from.epoch != BrokerEpoch::NONE
             && registration(from.broker).is_some_and(|known| from.epoch < known.epoch)
@@ -474,7 +562,8 @@ impl Partition {
             match fetch {
                 Ok(fetch) => {
                     let start = leader.log_start_of(from.broker);
-                    let progress = leader.fetched(&fetch.in_request(request), &registration, Instant::now());
+                    let progress =
+                        leader.fetched(&fetch.in_request(request), &registration, Instant::now());
                     has_deleted = leader.log_start_of(from.broker) != start;
                     progress
                 }
@@ -570,11 +659,18 @@ impl Partition {
 
     /// Has the leader decide on news, and does what follows. Returns whether this broker leads.
     fn update(&self, news: impl FnOnce(&mut Leader) -> Progress) -> bool {
-        let Progress { high_watermark, propose } = {
+        let Progress {
+            high_watermark,
+            propose,
+        } = {
             let mut leader = self.leader.lock();
-            let Some(leader) = &mut *leader else { return false };
+            let Some(leader) = &mut *leader else {
+                return false;
+            };
             let mut progress = news(leader);
-            progress.high_watermark.take_if(|_| self.is_held.load(Relaxed));
+            progress
+                .high_watermark
+                .take_if(|_| self.is_held.load(Relaxed));
             if let Some(high_watermark) = progress.high_watermark {
                 self.log.set_high_watermark(high_watermark);
             }
@@ -615,8 +711,12 @@ pub(crate) fn storage_error_code(error: &storage::Error) -> ErrorCode {
         Error::InvalidBatch(_) | Error::Corrupt { .. } => ErrorCode::CORRUPT_MESSAGE,
         Error::BatchTooLarge { .. } => ErrorCode::RECORD_LIST_TOO_LARGE,
         Error::StaleLeaderEpoch { .. } => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        Error::Producer(ProducerError::OutOfOrderSequence { .. }) => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
-        Error::Producer(ProducerError::InvalidProducerEpoch { .. }) => ErrorCode::INVALID_PRODUCER_EPOCH,
+        Error::Producer(ProducerError::OutOfOrderSequence { .. }) => {
+            ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+        }
+        Error::Producer(ProducerError::InvalidProducerEpoch { .. }) => {
+            ErrorCode::INVALID_PRODUCER_EPOCH
+        }
         Error::Producer(ProducerError::InvalidTxnState { .. }) => ErrorCode::INVALID_TXN_STATE,
         Error::Producer(ProducerError::TransactionCoordinatorFenced { .. }) => {
             ErrorCode::TRANSACTION_COORDINATOR_FENCED
@@ -650,14 +750,27 @@ mod tests {
         let partition = server.services().topics.partition("t", 0).unwrap();
         let held = partition.commits.lock();
         let topic_names = vec!["t".into()];
-        admin.send(5, &DeleteTopicsRequest { topic_names, timeout_ms: 30_000, ..Default::default() });
+        admin.send(
+            5,
+            &DeleteTopicsRequest {
+                topic_names,
+                timeout_ms: 30_000,
+                ..Default::default()
+            },
+        );
         testkit::eventually("the topic is deleted", || {
             server.node().image().topic_id("t").is_none().then_some(())
         });
-        let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
+        let request = InitProducerIdRequest {
+            transactional_id: None,
+            ..Default::default()
+        };
         assert_eq!(producer.latest(&request).error_code, 0);
         assert!(!admin.has_bytes_within(Duration::from_millis(20)));
         drop(held);
-        assert_eq!(admin.receive::<DeleteTopicsRequest>(5).1.responses[0].error_code, 0);
+        assert_eq!(
+            admin.receive::<DeleteTopicsRequest>(5).1.responses[0].error_code,
+            0
+        );
     }
 }

@@ -52,12 +52,14 @@ impl Sequences {
     /// Returns `None` if the producer is not idempotent.
     pub(crate) fn of(header: &BatchHeader) -> Option<Self> {
         // The header may not be validated yet.
-        (header.has_producer_id() && header.base_sequence >= 0 && header.record_count > 0).then(|| Self {
-            producer: header.producer_id,
-            epoch: header.producer_epoch,
-            first: header.base_sequence,
-            next: sequence_after(header.base_sequence, header.record_count),
-        })
+        (header.has_producer_id() && header.base_sequence >= 0 && header.record_count > 0).then(
+            || Self {
+                producer: header.producer_id,
+                epoch: header.producer_epoch,
+                first: header.base_sequence,
+                next: sequence_after(header.base_sequence, header.record_count),
+            },
+        )
     }
 }
 
@@ -121,7 +123,10 @@ impl RefusedBatches {
         now_ms: i64,
     ) -> Option<ErrorCode> {
         self.expire(now_ms);
-        let RefusedBatch { sequences: before, code } = self.last.remove(&key(partition, sequences))?;
+        let RefusedBatch {
+            sequences: before,
+            code,
+        } = self.last.remove(&key(partition, sequences))?;
         (before.epoch == sequences.epoch && before.next == sequences.first).then_some(code)
     }
 
@@ -133,9 +138,19 @@ impl RefusedBatches {
 }
 
 fn key(partition: NamedPartition<'_>, sequences: Sequences) -> u64 {
-    let NamedPartition { topic, topic_id, index } = partition;
+    let NamedPartition {
+        topic,
+        topic_id,
+        index,
+    } = partition;
     let mut hasher = DefaultHasher::new();
-    (topic_id.is_nil().then_some(topic), topic_id, index, sequences.producer.0).hash(&mut hasher);
+    (
+        topic_id.is_nil().then_some(topic),
+        topic_id,
+        index,
+        sequences.producer.0,
+    )
+        .hash(&mut hasher);
     hasher.finish()
 }
 
@@ -149,7 +164,11 @@ mod tests {
     /// sequence)`, of which these are held back.
     #[track_caller]
     fn check(code: ErrorCode, batches: &[(i64, i32, i16, i32)], expected: &[bool]) {
-        let partition = |index| NamedPartition { topic: "t", topic_id: Uuid::nil(), index };
+        let partition = |index| NamedPartition {
+            topic: "t",
+            topic_id: Uuid::nil(),
+            index,
+        };
         let sequences = |epoch, first| Sequences {
             producer: ProducerId(1),
             epoch: ProducerEpoch(epoch),
@@ -174,7 +193,11 @@ mod tests {
             &[true, true, false, false],
         );
         // The first went to another leader.
-        check(REFUSED, &[(0, 0, 0, 6), (0, 0, 0, 6), (0, 0, 0, 7)], &[true, false, false]);
+        check(
+            REFUSED,
+            &[(0, 0, 0, 6), (0, 0, 0, 6), (0, 0, 0, 7)],
+            &[true, false, false],
+        );
         check(REFUSED, &[(0, 0, 0, 9), (0, 0, 0, 6)], &[false, false]);
         check(REFUSED, &[(0, 1, 0, 6), (0, 0, 1, 6)], &[false, false]);
         check(REFUSED, &[(MAX_AGE_MS + 1, 0, 0, 6)], &[false]);
@@ -184,7 +207,12 @@ mod tests {
     #[test]
     fn one_gap_of_each_producer_is_excused() {
         let mut gaps = ExcusedGaps::default();
-        let cases = [(1, 4, 5, false), (1, 6, 5, true), (1, 6, 5, false), (2, 1, i32::MAX, true)];
+        let cases = [
+            (1, 4, 5, false),
+            (1, 6, 5, true),
+            (1, 6, 5, false),
+            (2, 1, i32::MAX, true),
+        ];
         for (producer, sent, expected, is_excused) in cases {
             assert_eq!(
                 gaps.excuse(ProducerId(producer), sent, expected),

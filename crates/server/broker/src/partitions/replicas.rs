@@ -21,8 +21,8 @@ mod tests;
 pub(crate) use fetchers::Fetchers;
 
 use super::{
-    Key, followed::FollowerPartition, isr_proposals::Proposals, replication_state::ReplicationState,
-    topics::Topics,
+    Key, followed::FollowerPartition, isr_proposals::Proposals,
+    replication_state::ReplicationState, topics::Topics,
 };
 use crate::{
     cluster::{controller_client::ControllerClient, lease::Lease},

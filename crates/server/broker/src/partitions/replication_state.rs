@@ -30,9 +30,17 @@ struct Fetches {
 impl ReplicationState {
     /// Takes over the rates of the throttles.
     pub(crate) fn configure(&self, config: &ServerConfig) {
-        let rate = |key| config.number(key).ok().filter(|rate| *rate != i64::MAX).map(i64::unsigned_abs);
-        self.leader_throttle.set_rate("leader", rate("leader.replication.throttled.rate"));
-        self.follower_throttle.set_rate("follower", rate("follower.replication.throttled.rate"));
+        let rate = |key| {
+            config
+                .number(key)
+                .ok()
+                .filter(|rate| *rate != i64::MAX)
+                .map(i64::unsigned_abs)
+        };
+        self.leader_throttle
+            .set_rate("leader", rate("leader.replication.throttled.rate"));
+        self.follower_throttle
+            .set_rate("follower", rate("follower.replication.throttled.rate"));
     }
 
     /// Takes note of a follower's request. Returns a number that is larger than those of all earlier ones.
@@ -58,7 +66,10 @@ pub(crate) struct SharedThrottle<User> {
 
 impl<User> Default for SharedThrottle<User> {
     fn default() -> Self {
-        Self { throttle: Mutex::default(), bytes: AtomicU64::new(0) }
+        Self {
+            throttle: Mutex::default(),
+            bytes: AtomicU64::new(0),
+        }
     }
 }
 
@@ -89,7 +100,9 @@ impl<User: Ord> SharedThrottle<User> {
         throttle.set_rate(rate);
         match throttle.rate() {
             rate if rate == before => {}
-            Some(bytes_per_second) => tracing::info!(side, bytes_per_second, "replication is throttled"),
+            Some(bytes_per_second) => {
+                tracing::info!(side, bytes_per_second, "replication is throttled")
+            }
             None => tracing::info!(side, "replication is no longer throttled"),
         }
     }

@@ -24,7 +24,11 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, fetche
         let max_bytes = pace.next_step(&node).await.max(MIN_STEP_BYTES);
         let interval = interval(&node);
         let (storage, now_ms) = (storage.clone(), node.now_ms());
-        match tasks::blocking(&node.host.threads, move || storage.scrub(max_bytes, interval, now_ms)).await {
+        match tasks::blocking(&node.host.threads, move || {
+            storage.scrub(max_bytes, interval, now_ms)
+        })
+        .await
+        {
             Ok(Some(step)) => {
                 // Small logs cost seeks rather than bytes.
                 pace.charge(step.bytes.max(u64::from(MIN_STEP_BYTES) / 4));
@@ -33,7 +37,9 @@ pub(crate) async fn run(node: Arc<NodeContext>, storage: Arc<LogManager>, fetche
                 }
             }
             Ok(None) => tokio::time::sleep(IDLE).await,
-            Err(error) => return tracing::error!(%error, "the scrubber has stopped until the next start"),
+            Err(error) => {
+                return tracing::error!(%error, "the scrubber has stopped until the next start");
+            }
         }
     }
 }

@@ -15,17 +15,29 @@ impl Tiering {
     /// Tells a replica's task about the topic's settings, and starts it if it `is_needed`.
     pub(crate) fn serve(self: &Arc<Self>, topic: &Topic, index: i32, is_needed: bool) {
         let (slot, log, role) = match (topic.partitions.get(&index), topic.followed.get(&index)) {
-            (Some(led), _) => (&led.tier, &led.log, Role::Leader(Arc::<Partition>::downgrade(led))),
-            (_, Some(followed)) => {
-                (&followed.tier, &followed.log, Role::Follower(Arc::<FollowerPartition>::downgrade(followed)))
-            }
+            (Some(led), _) => (
+                &led.tier,
+                &led.log,
+                Role::Leader(Arc::<Partition>::downgrade(led)),
+            ),
+            (_, Some(followed)) => (
+                &followed.tier,
+                &followed.log,
+                Role::Follower(Arc::<FollowerPartition>::downgrade(followed)),
+            ),
             (None, None) => return,
         };
         if let Some(remote) = slot.get() {
             remote.configure(&topic.config);
         } else if is_needed {
             slot.get_or_init(|| {
-                RemoteLog::start(self, (&topic.config, &topic.tier_counters), (topic.id, index), log, role)
+                RemoteLog::start(
+                    self,
+                    (&topic.config, &topic.tier_counters),
+                    (topic.id, index),
+                    log,
+                    role,
+                )
             });
         }
     }
@@ -35,7 +47,12 @@ impl Tiering {
         let mut remotes = Vec::new();
         for topic in topics.iter() {
             remotes.extend(topic.partitions.values().filter_map(|led| led.tier.get()));
-            remotes.extend(topic.followed.values().filter_map(|followed| followed.tier.get()));
+            remotes.extend(
+                topic
+                    .followed
+                    .values()
+                    .filter_map(|followed| followed.tier.get()),
+            );
         }
         problems::lines(self, &remotes, &|id| topics.by_id(id).is_some())
     }

@@ -113,7 +113,10 @@ impl Tiering {
     /// Ends all tasks, without waiting for the bucket.
     pub(crate) fn stop(&self) {
         let threads = self.threads.lock().take();
-        threads.into_iter().flat_map(BTreeMap::into_values).for_each(TaskThread::abandon);
+        threads
+            .into_iter()
+            .flat_map(BTreeMap::into_values)
+            .for_each(TaskThread::abandon);
     }
 
     /// Returns a setting in milliseconds, as it is now.
@@ -127,7 +130,11 @@ impl Tiering {
 
     /// Returns a registered broker that could not read the store. Until there is none, all records stay on the local disks.
     fn unprepared_broker(&self) -> Option<NodeId> {
-        self.node.image().brokers().find(|broker| !self.is_known_to(broker)).map(|broker| broker.id)
+        self.node
+            .image()
+            .brokers()
+            .find(|broker| !self.is_known_to(broker))
+            .map(|broker| broker.id)
     }
 
     fn is_known_to(&self, broker: &::metadata::BrokerRegistration) -> bool {
@@ -136,7 +143,9 @@ impl Tiering {
 
     /// While this holds, objects are small and nothing is read ahead. Otherwise every request on a slow link could reach its timeout.
     fn is_slow(&self) -> bool {
-        self.last_slow.lock().is_some_and(|at| at.elapsed() < SLOW_PERIOD)
+        self.last_slow
+            .lock()
+            .is_some_and(|at| at.elapsed() < SLOW_PERIOD)
     }
 
     /// No restore point needs what became garbage before this time.
@@ -145,7 +154,12 @@ impl Tiering {
     }
 
     fn archive(&self, (topic, index): Key) -> Archive {
-        Archive::new(self.store.clone(), self.node.image().timeline(), topic, index)
+        Archive::new(
+            self.store.clone(),
+            self.node.image().timeline(),
+            topic,
+            index,
+        )
     }
 
     pub(super) fn catalog(&self) -> Catalog {

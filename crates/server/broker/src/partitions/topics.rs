@@ -47,22 +47,34 @@ impl Topic {
 
     /// The logs of all partitions that have a role here.
     pub(crate) fn logs(&self) -> impl Iterator<Item = (i32, &Arc<Log>)> {
-        let led = self.partitions.iter().map(|(index, partition)| (*index, &partition.log));
-        led.chain(self.followed.iter().map(|(index, followed)| (*index, &followed.log)))
+        let led = self
+            .partitions
+            .iter()
+            .map(|(index, partition)| (*index, &partition.log));
+        led.chain(
+            self.followed
+                .iter()
+                .map(|(index, followed)| (*index, &followed.log)),
+        )
     }
 
     /// The log of a partition that has a role here.
     pub(crate) fn log(&self, index: i32) -> Option<&Arc<Log>> {
         let followed = || self.followed.get(&index).map(|followed| &followed.log);
-        self.partitions.get(&index).map(|partition| &partition.log).or_else(followed)
+        self.partitions
+            .get(&index)
+            .map(|partition| &partition.log)
+            .or_else(followed)
     }
 
     /// The partition, if this broker leads it.
     pub(crate) fn partition(&self, index: i32) -> Result<&Arc<Partition>, ErrorCode> {
-        self.partitions.get(&index).ok_or_else(|| match usize::try_from(index) {
-            Ok(index) if index < self.partition_count => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-            _ => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        })
+        self.partitions
+            .get(&index)
+            .ok_or_else(|| match usize::try_from(index) {
+                Ok(index) if index < self.partition_count => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+                _ => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            })
     }
 }
 

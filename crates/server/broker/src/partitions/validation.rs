@@ -44,7 +44,10 @@ pub(crate) struct DecompressionPool {
 impl DecompressionPool {
     pub(crate) fn new(threads: Threads) -> Self {
         let count = (threads.cores() / 2).clamp(1, 4);
-        Self { threads, free: Arc::new(Semaphore::new(count)) }
+        Self {
+            threads,
+            free: Arc::new(Semaphore::new(count)),
+        }
     }
 }
 
@@ -58,13 +61,21 @@ pub(crate) struct BatchError {
 
 impl BatchError {
     fn because(code: ErrorCode, message: String) -> Self {
-        Self { code, message: Some(message), record_errors: Vec::new() }
+        Self {
+            code,
+            message: Some(message),
+            record_errors: Vec::new(),
+        }
     }
 }
 
 impl From<ErrorCode> for BatchError {
     fn from(code: ErrorCode) -> Self {
-        Self { code, message: None, record_errors: Vec::new() }
+        Self {
+            code,
+            message: None,
+            record_errors: Vec::new(),
+        }
     }
 }
 
@@ -87,7 +98,11 @@ impl From<Rejected> for BatchError {
                 batch_index_error_message: Some(Text::from(error.reason.to_string())),
             })
             .collect();
-        Self { code, message: Some(in_full(&rejected)), record_errors }
+        Self {
+            code,
+            message: Some(in_full(&rejected)),
+            record_errors,
+        }
     }
 }
 
@@ -126,13 +141,21 @@ impl ProducedBatch {
         };
         let sent = batch.compression().unwrap_or_default();
         let stored = codec(&self.topic).map_or(sent, Codec::compression);
-        let max_inline_body = if stored == sent { MAX_INLINE_BODY } else { MAX_INLINE_BODY_TO_RECOMPRESS };
+        let max_inline_body = if stored == sent {
+            MAX_INLINE_BODY
+        } else {
+            MAX_INLINE_BODY_TO_RECOMPRESS
+        };
         let is_plain = (sent, stored) == (Compression::None, Compression::None);
-        if !is_plain && (batch.body_slice().len() > max_inline_body || since.elapsed() > MAX_INLINE_TIME) {
+        if !is_plain
+            && (batch.body_slice().len() > max_inline_body || since.elapsed() > MAX_INLINE_TIME)
+        {
             return None;
         }
         match self.check_records(&batch, MAX_INLINE_BYTES) {
-            Err(Rejected::Unreadable(Error::TooLarge { limit: MAX_INLINE_BYTES })) => None,
+            Err(Rejected::Unreadable(Error::TooLarge {
+                limit: MAX_INLINE_BYTES,
+            })) => None,
             validated => Some(self.settle(&batch, validated, MAX_INLINE_BYTES)),
         }
     }
@@ -142,8 +165,12 @@ impl ProducedBatch {
         self,
         decompression_pool: &DecompressionPool,
     ) -> Result<RecordBatch, BatchError> {
-        let turn =
-            decompression_pool.free.clone().acquire_owned().await.expect("the semaphore is never closed");
+        let turn = decompression_pool
+            .free
+            .clone()
+            .acquire_owned()
+            .await
+            .expect("the semaphore is never closed");
         let validated = decompression_pool.threads.blocking(move || {
             let _turn = turn;
             let batch = self.one_batch()?;
@@ -151,17 +178,24 @@ impl ProducedBatch {
             let validated = self.check_records(&batch, limit);
             self.settle(&batch, validated, limit)
         });
-        validated.await.expect("the judgement of a batch does not panic")
+        validated
+            .await
+            .expect("the judgement of a batch does not panic")
     }
 
     fn one_batch(&self) -> Result<RecordBatch, BatchError> {
         let batch = validate::one_batch(self.records.clone())?;
-        if matches!(batch.compression(), Ok(Compression::Zstd)) && self.version < ZSTD_FROM_VERSION {
+        if matches!(batch.compression(), Ok(Compression::Zstd)) && self.version < ZSTD_FROM_VERSION
+        {
             return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
         }
         // Both what is sent and what is stored must fit.
         let (size, limit) = (batch.bytes().len(), self.topic.max_message_bytes.as_usize());
-        if size > limit { Err(too_large(size, limit)) } else { Ok(batch) }
+        if size > limit {
+            Err(too_large(size, limit))
+        } else {
+            Ok(batch)
+        }
     }
 
     fn check_records(
@@ -169,13 +203,20 @@ impl ProducedBatch {
         batch: &RecordBatch,
         inflated_limit: usize,
     ) -> Result<validate::Accepted, Rejected> {
-        let rules = Rules { inflated_limit, ..rules(&self.topic) };
+        let rules = Rules {
+            inflated_limit,
+            ..rules(&self.topic)
+        };
         let max_size = self.topic.max_message_bytes.as_usize();
         validate::for_produce_within(batch, &rules, max_size, self.now_ms)
     }
 
     /// As in Kafka, the limit applies only to compressed batches. `max.message.bytes` bounds the others.
-    fn check_record_sizes(&self, batch: &RecordBatch, inflated_limit: usize) -> Result<(), BatchError> {
+    fn check_record_sizes(
+        &self,
+        batch: &RecordBatch,
+        inflated_limit: usize,
+    ) -> Result<(), BatchError> {
         if matches!(batch.compression(), Ok(Compression::None)) {
             return Ok(());
         }
@@ -205,8 +246,9 @@ impl ProducedBatch {
             Rejected::Unreadable(Error::TooLarge { limit })
                 if limit == max_size || batch.record_count > 1 =>
             {
-                let message =
-                    format!("the records of the batch take more than {limit} bytes (max.message.bytes)");
+                let message = format!(
+                    "the records of the batch take more than {limit} bytes (max.message.bytes)"
+                );
                 BatchError::because(ErrorCode::MESSAGE_TOO_LARGE, message)
             }
             rejected => rejected.into(),
@@ -229,7 +271,8 @@ impl ProducedBatch {
 }
 
 fn too_large(size: usize, limit: usize) -> BatchError {
-    let message = format!("the batch has {size} bytes and the topic takes {limit} (max.message.bytes)");
+    let message =
+        format!("the batch has {size} bytes and the topic takes {limit} (max.message.bytes)");
     BatchError::because(ErrorCode::MESSAGE_TOO_LARGE, message)
 }
 

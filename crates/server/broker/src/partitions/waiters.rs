@@ -49,7 +49,8 @@ impl Waiters {
         let mut waiting = self.waiting.lock();
         if waiting.len() == waiting.capacity() {
             waiting.retain(|(other, other_number)| {
-                let is_same = std::ptr::eq(other.as_ptr(), Arc::as_ptr(waiter)) && *other_number == number;
+                let is_same =
+                    std::ptr::eq(other.as_ptr(), Arc::as_ptr(waiter)) && *other_number == number;
                 other.strong_count() > 0 && !is_same
             });
         }

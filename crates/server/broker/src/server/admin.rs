@@ -65,7 +65,9 @@ impl Stage {
     fn reason(self) -> &'static str {
         match self {
             Self::OpeningDirectories => "the node is opening its log directories",
-            Self::FindingController => "the broker is waiting for the leading controller and its metadata",
+            Self::FindingController => {
+                "the broker is waiting for the leading controller and its metadata"
+            }
             Self::ReadingMetadata => "the node is reading its metadata log",
             Self::WaitingForQuorum => "the node is waiting for a majority of the controllers",
             Self::RecoveringLogs => "the broker is recovering its logs",
@@ -95,22 +97,33 @@ impl AdminPort {
         let status = Arc::<NodeStatus>::default();
         let name = config.node.mainstem_admin_listener.clone();
         if name.is_empty() || host.network.is_simulated() {
-            return Ok(Self { status, server: None });
+            return Ok(Self {
+                status,
+                server: None,
+            });
         }
-        let (listener, address) =
-            bind(&name).map_err(|source| StartError::Bind { address: name.clone(), source })?;
+        let (listener, address) = bind(&name).map_err(|source| StartError::Bind {
+            address: name.clone(),
+            source,
+        })?;
         let security = security(config, &status, address).map_err(|reason| StartError::Bind {
             address: name.clone(),
             source: io::Error::new(io::ErrorKind::InvalidInput, reason),
         })?;
-        let thread = host.threads.tasks("admin".to_owned(), LOOKUP_THREADS).map_err(StartError::Threads)?;
+        let thread = host
+            .threads
+            .tasks("admin".to_owned(), LOOKUP_THREADS)
+            .map_err(StartError::Threads)?;
         let routes = routes(status.clone(), security.clone());
         thread.spawn(async move {
             if let Err(error) = serve(listener, &name, routes, security).await {
                 tracing::error!(%error, "the admin port stopped");
             }
         });
-        Ok(Self { status, server: Some((address, thread)) })
+        Ok(Self {
+            status,
+            server: Some((address, thread)),
+        })
     }
 
     pub(super) fn address(&self) -> Option<SocketAddr> {
@@ -123,7 +136,10 @@ impl AdminPort {
     }
 
     pub(super) fn set_services(&self, services: Arc<Services>) {
-        self.status.services.set(services).expect("a node is started once");
+        self.status
+            .services
+            .set(services)
+            .expect("a node is started once");
     }
 }
 
@@ -148,28 +164,48 @@ fn security(
 }
 
 /// `web` limits the connections and closes idle ones.
-async fn serve(listener: TcpListener, name: &str, routes: Routes, security: Security) -> io::Result<()> {
+async fn serve(
+    listener: TcpListener,
+    name: &str,
+    routes: Routes,
+    security: Security,
+) -> io::Result<()> {
     let listener = tokio::net::TcpListener::from_std(listener)?;
-    let as_text = |status: StatusCode, message: &str| (status, format!("{message}\n")).into_response();
+    let as_text =
+        |status: StatusCode, message: &str| (status, format!("{message}\n")).into_response();
     let mut options = web::ServerOptions::new("admin");
     // The port may be bound by a name that resolves to loopback. Probes then use that name.
-    options.allowed_hosts.extend(name.rsplit_once(':').map(|(host, _)| host.to_owned()));
+    options
+        .allowed_hosts
+        .extend(name.rsplit_once(':').map(|(host, _)| host.to_owned()));
     options.security = security;
     web::serve_routes(listener, options, routes, as_text, future::pending()).await
 }
 
 fn routes(status: Arc<NodeStatus>, security: Security) -> Routes {
-    let metrics = move |node: extract::State<Arc<NodeStatus>>| async move { metrics(&node, &security).await };
-    let unknown = async || (StatusCode::NOT_FOUND, "there is /livez, /readyz and /metrics\n");
+    let metrics =
+        move |node: extract::State<Arc<NodeStatus>>| async move { metrics(&node, &security).await };
+    let unknown = async || {
+        (
+            StatusCode::NOT_FOUND,
+            "there is /livez, /readyz and /metrics\n",
+        )
+    };
     Routes::new()
-        .get("/livez", Need::Nothing, async || Json(serde_json::json!({ "status": "ok" })))
+        .get("/livez", Need::Nothing, async || {
+            Json(serde_json::json!({ "status": "ok" }))
+        })
         .get("/readyz", Need::Nothing, readyz)
         .get("/metrics", Need::Cluster(Operation::Describe), metrics)
         .map(|router| router.fallback(unknown).with_state(status))
 }
 
 async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>) -> Response {
-    let reasons = match node.services.get().filter(|services| services.node.is_running()) {
+    let reasons = match node
+        .services
+        .get()
+        .filter(|services| services.node.is_running())
+    {
         Some(services) => services.reasons_not_ready(),
         None => vec![node.stage.lock().reason()],
     };
@@ -177,7 +213,11 @@ async fn readyz(extract::State(node): extract::State<Arc<NodeStatus>>) -> Respon
         true => (StatusCode::OK, "ready"),
         false => (StatusCode::SERVICE_UNAVAILABLE, "not ready"),
     };
-    (code, Json(serde_json::json!({ "status": status, "reasons": reasons }))).into_response()
+    (
+        code,
+        Json(serde_json::json!({ "status": status, "reasons": reasons })),
+    )
+        .into_response()
 }
 
 async fn metrics(node: &NodeStatus, security: &Security) -> Response {
@@ -185,5 +225,9 @@ async fn metrics(node: &NodeStatus, security: &Security) -> Response {
         Some(services) if services.node.is_running() => scrape::text(services).await,
         services => scrape::text_while_not_running(services.map(|services| &**services)),
     };
-    ([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], text + &security.metrics("admin")).into_response()
+    (
+        [(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)],
+        text + &security.metrics("admin"),
+    )
+        .into_response()
 }

@@ -15,11 +15,25 @@ struct Destination {
 }
 
 /// `None` if the audit topic is turned off.
-pub(super) fn start_writer(Services { node, topics, topic_creator, .. }: &Services) -> Option<AuditWriter> {
+pub(super) fn start_writer(
+    Services {
+        node,
+        topics,
+        topic_creator,
+        ..
+    }: &Services,
+) -> Option<AuditWriter> {
     node.audit_topic_named(TOPIC)?;
     let writer = BatchWriter::new(node.clone(), topics.clone());
-    let destination = Destination { node: node.clone(), topic_creator: topic_creator.clone(), writer };
-    Some(AuditWriter::start(format!("node {}", node.node_id), Box::new(destination)))
+    let destination = Destination {
+        node: node.clone(),
+        topic_creator: topic_creator.clone(),
+        writer,
+    };
+    Some(AuditWriter::start(
+        format!("node {}", node.node_id),
+        Box::new(destination),
+    ))
 }
 
 impl AuditDestination for Destination {
@@ -28,7 +42,10 @@ impl AuditDestination for Destination {
             if self.node.is_running() && self.node.config.node.process_roles.broker {
                 self.topic_creator.create_internal(TOPIC).await;
             }
-            self.writer.write(TOPIC, 0, batch).await.map_err(|error| error.message)
+            self.writer
+                .write(TOPIC, 0, batch)
+                .await
+                .map_err(|error| error.message)
         })
     }
 }

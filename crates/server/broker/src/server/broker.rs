@@ -33,8 +33,8 @@ use crate::{
         tasks,
     },
     coordinators::{
-        epoch_ends::EpochEnds, groups::GroupCoordinator, persister::Persister, share::SharePartitions,
-        transactions::TransactionCoordinator,
+        epoch_ends::EpochEnds, groups::GroupCoordinator, persister::Persister,
+        share::SharePartitions, transactions::TransactionCoordinator,
     },
     partitions::{
         cleaning::Cleaning,
@@ -130,18 +130,33 @@ impl Broker {
         let admin = AdminPort::open(&host, &config)?;
         let security = Arc::new(Security::load(&served)?);
         let storage = Arc::new(open_storage(&host, &config, &security, &admin).await?);
-        let identity = storage.meta_properties().expect("the folders are formatted");
-        let directory =
-            storage.directory_id_of(&config.metadata_log_dir()).expect("it is one of the folders");
+        let identity = storage
+            .meta_properties()
+            .expect("the folders are formatted");
+        let directory = storage
+            .directory_id_of(&config.metadata_log_dir())
+            .expect("it is one of the folders");
         let controller_addresses = addresses(&for_controllers);
-        admin.set_stage(if roles.controller { Stage::ReadingMetadata } else { Stage::FindingController });
+        admin.set_stage(if roles.controller {
+            Stage::ReadingMetadata
+        } else {
+            Stage::FindingController
+        });
         let (cluster_id, credentials) = (&identity.cluster_id, &security.to_controllers);
-        let source =
-            MetadataSource::open(&host, &config, credentials, cluster_id, directory, &controller_addresses)
-                .await?;
+        let source = MetadataSource::open(
+            &host,
+            &config,
+            credentials,
+            cluster_id,
+            directory,
+            &controller_addresses,
+        )
+        .await?;
 
         let all = bound.iter().chain(&for_controllers);
-        let names: Vec<_> = all.map(|(listener, _)| Text::from(listener.name.clone())).collect();
+        let names: Vec<_> = all
+            .map(|(listener, _)| Text::from(listener.name.clone()))
+            .collect();
         let advertised = advertised(&host, &config, &bound);
         let cluster_id = Text::from(identity.cluster_id.clone());
         let node = Arc::new(NodeContext::new(
@@ -162,10 +177,14 @@ impl Broker {
             audit_writer: audit_destination::start_writer(&services),
             services,
             source,
-            connection_limits: ConnectionLimits::new(Limits::of(&node.config, &node.listener_names)),
+            connection_limits: ConnectionLimits::new(Limits::of(
+                &node.config,
+                &node.listener_names,
+            )),
             request_memory: request_memory.map(|limit| RequestMemory::new(limit.0)),
             shards: Arc::new(Mutex::new(
-                Shards::start(&node.host.threads, &node.metrics.shards).map_err(StartError::Threads)?,
+                Shards::start(&node.host.threads, &node.metrics.shards)
+                    .map_err(StartError::Threads)?,
             )),
             kafka_addresses: addresses(&bound),
             controller_addresses,
@@ -173,25 +192,36 @@ impl Broker {
             tasks: Vec::new(),
             heartbeats: None,
         };
-        broker.tasks.push(tasks::spawn(node.security.clone().run(node.host.threads.clone())));
+        broker.tasks.push(tasks::spawn(
+            node.security.clone().run(node.host.threads.clone()),
+        ));
         broker.admin.set_services(broker.services.clone());
         broker.admin.set_stage(Stage::WaitingForQuorum);
         // The other controllers are answered from now on: without them there may be no leader.
         broker.serve(bound.len(), for_controllers)?;
         broker.source.ready().await?;
         // Without a voter there is no listener yet, and the broker catches up before it opens one.
-        node.access_control.iter().for_each(AccessControl::set_loaded);
+        node.access_control
+            .iter()
+            .for_each(AccessControl::set_loaded);
         let controller = &broker.services.controller;
         if controller.voter().is_none() {
             features::wait_for_bootstrap(&node).await;
         }
         features::check_cluster(&node)?;
-        Box::pin(Tiering::check_at_start(&node, broker.services.tiering.as_deref())).await?;
+        Box::pin(Tiering::check_at_start(
+            &node,
+            broker.services.tiering.as_deref(),
+        ))
+        .await?;
         let backup_target = Box::pin(BackupTarget::open(&node)).await?;
         controller_settings::warn_about_stored(&node);
         let proposals = Arc::default();
         if let Some(voter) = broker.source.voter() {
-            broker.tasks.push(tasks::spawn(broker_watch::watch_brokers(node.clone(), voter.clone())));
+            broker.tasks.push(tasks::spawn(broker_watch::watch_brokers(
+                node.clone(),
+                voter.clone(),
+            )));
         }
         broker.watch_silence();
         broker.admin.set_stage(Stage::RecoveringLogs);
@@ -275,7 +305,10 @@ impl Broker {
     async fn stop(self) -> Result<(), storage::Error> {
         self.admin.set_stage(Stage::Stopping);
         self.services.node.set_running(false);
-        self.services.backups.get().inspect(|backups| backups.stop());
+        self.services
+            .backups
+            .get()
+            .inspect(|backups| backups.stop());
         // After the last broker has left, the topic has no leader.
         if let Some(writer) = &self.audit_writer {
             writer.announce_stop().await;
@@ -289,7 +322,14 @@ impl Broker {
         for task in &self.tasks {
             task.abort();
         }
-        let Self { services, source, fetchers, shards, admin, .. } = self;
+        let Self {
+            services,
+            source,
+            fetchers,
+            shards,
+            admin,
+            ..
+        } = self;
         let threads = services.node.host.threads.clone();
         let stopped = tasks::blocking(&threads, move || {
             shards.lock().stop();
@@ -309,7 +349,14 @@ impl Broker {
 
     /// Opens the logs that are there, and applies committed metadata from now on.
     async fn publish_metadata(&mut self, proposals: &Arc<Proposals>) -> Result<(), StartError> {
-        let Services { node, storage, topics, cleaning, groups, .. } = &*self.services;
+        let Services {
+            node,
+            storage,
+            topics,
+            cleaning,
+            groups,
+            ..
+        } = &*self.services;
         let reconfigurer = Reconfigurer {
             node: node.clone(),
             connection_limits: self.connection_limits.clone(),
@@ -323,9 +370,14 @@ impl Broker {
         reconfigurer.apply(&image);
         let (loading_node, loading) = (node.clone(), storage.clone());
         let config = move |partition: &storage::TopicPartition| {
-            let replicas = image.topic_named(&partition.topic).map_or(1, |topic| topic.replication_factor());
+            let replicas = image
+                .topic_named(&partition.topic)
+                .map_or(1, |topic| topic.replication_factor());
             let topic = Text::copy_from(&partition.topic);
-            LogConfig::new(&config_view::topic_config(&loading_node, &image, &topic), replicas)
+            LogConfig::new(
+                &config_view::topic_config(&loading_node, &image, &topic),
+                replicas,
+            )
         };
         // Recovery can take minutes. This node's controller must go on meanwhile: it may lead.
         let now_ms = node.now_ms();
@@ -338,23 +390,36 @@ impl Broker {
             groups.clone(),
             self.services.tiering.clone(),
         );
-        self.tasks.push(tasks::spawn(publisher.run(node.metadata.changes())));
+        self.tasks
+            .push(tasks::spawn(publisher.run(node.metadata.changes())));
         Ok(())
     }
 
     /// Sends keepalives, and on a controller watches those of the other nodes.
     fn watch_silence(&mut self) {
         let Services { node, silence, .. } = &*self.services;
-        self.tasks.push(tasks::spawn(keepalives::run(node.clone(), self.source.clone(), silence.clone())));
+        self.tasks.push(tasks::spawn(keepalives::run(
+            node.clone(),
+            self.source.clone(),
+            silence.clone(),
+        )));
         if let Some(watch) = silence {
             let shards = self.shards.clone();
-            self.tasks.push(tasks::spawn(watch.clone().run_witness(move || shards.lock().ping())));
+            self.tasks.push(tasks::spawn(
+                watch.clone().run_witness(move || shards.lock().ping()),
+            ));
             self.tasks.push(tasks::spawn(watch.clone().run_failover()));
         }
     }
 
     fn lifecycle(&self) -> Lifecycle {
-        let Services { node, controller, storage, lease, .. } = &*self.services;
+        let Services {
+            node,
+            controller,
+            storage,
+            lease,
+            ..
+        } = &*self.services;
         Lifecycle {
             node: node.clone(),
             controller: controller.clone(),
@@ -364,7 +429,14 @@ impl Broker {
     }
 
     fn start_background_work(&mut self, proposals: Arc<Proposals>) {
-        let Services { node, controller, storage, topics, cleaning, .. } = &*self.services;
+        let Services {
+            node,
+            controller,
+            storage,
+            topics,
+            cleaning,
+            ..
+        } = &*self.services;
         let leader_tasks = LeaderTasks {
             node: node.clone(),
             controller: controller.clone(),
@@ -387,31 +459,58 @@ impl Broker {
             storage.clone(),
             assigner.moved.clone(),
         )));
-        self.tasks.push(tasks::spawn(scrubbing::run(node.clone(), storage.clone(), self.fetchers.clone())));
+        self.tasks.push(tasks::spawn(scrubbing::run(
+            node.clone(),
+            storage.clone(),
+            self.fetchers.clone(),
+        )));
         self.tasks.extend(leader_tasks.spawn());
-        self.tasks.push(tasks::spawn(cleaning.clone().run(node.clone(), self.services.lease.clone())));
+        self.tasks.push(tasks::spawn(
+            cleaning
+                .clone()
+                .run(node.clone(), self.services.lease.clone()),
+        ));
         if let Some(tiering) = &self.services.tiering {
-            self.tasks.push(tasks::spawn(deleted_topics::run(tiering.clone(), topics.clone())));
+            self.tasks.push(tasks::spawn(deleted_topics::run(
+                tiering.clone(),
+                topics.clone(),
+            )));
         }
         balancer::warn_about_marks_in_file(node);
         if let Some(voter) = controller.voter() {
-            self.tasks.push(tasks::spawn(scrubbing::run_for_metadata(node.clone(), voter.clone())));
-            self.tasks.push(tasks::spawn(token_expiry::run(node.clone(), voter.clone())));
-            self.tasks.push(tasks::spawn(balancer::run(node.clone(), controller.clone())));
+            self.tasks.push(tasks::spawn(scrubbing::run_for_metadata(
+                node.clone(),
+                voter.clone(),
+            )));
+            self.tasks
+                .push(tasks::spawn(token_expiry::run(node.clone(), voter.clone())));
+            self.tasks.push(tasks::spawn(balancer::run(
+                node.clone(),
+                controller.clone(),
+            )));
         }
         if node.config.node.process_roles.broker {
-            self.tasks.push(tasks::spawn(offsets_replicas::run(node.clone(), controller.clone())));
+            self.tasks.push(tasks::spawn(offsets_replicas::run(
+                node.clone(),
+                controller.clone(),
+            )));
         }
-        self.tasks.push(tasks::spawn(outdated_brokers::run(node.clone())));
+        self.tasks
+            .push(tasks::spawn(outdated_brokers::run(node.clone())));
         self.tasks.push(tasks::spawn(assigner.run()));
     }
 
     /// Accepts connections. `first` is the place of the first of these listeners among all.
-    fn serve(&mut self, first: usize, bound: Vec<(Listener, BoundSocket)>) -> Result<(), StartError> {
+    fn serve(
+        &mut self,
+        first: usize,
+        bound: Vec<(Listener, BoundSocket)>,
+    ) -> Result<(), StartError> {
         for (index, (listener, socket)) in (first..).zip(bound) {
-            let open = socket
-                .listen()
-                .map_err(|source| StartError::Bind { address: listener.to_string(), source })?;
+            let open = socket.listen().map_err(|source| StartError::Bind {
+                address: listener.to_string(),
+                source,
+            })?;
             let serving = open.serve(
                 index,
                 self.services.clone(),
@@ -439,18 +538,23 @@ fn services(
     let NodeContext { config, host, .. } = &**node;
     let controller = Arc::new(ControllerClient::new(node.clone(), source.voter().cloned()));
     let topics = Arc::new(Topics::default());
-    let client_memory = config
-        .network
-        .mainstem_client_memory_bytes
-        .map_or_else(|| (host::machine::memory(&*host.files) / 4).max(MIN_CLIENT_MEMORY), |limit| limit.0);
-    let slots = usize::try_from(config.network.max_incremental_fetch_session_cache_slots).unwrap_or(0);
+    let client_memory = config.network.mainstem_client_memory_bytes.map_or_else(
+        || (host::machine::memory(&*host.files) / 4).max(MIN_CLIENT_MEMORY),
+        |limit| limit.0,
+    );
+    let slots =
+        usize::try_from(config.network.max_incremental_fetch_session_cache_slots).unwrap_or(0);
     let session_partitions =
         usize::try_from(client_memory / MEMORY_PER_SESSION_PARTITION).unwrap_or(usize::MAX);
     let producer_ids = Arc::new(ProducerIds::new(node.clone(), controller.clone()));
     let topic_creator = Arc::new(TopicCreator::new(node.clone(), controller.clone()));
     let client_memory = ClientMemory::new(client_memory);
     let epoch_ends = Arc::new(EpochEnds::new(node.clone(), topics.clone()));
-    let persister = Arc::new(Persister::new(node.clone(), topic_creator.clone(), epoch_ends.clone()));
+    let persister = Arc::new(Persister::new(
+        node.clone(),
+        topic_creator.clone(),
+        epoch_ends.clone(),
+    ));
     let share = SharePartitions::new(
         node.clone(),
         topics.clone(),
@@ -464,7 +568,9 @@ fn services(
     Services {
         node: node.clone(),
         lease: Arc::default(),
-        silence: source.voter().and_then(|voter| SilenceWatch::new(node, voter)),
+        silence: source
+            .voter()
+            .and_then(|voter| SilenceWatch::new(node, voter)),
         backups: std::sync::OnceLock::new(),
         other_brokers: OtherBrokers::new(node.clone()),
         producer_ids,
@@ -474,7 +580,11 @@ fn services(
         fetch_sessions: Mutex::new(FetchSessions::new(slots, session_partitions)),
         replication: Arc::default(),
         tiering,
-        cleaning: Arc::new(Cleaning::new(&config.cleaner, &host.threads, topics.clone())),
+        cleaning: Arc::new(Cleaning::new(
+            &config.cleaner,
+            &host.threads,
+            topics.clone(),
+        )),
         topics,
         decompression_pool: DecompressionPool::new(host.threads.clone()),
         groups,
@@ -499,9 +609,16 @@ fn bind(
         if config.is_controller_listener(&listener.name) != for_controllers {
             continue;
         }
-        let socket =
-            BoundSocket::bind(&host.network, &listener.host, listener.port, SocketOptions::of(config))
-                .map_err(|source| StartError::Bind { address: listener.to_string(), source })?;
+        let socket = BoundSocket::bind(
+            &host.network,
+            &listener.host,
+            listener.port,
+            SocketOptions::of(config),
+        )
+        .map_err(|source| StartError::Bind {
+            address: listener.to_string(),
+            source,
+        })?;
         bound.push((listener.clone(), socket));
     }
     Ok(bound)
@@ -509,9 +626,14 @@ fn bind(
 
 /// A node must not listen with settings that promise a protection that it lacks.
 fn check_features(config: &ServerConfig) -> Result<(), StartError> {
-    let Some(MissingFeature { what, instead }) = config.missing_feature() else { return Ok(()) };
+    let Some(MissingFeature { what, instead }) = config.missing_feature() else {
+        return Ok(());
+    };
     let source = io::Error::new(io::ErrorKind::Unsupported, format!("{what}; {instead}"));
-    Err(StartError::Bind { address: config.network.listeners.join(","), source })
+    Err(StartError::Bind {
+        address: config.network.listeners.join(","),
+        source,
+    })
 }
 
 /// Opens and locks the log directories; new ones become those of a new cluster, or of the controllers' one. Nothing is written to them before it is known
@@ -535,8 +657,8 @@ async fn open_storage(
     options.producer_id_expiration_check = config.log.producer_id_expiration_check_interval_ms;
     options.recovery_threads_per_directory =
         usize::try_from(config.log.num_recovery_threads_per_data_dir).unwrap_or(1);
-    let storage =
-        LogManager::open(options).map_err(|error| identity::explain_damage(&*host.files, config, error))?;
+    let storage = LogManager::open(options)
+        .map_err(|error| identity::explain_damage(&*host.files, config, error))?;
     let cluster_id = match identity::cluster_id(host, config, &storage)? {
         Some(known) => known,
         None if config.quorum.controller_quorum_voters.0.len() > 1
@@ -544,7 +666,10 @@ async fn open_storage(
         {
             let why = "it is new, and several controllers need the same cluster id; format the log directories of each node with the same \
                        one (kafka-storage format --cluster-id ID --config FILE)";
-            return Err(identity::unusable(&config.metadata_log_dir(), why.to_owned()));
+            return Err(identity::unusable(
+                &config.metadata_log_dir(),
+                why.to_owned(),
+            ));
         }
         None if config.node.process_roles.controller => identity::new_cluster_id(),
         None => {
@@ -568,7 +693,9 @@ fn advertised(
     let mut listeners = Vec::new();
     for listener in &config.advertised_listeners {
         let socket = bound.iter().find(|(other, _)| other.name == listener.name);
-        let chosen = socket.and_then(|(_, socket)| socket.address().ok()).map_or(0, |address| address.port());
+        let chosen = socket
+            .and_then(|(_, socket)| socket.address().ok())
+            .map_or(0, |address| address.port());
         let name = match listener.host.as_str() {
             "" => host.network.own_name(),
             name => name.to_owned(),
@@ -576,7 +703,11 @@ fn advertised(
         listeners.push(AdvertisedListener {
             name: Text::from(listener.name.clone()),
             host: Text::from(name),
-            port: if listener.port == 0 { chosen } else { listener.port },
+            port: if listener.port == 0 {
+                chosen
+            } else {
+                listener.port
+            },
             security_protocol: listener.protocol as i16,
         });
     }

@@ -32,16 +32,28 @@ pub(crate) fn check(files: &dyn FileSystem, config: &ServerConfig) -> Result<(),
     let metadata_dir = config.metadata_log_dir();
     let log_dirs = config.log_dirs();
     let apart = Some(metadata_dir.clone()).filter(|dir| !log_dirs.contains(dir));
-    let (empty, used): (Vec<_>, Vec<_>) =
-        log_dirs.iter().cloned().chain(apart).partition(|folder| is_empty(files, folder));
-    let Some(first) = empty.first() else { return Ok(()) };
-    let identities: Vec<_> = used.iter().map(|folder| (folder, Identity::read(files, folder))).collect();
-    let cluster_id = identities.iter().find_map(|(_, identity)| identity.cluster_id.clone());
+    let (empty, used): (Vec<_>, Vec<_>) = log_dirs
+        .iter()
+        .cloned()
+        .chain(apart)
+        .partition(|folder| is_empty(files, folder));
+    let Some(first) = empty.first() else {
+        return Ok(());
+    };
+    let identities: Vec<_> = used
+        .iter()
+        .map(|folder| (folder, Identity::read(files, folder)))
+        .collect();
+    let cluster_id = identities
+        .iter()
+        .find_map(|(_, identity)| identity.cluster_id.clone());
     let format = format_command(config, cluster_id.as_deref(), &empty);
 
     if empty.contains(&metadata_dir)
         && let Some(cluster_id) = &cluster_id
-        && log_dirs.iter().any(|dir| files::exists(files, &dir.join(RECOVERY_POINTS)))
+        && log_dirs
+            .iter()
+            .any(|dir| files::exists(files, &dir.join(RECOVERY_POINTS)))
     {
         return Err(unusable(
             &metadata_dir,
@@ -53,7 +65,11 @@ pub(crate) fn check(files: &dyn FileSystem, config: &ServerConfig) -> Result<(),
         ));
     }
     if is_missing(files, config, &identities)? {
-        let or_without = if log_dirs.len() > 1 { ", or remove the folder from log.dirs" } else { "" };
+        let or_without = if log_dirs.len() > 1 {
+            ", or remove the folder from log.dirs"
+        } else {
+            ""
+        };
         return Err(unusable(
             first,
             format!(
@@ -77,7 +93,9 @@ pub(crate) fn check(files: &dyn FileSystem, config: &ServerConfig) -> Result<(),
 /// Whether no server has used the folder. One that cannot be read may have been used.
 fn is_empty(files: &dyn FileSystem, folder: &Path) -> bool {
     match files.list(folder) {
-        Ok(entries) => entries.iter().all(|entry| !LEFT_BY_SERVERS.contains(&entry.name.as_str())),
+        Ok(entries) => entries
+            .iter()
+            .all(|entry| !LEFT_BY_SERVERS.contains(&entry.name.as_str())),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     }
 }
@@ -90,10 +108,17 @@ struct Identity {
 
 impl Identity {
     fn read(files: &dyn FileSystem, folder: &Path) -> Self {
-        let text = files.read(&folder.join(META_PROPERTIES)).unwrap_or_default();
+        let text = files
+            .read(&folder.join(META_PROPERTIES))
+            .unwrap_or_default();
         let properties: Properties = config::read_properties(&text).unwrap_or_default();
-        let directory_id = properties.get("directory.id").and_then(|id| id.parse::<TopicId>().ok());
-        Self { cluster_id: properties.get("cluster.id").cloned(), directory_id: directory_id.map(|id| id.0) }
+        let directory_id = properties
+            .get("directory.id")
+            .and_then(|id| id.parse::<TopicId>().ok());
+        Self {
+            cluster_id: properties.get("cluster.id").cloned(),
+            directory_id: directory_id.map(|id| id.0),
+        }
     }
 }
 
@@ -104,13 +129,22 @@ fn is_missing(
     identities: &[(&PathBuf, Identity)],
 ) -> Result<bool, StartError> {
     let image = quorum::read_image(files, &config.metadata_log_dir())?;
-    let Some(registration) = image.broker(config.node.node_id) else { return Ok(false) };
+    let Some(registration) = image.broker(config.node.node_id) else {
+        return Ok(false);
+    };
     let log_dirs = config.log_dirs();
     let without_id = identities
         .iter()
         .filter(|(folder, identity)| log_dirs.contains(folder) && identity.directory_id.is_none());
-    let is_here = |id: Uuid| identities.iter().any(|(_, identity)| identity.directory_id == Some(id));
-    let missing = registration.directories.iter().filter(|directory| !is_here(directory.0));
+    let is_here = |id: Uuid| {
+        identities
+            .iter()
+            .any(|(_, identity)| identity.directory_id == Some(id))
+    };
+    let missing = registration
+        .directories
+        .iter()
+        .filter(|directory| !is_here(directory.0));
     Ok(missing.count() > without_id.count())
 }
 
@@ -121,6 +155,8 @@ fn format_command(config: &ServerConfig, cluster_id: Option<&str>, folders: &[Pa
         command += &format!(" --cluster-id={cluster_id}");
     }
     command += &format!(" --node-id={}", config.node.node_id);
-    folders.iter().for_each(|folder| command += &format!(" {}", folder.display()));
+    folders
+        .iter()
+        .for_each(|folder| command += &format!(" {}", folder.display()));
     command
 }

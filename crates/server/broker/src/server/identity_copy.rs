@@ -12,21 +12,28 @@ const COPY: &str = "mainstem-identity";
 /// Restores each `meta.properties` that is missing, cut, or changed in one bit.
 pub(super) fn restore(host: &Host, config: &ServerConfig) {
     for folder in folders(host, config) {
-        let (path, copy) =
-            (folder.join(META_PROPERTIES), host.files.read(&folder.join(COPY)).unwrap_or_default());
+        let (path, copy) = (
+            folder.join(META_PROPERTIES),
+            host.files.read(&folder.join(COPY)).unwrap_or_default(),
+        );
         let (text, again) = copy.split_at(copy.len() / 2);
-        let Ok(found) = files::read_if_exists(&*host.files, &path).map(Option::unwrap_or_default) else {
+        let Ok(found) = files::read_if_exists(&*host.files, &path).map(Option::unwrap_or_default)
+        else {
             continue;
         };
-        let is_damaged =
-            found.len() < text.len() && text.starts_with(&found) || differs_in_one_bit(&found, text);
+        let is_damaged = found.len() < text.len() && text.starts_with(&found)
+            || differs_in_one_bit(&found, text);
         // A folder that somebody has emptied must not pass for the one that had the logs.
-        let has_logs =
-            || host.files.list(&folder).is_ok_and(|entries| entries.iter().any(|entry| entry.is_folder));
+        let has_logs = || {
+            host.files
+                .list(&folder)
+                .is_ok_and(|entries| entries.iter().any(|entry| entry.is_folder))
+        };
         // Node ids that differ in one bit are usual, so the settings decide.
         let node_id = config.node.node_id.to_string();
-        let is_ours =
-            || config::read_properties(text).is_ok_and(|copy| copy.get("node.id") == Some(&node_id));
+        let is_ours = || {
+            config::read_properties(text).is_ok_and(|copy| copy.get("node.id") == Some(&node_id))
+        };
         if text == again
             && is_damaged
             && is_ours()
@@ -41,7 +48,9 @@ pub(super) fn restore(host: &Host, config: &ServerConfig) {
 /// Brings the copies up to date.
 pub(super) fn save(host: &Host, config: &ServerConfig) {
     for folder in folders(host, config) {
-        let Ok(text) = host.files.read(&folder.join(META_PROPERTIES)) else { continue };
+        let Ok(text) = host.files.read(&folder.join(META_PROPERTIES)) else {
+            continue;
+        };
         let (path, copy) = (folder.join(COPY), text.repeat(2));
         if host.files.read(&path).ok().as_ref() != Some(&copy)
             && let Err(error) = files::replace_file(&*host.files, &path, &copy)
@@ -76,8 +85,10 @@ mod tests {
             ("controller.quorum.voters", "9@127.0.0.1:1"),
             ("log.dirs", "/data"),
         ];
-        let (config, path) =
-            (ServerConfig::from_properties(settings).unwrap(), Path::new("/data/meta.properties"));
+        let (config, path) = (
+            ServerConfig::from_properties(settings).unwrap(),
+            Path::new("/data/meta.properties"),
+        );
         for (found, expected) in [
             (None, "node.id=1"),
             (Some(""), "node.id=1"),
@@ -86,7 +97,10 @@ mod tests {
             (Some("node.id=2"), "node.id=2"),
         ] {
             let disk = MemoryFileSystem::new();
-            let host = Host { files: Arc::new(disk.clone()), ..Host::default() };
+            let host = Host {
+                files: Arc::new(disk.clone()),
+                ..Host::default()
+            };
             disk.plant(path, "node.id=1".into());
             disk.create_folder(Path::new("/data/t-0")).unwrap();
             save(&host, &config);

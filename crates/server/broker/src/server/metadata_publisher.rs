@@ -139,7 +139,8 @@ impl MetadataPublisher {
                 Ok(None) => return,
                 Ok(Some(update)) => {
                     self.image = update.image;
-                    self.work(move |publisher| publisher.apply(&update.changes)).await
+                    self.work(move |publisher| publisher.apply(&update.changes))
+                        .await
                 }
                 Err(_) if self.without_log.is_empty() => self,
                 Err(_) => self.work(Self::open_missing_logs).await,
@@ -164,7 +165,10 @@ impl MetadataPublisher {
         if changes.quotas {
             self.node.quotas.configure(&after);
         }
-        if changes.configs.iter().any(|resource| resource.resource_type == ConfigResourceType::ClientMetrics)
+        if changes
+            .configs
+            .iter()
+            .any(|resource| resource.resource_type == ConfigResourceType::ClientMetrics)
         {
             self.node.client_metrics.configure(&after);
         }
@@ -178,9 +182,13 @@ impl MetadataPublisher {
             table.insert(Arc::new(topic));
         }
         self.reconfigure(&mut table, &after, changes);
-        changes.partitions.iter().for_each(|update| self.count_change(update));
+        changes
+            .partitions
+            .iter()
+            .for_each(|update| self.count_change(update));
         if !changes.brokers.is_empty() {
-            self.fetchers.learn(&after, &self.node.config.inter_broker_listener);
+            self.fetchers
+                .learn(&after, &self.node.config.inter_broker_listener);
         }
         if self.has_roles {
             for update in &changes.partitions {
@@ -197,7 +205,8 @@ impl MetadataPublisher {
         self.begin_logs_on_new_disk(&table);
         self.transactions.review(&table, &after, changes);
         self.topics.publish(table);
-        self.fetchers.add_all(&std::mem::take(&mut self.newly_followed));
+        self.fetchers
+            .add_all(&std::mem::take(&mut self.newly_followed));
         gone.iter().for_each(|partition| partition.close());
         self.lead_coordinators(changes);
         self.node.set_applied(after.next_offset());
@@ -206,7 +215,10 @@ impl MetadataPublisher {
     /// Whether the image knows this process, and not only one before it.
     fn is_registered(&self) -> bool {
         let epoch = self.node.broker_epoch();
-        let registered = self.image.broker(self.node.node_id).map(|broker| broker.epoch);
+        let registered = self
+            .image
+            .broker(self.node.node_id)
+            .map(|broker| broker.epoch);
         epoch != BrokerEpoch::NONE && registered == Some(epoch)
     }
 
@@ -216,14 +228,28 @@ impl MetadataPublisher {
         }
         self.lead_shards(OFFSETS_TOPIC, &self.groups.runtime, changes);
         self.lead_shards(TRANSACTIONS_TOPIC, &self.transactions.runtime, changes);
-        self.lead_shards(SHARE_TOPIC, &self.groups.persister.coordinator.runtime, changes);
+        self.lead_shards(
+            SHARE_TOPIC,
+            &self.groups.persister.coordinator.runtime,
+            changes,
+        );
         self.has_coordinators = true;
     }
 
     /// Hands the partitions of an internal topic to its coordinator.
-    fn lead_shards<C: StateMachine>(&self, name: &str, runtime: &CoordinatorRuntime<C>, changes: &Changes) {
-        let Some(topic) = self.image.topic_named(name) else { return };
-        let updates = changes.partitions.iter().filter(|update| *update.topic.name == *name);
+    fn lead_shards<C: StateMachine>(
+        &self,
+        name: &str,
+        runtime: &CoordinatorRuntime<C>,
+        changes: &Changes,
+    ) {
+        let Some(topic) = self.image.topic_named(name) else {
+            return;
+        };
+        let updates = changes
+            .partitions
+            .iter()
+            .filter(|update| *update.topic.name == *name);
         let changed: BTreeSet<i32> = match self.has_coordinators {
             true => updates
                 .filter(|update| update.leader_epoch_changed())
@@ -243,20 +269,34 @@ impl MetadataPublisher {
     /// There may be room by now.
     fn open_missing_logs(&mut self) {
         let missing = std::mem::take(&mut self.without_log);
-        let partitions = missing.into_iter().filter_map(|key| self.present_state(key)).collect();
-        self.apply(&Changes { partitions, ..Changes::default() });
+        let partitions = missing
+            .into_iter()
+            .filter_map(|key| self.present_state(key))
+            .collect();
+        self.apply(&Changes {
+            partitions,
+            ..Changes::default()
+        });
     }
 
     fn present_state(&self, (id, index): (TopicId, i32)) -> Option<PartitionUpdate> {
         let topic = self.image.topic(id)?.clone();
         let partition = topic.partition(index)?.clone();
-        Some(PartitionUpdate { topic, index, before: None, partition })
+        Some(PartitionUpdate {
+            topic,
+            index,
+            before: None,
+            partition,
+        })
     }
 
     fn log_isr_change(&mut self, table: &TopicTable, update: &PartitionUpdate) {
         if update.partition.leader == Some(self.node.node_id) {
-            let led = table.by_id(update.topic.id).and_then(|topic| topic.partitions.get(&update.index));
-            self.isr_log.note(update, led.map(|led| &**led), Instant::now());
+            let led = table
+                .by_id(update.topic.id)
+                .and_then(|topic| topic.partitions.get(&update.index));
+            self.isr_log
+                .note(update, led.map(|led| &**led), Instant::now());
         }
     }
 
@@ -268,7 +308,9 @@ impl MetadataPublisher {
     }
 
     fn is_throttled_leader(&self, (topic, index): (TopicId, i32), leader: NodeId) -> bool {
-        self.throttled.get(&topic).is_some_and(|throttled| throttled.leaders.contains(index, leader))
+        self.throttled
+            .get(&topic)
+            .is_some_and(|throttled| throttled.leaders.contains(index, leader))
     }
 
     fn copying(&self, key: (TopicId, i32), partition: &::metadata::Partition) -> Copying {
@@ -306,7 +348,10 @@ impl MetadataPublisher {
         };
         self.serve_tier(&topic, update);
         let replicas = update.partition.replication_factor();
-        if update.before.as_ref().is_some_and(|before| before.replication_factor() != replicas)
+        if update
+            .before
+            .as_ref()
+            .is_some_and(|before| before.replication_factor() != replicas)
             && let Some(log) = topic.log(update.index)
         {
             log.set_config(LogConfig::new(&topic.config, replicas));
@@ -318,10 +363,15 @@ impl MetadataPublisher {
     fn lead(&mut self, topic: &mut Topic, update: &PartitionUpdate) {
         let index = update.index;
         let followed = topic.followed.remove(&index);
-        followed.iter().for_each(|followed| self.fetchers.remove(followed));
+        followed
+            .iter()
+            .for_each(|followed| self.fetchers.remove(followed));
         let partition = &update.partition;
         let leadership = Leadership {
-            me: InSyncReplica { broker: self.node.node_id, epoch: self.node.broker_epoch() },
+            me: InSyncReplica {
+                broker: self.node.node_id,
+                epoch: self.node.broker_epoch(),
+            },
             partition: replication::Partition {
                 leader_epoch: partition.leader_epoch,
                 partition_epoch: partition.partition_epoch,
@@ -330,7 +380,12 @@ impl MetadataPublisher {
                 eligible_leader_replicas: Some(partition.eligible_leader_replicas.clone()),
             },
             settings: self.replication_settings(&topic.config, partition),
-            tells_commits: self.node.config.replication.replica_selector_class.is_some(),
+            tells_commits: self
+                .node
+                .config
+                .replication
+                .replica_selector_class
+                .is_some(),
         };
         if let Some(partition) = topic.partitions.get(&index) {
             let settings = leadership.settings;
@@ -342,8 +397,10 @@ impl MetadataPublisher {
                 self.without_log.insert((topic.id, index));
             }
             Ok(log) => {
-                let partition = Partition::new((topic.id, index), log, leadership, self.proposals.clone());
-                partition.set_throttled(self.is_throttled_leader((topic.id, index), self.node.node_id));
+                let partition =
+                    Partition::new((topic.id, index), log, leadership, self.proposals.clone());
+                partition
+                    .set_throttled(self.is_throttled_leader((topic.id, index), self.node.node_id));
                 if followed.is_some() {
                     partition.note_takeover();
                 }
@@ -364,7 +421,11 @@ impl MetadataPublisher {
         let gone = topic.partitions.remove(&index);
         gone.iter().for_each(|partition| partition.close());
         let copying = self.copying((topic.id, index), &update.partition);
-        if let Some(followed) = topic.followed.get(&index).filter(|followed| followed.leader_epoch == epoch) {
+        if let Some(followed) = topic
+            .followed
+            .get(&index)
+            .filter(|followed| followed.leader_epoch == epoch)
+        {
             self.fetchers.update(followed, copying);
             return gone;
         }
@@ -374,8 +435,13 @@ impl MetadataPublisher {
         match self.open(&topic.config, update) {
             Ok(log) => {
                 let longest_rest = self.node.config.replication.replica_fetch_backoff_ms;
-                let followed =
-                    FollowerPartition::new((topic.id, index), log, (leader, epoch), longest_rest, copying);
+                let followed = FollowerPartition::new(
+                    (topic.id, index),
+                    log,
+                    (leader, epoch),
+                    longest_rest,
+                    copying,
+                );
                 self.newly_followed.push(followed.clone());
                 topic.followed.insert(index, followed);
             }
@@ -395,8 +461,10 @@ impl MetadataPublisher {
         if self.waits_on_new_disk(update) {
             self.on_new_disk.insert((topic.id, index));
         }
-        let had_replica =
-            update.before.as_ref().is_some_and(|before| before.replicas.contains(&self.node.node_id));
+        let had_replica = update
+            .before
+            .as_ref()
+            .is_some_and(|before| before.replicas.contains(&self.node.node_id));
         let partition = TopicPartition::new(&*topic.name, index);
         let has_moved_away = had_replica && !update.is_replica(self.node.node_id);
         if has_moved_away
@@ -414,17 +482,27 @@ impl MetadataPublisher {
             // The server is being stopped.
             storage::Error::Closed(_) => return,
             // One line was written about all of them.
-            storage::Error::NoDirectory if self.maybe_offline.contains(&(update.topic.id, update.index)) => {
+            storage::Error::NoDirectory
+                if self
+                    .maybe_offline
+                    .contains(&(update.topic.id, update.index)) =>
+            {
                 return;
             }
-            storage::Error::NoSpace(_) => drop(self.without_log.insert((update.topic.id, update.index))),
+            storage::Error::NoSpace(_) => {
+                drop(self.without_log.insert((update.topic.id, update.index)))
+            }
             _ => {}
         }
         self.node.metrics.metadata.apply_errors.increment();
         tracing::error!(topic = %update.topic.name, partition = update.index, %error, "a log cannot be opened");
     }
 
-    fn open(&self, config: &TopicConfig, update: &PartitionUpdate) -> Result<Arc<Log>, storage::Error> {
+    fn open(
+        &self,
+        config: &TopicConfig,
+        update: &PartitionUpdate,
+    ) -> Result<Arc<Log>, storage::Error> {
         let topic = &update.topic;
         if self.maybe_offline.contains(&(topic.id, update.index)) {
             return Err(storage::Error::NoDirectory);
@@ -435,7 +513,10 @@ impl MetadataPublisher {
             config: LogConfig::new(config, update.partition.replication_factor()),
             directory: None,
         };
-        match self.storage.get_or_create(create.clone(), self.node.now_ms()) {
+        match self
+            .storage
+            .get_or_create(create.clone(), self.node.now_ms())
+        {
             Err(storage::Error::InconsistentTopicId { partition, .. }) => {
                 self.remove_strays(vec![partition]);
                 self.storage.get_or_create(create, self.node.now_ms())
@@ -447,16 +528,29 @@ impl MetadataPublisher {
     /// Finds the partitions whose logs may be in a log directory that is offline.
     fn find_maybe_offline(&mut self) {
         let image = &self.image;
-        let offline: Vec<_> =
-            self.storage.describe().into_iter().filter(|directory| directory.offline).collect();
+        let offline: Vec<_> = self
+            .storage
+            .describe()
+            .into_iter()
+            .filter(|directory| directory.offline)
+            .collect();
         if offline.is_empty() {
             return;
         }
-        let broken: BTreeSet<_> =
-            self.storage.broken_logs().into_iter().map(|(partition, _)| partition).collect_set();
+        let broken: BTreeSet<_> = self
+            .storage
+            .broken_logs()
+            .into_iter()
+            .map(|(partition, _)| partition)
+            .collect_set();
         for topic in image.topics() {
-            let is_here = |partition: &::metadata::Partition| partition.replicas.contains(&self.node.node_id);
-            for (index, _) in topic.partitions.iter().filter(|(_, partition)| is_here(partition)) {
+            let is_here =
+                |partition: &::metadata::Partition| partition.replicas.contains(&self.node.node_id);
+            for (index, _) in topic
+                .partitions
+                .iter()
+                .filter(|(_, partition)| is_here(partition))
+            {
                 let partition = TopicPartition::new(&*topic.name, *index);
                 if self.storage.get(&partition).is_none() && !broken.contains(&partition) {
                     self.maybe_offline.insert((topic.id, *index));
@@ -464,7 +558,9 @@ impl MetadataPublisher {
             }
         }
         if !self.maybe_offline.is_empty() {
-            let directories = offline.iter().map(|directory| directory.path.display().to_string());
+            let directories = offline
+                .iter()
+                .map(|directory| directory.path.display().to_string());
             tracing::error!(
                 directories = directories.collect::<Vec<_>>().join(","),
                 partitions = self.maybe_offline.len(),
@@ -484,35 +580,56 @@ impl MetadataPublisher {
     fn remove_moved_logs(&self) {
         let here = self.node.node_id;
         let has_moved = |owner: Option<&::metadata::Partition>| {
-            owner.is_some_and(|partition| partition.leader.is_some() && !partition.replicas.contains(&here))
+            owner.is_some_and(|partition| {
+                partition.leader.is_some() && !partition.replicas.contains(&here)
+            })
         };
         let moved = self.logs_where(has_moved);
         if moved.is_empty() {
             return;
         }
-        tracing::info!(logs = moved.len(), "replicas that have moved to other brokers are deleted");
+        tracing::info!(
+            logs = moved.len(),
+            "replicas that have moved to other brokers are deleted"
+        );
         for (partition, error) in self.storage.delete_all(&moved, self.node.now_ms()) {
             tracing::error!(%partition, %error, "a replica that has moved away stays until the next start");
         }
     }
 
     /// Finds logs by the partition that the image has for them.
-    fn logs_where(&self, is_wanted: impl Fn(Option<&::metadata::Partition>) -> bool) -> Vec<TopicPartition> {
+    fn logs_where(
+        &self,
+        is_wanted: impl Fn(Option<&::metadata::Partition>) -> bool,
+    ) -> Vec<TopicPartition> {
         let storage = &self.storage;
         let owner = |log: &TopicPartition| {
-            let topic = self.image.topic_named(&log.topic).filter(|topic| storage.has_log_of(topic.id, log));
+            let topic = self
+                .image
+                .topic_named(&log.topic)
+                .filter(|topic| storage.has_log_of(topic.id, log));
             topic?.partition(log.partition)
         };
-        let open = storage.logs().into_iter().map(|log| log.partition().clone());
-        let broken = storage.broken_logs().into_iter().map(|(partition, _)| partition);
-        open.chain(broken).filter(|log| is_wanted(owner(log).map(|partition| &**partition))).collect()
+        let open = storage
+            .logs()
+            .into_iter()
+            .map(|log| log.partition().clone());
+        let broken = storage
+            .broken_logs()
+            .into_iter()
+            .map(|(partition, _)| partition);
+        open.chain(broken)
+            .filter(|log| is_wanted(owner(log).map(|partition| &**partition)))
+            .collect()
     }
 
     /// Deletes logs of topics that were deleted, and sets the others aside.
     fn remove_strays(&self, partitions: Vec<TopicPartition>) {
         let storage = &self.storage;
         let was_deleted = |partition: &TopicPartition| {
-            storage.topic_id(partition).is_some_and(|id| self.image.was_deleted(id))
+            storage
+                .topic_id(partition)
+                .is_some_and(|id| self.image.was_deleted(id))
         };
         let (deleted, unknown): (Vec<_>, Vec<_>) = partitions.into_iter().partition(was_deleted);
         if !deleted.is_empty() {
@@ -543,22 +660,36 @@ impl MetadataPublisher {
                 _ => {}
             }
             self.throttled.remove(&topic.id);
-            let Some(removed) = table.remove(topic.id) else { continue };
+            let Some(removed) = table.remove(topic.id) else {
+                continue;
+            };
             gone.extend(removed.partitions.values().cloned());
-            removed.followed.values().for_each(|followed| self.fetchers.remove(followed));
+            removed
+                .followed
+                .values()
+                .for_each(|followed| self.fetchers.remove(followed));
         }
-        gone.iter().for_each(|partition: &Arc<Partition>| partition.close());
+        gone.iter()
+            .for_each(|partition: &Arc<Partition>| partition.close());
         // Also those that could not be opened, and are not served.
         let mut logs = Vec::new();
         for topic in topics {
-            let partitions = topic.partitions.keys().map(|index| TopicPartition::new(&*topic.name, *index));
-            logs.extend(partitions.filter(|partition| self.storage.has_log_of(topic.id, partition)));
+            let partitions = topic
+                .partitions
+                .keys()
+                .map(|index| TopicPartition::new(&*topic.name, *index));
+            logs.extend(
+                partitions.filter(|partition| self.storage.has_log_of(topic.id, partition)),
+            );
         }
         for (partition, error) in self.storage.delete_all(&logs, self.node.now_ms()) {
             self.node.metrics.metadata.apply_errors.increment();
             tracing::error!(%partition, %error, "a deleted partition's log stays until the next start");
         }
-        let topics = topics.iter().map(|topic| (topic.name.clone(), topic.id)).collect();
+        let topics = topics
+            .iter()
+            .map(|topic| (topic.name.clone(), topic.id))
+            .collect();
         self.groups.forget_topics(&ForgetTopics { topics });
         gone
     }
@@ -568,7 +699,11 @@ impl MetadataPublisher {
             name: topic.name.detached(),
             id: topic.id,
             is_internal: is_internal(&topic.name),
-            config: Arc::new(config_view::new_topic_config(&self.node, image, &topic.name)),
+            config: Arc::new(config_view::new_topic_config(
+                &self.node,
+                image,
+                &topic.name,
+            )),
             record_limits: config_view::record_limits(&self.node, image, &topic.name),
             counters: Arc::new(self.node.metrics.of_new_topic()),
             partitions: Default::default(),
@@ -579,7 +714,11 @@ impl MetadataPublisher {
     }
 
     /// Replicas that are still being added do not make a partition need more of them in sync.
-    fn replication_settings(&self, config: &TopicConfig, partition: &::metadata::Partition) -> Settings {
+    fn replication_settings(
+        &self,
+        config: &TopicConfig,
+        partition: &::metadata::Partition,
+    ) -> Settings {
         let minimum = usize::try_from(config.min_insync_replicas).unwrap_or(1);
         Settings {
             min_in_sync_replicas: minimum.min(partition.replication_factor()),
@@ -589,8 +728,10 @@ impl MetadataPublisher {
 
     /// Gives topics whose settings, or whose broker's settings, changed their new ones.
     fn reconfigure(&mut self, table: &mut TopicTable, image: &MetadataImage, changes: &Changes) {
-        let brokers_changed =
-            changes.configs.iter().any(|resource| resource.resource_type == ConfigResourceType::Broker);
+        let brokers_changed = changes
+            .configs
+            .iter()
+            .any(|resource| resource.resource_type == ConfigResourceType::Broker);
         if brokers_changed {
             self.reconfigurer.apply(image);
         }
@@ -604,7 +745,9 @@ impl MetadataPublisher {
                 .collect_set(),
         };
         for name in names {
-            let Some(topic) = table.by_name(&name) else { continue };
+            let Some(topic) = table.by_name(&name) else {
+                continue;
+            };
             let config = config_view::topic_config(&self.node, image, &name);
             let record_limits = config_view::record_limits(&self.node, image, &name);
             if config == *topic.config && record_limits == topic.record_limits {
@@ -616,14 +759,19 @@ impl MetadataPublisher {
             self.read_throttles(&topic);
             self.reconfigure_tiers(&topic);
             for (index, log) in topic.logs() {
-                let Some(decided) = image.partition(topic.id, index) else { continue };
+                let Some(decided) = image.partition(topic.id, index) else {
+                    continue;
+                };
                 log.set_config(LogConfig::new(&topic.config, decided.replication_factor()));
                 if let Some(partition) = topic.partitions.get(&index) {
                     partition.configure(self.replication_settings(&topic.config, decided));
-                    partition.set_throttled(self.is_throttled_leader((topic.id, index), self.node.node_id));
+                    partition.set_throttled(
+                        self.is_throttled_leader((topic.id, index), self.node.node_id),
+                    );
                 }
                 if let Some(followed) = topic.followed.get(&index) {
-                    self.fetchers.update(followed, self.copying((topic.id, index), decided));
+                    self.fetchers
+                        .update(followed, self.copying((topic.id, index), decided));
                 }
             }
             table.insert(Arc::new(topic));
@@ -635,16 +783,30 @@ impl MetadataPublisher {
         let Some(before) = &update.before else { return };
         let (counters, after) = (&self.node.metrics.metadata, &update.partition);
         if after.leader == Some(self.node.node_id) {
-            if before.isr.iter().any(|replica| !after.isr.contains(replica)) {
+            if before
+                .isr
+                .iter()
+                .any(|replica| !after.isr.contains(replica))
+            {
                 counters.isr_shrinks.increment();
             }
-            if after.isr.iter().any(|replica| !before.isr.contains(replica)) {
+            if after
+                .isr
+                .iter()
+                .any(|replica| !before.isr.contains(replica))
+            {
                 counters.isr_expands.increment();
             }
         }
-        let was_safe =
-            |leader| before.isr.contains(leader) || before.eligible_leader_replicas.contains(leader);
-        if after.leader != before.leader && after.leader.as_ref().is_some_and(|leader| !was_safe(leader)) {
+        let was_safe = |leader| {
+            before.isr.contains(leader) || before.eligible_leader_replicas.contains(leader)
+        };
+        if after.leader != before.leader
+            && after
+                .leader
+                .as_ref()
+                .is_some_and(|leader| !was_safe(leader))
+        {
             counters.unclean_leader_elections.increment();
         }
     }

@@ -32,13 +32,20 @@ impl Reconfigurer {
                 return;
             }
         };
-        self.connection_limits.configure(Limits::of(&config, &self.node.listener_names));
+        self.connection_limits
+            .configure(Limits::of(&config, &self.node.listener_names));
         self.node.security.configure(&config);
         self.cleaning.configure(&config.cleaner);
         self.fetchers.configure(&config.replication);
         self.replication.configure(&config);
-        self.transactions.set_verification(config.transactions().transaction_partition_verification_enable);
-        self.storage.set_threads_per_directory(config.log.num_recovery_threads_per_data_dir);
-        self.storage.set_producer_id_expiration(config.log.producer_id_expiration_ms);
+        self.transactions.set_verification(
+            config
+                .transactions()
+                .transaction_partition_verification_enable,
+        );
+        self.storage
+            .set_threads_per_directory(config.log.num_recovery_threads_per_data_dir);
+        self.storage
+            .set_producer_id_expiration(config.log.producer_id_expiration_ms);
     }
 }

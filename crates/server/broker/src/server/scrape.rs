@@ -27,7 +27,11 @@ pub(crate) async fn text(services: &Services) -> String {
         let totals = services.node.metrics.totals();
         let mut recent = services.node.metrics.recent.lock();
         let (earlier, elapsed) = recent.base(Instant::now(), &totals);
-        let lately = MetricsWindow { totals: &totals, earlier, elapsed };
+        let lately = MetricsWindow {
+            totals: &totals,
+            earlier,
+            elapsed,
+        };
         requests::write(services, &lately, &mut encoder);
         logs::write_flushes(&lately, &mut encoder);
     }

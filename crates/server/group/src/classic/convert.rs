@@ -20,11 +20,18 @@ impl ClassicGroup {
     /// Each member has the protocol that it was told to use first.
     pub(crate) fn export(&self) -> (Generation, Vec<ClassicMember>) {
         let record = self.record(|_, member| member.assignment.clone());
-        let members = record.members.into_iter().zip(self.members.values()).map(|(stored, member)| {
-            let mut protocols = member.protocols.clone();
-            protocols.cold_sort_by_key(|protocol| Some(&protocol.name) != self.protocol.as_ref());
-            ClassicMember { stored, protocols }
-        });
+        let members =
+            record
+                .members
+                .into_iter()
+                .zip(self.members.values())
+                .map(|(stored, member)| {
+                    let mut protocols = member.protocols.clone();
+                    protocols.cold_sort_by_key(|protocol| {
+                        Some(&protocol.name) != self.protocol.as_ref()
+                    });
+                    ClassicMember { stored, protocols }
+                });
         (self.generation, members.collect())
     }
 
@@ -40,7 +47,10 @@ impl ClassicGroup {
             group.next_order += 1;
             let member_id = stored.member_id.detached();
             group.leader.get_or_insert_with(|| member_id.clone());
-            group.insert(member_id, Member::imported(group.next_order, &stored, &protocols));
+            group.insert(
+                member_id,
+                Member::imported(group.next_order, &stored, &protocols),
+            );
         }
         (group.protocol_type, group.generation) = (Some(protocol_type), generation);
         group.protocol = Some(group.select_protocol()?);
@@ -55,7 +65,10 @@ impl ClassicGroup {
     pub(crate) fn interrupt_waiting(&mut self, turn: &mut Turn<'_>) {
         let member_ids: Vec<MemberId> = self.members.keys().cloned().collect();
         for member_id in &member_ids {
-            let member = self.members.get_mut(member_id).expect("no member goes meanwhile");
+            let member = self
+                .members
+                .get_mut(member_id)
+                .expect("no member goes meanwhile");
             turn.fail(member.awaiting_join.take(), &Error::RebalanceInProgress);
             turn.fail(member.awaiting_sync.take(), &Error::RebalanceInProgress);
             // The group goes on if the log refuses the conversion.

@@ -42,21 +42,37 @@ impl ClassicGroup {
     }
 
     fn accepts(&self, join: &Join, max_size: usize) -> bool {
-        let instance = || join.instance_id.as_ref().and_then(|id| self.instances.get(id));
+        let instance = || {
+            join.instance_id
+                .as_ref()
+                .and_then(|id| self.instances.get(id))
+        };
         // A static member without its id takes the place it had.
-        let place = join.member_id.as_ref().or_else(instance).and_then(|id| self.members.get(id));
+        let place = join
+            .member_id
+            .as_ref()
+            .or_else(instance)
+            .and_then(|id| self.members.get(id));
         match self.state {
             State::Empty | State::Dead => true,
             // After a load with more members than allowed, the first ones to join stay.
             State::PreparingRebalance => {
-                place.is_some_and(|member| member.awaiting_join.is_some()) || self.awaiting_join < max_size
+                place.is_some_and(|member| member.awaiting_join.is_some())
+                    || self.awaiting_join < max_size
             }
-            State::CompletingRebalance | State::Stable => place.is_some() || self.members.len() < max_size,
+            State::CompletingRebalance | State::Stable => {
+                place.is_some() || self.members.len() < max_size
+            }
         }
     }
 
     fn turn_away(&mut self, turn: &mut Turn<'_>, token: Token, join: &Join) {
-        turn.answer(token, Err(Error::GroupFull { max_size: turn.config.max_size() }));
+        turn.answer(
+            token,
+            Err(Error::GroupFull {
+                max_size: turn.config.max_size(),
+            }),
+        );
         if let Some(member_id) = &join.member_id {
             self.remove_pending(turn, member_id);
             self.remove(turn, member_id);
@@ -73,7 +89,10 @@ impl ClassicGroup {
             return true;
         }
         self.protocol_type.as_ref() == Some(&join.protocol_type)
-            && join.protocols.iter().any(|p| self.supported.get(&p.name) == Some(&self.members.len()))
+            && join
+                .protocols
+                .iter()
+                .any(|p| self.supported.get(&p.name) == Some(&self.members.len()))
     }
 
     fn join_as_new(&mut self, turn: &mut Turn<'_>, token: Token, join: &Join) {
@@ -91,7 +110,12 @@ impl ClassicGroup {
     /// The client is to come back with the id, so that one lost answer does not leave a member behind (KIP-394).
     fn hand_out_id(&mut self, turn: &mut Turn<'_>, token: Token, join: &Join, member_id: MemberId) {
         if self.pending.len() >= MAX_PENDING {
-            return turn.answer(token, Err(Error::GroupFull { max_size: MAX_PENDING }));
+            return turn.answer(
+                token,
+                Err(Error::GroupFull {
+                    max_size: MAX_PENDING,
+                }),
+            );
         }
         let timeout = Duration::from_millis(u64::try_from(join.session_timeout_ms).unwrap_or(0));
         let at = turn.set_timer(timeout, Timer::Session(self.id.clone(), member_id.clone()));
@@ -100,15 +124,26 @@ impl ClassicGroup {
     }
 
     pub(super) fn remove_pending(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) -> bool {
-        let Some(at) = self.pending.remove(member_id) else { return false };
-        turn.timers.cancel(Some(at), Timer::Session(self.id.clone(), member_id.clone()));
+        let Some(at) = self.pending.remove(member_id) else {
+            return false;
+        };
+        turn.timers
+            .cancel(Some(at), Timer::Session(self.id.clone(), member_id.clone()));
         true
     }
 
-    fn join_as_known(&mut self, turn: &mut Turn<'_>, token: Token, join: &Join, member_id: &MemberId) {
+    fn join_as_known(
+        &mut self,
+        turn: &mut Turn<'_>,
+        token: Token,
+        join: &Join,
+        member_id: &MemberId,
+    ) {
         if self.pending.contains_key(member_id) {
             if join.instance_id.is_some() {
-                let error = Error::InvalidRequest("an id given to a dynamic member came with an instance id");
+                let error = Error::InvalidRequest(
+                    "an id given to a dynamic member came with an instance id",
+                );
                 return turn.answer(token, Err(error));
             }
             return self.add(turn, token, join, &member_id.detached());
@@ -116,23 +151,47 @@ impl ClassicGroup {
         if let Err(error) = self.validate(member_id, join.instance_id.as_ref()) {
             return turn.answer(token, Err(error));
         }
-        let unchanged = self.members.get(member_id).is_some_and(|member| member.matches(&join.protocols));
+        let unchanged = self
+            .members
+            .get(member_id)
+            .is_some_and(|member| member.matches(&join.protocols));
         match self.state {
-            State::PreparingRebalance => self.rejoin(turn, token, join, member_id, "joins the round"),
+            State::PreparingRebalance => {
+                self.rejoin(turn, token, join, member_id, "joins the round")
+            }
             State::Stable if self.is_leader(member_id) => {
-                self.rejoin(turn, token, join, member_id, "leads the group and joins again");
+                self.rejoin(
+                    turn,
+                    token,
+                    join,
+                    member_id,
+                    "leads the group and joins again",
+                );
             }
             State::Stable | State::CompletingRebalance if !unchanged => {
-                self.rejoin(turn, token, join, member_id, "joins again with other protocols");
+                self.rejoin(
+                    turn,
+                    token,
+                    join,
+                    member_id,
+                    "joins again with other protocols",
+                );
             }
             // It may have missed the answer; nothing is new.
             State::Stable | State::CompletingRebalance => {
                 self.record_heartbeat(turn, member_id);
-                let knows_all = self.state == State::CompletingRebalance && self.is_leader(member_id);
-                let members = if knows_all { self.joined_members() } else { Vec::new() };
+                let knows_all =
+                    self.state == State::CompletingRebalance && self.is_leader(member_id);
+                let members = if knows_all {
+                    self.joined_members()
+                } else {
+                    Vec::new()
+                };
                 turn.answer(token, Ok(Reply::Join(self.joined(member_id, members))));
             }
-            State::Empty | State::Dead => turn.answer(token, Err(Error::UnknownMember(member_id.clone()))),
+            State::Empty | State::Dead => {
+                turn.answer(token, Err(Error::UnknownMember(member_id.clone())))
+            }
         }
     }
 
@@ -155,11 +214,23 @@ impl ClassicGroup {
         self.rebalance(turn, reason(member_id, "is new", join));
     }
 
-    fn rejoin(&mut self, turn: &mut Turn<'_>, token: Token, join: &Join, member_id: &MemberId, why: &str) {
-        let mut member = self.take_out(member_id).expect("the caller has validated the member");
+    fn rejoin(
+        &mut self,
+        turn: &mut Turn<'_>,
+        token: Token,
+        join: &Join,
+        member_id: &MemberId,
+        why: &str,
+    ) {
+        let mut member = self
+            .take_out(member_id)
+            .expect("the caller has validated the member");
         member.update(join);
         // Only one request of a member waits; the client has given up on an older one.
-        turn.fail(member.awaiting_join.replace(token), &Error::RebalanceInProgress);
+        turn.fail(
+            member.awaiting_join.replace(token),
+            &Error::RebalanceInProgress,
+        );
         self.insert(member_id.clone(), member);
         self.rebalance(turn, reason(member_id, why, join));
     }
@@ -180,10 +251,16 @@ impl ClassicGroup {
             self.persist_replacement(turn, token, join, replacement, old_leader);
             return;
         }
-        let member = self.members.get_mut(new_id).expect("it was just put in place");
+        let member = self
+            .members
+            .get_mut(new_id)
+            .expect("it was just put in place");
         member.awaiting_join = Some(token);
         self.awaiting_join += 1;
-        self.rebalance(turn, reason(new_id, "takes the place of a static member", join));
+        self.rebalance(
+            turn,
+            reason(new_id, "takes the place of a static member", join),
+        );
     }
 
     fn put_in_place(
@@ -193,13 +270,18 @@ impl ClassicGroup {
         old_id: &MemberId,
         new_id: &MemberId,
     ) -> Replacement {
-        let mut old = self.take_out(old_id).expect("an instance id belongs to a member");
+        let mut old = self
+            .take_out(old_id)
+            .expect("an instance id belongs to a member");
         if let Some(instance_id) = &old.instance_id {
             let fenced = Error::FencedInstance(instance_id.clone());
             turn.fail(old.awaiting_join.take(), &fenced);
             turn.fail(old.awaiting_sync.take(), &fenced);
         }
-        turn.timers.cancel(old.timer_at.take(), Timer::Session(self.id.clone(), old_id.clone()));
+        turn.timers.cancel(
+            old.timer_at.take(),
+            Timer::Session(self.id.clone(), old_id.clone()),
+        );
         let mut member = old.clone();
         member.is_new = false;
         member.update(join);
@@ -211,7 +293,12 @@ impl ClassicGroup {
         if self.pending_sync.remove(old_id) {
             self.pending_sync.insert(new_id.clone());
         }
-        Replacement { old_id: old_id.clone(), old, new_id: new_id.clone(), was_leader }
+        Replacement {
+            old_id: old_id.clone(),
+            old,
+            new_id: new_id.clone(),
+            was_leader,
+        }
     }
 
     /// Nothing changed but the id: the assignment stays and no round is needed, only a record.
@@ -224,15 +311,27 @@ impl ClassicGroup {
         old_leader: MemberId,
     ) {
         let record = self.record(|_, member| member.assignment.clone());
-        turn.out.records.push(records::group_metadata(&self.id, &record));
+        turn.out
+            .records
+            .push(records::group_metadata(&self.id, &record));
         let member_id = replacement.new_id.clone();
         let leads = self.is_leader(&member_id);
         let joined = if join.can_skip_assignment {
-            let members = if leads { self.joined_members() } else { Vec::new() };
-            JoinReply { skip_assignment: leads, ..self.joined(&member_id, members) }
+            let members = if leads {
+                self.joined_members()
+            } else {
+                Vec::new()
+            };
+            JoinReply {
+                skip_assignment: leads,
+                ..self.joined(&member_id, members)
+            }
         } else {
             // A client that cannot skip must not believe that it leads, or it would assign anew (KIP-814).
-            JoinReply { leader: old_leader, ..self.joined(&member_id, Vec::new()) }
+            JoinReply {
+                leader: old_leader,
+                ..self.joined(&member_id, Vec::new())
+            }
         };
         turn.answer(token, Ok(Reply::Join(joined)));
         *turn.undo = Undo::Replacement(self.id.clone(), Box::new(replacement));
@@ -240,9 +339,17 @@ impl ClassicGroup {
 
     /// The record was refused: the old id is the member again.
     pub(crate) fn undo_replacement(&mut self, turn: &mut Turn<'_>, replacement: Replacement) {
-        let Replacement { old_id, old, new_id, was_leader } = replacement;
+        let Replacement {
+            old_id,
+            old,
+            new_id,
+            was_leader,
+        } = replacement;
         if let Some(new) = self.take_out(&new_id) {
-            turn.timers.cancel(new.timer_at, Timer::Session(self.id.clone(), new_id.clone()));
+            turn.timers.cancel(
+                new.timer_at,
+                Timer::Session(self.id.clone(), new_id.clone()),
+            );
         }
         self.insert(old_id.clone(), old);
         if was_leader {
@@ -257,7 +364,10 @@ impl ClassicGroup {
 
 /// The client's name, or the instance's, and the random part: `rdkafka-6a0c...`.
 pub(crate) fn new_member_id(join: &Join) -> MemberId {
-    let prefix = join.instance_id.as_ref().map_or(join.client_id.as_str(), InstanceId::as_str);
+    let prefix = join
+        .instance_id
+        .as_ref()
+        .map_or(join.client_id.as_str(), InstanceId::as_str);
     let suffix = format!("-{}", join.uuid);
     let mut length = prefix.len().min(MAX_MEMBER_ID_BYTES - suffix.len());
     while !prefix.is_char_boundary(length) {
@@ -268,7 +378,10 @@ pub(crate) fn new_member_id(join: &Join) -> MemberId {
 
 fn reason(member_id: &MemberId, why: &str, join: &Join) -> String {
     match &join.reason {
-        Some(reason) => format!("member {member_id} {why}; the client says: {}", reason.as_str()),
+        Some(reason) => format!(
+            "member {member_id} {why}; the client says: {}",
+            reason.as_str()
+        ),
         None => format!("member {member_id} {why}"),
     }
 }

@@ -8,7 +8,11 @@ use crate::{
 };
 
 impl ClassicGroup {
-    pub(crate) fn heartbeat(&mut self, turn: &mut Turn<'_>, heartbeat: &Heartbeat) -> Result<(), Error> {
+    pub(crate) fn heartbeat(
+        &mut self,
+        turn: &mut Turn<'_>,
+        heartbeat: &Heartbeat,
+    ) -> Result<(), Error> {
         self.validate(&heartbeat.member_id, heartbeat.instance_id.as_ref())?;
         self.validate_generation(heartbeat.generation)?;
         self.record_heartbeat(turn, &heartbeat.member_id);
@@ -28,8 +32,13 @@ impl ClassicGroup {
         let left = left.collect();
         let gone = before - self.members.len();
         if gone > 0 {
-            let said = leave.members.iter().find_map(|leaving| leaving.reason.as_ref());
-            let said = said.map_or(String::new(), |reason| format!("; the client says: {}", reason.as_str()));
+            let said = leave
+                .members
+                .iter()
+                .find_map(|leaving| leaving.reason.as_ref());
+            let said = said.map_or(String::new(), |reason| {
+                format!("; the client says: {}", reason.as_str())
+            });
             self.rebalance(turn, format!("{gone} members left{said}"));
         } else {
             self.maybe_complete_join(turn);
@@ -56,16 +65,25 @@ impl ClassicGroup {
 
     /// A member, or an id that was given out, may have been silent for too long.
     pub(crate) fn expire_if_silent(&mut self, turn: &mut Turn<'_>, member_id: &MemberId) {
-        if self.pending.get(member_id).is_some_and(|at| *at <= turn.now.instant) {
+        if self
+            .pending
+            .get(member_id)
+            .is_some_and(|at| *at <= turn.now.instant)
+        {
             self.pending.remove(member_id);
             return self.maybe_complete_join(turn);
         }
-        let Some(member) = self.members.get_mut(member_id) else { return };
+        let Some(member) = self.members.get_mut(member_id) else {
+            return;
+        };
         if !member.judge(turn, || Timer::Session(self.id.clone(), member_id.clone())) {
             return;
         }
         let (group_id, expired) = (self.id.clone(), member_id.clone());
-        turn.notify(Notice::MemberExpired { group_id, member_id: expired });
+        turn.notify(Notice::MemberExpired {
+            group_id,
+            member_id: expired,
+        });
         self.remove(turn, member_id);
         self.rebalance(turn, format!("member {member_id} was silent for too long"));
     }

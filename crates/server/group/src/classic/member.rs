@@ -84,8 +84,10 @@ impl Member {
         self.rebalance_timeout_ms = record.rebalance_timeout_ms;
         self.assignment.clone_from(&record.assignment);
         // A record has one of the protocols. The others are known only to the broker that wrote it.
-        let protocol =
-            Protocol { name: protocol.cloned().unwrap_or_default(), metadata: record.subscription.clone() };
+        let protocol = Protocol {
+            name: protocol.cloned().unwrap_or_default(),
+            metadata: record.subscription.clone(),
+        };
         if !self.protocols.contains(&protocol) {
             self.protocols = vec![protocol];
         }
@@ -111,8 +113,13 @@ impl Member {
 
     /// Empty where the member does not support the protocol.
     pub(super) fn metadata(&self, protocol: Option<&Text>) -> Bytes {
-        let chosen = self.protocols.iter().find(|candidate| Some(&candidate.name) == protocol);
-        chosen.map(|protocol| protocol.metadata.clone()).unwrap_or_default()
+        let chosen = self
+            .protocols
+            .iter()
+            .find(|candidate| Some(&candidate.name) == protocol);
+        chosen
+            .map(|protocol| protocol.metadata.clone())
+            .unwrap_or_default()
     }
 
     pub(super) fn session_timeout(&self) -> Duration {
@@ -159,7 +166,9 @@ impl Member {
 
 fn distinct_copies(protocols: &[Protocol]) -> Vec<Protocol> {
     let mut names = BTreeSet::new();
-    let distinct = protocols.iter().filter(|protocol| names.insert(&protocol.name));
+    let distinct = protocols
+        .iter()
+        .filter(|protocol| names.insert(&protocol.name));
     let copy = |protocol: &Protocol| Protocol {
         name: protocol.name.detached(),
         metadata: Bytes::copy_from_slice(&protocol.metadata),

@@ -29,7 +29,11 @@ impl ClassicGroup {
         self.new_member_added = false;
         self.enter(turn, State::PreparingRebalance);
         let (group_id, generation) = (self.id.clone(), self.generation);
-        turn.notify(Notice::RebalanceBegan { group_id, generation, reason });
+        turn.notify(Notice::RebalanceBegan {
+            group_id,
+            generation,
+            reason,
+        });
 
         let delay = turn.config.group_initial_rebalance_delay_ms;
         if self.initial && !delay.is_zero() {
@@ -49,7 +53,10 @@ impl ClassicGroup {
             .iter_mut()
             .filter_map(|(member_id, member)| {
                 member.assignment.clear();
-                member.awaiting_sync.take().map(|token| (member_id.clone(), token))
+                member
+                    .awaiting_sync
+                    .take()
+                    .map(|token| (member_id.clone(), token))
             })
             .collect();
         for (member_id, token) in waiting {
@@ -67,7 +74,9 @@ impl ClassicGroup {
 
     /// The time to join is up.
     pub(crate) fn join_timed_out(&mut self, turn: &mut Turn<'_>) {
-        let Some(timer) = self.join_timer.filter(|timer| timer.at <= turn.now.instant) else { return };
+        let Some(timer) = self.join_timer.filter(|timer| timer.at <= turn.now.instant) else {
+            return;
+        };
         self.join_timer = None;
         match timer.initial {
             Some((delay, rest)) if self.new_member_added && !rest.is_zero() => {
@@ -99,8 +108,10 @@ impl ClassicGroup {
 
     /// Dynamic members that did not come are gone; static ones may only be restarting.
     fn remove_absent(&mut self, turn: &mut Turn<'_>) {
-        let absent =
-            self.members.iter().filter(|(_, m)| m.awaiting_join.is_none() && m.instance_id.is_none());
+        let absent = self
+            .members
+            .iter()
+            .filter(|(_, m)| m.awaiting_join.is_none() && m.instance_id.is_none());
         let absent: Vec<_> = absent.map(|(member_id, _)| member_id.clone()).collect();
         for member_id in absent {
             self.remove(turn, &member_id);
@@ -126,22 +137,34 @@ impl ClassicGroup {
         self.subscribed = self.compute_subscribed();
         self.enter(turn, State::Empty);
         let record = self.record(|_, member| member.assignment.clone());
-        turn.out.records.push(records::group_metadata(&self.id, &record));
+        turn.out
+            .records
+            .push(records::group_metadata(&self.id, &record));
         self.notice_generation(turn);
     }
 
     fn complete_with_members(&mut self, turn: &mut Turn<'_>) {
         self.protocol = self.select_protocol();
-        assert!(self.protocol.is_some(), "members are let in only with a protocol that all support");
+        assert!(
+            self.protocol.is_some(),
+            "members are let in only with a protocol that all support"
+        );
         self.subscribed = self.compute_subscribed();
         self.enter(turn, State::CompletingRebalance);
         let member_ids: Vec<_> = self.members.keys().cloned().collect();
         for member_id in &member_ids {
-            let member = self.members.get_mut(member_id).expect("no member goes meanwhile");
+            let member = self
+                .members
+                .get_mut(member_id)
+                .expect("no member goes meanwhile");
             member.is_new = false;
             if let Some(token) = member.awaiting_join.take() {
                 self.awaiting_join -= 1;
-                let members = if self.is_leader(member_id) { self.joined_members() } else { Vec::new() };
+                let members = if self.is_leader(member_id) {
+                    self.joined_members()
+                } else {
+                    Vec::new()
+                };
                 turn.answer(token, Ok(Reply::Join(self.joined(member_id, members))));
             }
             self.record_heartbeat(turn, member_id);

@@ -13,7 +13,13 @@ use wire::Text;
 
 impl ClassicGroup {
     /// `written_to` is the end of the group's last record, which the assignment may come from.
-    pub(crate) fn sync(&mut self, turn: &mut Turn<'_>, token: Token, sync: &Sync, written_to: Offset) {
+    pub(crate) fn sync(
+        &mut self,
+        turn: &mut Turn<'_>,
+        token: Token,
+        sync: &Sync,
+        written_to: Offset,
+    ) {
         if let Err(error) = self.validate_sync(sync) {
             return turn.answer(token, Err(error));
         }
@@ -31,7 +37,10 @@ impl ClassicGroup {
             State::Stable => {
                 self.has_synced(turn, &sync.member_id);
                 self.record_heartbeat(turn, &sync.member_id);
-                let assignment = self.members.get(&sync.member_id).map(|member| member.assignment.clone());
+                let assignment = self
+                    .members
+                    .get(&sync.member_id)
+                    .map(|member| member.assignment.clone());
                 let synced = self.synced(assignment.unwrap_or_default());
                 turn.answer_after(token, Ok(Reply::Sync(synced)), written_to);
             }
@@ -45,15 +54,23 @@ impl ClassicGroup {
         self.validate(&sync.member_id, sync.instance_id.as_ref())?;
         self.validate_generation(sync.generation)?;
         let differs = |sent: &Option<Text>, ours: &Option<Text>| matches!((sent, ours), (Some(sent), Some(ours)) if sent != ours);
-        if differs(&sync.protocol_type, &self.protocol_type) || differs(&sync.protocol, &self.protocol) {
+        if differs(&sync.protocol_type, &self.protocol_type)
+            || differs(&sync.protocol, &self.protocol)
+        {
             return Err(Error::InconsistentProtocol);
         }
         Ok(())
     }
 
     fn await_sync(&mut self, turn: &mut Turn<'_>, token: Token, member_id: &MemberId) {
-        let member = self.members.get_mut(member_id).expect("the caller has validated the member");
-        turn.fail(member.awaiting_sync.replace(token), &Error::RebalanceInProgress);
+        let member = self
+            .members
+            .get_mut(member_id)
+            .expect("the caller has validated the member");
+        turn.fail(
+            member.awaiting_sync.replace(token),
+            &Error::RebalanceInProgress,
+        );
         self.has_synced(turn, member_id);
     }
 
@@ -66,23 +83,35 @@ impl ClassicGroup {
 
     /// Replaying the record makes the group stable. Members that the leader forgot get an empty assignment.
     fn persist_assignment(&mut self, turn: &mut Turn<'_>, assignments: &[(MemberId, Bytes)]) {
-        let by_member: BTreeMap<&MemberId, &Bytes> =
-            assignments.iter().map(|(id, bytes)| (id, bytes)).collect_map();
+        let by_member: BTreeMap<&MemberId, &Bytes> = assignments
+            .iter()
+            .map(|(id, bytes)| (id, bytes))
+            .collect_map();
         let mut record = self.record(|member_id, _| {
-            by_member.get(member_id).map(|assignment| Bytes::copy_from_slice(assignment)).unwrap_or_default()
+            by_member
+                .get(member_id)
+                .map(|assignment| Bytes::copy_from_slice(assignment))
+                .unwrap_or_default()
         });
         record.state_since_ms = Some(turn.now.unix_ms);
-        turn.out.records.push(records::group_metadata(&self.id, &record));
+        turn.out
+            .records
+            .push(records::group_metadata(&self.id, &record));
         for member in record.members {
-            let waiting =
-                self.members.get_mut(&member.member_id).and_then(|member| member.awaiting_sync.take());
+            let waiting = self
+                .members
+                .get_mut(&member.member_id)
+                .and_then(|member| member.awaiting_sync.take());
             if let Some(token) = waiting {
                 turn.answer(token, Ok(Reply::Sync(self.synced(member.assignment))));
                 self.record_heartbeat(turn, &member.member_id);
             }
         }
         let (group_id, generation) = (self.id.clone(), self.generation);
-        turn.notify(Notice::Stabilized { group_id, generation });
+        turn.notify(Notice::Stabilized {
+            group_id,
+            generation,
+        });
         *turn.undo = Undo::Assignment(self.id.clone());
     }
 
@@ -92,7 +121,11 @@ impl ClassicGroup {
     }
 
     fn synced(&self, assignment: Bytes) -> SyncReply {
-        SyncReply { protocol_type: self.protocol_type.clone(), protocol: self.protocol.clone(), assignment }
+        SyncReply {
+            protocol_type: self.protocol_type.clone(),
+            protocol: self.protocol.clone(),
+            assignment,
+        }
     }
 
     /// The time to sync is up: whoever has not is gone.

@@ -21,9 +21,17 @@ pub(super) enum Assignor {
 impl Assignor {
     /// The assignors that members can choose, the default first. Never empty.
     pub(super) fn offered(cluster: &Cluster) -> Vec<Self> {
-        let listed: Vec<_> =
-            cluster.config().group_consumer_assignors.iter().filter_map(|name| Self::named(name)).collect();
-        if listed.is_empty() { vec![Self::Uniform, Self::Range] } else { listed }
+        let listed: Vec<_> = cluster
+            .config()
+            .group_consumer_assignors
+            .iter()
+            .filter_map(|name| Self::named(name))
+            .collect();
+        if listed.is_empty() {
+            vec![Self::Uniform, Self::Range]
+        } else {
+            listed
+        }
     }
 
     pub(super) fn name(self) -> &'static str {
@@ -35,7 +43,10 @@ impl Assignor {
 
     /// Kafka's setting also takes the names of its classes.
     fn named(name: &str) -> Option<Self> {
-        match name.strip_prefix("org.apache.kafka.coordinator.group.assignor.").unwrap_or(name) {
+        match name
+            .strip_prefix("org.apache.kafka.coordinator.group.assignor.")
+            .unwrap_or(name)
+        {
             "uniform" | "UniformAssignor" => Some(Self::Uniform),
             "range" | "RangeAssignor" => Some(Self::Range),
             _ => None,
@@ -73,14 +84,24 @@ impl<'a> Problem<'a> {
     pub(super) fn add_class(&mut self, topics: impl IntoIterator<Item = (TopicId, i32)>) -> usize {
         let topics: BTreeMap<TopicId, i32> = topics.into_iter().collect_map();
         let next = self.classes.len();
-        *self.classes.entry(topics.keys().copied().collect()).or_insert_with(|| {
-            for (topic_id, count) in topics {
-                let partition_count = usize::try_from(count).unwrap_or(0);
-                let new = SubscribedTopic { partition_count, classes: Vec::new() };
-                self.topics.entry(topic_id).or_insert(new).classes.push(next);
-            }
-            next
-        })
+        *self
+            .classes
+            .entry(topics.keys().copied().collect())
+            .or_insert_with(|| {
+                for (topic_id, count) in topics {
+                    let partition_count = usize::try_from(count).unwrap_or(0);
+                    let new = SubscribedTopic {
+                        partition_count,
+                        classes: Vec::new(),
+                    };
+                    self.topics
+                        .entry(topic_id)
+                        .or_insert(new)
+                        .classes
+                        .push(next);
+                }
+                next
+            })
     }
 
     pub(super) fn add_member(&mut self, member: Subscriber<'a>) {
@@ -88,10 +109,18 @@ impl<'a> Problem<'a> {
     }
 
     /// Returns each member with its target. The order in which members were added does not matter.
-    pub(super) fn solve(mut self, assignor: Assignor) -> impl Iterator<Item = (Subscriber<'a>, Assignment)> {
+    pub(super) fn solve(
+        mut self,
+        assignor: Assignor,
+    ) -> impl Iterator<Item = (Subscriber<'a>, Assignment)> {
         // Static members come first, by instance id, so that a restart does not change their order.
-        self.members
-            .cold_sort_by_key(|member| (member.instance_id.is_none(), member.instance_id, member.member_id));
+        self.members.cold_sort_by_key(|member| {
+            (
+                member.instance_id.is_none(),
+                member.instance_id,
+                member.member_id,
+            )
+        });
         let targets = match assignor {
             Assignor::Uniform => uniform::assign(&self),
             Assignor::Range => range::assign(&self),

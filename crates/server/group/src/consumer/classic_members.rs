@@ -13,8 +13,9 @@ use super::{
     target::Update,
 };
 use crate::{
-    Cluster, Error, Failure, Generation, Heartbeat, InstanceId, Join, JoinReply, Leave, LeaveResult,
-    LeavingMember, MemberId, Protocol, Sync, SyncReply, classic::new_member_id, subscription, turn::Turn,
+    Cluster, Error, Failure, Generation, Heartbeat, InstanceId, Join, JoinReply, Leave,
+    LeaveResult, LeavingMember, MemberId, Protocol, Sync, SyncReply, classic::new_member_id,
+    subscription, turn::Turn,
 };
 use base::CollectOrdered;
 use bytes::Bytes;
@@ -25,11 +26,20 @@ use std::{collections::BTreeSet, sync::Arc};
 use wire::Text;
 
 impl ConsumerGroup {
-    pub(crate) fn classic_join(&mut self, turn: &mut Turn<'_>, join: &Join) -> Result<JoinReply, Failure> {
+    pub(crate) fn classic_join(
+        &mut self,
+        turn: &mut Turn<'_>,
+        join: &Join,
+    ) -> Result<JoinReply, Failure> {
         self.check_metadata_hash(turn);
-        let member_id = join.member_id.clone().unwrap_or_else(|| new_member_id(join));
+        let member_id = join
+            .member_id
+            .clone()
+            .unwrap_or_else(|| new_member_id(join));
         let sender = match (&join.member_id, &join.instance_id) {
-            (Some(_), Some(instance_id)) => Sender::Known(self.sender(&member_id, Some(instance_id))?),
+            (Some(_), Some(instance_id)) => {
+                Sender::Known(self.sender(&member_id, Some(instance_id))?)
+            }
             (_, instance_id) => self.joiner(&member_id, instance_id.as_ref())?,
         };
         self.check_size(sender, turn.cluster)?;
@@ -40,12 +50,17 @@ impl ConsumerGroup {
             return Err(Error::InconsistentProtocol.into());
         }
         let subscription: ConsumerProtocolSubscription =
-            subscription::decode(&join.protocols[0].metadata).map_err(|_| Error::InconsistentProtocol)?;
+            subscription::decode(&join.protocols[0].metadata)
+                .map_err(|_| Error::InconsistentProtocol)?;
         if join.member_id.is_none() && join.instance_id.is_none() && join.requires_known_member {
             return Err(Error::MemberIdRequired(member_id).into());
         }
 
-        let known_instance = || sender.member().and_then(|member| member.profile.instance_id.clone());
+        let known_instance = || {
+            sender
+                .member()
+                .and_then(|member| member.profile.instance_id.clone())
+        };
         let profile = Profile {
             instance_id: join.instance_id.clone().or_else(known_instance),
             client_id: join.client_id.clone(),
@@ -55,10 +70,17 @@ impl ConsumerGroup {
             } else {
                 join.rebalance_timeout_ms
             },
-            classic: Some(ClassicProfile::new(join.session_timeout_ms, join.protocols.iter().cloned())),
+            classic: Some(ClassicProfile::new(
+                join.session_timeout_ms,
+                join.protocols.iter().cloned(),
+            )),
             ..subscriber(&subscription)
         };
-        let update = Update { member_id: &member_id, sender, profile: &profile };
+        let update = Update {
+            member_id: &member_id,
+            sender,
+            profile: &profile,
+        };
         let (generation, protocol) = match self.downgrade_with(turn, update) {
             Some(classic) => classic,
             None => {
@@ -67,7 +89,12 @@ impl ConsumerGroup {
                 let epoch = after.map_or(before.epoch, |after| after.epoch);
                 self.extend_session(turn, &member_id, &profile);
                 // This is now the time to sync.
-                turn.start_rebalance_timeout(&self.id, &member_id, epoch, profile.rebalance_timeout());
+                turn.start_rebalance_timeout(
+                    &self.id,
+                    &member_id,
+                    epoch,
+                    profile.rebalance_timeout(),
+                );
                 (Generation(epoch), join.protocols[0].name.clone())
             }
         };
@@ -82,16 +109,23 @@ impl ConsumerGroup {
         })
     }
 
-    pub(crate) fn classic_sync(&self, turn: &mut Turn<'_>, sync: &Sync) -> Result<SyncReply, Error> {
+    pub(crate) fn classic_sync(
+        &self,
+        turn: &mut Turn<'_>,
+        sync: &Sync,
+    ) -> Result<SyncReply, Error> {
         let (member, protocol) =
             self.classic_sender(&sync.member_id, sync.instance_id.as_ref(), sync.generation)?;
-        let differs = |sent: &Option<Text>, ours: &Text| sent.as_ref().is_some_and(|sent| sent != ours);
+        let differs =
+            |sent: &Option<Text>, ours: &Text| sent.as_ref().is_some_and(|sent| sent != ours);
         if differs(&sync.protocol_type, &PROTOCOL_TYPE) || differs(&sync.protocol, &protocol.name) {
             return Err(Error::InconsistentProtocol);
         }
         self.extend_session(turn, &sync.member_id, &member.profile);
         // A member that must give up partitions learns which ones from this response.
-        if member.progress.epoch < self.target.epoch && member.progress.state != MemberState::Unrevoked {
+        if member.progress.epoch < self.target.epoch
+            && member.progress.state != MemberState::Unrevoked
+        {
             return Err(self.ask_to_join(turn, &sync.member_id, member));
         }
         turn.cancel_rebalance_timeout(&self.id, &sync.member_id);
@@ -110,19 +144,27 @@ impl ConsumerGroup {
     ) -> Result<(), Error> {
         self.check_metadata_hash(turn);
         let member_id = &heartbeat.member_id;
-        let (member, _) =
-            self.classic_sender(member_id, heartbeat.instance_id.as_ref(), heartbeat.generation)?;
+        let (member, _) = self.classic_sender(
+            member_id,
+            heartbeat.instance_id.as_ref(),
+            heartbeat.generation,
+        )?;
         self.extend_session(turn, member_id, &member.profile);
         // There may be no other member whose heartbeat would compute a target.
-        let update = Update { member_id, sender: Sender::Known(member), profile: &member.profile };
+        let update = Update {
+            member_id,
+            sender: Sender::Known(member),
+            profile: &member.profile,
+        };
         let target = self.advance(turn, update, false);
         let progress = &member.progress;
         let can_go_on = match progress.state {
             MemberState::Stable => false,
             MemberState::Unrevoked => true,
-            MemberState::Unreleased => {
-                target.assignment.iter().all(|partition| self.is_free_for(progress, *partition))
-            }
+            MemberState::Unreleased => target
+                .assignment
+                .iter()
+                .all(|partition| self.is_free_for(progress, *partition)),
         };
         if can_go_on || progress.epoch < target.epoch {
             Err(self.ask_to_join(turn, member_id, member))
@@ -137,7 +179,9 @@ impl ConsumerGroup {
         let results = leave.members.iter().map(|member| LeaveResult {
             member_id: member.member_id.clone(),
             instance_id: member.instance_id.clone(),
-            result: self.leaver(member).map(|member_id| _ = leaving.insert(member_id)),
+            result: self
+                .leaver(member)
+                .map(|member_id| _ = leaving.insert(member_id)),
         });
         let results = results.collect();
         if !leaving.is_empty() {
@@ -150,7 +194,9 @@ impl ConsumerGroup {
         match (&leaving.member_id, &leaving.instance_id) {
             (None, None) => Err(Error::UnknownMember(MemberId::default())),
             (None, Some(instance_id)) => self.owner_of(instance_id),
-            (Some(member_id), instance_id) => self.sender(member_id, instance_id.as_ref()).map(|_| member_id),
+            (Some(member_id), instance_id) => self
+                .sender(member_id, instance_id.as_ref())
+                .map(|_| member_id),
         }
     }
 
@@ -162,10 +208,18 @@ impl ConsumerGroup {
         sent: Generation,
     ) -> Result<(&Member, &Protocol), Error> {
         let member = self.sender(member_id, instance_id)?;
-        let protocol = member.profile.classic.as_ref().and_then(|classic| classic.protocols.first());
+        let protocol = member
+            .profile
+            .classic
+            .as_ref()
+            .and_then(|classic| classic.protocols.first());
         let protocol = protocol.ok_or_else(|| Error::UnknownMember(member_id.clone()))?;
         let current = Generation(member.progress.epoch);
-        if sent == current { Ok((member, protocol)) } else { Err(Error::IllegalGeneration { sent, current }) }
+        if sent == current {
+            Ok((member, protocol))
+        } else {
+            Err(Error::IllegalGeneration { sent, current })
+        }
     }
 
     /// Gives the member its rebalance timeout to join, counted from the first time that it is asked.
@@ -190,10 +244,16 @@ pub(super) fn subscriber(subscription: &ConsumerProtocolSubscription) -> Profile
     }
 }
 
-pub(super) fn owned_partitions(cluster: &Cluster, subscription: &ConsumerProtocolSubscription) -> Assignment {
+pub(super) fn owned_partitions(
+    cluster: &Cluster,
+    subscription: &ConsumerProtocolSubscription,
+) -> Assignment {
     with_topic_ids(
         cluster,
-        subscription.owned_partitions.iter().map(|topic| (&topic.topic, &topic.partitions)),
+        subscription
+            .owned_partitions
+            .iter()
+            .map(|topic| (&topic.topic, &topic.partitions)),
     )
 }
 
@@ -202,8 +262,11 @@ pub(super) fn with_topic_ids<'a>(
     cluster: &Cluster,
     topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>,
 ) -> Assignment {
-    let topics = topics.filter_map(|(name, partitions)| Some((cluster.topic_named(name)?.id, partitions)));
-    topics.flat_map(|(id, partitions)| partitions.iter().map(move |index| (id, *index))).collect_set()
+    let topics =
+        topics.filter_map(|(name, partitions)| Some((cluster.topic_named(name)?.id, partitions)));
+    topics
+        .flat_map(|(id, partitions)| partitions.iter().map(move |index| (id, *index)))
+        .collect_set()
 }
 
 /// Encodes an assignment in the version of the member's own metadata.
@@ -217,6 +280,12 @@ pub(super) fn encode_assignment<'a>(
         topic: topic.name,
         partitions: topic.partitions,
     });
-    let assignment = ConsumerProtocolAssignment { assigned_partitions: topics.collect(), user_data: None };
-    subscription::encode(&assignment, subscription::version(&protocol.metadata).unwrap_or(0))
+    let assignment = ConsumerProtocolAssignment {
+        assigned_partitions: topics.collect(),
+        user_data: None,
+    };
+    subscription::encode(
+        &assignment,
+        subscription::version(&protocol.metadata).unwrap_or(0),
+    )
 }

@@ -29,7 +29,9 @@ use wire::Text;
 /// `direction` is `upgrade` or `downgrade`.
 fn allows(cluster: &Cluster, direction: &str) -> bool {
     let policy = &cluster.config().group_consumer_migration_policy;
-    [direction, "bidirectional"].iter().any(|allowed| policy.eq_ignore_ascii_case(allowed))
+    [direction, "bidirectional"]
+        .iter()
+        .any(|allowed| policy.eq_ignore_ascii_case(allowed))
 }
 
 impl ConsumerGroup {
@@ -39,8 +41,11 @@ impl ConsumerGroup {
         classic: &mut ClassicGroup,
         join: impl FnOnce(&mut Self, &mut Turn<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let mut group = Self::from_classic(turn.cluster, classic)
-            .map_err(|reason| Failure::CannotUpgrade { group_id: classic.summary().group_id, reason })?;
+        let mut group =
+            Self::from_classic(turn.cluster, classic).map_err(|reason| Failure::CannotUpgrade {
+                group_id: classic.summary().group_id,
+                reason,
+            })?;
         let joined = turn.all_or_nothing(|turn| {
             turn.out.records.push(records::group_tombstone(&group.id));
             group.write_all(turn);
@@ -56,7 +61,9 @@ impl ConsumerGroup {
         let summary = classic.summary();
         if !allows(cluster, "upgrade") {
             let policy = &cluster.config().group_consumer_migration_policy;
-            return Err(format!("group.consumer.migration.policy is `{policy}`; stop all members first"));
+            return Err(format!(
+                "group.consumer.migration.policy is `{policy}`; stop all members first"
+            ));
         }
         if !classic.is_consumer() {
             return Err(format!(
@@ -65,18 +72,28 @@ impl ConsumerGroup {
             ));
         }
         if summary.members > max_size(cluster) {
-            return Err(format!("its {} members are more than group.consumer.max.size", summary.members));
+            return Err(format!(
+                "its {} members are more than group.consumer.max.size",
+                summary.members
+            ));
         }
         let (Generation(generation), members) = classic.export();
         let mut group = Self::empty(summary.group_id);
         group.target.epoch = generation.max(INITIAL_EPOCH);
         // A round that was under way is replaced by a new target.
-        group.epoch =
-            if classic.state() == crate::State::Stable { group.target.epoch } else { group.next_epoch() };
+        group.epoch = if classic.state() == crate::State::Stable {
+            group.target.epoch
+        } else {
+            group.next_epoch()
+        };
         let mut claims = Vec::with_capacity(members.len());
         for ClassicMember { stored, protocols } in members {
             let (subscription, assigned) = read_member(cluster, &stored, &protocols)?;
-            claims.push((stored.member_id.clone(), assigned, owned_partitions(cluster, &subscription)));
+            claims.push((
+                stored.member_id.clone(),
+                assigned,
+                owned_partitions(cluster, &subscription),
+            ));
             let profile = Profile {
                 instance_id: stored.instance_id,
                 client_id: stored.client_id,
@@ -88,9 +105,15 @@ impl ConsumerGroup {
             group.set_profile(&stored.member_id, profile);
         }
         let mut taken = Assignment::new();
-        claims.iter_mut().for_each(|(_, assigned, _)| assigned.retain(|partition| taken.insert(*partition)));
+        claims
+            .iter_mut()
+            .for_each(|(_, assigned, _)| assigned.retain(|partition| taken.insert(*partition)));
         // If the leader has left partitions out, the hash stays 0, and the first heartbeat computes a target.
-        let topics = group.index.topics.keys().filter_map(|name| cluster.topic_named(name));
+        let topics = group
+            .index
+            .topics
+            .keys()
+            .filter_map(|name| cluster.topic_named(name));
         if topics
             .flat_map(|topic| (0..topic.partition_count).map(|index| (topic.id, index)))
             .all(|it| taken.contains(&it))
@@ -99,8 +122,15 @@ impl ConsumerGroup {
         }
         for (member_id, mut assigned, owned) in claims {
             // During a cooperative rebalance a member can still own a partition that is assigned to nobody.
-            assigned.extend(owned.into_iter().filter(|partition| taken.insert(*partition)));
-            let held = assigned.iter().map(|partition| (*partition, generation)).collect_map();
+            assigned.extend(
+                owned
+                    .into_iter()
+                    .filter(|partition| taken.insert(*partition)),
+            );
+            let held = assigned
+                .iter()
+                .map(|partition| (*partition, generation))
+                .collect_map();
             let progress = Progress {
                 epoch: generation,
                 previous_epoch: generation,
@@ -115,26 +145,50 @@ impl ConsumerGroup {
 
     fn write_all(&self, turn: &mut Turn<'_>) {
         let records = &mut turn.out.records;
-        records
-            .extend(self.members.iter().map(|(id, member)| self.profile_record(id, Some(&member.profile))));
+        records.extend(
+            self.members
+                .iter()
+                .map(|(id, member)| self.profile_record(id, Some(&member.profile))),
+        );
         records.push(self.group_record(self.epoch, self.metadata_hash));
-        records.extend(self.target.members.iter().map(|(id, target)| self.target_record(id, Some(target))));
+        records.extend(
+            self.target
+                .members
+                .iter()
+                .map(|(id, target)| self.target_record(id, Some(target))),
+        );
         records.push(self.target_epoch_record(self.target.epoch, self.target.computed_ms));
-        records
-            .extend(self.members.iter().map(|(id, member)| self.progress_record(id, Some(&member.progress))));
+        records.extend(
+            self.members
+                .iter()
+                .map(|(id, member)| self.progress_record(id, Some(&member.progress))),
+        );
     }
 
     /// Downgrades the group if only classic members are left without these. Returns whether it has.
-    pub(super) fn downgrade_without(&self, turn: &mut Turn<'_>, leaving: &BTreeSet<&MemberId>) -> bool {
-        let classic_leaving =
-            leaving.iter().filter(|id| self.members[**id].profile.classic.is_some()).count();
+    pub(super) fn downgrade_without(
+        &self,
+        turn: &mut Turn<'_>,
+        leaving: &BTreeSet<&MemberId>,
+    ) -> bool {
+        let classic_leaving = leaving
+            .iter()
+            .filter(|id| self.members[**id].profile.classic.is_some())
+            .count();
         let staying = self.members.len() - leaving.len();
-        if self.index.classic_members - classic_leaving < staying || !self.may_downgrade(turn, staying) {
+        if self.index.classic_members - classic_leaving < staying
+            || !self.may_downgrade(turn, staying)
+        {
             return false;
         }
-        let members = self.members.iter().filter(|(member_id, _)| !leaving.contains(member_id));
-        let members = members.map(|(member_id, member)| (member_id, &member.profile, &member.progress));
-        self.downgrade(turn, members, leaving.first().copied()).is_some()
+        let members = self
+            .members
+            .iter()
+            .filter(|(member_id, _)| !leaving.contains(member_id));
+        let members =
+            members.map(|(member_id, member)| (member_id, &member.profile, &member.progress));
+        self.downgrade(turn, members, leaving.first().copied())
+            .is_some()
     }
 
     /// Downgrades the group if a classic member takes the place of the last static member of the consumer protocol.
@@ -144,23 +198,29 @@ impl ConsumerGroup {
         turn: &mut Turn<'_>,
         update: Update<'_>,
     ) -> Option<(Generation, Text)> {
-        let Sender::Successor(former_id, former) = update.sender else { return None };
-        let is_last =
-            former.profile.classic.is_none() && self.index.classic_members + 1 == self.members.len();
+        let Sender::Successor(former_id, former) = update.sender else {
+            return None;
+        };
+        let is_last = former.profile.classic.is_none()
+            && self.index.classic_members + 1 == self.members.len();
         if !is_last || !self.may_downgrade(turn, self.members.len()) {
             return None;
         }
-        let others = || self.members.iter().filter(|(member_id, _)| *member_id != former_id);
+        let others = || {
+            self.members
+                .iter()
+                .filter(|(member_id, _)| *member_id != former_id)
+        };
         // Without a rebalance, the assignment must be complete and fit the subscription (KAFKA-19546).
         let is_settled = !update.changes_subscription()
             && self.state() != State::Assigning
             && self.hash_checked_at == Some(turn.cluster.topics_version())
             && others().all(|(_, member)| member.progress.epoch == self.epoch)
-            && self
-                .members
-                .iter()
-                .all(|(id, member)| self.target.members.get(id) == Some(&member.progress.assignment()));
-        let members = others().map(|(member_id, member)| (member_id, &member.profile, &member.progress));
+            && self.members.iter().all(|(id, member)| {
+                self.target.members.get(id) == Some(&member.progress.assignment())
+            });
+        let members =
+            others().map(|(member_id, member)| (member_id, &member.profile, &member.progress));
         let members = members.chain([(update.member_id, update.profile, &former.progress)]);
         self.downgrade(turn, members, Some(former_id).filter(|_| !is_settled))
     }
@@ -182,7 +242,8 @@ impl ConsumerGroup {
         let mut newest_epoch = None;
         for (member_id, profile, progress) in members {
             converted.push(classic_member(turn.cluster, member_id, profile, progress)?);
-            newest_epoch = newest_epoch.max(Some(progress.epoch).filter(|epoch| *epoch >= INITIAL_EPOCH));
+            newest_epoch =
+                newest_epoch.max(Some(progress.epoch).filter(|epoch| *epoch >= INITIAL_EPOCH));
         }
         let generation = Generation(newest_epoch.unwrap_or(self.epoch));
         let (mut classic, mut record) =
@@ -190,7 +251,11 @@ impl ConsumerGroup {
         if let Some(member_id) = departed {
             // The log does not know of a rebalance until it ends. As in any classic group, the departed member stays in
             // the record, so that a coordinator that takes over meanwhile sees it time out and rebalances.
-            let timeout_ms = turn.cluster.settings(&self.id).consumer_session_timeout_ms.as_millis();
+            let timeout_ms = turn
+                .cluster
+                .settings(&self.id)
+                .consumer_session_timeout_ms
+                .as_millis();
             record.members.push(MemberMetadata {
                 member_id: member_id.clone(),
                 session_timeout_ms: i32::try_from(timeout_ms).unwrap_or(i32::MAX),
@@ -203,7 +268,9 @@ impl ConsumerGroup {
             );
         }
         self.write_tombstones(&mut turn.out.records);
-        turn.out.records.push(records::group_metadata(&self.id, &record));
+        turn.out
+            .records
+            .push(records::group_metadata(&self.id, &record));
         *turn.staged = Some((self.id.clone(), Membership::Classic(classic)));
         self.report(turn, Event::Converted(GroupType::Classic));
         Some((generation, record.protocol.unwrap_or_default()))
@@ -235,7 +302,10 @@ fn read_member(
              built-in assignor, or stop all members first"
         ));
     }
-    let topics = assignment.assigned_partitions.iter().map(|topic| (&topic.topic, &topic.partitions));
+    let topics = assignment
+        .assigned_partitions
+        .iter()
+        .map(|topic| (&topic.topic, &topic.partitions));
     Ok((subscription, with_topic_ids(cluster, topics)))
 }
 
@@ -254,7 +324,14 @@ fn classic_member(
         rebalance_timeout_ms: profile.rebalance_timeout_ms,
         session_timeout_ms: classic.session_timeout_ms,
         subscription: Bytes::new(),
-        assignment: encode_assignment(cluster, progress.assigned.keys(), classic.protocols.first()?),
+        assignment: encode_assignment(
+            cluster,
+            progress.assigned.keys(),
+            classic.protocols.first()?,
+        ),
     };
-    Some(ClassicMember { stored, protocols: classic.protocols.clone() })
+    Some(ClassicMember {
+        stored,
+        protocols: classic.protocols.clone(),
+    })
 }

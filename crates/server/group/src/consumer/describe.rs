@@ -5,19 +5,25 @@ use crate::Cluster;
 
 impl ConsumerGroup {
     pub(crate) fn describe(&self, cluster: &Cluster) -> Description {
-        let members = self.members.iter().map(|(member_id, member)| DescribedMember {
-            member_id: member_id.clone(),
-            instance_id: member.profile.instance_id.clone(),
-            rack_id: member.profile.rack_id.clone(),
-            member_epoch: member.progress.epoch,
-            client_id: member.profile.client_id.clone(),
-            client_host: member.profile.client_host.clone(),
-            topics: member.profile.subscription.topics.iter().cloned().collect(),
-            pattern: member.profile.subscription.pattern.clone(),
-            assignment: named(cluster, member.progress.assigned.keys()),
-            target: named(cluster, self.target.members.get(member_id).into_iter().flatten()),
-            is_classic: member.profile.classic.is_some(),
-        });
+        let members = self
+            .members
+            .iter()
+            .map(|(member_id, member)| DescribedMember {
+                member_id: member_id.clone(),
+                instance_id: member.profile.instance_id.clone(),
+                rack_id: member.profile.rack_id.clone(),
+                member_epoch: member.progress.epoch,
+                client_id: member.profile.client_id.clone(),
+                client_host: member.profile.client_host.clone(),
+                topics: member.profile.subscription.topics.iter().cloned().collect(),
+                pattern: member.profile.subscription.pattern.clone(),
+                assignment: named(cluster, member.progress.assigned.keys()),
+                target: named(
+                    cluster,
+                    self.target.members.get(member_id).into_iter().flatten(),
+                ),
+                is_classic: member.profile.classic.is_some(),
+            });
         Description {
             state: self.state(),
             group_epoch: self.epoch,
@@ -33,7 +39,15 @@ pub(super) fn named<'a>(
     cluster: &Cluster,
     partitions: impl Iterator<Item = &'a TopicPartition>,
 ) -> Vec<AssignedTopic> {
-    let topic =
-        |(id, partitions)| Some(AssignedTopic { id, name: cluster.topic(id)?.name.clone(), partitions });
-    by_topic(partitions.copied()).into_iter().filter_map(topic).collect()
+    let topic = |(id, partitions)| {
+        Some(AssignedTopic {
+            id,
+            name: cluster.topic(id)?.name.clone(),
+            partitions,
+        })
+    };
+    by_topic(partitions.copied())
+        .into_iter()
+        .filter_map(topic)
+        .collect()
 }

@@ -26,13 +26,19 @@ impl Groups {
         filter: Option<&TopicFilter>,
     ) -> Result<HeartbeatReply, Failure> {
         check_request(request, turn.cluster)?;
-        let handle = |group: &mut ConsumerGroup, turn: &mut Turn<'_>| group.heartbeat(turn, request, filter);
+        let handle =
+            |group: &mut ConsumerGroup, turn: &mut Turn<'_>| group.heartbeat(turn, request, filter);
         let is_joining = request.member_epoch == JOIN_EPOCH;
         match self.classic_mut(&request.group_id) {
             Some(classic) if is_joining && classic.state() != crate::State::Empty => {
                 ConsumerGroup::upgrade(turn, classic, handle)
             }
-            _ => self.with_kind(turn, &request.group_id, Missing::create_if(is_joining), handle),
+            _ => self.with_kind(
+                turn,
+                &request.group_id,
+                Missing::create_if(is_joining),
+                handle,
+            ),
         }
     }
 }
@@ -80,7 +86,11 @@ impl ConsumerGroup {
         let sender = self.identify(request, owned.as_ref())?;
         self.check_size(sender, turn.cluster)?;
         let profile = updated_profile(sender.member(), request);
-        let update = Update { member_id: &request.member_id, sender, profile: &profile };
+        let update = Update {
+            member_id: &request.member_id,
+            sender,
+            profile: &profile,
+        };
         let Step { before, after } = self.update_member(turn, update, owned.as_ref());
         let progress = after.as_ref().unwrap_or(&before);
 
@@ -88,14 +98,19 @@ impl ConsumerGroup {
         let is_full = request.rebalance_timeout_ms.is_some()
             && (request.topics.is_some() || request.pattern.is_some())
             && owned.is_some();
-        let has_changed =
-            after.as_ref().is_some_and(|after| !after.assigned.keys().eq(before.assigned.keys()));
-        let interval =
-            turn.heartbeat_interval(turn.cluster.settings(&self.id).consumer_heartbeat_interval_ms);
+        let has_changed = after
+            .as_ref()
+            .is_some_and(|after| !after.assigned.keys().eq(before.assigned.keys()));
+        let interval = turn.heartbeat_interval(
+            turn.cluster
+                .settings(&self.id)
+                .consumer_heartbeat_interval_ms,
+        );
         let reply = HeartbeatReply {
             member_epoch: progress.epoch,
             heartbeat_interval_ms: i32::try_from(interval.as_millis()).unwrap_or(i32::MAX),
-            assignment: (is_full || has_changed).then(|| by_topic(progress.assigned.keys().copied())),
+            assignment: (is_full || has_changed)
+                .then(|| by_topic(progress.assigned.keys().copied())),
         };
         drop(before);
         self.extend_session(turn, &request.member_id, &profile);
@@ -103,20 +118,40 @@ impl ConsumerGroup {
         Ok(reply)
     }
 
-    fn identify(&self, request: &Heartbeat, owned: Option<&Assignment>) -> Result<Sender<'_>, Failure> {
-        let Heartbeat { member_id, instance_id, member_epoch, .. } = request;
+    fn identify(
+        &self,
+        request: &Heartbeat,
+        owned: Option<&Assignment>,
+    ) -> Result<Sender<'_>, Failure> {
+        let Heartbeat {
+            member_id,
+            instance_id,
+            member_epoch,
+            ..
+        } = request;
         if *member_epoch != JOIN_EPOCH {
             let member = self.sender(member_id, instance_id.as_ref())?;
-            let Progress { epoch, previous_epoch, assigned, .. } = &member.progress;
-            let owns_only_assigned =
-                || owned.is_some_and(|owned| owned.iter().all(|partition| assigned.contains_key(partition)));
+            let Progress {
+                epoch,
+                previous_epoch,
+                assigned,
+                ..
+            } = &member.progress;
+            let owns_only_assigned = || {
+                owned.is_some_and(|owned| {
+                    owned
+                        .iter()
+                        .all(|partition| assigned.contains_key(partition))
+                })
+            };
             check_member_epoch(*member_epoch, *epoch, *previous_epoch, owns_only_assigned)?;
             return Ok(Sender::Known(member));
         }
         match (self.joiner(member_id, instance_id.as_ref())?, instance_id) {
             // A classic member cannot say that it is away.
             (Sender::Successor(_, former), Some(instance_id))
-                if former.progress.epoch != STATIC_LEAVE_EPOCH && former.profile.classic.is_none() =>
+                if former.progress.epoch != STATIC_LEAVE_EPOCH
+                    && former.profile.classic.is_none() =>
             {
                 Err(Failure::UnreleasedInstance(instance_id.clone()))
             }
@@ -131,7 +166,10 @@ impl ConsumerGroup {
         instance_id: Option<&InstanceId>,
     ) -> Result<Sender<'_>, Failure> {
         let owner = instance_id.and_then(|instance_id| self.index.instances.get(instance_id));
-        match (self.members.get(member_id), owner.filter(|owner| *owner != member_id)) {
+        match (
+            self.members.get(member_id),
+            owner.filter(|owner| *owner != member_id),
+        ) {
             (None, None) => Ok(Sender::New),
             (Some(member), None) => Ok(Sender::Known(member)),
             (None, Some(owner)) => Ok(Sender::Successor(owner, self.member(owner)?)),
@@ -149,7 +187,12 @@ impl ConsumerGroup {
         }
     }
 
-    pub(super) fn extend_session(&self, turn: &mut Turn<'_>, member_id: &MemberId, profile: &Profile) {
+    pub(super) fn extend_session(
+        &self,
+        turn: &mut Turn<'_>,
+        member_id: &MemberId,
+        profile: &Profile,
+    ) {
         let timeout = match &profile.classic {
             Some(classic) => classic.session_timeout(),
             None => turn.cluster.settings(&self.id).consumer_session_timeout_ms,
@@ -165,7 +208,9 @@ impl ConsumerGroup {
             // It keeps its assignment until its session ends, but uses nothing any more.
             let mut away = member.progress.restarted(STATIC_LEAVE_EPOCH);
             away.revoking.clear();
-            turn.out.records.push(self.progress_record(&request.member_id, Some(&away)));
+            turn.out
+                .records
+                .push(self.progress_record(&request.member_id, Some(&away)));
         }
         Ok(())
     }
@@ -176,16 +221,23 @@ pub(super) fn max_size(cluster: &Cluster) -> usize {
 }
 
 fn updated_profile(member: Option<&Member>, request: &Heartbeat) -> Profile {
-    let known = member.map(|member| member.profile.clone()).unwrap_or_default();
+    let known = member
+        .map(|member| member.profile.clone())
+        .unwrap_or_default();
     // A join says everything: nothing is left of what an earlier process asked for.
     let mut profile = match request.member_epoch {
-        JOIN_EPOCH => Profile { instance_id: known.instance_id, ..Profile::default() },
+        JOIN_EPOCH => Profile {
+            instance_id: known.instance_id,
+            ..Profile::default()
+        },
         _ => known,
     };
     profile.instance_id = request.instance_id.clone().or(profile.instance_id);
     profile.rack_id = request.rack_id.clone().or(profile.rack_id);
     profile.assignor = request.assignor.clone().or(profile.assignor);
-    profile.rebalance_timeout_ms = request.rebalance_timeout_ms.unwrap_or(profile.rebalance_timeout_ms);
+    profile.rebalance_timeout_ms = request
+        .rebalance_timeout_ms
+        .unwrap_or(profile.rebalance_timeout_ms);
     profile.client_id.clone_from(&request.client_id);
     profile.client_host.clone_from(&request.client_host);
     profile.classic = None;
@@ -201,16 +253,37 @@ fn updated_profile(member: Option<&Member>, request: &Heartbeat) -> Profile {
 fn check_request(request: &Heartbeat, cluster: &Cluster) -> Result<(), Failure> {
     let (epoch, is_joining) = (request.member_epoch, request.member_epoch == JOIN_EPOCH);
     let problems = [
-        (request.group_id.as_str().is_empty(), "the group id is empty"),
-        (request.member_id.as_str().is_empty(), "the member id is empty"),
         (
-            request.instance_id.as_ref().is_some_and(|id| id.as_str().trim().is_empty()),
+            request.group_id.as_str().is_empty(),
+            "the group id is empty",
+        ),
+        (
+            request.member_id.as_str().is_empty(),
+            "the member id is empty",
+        ),
+        (
+            request
+                .instance_id
+                .as_ref()
+                .is_some_and(|id| id.as_str().trim().is_empty()),
             "the instance id is empty",
         ),
-        (request.rack_id.as_ref().is_some_and(|id| id.trim().is_empty()), "the rack id is empty"),
+        (
+            request
+                .rack_id
+                .as_ref()
+                .is_some_and(|id| id.trim().is_empty()),
+            "the rack id is empty",
+        ),
         (epoch < STATIC_LEAVE_EPOCH, "the lowest member epoch is -2"),
-        (epoch == STATIC_LEAVE_EPOCH && request.instance_id.is_none(), "the instance id is missing"),
-        (is_joining && request.rebalance_timeout_ms.is_none(), "the rebalance timeout is missing"),
+        (
+            epoch == STATIC_LEAVE_EPOCH && request.instance_id.is_none(),
+            "the instance id is missing",
+        ),
+        (
+            is_joining && request.rebalance_timeout_ms.is_none(),
+            "the rebalance timeout is missing",
+        ),
         (
             is_joining && request.topics.is_none() && request.pattern.is_none(),
             "topics or a pattern must be given",
@@ -225,11 +298,19 @@ fn check_request(request: &Heartbeat, cluster: &Cluster) -> Result<(), Failure> 
             "invalid heartbeat with member epoch {epoch}: {problem}"
         )));
     }
-    let Some(name) = &request.assignor else { return Ok(()) };
-    let offered: Vec<_> = Assignor::offered(cluster).into_iter().map(Assignor::name).collect();
+    let Some(name) = &request.assignor else {
+        return Ok(());
+    };
+    let offered: Vec<_> = Assignor::offered(cluster)
+        .into_iter()
+        .map(Assignor::name)
+        .collect();
     if offered.contains(&name.as_str()) {
         Ok(())
     } else {
-        Err(Failure::UnsupportedAssignor { name: name.clone(), supported: offered.join(", ") })
+        Err(Failure::UnsupportedAssignor {
+            name: name.clone(),
+            supported: offered.join(", "),
+        })
     }
 }

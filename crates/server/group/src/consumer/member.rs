@@ -76,9 +76,11 @@ impl Member {
     pub(super) fn stale_epoch(&self, sent: i32) -> Failure {
         let current = self.progress.epoch;
         match self.profile.classic {
-            Some(_) => {
-                Error::IllegalGeneration { sent: Generation(sent), current: Generation(current) }.into()
+            Some(_) => Error::IllegalGeneration {
+                sent: Generation(sent),
+                current: Generation(current),
             }
+            .into(),
             None => Failure::StaleMemberEpoch { sent, current },
         }
     }
@@ -91,10 +93,18 @@ impl Profile {
 }
 
 impl ClassicProfile {
-    pub(super) fn new(session_timeout_ms: i32, protocols: impl IntoIterator<Item = Protocol>) -> Self {
+    pub(super) fn new(
+        session_timeout_ms: i32,
+        protocols: impl IntoIterator<Item = Protocol>,
+    ) -> Self {
         let mut names = BTreeSet::new();
-        let distinct = protocols.into_iter().filter(|protocol| names.insert(protocol.name.clone()));
-        Self { session_timeout_ms, protocols: distinct.collect() }
+        let distinct = protocols
+            .into_iter()
+            .filter(|protocol| names.insert(protocol.name.clone()));
+        Self {
+            session_timeout_ms,
+            protocols: distinct.collect(),
+        }
     }
 
     pub(super) fn session_timeout(&self) -> Duration {
@@ -109,14 +119,24 @@ impl Progress {
     }
 
     pub(super) fn held_since(&self, partition: TopicPartition) -> Option<i32> {
-        self.assigned.get(&partition).or_else(|| self.revoking.get(&partition)).copied()
+        self.assigned
+            .get(&partition)
+            .or_else(|| self.revoking.get(&partition))
+            .copied()
     }
 
     /// The same assignment for a member that begins again at `epoch`, as the next process of a static member does.
     pub(super) fn restarted(&self, epoch: i32) -> Self {
-        let from_start = |held: &HeldPartitions| held.keys().map(|partition| (*partition, 0)).collect_map();
+        let from_start =
+            |held: &HeldPartitions| held.keys().map(|partition| (*partition, 0)).collect_map();
         let (assigned, revoking) = (from_start(&self.assigned), from_start(&self.revoking));
-        Self { epoch, previous_epoch: epoch, state: self.state, assigned, revoking }
+        Self {
+            epoch,
+            previous_epoch: epoch,
+            state: self.state,
+            assigned,
+            revoking,
+        }
     }
 
     pub(super) fn assignment(&self) -> Assignment {

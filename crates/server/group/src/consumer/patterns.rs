@@ -103,7 +103,9 @@ impl PatternSearch {
                     }
                 }
             }
-            self.result.matches.extend(self.patterns.pop_front().map(|pattern| (pattern, matches)));
+            self.result
+                .matches
+                .extend(self.patterns.pop_front().map(|pattern| (pattern, matches)));
         }
         true
     }
@@ -122,12 +124,20 @@ impl ConsumerGroup {
         own: Option<&Text>,
         filter: Option<&TopicFilter>,
     ) {
-        let is_within = |since: Option<Instant>, time| since.is_some_and(|at| turn.now.instant < at + time);
-        let Searches { running_since, finished_at, confirmed_at } = self.searches;
+        let is_within =
+            |since: Option<Instant>, time| since.is_some_and(|at| turn.now.instant < at + time);
+        let Searches {
+            running_since,
+            finished_at,
+            confirmed_at,
+        } = self.searches;
         if (own.is_none() && self.matches.is_empty()) || is_within(running_since, SEARCH_TIMEOUT) {
             return;
         }
-        let refresh = turn.cluster.config().group_consumer_regex_refresh_interval_ms;
+        let refresh = turn
+            .cluster
+            .config()
+            .group_consumer_regex_refresh_interval_ms;
         let is_new = own.is_some_and(|pattern| !self.matches.contains_key(pattern));
         let is_outdated =
             confirmed_at != Some(turn.cluster.names_version()) || !is_within(finished_at, refresh);
@@ -137,7 +147,9 @@ impl ConsumerGroup {
     }
 
     fn search(&mut self, turn: &mut Turn<'_>, own: Option<&Text>, filter: Option<&TopicFilter>) {
-        let own = own.filter(|pattern| self.index.patterns.get(*pattern) == 0).map(Text::detached);
+        let own = own
+            .filter(|pattern| self.index.patterns.get(*pattern) == 0)
+            .map(Text::detached);
         let result = PatternsMatched {
             group_id: self.id.clone(),
             names_version: turn.cluster.names_version(),
@@ -146,8 +158,15 @@ impl ConsumerGroup {
             filter: filter.cloned(),
         };
         let patterns = self.index.patterns.keys().cloned().chain(own).collect();
-        let search = PatternSearch { cluster: turn.cluster.clone(), patterns, position: None, result };
-        turn.out.effects.push(Effect::SearchPatterns(Box::new(search)));
+        let search = PatternSearch {
+            cluster: turn.cluster.clone(),
+            patterns,
+            position: None,
+            result,
+        };
+        turn.out
+            .effects
+            .push(Effect::SearchPatterns(Box::new(search)));
         self.searches.running_since = Some(turn.now.instant);
     }
 
@@ -166,13 +185,28 @@ impl ConsumerGroup {
             }
         }
         if has_changed {
-            turn.out.records.push(self.group_record(self.next_epoch(), self.metadata_hash));
+            turn.out
+                .records
+                .push(self.group_record(self.next_epoch(), self.metadata_hash));
         }
         // The log may refuse a change. So only a search that finds none confirms what is stored.
         let confirmed_at = Some(result.names_version).filter(|_| !has_changed);
-        self.searches = Searches { running_since: None, finished_at: Some(turn.now.instant), confirmed_at };
-        let searched: BTreeSet<&Text> = result.matches.iter().map(|(pattern, _)| pattern).collect_set();
-        if self.index.patterns.keys().any(|pattern| !searched.contains(pattern)) {
+        self.searches = Searches {
+            running_since: None,
+            finished_at: Some(turn.now.instant),
+            confirmed_at,
+        };
+        let searched: BTreeSet<&Text> = result
+            .matches
+            .iter()
+            .map(|(pattern, _)| pattern)
+            .collect_set();
+        if self
+            .index
+            .patterns
+            .keys()
+            .any(|pattern| !searched.contains(pattern))
+        {
             self.search(turn, None, result.filter.as_ref());
         }
     }

@@ -19,7 +19,9 @@ const MAX_SHOWN_LENGTH: usize = 200;
 pub(super) enum Error {
     #[error("{0}")]
     Syntax(String),
-    #[error("it compiles to more than {MAX_COMPILED_BYTES} bytes; use fewer or smaller repetitions")]
+    #[error(
+        "it compiles to more than {MAX_COMPILED_BYTES} bytes; use fewer or smaller repetitions"
+    )]
     TooLarge,
     #[error("a `)` has no `(` before it")]
     Unopened,
@@ -37,7 +39,11 @@ pub(super) enum Error {
 pub fn check_pattern(pattern: &str) -> Result<(), Failure> {
     compile(pattern).map(drop).map_err(|problem| {
         let shown: String = pattern.chars().take(MAX_SHOWN_LENGTH).collect();
-        let rest = if shown.len() < pattern.len() { "..." } else { "" };
+        let rest = if shown.len() < pattern.len() {
+            "..."
+        } else {
+            ""
+        };
         Failure::InvalidPattern(format!(
             "`{shown}{rest}` is not a usable regular expression of RE2: {problem}"
         ))
@@ -47,7 +53,11 @@ pub fn check_pattern(pattern: &str) -> Result<(), Failure> {
 pub(super) fn compile(pattern: &str) -> Result<Regex, Error> {
     let whole = format!(r"\A(?:{})\z", translate(pattern)?);
     let build = |unicode| {
-        RegexBuilder::new(&whole).unicode(unicode).octal(true).size_limit(MAX_COMPILED_BYTES).build()
+        RegexBuilder::new(&whole)
+            .unicode(unicode)
+            .octal(true)
+            .size_limit(MAX_COMPILED_BYTES)
+            .build()
     };
     // Names of topics are ASCII, and classes of ASCII are much smaller. But `\pL` needs Unicode.
     let built = match build(false) {
@@ -107,21 +117,32 @@ fn take_escape<'a>(rest: &mut &'a str) -> Result<&'a str, Error> {
         _ => 1 + escaped.len_utf8(),
     };
     let escape = take(rest, length);
-    Ok(if matches!(escaped, '<' | '>') { &escape[1..] } else { escape })
+    Ok(if matches!(escaped, '<' | '>') {
+        &escape[1..]
+    } else {
+        escape
+    })
 }
 
 /// Takes `{n}`, `{n,}` or `{n,m}`. Any other `{` stands for itself.
 fn take_repetition<'a>(rest: &mut &'a str) -> Result<&'a str, Error> {
-    let length = rest[1..].find(|c: char| !c.is_ascii_digit() && c != ',').map_or(0, |end| end + 2);
-    let counts = rest.get(..length).and_then(|text| text.strip_prefix('{')?.strip_suffix('}'));
-    match counts.filter(|counts| counts.starts_with(|c| c != ',') && counts.matches(',').count() <= 1) {
+    let length = rest[1..]
+        .find(|c: char| !c.is_ascii_digit() && c != ',')
+        .map_or(0, |end| end + 2);
+    let counts = rest
+        .get(..length)
+        .and_then(|text| text.strip_prefix('{')?.strip_suffix('}'));
+    match counts
+        .filter(|counts| counts.starts_with(|c| c != ',') && counts.matches(',').count() <= 1)
+    {
         None => {
             take(rest, 1);
             Ok(r"\{")
         }
         Some(counts) => {
-            let is_allowed =
-                |count: &str| count.is_empty() || count.parse().is_ok_and(|n: u32| n <= MAX_REPETITIONS);
+            let is_allowed = |count: &str| {
+                count.is_empty() || count.parse().is_ok_and(|n: u32| n <= MAX_REPETITIONS)
+            };
             if !counts.split(',').all(is_allowed) {
                 return Err(Error::TooManyRepetitions);
             }
@@ -198,7 +219,11 @@ mod tests {
             ("(a*)*b", &"a".repeat(249), false),
         ] {
             let regex = compile(pattern).unwrap_or_else(|problem| panic!("{pattern}: {problem}"));
-            assert_eq!(regex.is_match(name.as_bytes()), expected, "{pattern} on {name}");
+            assert_eq!(
+                regex.is_match(name.as_bytes()),
+                expected,
+                "{pattern} on {name}"
+            );
         }
     }
 
@@ -215,10 +240,16 @@ mod tests {
             ("a{1001}", "1000"),
             ("a{99999999999}", "1000"),
             ("((a{1000}){1000}){1000}", "compiles to more than"),
-            (&format!("{}{}", "(".repeat(10_000), ")".repeat(10_000)), "nested"),
+            (
+                &format!("{}{}", "(".repeat(10_000), ")".repeat(10_000)),
+                "nested",
+            ),
         ] {
             let message = check_pattern(pattern).expect_err(pattern).to_string();
-            assert!(message.contains(expected) && message.len() < 400, "{message}");
+            assert!(
+                message.contains(expected) && message.len() < 400,
+                "{message}"
+            );
         }
     }
 

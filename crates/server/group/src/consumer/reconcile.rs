@@ -38,7 +38,9 @@ impl ConsumerGroup {
             after = Some(before.clone().into_owned());
         }
         if let Some(after) = &after {
-            turn.out.records.push(self.progress_record(update.member_id, Some(after)));
+            turn.out
+                .records
+                .push(self.progress_record(update.member_id, Some(after)));
             // A timeout is checked against the member's state when it is due, so none has to be cancelled.
             if after.state == MemberState::Unrevoked && update.profile.classic.is_none() {
                 let timeout = update.profile.rebalance_timeout();
@@ -58,7 +60,8 @@ impl ConsumerGroup {
         if !matches!(update.sender, Sender::Known(member) if member.profile == *update.profile) {
             records.push(self.profile_record(update.member_id, Some(update.profile)));
         }
-        if let Some(pattern) = before.and_then(|member| member.profile.subscription.pattern.as_ref())
+        if let Some(pattern) =
+            before.and_then(|member| member.profile.subscription.pattern.as_ref())
             && update.profile.subscription.pattern.as_ref() != Some(pattern)
             && self.index.patterns.get(pattern) == 1
             && self.matches.contains_key(pattern)
@@ -92,7 +95,8 @@ impl ConsumerGroup {
         // A heartbeat without owned partitions confirms nothing.
         let owns_any = |held: &HeldPartitions| {
             !held.is_empty()
-                && owned.is_none_or(|owned| owned.iter().any(|partition| held.contains_key(partition)))
+                && owned
+                    .is_none_or(|owned| owned.iter().any(|partition| held.contains_key(partition)))
         };
         let is_revoking = owns_any(&before.revoking);
         let is_done = before.state == MemberState::Stable && before.epoch == target.epoch;
@@ -100,13 +104,16 @@ impl ConsumerGroup {
             return None;
         }
         // The target may be older than the subscription.
-        let is_wanted =
-            |partition: &TopicPartition| self.subscribes(cluster, &update.profile.subscription, partition.0);
+        let is_wanted = |partition: &TopicPartition| {
+            self.subscribes(cluster, &update.profile.subscription, partition.0)
+        };
         let keeps = |partition: &TopicPartition| {
             is_wanted(partition) && (is_revoking || target.assignment.contains(partition))
         };
-        let (mut assigned, mut revoking): (HeldPartitions, HeldPartitions) =
-            before.assigned.iter().partition(|(partition, _)| keeps(partition));
+        let (mut assigned, mut revoking): (HeldPartitions, HeldPartitions) = before
+            .assigned
+            .iter()
+            .partition(|(partition, _)| keeps(partition));
         if is_revoking {
             revoking.extend(&before.revoking);
         }
@@ -115,7 +122,11 @@ impl ConsumerGroup {
         } else {
             revoking.clear();
             let mut state = MemberState::Stable;
-            for partition in target.assignment.iter().filter(|partition| is_wanted(partition)) {
+            for partition in target
+                .assignment
+                .iter()
+                .filter(|partition| is_wanted(partition))
+            {
                 if self.is_free_for(before, *partition) {
                     assigned.entry(*partition).or_insert(target.epoch);
                 } else {
@@ -125,8 +136,19 @@ impl ConsumerGroup {
             (target.epoch, state)
         };
         let is_same = (epoch, state, &assigned, &revoking)
-            == (before.epoch, before.state, &before.assigned, &before.revoking);
-        (!is_same).then_some(Progress { epoch, previous_epoch: before.epoch, state, assigned, revoking })
+            == (
+                before.epoch,
+                before.state,
+                &before.assigned,
+                &before.revoking,
+            );
+        (!is_same).then_some(Progress {
+            epoch,
+            previous_epoch: before.epoch,
+            state,
+            assigned,
+            revoking,
+        })
     }
 
     /// Whether no other member holds the partition.
@@ -135,8 +157,16 @@ impl ConsumerGroup {
     }
 
     /// A pattern matches nothing until the topics have been searched.
-    fn subscribes(&self, cluster: &Cluster, subscription: &Subscription, topic_id: TopicId) -> bool {
-        let matches = subscription.pattern.as_ref().and_then(|pattern| self.matches.get(pattern));
+    fn subscribes(
+        &self,
+        cluster: &Cluster,
+        subscription: &Subscription,
+        topic_id: TopicId,
+    ) -> bool {
+        let matches = subscription
+            .pattern
+            .as_ref()
+            .and_then(|pattern| self.matches.get(pattern));
         cluster.topic(topic_id).is_some_and(|topic| {
             subscription.topics.contains(&topic.name)
                 || matches.is_some_and(|matches| matches.topics.contains(&topic.name))

@@ -2,7 +2,9 @@
 
 use super::{
     Assignment, ConsumerGroup, by_topic,
-    member::{ClassicProfile, HeldPartitions, Member, MemberState, Profile, Progress, Subscription},
+    member::{
+        ClassicProfile, HeldPartitions, Member, MemberState, Profile, Progress, Subscription,
+    },
     patterns::Matches,
 };
 use crate::{
@@ -18,9 +20,10 @@ use protocol::{
     group_records::{
         ConsumerGroupCurrentMemberAssignmentKey as ProgressKey,
         ConsumerGroupCurrentMemberAssignmentValue as ProgressValue,
-        ConsumerGroupMemberMetadataKey as ProfileKey, ConsumerGroupMemberMetadataValue as ProfileValue,
-        ConsumerGroupMetadataKey as GroupKey, ConsumerGroupMetadataValue as GroupValue,
-        ConsumerGroupPartitionMetadataKey as TopicsKey, ConsumerGroupRegularExpressionKey as MatchesKey,
+        ConsumerGroupMemberMetadataKey as ProfileKey,
+        ConsumerGroupMemberMetadataValue as ProfileValue, ConsumerGroupMetadataKey as GroupKey,
+        ConsumerGroupMetadataValue as GroupValue, ConsumerGroupPartitionMetadataKey as TopicsKey,
+        ConsumerGroupRegularExpressionKey as MatchesKey,
         ConsumerGroupRegularExpressionValue as MatchesValue,
         ConsumerGroupTargetAssignmentMemberKey as TargetKey,
         ConsumerGroupTargetAssignmentMemberValue as TargetValue,
@@ -69,7 +72,9 @@ impl Kind for ConsumerGroup {
     fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Record, ReplayError> {
         Ok(match record_type {
             GroupKey::KEY => Record::Group(decode::<GroupKey, _>(record)?.1),
-            TopicsKey::KEY => Record::Topics { exists: record.value.is_some() },
+            TopicsKey::KEY => Record::Topics {
+                exists: record.value.is_some(),
+            },
             ProfileKey::KEY => {
                 let (key, value) = decode::<ProfileKey, _>(record)?;
                 Record::Profile(key.member_id.into(), value.map(read_profile))
@@ -85,7 +90,9 @@ impl Kind for ConsumerGroup {
             }
             MatchesKey::KEY => {
                 let (key, value) = decode::<MatchesKey, MatchesValue>(record)?;
-                let matches = value.map(|value| Matches { topics: value.topics.into_iter().collect_set() });
+                let matches = value.map(|value| Matches {
+                    topics: value.topics.into_iter().collect_set(),
+                });
                 Record::Matches(key.regular_expression, matches)
             }
             other => unreachable!("record type {other} is not among those of consumer groups"),
@@ -95,8 +102,9 @@ impl Kind for ConsumerGroup {
     fn apply(&mut self, record: Record) {
         match record {
             Record::Group(value) => {
-                (self.epoch, self.metadata_hash) =
-                    value.map_or((INITIAL_EPOCH, 0), |value| (value.epoch, value.metadata_hash));
+                (self.epoch, self.metadata_hash) = value.map_or((INITIAL_EPOCH, 0), |value| {
+                    (value.epoch, value.metadata_hash)
+                });
             }
             Record::Topics { exists } => self.has_topics_record = exists,
             Record::Profile(member_id, Some(profile)) => self.set_profile(&member_id, profile),
@@ -108,9 +116,13 @@ impl Kind for ConsumerGroup {
             }
             Record::TargetEpoch(value) => {
                 (self.target.epoch, self.target.computed_ms) = value
-                    .map_or((INITIAL_EPOCH, 0), |value| (value.assignment_epoch, value.assignment_timestamp));
+                    .map_or((INITIAL_EPOCH, 0), |value| {
+                        (value.assignment_epoch, value.assignment_timestamp)
+                    });
             }
-            Record::Target(member_id, Some(target)) => drop(self.target.members.insert(member_id, target)),
+            Record::Target(member_id, Some(target)) => {
+                drop(self.target.members.insert(member_id, target))
+            }
             Record::Target(member_id, None) => drop(self.target.members.remove(&member_id)),
             Record::Progress(member_id, None) if !self.members.contains_key(&member_id) => {}
             Record::Progress(member_id, progress) => {
@@ -153,7 +165,15 @@ impl ConsumerGroup {
 /// The records to write. `None` makes a tombstone.
 impl ConsumerGroup {
     pub(super) fn group_record(&self, epoch: i32, metadata_hash: i64) -> CoordinatorRecord {
-        encode(&GroupKey { group_id: self.key() }, &GroupValue { epoch, metadata_hash })
+        encode(
+            &GroupKey {
+                group_id: self.key(),
+            },
+            &GroupValue {
+                epoch,
+                metadata_hash,
+            },
+        )
     }
 
     pub(super) fn profile_record(
@@ -161,8 +181,14 @@ impl ConsumerGroup {
         member_id: &MemberId,
         profile: Option<&Profile>,
     ) -> CoordinatorRecord {
-        let key = ProfileKey { group_id: self.key(), member_id: member_id.0.clone() };
-        profile.map_or_else(|| tombstone(&key), |profile| encode(&key, &profile_value(profile)))
+        let key = ProfileKey {
+            group_id: self.key(),
+            member_id: member_id.0.clone(),
+        };
+        profile.map_or_else(
+            || tombstone(&key),
+            |profile| encode(&key, &profile_value(profile)),
+        )
     }
 
     pub(super) fn target_epoch_record(
@@ -171,8 +197,13 @@ impl ConsumerGroup {
         assignment_timestamp: i64,
     ) -> CoordinatorRecord {
         encode(
-            &TargetEpochKey { group_id: self.key() },
-            &TargetEpochValue { assignment_epoch, assignment_timestamp },
+            &TargetEpochKey {
+                group_id: self.key(),
+            },
+            &TargetEpochValue {
+                assignment_epoch,
+                assignment_timestamp,
+            },
         )
     }
 
@@ -181,11 +212,24 @@ impl ConsumerGroup {
         member_id: &MemberId,
         target: Option<&Assignment>,
     ) -> CoordinatorRecord {
-        let key = TargetKey { group_id: self.key(), member_id: member_id.0.clone() };
-        let Some(target) = target else { return tombstone(&key) };
+        let key = TargetKey {
+            group_id: self.key(),
+            member_id: member_id.0.clone(),
+        };
+        let Some(target) = target else {
+            return tombstone(&key);
+        };
         let topics = by_topic(target.iter().copied()).into_iter();
-        let topics = topics.map(|(topic_id, partitions)| TargetTopic { topic_id: topic_id.0, partitions });
-        encode(&key, &TargetValue { topic_partitions: topics.collect() })
+        let topics = topics.map(|(topic_id, partitions)| TargetTopic {
+            topic_id: topic_id.0,
+            partitions,
+        });
+        encode(
+            &key,
+            &TargetValue {
+                topic_partitions: topics.collect(),
+            },
+        )
     }
 
     pub(super) fn progress_record(
@@ -193,8 +237,13 @@ impl ConsumerGroup {
         member_id: &MemberId,
         progress: Option<&Progress>,
     ) -> CoordinatorRecord {
-        let key = ProgressKey { group_id: self.key(), member_id: member_id.0.clone() };
-        let Some(progress) = progress else { return tombstone(&key) };
+        let key = ProgressKey {
+            group_id: self.key(),
+            member_id: member_id.0.clone(),
+        };
+        let Some(progress) = progress else {
+            return tombstone(&key);
+        };
         let value = ProgressValue {
             member_epoch: progress.epoch,
             previous_member_epoch: progress.previous_epoch,
@@ -213,12 +262,25 @@ impl ConsumerGroup {
         version: i64,
         timestamp: i64,
     ) -> CoordinatorRecord {
-        let key = MatchesKey { group_id: self.key(), regular_expression: pattern.clone() };
-        encode(&key, &MatchesValue { topics: matches.topics.iter().cloned().collect(), version, timestamp })
+        let key = MatchesKey {
+            group_id: self.key(),
+            regular_expression: pattern.clone(),
+        };
+        encode(
+            &key,
+            &MatchesValue {
+                topics: matches.topics.iter().cloned().collect(),
+                version,
+                timestamp,
+            },
+        )
     }
 
     pub(super) fn matches_tombstone(&self, pattern: &Text) -> CoordinatorRecord {
-        tombstone(&MatchesKey { group_id: self.key(), regular_expression: pattern.clone() })
+        tombstone(&MatchesKey {
+            group_id: self.key(),
+            regular_expression: pattern.clone(),
+        })
     }
 
     /// Kafka replays tombstones only in this order.
@@ -231,19 +293,39 @@ impl ConsumerGroup {
     }
 
     pub(super) fn write_tombstones(&self, records: &mut Vec<CoordinatorRecord>) {
-        records.extend(self.members.keys().flat_map(|member_id| self.member_tombstones(member_id)));
-        records.extend(self.targets_without_member().map(|member_id| self.target_record(member_id, None)));
-        records.push(tombstone(&TargetEpochKey { group_id: self.key() }));
-        records.extend(self.matches.keys().map(|pattern| self.matches_tombstone(pattern)));
+        records.extend(
+            self.members
+                .keys()
+                .flat_map(|member_id| self.member_tombstones(member_id)),
+        );
+        records.extend(
+            self.targets_without_member()
+                .map(|member_id| self.target_record(member_id, None)),
+        );
+        records.push(tombstone(&TargetEpochKey {
+            group_id: self.key(),
+        }));
+        records.extend(
+            self.matches
+                .keys()
+                .map(|pattern| self.matches_tombstone(pattern)),
+        );
         if self.has_topics_record {
-            records.push(tombstone(&TopicsKey { group_id: self.key() }));
+            records.push(tombstone(&TopicsKey {
+                group_id: self.key(),
+            }));
         }
-        records.push(tombstone(&GroupKey { group_id: self.key() }));
+        records.push(tombstone(&GroupKey {
+            group_id: self.key(),
+        }));
     }
 
     /// There are such targets only after damage to the log.
     pub(super) fn targets_without_member(&self) -> impl Iterator<Item = &MemberId> {
-        self.target.members.keys().filter(|member_id| !self.members.contains_key(member_id))
+        self.target
+            .members
+            .keys()
+            .filter(|member_id| !self.members.contains_key(member_id))
     }
 
     fn key(&self) -> Text {
@@ -265,17 +347,21 @@ fn profile_value(profile: &Profile) -> ProfileValue {
         subscribed_topic_regex: Some(profile.subscription.pattern.clone().unwrap_or_default()),
         rebalance_timeout_ms: profile.rebalance_timeout_ms,
         server_assignor: profile.assignor.clone(),
-        classic_member_metadata: profile.classic.as_ref().map(|classic| ClassicMemberMetadata {
-            session_timeout_ms: classic.session_timeout_ms,
-            supported_protocols: classic.protocols.iter().map(protocol).collect(),
-        }),
+        classic_member_metadata: profile
+            .classic
+            .as_ref()
+            .map(|classic| ClassicMemberMetadata {
+                session_timeout_ms: classic.session_timeout_ms,
+                supported_protocols: classic.protocols.iter().map(protocol).collect(),
+            }),
     }
 }
 
 fn read_profile(value: ProfileValue) -> Profile {
     let classic = |classic: ClassicMemberMetadata| {
         let protocols = classic.supported_protocols.into_iter();
-        let protocols = protocols.map(|ClassicProtocol { name, metadata }| Protocol { name, metadata });
+        let protocols =
+            protocols.map(|ClassicProtocol { name, metadata }| Protocol { name, metadata });
         ClassicProfile::new(classic.session_timeout_ms, protocols)
     };
     Profile {
@@ -285,26 +371,43 @@ fn read_profile(value: ProfileValue) -> Profile {
         client_host: value.client_host,
         subscription: Subscription {
             topics: Arc::new(value.subscribed_topic_names.into_iter().collect_set()),
-            pattern: value.subscribed_topic_regex.filter(|pattern| !pattern.is_empty()),
+            pattern: value
+                .subscribed_topic_regex
+                .filter(|pattern| !pattern.is_empty()),
         },
         rebalance_timeout_ms: value.rebalance_timeout_ms,
         assignor: value.server_assignor,
-        classic: value.classic_member_metadata.map(classic).filter(|classic| !classic.protocols.is_empty()),
+        classic: value
+            .classic_member_metadata
+            .map(classic)
+            .filter(|classic| !classic.protocols.is_empty()),
     }
 }
 
 fn read_target(value: &TargetValue) -> Assignment {
     let topics = value.topic_partitions.iter();
     topics
-        .flat_map(|topic| topic.partitions.iter().map(|index| (TopicId(topic.topic_id), *index)))
+        .flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|index| (TopicId(topic.topic_id), *index))
+        })
         .collect_set()
 }
 
 fn held_topics(held: &HeldPartitions) -> Vec<HeldTopic> {
-    let topics = by_topic(held.iter().map(|((topic_id, index), epoch)| (*topic_id, (*index, *epoch))));
+    let topics = by_topic(
+        held.iter()
+            .map(|((topic_id, index), epoch)| (*topic_id, (*index, *epoch))),
+    );
     let topic = |(topic_id, held): (TopicId, Vec<(i32, i32)>)| {
         let (partitions, epochs) = held.into_iter().unzip();
-        HeldTopic { topic_id: topic_id.0, partitions, assignment_epochs: Some(epochs) }
+        HeldTopic {
+            topic_id: topic_id.0,
+            partitions,
+            assignment_epochs: Some(epochs),
+        }
     };
     topics.into_iter().map(topic).collect()
 }
@@ -316,11 +419,20 @@ fn read_progress(value: &ProgressValue) -> Progress {
             // Kafka before 4.3 does not say since when a partition is held.
             let epochs = topic.assignment_epochs.iter().flatten().copied();
             let epochs = epochs.chain(std::iter::repeat(value.member_epoch.max(0)));
-            held.extend(topic.partitions.iter().map(|index| (TopicId(topic.topic_id), *index)).zip(epochs));
+            held.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .map(|index| (TopicId(topic.topic_id), *index))
+                    .zip(epochs),
+            );
         }
         held
     };
-    let (assigned, revoking) = (held(&value.assigned_partitions), held(&value.partitions_pending_revocation));
+    let (assigned, revoking) = (
+        held(&value.assigned_partitions),
+        held(&value.partitions_pending_revocation),
+    );
     let state = match value.state {
         _ if !revoking.is_empty() => MemberState::Unrevoked,
         0 => MemberState::Stable,

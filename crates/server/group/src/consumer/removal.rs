@@ -5,9 +5,17 @@ use crate::{MemberId, counts::Counts, sessions::Timeout, turn::Turn};
 use std::collections::BTreeSet;
 
 impl ConsumerGroup {
-    pub(super) fn remove_timed_out(&self, turn: &mut Turn<'_>, member_id: &MemberId, timeout: Timeout) {
-        let Some(member) = self.members.get(member_id) else { return };
-        let is_awaited = member.profile.classic.is_some() || member.progress.state == MemberState::Unrevoked;
+    pub(super) fn remove_timed_out(
+        &self,
+        turn: &mut Turn<'_>,
+        member_id: &MemberId,
+        timeout: Timeout,
+    ) {
+        let Some(member) = self.members.get(member_id) else {
+            return;
+        };
+        let is_awaited =
+            member.profile.classic.is_some() || member.progress.state == MemberState::Unrevoked;
         let event = match timeout {
             Timeout::Session => Event::SessionTimedOut(member_id.clone()),
             Timeout::Rebalance { epoch } if epoch == member.progress.epoch && is_awaited => {
@@ -34,10 +42,15 @@ impl ConsumerGroup {
                 .iter()
                 .for_each(|pattern| patterns.add(pattern));
         }
-        let unused =
-            patterns.keys().filter(|pattern| patterns.get(*pattern) == self.index.patterns.get(*pattern));
+        let unused = patterns
+            .keys()
+            .filter(|pattern| patterns.get(*pattern) == self.index.patterns.get(*pattern));
         let unused = unused.filter(|pattern| self.matches.contains_key(*pattern));
-        turn.out.records.extend(unused.map(|pattern| self.matches_tombstone(pattern)));
-        turn.out.records.push(self.group_record(self.next_epoch(), self.metadata_hash));
+        turn.out
+            .records
+            .extend(unused.map(|pattern| self.matches_tombstone(pattern)));
+        turn.out
+            .records
+            .push(self.group_record(self.next_epoch(), self.metadata_hash));
     }
 }

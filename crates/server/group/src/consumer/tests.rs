@@ -10,10 +10,12 @@ mod offsets;
 mod patterns;
 mod random;
 
-use super::{Assignment, ConsumerGroup, Describe, Description, Heartbeat, Index, PatternSearch, by_topic};
+use super::{
+    Assignment, ConsumerGroup, Describe, Description, Heartbeat, Index, PatternSearch, by_topic,
+};
 use crate::{
-    AnyReply, Cluster, Effect, Failure, GroupConfig, GroupId, GroupOperation, GroupShard, List, ListAll,
-    SetCluster, Topic,
+    AnyReply, Cluster, Effect, Failure, GroupConfig, GroupId, GroupOperation, GroupShard, List,
+    ListAll, SetCluster, Topic,
     tests::player::{Entry, MemoryLog},
 };
 use base::{Offset, TopicId};
@@ -60,7 +62,10 @@ impl World {
     }
 
     fn now(&self) -> Now {
-        Now { instant: self.start + Duration::from_millis(self.ms), unix_ms: self.ms as i64 }
+        Now {
+            instant: self.start + Duration::from_millis(self.ms),
+            unix_ms: self.ms as i64,
+        }
     }
 
     fn change_cluster(&mut self, change: impl FnOnce(&mut Cluster)) {
@@ -93,7 +98,15 @@ impl World {
 
     fn wait(&mut self, ms: u64) {
         let end = self.ms + ms;
-        let due = |world: &Self| Some(world.driver.wake_at()?.duration_since(world.start).as_millis() as u64);
+        let due = |world: &Self| {
+            Some(
+                world
+                    .driver
+                    .wake_at()?
+                    .duration_since(world.start)
+                    .as_millis() as u64,
+            )
+        };
         while let Some(due) = due(self).filter(|due| *due <= end) {
             self.ms = self.ms.max(due);
             let now = self.now();
@@ -106,7 +119,9 @@ impl World {
     fn send(&mut self, operation: impl GroupOperation) -> Token {
         self.next_token += 1;
         let (token, now) = (Token(self.next_token), self.now());
-        let outcome = self.driver.step(&mut self.log, now, token, operation.into_request());
+        let outcome = self
+            .driver
+            .step(&mut self.log, now, token, operation.into_request());
         self.take(outcome);
         token
     }
@@ -118,12 +133,16 @@ impl World {
     #[track_caller]
     fn ask<O: GroupOperation>(&mut self, operation: O) -> Result<O::Output, Failure> {
         let token = self.send(operation);
-        self.receive::<O>(token).expect("the request is answered at once")
+        self.receive::<O>(token)
+            .expect("the request is answered at once")
     }
 
     fn take(&mut self, outcome: Outcome<GroupShard>) {
         for answer in outcome.answers {
-            assert!(self.answers.insert(answer.token, answer.reply).is_none(), "a token is answered once");
+            assert!(
+                self.answers.insert(answer.token, answer.reply).is_none(),
+                "a token is answered once"
+            );
         }
         for effect in outcome.effects {
             if let Effect::SearchPatterns(search) = effect {
@@ -154,13 +173,19 @@ impl World {
     }
 
     fn describe(&mut self) -> Description {
-        self.ask(Describe { group_id: group_id() }).unwrap()
+        self.ask(Describe {
+            group_id: group_id(),
+        })
+        .unwrap()
     }
 
     /// The kind, the state and the number of members of the group.
     fn summary(&mut self) -> String {
         let groups = self.ask(ListAll(List::default())).unwrap();
-        groups.iter().map(|group| format!("{} {} {}", group.group_type, group.state, group.members)).collect()
+        groups
+            .iter()
+            .map(|group| format!("{} {} {}", group.group_type, group.state, group.members))
+            .collect()
     }
 
     /// The types of the records that `act` writes, negative for tombstones.
@@ -173,25 +198,36 @@ impl World {
             }
             Entry::End(..) => None,
         };
-        self.log.entries[before..].iter().filter_map(record_type).collect()
+        self.log.entries[before..]
+            .iter()
+            .filter_map(record_type)
+            .collect()
     }
 }
 
 fn new_shard() -> GroupShard {
-    let config = GroupConfig { group_initial_rebalance_delay_ms: Duration::ZERO, ..GroupConfig::default() };
+    let config = GroupConfig {
+        group_initial_rebalance_delay_ms: Duration::ZERO,
+        ..GroupConfig::default()
+    };
     GroupShard::new(config, Cluster::default())
 }
 
 fn replayed<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> GroupShard {
     let mut shard = new_shard();
-    entries.into_iter().for_each(|entry| replay(&mut shard, entry));
+    entries
+        .into_iter()
+        .for_each(|entry| replay(&mut shard, entry));
     shard
 }
 
 fn replay(shard: &mut GroupShard, entry: &Entry) {
     match entry {
         Entry::Record(position, record) => {
-            assert_eq!(shard.replay(*position, record).unwrap(), coordinator::ReplayResult::Applied);
+            assert_eq!(
+                shard.replay(*position, record).unwrap(),
+                coordinator::ReplayResult::Applied
+            );
         }
         Entry::End(producer, end) => shard.replay_end_of_transaction(Offset::ZERO, *producer, *end),
     }
@@ -200,8 +236,7 @@ fn replay(shard: &mut GroupShard, entry: &Entry) {
 /// What the cleaner leaves of a log: the last record of each key.
 fn compacted(entries: &[Entry]) -> Vec<Entry> {
     let mut seen = std::collections::BTreeSet::new();
-    let is_last =
-        |entry: &&Entry| !matches!(entry, Entry::Record(_, record) if !seen.insert(record.key.clone()));
+    let is_last = |entry: &&Entry| !matches!(entry, Entry::Record(_, record) if !seen.insert(record.key.clone()));
     let mut kept: Vec<_> = entries.iter().rev().filter(is_last).cloned().collect();
     kept.reverse();
     kept
@@ -220,7 +255,13 @@ fn stored(shard: &GroupShard) -> Option<impl PartialEq + std::fmt::Debug> {
         index.add_progress(&member.progress);
     }
     assert_eq!(group.index, index);
-    Some((group.epoch, group.metadata_hash, &group.members, &group.target, &group.matches))
+    Some((
+        group.epoch,
+        group.metadata_hash,
+        &group.members,
+        &group.target,
+        &group.matches,
+    ))
 }
 
 #[track_caller]
@@ -246,34 +287,61 @@ fn names(topics: &str) -> Vec<Text> {
 
 fn partitions(text: &str) -> Assignment {
     text.split_whitespace()
-        .map(|it| (topic_id(it.chars().next().unwrap()), it[1..].parse().unwrap()))
+        .map(|it| {
+            (
+                topic_id(it.chars().next().unwrap()),
+                it[1..].parse().unwrap(),
+            )
+        })
         .collect()
 }
 
 fn flat(topics: &[(TopicId, Vec<i32>)]) -> Assignment {
-    topics.iter().flat_map(|(id, partitions)| partitions.iter().map(|index| (*id, *index))).collect()
+    topics
+        .iter()
+        .flat_map(|(id, partitions)| partitions.iter().map(|index| (*id, *index)))
+        .collect()
 }
 
 fn show(partitions: &Assignment) -> String {
-    partitions.iter().map(|(id, index)| format!("{}{index}", topic_name(*id))).collect::<Vec<_>>().join(" ")
+    partitions
+        .iter()
+        .map(|(id, index)| format!("{}{index}", topic_name(*id)))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// A heartbeat that says nothing new.
 fn beat(member: &str, member_epoch: i32) -> Heartbeat {
-    Heartbeat { group_id: group_id(), member_id: member.into(), member_epoch, ..Heartbeat::default() }
+    Heartbeat {
+        group_id: group_id(),
+        member_id: member.into(),
+        member_epoch,
+        ..Heartbeat::default()
+    }
 }
 
 fn owning(member: &str, epoch: i32, owned: &str) -> Heartbeat {
-    Heartbeat { owned: Some(by_topic(partitions(owned))), ..beat(member, epoch) }
+    Heartbeat {
+        owned: Some(by_topic(partitions(owned))),
+        ..beat(member, epoch)
+    }
 }
 
 /// `topics` has one letter for each topic. The rebalance timeout is 10 s.
 fn join(member: &str, topics: &str) -> Heartbeat {
-    Heartbeat { topics: Some(names(topics)), rebalance_timeout_ms: Some(10_000), ..owning(member, 0, "") }
+    Heartbeat {
+        topics: Some(names(topics)),
+        rebalance_timeout_ms: Some(10_000),
+        ..owning(member, 0, "")
+    }
 }
 
 fn as_instance(instance: &str, heartbeat: Heartbeat) -> Heartbeat {
-    Heartbeat { instance_id: Some(instance.into()), ..heartbeat }
+    Heartbeat {
+        instance_id: Some(instance.into()),
+        ..heartbeat
+    }
 }
 
 /// `x` has `a0 a1` and `y` has `a2 a3`, both in epoch 3.

@@ -18,24 +18,38 @@ pub(super) struct Subscriber<'a> {
 /// Returns the partitions of each member, in the order of `members`.
 pub(super) fn assign(members: &[Subscriber<'_>], assignable: &Partitions) -> Vec<Partitions> {
     let mut assigned = vec![Partitions::new(); members.len()];
-    if members.windows(2).all(|pair| pair[0].topics == pair[1].topics) {
-        let is_subscribed =
-            |topic: &TopicId| members.first().is_some_and(|member| member.topics.contains(topic));
+    if members
+        .windows(2)
+        .all(|pair| pair[0].topics == pair[1].topics)
+    {
+        let is_subscribed = |topic: &TopicId| {
+            members
+                .first()
+                .is_some_and(|member| member.topics.contains(topic))
+        };
         let partitions = flatten(assignable).filter(|(topic, _)| is_subscribed(topic));
         let everyone: Vec<_> = (0..members.len()).collect();
         spread(members, &everyone, partitions, &mut assigned);
         return assigned;
     }
     for (topic, partitions) in assignable {
-        let subscribers: Vec<_> =
-            (0..members.len()).filter(|index| members[*index].topics.contains(topic)).collect();
-        spread(members, &subscribers, partitions.iter().map(|index| (*topic, *index)), &mut assigned);
+        let subscribers: Vec<_> = (0..members.len())
+            .filter(|index| members[*index].topics.contains(topic))
+            .collect();
+        spread(
+            members,
+            &subscribers,
+            partitions.iter().map(|index| (*topic, *index)),
+            &mut assigned,
+        );
     }
     assigned
 }
 
 fn flatten(partitions: &Partitions) -> impl Iterator<Item = PartitionId> {
-    partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| (*topic, *index)))
+    partitions
+        .iter()
+        .flat_map(|(topic, indexes)| indexes.iter().map(|index| (*topic, *index)))
 }
 
 /// Spreads `partitions` over the members at the indexes `among`.
@@ -47,7 +61,8 @@ fn spread(
 ) {
     let mut holders: BTreeMap<PartitionId, BTreeSet<usize>> =
         partitions.map(|id| (id, BTreeSet::new())).collect_map();
-    let (Some(&(first, _)), Some(&(last, _))) = (holders.keys().next(), holders.keys().next_back()) else {
+    let (Some(&(first, _)), Some(&(last, _))) = (holders.keys().next(), holders.keys().next_back())
+    else {
         return;
     };
     if among.is_empty() {
@@ -58,10 +73,17 @@ fn spread(
     let (quota, mut above_quota) = (slots / among.len(), slots % among.len());
     let mut loads = BTreeSet::new();
     for &member in among {
-        let previous = members[member].previous.into_iter().flat_map(|previous| previous.range(first..=last));
+        let previous = members[member]
+            .previous
+            .into_iter()
+            .flat_map(|previous| previous.range(first..=last));
         let mut load = 0;
-        for id in previous.flat_map(|(topic, indexes)| indexes.iter().map(|index| (*topic, *index))) {
-            let Some(holders) = holders.get_mut(&id).filter(|holders| holders.len() < sharing) else {
+        for id in previous.flat_map(|(topic, indexes)| indexes.iter().map(|index| (*topic, *index)))
+        {
+            let Some(holders) = holders
+                .get_mut(&id)
+                .filter(|holders| holders.len() < sharing)
+            else {
                 continue;
             };
             if load > quota || (load == quota && above_quota == 0) {
@@ -77,7 +99,8 @@ fn spread(
     for ((topic, index), mut holders) in holders {
         while holders.len() < sharing {
             let free = loads.iter().find(|(.., member)| !holders.contains(member));
-            let (load, topics, member) = *free.expect("no partition has more holders than there are members");
+            let (load, topics, member) =
+                *free.expect("no partition has more holders than there are members");
             loads.remove(&(load, topics, member));
             loads.insert((load + 1, topics, member));
             holders.insert(member);

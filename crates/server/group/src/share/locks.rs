@@ -52,7 +52,8 @@ impl Limits {
     pub fn new(settings: &config::GroupSettings, share_version: i16) -> Self {
         Self {
             lock_duration: settings.share_record_lock_duration_ms,
-            delivery_count_limit: i16::try_from(settings.share_delivery_count_limit).unwrap_or(i16::MAX),
+            delivery_count_limit: i16::try_from(settings.share_delivery_count_limit)
+                .unwrap_or(i16::MAX),
             max_record_locks: settings.share_partition_max_record_locks.into(),
             allows_renewal: settings.share_renew_acknowledge_enable,
             has_dead_letter_queue: share_version >= 2
@@ -153,7 +154,12 @@ impl Delivery {
             State::Archiving(_) => (StateBatch::ARCHIVING, self.count),
             State::Archived => (StateBatch::ARCHIVED, self.count),
         };
-        StateBatch { first: offsets.start, last: offsets.end.plus(-1), state, delivery_count }
+        StateBatch {
+            first: offsets.start,
+            last: offsets.end.plus(-1),
+            state,
+            delivery_count,
+        }
     }
 }
 
@@ -178,9 +184,17 @@ impl SharePartition {
     /// Continues from what the share coordinator has stored.
     pub fn new(start_offset: Offset, batches: &[StateBatch], limits: &Limits) -> Self {
         let valid = || batches.iter().filter(|batch| batch.is_valid());
-        let end = valid().map(|batch| batch.last.next()).fold(start_offset, Offset::max);
+        let end = valid()
+            .map(|batch| batch.last.next())
+            .fold(start_offset, Offset::max);
         let mut window = RangeMap::default();
-        window.set(start_offset..end, Delivery { state: State::Available, count: 0 });
+        window.set(
+            start_offset..end,
+            Delivery {
+                state: State::Available,
+                count: 0,
+            },
+        );
         for batch in valid() {
             let count = batch.delivery_count.max(0);
             let state = match batch.state {
@@ -193,12 +207,21 @@ impl SharePartition {
                 StateBatch::ARCHIVING => State::Archiving(Cause::Rejected),
                 _ => State::Available,
             };
-            window.set(batch.first.max(start_offset)..batch.last.next(), Delivery { state, count });
+            window.set(
+                batch.first.max(start_offset)..batch.last.next(),
+                Delivery { state, count },
+            );
         }
-        let dead_letters = window.iter().filter_map(|(offsets, delivery)| match delivery.state {
-            State::Archiving(cause) => Some(DeadLetters { offsets, delivery_count: delivery.count, cause }),
-            _ => None,
-        });
+        let dead_letters = window
+            .iter()
+            .filter_map(|(offsets, delivery)| match delivery.state {
+                State::Archiving(cause) => Some(DeadLetters {
+                    offsets,
+                    delivery_count: delivery.count,
+                    cause,
+                }),
+                _ => None,
+            });
         let dead_letters: Vec<_> = dead_letters.collect();
         let mut partition = Self {
             start: start_offset,
@@ -237,9 +260,11 @@ impl SharePartition {
 
     /// Whether nothing is lost if this value is dropped: no locks, no changes and no dead letters.
     pub fn is_settled(&self) -> bool {
-        let is_busy =
-            |delivery: &Delivery| matches!(delivery.state, State::Acquired { .. } | State::Archiving(_));
-        self.revision == self.stored_revision && !self.window.iter().any(|(_, delivery)| is_busy(delivery))
+        let is_busy = |delivery: &Delivery| {
+            matches!(delivery.state, State::Acquired { .. } | State::Archiving(_))
+        };
+        self.revision == self.stored_revision
+            && !self.window.iter().any(|(_, delivery)| is_busy(delivery))
     }
 
     /// Returns when to call [`Self::expire`]. It may be early, never late.
@@ -261,9 +286,14 @@ impl SharePartition {
             State::Acquired { until, .. } => Some(until),
             _ => None,
         };
-        self.counts.timed_out +=
-            self.release_all(limits, |delivery| deadline(delivery).is_some_and(|at| at <= now));
-        self.wake_at = self.window.iter().filter_map(|(_, delivery)| deadline(delivery)).min();
+        self.counts.timed_out += self.release_all(limits, |delivery| {
+            deadline(delivery).is_some_and(|at| at <= now)
+        });
+        self.wake_at = self
+            .window
+            .iter()
+            .filter_map(|(_, delivery)| deadline(delivery))
+            .min();
     }
 
     /// Releases what a member holds, because its share session has ended.
@@ -283,7 +313,9 @@ impl SharePartition {
 
     /// Completes records whose dead letters are written or cannot be written.
     pub fn archive(&mut self, offsets: Range<Offset>) {
-        self.archive_if(offsets, |delivery| matches!(delivery.state, State::Archiving(_)));
+        self.archive_if(offsets, |delivery| {
+            matches!(delivery.state, State::Archiving(_))
+        });
         self.advance();
     }
 
@@ -293,11 +325,15 @@ impl SharePartition {
             return None;
         }
         let unstored = std::mem::take(&mut self.unstored);
-        let runs = unstored.iter().flat_map(|(offsets, ())| self.window.within(offsets));
+        let runs = unstored
+            .iter()
+            .flat_map(|(offsets, ())| self.window.within(offsets));
         Some(Changes {
             start_offset: self.start,
             complete_count: self.complete_count(),
-            batches: runs.map(|(offsets, delivery)| delivery.stored(&offsets)).collect(),
+            batches: runs
+                .map(|(offsets, delivery)| delivery.stored(&offsets))
+                .collect(),
             dead_letters: std::mem::take(&mut self.dead_letters),
             revision: self.revision,
         })
@@ -311,20 +347,31 @@ impl SharePartition {
     /// The write has failed. The next changes include these.
     pub fn not_stored(&mut self, mut changes: Changes) {
         for batch in changes.batches {
-            self.unstored.set(batch.first.max(self.start)..batch.last.next(), ());
+            self.unstored
+                .set(batch.first.max(self.start)..batch.last.next(), ());
         }
         changes.dead_letters.append(&mut self.dead_letters);
         self.dead_letters = changes.dead_letters;
     }
 
     fn complete_within(&self, offsets: Range<Offset>) -> i64 {
-        let complete = self.window.within(offsets).filter(|(_, delivery)| delivery.is_complete());
+        let complete = self
+            .window
+            .within(offsets)
+            .filter(|(_, delivery)| delivery.is_complete());
         complete.map(|(run, _)| run.end - run.start).sum()
     }
 
     /// Returns the runs in `offsets` that match, each with its delivery count.
-    fn find(&self, offsets: Range<Offset>, matches: impl Fn(&Delivery) -> bool) -> Vec<(Range<Offset>, i16)> {
-        let runs = self.window.within(offsets).filter(|(_, delivery)| matches(delivery));
+    fn find(
+        &self,
+        offsets: Range<Offset>,
+        matches: impl Fn(&Delivery) -> bool,
+    ) -> Vec<(Range<Offset>, i16)> {
+        let runs = self
+            .window
+            .within(offsets)
+            .filter(|(_, delivery)| matches(delivery));
         runs.map(|(run, delivery)| (run, delivery.count)).collect()
     }
 
@@ -353,16 +400,29 @@ impl SharePartition {
         self.give_up(offsets, count, Cause::DeliveryLimit, limits);
     }
 
-    fn give_up(&mut self, offsets: Range<Offset>, delivery_count: i16, cause: Cause, limits: &Limits) {
+    fn give_up(
+        &mut self,
+        offsets: Range<Offset>,
+        delivery_count: i16,
+        cause: Cause,
+        limits: &Limits,
+    ) {
         if !limits.has_dead_letter_queue {
             return self.change(offsets, State::Archived, delivery_count);
         }
         self.change(offsets.clone(), State::Archiving(cause), delivery_count);
-        self.dead_letters.push(DeadLetters { offsets, delivery_count, cause });
+        self.dead_letters.push(DeadLetters {
+            offsets,
+            delivery_count,
+            cause,
+        });
     }
 
     fn lock(&mut self, offsets: Range<Offset>, member_id: &MemberId, count: i16, until: Instant) {
-        let state = State::Acquired { member_id: member_id.clone(), until };
+        let state = State::Acquired {
+            member_id: member_id.clone(),
+            until,
+        };
         self.window.set(offsets, Delivery { state, count });
         self.wake_at = Some(self.wake_at.map_or(until, |at| at.min(until)));
     }
@@ -375,7 +435,10 @@ impl SharePartition {
 
     /// Moves the start offset past the records that are complete.
     fn advance(&mut self) {
-        let complete = self.window.iter().take_while(|(_, delivery)| delivery.is_complete());
+        let complete = self
+            .window
+            .iter()
+            .take_while(|(_, delivery)| delivery.is_complete());
         if let Some((run, _)) = complete.last() {
             self.move_start(run.end);
         }

@@ -68,15 +68,18 @@ pub(crate) struct ShareGroup {
 
 impl ShareGroup {
     pub(crate) fn describe(&self, cluster: &Cluster) -> Description {
-        let members = self.members.iter().map(|(member_id, member)| MemberDescription {
-            member_id: member_id.clone(),
-            member_epoch: member.assignment.epoch,
-            rack_id: member.subscription.rack_id.clone(),
-            client_id: member.subscription.client_id.clone(),
-            client_host: member.subscription.client_host.clone(),
-            topics: member.subscription.topics.iter().cloned().collect(),
-            assignment: named(&member.assignment.partitions, cluster),
-        });
+        let members = self
+            .members
+            .iter()
+            .map(|(member_id, member)| MemberDescription {
+                member_id: member_id.clone(),
+                member_epoch: member.assignment.epoch,
+                rack_id: member.subscription.rack_id.clone(),
+                client_id: member.subscription.client_id.clone(),
+                client_host: member.subscription.client_host.clone(),
+                topics: member.subscription.topics.iter().cloned().collect(),
+                assignment: named(&member.assignment.partitions, cluster),
+            });
         Description {
             state: self.state(),
             group_epoch: self.epoch,
@@ -99,19 +102,32 @@ impl ShareGroup {
     }
 
     fn state(&self) -> &'static str {
-        if self.members.is_empty() { "Empty" } else { "Stable" }
+        if self.members.is_empty() {
+            "Empty"
+        } else {
+            "Stable"
+        }
     }
 
     fn remove_member(&self, turn: &mut Turn<'_>, member_id: &MemberId) {
-        let Some(member) = self.members.get(member_id) else { return };
-        let is_last =
-            |name: &Text| self.subscribed.get(name) == 1 && member.subscription.topics.contains(name);
-        let hash = turn.cluster.metadata_hash(self.subscribed.keys().filter(|name| !is_last(name)));
+        let Some(member) = self.members.get(member_id) else {
+            return;
+        };
+        let is_last = |name: &Text| {
+            self.subscribed.get(name) == 1 && member.subscription.topics.contains(name)
+        };
+        let hash = turn
+            .cluster
+            .metadata_hash(self.subscribed.keys().filter(|name| !is_last(name)));
         let epoch = self.epoch.saturating_add(1);
-        turn.out.records.extend(records::member_tombstones(&self.id, member_id));
+        turn.out
+            .records
+            .extend(records::member_tombstones(&self.id, member_id));
         turn.out.records.push(records::epoch(&self.id, epoch, hash));
         if self.members.len() == 1 {
-            turn.out.records.push(records::target_epoch(&self.id, epoch, 0));
+            turn.out
+                .records
+                .push(records::target_epoch(&self.id, epoch, 0));
         }
     }
 
@@ -128,7 +144,11 @@ impl ShareGroup {
 fn named(partitions: &Partitions, cluster: &Cluster) -> Vec<TopicPartitions> {
     let named = partitions.iter().filter_map(|(topic_id, indexes)| {
         let name = cluster.topic(*topic_id)?.name.clone();
-        Some(TopicPartitions { topic_id: *topic_id, name, partitions: indexes.iter().copied().collect() })
+        Some(TopicPartitions {
+            topic_id: *topic_id,
+            name,
+            partitions: indexes.iter().copied().collect(),
+        })
     });
     named.collect()
 }
@@ -171,9 +191,15 @@ impl Members for ShareGroup {
     }
 
     fn tombstones(&self, out: &mut Vec<CoordinatorRecord>) {
-        let member_ids: BTreeSet<_> = self.members.keys().chain(self.target.members.keys()).collect_set();
+        let member_ids: BTreeSet<_> = self
+            .members
+            .keys()
+            .chain(self.target.members.keys())
+            .collect_set();
         out.extend(
-            member_ids.into_iter().flat_map(|member_id| records::member_tombstones(&self.id, member_id)),
+            member_ids
+                .into_iter()
+                .flat_map(|member_id| records::member_tombstones(&self.id, member_id)),
         );
         out.extend(records::group_tombstones(&self.id));
     }
@@ -229,10 +255,22 @@ impl Kind for ShareGroup {
         match record {
             Record::Subscription(member_id, subscription) => {
                 let old = self.members.remove(&member_id).unwrap_or_default();
-                old.subscription.topics.iter().for_each(|name| self.subscribed.remove(name));
+                old.subscription
+                    .topics
+                    .iter()
+                    .for_each(|name| self.subscribed.remove(name));
                 if let Some(subscription) = subscription {
-                    subscription.topics.iter().for_each(|name| self.subscribed.add(name));
-                    self.members.insert(member_id, Member { subscription, ..old });
+                    subscription
+                        .topics
+                        .iter()
+                        .for_each(|name| self.subscribed.add(name));
+                    self.members.insert(
+                        member_id,
+                        Member {
+                            subscription,
+                            ..old
+                        },
+                    );
                 }
             }
             Record::Assignment(member_id, Some(assignment)) => {
@@ -243,7 +281,10 @@ impl Kind for ShareGroup {
                     member.assignment = Assignment::default();
                 }
             }
-            Record::Epoch { epoch, metadata_hash } => {
+            Record::Epoch {
+                epoch,
+                metadata_hash,
+            } => {
                 (self.epoch, self.metadata_hash) = (epoch, metadata_hash);
             }
             Record::TargetEpoch { epoch, computed_ms } => {

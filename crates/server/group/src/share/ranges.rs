@@ -12,7 +12,9 @@ pub(super) struct RangeMap<V> {
 
 impl<V> Default for RangeMap<V> {
     fn default() -> Self {
-        Self { runs: BTreeMap::new() }
+        Self {
+            runs: BTreeMap::new(),
+        }
     }
 }
 
@@ -22,13 +24,22 @@ impl<V: Clone + Eq> RangeMap<V> {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Range<Offset>, &V)> {
-        self.runs.iter().map(|(start, (end, value))| (*start..*end, value))
+        self.runs
+            .iter()
+            .map(|(start, (end, value))| (*start..*end, value))
     }
 
     /// Returns the runs that overlap `range`, cut to it.
     pub(super) fn within(&self, range: Range<Offset>) -> impl Iterator<Item = (Range<Offset>, &V)> {
-        let first = self.runs.range(..=range.start).next_back().map_or(range.start, |(start, _)| *start);
-        let runs = self.runs.range(first..).take_while(move |(start, _)| **start < range.end);
+        let first = self
+            .runs
+            .range(..=range.start)
+            .next_back()
+            .map_or(range.start, |(start, _)| *start);
+        let runs = self
+            .runs
+            .range(first..)
+            .take_while(move |(start, _)| **start < range.end);
         runs.map(move |(start, (end, value))| (range.start.max(*start)..range.end.min(*end), value))
             .filter(|(run, _)| !run.is_empty())
     }
@@ -47,7 +58,8 @@ impl<V: Clone + Eq> RangeMap<V> {
             let next = std::mem::replace(&mut end, *next_end);
             self.runs.remove(&next);
         }
-        if let Some((previous_start, (previous_end, previous))) = self.runs.range(..start).next_back()
+        if let Some((previous_start, (previous_end, previous))) =
+            self.runs.range(..start).next_back()
             && *previous_end == start
             && *previous == value
         {
@@ -71,7 +83,11 @@ impl<V: Clone + Eq> RangeMap<V> {
 
     pub(super) fn remove_below(&mut self, offset: Offset) {
         self.split_at(offset);
-        while let Some(entry) = self.runs.first_entry().filter(|entry| *entry.key() < offset) {
+        while let Some(entry) = self
+            .runs
+            .first_entry()
+            .filter(|entry| *entry.key() < offset)
+        {
             entry.remove();
         }
     }

@@ -34,7 +34,9 @@ pub enum Error {
     #[error("the member has no share session on this broker; open one with epoch 0")]
     NotFound,
     /// The request is not the next one.
-    #[error("share session epoch {sent} was sent, {expected} is next; open a new session with epoch 0")]
+    #[error(
+        "share session epoch {sent} was sent, {expected} is next; open a new session with epoch 0"
+    )]
     InvalidEpoch {
         /// The value in the request.
         sent: i32,
@@ -42,7 +44,9 @@ pub enum Error {
         expected: i32,
     },
     /// The broker has no room for another session.
-    #[error("the broker has its {0} share sessions; close consumers or raise group.share.max.share.sessions")]
+    #[error(
+        "the broker has its {0} share sessions; close consumers or raise group.share.max.share.sessions"
+    )]
     LimitReached(usize),
     /// The session names far more partitions than the cluster has.
     #[error("a share session cannot have more than {0} partitions; forget those that do not exist")]
@@ -102,12 +106,21 @@ pub struct ShareSessions {
 impl ShareSessions {
     /// Returns an empty cache for at most `group.share.max.share.sessions`.
     pub fn new(max_sessions: usize) -> Self {
-        Self { max_sessions, sessions: BTreeMap::new() }
+        Self {
+            max_sessions,
+            sessions: BTreeMap::new(),
+        }
     }
 
     /// Returns the number of sessions, and that of their partitions.
     pub fn sizes(&self) -> (usize, usize) {
-        (self.sessions.len(), self.sessions.values().map(|session| session.partitions.len()).sum())
+        (
+            self.sessions.len(),
+            self.sessions
+                .values()
+                .map(|session| session.partitions.len())
+                .sum(),
+        )
     }
 
     /// Whether the member has a session.
@@ -129,8 +142,12 @@ impl ShareSessions {
         if update.epoch == CLOSE_EPOCH {
             return Ok(SessionPartitions::default());
         }
-        let mut added: Vec<_> =
-            update.named.iter().copied().filter(|id| session.partitions.insert(*id)).collect();
+        let mut added: Vec<_> = update
+            .named
+            .iter()
+            .copied()
+            .filter(|id| session.partitions.insert(*id))
+            .collect();
         for id in update.forgotten {
             session.partitions.remove(id);
         }
@@ -156,8 +173,14 @@ impl ShareSessions {
         epoch: i32,
     ) -> Result<(), Error> {
         if epoch == OPEN_EPOCH {
-            let expected = self.sessions.get(key).map_or(1, |session| session.next_epoch);
-            return Err(Error::InvalidEpoch { sent: epoch, expected });
+            let expected = self
+                .sessions
+                .get(key)
+                .map_or(1, |session| session.next_epoch);
+            return Err(Error::InvalidEpoch {
+                sent: epoch,
+                expected,
+            });
         }
         self.advance(key, connection, epoch).map(drop)
     }
@@ -169,7 +192,10 @@ impl ShareSessions {
 
     /// Ends the sessions of a connection, and returns them.
     pub fn disconnect(&mut self, connection: ConnectionId) -> Vec<SessionKey> {
-        let ended = self.sessions.iter().filter(|(_, session)| session.connection == connection);
+        let ended = self
+            .sessions
+            .iter()
+            .filter(|(_, session)| session.connection == connection);
         let ended: Vec<_> = ended.map(|(key, _)| key.clone()).collect();
         ended.iter().for_each(|key| self.close(key));
         ended
@@ -180,8 +206,16 @@ impl ShareSessions {
         if self.sessions.len() >= self.max_sessions {
             return Err(Error::LimitReached(self.max_sessions));
         }
-        let key = SessionKey { group_id: key.group_id.detached(), member_id: key.member_id.detached() };
-        let session = Session { next_epoch: 1, connection, partitions: BTreeSet::new(), fetches: 0 };
+        let key = SessionKey {
+            group_id: key.group_id.detached(),
+            member_id: key.member_id.detached(),
+        };
+        let session = Session {
+            next_epoch: 1,
+            connection,
+            partitions: BTreeSet::new(),
+            fetches: 0,
+        };
         Ok(self.sessions.entry(key).or_insert(session))
     }
 
@@ -194,7 +228,10 @@ impl ShareSessions {
         let session = self.sessions.get_mut(key).ok_or(Error::NotFound)?;
         if epoch != CLOSE_EPOCH {
             if epoch != session.next_epoch {
-                return Err(Error::InvalidEpoch { sent: epoch, expected: session.next_epoch });
+                return Err(Error::InvalidEpoch {
+                    sent: epoch,
+                    expected: session.next_epoch,
+                });
             }
             session.next_epoch = epoch.checked_add(1).unwrap_or(1);
         }

@@ -20,8 +20,8 @@ use self::{operations::check_fields, records::Record};
 use super::{ShareKey, StateBatch, ranges::RangeMap};
 use base::{CollectOrdered, LeaderEpoch, Offset};
 use coordinator::{
-    Answer, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal, ReplayError,
-    ReplayResult, Token, TransitionOf,
+    Answer, Coordinator, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal,
+    ReplayError, ReplayResult, Token, TransitionOf,
 };
 use std::{
     collections::BTreeMap,
@@ -78,40 +78,58 @@ impl Entry {
         }
         summary.complete_count = update.complete_count;
         for batch in update.batches.iter().filter(|batch| batch.is_valid()) {
-            self.deliveries.raise(batch.first..batch.last.next(), (batch.delivery_count, batch.state));
+            self.deliveries.raise(
+                batch.first..batch.last.next(),
+                (batch.delivery_count, batch.state),
+            );
         }
         self.deliveries.remove_below(summary.start_offset);
     }
 
     fn state(&self) -> ShareState {
-        let batches = self.deliveries.iter().map(|(offsets, &(delivery_count, state))| StateBatch {
-            first: offsets.start,
-            last: offsets.end.plus(-1),
-            state,
-            delivery_count,
-        });
-        ShareState { batches: batches.collect(), ..self.summary.clone() }
+        let batches = self
+            .deliveries
+            .iter()
+            .map(|(offsets, &(delivery_count, state))| StateBatch {
+                first: offsets.start,
+                last: offsets.end.plus(-1),
+                state,
+                delivery_count,
+            });
+        ShareState {
+            batches: batches.collect(),
+            ..self.summary.clone()
+        }
     }
 
     fn rewind(&mut self, end: Offset) {
         self.deliveries.remove_from(end);
         self.summary.start_offset = self.summary.start_offset.min(end);
-        let complete = self
-            .deliveries
-            .iter()
-            .filter(|(_, (_, state))| matches!(*state, StateBatch::ACKNOWLEDGED | StateBatch::ARCHIVED));
-        let count: i64 = complete.map(|(offsets, _)| offsets.end - offsets.start).sum();
+        let complete = self.deliveries.iter().filter(|(_, (_, state))| {
+            matches!(*state, StateBatch::ACKNOWLEDGED | StateBatch::ARCHIVED)
+        });
+        let count: i64 = complete
+            .map(|(offsets, _)| offsets.end - offsets.start)
+            .sum();
         self.summary.complete_count = i32::try_from(count).unwrap_or(i32::MAX);
     }
 
     fn next_snapshot(&self, key: &ShareKey, created_ms: i64, written_ms: i64) -> CoordinatorRecord {
-        records::snapshot(key, self.snapshot_epoch.wrapping_add(1), &self.state(), (created_ms, written_ms))
+        records::snapshot(
+            key,
+            self.snapshot_epoch.wrapping_add(1),
+            &self.state(),
+            (created_ms, written_ms),
+        )
     }
 
     fn check_leader_epoch(&self, sent: LeaderEpoch) -> Result<(), Error> {
         let current = self.summary.leader_epoch;
         if sent < current {
-            Err(Error::FencedLeaderEpoch { sent: sent.0, current: current.0 })
+            Err(Error::FencedLeaderEpoch {
+                sent: sent.0,
+                current: current.0,
+            })
         } else {
             Ok(())
         }
@@ -119,7 +137,11 @@ impl Entry {
 
     fn check_state_epoch(&self, sent: i32) -> Result<(), Error> {
         let current = self.summary.state_epoch;
-        if sent < current { Err(Error::FencedStateEpoch { sent, current }) } else { Ok(()) }
+        if sent < current {
+            Err(Error::FencedStateEpoch { sent, current })
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -140,7 +162,13 @@ type Transition = TransitionOf<StateShard>;
 impl StateShard {
     /// Returns a shard without state. Replay its partition before the first request.
     pub fn new(config: StateConfig) -> Self {
-        Self { config, entries: BTreeMap::new(), written_to: Offset::ZERO, prune_at: None, cold: None }
+        Self {
+            config,
+            entries: BTreeMap::new(),
+            written_to: Offset::ZERO,
+            prune_at: None,
+            cold: None,
+        }
     }
 
     /// Returns the state of each share partition.
@@ -151,9 +179,23 @@ impl StateShard {
     /// Returns how far the state of a share partition reaches, if it has one.
     pub fn extent(&self, key: &ShareKey) -> Option<Extent> {
         let entry = self.entries.get(key)?;
-        let ShareState { state_epoch, leader_epoch, start_offset, .. } = entry.summary;
-        let end = entry.deliveries.iter().last().map_or(start_offset, |(offsets, _)| offsets.end);
-        Some(Extent { end, leader_epoch, is_epoch_current: entry.is_epoch_current, state_epoch })
+        let ShareState {
+            state_epoch,
+            leader_epoch,
+            start_offset,
+            ..
+        } = entry.summary;
+        let end = entry
+            .deliveries
+            .iter()
+            .last()
+            .map_or(start_offset, |(offsets, _)| offsets.end);
+        Some(Extent {
+            end,
+            leader_epoch,
+            is_epoch_current: entry.is_epoch_current,
+            state_epoch,
+        })
     }
 
     /// Returns a copy of the state, if it still has the epochs of `checked`.
@@ -174,11 +216,16 @@ impl StateShard {
         check_fields(key, &operation)?;
         let entry = self.entries.get(key);
         match operation {
-            Operation::Initialize { state_epoch, start_offset } => {
+            Operation::Initialize {
+                state_epoch,
+                start_offset,
+            } => {
                 let summary = entry.map(|entry| &entry.summary);
                 entry.map_or(Ok(()), |entry| entry.check_state_epoch(state_epoch))?;
                 // A repeated request must not discard what consumers have done since the first one.
-                if start_offset != Offset::NONE || summary.is_none_or(|old| old.state_epoch != state_epoch) {
+                if start_offset != Offset::NONE
+                    || summary.is_none_or(|old| old.state_epoch != state_epoch)
+                {
                     let state = ShareState {
                         state_epoch,
                         leader_epoch: summary.map_or(LeaderEpoch::ZERO, |old| old.leader_epoch),
@@ -187,15 +234,31 @@ impl StateShard {
                         batches: Vec::new(),
                     };
                     let epoch = entry.map_or(0, |entry| entry.snapshot_epoch.wrapping_add(1));
-                    out.push(records::snapshot(key, epoch, &state, (now.unix_ms, now.unix_ms)));
+                    out.push(records::snapshot(
+                        key,
+                        epoch,
+                        &state,
+                        (now.unix_ms, now.unix_ms),
+                    ));
                 }
             }
             Operation::Read(leader_epoch) => {
                 let entry = entry.ok_or(Error::Uninitialized)?;
                 entry.check_leader_epoch(leader_epoch)?;
                 // Written also for a known epoch: its commit proves that no other coordinator has newer state.
-                out.push(self.update(now, key, entry, &ShareState { leader_epoch, ..entry.summary.clone() }));
-                return Ok(ShareState { leader_epoch, ..entry.state() });
+                out.push(self.update(
+                    now,
+                    key,
+                    entry,
+                    &ShareState {
+                        leader_epoch,
+                        ..entry.summary.clone()
+                    },
+                ));
+                return Ok(ShareState {
+                    leader_epoch,
+                    ..entry.state()
+                });
             }
             Operation::Write(mut update) => {
                 let entry = entry.ok_or(Error::Uninitialized)?;
@@ -216,14 +279,22 @@ impl StateShard {
                 update.start_offset = update.start_offset.max(stored.start_offset);
                 out.push(self.update(now, key, entry, &update));
             }
-            Operation::Summarize => return Ok(entry.map(|entry| entry.summary.clone()).unwrap_or_default()),
+            Operation::Summarize => {
+                return Ok(entry.map(|entry| entry.summary.clone()).unwrap_or_default());
+            }
             Operation::Delete => out.extend(entry.map(|_| records::tombstone(key))),
         }
         Ok(ShareState::default())
     }
 
     /// Returns an update record, or a snapshot that includes the update if there have been enough of them.
-    fn update(&self, now: Now, key: &ShareKey, entry: &Entry, update: &ShareState) -> CoordinatorRecord {
+    fn update(
+        &self,
+        now: Now,
+        key: &ShareKey,
+        entry: &Entry,
+        update: &ShareState,
+    ) -> CoordinatorRecord {
         if entry.updates < self.config.updates_per_snapshot {
             return records::update(key, entry.snapshot_epoch, update);
         }
@@ -233,7 +304,11 @@ impl StateShard {
     }
 
     fn oldest_snapshot(&self) -> Offset {
-        let oldest = self.entries.values().map(|entry| entry.snapshot_offset).min();
+        let oldest = self
+            .entries
+            .values()
+            .map(|entry| entry.snapshot_offset)
+            .min();
         oldest.map_or(self.written_to, Offset)
     }
 
@@ -247,7 +322,11 @@ impl StateShard {
             let age = u128::from(now.unix_ms.abs_diff(entry.written_ms));
             age >= self.config.cold_snapshot_interval.as_millis()
         };
-        self.entries.iter().filter(|(_, entry)| is_cold(entry)).map(|(key, _)| key.clone()).collect()
+        self.entries
+            .iter()
+            .filter(|(_, entry)| is_cold(entry))
+            .map(|(key, _)| key.clone())
+            .collect()
     }
 }
 
@@ -266,20 +345,35 @@ impl Coordinator for StateShard {
         match records::parse(record)? {
             Record::Unknown(record_type) => return Ok(ReplayResult::Unknown { record_type }),
             Record::Tombstone(key) => drop(self.entries.remove(&key)),
-            Record::Snapshot { key, snapshot_epoch, state, created_ms, written_ms } => {
-                let mut entry =
-                    Entry { snapshot_epoch, snapshot_offset, created_ms, written_ms, ..Entry::default() };
+            Record::Snapshot {
+                key,
+                snapshot_epoch,
+                state,
+                created_ms,
+                written_ms,
+            } => {
+                let mut entry = Entry {
+                    snapshot_epoch,
+                    snapshot_offset,
+                    created_ms,
+                    written_ms,
+                    ..Entry::default()
+                };
                 entry.summary.state_epoch = state.state_epoch;
-                let former =
-                    self.entries.get(&key).filter(|former| former.summary.state_epoch == state.state_epoch);
+                let former = self
+                    .entries
+                    .get(&key)
+                    .filter(|former| former.summary.state_epoch == state.state_epoch);
                 entry.is_epoch_current = former.is_some_and(|former| former.is_epoch_current);
                 entry.add(&state);
                 self.entries.insert(key, entry);
             }
             // Its snapshot can be pruned already. Then a later snapshot or a tombstone follows.
             Record::Update { key, state } => {
-                let entry =
-                    self.entries.entry(key).or_insert_with(|| Entry { snapshot_offset, ..Entry::default() });
+                let entry = self.entries.entry(key).or_insert_with(|| Entry {
+                    snapshot_offset,
+                    ..Entry::default()
+                });
                 entry.add(&state);
                 entry.is_epoch_current = true;
                 entry.updates = entry.updates.saturating_add(1);
@@ -299,32 +393,61 @@ impl Coordinator for StateShard {
     fn step(&mut self, now: Now, token: Token, request: Request) -> Transition {
         let mut out = Transition::default();
         let reply = match request {
-            Request::Partition(key, operation) => self.handle(now, &key, operation, &mut out.records),
-            Request::InitializeIn { key, state_epoch, start_offset, leader_epoch } => {
-                let initialize = Operation::Initialize { state_epoch, start_offset };
-                self.handle(now, &key, initialize, &mut out.records).inspect(|_| {
-                    let snapshot_epoch =
-                        self.entries.get(&key).map_or(0, |entry| entry.snapshot_epoch.wrapping_add(1));
-                    let update =
-                        ShareState { leader_epoch, start_offset, complete_count: 0, ..ShareState::default() };
-                    out.records.push(records::update(&key, snapshot_epoch, &update));
-                })
+            Request::Partition(key, operation) => {
+                self.handle(now, &key, operation, &mut out.records)
             }
-            Request::Rewind { key, checked, end, leader_epoch } => {
-                self.unchanged(&key, checked).map(|mut entry| {
-                    entry.rewind(end);
-                    entry.summary.leader_epoch = leader_epoch.max(checked.leader_epoch);
-                    out.records.push(entry.next_snapshot(&key, now.unix_ms, now.unix_ms));
-                    ShareState::default()
-                })
+            Request::InitializeIn {
+                key,
+                state_epoch,
+                start_offset,
+                leader_epoch,
+            } => {
+                let initialize = Operation::Initialize {
+                    state_epoch,
+                    start_offset,
+                };
+                self.handle(now, &key, initialize, &mut out.records)
+                    .inspect(|_| {
+                        let snapshot_epoch = self
+                            .entries
+                            .get(&key)
+                            .map_or(0, |entry| entry.snapshot_epoch.wrapping_add(1));
+                        let update = ShareState {
+                            leader_epoch,
+                            start_offset,
+                            complete_count: 0,
+                            ..ShareState::default()
+                        };
+                        out.records
+                            .push(records::update(&key, snapshot_epoch, &update));
+                    })
             }
+            Request::Rewind {
+                key,
+                checked,
+                end,
+                leader_epoch,
+            } => self.unchanged(&key, checked).map(|mut entry| {
+                entry.rewind(end);
+                entry.summary.leader_epoch = leader_epoch.max(checked.leader_epoch);
+                out.records
+                    .push(entry.next_snapshot(&key, now.unix_ms, now.unix_ms));
+                ShareState::default()
+            }),
             Request::ForgetTopics(topics) => {
-                let deleted = self.entries.keys().filter(|key| topics.contains(&key.topic_id));
+                let deleted = self
+                    .entries
+                    .keys()
+                    .filter(|key| topics.contains(&key.topic_id));
                 out.records.extend(deleted.map(records::tombstone));
                 Ok(ShareState::default())
             }
         };
-        out.answers.push(Answer { token, reply, after: self.written_to });
+        out.answers.push(Answer {
+            token,
+            reply,
+            after: self.written_to,
+        });
         out
     }
 
@@ -333,12 +456,17 @@ impl Coordinator for StateShard {
         if self.prune_at.is_none_or(|at| at > now.instant) {
             return out;
         }
-        let mut cold = self.cold.take().unwrap_or_else(|| self.cold_partitions(now));
+        let mut cold = self
+            .cold
+            .take()
+            .unwrap_or_else(|| self.cold_partitions(now));
         let mut bytes = 0;
         while bytes < COLD_BATCH_BYTES
             && let Some(key) = cold.pop()
         {
-            let Some(entry) = self.entries.get(&key) else { continue };
+            let Some(entry) = self.entries.get(&key) else {
+                continue;
+            };
             let record = entry.next_snapshot(&key, entry.created_ms, now.unix_ms);
             bytes += record.key.len() + record.value.as_ref().map_or(0, |value| value.len());
             out.records.push(record);
@@ -346,7 +474,11 @@ impl Coordinator for StateShard {
         if out.records.is_empty() {
             self.prune_at = Some(now.instant + self.config.prune_interval);
             let topics = self.entries.keys().map(|key| key.topic_id).collect_set();
-            out.effects.push(Prune { before: self.oldest_snapshot(), after: self.written_to, topics });
+            out.effects.push(Prune {
+                before: self.oldest_snapshot(),
+                after: self.written_to,
+                topics,
+            });
         } else {
             self.cold = Some(cold);
         }

@@ -28,17 +28,26 @@ fn key(group: &str) -> ShareKey {
 }
 
 fn start() -> Now {
-    Now { instant: Instant::now(), unix_ms: 1_000_000 }
+    Now {
+        instant: Instant::now(),
+        unix_ms: 1_000_000,
+    }
 }
 
 fn later(now: Now, ms: u32) -> Now {
-    Now { instant: now.instant + Duration::from_millis(ms.into()), unix_ms: now.unix_ms + i64::from(ms) }
+    Now {
+        instant: now.instant + Duration::from_millis(ms.into()),
+        unix_ms: now.unix_ms + i64::from(ms),
+    }
 }
 
 fn replay<C: Coordinator>(mut core: C, entries: &[Entry]) -> C {
     for entry in entries {
-        let Entry::Record(position, record) = entry else { continue };
-        core.replay(*position, record).expect("the record can be read");
+        let Entry::Record(position, record) = entry else {
+            continue;
+        };
+        core.replay(*position, record)
+            .expect("the record can be read");
     }
     core
 }
@@ -59,13 +68,21 @@ impl Store {
 
     fn new() -> Self {
         let driver = Driver::new(StateShard::new(Self::CONFIG), Duration::from_secs(5));
-        let mut store = Self { driver, log: MemoryLog::default(), now: start() };
+        let mut store = Self {
+            driver,
+            log: MemoryLog::default(),
+            now: start(),
+        };
         drop(store.driver.loaded(&mut store.log, store.now));
         store
     }
 
     fn request(&mut self, request: Request) -> Result<ShareState, Error> {
-        self.driver.step(&mut self.log, self.now, Token(0), request).answers.remove(0).reply
+        self.driver
+            .step(&mut self.log, self.now, Token(0), request)
+            .answers
+            .remove(0)
+            .reply
     }
 
     fn execute(&mut self, group: &str, operation: Operation) -> Result<ShareState, Error> {
@@ -83,10 +100,16 @@ impl Store {
 
     /// Returns the states that a shard has after it has loaded these records of the log.
     fn loaded(&self, records: std::ops::Range<usize>) -> Vec<(ShareKey, ShareState)> {
-        states(&replay(StateShard::new(Self::CONFIG), &self.log.entries[records]))
+        states(&replay(
+            StateShard::new(Self::CONFIG),
+            &self.log.entries[records],
+        ))
     }
 }
 
 fn states(shard: &StateShard) -> Vec<(ShareKey, ShareState)> {
-    shard.states().map(|(key, state)| (key.clone(), state)).collect()
+    shard
+        .states()
+        .map(|(key, state)| (key.clone(), state))
+        .collect()
 }

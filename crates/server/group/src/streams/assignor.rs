@@ -28,7 +28,11 @@ pub(super) struct Standbys {
 }
 
 /// Returns the tasks of each member, in the order of `members`.
-pub(super) fn assign(members: &[Participant<'_>], layout: &Layout, standbys: &Standbys) -> Vec<Tasks> {
+pub(super) fn assign(
+    members: &[Participant<'_>],
+    layout: &Layout,
+    standbys: &Standbys,
+) -> Vec<Tasks> {
     if members.is_empty() {
         return Vec::new();
     }
@@ -90,7 +94,10 @@ fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> 
     for (index, (subtopology, range)) in layout.tasks.iter().enumerate() {
         first_index.insert(subtopology, tasks.len());
         tasks.extend((0..range.count).map(|partition| Task {
-            id: TaskId { subtopology: subtopology.clone(), partition },
+            id: TaskId {
+                subtopology: subtopology.clone(),
+                partition,
+            },
             subtopology: index,
             is_stateful: range.is_stateful,
             claims: Vec::new(),
@@ -99,8 +106,13 @@ fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> 
     }
     for (member, participant) in members.iter().enumerate() {
         let (target, assigned) = (participant.target, &participant.current.assigned);
-        let reported = participant.progress.and_then(|progress| progress.offsets.as_ref());
-        let ids = target.keys().chain(assigned.keys()).chain(reported.into_iter().flat_map(BTreeMap::keys));
+        let reported = participant
+            .progress
+            .and_then(|progress| progress.offsets.as_ref());
+        let ids = target
+            .keys()
+            .chain(assigned.keys())
+            .chain(reported.into_iter().flat_map(BTreeMap::keys));
         for id in ids.filter(|id| layout.contains(id)) {
             let claims = &mut tasks[first_index[&id.subtopology] + id.partition as usize].claims;
             if claims.last().is_some_and(|claim| claim.member == member) {
@@ -114,8 +126,15 @@ fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> 
                 (None, Some(_)) => Reason::Copy,
                 (None, None) => Reason::OnDisk,
             };
-            let offset = participant.progress.and_then(|progress| progress.offset(id)).unwrap_or(0);
-            claims.push(Claim { reason, offset, member });
+            let offset = participant
+                .progress
+                .and_then(|progress| progress.offset(id))
+                .unwrap_or(0);
+            claims.push(Claim {
+                reason,
+                offset,
+                member,
+            });
         }
     }
     tasks
@@ -124,7 +143,9 @@ fn tasks_with_claims(members: &[Participant<'_>], layout: &Layout) -> Vec<Task> 
 impl Assignor<'_> {
     fn give(&mut self, task: usize, member: usize, role: Role) {
         self.result[member].insert(self.tasks[task].id.clone(), role);
-        self.tasks[task].processes.push(self.loads.process_of(member));
+        self.tasks[task]
+            .processes
+            .push(self.loads.process_of(member));
         self.loads.add_task(member);
     }
 
@@ -137,27 +158,50 @@ impl Assignor<'_> {
         let (mut claims, mut counts) = (Vec::new(), BTreeMap::new());
         for (index, task) in self.tasks.iter().enumerate() {
             for claim in &task.claims {
-                let nth: &mut usize =
-                    counts.entry((task.subtopology, claim.member, claim.reason)).or_default();
+                let nth: &mut usize = counts
+                    .entry((task.subtopology, claim.member, claim.reason))
+                    .or_default();
                 *nth += 1;
-                let offset = if claim.reason > Reason::Running { claim.offset } else { 0 };
+                let offset = if claim.reason > Reason::Running {
+                    claim.offset
+                } else {
+                    0
+                };
                 let turn = (task.subtopology + claim.member) % subtopologies;
-                claims.push(((rank(index, claim), Reverse(offset), *nth, turn), index, *claim));
+                claims.push((
+                    (rank(index, claim), Reverse(offset), *nth, turn),
+                    index,
+                    *claim,
+                ));
             }
         }
         claims.cold_sort_by(|a, b| a.0.cmp(&b.0));
-        claims.into_iter().map(|(_, task, claim)| (task, claim)).collect()
+        claims
+            .into_iter()
+            .map(|(_, task, claim)| (task, claim))
+            .collect()
     }
 
     fn assign_active(&mut self, members: &[Participant<'_>]) {
         let mut quota = Quota::new(self.tasks.len(), &self.loads);
-        let active_count =
-            |member: &Participant<'_>| member.target.values().filter(|role| **role == Role::Active).count();
-        let has_room: Vec<bool> =
-            members.iter().map(|member| quota.is_below_share(active_count(member))).collect();
+        let active_count = |member: &Participant<'_>| {
+            member
+                .target
+                .values()
+                .filter(|role| **role == Role::Active)
+                .count()
+        };
+        let has_room: Vec<bool> = members
+            .iter()
+            .map(|member| quota.is_below_share(active_count(member)))
+            .collect();
         // A member gives up first those tasks whose state is with a member that needs more tasks.
         let is_wanted = |claim: &Claim| claim.reason > Reason::Target && has_room[claim.member];
-        let wanted: Vec<bool> = self.tasks.iter().map(|task| task.claims.iter().any(is_wanted)).collect();
+        let wanted: Vec<bool> = self
+            .tasks
+            .iter()
+            .map(|task| task.claims.iter().any(is_wanted))
+            .collect();
         let claims = self.claims_by(|task, claim| (claim.reason, wanted[task]));
         for &(task, claim) in &claims {
             if self.tasks[task].processes.is_empty() && quota.take(self.loads.of(claim.member)) {
@@ -166,7 +210,9 @@ impl Assignor<'_> {
         }
         // The members of a process share the state on its disk.
         for &(task, claim) in &claims {
-            let member = self.loads.least_loaded_member(self.loads.process_of(claim.member));
+            let member = self
+                .loads
+                .least_loaded_member(self.loads.process_of(claim.member));
             let is_open = self.tasks[task].is_stateful && self.tasks[task].processes.is_empty();
             if is_open && quota.take(self.loads.of(member)) {
                 self.give(task, member, Role::Active);
@@ -188,7 +234,8 @@ impl Assignor<'_> {
         let stateful = self.tasks.iter().filter(|task| task.is_stateful).count();
         let mut quota = Quota::new(self.tasks.len() + stateful * replicas, &self.loads);
         let needs_more = |task: &Task| task.is_stateful && task.processes.len() <= replicas;
-        for (task, claim) in self.claims_by(|_, claim| (claim.reason != Reason::TargetStandby, claim.reason))
+        for (task, claim) in
+            self.claims_by(|_, claim| (claim.reason != Reason::TargetStandby, claim.reason))
         {
             let taken = &self.tasks[task].processes;
             if needs_more(&self.tasks[task])
@@ -203,8 +250,15 @@ impl Assignor<'_> {
         }
         for task in 0..self.tasks.len() {
             while needs_more(&self.tasks[task]) {
-                let Task { claims, processes: taken, .. } = &self.tasks[task];
-                let best = self.loads.best_process(taken).expect("there are more processes than replicas");
+                let Task {
+                    claims,
+                    processes: taken,
+                    ..
+                } = &self.tasks[task];
+                let best = self
+                    .loads
+                    .best_process(taken)
+                    .expect("there are more processes than replicas");
                 let least_loaded = self.loads.least_loaded_member(best);
                 let is_as_good = |member: &usize| {
                     self.loads.of(*member) <= self.loads.of(least_loaded)
@@ -219,6 +273,7 @@ impl Assignor<'_> {
     /// Whether a copy on `member` would be as far from the copies on `taken` as one on process `best`.
     fn is_as_far(&self, member: usize, best: usize, taken: &[usize]) -> bool {
         let process = self.loads.process_of(member);
-        !taken.contains(&process) && self.loads.distance(process, taken) >= self.loads.distance(best, taken)
+        !taken.contains(&process)
+            && self.loads.distance(process, taken) >= self.loads.distance(best, taken)
     }
 }

@@ -31,17 +31,26 @@ pub(super) fn partitions(
     let endpoint = metadata.endpoint.clone()?;
     let list = |is_active: bool| {
         let mut by_subtopology = BTreeMap::<&Text, Vec<i32>>::new();
-        for (task, _) in tasks.iter().filter(|(_, role)| (**role == Role::Active) == is_active) {
-            by_subtopology.entry(&task.subtopology).or_default().push(task.partition);
+        for (task, _) in tasks
+            .iter()
+            .filter(|(_, role)| (**role == Role::Active) == is_active)
+        {
+            by_subtopology
+                .entry(&task.subtopology)
+                .or_default()
+                .push(task.partition);
         }
         let mut topics = Vec::new();
         for (id, partitions) in by_subtopology {
-            let inputs =
-                topology.subtopologies.get(id).into_iter().flat_map(|subtopology| subtopology.inputs());
+            let inputs = topology
+                .subtopologies
+                .get(id)
+                .into_iter()
+                .flat_map(|subtopology| subtopology.inputs());
             for topic in inputs.filter_map(|name| cluster.topic_named(name)) {
                 // A subtopology has as many tasks as its largest input has partitions.
-                let existing =
-                    &partitions[..partitions.partition_point(|index| *index < topic.partition_count)];
+                let existing = &partitions
+                    [..partitions.partition_point(|index| *index < topic.partition_count)];
                 if !existing.is_empty() {
                     topics.push((topic.name.clone(), existing.to_vec()));
                 }
@@ -49,5 +58,9 @@ pub(super) fn partitions(
         }
         topics
     };
-    Some(EndpointPartitions { endpoint, active: list(true), standby: list(false) })
+    Some(EndpointPartitions {
+        endpoint,
+        active: list(true),
+        standby: list(false),
+    })
 }

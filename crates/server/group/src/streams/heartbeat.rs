@@ -4,8 +4,8 @@
 //! assignment, and the member's own assignment. Everything that can fail is checked before the soft state changes.
 
 use super::{
-    Heartbeat, HeartbeatReply, MemberMetadata, Role, Status, StatusCode, StreamsGroup, TaskId, Tasks,
-    Topology,
+    Heartbeat, HeartbeatReply, MemberMetadata, Role, Status, StatusCode, StreamsGroup, TaskId,
+    Tasks, Topology,
     assignor::{self, Standbys},
     endpoints,
     layout::Layout,
@@ -58,10 +58,18 @@ impl StreamsGroup {
         turn: &mut Turn<'_>,
         request: &Heartbeat,
     ) -> Result<HeartbeatReply, Failure> {
-        let Self { id: group_id, stored, soft } = self;
+        let Self {
+            id: group_id,
+            stored,
+            soft,
+        } = self;
         let cluster = turn.cluster;
         let settings = cluster.settings(group_id);
-        let sender = Sender::find(stored, request, count(cluster.config().group_streams_max_size))?;
+        let sender = Sender::find(
+            stored,
+            request,
+            count(cluster.config().group_streams_max_size),
+        )?;
         let (topology, is_new_topology) = choose_topology(stored, request)?;
         let known = soft.layout.as_ref().filter(|_| !is_new_topology);
         let cached = CachedLayout::refresh(known, topology, cluster);
@@ -74,7 +82,8 @@ impl StreamsGroup {
             soft.endpoints_epoch.bump();
         }
         if stored.members.is_empty() {
-            soft.assign_after = Some(turn.now.instant + settings.streams_initial_rebalance_delay_ms);
+            soft.assign_after =
+                Some(turn.now.instant + settings.streams_initial_rebalance_delay_ms);
         }
         let mut round = Round {
             stored,
@@ -85,7 +94,10 @@ impl StreamsGroup {
             layout: &cached.layout,
             settings,
             now: turn.now,
-            writer: Writer { group_id, batch: &mut turn.out.records },
+            writer: Writer {
+                group_id,
+                batch: &mut turn.out.records,
+            },
             statuses: Vec::new(),
         };
         round.take_report();
@@ -93,7 +105,8 @@ impl StreamsGroup {
         if is_new_topology {
             round.writer.topology(topology);
         }
-        let metadata = round.write_group(cached.metadata_hash, has_member_changed || is_new_topology);
+        let metadata =
+            round.write_group(cached.metadata_hash, has_member_changed || is_new_topology);
         let assignment_epoch = round.plan(&metadata);
         let next = round.reconcile(assignment_epoch);
         let reply = round.reply(next.as_ref(), &metadata.standbys, cluster);
@@ -137,11 +150,25 @@ impl<'a> Sender<'a> {
             }
         } else {
             let member = StreamsGroup::identify(stored, request)?;
-            let Assignment { epoch, previous_epoch, assigned, .. } = &member.current;
+            let Assignment {
+                epoch,
+                previous_epoch,
+                assigned,
+                ..
+            } = &member.current;
             let is_assigned = |(task, role): (&TaskId, &Role)| assigned.get(task) == Some(role);
-            let owns_only_assigned =
-                || request.owned.as_ref().is_some_and(|owned| owned.iter().all(is_assigned));
-            check_member_epoch(request.member_epoch, *epoch, *previous_epoch, owns_only_assigned)?;
+            let owns_only_assigned = || {
+                request
+                    .owned
+                    .as_ref()
+                    .is_some_and(|owned| owned.iter().all(is_assigned))
+            };
+            check_member_epoch(
+                request.member_epoch,
+                *epoch,
+                *previous_epoch,
+                owns_only_assigned,
+            )?;
             Some((id, member))
         };
         if found.is_none() && stored.members.len() >= max_size {
@@ -168,7 +195,9 @@ impl<'a> Sender<'a> {
             (current.epoch, current.previous_epoch) = (JOIN_EPOCH, JOIN_EPOCH);
         }
         let before = current.assigned.len();
-        current.assigned.retain(|task, _| self.is_free(stored, task, Role::Standby));
+        current
+            .assigned
+            .retain(|task, _| self.is_free(stored, task, Role::Standby));
         if current.assigned.len() != before {
             current.state = MemberState::Unreleased;
         }
@@ -177,9 +206,13 @@ impl<'a> Sender<'a> {
 
     /// An active task has one member, and a process has each task once, whatever the roles.
     fn is_free(&self, stored: &Stored, task: &TaskId, role: Role) -> bool {
-        stored.holders(task).filter(|(id, ..)| *id != self.stored_id).all(|(_, holder, is_running)| {
-            holder.metadata.process_id != self.metadata.process_id && !(is_running && role == Role::Active)
-        })
+        stored
+            .holders(task)
+            .filter(|(id, ..)| *id != self.stored_id)
+            .all(|(_, holder, is_running)| {
+                holder.metadata.process_id != self.metadata.process_id
+                    && !(is_running && role == Role::Active)
+            })
     }
 }
 
@@ -189,10 +222,18 @@ fn updated(known: MemberMetadata, request: &Heartbeat) -> MemberMetadata {
         rack_id: request.rack_id.clone().or(known.rack_id),
         client_id: request.client_id.clone(),
         client_host: request.client_host.clone(),
-        rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(known.rebalance_timeout_ms),
-        topology_epoch: request.topology.as_ref().map_or(known.topology_epoch, |topology| topology.epoch()),
+        rebalance_timeout_ms: request
+            .rebalance_timeout_ms
+            .unwrap_or(known.rebalance_timeout_ms),
+        topology_epoch: request
+            .topology
+            .as_ref()
+            .map_or(known.topology_epoch, |topology| topology.epoch()),
         process_id: request.process_id.clone().unwrap_or(known.process_id),
-        endpoint: request.endpoint.clone().or(known.endpoint.filter(|_| !request.is_join())),
+        endpoint: request
+            .endpoint
+            .clone()
+            .or(known.endpoint.filter(|_| !request.is_join())),
         tags: request.tags.clone().unwrap_or(known.tags),
     }
 }
@@ -204,7 +245,9 @@ fn choose_topology<'a>(
 ) -> Result<(&'a Arc<Topology>, bool), Failure> {
     match (&stored.topology, &request.topology) {
         (Some(known), None) => Ok((known, false)),
-        (Some(known), Some(sent)) if sent.epoch() < known.epoch() || sent == known => Ok((known, false)),
+        (Some(known), Some(sent)) if sent.epoch() < known.epoch() || sent == known => {
+            Ok((known, false))
+        }
         (Some(_), Some(_)) if !stored.members.is_empty() => Err(Failure::InvalidRequest(format!(
             "the topology differs from that of group `{:.255}`; stop all its members before you change the topology",
             request.group_id.as_str()
@@ -224,9 +267,18 @@ fn check_tasks(request: &Heartbeat, current: &Assignment, layout: &Layout) -> Re
         None => {}
     }
     // A topic can be created again with fewer partitions while a member holds the others.
-    let is_held = |task: &TaskId| current.assigned.contains_key(task) || current.revoking.contains_key(task);
-    match request.owned.iter().flat_map(Tasks::keys).find(|task| !layout.contains(task) && !is_held(task)) {
-        Some(TaskId { subtopology, partition }) => Err(Failure::InvalidRequest(format!(
+    let is_held =
+        |task: &TaskId| current.assigned.contains_key(task) || current.revoking.contains_key(task);
+    match request
+        .owned
+        .iter()
+        .flat_map(Tasks::keys)
+        .find(|task| !layout.contains(task) && !is_held(task))
+    {
+        Some(TaskId {
+            subtopology,
+            partition,
+        }) => Err(Failure::InvalidRequest(format!(
             "the member owns task {partition} of subtopology `{:.255}`, which the topology does not have",
             subtopology.as_str()
         ))),
@@ -242,16 +294,33 @@ impl Round<'_> {
             None => self.soft.reports.entry(id.detached()).or_default(),
         };
         report.update(self.request, self.topology);
-        report.watch_warmups(&self.sender.current.assigned, self.now.instant, self.settings);
+        report.watch_warmups(
+            &self.sender.current.assigned,
+            self.now.instant,
+            self.settings,
+        );
     }
 
     /// Returns whether the member needs a new assignment.
     fn write_member(&mut self) -> bool {
-        let Sender { id, stored_id, stored_metadata, ref metadata, .. } = self.sender;
+        let Sender {
+            id,
+            stored_id,
+            stored_metadata,
+            ref metadata,
+            ..
+        } = self.sender;
         if id != stored_id {
             self.writer.remove_member(stored_id);
             self.writer.member(id, metadata);
-            self.writer.target(id, self.stored.target.members.get(stored_id).unwrap_or(&NO_TASKS));
+            self.writer.target(
+                id,
+                self.stored
+                    .target
+                    .members
+                    .get(stored_id)
+                    .unwrap_or(&NO_TASKS),
+            );
             self.soft.refined = None;
         } else if stored_metadata != Some(metadata) {
             self.writer.member(id, metadata);
@@ -263,7 +332,11 @@ impl Round<'_> {
     fn write_group(&mut self, metadata_hash: i64, has_changed: bool) -> GroupMetadata {
         let mut metadata = GroupMetadata {
             metadata_hash,
-            validated_topology_epoch: if self.layout.problem.is_none() { self.topology.epoch() } else { -1 },
+            validated_topology_epoch: if self.layout.problem.is_none() {
+                self.topology.epoch()
+            } else {
+                -1
+            },
             standbys: Standbys {
                 replicas: count(self.settings.streams_num_standby_replicas),
                 rack_aware_tags: self.settings.streams_rack_aware_assignment_tags.clone(),
@@ -283,7 +356,11 @@ impl Round<'_> {
         let is_behind = metadata.epoch > target.epoch;
         if is_behind {
             let interval = self.settings.streams_assignment_interval_ms;
-            let delay = if self.soft.assign_after.is_some_and(|at| self.now.instant < at) {
+            let delay = if self
+                .soft
+                .assign_after
+                .is_some_and(|at| self.now.instant < at)
+            {
                 "initial rebalance delay"
             } else if !target.is_due(metadata.epoch, self.now.unix_ms, interval) {
                 "assignment interval"
@@ -296,12 +373,16 @@ impl Round<'_> {
                 format!("Assignment delayed due to the configured {delay}."),
             );
         }
-        let known =
-            self.soft.refined.as_ref().filter(|(epoch, _)| *epoch == target.epoch).map(|(_, step)| step);
+        let known = self
+            .soft
+            .refined
+            .as_ref()
+            .filter(|(epoch, _)| *epoch == target.epoch)
+            .map(|(_, step)| step);
         let progress = &self.soft.reports[self.sender.id].progress;
-        if known
-            .is_some_and(|known| is_behind || !known.is_outdated(self.sender.id, progress, self.warmups()))
-        {
+        if known.is_some_and(|known| {
+            is_behind || !known.is_outdated(self.sender.id, progress, self.warmups())
+        }) {
             return target.epoch;
         }
         let members = self.participants();
@@ -317,11 +398,21 @@ impl Round<'_> {
         let mut epoch = target.epoch;
         if is_new_step && !is_behind {
             epoch = metadata.epoch.max(epoch).saturating_add(1);
-            self.writer.group(&GroupMetadata { epoch, ..metadata.clone() });
+            self.writer.group(&GroupMetadata {
+                epoch,
+                ..metadata.clone()
+            });
             self.writer.target_epoch(epoch, target.computed_ms);
         }
         // A step without an epoch of its own serves only this heartbeat: members that are stable would not take it.
-        self.soft.refined = Some((if is_new_step && is_behind { LEAVE_EPOCH } else { epoch }, refined));
+        self.soft.refined = Some((
+            if is_new_step && is_behind {
+                LEAVE_EPOCH
+            } else {
+                epoch
+            },
+            refined,
+        ));
         epoch
     }
 
@@ -335,11 +426,24 @@ impl Round<'_> {
             }
             member.target = target;
         }
-        let previous = self.soft.refined.as_ref().filter(|(epoch, _)| *epoch == self.stored.target.epoch);
-        let refined = refiner::refine(&members, self.layout, self.warmups(), previous.map(|(_, step)| step));
+        let previous = self
+            .soft
+            .refined
+            .as_ref()
+            .filter(|(epoch, _)| *epoch == self.stored.target.epoch);
+        let refined = refiner::refine(
+            &members,
+            self.layout,
+            self.warmups(),
+            previous.map(|(_, step)| step),
+        );
         // A static member that returns with a stale topology has inherited a target.
         for (id, target) in &self.stored.target.members {
-            let id = if id == self.sender.stored_id { self.sender.id } else { id };
+            let id = if id == self.sender.stored_id {
+                self.sender.id
+            } else {
+                id
+            };
             if !target.is_empty() && !refined.tasks.contains_key(id) {
                 changed.push((id.clone(), &NO_TASKS));
             }
@@ -353,21 +457,33 @@ impl Round<'_> {
 
     /// Returns the members that can be given tasks, with the sender as it is after this heartbeat.
     fn participants(&self) -> Vec<Participant<'_>> {
-        let Sender { id, stored_id, ref metadata, ref current, .. } = self.sender;
-        let others = self.stored.members.iter().filter(|(other, _)| *other != stored_id);
-        let all = others.map(|(id, member)| (id, id, &member.metadata, &member.current)).chain([(
+        let Sender {
             id,
             stored_id,
-            metadata,
-            current.as_ref(),
-        )]);
+            ref metadata,
+            ref current,
+            ..
+        } = self.sender;
+        let others = self
+            .stored
+            .members
+            .iter()
+            .filter(|(other, _)| *other != stored_id);
+        let all = others
+            .map(|(id, member)| (id, id, &member.metadata, &member.current))
+            .chain([(id, stored_id, metadata, current.as_ref())]);
         let mut members: Vec<Participant<'_>> = all
             .filter(|(_, _, metadata, _)| !self.is_stale(metadata))
             .map(|(id, stored_id, metadata, current)| Participant {
                 id,
                 metadata,
                 current,
-                target: self.stored.target.members.get(stored_id).unwrap_or(&NO_TASKS),
+                target: self
+                    .stored
+                    .target
+                    .members
+                    .get(stored_id)
+                    .unwrap_or(&NO_TASKS),
                 progress: self.soft.reports.get(id).map(|report| &report.progress),
             })
             .collect();
@@ -391,36 +507,67 @@ impl Round<'_> {
     fn reconcile(&mut self, epoch: i32) -> Option<Assignment> {
         let sender = &self.sender;
         let step: Option<&Refined> = self.soft.refined.as_ref().map(|(_, step)| step);
-        let goal =
-            Goal { epoch, tasks: step.and_then(|step| step.tasks.get(sender.id)).unwrap_or(&NO_TASKS) };
+        let goal = Goal {
+            epoch,
+            tasks: step
+                .and_then(|step| step.tasks.get(sender.id))
+                .unwrap_or(&NO_TASKS),
+        };
         let is_free = |task: &TaskId, role| sender.is_free(self.stored, task, role);
-        let next = sender.current.reconcile(goal, self.request.owned.as_ref(), is_free).or_else(|| {
-            let stored = self.stored.members.get(sender.id).map(|member| &member.current);
-            (self.request.is_join() && stored != Some(&sender.current))
-                .then(|| sender.current.as_ref().clone())
-        })?;
+        let next = sender
+            .current
+            .reconcile(goal, self.request.owned.as_ref(), is_free)
+            .or_else(|| {
+                let stored = self
+                    .stored
+                    .members
+                    .get(sender.id)
+                    .map(|member| &member.current);
+                (self.request.is_join() && stored != Some(&sender.current))
+                    .then(|| sender.current.as_ref().clone())
+            })?;
         self.writer.current(sender.id, &next);
         Some(next)
     }
 
-    fn reply(&mut self, next: Option<&Assignment>, standbys: &Standbys, cluster: &Cluster) -> HeartbeatReply {
+    fn reply(
+        &mut self,
+        next: Option<&Assignment>,
+        standbys: &Standbys,
+        cluster: &Cluster,
+    ) -> HeartbeatReply {
         self.add_statuses(standbys);
-        let Self { request, sender, stored, soft, topology, .. } = self;
+        let Self {
+            request,
+            sender,
+            stored,
+            soft,
+            topology,
+            ..
+        } = self;
         let current = next.unwrap_or(&sender.current);
-        let before =
-            stored.members.get(sender.stored_id).map_or(&NO_TASKS, |member| &member.current.assigned);
+        let before = stored
+            .members
+            .get(sender.stored_id)
+            .map_or(&NO_TASKS, |member| &member.current.assigned);
         let have_tasks_changed = next.is_some_and(|next| next.assigned != *before);
         let endpoint = sender.metadata.endpoint.as_ref();
-        if endpoint != sender.stored_metadata.and_then(|stored| stored.endpoint.as_ref())
+        if endpoint
+            != sender
+                .stored_metadata
+                .and_then(|stored| stored.endpoint.as_ref())
             || (have_tasks_changed && endpoint.is_some())
         {
             soft.endpoints_epoch.bump();
         }
         let endpoints_epoch = soft.endpoints_epoch.0;
-        let lacks_endpoints =
-            request.endpoints_epoch != endpoints_epoch || (request.is_join() && endpoints_epoch != 0);
+        let lacks_endpoints = request.endpoints_epoch != endpoints_epoch
+            || (request.is_join() && endpoints_epoch != 0);
         let endpoints = lacks_endpoints.then(|| {
-            let others = stored.members.iter().filter(|(id, _)| *id != sender.stored_id);
+            let others = stored
+                .members
+                .iter()
+                .filter(|(id, _)| *id != sender.stored_id);
             let all = others
                 .map(|(_, member)| (&member.metadata, &member.current))
                 .chain([(&sender.metadata, current)]);
@@ -433,7 +580,10 @@ impl Round<'_> {
         let lacks_tasks = have_tasks_changed
             || request.member_epoch != sender.current.epoch
             || request.is_join()
-            || request.owned.as_ref().is_some_and(|owned| *owned != current.assigned);
+            || request
+                .owned
+                .as_ref()
+                .is_some_and(|owned| *owned != current.assigned);
         HeartbeatReply {
             member_epoch: current.epoch,
             heartbeat_interval: self.settings.streams_heartbeat_interval_ms,
@@ -450,15 +600,21 @@ impl Round<'_> {
     fn add_statuses(&mut self, standbys: &Standbys) {
         if self.is_stale(&self.sender.metadata) {
             let (own, group) = (self.sender.metadata.topology_epoch, self.topology.epoch());
-            let detail =
-                format!("The member's topology epoch {own} is behind the group's topology epoch {group}.");
+            let detail = format!(
+                "The member's topology epoch {own} is behind the group's topology epoch {group}."
+            );
             self.status(StatusCode::StaleTopology, detail);
         }
         if let Some(Status { code, detail }) = &self.layout.problem {
-            self.status(*code, format!("{detail}{}", self.soft.creation.explanation(self.layout)));
+            self.status(
+                *code,
+                format!("{detail}{}", self.soft.creation.explanation(self.layout)),
+            );
         }
         if self.request.shutdown_application {
-            self.soft.shutdown_requested_by.get_or_insert_with(|| self.sender.id.detached());
+            self.soft
+                .shutdown_requested_by
+                .get_or_insert_with(|| self.sender.id.detached());
         }
         if let Some(member_id) = &self.soft.shutdown_requested_by {
             let detail = format!(
@@ -469,8 +625,9 @@ impl Round<'_> {
             self.status(StatusCode::ShutdownApplication, detail);
         }
         let required = standbys.rack_aware_tags.iter().map(String::as_str);
-        let missing: Vec<&str> =
-            required.filter(|tag| !self.sender.metadata.tags.contains_key(*tag)).collect();
+        let missing: Vec<&str> = required
+            .filter(|tag| !self.sender.metadata.tags.contains_key(*tag))
+            .collect();
         if !missing.is_empty() {
             let detail = format!(
                 "Missing required client tags for rack-aware standby assignment: [{:.1000}]. Set client.tag.<key> for \

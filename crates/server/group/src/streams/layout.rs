@@ -4,7 +4,9 @@
 //! a number or is copartitioned with another topic. A subtopology has one task for each partition of its largest input,
 //! and a changelog topic has one partition for each task.
 
-use super::{InternalTopic, Status, StatusCode, Subtopology, TaskId, Topology, topology::MAX_TASKS};
+use super::{
+    InternalTopic, Status, StatusCode, Subtopology, TaskId, Topology, topology::MAX_TASKS,
+};
 use crate::Cluster;
 use base::CollectOrdered;
 use std::{
@@ -37,38 +39,71 @@ pub(super) struct TaskRange {
 
 impl Layout {
     pub(super) fn new(topology: &Topology, cluster: &Cluster) -> Self {
-        Self::derive(topology, cluster).unwrap_or_else(|problem| Self::failed(problem, BTreeMap::new()))
+        Self::derive(topology, cluster)
+            .unwrap_or_else(|problem| Self::failed(problem, BTreeMap::new()))
     }
 
     pub(super) fn contains(&self, task: &TaskId) -> bool {
-        self.tasks.get(&task.subtopology).is_some_and(|range| (0..range.count).contains(&task.partition))
+        self.tasks
+            .get(&task.subtopology)
+            .is_some_and(|range| (0..range.count).contains(&task.partition))
     }
 
     pub(super) fn is_stateful(&self, task: &TaskId) -> bool {
-        self.tasks.get(&task.subtopology).is_some_and(|range| range.is_stateful)
+        self.tasks
+            .get(&task.subtopology)
+            .is_some_and(|range| range.is_stateful)
     }
 
     fn failed(problem: Status, missing: BTreeMap<Text, InternalTopic>) -> Self {
-        Self { problem: Some(problem), missing, ..Self::default() }
+        Self {
+            problem: Some(problem),
+            missing,
+            ..Self::default()
+        }
     }
 
     fn derive(topology: &Topology, cluster: &Cluster) -> Result<Self, Status> {
-        let existing = |topic: &Text| cluster.topic_named(topic).map(|topic| topic.partition_count);
-        let sources = topology.subtopologies.values().flat_map(|subtopology| &subtopology.source_topics);
-        let absent: BTreeSet<&Text> = sources.filter(|topic| existing(topic).is_none()).collect_set();
+        let existing = |topic: &Text| {
+            cluster
+                .topic_named(topic)
+                .map(|topic| topic.partition_count)
+        };
+        let sources = topology
+            .subtopologies
+            .values()
+            .flat_map(|subtopology| &subtopology.source_topics);
+        let absent: BTreeSet<&Text> = sources
+            .filter(|topic| existing(topic).is_none())
+            .collect_set();
         if !absent.is_empty() {
-            let detail = format!("Source topics {} are missing.", summarize(absent.into_iter()));
-            return Err(Status { code: StatusCode::MissingSourceTopics, detail });
+            let detail = format!(
+                "Source topics {} are missing.",
+                summarize(absent.into_iter())
+            );
+            return Err(Status {
+                code: StatusCode::MissingSourceTopics,
+                detail,
+            });
         }
         let derived = repartition_counts(topology, |topic| existing(topic).unwrap_or(0));
-        let mut counts = Counts { cluster, derived: derived.map_err(incorrectly_partitioned)? };
+        let mut counts = Counts {
+            cluster,
+            derived: derived.map_err(incorrectly_partitioned)?,
+        };
         counts.copartition(topology)?;
 
         let mut layout = Self::default();
         for (id, subtopology) in &topology.subtopologies {
-            let count = subtopology.inputs().map(|topic| counts.of(topic)).max().unwrap_or(0);
+            let count = subtopology
+                .inputs()
+                .map(|topic| counts.of(topic))
+                .max()
+                .unwrap_or(0);
             let is_stateful = !subtopology.changelog_topics.is_empty();
-            layout.tasks.insert(id.clone(), TaskRange { count, is_stateful });
+            layout
+                .tasks
+                .insert(id.clone(), TaskRange { count, is_stateful });
             for (name, topic) in &subtopology.repartition_source_topics {
                 layout.expect_topic(name, topic, counts.derived[name], existing(name))?;
             }
@@ -76,19 +111,30 @@ impl Layout {
                 layout.expect_topic(name, topic, count, existing(name))?;
             }
         }
-        let total: i64 = layout.tasks.values().map(|range| i64::from(range.count)).sum();
+        let total: i64 = layout
+            .tasks
+            .values()
+            .map(|range| i64::from(range.count))
+            .sum();
         if total > MAX_TASKS as i64 {
-            let detail =
-                format!("it would have {total} tasks, and the maximum is {MAX_TASKS}; split the application");
+            let detail = format!(
+                "it would have {total} tasks, and the maximum is {MAX_TASKS}; split the application"
+            );
             return Ok(Self {
                 is_too_large: true,
                 ..Self::failed(incorrectly_partitioned(detail), BTreeMap::new())
             });
         }
         if !layout.missing.is_empty() {
-            let detail = format!("Internal topics are missing: {}", summarize(layout.missing.keys()));
+            let detail = format!(
+                "Internal topics are missing: {}",
+                summarize(layout.missing.keys())
+            );
             return Ok(Self::failed(
-                Status { code: StatusCode::MissingInternalTopics, detail },
+                Status {
+                    code: StatusCode::MissingInternalTopics,
+                    detail,
+                },
                 layout.missing,
             ));
         }
@@ -109,7 +155,13 @@ impl Layout {
                 )));
             }
             Some(_) => drop(self.partitions.insert(name.clone(), partitions)),
-            None => drop(self.missing.insert(name.clone(), InternalTopic { partitions, ..topic.clone() })),
+            None => drop(self.missing.insert(
+                name.clone(),
+                InternalTopic {
+                    partitions,
+                    ..topic.clone()
+                },
+            )),
         }
         Ok(())
     }
@@ -127,34 +179,58 @@ pub(super) fn repartition_counts(
 ) -> Result<BTreeMap<Text, i32>, String> {
     let mut order: Vec<(&Text, &Subtopology)> = topology.subtopologies.iter().collect();
     java::sort_in_hash_order(&mut order, |(id, _)| id.as_str());
-    let positions: BTreeMap<&Text, usize> =
-        order.iter().enumerate().map(|(at, (id, _))| (*id, at)).collect_map();
-    let mut counts: BTreeMap<Text, i32> =
-        fixed_counts(topology).map(|(name, count)| (name.clone(), count)).collect_map();
+    let positions: BTreeMap<&Text, usize> = order
+        .iter()
+        .enumerate()
+        .map(|(at, (id, _))| (*id, at))
+        .collect_map();
+    let mut counts: BTreeMap<Text, i32> = fixed_counts(topology)
+        .map(|(name, count)| (name.clone(), count))
+        .collect_map();
     let largest_input = |subtopology: &Subtopology, counts: &BTreeMap<Text, i32>| {
-        let known =
-            subtopology.repartition_source_topics.keys().filter_map(|topic| counts.get(topic).copied());
-        subtopology.source_topics.iter().map(&source_count).chain(known).max()
+        let known = subtopology
+            .repartition_source_topics
+            .keys()
+            .filter_map(|topic| counts.get(topic).copied());
+        subtopology
+            .source_topics
+            .iter()
+            .map(&source_count)
+            .chain(known)
+            .max()
     };
     let first_round = (0..order.len()).filter(|at| largest_input(order[*at].1, &counts).is_some());
-    let mut queue: BinaryHeap<Reverse<(usize, usize)>> = first_round.map(|at| Reverse((0, at))).collect();
+    let mut queue: BinaryHeap<Reverse<(usize, usize)>> =
+        first_round.map(|at| Reverse((0, at))).collect();
     let mut is_visited = vec![false; order.len()];
     while let Some(Reverse((round, at))) = queue.pop() {
         if std::mem::replace(&mut is_visited[at], true) {
             continue;
         }
-        let Some(count) = largest_input(order[at].1, &counts) else { continue };
+        let Some(count) = largest_input(order[at].1, &counts) else {
+            continue;
+        };
         for sink in &order[at].1.repartition_sink_topics {
             if counts.contains_key(sink) {
                 continue;
             }
             counts.insert(sink.clone(), count);
-            let readers = topology.readers.get(sink).into_iter().flatten().map(|id| positions[id]);
-            queue.extend(readers.map(|reader| Reverse((round + usize::from(reader <= at), reader))));
+            let readers = topology
+                .readers
+                .get(sink)
+                .into_iter()
+                .flatten()
+                .map(|id| positions[id]);
+            queue
+                .extend(readers.map(|reader| Reverse((round + usize::from(reader <= at), reader))));
         }
     }
-    let read = order.iter().flat_map(|(_, subtopology)| subtopology.repartition_source_topics.keys());
-    let open: BTreeSet<&Text> = read.filter(|topic| !counts.contains_key(*topic)).collect_set();
+    let read = order
+        .iter()
+        .flat_map(|(_, subtopology)| subtopology.repartition_source_topics.keys());
+    let open: BTreeSet<&Text> = read
+        .filter(|topic| !counts.contains_key(*topic))
+        .collect_set();
     if open.is_empty() {
         return Ok(counts);
     }
@@ -167,9 +243,13 @@ pub(super) fn repartition_counts(
 
 /// Returns the repartition topics that name their number of partitions.
 fn fixed_counts(topology: &Topology) -> impl Iterator<Item = (&Text, i32)> {
-    let topics =
-        topology.subtopologies.values().flat_map(|subtopology| &subtopology.repartition_source_topics);
-    topics.filter(|(_, topic)| topic.partitions > 0).map(|(name, topic)| (name, topic.partitions))
+    let topics = topology
+        .subtopologies
+        .values()
+        .flat_map(|subtopology| &subtopology.repartition_source_topics);
+    topics
+        .filter(|(_, topic)| topic.partitions > 0)
+        .map(|(name, topic)| (name, topic.partitions))
 }
 
 /// The partitions of source and repartition topics.
@@ -181,8 +261,13 @@ struct Counts<'a> {
 impl Counts<'_> {
     /// What exists comes before what was derived.
     fn of(&self, topic: &Text) -> i32 {
-        let existing = self.cluster.topic_named(topic).map(|topic| topic.partition_count);
-        existing.or_else(|| self.derived.get(topic).copied()).unwrap_or(0)
+        let existing = self
+            .cluster
+            .topic_named(topic)
+            .map(|topic| topic.partition_count);
+        existing
+            .or_else(|| self.derived.get(topic).copied())
+            .unwrap_or(0)
     }
 
     /// Gives the repartition topics of each copartition group the partitions of the group's other topics.
@@ -195,21 +280,33 @@ impl Counts<'_> {
             for group in &subtopology.copartition_groups {
                 let (flexible, given): (Vec<&Text>, Vec<&Text>) =
                     group.iter().partition(|topic| is_flexible(topic));
-                if given.windows(2).any(|pair| self.of(pair[0]) != self.of(pair[1])) {
+                if given
+                    .windows(2)
+                    .any(|pair| self.of(pair[0]) != self.of(pair[1]))
+                {
                     let counts: Vec<String> = given
                         .iter()
                         .take(LISTED_COUNTS)
                         .map(|topic| format!("{topic}={}", self.of(topic)))
                         .collect();
-                    let more = if given.len() > LISTED_COUNTS { ", ..." } else { "" };
+                    let more = if given.len() > LISTED_COUNTS {
+                        ", ..."
+                    } else {
+                        ""
+                    };
                     return Err(incorrectly_partitioned(format!(
                         "Following topics do not have the same number of partitions: [{{{}{more}}}]",
                         counts.join(", ")
                     )));
                 }
                 let deciding = if given.is_empty() { &flexible } else { &given };
-                let count = deciding.iter().map(|topic| self.of(topic)).max().unwrap_or(0);
-                self.derived.extend(flexible.into_iter().map(|topic| (topic.clone(), count)));
+                let count = deciding
+                    .iter()
+                    .map(|topic| self.of(topic))
+                    .max()
+                    .unwrap_or(0);
+                self.derived
+                    .extend(flexible.into_iter().map(|topic| (topic.clone(), count)));
             }
         }
         Ok(())
@@ -220,7 +317,10 @@ impl Counts<'_> {
 const LISTED_COUNTS: usize = 50;
 
 fn incorrectly_partitioned(detail: String) -> Status {
-    Status { code: StatusCode::IncorrectlyPartitionedTopics, detail }
+    Status {
+        code: StatusCode::IncorrectlyPartitionedTopics,
+        detail,
+    }
 }
 
 /// Names the first three topics and counts the others.
@@ -228,7 +328,10 @@ pub fn summarize<'a>(topics: impl ExactSizeIterator<Item = &'a Text>) -> String 
     /// The longest name that a topic can have. Only a name that is refused is longer.
     const MAX_NAME: usize = 249;
     let others = topics.len().saturating_sub(3);
-    let names: Vec<String> = topics.take(3).map(|topic| format!("{:.MAX_NAME$}", topic.as_str())).collect();
+    let names: Vec<String> = topics
+        .take(3)
+        .map(|topic| format!("{:.MAX_NAME$}", topic.as_str()))
+        .collect();
     match others {
         0 => names.join(", "),
         _ => format!("{} and {others} additional topics", names.join(", ")),

@@ -50,18 +50,30 @@ pub(super) struct Loads<'a> {
 
 impl<'a> Loads<'a> {
     pub(super) fn new(members: &[Participant<'a>], rack_aware_tags: &[String]) -> Self {
-        let mut loads = Self { member_loads: vec![0; members.len()], ..Self::default() };
+        let mut loads = Self {
+            member_loads: vec![0; members.len()],
+            ..Self::default()
+        };
         let (mut processes, mut zones) = (BTreeMap::new(), BTreeMap::new());
         for (member, participant) in members.iter().enumerate() {
             let metadata = participant.metadata;
             let process = *processes.entry(&metadata.process_id).or_insert_with(|| {
-                let tags: Vec<_> =
-                    rack_aware_tags.iter().map(|key| metadata.tags.get(key.as_str())).collect();
+                let tags: Vec<_> = rack_aware_tags
+                    .iter()
+                    .map(|key| metadata.tags.get(key.as_str()))
+                    .collect();
                 let zone = *zones.entry(tags.clone()).or_insert_with(|| {
-                    loads.zones.push(Zone { tags, processes: BTreeSet::new() });
+                    loads.zones.push(Zone {
+                        tags,
+                        processes: BTreeSet::new(),
+                    });
                     loads.zones.len() - 1
                 });
-                loads.processes.push(Process { members: BTreeSet::new(), load: 0, zone });
+                loads.processes.push(Process {
+                    members: BTreeSet::new(),
+                    load: 0,
+                    zone,
+                });
                 loads.processes.len() - 1
             });
             loads.processes[process].members.insert((0, member));
@@ -69,9 +81,15 @@ impl<'a> Loads<'a> {
         }
         for process in 0..loads.processes.len() {
             let rank = loads.rank(process);
-            loads.zones[loads.processes[process].zone].processes.insert(rank);
+            loads.zones[loads.processes[process].zone]
+                .processes
+                .insert(rank);
         }
-        loads.firsts = loads.zones.iter().filter_map(|zone| zone.processes.first().copied()).collect_set();
+        loads.firsts = loads
+            .zones
+            .iter()
+            .filter_map(|zone| zone.processes.first().copied())
+            .collect_set();
         loads
     }
 
@@ -88,7 +106,11 @@ impl<'a> Loads<'a> {
     }
 
     pub(super) fn least_loaded_member(&self, process: usize) -> usize {
-        self.processes[process].members.first().expect("a process has a member").1
+        self.processes[process]
+            .members
+            .first()
+            .expect("a process has a member")
+            .1
     }
 
     pub(super) fn add_task(&mut self, member: usize) {
@@ -102,7 +124,8 @@ impl<'a> Loads<'a> {
 
         let after = self.rank(index);
         let ranks = &mut self.zones[self.processes[index].zone].processes;
-        self.firsts.remove(ranks.first().expect("a zone has a process"));
+        self.firsts
+            .remove(ranks.first().expect("a zone has a process"));
         ranks.remove(&before);
         ranks.insert(after);
         self.firsts.extend(ranks.first());
@@ -113,7 +136,9 @@ impl<'a> Loads<'a> {
         let tags = |process: usize| &self.zones[self.processes[process].zone].tags;
         let values = tags(process).iter().enumerate();
         values
-            .filter(|(at, value)| value.is_some() && others.iter().all(|other| tags(*other)[*at] != **value))
+            .filter(|(at, value)| {
+                value.is_some() && others.iter().all(|other| tags(*other)[*at] != **value)
+            })
             .count()
     }
 
@@ -124,10 +149,16 @@ impl<'a> Loads<'a> {
         }
         let candidates = self.firsts.iter().filter_map(|first| {
             let zone = &self.zones[self.processes[first.process].zone];
-            let rank = zone.processes.iter().find(|rank| !taken.contains(&rank.process))?;
+            let rank = zone
+                .processes
+                .iter()
+                .find(|rank| !taken.contains(&rank.process))?;
             Some((Reverse(self.distance(rank.process, taken)), *rank))
         });
-        candidates.take(MAX_ZONES_COMPARED).min().map(|(_, rank)| rank.process)
+        candidates
+            .take(MAX_ZONES_COMPARED)
+            .min()
+            .map(|(_, rank)| rank.process)
     }
 
     fn rank(&self, index: usize) -> Rank {
@@ -153,7 +184,10 @@ impl Quota {
         let members = &loads.member_loads;
         let share = total / members.len();
         let above = members.iter().filter(|load| **load > share).count();
-        Self { share, remainder: (total % members.len()).saturating_sub(above) }
+        Self {
+            share,
+            remainder: (total % members.len()).saturating_sub(above),
+        }
     }
 
     pub(super) fn is_below_share(&self, load: usize) -> bool {

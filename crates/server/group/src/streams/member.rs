@@ -41,8 +41,17 @@ pub struct MemberMetadata {
 impl MemberMetadata {
     /// Whether an assignment could differ between the two.
     pub(super) fn differs_for_assignor(&self, other: &Self) -> bool {
-        (self.topology_epoch, &self.process_id, &self.rack_id, &self.tags)
-            != (other.topology_epoch, &other.process_id, &other.rack_id, &other.tags)
+        (
+            self.topology_epoch,
+            &self.process_id,
+            &self.rack_id,
+            &self.tags,
+        ) != (
+            other.topology_epoch,
+            &other.process_id,
+            &other.rack_id,
+            &other.tags,
+        )
     }
 }
 
@@ -117,9 +126,11 @@ impl Assignment {
     /// A heartbeat without tasks confirms nothing.
     fn is_revoked(&self, owned: Option<&Tasks>) -> bool {
         let Some(owned) = owned else { return false };
-        self.revoking
-            .keys()
-            .all(|task| owned.get(task).is_none_or(|role| self.assigned.get(task) == Some(role)))
+        self.revoking.keys().all(|task| {
+            owned
+                .get(task)
+                .is_none_or(|role| self.assigned.get(task) == Some(role))
+        })
     }
 
     /// Splits the assigned tasks into those that stay and those to revoke.
@@ -132,11 +143,20 @@ impl Assignment {
             }
             if let Some(wanted) = wanted {
                 // A copy stays a copy until the active task is free.
-                assigned.insert(task.clone(), if wanted == Role::Active { held } else { wanted });
+                assigned.insert(
+                    task.clone(),
+                    if wanted == Role::Active { held } else { wanted },
+                );
             }
         }
         let active_since = self.active_since.clone();
-        Self { state: MemberState::Unrevoked, assigned, revoking, active_since, ..*self }
+        Self {
+            state: MemberState::Unrevoked,
+            assigned,
+            revoking,
+            active_since,
+            ..*self
+        }
     }
 
     fn advance(&mut self, goal: Goal<'_>, is_free: impl Fn(&TaskId, Role) -> bool) {

@@ -59,7 +59,11 @@ impl Heartbeat {
             "the member id is empty".to_owned()
         } else if is_blank(self.group_id.as_str()) {
             "the group id is empty; set application.id".to_owned()
-        } else if self.instance_id.as_ref().is_some_and(|id| is_blank(id.as_str())) {
+        } else if self
+            .instance_id
+            .as_ref()
+            .is_some_and(|id| is_blank(id.as_str()))
+        {
             "the instance id is empty; send none, or set group.instance.id".to_owned()
         } else if self.rack_id.as_deref().is_some_and(is_blank) {
             "the rack id is empty; send none, or set client.rack".to_owned()
@@ -74,7 +78,9 @@ impl Heartbeat {
         } else if self.is_join() && !self.owned.as_ref().is_some_and(Tasks::is_empty) {
             "a member that joins must send empty lists of tasks".to_owned()
         } else if self.is_join() != self.topology.is_some() {
-            format!("the topology must be sent with member epoch 0 and with no other; the epoch is {epoch}")
+            format!(
+                "the topology must be sent with member epoch 0 and with no other; the epoch is {epoch}"
+            )
         } else {
             return Ok(());
         };

@@ -17,9 +17,10 @@ use protocol::{
     Record as _,
     group_records::{
         StreamsGroupCurrentMemberAssignmentKey as CurrentKey,
-        StreamsGroupCurrentMemberAssignmentValue as CurrentValue, StreamsGroupMemberMetadataKey as MemberKey,
-        StreamsGroupMemberMetadataValue as MemberValue, StreamsGroupMetadataKey as GroupKey,
-        StreamsGroupMetadataValue as GroupValue, StreamsGroupTargetAssignmentMemberKey as TargetKey,
+        StreamsGroupCurrentMemberAssignmentValue as CurrentValue,
+        StreamsGroupMemberMetadataKey as MemberKey, StreamsGroupMemberMetadataValue as MemberValue,
+        StreamsGroupMetadataKey as GroupKey, StreamsGroupMetadataValue as GroupValue,
+        StreamsGroupTargetAssignmentMemberKey as TargetKey,
         StreamsGroupTargetAssignmentMemberValue as TargetValue,
         StreamsGroupTargetAssignmentMetadataKey as TargetEpochKey,
         StreamsGroupTargetAssignmentMetadataValue as TargetEpochValue,
@@ -34,8 +35,14 @@ use std::collections::BTreeMap;
 use wire::Text;
 
 pub(super) const GROUP_RECORD: i16 = GroupKey::KEY;
-pub(super) const RECORD_TYPES: &[i16] =
-    &[GroupKey::KEY, MemberKey::KEY, TargetEpochKey::KEY, TargetKey::KEY, CurrentKey::KEY, TopologyKey::KEY];
+pub(super) const RECORD_TYPES: &[i16] = &[
+    GroupKey::KEY,
+    MemberKey::KEY,
+    TargetEpochKey::KEY,
+    TargetKey::KEY,
+    CurrentKey::KEY,
+    TopologyKey::KEY,
+];
 
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
 const RACK_AWARE_TAGS: &str = "rack.aware.assignment.tags";
@@ -82,14 +89,20 @@ pub(super) enum Change {
 pub(super) fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Record, ReplayError> {
     let change = match record_type {
         GroupKey::KEY => Change::Group(decode::<GroupKey, _>(record)?.1.map(read_group)),
-        TopologyKey::KEY => Change::Topology(decode::<TopologyKey, _>(record)?.1.map(Topology::from_record)),
+        TopologyKey::KEY => Change::Topology(
+            decode::<TopologyKey, _>(record)?
+                .1
+                .map(Topology::from_record),
+        ),
         MemberKey::KEY => {
             let (key, value) = decode::<MemberKey, _>(record)?;
             Change::Member(MemberId(key.member_id), value.map(read_member))
         }
         TargetEpochKey::KEY => {
             let (_, value) = decode::<TargetEpochKey, TargetEpochValue>(record)?;
-            Change::TargetEpoch(value.map(|value| (value.assignment_epoch, value.assignment_timestamp)))
+            Change::TargetEpoch(
+                value.map(|value| (value.assignment_epoch, value.assignment_timestamp)),
+            )
         }
         TargetKey::KEY => {
             let (key, value) = decode::<TargetKey, _>(record)?;
@@ -112,10 +125,19 @@ pub(super) struct Writer<'a> {
 
 impl Writer<'_> {
     pub(super) fn group(&mut self, metadata: &GroupMetadata) {
-        let config = |key: &str, value: String| LastAssignmentConfig { key: key.into(), value: value.into() };
-        let mut configs = vec![config(STANDBY_REPLICAS, metadata.standbys.replicas.to_string())];
+        let config = |key: &str, value: String| LastAssignmentConfig {
+            key: key.into(),
+            value: value.into(),
+        };
+        let mut configs = vec![config(
+            STANDBY_REPLICAS,
+            metadata.standbys.replicas.to_string(),
+        )];
         if !metadata.standbys.rack_aware_tags.is_empty() {
-            configs.push(config(RACK_AWARE_TAGS, metadata.standbys.rack_aware_tags.join(",")));
+            configs.push(config(
+                RACK_AWARE_TAGS,
+                metadata.standbys.rack_aware_tags.join(","),
+            ));
         }
         let value = GroupValue {
             epoch: metadata.epoch,
@@ -125,16 +147,33 @@ impl Writer<'_> {
             stored_description_topology_epoch: metadata.description_epochs.0,
             failed_description_topology_epoch: metadata.description_epochs.1,
         };
-        self.batch.push(encode(&GroupKey { group_id: self.id() }, &value));
+        self.batch.push(encode(
+            &GroupKey {
+                group_id: self.id(),
+            },
+            &value,
+        ));
     }
 
     pub(super) fn topology(&mut self, topology: &Topology) {
-        self.batch.push(encode(&TopologyKey { group_id: self.id() }, &topology.record));
+        self.batch.push(encode(
+            &TopologyKey {
+                group_id: self.id(),
+            },
+            &topology.record,
+        ));
     }
 
     pub(super) fn member(&mut self, member_id: &MemberId, metadata: &MemberMetadata) {
         let MemberMetadata {
-            instance_id, rack_id, client_id, client_host, process_id, endpoint, tags, ..
+            instance_id,
+            rack_id,
+            client_id,
+            client_host,
+            process_id,
+            endpoint,
+            tags,
+            ..
         } = metadata.clone();
         let value = MemberValue {
             instance_id: instance_id.map(|id| id.0),
@@ -144,22 +183,43 @@ impl Writer<'_> {
             rebalance_timeout_ms: metadata.rebalance_timeout_ms,
             topology_epoch: metadata.topology_epoch,
             process_id,
-            user_endpoint: endpoint.map(|Endpoint { host, port }| member_value::Endpoint { host, port }),
-            client_tags: tags.into_iter().map(|(key, value)| member_value::KeyValue { key, value }).collect(),
+            user_endpoint: endpoint
+                .map(|Endpoint { host, port }| member_value::Endpoint { host, port }),
+            client_tags: tags
+                .into_iter()
+                .map(|(key, value)| member_value::KeyValue { key, value })
+                .collect(),
         };
-        self.batch.push(encode(&MemberKey { group_id: self.id(), member_id: member_id.0.clone() }, &value));
+        self.batch.push(encode(
+            &MemberKey {
+                group_id: self.id(),
+                member_id: member_id.0.clone(),
+            },
+            &value,
+        ));
     }
 
     pub(super) fn target_epoch(&mut self, assignment_epoch: i32, assignment_timestamp: i64) {
-        let value = TargetEpochValue { assignment_epoch, assignment_timestamp };
-        self.batch.push(encode(&TargetEpochKey { group_id: self.id() }, &value));
+        let value = TargetEpochValue {
+            assignment_epoch,
+            assignment_timestamp,
+        };
+        self.batch.push(encode(
+            &TargetEpochKey {
+                group_id: self.id(),
+            },
+            &value,
+        ));
     }
 
     pub(super) fn target(&mut self, member_id: &MemberId, tasks: &Tasks) {
         let list = |role| {
             let lists = by_subtopology(tasks, role).into_iter();
             lists
-                .map(|(subtopology_id, partitions)| target_value::TaskIds { subtopology_id, partitions })
+                .map(|(subtopology_id, partitions)| target_value::TaskIds {
+                    subtopology_id,
+                    partitions,
+                })
                 .collect()
         };
         let value = TargetValue {
@@ -167,21 +227,40 @@ impl Writer<'_> {
             standby_tasks: list(Role::Standby),
             warmup_tasks: list(Role::Warmup),
         };
-        self.batch.push(encode(&TargetKey { group_id: self.id(), member_id: member_id.0.clone() }, &value));
+        self.batch.push(encode(
+            &TargetKey {
+                group_id: self.id(),
+                member_id: member_id.0.clone(),
+            },
+            &value,
+        ));
     }
 
     pub(super) fn current(&mut self, member_id: &MemberId, current: &Assignment) {
         let list = |tasks: &Tasks, role: Role| {
             let entry = |(subtopology_id, partitions): (Text, Vec<i32>)| {
                 let since = |&partition: &i32| {
-                    let task = TaskId { subtopology: subtopology_id.clone(), partition };
-                    current.active_since.get(&task).copied().unwrap_or(current.epoch)
+                    let task = TaskId {
+                        subtopology: subtopology_id.clone(),
+                        partition,
+                    };
+                    current
+                        .active_since
+                        .get(&task)
+                        .copied()
+                        .unwrap_or(current.epoch)
                 };
                 let assignment_epochs = match role {
                     Role::Active => Some(partitions.iter().map(since).collect()),
-                    Role::Standby | Role::Warmup => current_value::TaskIds::default().assignment_epochs,
+                    Role::Standby | Role::Warmup => {
+                        current_value::TaskIds::default().assignment_epochs
+                    }
                 };
-                current_value::TaskIds { subtopology_id, partitions, assignment_epochs }
+                current_value::TaskIds {
+                    subtopology_id,
+                    partitions,
+                    assignment_epochs,
+                }
             };
             by_subtopology(tasks, role).into_iter().map(entry).collect()
         };
@@ -200,25 +279,46 @@ impl Writer<'_> {
             standby_tasks_pending_revocation: list(&current.revoking, Role::Standby),
             warmup_tasks_pending_revocation: list(&current.revoking, Role::Warmup),
         };
-        self.batch.push(encode(&CurrentKey { group_id: self.id(), member_id: member_id.0.clone() }, &value));
+        self.batch.push(encode(
+            &CurrentKey {
+                group_id: self.id(),
+                member_id: member_id.0.clone(),
+            },
+            &value,
+        ));
     }
 
     /// Kafka's replay insists on this order.
     pub(super) fn remove_member(&mut self, member_id: &MemberId) {
         let member_id = || member_id.0.clone();
         self.batch.extend([
-            tombstone(&CurrentKey { group_id: self.id(), member_id: member_id() }),
-            tombstone(&TargetKey { group_id: self.id(), member_id: member_id() }),
-            tombstone(&MemberKey { group_id: self.id(), member_id: member_id() }),
+            tombstone(&CurrentKey {
+                group_id: self.id(),
+                member_id: member_id(),
+            }),
+            tombstone(&TargetKey {
+                group_id: self.id(),
+                member_id: member_id(),
+            }),
+            tombstone(&MemberKey {
+                group_id: self.id(),
+                member_id: member_id(),
+            }),
         ]);
     }
 
     /// The members must have been removed before.
     pub(super) fn remove_group(&mut self) {
         self.batch.extend([
-            tombstone(&TargetEpochKey { group_id: self.id() }),
-            tombstone(&TopologyKey { group_id: self.id() }),
-            tombstone(&GroupKey { group_id: self.id() }),
+            tombstone(&TargetEpochKey {
+                group_id: self.id(),
+            }),
+            tombstone(&TopologyKey {
+                group_id: self.id(),
+            }),
+            tombstone(&GroupKey {
+                group_id: self.id(),
+            }),
         ]);
     }
 
@@ -229,9 +329,15 @@ impl Writer<'_> {
 
 fn read_group(value: GroupValue) -> GroupMetadata {
     let configs = value.last_assignment_configs.unwrap_or_default();
-    let config =
-        |key: &str| configs.iter().find(|config| config.key == key).map_or("", |config| &config.value);
-    let tags = config(RACK_AWARE_TAGS).split(',').filter(|tag| !tag.is_empty());
+    let config = |key: &str| {
+        configs
+            .iter()
+            .find(|config| config.key == key)
+            .map_or("", |config| &config.value)
+    };
+    let tags = config(RACK_AWARE_TAGS)
+        .split(',')
+        .filter(|tag| !tag.is_empty());
     GroupMetadata {
         epoch: value.epoch,
         metadata_hash: value.metadata_hash,
@@ -256,15 +362,27 @@ fn read_member(value: MemberValue) -> MemberMetadata {
         rebalance_timeout_ms: value.rebalance_timeout_ms,
         topology_epoch: value.topology_epoch,
         process_id: value.process_id,
-        endpoint: value.user_endpoint.map(|endpoint| Endpoint { host: endpoint.host, port: endpoint.port }),
-        tags: value.client_tags.into_iter().map(|tag| (tag.key, tag.value)).collect_map(),
+        endpoint: value.user_endpoint.map(|endpoint| Endpoint {
+            host: endpoint.host,
+            port: endpoint.port,
+        }),
+        tags: value
+            .client_tags
+            .into_iter()
+            .map(|tag| (tag.key, tag.value))
+            .collect_map(),
     }
 }
 
 fn read_target(value: &TargetValue) -> Tasks {
-    from_lists([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks], |ids| {
-        (&ids.subtopology_id, &ids.partitions)
-    })
+    from_lists(
+        [
+            &value.active_tasks,
+            &value.standby_tasks,
+            &value.warmup_tasks,
+        ],
+        |ids| (&ids.subtopology_id, &ids.partitions),
+    )
 }
 
 fn read_current(value: &CurrentValue) -> Assignment {
@@ -272,12 +390,25 @@ fn read_current(value: &CurrentValue) -> Assignment {
         from_lists(lists, |ids| (&ids.subtopology_id, &ids.partitions))
     };
     let mut active_since = BTreeMap::new();
-    for ids in value.active_tasks.iter().chain(&value.active_tasks_pending_revocation) {
+    for ids in value
+        .active_tasks
+        .iter()
+        .chain(&value.active_tasks_pending_revocation)
+    {
         // Kafka 4.1 wrote no epochs.
-        let epochs = ids.assignment_epochs.as_ref().filter(|epochs| epochs.len() == ids.partitions.len());
+        let epochs = ids
+            .assignment_epochs
+            .as_ref()
+            .filter(|epochs| epochs.len() == ids.partitions.len());
         for (index, &partition) in ids.partitions.iter().enumerate() {
-            let task = TaskId { subtopology: ids.subtopology_id.clone(), partition };
-            active_since.insert(task, epochs.map_or(value.member_epoch, |epochs| epochs[index]));
+            let task = TaskId {
+                subtopology: ids.subtopology_id.clone(),
+                partition,
+            };
+            active_since.insert(
+                task,
+                epochs.map_or(value.member_epoch, |epochs| epochs[index]),
+            );
         }
     }
     Assignment {
@@ -289,7 +420,11 @@ fn read_current(value: &CurrentValue) -> Assignment {
             // In a state of a later version, nothing changes until the member has said which tasks it owns.
             _ => MemberState::Unrevoked,
         },
-        assigned: read([&value.active_tasks, &value.standby_tasks, &value.warmup_tasks]),
+        assigned: read([
+            &value.active_tasks,
+            &value.standby_tasks,
+            &value.warmup_tasks,
+        ]),
         revoking: read([
             &value.active_tasks_pending_revocation,
             &value.standby_tasks_pending_revocation,

@@ -39,7 +39,13 @@ impl Report {
         let keep = |offsets: &TaskOffsets| {
             let known = offsets.iter().filter_map(|(task, offset)| {
                 let (subtopology, _) = topology.subtopologies.get_key_value(&task.subtopology)?;
-                Some((TaskId { subtopology: subtopology.clone(), partition: task.partition }, *offset))
+                Some((
+                    TaskId {
+                        subtopology: subtopology.clone(),
+                        partition: task.partition,
+                    },
+                    *offset,
+                ))
             });
             known.collect_map()
         };
@@ -55,9 +61,18 @@ impl Report {
     }
 
     /// Decides which warm-up tasks count as caught up without a lag.
-    pub(super) fn watch_warmups(&mut self, assigned: &Tasks, now: Instant, settings: &GroupSettings) {
-        let with_role =
-            |role: Role| assigned.iter().filter(move |(_, held)| **held == role).map(|(task, _)| task);
+    pub(super) fn watch_warmups(
+        &mut self,
+        assigned: &Tasks,
+        now: Instant,
+        settings: &GroupSettings,
+    ) {
+        let with_role = |role: Role| {
+            assigned
+                .iter()
+                .filter(move |(_, held)| **held == role)
+                .map(|(task, _)| task)
+        };
         let Self { progress, unknown } = self;
         if with_role(Role::Warmup).next().is_some() {
             // It has reported to the previous coordinator, and sends offsets only when they change.
@@ -68,7 +83,11 @@ impl Report {
         let mut is_paused = None;
         let watch = |task: &TaskId| {
             let offset = progress.offset(task);
-            let mut watch = unknown.get(task).copied().unwrap_or(Watch { since: now, offset, moved_at: now });
+            let mut watch = unknown.get(task).copied().unwrap_or(Watch {
+                since: now,
+                offset,
+                moved_at: now,
+            });
             if watch.offset != offset || *is_paused.get_or_insert_with(is_restoring) {
                 (watch.offset, watch.moved_at) = (offset, now);
             }
@@ -92,7 +111,9 @@ impl Report {
 /// an offset would seem to stand still.
 pub(super) fn interval(assigned: &Tasks, settings: &GroupSettings) -> Duration {
     match assigned.values().any(|role| *role == Role::Warmup) {
-        true => settings.streams_task_offset_interval_ms.min(settings.streams_heartbeat_interval_ms),
+        true => settings
+            .streams_task_offset_interval_ms
+            .min(settings.streams_heartbeat_interval_ms),
         false => settings.streams_task_offset_interval_ms,
     }
 }

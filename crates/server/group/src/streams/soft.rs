@@ -1,7 +1,8 @@
 //! What the coordinator knows about a streams group besides its records. A failover loses it.
 
 use super::{
-    InternalTopic, Topology, endpoints::EndpointsEpoch, layout::Layout, refiner::Refined, report::Report,
+    InternalTopic, Topology, endpoints::EndpointsEpoch, layout::Layout, refiner::Refined,
+    report::Report,
 };
 use crate::{Cluster, MemberId};
 use std::{
@@ -48,7 +49,11 @@ impl CachedLayout {
             Some(known) => known.layout.clone(),
             None => Arc::new(Layout::new(topology, cluster)),
         };
-        Self { topics_version, metadata_hash, layout }
+        Self {
+            topics_version,
+            metadata_hash,
+            layout,
+        }
     }
 }
 
@@ -73,14 +78,20 @@ impl Creation {
 
     pub(super) fn end(&mut self, failures: &[(Text, String)], now: Instant) {
         self.next_at = Some(now + CREATION_BACKOFF);
-        let shortened = |(topic, reason): &(Text, String)| (topic.detached(), format!("{reason:.500}"));
+        let shortened =
+            |(topic, reason): &(Text, String)| (topic.detached(), format!("{reason:.500}"));
         self.failures = failures.iter().take(3).map(shortened).collect();
     }
 
     /// Returns the end of the status about missing internal topics.
     pub(super) fn explanation(&self, layout: &Layout) -> String {
-        let current = self.failures.iter().filter(|(topic, _)| layout.missing.contains_key(topic));
-        let failures: Vec<String> = current.map(|(topic, reason)| format!("{topic} ({reason})")).collect();
+        let current = self
+            .failures
+            .iter()
+            .filter(|(topic, _)| layout.missing.contains_key(topic));
+        let failures: Vec<String> = current
+            .map(|(topic, reason)| format!("{topic} ({reason})"))
+            .collect();
         if failures.is_empty() {
             String::new()
         } else {

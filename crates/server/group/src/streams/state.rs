@@ -33,7 +33,9 @@ impl Stored {
         match change {
             Change::Group(metadata) => self.metadata = metadata.unwrap_or_default(),
             Change::Topology(topology) => self.topology = topology.map(Arc::new),
-            Change::Member(id, Some(metadata)) => self.change_member(id, |member| member.metadata = metadata),
+            Change::Member(id, Some(metadata)) => {
+                self.change_member(id, |member| member.metadata = metadata)
+            }
             Change::Member(id, None) => drop(self.take_member(&id)),
             Change::TargetEpoch(epoch) => {
                 (self.target.epoch, self.target.computed_ms) = epoch.unwrap_or((INITIAL_EPOCH, 0));
@@ -64,15 +66,26 @@ impl Stored {
     }
 
     pub(super) fn static_member(&self, instance_id: &InstanceId) -> Option<(&MemberId, &Member)> {
-        let (found, member_id) = self.instances.range((instance_id.clone(), MemberId::default())..).next()?;
-        self.members.get_key_value(member_id).filter(|_| found == instance_id)
+        let (found, member_id) = self
+            .instances
+            .range((instance_id.clone(), MemberId::default())..)
+            .next()?;
+        self.members
+            .get_key_value(member_id)
+            .filter(|_| found == instance_id)
     }
 
     /// Returns the members that hold a task in any role, and whether each runs it.
-    pub(super) fn holders(&self, task: &TaskId) -> impl Iterator<Item = (&MemberId, &Member, bool)> {
+    pub(super) fn holders(
+        &self,
+        task: &TaskId,
+    ) -> impl Iterator<Item = (&MemberId, &Member, bool)> {
         self.holders.get(task).into_iter().flatten().map(move |id| {
             let member = &self.members[id];
-            let roles = [member.current.assigned.get(task), member.current.revoking.get(task)];
+            let roles = [
+                member.current.assigned.get(task),
+                member.current.revoking.get(task),
+            ];
             (id, member, roles.contains(&Some(&Role::Active)))
         })
     }
@@ -82,7 +95,10 @@ impl Stored {
         change(&mut member);
         for (task, _) in member.current.held() {
             // A copy of the id, so that the key does not keep this member's record in memory.
-            let key = || TaskId { subtopology: task.subtopology.detached(), partition: task.partition };
+            let key = || TaskId {
+                subtopology: task.subtopology.detached(),
+                partition: task.partition,
+            };
             match self.holders.get_mut(task) {
                 Some(holders) => drop(holders.insert(id.clone())),
                 None => drop(self.holders.insert(key(), [id.clone()].into())),
@@ -100,7 +116,11 @@ impl Stored {
     fn take_member(&mut self, id: &MemberId) -> Option<Member> {
         let member = self.members.remove(id)?;
         for (task, _) in member.current.held() {
-            if self.holders.get_mut(task).is_some_and(|holders| holders.remove(id) && holders.is_empty()) {
+            if self
+                .holders
+                .get_mut(task)
+                .is_some_and(|holders| holders.remove(id) && holders.is_empty())
+            {
                 self.holders.remove(task);
             }
         }

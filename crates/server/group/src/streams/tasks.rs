@@ -52,10 +52,18 @@ pub fn by_subtopology(tasks: &Tasks, role: Role) -> Vec<(Text, Vec<i32>)> {
 /// Reads the lists of active, standby and warm-up tasks. A task that is in several lists gets the first role.
 pub fn from_lists<T>(lists: [&[T]; 3], entry: impl Fn(&T) -> (&Text, &Vec<i32>)) -> Tasks {
     let mut tasks = Tasks::new();
-    for (list, role) in lists.into_iter().zip([Role::Active, Role::Standby, Role::Warmup]) {
+    for (list, role) in lists
+        .into_iter()
+        .zip([Role::Active, Role::Standby, Role::Warmup])
+    {
         for (subtopology, partitions) in list.iter().map(&entry) {
             for &partition in partitions {
-                tasks.entry(TaskId { subtopology: subtopology.clone(), partition }).or_insert(role);
+                tasks
+                    .entry(TaskId {
+                        subtopology: subtopology.clone(),
+                        partition,
+                    })
+                    .or_insert(role);
             }
         }
     }
@@ -86,7 +94,8 @@ impl Progress {
 
     /// Returns how many changelog records the member's state lacks.
     pub(super) fn lag(&self, task: &TaskId) -> Option<i64> {
-        self.reported_lag(task).or_else(|| self.presumed_ready.contains(task).then_some(0))
+        self.reported_lag(task)
+            .or_else(|| self.presumed_ready.contains(task).then_some(0))
     }
 
     pub(super) fn reported_lag(&self, task: &TaskId) -> Option<i64> {

@@ -28,10 +28,17 @@ const GROUP: &str = "app";
 fn topology_record(text: &str) -> StreamsGroupTopologyValue {
     let topic = |word: &str| {
         let (name, partitions) = word.split_once('=').unwrap_or((word, "0"));
-        value::TopicInfo { name: name.into(), partitions: partitions.parse().unwrap(), ..Default::default() }
+        value::TopicInfo {
+            name: name.into(),
+            partitions: partitions.parse().unwrap(),
+            ..Default::default()
+        }
     };
     let subtopology = |(id, text): (usize, &str)| {
-        let mut part = value::Subtopology { subtopology_id: id.to_string().into(), ..Default::default() };
+        let mut part = value::Subtopology {
+            subtopology_id: id.to_string().into(),
+            ..Default::default()
+        };
         for word in text.split_whitespace() {
             match word.split_at(1) {
                 ("<", rest) => part.repartition_source_topics.push(topic(rest)),
@@ -40,11 +47,18 @@ fn topology_record(text: &str) -> StreamsGroupTopologyValue {
                 ("&", rest) => {
                     let mut group = value::CopartitionGroup::default();
                     for name in rest.split(',') {
-                        match part.repartition_source_topics.iter().position(|topic| topic.name == name) {
+                        match part
+                            .repartition_source_topics
+                            .iter()
+                            .position(|topic| topic.name == name)
+                        {
                             Some(index) => group.repartition_source_topics.push(index as i16),
                             None => {
-                                let index = part.source_topics.iter().position(|topic| *topic == name);
-                                group.source_topics.push(index.map_or(99, |index| index as i16));
+                                let index =
+                                    part.source_topics.iter().position(|topic| *topic == name);
+                                group
+                                    .source_topics
+                                    .push(index.map_or(99, |index| index as i16));
                             }
                         }
                     }
@@ -62,14 +76,19 @@ fn topology_record(text: &str) -> StreamsGroupTopologyValue {
 }
 
 fn topic(name: &str, partitions: i32) -> Topic {
-    let id = name.bytes().fold(1u128, |id, byte| id.wrapping_mul(257).wrapping_add(byte.into()));
+    let id = name.bytes().fold(1u128, |id, byte| {
+        id.wrapping_mul(257).wrapping_add(byte.into())
+    });
     Topic::new(name.into(), TopicId(uuid::Uuid::from_u128(id)), partitions)
 }
 
 /// Reads topics such as `in=4 log=4`.
 fn cluster(topics: &str) -> Cluster {
     let mut cluster = Cluster::default();
-    for (name, partitions) in topics.split_whitespace().map(|word| word.split_once('=').unwrap()) {
+    for (name, partitions) in topics
+        .split_whitespace()
+        .map(|word| word.split_once('=').unwrap())
+    {
         cluster.set_topic(topic(name, partitions.parse().unwrap()));
     }
     cluster
@@ -77,13 +96,20 @@ fn cluster(topics: &str) -> Cluster {
 
 fn task(text: &str) -> TaskId {
     let (subtopology, partition) = text.split_once('_').unwrap();
-    TaskId { subtopology: subtopology.into(), partition: partition.parse().unwrap() }
+    TaskId {
+        subtopology: subtopology.into(),
+        partition: partition.parse().unwrap(),
+    }
 }
 
 /// Writes tasks such as `0_0 0_1s 0_2w`, for active, standby and warm-up.
 fn show(tasks: &Tasks) -> String {
     let suffix = |role: &Role| ["", "s", "w"][*role as usize];
-    tasks.iter().map(|(task, role)| format!("{task}{}", suffix(role))).collect::<Vec<_>>().join(" ")
+    tasks
+        .iter()
+        .map(|(task, role)| format!("{task}{}", suffix(role)))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// What a member knows. Its process is the first letter of its id.
@@ -111,7 +137,10 @@ impl World {
             driver: Self::driver(Cluster::default()),
             log: MemoryLog::default(),
             cluster: cluster(topics),
-            now: Now { instant: Instant::now(), unix_ms: 1_000_000 },
+            now: Now {
+                instant: Instant::now(),
+                unix_ms: 1_000_000,
+            },
             topology: Arc::new(Topology::new(topology_record(topology)).unwrap()),
             clients: BTreeMap::new(),
         };
@@ -124,7 +153,10 @@ impl World {
     }
 
     fn driver(cluster: Cluster) -> Driver<GroupShard> {
-        Driver::new(GroupShard::new(GroupConfig::default(), cluster), Duration::from_secs(5))
+        Driver::new(
+            GroupShard::new(GroupConfig::default(), cluster),
+            Duration::from_secs(5),
+        )
     }
 
     /// Returns a shard that has replayed the log.
@@ -146,7 +178,12 @@ impl World {
     fn execute<O: GroupOperation>(&mut self, operation: O) -> Result<O::Output, Failure> {
         let request: AnyRequest = operation.into_request();
         let mut outcome = self.driver.step(&mut self.log, self.now, Token(0), request);
-        outcome.answers.pop().expect("the log commits at once").reply.map(O::output)
+        outcome
+            .answers
+            .pop()
+            .expect("the log commits at once")
+            .reply
+            .map(O::output)
     }
 
     fn change_cluster(&mut self, change: impl FnOnce(&mut Cluster)) {
@@ -173,14 +210,24 @@ impl World {
             self.now.instant = self.now.instant.max(at);
             let _ = self.driver.tick(&mut self.log, self.now);
         }
-        self.now = Now { instant: end, unix_ms: self.now.unix_ms + ms as i64 };
+        self.now = Now {
+            instant: end,
+            unix_ms: self.now.unix_ms + ms as i64,
+        };
     }
 
     /// Returns the member's next heartbeat, which is a join if it is new.
     fn request(&self, id: &str) -> Heartbeat {
         let client = self.clients.get(id).cloned().unwrap_or_default();
         let sums = |sum: fn(&(i64, i64)) -> i64| {
-            Some(client.progress.as_ref()?.iter().map(|(task, sums)| (task.clone(), sum(sums))).collect())
+            Some(
+                client
+                    .progress
+                    .as_ref()?
+                    .iter()
+                    .map(|(task, sums)| (task.clone(), sum(sums)))
+                    .collect(),
+            )
         };
         let is_join = client.epoch == 0;
         Heartbeat {
@@ -219,7 +266,11 @@ impl World {
 
     #[track_caller]
     fn leave(&mut self, id: &str) {
-        self.send(Heartbeat { member_epoch: -1, ..self.request(id) }).unwrap();
+        self.send(Heartbeat {
+            member_epoch: -1,
+            ..self.request(id)
+        })
+        .unwrap();
     }
 
     /// Lets these members join, and all members send heartbeats until nothing changes.
@@ -242,16 +293,26 @@ impl World {
 
     /// Makes the member one that reports offsets, and sets those of some tasks.
     fn report(&mut self, id: &str, tasks: &[(&str, i64, i64)]) {
-        let progress = self.clients.entry(id.to_owned()).or_default().progress.get_or_insert_default();
-        progress.extend(tasks.iter().map(|(id, offset, end)| (task(id), (*offset, *end))));
+        let progress = self
+            .clients
+            .entry(id.to_owned())
+            .or_default()
+            .progress
+            .get_or_insert_default();
+        progress.extend(
+            tasks
+                .iter()
+                .map(|(id, offset, end)| (task(id), (*offset, *end))),
+        );
     }
 
     /// Returns the tasks of all members, such as `a: 0_0 | b: 0_1`.
     fn tasks(&self) -> String {
-        let each = self
-            .clients
-            .iter()
-            .map(|(id, client)| format!("{id}: {}", show(&client.tasks)).trim_end().to_owned());
+        let each = self.clients.iter().map(|(id, client)| {
+            format!("{id}: {}", show(&client.tasks))
+                .trim_end()
+                .to_owned()
+        });
         each.collect::<Vec<_>>().join(" | ")
     }
 
@@ -260,12 +321,20 @@ impl World {
     }
 
     fn describe(&mut self) -> Description {
-        self.execute(Describe { group_id: GROUP.into() }).unwrap()
+        self.execute(Describe {
+            group_id: GROUP.into(),
+        })
+        .unwrap()
     }
 }
 
 fn stored(driver: &Driver<GroupShard>) -> Option<&Stored> {
-    driver.core().groups().kind::<StreamsGroup>(&GROUP.into()).ok().map(|group| &group.stored)
+    driver
+        .core()
+        .groups()
+        .kind::<StreamsGroup>(&GROUP.into())
+        .ok()
+        .map(|group| &group.stored)
 }
 
 fn codes(reply: &HeartbeatReply) -> Vec<StatusCode> {

@@ -67,7 +67,11 @@ impl Topology {
     /// # Errors
     /// If it is too large, contradicts itself, or leaves the partitions of a repartition topic open.
     pub fn new(record: StreamsGroupTopologyValue) -> Result<Self, Failure> {
-        if record.subtopologies.iter().any(|subtopology| !subtopology.source_topic_regex.is_empty()) {
+        if record
+            .subtopologies
+            .iter()
+            .any(|subtopology| !subtopology.source_topic_regex.is_empty())
+        {
             let message = "regular expressions for source topics are not supported; name the topics, or set \
                            group.protocol=classic";
             return Err(Failure::InvalidRequest(message.to_owned()));
@@ -93,16 +97,28 @@ impl Topology {
 
     pub(super) fn from_record(record: StreamsGroupTopologyValue) -> Self {
         let parts = record.subtopologies.iter();
-        let subtopologies: BTreeMap<Text, Subtopology> =
-            parts.map(|part| (part.subtopology_id.detached(), Subtopology::new(part))).collect_map();
-        let (mut readers, mut required_topics) = (BTreeMap::<Text, Vec<Text>>::new(), BTreeSet::new());
+        let subtopologies: BTreeMap<Text, Subtopology> = parts
+            .map(|part| (part.subtopology_id.detached(), Subtopology::new(part)))
+            .collect_map();
+        let (mut readers, mut required_topics) =
+            (BTreeMap::<Text, Vec<Text>>::new(), BTreeSet::new());
         for (id, subtopology) in &subtopologies {
             for topic in subtopology.inputs() {
                 readers.entry(topic.clone()).or_default().push(id.clone());
             }
-            required_topics.extend(subtopology.inputs().chain(subtopology.changelog_topics.keys()).cloned());
+            required_topics.extend(
+                subtopology
+                    .inputs()
+                    .chain(subtopology.changelog_topics.keys())
+                    .cloned(),
+            );
         }
-        Self { record, subtopologies, readers, required_topics }
+        Self {
+            record,
+            subtopologies,
+            readers,
+            required_topics,
+        }
     }
 
     /// Returns the epoch, which the application raises when it changes the topology.
@@ -117,7 +133,10 @@ impl Topology {
 
     /// Returns every topic that the topology names, once.
     pub fn topics(&self) -> BTreeSet<&Text> {
-        let sinks = self.subtopologies.values().flat_map(|subtopology| &subtopology.repartition_sink_topics);
+        let sinks = self
+            .subtopologies
+            .values()
+            .flat_map(|subtopology| &subtopology.repartition_sink_topics);
         self.required_topics.iter().chain(sinks).collect_set()
     }
 }
@@ -125,27 +144,44 @@ impl Topology {
 impl Subtopology {
     fn new(part: &value::Subtopology) -> Self {
         let internal = |topics: &[value::TopicInfo]| {
-            topics.iter().map(|topic| (topic.name.clone(), InternalTopic::new(topic))).collect_map()
+            topics
+                .iter()
+                .map(|topic| (topic.name.clone(), InternalTopic::new(topic)))
+                .collect_map()
         };
-        let copartitioned = |group| copartitioned_topics(part, group).flatten().cloned().collect_set();
+        let copartitioned = |group| {
+            copartitioned_topics(part, group)
+                .flatten()
+                .cloned()
+                .collect_set()
+        };
         Self {
             source_topics: part.source_topics.iter().cloned().collect_set(),
             repartition_source_topics: internal(&part.repartition_source_topics),
             repartition_sink_topics: part.repartition_sink_topics.iter().cloned().collect_set(),
             changelog_topics: internal(&part.state_changelog_topics),
-            copartition_groups: part.copartition_groups.iter().map(copartitioned).collect_set(),
+            copartition_groups: part
+                .copartition_groups
+                .iter()
+                .map(copartitioned)
+                .collect_set(),
         }
     }
 
     /// Returns all topics that its tasks read.
     pub(super) fn inputs(&self) -> impl Iterator<Item = &Text> {
-        self.source_topics.iter().chain(self.repartition_source_topics.keys())
+        self.source_topics
+            .iter()
+            .chain(self.repartition_source_topics.keys())
     }
 }
 
 impl InternalTopic {
     fn new(topic: &value::TopicInfo) -> Self {
-        let configs = topic.topic_configs.iter().map(|config| (config.key.clone(), config.value.clone()));
+        let configs = topic
+            .topic_configs
+            .iter()
+            .map(|config| (config.key.clone(), config.value.clone()));
         Self {
             partitions: topic.partitions,
             replication_factor: topic.replication_factor,
@@ -160,17 +196,32 @@ fn copartitioned_topics<'a>(
     group: &'a value::CopartitionGroup,
 ) -> impl Iterator<Item = Option<&'a Text>> {
     let source = |index: &i16| part.source_topics.get(usize::try_from(*index).ok()?);
-    let repartition =
-        |index: &i16| Some(&part.repartition_source_topics.get(usize::try_from(*index).ok()?)?.name);
-    group.source_topics.iter().map(source).chain(group.repartition_source_topics.iter().map(repartition))
+    let repartition = |index: &i16| {
+        Some(
+            &part
+                .repartition_source_topics
+                .get(usize::try_from(*index).ok()?)?
+                .name,
+        )
+    };
+    group
+        .source_topics
+        .iter()
+        .map(source)
+        .chain(group.repartition_source_topics.iter().map(repartition))
 }
 
 fn check(record: &StreamsGroupTopologyValue) -> Result<(), String> {
     if record.epoch < 0 {
-        return Err(format!("its epoch is {}, and must be 0 or more", record.epoch));
+        return Err(format!(
+            "its epoch is {}, and must be 0 or more",
+            record.epoch
+        ));
     }
-    let (parts, entries) =
-        (record.subtopologies.len(), record.subtopologies.iter().map(entries).sum::<usize>());
+    let (parts, entries) = (
+        record.subtopologies.len(),
+        record.subtopologies.iter().map(entries).sum::<usize>(),
+    );
     if parts > MAX_SUBTOPOLOGIES || entries > MAX_ENTRIES {
         return Err(format!(
             "it has {parts} subtopologies with {entries} topics and topic settings, and the maximum is \
@@ -190,11 +241,16 @@ fn check(record: &StreamsGroupTopologyValue) -> Result<(), String> {
 }
 
 fn entries(part: &value::Subtopology) -> usize {
-    let internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
+    let internal = part
+        .repartition_source_topics
+        .iter()
+        .chain(&part.state_changelog_topics);
     let copartitioned = part.copartition_groups.iter();
     part.source_topics.len()
         + part.repartition_sink_topics.len()
-        + internal.map(|topic| 1 + topic.topic_configs.len()).sum::<usize>()
+        + internal
+            .map(|topic| 1 + topic.topic_configs.len())
+            .sum::<usize>()
         + copartitioned
             .map(|group| 1 + group.source_topics.len() + group.repartition_source_topics.len())
             .sum::<usize>()
@@ -205,21 +261,31 @@ fn check_subtopology(part: &value::Subtopology) -> Result<(), String> {
     if part.source_topics.is_empty() && part.repartition_source_topics.is_empty() {
         return Err(format!("subtopology `{id}` has no source topic"));
     }
-    if let Some(topic) = part.state_changelog_topics.iter().find(|topic| topic.partitions != 0) {
+    if let Some(topic) = part
+        .state_changelog_topics
+        .iter()
+        .find(|topic| topic.partitions != 0)
+    {
         return Err(format!(
             "changelog topic `{}` asks for {} partitions; send 0, because it gets one for each task",
             topic.name, topic.partitions
         ));
     }
     let is_possible = |count| usize::try_from(count).is_ok_and(|count: usize| count <= MAX_TASKS);
-    if let Some(topic) = part.repartition_source_topics.iter().find(|topic| !is_possible(topic.partitions)) {
+    if let Some(topic) = part
+        .repartition_source_topics
+        .iter()
+        .find(|topic| !is_possible(topic.partitions))
+    {
         return Err(format!(
             "repartition topic `{}` asks for {} partitions; use 1 to {MAX_TASKS}, or 0 to have them derived",
             topic.name, topic.partitions
         ));
     }
-    let mut copartitioned =
-        part.copartition_groups.iter().flat_map(|group| copartitioned_topics(part, group));
+    let mut copartitioned = part
+        .copartition_groups
+        .iter()
+        .flat_map(|group| copartitioned_topics(part, group));
     if copartitioned.any(|topic| topic.is_none()) {
         return Err(format!(
             "a copartition group of subtopology `{id}` has an index beyond its source topics"

@@ -95,7 +95,9 @@ fn offsets_of_a_deleted_topic_go_and_those_of_its_successor_stay() {
 #[test]
 fn many_tombstones_come_in_several_batches() {
     let mut player = Player::new();
-    let partitions: Vec<_> = (0..2500).map(|partition| format!("t-{partition}@1")).collect();
+    let partitions: Vec<_> = (0..2500)
+        .map(|partition| format!("t-{partition}@1"))
+        .collect();
     player.line(&format!("0 commit c {}", partitions.join(" ")));
     player.line("1 commit c t-0@1 group=h");
     player.line("2 log");
@@ -113,6 +115,9 @@ fn many_tombstones_come_in_several_batches() {
     assert_eq!(player.line("600001 log").len(), 1000);
     assert_eq!(player.line("600011 log").len(), 1000);
     assert_eq!(player.line("600021 log").len(), 501);
-    assert_eq!(player.line("600022 list l"), ["l: list g:classic:Empty: h:classic:Empty:"]);
+    assert_eq!(
+        player.line("600022 list l"),
+        ["l: list g:classic:Empty: h:classic:Empty:"]
+    );
     assert_eq!(player.line("1300000 list l"), ["l: list"]);
 }

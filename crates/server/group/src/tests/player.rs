@@ -27,9 +27,9 @@
 //! | `freeze` | | time passes up to here, and nothing ran meanwhile |
 
 use crate::{
-    Commit, CommitPartition, CommitTopic, DeleteGroup, DeleteOffsets, Describe, Error, FetchOffsets,
-    FetchTopic, ForgetTopics, Generation, GroupConfig, GroupId, Heartbeat, InstanceId, Join, Leave,
-    LeavingMember, List, MemberId, Protocol, Reply, Request, Shard, Sync,
+    Commit, CommitPartition, CommitTopic, DeleteGroup, DeleteOffsets, Describe, Error,
+    FetchOffsets, FetchTopic, ForgetTopics, Generation, GroupConfig, GroupId, Heartbeat,
+    InstanceId, Join, Leave, LeavingMember, List, MemberId, Protocol, Reply, Request, Shard, Sync,
     records::{self, ParsedRecord},
 };
 use base::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
@@ -48,7 +48,11 @@ use wire::Text;
 #[track_caller]
 pub(super) fn play(script: &str) {
     let mut player = Player::new();
-    for line in script.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//")) {
+    for line in script
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with("//"))
+    {
         let (line, expected) = line.split_once("->").unwrap_or((line, ""));
         let got = player.line(line.trim());
         assert_eq!(got.join(" | "), expected.trim(), "\nin line: {line}");
@@ -86,7 +90,10 @@ impl Log for MemoryLog {
         }
         let base = self.end();
         for record in records {
-            let position = Position { offset: self.end(), producer };
+            let position = Position {
+                offset: self.end(),
+                producer,
+            };
             self.entries.push(Entry::Record(position, record.clone()));
         }
         Ok(base)
@@ -112,8 +119,10 @@ pub(super) struct Player {
 
 impl Player {
     pub(super) fn new() -> Self {
-        let config =
-            GroupConfig { group_initial_rebalance_delay_ms: Duration::ZERO, ..GroupConfig::default() };
+        let config = GroupConfig {
+            group_initial_rebalance_delay_ms: Duration::ZERO,
+            ..GroupConfig::default()
+        };
         let mut player = Self {
             start: Instant::now(),
             ms: 0,
@@ -131,7 +140,10 @@ impl Player {
     }
 
     pub(super) fn now(&self) -> Now {
-        Now { instant: self.start + Duration::from_millis(self.ms), unix_ms: self.ms as i64 }
+        Now {
+            instant: self.start + Duration::from_millis(self.ms),
+            unix_ms: self.ms as i64,
+        }
     }
 
     /// Whoever still waits for an answer.
@@ -141,8 +153,13 @@ impl Player {
 
     pub(super) fn line(&mut self, line: &str) -> Vec<String> {
         let mut words = line.split_whitespace();
-        let ms = words.next().and_then(|ms| ms.parse().ok()).unwrap_or_else(|| panic!("no time in {line:?}"));
-        let command = words.next().unwrap_or_else(|| panic!("no command in {line:?}"));
+        let ms = words
+            .next()
+            .and_then(|ms| ms.parse().ok())
+            .unwrap_or_else(|| panic!("no time in {line:?}"));
+        let command = words
+            .next()
+            .unwrap_or_else(|| panic!("no command in {line:?}"));
         match command {
             "freeze" => self.ms = ms,
             _ => self.advance(ms),
@@ -155,7 +172,10 @@ impl Player {
     pub(super) fn advance(&mut self, ms: u64) {
         assert!(ms >= self.ms, "time goes back to {ms}");
         loop {
-            let due = self.driver.wake_at().map(|at| at.duration_since(self.start).as_millis() as u64);
+            let due = self
+                .driver
+                .wake_at()
+                .map(|at| at.duration_since(self.start).as_millis() as u64);
             match due {
                 Some(due) if due < ms => {
                     self.ms = self.ms.max(due);
@@ -175,7 +195,10 @@ impl Player {
 
     fn take(&mut self, outcome: Outcome<Shard>) {
         for answer in outcome.answers {
-            let label = self.labels.remove(&answer.token).expect("a token is answered once");
+            let label = self
+                .labels
+                .remove(&answer.token)
+                .expect("a token is answered once");
             let reply = match answer.reply {
                 Ok(reply) => show_reply(&reply),
                 Err(error) => show_error(&error),
@@ -201,12 +224,15 @@ impl Player {
         for entry in &self.log.entries {
             match entry {
                 Entry::Record(position, record) => {
-                    let replayed =
-                        self.driver.replay(*position, record).expect("what was written can be read");
+                    let replayed = self
+                        .driver
+                        .replay(*position, record)
+                        .expect("what was written can be read");
                     assert_eq!(replayed, ReplayResult::Applied);
                 }
                 Entry::End(producer, end) => {
-                    self.driver.replay_end_of_transaction(Offset::ZERO, *producer, *end);
+                    self.driver
+                        .replay_end_of_transaction(Offset::ZERO, *producer, *end);
                 }
             }
         }
@@ -248,12 +274,33 @@ impl Player {
             "leave" => self.request(label, args.leave()),
             "commit" => self.request(label, args.commit()),
             "fetch" => self.request(label, args.fetch()),
-            "delete" => self.request(label, DeleteGroup { group_id: args.group_id() }),
+            "delete" => self.request(
+                label,
+                DeleteGroup {
+                    group_id: args.group_id(),
+                },
+            ),
             "delete-offsets" => self.request(label, args.delete_offsets()),
-            "describe" => self.request(label, Describe { group_id: args.group_id() }),
-            "list" => self.request(label, List { states: args.list("states"), types: args.list("types") }),
+            "describe" => self.request(
+                label,
+                Describe {
+                    group_id: args.group_id(),
+                },
+            ),
+            "list" => self.request(
+                label,
+                List {
+                    states: args.list("states"),
+                    types: args.list("types"),
+                },
+            ),
             "forget" => {
-                self.request(label, ForgetTopics { topics: vec![(args.at(0).into(), args.topic_id())] });
+                self.request(
+                    label,
+                    ForgetTopics {
+                        topics: vec![(args.at(0).into(), args.topic_id())],
+                    },
+                );
             }
             other => panic!("no command {other}"),
         }
@@ -261,7 +308,10 @@ impl Player {
 
     fn configure(&mut self, args: &Arguments<'_>) {
         // It has no label: the first word is an option already.
-        let option = |name| args.option(name).map(|value| value.parse::<i32>().expect("a number"));
+        let option = |name| {
+            args.option(name)
+                .map(|value| value.parse::<i32>().expect("a number"))
+        };
         if let Some(delay) = option("delay") {
             self.config.group_initial_rebalance_delay_ms = Duration::from_millis(delay as u64);
         }
@@ -299,7 +349,10 @@ fn driver(config: &GroupConfig) -> Driver<Shard> {
 }
 
 pub(crate) fn producer(id: &str) -> Producer {
-    Producer { id: ProducerId(id.parse().expect("a producer id")), epoch: ProducerEpoch(0) }
+    Producer {
+        id: ProducerId(id.parse().expect("a producer id")),
+        epoch: ProducerEpoch(0),
+    }
 }
 
 const RANDOM_PART: &str = "-00000000-0000-0000-0000-00000000000";
@@ -337,7 +390,10 @@ struct Arguments<'a> {
 impl<'a> Arguments<'a> {
     fn new(words: impl Iterator<Item = &'a str>) -> Self {
         let (options, words): (Vec<_>, Vec<_>) = words.partition(|word| word.contains('='));
-        let options = options.iter().filter_map(|word| word.split_once('=')).collect();
+        let options = options
+            .iter()
+            .filter_map(|word| word.split_once('='))
+            .collect();
         Self { words, options }
     }
 
@@ -363,11 +419,16 @@ impl<'a> Arguments<'a> {
     }
 
     fn number(&self, name: &str, default: i32) -> i32 {
-        self.option(name).map_or(default, |value| value.parse().expect("a number"))
+        self.option(name)
+            .map_or(default, |value| value.parse().expect("a number"))
     }
 
     fn list(&self, name: &str) -> Vec<Text> {
-        self.option(name).into_iter().flat_map(|value| value.split(',')).map(Text::from).collect()
+        self.option(name)
+            .into_iter()
+            .flat_map(|value| value.split(','))
+            .map(Text::from)
+            .collect()
     }
 
     fn group_id(&self) -> GroupId {
@@ -387,15 +448,24 @@ impl<'a> Arguments<'a> {
     }
 
     fn join(&self, number: u128) -> Join {
-        let topics: Option<Vec<_>> = self.option("topics").map(|topics| topics.split(',').collect());
+        let topics: Option<Vec<_>> = self
+            .option("topics")
+            .map(|topics| topics.split(',').collect());
         let metadata = topics.map_or(Bytes::from_static(b"m"), |topics| subscription(&topics));
-        let protocols =
-            self.option("protocols").unwrap_or("range").split(',').filter(|name| !name.is_empty());
+        let protocols = self
+            .option("protocols")
+            .unwrap_or("range")
+            .split(',')
+            .filter(|name| !name.is_empty());
         let protocols = protocols.map(|text| match text.split_once(':') {
-            Some((name, metadata)) => {
-                Protocol { name: name.into(), metadata: Bytes::copy_from_slice(metadata.as_bytes()) }
-            }
-            None => Protocol { name: text.into(), metadata: metadata.clone() },
+            Some((name, metadata)) => Protocol {
+                name: name.into(),
+                metadata: Bytes::copy_from_slice(metadata.as_bytes()),
+            },
+            None => Protocol {
+                name: text.into(),
+                metadata: metadata.clone(),
+            },
         });
         Join {
             group_id: self.group_id(),
@@ -415,7 +485,10 @@ impl<'a> Arguments<'a> {
     }
 
     fn sync(&self) -> Sync {
-        let assignments = self.at(2).split(',').filter_map(|pair| pair.split_once(':'));
+        let assignments = self
+            .at(2)
+            .split(',')
+            .filter_map(|pair| pair.split_once(':'));
         Sync {
             group_id: self.group_id(),
             member_id: member_id(self.at(0)),
@@ -424,7 +497,9 @@ impl<'a> Arguments<'a> {
             protocol_type: self.option("type").map(Text::from),
             protocol: self.option("protocol").map(Text::from),
             assignments: assignments
-                .map(|(id, assignment)| (member_id(id), Bytes::copy_from_slice(assignment.as_bytes())))
+                .map(|(id, assignment)| {
+                    (member_id(id), Bytes::copy_from_slice(assignment.as_bytes()))
+                })
                 .collect(),
         }
     }
@@ -440,15 +515,19 @@ impl<'a> Arguments<'a> {
 
     fn leave(&self) -> Leave {
         let member = |word: &&str| {
-            let (id, instance) =
-                word.split_once('@').map_or((*word, None), |(id, instance)| (id, Some(instance)));
+            let (id, instance) = word
+                .split_once('@')
+                .map_or((*word, None), |(id, instance)| (id, Some(instance)));
             LeavingMember {
                 member_id: (!id.is_empty()).then(|| member_id(id)),
                 instance_id: instance.map(InstanceId::from),
                 reason: self.option("why").map(Text::from),
             }
         };
-        Leave { group_id: self.group_id(), members: self.rest().iter().map(member).collect() }
+        Leave {
+            group_id: self.group_id(),
+            members: self.rest().iter().map(member).collect(),
+        }
     }
 
     /// `t-0@5` as topic, partition and offset; topics keep the order in which they first appear.
@@ -457,7 +536,10 @@ impl<'a> Arguments<'a> {
         for word in self.rest().iter().filter(|word| word.contains('-')) {
             let (partition, offset) = word.split_once('@').unwrap_or((word, "-1"));
             let (topic, partition) = partition.rsplit_once('-').expect("topic-partition");
-            let entry = (partition.parse().expect("a partition"), offset.parse().expect("an offset"));
+            let entry = (
+                partition.parse().expect("a partition"),
+                offset.parse().expect("an offset"),
+            );
             match topics.iter_mut().find(|(name, _)| *name == topic) {
                 Some((_, partitions)) => partitions.push(entry),
                 None => topics.push((topic, vec![entry])),
@@ -470,7 +552,9 @@ impl<'a> Arguments<'a> {
         let partition = |(partition, offset): (i32, i64)| CommitPartition {
             partition,
             offset: Offset(offset),
-            leader_epoch: self.option("epoch").map(|epoch| LeaderEpoch(epoch.parse().expect("an epoch"))),
+            leader_epoch: self
+                .option("epoch")
+                .map(|epoch| LeaderEpoch(epoch.parse().expect("an epoch"))),
             metadata: self.option("meta").map(Text::from),
         };
         let topic = |(name, partitions): (&str, Vec<(i32, i64)>)| CommitTopic {
@@ -483,7 +567,9 @@ impl<'a> Arguments<'a> {
             member_id: self.option("member").map(member_id),
             instance_id: self.instance_id(),
             generation: Generation(self.number("gen", -1)),
-            retention_ms: self.option("retention").map(|ms| ms.parse().expect("a number")),
+            retention_ms: self
+                .option("retention")
+                .map(|ms| ms.parse().expect("a number")),
             producer: self.option("producer").map(producer),
             topics: self.partitions().into_iter().map(topic).collect(),
         }
@@ -493,7 +579,10 @@ impl<'a> Arguments<'a> {
         let topic = |(name, partitions): (&str, Vec<(i32, i64)>)| FetchTopic {
             name: name.into(),
             id: self.topic_id(),
-            partitions: partitions.into_iter().map(|(partition, _)| partition).collect(),
+            partitions: partitions
+                .into_iter()
+                .map(|(partition, _)| partition)
+                .collect(),
         };
         let topics: Vec<_> = self.partitions().into_iter().map(topic).collect();
         FetchOffsets {
@@ -506,9 +595,16 @@ impl<'a> Arguments<'a> {
 
     fn delete_offsets(&self) -> DeleteOffsets {
         let topics = self.partitions().into_iter();
-        let topics = topics
-            .map(|(name, ps)| (Text::from(name), ps.into_iter().map(|(partition, _)| partition).collect()));
-        DeleteOffsets { group_id: self.group_id(), topics: topics.collect() }
+        let topics = topics.map(|(name, ps)| {
+            (
+                Text::from(name),
+                ps.into_iter().map(|(partition, _)| partition).collect(),
+            )
+        });
+        DeleteOffsets {
+            group_id: self.group_id(),
+            topics: topics.collect(),
+        }
     }
 }
 
@@ -520,7 +616,11 @@ pub(super) fn show_error(error: &Error) -> String {
 }
 
 fn show_result(result: &Result<(), Error>) -> String {
-    result.as_ref().err().map(|error| format!("={}", show_error(error))).unwrap_or_default()
+    result
+        .as_ref()
+        .err()
+        .map(|error| format!("={}", show_error(error)))
+        .unwrap_or_default()
 }
 
 fn show_bytes(bytes: &Bytes) -> String {
@@ -535,26 +635,41 @@ fn show_reply(reply: &Reply) -> String {
     match reply {
         Reply::Join(joined) => {
             let protocol = joined.protocol.as_deref().unwrap_or("-");
-            let mut text =
-                format!("{} gen {} {protocol} leader {}", joined.member_id, joined.generation, joined.leader);
+            let mut text = format!(
+                "{} gen {} {protocol} leader {}",
+                joined.member_id, joined.generation, joined.leader
+            );
             if joined.skip_assignment {
                 text += " skip";
             }
             if !joined.members.is_empty() {
-                let members = joined.members.iter().map(|member| match &member.instance_id {
-                    Some(instance_id) => format!("{}@{instance_id}", member.member_id),
-                    None => member.member_id.to_string(),
-                });
+                let members = joined
+                    .members
+                    .iter()
+                    .map(|member| match &member.instance_id {
+                        Some(instance_id) => format!("{}@{instance_id}", member.member_id),
+                        None => member.member_id.to_string(),
+                    });
                 text += &format!(" of {}", join_words(members));
             }
             text
         }
-        Reply::Sync(synced) => format!("synced {}", show_bytes(&synced.assignment)).trim_end().to_owned(),
+        Reply::Sync(synced) => format!("synced {}", show_bytes(&synced.assignment))
+            .trim_end()
+            .to_owned(),
         Reply::Heartbeat(()) | Reply::DeleteGroup(()) | Reply::ForgetTopics(()) => "ok".to_owned(),
         Reply::Leave(left) => {
             let members = left.iter().map(|left| {
-                let member_id = left.member_id.as_ref().map(MemberId::to_string).unwrap_or_default();
-                let instance_id = left.instance_id.as_ref().map(|id| format!("@{id}")).unwrap_or_default();
+                let member_id = left
+                    .member_id
+                    .as_ref()
+                    .map(MemberId::to_string)
+                    .unwrap_or_default();
+                let instance_id = left
+                    .instance_id
+                    .as_ref()
+                    .map(|id| format!("@{id}"))
+                    .unwrap_or_default();
                 format!("{member_id}{instance_id}{}", show_result(&left.result))
             });
             format!("left {}", join_words(members))
@@ -566,7 +681,9 @@ fn show_reply(reply: &Reply) -> String {
                     .iter()
                     .map(move |(p, result)| format!("{}-{p}{}", topic.name, show_result(result)))
             });
-            format!("done {}", join_words(results)).trim_end().to_owned()
+            format!("done {}", join_words(results))
+                .trim_end()
+                .to_owned()
         }
         Reply::FetchOffsets(topics) => {
             let results = topics.iter().flat_map(|topic| {
@@ -574,9 +691,12 @@ fn show_reply(reply: &Reply) -> String {
                     let offset = match &fetched.offset {
                         Ok(None) => "@none".to_owned(),
                         Ok(Some(offset)) => {
-                            let epoch =
-                                offset.leader_epoch.map(|epoch| format!("/{epoch}")).unwrap_or_default();
-                            let metadata = Some(offset.metadata.as_str()).filter(|text| !text.is_empty());
+                            let epoch = offset
+                                .leader_epoch
+                                .map(|epoch| format!("/{epoch}"))
+                                .unwrap_or_default();
+                            let metadata =
+                                Some(offset.metadata.as_str()).filter(|text| !text.is_empty());
                             format!(
                                 "@{}{epoch}{}",
                                 offset.offset,
@@ -592,8 +712,13 @@ fn show_reply(reply: &Reply) -> String {
         }
         Reply::Describe(group) => {
             let members = group.members.iter().map(|member| {
-                let instance_id = member.instance_id.as_ref().map(|id| format!("@{id}")).unwrap_or_default();
-                let (metadata, assignment) = (show_bytes(&member.metadata), show_bytes(&member.assignment));
+                let instance_id = member
+                    .instance_id
+                    .as_ref()
+                    .map(|id| format!("@{id}"))
+                    .unwrap_or_default();
+                let (metadata, assignment) =
+                    (show_bytes(&member.metadata), show_bytes(&member.assignment));
                 format!("{}{instance_id}({metadata},{assignment})", member.member_id)
             });
             let text = format!(
@@ -606,9 +731,12 @@ fn show_reply(reply: &Reply) -> String {
             text.trim_end().to_owned()
         }
         Reply::List(groups) => {
-            let groups = groups
-                .iter()
-                .map(|g| format!("{}:{}:{}:{}", g.group_id, g.group_type, g.state, g.protocol_type));
+            let groups = groups.iter().map(|g| {
+                format!(
+                    "{}:{}:{}:{}",
+                    g.group_id, g.group_type, g.state, g.protocol_type
+                )
+            });
             format!("list {}", join_words(groups)).trim_end().to_owned()
         }
     }
@@ -620,19 +748,43 @@ fn show_entry(entry: &Entry) -> String {
         Entry::End(producer, end) => return format!("{end:?} {}", producer.id),
     };
     match records::parse(record).expect("what was written can be read") {
-        ParsedRecord::Offset { group_id, topic, partition, value: None } => {
+        ParsedRecord::Offset {
+            group_id,
+            topic,
+            partition,
+            value: None,
+        } => {
             format!("{group_id} {topic}-{partition} gone")
         }
-        ParsedRecord::Offset { group_id, topic, partition, value: Some(value) } => {
+        ParsedRecord::Offset {
+            group_id,
+            topic,
+            partition,
+            value: Some(value),
+        } => {
             format!("{group_id} {topic}-{partition}@{}", value.offset)
         }
-        ParsedRecord::Group { group_id, value: None } => format!("{group_id} gone"),
-        ParsedRecord::Group { group_id, value: Some(value) } => {
-            let members =
-                value.members.iter().map(|m| format!("{}={}", m.member_id, show_bytes(&m.assignment)));
-            let text = format!("{group_id} gen {} {}", value.generation, join_words(members));
+        ParsedRecord::Group {
+            group_id,
+            value: None,
+        } => format!("{group_id} gone"),
+        ParsedRecord::Group {
+            group_id,
+            value: Some(value),
+        } => {
+            let members = value
+                .members
+                .iter()
+                .map(|m| format!("{}={}", m.member_id, show_bytes(&m.assignment)));
+            let text = format!(
+                "{group_id} gen {} {}",
+                value.generation,
+                join_words(members)
+            );
             text.trim_end().to_owned()
         }
-        ParsedRecord::Unknown { record_type } => panic!("a record of type {record_type} was written"),
+        ParsedRecord::Unknown { record_type } => {
+            panic!("a record of type {record_type} was written")
+        }
     }
 }

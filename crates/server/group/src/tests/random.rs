@@ -2,9 +2,9 @@
 
 use super::player::{self, MemoryLog, Player, member_id, producer};
 use crate::{
-    Commit, CommitPartition, CommitTopic, DeleteGroup, DeleteOffsets, FetchOffsets, Generation, GroupConfig,
-    GroupId, Heartbeat, Join, Leave, LeavingMember, MemberId, Protocol, Shard, Sync, classic::ClassicGroup,
-    records::GroupMetadata, subscription, tests::player::Entry,
+    Commit, CommitPartition, CommitTopic, DeleteGroup, DeleteOffsets, FetchOffsets, Generation,
+    GroupConfig, GroupId, Heartbeat, Join, Leave, LeavingMember, MemberId, Protocol, Shard, Sync,
+    classic::ClassicGroup, records::GroupMetadata, subscription, tests::player::Entry,
 };
 use base::{Offset, TopicId};
 use bytes::Bytes;
@@ -17,17 +17,47 @@ use uuid::Uuid;
 /// generation is how far behind the client is.
 #[derive(Clone, Debug)]
 enum Act {
-    Join { member: Option<u8>, instance: Option<u8>, protocols: u8, known: bool, rebalance_ms: i32 },
-    Sync { member: u8, generation: u8 },
-    Heartbeat { member: u8, generation: u8 },
-    Leave { member: u8 },
-    LeaveInstance { instance: u8 },
-    Commit { member: Option<u8>, generation: u8, partition: u8, producer: Option<u8> },
-    End { producer: u8, commit: bool },
-    DeleteOffset { partition: u8 },
+    Join {
+        member: Option<u8>,
+        instance: Option<u8>,
+        protocols: u8,
+        known: bool,
+        rebalance_ms: i32,
+    },
+    Sync {
+        member: u8,
+        generation: u8,
+    },
+    Heartbeat {
+        member: u8,
+        generation: u8,
+    },
+    Leave {
+        member: u8,
+    },
+    LeaveInstance {
+        instance: u8,
+    },
+    Commit {
+        member: Option<u8>,
+        generation: u8,
+        partition: u8,
+        producer: Option<u8>,
+    },
+    End {
+        producer: u8,
+        commit: bool,
+    },
+    DeleteOffset {
+        partition: u8,
+    },
     DeleteGroup,
-    Fetch { stable: bool },
-    Wait { ms: u64 },
+    Fetch {
+        stable: bool,
+    },
+    Wait {
+        ms: u64,
+    },
     Refuse(bool),
     Hold,
     Release,
@@ -69,7 +99,11 @@ struct Run {
 
 impl Run {
     fn new() -> Self {
-        Self { player: Player::new(), ms: 0, joins: 0 }
+        Self {
+            player: Player::new(),
+            ms: 0,
+            joins: 0,
+        }
     }
 
     fn group(&self) -> Option<&ClassicGroup> {
@@ -83,12 +117,17 @@ impl Run {
     }
 
     fn members(&self) -> Vec<MemberId> {
-        self.group().map(ClassicGroup::member_ids).unwrap_or_default()
+        self.group()
+            .map(ClassicGroup::member_ids)
+            .unwrap_or_default()
     }
 
     fn id(&self, member: u8) -> MemberId {
         let known = self.members();
-        known.get(usize::from(member)).cloned().unwrap_or_else(|| member_id(&format!("c#{member}")))
+        known
+            .get(usize::from(member))
+            .cloned()
+            .unwrap_or_else(|| member_id(&format!("c#{member}")))
     }
 
     fn generation(&self, behind: u8) -> Generation {
@@ -99,7 +138,13 @@ impl Run {
     fn act(&mut self, act: &Act) {
         let group_id = || "g".into();
         match act {
-            Act::Join { member, instance, protocols, known, rebalance_ms } => {
+            Act::Join {
+                member,
+                instance,
+                protocols,
+                known,
+                rebalance_ms,
+            } => {
                 self.joins += 1;
                 let join = Join {
                     group_id: group_id(),
@@ -127,7 +172,10 @@ impl Run {
                 };
                 self.player.request("join", join);
             }
-            Act::Sync { member, generation: g } => {
+            Act::Sync {
+                member,
+                generation: g,
+            } => {
                 let part = |id| (id, Bytes::from(self.ms.to_string()));
                 let assignments = self.members().into_iter().map(part).collect();
                 let sync = Sync {
@@ -139,29 +187,63 @@ impl Run {
                 };
                 self.player.request("sync", sync);
             }
-            Act::Heartbeat { member, generation: g } => {
+            Act::Heartbeat {
+                member,
+                generation: g,
+            } => {
                 let (member_id, generation) = (self.id(*member), self.generation(*g));
-                let heartbeat = Heartbeat { group_id: group_id(), member_id, generation, instance_id: None };
+                let heartbeat = Heartbeat {
+                    group_id: group_id(),
+                    member_id,
+                    generation,
+                    instance_id: None,
+                };
                 self.player.request("hb", heartbeat);
             }
             Act::Leave { member } => {
-                let members =
-                    vec![LeavingMember { member_id: Some(self.id(*member)), ..LeavingMember::default() }];
-                self.player.request("leave", Leave { group_id: group_id(), members });
+                let members = vec![LeavingMember {
+                    member_id: Some(self.id(*member)),
+                    ..LeavingMember::default()
+                }];
+                self.player.request(
+                    "leave",
+                    Leave {
+                        group_id: group_id(),
+                        members,
+                    },
+                );
             }
             Act::LeaveInstance { instance } => {
                 let instance_id = Some(format!("i{instance}").as_str().into());
-                let members = vec![LeavingMember { instance_id, ..LeavingMember::default() }];
-                self.player.request("leave", Leave { group_id: group_id(), members });
+                let members = vec![LeavingMember {
+                    instance_id,
+                    ..LeavingMember::default()
+                }];
+                self.player.request(
+                    "leave",
+                    Leave {
+                        group_id: group_id(),
+                        members,
+                    },
+                );
             }
-            Act::Commit { member, generation: g, partition, producer: owner } => {
+            Act::Commit {
+                member,
+                generation: g,
+                partition,
+                producer: owner,
+            } => {
                 let partition = CommitPartition {
                     partition: i32::from(*partition),
                     offset: Offset(self.ms as i64),
                     leader_epoch: None,
                     metadata: None,
                 };
-                let topic = CommitTopic { name: "t".into(), id: TopicId::NONE, partitions: vec![partition] };
+                let topic = CommitTopic {
+                    name: "t".into(),
+                    id: TopicId::NONE,
+                    partitions: vec![partition],
+                };
                 let commit = Commit {
                     group_id: group_id(),
                     member_id: member.map(|member| self.id(member)),
@@ -174,20 +256,37 @@ impl Run {
             }
             Act::End { producer, commit } => {
                 let end = if *commit { "commit" } else { "abort" };
-                self.player.line(&format!("{} end {producer} {end}", self.ms));
+                self.player
+                    .line(&format!("{} end {producer} {end}", self.ms));
             }
             Act::DeleteOffset { partition } => {
                 let topics = vec![("t".into(), vec![i32::from(*partition)])];
-                self.player.request("delete-offsets", DeleteOffsets { group_id: group_id(), topics });
+                self.player.request(
+                    "delete-offsets",
+                    DeleteOffsets {
+                        group_id: group_id(),
+                        topics,
+                    },
+                );
             }
-            Act::DeleteGroup => self.player.request("delete", DeleteGroup { group_id: group_id() }),
+            Act::DeleteGroup => self.player.request(
+                "delete",
+                DeleteGroup {
+                    group_id: group_id(),
+                },
+            ),
             Act::Fetch { stable } => {
-                let fetch =
-                    FetchOffsets { group_id: group_id(), require_stable: *stable, ..FetchOffsets::default() };
+                let fetch = FetchOffsets {
+                    group_id: group_id(),
+                    require_stable: *stable,
+                    ..FetchOffsets::default()
+                };
                 self.player.request("fetch", fetch);
             }
             Act::Wait { ms } => self.wait(*ms),
-            Act::Refuse(refuse) => self.player.log.refuse = refuse.then_some(Refusal::NotEnoughReplicas),
+            Act::Refuse(refuse) => {
+                self.player.log.refuse = refuse.then_some(Refusal::NotEnoughReplicas)
+            }
             Act::Hold => drop(self.player.line(&format!("{} hold", self.ms))),
             Act::Release => drop(self.player.line(&format!("{} release", self.ms))),
         }
@@ -211,13 +310,25 @@ fn persistent(shard: &Shard) -> BTreeMap<String, Persistent> {
     let groups = shard.groups().by_id.iter().map(|(id, group)| {
         let offsets = group.offsets.iter().map(|(topic, partition, committed)| {
             let open = group.offsets.is_open(topic, partition);
-            ((topic.to_string(), partition), (committed.value.offset.0, open))
+            (
+                (topic.to_string(), partition),
+                (committed.value.offset.0, open),
+            )
         });
-        let open = group.offsets.keys().filter(|(topic, partition)| group.offsets.is_open(topic, *partition));
+        let open = group
+            .offsets
+            .keys()
+            .filter(|(topic, partition)| group.offsets.is_open(topic, *partition));
         let persistent = Persistent {
-            group: group.membership.classic().persistent().filter(|_| group.recorded),
+            group: group
+                .membership
+                .classic()
+                .persistent()
+                .filter(|_| group.recorded),
             offsets: offsets.collect(),
-            open: open.map(|(topic, partition)| (topic.to_string(), partition)).collect(),
+            open: open
+                .map(|(topic, partition)| (topic.to_string(), partition))
+                .collect(),
         };
         (id.to_string(), persistent)
     });
@@ -229,7 +340,9 @@ fn replayed<'a>(entries: impl IntoIterator<Item = (Offset, &'a Entry)>) -> Shard
     for (offset, entry) in entries {
         match entry {
             Entry::Record(position, record) => {
-                shard.replay(*position, record).expect("what was written can be read");
+                shard
+                    .replay(*position, record)
+                    .expect("what was written can be read");
             }
             Entry::End(producer, end) => shard.replay_end_of_transaction(offset, *producer, *end),
         }
@@ -238,7 +351,10 @@ fn replayed<'a>(entries: impl IntoIterator<Item = (Offset, &'a Entry)>) -> Shard
 }
 
 fn all(log: &MemoryLog) -> impl DoubleEndedIterator<Item = (Offset, &Entry)> {
-    log.entries.iter().enumerate().map(|(offset, entry)| (Offset(offset as i64), entry))
+    log.entries
+        .iter()
+        .enumerate()
+        .map(|(offset, entry)| (Offset(offset as i64), entry))
 }
 
 /// What compaction leaves of a log once the retention of deletions is over: the last record of each key, unless it is a
@@ -250,7 +366,13 @@ fn compacted(log: &MemoryLog) -> Vec<(Offset, &Entry)> {
     for (offset, entry) in all(log).rev() {
         match entry {
             Entry::End(producer, end) => drop(ends.insert(producer.id, *end)),
-            Entry::Record(Position { producer: Some(producer), .. }, _) => match ends.get(&producer.id) {
+            Entry::Record(
+                Position {
+                    producer: Some(producer),
+                    ..
+                },
+                _,
+            ) => match ends.get(&producer.id) {
                 Some(EndOfTransaction::Commit) => {}
                 Some(EndOfTransaction::Abort) => drop(aborted.insert(offset)),
                 None => stable_end = offset,
@@ -275,12 +397,20 @@ fn check_replay(player: &Player, replayed: &Shard, refused: bool) -> Result<(), 
     let live = persistent(player.driver.core());
     let mut replayed = persistent(replayed);
     for (group_id, live) in live {
-        let nothing = Persistent { group: None, offsets: BTreeMap::new(), open: Vec::new() };
+        let nothing = Persistent {
+            group: None,
+            offsets: BTreeMap::new(),
+            open: Vec::new(),
+        };
         let replayed = replayed.remove(&group_id).unwrap_or(nothing);
         prop_assert_eq!(&live.offsets, &replayed.offsets);
         prop_assert_eq!(&live.open, &replayed.open);
         // A group that became empty while the log refused is known to be empty only here.
-        let hidden = refused && live.group.as_ref().is_some_and(|group| group.members.is_empty());
+        let hidden = refused
+            && live
+                .group
+                .as_ref()
+                .is_some_and(|group| group.members.is_empty());
         if live.group.is_some() && !hidden {
             prop_assert_eq!(live.group, replayed.group);
         }
@@ -369,12 +499,28 @@ proptest! {
 fn ends_a_transaction_the_same_way_live_and_replayed() {
     let mut run = Run::new();
     for act in [
-        Act::Commit { member: None, generation: 0, partition: 0, producer: Some(1) },
-        Act::Commit { member: None, generation: 0, partition: 0, producer: None },
-        Act::End { producer: 1, commit: true },
+        Act::Commit {
+            member: None,
+            generation: 0,
+            partition: 0,
+            producer: Some(1),
+        },
+        Act::Commit {
+            member: None,
+            generation: 0,
+            partition: 0,
+            producer: None,
+        },
+        Act::End {
+            producer: 1,
+            commit: true,
+        },
     ] {
         run.act(&act);
         check_replay(&run.player, &replayed(all(&run.player.log)), false).unwrap();
     }
-    assert!(matches!(run.player.log.entries.last(), Some(Entry::End(_, EndOfTransaction::Commit))));
+    assert!(matches!(
+        run.player.log.entries.last(),
+        Some(Entry::End(_, EndOfTransaction::Commit))
+    ));
 }

@@ -56,11 +56,18 @@ fn check(record: &CoordinatorRecord, key: &Bytes, value: Option<&Bytes>, parsed:
 fn offsets_are_written_as_kafka_writes_them() {
     let (group_id, topic) = (GroupId::from("g"), "t".into());
     let key = bytes(&[b"\0\x01\0\x01g\0\x01t\0\0\0\x02"]);
-    let parsed =
-        |value| ParsedRecord::Offset { group_id: "g".into(), topic: "t".into(), partition: 2, value };
+    let parsed = |value| ParsedRecord::Offset {
+        group_id: "g".into(),
+        topic: "t".into(),
+        partition: 2,
+        value,
+    };
 
     // Version 4: flexible, with the topic id as a tag.
-    let value = OffsetValue { topic_id: topic_id("1"), ..offset("md") };
+    let value = OffsetValue {
+        topic_id: topic_id("1"),
+        ..offset("md")
+    };
     let expected = bytes(&[
         b"\0\x04\0\0\0\0\0\0\0\x05\0\0\0\x03\x03md\0\0\0\0\x01\x02\x03\x04",
         b"\x01\x00\x10\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01",
@@ -69,35 +76,83 @@ fn offsets_are_written_as_kafka_writes_them() {
     check(&record, &key, Some(&expected), &parsed(Some(value)));
 
     // Without an id the tag is left out; without an epoch it is -1.
-    let value = OffsetValue { leader_epoch: None, ..offset("") };
-    let expected = bytes(&[b"\0\x04\0\0\0\0\0\0\0\x05\xff\xff\xff\xff\x01\0\0\0\0\x01\x02\x03\x04\0"]);
-    check(&records::offset_commit(&group_id, &topic, 2, &value), &key, Some(&expected), &parsed(Some(value)));
+    let value = OffsetValue {
+        leader_epoch: None,
+        ..offset("")
+    };
+    let expected =
+        bytes(&[b"\0\x04\0\0\0\0\0\0\0\x05\xff\xff\xff\xff\x01\0\0\0\0\x01\x02\x03\x04\0"]);
+    check(
+        &records::offset_commit(&group_id, &topic, 2, &value),
+        &key,
+        Some(&expected),
+        &parsed(Some(value)),
+    );
 
     // Version 1 for an expiry of the client's: it has neither epoch nor topic id.
-    let value = OffsetValue { leader_epoch: None, expire_ms: Some(0x0a), ..offset("md") };
-    let expected = bytes(&[b"\0\x01\0\0\0\0\0\0\0\x05\0\x02md\0\0\0\0\x01\x02\x03\x04\0\0\0\0\0\0\0\x0a"]);
-    check(&records::offset_commit(&group_id, &topic, 2, &value), &key, Some(&expected), &parsed(Some(value)));
+    let value = OffsetValue {
+        leader_epoch: None,
+        expire_ms: Some(0x0a),
+        ..offset("md")
+    };
+    let expected =
+        bytes(&[b"\0\x01\0\0\0\0\0\0\0\x05\0\x02md\0\0\0\0\x01\x02\x03\x04\0\0\0\0\0\0\0\x0a"]);
+    check(
+        &records::offset_commit(&group_id, &topic, 2, &value),
+        &key,
+        Some(&expected),
+        &parsed(Some(value)),
+    );
 
-    check(&records::offset_tombstone(&group_id, &topic, 2), &key, None, &parsed(None));
+    check(
+        &records::offset_tombstone(&group_id, &topic, 2),
+        &key,
+        None,
+        &parsed(None),
+    );
 }
 
 #[test]
 fn groups_are_written_as_kafka_writes_them() {
     let group_id = GroupId::from("g");
     let key = bytes(&[b"\0\x02\0\x01g"]);
-    let parsed = |value| ParsedRecord::Group { group_id: "g".into(), value };
+    let parsed = |value| ParsedRecord::Group {
+        group_id: "g".into(),
+        value,
+    };
 
     let expected = bytes(&[
         b"\0\x03\0\x08consumer\0\0\0\x07\0\x05range\0\x01m\0\0\0\0\0\0\0\x09\0\0\0\x01",
         b"\0\x01m\0\x01i\0\x01c\0\x02/h\0\0\0\x02\0\0\0\x01\0\0\0\x01s\0\0\0\x02aa",
     ]);
-    check(&records::group_metadata(&group_id, &group()), &key, Some(&expected), &parsed(Some(group())));
+    check(
+        &records::group_metadata(&group_id, &group()),
+        &key,
+        Some(&expected),
+        &parsed(Some(group())),
+    );
 
-    let empty = GroupMetadata { protocol: None, leader: None, members: Vec::new(), ..group() };
-    let expected = bytes(&[b"\0\x03\0\x08consumer\0\0\0\x07\xff\xff\xff\xff\0\0\0\0\0\0\0\x09\0\0\0\0"]);
-    check(&records::group_metadata(&group_id, &empty), &key, Some(&expected), &parsed(Some(empty)));
+    let empty = GroupMetadata {
+        protocol: None,
+        leader: None,
+        members: Vec::new(),
+        ..group()
+    };
+    let expected =
+        bytes(&[b"\0\x03\0\x08consumer\0\0\0\x07\xff\xff\xff\xff\0\0\0\0\0\0\0\x09\0\0\0\0"]);
+    check(
+        &records::group_metadata(&group_id, &empty),
+        &key,
+        Some(&expected),
+        &parsed(Some(empty)),
+    );
 
-    check(&records::group_tombstone(&group_id), &key, None, &parsed(None));
+    check(
+        &records::group_tombstone(&group_id),
+        &key,
+        None,
+        &parsed(None),
+    );
 }
 
 #[test]
@@ -105,7 +160,10 @@ fn older_versions_are_read() {
     let offset_key: &[u8] = b"\0\x01\0\x01g\0\x01t\0\0\0\x02";
     let legacy_key: &[u8] = b"\0\0\0\x01g\0\x01t\0\0\0\x02";
     let group_key: &[u8] = b"\0\x02\0\x01g";
-    let plain = OffsetValue { leader_epoch: None, ..offset("md") };
+    let plain = OffsetValue {
+        leader_epoch: None,
+        ..offset("md")
+    };
     for (name, key, value, expected) in [
         (
             "offset 0",
@@ -113,16 +171,29 @@ fn older_versions_are_read() {
             b"\0\0\0\0\0\0\0\0\0\x05\0\x02md\0\0\0\0\x01\x02\x03\x04".as_slice(),
             plain.clone(),
         ),
-        ("offset 2", offset_key, b"\0\x02\0\0\0\0\0\0\0\x05\0\x02md\0\0\0\0\x01\x02\x03\x04", plain.clone()),
+        (
+            "offset 2",
+            offset_key,
+            b"\0\x02\0\0\0\0\0\0\0\x05\0\x02md\0\0\0\0\x01\x02\x03\x04",
+            plain.clone(),
+        ),
         (
             "offset 3",
             offset_key,
             b"\0\x03\0\0\0\0\0\0\0\x05\0\0\0\x03\0\x02md\0\0\0\0\x01\x02\x03\x04",
             offset("md"),
         ),
-        ("legacy", legacy_key, b"\0\0\0\0\0\0\0\0\0\x05\0\x02md\0\0\0\0\x01\x02\x03\x04", plain),
+        (
+            "legacy",
+            legacy_key,
+            b"\0\0\0\0\0\0\0\0\0\x05\0\x02md\0\0\0\0\x01\x02\x03\x04",
+            plain,
+        ),
     ] {
-        let record = CoordinatorRecord { key: bytes(&[key]), value: Some(bytes(&[value])) };
+        let record = CoordinatorRecord {
+            key: bytes(&[key]),
+            value: Some(bytes(&[value])),
+        };
         let expected = ParsedRecord::Offset {
             group_id: "g".into(),
             topic: "t".into(),
@@ -140,8 +211,14 @@ fn older_versions_are_read() {
         b"\0\0\0\x08consumer\0\0\0\x07\0\x05range\0\x01m\0\0\0\x01",
         b"\0\x01m\0\x01c\0\x02/h\0\0\0\x01\0\0\0\x01s\0\0\0\x02aa",
     ]);
-    let record = CoordinatorRecord { key: bytes(&[group_key]), value: Some(value) };
-    let expected = ParsedRecord::Group { group_id: "g".into(), value: Some(old) };
+    let record = CoordinatorRecord {
+        key: bytes(&[group_key]),
+        value: Some(value),
+    };
+    let expected = ParsedRecord::Group {
+        group_id: "g".into(),
+        value: Some(old),
+    };
     assert_eq!(records::parse(&record).unwrap(), expected);
 }
 
@@ -157,7 +234,10 @@ fn what_is_not_ours_or_not_readable_is_reported_and_changes_nothing() {
     };
     for record_type in (3..=30).chain([-1, i16::MAX]) {
         let key = [record_type.to_be_bytes().as_slice(), b"\0\x01g"].concat();
-        assert_eq!(replay(&key, b"\0\0").unwrap(), ReplayResult::Unknown { record_type });
+        assert_eq!(
+            replay(&key, b"\0\0").unwrap(),
+            ReplayResult::Unknown { record_type }
+        );
     }
     let offset_key: &[u8] = b"\0\x01\0\x01g\0\x01t\0\0\0\x02";
     for (key, value) in [
@@ -170,7 +250,10 @@ fn what_is_not_ours_or_not_readable_is_reported_and_changes_nothing() {
         (offset_key, b"\0\x05\0\0\0\0\0\0\0\x05"),
         (offset_key, b"\xff\xff\0\0\0\0\0\0\0\x05"),
         // A group that claims two thousand million members.
-        (b"\0\x02\0\x01g", b"\0\x03\0\0\0\0\0\x07\xff\xff\xff\xff\0\0\0\0\0\0\0\x09\x7f\xff\xff\xff"),
+        (
+            b"\0\x02\0\x01g",
+            b"\0\x03\0\0\0\0\0\x07\xff\xff\xff\xff\0\0\0\0\0\0\0\x09\x7f\xff\xff\xff",
+        ),
     ] {
         assert!(replay(key, value).is_err(), "{key:?} {value:?}");
     }
@@ -182,12 +265,22 @@ fn what_is_not_ours_or_not_readable_is_reported_and_changes_nothing() {
 fn odd_group_records_are_replayed() {
     let odd = |change: &dyn Fn(&mut GroupMetadata)| {
         let mut value = group();
-        value.members.push(MemberMetadata { member_id: member_id("n"), ..value.members[0].clone() });
+        value.members.push(MemberMetadata {
+            member_id: member_id("n"),
+            ..value.members[0].clone()
+        });
         change(&mut value);
         let mut shard = Shard::new(GroupConfig::default());
         let record = records::group_metadata(&GroupId::from("g"), &value);
-        assert_eq!(shard.replay(Position::at(Offset(0)), &record).unwrap(), ReplayResult::Applied);
-        shard.groups().by_id.values().for_each(|group| group.membership.classic().check());
+        assert_eq!(
+            shard.replay(Position::at(Offset(0)), &record).unwrap(),
+            ReplayResult::Applied
+        );
+        shard
+            .groups()
+            .by_id
+            .values()
+            .for_each(|group| group.membership.classic().check());
     };
     odd(&|_| {});
     odd(&|group| group.protocol = None);
@@ -207,9 +300,13 @@ fn replays_what_kafka_wrote() {
     let mut unknown = Vec::new();
     for (offset, entry) in (0..).zip(kafka_log()) {
         match entry {
-            Entry::End(producer, end) => shard.replay_end_of_transaction(Offset(offset), producer, end),
+            Entry::End(producer, end) => {
+                shard.replay_end_of_transaction(Offset(offset), producer, end)
+            }
             Entry::Record(position, record) => {
-                if let ReplayResult::Unknown { record_type } = shard.replay(position, &record).unwrap() {
+                if let ReplayResult::Unknown { record_type } =
+                    shard.replay(position, &record).unwrap()
+                {
                     unknown.push(record_type);
                 }
             }
@@ -222,7 +319,11 @@ fn replays_what_kafka_wrote() {
             .offsets
             .iter()
             .map(|(topic, partition, c)| format!(" {topic}-{partition}@{}", c.value.offset));
-        format!("{group_id} {}{}", group.membership.classic().state(), offsets.collect::<String>())
+        format!(
+            "{group_id} {}{}",
+            group.membership.classic().state(),
+            offsets.collect::<String>()
+        )
     });
     assert_eq!(
         summary.collect::<Vec<_>>(),
@@ -234,12 +335,21 @@ fn replays_what_kafka_wrote() {
             "transactional Empty t-0@4",
         ]
     );
-    let static_group = shard.groups().by_id[&GroupId::from("classic-static")].membership.classic();
+    let static_group = shard.groups().by_id[&GroupId::from("classic-static")]
+        .membership
+        .classic();
     let description = static_group.describe();
     assert_eq!(description.members.len(), 1);
-    assert_eq!(description.members[0].instance_id, Some(InstanceId::from("one")));
+    assert_eq!(
+        description.members[0].instance_id,
+        Some(InstanceId::from("one"))
+    );
     assert!(static_group.is_subscribed_to("t") && !static_group.is_subscribed_to("u"));
-    shard.groups().by_id.values().for_each(|group| group.membership.classic().check());
+    shard
+        .groups()
+        .by_id
+        .values()
+        .for_each(|group| group.membership.classic().check());
 }
 
 pub(crate) fn kafka_log() -> Vec<Entry> {
@@ -250,9 +360,18 @@ pub(crate) fn kafka_log() -> Vec<Entry> {
             "COMMIT" => Entry::End(producer.unwrap(), EndOfTransaction::Commit),
             "ABORT" => Entry::End(producer.unwrap(), EndOfTransaction::Abort),
             key => {
-                let position = Position { offset: Offset(fields[0].parse().unwrap()), producer };
+                let position = Position {
+                    offset: Offset(fields[0].parse().unwrap()),
+                    producer,
+                };
                 let value = Some(fields[3]).filter(|value| *value != "-").map(hex);
-                Entry::Record(position, CoordinatorRecord { key: hex(key), value })
+                Entry::Record(
+                    position,
+                    CoordinatorRecord {
+                        key: hex(key),
+                        value,
+                    },
+                )
             }
         }
     };
@@ -260,6 +379,12 @@ pub(crate) fn kafka_log() -> Vec<Entry> {
 }
 
 pub(crate) fn hex(text: &str) -> Bytes {
-    let digits: Vec<_> = text.chars().map(|digit| digit.to_digit(16).expect("a hex digit") as u8).collect();
-    digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
+    let digits: Vec<_> = text
+        .chars()
+        .map(|digit| digit.to_digit(16).expect("a hex digit") as u8)
+        .collect();
+    digits
+        .chunks(2)
+        .map(|pair| pair[0] << 4 | pair[1])
+        .collect()
 }

@@ -10,8 +10,8 @@ use super::{
     repeated,
 };
 use crate::{
-    BrokerRegistration, ConfigResource, ControllerRegistration, DirectoryId, Endpoint, Error, MetadataImage,
-    Partition, Record, VersionRange, feature,
+    BrokerRegistration, ConfigResource, ControllerRegistration, DirectoryId, Endpoint, Error,
+    MetadataImage, Partition, Record, VersionRange, feature,
 };
 use base::{BrokerEpoch, CollectOrdered, NodeId, Offset};
 use protocol::metadata_records::{BrokerRegistrationChangeRecord, UnregisterBrokerRecord};
@@ -62,7 +62,8 @@ pub fn register_broker(
         return Err(Error::InconsistentClusterId { sent, expected });
     }
     let existing = image.broker(request.id);
-    let same_incarnation = existing.filter(|broker| broker.incarnation_id == request.incarnation_id);
+    let same_incarnation =
+        existing.filter(|broker| broker.incarnation_id == request.incarnation_id);
     if existing.is_some() && same_incarnation.is_none() && session_is_valid {
         return Err(Error::DuplicateBroker(request.id));
     }
@@ -86,7 +87,9 @@ pub fn register_broker(
             registration.epoch = current.epoch;
             registration.fenced = current.fenced;
             registration.in_controlled_shutdown = current.in_controlled_shutdown;
-            registration.cordoned_directories.clone_from(&current.cordoned_directories);
+            registration
+                .cordoned_directories
+                .clone_from(&current.cordoned_directories);
         }
         None => {
             let clean = existing.is_some_and(|previous| previous.epoch == request.previous_epoch);
@@ -94,7 +97,12 @@ pub fn register_broker(
         }
     }
     records.push(registration.to_record().into());
-    Ok(Decision { records, reply: RegisteredBroker { epoch: registration.epoch } })
+    Ok(Decision {
+        records,
+        reply: RegisteredBroker {
+            epoch: registration.epoch,
+        },
+    })
 }
 
 fn check_directories(image: &MetadataImage, request: &RegisterBroker) -> Result<(), Error> {
@@ -102,7 +110,11 @@ fn check_directories(image: &MetadataImage, request: &RegisterBroker) -> Result<
     if request.directories.is_empty() {
         return refuse("the broker has no log directory".to_owned());
     }
-    if let Some(reserved) = request.directories.iter().find(|directory| directory.is_reserved()) {
+    if let Some(reserved) = request
+        .directories
+        .iter()
+        .find(|directory| directory.is_reserved())
+    {
         return refuse(format!("log directory id {} is reserved", reserved.0));
     }
     if let Some(directory) = repeated(&request.directories).first() {
@@ -110,8 +122,15 @@ fn check_directories(image: &MetadataImage, request: &RegisterBroker) -> Result<
     }
     let wanted: BTreeSet<_> = request.directories.iter().collect_set();
     for owner in image.brokers().filter(|broker| broker.id != request.id) {
-        if let Some(directory) = owner.directories.iter().find(|directory| wanted.contains(directory)) {
-            return refuse(format!("log directory {} belongs to broker {}", directory.0, owner.id));
+        if let Some(directory) = owner
+            .directories
+            .iter()
+            .find(|directory| wanted.contains(directory))
+        {
+            return refuse(format!(
+                "log directory {} belongs to broker {}",
+                directory.0, owner.id
+            ));
         }
     }
     Ok(())
@@ -119,16 +138,23 @@ fn check_directories(image: &MetadataImage, request: &RegisterBroker) -> Result<
 
 fn check_features(image: &MetadataImage, request: &RegisterBroker) -> Result<(), Error> {
     if !request.features.contains_key(feature::METADATA_VERSION) {
-        let text =
-            format!("the broker does not say which levels of `{}` it supports", feature::METADATA_VERSION);
+        let text = format!(
+            "the broker does not say which levels of `{}` it supports",
+            feature::METADATA_VERSION
+        );
         return Err(Error::InvalidRegistration(text));
     }
     for (name, level) in image.features() {
-        let range = request.features.get(name).copied().unwrap_or(VersionRange { min: 0, max: 0 });
+        let range = request
+            .features
+            .get(name)
+            .copied()
+            .unwrap_or(VersionRange { min: 0, max: 0 });
         if !range.contains(level) {
             let VersionRange { min, max } = range;
-            let text =
-                format!("the broker supports levels {min} to {max} of feature `{name}`, which is at {level}");
+            let text = format!(
+                "the broker supports levels {min} to {max} of feature `{name}`, which is at {level}"
+            );
             return Err(Error::UnsupportedVersion(text));
         }
     }
@@ -162,16 +188,26 @@ pub struct HeartbeatReply {
 }
 
 /// What a broker's sign of life changes. Most change nothing.
-pub fn heartbeat(image: &MetadataImage, beat: &Heartbeat) -> Result<Decision<HeartbeatReply>, Error> {
+pub fn heartbeat(
+    image: &MetadataImage,
+    beat: &Heartbeat,
+) -> Result<Decision<HeartbeatReply>, Error> {
     let broker = check_epoch(image, beat.broker, beat.epoch)?;
     let is_caught_up = beat.metadata_offset.0 >= broker.epoch.0;
-    let mut reply = HeartbeatReply { is_caught_up, is_fenced: broker.fenced, should_shut_down: false };
+    let mut reply = HeartbeatReply {
+        is_caught_up,
+        is_fenced: broker.fenced,
+        should_shut_down: false,
+    };
     if broker.fenced {
         if beat.want_shutdown {
             reply.should_shut_down = true;
         } else if !beat.want_fence && is_caught_up {
             reply.is_fenced = false;
-            return Ok(Decision { records: unfence(image, broker), reply });
+            return Ok(Decision {
+                records: unfence(image, broker),
+                reply,
+            });
         }
         return Ok(Decision::reply(reply));
     }
@@ -188,13 +224,20 @@ pub fn heartbeat(image: &MetadataImage, beat: &Heartbeat) -> Result<Decision<Hea
     }
     if beat.want_fence {
         reply.is_fenced = true;
-        return Ok(Decision { records: fence(image, broker), reply });
+        return Ok(Decision {
+            records: fence(image, broker),
+            reply,
+        });
     }
     Ok(Decision::reply(reply))
 }
 
 /// For a broker whose session has run out. Nothing to do if it is unknown or fenced by now.
-pub fn fence_broker(image: &MetadataImage, id: NodeId, epoch: BrokerEpoch) -> Result<Decision<()>, Error> {
+pub fn fence_broker(
+    image: &MetadataImage,
+    id: NodeId,
+    epoch: BrokerEpoch,
+) -> Result<Decision<()>, Error> {
     let records = match image.broker(id) {
         Some(broker) if broker.epoch == epoch && !broker.fenced => fence(image, broker),
         _ => Vec::new(),
@@ -209,9 +252,15 @@ pub(super) fn demote(
     overdue: &BTreeSet<NodeId>,
 ) -> Vec<Record> {
     let can_lead = |id: &NodeId| *id != broker.id && image.is_active(*id) && !overdue.contains(id);
-    let can_spare =
-        |partition: &Partition| !partition.isr.contains(&broker.id) || partition.isr.iter().any(can_lead);
-    if image.topics.values().all(|topic| topic.partitions.values().all(|partition| can_spare(partition))) {
+    let can_spare = |partition: &Partition| {
+        !partition.isr.contains(&broker.id) || partition.isr.iter().any(can_lead)
+    };
+    if image.topics.values().all(|topic| {
+        topic
+            .partitions
+            .values()
+            .all(|partition| can_spare(partition))
+    }) {
         return fence(image, broker);
     }
     partitions_without_if(image, broker.id, false, can_spare)
@@ -224,18 +273,37 @@ pub fn unregister_broker(image: &MetadataImage, id: NodeId) -> Result<Decision<(
     let broker = image.broker(id).ok_or(Error::UnknownBroker(id))?;
     let mut records = partitions_without(image, id, true);
     let resource = ConfigResource::broker(id);
-    let marks = [MAINTENANCE, "mainstem.broker.maintenance.replicas", DRAINING]
-        .into_iter()
-        .filter(|key| image.config_value(&resource, key).is_some());
+    let marks = [
+        MAINTENANCE,
+        "mainstem.broker.maintenance.replicas",
+        DRAINING,
+    ]
+    .into_iter()
+    .filter(|key| image.config_value(&resource, key).is_some());
     records.extend(marks.map(|key| configs::record(&resource, &Text::from(key), None)));
-    records.push(UnregisterBrokerRecord { broker_id: id.0, broker_epoch: broker.epoch.0 }.into());
+    records.push(
+        UnregisterBrokerRecord {
+            broker_id: id.0,
+            broker_epoch: broker.epoch.0,
+        }
+        .into(),
+    );
     Ok(Decision { records, reply: () })
 }
 
 /// Registers a controller.
-pub fn register_controller(image: &MetadataImage, registration: &ControllerRegistration) -> Decision<()> {
-    let known = image.controller(registration.id).is_some_and(|known| **known == *registration);
-    let records = if known { Vec::new() } else { vec![registration.to_record().into()] };
+pub fn register_controller(
+    image: &MetadataImage,
+    registration: &ControllerRegistration,
+) -> Decision<()> {
+    let known = image
+        .controller(registration.id)
+        .is_some_and(|known| **known == *registration);
+    let records = if known {
+        Vec::new()
+    } else {
+        vec![registration.to_record().into()]
+    };
     Decision { records, reply: () }
 }
 
@@ -246,13 +314,22 @@ pub(super) fn check_epoch(
 ) -> Result<&BrokerRegistration, Error> {
     let broker = image.broker(id).ok_or(Error::UnknownBroker(id))?;
     if broker.epoch != epoch {
-        return Err(Error::StaleBrokerEpoch { broker: id, sent: epoch, current: broker.epoch });
+        return Err(Error::StaleBrokerEpoch {
+            broker: id,
+            sent: epoch,
+            current: broker.epoch,
+        });
     }
     Ok(broker)
 }
 
 fn leads_anything(image: &MetadataImage, id: NodeId) -> bool {
-    image.topics.values().any(|topic| topic.partitions.values().any(|partition| partition.leader == Some(id)))
+    image.topics.values().any(|topic| {
+        topic
+            .partitions
+            .values()
+            .any(|partition| partition.leader == Some(id))
+    })
 }
 
 pub(super) fn registration_change(broker: &BrokerRegistration) -> BrokerRegistrationChangeRecord {
@@ -265,12 +342,21 @@ pub(super) fn registration_change(broker: &BrokerRegistration) -> BrokerRegistra
 
 fn fence(image: &MetadataImage, broker: &BrokerRegistration) -> Vec<Record> {
     let mut records = partitions_without(image, broker.id, false);
-    records.push(BrokerRegistrationChangeRecord { fenced: 1, ..registration_change(broker) }.into());
+    records.push(
+        BrokerRegistrationChangeRecord {
+            fenced: 1,
+            ..registration_change(broker)
+        }
+        .into(),
+    );
     records
 }
 
 fn start_controlled_shutdown(image: &MetadataImage, broker: &BrokerRegistration) -> Vec<Record> {
-    let change = BrokerRegistrationChangeRecord { in_controlled_shutdown: 1, ..registration_change(broker) };
+    let change = BrokerRegistrationChangeRecord {
+        in_controlled_shutdown: 1,
+        ..registration_change(broker)
+    };
     let mut records = vec![change.into()];
     records.extend(partitions_without(image, broker.id, false));
     records
@@ -278,7 +364,10 @@ fn start_controlled_shutdown(image: &MetadataImage, broker: &BrokerRegistration)
 
 /// The broker leads again what has no leader and waits for it.
 fn unfence(image: &MetadataImage, broker: &BrokerRegistration) -> Vec<Record> {
-    let change_record = BrokerRegistrationChangeRecord { fenced: -1, ..registration_change(broker) };
+    let change_record = BrokerRegistrationChangeRecord {
+        fenced: -1,
+        ..registration_change(broker)
+    };
     let acceptable = |id| id == broker.id || image.is_active(id);
     let mut records = vec![Record::from(change_record)];
     for topic in image.topics.values() {
@@ -286,8 +375,13 @@ fn unfence(image: &MetadataImage, broker: &BrokerRegistration) -> Vec<Record> {
             if partition.leader.is_some() || !partition.replicas.contains(&broker.id) {
                 continue;
             }
-            let election = image.unclean_leader_election(&topic.name).then_some(ElectionType::Unclean);
-            let change = PartitionChange { election, ..change(image, topic, index, partition, &acceptable) };
+            let election = image
+                .unclean_leader_election(&topic.name)
+                .then_some(ElectionType::Unclean);
+            let change = PartitionChange {
+                election,
+                ..change(image, topic, index, partition, &acceptable)
+            };
             records.extend(change.build().map(Record::from));
         }
     }
@@ -317,9 +411,16 @@ pub(super) fn partitions_without_if(
             if !counts || !concerns(partition) {
                 continue;
             }
-            let election = image.unclean_leader_election(&topic.name).then_some(ElectionType::Unclean);
+            let election = image
+                .unclean_leader_election(&topic.name)
+                .then_some(ElectionType::Unclean);
             let change = PartitionChange {
-                isr: partition.isr.iter().copied().filter(|&member| member != id).collect(),
+                isr: partition
+                    .isr
+                    .iter()
+                    .copied()
+                    .filter(|&member| member != id)
+                    .collect(),
                 unclean_shutdown: unclean.then_some(id),
                 election,
                 ..change(image, topic, index, partition, &acceptable)

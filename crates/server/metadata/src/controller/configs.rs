@@ -54,7 +54,9 @@ pub fn incremental_alter_configs(
         let current = current_values(image, resource);
         let mut next = current.clone();
         if let Some(key) = repeated(alterations.iter().map(|alteration| &alteration.key)).first() {
-            return Err(Error::InvalidRequest(format!("`{key}` of {resource} is named more than once")));
+            return Err(Error::InvalidRequest(format!(
+                "`{key}` of {resource} is named more than once"
+            )));
         }
         for ConfigAlteration { key, operation } in alterations {
             let old = current.get(key);
@@ -85,7 +87,9 @@ pub fn alter_configs(
         let current = current_values(image, resource);
         let next: ConfigValues = values.iter().cloned().collect();
         if next.len() != values.len() {
-            return Err(Error::InvalidRequest(format!("a key of {resource} is named more than once")));
+            return Err(Error::InvalidRequest(format!(
+                "a key of {resource} is named more than once"
+            )));
         }
         decide(image, resource, &current, &next, next.keys(), schema)
     })
@@ -103,8 +107,14 @@ pub(super) fn record(resource: &ConfigResource, key: &Text, value: Option<&Text>
 
 pub(super) fn check_length(resource: &ConfigResource, key: &str, value: &str) -> Result<(), Error> {
     if value.len() > MAX_VALUE_BYTES {
-        let reason = format!("`{key}` has {} bytes, more than {MAX_VALUE_BYTES}", value.len());
-        return Err(Error::InvalidConfig { resource: resource.clone(), reason });
+        let reason = format!(
+            "`{key}` has {} bytes, more than {MAX_VALUE_BYTES}",
+            value.len()
+        );
+        return Err(Error::InvalidConfig {
+            resource: resource.clone(),
+            reason,
+        });
     }
     Ok(())
 }
@@ -123,11 +133,15 @@ fn alter_each<T>(
     let repeated = repeated(resources.iter().map(|(resource, _)| resource));
     for (resource, request) in resources {
         let records = if repeated.contains(resource) {
-            Err(Error::InvalidRequest(format!("{resource} is named more than once")))
+            Err(Error::InvalidRequest(format!(
+                "{resource} is named more than once"
+            )))
         } else {
             alter(resource, request)
         };
-        decision.reply.push(records.map(|records| decision.records.extend(records)));
+        decision
+            .reply
+            .push(records.map(|records| decision.records.extend(records)));
     }
     clear_eligible_leader_replicas(image, &mut decision.records);
     if validate_only {
@@ -149,7 +163,10 @@ fn decide<'a>(
     }
     check_min_in_sync_replicas(image, resource, current, next)?;
     if let Err(reason) = schema.validate(resource, next) {
-        return Err(Error::InvalidConfig { resource: resource.clone(), reason });
+        return Err(Error::InvalidConfig {
+            resource: resource.clone(),
+            reason,
+        });
     }
     check_existence(image, resource)?;
     // A broker is told even of what stays the same, because a file that the value names may be new (KAFKA-14136).
@@ -162,7 +179,9 @@ fn decide<'a>(
             told.insert(key);
         }
     }
-    let dropped = current.keys().filter(|key| !next.contains_key(*key) && !told.contains(key));
+    let dropped = current
+        .keys()
+        .filter(|key| !next.contains_key(*key) && !told.contains(key));
     records.extend(dropped.map(|key| record(resource, key, None)));
     Ok(records)
 }
@@ -175,13 +194,17 @@ fn check_existence(image: &MetadataImage, resource: &ConfigResource) -> Result<(
         }
         ConfigResourceType::Broker | ConfigResourceType::BrokerLogger if !name.is_empty() => {
             let id = name.parse().ok().filter(|id: &i32| *id >= 0);
-            let id =
-                id.ok_or_else(|| Error::InvalidRequest(format!("`{name}` is not the id of a broker")))?;
-            image.broker(NodeId(id)).map(drop).ok_or(Error::UnknownBroker(NodeId(id)))
+            let id = id.ok_or_else(|| {
+                Error::InvalidRequest(format!("`{name}` is not the id of a broker"))
+            })?;
+            image
+                .broker(NodeId(id))
+                .map(drop)
+                .ok_or(Error::UnknownBroker(NodeId(id)))
         }
-        ConfigResourceType::ClientMetrics | ConfigResourceType::Group if name.is_empty() => {
-            Err(Error::InvalidRequest("the name of the resource is empty".to_owned()))
-        }
+        ConfigResourceType::ClientMetrics | ConfigResourceType::Group if name.is_empty() => Err(
+            Error::InvalidRequest("the name of the resource is empty".to_owned()),
+        ),
         _ => Ok(()),
     }
 }
@@ -197,15 +220,22 @@ fn check_min_in_sync_replicas(
     if !is_broker || !image.elr_enabled() {
         return Ok(());
     }
-    let (before, after) = (current.get(MIN_IN_SYNC_REPLICAS), next.get(MIN_IN_SYNC_REPLICAS));
+    let (before, after) = (
+        current.get(MIN_IN_SYNC_REPLICAS),
+        next.get(MIN_IN_SYNC_REPLICAS),
+    );
     let reason = match (before, after) {
         (before, after) if before == after => return Ok(()),
         (Some(_), None) if resource.name.is_empty() => "cannot be removed from the cluster",
         _ if !resource.name.is_empty() => "cannot be set on one broker",
         _ => return Ok(()),
     };
-    let reason = format!("`{MIN_IN_SYNC_REPLICAS}` {reason} while eligible leader replicas are in use");
-    Err(Error::InvalidConfig { resource: resource.clone(), reason })
+    let reason =
+        format!("`{MIN_IN_SYNC_REPLICAS}` {reason} while eligible leader replicas are in use");
+    Err(Error::InvalidConfig {
+        resource: resource.clone(),
+        reason,
+    })
 }
 
 /// Which replicas are eligible was judged by the old minimum, so they are forgotten when it changes.
@@ -224,7 +254,11 @@ fn clear_eligible_leader_replicas(image: &MetadataImage, records: &mut Vec<Recor
         _ => None,
     };
     let names: Vec<Text> = records.iter().filter_map(clears).collect();
-    records.extend(names.into_iter().map(|topic_name| ClearElrRecord { topic_name }.into()));
+    records.extend(
+        names
+            .into_iter()
+            .map(|topic_name| ClearElrRecord { topic_name }.into()),
+    );
 }
 
 fn list_items(
@@ -234,16 +268,26 @@ fn list_items(
     schema: &dyn ConfigSchema,
 ) -> Result<Vec<String>, Error> {
     if !schema.is_list(resource.resource_type, key) {
-        let reason = format!("`{key}` is not a list, so nothing can be added to it or taken from it");
-        return Err(Error::InvalidConfig { resource: resource.clone(), reason });
+        let reason =
+            format!("`{key}` is not a list, so nothing can be added to it or taken from it");
+        return Err(Error::InvalidConfig {
+            resource: resource.clone(),
+            reason,
+        });
     }
-    let value =
-        old.cloned().or_else(|| schema.default_value(resource.resource_type, key)).unwrap_or_default();
+    let value = old
+        .cloned()
+        .or_else(|| schema.default_value(resource.resource_type, key))
+        .unwrap_or_default();
     Ok(split(&value))
 }
 
 fn split(list: &str) -> Vec<String> {
-    list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+    list.split(',')
+        .map(str::trim)
+        .filter(|item| !item.is_empty())
+        .map(str::to_owned)
+        .collect()
 }
 
 fn appended(
@@ -255,7 +299,11 @@ fn appended(
 ) -> Result<Text, Error> {
     let mut items = list_items(resource, key, old, schema)?;
     let mut present: BTreeSet<String> = items.iter().cloned().collect_set();
-    items.extend(split(added).into_iter().filter(|item| present.insert(item.clone())));
+    items.extend(
+        split(added)
+            .into_iter()
+            .filter(|item| present.insert(item.clone())),
+    );
     Ok(Text::from(items.join(",")))
 }
 

@@ -51,19 +51,43 @@ pub fn assign_directories(
     Ok(decision)
 }
 
-fn assign(image: &MetadataImage, broker: NodeId, replica: &AssignedReplica) -> Result<Vec<Record>, Error> {
-    let AssignedReplica { topic_id, partition: index, directory } = *replica;
-    let topic = image.topic(topic_id).ok_or(Error::UnknownTopicId(topic_id))?;
-    let partition = topic.partition(index).ok_or(Error::UnknownPartition { topic: topic_id, index })?;
+fn assign(
+    image: &MetadataImage,
+    broker: NodeId,
+    replica: &AssignedReplica,
+) -> Result<Vec<Record>, Error> {
+    let AssignedReplica {
+        topic_id,
+        partition: index,
+        directory,
+    } = *replica;
+    let topic = image
+        .topic(topic_id)
+        .ok_or(Error::UnknownTopicId(topic_id))?;
+    let partition = topic.partition(index).ok_or(Error::UnknownPartition {
+        topic: topic_id,
+        index,
+    })?;
     if !partition.replicas.contains(&broker) {
-        return Err(Error::NotReplica { broker, topic: topic_id, index });
+        return Err(Error::NotReplica {
+            broker,
+            topic: topic_id,
+            index,
+        });
     }
-    let is_online = image.broker(broker).is_some_and(|broker| broker.has_online(directory));
+    let is_online = image
+        .broker(broker)
+        .is_some_and(|broker| broker.has_online(directory));
     let acceptable = |id| image.is_active(id) && (is_online || id != broker);
     let has_failed = |id: &NodeId| *id == broker && !is_online;
     let change = PartitionChange {
         directory: Some((broker, directory)),
-        isr: partition.isr.iter().copied().filter(|id| !has_failed(id)).collect(),
+        isr: partition
+            .isr
+            .iter()
+            .copied()
+            .filter(|id| !has_failed(id))
+            .collect(),
         ..change(image, topic, index, partition, &acceptable)
     };
     Ok(change.build().map(Record::from).into_iter().collect())
@@ -80,18 +104,28 @@ pub fn fail_directories(
     offline: &[DirectoryId],
 ) -> Result<Decision<()>, Error> {
     let broker = check_epoch(image, id, epoch)?;
-    let (failed, online): (Vec<DirectoryId>, Vec<DirectoryId>) =
-        broker.directories.iter().partition(|directory| offline.contains(directory));
+    let (failed, online): (Vec<DirectoryId>, Vec<DirectoryId>) = broker
+        .directories
+        .iter()
+        .partition(|directory| offline.contains(directory));
     if failed.is_empty() {
         return Ok(Decision::reply(()));
     }
     let mut records = partitions_without_if(image, id, false, |partition| {
-        partition.directory(id).is_some_and(|directory| failed.contains(&directory))
+        partition
+            .directory(id)
+            .is_some_and(|directory| failed.contains(&directory))
     });
     // A record cannot say that there is none left. Such a broker stops.
     if !online.is_empty() {
         let log_dirs = uuids(&online);
-        records.push(BrokerRegistrationChangeRecord { log_dirs, ..registration_change(broker) }.into());
+        records.push(
+            BrokerRegistrationChangeRecord {
+                log_dirs,
+                ..registration_change(broker)
+            }
+            .into(),
+        );
     }
     Ok(Decision { records, reply: () })
 }

@@ -20,7 +20,10 @@ pub struct ElectionDefaults {
 
 impl Default for ElectionDefaults {
     fn default() -> Self {
-        Self { unclean_leader_election: false, min_in_sync_replicas: 1 }
+        Self {
+            unclean_leader_election: false,
+            min_in_sync_replicas: 1,
+        }
     }
 }
 
@@ -44,7 +47,10 @@ pub fn hold_elections(image: &MetadataImage, election: ElectionType) -> Decision
         let elected = |index: &i32| elect_leader(image, election, &topic.name, *index).ok();
         records.extend(topic.partitions.keys().filter_map(elected));
     }
-    Decision { reply: records.len(), records }
+    Decision {
+        reply: records.len(),
+        records,
+    }
 }
 
 /// How often the controller holds elections.
@@ -60,7 +66,10 @@ impl Default for ElectionIntervals {
     /// Kafka's.
     fn default() -> Self {
         let interval = Duration::from_secs(300);
-        Self { preferred: Some(interval), unclean: interval }
+        Self {
+            preferred: Some(interval),
+            unclean: interval,
+        }
     }
 }
 
@@ -78,16 +87,27 @@ pub struct ElectionTimer {
 impl ElectionTimer {
     /// Returns a timer with these intervals.
     pub fn new(intervals: ElectionIntervals) -> Self {
-        let preferred = intervals.preferred.map(|interval| (ElectionType::Preferred, interval));
+        let preferred = intervals
+            .preferred
+            .map(|interval| (ElectionType::Preferred, interval));
         let unclean = (ElectionType::Unclean, intervals.unclean);
         let intervals = preferred.into_iter().chain([unclean]);
-        let intervals = intervals.map(|(election, interval)| (election, interval.min(FAR))).collect();
-        Self { intervals, due: Vec::new() }
+        let intervals = intervals
+            .map(|(election, interval)| (election, interval.min(FAR)))
+            .collect();
+        Self {
+            intervals,
+            due: Vec::new(),
+        }
     }
 
     /// This controller leads from now on.
     pub fn start(&mut self, now: Instant) {
-        self.due = self.intervals.iter().map(|(election, interval)| (*election, now + *interval)).collect();
+        self.due = self
+            .intervals
+            .iter()
+            .map(|(election, interval)| (*election, now + *interval))
+            .collect();
     }
 
     /// Another controller leads.
@@ -123,22 +143,41 @@ mod tests {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let (preferred, unclean) = (Duration::from_millis(100), Duration::from_millis(150));
-        let mut timer = ElectionTimer::new(ElectionIntervals { preferred: Some(preferred), unclean });
-        assert_eq!((timer.wake_at(), timer.take_due(at(1000))), (None, vec![]), "it does not lead");
+        let mut timer = ElectionTimer::new(ElectionIntervals {
+            preferred: Some(preferred),
+            unclean,
+        });
+        assert_eq!(
+            (timer.wake_at(), timer.take_due(at(1000))),
+            (None, vec![]),
+            "it does not lead"
+        );
         timer.start(start);
-        assert_eq!((timer.wake_at(), timer.take_due(at(99))), (Some(at(100)), vec![]));
+        assert_eq!(
+            (timer.wake_at(), timer.take_due(at(99))),
+            (Some(at(100)), vec![])
+        );
         assert_eq!(timer.take_due(at(100)), [ElectionType::Preferred]);
         assert_eq!(timer.wake_at(), Some(at(150)));
-        assert_eq!(timer.take_due(at(500)), [ElectionType::Preferred, ElectionType::Unclean]);
+        assert_eq!(
+            timer.take_due(at(500)),
+            [ElectionType::Preferred, ElectionType::Unclean]
+        );
         assert_eq!(timer.wake_at(), Some(at(600)));
         timer.stop();
         assert_eq!(timer.wake_at(), None);
 
-        let mut timer = ElectionTimer::new(ElectionIntervals { preferred: None, unclean });
+        let mut timer = ElectionTimer::new(ElectionIntervals {
+            preferred: None,
+            unclean,
+        });
         timer.start(start);
         assert_eq!(timer.take_due(at(1000)), [ElectionType::Unclean]);
 
-        let mut timer = ElectionTimer::new(ElectionIntervals { preferred: None, unclean: Duration::MAX });
+        let mut timer = ElectionTimer::new(ElectionIntervals {
+            preferred: None,
+            unclean: Duration::MAX,
+        });
         timer.start(start);
         assert_eq!(timer.take_due(at(1000)), []);
     }

@@ -1,6 +1,8 @@
 //! Finalized feature levels (KIP-584).
 use super::{Decision, MIN_IN_SYNC_REPLICAS, configs};
-use crate::{ConfigResource, ConfigResourceType, Error, MetadataImage, Record, VersionRange, feature};
+use crate::{
+    ConfigResource, ConfigResourceType, Error, MetadataImage, Record, VersionRange, feature,
+};
 use protocol::metadata_records::{ClearElrRecord, FeatureLevelRecord};
 use wire::Text;
 
@@ -43,7 +45,10 @@ pub struct FeatureUpdate {
 
 /// The first records of a new cluster. The metadata version is the very first, as readers of the log expect.
 pub fn bootstrap(features: &[(&'static str, i16)]) -> Vec<Record> {
-    let others = features.iter().copied().filter(|(name, _)| *name != feature::METADATA_VERSION);
+    let others = features
+        .iter()
+        .copied()
+        .filter(|(name, _)| *name != feature::METADATA_VERSION);
     let metadata_version = (feature::METADATA_VERSION, feature::METADATA_VERSION_LEVEL);
     std::iter::once(metadata_version)
         .chain(others)
@@ -55,7 +60,11 @@ pub fn bootstrap(features: &[(&'static str, i16)]) -> Vec<Record> {
 /// that all nodes must know the same one (KIP-966).
 pub fn cluster_min_in_sync_replicas(minimum: i32) -> Record {
     let value = Text::from(minimum.to_string());
-    configs::record(&ConfigResource::CLUSTER, &Text::from_static(MIN_IN_SYNC_REPLICAS), Some(&value))
+    configs::record(
+        &ConfigResource::CLUSTER,
+        &Text::from_static(MIN_IN_SYNC_REPLICAS),
+        Some(&value),
+    )
 }
 
 /// All of the updates or none.
@@ -92,16 +101,21 @@ pub fn update_features(
 /// What must come before eligible leader replicas are turned on: all brokers go by the minimum of the cluster (KIP-966).
 fn one_minimum(image: &MetadataImage) -> Vec<Record> {
     let mut records = Vec::new();
-    if image.config_value(&ConfigResource::CLUSTER, MIN_IN_SYNC_REPLICAS).is_none() {
+    if image
+        .config_value(&ConfigResource::CLUSTER, MIN_IN_SYNC_REPLICAS)
+        .is_none()
+    {
         let minimum = image.election_defaults.0.min_in_sync_replicas;
-        records.push(cluster_min_in_sync_replicas(i32::try_from(minimum).unwrap_or(i32::MAX)));
+        records.push(cluster_min_in_sync_replicas(
+            i32::try_from(minimum).unwrap_or(i32::MAX),
+        ));
     }
     let is_of_broker = |resource: &ConfigResource| {
         resource.resource_type == ConfigResourceType::Broker && !resource.name.is_empty()
     };
-    let of_brokers = image
-        .configs()
-        .filter(|(resource, values)| is_of_broker(resource) && values.contains_key(MIN_IN_SYNC_REPLICAS));
+    let of_brokers = image.configs().filter(|(resource, values)| {
+        is_of_broker(resource) && values.contains_key(MIN_IN_SYNC_REPLICAS)
+    });
     let key = Text::from_static(MIN_IN_SYNC_REPLICAS);
     records.extend(of_brokers.map(|(resource, _)| configs::record(resource, &key, None)));
     records
@@ -117,8 +131,12 @@ fn check_dependency(
     if **name != *feature::ELIGIBLE_LEADER_REPLICAS_VERSION || *level <= image.feature_level(name) {
         return Ok(());
     }
-    let raised = updates.iter().find(|update| *update.name == *feature::METADATA_VERSION);
-    match raised.map_or(image.feature_level(feature::METADATA_VERSION), |update| update.level) {
+    let raised = updates
+        .iter()
+        .find(|update| *update.name == *feature::METADATA_VERSION);
+    match raised.map_or(image.feature_level(feature::METADATA_VERSION), |update| {
+        update.level
+    }) {
         ELIGIBLE_LEADER_REPLICAS_LEVEL.. => Ok(()),
         found => Err(Error::InvalidFeatureLevel(format!(
             "level {level} of feature `{name}` needs level {ELIGIBLE_LEADER_REPLICAS_LEVEL} of `metadata.version`, which is at {found}; raise that first"
@@ -127,7 +145,11 @@ fn check_dependency(
 }
 
 fn record(name: &Text, feature_level: i16) -> Record {
-    FeatureLevelRecord { name: name.clone(), feature_level }.into()
+    FeatureLevelRecord {
+        name: name.clone(),
+        feature_level,
+    }
+    .into()
 }
 
 fn check(
@@ -135,7 +157,11 @@ fn check(
     update: &FeatureUpdate,
     supported: &dyn Fn(&str) -> Option<VersionRange>,
 ) -> Result<(), Error> {
-    let FeatureUpdate { name, level, upgrade_type } = update;
+    let FeatureUpdate {
+        name,
+        level,
+        upgrade_type,
+    } = update;
     let refuse = |text| Err(Error::InvalidFeatureLevel(text));
     if *level < 0 {
         return refuse(format!("level {level} of feature `{name}` is negative"));
@@ -148,13 +174,17 @@ fn check(
             ));
         }
         UpgradeType::SafeDowngrade | UpgradeType::UnsafeDowngrade if *level > current => {
-            return refuse(format!("feature `{name}` is at {current}; {level} is no downgrade"));
+            return refuse(format!(
+                "feature `{name}` is at {current}; {level} is no downgrade"
+            ));
         }
         _ => {}
     }
     let one_way = [feature::METADATA_VERSION, feature::KRAFT_VERSION].contains(&&**name);
     if one_way && *level < current {
-        return refuse(format!("feature `{name}` cannot go back from level {current}"));
+        return refuse(format!(
+            "feature `{name}` cannot go back from level {current}"
+        ));
     }
     match supported(name) {
         Some(range) if *level == 0 || range.contains(*level) => {}
@@ -167,12 +197,18 @@ fn check(
         // What is on can be turned off, and Kafka's tool turns off all that it knows.
         None if *level == 0 && (current > 0 || feature::OF_COORDINATORS.contains(&&**name)) => {}
         None if feature::OF_COORDINATORS.contains(&&**name) => {
-            return refuse(format!("the controllers do not support feature `{name}`; leave it out"));
+            return refuse(format!(
+                "the controllers do not support feature `{name}`; leave it out"
+            ));
         }
         None => return refuse(format!("feature `{name}` is not known")),
     }
     let lacks = |broker: &crate::BrokerRegistration| {
-        let range = broker.features.get(name).copied().unwrap_or(VersionRange { min: 0, max: 0 });
+        let range = broker
+            .features
+            .get(name)
+            .copied()
+            .unwrap_or(VersionRange { min: 0, max: 0 });
         *level != 0 && !range.contains(*level)
     };
     match image.brokers().find(|broker| lacks(broker)) {

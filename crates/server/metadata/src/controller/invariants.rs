@@ -8,20 +8,29 @@ use base::NodeId;
 /// Returns what is wrong with the step from one image to a later one.
 pub fn breach(before: &MetadataImage, after: &MetadataImage) -> Option<String> {
     let changes = Changes::between(before, after);
-    let reused = changes.topics_created.iter().find(|topic| before.was_deleted(topic.id));
+    let reused = changes
+        .topics_created
+        .iter()
+        .find(|topic| before.was_deleted(topic.id));
     if let Some(topic) = reused {
-        return Some(format!("topic `{}` has the id of a deleted topic: {}", topic.name, topic.id));
+        return Some(format!(
+            "topic `{}` has the id of a deleted topic: {}",
+            topic.name, topic.id
+        ));
     }
     for change in &changes.brokers {
         if let Change::Updated { before, after } = change
             && before.epoch != after.epoch
             && (after.epoch < before.epoch || !after.fenced)
         {
-            return Some(format!("the new process of a broker takes part at once: {before:?}, {after:?}"));
+            return Some(format!(
+                "the new process of a broker takes part at once: {before:?}, {after:?}"
+            ));
         }
     }
     let wrong = |update: &PartitionUpdate| {
-        let wrong = wrong_step(update).or_else(|| wrong_state(after, &update.topic, &update.partition));
+        let wrong =
+            wrong_step(update).or_else(|| wrong_state(after, &update.topic, &update.partition));
         describe(&update.topic, update.index, &update.partition, wrong?)
     };
     if let Some(wrong) = changes.partitions.iter().find_map(wrong) {
@@ -41,7 +50,10 @@ pub fn breach(before: &MetadataImage, after: &MetadataImage) -> Option<String> {
 
 fn describe(topic: &Topic, index: i32, partition: &Partition, wrong: &str) -> Option<String> {
     let eligible = &partition.eligible_leader_replicas;
-    Some(format!("{}-{index}: {wrong}: {partition}, eligible {eligible:?}", topic.name))
+    Some(format!(
+        "{}-{index}: {wrong}: {partition}, eligible {eligible:?}",
+        topic.name
+    ))
 }
 
 fn wrong_step(update: &PartitionUpdate) -> Option<&'static str> {
@@ -56,8 +68,18 @@ fn wrong_step(update: &PartitionUpdate) -> Option<&'static str> {
         .then_some("two leaders in one epoch")
 }
 
-fn wrong_state(image: &MetadataImage, topic: &Topic, partition: &Partition) -> Option<&'static str> {
-    let Partition { isr, eligible_leader_replicas: eligible, replicas, leader, .. } = partition;
+fn wrong_state(
+    image: &MetadataImage,
+    topic: &Topic,
+    partition: &Partition,
+) -> Option<&'static str> {
+    let Partition {
+        isr,
+        eligible_leader_replicas: eligible,
+        replicas,
+        leader,
+        ..
+    } = partition;
     if leader.is_some_and(|leader| !isr.contains(&leader)) {
         return Some("the leader is not in sync");
     }
@@ -67,8 +89,12 @@ fn wrong_state(image: &MetadataImage, topic: &Topic, partition: &Partition) -> O
     if eligible.iter().any(|id| isr.contains(id)) {
         return Some("a replica is in sync and eligible");
     }
-    let needed = image.min_in_sync_replicas(&topic.name).min(partition.replication_factor());
-    let is_minimum_known = image.topic_setting(&topic.name, MIN_IN_SYNC_REPLICAS).is_some();
+    let needed = image
+        .min_in_sync_replicas(&topic.name)
+        .min(partition.replication_factor());
+    let is_minimum_known = image
+        .topic_setting(&topic.name, MIN_IN_SYNC_REPLICAS)
+        .is_some();
     if is_minimum_known && !eligible.is_empty() && isr.len() >= needed {
         return Some("replicas are eligible although enough are in sync");
     }
@@ -117,10 +143,23 @@ mod tests {
             partition_epoch: 9,
             ..Default::default()
         };
-        let topic = TopicRecord { name: Text::from("t"), topic_id: ID };
-        let eligible_replicas = FeatureLevelRecord { name, feature_level: 1 };
+        let topic = TopicRecord {
+            name: Text::from("t"),
+            topic_id: ID,
+        };
+        let eligible_replicas = FeatureLevelRecord {
+            name,
+            feature_level: 1,
+        };
         let minimum = cluster_min_in_sync_replicas(1);
-        image.apply_all(&[eligible_replicas.into(), minimum, topic.into(), partition.into()]).unwrap();
+        image
+            .apply_all(&[
+                eligible_replicas.into(),
+                minimum,
+                topic.into(),
+                partition.into(),
+            ])
+            .unwrap();
         image
     }
 
@@ -131,13 +170,23 @@ mod tests {
         after.apply_all(records).unwrap();
         let found = breach(&before, &after);
         let has = |expected| found.as_ref().is_some_and(|found| found.contains(expected));
-        assert!(expected.map_or(found.is_none(), has), "{found:?}, expected {expected:?}");
+        assert!(
+            expected.map_or(found.is_none(), has),
+            "{found:?}, expected {expected:?}"
+        );
     }
 
     #[test]
     fn wrong_changes_are_named() {
-        let change = || PartitionChangeRecord { topic_id: ID, ..Default::default() };
-        let isr = |isr: &[i32], leader| PartitionChangeRecord { isr: Some(isr.to_vec()), leader, ..change() };
+        let change = || PartitionChangeRecord {
+            topic_id: ID,
+            ..Default::default()
+        };
+        let isr = |isr: &[i32], leader| PartitionChangeRecord {
+            isr: Some(isr.to_vec()),
+            leader,
+            ..change()
+        };
         check(&[isr(&[2], 2).into()], None);
         check(&[isr(&[2], -2).into()], Some("the leader is not in sync"));
         check(&[isr(&[1, 3], -2).into()], Some("without a replica"));
@@ -147,7 +196,10 @@ mod tests {
             ..change()
         };
         check(&[eligible(None, &[2]).into()], Some("in sync and eligible"));
-        check(&[eligible(Some(vec![1]), &[2]).into()], Some("although enough are in sync"));
+        check(
+            &[eligible(Some(vec![1]), &[2]).into()],
+            Some("although enough are in sync"),
+        );
         let again = |partition_epoch, leader_epoch, leader| PartitionRecord {
             topic_id: ID,
             replicas: vec![1, 2],
@@ -157,7 +209,10 @@ mod tests {
             partition_epoch,
             ..Default::default()
         };
-        check(&[again(9, 6, 1).into()], Some("without a new partition epoch"));
+        check(
+            &[again(9, 6, 1).into()],
+            Some("without a new partition epoch"),
+        );
         check(&[again(10, 4, 1).into()], Some("went back"));
         check(&[again(10, 5, 2).into()], Some("two leaders in one epoch"));
 
@@ -179,9 +234,19 @@ mod tests {
     #[test]
     fn no_topic_gets_the_id_of_a_deleted_one() {
         let mut before = image();
-        before.apply(&RemoveTopicRecord { topic_id: ID }.into()).unwrap();
+        before
+            .apply(&RemoveTopicRecord { topic_id: ID }.into())
+            .unwrap();
         let mut after = before.clone();
-        after.apply(&TopicRecord { name: Text::from("u"), topic_id: ID }.into()).unwrap();
+        after
+            .apply(
+                &TopicRecord {
+                    name: Text::from("u"),
+                    topic_id: ID,
+                }
+                .into(),
+            )
+            .unwrap();
         assert!(breach(&before, &after).unwrap().contains("deleted topic"));
     }
 }

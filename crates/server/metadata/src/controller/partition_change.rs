@@ -82,7 +82,10 @@ impl PartitionChange<'_> {
         }
         // Without eligible leader replicas the last in-sync replica stays in the ISR, to be remembered.
         let may_be_empty = self.elr_enabled;
-        if record.isr.is_none() && (may_be_empty || !self.isr.is_empty()) && self.isr != self.partition.isr {
+        if record.isr.is_none()
+            && (may_be_empty || !self.isr.is_empty())
+            && self.isr != self.partition.isr
+        {
             record.isr = Some(ids(&self.isr));
         }
         self.remember_last_leader(&mut record);
@@ -95,44 +98,68 @@ impl PartitionChange<'_> {
 
     /// Records which replicas there are, and in which directories.
     fn assign(&self, record: &mut PartitionChangeRecord) {
-        let (partition, Assignment { replicas, adding, removing }) = (self.partition, &self.assignment);
+        let (
+            partition,
+            Assignment {
+                replicas,
+                adding,
+                removing,
+            },
+        ) = (self.partition, &self.assignment);
         let unless_same = |new: &[NodeId], old: &[NodeId]| (new != old).then(|| ids(new));
         record.replicas = unless_same(replicas, &partition.replicas);
         record.adding_replicas = unless_same(adding, &partition.adding_replicas);
         record.removing_replicas = unless_same(removing, &partition.removing_replicas);
-        let directories: Vec<DirectoryId> = replicas.iter().map(|id| self.directory_of(*id)).collect();
+        let directories: Vec<DirectoryId> =
+            replicas.iter().map(|id| self.directory_of(*id)).collect();
         if directories != partition.directories {
             record.directories = Some(uuids(&directories));
         }
         // In a new epoch, nobody takes a replica that has left for one that is there.
-        if record.leader == NO_LEADER_CHANGE && partition.replicas.iter().any(|id| !replicas.contains(id)) {
+        if record.leader == NO_LEADER_CHANGE
+            && partition.replicas.iter().any(|id| !replicas.contains(id))
+        {
             record.leader = partition.leader.map_or(NO_LEADER, |id| id.0);
         }
     }
 
     fn directory_of(&self, replica: NodeId) -> DirectoryId {
-        let moved_to =
-            self.directory.filter(|(broker, _)| *broker == replica).map(|(_, directory)| directory);
-        moved_to.or_else(|| self.partition.directory(replica)).unwrap_or_else(|| {
-            self.image.broker(replica).map_or(DirectoryId::UNASSIGNED, |broker| broker.default_directory())
-        })
+        let moved_to = self
+            .directory
+            .filter(|(broker, _)| *broker == replica)
+            .map(|(_, directory)| directory);
+        moved_to
+            .or_else(|| self.partition.directory(replica))
+            .unwrap_or_else(|| {
+                self.image
+                    .broker(replica)
+                    .map_or(DirectoryId::UNASSIGNED, |broker| broker.default_directory())
+            })
     }
 
     /// Whether the broker is alive, and the disk with the replica too.
     fn is_acceptable(&self, id: NodeId) -> bool {
-        let has_replica =
-            || self.image.broker(id).is_some_and(|broker| broker.has_online(self.directory_of(id)));
+        let has_replica = || {
+            self.image
+                .broker(id)
+                .is_some_and(|broker| broker.has_online(self.directory_of(id)))
+        };
         (self.acceptable)(id) && has_replica()
     }
 
     fn eligible_leader_replicas(&self) -> Vec<NodeId> {
-        let needed = self.min_in_sync_replicas.min(self.assignment.replication_factor());
+        let needed = self
+            .min_in_sync_replicas
+            .min(self.assignment.replication_factor());
         if !self.elr_enabled || self.isr.len() >= needed {
             return Vec::new();
         }
         let mut eligible = self.partition.eligible_leader_replicas.clone();
-        let dropped =
-            self.partition.isr.iter().filter(|id| !self.partition.eligible_leader_replicas.contains(id));
+        let dropped = self
+            .partition
+            .isr
+            .iter()
+            .filter(|id| !self.partition.eligible_leader_replicas.contains(id));
         eligible.extend(dropped);
         let may_have_lost =
             |id: &NodeId| self.unclean_shutdown == Some(*id) && !planted!(EligibleAfterUncleanStop);
@@ -161,32 +188,47 @@ impl PartitionChange<'_> {
     fn elected(&self, elr: &[NodeId]) -> ElectionResult {
         let replicas = &self.assignment.replicas;
         let clean = |id: NodeId| {
-            let has_everything = self.isr.contains(&id) || (self.isr.is_empty() && elr.contains(&id));
+            let has_everything =
+                self.isr.contains(&id) || (self.isr.is_empty() && elr.contains(&id));
             has_everything && self.is_acceptable(id)
         };
         let preferred = match self.election {
             Some(ElectionType::Preferred) => replicas.first().copied(),
             _ => None,
         };
-        let candidates = preferred.into_iter().chain(self.partition.leader).chain(replicas.iter().copied());
+        let candidates = preferred
+            .into_iter()
+            .chain(self.partition.leader)
+            .chain(replicas.iter().copied());
         if let Some(leader) = candidates.into_iter().find(|&id| clean(id)) {
-            return ElectionResult { leader: Some(leader), unclean: false };
+            return ElectionResult {
+                leader: Some(leader),
+                unclean: false,
+            };
         }
         if let Some(leader) = self.last_known_leader(elr) {
-            return ElectionResult { leader: Some(leader), unclean: true };
+            return ElectionResult {
+                leader: Some(leader),
+                unclean: true,
+            };
         }
         if self.election == Some(ElectionType::Unclean) {
             let leader = replicas.iter().copied().find(|&id| self.is_acceptable(id));
-            return ElectionResult { leader, unclean: leader.is_some() };
+            return ElectionResult {
+                leader,
+                unclean: leader.is_some(),
+            };
         }
-        ElectionResult { leader: None, unclean: false }
+        ElectionResult {
+            leader: None,
+            unclean: false,
+        }
     }
 
     fn last_known_leader(&self, elr: &[NodeId]) -> Option<NodeId> {
         match self.partition.last_known_elr[..] {
-            [last] if self.elr_enabled && self.isr.is_empty() && elr.is_empty() => {
-                Some(last).filter(|id| self.assignment.replicas.contains(id) && self.is_acceptable(*id))
-            }
+            [last] if self.elr_enabled && self.isr.is_empty() && elr.is_empty() => Some(last)
+                .filter(|id| self.assignment.replicas.contains(id) && self.is_acceptable(*id)),
             _ => None,
         }
     }
@@ -198,7 +240,11 @@ impl PartitionChange<'_> {
         let known = &self.partition.last_known_elr;
         let has_left = |id: &NodeId| !self.assignment.replicas.contains(id);
         if record.leader == NO_LEADER && known.is_empty() {
-            record.last_known_elr = self.partition.leader.filter(|id| !has_left(id)).map(|id| vec![id.0]);
+            record.last_known_elr = self
+                .partition
+                .leader
+                .filter(|id| !has_left(id))
+                .map(|id| vec![id.0]);
         } else if !known.is_empty() && (record.leader >= 0 || known.iter().any(has_left)) {
             record.last_known_elr = Some(Vec::new());
         }

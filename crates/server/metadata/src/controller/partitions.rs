@@ -1,6 +1,7 @@
 //! In-sync replicas and leaders of partitions.
 use super::{
-    Decision, ElectionType, brokers::check_epoch, partition_change::PartitionChange, reassignment::Assignment,
+    Decision, ElectionType, brokers::check_epoch, partition_change::PartitionChange,
+    reassignment::Assignment,
 };
 use crate::{DirectoryId, Error, LeaderRecoveryState, MetadataImage, Partition, Record, Topic};
 use base::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
@@ -61,10 +62,22 @@ pub fn alter_partition(
         let result = alter_one(image, broker, request).and_then(|(partition, record)| {
             decision.records.extend(record);
             // The change has ended a reassignment, and the leader has no replica any more.
-            if partition.leader == Some(broker) { Ok(partition) } else { Err(Error::NewLeaderElected) }
+            if partition.leader == Some(broker) {
+                Ok(partition)
+            } else {
+                Err(Error::NewLeaderElected)
+            }
         });
-        let AlterPartition { topic_id, partition, .. } = *request;
-        decision.reply.push(AlteredPartition { topic_id, partition, result });
+        let AlterPartition {
+            topic_id,
+            partition,
+            ..
+        } = *request;
+        decision.reply.push(AlteredPartition {
+            topic_id,
+            partition,
+            result,
+        });
     }
     Ok(decision)
 }
@@ -74,14 +87,24 @@ fn alter_one(
     broker: NodeId,
     request: &AlterPartition,
 ) -> Result<(Partition, Option<Record>), Error> {
-    let topic = image.topic(request.topic_id).ok_or(Error::UnknownTopicId(request.topic_id))?;
-    let unknown = Error::UnknownPartition { topic: topic.id, index: request.partition };
+    let topic = image
+        .topic(request.topic_id)
+        .ok_or(Error::UnknownTopicId(request.topic_id))?;
+    let unknown = Error::UnknownPartition {
+        topic: topic.id,
+        index: request.partition,
+    };
     let partition = topic.partition(request.partition).ok_or(unknown)?;
     check_request(image, broker, partition, request)?;
     let is_current = (request.leader_epoch, request.partition_epoch)
         == (partition.leader_epoch, partition.partition_epoch);
-    debug_assert!(is_current, "a stale request changes the in-sync replicas: {request:?}, {partition}");
-    let election = image.unclean_leader_election(&topic.name).then_some(ElectionType::Unclean);
+    debug_assert!(
+        is_current,
+        "a stale request changes the in-sync replicas: {request:?}, {partition}"
+    );
+    let election = image
+        .unclean_leader_election(&topic.name)
+        .then_some(ElectionType::Unclean);
     let acceptable = |id| image.is_active(id);
     let change = PartitionChange {
         isr: request.isr.iter().map(|replica| replica.broker).collect(),
@@ -89,7 +112,9 @@ fn alter_one(
         election,
         ..change(image, topic, request.partition, partition, &acceptable)
     };
-    let Some(record) = change.build() else { return Ok((Partition::clone(partition), None)) };
+    let Some(record) = change.build() else {
+        return Ok((Partition::clone(partition), None));
+    };
     let altered = partition.merge(&record)?;
     Ok((altered, Some(record.into())))
 }
@@ -101,21 +126,31 @@ fn check_request(
     request: &AlterPartition,
 ) -> Result<(), Error> {
     let refuse = |text: &str| Err(Error::InvalidRequest(text.to_owned()));
-    if request.leader_epoch > partition.leader_epoch || request.partition_epoch > partition.partition_epoch {
+    if request.leader_epoch > partition.leader_epoch
+        || request.partition_epoch > partition.partition_epoch
+    {
         return Err(Error::NotController);
     }
     if request.leader_epoch < partition.leader_epoch {
-        return Err(Error::FencedLeaderEpoch { sent: request.leader_epoch, current: partition.leader_epoch });
+        return Err(Error::FencedLeaderEpoch {
+            sent: request.leader_epoch,
+            current: partition.leader_epoch,
+        });
     }
     if partition.leader != Some(broker) {
         return refuse("only the leader may change the in-sync replicas");
     }
     if request.partition_epoch < partition.partition_epoch && !planted!(StaleAlterPartition) {
         let current = partition.partition_epoch;
-        return Err(Error::StalePartitionEpoch { sent: request.partition_epoch, current });
+        return Err(Error::StalePartitionEpoch {
+            sent: request.partition_epoch,
+            current,
+        });
     }
     for (position, replica) in request.isr.iter().enumerate() {
-        let repeated = request.isr[..position].iter().any(|other| other.broker == replica.broker);
+        let repeated = request.isr[..position]
+            .iter()
+            .any(|other| other.broker == replica.broker);
         if repeated || !partition.replicas.contains(&replica.broker) {
             return refuse("the in-sync replicas are not distinct replicas of the partition");
         }
@@ -193,13 +228,20 @@ pub fn elect_leaders(
             return;
         }
         let result = elected.map(|record| decision.records.push(record));
-        decision.reply.push(ElectedPartition { topic: topic.clone(), partition, result });
+        decision.reply.push(ElectedPartition {
+            topic: topic.clone(),
+            partition,
+            result,
+        });
     };
     match partitions {
-        Some(partitions) => partitions.iter().for_each(|(topic, partition)| elect(topic, *partition, false)),
+        Some(partitions) => partitions
+            .iter()
+            .for_each(|(topic, partition)| elect(topic, *partition, false)),
         None => {
-            let every =
-                image.topics().flat_map(|topic| topic.partitions.keys().map(|index| (&topic.name, *index)));
+            let every = image
+                .topics()
+                .flat_map(|topic| topic.partitions.keys().map(|index| (&topic.name, *index)));
             every.for_each(|(topic, partition)| elect(topic, partition, true));
         }
     }
@@ -212,8 +254,13 @@ pub(super) fn elect_leader(
     name: &Text,
     index: i32,
 ) -> Result<Record, Error> {
-    let topic: &Arc<Topic> = image.topic_named(name).ok_or_else(|| Error::UnknownTopic(name.to_string()))?;
-    let partition = topic.partition(index).ok_or(Error::UnknownPartition { topic: topic.id, index })?;
+    let topic: &Arc<Topic> = image
+        .topic_named(name)
+        .ok_or_else(|| Error::UnknownTopic(name.to_string()))?;
+    let partition = topic.partition(index).ok_or(Error::UnknownPartition {
+        topic: topic.id,
+        index,
+    })?;
     let needed = match election {
         ElectionType::Preferred => partition.leader != partition.preferred_leader(),
         ElectionType::Unclean => partition.leader.is_none(),
@@ -222,13 +269,15 @@ pub(super) fn elect_leader(
         return Err(Error::ElectionNotNeeded);
     }
     let acceptable = |id| image.is_active(id);
-    let change =
-        PartitionChange { election: Some(election), ..change(image, topic, index, partition, &acceptable) };
+    let change = PartitionChange {
+        election: Some(election),
+        ..change(image, topic, index, partition, &acceptable)
+    };
     match (change.build(), election) {
         (Some(record), _) => Ok(record.into()),
-        (None, ElectionType::Preferred) => {
-            Err(Error::PreferredLeaderNotAvailable(partition.preferred_leader().unwrap_or(NodeId::NONE)))
-        }
+        (None, ElectionType::Preferred) => Err(Error::PreferredLeaderNotAvailable(
+            partition.preferred_leader().unwrap_or(NodeId::NONE),
+        )),
         (None, ElectionType::Unclean) => Err(Error::EligibleLeadersNotAvailable),
     }
 }

@@ -24,9 +24,20 @@ pub fn allocate_producer_ids(
 ) -> Result<Decision<ProducerIdBlock>, Error> {
     super::brokers::check_epoch(image, broker, epoch)?;
     let first = image.next_producer_id();
-    let next_producer_id =
-        first.checked_add(i64::from(PRODUCER_ID_BLOCK)).ok_or(Error::ProducerIdsExhausted)?;
-    let record = ProducerIdsRecord { broker_id: broker.0, broker_epoch: epoch.0, next_producer_id };
-    let block = ProducerIdBlock { first: ProducerId(first), count: PRODUCER_ID_BLOCK };
-    Ok(Decision { records: vec![record.into()], reply: block })
+    let next_producer_id = first
+        .checked_add(i64::from(PRODUCER_ID_BLOCK))
+        .ok_or(Error::ProducerIdsExhausted)?;
+    let record = ProducerIdsRecord {
+        broker_id: broker.0,
+        broker_epoch: epoch.0,
+        next_producer_id,
+    };
+    let block = ProducerIdBlock {
+        first: ProducerId(first),
+        count: PRODUCER_ID_BLOCK,
+    };
+    Ok(Decision {
+        records: vec![record.into()],
+        reply: block,
+    })
 }

@@ -13,8 +13,8 @@
 //!
 //! Not here: copying, deleting, throttles. Sources: KIP-455, KIP-860 and KRaft's controller.
 use super::{
-    Decision, ElectionType, MAX_RECORDS_PER_REQUEST, partition_change::PartitionChange, partitions::change,
-    repeated, topics::check_assignment,
+    Decision, ElectionType, MAX_RECORDS_PER_REQUEST, partition_change::PartitionChange,
+    partitions::change, repeated, topics::check_assignment,
 };
 use crate::{Error, MetadataImage, Partition, Record, Topic};
 use base::{ColdSort, NodeId};
@@ -39,7 +39,11 @@ pub fn alter_reassignments(
     requests: &[Reassignment],
     may_change_factor: bool,
 ) -> Decision<Vec<Result<(), Error>>> {
-    let repeated = repeated(requests.iter().map(|request| (&request.topic, request.partition)));
+    let repeated = repeated(
+        requests
+            .iter()
+            .map(|request| (&request.topic, request.partition)),
+    );
     let mut decision = Decision::reply(Vec::with_capacity(requests.len()));
     for request in requests {
         let record = if repeated.contains(&(&request.topic, request.partition)) {
@@ -49,12 +53,15 @@ pub fn alter_reassignments(
             );
             Err(Error::InvalidRequest(text))
         } else if decision.records.len() >= MAX_RECORDS_PER_REQUEST {
-            let text = format!("one request may change no more than {MAX_RECORDS_PER_REQUEST} partitions");
+            let text =
+                format!("one request may change no more than {MAX_RECORDS_PER_REQUEST} partitions");
             Err(Error::PolicyViolation(text))
         } else {
             alter_one(image, request, may_change_factor)
         };
-        decision.reply.push(record.map(|record| decision.records.extend(record)));
+        decision
+            .reply
+            .push(record.map(|record| decision.records.extend(record)));
     }
     decision
 }
@@ -65,15 +72,24 @@ fn alter_one(
     request: &Reassignment,
     may_change_factor: bool,
 ) -> Result<Option<Record>, Error> {
-    let topic =
-        image.topic_named(&request.topic).ok_or_else(|| Error::UnknownTopic(request.topic.to_string()))?;
-    let unknown = Error::UnknownPartition { topic: topic.id, index: request.partition };
+    let topic = image
+        .topic_named(&request.topic)
+        .ok_or_else(|| Error::UnknownTopic(request.topic.to_string()))?;
+    let unknown = Error::UnknownPartition {
+        topic: topic.id,
+        index: request.partition,
+    };
     let partition = topic.partition(request.partition).ok_or(unknown)?;
-    let Some(target) = &request.replicas else { return cancel(image, topic, request.partition, partition) };
+    let Some(target) = &request.replicas else {
+        return cancel(image, topic, request.partition, partition);
+    };
     check_assignment(image, target, target.len(), &partition.replicas)?;
     let current = partition.replicas.len() - partition.removing_replicas.len();
     if !may_change_factor && target.len() != current {
-        let text = format!("the replication factor would change from {current} to {}", target.len());
+        let text = format!(
+            "the replication factor would change from {current} to {}",
+            target.len()
+        );
         return Err(Error::InvalidReplicationFactor(text));
     }
     let acceptable = |id| image.is_active(id);
@@ -94,7 +110,12 @@ fn cancel(
         return Err(Error::NoReassignment);
     }
     let leaves = |id: &NodeId| partition.adding_replicas.contains(id);
-    let Partition { isr, eligible_leader_replicas: eligible, last_known_elr: last, .. } = partition;
+    let Partition {
+        isr,
+        eligible_leader_replicas: eligible,
+        last_known_elr: last,
+        ..
+    } = partition;
     // Only new replicas may have everything, so one of the former ones would have to lead without it.
     let mut complete = isr.iter().chain(eligible).chain(last).peekable();
     let loses_records = complete.peek().is_some() && complete.all(leaves);
@@ -139,18 +160,30 @@ impl Assignment {
     fn towards(&self, target: &[NodeId]) -> Self {
         let is_new = |id: &NodeId| !self.replicas.contains(id) || self.adding.contains(id);
         let mut adding: Vec<NodeId> = target.iter().copied().filter(is_new).collect();
-        let mut removing: Vec<NodeId> =
-            self.replicas.iter().copied().filter(|id| !target.contains(id)).collect();
+        let mut removing: Vec<NodeId> = self
+            .replicas
+            .iter()
+            .copied()
+            .filter(|id| !target.contains(id))
+            .collect();
         adding.cold_sort();
         removing.cold_sort();
-        Self { replicas: target.iter().chain(&removing).copied().collect(), adding, removing }
+        Self {
+            replicas: target.iter().chain(&removing).copied().collect(),
+            adding,
+            removing,
+        }
     }
 
     /// The replicas without those that are being added.
     fn before(&self) -> Self {
         let stays = |id: &NodeId| !self.adding.contains(id);
         let replicas = self.replicas.iter().copied().filter(stays).collect();
-        Self { replicas, adding: Vec::new(), removing: Vec::new() }
+        Self {
+            replicas,
+            adding: Vec::new(),
+            removing: Vec::new(),
+        }
     }
 
     /// How many replicas a setting can count on: those that are still being added do not count.
@@ -163,16 +196,36 @@ impl Assignment {
     /// All new replicas must be in sync. If the partition gets fewer replicas than it had, all that stay must be: otherwise those that
     /// leave could be more than those that are new, and the partition would lose in-sync replicas.
     pub(super) fn completed(&self, isr: &[NodeId]) -> Option<(Self, Vec<NodeId>)> {
-        let Self { replicas, adding, removing } = self;
+        let Self {
+            replicas,
+            adding,
+            removing,
+        } = self;
         if adding.is_empty() && removing.is_empty() {
             return None;
         }
         let without_removed = |list: &[NodeId]| -> Vec<NodeId> {
-            list.iter().copied().filter(|id| !removing.contains(id)).collect()
+            list.iter()
+                .copied()
+                .filter(|id| !removing.contains(id))
+                .collect()
         };
         let (replicas, isr) = (without_removed(replicas), without_removed(isr));
-        let needed = if adding.len() < removing.len() { &replicas } else { adding };
+        let needed = if adding.len() < removing.len() {
+            &replicas
+        } else {
+            adding
+        };
         let is_complete = !isr.is_empty() && needed.iter().all(|id| isr.contains(id));
-        is_complete.then(|| (Self { replicas, adding: Vec::new(), removing: Vec::new() }, isr))
+        is_complete.then(|| {
+            (
+                Self {
+                    replicas,
+                    adding: Vec::new(),
+                    removing: Vec::new(),
+                },
+                isr,
+            )
+        })
     }
 }

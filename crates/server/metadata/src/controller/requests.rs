@@ -111,7 +111,11 @@ pub struct QuorumMembers {
 impl QuorumMembers {
     /// Describes a quorum.
     pub fn new(leader: NodeId, members: Vec<NodeId>, kraft_version: VersionRange) -> Self {
-        Self { leader, members, kraft_version }
+        Self {
+            leader,
+            members,
+            kraft_version,
+        }
     }
 }
 

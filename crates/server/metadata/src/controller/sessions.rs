@@ -78,9 +78,14 @@ impl Session {
 
     fn end(&self, timeout: Duration) -> Instant {
         // The last heartbeat of a killed process may arrive after its connection was closed. A later one proves that it lives.
-        let is_gone = |closed_at| !self.has_heartbeat || self.heard_at < closed_at + Sessions::MINIMUM;
+        let is_gone =
+            |closed_at| !self.has_heartbeat || self.heard_at < closed_at + Sessions::MINIMUM;
         self.heard_at
-            + if self.closed_at.is_some_and(is_gone) { timeout.min(Sessions::MINIMUM) } else { timeout }
+            + if self.closed_at.is_some_and(is_gone) {
+                timeout.min(Sessions::MINIMUM)
+            } else {
+                timeout
+            }
     }
 }
 
@@ -91,13 +96,21 @@ impl Sessions {
 
     /// Returns no sessions. Each will end `timeout` after its last heartbeat.
     pub fn new(timeout: Duration) -> Self {
-        Self { timeout, own_broker: None, epoch: None, sessions: BTreeMap::new() }
+        Self {
+            timeout,
+            own_broker: None,
+            epoch: None,
+            sessions: BTreeMap::new(),
+        }
     }
 
     /// Names the broker in the controller's own process, whose session never ends.
     #[must_use]
     pub fn with_own_broker(self, id: NodeId) -> Self {
-        Self { own_broker: Some(id), ..self }
+        Self {
+            own_broker: Some(id),
+            ..self
+        }
     }
 
     /// Starts every session anew if the image is the first of another epoch than before. The controller calls this before each
@@ -134,10 +147,18 @@ impl Sessions {
         let session = self.session(beat.broker, beat.epoch, now);
         // The image may have had records that were never committed.
         let last = image.last_offset();
-        session.unfence_at = is_fenced.then(|| session.unfence_at.map_or(last, |offset| offset.min(last)));
-        let is_behind = session.unfence_at.is_some_and(|offset| beat.metadata_offset < offset);
-        let mut decision =
-            heartbeat(image, &Heartbeat { want_fence: beat.want_fence || is_behind, ..*beat })?;
+        session.unfence_at =
+            is_fenced.then(|| session.unfence_at.map_or(last, |offset| offset.min(last)));
+        let is_behind = session
+            .unfence_at
+            .is_some_and(|offset| beat.metadata_offset < offset);
+        let mut decision = heartbeat(
+            image,
+            &Heartbeat {
+                want_fence: beat.want_fence || is_behind,
+                ..*beat
+            },
+        )?;
         session.has_heartbeat = true;
         session.metadata_offset = beat.metadata_offset;
         let reply = &mut decision.reply;
@@ -150,7 +171,9 @@ impl Sessions {
             if reply.should_shut_down {
                 let mut after = image.clone();
                 after.apply_all(&decision.records)?;
-                decision.records.extend(fence_broker(&after, beat.broker, beat.epoch)?.records);
+                decision
+                    .records
+                    .extend(fence_broker(&after, beat.broker, beat.epoch)?.records);
             }
         }
         if decision.reply.should_shut_down {
@@ -160,23 +183,33 @@ impl Sessions {
     }
 
     fn others_know(&self, image: &MetadataImage, broker: NodeId, offset: Offset) -> bool {
-        let mut others = image.brokers().filter(|other| other.id != broker && other.is_active());
+        let mut others = image
+            .brokers()
+            .filter(|other| other.id != broker && other.is_active());
         others.all(|other| {
             let session = self.sessions.get(&other.id);
-            session.is_some_and(|session| session.epoch == other.epoch && session.metadata_offset >= offset)
+            session.is_some_and(|session| {
+                session.epoch == other.epoch && session.metadata_offset >= offset
+            })
         })
     }
 
     /// Begins or extends the session of a broker.
     pub fn renew(&mut self, broker: NodeId, epoch: BrokerEpoch, now: Instant) {
         // A broker that registers has led nothing in this epoch, so it need only know its registration.
-        self.session(broker, epoch, now).unfence_at.get_or_insert(Offset(epoch.0));
+        self.session(broker, epoch, now)
+            .unfence_at
+            .get_or_insert(Offset(epoch.0));
     }
 
     /// Notes that a broker closed a connection at `closed_at`, and that its address has refused a new one since. Its session ends
     /// [`Sessions::MINIMUM`] after its last heartbeat, unless heartbeats go on.
     pub fn note_refused(&mut self, broker: NodeId, epoch: BrokerEpoch, closed_at: Instant) {
-        if let Some(session) = self.sessions.get_mut(&broker).filter(|session| session.epoch == epoch) {
+        if let Some(session) = self
+            .sessions
+            .get_mut(&broker)
+            .filter(|session| session.epoch == epoch)
+        {
             session.closed_at = Some(closed_at);
         }
     }
@@ -192,13 +225,19 @@ impl Sessions {
         overdue: &BTreeSet<NodeId>,
         now: Instant,
     ) -> Decision<bool> {
-        let broker = check_epoch(image, node.id, node.broker_epoch).ok().filter(|broker| !broker.fenced);
+        let broker = check_epoch(image, node.id, node.broker_epoch)
+            .ok()
+            .filter(|broker| !broker.fenced);
         let Some((broker, session)) = broker.zip(self.sessions.get_mut(&node.id)) else {
             return Decision::reply(false);
         };
         // Heartbeats that go on without keepalives prove that it lives. A broker that receives nothing sends only one more.
         let has_later_heartbeat = session.has_heartbeat && session.heard_at >= node.overdue_at;
-        let grace = if has_later_heartbeat { NEXT_HEARTBEAT } else { Self::MINIMUM };
+        let grace = if has_later_heartbeat {
+            NEXT_HEARTBEAT
+        } else {
+            Self::MINIMUM
+        };
         if now < session.heard_at + grace {
             return Decision::reply(false);
         }
@@ -207,14 +246,24 @@ impl Sessions {
             session.demoted_at = image.last_offset().plus(records.len() as i64);
             session.unfence_at = None;
         }
-        Decision { reply: !records.is_empty(), records }
+        Decision {
+            reply: !records.is_empty(),
+            records,
+        }
     }
 
     /// The session of this registration, which begins or goes on now.
     fn session(&mut self, broker: NodeId, epoch: BrokerEpoch, now: Instant) -> &mut Session {
         let new = Session::new(epoch, now);
         let session = self.sessions.entry(broker).or_insert(new);
-        *session = if session.epoch == epoch { Session { heard_at: now, ..*session } } else { new };
+        *session = if session.epoch == epoch {
+            Session {
+                heard_at: now,
+                ..*session
+            }
+        } else {
+            new
+        };
         session
     }
 
@@ -237,7 +286,10 @@ impl Sessions {
     /// Whether no other process may register as this broker. The one in the controller's own process is registered by that process,
     /// so it is always a new start of it.
     pub fn is_valid(&self, broker: NodeId, epoch: BrokerEpoch, now: Instant) -> bool {
-        let session = self.sessions.get(&broker).filter(|_| self.own_broker != Some(broker));
+        let session = self
+            .sessions
+            .get(&broker)
+            .filter(|_| self.own_broker != Some(broker));
         session.is_some_and(|session| session.epoch == epoch && now < session.end(self.timeout))
     }
 
@@ -246,9 +298,12 @@ impl Sessions {
     pub fn expire(&mut self, now: Instant) -> Vec<(NodeId, BrokerEpoch)> {
         let timeout = self.timeout;
         let own = self.own_broker;
-        let is_silent = |id: &NodeId, session: &mut Session| Some(*id) != own && session.end(timeout) <= now;
+        let is_silent =
+            |id: &NodeId, session: &mut Session| Some(*id) != own && session.end(timeout) <= now;
         let silent = self.sessions.extract_if(.., is_silent);
-        silent.map(|(broker, session)| (broker, session.epoch)).collect()
+        silent
+            .map(|(broker, session)| (broker, session.epoch))
+            .collect()
     }
 
     /// Has [`Sessions::expire`] name a broker again after a pause, because it could not be fenced. Nothing comes of it if the broker is
@@ -256,12 +311,17 @@ impl Sessions {
     pub fn expire_again(&mut self, broker: NodeId, epoch: BrokerEpoch, now: Instant) {
         const PAUSE: Duration = Duration::from_millis(500);
         let heard_at = (now + PAUSE).checked_sub(self.timeout).unwrap_or(now);
-        self.sessions.entry(broker).or_insert(Session::new(epoch, heard_at));
+        self.sessions
+            .entry(broker)
+            .or_insert(Session::new(epoch, heard_at));
     }
 
     /// When a session can next run out.
     pub fn wake_at(&self) -> Option<Instant> {
-        let others = self.sessions.iter().filter(|(id, _)| Some(**id) != self.own_broker);
+        let others = self
+            .sessions
+            .iter()
+            .filter(|(id, _)| Some(**id) != self.own_broker);
         others.map(|(_, session)| session.end(self.timeout)).min()
     }
 }
@@ -283,7 +343,10 @@ mod tests {
         sessions.renew(one, BrokerEpoch(5), ms(0));
         sessions.renew(two, BrokerEpoch(6), ms(0));
         assert!(sessions.is_valid(one, BrokerEpoch(5), ms(99)));
-        assert!(!sessions.is_valid(one, BrokerEpoch(4), ms(99)), "another incarnation");
+        assert!(
+            !sessions.is_valid(one, BrokerEpoch(4), ms(99)),
+            "another incarnation"
+        );
         assert_eq!(sessions.expire(ms(99)), []);
         sessions.renew(one, BrokerEpoch(5), ms(99));
         assert_eq!(sessions.wake_at(), Some(ms(100)));
@@ -319,16 +382,28 @@ mod tests {
         let mut sessions = Sessions::new(Duration::from_millis(100)).with_own_broker(NodeId(1));
         sessions.enter_epoch_of(&image, start);
         assert_eq!(sessions.wake_at(), Some(start + Duration::from_millis(100)));
-        assert_eq!(sessions.expire(start + Duration::from_secs(1)), [(NodeId(2), broker(2).epoch)]);
+        assert_eq!(
+            sessions.expire(start + Duration::from_secs(1)),
+            [(NodeId(2), broker(2).epoch)]
+        );
         assert_eq!(sessions.wake_at(), None);
         sessions.enter_epoch_of(&image, start);
         assert_eq!(sessions.wake_at(), None, "the same epoch goes on");
-        assert!(!sessions.is_valid(NodeId(1), broker(1).epoch, start), "it starts again");
+        assert!(
+            !sessions.is_valid(NodeId(1), broker(1).epoch, start),
+            "it starts again"
+        );
     }
 
     fn beat(id: i32, metadata_offset: Offset, want_shutdown: bool) -> Heartbeat {
         let BrokerRegistration { id, epoch, .. } = broker(id);
-        Heartbeat { broker: id, epoch, metadata_offset, want_fence: false, want_shutdown }
+        Heartbeat {
+            broker: id,
+            epoch,
+            metadata_offset,
+            want_fence: false,
+            want_shutdown,
+        }
     }
 
     /// A session of 9 s begins at 0 ms. Returns when it ends.
@@ -343,7 +418,10 @@ mod tests {
         }
         for ms in heartbeats_ms {
             assert_eq!(
-                sessions.heartbeat(&image, &beat(1, image.last_offset(), false), at(*ms)).unwrap().records,
+                sessions
+                    .heartbeat(&image, &beat(1, image.last_offset(), false), at(*ms))
+                    .unwrap()
+                    .records,
                 []
             );
         }
@@ -357,11 +435,27 @@ mod tests {
 
     #[test]
     fn a_refused_connection_ends_the_session_early() {
-        assert_eq!(end_ms(&[2000], None), 11_000, "it was an earlier process that refused");
+        assert_eq!(
+            end_ms(&[2000], None),
+            11_000,
+            "it was an earlier process that refused"
+        );
         assert_eq!(end_ms(&[2000], Some(3000)), 2250);
-        assert_eq!(end_ms(&[2000, 3010], Some(3000)), 3260, "a heartbeat was under way");
-        assert_eq!(end_ms(&[2000, 4000], Some(3000)), 13_000, "a firewall refuses, and the broker lives");
-        assert_eq!(end_ms(&[], Some(0)), 250, "the former controller may have taken a heartbeat");
+        assert_eq!(
+            end_ms(&[2000, 3010], Some(3000)),
+            3260,
+            "a heartbeat was under way"
+        );
+        assert_eq!(
+            end_ms(&[2000, 4000], Some(3000)),
+            13_000,
+            "a firewall refuses, and the broker lives"
+        );
+        assert_eq!(
+            end_ms(&[], Some(0)),
+            250,
+            "the former controller may have taken a heartbeat"
+        );
     }
 
     #[test]
@@ -373,7 +467,9 @@ mod tests {
         let after = image.last_offset();
         let mut sessions = Sessions::new(Duration::from_secs(9));
         for (applied, is_fenced) in [(before, true), (before, true), (after, false)] {
-            let decision = sessions.heartbeat(&image, &beat(1, applied, false), Instant::now()).unwrap();
+            let decision = sessions
+                .heartbeat(&image, &beat(1, applied, false), Instant::now())
+                .unwrap();
             assert_eq!(commit(&mut image, decision).is_fenced, is_fenced);
             // It need not keep up with later records.
             image.skip_control_records(5);
@@ -404,19 +500,37 @@ mod tests {
         };
         let before = image.last_offset();
         assert!(!may_go(&beat(2, before, false), &mut image));
-        assert!(!may_go(&beat(1, before, true), &mut image), "nobody knows it yet");
+        assert!(
+            !may_go(&beat(1, before, true), &mut image),
+            "nobody knows it yet"
+        );
         let after = image.last_offset();
         assert!(after > before);
         assert!(!may_go(&beat(2, after, false), &mut image));
-        assert!(!may_go(&beat(1, after, true), &mut image), "broker 3 has not been heard of");
+        assert!(
+            !may_go(&beat(1, after, true), &mut image),
+            "broker 3 has not been heard of"
+        );
         assert!(!may_go(&beat(3, before, false), &mut image));
-        assert!(!may_go(&beat(1, after, true), &mut image), "broker 3 is behind");
+        assert!(
+            !may_go(&beat(1, after, true), &mut image),
+            "broker 3 is behind"
+        );
         assert!(!may_go(&beat(3, after, false), &mut image));
         assert!(may_go(&beat(1, after, true), &mut image));
         assert!(image.broker(NodeId(1)).unwrap().fenced);
-        assert!(may_go(&beat(1, after, true), &mut image), "the answer was lost");
+        assert!(
+            may_go(&beat(1, after, true), &mut image),
+            "the answer was lost"
+        );
         let mut alone = cluster(&[1]);
-        assert!(may_go(&beat(1, Offset::ZERO, true), &mut alone), "the last broker waits for nobody");
-        assert!(!sessions.is_valid(NodeId(1), broker(1).epoch, now), "its next process may come at once");
+        assert!(
+            may_go(&beat(1, Offset::ZERO, true), &mut alone),
+            "the last broker waits for nobody"
+        );
+        assert!(
+            !sessions.is_valid(NodeId(1), broker(1).epoch, now),
+            "its next process may come at once"
+        );
     }
 }

@@ -22,8 +22,14 @@ pub(super) fn broker(id: i32) -> BrokerRegistration {
             security_protocol: 0,
         }],
         features: BTreeMap::from([
-            (Text::from(feature::METADATA_VERSION), VersionRange { min: 1, max: 99 }),
-            (Text::from(feature::ELIGIBLE_LEADER_REPLICAS_VERSION), VersionRange { min: 0, max: 1 }),
+            (
+                Text::from(feature::METADATA_VERSION),
+                VersionRange { min: 1, max: 99 },
+            ),
+            (
+                Text::from(feature::ELIGIBLE_LEADER_REPLICAS_VERSION),
+                VersionRange { min: 0, max: 1 },
+            ),
         ]),
         rack: None,
         fenced: false,
@@ -53,8 +59,15 @@ pub(super) fn cluster(ids: &[i32]) -> MetadataImage {
 #[track_caller]
 pub(super) fn commit<R>(image: &mut MetadataImage, decision: Decision<R>) -> R {
     let before = image.clone();
-    image.apply_all(&decision.records).expect("a decision fits the image it was made for");
-    assert_eq!(super::breach(&before, image), None, "{:?}", decision.records);
+    image
+        .apply_all(&decision.records)
+        .expect("a decision fits the image it was made for");
+    assert_eq!(
+        super::breach(&before, image),
+        None,
+        "{:?}",
+        decision.records
+    );
     decision.reply
 }
 

@@ -17,15 +17,19 @@ pub fn validate_topic_name(name: &str) -> Result<(), Error> {
         }
         _ => return Ok(()),
     };
-    Err(Error::InvalidTopicName { name: name.to_owned(), reason })
+    Err(Error::InvalidTopicName {
+        name: name.to_owned(),
+        reason,
+    })
 }
 
 /// Refuses a name that only `.` and `_` tell from that of another topic: metric names make no difference.
 pub(super) fn check_collision(image: &MetadataImage, name: &Text) -> Result<(), Error> {
     match image.topic_named_like(name) {
-        Some(existing) => {
-            Err(Error::TopicNameCollision { name: name.to_string(), existing: existing.to_string() })
-        }
+        Some(existing) => Err(Error::TopicNameCollision {
+            name: name.to_string(),
+            existing: existing.to_string(),
+        }),
         None => Ok(()),
     }
 }
@@ -36,10 +40,26 @@ mod tests {
 
     #[test]
     fn names_are_safe_as_folders_and_short_enough() {
-        for name in ["a", "A-b.c_9", "__consumer_offsets", "...", &"x".repeat(249)] {
+        for name in [
+            "a",
+            "A-b.c_9",
+            "__consumer_offsets",
+            "...",
+            &"x".repeat(249),
+        ] {
             assert_eq!(validate_topic_name(name), Ok(()), "{name}");
         }
-        for name in ["", ".", "..", "a/b", "a b", "ä", "a\0", "../x", &"x".repeat(250)] {
+        for name in [
+            "",
+            ".",
+            "..",
+            "a/b",
+            "a b",
+            "ä",
+            "a\0",
+            "../x",
+            &"x".repeat(250),
+        ] {
             assert!(validate_topic_name(name).is_err(), "{name}");
         }
     }

@@ -3,7 +3,9 @@ use super::{
     ConfigSchema, Decision, MAX_RECORDS_PER_REQUEST, configs, placement, repeated,
     topic_name::{check_collision, validate_topic_name},
 };
-use crate::{ConfigResource, ConfigValues, DirectoryId, Error, MetadataImage, Partition, Record, Topic};
+use crate::{
+    ConfigResource, ConfigValues, DirectoryId, Error, MetadataImage, Partition, Record, Topic,
+};
 use base::{NodeId, TopicId};
 use protocol::metadata_records::{RemoveTopicRecord, TopicRecord};
 use std::{collections::BTreeMap, sync::Arc};
@@ -77,7 +79,13 @@ pub fn create_topics(
     topics: &[NewTopic],
     options: CreateOptions<'_>,
 ) -> Decision<Vec<Result<CreatedTopic, Error>>> {
-    let CreateOptions { defaults, schema, seed, ids, validate_only } = options;
+    let CreateOptions {
+        defaults,
+        schema,
+        seed,
+        ids,
+        validate_only,
+    } = options;
     if let Err(error) = check_partition_total(topics, defaults) {
         return Decision::reply(vec![Err(error); topics.len()]);
     }
@@ -88,10 +96,14 @@ pub fn create_topics(
     for topic in topics {
         let mut create = || {
             if repeated.contains(&topic.name) {
-                return Err(Error::InvalidRequest(format!("topic `{}` is named more than once", topic.name)));
+                return Err(Error::InvalidRequest(format!(
+                    "topic `{}` is named more than once",
+                    topic.name
+                )));
             }
             let creation = plan(&speculative, topic, defaults, schema, seed)?;
-            let (created, records) = creation.into_records(&topic.name, fresh_topic_id(&speculative, ids));
+            let (created, records) =
+                creation.into_records(&topic.name, fresh_topic_id(&speculative, ids));
             speculative.apply_all(&records)?;
             Ok((created, records))
         };
@@ -115,7 +127,8 @@ fn check_partition_total(topics: &[NewTopic], defaults: TopicDefaults) -> Result
     };
     let total: u64 = topics.iter().map(count).sum();
     if total > MAX_RECORDS_PER_REQUEST as u64 {
-        let text = format!("{total} partitions in one request are more than {MAX_RECORDS_PER_REQUEST}");
+        let text =
+            format!("{total} partitions in one request are more than {MAX_RECORDS_PER_REQUEST}");
         return Err(Error::PolicyViolation(text));
     }
     Ok(())
@@ -128,10 +141,16 @@ struct Creation {
 
 impl Creation {
     fn into_records(self, name: &Text, id: TopicId) -> (CreatedTopic, Vec<Record>) {
-        let mut records = vec![Record::from(TopicRecord { name: name.clone(), topic_id: id.0 })];
+        let mut records = vec![Record::from(TopicRecord {
+            name: name.clone(),
+            topic_id: id.0,
+        })];
         // Settings come before partitions, so that a partition's log is made with them.
         let resource = ConfigResource::topic(name.clone());
-        let set = self.configs.iter().map(|(key, value)| configs::record(&resource, key, Some(value)));
+        let set = self
+            .configs
+            .iter()
+            .map(|(key, value)| configs::record(&resource, key, Some(value)));
         records.extend(set);
         let partitions = (0..).zip(&self.partitions);
         records.extend(partitions.map(|(index, partition)| partition.to_record(id, index).into()));
@@ -162,7 +181,10 @@ fn plan(
         [] => place_partitions(image, topic, defaults, seed)?,
         _ => assigned_partitions(image, topic)?,
     };
-    Ok(Creation { configs, partitions })
+    Ok(Creation {
+        configs,
+        partitions,
+    })
 }
 
 fn creation_configs(topic: &NewTopic, schema: &dyn ConfigSchema) -> Result<ConfigValues, Error> {
@@ -170,7 +192,10 @@ fn creation_configs(topic: &NewTopic, schema: &dyn ConfigSchema) -> Result<Confi
     let mut values = ConfigValues::new();
     for (key, value) in &topic.configs {
         let Some(value) = value else {
-            return Err(Error::InvalidConfig { resource, reason: format!("`{key}` is null") });
+            return Err(Error::InvalidConfig {
+                resource,
+                reason: format!("`{key}` is null"),
+            });
         };
         configs::check_length(&resource, key, value)?;
         values.insert(key.clone(), value.clone());
@@ -203,8 +228,17 @@ fn place_partitions(
         let text = format!("number of partitions {partitions} is neither positive nor -1");
         return Err(Error::InvalidPartitions(text));
     }
-    let placed = placement::place(image, None, partitions as usize, replication_factor as usize, seed)?;
-    placed.into_iter().map(|replicas| new_partition(image, replicas)).collect()
+    let placed = placement::place(
+        image,
+        None,
+        partitions as usize,
+        replication_factor as usize,
+        seed,
+    )?;
+    placed
+        .into_iter()
+        .map(|replicas| new_partition(image, replicas))
+        .collect()
 }
 
 fn assigned_partitions(image: &MetadataImage, topic: &NewTopic) -> Result<Vec<Partition>, Error> {
@@ -214,10 +248,19 @@ fn assigned_partitions(image: &MetadataImage, topic: &NewTopic) -> Result<Vec<Pa
     }
     let mut partitions = BTreeMap::new();
     let replication_factor = topic.assignments[0].replicas.len();
-    for ManualAssignment { partition, replicas } in &topic.assignments {
+    for ManualAssignment {
+        partition,
+        replicas,
+    } in &topic.assignments
+    {
         check_assignment(image, replicas, replication_factor, &[])?;
-        if partitions.insert(*partition, new_partition(image, replicas.clone())?).is_some() {
-            return Err(Error::InvalidReplicaAssignment(format!("partition {partition} is assigned twice")));
+        if partitions
+            .insert(*partition, new_partition(image, replicas.clone())?)
+            .is_some()
+        {
+            return Err(Error::InvalidReplicaAssignment(format!(
+                "partition {partition} is assigned twice"
+            )));
         }
     }
     if !partitions.keys().copied().eq(0..partitions.len() as i32) {
@@ -246,9 +289,15 @@ pub(super) fn check_assignment(
     }
     for (position, id) in replicas.iter().enumerate() {
         match image.broker(*id) {
-            None => return refuse(format!("broker {id} of a manual assignment is not registered")),
+            None => {
+                return refuse(format!(
+                    "broker {id} of a manual assignment is not registered"
+                ));
+            }
             Some(broker) if !broker.has_uncordoned_directory() && !present.contains(id) => {
-                return refuse(format!("broker {id} of a manual assignment takes no new replicas"));
+                return refuse(format!(
+                    "broker {id} of a manual assignment takes no new replicas"
+                ));
             }
             Some(_) if replicas[..position].contains(id) => {
                 return refuse(format!("a manual assignment names broker {id} twice"));
@@ -260,13 +309,20 @@ pub(super) fn check_assignment(
 }
 
 fn new_partition(image: &MetadataImage, replicas: Vec<NodeId>) -> Result<Partition, Error> {
-    let isr: Vec<NodeId> = replicas.iter().copied().filter(|&id| image.is_active(id)).collect();
+    let isr: Vec<NodeId> = replicas
+        .iter()
+        .copied()
+        .filter(|&id| image.is_active(id))
+        .collect();
     if isr.is_empty() {
         let text = "every replica of a partition would be fenced or shutting down".to_owned();
         return Err(Error::InvalidReplicaAssignment(text));
     }
-    let directory =
-        |id| image.broker(id).map_or(DirectoryId::UNASSIGNED, |broker| broker.default_directory());
+    let directory = |id| {
+        image
+            .broker(id)
+            .map_or(DirectoryId::UNASSIGNED, |broker| broker.default_directory())
+    };
     let directories = replicas.iter().copied().map(directory).collect();
     Ok(Partition::new(replicas, directories, isr))
 }
@@ -294,21 +350,28 @@ pub enum TopicRef {
 impl TopicRef {
     fn find<'a>(&self, image: &'a MetadataImage) -> Result<&'a Arc<Topic>, Error> {
         match self {
-            Self::Name(name) => image.topic_named(name).ok_or_else(|| Error::UnknownTopic(name.to_string())),
+            Self::Name(name) => image
+                .topic_named(name)
+                .ok_or_else(|| Error::UnknownTopic(name.to_string())),
             Self::Id(id) => image.topic(*id).ok_or(Error::UnknownTopicId(*id)),
         }
     }
 }
 
 /// Answers for each topic in the order of the request with what was deleted.
-pub fn delete_topics(image: &MetadataImage, topics: &[TopicRef]) -> Decision<Vec<Result<Arc<Topic>, Error>>> {
+pub fn delete_topics(
+    image: &MetadataImage,
+    topics: &[TopicRef],
+) -> Decision<Vec<Result<Arc<Topic>, Error>>> {
     let mut decision = Decision::reply(Vec::with_capacity(topics.len()));
     let mut left = image.clone();
     for wanted in topics {
         // A topic named twice is deleted by the first mention.
         let deleted = wanted.find(&left).cloned();
         decision.reply.push(deleted.and_then(|topic| {
-            let record = Record::from(RemoveTopicRecord { topic_id: topic.id.0 });
+            let record = Record::from(RemoveTopicRecord {
+                topic_id: topic.id.0,
+            });
             left.apply(&record)?;
             decision.records.push(record);
             Ok(topic)
@@ -339,11 +402,21 @@ pub fn create_partitions(
     let repeated = repeated(requests.iter().map(|request| &request.topic));
     for request in requests {
         let added = if repeated.contains(&request.topic) {
-            Err(Error::InvalidRequest(format!("topic `{}` is named more than once", request.topic)))
+            Err(Error::InvalidRequest(format!(
+                "topic `{}` is named more than once",
+                request.topic
+            )))
         } else {
-            add_partitions(image, request, seed, MAX_RECORDS_PER_REQUEST - decision.records.len())
+            add_partitions(
+                image,
+                request,
+                seed,
+                MAX_RECORDS_PER_REQUEST - decision.records.len(),
+            )
         };
-        decision.reply.push(added.map(|records| decision.records.extend(records)));
+        decision
+            .reply
+            .push(added.map(|records| decision.records.extend(records)));
     }
     if validate_only {
         decision.records.clear();
@@ -359,13 +432,26 @@ fn add_partitions(
 ) -> Result<Vec<Record>, Error> {
     let topic = TopicRef::Name(request.topic.clone()).find(image)?;
     let current = topic.partitions.len();
-    let partitions = if current == 1 { "1 partition".to_owned() } else { format!("{current} partitions") };
-    let Some(added) = usize::try_from(request.count).ok().and_then(|count| count.checked_sub(current)) else {
-        let text = format!("topic `{}` has {partitions} and cannot have fewer", topic.name);
+    let partitions = if current == 1 {
+        "1 partition".to_owned()
+    } else {
+        format!("{current} partitions")
+    };
+    let Some(added) = usize::try_from(request.count)
+        .ok()
+        .and_then(|count| count.checked_sub(current))
+    else {
+        let text = format!(
+            "topic `{}` has {partitions} and cannot have fewer",
+            topic.name
+        );
         return Err(Error::InvalidPartitions(text));
     };
     if added == 0 {
-        return Err(Error::InvalidPartitions(format!("topic `{}` already has {partitions}", topic.name)));
+        return Err(Error::InvalidPartitions(format!(
+            "topic `{}` already has {partitions}",
+            topic.name
+        )));
     }
     if added > at_most {
         let text = format!("{added} partitions are more than one request may create");

@@ -84,7 +84,13 @@ impl Witness {
     pub fn receive(&mut self, mut keepalive: Keepalive, now: Instant) {
         keepalive.timeout = keepalive.timeout.max(self.timeout);
         if keepalive.node != self.id {
-            self.contacts.insert(keepalive.node, Contact { keepalive, received_at: now });
+            self.contacts.insert(
+                keepalive.node,
+                Contact {
+                    keepalive,
+                    received_at: now,
+                },
+            );
         }
     }
 
@@ -102,7 +108,9 @@ impl Witness {
 
     /// Returns the nodes that this controller has not heard for their timeout.
     pub fn suspects(&self, now: Instant) -> BTreeSet<NodeId> {
-        self.silent_contacts(now).map(|contact| contact.keepalive.node).collect_set()
+        self.silent_contacts(now)
+            .map(|contact| contact.keepalive.node)
+            .collect_set()
     }
 
     /// Returns the nodes that have missed several keepalives. No partition should depend on them.
@@ -117,8 +125,14 @@ impl Witness {
     /// Returns the suspects that enough other voters do not hear either.
     pub fn confirmed(&self, now: Instant) -> Vec<SilentNode> {
         let confirm = |contact: &Contact| {
-            let Keepalive { node: id, broker_epoch, .. } = contact.keepalive;
-            let others = self.heard_voters(now).filter(|voter| voter.keepalive.suspects.contains(&id));
+            let Keepalive {
+                node: id,
+                broker_epoch,
+                ..
+            } = contact.keepalive;
+            let others = self
+                .heard_voters(now)
+                .filter(|voter| voter.keepalive.suspects.contains(&id));
             self.is_majority_with(others.count()).then(|| SilentNode {
                 id,
                 broker_epoch,
@@ -143,7 +157,9 @@ impl Witness {
     }
 
     fn is_majority_with(&self, other_voters: usize) -> bool {
-        self.voters.contains(&self.id) && other_voters > 0 && 2 * (other_voters + 1) > self.voters.len()
+        self.voters.contains(&self.id)
+            && other_voters > 0
+            && 2 * (other_voters + 1) > self.voters.len()
     }
 
     fn was_paused(&self, now: Instant) -> bool {

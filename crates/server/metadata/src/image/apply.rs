@@ -1,8 +1,8 @@
 //! How each record changes the image. A record that does not fit is refused and changes nothing.
 use super::{ConfigResource, ConfigResourceType, MetadataImage, QuotaEntity};
 use crate::{
-    AccessControlEntry, BrokerRegistration, ControllerRegistration, DelegationToken, Error, Partition,
-    Record, ScramCredential, ScramMechanism, Topic, broker::directories,
+    AccessControlEntry, BrokerRegistration, ControllerRegistration, DelegationToken, Error,
+    Partition, Record, ScramCredential, ScramMechanism, Topic, broker::directories,
 };
 use base::{BrokerEpoch, NodeId, TopicId};
 use bytes::Bytes;
@@ -13,17 +13,22 @@ use wire::Text;
 
 /// The name as metrics show it, where `.` and `_` make no difference; `None` if it has neither.
 fn metric_name(topic: &Text) -> Option<Text> {
-    topic.contains(['.', '_']).then(|| match topic.contains('.') {
-        true => Text::from(topic.replace('.', "_")),
-        false => topic.clone(),
-    })
+    topic
+        .contains(['.', '_'])
+        .then(|| match topic.contains('.') {
+            true => Text::from(topic.replace('.', "_")),
+            false => topic.clone(),
+        })
 }
 
 impl MetadataImage {
     /// The topic whose name only `.` and `_` tell from this one.
     pub(crate) fn topic_named_like(&self, name: &Text) -> Option<&Text> {
         let metric_name = metric_name(name)?;
-        let (found, existing) = self.metric_names.range((metric_name.clone(), Text::default())..).next()?;
+        let (found, existing) = self
+            .metric_names
+            .range((metric_name.clone(), Text::default())..)
+            .next()?;
         (*found == metric_name).then_some(existing)
     }
 
@@ -46,12 +51,15 @@ impl MetadataImage {
             Record::BrokerRegistrationChange(record) => self.change_broker(record),
             Record::RegisterController(record) => {
                 let registration = ControllerRegistration::from_record(record);
-                self.controllers.insert(registration.id, Arc::new(registration));
+                self.controllers
+                    .insert(registration.id, Arc::new(registration));
                 Ok(())
             }
             Record::UnregisterController(record) => {
                 let removed = self.controllers.remove(&NodeId(record.controller_id));
-                removed.map(drop).ok_or(Error::UnknownController(NodeId(record.controller_id)))
+                removed
+                    .map(drop)
+                    .ok_or(Error::UnknownController(NodeId(record.controller_id)))
             }
             Record::FeatureLevel(record) => {
                 match record.feature_level {
@@ -72,27 +80,36 @@ impl MetadataImage {
             Record::RemoveUserScramCredential(record) => {
                 let mechanism = mechanism(record.mechanism)?;
                 let removed = self.scram.remove(&(record.name.clone(), mechanism));
-                removed.map(drop).ok_or_else(|| Error::UnknownScramCredential(record.name.to_string()))
+                removed
+                    .map(drop)
+                    .ok_or_else(|| Error::UnknownScramCredential(record.name.to_string()))
             }
             Record::AccessControlEntry(record) => {
                 self.add_acl(access_control_entry(record));
                 Ok(())
             }
-            Record::RemoveAccessControlEntry(record) => {
-                self.remove_acl(record.id).ok_or(Error::UnknownAcl(record.id))
-            }
+            Record::RemoveAccessControlEntry(record) => self
+                .remove_acl(record.id)
+                .ok_or(Error::UnknownAcl(record.id)),
             Record::DelegationToken(record) => {
-                self.delegation_tokens.insert(record.token_id.detached(), Arc::new(delegation_token(record)));
+                self.delegation_tokens.insert(
+                    record.token_id.detached(),
+                    Arc::new(delegation_token(record)),
+                );
                 Ok(())
             }
             Record::RemoveDelegationToken(record) => {
                 let removed = self.delegation_tokens.remove(&record.token_id);
-                removed.map(drop).ok_or_else(|| Error::UnknownDelegationToken(record.token_id.to_string()))
+                removed
+                    .map(drop)
+                    .ok_or_else(|| Error::UnknownDelegationToken(record.token_id.to_string()))
             }
             // A batch of ours is atomic by itself, so the brackets of KIP-868 add nothing.
             Record::NoOp(_) | Record::BeginTransaction(_) | Record::EndTransaction(_) => Ok(()),
             Record::ZkMigrationState(_) => Ok(()),
-            Record::AbortTransaction(_) => Err(Error::Unsupported("an aborted metadata transaction")),
+            Record::AbortTransaction(_) => {
+                Err(Error::Unsupported("an aborted metadata transaction"))
+            }
         }?;
         self.next_offset = self.next_offset.next();
         Ok(())
@@ -118,7 +135,14 @@ impl MetadataImage {
             self.metric_names.insert((metric_name, name.clone()));
         }
         self.topic_ids.insert(name.clone(), id);
-        self.topics.insert(id, Arc::new(Topic { name, id, partitions: OrdMap::new() }));
+        self.topics.insert(
+            id,
+            Arc::new(Topic {
+                name,
+                id,
+                partitions: OrdMap::new(),
+            }),
+        );
         Ok(())
     }
 
@@ -131,27 +155,38 @@ impl MetadataImage {
         }
         self.deleted_topics.add(id);
         self.unclean_elections.0.forget(id);
-        self.configs.remove(&ConfigResource::topic(topic.name.clone()));
+        self.configs
+            .remove(&ConfigResource::topic(topic.name.clone()));
         Ok(())
     }
 
     fn topic_mut(&mut self, id: TopicId) -> Result<&mut Topic, Error> {
-        self.topics.get_mut(&id).map(Arc::make_mut).ok_or(Error::UnknownTopicId(id))
+        self.topics
+            .get_mut(&id)
+            .map(Arc::make_mut)
+            .ok_or(Error::UnknownTopicId(id))
     }
 
     fn add_partition(&mut self, record: &PartitionRecord) -> Result<(), Error> {
         let partition = Partition::from_record(record)?;
-        self.topic_mut(TopicId(record.topic_id))?.partitions.insert(record.partition_id, Arc::new(partition));
+        self.topic_mut(TopicId(record.topic_id))?
+            .partitions
+            .insert(record.partition_id, Arc::new(partition));
         Ok(())
     }
 
     fn change_partition(&mut self, record: &PartitionChangeRecord) -> Result<(), Error> {
         let id = TopicId(record.topic_id);
         let index = record.partition_id;
-        let before = self.partition(id, index).ok_or(Error::UnknownPartition { topic: id, index })?.clone();
+        let before = self
+            .partition(id, index)
+            .ok_or(Error::UnknownPartition { topic: id, index })?
+            .clone();
         let after = before.merge(record)?;
         self.note_election((id, index), &before, &after);
-        self.topic_mut(id)?.partitions.insert(index, Arc::new(after));
+        self.topic_mut(id)?
+            .partitions
+            .insert(index, Arc::new(after));
         Ok(())
     }
 
@@ -163,9 +198,13 @@ impl MetadataImage {
             vec![id.ok_or_else(|| Error::UnknownTopic(record.topic_name.to_string()))?]
         };
         for id in ids {
-            let has_elr =
-                |p: &Partition| !p.eligible_leader_replicas.is_empty() || !p.last_known_elr.is_empty();
-            let holders = self.topics[&id].partitions.iter().filter(|(_, partition)| has_elr(partition));
+            let has_elr = |p: &Partition| {
+                !p.eligible_leader_replicas.is_empty() || !p.last_known_elr.is_empty()
+            };
+            let holders = self.topics[&id]
+                .partitions
+                .iter()
+                .filter(|(_, partition)| has_elr(partition));
             let cleared: Vec<_> = holders
                 .map(|(&index, partition)| {
                     let mut next = Partition::clone(partition);
@@ -185,7 +224,10 @@ impl MetadataImage {
     fn set_config(&mut self, record: &ConfigRecord) -> Result<(), Error> {
         let resource_type = ConfigResourceType::from_wire(record.resource_type)
             .ok_or(Error::UnknownConfigResourceType(record.resource_type))?;
-        let resource = ConfigResource { resource_type, name: record.resource_name.detached() };
+        let resource = ConfigResource {
+            resource_type,
+            name: record.resource_name.detached(),
+        };
         match &record.value {
             Some(value) => {
                 let values = self.configs.entry(resource).or_default();
@@ -216,12 +258,22 @@ impl MetadataImage {
         Ok(())
     }
 
-    fn broker_mut(&mut self, id: NodeId, epoch: BrokerEpoch) -> Result<&mut BrokerRegistration, Error> {
+    fn broker_mut(
+        &mut self,
+        id: NodeId,
+        epoch: BrokerEpoch,
+    ) -> Result<&mut BrokerRegistration, Error> {
         let current = self.brokers.get(&id).ok_or(Error::UnknownBroker(id))?.epoch;
         if current != epoch {
-            return Err(Error::StaleBrokerEpoch { broker: id, sent: epoch, current });
+            return Err(Error::StaleBrokerEpoch {
+                broker: id,
+                sent: epoch,
+                current,
+            });
         }
-        Ok(Arc::make_mut(self.brokers.get_mut(&id).expect("found above")))
+        Ok(Arc::make_mut(
+            self.brokers.get_mut(&id).expect("found above"),
+        ))
     }
 
     fn set_fenced(&mut self, id: i32, epoch: i64, fenced: bool) -> Result<(), Error> {
@@ -250,11 +302,17 @@ impl MetadataImage {
 
     fn set_quota(&mut self, record: &ClientQuotaRecord) {
         let part = |part: &client_quota_record::EntityData| {
-            (part.entity_type.detached(), part.entity_name.as_ref().map(Text::detached))
+            (
+                part.entity_type.detached(),
+                part.entity_name.as_ref().map(Text::detached),
+            )
         };
         let entity = QuotaEntity::new(record.entity.iter().map(part).collect());
         if !record.remove {
-            self.quotas.entry(entity).or_default().insert(record.key.detached(), record.value);
+            self.quotas
+                .entry(entity)
+                .or_default()
+                .insert(record.key.detached(), record.value);
         } else if let Some(values) = self.quotas.get_mut(&entity) {
             values.remove(&record.key);
             if values.is_empty() {
@@ -285,7 +343,10 @@ impl MetadataImage {
             server_key: detached(&record.server_key),
             iterations: record.iterations,
         };
-        self.scram.insert((record.name.detached(), mechanism(record.mechanism)?), credential);
+        self.scram.insert(
+            (record.name.detached(), mechanism(record.mechanism)?),
+            credential,
+        );
         Ok(())
     }
 }

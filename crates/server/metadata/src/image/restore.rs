@@ -33,16 +33,20 @@ impl Restore<'_> {
     /// Returns the records that put these facts into an image.
     pub fn to_records(&self) -> [Record; 4] {
         let id = self.first_producer_id.0.to_string();
-        [(TIMELINE, self.timeline), (NAME, self.name), (PLAN, self.plan), (FIRST_PRODUCER_ID, &id)].map(
-            |(name, value)| {
-                Record::from(ConfigRecord {
-                    resource_type: ConfigResourceType::Topic.to_wire(),
-                    resource_name: TOPIC,
-                    name: Text::from_static(name),
-                    value: Some(Text::copy_from(value)),
-                })
-            },
-        )
+        [
+            (TIMELINE, self.timeline),
+            (NAME, self.name),
+            (PLAN, self.plan),
+            (FIRST_PRODUCER_ID, &id),
+        ]
+        .map(|(name, value)| {
+            Record::from(ConfigRecord {
+                resource_type: ConfigResourceType::Topic.to_wire(),
+                resource_name: TOPIC,
+                name: Text::from_static(name),
+                value: Some(Text::copy_from(value)),
+            })
+        })
     }
 }
 
@@ -62,6 +66,7 @@ impl MetadataImage {
     /// Returns the prefix under which the cluster writes to a bucket. A restored cluster keeps its id, so only this keeps it apart from the
     /// original.
     pub fn timeline(&self) -> &str {
-        self.restore().map_or(MAIN_TIMELINE, |restore| restore.timeline)
+        self.restore()
+            .map_or(MAIN_TIMELINE, |restore| restore.timeline)
     }
 }

@@ -11,12 +11,28 @@ impl MetadataImage {
     pub fn to_records(&self) -> Vec<Record> {
         let mut records = Vec::new();
         self.write_features(&mut records);
-        records.extend(self.controllers.values().map(|controller| controller.to_record().into()));
-        records.extend(self.brokers.values().map(|broker| broker.to_record().into()));
+        records.extend(
+            self.controllers
+                .values()
+                .map(|controller| controller.to_record().into()),
+        );
+        records.extend(
+            self.brokers
+                .values()
+                .map(|broker| broker.to_record().into()),
+        );
         for topic in self.topics.values() {
-            records.push(TopicRecord { name: topic.name.clone(), topic_id: topic.id.0 }.into());
+            records.push(
+                TopicRecord {
+                    name: topic.name.clone(),
+                    topic_id: topic.id.0,
+                }
+                .into(),
+            );
             let partitions = topic.partitions.iter();
-            records.extend(partitions.map(|(&index, partition)| partition.to_record(topic.id, index).into()));
+            records.extend(
+                partitions.map(|(&index, partition)| partition.to_record(topic.id, index).into()),
+            );
         }
         self.write_configs(&mut records);
         self.write_security(&mut records);
@@ -46,11 +62,14 @@ impl MetadataImage {
     }
 
     fn write_features(&self, records: &mut Vec<Record>) {
-        let metadata_version_first = |(name, _): &(&Text, &i16)| &***name != feature::METADATA_VERSION;
+        let metadata_version_first =
+            |(name, _): &(&Text, &i16)| &***name != feature::METADATA_VERSION;
         let mut features: Vec<_> = self.features.iter().collect();
         features.cold_sort_by_key(metadata_version_first);
-        let level =
-            |(name, &feature_level): (&Text, &i16)| FeatureLevelRecord { name: name.clone(), feature_level };
+        let level = |(name, &feature_level): (&Text, &i16)| FeatureLevelRecord {
+            name: name.clone(),
+            feature_level,
+        };
         records.extend(features.into_iter().map(|feature| level(feature).into()));
     }
 
@@ -67,13 +86,21 @@ impl MetadataImage {
             }));
         }
         for (entity, values) in &self.quotas {
-            let part = |(entity_type, entity_name): &(Text, Option<Text>)| client_quota_record::EntityData {
-                entity_type: entity_type.clone(),
-                entity_name: entity_name.clone(),
+            let part = |(entity_type, entity_name): &(Text, Option<Text>)| {
+                client_quota_record::EntityData {
+                    entity_type: entity_type.clone(),
+                    entity_name: entity_name.clone(),
+                }
             };
             records.extend(values.iter().map(|(key, &value)| {
                 let entity = entity.parts().iter().map(part).collect();
-                ClientQuotaRecord { entity, key: key.clone(), value, remove: false }.into()
+                ClientQuotaRecord {
+                    entity,
+                    key: key.clone(),
+                    value,
+                    remove: false,
+                }
+                .into()
             }));
         }
     }
@@ -103,6 +130,10 @@ impl MetadataImage {
             };
             record.into()
         }));
-        records.extend(self.delegation_tokens.values().map(|token| token.to_record().into()));
+        records.extend(
+            self.delegation_tokens
+                .values()
+                .map(|token| token.to_record().into()),
+        );
     }
 }

@@ -38,19 +38,26 @@ fn record() -> impl Strategy<Value = Record> {
             .into()
         },
     );
-    let change = (0..3i32, uuid(), -2..5i32, prop::option::of(nodes()), -1..2i8).prop_map(
-        |(partition_id, topic_id, leader, isr, leader_recovery_state)| {
-            PartitionChangeRecord {
-                partition_id,
-                topic_id,
-                leader,
-                isr,
-                leader_recovery_state,
-                ..Default::default()
-            }
-            .into()
-        },
-    );
+    let change = (
+        0..3i32,
+        uuid(),
+        -2..5i32,
+        prop::option::of(nodes()),
+        -1..2i8,
+    )
+        .prop_map(
+            |(partition_id, topic_id, leader, isr, leader_recovery_state)| {
+                PartitionChangeRecord {
+                    partition_id,
+                    topic_id,
+                    leader,
+                    isr,
+                    leader_recovery_state,
+                    ..Default::default()
+                }
+                .into()
+            },
+        );
     let config = (
         prop::sample::select(vec![2i8, 4, 32, 99]),
         text(&["a", "b", ""]),
@@ -58,10 +65,21 @@ fn record() -> impl Strategy<Value = Record> {
         prop::option::of(text(&["1", "2"])),
     )
         .prop_map(|(resource_type, resource_name, name, value)| {
-            ConfigRecord { resource_type, resource_name, name, value }.into()
+            ConfigRecord {
+                resource_type,
+                resource_name,
+                name,
+                value,
+            }
+            .into()
         });
-    let broker = (0..3i32, any::<bool>(), 0..4i64, prop::option::of(text(&["r"]))).prop_map(
-        |(broker_id, fenced, broker_epoch, rack)| {
+    let broker = (
+        0..3i32,
+        any::<bool>(),
+        0..4i64,
+        prop::option::of(text(&["r"])),
+    )
+        .prop_map(|(broker_id, fenced, broker_epoch, rack)| {
             RegisterBrokerRecord {
                 broker_id,
                 broker_epoch,
@@ -77,8 +95,7 @@ fn record() -> impl Strategy<Value = Record> {
                 ..Default::default()
             }
             .into()
-        },
-    );
+        });
     let broker_change = (0..3i32, 0..4i64, -1..2i8, 0..2i8).prop_map(
         |(broker_id, broker_epoch, fenced, in_controlled_shutdown)| {
             BrokerRegistrationChangeRecord {
@@ -91,32 +108,83 @@ fn record() -> impl Strategy<Value = Record> {
             .into()
         },
     );
-    let unregister = (0..3i32, 0..4i64)
-        .prop_map(|(broker_id, broker_epoch)| UnregisterBrokerRecord { broker_id, broker_epoch }.into());
+    let unregister = (0..3i32, 0..4i64).prop_map(|(broker_id, broker_epoch)| {
+        UnregisterBrokerRecord {
+            broker_id,
+            broker_epoch,
+        }
+        .into()
+    });
     let remove = uuid().prop_map(|topic_id| RemoveTopicRecord { topic_id }.into());
     let clear = text(&["a", ""]).prop_map(|topic_name| ClearElrRecord { topic_name }.into());
-    let feature = (text(&["metadata.version", "f"]), 0..3i16)
-        .prop_map(|(name, feature_level)| FeatureLevelRecord { name, feature_level }.into());
-    let quota = (prop::option::of(text(&["u"])), text(&["k", "l"]), 0..3u8, any::<bool>()).prop_map(
-        |(entity_name, key, value, remove)| {
-            let entity = vec![EntityData { entity_type: Text::from("user"), entity_name }];
-            ClientQuotaRecord { entity, key, value: f64::from(value), remove }.into()
-        },
-    );
+    let feature = (text(&["metadata.version", "f"]), 0..3i16).prop_map(|(name, feature_level)| {
+        FeatureLevelRecord {
+            name,
+            feature_level,
+        }
+        .into()
+    });
+    let quota = (
+        prop::option::of(text(&["u"])),
+        text(&["k", "l"]),
+        0..3u8,
+        any::<bool>(),
+    )
+        .prop_map(|(entity_name, key, value, remove)| {
+            let entity = vec![EntityData {
+                entity_type: Text::from("user"),
+                entity_name,
+            }];
+            ClientQuotaRecord {
+                entity,
+                key,
+                value: f64::from(value),
+                remove,
+            }
+            .into()
+        });
     let scram = (text(&["u", "v"]), 0..4i8).prop_map(|(name, mechanism)| {
-        UserScramCredentialRecord { name, mechanism, iterations: 4096, ..Default::default() }.into()
+        UserScramCredentialRecord {
+            name,
+            mechanism,
+            iterations: 4096,
+            ..Default::default()
+        }
+        .into()
     });
     let remove_scram = (text(&["u", "v"]), 0..4i8)
         .prop_map(|(name, mechanism)| RemoveUserScramCredentialRecord { name, mechanism }.into());
-    let acl = uuid().prop_map(|id| AccessControlEntryRecord { id, ..Default::default() }.into());
+    let acl = uuid().prop_map(|id| {
+        AccessControlEntryRecord {
+            id,
+            ..Default::default()
+        }
+        .into()
+    });
     let remove_acl = uuid().prop_map(|id| RemoveAccessControlEntryRecord { id }.into());
-    let token = text(&["x", "y"])
-        .prop_map(|token_id| DelegationTokenRecord { token_id, ..Default::default() }.into());
-    let remove_token = text(&["x", "y"]).prop_map(|token_id| RemoveDelegationTokenRecord { token_id }.into());
-    let producer_ids = (0..9i64)
-        .prop_map(|next_producer_id| ProducerIdsRecord { next_producer_id, ..Default::default() }.into());
-    let controller = (0..3i32)
-        .prop_map(|controller_id| RegisterControllerRecord { controller_id, ..Default::default() }.into());
+    let token = text(&["x", "y"]).prop_map(|token_id| {
+        DelegationTokenRecord {
+            token_id,
+            ..Default::default()
+        }
+        .into()
+    });
+    let remove_token =
+        text(&["x", "y"]).prop_map(|token_id| RemoveDelegationTokenRecord { token_id }.into());
+    let producer_ids = (0..9i64).prop_map(|next_producer_id| {
+        ProducerIdsRecord {
+            next_producer_id,
+            ..Default::default()
+        }
+        .into()
+    });
+    let controller = (0..3i32).prop_map(|controller_id| {
+        RegisterControllerRecord {
+            controller_id,
+            ..Default::default()
+        }
+        .into()
+    });
     let remove_controller =
         (0..3i32).prop_map(|controller_id| UnregisterControllerRecord { controller_id }.into());
     let misc = prop_oneof![
@@ -128,14 +196,23 @@ fn record() -> impl Strategy<Value = Record> {
     ];
     let topics = prop_oneof![3 => topic, 3 => partition, 3 => change, 1 => remove, 1 => clear];
     let security = prop_oneof![scram, remove_scram, acl, remove_acl, token, remove_token];
-    let nodes = prop_oneof![broker, broker_change, unregister, controller, remove_controller];
+    let nodes = prop_oneof![
+        broker,
+        broker_change,
+        unregister,
+        controller,
+        remove_controller
+    ];
     prop_oneof![5 => topics, 3 => nodes, 2 => security, 2 => prop_oneof![config, feature, quota, producer_ids], 1 => misc]
 }
 
 /// The image that the records make, and those among them that it accepted.
 fn replay(records: Vec<Record>) -> (MetadataImage, Vec<Record>) {
     let mut image = MetadataImage::default();
-    let accepted = records.into_iter().filter(|record| image.apply(record).is_ok()).collect();
+    let accepted = records
+        .into_iter()
+        .filter(|record| image.apply(record).is_ok())
+        .collect();
     (image, accepted)
 }
 
@@ -204,13 +281,25 @@ proptest! {
 
 #[test]
 fn the_frame_is_kafkas() {
-    let record = Record::from(FeatureLevelRecord { name: Text::from("metadata.version"), feature_level: 30 });
+    let record = Record::from(FeatureLevelRecord {
+        name: Text::from("metadata.version"),
+        feature_level: 30,
+    });
     let mut expected = vec![1, 12, 0, 17];
     expected.extend(b"metadata.version");
     expected.extend([0, 30, 0]);
     assert_eq!(frame::encode(&record).unwrap(), expected);
     assert!(frame::decode(expected[..expected.len() - 1].to_vec().into()).is_err());
-    assert!(frame::decode(vec![0, 12, 0].into()).is_err(), "another frame version");
-    assert!(frame::decode(vec![1, 6, 0].into()).is_err(), "a type that never was");
-    assert!(frame::decode(vec![1, 12, 9].into()).is_err(), "a version that never was");
+    assert!(
+        frame::decode(vec![0, 12, 0].into()).is_err(),
+        "another frame version"
+    );
+    assert!(
+        frame::decode(vec![1, 6, 0].into()).is_err(),
+        "a type that never was"
+    );
+    assert!(
+        frame::decode(vec![1, 12, 9].into()).is_err(),
+        "a version that never was"
+    );
 }

@@ -43,20 +43,38 @@ impl MetadataImage {
     /// Returns the latest unclean elections of a partition, the oldest first.
     pub fn unclean_elections(&self, topic: TopicId, index: i32) -> &[UncleanElection] {
         let of_topic = self.unclean_elections.0.by_topic.get(&topic);
-        of_topic.and_then(|partitions| partitions.get(&index)).map_or(&[], Vec::as_slice)
+        of_topic
+            .and_then(|partitions| partitions.get(&index))
+            .map_or(&[], Vec::as_slice)
     }
 
     /// Returns the unclean elections of all partitions.
     pub fn all_unclean_elections(&self) -> impl Iterator<Item = (TopicId, i32, UncleanElection)> {
-        self.unclean_elections.0.by_topic.iter().flat_map(|(topic, partitions)| {
-            partitions.iter().flat_map(move |(index, all)| all.iter().map(move |one| (*topic, *index, *one)))
-        })
+        self.unclean_elections
+            .0
+            .by_topic
+            .iter()
+            .flat_map(|(topic, partitions)| {
+                partitions
+                    .iter()
+                    .flat_map(move |(index, all)| all.iter().map(move |one| (*topic, *index, *one)))
+            })
     }
 
     /// Adds an unclean election of a partition.
     pub fn add_unclean_election(&mut self, topic: TopicId, index: i32, election: UncleanElection) {
-        let known = self.unclean_elections.0.by_topic.entry(topic).or_default().entry(index).or_default();
-        known.insert(known.partition_point(|other| other.leader_epoch < election.leader_epoch), election);
+        let known = self
+            .unclean_elections
+            .0
+            .by_topic
+            .entry(topic)
+            .or_default()
+            .entry(index)
+            .or_default();
+        known.insert(
+            known.partition_point(|other| other.leader_epoch < election.leader_epoch),
+            election,
+        );
         if known.len() > MAX_PER_PARTITION {
             known.remove(0);
         }
@@ -69,7 +87,9 @@ impl MetadataImage {
         before: &Partition,
         after: &Partition,
     ) {
-        let Some(leader) = after.leader.filter(|_| after.leader != before.leader) else { return };
+        let Some(leader) = after.leader.filter(|_| after.leader != before.leader) else {
+            return;
+        };
         let had_everything =
             before.isr.contains(&leader) || before.eligible_leader_replicas.contains(&leader);
         if after.leader_recovery_state == LeaderRecoveryState::Recovering && !had_everything {

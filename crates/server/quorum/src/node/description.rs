@@ -39,14 +39,29 @@ impl Quorum {
     /// Returns the voters, and where they listen. Unlike [`Quorum::describe`], it does not look at the log.
     pub fn voter_endpoints(&self) -> BTreeMap<NodeId, Vec<VoterEndpoint>> {
         let stored = self.stored_membership();
-        let endpoints =
-            |key: VoterKey| Some((key.id, self.addresses().used(&key, stored.membership().get_node(&key)?)));
-        stored.membership().voter_ids().filter_map(endpoints).collect_map()
+        let endpoints = |key: VoterKey| {
+            Some((
+                key.id,
+                self.addresses()
+                    .used(&key, stored.membership().get_node(&key)?),
+            ))
+        };
+        stored
+            .membership()
+            .voter_ids()
+            .filter_map(endpoints)
+            .collect_map()
     }
 
     /// For DescribeQuorum.
     pub fn describe(&self) -> QuorumDescription {
-        let Node { key, raft, log, images, .. } = &*self.0;
+        let Node {
+            key,
+            raft,
+            log,
+            images,
+            ..
+        } = &*self.0;
         let metrics = raft.metrics().borrow_watched().clone();
         let leader = self.leader_in(&metrics);
         let now_ms = now_ms();
@@ -56,13 +71,20 @@ impl Quorum {
         };
         let replica = |voter: &VoterKey, node: &Voter| {
             let is_leader = leader == Some(*voter);
-            let acknowledged = metrics.replication.as_ref().and_then(|replication| replication.get(voter));
+            let acknowledged = metrics
+                .replication
+                .as_ref()
+                .and_then(|replication| replication.get(voter));
             let log_end_offset = match acknowledged {
                 _ if voter == key => Some(log.log_end_offset()),
                 Some(Some(id)) => log.end_offset_of(id.index),
                 _ => None,
             };
-            let last_heard = if is_leader { Some(now_ms) } else { heard(voter) };
+            let last_heard = if is_leader {
+                Some(now_ms)
+            } else {
+                heard(voter)
+            };
             let has_everything = log_end_offset == Some(log.log_end_offset());
             ReplicaState {
                 key: *voter,
@@ -74,8 +96,9 @@ impl Quorum {
         };
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<VoterKey> = membership.voter_ids().collect_set();
-        let (voters, learners): (Vec<_>, Vec<_>) =
-            membership.nodes().partition(|(key, _)| voters.contains(key));
+        let (voters, learners): (Vec<_>, Vec<_>) = membership
+            .nodes()
+            .partition(|(key, _)| voters.contains(key));
         let observer = |(key, reader): (VoterKey, Reader)| ReplicaState {
             key,
             endpoints: Vec::new(),
@@ -83,14 +106,23 @@ impl Quorum {
             last_fetch_timestamp_ms: reader.read_at_ms,
             last_caught_up_timestamp_ms: reader.caught_up_at_ms,
         };
-        let readers = if raft.is_leader() { self.0.readers.lock().list(now_ms) } else { Vec::new() };
-        let learners = learners.into_iter().map(|(voter, node)| replica(voter, node));
+        let readers = if raft.is_leader() {
+            self.0.readers.lock().list(now_ms)
+        } else {
+            Vec::new()
+        };
+        let learners = learners
+            .into_iter()
+            .map(|(voter, node)| replica(voter, node));
         QuorumDescription {
             observers: learners.chain(readers.into_iter().map(observer)).collect(),
             leader: leader.map(|key| key.id),
             leader_epoch: epoch_of(metrics.current_term),
             high_watermark: images.borrow().next_offset(),
-            voters: voters.into_iter().map(|(voter, node)| replica(voter, node)).collect(),
+            voters: voters
+                .into_iter()
+                .map(|(voter, node)| replica(voter, node))
+                .collect(),
         }
     }
 }

@@ -98,14 +98,19 @@ impl Position {
             leader_epoch: LeaderEpoch::ZERO,
             leader: None,
             high_watermark: Offset::NONE,
-            committed: LogEnd { offset: Offset::ZERO, epoch: LeaderEpoch::ZERO },
+            committed: LogEnd {
+                offset: Offset::ZERO,
+                epoch: LeaderEpoch::ZERO,
+            },
             committed_bytes: 0,
             uncommitted: VecDeque::new(),
             transaction: Transaction::default(),
             image: MetadataImage::default(),
             voters: Membership::default(),
         };
-        snapshot.into_iter().for_each(|snapshot| position.install(snapshot));
+        snapshot
+            .into_iter()
+            .for_each(|snapshot| position.install(snapshot));
         position
     }
 
@@ -116,8 +121,14 @@ impl Position {
     /// Everything that counts by now. `None` within a transaction, because the next start could not continue there.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         let last_membership = StoredMembership::new(None, self.voters.clone());
-        let meta = SnapshotMeta { last_log_id: None, last_membership };
-        (!self.transaction.is_open()).then(|| Snapshot { image: self.image.clone(), meta })
+        let meta = SnapshotMeta {
+            last_log_id: None,
+            last_membership,
+        };
+        (!self.transaction.is_open()).then(|| Snapshot {
+            image: self.image.clone(),
+            meta,
+        })
     }
 
     pub(crate) fn voter_set(&self) -> VoterSet {
@@ -125,13 +136,16 @@ impl Position {
     }
 
     pub(crate) fn voter_endpoints(&self) -> BTreeMap<NodeId, Vec<VoterEndpoint>> {
-        self.voters.nodes().map(|(key, voter)| (key.id, voter.endpoints.clone())).collect_map()
+        self.voters
+            .nodes()
+            .map(|(key, voter)| (key.id, voter.endpoints.clone()))
+            .collect_map()
     }
 
     /// Follows a controller that says that it leads, unless a leader of that epoch or a later epoch is known. Returns whether it does.
     pub(crate) fn adopt_leader(&mut self, leader: ControllerAt) -> bool {
-        let is_new =
-            leader.epoch > self.leader_epoch || leader.epoch == self.leader_epoch && self.leader.is_none();
+        let is_new = leader.epoch > self.leader_epoch
+            || leader.epoch == self.leader_epoch && self.leader.is_none();
         if is_new {
             (self.leader_epoch, self.leader) = (leader.epoch, Some(leader));
         }
@@ -154,7 +168,9 @@ impl Position {
     }
 
     fn end(&self) -> LogEnd {
-        self.uncommitted.back().map_or(self.committed, LogEnd::after)
+        self.uncommitted
+            .back()
+            .map_or(self.committed, LogEnd::after)
     }
 
     pub(crate) fn fetch(&self, max_wait_ms: i32) -> FetchRequest {
@@ -171,7 +187,10 @@ impl Position {
         };
         FetchRequest {
             cluster_id: Some(self.reader.cluster_id.clone()),
-            replica_state: ReplicaState { replica_id: self.reader.node_id.0, ..Default::default() },
+            replica_state: ReplicaState {
+                replica_id: self.reader.node_id.0,
+                ..Default::default()
+            },
             max_wait_ms,
             min_bytes: 0,
             max_bytes: MAX_BYTES,
@@ -188,9 +207,17 @@ impl Position {
     ///
     /// # Errors
     /// If this node cannot follow these controllers at all.
-    pub(crate) fn fetched(&mut self, asked: &Address, response: FetchResponse) -> Result<Next, Error> {
+    pub(crate) fn fetched(
+        &mut self,
+        asked: &Address,
+        response: FetchResponse,
+    ) -> Result<Next, Error> {
         self.check_cluster(asked, ErrorCode(response.error_code))?;
-        let partition = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+        let partition = response
+            .responses
+            .into_iter()
+            .flat_map(|topic| topic.partitions)
+            .next();
         let Some(partition) = partition.filter(|_| response.error_code == ErrorCode::NONE.0) else {
             self.forget_leader_at(asked);
             return Ok(Next::FindLeader);
@@ -198,11 +225,21 @@ impl Position {
         let code = ErrorCode(partition.error_code);
         let endpoints = response.node_endpoints.into_iter().map(|node| {
             let port = u16::try_from(node.port).unwrap_or_default();
-            (NodeId(node.node_id), Address { host: node.host.to_string(), port })
+            (
+                NodeId(node.node_id),
+                Address {
+                    host: node.host.to_string(),
+                    port,
+                },
+            )
         });
         let leader = &partition.current_leader;
-        let is_current =
-            self.learn(asked, code, (leader.leader_id, leader.leader_epoch), endpoints.collect_map());
+        let is_current = self.learn(
+            asked,
+            code,
+            (leader.leader_id, leader.leader_epoch),
+            endpoints.collect_map(),
+        );
         if code != ErrorCode::NONE || !is_current {
             return Ok(Next::FindLeader);
         }
@@ -211,7 +248,10 @@ impl Position {
 
     fn take(&mut self, partition: PartitionData) -> Result<Next, Error> {
         if partition.snapshot_id.end_offset >= 0 {
-            let (end_offset, epoch) = (partition.snapshot_id.end_offset, partition.snapshot_id.epoch);
+            let (end_offset, epoch) = (
+                partition.snapshot_id.end_offset,
+                partition.snapshot_id.epoch,
+            );
             return Ok(Next::ReadSnapshot(SnapshotId {
                 end_offset: Offset(end_offset),
                 epoch: LeaderEpoch(epoch),
@@ -268,7 +308,11 @@ impl Position {
 
     /// Looks for another leader, because the one at this address does not answer or does not lead.
     pub(crate) fn forget_leader_at(&mut self, address: &Address) {
-        if self.leader.as_ref().is_some_and(|leader| leader.address == *address) {
+        if self
+            .leader
+            .as_ref()
+            .is_some_and(|leader| leader.address == *address)
+        {
             self.leader = None;
         }
     }
@@ -276,7 +320,10 @@ impl Position {
     fn check_cluster(&self, asked: &Address, code: ErrorCode) -> Result<(), Error> {
         if code == ErrorCode::INCONSISTENT_CLUSTER_ID {
             let cluster_id = self.reader.cluster_id.to_string();
-            return Err(Error::OtherCluster { address: asked.clone(), cluster_id });
+            return Err(Error::OtherCluster {
+                address: asked.clone(),
+                cluster_id,
+            });
         }
         Ok(())
     }
@@ -284,24 +331,36 @@ impl Position {
     /// Drops what the leader does not have.
     fn truncate(&mut self, leaders: LogEnd) -> Result<(), Error> {
         let is_shared = |end: LogEnd| end.epoch <= leaders.epoch && end.offset <= leaders.offset;
-        while self.uncommitted.back().is_some_and(|batch| !is_shared(LogEnd::after(batch))) {
+        while self
+            .uncommitted
+            .back()
+            .is_some_and(|batch| !is_shared(LogEnd::after(batch)))
+        {
             self.uncommitted.pop_back();
         }
         if self.uncommitted.is_empty() && !is_shared(self.committed) {
-            return Err(Error::Diverged { committed: self.committed.offset, leader: leaders.offset });
+            return Err(Error::Diverged {
+                committed: self.committed.offset,
+                leader: leaders.offset,
+            });
         }
         Ok(())
     }
 
     fn commit(&mut self) -> Result<(), Error> {
         let high_watermark = self.high_watermark;
-        while let Some(batch) = self.uncommitted.pop_front_if(|batch| batch.next_offset() <= high_watermark) {
-            self.apply(&batch).map_err(|error| unreadable(batch.base_offset, error))?;
+        while let Some(batch) = self
+            .uncommitted
+            .pop_front_if(|batch| batch.next_offset() <= high_watermark)
+        {
+            self.apply(&batch)
+                .map_err(|error| unreadable(batch.base_offset, error))?;
             self.committed = LogEnd::after(&batch);
             self.committed_bytes += batch.bytes().len() as u64;
         }
         if !self.transaction.is_open() {
-            self.image.set_position(self.committed.offset, self.committed.epoch);
+            self.image
+                .set_position(self.committed.offset, self.committed.epoch);
         }
         Ok(())
     }
@@ -314,14 +373,17 @@ impl Position {
             let value = records.share(record.value.unwrap_or_default());
             if !batch.is_control() {
                 let record = metadata::record::decode(value).map_err(invalid)?;
-                self.transaction.settle(record).iter().for_each(|record| self.apply_record(record));
+                self.transaction
+                    .settle(record)
+                    .iter()
+                    .for_each(|record| self.apply_record(record));
             } else if ControlType::from_key(record.key.unwrap_or_default()).ok()
                 == Some(ControlType::KraftVoters)
             {
                 let mut nodes = BTreeMap::new();
                 let voters = entry::read_voters(&value, &mut nodes).map_err(invalid)?;
-                self.voters =
-                    Membership::new(vec![voters], nodes).map_err(|error| invalid(error.to_string()))?;
+                self.voters = Membership::new(vec![voters], nodes)
+                    .map_err(|error| invalid(error.to_string()))?;
             }
         }
         Ok(())
@@ -339,7 +401,10 @@ impl Position {
         let partition = PartitionSnapshot {
             partition: 0,
             current_leader_epoch: self.leader_epoch.0,
-            snapshot_id: RequestedId { end_offset: id.end_offset.0, epoch: id.epoch.0 },
+            snapshot_id: RequestedId {
+                end_offset: id.end_offset.0,
+                epoch: id.epoch.0,
+            },
             position,
             replica_directory_id: self.reader.directory_id,
         };
@@ -364,19 +429,33 @@ impl Position {
         response: FetchSnapshotResponse,
     ) -> Result<Option<SnapshotPart>, Error> {
         self.check_cluster(asked, ErrorCode(response.error_code))?;
-        let partition = response.topics.into_iter().flat_map(|topic| topic.partitions).next();
+        let partition = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions)
+            .next();
         let Some(partition) = partition.filter(|_| response.error_code == ErrorCode::NONE.0) else {
             self.forget_leader_at(asked);
             return Ok(None);
         };
         let code = ErrorCode(partition.error_code);
         if code != ErrorCode::NONE {
-            let endpoints = response
-                .node_endpoints
-                .into_iter()
-                .map(|node| (NodeId(node.node_id), Address { host: node.host.to_string(), port: node.port }));
+            let endpoints = response.node_endpoints.into_iter().map(|node| {
+                (
+                    NodeId(node.node_id),
+                    Address {
+                        host: node.host.to_string(),
+                        port: node.port,
+                    },
+                )
+            });
             let leader = &partition.current_leader;
-            self.learn(asked, code, (leader.leader_id, leader.leader_epoch), endpoints.collect_map());
+            self.learn(
+                asked,
+                code,
+                (leader.leader_id, leader.leader_epoch),
+                endpoints.collect_map(),
+            );
             return Ok(None);
         }
         Ok(Some(SnapshotPart {
@@ -388,7 +467,10 @@ impl Position {
 
     /// Puts a whole snapshot in the place of everything that was read.
     pub(crate) fn install(&mut self, snapshot: Snapshot) {
-        self.committed = LogEnd { offset: snapshot.image.next_offset(), epoch: snapshot.image.epoch() };
+        self.committed = LogEnd {
+            offset: snapshot.image.next_offset(),
+            epoch: snapshot.image.epoch(),
+        };
         self.voters = snapshot.meta.last_membership.membership().clone();
         self.image = snapshot.image;
         self.uncommitted.clear();
@@ -398,10 +480,16 @@ impl Position {
 
 impl LogEnd {
     fn after(batch: &RecordBatch) -> Self {
-        Self { offset: batch.next_offset(), epoch: batch.partition_leader_epoch }
+        Self {
+            offset: batch.next_offset(),
+            epoch: batch.partition_leader_epoch,
+        }
     }
 }
 
 fn unreadable(offset: Offset, error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {
-    Error::Unreadable { offset, source: error.into() }
+    Error::Unreadable {
+        offset,
+        source: error.into(),
+    }
 }

@@ -24,7 +24,10 @@ use transport::{Address, Backoff, Chain, Peers, Purpose};
 /// How long the leader holds a Fetch while nothing new is committed.
 const MAX_WAIT: Duration = Duration::from_millis(500);
 /// Pauses between attempts to find the leader. They stay short, because partitions get no new leaders meanwhile.
-const BACKOFF: Backoff = Backoff { initial: Duration::from_millis(20), max: Duration::from_millis(200) };
+const BACKOFF: Backoff = Backoff {
+    initial: Duration::from_millis(20),
+    max: Duration::from_millis(200),
+};
 const PURPOSE: Purpose = Purpose::Fetcher(0);
 /// How often the log says that no leader was found.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
@@ -41,7 +44,10 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) fn failed(&mut self, controller: &Address, error: &dyn std::error::Error) {
-        if self.silent.insert((controller.clone(), Chain(error).to_string())) {
+        if self
+            .silent
+            .insert((controller.clone(), Chain(error).to_string()))
+        {
             tracing::warn!(%controller, error = %Chain(error), "a controller does not answer");
         }
     }
@@ -52,7 +58,11 @@ impl Search {
             return;
         }
         self.reported = Some(Instant::now());
-        let asked = asked.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+        let asked = asked
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(",");
         tracing::warn!(%asked, "no leading controller was found; most controllers must run, and these must be their listeners, not those for clients");
     }
 }
@@ -99,12 +109,15 @@ impl Run {
                 Err(error) => {
                     self.position.forget_leader_at(&address);
                     self.search.failed(&address, &error);
-                    self.progress.send_modify(|progress| progress.last_failure = Some(error));
+                    self.progress
+                        .send_modify(|progress| progress.last_failure = Some(error));
                     Ok(Next::FindLeader)
                 }
             };
             let next = match next {
-                Ok(Next::ReadSnapshot(snapshot)) => self.read_snapshot(id, &address, snapshot).await,
+                Ok(Next::ReadSnapshot(snapshot)) => {
+                    self.read_snapshot(id, &address, snapshot).await
+                }
                 next => next,
             };
             let next = match next {
@@ -131,7 +144,10 @@ impl Run {
             }
             self.publish();
             // Whoever names a new leader has done its part, so the leader is asked at once.
-            let is_redirected = self.position.leader().is_some_and(|leader| tried.as_ref() != Some(leader));
+            let is_redirected = self
+                .position
+                .leader()
+                .is_some_and(|leader| tried.as_ref() != Some(leader));
             if failures > 0 && !is_redirected {
                 tokio::time::sleep(BACKOFF.wait(failures, rand::random())).await;
             }
@@ -141,7 +157,9 @@ impl Run {
     /// Returns `None` if a new leader becomes known before the response comes.
     async fn fetch(&mut self, from: NodeId) -> Option<Result<FetchResponse, transport::Error>> {
         let wait = MAX_WAIT.min(self.controllers.request_timeout / 2);
-        let request = self.position.fetch(i32::try_from(wait.as_millis()).unwrap_or(i32::MAX));
+        let request = self
+            .position
+            .fetch(i32::try_from(wait.as_millis()).unwrap_or(i32::MAX));
         let mut response = pin!(self.controllers.peers.request(from, PURPOSE, &request));
         loop {
             tokio::select! {
@@ -170,11 +188,17 @@ impl Run {
                 Ok(response) => self.position.snapshot_fetched(address, response)?,
                 Err(error) => {
                     self.position.forget_leader_at(address);
-                    self.progress.send_modify(|progress| progress.last_failure = Some(error));
+                    self.progress
+                        .send_modify(|progress| progress.last_failure = Some(error));
                     None
                 }
             };
-            let Some(SnapshotPart { position: found, size, bytes }) = part else {
+            let Some(SnapshotPart {
+                position: found,
+                size,
+                bytes,
+            }) = part
+            else {
                 return Ok(Next::FindLeader);
             };
             if found != position || bytes.is_empty() && position < size {
@@ -186,14 +210,19 @@ impl Run {
             }
         }
         let contents = contents.freeze();
-        let (fs, dir) = (self.checkpoints.host.files.clone(), self.checkpoints.dir.clone());
+        let (fs, dir) = (
+            self.checkpoints.host.files.clone(),
+            self.checkpoints.dir.clone(),
+        );
         let read = blocking(&self.checkpoints.host.threads, move || {
             let snapshot = snapshot::decode_observed(contents.clone(), id)?;
             checkpoints::save(&*fs, &dir, &snapshot, &contents)?;
             Ok(snapshot)
         });
-        let snapshot =
-            read.await.map_err(|source| Error::Io { path: self.checkpoints.dir.clone(), source })?;
+        let snapshot = read.await.map_err(|source| Error::Io {
+            path: self.checkpoints.dir.clone(),
+            source,
+        })?;
         tracing::info!(end_offset = %id.end_offset, "read a metadata snapshot of the controllers");
         self.position.install(snapshot);
         self.checkpoints.written(&self.position);
@@ -202,7 +231,8 @@ impl Run {
 
     fn publish(&mut self) {
         reading::publish(&self.voter_set, self.position.voter_set());
-        self.progress.send_modify(|progress| progress.voters = self.position.voter_endpoints());
+        self.progress
+            .send_modify(|progress| progress.voters = self.position.voter_endpoints());
         let image = self.position.image();
         if image.next_offset() != self.images.borrow().next_offset() {
             self.images.send_replace(Arc::new(image.clone()));
@@ -216,7 +246,8 @@ impl Run {
             self.leader.send_replace(leader);
         }
         if self.position.is_caught_up() && !self.progress.borrow().is_caught_up {
-            self.progress.send_modify(|progress| progress.is_caught_up = true);
+            self.progress
+                .send_modify(|progress| progress.is_caught_up = true);
         }
         self.checkpoints.write_if_due(&self.position);
     }
@@ -236,8 +267,11 @@ pub(super) struct Controllers {
 impl Controllers {
     pub(super) fn new(config: &ObserverConfig, credentials: transport::Credentials) -> Self {
         let controllers = Self {
-            peers: Peers::new(config.controllers.dialer(config.node_id, credentials), BACKOFF)
-                .in_cluster(&config.cluster_id),
+            peers: Peers::new(
+                config.controllers.dialer(config.node_id, credentials),
+                BACKOFF,
+            )
+            .in_cluster(&config.cluster_id),
             request_timeout: config.controllers.request_timeout,
             first: config.controllers.addresses.clone(),
             asked: 0,
@@ -262,8 +296,15 @@ impl Controllers {
     }
 
     fn set_addresses(&self) {
-        let first = self.first.iter().enumerate().map(|(index, address)| (first_id(index), address.clone()));
-        let leader = self.leader.iter().map(|leader| (leader.id, leader.address.clone()));
+        let first = self
+            .first
+            .iter()
+            .enumerate()
+            .map(|(index, address)| (first_id(index), address.clone()));
+        let leader = self
+            .leader
+            .iter()
+            .map(|leader| (leader.id, leader.address.clone()));
         self.peers.set_addresses(first.chain(leader).collect_map());
     }
 }
@@ -286,7 +327,11 @@ pub(super) struct Checkpoints {
 
 impl Checkpoints {
     pub(super) fn new(config: &ObserverConfig, last_end: Offset) -> Self {
-        let after = if config.snapshot_after.is_zero() { NEVER } else { config.snapshot_after.min(NEVER) };
+        let after = if config.snapshot_after.is_zero() {
+            NEVER
+        } else {
+            config.snapshot_after.min(NEVER)
+        };
         Self {
             host: config.host.clone(),
             dir: config.dir.join(LOG_DIR),
@@ -307,7 +352,10 @@ impl Checkpoints {
 
     fn write_if_due(&mut self, position: &Position) {
         let is_full = position.committed_bytes() - self.last_bytes >= self.after_bytes;
-        let is_writing = self.writing.as_ref().is_some_and(|writing| !writing.is_finished());
+        let is_writing = self
+            .writing
+            .as_ref()
+            .is_some_and(|writing| !writing.is_finished());
         if (is_full || Instant::now() >= self.due) && !is_writing {
             self.write(position);
         }
@@ -315,7 +363,9 @@ impl Checkpoints {
 
     /// It only saves time at the next start, so that the node goes on if it cannot be written.
     fn write(&mut self, position: &Position) {
-        let Some(snapshot) = position.snapshot() else { return };
+        let Some(snapshot) = position.snapshot() else {
+            return;
+        };
         let is_new = snapshot.image.next_offset() != self.last_end;
         self.written(position);
         if !is_new {
@@ -350,6 +400,10 @@ pub(super) fn newest_checkpoint(
     fs: &dyn FileSystem,
     dir: &std::path::Path,
 ) -> std::io::Result<Option<Snapshot>> {
-    let Some(whole) = checkpoints::newest_whole(fs, dir)? else { return Ok(None) };
-    snapshot::decode_observed(whole.contents, whole.id).map(Some).map_err(invalid)
+    let Some(whole) = checkpoints::newest_whole(fs, dir)? else {
+        return Ok(None);
+    };
+    snapshot::decode_observed(whole.contents, whole.id)
+        .map(Some)
+        .map_err(invalid)
 }

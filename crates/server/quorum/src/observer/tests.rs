@@ -8,8 +8,8 @@ use base::LeaderEpoch;
 use bytes::Bytes;
 use metadata::Record;
 use protocol::{
-    ApiKey, ApiVersionsResponse, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
-    Message, Response,
+    ApiKey, ApiVersionsResponse, FetchRequest, FetchResponse, FetchSnapshotRequest,
+    FetchSnapshotResponse, Message, Response,
     api_versions::response::ApiVersion,
     encode_response,
     fetch::response::{
@@ -17,7 +17,9 @@ use protocol::{
         SnapshotId as NamedSnapshot,
     },
     fetch_snapshot::response::{PartitionSnapshot, TopicSnapshot},
-    metadata_records::{AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, TopicRecord},
+    metadata_records::{
+        AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, TopicRecord,
+    },
     read_request_header,
 };
 use records::{BatchBuilder, Compression, NewRecord, RecordBatch};
@@ -30,7 +32,11 @@ use tokio::{
 const SECOND: Duration = Duration::from_secs(1);
 
 fn topic(number: u128) -> Record {
-    TopicRecord { name: Text::from(format!("t{number}")), topic_id: Uuid::from_u128(1000 + number) }.into()
+    TopicRecord {
+        name: Text::from(format!("t{number}")),
+        topic_id: Uuid::from_u128(1000 + number),
+    }
+    .into()
 }
 
 fn batch(base_offset: i64, epoch: i32, records: &[Record]) -> Bytes {
@@ -39,29 +45,54 @@ fn batch(base_offset: i64, epoch: i32, records: &[Record]) -> Bytes {
         .partition_leader_epoch(LeaderEpoch(epoch));
     for record in records {
         let value = metadata::record::encode(record).unwrap();
-        batch.append(&NewRecord { value: Some(&value), ..NewRecord::default() }).unwrap();
+        batch
+            .append(&NewRecord {
+                value: Some(&value),
+                ..NewRecord::default()
+            })
+            .unwrap();
     }
     batch.build()
 }
 
 fn reader() -> Reader {
-    Reader { cluster_id: Text::from("cluster"), node_id: NodeId(7), directory_id: Uuid::from_u128(0xd7) }
+    Reader {
+        cluster_id: Text::from("cluster"),
+        node_id: NodeId(7),
+        directory_id: Uuid::from_u128(0xd7),
+    }
 }
 
 fn address(port: u16) -> Address {
-    Address { host: "127.0.0.1".to_owned(), port }
+    Address {
+        host: "127.0.0.1".to_owned(),
+        port,
+    }
 }
 
 fn topics(image: &MetadataImage) -> String {
-    image.topics().map(|topic| topic.name.to_string()).collect::<Vec<_>>().join(" ")
+    image
+        .topics()
+        .map(|topic| topic.name.to_string())
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// What the controller with this id says, which leads in this epoch.
 fn response(leader: i32, epoch: i32, partition: PartitionData) -> FetchResponse {
-    let current_leader = LeaderIdAndEpoch { leader_id: leader, leader_epoch: epoch };
-    let partitions = vec![PartitionData { current_leader, ..partition }];
+    let current_leader = LeaderIdAndEpoch {
+        leader_id: leader,
+        leader_epoch: epoch,
+    };
+    let partitions = vec![PartitionData {
+        current_leader,
+        ..partition
+    }];
     FetchResponse {
-        responses: vec![FetchableTopicResponse { partitions, ..Default::default() }],
+        responses: vec![FetchableTopicResponse {
+            partitions,
+            ..Default::default()
+        }],
         node_endpoints: vec![NodeEndpoint {
             node_id: leader,
             host: Text::from("127.0.0.1"),
@@ -74,11 +105,18 @@ fn response(leader: i32, epoch: i32, partition: PartitionData) -> FetchResponse 
 
 fn batches(high_watermark: i64, batches: &[Bytes]) -> PartitionData {
     let records = Some(batches.iter().cloned().collect());
-    PartitionData { high_watermark, records, ..Default::default() }
+    PartitionData {
+        high_watermark,
+        records,
+        ..Default::default()
+    }
 }
 
 fn diverging(epoch: i32, end_offset: i64) -> PartitionData {
-    PartitionData { diverging_epoch: EpochEndOffset { epoch, end_offset }, ..Default::default() }
+    PartitionData {
+        diverging_epoch: EpochEndOffset { epoch, end_offset },
+        ..Default::default()
+    }
 }
 
 #[test]
@@ -87,36 +125,72 @@ fn only_committed_records_enter_the_image() {
     let (first, second) = (address(1), address(2));
     let asks = |position: &Position| {
         let partition = position.fetch(0).topics[0].partitions[0].clone();
-        (partition.current_leader_epoch, partition.fetch_offset, partition.last_fetched_epoch)
+        (
+            partition.current_leader_epoch,
+            partition.fetch_offset,
+            partition.last_fetched_epoch,
+        )
     };
-    let refused = PartitionData { error_code: ErrorCode::FENCED_LEADER_EPOCH.0, ..Default::default() };
+    let refused = PartitionData {
+        error_code: ErrorCode::FENCED_LEADER_EPOCH.0,
+        ..Default::default()
+    };
     let next = position.fetched(&second, response(1, 3, refused)).unwrap();
     assert_eq!(
         (next, position.leader().unwrap().id, asks(&position)),
         (Next::FindLeader, NodeId(1), (3, 0, 0))
     );
 
-    let [a, b, c] = [batch(0, 3, &[topic(1)]), batch(1, 3, &[topic(2), topic(3)]), batch(3, 4, &[topic(4)])];
+    let [a, b, c] = [
+        batch(0, 3, &[topic(1)]),
+        batch(1, 3, &[topic(2), topic(3)]),
+        batch(3, 4, &[topic(4)]),
+    ];
     for (leader, epoch, partition, expected, asked) in [
         // The leader was just elected.
         (1, 3, batches(-1, std::slice::from_ref(&a)), "", (3, 1, 3)),
         (1, 3, batches(1, std::slice::from_ref(&b)), "t1", (3, 3, 3)),
         // It never had more than the first record of the older epoch.
         (1, 4, diverging(3, 1), "t1", (4, 1, 3)),
-        (1, 4, batches(-1, &[batch(1, 4, &[topic(5), topic(6)])]), "t1", (4, 3, 4)),
+        (
+            1,
+            4,
+            batches(-1, &[batch(1, 4, &[topic(5), topic(6)])]),
+            "t1",
+            (4, 3, 4),
+        ),
         // What an older leader says does not count.
         (1, 3, batches(3, &[]), "t1", (4, 3, 4)),
         (1, 4, batches(4, &[c]), "t1 t4 t5 t6", (4, 4, 4)),
         // A new leader may not know yet how much is committed.
         (1, 5, batches(0, &[]), "t1 t4 t5 t6", (5, 4, 4)),
     ] {
-        position.fetched(&first, response(leader, epoch, partition)).unwrap();
-        assert_eq!((topics(position.image()).as_str(), asks(&position)), (expected, asked));
+        position
+            .fetched(&first, response(leader, epoch, partition))
+            .unwrap();
+        assert_eq!(
+            (topics(position.image()).as_str(), asks(&position)),
+            (expected, asked)
+        );
     }
-    assert_eq!((position.image().next_offset(), position.image().epoch()), (Offset(4), LeaderEpoch(4)));
+    assert_eq!(
+        (position.image().next_offset(), position.image().epoch()),
+        (Offset(4), LeaderEpoch(4))
+    );
 
-    let lost = position.fetched(&first, response(1, 6, diverging(4, 2))).unwrap_err();
-    assert!(matches!(lost, Error::Diverged { committed: Offset(4), leader: Offset(2) }), "{lost}");
+    let lost = position
+        .fetched(&first, response(1, 6, diverging(4, 2)))
+        .unwrap_err();
+    assert!(
+        matches!(
+            lost,
+            Error::Diverged {
+                committed: Offset(4),
+                leader: Offset(2)
+            }
+        ),
+        "{lost}"
+    );
 }
 
 #[test]
@@ -126,13 +200,26 @@ fn records_of_a_transaction_count_together_or_not_at_all() {
     for (records, expected, next_offset) in [
         (vec![topic(1), begin(), topic(2)], "t1", 0),
         (vec![topic(3)], "t1", 0),
-        (vec![EndTransactionRecord::default().into(), topic(4)], "t1 t2 t3 t4", 6),
+        (
+            vec![EndTransactionRecord::default().into(), topic(4)],
+            "t1 t2 t3 t4",
+            6,
+        ),
         (vec![begin(), topic(5)], "t1 t2 t3 t4", 6),
-        (vec![AbortTransactionRecord::default().into()], "t1 t2 t3 t4", 9),
+        (
+            vec![AbortTransactionRecord::default().into()],
+            "t1 t2 t3 t4",
+            9,
+        ),
     ] {
         let offset = position.fetch(0).topics[0].partitions[0].fetch_offset;
         let end = offset + records.len() as i64;
-        position.fetched(&address(1), response(1, 1, batches(end, &[batch(offset, 1, &records)]))).unwrap();
+        position
+            .fetched(
+                &address(1),
+                response(1, 1, batches(end, &[batch(offset, 1, &records)])),
+            )
+            .unwrap();
         let image = position.image();
         assert_eq!(topics(image), expected);
         if next_offset > 0 {
@@ -155,7 +242,10 @@ struct Cluster {
 
 impl Cluster {
     async fn start(count: usize) -> (Arc<Mutex<Self>>, Vec<Address>) {
-        let cluster = Arc::new(Mutex::new(Self { epoch: 1, ..Self::default() }));
+        let cluster = Arc::new(Mutex::new(Self {
+            epoch: 1,
+            ..Self::default()
+        }));
         let mut addresses = Vec::new();
         for index in 0..count {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -173,8 +263,12 @@ impl Cluster {
     }
 
     fn end(&self) -> i64 {
-        let log = self.log.last().map(|last| RecordBatch::parse(last.clone()).unwrap().next_offset().0);
-        log.or(self.snapshot.as_ref().map(|(id, _)| id.end_offset)).unwrap_or(0)
+        let log = self
+            .log
+            .last()
+            .map(|last| RecordBatch::parse(last.clone()).unwrap().next_offset().0);
+        log.or(self.snapshot.as_ref().map(|(id, _)| id.end_offset))
+            .unwrap_or(0)
     }
 
     fn append(&mut self, records: &[Record]) {
@@ -189,13 +283,22 @@ impl Cluster {
             () if index != self.leader => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             () => ErrorCode::NONE,
         };
-        let mut partition = PartitionData { error_code: code.0, ..Default::default() };
+        let mut partition = PartitionData {
+            error_code: code.0,
+            ..Default::default()
+        };
         if code == ErrorCode::NONE {
             let is_next = |batch: &&Bytes| {
-                RecordBatch::parse(Bytes::clone(batch)).unwrap().base_offset.0 >= wanted.fetch_offset
+                RecordBatch::parse(Bytes::clone(batch))
+                    .unwrap()
+                    .base_offset
+                    .0
+                    >= wanted.fetch_offset
             };
             match &self.snapshot {
-                Some((id, _)) if wanted.fetch_offset < id.end_offset => partition.snapshot_id = id.clone(),
+                Some((id, _)) if wanted.fetch_offset < id.end_offset => {
+                    partition.snapshot_id = id.clone()
+                }
                 _ => {
                     let next: Vec<Bytes> = self.log.iter().filter(is_next).cloned().collect();
                     partition = batches(self.end(), &next);
@@ -219,8 +322,14 @@ impl Cluster {
             unaligned_records: bytes.into(),
             ..Default::default()
         };
-        let topics = vec![TopicSnapshot { partitions: vec![partition], ..Default::default() }];
-        FetchSnapshotResponse { topics, ..Default::default() }
+        let topics = vec![TopicSnapshot {
+            partitions: vec![partition],
+            ..Default::default()
+        }];
+        FetchSnapshotResponse {
+            topics,
+            ..Default::default()
+        }
     }
 }
 
@@ -238,13 +347,24 @@ async fn serve(cluster: Arc<Mutex<Cluster>>, index: usize, mut socket: TcpStream
         let id = header.correlation_id;
         let answer = match key {
             ApiKey::ApiVersions => {
-                let offered = [(ApiKey::Fetch, 17), (ApiKey::FetchSnapshot, 1), (ApiKey::ApiVersions, 4)];
+                let offered = [
+                    (ApiKey::Fetch, 17),
+                    (ApiKey::FetchSnapshot, 1),
+                    (ApiKey::ApiVersions, 4),
+                ];
                 let api_keys = offered.map(|(key, max_version)| ApiVersion {
                     api_key: key as i16,
                     min_version: 0,
                     max_version,
                 });
-                encode(id, version, &ApiVersionsResponse { api_keys: api_keys.into(), ..Default::default() })
+                encode(
+                    id,
+                    version,
+                    &ApiVersionsResponse {
+                        api_keys: api_keys.into(),
+                        ..Default::default()
+                    },
+                )
             }
             ApiKey::Fetch => {
                 let request = FetchRequest::decode(&mut body, version).unwrap();
@@ -303,7 +423,11 @@ async fn shows(observer: &Observer, expected: &str) {
         }
     };
     let found = tokio::time::timeout(30 * SECOND, seen).await;
-    assert!(found.is_ok(), "{}, not {expected}", topics(&observer.feed().image()));
+    assert!(
+        found.is_ok(),
+        "{}, not {expected}",
+        topics(&observer.feed().image())
+    );
 }
 
 #[tokio::test]
@@ -312,7 +436,9 @@ async fn follows_the_leader_and_starts_where_it_stopped() {
     let (cluster, addresses) = Cluster::start(2).await;
     cluster.lock().unwrap().leader = 1;
     cluster.lock().unwrap().append(&[topic(1)]);
-    let observer = Observer::start(config(folder.path(), addresses.clone())).await.unwrap();
+    let observer = Observer::start(config(folder.path(), addresses.clone()))
+        .await
+        .unwrap();
     assert_eq!(topics(&observer.feed().image()), "t1");
     let leader = observer.feed().controller().unwrap();
     assert_eq!((leader.id, &leader.address), (NodeId(2), &addresses[1]));
@@ -325,14 +451,31 @@ async fn follows_the_leader_and_starts_where_it_stopped() {
         cluster.append(&[topic(3)]);
     }
     shows(&observer, "t1 t2 t3").await;
-    assert_eq!(observer.feed().other_controller(Some(&leader)).await.unwrap().address, addresses[0]);
+    assert_eq!(
+        observer
+            .feed()
+            .other_controller(Some(&leader))
+            .await
+            .unwrap()
+            .address,
+        addresses[0]
+    );
     observer.shutdown().await;
     assert!(matches!(observer.stopped().await, Error::Stopped));
 
     cluster.lock().unwrap().began_at.clear();
-    let again = Observer::start(config(folder.path(), addresses)).await.unwrap();
+    let again = Observer::start(config(folder.path(), addresses))
+        .await
+        .unwrap();
     assert_eq!(topics(&again.feed().image()), "t1 t2 t3");
-    assert!(cluster.lock().unwrap().began_at.iter().all(|offset| *offset == 3));
+    assert!(
+        cluster
+            .lock()
+            .unwrap()
+            .began_at
+            .iter()
+            .all(|offset| *offset == 3)
+    );
 }
 
 #[tokio::test]
@@ -342,16 +485,31 @@ async fn begins_with_a_snapshot_where_the_log_does_not_go_back_far_enough() {
     {
         let mut image = MetadataImage::default();
         (1..=5).for_each(|number| image.apply(&topic(number)).unwrap());
-        let id = SnapshotId { end_offset: Offset(40), epoch: LeaderEpoch(1) };
+        let id = SnapshotId {
+            end_offset: Offset(40),
+            epoch: LeaderEpoch(1),
+        };
         image.set_position(id.end_offset, id.epoch);
-        let contents = snapshot::encode_kafkas(0, None::<&Membership>, &image.to_records()).unwrap();
+        let contents =
+            snapshot::encode_kafkas(0, None::<&Membership>, &image.to_records()).unwrap();
         let mut cluster = cluster.lock().unwrap();
-        cluster.snapshot = Some((NamedSnapshot { end_offset: 40, epoch: 1 }, contents));
+        cluster.snapshot = Some((
+            NamedSnapshot {
+                end_offset: 40,
+                epoch: 1,
+            },
+            contents,
+        ));
         cluster.append(&[topic(6)]);
     }
-    let observer = Observer::start(config(folder.path(), addresses)).await.unwrap();
+    let observer = Observer::start(config(folder.path(), addresses))
+        .await
+        .unwrap();
     let image = observer.feed().image();
-    assert_eq!((topics(&image).as_str(), image.next_offset()), ("t1 t2 t3 t4 t5 t6", Offset(41)));
+    assert_eq!(
+        (topics(&image).as_str(), image.next_offset()),
+        ("t1 t2 t3 t4 t5 t6", Offset(41))
+    );
 }
 
 #[tokio::test]
@@ -365,5 +523,14 @@ async fn says_which_controllers_did_not_answer() {
     config.controllers.start_timeout = SECOND / 5;
     let error = Observer::start(config).await.unwrap_err();
     assert!(error.to_string().contains(&nobody.to_string()), "{error}");
-    assert!(matches!(error, Error::NoController { source: Some(_), .. }), "{error:?}");
+    assert!(
+        matches!(
+            error,
+            Error::NoController {
+                source: Some(_),
+                ..
+            }
+        ),
+        "{error:?}"
+    );
 }

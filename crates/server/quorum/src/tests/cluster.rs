@@ -42,28 +42,42 @@ impl Members {
     fn reach(&self, from: (NodeId, u64), to: NodeId, port: Option<u16>) -> io::Result<Member> {
         let is_cut = [from.0, to].iter().any(|id| self.cut_off.contains(id));
         let is_cut = is_cut || self.deaf.contains(&to) || self.ports.get(&to).copied() != port;
-        let is_there = self.running.get(&from.0).is_some_and(|member| member.start == from.1);
-        let receiver = self.running.get(&to).filter(|_| is_there && !is_cut).cloned();
+        let is_there = self
+            .running
+            .get(&from.0)
+            .is_some_and(|member| member.start == from.1);
+        let receiver = self
+            .running
+            .get(&to)
+            .filter(|_| is_there && !is_cut)
+            .cloned();
         receiver.ok_or_else(|| io::ErrorKind::ConnectionRefused.into())
     }
 
     /// Whoever gives a vote must know it after a crash, or it could give another.
     fn check_vote(&mut self, voter: NodeId, asked: Bytes, answer: Bytes) {
-        let Ok((_, Message::Vote(VoteRequest { vote, .. }))) = messages::decode(asked) else { return };
-        let is_given =
-            matches!(messages::decode_answer(answer), Ok(Answer::Vote(answer)) if answer.vote_granted);
+        let Ok((_, Message::Vote(VoteRequest { vote, .. }))) = messages::decode(asked) else {
+            return;
+        };
+        let is_given = matches!(messages::decode_answer(answer), Ok(Answer::Vote(answer)) if answer.vote_granted);
         let left = self.disks[&voter].crash(vote.leader_id.term);
         let known = quorum_state::read(&left, &log_dir(Path::new(DISK))).unwrap();
-        let known = known.and_then(|state| state.vote).map(|vote| vote.leader_id);
-        let is_known = known.is_some_and(|known| known == vote.leader_id || known.term > vote.leader_id.term);
+        let known = known
+            .and_then(|state| state.vote)
+            .map(|vote| vote.leader_id);
+        let is_known =
+            known.is_some_and(|known| known == vote.leader_id || known.term > vote.leader_id.term);
         if is_given && !is_known {
-            self.hasty_votes.push(format!("{voter} voted for {vote}, and knows of {known:?}"));
+            self.hasty_votes
+                .push(format!("{voter} voted for {vote}, and knows of {known:?}"));
         }
     }
 
     /// Turns a machine off. Its disk has what was synced, and of the rest what the seed says.
     pub(super) fn lose_power(&mut self, id: NodeId, seed: u64) {
-        let Some(member) = self.running.remove(&id) else { return };
+        let Some(member) = self.running.remove(&id) else {
+            return;
+        };
         let disk = self.disks.get_mut(&id).expect("every member has a disk");
         *disk = disk.crash(seed);
         // What it still does reaches nobody, and a disk that is not read any more.
@@ -90,7 +104,11 @@ impl ControllerNetwork for Line {
         Box::pin(async move {
             travel(&members, [from.0, to], message.len()).await;
             let receiver = members.lock().reach(from, to, port)?;
-            let answer = receiver.quorum.answer(message.clone()).await.map_err(io::Error::other)?;
+            let answer = receiver
+                .quorum
+                .answer(message.clone())
+                .await
+                .map_err(io::Error::other)?;
             travel(&members, [from.0, to], answer.len()).await;
             // Who was turned off or cut off meanwhile has not answered.
             let mut members = members.lock();
@@ -117,9 +135,14 @@ impl ControllerNetwork for Line {
 async fn travel(members: &Mutex<Members>, ends: [NodeId; 2], bytes: usize) {
     let (is_lost, time) = {
         let members = members.lock();
-        let transfer = members.bytes_per_second.map_or(0, |rate| bytes as u64 * 1000 / rate);
+        let transfer = members
+            .bytes_per_second
+            .map_or(0, |rate| bytes as u64 * 1000 / rate);
         let is_lost = ends.iter().any(|id| members.frozen.contains(id));
-        (is_lost, members.round_trip / 2 + Duration::from_millis(transfer))
+        (
+            is_lost,
+            members.round_trip / 2 + Duration::from_millis(transfer),
+        )
     };
     if is_lost {
         std::future::pending::<()>().await;
@@ -134,11 +157,18 @@ pub(super) struct Cluster {
 }
 
 pub(super) fn key(id: i32) -> VoterKey {
-    VoterKey { id: NodeId(id), directory: Uuid::from_u128(0xd0 + id as u128) }
+    VoterKey {
+        id: NodeId(id),
+        directory: Uuid::from_u128(0xd0 + id as u128),
+    }
 }
 
 pub(super) fn endpoint(id: i32) -> VoterEndpoint {
-    VoterEndpoint { listener: Text::from("CONTROLLER"), host: Text::from("h"), port: 9000 + id as u16 }
+    VoterEndpoint {
+        listener: Text::from("CONTROLLER"),
+        host: Text::from("h"),
+        port: 9000 + id as u16,
+    }
 }
 
 impl Cluster {
@@ -156,7 +186,10 @@ impl Cluster {
     pub(super) fn format(size: i32, seed: u64) -> Self {
         let random = Mutex::new(StdRng::seed_from_u64(seed));
         let pace = Pace::new(move || Duration::from_micros(random.lock().random_range(0..5000)));
-        let cluster = Self { members: Arc::default(), threads: Threads::Simulated(pace) };
+        let cluster = Self {
+            members: Arc::default(),
+            threads: Threads::Simulated(pace),
+        };
         (1..=size).for_each(|id| cluster.format_disk(id, size));
         cluster
     }
@@ -178,7 +211,10 @@ impl Cluster {
     pub(super) async fn ready(&self, ids: &[i32]) {
         let members: Vec<_> = ids.iter().map(|id| self.member(*id)).collect();
         let ready = futures_util::future::join_all(members.iter().map(Quorum::ready));
-        for ready in tokio::time::timeout(Duration::from_secs(60), ready).await.expect("a leader") {
+        for ready in tokio::time::timeout(Duration::from_secs(60), ready)
+            .await
+            .expect("a leader")
+        {
             ready.unwrap();
         }
     }
@@ -214,7 +250,10 @@ impl Cluster {
             members.ports.insert(key(id).id, endpoint.port);
             members.starts
         };
-        let network = Arc::new(Line { from: (key(id).id, start), members: self.members.clone() });
+        let network = Arc::new(Line {
+            from: (key(id).id, start),
+            members: self.members.clone(),
+        });
         let config = QuorumConfig {
             joins,
             network,
@@ -223,13 +262,19 @@ impl Cluster {
             ..self.config(id, &self.disk(id))
         };
         let quorum = Quorum::open(config).await.unwrap();
-        self.members.lock().running.insert(key(id).id, Member { start, quorum });
+        self.members
+            .lock()
+            .running
+            .insert(key(id).id, Member { start, quorum });
     }
 
     /// For this member alone, with its data on that disk.
     pub(super) fn config(&self, id: i32, disk: &MemoryFileSystem) -> QuorumConfig {
-        let timeout =
-            Duration::from_millis(if self.members.lock().has_default_timeouts { 1000 } else { 300 });
+        let timeout = Duration::from_millis(if self.members.lock().has_default_timeouts {
+            1000
+        } else {
+            300
+        });
         QuorumConfig {
             node_id: key(id).id,
             directory_id: key(id).directory,
@@ -237,7 +282,10 @@ impl Cluster {
             segment_bytes: 2000,
             election_timeout: timeout,
             election_backoff_max: timeout,
-            host: Host { threads: self.threads.clone(), ..machine(disk) },
+            host: Host {
+                threads: self.threads.clone(),
+                ..machine(disk)
+            },
             ..config(Path::new(DISK))
         }
     }
@@ -261,7 +309,9 @@ impl Cluster {
             let leads = |id: &&i32| {
                 let member = self.member(**id);
                 member.is_leader()
-                    && ids.iter().all(|other| self.member(*other).leader() == Some(NodeId(**id)))
+                    && ids
+                        .iter()
+                        .all(|other| self.member(*other).leader() == Some(NodeId(**id)))
             };
             if let Some(leader) = ids.iter().find(leads) {
                 return *leader;
@@ -277,7 +327,10 @@ impl Cluster {
             let (records, expected) = (records.clone(), leader.image());
             let decided = leader.decide(move |image| {
                 let is_new = image.topic_count() == expected.topic_count();
-                Ok(Decision { records: if is_new { records } else { Vec::new() }, reply: () })
+                Ok(Decision {
+                    records: if is_new { records } else { Vec::new() },
+                    reply: (),
+                })
             });
             match decided.await {
                 Ok(committed) => return committed.offset,
@@ -292,10 +345,17 @@ impl Cluster {
         let mut expected = None;
         for id in ids {
             let member = self.member(*id);
-            let applied = tokio::time::timeout(Duration::from_secs(20), member.applied(offset)).await;
-            let Ok(image) = applied else { panic!("member {id} stays behind: {:?}", member.describe()) };
+            let applied =
+                tokio::time::timeout(Duration::from_secs(20), member.applied(offset)).await;
+            let Ok(image) = applied else {
+                panic!("member {id} stays behind: {:?}", member.describe())
+            };
             let found = contents(&image.unwrap());
-            assert_eq!(found, *expected.get_or_insert_with(|| found.clone()), "member {id}");
+            assert_eq!(
+                found,
+                *expected.get_or_insert_with(|| found.clone()),
+                "member {id}"
+            );
         }
     }
 }
@@ -306,7 +366,13 @@ async fn three_voters_lose_one_and_nothing_else() {
     let all = [1, 2, 3];
     let offset = cluster.commit(&all, vec![topic(1)]).await;
     cluster.agree(&all, offset).await;
-    assert_eq!(cluster.member(1).image().feature_level("transaction.version"), 2);
+    assert_eq!(
+        cluster
+            .member(1)
+            .image()
+            .feature_level("transaction.version"),
+        2
+    );
     assert_eq!(cluster.member(2).describe().voters.len(), 3);
 
     let first = cluster.leader(&all).await;
@@ -338,7 +404,14 @@ async fn a_leader_that_is_cut_off_commits_nothing() {
     cluster.cut_off(&[old]);
     let member = cluster.member(old);
     let lost = tokio::spawn(async move {
-        member.decide(|_| Ok(Decision { records: vec![topic(9), topic(10)], reply: () })).await
+        member
+            .decide(|_| {
+                Ok(Decision {
+                    records: vec![topic(9), topic(10)],
+                    reply: (),
+                })
+            })
+            .await
     });
     let others: Vec<i32> = all.into_iter().filter(|id| *id != old).collect();
     let offset = cluster.commit(&others, vec![topic(2)]).await;
@@ -349,8 +422,14 @@ async fn a_leader_that_is_cut_off_commits_nothing() {
     let offset = cluster.commit(&all, vec![topic(3)]).await;
     cluster.agree(&all, offset).await;
     assert!(cluster.member(old).image().topic_named("topic-9").is_none());
-    let refused = tokio::time::timeout(Duration::from_secs(20), lost).await.expect("an answer").unwrap();
-    assert!(matches!(refused, Err(Error::Unknown | Error::NotLeader { .. })), "{refused:?}");
+    let refused = tokio::time::timeout(Duration::from_secs(20), lost)
+        .await
+        .expect("an answer")
+        .unwrap();
+    assert!(
+        matches!(refused, Err(Error::Unknown | Error::NotLeader { .. })),
+        "{refused:?}"
+    );
 }
 
 /// The leader may write nothing when the broker's session ends.
@@ -359,7 +438,11 @@ async fn a_silent_broker_is_fenced_once_most_voters_are_back() {
     let cluster = Cluster::start(3).await;
     let all = [1, 2, 3];
     let silent = NodeId(9);
-    let broker = RegisterBrokerRecord { broker_id: silent.0, fenced: false, ..Default::default() };
+    let broker = RegisterBrokerRecord {
+        broker_id: silent.0,
+        fenced: false,
+        ..Default::default()
+    };
     cluster.commit(&all, vec![broker.into()]).await;
     let leader = cluster.leader(&all).await;
     let member = cluster.member(leader);
@@ -380,7 +463,10 @@ async fn a_silent_broker_is_fenced_once_most_voters_are_back() {
     cluster.ready(&others).await;
     let mut images = member.images();
     let fenced = images.wait_for(|image| image.broker(silent).is_some_and(|broker| broker.fenced));
-    tokio::time::timeout(Duration::from_secs(60), fenced).await.expect("it is fenced").unwrap();
+    tokio::time::timeout(Duration::from_secs(60), fenced)
+        .await
+        .expect("it is fenced")
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -392,7 +478,12 @@ async fn a_voter_that_was_away_for_long_gets_a_snapshot() {
     let present: Vec<i32> = all.into_iter().filter(|id| *id != away).collect();
     cluster.stop(away).await;
     for number in 0..20 {
-        cluster.commit(&present, vec![topic(number), setting("a", &number.to_string())]).await;
+        cluster
+            .commit(
+                &present,
+                vec![topic(number), setting("a", &number.to_string())],
+            )
+            .await;
     }
     for id in &present {
         cluster.member(*id).snapshot_now().await.unwrap();
@@ -411,7 +502,13 @@ async fn a_voter_that_was_away_for_long_gets_a_snapshot() {
     let offset = cluster.commit(&all, vec![topic(51)]).await;
     cluster.agree(&all, offset).await;
     let names = cluster.disk(away).list(&log_dir(Path::new(DISK))).unwrap();
-    assert_eq!(names.iter().filter(|file| file.name.ends_with(".checkpoint")).count(), 1);
+    assert_eq!(
+        names
+            .iter()
+            .filter(|file| file.name.ends_with(".checkpoint"))
+            .count(),
+        1
+    );
 
     // Its log goes on behind the snapshot, also after a restart.
     cluster.stop(away).await;
@@ -430,7 +527,11 @@ async fn the_first_voter_waits_for_another() {
     tokio::time::sleep(Duration::from_secs(100)).await;
     assert!(!ready.is_finished());
     cluster.open(2).await;
-    tokio::time::timeout(Duration::from_secs(60), ready).await.expect("two are enough").unwrap().unwrap();
+    tokio::time::timeout(Duration::from_secs(60), ready)
+        .await
+        .expect("two are enough")
+        .unwrap()
+        .unwrap();
 }
 
 /// They are a majority, but the third one has everything.
@@ -502,7 +603,10 @@ async fn messages_for_another_voter_are_refused() {
     let cluster = Cluster::start(1).await;
     let member = cluster.member(1);
     for message in [&b""[..], b"\0\0\x02c\0\0\0\x02", &[0; 64]] {
-        let refused = member.answer(Bytes::copy_from_slice(message)).await.unwrap_err();
+        let refused = member
+            .answer(Bytes::copy_from_slice(message))
+            .await
+            .unwrap_err();
         assert!(matches!(refused, Error::Message(_)), "{refused}");
     }
 }
@@ -520,43 +624,82 @@ async fn what_is_committed_can_be_read_from_the_leader() {
     };
     let (mut offset, mut last_epoch, mut topics) = (Offset::ZERO, LeaderEpoch(0), 0);
     while offset < quorum.image().next_offset() {
-        let LogRead { high_watermark, part, .. } = read(offset, last_epoch, Duration::ZERO).await;
+        let LogRead {
+            high_watermark,
+            part,
+            ..
+        } = read(offset, last_epoch, Duration::ZERO).await;
         assert_eq!(high_watermark, quorum.image().next_offset());
-        let LogPart::Batches(batches) = part else { panic!("{part:?}") };
+        let LogPart::Batches(batches) = part else {
+            panic!("{part:?}")
+        };
         assert_eq!(batches.len(), 1);
         for batch in Batches::new(batches[0].clone()) {
             let batch = batch.unwrap();
             batch.verify_crc().unwrap();
             assert_eq!(batch.header().base_offset, offset);
             (offset, last_epoch) = (batch.next_offset(), batch.header().partition_leader_epoch);
-            topics += if batch.is_control() { 0 } else { batch.header().record_count };
+            topics += if batch.is_control() {
+                0
+            } else {
+                batch.header().record_count
+            };
         }
     }
     assert!(topics >= 4, "{topics} records");
 
     let waiting = read(offset, epoch, Duration::from_secs(20));
     let (read_later, _) = tokio::join!(waiting, commit(&quorum, vec![topic(3)]));
-    assert!(matches!(&read_later.part, LogPart::Batches(batches) if batches.len() == 1), "{read_later:?}");
-    let diverging = read(offset, LeaderEpoch(epoch.0 + 1), Duration::ZERO).await.part;
-    assert!(matches!(diverging, LogPart::Diverging { epoch: found, .. } if found == epoch), "{diverging:?}");
+    assert!(
+        matches!(&read_later.part, LogPart::Batches(batches) if batches.len() == 1),
+        "{read_later:?}"
+    );
+    let diverging = read(offset, LeaderEpoch(epoch.0 + 1), Duration::ZERO)
+        .await
+        .part;
+    assert!(
+        matches!(diverging, LogPart::Diverging { epoch: found, .. } if found == epoch),
+        "{diverging:?}"
+    );
 
     quorum.snapshot_now().await.unwrap();
     let LogPart::Snapshot { end_offset, epoch } =
-        read(Offset::ZERO, LeaderEpoch(0), Duration::ZERO).await.part
+        read(Offset::ZERO, LeaderEpoch(0), Duration::ZERO)
+            .await
+            .part
     else {
         panic!("the log begins later")
     };
     let mut file = Vec::new();
     loop {
-        let part = quorum.read_snapshot(end_offset, epoch, file.len() as u64, 100).await.unwrap().unwrap();
+        let part = quorum
+            .read_snapshot(end_offset, epoch, file.len() as u64, 100)
+            .await
+            .unwrap()
+            .unwrap();
         file.extend_from_slice(&part.bytes);
         if file.len() as u64 == part.size {
             break;
         }
     }
-    assert_eq!(file, fs::read(&files(dir.path(), ".checkpoint")[0]).unwrap());
-    assert_eq!(quorum.read_snapshot(end_offset, epoch, 1 << 30, 100).await.unwrap(), None);
-    assert_eq!(quorum.read_snapshot(Offset(1), epoch, 0, 100).await.unwrap(), None);
+    assert_eq!(
+        file,
+        fs::read(&files(dir.path(), ".checkpoint")[0]).unwrap()
+    );
+    assert_eq!(
+        quorum
+            .read_snapshot(end_offset, epoch, 1 << 30, 100)
+            .await
+            .unwrap(),
+        None
+    );
+    assert_eq!(
+        quorum
+            .read_snapshot(Offset(1), epoch, 0, 100)
+            .await
+            .unwrap(),
+        None
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -568,22 +711,38 @@ async fn voters_come_and_go() {
         cluster.open_with(id, true).await;
         let new = cluster.member(id);
         let (added, ready) = tokio::join!(
-            async { cluster.member(1).add_voter(key(id), vec![endpoint(id)]).await },
+            async {
+                cluster
+                    .member(1)
+                    .add_voter(key(id), vec![endpoint(id)])
+                    .await
+            },
             new.ready()
         );
         added.unwrap();
         ready.unwrap();
     }
     cluster.agree(&[1, 2, 3], offset).await;
-    let voters =
-        |id| cluster.member(id).describe().voters.iter().map(|voter| voter.key.id.0).collect::<Vec<_>>();
+    let voters = |id| {
+        cluster
+            .member(id)
+            .describe()
+            .voters
+            .iter()
+            .map(|voter| voter.key.id.0)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(voters(1), [1, 2, 3]);
     let again = cluster.member(1).add_voter(key(2), vec![endpoint(2)]).await;
     assert!(matches!(again, Err(Error::DuplicateVoter(_))), "{again:?}");
 
     // The leader goes, and the others go on.
     let leader = cluster.leader(&[1, 2, 3]).await;
-    cluster.member(leader).remove_voter(key(leader)).await.unwrap();
+    cluster
+        .member(leader)
+        .remove_voter(key(leader))
+        .await
+        .unwrap();
     assert!(!cluster.member(leader).is_leader());
     cluster.stop(leader).await;
     let left: Vec<i32> = [1, 2, 3].into_iter().filter(|id| *id != leader).collect();
@@ -593,7 +752,10 @@ async fn voters_come_and_go() {
     let elected = cluster.member(cluster.leader(&left).await);
     elected.remove_voter(key(leader)).await.unwrap();
     let unknown = elected.remove_voter(key(leader)).await;
-    assert!(matches!(unknown, Err(Error::UnknownVoter(_))), "{unknown:?}");
+    assert!(
+        matches!(unknown, Err(Error::UnknownVoter(_))),
+        "{unknown:?}"
+    );
 
     // They know their voters after a restart.
     for id in &left {
@@ -615,14 +777,27 @@ async fn a_voter_that_starts_at_another_address_is_found() {
     let follower = if leader == 1 { 2 } else { 1 };
     for (id, port) in [(follower, 9501), (leader, 9502), (follower, 9503)] {
         cluster.stop(id).await;
-        cluster.open_at(id, false, VoterEndpoint { port, ..endpoint(id) }).await;
+        cluster
+            .open_at(
+                id,
+                false,
+                VoterEndpoint {
+                    port,
+                    ..endpoint(id)
+                },
+            )
+            .await;
         cluster.member(id).ready().await.unwrap();
-        let offset = cluster.commit(&all, vec![setting("moved", &port.to_string())]).await;
+        let offset = cluster
+            .commit(&all, vec![setting("moved", &port.to_string())])
+            .await;
         cluster.agree(&all, offset).await;
         for member in all {
             let has_learned = || {
                 let voters = cluster.member(member).describe().voters;
-                voters.iter().any(|voter| voter.key == key(id) && voter.endpoints[0].port == port)
+                voters
+                    .iter()
+                    .any(|voter| voter.key == key(id) && voter.endpoints[0].port == port)
             };
             for _ in 0..500 {
                 if has_learned() {
@@ -630,7 +805,10 @@ async fn a_voter_that_starts_at_another_address_is_found() {
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
-            assert!(has_learned(), "voter {member} does not know that voter {id} is at port {port}");
+            assert!(
+                has_learned(),
+                "voter {member} does not know that voter {id} is at port {port}"
+            );
         }
     }
 }
@@ -678,7 +856,11 @@ async fn a_removed_controller_leads_no_more() {
     let all = [1, 2, 3, 4];
     let removed = cluster.leader(&all).await;
     let left: Vec<i32> = all.into_iter().filter(|id| *id != removed).collect();
-    cluster.member(removed).remove_voter(key(removed)).await.unwrap();
+    cluster
+        .member(removed)
+        .remove_voter(key(removed))
+        .await
+        .unwrap();
     let offset = cluster.commit(&left, vec![topic(1)]).await;
     cluster.agree(&all, offset).await;
     for id in all {
@@ -708,16 +890,26 @@ async fn a_controller_that_was_removed_while_it_was_away_gets_the_log() {
     let away = if leader == 4 { 3 } else { 4 };
     cluster.stop(away).await;
     let left: Vec<i32> = all.into_iter().filter(|id| *id != away).collect();
-    cluster.member(leader).remove_voter(key(away)).await.unwrap();
+    cluster
+        .member(leader)
+        .remove_voter(key(away))
+        .await
+        .unwrap();
     let gets_log = async |expected: bool| {
         for _ in 0..600 {
-            let observers = cluster.member(cluster.leader(&left).await).describe().observers;
+            let observers = cluster
+                .member(cluster.leader(&left).await)
+                .describe()
+                .observers;
             if observers.iter().any(|observer| observer.key == key(away)) == expected {
                 return;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        panic!("the leader sends the log to the removed controller: {}", !expected);
+        panic!(
+            "the leader sends the log to the removed controller: {}",
+            !expected
+        );
     };
     gets_log(true).await;
     gets_log(false).await;
@@ -728,7 +920,11 @@ async fn a_controller_that_was_removed_while_it_was_away_gets_the_log() {
     cluster.agree(&all, offset).await;
     gets_log(true).await;
     let leader = cluster.leader(&left).await;
-    cluster.member(leader).add_voter(key(away), vec![endpoint(away)]).await.unwrap();
+    cluster
+        .member(leader)
+        .add_voter(key(away), vec![endpoint(away)])
+        .await
+        .unwrap();
     let offset = cluster.commit(&all, vec![topic(2)]).await;
     cluster.agree(&all, offset).await;
 }
@@ -744,7 +940,12 @@ impl ControllerNetwork for Stranger {
         _: MessagePurpose,
         message: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        let receiver = self.0.lock().running.get(&to).map(|member| member.quorum.clone());
+        let receiver = self
+            .0
+            .lock()
+            .running
+            .get(&to)
+            .map(|member| member.quorum.clone());
         Box::pin(async move {
             let receiver = receiver.ok_or(io::ErrorKind::ConnectionRefused)?;
             receiver.answer(message).await.map_err(|error| match error {
@@ -760,9 +961,17 @@ async fn a_copy_of_a_controller_ends() {
     let cluster = Cluster::start(3).await;
     let disk = cluster.disk(3).crash(0);
     let network = Arc::new(Stranger(cluster.members.clone()));
-    let copy = Quorum::open(QuorumConfig { network, ..cluster.config(3, &disk) }).await.unwrap();
+    let copy = Quorum::open(QuorumConfig {
+        network,
+        ..cluster.config(3, &disk)
+    })
+    .await
+    .unwrap();
     let refused = copy.ready().await;
-    assert!(matches!(refused, Err(Error::SecondRun(NodeId(3)))), "{refused:?}");
+    assert!(
+        matches!(refused, Err(Error::SecondRun(NodeId(3)))),
+        "{refused:?}"
+    );
     copy.shutdown().await;
     let offset = cluster.commit(&[1, 2, 3], vec![topic(1)]).await;
     cluster.agree(&[1, 2, 3], offset).await;
@@ -785,5 +994,8 @@ async fn a_planted_fault_of_votes_is_found() {
         cluster.member(leader).ready().await.unwrap();
     }
     planted::plant_everywhere(None);
-    assert!(has_found(), "thirty elections without a vote that could be forgotten");
+    assert!(
+        has_found(),
+        "thirty elections without a vote that could be forgotten"
+    );
 }

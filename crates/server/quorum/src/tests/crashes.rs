@@ -21,12 +21,19 @@ struct Recorder {
 }
 
 impl Recorder {
-    fn record(&self, disk: &MemoryFileSystem, leave: fn(&MemoryFileSystem, u64) -> MemoryFileSystem) {
+    fn record(
+        &self,
+        disk: &MemoryFileSystem,
+        leave: fn(&MemoryFileSystem, u64) -> MemoryFileSystem,
+    ) {
         let (recorder, watched) = (self.clone(), disk.clone());
         disk.interrupt(0, move || {
             let mut moments = recorder.moments.lock();
             let left = leave(&watched, moments.len() as u64);
-            moments.push(Moment { disk: left, answered: *recorder.answered.lock() });
+            moments.push(Moment {
+                disk: left,
+                answered: *recorder.answered.lock(),
+            });
             recorder.record(&watched, leave);
         });
     }
@@ -34,7 +41,11 @@ impl Recorder {
 
 fn config_on(disk: &MemoryFileSystem) -> QuorumConfig {
     // Segments are small, so that there are several.
-    QuorumConfig { segment_bytes: 600, host: machine(disk), ..config(Path::new(DISK)) }
+    QuorumConfig {
+        segment_bytes: 600,
+        host: machine(disk),
+        ..config(Path::new(DISK))
+    }
 }
 
 /// Starts on what is left, and finds the topics from 0 on: all that were answered, and perhaps the next.
@@ -45,9 +56,15 @@ async fn check(disk: &MemoryFileSystem, answered: u128, what: &str) -> Quorum {
     };
     let image = quorum.image();
     let found = image.topic_count() as u128;
-    assert!((answered..=answered + 1).contains(&found), "{what}: {found} topics, {answered} were answered");
+    assert!(
+        (answered..=answered + 1).contains(&found),
+        "{what}: {found} topics, {answered} were answered"
+    );
     for number in 0..found {
-        assert!(image.topic_named(&format!("topic-{number}")).is_some(), "{what}: topic {number}");
+        assert!(
+            image.topic_named(&format!("topic-{number}")).is_some(),
+            "{what}: topic {number}"
+        );
     }
     quorum
 }
@@ -83,7 +100,10 @@ async fn a_voter_keeps_what_it_answered_through_a_crash_at_any_moment() {
         commit(&quorum, vec![topic(found)]).await;
         let again = disk.crash(at as u64);
         quorum.shutdown().await;
-        check(&again, found + 1, &format!("crash {at}, and another")).await.shutdown().await;
+        check(&again, found + 1, &format!("crash {at}, and another"))
+            .await
+            .shutdown()
+            .await;
     }
 }
 
@@ -96,7 +116,10 @@ async fn a_crash_after_a_kill_loses_nothing_either() {
         let found = quorum.image().topic_count() as u128;
         for seed in 0..4 {
             let what = format!("kill {at}, and crash {seed}");
-            check(&disk.crash(seed), found, &what).await.shutdown().await;
+            check(&disk.crash(seed), found, &what)
+                .await
+                .shutdown()
+                .await;
         }
         quorum.shutdown().await;
     }
@@ -108,9 +131,17 @@ async fn check_voter(cluster: &Cluster, id: i32, joins: bool, recorder: &Recorde
     let moments = std::mem::take(&mut *recorder.moments.lock());
     assert!(moments.len() > 10, "{}", moments.len());
     for (at, Moment { disk, .. }) in moments.iter().enumerate() {
-        match Quorum::open(QuorumConfig { joins, ..cluster.config(id, disk) }).await {
+        match Quorum::open(QuorumConfig {
+            joins,
+            ..cluster.config(id, disk)
+        })
+        .await
+        {
             Ok(quorum) => quorum.shutdown().await,
-            Err(error) => panic!("crash {at} of {id}: {error}: {:?}", std::error::Error::source(&error)),
+            Err(error) => panic!(
+                "crash {at} of {id}: {error}: {:?}",
+                std::error::Error::source(&error)
+            ),
         }
     }
 }
@@ -150,7 +181,8 @@ async fn what_was_never_committed_gives_way_to_a_snapshot() {
     cluster.cut_off(&[old]);
     let member = cluster.member(old);
     let records = (1000..1100).map(topic).collect();
-    let lost = tokio::spawn(async move { member.decide(|_| Ok(Decision { records, reply: () })).await });
+    let lost =
+        tokio::spawn(async move { member.decide(|_| Ok(Decision { records, reply: () })).await });
     for number in 1..4 {
         cluster.commit(&others, vec![topic(number)]).await;
     }
@@ -197,7 +229,8 @@ impl Invariants {
         if let Ok(leader) = quorum.raft().as_leader() {
             let first = *self.leaders.entry(leader.term()).or_insert(id);
             if first != id {
-                self.broken.push(format!("{first} and {id} both led term {}", leader.term()));
+                self.broken
+                    .push(format!("{first} and {id} both led term {}", leader.term()));
             }
         }
         let image = quorum.image();
@@ -207,12 +240,15 @@ impl Invariants {
             return;
         }
         if before.is_some_and(|before| before > offset) {
-            self.broken.push(format!("{id} went back from {before:?} to {offset}"));
+            self.broken
+                .push(format!("{id} went back from {before:?} to {offset}"));
         }
         let found = (image.epoch(), contents(&image));
         let known = self.images.entry(offset).or_insert_with(|| found.clone());
         if *known != found {
-            self.broken.push(format!("{id} has other metadata at {offset}: {found:?}, not {known:?}"));
+            self.broken.push(format!(
+                "{id} has other metadata at {offset}: {found:?}, not {known:?}"
+            ));
         }
     }
 }
@@ -245,19 +281,31 @@ async fn survive(seed: u64, size: i32) {
                 let (members, crash) = (cluster.members.clone(), random.random());
                 let lose_power = move || {
                     let mut members = members.lock();
-                    if members.running.get(&NodeId(id)).is_some_and(|member| member.start == start) {
+                    if members
+                        .running
+                        .get(&NodeId(id))
+                        .is_some_and(|member| member.start == start)
+                    {
                         members.lose_power(NodeId(id), crash);
                     }
                 };
-                cluster.disk(id).interrupt(random.random_range(0..20), lose_power);
+                cluster
+                    .disk(id)
+                    .interrupt(random.random_range(0..20), lose_power);
             }
             (1, Some(_)) if random.random_range(0..4) == 0 => {
                 for id in &all {
-                    cluster.members.lock().lose_power(NodeId(*id), random.random());
+                    cluster
+                        .members
+                        .lock()
+                        .lose_power(NodeId(*id), random.random());
                 }
             }
             (2, Some(member)) => {
-                drop(tokio::time::timeout(Duration::from_secs(5), member.quorum.snapshot_now()).await);
+                drop(
+                    tokio::time::timeout(Duration::from_secs(5), member.quorum.snapshot_now())
+                        .await,
+                );
             }
             (3, _) => cluster.cut_off(&[id]),
             (4, _) => cluster.cut_off(&all[..1 + size as usize / 2]),
@@ -298,12 +346,17 @@ async fn survive(seed: u64, size: i32) {
             "seed {seed}: topic {number} is lost"
         );
     }
-    println!("seed {seed}: {} of {next} changes were answered", answered.len());
+    println!(
+        "seed {seed}: {} of {next} changes were answered",
+        answered.len()
+    );
 }
 
 /// How many seeds to try: so many, times `MAINSTEM_CASES_FACTOR`.
 fn cases(count: u64) -> u64 {
-    let factor = std::env::var("MAINSTEM_CASES_FACTOR").ok().and_then(|factor| factor.parse::<u64>().ok());
+    let factor = std::env::var("MAINSTEM_CASES_FACTOR")
+        .ok()
+        .and_then(|factor| factor.parse::<u64>().ok());
     count * factor.unwrap_or(1)
 }
 

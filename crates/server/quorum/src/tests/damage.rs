@@ -34,11 +34,18 @@ fn damage(random: &mut StdRng, dir: &Path) -> (PathBuf, String) {
 #[tokio::test]
 async fn nothing_is_forgotten_in_silence() {
     let dir = tempfile::tempdir().unwrap();
-    let config = QuorumConfig { segment_bytes: 1000, ..config(dir.path()) };
+    let config = QuorumConfig {
+        segment_bytes: 1000,
+        ..config(dir.path())
+    };
     let quorum = Quorum::start(config.clone()).await.unwrap();
     let mut folders = Vec::new();
     for number in 0..24 {
-        commit(&quorum, vec![topic(number), setting("a", &number.to_string())]).await;
+        commit(
+            &quorum,
+            vec![topic(number), setting("a", &number.to_string())],
+        )
+        .await;
         // Without a snapshot, with one and with two; each as a kill leaves it.
         match number {
             6 => folders.push((copy(dir.path()), contents(&quorum.image()))),
@@ -56,14 +63,21 @@ async fn nothing_is_forgotten_in_silence() {
         let (path, how) = damage(&mut StdRng::seed_from_u64(seed), copy.path());
         let what = format!("seed {seed}: {} {how}", path.display());
         let before = folder(copy.path());
-        match Quorum::start(QuorumConfig { dir: copy.path().into(), ..config.clone() }).await {
+        match Quorum::start(QuorumConfig {
+            dir: copy.path().into(),
+            ..config.clone()
+        })
+        .await
+        {
             Ok(quorum) => {
                 assert_eq!(contents(&quorum.image()), *expected, "{what}");
                 quorum.shutdown().await;
                 whole += 1;
             }
             Err(error) => {
-                let why = std::error::Error::source(&error).map(ToString::to_string).unwrap_or_default();
+                let why = std::error::Error::source(&error)
+                    .map(ToString::to_string)
+                    .unwrap_or_default();
                 let name = path.file_name().unwrap().to_str().unwrap();
                 assert!(why.contains(name), "{what}: {error}: {why}");
                 assert!(why.contains("nothing was changed"), "{what}: {why}");
@@ -96,22 +110,47 @@ async fn the_log_of_another_cluster_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     start(dir.path()).await.shutdown().await;
     let before = folder(dir.path());
-    let other = QuorumConfig { cluster_id: "other".to_owned(), ..config(dir.path()) };
+    let other = QuorumConfig {
+        cluster_id: "other".to_owned(),
+        ..config(dir.path())
+    };
     let refused = Quorum::start(other).await.unwrap_err();
     let why = std::error::Error::source(&refused).unwrap().to_string();
-    assert!(why.contains("`cluster`") && why.contains("`other`"), "{why}");
+    assert!(
+        why.contains("`cluster`") && why.contains("`other`"),
+        "{why}"
+    );
     assert_eq!(folder(dir.path()), before);
     let owner = owner(&OsFileSystem, dir.path()).unwrap().unwrap();
     let directory_id = Some(config(dir.path()).directory_id);
-    assert_eq!(owner, LogOwner { cluster_id: Some("cluster".to_owned()), directory_id });
-    assert_eq!(crate::owner(&OsFileSystem, tempfile::tempdir().unwrap().path()).unwrap(), None);
+    assert_eq!(
+        owner,
+        LogOwner {
+            cluster_id: Some("cluster".to_owned()),
+            directory_id
+        }
+    );
+    assert_eq!(
+        crate::owner(&OsFileSystem, tempfile::tempdir().unwrap().path()).unwrap(),
+        None
+    );
 }
 
 #[tokio::test]
 async fn a_used_log_directory_without_its_metadata_log_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("recovery-point-offset-checkpoint"), "0\n0\n").unwrap();
+    fs::write(
+        dir.path().join("recovery-point-offset-checkpoint"),
+        "0\n0\n",
+    )
+    .unwrap();
     let refused = Quorum::start(config(dir.path())).await.unwrap_err();
-    assert!(std::error::Error::source(&refused).unwrap().to_string().contains("is missing"), "{refused}");
+    assert!(
+        std::error::Error::source(&refused)
+            .unwrap()
+            .to_string()
+            .contains("is missing"),
+        "{refused}"
+    );
     assert!(!log_dir(dir.path()).exists());
 }

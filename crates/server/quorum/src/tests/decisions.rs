@@ -24,16 +24,32 @@ async fn decisions_that_wait_together_see_each_other_and_share_a_batch() {
     let dir = tempfile::tempdir().unwrap();
     let quorum = start(dir.path()).await;
     let create_unless_there = |number| {
-        quorum.decide(move |image: &MetadataImage| match image.topic_named(&format!("topic-{number}")) {
-            Some(_) => Err(metadata::Error::TopicExists(format!("topic-{number}"))),
-            None => Ok(Decision { records: vec![topic(number)], reply: BrokerEpoch(image.next_offset().0) }),
+        quorum.decide(move |image: &MetadataImage| {
+            match image.topic_named(&format!("topic-{number}")) {
+                Some(_) => Err(metadata::Error::TopicExists(format!("topic-{number}"))),
+                None => Ok(Decision {
+                    records: vec![topic(number)],
+                    reply: BrokerEpoch(image.next_offset().0),
+                }),
+            }
         })
     };
     let before = quorum.image().next_offset();
-    let (a, b, again) = tokio::join!(create_unless_there(1), create_unless_there(2), create_unless_there(1));
+    let (a, b, again) = tokio::join!(
+        create_unless_there(1),
+        create_unless_there(2),
+        create_unless_there(1)
+    );
     assert_eq!(a.unwrap().reply, BrokerEpoch(before.0));
-    assert_eq!(b.unwrap().reply, BrokerEpoch(before.0 + 1), "it saw the first as done");
-    assert!(matches!(again, Err(Error::Metadata(metadata::Error::TopicExists(_)))));
+    assert_eq!(
+        b.unwrap().reply,
+        BrokerEpoch(before.0 + 1),
+        "it saw the first as done"
+    );
+    assert!(matches!(
+        again,
+        Err(Error::Metadata(metadata::Error::TopicExists(_)))
+    ));
     assert_eq!(quorum.image().next_offset(), Offset(before.0 + 2));
     quorum.shutdown().await;
 }
@@ -42,12 +58,25 @@ async fn decisions_that_wait_together_see_each_other_and_share_a_batch() {
 async fn a_decision_that_does_not_fit_or_panics_hurts_nobody_else() {
     let dir = tempfile::tempdir().unwrap();
     let quorum = start(dir.path()).await;
-    let twice =
-        quorum.decide(|_: &MetadataImage| Ok(Decision { records: vec![topic(1), topic(1)], reply: () }));
-    let panics = quorum.decide(|_: &MetadataImage| -> Result<Decision<()>, _> { panic!("a test panics") });
-    let fine = quorum.decide(|_: &MetadataImage| Ok(Decision { records: vec![topic(2)], reply: () }));
+    let twice = quorum.decide(|_: &MetadataImage| {
+        Ok(Decision {
+            records: vec![topic(1), topic(1)],
+            reply: (),
+        })
+    });
+    let panics =
+        quorum.decide(|_: &MetadataImage| -> Result<Decision<()>, _> { panic!("a test panics") });
+    let fine = quorum.decide(|_: &MetadataImage| {
+        Ok(Decision {
+            records: vec![topic(2)],
+            reply: (),
+        })
+    });
     let (twice, panics, fine) = tokio::join!(twice, panics, fine);
-    assert!(matches!(twice, Err(Error::Metadata(metadata::Error::TopicExists(_)))));
+    assert!(matches!(
+        twice,
+        Err(Error::Metadata(metadata::Error::TopicExists(_)))
+    ));
     assert!(matches!(panics, Err(Error::Stopped)));
     fine.unwrap();
     assert!(quorum.image().topic_named("topic-1").is_none());
@@ -60,9 +89,21 @@ async fn a_decision_that_does_not_fit_or_panics_hurts_nobody_else() {
 async fn the_first_replica_leads_again_without_being_asked() {
     let dir = tempfile::tempdir().unwrap();
     let preferred = Some(Duration::from_millis(50));
-    let election_intervals = ElectionIntervals { preferred, ..ElectionIntervals::default() };
-    let quorum = Quorum::start(QuorumConfig { election_intervals, ..config(dir.path()) }).await.unwrap();
-    let broker = |broker_id| RegisterBrokerRecord { broker_id, fenced: false, ..Default::default() };
+    let election_intervals = ElectionIntervals {
+        preferred,
+        ..ElectionIntervals::default()
+    };
+    let quorum = Quorum::start(QuorumConfig {
+        election_intervals,
+        ..config(dir.path())
+    })
+    .await
+    .unwrap();
+    let broker = |broker_id| RegisterBrokerRecord {
+        broker_id,
+        fenced: false,
+        ..Default::default()
+    };
     let partition = PartitionRecord {
         partition_id: 0,
         topic_id: Uuid::from_u128(1001),
@@ -73,13 +114,26 @@ async fn the_first_replica_leads_again_without_being_asked() {
         partition_epoch: 0,
         ..Default::default()
     };
-    commit(&quorum, vec![broker(1).into(), broker(2).into(), topic(1), partition.into()]).await;
+    commit(
+        &quorum,
+        vec![
+            broker(1).into(),
+            broker(2).into(),
+            topic(1),
+            partition.into(),
+        ],
+    )
+    .await;
     let leads = |image: &std::sync::Arc<MetadataImage>| {
         let partition = image.topic_named("topic-1").unwrap().partition(0).unwrap();
         partition.leader == Some(NodeId(1)) && partition.leader_epoch == LeaderEpoch(1)
     };
     let mut images = quorum.images();
-    let elected = tokio::time::timeout(Duration::from_secs(20), images.wait_for(|image| leads(image))).await;
+    let elected = tokio::time::timeout(
+        Duration::from_secs(20),
+        images.wait_for(|image| leads(image)),
+    )
+    .await;
     elected.expect("an election").unwrap();
 }
 
@@ -91,7 +145,11 @@ async fn subscribers_are_told_what_changed() {
     commit(&quorum, vec![topic(1)]).await;
     commit(&quorum, vec![topic(2), setting("a", "1")]).await;
     let update = changes.next().await.unwrap();
-    assert_eq!(update.changes.topics_created.len(), 2, "both at once, for one who slept");
+    assert_eq!(
+        update.changes.topics_created.len(),
+        2,
+        "both at once, for one who slept"
+    );
     assert_eq!(update.changes.configs, [ConfigResource::CLUSTER]);
     assert_eq!(*update.image, *quorum.image());
     let mut everything = quorum.feed().changes().from_the_beginning();
@@ -106,17 +164,30 @@ async fn subscribers_are_told_what_changed() {
 #[tokio::test]
 async fn when_the_log_cannot_be_written_nothing_is_acknowledged_any_more() {
     let dir = tempfile::tempdir().unwrap();
-    let quorum = Quorum::start(QuorumConfig { segment_bytes: 1, ..config(dir.path()) }).await.unwrap();
+    let quorum = Quorum::start(QuorumConfig {
+        segment_bytes: 1,
+        ..config(dir.path())
+    })
+    .await
+    .unwrap();
     commit(&quorum, vec![topic(1)]).await;
     // Each batch begins a segment, for which there is no folder now.
     fs::remove_dir_all(log_dir(dir.path())).unwrap();
     for number in 2..4 {
-        let lost =
-            quorum.decide(move |_: &MetadataImage| Ok(Decision { records: vec![topic(number)], reply: () }));
-        let lost = tokio::time::timeout(Duration::from_secs(5), lost).await.expect("an answer, even so");
+        let lost = quorum.decide(move |_: &MetadataImage| {
+            Ok(Decision {
+                records: vec![topic(number)],
+                reply: (),
+            })
+        });
+        let lost = tokio::time::timeout(Duration::from_secs(5), lost)
+            .await
+            .expect("an answer, even so");
         assert!(lost.is_err());
     }
-    let end = tokio::time::timeout(Duration::from_secs(5), quorum.stopped()).await.expect("it has stopped");
+    let end = tokio::time::timeout(Duration::from_secs(5), quorum.stopped())
+        .await
+        .expect("it has stopped");
     assert!(matches!(end, Error::Raft(_)), "{end}");
     assert!(quorum.image().topic_named("topic-2").is_none());
     quorum.shutdown().await;
@@ -127,8 +198,14 @@ async fn after_a_shutdown_nothing_is_decided() {
     let dir = tempfile::tempdir().unwrap();
     let quorum = start(dir.path()).await;
     quorum.shutdown().await;
-    let late = quorum
-        .decide(|_: &MetadataImage| Ok(Decision { records: vec![NoOpRecord::default().into()], reply: () }));
-    let late = tokio::time::timeout(Duration::from_secs(5), late).await.expect("an answer, even so");
+    let late = quorum.decide(|_: &MetadataImage| {
+        Ok(Decision {
+            records: vec![NoOpRecord::default().into()],
+            reply: (),
+        })
+    });
+    let late = tokio::time::timeout(Duration::from_secs(5), late)
+        .await
+        .expect("an answer, even so");
     assert!(late.is_err());
 }

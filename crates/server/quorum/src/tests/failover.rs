@@ -19,7 +19,10 @@ async fn start_cluster(size: i32, round_trip: Duration) -> (Cluster, Vec<i32>) {
 }
 
 fn without(all: &[i32], gone: &[i32]) -> Vec<i32> {
-    all.iter().copied().filter(|id| !gone.contains(id)).collect()
+    all.iter()
+        .copied()
+        .filter(|id| !gone.contains(id))
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -31,15 +34,24 @@ async fn a_killed_leader_is_replaced_at_once() {
         sleep(Duration::from_secs(1)).await;
         if is_first_behind {
             cluster.members.lock().frozen.insert(NodeId(left[0]));
-            cluster.commit(&without(&all, &[left[0]]), vec![topic(2)]).await;
+            cluster
+                .commit(&without(&all, &[left[0]]), vec![topic(2)])
+                .await;
         }
         let (killed, epoch) = (Instant::now(), cluster.member(leader).image().epoch());
         cluster.members.lock().lose_power(NodeId(leader), 0);
         cluster.members.lock().frozen.clear();
         let offset = cluster.commit(&left, vec![topic(3)]).await;
-        assert!(killed.elapsed() < 400 * MILLISECOND, "{size} voters: {:?}", killed.elapsed());
+        assert!(
+            killed.elapsed() < 400 * MILLISECOND,
+            "{size} voters: {:?}",
+            killed.elapsed()
+        );
         cluster.agree(&left, offset).await;
-        assert_eq!(cluster.member(left[0]).image().epoch(), LeaderEpoch(epoch.0 + 1));
+        assert_eq!(
+            cluster.member(left[0]).image().epoch(),
+            LeaderEpoch(epoch.0 + 1)
+        );
     }
 }
 
@@ -57,7 +69,10 @@ async fn a_split_vote_is_repeated_soon() {
     }
     // Each pre-vote arrives while the other voter still waits for the response to its own.
     cluster.members.lock().round_trip = 210 * MILLISECOND;
-    while left.iter().any(|id| cluster.member(*id).describe().leader_epoch == epoch) {
+    while left
+        .iter()
+        .any(|id| cluster.member(*id).describe().leader_epoch == epoch)
+    {
         sleep(MILLISECOND).await;
     }
     cluster.members.lock().round_trip = MILLISECOND;
@@ -89,8 +104,14 @@ async fn a_silent_leader_is_replaced_after_the_fetch_timeout() {
     let leader = cluster.leader(&all).await;
     let frozen = Instant::now();
     cluster.members.lock().frozen.insert(NodeId(leader));
-    cluster.commit(&without(&all, &[leader]), vec![topic(2)]).await;
-    assert!((2000..8000).contains(&frozen.elapsed().as_millis()), "{:?}", frozen.elapsed());
+    cluster
+        .commit(&without(&all, &[leader]), vec![topic(2)])
+        .await;
+    assert!(
+        (2000..8000).contains(&frozen.elapsed().as_millis()),
+        "{:?}",
+        frozen.elapsed()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,7 +119,10 @@ async fn a_suspected_leader_is_replaced_only_if_its_heartbeats_stop() {
     let (cluster, all) = start_cluster(3, MILLISECOND).await;
     let leader = cluster.leader(&all).await;
     let left = without(&all, &[leader]);
-    let suspect = || left.iter().for_each(|id| cluster.member(*id).set_suspects([NodeId(leader)].into()));
+    let suspect = || {
+        left.iter()
+            .for_each(|id| cluster.member(*id).set_suspects([NodeId(leader)].into()))
+    };
     suspect();
     sleep(Duration::from_secs(5)).await;
     assert_eq!(cluster.leader(&all).await, leader);
@@ -106,7 +130,9 @@ async fn a_suspected_leader_is_replaced_only_if_its_heartbeats_stop() {
     cluster.members.lock().frozen.insert(NodeId(leader));
     sleep(1600 * MILLISECOND).await;
     suspect();
-    timeout(400 * MILLISECOND, cluster.commit(&left, vec![topic(2)])).await.expect("no timeout is needed");
+    timeout(400 * MILLISECOND, cluster.commit(&left, vec![topic(2)]))
+        .await
+        .expect("no timeout is needed");
 }
 
 #[tokio::test(start_paused = true)]
@@ -117,19 +143,42 @@ async fn without_a_majority_nobody_leads() {
         let last = if leader_stays { leader } else { leader % 3 + 1 };
         let (member, gone) = (cluster.member(last), without(&all, &[last]));
         match is_silent {
-            true => cluster.members.lock().frozen.extend(gone.iter().copied().map(NodeId)),
+            true => cluster
+                .members
+                .lock()
+                .frozen
+                .extend(gone.iter().copied().map(NodeId)),
             false => cluster.cut_off(&gone),
         }
         let writer = member.clone();
         let write = tokio::spawn(async move {
-            writer.decide(|_| Ok(Decision { records: vec![setting("a", "b")], reply: () })).await
+            writer
+                .decide(|_| {
+                    Ok(Decision {
+                        records: vec![setting("a", "b")],
+                        reply: (),
+                    })
+                })
+                .await
         });
-        timeout(Duration::from_secs(3), member.leader_lost()).await.expect("the fetch timeout is 2 s");
-        let refused = timeout(Duration::from_secs(10), write).await.expect("the write ends").unwrap();
-        assert!(matches!(refused, Err(Error::Unknown | Error::NotLeader { .. })), "{refused:?}");
+        timeout(Duration::from_secs(3), member.leader_lost())
+            .await
+            .expect("the fetch timeout is 2 s");
+        let refused = timeout(Duration::from_secs(10), write)
+            .await
+            .expect("the write ends")
+            .unwrap();
+        assert!(
+            matches!(refused, Err(Error::Unknown | Error::NotLeader { .. })),
+            "{refused:?}"
+        );
         sleep(Duration::from_secs(30)).await;
         assert!(!member.is_leader());
-        let named = [member.leader(), member.describe().leader, member.quorum_leader().id];
+        let named = [
+            member.leader(),
+            member.describe().leader,
+            member.quorum_leader().id,
+        ];
         assert_eq!((named, member.feed().controller()), ([None; 3], None));
 
         cluster.cut_off(&[]);
@@ -165,7 +214,9 @@ async fn a_voter_catches_up_over_a_narrow_link() {
     let away = leader % 3 + 1;
     cluster.stop(away).await;
     let value = "x".repeat(10_000);
-    let records = (0..100).map(|number| setting(&format!("key-{number}"), &value)).collect();
+    let records = (0..100)
+        .map(|number| setting(&format!("key-{number}"), &value))
+        .collect();
     let offset = commit(&cluster.member(leader), records).await;
     cluster.members.lock().bytes_per_second = Some(250_000);
     cluster.open(away).await;
@@ -178,10 +229,26 @@ async fn a_second_quorum_of_one_stops() {
     let (cluster, _) = start_cluster(3, MILLISECOND).await;
     cluster.stop(1).await;
     cluster.add_disk(1);
-    cluster.open_as(VoterKey { directory: Uuid::from_u128(0xe1), ..key(1) }, false, endpoint(1)).await;
-    let stopped = timeout(Duration::from_secs(10), cluster.member(1).stopped()).await.expect("it stops");
-    let why = std::error::Error::source(&stopped).expect("a cause").to_string();
-    assert!(why.contains("a second quorum") && why.contains("--no-initial-controllers"), "{why}");
+    cluster
+        .open_as(
+            VoterKey {
+                directory: Uuid::from_u128(0xe1),
+                ..key(1)
+            },
+            false,
+            endpoint(1),
+        )
+        .await;
+    let stopped = timeout(Duration::from_secs(10), cluster.member(1).stopped())
+        .await
+        .expect("it stops");
+    let why = std::error::Error::source(&stopped)
+        .expect("a cause")
+        .to_string();
+    assert!(
+        why.contains("a second quorum") && why.contains("--no-initial-controllers"),
+        "{why}"
+    );
     let offset = cluster.commit(&[2, 3], vec![topic(2)]).await;
     cluster.agree(&[2, 3], offset).await;
 }

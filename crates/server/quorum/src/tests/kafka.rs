@@ -5,8 +5,11 @@ use super::*;
 fn write_like_kafka(dir: &Path) {
     use records::{BatchBuilder, Compression, NewRecord, control};
     let epoch = base::LeaderEpoch(1);
-    let placement =
-        control::Placement { base_offset: Offset::ZERO, partition_leader_epoch: epoch, timestamp: 0 };
+    let placement = control::Placement {
+        base_offset: Offset::ZERO,
+        partition_leader_epoch: epoch,
+        timestamp: 0,
+    };
     let mut log = control::leader_change(placement, NodeId(1), &[NodeId(1)], &[NodeId(1)]).to_vec();
     let begin = || Record::from(protocol::metadata_records::BeginTransactionRecord::default());
     let end = || Record::from(protocol::metadata_records::EndTransactionRecord::default());
@@ -22,7 +25,12 @@ fn write_like_kafka(dir: &Path) {
         base_offset += records.len() as i64;
         for record in records {
             let value = metadata::record::encode(&record).unwrap();
-            batch.append(&NewRecord { value: Some(&value), ..NewRecord::default() }).unwrap();
+            batch
+                .append(&NewRecord {
+                    value: Some(&value),
+                    ..NewRecord::default()
+                })
+                .unwrap();
         }
         log.extend_from_slice(&batch.build());
     }
@@ -35,8 +43,13 @@ fn write_like_kafka(dir: &Path) {
 async fn a_log_of_kafkas_is_taken_over_and_put_aside() {
     let dir = tempfile::tempdir().unwrap();
     write_like_kafka(dir.path());
-    let names =
-        |quorum: &Quorum| quorum.image().topics().map(|topic| topic.name.to_string()).collect::<Vec<_>>();
+    let names = |quorum: &Quorum| {
+        quorum
+            .image()
+            .topics()
+            .map(|topic| topic.name.to_string())
+            .collect::<Vec<_>>()
+    };
     let quorum = start(dir.path()).await;
     assert_eq!(names(&quorum), ["topic-1", "topic-2", "topic-3"]);
     commit(&quorum, vec![topic(5)]).await;
@@ -51,28 +64,64 @@ async fn a_log_of_kafkas_is_taken_over_and_put_aside() {
 
     // A kill between putting aside and the first commit.
     fs::remove_dir_all(log_dir(dir.path())).unwrap();
-    assert_eq!(names(&start(dir.path()).await), ["topic-1", "topic-2", "topic-3"]);
+    assert_eq!(
+        names(&start(dir.path()).await),
+        ["topic-1", "topic-2", "topic-3"]
+    );
 }
 
 #[tokio::test]
 async fn what_is_damaged_of_kafkas_is_not_taken_for_less() {
-    let names =
-        |quorum: &Quorum| quorum.image().topics().map(|topic| topic.name.to_string()).collect::<Vec<_>>();
+    let names = |quorum: &Quorum| {
+        quorum
+            .image()
+            .topics()
+            .map(|topic| topic.name.to_string())
+            .collect::<Vec<_>>()
+    };
     let records = [bootstrap(&[]), vec![topic(7), topic(8)]].concat();
     let whole = snapshot::encode_kafkas(0, None, &records).unwrap();
     let mut flipped = whole.to_vec();
     flipped[whole.len() / 2] ^= 1;
-    let (log, checkpoint) = ("00000000000000000000.log", "00000000000000000006-0000000001.checkpoint");
+    let (log, checkpoint) = (
+        "00000000000000000000.log",
+        "00000000000000000006-0000000001.checkpoint",
+    );
     type Case<'a> = (&'a str, &'a [u8], bool, Result<&'a [&'a str], &'a str>);
     let from_log: &[&str] = &["topic-1", "topic-2", "topic-3"];
     let cases: [Case<'_>; 7] = [
-        ("an empty checkpoint beside the whole log", b"", true, Ok(from_log)),
+        (
+            "an empty checkpoint beside the whole log",
+            b"",
+            true,
+            Ok(from_log),
+        ),
         ("half of one", &whole[..whole.len() / 2], true, Ok(from_log)),
         ("a flipped bit", &flipped, true, Ok(from_log)),
-        ("a whole one, and what the log has behind it", &whole, true, Ok(&["topic-3", "topic-7", "topic-8"])),
-        ("a whole one alone", &whole, false, Ok(&["topic-7", "topic-8"])),
-        ("an empty one alone", b"", false, Err("neither its log nor a snapshot can be read")),
-        ("a flipped bit and no log", &flipped, false, Err("neither its log nor a snapshot can be read")),
+        (
+            "a whole one, and what the log has behind it",
+            &whole,
+            true,
+            Ok(&["topic-3", "topic-7", "topic-8"]),
+        ),
+        (
+            "a whole one alone",
+            &whole,
+            false,
+            Ok(&["topic-7", "topic-8"]),
+        ),
+        (
+            "an empty one alone",
+            b"",
+            false,
+            Err("neither its log nor a snapshot can be read"),
+        ),
+        (
+            "a flipped bit and no log",
+            &flipped,
+            false,
+            Err("neither its log nor a snapshot can be read"),
+        ),
     ];
     for (what, contents, with_log, expected) in cases {
         let dir = tempfile::tempdir().unwrap();
@@ -90,7 +139,9 @@ async fn what_is_damaged_of_kafkas_is_not_taken_for_less() {
                 let why = std::error::Error::source(&error).unwrap().to_string();
                 assert!(why.contains(expected), "{what}: {why}");
                 assert!(
-                    import::newest_aside(&OsFileSystem, &log_dir(dir.path())).unwrap().is_none(),
+                    import::newest_aside(&OsFileSystem, &log_dir(dir.path()))
+                        .unwrap()
+                        .is_none(),
                     "{what}: nothing is put aside"
                 );
             }
@@ -103,8 +154,8 @@ async fn what_is_damaged_of_kafkas_is_not_taken_for_less() {
 async fn a_log_of_kafkas_that_lacks_its_beginning_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     write_like_kafka(dir.path());
-    let [first, later] =
-        ["00000000000000000000.log", "00000000000000000006.log"].map(|name| log_dir(dir.path()).join(name));
+    let [first, later] = ["00000000000000000000.log", "00000000000000000006.log"]
+        .map(|name| log_dir(dir.path()).join(name));
     let log = fs::read(&first).unwrap();
     let lengths: Vec<usize> = records::Batches::new(log.clone().into())
         .map_while(|batch| batch.ok().map(|batch| batch.size_in_bytes()))
@@ -114,9 +165,17 @@ async fn a_log_of_kafkas_that_lacks_its_beginning_is_refused() {
     fs::write(&later, &log[second..]).unwrap();
     let refused = Quorum::start(config(dir.path())).await.unwrap_err();
     let why = std::error::Error::source(&refused).unwrap().to_string();
-    let place = format!("{} begins with offset 6, but {} ends at byte", later.display(), first.display());
+    let place = format!(
+        "{} begins with offset 6, but {} ends at byte",
+        later.display(),
+        first.display()
+    );
     assert!(why.starts_with(&place), "{why}");
-    assert!(import::newest_aside(&OsFileSystem, &log_dir(dir.path())).unwrap().is_none());
+    assert!(
+        import::newest_aside(&OsFileSystem, &log_dir(dir.path()))
+            .unwrap()
+            .is_none()
+    );
 }
 
 #[tokio::test]
@@ -135,7 +194,11 @@ async fn what_cannot_be_adopted_stays_as_it_is() {
             assert!(refused.to_string().contains("too old"), "{refused}");
         }
         let quorum = start(dir).await;
-        assert_eq!(quorum.image().feature_level("metadata.version"), 30, "nothing was written before");
+        assert_eq!(
+            quorum.image().feature_level("metadata.version"),
+            30,
+            "nothing was written before"
+        );
         quorum.shutdown().await;
     }
 }
@@ -146,16 +209,28 @@ async fn what_is_aside_is_not_read_again() {
     let dir = tempfile::tempdir().unwrap();
     write_like_kafka(dir.path());
     start(dir.path()).await.shutdown().await;
-    let aside = import::newest_aside(&OsFileSystem, &log_dir(dir.path())).unwrap().unwrap();
+    let aside = import::newest_aside(&OsFileSystem, &log_dir(dir.path()))
+        .unwrap()
+        .unwrap();
     let keys: BTreeSet<VoterKey> = voters(&[1, 2]).into_keys().collect();
-    let nodes = keys.iter().map(|key| (*key, raft_types::Voter::default())).collect::<BTreeMap<_, _>>();
+    let nodes = keys
+        .iter()
+        .map(|key| (*key, raft_types::Voter::default()))
+        .collect::<BTreeMap<_, _>>();
     let membership = raft_types::Membership::new(vec![keys], nodes).unwrap();
     let contents = snapshot::encode_kafkas(0, Some(&membership), &bootstrap(&[])).unwrap();
-    fs::write(aside.join("00000000000000000100-0000000001.checkpoint"), contents).unwrap();
+    fs::write(
+        aside.join("00000000000000000100-0000000001.checkpoint"),
+        contents,
+    )
+    .unwrap();
     start(dir.path()).await.shutdown().await;
     fs::remove_dir_all(log_dir(dir.path())).unwrap();
     let refused = Quorum::start(config(dir.path())).await.unwrap_err();
-    assert!(matches!(&refused, Error::OtherVoters { dir, .. } if *dir == aside), "{refused}");
+    assert!(
+        matches!(&refused, Error::OtherVoters { dir, .. } if *dir == aside),
+        "{refused}"
+    );
 }
 
 /// Kafka opens a folder of ours, changes things, and leaves it to us again. The second time there is a folder aside already.
@@ -176,26 +251,48 @@ async fn a_log_that_kafka_went_on_with_is_taken_over() {
         let mut batch = records::BatchBuilder::new(records::Compression::None)
             .base_offset(next_offset)
             .partition_leader_epoch(base::LeaderEpoch(epoch.0 + 1));
-        batch.append(&records::NewRecord { value: Some(&value), ..Default::default() }).unwrap();
+        batch
+            .append(&records::NewRecord {
+                value: Some(&value),
+                ..Default::default()
+            })
+            .unwrap();
         bytes.extend_from_slice(&batch.build());
         fs::write(&log, bytes).unwrap();
         fs::write(log.with_extension("index"), b"").unwrap();
     }
     let quorum = start(dir.path()).await;
-    let found: Vec<_> = quorum.image().topics().map(|topic| topic.name.to_string()).collect();
+    let found: Vec<_> = quorum
+        .image()
+        .topics()
+        .map(|topic| topic.name.to_string())
+        .collect();
     assert_eq!(found, expected);
     quorum.shutdown().await;
     for number in 1..=3 {
         // Kafka passes over a folder with such a name, and stops at any other.
-        assert!(dir.path().join(format!("__cluster_metadata-0.kafka{number}-stray")).is_dir());
+        assert!(
+            dir.path()
+                .join(format!("__cluster_metadata-0.kafka{number}-stray"))
+                .is_dir()
+        );
     }
 }
 
 /// Kafka's log, with one checkpoint at offset 5000 and epoch 7.
-fn write_checkpoint_like_kafka(dir: &Path, voters: Option<&raft_types::Membership>, records: &[Record]) {
+fn write_checkpoint_like_kafka(
+    dir: &Path,
+    voters: Option<&raft_types::Membership>,
+    records: &[Record],
+) {
     fs::create_dir(log_dir(dir)).unwrap();
-    let contents = snapshot::encode_kafkas(0, voters, &[&bootstrap(&[]), records].concat()).unwrap();
-    fs::write(log_dir(dir).join("00000000000000005000-0000000007.checkpoint"), contents).unwrap();
+    let contents =
+        snapshot::encode_kafkas(0, voters, &[&bootstrap(&[]), records].concat()).unwrap();
+    fs::write(
+        log_dir(dir).join("00000000000000005000-0000000007.checkpoint"),
+        contents,
+    )
+    .unwrap();
 }
 
 /// The epoch of a broker is the offset of its registration.
@@ -203,7 +300,12 @@ fn write_checkpoint_like_kafka(dir: &Path, voters: Option<&raft_types::Membershi
 async fn offsets_and_epochs_go_on_from_kafkas() {
     let dir = tempfile::tempdir().unwrap();
     let broker = |broker_epoch| {
-        Record::from(RegisterBrokerRecord { broker_id: 1, broker_epoch, fenced: true, ..Default::default() })
+        Record::from(RegisterBrokerRecord {
+            broker_id: 1,
+            broker_epoch,
+            fenced: true,
+            ..Default::default()
+        })
     };
     write_checkpoint_like_kafka(dir.path(), None, &[broker(4000)]);
     for epoch in [8, 9] {
@@ -218,11 +320,15 @@ async fn offsets_and_epochs_go_on_from_kafkas() {
 
 fn has_control_record(dir: &Path, control: records::ControlType) -> bool {
     let paths = [files(dir, ".log"), files(dir, ".checkpoint")].concat();
-    let mut batches =
-        paths.iter().flat_map(|path| records::Batches::new(fs::read(path).unwrap().into()).flatten());
+    let mut batches = paths
+        .iter()
+        .flat_map(|path| records::Batches::new(fs::read(path).unwrap().into()).flatten());
     batches.any(|batch| {
         let records = batch.records(records::DEFAULT_INFLATED_LIMIT).unwrap();
-        batch.is_control() && records.iter().any(|record| record.unwrap().key == Some(&control.to_key()[..]))
+        batch.is_control()
+            && records
+                .iter()
+                .any(|record| record.unwrap().key == Some(&control.to_key()[..]))
     })
 }
 
@@ -230,18 +336,31 @@ fn has_control_record(dir: &Path, control: records::ControlType) -> bool {
 async fn a_log_of_kafkas_keeps_its_kraft_version_until_that_is_raised() {
     use records::ControlType::{KraftVersion, KraftVoters};
     let keys: BTreeSet<VoterKey> = voters(&[1]).into_keys().collect();
-    let nodes: BTreeMap<_, _> = keys.iter().map(|key| (*key, raft_types::Voter::default())).collect();
+    let nodes: BTreeMap<_, _> = keys
+        .iter()
+        .map(|key| (*key, raft_types::Voter::default()))
+        .collect();
     let membership = raft_types::Membership::new(vec![keys], nodes).unwrap();
-    for (voters, expected) in [(None, VoterSet::InSettings), (Some(&membership), VoterSet::Dynamic)] {
+    for (voters, expected) in [
+        (None, VoterSet::InSettings),
+        (Some(&membership), VoterSet::Dynamic),
+    ] {
         let dir = tempfile::tempdir().unwrap();
-        let in_log = || [KraftVersion, KraftVoters].map(|control| has_control_record(dir.path(), control));
+        let in_log =
+            || [KraftVersion, KraftVoters].map(|control| has_control_record(dir.path(), control));
         write_checkpoint_like_kafka(dir.path(), voters, &[]);
         for port in [1000, 1001] {
             let endpoints = vec![VoterEndpoint { port, ..endpoint() }];
-            let quorum = Quorum::start(QuorumConfig { endpoints: endpoints.clone(), ..config(dir.path()) })
-                .await
-                .unwrap();
-            assert_eq!((quorum.voter_set(), quorum.quorum_leader().endpoints), (expected, endpoints));
+            let quorum = Quorum::start(QuorumConfig {
+                endpoints: endpoints.clone(),
+                ..config(dir.path())
+            })
+            .await
+            .unwrap();
+            assert_eq!(
+                (quorum.voter_set(), quorum.quorum_leader().endpoints),
+                (expected, endpoints)
+            );
             commit(&quorum, vec![topic(port.into())]).await;
             quorum.snapshot_now().await.unwrap();
             quorum.shutdown().await;
@@ -251,7 +370,10 @@ async fn a_log_of_kafkas_keeps_its_kraft_version_until_that_is_raised() {
         quorum.record_static_voter().await.unwrap();
         quorum.shutdown().await;
         let quorum = start(dir.path()).await;
-        assert_eq!((quorum.voter_set(), in_log()), (VoterSet::Dynamic, [true; 2]));
+        assert_eq!(
+            (quorum.voter_set(), in_log()),
+            (VoterSet::Dynamic, [true; 2])
+        );
         assert_eq!(quorum.image().topic_count(), 2);
         quorum.shutdown().await;
     }
@@ -262,15 +384,24 @@ async fn a_log_of_kafkas_keeps_its_kraft_version_until_that_is_raised() {
 async fn kafka_is_told_where_the_controller_listens() {
     let dir = tempfile::tempdir().unwrap();
     // As an earlier release: no endpoint.
-    let without = QuorumConfig { endpoints: Vec::new(), ..config(dir.path()) };
+    let without = QuorumConfig {
+        endpoints: Vec::new(),
+        ..config(dir.path())
+    };
     let quorum = Quorum::start(without.clone()).await.unwrap();
     assert_eq!(quorum.describe().voters[0].endpoints, []);
     quorum.shutdown().await;
     drop(quorum);
-    let moved = vec![VoterEndpoint { port: 1234, ..endpoint() }];
+    let moved = vec![VoterEndpoint {
+        port: 1234,
+        ..endpoint()
+    }];
     for (endpoints, changes) in [(vec![endpoint()], 1), (vec![endpoint()], 0), (moved, 1)] {
         let before = recovered(dir.path());
-        let config = QuorumConfig { endpoints: endpoints.clone(), ..config(dir.path()) };
+        let config = QuorumConfig {
+            endpoints: endpoints.clone(),
+            ..config(dir.path())
+        };
         let quorum = Quorum::start(config).await.unwrap();
         assert_eq!(quorum.describe().voters[0].endpoints, endpoints);
         // One more for the leader.
@@ -295,8 +426,10 @@ async fn kafka_reads_who_votes() {
         &[0, 0, 0, 0, 1, 0, 0, 0],
     ];
     for suffix in [".log", ".checkpoint"] {
-        let contents: Vec<u8> =
-            files(dir.path(), suffix).iter().flat_map(|file| fs::read(file).unwrap()).collect();
+        let contents: Vec<u8> = files(dir.path(), suffix)
+            .iter()
+            .flat_map(|file| fs::read(file).unwrap())
+            .collect();
         let mut found = BTreeMap::new();
         for batch in records::Batches::new(contents.into()) {
             let batch = batch.unwrap();
@@ -307,9 +440,18 @@ async fn kafka_reads_who_votes() {
                 }
             }
         }
-        let mut value = |control: records::ControlType| found.remove(&control.to_key()[..]).unwrap();
-        assert_eq!(value(records::ControlType::KraftVersion), [0, 0, 0, 1, 0], "{suffix}");
-        assert_eq!(value(records::ControlType::KraftVoters), voter.concat(), "{suffix}");
+        let mut value =
+            |control: records::ControlType| found.remove(&control.to_key()[..]).unwrap();
+        assert_eq!(
+            value(records::ControlType::KraftVersion),
+            [0, 0, 0, 1, 0],
+            "{suffix}"
+        );
+        assert_eq!(
+            value(records::ControlType::KraftVoters),
+            voter.concat(),
+            "{suffix}"
+        );
     }
 }
 
@@ -327,11 +469,17 @@ async fn what_an_earlier_release_put_aside_gets_a_better_name() {
     start(dir.path()).await.shutdown().await;
     let kafkas = tempfile::tempdir().unwrap();
     write_like_kafka(kafkas.path());
-    let level =
-        protocol::metadata_records::FeatureLevelRecord { name: "group.version".into(), feature_level: 1 };
+    let level = protocol::metadata_records::FeatureLevelRecord {
+        name: "group.version".into(),
+        feature_level: 1,
+    };
     let records = [bootstrap(&[]), vec![level.into()]].concat();
     let snapshot = snapshot::encode_kafkas(0, None, &records).unwrap();
-    fs::write(log_dir(kafkas.path()).join("00000000000000000100-0000000001.checkpoint"), snapshot).unwrap();
+    fs::write(
+        log_dir(kafkas.path()).join("00000000000000000100-0000000001.checkpoint"),
+        snapshot,
+    )
+    .unwrap();
     let aside = dir.path().join("__cluster_metadata-0.kafka");
     fs::rename(log_dir(kafkas.path()), &aside).unwrap();
     for _ in 0..2 {
@@ -341,7 +489,13 @@ async fn what_an_earlier_release_put_aside_gets_a_better_name() {
         assert_eq!(quorum.image().topics().count(), 0);
         quorum.shutdown().await;
     }
-    assert!(!aside.exists() && dir.path().join("__cluster_metadata-0.kafka1-stray").is_dir());
+    assert!(
+        !aside.exists()
+            && dir
+                .path()
+                .join("__cluster_metadata-0.kafka1-stray")
+                .is_dir()
+    );
 }
 
 /// Leaves a folder for other programs to read.

@@ -23,10 +23,22 @@ async fn a_torn_tail_is_cut_at_every_byte_of_the_last_batch() {
         // The last write was never flushed.
         set_flushed(&log_dir(copy.path()), before.next_offset());
         let log = log_dir(copy.path()).join(log.file_name().unwrap());
-        fs::File::options().write(true).open(&log).unwrap().set_len(length).unwrap();
+        fs::File::options()
+            .write(true)
+            .open(&log)
+            .unwrap()
+            .set_len(length)
+            .unwrap();
         let expected = if length == end { &with_last } else { &before };
-        assert_eq!(log_end(copy.path()).unwrap(), expected.next_offset(), "cut to {length} of {end}");
-        assert_eq!(fs::metadata(&log).unwrap().len(), if length == end { end } else { whole });
+        assert_eq!(
+            log_end(copy.path()).unwrap(),
+            expected.next_offset(),
+            "cut to {length} of {end}"
+        );
+        assert_eq!(
+            fs::metadata(&log).unwrap().len(),
+            if length == end { end } else { whole }
+        );
         if length % 32 == 0 || length == end {
             // And the whole quorum goes on from there.
             let quorum = start(copy.path()).await;
@@ -50,7 +62,11 @@ async fn only_what_was_never_flushed_is_cut_off() {
     quorum.shutdown().await;
     let bytes = fs::read(&log).unwrap();
     // The body of the last batch is damaged; the flushed offset says whether a crash can have done it.
-    for (flushed, expected) in [(Some(before), Some(before)), (Some(end), None), (None, Some(before))] {
+    for (flushed, expected) in [
+        (Some(before), Some(before)),
+        (Some(end), None),
+        (None, Some(before)),
+    ] {
         let copy = copy(dir.path());
         let path = log_dir(copy.path()).join(log.file_name().unwrap());
         let mut damaged = bytes.clone();
@@ -65,7 +81,10 @@ async fn only_what_was_never_flushed_is_cut_off() {
             (Err(error), None) => {
                 let text = error.to_string();
                 let place = format!("{} is damaged at byte {last}", path.display());
-                assert!(text.starts_with(&place) && text.contains("nothing was changed"), "{text}");
+                assert!(
+                    text.starts_with(&place) && text.contains("nothing was changed"),
+                    "{text}"
+                );
                 assert_eq!(fs::read(&path).unwrap(), damaged);
             }
             (found, expected) => panic!("{found:?} instead of {expected:?}", found = found.is_ok()),
@@ -90,15 +109,27 @@ async fn only_what_was_never_flushed_is_cut_off() {
     ] {
         let copy = self::copy(dir.path());
         let with_garbage = [&bytes, garbage].concat();
-        fs::write(log_dir(copy.path()).join(log.file_name().unwrap()), with_garbage).unwrap();
-        assert_eq!(log_end(copy.path()).unwrap(), end, "{} bytes of garbage", garbage.len());
+        fs::write(
+            log_dir(copy.path()).join(log.file_name().unwrap()),
+            with_garbage,
+        )
+        .unwrap();
+        assert_eq!(
+            log_end(copy.path()).unwrap(),
+            end,
+            "{} bytes of garbage",
+            garbage.len()
+        );
     }
 }
 
 #[tokio::test]
 async fn small_segments_are_rolled_and_dropped() {
     let dir = tempfile::tempdir().unwrap();
-    let config = QuorumConfig { segment_bytes: 500, ..config(dir.path()) };
+    let config = QuorumConfig {
+        segment_bytes: 500,
+        ..config(dir.path())
+    };
     let quorum = Quorum::start(config.clone()).await.unwrap();
     for number in 0..20 {
         commit(&quorum, vec![topic(number)]).await;
@@ -110,13 +141,27 @@ async fn small_segments_are_rolled_and_dropped() {
     // A hole or damage in the middle is no torn tail.
     let killed = copy(dir.path());
     fs::remove_file(&files(killed.path(), ".log")[1]).unwrap();
-    assert!(Quorum::start(QuorumConfig { dir: killed.path().into(), ..config.clone() }).await.is_err());
+    assert!(
+        Quorum::start(QuorumConfig {
+            dir: killed.path().into(),
+            ..config.clone()
+        })
+        .await
+        .is_err()
+    );
     let killed = copy(dir.path());
     let second = &files(killed.path(), ".log")[1];
     let mut bytes = fs::read(second).unwrap();
     bytes[70] ^= 1;
     fs::write(second, bytes).unwrap();
-    assert!(Quorum::start(QuorumConfig { dir: killed.path().into(), ..config.clone() }).await.is_err());
+    assert!(
+        Quorum::start(QuorumConfig {
+            dir: killed.path().into(),
+            ..config.clone()
+        })
+        .await
+        .is_err()
+    );
 
     let quorum = Quorum::start(config).await.unwrap();
     assert_eq!(contents(&quorum.image()), expected);
@@ -132,7 +177,10 @@ async fn small_segments_are_rolled_and_dropped() {
 async fn old_segments_are_rolled() {
     let dir = tempfile::tempdir().unwrap();
     for (age, count) in [(Duration::from_secs(3600), 1), (Duration::ZERO, 3)] {
-        let config = QuorumConfig { segment_age: age, ..config(&dir.path().join(count.to_string())) };
+        let config = QuorumConfig {
+            segment_age: age,
+            ..config(&dir.path().join(count.to_string()))
+        };
         let quorum = Quorum::start(config.clone()).await.unwrap();
         for number in 0..3 {
             commit(&quorum, vec![topic(number)]).await;

@@ -75,10 +75,16 @@ impl Model {
 async fn check(log: &mut LogStore, model: &Model) {
     let state = log.get_log_state().await.unwrap();
     assert_eq!(state.last_log_id, model.last_log_id());
-    assert_eq!(state.last_purged_log_id, model.anchor.map(|anchor| anchor.last_log_id));
+    assert_eq!(
+        state.last_purged_log_id,
+        model.anchor.map(|anchor| anchor.last_log_id)
+    );
     assert_eq!(log.log_end_offset(), model.next_offset);
     let entries = log.try_get_log_entries(..).await.unwrap();
-    let expected: Vec<_> = model.entries[model.purged..].iter().map(|(entry, _)| entry.clone()).collect();
+    let expected: Vec<_> = model.entries[model.purged..]
+        .iter()
+        .map(|(entry, _)| entry.clone())
+        .collect();
     assert_eq!(entries, expected);
     for (entry, offset) in &model.entries[model.purged..] {
         let end = offset.plus(crate::entry::record_count(entry));
@@ -88,7 +94,10 @@ async fn check(log: &mut LogStore, model: &Model) {
 
 async fn play(dir: &Path, steps: Vec<Step>) {
     let open = |anchor| open_log(dir, anchor, 400).unwrap();
-    let key = VoterKey { id: NodeId(1), directory: Uuid::from_u128(1) };
+    let key = VoterKey {
+        id: NodeId(1),
+        directory: Uuid::from_u128(1),
+    };
     let mut log = open(None);
     let mut model = Model::default();
     for step in steps {
@@ -96,9 +105,14 @@ async fn play(dir: &Path, steps: Vec<Step>) {
             Step::Append { new_term, records } => {
                 if new_term || model.term == 0 {
                     model.term += 1;
-                    log.save_vote(&Vote::new_committed(model.term, key)).await.unwrap();
+                    log.save_vote(&Vote::new_committed(model.term, key))
+                        .await
+                        .unwrap();
                 }
-                let entries: Vec<_> = records.into_iter().map(|records| model.make(records)).collect();
+                let entries: Vec<_> = records
+                    .into_iter()
+                    .map(|records| model.make(records))
+                    .collect();
                 log.blocking_append(entries).await.unwrap();
             }
             Step::Truncate(count) => {
@@ -113,9 +127,14 @@ async fn play(dir: &Path, steps: Vec<Step>) {
                 let count = model.entries.len().saturating_sub(but);
                 if count > model.purged {
                     let last_log_id = model.entries[count - 1].0.log_id;
-                    let end_offset =
-                        model.entries.get(count).map_or(model.next_offset, |(_, offset)| *offset);
-                    model.anchor = Some(Anchor { last_log_id, end_offset });
+                    let end_offset = model
+                        .entries
+                        .get(count)
+                        .map_or(model.next_offset, |(_, offset)| *offset);
+                    model.anchor = Some(Anchor {
+                        last_log_id,
+                        end_offset,
+                    });
                     model.purged = count;
                     log.keep_from(end_offset);
                     log.purge(last_log_id).await.unwrap();
@@ -125,7 +144,10 @@ async fn play(dir: &Path, steps: Vec<Step>) {
                 drop(log);
                 log = open(model.anchor);
                 let vote = log.read_vote().await.unwrap();
-                assert_eq!(vote.map(|vote| vote.leader_id.term), (model.term > 0).then_some(model.term));
+                assert_eq!(
+                    vote.map(|vote| vote.leader_id.term),
+                    (model.term > 0).then_some(model.term)
+                );
             }
         }
         check(&mut log, &model).await;
@@ -136,18 +158,30 @@ async fn play(dir: &Path, steps: Vec<Step>) {
 async fn a_segment_that_a_snapshot_reaches_into_is_closed() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open_log(dir.path(), None, 1 << 20).unwrap();
-    let mut model = Model { term: 1, ..Model::default() };
-    let key = VoterKey { id: NodeId(1), directory: Uuid::from_u128(1) };
+    let mut model = Model {
+        term: 1,
+        ..Model::default()
+    };
+    let key = VoterKey {
+        id: NodeId(1),
+        directory: Uuid::from_u128(1),
+    };
     log.save_vote(&Vote::new_committed(1, key)).await.unwrap();
     let ids: Vec<_> = (0..3).map(|_| model.make(1)).collect();
     log.blocking_append(ids.clone()).await.unwrap();
     log.purge(ids[1].log_id).await.unwrap();
     let last = model.make(1);
     log.blocking_append([last.clone()]).await.unwrap();
-    assert_eq!(crate::segments::list(&OsFileSystem, dir.path()).unwrap(), [Offset(0), Offset(3)]);
+    assert_eq!(
+        crate::segments::list(&OsFileSystem, dir.path()).unwrap(),
+        [Offset(0), Offset(3)]
+    );
     log.keep_from(Offset(3));
     log.purge(ids[2].log_id).await.unwrap();
-    assert_eq!(crate::segments::list(&OsFileSystem, dir.path()).unwrap(), [Offset(3)]);
+    assert_eq!(
+        crate::segments::list(&OsFileSystem, dir.path()).unwrap(),
+        [Offset(3)]
+    );
 }
 
 /// The files as they are when a machine loses power after it got the snapshot of another controller. They say more than was committed.
@@ -155,12 +189,23 @@ async fn a_segment_that_a_snapshot_reaches_into_is_closed() {
 async fn another_controllers_snapshot_takes_the_place_of_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open_log(dir.path(), None, 1 << 20).unwrap();
-    let mut model = Model { term: 1, ..Model::default() };
-    let key = VoterKey { id: NodeId(1), directory: Uuid::from_u128(1) };
+    let mut model = Model {
+        term: 1,
+        ..Model::default()
+    };
+    let key = VoterKey {
+        id: NodeId(1),
+        directory: Uuid::from_u128(1),
+    };
     log.save_vote(&Vote::new(2, key)).await.unwrap();
-    log.blocking_append([1, 1, 100].map(|records| model.make(records))).await.unwrap();
+    log.blocking_append([1, 1, 100].map(|records| model.make(records)))
+        .await
+        .unwrap();
     log.close().await;
-    let anchor = Anchor { last_log_id: log_id(2, 50), end_offset: Offset(30) };
+    let anchor = Anchor {
+        last_log_id: log_id(2, 50),
+        end_offset: Offset(30),
+    };
     for added in 0..2 {
         let mut log = open_log(dir.path(), Some(anchor), 1 << 20).unwrap();
         assert_eq!(log.log_end_offset(), Offset(30 + added));
@@ -168,7 +213,10 @@ async fn another_controllers_snapshot_takes_the_place_of_the_log() {
         log.blocking_append([next]).await.unwrap();
         log.close().await;
     }
-    assert_eq!(crate::segments::list(&OsFileSystem, dir.path()).unwrap(), [Offset(30)]);
+    assert_eq!(
+        crate::segments::list(&OsFileSystem, dir.path()).unwrap(),
+        [Offset(30)]
+    );
 }
 
 #[tokio::test]
@@ -176,8 +224,14 @@ async fn an_append_to_several_segments_survives_a_crash() {
     let (disk, dir) = (MemoryFileSystem::new(), Path::new(DISK));
     disk.create_folder(dir).unwrap();
     let mut log = open_log_on(&machine(&disk), dir, None, 400).unwrap();
-    let mut model = Model { term: 1, ..Model::default() };
-    let key = VoterKey { id: NodeId(1), directory: Uuid::from_u128(1) };
+    let mut model = Model {
+        term: 1,
+        ..Model::default()
+    };
+    let key = VoterKey {
+        id: NodeId(1),
+        directory: Uuid::from_u128(1),
+    };
     log.save_vote(&Vote::new_committed(1, key)).await.unwrap();
     let entries: Vec<_> = (0..20).map(|_| model.make(2)).collect();
     log.blocking_append(entries).await.unwrap();

@@ -16,22 +16,31 @@ enum Harm {
 /// Each harm for the last file of each kind.
 fn cases() -> impl Iterator<Item = (&'static str, Harm)> {
     let harms = [Harm::Removed, Harm::Emptied, Harm::Cut, Harm::Changed];
-    [".log", ".checkpoint", "quorum-state"].into_iter().flat_map(move |name| harms.map(|harm| (name, harm)))
+    [".log", ".checkpoint", "quorum-state"]
+        .into_iter()
+        .flat_map(move |name| harms.map(|harm| (name, harm)))
 }
 
 fn inflict(disk: &MemoryFileSystem, (name, harm): (&str, Harm)) {
     let is_meant = |path: &Path| {
         path.parent().unwrap().ends_with(node::LOG_DIR) && path.to_string_lossy().ends_with(name)
     };
-    let (path, content) =
-        disk.files().into_iter().rfind(|(path, content)| is_meant(path) && !content.is_empty()).unwrap();
-    let (file, at) =
-        (disk.open(&path, Access::Existing).unwrap(), if name == "quorum-state" { 1 } else { 70 });
+    let (path, content) = disk
+        .files()
+        .into_iter()
+        .rfind(|(path, content)| is_meant(path) && !content.is_empty())
+        .unwrap();
+    let (file, at) = (
+        disk.open(&path, Access::Existing).unwrap(),
+        if name == "quorum-state" { 1 } else { 70 },
+    );
     match harm {
         Harm::Removed => disk.remove_file(&path),
         Harm::Emptied => file.set_len(0),
         Harm::Cut => file.set_len(at as u64),
-        Harm::Changed => file.write_at(&[IoSlice::new(&[content[at] ^ 4])], at as u64).map(drop),
+        Harm::Changed => file
+            .write_at(&[IoSlice::new(&[content[at] ^ 4])], at as u64)
+            .map(drop),
     }
     .unwrap();
 }
@@ -39,24 +48,34 @@ fn inflict(disk: &MemoryFileSystem, (name, harm): (&str, Harm)) {
 /// Voters with a snapshot of one topic, and another topic in the log.
 async fn used(ids: &[i32]) -> Cluster {
     let cluster = Cluster::start(ids.len() as i32).await;
-    cluster.agree(ids, cluster.commit(ids, vec![topic(1)]).await).await;
+    cluster
+        .agree(ids, cluster.commit(ids, vec![topic(1)]).await)
+        .await;
     for id in ids {
         cluster.member(*id).snapshot_now().await.unwrap();
     }
-    cluster.agree(ids, cluster.commit(ids, vec![topic(2)]).await).await;
+    cluster
+        .agree(ids, cluster.commit(ids, vec![topic(2)]).await)
+        .await;
     cluster
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_voter_gets_a_damaged_log_from_the_others() {
-    for (ids, case) in [&ALL[..], &ALL[..2], &ALL[..]].into_iter().cycle().zip(cases()) {
+    for (ids, case) in [&ALL[..], &ALL[..2], &ALL[..]]
+        .into_iter()
+        .cycle()
+        .zip(cases())
+    {
         let cluster = used(ids).await;
         let leader = cluster.leader(ids).await;
         cluster.stop(leader).await;
         inflict(&cluster.disk(leader), case);
         cluster.open(leader).await;
         cluster.ready(&[leader]).await;
-        cluster.agree(ids, cluster.commit(ids, vec![topic(3)]).await).await;
+        cluster
+            .agree(ids, cluster.commit(ids, vec![topic(3)]).await)
+            .await;
         assert_eq!(cluster.member(leader).image().topic_count(), 3, "{case:?}");
     }
 }
@@ -78,8 +97,14 @@ async fn damaged_voters_wait_for_the_one_that_has_the_log() {
     assert!(!cluster.member(1).is_leader() && !cluster.member(2).is_leader());
     cluster.open(3).await;
     cluster.ready(&ALL).await;
-    assert_eq!(ALL.map(|id| cluster.member(id).image().topic_count()), [2; 3]);
-    assert_eq!(ALL.map(|id| cluster.member(id).log_damage().found), [1, 1, 0]);
+    assert_eq!(
+        ALL.map(|id| cluster.member(id).image().topic_count()),
+        [2; 3]
+    );
+    assert_eq!(
+        ALL.map(|id| cluster.member(id).log_damage().found),
+        [1, 1, 0]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -90,10 +115,17 @@ async fn the_scrubber_repairs_the_log_of_a_sole_voter() {
         inflict(&cluster.disk(1), case);
         // The log still has all that the only snapshot had.
         let is_damage = !matches!(case, (".checkpoint", Harm::Removed));
-        assert_eq!(cluster.member(1).scrub().await.unwrap(), is_damage, "{case:?}");
+        assert_eq!(
+            cluster.member(1).scrub().await.unwrap(),
+            is_damage,
+            "{case:?}"
+        );
         assert_eq!(
             cluster.member(1).log_damage(),
-            crate::LogDamage { found: is_damage.into(), is_unrepaired: false }
+            crate::LogDamage {
+                found: is_damage.into(),
+                is_unrepaired: false
+            }
         );
         cluster.commit(&[1], vec![topic(3)]).await;
         assert!(!cluster.member(1).scrub().await.unwrap(), "{case:?}");

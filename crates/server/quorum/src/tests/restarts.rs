@@ -16,7 +16,10 @@ async fn a_new_cluster_has_its_bootstrap_records_and_a_leader() {
     assert_eq!(description.high_watermark, image.next_offset());
     assert_eq!(description.voters.len(), 1);
     assert_eq!(description.voters[0].log_end_offset, image.next_offset());
-    assert_eq!(description.voters[0].endpoints, config(dir.path()).endpoints);
+    assert_eq!(
+        description.voters[0].endpoints,
+        config(dir.path()).endpoints
+    );
     assert_eq!(*quorum.linearizable().await.unwrap(), *image);
     quorum.shutdown().await;
 }
@@ -34,7 +37,11 @@ async fn what_was_answered_is_there_after_a_restart() {
     let after = quorum.image();
     assert_eq!(contents(&after), contents(&before));
     assert!(after.epoch() > before.epoch(), "each start is a new epoch");
-    assert_eq!(after.next_offset(), before.next_offset().next(), "one leader change");
+    assert_eq!(
+        after.next_offset(),
+        before.next_offset().next(),
+        "one leader change"
+    );
     quorum.shutdown().await;
 }
 
@@ -65,11 +72,20 @@ async fn another_voters_folder_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     start(dir.path()).await.shutdown().await;
     for other in [
-        QuorumConfig { node_id: NodeId(2), ..config(dir.path()) },
-        QuorumConfig { directory_id: Uuid::from_u128(9), ..config(dir.path()) },
+        QuorumConfig {
+            node_id: NodeId(2),
+            ..config(dir.path())
+        },
+        QuorumConfig {
+            directory_id: Uuid::from_u128(9),
+            ..config(dir.path())
+        },
     ] {
         let refused = Quorum::start(other).await;
-        assert!(matches!(refused, Err(Error::AnotherVoter { .. })), "{refused:?}");
+        assert!(
+            matches!(refused, Err(Error::AnotherVoter { .. })),
+            "{refused:?}"
+        );
     }
     start(dir.path()).await.shutdown().await;
 }

@@ -13,13 +13,17 @@ async fn upgraded() -> (Cluster, Quorum, i32) {
     let voters = BTreeMap::from(ALL.map(|id| (key(id).without_directory(), endpoint(id))));
     for id in ALL {
         bootstrap::write_voters_on(&cluster.add_disk(id), Path::new(DISK), &voters, 0).unwrap();
-        cluster.open_as(key(id).without_directory(), false, endpoint(id)).await;
+        cluster
+            .open_as(key(id).without_directory(), false, endpoint(id))
+            .await;
     }
     cluster.ready(&ALL).await;
     for id in ALL {
         assert_eq!(restart(&cluster, id).await, key(id).without_directory());
     }
-    cluster.agree(&ALL, cluster.commit(&ALL, vec![topic(1)]).await).await;
+    cluster
+        .agree(&ALL, cluster.commit(&ALL, vec![topic(1)]).await)
+        .await;
     let leader = cluster.leader(&ALL).await;
     let member = cluster.member(leader);
     (cluster, member, leader % 3 + 1)
@@ -49,7 +53,8 @@ async fn a_new_disk_keeps_its_key_with_a_part_of_the_log() {
     assert!(cluster.member(id).log().log_end_offset() > Offset::ZERO);
     assert_eq!(cluster.member(id).key(), key(id));
 
-    disk.remove_file(&log_dir(Path::new(DISK)).join(quorum_state::FILE_NAME)).unwrap();
+    disk.remove_file(&log_dir(Path::new(DISK)).join(quorum_state::FILE_NAME))
+        .unwrap();
     assert_eq!(restart(&cluster, id).await, key(id), "after damage");
     assert_eq!(cluster.member(id).log_damage().found, 1);
 }
@@ -67,8 +72,17 @@ async fn a_controller_is_added_with_the_key_that_it_runs_with() {
         // The leader has not noticed the restart.
         leader.lost().forget(&key(id).without_directory());
         let added = leader.add_voter(key(id), vec![endpoint(id)]);
-        tokio::time::timeout(Duration::from_secs(60), added).await.unwrap().unwrap();
-        assert!(leader.voter_keys().contains(&running), "{:?}", leader.voter_keys());
-        cluster.agree(&ALL, cluster.commit(&ALL, vec![topic(2)]).await).await;
+        tokio::time::timeout(Duration::from_secs(60), added)
+            .await
+            .unwrap()
+            .unwrap();
+        assert!(
+            leader.voter_keys().contains(&running),
+            "{:?}",
+            leader.voter_keys()
+        );
+        cluster
+            .agree(&ALL, cluster.commit(&ALL, vec![topic(2)]).await)
+            .await;
     }
 }

@@ -48,7 +48,10 @@ fn partition(partition_epoch: i32, isr: &[i32], eligible: &[i32]) -> Partition {
 }
 
 fn replica(id: i32) -> InSyncReplica {
-    InSyncReplica { broker: NodeId(id), epoch: BrokerEpoch(i64::from(id)) }
+    InSyncReplica {
+        broker: NodeId(id),
+        epoch: BrokerEpoch(i64::from(id)),
+    }
 }
 
 impl Case {
@@ -58,7 +61,10 @@ impl Case {
             min_in_sync_replicas: self.min_in_sync_replicas,
             lag_time_max: Duration::from_millis(LAG_MS),
         };
-        let log = Epochs { high_watermark: 5, ..Epochs::new(&[(0, 0)], 10) };
+        let log = Epochs {
+            high_watermark: 5,
+            ..Epochs::new(&[(0, 0)], 10)
+        };
         Leader::new(replica(1), partition(0, self.isr, &[]), &log, settings, now)
     }
 
@@ -69,7 +75,10 @@ impl Case {
         let mut leader = self.leader(start);
         let brokers = |id: NodeId| {
             let is_active = !self.fenced.contains(&id.0);
-            Some(Registration { epoch: BrokerEpoch(id.0.into()), is_active })
+            Some(Registration {
+                epoch: BrokerEpoch(id.0.into()),
+                is_active,
+            })
         };
         for (at, (ms, event, (high_watermark, propose))) in events.iter().enumerate() {
             let now = start + Duration::from_millis(*ms);
@@ -87,7 +96,10 @@ impl Case {
                 Append(end) => leader.appended(Offset(end)),
                 Fetch(id, offset) => leader.fetched(&fetch(replica(id), offset), &brokers, now),
                 LateFetch(id, offset) => {
-                    let earlier = InSyncReplica { epoch: BrokerEpoch(0), ..replica(id) };
+                    let earlier = InSyncReplica {
+                        epoch: BrokerEpoch(0),
+                        ..replica(id)
+                    };
                     leader.fetched(&fetch(earlier, offset), &brokers, now)
                 }
                 Tick => leader.tick(now),
@@ -99,19 +111,32 @@ impl Case {
                 Refused => leader.refused(&proposed.expect("something is proposed")),
                 Decided(isr, eligible) => leader.decided(&partition(next_epoch.0, isr, eligible)),
             };
-            let members =
-                |change: IsrChange| change.isr.iter().map(|replica| replica.broker).collect::<Vec<_>>();
+            let members = |change: IsrChange| {
+                change
+                    .isr
+                    .iter()
+                    .map(|replica| replica.broker)
+                    .collect::<Vec<_>>()
+            };
             assert_eq!(
                 progress.propose.map(members),
                 propose.map(nodes),
                 "proposal of event {at}, {event:?}"
             );
-            assert_eq!(leader.high_watermark(), Offset(*high_watermark), "after event {at}, {event:?}");
+            assert_eq!(
+                leader.high_watermark(),
+                Offset(*high_watermark),
+                "after event {at}, {event:?}"
+            );
         }
     }
 }
 
-const ALL: Case = Case { min_in_sync_replicas: 2, isr: &[1, 2, 3], fenced: &[] };
+const ALL: Case = Case {
+    min_in_sync_replicas: 2,
+    isr: &[1, 2, 3],
+    fenced: &[],
+};
 
 #[test]
 fn a_record_is_committed_when_all_in_sync_replicas_have_it() {
@@ -122,13 +147,25 @@ fn a_record_is_committed_when_all_in_sync_replicas_have_it() {
         (0, Fetch(3, 11), (11, None)),
         (0, Fetch(3, 12), (12, None)),
     ]);
-    let alone = Case { min_in_sync_replicas: 1, isr: &[1], fenced: &[] };
-    alone.check(&[(0, Append(12), (12, None)), (0, Append(11), (12, None)), (0, Append(13), (13, None))]);
+    let alone = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1],
+        fenced: &[],
+    };
+    alone.check(&[
+        (0, Append(12), (12, None)),
+        (0, Append(11), (12, None)),
+        (0, Append(13), (13, None)),
+    ]);
 }
 
 #[test]
 fn nothing_is_committed_below_the_minimum() {
-    let case = Case { min_in_sync_replicas: 2, isr: &[1], fenced: &[] };
+    let case = Case {
+        min_in_sync_replicas: 2,
+        isr: &[1],
+        fenced: &[],
+    };
     case.check(&[
         (0, Append(12), (5, None)),
         (0, Fetch(2, 12), (5, Some(&[1, 2]))),
@@ -138,13 +175,20 @@ fn nothing_is_committed_below_the_minimum() {
         (0, Agreed, (13, None)),
     ]);
     // A minimum above the number of replicas asks for all of them.
-    Case { min_in_sync_replicas: 9, ..ALL }
-        .check(&[(0, Fetch(2, 10), (5, None)), (0, Fetch(3, 10), (10, None))]);
+    Case {
+        min_in_sync_replicas: 9,
+        ..ALL
+    }
+    .check(&[(0, Fetch(2, 10), (5, None)), (0, Fetch(3, 10), (10, None))]);
 }
 
 #[test]
 fn a_follower_joins_when_it_has_all_that_is_committed_and_all_of_earlier_leaders() {
-    let case = Case { min_in_sync_replicas: 1, isr: &[1], fenced: &[] };
+    let case = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1],
+        fenced: &[],
+    };
     case.check(&[
         (0, Append(12), (12, None)),
         (0, Fetch(2, 11), (12, None)),
@@ -157,13 +201,24 @@ fn a_follower_joins_when_it_has_all_that_is_committed_and_all_of_earlier_leaders
         (0, Fetch(3, 14), (14, Some(&[1, 2, 3]))),
     ]);
     // The high watermark is behind the start of this leader's epoch, which is 10.
-    let behind = Case { min_in_sync_replicas: 2, isr: &[1, 2], fenced: &[] };
-    behind.check(&[(0, Fetch(3, 9), (5, None)), (0, Fetch(3, 10), (5, Some(&[1, 2, 3])))]);
+    let behind = Case {
+        min_in_sync_replicas: 2,
+        isr: &[1, 2],
+        fenced: &[],
+    };
+    behind.check(&[
+        (0, Fetch(3, 9), (5, None)),
+        (0, Fetch(3, 10), (5, Some(&[1, 2, 3]))),
+    ]);
 }
 
 #[test]
 fn only_a_live_registration_joins() {
-    let case = Case { min_in_sync_replicas: 1, isr: &[1], fenced: &[2] };
+    let case = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1],
+        fenced: &[2],
+    };
     case.check(&[
         (0, Append(12), (12, None)),
         (0, Fetch(2, 12), (12, None)),
@@ -172,7 +227,11 @@ fn only_a_live_registration_joins() {
         (0, Append(14), (14, None)),
     ]);
     // What a broker had before its restart does not count.
-    let pair = Case { min_in_sync_replicas: 2, isr: &[1, 2], fenced: &[] };
+    let pair = Case {
+        min_in_sync_replicas: 2,
+        isr: &[1, 2],
+        fenced: &[],
+    };
     pair.check(&[
         (0, LateFetch(2, 10), (5, None)),
         (0, Fetch(2, 7), (7, None)),
@@ -247,7 +306,11 @@ fn eligible_leaders_count_until_they_are_not() {
 
 #[test]
 fn a_refused_member_holds_nobody_up() {
-    let case = Case { min_in_sync_replicas: 1, isr: &[1], fenced: &[] };
+    let case = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1],
+        fenced: &[],
+    };
     case.check(&[
         (0, Append(12), (12, None)),
         (0, Fetch(2, 12), (12, Some(&[1, 2]))),
@@ -260,8 +323,18 @@ fn a_refused_member_holds_nobody_up() {
 #[test]
 fn the_latest_offset_is_known_when_the_new_leader_has_caught_up_with_the_old() {
     let now = Instant::now();
-    let mut leader = Case { min_in_sync_replicas: 1, isr: &[1, 2], fenced: &[] }.leader(now);
-    let brokers = |id: NodeId| Some(Registration { epoch: BrokerEpoch(id.0.into()), is_active: true });
+    let mut leader = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1, 2],
+        fenced: &[],
+    }
+    .leader(now);
+    let brokers = |id: NodeId| {
+        Some(Registration {
+            epoch: BrokerEpoch(id.0.into()),
+            is_active: true,
+        })
+    };
     for (offset, expected) in [(7, None), (9, None), (10, Some(Offset(10)))] {
         let fetch = FollowerFetch {
             from: replica(2),
@@ -270,7 +343,10 @@ fn the_latest_offset_is_known_when_the_new_leader_has_caught_up_with_the_old() {
             is_proven: true,
             request: 0,
         };
-        assert_eq!(leader.fetched(&fetch, &brokers, now).high_watermark, Some(Offset(offset)));
+        assert_eq!(
+            leader.fetched(&fetch, &brokers, now).high_watermark,
+            Some(Offset(offset))
+        );
         assert_eq!(leader.latest_offset(), expected);
     }
 }
@@ -278,8 +354,18 @@ fn the_latest_offset_is_known_when_the_new_leader_has_caught_up_with_the_old() {
 #[test]
 fn a_proposal_names_the_registrations_that_have_fetched() {
     let now = Instant::now();
-    let mut leader = Case { min_in_sync_replicas: 1, isr: &[1, 2], fenced: &[] }.leader(now);
-    let brokers = |id: NodeId| Some(Registration { epoch: BrokerEpoch(id.0.into()), is_active: true });
+    let mut leader = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1, 2],
+        fenced: &[],
+    }
+    .leader(now);
+    let brokers = |id: NodeId| {
+        Some(Registration {
+            epoch: BrokerEpoch(id.0.into()),
+            is_active: true,
+        })
+    };
     let fetch = FollowerFetch {
         from: replica(3),
         offset: Offset(10),
@@ -287,10 +373,19 @@ fn a_proposal_names_the_registrations_that_have_fetched() {
         is_proven: true,
         request: 0,
     };
-    let change = leader.fetched(&fetch, &brokers, now).propose.expect("broker 3 has everything");
-    let not_yet = InSyncReplica { epoch: BrokerEpoch::NONE, ..replica(2) };
+    let change = leader
+        .fetched(&fetch, &brokers, now)
+        .propose
+        .expect("broker 3 has everything");
+    let not_yet = InSyncReplica {
+        epoch: BrokerEpoch::NONE,
+        ..replica(2)
+    };
     assert_eq!(change.isr, [replica(1), not_yet, replica(3)]);
-    assert_eq!((change.leader_epoch, change.partition_epoch), (LeaderEpoch(4), PartitionEpoch(0)));
+    assert_eq!(
+        (change.leader_epoch, change.partition_epoch),
+        (LeaderEpoch(4), PartitionEpoch(0))
+    );
     assert_eq!(leader.proposed(), Some(&change));
 }
 
@@ -298,25 +393,62 @@ fn a_proposal_names_the_registrations_that_have_fetched() {
 fn followers_that_fetch_do_not_lead() {
     let start = Instant::now();
     let at = |ms| start + Duration::from_millis(ms);
-    let brokers = |id: NodeId| Some(Registration { epoch: BrokerEpoch(id.0.into()), is_active: true });
-    let mut leader = Case { min_in_sync_replicas: 1, isr: &[1, 2, 3], fenced: &[] }.leader(start);
+    let brokers = |id: NodeId| {
+        Some(Registration {
+            epoch: BrokerEpoch(id.0.into()),
+            is_active: true,
+        })
+    };
+    let mut leader = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1, 2, 3],
+        fenced: &[],
+    }
+    .leader(start);
     assert!(!leader.all_fetched_since(start));
     for (id, ms, expected) in [(2, 6, false), (3, 6, false), (2, 7, false), (3, 8, true)] {
         let from = replica(id);
-        let fetch =
-            FollowerFetch { from, offset: Offset(10), log_start: Offset(0), is_proven: true, request: 0 };
+        let fetch = FollowerFetch {
+            from,
+            offset: Offset(10),
+            log_start: Offset(0),
+            is_proven: true,
+            request: 0,
+        };
         let _ = leader.fetched(&fetch, &brokers, at(ms));
-        assert_eq!(leader.all_fetched_since(at(5)), expected, "after broker {id} at {ms}");
+        assert_eq!(
+            leader.all_fetched_since(at(5)),
+            expected,
+            "after broker {id} at {ms}"
+        );
     }
     assert!(!leader.all_fetched_since(at(6)));
-    assert!(Case { min_in_sync_replicas: 1, isr: &[1], fenced: &[] }.leader(start).all_fetched_since(start));
+    assert!(
+        Case {
+            min_in_sync_replicas: 1,
+            isr: &[1],
+            fenced: &[]
+        }
+        .leader(start)
+        .all_fetched_since(start)
+    );
 }
 
 #[test]
 fn an_unproven_follower_does_not_count() {
     let now = Instant::now();
-    let mut leader = Case { min_in_sync_replicas: 1, isr: &[1], fenced: &[] }.leader(now);
-    let brokers = |id: NodeId| Some(Registration { epoch: BrokerEpoch(id.0.into()), is_active: true });
+    let mut leader = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1],
+        fenced: &[],
+    }
+    .leader(now);
+    let brokers = |id: NodeId| {
+        Some(Registration {
+            epoch: BrokerEpoch(id.0.into()),
+            is_active: true,
+        })
+    };
     // The leader's log starts at 10, in epoch 4.
     let log = Epochs::new(&[(4, 10)], 10);
     let position = |log_start, last_epoch| FetchPosition {
@@ -326,18 +458,32 @@ fn an_unproven_follower_does_not_count() {
         last_epoch: Some(LeaderEpoch(last_epoch)),
     };
     for (position, joins) in [(position(0, 3), false), (position(10, 3), true)] {
-        let fetch = leader.accept(replica(2), &position, &log).expect("there is no difference to be seen");
-        assert_eq!(leader.fetched(&fetch, &brokers, now).propose.is_some(), joins, "{position:?}");
+        let fetch = leader
+            .accept(replica(2), &position, &log)
+            .expect("there is no difference to be seen");
+        assert_eq!(
+            leader.fetched(&fetch, &brokers, now).propose.is_some(),
+            joins,
+            "{position:?}"
+        );
     }
 }
 
 #[test]
 fn settings_apply_at_once() {
     let now = Instant::now();
-    let mut leader = Case { min_in_sync_replicas: 2, isr: &[1], fenced: &[] }.leader(now);
+    let mut leader = Case {
+        min_in_sync_replicas: 2,
+        isr: &[1],
+        fenced: &[],
+    }
+    .leader(now);
     assert!(!leader.has_enough_replicas());
     assert_eq!(leader.appended(Offset(20)), Progress::default());
-    let settings = Settings { min_in_sync_replicas: 1, lag_time_max: Duration::from_millis(LAG_MS) };
+    let settings = Settings {
+        min_in_sync_replicas: 1,
+        lag_time_max: Duration::from_millis(LAG_MS),
+    };
     assert_eq!(leader.configure(settings).high_watermark, Some(Offset(20)));
     assert!(leader.has_enough_replicas());
 }
@@ -347,10 +493,17 @@ fn deleted_records_are_gone_when_all_live_replicas_have_removed_them() {
     let now = Instant::now();
     let mut leader = ALL.leader(now);
     let low = |leader: &Leader, alive: &[i32]| {
-        leader.low_watermark(Offset(7), |id| alive.contains(&id.0)).map(|offset| offset.0)
+        leader
+            .low_watermark(Offset(7), |id| alive.contains(&id.0))
+            .map(|offset| offset.0)
     };
     assert_eq!((low(&leader, &[1]), low(&leader, &[1, 2])), (Some(7), None));
-    for (id, log_start, expected) in [(2, 3, None), (3, 7, Some(3)), (2, 7, Some(7)), (3, 9, Some(7))] {
+    for (id, log_start, expected) in [
+        (2, 3, None),
+        (3, 7, Some(3)),
+        (2, 7, Some(7)),
+        (3, 9, Some(7)),
+    ] {
         let fetch = FollowerFetch {
             from: replica(id),
             offset: Offset(10),
@@ -359,14 +512,23 @@ fn deleted_records_are_gone_when_all_live_replicas_have_removed_them() {
             request: 0,
         };
         let _ = leader.fetched(&fetch, &|_| None, now);
-        assert_eq!(low(&leader, &[1, 2, 3]), expected, "{id} begins at {log_start}");
+        assert_eq!(
+            low(&leader, &[1, 2, 3]),
+            expected,
+            "{id} begins at {log_start}"
+        );
     }
 }
 
 #[test]
 fn consumers_read_from_in_sync_followers_that_have_the_record() {
     let now = Instant::now();
-    let mut leader = Case { min_in_sync_replicas: 1, isr: &[1, 2], fenced: &[] }.leader(now);
+    let mut leader = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1, 2],
+        fenced: &[],
+    }
+    .leader(now);
     for id in [2, 3] {
         let fetch = FollowerFetch {
             from: replica(id),
@@ -378,7 +540,10 @@ fn consumers_read_from_in_sync_followers_that_have_the_record() {
         let _ = leader.fetched(&fetch, &|_| None, now);
     }
     for (offset, expected) in [(3, &[][..]), (4, &[2]), (8, &[2]), (9, &[])] {
-        let found: Vec<_> = leader.readable_at(Offset(offset)).map(|(id, _)| id.0).collect();
+        let found: Vec<_> = leader
+            .readable_at(Offset(offset))
+            .map(|(id, _)| id.0)
+            .collect();
         assert_eq!(found, expected, "{offset}");
     }
 }
@@ -387,8 +552,15 @@ fn consumers_read_from_in_sync_followers_that_have_the_record() {
 #[test]
 fn an_overtaken_request_does_not_look_like_lost_records() {
     let now = Instant::now();
-    let mut leader = Case { min_in_sync_replicas: 1, isr: &[1, 2], fenced: &[] }.leader(now);
-    for (request, offset, is_removed) in [(1, 8, false), (2, 10, false), (1, 8, false), (3, 8, true)] {
+    let mut leader = Case {
+        min_in_sync_replicas: 1,
+        isr: &[1, 2],
+        fenced: &[],
+    }
+    .leader(now);
+    for (request, offset, is_removed) in
+        [(1, 8, false), (2, 10, false), (1, 8, false), (3, 8, true)]
+    {
         let fetch = FollowerFetch {
             from: replica(2),
             offset: Offset(offset),
@@ -396,7 +568,11 @@ fn an_overtaken_request_does_not_look_like_lost_records() {
             is_proven: true,
             request,
         };
-        assert_eq!(leader.fetched(&fetch, &|_| None, now).propose.is_some(), is_removed, "request {request}");
+        assert_eq!(
+            leader.fetched(&fetch, &|_| None, now).propose.is_some(),
+            is_removed,
+            "request {request}"
+        );
     }
 }
 
@@ -409,7 +585,12 @@ fn a_successor_is_expected_for_as_long_as_one_has_all_committed_records() {
         (&[1], &[], LAG_MS - 1, true),
         (&[1], &[], LAG_MS, false),
     ] {
-        let mut leader = Case { min_in_sync_replicas: 2, isr: &[1, 2], fenced: &[] }.leader(start);
+        let mut leader = Case {
+            min_in_sync_replicas: 2,
+            isr: &[1, 2],
+            fenced: &[],
+        }
+        .leader(start);
         let _ = leader.decided(&partition(1, isr, eligible));
         assert_eq!(
             leader.expects_successor(start + Duration::from_millis(ms)),

@@ -6,8 +6,8 @@ use crate::{
 use base::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use metadata::MetadataImage;
 use replication::{
-    Answer, Brokers, CommitQueue, FetchPosition, Follower, InSyncReplica, Leader, LogEnds, Mismatch,
-    Partition, Progress, Registration, Settings, Step,
+    Answer, Brokers, CommitQueue, FetchPosition, Follower, InSyncReplica, Leader, LogEnds,
+    Mismatch, Partition, Progress, Registration, Settings, Step,
 };
 use std::time::{Duration, Instant};
 
@@ -44,7 +44,11 @@ pub(crate) struct Broker {
 pub(crate) enum Role {
     None,
     Leader(Box<LeaderRole>),
-    Follower { leader: NodeId, epoch: LeaderEpoch, follower: Follower },
+    Follower {
+        leader: NodeId,
+        epoch: LeaderEpoch,
+        follower: Follower,
+    },
 }
 
 pub(crate) struct LeaderRole {
@@ -108,7 +112,10 @@ impl Broker {
     }
 
     pub(crate) fn me(&self) -> InSyncReplica {
-        InSyncReplica { broker: self.id, epoch: self.registration.unwrap_or(BrokerEpoch::NONE) }
+        InSyncReplica {
+            broker: self.id,
+            epoch: self.registration.unwrap_or(BrokerEpoch::NONE),
+        }
     }
 
     pub(crate) fn leader_mut(&mut self) -> Option<&mut LeaderRole> {
@@ -119,7 +126,12 @@ impl Broker {
     }
 
     /// Takes over the controller's metadata. Returns the progress of its leader, if it leads.
-    pub(crate) fn learn(&mut self, image: &MetadataImage, version: usize, now: Instant) -> Progress {
+    pub(crate) fn learn(
+        &mut self,
+        image: &MetadataImage,
+        version: usize,
+        now: Instant,
+    ) -> Progress {
         self.image = image.clone();
         self.known_image = version;
         // Metadata from before the start may name the broker as a leader although it has lost its tail since.
@@ -142,20 +154,33 @@ impl Broker {
             eligible_leader_replicas: Some(partition.eligible_leader_replicas.clone()),
         };
         if self.role.epoch() == Some(partition.leader_epoch) {
-            return self.leader_mut().map(|role| role.leader.decided(&decided)).unwrap_or_default();
+            return self
+                .leader_mut()
+                .map(|role| role.leader.decided(&decided))
+                .unwrap_or_default();
         }
         self.role = match partition.leader {
             None => Role::None,
             Some(leader) if leader == self.id => {
                 self.log.begin_epoch(partition.leader_epoch);
-                let settings =
-                    Settings { min_in_sync_replicas: MIN_IN_SYNC_REPLICAS, lag_time_max: LAG_TIME_MAX };
+                let settings = Settings {
+                    min_in_sync_replicas: MIN_IN_SYNC_REPLICAS,
+                    lag_time_max: LAG_TIME_MAX,
+                };
                 let leader = Leader::new(self.me(), decided, &self.log, settings, now);
-                Role::Leader(Box::new(LeaderRole { leader, waiting: CommitQueue::default(), copies: 0 }))
+                Role::Leader(Box::new(LeaderRole {
+                    leader,
+                    waiting: CommitQueue::default(),
+                    copies: 0,
+                }))
             }
             Some(leader) => {
                 let epoch = partition.leader_epoch;
-                Role::Follower { leader, epoch, follower: Follower::new(epoch, FETCH_BACKOFF) }
+                Role::Follower {
+                    leader,
+                    epoch,
+                    follower: Follower::new(epoch, FETCH_BACKOFF),
+                }
             }
         };
         Progress::default()
@@ -163,11 +188,16 @@ impl Broker {
 
     /// Appends a record as the leader. Returns nothing if the broker does not lead, or not with enough replicas in sync.
     pub(crate) fn produce(&mut self, value: u64, wait_for_all: bool) -> Option<Progress> {
-        let Role::Leader(role) = &mut self.role else { return None };
+        let Role::Leader(role) = &mut self.role else {
+            return None;
+        };
         if wait_for_all && !role.leader.has_enough_replicas() {
             return None;
         }
-        self.log.append(Record { epoch: role.leader.partition().leader_epoch, value });
+        self.log.append(Record {
+            epoch: role.leader.partition().leader_epoch,
+            value,
+        });
         let end = self.log.end();
         if wait_for_all {
             role.waiting.push(end, Produce { end, value });
@@ -183,7 +213,9 @@ impl Broker {
         now: Instant,
     ) -> (Answer, Vec<Record>, Progress) {
         let refused = (Answer::Refused, Vec::new(), Progress::default());
-        let Role::Leader(role) = &mut self.role else { return refused };
+        let Role::Leader(role) = &mut self.role else {
+            return refused;
+        };
         let log = &self.log;
         let fetch = match role.leader.accept(from, position, log) {
             Ok(fetch) => fetch,
@@ -191,7 +223,10 @@ impl Broker {
                 return (Answer::Diverging(end), Vec::new(), Progress::default());
             }
             Err(Mismatch::OffsetOutOfRange) => {
-                let ends = Answer::OutOfRange { start: log.start(), end: log.end() };
+                let ends = Answer::OutOfRange {
+                    start: log.start(),
+                    end: log.end(),
+                };
                 return (ends, Vec::new(), Progress::default());
             }
             Err(Mismatch::FencedLeaderEpoch | Mismatch::UnknownLeaderEpoch) => return refused,
@@ -199,7 +234,10 @@ impl Broker {
         let image = &self.image;
         let brokers = |id| {
             let broker = image.broker(id)?;
-            Some(Registration { epoch: broker.epoch, is_active: broker.is_active() })
+            Some(Registration {
+                epoch: broker.epoch,
+                is_active: broker.is_active(),
+            })
         };
         let brokers: &Brokers<'_> = &brokers;
         let progress = role.leader.fetched(&fetch, brokers, now);
@@ -216,17 +254,29 @@ impl Broker {
     /// What to ask, and whom.
     pub(crate) fn fetch(&self) -> Option<(NodeId, FetchPosition)> {
         match &self.role {
-            Role::Follower { leader, follower, .. } => Some((*leader, follower.next(&self.log))),
+            Role::Follower {
+                leader, follower, ..
+            } => Some((*leader, follower.next(&self.log))),
             _ => None,
         }
     }
 
     /// Carries out what a leader's answer asks for.
-    pub(crate) fn answered(&mut self, asked: &FetchPosition, answer: &Answer, records: &[Record]) -> Change {
-        let Role::Follower { follower, .. } = &mut self.role else { return Change::None };
+    pub(crate) fn answered(
+        &mut self,
+        asked: &FetchPosition,
+        answer: &Answer,
+        records: &[Record],
+    ) -> Change {
+        let Role::Follower { follower, .. } = &mut self.role else {
+            return Change::None;
+        };
         let log = &mut self.log;
         match follower.answered(asked, answer, &*log) {
-            Step::Append { log_start, high_watermark } => {
+            Step::Append {
+                log_start,
+                high_watermark,
+            } => {
                 log.remove_before(log_start);
                 records.iter().for_each(|record| log.append(*record));
                 log.set_high_watermark(high_watermark);

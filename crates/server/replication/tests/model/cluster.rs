@@ -142,7 +142,9 @@ impl Cluster {
             return;
         }
         broker.start += 1;
-        let epoch = self.controller.register(broker.id, broker.start, broker.previous_epoch);
+        let epoch = self
+            .controller
+            .register(broker.id, broker.start, broker.previous_epoch);
         broker.registration = Some(epoch);
         broker.previous_epoch = BrokerEpoch::NONE;
         let id = broker.id;
@@ -160,22 +162,32 @@ impl Cluster {
         let broker = &mut self.brokers[at];
         broker.stop();
         if loses_power {
-            broker.log.truncate(self.random.between(broker.log.synced(), broker.log.end()));
+            broker
+                .log
+                .truncate(self.random.between(broker.log.synced(), broker.log.end()));
             broker.has_lost_records = true;
             self.seen.insert("power cut");
         }
-        let checkpoint = self.random.between(broker.log.start(), broker.log.high_watermark());
+        let checkpoint = self
+            .random
+            .between(broker.log.start(), broker.log.high_watermark());
         broker.log.forget_high_watermark(checkpoint);
         let (id, end) = (broker.id, broker.log.end());
-        self.note(|| format!("broker {id} crashes, power cut {loses_power}, and has {end} records"));
+        self.note(|| {
+            format!("broker {id} crashes, power cut {loses_power}, and has {end} records")
+        });
     }
 
     /// Whether the other brokers run, and one of them may lead next.
     fn others_are_complete(&self, at: usize) -> bool {
         let partition = self.controller.partition();
-        let may_lead =
-            |id: &NodeId| partition.isr.contains(id) || partition.eligible_leader_replicas.contains(id);
-        let mut others = self.brokers.iter().filter(|broker| broker.id != self.brokers[at].id);
+        let may_lead = |id: &NodeId| {
+            partition.isr.contains(id) || partition.eligible_leader_replicas.contains(id)
+        };
+        let mut others = self
+            .brokers
+            .iter()
+            .filter(|broker| broker.id != self.brokers[at].id);
         others.clone().all(Broker::is_running) && others.any(|broker| may_lead(&broker.id))
     }
 
@@ -188,7 +200,8 @@ impl Cluster {
     /// Moves the partition to some of the brokers, or cancels that.
     fn reassign(&mut self) {
         let mut replicas = BROKERS.map(NodeId).to_vec();
-        let wanted = MIN_IN_SYNC_REPLICAS + self.random.index(BROKERS.len() - MIN_IN_SYNC_REPLICAS + 1);
+        let wanted =
+            MIN_IN_SYNC_REPLICAS + self.random.index(BROKERS.len() - MIN_IN_SYNC_REPLICAS + 1);
         while replicas.len() > wanted {
             replicas.swap_remove(self.random.index(replicas.len()));
         }
@@ -202,7 +215,9 @@ impl Cluster {
 
     fn heartbeat(&mut self, at: usize) {
         let broker = &mut self.brokers[at];
-        let Some(epoch) = broker.registration else { return };
+        let Some(epoch) = broker.registration else {
+            return;
+        };
         let beat = Heartbeat {
             broker: broker.id,
             epoch,
@@ -219,10 +234,15 @@ impl Cluster {
             let id = broker.id;
             self.note(|| format!("broker {id} has shut down"));
             let image = self.controller.image();
-            let mut others =
-                self.brokers.iter().filter(|other| other.is_running() && image.is_active(other.id));
+            let mut others = self
+                .brokers
+                .iter()
+                .filter(|other| other.is_running() && image.is_active(other.id));
             let is_missed = others.any(|other| other.known_leader() == Some(id));
-            assert!(reply.is_fenced || !is_missed, "clients are still sent to broker {id}, which is gone");
+            assert!(
+                reply.is_fenced || !is_missed,
+                "clients are still sent to broker {id}, which is gone"
+            );
         }
     }
 
@@ -247,8 +267,15 @@ impl Cluster {
         let progress = broker.learn(&self.controller.images[version], version, self.now);
         if let Role::Leader(role) = &broker.role {
             let epoch = role.leader.partition().leader_epoch;
-            let known = *self.leaders.entry(epoch).or_insert((broker.id, broker.start));
-            assert_eq!(known, (broker.id, broker.start), "two leaders in epoch {epoch}");
+            let known = *self
+                .leaders
+                .entry(epoch)
+                .or_insert((broker.id, broker.start));
+            assert_eq!(
+                known,
+                (broker.id, broker.start),
+                "two leaders in epoch {epoch}"
+            );
         }
         let id = broker.id;
         self.note(|| format!("broker {id} learns metadata {version}"));
@@ -268,14 +295,18 @@ impl Cluster {
     fn remove_old_records(&mut self, at: usize) {
         let broker = &mut self.brokers[at];
         if matches!(broker.role, Role::Leader(_)) {
-            let start = self.random.between(broker.log.start(), broker.log.high_watermark());
+            let start = self
+                .random
+                .between(broker.log.start(), broker.log.high_watermark());
             broker.log.remove_before(start);
         }
     }
 
     fn tick(&mut self, at: usize) {
         let now = self.now;
-        let Some(role) = self.brokers[at].leader_mut() else { return };
+        let Some(role) = self.brokers[at].leader_mut() else {
+            return;
+        };
         let waiting = role.leader.proposed().cloned();
         let progress = role.leader.tick(now);
         self.carry_out(at, progress);
@@ -295,17 +326,26 @@ impl Cluster {
 
     fn commit(&mut self, at: usize, high_watermark: Offset) {
         let Broker { id, log, role, .. } = &mut self.brokers[at];
-        let Role::Leader(role) = role else { panic!("only a leader commits") };
+        let Role::Leader(role) = role else {
+            panic!("only a leader commits")
+        };
         log.set_high_watermark(high_watermark);
         let known = Offset(self.committed.len() as i64);
         if high_watermark > known {
-            self.committed.extend(log.read(known, (high_watermark - known) as usize));
+            self.committed
+                .extend(log.read(known, (high_watermark - known) as usize));
         }
         let isr = &role.leader.partition().isr;
-        assert!(isr.len() >= MIN_IN_SYNC_REPLICAS, "broker {id} commits with {isr:?} in sync");
+        assert!(
+            isr.len() >= MIN_IN_SYNC_REPLICAS,
+            "broker {id} commits with {isr:?} in sync"
+        );
         for Produce { end, value } in role.waiting.committed(high_watermark) {
             let last = self.committed[end.0 as usize - 1];
-            assert_eq!(last.value, value, "broker {id} acknowledges what is not committed");
+            assert_eq!(
+                last.value, value,
+                "broker {id} acknowledges what is not committed"
+            );
             self.acknowledged += 1;
         }
         let id = *id;
@@ -318,15 +358,27 @@ impl Cluster {
     fn fetch(&mut self, at: usize) {
         let broker = &self.brokers[at];
         if let Some((to, position)) = broker.fetch() {
-            self.network.push(Message::Fetch { from: broker.me(), start: broker.start, to, position });
+            self.network.push(Message::Fetch {
+                from: broker.me(),
+                start: broker.start,
+                to,
+                position,
+            });
         }
     }
 
     fn propose(&mut self, at: usize, change: IsrChange) {
         let (from, start) = (self.brokers[at].me(), self.brokers[at].start);
-        let Some(role) = self.brokers[at].leader_mut() else { return };
+        let Some(role) = self.brokers[at].leader_mut() else {
+            return;
+        };
         role.copies += 1;
-        self.network.push(Message::AlterPartition { from, start, copy: role.copies, change });
+        self.network.push(Message::AlterPartition {
+            from,
+            start,
+            copy: role.copies,
+            change,
+        });
     }
 
     /// Some messages are lost and some arrive twice; none waits for the one before it.
@@ -349,15 +401,32 @@ impl Cluster {
     fn deliver(&mut self, message: Message) {
         self.note(|| format!("{message:?}"));
         match message {
-            Message::Fetch { from, start, to, position } => {
+            Message::Fetch {
+                from,
+                start,
+                to,
+                position,
+            } => {
                 let now = self.now;
                 let leader = index(to);
                 let (answer, records, progress) = self.brokers[leader].serve(from, &position, now);
                 self.carry_out(leader, progress);
                 let to = from.broker;
-                self.network.push(Message::Fetched { to, start, asked: position, answer, records });
+                self.network.push(Message::Fetched {
+                    to,
+                    start,
+                    asked: position,
+                    answer,
+                    records,
+                });
             }
-            Message::Fetched { to, start, asked, answer, records } => {
+            Message::Fetched {
+                to,
+                start,
+                asked,
+                answer,
+                records,
+            } => {
                 let broker = &mut self.brokers[index(to)];
                 if broker.start == start {
                     let before = self.committed.len();
@@ -366,7 +435,12 @@ impl Cluster {
                     self.check_truncation(change, agreed, Offset(before as i64));
                 }
             }
-            Message::AlterPartition { from, start, copy, change } => {
+            Message::AlterPartition {
+                from,
+                start,
+                copy,
+                change,
+            } => {
                 let was_moving = self.controller.partition().is_reassigning();
                 let result = self.controller.alter(from, &change);
                 if was_moving && !self.controller.partition().is_reassigning() {
@@ -377,10 +451,26 @@ impl Cluster {
                     partition_epoch: partition.partition_epoch,
                     isr: partition.isr,
                 });
-                self.seen.insert(if result.is_ok() { "change of the ISR" } else { "refused change" });
-                self.network.push(Message::Altered { to: from.broker, start, copy, change, result });
+                self.seen.insert(if result.is_ok() {
+                    "change of the ISR"
+                } else {
+                    "refused change"
+                });
+                self.network.push(Message::Altered {
+                    to: from.broker,
+                    start,
+                    copy,
+                    change,
+                    result,
+                });
             }
-            Message::Altered { to, start, copy, change, result } => {
+            Message::Altered {
+                to,
+                start,
+                copy,
+                change,
+                result,
+            } => {
                 let at = index(to);
                 if self.brokers[at].start == start {
                     let progress = self.altered(at, copy, &change, result);
@@ -399,10 +489,19 @@ impl Cluster {
     ) -> Progress {
         let is_under_way = |message: &Message| matches!(message, Message::AlterPartition { change: other, .. } if other == change);
         let may_yet_be_accepted = self.network.iter().any(is_under_way);
-        let Some(role) = self.brokers[at].leader_mut() else { return Progress::default() };
+        let Some(role) = self.brokers[at].leader_mut() else {
+            return Progress::default();
+        };
         match result {
-            Ok(Decided { leader_epoch, partition_epoch, isr }) => {
-                let partition = role.leader.partition().altered(leader_epoch, partition_epoch, isr);
+            Ok(Decided {
+                leader_epoch,
+                partition_epoch,
+                isr,
+            }) => {
+                let partition = role
+                    .leader
+                    .partition()
+                    .altered(leader_epoch, partition_epoch, isr);
                 role.leader.decided(&partition)
             }
             Err(Error::IneligibleReplica(_)) if copy == role.copies && !may_yet_be_accepted => {
@@ -425,10 +524,17 @@ impl Cluster {
                     end >= agreed,
                     "a follower truncates from {from} to {end} and had all before {agreed}"
                 );
-                self.seen.insert(if end < from { "truncation" } else { "truncation of an empty epoch" });
+                self.seen.insert(if end < from {
+                    "truncation"
+                } else {
+                    "truncation of an empty epoch"
+                });
             }
             Change::StartedAt(offset) => {
-                assert!(offset <= committed, "a follower starts at {offset}, and {committed} are committed");
+                assert!(
+                    offset <= committed,
+                    "a follower starts at {offset}, and {committed} are committed"
+                );
                 self.seen.insert("follower starts anew");
             }
         }
@@ -439,7 +545,11 @@ impl Cluster {
         for broker in &mut self.brokers {
             let is_in_sync = partition.isr.contains(&broker.id);
             // A new registration takes the broker out of the ISR, so it has caught up since.
-            let registered = self.controller.image().broker(broker.id).map(|broker| broker.epoch);
+            let registered = self
+                .controller
+                .image()
+                .broker(broker.id)
+                .map(|broker| broker.epoch);
             if is_in_sync && broker.is_running() && broker.registration == registered {
                 broker.has_lost_records = false;
             }
@@ -447,7 +557,11 @@ impl Cluster {
             let is_complete = may_lead && !broker.has_lost_records;
             // Consumers may see what is below a broker's high watermark. Whoever may lead next has all that is committed.
             let committed = Offset(self.committed.len() as i64);
-            let end = if is_complete { committed } else { broker.log.high_watermark() };
+            let end = if is_complete {
+                committed
+            } else {
+                broker.log.high_watermark()
+            };
             let (id, agrees) = (broker.id, broker.log.agrees(&self.committed, end));
             assert!(
                 agrees,
@@ -466,11 +580,20 @@ impl Cluster {
     pub(crate) fn heal(&mut self) {
         self.settle();
         let acknowledged = self.acknowledged;
-        let leader = self.controller.partition().leader.expect("the partition has settled");
-        let progress = self.brokers[index(leader)].produce(u64::MAX, true).expect("all replicas are in sync");
+        let leader = self
+            .controller
+            .partition()
+            .leader
+            .expect("the partition has settled");
+        let progress = self.brokers[index(leader)]
+            .produce(u64::MAX, true)
+            .expect("all replicas are in sync");
         self.carry_out(index(leader), progress);
         self.settle();
-        assert!(self.acknowledged > acknowledged, "a healthy cluster acknowledges records");
+        assert!(
+            self.acknowledged > acknowledged,
+            "a healthy cluster acknowledges records"
+        );
     }
 
     fn settle(&mut self) {
@@ -493,13 +616,22 @@ impl Cluster {
                 return;
             }
         }
-        panic!("the cluster does not recover: {}", self.controller.partition());
+        panic!(
+            "the cluster does not recover: {}",
+            self.controller.partition()
+        );
     }
 
     fn is_settled(&self) -> bool {
         let partition = self.controller.partition();
         let has_replica = |broker: &&Broker| partition.replicas.contains(&broker.id);
-        let end = self.brokers.iter().find(has_replica).expect("there is a replica").log.end();
+        let end = self
+            .brokers
+            .iter()
+            .find(has_replica)
+            .expect("there is a replica")
+            .log
+            .end();
         // The end of a reassignment begins a new epoch, of which the leader must know.
         let newest = self.controller.images.len() - 1;
         let is_complete = |broker: &Broker| {
@@ -514,7 +646,10 @@ impl Cluster {
 }
 
 fn index(id: NodeId) -> usize {
-    BROKERS.iter().position(|&broker| broker == id.0).expect("only these brokers exist")
+    BROKERS
+        .iter()
+        .position(|&broker| broker == id.0)
+        .expect("only these brokers exist")
 }
 
 /// How much of the committed records the broker's log has.
@@ -522,5 +657,10 @@ fn agreed_end(broker: &Broker, committed: &[Record]) -> Offset {
     let start = broker.log.start();
     let own = broker.log.read(start, usize::MAX / 2);
     let committed = committed.get(start.0 as usize..).unwrap_or_default();
-    start.plus(own.iter().zip(committed).take_while(|(own, committed)| own == committed).count() as i64)
+    start.plus(
+        own.iter()
+            .zip(committed)
+            .take_while(|(own, committed)| own == committed)
+            .count() as i64,
+    )
 }

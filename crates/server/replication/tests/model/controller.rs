@@ -4,7 +4,9 @@
 use base::{BrokerEpoch, NodeId, TopicId};
 use metadata::{
     DirectoryId, Error, LeaderRecoveryState, MetadataImage, Partition, Record, VersionRange,
-    controller::{self, Decision, ElectionType, Heartbeat, HeartbeatReply, RegisterBroker, Sessions},
+    controller::{
+        self, Decision, ElectionType, Heartbeat, HeartbeatReply, RegisterBroker, Sessions,
+    },
     feature,
 };
 use protocol::metadata_records::{PartitionRecord, TopicRecord};
@@ -31,14 +33,22 @@ impl Controller {
     pub(crate) fn new() -> Self {
         let mut image = MetadataImage::default();
         let mut records = controller::bootstrap(&[(feature::ELIGIBLE_LEADER_REPLICAS_VERSION, 1)]);
-        records.push(controller::cluster_min_in_sync_replicas(MIN_IN_SYNC_REPLICAS as i32));
+        records.push(controller::cluster_min_in_sync_replicas(
+            MIN_IN_SYNC_REPLICAS as i32,
+        ));
         image.apply_all(&records).unwrap();
-        Self { images: vec![image], sessions: Sessions::new(SESSION_TIMEOUT) }
+        Self {
+            images: vec![image],
+            sessions: Sessions::new(SESSION_TIMEOUT),
+        }
     }
 
     /// Creates the one partition, with the first of `replicas` as its leader.
     pub(crate) fn create_partition(&mut self, replicas: &[i32]) {
-        let topic = TopicRecord { name: Text::from("topic"), topic_id: TOPIC.0 };
+        let topic = TopicRecord {
+            name: Text::from("topic"),
+            topic_id: TOPIC.0,
+        };
         let partition = PartitionRecord {
             partition_id: 0,
             topic_id: TOPIC.0,
@@ -47,7 +57,10 @@ impl Controller {
             leader: replicas[0],
             ..PartitionRecord::default()
         };
-        self.commit(Decision { records: vec![topic.into(), partition.into()], reply: () });
+        self.commit(Decision {
+            records: vec![topic.into(), partition.into()],
+            reply: (),
+        });
     }
 
     pub(crate) fn image(&self) -> &MetadataImage {
@@ -61,7 +74,9 @@ impl Controller {
     fn commit<R>(&mut self, decision: Decision<R>) -> R {
         if !decision.records.is_empty() {
             let mut image = self.image().clone();
-            image.apply_all(&decision.records).expect("a decision fits the image it was made for");
+            image
+                .apply_all(&decision.records)
+                .expect("a decision fits the image it was made for");
             check_change(self.image(), &image, &decision.records);
             self.images.push(image);
         }
@@ -69,7 +84,12 @@ impl Controller {
     }
 
     /// `previous_epoch` is what a clean shutdown has left behind.
-    pub(crate) fn register(&mut self, id: NodeId, start: u64, previous_epoch: BrokerEpoch) -> BrokerEpoch {
+    pub(crate) fn register(
+        &mut self,
+        id: NodeId,
+        start: u64,
+        previous_epoch: BrokerEpoch,
+    ) -> BrokerEpoch {
         let range = |min, max| VersionRange { min, max };
         let request = RegisterBroker {
             id,
@@ -78,14 +98,18 @@ impl Controller {
             endpoints: Vec::new(),
             features: BTreeMap::from([
                 (Text::from(feature::METADATA_VERSION), range(1, 99)),
-                (Text::from(feature::ELIGIBLE_LEADER_REPLICAS_VERSION), range(0, 1)),
+                (
+                    Text::from(feature::ELIGIBLE_LEADER_REPLICAS_VERSION),
+                    range(0, 1),
+                ),
             ]),
             rack: None,
             directories: vec![DirectoryId(Uuid::from_u128(1000 + id.0 as u128))],
             previous_epoch,
         };
         let decision = controller::register_broker(self.image(), CLUSTER, &request, false);
-        self.commit(decision.expect("the registration is in order")).epoch
+        self.commit(decision.expect("the registration is in order"))
+            .epoch
     }
 
     pub(crate) fn heartbeat(&mut self, beat: &Heartbeat, now: Instant) -> HeartbeatReply {
@@ -104,7 +128,11 @@ impl Controller {
 
     /// Fences a broker that has not been silent, as if its heartbeats had been lost.
     pub(crate) fn fence(&mut self, id: NodeId) {
-        let epoch = self.image().broker(id).expect("every broker has registered").epoch;
+        let epoch = self
+            .image()
+            .broker(id)
+            .expect("every broker has registered")
+            .epoch;
         let decision = controller::fence_broker(self.image(), id, epoch).unwrap();
         self.commit(decision);
     }
@@ -116,7 +144,11 @@ impl Controller {
 
     /// Moves the partition to these brokers, or cancels that. Returns whether there was anything to do.
     pub(crate) fn reassign(&mut self, replicas: Option<Vec<NodeId>>) -> bool {
-        let wish = controller::Reassignment { topic: Text::from("topic"), partition: 0, replicas };
+        let wish = controller::Reassignment {
+            topic: Text::from("topic"),
+            partition: 0,
+            replicas,
+        };
         let decision = controller::alter_reassignments(self.image(), &[wish], true);
         let changes = !decision.records.is_empty();
         drop(self.commit(decision));
@@ -124,9 +156,15 @@ impl Controller {
     }
 
     /// AlterPartition.
-    pub(crate) fn alter(&mut self, from: InSyncReplica, change: &IsrChange) -> Result<Partition, Error> {
-        let member =
-            |member: &InSyncReplica| controller::InSyncReplica { broker: member.broker, epoch: member.epoch };
+    pub(crate) fn alter(
+        &mut self,
+        from: InSyncReplica,
+        change: &IsrChange,
+    ) -> Result<Partition, Error> {
+        let member = |member: &InSyncReplica| controller::InSyncReplica {
+            broker: member.broker,
+            epoch: member.epoch,
+        };
         let wish = controller::AlterPartition {
             topic_id: TOPIC,
             partition: 0,
@@ -146,17 +184,47 @@ pub(crate) fn partition_of(image: &MetadataImage) -> Option<&Partition> {
 
 /// What must be true of every change that the controller commits.
 fn check_change(before: &MetadataImage, after: &MetadataImage, records: &[Record]) {
-    let Some(new) = partition_of(after) else { return };
+    let Some(new) = partition_of(after) else {
+        return;
+    };
     if let Some(old) = partition_of(before).filter(|old| *old != new) {
-        assert!(new.partition_epoch > old.partition_epoch, "{old} became {new} by {records:?}");
-        let expected = if new.leader == old.leader { old.leader_epoch.0 } else { old.leader_epoch.0 + 1 };
-        assert!(new.leader_epoch.0 >= expected, "{old} became {new} by {records:?}");
+        assert!(
+            new.partition_epoch > old.partition_epoch,
+            "{old} became {new} by {records:?}"
+        );
+        let expected = if new.leader == old.leader {
+            old.leader_epoch.0
+        } else {
+            old.leader_epoch.0 + 1
+        };
+        assert!(
+            new.leader_epoch.0 >= expected,
+            "{old} became {new} by {records:?}"
+        );
     }
     let eligible = &new.eligible_leader_replicas;
-    assert!(new.leader.is_none_or(|leader| new.isr.contains(&leader)), "{new}");
-    assert!(new.isr.iter().all(|id| after.is_active(*id)), "a fenced broker is in sync: {new}");
-    assert!(eligible.iter().all(|id| !new.isr.contains(id)), "in sync and eligible: {new}, {eligible:?}");
+    assert!(
+        new.leader.is_none_or(|leader| new.isr.contains(&leader)),
+        "{new}"
+    );
+    assert!(
+        new.isr.iter().all(|id| after.is_active(*id)),
+        "a fenced broker is in sync: {new}"
+    );
+    assert!(
+        eligible.iter().all(|id| !new.isr.contains(id)),
+        "in sync and eligible: {new}, {eligible:?}"
+    );
     let enough = new.isr.len() >= MIN_IN_SYNC_REPLICAS;
-    assert!(!enough || eligible.is_empty(), "nobody else needs to be eligible: {new}, {eligible:?}");
-    assert!(new.isr.iter().chain(eligible).all(|id| new.replicas.contains(id)), "{new}, {eligible:?}");
+    assert!(
+        !enough || eligible.is_empty(),
+        "nobody else needs to be eligible: {new}, {eligible:?}"
+    );
+    assert!(
+        new.isr
+            .iter()
+            .chain(eligible)
+            .all(|id| new.replicas.contains(id)),
+        "{new}, {eligible:?}"
+    );
 }

@@ -24,21 +24,26 @@ impl ReplicaLog {
     pub(crate) fn begin_epoch(&mut self, epoch: LeaderEpoch) {
         let end = self.end();
         if self.last_epoch() != Some(epoch) {
-            self.epochs.retain(|&(other, start)| other < epoch && start < end);
+            self.epochs
+                .retain(|&(other, start)| other < epoch && start < end);
             self.epochs.push((epoch, end));
         }
     }
 
     pub(crate) fn append(&mut self, record: Record) {
         let newest = self.records.last().map(|last| last.epoch);
-        assert!(newest <= Some(record.epoch), "epochs in a log never go back");
+        assert!(
+            newest <= Some(record.epoch),
+            "epochs in a log never go back"
+        );
         self.begin_epoch(record.epoch);
         self.records.push(record);
     }
 
     /// Removes everything from `offset` on, also epochs without a record.
     pub(crate) fn truncate(&mut self, offset: Offset) {
-        self.records.truncate(usize::try_from(offset - self.start).unwrap_or(0));
+        self.records
+            .truncate(usize::try_from(offset - self.start).unwrap_or(0));
         self.epochs.retain(|&(_, start)| start < offset);
         self.start = self.start.min(offset);
         self.high_watermark = self.high_watermark.min(offset);
@@ -46,7 +51,12 @@ impl ReplicaLog {
     }
 
     pub(crate) fn start_at(&mut self, offset: Offset) {
-        *self = Self { start: offset, high_watermark: offset, synced: offset, ..Self::default() };
+        *self = Self {
+            start: offset,
+            high_watermark: offset,
+            synced: offset,
+            ..Self::default()
+        };
     }
 
     /// What retention does, to committed records only.
@@ -66,8 +76,14 @@ impl ReplicaLog {
     }
 
     pub(crate) fn set_high_watermark(&mut self, high_watermark: Offset) {
-        assert!(high_watermark <= self.end(), "nothing is committed that the log does not have");
-        assert!(high_watermark >= self.high_watermark, "the high watermark never goes back");
+        assert!(
+            high_watermark <= self.end(),
+            "nothing is committed that the log does not have"
+        );
+        assert!(
+            high_watermark >= self.high_watermark,
+            "the high watermark never goes back"
+        );
         self.high_watermark = high_watermark;
     }
 
@@ -92,7 +108,10 @@ impl ReplicaLog {
     /// Whether the log agrees with `committed`, which begins at offset 0, up to `end`.
     pub(crate) fn agrees(&self, committed: &[Record], end: Offset) -> bool {
         let (from, to) = (self.start.0 as usize, end.0 as usize);
-        from >= to || committed.get(from..to).is_some_and(|committed| self.records.starts_with(committed))
+        from >= to
+            || committed
+                .get(from..to)
+                .is_some_and(|committed| self.records.starts_with(committed))
     }
 }
 
@@ -110,7 +129,10 @@ impl LogEnds for ReplicaLog {
     }
 
     fn first_epoch(&self) -> Option<LeaderEpoch> {
-        self.epochs.first().filter(|(_, start)| *start <= self.start).map(|&(epoch, _)| epoch)
+        self.epochs
+            .first()
+            .filter(|(_, start)| *start <= self.start)
+            .map(|&(epoch, _)| epoch)
     }
 
     fn last_epoch(&self) -> Option<LeaderEpoch> {
@@ -119,9 +141,15 @@ impl LogEnds for ReplicaLog {
 
     fn end_of_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
         let next = self.epochs.partition_point(|&(other, _)| other <= epoch);
-        let end = self.epochs.get(next).map_or(self.end(), |&(_, start)| start);
+        let end = self
+            .epochs
+            .get(next)
+            .map_or(self.end(), |&(_, start)| start);
         match next.checked_sub(1) {
-            Some(found) => Some(EpochEnd { epoch: self.epochs[found].0, end }),
+            Some(found) => Some(EpochEnd {
+                epoch: self.epochs[found].0,
+                end,
+            }),
             None if self.epochs.is_empty() => None,
             None => Some(EpochEnd { epoch, end }),
         }

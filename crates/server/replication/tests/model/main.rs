@@ -52,13 +52,19 @@ impl Drop for History {
             for line in &trace[trace.len().saturating_sub(60)..] {
                 println!("    {line}");
             }
-            println!("seed {}; set MAINSTEM_TEST_SEED to have it again", self.seed);
+            println!(
+                "seed {}; set MAINSTEM_TEST_SEED to have it again",
+                self.seed
+            );
         }
     }
 }
 
 fn play(seed: u64) -> BTreeSet<&'static str> {
-    let mut history = History { seed, cluster: Cluster::new(seed) };
+    let mut history = History {
+        seed,
+        cluster: Cluster::new(seed),
+    };
     for _ in 0..STEPS {
         history.cluster.step();
     }
@@ -88,7 +94,9 @@ fn planted_faults_are_found() {
 }
 
 fn variable(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|value| value.parse().expect("the variable holds a number"))
+    std::env::var(name)
+        .ok()
+        .map(|value| value.parse().expect("the variable holds a number"))
 }
 
 #[test]
@@ -99,6 +107,9 @@ fn no_history_loses_a_committed_record() {
     }
     let seeds = SEEDS * variable("MAINSTEM_CASES_FACTOR").unwrap_or(1);
     let seen: BTreeSet<_> = (0..seeds).flat_map(play).collect();
-    let missing: Vec<_> = MUST_BE_SEEN.iter().filter(|what| !seen.contains(*what)).collect();
+    let missing: Vec<_> = MUST_BE_SEEN
+        .iter()
+        .filter(|what| !seen.contains(*what))
+        .collect();
     assert!(missing.is_empty(), "no history had {missing:?}");
 }

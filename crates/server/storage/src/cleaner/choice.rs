@@ -43,18 +43,36 @@ pub(super) struct CleanableRange {
 }
 
 /// Where the dirty part of a log begins. A checkpoint outside of the log says nothing: records were deleted, or lost.
-pub(crate) fn first_dirty(checkpoint: Option<Offset>, log_start: Offset, log_end: Offset) -> Offset {
-    checkpoint.filter(|offset| (log_start..=log_end).contains(offset)).unwrap_or(log_start)
+pub(crate) fn first_dirty(
+    checkpoint: Option<Offset>,
+    log_start: Offset,
+    log_end: Offset,
+) -> Offset {
+    checkpoint
+        .filter(|offset| (log_start..=log_end).contains(offset))
+        .unwrap_or(log_start)
 }
 
-pub(super) fn cleanable(facts: &LogFacts, config: &CompactionConfig, now_ms: i64) -> CleanableRange {
+pub(super) fn cleanable(
+    facts: &LogFacts,
+    config: &CompactionConfig,
+    now_ms: i64,
+) -> CleanableRange {
     let youngest_ms = now_ms.saturating_sub(millis(config.min_lag));
-    let is_old =
-        |segment: &DirtySegment| config.min_lag.is_zero() || segment.largest_timestamp <= youngest_ms;
-    let is_cleanable = |segment: &&DirtySegment| segment.end <= facts.last_stable_offset && is_old(segment);
+    let is_old = |segment: &DirtySegment| {
+        config.min_lag.is_zero() || segment.largest_timestamp <= youngest_ms
+    };
+    let is_cleanable =
+        |segment: &&DirtySegment| segment.end <= facts.last_stable_offset && is_old(segment);
     let segments: Vec<_> = facts.dirty.iter().take_while(is_cleanable).collect();
-    let oldest_ms = segments.iter().filter_map(|segment| segment.first_timestamp).filter(|ms| *ms > 0).min();
-    let due_ms = oldest_ms.map_or(i64::MAX, |oldest| oldest.saturating_add(millis(config.max_lag)));
+    let oldest_ms = segments
+        .iter()
+        .filter_map(|segment| segment.first_timestamp)
+        .filter(|ms| *ms > 0)
+        .min();
+    let due_ms = oldest_ms.map_or(i64::MAX, |oldest| {
+        oldest.saturating_add(millis(config.max_lag))
+    });
     CleanableRange {
         first_dirty: facts.first_dirty,
         end: segments.last().map_or(facts.first_dirty, |last| last.end),
@@ -100,13 +118,16 @@ impl SegmentLimits {
     /// Whether the indexes of so many bytes of log fit. An entry of the time index has 12 bytes.
     fn allow(&self, size: u64) -> bool {
         let entries = size / self.index_interval.0.max(1) + 1;
-        size <= self.segment_bytes.0.min(i32::MAX as u64) && entries.saturating_mul(12) <= self.index_bytes.0
+        size <= self.segment_bytes.0.min(i32::MAX as u64)
+            && entries.saturating_mul(12) <= self.index_bytes.0
     }
 }
 
 /// How many segments at the front of `parts` become one. Sizes are those before the cleaning, so there is always room.
 pub(super) fn group(parts: &[Part], limits: &SegmentLimits) -> usize {
-    let Some(first) = parts.first().filter(|first| !first.is_damaged) else { return parts.len().min(1) };
+    let Some(first) = parts.first().filter(|first| !first.is_damaged) else {
+        return parts.len().min(1);
+    };
     let mut size = first.size;
     let joins = |part: &&Part| {
         size += part.size;
@@ -174,10 +195,17 @@ mod tests {
             (99, 100, 4000, 30, 300),
             (20, 100, 4000, 20, 200),
         ] {
-            let config = CompactionConfig { min_lag: Duration::from_millis(min_lag), ..CONFIG() };
+            let config = CompactionConfig {
+                min_lag: Duration::from_millis(min_lag),
+                ..CONFIG()
+            };
             let found = cleanable(&facts(0, last_stable_offset), &config, now_ms);
             let context = format!("{last_stable_offset}, {min_lag}, {now_ms}");
-            assert_eq!((found.end, found.dirty_bytes), (Offset(end), dirty_bytes), "{context}");
+            assert_eq!(
+                (found.end, found.dirty_bytes),
+                (Offset(end), dirty_bytes),
+                "{context}"
+            );
         }
     }
 
@@ -196,10 +224,15 @@ mod tests {
             (900, 9, 0.5, 500, 1501, false),
         ] {
             let max_lag = Duration::from_millis(max_lag);
-            let config = CompactionConfig { min_dirty_ratio, max_lag, ..CONFIG() };
+            let config = CompactionConfig {
+                min_dirty_ratio,
+                max_lag,
+                ..CONFIG()
+            };
             let found = cleanable(&facts(clean_bytes, last_stable_offset), &config, now_ms);
-            let context =
-                format!("{clean_bytes}, {last_stable_offset}, {min_dirty_ratio}, {max_lag:?}, {now_ms}");
+            let context = format!(
+                "{clean_bytes}, {last_stable_offset}, {min_dirty_ratio}, {max_lag:?}, {now_ms}"
+            );
             assert_eq!(found.is_due(&config), expected, "{context}");
         }
     }
@@ -227,7 +260,12 @@ mod tests {
         ] {
             let mut base = 0;
             let parts = parts.iter().map(|&(size, end)| {
-                let part = Part { base: Offset(base), end: Offset(end), size, is_damaged: false };
+                let part = Part {
+                    base: Offset(base),
+                    end: Offset(end),
+                    size,
+                    is_damaged: false,
+                };
                 base = end;
                 part
             });
@@ -236,7 +274,11 @@ mod tests {
             for damaged in 0..parts.len() {
                 let mut parts = parts.clone();
                 parts[damaged].is_damaged = true;
-                assert_eq!(group(&parts, &limits), expected.min(damaged.max(1)), "{parts:?}");
+                assert_eq!(
+                    group(&parts, &limits),
+                    expected.min(damaged.max(1)),
+                    "{parts:?}"
+                );
             }
         }
     }

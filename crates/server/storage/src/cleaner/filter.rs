@@ -7,8 +7,8 @@ use super::{
 use crate::Log;
 use base::Offset;
 use records::{
-    BatchHeader, Codec, Compression, KeyedRecord, RecordBatch, RecordVisitor, recompress, retain_records,
-    visit_records,
+    BatchHeader, Codec, Compression, KeyedRecord, RecordBatch, RecordVisitor, recompress,
+    retain_records, visit_records,
 };
 
 /// How much a batch may inflate to was decided when it was appended. It is read piece by piece.
@@ -38,7 +38,11 @@ pub(super) enum Outcome {
 
 impl BatchFilter {
     pub(super) fn new(hasher: KeyHasher) -> Self {
-        Self { hasher, gathered: Vec::new(), records_without_key: 0 }
+        Self {
+            hasher,
+            gathered: Vec::new(),
+            records_without_key: 0,
+        }
     }
 
     /// Returns the offset of the first record for whose key there is no room.
@@ -66,7 +70,9 @@ impl BatchFilter {
                 full_at = Some(record.offset);
             }
         };
-        gathered.iter().for_each(|(key, record)| insert(*record, *key));
+        gathered
+            .iter()
+            .for_each(|(key, record)| insert(*record, *key));
         if is_long {
             self.visit(header, body, insert).ok()?;
         }
@@ -85,16 +91,26 @@ impl BatchFilter {
     ) -> Result<Outcome, records::Error> {
         let mut staying = Bits::default();
         let stay = rules.for_batch(header, kind);
-        let inflated = if stay == Retention::ByKey { inflate_small(header, body) } else { None };
-        let (plain, records) =
-            inflated.as_ref().map_or((header, body), |batch| (batch.header(), batch.body_slice()));
+        let inflated = if stay == Retention::ByKey {
+            inflate_small(header, body)
+        } else {
+            None
+        };
+        let (plain, records) = inflated
+            .as_ref()
+            .map_or((header, body), |batch| (batch.header(), batch.body_slice()));
         let kept = match stay {
             Retention::None => Ok(RetainedRecords::default()),
             Retention::All => {
                 staying.all = true;
-                Ok(RetainedRecords { records: header.record_count, has_tombstone: false })
+                Ok(RetainedRecords {
+                    records: header.record_count,
+                    has_tombstone: false,
+                })
             }
-            Retention::ByKey => self.choose_records(plain, records, rules, has_unread, &mut staying),
+            Retention::ByKey => {
+                self.choose_records(plain, records, rules, has_unread, &mut staying)
+            }
         };
         kept.and_then(|kept| match rules.verdict(header, kind, kept) {
             Verdict::Unchanged => Ok(Outcome::Unchanged),
@@ -132,7 +148,9 @@ impl BatchFilter {
         } else {
             let gathered = self.gather(header, body)?;
             rules.keys.touch(&gathered);
-            gathered.iter().for_each(|(key, record)| choose(*record, *key));
+            gathered
+                .iter()
+                .for_each(|(key, record)| choose(*record, *key));
             self.gathered = gathered;
         }
         self.records_without_key += without_key;
@@ -157,7 +175,11 @@ impl BatchFilter {
         body: &[u8],
         each: impl FnMut(KeyedRecord, Fingerprint),
     ) -> Result<(), records::Error> {
-        let mut fingerprints = Fingerprints { empty: self.hasher, current: self.hasher, each };
+        let mut fingerprints = Fingerprints {
+            empty: self.hasher,
+            current: self.hasher,
+            each,
+        };
         visit_records(header, body, NO_LIMIT, &mut fingerprints)
     }
 }
@@ -177,7 +199,11 @@ pub(super) fn kind_of(header: &BatchHeader, body: &[u8], transactions: &mut Tran
         let marker = Log::read_marker(header, body);
         return Kind::Control(transactions.note_control(header, marker.as_ref()));
     }
-    if transactions.note_data(header) { Kind::Aborted } else { Kind::Data }
+    if transactions.note_data(header) {
+        Kind::Aborted
+    } else {
+        Kind::Data
+    }
 }
 
 /// Makes a fingerprint of each key.

@@ -22,7 +22,10 @@ pub(super) struct Fingerprint(u128);
 impl KeyHasher {
     /// `secret` is a random number.
     pub(super) fn new(secret: u128) -> Self {
-        Self(SipHasher13::new_with_keys((secret >> 64) as u64, secret as u64))
+        Self(SipHasher13::new_with_keys(
+            (secret >> 64) as u64,
+            secret as u64,
+        ))
     }
 
     pub(super) fn write(&mut self, piece: &[u8]) {
@@ -71,13 +74,20 @@ impl KeyMap {
         let needed = ((records as f64 / load_factor) as usize).saturating_add(2);
         let length = needed.min(limits.memory.as_usize() / ENTRY_BYTES).max(2);
         let room = ((length as f64 * load_factor) as usize).clamp(1, length - 1);
-        Self { entries: vec![0; length], count: 0, room, first }
+        Self {
+            entries: vec![0; length],
+            count: 0,
+            room,
+            first,
+        }
     }
 
     /// Notes the latest offset of a key. Returns false if there is no room for it; then nothing changes.
     #[must_use]
     pub(super) fn insert(&mut self, key: Fingerprint, offset: Offset) -> bool {
-        let Ok(relative) = u32::try_from(offset - self.first + 1) else { return false };
+        let Ok(relative) = u32::try_from(offset - self.first + 1) else {
+            return false;
+        };
         let entry = key.0 | u128::from(relative);
         match self.find(key) {
             Slot::Occupied(at) => self.entries[at] = entry,
@@ -93,7 +103,9 @@ impl KeyMap {
     /// The latest offset of a key, if the key is in the map.
     pub(super) fn latest(&self, key: Fingerprint) -> Option<Offset> {
         match self.find(key) {
-            Slot::Occupied(at) => Some(self.first.plus((self.entries[at] & OFFSET_BITS) as i64 - 1)),
+            Slot::Occupied(at) => {
+                Some(self.first.plus((self.entries[at] & OFFSET_BITS) as i64 - 1))
+            }
             Slot::Vacant(_) => None,
         }
     }
@@ -145,11 +157,19 @@ impl KeyMap {
     /// How far the entry at a place is from its home.
     fn distance(&self, at: usize) -> usize {
         let home = self.home(self.entries[at]);
-        if at >= home { at - home } else { at + self.entries.len() - home }
+        if at >= home {
+            at - home
+        } else {
+            at + self.entries.len() - home
+        }
     }
 
     fn after(&self, at: usize) -> usize {
-        if at + 1 == self.entries.len() { 0 } else { at + 1 }
+        if at + 1 == self.entries.len() {
+            0
+        } else {
+            at + 1
+        }
     }
 }
 
@@ -165,7 +185,14 @@ mod tests {
     }
 
     fn map(memory: u64, load_factor: f64, records: u64) -> KeyMap {
-        KeyMap::new(Limits { memory: ByteCount(memory), load_factor }, Offset(1000), records)
+        KeyMap::new(
+            Limits {
+                memory: ByteCount(memory),
+                load_factor,
+            },
+            Offset(1000),
+            records,
+        )
     }
 
     #[test]
@@ -175,7 +202,9 @@ mod tests {
             let mut expected = HashMap::new();
             let (mut key, mut refused) = (1u64, 0);
             for offset in 1000..6000 {
-                key = key.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+                key = key
+                    .wrapping_mul(6_364_136_223_846_793_005)
+                    .wrapping_add(1_442_695_040_888_963_407);
                 let key = (key >> 40) % 3000;
                 let is_known = expected.contains_key(&key);
                 if map.insert(fingerprint(key), Offset(offset)) {
@@ -189,7 +218,10 @@ mod tests {
             assert_eq!(refused > 0, memory < 1 << 20);
             assert!(map.count as f64 <= memory as f64 / 16.0 * load_factor);
             for key in 0..3000 {
-                assert_eq!(map.latest(fingerprint(key)), expected.get(&key).map(|offset| Offset(*offset)));
+                assert_eq!(
+                    map.latest(fingerprint(key)),
+                    expected.get(&key).map(|offset| Offset(*offset))
+                );
             }
         }
     }
@@ -200,7 +232,10 @@ mod tests {
             let mut map = map(1 << 30, 0.9, records);
             assert!(map.entries.len() as u64 <= records * 10 / 9 + 2);
             for key in 0..records {
-                assert!(map.insert(fingerprint(key), Offset(1000 + key as i64)), "{key} of {records}");
+                assert!(
+                    map.insert(fingerprint(key), Offset(1000 + key as i64)),
+                    "{key} of {records}"
+                );
             }
         }
         // There is always room for one key, so that a round cleans something.

@@ -11,11 +11,18 @@ pub(crate) struct CleanedOffsets(Mutex<Option<Offsets>>);
 
 impl Directory {
     /// `None` if the log was never compacted.
-    pub(crate) fn cleaned_offset(&self, partition: &TopicPartition) -> Result<Option<Offset>, Error> {
+    pub(crate) fn cleaned_offset(
+        &self,
+        partition: &TopicPartition,
+    ) -> Result<Option<Offset>, Error> {
         self.change_cleaned_offsets(|offsets| (offsets.get(partition).copied(), false))
     }
 
-    pub(crate) fn set_cleaned_offset(&self, partition: &TopicPartition, offset: Offset) -> Result<(), Error> {
+    pub(crate) fn set_cleaned_offset(
+        &self,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) -> Result<(), Error> {
         self.change_cleaned_offsets(|offsets| {
             let is_news = offsets.insert(partition.clone(), offset) != Some(offset);
             ((), is_news)
@@ -23,7 +30,11 @@ impl Directory {
     }
 
     /// A log ends at `end` now.
-    pub(crate) fn lower_cleaned_offset(&self, partition: &TopicPartition, end: Offset) -> Result<(), Error> {
+    pub(crate) fn lower_cleaned_offset(
+        &self,
+        partition: &TopicPartition,
+        end: Offset,
+    ) -> Result<(), Error> {
         self.change_cleaned_offsets(|offsets| match offsets.get_mut(partition) {
             Some(offset) if *offset > end => {
                 *offset = end;
@@ -39,7 +50,10 @@ impl Directory {
     }
 
     /// Writes the file if `change` returns true beside its result.
-    fn change_cleaned_offsets<T>(&self, change: impl FnOnce(&mut Offsets) -> (T, bool)) -> Result<T, Error> {
+    fn change_cleaned_offsets<T>(
+        &self,
+        change: impl FnOnce(&mut Offsets) -> (T, bool),
+    ) -> Result<T, Error> {
         let mut known = self.cleaned_offsets.0.lock();
         let offsets = match &mut *known {
             Some(offsets) => offsets,

@@ -77,7 +77,8 @@ impl<'a> Output<'a> {
 
     /// The transaction index gets an entry.
     pub(crate) fn add_aborted(&mut self, transaction: &AbortedTransaction) {
-        self.aborted.extend_from_slice(&txn_index::encode(transaction));
+        self.aborted
+            .extend_from_slice(&txn_index::encode(transaction));
     }
 
     /// From here on, the segment is not what the first source is.
@@ -92,7 +93,8 @@ impl<'a> Output<'a> {
             let mut chunk = Vec::new();
             while at < end {
                 chunk.clear();
-                self.source.read_at(&mut chunk, CHUNK.min((end - at) as usize), at)?;
+                self.source
+                    .read_at(&mut chunk, CHUNK.min((end - at) as usize), at)?;
                 if chunk.is_empty() {
                     return Err(io::ErrorKind::UnexpectedEof.into());
                 }
@@ -109,8 +111,13 @@ impl<'a> Output<'a> {
     fn add(&mut self, header: &BatchHeader) -> Result<(), Error> {
         // Compressed again, a batch can be longer than it was.
         if u64::from(self.segment.size) + header.size_in_bytes() as u64 > i32::MAX as u64 {
-            let why = "its records do not fit one segment after they are compressed again".to_owned();
-            return Err(Error::Malformed { path: self.path(suffix::LOG), what: "segment", why });
+            let why =
+                "its records do not fit one segment after they are compressed again".to_owned();
+            return Err(Error::Malformed {
+                path: self.path(suffix::LOG),
+                what: "segment",
+                why,
+            });
         }
         self.segment.add(header, self.index_interval.0);
         Ok(())
@@ -128,7 +135,9 @@ impl<'a> Output<'a> {
     }
 
     fn write_pending(&mut self, end: usize) -> Result<(), Error> {
-        let Some(file) = &self.file else { return Ok(()) };
+        let Some(file) = &self.file else {
+            return Ok(());
+        };
         let position = (end - self.pending.len()) as u64;
         fs::write_all_at(&**file, &mut [IoSlice::new(&self.pending)], position)
             .map_err(|error| self.files.directory.failed(&self.path(suffix::LOG), &error))?;
@@ -151,7 +160,8 @@ impl<'a> Output<'a> {
         self.differ()?;
         self.write_pending(self.segment.size as usize)?;
         let file = self.file.as_ref().expect("it was opened above");
-        file.sync().map_err(|error| self.files.directory.failed(&self.path(suffix::LOG), &error))?;
+        file.sync()
+            .map_err(|error| self.files.directory.failed(&self.path(suffix::LOG), &error))?;
         self.segment.indexes.add_largest_time();
         let indexes = &self.segment.indexes;
         self.write_file(suffix::INDEX, &index::encode(&indexes.offsets))?;

@@ -30,10 +30,19 @@ pub struct RemoteRound {
 
 impl Cleaner {
     /// Begins a round over the batches below `dirty.end`.
-    pub fn remote_round(&self, dirty: Range<Offset>, config: &CompactionConfig, now_ms: i64) -> RemoteRound {
+    pub fn remote_round(
+        &self,
+        dirty: Range<Offset>,
+        config: &CompactionConfig,
+        now_ms: i64,
+    ) -> RemoteRound {
         RemoteRound {
             filter: BatchFilter::new(self.hasher),
-            keys: KeyMap::new(self.limits, dirty.start, (dirty.end - dirty.start).unsigned_abs()),
+            keys: KeyMap::new(
+                self.limits,
+                dirty.start,
+                (dirty.end - dirty.start).unsigned_abs(),
+            ),
             dirty,
             mapped_transactions: Transactions::default(),
             cleaned_transactions: Transactions::default(),
@@ -51,14 +60,20 @@ impl RemoteRound {
     }
 
     /// Notes the keys of the next batches. `aborted` has the aborted transactions that overlap them.
-    pub fn map(&mut self, batches: Bytes, aborted: Vec<AbortedTransaction>) -> Result<(), records::Error> {
+    pub fn map(
+        &mut self,
+        batches: Bytes,
+        aborted: Vec<AbortedTransaction>,
+    ) -> Result<(), records::Error> {
         self.mapped_transactions.add(aborted);
         for batch in Batches::new(batches) {
             let batch = batch?;
             let (header, body) = (batch.header(), batch.body_slice());
             if kind_of(header, body, &mut self.mapped_transactions) == Kind::Data
                 && self.dirty.contains(&header.last_offset())
-                && let Some(full_at) = self.filter.map_batch(&mut self.keys, header, body, self.dirty.start)
+                && let Some(full_at) =
+                    self.filter
+                        .map_batch(&mut self.keys, header, body, self.dirty.start)
             {
                 self.dirty.end = full_at;
             }
@@ -85,9 +100,18 @@ impl RemoteRound {
         let mut kept = Vec::new();
         for batch in Batches::new(batches) {
             let batch = batch?;
-            let kind = kind_of(batch.header(), batch.body_slice(), &mut self.cleaned_transactions);
-            let outcome =
-                self.filter.clean(batch.header(), batch.body_slice(), kind, &rules, self.has_unread);
+            let kind = kind_of(
+                batch.header(),
+                batch.body_slice(),
+                &mut self.cleaned_transactions,
+            );
+            let outcome = self.filter.clean(
+                batch.header(),
+                batch.body_slice(),
+                kind,
+                &rules,
+                self.has_unread,
+            );
             self.has_unread |= outcome.is_err();
             match outcome {
                 Ok(Outcome::Emptied | Outcome::Removed) => {}

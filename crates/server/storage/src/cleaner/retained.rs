@@ -112,12 +112,21 @@ impl Rules<'_> {
         if record.offset >= self.mapped_end {
             return true;
         }
-        let is_last = record.has_key && self.keys.latest(key).is_none_or(|latest| latest <= record.offset);
+        let is_last = record.has_key
+            && self
+                .keys
+                .latest(key)
+                .is_none_or(|latest| latest <= record.offset);
         let is_readable = record.has_value || keeps_tombstones || !self.is_past_horizon(header);
         is_last && is_readable
     }
 
-    pub(super) fn verdict(&self, header: &BatchHeader, kind: Kind, kept: RetainedRecords) -> Verdict {
+    pub(super) fn verdict(
+        &self,
+        header: &BatchHeader,
+        kind: Kind,
+        kept: RetainedRecords,
+    ) -> Verdict {
         if kept.records == 0 {
             return match self.must_stay(header) {
                 true if header.record_count == 0 => Verdict::Unchanged,
@@ -127,7 +136,8 @@ impl Rules<'_> {
         }
         let waits_for_removal = kept.has_tombstone || kind == Kind::Control(TransactionEnd::Empty);
         let needs_horizon = waits_for_removal && header.delete_horizon().is_none();
-        let delete_horizon = needs_horizon.then(|| self.now_ms.saturating_add(self.delete_retention_ms));
+        let delete_horizon =
+            needs_horizon.then(|| self.now_ms.saturating_add(self.delete_retention_ms));
         match kept.records == header.record_count && !needs_horizon {
             true => Verdict::Unchanged,
             false => Verdict::Rewritten { delete_horizon },
@@ -135,7 +145,10 @@ impl Rules<'_> {
     }
 
     fn is_past_horizon(&self, header: &BatchHeader) -> bool {
-        !self.keeps_deletions && header.delete_horizon().is_some_and(|horizon| horizon <= self.now_ms)
+        !self.keeps_deletions
+            && header
+                .delete_horizon()
+                .is_some_and(|horizon| horizon <= self.now_ms)
     }
 
     /// Whether the header of a batch is needed when its records are gone.
@@ -148,7 +161,9 @@ impl Rules<'_> {
         match self.last_batches.get(&header.producer_id) {
             _ if !header.has_producer_id() => false,
             Some(LastBatch::Data(last)) => header.last_offset() == *last,
-            Some(LastBatch::Marker(epoch)) => header.is_control() && header.producer_epoch == *epoch,
+            Some(LastBatch::Marker(epoch)) => {
+                header.is_control() && header.producer_epoch == *epoch
+            }
             None => false,
         }
     }
@@ -168,8 +183,17 @@ mod tests {
 
     /// At time 1000, with keys known up to offset 50: `a` was last written at 20 and `b` at 30.
     fn check(test: impl Fn(&Rules<'_>)) {
-        let mut keys = KeyMap::new(Limits { memory: ByteCount(1024), load_factor: 0.9 }, Offset(0), 100);
-        assert!(keys.insert(fingerprint("a"), Offset(20)) && keys.insert(fingerprint("b"), Offset(30)));
+        let mut keys = KeyMap::new(
+            Limits {
+                memory: ByteCount(1024),
+                load_factor: 0.9,
+            },
+            Offset(0),
+            100,
+        );
+        assert!(
+            keys.insert(fingerprint("a"), Offset(20)) && keys.insert(fingerprint("b"), Offset(30))
+        );
         test(&Rules {
             keys: &keys,
             mapped_end: Offset(50),
@@ -224,10 +248,17 @@ mod tests {
                 (Some("a"), 20, false, Some(1000), true, true),
                 (Some("a"), 20, true, Some(1000), false, true),
             ] {
-                let record = KeyedRecord { offset: Offset(offset), has_key: key.is_some(), has_value };
+                let record = KeyedRecord {
+                    offset: Offset(offset),
+                    has_key: key.is_some(),
+                    has_value,
+                };
                 let key = fingerprint(key.unwrap_or_default());
                 let keeps = rules.keeps(&batch(offset, horizon), &record, key, keeps_tombstones);
-                assert_eq!(keeps, expected, "{record:?}, {horizon:?}, {keeps_tombstones}");
+                assert_eq!(
+                    keeps, expected,
+                    "{record:?}, {horizon:?}, {keeps_tombstones}"
+                );
             }
         });
     }
@@ -235,7 +266,11 @@ mod tests {
     #[test]
     fn a_marker_stays_beyond_its_horizon_while_a_replica_may_lack_it() {
         check(|rules| {
-            let rules = Rules { keeps_deletions: true, last_batches: HashMap::new(), ..*rules };
+            let rules = Rules {
+                keeps_deletions: true,
+                last_batches: HashMap::new(),
+                ..*rules
+            };
             assert_eq!(
                 rules.for_batch(&batch(10, Some(0)), Kind::Control(TransactionEnd::Empty)),
                 Retention::All
@@ -254,11 +289,31 @@ mod tests {
                 (batch(10, None).emptied(), Data, Retention::None),
                 (batch(10, None), Aborted, Retention::None),
                 (batch(60, None), Aborted, Retention::None),
-                (batch(10, None), Control(TransactionEnd::HasBatches), Retention::All),
-                (batch(10, Some(1000)), Control(TransactionEnd::HasBatches), Retention::All),
-                (batch(10, None), Control(TransactionEnd::Empty), Retention::All),
-                (batch(10, Some(1001)), Control(TransactionEnd::Empty), Retention::All),
-                (batch(10, Some(1000)), Control(TransactionEnd::Empty), Retention::None),
+                (
+                    batch(10, None),
+                    Control(TransactionEnd::HasBatches),
+                    Retention::All,
+                ),
+                (
+                    batch(10, Some(1000)),
+                    Control(TransactionEnd::HasBatches),
+                    Retention::All,
+                ),
+                (
+                    batch(10, None),
+                    Control(TransactionEnd::Empty),
+                    Retention::All,
+                ),
+                (
+                    batch(10, Some(1001)),
+                    Control(TransactionEnd::Empty),
+                    Retention::All,
+                ),
+                (
+                    batch(10, Some(1000)),
+                    Control(TransactionEnd::Empty),
+                    Retention::None,
+                ),
                 (
                     of_producer(batch(10, Some(1000)), 2, 5, true),
                     Control(TransactionEnd::Empty),
@@ -270,7 +325,11 @@ mod tests {
                     Retention::None,
                 ),
             ] {
-                assert_eq!(rules.for_batch(&header, kind), expected, "{header:?}, {kind:?}");
+                assert_eq!(
+                    rules.for_batch(&header, kind),
+                    expected,
+                    "{header:?}, {kind:?}"
+                );
             }
         });
     }
@@ -279,35 +338,110 @@ mod tests {
     fn a_batch_changes_only_if_it_must() {
         use Kind::{Control, Data};
         use Verdict::{Emptied, Removed, Rewritten, Unchanged};
-        let kept = |records, has_tombstone| RetainedRecords { records, has_tombstone };
+        let kept = |records, has_tombstone| RetainedRecords {
+            records,
+            has_tombstone,
+        };
         let nothing = kept(0, false);
         check(|rules| {
             for (header, kind, kept, expected) in [
                 (batch(10, None), Data, kept(3, false), Unchanged),
-                (batch(10, None), Data, kept(2, false), Rewritten { delete_horizon: None }),
-                (batch(10, None), Data, kept(3, true), Rewritten { delete_horizon: Some(1500) }),
+                (
+                    batch(10, None),
+                    Data,
+                    kept(2, false),
+                    Rewritten {
+                        delete_horizon: None,
+                    },
+                ),
+                (
+                    batch(10, None),
+                    Data,
+                    kept(3, true),
+                    Rewritten {
+                        delete_horizon: Some(1500),
+                    },
+                ),
                 (batch(10, Some(7)), Data, kept(3, true), Unchanged),
-                (batch(10, Some(7)), Data, kept(2, true), Rewritten { delete_horizon: None }),
-                (batch(10, None), Control(TransactionEnd::HasBatches), kept(3, false), Unchanged),
+                (
+                    batch(10, Some(7)),
+                    Data,
+                    kept(2, true),
+                    Rewritten {
+                        delete_horizon: None,
+                    },
+                ),
+                (
+                    batch(10, None),
+                    Control(TransactionEnd::HasBatches),
+                    kept(3, false),
+                    Unchanged,
+                ),
                 (
                     batch(10, None),
                     Control(TransactionEnd::Empty),
                     kept(3, false),
-                    Rewritten { delete_horizon: Some(1500) },
+                    Rewritten {
+                        delete_horizon: Some(1500),
+                    },
                 ),
-                (batch(10, Some(7)), Control(TransactionEnd::Empty), kept(3, false), Unchanged),
+                (
+                    batch(10, Some(7)),
+                    Control(TransactionEnd::Empty),
+                    kept(3, false),
+                    Unchanged,
+                ),
                 (batch(10, None), Data, nothing, Removed),
                 (batch(97, None), Data, nothing, Emptied),
                 (batch(97, None).emptied(), Data, nothing, Unchanged),
-                (of_producer(batch(10, None), 1, 0, false), Data, nothing, Emptied),
-                (of_producer(batch(10, None), 1, 0, false).emptied(), Data, nothing, Unchanged),
-                (of_producer(batch(9, None), 1, 0, false), Data, nothing, Removed),
-                (of_producer(batch(10, None), 2, 5, true), Control(TransactionEnd::Empty), nothing, Emptied),
-                (of_producer(batch(10, None), 2, 4, true), Control(TransactionEnd::Empty), nothing, Removed),
-                (of_producer(batch(10, None), 2, 5, false), Data, nothing, Removed),
-                (of_producer(batch(10, None), 3, 5, false), Data, nothing, Removed),
+                (
+                    of_producer(batch(10, None), 1, 0, false),
+                    Data,
+                    nothing,
+                    Emptied,
+                ),
+                (
+                    of_producer(batch(10, None), 1, 0, false).emptied(),
+                    Data,
+                    nothing,
+                    Unchanged,
+                ),
+                (
+                    of_producer(batch(9, None), 1, 0, false),
+                    Data,
+                    nothing,
+                    Removed,
+                ),
+                (
+                    of_producer(batch(10, None), 2, 5, true),
+                    Control(TransactionEnd::Empty),
+                    nothing,
+                    Emptied,
+                ),
+                (
+                    of_producer(batch(10, None), 2, 4, true),
+                    Control(TransactionEnd::Empty),
+                    nothing,
+                    Removed,
+                ),
+                (
+                    of_producer(batch(10, None), 2, 5, false),
+                    Data,
+                    nothing,
+                    Removed,
+                ),
+                (
+                    of_producer(batch(10, None), 3, 5, false),
+                    Data,
+                    nothing,
+                    Removed,
+                ),
             ] {
-                assert_eq!(rules.verdict(&header, kind, kept), expected, "{header:?}, {kind:?}, {kept:?}");
+                assert_eq!(
+                    rules.verdict(&header, kind, kept),
+                    expected,
+                    "{header:?}, {kind:?}, {kept:?}"
+                );
             }
         });
     }

@@ -26,7 +26,13 @@ pub(super) fn clean(
     now_ms: i64,
     pace: &mut Pace<'_>,
 ) -> Result<Report, Error> {
-    let Candidate { log, config, cleanable, truncations, keeps_deletions } = candidate;
+    let Candidate {
+        log,
+        config,
+        cleanable,
+        truncations,
+        keeps_deletions,
+    } = candidate;
     // A record goes because of a newer one, which must survive a loss of power then.
     if log.flushed_offset() < cleanable.end {
         log.flush()?;
@@ -51,7 +57,11 @@ pub(super) fn clean(
     };
     round.rewrite(&rules)?;
     log.set_cleaned_offset(mapped_end)?;
-    Ok(Report { clean_end: mapped_end, key_map_utilization: keys.utilization(), ..round.report })
+    Ok(Report {
+        clean_end: mapped_end,
+        key_map_utilization: keys.utilization(),
+        ..round.report
+    })
 }
 
 struct Round<'a> {
@@ -75,7 +85,11 @@ impl Round<'_> {
     /// With a wrong index, an aborted record would replace a committed one. Its marker can lie in any later segment.
     fn prove_txn_indexes(&mut self) -> Result<(), Error> {
         let closed = self.log.closed_segments(Offset::MAX);
-        for base in closed.iter().map(|segment| segment.base).chain(closed.last().map(|last| last.end)) {
+        for base in closed
+            .iter()
+            .map(|segment| segment.base)
+            .chain(closed.last().map(|last| last.end))
+        {
             let bytes = self.log.prove_txn_index(base)?;
             self.keep_pace(bytes as usize)?;
         }
@@ -83,8 +97,14 @@ impl Round<'_> {
     }
 
     /// Notes the latest offset of each key in the dirty part. Returns the offset up to which the map has all keys.
-    fn map_keys(&mut self, cleanable: &CleanableRange, limits: Limits) -> Result<(KeyMap, Offset), Error> {
-        let CleanableRange { first_dirty, end, .. } = *cleanable;
+    fn map_keys(
+        &mut self,
+        cleanable: &CleanableRange,
+        limits: Limits,
+    ) -> Result<(KeyMap, Offset), Error> {
+        let CleanableRange {
+            first_dirty, end, ..
+        } = *cleanable;
         let mut keys = KeyMap::new(limits, first_dirty, (end - first_dirty).unsigned_abs());
         let mut transactions = Transactions::default();
         for segment in self.log.closed_segments(end) {
@@ -99,7 +119,8 @@ impl Round<'_> {
                 let is_data = kind_of(&header, body, &mut transactions) == Kind::Data;
                 if is_data
                     && header.last_offset() >= first_dirty
-                    && let Some(full_at) = self.filter.map_batch(&mut keys, &header, body, first_dirty)
+                    && let Some(full_at) =
+                        self.filter.map_batch(&mut keys, &header, body, first_dirty)
                 {
                     return Ok((keys, full_at));
                 }
@@ -141,11 +162,16 @@ impl Round<'_> {
 
     /// Leaves a segment as it is, because a part of it cannot be read.
     fn pass_over(&mut self, segment: &Closed, past: &mut EarlierSegments) -> Result<(), Error> {
-        past.transactions.add(self.log.aborted_transactions(segment.base, segment.end)?);
+        past.transactions
+            .add(self.log.aborted_transactions(segment.base, segment.end)?);
         let file = self.open(segment)?;
         let mut batches = HeaderScan::verifying(&*file, 0, segment.size).up_to(segment.end);
         while let Some((position, header)) = self.next(&mut batches, segment.base)? {
-            kind_of(&header, batches.body(position, &header), &mut past.transactions);
+            kind_of(
+                &header,
+                batches.body(position, &header),
+                &mut past.transactions,
+            );
         }
         past.has_unread = true;
         self.report.damaged_segments += 1;
@@ -169,7 +195,9 @@ impl Round<'_> {
         let written = self.write_group(&mut output, group, rules, past);
         let bytes_after = u64::from(output.size());
         let finished = match written {
-            Ok(None) => output.finish(last.end, last.modified_ms, first.txn_bytes()).map_err(Error::from),
+            Ok(None) => output
+                .finish(last.end, last.modified_ms, first.txn_bytes())
+                .map_err(Error::from),
             Ok(Some(damaged)) => {
                 output::discard(files, first.base);
                 self.report = reported;
@@ -189,7 +217,10 @@ impl Round<'_> {
             output::discard(files, first.base);
             return Err(Error::Disturbed);
         }
-        self.count(group.iter().map(|segment| u64::from(segment.size)).sum(), bytes_after);
+        self.count(
+            group.iter().map(|segment| u64::from(segment.size)).sum(),
+            bytes_after,
+        );
         Ok(None)
     }
 
@@ -204,11 +235,18 @@ impl Round<'_> {
             output.differ()?;
         }
         for (i, segment) in group.iter().enumerate() {
-            past.transactions.add(self.log.aborted_transactions(segment.base, segment.end)?);
+            past.transactions
+                .add(self.log.aborted_transactions(segment.base, segment.end)?);
             let file = self.open(segment)?;
             let mut batches = HeaderScan::verifying(&*file, 0, segment.size).up_to(segment.end);
             while let Some((position, header)) = self.next(&mut batches, segment.base)? {
-                self.write_batch(output, &header, batches.body(position, &header), rules, past)?;
+                self.write_batch(
+                    output,
+                    &header,
+                    batches.body(position, &header),
+                    rules,
+                    past,
+                )?;
                 self.keep_pace(output.take_written())?;
             }
             if self.log.files().damaged.any_in(segment.base) {
@@ -230,7 +268,9 @@ impl Round<'_> {
         if let Kind::Control(TransactionEnd::AbortedWithBatches(transaction)) = &kind {
             output.add_aborted(transaction);
         }
-        let outcome = self.filter.clean(header, body, kind, rules, past.has_unread);
+        let outcome = self
+            .filter
+            .clean(header, body, kind, rules, past.has_unread);
         self.report.records_without_key += std::mem::take(&mut self.filter.records_without_key);
         match outcome {
             Ok(Outcome::Unchanged) => output.keep(header, body)?,
@@ -267,17 +307,26 @@ impl Round<'_> {
             }
             match found {
                 Ok(found) => {
-                    self.keep_pace(found.as_ref().map_or(0, |(_, header)| header.size_in_bytes()))?;
+                    self.keep_pace(
+                        found
+                            .as_ref()
+                            .map_or(0, |(_, header)| header.size_in_bytes()),
+                    )?;
                     return Ok(found);
                 }
-                Err(error) if self.log.correct_header(&error)? || files.note_damage(&error, known)? => {}
+                Err(error)
+                    if self.log.correct_header(&error)? || files.note_damage(&error, known)? => {}
                 Err(error) => return Err(error.into()),
             }
         }
     }
 
     fn keep_pace(&mut self, bytes: usize) -> Result<(), Error> {
-        if bytes > 0 && (self.pace)(bytes).is_break() { Err(Error::Stopped) } else { Ok(()) }
+        if bytes > 0 && (self.pace)(bytes).is_break() {
+            Err(Error::Stopped)
+        } else {
+            Ok(())
+        }
     }
 
     fn count(&mut self, bytes_before: u64, bytes_after: u64) {

@@ -43,7 +43,10 @@ impl Transactions {
         for transaction in aborted {
             let open = self.aborted.get(&transaction.producer_id);
             if open.is_none_or(|open| open.transaction != transaction) {
-                self.ahead.insert((transaction.first_offset, transaction.producer_id), transaction);
+                self.ahead.insert(
+                    (transaction.first_offset, transaction.producer_id),
+                    transaction,
+                );
             }
         }
     }
@@ -77,9 +80,17 @@ impl Transactions {
         self.begin_up_to(header.last_offset());
         let Some(marker) = marker else {
             // An empty batch has been cleaned before. Any other says something else.
-            return if header.record_count == 0 { TransactionEnd::Empty } else { TransactionEnd::HasBatches };
+            return if header.record_count == 0 {
+                TransactionEnd::Empty
+            } else {
+                TransactionEnd::HasBatches
+            };
         };
-        let aborted = if marker.committed { None } else { self.aborted.remove(&header.producer_id) };
+        let aborted = if marker.committed {
+            None
+        } else {
+            self.aborted.remove(&header.producer_id)
+        };
         let has_others = self.committed.remove(&header.producer_id);
         match aborted.filter(|aborted| aborted.has_records) {
             Some(aborted) => TransactionEnd::AbortedWithBatches(aborted.transaction),
@@ -89,9 +100,19 @@ impl Transactions {
     }
 
     fn begin_up_to(&mut self, offset: Offset) {
-        while let Some(first) = self.ahead.first_entry().filter(|first| first.key().0 <= offset) {
+        while let Some(first) = self
+            .ahead
+            .first_entry()
+            .filter(|first| first.key().0 <= offset)
+        {
             let transaction = first.remove();
-            self.aborted.insert(transaction.producer_id, Aborted { transaction, has_records: false });
+            self.aborted.insert(
+                transaction.producer_id,
+                Aborted {
+                    transaction,
+                    has_records: false,
+                },
+            );
         }
     }
 }
@@ -103,19 +124,32 @@ mod tests {
     use records::{BatchBuilder, Compression, control};
 
     fn data(producer: i64, offset: i64) -> BatchHeader {
-        let builder = BatchBuilder::new(Compression::None).base_offset(Offset(offset)).transactional();
-        let batch = builder.producer(ProducerId(producer), ProducerEpoch(0), 0).build();
+        let builder = BatchBuilder::new(Compression::None)
+            .base_offset(Offset(offset))
+            .transactional();
+        let batch = builder
+            .producer(ProducerId(producer), ProducerEpoch(0), 0)
+            .build();
         BatchHeader::read(&batch).unwrap()
     }
 
-    fn end(transactions: &mut Transactions, producer: i64, offset: i64, committed: bool) -> TransactionEnd {
-        let marker = EndTransactionMarker { committed, coordinator_epoch: 0 };
+    fn end(
+        transactions: &mut Transactions,
+        producer: i64,
+        offset: i64,
+        committed: bool,
+    ) -> TransactionEnd {
+        let marker = EndTransactionMarker {
+            committed,
+            coordinator_epoch: 0,
+        };
         let placement = control::Placement {
             base_offset: Offset(offset),
             partition_leader_epoch: LeaderEpoch(0),
             timestamp: 0,
         };
-        let batch = control::end_transaction(placement, ProducerId(producer), ProducerEpoch(0), marker);
+        let batch =
+            control::end_transaction(placement, ProducerId(producer), ProducerEpoch(0), marker);
         transactions.note_control(&BatchHeader::read(&batch).unwrap(), Some(&marker))
     }
 
@@ -133,7 +167,10 @@ mod tests {
         let mut transactions = Transactions::default();
         transactions.add([aborted(1, 10, 15), aborted(2, 11, 30), aborted(1, 20, 25)]);
         assert!(!transactions.note_data(&data(1, 5)));
-        assert_eq!(end(&mut transactions, 1, 6, true), TransactionEnd::HasBatches);
+        assert_eq!(
+            end(&mut transactions, 1, 6, true),
+            TransactionEnd::HasBatches
+        );
         assert!(transactions.note_data(&data(1, 10)));
         assert!(transactions.note_data(&data(2, 11)));
         assert!(!transactions.note_data(&data(3, 12)));
@@ -144,9 +181,15 @@ mod tests {
         // The next segment tells of one that is open.
         transactions.add([aborted(2, 11, 30)]);
         assert!(!transactions.note_data(&data(1, 16)));
-        assert_eq!(end(&mut transactions, 1, 17, true), TransactionEnd::HasBatches);
+        assert_eq!(
+            end(&mut transactions, 1, 17, true),
+            TransactionEnd::HasBatches
+        );
         assert!(transactions.note_data(&data(1, 20)));
-        assert_eq!(end(&mut transactions, 3, 22, true), TransactionEnd::HasBatches);
+        assert_eq!(
+            end(&mut transactions, 3, 22, true),
+            TransactionEnd::HasBatches
+        );
         assert_eq!(
             end(&mut transactions, 1, 25, false),
             TransactionEnd::AbortedWithBatches(aborted(1, 20, 25))
@@ -164,7 +207,11 @@ mod tests {
         assert_eq!(end(&mut transactions, 2, 9, true), TransactionEnd::Empty);
         assert_eq!(end(&mut transactions, 1, 15, false), TransactionEnd::Empty);
         assert_eq!(end(&mut transactions, 1, 18, false), TransactionEnd::Empty);
-        assert_eq!(transactions.note_control(&data(1, 20), None), TransactionEnd::Empty, "cleaned before");
+        assert_eq!(
+            transactions.note_control(&data(1, 20), None),
+            TransactionEnd::Empty,
+            "cleaned before"
+        );
     }
 
     #[test]
@@ -173,6 +220,9 @@ mod tests {
         transactions.add([aborted(1, 10, 15)]);
         assert!(transactions.note_data(&data(1, 10)));
         assert!(!transactions.note_data(&data(1, 16)));
-        assert_eq!(end(&mut transactions, 1, 17, true), TransactionEnd::HasBatches);
+        assert_eq!(
+            end(&mut transactions, 1, 17, true),
+            TransactionEnd::HasBatches
+        );
     }
 }

@@ -37,7 +37,11 @@ impl View {
 
 impl Log {
     /// For a reader of committed data: the aborted transactions that overlap `from` to `to`.
-    pub fn aborted_transactions(&self, from: Offset, to: Offset) -> Result<Vec<AbortedTransaction>, Error> {
+    pub fn aborted_transactions(
+        &self,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, Error> {
         self.undisturbed(|| {
             let mut all = Vec::new();
             for (base, digest) in self.txn_indexes_from(from) {
@@ -55,10 +59,13 @@ impl Log {
     /// Returns the indexes that may have a marker at or behind an offset.
     fn txn_indexes_from(&self, from: Offset) -> Vec<(Offset, IndexDigest)> {
         let view = self.view.read();
-        let used = |base, digest: &IndexDigest| (!digest.is_empty()).then(|| (base, digest.clone()));
+        let used =
+            |base, digest: &IndexDigest| (!digest.is_empty()).then(|| (base, digest.clone()));
         let closed = view.closed.values().filter(|segment| segment.end > from);
         let closed = closed.filter_map(|segment| used(segment.base, &segment.txn_index.lock()));
-        closed.chain(used(view.active.base, &view.active.txn_index)).collect()
+        closed
+            .chain(used(view.active.base, &view.active.txn_index))
+            .collect()
     }
 
     /// Reads the end of an index, with at least all entries whose marker is at or behind `from`. Most readers are near the end of
@@ -81,11 +88,20 @@ impl Log {
                 .read_at(&mut bytes, range.len(), range.start as u64)
                 .map_err(|error| self.files.failed(base, FileKind::TxnIndex, &error))?;
             if !digest.matches(range.start, &bytes) {
-                let (path, position) = (self.files.path(base, suffix::TXN_INDEX), range.start as u64);
-                return Err(Error::Corrupt { path, position, what: "the index has changed".to_owned() });
+                let (path, position) =
+                    (self.files.path(base, suffix::TXN_INDEX), range.start as u64);
+                return Err(Error::Corrupt {
+                    path,
+                    position,
+                    what: "the index has changed".to_owned(),
+                });
             }
             let entries = txn_index::decode(&bytes, base);
-            if range.start == 0 || entries.first().is_some_and(|first| first.last_offset < from) {
+            if range.start == 0
+                || entries
+                    .first()
+                    .is_some_and(|first| first.last_offset < from)
+            {
                 return Ok(entries);
             }
             blocks = blocks.saturating_mul(8);
@@ -106,7 +122,9 @@ impl Log {
         match self.read_whole_txn_index(base) {
             Err(Error::Corrupt { .. } | Error::SegmentGone(_)) if !fs::has_missed() => {
                 self.report_txn_index(base);
-                self.view.write().change_txn_index(base, |digest| digest.trust = Trust::Outdated);
+                self.view
+                    .write()
+                    .change_txn_index(base, |digest| digest.trust = Trust::Outdated);
                 self.rebuild_txn_indexes(writer)?;
                 self.read_whole_txn_index(base)
             }
@@ -115,15 +133,23 @@ impl Log {
     }
 
     fn report_txn_index(&self, base: Offset) {
-        report(&self.files.path(base, suffix::TXN_INDEX), 0, txn_index::MADE_ANEW);
+        report(
+            &self.files.path(base, suffix::TXN_INDEX),
+            0,
+            txn_index::MADE_ANEW,
+        );
     }
 
     /// Makes the file anew that a reader has failed on, if it is a transaction index. Returns whether it is one.
     ///
     /// Not to be called with the writer's lock held.
     pub(super) fn correct_txn_index(&self, path: &Path) -> Result<bool, Error> {
-        let name = path.file_name().and_then(|name| parse_file_name(name.to_str()?));
-        let Some((base, suffix::TXN_INDEX)) = name else { return Ok(false) };
+        let name = path
+            .file_name()
+            .and_then(|name| parse_file_name(name.to_str()?));
+        let Some((base, suffix::TXN_INDEX)) = name else {
+            return Ok(false);
+        };
         let writer = self.writer.lock();
         self.check_usable()?;
         let _at_work = Replacement::begin(&self.offsets.removals);
@@ -134,14 +160,16 @@ impl Log {
     pub(super) fn scrub_txn_index(&self, base: Offset) -> Result<(), Error> {
         // An open file can have lost its name.
         self.files.open.remove_indexes(self.number(), base.0);
-        self.undisturbed(|| self.read_whole_txn_index(base)).map(drop)
+        self.undisturbed(|| self.read_whole_txn_index(base))
+            .map(drop)
     }
 
     /// Compares an [adopted](Trust::Adopted) index with the markers of its segment, and corrects it. Returns the bytes that were
     /// read for that. Appends go on meanwhile.
     pub(crate) fn prove_txn_index(&self, base: Offset) -> Result<u64, Error> {
         let is_planted = planted::StorageBug::TransactionIndexTrusted.is_planted();
-        if self.view.read().txn_index(base).trust != Trust::Adopted || self.has_gap() || is_planted {
+        if self.view.read().txn_index(base).trust != Trust::Adopted || self.has_gap() || is_planted
+        {
             return Ok(0);
         }
         let (removals, segment, end, derived) = self.undisturbed(|| {
@@ -149,7 +177,11 @@ impl Log {
             let (snapshots, segment, end) = {
                 let writer = self.writer.lock();
                 let segment = self.view.read().segment_at(base);
-                (writer.snapshots.clone(), segment.clone(), self.end_of(&segment))
+                (
+                    writer.snapshots.clone(),
+                    segment.clone(),
+                    self.end_of(&segment),
+                )
             };
             let mut state = self.latest_snapshot(&snapshots, base)?;
             let derived = self.derive_aborted(&segment, &mut state)?;
@@ -158,10 +190,14 @@ impl Log {
         let writer = self.writer.lock();
         self.check_usable()?;
         // The index knows more than damaged batches do.
-        if self.offsets.removals.load(Acquire) == removals && segment.base() == base && !self.has_gap() {
+        if self.offsets.removals.load(Acquire) == removals
+            && segment.base() == base
+            && !self.has_gap()
+        {
             let _at_work = Replacement::begin(&self.offsets.removals);
             let stored = self.sound_txn_index(&writer, base)?;
-            let (checked, newer) = stored.split_at(stored.partition_point(|entry| entry.last_offset < end));
+            let (checked, newer) =
+                stored.split_at(stored.partition_point(|entry| entry.last_offset < end));
             // Compaction and retention move the first offsets.
             let marker = |entry: &AbortedTransaction| (entry.producer_id, entry.last_offset);
             if !derived.iter().map(marker).eq(checked.iter().map(marker)) {
@@ -182,7 +218,11 @@ impl Log {
                 continue;
             }
             let snapshot = self.latest_snapshot(&writer.snapshots, base)?;
-            let before = if snapshot.1 >= state.1 { snapshot } else { state.clone() };
+            let before = if snapshot.1 >= state.1 {
+                snapshot
+            } else {
+                state.clone()
+            };
             let mut entries = self.files.past_damage(|| {
                 state = before.clone();
                 self.derive_aborted(&segment, &mut state)
@@ -214,7 +254,9 @@ impl Log {
                     let marker = Self::read_marker(&header, batches.body(position, &header));
                     let (ended, _) = producers.apply(&header, marker.as_ref());
                     aborted.extend(
-                        ended.filter(|ended| !ended.committed).map(|ended| producers.aborted(&ended)),
+                        ended
+                            .filter(|ended| !ended.committed)
+                            .map(|ended| producers.aborted(&ended)),
                     );
                 }
             }
@@ -234,7 +276,9 @@ impl Log {
         last: Option<&AbortedTransaction>,
     ) -> Result<Vec<AbortedTransaction>, Error> {
         let end = self.end_of(segment);
-        let Some((from, _)) = self.files.missing.first(end.plus(-1)) else { return Ok(Vec::new()) };
+        let Some((from, _)) = self.files.missing.first(end.plus(-1)) else {
+            return Ok(Vec::new());
+        };
         let from = from.max(last.map_or(segment.base(), |last| last.last_offset.next()));
         let (later, known_at) = self.latest_snapshot(&writer.snapshots, end)?;
         let open = producers.active().into_iter().filter_map(|producer| {
@@ -259,14 +303,19 @@ impl Log {
         trust: Trust,
     ) -> Result<(), Error> {
         let bytes: Vec<u8> = entries.iter().flat_map(txn_index::encode).collect();
-        let (files, path) = (&*self.directory().fs, self.files.path(base, suffix::TXN_INDEX));
+        let (files, path) = (
+            &*self.directory().fs,
+            self.files.path(base, suffix::TXN_INDEX),
+        );
         let written = match bytes.is_empty() {
             true => fs::remove_if_exists(files, &path),
             false => fs::replace_file(files, &path, &bytes),
         };
         written.map_err(|error| self.directory().failed(&path, &error))?;
         self.files.open.remove_indexes(self.number(), base.0);
-        self.view.write().change_txn_index(base, |digest| *digest = IndexDigest::of(&bytes, trust));
+        self.view
+            .write()
+            .change_txn_index(base, |digest| *digest = IndexDigest::of(&bytes, trust));
         Ok(())
     }
 }

@@ -53,7 +53,9 @@ struct Group {
 impl Group {
     /// The offset after the last batch.
     fn end(&self, written_end: Offset) -> Offset {
-        self.staged.last().map_or(written_end, |staged| staged.header.next_offset())
+        self.staged
+            .last()
+            .map_or(written_end, |staged| staged.header.next_offset())
     }
 }
 
@@ -63,7 +65,9 @@ impl Log {
     /// Blocks for a write to the page cache, typically 10 to 50 us; for the disk only when the kernel throttles. Threads
     /// that append to one log at the same time share writes.
     pub fn append_as_leader(&self, append: Append) -> Result<AppendInfo, Error> {
-        self.append_all_as_leader(vec![append]).pop().expect("one batch has one result")
+        self.append_all_as_leader(vec![append])
+            .pop()
+            .expect("one batch has one result")
     }
 
     /// Appends batches in their order, in as few writes as may be. One that is refused keeps none of the others out.
@@ -76,8 +80,13 @@ impl Log {
                 Err(jobs) => jobs,
             };
             let lengths: Vec<usize> = jobs.iter().map(Vec::len).collect();
-            let mut results = self.append_all(jobs.into_iter().flatten().collect()).into_iter();
-            lengths.into_iter().map(|length| results.by_ref().take(length).collect()).collect()
+            let mut results = self
+                .append_all(jobs.into_iter().flatten().collect())
+                .into_iter();
+            lengths
+                .into_iter()
+                .map(|length| results.by_ref().take(length).collect())
+                .collect()
         })
     }
 
@@ -106,13 +115,16 @@ impl Log {
         let now_ms = appends.first().map_or(0, |append| append.now_ms);
         for append in appends {
             if self.breaks_group(&group, &config, &append) {
-                let written = self.write_group(&mut writer, &config, std::mem::take(&mut group), now_ms);
+                let written =
+                    self.write_group(&mut writer, &config, std::mem::take(&mut group), now_ms);
                 settle(&mut results, &mut in_group, &written);
             }
             let before = group.staged.len();
             let result = self.stage(&mut writer, &config, &mut group, &append);
             let repeats_staged = || {
-                result.as_ref().is_ok_and(|info| info.duplicate && info.last_offset >= self.log_end_offset())
+                result
+                    .as_ref()
+                    .is_ok_and(|info| info.duplicate && info.last_offset >= self.log_end_offset())
             };
             if group.staged.len() > before || repeats_staged() {
                 in_group.push(results.len());
@@ -130,7 +142,9 @@ impl Log {
         if group.staged.is_empty() {
             return false;
         }
-        let Ok(header) = BatchHeader::read(&append.batch) else { return false };
+        let Ok(header) = BatchHeader::read(&append.batch) else {
+            return false;
+        };
         group.bytes + append.batch.len() > WRITE_BYTES
             || group.staged.len() * 2 + 2 > fs::MAX_BUFFERS
             || self.needs_roll(
@@ -157,7 +171,12 @@ impl Log {
             max_timestamp: header.max_timestamp,
         };
         let view = self.view.read();
-        policy::must_roll(&self.active_facts(&view.active, config), &incoming, config, now_ms)
+        policy::must_roll(
+            &self.active_facts(&view.active, config),
+            &incoming,
+            config,
+            now_ms,
+        )
     }
 
     /// Checks a batch and gives it its place. A duplicate is answered and not staged.
@@ -169,26 +188,36 @@ impl Log {
         append: &Append,
     ) -> Result<AppendInfo, Error> {
         self.check_usable()?;
-        let batch =
-            RecordBatch::parse(append.batch.clone()).map_err(|error| Error::InvalidBatch(Arc::new(error)))?;
+        let batch = RecordBatch::parse(append.batch.clone())
+            .map_err(|error| Error::InvalidBatch(Arc::new(error)))?;
         let mut header = *batch.header();
         if header.size_in_bytes() as u64 > config.segment_bytes.0 {
             let (size, segment_bytes) = (header.size_in_bytes(), config.segment_bytes.0);
-            return Err(Error::BatchTooLarge { size, segment_bytes });
+            return Err(Error::BatchTooLarge {
+                size,
+                segment_bytes,
+            });
         }
         let latest = self.view.read().epochs.latest().max(writer.followed_epoch);
         if let Some(current) = latest.filter(|current| append.leader_epoch < *current) {
-            return Err(Error::StaleLeaderEpoch { sent: append.leader_epoch, current });
+            return Err(Error::StaleLeaderEpoch {
+                sent: append.leader_epoch,
+                current,
+            });
         }
         let marker = read_marker(&header, || batch.body())?;
         if header.has_producer_id() {
             let check = match append.origin {
                 AppendOrigin::Client => Check::Client(append.first_sequence),
-                AppendOrigin::Coordinator => {
-                    Check::Coordinator { transaction_version: append.transaction_version }
-                }
+                AppendOrigin::Coordinator => Check::Coordinator {
+                    transaction_version: append.transaction_version,
+                },
             };
-            if let Verdict::Duplicate(first) = self.producers.lock().check(&header, marker.as_ref(), check)? {
+            if let Verdict::Duplicate(first) =
+                self.producers
+                    .lock()
+                    .check(&header, marker.as_ref(), check)?
+            {
                 return Ok(self.duplicate_info(config, &first));
             }
             if header.is_transactional() {
@@ -211,7 +240,9 @@ impl Log {
         }
         let cached = keep(&header, &batch, append.retained_bytes);
         group.bytes += cached.size();
-        group.staged.push(self.apply(header, marker.as_ref(), cached));
+        group
+            .staged
+            .push(self.apply(header, marker.as_ref(), cached));
         Ok(AppendInfo {
             first_offset: header.base_offset,
             last_offset: header.last_offset(),
@@ -264,9 +295,17 @@ impl Log {
             let size = header.size_in_bytes();
             let bytes = batch.into_bytes();
             let (base, last) = (header.base_offset, header.last_offset());
-            let cached = CachedBatch { base, last, head: bytes, body: None, retained: size };
+            let cached = CachedBatch {
+                base,
+                last,
+                head: bytes,
+                body: None,
+                retained: size,
+            };
             group.bytes += size;
-            group.staged.push(self.apply(header, marker.as_ref(), cached));
+            group
+                .staged
+                .push(self.apply(header, marker.as_ref(), cached));
             if group.bytes > WRITE_BYTES || group.staged.len() == fs::MAX_BUFFERS {
                 self.write_group(writer, config, std::mem::take(group), now_ms)?;
             }
@@ -281,7 +320,12 @@ impl Log {
         cached: CachedBatch,
     ) -> StagedBatch {
         if !header.has_producer_id() {
-            return StagedBatch { header, cached, undo: None, aborted: None };
+            return StagedBatch {
+                header,
+                cached,
+                undo: None,
+                aborted: None,
+            };
         }
         let mut producers = self.producers.lock();
         let (completed, undo) = producers.apply(&header, marker);
@@ -289,7 +333,12 @@ impl Log {
         let aborted = completed
             .filter(|completed| !completed.committed)
             .map(|ended| Box::new(producers.aborted(&ended)));
-        StagedBatch { header, cached, undo: Some(undo), aborted }
+        StagedBatch {
+            header,
+            cached,
+            undo: Some(undo),
+            aborted,
+        }
     }
 
     /// Writes a group, or nothing of it, and shows it to readers.
@@ -305,12 +354,18 @@ impl Log {
         }
         let (base, position, txn_bytes) = {
             let view = self.view.read();
-            (view.active.base, view.active.size, view.active.txn_index.length())
+            (
+                view.active.base,
+                view.active.size,
+                view.active.txn_index.length(),
+            )
         };
-        let written = self.write_aborted(base, txn_bytes, &group).and_then(|aborted| {
-            self.write_batches(writer, config, base, position, &group)?;
-            Ok(aborted)
-        });
+        let written = self
+            .write_aborted(base, txn_bytes, &group)
+            .and_then(|aborted| {
+                self.write_batches(writer, config, base, position, &group)?;
+                Ok(aborted)
+            });
         let aborted = match written {
             Ok(aborted) => aborted,
             Err(error) => {
@@ -329,8 +384,10 @@ impl Log {
                 return Err(error);
             }
         };
-        let (bytes, messages) =
-            (group.bytes as u64, group.end(Offset::ZERO) - group.staged[0].header.base_offset);
+        let (bytes, messages) = (
+            group.bytes as u64,
+            group.end(Offset::ZERO) - group.staged[0].header.base_offset,
+        );
         self.publish(config, group, &aborted);
         self.note_unflushed(writer, config, bytes, messages, now_ms);
         Ok(())
@@ -346,9 +403,11 @@ impl Log {
     ) -> Result<(), Error> {
         let file = self.files.open_to_read(base, FileKind::Log)?;
         let end = u64::from(position) + group.bytes as u64;
-        if let Some(room) =
-            policy::room_to_reserve(u64::from(position)..end, writer.reserved_end, config.segment_bytes.0)
-        {
+        if let Some(room) = policy::room_to_reserve(
+            u64::from(position)..end,
+            writer.reserved_end,
+            config.segment_bytes.0,
+        ) {
             file.reserve(room.start, room.end - room.start);
             writer.reserved_end = room.end;
         }
@@ -362,21 +421,29 @@ impl Log {
             self.cut_off(&*file, base, position);
             failed
         })?;
-        self.checked.add(&file, self.truncations(), position..position + group.bytes as u32);
+        self.checked.add(
+            &file,
+            self.truncations(),
+            position..position + group.bytes as u32,
+        );
         Ok(())
     }
 
     /// After a failed write, so that the file ends where the log does.
     fn cut_off(&self, file: &dyn LogFile, base: Offset, position: u32) {
         if let Err(error) = file.set_len(u64::from(position)) {
-            self.directory().fatal(&self.files.path(base, suffix::LOG), &error);
+            self.directory()
+                .fatal(&self.files.path(base, suffix::LOG), &error);
         }
     }
 
     /// Enters aborted transactions into the index ahead of their markers: an entry without its marker lies beyond what is
     /// valid and is written over. Returns the entries.
     fn write_aborted(&self, base: Offset, txn_bytes: u32, group: &Group) -> Result<Vec<u8>, Error> {
-        let aborted = group.staged.iter().filter_map(|staged| staged.aborted.as_deref());
+        let aborted = group
+            .staged
+            .iter()
+            .filter_map(|staged| staged.aborted.as_deref());
         let entries: Vec<u8> = aborted.flat_map(txn_index::encode).collect();
         if !entries.is_empty() {
             self.write_txn_index(base, txn_bytes, &entries)?;
@@ -401,7 +468,10 @@ impl Log {
             // Under the lock, so that whoever holds it finds the segments to end where the log does.
             self.set_end(end);
         }
-        self.tail.append(group.bytes, group.staged.into_iter().map(|staged| staged.cached));
+        self.tail.append(
+            group.bytes,
+            group.staged.into_iter().map(|staged| staged.cached),
+        );
     }
 
     fn note_unflushed(
@@ -426,9 +496,18 @@ impl Log {
         }
     }
 
-    pub(super) fn write_txn_index(&self, base: Offset, at: u32, entries: &[u8]) -> Result<(), Error> {
+    pub(super) fn write_txn_index(
+        &self,
+        base: Offset,
+        at: u32,
+        entries: &[u8],
+    ) -> Result<(), Error> {
         let path = self.files.path(base, suffix::TXN_INDEX);
-        let access = if at == 0 { fs::Access::Fresh } else { fs::Access::Kept };
+        let access = if at == 0 {
+            fs::Access::Fresh
+        } else {
+            fs::Access::Kept
+        };
         let write = || {
             let file = self.directory().fs.open(&path, access)?;
             fs::write_all_at(&*file, &mut [IoSlice::new(entries)], u64::from(at))
@@ -454,13 +533,20 @@ impl crate::segment::Active {
 /// The header with the greatest time that it will be stored with. Its CRC is of no use.
 fn stamped(header: BatchHeader, config: &LogConfig, now_ms: i64) -> BatchHeader {
     match config.timestamp_type {
-        TimestampType::LogAppendTime => BatchHeader { max_timestamp: now_ms, ..header },
+        TimestampType::LogAppendTime => BatchHeader {
+            max_timestamp: now_ms,
+            ..header
+        },
         TimestampType::CreateTime => header,
     }
 }
 
 /// Gives a failed group's error to all who were in it.
-fn settle(results: &mut [Result<AppendInfo, Error>], in_group: &mut Vec<usize>, written: &Result<(), Error>) {
+fn settle(
+    results: &mut [Result<AppendInfo, Error>],
+    in_group: &mut Vec<usize>,
+    written: &Result<(), Error>,
+) {
     for i in in_group.drain(..) {
         if let Err(error) = written {
             results[i] = Err(error.clone());
@@ -476,11 +562,23 @@ fn keep(header: &BatchHeader, batch: &RecordBatch, retained_bytes: usize) -> Cac
         let mut copy = BytesMut::with_capacity(size);
         copy.extend_from_slice(&header.to_bytes());
         copy.extend_from_slice(batch.body_slice());
-        return CachedBatch { base, last, head: copy.freeze(), body: None, retained: size };
+        return CachedBatch {
+            base,
+            last,
+            head: copy.freeze(),
+            body: None,
+            retained: size,
+        };
     }
     let head = Bytes::copy_from_slice(&header.to_bytes());
     let retained = retained_bytes.max(size) + HEADER_LEN;
-    CachedBatch { base, last, head, body: Some(batch.body()), retained }
+    CachedBatch {
+        base,
+        last,
+        head,
+        body: Some(batch.body()),
+        retained,
+    }
 }
 
 /// What a control batch says about its producer's transaction. Other control batches say nothing here.
@@ -491,9 +589,15 @@ pub(super) fn read_marker(
     if !header.is_control() || !header.has_producer_id() || header.record_count == 0 {
         return Ok(None);
     }
-    let malformed = || crate::ProducerError::MalformedMarker { producer_id: header.producer_id };
+    let malformed = || crate::ProducerError::MalformedMarker {
+        producer_id: header.producer_id,
+    };
     let records = Records::open(header, body(), CONTROL_LIMIT).map_err(|_| malformed())?;
-    let record = records.iter().next().ok_or_else(malformed)?.map_err(|_| malformed())?;
+    let record = records
+        .iter()
+        .next()
+        .ok_or_else(malformed)?
+        .map_err(|_| malformed())?;
     match ControlRecord::read(&record).map_err(|_| malformed())? {
         ControlRecord::EndTransaction(marker) => Ok(Some(marker)),
         ControlRecord::Other(_) => Ok(None),

@@ -23,7 +23,12 @@ use std::{
 
 /// A segment's files in the order in which they get their last names. The log comes first, because recovery takes the segments
 /// that a swap file replaces out of the log for as long as there is a `.log.swap`.
-const FILES: [&str; 4] = [suffix::LOG, suffix::INDEX, suffix::TIME_INDEX, suffix::TXN_INDEX];
+const FILES: [&str; 4] = [
+    suffix::LOG,
+    suffix::INDEX,
+    suffix::TIME_INDEX,
+    suffix::TXN_INDEX,
+];
 
 impl Log {
     /// Returns what `read` returns. If the cleaner replaced a segment meanwhile, `read` is called again.
@@ -56,33 +61,52 @@ impl Log {
         with_first_times: bool,
     ) -> Result<LogFacts, Error> {
         self.undisturbed(|| {
-            let first_dirty = first_dirty(checkpoint, self.log_start_offset(), self.log_end_offset());
+            let first_dirty =
+                first_dirty(checkpoint, self.log_start_offset(), self.log_end_offset());
             let last_stable_offset = self.last_stable_offset();
             let (mut clean_bytes, mut dirty) = (0, Vec::new());
             // A log that moves has nothing to clean.
-            let before = if self.is_moving.load(Acquire) { Offset::ZERO } else { Offset::MAX };
+            let before = if self.is_moving.load(Acquire) {
+                Offset::ZERO
+            } else {
+                Offset::MAX
+            };
             for segment in self.closed_segments(before) {
                 if segment.end <= first_dirty {
                     clean_bytes += u64::from(segment.size);
                     continue;
                 }
                 let largest = segment.largest(&self.files)?;
-                let first_timestamp =
-                    if with_first_times { segment.first_timestamp(&self.files)? } else { None };
+                let first_timestamp = if with_first_times {
+                    segment.first_timestamp(&self.files)?
+                } else {
+                    None
+                };
                 dirty.push(DirtySegment {
                     end: segment.end,
                     size: u64::from(segment.size),
-                    largest_timestamp: largest.map_or(segment.modified_ms, |largest| largest.timestamp),
+                    largest_timestamp: largest
+                        .map_or(segment.modified_ms, |largest| largest.timestamp),
                     first_timestamp,
                 });
             }
-            Ok(LogFacts { first_dirty, last_stable_offset, clean_bytes, dirty })
+            Ok(LogFacts {
+                first_dirty,
+                last_stable_offset,
+                clean_bytes,
+                dirty,
+            })
         })
     }
 
     /// The closed segments that start before an offset, oldest first.
     pub(crate) fn closed_segments(&self, before: Offset) -> Vec<Arc<Closed>> {
-        self.view.read().closed.range(..before).map(|(_, segment)| Arc::clone(segment)).collect()
+        self.view
+            .read()
+            .closed
+            .range(..before)
+            .map(|(_, segment)| Arc::clone(segment))
+            .collect()
     }
 
     pub(crate) fn last_batches(&self) -> HashMap<ProducerId, LastBatch> {
@@ -116,7 +140,10 @@ impl Log {
         // Segments are neither removed nor truncated meanwhile, and appends go on.
         let flush = self.flush_lock.lock();
         self.check_usable()?;
-        if self.truncations() != truncations || self.is_moving.load(Acquire) || !self.has_unharmed(old) {
+        if self.truncations() != truncations
+            || self.is_moving.load(Acquire)
+            || !self.has_unharmed(old)
+        {
             return Ok(false);
         }
         if self.is_tiered()
@@ -173,19 +200,29 @@ impl Log {
             // Who reads one of them has its file open.
             self.files.discard(segment.base, 0)?;
         }
-        FILES.iter().try_for_each(|kind| self.rename_if_exists(base, kind, suffix::SWAP, ""))
+        FILES
+            .iter()
+            .try_for_each(|kind| self.rename_if_exists(base, kind, suffix::SWAP, ""))
     }
 
     /// Whether these segments are still in the log, and no damage was found in them since they were read.
     fn has_unharmed(&self, segments: &[Arc<Closed>]) -> bool {
         let view = self.view.read();
         segments.iter().all(|segment| {
-            view.closed.get(&segment.base).is_some_and(|present| Arc::ptr_eq(present, segment))
+            view.closed
+                .get(&segment.base)
+                .is_some_and(|present| Arc::ptr_eq(present, segment))
                 && !self.files.damaged.any_in(segment.base)
         })
     }
 
-    fn rename_if_exists(&self, base: Offset, kind: &str, from: &str, to: &str) -> Result<(), Error> {
+    fn rename_if_exists(
+        &self,
+        base: Offset,
+        kind: &str,
+        from: &str,
+        to: &str,
+    ) -> Result<(), Error> {
         let [from, to] = [from, to].map(|state| self.files.path(base, &format!("{kind}{state}")));
         match self.directory().fs.rename(&from, &to) {
             Err(error) if error.kind() != io::ErrorKind::NotFound || kind == suffix::LOG => {
@@ -198,7 +235,10 @@ impl Log {
     /// Makes sure that segments which were removed or replaced do not come back after a crash.
     pub(super) fn sync_names_of_segments(&self) -> Result<(), Error> {
         let folder = self.files.folder.read().clone();
-        self.directory().fs.sync_folder(&folder).map_err(|error| self.directory().fatal(&folder, &error))
+        self.directory()
+            .fs
+            .sync_folder(&folder)
+            .map_err(|error| self.directory().fatal(&folder, &error))
     }
 }
 

@@ -24,21 +24,42 @@ struct UnsyncedLog<'a> {
 }
 
 /// Flushes and closes logs, also those after one that fails.
-pub(crate) fn close_all(directory: &Directory, logs: &[&Arc<Log>], threads: usize) -> Result<(), Error> {
-    let logs: Vec<&Log> = logs.iter().map(|log| &***log).filter(|log| !log.is_closed()).collect();
-    let changed = logs.iter().filter(|log| log.log_end_offset() > log.recovery_point()).count();
-    let ends: Vec<_> = logs.iter().map(|log| (*log, log.end_and_truncations())).collect();
+pub(crate) fn close_all(
+    directory: &Directory,
+    logs: &[&Arc<Log>],
+    threads: usize,
+) -> Result<(), Error> {
+    let logs: Vec<&Log> = logs
+        .iter()
+        .map(|log| &***log)
+        .filter(|log| !log.is_closed())
+        .collect();
+    let changed = logs
+        .iter()
+        .filter(|log| log.log_end_offset() > log.recovery_point())
+        .count();
+    let ends: Vec<_> = logs
+        .iter()
+        .map(|log| (*log, log.end_and_truncations()))
+        .collect();
     if changed < MIN_LOGS_FOR_ONE_SYNC || !sync_all(directory)? {
         return try_each(logs, threads, Log::close);
     }
     let unsynced = Mutex::new(Vec::new());
-    let written =
-        try_each(ends, threads, |(log, end)| log.close_unsynced(end).map(|log| unsynced.lock().push(log)));
+    let written = try_each(ends, threads, |(log, end)| {
+        log.close_unsynced(end).map(|log| unsynced.lock().push(log))
+    });
     let unsynced = unsynced.into_inner();
     sync_all(directory)?;
-    try_each(unsynced.iter().collect(), threads, UnsyncedLog::rename_and_remove)?;
+    try_each(
+        unsynced.iter().collect(),
+        threads,
+        UnsyncedLog::rename_and_remove,
+    )?;
     sync_all(directory)?;
-    unsynced.iter().for_each(|closed| closed.log.set_recovery_point(closed.end));
+    unsynced
+        .iter()
+        .for_each(|closed| closed.log.set_recovery_point(closed.end));
     written
 }
 
@@ -77,13 +98,20 @@ impl Log {
         self.closed.store(true, Release);
         // The records are on the disk, unless some have come since. But only a file itself is sure to report that a write of it has failed.
         let is_synced = self.end_and_truncations() == synced;
-        self.sync_segments_by(
-            self.unsynced(),
-            |file| if is_synced { file.check_written() } else { file.sync() },
-        )?;
+        self.sync_segments_by(self.unsynced(), |file| {
+            if is_synced {
+                file.check_written()
+            } else {
+                file.sync()
+            }
+        })?;
         let has_new_epochs = self.write_checkpoint_unsynced(&mut writer)?;
         self.release_files(&mut writer)?;
-        Ok(UnsyncedLog { log: self, end: self.log_end_offset(), has_new_epochs })
+        Ok(UnsyncedLog {
+            log: self,
+            end: self.log_end_offset(),
+            has_new_epochs,
+        })
     }
 
     fn release_files(&self, writer: &mut Writer) -> Result<(), Error> {

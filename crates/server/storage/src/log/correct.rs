@@ -14,13 +14,18 @@ impl Log {
     ///
     /// Not to be called with the writer's lock held.
     pub(crate) fn correct_header(&self, error: &Error) -> Result<bool, Error> {
-        let Some((base, position)) = place_in_log(error) else { return Ok(false) };
+        let Some((base, position)) = place_in_log(error) else {
+            return Ok(false);
+        };
         if self.files.damaged.end_of(base, position).is_some() {
             return Ok(false);
         }
         let file = self.files.open_to_read(base, FileKind::Log)?;
         let batch = whole_batch(&*file, position, u32::MAX);
-        if batch.map_err(|error| self.files.failed(base, FileKind::Log, &error))?.is_none() {
+        if batch
+            .map_err(|error| self.files.failed(base, FileKind::Log, &error))?
+            .is_none()
+        {
             return Ok(false);
         }
         // Nothing is truncated meanwhile.
@@ -32,8 +37,12 @@ impl Log {
         let file = self.files.log_file(base)?;
         let before = self.last_indexed(&segment, position.saturating_sub(1), Offset::MAX)?;
         let from = before.map_or(0, |entry| entry.position);
-        let mut headers = HeaderScan::new(&*file, from, segment.size()).up_to(self.end_of(&segment));
-        while headers.next_sound(&self.files, base)?.is_some_and(|(found, _)| found < position) {}
+        let mut headers =
+            HeaderScan::new(&*file, from, segment.size()).up_to(self.end_of(&segment));
+        while headers
+            .next_sound(&self.files, base)?
+            .is_some_and(|(found, _)| found < position)
+        {}
         Ok(self.files.damaged.end_of(base, position).is_none()
             && self.files.damaged.allow_retry(base, position))
     }

@@ -32,7 +32,10 @@ struct End {
 
 impl End {
     fn of(position: u32, header: &BatchHeader) -> Self {
-        Self { position: position.saturating_add(header.size_in_file()), next_offset: header.next_offset() }
+        Self {
+            position: position.saturating_add(header.size_in_file()),
+            next_offset: header.next_offset(),
+        }
     }
 }
 
@@ -85,10 +88,25 @@ impl Log {
         if first.size_in_bytes() > read.max_bytes {
             self.check_long_batch(&*file, base, position)?;
         }
-        let wanted = u32::try_from(read.max_bytes).unwrap_or(u32::MAX).max(first.size_in_file());
-        let damaged = self.files.damaged.first_from(base, position).unwrap_or(u32::MAX);
-        let limit = position.saturating_add(wanted).min(segment.size()).min(damaged);
-        let end = self.last_end(&*file, segment, End::of(position, &first), limit, read.upper_bound)?;
+        let wanted = u32::try_from(read.max_bytes)
+            .unwrap_or(u32::MAX)
+            .max(first.size_in_file());
+        let damaged = self
+            .files
+            .damaged
+            .first_from(base, position)
+            .unwrap_or(u32::MAX);
+        let limit = position
+            .saturating_add(wanted)
+            .min(segment.size())
+            .min(damaged);
+        let end = self.last_end(
+            &*file,
+            segment,
+            End::of(position, &first),
+            limit,
+            read.upper_bound,
+        )?;
         Ok(Some(RecordLocation::File(FileRecords {
             log: self.this.upgrade().expect("somebody is calling"),
             file,
@@ -109,14 +127,24 @@ impl Log {
 
     /// Checks a batch that is sent although it is longer than the reader allows: nothing else bounds what is promised, and its
     /// length is not under its CRC.
-    fn check_long_batch(&self, file: &dyn LogFile, base: Offset, position: u32) -> Result<(), Error> {
+    fn check_long_batch(
+        &self,
+        file: &dyn LogFile,
+        base: Offset,
+        position: u32,
+    ) -> Result<(), Error> {
         let expected = Expected::first_of(base);
         let valid = !self.settings.verify_crc_on_read
             || is_valid(file, position, &expected)
                 .map_err(|error| self.files.failed(base, FileKind::Log, &error))?;
         match valid {
             true => Ok(()),
-            false => Err(corrupt(&self.files, base, position, "the batch does not match its CRC")),
+            false => Err(corrupt(
+                &self.files,
+                base,
+                position,
+                "the batch does not match its CRC",
+            )),
         }
     }
 
@@ -130,14 +158,18 @@ impl Log {
         upper_bound: Offset,
     ) -> Result<End, Error> {
         let fits = |end: &End| end.position <= limit && end.next_offset <= upper_bound;
-        let near =
-            self.last_indexed(segment, limit, upper_bound)?.filter(|entry| entry.position > first.position);
+        let near = self
+            .last_indexed(segment, limit, upper_bound)?
+            .filter(|entry| entry.position > first.position);
         if let Some(entry) = near
             && let Some((position, header)) = self.batch_at(file, segment, entry.position)?
             && position == entry.position
             && (first.next_offset..upper_bound).contains(&header.base_offset)
         {
-            let before = End { position, next_offset: header.base_offset };
+            let before = End {
+                position,
+                next_offset: header.base_offset,
+            };
             let end = self.follow(file, segment, before, fits)?;
             // A batch that is left out is not checked, so its offset counts only if the index agrees.
             let indexed = segment.base().plus(i64::from(entry.relative_offset));
@@ -156,7 +188,8 @@ impl Log {
         mut end: End,
         fits: impl Fn(&End) -> bool,
     ) -> Result<End, Error> {
-        let mut headers = HeaderScan::new(file, end.position, segment.size()).up_to(self.end_of(segment));
+        let mut headers =
+            HeaderScan::new(file, end.position, segment.size()).up_to(self.end_of(segment));
         loop {
             match headers.next(&self.files, segment.base()) {
                 Ok(Some((position, header)))
@@ -178,9 +211,12 @@ impl Log {
     /// Takes note of what was found damaged while it was sent.
     pub(crate) fn note_damage(&self, records: &FileRecords, damage: Damage) -> Error {
         let error = match damage {
-            Damage::Crc(position) => {
-                corrupt(&self.files, records.segment, position, "the batch does not match its CRC")
-            }
+            Damage::Crc(position) => corrupt(
+                &self.files,
+                records.segment,
+                position,
+                "the batch does not match its CRC",
+            ),
             Damage::Order => self.find_disorder(records),
             Damage::Cut => self.find_cut(records),
         };
@@ -216,7 +252,9 @@ impl Log {
         let mut headers = HeaderScan::new(&*records.file, records.start, records.end);
         loop {
             let position = match headers.next(&self.files, records.segment) {
-                Ok(Some((position, header))) if End::of(position, &header).position > records.position => {
+                Ok(Some((position, header)))
+                    if End::of(position, &header).position > records.position =>
+                {
                     position
                 }
                 Ok(Some(_)) => continue,
@@ -224,12 +262,21 @@ impl Log {
                 Ok(None) => headers.damaged().unwrap_or(records.position),
                 Err(error) => return error,
             };
-            return corrupt(&self.files, records.segment, position, "the file is shorter than it was");
+            return corrupt(
+                &self.files,
+                records.segment,
+                position,
+                "the file is shorter than it was",
+            );
         }
     }
 
     /// Reads the next bytes of records that were found earlier.
-    pub(crate) fn read_piece(&self, records: &FileRecords, buffer: &mut [u8]) -> Result<usize, Error> {
+    pub(crate) fn read_piece(
+        &self,
+        records: &FileRecords,
+        buffer: &mut [u8],
+    ) -> Result<usize, Error> {
         let (base, position) = (records.segment, records.position);
         if crate::fs::may_wait() {
             self.checked.forget(&records.file);
@@ -252,7 +299,11 @@ impl Log {
             return Ok(());
         }
         let (start, end) = (self.log_start_offset(), self.log_end_offset());
-        Err(Error::OffsetOutOfRange { requested: records.base_offset, start, end })
+        Err(Error::OffsetOutOfRange {
+            requested: records.base_offset,
+            start,
+            end,
+        })
     }
 
     fn batch_at(
@@ -291,7 +342,10 @@ impl Log {
                     return Ok(None);
                 }
                 let entries = &view.active.indexes.offsets;
-                Ok(entries.partition_point(is_before).checked_sub(1).map(|last| entries[last]))
+                Ok(entries
+                    .partition_point(is_before)
+                    .checked_sub(1)
+                    .map(|last| entries[last]))
             }
         }
     }

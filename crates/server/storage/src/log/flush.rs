@@ -73,7 +73,11 @@ impl Log {
             return Ok(());
         }
         // It was truncated before it was durable.
-        Err(Error::OffsetOutOfRange { requested: up_to, start: self.log_start_offset(), end })
+        Err(Error::OffsetOutOfRange {
+            requested: up_to,
+            start: self.log_start_offset(),
+            end,
+        })
     }
 
     /// Whether `flush.ms` has passed since the oldest append that may not be on the disk.
@@ -99,7 +103,9 @@ impl Log {
             (writer.unflushed_bytes, writer.unflushed_messages) = (0, 0);
             (writer.unflushed_since_ms.take(), self.checkpoint(&writer))
         };
-        let written = self.sync_data(&mut state).and_then(|()| self.write_checkpoint(checkpoint));
+        let written = self
+            .sync_data(&mut state)
+            .and_then(|()| self.write_checkpoint(checkpoint));
         if written.is_err() {
             // There may be room for it later.
             let mut writer = self.writer.lock();
@@ -110,8 +116,16 @@ impl Log {
 
     /// Syncs the segments if records below `end` are durable only in the write-ahead log. That forgets a segment whose file is gone, and
     /// after a loss of power the file can be there again.
-    pub(super) fn sync_flushed(&self, state: &mut super::FlushState, end: Offset) -> Result<(), Error> {
-        if self.synced_offset() < self.flushed_offset().min(end) { self.sync_data(state) } else { Ok(()) }
+    pub(super) fn sync_flushed(
+        &self,
+        state: &mut super::FlushState,
+        end: Offset,
+    ) -> Result<(), Error> {
+        if self.synced_offset() < self.flushed_offset().min(end) {
+            self.sync_data(state)
+        } else {
+            Ok(())
+        }
     }
 
     fn synced_offset(&self) -> Offset {
@@ -133,11 +147,21 @@ impl Log {
     pub(super) fn unsynced(&self) -> UnsyncedSegments {
         let synced = self.synced_offset();
         let view = self.view.read();
-        let closed = view.closed.values().rev().take_while(|segment| segment.end > synced);
+        let closed = view
+            .closed
+            .values()
+            .rev()
+            .take_while(|segment| segment.end > synced);
         UnsyncedSegments {
-            bases: closed.map(|segment| segment.base).chain([view.active.base]).collect(),
+            bases: closed
+                .map(|segment| segment.base)
+                .chain([view.active.base])
+                .collect(),
             end: self.log_end_offset(),
-            end_position: SegmentPosition { base: view.active.base, position: view.active.size },
+            end_position: SegmentPosition {
+                base: view.active.base,
+                position: view.active.size,
+            },
         }
     }
 
@@ -150,13 +174,21 @@ impl Log {
         unsynced: UnsyncedSegments,
         sync: impl Fn(&dyn fs::LogFile) -> std::io::Result<()>,
     ) -> Result<(), Error> {
-        let UnsyncedSegments { bases, end, end_position } = unsynced;
+        let UnsyncedSegments {
+            bases,
+            end,
+            end_position,
+        } = unsynced;
         if end != self.synced_offset() {
             let begun = Instant::now();
             for base in bases {
-                let Some(file) = self.files.log_file_if_exists(base)? else { continue };
-                sync(&*file)
-                    .map_err(|error| self.directory().fatal(&self.files.path(base, suffix::LOG), &error))?;
+                let Some(file) = self.files.log_file_if_exists(base)? else {
+                    continue;
+                };
+                sync(&*file).map_err(|error| {
+                    self.directory()
+                        .fatal(&self.files.path(base, suffix::LOG), &error)
+                })?;
             }
             self.directory().flushed(begun.elapsed());
             self.offsets.synced.store(end.0, Release);
@@ -175,7 +207,8 @@ impl Log {
         let directory = self.directory();
         if state.topic_id_unsynced {
             let path = self.files.named(names::PARTITION_METADATA);
-            fs::sync_file(&*directory.fs, &path).map_err(|error| directory.failed_to_sync(&path, &error))?;
+            fs::sync_file(&*directory.fs, &path)
+                .map_err(|error| directory.failed_to_sync(&path, &error))?;
             state.topic_id_unsynced = false;
         }
         self.sync_folder()?;
@@ -189,7 +222,10 @@ impl Log {
     pub(super) fn sync_folder(&self) -> Result<(), Error> {
         let folder = self.files.folder.read().clone();
         let directory = self.directory();
-        directory.fs.sync_folder(&folder).map_err(|error| directory.failed_to_sync(&folder, &error))
+        directory
+            .fs
+            .sync_folder(&folder)
+            .map_err(|error| directory.failed_to_sync(&folder, &error))
     }
 
     fn checkpoint(&self, writer: &super::Writer) -> Checkpoint {
@@ -200,8 +236,16 @@ impl Log {
         let mut view = self.view.write();
         view.active.indexes.add_largest_time();
         let mut unsynced = Vec::new();
-        for segment in view.closed.values().rev().take_while(|segment| segment.end > recovery_point) {
-            unsynced.extend([(segment.base, suffix::INDEX), (segment.base, suffix::TIME_INDEX)]);
+        for segment in view
+            .closed
+            .values()
+            .rev()
+            .take_while(|segment| segment.end > recovery_point)
+        {
+            unsynced.extend([
+                (segment.base, suffix::INDEX),
+                (segment.base, suffix::TIME_INDEX),
+            ]);
             unsynced.extend((segment.txn_bytes() > 0).then_some((segment.base, suffix::TXN_INDEX)));
         }
         let has_new_markers = view.active.txn_index.length() > 0 && end > recovery_point;
@@ -219,7 +263,15 @@ impl Log {
 
     /// Writes what is not in the files yet, so that a log that has not changed costs nothing.
     fn write_checkpoint(&self, checkpoint: Checkpoint) -> Result<(), Error> {
-        let Checkpoint { end, active, indexes, written, unsynced, epochs, snapshot } = checkpoint;
+        let Checkpoint {
+            end,
+            active,
+            indexes,
+            written,
+            unsynced,
+            epochs,
+            snapshot,
+        } = checkpoint;
         let directory = self.directory();
         let mut has_new_names = !unsynced.is_empty();
         if indexes.offsets.len() > written.offsets || indexes.times.len() > written.times {
@@ -259,11 +311,23 @@ impl Log {
 
     /// Writes the same files for a log that is closed, and syncs none. Returns whether the epochs are among them, which then have their
     /// temporary name.
-    pub(super) fn write_checkpoint_unsynced(&self, writer: &mut super::Writer) -> Result<bool, Error> {
-        let Checkpoint { end, active, indexes, written, epochs, snapshot, .. } = self.checkpoint(writer);
+    pub(super) fn write_checkpoint_unsynced(
+        &self,
+        writer: &mut super::Writer,
+    ) -> Result<bool, Error> {
+        let Checkpoint {
+            end,
+            active,
+            indexes,
+            written,
+            epochs,
+            snapshot,
+            ..
+        } = self.checkpoint(writer);
         let directory = self.directory();
         let write = |path: &Path, content: &[u8]| {
-            fs::write_unsynced(&*directory.fs, path, content).map_err(|error| directory.failed(path, &error))
+            fs::write_unsynced(&*directory.fs, path, content)
+                .map_err(|error| directory.failed(path, &error))
         };
         let written = self.files.write_indexes(active, &indexes, written)?;
         self.view.write().active.written = written;
@@ -277,7 +341,10 @@ impl Log {
         if self.file_has_epochs(&epochs)? {
             return Ok(false);
         }
-        write(&fs::temporary_path(&self.files.named(names::LEADER_EPOCHS)), epochs.encode().as_bytes())?;
+        write(
+            &fs::temporary_path(&self.files.named(names::LEADER_EPOCHS)),
+            epochs.encode().as_bytes(),
+        )?;
         Ok(true)
     }
 
@@ -321,10 +388,18 @@ impl Log {
         let mut writer = self.writer.lock();
         let bases: Vec<i64> = {
             let view = self.view.read();
-            view.closed.keys().chain([&view.active.base]).map(|base| base.0).collect()
+            view.closed
+                .keys()
+                .chain([&view.active.base])
+                .map(|base| base.0)
+                .collect()
         };
-        let passed: Vec<_> =
-            writer.snapshots.range(..latest.0).filter(|offset| !bases.contains(offset)).copied().collect();
+        let passed: Vec<_> = writer
+            .snapshots
+            .range(..latest.0)
+            .filter(|offset| !bases.contains(offset))
+            .copied()
+            .collect();
         for offset in passed {
             writer.snapshots.remove(&offset);
             self.remove_snapshot(Offset(offset));

@@ -56,9 +56,15 @@ impl Log {
     pub(super) fn recall_damage(&self, has_file: bool, has_set_aside: bool) -> Result<(), Error> {
         if has_set_aside {
             let folder = self.files.folder.read().clone();
-            let entries = self.directory().fs.list(&folder).unwrap_or_default().into_iter();
+            let entries = self
+                .directory()
+                .fs
+                .list(&folder)
+                .unwrap_or_default()
+                .into_iter();
             let set_aside = entries.filter(|entry| entry.name.ends_with(suffix::SET_ASIDE));
-            self.known_damage.lock().set_aside = set_aside.map(|entry| (entry.name, entry.length)).collect();
+            self.known_damage.lock().set_aside =
+                set_aside.map(|entry| (entry.name, entry.length)).collect();
         }
         if has_file {
             let path = self.files.named(names::DAMAGED_BATCHES);
@@ -77,7 +83,10 @@ impl Log {
     /// Brings the [summary](Self::damage) and the file up to date. It costs next to nothing for a log without damage.
     pub(crate) fn update_damage(&self) -> Result<(), Error> {
         self.forget_removed_files();
-        let as_of = (self.files.damaged.count(), self.offsets.removals.load(Acquire));
+        let as_of = (
+            self.files.damaged.count(),
+            self.offsets.removals.load(Acquire),
+        );
         {
             let known = self.known_damage.lock();
             if known.written.is_empty() && as_of.0 == 0 || as_of.0 > 0 && known.as_of == as_of {
@@ -86,7 +95,9 @@ impl Log {
         }
         let (mut gaps, mut text) = (Vec::new(), String::new());
         for (base, position) in self.files.damaged.all() {
-            let Some(gap) = self.gap_at(base, position)? else { continue };
+            let Some(gap) = self.gap_at(base, position)? else {
+                continue;
+            };
             text.push_str(&format!("{base} {position}\n"));
             // Places that follow each other are one for a reader.
             if gaps.last() != Some(&gap) {
@@ -111,7 +122,10 @@ impl Log {
         if self.check_usable().is_err() {
             return;
         }
-        let (fs, path) = (&*self.directory().fs, self.files.named(names::DAMAGED_BATCHES));
+        let (fs, path) = (
+            &*self.directory().fs,
+            self.files.named(names::DAMAGED_BATCHES),
+        );
         let written = match text.is_empty() {
             true => fs::remove_if_exists(fs, &path),
             false => fs::write_unsynced(fs, &path, text.as_bytes()),
@@ -148,15 +162,22 @@ impl Log {
                     _ => break start,
                 }
             };
-            let (file, end) = (self.files.open_to_read(base, FileKind::Log)?, self.end_of(&segment));
-            let mut batches = HeaderScan::new(&*file, start, segment.size()).up_to(end).checking_crc();
+            let (file, end) = (
+                self.files.open_to_read(base, FileKind::Log)?,
+                self.end_of(&segment),
+            );
+            let mut batches = HeaderScan::new(&*file, start, segment.size())
+                .up_to(end)
+                .checking_crc();
             let mut from = base;
             loop {
                 match batches.next(&self.files, base)? {
                     Some((at, header)) if at <= position => from = header.next_offset(),
                     found => {
                         let to = found.map_or(end, |(_, header)| header.base_offset);
-                        return Ok((batches.damaged().is_some() && from < to).then_some(Gap { from, to }));
+                        return Ok(
+                            (batches.damaged().is_some() && from < to).then_some(Gap { from, to })
+                        );
                     }
                 }
             }

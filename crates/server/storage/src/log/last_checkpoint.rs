@@ -31,9 +31,10 @@ impl LastCheckpoint {
         // What Kafka would take for the start.
         let claimed = open.log_start_offset.max(first_segment).unwrap_or_default();
         let (epochs, start) = match &manifest {
-            Some(manifest) => {
-                (Some(manifest.epochs.clone()), Some(start_by(manifest, claimed, files, open, listing)?))
-            }
+            Some(manifest) => (
+                Some(manifest.epochs.clone()),
+                Some(start_by(manifest, claimed, files, open, listing)?),
+            ),
             None => {
                 let epochs = read_epochs(files, open, listing)?;
                 let first_epoch = epochs.as_ref().and_then(LeaderEpochs::first_start);
@@ -45,9 +46,15 @@ impl LastCheckpoint {
                 (epochs, start)
             }
         };
-        if let Some((start, wrong)) = start.zip(open.log_start_offset).filter(|(start, other)| start < other)
+        if let Some((start, wrong)) = start
+            .zip(open.log_start_offset)
+            .filter(|(start, other)| start < other)
         {
-            report_log_start(files, open, &format!("starts at {start}, and not at {wrong}"));
+            report_log_start(
+                files,
+                open,
+                &format!("starts at {start}, and not at {wrong}"),
+            );
         }
         match &manifest {
             Some(manifest) if open.clean => files.missing.add_all(&manifest.missing),
@@ -55,10 +62,17 @@ impl LastCheckpoint {
                 if listing.length_of(names::MISSING_OFFSETS).is_some() {
                     files.read_missing()?;
                 }
-                manifest.iter().for_each(|manifest| files.missing.add_all(&manifest.missing));
+                manifest
+                    .iter()
+                    .for_each(|manifest| files.missing.add_all(&manifest.missing));
             }
         }
-        Ok(Self { manifest, ends, epochs, start })
+        Ok(Self {
+            manifest,
+            ends,
+            epochs,
+            start,
+        })
     }
 }
 
@@ -73,7 +87,13 @@ fn read_manifest(
         clean: open.clean,
         recovery_point: open.recovery_point,
         high_watermark: open.high_watermark,
-        last_name: listing.snapshots.last().copied().map(Offset).max(last_segment).unwrap_or_default(),
+        last_name: listing
+            .snapshots
+            .last()
+            .copied()
+            .map(Offset)
+            .max(last_segment)
+            .unwrap_or_default(),
         manifest: None,
     };
     if listing.length_of(names::MANIFEST).is_none() {
@@ -86,7 +106,11 @@ fn read_manifest(
         return Ok((manifest, ends));
     }
     if manifest.is_none() && open.clean {
-        report(&path, 0, "the manifest does not match its checksum and is made anew");
+        report(
+            &path,
+            0,
+            "the manifest does not match its checksum and is made anew",
+        );
     }
     remove(&files.directory, &path)?;
     Ok((None, ends))
@@ -105,34 +129,55 @@ fn start_by(
     if claimed <= manifest.start && (is_as_written || !open.clean) {
         return Ok(manifest.start);
     }
-    let first_epoch =
-        read_epochs(files, open, listing)?.map(|epochs| epochs.first_start().unwrap_or(manifest.end));
-    Ok(if first_epoch >= Some(claimed) { claimed.max(manifest.start) } else { manifest.start })
+    let first_epoch = read_epochs(files, open, listing)?
+        .map(|epochs| epochs.first_start().unwrap_or(manifest.end));
+    Ok(if first_epoch >= Some(claimed) {
+        claimed.max(manifest.start)
+    } else {
+        manifest.start
+    })
 }
 
 /// Returns `None` if the file does not have the epochs.
-fn read_epochs(files: &Files, open: &OpenLog, listing: &Listing) -> Result<Option<LeaderEpochs>, Error> {
+fn read_epochs(
+    files: &Files,
+    open: &OpenLog,
+    listing: &Listing,
+) -> Result<Option<LeaderEpochs>, Error> {
     let path = files.named(names::LEADER_EPOCHS);
     let content = files.directory.read_if_exists(&path)?.unwrap_or_default();
     if content.is_empty() {
-        let has_records = listing.segments.iter().any(|segment| segment.log.length > 0);
+        let has_records = listing
+            .segments
+            .iter()
+            .any(|segment| segment.log.length > 0);
         // A crash before the first checkpoint leaves the file like this in the ordinary way.
         if has_records && open.clean {
             report(&path, 0, "the leader epochs are missing and are made anew");
         }
-        let is_damaged = has_records && open.last_stop(open.recovery_point).was_flushed(Offset::ZERO);
+        let is_damaged = has_records
+            && open
+                .last_stop(open.recovery_point)
+                .was_flushed(Offset::ZERO);
         return Ok((!is_damaged).then(LeaderEpochs::default));
     }
     let epochs = LeaderEpochs::decode(&String::from_utf8_lossy(&content));
     if let Err(checkpoint::Damage { position, why }) = &epochs {
-        report(&path, *position as u64, &format!("{why}; the leader epochs are made anew"));
+        report(
+            &path,
+            *position as u64,
+            &format!("{why}; the leader epochs are made anew"),
+        );
     }
     Ok(epochs.ok())
 }
 
 /// Reports the log's line in the checkpoint of the log start offsets.
 pub(super) fn report_log_start(files: &Files, open: &OpenLog, what: &str) {
-    let (path, partition) = (files.directory.path.join(names::LOG_START_OFFSETS), &open.partition);
+    let (path, partition) = (
+        files.directory.path.join(names::LOG_START_OFFSETS),
+        &open.partition,
+    );
     let text = files.directory.fs.read(&path).unwrap_or_default();
     let line = format!("{} {} ", partition.topic, partition.partition);
     let position = String::from_utf8_lossy(&text).find(&line).unwrap_or(0);

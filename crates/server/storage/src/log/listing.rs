@@ -29,11 +29,16 @@ pub(super) struct Listing {
 impl Listing {
     /// Returns the length of a file, if it is there.
     pub(super) fn length_of(&self, name: &str) -> Option<u64> {
-        self.entries.iter().find(|entry| entry.name == name).map(|entry| entry.length)
+        self.entries
+            .iter()
+            .find(|entry| entry.name == name)
+            .map(|entry| entry.length)
     }
 
     pub(super) fn has_set_aside(&self) -> bool {
-        self.entries.iter().any(|entry| entry.name.ends_with(suffix::SET_ASIDE))
+        self.entries
+            .iter()
+            .any(|entry| entry.name.ends_with(suffix::SET_ASIDE))
     }
 }
 
@@ -41,22 +46,39 @@ impl Listing {
 pub(super) fn list(files: &Files) -> Result<Listing, Error> {
     let folder = files.folder.read().clone();
     let directory = &files.directory;
-    let list = || directory.fs.list(&folder).map_err(|error| directory.failed(&folder, &error));
+    let list = || {
+        directory
+            .fs
+            .list(&folder)
+            .map_err(|error| directory.failed(&folder, &error))
+    };
     let mut entries = list()?;
     if finish_swaps(directory, &folder, &entries)? {
-        directory.fs.sync_folder(&folder).map_err(|error| directory.fatal(&folder, &error))?;
+        directory
+            .fs
+            .sync_folder(&folder)
+            .map_err(|error| directory.fatal(&folder, &error))?;
         entries = list()?;
     }
     let (mut segments, mut others) = (BTreeMap::new(), Vec::new());
     let mut snapshots = BTreeSet::new();
     for entry in entries.iter().filter(|entry| !entry.is_folder) {
-        let Some((offset, kind)) = names::parse_file_name(&entry.name) else { continue };
-        let listed = ListedFiles { length: entry.length, modified_ms: entry.modified_ms };
+        let Some((offset, kind)) = names::parse_file_name(&entry.name) else {
+            continue;
+        };
+        let listed = ListedFiles {
+            length: entry.length,
+            modified_ms: entry.modified_ms,
+        };
         match kind {
             suffix::LOG => {
                 segments.insert(
                     offset,
-                    SegmentFiles { base: Offset(offset), log: listed, ..SegmentFiles::default() },
+                    SegmentFiles {
+                        base: Offset(offset),
+                        log: listed,
+                        ..SegmentFiles::default()
+                    },
                 );
             }
             suffix::SNAPSHOT => drop(snapshots.insert(offset)),
@@ -76,8 +98,17 @@ pub(super) fn list(files: &Files) -> Result<Listing, Error> {
             (None, _) => drop(orphans.insert(Offset(offset))),
         }
     }
-    let (segments, orphans) = (segments.into_values().collect(), orphans.into_iter().collect());
-    Ok(Listing { segments, orphans, snapshots, txn_indexes, entries })
+    let (segments, orphans) = (
+        segments.into_values().collect(),
+        orphans.into_iter().collect(),
+    );
+    Ok(Listing {
+        segments,
+        orphans,
+        snapshots,
+        txn_indexes,
+        entries,
+    })
 }
 
 /// Removes unfinished files and finishes what compaction had decided: `.swap` files take the place of the segments that
@@ -91,12 +122,21 @@ fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Resu
     };
     let offset_of = |name: &String| names::parse_file_name(name).map(|(offset, _)| offset);
     // A segment that is split is replaced only if all its parts were finished.
-    let first_unfinished = named(suffix::CLEANED).filter_map(offset_of).min().unwrap_or(i64::MAX);
-    let swaps: Vec<_> = named(suffix::SWAP).filter(|name| offset_of(name).is_some()).collect();
-    let (finished, invalid): (Vec<_>, Vec<_>) =
-        swaps.into_iter().partition(|name| offset_of(name).is_some_and(|offset| offset < first_unfinished));
+    let first_unfinished = named(suffix::CLEANED)
+        .filter_map(offset_of)
+        .min()
+        .unwrap_or(i64::MAX);
+    let swaps: Vec<_> = named(suffix::SWAP)
+        .filter(|name| offset_of(name).is_some())
+        .collect();
+    let (finished, invalid): (Vec<_>, Vec<_>) = swaps
+        .into_iter()
+        .partition(|name| offset_of(name).is_some_and(|offset| offset < first_unfinished));
     // The unfinished ones last: as long as there is one, the others are known to be invalid.
-    let debris = named(suffix::DELETED).chain(named(".tmp")).chain(invalid).chain(named(suffix::CLEANED));
+    let debris = named(suffix::DELETED)
+        .chain(named(".tmp"))
+        .chain(invalid)
+        .chain(named(suffix::CLEANED));
     let mut changed = false;
     for name in debris {
         remove(directory, &folder.join(name))?;
@@ -104,7 +144,9 @@ fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Resu
     }
     let replaced_range = swap_range(directory, folder, &finished)?;
     for entry in entries {
-        let Some((offset, kind)) = names::parse_file_name(&entry.name) else { continue };
+        let Some((offset, kind)) = names::parse_file_name(&entry.name) else {
+            continue;
+        };
         if suffix::OF_SEGMENT.contains(&kind) && replaced_range.contains(&offset) {
             remove(directory, &folder.join(&entry.name))?;
             changed = true;
@@ -113,7 +155,10 @@ fn finish_swaps(directory: &Directory, folder: &Path, entries: &[Entry]) -> Resu
     for name in finished {
         let from = folder.join(name);
         let to = folder.join(name.strip_suffix(suffix::SWAP).expect("it ends so"));
-        directory.fs.rename(&from, &to).map_err(|error| directory.failed(&from, &error))?;
+        directory
+            .fs
+            .rename(&from, &to)
+            .map_err(|error| directory.failed(&from, &error))?;
         changed = true;
     }
     Ok(changed)
@@ -128,13 +173,18 @@ fn swap_range(
     // Nothing lies between them yet.
     let (mut first, mut after) = (i64::MAX, i64::MIN);
     for name in finished {
-        let Some((base, kind)) = names::parse_file_name(name) else { continue };
+        let Some((base, kind)) = names::parse_file_name(name) else {
+            continue;
+        };
         if kind.strip_suffix(suffix::SWAP) != Some(suffix::LOG) {
             continue;
         }
         let path = folder.join(name);
         let failed = |error: std::io::Error| directory.failed(&path, &error);
-        let file = directory.fs.open(&path, fs::Access::Existing).map_err(failed)?;
+        let file = directory
+            .fs
+            .open(&path, fs::Access::Existing)
+            .map_err(failed)?;
         // The segment of the same name goes, also if nothing is left of its records.
         let (mut at, mut end) = (0_u32, base + 1);
         while let Some(header) = header_at(&*file, at).map_err(failed)? {

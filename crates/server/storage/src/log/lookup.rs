@@ -20,7 +20,10 @@ impl Log {
         self.undisturbed(|| self.offset_for_timestamp_once(timestamp))
     }
 
-    fn offset_for_timestamp_once(&self, timestamp: i64) -> Result<Option<TimestampedOffset>, Error> {
+    fn offset_for_timestamp_once(
+        &self,
+        timestamp: i64,
+    ) -> Result<Option<TimestampedOffset>, Error> {
         for segment in self.segments_by_time(timestamp)? {
             if let Some(found) = self.find_time(&segment, timestamp)? {
                 return Ok(Some(found));
@@ -45,20 +48,29 @@ impl Log {
                 Segment::Closed(closed) => closed.largest(&self.files)?,
                 Segment::Active { .. } => active_largest,
             };
-            if let Some(largest) =
-                largest.filter(|largest| newest.as_ref().is_none_or(|(ms, ..)| largest.timestamp > *ms))
-            {
+            if let Some(largest) = largest.filter(|largest| {
+                newest
+                    .as_ref()
+                    .is_none_or(|(ms, ..)| largest.timestamp > *ms)
+            }) {
                 newest = Some((largest.timestamp, segment, largest.relative_offset));
             }
         }
-        let Some((timestamp, segment, relative_offset)) = newest else { return Ok(None) };
+        let Some((timestamp, segment, relative_offset)) = newest else {
+            return Ok(None);
+        };
         let target = segment.base().plus(i64::from(relative_offset));
         let segment = self.at_offset(segment, target);
         let found = self.find_batch(&segment, target, IfDamaged::Skip)?;
-        let Some((position, header)) = found.filter(|(_, header)| header.base_offset <= target) else {
+        let Some((position, header)) = found.filter(|(_, header)| header.base_offset <= target)
+        else {
             // The batch is damaged, and the index is all there is to say.
             let leader_epoch = self.epoch_at(target).unwrap_or(LeaderEpoch::NONE);
-            return Ok(Some(TimestampedOffset { timestamp, offset: target, leader_epoch }));
+            return Ok(Some(TimestampedOffset {
+                timestamp,
+                offset: target,
+                leader_epoch,
+            }));
         };
         let mut newest: Option<RecordSummary> = None;
         self.read_records(&segment, position, &header, |record| {
@@ -69,9 +81,14 @@ impl Log {
             record.timestamp == timestamp
         })?;
         // Of a batch that cannot be read, the header is all there is to say.
-        let (timestamp, offset) =
-            newest.map_or((timestamp, header.base_offset), |newest| (newest.timestamp, newest.offset));
-        Ok(Some(TimestampedOffset { timestamp, offset, leader_epoch: header.partition_leader_epoch }))
+        let (timestamp, offset) = newest.map_or((timestamp, header.base_offset), |newest| {
+            (newest.timestamp, newest.offset)
+        });
+        Ok(Some(TimestampedOffset {
+            timestamp,
+            offset,
+            leader_epoch: header.partition_leader_epoch,
+        }))
     }
 
     /// The segments that can have a record that young, oldest first.
@@ -83,7 +100,9 @@ impl Log {
             let possible = match &segment {
                 Segment::Closed(closed) => {
                     closed.end > start
-                        && closed.largest(&self.files)?.is_some_and(|largest| largest.timestamp >= timestamp)
+                        && closed
+                            .largest(&self.files)?
+                            .is_some_and(|largest| largest.timestamp >= timestamp)
                 }
                 Segment::Active { .. } => true,
             };
@@ -94,19 +113,31 @@ impl Log {
         Ok(found)
     }
 
-    fn find_time(&self, segment: &Segment, timestamp: i64) -> Result<Option<TimestampedOffset>, Error> {
+    fn find_time(
+        &self,
+        segment: &Segment,
+        timestamp: i64,
+    ) -> Result<Option<TimestampedOffset>, Error> {
         let base = segment.base();
         let start = self.log_start_offset();
         let relative_offset = match segment {
             Segment::Closed(closed) => closed.offset_before_time(&self.files, timestamp)?,
-            Segment::Active { .. } => self.view.read().active.indexes.offset_before_time(timestamp),
+            Segment::Active { .. } => self
+                .view
+                .read()
+                .active
+                .indexes
+                .offset_before_time(timestamp),
         };
         let from = base.plus(i64::from(relative_offset)).max(start);
         let segment = self.at_offset(segment.clone(), from);
         let found = self.find_batch(&segment, from, IfDamaged::Skip)?;
-        let Some((position, _)) = found else { return Ok(None) };
+        let Some((position, _)) = found else {
+            return Ok(None);
+        };
         let file = self.files.open_to_read(base, FileKind::Log)?;
-        let mut headers = HeaderScan::new(&*file, position, segment.size()).up_to(self.end_of(&segment));
+        let mut headers =
+            HeaderScan::new(&*file, position, segment.size()).up_to(self.end_of(&segment));
         while let Some((position, header)) = headers.next(&self.files, base)? {
             if header.max_timestamp < timestamp {
                 continue;
@@ -117,9 +148,16 @@ impl Log {
                 found = is_wanted.then_some(record);
                 is_wanted
             })?;
-            if let Some(RecordSummary { timestamp, offset, .. }) = found {
+            if let Some(RecordSummary {
+                timestamp, offset, ..
+            }) = found
+            {
                 let leader_epoch = header.partition_leader_epoch;
-                return Ok(Some(TimestampedOffset { timestamp, offset, leader_epoch }));
+                return Ok(Some(TimestampedOffset {
+                    timestamp,
+                    offset,
+                    leader_epoch,
+                }));
             }
         }
         Ok(None)
@@ -130,8 +168,16 @@ impl Log {
         match segment {
             Segment::Active { base, size, .. } => {
                 let view = self.view.read();
-                let position = if view.active.base == base { view.active.position_before(offset) } else { 0 };
-                Segment::Active { base, size, position: position.min(size) }
+                let position = if view.active.base == base {
+                    view.active.position_before(offset)
+                } else {
+                    0
+                };
+                Segment::Active {
+                    base,
+                    size,
+                    position: position.min(size),
+                }
             }
             closed @ Segment::Closed(_) => closed,
         }
@@ -175,8 +221,12 @@ impl Log {
     ) -> Result<Bytes, Error> {
         let file = self.files.open_to_read(base, FileKind::Log)?;
         let mut body = Vec::with_capacity(header.body_len());
-        file.read_at(&mut body, header.body_len(), u64::from(position) + HEADER_LEN as u64)
-            .map_err(|error| self.files.failed(base, FileKind::Log, &error))?;
+        file.read_at(
+            &mut body,
+            header.body_len(),
+            u64::from(position) + HEADER_LEN as u64,
+        )
+        .map_err(|error| self.files.failed(base, FileKind::Log, &error))?;
         if body.len() < header.body_len() {
             return Err(corrupt(&self.files, base, position, "the batch is cut off"));
         }

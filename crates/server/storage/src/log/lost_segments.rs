@@ -64,7 +64,11 @@ impl SegmentCheck<'_> {
         Ok(suspects)
     }
 
-    fn compare(&self, manifest: &Manifest, segments: &mut Vec<SegmentFiles>) -> Result<Vec<Suspect>, Error> {
+    fn compare(
+        &self,
+        manifest: &Manifest,
+        segments: &mut Vec<SegmentFiles>,
+    ) -> Result<Vec<Suspect>, Error> {
         let mut suspects = Vec::new();
         // A segment of another size may have the records of those behind it.
         let mut may_be_merged = false;
@@ -73,7 +77,8 @@ impl SegmentCheck<'_> {
             let next = manifest.segments.get(i + 1).map(|next| next.base);
             let found = segments.binary_search_by_key(&base, |segment| segment.base);
             let length = found.ok().map(|at| segments[at].log.length);
-            let is_whole = length.is_some_and(|length| length == size || next.is_none() && length > size);
+            let is_whole =
+                length.is_some_and(|length| length == size || next.is_none() && length > size);
             if let Some(length) = length {
                 may_be_merged = !is_whole && length > 0;
             }
@@ -109,14 +114,24 @@ impl SegmentCheck<'_> {
         }
         let cleaned = self.files.directory.cleaned_offset(self.partition)?;
         let bases = segments.iter().map(|segment| segment.base);
-        Ok(bases.filter(|base| Some(*base) >= cleaned).map(Suspect::Short).collect())
+        Ok(bases
+            .filter(|base| Some(*base) >= cleaned)
+            .map(Suspect::Short)
+            .collect())
     }
 
     fn placeholder(&self, base: Offset) -> Result<SegmentFiles, Error> {
         self.files.create_log_file(base)?;
         self.files.directory.note_loss();
-        let log = ListedFiles { length: 0, modified_ms: self.now_ms };
-        Ok(SegmentFiles { base, log, ..SegmentFiles::default() })
+        let log = ListedFiles {
+            length: 0,
+            modified_ms: self.now_ms,
+        };
+        Ok(SegmentFiles {
+            base,
+            log,
+            ..SegmentFiles::default()
+        })
     }
 
     /// Takes note of what the suspects lack.
@@ -127,14 +142,22 @@ impl SegmentCheck<'_> {
     ) -> Result<(), Error> {
         for &suspect in suspects {
             let (Suspect::Short(base) | Suspect::Stale(base)) = suspect;
-            let Some(segment) = closed.get(&base) else { continue };
-            let last = self.files.must_be_there(end_of_records(self.files, segment))?;
+            let Some(segment) = closed.get(&base) else {
+                continue;
+            };
+            let last = self
+                .files
+                .must_be_there(end_of_records(self.files, segment))?;
             // Readers are told of the offsets in a damaged place.
             if !self.files.damaged.reaches(base, segment.size) && Some(segment.end) > self.start {
                 note_loss(
                     self.files,
                     segment,
-                    if matches!(suspect, Suspect::Stale(_)) { base } else { last },
+                    if matches!(suspect, Suspect::Stale(_)) {
+                        base
+                    } else {
+                        last
+                    },
                 );
             }
         }
@@ -156,10 +179,20 @@ fn end_of_records(files: &Files, segment: &Closed) -> Result<Offset, Error> {
 }
 
 fn note_loss(files: &Files, segment: &Closed, from: Offset) {
-    let is_known = files.missing.first(from).is_some_and(|(first, to)| first <= from && to >= segment.end);
+    let is_known = files
+        .missing
+        .first(from)
+        .is_some_and(|(first, to)| first <= from && to >= segment.end);
     if from < segment.end && !is_known {
-        let what = format!("the records of offsets {from} to {} are missing", segment.end.0 - 1);
-        report(&files.path(segment.base, suffix::LOG), u64::from(segment.size), &what);
+        let what = format!(
+            "the records of offsets {from} to {} are missing",
+            segment.end.0 - 1
+        );
+        report(
+            &files.path(segment.base, suffix::LOG),
+            u64::from(segment.size),
+            &what,
+        );
         files.missing.add(from, segment.end);
         files.directory.note_loss();
     }
@@ -174,9 +207,17 @@ impl Log {
         self.replace_lost_file_locked(&mut self.writer.lock(), path)
     }
 
-    pub(super) fn replace_lost_file_locked(&self, writer: &mut Writer, path: &Path) -> Result<bool, Error> {
-        let name = path.file_name().and_then(|name| parse_file_name(name.to_str()?));
-        let Some((base, kind)) = name.map(|(base, kind)| (Offset(base), kind)) else { return Ok(false) };
+    pub(super) fn replace_lost_file_locked(
+        &self,
+        writer: &mut Writer,
+        path: &Path,
+    ) -> Result<bool, Error> {
+        let name = path
+            .file_name()
+            .and_then(|name| parse_file_name(name.to_str()?));
+        let Some((base, kind)) = name.map(|(base, kind)| (Offset(base), kind)) else {
+            return Ok(false);
+        };
         self.check_usable()?;
         let exists = |kind| fs::exists(&*self.directory().fs, &self.files.path(base, kind));
         if kind == suffix::LOG && self.view.read().active.base == base && !exists(kind) {
@@ -188,7 +229,9 @@ impl Log {
             }
             self.roll_to(writer, end, written_ms)?;
         }
-        let Some(old) = self.view.read().closed.get(&base).cloned() else { return Ok(false) };
+        let Some(old) = self.view.read().closed.get(&base).cloned() else {
+            return Ok(false);
+        };
         if exists(kind) {
             // Another reader was faster.
             return Ok(true);

@@ -29,11 +29,19 @@ pub(super) struct ManifestState {
 impl ManifestState {
     pub(super) fn of(manifest: &Manifest) -> Self {
         let written = Some(crc32c(manifest.encode().as_bytes()));
-        Self { written, start: Some(manifest.start), cleaned: manifest.cleaned }
+        Self {
+            written,
+            start: Some(manifest.start),
+            cleaned: manifest.cleaned,
+        }
     }
 
     pub(super) fn of_empty_log() -> Self {
-        Self { written: None, start: Some(Offset::ZERO), cleaned: Some(Offset::ZERO) }
+        Self {
+            written: None,
+            start: Some(Offset::ZERO),
+            cleaned: Some(Offset::ZERO),
+        }
     }
 }
 
@@ -55,8 +63,11 @@ impl Log {
         if after.written == before.written || is_needless {
             return Ok(());
         }
-        let (directory, path, text) =
-            (self.directory(), self.files.named(names::MANIFEST), manifest.encode());
+        let (directory, path, text) = (
+            self.directory(),
+            self.files.named(names::MANIFEST),
+            manifest.encode(),
+        );
         let failed = |error: std::io::Error| directory.failed(&path, &error);
         let file = directory.fs.open(&path, Access::Kept).map_err(failed)?;
         self.forget_manifest();
@@ -84,7 +95,8 @@ impl Log {
     pub(super) fn withdraw_manifest(&self, _flush: &FlushState) -> Result<(), Error> {
         let (directory, path) = (self.directory(), self.files.named(names::MANIFEST));
         self.forget_manifest();
-        fs::remove_if_exists(&*directory.fs, &path).map_err(|error| directory.failed(&path, &error))?;
+        fs::remove_if_exists(&*directory.fs, &path)
+            .map_err(|error| directory.failed(&path, &error))?;
         self.sync_folder()
     }
 
@@ -102,15 +114,25 @@ impl Log {
     pub(crate) fn refresh_manifest(&self) -> Result<(), Error> {
         let flush = self.flush_lock.lock();
         self.directory().check()?;
-        if self.is_closed() { Ok(()) } else { self.update_manifest(&flush) }
+        if self.is_closed() {
+            Ok(())
+        } else {
+            self.update_manifest(&flush)
+        }
     }
 
     /// Writes the manifest anew if the file has changed.
     pub(super) fn scrub_manifest(&self) -> Result<(), Error> {
         let flush = self.flush_lock.lock();
         self.check_usable()?;
-        let Some(written) = self.manifest.lock().written else { return Ok(()) };
-        let content = self.directory().fs.read(&self.files.named(names::MANIFEST)).unwrap_or_default();
+        let Some(written) = self.manifest.lock().written else {
+            return Ok(());
+        };
+        let content = self
+            .directory()
+            .fs
+            .read(&self.files.named(names::MANIFEST))
+            .unwrap_or_default();
         if crc32c(&content) == written {
             return Ok(());
         }
@@ -121,7 +143,10 @@ impl Log {
     /// Returns where the last compaction ended. Too high a value would let deleted keys come back, so the lower copy counts.
     pub(crate) fn cleaned_offset(&self) -> Result<Option<Offset>, Error> {
         let own = self.manifest.lock().cleaned.unwrap_or(Offset::MAX);
-        Ok(self.directory().cleaned_offset(&self.partition)?.map(|offset| offset.min(own)))
+        Ok(self
+            .directory()
+            .cleaned_offset(&self.partition)?
+            .map(|offset| offset.min(own)))
     }
 
     pub(crate) fn set_cleaned_offset(&self, offset: Offset) -> Result<(), Error> {
@@ -133,15 +158,28 @@ impl Log {
     }
 
     fn manifest_at(&self, end: Offset) -> Manifest {
-        let (cleaned, missing) =
-            (self.manifest.lock().cleaned, self.files.missing.within(Offset::ZERO, Offset::MAX));
+        let (cleaned, missing) = (
+            self.manifest.lock().cleaned,
+            self.files.missing.within(Offset::ZERO, Offset::MAX),
+        );
         let view = self.view.read();
-        let mut segments: Vec<_> = view.closed.range(..end).map(|(_, segment)| segment.summary()).collect();
+        let mut segments: Vec<_> = view
+            .closed
+            .range(..end)
+            .map(|(_, segment)| segment.summary())
+            .collect();
         let (active, mut last_times_checksum) = (&view.active, None);
         if active.base < end {
             let (time_entries, txn_index) = (active.written.times, active.txn_index.summary());
-            segments.push(SegmentSummary { base: active.base, size: active.size, time_entries, txn_index });
-            last_times_checksum = Some(crc32c(&index::encode(&active.indexes.times[..time_entries])));
+            segments.push(SegmentSummary {
+                base: active.base,
+                size: active.size,
+                time_entries,
+                txn_index,
+            });
+            last_times_checksum = Some(crc32c(&index::encode(
+                &active.indexes.times[..time_entries],
+            )));
         }
         let mut epochs = view.epochs.clone();
         epochs.truncate_end(end);

@@ -24,7 +24,13 @@ use std::{
 };
 
 /// The ends of the names of files that are on their way into or out of a log.
-const PASSING: [&str; 5] = [suffix::DELETED, suffix::CLEANED, suffix::SWAP, ".tmp", names::MOVE_COMPLETE];
+const PASSING: [&str; 5] = [
+    suffix::DELETED,
+    suffix::CLEANED,
+    suffix::SWAP,
+    ".tmp",
+    names::MOVE_COMPLETE,
+];
 
 impl Writer {
     /// Segments change from this one on, and not only by growing.
@@ -60,23 +66,37 @@ impl Log {
 
     fn all_files(&self) -> Result<Vec<SourceFile>, Error> {
         let segments = self.view.read().segments();
-        let sizes: BTreeMap<i64, u32> =
-            segments.iter().map(|segment| (segment.base().0, segment.size())).collect_map();
+        let sizes: BTreeMap<i64, u32> = segments
+            .iter()
+            .map(|segment| (segment.base().0, segment.size()))
+            .collect_map();
         let active = sizes.keys().next_back().copied().unwrap_or_default();
         let folder = self.files.folder.read().clone();
-        let entries =
-            self.directory().fs.list(&folder).map_err(|error| self.directory().failed(&folder, &error))?;
+        let entries = self
+            .directory()
+            .fs
+            .list(&folder)
+            .map_err(|error| self.directory().failed(&folder, &error))?;
         let source_file = |entry: fs::Entry| {
             let (length, change) = match names::parse_file_name(&entry.name) {
-                _ if entry.is_folder || PASSING.iter().any(|end| entry.name.ends_with(end)) => return None,
+                _ if entry.is_folder || PASSING.iter().any(|end| entry.name.ends_with(end)) => {
+                    return None;
+                }
                 // The file may have a batch that is still being written.
-                Some((base, suffix::LOG)) => (entry.length.min(u64::from(*sizes.get(&base)?)), Change::Grows),
+                Some((base, suffix::LOG)) => (
+                    entry.length.min(u64::from(*sizes.get(&base)?)),
+                    Change::Grows,
+                ),
                 Some((offset, kind)) if offset < active || kind.ends_with(suffix::SET_ASIDE) => {
                     (entry.length, Change::Rare)
                 }
                 _ => (entry.length, Change::Any),
             };
-            Some(SourceFile { name: entry.name, length, change })
+            Some(SourceFile {
+                name: entry.name,
+                length,
+                change,
+            })
         };
         Ok(entries.into_iter().filter_map(source_file).collect())
     }
@@ -88,7 +108,9 @@ impl Log {
         let first = segments.partition_point(|segment| {
             future.length_of(segment.base(), suffix::LOG) >= u64::from(segment.size())
         });
-        let Some(segment) = segments.get(first) else { return self.log_end_offset() };
+        let Some(segment) = segments.get(first) else {
+            return self.log_end_offset();
+        };
         let (base, size) = (segment.base(), i128::from(segment.size().max(1)));
         let copied = i128::from(future.length_of(base, suffix::LOG)).min(size);
         base.plus((i128::from(self.end_of(segment) - base) * copied / size) as i64)
@@ -98,7 +120,11 @@ impl Log {
     /// if the log was changed and the copy needs another round.
     ///
     /// The checkpoints of the copy's directory must know the log already.
-    pub(crate) fn switch_to(&self, future: &mut FutureFolder, now_ms: i64) -> Result<Option<u64>, Error> {
+    pub(crate) fn switch_to(
+        &self,
+        future: &mut FutureFolder,
+        now_ms: i64,
+    ) -> Result<Option<u64>, Error> {
         let _flush = self.flush_lock.lock();
         self.leave_write_ahead_log(wal::ALL_SEGMENTS)?;
         let mut writer = self.writer.lock();
@@ -116,7 +142,10 @@ impl Log {
         future.mark_complete(&self.partition)?;
 
         let (source, target) = (self.directory(), &*future.directory);
-        let deleted = source.path.join(names::deleted_folder_name(&self.partition, uuid::Uuid::new_v4()));
+        let deleted = source.path.join(names::deleted_folder_name(
+            &self.partition,
+            uuid::Uuid::new_v4(),
+        ));
         let _at_work = Replacement::begin(&self.offsets.removals);
         {
             let mut folder = self.files.folder.write();
@@ -161,14 +190,25 @@ impl Log {
 type Rename<'a> = (&'a Directory, &'a Path, &'a Path);
 
 /// Renames the log's folder durably, and then the copy. After a failure the log has its folder again, or its directory is offline.
-fn exchange((source, folder, deleted): Rename<'_>, (target, future, to): Rename<'_>) -> Result<(), Error> {
-    source.fs.rename(folder, deleted).map_err(|error| source.failed(folder, &error))?;
+fn exchange(
+    (source, folder, deleted): Rename<'_>,
+    (target, future, to): Rename<'_>,
+) -> Result<(), Error> {
+    source
+        .fs
+        .rename(folder, deleted)
+        .map_err(|error| source.failed(folder, &error))?;
     let not_renamed = |error: io::Error| target.failed(future, &error);
-    let Err(error) = source.sync_names().and_then(|()| target.fs.rename(future, to).map_err(not_renamed))
+    let Err(error) = source
+        .sync_names()
+        .and_then(|()| target.fs.rename(future, to).map_err(not_renamed))
     else {
         return Ok(());
     };
-    let undone = source.fs.rename(deleted, folder).and_then(|()| source.fs.sync_folder(&source.path));
+    let undone = source
+        .fs
+        .rename(deleted, folder)
+        .and_then(|()| source.fs.sync_folder(&source.path));
     undone.map_err(|error| source.fatal(folder, &error))?;
     Err(error)
 }

@@ -56,7 +56,11 @@ pub(crate) struct OpenLog {
 impl OpenLog {
     pub(super) fn last_stop(&self, recovery_point: Offset) -> LastStop {
         let flushes_each = self.config.durability == Durability::Flush;
-        let acknowledged = if flushes_each { self.high_watermark } else { Offset::ZERO };
+        let acknowledged = if flushes_each {
+            self.high_watermark
+        } else {
+            Offset::ZERO
+        };
         LastStop {
             clean: self.clean,
             flushed: recovery_point.max(acknowledged).max(self.flushed),
@@ -74,17 +78,33 @@ impl OpenLog {
         stop: LastStop,
     ) -> Result<(RecoveredLog, LeaderEpochs), Error> {
         let (config, manifest, now_ms) = (&self.config, last.manifest.as_ref(), self.now_ms);
-        let (confirmed_end, recovery_point) = (last.ends.confirmed_end(), last.ends.recovery_point());
-        let latest_snapshot = listing.snapshots.last().copied().map_or(Offset::ZERO, Offset);
-        let given_out = confirmed_end.unwrap_or(recovery_point.max(self.high_watermark).max(latest_snapshot));
-        let check =
-            SegmentCheck { files, partition: &self.partition, config, manifest, start: last.start, now_ms };
+        let (confirmed_end, recovery_point) =
+            (last.ends.confirmed_end(), last.ends.recovery_point());
+        let latest_snapshot = listing
+            .snapshots
+            .last()
+            .copied()
+            .map_or(Offset::ZERO, Offset);
+        let given_out =
+            confirmed_end.unwrap_or(recovery_point.max(self.high_watermark).max(latest_snapshot));
+        let check = SegmentCheck {
+            files,
+            partition: &self.partition,
+            config,
+            manifest,
+            start: last.start,
+            now_ms,
+        };
         let suspects = check.restore(&mut listing.segments, given_out)?;
         let recovery = Recovery {
             files,
             config,
             stop,
-            recovery_point: if self.clean { Offset::MAX } else { recovery_point },
+            recovery_point: if self.clean {
+                Offset::MAX
+            } else {
+                recovery_point
+            },
             now_ms,
             given_out: given_out.max(remove_orphans(files, &stop, listing)?),
             confirmed_end,
@@ -119,30 +139,57 @@ impl Log {
         }
         let (mut recovered, mut epochs) = open.recover(&files, &last, &mut listing, stop)?;
         let end = recovered.end;
-        let first = recovered.closed.keys().next().copied().unwrap_or(recovered.active.base);
+        let first = recovered
+            .closed
+            .keys()
+            .next()
+            .copied()
+            .unwrap_or(recovered.active.base);
         let noted_start = last.start.or(open.log_start_offset);
         let start = log_start(noted_start, first, end, epochs.first_start());
         if let Some(beyond) = noted_start.filter(|start| *start > end) {
-            report_log_start(&files, &open, &format!("cannot start at {beyond}, as it ends at {end}"));
+            report_log_start(
+                &files,
+                &open,
+                &format!("cannot start at {beyond}, as it ends at {end}"),
+            );
         }
-        let earlier_start =
-            epochs.first_start().filter(|first| open.clean && (start.next()..=end).contains(first));
+        let earlier_start = epochs
+            .first_start()
+            .filter(|first| open.clean && (start.next()..=end).contains(first));
         epochs.truncate_end(end);
         epochs.truncate_start(start);
         // Below the recovery point the transaction indexes were whole; the rest comes from the batches.
-        let trusted = if open.clean { end } else { recovery_point.min(end) };
-        TxnIndexCheck { files: &files, listing: &listing, manifest, stop, trusted }.load(&mut recovered)?;
+        let trusted = if open.clean {
+            end
+        } else {
+            recovery_point.min(end)
+        };
+        TxnIndexCheck {
+            files: &files,
+            listing: &listing,
+            manifest,
+            stop,
+            trusted,
+        }
+        .load(&mut recovered)?;
         files.missing.remove(end, Offset::MAX);
         files.write_missing()?;
         let mut snapshots = std::mem::take(&mut listing.snapshots);
         remove_outdated_snapshots(&files, &mut snapshots, trusted)?;
         if open.clean && start < end && !snapshots.contains(&end.0) {
             let path = files.path(end, suffix::SNAPSHOT);
-            report(&path, 0, "the file is missing; producers are known from the batches");
+            report(
+                &path,
+                0,
+                "the file is missing; producers are known from the batches",
+            );
         }
         let segments = &listing.segments;
-        let begins_segment =
-            segments.len() > listed || segments.last().is_none_or(|last| last.base != recovered.active.base);
+        let begins_segment = segments.len() > listed
+            || segments
+                .last()
+                .is_none_or(|last| last.base != recovered.active.base);
         let manifest = match manifest {
             Some(manifest) => ManifestState::of(manifest),
             None if end == Offset::ZERO => ManifestState::of_empty_log(),
@@ -159,7 +206,10 @@ impl Log {
             config: RwLock::new(open.config),
             topic_id: Mutex::new(topic_id),
             appends: Default::default(),
-            flush_lock: Mutex::new(FlushState { new_folder: open.is_new, topic_id_unsynced: false }),
+            flush_lock: Mutex::new(FlushState {
+                new_folder: open.is_new,
+                topic_id_unsynced: false,
+            }),
             flushed_position: Mutex::default(),
             manifest: Mutex::new(manifest),
             writer: Mutex::new(Writer {
@@ -167,7 +217,9 @@ impl Log {
                 unflushed_bytes: 0,
                 unflushed_messages: 0,
                 unflushed_since_ms: None,
-                written_ms: segments.last().map_or(open.now_ms, |segment| segment.log.modified_ms),
+                written_ms: segments
+                    .last()
+                    .map_or(open.now_ms, |segment| segment.log.modified_ms),
                 reserved_end: 0,
                 followed_epoch: None,
                 rewritten_from: None,
@@ -208,7 +260,8 @@ impl Log {
             log.flush_data()?;
         }
         // Recovery may have set something aside just now.
-        let has_lost = log.files.damaged.count() > 0 || log.files.missing.first(Offset::ZERO).is_some();
+        let has_lost =
+            log.files.damaged.count() > 0 || log.files.missing.first(Offset::ZERO).is_some();
         log.recall_damage(
             listing.length_of(names::DAMAGED_BATCHES).is_some(),
             listing.has_set_aside() || has_lost,
@@ -232,7 +285,11 @@ impl Log {
                  delete them again",
                 self.partition
             );
-            report(&self.directory().path.join(names::LOG_START_OFFSETS), 0, &what);
+            report(
+                &self.directory().path.join(names::LOG_START_OFFSETS),
+                0,
+                &what,
+            );
         }
         Ok(())
     }
@@ -246,7 +303,10 @@ fn log_start(
     end: Offset,
     first_epoch: Option<Offset>,
 ) -> Offset {
-    let believed = [checkpointed, first_epoch].into_iter().flatten().find(|start| *start <= end);
+    let believed = [checkpointed, first_epoch]
+        .into_iter()
+        .flatten()
+        .find(|start| *start <= end);
     believed.unwrap_or(first_segment).max(first_segment)
 }
 
@@ -266,9 +326,16 @@ fn read_topic_id(files: &Files, stop: &LastStop) -> Result<Option<base::TopicId>
 }
 
 /// Every batch carries its epoch.
-fn rebuild_epochs(files: &Files, recovered: &RecoveredLog, epochs: &mut LeaderEpochs) -> Result<(), Error> {
+fn rebuild_epochs(
+    files: &Files,
+    recovered: &RecoveredLog,
+    epochs: &mut LeaderEpochs,
+) -> Result<(), Error> {
     epochs.clear();
-    let closed = recovered.closed.values().map(|segment| (segment.base, segment.size, segment.end));
+    let closed = recovered
+        .closed
+        .values()
+        .map(|segment| (segment.base, segment.size, segment.end));
     let active = &recovered.active;
     for (base, size, end) in closed.chain([(active.base, active.size, recovered.end)]) {
         let file = files.log_file(base)?;
@@ -288,9 +355,14 @@ fn remove_outdated_snapshots(
     snapshots: &mut BTreeSet<i64>,
     trusted: Offset,
 ) -> Result<(), Error> {
-    let Some((lost, _)) = files.missing.first(trusted) else { return Ok(()) };
+    let Some((lost, _)) = files.missing.first(trusted) else {
+        return Ok(());
+    };
     for offset in snapshots.split_off(&(lost.max(trusted).0 + 1)) {
-        remove(&files.directory, &files.path(Offset(offset), suffix::SNAPSHOT))?;
+        remove(
+            &files.directory,
+            &files.path(Offset(offset), suffix::SNAPSHOT),
+        )?;
     }
     Ok(())
 }
@@ -301,8 +373,14 @@ fn remove_orphans(files: &Files, stop: &LastStop, listing: &Listing) -> Result<O
     for &base in &listing.orphans {
         let path = files.path(base, suffix::LOG);
         match stop.cause(base, false) {
-            Cause::Damage => report(&path, 0, "the file is missing, though its indexes are there"),
-            Cause::Torn | Cause::Hole => tracing::debug!(path = %path.display(), "an index without its log"),
+            Cause::Damage => report(
+                &path,
+                0,
+                "the file is missing, though its indexes are there",
+            ),
+            Cause::Torn | Cause::Hole => {
+                tracing::debug!(path = %path.display(), "an index without its log")
+            }
         }
         let read = |suffix| files.read_or_empty(base, suffix);
         let offsets: Vec<OffsetEntry> = index::decode(&read(suffix::INDEX)?, u32::MAX);
@@ -343,9 +421,19 @@ mod tests {
             (None, 0, 60, Some(10), 10),
             (None, 0, 60, None, 0),
         ] {
-            let [checkpointed, first_epoch] = [checkpointed, first_epoch].map(|offset| offset.map(Offset));
-            let start = log_start(checkpointed, Offset(first_segment), Offset(end), first_epoch);
-            assert_eq!(start, Offset(expected), "{checkpointed:?}, {first_segment}, {end}, {first_epoch:?}");
+            let [checkpointed, first_epoch] =
+                [checkpointed, first_epoch].map(|offset| offset.map(Offset));
+            let start = log_start(
+                checkpointed,
+                Offset(first_segment),
+                Offset(end),
+                first_epoch,
+            );
+            assert_eq!(
+                start,
+                Offset(expected),
+                "{checkpointed:?}, {first_segment}, {end}, {first_epoch:?}"
+            );
         }
     }
 }

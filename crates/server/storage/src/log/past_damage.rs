@@ -3,7 +3,9 @@ use super::Log;
 use crate::{Error, FetchedRecords, Read, headers::IfDamaged};
 use base::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use bytes::Bytes;
-use records::{Attributes, BatchHeader, HEADER_LEN, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP};
+use records::{
+    Attributes, BatchHeader, HEADER_LEN, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP,
+};
 
 impl Log {
     /// Where to read on after a read at `offset` was answered with [`Error::Corrupt`].
@@ -23,20 +25,28 @@ impl Log {
     /// The batch lies within one leader epoch, so it may take several to get there.
     pub fn cover_gap(&self, read: Read) -> Result<Option<FetchedRecords>, Error> {
         self.undisturbed(|| {
-            let Some(read) = self.bounded(read)? else { return Ok(None) };
-            let first =
-                self.in_segments(&read, |segment| self.find_batch(segment, read.from, IfDamaged::Skip))?;
+            let Some(read) = self.bounded(read)? else {
+                return Ok(None);
+            };
+            let first = self.in_segments(&read, |segment| {
+                self.find_batch(segment, read.from, IfDamaged::Skip)
+            })?;
             if first.is_some_and(|(_, header)| header.base_offset < read.upper_bound) {
                 return Ok(None);
             }
             let epoch = self.epoch_at(read.from);
-            let end_of_epoch =
-                epoch.and_then(|epoch| self.end_offset_for_epoch(epoch)).map(|end| end.end_offset);
-            let end =
-                end_of_epoch.filter(|end| *end > read.from).unwrap_or(Offset::MAX).min(read.upper_bound);
+            let end_of_epoch = epoch
+                .and_then(|epoch| self.end_offset_for_epoch(epoch))
+                .map(|end| end.end_offset);
+            let end = end_of_epoch
+                .filter(|end| *end > read.from)
+                .unwrap_or(Offset::MAX)
+                .min(read.upper_bound);
             let last_offset_delta = i32::try_from(end - read.from - 1).unwrap_or(i32::MAX);
             // A log that has lost all its batches may know only the epoch of its present leader.
-            let epoch = epoch.or_else(|| self.latest_epoch()).unwrap_or(LeaderEpoch::NONE);
+            let epoch = epoch
+                .or_else(|| self.latest_epoch())
+                .unwrap_or(LeaderEpoch::NONE);
             let header = empty_batch(read.from, last_offset_delta, epoch);
             Ok(Some(FetchedRecords {
                 chunks: vec![Bytes::copy_from_slice(&header.to_bytes())],

@@ -21,12 +21,20 @@ impl Log {
     pub fn pin(self: &Arc<Self>) -> LogPin {
         let from = Arc::new(AtomicI64::new(0));
         self.pins.lock().push(from.clone());
-        LogPin { log: self.clone(), from, truncations: self.truncations() }
+        LogPin {
+            log: self.clone(),
+            from,
+            truncations: self.truncations(),
+        }
     }
 
     /// Returns the first offset that is pinned.
     pub fn pinned_from(&self) -> Option<Offset> {
-        self.pins.lock().iter().map(|from| Offset(from.load(Relaxed))).min()
+        self.pins
+            .lock()
+            .iter()
+            .map(|from| Offset(from.load(Relaxed)))
+            .min()
     }
 }
 
@@ -46,18 +54,28 @@ impl LogPin {
         let log = &self.log;
         // A removal that began before the pin ends first.
         drop(log.flush_lock.lock());
-        let found = log.undisturbed(|| log.in_segments(&read, |segment| log.read_segment(segment, &read)))?;
+        let found =
+            log.undisturbed(|| log.in_segments(&read, |segment| log.read_segment(segment, &read)))?;
         let start = log.first_segment();
         if read.from < start || log.truncations() != self.truncations {
-            return Err(Error::OffsetOutOfRange { requested: read.from, start, end: log.log_end_offset() });
+            return Err(Error::OffsetOutOfRange {
+                requested: read.from,
+                start,
+                end: log.log_end_offset(),
+            });
         }
         // A read of a file gives one chunk.
-        Ok(found.and_then(|mut found| found.chunks.pop()).unwrap_or_default())
+        Ok(found
+            .and_then(|mut found| found.chunks.pop())
+            .unwrap_or_default())
     }
 }
 
 impl Drop for LogPin {
     fn drop(&mut self) {
-        self.log.pins.lock().retain(|from| !Arc::ptr_eq(from, &self.from));
+        self.log
+            .pins
+            .lock()
+            .retain(|from| !Arc::ptr_eq(from, &self.from));
     }
 }

@@ -54,19 +54,34 @@ impl View {
     pub(super) fn segment_at(&self, offset: Offset) -> Segment {
         if offset >= self.active.base {
             let position = self.active.position_before(offset);
-            return Segment::Active { base: self.active.base, size: self.active.size, position };
+            return Segment::Active {
+                base: self.active.base,
+                size: self.active.size,
+                position,
+            };
         }
         let at_or_before = self.closed.range(..=offset).next_back();
         match at_or_before.or_else(|| self.closed.first_key_value()) {
             Some((_, segment)) => Segment::Closed(Arc::clone(segment)),
-            None => Segment::Active { base: self.active.base, size: self.active.size, position: 0 },
+            None => Segment::Active {
+                base: self.active.base,
+                size: self.active.size,
+                position: 0,
+            },
         }
     }
 
     /// All segments, oldest first.
     pub(super) fn segments(&self) -> Vec<Segment> {
-        let closed = self.closed.values().map(|segment| Segment::Closed(Arc::clone(segment)));
-        let active = Segment::Active { base: self.active.base, size: self.active.size, position: 0 };
+        let closed = self
+            .closed
+            .values()
+            .map(|segment| Segment::Closed(Arc::clone(segment)));
+        let active = Segment::Active {
+            base: self.active.base,
+            size: self.active.size,
+            position: 0,
+        };
         closed.chain([active]).collect()
     }
 }
@@ -97,7 +112,9 @@ impl Log {
     }
 
     fn read_once(&self, read: Read) -> Result<FetchedRecords, Error> {
-        let Some(read) = self.bounded(read)? else { return Ok(nothing_at(read.from)) };
+        let Some(read) = self.bounded(read)? else {
+            return Ok(nothing_at(read.from));
+        };
         if let Some(found) = self.tail.read(&read) {
             return Ok(found);
         }
@@ -109,7 +126,11 @@ impl Log {
     pub(super) fn bounded(&self, mut read: Read) -> Result<Option<Read>, Error> {
         let (start, end) = (self.log_start_offset(), self.log_end_offset());
         if !(start..=end).contains(&read.from) {
-            return Err(Error::OffsetOutOfRange { requested: read.from, start, end });
+            return Err(Error::OffsetOutOfRange {
+                requested: read.from,
+                start,
+                end,
+            });
         }
         read.upper_bound = read.upper_bound.min(end);
         if read.from >= read.upper_bound {
@@ -133,7 +154,8 @@ impl Log {
                 let after = match &segment {
                     Segment::Closed(segment) => Some(segment.end),
                     Segment::Active { size, position, .. } => {
-                        self.tail.note_reader(size.saturating_sub(*position) as usize);
+                        self.tail
+                            .note_reader(size.saturating_sub(*position) as usize);
                         None
                     }
                 };
@@ -165,21 +187,32 @@ impl Log {
             if crate::fs::has_missed() {
                 return found;
             }
-            if self.offsets.removals.load(Acquire) == removals && !self.finds_more(&found, known, removals)? {
+            if self.offsets.removals.load(Acquire) == removals
+                && !self.finds_more(&found, known, removals)?
+            {
                 return self.files.must_be_there(found);
             }
         }
     }
 
     /// The batch that a reader begins with; `None` if it lies in a later segment.
-    pub(super) fn first_batch(&self, segment: &Segment, read: &Read) -> Result<Option<First>, Error> {
+    pub(super) fn first_batch(
+        &self,
+        segment: &Segment,
+        read: &Read,
+    ) -> Result<Option<First>, Error> {
         let found = self.find_batch(segment, read.from, IfDamaged::Report)?;
-        let Some((position, first)) = found else { return Ok(None) };
+        let Some((position, first)) = found else {
+            return Ok(None);
+        };
         if first.last_offset() >= read.upper_bound {
             return Ok(Some(First::Nothing(nothing_at(read.from))));
         }
         if first.size_in_bytes() > read.max_bytes && !read.min_one_batch {
-            let nothing = FetchedRecords { first_batch_too_large: true, ..nothing_at(read.from) };
+            let nothing = FetchedRecords {
+                first_batch_too_large: true,
+                ..nothing_at(read.from)
+            };
             return Ok(Some(First::Nothing(nothing)));
         }
         Ok(Some(First::Batch(position, first)))
@@ -195,7 +228,10 @@ impl Log {
             Some(First::Nothing(found)) => return Ok(Some(found)),
             Some(First::Batch(position, header)) => (position, header),
         };
-        let mut found = FetchedRecords { base_offset: first.base_offset, ..nothing_at(read.from) };
+        let mut found = FetchedRecords {
+            base_offset: first.base_offset,
+            ..nothing_at(read.from)
+        };
         let first_size = first.size_in_bytes();
         let left = (segment.size() - position) as usize;
         let length = read.max_bytes.max(first_size).min(left);
@@ -205,7 +241,12 @@ impl Log {
             .map_err(|error| self.files.failed(segment.base(), FileKind::Log, &error))?;
         let (valid, next) = self.whole_batches(&bytes, read.upper_bound.min(self.end_of(segment)));
         let Some(next) = next else {
-            return Err(corrupt(&self.files, segment.base(), position, "the batch does not match its CRC"));
+            return Err(corrupt(
+                &self.files,
+                segment.base(),
+                position,
+                "the batch does not match its CRC",
+            ));
         };
         bytes.truncate(valid);
         found.chunks.push(Bytes::from(bytes));
@@ -221,14 +262,23 @@ impl Log {
         while let Ok(header) = BatchHeader::read(&bytes[at..]) {
             let epoch = header.partition_leader_epoch;
             let [earlier, last] = epochs;
-            let has_changed = last.and_then(|last| changed_epoch(earlier, last, Some(epoch))).is_some();
+            let has_changed = last
+                .and_then(|last| changed_epoch(earlier, last, Some(epoch)))
+                .is_some();
             if next.is_some_and(|next| header.base_offset < next) || has_changed {
                 // This batch or the one before has a wrong offset, or that one a wrong epoch. The next read finds out which.
-                return if before.1.is_some() { before } else { (at, next) };
+                return if before.1.is_some() {
+                    before
+                } else {
+                    (at, next)
+                };
             }
             epochs = [last, Some(epoch)];
-            let Some(batch) = bytes.get(at..at + header.size_in_bytes()) else { break };
-            let sound = !self.settings.verify_crc_on_read || header.verify_crc(&batch[HEADER_LEN..]).is_ok();
+            let Some(batch) = bytes.get(at..at + header.size_in_bytes()) else {
+                break;
+            };
+            let sound = !self.settings.verify_crc_on_read
+                || header.verify_crc(&batch[HEADER_LEN..]).is_ok();
             if !sound || header.last_offset() >= upper_bound {
                 break;
             }
@@ -249,12 +299,9 @@ impl Log {
         let base = segment.base();
         let file = self.files.open_to_read(base, FileKind::Log)?;
         let from = self.position_before(segment, target)?;
-        HeaderScan::new(&*file, from, segment.size()).up_to(self.end_of(segment)).find(
-            &self.files,
-            base,
-            target,
-            if_damaged,
-        )
+        HeaderScan::new(&*file, from, segment.size())
+            .up_to(self.end_of(segment))
+            .find(&self.files, base, target, if_damaged)
     }
 
     /// Where the next segment starts, or the log ends.
@@ -279,5 +326,9 @@ impl Log {
 }
 
 pub(super) fn nothing_at(offset: Offset) -> FetchedRecords {
-    FetchedRecords { base_offset: offset, next_offset: offset, ..FetchedRecords::default() }
+    FetchedRecords {
+        base_offset: offset,
+        next_offset: offset,
+        ..FetchedRecords::default()
+    }
 }

@@ -64,9 +64,21 @@ impl ReadAhead {
     ) -> Vec<ReadAheadStep> {
         let (mut before, mut steps) = (std::mem::take(self).cursors, Vec::new());
         for records in response {
-            let FileRecords { log, file, truncations, start, end, .. } = records;
-            let known = before.remove(&log.number()).filter(|cursor| cursor.continues_with(records));
-            let last_read = match known.map(|cursor| cursor.last_read).filter(|it| it.lock().is_some()) {
+            let FileRecords {
+                log,
+                file,
+                truncations,
+                start,
+                end,
+                ..
+            } = records;
+            let known = before
+                .remove(&log.number())
+                .filter(|cursor| cursor.continues_with(records));
+            let last_read = match known
+                .map(|cursor| cursor.last_read)
+                .filter(|it| it.lock().is_some())
+            {
                 Some(last_read) => {
                     steps.extend(self.next_step(records, &last_read, max_bytes));
                     last_read
@@ -76,7 +88,15 @@ impl ReadAhead {
                 None => continue,
             };
             let (file, truncations) = (Arc::downgrade(file), *truncations);
-            self.cursors.insert(log.number(), Cursor { file, truncations, reader: *end, last_read });
+            self.cursors.insert(
+                log.number(),
+                Cursor {
+                    file,
+                    truncations,
+                    reader: *end,
+                    last_read,
+                },
+            );
         }
         steps
     }
@@ -94,7 +114,11 @@ impl ReadAhead {
     ) -> Option<ReadAheadStep> {
         let (log, length) = (&records.log, records.len());
         let own = records.start..records.end;
-        let after = last_read.lock().clone().filter(|read| read.end >= own.end).unwrap_or(own);
+        let after = last_read
+            .lock()
+            .clone()
+            .filter(|read| read.end >= own.end)
+            .unwrap_or(own);
         let lead = (after.end - records.end) as usize;
         let ahead = max_bytes.min(length.saturating_mul(RESPONSES));
         let needed = length.saturating_mul(NEEDED_RESPONSES);
@@ -113,7 +137,9 @@ impl ReadAhead {
             offsets: segment.base()..log.end_of(&segment),
             segment_size: segment.size(),
             after,
-            until: (records.end as usize).saturating_add(ahead).min(segment.size() as usize) as u32,
+            until: (records.end as usize)
+                .saturating_add(ahead)
+                .min(segment.size() as usize) as u32,
             last_read: Arc::clone(last_read),
         })
     }
@@ -136,17 +162,24 @@ pub struct ReadAheadStep {
 
 impl fmt::Debug for ReadAheadStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ReadAheadStep({:?}, {}..{})", self.log, self.after.end, self.until)
+        write!(
+            f,
+            "ReadAheadStep({:?}, {}..{})",
+            self.log, self.after.end, self.until
+        )
     }
 }
 
 impl ReadAheadStep {
     /// Reads and checks the batches. It waits for the disk.
     pub fn run(self) {
-        let Self { log, file, after, .. } = &self;
+        let Self {
+            log, file, after, ..
+        } = &self;
         // What comes from the disk must be checked again. The system reads more than it is asked for, but nothing before the first page.
         let front = cached_only(|| file.read_into(&mut [0], u64::from(after.end)));
-        log.checked.forget_from(file, if front.is_some() { after.end } else { 0 });
+        log.checked
+            .forget_from(file, if front.is_some() { after.end } else { 0 });
         let last = self.check().ok().flatten();
         if let Some(last) = &last {
             log.checked.add(file, self.truncations, after.end..last.end);
@@ -158,8 +191,12 @@ impl ReadAheadStep {
     /// Returns the positions of the last batch if all are sound.
     fn check(&self) -> Result<Option<Range<u32>>, Error> {
         let (files, base) = (&self.log.files, self.offsets.start);
-        let bound = self.until.saturating_add(MAX_BATCH_BYTES).min(self.segment_size);
-        let mut scan = HeaderScan::new(&*self.file, self.after.start, bound).up_to(self.offsets.end);
+        let bound = self
+            .until
+            .saturating_add(MAX_BATCH_BYTES)
+            .min(self.segment_size);
+        let mut scan =
+            HeaderScan::new(&*self.file, self.after.start, bound).up_to(self.offsets.end);
         while scan.position() < self.after.end && scan.next(files, base)?.is_some() {}
         let (mut scan, mut last) = (scan.checking_crc(), self.after.clone());
         while last.end < self.until {

@@ -97,19 +97,34 @@ impl Recovery<'_> {
     ) -> Result<RecoveredLog, Error> {
         let mut closed = BTreeMap::new();
         // The segment in which the recovery point lies.
-        let floor = found.partition_point(|segment| segment.base <= self.recovery_point).saturating_sub(1);
+        let floor = found
+            .partition_point(|segment| segment.base <= self.recovery_point)
+            .saturating_sub(1);
         for pair in found.windows(2).take(floor) {
-            closed.insert(pair[0].base, Arc::new(self.take_as_is(&pair[0], pair[1].base)?));
+            closed.insert(
+                pair[0].base,
+                Arc::new(self.take_as_is(&pair[0], pair[1].base)?),
+            );
         }
         let mut last: Option<ScannedSegment> = None;
         let mut rest = &found[floor.min(found.len())..];
         while let [segment, after @ ..] = rest {
-            let follower = after.iter().find(|segment| segment.log.length > 0).map(|segment| segment.base);
+            let follower = after
+                .iter()
+                .find(|segment| segment.log.length > 0)
+                .map(|segment| segment.base);
             if let Some(previous) = last.take() {
-                if !self.files.damaged.reaches(previous.active.base, previous.active.size) {
+                if !self
+                    .files
+                    .damaged
+                    .reaches(previous.active.base, previous.active.size)
+                {
                     self.note_hole(previous.next, segment.base);
                 }
-                closed.insert(previous.active.base, Arc::new(self.close(previous, segment.base)?));
+                closed.insert(
+                    previous.active.base,
+                    Arc::new(self.close(previous, segment.base)?),
+                );
             }
             let scanned = self.scan(segment, closed.len() == floor, follower, epochs)?;
             let is_end = scanned.was_cut && follower.is_some();
@@ -155,7 +170,11 @@ impl Recovery<'_> {
         let end = next.max(self.given_out);
         let is_damaged = self.files.damaged.any_in(base);
         if end == next && !is_damaged {
-            return Ok(RecoveredLog { closed, active: last.active, end });
+            return Ok(RecoveredLog {
+                closed,
+                active: last.active,
+                end,
+            });
         }
         // Readers are told of the offsets in a damaged place at the end.
         if end > next && !self.files.damaged.reaches(base, last.active.size) {
@@ -175,7 +194,10 @@ impl Recovery<'_> {
 
     fn report_missing(&self, last: &Active, next: Offset, end: Offset) {
         let path = self.files.path(last.base, suffix::LOG);
-        let what = format!("records are missing: offsets {next} to {} were given out", end.0 - 1);
+        let what = format!(
+            "records are missing: offsets {next} to {} were given out",
+            end.0 - 1
+        );
         match self.stop.cause(next, false) {
             Cause::Damage => report(&path, u64::from(last.size), &what),
             // The price of not waiting for the disk.
@@ -185,9 +207,17 @@ impl Recovery<'_> {
         }
     }
 
-    fn create(&self, closed: BTreeMap<Offset, Arc<Closed>>, base: Offset) -> Result<RecoveredLog, Error> {
+    fn create(
+        &self,
+        closed: BTreeMap<Offset, Arc<Closed>>,
+        base: Offset,
+    ) -> Result<RecoveredLog, Error> {
         self.files.create_log_file(base)?;
-        Ok(RecoveredLog { closed, active: Active::empty(base, self.now_ms), end: base })
+        Ok(RecoveredLog {
+            closed,
+            active: Active::empty(base, self.now_ms),
+            end: base,
+        })
     }
 
     /// A closed segment below the recovery point. Only if it has no index although it should, it is read.
@@ -195,10 +225,13 @@ impl Recovery<'_> {
         let length = |listed: Option<ListedFiles>| listed.map_or(0, |listed| listed.length);
         let size = self.size(found)?;
         // A time index that has lost its end would let retention remove the segment early.
-        let expected = self.manifest.and_then(|manifest| manifest.segment(found.base));
+        let expected = self
+            .manifest
+            .and_then(|manifest| manifest.segment(found.base));
         let mut times = length(found.time_index);
         if times > 0
-            && expected.is_some_and(|expected| times < (expected.time_entries * index::TIME_ENTRY) as u64)
+            && expected
+                .is_some_and(|expected| times < (expected.time_entries * index::TIME_ENTRY) as u64)
         {
             self.report_index(found.base, FileKind::TimeIndex, times as usize);
             times = 0;
@@ -208,7 +241,8 @@ impl Recovery<'_> {
         self.check_listing(found);
         let needs_index = u64::from(size) > 2 * self.config.index_interval_bytes.0.max(1 << 20);
         if length(found.index) == 0 && needs_index {
-            self.files.past_damage(|| closed.rebuild(self.files).map(drop))?;
+            self.files
+                .past_damage(|| closed.rebuild(self.files).map(drop))?;
         }
         Ok(closed)
     }
@@ -218,14 +252,21 @@ impl Recovery<'_> {
         if !self.stop.was_flushed(found.base) {
             return;
         }
-        let indexes = [(found.index, suffix::INDEX), (found.time_index, suffix::TIME_INDEX)];
+        let indexes = [
+            (found.index, suffix::INDEX),
+            (found.time_index, suffix::TIME_INDEX),
+        ];
         for (listed, suffix) in indexes {
             if found.log.length == 0 && listed.is_some_and(|listed| listed.length > 0) {
                 let what = "the file is empty, though its indexes are not";
                 return report(&self.files.path(found.base, suffix::LOG), 0, what);
             }
             if found.log.length > 0 && listed.is_none() && self.stop.clean {
-                report(&self.files.path(found.base, suffix), 0, "the file is missing and is made anew");
+                report(
+                    &self.files.path(found.base, suffix),
+                    0,
+                    "the file is missing and is made anew",
+                );
             }
         }
     }
@@ -261,24 +302,35 @@ impl Recovery<'_> {
         let mut next = base;
         let limit = follower.unwrap_or(Offset::MAX);
         let last_end = follower.unwrap_or(self.given_out);
-        let mut batches =
-            HeaderScan::verifying(&*file, active.size, size).up_to(limit).between(first, last_end);
+        let mut batches = HeaderScan::verifying(&*file, active.size, size)
+            .up_to(limit)
+            .between(first, last_end);
         while self.stop.was_flushed(next) {
-            let Some((position, header)) = batches.next_sound(self.files, base)? else { break };
+            let Some((position, header)) = batches.next_sound(self.files, base)? else {
+                break;
+            };
             active.size = position;
             active.add(&header, self.config.index_interval_bytes.0);
             self.note_epoch(epochs, &header);
             next = header.next_offset();
         }
         if next < indexed && !self.files.damaged.any_in(base) {
-            self.report_index(base, FileKind::Index, (active.written.offsets - 1) * index::OFFSET_ENTRY);
+            self.report_index(
+                base,
+                FileKind::Index,
+                (active.written.offsets - 1) * index::OFFSET_ENTRY,
+            );
             return self.scan(found, false, follower, epochs);
         }
         let (mut was_cut, mut doubtful) = (false, None);
         active.size = batches.position().min(size);
         let mut latest = LastScannedBatch::after(next);
         while active.size < size {
-            let expected = Expected { next, limit, ..Expected::first_of(base) };
+            let expected = Expected {
+                next,
+                limit,
+                ..Expected::first_of(base)
+            };
             let scanned = scan_segment(&*file, active.size, size, expected, |position, header| {
                 latest.add(position, header);
                 active.add(header, self.config.index_interval_bytes.0);
@@ -306,7 +358,13 @@ impl Recovery<'_> {
             trimmed.map_err(|error| self.files.failed(base, FileKind::Log, &error))?;
         }
         let modified_ms = found.log.modified_ms;
-        Ok(ScannedSegment { active, next, doubtful, was_cut, modified_ms })
+        Ok(ScannedSegment {
+            active,
+            next,
+            doubtful,
+            was_cut,
+            modified_ms,
+        })
     }
 
     /// Below the recovery point, the file has the epochs. What it says beyond may be of a log that was truncated since.
@@ -386,9 +444,14 @@ impl Recovery<'_> {
     }
 
     fn close(&self, last: ScannedSegment, end: Offset) -> Result<Closed, Error> {
-        let ScannedSegment { mut active, modified_ms, .. } = last;
+        let ScannedSegment {
+            mut active,
+            modified_ms,
+            ..
+        } = last;
         active.indexes.add_largest_time();
-        self.files.complete_indexes(active.base, &active.indexes, active.written)?;
+        self.files
+            .complete_indexes(active.base, &active.indexes, active.written)?;
         Ok(Closed::from_active(&active, end, modified_ms))
     }
 

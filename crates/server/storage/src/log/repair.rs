@@ -48,12 +48,18 @@ impl Log {
     /// Returns the first offsets from `from` on whose records are lost. Unlike at a damaged place, a read passes over them without an
     /// error. This costs next to nothing.
     pub fn missing_from(&self, from: Offset) -> Option<Gap> {
-        self.files.missing.first(from.max(self.log_start_offset())).map(|(from, to)| Gap { from, to })
+        self.files
+            .missing
+            .first(from.max(self.log_start_offset()))
+            .map(|(from, to)| Gap { from, to })
     }
 
     /// Changes when damage is found, and when segments do.
     fn damage_known(&self) -> (usize, u64) {
-        (self.files.damaged.count(), self.offsets.removals.load(Acquire))
+        (
+            self.files.damaged.count(),
+            self.offsets.removals.load(Acquire),
+        )
     }
 
     /// The first gap that is known. Damage is known once somebody has met it.
@@ -65,12 +71,21 @@ impl Log {
         let gap = self.undisturbed(|| {
             let start = self.log_start_offset();
             let first_needed = self.view.read().segment_at(start).base();
-            let lost = self.missing_from(start).map(|gap| Gap { from: gap.from.max(first_needed), ..gap });
+            let lost = self.missing_from(start).map(|gap| Gap {
+                from: gap.from.max(first_needed),
+                ..gap
+            });
             let segments = self.view.read().segments();
-            let mut damaged = segments.iter().filter(|segment| self.files.damaged.any_in(segment.base()));
-            let damaged =
-                damaged.find_map(|segment| self.damaged_in(segment, start).transpose()).transpose()?;
-            Ok([lost, damaged].into_iter().flatten().min_by_key(|gap| gap.from))
+            let mut damaged = segments
+                .iter()
+                .filter(|segment| self.files.damaged.any_in(segment.base()));
+            let damaged = damaged
+                .find_map(|segment| self.damaged_in(segment, start).transpose())
+                .transpose()?;
+            Ok([lost, damaged]
+                .into_iter()
+                .flatten()
+                .min_by_key(|gap| gap.from))
         })?;
         if gap.is_none() {
             // Bytes that belong to no offset need not be looked at again.
@@ -91,7 +106,9 @@ impl Log {
             if headers.damaged().is_some() && to > from.max(start) {
                 return Ok(Some(Gap { from, to }));
             }
-            let Some((_, header)) = found else { return Ok(None) };
+            let Some((_, header)) = found else {
+                return Ok(None);
+            };
             from = header.next_offset();
         }
     }
@@ -116,13 +133,24 @@ impl Log {
             self.roll_to(&mut writer, self.log_end_offset(), now_ms)?;
         }
         let segment = self.view.read().segment_at(gap.from);
-        let Segment::Closed(old) = segment else { return Ok(()) };
+        let Segment::Closed(old) = segment else {
+            return Ok(());
+        };
         if !(old.base..old.end).contains(&gap.from) {
             self.files.missing.remove(gap.from, gap.to);
-            return self.files.write_missing().and_then(|()| self.update_manifest(&flush));
+            return self
+                .files
+                .write_missing()
+                .and_then(|()| self.update_manifest(&flush));
         }
         self.leave_write_ahead_log(old.base..=old.base)?;
-        let piece = Piece::parse(Gap { to: gap.to.min(old.end), ..gap }, batches)?;
+        let piece = Piece::parse(
+            Gap {
+                to: gap.to.min(old.end),
+                ..gap
+            },
+            batches,
+        )?;
         writer.note_rewrite(old.base);
         for snapshot in writer.snapshots.split_off(&(gap.from.0 + 1)) {
             self.remove_snapshot(Offset(snapshot));
@@ -132,10 +160,10 @@ impl Log {
         self.write_manifest(self.recovery_point(), SyncMode::Now)?;
         {
             let mut view = self.view.write();
-            piece
-                .batches
-                .iter()
-                .for_each(|batch| view.epochs.restore(batch.partition_leader_epoch, batch.base_offset));
+            piece.batches.iter().for_each(|batch| {
+                view.epochs
+                    .restore(batch.partition_leader_epoch, batch.base_offset)
+            });
             view.epochs_unwritten = true;
         }
         let is_continued = writer.refilling.ptr_eq(&Arc::downgrade(&old))
@@ -158,14 +186,22 @@ impl Log {
         (front.end, rest.base) = (at, at);
         self.files.past_damage(|| front.rebuild(&self.files))?;
         self.files.create_log_file(at)?;
-        self.view.write().closed.extend([front, rest].map(|segment| (segment.base, Arc::new(segment))));
+        self.view
+            .write()
+            .closed
+            .extend([front, rest].map(|segment| (segment.base, Arc::new(segment))));
         self.sync_names_of_segments()
     }
 
     /// Appends a piece to a closed segment. The indexes follow with the last piece.
     fn extend(&self, writer: &mut Writer, old: &Closed, piece: &Piece) -> Result<(), Error> {
         let file = self.files.log_file(old.base)?;
-        let bytes = piece.batches.iter().map(|batch| &batch.bytes()[..]).collect::<Vec<_>>().concat();
+        let bytes = piece
+            .batches
+            .iter()
+            .map(|batch| &batch.bytes()[..])
+            .collect::<Vec<_>>()
+            .concat();
         writer.refilling = Weak::new();
         fs::write_all_at(&*file, &mut [IoSlice::new(&bytes)], u64::from(old.size))
             .and_then(|()| file.sync())
@@ -179,8 +215,12 @@ impl Log {
 
     /// Replaces a segment by a copy that has the piece.
     fn rewrite(&self, writer: &mut Writer, old: &Arc<Closed>, piece: &Piece) -> Result<(), Error> {
-        let RepairedSegment { segment: new, missing } =
-            self.fill_segment(old, piece).inspect_err(|_| crate::cleaner::discard(&self.files, old.base))?;
+        let RepairedSegment {
+            segment: new,
+            missing,
+        } = self
+            .fill_segment(old, piece)
+            .inspect_err(|_| crate::cleaner::discard(&self.files, old.base))?;
         new.txn_index.lock().trust = Trust::Outdated;
         self.prepare_replacement(old.base)?;
         let _at_work = Replacement::begin(&self.offsets.removals);
@@ -188,7 +228,9 @@ impl Log {
         self.files.damaged.forget(old.base);
         self.sync_names_of_segments()?;
         self.files.missing.remove(old.base, old.end);
-        missing.iter().for_each(|gap| self.files.missing.add(gap.from, gap.to));
+        missing
+            .iter()
+            .for_each(|gap| self.files.missing.add(gap.from, gap.to));
         if piece.end < old.end && piece.gap.to == old.end {
             writer.refilling = Arc::downgrade(&self.view.read().closed[&old.base]);
         }
@@ -202,8 +244,12 @@ impl Log {
         let gap = piece.gap;
         let (base, end) = (old.base, old.end);
         let source = self.files.log_file(base)?;
-        let mut output =
-            Output::new(&self.files, base, Arc::clone(&source), self.config().index_interval_bytes);
+        let mut output = Output::new(
+            &self.files,
+            base,
+            Arc::clone(&source),
+            self.config().index_interval_bytes,
+        );
         output.differ()?;
         let (mut missing, mut batches) = (Vec::new(), Some(&piece.batches));
         let mut headers = HeaderScan::verifying(&*source, 0, old.size).up_to(end);
@@ -214,14 +260,24 @@ impl Log {
             if follows >= gap.to
                 && let Some(batches) = batches.take()
             {
-                batches.iter().try_for_each(|batch| output.put(batch.header(), batch.body_slice()))?;
+                batches
+                    .iter()
+                    .try_for_each(|batch| output.put(batch.header(), batch.body_slice()))?;
                 if piece.end < gap.to {
-                    missing.push(Gap { from: piece.end, to: gap.to });
+                    missing.push(Gap {
+                        from: piece.end,
+                        to: gap.to,
+                    });
                 }
             } else if headers.damaged().is_some() && follows > next {
-                missing.push(Gap { from: next, to: follows });
+                missing.push(Gap {
+                    from: next,
+                    to: follows,
+                });
             }
-            let Some((position, header)) = found else { break };
+            let Some((position, header)) = found else {
+                break;
+            };
             next = header.next_offset();
             // What stands in the gap itself has an offset that nobody trusts.
             if !(gap.from..gap.to).contains(&header.base_offset) {
@@ -229,22 +285,37 @@ impl Log {
             }
         }
         // What was lost before, and is not in this gap.
-        let known = self.files.missing.within(base, end).into_iter().map(|(from, to)| Gap { from, to });
+        let known = self
+            .files
+            .missing
+            .within(base, end)
+            .into_iter()
+            .map(|(from, to)| Gap { from, to });
         missing.extend(known.filter(|other| other.to <= gap.from || other.from >= gap.to));
         let segment = output.finish(end, old.modified_ms, old.txn_bytes())?;
-        Ok(RepairedSegment { segment: segment.expect("it differs"), missing })
+        Ok(RepairedSegment {
+            segment: segment.expect("it differs"),
+            missing,
+        })
     }
 
     /// From the segment at `base` on, producers and aborted transactions may be others than was known.
     fn relearn_producers(&self, writer: &mut Writer, base: Offset) -> Result<(), Error> {
         let reset = |trust| {
             let mut view = self.view.write();
-            for segment in view.segments().iter().filter(|segment| segment.base() >= base) {
-                view.change_txn_index(segment.base(), |digest| *digest = IndexDigest::of(&[], trust));
+            for segment in view
+                .segments()
+                .iter()
+                .filter(|segment| segment.base() >= base)
+            {
+                view.change_txn_index(segment.base(), |digest| {
+                    *digest = IndexDigest::of(&[], trust)
+                });
             }
         };
         reset(Trust::Proven);
-        self.reload_producers(writer, base, Some(base)).inspect_err(|_| reset(Trust::Outdated))?;
+        self.reload_producers(writer, base, Some(base))
+            .inspect_err(|_| reset(Trust::Outdated))?;
         self.rebuild_txn_indexes(writer)
     }
 }
@@ -271,7 +342,11 @@ impl Piece {
                 break;
             }
             if base < end || next > gap.to {
-                return Err(Error::UnexpectedOffset { base, last: batch.last_offset(), end });
+                return Err(Error::UnexpectedOffset {
+                    base,
+                    last: batch.last_offset(),
+                    end,
+                });
             }
             end = next;
             batches.push(batch);
@@ -280,6 +355,9 @@ impl Piece {
     }
 
     fn size(&self) -> u64 {
-        self.batches.iter().map(|batch| batch.bytes().len() as u64).sum()
+        self.batches
+            .iter()
+            .map(|batch| batch.bytes().len() as u64)
+            .sum()
     }
 }

@@ -1,8 +1,8 @@
 //! Learns the state of producers from a snapshot and the batches behind it.
 use super::{Log, Writer, read::Segment};
 use crate::{
-    Error, names::suffix, open_files::FileKind, producer_snapshot, producers::Producers, segment::HeaderScan,
-    txn_index,
+    Error, names::suffix, open_files::FileKind, producer_snapshot, producers::Producers,
+    segment::HeaderScan, txn_index,
 };
 use base::Offset;
 use std::{collections::BTreeSet, ops::Range};
@@ -19,12 +19,20 @@ impl Log {
     ) -> Result<(), Error> {
         let start = self.log_start_offset();
         let (mut producers, from) = self.latest_snapshot(&writer.snapshots, max_snapshot)?;
-        let unusable: Vec<_> =
-            writer.snapshots.extract_if(..=max_snapshot.0, |offset| *offset > from.0).collect();
-        unusable.into_iter().for_each(|offset| self.remove_snapshot(Offset(offset)));
+        let unusable: Vec<_> = writer
+            .snapshots
+            .extract_if(..=max_snapshot.0, |offset| *offset > from.0)
+            .collect();
+        unusable
+            .into_iter()
+            .for_each(|offset| self.remove_snapshot(Offset(offset)));
         // Markers between a snapshot and the log start end transactions that are open in it.
         let from = if from == Offset::ZERO { start } else { from };
-        let segments = if from < self.log_end_offset() { self.view.read().segments() } else { Vec::new() };
+        let segments = if from < self.log_end_offset() {
+            self.view.read().segments()
+        } else {
+            Vec::new()
+        };
         for segment in segments {
             if matches!(&segment, Segment::Closed(closed) if closed.end <= from) {
                 continue;
@@ -50,8 +58,12 @@ impl Log {
         max: Offset,
     ) -> Result<(Producers, Offset), Error> {
         let first = self.first_segment();
-        for offset in
-            snapshots.range(..=max.0).rev().copied().map(Offset).take_while(|offset| *offset >= first)
+        for offset in snapshots
+            .range(..=max.0)
+            .rev()
+            .copied()
+            .map(Offset)
+            .take_while(|offset| *offset >= first)
         {
             match producer_snapshot::decode(&self.files.read_or_empty(offset, suffix::SNAPSHOT)?) {
                 Ok(producers) => return Ok((producers, offset)),
@@ -74,13 +86,17 @@ impl Log {
         let base = segment.base();
         let position = self.position_before(segment, offsets.start)?;
         let file = self.files.open_to_read(base, FileKind::Log)?;
-        let mut headers = HeaderScan::new(&*file, position, segment.size()).up_to(self.end_of(segment));
+        let mut headers =
+            HeaderScan::new(&*file, position, segment.size()).up_to(self.end_of(segment));
         while let Some((position, header)) = headers.next_sound(&self.files, base)? {
             if !offsets.contains(&header.last_offset()) || !header.has_producer_id() {
                 continue;
             }
             // A damaged marker ends nothing. One that cannot be read just now must not count as damaged.
-            let body = match header.is_control().then(|| self.read_body(base, position, &header)) {
+            let body = match header
+                .is_control()
+                .then(|| self.read_body(base, position, &header))
+            {
                 None | Some(Err(Error::Corrupt { .. })) => bytes::Bytes::new(),
                 Some(body) => body?,
             };
@@ -99,7 +115,9 @@ impl Log {
     fn add_aborted(&self, segment: &Segment, entry: &[u8]) -> Result<(), Error> {
         let at = self.view.read().txn_index(segment.base()).length();
         self.write_txn_index(segment.base(), at, entry)?;
-        self.view.write().change_txn_index(segment.base(), |digest| digest.extend(entry));
+        self.view
+            .write()
+            .change_txn_index(segment.base(), |digest| digest.extend(entry));
         Ok(())
     }
 }

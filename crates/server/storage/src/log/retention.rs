@@ -34,20 +34,34 @@ impl Log {
     pub fn skip_to(&self, end: Offset, now_ms: i64) -> Result<(), Error> {
         let mut writer = self.writer.lock();
         self.check_usable()?;
-        if end <= self.log_end_offset() { Ok(()) } else { self.roll_to(&mut writer, end, now_ms) }
+        if end <= self.log_end_offset() {
+            Ok(())
+        } else {
+            self.roll_to(&mut writer, end, now_ms)
+        }
     }
 
     /// Closes the active segment and begins one at `base`, which is the log end offset, or beyond it where a leader's
     /// log has a gap.
     ///
     /// What can fail comes first, so that after a failure the active segment is what it was.
-    pub(super) fn roll_to(&self, writer: &mut Writer, base: Offset, now_ms: i64) -> Result<(), Error> {
+    pub(super) fn roll_to(
+        &self,
+        writer: &mut Writer,
+        base: Offset,
+        now_ms: i64,
+    ) -> Result<(), Error> {
         let (old_base, old_size, mut indexes, written) = {
             let view = self.view.read();
             if view.active.base == base {
                 return Ok(());
             }
-            (view.active.base, view.active.size, view.active.indexes.clone(), view.active.written)
+            (
+                view.active.base,
+                view.active.size,
+                view.active.indexes.clone(),
+                view.active.written,
+            )
         };
         indexes.add_largest_time();
         self.write_snapshot(writer, base)?;
@@ -58,7 +72,10 @@ impl Log {
             let mut view = self.view.write();
             let mut old = std::mem::replace(&mut view.active, Active::empty(base, now_ms));
             (old.indexes, old.written) = (indexes, written);
-            view.closed.insert(old.base, Arc::new(Closed::from_active(&old, base, writer.written_ms)));
+            view.closed.insert(
+                old.base,
+                Arc::new(Closed::from_active(&old, base, writer.written_ms)),
+            );
             self.set_end(base);
         }
         self.offsets.folder_unsynced.store(true, Release);
@@ -69,7 +86,12 @@ impl Log {
     }
 
     /// The active segment grows no more, or not soon: its file keeps only the room it uses.
-    pub(super) fn give_back_room(&self, writer: &mut Writer, base: Offset, size: u32) -> Result<(), Error> {
+    pub(super) fn give_back_room(
+        &self,
+        writer: &mut Writer,
+        base: Offset,
+        size: u32,
+    ) -> Result<(), Error> {
         if writer.reserved_end > u64::from(size)
             && let Some(file) = self.files.log_file_if_exists(base)?
         {
@@ -103,14 +125,21 @@ impl Log {
         // The times of closed segments, from their files if need be, before anyone waits.
         self.undisturbed(|| {
             let closed: Vec<_> = self.view.read().closed.values().cloned().collect();
-            closed.iter().try_for_each(|segment| segment.largest(&self.files).map(drop))
+            closed
+                .iter()
+                .try_for_each(|segment| segment.largest(&self.files).map(drop))
         })?;
         let mut flush = self.flush_lock.lock();
         let mut writer = self.writer.lock();
         self.check_usable()?;
         let segments = self.files.past_damage(|| self.aged(writer.written_ms))?;
-        let count =
-            policy::deletable(&segments, self.log_start_offset(), self.high_watermark(), &config, now_ms);
+        let count = policy::deletable(
+            &segments,
+            self.log_start_offset(),
+            self.high_watermark(),
+            &config,
+            now_ms,
+        );
         if count == 0 {
             return Ok(0);
         }
@@ -119,7 +148,11 @@ impl Log {
             self.roll_to(&mut writer, self.log_end_offset(), now_ms)?;
         }
         drop(writer);
-        self.delete_oldest(&flush, count, now_ms.saturating_add(policy::millis(config.file_delete_delay_ms)))
+        self.delete_oldest(
+            &flush,
+            count,
+            now_ms.saturating_add(policy::millis(config.file_delete_delay_ms)),
+        )
     }
 
     /// `written_ms` is when something was last appended.
@@ -138,12 +171,16 @@ impl Log {
         aged.push(RetentionInfo {
             size: u64::from(active.size),
             end: self.log_end_offset(),
-            largest_timestamp: active.indexes.largest.map_or(written_ms, |largest| largest.timestamp),
+            largest_timestamp: active
+                .indexes
+                .largest
+                .map_or(written_ms, |largest| largest.timestamp),
         });
         // What stands for a lost segment must not keep the later ones.
         for i in (1..aged.len()).rev() {
             if aged[i - 1].size == 0 {
-                aged[i - 1].largest_timestamp = aged[i - 1].largest_timestamp.min(aged[i].largest_timestamp);
+                aged[i - 1].largest_timestamp =
+                    aged[i - 1].largest_timestamp.min(aged[i].largest_timestamp);
             }
         }
         Ok(aged)
@@ -156,13 +193,22 @@ impl Log {
         count: usize,
         due_ms: i64,
     ) -> Result<usize, Error> {
-        let oldest: Vec<_> = self.view.read().closed.values().take(count).cloned().collect();
+        let oldest: Vec<_> = self
+            .view
+            .read()
+            .closed
+            .values()
+            .take(count)
+            .cloned()
+            .collect();
         let pinned_from = self.pinned_from().unwrap_or(Offset::MAX);
         let count = oldest
             .iter()
             .take_while(|segment| segment.end <= pinned_from && !self.files.is_pinned(segment.base))
             .count();
-        let Some(last) = oldest[..count].last() else { return Ok(0) };
+        let Some(last) = oldest[..count].last() else {
+            return Ok(0);
+        };
         {
             let _writer = self.writer.lock();
             self.move_start(last.end);
@@ -209,7 +255,11 @@ impl Log {
         self.check_usable()?;
         let end = self.high_watermark();
         if offset > end {
-            return Err(Error::OffsetOutOfRange { requested: offset, start: self.log_start_offset(), end });
+            return Err(Error::OffsetOutOfRange {
+                requested: offset,
+                start: self.log_start_offset(),
+                end,
+            });
         }
         self.remote.raise_start(offset);
         self.move_start(offset);

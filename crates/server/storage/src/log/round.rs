@@ -29,8 +29,13 @@ pub(crate) fn flush_together<'a>(
     let (mut entries, mut locked) = (Vec::new(), Vec::new());
     for log in logs {
         // Nothing is truncated, moved or deleted until the round is over. But nobody waits for one who does that.
-        let Some(lock) = log.flush_lock.try_lock() else { continue };
-        let Some(range) = log.range_for(directory).filter(|range| !range.positions.is_empty()) else {
+        let Some(lock) = log.flush_lock.try_lock() else {
+            continue;
+        };
+        let Some(range) = log
+            .range_for(directory)
+            .filter(|range| !range.positions.is_empty())
+        else {
             continue;
         };
         entries.push((&log.files, log.entry(&range)?));
@@ -42,8 +47,23 @@ pub(crate) fn flush_together<'a>(
     let begun = Instant::now();
     let outcome = directory.wal.append(directory, &entries)?;
     directory.flushed(begun.elapsed());
-    for (log, UnflushedRange { base, positions, end }, _lock) in locked {
-        log.set_flushed(end, SegmentPosition { base, position: positions.end });
+    for (
+        log,
+        UnflushedRange {
+            base,
+            positions,
+            end,
+        },
+        _lock,
+    ) in locked
+    {
+        log.set_flushed(
+            end,
+            SegmentPosition {
+                base,
+                position: positions.end,
+            },
+        );
     }
     Ok(outcome)
 }
@@ -51,7 +71,8 @@ pub(crate) fn flush_together<'a>(
 impl Log {
     /// Whether a round of this directory would flush the log now.
     pub(crate) fn fits_round(&self, directory: &Directory) -> bool {
-        self.range_for(directory).is_some_and(|range| !range.positions.is_empty())
+        self.range_for(directory)
+            .is_some_and(|range| !range.positions.is_empty())
     }
 
     /// Returns when nobody flushes, truncates, moves or deletes the log.
@@ -60,7 +81,10 @@ impl Log {
     }
 
     fn range_for(&self, directory: &Directory) -> Option<UnflushedRange> {
-        if !directory.wal.is_in_use() || !std::ptr::eq(self.directory(), directory) || self.is_closed() {
+        if !directory.wal.is_in_use()
+            || !std::ptr::eq(self.directory(), directory)
+            || self.is_closed()
+        {
             return None;
         }
         let flushed = (*self.flushed_position.lock())?;
@@ -70,7 +94,11 @@ impl Log {
         let fits = base == flushed.base
             && size.checked_sub(flushed.position)? <= MAX_ENTRY_BYTES
             && !self.offsets.folder_unsynced.load(Acquire);
-        fits.then(|| UnflushedRange { base, positions: flushed.position..size, end: self.log_end_offset() })
+        fits.then(|| UnflushedRange {
+            base,
+            positions: flushed.position..size,
+            end: self.log_end_offset(),
+        })
     }
 
     /// Reads the batches back from the page cache, which costs less than to keep them from each append.
@@ -78,12 +106,28 @@ impl Log {
         let (base, position, length) = (range.base, range.positions.start, range.positions.len());
         let failed = |error: io::Error| self.files.failed(base, FileKind::Log, &error);
         let mut batches = Vec::new();
-        self.files.log_file(base)?.read_at(&mut batches, length, u64::from(position)).map_err(failed)?;
+        self.files
+            .log_file(base)?
+            .read_at(&mut batches, length, u64::from(position))
+            .map_err(failed)?;
         if batches.len() < length {
             return Err(failed(io::ErrorKind::UnexpectedEof.into()));
         }
-        let folder = self.files.folder.read().file_name().unwrap_or_default().to_string_lossy().into_owned();
-        Ok(Entry { folder, topic_id: self.topic_id(), base, position, batches: batches.into() })
+        let folder = self
+            .files
+            .folder
+            .read()
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        Ok(Entry {
+            folder,
+            topic_id: self.topic_id(),
+            base,
+            position,
+            batches: batches.into(),
+        })
     }
 
     /// To be called with the flush lock, before these segments change otherwise than by growing, or change their path.

@@ -46,7 +46,10 @@ struct ExactPosition {
 
 impl ScrubCursor {
     pub(crate) fn at(offset: Offset) -> Self {
-        Self { offset, exact: None }
+        Self {
+            offset,
+            exact: None,
+        }
     }
 }
 
@@ -73,14 +76,21 @@ struct Scanned {
 impl Log {
     /// Checks about `max_bytes` of one segment, from the batch with this offset on.
     pub(crate) fn scrub(&self, from: ScrubCursor, max_bytes: u32) -> Result<ScrubbedPiece, Error> {
-        let (known, missing) = (self.files.damaged.count(), self.files.missing.count(Offset::ZERO));
+        let (known, missing) = (
+            self.files.damaged.count(),
+            self.files.missing.count(Offset::ZERO),
+        );
         let (mut piece, is_suspect) = self.undisturbed(|| self.scrub_on_disk(from, max_bytes))?;
         if is_suspect {
             let (base, removals, scanned) = self.undisturbed(|| {
                 let removals = self.offsets.removals.load(Acquire);
                 let segment = self.view.read().segment_at(from.offset);
                 let file = self.files.open_to_read(segment.base(), FileKind::Log)?;
-                Ok((segment.base(), removals, self.check_batches(&*file, &segment, from, max_bytes)?))
+                Ok((
+                    segment.base(),
+                    removals,
+                    self.check_batches(&*file, &segment, from, max_bytes)?,
+                ))
             })?;
             piece.next = scanned.next;
             piece.bytes += 2 * scanned.positions.len() as u64;
@@ -97,39 +107,65 @@ impl Log {
             piece.bytes += self.prove_txn_index(base)?;
         }
         let is_harmed = is_suspect || self.files.missing.count(Offset::ZERO) > missing;
-        piece.damaged_places = ((self.files.damaged.count() - known) as u64).max(u64::from(is_harmed));
+        piece.damaged_places =
+            ((self.files.damaged.count() - known) as u64).max(u64::from(is_harmed));
         Ok(piece)
     }
 
     /// Also returns whether something is wrong.
-    fn scrub_on_disk(&self, from: ScrubCursor, max_bytes: u32) -> Result<(ScrubbedPiece, bool), Error> {
+    fn scrub_on_disk(
+        &self,
+        from: ScrubCursor,
+        max_bytes: u32,
+    ) -> Result<(ScrubbedPiece, bool), Error> {
         let segment = self.view.read().segment_at(from.offset);
         let path = self.files.path(segment.base(), suffix::LOG);
         let file = match self.directory().fs.open_uncached(&path) {
             Ok(file) => Ok(file),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Error::SegmentGone(path)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(Error::SegmentGone(path));
+            }
             Err(error) if host::process::is_out_of_files(&error) || fs::is_blocked(&error) => {
                 return Err(self.directory().failed(&path, &error));
             }
             Err(error) => Err((0, error)),
         };
-        let mut piece =
-            ScrubbedPiece { next: ScrubCursor::at(self.end_of(&segment)), ..ScrubbedPiece::default() };
+        let mut piece = ScrubbedPiece {
+            next: ScrubCursor::at(self.end_of(&segment)),
+            ..ScrubbedPiece::default()
+        };
         let scanned = file.and_then(|file| {
-            let disk = Disk { file, bytes: AtomicU64::new(0), failure: Mutex::default() };
+            let disk = Disk {
+                file,
+                bytes: AtomicU64::new(0),
+                failure: Mutex::default(),
+            };
             let scanned = self.check_batches(&disk, &segment, from, max_bytes);
             piece.bytes = disk.bytes.into_inner();
             disk.failure.into_inner().map_or(Ok(scanned), Err)
         });
         match scanned {
-            Ok(Ok(Scanned { next, has_markers, .. })) => {
-                Ok((ScrubbedPiece { next, has_markers, ..piece }, false))
-            }
+            Ok(Ok(Scanned {
+                next, has_markers, ..
+            })) => Ok((
+                ScrubbedPiece {
+                    next,
+                    has_markers,
+                    ..piece
+                },
+                false,
+            )),
             Ok(Err(Error::Corrupt { .. })) => Ok((piece, true)),
             Ok(Err(error)) => Err(error),
             Err((position, error)) => {
                 tracing::error!(path = %path.display(), position, %error, "the disk cannot read a segment; replace the disk");
-                Ok((ScrubbedPiece { is_unreadable: true, ..piece }, false))
+                Ok((
+                    ScrubbedPiece {
+                        is_unreadable: true,
+                        ..piece
+                    },
+                    false,
+                ))
             }
         }
     }
@@ -141,33 +177,62 @@ impl Log {
         from: ScrubCursor,
         max_bytes: u32,
     ) -> Result<Scanned, Error> {
-        let (state, end) = ((self.number(), self.offsets.removals.load(Acquire)), self.end_of(segment));
-        let exact = from.exact.filter(|exact| exact.state == state && exact.segment == segment.base());
-        let start =
-            exact.map_or_else(|| self.position_before(segment, from.offset), |exact| Ok(exact.position))?;
+        let (state, end) = (
+            (self.number(), self.offsets.removals.load(Acquire)),
+            self.end_of(segment),
+        );
+        let exact = from
+            .exact
+            .filter(|exact| exact.state == state && exact.segment == segment.base());
+        let start = exact.map_or_else(
+            || self.position_before(segment, from.offset),
+            |exact| Ok(exact.position),
+        )?;
         let mut batches = match exact {
-            Some(_) => {
-                HeaderScan::verifying(file, start, segment.size()).up_to(end).between(Some(from.offset), end)
-            }
-            None => HeaderScan::new(file, start, segment.size()).up_to(end).checking_crc(),
+            Some(_) => HeaderScan::verifying(file, start, segment.size())
+                .up_to(end)
+                .between(Some(from.offset), end),
+            None => HeaderScan::new(file, start, segment.size())
+                .up_to(end)
+                .checking_crc(),
         };
         let (mut limit, mut has_markers) = (None, false);
         while let Some((position, header)) = batches.next(&self.files, segment.base())? {
             has_markers |= header.is_control();
             let is_new = header.last_offset() >= from.offset;
-            let is_enough =
-                is_new && batches.position() >= *limit.get_or_insert(position.saturating_add(max_bytes));
+            let is_enough = is_new
+                && batches.position() >= *limit.get_or_insert(position.saturating_add(max_bytes));
             if is_enough && header.next_offset() < end {
-                let exact = ExactPosition { state, segment: segment.base(), position: batches.position() };
-                let next = ScrubCursor { offset: header.next_offset(), exact: Some(exact) };
-                return Ok(Scanned { next, positions: start..batches.position(), has_markers });
+                let exact = ExactPosition {
+                    state,
+                    segment: segment.base(),
+                    position: batches.position(),
+                };
+                let next = ScrubCursor {
+                    offset: header.next_offset(),
+                    exact: Some(exact),
+                };
+                return Ok(Scanned {
+                    next,
+                    positions: start..batches.position(),
+                    has_markers,
+                });
             }
         }
-        Ok(Scanned { next: ScrubCursor::at(end), positions: start..segment.size(), has_markers })
+        Ok(Scanned {
+            next: ScrubCursor::at(end),
+            positions: start..segment.size(),
+            has_markers,
+        })
     }
 
     /// Where the disk has other bytes than the page cache, writes those of the cache, which were just checked.
-    fn write_cached_again(&self, base: Offset, positions: Range<u32>, removals: u64) -> Result<(), Error> {
+    fn write_cached_again(
+        &self,
+        base: Offset,
+        positions: Range<u32>,
+        removals: u64,
+    ) -> Result<(), Error> {
         // Nothing is truncated, replaced or moved meanwhile.
         let _flush = self.flush_lock.lock();
         self.check_usable()?;
@@ -176,16 +241,28 @@ impl Log {
         }
         let path = self.files.path(base, suffix::LOG);
         let failed = |error: io::Error| self.directory().failed(&path, &error);
-        let (cached, disk) =
-            (self.files.log_file(base)?, self.directory().fs.open_uncached(&path).map_err(failed)?);
+        let (cached, disk) = (
+            self.files.log_file(base)?,
+            self.directory().fs.open_uncached(&path).map_err(failed)?,
+        );
         for position in positions.clone().step_by(CHUNK as usize) {
-            let (length, position) = (CHUNK.min(positions.end - position) as usize, u64::from(position));
+            let (length, position) = (
+                CHUNK.min(positions.end - position) as usize,
+                u64::from(position),
+            );
             let (mut in_cache, mut on_disk) = (Vec::new(), Vec::new());
-            cached.read_at(&mut in_cache, length, position).map_err(failed)?;
-            disk.read_at(&mut on_disk, length, position).map_err(failed)?;
+            cached
+                .read_at(&mut in_cache, length, position)
+                .map_err(failed)?;
+            disk.read_at(&mut on_disk, length, position)
+                .map_err(failed)?;
             if on_disk.len() < in_cache.len() {
                 let end = position + on_disk.len() as u64;
-                report(&path, end, "the file was replaced by a shorter one, and is written anew");
+                report(
+                    &path,
+                    end,
+                    "the file was replaced by a shorter one, and is written anew",
+                );
                 return self.restore_from(&*cached, base).map_err(failed);
             }
             if let Some(at) = in_cache.iter().zip(&on_disk).position(|(a, b)| a != b) {
@@ -194,8 +271,11 @@ impl Log {
                     position + at as u64,
                     "the disk has changed records; they are written anew from memory",
                 );
-                fs::write_all_at(&*cached, &mut [IoSlice::new(&in_cache)], position).map_err(failed)?;
-                cached.sync().map_err(|error| self.directory().fatal(&path, &error))?;
+                fs::write_all_at(&*cached, &mut [IoSlice::new(&in_cache)], position)
+                    .map_err(failed)?;
+                cached
+                    .sync()
+                    .map_err(|error| self.directory().fatal(&path, &error))?;
             }
         }
         Ok(())
@@ -205,10 +285,17 @@ impl Log {
     fn restore_from(&self, open: &dyn LogFile, base: Offset) -> io::Result<()> {
         let _writer = self.writer.lock();
         let size = self.view.read().segment_at(base).size();
-        let named = self.directory().fs.open(&self.files.path(base, suffix::LOG), fs::Access::Existing)?;
+        let named = self
+            .directory()
+            .fs
+            .open(&self.files.path(base, suffix::LOG), fs::Access::Existing)?;
         for position in (0..size).step_by(CHUNK as usize) {
             let mut bytes = Vec::new();
-            open.read_at(&mut bytes, CHUNK.min(size - position) as usize, position.into())?;
+            open.read_at(
+                &mut bytes,
+                CHUNK.min(size - position) as usize,
+                position.into(),
+            )?;
             fs::write_all_at(&*named, &mut [IoSlice::new(&bytes)], position.into())?;
         }
         named.sync()?;

@@ -42,7 +42,12 @@ pub struct Resumption {
 
 impl Resumption {
     pub(super) fn empty_at(offset: Offset) -> Self {
-        Self { start: offset, end: offset, epochs: Vec::new(), producers: Bytes::new() }
+        Self {
+            start: offset,
+            end: offset,
+            epochs: Vec::new(),
+            producers: Bytes::new(),
+        }
     }
 }
 
@@ -69,7 +74,11 @@ pub(super) struct RemotePrefix {
 }
 
 impl RemotePrefix {
-    pub(super) fn read(files: &Files, listing: &Listing, local_start: Offset) -> Result<Self, Error> {
+    pub(super) fn read(
+        files: &Files,
+        listing: &Listing,
+        local_start: Offset,
+    ) -> Result<Self, Error> {
         let (mut start, mut epochs) = (NOT_TIERED, LeaderEpochs::default());
         if listing.length_of(names::REMOTE_PREFIX).is_some() {
             let path = files.named(names::REMOTE_PREFIX);
@@ -127,9 +136,15 @@ impl RemotePrefix {
 
 fn decode(content: &[u8]) -> Option<(i64, Offset, LeaderEpochs)> {
     let (crc, body) = str::from_utf8(content).ok()?.split_once('\n')?;
-    let (offsets, epochs) = body.split_once('\n').filter(|_| crc.parse() == Ok(crc32c(body.as_bytes())))?;
+    let (offsets, epochs) = body
+        .split_once('\n')
+        .filter(|_| crc.parse() == Ok(crc32c(body.as_bytes())))?;
     let (start, end) = offsets.split_once(' ')?;
-    Some((start.parse().ok()?, Offset(end.parse().ok()?), LeaderEpochs::decode(epochs).ok()?))
+    Some((
+        start.parse().ok()?,
+        Offset(end.parse().ok()?),
+        LeaderEpochs::decode(epochs).ok()?,
+    ))
 }
 
 impl Log {
@@ -140,7 +155,8 @@ impl Log {
 
     /// Returns the first offset in either tier, which clients know as the log start offset.
     pub fn earliest_offset(&self) -> Offset {
-        self.log_start_offset().min(Offset(self.remote.start.load(Acquire).max(0)))
+        self.log_start_offset()
+            .min(Offset(self.remote.start.load(Acquire).max(0)))
     }
 
     /// Whether [`Self::earliest_offset`] is more than a lower bound. [`Self::increment_log_start_offset`] confirms it.
@@ -152,7 +168,11 @@ impl Log {
     pub fn enable_tier(&self, is_new: bool) {
         if !self.is_tiered() {
             let _writer = self.writer.lock();
-            self.remote.set_start(if is_new { self.log_start_offset().0 } else { UNCONFIRMED });
+            self.remote.set_start(if is_new {
+                self.log_start_offset().0
+            } else {
+                UNCONFIRMED
+            });
         }
     }
 
@@ -161,7 +181,8 @@ impl Log {
         if self.is_tiered() {
             let _writer = self.writer.lock();
             self.remote.set_start(NOT_TIERED);
-            self.remote.set_epochs(LeaderEpochs::default(), Offset::ZERO);
+            self.remote
+                .set_epochs(LeaderEpochs::default(), Offset::ZERO);
         }
     }
 
@@ -173,10 +194,18 @@ impl Log {
     /// Takes over those of the tier's epochs that lie before all known ones.
     pub fn learn_remote_epochs(&self, epochs: &[(i32, i64)]) {
         let _writer = self.writer.lock();
-        let (known, earliest, start) =
-            (self.leader_epochs(), self.earliest_offset(), self.log_start_offset());
+        let (known, earliest, start) = (
+            self.leader_epochs(),
+            self.earliest_offset(),
+            self.log_start_offset(),
+        );
         if earliest < start && known.first().is_none_or(|first| first.1 > earliest.0) {
-            self.remote.set_epochs(LeaderEpochs::default().followed_by(epochs).followed_by(&known), start);
+            self.remote.set_epochs(
+                LeaderEpochs::default()
+                    .followed_by(epochs)
+                    .followed_by(&known),
+                start,
+            );
         }
     }
 
@@ -185,7 +214,13 @@ impl Log {
         if !self.is_tiered() || self.earliest_offset() == self.log_start_offset() {
             return look(&view.epochs);
         }
-        let mut epochs = self.remote.epochs.lock().0.clone().followed_by(view.epochs.entries());
+        let mut epochs = self
+            .remote
+            .epochs
+            .lock()
+            .0
+            .clone()
+            .followed_by(view.epochs.entries());
         epochs.truncate_start(self.earliest_offset());
         look(&epochs)
     }
@@ -193,7 +228,8 @@ impl Log {
     /// To be called before the local log forgets them.
     pub(super) fn keep_epochs_before(&self, offset: Offset) {
         if self.is_tiered() {
-            self.remote.set_epochs(self.with_epochs(LeaderEpochs::clone), offset);
+            self.remote
+                .set_epochs(self.with_epochs(LeaderEpochs::clone), offset);
         }
     }
 
@@ -213,7 +249,9 @@ impl Log {
             drop(view);
             let mut all = Vec::new();
             for segment in closed {
-                let largest_timestamp = segment.largest(&self.files)?.map(|largest| largest.timestamp);
+                let largest_timestamp = segment
+                    .largest(&self.files)?
+                    .map(|largest| largest.timestamp);
                 all.push(SegmentFacts {
                     end: segment.end,
                     size: segment.size.into(),
@@ -239,7 +277,13 @@ impl Log {
             let _writer = self.writer.lock();
             self.move_start(end);
         }
-        let count = self.view.read().closed.values().take_while(|segment| segment.end <= end).count();
+        let count = self
+            .view
+            .read()
+            .closed
+            .values()
+            .take_while(|segment| segment.end <= end)
+            .count();
         self.delete_oldest(
             &flush,
             count,
@@ -252,9 +296,14 @@ impl Log {
         self.undisturbed(|| {
             let snapshots = self.writer.lock().snapshots.clone();
             let (mut producers, from) = self.latest_snapshot(&snapshots, offset)?;
-            let segments = if from < offset { self.view.read().segments() } else { Vec::new() };
-            for segment in
-                segments.iter().filter(|segment| segment.base() < offset && self.end_of(segment) > from)
+            let segments = if from < offset {
+                self.view.read().segments()
+            } else {
+                Vec::new()
+            };
+            for segment in segments
+                .iter()
+                .filter(|segment| segment.base() < offset && self.end_of(segment) > from)
             {
                 self.replay(segment, from..offset, None, &mut producers)?;
             }
@@ -274,15 +323,23 @@ impl Log {
         writer: &mut Writer,
         resumption: &Resumption,
     ) -> Result<Producers, Error> {
-        let Resumption { start, end, epochs, producers } = resumption;
+        let Resumption {
+            start,
+            end,
+            epochs,
+            producers,
+        } = resumption;
         std::mem::take(&mut writer.snapshots)
             .into_iter()
             .for_each(|offset| self.remove_snapshot(Offset(offset)));
         if self.is_tiered() {
             self.remote.set_start(start.0);
-            self.remote.set_epochs(LeaderEpochs::default().followed_by(epochs), *end);
+            self.remote
+                .set_epochs(LeaderEpochs::default().followed_by(epochs), *end);
         }
-        let Ok(decoded) = producer_snapshot::decode(producers) else { return Ok(Producers::default()) };
+        let Ok(decoded) = producer_snapshot::decode(producers) else {
+            return Ok(Producers::default());
+        };
         let (directory, path) = (self.directory(), self.files.path(*end, suffix::SNAPSHOT));
         fs::replace_file(&*directory.fs, &path, producers)
             .map_err(|error| directory.failed(&path, &error))?;

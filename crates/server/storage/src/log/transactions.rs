@@ -21,7 +21,9 @@ impl Log {
         if self.producers.lock().has_open_transaction(id, epoch)? {
             return Ok(Admission::Open);
         }
-        Ok(Admission::Ask(self.verifications.lock().begin((id, epoch), sequence)))
+        Ok(Admission::Ask(
+            self.verifications.lock().begin((id, epoch), sequence),
+        ))
     }
 
     /// Lets a transaction begin whose coordinator has confirmed this partition. Returns `false` if the guard is gone, usually
@@ -42,10 +44,16 @@ impl Log {
     }
 
     /// The last check of a transactional batch or marker. The caller holds the writer's lock, so no marker comes in between.
-    pub(super) fn check_admission(&self, header: &BatchHeader, append: &Append) -> Result<(), ProducerError> {
+    pub(super) fn check_admission(
+        &self,
+        header: &BatchHeader,
+        append: &Append,
+    ) -> Result<(), ProducerError> {
         let (producer_id, epoch) = (header.producer_id, header.producer_epoch);
         if header.is_control() {
-            self.verifications.lock().end((producer_id, epoch), append.transaction_version);
+            self.verifications
+                .lock()
+                .end((producer_id, epoch), append.transaction_version);
             return Ok(());
         }
         let producers = self.producers.lock();
@@ -61,7 +69,11 @@ impl Log {
         // An unknown producer may begin at any sequence, but not ahead of a batch whose verification has failed.
         let sent = header.base_sequence;
         if append.origin == AppendOrigin::Client && !producers.knows(producer_id) && sent > lowest {
-            return Err(ProducerError::OutOfOrderSequence { producer_id, sent, expected: lowest });
+            return Err(ProducerError::OutOfOrderSequence {
+                producer_id,
+                sent,
+                expected: lowest,
+            });
         }
         Ok(())
     }

@@ -34,14 +34,20 @@ impl Log {
         let first = self.view.read().segments()[0].base();
         let (earliest, start) = (self.earliest_offset(), self.log_start_offset());
         // Behind a remote tier, the log must keep the state of its producers, or get it from there again.
-        let starts_over = if earliest < start { offset < start } else { offset <= first };
+        let starts_over = if earliest < start {
+            offset < start
+        } else {
+            offset <= first
+        };
         if starts_over {
             self.start_over(&mut writer, &Resumption::empty_at(offset.min(earliest)))?;
             return self.update_manifest(&flush).map(|()| true);
         }
         let segment = self.view.read().segment_at(offset);
         let (position, end) = self.end_before(&segment, offset)?;
-        let aborted = self.files.must_be_there(self.sound_txn_index(&writer, segment.base()))?;
+        let aborted = self
+            .files
+            .must_be_there(self.sound_txn_index(&writer, segment.base()))?;
         writer.note_rewrite(segment.base());
         self.lower_checkpoints(end)?;
         // A crash in the middle must not leave later segments behind a gap: they would stay.
@@ -51,7 +57,8 @@ impl Log {
         if kept < aborted.len() {
             let entries: Vec<u8> = aborted[..kept].iter().flat_map(txn_index::encode).collect();
             active.txn_index = txn_index::IndexDigest::of(&entries, active.txn_index.trust);
-            self.files.trim_txn_index(active.base, active.txn_index.length())?;
+            self.files
+                .trim_txn_index(active.base, active.txn_index.length())?;
         }
         self.show_end(active, end);
         self.reload_producers(&mut writer, end, None)?;
@@ -83,7 +90,9 @@ impl Log {
         let from = match self.files.damaged.any_in(base) {
             // All batches before the offset may be damaged that the index leads to.
             true => 0,
-            false => self.files.must_be_there(self.position_before(segment, offset))?,
+            false => self
+                .files
+                .must_be_there(self.position_before(segment, offset))?,
         };
         let mut headers = HeaderScan::new(&*file, from, segment.size()).up_to(self.end_of(segment));
         let mut last = (from == 0).then_some((0, base));
@@ -158,17 +167,26 @@ impl Log {
         let file = self.files.log_file(base)?;
         file.set_len(u64::from(position))
             .and_then(|()| file.sync())
-            .map_err(|error| self.directory().fatal(&self.files.path(base, suffix::LOG), &error))?;
+            .map_err(|error| {
+                self.directory()
+                    .fatal(&self.files.path(base, suffix::LOG), &error)
+            })?;
         let rescan_from = active.indexes.truncate(relative(base, end));
         active.size = position;
         if position == 0 {
             active.first_timestamp = None;
         }
-        let last_entry = active.indexes.offsets.last().map_or(0, |entry| entry.position);
+        let last_entry = active
+            .indexes
+            .offsets
+            .last()
+            .map_or(0, |entry| entry.position);
         active.indexes.unindexed_bytes = position - last_entry;
         let mut headers = HeaderScan::new(&*file, rescan_from.min(position), position);
         while let Some((_, header)) = headers.next_sound(&self.files, base)? {
-            active.indexes.note_time(header.max_timestamp, relative(base, header.last_offset()));
+            active
+                .indexes
+                .note_time(header.max_timestamp, relative(base, header.last_offset()));
         }
         // Trims the files, too: what they have must never contradict what is written next.
         let written = WrittenEntries {
@@ -176,11 +194,15 @@ impl Log {
             times: active.written.times.min(active.indexes.times.len()),
         };
         if written != active.written {
-            active.written = self.files.complete_indexes(base, &active.indexes, written)?;
+            active.written = self
+                .files
+                .complete_indexes(base, &active.indexes, written)?;
             for kind in [FileKind::Index, FileKind::TimeIndex] {
                 let synced = self.files.open(base, kind).and_then(|file| file.sync());
-                synced
-                    .map_err(|error| self.directory().fatal(&self.files.path(base, kind.suffix()), &error))?;
+                synced.map_err(|error| {
+                    self.directory()
+                        .fatal(&self.files.path(base, kind.suffix()), &error)
+                })?;
             }
         }
         Ok(active)
@@ -190,7 +212,11 @@ impl Log {
     fn remove_behind(&self, writer: &mut Writer, base: Offset, end: Offset) -> Result<(), Error> {
         let segments = self.view.read().segments();
         // Newest first: if it ends in the middle, the log has no hole.
-        for segment in segments.iter().rev().take_while(|segment| segment.base() > base) {
+        for segment in segments
+            .iter()
+            .rev()
+            .take_while(|segment| segment.base() > base)
+        {
             self.files.discard(segment.base(), 0)?;
         }
         for snapshot in writer.snapshots.split_off(&(end.0 + 1)) {
@@ -229,7 +255,10 @@ impl<'a> Truncation<'a> {
         *log.flushed_position.lock() = None;
         log.offsets.removals.fetch_add(1, AcqRel);
         log.truncations.fetch_add(1, AcqRel);
-        Ok(Self { removals: &log.offsets.removals, damaged: &log.files.damaged })
+        Ok(Self {
+            removals: &log.offsets.removals,
+            damaged: &log.files.damaged,
+        })
     }
 }
 
@@ -246,13 +275,20 @@ fn load_closed(files: &Files, closed: &Closed) -> Result<Active, Error> {
     let read = |kind: FileKind| files.read_or_empty(base, kind.suffix());
     let offsets: Vec<OffsetEntry> = index::decode(&read(FileKind::Index)?, closed.size);
     let times: Vec<TimeEntry> = index::decode(&read(FileKind::TimeIndex)?, closed.size);
-    let written = WrittenEntries { offsets: offsets.len(), times: times.len() };
+    let written = WrittenEntries {
+        offsets: offsets.len(),
+        times: times.len(),
+    };
     let file = files.log_file(base)?;
     let first = HeaderScan::new(&*file, 0, closed.size).next_sound(files, base)?;
     Ok(Active {
         base,
         size: closed.size,
-        indexes: Indexes { offsets, times, ..Indexes::default() },
+        indexes: Indexes {
+            offsets,
+            times,
+            ..Indexes::default()
+        },
         written,
         first_timestamp: first.map(|(_, header)| header.max_timestamp),
         created_ms: closed.modified_ms,

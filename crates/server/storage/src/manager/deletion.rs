@@ -7,16 +7,25 @@ impl LogManager {
     /// Takes a log out of use. Its folder is renamed at once and removed by [`maintain`](Self::maintain) after
     /// `file.delete.delay.ms`.
     pub fn delete(&self, partition: &TopicPartition, now_ms: i64) -> Result<(), Error> {
-        self.delete_all(std::slice::from_ref(partition), now_ms).pop().map_or(Ok(()), |(_, error)| Err(error))
+        self.delete_all(std::slice::from_ref(partition), now_ms)
+            .pop()
+            .map_or(Ok(()), |(_, error)| Err(error))
     }
 
     /// [Deletes](Self::delete) logs, and makes that durable for all at once. Returns those that stay, and why.
-    pub fn delete_all(&self, partitions: &[TopicPartition], now_ms: i64) -> Vec<(TopicPartition, Error)> {
+    pub fn delete_all(
+        &self,
+        partitions: &[TopicPartition],
+        now_ms: i64,
+    ) -> Vec<(TopicPartition, Error)> {
         self.take_out(partitions, |partition| {
-            let Some(log) = self.get(partition) else { return self.delete_broken(partition, now_ms) };
+            let Some(log) = self.get(partition) else {
+                return self.delete_broken(partition, now_ms);
+            };
             let folder = names::deleted_folder_name(partition, uuid::Uuid::new_v4());
             let due_ms = now_ms.saturating_add(policy::millis(log.config().file_delete_delay_ms));
-            log.directory().remove_later(log.close_for_deletion(&folder)?, true, due_ms);
+            log.directory()
+                .remove_later(log.close_for_deletion(&folder)?, true, due_ms);
             Ok(log.directory_id())
         })
     }
@@ -64,15 +73,25 @@ impl LogManager {
                 Ok(directory) => {
                     let was_open = self.logs.write().remove(partition).is_some();
                     self.former_names.insert(partition.clone());
-                    let slot = self.slots.iter().position(|slot| slot.directory.id() == directory);
+                    let slot = self
+                        .slots
+                        .iter()
+                        .position(|slot| slot.directory.id() == directory);
                     let slot = slot.expect("a log lies in one of the directories");
-                    self.slots[slot].log_count.fetch_sub(usize::from(was_open), Relaxed);
+                    self.slots[slot]
+                        .log_count
+                        .fetch_sub(usize::from(was_open), Relaxed);
                     touched[slot] = true;
                 }
                 Err(error) => failed.push((partition.clone(), error)),
             }
         }
-        for (slot, _) in self.slots.iter().zip(touched).filter(|(_, touched)| *touched) {
+        for (slot, _) in self
+            .slots
+            .iter()
+            .zip(touched)
+            .filter(|(_, touched)| *touched)
+        {
             if let Err(error) = slot.directory.sync_names() {
                 // The names are durable with the next that are made so; if the power fails before, the logs go at the next start.
                 tracing::warn!(%error, "deletions may have to be done again after a loss of power");

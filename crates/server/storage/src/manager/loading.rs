@@ -5,8 +5,8 @@ use super::{
     unopened::{BrokenLog, UnopenedLog},
 };
 use crate::{
-    Error, LogConfig, TopicPartition, damaged_places::report, directory::Directory, fs, names, parallel,
-    properties, wal,
+    Error, LogConfig, TopicPartition, damaged_places::report, directory::Directory, fs, names,
+    parallel, properties, wal,
 };
 use parking_lot::Mutex;
 use std::{path::PathBuf, sync::atomic::Ordering::Relaxed};
@@ -33,7 +33,9 @@ impl LogManager {
                 Ok(found) => lost.extend(found.into_iter().map(|log| (slot, log))),
                 Err(Error::DirectoryOffline { .. }) => {}
                 // A disk too full to open the logs of is of no use.
-                Err(error @ Error::NoSpace(_)) => drop(slot.directory.take_offline(error.to_string())),
+                Err(error @ Error::NoSpace(_)) => {
+                    drop(slot.directory.take_offline(error.to_string()))
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -46,7 +48,11 @@ impl LogManager {
             }
         }
         self.resume_moves();
-        if self.online().next().is_none() { Err(Error::NoDirectory) } else { Ok(()) }
+        if self.online().next().is_none() {
+            Err(Error::NoDirectory)
+        } else {
+            Ok(())
+        }
     }
 
     /// Gives a log whose folder is gone a new one, in which all its offsets are missing. An empty log would give them out again, and
@@ -65,9 +71,15 @@ impl LogManager {
         let folder = directory.folder_for(partition)?;
         report(&folder, 0, "the folder of the partition is missing");
         directory.note_loss();
-        directory.fs.create_folder(&folder).map_err(|error| directory.failed(&folder, &error))?;
+        directory
+            .fs
+            .create_folder(&folder)
+            .map_err(|error| directory.failed(&folder, &error))?;
         directory.sync_names()?;
-        self.add(slot, self.open_log(slot, *marks, partition.clone(), folder, config, now_ms)?)
+        self.add(
+            slot,
+            self.open_log(slot, *marks, partition.clone(), folder, config, now_ms)?,
+        )
     }
 
     /// Returns the logs that the checkpoints know, and whose folders are gone.
@@ -80,17 +92,25 @@ impl LogManager {
         let directory = &slot.directory;
         let mut checkpoints = self.read_checkpoints(slot)?;
         directory.set_recovery_points(checkpoints.recovery_points.clone());
-        let entries =
-            directory.fs.list(&directory.path).map_err(|error| directory.failed(&directory.path, &error))?;
+        let entries = directory
+            .fs
+            .list(&directory.path)
+            .map_err(|error| directory.failed(&directory.path, &error))?;
         checkpoints.flushed = wal::replay(directory, &entries, checkpoints.clean)?;
         checkpoints.check_log_starts(directory, &entries);
         if entries.iter().any(|entry| entry.name == names::SCRUBBER) {
             slot.scrubber.load(directory);
         }
-        let others = entries.iter().filter(|entry| entry.is_folder && names::is_out_of_use(&entry.name));
-        let (renamed, mut lost): (Vec<_>, _) = (others.map(|entry| entry.name.clone()).collect(), Vec::new());
+        let others = entries
+            .iter()
+            .filter(|entry| entry.is_folder && names::is_out_of_use(&entry.name));
+        let (renamed, mut lost): (Vec<_>, _) =
+            (others.map(|entry| entry.name.clone()).collect(), Vec::new());
         let folders = self.sort_folders(directory, entries, now_ms);
-        for partition in self.former_names.insert_missing(checkpoints.all(), &folders) {
+        for partition in self
+            .former_names
+            .insert_missing(checkpoints.all(), &folders)
+        {
             directory.forget_recovery_point(&partition);
             if checkpoints.is_lost(&partition, &renamed) {
                 let marks = checkpoints.of(&partition);
@@ -104,18 +124,32 @@ impl LogManager {
                 return;
             }
             let marks = checkpoints.of(&partition);
-            let opened =
-                self.open_log(slot, marks, partition.clone(), folder.clone(), config(&partition), now_ms);
+            let opened = self.open_log(
+                slot,
+                marks,
+                partition.clone(),
+                folder.clone(),
+                config(&partition),
+                now_ms,
+            );
             match opened.and_then(|log| self.add(slot, log)) {
                 Ok(()) => {}
                 // The others open, and this one when it is asked for and there is room again.
-                Err(error @ (Error::Malformed { .. } | Error::Corrupt { .. } | Error::NoSpace(_))) => {
+                Err(
+                    error @ (Error::Malformed { .. } | Error::Corrupt { .. } | Error::NoSpace(_)),
+                ) => {
                     tracing::error!(%partition, %error, "the log cannot be opened and is set aside");
                     if !matches!(error, Error::NoSpace(_)) {
                         directory.last_run.doubt();
                     }
-                    let log = UnopenedLog { directory: directory.id(), folder, marks };
-                    self.broken.lock().insert(partition, BrokenLog { log, error });
+                    let log = UnopenedLog {
+                        directory: directory.id(),
+                        folder,
+                        marks,
+                    };
+                    self.broken
+                        .lock()
+                        .insert(partition, BrokenLog { log, error });
                 }
                 Err(error) => *failure.lock() = Some(error),
             }
@@ -132,7 +166,9 @@ impl LogManager {
         let failed = |error: std::io::Error| directory.failed(&path, &error);
         let content = fs::read_if_exists(fs, &path).map_err(failed)?;
         let text = content.as_deref().map(String::from_utf8_lossy);
-        self.clean_epochs.lock().push(text.as_deref().and_then(properties::decode_clean_shutdown));
+        self.clean_epochs
+            .lock()
+            .push(text.as_deref().and_then(properties::decode_clean_shutdown));
         if content.is_some() {
             fs::remove_if_exists(fs, &path).map_err(failed)?;
             fs.sync_folder(&directory.path).map_err(failed)?;
@@ -156,7 +192,10 @@ impl LogManager {
         now_ms: i64,
     ) -> Vec<(TopicPartition, PathBuf)> {
         let mut folders = Vec::new();
-        for entry in entries.into_iter().filter(|entry| entry.is_folder && entry.name != CLUSTER_METADATA) {
+        for entry in entries
+            .into_iter()
+            .filter(|entry| entry.is_folder && entry.name != CLUSTER_METADATA)
+        {
             let path = directory.path.join(&entry.name);
             if names::is_deleted_folder(&entry.name) {
                 directory.remove_later(path, true, now_ms);

@@ -25,7 +25,9 @@ impl LogManager {
             match log.delete_old_segments(now_ms) {
                 Ok(deleted) => count += deleted,
                 Err(Error::DirectoryOffline { .. } | Error::Closed(_)) => {}
-                Err(error) => tracing::warn!(partition = %log.partition(), %error, "retention failed"),
+                Err(error) => {
+                    tracing::warn!(partition = %log.partition(), %error, "retention failed")
+                }
             }
         }
         count
@@ -52,7 +54,8 @@ impl LogManager {
         }
         self.open_files.close_idle(now_ms, IDLE_FILE_MS);
         let checked_ms = now_ms.saturating_sub(self.producers_checked_ms.load(Relaxed));
-        let check_producers = checked_ms >= policy::millis(self.options.producer_id_expiration_check);
+        let check_producers =
+            checked_ms >= policy::millis(self.options.producer_id_expiration_check);
         if check_producers {
             self.producers_checked_ms.store(now_ms, Relaxed);
         }
@@ -76,7 +79,11 @@ impl LogManager {
         let unflushed = logs.iter().map(|log| (log.unflushed_bytes(), log));
         let mut unflushed: Vec<_> = unflushed.filter(|(bytes, _)| *bytes > 0).collect();
         let mut total: u64 = unflushed.iter().map(|(bytes, _)| bytes).sum();
-        let bound = self.options.unflushed_bytes.0.saturating_mul(UNFLUSHED_LOGS);
+        let bound = self
+            .options
+            .unflushed_bytes
+            .0
+            .saturating_mul(UNFLUSHED_LOGS);
         if total <= bound {
             return;
         }
@@ -97,9 +104,11 @@ impl LogManager {
         let _changing = self.changing.lock();
         self.closed.store(true, Release);
         self.moves.stop();
-        self.online().for_each(|slot| slot.scrubber.stop(&slot.directory));
+        self.online()
+            .for_each(|slot| slot.scrubber.stop(&slot.directory));
         self.all_slots().for_each(|slot| slot.flusher.stop());
-        self.online().for_each(|slot| slot.directory.wal.prepare_discard(&slot.directory));
+        self.online()
+            .for_each(|slot| slot.directory.wal.prepare_discard(&slot.directory));
         if let Some(slot) = &self.metadata_slot {
             *slot.lock.lock() = None;
         }

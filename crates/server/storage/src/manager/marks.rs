@@ -41,12 +41,21 @@ pub(super) struct CheckpointedOffsets {
 
 impl Checkpoints {
     pub(super) fn all(&self) -> [&Offsets; 3] {
-        [&self.recovery_points, &self.high_watermarks, &self.log_start_offsets]
+        [
+            &self.recovery_points,
+            &self.high_watermarks,
+            &self.log_start_offsets,
+        ]
     }
 
     pub(super) fn of(&self, partition: &TopicPartition) -> CheckpointedOffsets {
-        let offset =
-            |offsets: &Offsets| offsets.get(partition).copied().unwrap_or(Offset::ZERO).max(Offset::ZERO);
+        let offset = |offsets: &Offsets| {
+            offsets
+                .get(partition)
+                .copied()
+                .unwrap_or(Offset::ZERO)
+                .max(Offset::ZERO)
+        };
         CheckpointedOffsets {
             clean: self.clean,
             killed: self.killed,
@@ -54,8 +63,9 @@ impl Checkpoints {
             high_watermark: offset(&self.high_watermarks),
             flushed: offset(&self.flushed),
             // Without a line, a log starts with its first segment.
-            log_start_offset: (!self.lacks_starts || self.log_start_offsets.contains_key(partition))
-                .then(|| offset(&self.log_start_offsets)),
+            log_start_offset: (!self.lacks_starts
+                || self.log_start_offsets.contains_key(partition))
+            .then(|| offset(&self.log_start_offsets)),
         }
     }
 
@@ -63,13 +73,15 @@ impl Checkpoints {
     pub(super) fn is_lost(&self, partition: &TopicPartition, renamed: &[String]) -> bool {
         let marks = self.of(partition);
         // An orderly stop writes both lines, so one alone is damage. Long names are cut when a folder is renamed.
-        let had_records =
-            marks.high_watermark > Offset::ZERO && (marks.recovery_point > Offset::ZERO || !self.clean);
+        let had_records = marks.high_watermark > Offset::ZERO
+            && (marks.recovery_point > Offset::ZERO || !self.clean);
         let name: String = format!("{partition}.").chars().take(200).collect();
         let is_valid = partition.to_string().parse::<TopicPartition>().is_ok();
         // An orderly stop writes no lines for a stray, so such a folder is that of an earlier log.
         let is_earlier = |folder: &str| self.clean && names::parse_stray_folder(folder).is_some();
-        let was_renamed = renamed.iter().any(|folder| folder.starts_with(&name) && !is_earlier(folder));
+        let was_renamed = renamed
+            .iter()
+            .any(|folder| folder.starts_with(&name) && !is_earlier(folder));
         had_records && is_valid && !was_renamed
     }
 
@@ -77,20 +89,34 @@ impl Checkpoints {
     /// without a line then tell where those start.
     pub(super) fn check_log_starts(&mut self, directory: &Directory, entries: &[Entry]) {
         let path = directory.path.join(names::LOG_START_OFFSETS);
-        let folders: BTreeSet<&str> =
-            entries.iter().map(|entry| entry.name.trim_start_matches(names::CASE_PREFIX)).collect_set();
+        let folders: BTreeSet<&str> = entries
+            .iter()
+            .map(|entry| entry.name.trim_start_matches(names::CASE_PREFIX))
+            .collect_set();
         // After a crash, the line of a log that was deleted or moved may be left.
         let is_unknown = |name: &String| {
             let renamed = format!("{name}.");
-            let was_renamed =
-                || folders.range(&*renamed..).next().is_some_and(|next| next.starts_with(&renamed));
+            let was_renamed = || {
+                folders
+                    .range(&*renamed..)
+                    .next()
+                    .is_some_and(|next| next.starts_with(&renamed))
+            };
             !folders.contains(&**name) && (self.clean || !was_renamed())
         };
-        let what = match entries.iter().find(|entry| entry.name == names::LOG_START_OFFSETS) {
+        let what = match entries
+            .iter()
+            .find(|entry| entry.name == names::LOG_START_OFFSETS)
+        {
             None if self.high_watermarks.is_empty() => return,
             None => "the file is missing".to_owned(),
             Some(file) if file.length == 0 => "the file is empty".to_owned(),
-            Some(_) => match self.log_start_offsets.keys().map(ToString::to_string).find(is_unknown) {
+            Some(_) => match self
+                .log_start_offsets
+                .keys()
+                .map(ToString::to_string)
+                .find(is_unknown)
+            {
                 Some(name) => format!("it names {name}, which has no log here"),
                 None => return,
             },
@@ -148,14 +174,25 @@ impl LogManager {
         // In this order, because a log that is opened meanwhile goes from the first to the second.
         let mut offsets = self.marks_of_broken(directory, checkpoint.of_marks);
         let logs = self.logs();
-        let here = logs.iter().filter(|log| log.directory_id() == directory).chain(coming);
+        let here = logs
+            .iter()
+            .filter(|log| log.directory_id() == directory)
+            .chain(coming);
         offsets.extend(
-            here.clone().filter_map(|log| Some((log.partition().clone(), (checkpoint.of_log)(log)?))),
+            here.clone()
+                .filter_map(|log| Some((log.partition().clone(), (checkpoint.of_log)(log)?))),
         );
         if checkpoint.name == names::LOG_START_OFFSETS {
             // A start is believed only if the manifest has it, too.
-            let moved = here.filter(|log| log.has_unwritten_start()).map(|log| &**log).collect();
-            try_each(moved, self.at_once(PARALLEL_MANIFESTS), Log::refresh_manifest)?;
+            let moved = here
+                .filter(|log| log.has_unwritten_start())
+                .map(|log| &**log)
+                .collect();
+            try_each(
+                moved,
+                self.at_once(PARALLEL_MANIFESTS),
+                Log::refresh_manifest,
+            )?;
         }
         slot.directory.write_checkpoint(checkpoint.name, &offsets)
     }

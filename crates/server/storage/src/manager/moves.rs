@@ -92,7 +92,9 @@ impl Moves {
 
     /// Ends the move of a log, if it has one, and removes the copy.
     pub(super) fn cancel(&self, partition: &TopicPartition) {
-        let Some(ended) = self.running.lock().remove(partition) else { return };
+        let Some(ended) = self.running.lock().remove(partition) else {
+            return;
+        };
         if let Some(copy) = ended.copy.lock().take() {
             copy.folder.discard(partition);
             tracing::info!(%partition, "the move to another log directory is cancelled");
@@ -106,11 +108,12 @@ impl Moves {
     pub(super) fn stop(&self) {
         let running = std::mem::take(&mut *self.running.lock());
         for (partition, stopped) in running {
-            let Some(GrowingCopy { folder, .. }) = stopped.copy.lock().take() else { continue };
-            let emptied = folder
-                .directory
-                .check()
-                .and_then(|()| FutureFolder::create(&folder.directory, &partition, stopped.log.topic_id()));
+            let Some(GrowingCopy { folder, .. }) = stopped.copy.lock().take() else {
+                continue;
+            };
+            let emptied = folder.directory.check().and_then(|()| {
+                FutureFolder::create(&folder.directory, &partition, stopped.log.topic_id())
+            });
             if let Err(error) = emptied {
                 tracing::warn!(%partition, %error, "the move to another log directory may have to be begun again");
             }
@@ -141,7 +144,13 @@ impl LogManager {
             return Err(self.why_not_open(partition));
         };
         log.directory().check()?;
-        if self.moves.running.lock().get(partition).is_some_and(|running| running.target == target) {
+        if self
+            .moves
+            .running
+            .lock()
+            .get(partition)
+            .is_some_and(|running| running.target == target)
+        {
             return Ok(());
         }
         let stays = log.directory_id() == target;
@@ -149,17 +158,32 @@ impl LogManager {
             return Err(Error::NoSpace(slot.directory.path.clone()));
         }
         self.moves.cancel(partition);
-        if stays { Ok(()) } else { self.begin_move(log, slot) }
+        if stays {
+            Ok(())
+        } else {
+            self.begin_move(log, slot)
+        }
     }
 
     fn begin_move(&self, log: Arc<Log>, target: &DirectorySlot) -> Result<(), Error> {
         let partition = log.partition().clone();
         let folder = FutureFolder::create(&target.directory, &partition, log.topic_id())?;
-        let (from, to) = (log.directory().path.display(), target.directory.path.display());
+        let (from, to) = (
+            log.directory().path.display(),
+            target.directory.path.display(),
+        );
         tracing::info!(%partition, %from, %to, bytes = log.size_in_bytes(), "the log moves to another log directory");
         log.set_moving(true);
-        let (copy, status) = (Mutex::new(Some(GrowingCopy { folder, rounds: 0 })), Mutex::default());
-        let begun = Move { log, target: target.directory.id(), copy, status };
+        let (copy, status) = (
+            Mutex::new(Some(GrowingCopy { folder, rounds: 0 })),
+            Mutex::default(),
+        );
+        let begun = Move {
+            log,
+            target: target.directory.id(),
+            copy,
+            status,
+        };
         self.moves.running.lock().insert(partition, Arc::new(begun));
         Ok(())
     }
@@ -167,7 +191,14 @@ impl LogManager {
     /// Describes the moves that are under way, in the order of their partitions.
     pub fn moves(&self) -> Vec<MoveDescription> {
         let describe = |running: &Arc<Move>| {
-            let (log, Status { size, end, is_paused }) = (&running.log, *running.status.lock());
+            let (
+                log,
+                Status {
+                    size,
+                    end,
+                    is_paused,
+                },
+            ) = (&running.log, *running.status.lock());
             MoveDescription {
                 partition: log.partition().clone(),
                 target: running.target,
@@ -181,12 +212,19 @@ impl LogManager {
 
     /// Copies up to `max_bytes` of a log that moves. If little is left, the log changes over to the copy, and appends wait for
     /// that. So that a move ends while the log grows, that step may copy up to 64 times as much.
-    pub fn continue_move(&self, partition: &TopicPartition, max_bytes: u64, now_ms: i64) -> MoveProgress {
+    pub fn continue_move(
+        &self,
+        partition: &TopicPartition,
+        max_bytes: u64,
+        now_ms: i64,
+    ) -> MoveProgress {
         let Some(running) = self.moves.running.lock().get(partition).cloned() else {
             return MoveProgress::Ended;
         };
-        let progress =
-            running.copy_some(max_bytes).transpose().unwrap_or_else(|| self.finish_move(&running, now_ms));
+        let progress = running
+            .copy_some(max_bytes)
+            .transpose()
+            .unwrap_or_else(|| self.finish_move(&running, now_ms));
         let is_paused = matches!(progress, Err(Error::NoSpace(_)));
         let was_paused = std::mem::replace(&mut running.status.lock().is_paused, is_paused);
         match progress {
@@ -222,21 +260,26 @@ impl LogManager {
     fn finish_move(&self, running: &Move, now_ms: i64) -> Result<MoveProgress, Error> {
         let _changing = self.changing.lock();
         let mut present = running.copy.lock();
-        let Some(GrowingCopy { folder, .. }) = &mut *present else { return Ok(MoveProgress::Ended) };
+        let Some(GrowingCopy { folder, .. }) = &mut *present else {
+            return Ok(MoveProgress::Ended);
+        };
         let (log, partition) = (&running.log, running.log.partition());
         let source = self.slot_of(log.directory_id()).ok_or(Error::NoDirectory)?;
         let target = self.slot_for_new(Some(running.target))?;
         let switched = {
             // Nobody writes the checkpoints of the target without the log before it is there.
             let _alone = self.checkpointing.write();
-            self.announce(log, target).and_then(|()| log.switch_to(folder, now_ms))
+            self.announce(log, target)
+                .and_then(|()| log.switch_to(folder, now_ms))
         };
         if !matches!(switched, Ok(Some(_))) {
             target.directory.forget_recovery_point(partition);
         }
         // The checkpoints of one of the two directories speak of a log that is not there.
         self.former_names.insert(partition.clone());
-        let Some(bytes) = switched? else { return Ok(MoveProgress::Copied(0)) };
+        let Some(bytes) = switched? else {
+            return Ok(MoveProgress::Copied(0));
+        };
         *present = None;
         self.moves.running.lock().remove(partition);
         source.log_count.fetch_sub(1, Relaxed);
@@ -264,7 +307,9 @@ impl Move {
     /// Returns `None` when so little is left that the move can be finished.
     fn copy_some(&self, max_bytes: u64) -> Result<Option<MoveProgress>, Error> {
         let mut copy = self.copy.lock();
-        let Some(GrowingCopy { folder, rounds }) = &mut *copy else { return Ok(Some(MoveProgress::Ended)) };
+        let Some(GrowingCopy { folder, rounds }) = &mut *copy else {
+            return Ok(Some(MoveProgress::Ended));
+        };
         folder.directory.check()?;
         self.log.forget_rewritten(folder)?;
         let is_new_round = folder.is_round_over();
@@ -278,7 +323,9 @@ impl Move {
             *rounds = 0;
             return Err(Error::NoSpace(folder.directory.path.clone()));
         }
-        if is_new_round && folder.left() <= max_bytes.saturating_mul(1 << (*rounds - 1).min(MAX_DOUBLINGS)) {
+        if is_new_round
+            && folder.left() <= max_bytes.saturating_mul(1 << (*rounds - 1).min(MAX_DOUBLINGS))
+        {
             return Ok(None);
         }
         let copied = folder.copy(self.log.files(), max_bytes)?;
@@ -291,7 +338,9 @@ impl Move {
 
 /// Whether so many bytes fit, with room to spare. A file system that cannot tell leaves it to the writes.
 fn has_room(directory: &Directory, bytes: u64) -> bool {
-    let Ok(space) = directory.fs.space(&directory.path) else { return true };
+    let Ok(space) = directory.fs.space(&directory.path) else {
+        return true;
+    };
     let reserved = (space.total_bytes / RESERVED_PART).min(MAX_RESERVED_BYTES);
     space.total_bytes == 0 || space.usable_bytes >= bytes.saturating_add(reserved)
 }
@@ -299,8 +348,15 @@ fn has_room(directory: &Directory, bytes: u64) -> bool {
 /// After the move, because an offset that is too small costs only time.
 fn hand_over_cleaned_offset(log: &Log, source: &Directory) -> Result<(), Error> {
     let (partition, truncations) = (log.partition(), log.truncations());
-    let Some(offset) = source.cleaned_offset(partition)? else { return Ok(()) };
+    let Some(offset) = source.cleaned_offset(partition)? else {
+        return Ok(());
+    };
     source.forget_cleaned_offset(partition)?;
-    log.directory().set_cleaned_offset(partition, offset.min(log.log_end_offset()))?;
-    if log.truncations() == truncations { Ok(()) } else { log.directory().forget_cleaned_offset(partition) }
+    log.directory()
+        .set_cleaned_offset(partition, offset.min(log.log_end_offset()))?;
+    if log.truncations() == truncations {
+        Ok(())
+    } else {
+        log.directory().forget_cleaned_offset(partition)
+    }
 }

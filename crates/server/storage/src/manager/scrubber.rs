@@ -7,7 +7,9 @@
 //!
 //! Not here: the pace, and the repair. A log with damage has a [gap](crate::Log::first_gap), which replication fills.
 use super::{DirectorySlot, LogManager};
-use crate::{Error, Log, TopicPartition, directory::Directory, fs, log::ScrubCursor, names, policy::millis};
+use crate::{
+    Error, Log, TopicPartition, directory::Directory, fs, log::ScrubCursor, names, policy::millis,
+};
 use base::{ColdSort, Offset};
 use parking_lot::Mutex;
 use std::{
@@ -72,12 +74,16 @@ struct Work {
 impl Scrubber {
     /// Takes over what the file says. If it is damaged, a pass begins at the front.
     pub(super) fn load(&self, directory: &Directory) {
-        let content = directory.fs.read(&directory.path.join(names::SCRUBBER)).unwrap_or_default();
+        let content = directory
+            .fs
+            .read(&directory.path.join(names::SCRUBBER))
+            .unwrap_or_default();
         for line in String::from_utf8_lossy(&content).lines() {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["finished", time] => *self.finished_ms.lock() = time.parse().ok(),
                 ["at", partition, offset] => {
-                    self.work.lock().resume = partition.parse().ok().zip(offset.parse().ok().map(Offset));
+                    self.work.lock().resume =
+                        partition.parse().ok().zip(offset.parse().ok().map(Offset));
                 }
                 _ => {}
             }
@@ -94,10 +100,18 @@ impl Scrubber {
 
     /// A failure costs only reading something twice.
     fn write(&self, work: &mut Work, directory: &Directory) {
-        let finished = self.finished_ms.lock().map(|time| format!("finished {time}\n"));
-        let at = work.queue.front().map(|partition| format!("at {partition} {}\n", work.from.offset));
-        let (path, text) =
-            (directory.path.join(names::SCRUBBER), finished.into_iter().chain(at).collect::<String>());
+        let finished = self
+            .finished_ms
+            .lock()
+            .map(|time| format!("finished {time}\n"));
+        let at = work
+            .queue
+            .front()
+            .map(|partition| format!("at {partition} {}\n", work.from.offset));
+        let (path, text) = (
+            directory.path.join(names::SCRUBBER),
+            finished.into_iter().chain(at).collect::<String>(),
+        );
         if let Err(error) = fs::write_unsynced(&*directory.fs, &path, text.as_bytes()) {
             tracing::debug!(path = %path.display(), %error, "the scrubber's position is not written down");
         }
@@ -108,13 +122,17 @@ impl Scrubber {
 impl Work {
     fn is_due(&self, interval: Duration, now_ms: i64) -> bool {
         // A clock that was set back does not hold the scrubber up.
-        self.begun_ms.is_none_or(|begun| !(0..millis(interval)).contains(&now_ms.saturating_sub(begun)))
+        self.begun_ms
+            .is_none_or(|begun| !(0..millis(interval)).contains(&now_ms.saturating_sub(begun)))
     }
 
     fn begin(&mut self, mut partitions: Vec<TopicPartition>, now_ms: i64) {
         partitions.cold_sort();
         let resume = self.resume.take();
-        *self = Self { begun_ms: Some(now_ms), ..Self::default() };
+        *self = Self {
+            begun_ms: Some(now_ms),
+            ..Self::default()
+        };
         if let Some((partition, offset)) = resume {
             partitions.retain(|other| *other >= partition);
             if partitions.first() == Some(&partition) {
@@ -147,14 +165,20 @@ impl LogManager {
     /// Returns what the scrubber has done since the server started.
     pub fn scrub_totals(&self) -> ScrubCounts {
         let mut all = ScrubCounts::default();
-        self.slots.iter().for_each(|slot| all.add(*slot.scrubber.totals.lock()));
+        self.slots
+            .iter()
+            .for_each(|slot| all.add(*slot.scrubber.totals.lock()));
         all
     }
 
     /// Returns the directories that the scrubber has ever finished, each with the last such time in milliseconds since 1970.
     pub fn last_scrubs(&self) -> Vec<(PathBuf, i64)> {
-        let last =
-            |slot: &DirectorySlot| Some((slot.directory.path.clone(), (*slot.scrubber.finished_ms.lock())?));
+        let last = |slot: &DirectorySlot| {
+            Some((
+                slot.directory.path.clone(),
+                (*slot.scrubber.finished_ms.lock())?,
+            ))
+        };
         self.slots.iter().filter_map(last).collect()
     }
 
@@ -176,17 +200,27 @@ impl LogManager {
                 return None;
             }
             is_resumed = work.resume.is_some();
-            let here = self.logs().into_iter().filter(|log| log.directory_id() == directory.id());
+            let here = self
+                .logs()
+                .into_iter()
+                .filter(|log| log.directory_id() == directory.id());
             work.begin(here.map(|log| log.partition().clone()).collect(), now_ms);
         }
-        let mut step =
-            self.next_to_scrub(work).map(|log| scrub_piece(&log, work, max_bytes)).unwrap_or_default();
+        let mut step = self
+            .next_to_scrub(work)
+            .map(|log| scrub_piece(&log, work, max_bytes))
+            .unwrap_or_default();
         work.counts.add(step);
         work.unwritten_bytes += step.bytes;
         if self.next_to_scrub(work).is_none() {
             step.passes = 1;
             *scrubber.finished_ms.lock() = Some(now_ms);
-            let ScrubCounts { bytes, damaged_places, read_errors, .. } = work.counts;
+            let ScrubCounts {
+                bytes,
+                damaged_places,
+                read_errors,
+                ..
+            } = work.counts;
             if bytes > 0 || is_resumed {
                 scrubber.write(work, directory);
                 let directory = directory.path.display();
@@ -236,7 +270,15 @@ fn scrub_piece(log: &Log, work: &mut Work, max_bytes: u32) -> ScrubCounts {
     } else {
         ScrubCursor::at(work.from.offset.next())
     };
-    let (bytes, damaged_places, read_errors) =
-        (piece.bytes, piece.damaged_places, u64::from(piece.is_unreadable));
-    ScrubCounts { bytes, damaged_places, read_errors, passes: 0 }
+    let (bytes, damaged_places, read_errors) = (
+        piece.bytes,
+        piece.damaged_places,
+        u64::from(piece.is_unreadable),
+    );
+    ScrubCounts {
+        bytes,
+        damaged_places,
+        read_errors,
+        passes: 0,
+    }
 }

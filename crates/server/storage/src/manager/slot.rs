@@ -39,32 +39,52 @@ impl DirectorySlot {
         number: usize,
         options: &StorageOptions,
     ) -> Result<Self, Error> {
-        let threads = if options.threads.is_simulated() { 1 } else { PARALLEL_SYNCS };
+        let threads = if options.threads.is_simulated() {
+            1
+        } else {
+            PARALLEL_SYNCS
+        };
         let wal = WriteAheadLog::new(options.unflushed_bytes.0 / WAL_PART, threads);
         let directory = Directory::new(path.to_owned(), file_system, wal);
-        let flusher =
-            Flusher::start(format!("flush-{number}"), Arc::clone(&directory), options.threads.clone())
-                .map_err(|error| {
-                    directory.take_offline(format!("no thread can be started for it: {error}"))
-                })?;
+        let flusher = Flusher::start(
+            format!("flush-{number}"),
+            Arc::clone(&directory),
+            options.threads.clone(),
+        )
+        .map_err(|error| {
+            directory.take_offline(format!("no thread can be started for it: {error}"))
+        })?;
         let (log_count, meta, lock, scrubber) = Default::default();
-        Ok(Self { directory, flusher, log_count, meta, lock, scrubber })
+        Ok(Self {
+            directory,
+            flusher,
+            log_count,
+            meta,
+            lock,
+            scrubber,
+        })
     }
 
     pub(super) fn claim(&self) -> Result<(), Error> {
         let Directory { path, fs, .. } = &*self.directory;
         let failed = |error: std::io::Error| self.directory.failed(path, &error);
         fs.create_folder(path).map_err(failed)?;
-        let lock =
-            fs.lock(&path.join(names::LOCK)).map_err(failed)?.ok_or_else(|| Error::Locked(path.clone()))?;
+        let lock = fs
+            .lock(&path.join(names::LOCK))
+            .map_err(failed)?
+            .ok_or_else(|| Error::Locked(path.clone()))?;
         *self.lock.lock() = Some(lock);
         let file = path.join(names::META_PROPERTIES);
         let Some(content) = self.directory.read_if_exists(&file)? else {
             return Ok(());
         };
         let text = String::from_utf8_lossy(&content);
-        let (cluster_id, node_id, directory_id) = properties::decode_meta(&text)
-            .map_err(|why| Error::Malformed { path: file, what: "meta.properties", why })?;
+        let (cluster_id, node_id, directory_id) =
+            properties::decode_meta(&text).map_err(|why| Error::Malformed {
+                path: file,
+                what: "meta.properties",
+                why,
+            })?;
         if let Some(id) = directory_id {
             self.directory.set_id(id);
         }
@@ -84,7 +104,12 @@ impl DirectorySlot {
             .map_err(|error| self.directory.failed(&path, &error))
     }
 
-    pub(super) fn foreign(&self, meta: &(String, NodeId), cluster_id: &str, node_id: NodeId) -> Error {
+    pub(super) fn foreign(
+        &self,
+        meta: &(String, NodeId),
+        cluster_id: &str,
+        node_id: NodeId,
+    ) -> Error {
         Error::Malformed {
             path: self.directory.path.join(names::META_PROPERTIES),
             what: "directory of this server",

@@ -4,8 +4,8 @@
 //! checkpoints say about them.
 use super::{DirectorySlot, LogManager, marks::CheckpointedOffsets};
 use crate::{
-    DirectoryId, Error, Log, LogConfig, TopicPartition, checkpoint::Offsets, directory::Directory, fs,
-    log::is_folder_of, names, properties,
+    DirectoryId, Error, Log, LogConfig, TopicPartition, checkpoint::Offsets, directory::Directory,
+    fs, log::is_folder_of, names, properties,
 };
 use base::{CollectOrdered, Offset, TopicId};
 use std::{path::Path, path::PathBuf, sync::Arc};
@@ -24,7 +24,10 @@ impl UnopenedLog {
         Self {
             directory,
             folder,
-            marks: CheckpointedOffsets { clean: true, ..CheckpointedOffsets::default() },
+            marks: CheckpointedOffsets {
+                clean: true,
+                ..CheckpointedOffsets::default()
+            },
         }
     }
 }
@@ -40,12 +43,18 @@ impl LogManager {
     /// Logs whose files make no sense, and why.
     pub fn broken_logs(&self) -> Vec<(TopicPartition, Error)> {
         let broken = self.broken.lock();
-        broken.iter().map(|(partition, broken)| (partition.clone(), broken.error.clone())).collect()
+        broken
+            .iter()
+            .map(|(partition, broken)| (partition.clone(), broken.error.clone()))
+            .collect()
     }
 
     pub(super) fn why_not_open(&self, partition: &TopicPartition) -> Error {
         let broken = self.broken.lock();
-        broken.get(partition).map_or_else(|| Error::NoLog(partition.clone()), |broken| broken.error.clone())
+        broken.get(partition).map_or_else(
+            || Error::NoLog(partition.clone()),
+            |broken| broken.error.clone(),
+        )
     }
 
     /// The id of the topic that a log belongs to, also if the log could not be opened. `None` if its folder does not say.
@@ -70,7 +79,9 @@ impl LogManager {
         offset: fn(&CheckpointedOffsets) -> Option<Offset>,
     ) -> Offsets {
         let broken = self.broken.lock();
-        let here = broken.iter().filter(|(_, broken)| broken.log.directory == directory);
+        let here = broken
+            .iter()
+            .filter(|(_, broken)| broken.log.directory == directory);
         here.filter_map(|(partition, broken)| Some((partition.clone(), offset(&broken.log.marks)?)))
             .collect_map()
     }
@@ -79,7 +90,10 @@ impl LogManager {
     pub(super) fn unchecked_log(&self, directory: DirectoryId) -> Option<TopicPartition> {
         let broken = self.broken.lock();
         let unchecked = |broken: &UnopenedLog| broken.directory == directory && !broken.marks.clean;
-        broken.iter().find(|(_, broken)| unchecked(&broken.log)).map(|(partition, _)| partition.clone())
+        broken
+            .iter()
+            .find(|(_, broken)| unchecked(&broken.log))
+            .map(|(partition, _)| partition.clone())
     }
 
     pub(super) fn note_stray(&self, directory: &Directory, folder: PathBuf, partition: i32) {
@@ -102,11 +116,20 @@ impl LogManager {
     }
 
     /// Puts the folder of a log back that was set aside, now that its topic is known again.
-    fn take_back(&self, partition: &TopicPartition, topic_id: TopicId) -> Result<Option<UnopenedLog>, Error> {
+    fn take_back(
+        &self,
+        partition: &TopicPartition,
+        topic_id: TopicId,
+    ) -> Result<Option<UnopenedLog>, Error> {
         let mut strays = self.strays.lock();
         let key = (topic_id, partition.partition);
-        let Some(stray) = strays.get(&key) else { return Ok(None) };
-        let directory = &self.slot_of(stray.directory).ok_or(Error::NoDirectory)?.directory;
+        let Some(stray) = strays.get(&key) else {
+            return Ok(None);
+        };
+        let directory = &self
+            .slot_of(stray.directory)
+            .ok_or(Error::NoDirectory)?
+            .directory;
         directory.check()?;
         let folder = directory.folder_for(partition)?;
         tracing::info!(%partition, from = %stray.folder.display(), "the log's topic is there again, and so is the log");
@@ -118,7 +141,9 @@ impl LogManager {
             // After a loss of power it is found aside again.
             tracing::warn!(%error, "the log may have to be put back again after a loss of power");
         }
-        Ok(strays.remove(&key).map(|stray| UnopenedLog { folder, ..stray }))
+        Ok(strays
+            .remove(&key)
+            .map(|stray| UnopenedLog { folder, ..stray }))
     }
 
     /// Tries once more to open a log: there may be room now, or somebody repaired it.
@@ -131,13 +156,30 @@ impl LogManager {
         now_ms: i64,
     ) -> Result<(&DirectorySlot, Arc<Log>), Error> {
         let slot = self.slot_of(log.directory).ok_or(Error::NoDirectory)?;
-        let opened = self.open_log(slot, log.marks, partition.clone(), log.folder.clone(), config, now_ms);
+        let opened = self.open_log(
+            slot,
+            log.marks,
+            partition.clone(),
+            log.folder.clone(),
+            config,
+            now_ms,
+        );
         opened.map(|log| (slot, log)).map_err(|error| {
-            self.broken.lock().insert(partition.clone(), BrokenLog { log, error: error.clone() });
+            self.broken.lock().insert(
+                partition.clone(),
+                BrokenLog {
+                    log,
+                    error: error.clone(),
+                },
+            );
             match (self.topic_id(partition), topic_id) {
                 // Who asks need not wait for a log that is not his.
                 (Some(on_disk), Some(asked)) if !is_folder_of(Some(on_disk), asked) => {
-                    Error::InconsistentTopicId { partition: partition.clone(), on_disk, asked }
+                    Error::InconsistentTopicId {
+                        partition: partition.clone(),
+                        on_disk,
+                        asked,
+                    }
                 }
                 _ => error,
             }
@@ -151,13 +193,23 @@ impl LogManager {
         now_ms: i64,
     ) -> Result<DirectoryId, Error> {
         let mut all = self.broken.lock();
-        let broken = all.get(partition).ok_or_else(|| Error::NoLog(partition.clone()))?;
-        let UnopenedLog { directory: id, folder, .. } = &broken.log;
+        let broken = all
+            .get(partition)
+            .ok_or_else(|| Error::NoLog(partition.clone()))?;
+        let UnopenedLog {
+            directory: id,
+            folder,
+            ..
+        } = &broken.log;
         let id = *id;
         let directory = &self.slot_of(id).ok_or(Error::NoDirectory)?.directory;
         directory.check()?;
-        let deleted = folder.with_file_name(names::deleted_folder_name(partition, uuid::Uuid::new_v4()));
-        directory.fs.rename(folder, &deleted).map_err(|error| directory.failed(folder, &error))?;
+        let deleted =
+            folder.with_file_name(names::deleted_folder_name(partition, uuid::Uuid::new_v4()));
+        directory
+            .fs
+            .rename(folder, &deleted)
+            .map_err(|error| directory.failed(folder, &error))?;
         directory.forget_recovery_point(partition);
         // At once: nobody reads it, and it may be room that was missing.
         directory.remove_later(deleted, true, now_ms);
@@ -167,7 +219,10 @@ impl LogManager {
 }
 
 pub(super) fn read_topic_id(directory: &Directory, folder: &Path) -> Option<TopicId> {
-    let content =
-        fs::read_if_exists(&*directory.fs, &folder.join(names::PARTITION_METADATA)).ok().flatten()?;
-    properties::decode_topic_id(&String::from_utf8_lossy(&content)).ok().flatten()
+    let content = fs::read_if_exists(&*directory.fs, &folder.join(names::PARTITION_METADATA))
+        .ok()
+        .flatten()?;
+    properties::decode_topic_id(&String::from_utf8_lossy(&content))
+        .ok()
+        .flatten()
 }

@@ -33,8 +33,14 @@ fn header(step: Step, base_offset: i64) -> (BatchHeader, Option<EndTransactionMa
     header.last_offset_delta = records - 1;
     header.attributes = header.attributes.with_transactional(transactional);
     let marker = match step {
-        Commit(_, coordinator_epoch) => Some(EndTransactionMarker { committed: true, coordinator_epoch }),
-        Abort(_, coordinator_epoch) => Some(EndTransactionMarker { committed: false, coordinator_epoch }),
+        Commit(_, coordinator_epoch) => Some(EndTransactionMarker {
+            committed: true,
+            coordinator_epoch,
+        }),
+        Abort(_, coordinator_epoch) => Some(EndTransactionMarker {
+            committed: false,
+            coordinator_epoch,
+        }),
         _ => None,
     };
     header.attributes = header.attributes.with_control(marker.is_some());
@@ -54,10 +60,16 @@ fn check_with(
     let check = |producers: &Producers, step, offset| {
         let (header, marker) = header(step, offset);
         let check = match marker {
-            Some(_) => Check::Coordinator { transaction_version },
+            Some(_) => Check::Coordinator {
+                transaction_version,
+            },
             None => Check::Client(first),
         };
-        (producers.check(&header, marker.as_ref(), check), header, marker)
+        (
+            producers.check(&header, marker.as_ref(), check),
+            header,
+            marker,
+        )
     };
     for &step in before {
         let (verdict, header, marker) = check(&producers, step, offset);
@@ -74,11 +86,19 @@ fn check(before: &[Step], last: Step) -> Result<Verdict, ProducerError> {
 }
 
 fn out_of_order(sent: i32, expected: i32) -> Result<Verdict, ProducerError> {
-    Err(OutOfOrderSequence { producer_id: ID, sent, expected })
+    Err(OutOfOrderSequence {
+        producer_id: ID,
+        sent,
+        expected,
+    })
 }
 
 fn fenced(sent: i16, current: i16) -> Result<Verdict, ProducerError> {
-    Err(InvalidProducerEpoch { producer_id: ID, sent: ProducerEpoch(sent), current: ProducerEpoch(current) })
+    Err(InvalidProducerEpoch {
+        producer_id: ID,
+        sent: ProducerEpoch(sent),
+        current: ProducerEpoch(current),
+    })
 }
 
 const NEW: Result<Verdict, ProducerError> = Ok(Verdict::New);
@@ -90,13 +110,19 @@ fn sequences_follow_each_other() {
     assert_eq!(check(&[Data(0, 0, 3)], Data(0, 2, 1)), out_of_order(2, 3));
     assert_eq!(check(&[Data(0, i32::MAX - 1, 2)], Data(0, 0, 1)), NEW);
     assert_eq!(check(&[Data(0, i32::MAX - 1, 4)], Data(0, 2, 1)), NEW);
-    assert_eq!(check(&[Data(0, i32::MAX, 1)], Data(0, 1, 1)), out_of_order(1, 0));
+    assert_eq!(
+        check(&[Data(0, i32::MAX, 1)], Data(0, 1, 1)),
+        out_of_order(1, 0)
+    );
 }
 
 #[test]
 fn an_unknown_producer_may_begin_anywhere_unless_it_bumps_epochs() {
     assert_eq!(check(&[], Data(3, 17, 1)), NEW);
-    assert_eq!(check_with(&[], Data(3, 17, 1), FirstSequence::Zero, 2), out_of_order(17, 0));
+    assert_eq!(
+        check_with(&[], Data(3, 17, 1), FirstSequence::Zero, 2),
+        out_of_order(17, 0)
+    );
     assert_eq!(check_with(&[], Data(3, 0, 1), FirstSequence::Zero, 2), NEW);
 }
 
@@ -106,16 +132,36 @@ fn a_new_epoch_begins_at_zero() {
     assert_eq!(check(&[Data(0, 0, 3)], Data(1, 3, 1)), out_of_order(3, 0));
     assert_eq!(check(&[Data(1, 0, 3)], Data(0, 3, 1)), fenced(0, 1));
     // A marker can begin an epoch too.
-    assert_eq!(check(&[Transactional(0, 0, 3), Commit(1, 0)], Transactional(1, 0, 1)), NEW);
-    assert_eq!(check(&[Transactional(0, 0, 3), Commit(1, 0)], Transactional(1, 3, 1)), out_of_order(3, 0));
-    assert_eq!(check(&[Transactional(0, 0, 3), Commit(0, 0)], Transactional(0, 3, 1)), NEW);
+    assert_eq!(
+        check(
+            &[Transactional(0, 0, 3), Commit(1, 0)],
+            Transactional(1, 0, 1)
+        ),
+        NEW
+    );
+    assert_eq!(
+        check(
+            &[Transactional(0, 0, 3), Commit(1, 0)],
+            Transactional(1, 3, 1)
+        ),
+        out_of_order(3, 0)
+    );
+    assert_eq!(
+        check(
+            &[Transactional(0, 0, 3), Commit(0, 0)],
+            Transactional(0, 3, 1)
+        ),
+        NEW
+    );
 }
 
 #[test]
 fn the_last_five_batches_are_known_again() {
     let six: Vec<_> = (0..6).map(|i| Data(0, i * 2, 2)).collect();
     for i in 1..6 {
-        let Ok(Verdict::Duplicate(batch)) = check(&six, Data(0, i * 2, 2)) else { panic!("batch {i}") };
+        let Ok(Verdict::Duplicate(batch)) = check(&six, Data(0, i * 2, 2)) else {
+            panic!("batch {i}")
+        };
         assert_eq!(
             (batch.first_offset(), batch.last_offset),
             (Offset(i64::from(i) * 2), i64::from(i) * 2 + 1)
@@ -125,15 +171,27 @@ fn the_last_five_batches_are_known_again() {
     // Another range of the same records is no duplicate.
     assert_eq!(check(&six, Data(0, 10, 1)), out_of_order(10, 12));
     // Nor are the same sequences of another epoch.
-    assert_eq!(check(&[Data(0, 0, 2), Data(1, 0, 2)], Data(0, 0, 2)), fenced(0, 1));
+    assert_eq!(
+        check(&[Data(0, 0, 2), Data(1, 0, 2)], Data(0, 0, 2)),
+        fenced(0, 1)
+    );
     let wrapped = [Data(0, i32::MAX - 1, 4)];
-    assert!(matches!(check(&wrapped, Data(0, i32::MAX - 1, 4)), Ok(Verdict::Duplicate(_))));
+    assert!(matches!(
+        check(&wrapped, Data(0, i32::MAX - 1, 4)),
+        Ok(Verdict::Duplicate(_))
+    ));
 }
 
 #[test]
 fn a_transaction_stays_transactional() {
-    assert_eq!(check(&[Transactional(0, 0, 1)], Data(0, 1, 1)), Err(InvalidTxnState { producer_id: ID }));
-    assert_eq!(check(&[Transactional(0, 0, 1), Abort(0, 0)], Data(0, 1, 1)), NEW);
+    assert_eq!(
+        check(&[Transactional(0, 0, 1)], Data(0, 1, 1)),
+        Err(InvalidTxnState { producer_id: ID })
+    );
+    assert_eq!(
+        check(&[Transactional(0, 0, 1), Abort(0, 0)], Data(0, 1, 1)),
+        NEW
+    );
 }
 
 #[test]
@@ -156,8 +214,15 @@ fn markers_are_fenced() {
     // The same marker again, as a coordinator sends that does not know whether it was written.
     let ended = [Transactional(3, 0, 1), Commit(4, 0)];
     assert_eq!(check_with(&ended, Commit(4, 0), FirstSequence::Any, 2), NEW);
-    let replaced = Err(TransactionCoordinatorFenced { producer_id: ID, sent: 4, current: 5 });
-    assert_eq!(check(&[Transactional(3, 0, 1), Commit(3, 5)], Commit(3, 4)), replaced);
+    let replaced = Err(TransactionCoordinatorFenced {
+        producer_id: ID,
+        sent: 4,
+        current: 5,
+    });
+    assert_eq!(
+        check(&[Transactional(3, 0, 1), Commit(3, 5)], Commit(3, 4)),
+        replaced
+    );
 }
 
 /// Plays steps of several producers and says where the log is unstable after each, with the high watermark behind.
@@ -222,7 +287,11 @@ fn silent_producers_are_forgotten_unless_a_transaction_is_open() {
     // They were heard before the first check; that their records say 1000 means nothing.
     for (now_ms, expected) in [(50_000, &[1, 2][..]), (50_999, &[1, 2]), (51_000, &[2])] {
         producers.expire(now_ms, 1000);
-        let known: Vec<_> = producers.active().iter().map(|line| line.producer_id.0).collect();
+        let known: Vec<_> = producers
+            .active()
+            .iter()
+            .map(|line| line.producer_id.0)
+            .collect();
         assert_eq!(known, expected, "{now_ms}");
     }
 }
@@ -231,9 +300,15 @@ fn silent_producers_are_forgotten_unless_a_transaction_is_open() {
 fn an_open_transaction_is_idle_from_the_check_after_its_last_batch() {
     let mut producers = Producers::default();
     producers.apply(&header(Transactional(0, 0, 1), 0).0, None);
-    assert!(!producers.has_transaction_idle_since(i64::MAX), "the time of its records does not count");
+    assert!(
+        !producers.has_transaction_idle_since(i64::MAX),
+        "the time of its records does not count"
+    );
     producers.expire(5000, 1);
-    assert_eq!([5000, 5001].map(|ms| producers.has_transaction_idle_since(ms)), [false, true]);
+    assert_eq!(
+        [5000, 5001].map(|ms| producers.has_transaction_idle_since(ms)),
+        [false, true]
+    );
     let (marker_header, marker) = header(Abort(0, 0), 1);
     producers.apply(&marker_header, marker.as_ref());
     assert!(!producers.has_transaction_idle_since(i64::MAX));
@@ -243,12 +318,22 @@ fn an_open_transaction_is_idle_from_the_check_after_its_last_batch() {
 fn a_snapshot_knows_when_a_producer_was_silent() {
     let mut producers = Producers::default();
     for (id, last_timestamp) in [(1, 1000), (2, 1001), (3, -1), (4, i64::MAX)] {
-        producers.insert(id, ProducerState { last_timestamp, ..ProducerState::in_epoch(0) });
+        producers.insert(
+            id,
+            ProducerState {
+                last_timestamp,
+                ..ProducerState::in_epoch(0)
+            },
+        );
     }
     // No time is not long ago, and one ahead of the clock is now.
     for (now_ms, expected) in [(2000, &[2, 3, 4][..]), (2999, &[3, 4]), (3000, &[])] {
         producers.expire(now_ms, 1000);
-        let known: Vec<_> = producers.active().iter().map(|line| line.producer_id.0).collect();
+        let known: Vec<_> = producers
+            .active()
+            .iter()
+            .map(|line| line.producer_id.0)
+            .collect();
         assert_eq!(known, expected, "{now_ms}");
     }
 }

@@ -24,12 +24,21 @@ pub(super) struct FileName {
 impl FileName {
     pub(super) fn random(number: u64) -> Self {
         // This half of a UUID is never zero, as unwritten bytes are.
-        Self { number, marker: Uuid::new_v4().as_u64_pair().1 }
+        Self {
+            number,
+            marker: Uuid::new_v4().as_u64_pair().1,
+        }
     }
 
     pub(super) fn parse(name: &str) -> Option<Self> {
-        let (number, marker) = name.strip_prefix("mainstem-")?.strip_suffix(".wal")?.split_once('-')?;
-        let parsed = Self { number: number.parse().ok()?, marker: u64::from_str_radix(marker, 16).ok()? };
+        let (number, marker) = name
+            .strip_prefix("mainstem-")?
+            .strip_suffix(".wal")?
+            .split_once('-')?;
+        let parsed = Self {
+            number: number.parse().ok()?,
+            marker: u64::from_str_radix(marker, 16).ok()?,
+        };
         (parsed.path_in(Path::new("")) == Path::new(name)).then_some(parsed)
     }
 
@@ -72,7 +81,9 @@ impl Entry {
     }
 
     fn decode(mut body: Bytes) -> Option<Self> {
-        body.try_get_u8().ok().filter(|version| *version == VERSION)?;
+        body.try_get_u8()
+            .ok()
+            .filter(|version| *version == VERSION)?;
         let topic_id = Some(body.try_get_u128().ok()?).filter(|id| *id != 0);
         let (base, position) = (Offset(body.try_get_i64().ok()?), body.try_get_u32().ok()?);
         let length = usize::from(body.try_get_u16().ok()?);
@@ -81,7 +92,13 @@ impl Entry {
         let is_possible = names::parse_log_folder(&folder).is_some()
             && i32::try_from(u64::from(position) + batches.len() as u64).is_ok();
         let topic_id = topic_id.map(|id| TopicId(Uuid::from_u128(id)));
-        is_possible.then_some(Self { folder, topic_id, base, position, batches })
+        is_possible.then_some(Self {
+            folder,
+            topic_id,
+            base,
+            position,
+            batches,
+        })
     }
 }
 
@@ -99,7 +116,8 @@ pub(super) enum Item {
 pub(super) fn read(marker: u64, file: &Bytes) -> impl Iterator<Item = Item> {
     let mut at = 0;
     std::iter::from_fn(move || {
-        let (found, body) = (at..file.len()).find_map(|at| Some((at, body_at(marker, file, at)?)))?;
+        let (found, body) =
+            (at..file.len()).find_map(|at| Some((at, body_at(marker, file, at)?)))?;
         if found > at {
             return Some(Item::Unreadable(std::mem::replace(&mut at, found)));
         }
@@ -111,7 +129,9 @@ pub(super) fn read(marker: u64, file: &Bytes) -> impl Iterator<Item = Item> {
 fn body_at(marker: u64, file: &Bytes, at: usize) -> Option<Bytes> {
     let mut rest = file[at..].strip_prefix(&marker.to_be_bytes())?;
     let (length, crc) = (rest.try_get_u32().ok()?, rest.try_get_u32().ok()?);
-    let body = rest.get(..length as usize).filter(|body| !body.is_empty() && crc32c(body) == crc)?;
+    let body = rest
+        .get(..length as usize)
+        .filter(|body| !body.is_empty() && crc32c(body) == crc)?;
     Some(file.slice_ref(body))
 }
 
@@ -123,12 +143,20 @@ mod tests {
 
     fn entry(batches: &[u8]) -> Entry {
         let (folder, batches) = ("t-0".to_owned(), Bytes::copy_from_slice(batches));
-        Entry { folder, topic_id: Some(TopicId(Uuid::from_u128(7))), base: Offset(5), position: 9, batches }
+        Entry {
+            folder,
+            topic_id: Some(TopicId(Uuid::from_u128(7))),
+            base: Offset(5),
+            position: 9,
+            batches,
+        }
     }
 
     fn encoded(marker: u64, entries: &[Entry]) -> Vec<u8> {
         let mut bytes = Vec::new();
-        entries.iter().for_each(|entry| entry.encode(marker, &mut bytes));
+        entries
+            .iter()
+            .for_each(|entry| entry.encode(marker, &mut bytes));
         bytes
     }
 
@@ -138,14 +166,33 @@ mod tests {
 
     #[test]
     fn the_format_stays() {
-        let body =
-            [&[1][..], &7_u128.to_be_bytes(), &[0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 9, 0, 3], b"t-0ab"].concat();
-        let frame = [&MARKER.to_be_bytes()[..], &[0, 0, 0, 36], &crc32c(&body).to_be_bytes()].concat();
+        let body = [
+            &[1][..],
+            &7_u128.to_be_bytes(),
+            &[0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 9, 0, 3],
+            b"t-0ab",
+        ]
+        .concat();
+        let frame = [
+            &MARKER.to_be_bytes()[..],
+            &[0, 0, 0, 36],
+            &crc32c(&body).to_be_bytes(),
+        ]
+        .concat();
         assert_eq!(encoded(MARKER, &[entry(b"ab")]), [frame, body].concat());
         assert_eq!(crc32c(b"123456789"), 0xe306_9283);
         let name = FileName::parse("mainstem-12-8122334455667788.wal");
-        assert_eq!(name, Some(FileName { number: 12, marker: MARKER }));
-        assert_eq!(FileName::parse("mainstem-12-8122334455667788.wal.set-aside"), None);
+        assert_eq!(
+            name,
+            Some(FileName {
+                number: 12,
+                marker: MARKER
+            })
+        );
+        assert_eq!(
+            FileName::parse("mainstem-12-8122334455667788.wal.set-aside"),
+            None
+        );
     }
 
     #[test]
@@ -173,8 +220,14 @@ mod tests {
     #[test]
     fn an_entry_stays_within_its_directory_and_its_segment() {
         for odd in [
-            Entry { folder: "../t-0".to_owned(), ..entry(b"a") },
-            Entry { position: u32::MAX, ..entry(b"a") },
+            Entry {
+                folder: "../t-0".to_owned(),
+                ..entry(b"a")
+            },
+            Entry {
+                position: u32::MAX,
+                ..entry(b"a")
+            },
         ] {
             assert_eq!(items(encoded(MARKER, &[odd])), [Item::Unknown(0)]);
         }

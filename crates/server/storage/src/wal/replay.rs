@@ -64,10 +64,18 @@ pub(crate) fn replay(
     listing: &[fs::Entry],
     was_orderly: bool,
 ) -> Result<Offsets, Error> {
-    let mut names: Vec<FileName> = listing.iter().filter_map(|entry| FileName::parse(&entry.name)).collect();
+    let mut names: Vec<FileName> = listing
+        .iter()
+        .filter_map(|entry| FileName::parse(&entry.name))
+        .collect();
     names.cold_sort();
     let (has_met_damage, restored_bytes, ends) = Default::default();
-    let mut replay = Replay { directory, has_met_damage, restored_bytes, ends };
+    let mut replay = Replay {
+        directory,
+        has_met_damage,
+        restored_bytes,
+        ends,
+    };
     for name in &names {
         let path = name.path_in(&directory.path);
         let say_to_keep = |_: &Error| {
@@ -114,19 +122,26 @@ pub(super) fn write_again(
     if segments.is_empty() {
         return Ok(());
     }
-    names.iter().try_for_each(|name| write_copies(directory, read(directory, *name)?.0, segments))
+    names
+        .iter()
+        .try_for_each(|name| write_copies(directory, read(directory, *name)?.0, segments))
 }
 
-fn write_copies(directory: &Directory, copies: Copies, segments: &BTreeSet<PathBuf>) -> Result<(), Error> {
+fn write_copies(
+    directory: &Directory,
+    copies: Copies,
+    segments: &BTreeSet<PathBuf>,
+) -> Result<(), Error> {
     for ((folder, base), copy) in copies {
         let path = segment_path(directory, &folder, base);
         if !segments.contains(&path) {
             continue;
         }
-        let written = directory
-            .fs
-            .open(&path, Access::Existing)
-            .and_then(|file| copy.ranges.iter().try_for_each(|range| range.write_to(&*file)));
+        let written = directory.fs.open(&path, Access::Existing).and_then(|file| {
+            copy.ranges
+                .iter()
+                .try_for_each(|range| range.write_to(&*file))
+        });
         match written {
             // Retention has removed it. Or the file system needs room to overwrite, and the drain is what makes room.
             Err(error) if error.kind() == io::ErrorKind::NotFound || fs::is_no_space(&error) => {}
@@ -153,15 +168,26 @@ fn read(directory: &Directory, name: FileName) -> Result<(Copies, bool), Error> 
                 let why = format!(
                     "the entry at byte {position} is of an unknown format; start the version that wrote it, and stop that in order"
                 );
-                return Err(Error::Malformed { path, what: "write-ahead log", why });
+                return Err(Error::Malformed {
+                    path,
+                    what: "write-ahead log",
+                    why,
+                });
             }
         };
         let copy = copies.entry((entry.folder, entry.base)).or_default();
         copy.topic_id = entry.topic_id;
-        match copy.ranges.last_mut().filter(|range| range.end() == u64::from(entry.position)) {
+        match copy
+            .ranges
+            .last_mut()
+            .filter(|range| range.end() == u64::from(entry.position))
+        {
             Some(range) => range.batches.extend_from_slice(&entry.batches),
             None => {
-                copy.ranges.push(CopiedRange { position: entry.position, batches: entry.batches.to_vec() });
+                copy.ranges.push(CopiedRange {
+                    position: entry.position,
+                    batches: entry.batches.to_vec(),
+                });
             }
         }
     }
@@ -190,7 +216,10 @@ impl Replay<'_> {
     }
 
     fn note_end(&self, folder: &str, copy: &SegmentCopy) {
-        let last = copy.ranges.last().and_then(|range| BatchHeader::read(&range.batches).ok());
+        let last = copy
+            .ranges
+            .last()
+            .and_then(|range| BatchHeader::read(&range.batches).ok());
         if let (Some(partition), Some(last)) = (names::parse_log_folder(folder), last) {
             let mut ends = self.ends.lock();
             let end = ends.entry(partition).or_default();
@@ -208,12 +237,16 @@ impl Replay<'_> {
         for entry in fs.list(folder)? {
             match names::parse_file_name(&entry.name) {
                 Some((offset, suffix::LOG)) if offset == base.0 => length = Some(entry.length),
-                Some((offset, suffix::LOG)) if offset > base.0 => next_base = next_base.min(Offset(offset)),
+                Some((offset, suffix::LOG)) if offset > base.0 => {
+                    next_base = next_base.min(Offset(offset))
+                }
                 _ => {}
             }
         }
         // Retention removes a segment only when a later one is there.
-        let Some(mut length) = length else { return Ok(next_base < Offset::MAX) };
+        let Some(mut length) = length else {
+            return Ok(next_base < Offset::MAX);
+        };
         let path = folder.join(names::file_name(base.0, suffix::LOG));
         let file = fs.open(&path, Access::Existing)?;
         for range in &copy.ranges {
@@ -221,7 +254,9 @@ impl Replay<'_> {
             if position > length && !self.has_met_damage {
                 return Ok(false);
             }
-            let Some(lost) = range.lost_bytes(&*file, next_base)? else { return Ok(false) };
+            let Some(lost) = range.lost_bytes(&*file, next_base)? else {
+                return Ok(false);
+            };
             if position > length {
                 report(
                     &path,
@@ -244,7 +279,11 @@ impl CopiedRange {
     }
 
     fn write_to(&self, file: &dyn LogFile) -> io::Result<()> {
-        fs::write_all_at(file, &mut [IoSlice::new(&self.batches)], u64::from(self.position))
+        fs::write_all_at(
+            file,
+            &mut [IoSlice::new(&self.batches)],
+            u64::from(self.position),
+        )
     }
 
     /// The size of the batches that the segment lacks. `None` if it has other batches in their place, or their offsets are elsewhere.
@@ -254,18 +293,27 @@ impl CopiedRange {
         present.resize(self.batches.len(), 0);
         let (mut at, mut lost) = (0, 0);
         while at < self.batches.len() {
-            let Ok(header) = BatchHeader::read(&self.batches[at..]) else { return Ok(None) };
-            let Some(batch) = self.batches.get(at..at + header.size_in_bytes()) else { return Ok(None) };
+            let Ok(header) = BatchHeader::read(&self.batches[at..]) else {
+                return Ok(None);
+            };
+            let Some(batch) = self.batches.get(at..at + header.size_in_bytes()) else {
+                return Ok(None);
+            };
             let (found, position) = (&present[at..at + batch.len()], self.position + at as u32);
             if found != batch {
                 // Most file systems give zeros for what they have not written.
-                let is_unwritten = found.iter().zip(batch).all(|(found, byte)| *found == 0 || found == byte);
+                let is_unwritten = found
+                    .iter()
+                    .zip(batch)
+                    .all(|(found, byte)| *found == 0 || found == byte);
                 let is_lost = is_unwritten
-                    || whole_batch(file, position, u32::MAX)?.is_none_or(|other| other.crc == header.crc)
+                    || whole_batch(file, position, u32::MAX)?
+                        .is_none_or(|other| other.crc == header.crc)
                         && (at > 0 || walk_to(file, position)?.0 == position);
                 // Compaction moves later batches to the front of a closed segment.
-                let is_passed =
-                    at == 0 && next_base < Offset::MAX && walk_to(file, position)?.1 > header.base_offset;
+                let is_passed = at == 0
+                    && next_base < Offset::MAX
+                    && walk_to(file, position)?.1 > header.base_offset;
                 if !is_lost || is_passed || header.next_offset() > next_base {
                     return Ok(None);
                 }
@@ -283,13 +331,21 @@ fn walk_to(file: &dyn LogFile, position: u32) -> io::Result<(u32, Offset)> {
     while at < position
         && let Some(header) = header_at(file, at)?
     {
-        (at, next) = (at.saturating_add(header.size_in_file()), header.next_offset());
+        (at, next) = (
+            at.saturating_add(header.size_in_file()),
+            header.next_offset(),
+        );
     }
     Ok((at, next))
 }
 
-fn is_of_topic(fs: &dyn fs::FileSystem, folder: &Path, topic_id: Option<TopicId>) -> io::Result<bool> {
-    let content = fs::read_if_exists(fs, &folder.join(names::PARTITION_METADATA))?.unwrap_or_default();
+fn is_of_topic(
+    fs: &dyn fs::FileSystem,
+    folder: &Path,
+    topic_id: Option<TopicId>,
+) -> io::Result<bool> {
+    let content =
+        fs::read_if_exists(fs, &folder.join(names::PARTITION_METADATA))?.unwrap_or_default();
     let found = properties::decode_topic_id(&String::from_utf8_lossy(&content)).unwrap_or_default();
     Ok(topic_id.is_none_or(|topic_id| is_folder_of(found, topic_id)))
 }

@@ -15,7 +15,10 @@ struct Segment {
 }
 
 fn partitions() -> Vec<&'static str> {
-    let mut names: Vec<_> = RECORDED.lines().filter_map(|line| line.split(' ').next()).collect();
+    let mut names: Vec<_> = RECORDED
+        .lines()
+        .filter_map(|line| line.split(' ').next())
+        .collect();
     names.dedup();
     names
 }
@@ -25,16 +28,29 @@ fn recorded(partition: &str, state: &str) -> Vec<Segment> {
     let segment = |line: &str| {
         let (base, digits) = line.split_once(' ').unwrap();
         let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
-        Segment { base: base.parse().unwrap(), bytes: (0..digits.len()).step_by(2).map(byte).collect() }
+        Segment {
+            base: base.parse().unwrap(),
+            bytes: (0..digits.len()).step_by(2).map(byte).collect(),
+        }
     };
-    RECORDED.lines().filter_map(|line| line.strip_prefix(&beginning)).map(segment).collect()
+    RECORDED
+        .lines()
+        .filter_map(|line| line.strip_prefix(&beginning))
+        .map(segment)
+        .collect()
 }
 
 /// A log with these segments, all of it committed. Everything but the segments is made anew, as after a crash.
 fn open_with(fs: &MemoryFileSystem, segments: &[Segment]) -> (LogManager, Arc<Log>) {
-    let config = LogConfig { segment_bytes: ByteCount::mib(1), ..compacted() };
+    let config = LogConfig {
+        segment_bytes: ByteCount::mib(1),
+        ..compacted()
+    };
     drop(fresh(fs, config));
-    for name in listing(fs).into_iter().filter(|name| name.starts_with("0000")) {
+    for name in listing(fs)
+        .into_iter()
+        .filter(|name| name.starts_with("0000"))
+    {
         fs.remove_file(&file(&name)).unwrap();
     }
     for Segment { base, bytes } in segments {
@@ -46,9 +62,15 @@ fn open_with(fs: &MemoryFileSystem, segments: &[Segment]) -> (LogManager, Arc<Lo
 }
 
 fn segments(fs: &MemoryFileSystem) -> Vec<Segment> {
-    let logs = listing(fs).into_iter().filter(|name| name.ends_with(".log"));
-    let mut segments: Vec<_> =
-        logs.map(|name| Segment { base: name[..20].parse().unwrap(), bytes: content(fs, &name) }).collect();
+    let logs = listing(fs)
+        .into_iter()
+        .filter(|name| name.ends_with(".log"));
+    let mut segments: Vec<_> = logs
+        .map(|name| Segment {
+            base: name[..20].parse().unwrap(),
+            bytes: content(fs, &name),
+        })
+        .collect();
     segments.sort_by_key(|segment| segment.base);
     segments
 }
@@ -77,7 +99,10 @@ fn shown(segments: &[Segment]) -> Vec<String> {
             for record in batch.records(1 << 22).unwrap().iter() {
                 let record = record.unwrap();
                 let (key, value) = (text(record.key), text(record.value));
-                lines.push(format!("  {} at {}: {key:?} {value:?}", record.offset, record.timestamp));
+                lines.push(format!(
+                    "  {} at {}: {key:?} {value:?}",
+                    record.offset, record.timestamp
+                ));
             }
         }
     }
@@ -96,7 +121,10 @@ fn same(found: &[String], expected: &[String], context: &str) {
 fn what_stays_is_what_kafka_leaves() {
     let mut lines = [0, 0];
     for partition in partitions() {
-        let (before, after) = (recorded(partition, "written"), recorded(partition, "compacted"));
+        let (before, after) = (
+            recorded(partition, "written"),
+            recorded(partition, "compacted"),
+        );
         let fs = MemoryFileSystem::new();
         let (_manager, log) = open_with(&fs, &before);
         lines[0] += shown(&before).len();
@@ -104,7 +132,12 @@ fn what_stays_is_what_kafka_leaves() {
         clean(&log, NOW);
         let found = segments(&fs);
         same(&shown(&found), &shown(&after), partition);
-        let bases = |segments: &[Segment]| segments.iter().map(|segment| segment.base).collect::<Vec<_>>();
+        let bases = |segments: &[Segment]| {
+            segments
+                .iter()
+                .map(|segment| segment.base)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(bases(&found), bases(&after), "{partition}");
     }
     assert!(lines[0] > 500 && lines[1] < lines[0] / 2, "{lines:?}");
@@ -131,12 +164,18 @@ fn goes_on_with_what_kafka_compacted() {
         clean(&log, MUCH_LATER);
         clean(&log, MUCH_LATER + DELETE_RETENTION_MS);
         let rows = committed(&log, 1 << 20).unwrap();
-        assert!(rows.iter().all(|row| row.value.is_some()), "{partition}: {rows:?}");
+        assert!(
+            rows.iter().all(|row| row.value.is_some()),
+            "{partition}: {rows:?}"
+        );
         let found = table(&rows);
         assert!(found.keys().eq(expected.keys()), "{partition}");
         for (i, (key, row)) in found.iter().enumerate() {
             match i % 3 {
-                0 => assert!(row.offset >= end && row.value.as_deref() == Some("newer"), "{row:?}"),
+                0 => assert!(
+                    row.offset >= end && row.value.as_deref() == Some("newer"),
+                    "{row:?}"
+                ),
                 _ => assert_eq!(Some(row), expected.get(key)),
             }
         }

@@ -19,19 +19,36 @@ use std::{
 const LOGS: i32 = 3;
 
 fn settings() -> LogConfig {
-    LogConfig { compact: true, segment_bytes: ByteCount(700), ..flushed() }
+    LogConfig {
+        compact: true,
+        segment_bytes: ByteCount(700),
+        ..flushed()
+    }
 }
 
 fn open_both(fs: &MemoryFileSystem) -> LogManager {
-    try_open(StorageOptions { directories: vec![DIR.into(), "/second".into()], ..options(fs) }, settings())
-        .unwrap()
+    try_open(
+        StorageOptions {
+            directories: vec![DIR.into(), "/second".into()],
+            ..options(fs)
+        },
+        settings(),
+    )
+    .unwrap()
 }
 
 /// Without a topic id, nothing tells a log from a deleted one of its name.
 fn log_of(manager: &LogManager, partition: &TopicPartition) -> Arc<Log> {
     let directory = Some(manager.directories()[0]);
-    let create = CreateLog { partition: partition.clone(), topic_id: None, config: settings(), directory };
-    manager.get(partition).unwrap_or_else(|| manager.get_or_create(create, NOW).unwrap())
+    let create = CreateLog {
+        partition: partition.clone(),
+        topic_id: None,
+        config: settings(),
+        directory,
+    };
+    manager
+        .get(partition)
+        .unwrap_or_else(|| manager.get_or_create(create, NOW).unwrap())
 }
 
 /// What a log has at one moment.
@@ -49,22 +66,41 @@ fn contents(manager: &LogManager) -> Vec<Content> {
         batches: stored_batches(&log),
     };
     (0..LOGS)
-        .map(|index| manager.get(&TopicPartition::new("t", index)).map(content).unwrap_or_default())
+        .map(|index| {
+            manager
+                .get(&TopicPartition::new("t", index))
+                .map(content)
+                .unwrap_or_default()
+        })
         .collect()
 }
 
 fn put(random: &mut Random, log: &Log) {
-    let (key, value) = ([random.below(3) as u8], random.next().to_string().repeat(random.below(3) as usize));
+    let (key, value) = (
+        [random.below(3) as u8],
+        random.next().to_string().repeat(random.below(3) as usize),
+    );
     let mut builder = BatchBuilder::new(Compression::None);
     builder
-        .append(&NewRecord { timestamp: NOW, key: Some(&key), value: Some(value.as_bytes()), headers: &[] })
+        .append(&NewRecord {
+            timestamp: NOW,
+            key: Some(&key),
+            value: Some(value.as_bytes()),
+            headers: &[],
+        })
         .unwrap();
-    log.append_as_leader(Append::new(builder.build(), LeaderEpoch(0), NOW)).unwrap();
+    log.append_as_leader(Append::new(builder.build(), LeaderEpoch(0), NOW))
+        .unwrap();
 }
 
 fn compact(log: &Arc<Log>) {
     let (min_lag, max_lag) = (Duration::ZERO, Duration::MAX);
-    let config = CompactionConfig { min_dirty_ratio: 0.0, min_lag, max_lag, delete_retention: max_lag };
+    let config = CompactionConfig {
+        min_dirty_ratio: 0.0,
+        min_lag,
+        max_lag,
+        delete_retention: max_lag,
+    };
     if let Some(candidate) = Candidate::of(log, config, NOW).unwrap() {
         Cleaner::new(ByteCount(1 << 12), 0.9)
             .clean(&candidate, NOW, &mut |_| ControlFlow::Continue(()))
@@ -73,19 +109,31 @@ fn compact(log: &Arc<Log>) {
 }
 
 fn act(action: u64, random: &mut Random, manager: &LogManager, log: &Arc<Log>) {
-    let (start, end) = (log.log_start_offset(), log.set_high_watermark(log.flushed_offset()));
+    let (start, end) = (
+        log.log_start_offset(),
+        log.set_high_watermark(log.flushed_offset()),
+    );
     let between = start.plus(random.below((end - start + 1) as u64) as i64);
     match action {
         0 => assert!(log.truncate_to(between).is_ok()),
         1 => manager.delete(log.partition(), NOW).unwrap(),
         2 => {
-            log.increment_log_start_offset(if random.below(2) == 0 { between } else { end }).unwrap();
+            log.increment_log_start_offset(if random.below(2) == 0 { between } else { end })
+                .unwrap();
             log.delete_old_segments(NOW).unwrap();
         }
         3 => compact(log),
         4 => {
-            manager.move_log(log.partition(), manager.directories()[random.below(2) as usize]).unwrap();
-            while matches!(manager.continue_move(log.partition(), 1 << 20, NOW), MoveProgress::Copied(_)) {}
+            manager
+                .move_log(
+                    log.partition(),
+                    manager.directories()[random.below(2) as usize],
+                )
+                .unwrap();
+            while matches!(
+                manager.continue_move(log.partition(), 1 << 20, NOW),
+                MoveProgress::Copied(_)
+            ) {}
         }
         5 => manager.maintain(NOW + random.below(100_000) as i64),
         6 => manager.checkpoint_high_watermarks().unwrap(),
@@ -103,14 +151,23 @@ fn check(disk: &MemoryFileSystem, before: &[Content], after: &[Content], context
     for ((found, before), after) in contents(&open_both(disk)).iter().zip(before).zip(after) {
         for (base, batch) in before.batches.range(..before.flushed) {
             let is_kept = found.batches.get(base) == Some(batch);
-            assert!(is_kept || after.batches.get(base) != Some(batch), "{context}: {base} is lost");
+            assert!(
+                is_kept || after.batches.get(base) != Some(batch),
+                "{context}: {base} is lost"
+            );
         }
         for (base, batch) in found.batches.range(before.start.max(after.start)..) {
-            let was_there = [before, after].iter().any(|content| content.batches.get(base) == Some(batch));
+            let was_there = [before, after]
+                .iter()
+                .any(|content| content.batches.get(base) == Some(batch));
             assert!(was_there, "{context}: {base} has come back");
         }
     }
-    assert_eq!(files_ending(disk, ".wal.set-aside").len(), 0, "{context}: an entry does not fit");
+    assert_eq!(
+        files_ending(disk, ".wal.set-aside").len(),
+        0,
+        "{context}: an entry does not fit"
+    );
 }
 
 #[test]
@@ -120,7 +177,10 @@ fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
         let (random, fs) = (&mut Random(seed), MemoryFileSystem::new());
         let manager = open_both(&fs);
         let any_log = |random: &mut Random| {
-            log_of(&manager, &TopicPartition::new("t", random.below(LOGS as u64) as i32))
+            log_of(
+                &manager,
+                &TopicPartition::new("t", random.below(LOGS as u64) as i32),
+            )
         };
         for step in 0..30 {
             for _ in 0..random.below(12) {
@@ -133,12 +193,16 @@ fn what_was_acknowledged_survives_and_what_was_removed_stays_away() {
             let (log, action) = (any_log(random), random.below(10));
             let (before, loss) = (contents(&manager), random.next());
             let ((sender, disks), disk) = (mpsc::channel(), fs.clone());
-            fs.interrupt(random.below(25) as usize, move || sender.send(disk.crash(loss)).unwrap());
+            fs.interrupt(random.below(25) as usize, move || {
+                sender.send(disk.crash(loss)).unwrap()
+            });
             act(action, random, &manager, &log);
             fs.stop_interrupting();
             let (during, after) = (disks.recv().ok(), contents(&manager));
             let context = format!("seed {seed}, step {step}, action {action}");
-            during.iter().for_each(|disk| check(disk, &before, &after, &format!("during {context}")));
+            during
+                .iter()
+                .for_each(|disk| check(disk, &before, &after, &format!("during {context}")));
             let disk = fs.crash(loss);
             replays += files_ending(&disk, ".wal").len();
             check(&disk, &after, &after, &context);

@@ -14,7 +14,10 @@ fn crowded() -> Player {
         let id = Text::from(number.to_string());
         player.begin_for(&id, init(None));
         if number % 1000 == 0 {
-            player.begin_for(&id, Action::Add(producer(number as i64 + 1, 0), partitions(&[0]), V2));
+            player.begin_for(
+                &id,
+                Action::Add(producer(number as i64 + 1, 0), partitions(&[0]), V2),
+            );
             player.pass(10);
         }
     }
@@ -25,7 +28,10 @@ fn crowded() -> Player {
 fn list(player: &mut Player, filter: Filter) -> (Vec<Text>, usize) {
     let (filter, mut after, mut ids, mut pages) = (Arc::new(filter), None, Vec::new(), 0);
     while pages == 0 || after.is_some() {
-        let Ok(Reply::Listed(page)) = player.ask(Request::List { filter: filter.clone(), after }) else {
+        let Ok(Reply::Listed(page)) = player.ask(Request::List {
+            filter: filter.clone(),
+            after,
+        }) else {
             panic!("a page");
         };
         ids.extend(page.listings.into_iter().map(|listing| listing.id));
@@ -39,11 +45,47 @@ fn ids_are_listed_in_pages() {
     let player = &mut crowded();
     let (all, pages) = list(player, Filter::default());
     assert_eq!((all.len(), pages), (COUNT, 3));
-    let open = || Filter { states: Some(vec![State::Ongoing]), ..Filter::default() };
-    assert_eq!(list(player, open()).0, ["0", "1000", "2000", "3000", "4000"]);
-    assert_eq!(list(player, Filter { min_duration_ms: Some(30), ..open() }).0, ["0", "1000"]);
-    assert_eq!(list(player, Filter { producer_ids: [ProducerId(8)].into(), ..Filter::default() }).0, ["7"]);
-    assert!(list(player, Filter { states: Some(Vec::new()), ..Filter::default() }).0.is_empty());
+    let open = || Filter {
+        states: Some(vec![State::Ongoing]),
+        ..Filter::default()
+    };
+    assert_eq!(
+        list(player, open()).0,
+        ["0", "1000", "2000", "3000", "4000"]
+    );
+    assert_eq!(
+        list(
+            player,
+            Filter {
+                min_duration_ms: Some(30),
+                ..open()
+            }
+        )
+        .0,
+        ["0", "1000"]
+    );
+    assert_eq!(
+        list(
+            player,
+            Filter {
+                producer_ids: [ProducerId(8)].into(),
+                ..Filter::default()
+            }
+        )
+        .0,
+        ["7"]
+    );
+    assert!(
+        list(
+            player,
+            Filter {
+                states: Some(Vec::new()),
+                ..Filter::default()
+            }
+        )
+        .0
+        .is_empty()
+    );
 }
 
 #[test]

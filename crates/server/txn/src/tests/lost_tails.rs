@@ -16,12 +16,26 @@ fn check(version: Version, steps: &str, may_lack_marker: bool, expected: Resolut
         let epoch = player.state().1;
         if matches!(step, 'W' | 'L') {
             let (producer, timestamp_ms) = (producer(1, epoch), player.now.unix_ms);
-            open = Some(Inquiry { producer, topic: "t".into(), partition: 0, timestamp_ms, may_lack_marker });
+            open = Some(Inquiry {
+                producer,
+                topic: "t".into(),
+                partition: 0,
+                timestamp_ms,
+                may_lack_marker,
+            });
         }
         match step {
             'w' | 'W' => drop(player.act(add(epoch, version)).unwrap()),
             'c' | 'a' => {
-                drop(player.act(end(epoch, if step == 'c' { Commit } else { Abort }, version)).unwrap());
+                drop(
+                    player
+                        .act(end(
+                            epoch,
+                            if step == 'c' { Commit } else { Abort },
+                            version,
+                        ))
+                        .unwrap(),
+                );
             }
             'i' => drop(player.act(init(None)).unwrap()),
             _ => player.write_markers(),
@@ -85,11 +99,17 @@ fn no_producer_from_before_a_restore_commits() {
         let mut player = Player::at_epoch(3);
         assert_eq!(player.act(add(3, version)), DONE);
         player.restore();
-        assert!(matches!(player.act(end(3, Commit, version)), Err(Error::Fenced { .. })));
+        assert!(matches!(
+            player.act(end(3, Commit, version)),
+            Err(Error::Fenced { .. })
+        ));
         player.pass(1);
         player.write_markers();
         assert_eq!(player.stored().state, State::Complete(Abort));
         assert_eq!(player.act(init(None)), continues(2, 0));
-        assert_eq!(player.act(Action::Add(producer(2, 0), partitions(&[0]), version)), DONE);
+        assert_eq!(
+            player.act(Action::Add(producer(2, 0), partitions(&[0]), version)),
+            DONE
+        );
     }
 }

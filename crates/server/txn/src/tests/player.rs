@@ -29,7 +29,11 @@ pub(super) struct MemoryLog {
 }
 
 impl coordinator::Log for MemoryLog {
-    fn append(&mut self, records: &[CoordinatorRecord], _: Option<Producer>) -> Result<Offset, Refusal> {
+    fn append(
+        &mut self,
+        records: &[CoordinatorRecord],
+        _: Option<Producer>,
+    ) -> Result<Offset, Refusal> {
         self.refusal.map_or(Ok(()), Err)?;
         let base = Offset(self.records.len() as i64);
         self.records.extend_from_slice(records);
@@ -70,7 +74,10 @@ impl Player {
         let mut player = Self {
             driver: replayed(&[]),
             log: MemoryLog::default(),
-            now: Now { instant: Instant::now(), unix_ms: 1_000_000_000 },
+            now: Now {
+                instant: Instant::now(),
+                unix_ms: 1_000_000_000,
+            },
             markers: Vec::new(),
             responses: BTreeMap::new(),
             next_token: 0,
@@ -84,8 +91,14 @@ impl Player {
     pub(super) fn at_epoch(epoch: i16) -> Self {
         let mut player = Self::new();
         assert_eq!(player.act(init(None)), continues(1, 0));
-        let transaction = Transaction { producer: producer(1, epoch), ..player.stored() };
-        player.log.records.push(crate::records::encode(&ID, &transaction));
+        let transaction = Transaction {
+            producer: producer(1, epoch),
+            ..player.stored()
+        };
+        player
+            .log
+            .records
+            .push(crate::records::encode(&ID, &transaction));
         player.reload();
         player
     }
@@ -101,8 +114,10 @@ impl Player {
     }
 
     fn load(&mut self, first_id: ProducerId) {
-        self.driver =
-            replayed_by(Shard::new(TransactionConfig::default()).fencing_below(first_id), &self.log.records);
+        self.driver = replayed_by(
+            Shard::new(TransactionConfig::default()).fencing_below(first_id),
+            &self.log.records,
+        );
         self.markers.clear();
         let outcome = self.driver.loaded(&mut self.log, self.now);
         self.keep(outcome);
@@ -118,13 +133,21 @@ impl Player {
 
     /// Sends an action, and repeats it with a new producer id if it needs one.
     pub(super) fn begin_for(&mut self, id: &Text, action: Action) -> Token {
-        let token = self.send(Request::Act { id: id.clone(), action: action.clone(), spare_id: None });
+        let token = self.send(Request::Act {
+            id: id.clone(),
+            action: action.clone(),
+            spare_id: None,
+        });
         if self.responses.get(&token) != Some(&Err(Error::NeedsProducerId)) {
             return token;
         }
         let spare_id = Some(ProducerId(self.next_producer_id));
         self.next_producer_id += 1;
-        self.send(Request::Act { id: id.clone(), action, spare_id })
+        self.send(Request::Act {
+            id: id.clone(),
+            action,
+            spare_id,
+        })
     }
 
     pub(super) fn begin(&mut self, action: Action) -> Token {
@@ -141,7 +164,9 @@ impl Player {
     #[track_caller]
     pub(super) fn ask(&mut self, request: Request) -> Response {
         let token = self.send(request);
-        self.responses.remove(&token).expect("the request has no response")
+        self.responses
+            .remove(&token)
+            .expect("the request has no response")
     }
 
     pub(super) fn write_markers(&mut self) {
@@ -159,7 +184,9 @@ impl Player {
 
     pub(super) fn release_high_watermark(&mut self) {
         self.log.held_at = None;
-        let outcome = self.driver.committed(coordinator::Log::high_watermark(&self.log));
+        let outcome = self
+            .driver
+            .committed(coordinator::Log::high_watermark(&self.log));
         self.keep(outcome);
     }
 
@@ -178,13 +205,19 @@ impl Player {
     fn keep(&mut self, outcome: Outcome<Shard>) {
         self.markers.extend(outcome.effects);
         for answer in outcome.answers {
-            assert!(self.responses.insert(answer.token, answer.reply).is_none(), "a second response");
+            assert!(
+                self.responses.insert(answer.token, answer.reply).is_none(),
+                "a second response"
+            );
         }
     }
 }
 
 pub(super) fn producer(id: i64, epoch: i16) -> Producer {
-    Producer { id: ProducerId(id), epoch: ProducerEpoch(epoch) }
+    Producer {
+        id: ProducerId(id),
+        epoch: ProducerEpoch(epoch),
+    }
 }
 
 pub(super) fn partitions(indexes: &[i32]) -> Partitions {
@@ -193,7 +226,10 @@ pub(super) fn partitions(indexes: &[i32]) -> Partitions {
 }
 
 pub(super) fn init(current: Option<Producer>) -> Action {
-    Action::Init(Init { timeout_ms: TIMEOUT_MS, current })
+    Action::Init(Init {
+        timeout_ms: TIMEOUT_MS,
+        current,
+    })
 }
 
 /// Producer 1 adds partition 0.
@@ -210,7 +246,10 @@ pub(super) fn continues(id: i64, epoch: i16) -> Response {
 }
 
 pub(super) fn fenced(sent: i16, current: i16) -> Response {
-    Err(Error::Fenced { sent: ProducerEpoch(sent), current: ProducerEpoch(current) })
+    Err(Error::Fenced {
+        sent: ProducerEpoch(sent),
+        current: ProducerEpoch(current),
+    })
 }
 
 pub(super) const DONE: Response = Ok(Reply::Done);

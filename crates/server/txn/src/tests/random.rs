@@ -38,7 +38,12 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 fn state_of(shard: &Shard) -> BTreeMap<Text, Transaction> {
-    shard.table.entries.iter().map(|(id, entry)| (id.clone(), entry.transaction.clone())).collect()
+    shard
+        .table
+        .entries
+        .iter()
+        .map(|(id, entry)| (id.clone(), entry.transaction.clone()))
+        .collect()
 }
 
 /// The last record of each key.
@@ -61,7 +66,9 @@ fn settle(player: &mut Player, first_token: u64) {
             .values()
             .all(|last| matches!(last.state, State::Empty | State::Complete(_)))
     );
-    assert!((first_token..player.next_token).all(|token| player.responses.contains_key(&Token(token))));
+    assert!(
+        (first_token..player.next_token).all(|token| player.responses.contains_key(&Token(token)))
+    );
 }
 
 fn play(events: Vec<Event>) {
@@ -70,7 +77,13 @@ fn play(events: Vec<Event>) {
     let (mut unanswered, mut first_token) = (Vec::new(), player.next_token);
     for event in events {
         match event {
-            Event::Act { id, kind, age, is_v2, index } => {
+            Event::Act {
+                id,
+                kind,
+                age,
+                is_v2,
+                index,
+            } => {
                 let sent = known[id][known[id].len().saturating_sub(age + 1)];
                 let version = if is_v2 { V2 } else { V1 };
                 let action = match kind {
@@ -85,13 +98,17 @@ fn play(events: Vec<Event>) {
             }
             Event::WriteMarkers => player.write_markers(),
             Event::Pass(ms) => player.pass(ms),
-            Event::Refuse(refuses) => player.log.refusal = refuses.then_some(Refusal::NotEnoughReplicas),
+            Event::Refuse(refuses) => {
+                player.log.refusal = refuses.then_some(Refusal::NotEnoughReplicas)
+            }
             Event::Reload => {
                 player.reload();
                 first_token = player.next_token;
             }
         }
-        for (id, token) in unanswered.extract_if(.., |(_, token)| player.responses.contains_key(token)) {
+        for (id, token) in
+            unanswered.extract_if(.., |(_, token)| player.responses.contains_key(token))
+        {
             if let Ok(Reply::Producer(next)) = player.responses[&token] {
                 assert!((0..i16::MAX).contains(&next.epoch.0));
                 known[id].push(next);
@@ -99,7 +116,10 @@ fn play(events: Vec<Event>) {
         }
         let live = state_of(player.driver.core());
         assert_eq!(state_of(replayed(&player.log.records).core()), live);
-        assert_eq!(state_of(replayed(&compacted(&player.log.records)).core()), live);
+        assert_eq!(
+            state_of(replayed(&compacted(&player.log.records)).core()),
+            live
+        );
     }
     settle(&mut player, first_token);
     check_prefixes(&player.log.records);
@@ -118,9 +138,14 @@ fn check_prefixes(records: &[CoordinatorRecord]) {
                 assert!(matches!(before.state, State::Empty | State::Complete(_)));
                 continue;
             };
-            assert!((after.producer.id, after.producer.epoch) >= (before.producer.id, before.producer.epoch));
+            assert!(
+                (after.producer.id, after.producer.epoch)
+                    >= (before.producer.id, before.producer.epoch)
+            );
             match before.state {
-                State::Prepare(end) => assert!(after == before || after.state == State::Complete(end)),
+                State::Prepare(end) => {
+                    assert!(after == before || after.state == State::Complete(end))
+                }
                 State::Ongoing => {
                     assert!(
                         before
@@ -129,7 +154,9 @@ fn check_prefixes(records: &[CoordinatorRecord]) {
                             .all(|(topic, index)| after.partitions.contains(topic, index))
                     );
                 }
-                State::Empty | State::Complete(_) => assert_ne!(after.state, State::Prepare(Commit)),
+                State::Empty | State::Complete(_) => {
+                    assert_ne!(after.state, State::Prepare(Commit))
+                }
             }
         }
         for effect in &player.markers {

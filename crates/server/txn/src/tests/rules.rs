@@ -12,7 +12,10 @@ fn a_delayed_end_does_not_end_the_next_transaction() {
         // The copy waits behind the first partition of the next transaction.
         let (added, repeated) = (player.begin(add(1, V2)), player.begin(end(0, delayed, V2)));
         player.write_markers();
-        assert_eq!((&player.responses[&added], &player.responses[&repeated]), (&DONE, &fenced(0, 1)));
+        assert_eq!(
+            (&player.responses[&added], &player.responses[&repeated]),
+            (&DONE, &fenced(0, 1))
+        );
         assert_eq!(player.act(end(0, delayed, V2)), fenced(0, 1));
         assert_eq!(player.state(), (State::Ongoing, 1));
     }
@@ -76,7 +79,10 @@ fn no_client_gets_the_epoch_of_the_last_markers() {
 fn init_in_the_last_epoch_gives_a_new_id() {
     let last = Some(producer(1, 32_766));
     let mut player = Player::at_epoch(32_766);
-    assert_eq!([player.act(init(last)), player.act(init(last))], [continues(2, 0), continues(2, 0)]);
+    assert_eq!(
+        [player.act(init(last)), player.act(init(last))],
+        [continues(2, 0), continues(2, 0)]
+    );
     player.reload();
     assert_eq!(player.act(init(last)), continues(2, 1));
 
@@ -92,10 +98,16 @@ fn an_unwritable_log_uses_up_no_epochs() {
     assert_eq!(player.act(add(0, V1)), DONE);
     player.log.refusal = Some(Refusal::NotEnoughReplicas);
     for _ in 0..100 {
-        assert_eq!(player.act(init(None)), Err(Refusal::NotEnoughReplicas.into()));
+        assert_eq!(
+            player.act(init(None)),
+            Err(Refusal::NotEnoughReplicas.into())
+        );
         player.pass(1000);
     }
-    assert_eq!((player.state(), player.markers.len()), ((State::Ongoing, 0), 0));
+    assert_eq!(
+        (player.state(), player.markers.len()),
+        ((State::Ongoing, 0), 0)
+    );
     player.log.refusal = None;
     player.pass(100);
     assert_eq!(player.state(), (State::Prepare(Abort), 1));
@@ -108,7 +120,10 @@ fn no_transaction_stays_prepared() {
     assert_eq!(player.act(end(0, Commit, V2)), continues(1, 1));
     player.pass(2 * i64::from(TIMEOUT_MS));
     player.reload();
-    assert_eq!((player.markers[0].end, &player.markers[0].partitions), (Commit, &partitions(&[0])));
+    assert_eq!(
+        (player.markers[0].end, &player.markers[0].partitions),
+        (Commit, &partitions(&[0]))
+    );
     player.log.refusal = Some(Refusal::NotEnoughReplicas);
     player.write_markers();
     player.pass(100);

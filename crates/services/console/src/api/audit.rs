@@ -33,7 +33,12 @@ pub(super) struct Parameters {
 
 /// The brokers decide whether the caller may read the topic.
 pub(super) async fn search(access: Access, Query(parameters): Query<Parameters>) -> Reply {
-    let Parameters { since, user, event, text } = parameters;
+    let Parameters {
+        since,
+        user,
+        event,
+        text,
+    } = parameters;
     let mut search = Search::latest(MAX_ENTRIES);
     search.since_ms = since;
     [search.user, search.event, search.text] =
@@ -49,7 +54,11 @@ pub(super) async fn search(access: Access, Query(parameters): Query<Parameters>)
 }
 
 /// A layer around all routes of the API, so that none can forget its entry.
-pub(super) async fn describe_change(caller: Caller, request: Request, next: Next) -> Result<Response> {
+pub(super) async fn describe_change(
+    caller: Caller,
+    request: Request,
+    next: Next,
+) -> Result<Response> {
     if caller.is_unrestricted()
         || request.method().is_safe()
         || request.uri().path().ends_with("/api/group/plan")
@@ -58,19 +67,34 @@ pub(super) async fn describe_change(caller: Caller, request: Request, next: Next
     }
     let (parts, body) = request.into_parts();
     // `web` has read the whole body, within its limit.
-    let body = to_bytes(body, usize::MAX).await.map_err(|error| Error::bad_request(error.to_string()))?;
-    let details =
-        parts.uri.query().map(str::to_owned).into_iter().chain(without_secrets(parts.uri.path(), &body));
+    let body = to_bytes(body, usize::MAX)
+        .await
+        .map_err(|error| Error::bad_request(error.to_string()))?;
+    let details = parts
+        .uri
+        .query()
+        .map(str::to_owned)
+        .into_iter()
+        .chain(without_secrets(parts.uri.path(), &body));
     caller.describe_change(details.collect::<Vec<_>>().join(", "));
     Ok(next.run(Request::from_parts(parts, body.into())).await)
 }
 
 /// Returns what is known to have no password and no record.
 fn without_secrets(path: &str, body: &[u8]) -> Option<String> {
-    let mut body: Value = serde_json::from_slice(body.get(..MAX_DESCRIBED_BYTES).unwrap_or(body)).ok()?;
-    let shown = ["acls", "configs", "offsets", "partitions", "quotas", "topics"];
+    let mut body: Value =
+        serde_json::from_slice(body.get(..MAX_DESCRIBED_BYTES).unwrap_or(body)).ok()?;
+    let shown = [
+        "acls",
+        "configs",
+        "offsets",
+        "partitions",
+        "quotas",
+        "topics",
+    ];
     if !shown.contains(&path.rsplit('/').next()?) {
-        body.as_object_mut()?.retain(|key, _| ["isDryRun", "mechanisms", "name"].contains(&key.as_str()));
+        body.as_object_mut()?
+            .retain(|key, _| ["isDryRun", "mechanisms", "name"].contains(&key.as_str()));
     }
     Some(body.to_string())
 }
@@ -82,11 +106,26 @@ mod tests {
     #[test]
     fn a_change_is_described_without_passwords_and_records() {
         for (path, body, expected) in [
-            ("/api/users", r#"{"name":"a","password":"b"}"#, r#"{"name":"a"}"#),
-            ("/api/topics/acls/records", r#"{"key":"a","value":"b"}"#, "{}"),
-            ("/api/acls", r#"[{"principal":"User:a"}]"#, r#"[{"principal":"User:a"}]"#),
+            (
+                "/api/users",
+                r#"{"name":"a","password":"b"}"#,
+                r#"{"name":"a"}"#,
+            ),
+            (
+                "/api/topics/acls/records",
+                r#"{"key":"a","value":"b"}"#,
+                "{}",
+            ),
+            (
+                "/api/acls",
+                r#"[{"principal":"User:a"}]"#,
+                r#"[{"principal":"User:a"}]"#,
+            ),
         ] {
-            assert_eq!(without_secrets(path, body.as_bytes()).as_deref(), Some(expected));
+            assert_eq!(
+                without_secrets(path, body.as_bytes()).as_deref(),
+                Some(expected)
+            );
         }
     }
 }

@@ -13,7 +13,12 @@ use std::collections::BTreeMap;
 pub(super) async fn list(access: Access) -> Reply {
     let admin = &access.admin;
     let cluster = inspect::all_brokers(admin).await?;
-    let serving: Vec<NodeId> = cluster.brokers.iter().filter(|it| !it.fenced).map(|it| it.id).collect();
+    let serving: Vec<NodeId> = cluster
+        .brokers
+        .iter()
+        .filter(|it| !it.fenced)
+        .map(|it| it.id)
+        .collect();
     let (topics, dirs, quorum, moves, marks) = tokio::join!(
         Box::pin(access.cluster.all_topics()),
         Box::pin(admin.describe_log_dirs(&serving, None)),
@@ -23,8 +28,14 @@ pub(super) async fn list(access: Access) -> Reply {
     );
     let (mut leaders, mut replicas) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, usize>::new());
     for partition in topics?.iter().flat_map(|topic| &topic.partitions) {
-        partition.leader.iter().for_each(|node| *leaders.entry(*node).or_default() += 1);
-        partition.replicas.iter().for_each(|node| *replicas.entry(*node).or_default() += 1);
+        partition
+            .leader
+            .iter()
+            .for_each(|node| *leaders.entry(*node).or_default() += 1);
+        partition
+            .replicas
+            .iter()
+            .for_each(|node| *replicas.entry(*node).or_default() += 1);
     }
     let mut dirs: BTreeMap<_, _> = dirs.into_iter().collect_map();
     let brokers = cluster.brokers.iter().map(|broker| {
@@ -68,7 +79,10 @@ fn part(result: Result<Value, Error>) -> Value {
 }
 
 fn log_dir(dir: &LogDir) -> Value {
-    let replicas = dir.replicas.values().flat_map(|replicas| replicas.current.iter().chain(&replicas.future));
+    let replicas = dir
+        .replicas
+        .values()
+        .flat_map(|replicas| replicas.current.iter().chain(&replicas.future));
     json!({
         "path": dir.path,
         "problem": dir.error.as_ref().map(ToString::to_string),
@@ -88,6 +102,16 @@ fn members(quorum: &Quorum) -> Value {
             "lastFetch": replica.last_fetch_ms,
         })
     };
-    let voters = quorum.voters.iter().map(|replica| member(replica, "Follower"));
-    voters.chain(quorum.observers.iter().map(|replica| member(replica, "Observer"))).collect()
+    let voters = quorum
+        .voters
+        .iter()
+        .map(|replica| member(replica, "Follower"));
+    voters
+        .chain(
+            quorum
+                .observers
+                .iter()
+                .map(|replica| member(replica, "Observer")),
+        )
+        .collect()
 }

@@ -25,13 +25,15 @@ impl LagSummary {
         if topics.is_empty() {
             return Self::default();
         }
-        let lag = topics
-            .iter()
-            .try_fold(0_i64, |sum, topic| Some(inspect::groups::add_lags(sum, topic.current_lag?)));
+        let lag = topics.iter().try_fold(0_i64, |sum, topic| {
+            Some(inspect::groups::add_lags(sum, topic.current_lag?))
+        });
         let trend = topics.iter().map(|topic| history.trend(&topic.lag)).sum();
         Self {
             lag,
-            lag_ms: topics.iter().try_fold(0, |most, topic| Some(topic.lag_ms?.max(most))),
+            lag_ms: topics
+                .iter()
+                .try_fold(0, |most, topic| Some(topic.lag_ms?.max(most))),
             rate: topics.iter().map(|topic| history.rate(&topic.read)).sum(),
             trend,
             catch_up_ms: catch_up_ms(lag, trend),
@@ -43,7 +45,9 @@ fn catch_up_ms(lag: Option<i64>, trend: Option<f64>) -> Option<i64> {
     match lag? {
         ..0 => None,
         0 => Some(0),
-        lag => trend.filter(|trend| *trend < 0.0).map(|trend| (lag as f64 / -trend * 1000.0) as i64),
+        lag => trend
+            .filter(|trend| *trend < 0.0)
+            .map(|trend| (lag as f64 / -trend * 1000.0) as i64),
     }
 }
 
@@ -68,7 +72,9 @@ impl VisibleCluster {
             GroupTopics {
                 group,
                 members: sampled.and_then(|sampled| sampled.members),
-                topics: topics.filter(|(topic, _)| self.topic_names.contains(*topic)).collect(),
+                topics: topics
+                    .filter(|(topic, _)| self.topic_names.contains(*topic))
+                    .collect(),
             }
         };
         self.groups.iter().map(reading).collect()

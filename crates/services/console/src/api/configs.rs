@@ -15,13 +15,21 @@ pub(super) async fn of_broker(access: Access, Path(id): Path<i32>) -> Reply {
 }
 
 async fn describe(access: &Access, resource: Resource) -> Reply {
-    let options = DescribeConfigsOptions { names: None, synonyms: true, documentation: true };
+    let options = DescribeConfigsOptions {
+        names: None,
+        synonyms: true,
+        documentation: true,
+    };
     let own = if matches!(resource, Resource::Topic(_)) {
         ConfigSource::Topic
     } else {
         ConfigSource::DynamicBroker
     };
-    let entries = access.admin.describe_configs(&[resource], &options).await.only()?;
+    let entries = access
+        .admin
+        .describe_configs(&[resource], &options)
+        .await
+        .only()?;
     let config = |entry: &ConfigEntry| {
         let inherited = entry.synonyms.iter().find(|synonym| synonym.source != own);
         json!({
@@ -34,16 +42,23 @@ async fn describe(access: &Access, resource: Resource) -> Reply {
             "documentation": entry.documentation,
         })
     };
-    Ok(Json(json!({ "configs": entries.iter().map(config).collect::<Value>() })))
+    Ok(Json(
+        json!({ "configs": entries.iter().map(config).collect::<Value>() }),
+    ))
 }
 
 /// The body has the new value of each setting. `null` restores the default.
 pub(super) async fn change_topic(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
-    let changes =
-        body::<BTreeMap<String, Option<String>>>(&bytes)?.into_iter().map(|(name, value)| match value {
+    let changes = body::<BTreeMap<String, Option<String>>>(&bytes)?
+        .into_iter()
+        .map(|(name, value)| match value {
             Some(value) => ConfigChange::Set(name, value),
             None => ConfigChange::Delete(name),
         });
-    access.admin.alter_configs(&[(Resource::Topic(topic), changes.collect())], false).await.only()?;
+    access
+        .admin
+        .alter_configs(&[(Resource::Topic(topic), changes.collect())], false)
+        .await
+        .only()?;
     done(&access)
 }

@@ -32,8 +32,8 @@ pub(super) async fn list(access: Access) -> Reply {
     let history = access.console.sampler.history();
     let groups = visible.group_topics(&history).into_iter().map(|reading| {
         let topics = reading.topics.iter();
-        let topics =
-            topics.map(|(name, it)| json!({ "name": &***name, "pace": LagSummary::of(&history, &[it]) }));
+        let topics = topics
+            .map(|(name, it)| json!({ "name": &***name, "pace": LagSummary::of(&history, &[it]) }));
         json!({
             "id": reading.group.group_id,
             "type": reading.group.group_type.map(GroupType::word),
@@ -45,30 +45,61 @@ pub(super) async fn list(access: Access) -> Reply {
         })
     });
     let groups: Value = groups.collect();
-    Ok(Json(json!({ "groups": groups, "problem": visible.groups_problem, "sampling": sampling(&history) })))
+    Ok(Json(
+        json!({ "groups": groups, "problem": visible.groups_problem, "sampling": sampling(&history) }),
+    ))
 }
 
 pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) -> Reply {
-    let group = Box::pin(groups::describe(&access.admin, &id)).await?.description;
+    let group = Box::pin(groups::describe(&access.admin, &id))
+        .await?
+        .description;
     let positions = groups::positions(&access.admin, &id, Some(group.group_type)).await?;
     let visible = VisibleCluster::fetch(&access).await?;
     // In a share group, several members read one partition.
     let mut owners = BTreeMap::<&TopicPartition, Vec<&str>>::new();
     for member in &group.members {
-        member.assignment.iter().for_each(|at| owners.entry(at).or_default().push(&member.client_id));
+        member
+            .assignment
+            .iter()
+            .for_each(|at| owners.entry(at).or_default().push(&member.client_id));
     }
-    let known: BTreeSet<&TopicPartition> = positions.keys().chain(owners.keys().copied()).collect_set();
+    let known: BTreeSet<&TopicPartition> =
+        positions.keys().chain(owners.keys().copied()).collect_set();
     let names: BTreeSet<_> = known.iter().map(|at| &at.topic).collect_set();
-    let topics: Vec<_> = visible.topics.iter().filter(|topic| names.contains(&topic.name)).cloned().collect();
+    let topics: Vec<_> = visible
+        .topics
+        .iter()
+        .filter(|topic| names.contains(&topic.name))
+        .cloned()
+        .collect();
     let ends = offsets(&access.admin, &topics, OffsetSpec::Latest).await;
     let starts = offsets(&access.admin, &topics, OffsetSpec::Earliest).await;
-    let deleted =
-        |at: &TopicPartition| Some(starts.get(at)?.saturating_sub(positions.get(at)?.offset).max(0));
-    let counter = access.console.sampler.page_counters.of(format!("groups/{id}"));
-    let lags = counter.lock().await.lags(&access.cluster, &positions, &ends).await;
+    let deleted = |at: &TopicPartition| {
+        Some(
+            starts
+                .get(at)?
+                .saturating_sub(positions.get(at)?.offset)
+                .max(0),
+        )
+    };
+    let counter = access
+        .console
+        .sampler
+        .page_counters
+        .of(format!("groups/{id}"));
+    let lags = counter
+        .lock()
+        .await
+        .lags(&access.cluster, &positions, &ends)
+        .await;
     let lag = |at: &TopicPartition| lags.get(at).map(|lag| lag.records);
-    let lagging = positions.iter().filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
-    let lagging = lagging.map(|(at, position)| (at.clone(), position.offset)).collect_map();
+    let lagging = positions
+        .iter()
+        .filter(|(at, _)| lag(at).is_some_and(|lag| lag > 0));
+    let lagging = lagging
+        .map(|(at, position)| (at.clone(), position.offset))
+        .collect_map();
     let ages = time_lag::measure(&access.cluster, &lagging, TIME_LAG_TIMEOUT).await;
     let partitions = known.iter().map(|at| {
         json!({
@@ -83,8 +114,13 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
         })
     });
     let history = access.console.sampler.history();
-    let reading = visible.group_topics(&history).into_iter().find(|reading| reading.group.group_id == id);
-    let progress = reading.map(|reading| reading.progress()).unwrap_or_default();
+    let reading = visible
+        .group_topics(&history)
+        .into_iter()
+        .find(|reading| reading.group.group_id == id);
+    let progress = reading
+        .map(|reading| reading.progress())
+        .unwrap_or_default();
     let read: Vec<_> = topics.iter().map(|topic| &topic.name).collect();
     Ok(Json(json!({
         "id": id,
@@ -102,7 +138,10 @@ pub(super) async fn describe(access: Access, Query(Group { id }): Query<Group>) 
 
 fn member(member: &GroupMember) -> Value {
     let mut assignment = BTreeMap::<&str, Vec<i32>>::new();
-    member.assignment.iter().for_each(|at| assignment.entry(&at.topic).or_default().push(at.partition));
+    member
+        .assignment
+        .iter()
+        .for_each(|at| assignment.entry(&at.topic).or_default().push(at.partition));
     json!({
         "id": member.member_id,
         "instance": member.instance_id,
@@ -123,10 +162,17 @@ pub(super) async fn encode_time_lags(access: &Access, encoder: &mut Encoder) -> 
     let history = access.console.sampler.history();
     let help = "Age of the oldest record of the topic that the group has not processed.";
     let mut family = encoder.family("mainstem_consumergroup_lag_seconds", Kind::Gauge, help);
-    for reading in visible.group_topics(&history).iter().filter(|_| history.problem.is_none()) {
+    for reading in visible
+        .group_topics(&history)
+        .iter()
+        .filter(|_| history.problem.is_none())
+    {
         for (topic, progress) in &reading.topics {
             if let Some(lag_ms) = progress.lag_ms {
-                let labels = [("consumergroup", reading.group.group_id.as_str()), ("topic", topic)];
+                let labels = [
+                    ("consumergroup", reading.group.group_id.as_str()),
+                    ("topic", topic),
+                ];
                 family.sample(&labels, lag_ms as f64 / 1000.0);
             }
         }

@@ -6,7 +6,9 @@ use axum::{
     http::{Method, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use inspect::health::{CheckError, Endpoint, Origin, Part, Platform, Report, RequestFuture, Server, Status};
+use inspect::health::{
+    CheckError, Endpoint, Origin, Part, Platform, Report, RequestFuture, Server, Status,
+};
 use serde_json::json;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use telemetry::{Encoder, Kind};
@@ -20,26 +22,46 @@ const SCRAPE_WAIT: Duration = Duration::from_secs(4);
 const MAX_SERIES: usize = 200;
 
 pub(super) async fn findings(access: Access) -> Reply {
-    let max_wait = access.monitor.time_until_overdue().map_or(PAGE_WAIT, |left| left.min(PAGE_WAIT));
+    let max_wait = access
+        .monitor
+        .time_until_overdue()
+        .map_or(PAGE_WAIT, |left| left.min(PAGE_WAIT));
     Ok(Json(json!(report(&access, max_wait).await)))
 }
 
 /// It also responds while the cluster does not, because that is what it has to report.
 pub(super) async fn metrics(access: Access) -> Response {
     let mut encoder = Encoder::default();
-    let lags =
-        tokio::time::timeout(SCRAPE_WAIT, Box::pin(super::groups::encode_time_lags(&access, &mut encoder)));
+    let lags = tokio::time::timeout(
+        SCRAPE_WAIT,
+        Box::pin(super::groups::encode_time_lags(&access, &mut encoder)),
+    );
     let (report, _) = tokio::join!(report(&access, SCRAPE_WAIT), lags);
     encode(&report, &mut encoder);
-    ([(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)], encoder.into_text()).into_response()
+    (
+        [(header::CONTENT_TYPE, telemetry::CONTENT_TYPE)],
+        encoder.into_text(),
+    )
+        .into_response()
 }
 
 fn encode(report: &Report, encoder: &mut Encoder) {
-    let mut family =
-        encoder.family("mainstem_health_status", Kind::Gauge, "1 for the status that a part has.");
+    let mut family = encoder.family(
+        "mainstem_health_status",
+        Kind::Gauge,
+        "1 for the status that a part has.",
+    );
     for (part, own) in &report.parts {
-        for status in [Status::Healthy, Status::Warning, Status::Unknown, Status::Broken] {
-            family.sample(&[("part", part.name()), ("status", status.name())], u64::from(status == *own));
+        for status in [
+            Status::Healthy,
+            Status::Warning,
+            Status::Unknown,
+            Status::Broken,
+        ] {
+            family.sample(
+                &[("part", part.name()), ("status", status.name())],
+                u64::from(status == *own),
+            );
         }
     }
     let mut family = encoder.family(
@@ -48,10 +70,23 @@ fn encode(report: &Report, encoder: &mut Encoder) {
         "1 for each reason why a part is not healthy.",
     );
     let mut written = BTreeSet::new();
-    for problem in report.findings.iter().filter(|it| it.status != Status::Healthy).take(MAX_SERIES) {
-        let (part, subject, cause) = (problem.part.name(), problem.finding.subject.as_str(), problem.cause());
-        let labels =
-            [("part", part), ("status", problem.status.name()), ("subject", subject), ("cause", &cause)];
+    for problem in report
+        .findings
+        .iter()
+        .filter(|it| it.status != Status::Healthy)
+        .take(MAX_SERIES)
+    {
+        let (part, subject, cause) = (
+            problem.part.name(),
+            problem.finding.subject.as_str(),
+            problem.cause(),
+        );
+        let labels = [
+            ("part", part),
+            ("status", problem.status.name()),
+            ("subject", subject),
+            ("cause", &cause),
+        ];
         if written.insert(format!("{labels:?}")) {
             family.sample(&labels, 1_u64);
         }
@@ -60,21 +95,45 @@ fn encode(report: &Report, encoder: &mut Encoder) {
 
 async fn report(access: &Access, max_wait: Duration) -> Report {
     let settings = &access.console.settings;
-    let origin = if settings.offers_demo { Origin::Dev } else { Origin::Setting };
+    let origin = if settings.offers_demo {
+        Origin::Dev
+    } else {
+        Origin::Setting
+    };
     let server = |part, name: String, upstream: &Upstream| {
-        let endpoint = CallerEndpoint { upstream: upstream.clone(), caller: access.caller.clone() };
+        let endpoint = CallerEndpoint {
+            upstream: upstream.clone(),
+            caller: access.caller.clone(),
+        };
         Server::new(part, name, origin, Arc::new(endpoint))
     };
-    let mut servers =
-        Vec::from_iter(settings.connect.iter().map(|(name, it)| server(Part::Connectors, name.clone(), it)));
-    for (part, upstream) in [(Part::Queries, &settings.sql), (Part::Registry, &settings.registry)] {
-        servers.extend(upstream.as_ref().map(|it| server(part, it.url().to_string(), it)));
+    let mut servers = Vec::from_iter(
+        settings
+            .connect
+            .iter()
+            .map(|(name, it)| server(Part::Connectors, name.clone(), it)),
+    );
+    for (part, upstream) in [
+        (Part::Queries, &settings.sql),
+        (Part::Registry, &settings.registry),
+    ] {
+        servers.extend(
+            upstream
+                .as_ref()
+                .map(|it| server(part, it.url().to_string(), it)),
+        );
     }
-    let platform = Platform::new(access.cluster.clone(), servers, |error| terminal::with_causes(error));
+    let platform = Platform::new(access.cluster.clone(), servers, |error| {
+        terminal::with_causes(error)
+    });
     let mut report = access.monitor.check(&platform, max_wait).await;
     if settings.refuses_unmasked() {
         // An error can quote a record.
-        for problem in report.findings.iter_mut().filter(|problem| problem.server.is_some()) {
+        for problem in report
+            .findings
+            .iter_mut()
+            .filter(|problem| problem.server.is_some())
+        {
             problem.finding.what = problem.cause();
         }
     }
@@ -90,7 +149,10 @@ struct CallerEndpoint {
 impl Endpoint for CallerEndpoint {
     fn request<'a>(&'a self, method: Method, path: &'a str) -> RequestFuture<'a> {
         Box::pin(async move {
-            let request = self.upstream.reading_request(&self.caller, method, path).await;
+            let request = self
+                .upstream
+                .reading_request(&self.caller, method, path)
+                .await;
             request.map_err(|Error { status, message }| match status {
                 StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CheckError::Denied(message),
                 _ => CheckError::Unreachable(message),

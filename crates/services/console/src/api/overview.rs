@@ -14,14 +14,20 @@ use web::{Caller, Credentials};
 const TOP: usize = 5;
 
 /// It needs no broker, so the frame is drawn while the cluster is away.
-pub(super) async fn console(State(console): State<Shared>, caller: Caller, headers: HeaderMap) -> Reply {
+pub(super) async fn console(
+    State(console): State<Shared>,
+    caller: Caller,
+    headers: HeaderMap,
+) -> Reply {
     let (settings, session) = (&console.settings, console.session(&caller, &headers));
-    let user = caller.credentials().map(|credentials| match (&session, credentials) {
-        (Some(session), _) => session.user().to_owned(),
-        (None, Credentials::Password { user, .. }) => user.clone(),
-        (None, Credentials::Certificate(identity)) => identity.principal.clone(),
-        (None, other) => other.to_string(),
-    });
+    let user = caller
+        .credentials()
+        .map(|credentials| match (&session, credentials) {
+            (Some(session), _) => session.user().to_owned(),
+            (None, Credentials::Password { user, .. }) => user.clone(),
+            (None, Credentials::Certificate(identity)) => identity.principal.clone(),
+            (None, other) => other.to_string(),
+        });
     Ok(Json(json!({
         "version": env!("CARGO_PKG_VERSION"),
         "bootstrap": settings.client.bootstrap.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
@@ -42,22 +48,37 @@ pub(super) async fn overview(access: Access) -> Reply {
     let visible = VisibleCluster::fetch(&access).await?;
     let metadata = access.cluster.metadata();
     let history = access.console.sampler.history();
-    let own = visible.topics.iter().filter(|topic| !super::topics::is_internal(topic));
+    let own = visible
+        .topics
+        .iter()
+        .filter(|topic| !super::topics::is_internal(topic));
     let topics: Vec<_> = own.map(|topic| &topic.name).collect();
     let partitions = || visible.topics.iter().flat_map(|topic| &topic.partitions);
 
-    let sampled = topics.iter().filter_map(|name| Some((*name, history.topics.get(*name)?)));
-    let mut busiest: Vec<_> =
-        sampled.map(|(name, it)| (name, history.rate(&it.written), it.records, it.is_estimate)).collect();
-    busiest.cold_sort_by(|a, b| b.1.unwrap_or(0.0).total_cmp(&a.1.unwrap_or(0.0)).then(b.2.cmp(&a.2)));
+    let sampled = topics
+        .iter()
+        .filter_map(|name| Some((*name, history.topics.get(*name)?)));
+    let mut busiest: Vec<_> = sampled
+        .map(|(name, it)| (name, history.rate(&it.written), it.records, it.is_estimate))
+        .collect();
+    busiest.cold_sort_by(|a, b| {
+        b.1.unwrap_or(0.0)
+            .total_cmp(&a.1.unwrap_or(0.0))
+            .then(b.2.cmp(&a.2))
+    });
     let busiest = busiest.iter().take(TOP);
 
     let group_topics = visible.group_topics(&history);
-    let mut slowest: Vec<_> =
-        group_topics.iter().map(|it| (it.group, LagSummary::of(&history, &it.progress()))).collect();
+    let mut slowest: Vec<_> = group_topics
+        .iter()
+        .map(|it| (it.group, LagSummary::of(&history, &it.progress())))
+        .collect();
     slowest.cold_sort_by_key(|(_, pace)| std::cmp::Reverse(pace.lag));
     let slowest = slowest.iter().take(TOP);
-    let progress: Vec<_> = group_topics.iter().flat_map(|reading| reading.progress()).collect();
+    let progress: Vec<_> = group_topics
+        .iter()
+        .flat_map(|reading| reading.progress())
+        .collect();
 
     Ok(Json(json!({
         "clusterId": metadata.cluster_id,

@@ -35,11 +35,18 @@ pub(super) async fn plan(access: Access, Query(Group { id }): Query<Group>, byte
         "shift" => Target::Shift(integer("the number of records", &value)?),
         _ => {
             let known = "earliest, latest, current, offset, time or shift";
-            return Err(Error::bad_request(format!("`{to}` is no target; use {known}")));
+            return Err(Error::bad_request(format!(
+                "`{to}` is no target; use {known}"
+            )));
         }
     };
-    let selections: Vec<_> =
-        topics.into_iter().map(|topic| PartitionSelection { topic, partitions: Vec::new() }).collect();
+    let selections: Vec<_> = topics
+        .into_iter()
+        .map(|topic| PartitionSelection {
+            topic,
+            partitions: Vec::new(),
+        })
+        .collect();
     let plan = Box::pin(Plan::new(&access.admin, &id, &selections, &target)).await?;
     let offsets = plan.offsets().iter().map(|new| {
         json!({
@@ -62,17 +69,38 @@ struct NewOffset {
 }
 
 /// Commits exactly these offsets, or none of them if one is outside its log.
-pub(super) async fn commit(access: Access, Query(Group { id }): Query<Group>, bytes: Bytes) -> Reply {
+pub(super) async fn commit(
+    access: Access,
+    Query(Group { id }): Query<Group>,
+    bytes: Bytes,
+) -> Reply {
     let mut offsets = BTreeMap::new();
-    for NewOffset { topic, partition, offset } in body::<Vec<NewOffset>>(&bytes)? {
-        offsets.insert(TopicPartition::new(topic, partition), integer("an offset", &offset)?);
+    for NewOffset {
+        topic,
+        partition,
+        offset,
+    } in body::<Vec<NewOffset>>(&bytes)?
+    {
+        offsets.insert(
+            TopicPartition::new(topic, partition),
+            integer("an offset", &offset)?,
+        );
     }
     let plan = Box::pin(Plan::new(&access.admin, &id, &[], &Target::Each(offsets))).await?;
-    if let Some((new, bound)) = plan.offsets().iter().find_map(|new| Some((new, new.clamped_to?))) {
-        let side = if bound == LogBound::Start { "begins" } else { "ends" };
+    if let Some((new, bound)) = plan
+        .offsets()
+        .iter()
+        .find_map(|new| Some((new, new.clamped_to?)))
+    {
+        let side = if bound == LogBound::Start {
+            "begins"
+        } else {
+            "ends"
+        };
         let (topic, partition, offset) = (&new.topic, new.partition, new.new_offset);
-        let message =
-            format!("the log of {topic}-{partition} {side} at offset {offset}; nothing was changed");
+        let message = format!(
+            "the log of {topic}-{partition} {side} at offset {offset}; nothing was changed"
+        );
         return Err(Error::new(StatusCode::CONFLICT, message));
     }
     plan.execute(&access.admin).await?;

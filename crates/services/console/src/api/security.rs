@@ -9,8 +9,8 @@ use base::CollectOrdered;
 use client::{
     ErrorCode,
     admin::{
-        AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType, QuotaEntity,
-        QuotaFilter, ResourcePattern, SaltedPassword, ScramChange, ScramMechanism,
+        AclBinding, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType,
+        QuotaEntity, QuotaFilter, ResourcePattern, SaltedPassword, ScramChange, ScramMechanism,
     },
 };
 use inspect::acls::{Action, Rules};
@@ -37,17 +37,32 @@ struct NewPassword {
 }
 
 pub(super) async fn set_password(access: Access, bytes: Bytes) -> Reply {
-    let NewPassword { name, password, mechanisms } = body(&bytes)?;
+    let NewPassword {
+        name,
+        password,
+        mechanisms,
+    } = body(&bytes)?;
     if password.is_empty() || mechanisms.is_empty() {
-        return Err(Error::bad_request("a user needs a password and at least one mechanism"));
+        return Err(Error::bad_request(
+            "a user needs a password and at least one mechanism",
+        ));
     }
     // Kafka takes one change for a user in a request.
     for mechanism in mechanisms {
         let mechanism: ScramMechanism = mechanism.parse()?;
         let salted = SaltedPassword::of(mechanism, &password, SCRAM_ITERATIONS);
-        let salted = salted.ok_or_else(|| Error::bad_request(format!("{mechanism} is not supported")))?;
-        let change = ScramChange { user: name.clone(), mechanism, password: Some(salted) };
-        access.admin.alter_scram_credentials(&[change]).await.only()?;
+        let salted =
+            salted.ok_or_else(|| Error::bad_request(format!("{mechanism} is not supported")))?;
+        let change = ScramChange {
+            user: name.clone(),
+            mechanism,
+            password: Some(salted),
+        };
+        access
+            .admin
+            .alter_scram_credentials(&[change])
+            .await
+            .only()?;
     }
     done(&access)
 }
@@ -58,9 +73,22 @@ pub(super) struct User {
 }
 
 pub(super) async fn delete_user(access: Access, Query(User { name }): Query<User>) -> Reply {
-    for credential in access.admin.describe_scram_credentials(std::slice::from_ref(&name)).await.only()? {
-        let change = ScramChange { user: name.clone(), mechanism: credential.mechanism, password: None };
-        access.admin.alter_scram_credentials(&[change]).await.only()?;
+    for credential in access
+        .admin
+        .describe_scram_credentials(std::slice::from_ref(&name))
+        .await
+        .only()?
+    {
+        let change = ScramChange {
+            user: name.clone(),
+            mechanism: credential.mechanism,
+            password: None,
+        };
+        access
+            .admin
+            .alter_scram_credentials(&[change])
+            .await
+            .only()?;
     }
     done(&access)
 }
@@ -80,7 +108,8 @@ struct Acl {
 impl Acl {
     /// Refuses the words of filters, with which one deletion would remove many ACLs.
     fn into_binding(self) -> Result<AclBinding> {
-        let (resource_type, pattern_type) = (self.resource_type.parse()?, self.pattern_type.parse()?);
+        let (resource_type, pattern_type) =
+            (self.resource_type.parse()?, self.pattern_type.parse()?);
         let (operation, permission) = (self.operation.parse()?, self.permission.parse()?);
         if resource_type == AclResourceType::Any
             || matches!(pattern_type, PatternType::Any | PatternType::Match)
@@ -89,8 +118,18 @@ impl Acl {
         {
             return Err(Error::bad_request("an ACL cannot have `ANY` or `MATCH`"));
         }
-        let pattern = ResourcePattern { resource_type, name: self.name, pattern_type };
-        Ok(AclBinding { pattern, principal: self.principal, host: self.host, operation, permission })
+        let pattern = ResourcePattern {
+            resource_type,
+            name: self.name,
+            pattern_type,
+        };
+        Ok(AclBinding {
+            pattern,
+            principal: self.principal,
+            host: self.host,
+            operation,
+            permission,
+        })
     }
 }
 
@@ -110,18 +149,29 @@ pub(super) async fn acls(access: Access) -> Reply {
         pattern_type: binding.pattern.pattern_type.to_string(),
         name: binding.pattern.name,
     });
-    Ok(Json(json!({ "hasAuthorizer": true, "acls": acls.collect::<Vec<_>>() })))
+    Ok(Json(
+        json!({ "hasAuthorizer": true, "acls": acls.collect::<Vec<_>>() }),
+    ))
 }
 
 pub(super) async fn create_acls(access: Access, bytes: Bytes) -> Reply {
-    let bindings: Result<Vec<_>> = body::<Vec<Acl>>(&bytes)?.into_iter().map(Acl::into_binding).collect();
+    let bindings: Result<Vec<_>> = body::<Vec<Acl>>(&bytes)?
+        .into_iter()
+        .map(Acl::into_binding)
+        .collect();
     access.admin.create_acls(&bindings?).await.all::<Vec<_>>()?;
     done(&access)
 }
 
 pub(super) async fn delete_acl(access: Access, bytes: Bytes) -> Reply {
     let filter = AclFilter::from(&body::<Acl>(&bytes)?.into_binding()?);
-    access.admin.delete_acls(&[filter]).await.only()?.into_iter().try_for_each(|(_, deleted)| deleted)?;
+    access
+        .admin
+        .delete_acls(&[filter])
+        .await
+        .only()?
+        .into_iter()
+        .try_for_each(|(_, deleted)| deleted)?;
     done(&access)
 }
 
@@ -144,15 +194,25 @@ pub(super) async fn check(access: Access, Query(question): Query<Question>) -> R
         name: &question.name,
     };
     let found = Box::pin(Rules::fetch(&access.admin)).await?.explain(action);
-    let found = found.ok_or_else(|| Error::bad_request("name one operation and one type of resource"))?;
-    Ok(Json(json!({ "isAllowed": found.is_allowed, "reason": found.reason, "caveats": found.caveats })))
+    let found =
+        found.ok_or_else(|| Error::bad_request("name one operation and one type of resource"))?;
+    Ok(Json(
+        json!({ "isAllowed": found.is_allowed, "reason": found.reason, "caveats": found.caveats }),
+    ))
 }
 
 pub(super) async fn quotas(access: Access) -> Reply {
-    let quotas =
-        access.admin.describe_quotas(&QuotaFilter::default()).await?.into_iter().map(|(entity, values)| {
-            let entity: BTreeMap<_, _> =
-                entity.0.into_iter().map(|(kind, name)| (kind.word(), name)).collect_map();
+    let quotas = access
+        .admin
+        .describe_quotas(&QuotaFilter::default())
+        .await?
+        .into_iter()
+        .map(|(entity, values)| {
+            let entity: BTreeMap<_, _> = entity
+                .0
+                .into_iter()
+                .map(|(kind, name)| (kind.word(), name))
+                .collect_map();
             json!({ "entity": entity, "values": values })
         });
     Ok(Json(json!({ "quotas": quotas.collect::<Value>() })))
@@ -169,8 +229,14 @@ struct QuotaChange {
 
 pub(super) async fn set_quotas(access: Access, bytes: Bytes) -> Reply {
     let QuotaChange { entity, values } = body(&bytes)?;
-    let entity: Result<_> =
-        entity.into_iter().map(|(kind, name)| Ok((kind.parse()?, name))).try_collect_map();
-    access.admin.alter_quotas(&[(QuotaEntity(entity?), values)].into(), false).await.only()?;
+    let entity: Result<_> = entity
+        .into_iter()
+        .map(|(kind, name)| Ok((kind.parse()?, name)))
+        .try_collect_map();
+    access
+        .admin
+        .alter_quotas(&[(QuotaEntity(entity?), values)].into(), false)
+        .await
+        .only()?;
     done(&access)
 }

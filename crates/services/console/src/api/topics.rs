@@ -57,7 +57,11 @@ pub(super) async fn list(access: Access) -> Result<Response> {
     let visible = VisibleCluster::fetch(&access).await?;
     let history = access.console.sampler.history();
     let mut readers = HashMap::<&str, (usize, Option<i64>)>::new();
-    for (topic, progress) in visible.group_topics(&history).into_iter().flat_map(|reading| reading.topics) {
+    for (topic, progress) in visible
+        .group_topics(&history)
+        .into_iter()
+        .flat_map(|reading| reading.topics)
+    {
         let (count, lag) = readers.entry(topic).or_default();
         (*count, *lag) = (*count + 1, progress.current_lag.max(*lag));
     }
@@ -68,31 +72,70 @@ pub(super) async fn list(access: Access) -> Result<Response> {
             name: &topic.name,
             is_internal: is_internal(topic),
             partitions: topic.partitions.len(),
-            replicas: topic.partitions.first().map_or(0, |partition| partition.replicas.len()),
-            under_replicated: topic.partitions.iter().filter(|it| it.isr.len() < it.replicas.len()).count(),
-            offline: topic.partitions.iter().filter(|it| it.leader.is_none()).count(),
+            replicas: topic
+                .partitions
+                .first()
+                .map_or(0, |partition| partition.replicas.len()),
+            under_replicated: topic
+                .partitions
+                .iter()
+                .filter(|it| it.isr.len() < it.replicas.len())
+                .count(),
+            offline: topic
+                .partitions
+                .iter()
+                .filter(|it| it.leader.is_none())
+                .count(),
             records: sampled.and_then(|sampled| sampled.records),
             is_estimate: sampled.is_some_and(|sampled| sampled.is_estimate),
-            size: sampled.and_then(|sampled| sampled.size.latest()).filter(|_| visible.sees_sizes),
+            size: sampled
+                .and_then(|sampled| sampled.size.latest())
+                .filter(|_| visible.sees_sizes),
             rate: sampled.and_then(|sampled| history.rate(&sampled.written)),
             groups,
             lag,
         }
     });
-    Ok(Json(List { topics: topics.collect(), sampling: sampling(&history) }).into_response())
+    Ok(Json(List {
+        topics: topics.collect(),
+        sampling: sampling(&history),
+    })
+    .into_response())
 }
 
 pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply {
-    let topic = access.cluster.fresh_topic(&name, OnUnknownTopic::Fail).await?;
+    let topic = access
+        .cluster
+        .fresh_topic(&name, OnUnknownTopic::Fail)
+        .await?;
     let (starts, ends, visible) = tokio::join!(
-        Box::pin(offsets(&access.admin, slice::from_ref(&topic), OffsetSpec::Earliest)),
-        Box::pin(offsets(&access.admin, slice::from_ref(&topic), OffsetSpec::Latest)),
+        Box::pin(offsets(
+            &access.admin,
+            slice::from_ref(&topic),
+            OffsetSpec::Earliest
+        )),
+        Box::pin(offsets(
+            &access.admin,
+            slice::from_ref(&topic),
+            OffsetSpec::Latest
+        )),
         Box::pin(VisibleCluster::fetch(&access)),
     );
     let visible = visible?;
-    let logs = ends.iter().filter_map(|(at, end)| Some((at.clone(), *starts.get(at)?..*end))).collect_map();
-    let counter = access.console.sampler.page_counters.of(format!("topics/{name}"));
-    let counts = counter.lock().await.count_each(&access.cluster, &logs).await;
+    let logs = ends
+        .iter()
+        .filter_map(|(at, end)| Some((at.clone(), *starts.get(at)?..*end)))
+        .collect_map();
+    let counter = access
+        .console
+        .sampler
+        .page_counters
+        .of(format!("topics/{name}"));
+    let counts = counter
+        .lock()
+        .await
+        .count_each(&access.cluster, &logs)
+        .await;
     let partitions = topic.partitions.iter().map(|partition| {
         let at = TopicPartition::new(Arc::clone(&topic.name), partition.index);
         let (start, end) = (starts.get(&at).copied(), ends.get(&at).copied());
@@ -110,7 +153,9 @@ pub(super) async fn describe(access: Access, Path(name): Path<String>) -> Reply 
     let history = access.console.sampler.history();
     let (mut groups, mut progress) = (Vec::new(), Vec::new());
     for reading in visible.group_topics(&history) {
-        let Some((_, found)) = reading.topics.iter().find(|(read, _)| **read == topic.name) else { continue };
+        let Some((_, found)) = reading.topics.iter().find(|(read, _)| **read == topic.name) else {
+            continue;
+        };
         progress.push(*found);
         groups.push(json!({
             "id": reading.group.group_id,
@@ -143,10 +188,24 @@ struct Creation {
 }
 
 pub(super) async fn create(access: Access, bytes: Bytes) -> Reply {
-    let Creation { name, partitions, replicas, configs } = body(&bytes)?;
+    let Creation {
+        name,
+        partitions,
+        replicas,
+        configs,
+    } = body(&bytes)?;
     let configs = configs.into_iter().collect();
-    let topic = NewTopic { name, partitions, replication_factor: replicas, configs, ..NewTopic::default() };
-    access.admin.create_topic(&topic, CreateOptions::default()).await?;
+    let topic = NewTopic {
+        name,
+        partitions,
+        replication_factor: replicas,
+        configs,
+        ..NewTopic::default()
+    };
+    access
+        .admin
+        .create_topic(&topic, CreateOptions::default())
+        .await?;
     done(&access)
 }
 
@@ -156,9 +215,21 @@ pub(super) async fn delete(access: Access, Path(topic): Path<String>) -> Reply {
 }
 
 /// The body is the new number of partitions.
-pub(super) async fn add_partitions(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
-    let partitions = NewPartitions { topic, total: body(&bytes)?, assignment: None };
-    access.admin.create_partitions(&[partitions], false).await.only()?;
+pub(super) async fn add_partitions(
+    access: Access,
+    Path(topic): Path<String>,
+    bytes: Bytes,
+) -> Reply {
+    let partitions = NewPartitions {
+        topic,
+        total: body(&bytes)?,
+        assignment: None,
+    };
+    access
+        .admin
+        .create_partitions(&[partitions], false)
+        .await
+        .only()?;
     done(&access)
 }
 
@@ -166,7 +237,10 @@ pub(super) async fn add_partitions(access: Access, Path(topic): Path<String>, by
 pub(super) async fn empty(access: Access, Path(topic): Path<String>, bytes: Bytes) -> Reply {
     let mut before = BTreeMap::new();
     for (partition, offset) in body::<BTreeMap<i32, String>>(&bytes)? {
-        before.insert(TopicPartition::new(topic.as_str(), partition), integer("an offset", &offset)?);
+        before.insert(
+            TopicPartition::new(topic.as_str(), partition),
+            integer("an offset", &offset)?,
+        );
     }
     inspect::topics::delete_records(&access.admin, &topic, &before).await?;
     done(&access)

@@ -46,7 +46,12 @@ impl Counters {
         if self.reads {
             self.count(cluster, sample).await;
         }
-        for (at, position) in sample.groups.values_mut().flat_map(|group| &mut group.positions).flatten() {
+        for (at, position) in sample
+            .groups
+            .values_mut()
+            .flat_map(|group| &mut group.positions)
+            .flatten()
+        {
             let counted = sample.ends.get(at).map(|end| match end - position.offset {
                 lag @ ..0 => lag,
                 _ => sample.counts.of(at, position.offset..*end).records,
@@ -56,28 +61,48 @@ impl Counters {
     }
 
     async fn count(&mut self, cluster: &Cluster, sample: &mut Sample) {
-        let logs =
-            sample.ends.iter().filter_map(|(at, end)| Some((at.clone(), *sample.starts.get(at)?..*end)));
+        let logs = sample
+            .ends
+            .iter()
+            .filter_map(|(at, end)| Some((at.clone(), *sample.starts.get(at)?..*end)));
         let (logs, recent): (Vec<_>, _) = (logs.collect(), self.recent_ranges(sample));
         let mut counts = self.recent.count(cluster, &recent, TIMEOUT).await;
         counts.extend(self.logs.count(cluster, &logs, TIMEOUT).await);
-        let keys = recent.into_iter().chain(logs).map(|(at, range)| (at, range.start, range.end));
+        let keys = recent
+            .into_iter()
+            .chain(logs)
+            .map(|(at, range)| (at, range.start, range.end));
         sample.counts.0 = keys.zip(counts).collect_map();
     }
 
     /// Returns what was written and what was read since the previous sample, and what groups have not read.
     fn recent_ranges(&mut self, sample: &Sample) -> Vec<(TopicPartition, Range<i64>)> {
         let (earlier, mut ranges) = (std::mem::take(&mut self.previous), Vec::new());
-        self.previous.extend(sample.ends.iter().map(|(at, end)| ((None, at.clone()), *end)));
+        self.previous.extend(
+            sample
+                .ends
+                .iter()
+                .map(|(at, end)| ((None, at.clone()), *end)),
+        );
         for (id, group) in &sample.groups {
             for (at, position) in group.positions.iter().flatten() {
-                let Some(end) = sample.ends.get(at) else { continue };
-                self.previous.insert((Some(id.clone()), at.clone()), position.offset);
-                ranges.extend(position.lag.is_none().then(|| (at.clone(), position.offset..*end)));
+                let Some(end) = sample.ends.get(at) else {
+                    continue;
+                };
+                self.previous
+                    .insert((Some(id.clone()), at.clone()), position.offset);
+                ranges.extend(
+                    position
+                        .lag
+                        .is_none()
+                        .then(|| (at.clone(), position.offset..*end)),
+                );
             }
         }
         ranges.extend(
-            self.previous.iter().filter_map(|(key, now)| Some((key.1.clone(), *earlier.get(key)?..*now))),
+            self.previous
+                .iter()
+                .filter_map(|(key, now)| Some((key.1.clone(), *earlier.get(key)?..*now))),
         );
         ranges.retain(|(_, range)| !range.is_empty());
         ranges

@@ -58,10 +58,19 @@ async fn group_offsets(admin: &Admin, listed: &[GroupListing]) -> BTreeMap<Strin
     let (mut consumer, mut share, mut streams) = (Vec::new(), Vec::new(), Vec::new());
     for (listing, positions) in groups::positions_of_all(admin, listed.to_vec()).await {
         let convert = |(at, it): (_, groups::Position)| {
-            (at, Position { offset: it.offset, lag: it.lag(None), lag_ms: None })
+            (
+                at,
+                Position {
+                    offset: it.offset,
+                    lag: it.lag(None),
+                    lag_ms: None,
+                },
+            )
         };
         let group: &mut GroupSample = found.entry(listing.group_id.clone()).or_default();
-        group.positions = positions.ok().map(|all| all.into_iter().map(convert).collect_map());
+        group.positions = positions
+            .ok()
+            .map(|all| all.into_iter().map(convert).collect_map());
         match (listing.state, listing.group_type) {
             (Some(GroupState::Empty), _) => group.members = Some(0),
             (_, Some(GroupType::Share)) => share.push(listing.group_id),
@@ -98,16 +107,26 @@ struct Measurement {
 }
 
 impl TimeLags {
-    async fn fill(&mut self, cluster: &Cluster, groups: &mut BTreeMap<String, GroupSample>, time: i64) {
+    async fn fill(
+        &mut self,
+        cluster: &Cluster,
+        groups: &mut BTreeMap<String, GroupSample>,
+        time: i64,
+    ) {
         self.0.retain(|id, _| groups.contains_key(id));
         let mut queue: Vec<_> = groups.iter_mut().collect();
         queue.cold_sort_by_key(|(id, _)| self.0.get(*id).map(|measurement| measurement.time));
         let started = Instant::now();
         for (id, group) in queue {
-            let Some(positions) = &mut group.positions else { continue };
-            let lagging = positions.iter().filter(|(_, position)| position.lag.is_some_and(|lag| lag > 0));
-            let offsets: BTreeMap<_, _> =
-                lagging.map(|(at, position)| (at.clone(), position.offset)).collect_map();
+            let Some(positions) = &mut group.positions else {
+                continue;
+            };
+            let lagging = positions
+                .iter()
+                .filter(|(_, position)| position.lag.is_some_and(|lag| lag > 0));
+            let offsets: BTreeMap<_, _> = lagging
+                .map(|(at, position)| (at.clone(), position.offset))
+                .collect_map();
             // An age of 0 says that there was no record. There may be one now.
             let is_current = self.0.get(id).is_some_and(|known| {
                 known.offsets == offsets
@@ -115,15 +134,27 @@ impl TimeLags {
             });
             if !is_current && started.elapsed() < TIME_LAG_BUDGET {
                 let ages = time_lag::measure(cluster, &offsets, TIME_LAG_TIMEOUT).await;
-                self.0.insert(id.clone(), Measurement { time, offsets, ages });
+                self.0.insert(
+                    id.clone(),
+                    Measurement {
+                        time,
+                        offsets,
+                        ages,
+                    },
+                );
             }
             for (at, position) in positions {
-                let known = self.0.get(id).filter(|known| known.offsets.get(at) == Some(&position.offset));
-                position.lag_ms =
-                    match (position.lag, known.and_then(|it| Some((*it.ages.get(at)?, it.time)))) {
-                        (Some(0), _) | (_, Some((0, _))) => Some(0),
-                        (_, measured) => measured.map(|(age, then)| age + (time - then).max(0)),
-                    };
+                let known = self
+                    .0
+                    .get(id)
+                    .filter(|known| known.offsets.get(at) == Some(&position.offset));
+                position.lag_ms = match (
+                    position.lag,
+                    known.and_then(|it| Some((*it.ages.get(at)?, it.time))),
+                ) {
+                    (Some(0), _) | (_, Some((0, _))) => Some(0),
+                    (_, measured) => measured.map(|(age, then)| age + (time - then).max(0)),
+                };
             }
         }
     }

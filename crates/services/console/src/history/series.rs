@@ -28,7 +28,15 @@ impl Series {
     /// Returns the change per second between two times, or since the first point if that is later.
     pub(super) fn rate(&self, from: i64, to: i64) -> Option<f64> {
         let from = from.max(self.0.front()?.0);
-        let at = |time| Some(self.0[self.0.partition_point(|(at, _)| *at <= time).checked_sub(1)?].1);
+        let at = |time| {
+            Some(
+                self.0[self
+                    .0
+                    .partition_point(|(at, _)| *at <= time)
+                    .checked_sub(1)?]
+                .1,
+            )
+        };
         let change = at(to)?.saturating_sub(at(from)?);
         (to > from).then(|| change as f64 * 1000.0 / (to - from) as f64)
     }

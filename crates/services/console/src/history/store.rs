@@ -34,9 +34,14 @@ pub(super) struct Counts(pub(super) BTreeMap<(TopicPartition, i64, i64), Count>)
 impl Counts {
     /// In a range that was not counted, each offset stands for a record.
     pub(super) fn of(&self, at: &TopicPartition, range: Range<i64>) -> Count {
-        let offsets =
-            Count { records: range.end.saturating_sub(range.start).max(0), is_exact: range.is_empty() };
-        self.0.get(&(at.clone(), range.start, range.end)).copied().unwrap_or(offsets)
+        let offsets = Count {
+            records: range.end.saturating_sub(range.start).max(0),
+            is_exact: range.is_empty(),
+        };
+        self.0
+            .get(&(at.clone(), range.start, range.end))
+            .copied()
+            .unwrap_or(offsets)
     }
 }
 
@@ -114,13 +119,18 @@ fn of_topic<'a, T>(
     all: &'a BTreeMap<TopicPartition, T>,
     topic: &Arc<str>,
 ) -> impl Iterator<Item = (&'a TopicPartition, &'a T)> + use<'a, T> {
-    all.range(TopicPartition::new(Arc::clone(topic), 0)..=TopicPartition::new(Arc::clone(topic), i32::MAX))
+    all.range(
+        TopicPartition::new(Arc::clone(topic), 0)
+            ..=TopicPartition::new(Arc::clone(topic), i32::MAX),
+    )
 }
 
 impl History {
     pub(super) fn add(&mut self, sample: Sample) {
         // The wall clock can be set back.
-        let time = self.sampled_at().map_or(sample.time, |last| sample.time.max(last + 1));
+        let time = self
+            .sampled_at()
+            .map_or(sample.time, |last| sample.time.max(last + 1));
         let horizon = time - KEPT_MS;
         self.problem = None;
         self.times.push_back(time);
@@ -130,9 +140,18 @@ impl History {
             let mut topic = earlier.remove(&name).unwrap_or_default();
             let (mut written, mut records) = (0_i64, Vec::new());
             for (at, end) in of_topic(&sample.ends, &name) {
-                written = written
-                    .saturating_add(sample.counts.of(at, topic.ends.advance(at.partition, *end)).records);
-                records.extend(sample.starts.get(at).map(|start| sample.counts.of(at, *start..*end)));
+                written = written.saturating_add(
+                    sample
+                        .counts
+                        .of(at, topic.ends.advance(at.partition, *end))
+                        .records,
+                );
+                records.extend(
+                    sample
+                        .starts
+                        .get(at)
+                        .map(|start| sample.counts.of(at, *start..*end)),
+                );
             }
             let total = Count::total(records);
             topic.records = total.map(|total| total.records);
@@ -145,7 +164,10 @@ impl History {
         }
         self.groups.retain(|id, _| sample.groups.contains_key(id));
         for (id, sampled) in sample.groups {
-            self.groups.entry(id).or_default().add(&sampled, &sample.counts, time, horizon);
+            self.groups
+                .entry(id)
+                .or_default()
+                .add(&sampled, &sample.counts, time, horizon);
         }
     }
 
@@ -165,7 +187,10 @@ impl History {
 
     fn rate_within(&self, series: &Series, window: i64) -> Option<f64> {
         let now = self.sampled_at()?;
-        let from = self.times.partition_point(|time| *time <= now - window).saturating_sub(1);
+        let from = self
+            .times
+            .partition_point(|time| *time <= now - window)
+            .saturating_sub(1);
         series.rate(self.times[from], now)
     }
 
@@ -193,8 +218,11 @@ impl History {
     pub(crate) fn rates(times: &[i64], all: &mut dyn Iterator<Item = &Series>) -> Vec<Option<f64>> {
         let sums = Self::sums(times, all);
         let rate = |to: usize| {
-            let from = times.partition_point(|time| *time <= times[to] - RATE_WINDOW_MS).saturating_sub(1);
-            (from < to).then(|| (sums[to] - sums[from]) as f64 * 1000.0 / (times[to] - times[from]) as f64)
+            let from = times
+                .partition_point(|time| *time <= times[to] - RATE_WINDOW_MS)
+                .saturating_sub(1);
+            (from < to)
+                .then(|| (sums[to] - sums[from]) as f64 * 1000.0 / (times[to] - times[from]) as f64)
         };
         (0..times.len()).map(rate).collect()
     }
@@ -204,7 +232,9 @@ impl GroupHistory {
     fn add(&mut self, sample: &GroupSample, counts: &Counts, time: i64, horizon: i64) {
         self.members = sample.members;
         let Some(positions) = &sample.positions else {
-            self.topics.values_mut().for_each(|topic| (topic.current_lag, topic.lag_ms) = (None, None));
+            self.topics
+                .values_mut()
+                .for_each(|topic| (topic.current_lag, topic.lag_ms) = (None, None));
             return;
         };
         let mut earlier = std::mem::take(&mut self.topics);
@@ -216,10 +246,16 @@ impl GroupHistory {
             let (mut read, mut lag, mut lag_ms) = (0_i64, Some(0_i64), Some(0));
             for (at, position) in of_topic(positions, name) {
                 read = read.saturating_add(
-                    counts.of(at, topic.offsets.advance(at.partition, position.offset)).records,
+                    counts
+                        .of(at, topic.offsets.advance(at.partition, position.offset))
+                        .records,
                 );
-                lag = lag.zip(position.lag).map(|(sum, lag)| inspect::groups::add_lags(sum, lag));
-                lag_ms = lag_ms.zip(position.lag_ms).map(|(most, lag_ms)| lag_ms.max(most));
+                lag = lag
+                    .zip(position.lag)
+                    .map(|(sum, lag)| inspect::groups::add_lags(sum, lag));
+                lag_ms = lag_ms
+                    .zip(position.lag_ms)
+                    .map(|(most, lag_ms)| lag_ms.max(most));
             }
             topic.read.increase(time, read, horizon);
             if let Some(lag) = lag {
@@ -240,8 +276,15 @@ mod tests {
         let mut history = History::default();
         for (second, ends) in samples {
             let at = |partition| TopicPartition::new("t", partition);
-            let position = Position { offset: 0, lag: ends[0], lag_ms: None };
-            let group = GroupSample { members: None, positions: Some([(at(0), position)].into()) };
+            let position = Position {
+                offset: 0,
+                lag: ends[0],
+                lag_ms: None,
+            };
+            let group = GroupSample {
+                members: None,
+                positions: Some([(at(0), position)].into()),
+            };
             history.add(Sample {
                 time: second * 1000,
                 topics: vec!["t".into()],
@@ -265,10 +308,26 @@ mod tests {
     fn a_rate_counts_only_records_that_were_written() {
         assert_eq!(rate(&[(0, &[Some(1000)])]), None);
         assert_eq!(rate(&[(0, &[Some(1000)]), (5, &[Some(1050)])]), Some(10.0));
-        assert_eq!(rate(&[(0, &[Some(1000)]), (5, &[None]), (10, &[Some(1050)])]), Some(5.0), "no leader");
-        assert_eq!(rate(&[(0, &[Some(1000)]), (5, &[Some(0)])]), Some(0.0), "created again");
-        assert_eq!(rate(&[(0, &[Some(1), None]), (5, &[Some(1), Some(900)])]), Some(0.0), "seen late");
-        assert_eq!(rate(&[(0, &[Some(0)]), (5, &[Some(50)]), (20, &[Some(50)])]), Some(0.0), "idle again");
+        assert_eq!(
+            rate(&[(0, &[Some(1000)]), (5, &[None]), (10, &[Some(1050)])]),
+            Some(5.0),
+            "no leader"
+        );
+        assert_eq!(
+            rate(&[(0, &[Some(1000)]), (5, &[Some(0)])]),
+            Some(0.0),
+            "created again"
+        );
+        assert_eq!(
+            rate(&[(0, &[Some(1), None]), (5, &[Some(1), Some(900)])]),
+            Some(0.0),
+            "seen late"
+        );
+        assert_eq!(
+            rate(&[(0, &[Some(0)]), (5, &[Some(50)]), (20, &[Some(50)])]),
+            Some(0.0),
+            "idle again"
+        );
     }
 
     #[test]
@@ -279,12 +338,19 @@ mod tests {
 
     #[test]
     fn a_chart_has_the_last_hour() {
-        let history =
-            history(&[(0, &[Some(0)]), (20, &[Some(40)]), (3610, &[Some(40)]), (3620, &[Some(90)])]);
+        let history = history(&[
+            (0, &[Some(0)]),
+            (20, &[Some(40)]),
+            (3610, &[Some(40)]),
+            (3620, &[Some(90)]),
+        ]);
         let times = history.chart_times();
         assert_eq!(times, [20_000, 3_610_000, 3_620_000]);
         let lag = &history.groups["g"].topics["t"].lag;
-        assert_eq!(History::sums(&times, &mut [lag, lag].into_iter()), [80, 80, 180]);
+        assert_eq!(
+            History::sums(&times, &mut [lag, lag].into_iter()),
+            [80, 80, 180]
+        );
         let rates = History::rates(&times, &mut [&history.topics["t"].written].into_iter());
         assert_eq!(rates, [None, Some(0.0), Some(50.0 / 3600.0)]);
     }

@@ -22,8 +22,16 @@ pub(super) struct Attempt {
 impl Attempt {
     /// `next` is left out unless it can be a part of a URL.
     pub(super) fn new(secret: String, next: &str) -> Self {
-        let is_usable = next.len() <= MAX_NEXT_BYTES && next.bytes().all(|byte| byte.is_ascii_graphic());
-        Self { secret, next: if is_usable { next.to_owned() } else { String::new() } }
+        let is_usable =
+            next.len() <= MAX_NEXT_BYTES && next.bytes().all(|byte| byte.is_ascii_graphic());
+        Self {
+            secret,
+            next: if is_usable {
+                next.to_owned()
+            } else {
+                String::new()
+            },
+        }
     }
 
     /// Returns the attempt with this `state`, if this browser has begun it.
@@ -38,7 +46,10 @@ impl Attempt {
     /// Returns the name and the value.
     pub(super) fn to_cookie(&self) -> (String, String) {
         let name = cookie_name(&self.state()).expect("a hash is longer than the name");
-        (name, format!("{}.{}", self.secret, web::percent_encode(&self.next)))
+        (
+            name,
+            format!("{}.{}", self.secret, web::percent_encode(&self.next)),
+        )
     }
 
     pub(super) fn next(&self) -> &str {
@@ -82,12 +93,23 @@ mod tests {
 
     #[test]
     fn only_the_browser_that_began_an_attempt_can_finish_it() {
-        let [mine, other] = ["a", "b"].map(|secret| Attempt::new(secret.to_owned(), "topics/a.b?q=%3B;"));
+        let [mine, other] =
+            ["a", "b"].map(|secret| Attempt::new(secret.to_owned(), "topics/a.b?q=%3B;"));
         let found = Attempt::of_browser(&browser(&mine), &mine.state()).unwrap();
-        assert_eq!((found.next(), found.code_verifier()), ("topics/a.b?q=%3B;", mine.code_verifier()));
-        for state in [other.state(), mine.state()[..20].to_owned(), String::new(), "ééééééé".to_owned()]
-        {
-            assert!(Attempt::of_browser(&browser(&mine), &state).is_none(), "{state}");
+        assert_eq!(
+            (found.next(), found.code_verifier()),
+            ("topics/a.b?q=%3B;", mine.code_verifier())
+        );
+        for state in [
+            other.state(),
+            mine.state()[..20].to_owned(),
+            String::new(),
+            "ééééééé".to_owned(),
+        ] {
+            assert!(
+                Attempt::of_browser(&browser(&mine), &state).is_none(),
+                "{state}"
+            );
         }
     }
 

@@ -63,7 +63,9 @@ struct Metadata {
 
 impl fmt::Debug for Provider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Provider").field(&self.settings.issuer).finish()
+        f.debug_tuple("Provider")
+            .field(&self.settings.issuer)
+            .finish()
     }
 }
 
@@ -73,7 +75,11 @@ impl Provider {
         let mut http = web::Client::new().with_proxy();
         (http.timeout, http.max_response_bytes) = (Some(TIMEOUT), MAX_RESPONSE_BYTES);
         http.tls = settings.tls.clone();
-        Self { settings, http, metadata: Mutex::default() }
+        Self {
+            settings,
+            http,
+            metadata: Mutex::default(),
+        }
     }
 
     pub(crate) fn has_secret(&self) -> bool {
@@ -86,7 +92,9 @@ impl Provider {
 
     /// Returns the name under which browsers reach the console. A proxy may pass it on to a port on loopback.
     pub(crate) fn console_host(&self) -> String {
-        let authority = Url::parse(self.console_url()).map(|url| url.authority()).unwrap_or_default();
+        let authority = Url::parse(self.console_url())
+            .map(|url| url.authority())
+            .unwrap_or_default();
         authority.rsplit_once(':').unwrap_or_default().0.to_owned()
     }
 
@@ -96,7 +104,12 @@ impl Provider {
 
     pub(super) async fn authorization_url(&self, attempt: &Attempt) -> Result<String> {
         let metadata = self.metadata().await?;
-        let ProviderSettings { client_id, scope, parameters, .. } = &self.settings;
+        let ProviderSettings {
+            client_id,
+            scope,
+            parameters,
+            ..
+        } = &self.settings;
         let own = [
             ("response_type", "code"),
             ("client_id", client_id),
@@ -107,8 +120,13 @@ impl Provider {
             ("code_challenge", &attempt.code_challenge()),
             ("code_challenge_method", "S256"),
         ];
-        let further = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        Ok(with_query(&metadata.authorization_endpoint, &own.into_iter().chain(further).collect::<Vec<_>>()))
+        let further = parameters
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
+        Ok(with_query(
+            &metadata.authorization_endpoint,
+            &own.into_iter().chain(further).collect::<Vec<_>>(),
+        ))
     }
 
     /// Returns where a browser ends its session at the provider, if the provider has such an address.
@@ -117,7 +135,10 @@ impl Provider {
         let query = [
             ("id_token_hint", id_token),
             ("client_id", &self.settings.client_id),
-            ("post_logout_redirect_uri", &format!("{}/", self.console_url())),
+            (
+                "post_logout_redirect_uri",
+                &format!("{}/", self.console_url()),
+            ),
         ];
         Some(with_query(metadata.end_session_endpoint.as_ref()?, &query))
     }
@@ -127,7 +148,9 @@ impl Provider {
         let metadata = self.metadata().await?;
         match named.is_none_or(|named| named == metadata.issuer) {
             true => Ok(()),
-            false => Err(Error::bad_request("the response comes from another identity provider")),
+            false => Err(Error::bad_request(
+                "the response comes from another identity provider",
+            )),
         }
     }
 
@@ -145,23 +168,36 @@ impl Provider {
             client_id: &self.settings.client_id,
             nonce: &attempt.nonce(),
         };
-        Ok((tokens.identity(&expected, now_ms()).map_err(unusable)?, tokens))
+        Ok((
+            tokens.identity(&expected, now_ms()).map_err(unusable)?,
+            tokens,
+        ))
     }
 
     /// Fails with 403 if the provider refuses, and with another status if a later request may succeed.
     pub(super) async fn refresh(&self, refresh_token: &str) -> Result<Tokens> {
-        self.request_tokens(&[("grant_type", "refresh_token"), ("refresh_token", refresh_token)]).await
+        self.request_tokens(&[
+            ("grant_type", "refresh_token"),
+            ("refresh_token", refresh_token),
+        ])
+        .await
     }
 
     async fn request_tokens(&self, grant: &[(&str, &str)]) -> Result<Tokens> {
         let (endpoint, sent_ms) = (self.token_endpoint().await?, now_ms());
         let response = self.send_grant(endpoint, grant).await;
-        response.and_then(|response| Tokens::parse(&response, sent_ms)).map_err(|error| match &error {
-            oauth::Error::Status { reason: Some(reason), .. } if error.is_refusal() => {
-                Error::new(StatusCode::FORBIDDEN, format!("the identity provider refused with {reason}"))
-            }
-            _ => unusable(error),
-        })
+        response
+            .and_then(|response| Tokens::parse(&response, sent_ms))
+            .map_err(|error| match &error {
+                oauth::Error::Status {
+                    reason: Some(reason),
+                    ..
+                } if error.is_refusal() => Error::new(
+                    StatusCode::FORBIDDEN,
+                    format!("the identity provider refused with {reason}"),
+                ),
+                _ => unusable(error),
+            })
     }
 
     /// Begins a request for tokens, and returns also how the provider wants the console's secret.
@@ -169,8 +205,15 @@ impl Provider {
         let metadata = self.metadata().await?;
         let methods = metadata.token_endpoint_auth_methods_supported.as_ref();
         let has_basic = methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic"));
-        let authentication = if has_basic { Authentication::EncodedBasic } else { Authentication::Form };
-        Ok((self.request(Method::POST, &metadata.token_endpoint)?, authentication))
+        let authentication = if has_basic {
+            Authentication::EncodedBasic
+        } else {
+            Authentication::Form
+        };
+        Ok((
+            self.request(Method::POST, &metadata.token_endpoint)?,
+            authentication,
+        ))
     }
 
     async fn send_grant(
@@ -178,18 +221,34 @@ impl Provider {
         (request, authentication): (web::Request, Authentication),
         grant: &[(&str, &str)],
     ) -> Result<Value, oauth::Error> {
-        let ProviderSettings { client_id, client_secret, parameters, .. } = &self.settings;
+        let ProviderSettings {
+            client_id,
+            client_secret,
+            parameters,
+            ..
+        } = &self.settings;
         let mut form = grant.to_vec();
-        let further = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let further = parameters
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()));
         form.extend(further.filter(|(name, _)| TOKEN_PARAMETERS.contains(name)));
         let secret = client_secret.as_ref().map(Into::into);
-        oauth::Client { id: client_id.clone(), secret, authentication }.request_tokens(request, &form).await
+        oauth::Client {
+            id: client_id.clone(),
+            secret,
+            authentication,
+        }
+        .request_tokens(request, &form)
+        .await
     }
 
     /// Old metadata stays while the provider cannot be asked.
     async fn metadata(&self) -> Result<Arc<Metadata>> {
         let known = self.metadata.lock().clone();
-        if let Some((_, metadata)) = known.as_ref().filter(|(since, _)| since.elapsed() < METADATA_LIFETIME) {
+        if let Some((_, metadata)) = known
+            .as_ref()
+            .filter(|(since, _)| since.elapsed() < METADATA_LIFETIME)
+        {
             return Ok(Arc::clone(metadata));
         }
         let fetched = Box::pin(self.discover()).await.map(Arc::new);
@@ -201,31 +260,49 @@ impl Provider {
     async fn discover(&self) -> Result<Metadata> {
         let issuer = self.settings.issuer.trim_end_matches('/');
         let url = format!("{issuer}/.well-known/openid-configuration");
-        let response = self.request(Method::GET, &url)?.send().await.map_err(unusable)?;
+        let response = self
+            .request(Method::GET, &url)?
+            .send()
+            .await
+            .map_err(unusable)?;
         let metadata: Metadata = serde_json::from_slice(&response.body).map_err(|_| {
-            unusable(format!("{url} responds with the status {} and no metadata", response.status.as_u16()))
+            unusable(format!(
+                "{url} responds with the status {} and no metadata",
+                response.status.as_u16()
+            ))
         })?;
         if metadata.issuer.trim_end_matches('/') != issuer {
-            return Err(unusable(format!("it calls itself `{}`, and not `{issuer}`", metadata.issuer)));
+            return Err(unusable(format!(
+                "it calls itself `{}`, and not `{issuer}`",
+                metadata.issuer
+            )));
         }
         // A browser is sent to two of them, so they must not be scripts. An issuer with TLS keeps it for the secrets.
         let is_usable = |url: &&String| {
-            (url.starts_with("https://") || url.starts_with("http://") && issuer.starts_with("http://"))
+            (url.starts_with("https://")
+                || url.starts_with("http://") && issuer.starts_with("http://"))
                 && url.bytes().all(|byte| byte.is_ascii_graphic())
         };
         let endpoints = [&metadata.authorization_endpoint, &metadata.token_endpoint];
-        if let Some(url) =
-            endpoints.into_iter().chain(&metadata.end_session_endpoint).find(|it| !is_usable(it))
+        if let Some(url) = endpoints
+            .into_iter()
+            .chain(&metadata.end_session_endpoint)
+            .find(|it| !is_usable(it))
         {
-            return Err(unusable(format!("its endpoint `{url}` is no `https://` URL")));
+            return Err(unusable(format!(
+                "its endpoint `{url}` is no `https://` URL"
+            )));
         }
         Ok(metadata)
     }
 
     fn request(&self, method: Method, url: &str) -> Result<web::Request> {
-        let (origin, path) =
-            Url::parse_resource(url).map_err(|error| unusable(format!("`{url}` is no URL: {error}")))?;
-        Ok(self.http.request(method, &origin, &path).header("Accept", "application/json"))
+        let (origin, path) = Url::parse_resource(url)
+            .map_err(|error| unusable(format!("`{url}` is no URL: {error}")))?;
+        Ok(self
+            .http
+            .request(method, &origin, &path)
+            .header("Accept", "application/json"))
     }
 }
 
@@ -234,7 +311,11 @@ fn unusable(reason: impl fmt::Display) -> Error {
 }
 
 fn with_query(url: &str, pairs: &[(&str, &str)]) -> String {
-    format!("{url}{}{}", if url.contains('?') { '&' } else { '?' }, form_encode(pairs))
+    format!(
+        "{url}{}{}",
+        if url.contains('?') { '&' } else { '?' },
+        form_encode(pairs)
+    )
 }
 
 /// Fetches the tokens of the console's own Kafka client, for a listener that has only OAUTHBEARER.
@@ -247,17 +328,27 @@ pub(crate) struct ClientCredentials {
 
 impl ClientCredentials {
     pub(crate) fn new(provider: Arc<Provider>, scope: Option<String>) -> Self {
-        Self { provider, scope, token: TokenCache::default() }
+        Self {
+            provider,
+            scope,
+            token: TokenCache::default(),
+        }
     }
 }
 
 impl TokenProvider for ClientCredentials {
     fn token(&self) -> TokenFuture<'_> {
         Box::pin(async {
-            let endpoint = self.provider.token_endpoint().await.map_err(|error| error.message)?;
+            let endpoint = self
+                .provider
+                .token_endpoint()
+                .await
+                .map_err(|error| error.message)?;
             let fetch = Box::pin(async {
-                let response =
-                    self.provider.send_grant(endpoint, &oauth::client_grant(self.scope.as_deref())).await?;
+                let response = self
+                    .provider
+                    .send_grant(endpoint, &oauth::client_grant(self.scope.as_deref()))
+                    .await?;
                 AccessToken::read(&response, "access_token", now_ms())
             });
             Ok(Token::new(self.token.get(fetch).await?))

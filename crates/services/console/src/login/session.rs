@@ -62,7 +62,10 @@ struct Grant {
 impl Sessions {
     /// Browsers send a cookie to all ports of a host, so its name has the port.
     pub(crate) fn new(port: u16) -> Self {
-        Self { cookie_name: format!("mainstem-session-{port}"), all: Mutex::default() }
+        Self {
+            cookie_name: format!("mainstem-session-{port}"),
+            all: Mutex::default(),
+        }
     }
 
     /// Gives a further cluster on the port a cookie of its own.
@@ -76,17 +79,23 @@ impl Sessions {
     }
 
     pub(crate) fn get(&self, headers: &HeaderMap) -> Option<Arc<Session>> {
-        cookies::values(headers, &self.cookie_name).find_map(|id| self.all.lock().get(&hash(id)).cloned())
+        cookies::values(headers, &self.cookie_name)
+            .find_map(|id| self.all.lock().get(&hash(id)).cloned())
     }
 
     pub(super) fn insert(&self, session: Arc<Session>) {
         let mut all = self.all.lock();
         all.retain(|_, other| other.is_live());
-        let is_same_user = |other: &&Arc<Session>| other.identity.subject == session.identity.subject;
+        let is_same_user =
+            |other: &&Arc<Session>| other.identity.subject == session.identity.subject;
         let oldest = if all.values().filter(is_same_user).count() >= MAX_SESSIONS_OF_USER {
-            all.values().filter(is_same_user).min_by_key(|other| other.started)
+            all.values()
+                .filter(is_same_user)
+                .min_by_key(|other| other.started)
         } else {
-            all.values().min_by_key(|other| other.started).filter(|_| all.len() >= MAX_SESSIONS)
+            all.values()
+                .min_by_key(|other| other.started)
+                .filter(|_| all.len() >= MAX_SESSIONS)
         };
         if let Some(oldest) = oldest.cloned() {
             oldest.end();
@@ -115,11 +124,21 @@ impl Session {
             Credentials::Password { user, .. } => user.clone(),
             other => other.to_string(),
         };
-        Self::new(Identity { subject: name.clone(), name }, Proof::Credentials(credentials))
+        Self::new(
+            Identity {
+                subject: name.clone(),
+                name,
+            },
+            Proof::Credentials(credentials),
+        )
     }
 
     pub(super) fn with_tokens(provider: Arc<Provider>, identity: Identity, tokens: Tokens) -> Self {
-        let grant = Grant { provider, tokens: Mutex::new(tokens), renewal: AsyncMutex::default() };
+        let grant = Grant {
+            provider,
+            tokens: Mutex::new(tokens),
+            renewal: AsyncMutex::default(),
+        };
         Self::new(identity, Proof::Tokens(Arc::new(grant)))
     }
 
@@ -149,7 +168,9 @@ impl Session {
     }
 
     pub(super) async fn logout_url(&self) -> Option<String> {
-        let Proof::Tokens(grant) = &self.proof else { return None };
+        let Proof::Tokens(grant) = &self.proof else {
+            return None;
+        };
         let id_token = grant.tokens.lock().id.clone()?;
         grant.provider.logout_url(&id_token).await
     }
@@ -162,7 +183,10 @@ impl Session {
     }
 
     pub(super) fn principal(&self) -> String {
-        self.principal.get().cloned().unwrap_or_else(|| format!("User:{}", self.user()))
+        self.principal
+            .get()
+            .cloned()
+            .unwrap_or_else(|| format!("User:{}", self.user()))
     }
 
     fn is_live(&self) -> bool {
@@ -194,19 +218,27 @@ impl Grant {
         let tokens = self.tokens.lock();
         match tokens.refresh {
             _ if now_ms() < tokens.expires_at_ms => Ok(tokens.access.clone()),
-            Some(_) => Err(LoginError::Unavailable("the identity provider does not renew the token".into())),
+            Some(_) => Err(LoginError::Unavailable(
+                "the identity provider does not renew the token".into(),
+            )),
             None => Err(LoginError::Refused),
         }
     }
 
     fn due_refresh_token(&self) -> Option<String> {
         let tokens = self.tokens.lock();
-        tokens.refresh.as_ref().filter(|_| now_ms() >= tokens.renew_at_ms).cloned()
+        tokens
+            .refresh
+            .as_ref()
+            .filter(|_| now_ms() >= tokens.renew_at_ms)
+            .cloned()
     }
 
     async fn renew(self: Arc<Self>) {
         let _turn = self.renewal.lock().await;
-        let Some(refresh_token) = self.due_refresh_token() else { return };
+        let Some(refresh_token) = self.due_refresh_token() else {
+            return;
+        };
         let renewed = self.provider.refresh(&refresh_token).await;
         let mut tokens = self.tokens.lock();
         match renewed {
@@ -216,7 +248,10 @@ impl Grant {
                 (tokens.refresh, tokens.expires_at_ms) = (None, 0);
             }
             Err(error) => {
-                tracing::warn!(reason = error.message, "the console cannot renew an access token");
+                tracing::warn!(
+                    reason = error.message,
+                    "the console cannot renew an access token"
+                );
                 tokens.renew_at_ms = now_ms() + RETRY_MS;
             }
         }
@@ -253,8 +288,10 @@ mod tests {
 
     /// Logs a user in, and returns the headers of their browser.
     fn log_in(sessions: &Sessions, user: &str) -> HeaderMap {
-        let session =
-            Session::with_credentials(Credentials::Password { user: user.into(), password: "p".into() });
+        let session = Session::with_credentials(Credentials::Password {
+            user: user.into(),
+            password: "p".into(),
+        });
         let cookie = format!("{}={}", sessions.cookie_name(), session.id());
         sessions.insert(Arc::new(session));
         HeaderMap::from_iter([(header::COOKIE, cookie.parse().unwrap())])

@@ -18,14 +18,28 @@ pub(super) struct TokenRenewal {
 impl TokenRenewal {
     /// Never returns. After a failure the server keeps the old token, and ends the query when that expires.
     pub(super) async fn run(renewal: Option<Self>) {
-        let Some(Self { session, client, url, stream_id }) = renewal else {
+        let Some(Self {
+            session,
+            client,
+            url,
+            stream_id,
+        }) = renewal
+        else {
             return std::future::pending().await;
         };
         loop {
             tokio::time::sleep(RENEWAL_INTERVAL).await;
-            let Ok(credentials) = web::Session::credentials(&*session).await else { continue };
-            let request = client.request(Method::GET, &url, "/info").header(STREAM_ID_HEADER, &stream_id);
-            if let Err(error) = request.header("Authorization", &credentials.to_header()).send().await {
+            let Ok(credentials) = web::Session::credentials(&*session).await else {
+                continue;
+            };
+            let request = client
+                .request(Method::GET, &url, "/info")
+                .header(STREAM_ID_HEADER, &stream_id);
+            if let Err(error) = request
+                .header("Authorization", &credentials.to_header())
+                .send()
+                .await
+            {
                 tracing::debug!("the token of a query was not renewed: {error}");
             }
         }
@@ -39,9 +53,11 @@ pub(super) fn lines(response: StreamingResponse) -> impl Stream<Item = Result<St
         match response.line().await {
             Ok(line) => Some((Ok(line? + "\n"), Some(response))),
             Err(error) => {
-                let message =
-                    format!("the SQL server has stopped, or your login or a right has ended: {error}");
-                let line = json!({ "@type": "generic_error", "error_code": 50000, "message": message });
+                let message = format!(
+                    "the SQL server has stopped, or your login or a right has ended: {error}"
+                );
+                let line =
+                    json!({ "@type": "generic_error", "error_code": 50000, "message": message });
                 Some((Ok(format!("{line}\n")), None))
             }
         }

@@ -27,7 +27,9 @@ impl Cursor {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (i32, Range<i64>)> {
-        self.0.iter().map(|(partition, range)| (*partition, range.clone()))
+        self.0
+            .iter()
+            .map(|(partition, range)| (*partition, range.clone()))
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -36,7 +38,9 @@ impl Cursor {
 
     /// Returns the number of offsets.
     pub(super) fn len(&self) -> i64 {
-        self.0.values().fold(0, |sum, range| sum.saturating_add(range.end - range.start))
+        self.0
+            .values()
+            .fold(0, |sum, range| sum.saturating_add(range.end - range.start))
     }
 
     /// Returns the next `width` offsets of each partition.
@@ -45,13 +49,19 @@ impl Cursor {
             Direction::Forward => range.start..range.end.min(range.start.saturating_add(width)),
             Direction::Backward => range.start.max(range.end - width)..range.end,
         };
-        Self(self.iter().map(|(partition, range)| (partition, next(range))).collect_map())
+        Self(
+            self.iter()
+                .map(|(partition, range)| (partition, next(range)))
+                .collect_map(),
+        )
     }
 
     /// Removes what was read from the near end of each range.
     pub(super) fn advance(&mut self, direction: Direction, read: &Self) {
         for (partition, read) in read.iter() {
-            let Some(range) = self.get(partition) else { continue };
+            let Some(range) = self.get(partition) else {
+                continue;
+            };
             match direction {
                 Direction::Forward => self.set(partition, read.end..range.end),
                 Direction::Backward => self.set(partition, range.start..read.start),
@@ -63,7 +73,13 @@ impl Cursor {
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, (partition, range)) in self.0.iter().enumerate() {
-            write!(f, "{}{partition}_{}_{}", if index == 0 { "" } else { "." }, range.start, range.end)?;
+            write!(
+                f,
+                "{}{partition}_{}_{}",
+                if index == 0 { "" } else { "." },
+                range.start,
+                range.end
+            )?;
         }
         Ok(())
     }
@@ -75,15 +91,17 @@ impl FromStr for Cursor {
     fn from_str(text: &str) -> Result<Self, Error> {
         let mut cursor = Self::default();
         for part in text.split_terminator('.') {
-            let numbers = part.split('_').map(|number| number.parse::<i64>().ok().filter(|it| *it >= 0));
+            let numbers = part
+                .split('_')
+                .map(|number| number.parse::<i64>().ok().filter(|it| *it >= 0));
             let parsed = match numbers.collect::<Vec<_>>()[..] {
                 [Some(partition), Some(start), Some(end)] => {
                     i32::try_from(partition).ok().zip(Some(start..end))
                 }
                 _ => None,
             };
-            let (partition, range) =
-                parsed.ok_or_else(|| Error::bad_request(format!("`{part}` is not a part of a cursor")))?;
+            let (partition, range) = parsed
+                .ok_or_else(|| Error::bad_request(format!("`{part}` is not a part of a cursor")))?;
             cursor.set(partition, range);
         }
         Ok(cursor)

@@ -68,19 +68,28 @@ pub(super) async fn encode(
     let (registry, topic) = (access.registry()?, topic.to_owned());
     let encode_record = move |record: NewRecord| -> Result<EncodedRecord> {
         let encode = |input: Option<Input>, side: &str, message: Option<&MessageType>| {
-            input.map(|it| it.encode(&topic, side, registry.as_deref(), message)).transpose()
+            input
+                .map(|it| it.encode(&topic, side, registry.as_deref(), message))
+                .transpose()
         };
         let header = |(key, value): (String, HeaderInput)| match value {
             HeaderInput::Text(text) => Ok((key, Some(text.into_bytes()))),
             HeaderInput::Other(input) => Ok((key, encode(input, "header", None)?)),
         };
-        let timestamp = record.timestamp.map(|text| integer("the timestamp", &text)).transpose()?;
+        let timestamp = record
+            .timestamp
+            .map(|text| integer("the timestamp", &text))
+            .transpose()?;
         Ok(EncodedRecord {
             partition: record.partition,
             timestamp: timestamp.filter(|timestamp| *timestamp >= 0),
             key: encode(record.key, "key", key_type.as_ref())?,
             value: encode(record.value, "value", value_type.as_ref())?,
-            headers: record.headers.into_iter().map(header).collect::<Result<_>>()?,
+            headers: record
+                .headers
+                .into_iter()
+                .map(header)
+                .collect::<Result<_>>()?,
         })
     };
     tokio::task::spawn_blocking(move || records.into_iter().map(encode_record).collect()).await?
@@ -102,13 +111,15 @@ impl Input {
                 Ok(_) => Ok(self.text.into_bytes()),
                 Err(error) => Err(invalid(format!("JSON: {error}"))),
             },
-            Encoding::Hex => {
-                from_hex(&self.text).ok_or_else(|| invalid("pairs of hexadecimal digits".to_owned()))
-            }
-            Encoding::Base64 => STANDARD.decode(&self.text).map_err(|_| invalid("base64".to_owned())),
+            Encoding::Hex => from_hex(&self.text)
+                .ok_or_else(|| invalid("pairs of hexadecimal digits".to_owned())),
+            Encoding::Base64 => STANDARD
+                .decode(&self.text)
+                .map_err(|_| invalid("base64".to_owned())),
             Encoding::Protobuf => {
-                let message = message
-                    .ok_or_else(|| invalid("described by a `.proto` file of this console".to_owned()))?;
+                let message = message.ok_or_else(|| {
+                    invalid("described by a `.proto` file of this console".to_owned())
+                })?;
                 message
                     .encode(&self.text)
                     .map_err(|error| invalid(format!("a valid `{}`: {error}", message.name)))
@@ -117,16 +128,21 @@ impl Input {
                 Ok(number) => Ok(number.to_be_bytes().into()),
                 Err(_) => Err(invalid("within 32 bits".to_owned())),
             },
-            Encoding::Int64 => Ok(integer(&format!("the {side}"), &self.text)?.to_be_bytes().into()),
+            Encoding::Int64 => Ok(integer(&format!("the {side}"), &self.text)?
+                .to_be_bytes()
+                .into()),
             Encoding::Schema => {
-                let registry =
-                    registry.ok_or_else(|| Error::bad_request("this console has no schema registry"))?;
+                let registry = registry
+                    .ok_or_else(|| Error::bad_request("this console has no schema registry"))?;
                 let latest = registry.latest(&format!("{topic}-{side}"))?;
                 let mut payload = Vec::new();
                 schema::resolve(registry, &latest.definition)?
                     .from_json(&self.text, None, &mut payload)
                     .map_err(|error| {
-                        invalid(format!("valid for version {} of its schema: {error}", latest.version))
+                        invalid(format!(
+                            "valid for version {} of its schema: {error}",
+                            latest.version
+                        ))
                     })?;
                 Ok([&[0][..], &latest.id.to_be_bytes(), &payload].concat())
             }
@@ -136,7 +152,13 @@ impl Input {
 
 /// White space between the digits is ignored.
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.chars().filter(|it| !it.is_whitespace()).map(|it| u8::try_from(it.to_digit(16)?).ok());
+    let digits = text
+        .chars()
+        .filter(|it| !it.is_whitespace())
+        .map(|it| u8::try_from(it.to_digit(16)?).ok());
     let digits: Vec<u8> = digits.collect::<Option<_>>()?;
-    digits.chunks(2).map(|pair| Some((pair[0] << 4) | pair.get(1)?)).collect()
+    digits
+        .chunks(2)
+        .map(|pair| Some((pair[0] << 4) | pair.get(1)?))
+        .collect()
 }

@@ -38,12 +38,16 @@ pub(crate) struct Mask(Vec<Vec<String>>);
 
 pub(crate) fn rules(settings: &Properties) -> Result<TopicRules<Mask>, Refusal> {
     TopicRules::read(settings, PREFIX, &["fields"], |section| {
-        let paths: Vec<Vec<_>> = section.list("fields").iter().map(|path| names(path).collect()).collect();
-        let is_wrong =
-            |name: &String| name.is_empty() || name == "$" || name.contains(['[', '/', '>', ';', '|', ' ']);
+        let paths: Vec<Vec<_>> = section
+            .list("fields")
+            .iter()
+            .map(|path| names(path).collect())
+            .collect();
+        let is_wrong = |name: &String| {
+            name.is_empty() || name == "$" || name.contains(['[', '/', '>', ';', '|', ' '])
+        };
         if paths.is_empty() || paths.iter().flatten().any(is_wrong) {
-            let reason =
-                "list names such as `email, card.number`, with `*` for any text; arrays need no index";
+            let reason = "list names such as `email, card.number`, with `*` for any text; arrays need no index";
             return Err(section.refuse("fields", reason));
         }
         Ok(Mask(paths))
@@ -57,26 +61,38 @@ pub(crate) fn hide_quoting_topics(rules: &mut TopicRules<Mask>) {
 
 /// `card_number` is `cardNumber` in Protobuf's JSON, and `CARD_NUMBER` after a query.
 fn names(path: &str) -> impl Iterator<Item = String> {
-    path.split('.').map(|name| name.to_lowercase().replace(['_', '-'], ""))
+    path.split('.')
+        .map(|name| name.to_lowercase().replace(['_', '-'], ""))
 }
 
 impl Mask {
     /// Joins all rules for the topics. Returns `None` if there are none.
     pub(super) fn of(rules: &TopicRules<Self>, topics: &[&str]) -> Option<Self> {
-        let mut paths: Vec<_> = rules.of_any(topics).flat_map(|rule| &rule.0).cloned().collect();
+        let mut paths: Vec<_> = rules
+            .of_any(topics)
+            .flat_map(|rule| &rule.0)
+            .cloned()
+            .collect();
         paths.first()?;
         paths.extend(ERROR_HEADERS.map(|path| names(path).collect::<Vec<_>>()));
         Some(Self(paths))
     }
 
     /// `root` is `key`, `value` or `headers.NAME`. Returns `None` if nothing is hidden.
-    pub(super) fn apply(&self, root: &str, field: &Field<'_>, chosen: Format) -> Option<Field<'static>> {
+    pub(super) fn apply(
+        &self,
+        root: &str,
+        field: &Field<'_>,
+        chosen: Format,
+    ) -> Option<Field<'static>> {
         let mut path: Vec<_> = names(root).collect();
         let whole = || Field::new("masked", HIDDEN, &[]);
         if self.covers(&path) || field.format == "binary" || chosen != Format::Auto {
             // The decoder's own reason may quote the record.
-            let problem =
-                field.problem.as_ref().map(|_| "its schema is not available, or does not fit".to_owned());
+            let problem = field
+                .problem
+                .as_ref()
+                .map(|_| "its schema is not available, or does not fit".to_owned());
             return Some(Field { problem, ..whole() });
         }
         let Some(mut json) = document(&field.text) else {
@@ -93,7 +109,8 @@ impl Mask {
     fn covers(&self, path: &[String]) -> bool {
         self.0.iter().any(|rule| {
             let mut rest = path.iter();
-            rule.iter().all(|pattern| rest.any(|name| web::matches_wildcards(pattern, name)))
+            rule.iter()
+                .all(|pattern| rest.any(|name| web::matches_wildcards(pattern, name)))
         })
     }
 
@@ -106,11 +123,14 @@ impl Mask {
         let (mut is_changed, length) = (false, path.len());
         match json {
             Json::Array(items) => {
-                items.iter_mut().for_each(|item| is_changed |= self.hide(item, path, depth + 1));
+                items
+                    .iter_mut()
+                    .for_each(|item| is_changed |= self.hide(item, path, depth + 1));
             }
             Json::Object(members) => {
                 // A Protobuf `Any` of an unknown type has its fields in base64.
-                if let [(first, Json::String(url)), (second, Json::String(packed))] = &mut members[..]
+                if let [(first, Json::String(url)), (second, Json::String(packed))] =
+                    &mut members[..]
                     && (&**first, &**second) == ("@type", "value")
                     && !url.contains("/google.protobuf.")
                 {
@@ -126,7 +146,9 @@ impl Mask {
             // Columns of the type JSON arrive as strings.
             Json::String(text) => {
                 let masked = match document(text) {
-                    Some(mut inner) => self.hide(&mut inner, path, depth + 1).then(|| inner.to_string()),
+                    Some(mut inner) => self
+                        .hide(&mut inner, path, depth + 1)
+                        .then(|| inner.to_string()),
                     // A member of JSON that is cut, or has other text around it.
                     None => text.contains("\":").then(|| HIDDEN.to_owned()),
                 };
@@ -141,7 +163,10 @@ impl Mask {
 }
 
 fn document(text: &str) -> Option<Json<'_>> {
-    text.trim_start().starts_with(['{', '[']).then(|| Json::parse(text).ok()).flatten()
+    text.trim_start()
+        .starts_with(['{', '['])
+        .then(|| Json::parse(text).ok())
+        .flatten()
 }
 
 #[cfg(test)]
@@ -150,10 +175,16 @@ mod tests {
 
     #[test]
     fn fields_are_hidden_wherever_they_are() {
-        let settings = [("topics", "shop-*"), ("fields", "e_mail, card.number, *token")];
-        let rules =
-            rules(&settings.map(|(key, value)| (format!("{PREFIX}a.{key}"), value.to_owned())).into())
-                .unwrap();
+        let settings = [
+            ("topics", "shop-*"),
+            ("fields", "e_mail, card.number, *token"),
+        ];
+        let rules = rules(
+            &settings
+                .map(|(key, value)| (format!("{PREFIX}a.{key}"), value.to_owned()))
+                .into(),
+        )
+        .unwrap();
         assert!(Mask::of(&rules, &["other"]).is_none());
         let mask = Mask::of(&rules, &["shop-users"]).unwrap();
         for (root, text, expected) in [
@@ -168,7 +199,11 @@ mod tests {
                 r#"{"card":{"x.Visa":{"number":4}}}"#,
                 Some(r#"{"card":{"x.Visa":{"number":"****"}}}"#),
             ),
-            ("value", r#"{"a":"{\"email\":1}"}"#, Some(r#"{"a":"{\"email\":\"****\"}"}"#)),
+            (
+                "value",
+                r#"{"a":"{\"email\":1}"}"#,
+                Some(r#"{"a":"{\"email\":\"****\"}"}"#),
+            ),
             ("value", r#"{"email":"cut"#, Some(HIDDEN)),
             ("value", "1,ada@example.com", Some(HIDDEN)),
             ("value", r#"{"a":"{\"email\":1"}"#, Some(r#"{"a":"****"}"#)),
@@ -176,14 +211,26 @@ mod tests {
             ("key", "Struct{email=a}", Some(HIDDEN)),
             ("key", "\x01ab", Some(HIDDEN)),
             ("headers.X-Access-Token", "a", Some(HIDDEN)),
-            ("headers.__connect.errors.exception.message", "a", Some(HIDDEN)),
+            (
+                "headers.__connect.errors.exception.message",
+                "a",
+                Some(HIDDEN),
+            ),
             ("headers.__streams.errors.message", "a", Some(HIDDEN)),
             ("headers.kafka_dlt-exception-stacktrace", "a", Some(HIDDEN)),
-            ("value", r#"{"@type":"a/B","value":"CgFh"}"#, Some(r#"{"@type":"a/B","value":"****"}"#)),
+            (
+                "value",
+                r#"{"@type":"a/B","value":"CgFh"}"#,
+                Some(r#"{"@type":"a/B","value":"****"}"#),
+            ),
             ("headers.trace", "a", None),
         ] {
             let masked = mask.apply(root, &Field::plain(text.as_bytes()), Format::Auto);
-            assert_eq!(masked.as_ref().map(|it| &*it.text), expected, "{root} {text}");
+            assert_eq!(
+                masked.as_ref().map(|it| &*it.text),
+                expected,
+                "{root} {text}"
+            );
         }
     }
 
@@ -191,9 +238,12 @@ mod tests {
     fn the_status_and_offsets_of_connect_are_hidden_under_their_usual_names() {
         let mut rules = rules(&config::Properties::default()).unwrap();
         hide_quoting_topics(&mut rules);
-        for topic in
-            ["connect-status", "connect-offsets", "connect-cluster-status", "my-connect-cluster-offsets"]
-        {
+        for topic in [
+            "connect-status",
+            "connect-offsets",
+            "connect-cluster-status",
+            "my-connect-cluster-offsets",
+        ] {
             let mask = Mask::of(&rules, &[topic]).expect(topic);
             let masked = mask.apply("value", &Field::plain(br#"{"trace":"Ada"}"#), Format::Auto);
             assert!(!masked.unwrap().text.contains("Ada"), "{topic}");

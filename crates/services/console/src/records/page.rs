@@ -32,12 +32,21 @@ pub(super) struct Page<T> {
 
 impl<T> Page<T> {
     pub(super) fn new(window: Cursor, direction: Direction, limit: usize) -> Self {
-        Self { direction, limit, covered: window, kept: BTreeMap::new(), count: 0, bytes: 0 }
+        Self {
+            direction,
+            limit,
+            covered: window,
+            kept: BTreeMap::new(),
+            count: 0,
+            bytes: 0,
+        }
     }
 
     /// Whether records from this offset on can still be a part of the page.
     pub(super) fn wants_from(&self, partition: i32, offset: i64) -> bool {
-        self.covered.get(partition).is_some_and(|range| offset < range.end)
+        self.covered
+            .get(partition)
+            .is_some_and(|range| offset < range.end)
     }
 
     /// Adds a record that matches. Those of a partition come in the order of their offsets.
@@ -56,13 +65,21 @@ impl<T> Page<T> {
 
     /// Sorts in the direction of reading.
     fn rank(&self, entry: Option<&Entry<T>>) -> Option<i64> {
-        entry.map(
-            |entry| if self.direction == Direction::Forward { entry.timestamp } else { !entry.timestamp },
-        )
+        entry.map(|entry| {
+            if self.direction == Direction::Forward {
+                entry.timestamp
+            } else {
+                !entry.timestamp
+            }
+        })
     }
 
     fn drop_last(&mut self) {
-        let last = self.kept.iter().max_by_key(|(_, queue)| self.rank(queue.back())).map(|(index, _)| *index);
+        let last = self
+            .kept
+            .iter()
+            .max_by_key(|(_, queue)| self.rank(queue.back()))
+            .map(|(index, _)| *index);
         let Some((partition, entry)) =
             last.and_then(|last| Some((last, self.pop(last, VecDeque::pop_back)?)))
         else {
@@ -93,8 +110,15 @@ impl<T> Page<T> {
     /// Returns the records in their order, and the offsets that need not be read again.
     pub(super) fn finish(mut self) -> (Vec<T>, Cursor) {
         let mut records = Vec::with_capacity(self.count);
-        while let Some((&first, _)) = self.kept.iter().min_by_key(|(_, queue)| self.rank(queue.front())) {
-            records.extend(self.pop(first, VecDeque::pop_front).map(|entry| entry.record));
+        while let Some((&first, _)) = self
+            .kept
+            .iter()
+            .min_by_key(|(_, queue)| self.rank(queue.front()))
+        {
+            records.extend(
+                self.pop(first, VecDeque::pop_front)
+                    .map(|entry| entry.record),
+            );
         }
         (records, self.covered)
     }
@@ -105,19 +129,35 @@ mod tests {
     use super::*;
 
     /// Reads partitions, which are lists of timestamps, page by page. Returns partition and offset of each record.
-    fn read(partitions: &[&[i64]], direction: Direction, limit: usize, width: i64) -> Vec<(i32, i64)> {
+    fn read(
+        partitions: &[&[i64]],
+        direction: Direction,
+        limit: usize,
+        width: i64,
+    ) -> Vec<(i32, i64)> {
         let mut cursor = Cursor::default();
-        (0..).zip(partitions).for_each(|(index, times)| cursor.set(index, 0..times.len() as i64));
+        (0..)
+            .zip(partitions)
+            .for_each(|(index, times)| cursor.set(index, 0..times.len() as i64));
         let mut all = Vec::new();
         while !cursor.is_empty() {
             let window = cursor.window(direction, width);
             let mut page = Page::new(window.clone(), direction, limit);
-            for (partition, offset) in
-                window.iter().flat_map(|(index, range)| range.map(move |it| (index, it)))
+            for (partition, offset) in window
+                .iter()
+                .flat_map(|(index, range)| range.map(move |it| (index, it)))
             {
                 let timestamp = partitions[partition as usize][offset as usize];
                 if page.wants_from(partition, offset) {
-                    page.add(partition, Entry { offset, timestamp, bytes: 1, record: (partition, offset) });
+                    page.add(
+                        partition,
+                        Entry {
+                            offset,
+                            timestamp,
+                            bytes: 1,
+                            record: (partition, offset),
+                        },
+                    );
                 }
             }
             let (records, covered) = page.finish();
@@ -140,12 +180,21 @@ mod tests {
 
     #[test]
     fn pages_have_each_record_once_whatever_the_timestamps_are() {
-        let partitions: [&[i64]; 4] = [&[9, 1, 8, 2, 7, -1, 3], &[], &[5, 5, 5, 5], &[i64::MAX, 0, i64::MIN]];
+        let partitions: [&[i64]; 4] = [
+            &[9, 1, 8, 2, 7, -1, 3],
+            &[],
+            &[5, 5, 5, 5],
+            &[i64::MAX, 0, i64::MIN],
+        ];
         for direction in [Direction::Forward, Direction::Backward] {
             for (limit, width) in (1..8).flat_map(|limit| (1..8).map(move |width| (limit, width))) {
                 let all = read(&partitions, direction, limit, width);
                 for (index, times) in (0..).zip(partitions) {
-                    let mut offsets: Vec<_> = all.iter().filter(|it| it.0 == index).map(|it| it.1).collect();
+                    let mut offsets: Vec<_> = all
+                        .iter()
+                        .filter(|it| it.0 == index)
+                        .map(|it| it.1)
+                        .collect();
                     if direction == Direction::Backward {
                         offsets.reverse();
                     }
@@ -163,7 +212,15 @@ mod tests {
     fn large_records_end_a_page_early() {
         let mut page = Page::new("0_0_9".parse().unwrap(), Direction::Backward, 9);
         (0..9).for_each(|offset| {
-            page.add(0, Entry { offset, timestamp: 0, bytes: MAX_BYTES / 2, record: offset });
+            page.add(
+                0,
+                Entry {
+                    offset,
+                    timestamp: 0,
+                    bytes: MAX_BYTES / 2,
+                    record: offset,
+                },
+            );
         });
         assert_eq!(page.finish(), (vec![8, 7], "0_7_9".parse().unwrap()));
     }

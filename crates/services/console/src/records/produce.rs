@@ -20,7 +20,8 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Names the Protobuf messages that the form can write as key and as value.
 pub(crate) async fn formats(access: Access, Path(topic): Path<String>) -> Reply {
-    let [key, value] = protobuf::types_of(&access.console.settings.protobuf, &topic).map(|it| Some(it?.name));
+    let [key, value] =
+        protobuf::types_of(&access.console.settings.protobuf, &topic).map(|it| Some(it?.name));
     Ok(Json(json!({ "key": key, "value": value })))
 }
 
@@ -29,7 +30,9 @@ pub(crate) async fn produce(access: Access, Path(topic): Path<String>, bytes: By
     let producer = producer_for(&access, &topic).await?;
     let written = send(&producer, &topic, &records[0]).await?.wait().await?;
     access.console.sampler.refresh();
-    Ok(Json(json!({ "partition": written.partition, "offset": written.offset.map(|it| it.to_string()) })))
+    Ok(Json(
+        json!({ "partition": written.partition, "offset": written.offset.map(|it| it.to_string()) }),
+    ))
 }
 
 /// Writes records in their order. The response has the indexes of those that were not acknowledged, and the first reason.
@@ -71,7 +74,10 @@ pub(super) fn config() -> producer::Config {
 
 async fn producer_for(access: &Access, topic: &str) -> Result<Producer> {
     // A producer would create a topic that was deleted meanwhile.
-    access.cluster.fresh_topic(topic, OnUnknownTopic::Fail).await?;
+    access
+        .cluster
+        .fresh_topic(topic, OnUnknownTopic::Fail)
+        .await?;
     Ok(Producer::new(&access.cluster, config()))
 }
 
@@ -79,9 +85,25 @@ async fn send(producer: &Producer, topic: &str, record: &EncodedRecord) -> Resul
     let headers: Vec<_> = record
         .headers
         .iter()
-        .map(|(key, value)| Header { key: key.as_bytes(), value: value.as_deref() })
+        .map(|(key, value)| Header {
+            key: key.as_bytes(),
+            value: value.as_deref(),
+        })
         .collect();
-    let EncodedRecord { partition, timestamp, .. } = *record;
+    let EncodedRecord {
+        partition,
+        timestamp,
+        ..
+    } = *record;
     let (key, value) = (record.key.as_deref(), record.value.as_deref());
-    Ok(producer.send(Record { topic, partition, timestamp, key, value, headers: &headers }).await?)
+    Ok(producer
+        .send(Record {
+            topic,
+            partition,
+            timestamp,
+            key,
+            value,
+            headers: &headers,
+        })
+        .await?)
 }

@@ -45,25 +45,44 @@ async fn run(access: Access, queue: String, request: Request) -> Reply {
     let options = dead_letters::Options {
         queue,
         dry_run: request.is_dry_run,
-        from_beginning: request.record.as_ref().is_some_and(|letter| letter.sends_again),
+        from_beginning: request
+            .record
+            .as_ref()
+            .is_some_and(|letter| letter.sends_again),
         skip_not_replayable: request.skips_not_replayable,
-        in_doubt: request.sends_in_doubt.map(|sends| if sends { InDoubt::Send } else { InDoubt::Skip }),
+        in_doubt: request
+            .sends_in_doubt
+            .map(|sends| if sends { InDoubt::Send } else { InDoubt::Skip }),
         ..dead_letters::Options::default()
     };
     let _turn = access.console.replay_lock.lock().await;
     let replay = Box::pin(Replay::prepare(&access.cluster, produce::config(), options)).await?;
     let (report, result) = match request.record {
         None => Box::pin(replay.of_connector(request.connector).run()).await,
-        Some(Letter { partition, offset, edit, .. }) => {
+        Some(Letter {
+            partition,
+            offset,
+            edit,
+            ..
+        }) => {
             let edited = match edit {
                 Some((topic, record)) => input::encode(&access, &topic, vec![record]).await?.pop(),
                 None => None,
             };
-            let edit = edited.map(|it| Edit { key: it.key, value: it.value, headers: it.headers });
+            let edit = edited.map(|it| Edit {
+                key: it.key,
+                value: it.value,
+                headers: it.headers,
+            });
             let offset = integer("the offset", &offset)?;
-            (Box::pin(replay.run_record(partition, offset, edit)).await?, Ok(()))
+            (
+                Box::pin(replay.run_record(partition, offset, edit)).await?,
+                Ok(()),
+            )
         }
     };
     let problem = result.err().map(|error| terminal::with_causes(&error));
-    Ok(Json(json!({ "sent": report.sent, "skipped": report.skipped, "problem": problem })))
+    Ok(Json(
+        json!({ "sent": report.sent, "skipped": report.skipped, "problem": problem }),
+    ))
 }

@@ -38,7 +38,8 @@ pub(super) async fn search(
         let (window, scanned) = (cursor.window(direction, width), scanner.scanned);
         let mut page = Page::new(window.clone(), direction, limit);
         if !window.is_empty() {
-            (scanner, page) = read_window(reader, scanner, page, &window, width, done(&cursor)).await?;
+            (scanner, page) =
+                read_window(reader, scanner, page, &window, width, done(&cursor)).await?;
         }
         let (records, covered) = page.finish();
         limit -= records.len();
@@ -46,7 +47,9 @@ pub(super) async fn search(
         let lines;
         (scanner, lines) = scanner.render(records).await?;
         let position = line(&json!({ "cursor": cursor.to_string() }));
-        reader.send(lines + &position + &scanner.progress(done(&cursor), 0)).await;
+        reader
+            .send(lines + &position + &scanner.progress(done(&cursor), 0))
+            .await;
         if cursor.is_empty() {
             return Ok("complete");
         } else if limit == 0 {
@@ -77,8 +80,10 @@ async fn read_window(
                 "the brokers have sent no records for {STALL_TIMEOUT:?}"
             )));
         }
-        let positions: Vec<_> =
-            batches.iter().map(|it| (it.at.clone(), it.position_behind().offset)).collect();
+        let positions: Vec<_> = batches
+            .iter()
+            .map(|it| (it.at.clone(), it.position_behind().offset))
+            .collect();
         (scanner, page) = scanner.scan(page, batches).await?;
         for (at, offset) in positions {
             last_batch = Instant::now();

@@ -45,10 +45,19 @@ pub(super) struct Scanner {
 }
 
 /// Waits for a batch, and returns it with those that have arrived behind it.
-pub(super) async fn next_chunk(consumer: &mut Consumer, timeout: Duration) -> Result<Vec<FetchedBatch>> {
+pub(super) async fn next_chunk(
+    consumer: &mut Consumer,
+    timeout: Duration,
+) -> Result<Vec<FetchedBatch>> {
     let (mut batches, mut bytes) = (Vec::new(), 0);
     while bytes < CHUNK_BYTES
-        && let Some(batch) = consumer.poll(if batches.is_empty() { timeout } else { Duration::ZERO }).await?
+        && let Some(batch) = consumer
+            .poll(if batches.is_empty() {
+                timeout
+            } else {
+                Duration::ZERO
+            })
+            .await?
     {
         // A compressed batch is larger in memory.
         bytes += batch.batch().bytes().len() * if compression(&batch) == "none" { 1 } else { 16 };
@@ -58,12 +67,23 @@ pub(super) async fn next_chunk(consumer: &mut Consumer, timeout: Duration) -> Re
 }
 
 fn compression(batch: &FetchedBatch) -> &'static str {
-    batch.batch().header().compression().map_or("unknown", |compression| compression.name())
+    batch
+        .batch()
+        .header()
+        .compression()
+        .map_or("unknown", |compression| compression.name())
 }
 
 impl Scanner {
     pub(super) fn new(view: View, filter: Filter, is_whole: bool) -> Box<Self> {
-        Box::new(Self { view, replays: None, filter, is_whole, scanned: 0, matched: 0 })
+        Box::new(Self {
+            view,
+            replays: None,
+            filter,
+            is_whole,
+            scanned: 0,
+            matched: 0,
+        })
     }
 
     /// Adds the records that match to the page.
@@ -73,7 +93,9 @@ impl Scanner {
         batches: Vec<FetchedBatch>,
     ) -> Result<(Box<Self>, Page<MatchedRecord>)> {
         let scan = move || {
-            batches.iter().try_for_each(|batch| self.scan_batch(&mut page, batch))?;
+            batches
+                .iter()
+                .try_for_each(|batch| self.scan_batch(&mut page, batch))?;
             Ok((self, page))
         };
         tokio::task::spawn_blocking(scan).await?
@@ -91,12 +113,18 @@ impl Scanner {
                 self.matched += 1;
                 let mut found = MatchedRecord::new(batch, &record);
                 if let Some(replays) = &self.replays {
-                    found.is_replayed = replays.contains(&batch.at, found.offset, connector_of(&record));
+                    found.is_replayed =
+                        replays.contains(&batch.at, found.offset, connector_of(&record));
                 }
                 let bytes = found.size();
                 page.add(
                     partition,
-                    Entry { offset: found.offset, timestamp: found.timestamp, bytes, record: found },
+                    Entry {
+                        offset: found.offset,
+                        timestamp: found.timestamp,
+                        bytes,
+                        record: found,
+                    },
                 );
             }
         }
@@ -109,28 +137,43 @@ impl Scanner {
         records: Vec<MatchedRecord>,
     ) -> Result<(Box<Self>, String)> {
         let render = move || {
-            let lines =
-                records.iter().map(|found| line(&json!({ "record": self.describe(found) }))).collect();
+            let lines = records
+                .iter()
+                .map(|found| line(&json!({ "record": self.describe(found) })))
+                .collect();
             (self, lines)
         };
         Ok(tokio::task::spawn_blocking(render).await?)
     }
 
     fn describe(&mut self, found: &MatchedRecord) -> Value {
-        let (max_length, max_headers) =
-            if self.is_whole { (usize::MAX, usize::MAX) } else { (MAX_TEXT_BYTES, MAX_HEADERS) };
-        self.view.begin_record(&mut found.headers.iter().map(|(key, value)| (&key[..], value.as_deref())));
+        let (max_length, max_headers) = if self.is_whole {
+            (usize::MAX, usize::MAX)
+        } else {
+            (MAX_TEXT_BYTES, MAX_HEADERS)
+        };
+        self.view.begin_record(
+            &mut found
+                .headers
+                .iter()
+                .map(|(key, value)| (&key[..], value.as_deref())),
+        );
         let content = [found.key.as_deref(), found.value.as_deref()];
         let [key, value] = [Side::Key, Side::Value].map(|side| {
-            let id_header = found.headers.iter().rfind(|(key, _)| key == side.id_header());
+            let id_header = found
+                .headers
+                .iter()
+                .rfind(|(key, _)| key == side.id_header());
             let id_header = id_header.and_then(|(_, value)| value.as_deref());
             self.view
                 .side(side, self.view.form, content, id_header)
                 .map(|part| self.view.describe(&part, max_length))
         });
         let headers = found.headers.iter().take(max_headers).map(|(key, value)| {
-            let value =
-                value.as_ref().map(|value| self.view.describe(&self.view.header(key, value), max_length));
+            let value = value.as_ref().map(|value| {
+                self.view
+                    .describe(&self.view.header(key, value), max_length)
+            });
             json!({ "key": String::from_utf8_lossy(key), "value": value })
         });
         json!({
@@ -165,13 +208,21 @@ impl MatchedRecord {
             is_replayed: false,
             key: record.key.map(<[u8]>::to_vec),
             value: record.value.map(<[u8]>::to_vec),
-            headers: record.headers.map(|it| (it.key.to_vec(), it.value.map(<[u8]>::to_vec))).collect(),
+            headers: record
+                .headers
+                .map(|it| (it.key.to_vec(), it.value.map(<[u8]>::to_vec)))
+                .collect(),
         }
     }
 
     fn size(&self) -> usize {
-        let length = |bytes: &Option<Vec<u8>>| size_of::<Vec<u8>>() + bytes.as_ref().map_or(0, Vec::len);
-        let headers: usize = self.headers.iter().map(|(key, value)| key.len() + length(value)).sum();
+        let length =
+            |bytes: &Option<Vec<u8>>| size_of::<Vec<u8>>() + bytes.as_ref().map_or(0, Vec::len);
+        let headers: usize = self
+            .headers
+            .iter()
+            .map(|(key, value)| key.len() + length(value))
+            .sum();
         length(&self.key) + length(&self.value) + headers
     }
 }

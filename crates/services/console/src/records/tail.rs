@@ -33,13 +33,18 @@ pub(super) async fn follow(
                 tokio::time::sleep_until(deadline.into()).await;
                 break;
             }
-            batches.iter().for_each(|it| cursor.set(it.at.partition, it.position_behind().offset..i64::MAX));
+            batches
+                .iter()
+                .for_each(|it| cursor.set(it.at.partition, it.position_behind().offset..i64::MAX));
             (scanner, page) = scanner.scan(page, batches).await?;
         }
         let is_quiet = scanner.scanned == scanned;
         if last_check.elapsed() > CHECK_INTERVAL {
             if is_quiet {
-                reader.cluster.fresh_topic(&reader.topic, OnUnknownTopic::Fail).await?;
+                reader
+                    .cluster
+                    .fresh_topic(&reader.topic, OnUnknownTopic::Fail)
+                    .await?;
             }
             scanner.view.decoder.forget_failures();
             last_check = Instant::now();
@@ -51,6 +56,8 @@ pub(super) async fn follow(
         let lines;
         (scanner, lines) = scanner.render(records).await?;
         let position = line(&json!({ "cursor": cursor.to_string() }));
-        reader.send(lines + &position + &scanner.progress(None, scanner.matched - sent)).await;
+        reader
+            .send(lines + &position + &scanner.progress(None, scanner.matched - sent))
+            .await;
     }
 }

@@ -52,10 +52,16 @@ pub(super) struct Part<'a> {
 impl View {
     pub(super) fn new(access: &Access, topic: &str, search: &Search) -> Result<Self> {
         let settings = &access.console.settings;
-        let Search { key_format, value_format, header_format, .. } = *search;
+        let Search {
+            key_format,
+            value_format,
+            header_format,
+            ..
+        } = *search;
         let mask = Mask::of(&settings.masks, &[topic]);
         if mask.is_some() && [key_format, value_format, header_format] != [Format::Auto; 3] {
-            let message = format!("the topic {topic} has masked fields, so its formats cannot be chosen");
+            let message =
+                format!("the topic {topic} has masked fields, so its formats cannot be chosen");
             return Err(Error::new(StatusCode::FORBIDDEN, message));
         }
         Ok(Self {
@@ -67,19 +73,26 @@ impl View {
             formats: [key_format, value_format],
             header_format,
             message_types: protobuf::types_of(&settings.protobuf, topic),
-            internal: settings.internal_decoder.filter(|_| topic.starts_with("__")),
+            internal: settings
+                .internal_decoder
+                .filter(|_| topic.starts_with("__")),
             mask,
         })
     }
 
     /// Must be called before the parts of each record. A dead letter keeps the masks and `.proto` files of its origin.
-    pub(super) fn begin_record(&mut self, headers: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>) {
+    pub(super) fn begin_record(
+        &mut self,
+        headers: &mut dyn Iterator<Item = (&[u8], Option<&[u8]>)>,
+    ) {
         let settings = &self.console.settings;
         if settings.masks.is_empty() && settings.protobuf.is_empty() {
             return;
         }
         let named = headers.filter(|(name, _)| ORIGIN_HEADERS.contains(name));
-        let mut topics: Vec<&str> = named.filter_map(|(_, value)| str::from_utf8(value?).ok()).collect();
+        let mut topics: Vec<&str> = named
+            .filter_map(|(_, value)| str::from_utf8(value?).ok())
+            .collect();
         if self.origins == topics {
             return;
         }
@@ -92,7 +105,11 @@ impl View {
     /// Returns the form that is not shown, if the field may differ in it.
     pub(super) fn other_form(&self, field: &Field<'_>) -> Option<Form> {
         (matches!(field.format, "avro" | "connect-json") || Envelope::may_be(field.text.as_bytes()))
-            .then_some(if self.form == Form::Stored { Form::Readable } else { Form::Stored })
+            .then_some(if self.form == Form::Stored {
+                Form::Readable
+            } else {
+                Form::Stored
+            })
     }
 
     pub(super) fn has_mask(&self) -> bool {
@@ -109,20 +126,43 @@ impl View {
     ) -> Option<Part<'a>> {
         let (bytes, format) = (content[side as usize]?, self.formats[side as usize]);
         // In an envelope, a map may be a list of pairs, in which a mask would not find its names.
-        let form = if self.has_mask() { Form::Readable } else { form };
+        let form = if self.has_mask() {
+            Form::Readable
+        } else {
+            form
+        };
         let by_topic = (format == Format::Auto && id_header.is_none())
             .then(|| self.decode_by_topic(side, form, content));
-        let field = by_topic.flatten().unwrap_or_else(|| self.decoder.decode(side, form, bytes, id_header));
+        let field = by_topic
+            .flatten()
+            .unwrap_or_else(|| self.decoder.decode(side, form, bytes, id_header));
         let root = if side == Side::Key { "key" } else { "value" };
-        let masked = self.mask.as_ref().and_then(|mask| mask.apply(root, &field, format));
-        Some(Part { bytes: masked.is_none().then_some(bytes), field: masked.unwrap_or(field), format })
+        let masked = self
+            .mask
+            .as_ref()
+            .and_then(|mask| mask.apply(root, &field, format));
+        Some(Part {
+            bytes: masked.is_none().then_some(bytes),
+            field: masked.unwrap_or(field),
+            format,
+        })
     }
 
     pub(super) fn header<'a>(&self, name: &[u8], bytes: &'a [u8]) -> Part<'a> {
-        let (field, format) = (Field::with_format(self.header_format, bytes), self.header_format);
+        let (field, format) = (
+            Field::with_format(self.header_format, bytes),
+            self.header_format,
+        );
         let root = || format!("headers.{}", String::from_utf8_lossy(name));
-        let masked = self.mask.as_ref().and_then(|mask| mask.apply(&root(), &field, format));
-        Part { bytes: masked.is_none().then_some(bytes), field: masked.unwrap_or(field), format }
+        let masked = self
+            .mask
+            .as_ref()
+            .and_then(|mask| mask.apply(&root(), &field, format));
+        Part {
+            bytes: masked.is_none().then_some(bytes),
+            field: masked.unwrap_or(field),
+            format,
+        }
     }
 
     fn decode_by_topic<'a>(
@@ -133,14 +173,20 @@ impl View {
     ) -> Option<Field<'a>> {
         let bytes = content[side as usize]?;
         if form == Form::Readable
-            && let Some(decoded) =
-                self.internal.and_then(|decode| decode(&self.topic, content[0]?, content[1]))
+            && let Some(decoded) = self
+                .internal
+                .and_then(|decode| decode(&self.topic, content[0]?, content[1]))
         {
             let text = decoded.into_iter().nth(side as usize)?;
-            return Some(Field { is_json: true, ..Field::new("coordinator", text, bytes) });
+            return Some(Field {
+                is_json: true,
+                ..Field::new("coordinator", text, bytes)
+            });
         }
         // The id of a schema begins with these bytes, and no message does.
-        let message = self.message_types[side as usize].as_ref().filter(|_| !matches!(bytes, [0 | 1, ..]))?;
+        let message = self.message_types[side as usize]
+            .as_ref()
+            .filter(|_| !matches!(bytes, [0 | 1, ..]))?;
         Some(message.decode(bytes))
     }
 

@@ -11,29 +11,56 @@ use config::{
 pub(super) const PREFIX: &str = "mainstem.console.cluster.";
 const INHERITED: [&str; 3] = ["mainstem.http.", READ_ONLY, mask::PREFIX];
 /// All clusters share the port and its audit trail, and the prefix has the name.
-const ONLY_AT_TOP: [&str; 5] =
-    ["mainstem.audit.", "mainstem.http.ssl", "mainstem.http.behind.proxy", NAME, PREFIX];
+const ONLY_AT_TOP: [&str; 5] = [
+    "mainstem.audit.",
+    "mainstem.http.ssl",
+    "mainstem.http.behind.proxy",
+    NAME,
+    PREFIX,
+];
 
 pub(super) fn add_others(first: &mut Settings, properties: &Properties) -> Result<(), Refusals> {
     for section in Section::all(properties, PREFIX).map_err(|refusal| Refusals(vec![refusal]))? {
         let mut other = review(first, properties, &section).map_err(|mut refusals| {
-            refusals.0.iter_mut().for_each(|refusal| refusal.key.insert_str(0, &section.prefix));
+            refusals
+                .0
+                .iter_mut()
+                .for_each(|refusal| refusal.key.insert_str(0, &section.prefix));
             refusals
         })?;
-        other.notices.iter_mut().for_each(|notice| notice.key.insert_str(0, &section.prefix));
+        other
+            .notices
+            .iter_mut()
+            .for_each(|notice| notice.key.insert_str(0, &section.prefix));
         first.notices.append(&mut other.notices);
         first.others.push(other);
     }
     Ok(())
 }
 
-fn review(first: &Settings, properties: &Properties, section: &Section) -> Result<Settings, Refusals> {
-    let refuse = |key: &str, value: &str, reason: &str| Err(Refusals(vec![Refusal::new(key, value, reason)]));
-    if let Some(key) = section.settings.keys().find(|key| ONLY_AT_TOP.iter().any(|it| key.starts_with(it))) {
-        return refuse(key, "[hidden]", "a further cluster cannot have this setting");
+fn review(
+    first: &Settings,
+    properties: &Properties,
+    section: &Section,
+) -> Result<Settings, Refusals> {
+    let refuse = |key: &str, value: &str, reason: &str| {
+        Err(Refusals(vec![Refusal::new(key, value, reason)]))
+    };
+    if let Some(key) = section
+        .settings
+        .keys()
+        .find(|key| ONLY_AT_TOP.iter().any(|it| key.starts_with(it)))
+    {
+        return refuse(
+            key,
+            "[hidden]",
+            "a further cluster cannot have this setting",
+        );
     }
-    if let Some(key) =
-        section.settings.keys().find(|key| key.starts_with(mask::PREFIX) && properties.contains_key(*key))
+    if let Some(key) = section
+        .settings
+        .keys()
+        .find(|key| key.starts_with(mask::PREFIX) && properties.contains_key(*key))
     {
         return refuse(
             key,
@@ -42,7 +69,11 @@ fn review(first: &Settings, properties: &Properties, section: &Section) -> Resul
         );
     }
     if section.name == first.name {
-        return refuse("*", "[hidden]", &format!("the first cluster has this name; change `{NAME}`"));
+        return refuse(
+            "*",
+            "[hidden]",
+            &format!("the first cluster has this name; change `{NAME}`"),
+        );
     }
     let mut own = properties.clone();
     own.retain(|key, _| INHERITED.iter().any(|it| key.starts_with(it)));
@@ -54,8 +85,7 @@ fn review(first: &Settings, properties: &Properties, section: &Section) -> Resul
         && other.security.login.is_none()
         && section.get(AUTHENTICATION).is_none()
     {
-        let reason =
-            "the first cluster has a login, but this one would be open to all; give it SASL, or set `none`";
+        let reason = "the first cluster has a login, but this one would be open to all; give it SASL, or set `none`";
         return refuse(AUTHENTICATION, "", reason);
     }
     Ok(other)

@@ -38,7 +38,12 @@ pub(super) fn read(settings: &Properties, tls: &Tls) -> Result<Option<Provider>,
     if !settings.keys().any(|key| key.starts_with(PREFIX)) {
         return Ok(None);
     }
-    let value = |key: &str| settings.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
+    let value = |key: &str| {
+        settings
+            .get(key)
+            .map(|value| value.trim())
+            .filter(|value| !value.is_empty())
+    };
     let required = |key: &str, what: &str| {
         value(key).ok_or_else(|| Refusal::new(key, "", format!("single sign-on needs {what}")))
     };
@@ -48,27 +53,42 @@ pub(super) fn read(settings: &Properties, tls: &Tls) -> Result<Option<Provider>,
         let url = Url::parse(text).map_err(|error| refuse(error.reason()))?;
         match url.credentials().is_none() && text.bytes().all(|byte| byte.is_ascii_graphic()) {
             true => Ok(text.trim_end_matches('/').to_owned()),
-            false => Err(refuse("it must have only ASCII characters, no spaces and no password")),
+            false => Err(refuse(
+                "it must have only ASCII characters, no spaces and no password",
+            )),
         }
     };
-    let mut scopes: Vec<_> = value(SCOPE).unwrap_or("profile").split([' ', ',']).collect();
+    let mut scopes: Vec<_> = value(SCOPE)
+        .unwrap_or("profile")
+        .split([' ', ','])
+        .collect();
     scopes.retain(|scope| !["", "openid"].contains(scope));
     scopes.insert(0, "openid");
     let mut parameters = Vec::new();
     for (key, value) in settings {
-        let Some(name) = key.strip_prefix(PARAMETER_PREFIX) else { continue };
+        let Some(name) = key.strip_prefix(PARAMETER_PREFIX) else {
+            continue;
+        };
         if name.is_empty() || OWN_PARAMETERS.contains(&name) {
-            return Err(Refusal::new(key, value, "the console sets this parameter itself"));
+            return Err(Refusal::new(
+                key,
+                value,
+                "the console sets this parameter itself",
+            ));
         }
         parameters.push((name.to_owned(), value.trim().to_owned()));
     }
     Ok(Some(Provider::new(ProviderSettings {
         issuer: url(ISSUER, "the URL of the identity provider")?,
-        client_id: required(CLIENT_ID, "the id of the console at the identity provider")?.to_owned(),
+        client_id: required(CLIENT_ID, "the id of the console at the identity provider")?
+            .to_owned(),
         client_secret: value(CLIENT_SECRET).map(str::to_owned),
         scope: scopes.join(" "),
         parameters,
-        console_url: url(CONSOLE_URL, "the address that people open, such as https://console.example.com")?,
+        console_url: url(
+            CONSOLE_URL,
+            "the address that people open, such as https://console.example.com",
+        )?,
         tls: tls.clone(),
     })))
 }

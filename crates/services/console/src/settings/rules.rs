@@ -18,12 +18,19 @@ impl Section {
     pub(super) fn all(settings: &Properties, prefix: &str) -> Result<Vec<Self>, Refusal> {
         let mut sections = BTreeMap::<&str, Properties>::new();
         for (key, value) in settings {
-            let Some(rest) = key.strip_prefix(prefix) else { continue };
+            let Some(rest) = key.strip_prefix(prefix) else {
+                continue;
+            };
             let Some((name, inner)) = rest.split_once('.').filter(|(name, _)| is_name(name)) else {
-                let reason = format!("write `{prefix}NAME.KEY`, with a name of letters, digits, `-` and `_`");
+                let reason = format!(
+                    "write `{prefix}NAME.KEY`, with a name of letters, digits, `-` and `_`"
+                );
                 return Err(Refusal::new(key, "[hidden]", reason));
             };
-            sections.entry(name).or_default().insert(inner.to_owned(), value.clone());
+            sections
+                .entry(name)
+                .or_default()
+                .insert(inner.to_owned(), value.clone());
         }
         let section = |(name, settings): (&str, _)| Self {
             name: name.to_owned(),
@@ -34,23 +41,38 @@ impl Section {
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
-        self.settings.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
+        self.settings
+            .get(key)
+            .map(|value| value.trim())
+            .filter(|value| !value.is_empty())
     }
 
     pub(crate) fn list(&self, key: &str) -> Vec<String> {
         let items = self.get(key).unwrap_or_default().split(',').map(str::trim);
-        items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
+        items
+            .filter(|item| !item.is_empty())
+            .map(str::to_owned)
+            .collect()
     }
 
     pub(crate) fn refuse(&self, key: &str, reason: &str) -> Refusal {
-        Refusal::new(&format!("{}{key}", self.prefix), self.get(key).unwrap_or_default(), reason)
+        Refusal::new(
+            &format!("{}{key}", self.prefix),
+            self.get(key).unwrap_or_default(),
+            reason,
+        )
     }
 
     fn topics(&self, other_keys: &[&str]) -> Result<Vec<String>, Refusal> {
-        if let Some(key) =
-            self.settings.keys().find(|key| *key != "topics" && !other_keys.contains(&key.as_str()))
+        if let Some(key) = self
+            .settings
+            .keys()
+            .find(|key| *key != "topics" && !other_keys.contains(&key.as_str()))
         {
-            return Err(self.refuse(key, &format!("a rule has the keys topics, {}", other_keys.join(", "))));
+            return Err(self.refuse(
+                key,
+                &format!("a rule has the keys topics, {}", other_keys.join(", ")),
+            ));
         }
         let topics = self.list("topics");
         let is_regex = |it: &str| it.starts_with(".*") || it.contains("-.*") || it.contains("_.*");
@@ -81,16 +103,24 @@ impl<T> TopicRules<T> {
     }
 
     pub(crate) fn add(&mut self, patterns: &[&str], rule: T) {
-        self.0.push((patterns.iter().map(|it| (*it).to_owned()).collect(), rule));
+        self.0
+            .push((patterns.iter().map(|it| (*it).to_owned()).collect(), rule));
     }
 
     pub(crate) fn of_any(&self, topics: &[&str]) -> impl Iterator<Item = &T> {
-        let applies = move |pattern: &String| topics.iter().any(|it| web::matches_wildcards(pattern, it));
-        self.0.iter().filter(move |(patterns, _)| patterns.iter().any(applies)).map(|(_, rule)| rule)
+        let applies =
+            move |pattern: &String| topics.iter().any(|it| web::matches_wildcards(pattern, it));
+        self.0
+            .iter()
+            .filter(move |(patterns, _)| patterns.iter().any(applies))
+            .map(|(_, rule)| rule)
     }
 }
 
 /// Whether the text can be a part of a path and of a cookie's name as it is.
 pub(super) fn is_name(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    !text.is_empty()
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }

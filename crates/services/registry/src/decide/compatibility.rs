@@ -31,10 +31,17 @@ impl Level {
     ];
 
     pub(crate) fn parse(name: &str) -> Result<Self> {
-        Self::NAMES.into_iter().find(|known| known.eq_ignore_ascii_case(name)).map(Self).ok_or_else(|| {
-            let names = Self::NAMES.join(", ");
-            ApiError::new(42203, format!("Invalid compatibility level '{name}'. Valid values are {names}"))
-        })
+        Self::NAMES
+            .into_iter()
+            .find(|known| known.eq_ignore_ascii_case(name))
+            .map(Self)
+            .ok_or_else(|| {
+                let names = Self::NAMES.join(", ");
+                ApiError::new(
+                    42203,
+                    format!("Invalid compatibility level '{name}'. Valid values are {names}"),
+                )
+            })
     }
 
     pub(crate) fn name(self) -> &'static str {
@@ -63,7 +70,9 @@ pub(super) fn parse_policy(name: &str) -> Result<Policy> {
     match name.to_ascii_uppercase().as_str() {
         "STRICT" => Ok(Policy::Strict),
         "LENIENT" => Ok(Policy::Lenient),
-        _ => Err(ApiError::unsupported(format!("the compatibilityPolicy '{name}'; use STRICT or LENIENT"))),
+        _ => Err(ApiError::unsupported(format!(
+            "the compatibilityPolicy '{name}'; use STRICT or LENIENT"
+        ))),
     }
 }
 
@@ -71,15 +80,16 @@ impl Decider<'_> {
     /// Returns why a schema is incompatible with one version, or with those that the level names.
     pub(crate) fn test(&self, proposal: &Proposal, number: Option<i32>) -> Result<Vec<String>> {
         let subject = &proposal.subject;
-        let earlier: Vec<_> = match number.map(|number| (number, self.state.version(subject, number, false)))
-        {
-            None => self.state.live_versions(subject).collect(),
-            Some((_, Some(version))) => vec![version],
-            Some((LATEST, None)) => Vec::new(),
-            Some((number, None)) => return Err(ApiError::version_not_found(number)),
-        };
+        let earlier: Vec<_> =
+            match number.map(|number| (number, self.state.version(subject, number, false))) {
+                None => self.state.live_versions(subject).collect(),
+                Some((_, Some(version))) => vec![version],
+                Some((LATEST, None)) => Vec::new(),
+                Some((number, None)) => return Err(ApiError::version_not_found(number)),
+            };
         let config = self.effective_config(subject);
-        let mut candidate = self.candidate(subject, proposal, proposal.request.contract(), &config)?;
+        let mut candidate =
+            self.candidate(subject, proposal, proposal.request.contract(), &config)?;
         self.validate(subject, &candidate, &config)?;
         // The compatibility group is in the metadata, which a registration would inherit.
         self.inherit(subject, &mut candidate.contract, &config)?;
@@ -94,14 +104,22 @@ impl Decider<'_> {
         config: &Fields,
     ) -> Result<Vec<String>> {
         let text = |name: &str| config.get(name).and_then(Value::as_str);
-        let level = text("compatibilityLevel").map_or(Ok(self.rules.default_level), Level::parse)?;
+        let level =
+            text("compatibilityLevel").map_or(Ok(self.rules.default_level), Level::parse)?;
         let policy = text("compatibilityPolicy").map_or(Ok(Policy::Strict), parse_policy)?;
-        let contracts =
-            earlier.last().map(|last| &last.schema.contract).into_iter().chain([&candidate.contract]);
+        let contracts = earlier
+            .last()
+            .map(|last| &last.schema.contract)
+            .into_iter()
+            .chain([&candidate.contract]);
         if config.get("validateFields") == Some(&Value::Bool(true))
-            && contracts.into_iter().any(|contract| contract.property("confluent:reserved").is_some())
+            && contracts
+                .into_iter()
+                .any(|contract| contract.property("confluent:reserved").is_some())
         {
-            return Err(ApiError::unsupported("reserved fields; set validateFields to false in the config"));
+            return Err(ApiError::unsupported(
+                "reserved fields; set validateFields to false in the config",
+            ));
         }
         let is_in_group = |version: &&&Arc<Version>| {
             let group = text("compatibilityGroup");
@@ -112,7 +130,12 @@ impl Decider<'_> {
         for version in earlier.iter().rev().filter(is_in_group).take(level.depth()) {
             let old = &version.schema.contract;
             let mut messages = if old.schema_type == candidate.contract.schema_type {
-                differences(&candidate.parsed, &self.parse_stored(version)?, level, policy)
+                differences(
+                    &candidate.parsed,
+                    &self.parse_stored(version)?,
+                    level,
+                    policy,
+                )
             } else {
                 vec!["Incompatible because of different schema type".to_owned()]
             };
@@ -120,11 +143,18 @@ impl Decider<'_> {
                 continue;
             }
             let quoted = &old.text[..old.text.floor_char_boundary(MAX_QUOTED_BYTES)];
-            let rest = if quoted.len() < old.text.len() { "..." } else { "" };
+            let rest = if quoted.len() < old.text.len() {
+                "..."
+            } else {
+                ""
+            };
             messages.extend([
                 format!("{{oldSchemaVersion: {}}}", version.number),
                 format!("{{oldSchema: '{quoted}{rest}'}}"),
-                format!("{{validateFields: 'false', compatibility: '{}'}}", level.name()),
+                format!(
+                    "{{validateFields: 'false', compatibility: '{}'}}",
+                    level.name()
+                ),
             ]);
             return Ok(messages);
         }
@@ -132,7 +162,12 @@ impl Decider<'_> {
     }
 }
 
-fn differences(new: &ParsedSchema, old: &ParsedSchema, level: Level, policy: Policy) -> Vec<String> {
+fn differences(
+    new: &ParsedSchema,
+    old: &ParsedSchema,
+    level: Level,
+    policy: Policy,
+) -> Vec<String> {
     let directions = [
         (
             level.old_reads_new(),

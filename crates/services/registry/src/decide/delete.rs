@@ -23,8 +23,10 @@ impl Decider<'_> {
             None if number == LATEST && is_permanent => versions.last(),
             found => found,
         };
-        let version =
-            found.ok_or_else(|| self.state.not_found(subject, true, ApiError::version_not_found(number)))?;
+        let version = found.ok_or_else(|| {
+            self.state
+                .not_found(subject, true, ApiError::version_not_found(number))
+        })?;
         let name = format!("Subject '{subject}' Version {}", version.number);
         if version.is_deleted && !is_permanent {
             return Err(soft_deleted(40406, &name));
@@ -39,54 +41,100 @@ impl Decider<'_> {
             }
             (true, true) => self.erase(&[version]),
         };
-        Ok(Decision { records, response: version.number })
+        Ok(Decision {
+            records,
+            response: version.number,
+        })
     }
 
-    pub(crate) fn delete_subject(&self, subject: &str, is_permanent: bool) -> Result<Decision<Vec<i32>>> {
+    pub(crate) fn delete_subject(
+        &self,
+        subject: &str,
+        is_permanent: bool,
+    ) -> Result<Decision<Vec<i32>>> {
         let all = self.state.versions(subject);
-        let last = all.last().ok_or_else(|| ApiError::subject_not_found(subject))?;
-        let versions: Vec<_> = all.iter().filter(|version| is_permanent || !version.is_deleted).collect();
+        let last = all
+            .last()
+            .ok_or_else(|| ApiError::subject_not_found(subject))?;
+        let versions: Vec<_> = all
+            .iter()
+            .filter(|version| is_permanent || !version.is_deleted)
+            .collect();
         let name = format!("Subject '{subject}'");
         if versions.is_empty() {
             return Err(soft_deleted(40404, &name));
         }
         self.check_writable(subject)?;
         for version in &versions {
-            self.check_unreferenced(version, is_permanent, |referrer| *referrer.subject == *subject)?;
+            self.check_unreferenced(version, is_permanent, |referrer| {
+                *referrer.subject == *subject
+            })?;
         }
         let records = match is_permanent {
             false => vec![Record::delete_subject(subject, last.number)],
-            true if self.state.has_subject(subject, false) => return Err(not_soft_deleted(40405, &name)),
+            true if self.state.has_subject(subject, false) => {
+                return Err(not_soft_deleted(40405, &name));
+            }
             true => [self.erase(&versions), self.erase_scope(subject)].concat(),
         };
-        Ok(Decision { records, response: versions.iter().map(|version| version.number).collect() })
+        Ok(Decision {
+            records,
+            response: versions.iter().map(|version| version.number).collect(),
+        })
     }
 
     pub(crate) fn delete_context(&self, context: &str) -> Result<Decision<()>> {
         let scope = subject::join(context, "");
         if !self.state.versions_in_scope(&scope).is_empty() {
-            let message =
-                format!("The specified context '{context}' is not empty; delete its subjects permanently");
+            let message = format!(
+                "The specified context '{context}' is not empty; delete its subjects permanently"
+            );
             return Err(ApiError::new(42211, message));
         }
         let is_stored = context != subject::DEFAULT_CONTEXT && self.state.is_declared(context);
-        let records =
-            if is_stored { self.state.tombstones(&Key::Context(context.to_owned())) } else { Vec::new() };
-        Ok(Decision { records, response: () })
+        let records = if is_stored {
+            self.state.tombstones(&Key::Context(context.to_owned()))
+        } else {
+            Vec::new()
+        };
+        Ok(Decision {
+            records,
+            response: (),
+        })
     }
 
     /// Returns the records that delete versions permanently. The highest version goes first, because it can reference the others.
     pub(super) fn erase(&self, versions: &[&Arc<Version>]) -> Vec<Record> {
-        let key = |it: &&Arc<Version>| Key::Schema { subject: it.subject.to_string(), version: it.number };
-        let tombstones = versions.iter().rev().flat_map(|version| self.state.tombstones(&key(version)));
-        (!versions.is_empty()).then(|| self.state.max_ids_record()).into_iter().chain(tombstones).collect()
+        let key = |it: &&Arc<Version>| Key::Schema {
+            subject: it.subject.to_string(),
+            version: it.number,
+        };
+        let tombstones = versions
+            .iter()
+            .rev()
+            .flat_map(|version| self.state.tombstones(&key(version)));
+        (!versions.is_empty())
+            .then(|| self.state.max_ids_record())
+            .into_iter()
+            .chain(tombstones)
+            .collect()
     }
 
     /// Returns the records that delete the config and the mode of a subject.
     fn erase_scope(&self, subject: &str) -> Vec<Record> {
-        let config = self.state.config(subject).map(|_| Key::Config(subject.to_owned()));
-        let mode = self.state.mode(subject).map(|_| Key::Mode(subject.to_owned()));
-        config.iter().chain(&mode).flat_map(|key| self.state.tombstones(key)).collect()
+        let config = self
+            .state
+            .config(subject)
+            .map(|_| Key::Config(subject.to_owned()));
+        let mode = self
+            .state
+            .mode(subject)
+            .map(|_| Key::Mode(subject.to_owned()));
+        config
+            .iter()
+            .chain(&mode)
+            .flat_map(|key| self.state.tombstones(key))
+            .collect()
     }
 
     /// A softly deleted schema is still read by its id, so it prevents a permanent delete.
@@ -97,11 +145,17 @@ impl Decider<'_> {
         is_deleted_too: impl Fn(&Version) -> bool,
     ) -> Result<()> {
         let mut referrers = self.state.referrers(version).into_iter();
-        let Some(referrer) = referrers.find(|it| (is_permanent || !it.is_deleted) && !is_deleted_too(it))
+        let Some(referrer) =
+            referrers.find(|it| (is_permanent || !it.is_deleted) && !is_deleted_too(it))
         else {
             return Ok(());
         };
-        let (Version { subject, number, .. }, id) = (version, referrer.id);
+        let (
+            Version {
+                subject, number, ..
+            },
+            id,
+        ) = (version, referrer.id);
         let key = format!("{{magic=1,keytype=SCHEMA,subject={subject},version={number}}}");
         Err(ApiError::new(
             42206,
@@ -111,9 +165,15 @@ impl Decider<'_> {
 }
 
 fn soft_deleted(code: u32, name: &str) -> ApiError {
-    ApiError::new(code, format!("{name} was soft deleted.Set permanent=true to delete permanently"))
+    ApiError::new(
+        code,
+        format!("{name} was soft deleted.Set permanent=true to delete permanently"),
+    )
 }
 
 fn not_soft_deleted(code: u32, name: &str) -> ApiError {
-    ApiError::new(code, format!("{name} was not deleted first before being permanently deleted"))
+    ApiError::new(
+        code,
+        format!("{name} was not deleted first before being permanently deleted"),
+    )
 }

@@ -37,7 +37,10 @@ struct Halves {
 
 impl SchemaCache {
     pub(crate) fn new(capacity: usize) -> Self {
-        Self { capacity, halves: Mutex::default() }
+        Self {
+            capacity,
+            halves: Mutex::default(),
+        }
     }
 
     fn get(&self, origin: u64) -> Option<ParsedSchema> {
@@ -56,7 +59,9 @@ impl SchemaCache {
             return;
         }
         let mut halves = self.halves.lock();
-        if halves.newer.len() >= self.capacity / 2 || halves.newer_bytes + bytes > MAX_CACHED_BYTES / 2 {
+        if halves.newer.len() >= self.capacity / 2
+            || halves.newer_bytes + bytes > MAX_CACHED_BYTES / 2
+        {
             halves.older = mem::take(&mut halves.newer);
             halves.newer_bytes = 0;
         }
@@ -82,23 +87,35 @@ impl Fingerprints {
 
 impl Decider<'_> {
     /// Returns the schema, and the size of all texts that it was parsed from.
-    pub(super) fn parse(&self, context: &str, contract: &Contract) -> Result<(ParsedSchema, usize)> {
+    pub(super) fn parse(
+        &self,
+        context: &str,
+        contract: &Contract,
+    ) -> Result<(ParsedSchema, usize)> {
         let format = contract.format()?;
         let references = self.resolve(context, &contract.references)?;
-        let parsed =
-            ParsedSchema::parse(format, &contract.text, &references).map_err(ApiError::invalid_schema)?;
-        Ok((parsed, contract.text.len() + references.iter().map(|it| it.text.len()).sum::<usize>()))
+        let parsed = ParsedSchema::parse(format, &contract.text, &references)
+            .map_err(ApiError::invalid_schema)?;
+        Ok((
+            parsed,
+            contract.text.len() + references.iter().map(|it| it.text.len()).sum::<usize>(),
+        ))
     }
 
     pub(super) fn parse_stored(&self, version: &Version) -> Result<ParsedSchema> {
         if let Some(parsed) = self.cache.get(version.schema.origin) {
             return Ok(parsed);
         }
-        let (parsed, bytes) = self.parse(version.context(), &version.schema.contract).map_err(|error| {
-            let Version { subject, number, .. } = version;
-            let message = format!("{error} (in the stored version {number} of the subject '{subject}')");
-            ApiError { message, ..error }
-        })?;
+        let (parsed, bytes) = self
+            .parse(version.context(), &version.schema.contract)
+            .map_err(|error| {
+                let Version {
+                    subject, number, ..
+                } = version;
+                let message =
+                    format!("{error} (in the stored version {number} of the subject '{subject}')");
+                ApiError { message, ..error }
+            })?;
         self.cache.insert(version.schema.origin, &parsed, bytes);
         Ok(parsed)
     }
@@ -110,9 +127,16 @@ impl Decider<'_> {
             return Some(*known);
         }
         let parsed = self.parse_stored(version).ok()?;
-        let resolved = if schema.contract.references.is_empty() { None } else { parsed.resolved_text() };
+        let resolved = if schema.contract.references.is_empty() {
+            None
+        } else {
+            parsed.resolved_text()
+        };
         let resolved = resolved.as_deref().map(fingerprint);
-        let found = Fingerprints { resolved, ..Fingerprints::of(&parsed, &parsed.canonical_text()) };
+        let found = Fingerprints {
+            resolved,
+            ..Fingerprints::of(&parsed, &parsed.canonical_text())
+        };
         Some(*schema.fingerprints.get_or_init(|| found))
     }
 
@@ -147,11 +171,21 @@ impl Decider<'_> {
                 path.pop();
                 continue;
             };
-            let target = self.referenced(parent.map_or(context, |(_, it)| it.context()), reference, true)?;
-            if path.iter().any(|(open, _)| open.is_some_and(|(_, open)| std::ptr::eq(open, target))) {
-                let Version { subject, number, .. } = target;
-                let details =
-                    format!("the references are circular: version {number} of '{subject}' leads to itself");
+            let target = self.referenced(
+                parent.map_or(context, |(_, it)| it.context()),
+                reference,
+                true,
+            )?;
+            if path
+                .iter()
+                .any(|(open, _)| open.is_some_and(|(_, open)| std::ptr::eq(open, target)))
+            {
+                let Version {
+                    subject, number, ..
+                } = target;
+                let details = format!(
+                    "the references are circular: version {number} of '{subject}' leads to itself"
+                );
                 return Err(ApiError::invalid_schema(details));
             }
             if !names.insert(reference.name.as_str()) {
@@ -160,10 +194,14 @@ impl Decider<'_> {
             bytes += target.schema.contract.text.len();
             if names.len() > MAX_REFERENCES || bytes > MAX_REFERENCED_BYTES {
                 let megabytes = MAX_REFERENCED_BYTES >> 20;
-                let details = format!("it references more than {MAX_REFERENCES} schemas or {megabytes} MiB");
+                let details =
+                    format!("it references more than {MAX_REFERENCES} schemas or {megabytes} MiB");
                 return Err(ApiError::invalid_schema(details));
             }
-            path.push((Some((&reference.name, target)), target.schema.contract.references.iter()));
+            path.push((
+                Some((&reference.name, target)),
+                target.schema.contract.references.iter(),
+            ));
         }
         Ok(resolved)
     }
@@ -174,8 +212,13 @@ impl Decider<'_> {
         reference: &Reference,
         with_deleted: bool,
     ) -> Result<&Version> {
-        let (subject, version) = (subject::qualify(context, &reference.subject), reference.version);
+        let (subject, version) = (
+            subject::qualify(context, &reference.subject),
+            reference.version,
+        );
         let found = self.state.version(&subject, version, with_deleted);
-        found.map(|found| &**found).ok_or_else(|| ApiError::missing_reference(&subject, version))
+        found
+            .map(|found| &**found)
+            .ok_or_else(|| ApiError::missing_reference(&subject, version))
     }
 }

@@ -61,8 +61,16 @@ pub(super) struct Candidate {
 impl SchemaRequest {
     pub(super) fn contract(&self) -> Contract {
         Contract {
-            schema_type: if self.schema_type.is_empty() { AVRO.to_owned() } else { self.schema_type.clone() },
-            text: self.schema.strip_prefix('\u{feff}').unwrap_or(&self.schema).to_owned(),
+            schema_type: if self.schema_type.is_empty() {
+                AVRO.to_owned()
+            } else {
+                self.schema_type.clone()
+            },
+            text: self
+                .schema
+                .strip_prefix('\u{feff}')
+                .unwrap_or(&self.schema)
+                .to_owned(),
             references: self.references.clone(),
             metadata: self.metadata.clone(),
             rule_set: self.rule_set.clone(),
@@ -84,7 +92,9 @@ impl SchemaRequest {
             || !self.schema_tags_to_add.is_empty()
             || !self.schema_tags_to_remove.is_empty()
         {
-            return Err(ApiError::unsupported("editing tags; write them into the schema or its metadata"));
+            return Err(ApiError::unsupported(
+                "editing tags; write them into the schema or its metadata",
+            ));
         }
         if self.version < LATEST {
             return Err(ApiError::invalid_version(&self.version.to_string()));
@@ -95,11 +105,17 @@ impl SchemaRequest {
 
 impl<'a> Decider<'a> {
     /// Returns the newest version that has the schema, in the subject or in one of the same name in another context.
-    pub(crate) fn look_up(&self, proposal: &Proposal, with_deleted: bool) -> Result<&'a Arc<Version>> {
+    pub(crate) fn look_up(
+        &self,
+        proposal: &Proposal,
+        with_deleted: bool,
+    ) -> Result<&'a Arc<Version>> {
         let mut error = None;
         for subject in self.state.in_all_contexts(&proposal.subject) {
             let versions = self.state.versions(&subject).iter().rev();
-            let versions: Vec<_> = versions.filter(|version| with_deleted || !version.is_deleted).collect();
+            let versions: Vec<_> = versions
+                .filter(|version| with_deleted || !version.is_deleted)
+                .collect();
             if versions.is_empty() {
                 continue;
             }
@@ -110,41 +126,63 @@ impl<'a> Decider<'a> {
             }
         }
         Err(error.unwrap_or_else(|| {
-            self.state.not_found(&proposal.subject, with_deleted, ApiError::schema_not_found())
+            self.state.not_found(
+                &proposal.subject,
+                with_deleted,
+                ApiError::schema_not_found(),
+            )
         }))
     }
 
     /// Returns the version if the subject has the schema already. Producers ask this at every start, so it needs no leader, no
     /// mode that allows writing, and no compatibility.
     pub(crate) fn registered(&self, proposal: &Proposal) -> Result<Option<&'a Arc<Version>>> {
-        let Proposal { subject, request, .. } = proposal;
+        let Proposal {
+            subject, request, ..
+        } = proposal;
         subject::check(subject)?;
         request.validate()?;
         let live = self.state.live_versions(subject).rev();
-        let live = live.take(if request.version == LATEST { 1 } else { usize::MAX });
+        let live = live.take(if request.version == LATEST {
+            1
+        } else {
+            usize::MAX
+        });
         let versions: Vec<_> = live
             .filter(|version| request.id().is_none_or(|id| id == version.id))
             .filter(|version| request.version <= 0 || request.version == version.number)
             .collect();
-        if versions.is_empty() { Ok(None) } else { self.find(subject, proposal, &versions, false) }
+        if versions.is_empty() {
+            Ok(None)
+        } else {
+            self.find(subject, proposal, &versions, false)
+        }
     }
 
     /// Returns the number of the version. `is_forced` skips the check of compatibility.
     pub(crate) fn register(&self, proposal: &Proposal, is_forced: bool) -> Result<Decision<i32>> {
         if let Some(known) = self.registered(proposal)? {
-            return Ok(Decision { records: Vec::new(), response: known.number });
+            return Ok(Decision {
+                records: Vec::new(),
+                response: known.number,
+            });
         }
-        let Proposal { subject, request, .. } = proposal;
+        let Proposal {
+            subject, request, ..
+        } = proposal;
         let (context, config) = (subject::context_of(subject), self.effective_config(subject));
         let is_import = self.check_mode(subject, request.id().is_some())?;
         let version = self.new_version(subject, request, is_import)?;
-        let mut candidate = self.candidate(subject, proposal, self.with_text(subject, request), &config)?;
+        let mut candidate =
+            self.candidate(subject, proposal, self.with_text(subject, request), &config)?;
         if !is_import {
             self.validate(subject, &candidate, &config)?;
             self.inherit(subject, &mut candidate.contract, &config)?;
             if request.version != 0 || candidate.contract.property(VERSION_PROPERTY).is_some() {
                 let metadata = candidate.contract.metadata.get_or_insert_default();
-                metadata.properties.insert(VERSION_PROPERTY.to_owned(), version.to_string());
+                metadata
+                    .properties
+                    .insert(VERSION_PROPERTY.to_owned(), version.to_string());
             }
         }
         if !is_import && !is_forced {
@@ -163,14 +201,23 @@ impl<'a> Decider<'a> {
             Vec::from_iter((!self.state.is_declared(context)).then(|| Record::context(context)));
         records.push(record);
         // As in Confluent's registry, the new version replaces a softly deleted one with the same id.
-        for old in self.state.versions(subject).iter().filter(|old| old.is_deleted && old.id == id) {
+        for old in self
+            .state
+            .versions(subject)
+            .iter()
+            .filter(|old| old.is_deleted && old.id == id)
+        {
             if old.number < version && self.state.referrers(old).is_empty() {
-                records.extend(
-                    self.state.tombstones(&Key::Schema { subject: subject.clone(), version: old.number }),
-                );
+                records.extend(self.state.tombstones(&Key::Schema {
+                    subject: subject.clone(),
+                    version: old.number,
+                }));
             }
         }
-        Ok(Decision { records, response: version })
+        Ok(Decision {
+            records,
+            response: version,
+        })
     }
 
     /// Returns whether the schema is imported.
@@ -189,14 +236,21 @@ impl<'a> Decider<'a> {
     }
 
     fn new_version(&self, subject: &str, request: &SchemaRequest, is_import: bool) -> Result<i32> {
-        let next = self.state.versions(subject).last().map_or(Some(1), |last| last.number.checked_add(1));
+        let next = self
+            .state
+            .versions(subject)
+            .last()
+            .map_or(Some(1), |last| last.number.checked_add(1));
         let wanted = request.version;
         if wanted <= 0 {
-            return next
-                .ok_or_else(|| ApiError::not_permitted(format!("Subject {subject} has no version left")));
+            return next.ok_or_else(|| {
+                ApiError::not_permitted(format!("Subject {subject} has no version left"))
+            });
         }
         if !is_import && next != Some(wanted) {
-            return Err(ApiError::invalid_schema("Version is not one more than previous version"));
+            return Err(ApiError::invalid_schema(
+                "Version is not one more than previous version",
+            ));
         }
         match self.state.version(subject, wanted, true) {
             Some(taken) if Some(taken.id) != request.id() => Err(ApiError::not_permitted(format!(
@@ -208,7 +262,12 @@ impl<'a> Decider<'a> {
     }
 
     /// Returns the id, and what to store under it. A known id keeps its text.
-    fn id_for(&self, context: &str, imported: Option<i32>, candidate: Candidate) -> Result<(i32, Contract)> {
+    fn id_for(
+        &self,
+        context: &str,
+        imported: Option<i32>,
+        candidate: Candidate,
+    ) -> Result<(i32, Contract)> {
         let Candidate { contract, parsed } = candidate;
         let Some(id) = imported else {
             if let Some(id) = self.state.id_of(context, &contract) {
@@ -218,16 +277,21 @@ impl<'a> Decider<'a> {
                 return Ok((known.id, known.schema.contract.clone()));
             }
             let id = self.state.max_id(context).checked_add(1);
-            return Ok((id.ok_or_else(|| ApiError::not_permitted("The context has no id left"))?, contract));
+            return Ok((
+                id.ok_or_else(|| ApiError::not_permitted("The context has no id left"))?,
+                contract,
+            ));
         };
         match self.state.with_id(context, id).first() {
             None => Ok((id, contract)),
-            Some(known) if self.is_same(&contract, Fingerprints::of(&parsed, &contract.text), known) => {
+            Some(known)
+                if self.is_same(&contract, Fingerprints::of(&parsed, &contract.text), known) =>
+            {
                 Ok((id, known.schema.contract.clone()))
             }
-            Some(_) => {
-                Err(ApiError::not_permitted(format!("Overwrite new schema with id {id} is not permitted.")))
-            }
+            Some(_) => Err(ApiError::not_permitted(format!(
+                "Overwrite new schema with id {id} is not permitted."
+            ))),
         }
     }
 
@@ -240,8 +304,10 @@ impl<'a> Decider<'a> {
         parsed: &ParsedSchema,
     ) -> Option<&'a Arc<Version>> {
         // Only the few texts with its name are parsed.
-        let name =
-            parsed.name().filter(|_| contract.schema_type != "JSON").and_then(|name| name.rsplit('.').next());
+        let name = parsed
+            .name()
+            .filter(|_| contract.schema_type != "JSON")
+            .and_then(|name| name.rsplit('.').next());
         let mut text = None;
         self.state.stored_by_karapace(context).find(|version| {
             let stored = &version.schema.contract;
@@ -266,20 +332,34 @@ impl<'a> Decider<'a> {
     ) -> Result<Option<&'a Arc<Version>>> {
         let config = self.effective_config(subject);
         let given = self.with_text(subject, &proposal.request);
-        let adds = ["defaultMetadata", "overrideMetadata", "defaultRuleSet", "overrideRuleSet"];
+        let adds = [
+            "defaultMetadata",
+            "overrideMetadata",
+            "defaultRuleSet",
+            "overrideRuleSet",
+        ];
         let counts_as_given = is_lookup
             || proposal.request.id().is_some()
             || !adds.iter().any(|name| config.contains_key(*name));
         if counts_as_given
             && !is_normalized(proposal, &config)
-            && let Some(same) = versions.iter().find(|version| version.schema.contract == given)
+            && let Some(same) = versions
+                .iter()
+                .find(|version| version.schema.contract == given)
         {
             return Ok(Some(same));
         }
-        let Candidate { mut contract, parsed } = self.candidate(subject, proposal, given, &config)?;
+        let Candidate {
+            mut contract,
+            parsed,
+        } = self.candidate(subject, proposal, given, &config)?;
         let text = Fingerprints::of(&parsed, &contract.text);
-        let search =
-            |contract: &Contract| versions.iter().find(|it| self.is_same(contract, text, it)).copied();
+        let search = |contract: &Contract| {
+            versions
+                .iter()
+                .find(|it| self.is_same(contract, text, it))
+                .copied()
+        };
         if counts_as_given && let Some(found) = search(&contract) {
             return Ok(Some(found));
         }
@@ -300,13 +380,16 @@ impl<'a> Decider<'a> {
             let ignores_order = stored.schema_type == AVRO
                 || (stored.schema_type == "JSON" && version.schema.is_from_karapace);
             let is_equal = |it: Fingerprints| {
-                it.canonical == text.canonical || (ignores_order && it.normalized == text.normalized)
+                it.canonical == text.canonical
+                    || (ignores_order && it.normalized == text.normalized)
             };
             contract.text == stored.text || self.fingerprints(version).is_some_and(is_equal)
         } else {
             // Java's serializers send an Avro schema with its referenced types in place.
             contract.references.is_empty()
-                && self.fingerprints(version).is_some_and(|it| it.resolved == Some(text.canonical))
+                && self
+                    .fingerprints(version)
+                    .is_some_and(|it| it.resolved == Some(text.canonical))
         }
     }
 
@@ -315,7 +398,8 @@ impl<'a> Decider<'a> {
         let given = request.contract();
         match self.state.version(subject, LATEST, false) {
             Some(latest)
-                if given.text.trim().is_empty() && (given.metadata.is_some() || given.rule_set.is_some()) =>
+                if given.text.trim().is_empty()
+                    && (given.metadata.is_some() || given.rule_set.is_some()) =>
             {
                 Contract {
                     metadata: given.metadata,
@@ -335,13 +419,19 @@ impl<'a> Decider<'a> {
         config: &Fields,
     ) -> Result<Candidate> {
         if contract.text.trim().is_empty() {
-            return Err(ApiError::invalid_schema("Empty schema; send its text in the field `schema`"));
+            return Err(ApiError::invalid_schema(
+                "Empty schema; send its text in the field `schema`",
+            ));
         }
         if contract.text.len() > self.rules.max_record_bytes.saturating_mul(MAX_SHRINKAGE) {
             return Err(self.too_large(contract.text.len()));
         }
         let context = subject::context_of(subject);
-        for reference in contract.references.iter_mut().filter(|reference| reference.version == LATEST) {
+        for reference in contract
+            .references
+            .iter_mut()
+            .filter(|reference| reference.version == LATEST)
+        {
             reference.version = self.referenced(context, reference, false)?.number;
         }
         let (parsed, _) = self.parse(context, &contract)?;
@@ -356,7 +446,12 @@ impl<'a> Decider<'a> {
     }
 
     /// Checks what only new schemas must keep to.
-    pub(super) fn validate(&self, subject: &str, candidate: &Candidate, config: &Fields) -> Result<()> {
+    pub(super) fn validate(
+        &self,
+        subject: &str,
+        candidate: &Candidate,
+        config: &Fields,
+    ) -> Result<()> {
         let is_wanted = config.get("validateNewSchemas").and_then(Value::as_bool);
         if !is_wanted.unwrap_or(self.rules.validates_new_schemas) {
             return Ok(());
@@ -364,15 +459,32 @@ impl<'a> Decider<'a> {
         for reference in &candidate.contract.references {
             self.referenced(subject::context_of(subject), reference, false)?;
         }
-        candidate.parsed.validate().map_err(ApiError::invalid_schema)
+        candidate
+            .parsed
+            .validate()
+            .map_err(ApiError::invalid_schema)
     }
 
     /// Takes the metadata and rules of the latest version if the contract has none, and adds those of the config.
-    pub(super) fn inherit(&self, subject: &str, contract: &mut Contract, config: &Fields) -> Result<()> {
-        let latest = self.state.version(subject, LATEST, false).map(|latest| &latest.schema.contract);
-        let own = contract.metadata.take().or_else(|| latest?.metadata.clone());
+    pub(super) fn inherit(
+        &self,
+        subject: &str,
+        contract: &mut Contract,
+        config: &Fields,
+    ) -> Result<()> {
+        let latest = self
+            .state
+            .version(subject, LATEST, false)
+            .map(|latest| &latest.schema.contract);
+        let own = contract
+            .metadata
+            .take()
+            .or_else(|| latest?.metadata.clone());
         contract.metadata = layered(config, "Metadata", own, Metadata::merge)?;
-        let own = contract.rule_set.take().or_else(|| latest?.rule_set.clone());
+        let own = contract
+            .rule_set
+            .take()
+            .or_else(|| latest?.rule_set.clone());
         contract.rule_set = layered(config, "RuleSet", own, RuleSet::merge)?;
         Ok(())
     }
@@ -388,7 +500,9 @@ impl<'a> Decider<'a> {
 /// An imported `.proto` file stays as its former registry has printed it, because its GUID depends on each byte. A descriptor in
 /// Base64 has no semicolon.
 fn keeps_text(proposal: &Proposal, contract: &Contract) -> bool {
-    proposal.request.id().is_some() && contract.schema_type == "PROTOBUF" && contract.text.contains(';')
+    proposal.request.id().is_some()
+        && contract.schema_type == "PROTOBUF"
+        && contract.text.contains(';')
 }
 
 /// An imported schema is never normalized.
@@ -405,17 +519,23 @@ fn layered<T: DeserializeOwned>(
     merge: fn(&mut T, T),
 ) -> Result<Option<Box<T>>> {
     let of_config = |layer: &str| {
-        let read = config.get(&format!("{layer}{name}")).map(Box::<T>::deserialize).transpose();
+        let read = config
+            .get(&format!("{layer}{name}"))
+            .map(Box::<T>::deserialize)
+            .transpose();
         read.map_err(|error| {
-            ApiError::store(format!("the stored {layer}{name} of the config is invalid: {error}"))
+            ApiError::store(format!(
+                "the stored {layer}{name} of the config is invalid: {error}"
+            ))
         })
     };
-    Ok([of_config("default")?, own, of_config("override")?].into_iter().flatten().reduce(
-        |mut merged, next| {
+    Ok([of_config("default")?, own, of_config("override")?]
+        .into_iter()
+        .flatten()
+        .reduce(|mut merged, next| {
             merge(&mut merged, *next);
             merged
-        },
-    ))
+        }))
 }
 
 /// The number of the version is no difference if only one side has it in its metadata.
@@ -426,7 +546,10 @@ fn has_same_metadata(contract: &Contract, version: &Version) -> bool {
         metadata.properties.remove(VERSION_PROPERTY);
         metadata
     };
-    match (contract.property(VERSION_PROPERTY), stored.property(VERSION_PROPERTY)) {
+    match (
+        contract.property(VERSION_PROPERTY),
+        stored.property(VERSION_PROPERTY),
+    ) {
         (Some(given), None) if given.parse() != Ok(version.number) => false,
         (Some(_), None) | (None, Some(_)) => without_version(contract) == without_version(stored),
         _ => contract.metadata == stored.metadata,

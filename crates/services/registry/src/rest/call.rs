@@ -40,18 +40,45 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub(super) async fn new(shared: Arc<Shared>, request: Request, pattern: &'static str) -> Result<Self> {
+    pub(super) async fn new(
+        shared: Arc<Shared>,
+        request: Request,
+        pattern: &'static str,
+    ) -> Result<Self> {
         let (parts, body) = request.into_parts();
         // `web` has read the body, within its limit.
-        let body = to_bytes(body, usize::MAX).await.map_err(|error| ApiError::new(400, error.to_string()))?;
+        let body = to_bytes(body, usize::MAX)
+            .await
+            .map_err(|error| ApiError::new(400, error.to_string()))?;
         let decode = |text: &str| percent_decode(&text.replace('+', " "));
-        let pairs = parts.uri.query().into_iter().flat_map(|query| query.split('&'));
+        let pairs = parts
+            .uri
+            .query()
+            .into_iter()
+            .flat_map(|query| query.split('&'));
         let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        let query = pairs.map(|(name, value)| (decode(name), decode(value))).collect();
-        let caller = parts.extensions.get().cloned().unwrap_or_else(Caller::unrestricted);
-        let mut call =
-            Self { state: shared.state(), shared, caller, parts, body, pattern, query, context: None };
-        call.context = call.segment("{context}").map(|name| parse_context(&name)).transpose()?;
+        let query = pairs
+            .map(|(name, value)| (decode(name), decode(value)))
+            .collect();
+        let caller = parts
+            .extensions
+            .get()
+            .cloned()
+            .unwrap_or_else(Caller::unrestricted);
+        let mut call = Self {
+            state: shared.state(),
+            shared,
+            caller,
+            parts,
+            body,
+            pattern,
+            query,
+            context: None,
+        };
+        call.context = call
+            .segment("{context}")
+            .map(|name| parse_context(&name))
+            .transpose()?;
         Ok(call)
     }
 
@@ -61,14 +88,22 @@ impl Call {
 
     /// Whether the request changes nothing.
     pub(super) fn is_read(&self) -> bool {
-        let is_question =
-            self.pattern.ends_with("/subjects/{subject}") || self.pattern.contains("/compatibility/");
+        let is_question = self.pattern.ends_with("/subjects/{subject}")
+            || self.pattern.contains("/compatibility/");
         self.parts.method.is_safe() || (self.parts.method == Method::POST && is_question)
     }
 
     /// Whether the response depends on recent changes. What an id stands for never changes.
     pub(super) fn needs_latest(&self) -> bool {
-        let lasting = ["{id}", "{id}/schema", "{guid}", "/", "/livez", "/readyz", "/metrics"];
+        let lasting = [
+            "{id}",
+            "{id}/schema",
+            "{guid}",
+            "/",
+            "/livez",
+            "/readyz",
+            "/metrics",
+        ];
         !lasting.iter().any(|end| self.pattern.ends_with(end))
     }
 
@@ -80,8 +115,13 @@ impl Call {
 
     /// Returns the part of the path that stands where the pattern has `name`.
     pub(super) fn segment(&self, name: &str) -> Option<String> {
-        let mut segments = self.pattern.split('/').zip(self.parts.uri.path().split('/'));
-        segments.find(|(pattern, _)| *pattern == name).map(|(_, segment)| percent_decode(segment))
+        let mut segments = self
+            .pattern
+            .split('/')
+            .zip(self.parts.uri.path().split('/'));
+        segments
+            .find(|(pattern, _)| *pattern == name)
+            .map(|(_, segment)| percent_decode(segment))
     }
 
     /// Puts a subject or a prefix that names no context into that of the path.
@@ -106,7 +146,10 @@ impl Call {
     }
 
     pub(super) fn parameters(&self, name: &'static str) -> impl Iterator<Item = &str> {
-        self.query.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
+        self.query
+            .iter()
+            .filter(move |(key, _)| key == name)
+            .map(|(_, value)| value.as_str())
     }
 
     pub(super) fn parameter(&self, name: &'static str) -> Option<&str> {
@@ -114,48 +157,88 @@ impl Call {
     }
 
     pub(super) fn flag(&self, name: &'static str) -> Result<bool> {
-        let Some(value) = self.parameter(name) else { return Ok(false) };
-        value.to_ascii_lowercase().parse().map_err(|_| invalid_parameter(name, value, "true or false"))
+        let Some(value) = self.parameter(name) else {
+            return Ok(false);
+        };
+        value
+            .to_ascii_lowercase()
+            .parse()
+            .map_err(|_| invalid_parameter(name, value, "true or false"))
     }
 
     /// Refuses the parameters that this registry cannot obey.
     pub(super) fn refuse(&self, names: &[&'static str]) -> Result<()> {
         let given = names.iter().find(|name| self.parameter(name).is_some());
-        given.map_or(Ok(()), |name| Err(ApiError::unsupported(format!("the parameter `{name}`"))))
+        given.map_or(Ok(()), |name| {
+            Err(ApiError::unsupported(format!("the parameter `{name}`")))
+        })
     }
 
     /// Returns the part of a list that `offset` and `limit` select.
-    pub(super) fn page<T>(&self, items: impl IntoIterator<Item = T>, limit: Limit) -> Result<Vec<T>> {
+    pub(super) fn page<T>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        limit: Limit,
+    ) -> Result<Vec<T>> {
         let (offset, length) = self.bounds(limit)?;
         Ok(items.into_iter().skip(offset).take(length).collect())
     }
 
     fn bounds(&self, limit: Limit) -> Result<(usize, usize)> {
-        let (offset, length) =
-            (self.parameter("offset").unwrap_or("0"), self.parameter("limit").unwrap_or("-1"));
-        let offset = offset.parse().map_err(|_| invalid_parameter("offset", offset, "a number from 0 on"))?;
-        let length: i64 = length.parse().map_err(|_| invalid_parameter("limit", length, "a number"))?;
+        let (offset, length) = (
+            self.parameter("offset").unwrap_or("0"),
+            self.parameter("limit").unwrap_or("-1"),
+        );
+        let offset = offset
+            .parse()
+            .map_err(|_| invalid_parameter("offset", offset, "a number from 0 on"))?;
+        let length: i64 = length
+            .parse()
+            .map_err(|_| invalid_parameter("limit", length, "a number"))?;
         let length = usize::try_from(length).ok().filter(|length| *length > 0);
-        Ok((offset, length.map_or(limit.default, |length| length.min(limit.max))))
+        Ok((
+            offset,
+            length.map_or(limit.default, |length| length.min(limit.max)),
+        ))
     }
 
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T> {
-        let content_type = self.parts.headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        if let Some(given) = content_type.and_then(|value| value.split(';').next()).map(str::trim)
-            && !BODY_TYPES.iter().any(|known| known.eq_ignore_ascii_case(given))
+        let content_type = self
+            .parts
+            .headers
+            .get(header::CONTENT_TYPE)
+            .and_then(|value| value.to_str().ok());
+        if let Some(given) = content_type
+            .and_then(|value| value.split(';').next())
+            .map(str::trim)
+            && !BODY_TYPES
+                .iter()
+                .any(|known| known.eq_ignore_ascii_case(given))
         {
-            let message =
-                format!("HTTP 415 Unsupported Media Type '{given}'; send Content-Type: {}", BODY_TYPES[0]);
+            let message = format!(
+                "HTTP 415 Unsupported Media Type '{given}'; send Content-Type: {}",
+                BODY_TYPES[0]
+            );
             return Err(ApiError::new(415, message));
         }
-        let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body).trim_ascii_end();
+        let body = self
+            .body
+            .strip_prefix("\u{feff}".as_bytes())
+            .unwrap_or(&self.body)
+            .trim_ascii_end();
         match body.trim_ascii_start().first() {
-            None => Err(ApiError::new(422, "The request has no body; send a JSON object")),
+            None => Err(ApiError::new(
+                422,
+                "The request has no body; send a JSON object",
+            )),
             Some(b'{') => serde_json::from_slice(body).map_err(|error| {
-                let is_nested =
-                    serde_json::from_slice(body).is_ok_and(|body: Value| body["schema"].is_object());
-                let hint =
-                    if is_nested { "; a schema is sent as a string, with its quotes escaped" } else { "" };
+                let is_nested = serde_json::from_slice(body)
+                    .is_ok_and(|body: Value| body["schema"].is_object());
+                let hint = if is_nested {
+                    "; a schema is sent as a string, with its quotes escaped"
+                } else {
+                    ""
+                };
                 ApiError::new(400, format!("The body is invalid: {error}{hint}"))
             }),
             Some(_) => Err(ApiError::new(400, "The body is no JSON object")),
@@ -168,11 +251,21 @@ fn parse_context(given: &str) -> Result<String> {
     let name = given.strip_prefix(':').unwrap_or(given);
     let name = name.strip_suffix(':').unwrap_or(name);
     if name.contains(':') {
-        return Err(ApiError::new(400, format!("Context name '{name}' cannot contain a colon")));
+        return Err(ApiError::new(
+            400,
+            format!("Context name '{name}' cannot contain a colon"),
+        ));
     }
-    Ok(if name.starts_with(DEFAULT_CONTEXT) { name.to_owned() } else { format!(".{name}") })
+    Ok(if name.starts_with(DEFAULT_CONTEXT) {
+        name.to_owned()
+    } else {
+        format!(".{name}")
+    })
 }
 
 fn invalid_parameter(name: &str, value: &str, expected: &str) -> ApiError {
-    ApiError::new(400, format!("The parameter `{name}` is '{value}', but must be {expected}"))
+    ApiError::new(
+        400,
+        format!("The parameter `{name}` is '{value}', but must be {expected}"),
+    )
 }

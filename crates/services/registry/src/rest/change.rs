@@ -44,10 +44,14 @@ impl Call {
         if !self.state.is_loaded {
             // A request that writes nothing does not create the topic.
             let trial = Arc::clone(&decide);
-            let Decision { records, response } =
-                shared.compute(&self.state, move |decider| trial(decider)).await?;
+            let Decision { records, response } = shared
+                .compute(&self.state, move |decider| trial(decider))
+                .await?;
             if records.is_empty() {
-                return Ok(Outcome::Written(Change { response, state: Arc::clone(&self.state) }));
+                return Ok(Outcome::Written(Change {
+                    response,
+                    state: Arc::clone(&self.state),
+                }));
             }
             shared.catch_up(true).await?;
         }
@@ -81,18 +85,27 @@ impl Call {
     /// Returns the flags, such as `permanent=true`, and the new values of a config or a mode. Rules and metadata can have
     /// secrets, so only their names are shown.
     fn audit_detail(&self) -> String {
-        let flags =
-            ["permanent", "force", "recursive"].into_iter().filter(|name| self.flag(name).unwrap_or(false));
+        let flags = ["permanent", "force", "recursive"]
+            .into_iter()
+            .filter(|name| self.flag(name).unwrap_or(false));
         let mut details: Vec<_> = flags.map(|name| format!("{name}=true")).collect();
-        let is_setting = self.parts.uri.path().split('/').any(|part| ["config", "mode"].contains(&part));
+        let is_setting = self
+            .parts
+            .uri
+            .path()
+            .split('/')
+            .any(|part| ["config", "mode"].contains(&part));
         if is_setting && let Ok(Value::Object(mut values)) = serde_json::from_slice(&self.body) {
             // A long detail is cut, so unknown fields must not come before these.
-            let first = ["mode", "compatibility", "normalize", "alias"].map(|key| values.remove_entry(key));
-            details.extend(first.into_iter().flatten().chain(values).map(|(key, value)| match value {
-                Value::Object(_) | Value::Array(_) => format!("{key}=[hidden]"),
-                Value::String(text) => format!("{key}={text}"),
-                _ => format!("{key}={value}"),
-            }));
+            let first =
+                ["mode", "compatibility", "normalize", "alias"].map(|key| values.remove_entry(key));
+            details.extend(first.into_iter().flatten().chain(values).map(
+                |(key, value)| match value {
+                    Value::Object(_) | Value::Array(_) => format!("{key}=[hidden]"),
+                    Value::String(text) => format!("{key}={text}"),
+                    _ => format!("{key}={value}"),
+                },
+            ));
         }
         details.join(", ")
     }
@@ -100,17 +113,37 @@ impl Call {
     /// The inner error is for a request that the leader has certainly not carried out.
     async fn forward(&self, leader: &str) -> Result<Result<Response>> {
         let failed = |reason: &dyn std::fmt::Display| {
-            ApiError::new(50003, format!("Error while forwarding the request to the leader: {reason}"))
+            ApiError::new(
+                50003,
+                format!("Error while forwarding the request to the leader: {reason}"),
+            )
         };
-        let url = Url::parse(leader).map_err(|error| failed(&format_args!("{leader} is no URL: {error}")))?;
-        let path = self.parts.uri.path_and_query().map_or("/", |path| path.as_str());
+        let url = Url::parse(leader)
+            .map_err(|error| failed(&format_args!("{leader} is no URL: {error}")))?;
+        let path = self
+            .parts
+            .uri
+            .path_and_query()
+            .map_or("/", |path| path.as_str());
         // No URL can have the segment `.`, which is the default context.
-        let path = path.strip_prefix("/contexts/.").filter(|rest| rest.starts_with('/')).unwrap_or(path);
-        let mut request = self.shared.settings.forwarding.request(self.parts.method.clone(), &url, path);
-        request =
-            request.header("content-type", MEDIA_TYPE).header(FORWARDED, "true").body(self.body.clone());
-        if let Some(Ok(credentials)) =
-            self.parts.headers.get(header::AUTHORIZATION).map(|value| value.to_str())
+        let path = path
+            .strip_prefix("/contexts/.")
+            .filter(|rest| rest.starts_with('/'))
+            .unwrap_or(path);
+        let mut request =
+            self.shared
+                .settings
+                .forwarding
+                .request(self.parts.method.clone(), &url, path);
+        request = request
+            .header("content-type", MEDIA_TYPE)
+            .header(FORWARDED, "true")
+            .body(self.body.clone());
+        if let Some(Ok(credentials)) = self
+            .parts
+            .headers
+            .get(header::AUTHORIZATION)
+            .map(|value| value.to_str())
         {
             request = request.header("authorization", credentials);
         }
@@ -139,7 +172,9 @@ impl Call {
         };
         let body = || serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
         if response.status.is_server_error() && body()["error_code"] == UNKNOWN_LEADER {
-            return Ok(Err(ApiError::unknown_leader(format!("{leader} no longer leads"))));
+            return Ok(Err(ApiError::unknown_leader(format!(
+                "{leader} no longer leads"
+            ))));
         }
         if response.status.is_success() {
             // The client's next read here must see its change. The change is made, even if this fails.

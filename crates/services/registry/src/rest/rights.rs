@@ -21,7 +21,8 @@ const MAX_SENT_IMPORTS: usize = 4096;
 
 /// A whole context belongs to the cluster.
 fn on_subject(operation: Operation, subject: &str) -> Right {
-    subject::topic_of(subject).map_or_else(|| operation.on_cluster(), |topic| operation.on_topic(topic))
+    subject::topic_of(subject)
+        .map_or_else(|| operation.on_cluster(), |topic| operation.on_topic(topic))
 }
 
 /// Returns what the route requires. If one of several rights is enough, only the handler decides.
@@ -52,7 +53,11 @@ impl Call {
     }
 
     /// Returns rights of the caller that count in place of the one on the subject's own name.
-    async fn other_rights(&self, operation: Operation, subject: &str) -> Result<Option<Vec<Right>>> {
+    async fn other_rights(
+        &self,
+        operation: Operation,
+        subject: &str,
+    ) -> Result<Option<Vec<Right>>> {
         let versions = self.state.versions(subject);
         let rights = match (subject::topic_before_record(subject), operation) {
             (Some(topic), _) => vec![operation.on_topic(topic)],
@@ -81,7 +86,9 @@ impl Call {
 
     /// Lets the caller see an import whose text they have sent.
     pub(super) fn remember_import(&self, version: &Version) {
-        let Some(principal) = self.caller.principal().filter(|_| !self.has_sent(version)) else { return };
+        let Some(principal) = self.caller.principal().filter(|_| !self.has_sent(version)) else {
+            return;
+        };
         let mut sent = self.shared.sent_imports.lock();
         sent.truncate(MAX_SENT_IMPORTS - 1);
         sent.push_front((principal, Arc::clone(&version.subject), version.id));
@@ -100,7 +107,10 @@ impl Call {
 
     /// All subjects of a context share its ids, and new ones follow the highest.
     pub(super) async fn require_id(&self, id: i32) -> Result<()> {
-        let (limit, right) = (self.shared.settings.user_max_id, Operation::AlterConfigs.on_cluster());
+        let (limit, right) = (
+            self.shared.settings.user_max_id,
+            Operation::AlterConfigs.on_cluster(),
+        );
         if (limit > 0 && id.unsigned_abs() <= limit)
             || self.caller.has(std::slice::from_ref(&right)).await? == [true]
         {
@@ -119,7 +129,11 @@ impl Call {
     async fn may_change_import(&self, versions: &[Arc<Version>]) -> Result<bool> {
         let importers = self.importers(versions);
         Ok(versions.is_empty()
-            || !importers.is_empty() && !self.has(Operation::Write, &importers).await?.contains(&false))
+            || !importers.is_empty()
+                && !self
+                    .has(Operation::Write, &importers)
+                    .await?
+                    .contains(&false))
     }
 
     /// Returns the subjects that reference these versions, also through other imports.
@@ -146,7 +160,11 @@ impl Call {
     }
 
     /// Leaves out the items whose subject the caller may not see.
-    pub(super) async fn visible<T>(&self, items: Vec<T>, subject_of: fn(&T) -> &str) -> Result<Vec<T>> {
+    pub(super) async fn visible<T>(
+        &self,
+        items: Vec<T>,
+        subject_of: fn(&T) -> &str,
+    ) -> Result<Vec<T>> {
         if self.caller.is_unrestricted() {
             return Ok(items);
         }
@@ -171,14 +189,21 @@ impl Call {
                 ]
             };
             let rights: Vec<_> = batch.iter().flat_map(either).collect();
-            allowed.extend(self.caller.has(&rights).await?.chunks(2).map(|pair| pair.contains(&true)));
+            allowed.extend(
+                self.caller
+                    .has(&rights)
+                    .await?
+                    .chunks(2)
+                    .map(|pair| pair.contains(&true)),
+            );
         }
         Ok(allowed)
     }
 
     /// Whether the caller may see one of these versions, or one whose schema needs them.
     pub(super) async fn may_read(&self, versions: &[Arc<Version>]) -> Result<bool> {
-        Ok(self.may_describe_any(versions).await? || versions.iter().any(|version| self.has_sent(version)))
+        Ok(self.may_describe_any(versions).await?
+            || versions.iter().any(|version| self.has_sent(version)))
     }
 
     /// The same by the ACLs alone.
@@ -190,12 +215,20 @@ impl Call {
         while !level.is_empty() {
             for batch in level.chunks(BATCH) {
                 let subjects: Vec<_> = batch.iter().map(|version| &*version.subject).collect();
-                if self.has(Operation::Describe, &subjects).await?.contains(&true) {
+                if self
+                    .has(Operation::Describe, &subjects)
+                    .await?
+                    .contains(&true)
+                {
                     return Ok(true);
                 }
             }
-            let referrers = level.iter().flat_map(|version| self.state.referrers(version));
-            level = referrers.filter(|referrer| seen.insert((&*referrer.subject, referrer.number))).collect();
+            let referrers = level
+                .iter()
+                .flat_map(|version| self.state.referrers(version));
+            level = referrers
+                .filter(|referrer| seen.insert((&*referrer.subject, referrer.number)))
+                .collect();
         }
         Ok(false)
     }
@@ -205,8 +238,10 @@ impl Call {
         if self.may_read(versions).await? {
             return Ok(());
         }
-        let message =
-            format!("{} needs the right Describe on a topic whose subject has this schema", self.caller);
+        let message = format!(
+            "{} needs the right Describe on a topic whose subject has this schema",
+            self.caller
+        );
         Err(ApiError::new(40301, message))
     }
 }

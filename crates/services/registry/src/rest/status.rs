@@ -15,15 +15,22 @@ pub(super) async fn root(_: &Call) -> Result<Response> {
 /// The cause is only in the log, because this route needs no login.
 pub(super) async fn ready(call: &Call) -> Result<Response> {
     match call.shared.problem() {
-        Some(_) => {
-            Err(ApiError::new(503, "The topic of the schemas cannot be read; the server's log says why"))
-        }
+        Some(_) => Err(ApiError::new(
+            503,
+            "The topic of the schemas cannot be read; the server's log says why",
+        )),
         None => reply(&json!({})),
     }
 }
 
 pub(super) async fn metrics(call: &Call) -> Result<Response> {
-    Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], call.shared.metrics())
+    Ok((
+        [(
+            header::CONTENT_TYPE,
+            "text/plain; version=0.0.4; charset=utf-8",
+        )],
+        call.shared.metrics(),
+    )
         .into_response())
 }
 

@@ -16,14 +16,25 @@ use web::Operation;
 
 pub(super) async fn list(call: &Call) -> Result<Response> {
     let given = call.parameters("subjectPrefix").next();
-    let prefix = call.in_context(given.unwrap_or(if call.context.is_some() { "" } else { ANY_CONTEXT }));
+    let prefix = call.in_context(given.unwrap_or(if call.context.is_some() {
+        ""
+    } else {
+        ANY_CONTEXT
+    }));
     let (with_deleted, is_deleted_only) = (call.flag("deleted")?, call.flag("deletedOnly")?);
-    let is_shown = |versions: &&[Arc<Version>]| match versions.iter().rev().all(|version| version.is_deleted)
+    let is_shown = |versions: &&[Arc<Version>]| match versions
+        .iter()
+        .rev()
+        .all(|version| version.is_deleted)
     {
         true => with_deleted || is_deleted_only,
         false => !is_deleted_only,
     };
-    let found = call.state.subjects_with_prefix(&prefix).into_iter().filter(is_shown);
+    let found = call
+        .state
+        .subjects_with_prefix(&prefix)
+        .into_iter()
+        .filter(is_shown);
     let subjects: Vec<&str> = found.map(|versions| &*versions[0].subject).collect();
     let subjects = call.visible(subjects, |subject| subject).await?;
     reply(&call.page(subjects, call.shared.settings.limits.subjects)?)
@@ -31,21 +42,29 @@ pub(super) async fn list(call: &Call) -> Result<Response> {
 
 pub(super) async fn versions(call: &Call) -> Result<Response> {
     let subject = call.subject_for(Operation::Describe).await?;
-    let (is_deleted_only, as_negative) = (call.flag("deletedOnly")?, call.flag("deletedAsNegative")?);
+    let (is_deleted_only, as_negative) =
+        (call.flag("deletedOnly")?, call.flag("deletedAsNegative")?);
     let with_deleted = call.flag("deleted")? || is_deleted_only || as_negative;
     if !call.state.has_subject(&subject, with_deleted) {
         return Err(ApiError::subject_not_found(&subject));
     }
-    let numbers = call.state.versions(&subject).iter().filter_map(|version| match version.is_deleted {
-        true if as_negative => Some(-version.number),
-        true => with_deleted.then_some(version.number),
-        false => (as_negative || !is_deleted_only).then_some(version.number),
-    });
+    let numbers =
+        call.state
+            .versions(&subject)
+            .iter()
+            .filter_map(|version| match version.is_deleted {
+                true if as_negative => Some(-version.number),
+                true => with_deleted.then_some(version.number),
+                false => (as_negative || !is_deleted_only).then_some(version.number),
+            });
     reply(&call.page(numbers, call.shared.settings.limits.versions)?)
 }
 
 fn number(call: &Call) -> Result<Option<i32>> {
-    call.segment("{version}").as_deref().map(parse_version).transpose()
+    call.segment("{version}")
+        .as_deref()
+        .map(parse_version)
+        .transpose()
 }
 
 /// Returns the version that the path names. Whoever may read a schema may read those that it references.
@@ -68,7 +87,11 @@ async fn named_version(call: &Call, with_deleted: bool) -> Result<&Arc<Version>>
 }
 
 pub(super) async fn version(call: &Call) -> Result<Response> {
-    reply(&call.view(named_version(call, call.flag("deleted")?).await?).await?)
+    reply(
+        &call
+            .view(named_version(call, call.flag("deleted")?).await?)
+            .await?,
+    )
 }
 
 pub(super) async fn text(call: &Call) -> Result<Response> {
@@ -79,25 +102,44 @@ pub(super) async fn text(call: &Call) -> Result<Response> {
 pub(super) async fn referrers(call: &Call) -> Result<Response> {
     call.subject_for(Operation::Describe).await?;
     let (version, with_deleted) = (named_version(call, true).await?, call.flag("deleted")?);
-    let referrers = call.state.referrers(version).into_iter().filter(|it| with_deleted || !it.is_deleted);
-    let ids: BTreeSet<_> = referrers.map(|referrer| (referrer.context(), referrer.id)).collect_set();
-    reply(&call.page(ids.into_iter().map(|(_, id)| id), call.shared.settings.limits.schemas)?)
+    let referrers = call
+        .state
+        .referrers(version)
+        .into_iter()
+        .filter(|it| with_deleted || !it.is_deleted);
+    let ids: BTreeSet<_> = referrers
+        .map(|referrer| (referrer.context(), referrer.id))
+        .collect_set();
+    reply(&call.page(
+        ids.into_iter().map(|(_, id)| id),
+        call.shared.settings.limits.schemas,
+    )?)
 }
 
 pub(super) async fn with_metadata(call: &Call) -> Result<Response> {
-    let (subject, with_deleted) = (call.subject_for(Operation::Describe).await?, call.flag("deleted")?);
+    let (subject, with_deleted) = (
+        call.subject_for(Operation::Describe).await?,
+        call.flag("deleted")?,
+    );
     if call.parameters("key").count() != call.parameters("value").count() {
-        return Err(ApiError::new(400, "Each parameter `key` needs a parameter `value`"));
+        return Err(ApiError::new(
+            400,
+            "Each parameter `key` needs a parameter `value`",
+        ));
     }
     let found = call.state.versions(&subject).iter().rfind(|version| {
-        let (contract, mut wanted) =
-            (&version.schema.contract, call.parameters("key").zip(call.parameters("value")));
+        let (contract, mut wanted) = (
+            &version.schema.contract,
+            call.parameters("key").zip(call.parameters("value")),
+        );
         (with_deleted || !version.is_deleted)
             && contract.metadata.is_some()
             && wanted.all(|(key, value)| contract.property(key) == Some(value))
     });
-    let version =
-        found.ok_or_else(|| call.state.not_found(&subject, with_deleted, ApiError::schema_not_found()))?;
+    let version = found.ok_or_else(|| {
+        call.state
+            .not_found(&subject, with_deleted, ApiError::schema_not_found())
+    })?;
     reply(&call.view(version).await?)
 }
 
@@ -107,24 +149,39 @@ async fn proposal(call: &Call, operation: Operation) -> Result<Arc<Proposal>> {
 }
 
 async fn proposal_for(call: &Call, subject: String) -> Result<Arc<Proposal>> {
-    if call.parameter("format").is_some_and(|format| ["logical", "ignore_extensions"].contains(&format)) {
+    if call
+        .parameter("format")
+        .is_some_and(|format| ["logical", "ignore_extensions"].contains(&format))
+    {
         call.refuse(&["format"])?;
     }
     let request: SchemaRequest = call.json()?;
-    for reference in request.references.iter().filter(|_| !call.caller.is_unrestricted()) {
+    for reference in request
+        .references
+        .iter()
+        .filter(|_| !call.caller.is_unrestricted())
+    {
         let target = subject::qualify(subject::context_of(&subject), &reference.subject);
         let version = call.state.version(&target, reference.version, true);
         if !call.may_read(version.map_or(&[], slice::from_ref)).await? {
             call.require(Operation::Describe, &target).await?;
         }
     }
-    Ok(Arc::new(Proposal { subject, request, normalize: call.flag("normalize")? }))
+    Ok(Arc::new(Proposal {
+        subject,
+        request,
+        normalize: call.flag("normalize")?,
+    }))
 }
 
 pub(super) async fn look_up(call: &Call) -> Result<Response> {
-    let (proposal, with_deleted) = (proposal(call, Operation::Describe).await?, call.flag("deleted")?);
-    let found =
-        call.shared.compute(&call.state, move |decider| decider.look_up(&proposal, with_deleted).cloned());
+    let (proposal, with_deleted) = (
+        proposal(call, Operation::Describe).await?,
+        call.flag("deleted")?,
+    );
+    let found = call.shared.compute(&call.state, move |decider| {
+        decider.look_up(&proposal, with_deleted).cloned()
+    });
     let version = found.await?;
     reply(&call.view(&version).await?)
 }
@@ -135,11 +192,20 @@ async fn note_shared_import(call: &Call) -> Result<Option<Response>> {
     if !proposal.request.has_text() {
         return Ok(None);
     }
-    let known = call.shared.compute(&call.state, move |decider| Ok(decider.registered(&proposal)?.cloned()));
-    let Ok(Some(version)) = known.await else { return Ok(None) };
+    let known = call.shared.compute(&call.state, move |decider| {
+        Ok(decider.registered(&proposal)?.cloned())
+    });
+    let Ok(Some(version)) = known.await else {
+        return Ok(None);
+    };
     call.remember_import(&version);
     // The leader will check the reference, so it must see this request, too.
-    let unchanged: Decide = Arc::new(|_| Ok(Decision { records: Vec::new(), response: Value::Null }));
+    let unchanged: Decide = Arc::new(|_| {
+        Ok(Decision {
+            records: Vec::new(),
+            response: Value::Null,
+        })
+    });
     Ok(match call.change(unchanged).await? {
         Outcome::Forwarded(response) => Some(response),
         Outcome::Written(_) => None,
@@ -154,15 +220,24 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
     }
     // Each producer sends its imports again, which changes nothing.
     let is_import = subject::is_import(&call.subject());
-    let operation = if is_import { Operation::Describe } else { Operation::Write };
+    let operation = if is_import {
+        Operation::Describe
+    } else {
+        Operation::Write
+    };
     let (proposal, is_forced) = (proposal(call, operation).await?, call.flag("force")?);
     if is_forced {
         // It does what the level NONE does.
-        call.require(Operation::AlterConfigs, &proposal.subject).await?;
+        call.require(Operation::AlterConfigs, &proposal.subject)
+            .await?;
     }
     let asked = Arc::clone(&proposal);
-    let known =
-        call.shared.compute(&call.state, move |decider| Ok(decider.registered(&asked)?.cloned())).await;
+    let known = call
+        .shared
+        .compute(&call.state, move |decider| {
+            Ok(decider.registered(&asked)?.cloned())
+        })
+        .await;
     let version = match known {
         Ok(Some(version)) => version,
         // The leader may know the reference already.
@@ -175,17 +250,21 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
             if let Some(id) = proposal.request.id() {
                 call.require_id(id).await?;
             }
-            let decide: Decide =
-                Arc::new(move |decider| Ok(decider.register(&proposal, is_forced)?.map(Value::from)));
+            let decide: Decide = Arc::new(move |decider| {
+                Ok(decider.register(&proposal, is_forced)?.map(Value::from))
+            });
             let change = match call.change(decide).await? {
                 Outcome::Written(change) => change,
                 Outcome::Forwarded(response) => return Ok(response),
             };
-            let number = change.response.as_i64().and_then(|number| number.try_into().ok());
+            let number = change
+                .response
+                .as_i64()
+                .and_then(|number| number.try_into().ok());
             let version = number.and_then(|number| change.state.version(&subject, number, false));
-            version
-                .cloned()
-                .ok_or_else(|| ApiError::store("the schema was not read back; repeat the request"))?
+            version.cloned().ok_or_else(|| {
+                ApiError::store("the schema was not read back; repeat the request")
+            })?
         }
     };
     let mut view = call.view(&version).await?;
@@ -196,11 +275,14 @@ pub(super) async fn register(call: &Call) -> Result<Response> {
 pub(super) async fn test(call: &Call) -> Result<Response> {
     let proposal = proposal(call, Operation::Describe).await?;
     let (number, is_verbose) = (number(call)?, call.flag("verbose")?);
-    let messages =
-        match call.shared.compute(&call.state, move |decider| decider.test(&proposal, number)).await {
-            Err(error) if is_verbose && error.is_invalid_schema() => vec![error.message],
-            messages => messages?,
-        };
+    let messages = match call
+        .shared
+        .compute(&call.state, move |decider| decider.test(&proposal, number))
+        .await
+    {
+        Err(error) if is_verbose && error.is_invalid_schema() => vec![error.message],
+        messages => messages?,
+    };
     let mut response = json!({ "is_compatible": messages.is_empty() });
     if is_verbose {
         response["messages"] = messages.into();
@@ -209,23 +291,35 @@ pub(super) async fn test(call: &Call) -> Result<Response> {
 }
 
 pub(super) async fn delete(call: &Call) -> Result<Response> {
-    let (subject, is_permanent) = (call.subject_for(Operation::Delete).await?, call.flag("permanent")?);
+    let (subject, is_permanent) = (
+        call.subject_for(Operation::Delete).await?,
+        call.flag("permanent")?,
+    );
     call.respond_to_change(move |decider| {
-        Ok(decider.delete_subject(&subject, is_permanent)?.map(Value::from))
+        Ok(decider
+            .delete_subject(&subject, is_permanent)?
+            .map(Value::from))
     })
     .await
 }
 
 pub(super) async fn delete_version(call: &Call) -> Result<Response> {
-    let (subject, is_permanent) = (call.subject_for(Operation::Delete).await?, call.flag("permanent")?);
+    let (subject, is_permanent) = (
+        call.subject_for(Operation::Delete).await?,
+        call.flag("permanent")?,
+    );
     let number = number(call)?.unwrap_or_default();
     call.respond_to_change(move |decider| {
-        Ok(decider.delete_version(&subject, number, is_permanent)?.map(Value::from))
+        Ok(decider
+            .delete_version(&subject, number, is_permanent)?
+            .map(Value::from))
     })
     .await
 }
 
 pub(super) async fn edit_tags(call: &Call) -> Result<Response> {
     call.subject_for(Operation::Write).await?;
-    Err(ApiError::unsupported("editing tags; register a version that has them in its schema or its metadata"))
+    Err(ApiError::unsupported(
+        "editing tags; register a version that has them in its schema or its metadata",
+    ))
 }

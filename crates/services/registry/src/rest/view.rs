@@ -70,7 +70,9 @@ impl Call {
         let mut view = View::of(version);
         if let Some(format) = self.parameter("format").map(str::to_ascii_lowercase) {
             let (version, state) = (Arc::clone(version), self.shared.state());
-            let formatted = self.shared.compute(&state, move |decider| decider.formatted(&version, &format));
+            let formatted = self
+                .shared
+                .compute(&state, move |decider| decider.formatted(&version, &format));
             view.schema = formatted.await?.map_or(view.schema, Cow::Owned);
         }
         if self.parameter("referenceFormat") == Some("qualified") {

@@ -61,8 +61,16 @@ pub(super) struct Election {
 impl Identity {
     fn url(&self) -> String {
         let is_bare_ipv6 = self.host.contains(':') && !self.host.starts_with('[');
-        let host = if is_bare_ipv6 { format!("[{}]", self.host) } else { self.host.clone() };
-        format!("{}://{host}:{}", self.scheme.as_deref().unwrap_or("http"), self.port)
+        let host = if is_bare_ipv6 {
+            format!("[{}]", self.host)
+        } else {
+            self.host.clone()
+        };
+        format!(
+            "{}://{host}:{}",
+            self.scheme.as_deref().unwrap_or("http"),
+            self.port
+        )
     }
 }
 
@@ -72,29 +80,57 @@ impl Protocol for Election {
     }
 
     fn metadata(&mut self) -> Vec<(String, Bytes)> {
-        vec![("v0".to_owned(), serde_json::to_vec(&self.identity).unwrap_or_default().into())]
+        vec![(
+            "v0".to_owned(),
+            serde_json::to_vec(&self.identity)
+                .unwrap_or_default()
+                .into(),
+        )]
     }
 
     fn assign(&mut self, _: &Round, members: &[JoinedMember]) -> Vec<(String, Bytes)> {
         let read = |member: &JoinedMember| {
-            Some((member.member_id.clone(), serde_json::from_slice(&member.metadata).ok()?))
+            Some((
+                member.member_id.clone(),
+                serde_json::from_slice(&member.metadata).ok()?,
+            ))
         };
-        let assignment = elect(&members.iter().filter_map(read).collect::<Vec<_>>(), self.is_sticky);
+        let assignment = elect(
+            &members.iter().filter_map(read).collect::<Vec<_>>(),
+            self.is_sticky,
+        );
         let bytes = Bytes::from(serde_json::to_vec(&assignment).unwrap_or_default());
-        members.iter().map(|member| (member.member_id.clone(), bytes.clone())).collect()
+        members
+            .iter()
+            .map(|member| (member.member_id.clone(), bytes.clone()))
+            .collect()
     }
 }
 
 fn elect(members: &[(String, Identity)], is_sticky: bool) -> Assignment {
-    let eligible = || members.iter().filter(|(_, identity)| identity.master_eligibility);
-    let leader = match eligible().filter(|(_, identity)| identity.leader).collect::<Vec<_>>()[..] {
+    let eligible = || {
+        members
+            .iter()
+            .filter(|(_, identity)| identity.master_eligibility)
+    };
+    let leader = match eligible()
+        .filter(|(_, identity)| identity.leader)
+        .collect::<Vec<_>>()[..]
+    {
         [former] if is_sticky => Some(former),
         _ => eligible().min_by_key(|(_, identity)| identity.url()),
     };
-    let urls: BTreeSet<_> = members.iter().map(|(_, identity)| identity.url()).collect_set();
+    let urls: BTreeSet<_> = members
+        .iter()
+        .map(|(_, identity)| identity.url())
+        .collect_set();
     let (master, master_identity) = leader.cloned().unzip();
     Assignment {
-        error: if urls.len() < members.len() { DUPLICATE_URLS } else { 0 },
+        error: if urls.len() < members.len() {
+            DUPLICATE_URLS
+        } else {
+            0
+        },
         master,
         master_identity,
         version: 1,
@@ -102,13 +138,22 @@ fn elect(members: &[(String, Identity)], is_sticky: bool) -> Assignment {
 }
 
 /// Keeps this server in the group, and its leadership current. It ends only if the server must not run.
-pub(super) async fn run(shared: &Shared, port: u16, member: &mut Option<Member<Election>>) -> Error {
+pub(super) async fn run(
+    shared: &Shared,
+    port: u16,
+    member: &mut Option<Member<Election>>,
+) -> Error {
     let member = member.insert(join(shared, port).await);
     let (group, mut is_first_round) = (&shared.settings.group_id, true);
     loop {
         let event = member.next().await;
         let leadership = match &event {
-            Event::Joined { generation, member_id, assignment, .. } => {
+            Event::Joined {
+                generation,
+                member_id,
+                assignment,
+                ..
+            } => {
                 let assignment: Assignment = serde_json::from_slice(assignment).unwrap_or_default();
                 if assignment.error == DUPLICATE_URLS {
                     // Only the newcomer gives up, so that a wrong setting does not stop the running servers.
@@ -120,24 +165,34 @@ pub(super) async fn run(shared: &Shared, port: u16, member: &mut Option<Member<E
                 }
                 is_first_round = false;
                 // Karapace names a member that is not eligible if there is no other.
-                let leader = assignment.master_identity.filter(|it| it.master_eligibility).map(|it| it.url());
+                let leader = assignment
+                    .master_identity
+                    .filter(|it| it.master_eligibility)
+                    .map(|it| it.url());
                 let is_leader = leader.is_some() && assignment.master.as_ref() == Some(member_id);
-                member.protocol_mut().identity.leader = is_leader && shared.settings.election.is_sticky;
+                member.protocol_mut().identity.leader =
+                    is_leader && shared.settings.election.is_sticky;
                 tracing::info!(group, generation, leader, is_leader, "the election is over");
                 match leader {
-                    _ if is_leader => {
-                        Leadership::Leader { generation: *generation, session: member.session() }
-                    }
+                    _ if is_leader => Leadership::Leader {
+                        generation: *generation,
+                        session: member.session(),
+                    },
                     Some(url) => Leadership::Follower(url.into()),
-                    None => {
-                        Leadership::Unknown("no server of the group has `leader.eligibility=true`".into())
-                    }
+                    None => Leadership::Unknown(
+                        "no server of the group has `leader.eligibility=true`".into(),
+                    ),
                 }
             }
             Event::Rejoining => Leadership::Unknown("the election is not over".into()),
-            Event::Lost => Leadership::Unknown("this server has lost contact with its group".into()),
+            Event::Lost => {
+                Leadership::Unknown("this server has lost contact with its group".into())
+            }
             Event::Failed(error) => {
-                let reason = format!("this server cannot join the group `{group}`: {}", describe(error));
+                let reason = format!(
+                    "this server cannot join the group `{group}`: {}",
+                    describe(error)
+                );
                 tracing::error!("{reason}");
                 Leadership::Unknown(reason.into())
             }
@@ -155,12 +210,17 @@ pub(super) async fn run(shared: &Shared, port: u16, member: &mut Option<Member<E
 
 async fn join(shared: &Shared, port: u16) -> Member<Election> {
     let (cluster, settings) = (&shared.cluster, &shared.settings.election);
-    let _ = shared.state.subscribe().wait_for(|state| state.is_loaded).await;
+    let _ = shared
+        .state
+        .subscribe()
+        .wait_for(|state| state.is_loaded)
+        .await;
     if let Some(instance) = &settings.group.instance_id {
         // The group would wait for the member of the previous run, and keep its port. Usually there is none.
         let former = [MemberRef::Instance(instance.clone())];
-        let _ =
-            Admin::new(cluster).remove_members(&settings.group.group_id, &former, "it was restarted").await;
+        let _ = Admin::new(cluster)
+            .remove_members(&settings.group.group_id, &former, "it was restarted")
+            .await;
     }
     let identity = Identity {
         host: settings.host.clone(),
@@ -170,7 +230,14 @@ async fn join(shared: &Shared, port: u16) -> Member<Election> {
         version: 1,
         leader: false,
     };
-    Member::join(cluster, settings.group.clone(), Election { identity, is_sticky: settings.is_sticky })
+    Member::join(
+        cluster,
+        settings.group.clone(),
+        Election {
+            identity,
+            is_sticky: settings.is_sticky,
+        },
+    )
 }
 
 #[cfg(test)]
@@ -183,7 +250,12 @@ mod tests {
             let (master_eligibility, leader) = (!name.contains('-'), name.contains('*'));
             (
                 name.to_string(),
-                Identity { host: name[..1].to_owned(), master_eligibility, leader, ..<_>::default() },
+                Identity {
+                    host: name[..1].to_owned(),
+                    master_eligibility,
+                    leader,
+                    ..<_>::default()
+                },
             )
         };
         let assignment = elect(&members.iter().map(member).collect::<Vec<_>>(), is_sticky);
@@ -193,9 +265,19 @@ mod tests {
     #[test]
     fn a_member_has_only_the_fields_that_every_server_knows() {
         let (host, scheme) = ("a".to_owned(), Some("http".to_owned()));
-        let identity =
-            Identity { host, port: 1, master_eligibility: true, scheme, version: 1, leader: false };
-        let metadata = Election { identity, is_sticky: false }.metadata();
+        let identity = Identity {
+            host,
+            port: 1,
+            master_eligibility: true,
+            scheme,
+            version: 1,
+            leader: false,
+        };
+        let metadata = Election {
+            identity,
+            is_sticky: false,
+        }
+        .metadata();
         assert_eq!(
             metadata[0].1,
             r#"{"host":"a","port":1,"master_eligibility":true,"scheme":"http","version":1}"#
@@ -212,7 +294,11 @@ mod tests {
             (&["a-"], false, None, 0),
             (&["a", "a-"], false, Some("a"), DUPLICATE_URLS),
         ] {
-            assert_eq!(elected(members, is_sticky), (leader.map(str::to_owned), error), "{members:?}");
+            assert_eq!(
+                elected(members, is_sticky),
+                (leader.map(str::to_owned), error),
+                "{members:?}"
+            );
         }
     }
 }

@@ -33,8 +33,9 @@ impl Shared {
             if !(leads && has_written) || ids.is_empty() || ids == saved {
                 continue;
             }
-            let producer =
-                producer.get_or_insert_with(|| Producer::new(&self.cluster, self.settings.producer.clone()));
+            let producer = producer.get_or_insert_with(|| {
+                Producer::new(&self.cluster, self.settings.producer.clone())
+            });
             match self.save_ids(producer, &ids).await {
                 Ok(()) => saved = ids,
                 Err(error) => {
@@ -43,7 +44,12 @@ impl Shared {
                         error = describe(&error),
                         "cannot save a copy of the highest ids"
                     );
-                    sleep(if is_outage(&error) { BACKOFF } else { BACKOFF_AFTER_REFUSAL }).await;
+                    sleep(if is_outage(&error) {
+                        BACKOFF
+                    } else {
+                        BACKOFF_AFTER_REFUSAL
+                    })
+                    .await;
                     states.mark_changed();
                 }
             }
@@ -55,13 +61,26 @@ impl Shared {
         if topic::find(&self.cluster, TOPIC).await?.is_none() {
             topic::create(
                 &self.cluster,
-                &TopicSettings { name: TOPIC.to_owned(), ..self.settings.topic.clone() },
+                &TopicSettings {
+                    name: TOPIC.to_owned(),
+                    ..self.settings.topic.clone()
+                },
             )
             .await?;
         }
         let text = Value::from(ids.clone()).to_string();
-        let (key, value) = (Some(self.settings.topic.name.as_bytes()), Some(text.as_bytes()));
-        producer.send(producer::Record { topic: TOPIC, key, value, ..<_>::default() }).await?;
+        let (key, value) = (
+            Some(self.settings.topic.name.as_bytes()),
+            Some(text.as_bytes()),
+        );
+        producer
+            .send(producer::Record {
+                topic: TOPIC,
+                key,
+                value,
+                ..<_>::default()
+            })
+            .await?;
         Ok(producer.flush().await?)
     }
 
@@ -93,14 +112,19 @@ impl Shared {
         }
         let apply: &mut (dyn FnMut(ConsumedRecord) + Send) = &mut |record| {
             if record.key.as_deref() == Some(self.settings.topic.name.as_bytes()) {
-                state
-                    .note_ids(&serde_json::from_slice(&record.value.unwrap_or_default()).unwrap_or_default());
+                state.note_ids(
+                    &serde_json::from_slice(&record.value.unwrap_or_default()).unwrap_or_default(),
+                );
             }
         };
         // On shared connections, its fetches would wait behind those for the schemas.
         let cluster = Box::pin(client::Cluster::connect(self.settings.client.clone())).await?;
-        let mut replay =
-            Replay::open(&cluster, [Arc::<str>::from(TOPIC)], self.settings.consumer.clone()).await?;
+        let mut replay = Replay::open(
+            &cluster,
+            [Arc::<str>::from(TOPIC)],
+            self.settings.consumer.clone(),
+        )
+        .await?;
         Ok(replay.catch_up(apply).await?)
     }
 }

@@ -36,7 +36,10 @@ impl Requests {
         all.add(&self.latency.lock());
         let (earlier, time) = recent.base(Instant::now(), &all);
         let new = all.since(earlier);
-        (new.count() as f64 / time.as_secs_f64().max(1.0), new.quantile(0.99) / 1e6)
+        (
+            new.count() as f64 / time.as_secs_f64().max(1.0),
+            new.quantile(0.99) / 1e6,
+        )
     }
 
     pub(crate) fn count(&self, status: u16, took: Duration) {
@@ -54,8 +57,16 @@ impl Shared {
             Leadership::Unknown(_) => (false, false),
         };
         for (name, help, value) in [
-            ("mainstem_registry_leader", "Whether this server is the one that writes.", is_leader),
-            ("mainstem_registry_leader_known", "Whether this server knows which one writes.", has_leader),
+            (
+                "mainstem_registry_leader",
+                "Whether this server is the one that writes.",
+                is_leader,
+            ),
+            (
+                "mainstem_registry_leader_known",
+                "Whether this server knows which one writes.",
+                has_leader,
+            ),
             (
                 "mainstem_registry_topic_readable",
                 "Whether the topic was read to its end at the last attempt.",
@@ -70,27 +81,53 @@ impl Shared {
             state.next_offset,
         );
         let help = "Records of the topic that could not be used.";
-        encoder.counter("mainstem_registry_skipped_records_total", help, state.skipped_records);
+        encoder.counter(
+            "mainstem_registry_skipped_records_total",
+            help,
+            state.skipped_records,
+        );
         let help = "How often this server has seen its topic deleted or truncated.";
         encoder.counter("mainstem_registry_topic_losses_total", help, state.losses);
         let (subjects, schemas) = state.counts(SCHEMA_TYPES);
-        encoder.gauge("mainstem_registry_subjects", "Subjects that are not deleted.", subjects as u64);
-        let mut family =
-            encoder.family("mainstem_registry_schemas", Kind::Gauge, "Schemas that can be read by id.");
+        encoder.gauge(
+            "mainstem_registry_subjects",
+            "Subjects that are not deleted.",
+            subjects as u64,
+        );
+        let mut family = encoder.family(
+            "mainstem_registry_schemas",
+            Kind::Gauge,
+            "Schemas that can be read by id.",
+        );
         for (schema_type, count) in SCHEMA_TYPES.into_iter().zip(schemas) {
             family.sample(&[("type", schema_type)], count as u64);
         }
-        let mut family =
-            encoder.family("mainstem_registry_requests_total", Kind::Counter, "Requests by their status.");
+        let mut family = encoder.family(
+            "mainstem_registry_requests_total",
+            Kind::Counter,
+            "Requests by their status.",
+        );
         for (class, count) in STATUS_CLASSES.into_iter().zip(&self.requests.counts) {
             family.sample(&[("status", class)], count.load(Relaxed));
         }
         // The names of Confluent's registry, for its dashboard.
         let name = |rest: &str| format!("kafka_schema_registry_{rest}");
-        encoder.gauge(&name("master_slave_role"), "1 on the leader.", u64::from(is_leader));
-        encoder.gauge(&name("registered_count"), "Schemas of all types.", schemas.iter().sum::<usize>());
+        encoder.gauge(
+            &name("master_slave_role"),
+            "1 on the leader.",
+            u64::from(is_leader),
+        );
+        encoder.gauge(
+            &name("registered_count"),
+            "Schemas of all types.",
+            schemas.iter().sum::<usize>(),
+        );
         let (rate, latency) = self.requests.rate_and_latency();
-        encoder.gauge(&name("jersey_metrics_request_rate"), "Requests in a second.", rate);
+        encoder.gauge(
+            &name("jersey_metrics_request_rate"),
+            "Requests in a second.",
+            rate,
+        );
         encoder.gauge(
             &name("jersey_metrics_request_latency_99"),
             "99th percentile in milliseconds.",

@@ -36,7 +36,12 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(shared: Arc<Shared>, requests: mpsc::UnboundedReceiver<CatchUp>) -> Self {
-        Self { shared, requests, state: State::default(), open: None }
+        Self {
+            shared,
+            requests,
+            state: State::default(),
+            open: None,
+        }
     }
 
     pub(super) async fn follow(mut self) {
@@ -80,13 +85,24 @@ impl Reader {
             waiting.push(request);
         }
         let creates_topic = waiting.iter().any(|request| request.creates_topic);
-        let result = timeout(self.shared.settings.timeout, Box::pin(self.catch_up(creates_topic))).await;
-        let result =
-            result.unwrap_or_else(|_| Err(self.shared.timeout_error())).map_err(|error| describe(&error));
+        let result = timeout(
+            self.shared.settings.timeout,
+            Box::pin(self.catch_up(creates_topic)),
+        )
+        .await;
+        let result = result
+            .unwrap_or_else(|_| Err(self.shared.timeout_error()))
+            .map_err(|error| describe(&error));
         let problem = result.clone().err();
-        match (std::mem::replace(&mut *self.shared.problem.lock(), problem.clone()), problem) {
+        match (
+            std::mem::replace(&mut *self.shared.problem.lock(), problem.clone()),
+            problem,
+        ) {
             (None, Some(error)) => {
-                tracing::error!(error, "cannot read the schemas; known ones are still served");
+                tracing::error!(
+                    error,
+                    "cannot read the schemas; known ones are still served"
+                );
             }
             (Some(_), None) => tracing::info!("the schemas can be read again"),
             _ => {}
@@ -104,7 +120,9 @@ impl Reader {
             None if creates_topic => topic::create(cluster, &settings.topic).await?,
             None if settings.is_embedded => {
                 self.forget();
-                shared.state.send_replace(Arc::new(State::after_losses(self.state.losses)));
+                shared
+                    .state
+                    .send_replace(Arc::new(State::after_losses(self.state.losses)));
                 return Ok(());
             }
             None => return Err(client::Error::UnknownTopic(settings.topic.name.clone()).into()),
@@ -116,8 +134,12 @@ impl Reader {
             Some((_, replay)) => replay,
             closed => {
                 topic::check(cluster, &topic, &settings.topic).await?;
-                let replay =
-                    Replay::open(cluster, [Arc::clone(&topic.name)], settings.consumer.clone()).await?;
+                let replay = Replay::open(
+                    cluster,
+                    [Arc::clone(&topic.name)],
+                    settings.consumer.clone(),
+                )
+                .await?;
                 &mut closed.insert((topic.id, replay)).1
             }
         };
@@ -166,27 +188,52 @@ async fn read_to_end(
     topic: &Arc<str>,
     apply: &mut (dyn FnMut(ConsumedRecord) + Send),
 ) -> Result<(), client::Error> {
-    let latest = [(TopicPartition::new(Arc::clone(topic), 0), OffsetSpec::Latest)].into();
-    let listed = Admin::new(cluster).list_offsets(&latest, IsolationLevel::ReadUncommitted).await.only()?;
+    let latest = [(
+        TopicPartition::new(Arc::clone(topic), 0),
+        OffsetSpec::Latest,
+    )]
+    .into();
+    let listed = Admin::new(cluster)
+        .list_offsets(&latest, IsolationLevel::ReadUncommitted)
+        .await
+        .only()?;
     let end = listed.offset.unwrap_or(0);
     // The last offsets can be those of markers.
-    if next_offset < end && replay.positions().values().any(|position| position.offset >= end) {
+    if next_offset < end
+        && replay
+            .positions()
+            .values()
+            .any(|position| position.offset >= end)
+    {
         return Ok(());
     }
     while next_offset < end {
-        let Ok(record) = timeout(BACKOFF, replay.next()).await else { break };
+        let Ok(record) = timeout(BACKOFF, replay.next()).await else {
+            break;
+        };
         let record = record?;
         next_offset = record.offset + 1;
         apply(record);
     }
-    if next_offset == end { Ok(()) } else { replay.catch_up(apply).await }
+    if next_offset == end {
+        Ok(())
+    } else {
+        replay.catch_up(apply).await
+    }
 }
 
 fn apply(state: &mut State, record: &ConsumedRecord) {
     let key = record.key.as_deref().unwrap_or_default();
-    if let Err(reason) = state.apply((record.offset, record.timestamp), key, record.value.as_deref())
-        && (state.skipped_records <= MAX_WARNINGS || state.skipped_records.is_power_of_two())
+    if let Err(reason) = state.apply(
+        (record.offset, record.timestamp),
+        key,
+        record.value.as_deref(),
+    ) && (state.skipped_records <= MAX_WARNINGS || state.skipped_records.is_power_of_two())
     {
-        tracing::warn!(topic = &*record.at.topic, offset = record.offset, "skipped a record: {reason}");
+        tracing::warn!(
+            topic = &*record.at.topic,
+            offset = record.offset,
+            "skipped a record: {reason}"
+        );
     }
 }

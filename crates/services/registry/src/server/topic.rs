@@ -5,8 +5,8 @@ use crate::settings::TopicSettings;
 use client::{
     Admin, Cluster, ErrorCode, OnUnknownTopic, Topic, TopicPartition,
     admin::{
-        ConfigChange, ConfigSource, CreateOptions, DescribeConfigsOptions, IsolationLevel, NewTopic,
-        OffsetSpec, Resource,
+        ConfigChange, ConfigSource, CreateOptions, DescribeConfigsOptions, IsolationLevel,
+        NewTopic, OffsetSpec, Resource,
     },
 };
 use std::{sync::Arc, time::Duration};
@@ -24,18 +24,28 @@ pub(super) async fn find(cluster: &Cluster, name: &str) -> Result<Option<Arc<Top
 
 /// As in Confluent's registry, the topic gets fewer replicas if the cluster has fewer brokers. With the cluster's default, it
 /// waits for enough brokers instead.
-pub(super) async fn create(cluster: &Cluster, settings: &TopicSettings) -> Result<Arc<Topic>, Error> {
+pub(super) async fn create(
+    cluster: &Cluster,
+    settings: &TopicSettings,
+) -> Result<Arc<Topic>, Error> {
     let brokers = i16::try_from(cluster.metadata().brokers.len()).unwrap_or(i16::MAX);
     let new = NewTopic {
         name: settings.name.clone(),
         partitions: Some(1),
-        replication_factor: settings.replication_factor.map(|wanted| wanted.min(brokers.max(1))),
+        replication_factor: settings
+            .replication_factor
+            .map(|wanted| wanted.min(brokers.max(1))),
         configs: settings.configs.clone(),
         ..NewTopic::default()
     };
     loop {
-        match Admin::new(cluster).create_topic(&new, CreateOptions::default()).await {
-            Ok(_) => break tracing::info!(topic = settings.name, "created a topic of the registry"),
+        match Admin::new(cluster)
+            .create_topic(&new, CreateOptions::default())
+            .await
+        {
+            Ok(_) => {
+                break tracing::info!(topic = settings.name, "created a topic of the registry");
+            }
             Err(error) if error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => break,
             Err(error) if error.code() == Some(ErrorCode::INVALID_REPLICATION_FACTOR) => {
                 tracing::warn!(%error, "waiting for more brokers");
@@ -52,7 +62,11 @@ pub(super) async fn create(cluster: &Cluster, settings: &TopicSettings) -> Resul
     }
 }
 
-pub(super) async fn check(cluster: &Cluster, topic: &Topic, settings: &TopicSettings) -> Result<(), Error> {
+pub(super) async fn check(
+    cluster: &Cluster,
+    topic: &Topic,
+    settings: &TopicSettings,
+) -> Result<(), Error> {
     let (name, partitions) = (&settings.name, topic.partitions.len());
     if partitions != 1 {
         return Err(Error::Topic(format!(
@@ -60,8 +74,10 @@ pub(super) async fn check(cluster: &Cluster, topic: &Topic, settings: &TopicSett
              topic in `kafkastore.topic`"
         )));
     }
-    let (replicas, wanted) =
-        (topic.partitions[0].replicas.len(), settings.replication_factor.unwrap_or(0).unsigned_abs());
+    let (replicas, wanted) = (
+        topic.partitions[0].replicas.len(),
+        settings.replication_factor.unwrap_or(0).unsigned_abs(),
+    );
     if replicas < usize::from(wanted).min(cluster.metadata().brokers.len()) {
         tracing::warn!(
             topic = name,
@@ -72,16 +88,29 @@ pub(super) async fn check(cluster: &Cluster, topic: &Topic, settings: &TopicSett
     if settings.skips_validation {
         return Ok(());
     }
-    let options = DescribeConfigsOptions { names: Some(vec!["cleanup.policy".to_owned()]), ..<_>::default() };
+    let options = DescribeConfigsOptions {
+        names: Some(vec!["cleanup.policy".to_owned()]),
+        ..<_>::default()
+    };
     let entries = loop {
-        match Admin::new(cluster).describe_configs(&[Resource::Topic(name.clone())], &options).await.only() {
-            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => sleep(BACKOFF).await,
+        match Admin::new(cluster)
+            .describe_configs(&[Resource::Topic(name.clone())], &options)
+            .await
+            .only()
+        {
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                sleep(BACKOFF).await
+            }
             described => break described?,
         }
     };
-    let is_inherited = entries.iter().all(|entry| entry.source != ConfigSource::Topic);
+    let is_inherited = entries
+        .iter()
+        .all(|entry| entry.source != ConfigSource::Topic);
     match entries.into_iter().next().and_then(|entry| entry.value) {
-        Some(policy) if policy.trim() != "compact" && !(is_inherited && adopt(cluster, name).await) => {
+        Some(policy)
+            if policy.trim() != "compact" && !(is_inherited && adopt(cluster, name).await) =>
+        {
             Err(Error::Topic(format!(
                 "the topic `{name}` has `cleanup.policy={policy}`, so retention would delete schemas; set \
              `cleanup.policy=compact` on it"
@@ -93,8 +122,14 @@ pub(super) async fn check(cluster: &Cluster, topic: &Topic, settings: &TopicSett
 
 /// Makes a topic compacted if it has never had a record. A broker creates it with its defaults when a consumer asks for it.
 async fn adopt(cluster: &Cluster, name: &str) -> bool {
-    let (admin, latest) = (Admin::new(cluster), [(TopicPartition::new(name, 0), OffsetSpec::Latest)].into());
-    let end = admin.list_offsets(&latest, IsolationLevel::ReadUncommitted).await.only();
+    let (admin, latest) = (
+        Admin::new(cluster),
+        [(TopicPartition::new(name, 0), OffsetSpec::Latest)].into(),
+    );
+    let end = admin
+        .list_offsets(&latest, IsolationLevel::ReadUncommitted)
+        .await
+        .only();
     let compact = ConfigChange::Set("cleanup.policy".to_owned(), "compact".to_owned());
     let is_adopted = end.is_ok_and(|end| end.offset == Some(0))
         && admin
@@ -103,7 +138,10 @@ async fn adopt(cluster: &Cluster, name: &str) -> bool {
             .only()
             .is_ok();
     if is_adopted {
-        tracing::info!(topic = name, "set `cleanup.policy=compact` on the empty topic");
+        tracing::info!(
+            topic = name,
+            "set `cleanup.policy=compact` on the empty topic"
+        );
     }
     is_adopted
 }

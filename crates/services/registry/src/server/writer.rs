@@ -45,21 +45,32 @@ impl Shared {
     pub(crate) async fn write(self: &Arc<Self>, decide: Decide) -> Result<Option<Change>> {
         let shared = Arc::clone(self);
         let task = tokio::spawn(Box::pin(async move { shared.write_in_turn(decide).await }));
-        task.await.unwrap_or_else(|panic| Err(ApiError::store(panic)))
+        task.await
+            .unwrap_or_else(|panic| Err(ApiError::store(panic)))
     }
 
     async fn write_in_turn(self: &Arc<Self>, decide: Decide) -> Result<Option<Change>> {
         let turn = timeout(self.settings.timeout, self.writer.lock()).await;
-        let mut slot =
-            turn.map_err(|_| ApiError::timeout("earlier changes are not finished; nothing was written"))?;
+        let mut slot = turn.map_err(|_| {
+            ApiError::timeout("earlier changes are not finished; nothing was written")
+        })?;
         let leadership = self.leadership.borrow().clone();
-        let Leadership::Leader { generation, session } = leadership else { return Ok(None) };
+        let Leadership::Leader {
+            generation,
+            session,
+        } = leadership
+        else {
+            return Ok(None);
+        };
         if !session.is_alive() {
             return Ok(None);
         }
         // A topic that was deleted must not be created by the producer, with retention.
         let mut before = self.catch_up(self.settings.is_embedded).await?;
-        if slot.as_ref().is_none_or(|writer| writer.generation != generation) {
+        if slot
+            .as_ref()
+            .is_none_or(|writer| writer.generation != generation)
+        {
             *slot = None;
             let producer = Producer::new(&self.cluster, self.settings.producer.clone());
             producer.send_only_during(session.clone());
@@ -68,20 +79,38 @@ impl Shared {
             if let Some(record) = self.restore_ids(&before).await? {
                 before = self.append(&producer, &session, &[record]).await?;
             }
-            *slot = Some(Writer { generation, producer });
+            *slot = Some(Writer {
+                generation,
+                producer,
+            });
         }
-        let Decision { records, response } = self.compute(&before, move |decider| decide(decider)).await?;
+        let Decision { records, response } = self
+            .compute(&before, move |decider| decide(decider))
+            .await?;
         if records.is_empty() {
-            return Ok(Some(Change { response, state: before }));
+            return Ok(Some(Change {
+                response,
+                state: before,
+            }));
         }
-        if records.iter().any(|record| record.size() > self.settings.rules.max_record_bytes) {
-            return Err(ApiError::too_large("its record exceeds `kafkastore.max.request.size`"));
+        if records
+            .iter()
+            .any(|record| record.size() > self.settings.rules.max_record_bytes)
+        {
+            return Err(ApiError::too_large(
+                "its record exceeds `kafkastore.max.request.size`",
+            ));
         }
         let writer = slot.take().expect("it was opened above");
         let state = self.append(&writer.producer, &session, &records).await?;
         if state.changes != before.changes + records.len() as u64 {
-            tracing::warn!(topic = self.settings.topic.name, "another program has written to the topic");
-            return Err(ApiError::store("another server has written at the same time; repeat the request"));
+            tracing::warn!(
+                topic = self.settings.topic.name,
+                "another program has written to the topic"
+            );
+            return Err(ApiError::store(
+                "another server has written at the same time; repeat the request",
+            ));
         }
         *slot = Some(writer);
         Ok(Some(Change { response, state }))
@@ -89,24 +118,44 @@ impl Shared {
 
     /// Returns the state after the records were read back. It gives up when the group has removed this server, because the
     /// producer then sends nothing, and the server cannot join again before the write has ended.
-    async fn append(&self, producer: &Producer, session: &Session, records: &[Record]) -> Result<Arc<State>> {
+    async fn append(
+        &self,
+        producer: &Producer,
+        session: &Session,
+        records: &[Record],
+    ) -> Result<Arc<State>> {
         let appended = async {
             let (topic, mut last) = (self.settings.topic.name.as_str(), None);
             for Record { key, value } in records {
                 let (key, value) = (Some(key.as_slice()), value.as_deref());
-                let record =
-                    producer::Record { topic, partition: Some(0), timestamp: None, key, value, headers: &[] };
+                let record = producer::Record {
+                    topic,
+                    partition: Some(0),
+                    timestamp: None,
+                    key,
+                    value,
+                    headers: &[],
+                };
                 last = Some(producer.send(record).await.map_err(not_written)?);
             }
             producer.flush().await.map_err(not_written)?;
             let offset = last.and_then(|last| last.outcome()?.ok()?.offset);
-            let Some(offset) = offset else { return self.catch_up(false).await };
+            let Some(offset) = offset else {
+                return self.catch_up(false).await;
+            };
             let mut states = self.state.subscribe();
-            let state = states.wait_for(|state| state.next_offset > offset).await.map_err(ApiError::store)?;
+            let state = states
+                .wait_for(|state| state.next_offset > offset)
+                .await
+                .map_err(ApiError::store)?;
             Ok(Arc::clone(&state))
         };
         let removed = async {
-            let _ = self.leadership.subscribe().wait_for(|it| !matches!(it, Leadership::Leader { .. })).await;
+            let _ = self
+                .leadership
+                .subscribe()
+                .wait_for(|it| !matches!(it, Leadership::Leader { .. }))
+                .await;
             session.lapsed().await;
         };
         let reason = select! {
@@ -115,18 +164,30 @@ impl Shared {
             () = removed => "this server has lost contact with its group during the change",
             () = sleep(self.settings.timeout) => "the cluster has not confirmed the change",
         };
-        Err(ApiError::timeout(format!("{reason}, which may still take effect")))
+        Err(ApiError::timeout(format!(
+            "{reason}, which may still take effect"
+        )))
     }
 
     /// As the leader, writes good records over skipped ones.
     pub(super) async fn repair(self: Arc<Self>) {
         let mut states = self.state.subscribe();
-        while states.wait_for(|state| !state.repairs().is_empty()).await.is_ok() {
-            let decide: Decide =
-                Arc::new(|decider| Ok(Decision { records: decider.state.repairs(), response: Value::Null }));
+        while states
+            .wait_for(|state| !state.repairs().is_empty())
+            .await
+            .is_ok()
+        {
+            let decide: Decide = Arc::new(|decider| {
+                Ok(Decision {
+                    records: decider.state.repairs(),
+                    response: Value::Null,
+                })
+            });
             match self.write(decide).await {
                 Ok(Some(_)) => {
-                    tracing::info!("replaced skipped records, so that compaction keeps the good ones");
+                    tracing::info!(
+                        "replaced skipped records, so that compaction keeps the good ones"
+                    );
                 }
                 Ok(None) => sleep(REPAIR_INTERVAL).await,
                 Err(error) => {
@@ -138,7 +199,10 @@ impl Shared {
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "it is an argument of `map_err`"
+)]
 fn not_written(error: client::Error) -> ApiError {
     match error.code() {
         Some(ErrorCode::MESSAGE_TOO_LARGE) => {

@@ -2,7 +2,9 @@ use super::{Fixture, eventually, record, record_text};
 use crate::Settings;
 use client::{
     Admin,
-    admin::{AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern},
+    admin::{
+        AclBinding, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern,
+    },
 };
 use serde_json::{Value, Value::Null, json};
 
@@ -11,7 +13,10 @@ fn key(subject: &str, version: i32) -> String {
 }
 
 fn stored(subject: &str, version: i32, id: i32, body: Value) -> (String, String) {
-    let value = super::with(json!({ "subject": subject, "version": version, "id": id }), body);
+    let value = super::with(
+        json!({ "subject": subject, "version": version, "id": id }),
+        body,
+    );
     (key(subject, version), value.to_string())
 }
 
@@ -29,7 +34,10 @@ fn records_have_the_format_of_confluent() {
     server.check("PUT /mode/t", json!({ "mode": "READONLY" }), json!({}));
     server.check("DELETE /subjects/s", Null, json!([1]));
     let expected = [
-        pair(&key("s", 1), r#"{"subject":"s","version":1,"id":1,"schema":"\"int\"","deleted":false}"#),
+        pair(
+            &key("s", 1),
+            r#"{"subject":"s","version":1,"id":1,"schema":"\"int\"","deleted":false}"#,
+        ),
         pair(
             r#"{"keytype":"CONTEXT","tenant":"default","context":".c","magic":0}"#,
             r#"{"tenant":"default","context":".c"}"#,
@@ -38,9 +46,18 @@ fn records_have_the_format_of_confluent() {
             &key(":.c:s", 1),
             r#"{"subject":":.c:s","version":1,"id":1,"schemaType":"JSON","schema":"{}","deleted":false}"#,
         ),
-        pair(r#"{"keytype":"CONFIG","subject":null,"magic":0}"#, r#"{"compatibilityLevel":"FULL"}"#),
-        pair(r#"{"keytype":"MODE","subject":"t","magic":0}"#, r#"{"subject":"t","mode":"READONLY"}"#),
-        pair(r#"{"keytype":"DELETE_SUBJECT","subject":"s","magic":0}"#, r#"{"subject":"s","version":1}"#),
+        pair(
+            r#"{"keytype":"CONFIG","subject":null,"magic":0}"#,
+            r#"{"compatibilityLevel":"FULL"}"#,
+        ),
+        pair(
+            r#"{"keytype":"MODE","subject":"t","magic":0}"#,
+            r#"{"subject":"t","mode":"READONLY"}"#,
+        ),
+        pair(
+            r#"{"keytype":"DELETE_SUBJECT","subject":"s","magic":0}"#,
+            r#"{"subject":"s","version":1}"#,
+        ),
     ];
     assert_eq!(fixture.compacted(), expected);
 }
@@ -54,7 +71,12 @@ fn the_topic_of_another_registry_is_taken_over() {
             r#"{"subject":"s","version":1,"magic":1,"keytype":"SCHEMA"}"#,
             &stored("s", 1, 5, json!({ "schema": spaced, "new": 1 })).1,
         ),
-        stored("sorted", 1, 4, json!({ "schema": r#"{"title":"a","type":"string"}"#, "schemaType": "JSON" })),
+        stored(
+            "sorted",
+            1,
+            4,
+            json!({ "schema": r#"{"title":"a","type":"string"}"#, "schemaType": "JSON" }),
+        ),
         stored("unparsable", 1, 6, json!({ "schema": "{" })),
         stored("x", 1, 7, circular("y")),
         stored("y", 1, 8, circular("x")),
@@ -64,9 +86,20 @@ fn the_topic_of_another_registry_is_taken_over() {
         pair("no JSON", "{}"),
         pair(r#"{"keytype":"FUTURE","magic":0}"#, "?"),
         stored("second", 1, 5, record("z")),
-        stored("cleared", 1, 10, json!({ "schema": "\"long\"", "deleted": true })),
-        pair(r#"{"keytype":"CLEAR_SUBJECT","subject":"cleared","magic":0}"#, r#"{"subject":"cleared"}"#),
-        pair(r#"{"keytype":"CONFIG","magic":0}"#, r#"{"compatibilityLevel":"FORWARD"}"#),
+        stored(
+            "cleared",
+            1,
+            10,
+            json!({ "schema": "\"long\"", "deleted": true }),
+        ),
+        pair(
+            r#"{"keytype":"CLEAR_SUBJECT","subject":"cleared","magic":0}"#,
+            r#"{"subject":"cleared"}"#,
+        ),
+        pair(
+            r#"{"keytype":"CONFIG","magic":0}"#,
+            r#"{"compatibilityLevel":"FORWARD"}"#,
+        ),
         pair(
             r#"{"keytype":"ASSOC","subject":"s"}"#,
             r#"{"subject":"s","resourceName":"t","resourceNamespace":"n","associationType":"value"}"#,
@@ -74,16 +107,26 @@ fn the_topic_of_another_registry_is_taken_over() {
     ]);
     let server = fixture.start("");
     assert!(server.has_metric("mainstem_registry_skipped_records_total 4"));
-    server.get("/subjects?deleted=true", json!(["good", "s", "sorted", "unparsable", "x", "y"]));
+    server.get(
+        "/subjects?deleted=true",
+        json!(["good", "s", "sorted", "unparsable", "x", "y"]),
+    );
     server.get("/config", json!({ "compatibilityLevel": "FORWARD" }));
-    server.check("POST /subjects/s/versions", record("a"), json!({ "id": 5, "schema": spaced }));
+    server.check(
+        "POST /subjects/s/versions",
+        record("a"),
+        json!({ "id": 5, "schema": spaced }),
+    );
     server.register(
         "sorted",
         json!({ "schema": r#"{"type":"string","title":"a"}"#, "schemaType": "JSON" }),
         4,
     );
     server.get("/schemas/ids/6", json!({ "schema": "{" }));
-    server.get("/associations/resources/-/t?associationType=value", json!([{ "subject": "s" }]));
+    server.get(
+        "/associations/resources/-/t?associationType=value",
+        json!([{ "subject": "s" }]),
+    );
     server.get("/associations/resources/-/t?associationType=key", json!([]));
     server.refuses(
         "POST /subjects/unparsable/versions",
@@ -91,21 +134,50 @@ fn the_topic_of_another_registry_is_taken_over() {
         42201,
         "stored version 1 of the subject 'unparsable'",
     );
-    server.refuses("POST /subjects/z/versions", circular("x"), 42201, "circular");
+    server.refuses(
+        "POST /subjects/z/versions",
+        circular("x"),
+        42201,
+        "circular",
+    );
     server.register("new", record("n"), 21);
-    let value_of =
-        |key: &str| fixture.compacted().into_iter().find(|(other, _)| other == key).map(|(_, value)| value);
-    eventually("the good record is the last one", || value_of(&key("good", 1)).unwrap().contains("\"id\":9"));
+    let value_of = |key: &str| {
+        fixture
+            .compacted()
+            .into_iter()
+            .find(|(other, _)| other == key)
+            .map(|(_, value)| value)
+    };
+    eventually("the good record is the last one", || {
+        value_of(&key("good", 1)).unwrap().contains("\"id\":9")
+    });
 
     server.check("DELETE /subjects/s/versions/1", Null, json!(1));
-    assert!(value_of(&key("s", 1)).unwrap().ends_with(r#""deleted":true,"new":1}"#));
-    server.check("DELETE /subjects/s/versions/1?permanent=true", Null, json!(1));
-    assert!(!fixture.compacted().iter().any(|(key, _)| key.contains("SCHEMA") && key.contains("\"s\"")));
+    assert!(
+        value_of(&key("s", 1))
+            .unwrap()
+            .ends_with(r#""deleted":true,"new":1}"#)
+    );
+    server.check(
+        "DELETE /subjects/s/versions/1?permanent=true",
+        Null,
+        json!(1),
+    );
+    assert!(
+        !fixture
+            .compacted()
+            .iter()
+            .any(|(key, _)| key.contains("SCHEMA") && key.contains("\"s\""))
+    );
 
     // A former leader's late record takes neither the version nor the id.
-    fixture.write(&[stored("new", 1, 21, record("late")), stored("late", 1, 21, record("late"))]);
+    fixture.write(&[
+        stored("new", 1, 21, record("late")),
+        stored("late", 1, 21, record("late")),
+    ]);
     eventually("the late records are replaced", || {
-        value_of(&key("late", 1)).is_none() && !value_of(&key("new", 1)).unwrap().contains(r#"\"l\""#)
+        value_of(&key("late", 1)).is_none()
+            && !value_of(&key("new", 1)).unwrap().contains(r#"\"l\""#)
     });
     server.get("/schemas/ids/21", json!({ "schema": record_text("n") }));
 }
@@ -120,8 +192,16 @@ fn a_schema_of_karapace_keeps_its_id_in_a_new_subject() {
             r#"{"fields":[],"name":"K","type":"record"}"#,
         ),
         ("AVRO", r#"{"type": "string"}"#, r#"{"type":"string"}"#),
-        ("JSON", r#"{"type":"string","title":"a"}"#, r#"{"title":"a","type":"string"}"#),
-        ("JSON", r#"{"minimum":0.10,"maximum":1e3}"#, r#"{"maximum":1000.0,"minimum":0.1}"#),
+        (
+            "JSON",
+            r#"{"type":"string","title":"a"}"#,
+            r#"{"title":"a","type":"string"}"#,
+        ),
+        (
+            "JSON",
+            r#"{"minimum":0.10,"maximum":1e3}"#,
+            r#"{"maximum":1000.0,"minimum":0.1}"#,
+        ),
         (
             "PROTOBUF",
             "syntax = \"proto3\"; message K {}",
@@ -129,15 +209,28 @@ fn a_schema_of_karapace_keeps_its_id_in_a_new_subject() {
         ),
     ];
     let records = (1..).zip(cases).map(|(id, (kind, _, text))| {
-        stored(&format!("old{id}"), 1, id, json!({ "schema": text, "schemaType": kind }))
+        stored(
+            &format!("old{id}"),
+            1,
+            id,
+            json!({ "schema": text, "schemaType": kind }),
+        )
     });
     let fixture = Fixture::with_records(&records.collect::<Vec<_>>());
     let server = fixture.start("");
     for (id, (kind, sent, text)) in (1..).zip(cases) {
         let body = json!({ "schema": sent, "schemaType": kind });
-        server.check(&format!("POST /subjects/new{id}/versions"), body, json!({ "id": id, "schema": text }));
+        server.check(
+            &format!("POST /subjects/new{id}/versions"),
+            body,
+            json!({ "id": id, "schema": text }),
+        );
     }
-    server.register("other", json!({ "schema": r#"{"type":"record","name":"K","doc":"?","fields":[]}"# }), 6);
+    server.register(
+        "other",
+        json!({ "schema": r#"{"type":"record","name":"K","doc":"?","fields":[]}"# }),
+        6,
+    );
 }
 
 #[test]
@@ -145,7 +238,10 @@ fn the_file_that_confluent_ships_is_accepted() {
     let review = |text: &str| Settings::review(&config::parse_properties(text).unwrap());
     let (secret, class) = ("metadata.encoder.secret", "resource.extension.class");
     let keys = "io.confluent.dekregistry.DekRegistryResourceExtension";
-    let settings = review(&format!("{secret}=REPLACE_ME_WITH_HIGH_ENTROPY_STRING\n{class}={keys}")).unwrap();
+    let settings = review(&format!(
+        "{secret}=REPLACE_ME_WITH_HIGH_ENTROPY_STRING\n{class}={keys}"
+    ))
+    .unwrap();
     assert_eq!(settings.notices().len(), 2);
     assert!(review(&format!("{secret}=chosen")).is_err());
     assert!(review(&format!("{class}={keys},com.example.Authorizer")).is_err());
@@ -159,8 +255,14 @@ fn a_topic_that_can_lose_schemas_is_refused() {
         ("b", 1, "compact,delete", "retention would delete schemas"),
         ("c", 2, "compact", "has 2 partitions"),
     ] {
-        fixture.broker.connect().create_with(topic, partitions, &[("cleanup.policy", policy)]);
-        let error = fixture.try_start(fixture.settings(&format!("kafkastore.topic={topic}"))).err().unwrap();
+        fixture
+            .broker
+            .connect()
+            .create_with(topic, partitions, &[("cleanup.policy", policy)]);
+        let error = fixture
+            .try_start(fixture.settings(&format!("kafkastore.topic={topic}")))
+            .err()
+            .unwrap();
         assert!(error.to_string().contains(words), "{error}");
     }
 }
@@ -171,13 +273,26 @@ fn an_embedded_server_creates_its_topic_for_the_first_write() {
     let mut settings = Settings::embedded(&fixture.broker.address().to_string()).unwrap();
     settings.timeout = fixture.settings("").timeout;
     let server = fixture.try_start(settings).unwrap();
-    let admin = fixture.runtime.block_on(async { Admin::new(&fixture.cluster().await) });
+    let admin = fixture
+        .runtime
+        .block_on(async { Admin::new(&fixture.cluster().await) });
     server.get("/subjects", json!([]));
     server.refuses("DELETE /subjects/s", Null, 40401, "not found");
-    assert!(fixture.runtime.block_on(admin.list_topics()).unwrap().is_empty());
+    assert!(
+        fixture
+            .runtime
+            .block_on(admin.list_topics())
+            .unwrap()
+            .is_empty()
+    );
     server.register("s", record("a"), 1);
-    fixture.runtime.block_on(admin.delete_topic("_schemas")).unwrap();
-    eventually("the schemas are gone", || server.send("GET /subjects", &Null).text() == "[]");
+    fixture
+        .runtime
+        .block_on(admin.delete_topic("_schemas"))
+        .unwrap();
+    eventually("the schemas are gone", || {
+        server.send("GET /subjects", &Null).text() == "[]"
+    });
     server.register("t", record("b"), 2);
     server.get("/schemas/ids/2", json!({ "schema": record_text("b") }));
     assert!(server.has_metric("mainstem_registry_topic_losses_total 1"));
@@ -191,12 +306,17 @@ fn no_id_is_given_again_if_the_topic_is_restored_while_no_server_runs() {
     server.register("t", record("b"), 2);
     let mut wire = fixture.broker.connect();
     eventually("the ids are saved", || {
-        testkit::values_in(wire.fetch("__schema_ids", 0, 0).records).iter().any(|(_, ids)| ids.contains('2'))
+        testkit::values_in(wire.fetch("__schema_ids", 0, 0).records)
+            .iter()
+            .any(|(_, ids)| ids.contains('2'))
     });
     server.stop().unwrap();
-    fixture
-        .runtime
-        .block_on(async { Admin::new(&fixture.cluster().await).delete_topic("_schemas").await.unwrap() });
+    fixture.runtime.block_on(async {
+        Admin::new(&fixture.cluster().await)
+            .delete_topic("_schemas")
+            .await
+            .unwrap()
+    });
     wire.create_with("_schemas", 1, &[("cleanup.policy", "compact")]);
     fixture.write(&backup);
     fixture.start("").register("u", record("c"), 3);
@@ -205,7 +325,10 @@ fn no_id_is_given_again_if_the_topic_is_restored_while_no_server_runs() {
 #[test]
 fn a_server_works_without_rights_on_the_copy_of_its_ids() {
     let fixture = Fixture::with(&[
-        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        (
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        ),
         ("allow.everyone.if.no.acl.found", "true"),
     ]);
     fixture.broker.connect().create("__schema_ids", 1);
@@ -234,7 +357,11 @@ fn a_server_works_without_rights_on_the_copy_of_its_ids() {
             permission: AclPermission::Allow,
         };
         fixture.runtime.block_on(async {
-            Admin::new(&fixture.cluster().await).create_acls(&[acl]).await.only().unwrap();
+            Admin::new(&fixture.cluster().await)
+                .create_acls(&[acl])
+                .await
+                .only()
+                .unwrap();
         });
         let server = fixture.start("");
         server.register(name, record(name), id);
@@ -249,7 +376,11 @@ fn an_import_skips_the_ids_that_a_restored_cluster_has_forgotten() {
     let (server, mode) = (fixture.start(""), json!({ "mode": "IMPORT" }));
     server.check("PUT /mode/restored", mode.clone(), mode);
     let schema = r#"{"type":"fixed","name":"Restored","size":1}"#;
-    server.register("restored", json!({ "id": 100_000, "version": 1, "schema": schema }), 100_000);
+    server.register(
+        "restored",
+        json!({ "id": 100_000, "version": 1, "schema": schema }),
+        100_000,
+    );
     server.register("t", record("b"), 100_001);
 }
 
@@ -267,14 +398,20 @@ fn an_empty_topic_with_the_defaults_of_the_broker_is_adopted() {
 fn an_embedded_server_waits_until_its_topic_is_corrected() {
     let fixture = Fixture::new();
     fixture.broker.connect().create("_schemas", 2);
-    let server =
-        fixture.try_start(Settings::embedded(&fixture.broker.address().to_string()).unwrap()).unwrap();
+    let server = fixture
+        .try_start(Settings::embedded(&fixture.broker.address().to_string()).unwrap())
+        .unwrap();
     assert_eq!(server.send("GET /readyz", &Null).status, 503);
     server.refuses("GET /subjects", Null, 50001, "has 2 partitions");
-    fixture
-        .runtime
-        .block_on(async { Admin::new(&fixture.cluster().await).delete_topic("_schemas").await.unwrap() });
-    eventually("the server works", || server.send("GET /subjects", &Null).status == 200);
+    fixture.runtime.block_on(async {
+        Admin::new(&fixture.cluster().await)
+            .delete_topic("_schemas")
+            .await
+            .unwrap()
+    });
+    eventually("the server works", || {
+        server.send("GET /subjects", &Null).status == 200
+    });
     server.register("s", record("a"), 1);
 }
 
@@ -290,10 +427,19 @@ fn an_outage_is_no_missing_schema() {
     proxy.freeze();
     server.get("/schemas/ids/1", json!({ "schema": record_text("a") }));
     server.register("s", record("a"), 1);
-    assert!(server.send("GET /schemas/ids/2", &Null).status.is_server_error());
-    eventually("the server is not ready", || server.send("GET /readyz", &Null).status == 503);
+    assert!(
+        server
+            .send("GET /schemas/ids/2", &Null)
+            .status
+            .is_server_error()
+    );
+    eventually("the server is not ready", || {
+        server.send("GET /readyz", &Null).status == 503
+    });
     proxy.thaw();
-    eventually("the id is missing", || server.send("GET /schemas/ids/2", &Null).status == 404);
+    eventually("the id is missing", || {
+        server.send("GET /schemas/ids/2", &Null).status == 404
+    });
 }
 
 #[test]
@@ -301,14 +447,24 @@ fn a_schema_stays_readable_after_its_reference_is_deleted_softly() {
     use schema::registry::{Client, Config, Registry};
     let fixture = Fixture::new();
     let server = fixture.start("");
-    server.register("used", json!({ "schema": r#"{"type":"fixed","name":"F","size":1}"# }), 1);
+    server.register(
+        "used",
+        json!({ "schema": r#"{"type":"fixed","name":"F","size":1}"# }),
+        1,
+    );
     let references = json!([{ "name": "F", "subject": "used", "version": 1 }]);
-    server.register("s", json!({ "schema": r#"{"type":"array","items":"F"}"#, "references": references }), 2);
+    server.register(
+        "s",
+        json!({ "schema": r#"{"type":"array","items":"F"}"#, "references": references }),
+        2,
+    );
     for subject in ["s", "used"] {
         server.check(&format!("DELETE /subjects/{subject}"), Null, json!([1]));
     }
     let client = Client::new(
-        Config::read([("schema.registry.url", server.url.to_string().as_str())]).unwrap().unwrap(),
+        Config::read([("schema.registry.url", server.url.to_string().as_str())])
+            .unwrap()
+            .unwrap(),
     );
     let definition = client.schema(2).unwrap();
     schema::resolve(&client, &definition).unwrap();

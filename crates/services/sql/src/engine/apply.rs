@@ -1,7 +1,7 @@
 //! Applies the records of the command topic.
 use super::{
-    Action, Command, CommandId, Engine, FailedCommand, PersistentQuery, Progress, QueryState, Result, Status,
-    TERMINATE_CLUSTER, Write, ownership::OWNER, settings, stored_settings,
+    Action, Command, CommandId, Engine, FailedCommand, PersistentQuery, Progress, QueryState,
+    Result, Status, TERMINATE_CLUSTER, Write, ownership::OWNER, settings, stored_settings,
 };
 use crate::{
     catalogue::QueryUsage,
@@ -23,7 +23,11 @@ struct CommandResult {
 
 impl CommandResult {
     fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), query: None, actions: Vec::new() }
+        Self {
+            message: message.into(),
+            query: None,
+            actions: Vec::new(),
+        }
     }
 }
 
@@ -33,7 +37,9 @@ impl Engine {
         self.next_offset = self.next_offset.max(offset.saturating_add(1));
         self.next_number += 1;
         // ksqlDB's servers once deleted commands by their key.
-        let Some(value) = value else { return Vec::new() };
+        let Some(value) = value else {
+            return Vec::new();
+        };
         let id = CommandId::read(key, offset);
         let (command, done) = match serde_json::from_slice::<Command>(value) {
             Ok(mut command) => {
@@ -46,22 +52,50 @@ impl Engine {
                 let json: Value = serde_json::from_slice(value).unwrap_or_default();
                 let statement = json["statement"].as_str().unwrap_or_default().to_owned();
                 let reason = format!("the command cannot be read: {error}");
-                (Command { statement, ..Command::default() }, Err(Error::new(reason)))
+                (
+                    Command {
+                        statement,
+                        ..Command::default()
+                    },
+                    Err(Error::new(reason)),
+                )
             }
         };
         let (status, actions) = match done {
-            Ok(CommandResult { message, query, actions }) => {
-                (Status { status: Progress::Success, message, query_id: query }, actions)
-            }
+            Ok(CommandResult {
+                message,
+                query,
+                actions,
+            }) => (
+                Status {
+                    status: Progress::Success,
+                    message,
+                    query_id: query,
+                },
+                actions,
+            ),
             Err(error) => {
                 let reason = error.to_string();
-                let query = command.plan.and_then(|plan| plan.query_plan).map(|query| query.query_id);
+                let query = command
+                    .plan
+                    .and_then(|plan| plan.query_plan)
+                    .map(|query| query.query_id);
                 // An id that runs belongs to another query.
                 let query = query.filter(|id| !self.queries.contains_key(id));
                 let shown = query.unwrap_or_else(|| format!("COMMAND_{offset}"));
-                let broken = FailedCommand { statement: command.statement, reason: reason.clone() };
+                let broken = FailedCommand {
+                    statement: command.statement,
+                    reason: reason.clone(),
+                };
                 self.broken.insert(shown, broken);
-                (Status { status: Progress::Error, message: reason, query_id: None }, Vec::new())
+                (
+                    Status {
+                        status: Progress::Error,
+                        message: reason,
+                        query_id: None,
+                    },
+                    Vec::new(),
+                )
             }
         };
         if self.statuses.len() >= MAX_STATUSES {
@@ -73,12 +107,19 @@ impl Engine {
 
     /// Takes a command as if it were the next record of the command topic.
     pub(crate) fn apply_next(&mut self, write: &Write) -> Vec<Action> {
-        self.apply(self.next_offset, Some(&write.id.as_key()), Some(&write.value()))
+        self.apply(
+            self.next_offset,
+            Some(&write.id.as_key()),
+            Some(&write.value()),
+        )
     }
 
     /// ksqlDB and earlier versions number a query by its offset, which can be larger than the count of commands.
     fn skip_number_of(&mut self, command: &Command) {
-        let query = command.plan.as_ref().and_then(|plan| plan.query_plan.as_ref());
+        let query = command
+            .plan
+            .as_ref()
+            .and_then(|plan| plan.query_plan.as_ref());
         let number = query.and_then(|query| query.query_id.rsplit('_').next()?.parse::<u64>().ok());
         if let Some(number) = number.filter(|number| *number < self.next_offset.unsigned_abs()) {
             self.next_number = self.next_number.max(number + 1);
@@ -100,13 +141,22 @@ impl Engine {
         if let Some(query) = &plan.query_plan {
             let is_known = |name: &String| self.catalogue.source(name).is_some();
             if let Some(missing) = query.sources.iter().find(|name| !is_known(name)) {
-                return Err(Error::new(format!("Source {} does not exist.", quoted(missing))));
+                return Err(Error::new(format!(
+                    "Source {} does not exist.",
+                    quoted(missing)
+                )));
             }
             if plan.ddl_command.is_none() && !is_known(&query.sink) {
-                return Err(Error::new(format!("Source {} does not exist.", quoted(&query.sink))));
+                return Err(Error::new(format!(
+                    "Source {} does not exist.",
+                    quoted(&query.sink)
+                )));
             }
         }
-        let replacement = plan.query_plan.as_ref().and_then(|query| self.replacement_by(query));
+        let replacement = plan
+            .query_plan
+            .as_ref()
+            .and_then(|query| self.replacement_by(query));
         if let Some(ddl) = &plan.ddl_command {
             let mut ddl = ddl.clone();
             if let DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create) = &mut ddl {
@@ -116,7 +166,8 @@ impl Engine {
             self.catalogue.apply(&ddl)?;
             match &ddl {
                 DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create) => {
-                    self.statements.insert(create.source_name.clone(), command.statement.clone());
+                    self.statements
+                        .insert(create.source_name.clone(), command.statement.clone());
                 }
                 DdlCommand::DropSource { source_name } => {
                     self.statements.remove(source_name);
@@ -133,7 +184,13 @@ impl Engine {
             let id = query.query_id.clone();
             // A source that a query has made goes with that query, so only INSERT INTO keeps one from being dropped.
             let writes = plan.ddl_command.is_none().then(|| query.sink.clone());
-            self.catalogue.start_query(&id, QueryUsage { reads: query.sources.clone(), writes });
+            self.catalogue.start_query(
+                &id,
+                QueryUsage {
+                    reads: query.sources.clone(),
+                    writes,
+                },
+            );
             let plan = Arc::new(query.clone());
             let running = PersistentQuery {
                 statement: command.statement.clone(),
@@ -146,27 +203,38 @@ impl Engine {
             let overrides = stored_settings::query_overrides(&id, command, self.overrides.get(&id));
             self.overrides.insert(id.clone(), overrides);
             self.broken.remove(&id);
-            self.replacements.extend(replacement.clone().map(|plan| (id.clone(), plan)));
+            self.replacements
+                .extend(replacement.clone().map(|plan| (id.clone(), plan)));
             done.message = format!("Created query with ID {id}");
             done.query = Some(id);
-            done.actions.push(Action::Start(replacement.unwrap_or(plan)));
+            done.actions
+                .push(Action::Start(replacement.unwrap_or(plan)));
         }
         Ok(done)
     }
 
     /// Returns the plan to run for a new query, if another plan has written rows of its table.
     fn replacement_by(&self, query: &QueryPlan) -> Option<Arc<QueryPlan>> {
-        if !matches!(query.physical_plan, Step::TableSink(_)) || self.catalogue.source(&query.sink).is_none()
+        if !matches!(query.physical_plan, Step::TableSink(_))
+            || self.catalogue.source(&query.sink).is_none()
         {
             return None;
         }
-        let (stored, running) = (self.queries.get(&query.query_id), self.replacements.get(&query.query_id));
+        let (stored, running) = (
+            self.queries.get(&query.query_id),
+            self.replacements.get(&query.query_id),
+        );
         if stored.is_some_and(|stored| stored.plan.physical_plan == query.physical_plan) {
             return running.cloned();
         }
         let earlier = running.or(stored.map(|stored| &stored.plan));
-        let physical_plan = query.physical_plan.continuing(earlier.map(|plan| &plan.physical_plan));
-        Some(Arc::new(QueryPlan { physical_plan, ..query.clone() }))
+        let physical_plan = query
+            .physical_plan
+            .continuing(earlier.map(|plan| &plan.physical_plan));
+        Some(Arc::new(QueryPlan {
+            physical_plan,
+            ..query.clone()
+        }))
     }
 
     /// What is said about a change of the catalogue that worked.
@@ -175,17 +243,29 @@ impl Engine {
             DdlCommand::CreateStream(_) => "Stream created".to_owned(),
             DdlCommand::CreateTable(_) => "Table created".to_owned(),
             DdlCommand::DropSource { source_name } => {
-                let topic = self.catalogue.source(source_name).map_or("", |source| source.topic.as_str());
-                format!("Source {} (topic: {topic}) was dropped.", quoted(source_name))
+                let topic = self
+                    .catalogue
+                    .source(source_name)
+                    .map_or("", |source| source.topic.as_str());
+                format!(
+                    "Source {} (topic: {topic}) was dropped.",
+                    quoted(source_name)
+                )
             }
             DdlCommand::RegisterType { type_name, kind } => {
                 format!("Registered custom type with name '{type_name}' and SQL type {kind}")
             }
             DdlCommand::DropType { type_name } => format!("Dropped type '{type_name}'"),
             DdlCommand::AlterSource { source_name, .. } => {
-                let kind =
-                    self.catalogue.source(source_name).map_or(SourceKind::Stream, |source| source.kind);
-                let kind = if kind == SourceKind::Stream { "Stream" } else { "Table" };
+                let kind = self
+                    .catalogue
+                    .source(source_name)
+                    .map_or(SourceKind::Stream, |source| source.kind);
+                let kind = if kind == SourceKind::Stream {
+                    "Stream"
+                } else {
+                    "Table"
+                };
                 format!("{kind} {} altered successfully.", quoted(source_name))
             }
         }
@@ -199,17 +279,25 @@ impl Engine {
             let ids: Vec<String> = self.queries.keys().cloned().collect();
             ids.iter().for_each(|id| self.end(id));
             let actions = ids.into_iter().map(Action::Stop).collect();
-            return Ok(CommandResult { actions, ..CommandResult::new("Cluster terminated.") });
+            return Ok(CommandResult {
+                actions,
+                ..CommandResult::new("Cluster terminated.")
+            });
         }
         if let Some(applied) = self.apply_function(command) {
             return applied.map(CommandResult::new);
         }
-        let parsed =
-            text::parse(statement)?.pop().ok_or_else(|| Error::new("the command has no statement"))?;
+        let parsed = text::parse(statement)?
+            .pop()
+            .ok_or_else(|| Error::new("the command has no statement"))?;
         if let Some(statement) = parsed.statement.as_view() {
             self.catalogue.apply_view(&statement)?;
             let is_dropped = matches!(statement, text::ViewStatement::Drop { .. });
-            return Ok(CommandResult::new(if is_dropped { "View dropped" } else { "View created" }));
+            return Ok(CommandResult::new(if is_dropped {
+                "View dropped"
+            } else {
+                "View created"
+            }));
         }
         if let Some((id, _)) = parsed.statement.as_owner_change() {
             return self.change_owner(id, command);
@@ -224,14 +312,23 @@ impl Engine {
                 let ids = self.chosen(selection)?;
                 ids.iter().for_each(|id| self.end(id));
                 let actions = ids.into_iter().map(Action::Stop).collect();
-                Ok(CommandResult { actions, ..CommandResult::new("Query terminated.") })
+                Ok(CommandResult {
+                    actions,
+                    ..CommandResult::new("Query terminated.")
+                })
             }
-            Statement::Pause(selection) => {
-                self.change_states(selection, QueryState::Paused, "Query paused.", Action::Pause)
-            }
-            Statement::Resume(selection) => {
-                self.change_states(selection, QueryState::Running, "Query resumed.", Action::Resume)
-            }
+            Statement::Pause(selection) => self.change_states(
+                selection,
+                QueryState::Paused,
+                "Query paused.",
+                Action::Pause,
+            ),
+            Statement::Resume(selection) => self.change_states(
+                selection,
+                QueryState::Running,
+                "Query resumed.",
+                Action::Resume,
+            ),
             Statement::AlterSystem { name, value } => {
                 let setting = [(name.clone(), value.clone())].into();
                 if stored_settings::alters_system(command, &setting) {
@@ -239,18 +336,33 @@ impl Engine {
                 }
                 Ok(CommandResult::new("System property altered"))
             }
-            _ => Err(Error::new("the command has no plan; it was written by ksqlDB 5.4 or earlier")),
+            _ => Err(Error::new(
+                "the command has no plan; it was written by ksqlDB 5.4 or earlier",
+            )),
         }
     }
 
     /// The query starts again with its state, under the new owner.
     fn change_owner(&mut self, id: &str, command: &Command) -> Result<CommandResult> {
-        let query = self.queries.get(id).ok_or_else(|| Error::new(format!("Unknown queryId: {id}")))?;
-        let owner = command.stored(OWNER).ok_or_else(|| Error::new("the command has no owner"))?;
-        self.overrides.entry(id.to_owned()).or_default().insert(OWNER.to_owned(), owner);
-        let mut actions = vec![Action::Start(Arc::clone(self.replacement(id).unwrap_or(&query.plan)))];
+        let query = self
+            .queries
+            .get(id)
+            .ok_or_else(|| Error::new(format!("Unknown queryId: {id}")))?;
+        let owner = command
+            .stored(OWNER)
+            .ok_or_else(|| Error::new("the command has no owner"))?;
+        self.overrides
+            .entry(id.to_owned())
+            .or_default()
+            .insert(OWNER.to_owned(), owner);
+        let mut actions = vec![Action::Start(Arc::clone(
+            self.replacement(id).unwrap_or(&query.plan),
+        ))];
         actions.extend((query.state == QueryState::Paused).then(|| Action::Pause(id.to_owned())));
-        Ok(CommandResult { actions, ..CommandResult::new("Owner changed.") })
+        Ok(CommandResult {
+            actions,
+            ..CommandResult::new("Owner changed.")
+        })
     }
 
     fn change_states(
@@ -266,7 +378,10 @@ impl Engine {
                 query.state = state;
             }
         }
-        Ok(CommandResult { actions: ids.into_iter().map(action).collect(), ..CommandResult::new(message) })
+        Ok(CommandResult {
+            actions: ids.into_iter().map(action).collect(),
+            ..CommandResult::new(message)
+        })
     }
 
     pub(super) fn chosen(&self, selection: &QuerySelection) -> Result<Vec<String>> {
@@ -290,7 +405,10 @@ impl Engine {
     /// The query of CREATE ... AS that writes a source.
     pub(crate) fn creating_query(&self, source: &str) -> Option<String> {
         let makes = |id: &str| id.starts_with("CSAS_") || id.starts_with("CTAS_");
-        let found = self.queries.iter().find(|(id, query)| makes(id) && query.plan.sink == source);
+        let found = self
+            .queries
+            .iter()
+            .find(|(id, query)| makes(id) && query.plan.sink == source);
         found.map(|(id, _)| id.clone())
     }
 }

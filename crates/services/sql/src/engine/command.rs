@@ -22,7 +22,11 @@ pub struct Command {
     #[serde(default)]
     pub original_properties: Map<String, Value>,
     /// Statements such as TERMINATE have none.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "stored_plan::deserialize")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "stored_plan::deserialize"
+    )]
     #[serde(alias = "planV2")]
     pub plan: Option<Plan>,
     /// The version of the command's format; see [`VERSION`].
@@ -35,16 +39,29 @@ impl Command {
     pub(super) fn changes_nothing(&self, catalogue: &Catalogue) -> bool {
         let has_type = |name: &str| catalogue.types().any(|(known, _)| known == name);
         let says = |words: &str| {
-            self.statement.to_uppercase().split_whitespace().collect::<Vec<_>>().join(" ").contains(words)
+            self.statement
+                .to_uppercase()
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ")
+                .contains(words)
         };
-        match self.plan.as_ref().and_then(|plan| plan.ddl_command.as_ref()) {
+        match self
+            .plan
+            .as_ref()
+            .and_then(|plan| plan.ddl_command.as_ref())
+        {
             Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) => {
-                !create.or_replace && catalogue.source(&create.source_name).is_some() && says("IF NOT EXISTS")
+                !create.or_replace
+                    && catalogue.source(&create.source_name).is_some()
+                    && says("IF NOT EXISTS")
             }
             Some(DdlCommand::DropSource { source_name }) => {
                 catalogue.source(source_name).is_none() && says("IF EXISTS")
             }
-            Some(DdlCommand::RegisterType { type_name, .. }) => has_type(type_name) && says("IF NOT EXISTS"),
+            Some(DdlCommand::RegisterType { type_name, .. }) => {
+                has_type(type_name) && says("IF NOT EXISTS")
+            }
             Some(DdlCommand::DropType { type_name }) => !has_type(type_name) && says("IF EXISTS"),
             _ => false,
         }
@@ -52,7 +69,9 @@ impl Command {
 
     /// Lets the topics of a command that the release with data format 2 wrote keep their bytes.
     pub(super) fn keep_earlier_encoding(&mut self, catalogue: &Catalogue) {
-        let is_earlier = !self.original_properties.contains_key(super::stored_settings::REVIEWED)
+        let is_earlier = !self
+            .original_properties
+            .contains_key(super::stored_settings::REVIEWED)
             && !self.is_from_ksqldb();
         if let Some(plan) = self.plan.as_mut().filter(|_| is_earlier) {
             plan.keep_earlier_encoding(catalogue);
@@ -83,7 +102,8 @@ impl CommandId {
     /// Reads a key as ksqlDB writes it: the name as JSON.
     pub fn read(key: Option<&[u8]>, offset: i64) -> Self {
         let text = key.map(|key| {
-            serde_json::from_slice(key).unwrap_or_else(|_| String::from_utf8_lossy(key).into_owned())
+            serde_json::from_slice(key)
+                .unwrap_or_else(|_| String::from_utf8_lossy(key).into_owned())
         });
         Self(text.unwrap_or_else(|| format!("command/{offset}/execute")))
     }
@@ -178,6 +198,11 @@ impl Write {
         let json = serde_json::to_string(&self.command).expect("all keys of a command are text");
         // An earlier release would ignore the envelope, and read NULLs. It refuses a command whose plan it does not find.
         let is_hidden = self.command.plan.as_ref().is_some_and(Plan::has_envelope);
-        if is_hidden { json.replacen(r#""plan":{"#, r#""planV2":{"#, 1) } else { json }.into_bytes()
+        if is_hidden {
+            json.replacen(r#""plan":{"#, r#""planV2":{"#, 1)
+        } else {
+            json
+        }
+        .into_bytes()
     }
 }

@@ -27,14 +27,24 @@ impl Engine {
             if extended {
                 return self.describe_sources(kind, topics);
             }
-            Response::Sources(kind, self.catalogue.sources().filter(|it| it.kind == kind).cloned().collect())
+            Response::Sources(
+                kind,
+                self.catalogue
+                    .sources()
+                    .filter(|it| it.kind == kind)
+                    .cloned()
+                    .collect(),
+            )
         };
         Outcome::Response(match listing {
             Listing::Streams { extended } => sources(SourceKind::Stream, extended),
             Listing::Tables { extended } => sources(SourceKind::Table, extended),
-            Listing::Queries { extended: true } => {
-                Response::QueryDescriptions(self.queries.values().map(|it| self.describe_query(it)).collect())
-            }
+            Listing::Queries { extended: true } => Response::QueryDescriptions(
+                self.queries
+                    .values()
+                    .map(|it| self.describe_query(it))
+                    .collect(),
+            ),
             Listing::Queries { extended: false } => Response::Queries(self.list_queries()),
             Listing::Topics { all, extended } => {
                 let mut topics = topics.clone();
@@ -45,11 +55,16 @@ impl Engine {
             Listing::Properties => Response::Properties(self.list_properties(session)),
             Listing::Functions => self.list_functions(),
             Listing::Types => Response::Types(
-                self.catalogue.types().map(|(name, kind)| (name.to_owned(), kind.clone())).collect_map(),
+                self.catalogue
+                    .types()
+                    .map(|(name, kind)| (name.to_owned(), kind.clone()))
+                    .collect_map(),
             ),
             Listing::Variables => Response::Variables(session.variables.clone()),
             Listing::Connectors { .. } | Listing::ConnectorPlugins => {
-                return Outcome::External(ExternalRequest::Connect(Box::new(Statement::List(listing))));
+                return Outcome::External(ExternalRequest::Connect(Box::new(Statement::List(
+                    listing,
+                ))));
             }
         })
     }
@@ -77,7 +92,9 @@ impl Engine {
             }
             Description::Streams { .. } => self.describe_sources(SourceKind::Stream, topics),
             Description::Tables { .. } => self.describe_sources(SourceKind::Table, topics),
-            Description::Function(name) => self.describe_function(name).map_err(StatementError::NotFound)?,
+            Description::Function(name) => self
+                .describe_function(name)
+                .map_err(StatementError::NotFound)?,
             Description::Connector(_) => {
                 let statement = Box::new(Statement::Describe(description.clone()));
                 return Ok(Outcome::External(ExternalRequest::Connect(statement)));
@@ -93,11 +110,18 @@ impl Engine {
             );
             return Err(StatementError::NotFound(Error::new(message).suggest(near)));
         };
-        Ok(Response::QueryDescription(Box::new(self.describe_query(query))))
+        Ok(Response::QueryDescription(Box::new(
+            self.describe_query(query),
+        )))
     }
 
     /// Explains a statement without running it.
-    pub(super) fn explain(&self, statement: &Statement, text: &str, session: &Session) -> Result<Response> {
+    pub(super) fn explain(
+        &self,
+        statement: &Statement,
+        text: &str,
+        session: &Session,
+    ) -> Result<Response> {
         let settings = self.settings_for(session);
         let planner = self.planner(&settings);
         let functions = Functions::built_in();
@@ -105,7 +129,13 @@ impl Engine {
             Statement::Query(query) => {
                 let plan = planner.transient(query, Reads::Changes)?;
                 let topology = transient(&plan, functions, inert_host(), |_| {})?;
-                (plan.schema, plan.sources, None, plan.physical_plan, topology)
+                (
+                    plan.schema,
+                    plan.sources,
+                    None,
+                    plan.physical_plan,
+                    topology,
+                )
             }
             other => {
                 let parsed = ParsedStatement {
@@ -114,10 +144,18 @@ impl Engine {
                     at: Position::default(),
                 };
                 let Some(query) = planner.plan(&parsed, 0)?.and_then(|plan| plan.query_plan) else {
-                    return Err(Error::new("The provided statement does not run a ksql query").into());
+                    return Err(
+                        Error::new("The provided statement does not run a ksql query").into(),
+                    );
                 };
                 let topology = topology(&query.physical_plan, functions, inert_host())?;
-                (Schema::default(), query.sources, Some(query.sink), query.physical_plan, topology)
+                (
+                    Schema::default(),
+                    query.sources,
+                    Some(query.sink),
+                    query.physical_plan,
+                    topology,
+                )
             }
         };
         Ok(Response::QueryDescription(Box::new(QueryDescription {
@@ -130,7 +168,10 @@ impl Engine {
 
     /// Returns the number of persistent queries in a state.
     pub fn count_of(&self, state: QueryState) -> usize {
-        self.queries.values().filter(|query| query.state == state).count()
+        self.queries
+            .values()
+            .filter(|query| query.state == state)
+            .count()
     }
 
     fn list_queries(&self) -> Vec<QuerySummary> {
@@ -144,7 +185,11 @@ impl Engine {
             status: QueryStatus::default(),
             error: Some(command.reason.clone()),
         });
-        self.queries.values().map(|query| self.summarize(query)).chain(failed).collect()
+        self.queries
+            .values()
+            .map(|query| self.summarize(query))
+            .chain(failed)
+            .collect()
     }
 
     fn summarize(&self, query: &PersistentQuery) -> QuerySummary {
@@ -153,7 +198,10 @@ impl Engine {
             statement: query.statement.clone(),
             owner: self.owner_of(&query.plan.query_id),
             sink: Some(query.plan.sink.clone()),
-            sink_topic: self.catalogue.source(&query.plan.sink).map(|source| source.topic.clone()),
+            sink_topic: self
+                .catalogue
+                .source(&query.plan.sink)
+                .map(|source| source.topic.clone()),
             state: query.state,
             status: QueryStatus::default(),
             error: query.error.clone(),
@@ -162,7 +210,11 @@ impl Engine {
 
     fn describe_query(&self, query: &PersistentQuery) -> QueryDescription {
         let sink = self.catalogue.source(&query.plan.sink);
-        let topology = topology(&query.plan.physical_plan, Functions::built_in(), inert_host());
+        let topology = topology(
+            &query.plan.physical_plan,
+            Functions::built_in(),
+            inert_host(),
+        );
         QueryDescription {
             id: query.plan.query_id.clone(),
             statement: query.statement.clone(),
@@ -171,7 +223,8 @@ impl Engine {
             schema: sink.map(|sink| sink.schema.clone()),
             sources: query.plan.sources.clone(),
             sink: Some(query.plan.sink.clone()),
-            topology: topology.map_or_else(|error| error.to_string(), |topology| topology.describe()),
+            topology: topology
+                .map_or_else(|error| error.to_string(), |topology| topology.describe()),
             execution_plan: execution_plan(&query.plan.physical_plan),
             properties: query.properties.clone(),
             state: Some(query.state),
@@ -182,18 +235,38 @@ impl Engine {
     }
 
     fn describe_sources(&self, kind: SourceKind, topics: &Topics) -> Response {
-        let sources = self.catalogue.sources().filter(|source| source.kind == kind);
+        let sources = self
+            .catalogue
+            .sources()
+            .filter(|source| source.kind == kind);
         Response::SourceDescriptions(
-            sources.map(|source| self.describe_source(source, true, topics)).collect(),
+            sources
+                .map(|source| self.describe_source(source, true, topics))
+                .collect(),
         )
     }
 
-    fn describe_source(&self, source: &Arc<Source>, extended: bool, topics: &Topics) -> SourceDescription {
-        let readers = self.queries.values().filter(|query| query.plan.sources.contains(&source.name));
-        let writers = self.queries.values().filter(|query| query.plan.sink == source.name);
+    fn describe_source(
+        &self,
+        source: &Arc<Source>,
+        extended: bool,
+        topics: &Topics,
+    ) -> SourceDescription {
+        let readers = self
+            .queries
+            .values()
+            .filter(|query| query.plan.sources.contains(&source.name));
+        let writers = self
+            .queries
+            .values()
+            .filter(|query| query.plan.sink == source.name);
         SourceDescription {
             source: Arc::clone(source),
-            statement: self.statements.get(&source.name).cloned().unwrap_or_default(),
+            statement: self
+                .statements
+                .get(&source.name)
+                .cloned()
+                .unwrap_or_default(),
             readers: readers.map(|query| self.summarize(query)).collect(),
             writers: writers.map(|query| self.summarize(query)).collect(),
             extended,
@@ -205,19 +278,41 @@ impl Engine {
     }
 
     fn list_properties(&self, session: &Session) -> Vec<PropertyValue> {
-        let given = self.settings.0.keys().chain(session.properties.keys()).map(String::as_str);
-        let names: BTreeSet<&str> = SETTINGS.iter().map(|setting| setting.name).chain(given).collect_set();
+        let given = self
+            .settings
+            .0
+            .keys()
+            .chain(session.properties.keys())
+            .map(String::as_str);
+        let names: BTreeSet<&str> = SETTINGS
+            .iter()
+            .map(|setting| setting.name)
+            .chain(given)
+            .collect_set();
         let property = |name: &str| {
-            let value = if is_public(name) { self.setting(session, name) } else { Some("[hidden]") };
+            let value = if is_public(name) {
+                self.setting(session, name)
+            } else {
+                Some("[hidden]")
+            };
             let is_overridden = session.properties.contains_key(name);
-            PropertyValue { name: name.to_owned(), value: value.map(str::to_owned), is_overridden }
+            PropertyValue {
+                name: name.to_owned(),
+                value: value.map(str::to_owned),
+                is_overridden,
+            }
         };
         names.into_iter().map(property).collect()
     }
 }
 
 /// Describes a query that does not run.
-fn explanation(statement: String, schema: Schema, sources: Vec<String>, step: &Step) -> QueryDescription {
+fn explanation(
+    statement: String,
+    schema: Schema,
+    sources: Vec<String>,
+    step: &Step,
+) -> QueryDescription {
     QueryDescription {
         id: String::new(),
         statement,
@@ -238,7 +333,11 @@ fn explanation(statement: String, schema: Schema, sources: Vec<String>, step: &S
 
 /// A host for topologies that are only described.
 fn inert_host() -> Arc<Host> {
-    Arc::new(Host { now: Box::new(|| 0), log: Box::new(|_| {}), registry: Some(Arc::new(Memory::default())) })
+    Arc::new(Host {
+        now: Box::new(|| 0),
+        log: Box::new(|_| {}),
+        registry: Some(Arc::new(Memory::default())),
+    })
 }
 
 /// The steps of a plan, the last one first, as ksqlDB's EXPLAIN shows them.
@@ -250,7 +349,11 @@ fn execution_plan(step: &Step) -> String {
 
 fn write_step(text: &mut String, step: &Step, depth: usize) {
     let (kind, context) = (step.label(), &step.properties().query_context);
-    let state = step.state().map_or(String::new(), |state| format!(" | state: {state}"));
+    let state = step
+        .state()
+        .map_or(String::new(), |state| format!(" | state: {state}"));
     text.push_str(&format!("{:depth$}> [ {kind} ] | {context}{state}\n", ""));
-    step.operands().into_iter().for_each(|input| write_step(text, input, depth + 2));
+    step.operands()
+        .into_iter()
+        .for_each(|input| write_step(text, input, depth + 2));
 }

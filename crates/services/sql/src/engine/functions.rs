@@ -1,7 +1,9 @@
 //! Validates and applies CREATE FUNCTION, CREATE AGGREGATE and DROP FUNCTION.
 //!
 //! Their commands have no plan. Their statement has all types written out, and the hash of its module.
-use super::{Command, CommandId, Engine, Outcome, Response, Result, Session, Write, ownership::OWNER};
+use super::{
+    Command, CommandId, Engine, Outcome, Response, Result, Session, Write, ownership::OWNER,
+};
 use crate::{
     functions::Functions,
     plan::Planner,
@@ -19,7 +21,10 @@ pub(super) struct UserFunctions {
 impl Default for UserFunctions {
     fn default() -> Self {
         wasm::install();
-        Self { table: Arc::new(Functions::over_built_in()), library: None }
+        Self {
+            table: Arc::new(Functions::over_built_in()),
+            library: None,
+        }
     }
 }
 
@@ -39,7 +44,11 @@ impl Engine {
     }
 
     pub(super) fn list_functions(&self) -> Response {
-        if self.functions().iter().all(|function| function.definitions().next().is_none()) {
+        if self
+            .functions()
+            .iter()
+            .all(|function| function.definitions().next().is_none())
+        {
             return Response::Functions(Functions::built_in().iter().collect());
         }
         Response::FunctionTable(Arc::clone(&self.functions.table))
@@ -53,14 +62,16 @@ impl Engine {
     }
 
     pub(super) fn prepare_function(&self, text: &str, session: &Session) -> Result<Outcome> {
-        let mut statement =
-            FunctionStatement::parse_all(text)?.pop().ok_or_else(|| Error::new("there is no statement"))?;
+        let mut statement = FunctionStatement::parse_all(text)?
+            .pop()
+            .ok_or_else(|| Error::new("there is no statement"))?;
         let name = statement.name().to_owned();
         let (mut action, mut unchanged) = ("create", "already exists");
         if let FunctionStatement::Create { definition, .. } = &mut statement {
             definition.resolve_types(&|kind| self.catalogue.resolved(kind))?;
-            wasm::resolve(definition, self.functions.library.as_deref())
-                .map_err(|error| Error::new(format!("Cannot create the function {name}: {error}")))?;
+            wasm::resolve(definition, self.functions.library.as_deref()).map_err(|error| {
+                Error::new(format!("Cannot create the function {name}: {error}"))
+            })?;
         } else if let FunctionStatement::Drop { parameters, .. } = &mut statement {
             (action, unchanged) = ("drop", "does not exist");
             for kind in parameters.iter_mut().flatten() {
@@ -68,7 +79,9 @@ impl Engine {
             }
         }
         let Some(changed) = self.functions().changed_by(&statement)? else {
-            return Ok(Outcome::Response(Response::Warning(format!("The function {name} {unchanged}."))));
+            return Ok(Outcome::Response(Response::Warning(format!(
+                "The function {name} {unchanged}."
+            ))));
         };
         self.check_views(&changed, session)?;
         if action == "drop"
@@ -79,15 +92,26 @@ impl Engine {
         }
         let stored = statement.to_string();
         FunctionStatement::parse_stored(&stored)?;
-        let (id, command) = (CommandId::new("function", &name, action), self.command(&stored, session, None));
-        Ok(Outcome::Write(Box::new(Write { id, command, creates: None, deletes: None })))
+        let (id, command) = (
+            CommandId::new("function", &name, action),
+            self.command(&stored, session, None),
+        );
+        Ok(Outcome::Write(Box::new(Write {
+            id,
+            command,
+            creates: None,
+            deletes: None,
+        })))
     }
 
     /// Refuses a change that breaks a view.
     fn check_views(&self, changed: &Functions, session: &Session) -> Result<()> {
         let settings = self.settings_for(session);
         let before = self.planner(&settings);
-        let after = Planner { functions: changed, ..before };
+        let after = Planner {
+            functions: changed,
+            ..before
+        };
         for (name, query) in self.catalogue.views() {
             if let Err(error) = after.view(query)
                 && before.view(query).is_ok()
@@ -103,37 +127,59 @@ impl Engine {
 
     /// Applies a command if it is about a function, and returns its message.
     pub(super) fn apply_function(&mut self, command: &Command) -> Option<Result<String>> {
-        let mut statement = FunctionStatement::parse_stored(&command.statement).ok()?.pop()?;
+        let mut statement = FunctionStatement::parse_stored(&command.statement)
+            .ok()?
+            .pop()?;
         // A new function in the file must not change the ids of its queries, which would lose their state.
         self.next_number -= u64::from(self.is_headless);
         let mut message = format!("Function {} dropped.", statement.name());
-        if let FunctionStatement::Create { definition, or_replace, .. } = &mut statement {
-            definition.owner =
-                command.stored(OWNER).and_then(|it| Some(web::Owner::parse(&it)?.principal().to_owned()));
+        if let FunctionStatement::Create {
+            definition,
+            or_replace,
+            ..
+        } = &mut statement
+        {
+            definition.owner = command
+                .stored(OWNER)
+                .and_then(|it| Some(web::Owner::parse(&it)?.principal().to_owned()));
             message = format!("Function {} created.", definition.name);
             if *or_replace && let Some(ids) = self.queries_with(&|it| it.name == definition.name) {
-                message +=
-                    &format!(" These queries keep the earlier definition until they are replaced: {ids}.");
+                message += &format!(
+                    " These queries keep the earlier definition until they are replaced: {ids}."
+                );
             }
         }
-        Some(Arc::make_mut(&mut self.functions.table).apply(statement).map(|_| message))
+        Some(
+            Arc::make_mut(&mut self.functions.table)
+                .apply(statement)
+                .map(|_| message),
+        )
     }
 
     /// Returns the function or the queries that need a version of a module.
     pub(crate) fn user_of(&self, version: &wasm::Version) -> Option<String> {
         let uses = |it: &Definition| {
-            it.export().is_some_and(|it| it.module == version.name && it.hash.as_ref() == Some(&version.hash))
+            it.export().is_some_and(|it| {
+                it.module == version.name && it.hash.as_ref() == Some(&version.hash)
+            })
         };
-        match self.functions().iter().find(|function| function.definitions().any(|it| uses(it))) {
+        match self
+            .functions()
+            .iter()
+            .find(|function| function.definitions().any(|it| uses(it)))
+        {
             Some(function) => Some(format!("the function {}", function.name)),
-            None => self.queries_with(&uses).map(|ids| format!("the query {ids}")),
+            None => self
+                .queries_with(&uses)
+                .map(|ids| format!("the query {ids}")),
         }
     }
 
     /// Lists the queries whose plans have such a definition, if there are any.
     fn queries_with(&self, is_wanted: &dyn Fn(&Definition) -> bool) -> Option<String> {
-        let found =
-            self.queries().filter(|(_, query)| query.plan.physical_plan.definitions().iter().any(is_wanted));
+        let found = self
+            .queries()
+            .filter(|(_, query)| query.plan.physical_plan.definitions().iter().any(is_wanted));
         Some(found.map(|(id, _)| id).collect::<Vec<_>>().join(", ")).filter(|ids| !ids.is_empty())
     }
 }

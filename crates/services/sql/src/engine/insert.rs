@@ -7,7 +7,9 @@ use crate::{
     eval::{RowError, Scope, Scratch, cast, compile, printed},
     format::{Codec, Topic, for_shared_topic, from_json, json::Json},
     functions::Functions,
-    text::{Column, Error, Expression, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted},
+    text::{
+        Column, Error, Expression, InsertValues, InsertedRows, SourceKind, SqlType, nearest, quoted,
+    },
 };
 use schema::{data::Value, registry::Registry};
 use std::{cmp::Ordering, sync::Arc};
@@ -34,7 +36,9 @@ pub fn insertion(
     registry: Option<&Arc<dyn Registry>>,
 ) -> Result<Insertion> {
     let records = insertions(source, insert, functions, now_ms, registry)?;
-    let [record] = records.try_into().map_err(|_| Error::new("the statement has more than one row"))?;
+    let [record] = records
+        .try_into()
+        .map_err(|_| Error::new("the statement has more than one row"))?;
     Ok(record)
 }
 
@@ -48,7 +52,13 @@ pub fn insertions(
     now_ms: i64,
     registry: Option<&Arc<dyn Registry>>,
 ) -> Result<Vec<Insertion>> {
-    insertions_with(source, insert, functions, Scratch::new(now_ms, now_ms.unsigned_abs()), registry)
+    insertions_with(
+        source,
+        insert,
+        functions,
+        Scratch::new(now_ms, now_ms.unsigned_abs()),
+        registry,
+    )
 }
 
 /// The same with the time and the random numbers of `scratch`.
@@ -71,7 +81,11 @@ pub(super) fn insertions_with(
         }
         _ => return Err(Error::new("the statement writes no rows")),
     };
-    let action = if is_delete { "delete rows from" } else { "insert values into" };
+    let action = if is_delete {
+        "delete rows from"
+    } else {
+        "insert values into"
+    };
     let failed = |error: Error| Error {
         message: format!("Failed to {action} '{}'. {}", source.name, error.message),
         ..error
@@ -86,27 +100,42 @@ pub(super) fn insertions_with(
     let new_row = |names: &[&str], expressions: &[Expression], scratch: &mut Scratch| {
         let mut row = NewRow::new(source, now_ms);
         for (name, expression) in names.iter().zip(expressions) {
-            let wanted = if *name == "ROWTIME" { &SqlType::Bigint } else { row.kind_of(name)? };
-            row.set(name, constant(expression, (name, wanted), functions, scratch)?);
+            let wanted = if *name == "ROWTIME" {
+                &SqlType::Bigint
+            } else {
+                row.kind_of(name)?
+            };
+            row.set(
+                name,
+                constant(expression, (name, wanted), functions, scratch)?,
+            );
         }
         Ok(row)
     };
     let is_numbered = rows.len() > 1 && !is_delete;
     let failed_at = |index: usize, error| {
-        failed(error).hint(is_numbered.then(|| format!("This is row {}. No row was written.", index + 1)))
+        failed(error)
+            .hint(is_numbered.then(|| format!("This is row {}. No row was written.", index + 1)))
     };
     let mut new_rows = |names: &[&str]| -> Result<Vec<NewRow<'_>>> {
         scratch.share_budget(|scratch| {
             (0..)
                 .zip(&rows)
-                .map(|(index, row)| new_row(names, row, scratch).map_err(|error| failed_at(index, error)))
+                .map(|(index, row)| {
+                    new_row(names, row, scratch).map_err(|error| failed_at(index, error))
+                })
                 .collect()
         })
     };
     let new_rows = match new_rows(&names) {
         // Values that cannot begin with the keys may be in the order of CREATE, as the release with data format 2 took them.
         Err(error) if insert.columns.is_empty() && !is_delete => {
-            let declared: Vec<&str> = source.schema.0.iter().map(|column| column.name.as_str()).collect();
+            let declared: Vec<&str> = source
+                .schema
+                .0
+                .iter()
+                .map(|column| column.name.as_str())
+                .collect();
             let new_rows = new_rows(&declared).or(Err(error))?;
             tracing::warn!(
                 "an INSERT INTO {} has its values in the declared order, not the keys first; name its columns",
@@ -116,7 +145,11 @@ pub(super) fn insertions_with(
         }
         new_rows => new_rows?,
     };
-    let record = |(index, row)| writer.record(row, is_delete).map_err(|error| failed_at(index, error));
+    let record = |(index, row)| {
+        writer
+            .record(row, is_delete)
+            .map_err(|error| failed_at(index, error))
+    };
     new_rows.iter().enumerate().map(record).collect()
 }
 
@@ -128,30 +161,41 @@ fn constant(
     scratch: &mut Scratch,
 ) -> Result<Value> {
     if expression.has_column() {
-        return Err(Error::new(format!("Unsupported column reference in insert value: {expression}"))
-            .advise("Text stands in single quotes."));
+        return Err(Error::new(format!(
+            "Unsupported column reference in insert value: {expression}"
+        ))
+        .advise("Text stands in single quotes."));
     }
     let program = compile(expression, &Scope::new(&[], functions))?;
-    let value = program.run(&[], scratch).map_err(|error| Error::new(error.to_string()))?;
+    let value = program
+        .run(&[], scratch)
+        .map_err(|error| Error::new(error.to_string()))?;
     if let Some(entry) = scratch.log.pop() {
         return Err(Error::new(entry.message));
     }
-    let Some(kind) = &program.kind else { return Ok(Value::Null) };
-    fitted(value.clone(), kind, wanted).ok().flatten().ok_or_else(|| {
-        let shown = printed(&value, kind).unwrap_or_else(|_| "...".to_owned());
-        let form = match (kind, wanted) {
-            (SqlType::String, SqlType::Timestamp) => ". Timestamp format must be yyyy-mm-ddThh:mm:ss[.S]",
-            (SqlType::String, SqlType::Time) => ". Time format must be hh:mm:ss[.S]",
-            (SqlType::String, SqlType::Date) => ". Date format must be yyyy-mm-dd",
-            (SqlType::String, SqlType::Bytes) => ". BYTES are written in base64",
-            _ => "",
-        };
-        Error::new(format!(
-            "Expected type {wanted} for field {} but got {}({shown}){form}",
-            quoted(name),
-            kind.base_name()
-        ))
-    })
+    let Some(kind) = &program.kind else {
+        return Ok(Value::Null);
+    };
+    fitted(value.clone(), kind, wanted)
+        .ok()
+        .flatten()
+        .ok_or_else(|| {
+            let shown = printed(&value, kind).unwrap_or_else(|_| "...".to_owned());
+            let form = match (kind, wanted) {
+                (SqlType::String, SqlType::Timestamp) => {
+                    ". Timestamp format must be yyyy-mm-ddThh:mm:ss[.S]"
+                }
+                (SqlType::String, SqlType::Time) => ". Time format must be hh:mm:ss[.S]",
+                (SqlType::String, SqlType::Date) => ". Date format must be yyyy-mm-dd",
+                (SqlType::String, SqlType::Bytes) => ". BYTES are written in base64",
+                _ => "",
+            };
+            Error::new(format!(
+                "Expected type {wanted} for field {} but got {}({shown}){form}",
+                quoted(name),
+                kind.base_name()
+            ))
+        })
 }
 
 /// The record for a JSON object whose fields are columns.
@@ -168,13 +212,23 @@ pub fn row_from_json(
     let mut row = NewRow::new(source, now_ms);
     for (name, json) in fields {
         // As in statements, a name is in upper case unless it is quoted.
-        let name = match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
+        let name = match name
+            .strip_prefix('`')
+            .and_then(|name| name.strip_suffix('`'))
+        {
             Some(exact) => exact.to_owned(),
             None => name.to_uppercase(),
         };
-        let kind = if name == "ROWTIME" { &SqlType::Bigint } else { row.kind_of(&name)? };
+        let kind = if name == "ROWTIME" {
+            &SqlType::Bigint
+        } else {
+            row.kind_of(&name)?
+        };
         let value = from_json(json, kind).map_err(|error| {
-            Error::new(format!("Can't coerce a field of {} to {kind}: {error}", quoted(&name)))
+            Error::new(format!(
+                "Can't coerce a field of {} to {kind}: {error}",
+                quoted(&name)
+            ))
         })?;
         row.set(&name, value);
     }
@@ -197,13 +251,21 @@ struct NewRow<'a> {
 impl<'a> NewRow<'a> {
     fn new(source: &'a Source, now_ms: i64) -> Self {
         let (keys, values) = (source.schema.key().count(), source.schema.value().count());
-        Self { source, timestamp: now_ms, key: vec![None; keys], value: vec![Value::Null; values] }
+        Self {
+            source,
+            timestamp: now_ms,
+            key: vec![None; keys],
+            value: vec![Value::Null; values],
+        }
     }
 
     fn kind_of(&self, name: &str) -> Result<&'a SqlType> {
         let found = columns(self.source).find(|column| column.name == name);
         found.map(|column| &column.kind).ok_or_else(|| {
-            let near = nearest(name, columns(self.source).map(|column| column.name.as_str()));
+            let near = nearest(
+                name,
+                columns(self.source).map(|column| column.name.as_str()),
+            );
             let message = format!("Column name {} does not exist.", quoted(name));
             Error::new(message).suggest(near)
         })
@@ -229,8 +291,17 @@ struct RecordWriter {
 
 impl RecordWriter {
     fn new(source: &Source, registry: Option<&Arc<dyn Registry>>) -> Result<Self> {
-        let Source { schema, formats, topic, .. } = source;
-        let topic_of = |is_key| Topic { registry, name: topic, is_key };
+        let Source {
+            schema,
+            formats,
+            topic,
+            ..
+        } = source;
+        let topic_of = |is_key| Topic {
+            registry,
+            name: topic,
+            is_key,
+        };
         let (keys, values) = (schema.key_fields(), schema.fields());
         Ok(Self {
             keys: Codec::for_topic(
@@ -249,10 +320,22 @@ impl RecordWriter {
     }
 
     fn record(&self, row: &NewRow<'_>, is_tombstone: bool) -> Result<Insertion> {
-        let Source { schema, kind, topic, .. } = row.source;
-        let key: Vec<Value> = row.key.iter().map(|part| part.clone().unwrap_or_default()).collect();
+        let Source {
+            schema,
+            kind,
+            topic,
+            ..
+        } = row.source;
+        let key: Vec<Value> = row
+            .key
+            .iter()
+            .map(|part| part.clone().unwrap_or_default())
+            .collect();
         let is_null = key.iter().all(Value::is_null);
-        let missing = schema.key().zip(&row.key).filter(|(_, part)| is_null || part.is_none());
+        let missing = schema
+            .key()
+            .zip(&row.key)
+            .filter(|(_, part)| is_null || part.is_none());
         let missing: Vec<&str> = missing.map(|(column, _)| column.name.as_str()).collect();
         if *kind == SourceKind::Table && !missing.is_empty() {
             let missing = missing.join(", ");
@@ -261,15 +344,26 @@ impl RecordWriter {
             )));
         }
         if row.timestamp < 0 {
-            return Err(Error::new(format!("ROWTIME cannot be {}: it is before 1970", row.timestamp)));
+            return Err(Error::new(format!(
+                "ROWTIME cannot be {}: it is before 1970",
+                row.timestamp
+            )));
         }
-        let failed = |part: &str, error: RowError| Error::new(format!("Could not serialize {part}: {error}"));
+        let failed = |part: &str, error: RowError| {
+            Error::new(format!("Could not serialize {part}: {error}"))
+        };
         let value = (!is_tombstone).then_some(row.value.as_slice());
         Ok(Insertion {
             topic: topic.clone(),
             timestamp: row.timestamp,
-            key: self.keys.write(Some(&key)).map_err(|error| failed("key", error))?,
-            value: self.values.write(value).map_err(|error| failed("value", error))?,
+            key: self
+                .keys
+                .write(Some(&key))
+                .map_err(|error| failed("key", error))?,
+            value: self
+                .values
+                .write(value)
+                .map_err(|error| failed("value", error))?,
         })
     }
 }
@@ -287,7 +381,9 @@ pub(super) fn fitted(
     Ok(match (value, from, to) {
         (Value::Array(items), T::Array(from), T::Array(to)) => {
             let items = items.iter().map(|item| fitted(item.clone(), from, to));
-            items.collect::<std::result::Result<Option<Vec<_>>, _>>()?.map(Value::array)
+            items
+                .collect::<std::result::Result<Option<Vec<_>>, _>>()?
+                .map(Value::array)
         }
         (Value::Map(entries), T::Map(from_key, from_value), T::Map(to_key, to_value)) => {
             let mut fitting = Vec::new();
@@ -316,14 +412,16 @@ pub(super) fn fitted(
             }
             Some(Value::Struct(fitting.into()))
         }
-        (value, T::Integer | T::Bigint | T::Decimal { .. }, T::Bigint | T::Decimal { .. } | T::Double)
-            if !matches!((from, to), (T::Decimal { .. }, T::Bigint)) =>
-        {
+        (
+            value,
+            T::Integer | T::Bigint | T::Decimal { .. },
+            T::Bigint | T::Decimal { .. } | T::Double,
+        ) if !matches!((from, to), (T::Decimal { .. }, T::Bigint)) => {
             let converted = cast(from, to).map(|cast| cast(value.clone())).transpose()?;
             let is_exact = |converted: &Value| match (converted.to_decimal(), value.to_decimal()) {
-                (Some(converted), Some(given)) if *to != T::Double => {
-                    Value::from(converted).compare(&given.into()).is_some_and(Ordering::is_eq)
-                }
+                (Some(converted), Some(given)) if *to != T::Double => Value::from(converted)
+                    .compare(&given.into())
+                    .is_some_and(Ordering::is_eq),
                 _ => true,
             };
             converted.filter(is_exact)
@@ -334,7 +432,11 @@ pub(super) fn fitted(
         (Value::String(text), T::String, T::Bytes) => {
             use base64::{Engine, engine::general_purpose::STANDARD};
             let bytes = STANDARD.decode(text.as_bytes());
-            Some(bytes.map_err(|_| RowError::from("BYTES are written in base64"))?.into())
+            Some(
+                bytes
+                    .map_err(|_| RowError::from("BYTES are written in base64"))?
+                    .into(),
+            )
         }
         _ => None,
     })

@@ -14,8 +14,9 @@ const MAX_RECORD_BYTES: i64 = 2 << 30;
 impl Engine {
     /// Refuses hopping windows of which one record changes more than fit into the budget. No commit divides a record.
     pub(crate) fn check_memory(&self, plan: &Step) -> Result<()> {
-        let budget =
-            find_setting(&self.settings.0, BUDGET).and_then(|it| it.parse().ok()).unwrap_or(MAX_RECORD_BYTES);
+        let budget = find_setting(&self.settings.0, BUDGET)
+            .and_then(|it| it.parse().ok())
+            .unwrap_or(MAX_RECORD_BYTES);
         for step in plan.steps() {
             if let Step::StreamWindowedAggregate(it) = step
                 && let Some(window) = &it.window_expression
@@ -35,7 +36,11 @@ impl Engine {
 
     /// Returns how many bytes of records a push query reads ahead of its client, in each of its buffers.
     pub(crate) fn push_buffer_bytes(&self) -> usize {
-        let number = |name| self.number::<usize>(&Session::default(), name).unwrap_or(1).max(1);
+        let number = |name| {
+            self.number::<usize>(&Session::default(), name)
+                .unwrap_or(1)
+                .max(1)
+        };
         (number(BUDGET) / number("ksql.max.push.queries") / 4).clamp(64 << 10, 16 << 20)
     }
 }

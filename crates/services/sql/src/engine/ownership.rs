@@ -40,38 +40,56 @@ impl<'a> Ownership<'a> {
             Some(_) => SinkOrigin::Existing,
             None => SinkOrigin::Unknown,
         };
-        Self { owner: get(OWNER), sink, dead_letter_topic: get(OWN_DEAD_LETTER_TOPIC) }
+        Self {
+            owner: get(OWNER),
+            sink,
+            dead_letter_topic: get(OWN_DEAD_LETTER_TOPIC),
+        }
     }
 }
 
 impl Command {
     pub(crate) fn set_owner(&mut self, owner: &Owner) {
-        self.original_properties.insert(OWNER.to_owned(), owner.to_text().into());
+        self.original_properties
+            .insert(OWNER.to_owned(), owner.to_text().into());
     }
 
     pub(crate) fn set_created_sink(&mut self, is_created: bool) {
-        self.original_properties.insert(CREATED_SINK.to_owned(), is_created.to_string().into());
+        self.original_properties
+            .insert(CREATED_SINK.to_owned(), is_created.to_string().into());
     }
 
     pub(super) fn stored(&self, key: &str) -> Option<String> {
-        self.original_properties.get(key).and_then(Value::as_str).map(str::to_owned)
+        self.original_properties
+            .get(key)
+            .and_then(Value::as_str)
+            .map(str::to_owned)
     }
 }
 
 impl Engine {
     /// Returns the principal of a query's owner.
     pub(crate) fn owner_of(&self, query_id: &str) -> Option<String> {
-        Some(Owner::parse(self.overrides.get(query_id)?.get(OWNER)?)?.principal().to_owned())
+        Some(
+            Owner::parse(self.overrides.get(query_id)?.get(OWNER)?)?
+                .principal()
+                .to_owned(),
+        )
     }
 }
 
 /// Adds what a command says to the settings of its query. `replaced` has those of the query that it continues.
 pub(super) fn add_to(overrides: &mut Settings, command: &Command, replaced: Option<&Settings>) {
-    let created = replaced.map_or_else(|| command.stored(CREATED_SINK), |it| it.get(CREATED_SINK).cloned());
+    let created = replaced.map_or_else(
+        || command.stored(CREATED_SINK),
+        |it| it.get(CREATED_SINK).cloned(),
+    );
     let dead_letters = find_setting(overrides, DEAD_LETTER_TOPIC).map(str::to_owned);
-    for (key, value) in
-        [(OWNER, command.stored(OWNER)), (CREATED_SINK, created), (OWN_DEAD_LETTER_TOPIC, dead_letters)]
-    {
+    for (key, value) in [
+        (OWNER, command.stored(OWNER)),
+        (CREATED_SINK, created),
+        (OWN_DEAD_LETTER_TOPIC, dead_letters),
+    ] {
         overrides.remove(key);
         overrides.extend(value.map(|value| (key.to_owned(), value)));
     }
@@ -85,9 +103,14 @@ mod tests {
     fn neither_a_session_nor_a_replacement_can_claim_a_sink() {
         let mut command = Command::default();
         command.set_created_sink(false);
-        let mut first: Settings = [OWNER, CREATED_SINK].map(|key| (key.to_owned(), "true".to_owned())).into();
+        let mut first: Settings = [OWNER, CREATED_SINK]
+            .map(|key| (key.to_owned(), "true".to_owned()))
+            .into();
         add_to(&mut first, &command, None);
-        assert_eq!((Ownership::of(&first).owner, Ownership::of(&first).sink), (None, SinkOrigin::Existing));
+        assert_eq!(
+            (Ownership::of(&first).owner, Ownership::of(&first).sink),
+            (None, SinkOrigin::Existing)
+        );
         command.set_created_sink(true);
         let earlier_release = Settings::new();
         for (replaced, expected) in [

@@ -1,7 +1,8 @@
 //! Validates a statement, and decides what it does.
 use super::{
-    Command, CommandId, Engine, ExternalRequest, Origin, Outcome, Response, Session, StatementError, Topics,
-    VERSION, Write, insert::insertions_with, settings, stored_settings, to_json_map, topics,
+    Command, CommandId, Engine, ExternalRequest, Origin, Outcome, Response, Session,
+    StatementError, Topics, VERSION, Write, insert::insertions_with, settings, stored_settings,
+    to_json_map, topics,
 };
 use crate::{
     eval::Scratch,
@@ -32,7 +33,12 @@ impl Engine {
         let text = parsed.text.as_str();
         let write = |id: CommandId| {
             let command = self.command(text, session, None);
-            Ok(Outcome::Write(Box::new(Write { id, command, creates: None, deletes: None })))
+            Ok(Outcome::Write(Box::new(Write {
+                id,
+                command,
+                creates: None,
+                deletes: None,
+            })))
         };
         if parsed.statement.as_function_text().is_some() {
             return Ok(self.prepare_function(text, session)?);
@@ -41,19 +47,21 @@ impl Engine {
             return Ok(self.prepare_view(&statement, text, session)?);
         }
         if let Some((id, _)) = parsed.statement.as_owner_change() {
-            self.chosen(&QuerySelection::Id(id.to_owned())).map_err(StatementError::NotFound)?;
+            self.chosen(&QuerySelection::Id(id.to_owned()))
+                .map_err(StatementError::NotFound)?;
             return write(CommandId::new("cluster", id, "alter"));
         }
         match &parsed.statement {
             Statement::List(listing) => Ok(self.list(*listing, session, topics)),
-            Statement::CreateConnector { .. } | Statement::DropConnector { .. } => {
-                Ok(Outcome::External(ExternalRequest::Connect(Box::new(parsed.statement.clone()))))
-            }
+            Statement::CreateConnector { .. } | Statement::DropConnector { .. } => Ok(
+                Outcome::External(ExternalRequest::Connect(Box::new(parsed.statement.clone()))),
+            ),
             Statement::Describe(description) => self.describe(description, topics),
             Statement::Explain(inner) => self.explain(inner, text, session).map(Outcome::Response),
             Statement::ExplainQuery(id) => self.explain_query(id).map(Outcome::Response),
             Statement::Terminate(selection) => {
-                let is_broken = matches!(selection, QuerySelection::Id(id) if self.broken.contains_key(id));
+                let is_broken =
+                    matches!(selection, QuerySelection::Id(id) if self.broken.contains_key(id));
                 if !is_broken {
                     self.chosen(selection).map_err(StatementError::NotFound)?;
                 }
@@ -69,16 +77,23 @@ impl Engine {
             }
             Statement::AlterSystem { name, value } => {
                 let setting = [(name.clone(), value.clone())].into();
-                match self.review(Origin::AlterSystem, &setting).map_err(StatementError::Setting)?.first() {
+                match self
+                    .review(Origin::AlterSystem, &setting)
+                    .map_err(StatementError::Setting)?
+                    .first()
+                {
                     Some(notice) => Ok(Outcome::Response(Response::Warning(notice.to_string()))),
                     None => write(CommandId::new("cluster", name, "alter")),
                 }
             }
             Statement::SetProperty { name, value } => {
                 let setting = [(name.clone(), value.clone())].into();
-                let notices = self.review(Origin::Session, &setting).map_err(StatementError::Setting)?;
+                let notices = self
+                    .review(Origin::Session, &setting)
+                    .map_err(StatementError::Setting)?;
                 settings::override_with(&mut session.properties, &setting);
-                let warning = |notice: &Notice| Outcome::Response(Response::Warning(notice.to_string()));
+                let warning =
+                    |notice: &Notice| Outcome::Response(Response::Warning(notice.to_string()));
                 Ok(notices.first().map_or(Outcome::SessionChanged, warning))
             }
             Statement::UnsetProperty(name) => {
@@ -86,13 +101,17 @@ impl Engine {
                 Ok(Outcome::SessionChanged)
             }
             Statement::Define { name, value } => {
-                session.variables.retain(|known, _| !known.eq_ignore_ascii_case(name));
+                session
+                    .variables
+                    .retain(|known, _| !known.eq_ignore_ascii_case(name));
                 session.variables.insert(name.clone(), value.clone());
                 Ok(Outcome::SessionChanged)
             }
             Statement::Undefine(name) => {
                 let before = session.variables.len();
-                session.variables.retain(|known, _| !known.eq_ignore_ascii_case(name));
+                session
+                    .variables
+                    .retain(|known, _| !known.eq_ignore_ascii_case(name));
                 if session.variables.len() < before {
                     return Ok(Outcome::SessionChanged);
                 }
@@ -106,22 +125,51 @@ impl Engine {
                 let source = self.catalogue.source(&insert.target);
                 let source = source.ok_or_else(|| Error::new("the source does not exist"))?;
                 let scratch = Scratch::new(now_ms, self.next_seed.fetch_add(1, Ordering::Relaxed));
-                let records =
-                    insertions_with(source, insert, self.functions(), scratch, self.registry.as_ref())?;
-                Ok(records.try_into().map_or_else(Outcome::InsertAll, |[only]: [_; 1]| Outcome::Insert(only)))
+                let records = insertions_with(
+                    source,
+                    insert,
+                    self.functions(),
+                    scratch,
+                    self.registry.as_ref(),
+                )?;
+                Ok(records
+                    .try_into()
+                    .map_or_else(Outcome::InsertAll, |[only]: [_; 1]| Outcome::Insert(only)))
             }
-            Statement::AssertTopic { exists, topic, properties, timeout } => {
+            Statement::AssertTopic {
+                exists,
+                topic,
+                properties,
+                timeout,
+            } => {
                 let expected = topics::expected(properties)?;
-                let timeout_ms = self.timeout_ms(*timeout, session, "ksql.assert.topic.default.timeout.ms");
+                let timeout_ms =
+                    self.timeout_ms(*timeout, session, "ksql.assert.topic.default.timeout.ms");
                 let (exists, topic) = (*exists, topic.clone());
-                Ok(Outcome::External(ExternalRequest::AssertTopic { exists, topic, expected, timeout_ms }))
+                Ok(Outcome::External(ExternalRequest::AssertTopic {
+                    exists,
+                    topic,
+                    expected,
+                    timeout_ms,
+                }))
             }
-            Statement::AssertSchema { exists, subject, id, timeout } => {
+            Statement::AssertSchema {
+                exists,
+                subject,
+                id,
+                timeout,
+            } => {
                 let id = id.map(i32::try_from).transpose();
                 let id = id.map_err(|_| Error::new("the id of a schema is an INTEGER"))?;
-                let timeout_ms = self.timeout_ms(*timeout, session, "ksql.assert.schema.default.timeout.ms");
+                let timeout_ms =
+                    self.timeout_ms(*timeout, session, "ksql.assert.schema.default.timeout.ms");
                 let (exists, subject) = (*exists, subject.clone());
-                Ok(Outcome::External(ExternalRequest::AssertSchema { exists, subject, id, timeout_ms }))
+                Ok(Outcome::External(ExternalRequest::AssertSchema {
+                    exists,
+                    subject,
+                    id,
+                    timeout_ms,
+                }))
             }
             Statement::Query(_) | Statement::Print(_) => Err(StatementError::NeedsQueryEndpoint),
             _ => self.plan(parsed, session, topics),
@@ -129,10 +177,19 @@ impl Engine {
     }
 
     pub(super) fn planner<'a>(&'a self, settings: &'a Settings) -> Planner<'a> {
-        Planner { catalogue: &self.catalogue, functions: self.functions(), settings }
+        Planner {
+            catalogue: &self.catalogue,
+            functions: self.functions(),
+            settings,
+        }
     }
 
-    pub(super) fn command(&self, statement: &str, session: &Session, plan: Option<Plan>) -> Command {
+    pub(super) fn command(
+        &self,
+        statement: &str,
+        session: &Session,
+        plan: Option<Plan>,
+    ) -> Command {
         // Everybody who reads the topic sees this, so the server's passwords are no part of it.
         let mut original_properties = to_json_map(&self.settings.0);
         original_properties.retain(|name, _| settings::is_public(name));
@@ -154,12 +211,19 @@ impl Engine {
 
     /// Lets the query of CREATE OR REPLACE go on with the id, the offsets and the state of the one that it replaces.
     fn replace_query(&self, plan: &mut Plan) -> Result<(), Error> {
-        let (Some(_), Some(query)) = (&plan.ddl_command, &mut plan.query_plan) else { return Ok(()) };
-        let writers: Vec<_> = self.queries.iter().filter(|(_, it)| it.plan.sink == query.sink).collect();
+        let (Some(_), Some(query)) = (&plan.ddl_command, &mut plan.query_plan) else {
+            return Ok(());
+        };
+        let writers: Vec<_> = self
+            .queries
+            .iter()
+            .filter(|(_, it)| it.plan.sink == query.sink)
+            .collect();
         match writers[..] {
             [] => {}
             [(id, old)] => {
-                query.physical_plan = upgraded(&old.plan.physical_plan, query.physical_plan.clone())?;
+                query.physical_plan =
+                    upgraded(&old.plan.physical_plan, query.physical_plan.clone())?;
                 query.query_id.clone_from(id);
             }
             _ => {
@@ -212,13 +276,21 @@ impl Engine {
             }
             None => check_formats(&plan)?,
         }
-        if plan.query_plan.as_ref().is_some_and(|query| query.query_id == "CLUSTER") {
+        if plan
+            .query_plan
+            .as_ref()
+            .is_some_and(|query| query.query_id == "CLUSTER")
+        {
             // TERMINATE CLUSTER; would end all queries.
             return Err(Error::new("Query ID 'CLUSTER' cannot be used.").into());
         }
         let creates = topics::needed(statement, &plan, &self.catalogue, topics)?;
         let deletes = match statement {
-            Statement::DropSource { delete_topic: true, name, .. } => {
+            Statement::DropSource {
+                delete_topic: true,
+                name,
+                ..
+            } => {
                 let source = self.catalogue.source(name);
                 if source.is_some_and(|source| source.read_only) {
                     return Err(StatementError::ReadOnlySource(name.clone()));
@@ -242,13 +314,20 @@ impl Engine {
         };
         let id = command_id(&plan);
         let command = self.command(text, session, Some(plan));
-        Ok(Outcome::Write(Box::new(Write { id, command, creates, deletes })))
+        Ok(Outcome::Write(Box::new(Write {
+            id,
+            command,
+            creates,
+            deletes,
+        })))
     }
 }
 
 /// Rejects a stream or table whose records nobody could read or write.
 fn check_formats(plan: &Plan) -> std::result::Result<(), StatementError> {
-    let Some(create) = plan.created() else { return Ok(()) };
+    let Some(create) = plan.created() else {
+        return Ok(());
+    };
     let formats = [&create.formats.key_format, &create.formats.value_format];
     match formats.iter().find(|info| info.format.infers_schema()) {
         Some(info) => Err(StatementError::NeedsRegistry(info.format)),
@@ -275,7 +354,9 @@ fn command_id(plan: &Plan) -> CommandId {
         (Some(DdlCommand::DropSource { source_name }), _) => {
             CommandId::new("stream", &quoted(source_name), "drop")
         }
-        (Some(DdlCommand::RegisterType { type_name, .. }), _) => CommandId::new("type", type_name, "create"),
+        (Some(DdlCommand::RegisterType { type_name, .. }), _) => {
+            CommandId::new("type", type_name, "create")
+        }
         (Some(DdlCommand::DropType { type_name }), _) => CommandId::new("type", type_name, "drop"),
         (Some(DdlCommand::AlterSource { source_name, .. }), _) => {
             CommandId::new("stream", &quoted(source_name), "alter")
@@ -291,7 +372,10 @@ fn unchanged(statement: &Statement) -> String {
         Statement::CreateSource(CreateSource { kind, name, .. })
         | Statement::CreateAs(CreateAs { kind, name, .. }) => {
             let kind = kind.to_string().to_lowercase();
-            format!("Cannot add {kind} {}: A source with the same name already exists.", quoted(name))
+            format!(
+                "Cannot add {kind} {}: A source with the same name already exists.",
+                quoted(name)
+            )
         }
         Statement::DropSource { name, .. } => format!("Source {} does not exist.", quoted(name)),
         Statement::CreateType { name, .. } => format!("Type {name} already exists."),

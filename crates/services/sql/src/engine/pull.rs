@@ -48,7 +48,9 @@ fn check_source(query: &Query, source: &Source, is_enabled: &dyn Fn(&str) -> boo
         ));
     }
     let selected = query.select.iter().filter_map(|item| match item {
-        SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. } => Some(value),
+        SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. } => {
+            Some(value)
+        }
         SelectItem::All { .. } => None,
     });
     check_columns("SELECT", selected)?;
@@ -67,7 +69,11 @@ fn check_source(query: &Query, source: &Source, is_enabled: &dyn Fn(&str) -> boo
             "A pull query with JOIN needs ksql.query.pull.table.scan.enabled=true. {PULL_QUERY_HINT}"
         )));
     }
-    check_keys(query.filter.as_ref(), source, is_enabled("ksql.query.pull.range.scan.enabled"))
+    check_keys(
+        query.filter.as_ref(),
+        source,
+        is_enabled("ksql.query.pull.range.scan.enabled"),
+    )
 }
 
 impl Engine {
@@ -76,7 +82,8 @@ impl Engine {
         if !self.is_enabled(session, "ksql.query.pull.enable.standby.reads") {
             return 0;
         }
-        self.number(session, "ksql.query.pull.max.allowed.offset.lag").unwrap_or(u64::MAX)
+        self.number(session, "ksql.query.pull.max.allowed.offset.lag")
+            .unwrap_or(u64::MAX)
     }
 }
 
@@ -89,7 +96,11 @@ pub(crate) fn row_of_no_input(
 ) -> Option<std::result::Result<ResultRow, crate::eval::RowError>> {
     let aggregate = |part: &Expression| match part {
         Expression::Call(call) if functions.is_aggregate(&call.name) => {
-            Some(if is_count(&call.name) { Expression::Bigint(0) } else { Expression::Null })
+            Some(if is_count(&call.name) {
+                Expression::Bigint(0)
+            } else {
+                Expression::Null
+            })
         }
         _ => None,
     };
@@ -99,30 +110,44 @@ pub(crate) fn row_of_no_input(
     });
     if query.group_by.is_some()
         || query.window.is_some()
-        || !selected.clone().any(|value| value.any(&|part| aggregate(part).is_some()))
+        || !selected
+            .clone()
+            .any(|value| value.any(&|part| aggregate(part).is_some()))
     {
         return None;
     }
     let fatal = std::cell::OnceCell::new();
     let compute = |value: &Expression, kind: &SqlType| {
-        let program =
-            compile(&value.rewrite(&mut |part| aggregate(part)), &Scope::new(&[], functions)).ok()?;
+        let program = compile(
+            &value.rewrite(&mut |part| aggregate(part)),
+            &Scope::new(&[], functions),
+        )
+        .ok()?;
         let value = program.run(&[], &mut Scratch::new(now_ms, now_ms.unsigned_abs()));
-        let value = value.map_err(|error| error.is_fatal().then(|| fatal.set(error))).ok()?;
+        let value = value
+            .map_err(|error| error.is_fatal().then(|| fatal.set(error)))
+            .ok()?;
         fitted(value, program.kind.as_ref()?, kind).ok()?
     };
     let rejects = |having| compute(having, &SqlType::Boolean) != Some(Value::Boolean(true));
     if query.having.as_ref().is_some_and(rejects) {
         return fatal.into_inner().map(Err);
     }
-    let columns =
-        selected.zip(&schema.0).map(|(value, column)| compute(value, &column.kind).unwrap_or(Value::Null));
-    let row = ResultRow { columns: columns.collect(), is_tombstone: false };
+    let columns = selected
+        .zip(&schema.0)
+        .map(|(value, column)| compute(value, &column.kind).unwrap_or(Value::Null));
+    let row = ResultRow {
+        columns: columns.collect(),
+        is_tombstone: false,
+    };
     Some(fatal.into_inner().map_or(Ok(row), Err))
 }
 
 /// A row of a table stands for many records, so it has no partition and offset.
-fn check_columns<'a>(clause: &str, expressions: impl Iterator<Item = &'a Expression>) -> Result<()> {
+fn check_columns<'a>(
+    clause: &str,
+    expressions: impl Iterator<Item = &'a Expression>,
+) -> Result<()> {
     let mut found: Vec<String> = Vec::new();
     for name in expressions.flat_map(Expression::column_names) {
         if matches!(name, "ROWPARTITION" | "ROWOFFSET") && !found.contains(&quoted(name)) {
@@ -132,8 +157,10 @@ fn check_columns<'a>(clause: &str, expressions: impl Iterator<Item = &'a Express
     if found.is_empty() {
         return Ok(());
     }
-    let message =
-        format!("Pull queries don't support the following columns in {clause} clauses: {}", found.join(", "));
+    let message = format!(
+        "Pull queries don't support the following columns in {clause} clauses: {}",
+        found.join(", ")
+    );
     Err(Error::new(message))
 }
 
@@ -141,12 +168,17 @@ fn check_columns<'a>(clause: &str, expressions: impl Iterator<Item = &'a Express
 fn check_lists(filter: &Expression, source: &Source) -> Result<()> {
     let mut problem = None;
     filter.walk(&mut |part| {
-        let Expression::In { value, list } = part else { return };
-        let Some(key) = source.schema.key().find(|key| is_column(value, &key.name)) else { return };
+        let Expression::In { value, list } = part else {
+            return;
+        };
+        let Some(key) = source.schema.key().find(|key| is_column(value, &key.name)) else {
+            return;
+        };
         for item in list {
             match item {
                 Expression::Null => {
-                    let message = format!("Primary key columns can not be NULL: ({} = null)", key.name);
+                    let message =
+                        format!("Primary key columns can not be NULL: ({} = null)", key.name);
                     problem.get_or_insert(message);
                 }
                 Expression::String(_) if key.kind.is_numeric() => {
@@ -191,7 +223,9 @@ pub(super) fn lookup_key(filter: &Expression, source: &Source) -> Option<LookupK
     // Other formats can write the same key in several ways.
     let info = &source.formats.key_format;
     let mut keys = source.schema.key();
-    let (Some(key), None, Format::Kafka) = (keys.next(), keys.next(), info.format) else { return None };
+    let (Some(key), None, Format::Kafka) = (keys.next(), keys.next(), info.format) else {
+        return None;
+    };
     if key.kind == SqlType::Double {
         return None;
     }
@@ -199,25 +233,37 @@ pub(super) fn lookup_key(filter: &Expression, source: &Source) -> Option<LookupK
     let program = compile(value, &Scope::new(&[], Functions::built_in())).ok()?;
     let value = program.run(&[], &mut Scratch::new(0, 0)).ok()?;
     let value = fitted(value, program.kind.as_ref()?, &key.kind).ok()??;
-    let field = Field { name: key.name.clone(), kind: key.kind.clone() };
+    let field = Field {
+        name: key.name.clone(),
+        kind: key.kind.clone(),
+    };
     let codec = Codec::new(info, &source.formats.key_features, vec![field]).ok()?;
     let window = source.window.map_or(0, |window| window.key_bytes());
-    Some(LookupKey { bytes: codec.write(Some(&[value])).ok()??, window })
+    Some(LookupKey {
+        bytes: codec.write(Some(&[value])).ok()??,
+        window,
+    })
 }
 
 /// The expression that a column must be equal to for the condition to hold.
 fn equal_to<'a>(condition: &'a Expression, name: &str) -> Option<&'a Expression> {
     match condition {
-        Expression::Logical { or: false, left, right, .. } => {
-            equal_to(left, name).or_else(|| equal_to(right, name))
-        }
-        Expression::Comparison { operator: Comparison::Equal, left, right, .. } => {
-            match (is_column(left, name), is_column(right, name)) {
-                (true, false) => Some(right),
-                (false, true) => Some(left),
-                _ => None,
-            }
-        }
+        Expression::Logical {
+            or: false,
+            left,
+            right,
+            ..
+        } => equal_to(left, name).or_else(|| equal_to(right, name)),
+        Expression::Comparison {
+            operator: Comparison::Equal,
+            left,
+            right,
+            ..
+        } => match (is_column(left, name), is_column(right, name)) {
+            (true, false) => Some(right),
+            (false, true) => Some(left),
+            _ => None,
+        },
         _ => None,
     }
 }
@@ -252,7 +298,9 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
             matches!(condition, Expression::Comparison { left, right, .. } if !is_plain(left) && !is_plain(right))
         };
         if limits.is_empty() && disjunct.iter().any(is_computed) {
-            return Err(Error::new(format!("A comparison must directly reference a key column. {advice}")));
+            return Err(Error::new(format!(
+                "A comparison must directly reference a key column. {advice}"
+            )));
         }
         if !limits.is_empty() && limits.iter().all(|(_, limit)| *limit == Limit::Unequal) {
             let keys = key_columns(source);
@@ -274,20 +322,32 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
             ));
         }
         let keys: Vec<&str> = source.schema.key().map(|key| key.name.as_str()).collect();
-        if keys.iter().any(|key| limits.iter().all(|(name, _)| name != key)) {
-            let given = keys.iter().filter(|key| limits.iter().any(|(name, _)| name == *key));
-            let (given, keys) =
-                (given.map(|key| quoted(key)).collect::<Vec<_>>().join(", "), key_columns(source));
+        if keys
+            .iter()
+            .any(|key| limits.iter().all(|(name, _)| name != key))
+        {
+            let given = keys
+                .iter()
+                .filter(|key| limits.iter().any(|(name, _)| name == *key));
+            let (given, keys) = (
+                given.map(|key| quoted(key)).collect::<Vec<_>>().join(", "),
+                key_columns(source),
+            );
             return Err(Error::new(format!(
                 "Multi-column sources must specify every key in the WHERE clause. Specified: [{given}] Expected: [{keys}]. \
                  {advice}"
             )));
         }
         let is_text = source.schema.key().all(|key| key.kind == SqlType::String);
-        let can_range =
-            has_ranges && is_text && keys.len() == 1 && disjuncts.len() == 1 && source.window.is_none();
+        let can_range = has_ranges
+            && is_text
+            && keys.len() == 1
+            && disjuncts.len() == 1
+            && source.window.is_none();
         let is_exact = keys.iter().all(|key| {
-            limits.iter().any(|(name, limit)| name == key && matches!(limit, Limit::Equal | Limit::OneOf))
+            limits
+                .iter()
+                .any(|(name, limit)| name == key && matches!(limit, Limit::Equal | Limit::OneOf))
         });
         if !is_exact && !can_range {
             return Err(scan());
@@ -297,30 +357,50 @@ fn check_keys(filter: Option<&Expression>, source: &Source, has_ranges: bool) ->
 }
 
 fn key_columns(source: &Source) -> String {
-    let keys = source.schema.key().map(|key| format!("{} {} KEY", quoted(&key.name), key.kind));
+    let keys = source
+        .schema
+        .key()
+        .map(|key| format!("{} {} KEY", quoted(&key.name), key.kind));
     keys.collect::<Vec<_>>().join(", ")
 }
 
 /// How one condition limits a key column, if it does.
 fn limit<'a>(condition: &Expression, source: &'a Source) -> Result<Option<(&'a str, Limit)>> {
     let key = |side: &Expression| {
-        source.schema.key().map(|key| key.name.as_str()).find(|name| is_column(side, name))
+        source
+            .schema
+            .key()
+            .map(|key| key.name.as_str())
+            .find(|name| is_column(side, name))
     };
     Ok(match condition {
-        Expression::Comparison { operator, left, right, .. } => {
+        Expression::Comparison {
+            operator,
+            left,
+            right,
+            ..
+        } => {
             let (name, other) = match (key(left), key(right)) {
                 (Some(name), _) => (name, right),
                 (None, Some(name)) => (name, left),
                 (None, None) => return Ok(None),
             };
             if other.has_column() {
-                let message = "A comparison must be between a key column and a resolvable expression.";
+                let message =
+                    "A comparison must be between a key column and a resolvable expression.";
                 return Err(Error::new(format!("{message} {PULL_QUERY_HINT}")));
             }
             if matches!(operator, Comparison::NotEqual | Comparison::DistinctFrom) {
                 return Ok(Some((name, Limit::Unequal)));
             }
-            Some((name, if *operator == Comparison::Equal { Limit::Equal } else { Limit::Range }))
+            Some((
+                name,
+                if *operator == Comparison::Equal {
+                    Limit::Equal
+                } else {
+                    Limit::Range
+                },
+            ))
         }
         Expression::In { value, .. } => key(value).map(|name| (name, Limit::OneOf)),
         Expression::Between { value, .. } => key(value).map(|name| (name, Limit::Range)),
@@ -338,7 +418,12 @@ const MAX_DISJUNCTS: usize = 1000;
 
 /// A condition as ORs of ANDs. `None` if that is too long.
 fn disjuncts(condition: &Expression) -> Option<Vec<Vec<&Expression>>> {
-    let Expression::Logical { or, left, right, .. } = condition else { return Some(vec![vec![condition]]) };
+    let Expression::Logical {
+        or, left, right, ..
+    } = condition
+    else {
+        return Some(vec![vec![condition]]);
+    };
     let (mut left, right) = (disjuncts(left)?, disjuncts(right)?);
     if *or {
         left.extend(right);
@@ -347,6 +432,10 @@ fn disjuncts(condition: &Expression) -> Option<Vec<Vec<&Expression>>> {
     if left.len() * right.len() > MAX_DISJUNCTS {
         return None;
     }
-    let both = left.iter().flat_map(|left| right.iter().map(move |right| [left.as_slice(), right].concat()));
+    let both = left.iter().flat_map(|left| {
+        right
+            .iter()
+            .map(move |right| [left.as_slice(), right].concat())
+    });
     Some(both.collect())
 }

@@ -121,7 +121,12 @@ impl Response {
             Some((&query.id, query.error.as_mut()?))
         }
         fn of_source(source: &mut SourceDescription) -> Vec<(&str, &mut String)> {
-            source.readers.iter_mut().chain(&mut source.writers).filter_map(of_summary).collect()
+            source
+                .readers
+                .iter_mut()
+                .chain(&mut source.writers)
+                .filter_map(of_summary)
+                .collect()
         }
         match self {
             Self::Queries(all) => all.iter_mut().filter_map(of_summary).collect(),

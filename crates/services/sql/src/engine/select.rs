@@ -47,7 +47,11 @@ pub struct Refusal {
 
 impl Engine {
     /// Plans a push query or pull query.
-    pub fn select(&self, query: &Query, session: &Session) -> std::result::Result<Selection, Refusal> {
+    pub fn select(
+        &self,
+        query: &Query,
+        session: &Session,
+    ) -> std::result::Result<Selection, Refusal> {
         let mut selection = self.select_without_key(query, session)?;
         if selection.scope != Scope::Changes && query.joins.is_empty() && query.window.is_none() {
             let source = self.catalogue.source(&query.from.name);
@@ -65,7 +69,10 @@ impl Engine {
         session: &Session,
     ) -> std::result::Result<Selection, Refusal> {
         let is_pull = query.emit.is_none();
-        let refused = |error: Error| Refusal { error, names_statement: is_pull };
+        let refused = |error: Error| Refusal {
+            error,
+            names_statement: is_pull,
+        };
         let settings = self.settings_for(session);
         let planner = self.planner(&settings);
         let limit = limit_of(query).map_err(refused)?;
@@ -81,8 +88,10 @@ impl Engine {
             let starts_now = |source: &Source| {
                 source.kind == SourceKind::Stream || starts_at_latest(&settings.0).is_some()
             };
-            let is_derived =
-                self.catalogue.source(&query.from.name).is_some_and(|it| it.derived && starts_now(it));
+            let is_derived = self
+                .catalogue
+                .source(&query.from.name)
+                .is_some_and(|it| it.derived && starts_now(it));
             return Ok(Selection {
                 schema: plan.schema.clone(),
                 plan,
@@ -100,8 +109,11 @@ impl Engine {
             .source(&query.from.name)
             .filter(|_| query.joins.is_empty() && query.window.is_none());
         let is_table = source.is_some_and(|source| source.kind == SourceKind::Table);
-        let (reads, scope) =
-            if is_table { (Reads::Latest, Scope::Latest) } else { (Reads::Changes, Scope::UntilEnd) };
+        let (reads, scope) = if is_table {
+            (Reads::Latest, Scope::Latest)
+        } else {
+            (Reads::Changes, Scope::UntilEnd)
+        };
         let plan = planner.transient(query, reads).map_err(refused)?;
         self.check_memory(&plan.physical_plan).map_err(refused)?;
         let mut schema = plan.schema.clone();
@@ -110,14 +122,25 @@ impl Engine {
                 column.role = ColumnRole::Key;
             }
         }
-        Ok(Selection { plan, schema, scope, limit, key: None, from_beginning: true, is_shared: false })
+        Ok(Selection {
+            plan,
+            schema,
+            scope,
+            limit,
+            key: None,
+            from_beginning: true,
+            is_shared: false,
+        })
     }
 }
 
 /// Returns the LIMIT of a query, unless it is negative.
 pub(crate) fn limit_of(query: &Query) -> Result<Option<u64>, Error> {
     let kind = if query.emit.is_none() { "Pull" } else { "Push" };
-    let negative =
-        |_| Error::new(format!("{kind} queries don't support negative integers in the LIMIT clause."));
+    let negative = |_| {
+        Error::new(format!(
+            "{kind} queries don't support negative integers in the LIMIT clause."
+        ))
+    };
     query.limit.map(u64::try_from).transpose().map_err(negative)
 }

@@ -195,13 +195,23 @@ settings! {
 /// Maximum number of settings of a session. Each request has them all reviewed.
 const MAX_OVERRIDES: usize = 200;
 const STREAMS_PREFIX: &str = "ksql.streams.";
-const CLIENT_PREFIXES: [&str; 6] =
-    ["producer.", "consumer.", "main.consumer.", "restore.consumer.", "global.consumer.", "admin."];
+const CLIENT_PREFIXES: [&str; 6] = [
+    "producer.",
+    "consumer.",
+    "main.consumer.",
+    "restore.consumer.",
+    "global.consumer.",
+    "admin.",
+];
 pub(crate) const DEAD_LETTER_TOPIC: &str = "errors.dead.letter.queue.topic.name";
 const OFFSET_RESET: &str = "auto.offset.reset";
 
 pub(super) fn default_of(name: &str) -> Option<&'static str> {
-    SETTINGS.iter().find(|setting| setting.name == name).map(|it| it.default).filter(|it| !it.is_empty())
+    SETTINGS
+        .iter()
+        .find(|setting| setting.name == name)
+        .map(|it| it.default)
+        .filter(|it| !it.is_empty())
 }
 
 /// Returns the one name for all spellings of a setting.
@@ -218,13 +228,25 @@ pub(super) fn canonical(key: &str) -> &str {
 /// Returns the canonical name without the prefix of a kind of client.
 fn base_name(key: &str) -> &str {
     let name = canonical(key);
-    CLIENT_PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix)).unwrap_or(name)
+    CLIENT_PREFIXES
+        .iter()
+        .find_map(|prefix| name.strip_prefix(prefix))
+        .unwrap_or(name)
 }
 
 /// Returns the value of a setting under any of its spellings. The canonical one wins.
 pub(crate) fn find<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
-    let other = || settings.iter().find(|(key, _)| canonical(key) == name).map(|(_, value)| value);
-    settings.get(name).or_else(other).map(|value| value.trim()).filter(|value| !value.is_empty())
+    let other = || {
+        settings
+            .iter()
+            .find(|(key, _)| canonical(key) == name)
+            .map(|(_, value)| value)
+    };
+    settings
+        .get(name)
+        .or_else(other)
+        .map(|value| value.trim())
+        .filter(|value| !value.is_empty())
 }
 
 /// Sets values, and removes their other spellings, so that the new values win.
@@ -244,7 +266,10 @@ pub(super) fn is_query_setting(key: &str) -> bool {
 
 /// Whether anybody may see the value of a setting. An unknown one can be a password.
 pub(super) fn is_public(key: &str) -> bool {
-    SETTINGS.iter().any(|setting| setting.name == canonical(key)) || is_query_setting(key)
+    SETTINGS
+        .iter()
+        .any(|setting| setting.name == canonical(key))
+        || is_query_setting(key)
 }
 
 /// Whether settings say that new queries start at the log end offset. `None` if they do not say where.
@@ -252,13 +277,20 @@ pub(crate) fn starts_at_latest(settings: &Settings) -> Option<bool> {
     find(settings, "auto.offset.reset").map(|reset| reset.eq_ignore_ascii_case("latest"))
 }
 
-pub(super) const COLLECT_LIMITS: [&str; 2] =
-    ["ksql.functions.collect_list.limit", "ksql.functions.collect_set.limit"];
+pub(super) const COLLECT_LIMITS: [&str; 2] = [
+    "ksql.functions.collect_list.limit",
+    "ksql.functions.collect_set.limit",
+];
 
 pub(crate) fn aggregate_options(settings: &Settings) -> AggregateOptions {
     let [list_limit, set_limit] = COLLECT_LIMITS.map(|name| find(settings, name)?.parse().ok());
-    let reopens_sessions = find(settings, REOPENS_SESSIONS).is_some_and(|it| it.eq_ignore_ascii_case("true"));
-    AggregateOptions { list_limit, set_limit, reopens_sessions }
+    let reopens_sessions =
+        find(settings, REOPENS_SESSIONS).is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    AggregateOptions {
+        list_limit,
+        set_limit,
+        reopens_sessions,
+    }
 }
 
 /// The setting that queries of ksqlDB and of earlier releases have without naming it.
@@ -279,7 +311,10 @@ pub(crate) fn streams_settings(settings: &Settings) -> Settings {
     };
     let internal_topics = [
         ("replication.factor", "ksql.internal.topic.replicas"),
-        ("topic.min.insync.replicas", "ksql.internal.topic.min.insync.replicas"),
+        (
+            "topic.min.insync.replicas",
+            "ksql.internal.topic.min.insync.replicas",
+        ),
     ];
     let obeyed = settings.iter().filter(|(key, value)| is_obeyed(key, value));
     let obeyed = obeyed.map(|(key, _)| (canonical(key), canonical(key)));
@@ -292,7 +327,9 @@ pub(crate) fn streams_settings(settings: &Settings) -> Settings {
 
 /// Returns how the server connects to Kafka, from the settings of its file.
 pub fn client_config(settings: &BTreeMap<String, String>) -> Result<client::Config, Refusals> {
-    connection(settings).map(|(config, _)| config).map_err(|refusal| Refusals(vec![refusal]))
+    connection(settings)
+        .map(|(config, _)| config)
+        .map_err(|refusal| Refusals(vec![refusal]))
 }
 
 fn connection(settings: &Settings) -> Result<(client::Config, Vec<Notice>), Refusal> {
@@ -305,8 +342,15 @@ fn connection(settings: &Settings) -> Result<(client::Config, Vec<Notice>), Refu
             properties.set(name, settings.get(name).unwrap_or(value));
         }
     }
-    if properties.get("bootstrap.servers").or(properties.get("metadata.broker.list")).is_none() {
-        properties.set("bootstrap.servers", default_of("bootstrap.servers").unwrap_or_default());
+    if properties
+        .get("bootstrap.servers")
+        .or(properties.get("metadata.broker.list"))
+        .is_none()
+    {
+        properties.set(
+            "bootstrap.servers",
+            default_of("bootstrap.servers").unwrap_or_default(),
+        );
     }
     let mut config = client::Config::new(Vec::new());
     config.client_id = "sql".to_owned();
@@ -319,7 +363,11 @@ fn connection(settings: &Settings) -> Result<(client::Config, Vec<Notice>), Refu
 fn client_refusal(error: &client::properties::Error) -> Refusal {
     use client::properties::Error::{BadValue, Conflict, Missing, Syntax, Twice, UnknownKey};
     let key = match error {
-        BadValue { key, value, expected } => return Refusal::new(key, value, format!("expected {expected}")),
+        BadValue {
+            key,
+            value,
+            expected,
+        } => return Refusal::new(key, value, format!("expected {expected}")),
         UnknownKey { key, .. } | Twice { first: key, .. } => key.as_str(),
         Missing { key, .. } | Conflict { first: key, .. } => key,
         Syntax { .. } => "",
@@ -337,7 +385,8 @@ pub fn review_settings(settings: &BTreeMap<String, String>) -> Result<Vec<Notice
         Ok(notices) => (notices, Vec::new()),
         Err(Refusals(refusals)) => (Vec::new(), refusals),
     };
-    let of_port = SecuritySettings::read(Dialect::Ksql, settings).map(|read| read.notices().to_vec());
+    let of_port =
+        SecuritySettings::read(Dialect::Ksql, settings).map(|read| read.notices().to_vec());
     for reviewed in [of_port, connect_tls(settings).map(|(_, notices)| notices)] {
         match reviewed {
             Ok(more) => notices.extend(more),
@@ -346,7 +395,10 @@ pub fn review_settings(settings: &BTreeMap<String, String>) -> Result<Vec<Notice
     }
     match connection(settings) {
         Ok((_, more)) => notices.extend(more),
-        Err(refusal) if refusals.iter().any(|known| canonical(&known.key) == refusal.key) => {}
+        Err(refusal)
+            if refusals
+                .iter()
+                .any(|known| canonical(&known.key) == refusal.key) => {}
         Err(refusal) => refusals.push(refusal),
     }
     if !refusals.is_empty() {
@@ -355,18 +407,24 @@ pub fn review_settings(settings: &BTreeMap<String, String>) -> Result<Vec<Notice
     match registry_config(settings) {
         Ok(config) => {
             let more = config.iter().flat_map(|config| config.notices());
-            notices.extend(more.map(|it| Notice::new(&format!("ksql.{}", it.key), it.reason.as_str())));
+            notices.extend(
+                more.map(|it| Notice::new(&format!("ksql.{}", it.key), it.reason.as_str())),
+            );
             Ok(notices)
         }
-        Err(error) => {
-            Err(Refusals(vec![Refusal::new("ksql.schema.registry.*", "[hidden]", error.to_string())]))
-        }
+        Err(error) => Err(Refusals(vec![Refusal::new(
+            "ksql.schema.registry.*",
+            "[hidden]",
+            error.to_string(),
+        )])),
     }
 }
 
 /// Returns the certificates for requests to Connect, from the settings `ksql.connect.ssl.*`.
 pub(crate) fn connect_tls(settings: &Settings) -> Result<(client::Tls, Vec<Notice>), Refusal> {
-    let own = settings.iter().filter_map(|(key, value)| Some((key.strip_prefix("ksql.connect.")?, value)));
+    let own = settings
+        .iter()
+        .filter_map(|(key, value)| Some((key.strip_prefix("ksql.connect.")?, value)));
     client::Tls::from_settings(own.filter(|(key, _)| key.starts_with("ssl.")))
         .map_err(|error| Refusal::new("ksql.connect.ssl.*", "[hidden]", error.to_string()))
 }
@@ -383,21 +441,30 @@ fn review(origin: Origin, settings: &Settings) -> Result<Vec<Notice>, Refusals> 
     // Streams checks the values of its settings, and how they fit together.
     let for_streams = streams_settings(&obeyed);
     if !for_streams.is_empty() {
-        let config = streams::Config::new("review", "localhost:9092").expect("the address is valid");
+        let config =
+            streams::Config::new("review", "localhost:9092").expect("the address is valid");
         match streams::Settings::new(config).apply(for_streams) {
             Ok(more) => notices.extend(more),
             Err(Refusals(more)) => refusals.extend(more),
         }
     }
-    if refusals.is_empty() { Ok(notices) } else { Err(Refusals(refusals)) }
+    if refusals.is_empty() {
+        Ok(notices)
+    } else {
+        Err(Refusals(refusals))
+    }
 }
 
 fn judge(origin: Origin, key: &str, value: &str, all: &Settings) -> Verdict {
     let refuse = |reason: &str| Verdict::Refused(Refusal::new(key, value, reason));
-    let definition = DEFINITIONS.iter().find(|Definition(setting, ..)| setting.name == canonical(key));
+    let definition = DEFINITIONS
+        .iter()
+        .find(|Definition(setting, ..)| setting.name == canonical(key));
     let first_origin = match definition {
         Some(Definition(_, _, first)) => *first,
-        None if is_connection_setting(key) || key.starts_with("ksql.schema.registry.") => Origin::File,
+        None if is_connection_setting(key) || key.starts_with("ksql.schema.registry.") => {
+            Origin::File
+        }
         None if key.starts_with("mainstem.http.")
             || key.starts_with("mainstem.audit.")
             || key == "mainstem.jaas.file" =>
@@ -421,7 +488,9 @@ fn judge(origin: Origin, key: &str, value: &str, all: &Settings) -> Verdict {
     }
     let base = base_name(key);
     if is_connection_setting(key) && find(all, base).unwrap_or_default() != value.trim() {
-        return refuse(&format!("all clients of the server connect in the same way; set only `{base}`"));
+        return refuse(&format!(
+            "all clients of the server connect in the same way; set only `{base}`"
+        ));
     }
     verdict
 }
@@ -429,29 +498,50 @@ fn judge(origin: Origin, key: &str, value: &str, all: &Settings) -> Verdict {
 impl Type {
     /// Returns what was expected, if the value does not have this type.
     fn check(self, value: &str) -> Result<(), String> {
-        let is_one_of = |words: [&str; 2]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
+        let is_one_of =
+            |words: [&str; 2]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
         let (is_valid, expected) = match self {
             Self::Text => return Ok(()),
             Self::Boolean => (is_one_of(["true", "false"]), "true or false".to_owned()),
             Self::Integer(min, max) => {
-                let is_valid = value.parse().is_ok_and(|number| (min..=max).contains(&number));
+                let is_valid = value
+                    .parse()
+                    .is_ok_and(|number| (min..=max).contains(&number));
                 (is_valid, format!("an integer from {min} to {max}"))
             }
             Self::Topic => {
                 let is_name = value.len() < 250
-                    && value.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
-                let is_internal = ["_confluent-ksql-", "__"].iter().any(|start| value.starts_with(start));
-                (is_name && !is_internal, "the name of a topic that is not internal".to_owned())
+                    && value
+                        .chars()
+                        .all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
+                let is_internal = ["_confluent-ksql-", "__"]
+                    .iter()
+                    .any(|start| value.starts_with(start));
+                (
+                    is_name && !is_internal,
+                    "the name of a topic that is not internal".to_owned(),
+                )
             }
-            Self::Limit => (value.parse::<i32>().is_ok(), "an integer, or -1 for no limit".to_owned()),
-            Self::Format => (Format::named(value).is_ok(), "a format such as JSON or AVRO".to_owned()),
-            Self::OffsetReset => (is_one_of(["earliest", "latest"]), "earliest or latest".to_owned()),
-            Self::Listener => {
-                (web::Listener::parse(value).is_ok(), "a URL such as `http://sql-1:8088`".to_owned())
-            }
+            Self::Limit => (
+                value.parse::<i32>().is_ok(),
+                "an integer, or -1 for no limit".to_owned(),
+            ),
+            Self::Format => (
+                Format::named(value).is_ok(),
+                "a format such as JSON or AVRO".to_owned(),
+            ),
+            Self::OffsetReset => (
+                is_one_of(["earliest", "latest"]),
+                "earliest or latest".to_owned(),
+            ),
+            Self::Listener => (
+                web::Listener::parse(value).is_ok(),
+                "a URL such as `http://sql-1:8088`".to_owned(),
+            ),
             // SHOW PROPERTIES and the command topic would show a password.
             Self::Url => (
-                web::Url::parse_with_default_port(value, 8083).is_ok_and(|url| url.credentials().is_none()),
+                web::Url::parse_with_default_port(value, 8083)
+                    .is_ok_and(|url| url.credentials().is_none()),
                 "an `http://` or `https://` URL without a password".to_owned(),
             ),
         };
@@ -465,13 +555,19 @@ pub(crate) fn check_name(name: &str) -> Result<(), Error> {
         return Ok(());
     }
     let near = nearest(name, POLICY.obeyed());
-    let message = format!("Not recognizable as ksql, streams, consumer, or producer property: '{name}'");
+    let message =
+        format!("Not recognizable as ksql, streams, consumer, or producer property: '{name}'");
     Err(Error::new(message).suggest(near))
 }
 
 /// Checks that a session may set this, unless the server's denylist has it. It may still have no effect.
 pub fn check_setting(name: &str, value: &str) -> Result<(), Error> {
-    review_overrides(Origin::Session, &[(name.to_owned(), value.to_owned())].into(), "").map(drop)
+    review_overrides(
+        Origin::Session,
+        &[(name.to_owned(), value.to_owned())].into(),
+        "",
+    )
+    .map(drop)
 }
 
 /// Reviews what a client sets, and returns the settings without effect. An unknown setting is an error, unless it has
@@ -484,13 +580,26 @@ pub(crate) fn review_overrides(
     if overrides.is_empty() {
         return Ok(Vec::new());
     }
-    let is_denied = |key: &&str| denylist.split(',').any(|denied| base_name(denied.trim()) == base_name(key));
+    let is_denied = |key: &&str| {
+        denylist
+            .split(',')
+            .any(|denied| base_name(denied.trim()) == base_name(key))
+    };
     if overrides.len() > MAX_OVERRIDES {
-        return Err(Error::new(format!("A session can have at most {MAX_OVERRIDES} settings.")));
+        return Err(Error::new(format!(
+            "A session can have at most {MAX_OVERRIDES} settings."
+        )));
     }
     let has_prefix = |key: &str| key.starts_with("ksql.") || base_name(key) != key;
-    overrides.keys().filter(|key| !has_prefix(key)).try_for_each(|key| check_name(key))?;
-    let denied: Vec<&str> = overrides.keys().map(String::as_str).filter(is_denied).collect();
+    overrides
+        .keys()
+        .filter(|key| !has_prefix(key))
+        .try_for_each(|key| check_name(key))?;
+    let denied: Vec<&str> = overrides
+        .keys()
+        .map(String::as_str)
+        .filter(is_denied)
+        .collect();
     if !denied.is_empty() {
         return Err(Error::new(format!(
             "One or more properties overrides set locally are prohibited by the KSQL server denylist (use UNSET to \
@@ -498,7 +607,8 @@ pub(crate) fn review_overrides(
             denied.join(", ")
         )));
     }
-    if let Some(value) = find(overrides, OFFSET_RESET).filter(|value| Type::OffsetReset.check(value).is_err())
+    if let Some(value) =
+        find(overrides, OFFSET_RESET).filter(|value| Type::OffsetReset.check(value).is_err())
     {
         let near = nearest(value, ["earliest", "latest"]);
         let message = format!(

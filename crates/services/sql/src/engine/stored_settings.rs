@@ -59,20 +59,29 @@ pub(super) fn query_overrides(
     } else if command.is_from_ksqldb() {
         let of_server = || super::starts_at_latest(&to_text(&command.original_properties));
         // That is ksqlDB's default for streams. It counts for partitions in which the query has not read anything yet.
-        is_latest = super::starts_at_latest(&overrides).or_else(of_server).or(Some(true));
+        is_latest = super::starts_at_latest(&overrides)
+            .or_else(of_server)
+            .or(Some(true));
         overrides.retain(|key, value| {
-            let reviewed = review_overrides(Origin::Session, &[(key.clone(), value.clone())].into(), "");
-            let notices = reviewed
-                .as_ref()
-                .map_or_else(|error| vec![Notice::new(key, error.to_string())], Clone::clone);
-            notices.iter().for_each(|notice| tracing::warn!("query {id}: {notice}"));
+            let reviewed =
+                review_overrides(Origin::Session, &[(key.clone(), value.clone())].into(), "");
+            let notices = reviewed.as_ref().map_or_else(
+                |error| vec![Notice::new(key, error.to_string())],
+                Clone::clone,
+            );
+            notices
+                .iter()
+                .for_each(|notice| tracing::warn!("query {id}: {notice}"));
             reviewed.is_ok()
         });
     } else {
         let ignored = overrides.extract_if(.., |key, _| !ALWAYS_OBEYED.contains(&canonical(key)));
         // SQL's own settings have had their effect on the plan.
-        for (key, _) in ignored.filter(|(key, _)| SETTINGS.iter().all(|own| own.name != canonical(key))) {
-            let reason = "the query was created by a version that ignored it; create the query again";
+        for (key, _) in
+            ignored.filter(|(key, _)| SETTINGS.iter().all(|own| own.name != canonical(key)))
+        {
+            let reason =
+                "the query was created by a version that ignored it; create the query again";
             tracing::warn!("query {id}: {}", Notice::new(&key, reason));
         }
     }
@@ -82,7 +91,9 @@ pub(super) fn query_overrides(
     if !command.original_properties.contains_key(CLOSES_SESSIONS) {
         overrides.insert(REOPENS_SESSIONS.to_owned(), "true".to_owned());
     } else if let Some(reopens) = replaced.and_then(|settings| settings.get(REOPENS_SESSIONS)) {
-        overrides.entry(REOPENS_SESSIONS.to_owned()).or_insert_with(|| reopens.clone());
+        overrides
+            .entry(REOPENS_SESSIONS.to_owned())
+            .or_insert_with(|| reopens.clone());
     }
     for name in [AWAITS_ALL_SOURCES, START_OFFSETS] {
         if let Some(Value::String(value)) = command.original_properties.get(name) {
@@ -93,12 +104,19 @@ pub(super) fn query_overrides(
         if !replaced.contains_key(AWAITS_ALL_SOURCES) {
             overrides.remove(AWAITS_ALL_SOURCES);
         }
-        if let (None, Some(mode)) = (find(&overrides, WATERMARK_MODE), find(replaced, WATERMARK_MODE)) {
+        if let (None, Some(mode)) = (
+            find(&overrides, WATERMARK_MODE),
+            find(replaced, WATERMARK_MODE),
+        ) {
             overrides.insert(WATERMARK_MODE.to_owned(), mode.to_owned());
         }
     }
     super::ownership::add_to(&mut overrides, command, replaced);
-    let reset = if is_latest == Some(true) { "latest" } else { "earliest" };
+    let reset = if is_latest == Some(true) {
+        "latest"
+    } else {
+        "earliest"
+    };
     overrides.insert("auto.offset.reset".to_owned(), reset.to_owned());
     overrides
 }

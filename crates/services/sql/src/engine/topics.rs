@@ -15,11 +15,17 @@ pub(super) fn needed(
     catalogue: &Catalogue,
     topics: &Topics,
 ) -> Result<Option<NewTopic>> {
-    let Some(create) = plan.created() else { return Ok(None) };
+    let Some(create) = plan.created() else {
+        return Ok(None);
+    };
     let name = &create.topic_name;
     let cleanup_policy = SourceProperties::cleanup_policy(with_clause(statement))?;
     let (kind, properties, like) = match statement {
-        Statement::CreateSource(it) => (it.kind, SourceProperties::read(&it.properties, false)?, None),
+        Statement::CreateSource(it) => (
+            it.kind,
+            SourceProperties::read(&it.properties, false)?,
+            None,
+        ),
         Statement::CreateAs(it) => {
             let source = catalogue.source(&catalogue.without_views(&it.query)?.first_source());
             let like = source.and_then(|source| topics.get(&source.topic)).copied();
@@ -31,8 +37,12 @@ pub(super) fn needed(
     if let Some(found) = topics.get(name) {
         // An own choice must fit what is there. What would only have been taken over gives way.
         let wanted = TopicInfo {
-            partitions: if like.is_some() { partitions } else { properties.partitions }
-                .unwrap_or(found.partitions),
+            partitions: if like.is_some() {
+                partitions
+            } else {
+                properties.partitions
+            }
+            .unwrap_or(found.partitions),
             replicas: properties.replicas.unwrap_or(found.replicas),
         };
         if wanted != *found {
@@ -57,7 +67,9 @@ pub(super) fn needed(
     }
     let partitions = partitions.ok_or_else(missing)?;
     if partitions < 1 {
-        return Err(Error::new(format!("Invalid number of partitions for topic '{name}': {partitions}")));
+        return Err(Error::new(format!(
+            "Invalid number of partitions for topic '{name}': {partitions}"
+        )));
     }
     let mut configs = BTreeMap::new();
     let retention = properties.retention_ms;
@@ -77,7 +89,12 @@ pub(super) fn needed(
     }
     let replicas = properties.replicas.or(like.map(|topic| topic.replicas));
     let replicas = replicas.and_then(|replicas| i16::try_from(replicas).ok());
-    Ok(Some(NewTopic { name: name.clone(), partitions, replicas, configs }))
+    Ok(Some(NewTopic {
+        name: name.clone(),
+        partitions,
+        replicas,
+        configs,
+    }))
 }
 
 fn with_clause(statement: &Statement) -> &[Property] {
@@ -91,18 +108,25 @@ fn with_clause(statement: &Statement) -> &[Property] {
 /// Returns the properties of a WITH clause that have no effect beside the others.
 pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<Notice> {
     if let Statement::InsertInto { properties, .. } = statement {
-        let others = properties.iter().filter(|property| property.name != "QUERY_ID");
+        let others = properties
+            .iter()
+            .filter(|property| property.name != "QUERY_ID");
         return others
             .map(|property| Notice::new(&property.name, "INSERT INTO takes only QUERY_ID"))
             .collect();
     }
-    let Some(create) = write.created() else { return Vec::new() };
+    let Some(create) = write.created() else {
+        return Vec::new();
+    };
     let properties = with_clause(statement);
     let has = |name: &str| properties.iter().any(|property| property.name == name);
     let notice = |Property { name, .. }: &Property| {
         let formats = &create.formats;
-        let format =
-            if name.starts_with("KEY_") { formats.key_format.format } else { formats.value_format.format };
+        let format = if name.starts_with("KEY_") {
+            formats.key_format.format
+        } else {
+            formats.value_format.format
+        };
         let is_protobuf = matches!(format, Format::Protobuf | Format::ProtobufNosr);
         let unused_unless =
             |is_used: bool| (!is_used).then(|| format!("the format {format} does not use it"));
@@ -129,18 +153,30 @@ pub(crate) fn with_clause_notices(statement: &Statement, write: &Write) -> Vec<N
 
 /// Whether a topic has a retention that its cleanup policy does not apply.
 fn ignores_retention(topic: &NewTopic) -> bool {
-    topic.configs.get("cleanup.policy").is_some_and(|policy| policy == "compact")
-        && topic.configs.get("retention.ms").is_some_and(|retention| !retention.starts_with('-'))
+    topic
+        .configs
+        .get("cleanup.policy")
+        .is_some_and(|policy| policy == "compact")
+        && topic
+            .configs
+            .get("retention.ms")
+            .is_some_and(|retention| !retention.starts_with('-'))
 }
 
 /// What ASSERT TOPIC says about a topic: `PARTITIONS` and `REPLICAS`.
 pub(super) fn expected(properties: &[Property]) -> Result<Vec<(String, i32)>> {
     let number = |property: &Property| match property.value {
         _ if !matches!(property.name.as_str(), "PARTITIONS" | "REPLICAS") => {
-            Err(Error::new(format!("ASSERT TOPIC checks PARTITIONS and REPLICAS, and not {}", property.name)))
+            Err(Error::new(format!(
+                "ASSERT TOPIC checks PARTITIONS and REPLICAS, and not {}",
+                property.name
+            )))
         }
         Expression::Integer(value) => Ok((property.name.to_lowercase(), value)),
-        _ => Err(Error::new(format!("{} must be a whole number, and not {}", property.name, property.value))),
+        _ => Err(Error::new(format!(
+            "{} must be a whole number, and not {}",
+            property.name, property.value
+        ))),
     };
     properties.iter().map(number).collect()
 }

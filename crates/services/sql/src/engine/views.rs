@@ -13,7 +13,10 @@ impl Engine {
         session: &Session,
     ) -> Result<Outcome> {
         let Some(name) = statement.name() else {
-            let views = self.catalogue.views().map(|(name, query)| (name.to_owned(), query.to_string()));
+            let views = self
+                .catalogue
+                .views()
+                .map(|(name, query)| (name.to_owned(), query.to_string()));
             return Ok(Outcome::Response(Response::Views(views.collect())));
         };
         let (mut catalogue, settings) = (self.catalogue.clone(), self.settings_for(session));
@@ -24,21 +27,32 @@ impl Engine {
             ("drop", "does not exist")
         };
         if !has_changed {
-            return Ok(Outcome::Response(Response::Warning(format!("View {} {state}.", quoted(name)))));
+            return Ok(Outcome::Response(Response::Warning(format!(
+                "View {} {state}.",
+                quoted(name)
+            ))));
         }
-        let (before, mut changed) =
-            (self.planner(&settings), Vec::from_iter(catalogue.view(name).map(|query| (name, query))));
+        let (before, mut changed) = (
+            self.planner(&settings),
+            Vec::from_iter(catalogue.view(name).map(|query| (name, query))),
+        );
         let mut checked = 0;
         while let Some(&(view, query)) = changed.get(checked) {
-            Planner { catalogue: &catalogue, ..before }.view(query).map_err(|error| {
+            Planner {
+                catalogue: &catalogue,
+                ..before
+            }
+            .view(query)
+            .map_err(|error| {
                 if view == name {
                     error
                 } else {
                     Error::new(format!("The view {view} would no longer work: {error}"))
                 }
             })?;
-            for reader in
-                catalogue.views().filter(|(_, query)| query.sources().iter().any(|source| source == view))
+            for reader in catalogue
+                .views()
+                .filter(|(_, query)| query.sources().iter().any(|source| source == view))
             {
                 if changed.iter().all(|(known, _)| *known != reader.0) {
                     changed.push(reader);
@@ -46,13 +60,24 @@ impl Engine {
             }
             checked += 1;
         }
-        let (id, command) =
-            (CommandId::new("view", &quoted(name), action), self.command(text, session, None));
-        Ok(Outcome::Write(Box::new(Write { id, command, creates: None, deletes: None })))
+        let (id, command) = (
+            CommandId::new("view", &quoted(name), action),
+            self.command(text, session, None),
+        );
+        Ok(Outcome::Write(Box::new(Write {
+            id,
+            command,
+            creates: None,
+            deletes: None,
+        })))
     }
 
     /// Returns the streams and tables that a query reads, also through views.
     pub(crate) fn sources_behind(&self, query: &Query) -> Vec<String> {
-        self.catalogue.without_views(query).as_ref().unwrap_or(query).sources()
+        self.catalogue
+            .without_views(query)
+            .as_ref()
+            .unwrap_or(query)
+            .sources()
     }
 }

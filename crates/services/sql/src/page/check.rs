@@ -42,7 +42,11 @@ impl AdHocCheck {
     pub(super) fn problem(&self, statement: &str, explanation: &str, offset: usize) -> Problem {
         let mut parts = explanation.splitn(2, '\n').map(str::to_owned);
         let at = self.start + utf16_length(statement.get(..offset).unwrap_or_default());
-        Problem { message: parts.next().unwrap_or_default(), advice: parts.next(), at }
+        Problem {
+            message: parts.next().unwrap_or_default(),
+            advice: parts.next(),
+            at,
+        }
     }
 }
 
@@ -66,10 +70,20 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
     let script = text::split(text);
     // At an editor, the last semicolon may be missing. It must not become a part of a comment.
     let last = script.unfinished.map(|piece| {
-        let has_comment = piece.lines().next_back().is_some_and(|line| line.contains("--"));
-        (piece, format!("{piece}{}", if has_comment { "\n;" } else { ";" }))
+        let has_comment = piece
+            .lines()
+            .next_back()
+            .is_some_and(|line| line.contains("--"));
+        (
+            piece,
+            format!("{piece}{}", if has_comment { "\n;" } else { ";" }),
+        )
     });
-    let pieces = script.statements.into_iter().map(|piece| (piece, piece.to_owned())).chain(last);
+    let pieces = script
+        .statements
+        .into_iter()
+        .map(|piece| (piece, piece.to_owned()))
+        .chain(last);
     let (mut checked, mut start, mut adhoc_queries) = (Vec::new(), 0, 0);
     for (piece, statement) in pieces {
         start += text[start..].find(piece).unwrap_or_default();
@@ -77,7 +91,11 @@ pub(super) fn check(text: &str, dry_run: &mut DryRun) -> Vec<CheckResult> {
             Ok(parsed) => checked.push(described(statement, &parsed.statement)),
             Err(error) => {
                 let at = utf16_length(&text[..start]) + utf16_offset(piece, error.at);
-                let problem = Problem { message: error.message, advice: error.hint, at };
+                let problem = Problem {
+                    message: error.message,
+                    advice: error.hint,
+                    at,
+                };
                 let has_rows = is_adhoc_query(&statement) && adhoc_queries < MAX_ADHOC_QUERIES;
                 let adhoc = has_rows.then(|| AdHocCheck {
                     engine: Arc::new(dry_run.engine.clone()),
@@ -106,7 +124,11 @@ fn judge(statement: &str, dry_run: &mut DryRun) -> Result<ParsedStatement, Error
     let substituted = dry_run.engine.substitute(statement, &dry_run.session)?;
     // Positions in a text with other values in it lead nowhere.
     let here = |error: Error| {
-        let at = if substituted == statement { error.at } else { Position::default() };
+        let at = if substituted == statement {
+            error.at
+        } else {
+            Position::default()
+        };
         Error { at, ..error }
     };
     let parsed = text::parse(&substituted).map_err(here)?.pop();
@@ -119,7 +141,10 @@ fn judge(statement: &str, dry_run: &mut DryRun) -> Result<ParsedStatement, Error
 
 fn described(text: String, statement: &Statement) -> CheckResult {
     let (has_rows, is_endless) = match statement {
-        Statement::Query(query) => (true, query.emit == Some(Emit::Changes) && query.limit.is_none()),
+        Statement::Query(query) => (
+            true,
+            query.emit == Some(Emit::Changes) && query.limit.is_none(),
+        ),
         Statement::Print(print) => (true, print.limit.is_none()),
         _ => (false, false),
     };
@@ -129,21 +154,40 @@ fn described(text: String, statement: &Statement) -> CheckResult {
             sets.properties.insert(name.clone(), Some(value.clone()));
         }
         Statement::UnsetProperty(name) => drop(sets.properties.insert(name.clone(), None)),
-        Statement::Define { name, value } => drop(sets.variables.insert(name.clone(), Some(value.clone()))),
+        Statement::Define { name, value } => {
+            drop(sets.variables.insert(name.clone(), Some(value.clone())))
+        }
         Statement::Undefine(name) => drop(sets.variables.insert(name.clone(), None)),
         _ => {}
     }
     let sets = (!sets.properties.is_empty() || !sets.variables.is_empty()).then_some(sets);
-    CheckResult { text, has_rows, is_endless, sets, problem: None, adhoc: None }
+    CheckResult {
+        text,
+        has_rows,
+        is_endless,
+        sets,
+        problem: None,
+        adhoc: None,
+    }
 }
 
 /// Where a position is in a text. One that is not known is the beginning.
 fn utf16_offset(text: &str, at: Position) -> usize {
-    let [line, column] = [at.line, at.column].map(|number| usize::try_from(number).unwrap_or(usize::MAX));
+    let [line, column] =
+        [at.line, at.column].map(|number| usize::try_from(number).unwrap_or(usize::MAX));
     let mut lines = text.split_inclusive('\n');
-    let before: usize = lines.by_ref().take(line.saturating_sub(1)).map(utf16_length).sum();
+    let before: usize = lines
+        .by_ref()
+        .take(line.saturating_sub(1))
+        .map(utf16_length)
+        .sum();
     let line = lines.next().unwrap_or_default();
-    before + line.chars().take(column.saturating_sub(1)).map(char::len_utf16).sum::<usize>()
+    before
+        + line
+            .chars()
+            .take(column.saturating_sub(1))
+            .map(char::len_utf16)
+            .sum::<usize>()
 }
 
 fn utf16_length(text: &str) -> usize {

@@ -41,16 +41,28 @@ mod tests {
 
     /// Paths of the files below a folder.
     fn below(folder: PathBuf) -> Vec<PathBuf> {
-        let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-        entries.flat_map(|path| if path.is_dir() { below(path) } else { vec![path] }).collect()
+        let entries = fs::read_dir(folder)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        entries
+            .flat_map(|path| {
+                if path.is_dir() {
+                    below(path)
+                } else {
+                    vec![path]
+                }
+            })
+            .collect()
     }
 
     #[test]
     fn every_file_of_the_page_is_served() {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("page");
         let files = below(root.clone());
-        let mut files: Vec<&str> =
-            files.iter().map(|path| path.strip_prefix(&root).unwrap().to_str().unwrap()).collect();
+        let mut files: Vec<&str> = files
+            .iter()
+            .map(|path| path.strip_prefix(&root).unwrap().to_str().unwrap())
+            .collect();
         // The type checker reads this one.
         files.retain(|file| *file != "tsconfig.json");
         files.sort_unstable();
@@ -64,7 +76,10 @@ mod tests {
         for (path, text) in FILES {
             // The name of SVG's elements is an address that nobody asks.
             let text = text.replace("http://www.w3.org/2000/svg", "");
-            assert!(!text.contains("http://") && !text.contains("https://"), "{path}");
+            assert!(
+                !text.contains("http://") && !text.contains("https://"),
+                "{path}"
+            );
         }
     }
 }

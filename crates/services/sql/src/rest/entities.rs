@@ -2,9 +2,9 @@
 use crate::{
     catalogue::{Schema, Source, WindowInfo},
     engine::{
-        CommandId, ConnectorPlugin, ConnectorSummary, Engine, Outcome, PartitionOffsets, PropertyValue,
-        QueryDescription, QueryOffsets, QueryState, QuerySummary, Reply, Response, Session,
-        SourceDescription, Statistic, Status, TopicInfo, Topics,
+        CommandId, ConnectorPlugin, ConnectorSummary, Engine, Outcome, PartitionOffsets,
+        PropertyValue, QueryDescription, QueryOffsets, QueryState, QuerySummary, Reply, Response,
+        Session, SourceDescription, Statistic, Status, TopicInfo, Topics,
     },
     functions::{Form, Function, Parameter},
     server::{Failure, Server, StatementResponse},
@@ -14,10 +14,17 @@ use serde_json::{Map, Value, json};
 
 impl Server {
     /// Like [`Server::run_statements`], but returns the responses as ksqlDB's JSON.
-    pub async fn execute(&self, statements: &str, session: &mut Session) -> Result<Vec<Value>, Failure> {
+    pub async fn execute(
+        &self,
+        statements: &str,
+        session: &mut Session,
+    ) -> Result<Vec<Value>, Failure> {
         match self.run_statements(statements, session).await {
             Ok(responses) => Ok(array(&responses, render)),
-            Err(error) => Err(Failure { entities: array(&error.responses, render), ..error.failure }),
+            Err(error) => Err(Failure {
+                entities: array(&error.responses, render),
+                ..error.failure
+            }),
         }
     }
 }
@@ -37,7 +44,9 @@ impl Engine {
             Outcome::Write(write) => Reply::Write(write),
             Outcome::Insert(record) => Reply::Insert(record),
             Outcome::InsertAll(_) => {
-                return Err(Error::new("a `Reply` holds one record; use `Engine::prepare` for more"));
+                return Err(Error::new(
+                    "a `Reply` holds one record; use `Engine::prepare` for more",
+                ));
             }
             Outcome::External(request) => Reply::Elsewhere(request),
         })
@@ -47,7 +56,14 @@ impl Engine {
 impl Reply {
     /// Returns the JSON response to a command that was written.
     pub fn status(text: &str, id: &CommandId, status: &Status, offset: i64) -> Value {
-        entity(text, &Response::Command { id: id.clone(), status: status.clone(), offset })
+        entity(
+            text,
+            &Response::Command {
+                id: id.clone(),
+                status: status.clone(),
+                offset,
+            },
+        )
     }
 }
 
@@ -63,14 +79,20 @@ impl Failure {
                 "statementText": statement,
                 "entities": self.entities,
             }),
-            None => json!({ "@type": "generic_error", "error_code": code, "message": self.message }),
+            None => {
+                json!({ "@type": "generic_error", "error_code": code, "message": self.message })
+            }
         }
     }
 }
 
 pub(crate) fn render(response: &StatementResponse) -> Value {
     let mut entity = entity(&response.statement, &response.response);
-    entity["warnings"] = array(response.warning_messages(), |message| json!({ "message": message })).into();
+    entity["warnings"] = array(
+        response.warning_messages(),
+        |message| json!({ "message": message }),
+    )
+    .into();
     entity
 }
 
@@ -81,66 +103,95 @@ fn entity(statement: &str, response: &Response) -> Value {
             "currentStatus",
             json!({ "commandId": id.0, "commandStatus": status, "commandSequenceNumber": offset }),
         ),
-        Response::Sources(SourceKind::Stream, streams) => {
-            ("streams", json!({ "streams": array(streams, |it| source(it)) }))
-        }
-        Response::Sources(SourceKind::Table, tables) => {
-            ("tables", json!({ "tables": array(tables, |it| source(it)) }))
-        }
-        Response::SourceDescription(it) => {
-            ("sourceDescription", json!({ "sourceDescription": source_description(it) }))
-        }
-        Response::SourceDescriptions(all) => {
-            ("source_descriptions", json!({ "sourceDescriptions": array(all, source_description) }))
-        }
+        Response::Sources(SourceKind::Stream, streams) => (
+            "streams",
+            json!({ "streams": array(streams, |it| source(it)) }),
+        ),
+        Response::Sources(SourceKind::Table, tables) => (
+            "tables",
+            json!({ "tables": array(tables, |it| source(it)) }),
+        ),
+        Response::SourceDescription(it) => (
+            "sourceDescription",
+            json!({ "sourceDescription": source_description(it) }),
+        ),
+        Response::SourceDescriptions(all) => (
+            "source_descriptions",
+            json!({ "sourceDescriptions": array(all, source_description) }),
+        ),
         Response::Queries(all) => ("queries", json!({ "queries": array(all, query) })),
-        Response::QueryDescription(it) => {
-            ("queryDescription", json!({ "queryDescription": query_description(it) }))
-        }
-        Response::QueryDescriptions(all) => {
-            ("query_descriptions", json!({ "queryDescriptions": array(all, query_description) }))
-        }
+        Response::QueryDescription(it) => (
+            "queryDescription",
+            json!({ "queryDescription": query_description(it) }),
+        ),
+        Response::QueryDescriptions(all) => (
+            "query_descriptions",
+            json!({ "queryDescriptions": array(all, query_description) }),
+        ),
         Response::Topics { topics, extended } => (
-            if *extended { "kafka_topics_extended" } else { "kafka_topics" },
+            if *extended {
+                "kafka_topics_extended"
+            } else {
+                "kafka_topics"
+            },
             json!({ "topics": array(topics, |(name, info)| topic(name, *info, *extended)) }),
         ),
         Response::Properties(all) => ("properties", properties(all)),
-        Response::Functions(all) => {
-            ("function_names", json!({ "functions": array(all, |it| function_name(it)) }))
-        }
+        Response::Functions(all) => (
+            "function_names",
+            json!({ "functions": array(all, |it| function_name(it)) }),
+        ),
         Response::Function(it) => ("describe_function", function_description(it)),
-        Response::FunctionTable(all) => {
-            ("function_names", json!({ "functions": array(all.iter(), function_name) }))
-        }
+        Response::FunctionTable(all) => (
+            "function_names",
+            json!({ "functions": array(all.iter(), function_name) }),
+        ),
         Response::UserFunction(it) => ("describe_function", function_description(it)),
         Response::Types(types) => {
-            let types: Map<String, Value> =
-                types.iter().map(|(name, kind)| (name.clone(), type_info(kind))).collect();
+            let types: Map<String, Value> = types
+                .iter()
+                .map(|(name, kind)| (name.clone(), type_info(kind)))
+                .collect();
             ("type_list", json!({ "types": types }))
         }
-        Response::Views(all) => {
-            ("views", json!({ "views": array(all, |(name, query)| json!({ "name": name, "query": query })) }))
-        }
+        Response::Views(all) => (
+            "views",
+            json!({ "views": array(all, |(name, query)| json!({ "name": name, "query": query })) }),
+        ),
         Response::Variables(all) => {
             let variables = array(all, |(name, value)| json!({ "name": name, "value": value }));
             ("variables", json!({ "variables": variables }))
         }
-        Response::TopicAssertion { topic, exists } => {
-            ("assert_topic", json!({ "topicName": topic, "exists": exists }))
-        }
-        Response::SchemaAssertion { subject, id, exists } => {
-            ("assert_schema", json!({ "subject": subject, "id": id, "exists": exists }))
-        }
+        Response::TopicAssertion { topic, exists } => (
+            "assert_topic",
+            json!({ "topicName": topic, "exists": exists }),
+        ),
+        Response::SchemaAssertion {
+            subject,
+            id,
+            exists,
+        } => (
+            "assert_schema",
+            json!({ "subject": subject, "id": id, "exists": exists }),
+        ),
         Response::ConnectorCreated(info) => ("connector_info", json!({ "info": info })),
         Response::ConnectorDropped(name) => ("drop_connector", json!({ "connectorName": name })),
-        Response::ConnectorDescription { class, status, topics } => (
+        Response::ConnectorDescription {
+            class,
+            status,
+            topics,
+        } => (
             "connector_description",
             json!({ "connectorClass": class, "status": status, "sources": [], "topics": topics }),
         ),
-        Response::Connectors(all) => ("connector_list", json!({ "connectors": array(all, connector) })),
-        Response::ConnectorPlugins(all) => {
-            ("connector_plugins_list", json!({ "connectorsPlugins": array(all, connector_plugin) }))
-        }
+        Response::Connectors(all) => (
+            "connector_list",
+            json!({ "connectors": array(all, connector) }),
+        ),
+        Response::ConnectorPlugins(all) => (
+            "connector_plugins_list",
+            json!({ "connectorsPlugins": array(all, connector_plugin) }),
+        ),
     };
     // Clients that parse as they read need the type first.
     let mut entity = json!({ "@type": kind, "statementText": statement });
@@ -203,10 +254,19 @@ fn source_description(description: &SourceDescription) -> Value {
 }
 
 fn statistics_text(statistics: &[Statistic], last: &str) -> String {
-    let counts = statistics.iter().map(|it| format!("{}: {}", it.name, it.value));
-    let time = statistics.iter().map(|it| it.last_ms).max().filter(|time| *time > 0);
+    let counts = statistics
+        .iter()
+        .map(|it| format!("{}: {}", it.name, it.value));
+    let time = statistics
+        .iter()
+        .map(|it| it.last_ms)
+        .max()
+        .filter(|time| *time > 0);
     let time = time.and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
-    counts.chain(time.map(|time| format!("{last}: {time}"))).collect::<Vec<_>>().join("  ")
+    counts
+        .chain(time.map(|time| format!("{last}: {time}")))
+        .collect::<Vec<_>>()
+        .join("  ")
 }
 
 fn statistic(it: &Statistic) -> Value {
@@ -220,14 +280,23 @@ fn query_offsets(query: &QueryOffsets) -> Value {
             "consumerOffset": it.committed.unwrap_or(0),
         })
     };
-    let topics = query.partitions.chunk_by(|one, next| one.topic == next.topic);
-    let topics = array(topics, |all| json!({ "kafkaTopic": all[0].topic, "offsets": array(all, partition) }));
+    let topics = query
+        .partitions
+        .chunk_by(|one, next| one.topic == next.topic);
+    let topics = array(
+        topics,
+        |all| json!({ "kafkaTopic": all[0].topic, "offsets": array(all, partition) }),
+    );
     json!({ "groupId": query.group, "topicSummaries": topics })
 }
 
 fn query(query: &QuerySummary) -> Value {
     let state = query.state.name();
-    let mut counts = if query.status.hosts.is_empty() { json!({ state: 1 }) } else { json!({}) };
+    let mut counts = if query.status.hosts.is_empty() {
+        json!({ state: 1 })
+    } else {
+        json!({})
+    };
     for state in query.status.hosts.values() {
         counts[state.name()] = (counts[state.name()].as_u64().unwrap_or(0) + 1).into();
     }
@@ -247,7 +316,12 @@ fn query(query: &QuerySummary) -> Value {
     if query.status.is_unavailable {
         json["waitsFor"] = "a broker or a service that does not respond".into();
     }
-    if let Some(cause) = query.status.watermarks.iter().find_map(|task| task["heldBy"].as_str()) {
+    if let Some(cause) = query
+        .status
+        .watermarks
+        .iter()
+        .find_map(|task| task["heldBy"].as_str())
+    {
         json["watermarkHeldBy"] = cause.into();
     }
     if let Some(owner) = &query.owner {
@@ -260,9 +334,16 @@ fn query(query: &QuerySummary) -> Value {
 }
 
 fn query_description(query: &QueryDescription) -> Value {
-    let hosts: Value = query.status.hosts.iter().map(|(host, state)| (host.as_str(), state.name())).collect();
-    let errors =
-        array(&query.error, |error| json!({ "timestamp": 0, "errorMessage": error, "type": "UNKNOWN" }));
+    let hosts: Value = query
+        .status
+        .hosts
+        .iter()
+        .map(|(host, state)| (host.as_str(), state.name()))
+        .collect();
+    let errors = array(
+        &query.error,
+        |error| json!({ "timestamp": 0, "errorMessage": error, "type": "UNKNOWN" }),
+    );
     let mut json = json!({
         "id": query.id,
         "statementText": query.statement,
@@ -304,7 +385,11 @@ fn properties(all: &[PropertyValue]) -> Value {
         let scope = if is_own { "KSQL" } else { "EMBEDDED CLIENT" };
         json!({ "name": name, "scope": scope, "value": value, "editable": true, "level": "CLUSTER" })
     };
-    let overridden: Vec<&String> = all.iter().filter(|it| it.is_overridden).map(|it| &it.name).collect();
+    let overridden: Vec<&String> = all
+        .iter()
+        .filter(|it| it.is_overridden)
+        .map(|it| &it.name)
+        .collect();
     json!({ "properties": array(all, property), "overwrittenProperties": overridden, "defaultProperties": [] })
 }
 
@@ -339,7 +424,14 @@ fn function_description(function: &Function) -> Value {
 }
 
 fn connector(connector: &ConnectorSummary) -> Value {
-    let ConnectorSummary { name, kind, class, state, tasks, running_tasks } = connector;
+    let ConnectorSummary {
+        name,
+        kind,
+        class,
+        state,
+        tasks,
+        running_tasks,
+    } = connector;
     let state = format!("{state} ({running_tasks}/{tasks} tasks RUNNING)");
     json!({ "name": name, "type": kind, "className": class, "state": state })
 }
@@ -352,7 +444,8 @@ fn connector_plugin(plugin: &ConnectorPlugin) -> Value {
 fn type_info(kind: &SqlType) -> Value {
     let fields = match kind {
         SqlType::Struct(fields) => {
-            let field = |field: &Field| json!({ "name": field.name, "schema": type_info(&field.kind) });
+            let field =
+                |field: &Field| json!({ "name": field.name, "schema": type_info(&field.kind) });
             fields.iter().map(field).collect()
         }
         _ => Value::Null,

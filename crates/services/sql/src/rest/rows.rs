@@ -42,11 +42,20 @@ struct Writer {
 
 /// The body ends with the query, and the query with the body.
 pub(super) fn body(rows: Rows, form: Form) -> Body {
-    let writer = Writer { rows, form, has_begun: false, is_separated: false, has_last_word: false };
+    let writer = Writer {
+        rows,
+        form,
+        has_begun: false,
+        is_separated: false,
+        has_last_word: false,
+    };
     Body::from_stream(futures_util::stream::unfold(Some(writer), async |writer| {
         let mut writer = writer?;
         let (text, has_ended) = writer.piece().await;
-        Some((Ok::<_, Infallible>(Bytes::from(text)), (!has_ended).then_some(writer)))
+        Some((
+            Ok::<_, Infallible>(Bytes::from(text)),
+            (!has_ended).then_some(writer),
+        ))
     }))
 }
 
@@ -89,7 +98,11 @@ impl Writer {
             // The query was closed. JSON needs something behind the comma.
             self.add(&mut text, &Item::Final("Query Completed"));
         }
-        text + if matches!(self.form, Form::Objects | Form::Array) { "]\n" } else { "" }
+        text + if matches!(self.form, Form::Objects | Form::Array) {
+            "]\n"
+        } else {
+            ""
+        }
     }
 }
 
@@ -115,7 +128,10 @@ fn begin(text: &mut String, rows: &Rows, form: Form) {
     text.push_str(",\"columnNames\":[");
     list(text, &mut schema.0.iter().map(|column| column.name.clone()));
     text.push_str("],\"columnTypes\":[");
-    list(text, &mut schema.0.iter().map(|column| column.kind.to_string()));
+    list(
+        text,
+        &mut schema.0.iter().map(|column| column.kind.to_string()),
+    );
     text.push_str("]}");
     text.push_str(if form == Form::Array { "" } else { "\n" });
 }
@@ -133,7 +149,11 @@ fn add(text: &mut String, item: &Item, schema: Option<&Schema>, form: Form) {
         (Item::Row(row), Form::Objects) => {
             text.push_str("{\"row\":{\"columns\":");
             columns(text, row, schema);
-            text.push_str(if row.is_tombstone { ",\"tombstone\":true}}" } else { "}}" });
+            text.push_str(if row.is_tombstone {
+                ",\"tombstone\":true}}"
+            } else {
+                "}}"
+            });
         }
         (Item::Final(message), Form::Objects) => {
             text.push_str("{\"finalMessage\":");
@@ -175,8 +195,11 @@ fn error(text: &mut String, reason: &str) {
 
 fn columns(text: &mut String, row: &ResultRow, schema: Option<&Schema>) {
     text.push('[');
-    for (index, (value, column)) in
-        row.columns.iter().zip(schema.iter().flat_map(|schema| &schema.0)).enumerate()
+    for (index, (value, column)) in row
+        .columns
+        .iter()
+        .zip(schema.iter().flat_map(|schema| &schema.0))
+        .enumerate()
     {
         text.push_str(if index == 0 { "" } else { "," });
         let start = text.len();

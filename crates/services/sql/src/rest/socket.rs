@@ -35,16 +35,29 @@ pub(super) async fn query(
         .map_err(|error| Failure::bad_request(format!("Invalid JSON in the request: {error}")))?;
     let session = request.session();
     server.review_session(&session)?;
-    let upgrade = upgrade.max_message_size(MAX_MESSAGE_BYTES).max_frame_size(MAX_MESSAGE_BYTES);
+    let upgrade = upgrade
+        .max_message_size(MAX_MESSAGE_BYTES)
+        .max_frame_size(MAX_MESSAGE_BYTES);
     Ok(upgrade.on_upgrade(move |mut socket| async move {
-        let (code, reason) =
-            match send(&server, &request.ksql, (&session, &caller(&headers)), &mut socket).await {
-                Ok(()) => (close_code::NORMAL, "done".to_owned()),
-                Err(failure) => (close_code::UNSUPPORTED, failure.message),
-            };
+        let (code, reason) = match send(
+            &server,
+            &request.ksql,
+            (&session, &caller(&headers)),
+            &mut socket,
+        )
+        .await
+        {
+            Ok(()) => (close_code::NORMAL, "done".to_owned()),
+            Err(failure) => (close_code::UNSUPPORTED, failure.message),
+        };
         let end = reason.floor_char_boundary(MAX_REASON_BYTES);
         // The client may have gone.
-        let _ = socket.send(Message::Close(Some(CloseFrame { code, reason: reason[..end].into() }))).await;
+        let _ = socket
+            .send(Message::Close(Some(CloseFrame {
+                code,
+                reason: reason[..end].into(),
+            })))
+            .await;
     }))
 }
 
@@ -57,7 +70,9 @@ async fn send(
 ) -> Result<(), Failure> {
     let mut rows = server.select_as(statement, session, caller).await?;
     let schema = rows.schema.take();
-    let columns = schema.as_ref().map(|schema| Message::text(fields(schema).to_string()));
+    let columns = schema
+        .as_ref()
+        .map(|schema| Message::text(fields(schema).to_string()));
     if let Some(columns) = columns
         && socket.send(columns).await.is_err()
     {

@@ -14,9 +14,15 @@ use web::{Denial, Dialect, Operation, Right, Security, SecuritySettings};
 
 /// Returns the TLS and the login of the REST API, from the settings of a server's file. It reads the files that they name.
 pub fn open_security(settings: &BTreeMap<String, String>) -> Result<Security, Refusals> {
-    let client::Config { bootstrap, tls, sasl, .. } = client_config(settings)?;
+    let client::Config {
+        bootstrap,
+        tls,
+        sasl,
+        ..
+    } = client_config(settings)?;
     let read = SecuritySettings::read(Dialect::Ksql, settings);
-    let opened = read.and_then(|read| read.open_with_cluster(&bootstrap, tls.as_ref(), sasl.as_ref()));
+    let opened =
+        read.and_then(|read| read.open_with_cluster(&bootstrap, tls.as_ref(), sasl.as_ref()));
     opened.map_err(|refusal| Refusals(vec![refusal]))
 }
 
@@ -59,7 +65,9 @@ impl Server {
     pub(super) async fn require(&self, mut rights: Vec<Right>) -> Result<(), Failure> {
         // As in Kafka, Create on the cluster allows every topic.
         let creates = |right: &Right| right.operation == Operation::Create;
-        if rights.iter().any(creates) && self.1.has(&[Operation::Create.on_cluster()]).await? == [true] {
+        if rights.iter().any(creates)
+            && self.1.has(&[Operation::Create.on_cluster()]).await? == [true]
+        {
             rights.retain(|right| !creates(right));
         }
         Ok(self.1.require(&rights).await?)
@@ -72,7 +80,12 @@ impl Server {
     ) -> Result<(), Failure> {
         let engine = self.engine();
         let mut needed = rights::of_outcome(&engine, statement, outcome);
-        needed.extend(rights::of_protection(&engine, statement, outcome, self.1.principal().as_deref()));
+        needed.extend(rights::of_protection(
+            &engine,
+            statement,
+            outcome,
+            self.1.principal().as_deref(),
+        ));
         self.require(needed).await
     }
 
@@ -82,12 +95,18 @@ impl Server {
 
     /// Checks that the caller may insert rows into a stream or table.
     pub(crate) async fn require_insert(&self, target: &str) -> Result<(), Failure> {
-        self.require(Vec::from_iter(rights::on_source(&self.engine(), Operation::Write, target))).await
+        self.require(Vec::from_iter(rights::on_source(
+            &self.engine(),
+            Operation::Write,
+            target,
+        )))
+        .await
     }
 
     /// Checks that the caller may see the status of a command.
     pub(crate) async fn require_status(&self, command_id: &str) -> Result<(), Failure> {
-        self.require(vec![rights::of_status(&self.engine(), command_id)]).await
+        self.require(vec![rights::of_status(&self.engine(), command_id)])
+            .await
     }
 
     /// Checks that the caller may close a SELECT or PRINT: their own, or any with Alter on the cluster.
@@ -100,13 +119,18 @@ impl Server {
 
     /// Checks a request of another server for a page of a state store. The caller's credentials come with it.
     pub(super) async fn require_stores(&self, query_id: &str) -> Result<(), Failure> {
-        self.require(rights::of_stores(&self.engine(), query_id)).await
+        self.require(rights::of_stores(&self.engine(), query_id))
+            .await
     }
 
     /// Whether other servers would give the caller the pages of a query's state stores.
     pub(super) async fn may_read_stores(&self, query_id: &str) -> Result<bool, Failure> {
         Ok(self.1.is_unrestricted()
-            || !self.1.has(&rights::of_stores(&self.engine(), query_id)).await?.contains(&false))
+            || !self
+                .1
+                .has(&rights::of_stores(&self.engine(), query_id))
+                .await?
+                .contains(&false))
     }
 
     /// Removes from a list what the caller may not see.
@@ -116,8 +140,14 @@ impl Server {
         }
         let items = rights::of_items(&self.engine(), response);
         let mut granted = self.1.has(&items.concat()).await?.into_iter();
-        let mut visible =
-            items.iter().map(|rights| granted.by_ref().take(rights.len()).filter(|has| !has).count() == 0);
+        let mut visible = items.iter().map(|rights| {
+            granted
+                .by_ref()
+                .take(rights.len())
+                .filter(|has| !has)
+                .count()
+                == 0
+        });
         rights::retain_items(response, || visible.next() == Some(true));
         Ok(())
     }
@@ -154,11 +184,13 @@ impl Server {
             return Ok(self.1.credentials().cloned());
         }
         let key = "ksql.connect.basic.auth.credentials.file";
-        let failed =
-            |reason: String| Failure::internal(format!("The file in {key} cannot be used: {reason}"));
-        let bytes =
-            std::fs::read(setting(key).unwrap_or_default()).map_err(|error| failed(error.to_string()))?;
-        let mut file = config::read_properties(&bytes).map_err(|error| failed(error.to_string()))?;
+        let failed = |reason: String| {
+            Failure::internal(format!("The file in {key} cannot be used: {reason}"))
+        };
+        let bytes = std::fs::read(setting(key).unwrap_or_default())
+            .map_err(|error| failed(error.to_string()))?;
+        let mut file =
+            config::read_properties(&bytes).map_err(|error| failed(error.to_string()))?;
         let (user, password) = file
             .remove("username")
             .zip(file.remove("password"))

@@ -69,10 +69,13 @@ impl AdHocQueries {
         let number = |name| engine.number::<u64>(&Session::default(), name);
         let half_of_cores =
             || std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
-        let threads =
-            engine.number(&Session::default(), "mainstem.sql.adhoc.threads").unwrap_or_else(half_of_cores);
+        let threads = engine
+            .number(&Session::default(), "mainstem.sql.adhoc.threads")
+            .unwrap_or_else(half_of_cores);
         Self {
-            max_memory_bytes: engine.number(&Session::default(), MEMORY).unwrap_or(usize::MAX),
+            max_memory_bytes: engine
+                .number(&Session::default(), MEMORY)
+                .unwrap_or(usize::MAX),
             max_read_bytes: number(MAX_READ).unwrap_or(u64::MAX),
             timeout: number(TIMEOUT).map_or(Duration::MAX, Duration::from_millis),
             turns: Arc::new(Semaphore::new(threads)),
@@ -92,7 +95,11 @@ impl Counters {
 
     pub(super) fn encode(&self, page: &mut Encoder) {
         for (name, help, counter) in [
-            ("mainstem_sql_adhoc_queries_total", "Ad-hoc queries that have started.", &self.queries),
+            (
+                "mainstem_sql_adhoc_queries_total",
+                "Ad-hoc queries that have started.",
+                &self.queries,
+            ),
             (
                 "mainstem_sql_adhoc_read_bytes_total",
                 "Bytes of records that ad-hoc queries have read.",
@@ -111,8 +118,7 @@ impl Counters {
             "Sessions on the PostgreSQL port.",
             self.connections.load(Relaxed),
         );
-        let help =
-            "Errors on the PostgreSQL port. 42P01 is an unknown relation, and 42883 an unknown function.";
+        let help = "Errors on the PostgreSQL port. 42P01 is an unknown relation, and 42883 an unknown function.";
         let mut family = page.family("mainstem_sql_postgres_errors_total", Kind::Counter, help);
         for (code, count) in &*self.errors.lock() {
             family.sample(&[("sqlstate", *code)], *count);
@@ -123,7 +129,12 @@ impl Counters {
 impl Server {
     /// Returns the result of `current_user`, if the caller has logged in.
     pub(super) fn user_name(&self) -> Option<String> {
-        self.1.principal().map(|principal| principal.strip_prefix("User:").unwrap_or(&principal).to_owned())
+        self.1.principal().map(|principal| {
+            principal
+                .strip_prefix("User:")
+                .unwrap_or(&principal)
+                .to_owned()
+        })
     }
 
     /// Runs a SELECT or PRINT of ksqlDB's dialect so that missing rows are an error.
@@ -135,9 +146,14 @@ impl Server {
     ) -> BoxFuture<'a, Result<Rows, Failure>> {
         let mut session = session.clone();
         if self.engine().setting(&session, FAILS_ON_GAP).is_none() {
-            session.properties.insert(FAILS_ON_GAP.to_owned(), "true".to_owned());
+            session
+                .properties
+                .insert(FAILS_ON_GAP.to_owned(), "true".to_owned());
         }
-        let caller = super::Caller { inline, ..self.caller_for_peers() };
+        let caller = super::Caller {
+            inline,
+            ..self.caller_for_peers()
+        };
         Box::pin(async move { self.select_as(text, &session, &caller).await })
     }
 

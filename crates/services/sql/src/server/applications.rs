@@ -83,7 +83,9 @@ struct Shared {
 
 impl fmt::Debug for Applications {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Applications").field("prefix", &self.shared.prefix).finish_non_exhaustive()
+        f.debug_struct("Applications")
+            .field("prefix", &self.shared.prefix)
+            .finish_non_exhaustive()
     }
 }
 
@@ -92,7 +94,12 @@ impl Applications {
     pub fn new(cluster: client::Cluster, service: &str, host: Arc<Host>) -> Self {
         let (changed, changes) = mpsc::unbounded_channel();
         let prefix = prefix(service);
-        let client::Config { bootstrap, tls, sasl, .. } = cluster.config().clone();
+        let client::Config {
+            bootstrap,
+            tls,
+            sasl,
+            ..
+        } = cluster.config().clone();
         let shared = Arc::new(Shared {
             owners: web::Owners::new(bootstrap, tls, sasl),
             cluster,
@@ -106,7 +113,11 @@ impl Applications {
             writers: Writers::default(),
         });
         tokio::spawn(remove_old_windows(Arc::downgrade(&shared)));
-        Self { shared, running: Mutex::default(), changes: AsyncMutex::new(changes) }
+        Self {
+            shared,
+            running: Mutex::default(),
+            changes: AsyncMutex::new(changes),
+        }
     }
 
     /// Gives the queries what they share with the rest of their server.
@@ -124,7 +135,9 @@ impl Applications {
     }
 
     pub(super) fn observer(&self, id: &str) -> Option<Arc<Observer>> {
-        self.running().get(id).map(|entry| Arc::clone(&entry.query.observer))
+        self.running()
+            .get(id)
+            .map(|entry| Arc::clone(&entry.query.observer))
     }
 
     /// Notes a query of the command topic. Its results stay out of order when it has ended.
@@ -136,7 +149,8 @@ impl Applications {
 
     /// The settings by which a transient query waits for persistent ones.
     pub(super) fn transient_settings(&self, settings: &Settings) -> Option<streams::Settings> {
-        let config = streams::Config::new("transient", self.shared.cluster.config().clone()).ok()?;
+        let config =
+            streams::Config::new("transient", self.shared.cluster.config().clone()).ok()?;
         let mut configured = configured(config.clone(), settings).unwrap_or_else(|_| config.into());
         configured.wait_for_writers(&self.shared.writers);
         Some(configured)
@@ -144,15 +158,22 @@ impl Applications {
 
     /// The applications that run.
     pub(super) fn instances(&self) -> Vec<Arc<Instance>> {
-        let instance =
-            |entry: &Entry| if let Phase::Started(it) = entry.query.phase() { Some(it) } else { None };
+        let instance = |entry: &Entry| {
+            if let Phase::Started(it) = entry.query.phase() {
+                Some(it)
+            } else {
+                None
+            }
+        };
         self.running().values().filter_map(instance).collect()
     }
 
     /// Lets all queries commit and leave their groups, so that other servers take over at once. Their state stays.
     pub(super) async fn close(&self) {
-        let tasks: Vec<_> =
-            std::mem::take(&mut *self.running()).into_values().map(|entry| entry.task).collect();
+        let tasks: Vec<_> = std::mem::take(&mut *self.running())
+            .into_values()
+            .map(|entry| entry.task)
+            .collect();
         let _ = timeout(STOP_TIMEOUT, futures_util::future::join_all(tasks)).await;
     }
 
@@ -161,7 +182,11 @@ impl Applications {
     }
 
     fn set_target(&self, id: &str, state: TargetState) {
-        if let Some(target) = self.running().get(id).and_then(|entry| entry.target.as_ref()) {
+        if let Some(target) = self
+            .running()
+            .get(id)
+            .and_then(|entry| entry.target.as_ref())
+        {
             target.send_replace(state);
         }
     }
@@ -180,15 +205,31 @@ impl Queries for Applications {
         // An earlier query with this id ends first. Its state stays for this one, unless it was stopped.
         let earlier = running.remove(&plan.query_id).map(|entry| entry.task);
         if let Some(topic) = sink_topic(&plan.physical_plan) {
-            shared.writers.announce(&format!("{}{}", shared.prefix, plan.query_id), topic);
+            shared
+                .writers
+                .announce(&format!("{}{}", shared.prefix, plan.query_id), topic);
         }
         let observer = match shared.services.get() {
-            Some(services) => services.observer(&plan.query_id, &shared.host, plan.physical_plan.topics()),
+            Some(services) => {
+                services.observer(&plan.query_id, &shared.host, plan.physical_plan.topics())
+            }
             None => Observer::new(&plan.query_id, &shared.host),
         };
-        let query = Arc::new(RunningQuery::new(shared, Arc::clone(plan), settings, observer));
+        let query = Arc::new(RunningQuery::new(
+            shared,
+            Arc::clone(plan),
+            settings,
+            observer,
+        ));
         let task = tokio::spawn(Arc::clone(&query).keep_running(earlier, targets));
-        running.insert(plan.query_id.clone(), Entry { query, target: Some(target), task });
+        running.insert(
+            plan.query_id.clone(),
+            Entry {
+                query,
+                target: Some(target),
+                task,
+            },
+        );
     }
 
     fn stop(&self, id: &str) {
@@ -218,8 +259,15 @@ impl Queries for Applications {
 async fn remove_old_windows(shared: Weak<Shared>) {
     loop {
         tokio::time::sleep(retention::CHECK_INTERVAL).await;
-        let Some(shared) = shared.upgrade() else { return };
-        let queries: Vec<_> = shared.windows().values().filter(|it| !it.topics.is_empty()).cloned().collect();
+        let Some(shared) = shared.upgrade() else {
+            return;
+        };
+        let queries: Vec<_> = shared
+            .windows()
+            .values()
+            .filter(|it| !it.topics.is_empty())
+            .cloned()
+            .collect();
         if queries.is_empty() {
             continue;
         }
@@ -252,11 +300,15 @@ impl Shared {
         let admin = Admin::new(&self.cluster);
         let topics = match admin.list_topics().await {
             Ok(topics) => topics,
-            Err(error) => return tracing::warn!("the topics of query {id} are still there: {error}"),
+            Err(error) => {
+                return tracing::warn!("the topics of query {id} are still there: {error}");
+            }
         };
         let others = self.query_ids.lock().clone();
-        let is_own =
-            |name: &str| name.strip_prefix(&self.prefix).is_some_and(|name| belongs_to(name, id, &others));
+        let is_own = |name: &str| {
+            name.strip_prefix(&self.prefix)
+                .is_some_and(|name| belongs_to(name, id, &others))
+        };
         for topic in topics.iter().filter(|topic| is_own(&topic.name)) {
             // Another server may have been faster.
             if let Err(error) = admin.delete_topic(&topic.name).await {
@@ -273,8 +325,15 @@ impl Shared {
 
 /// Whether an internal topic, without the prefix of its service, is that of a query. `A-B-changelog` may be that of `A-B`.
 fn belongs_to(topic: &str, id: &str, others: &BTreeSet<String>) -> bool {
-    let begins_with = |id: &str| topic.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'));
-    begins_with(id) && !others.iter().any(|other| other.len() > id.len() && begins_with(other))
+    let begins_with = |id: &str| {
+        topic
+            .strip_prefix(id)
+            .is_some_and(|rest| rest.starts_with('-'))
+    };
+    begins_with(id)
+        && !others
+            .iter()
+            .any(|other| other.len() > id.len() && begins_with(other))
 }
 
 /// Returns what the names of a service's applications begin with.
@@ -304,9 +363,13 @@ fn configured(config: streams::Config, settings: &Settings) -> Result<streams::S
     });
     let mut given = streams_settings(settings);
     // Any query can read what an exactly-once query or source writes.
-    given.entry("isolation.level".to_owned()).or_insert_with(|| "read_committed".to_owned());
+    given
+        .entry("isolation.level".to_owned())
+        .or_insert_with(|| "read_committed".to_owned());
     // Those without effect were reported when they were set.
-    configured.apply(given).map_err(|refusals| refusals.to_string())?;
+    configured
+        .apply(given)
+        .map_err(|refusals| refusals.to_string())?;
     Ok(configured)
 }
 
@@ -316,9 +379,15 @@ mod tests {
     use streams::Guarantee;
 
     fn configured_with(settings: &[(&str, &str)]) -> Result<streams::Config, String> {
-        let settings =
-            settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        configured(streams::Config::new("a", "localhost:9092").unwrap(), &settings).map(|it| it.config)
+        let settings = settings
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
+        configured(
+            streams::Config::new("a", "localhost:9092").unwrap(),
+            &settings,
+        )
+        .map(|it| it.config)
     }
 
     #[test]
@@ -331,31 +400,49 @@ mod tests {
         ]);
         let config = config.unwrap();
         assert_eq!(config.commit_interval, Some(Duration::from_millis(100)));
-        assert_eq!((config.session_timeout, config.replication_factor), (Duration::from_secs(6), Some(3)));
+        assert_eq!(
+            (config.session_timeout, config.replication_factor),
+            (Duration::from_secs(6), Some(3))
+        );
     }
 
     #[test]
     fn exactly_once_commits_as_often_as_streams_does() {
-        assert_eq!(configured_with(&[]).unwrap().commit_interval, Some(DEFAULT_COMMIT_INTERVAL));
+        assert_eq!(
+            configured_with(&[]).unwrap().commit_interval,
+            Some(DEFAULT_COMMIT_INTERVAL)
+        );
         let config = configured_with(&[("processing.guarantee", "exactly_once_v2")]).unwrap();
-        assert_eq!((config.guarantee, config.commit_interval), (Guarantee::ExactlyOnce, None));
+        assert_eq!(
+            (config.guarantee, config.commit_interval),
+            (Guarantee::ExactlyOnce, None)
+        );
     }
 
     #[test]
     fn a_query_does_not_own_the_topics_of_one_with_a_longer_id() {
         let ids = ["A", "A-B"].map(str::to_owned).into();
         assert!(
-            belongs_to("A-Join-repartition", "A", &ids) && belongs_to("A-B-Join-repartition", "A-B", &ids)
+            belongs_to("A-Join-repartition", "A", &ids)
+                && belongs_to("A-B-Join-repartition", "A-B", &ids)
         );
         assert!(
-            !belongs_to("A-B-Join-repartition", "A", &ids) && !belongs_to("AB-Join-repartition", "A", &ids)
+            !belongs_to("A-B-Join-repartition", "A", &ids)
+                && !belongs_to("AB-Join-repartition", "A", &ids)
         );
     }
 
     #[test]
     fn a_wrong_setting_is_named() {
-        for (name, value) in [("commit.interval.ms", "soon"), ("processing.guarantee", "twice")] {
-            assert!(configured_with(&[(name, value)]).unwrap_err().contains(name));
+        for (name, value) in [
+            ("commit.interval.ms", "soon"),
+            ("processing.guarantee", "twice"),
+        ] {
+            assert!(
+                configured_with(&[(name, value)])
+                    .unwrap_err()
+                    .contains(name)
+            );
         }
     }
 }

@@ -29,7 +29,10 @@ impl Server {
                 return Err(fails(statement, format!("Topic {name} {state}.")));
             }
         }
-        Ok(Response::TopicAssertion { topic: name.to_owned(), exists })
+        Ok(Response::TopicAssertion {
+            topic: name.to_owned(),
+            exists,
+        })
     }
 
     /// Waits until a topic is there, or is gone.
@@ -43,7 +46,11 @@ impl Server {
             match topics.get(name) {
                 Some(topic) if exists => {
                     for (what, wanted) in expected {
-                        let found = if what == "partitions" { topic.partitions } else { topic.replicas };
+                        let found = if what == "partitions" {
+                            topic.partitions
+                        } else {
+                            topic.replicas
+                        };
                         if found != *wanted {
                             let message = format!(
                                 "Mismatched configuration for topic {name}: For config {what}, expected {wanted} got {found}"
@@ -76,20 +83,30 @@ impl Server {
         let deadline = Instant::now() + limit;
         loop {
             let (registry, name) = (Arc::clone(registry), subject.map(str::to_owned));
-            let found = self.with_registry(move || has_schema(&*registry, name.as_deref(), id)).await?;
+            let found = self
+                .with_registry(move || has_schema(&*registry, name.as_deref(), id))
+                .await?;
             let found = found.map_err(Failure::internal)?;
             if found == exists {
                 break;
             }
             if Instant::now() + POLL_INTERVAL > deadline {
-                let subject = subject.map_or_else(String::new, |name| format!(" subject name {name}"));
+                let subject =
+                    subject.map_or_else(String::new, |name| format!(" subject name {name}"));
                 let id = id.map_or_else(String::new, |id| format!(" id {id}"));
                 let state = if exists { "does not exist" } else { "exists" };
-                return Err(fails(statement, format!("Schema with{subject}{id} {state}")));
+                return Err(fails(
+                    statement,
+                    format!("Schema with{subject}{id} {state}"),
+                ));
             }
             sleep(POLL_INTERVAL).await;
         }
-        Ok(Response::SchemaAssertion { subject: subject.map(str::to_owned), id, exists })
+        Ok(Response::SchemaAssertion {
+            subject: subject.map(str::to_owned),
+            id,
+            exists,
+        })
     }
 }
 
@@ -103,9 +120,10 @@ fn has_schema(
         (None, None) => return Ok(false),
         (None, Some(id)) => registry.schema(id).map(|_| true),
         (Some(subject), None) => registry.latest(subject).map(|_| true),
-        (Some(subject), Some(id)) => {
-            registry.schema(id).and_then(|schema| registry.lookup(subject, &schema)).map(|found| found == id)
-        }
+        (Some(subject), Some(id)) => registry
+            .schema(id)
+            .and_then(|schema| registry.lookup(subject, &schema))
+            .map(|found| found == id),
     };
     match found {
         Err(schema::Error::NotFound(_)) => Ok(false),

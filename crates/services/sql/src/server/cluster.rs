@@ -136,7 +136,8 @@ pub trait Cluster: fmt::Debug + Send + Sync + 'static {
     }
 
     /// Begins to read a topic in steps.
-    fn replay<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>>;
+    fn replay<'a>(&'a self, topic: &'a str)
+    -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>>;
 }
 
 /// A query has started to run well, or has failed.

@@ -1,6 +1,7 @@
 //! Starts a server, follows the command topic, and starts and stops the queries that its commands name.
 use super::{
-    ClusterError, Failure, FailureKind, Parts, QueryChange, Read, Reader, Server, TopicRecord, applications,
+    ClusterError, Failure, FailureKind, Parts, QueryChange, Read, Reader, Server, TopicRecord,
+    applications,
     headless_windows::ignore_window_signs,
     kafka::await_brokers,
     log,
@@ -10,7 +11,9 @@ use super::{
     views,
 };
 use crate::{
-    engine::{Action, NewTopic, Outcome, QueryState, Response, Session, find_setting, with_clause_notices},
+    engine::{
+        Action, NewTopic, Outcome, QueryState, Response, Session, find_setting, with_clause_notices,
+    },
     text::{Error, Statement},
 };
 use base::CollectOrdered;
@@ -62,12 +65,20 @@ impl Server {
         // Every command is needed for ever.
         let configs = [("cleanup.policy", "delete"), ("retention.ms", "-1")];
         let setting = |name| find_setting(&parts.settings, name);
-        let min_isr =
-            setting("ksql.internal.topic.min.insync.replicas").map(|it| ("min.insync.replicas", it));
+        let min_isr = setting("ksql.internal.topic.min.insync.replicas")
+            .map(|it| ("min.insync.replicas", it));
         let configs = configs.into_iter().chain(min_isr);
-        let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map();
-        let replicas = setting("ksql.internal.topic.replicas").and_then(|replicas| replicas.parse().ok());
-        let new = NewTopic { name: topic.clone(), partitions: 1, replicas, configs };
+        let configs = configs
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect_map();
+        let replicas =
+            setting("ksql.internal.topic.replicas").and_then(|replicas| replicas.parse().ok());
+        let new = NewTopic {
+            name: topic.clone(),
+            partitions: 1,
+            replicas,
+            configs,
+        };
         await_brokers(&*parts.cluster, &new, Instant::now() + BROKERS_TIMEOUT).await;
         parts.cluster.create_topic(&new).await?;
         let server = Self::new(parts, Some(topic.clone())).await;
@@ -110,18 +121,26 @@ impl Server {
                 )));
             }
             let topics = cluster.topics().await?;
-            let outcome = server.prepare(parsed.clone(), &mut session, topics.clone()).await?;
+            let outcome = server
+                .prepare(parsed.clone(), &mut session, topics.clone())
+                .await?;
             match outcome.map_err(|error| failed(&error.into()))? {
                 Outcome::Write(mut write) => {
                     check_writable(&Outcome::Write(write.clone()), &server.engine())
                         .map_err(|error| failed(&error))?;
-                    with_clause_notices(&parsed.statement, &write).iter().for_each(log);
-                    let marker = server.keep_headless_windows(&mut write, parsed, &session, &topics).await?;
+                    with_clause_notices(&parsed.statement, &write)
+                        .iter()
+                        .for_each(log);
+                    let marker = server
+                        .keep_headless_windows(&mut write, parsed, &session, &topics)
+                        .await?;
                     if let Some(topic) = &write.creates {
                         await_brokers(cluster, topic, deadline).await;
                         cluster.create_topic(topic).await?;
                     }
-                    server.choose_headless_guarantee(&mut write, &session, &topics, deadline).await?;
+                    server
+                        .choose_headless_guarantee(&mut write, &session, &topics, deadline)
+                        .await?;
                     if let Some(marker) = &marker {
                         cluster.create_topic(marker).await?;
                     }
@@ -132,7 +151,10 @@ impl Server {
             }
         }
         server.start_all();
-        server.0.applied_offset.send_replace(Some(server.engine().next_offset()));
+        server
+            .0
+            .applied_offset
+            .send_replace(Some(server.engine().next_offset()));
         tokio::spawn(server.clone().follow_queries());
         Ok(server)
     }
@@ -145,15 +167,19 @@ impl Server {
             Err(error) if error.is_cancelled() => return,
             Err(panic) => panic.to_string(),
         };
-        let message =
-            format!("This server no longer reads its command topic, and must be restarted: {reason}");
+        let message = format!(
+            "This server no longer reads its command topic, and must be restarted: {reason}"
+        );
         tracing::error!("{message}");
         self.0.command_failure.get_or_init(|| message);
     }
 
     /// Fails if this server cannot learn of new commands.
     pub(crate) fn check_command_reader(&self) -> Result<(), Failure> {
-        self.0.command_failure.get().map_or(Ok(()), |message| Err(Failure::internal(message)))
+        self.0
+            .command_failure
+            .get()
+            .map_or(Ok(()), |message| Err(Failure::internal(message)))
     }
 
     /// Applies commands until the service is terminated, or the reader ends.
@@ -167,7 +193,9 @@ impl Server {
                     let before = is_ready.then(|| self.engine().catalogue().clone());
                     let actions = self.change(|engine| engine.apply(record.offset, key, value));
                     if let Some(before) = before {
-                        self.0.views.remove_outdated(&before, self.engine().catalogue());
+                        self.0
+                            .views
+                            .remove_outdated(&before, self.engine().catalogue());
                         actions.into_iter().for_each(|action| self.act(action));
                         self.0.applied_offset.send_replace(Some(record.offset + 1));
                     } else if let Some(applications) = self.0.parts.queries.applications() {
@@ -198,13 +226,20 @@ impl Server {
 
     fn start_all(&self) {
         let engine = self.engine();
-        let tables = engine.catalogue().sources().map(|source| views::namespace(source));
-        self.0
-            .services
-            .storage
-            .keep_only(engine.queries().map(|(id, _)| applications::namespace(id)).chain(tables));
+        let tables = engine
+            .catalogue()
+            .sources()
+            .map(|source| views::namespace(source));
+        self.0.services.storage.keep_only(
+            engine
+                .queries()
+                .map(|(id, _)| applications::namespace(id))
+                .chain(tables),
+        );
         for (id, query) in engine.queries() {
-            self.act(Action::Start(Arc::clone(engine.replacement(id).unwrap_or(&query.plan))));
+            self.act(Action::Start(Arc::clone(
+                engine.replacement(id).unwrap_or(&query.plan),
+            )));
             if query.state == QueryState::Paused {
                 self.act(Action::Pause(id.to_owned()));
             }
@@ -228,9 +263,17 @@ impl Server {
         loop {
             let QueryChange { id, error } = self.0.parts.queries.changed().await;
             // A query that waits gives its reason again and again.
-            let is_known = self.engine().queries().any(|(known, query)| known == id && query.error == error);
+            let is_known = self
+                .engine()
+                .queries()
+                .any(|(known, query)| known == id && query.error == error);
             if let Some(error) = error.as_ref().filter(|_| !is_known) {
-                let observer = self.0.parts.queries.applications().and_then(|all| all.observer(&id));
+                let observer = self
+                    .0
+                    .parts
+                    .queries
+                    .applications()
+                    .and_then(|all| all.observer(&id));
                 let error = observer.map_or(error.as_str(), |observer| observer.loggable(error));
                 tracing::error!("query {id} does not run: {error}");
             }
@@ -245,9 +288,10 @@ impl Server {
         let reached = async { applied_offset.wait_for(is_reached).await.is_ok() };
         match timeout(COMMAND_TIMEOUT, reached).await {
             Ok(true) => Ok(()),
-            _ if self.0.applied_offset.borrow().is_none() => {
-                Err(Failure::new(FailureKind::NotReady, "The server has not read all commands yet."))
-            }
+            _ if self.0.applied_offset.borrow().is_none() => Err(Failure::new(
+                FailureKind::NotReady,
+                "The server has not read all commands yet.",
+            )),
             _ => {
                 let message = format!(
                     "Timed out while waiting for a previous command to execute. command sequence number: {}",

@@ -23,11 +23,18 @@ pub(super) struct Worker {
 impl Worker {
     pub(super) fn new(url: &str) -> Result<Self, Failure> {
         let url = Url::parse_with_default_port(url, 8083).map_err(|reason| {
-            Failure::internal(format!("The setting ksql.connect.url cannot be used: {reason}"))
+            Failure::internal(format!(
+                "The setting ksql.connect.url cannot be used: {reason}"
+            ))
         })?;
         let mut client = Client::new();
         client.timeout = Some(REQUEST_TIMEOUT);
-        Ok(Self { url, client, credentials: None, caller_address: None })
+        Ok(Self {
+            url,
+            client,
+            credentials: None,
+            caller_address: None,
+        })
     }
 
     /// Sends these credentials, and uses the certificates of the settings `ksql.connect.ssl.*`.
@@ -42,14 +49,21 @@ impl Worker {
     ) -> Result<(), Failure> {
         let (tls, _) = connect_tls(settings).map_err(Failure::internal)?;
         let uses_port = settings.contains_key("mainstem.http.ssl.truststore.location")
-            && !settings.keys().any(|key| key.starts_with("ksql.connect.ssl."));
+            && !settings
+                .keys()
+                .any(|key| key.starts_with("ksql.connect.ssl."));
         self.client.tls = if uses_port { of_port } else { tls };
         self.credentials = credentials;
         Ok(())
     }
 
     /// Returns the status and the body of the response. A body that is not JSON is null.
-    async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<(u16, Value), Failure> {
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Value), Failure> {
         let mut request = self.client.request(method, &self.url, path);
         if let Some(credentials) = &self.credentials {
             request = request.header("Authorization", &credentials.to_header());
@@ -65,7 +79,10 @@ impl Worker {
             let reason = error.to_string().replace("`ssl.", "`ksql.connect.ssl.");
             Failure::internal(format!("Kafka Connect at {reason}"))
         })?;
-        Ok((response.status.as_u16(), serde_json::from_slice(&response.body).unwrap_or_default()))
+        Ok((
+            response.status.as_u16(),
+            serde_json::from_slice(&response.body).unwrap_or_default(),
+        ))
     }
 
     /// Returns the body of a response that must be successful.
@@ -79,28 +96,45 @@ impl Worker {
     /// Runs a statement about connectors.
     pub(super) async fn run(&self, statement: &Statement) -> Result<Response, Failure> {
         match statement {
-            Statement::CreateConnector { sink, if_not_exists, name, properties } => {
-                self.create(*sink, *if_not_exists, name, properties).await
-            }
+            Statement::CreateConnector {
+                sink,
+                if_not_exists,
+                name,
+                properties,
+            } => self.create(*sink, *if_not_exists, name, properties).await,
             Statement::DropConnector { if_exists, name } => {
                 match self
-                    .send(Method::DELETE, &format!("/connectors/{}", percent_encode(name)), None)
+                    .send(
+                        Method::DELETE,
+                        &format!("/connectors/{}", percent_encode(name)),
+                        None,
+                    )
                     .await?
                 {
                     (200..300, _) => Ok(Response::ConnectorDropped(name.clone())),
-                    (404, _) if *if_exists => {
-                        Ok(Response::Warning(format!("Connector '{name}' does not exist.")))
-                    }
+                    (404, _) if *if_exists => Ok(Response::Warning(format!(
+                        "Connector '{name}' does not exist."
+                    ))),
                     (status, json) => Err(refused(status, &json)),
                 }
             }
             Statement::Describe(Description::Connector(name)) => {
                 let path = format!("/connectors/{}", percent_encode(name));
-                let (info, status) = (self.get(&path).await?, self.get(&format!("{path}/status")).await?);
+                let (info, status) = (
+                    self.get(&path).await?,
+                    self.get(&format!("{path}/status")).await?,
+                );
                 // A worker can have topic tracking turned off.
-                let topics = self.get(&format!("{path}/topics")).await.unwrap_or_default();
+                let topics = self
+                    .get(&format!("{path}/topics"))
+                    .await
+                    .unwrap_or_default();
                 let topics = serde_json::from_value(topics[name]["topics"].clone()).ok();
-                Ok(Response::ConnectorDescription { class: class_of(&info), status, topics })
+                Ok(Response::ConnectorDescription {
+                    class: class_of(&info),
+                    status,
+                    topics,
+                })
             }
             Statement::List(Listing::ConnectorPlugins) => {
                 let plugins = serde_json::from_value(self.get("/connector-plugins").await?);
@@ -109,7 +143,9 @@ impl Worker {
                 })
             }
             Statement::List(Listing::Connectors { sink }) => self.list(*sink).await,
-            _ => Err(Failure::bad_request("This statement is not about connectors.")),
+            _ => Err(Failure::bad_request(
+                "This statement is not about connectors.",
+            )),
         }
     }
 
@@ -124,21 +160,34 @@ impl Worker {
             Expression::String(text) => text.clone(),
             other => other.to_string(),
         };
-        let config: serde_json::Map<String, Value> =
-            properties.iter().map(|it| (it.name.clone(), value(&it.value).into())).collect();
+        let config: serde_json::Map<String, Value> = properties
+            .iter()
+            .map(|it| (it.name.clone(), value(&it.value).into()))
+            .collect();
         let request = json!({ "name": name, "config": config });
-        match self.send(Method::POST, "/connectors", Some(&request)).await? {
+        match self
+            .send(Method::POST, "/connectors", Some(&request))
+            .await?
+        {
             (200..300, info) => {
                 let kind = if sink { "sink" } else { "source" };
                 if info["type"].as_str().is_some_and(|found| found != kind) {
                     // It runs, but the statement has not meant this one.
-                    self.send(Method::DELETE, &format!("/connectors/{}", percent_encode(name)), None).await?;
-                    let message = format!("The class of connector '{name}' is no {kind} connector.");
+                    self.send(
+                        Method::DELETE,
+                        &format!("/connectors/{}", percent_encode(name)),
+                        None,
+                    )
+                    .await?;
+                    let message =
+                        format!("The class of connector '{name}' is no {kind} connector.");
                     return Err(Failure::bad_request(message));
                 }
                 Ok(Response::ConnectorCreated(info))
             }
-            (409, _) if if_not_exists => Ok(Response::Warning(format!("Connector '{name}' already exists."))),
+            (409, _) if if_not_exists => Ok(Response::Warning(format!(
+                "Connector '{name}' already exists."
+            ))),
             (status, json) => Err(refused(status, &json)),
         }
     }
@@ -146,23 +195,34 @@ impl Worker {
     async fn list(&self, sink: Option<bool>) -> Result<Response, Failure> {
         let all = self.get("/connectors?expand=status&expand=info").await?;
         let wanted = sink.map(|sink| if sink { "sink" } else { "source" });
-        let connectors = all.as_object().into_iter().flatten().filter_map(|(name, parts)| {
-            let kind = parts["status"]["type"].as_str().unwrap_or_default();
-            if wanted.is_some_and(|wanted| wanted != kind) {
-                return None;
-            }
-            let tasks = parts["status"]["tasks"].as_array().map_or(&[][..], Vec::as_slice);
-            let running = tasks.iter().filter(|task| task["state"] == "RUNNING").count();
-            let state = parts["status"]["connector"]["state"].as_str().unwrap_or_default();
-            Some(ConnectorSummary {
-                name: name.clone(),
-                kind: kind.to_owned(),
-                class: class_of(&parts["info"]),
-                state: state.to_owned(),
-                tasks: tasks.len(),
-                running_tasks: running,
-            })
-        });
+        let connectors = all
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter_map(|(name, parts)| {
+                let kind = parts["status"]["type"].as_str().unwrap_or_default();
+                if wanted.is_some_and(|wanted| wanted != kind) {
+                    return None;
+                }
+                let tasks = parts["status"]["tasks"]
+                    .as_array()
+                    .map_or(&[][..], Vec::as_slice);
+                let running = tasks
+                    .iter()
+                    .filter(|task| task["state"] == "RUNNING")
+                    .count();
+                let state = parts["status"]["connector"]["state"]
+                    .as_str()
+                    .unwrap_or_default();
+                Some(ConnectorSummary {
+                    name: name.clone(),
+                    kind: kind.to_owned(),
+                    class: class_of(&parts["info"]),
+                    state: state.to_owned(),
+                    tasks: tasks.len(),
+                    running_tasks: running,
+                })
+            });
         Ok(Response::Connectors(connectors.collect()))
     }
 }
@@ -176,7 +236,10 @@ pub(super) fn hide_traces(status: &mut Value) {
             for (name, value) in fields {
                 match name.as_str() {
                     "trace" | "waits_for" if value.is_string() => *value = HIDDEN.into(),
-                    "warnings" => value.as_array_mut().into_iter().for_each(|all| all.fill(HIDDEN.into())),
+                    "warnings" => value
+                        .as_array_mut()
+                        .into_iter()
+                        .for_each(|all| all.fill(HIDDEN.into())),
                     _ => hide_traces(value),
                 }
             }
@@ -186,13 +249,24 @@ pub(super) fn hide_traces(status: &mut Value) {
 }
 
 fn class_of(info: &Value) -> Option<String> {
-    info["config"]["connector.class"].as_str().map(str::to_owned)
+    info["config"]["connector.class"]
+        .as_str()
+        .map(str::to_owned)
 }
 
 fn refused(status: u16, response: &Value) -> Failure {
-    let message = response["message"].as_str().unwrap_or("no reason was given");
-    let kind = if status == 404 { FailureKind::NotFound } else { FailureKind::BadRequest };
-    Failure::new(kind, format!("Kafka Connect refused this with status {status}: {message}"))
+    let message = response["message"]
+        .as_str()
+        .unwrap_or("no reason was given");
+    let kind = if status == 404 {
+        FailureKind::NotFound
+    } else {
+        FailureKind::BadRequest
+    };
+    Failure::new(
+        kind,
+        format!("Kafka Connect refused this with status {status}: {message}"),
+    )
 }
 
 #[cfg(test)]
@@ -205,7 +279,11 @@ mod tests {
     };
 
     /// Runs a statement against a worker that sends one response. Returns the request line, and the result.
-    async fn run(statement: &str, status: &str, response: Value) -> (String, Result<Value, Failure>) {
+    async fn run(
+        statement: &str,
+        status: &str,
+        response: Value,
+    ) -> (String, Result<Value, Failure>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let worker = Worker::new(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let head = format!("HTTP/1.1 {status}\r\n\r\n");
@@ -213,28 +291,44 @@ mod tests {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut request = vec![0; 4096];
             let length = stream.read(&mut request).await.unwrap();
-            stream.write_all((head + &response.to_string()).as_bytes()).await.unwrap();
-            String::from_utf8_lossy(&request[..length]).lines().next().unwrap_or_default().to_owned()
+            stream
+                .write_all((head + &response.to_string()).as_bytes())
+                .await
+                .unwrap();
+            String::from_utf8_lossy(&request[..length])
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .to_owned()
         });
         let parsed = crate::text::parse(statement).unwrap().remove(0);
         let result = worker.run(&parsed.statement).await;
-        let result = result.map(|response| crate::rest::render(&StatementResponse::new(statement, response)));
+        let result = result
+            .map(|response| crate::rest::render(&StatementResponse::new(statement, response)));
         (received.await.unwrap(), result)
     }
 
     #[test]
     fn connect_is_trusted_by_the_trust_store_of_the_port_unless_it_has_its_own_settings() {
         let uses_port = |keys: &[&str]| {
-            let settings: BTreeMap<_, _> =
-                keys.iter().map(|key| ((*key).to_owned(), "ca.pem".to_owned())).collect();
-            let of_port = client::Tls { check_host_name: false, ..client::Tls::default() };
+            let settings: BTreeMap<_, _> = keys
+                .iter()
+                .map(|key| ((*key).to_owned(), "ca.pem".to_owned()))
+                .collect();
+            let of_port = client::Tls {
+                check_host_name: false,
+                ..client::Tls::default()
+            };
             let mut worker = Worker::new("https://localhost").unwrap();
             worker.secure(&settings, of_port, None).unwrap();
             !worker.client.tls.check_host_name
         };
         let of_http = "mainstem.http.ssl.truststore.location";
         assert!(uses_port(&[of_http]));
-        assert!(!uses_port(&[of_http, "ksql.connect.ssl.truststore.location"]));
+        assert!(!uses_port(&[
+            of_http,
+            "ksql.connect.ssl.truststore.location"
+        ]));
         assert!(!uses_port(&["ssl.truststore.location"]));
     }
 
@@ -242,27 +336,36 @@ mod tests {
     fn a_status_loses_all_that_can_quote_a_record() {
         let mut status = json!({ "tasks": [{ "state": "FAILED", "trace": "pay", "waits_for": "pay", "warnings": ["pay"] }] });
         hide_traces(&mut status);
-        assert!(status["tasks"][0]["state"] == "FAILED" && !status.to_string().contains("pay"), "{status}");
+        assert!(
+            status["tasks"][0]["state"] == "FAILED" && !status.to_string().contains("pay"),
+            "{status}"
+        );
     }
 
     #[tokio::test]
     async fn statements_become_requests() {
-        let create =
-            "CREATE SOURCE CONNECTOR files WITH ('connector.class'='FileStreamSource', 'tasks.max'=1);";
-        let (received, response) =
-            run(create, "201 Created", json!({ "name": "FILES", "type": "source" })).await;
+        let create = "CREATE SOURCE CONNECTOR files WITH ('connector.class'='FileStreamSource', 'tasks.max'=1);";
+        let (received, response) = run(
+            create,
+            "201 Created",
+            json!({ "name": "FILES", "type": "source" }),
+        )
+        .await;
         assert_eq!(
             (received.as_str(), &response.unwrap()["info"]["name"]),
             ("POST /connectors HTTP/1.1", &json!("FILES"))
         );
-        let (received, response) = run("DROP CONNECTOR `a b`;", "204 No Content", Value::Null).await;
+        let (received, response) =
+            run("DROP CONNECTOR `a b`;", "204 No Content", Value::Null).await;
         assert_eq!(received, "DELETE /connectors/a%20b HTTP/1.1");
         assert_eq!(response.unwrap()["connectorName"], "a b");
-        let status =
-            json!({ "type": "sink", "connector": { "state": "RUNNING" }, "tasks": [{ "state": "RUNNING" }] });
+        let status = json!({ "type": "sink", "connector": { "state": "RUNNING" }, "tasks": [{ "state": "RUNNING" }] });
         let all = json!({ "out": { "status": status, "info": { "config": { "connector.class": "FileStreamSink" } } } });
         let (_, response) = run("SHOW SINK CONNECTORS;", "200 OK", all.clone()).await;
-        assert_eq!(response.unwrap()["connectors"][0]["state"], "RUNNING (1/1 tasks RUNNING)");
+        assert_eq!(
+            response.unwrap()["connectors"][0]["state"],
+            "RUNNING (1/1 tasks RUNNING)"
+        );
         let (_, response) = run("SHOW SOURCE CONNECTORS;", "200 OK", all).await;
         assert_eq!(response.unwrap()["connectors"], json!([]));
     }
@@ -271,7 +374,12 @@ mod tests {
     async fn a_missing_connector_is_an_error_unless_the_statement_allows_it() {
         let missing = || json!({ "error_code": 404, "message": "Connector A not found" });
         let (_, response) = run("DROP CONNECTOR a;", "404 Not Found", missing()).await;
-        assert!(response.unwrap_err().message.contains("Connector A not found"));
+        assert!(
+            response
+                .unwrap_err()
+                .message
+                .contains("Connector A not found")
+        );
         let (_, response) = run("DROP CONNECTOR IF EXISTS a;", "404 Not Found", missing()).await;
         assert_eq!(response.unwrap()["@type"], "warning_entity");
     }

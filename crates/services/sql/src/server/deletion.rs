@@ -19,7 +19,8 @@ impl Server {
         statement: &Statement,
         outcome: &Outcome,
     ) -> Result<Option<Response>, Failure> {
-        let (Statement::InsertValues(insert), Some(client)) = (statement, self.0.parts.cluster.client())
+        let (Statement::InsertValues(insert), Some(client)) =
+            (statement, self.0.parts.cluster.client())
         else {
             return Ok(None);
         };
@@ -29,16 +30,33 @@ impl Server {
             _ => return Ok(None),
         };
         let is_delete = matches!(insert.rows(), InsertedRows::Tombstones(_));
-        let source = self.engine().catalogue().source(&insert.target).filter(|_| is_delete).cloned();
-        let Some((source, Insertion { topic, timestamp, .. })) = source.zip(records.first()) else {
+        let source = self
+            .engine()
+            .catalogue()
+            .source(&insert.target)
+            .filter(|_| is_delete)
+            .cloned();
+        let Some((
+            source,
+            Insertion {
+                topic, timestamp, ..
+            },
+        )) = source.zip(records.first())
+        else {
             return Ok(None);
         };
-        let partitions = partitions_of(client, topic).await.map_err(ClusterError::from)?.1.len();
+        let partitions = partitions_of(client, topic)
+            .await
+            .map_err(ClusterError::from)?
+            .1
+            .len();
         if partitions == 1 && source.formats.key_format.format == Format::Kafka {
             return Ok(None);
         }
-        let keys: Vec<Bytes> =
-            records.iter().filter_map(|record| record.key.clone().map(Bytes::from)).collect();
+        let keys: Vec<Bytes> = records
+            .iter()
+            .filter_map(|record| record.key.clone().map(Bytes::from))
+            .collect();
         let mut places = match self.0.views.places(&source, &keys).await {
             Ok(places) => places,
             Err(reason) => {
@@ -56,7 +74,9 @@ impl Server {
             !keys.contains(key) || usize::try_from(*at) != Ok(partition_for_key(key, partitions))
         });
         // Times decide between partitions, and a row that is inserted in the same millisecond must win.
-        write_tombstones(client, topic, &places, (timestamp - 1).max(0)).await.map_err(ClusterError::from)?;
+        write_tombstones(client, topic, &places, (timestamp - 1).max(0))
+            .await
+            .map_err(ClusterError::from)?;
         Ok(None)
     }
 }
@@ -70,10 +90,20 @@ async fn write_tombstones(
     if places.is_empty() {
         return Ok(());
     }
-    let (producer, mut deliveries) = (Producer::new(client, producer::Config::default()), Vec::new());
+    let (producer, mut deliveries) = (
+        Producer::new(client, producer::Config::default()),
+        Vec::new(),
+    );
     for (partition, key) in places {
         let (partition, timestamp, key) = (Some(*partition), Some(timestamp), Some(&**key));
-        let record = producer::Record { topic, partition, timestamp, key, value: None, headers: &[] };
+        let record = producer::Record {
+            topic,
+            partition,
+            timestamp,
+            key,
+            value: None,
+            headers: &[],
+        };
         deliveries.push(producer.send(record).await?);
     }
     for delivery in deliveries {

@@ -1,6 +1,7 @@
 //! Tries statements on a copy of the engine, so that a mistake is found before anything changes.
 use super::{
-    Failure, Server, inference::Declarations, read_only::check_writable, rights, schema_access::schema_ids,
+    Failure, Server, inference::Declarations, read_only::check_writable, rights,
+    schema_access::schema_ids,
 };
 use crate::{
     engine::{Engine, Outcome, Session, StatementError, TopicInfo, Topics, is_exactly_once},
@@ -72,15 +73,20 @@ impl DryRun {
     /// Returns the next right that must be checked before a statement is tried.
     pub(super) fn unchecked_right(&self, statement: &Statement) -> Option<web::Right> {
         let granted = self.granted.as_ref()?;
-        rights::before_preparing(&self.engine, statement).into_iter().find(|right| !granted.contains(right))
+        rights::before_preparing(&self.engine, statement)
+            .into_iter()
+            .find(|right| !granted.contains(right))
     }
 
     /// The same for the id of a schema.
     pub(super) fn unchecked_schema(&self, statement: &Statement) -> Option<i32> {
-        self.granted
-            .as_ref()
-            .filter(|_| self.engine.is_enabled(&Session::default(), "mainstem.sql.protect.schemas"))?;
-        schema_ids(statement).into_iter().find(|id| !self.visible_schemas.contains(id))
+        self.granted.as_ref().filter(|_| {
+            self.engine
+                .is_enabled(&Session::default(), "mainstem.sql.protect.schemas")
+        })?;
+        schema_ids(statement)
+            .into_iter()
+            .find(|id| !self.visible_schemas.contains(id))
     }
 
     /// Tries a statement with all before it. Returns whether it changes something for all.
@@ -119,23 +125,33 @@ impl DryRun {
             }
             // Nor does it load modules.
             other
-                if other.as_function_text().is_some_and(|text| text.contains("LANGUAGE WASM"))
+                if other
+                    .as_function_text()
+                    .is_some_and(|text| text.contains("LANGUAGE WASM"))
                     && self.unchecked_right(other).is_some() =>
             {
                 return Ok(false);
             }
             other => self.declarations.check_declared(other, &self.engine)?,
         }
-        let outcome = self.engine.prepare(parsed, &mut self.session, &self.topics, self.now)?;
+        let outcome = self
+            .engine
+            .prepare(parsed, &mut self.session, &self.topics, self.now)?;
         check_writable(&outcome, &self.engine)?;
-        self.rights.extend(rights::of_outcome(&self.engine, &parsed.statement, &outcome));
+        self.rights.extend(rights::of_outcome(
+            &self.engine,
+            &parsed.statement,
+            &outcome,
+        ));
         self.rights.extend(rights::of_protection(
             &self.engine,
             &parsed.statement,
             &outcome,
             self.principal.as_deref(),
         ));
-        let Outcome::Write(write) = outcome else { return Ok(false) };
+        let Outcome::Write(write) = outcome else {
+            return Ok(false);
+        };
         // The file of a headless server is not checked, because its queries may have run before.
         if let Some(query) = write.query() {
             self.engine.check_memory(&query.physical_plan)?;
@@ -152,7 +168,13 @@ impl DryRun {
         }
         if let Some(topic) = &write.creates {
             let replicas = topic.replicas.map_or(1, i32::from);
-            self.topics.insert(topic.name.clone(), TopicInfo { partitions: topic.partitions, replicas });
+            self.topics.insert(
+                topic.name.clone(),
+                TopicInfo {
+                    partitions: topic.partitions,
+                    replicas,
+                },
+            );
         }
         self.engine.apply_next(&write);
         Ok(true)

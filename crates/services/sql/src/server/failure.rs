@@ -78,7 +78,12 @@ impl FailureKind {
 impl Failure {
     /// Returns a failure that is about no particular statement.
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), statement: None, entities: Vec::new() }
+        Self {
+            kind,
+            message: message.into(),
+            statement: None,
+            entities: Vec::new(),
+        }
     }
 
     pub(crate) fn bad_request(message: impl Display) -> Self {
@@ -92,7 +97,10 @@ impl Failure {
 
     /// Names the statement that has failed.
     pub(super) fn in_statement(self, text: &str) -> Self {
-        Self { statement: Some(text.to_owned()), ..self }
+        Self {
+            statement: Some(text.to_owned()),
+            ..self
+        }
     }
 
     /// A statement that cannot be read or means nothing.
@@ -126,13 +134,21 @@ impl ExecutionError {
         if error == StatementError::NeedsQueryEndpoint {
             failure.kind = FailureKind::NeedsQueryEndpoint;
         }
-        Self { failure, rejection: Some(Box::new(error)), responses: Vec::new() }
+        Self {
+            failure,
+            rejection: Some(Box::new(error)),
+            responses: Vec::new(),
+        }
     }
 }
 
 impl From<Failure> for ExecutionError {
     fn from(failure: Failure) -> Self {
-        Self { failure, rejection: None, responses: Vec::new() }
+        Self {
+            failure,
+            rejection: None,
+            responses: Vec::new(),
+        }
     }
 }
 

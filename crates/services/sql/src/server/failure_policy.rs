@@ -36,7 +36,8 @@ impl FailurePolicy {
             fails_on_unreadable: is_on("ksql.fail.on.deserialization.error")
                 .unwrap_or(reading.is_some_and(|class| class.contains("AndFail"))),
             fails_on_timestamp: is_on("ksql.timestamp.throw.on.invalid") == Some(true),
-            fails_on_unwritable: is_on("ksql.fail.on.production.error").unwrap_or(writing.is_none()),
+            fails_on_unwritable: is_on("ksql.fail.on.production.error")
+                .unwrap_or(writing.is_none()),
             dead_letter_topic: setting(DEAD_LETTER_TOPIC).filter(may_write).map(Arc::from),
             source_topics: plan.topics().into_iter().map(str::to_owned).collect(),
         }
@@ -53,7 +54,9 @@ impl FailurePolicy {
         match &self.dead_letter_topic {
             _ if fails => Decision::Fail,
             // The brokers would refuse the dead letter of a result that they have refused.
-            Some(topic) if !matches!(problem, Problem::Production) => Decision::DeadLetter(Arc::clone(topic)),
+            Some(topic) if !matches!(problem, Problem::Production) => {
+                Decision::DeadLetter(Arc::clone(topic))
+            }
             _ => Decision::Skip,
         }
     }

@@ -10,12 +10,17 @@ const UNBOUNDED: usize = usize::MAX;
 pub(super) fn has_large_results(plan: &Step) -> bool {
     let is_large = |expression: &Expression| growth(expression) > MAX_GROWTH;
     plan.steps().into_iter().any(|step| match step {
-        Step::StreamSelect(it) | Step::TableSelect(it) => {
-            it.select_expressions.iter().any(|it| is_large(&it.expression))
-        }
+        Step::StreamSelect(it) | Step::TableSelect(it) => it
+            .select_expressions
+            .iter()
+            .any(|it| is_large(&it.expression)),
         Step::StreamFlatMap(it) => it.table_functions.iter().any(is_large),
-        Step::StreamSelectKey(it) | Step::TableSelectKey(it) => it.key_expressions.iter().any(is_large),
-        Step::StreamGroupBy(it) | Step::TableGroupBy(it) => it.group_by_expressions.iter().any(is_large),
+        Step::StreamSelectKey(it) | Step::TableSelectKey(it) => {
+            it.key_expressions.iter().any(is_large)
+        }
+        Step::StreamGroupBy(it) | Step::TableGroupBy(it) => {
+            it.group_by_expressions.iter().any(is_large)
+        }
         _ => false,
     })
 }
@@ -34,7 +39,9 @@ fn growth(expression: &Expression) -> usize {
         Expression::Lambda { body, .. } if body.has_column() => UNBOUNDED,
         Expression::Call(call) => match (call.name.to_uppercase().as_str(), &call.arguments[..]) {
             ("LPAD" | "RPAD", [_, Expression::Integer(..=1024), _]) | ("ARRAY_JOIN", [_]) => sum,
-            ("REPLACE" | "REGEXP_REPLACE" | "ARRAY_JOIN", [.., Expression::String(text)]) => repeating(text),
+            ("REPLACE" | "REGEXP_REPLACE" | "ARRAY_JOIN", [.., Expression::String(text)]) => {
+                repeating(text)
+            }
             (
                 "LPAD" | "RPAD" | "REPLACE" | "REGEXP_REPLACE" | "ARRAY_JOIN" | "GENERATE_SERIES"
                 | "CUBE_EXPLODE" | "REDUCE",
@@ -63,10 +70,17 @@ mod tests {
             ("UCASE(LPAD(a, n, '0'))", true),
             ("LPAD(a, 9000000, '0')", true),
             ("REPLACE(a, 'a', a)", true),
-            ("REPLACE(REPLACE(a, 'a', 'aaaaaaaa'), 'a', 'aaaaaaaa')", true),
+            (
+                "REPLACE(REPLACE(a, 'a', 'aaaaaaaa'), 'a', 'aaaaaaaa')",
+                true,
+            ),
             ("TRANSFORM(a, x => b)", true),
         ] {
-            assert_eq!(growth(&parse_expression(text).unwrap()) > MAX_GROWTH, is_large, "{text}");
+            assert_eq!(
+                growth(&parse_expression(text).unwrap()) > MAX_GROWTH,
+                is_large,
+                "{text}"
+            );
         }
     }
 }

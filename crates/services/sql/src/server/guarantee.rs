@@ -20,13 +20,17 @@ impl Server {
         write: &mut Write,
         session: &Session,
     ) -> Result<(), ClusterError> {
-        let Some((id, settings)) = self.without_guarantee(write, session) else { return Ok(()) };
+        let Some((id, settings)) = self.without_guarantee(write, session) else {
+            return Ok(());
+        };
         let engine = self.engine();
         let guarantee = if engine.queries().any(|(running, _)| running == id) {
             // CREATE OR REPLACE continues a query.
             find_setting(&engine.settings_of(&id), KEY).map(str::to_owned)
         } else {
-            self.can_be_exactly_once(&id, settings).await?.then(|| EXACTLY_ONCE.to_owned())
+            self.can_be_exactly_once(&id, settings)
+                .await?
+                .then(|| EXACTLY_ONCE.to_owned())
         };
         write
             .command
@@ -43,40 +47,68 @@ impl Server {
         topics: &Topics,
         deadline: Instant,
     ) -> Result<(), ClusterError> {
-        let Some((id, settings)) = self.without_guarantee(write, session) else { return Ok(()) };
+        let Some((id, settings)) = self.without_guarantee(write, session) else {
+            return Ok(());
+        };
         let prefix = format!("{}-", self.application_id(&id));
         let name = format!("{prefix}exactly-once");
         if !topics.contains_key(&name) {
-            let replicas =
-                find_setting(&settings, "ksql.internal.topic.replicas").and_then(|it| it.parse().ok());
-            let marker = NewTopic { name, partitions: 1, replicas, configs: BTreeMap::new() };
+            let replicas = find_setting(&settings, "ksql.internal.topic.replicas")
+                .and_then(|it| it.parse().ok());
+            let marker = NewTopic {
+                name,
+                partitions: 1,
+                replicas,
+                configs: BTreeMap::new(),
+            };
             // A cluster that lacks brokers also seems to have no transactions.
             await_brokers(&*self.0.parts.cluster, &marker, deadline).await;
             if !self.can_be_exactly_once(&id, settings).await? {
                 return Ok(());
             }
-            let has_run =
-                topics.keys().any(|topic| topic.starts_with(&prefix)) || self.has_offsets(&id).await?;
+            let has_run = topics.keys().any(|topic| topic.starts_with(&prefix))
+                || self.has_offsets(&id).await?;
             // Another server may have created the marker and committed since the topics were listed.
-            if has_run && !self.0.parts.cluster.topics().await?.contains_key(&marker.name) {
+            if has_run
+                && !self
+                    .0
+                    .parts
+                    .cluster
+                    .topics()
+                    .await?
+                    .contains_key(&marker.name)
+            {
                 return Ok(());
             }
             self.0.parts.cluster.create_topic(&marker).await?;
         }
-        write.command.streams_properties.insert(KEY.to_owned(), EXACTLY_ONCE.into());
+        write
+            .command
+            .streams_properties
+            .insert(KEY.to_owned(), EXACTLY_ONCE.into());
         Ok(())
     }
 
     async fn has_offsets(&self, id: &str) -> Result<bool, ClusterError> {
-        let Some(admin) = self.0.parts.cluster.client().map(client::Admin::new) else { return Ok(false) };
+        let Some(admin) = self.0.parts.cluster.client().map(client::Admin::new) else {
+            return Ok(false);
+        };
         let group = [self.application_id(id).as_str().into()];
-        Ok(!admin.list_group_offsets(&group, false).await.only()?.committed.is_empty())
+        Ok(!admin
+            .list_group_offsets(&group, false)
+            .await
+            .only()?
+            .committed
+            .is_empty())
     }
 
     /// Returns whether queries can use transactions, for one that asks for them.
     pub(super) async fn has_transactions(&self) -> Result<bool, ClusterError> {
         let cluster = &self.0.parts.cluster;
-        Ok(cluster.allows_transactions(&self.application_id("")).await? || cluster.has_transactions().await?)
+        Ok(cluster
+            .allows_transactions(&self.application_id(""))
+            .await?
+            || cluster.has_transactions().await?)
     }
 
     /// Returns the id of a command's query and its settings, unless these name a guarantee.
@@ -87,15 +119,27 @@ impl Server {
         is_open.then(|| (query.query_id.clone(), settings))
     }
 
-    async fn can_be_exactly_once(&self, id: &str, mut settings: Settings) -> Result<bool, ClusterError> {
+    async fn can_be_exactly_once(
+        &self,
+        id: &str,
+        mut settings: Settings,
+    ) -> Result<bool, ClusterError> {
         settings.insert(KEY.to_owned(), EXACTLY_ONCE.to_owned());
         let obstacle = match applications::check(&settings) {
             Err(reason) => reason,
-            Ok(()) if self.0.parts.cluster.allows_transactions(&self.application_id(id)).await? => {
+            Ok(())
+                if self
+                    .0
+                    .parts
+                    .cluster
+                    .allows_transactions(&self.application_id(id))
+                    .await? =>
+            {
                 return Ok(true);
             }
             Ok(()) => {
-                "the Kafka cluster has no transactions, or does not permit them to this server".to_owned()
+                "the Kafka cluster has no transactions, or does not permit them to this server"
+                    .to_owned()
             }
         };
         tracing::warn!(

@@ -50,18 +50,37 @@ impl Declarations {
         self.engine_with(&unknown_sources(query, engine), engine, topics)
     }
 
-    fn engine_with(&self, names: &[String], engine: &Engine, topics: &Topics) -> Result<Engine, Error> {
+    fn engine_with(
+        &self,
+        names: &[String],
+        engine: &Engine,
+        topics: &Topics,
+    ) -> Result<Engine, Error> {
         let mut copy = engine.clone();
         for declaration in names.iter().filter_map(|name| self.0.get(name)) {
             for parsed in text::parse(&declaration.clone()?)? {
-                let outcome =
-                    copy.prepare(&parsed, &mut Session::default(), topics, 0).map_err(Error::from)?;
-                let Outcome::Write(mut write) = outcome else { continue };
-                let ddl = write.command.plan.as_mut().and_then(|plan| plan.ddl_command.as_mut());
+                let outcome = copy
+                    .prepare(&parsed, &mut Session::default(), topics, 0)
+                    .map_err(Error::from)?;
+                let Outcome::Write(mut write) = outcome else {
+                    continue;
+                };
+                let ddl = write
+                    .command
+                    .plan
+                    .as_mut()
+                    .and_then(|plan| plan.ddl_command.as_mut());
                 if let Some(DdlCommand::CreateStream(create)) = ddl {
-                    let formats = [&mut create.formats.key_format, &mut create.formats.value_format];
-                    for info in formats.into_iter().filter(|info| info.format == Format::Json) {
-                        info.properties.insert(SAMPLED.to_owned(), "true".to_owned());
+                    let formats = [
+                        &mut create.formats.key_format,
+                        &mut create.formats.value_format,
+                    ];
+                    for info in formats
+                        .into_iter()
+                        .filter(|info| info.format == Format::Json)
+                    {
+                        info.properties
+                            .insert(SAMPLED.to_owned(), "true".to_owned());
                     }
                 }
                 copy.apply_next(&write);
@@ -71,8 +90,15 @@ impl Declarations {
     }
 
     /// Refuses a persistent query over a topic, and shows the statement that it needs first.
-    pub(super) fn check_declared(&self, statement: &Statement, engine: &Engine) -> Result<(), Error> {
-        for name in query_of(statement).iter().flat_map(|query| unknown_sources(query, engine)) {
+    pub(super) fn check_declared(
+        &self,
+        statement: &Statement,
+        engine: &Engine,
+    ) -> Result<(), Error> {
+        for name in query_of(statement)
+            .iter()
+            .flat_map(|query| unknown_sources(query, engine))
+        {
             if let Some(Ok(declaration)) = self.0.get(&name) {
                 return Err(Error::new(format!(
                     "{name} does not exist as a stream, which a persistent query needs. Declare it first:\n{declaration}"
@@ -97,11 +123,19 @@ impl Server {
             return Ok(None);
         }
         let query = query.clone();
-        let engine = self.compute(move || declarations.engine_for(&query, &engine, &topics)).await?;
+        let engine = self
+            .compute(move || declarations.engine_for(&query, &engine, &topics))
+            .await?;
         // A record that does not fit inferred columns is not a bad one, so it must not be skipped.
         let mut session = session.clone();
-        session.properties.entry(FAILS_ON_BAD_RECORD.to_owned()).or_insert_with(|| "true".to_owned());
-        Ok(Some((Arc::new(engine.map_err(|error| Failure::statement(piece, &error))?), session)))
+        session
+            .properties
+            .entry(FAILS_ON_BAD_RECORD.to_owned())
+            .or_insert_with(|| "true".to_owned());
+        Ok(Some((
+            Arc::new(engine.map_err(|error| Failure::statement(piece, &error))?),
+            session,
+        )))
     }
 
     /// Returns a stream over a topic, which is in no catalogue.
@@ -115,8 +149,14 @@ impl Server {
         if declarations.0.is_empty() {
             return Ok(None);
         }
-        let engine = self.compute(move || declarations.engine_with(&names, &engine, &topics)).await?;
-        Ok(engine.map_err(Failure::bad_request)?.catalogue().source(topic).cloned())
+        let engine = self
+            .compute(move || declarations.engine_with(&names, &engine, &topics))
+            .await?;
+        Ok(engine
+            .map_err(Failure::bad_request)?
+            .catalogue()
+            .source(topic)
+            .cloned())
     }
 
     /// Infers the streams that statements read, and that neither exist nor are created by them.
@@ -125,15 +165,27 @@ impl Server {
         pieces: &[&str],
         session: &Session,
     ) -> Result<Declarations, Failure> {
-        let has_select =
-            |piece: &&str| piece.as_bytes().windows(6).any(|word| word.eq_ignore_ascii_case(b"select"));
+        let has_select = |piece: &&str| {
+            piece
+                .as_bytes()
+                .windows(6)
+                .any(|word| word.eq_ignore_ascii_case(b"select"))
+        };
         if !pieces.iter().any(has_select) {
             return Ok(Declarations::default());
         }
         let (engine, mut names, mut created) = (self.engine(), Vec::new(), Vec::new());
-        for parsed in pieces.iter().filter_map(|piece| read(&engine, piece, session).ok()) {
+        for parsed in pieces
+            .iter()
+            .filter_map(|piece| read(&engine, piece, session).ok())
+        {
             let unknown = query_of(&parsed.statement).map(|query| unknown_sources(query, &engine));
-            names.extend(unknown.into_iter().flatten().filter(|name| !created.contains(name)));
+            names.extend(
+                unknown
+                    .into_iter()
+                    .flatten()
+                    .filter(|name| !created.contains(name)),
+            );
             match &parsed.statement {
                 Statement::CreateSource(create) => created.push(create.name.clone()),
                 Statement::CreateAs(create) => created.push(create.name.clone()),
@@ -149,7 +201,8 @@ impl Server {
     async fn infer(&self, names: Vec<String>, topics: &Topics) -> Result<Declarations, Failure> {
         let mut found = BTreeMap::new();
         for name in names {
-            let Some(topic) = topic_named(&name, topics).filter(|_| !found.contains_key(&name)) else {
+            let Some(topic) = topic_named(&name, topics).filter(|_| !found.contains_key(&name))
+            else {
                 continue;
             };
             // Somebody who may not read the topic learns neither its columns nor that it exists.
@@ -163,9 +216,15 @@ impl Server {
             }
             let sample = timeout(SAMPLE_TIMEOUT, Box::pin(self.sample(topic))).await;
             let sample = sample.map_err(|_| {
-                ClusterError(format!("the records of the topic '{topic}' did not arrive in time"))
+                ClusterError(format!(
+                    "the records of the topic '{topic}' did not arrive in time"
+                ))
             })??;
-            let (stream, topic, registry) = (name.clone(), topic.clone(), self.0.parts.host.registry.clone());
+            let (stream, topic, registry) = (
+                name.clone(),
+                topic.clone(),
+                self.0.parts.host.registry.clone(),
+            );
             let declare = move || declaration::of(&stream, &topic, &sample, registry.as_ref());
             found.insert(name, self.compute(declare).await?);
         }
@@ -174,20 +233,34 @@ impl Server {
 
     /// Reads the first and the last records of a topic.
     async fn sample(&self, topic: &str) -> Result<Vec<InputRecord>, ClusterError> {
-        let (cluster, mut first, mut last) = (&self.0.parts.cluster, Sample::default(), Sample::default());
+        let (cluster, mut first, mut last) =
+            (&self.0.parts.cluster, Sample::default(), Sample::default());
         let mut reader = cluster.read(vec![topic.to_owned()], StartAt::Beginning);
         while !first.is_full() {
-            let Some(Read::Record(next)) = reader.recv().await.transpose()? else { return Ok(first.records) };
+            let Some(Read::Record(next)) = reader.recv().await.transpose()? else {
+                return Ok(first.records);
+            };
             first.add(next.record);
         }
         drop(reader);
-        let Some(client) = cluster.client() else { return Ok(first.records) };
+        let Some(client) = cluster.client() else {
+            return Ok(first.records);
+        };
         let share = SAMPLE_RECORDS / partitions_of(client, topic).await?.1.len().max(1);
         let mut consumer = buffered_reader(client, SAMPLE_BYTES);
         // The last offset may be a marker.
-        consumer.assign_topic(topic, &[], Start::BeforeLatest(share.max(2) as i64), End::Latest).await?;
+        consumer
+            .assign_topic(
+                topic,
+                &[],
+                Start::BeforeLatest(share.max(2) as i64),
+                End::Latest,
+            )
+            .await?;
         while !last.is_full() && !consumer.is_finished() {
-            let Some(batch) = consumer.poll(SAMPLE_TIMEOUT).await? else { continue };
+            let Some(batch) = consumer.poll(SAMPLE_TIMEOUT).await? else {
+                continue;
+            };
             for record in batch.into_records() {
                 last.add(received(record?).record);
             }
@@ -209,15 +282,23 @@ impl Sample {
     }
 
     fn add(&mut self, record: InputRecord) {
-        self.bytes += record.key.iter().chain(&record.value).map(bytes::Bytes::len).sum::<usize>();
-        self.records.push(record.with_schema_ids_in_front(true, true));
+        self.bytes += record
+            .key
+            .iter()
+            .chain(&record.value)
+            .map(bytes::Bytes::len)
+            .sum::<usize>();
+        self.records
+            .push(record.with_schema_ids_in_front(true, true));
     }
 }
 
 /// Returns the names in a query that are neither streams nor tables.
 pub(super) fn unknown_sources(query: &Query, engine: &Engine) -> Vec<String> {
     let mut names = query.sources();
-    names.retain(|name| engine.catalogue().source(name).is_none() && engine.catalogue().view(name).is_none());
+    names.retain(|name| {
+        engine.catalogue().source(name).is_none() && engine.catalogue().view(name).is_none()
+    });
     names
 }
 
@@ -232,7 +313,9 @@ fn query_of(statement: &Statement) -> Option<&Query> {
 
 /// Returns the topic with this name, or else the only one that has it in upper case, as names without quotes are.
 pub(super) fn topic_named<'a>(name: &str, topics: &'a Topics) -> Option<&'a String> {
-    let mut similar = topics.keys().filter(|topic| topic.to_ascii_uppercase() == name);
+    let mut similar = topics
+        .keys()
+        .filter(|topic| topic.to_ascii_uppercase() == name);
     let only = similar.next().filter(|_| similar.next().is_none());
     topics.get_key_value(name).map(|(exact, _)| exact).or(only)
 }

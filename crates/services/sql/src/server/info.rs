@@ -13,17 +13,31 @@ impl Server {
 
     /// Streams and tables with their columns, as completion takes them.
     pub fn names(&self) -> Vec<SourceNames> {
-        let columns = |source: &Source| source.schema.0.iter().map(|column| column.name.clone()).collect();
+        let columns = |source: &Source| {
+            source
+                .schema
+                .0
+                .iter()
+                .map(|column| column.name.clone())
+                .collect()
+        };
         let engine = self.engine();
         let sources = engine.catalogue().sources();
-        sources.map(|source| SourceNames { name: source.name.clone(), columns: columns(source) }).collect()
+        sources
+            .map(|source| SourceNames {
+                name: source.name.clone(),
+                columns: columns(source),
+            })
+            .collect()
     }
 
     /// What became of the latest commands.
     pub fn statuses(&self) -> Value {
         let engine = self.engine();
-        let statuses: serde_json::Map<String, Value> =
-            engine.statuses().map(|(id, status)| (id.0.clone(), json!(status.status))).collect();
+        let statuses: serde_json::Map<String, Value> = engine
+            .statuses()
+            .map(|(id, status)| (id.0.clone(), json!(status.status)))
+            .collect();
         json!({ "commandStatuses": statuses })
     }
 
@@ -57,8 +71,7 @@ impl Server {
     pub async fn health(&self) -> (bool, Value) {
         let topics = timeout(Duration::from_secs(5), self.0.parts.cluster.topics()).await;
         let kafka = matches!(topics, Ok(Ok(_)));
-        let is_deleted =
-            matches!((&topics, &self.0.commands), (Ok(Ok(all)), Some(name)) if !all.contains_key(name));
+        let is_deleted = matches!((&topics, &self.0.commands), (Ok(Ok(all)), Some(name)) if !all.contains_key(name));
         let state = match self.is_ready() {
             _ if is_deleted || self.check_command_reader().is_err() => "DEGRADED",
             true => "READY",
@@ -70,6 +83,9 @@ impl Server {
         let details = json!({
             "metastore": part(true), "kafka": part(kafka), "commandRunner": part(commands),
         });
-        (healthy, json!({ "isHealthy": healthy, "details": details, "serverState": state }))
+        (
+            healthy,
+            json!({ "isHealthy": healthy, "details": details, "serverState": state }),
+        )
     }
 }

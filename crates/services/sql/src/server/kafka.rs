@@ -39,7 +39,11 @@ impl KafkaCluster {
         let admin = Arc::new(Admin::new(&cluster));
         // Idempotent, so that a repeated request writes a command once.
         let producer = Arc::new(Producer::new(&cluster, ProducerConfig::default()));
-        Self { cluster, admin, producer }
+        Self {
+            cluster,
+            admin,
+            producer,
+        }
     }
 }
 
@@ -55,8 +59,17 @@ fn for_admin(topic: &NewTopic) -> client::admin::NewTopic {
 
 /// Waits until there are enough brokers to create a topic. Its creation reports all errors, also after the deadline.
 pub(super) async fn await_brokers(cluster: &dyn Cluster, topic: &NewTopic, deadline: Instant) {
-    let Some(admin) = cluster.client().map(Admin::new) else { return };
-    while let Err(error) = admin.create_topic(&for_admin(topic), CreateOptions { validate_only: true }).await
+    let Some(admin) = cluster.client().map(Admin::new) else {
+        return;
+    };
+    while let Err(error) = admin
+        .create_topic(
+            &for_admin(topic),
+            CreateOptions {
+                validate_only: true,
+            },
+        )
+        .await
         && error.code() == Some(ErrorCode::INVALID_REPLICATION_FACTOR)
         && Instant::now() < deadline
     {
@@ -67,9 +80,18 @@ pub(super) async fn await_brokers(cluster: &dyn Cluster, topic: &NewTopic, deadl
 
 /// Logs if an existing topic has fewer replicas than it would be created with.
 async fn warn_about_missing_replicas(admin: &Admin, topic: &NewTopic) {
-    let (name, Some(configured @ 2..)) = (&topic.name, topic.replicas) else { return };
-    let Ok(found) = admin.describe_topic(name).await else { return };
-    let replicas = found.partitions.iter().map(|partition| partition.replicas.len()).min().unwrap_or(0);
+    let (name, Some(configured @ 2..)) = (&topic.name, topic.replicas) else {
+        return;
+    };
+    let Ok(found) = admin.describe_topic(name).await else {
+        return;
+    };
+    let replicas = found
+        .partitions
+        .iter()
+        .map(|partition| partition.replicas.len())
+        .min()
+        .unwrap_or(0);
     if replicas < usize::from(configured.unsigned_abs()) {
         tracing::warn!(
             topic = name,
@@ -94,10 +116,17 @@ impl Cluster for KafkaCluster {
             let topics = self.admin.list_topics().await?;
             let info = |topic: &Arc<client::Topic>| {
                 // A partition that is being moved lists its old and its new replicas.
-                let replicas =
-                    topic.partitions.iter().map(|partition| partition.replicas.len()).min().unwrap_or(0);
+                let replicas = topic
+                    .partitions
+                    .iter()
+                    .map(|partition| partition.replicas.len())
+                    .min()
+                    .unwrap_or(0);
                 let count = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
-                let info = TopicInfo { partitions: count(topic.partitions.len()), replicas: count(replicas) };
+                let info = TopicInfo {
+                    partitions: count(topic.partitions.len()),
+                    replicas: count(replicas),
+                };
                 (topic.name.to_string(), info)
             };
             Ok(topics.iter().map(info).collect_map())
@@ -125,15 +154,26 @@ impl Cluster for KafkaCluster {
             if !self.allows_transactions(transactional_id).await? {
                 return Ok(CommandWrite::Written(self.write(command).await?));
             }
-            Box::pin(transactions::write_command(&self.cluster, transactional_id, &command, next_offset))
-                .await
+            Box::pin(transactions::write_command(
+                &self.cluster,
+                transactional_id,
+                &command,
+                next_offset,
+            ))
+            .await
         })
     }
 
     fn create_topic<'a>(&'a self, topic: &'a NewTopic) -> BoxFuture<'a, Result<(), ClusterError>> {
         Box::pin(async move {
-            match self.admin.create_topic(&for_admin(topic), CreateOptions::default()).await {
-                Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => Err(error.into()),
+            match self
+                .admin
+                .create_topic(&for_admin(topic), CreateOptions::default())
+                .await
+            {
+                Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
+                    Err(error.into())
+                }
                 Err(_) => {
                     warn_about_missing_replicas(&self.admin, topic).await;
                     Ok(())
@@ -167,13 +207,22 @@ impl Cluster for KafkaCluster {
     }
 
     fn read_new_topic(&self, topic: String) -> Reader {
-        self.spawn_reader(vec![topic], StartAt::Beginning, Instant::now() + NEW_TOPIC_TIMEOUT)
+        self.spawn_reader(
+            vec![topic],
+            StartAt::Beginning,
+            Instant::now() + NEW_TOPIC_TIMEOUT,
+        )
     }
 
-    fn replay<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>> {
+    fn replay<'a>(
+        &'a self,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>> {
         Box::pin(async move {
-            let config =
-                ConsumerConfig { isolation: IsolationLevel::ReadCommitted, ..ConsumerConfig::default() };
+            let config = ConsumerConfig {
+                isolation: IsolationLevel::ReadCommitted,
+                ..ConsumerConfig::default()
+            };
             let replay = client::Replay::open(&self.cluster, [topic], config).await?;
             Ok(Box::new(replay) as Box<dyn Replay>)
         })
@@ -216,13 +265,21 @@ impl KafkaCluster {
         sender: &mpsc::Sender<Result<Read, ClusterError>>,
     ) -> Result<(), client::Error> {
         // Commands and results may be parts of transactions.
-        let config =
-            || ConsumerConfig { isolation: IsolationLevel::ReadCommitted, ..ConsumerConfig::default() };
+        let config = || ConsumerConfig {
+            isolation: IsolationLevel::ReadCommitted,
+            ..ConsumerConfig::default()
+        };
         let mut consumer = Consumer::new(&self.cluster, config());
-        let start = if from == StartAt::Beginning { Start::Earliest } else { Start::Latest };
+        let start = if from == StartAt::Beginning {
+            Start::Earliest
+        } else {
+            Start::Latest
+        };
         for topic in topics {
             while let Err(error) = consumer.assign_topic(topic, &[], start, End::Latest).await {
-                if error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) || Instant::now() >= deadline {
+                if error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+                    || Instant::now() >= deadline
+                {
                     return Err(error);
                 }
                 tracing::warn!(topic, "waiting for the brokers to know the topic");
@@ -230,7 +287,11 @@ impl KafkaCluster {
             }
         }
         while let Some(record) = consumer.next().await? {
-            if sender.send(Ok(Read::Record(received(record)))).await.is_err() {
+            if sender
+                .send(Ok(Read::Record(received(record))))
+                .await
+                .is_err()
+            {
                 return Ok(());
             }
         }
@@ -238,12 +299,17 @@ impl KafkaCluster {
             return Ok(());
         }
         let positions = consumer.positions().into_iter();
-        let positions: Vec<_> =
-            positions.map(|(at, position)| (at, Start::Offset(position.offset))).collect();
+        let positions: Vec<_> = positions
+            .map(|(at, position)| (at, Start::Offset(position.offset)))
+            .collect();
         let mut consumer = Consumer::new(&self.cluster, config());
         consumer.assign(&positions, End::Never).await?;
         while let Some(record) = consumer.next().await? {
-            if sender.send(Ok(Read::Record(received(record)))).await.is_err() {
+            if sender
+                .send(Ok(Read::Record(received(record))))
+                .await
+                .is_err()
+            {
                 return Ok(());
             }
         }
@@ -267,9 +333,15 @@ pub(super) fn reader_with(
     on_out_of_range: OnOutOfRange,
 ) -> Consumer {
     let isolation = IsolationLevel::ReadCommitted;
-    let mut config = ConsumerConfig { isolation, on_out_of_range, ..ConsumerConfig::default() };
+    let mut config = ConsumerConfig {
+        isolation,
+        on_out_of_range,
+        ..ConsumerConfig::default()
+    };
     config.prefetch = config.prefetch.min(bytes);
-    config.max_partition_bytes = config.max_partition_bytes.min(bytes.try_into().unwrap_or(i32::MAX));
+    config.max_partition_bytes = config
+        .max_partition_bytes
+        .min(bytes.try_into().unwrap_or(i32::MAX));
     Consumer::new(cluster, config)
 }
 
@@ -279,7 +351,10 @@ pub(super) async fn partitions_of(
     topic: &str,
 ) -> Result<(String, Vec<TopicPartition>), client::Error> {
     let topic = cluster.fresh_topic(topic, OnUnknownTopic::Fail).await?;
-    let partitions = topic.partitions.iter().map(|it| TopicPartition::new(Arc::clone(&topic.name), it.index));
+    let partitions = topic
+        .partitions
+        .iter()
+        .map(|it| TopicPartition::new(Arc::clone(&topic.name), it.index));
     Ok((topic.id.to_string(), partitions.collect()))
 }
 
@@ -290,16 +365,42 @@ pub(super) async fn offsets(
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, client::Error> {
     let requested = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
-    let listed = Admin::new(cluster).list_offsets(&requested, IsolationLevel::ReadCommitted).await;
-    listed.into_iter().map(|(at, listed)| Ok((at, listed?.offset.unwrap_or(0)))).try_collect_map()
+    let listed = Admin::new(cluster)
+        .list_offsets(&requested, IsolationLevel::ReadCommitted)
+        .await;
+    listed
+        .into_iter()
+        .map(|(at, listed)| Ok((at, listed?.offset.unwrap_or(0))))
+        .try_collect_map()
 }
 
 pub(super) fn received(record: ConsumedRecord) -> TopicRecord {
-    let ConsumedRecord { at, offset, timestamp, key, value, headers, .. } = record;
+    let ConsumedRecord {
+        at,
+        offset,
+        timestamp,
+        key,
+        value,
+        headers,
+        ..
+    } = record;
     let header = |header: client::consumer::ConsumedHeader| {
-        (String::from_utf8_lossy(&header.key).into_owned(), header.value)
+        (
+            String::from_utf8_lossy(&header.key).into_owned(),
+            header.value,
+        )
     };
     let headers = Headers::from_iter(headers.into_iter().map(header));
-    let record = InputRecord { offset, timestamp, key, value, headers };
-    TopicRecord { topic: at.topic, partition: at.partition, record }
+    let record = InputRecord {
+        offset,
+        timestamp,
+        key,
+        value,
+        headers,
+    };
+    TopicRecord {
+        topic: at.topic,
+        partition: at.partition,
+        record,
+    }
 }

@@ -4,8 +4,8 @@
 //! it, so nobody has to wait for results.
 use super::{
     cluster::{
-        BoxFuture, Cluster, ClusterError, Queries, QueryChange, READ_AHEAD, Read, Reader, Replay, StartAt,
-        TopicRecord,
+        BoxFuture, Cluster, ClusterError, Queries, QueryChange, READ_AHEAD, Read, Reader, Replay,
+        StartAt, TopicRecord,
     },
     failure_policy::FailurePolicy,
     observer::Observer,
@@ -54,7 +54,9 @@ struct Query {
 
 impl fmt::Debug for MemoryCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MemoryCluster").field("records", &*self.0.length.borrow()).finish()
+        f.debug_struct("MemoryCluster")
+            .field("records", &*self.0.length.borrow())
+            .finish()
     }
 }
 
@@ -66,7 +68,11 @@ impl State {
         let offset = *end;
         *end += 1;
         let record = InputRecord { offset, ..record };
-        self.records.push(TopicRecord { topic: topic.into(), partition: 0, record });
+        self.records.push(TopicRecord {
+            topic: topic.into(),
+            partition: 0,
+            record,
+        });
         Ok(offset)
     }
 
@@ -74,7 +80,9 @@ impl State {
     fn next(&self) -> Option<(String, usize)> {
         let has_more = |query: &Query| !query.is_paused && query.next < self.records.len();
         let waiting = self.queries.iter().filter(|(_, query)| has_more(query));
-        waiting.map(|(id, query)| (id.clone(), query.next)).min_by_key(|(_, index)| *index)
+        waiting
+            .map(|(id, query)| (id.clone(), query.next))
+            .min_by_key(|(_, index)| *index)
     }
 
     /// Lets queries read until none has anything left. Returns those that have failed.
@@ -82,19 +90,42 @@ impl State {
         let mut failed = Vec::new();
         while let Some((id, index)) = self.next() {
             let TopicRecord { topic, record, .. } = self.records[index].clone();
-            let Some(query) = self.queries.get_mut(&id) else { break };
+            let Some(query) = self.queries.get_mut(&id) else {
+                break;
+            };
             query.next += 1;
-            let results = query.runner.process(&topic, record, now_ms).map_err(|error| error.to_string());
+            let results = query
+                .runner
+                .process(&topic, record, now_ms)
+                .map_err(|error| error.to_string());
             let written = results.and_then(|results| {
                 results.into_iter().try_for_each(|result| {
-                    let OutputRecord { topic, timestamp, key, value, headers, .. } = result;
-                    let record = InputRecord { offset: 0, timestamp, key, value, headers };
-                    self.append(&topic, record).map(drop).map_err(|problem| problem.0)
+                    let OutputRecord {
+                        topic,
+                        timestamp,
+                        key,
+                        value,
+                        headers,
+                        ..
+                    } = result;
+                    let record = InputRecord {
+                        offset: 0,
+                        timestamp,
+                        key,
+                        value,
+                        headers,
+                    };
+                    self.append(&topic, record)
+                        .map(drop)
+                        .map_err(|problem| problem.0)
                 })
             });
             if let Err(error) = written {
                 self.queries.remove(&id);
-                failed.push(QueryChange { id, error: Some(error) });
+                failed.push(QueryChange {
+                    id,
+                    error: Some(error),
+                });
             }
         }
         failed
@@ -127,7 +158,9 @@ impl MemoryCluster {
         let length = state.records.len();
         drop(state);
         self.0.length.send_replace(length);
-        failed.into_iter().for_each(|change| drop(self.0.failed.send(change)));
+        failed
+            .into_iter()
+            .for_each(|change| drop(self.0.failed.send(change)));
         result
     }
 
@@ -139,12 +172,23 @@ impl MemoryCluster {
     /// The records of a topic.
     pub fn records(&self, topic: &str) -> Vec<InputRecord> {
         let state = self.state();
-        state.records.iter().filter(|it| &*it.topic == topic).map(|it| it.record.clone()).collect()
+        state
+            .records
+            .iter()
+            .filter(|it| &*it.topic == topic)
+            .map(|it| it.record.clone())
+            .collect()
     }
 
     /// Creates a topic unless it exists.
     pub fn add_topic(&self, name: &str, partitions: i32) {
-        self.state().topics.entry(name.to_owned()).or_insert((TopicInfo { partitions, replicas: 1 }, 0));
+        self.state().topics.entry(name.to_owned()).or_insert((
+            TopicInfo {
+                partitions,
+                replicas: 1,
+            },
+            0,
+        ));
     }
 
     fn pause_or_resume(&self, id: &str, is_paused: bool) {
@@ -159,23 +203,51 @@ impl MemoryCluster {
 impl Queries for MemoryCluster {
     fn start(&self, query: &Arc<QueryPlan>, settings: BTreeMap<String, String>) {
         // The caller of a write runs the queries, so they cannot wait.
-        let (observer, wait) =
-            (Observer::new(&query.query_id, &self.0.host), RegistryWait::new(|_| false, drop));
-        let (application_id, aggregate_options) = (query.query_id.clone(), aggregate_options(&settings));
-        let layout = Layout { application_id, aggregate_options, ..Layout::default() };
-        let topology = laid_out(&query.physical_plan, Functions::built_in(), observer.host(&wait), layout);
+        let (observer, wait) = (
+            Observer::new(&query.query_id, &self.0.host),
+            RegistryWait::new(|_| false, drop),
+        );
+        let (application_id, aggregate_options) =
+            (query.query_id.clone(), aggregate_options(&settings));
+        let layout = Layout {
+            application_id,
+            aggregate_options,
+            ..Layout::default()
+        };
+        let topology = laid_out(
+            &query.physical_plan,
+            Functions::built_in(),
+            observer.host(&wait),
+            layout,
+        );
         let errors = observer.policy(&wait, FailurePolicy::new(&settings, &query.physical_plan));
-        let runner = topology.map_err(|error| error.to_string()).and_then(|(topology, _)| {
-            Runner::new(&topology, &query.query_id, errors).map_err(|error| error.to_string())
-        });
+        let runner = topology
+            .map_err(|error| error.to_string())
+            .and_then(|(topology, _)| {
+                Runner::new(&topology, &query.query_id, errors).map_err(|error| error.to_string())
+            });
         match runner {
             Ok(runner) => self.change(|state| {
-                let next = if starts_at_latest(&settings) == Some(true) { state.records.len() } else { 0 };
-                let query = (query.query_id.clone(), Query { runner, is_paused: false, next });
+                let next = if starts_at_latest(&settings) == Some(true) {
+                    state.records.len()
+                } else {
+                    0
+                };
+                let query = (
+                    query.query_id.clone(),
+                    Query {
+                        runner,
+                        is_paused: false,
+                        next,
+                    },
+                );
                 state.queries.extend([query]);
             }),
             Err(error) => {
-                drop(self.0.failed.send(QueryChange { id: query.query_id.clone(), error: Some(error) }));
+                drop(self.0.failed.send(QueryChange {
+                    id: query.query_id.clone(),
+                    error: Some(error),
+                }));
             }
         }
     }
@@ -206,7 +278,12 @@ impl Cluster for MemoryCluster {
     }
 
     fn topics(&self) -> BoxFuture<'_, Result<Topics, ClusterError>> {
-        let topics = self.state().topics.iter().map(|(name, (info, _))| (name.clone(), *info)).collect_map();
+        let topics = self
+            .state()
+            .topics
+            .iter()
+            .map(|(name, (info, _))| (name.clone(), *info))
+            .collect_map();
         Box::pin(async { Ok(topics) })
     }
 
@@ -217,14 +294,31 @@ impl Cluster for MemoryCluster {
 
     fn delete_topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClusterError>> {
         let known = self.state().topics.remove(name).is_some();
-        let result = if known { Ok(()) } else { Err(ClusterError(format!("topic {name} does not exist"))) };
+        let result = if known {
+            Ok(())
+        } else {
+            Err(ClusterError(format!("topic {name} does not exist")))
+        };
         Box::pin(async { result })
     }
 
     fn write(&self, record: Insertion) -> BoxFuture<'_, Result<Option<i64>, ClusterError>> {
-        let Insertion { topic, timestamp, key, value } = record;
+        let Insertion {
+            topic,
+            timestamp,
+            key,
+            value,
+        } = record;
         let (key, value) = (key.map(Into::into), value.map(Into::into));
-        let written = self.append(&topic, InputRecord { timestamp, key, value, ..InputRecord::default() });
+        let written = self.append(
+            &topic,
+            InputRecord {
+                timestamp,
+                key,
+                value,
+                ..InputRecord::default()
+            },
+        );
         Box::pin(async { written.map(Some) })
     }
 
@@ -261,8 +355,15 @@ impl Cluster for MemoryCluster {
         reader
     }
 
-    fn replay<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>> {
-        let replay = MemoryReplay { cluster: self.clone(), topic: topic.to_owned(), next: 0 };
+    fn replay<'a>(
+        &'a self,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>> {
+        let replay = MemoryReplay {
+            cluster: self.clone(),
+            topic: topic.to_owned(),
+            next: 0,
+        };
         Box::pin(async move { Ok(Box::new(replay) as Box<dyn Replay>) })
     }
 }
@@ -282,7 +383,9 @@ impl Replay for MemoryReplay {
     ) -> BoxFuture<'a, Result<(), ClusterError>> {
         let new: Vec<TopicRecord> = self.cluster.state().records[self.next..].to_vec();
         self.next += new.len();
-        new.into_iter().filter(|received| *received.topic == *self.topic).for_each(take);
+        new.into_iter()
+            .filter(|received| *received.topic == *self.topic)
+            .for_each(take);
         Box::pin(async { Ok(()) })
     }
 }

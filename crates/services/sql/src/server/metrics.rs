@@ -30,7 +30,11 @@ struct PullQueries {
 
 impl Metrics {
     pub(super) fn time_pull_query(&self) -> Timing {
-        Timing { queries: Arc::clone(&self.pulls), began: Instant::now(), has_succeeded: false }
+        Timing {
+            queries: Arc::clone(&self.pulls),
+            began: Instant::now(),
+            has_succeeded: false,
+        }
     }
 }
 
@@ -82,7 +86,11 @@ impl Server {
             lost,
         );
         if let Some(bytes) = self.0.services.storage.size_bytes() {
-            page.gauge("mainstem_sql_state_bytes", "Size of the state of all queries on disk.", bytes);
+            page.gauge(
+                "mainstem_sql_state_bytes",
+                "Size of the state of all queries on disk.",
+                bytes,
+            );
         }
         let pulls = self.0.metrics.pulls.lock().clone();
         page.counter(
@@ -91,60 +99,128 @@ impl Server {
             pulls.failed,
         );
         telemetry::collect_process(&mut page);
-        let applications: Vec<String> =
-            self.instances().iter().map(|instance| instance.handle.metrics()).collect();
+        let applications: Vec<String> = self
+            .instances()
+            .iter()
+            .map(|instance| instance.handle.metrics())
+            .collect();
         page.into_text() + &histogram(&pulls) + &merge(&applications)
     }
 
     /// Writes ksqlDB's metrics, as the usual rules of the JMX exporter spell them.
     fn encode_as_ksqldb(&self, page: &mut Encoder) {
-        let (service, instances, rates) =
-            (self.setting("ksql.service.id"), self.instances(), self.row_rates());
+        let (service, instances, rates) = (
+            self.setting("ksql.service.id"),
+            self.instances(),
+            self.row_rates(),
+        );
         let (transient, engine) = (self.0.selects.count(), self.engine());
-        let (cluster, persistent) =
-            (("ksql_cluster", service.as_deref().unwrap_or_default()), engine.queries().count());
-        let with = |status| instances.iter().filter(|it| it.handle.status() == status).count() as f64;
+        let (cluster, persistent) = (
+            ("ksql_cluster", service.as_deref().unwrap_or_default()),
+            engine.queries().count(),
+        );
+        let with = |status| {
+            instances
+                .iter()
+                .filter(|it| it.handle.status() == status)
+                .count() as f64
+        };
         for (name, help, value) in [
             ("liveness_indicator", "1 while the server runs.", 1.0),
-            ("num_active_queries", "Queries of all kinds.", (persistent + transient) as f64),
-            ("num_persistent_queries", "Persistent queries.", persistent as f64),
+            (
+                "num_active_queries",
+                "Queries of all kinds.",
+                (persistent + transient) as f64,
+            ),
+            (
+                "num_persistent_queries",
+                "Persistent queries.",
+                persistent as f64,
+            ),
             (
                 "num_idle_queries",
                 "Queries that read nothing.",
                 rates.iter().filter(|it| it[0] <= 0.0).count() as f64,
             ),
-            ("running_queries", "Queries that run.", with(Status::Running)),
-            ("rebalancing_queries", "Queries that rebalance or restore.", with(Status::Rebalancing)),
-            ("not_running_queries", "Queries that have stopped.", with(Status::NotRunning)),
+            (
+                "running_queries",
+                "Queries that run.",
+                with(Status::Running),
+            ),
+            (
+                "rebalancing_queries",
+                "Queries that rebalance or restore.",
+                with(Status::Rebalancing),
+            ),
+            (
+                "not_running_queries",
+                "Queries that have stopped.",
+                with(Status::NotRunning),
+            ),
             (
                 "error_queries",
                 "Queries that have failed.",
                 (engine.count_of(QueryState::Error) + engine.broken().count()) as f64,
             ),
-            ("messages_consumed_per_sec", "Records read in a second.", rates.iter().map(|it| it[0]).sum()),
-            ("messages_produced_per_sec", "Results written in a second.", rates.iter().map(|it| it[1]).sum()),
+            (
+                "messages_consumed_per_sec",
+                "Records read in a second.",
+                rates.iter().map(|it| it[0]).sum(),
+            ),
+            (
+                "messages_produced_per_sec",
+                "Results written in a second.",
+                rates.iter().map(|it| it[1]).sum(),
+            ),
         ] {
-            page.family(&format!("ksql_ksql_engine_query_stats_{name}"), Kind::Gauge, help)
-                .sample(&[cluster], value);
+            page.family(
+                &format!("ksql_ksql_engine_query_stats_{name}"),
+                Kind::Gauge,
+                help,
+            )
+            .sample(&[cluster], value);
         }
-        let mut family =
-            page.family("ksql_ksql_metrics_ksql_queries_query_status", Kind::Gauge, "The state of a query.");
+        let mut family = page.family(
+            "ksql_ksql_metrics_ksql_queries_query_status",
+            Kind::Gauge,
+            "The state of a query.",
+        );
         for (id, query) in engine.queries() {
-            family.sample(&[cluster, ("ksql_query", id), ("query_status", query.state.name())], 1_u64);
+            family.sample(
+                &[
+                    cluster,
+                    ("ksql_query", id),
+                    ("query_status", query.state.name()),
+                ],
+                1_u64,
+            );
         }
     }
 
     /// Returns the records that each query has recently read and written in a second.
     fn row_rates(&self) -> Vec<[f64; 2]> {
-        let (engine, applications, now) =
-            (self.engine(), self.0.parts.queries.applications(), Instant::now());
+        let (engine, applications, now) = (
+            self.engine(),
+            self.0.parts.queries.applications(),
+            Instant::now(),
+        );
         let mut recent = self.0.metrics.recent_rows.lock();
         let (mut earlier, mut rates) = (std::mem::take(&mut *recent), Vec::new());
-        for (id, observer) in engine.queries().filter_map(|(id, _)| Some((id, applications?.observer(id)?))) {
-            let read: u64 = observer.rows.read.counts().into_iter().map(|(_, count)| count).sum();
+        for (id, observer) in engine
+            .queries()
+            .filter_map(|(id, _)| Some((id, applications?.observer(id)?)))
+        {
+            let read: u64 = observer
+                .rows
+                .read
+                .counts()
+                .into_iter()
+                .map(|(_, count)| count)
+                .sum();
             let counts = [read, observer.rows.written.count()];
-            let mut own =
-                earlier.remove(id).unwrap_or_else(|| counts.map(|count| Recent::from_count(now, count)));
+            let mut own = earlier
+                .remove(id)
+                .unwrap_or_else(|| counts.map(|count| Recent::from_count(now, count)));
             rates.push([0, 1].map(|index| own[index].rate(now, counts[index])));
             recent.insert(id.to_owned(), own);
         }
@@ -153,22 +229,37 @@ impl Server {
 
     fn encode_queries(&self, page: &mut Encoder) {
         let engine = self.engine();
-        let mut family =
-            page.family("mainstem_sql_queries", Kind::Gauge, "Persistent queries, by their state.");
+        let mut family = page.family(
+            "mainstem_sql_queries",
+            Kind::Gauge,
+            "Persistent queries, by their state.",
+        );
         for state in [QueryState::Running, QueryState::Paused, QueryState::Error] {
-            let broken = if state == QueryState::Error { engine.broken().count() } else { 0 };
+            let broken = if state == QueryState::Error {
+                engine.broken().count()
+            } else {
+                0
+            };
             family.sample(&[("state", state.name())], engine.count_of(state) + broken);
         }
-        let mut family =
-            page.family("mainstem_sql_query_state", Kind::Gauge, "The state of a persistent query.");
+        let mut family = page.family(
+            "mainstem_sql_query_state",
+            Kind::Gauge,
+            "The state of a persistent query.",
+        );
         for (id, query) in engine.queries() {
             family.sample(&[("query_id", id), ("state", query.state.name())], 1_u64);
         }
         let applications = self.0.parts.queries.applications();
-        let observers: Vec<(&str, Arc<Observer>)> =
-            engine.queries().filter_map(|(id, _)| Some((id, applications?.observer(id)?))).collect();
-        let mut family =
-            page.family("mainstem_sql_rows_read_total", Kind::Counter, "Records that a query has read.");
+        let observers: Vec<(&str, Arc<Observer>)> = engine
+            .queries()
+            .filter_map(|(id, _)| Some((id, applications?.observer(id)?)))
+            .collect();
+        let mut family = page.family(
+            "mainstem_sql_rows_read_total",
+            Kind::Counter,
+            "Records that a query has read.",
+        );
         for (id, observer) in &observers {
             for (topic, count) in observer.rows.read.counts() {
                 family.sample(&[("query_id", id), ("topic", &topic)], count);
@@ -185,10 +276,21 @@ impl Server {
         let help = "Entries of a query in the processing log, by their kind.";
         let mut family = page.family("mainstem_sql_row_errors_total", Kind::Counter, help);
         for (id, observer) in &observers {
-            let unreadable: u64 = observer.unreadable.counts().into_iter().map(|(_, count)| count).sum();
+            let unreadable: u64 = observer
+                .unreadable
+                .counts()
+                .into_iter()
+                .map(|(_, count)| count)
+                .sum();
             family.sample(&[("query_id", id), ("kind", "deserialization")], unreadable);
-            family.sample(&[("query_id", id), ("kind", "processing")], observer.failed.count());
-            family.sample(&[("query_id", id), ("kind", "production")], observer.unwritable.count());
+            family.sample(
+                &[("query_id", id), ("kind", "processing")],
+                observer.failed.count(),
+            );
+            family.sample(
+                &[("query_id", id), ("kind", "production")],
+                observer.unwritable.count(),
+            );
             family.sample(&[("query_id", id), ("kind", "late")], observer.late.count());
         }
     }
@@ -197,7 +299,11 @@ impl Server {
 fn histogram(pulls: &PullQueries) -> String {
     let name = "mainstem_sql_pull_query_seconds";
     let bucket = |(count, bound): (&u64, f64)| {
-        let bound = if bound.is_finite() { bound.to_string() } else { "+Inf".to_owned() };
+        let bound = if bound.is_finite() {
+            bound.to_string()
+        } else {
+            "+Inf".to_owned()
+        };
         format!("{name}_bucket{{le=\"{bound}\"}} {count}\n")
     };
     let buckets: String = pulls.buckets.iter().zip(BUCKETS).map(bucket).collect();
@@ -211,12 +317,25 @@ fn histogram(pulls: &PullQueries) -> String {
 fn merge(pages: &[String]) -> String {
     let mut families: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for line in pages.iter().flat_map(|page| page.lines()) {
-        let comment = line.strip_prefix("# HELP ").or_else(|| line.strip_prefix("# TYPE "));
-        let lines =
-            families.entry(comment.unwrap_or(line).split([' ', '{']).next().unwrap_or_default()).or_default();
+        let comment = line
+            .strip_prefix("# HELP ")
+            .or_else(|| line.strip_prefix("# TYPE "));
+        let lines = families
+            .entry(
+                comment
+                    .unwrap_or(line)
+                    .split([' ', '{'])
+                    .next()
+                    .unwrap_or_default(),
+            )
+            .or_default();
         if comment.is_none() || lines.len() < 2 {
             lines.push(line);
         }
     }
-    families.into_values().flatten().flat_map(|line| [line, "\n"]).collect()
+    families
+        .into_values()
+        .flatten()
+        .flat_map(|line| [line, "\n"])
+        .collect()
 }

@@ -12,7 +12,10 @@ pub(super) fn open(parts: &Parts) -> Option<Arc<wasm::Library>> {
     wasm::FUEL.set(number("mainstem.wasm.fuel"));
     wasm::INSTANCE_MEMORY.set(number("mainstem.wasm.instance.memory.bytes"));
     wasm::MEMORY.set(number("mainstem.wasm.memory.bytes"));
-    parts.cluster.client().map(|cluster| wasm::open(cluster.config().clone()))
+    parts
+        .cluster
+        .client()
+        .map(|cluster| wasm::open(cluster.config().clone()))
 }
 
 pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
@@ -23,7 +26,11 @@ pub(crate) fn add_routes(routes: Routes<Server>) -> Routes<Server> {
 }
 
 fn library(server: &Server) -> Result<Arc<wasm::Library>, Failure> {
-    server.engine().library().cloned().ok_or_else(|| Failure::bad_request("Modules need a Kafka cluster."))
+    server
+        .engine()
+        .library()
+        .cloned()
+        .ok_or_else(|| Failure::bad_request("Modules need a Kafka cluster."))
 }
 
 impl From<wasm::Error> for Failure {
@@ -41,15 +48,23 @@ async fn list(server: Server) -> Result<Json<Value>, Failure> {
     Ok(Json(json!(library(&server)?.list()?)))
 }
 
-async fn add(server: Server, Path(name): Path<String>, bytes: Bytes) -> Result<Json<Value>, Failure> {
+async fn add(
+    server: Server,
+    Path(name): Path<String>,
+    bytes: Bytes,
+) -> Result<Json<Value>, Failure> {
     let version = library(&server)?.add(&name, &bytes, server.1.principal())?;
-    server.1.describe_change(format!("added the module {}", version.reference()));
+    server
+        .1
+        .describe_change(format!("added the module {}", version.reference()));
     Ok(Json(json!([version])))
 }
 
 async fn remove(server: Server, Path(name): Path<String>) -> Result<Json<Value>, Failure> {
     server.ready().await?;
     let removed = library(&server)?.remove(&name, &|version| server.engine().user_of(version))?;
-    server.1.describe_change(format!("removed the module {name}"));
+    server
+        .1
+        .describe_change(format!("removed the module {name}"));
     Ok(Json(json!(removed)))
 }

@@ -18,7 +18,8 @@ use std::sync::{
 };
 use streams::{Decision, ErrorKind, ErrorPolicy, FailedRecord};
 
-const HIDDEN: &str = "[hidden, because it can quote a record; see ksql.logging.processing.rows.include]";
+const HIDDEN: &str =
+    "[hidden, because it can quote a record; see ksql.logging.processing.rows.include]";
 
 /// What one query has done on this server.
 #[derive(Debug)]
@@ -78,14 +79,32 @@ impl Observer {
     pub(super) fn host(self: &Arc<Self>, wait: &Arc<RegistryWait>) -> Arc<Host> {
         let (clock, observer) = (Arc::clone(&self.host), Arc::clone(self));
         let log = move |entry| {
-            let LogEntry { message, cause } =
-                if observer.hides_values { without_values(&entry) } else { entry };
+            let LogEntry { message, cause } = if observer.hides_values {
+                without_values(&entry)
+            } else {
+                entry
+            };
             observer.failed_expressions.add((observer.host.now)());
-            observer.is_over_budget.fetch_or(cause == OVER_BUDGET, Ordering::Relaxed);
-            observer.report(Entry { problem: Problem::Processing, message, cause, record: None });
+            observer
+                .is_over_budget
+                .fetch_or(cause == OVER_BUDGET, Ordering::Relaxed);
+            observer.report(Entry {
+                problem: Problem::Processing,
+                message,
+                cause,
+                record: None,
+            });
         };
-        let registry = self.host.registry.as_ref().map(|registry| wait.around(registry));
-        Arc::new(Host { now: Box::new(move || (clock.now)()), log: Box::new(log), registry })
+        let registry = self
+            .host
+            .registry
+            .as_ref()
+            .map(|registry| wait.around(registry));
+        Arc::new(Host {
+            now: Box::new(move || (clock.now)()),
+            log: Box::new(log),
+            registry,
+        })
     }
 
     /// Whether a value or a row is missing because the budget of expressions was too small.
@@ -94,16 +113,26 @@ impl Observer {
     }
 
     /// Returns the error policy of the query.
-    pub(super) fn policy(self: &Arc<Self>, wait: &Arc<RegistryWait>, rules: FailurePolicy) -> ErrorPolicy {
+    pub(super) fn policy(
+        self: &Arc<Self>,
+        wait: &Arc<RegistryWait>,
+        rules: FailurePolicy,
+    ) -> ErrorPolicy {
         let sources = rules.source_topics.clone();
-        let needs_records =
-            rules.dead_letter_topic.is_some() || self.log.as_ref().is_some_and(|log| log.includes_rows);
+        let needs_records = rules.dead_letter_topic.is_some()
+            || self.log.as_ref().is_some_and(|log| log.includes_rows);
         let (observer, wait) = (Arc::clone(self), Arc::clone(wait));
         let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
-            let Some(problem) = problem.filter(|_| wait.failure().is_none()) else { return Decision::Fail };
+            let Some(problem) = problem.filter(|_| wait.failure().is_none()) else {
+                return Decision::Fail;
+            };
             let blames_schema =
                 matches!(problem, Problem::Serialization { .. }) && wait.has_rejected_schema();
-            let decision = if blames_schema { Decision::Fail } else { rules.decide(&problem) };
+            let decision = if blames_schema {
+                Decision::Fail
+            } else {
+                rules.decide(&problem)
+            };
             if matches!(decision, Decision::DeadLetter(_)) {
                 observer.dead_letters.add((observer.host.now)());
             }
@@ -113,7 +142,9 @@ impl Observer {
         let observer = Arc::clone(self);
         let decide = move |problem: Option<Problem>, failed: &FailedRecord<'_>| {
             let decision = decide(problem, failed);
-            observer.has_failed_record.fetch_or(matches!(decision, Decision::Fail), Ordering::Relaxed);
+            observer
+                .has_failed_record
+                .fetch_or(matches!(decision, Decision::Fail), Ordering::Relaxed);
             decision
         };
         let (decide_late, counted_sources) = (decide.clone(), sources.clone());
@@ -124,14 +155,25 @@ impl Observer {
                 Some(Problem::Serialization { .. } | Problem::Production) => "unwritable",
                 _ => "failed",
             });
-        let policy = if self.hides_values { policy.without_logged_causes() } else { policy };
-        if needs_records { policy } else { policy.without_copies() }
+        let policy = if self.hides_values {
+            policy.without_logged_causes()
+        } else {
+            policy
+        };
+        if needs_records {
+            policy
+        } else {
+            policy.without_copies()
+        }
     }
 
     /// Returns when the last record error happened, or 0.
     pub(super) fn last_error_ms(&self) -> i64 {
-        let unreadable =
-            self.unreadable.counts().into_iter().map(|(topic, _)| self.unreadable.of(&topic).last_ms());
+        let unreadable = self
+            .unreadable
+            .counts()
+            .into_iter()
+            .map(|(topic, _)| self.unreadable.of(&topic).last_ms());
         unreadable
             .chain([&self.late, &self.failed, &self.unwritable].map(|it| it.last_ms()))
             .fold(0, i64::max)
@@ -141,7 +183,14 @@ impl Observer {
     pub(super) fn counts(&self) -> [(&'static str, u64); 5] {
         [
             ("late", self.late.count()),
-            ("unreadable", self.unreadable.counts().into_iter().map(|(_, count)| count).sum()),
+            (
+                "unreadable",
+                self.unreadable
+                    .counts()
+                    .into_iter()
+                    .map(|(_, count)| count)
+                    .sum(),
+            ),
             ("failed", self.failed.count()),
             ("unwritable", self.unwritable.count()),
             ("deadLetters", self.dead_letters.count()),
@@ -153,7 +202,9 @@ impl Observer {
             Problem::Deserialization { target, .. } => {
                 format!("Failed to deserialize the {target} of a record")
             }
-            Problem::Serialization { target, .. } => format!("Failed to serialize the {target} of a result"),
+            Problem::Serialization { target, .. } => {
+                format!("Failed to serialize the {target} of a result")
+            }
             Problem::Production => "Failed to produce a result".to_owned(),
             Problem::Late => "A record is late".to_owned(),
             Problem::Timestamp | Problem::Processing | Problem::Thread => {
@@ -162,33 +213,60 @@ impl Observer {
         };
         let place = match (failed.partition, failed.record) {
             (Some(at), Some(record)) if failed.kind != ErrorKind::Produce => {
-                format!(" (topic {}, partition {}, offset {})", at.topic, at.partition, record.offset)
+                format!(
+                    " (topic {}, partition {}, offset {})",
+                    at.topic, at.partition, record.offset
+                )
             }
             _ => String::new(),
         };
         let record = failed.record.and_then(|record| match problem {
-            Problem::Deserialization { target: Target::Key, .. } => record.key.clone(),
+            Problem::Deserialization {
+                target: Target::Key,
+                ..
+            } => record.key.clone(),
             _ => record.value.clone(),
         });
-        let cause = if self.hides_values { HIDDEN.to_owned() } else { failed.error.to_string() };
-        self.report(Entry { problem, message: format!("{what}{place}: {cause}"), cause, record });
+        let cause = if self.hides_values {
+            HIDDEN.to_owned()
+        } else {
+            failed.error.to_string()
+        };
+        self.report(Entry {
+            problem,
+            message: format!("{what}{place}: {cause}"),
+            cause,
+            record,
+        });
     }
 
     /// Returns what a log may show of the query's error.
     pub(super) fn loggable<'a>(&self, error: &'a str) -> &'a str {
-        let can_quote = self.has_failed_record.load(Ordering::Relaxed) && !error.starts_with(STOPPED);
-        if self.hides_values && can_quote { "[hidden]; SHOW QUERIES has the reason" } else { error }
+        let can_quote =
+            self.has_failed_record.load(Ordering::Relaxed) && !error.starts_with(STOPPED);
+        if self.hides_values && can_quote {
+            "[hidden]; SHOW QUERIES has the reason"
+        } else {
+            error
+        }
     }
 
     /// Notes in the processing log that the query has stopped.
     pub(super) fn report_failure(&self, cause: &str) {
-        let (message, cause) =
-            ("The query has failed, and restarts".to_owned(), self.loggable(cause).to_owned());
+        let (message, cause) = (
+            "The query has failed, and restarts".to_owned(),
+            self.loggable(cause).to_owned(),
+        );
         if let Some(log) = &self.log {
             log.add(
                 &self.id,
                 (self.host.now)(),
-                &Entry { problem: Problem::Thread, message, cause, record: None },
+                &Entry {
+                    problem: Problem::Thread,
+                    message,
+                    cause,
+                    record: None,
+                },
             );
         }
     }
@@ -214,28 +292,48 @@ impl Observer {
 /// Keeps which expression has failed, without its literals.
 fn without_values(LogEntry { message, cause }: &LogEntry) -> LogEntry {
     let what = without_literals(
-        message.strip_suffix(cause.as_str()).unwrap_or(message).trim_end_matches([':', ' ']),
+        message
+            .strip_suffix(cause.as_str())
+            .unwrap_or(message)
+            .trim_end_matches([':', ' ']),
     );
-    let cause = if cause == OVER_BUDGET { OVER_BUDGET } else { HIDDEN };
-    LogEntry { message: format!("{what}: {cause}"), cause: cause.to_owned() }
+    let cause = if cause == OVER_BUDGET {
+        OVER_BUDGET
+    } else {
+        HIDDEN
+    };
+    LogEntry {
+        message: format!("{what}: {cause}"),
+        cause: cause.to_owned(),
+    }
 }
 
 /// Returns what is wrong with a record. `None` if its bytes are not to blame, as when an internal topic is damaged.
 fn problem(failed: &FailedRecord<'_>, sources: &[String]) -> Option<Problem> {
     if failed.error.is::<MisplacedKey>()
-        || failed.error.downcast_ref().is_some_and(crate::eval::RowError::is_fatal)
+        || failed
+            .error
+            .downcast_ref()
+            .is_some_and(crate::eval::RowError::is_fatal)
     {
         return None;
     }
-    let topic = || failed.partition.map_or_else(String::new, |at| at.topic.to_string());
+    let topic = || {
+        failed
+            .partition
+            .map_or_else(String::new, |at| at.topic.to_string())
+    };
     Some(match (failed.error.downcast_ref(), failed.kind) {
-        (Some(RecordError::Unreadable(target, _)), _) => {
-            Problem::Deserialization { target: *target, topic: topic() }
-        }
+        (Some(RecordError::Unreadable(target, _)), _) => Problem::Deserialization {
+            target: *target,
+            topic: topic(),
+        },
         (Some(RecordError::Unwritable(target, _)), _) => Problem::Serialization { target: *target },
         (Some(RecordError::NoTimestamp(_)), _) => Problem::Timestamp,
         (None, ErrorKind::Process) => Problem::Processing,
-        (None, ErrorKind::Serialize) => Problem::Serialization { target: Target::Value },
+        (None, ErrorKind::Serialize) => Problem::Serialization {
+            target: Target::Value,
+        },
         (None, ErrorKind::Produce) => Problem::Production,
         // Its time is negative, or in the future.
         (None, ErrorKind::Deserialize) if sources.contains(&topic()) => Problem::Timestamp,

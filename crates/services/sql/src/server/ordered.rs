@@ -47,7 +47,13 @@ pub(super) struct Input {
 
 impl Input {
     pub(super) fn stream(topic: &str, from: StartAt) -> Self {
-        Self { topic: topic.to_owned(), from, is_table: false, times: None, fails_on_gap: false }
+        Self {
+            topic: topic.to_owned(),
+            from,
+            is_table: false,
+            times: None,
+            fails_on_gap: false,
+        }
     }
 }
 
@@ -63,7 +69,14 @@ impl WatermarkGate {
         coming: mpsc::Receiver<Arc<Watermark>>,
     ) -> (Self, mpsc::UnboundedReceiver<Arc<Watermark>>) {
         let (passed, receiver) = mpsc::unbounded_channel();
-        (Self { coming, next: None, passed }, receiver)
+        (
+            Self {
+                coming,
+                next: None,
+                passed,
+            },
+            receiver,
+        )
     }
 }
 
@@ -75,14 +88,26 @@ pub(super) async fn read(
     buffer_bytes: usize,
     gate: Option<WatermarkGate>,
 ) -> Result<Reader, ClusterError> {
-    let Some(client) = cluster.client() else { return Ok(read_as_written(&**cluster, inputs)) };
+    let Some(client) = cluster.client() else {
+        return Ok(read_as_written(&**cluster, inputs));
+    };
     inputs.cold_sort_by_key(|input| !input.is_table);
     let mut all = Vec::new();
     for (index, input) in inputs.iter().enumerate() {
-        all.extend(partitions_of(client, &input.topic).await?.1.into_iter().map(|at| (at, index)));
+        all.extend(
+            partitions_of(client, &input.topic)
+                .await?
+                .1
+                .into_iter()
+                .map(|at| (at, index)),
+        );
     }
-    let ends = offsets(client, &all.iter().map(|(at, _)| at.clone()).collect::<Vec<_>>(), OffsetSpec::Latest)
-        .await?;
+    let ends = offsets(
+        client,
+        &all.iter().map(|(at, _)| at.clone()).collect::<Vec<_>>(),
+        OffsetSpec::Latest,
+    )
+    .await?;
     let partitions: Vec<Partition> = all
         .into_iter()
         .map(|(at, input)| Partition {
@@ -136,16 +161,19 @@ fn read_as_written(cluster: &dyn Cluster, inputs: Vec<Input>) -> Reader {
     let (sender, reader) = mpsc::channel(READ_AHEAD);
     tokio::spawn(async move {
         let mut is_history = true;
-        let is_wanted =
-            |topic: &str| inputs.iter().any(|it| it.topic == topic && it.from == StartAt::Beginning);
+        let is_wanted = |topic: &str| {
+            inputs
+                .iter()
+                .any(|it| it.topic == topic && it.from == StartAt::Beginning)
+        };
         loop {
             let read = tokio::select! {
                 Some(read) = all.recv() => read,
                 () = sender.closed() => return,
             };
             is_history &= !matches!(read, Ok(Read::End));
-            let is_skipped =
-                is_history && matches!(&read, Ok(Read::Record(record)) if !is_wanted(&record.topic));
+            let is_skipped = is_history
+                && matches!(&read, Ok(Read::Record(record)) if !is_wanted(&record.topic));
             if !is_skipped && sender.send(read).await.is_err() {
                 return;
             }
@@ -177,15 +205,27 @@ struct Feed {
 }
 
 impl Feed {
-    async fn run(&mut self, sender: &mpsc::Sender<Result<Read, ClusterError>>) -> Result<(), client::Error> {
-        let numbers: HashMap<TopicPartition, usize> =
-            self.partitions.iter().enumerate().map(|(number, it)| (it.at.clone(), number)).collect();
+    async fn run(
+        &mut self,
+        sender: &mpsc::Sender<Result<Read, ClusterError>>,
+    ) -> Result<(), client::Error> {
+        let numbers: HashMap<TopicPartition, usize> = self
+            .partitions
+            .iter()
+            .enumerate()
+            .map(|(number, it)| (it.at.clone(), number))
+            .collect();
         let (mut sent_bytes, mut has_ended) = (0, false);
         loop {
-            let mut may_go_on = !self.merge.empty.iter().any(|number| self.expects_records(*number));
+            let mut may_go_on = !self
+                .merge
+                .empty
+                .iter()
+                .any(|number| self.expects_records(*number));
             while may_go_on && let Some((number, record)) = self.merge.pop() {
                 self.history -= usize::from(record.record.offset < self.partitions[number].end);
-                sent_bytes += RECORD_OVERHEAD + record.record.value.as_ref().map_or(0, bytes::Bytes::len);
+                sent_bytes +=
+                    RECORD_OVERHEAD + record.record.value.as_ref().map_or(0, bytes::Bytes::len);
                 if sent_bytes > self.buffer_bytes {
                     // The channel counts only records, so large ones wait until it is empty.
                     drop(sender.reserve_many(sender.max_capacity()).await);
@@ -197,7 +237,10 @@ impl Feed {
                 self.regulate(number)?;
                 may_go_on = self.merge.waiting(number) > 0 || !self.expects_records(number);
             }
-            if !has_ended && self.history == 0 && self.partitions.iter().all(|it| !self.lacks_history(it)) {
+            if !has_ended
+                && self.history == 0
+                && self.partitions.iter().all(|it| !self.lacks_history(it))
+            {
                 has_ended = true;
                 if sender.send(Ok(Read::End)).await.is_err() || self.until_end {
                     return Ok(());
@@ -206,37 +249,69 @@ impl Feed {
             if has_ended && self.pass_watermark() && sender.send(Ok(Read::End)).await.is_err() {
                 return Ok(());
             }
-            let idle = if self.gate.is_some() { WatermarkTracker::INTERVAL } else { IDLE_TIMEOUT };
-            let timeout = if has_ended && self.merge.heads.is_empty() { idle } else { RECHECK_INTERVAL };
-            let Some(batch) = self.consumer.poll(timeout).await? else { continue };
-            let Some(&number) = numbers.get(&batch.at) else { continue };
-            self.partitions[number].batches.push_back(Box::new(batch.into_records()));
+            let idle = if self.gate.is_some() {
+                WatermarkTracker::INTERVAL
+            } else {
+                IDLE_TIMEOUT
+            };
+            let timeout = if has_ended && self.merge.heads.is_empty() {
+                idle
+            } else {
+                RECHECK_INTERVAL
+            };
+            let Some(batch) = self.consumer.poll(timeout).await? else {
+                continue;
+            };
+            let Some(&number) = numbers.get(&batch.at) else {
+                continue;
+            };
+            self.partitions[number]
+                .batches
+                .push_back(Box::new(batch.into_records()));
             self.regulate(number)?;
         }
     }
 
     /// Returns whether a watermark has passed the gate.
     fn pass_watermark(&mut self) -> bool {
-        let Some(WatermarkGate { coming, next, passed }) = &mut self.gate else { return false };
+        let Some(WatermarkGate {
+            coming,
+            next,
+            passed,
+        }) = &mut self.gate
+        else {
+            return false;
+        };
         *next = next.take().or_else(|| coming.try_recv().ok());
         let is_reached = |watermark: &mut Arc<Watermark>| {
-            self.partitions.iter().zip(&self.merge.queues).all(|(Partition { at, .. }, queue)| {
-                let head = queue.front().map(|(_, head)| head.record.offset);
-                head.or_else(|| Some(self.consumer.position(at)?.offset)) >= Some(watermark.end_of(at))
-            })
+            self.partitions
+                .iter()
+                .zip(&self.merge.queues)
+                .all(|(Partition { at, .. }, queue)| {
+                    let head = queue.front().map(|(_, head)| head.record.offset);
+                    head.or_else(|| Some(self.consumer.position(at)?.offset))
+                        >= Some(watermark.end_of(at))
+                })
         };
-        next.take_if(is_reached).is_some_and(|watermark| passed.send(watermark).is_ok())
+        next.take_if(is_reached)
+            .is_some_and(|watermark| passed.send(watermark).is_ok())
     }
 
     fn lacks_history(&self, partition: &Partition) -> bool {
-        self.consumer.position(&partition.at).is_none_or(|position| position.offset < partition.end)
+        self.consumer
+            .position(&partition.at)
+            .is_none_or(|position| position.offset < partition.end)
     }
 
     /// Whether the broker has more records of a partition.
     fn expects_records(&self, number: usize) -> bool {
         let partition = &self.partitions[number];
         self.lacks_history(partition)
-            || (!self.until_end && self.consumer.current_lag(&partition.at).is_some_and(|lag| lag > 0))
+            || (!self.until_end
+                && self
+                    .consumer
+                    .current_lag(&partition.at)
+                    .is_some_and(|lag| lag > 0))
     }
 
     /// Decodes further records of a partition, and pauses or resumes it by how many wait.
@@ -255,13 +330,18 @@ impl Feed {
                 self.history += usize::from(is_history);
                 let times = self.inputs[partition.input].times.as_ref();
                 // A record without a time is skipped as soon as possible.
-                let time = times.map_or(record.record.timestamp, |it| it.time(&record.record).unwrap_or(-1));
+                let time = times.map_or(record.record.timestamp, |it| {
+                    it.time(&record.record).unwrap_or(-1)
+                });
                 self.merge.push(number, time, record);
             }
         }
         let is_full = self.merge.waiting(number) >= MAX_WAITING;
         let at = std::slice::from_ref(&partition.at);
-        match (std::mem::replace(&mut partition.is_paused, is_full), is_full) {
+        match (
+            std::mem::replace(&mut partition.is_paused, is_full),
+            is_full,
+        ) {
             (false, true) => self.consumer.pause(at),
             (true, false) => self.consumer.resume(at),
             _ => Ok(()),
@@ -279,7 +359,11 @@ struct Merge<T> {
 impl<T> Merge<T> {
     fn new(count: usize) -> Self {
         let queues = (0..count).map(|_| VecDeque::new()).collect();
-        Self { queues, heads: BinaryHeap::new(), empty: (0..count).collect_set() }
+        Self {
+            queues,
+            heads: BinaryHeap::new(),
+            empty: (0..count).collect_set(),
+        }
     }
 
     fn waiting(&self, number: usize) -> usize {

@@ -58,7 +58,10 @@ impl RegistryWait {
 
     /// Returns a registry that waits for the given one.
     pub(super) fn around(self: &Arc<Self>, registry: &Arc<dyn Registry>) -> Arc<dyn Registry> {
-        Arc::new(WaitingRegistry { inner: Arc::clone(registry), wait: Arc::clone(self) })
+        Arc::new(WaitingRegistry {
+            inner: Arc::clone(registry),
+            wait: Arc::clone(self),
+        })
     }
 
     /// Why the query has given up, if it has. No error says anything about a record from then on.
@@ -72,7 +75,11 @@ impl RegistryWait {
     }
 
     /// Repeats a call until it succeeds, or fails in a way that `is_final` accepts.
-    fn call<T>(&self, call: &dyn Fn() -> Result<T, Error>, is_final: fn(&Error) -> bool) -> Result<T, Error> {
+    fn call<T>(
+        &self,
+        call: &dyn Fn() -> Result<T, Error>,
+        is_final: fn(&Error) -> bool,
+    ) -> Result<T, Error> {
         if is_reading_state() {
             return call();
         }
@@ -101,7 +108,9 @@ impl RegistryWait {
     /// Returns `false` as soon as the query may wait no longer.
     fn pause(&self, began: Instant, time: Duration) -> bool {
         // The only thread of a runtime must not sleep.
-        if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() != RuntimeFlavor::MultiThread) {
+        if Handle::try_current()
+            .is_ok_and(|runtime| runtime.runtime_flavor() != RuntimeFlavor::MultiThread)
+        {
             return false;
         }
         let until = Instant::now() + time;
@@ -153,7 +162,8 @@ impl WaitingRegistry {
             {
                 return found;
             }
-            if began.elapsed() >= REPLICATION_TIME || !self.wait.pause(began, REPLICATION_TIME / 5) {
+            if began.elapsed() >= REPLICATION_TIME || !self.wait.pause(began, REPLICATION_TIME / 5)
+            {
                 *last_unknown_id() = Some(Instant::now());
                 return found;
             }
@@ -166,7 +176,11 @@ impl Registry for WaitingRegistry {
         // No registry has an id below 1, whatever it responds.
         self.fetch(
             &|| self.inner.schema(id),
-            if id > 0 { is_not_found } else { |error| !error.is_retriable() },
+            if id > 0 {
+                is_not_found
+            } else {
+                |error| !error.is_retriable()
+            },
         )
     }
 
@@ -188,12 +202,15 @@ impl Registry for WaitingRegistry {
 
     /// A schema that exists has all that it references.
     fn version(&self, subject: &str, version: i32) -> Result<Version, Error> {
-        self.wait.call(&|| self.inner.version(subject, version), |_| false)
+        self.wait
+            .call(&|| self.inner.version(subject, version), |_| false)
     }
 
     fn register(&self, subject: &str, definition: &Definition) -> Result<i32, Error> {
         // Internal rows are then written as JSON, and results with the subject's latest schema if that has their columns.
-        let id = self.wait.call(&|| self.inner.register(subject, definition), is_rejected);
+        let id = self
+            .wait
+            .call(&|| self.inner.register(subject, definition), is_rejected);
         if id.is_err() && !(subject.starts_with(INTERNAL_PREFIX) && subject.ends_with("-value")) {
             self.wait.has_rejected_schema.store(true, Relaxed);
         }
@@ -201,6 +218,7 @@ impl Registry for WaitingRegistry {
     }
 
     fn lookup(&self, subject: &str, definition: &Definition) -> Result<i32, Error> {
-        self.wait.call(&|| self.inner.lookup(subject, definition), is_not_found)
+        self.wait
+            .call(&|| self.inner.lookup(subject, definition), is_not_found)
     }
 }

@@ -11,9 +11,15 @@ pub(super) const STOPPED: &str = "stopped until its owner's rights are confirmed
 
 impl Server {
     /// Stores the owner in a command: the caller for a new query or function, and the named one for ALTER QUERY.
-    pub(super) async fn set_owner(&self, statement: &Statement, write: &mut Write) -> Result<(), Failure> {
+    pub(super) async fn set_owner(
+        &self,
+        statement: &Statement,
+        write: &mut Write,
+    ) -> Result<(), Failure> {
         if let Some((id, principal)) = statement.as_owner_change() {
-            write.command.set_owner(&self.new_owner(id, principal).await?);
+            write
+                .command
+                .set_owner(&self.new_owner(id, principal).await?);
         } else if (write.query().is_some() || statement.as_function_text().is_some())
             && let Some(owner) = self.1.owner().await?
         {
@@ -24,12 +30,22 @@ impl Server {
 
     async fn new_owner(&self, id: &str, principal: &str) -> Result<Owner, Failure> {
         let Some(applications) = self.0.parts.queries.applications() else {
-            return Err(Failure::bad_request("Queries have owners only on a Kafka cluster."));
+            return Err(Failure::bad_request(
+                "Queries have owners only on a Kafka cluster.",
+            ));
         };
-        let owner = applications.owners().named(principal).await.map_err(Denial::from)?;
+        let owner = applications
+            .owners()
+            .named(principal)
+            .await
+            .map_err(Denial::from)?;
         // Only a login shows the groups of a token, and that somebody is a super user of Apache Kafka.
-        let owner =
-            self.1.owner().await?.filter(|caller| caller.principal() == owner.principal()).unwrap_or(owner);
+        let owner = self
+            .1
+            .owner()
+            .await?
+            .filter(|caller| caller.principal() == owner.principal())
+            .unwrap_or(owner);
         let needed = rights::of_selected(&self.engine(), &QuerySelection::Id(id.to_owned()));
         let message = |reason: &str| format!("The query {id} keeps its owner: {reason}");
         match applications.owners().check(&owner, &needed).await {
@@ -53,13 +69,19 @@ pub(super) struct OwnerRights {
 
 impl OwnerRights {
     pub(super) fn new(owners: Owners, owner: Option<String>, needed: Vec<Right>) -> Self {
-        Self { owners, owner, needed }
+        Self {
+            owners,
+            owner,
+            needed,
+        }
     }
 
     /// Returns the error of a query that may not start.
     pub(super) async fn check_start(&self) -> Result<(), String> {
         let advice = "The query goes on by itself; ALTER QUERY gives it another owner.";
-        self.check_again(&self.needed).await.map_err(|reason| format!("{STOPPED}: {reason}. {advice}"))
+        self.check_again(&self.needed)
+            .await
+            .map_err(|reason| format!("{STOPPED}: {reason}. {advice}"))
     }
 
     /// Checks rights that the statement has required. They count as present if this server cannot read ACLs.
@@ -74,9 +96,9 @@ impl OwnerRights {
     pub(super) async fn check_further(&self, right: Right) -> Result<(), String> {
         match self.judge(&[right]).await {
             Judgement::Allowed => Ok(()),
-            Judgement::Denied(reason) | Judgement::Unavailable(reason) | Judgement::Unknown(reason) => {
-                Err(reason)
-            }
+            Judgement::Denied(reason)
+            | Judgement::Unavailable(reason)
+            | Judgement::Unknown(reason) => Err(reason),
         }
     }
 

@@ -60,7 +60,10 @@ impl Peers {
         if let Some(authorization) = &self.caller.authorization {
             request = request.header("Authorization", authorization);
         }
-        let response = request.send().await.map_err(|error| error.reason().to_owned())?;
+        let response = request
+            .send()
+            .await
+            .map_err(|error| error.reason().to_owned())?;
         Ok((response.status.as_u16(), response.body))
     }
 }
@@ -80,15 +83,25 @@ impl PageTransport for Peers {
 
 impl Server {
     pub(super) fn peers(&self, caller: &Caller) -> Peers {
-        Peers { caller: caller.clone(), security: self.security() }
+        Peers {
+            caller: caller.clone(),
+            security: self.security(),
+        }
     }
 
     /// Responds to another server's request for a page of a state store.
     pub(crate) async fn serve_page(&self, application: &str, body: &[u8]) -> Response {
-        if self.setting("ksql.pull.queries.enable").is_some_and(|it| it.eq_ignore_ascii_case("false")) {
+        if self
+            .setting("ksql.pull.queries.enable")
+            .is_some_and(|it| it.eq_ignore_ascii_case("false"))
+        {
             return (StatusCode::FORBIDDEN, "pull queries are disabled").into_response();
         }
-        match self.instances().into_iter().find(|it| it.application_id == application) {
+        match self
+            .instances()
+            .into_iter()
+            .find(|it| it.application_id == application)
+        {
             Some(instance) => match self.require_stores(&instance.query_id).await {
                 Ok(()) => instance.handle.queries().respond(body).await,
                 Err(failure) => failure.into_response(),
@@ -102,7 +115,11 @@ impl Server {
         let own = self.0.services.address.as_ref();
         let others: Vec<(Host, i64)> = {
             let mut known = self.0.known_peers.lock();
-            for host in self.instances().iter().flat_map(|instance| instance.handle.hosts()) {
+            for host in self
+                .instances()
+                .iter()
+                .flat_map(|instance| instance.handle.hosts())
+            {
                 known.entry(host).or_default();
             }
             known
@@ -113,14 +130,20 @@ impl Server {
         };
         let peers = self.peers(caller);
         let statuses = others.iter().map(async |(host, seen_ms)| {
-            let response = peers.request(host, STATUS_PATH, None, STATUS_TIMEOUT).await.ok();
+            let response = peers
+                .request(host, STATUS_PATH, None, STATUS_TIMEOUT)
+                .await
+                .ok();
             let status = response
                 .filter(|(status, _)| *status == 200)
                 .and_then(|(_, body)| serde_json::from_slice(&body).ok());
             if status.is_some() {
                 self.0.known_peers.lock().insert(host.clone(), self.now());
             }
-            (host.to_string(), status.unwrap_or_else(|| host_status(false, *seen_ms, &[])))
+            (
+                host.to_string(),
+                status.unwrap_or_else(|| host_status(false, *seen_ms, &[])),
+            )
         });
         let mut all: Map<String, Value> = join_all(statuses).await.into_iter().collect();
         all.insert(self.own_name(), self.own_status());
@@ -128,7 +151,11 @@ impl Server {
     }
 
     pub(super) fn own_name(&self) -> String {
-        self.0.services.address.as_ref().map_or_else(|| "localhost:0".to_owned(), ToString::to_string)
+        self.0
+            .services
+            .address
+            .as_ref()
+            .map_or_else(|| "localhost:0".to_owned(), ToString::to_string)
     }
 
     pub(crate) fn own_status(&self) -> Value {
@@ -139,28 +166,45 @@ impl Server {
     }
 
     pub(super) fn instances(&self) -> Vec<std::sync::Arc<Instance>> {
-        self.0.parts.queries.applications().map(super::Applications::instances).unwrap_or_default()
+        self.0
+            .parts
+            .queries
+            .applications()
+            .map(super::Applications::instances)
+            .unwrap_or_default()
     }
 }
 
 fn host_status(is_alive: bool, now_ms: i64, instances: &[std::sync::Arc<Instance>]) -> Value {
     let (mut queries, mut lags) = (Map::new(), Map::new());
     for instance in instances {
-        let (active, standbys) = (instance.handle.active_tasks(), instance.handle.standby_tasks());
+        let (active, standbys) = (
+            instance.handle.active_tasks(),
+            instance.handle.standby_tasks(),
+        );
         let (active_stores, active_partitions) = holdings(instance, &active);
-        let (stores, partitions) =
-            holdings(instance, &standbys.iter().map(|(task, _)| *task).collect::<Vec<_>>());
+        let (stores, partitions) = holdings(
+            instance,
+            &standbys.iter().map(|(task, _)| *task).collect::<Vec<_>>(),
+        );
         let held = json!({
             "activeStores": active_stores, "activePartitions": active_partitions,
             "standByStores": stores, "standByPartitions": partitions,
         });
         queries.insert(instance.query_id.clone(), held);
-        let known = standbys.into_iter().filter_map(|(task, lag)| Some((task, lag?)));
+        let known = standbys
+            .into_iter()
+            .filter_map(|(task, lag)| Some((task, lag?)));
         for (task, lag) in active.into_iter().map(|task| (task, 0)).chain(known) {
             for store in holdings(instance, &[task]).0 {
-                let entry = lags.entry(format!("{}#{store}", instance.application_id)).or_insert(Value::Null);
+                let entry = lags
+                    .entry(format!("{}#{store}", instance.application_id))
+                    .or_insert(Value::Null);
                 entry["lagByPartition"][task.partition.to_string()] = json!({ "offsetLag": lag });
-                entry["size"] = entry["lagByPartition"].as_object().map_or(0, Map::len).into();
+                entry["size"] = entry["lagByPartition"]
+                    .as_object()
+                    .map_or(0, Map::len)
+                    .into();
             }
         }
     }
@@ -175,14 +219,23 @@ fn holdings(instance: &Instance, tasks: &[TaskId]) -> (BTreeSet<String>, Vec<Val
     let (mut stores, mut partitions) = (BTreeSet::new(), Vec::new());
     let prefix = format!("{}-", instance.application_id);
     for task in tasks {
-        for part in instance.parts.iter().filter(|part| usize::try_from(task.subtopology) == Ok(part.id)) {
+        for part in instance
+            .parts
+            .iter()
+            .filter(|part| usize::try_from(task.subtopology) == Ok(part.id))
+        {
             let names = part
                 .changelogs
                 .iter()
                 .filter_map(|it| it.topic.strip_prefix(&prefix)?.strip_suffix("-changelog"));
             stores.extend(names.map(str::to_owned));
-            let topics = part.sources.iter().chain(part.repartition_sources.iter().map(|it| &it.topic));
-            partitions.extend(topics.map(|topic| json!({ "topic": &**topic, "partition": task.partition })));
+            let topics = part
+                .sources
+                .iter()
+                .chain(part.repartition_sources.iter().map(|it| &it.topic));
+            partitions.extend(
+                topics.map(|topic| json!({ "topic": &**topic, "partition": task.partition })),
+            );
         }
     }
     (stores, partitions)

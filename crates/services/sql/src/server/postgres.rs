@@ -37,8 +37,10 @@ impl Server {
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(async move {
-            let (security, address) =
-                (self.open_security().map_err(io::Error::other)?, listener.local_addr()?);
+            let (security, address) = (
+                self.open_security().map_err(io::Error::other)?,
+                listener.local_addr()?,
+            );
             security.check(address).map_err(io::Error::other)?;
             security.report(PORT, address);
             let clients = Arc::new(Clients::new(self.clone()));
@@ -58,8 +60,12 @@ impl Server {
     async fn accept_postgres(&self, listener: TcpListener, clients: &Arc<Clients>) {
         loop {
             clients.make_room().await;
-            let Ok(accepted) = timeout(SWEEP_INTERVAL, listener.accept()).await else { continue };
-            if let Err(error) = accepted.and_then(|(stream, _)| self.start_connection(stream, clients)) {
+            let Ok(accepted) = timeout(SWEEP_INTERVAL, listener.accept()).await else {
+                continue;
+            };
+            if let Err(error) =
+                accepted.and_then(|(stream, _)| self.start_connection(stream, clients))
+            {
                 tracing::warn!("cannot accept a PostgreSQL connection: {error}");
                 sleep(ACCEPT_BACKOFF).await;
             }
@@ -68,15 +74,20 @@ impl Server {
 
     fn start_connection(&self, stream: TcpStream, clients: &Arc<Clients>) -> io::Result<()> {
         // This fails if the client has left already.
-        let Ok(transport) = BlockingConnection::new(stream.into_std()?, self.security(), PORT, WRITE_TIMEOUT)
+        let Ok(transport) =
+            BlockingConnection::new(stream.into_std()?, self.security(), PORT, WRITE_TIMEOUT)
         else {
             return Ok(());
         };
         let socket = Arc::clone(transport.socket());
         let control = Control::new(self, Box::new(move || socket.is_closed()));
         let registration = clients.register(transport.socket(), &control)?;
-        let backend =
-            connection::ServerBackend::new(self.clone(), transport, Arc::clone(&control), registration);
+        let backend = connection::ServerBackend::new(
+            self.clone(),
+            transport,
+            Arc::clone(&control),
+            registration,
+        );
         control.spawn(Box::new(move || backend.serve()))
     }
 }

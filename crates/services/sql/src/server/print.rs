@@ -21,10 +21,17 @@ pub(super) async fn run(
     registry: Option<Arc<dyn Registry>>,
     sender: mpsc::Sender<Item>,
 ) {
-    let every = usize::try_from(print.interval.unwrap_or(1)).unwrap_or(1).max(1);
-    let mut left = print.limit.map(|limit| usize::try_from(limit).unwrap_or_default());
+    let every = usize::try_from(print.interval.unwrap_or(1))
+        .unwrap_or(1)
+        .max(1);
+    let mut left = print
+        .limit
+        .map(|limit| usize::try_from(limit).unwrap_or_default());
     let mut seen = 0_usize;
-    let mut shown = PrintedFormats { registry, ..PrintedFormats::default() };
+    let mut shown = PrintedFormats {
+        registry,
+        ..PrintedFormats::default()
+    };
     while left != Some(0) {
         let line = match reader.recv().await {
             Some(Ok(Read::Record(received))) => {
@@ -60,23 +67,35 @@ struct PrintedFormats {
 
 impl PrintedFormats {
     /// A record, and before it the formats if they are news.
-    fn line(&mut self, TopicRecord { partition, record, .. }: &TopicRecord) -> String {
+    fn line(
+        &mut self,
+        TopicRecord {
+            partition, record, ..
+        }: &TopicRecord,
+    ) -> String {
         let has_registry = self.registry.is_some();
-        let record = record.clone().with_schema_ids_in_front(has_registry, has_registry);
+        let record = record
+            .clone()
+            .with_schema_ids_in_front(has_registry, has_registry);
         let (key_format, key) = self.read_key(record.key.as_deref());
         let (value_format, value) = self.read(record.value.as_deref(), false);
         let mut text = String::new();
-        for (what, known, format) in
-            [("Key", &mut self.key, key_format), ("Value", &mut self.value, value_format.to_owned())]
-        {
+        for (what, known, format) in [
+            ("Key", &mut self.key, key_format),
+            ("Value", &mut self.value, value_format.to_owned()),
+        ] {
             // A null says nothing about the others.
             if *known != format && !format.is_empty() {
                 let _ = writeln!(text, "{what} format: {format}");
                 *known = format;
             }
         }
-        let time = print_timestamp(record.timestamp).unwrap_or_else(|_| record.timestamp.to_string());
-        let _ = write!(text, "rowtime: {time}Z, key: {key}, value: {value}, partition: {partition}");
+        let time =
+            print_timestamp(record.timestamp).unwrap_or_else(|_| record.timestamp.to_string());
+        let _ = write!(
+            text,
+            "rowtime: {time}Z, key: {key}, value: {value}, partition: {partition}"
+        );
         text
     }
 
@@ -87,7 +106,12 @@ impl PrintedFormats {
             let (format, key) = self.read(Some(session.map_or(rest, |(key, _)| key)), true);
             match session {
                 _ if format == UNRECOGNIZED => {}
-                Some((_, end)) => return (format!("SESSION({format})"), format!("[{key}@{start}/{end}]")),
+                Some((_, end)) => {
+                    return (
+                        format!("SESSION({format})"),
+                        format!("[{key}@{start}/{end}]"),
+                    );
+                }
                 None => {
                     return (
                         format!("HOPPING({format}) or TUMBLING({format})"),
@@ -115,7 +139,11 @@ impl PrintedFormats {
     }
 
     /// Reads bytes that begin with the id of a schema. `None` if they do not.
-    fn registered(&mut self, bytes: &[u8], is_key: bool) -> Result<Option<(&'static str, String)>, Error> {
+    fn registered(
+        &mut self,
+        bytes: &[u8],
+        is_key: bool,
+    ) -> Result<Option<(&'static str, String)>, Error> {
         let (Some(registry), Some((id, _))) = (&self.registry, SchemaId::split(bytes)) else {
             return Ok(None);
         };
@@ -123,18 +151,25 @@ impl PrintedFormats {
             SchemaId::Id(id) => registry.schema(id)?.format,
             SchemaId::Guid(guid) => registry.schema_by_guid(guid)?.format,
         };
-        let known = self.codecs.iter().position(|(known, of_key, _)| (*known, *of_key) == (format, is_key));
+        let known = self
+            .codecs
+            .iter()
+            .position(|(known, of_key, _)| (*known, *of_key) == (format, is_key));
         let known = known.unwrap_or_else(|| {
             let mut mapping = Mapping::default();
             // PRINT shows all bytes that a record has.
             mapping.bytes_without_length = true;
-            let codec =
-                Codec::new(Arc::clone(registry), format, is_key, Options::default()).with_mapping(mapping);
+            let codec = Codec::new(Arc::clone(registry), format, is_key, Options::default())
+                .with_mapping(mapping);
             self.codecs.push((format, is_key, codec));
             self.codecs.len() - 1
         });
-        let data = self.codecs[known].2.decode(&Bytes::copy_from_slice(bytes))?;
-        let Some(schema) = data.schema else { return Ok(None) };
+        let data = self.codecs[known]
+            .2
+            .decode(&Bytes::copy_from_slice(bytes))?;
+        let Some(schema) = data.schema else {
+            return Ok(None);
+        };
         let mut json = Vec::new();
         to_json(&schema, &data.value, Decimals::Numeric, &mut json)?;
         let name = match format {
@@ -155,13 +190,18 @@ fn split_time(bytes: &[u8]) -> Option<(&[u8], i64)> {
 
 /// The format that bytes most likely have, and what they say in it.
 fn guessed(bytes: Option<&[u8]>) -> (&'static str, String) {
-    let Some(bytes) = bytes else { return ("", "<null>".to_owned()) };
+    let Some(bytes) = bytes else {
+        return ("", "<null>".to_owned());
+    };
     let text = std::str::from_utf8(bytes)
         .ok()
         .filter(|text| !text.contains(|c: char| c.is_control() && !c.is_whitespace()));
     if let Some(text) = text {
         let is_json = matches!(Json::parse(text), Ok(Json::Object(_) | Json::Array(_)));
-        return (if is_json { "JSON" } else { "KAFKA_STRING" }, text.to_owned());
+        return (
+            if is_json { "JSON" } else { "KAFKA_STRING" },
+            text.to_owned(),
+        );
     }
     if let Ok(number) = bytes.try_into() {
         return ("KAFKA_INT", i32::from_be_bytes(number).to_string());
@@ -189,7 +229,11 @@ mod tests {
                 "HOPPING(KAFKA_STRING) or TUMBLING(KAFKA_STRING)",
                 "[a@1600000000000/-]",
             ),
-            (&[&[0, 0, 0, 7], &end, &start], "SESSION(KAFKA_INT)", "[7@1600000000000/1600000060000]"),
+            (
+                &[&[0, 0, 0, 7], &end, &start],
+                "SESSION(KAFKA_INT)",
+                "[7@1600000000000/1600000060000]",
+            ),
             (
                 &[&end, &start],
                 "HOPPING(KAFKA_BIGINT) or TUMBLING(KAFKA_BIGINT)",

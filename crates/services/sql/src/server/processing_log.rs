@@ -111,8 +111,8 @@ impl ProcessingLog {
             configs: BTreeMap::new(),
         };
         let includes_rows = is_on("ksql.logging.processing.rows.include");
-        let has_users =
-            setting("mainstem.http.authentication").is_some_and(|it| !it.eq_ignore_ascii_case("none"));
+        let has_users = setting("mainstem.http.authentication")
+            .is_some_and(|it| !it.eq_ignore_ascii_case("none"));
         let (queue, entries) = mpsc::unbounded_channel();
         let log = Self {
             topic,
@@ -138,10 +138,16 @@ impl ProcessingLog {
     }
 
     pub(super) fn add(&self, query: &str, now_ms: i64, entry: &Entry) {
-        let value = render(query, now_ms, entry, self.includes_rows).to_string().into_bytes();
+        let value = render(query, now_ms, entry, self.includes_rows)
+            .to_string()
+            .into_bytes();
         let size = u32::try_from(value.len()).unwrap_or(u32::MAX);
-        let record =
-            Insertion { topic: self.topic.name.clone(), timestamp: now_ms, key: None, value: Some(value) };
+        let record = Insertion {
+            topic: self.topic.name.clone(),
+            timestamp: now_ms,
+            key: None,
+            value: Some(value),
+        };
         let room = Arc::clone(&self.room).try_acquire_many_owned(size);
         if !room.is_ok_and(|room| self.queue.send((record, room)).is_ok()) {
             self.lost.fetch_add(1, Ordering::Relaxed);
@@ -160,7 +166,10 @@ impl ProcessingLog {
 fn render(query: &str, now_ms: i64, entry: &Entry, includes_rows: bool) -> Value {
     let cut = |text: &str| text[..text.floor_char_boundary(MAX_FIELD_BYTES)].to_owned();
     let (message, cause) = (cut(&entry.message), [cut(&entry.cause)]);
-    let record = entry.record.as_ref().filter(|record| includes_rows && record.len() <= MAX_FIELD_BYTES);
+    let record = entry
+        .record
+        .as_ref()
+        .filter(|record| includes_rows && record.len() <= MAX_FIELD_BYTES);
     let text = record.map(|record| String::from_utf8_lossy(record));
     let (kind, field, content) = match &entry.problem {
         Problem::Deserialization { target, topic } => (
@@ -171,9 +180,11 @@ fn render(query: &str, now_ms: i64, entry: &Entry, includes_rows: bool) -> Value
                 "cause": cause, "topic": topic,
             }),
         ),
-        Problem::Processing | Problem::Late | Problem::Timestamp => {
-            (1, "recordProcessingError", json!({ "errorMessage": message, "record": text, "cause": cause }))
-        }
+        Problem::Processing | Problem::Late | Problem::Timestamp => (
+            1,
+            "recordProcessingError",
+            json!({ "errorMessage": message, "record": text, "cause": cause }),
+        ),
         Problem::Production => (2, "productionError", json!({ "errorMessage": message })),
         Problem::Serialization { target } => (
             3,
@@ -207,11 +218,16 @@ impl Writer {
         while queue.recv_many(&mut entries, CONCURRENT_WRITES).await > 0 {
             let (records, _room): (Vec<_>, Vec<_>) = entries.drain(..).unzip();
             let count = records.len();
-            let found = if has_topic { Ok(true) } else { self.find_topic().await };
+            let found = if has_topic {
+                Ok(true)
+            } else {
+                self.find_topic().await
+            };
             let (lost, error) = match found {
                 Ok(true) => {
                     let written =
-                        join_all(records.into_iter().map(|record| self.cluster.write(record))).await;
+                        join_all(records.into_iter().map(|record| self.cluster.write(record)))
+                            .await;
                     let mut errors: Vec<_> = written.into_iter().filter_map(Result::err).collect();
                     (errors.len(), errors.pop())
                 }
@@ -228,7 +244,12 @@ impl Writer {
                 );
             }
             if !has_topic {
-                tokio::time::sleep(if lost > 0 { RETRY_PAUSE } else { RETRY_PAUSE / 100 }).await;
+                tokio::time::sleep(if lost > 0 {
+                    RETRY_PAUSE
+                } else {
+                    RETRY_PAUSE / 100
+                })
+                .await;
             }
         }
     }
@@ -248,9 +269,16 @@ impl Server {
         let log = &self.0.services.log;
         let mut outcome = Ok(());
         if log.topic_creation == Creation::AtStart {
-            outcome = self.0.parts.cluster.create_topic(&log.topic).await.map_err(Failure::from);
+            outcome = self
+                .0
+                .parts
+                .cluster
+                .create_topic(&log.topic)
+                .await
+                .map_err(Failure::from);
         }
-        if log.stream_creation == Creation::AtStart && self.0.commands.is_some() && outcome.is_ok() {
+        if log.stream_creation == Creation::AtStart && self.0.commands.is_some() && outcome.is_ok()
+        {
             outcome = self.ready().await;
             if outcome.is_ok() && self.engine().next_offset() == 0 {
                 outcome = self.create_log_stream().await;
@@ -281,15 +309,26 @@ impl Server {
             "CREATE STREAM IF NOT EXISTS {name} ({COLUMNS}) WITH (KAFKA_TOPIC='{topic}', KEY_FORMAT='KAFKA', VALUE_FORMAT='JSON');"
         );
         let server = self.acting_for(web::Caller::unrestricted());
-        server.run_pieces(&[&statement], &mut Session::default()).await.map(drop).map_err(Failure::from)
+        server
+            .run_pieces(&[&statement], &mut Session::default())
+            .await
+            .map(drop)
+            .map_err(Failure::from)
     }
 }
 
 /// Whether statements select from a stream or describe it, and do not create it themselves.
 fn reads(statements: &str, stream: &str) -> bool {
     let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
-    let words = statements.split(|letter| !is_word(letter)).filter(|word| !word.is_empty());
-    let mut pairs = words.clone().zip(words.skip(1)).filter(|(_, word)| word.eq_ignore_ascii_case(stream));
+    let words = statements
+        .split(|letter| !is_word(letter))
+        .filter(|word| !word.is_empty());
+    let mut pairs = words
+        .clone()
+        .zip(words.skip(1))
+        .filter(|(_, word)| word.eq_ignore_ascii_case(stream));
     let reading = ["FROM", "JOIN", "DESCRIBE"];
-    pairs.next().is_some_and(|(before, _)| reading.iter().any(|word| word.eq_ignore_ascii_case(before)))
+    pairs
+        .next()
+        .is_some_and(|(before, _)| reading.iter().any(|word| word.eq_ignore_ascii_case(before)))
 }

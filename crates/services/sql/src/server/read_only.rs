@@ -13,11 +13,16 @@ pub(super) const INTERNAL_PREFIX: &str = "_confluent-ksql-";
 pub(super) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), Error> {
     match outcome {
         Outcome::Insert(record) => check_topic(&record.topic),
-        Outcome::InsertAll(records) => records.iter().try_for_each(|record| check_topic(&record.topic)),
+        Outcome::InsertAll(records) => records
+            .iter()
+            .try_for_each(|record| check_topic(&record.topic)),
         Outcome::Write(write) => {
             let sink = write.query().and_then(|query| match write.created() {
                 Some(create) => Some(&create.topic_name),
-                None => engine.catalogue().source(&query.sink).map(|sink| &sink.topic),
+                None => engine
+                    .catalogue()
+                    .source(&query.sink)
+                    .map(|sink| &sink.topic),
             });
             let created = write.creates.as_ref().map(|topic| &topic.name);
             [sink, created, write.deletes.as_ref()]
@@ -32,12 +37,16 @@ pub(super) fn check_writable(outcome: &Outcome, engine: &Engine) -> Result<(), E
 pub(super) fn check_topic(topic: &str) -> Result<(), Error> {
     // The server's own user may write it.
     if topic == telemetry::audit::TOPIC {
-        return Err(Error::new(format!("Cannot write to or delete read-only topic: {topic}"))
-            .advise("It holds the audit trail."));
+        return Err(Error::new(format!(
+            "Cannot write to or delete read-only topic: {topic}"
+        ))
+        .advise("It holds the audit trail."));
     }
     if topic == wasm::TOPIC {
-        return Err(Error::new(format!("Cannot write to or delete read-only topic: {topic}"))
-            .advise("Use `mainstem module`."));
+        return Err(Error::new(format!(
+            "Cannot write to or delete read-only topic: {topic}"
+        ))
+        .advise("Use `mainstem module`."));
     }
     if !topic.starts_with(INTERNAL_PREFIX) {
         return Ok(());
@@ -45,7 +54,10 @@ pub(super) fn check_topic(topic: &str) -> Result<(), Error> {
     let hint = format!(
         "Topics that begin with {INTERNAL_PREFIX} hold the commands and the state of SQL. Use another topic."
     );
-    Err(Error::new(format!("Cannot write to or delete read-only topic: {topic}")).advise(&hint))
+    Err(Error::new(format!(
+        "Cannot write to or delete read-only topic: {topic}"
+    ))
+    .advise(&hint))
 }
 
 #[cfg(test)]

@@ -6,8 +6,9 @@ use super::watermarks::sink_topic;
 use crate::{
     catalogue::SourceProperties,
     engine::{
-        DEAD_LETTER_TOPIC, Engine, ExternalRequest, Outcome, Ownership, QueryDescription, QuerySummary,
-        Response, Selection, Session, SourceDescription, Write, find_setting, to_text,
+        DEAD_LETTER_TOPIC, Engine, ExternalRequest, Outcome, Ownership, QueryDescription,
+        QuerySummary, Response, Selection, Session, SourceDescription, Write, find_setting,
+        to_text,
     },
     plan::{DdlCommand, Step},
     text::{Description, Query, QuerySelection, Statement, ViewStatement, quoted},
@@ -37,20 +38,28 @@ pub(super) fn before_preparing(engine: &Engine, statement: &Statement) -> Vec<Ri
         {
             Vec::new()
         }
-        Statement::CreateAs(create) if create.or_replace => {
-            [before_selecting(engine, &create.query), changed(&create.name)].concat()
-        }
+        Statement::CreateAs(create) if create.or_replace => [
+            before_selecting(engine, &create.query),
+            changed(&create.name),
+        ]
+        .concat(),
         Statement::CreateAs(create) => before_selecting(engine, &create.query),
         Statement::CreateSource(create) => {
-            let topic = SourceProperties::read(&create.properties, false).ok().and_then(|it| it.topic);
-            let inferred = topic.filter(|_| engine.registry().is_some()).map(|topic| Read.on_topic(topic));
+            let topic = SourceProperties::read(&create.properties, false)
+                .ok()
+                .and_then(|it| it.topic);
+            let inferred = topic
+                .filter(|_| engine.registry().is_some())
+                .map(|topic| Read.on_topic(topic));
             let replaced = on_source(engine, Operation::Write, &create.name)
                 .filter(|_| create.or_replace && !create.if_not_exists);
             inferred.into_iter().chain(replaced).collect()
         }
         Statement::Explain(explained) => {
             let mut rights = before_preparing(engine, explained);
-            rights.iter_mut().for_each(|right| right.operation = Describe);
+            rights
+                .iter_mut()
+                .for_each(|right| right.operation = Describe);
             rights
         }
         _ => Vec::new(),
@@ -59,21 +68,35 @@ pub(super) fn before_preparing(engine: &Engine, statement: &Statement) -> Vec<Ri
 
 /// Returns what a SELECT needs before it is planned, which computes its keys.
 pub(super) fn before_selecting(engine: &Engine, query: &Query) -> Vec<Right> {
-    engine.sources_behind(query).iter().filter_map(|name| on_source(engine, Read, name)).collect()
+    engine
+        .sources_behind(query)
+        .iter()
+        .filter_map(|name| on_source(engine, Read, name))
+        .collect()
 }
 
 /// Returns what a persistent query needs for as long as it runs.
 pub(super) fn of_running(plan: &Step, ownership: &Ownership<'_>) -> Vec<Right> {
-    let written = sink_topic(plan).into_iter().chain(ownership.dead_letter_topic);
+    let written = sink_topic(plan)
+        .into_iter()
+        .chain(ownership.dead_letter_topic);
     let reads = plan.topics().into_iter().map(|topic| Read.on_topic(topic));
-    reads.chain(written.map(|topic| Operation::Write.on_topic(topic))).collect()
+    reads
+        .chain(written.map(|topic| Operation::Write.on_topic(topic)))
+        .collect()
 }
 
 /// The same for the queries that a statement names.
 pub(super) fn of_selected(engine: &Engine, selection: &QuerySelection) -> Vec<Right> {
     let mut rights = Vec::new();
-    for (id, query) in engine.queries().filter(|(id, _)| is_selected(selection, id)) {
-        rights.extend(of_running(&query.plan.physical_plan, &Ownership::of(&engine.settings_of(id))));
+    for (id, query) in engine
+        .queries()
+        .filter(|(id, _)| is_selected(selection, id))
+    {
+        rights.extend(of_running(
+            &query.plan.physical_plan,
+            &Ownership::of(&engine.settings_of(id)),
+        ));
     }
     rights
 }
@@ -89,9 +112,15 @@ pub(super) fn of_protection(
     let is_own = |id: &str| principal.is_some() && engine.owner_of(id).as_deref() == principal;
     let name = match statement {
         _ if !matches!(outcome, Outcome::Write(_)) || !is_on() => return Vec::new(),
-        Statement::Terminate(selection) | Statement::Pause(selection) | Statement::Resume(selection) => {
-            let others = engine.queries().filter(|(id, _)| is_selected(selection, id) && !is_own(id));
-            return others.filter_map(|(_, query)| on_source(engine, Alter, &query.plan.sink)).collect();
+        Statement::Terminate(selection)
+        | Statement::Pause(selection)
+        | Statement::Resume(selection) => {
+            let others = engine
+                .queries()
+                .filter(|(id, _)| is_selected(selection, id) && !is_own(id));
+            return others
+                .filter_map(|(_, query)| on_source(engine, Alter, &query.plan.sink))
+                .collect();
         }
         Statement::DropSource { name, .. } | Statement::AlterSource { name, .. } => name,
         Statement::CreateSource(create) => &create.name,
@@ -102,8 +131,13 @@ pub(super) fn of_protection(
         _ => return Vec::new(),
     };
     // Any writer can add an INSERT INTO, so only the query that has made a source counts.
-    let is_derived = engine.catalogue().source(name).is_some_and(|source| source.derived);
-    let mut writers = engine.queries().filter(|(_, query)| query.plan.sink == *name);
+    let is_derived = engine
+        .catalogue()
+        .source(name)
+        .is_some_and(|source| source.derived);
+    let mut writers = engine
+        .queries()
+        .filter(|(_, query)| query.plan.sink == *name);
     let owns_source =
         is_derived && engine.creating_query(name).is_some() && writers.all(|(id, _)| is_own(id));
     Vec::from_iter(on_source(engine, Alter, name).filter(|_| !owns_source))
@@ -121,7 +155,10 @@ pub(super) fn of_outcome(engine: &Engine, statement: &Statement, outcome: &Outco
         Outcome::InsertAll(records) => {
             let mut topics: Vec<_> = records.iter().map(|record| &record.topic).collect();
             topics.dedup();
-            topics.into_iter().map(|topic| Operation::Write.on_topic(topic)).collect()
+            topics
+                .into_iter()
+                .map(|topic| Operation::Write.on_topic(topic))
+                .collect()
         }
         Outcome::Write(write) => of_command(engine, statement, write),
         Outcome::External(request) => of_external(engine, request),
@@ -129,47 +166,82 @@ pub(super) fn of_outcome(engine: &Engine, statement: &Statement, outcome: &Outco
 }
 
 pub(super) fn of_selection(selection: &Selection) -> Vec<Right> {
-    selection.plan.physical_plan.topics().into_iter().map(|topic| Read.on_topic(topic)).collect()
+    selection
+        .plan
+        .physical_plan
+        .topics()
+        .into_iter()
+        .map(|topic| Read.on_topic(topic))
+        .collect()
 }
 
 /// The stores of a query have rows and columns that never reach its sink, so they need the rights of its sources.
 pub(super) fn of_stores(engine: &Engine, query_id: &str) -> Vec<Right> {
     match engine.queries().find(|(id, _)| *id == query_id) {
-        Some((_, query)) => {
-            query.plan.physical_plan.topics().into_iter().map(|topic| Read.on_topic(topic)).collect()
-        }
+        Some((_, query)) => query
+            .plan
+            .physical_plan
+            .topics()
+            .into_iter()
+            .map(|topic| Read.on_topic(topic))
+            .collect(),
         None => vec![Alter.on_cluster()],
     }
 }
 
 /// Returns what a caller needs so that a command registers schemas. They bind all producers of the topic.
 pub(super) fn of_schemas(write: &Write) -> Vec<Right> {
-    Vec::from_iter(write.created().map(|create| Operation::Write.on_topic(&create.topic_name)))
+    Vec::from_iter(
+        write
+            .created()
+            .map(|create| Operation::Write.on_topic(&create.topic_name)),
+    )
 }
 
 /// Returns the right on the topic of a stream or table, if there is one with this name.
 pub(super) fn on_source(engine: &Engine, operation: Operation, name: &str) -> Option<Right> {
-    engine.catalogue().source(name).map(|source| operation.on_topic(&source.topic))
+    engine
+        .catalogue()
+        .source(name)
+        .map(|source| operation.on_topic(&source.topic))
 }
 
 /// Returns the rights on the topics that a view reads, if there is one with this name.
 fn on_view(engine: &Engine, operation: Operation, name: &str) -> Vec<Right> {
-    let sources = engine.catalogue().view(name).map(|query| engine.sources_behind(query)).unwrap_or_default();
-    sources.iter().filter_map(|source| on_source(engine, operation, source)).collect()
+    let sources = engine
+        .catalogue()
+        .view(name)
+        .map(|query| engine.sources_behind(query))
+        .unwrap_or_default();
+    sources
+        .iter()
+        .filter_map(|source| on_source(engine, operation, source))
+        .collect()
 }
 
 /// Returns what a caller needs to see the status of a command. Its id is `KIND/NAME/ACTION`.
 pub(super) fn of_status(engine: &Engine, command_id: &str) -> Right {
-    let name = command_id.split_once('/').and_then(|(_, rest)| rest.rsplit_once('/')).map(|(name, _)| name);
-    let source = engine.catalogue().sources().find(|source| name == Some(quoted(&source.name).as_str()));
-    source.map_or_else(|| Describe.on_cluster(), |source| Describe.on_topic(&source.topic))
+    let name = command_id
+        .split_once('/')
+        .and_then(|(_, rest)| rest.rsplit_once('/'))
+        .map(|(name, _)| name);
+    let source = engine
+        .catalogue()
+        .sources()
+        .find(|source| name == Some(quoted(&source.name).as_str()));
+    source.map_or_else(
+        || Describe.on_cluster(),
+        |source| Describe.on_topic(&source.topic),
+    )
 }
 
 /// Returns for each item of a list what a caller needs to see it. The statements in a description are items, too.
 pub(super) fn of_items(engine: &Engine, response: &Response) -> Vec<Vec<Right>> {
     let topic = |name: &String| vec![Describe.on_topic(name)];
     match response {
-        Response::Sources(_, sources) => sources.iter().map(|source| topic(&source.topic)).collect(),
+        Response::Sources(_, sources) => {
+            sources.iter().map(|source| topic(&source.topic)).collect()
+        }
         Response::SourceDescription(described) => of_statements(engine, described),
         Response::SourceDescriptions(all) => {
             let mut items = Vec::new();
@@ -179,15 +251,23 @@ pub(super) fn of_items(engine: &Engine, response: &Response) -> Vec<Vec<Right>> 
             }
             items
         }
-        Response::Views(views) => views.iter().map(|(name, _)| on_view(engine, Describe, name)).collect(),
+        Response::Views(views) => views
+            .iter()
+            .map(|(name, _)| on_view(engine, Describe, name))
+            .collect(),
         Response::Topics { topics, .. } => topics.keys().map(topic).collect(),
-        Response::Queries(queries) => queries.iter().map(|query| of_summary(engine, query)).collect(),
-        Response::QueryDescriptions(queries) => {
-            queries.iter().map(|query| of_description(engine, query)).collect()
-        }
-        Response::Connectors(all) => {
-            all.iter().map(|connector| vec![on_connector(Describe, &connector.name)]).collect()
-        }
+        Response::Queries(queries) => queries
+            .iter()
+            .map(|query| of_summary(engine, query))
+            .collect(),
+        Response::QueryDescriptions(queries) => queries
+            .iter()
+            .map(|query| of_description(engine, query))
+            .collect(),
+        Response::Connectors(all) => all
+            .iter()
+            .map(|connector| vec![on_connector(Describe, &connector.name)])
+            .collect(),
         _ => Vec::new(),
     }
 }
@@ -214,12 +294,18 @@ pub(super) fn retain_items(response: &mut Response, mut stays: impl FnMut() -> b
 fn of_statements(engine: &Engine, described: &SourceDescription) -> Vec<Vec<Right>> {
     let queries = described.readers.iter().chain(&described.writers);
     let mut items: Vec<_> = queries.map(|query| of_summary(engine, query)).collect();
-    items.push(match described.writers.iter().find(|query| query.statement == described.statement) {
-        Some(query) => of_summary(engine, query),
-        None if !described.source.derived => Vec::new(),
-        // The query was terminated, so its sources are no longer known.
-        None => vec![Describe.on_cluster()],
-    });
+    items.push(
+        match described
+            .writers
+            .iter()
+            .find(|query| query.statement == described.statement)
+        {
+            Some(query) => of_summary(engine, query),
+            None if !described.source.derived => Vec::new(),
+            // The query was terminated, so its sources are no longer known.
+            None => vec![Describe.on_cluster()],
+        },
+    );
     items
 }
 
@@ -245,9 +331,15 @@ fn of_description(engine: &Engine, query: &QueryDescription) -> Vec<Right> {
 
 /// The text of a query tells about its sources and its sink, which have these names.
 fn of_query<'a>(engine: &Engine, names: impl Iterator<Item = &'a String>) -> Vec<Right> {
-    let rights: Vec<_> = names.filter_map(|name| on_source(engine, Describe, name)).collect();
+    let rights: Vec<_> = names
+        .filter_map(|name| on_source(engine, Describe, name))
+        .collect();
     // A command that has failed has no sources.
-    if rights.is_empty() { vec![Describe.on_cluster()] } else { rights }
+    if rights.is_empty() {
+        vec![Describe.on_cluster()]
+    } else {
+        rights
+    }
 }
 
 fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Right> {
@@ -260,7 +352,9 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
                 }
                 rights
             }
-            Statement::Resume(queries) => [on_sinks(engine, queries), of_selected(engine, queries)].concat(),
+            Statement::Resume(queries) => {
+                [on_sinks(engine, queries), of_selected(engine, queries)].concat()
+            }
             Statement::Terminate(queries) | Statement::Pause(queries) => on_sinks(engine, queries),
             _ => vec![Alter.on_cluster()],
         };
@@ -269,12 +363,17 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
     let changed = |name: &str| on_source(engine, Operation::Write, name);
     match &plan.ddl_command {
         Some(DdlCommand::CreateStream(create) | DdlCommand::CreateTable(create)) => {
-            let operation =
-                if matches!(statement, Statement::CreateSource(_)) { Read } else { Operation::Write };
+            let operation = if matches!(statement, Statement::CreateSource(_)) {
+                Read
+            } else {
+                Operation::Write
+            };
             rights.push(operation.on_topic(&create.topic_name));
             rights.extend(changed(&create.source_name));
         }
-        Some(DdlCommand::DropSource { source_name } | DdlCommand::AlterSource { source_name, .. }) => {
+        Some(
+            DdlCommand::DropSource { source_name } | DdlCommand::AlterSource { source_name, .. },
+        ) => {
             rights.extend(changed(source_name));
         }
         Some(DdlCommand::RegisterType { .. } | DdlCommand::DropType { .. }) => {
@@ -283,18 +382,41 @@ fn of_command(engine: &Engine, statement: &Statement, write: &Write) -> Vec<Righ
         None => {}
     }
     if let Some(query) = &plan.query_plan {
-        rights.extend(query.physical_plan.topics().into_iter().map(|topic| Read.on_topic(topic)));
+        rights.extend(
+            query
+                .physical_plan
+                .topics()
+                .into_iter()
+                .map(|topic| Read.on_topic(topic)),
+        );
         rights.extend(changed(&query.sink));
         // The internal topics of `A` can be taken for those of `A-B`, which deletes them at its end.
-        let extends = |id: &str| query.query_id.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'));
+        let extends = |id: &str| {
+            query
+                .query_id
+                .strip_prefix(id)
+                .is_some_and(|rest| rest.starts_with('-'))
+        };
         for (id, other) in engine.queries().filter(|(id, _)| extends(id)) {
-            rights.extend(of_stores(engine, id).into_iter().chain(changed(&other.plan.sink)));
+            rights.extend(
+                of_stores(engine, id)
+                    .into_iter()
+                    .chain(changed(&other.plan.sink)),
+            );
         }
-        if let Some(topic) = find_setting(&to_text(&write.command.streams_properties), DEAD_LETTER_TOPIC) {
+        if let Some(topic) = find_setting(
+            &to_text(&write.command.streams_properties),
+            DEAD_LETTER_TOPIC,
+        ) {
             rights.extend([Operation::Write.on_topic(topic), Create.on_topic(topic)]);
         }
     }
-    rights.extend(write.creates.iter().map(|topic| Create.on_topic(&topic.name)));
+    rights.extend(
+        write
+            .creates
+            .iter()
+            .map(|topic| Create.on_topic(&topic.name)),
+    );
     rights.extend(write.deletes.iter().map(|topic| Delete.on_topic(topic)));
     rights
 }
@@ -304,10 +426,19 @@ fn is_selected(selection: &QuerySelection, id: &str) -> bool {
 }
 
 fn on_sinks(engine: &Engine, selection: &QuerySelection) -> Vec<Right> {
-    let queries = engine.queries().filter(|(id, _)| is_selected(selection, id));
-    let on_sink = |sink| on_source(engine, Operation::Write, sink).unwrap_or_else(|| Alter.on_cluster());
-    let rights: Vec<_> = queries.map(|(_, query)| on_sink(&query.plan.sink)).collect();
-    if rights.is_empty() { vec![Alter.on_cluster()] } else { rights }
+    let queries = engine
+        .queries()
+        .filter(|(id, _)| is_selected(selection, id));
+    let on_sink =
+        |sink| on_source(engine, Operation::Write, sink).unwrap_or_else(|| Alter.on_cluster());
+    let rights: Vec<_> = queries
+        .map(|(_, query)| on_sink(&query.plan.sink))
+        .collect();
+    if rights.is_empty() {
+        vec![Alter.on_cluster()]
+    } else {
+        rights
+    }
 }
 
 /// Whether Connect gets the caller's credentials, and judges them by the cluster's ACLs.
@@ -322,18 +453,28 @@ pub(super) fn are_checked_by_connect(engine: &Engine) -> bool {
 fn of_external(engine: &Engine, request: &ExternalRequest) -> Vec<Right> {
     match request {
         ExternalRequest::AssertTopic { topic, .. } => vec![Describe.on_topic(topic)],
-        ExternalRequest::AssertSchema { subject: Some(subject), .. } => {
-            let topic = subject.strip_suffix("-key").or_else(|| subject.strip_suffix("-value"));
+        ExternalRequest::AssertSchema {
+            subject: Some(subject),
+            ..
+        } => {
+            let topic = subject
+                .strip_suffix("-key")
+                .or_else(|| subject.strip_suffix("-value"));
             vec![Describe.on_topic(topic.unwrap_or(subject))]
         }
         ExternalRequest::AssertSchema { subject: None, .. } => vec![Describe.on_cluster()],
         ExternalRequest::Connect(statement) => match &**statement {
             Statement::List(_) => Vec::new(),
-            Statement::Describe(Description::Connector(name)) => vec![on_connector(DescribeConfigs, name)],
+            Statement::Describe(Description::Connector(name)) => {
+                vec![on_connector(DescribeConfigs, name)]
+            }
             Statement::DropConnector { name, .. } => vec![on_connector(Delete, name)],
             Statement::CreateConnector { name, .. } => {
                 let of_cluster = (!are_checked_by_connect(engine)).then(|| Alter.on_cluster());
-                of_cluster.into_iter().chain([on_connector(AlterConfigs, name.trim())]).collect()
+                of_cluster
+                    .into_iter()
+                    .chain([on_connector(AlterConfigs, name.trim())])
+                    .collect()
             }
             _ => vec![Alter.on_cluster()],
         },

@@ -17,7 +17,10 @@ pub(super) struct RowMemory {
 
 impl RowMemory {
     pub(super) fn new(configured_limit: Option<usize>) -> Self {
-        Self { configured_limit, used: AtomicUsize::new(0) }
+        Self {
+            configured_limit,
+            used: AtomicUsize::new(0),
+        }
     }
 
     /// Returns the error of a query for which there is no room.
@@ -32,7 +35,8 @@ impl RowMemory {
     fn limit(&self) -> usize {
         self.configured_limit.unwrap_or_else(|| {
             let of_mappings = machine::mapping_limit(&OsFileSystem).unwrap_or(u64::MAX) / 6;
-            usize::try_from(of_mappings.min(machine::memory(&OsFileSystem) / 2)).unwrap_or(usize::MAX)
+            usize::try_from(of_mappings.min(machine::memory(&OsFileSystem) / 2))
+                .unwrap_or(usize::MAX)
         })
     }
 }
@@ -55,9 +59,15 @@ impl Reservation {
 
     #[cold]
     fn change(&mut self, memory: &Arc<RowMemory>, bytes: usize) -> bool {
-        let limit = self.source.get_or_insert_with(|| (Arc::clone(memory), memory.limit())).1;
-        let changed =
-            |used: usize| (used - self.bytes).checked_add(bytes).filter(|total| *total <= limit.max(used));
+        let limit = self
+            .source
+            .get_or_insert_with(|| (Arc::clone(memory), memory.limit()))
+            .1;
+        let changed = |used: usize| {
+            (used - self.bytes)
+                .checked_add(bytes)
+                .filter(|total| *total <= limit.max(used))
+        };
         let has_room = memory.used.fetch_update(Relaxed, Relaxed, changed).is_ok();
         if has_room {
             self.bytes = bytes;

@@ -13,8 +13,8 @@ use std::{
     time::{Duration, Instant},
 };
 use streams::{
-    ChangeBudget, Error, ErrorPolicy, InputRecord, OutputRecord, Part, Partitioning, Step, Task, TaskOptions,
-    TopicPartition, Topology, Watermark,
+    ChangeBudget, Error, ErrorPolicy, InputRecord, OutputRecord, Part, Partitioning, Step, Task,
+    TaskOptions, TopicPartition, Topology, Watermark,
 };
 
 /// Records between two commits without caches. A commit frees what the tasks would write to changelogs.
@@ -66,7 +66,10 @@ impl Runner {
     /// Returns a runner with one task and no caches, whose state is in memory. Records that cannot be read or processed go
     /// to `errors`.
     pub fn new(topology: &Topology, id: &str, errors: ErrorPolicy) -> Result<Self, Error> {
-        let options = TaskOptions { errors, ..TaskOptions::new(id) };
+        let options = TaskOptions {
+            errors,
+            ..TaskOptions::new(id)
+        };
         let mut runner = Self::empty(&options);
         runner.add(topology, Part::Whole, (1, false), &options)?;
         Ok(runner)
@@ -79,11 +82,23 @@ impl Runner {
     ) -> Result<Self, Error> {
         let mut runner = Self::empty(options);
         for part in topology.subtopologies(&options.application_id) {
-            let has_windows = part.changelogs.iter().any(|changelog| changelog.retention.is_some());
+            let has_windows = part
+                .changelogs
+                .iter()
+                .any(|changelog| changelog.retention.is_some());
             let is_joined = !part.copartitioned.is_empty();
             let is_divided = has_windows && (!is_joined || inputs.have_plain_keys);
-            let count = if is_divided { inputs.partitions.max(1) } else { 1 };
-            runner.add(topology, Part::Subtopology(part.id), (count, is_joined), options)?;
+            let count = if is_divided {
+                inputs.partitions.max(1)
+            } else {
+                1
+            };
+            runner.add(
+                topology,
+                Part::Subtopology(part.id),
+                (count, is_joined),
+                options,
+            )?;
         }
         Ok(runner)
     }
@@ -107,10 +122,17 @@ impl Runner {
         (count, is_joined): (usize, bool),
         options: &TaskOptions,
     ) -> Result<(), Error> {
-        let route = Route { first: self.tasks.len(), count, is_joined };
+        let route = Route {
+            first: self.tasks.len(),
+            count,
+            is_joined,
+        };
         for partition in (0..).take(count) {
             // Results of closed windows must not wait, as the query may end with the next record.
-            let options = TaskOptions { emit_interval: Duration::ZERO, ..options.clone() };
+            let options = TaskOptions {
+                emit_interval: Duration::ZERO,
+                ..options.clone()
+            };
             self.tasks.push(RunnerTask {
                 task: Task::open(topology, part, partition, options)?,
                 has_worked: false,
@@ -135,7 +157,10 @@ impl Runner {
     }
 
     /// Processes one record of a partition, up to the caches.
-    #[expect(clippy::needless_pass_by_value, reason = "as the public `process` takes it")]
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "as the public `process` takes it"
+    )]
     pub(super) fn process_from(
         &mut self,
         at: &TopicPartition,
@@ -147,7 +172,12 @@ impl Runner {
         self.settle(outputs, now_ms, &mut results)?;
         self.since_commit = self.since_commit.wrapping_add(1);
         let is_full = self.since_commit.is_multiple_of(MEASURE_AFTER)
-            && self.budget.set(self.tasks.iter().map(|it| it.task.uncommitted_bytes()).sum());
+            && self.budget.set(
+                self.tasks
+                    .iter()
+                    .map(|it| it.task.uncommitted_bytes())
+                    .sum(),
+            );
         if is_full || (!self.has_caches && self.since_commit >= COMMIT_AFTER) {
             results.extend(self.commit(now_ms)?);
         }
@@ -158,7 +188,9 @@ impl Runner {
     pub(super) fn commit(&mut self, now_ms: i64) -> Result<Vec<OutputRecord>, Error> {
         let mut results = Vec::new();
         // A task commits after those that feed it, so that a key comes out once.
-        while let Some(RunnerTask { task, has_worked }) = self.tasks.iter_mut().find(|it| it.has_worked) {
+        while let Some(RunnerTask { task, has_worked }) =
+            self.tasks.iter_mut().find(|it| it.has_worked)
+        {
             *has_worked = false;
             task.close_windows();
             let mut commit = task.prepare_commit()?;
@@ -173,7 +205,9 @@ impl Runner {
 
     /// Keeps windows open until [`pass`](Self::pass) closes them.
     pub(super) fn wait_for_watermarks(&mut self) {
-        self.tasks.iter_mut().for_each(|it| it.task.wait_for_watermarks());
+        self.tasks
+            .iter_mut()
+            .for_each(|it| it.task.wait_for_watermarks());
     }
 
     /// Keeps all windows open until the input ends, and closes them then.
@@ -186,7 +220,12 @@ impl Runner {
     pub(super) fn pass(&mut self, mut watermark: Arc<Watermark>, now_ms: i64) -> Result<(), Error> {
         let mut pending = i64::MAX;
         for index in 0..self.tasks.len() {
-            if self.routes.values().flatten().any(|route| route.first == index) {
+            if self
+                .routes
+                .values()
+                .flatten()
+                .any(|route| route.first == index)
+            {
                 Arc::make_mut(&mut watermark).limit(pending);
             }
             let RunnerTask { task, has_worked } = &mut self.tasks[index];
@@ -199,7 +238,12 @@ impl Runner {
                 *has_worked = true;
                 self.commit(now_ms)?;
             }
-            pending = pending.min(self.tasks[index].task.earliest_pending_result().unwrap_or(i64::MAX));
+            pending = pending.min(
+                self.tasks[index]
+                    .task
+                    .earliest_pending_result()
+                    .unwrap_or(i64::MAX),
+            );
         }
         Ok(())
     }
@@ -241,12 +285,21 @@ impl Runner {
                 results.push(output);
                 continue;
             }
-            let Some(count) =
-                self.routes.get(&output.topic).and_then(|all| all.iter().map(|it| it.count).max())
+            let Some(count) = self
+                .routes
+                .get(&output.topic)
+                .and_then(|all| all.iter().map(|it| it.count).max())
             else {
                 continue;
             };
-            let OutputRecord { topic, partition, timestamp, key, value, headers } = output;
+            let OutputRecord {
+                topic,
+                partition,
+                timestamp,
+                key,
+                value,
+                headers,
+            } = output;
             let of_key = |key: &Bytes| partition_for_key(key, count);
             let partition = match partition {
                 Partitioning::ByKey => key.as_ref().map_or(0, of_key),
@@ -256,7 +309,13 @@ impl Runner {
             let at = TopicPartition::new(topic, i32::try_from(partition).unwrap_or(0));
             self.offer(
                 &at,
-                &InputRecord { offset: 0, timestamp, key, value, headers },
+                &InputRecord {
+                    offset: 0,
+                    timestamp,
+                    key,
+                    value,
+                    headers,
+                },
                 now_ms,
                 &mut outputs,
             )?;

@@ -13,12 +13,18 @@ pub(super) fn schema_ids(statement: &Statement) -> Vec<i32> {
         Statement::CreateAs(create) => SourceProperties::read(&create.properties, true),
         _ => return Vec::new(),
     };
-    properties.iter().flat_map(|it| [it.key_schema_id, it.value_schema_id]).flatten().collect()
+    properties
+        .iter()
+        .flat_map(|it| [it.key_schema_id, it.value_schema_id])
+        .flatten()
+        .collect()
 }
 
 impl Server {
     pub(super) async fn require_schema(&self, id: i32) -> Result<(), Failure> {
-        let Some(registry) = self.0.parts.host.registry.clone() else { return Ok(()) };
+        let Some(registry) = self.0.parts.host.registry.clone() else {
+            return Ok(());
+        };
         let subjects = move || match registry.schema(id) {
             Err(schema::Error::NotFound(_)) => Ok(None),
             found => found.and_then(|_| match registry.subjects_of(id) {
@@ -27,14 +33,23 @@ impl Server {
             }),
         };
         // The planner reports an id that does not exist.
-        let Some(subjects) = self.with_registry(subjects).await?.map_err(Failure::bad_request)? else {
+        let Some(subjects) = self
+            .with_registry(subjects)
+            .await?
+            .map_err(Failure::bad_request)?
+        else {
             return Ok(());
         };
         // If the registry names no subjects, the right is that of ASSERT SCHEMA ID.
         let mut rights = vec![if subjects.is_empty() { Describe } else { Alter }.on_cluster()];
         for subject in &subjects {
             let topics = [topic_of(subject), topic_before_record(subject)];
-            rights.extend(topics.into_iter().flatten().map(|topic| Describe.on_topic(topic)));
+            rights.extend(
+                topics
+                    .into_iter()
+                    .flatten()
+                    .map(|topic| Describe.on_topic(topic)),
+            );
         }
         if self.1.has(&rights).await?.contains(&true) {
             return Ok(());

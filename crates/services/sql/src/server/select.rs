@@ -86,7 +86,10 @@ impl Selects {
 
     pub(super) fn is_of_other_caller(&self, id: &str, caller: &web::Caller) -> bool {
         let name = caller.principal();
-        self.0.lock().get(id).is_some_and(|select| select.owner != name)
+        self.0
+            .lock()
+            .get(id)
+            .is_some_and(|select| select.owner != name)
     }
 
     /// Runs a query in a task of its own until it ends, its client goes, or it is closed.
@@ -108,7 +111,13 @@ impl Selects {
             }
             selects.0.lock().remove(&own);
         });
-        known.insert(id, RunningSelect { task: task.abort_handle(), owner: owner.principal() });
+        known.insert(
+            id,
+            RunningSelect {
+                task: task.abort_handle(),
+                owner: owner.principal(),
+            },
+        );
     }
 
     /// The same for a query that may be complete at once. Then it needs no task, and its response is one piece.
@@ -146,15 +155,25 @@ impl Server {
         };
         self.provide_log_stream(piece).await?;
         match read(&self.engine(), piece, session)?.statement {
-            Statement::Query(query) => Box::pin(self.start_query(piece, &query, session, caller)).await,
+            Statement::Query(query) => {
+                Box::pin(self.start_query(piece, &query, session, caller)).await
+            }
             Statement::Print(print) => Box::pin(self.start_print(piece, print, session)).await,
-            _ => Err(Failure::bad_request("Statement type not supported here: send it to '/ksql'")
-                .in_statement(piece)),
+            _ => Err(
+                Failure::bad_request("Statement type not supported here: send it to '/ksql'")
+                    .in_statement(piece),
+            ),
         }
     }
 
-    async fn start_print(&self, piece: &str, print: Print, session: &Session) -> Result<Rows, Failure> {
-        self.require(vec![web::Operation::Read.on_topic(&print.topic)]).await?;
+    async fn start_print(
+        &self,
+        piece: &str,
+        print: Print,
+        session: &Session,
+    ) -> Result<Rows, Failure> {
+        self.require(vec![web::Operation::Read.on_topic(&print.topic)])
+            .await?;
         let cluster = &self.0.parts.cluster;
         let topics = cluster.topics().await?;
         if !topics.contains_key(&print.topic) {
@@ -167,18 +186,33 @@ impl Server {
             return Err(Failure::bad_request(message).in_statement(piece));
         }
         let permit = self.admit(Activity::PushQuery).await?;
-        let from = if print.from_beginning { StartAt::Beginning } else { StartAt::End };
+        let from = if print.from_beginning {
+            StartAt::Beginning
+        } else {
+            StartAt::End
+        };
         let fails_on_gap = self.engine().is_enabled(session, ordered::FAILS_ON_GAP);
         let reader = ordered::read(
             cluster,
-            vec![Input { fails_on_gap, ..Input::stream(&print.topic, from) }],
+            vec![Input {
+                fails_on_gap,
+                ..Input::stream(&print.topic, from)
+            }],
             false,
             self.engine().push_buffer_bytes(),
             None,
         )
         .await?;
-        let (id, (sender, items)) = (self.new_id("print", &print.topic), mpsc::channel(MAX_BUFFERED_ROWS));
-        let printing = print::run(reader, print, self.0.parts.host.registry.clone(), sender.clone());
+        let (id, (sender, items)) = (
+            self.new_id("print", &print.topic),
+            mpsc::channel(MAX_BUFFERED_ROWS),
+        );
+        let printing = print::run(
+            reader,
+            print,
+            self.0.parts.host.registry.clone(),
+            sender.clone(),
+        );
         self.0.selects.spawn(
             &workers::runtime(),
             id.clone(),
@@ -186,12 +220,19 @@ impl Server {
             sender,
             Box::pin(printing.map(move |()| drop(permit))),
         );
-        Ok(Rows { id, schema: None, items })
+        Ok(Rows {
+            id,
+            schema: None,
+            items,
+        })
     }
 
     /// Gives the rows of an ad-hoc query an id, so that it can be closed like any other.
     pub(super) fn forward_rows(&self, schema: Schema, mut source: mpsc::Receiver<Item>) -> Rows {
-        let (id, (sender, items)) = (self.new_id(PULL_QUERY, "adhoc"), mpsc::channel(MAX_BUFFERED_ROWS));
+        let (id, (sender, items)) = (
+            self.new_id(PULL_QUERY, "adhoc"),
+            mpsc::channel(MAX_BUFFERED_ROWS),
+        );
         let target = sender.clone();
         let forward = async move {
             while let Some(item) = source.recv().await {
@@ -201,8 +242,18 @@ impl Server {
                 let _ = target.send(item).await;
             }
         };
-        self.0.selects.spawn(&Handle::current(), id.clone(), &self.1, sender, Box::pin(forward));
-        Rows { id, schema: Some(schema), items }
+        self.0.selects.spawn(
+            &Handle::current(),
+            id.clone(),
+            &self.1,
+            sender,
+            Box::pin(forward),
+        );
+        Rows {
+            id,
+            schema: Some(schema),
+            items,
+        }
     }
 
     fn new_id(&self, kind: &str, of: &str) -> String {

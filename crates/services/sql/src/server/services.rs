@@ -24,23 +24,34 @@ pub(super) struct Services {
 
 impl Services {
     pub(super) async fn start(parts: &Parts, engine: &Engine) -> Self {
-        let (service, setting) = (service_id(parts), |name| find_setting(&parts.settings, name));
+        let (service, setting) = (service_id(parts), |name| {
+            find_setting(&parts.settings, name)
+        });
         let location = match (setting("state.dir"), parts.cluster.client()) {
             (Some(directory), _) => Location::Configured(directory.into()),
             (None, Some(_)) => Location::Default,
             (None, None) => Location::Memory,
         };
-        let memory =
-            engine.number(&Session::default(), "mainstem.sql.state.memory.bytes").unwrap_or_default();
+        let memory = engine
+            .number(&Session::default(), "mainstem.sql.state.memory.bytes")
+            .unwrap_or_default();
         let cluster_id = parts.cluster.id().await.unwrap_or_default();
         let listener = setting("ksql.advertised.listener").or_else(|| setting("listeners"));
-        if let Some(bytes) = setting("mainstem.sql.expression.memory.bytes").and_then(|it| it.parse().ok()) {
+        if let Some(bytes) =
+            setting("mainstem.sql.expression.memory.bytes").and_then(|it| it.parse().ok())
+        {
             crate::eval::set_budget_bytes(bytes);
         }
         Self {
-            row_memory: Arc::new(RowMemory::new(engine.number(&Session::default(), row_memory::SETTING))),
+            row_memory: Arc::new(RowMemory::new(
+                engine.number(&Session::default(), row_memory::SETTING),
+            )),
             storage: Arc::new(Storage::new(location, service, cluster_id, memory)),
-            log: Arc::new(ProcessingLog::start(&parts.cluster, service, &parts.settings)),
+            log: Arc::new(ProcessingLog::start(
+                &parts.cluster,
+                service,
+                &parts.settings,
+            )),
             address: listener.and_then(address),
         }
     }
@@ -52,12 +63,18 @@ impl Services {
         host: &Arc<Host>,
         topics: impl IntoIterator<Item = &'a str>,
     ) -> Arc<Observer> {
-        let log = topics.into_iter().all(|topic| topic != self.log.topic.name).then(|| Arc::clone(&self.log));
+        let log = topics
+            .into_iter()
+            .all(|topic| topic != self.log.topic.name)
+            .then(|| Arc::clone(&self.log));
         Observer::with_log(id, host, log, self.log.hides_values)
     }
 }
 
 fn address(listeners: &str) -> Option<streams::Host> {
     let (listener, _) = web::Listener::parse(listeners).ok()?;
-    (listener.port != 0).then(|| streams::Host { name: listener.advertised_host(), port: listener.port })
+    (listener.port != 0).then(|| streams::Host {
+        name: listener.advertised_host(),
+        port: listener.port,
+    })
 }

@@ -26,7 +26,11 @@ pub(super) struct SharedReaders {
 
 impl SharedReaders {
     pub(super) fn new(cluster: Arc<dyn Cluster>) -> Self {
-        Self { cluster, readers: Arc::default(), opening: tokio::sync::Mutex::default() }
+        Self {
+            cluster,
+            readers: Arc::default(),
+            opening: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Follows a topic from now on.
@@ -39,9 +43,14 @@ impl SharedReaders {
         if let Some(shared) = lock().get(topic) {
             return Ok(shared.subscribe());
         }
-        let mut reader =
-            ordered::read(&self.cluster, vec![Input::stream(topic, StartAt::End)], false, usize::MAX, None)
-                .await?;
+        let mut reader = ordered::read(
+            &self.cluster,
+            vec![Input::stream(topic, StartAt::End)],
+            false,
+            usize::MAX,
+            None,
+        )
+        .await?;
         let (sender, receiver) = broadcast::channel(MAX_LAG);
         lock().insert(topic.to_owned(), sender.clone());
         let (readers, topic) = (Arc::clone(&self.readers), topic.to_owned());

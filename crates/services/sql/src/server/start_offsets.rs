@@ -20,32 +20,47 @@ impl Server {
         write: &mut Write,
         session: &Session,
     ) -> Result<(), ClusterError> {
-        let Some((query, client)) = write.query().zip(self.0.parts.cluster.client()) else { return Ok(()) };
+        let Some((query, client)) = write.query().zip(self.0.parts.cluster.client()) else {
+            return Ok(());
+        };
         let engine = self.engine();
         let fixed = if engine.queries().any(|(id, _)| id == query.query_id) {
             // CREATE OR REPLACE continues a query, which may not have committed yet.
             engine.settings_of(&query.query_id).remove(START_OFFSETS)
         } else if starts_at_latest(&engine.settings_for(session).0) == Some(true) {
             let (tables, mut ends) = (query.physical_plan.table_topics(), Offsets::new());
-            for topic in query.physical_plan.topics().into_iter().filter(|topic| !tables.contains(topic)) {
+            for topic in query
+                .physical_plan
+                .topics()
+                .into_iter()
+                .filter(|topic| !tables.contains(topic))
+            {
                 let (_, partitions) = partitions_of(client, topic).await?;
                 ends.insert(
                     topic.to_owned(),
-                    offsets(client, &partitions, OffsetSpec::Latest).await?.into_values().collect(),
+                    offsets(client, &partitions, OffsetSpec::Latest)
+                        .await?
+                        .into_values()
+                        .collect(),
                 );
             }
             serde_json::to_string(&ends).ok()
         } else {
             None
         };
-        write.command.original_properties.extend(fixed.map(|fixed| (START_OFFSETS.to_owned(), fixed.into())));
+        write
+            .command
+            .original_properties
+            .extend(fixed.map(|fixed| (START_OFFSETS.to_owned(), fixed.into())));
         Ok(())
     }
 }
 
 /// Hands the start offsets of a query to its application.
 pub(super) fn apply(settings: &BTreeMap<String, String>, application: &mut streams::Settings) {
-    let fixed = settings.get(START_OFFSETS).and_then(|fixed| serde_json::from_str::<Offsets>(fixed).ok());
+    let fixed = settings
+        .get(START_OFFSETS)
+        .and_then(|fixed| serde_json::from_str::<Offsets>(fixed).ok());
     for (topic, offsets) in fixed.unwrap_or_default() {
         for (partition, offset) in (0..).zip(offsets) {
             application.start_at(TopicPartition::new(topic.as_str(), partition), offset);

@@ -4,12 +4,13 @@
 //! into the command topic, and the response waits until this server has read it there, as all others do. If another server's
 //! command came first, the statement is planned again.
 use super::{
-    CommandWrite, DryRun, ExecutionError, Failure, Server, connect, log, read_only::check_topic, rights,
+    CommandWrite, DryRun, ExecutionError, Failure, Server, connect, log, read_only::check_topic,
+    rights,
 };
 use crate::{
     engine::{
-        Engine, ExternalRequest, Insertion, Outcome, Progress, Response, Session, StatementError, Topics,
-        Write, row_from_json, with_clause_notices,
+        Engine, ExternalRequest, Insertion, Outcome, Progress, Response, Session, StatementError,
+        Topics, Write, row_from_json, with_clause_notices,
     },
     registry::{delete_subjects, message_notices, register},
     text::{self, Error, ParsedStatement, Statement},
@@ -36,12 +37,21 @@ pub struct StatementResponse {
 
 impl StatementResponse {
     pub(super) fn new(statement: &str, response: Response) -> Self {
-        Self { statement: statement.to_owned(), response, warnings: Vec::new(), risks: Vec::new() }
+        Self {
+            statement: statement.to_owned(),
+            response,
+            warnings: Vec::new(),
+            risks: Vec::new(),
+        }
     }
 
     /// Returns the text of all warnings.
     pub fn warning_messages(&self) -> Vec<String> {
-        self.warnings.iter().map(Notice::to_string).chain(self.risks.iter().cloned()).collect()
+        self.warnings
+            .iter()
+            .map(Notice::to_string)
+            .chain(self.risks.iter().cloned())
+            .collect()
     }
 }
 
@@ -65,7 +75,10 @@ impl Validation {
         while let Some(piece) = self.pieces.front() {
             let parsed = read(&self.dry_run.engine, piece, &self.dry_run.session)?;
             if matches!(parsed.statement, Statement::Query(_) | Statement::Print(_)) {
-                return Err(ExecutionError::rejected(&parsed.text, StatementError::NeedsQueryEndpoint));
+                return Err(ExecutionError::rejected(
+                    &parsed.text,
+                    StatementError::NeedsQueryEndpoint,
+                ));
             }
             if let Some(right) = self.dry_run.unchecked_right(&parsed.statement) {
                 return Ok(Some(Need::Right(right)));
@@ -73,8 +86,10 @@ impl Validation {
             if let Some(id) = self.dry_run.unchecked_schema(&parsed.statement) {
                 return Ok(Some(Need::Schema(id)));
             }
-            self.writes |=
-                self.dry_run.run(&parsed).map_err(|error| ExecutionError::rejected(piece, error))?;
+            self.writes |= self
+                .dry_run
+                .run(&parsed)
+                .map_err(|error| ExecutionError::rejected(piece, error))?;
             self.pieces.pop_front();
         }
         Ok(None)
@@ -91,7 +106,8 @@ impl Server {
     ) -> Result<Result<Outcome, StatementError>, Failure> {
         let (engine, mut own, now) = (self.engine(), session.clone(), self.now());
         if !self.1.is_unrestricted() {
-            self.require(rights::before_preparing(&engine, &parsed.statement)).await?;
+            self.require(rights::before_preparing(&engine, &parsed.statement))
+                .await?;
         }
         let prepare = move || (engine.prepare(&parsed, &mut own, &topics, now), own);
         let (outcome, changed) = self.compute(prepare).await?;
@@ -137,15 +153,21 @@ impl Server {
     ) -> Result<Vec<StatementResponse>, ExecutionError> {
         let mut topics = self.validate(pieces, session.clone()).await?;
         // Only those that change something wait for each other.
-        let _writing = if topics.is_none() { Some(self.0.writing.lock().await) } else { None };
+        let _writing = if topics.is_none() {
+            Some(self.0.writing.lock().await)
+        } else {
+            None
+        };
         let mut responses = Vec::new();
         for piece in pieces {
             match self.run_statement(piece, session, &mut topics).await {
                 Ok(response) => {
                     // A new stream changes the catalogue, although it needs only Read on its topic.
-                    let is_command =
-                        response.as_ref().is_some_and(|it| matches!(it.response, Response::Command { .. }));
-                    self.1.audit_step(is_command, || text::without_literals(piece));
+                    let is_command = response
+                        .as_ref()
+                        .is_some_and(|it| matches!(it.response, Response::Command { .. }));
+                    self.1
+                        .audit_step(is_command, || text::without_literals(piece));
                     responses.extend(response);
                 }
                 Err(error) => return Err(ExecutionError { responses, ..error }),
@@ -155,20 +177,33 @@ impl Server {
     }
 
     /// Tries statements in a dry run. Returns the cluster's topics, unless a statement changes something.
-    async fn validate(&self, pieces: &[&str], session: Session) -> Result<Option<Topics>, ExecutionError> {
+    async fn validate(
+        &self,
+        pieces: &[&str],
+        session: Session,
+    ) -> Result<Option<Topics>, ExecutionError> {
         let declarations = self.declarations(pieces, &session).await?;
         let pieces = pieces.iter().map(|piece| (*piece).to_owned()).collect();
-        let mut validation =
-            Box::new(Validation { dry_run: self.dry_run(session).await?, pieces, writes: false });
+        let mut validation = Box::new(Validation {
+            dry_run: self.dry_run(session).await?,
+            pieces,
+            writes: false,
+        });
         validation.dry_run.declarations = declarations;
         loop {
             let unchecked;
-            (unchecked, validation) = self.compute(move || (validation.advance(), validation)).await?;
+            (unchecked, validation) = self
+                .compute(move || (validation.advance(), validation))
+                .await?;
             match unchecked? {
                 None => break,
                 Some(Need::Right(right)) => {
                     self.require(vec![right.clone()]).await?;
-                    validation.dry_run.granted.get_or_insert_default().insert(right);
+                    validation
+                        .dry_run
+                        .granted
+                        .get_or_insert_default()
+                        .insert(right);
                 }
                 Some(Need::Schema(id)) => {
                     Box::pin(self.require_schema(id)).await?;
@@ -176,14 +211,27 @@ impl Server {
                 }
             }
         }
-        let Validation { dry_run: DryRun { topics, exactly_once, rights, .. }, writes, .. } = *validation;
+        let Validation {
+            dry_run:
+                DryRun {
+                    topics,
+                    exactly_once,
+                    rights,
+                    ..
+                },
+            writes,
+            ..
+        } = *validation;
         let topics = (!writes).then_some(topics);
         self.require(rights).await?;
         if let Some(statement) = exactly_once
             && !self.has_transactions().await?
         {
             let message = "processing.guarantee cannot be exactly_once_v2 here: this Kafka cluster has no transactions, or does not permit them to this server.";
-            return Err(ExecutionError::rejected(&statement, StatementError::Setting(Error::new(message))));
+            return Err(ExecutionError::rejected(
+                &statement,
+                StatementError::Setting(Error::new(message)),
+            ));
         }
         Ok(topics)
     }
@@ -203,7 +251,9 @@ impl Server {
                 None => self.0.parts.cluster.topics().await?,
             };
             let next_offset = self.engine().next_offset();
-            let outcome = self.prepare(parsed.clone(), session, topics.clone()).await?;
+            let outcome = self
+                .prepare(parsed.clone(), session, topics.clone())
+                .await?;
             let outcome = outcome.map_err(|error| ExecutionError::rejected(piece, error))?;
             // Since the dry run, a name may have come to mean another topic.
             self.require_outcome(&parsed.statement, &outcome).await?;
@@ -237,20 +287,31 @@ impl Server {
                         creates_sink |= write.creates.is_some();
                         write.command.set_created_sink(creates_sink);
                     }
-                    if let (Statement::CreateSource(statement), Some(created), Some(registry)) =
-                        (&parsed.statement, write.created(), self.0.parts.host.registry.clone())
-                    {
-                        let (columns, formats) = (statement.columns.clone(), created.formats.clone());
+                    if let (Statement::CreateSource(statement), Some(created), Some(registry)) = (
+                        &parsed.statement,
+                        write.created(),
+                        self.0.parts.host.registry.clone(),
+                    ) {
+                        let (columns, formats) =
+                            (statement.columns.clone(), created.formats.clone());
                         warnings.extend(
-                            self.with_registry(move || message_notices(&columns, &formats, &registry))
-                                .await?,
+                            self.with_registry(move || {
+                                message_notices(&columns, &formats, &registry)
+                            })
+                            .await?,
                         );
                     }
                     Box::pin(self.set_owner(&parsed.statement, &mut write)).await?;
                     self.choose_guarantee(&mut write, session).await?;
                     self.fix_start_offsets(&mut write, session).await?;
-                    let Some(response) = self.write(piece, *write, next_offset).await? else { continue };
-                    return Ok(Some(StatementResponse { warnings, risks, ..response }));
+                    let Some(response) = self.write(piece, *write, next_offset).await? else {
+                        continue;
+                    };
+                    return Ok(Some(StatementResponse {
+                        warnings,
+                        risks,
+                        ..response
+                    }));
                 }
                 Outcome::External(request) => {
                     let mut response = self.run_external(piece, request, &topics).await?;
@@ -292,14 +353,22 @@ impl Server {
         };
         self.check_command_reader()?;
         let cluster = &self.0.parts.cluster;
-        let may_register = !self.1.has(&rights::of_schemas(&write)).await?.contains(&false);
+        let may_register = !self
+            .1
+            .has(&rights::of_schemas(&write))
+            .await?
+            .contains(&false);
         if let Some(topic) = &write.creates {
             cluster.create_topic(topic).await?;
         }
-        if let (Some(registry), Some(plan)) = (self.0.parts.host.registry.clone(), write.command.plan.clone())
-            && may_register
+        if let (Some(registry), Some(plan)) = (
+            self.0.parts.host.registry.clone(),
+            write.command.plan.clone(),
+        ) && may_register
         {
-            let registered = self.with_registry(move || register(&plan, &registry)).await?;
+            let registered = self
+                .with_registry(move || register(&plan, &registry))
+                .await?;
             registered.map_err(|error| Failure::statement(piece, &error))?;
         }
         let record = Insertion {
@@ -308,7 +377,10 @@ impl Server {
             key: Some(write.id.as_key()),
             value: Some(write.value()),
         };
-        let offset = match cluster.write_command(self.service_id(), record, next_offset).await? {
+        let offset = match cluster
+            .write_command(self.service_id(), record, next_offset)
+            .await?
+        {
             // Without its offset, the next command that this server reads is most likely this one.
             CommandWrite::Written(offset) => offset.unwrap_or(next_offset),
             CommandWrite::Outdated { last_offset } => {
@@ -324,15 +396,25 @@ impl Server {
             cluster.delete_topic(&topic).await?;
             if let Some(registry) = self.0.parts.host.registry.clone() {
                 // The statement has succeeded, so a registry that refuses only leaves a line in the log.
-                let deleted = self.with_registry(move || delete_subjects(&topic, &*registry)).await;
-                if let Err(reason) =
-                    deleted.map_err(|it| it.message).and_then(|it| it.map_err(|it| it.message))
+                let deleted = self
+                    .with_registry(move || delete_subjects(&topic, &*registry))
+                    .await;
+                if let Err(reason) = deleted
+                    .map_err(|it| it.message)
+                    .and_then(|it| it.map_err(|it| it.message))
                 {
                     tracing::warn!("{reason}");
                 }
             }
         }
-        Ok(Some(StatementResponse::new(piece, Response::Command { id: write.id, status, offset })))
+        Ok(Some(StatementResponse::new(
+            piece,
+            Response::Command {
+                id: write.id,
+                status,
+                offset,
+            },
+        )))
     }
 
     async fn run_external(
@@ -342,22 +424,40 @@ impl Server {
         topics: &Topics,
     ) -> Result<Response, Failure> {
         match request {
-            ExternalRequest::AssertTopic { exists, topic, expected, timeout_ms } => {
+            ExternalRequest::AssertTopic {
+                exists,
+                topic,
+                expected,
+                timeout_ms,
+            } => {
                 let limit = Duration::from_millis(timeout_ms.unsigned_abs());
-                self.assert_topic(piece, topics.clone(), (exists, &topic), &expected, limit).await
+                self.assert_topic(piece, topics.clone(), (exists, &topic), &expected, limit)
+                    .await
             }
-            ExternalRequest::AssertSchema { exists, subject, id, timeout_ms } => {
+            ExternalRequest::AssertSchema {
+                exists,
+                subject,
+                id,
+                timeout_ms,
+            } => {
                 let limit = Duration::from_millis(timeout_ms.unsigned_abs());
-                self.assert_schema(piece, exists, subject.as_deref(), id, limit).await
+                self.assert_schema(piece, exists, subject.as_deref(), id, limit)
+                    .await
             }
             ExternalRequest::Connect(statement) => {
                 let url = self.setting("ksql.connect.url");
                 let mut worker = connect::Worker::new(&url.unwrap_or_default())?;
                 worker.caller_address = self.1.address();
                 let of_port = self.security().client_tls();
-                worker.secure(&self.0.parts.settings, of_port, self.credentials_for_connect()?)?;
-                let mut response =
-                    worker.run(&statement).await.map_err(|failure| failure.in_statement(piece))?;
+                worker.secure(
+                    &self.0.parts.settings,
+                    of_port,
+                    self.credentials_for_connect()?,
+                )?;
+                let mut response = worker
+                    .run(&statement)
+                    .await
+                    .map_err(|failure| failure.in_statement(piece))?;
                 if let Response::ConnectorDescription { status, .. } = &mut response
                     && !rights::are_checked_by_connect(&self.engine())
                     && !self.is_administrator().await?
@@ -372,18 +472,31 @@ impl Server {
     /// Writes a row that a client sends as a JSON object with a field for each column.
     pub async fn insert(&self, target: &str, row: &str) -> Result<(), Failure> {
         self.check_inserts()?;
-        let source = self.engine().catalogue().source(target).cloned().ok_or_else(|| {
-            let message =
-                format!("Cannot insert values into an unknown stream/table: {}", text::quoted(target));
-            Failure::bad_request(message)
-        })?;
-        self.require(vec![web::Operation::Write.on_topic(&source.topic)]).await?;
+        let source = self
+            .engine()
+            .catalogue()
+            .source(target)
+            .cloned()
+            .ok_or_else(|| {
+                let message = format!(
+                    "Cannot insert values into an unknown stream/table: {}",
+                    text::quoted(target)
+                );
+                Failure::bad_request(message)
+            })?;
+        self.require(vec![web::Operation::Write.on_topic(&source.topic)])
+            .await?;
         if source.read_only || source.window.is_some() {
-            let message = format!("Cannot insert values into read-only or windowed source {target}");
+            let message =
+                format!("Cannot insert values into read-only or windowed source {target}");
             return Err(Failure::bad_request(message));
         }
         check_topic(&source.topic).map_err(Failure::bad_request)?;
-        let (row, now, registry) = (row.to_owned(), self.now(), self.0.parts.host.registry.clone());
+        let (row, now, registry) = (
+            row.to_owned(),
+            self.now(),
+            self.0.parts.host.registry.clone(),
+        );
         let record = move || row_from_json(&source, &row, now, registry.as_ref());
         let record = self.with_registry(record).await?;
         let record = record.map_err(|error| Failure::bad_request(error.message))?;
@@ -403,7 +516,10 @@ pub(super) fn complete(statements: &str) -> Result<Vec<&str>, ExecutionError> {
         // The parser knows best what is missing.
         let error = text::parse(unfinished).err();
         let error = error.unwrap_or_else(|| Error::new("a statement must end with a semicolon"));
-        return Err(ExecutionError::rejected(unfinished, StatementError::Syntax(error)));
+        return Err(ExecutionError::rejected(
+            unfinished,
+            StatementError::Syntax(error),
+        ));
     }
     Ok(script.statements)
 }

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     engine::{
-        PartitionOffsets, QueryDescription, QueryOffsets, QuerySummary, Response, SourceDescription,
-        Statistic,
+        PartitionOffsets, QueryDescription, QueryOffsets, QuerySummary, Response,
+        SourceDescription, Statistic,
     },
     topology::Tally,
 };
@@ -35,7 +35,10 @@ impl Server {
             }
             _ => return,
         };
-        for description in descriptions.iter_mut().filter(|description| description.extended) {
+        for description in descriptions
+            .iter_mut()
+            .filter(|description| description.extended)
+        {
             self.count(description);
             for query in &description.writers {
                 match timeout(OFFSETS_TIMEOUT, Box::pin(self.offsets_of(&query.id))).await {
@@ -43,15 +46,21 @@ impl Server {
                     Ok(Err(error)) => {
                         tracing::warn!("the offsets of query {} are not known: {error}", query.id);
                     }
-                    Err(_) => tracing::warn!("the offsets of query {} have not come in time", query.id),
+                    Err(_) => {
+                        tracing::warn!("the offsets of query {} have not come in time", query.id)
+                    }
                 }
             }
         }
     }
 
     fn add_notices(&self, query: &mut QueryDescription) {
-        if let Some(Phase::Started(instance)) =
-            self.0.parts.queries.applications().and_then(|all| all.phase(&query.id))
+        if let Some(Phase::Started(instance)) = self
+            .0
+            .parts
+            .queries
+            .applications()
+            .and_then(|all| all.phase(&query.id))
         {
             query.notices.clone_from(&instance.notices);
         }
@@ -60,9 +69,15 @@ impl Server {
     fn count(&self, description: &mut SourceDescription) {
         let observers = |queries: &[QuerySummary]| -> Vec<Arc<Observer>> {
             let applications = self.0.parts.queries.applications();
-            queries.iter().filter_map(|query| applications?.observer(&query.id)).collect()
+            queries
+                .iter()
+                .filter_map(|query| applications?.observer(&query.id))
+                .collect()
         };
-        let (readers, writers) = (observers(&description.readers), observers(&description.writers));
+        let (readers, writers) = (
+            observers(&description.readers),
+            observers(&description.writers),
+        );
         let topic = description.source.topic.as_str();
         let sum = |name, observers: &[Arc<Observer>], tally: &dyn Fn(&Observer) -> Arc<Tally>| {
             let tallies: Vec<_> = observers.iter().map(|observer| tally(observer)).collect();
@@ -74,12 +89,34 @@ impl Server {
                 host: self.own_name(),
             })
         };
-        description.statistics.extend(sum("consumer-total-messages", &readers, &|it| it.rows.read.of(topic)));
-        description.statistics.extend(sum("total-messages", &writers, &|it| Arc::clone(&it.rows.written)));
-        description.errors.extend(sum("consumer-failed-messages", &readers, &|it| it.unreadable.of(topic)));
-        description.errors.extend(sum("processing-errors", &writers, &|it| Arc::clone(&it.failed)));
-        description.errors.extend(sum("failed-messages", &writers, &|it| Arc::clone(&it.unwritable)));
-        description.errors.extend(sum("late-messages", &writers, &|it| Arc::clone(&it.late)));
+        description
+            .statistics
+            .extend(sum("consumer-total-messages", &readers, &|it| {
+                it.rows.read.of(topic)
+            }));
+        description
+            .statistics
+            .extend(sum("total-messages", &writers, &|it| {
+                Arc::clone(&it.rows.written)
+            }));
+        description
+            .errors
+            .extend(sum("consumer-failed-messages", &readers, &|it| {
+                it.unreadable.of(topic)
+            }));
+        description
+            .errors
+            .extend(sum("processing-errors", &writers, &|it| {
+                Arc::clone(&it.failed)
+            }));
+        description
+            .errors
+            .extend(sum("failed-messages", &writers, &|it| {
+                Arc::clone(&it.unwritable)
+            }));
+        description
+            .errors
+            .extend(sum("late-messages", &writers, &|it| Arc::clone(&it.late)));
     }
 
     async fn offsets_of(&self, id: &str) -> Result<Option<QueryOffsets>, client::Error> {
@@ -88,10 +125,19 @@ impl Server {
         let (Some((_, query)), Some(client)) = (query, self.0.parts.cluster.client()) else {
             return Ok(None);
         };
-        let mut topics: Vec<String> =
-            query.plan.physical_plan.topics().into_iter().map(str::to_owned).collect();
+        let mut topics: Vec<String> = query
+            .plan
+            .physical_plan
+            .topics()
+            .into_iter()
+            .map(str::to_owned)
+            .collect();
         let mut group = format!("{}{id}", prefix(self.service_id()));
-        if let Some(instance) = self.instances().into_iter().find(|instance| instance.query_id == id) {
+        if let Some(instance) = self
+            .instances()
+            .into_iter()
+            .find(|instance| instance.query_id == id)
+        {
             group.clone_from(&instance.application_id);
             topics.extend(
                 instance
@@ -108,8 +154,15 @@ impl Server {
             partitions.extend(partitions_of(client, topic).await?.1);
         }
         // The ends come last, so that no lag is negative.
-        let requested = [OffsetsOf { group: group.clone(), partitions: Some(partitions.clone()) }];
-        let committed = Admin::new(client).list_group_offsets(&requested, false).await.only()?.committed;
+        let requested = [OffsetsOf {
+            group: group.clone(),
+            partitions: Some(partitions.clone()),
+        }];
+        let committed = Admin::new(client)
+            .list_group_offsets(&requested, false)
+            .await
+            .only()?
+            .committed;
         let starts = offsets(client, &partitions, OffsetSpec::Earliest).await?;
         let ends = offsets(client, &partitions, OffsetSpec::Latest).await?;
         let partition = |(at, end): (client::TopicPartition, i64)| PartitionOffsets {
@@ -119,6 +172,9 @@ impl Server {
             end,
             committed: committed.get(&at).map(|committed| committed.offset),
         };
-        Ok(Some(QueryOffsets { group, partitions: ends.into_iter().map(partition).collect() }))
+        Ok(Some(QueryOffsets {
+            group,
+            partitions: ends.into_iter().map(partition).collect(),
+        }))
     }
 }

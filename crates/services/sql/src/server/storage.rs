@@ -50,9 +50,20 @@ struct Opened {
 }
 
 impl Storage {
-    pub(super) fn new(location: Location, service: &str, cluster_id: String, memory_bytes: u64) -> Self {
+    pub(super) fn new(
+        location: Location,
+        service: &str,
+        cluster_id: String,
+        memory_bytes: u64,
+    ) -> Self {
         let service = format!("_confluent-ksql-{service}");
-        Self { location, service, cluster_id, memory_bytes, ..Self::default() }
+        Self {
+            location,
+            service,
+            cluster_id,
+            memory_bytes,
+            ..Self::default()
+        }
     }
 
     /// Says which namespaces of an earlier run are still of use. The others are deleted when the folder is opened.
@@ -62,19 +73,35 @@ impl Storage {
 
     /// Returns a namespace, which is empty if it is new.
     pub(super) fn namespace(&self, name: &str) -> Result<State, String> {
-        blocking(|| self.state()?.namespace(&self.full_name(name)).map_err(|error| explain(&error)))
+        blocking(|| {
+            self.state()?
+                .namespace(&self.full_name(name))
+                .map_err(|error| explain(&error))
+        })
     }
 
     /// Returns a name that no namespace has or had.
     pub(super) fn unique_name(&self) -> String {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
-        format!("temporary/{now}/{}", self.next_temporary.fetch_add(1, Ordering::Relaxed))
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_micros();
+        format!(
+            "temporary/{now}/{}",
+            self.next_temporary.fetch_add(1, Ordering::Relaxed)
+        )
     }
 
     /// Returns a namespace that goes with its guard.
     pub(super) fn temporary(self: &Arc<Self>) -> Result<(State, Temporary), String> {
         let name = self.unique_name();
-        Ok((self.namespace(&name)?, Temporary { storage: Arc::clone(self), name }))
+        Ok((
+            self.namespace(&name)?,
+            Temporary {
+                storage: Arc::clone(self),
+                name,
+            },
+        ))
     }
 
     /// Frees the name of a namespace at once, and deletes its content in the background.
@@ -104,12 +131,16 @@ impl Storage {
             }
         }
         // What is left when the server stops goes after its next start.
-        let (Ok(runtime), false) = (tokio::runtime::Handle::try_current(), discarded.is_empty()) else {
+        let (Ok(runtime), false) = (tokio::runtime::Handle::try_current(), discarded.is_empty())
+        else {
             return;
         };
         let state = state.clone();
         runtime.spawn_blocking(move || {
-            if let Err(error) = discarded.iter().try_for_each(|name| state.remove_namespace(name)) {
+            if let Err(error) = discarded
+                .iter()
+                .try_for_each(|name| state.remove_namespace(name))
+            {
                 tracing::warn!("unused state stays on the disk: {}", explain(&error));
             }
         });
@@ -160,7 +191,10 @@ impl Storage {
                 }
             }
         }
-        Err(format!("{MAX_SERVERS} other servers have their state in {}", directory.display()))
+        Err(format!(
+            "{MAX_SERVERS} other servers have their state in {}",
+            directory.display()
+        ))
     }
 }
 
@@ -179,7 +213,9 @@ impl Drop for Temporary {
 
 /// Returns the directory that systemd provides, or else one among the temporary files that only this user can read.
 fn default_directory() -> Result<PathBuf, String> {
-    if let Some(directory) = env::var_os("STATE_DIRECTORY").and_then(|all| env::split_paths(&all).next()) {
+    if let Some(directory) =
+        env::var_os("STATE_DIRECTORY").and_then(|all| env::split_paths(&all).next())
+    {
         return Ok(directory);
     }
     let user = env::var("USER").unwrap_or_default();
@@ -196,7 +232,10 @@ fn default_directory() -> Result<PathBuf, String> {
 /// Returns the text of an error with all its causes.
 pub(super) fn explain(error: &(dyn std::error::Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    causes
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(": ")
 }
 
 #[cfg(test)]
@@ -207,15 +246,40 @@ mod tests {
     #[test]
     fn servers_share_a_directory_and_keep_only_what_is_wanted() {
         let directory = tempfile::tempdir().unwrap();
-        let open = || Storage::new(Location::Configured(directory.path().into()), "s", "c".into(), 16 << 20);
-        let has =
-            |storage: &Storage, name| storage.namespace(name).unwrap().backend().get(b"k").unwrap().is_some();
+        let open = || {
+            Storage::new(
+                Location::Configured(directory.path().into()),
+                "s",
+                "c".into(),
+                16 << 20,
+            )
+        };
+        let has = |storage: &Storage, name| {
+            storage
+                .namespace(name)
+                .unwrap()
+                .backend()
+                .get(b"k")
+                .unwrap()
+                .is_some()
+        };
         let first = open();
         for name in ["kept", "dropped"] {
-            let batch = WriteBatch { cleared: Vec::new(), entries: vec![("k".into(), Some("v".into()))] };
-            first.namespace(name).unwrap().backend().write(batch).unwrap();
+            let batch = WriteBatch {
+                cleared: Vec::new(),
+                entries: vec![("k".into(), Some("v".into()))],
+            };
+            first
+                .namespace(name)
+                .unwrap()
+                .backend()
+                .write(batch)
+                .unwrap();
         }
-        assert!(!has(&open(), "kept"), "a second server has a folder of its own");
+        assert!(
+            !has(&open(), "kept"),
+            "a second server has a folder of its own"
+        );
         drop(first);
         let again = open();
         again.keep_only(["kept".to_owned()].into_iter());

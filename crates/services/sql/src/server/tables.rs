@@ -57,7 +57,9 @@ impl Server {
     ) -> Result<TableRead, Failure> {
         let view = async |purpose| {
             let staleness = Duration::from_millis(
-                engine.number(session, "mainstem.sql.pull.max.staleness.ms").unwrap_or(0),
+                engine
+                    .number(session, "mainstem.sql.pull.max.staleness.ms")
+                    .unwrap_or(0),
             );
             self.0
                 .views
@@ -68,7 +70,9 @@ impl Server {
         };
         let began = Instant::now();
         let limit = Duration::from_millis(
-            engine.number(session, "ksql.query.pull.forwarding.timeout.ms").unwrap_or(0),
+            engine
+                .number(session, "ksql.query.pull.forwarding.timeout.ms")
+                .unwrap_or(0),
         );
         loop {
             let (reason, is_settled) = match self.phase_of_writer(engine, source) {
@@ -76,14 +80,22 @@ impl Server {
                 Some(Phase::Down) => return view(Purpose::StandIn).await,
                 Some(Phase::Starting) => ("its query is starting".to_owned(), false),
                 Some(Phase::Started(instance)) => {
-                    let Some(table) = &instance.table else { return view(Purpose::OnlyCopy).await };
-                    if !self.may_read_stores(&instance.query_id).await? && instance.handle.hosts().len() > 1 {
+                    let Some(table) = &instance.table else {
+                        return view(Purpose::OnlyCopy).await;
+                    };
+                    if !self.may_read_stores(&instance.query_id).await?
+                        && instance.handle.hosts().len() > 1
+                    {
                         return view(Purpose::OnlyCopy).await;
                     }
                     let options = (engine.max_standby_lag(session), limit);
-                    match StoreRead::open(&instance, table, keys, options, self.peers(caller)).await {
+                    match StoreRead::open(&instance, table, keys, options, self.peers(caller)).await
+                    {
                         Ok(read) => return Ok(TableRead::Store(Box::new(read))),
-                        Err(error) if error.is_retriable() || matches!(error, QueryError::Remote { .. }) => {
+                        Err(error)
+                            if error.is_retriable()
+                                || matches!(error, QueryError::Remote { .. }) =>
+                        {
                             (explain(&error), instance.handle.status() == Status::Running)
                         }
                         Err(error) => return Err(Failure::internal(explain(&error))),
@@ -115,9 +127,15 @@ impl Server {
 
     /// Returns what the query does whose state may have all rows of a table. Its stores keep only recent windows.
     fn phase_of_writer(&self, engine: &Engine, source: &Source) -> Option<Phase> {
-        let applications =
-            self.0.parts.queries.applications().filter(|_| source.derived && source.window.is_none())?;
-        let (id, _) = engine.queries().find(|(_, query)| query.plan.sink == source.name)?;
+        let applications = self
+            .0
+            .parts
+            .queries
+            .applications()
+            .filter(|_| source.derived && source.window.is_none())?;
+        let (id, _) = engine
+            .queries()
+            .find(|(_, query)| query.plan.sink == source.name)?;
         // Another plan has written the old rows, so they cannot be computed from the state.
         if engine.replacement(id).is_some() {
             return None;
@@ -150,12 +168,25 @@ impl StoreRead {
         (max_standby_lag, timeout): (u64, Duration),
         peers: Peers,
     ) -> Result<Self, QueryError> {
-        let queries = instance.handle.queries().with_timeout(Duration::ZERO).with_transport(Arc::new(peers));
-        let (store, spans) =
-            (queries.raw_store(table.store())?, keys.spans(&|key| table.key_bytes(key)).into());
+        let queries = instance
+            .handle
+            .queries()
+            .with_timeout(Duration::ZERO)
+            .with_transport(Arc::new(peers));
+        let (store, spans) = (
+            queries.raw_store(table.store())?,
+            keys.spans(&|key| table.key_bytes(key)).into(),
+        );
         let table = Arc::clone(table);
-        let mut read =
-            Self { table, store, max_standby_lag, timeout, spans, scan: None, entries: Vec::new() };
+        let mut read = Self {
+            table,
+            store,
+            max_standby_lag,
+            timeout,
+            spans,
+            scan: None,
+            entries: Vec::new(),
+        };
         read.fill().await.map(|()| read)
     }
 
@@ -168,13 +199,22 @@ impl StoreRead {
             sleep(BACKOFF).await;
         }
         // Another partition may have the last key, too.
-        let last = if self.spans.is_empty() { None } else { self.entries.pop() };
+        let last = if self.spans.is_empty() {
+            None
+        } else {
+            self.entries.pop()
+        };
         let entries = std::mem::replace(&mut self.entries, last.into_iter().collect());
         let record = |entry: &Entry| {
-            self.table.record(&entry.key, &entry.value, entry.timestamp.unwrap_or(0)).transpose()
+            self.table
+                .record(&entry.key, &entry.value, entry.timestamp.unwrap_or(0))
+                .transpose()
         };
-        let records =
-            entries.iter().filter_map(record).collect::<Result<_, _>>().map_err(|error| explain(&*error))?;
+        let records = entries
+            .iter()
+            .filter_map(record)
+            .collect::<Result<_, _>>()
+            .map_err(|error| explain(&*error))?;
         Ok((!entries.is_empty()).then_some(records))
     }
 
@@ -182,7 +222,8 @@ impl StoreRead {
     async fn fill(&mut self) -> Result<(), QueryError> {
         match self.fill_from(None).await {
             Err(QueryError::Unavailable { .. }) => {
-                self.fill_from(Some(self.store.clone().with_standbys(self.max_standby_lag))).await
+                self.fill_from(Some(self.store.clone().with_standbys(self.max_standby_lag)))
+                    .await
             }
             filled => filled,
         }
@@ -202,8 +243,8 @@ impl StoreRead {
                 }
                 (scan, _) => {
                     let to = span.to.clone().map_or(Bound::Unbounded, Bound::Included);
-                    let mut scan =
-                        scan.unwrap_or_else(|| store.range((Bound::Included(span.from.clone()), to)));
+                    let mut scan = scan
+                        .unwrap_or_else(|| store.range((Bound::Included(span.from.clone()), to)));
                     let found = scan.next().await?;
                     match &found {
                         Some(entry) => (span.from, self.scan) = (entry.key.clone(), Some(scan)),
@@ -226,9 +267,18 @@ impl StoreRead {
 }
 
 /// Finds a key. It lies where the producer of the query's input has put it, which need not be the partition of its hash.
-async fn look_up(store: &Store, key: &Bytes, is_in_one_partition: bool) -> Result<Vec<Entry>, QueryError> {
+async fn look_up(
+    store: &Store,
+    key: &Bytes,
+    is_in_one_partition: bool,
+) -> Result<Vec<Entry>, QueryError> {
     if is_in_one_partition && let Some(entry) = store.entry(key).await? {
         return Ok(vec![entry]);
     }
-    store.clone().in_all_partitions().key(key).take(usize::MAX).await
+    store
+        .clone()
+        .in_all_partitions()
+        .key(key)
+        .take(usize::MAX)
+        .await
 }

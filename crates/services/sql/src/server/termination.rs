@@ -6,9 +6,13 @@ use java::regex::AnchoredPattern;
 impl Server {
     /// Ends the service, and deletes its topics. Those that queries have written stay, unless one of the patterns matches their
     /// whole name. A server that starts with the same id later begins anew.
-    pub(crate) async fn terminate(&self, patterns: &[String]) -> Result<StatementResponse, Failure> {
-        let invalid =
-            |error: java::Error| Failure::bad_request(format!("Invalid pattern in deleteTopicList: {error}"));
+    pub(crate) async fn terminate(
+        &self,
+        patterns: &[String],
+    ) -> Result<StatementResponse, Failure> {
+        let invalid = |error: java::Error| {
+            Failure::bad_request(format!("Invalid pattern in deleteTopicList: {error}"))
+        };
         let patterns = patterns.iter().map(|pattern| AnchoredPattern::new(pattern));
         let patterns = patterns.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
         self.ready().await?;
@@ -16,16 +20,33 @@ impl Server {
         let engine = self.engine();
         let mut topics = Vec::new();
         for source in engine.catalogue().sources().filter(|source| source.derived) {
-            let matches = patterns.iter().map(|pattern| pattern.matches(&source.topic));
-            if matches.collect::<Result<Vec<_>, _>>().map_err(invalid)?.contains(&true) {
+            let matches = patterns
+                .iter()
+                .map(|pattern| pattern.matches(&source.topic));
+            if matches
+                .collect::<Result<Vec<_>, _>>()
+                .map_err(invalid)?
+                .contains(&true)
+            {
                 topics.push(source.topic.clone());
             }
         }
-        self.require(topics.iter().map(|topic| web::Operation::Delete.on_topic(topic)).collect()).await?;
+        self.require(
+            topics
+                .iter()
+                .map(|topic| web::Operation::Delete.on_topic(topic))
+                .collect(),
+        )
+        .await?;
         let response = loop {
             let engine = self.engine();
-            if let Some(response) =
-                self.write(TERMINATE_CLUSTER, engine.termination(), engine.next_offset()).await?
+            if let Some(response) = self
+                .write(
+                    TERMINATE_CLUSTER,
+                    engine.termination(),
+                    engine.next_offset(),
+                )
+                .await?
             {
                 break response;
             }

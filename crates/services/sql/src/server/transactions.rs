@@ -23,7 +23,10 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Returns whether producers can use this transactional id. An outage is an error, and never a no.
-pub(super) async fn are_allowed(cluster: &Cluster, transactional_id: &str) -> Result<bool, ClusterError> {
+pub(super) async fn are_allowed(
+    cluster: &Cluster,
+    transactional_id: &str,
+) -> Result<bool, ClusterError> {
     let (started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
     loop {
         let error = match find_coordinator(cluster, transactional_id).await {
@@ -54,31 +57,53 @@ async fn find_coordinator(cluster: &Cluster, transactional_id: &str) -> Result<b
     if !connection.has(ApiKey::WriteTxnMarkers) {
         return Ok(false);
     }
-    let request =
-        FindCoordinatorRequest { key: transactional_id.into(), key_type: TRANSACTION, ..Default::default() };
+    let request = FindCoordinatorRequest {
+        key: transactional_id.into(),
+        key_type: TRANSACTION,
+        ..Default::default()
+    };
     let version = connection.version_of::<FindCoordinatorRequest>(LAST_WITH_ONE_KEY)?;
     match ErrorCode(connection.request_in(&request, version).await?.error_code) {
         ErrorCode::NONE => Ok(true),
         // During a rolling upgrade, new brokers respond so for as long as an earlier one is registered.
         ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Ok(false),
-        code => {
-            Err(Error::Refused { subject: "the transaction coordinator".to_owned(), code, message: None })
-        }
+        code => Err(Error::Refused {
+            subject: "the transaction coordinator".to_owned(),
+            code,
+            message: None,
+        }),
     }
 }
 
 /// Whether the cluster has too few brokers to create the topic of transactions, as a single Kafka broker with default settings has.
 async fn is_too_small(admin: &Admin) -> Result<bool, Error> {
-    if admin.list_topics().await?.iter().any(|topic| &*topic.name == "__transaction_state") {
+    if admin
+        .list_topics()
+        .await?
+        .iter()
+        .any(|topic| &*topic.name == "__transaction_state")
+    {
         return Ok(false);
     }
-    let brokers = admin.describe_cluster(DescribeClusterOptions::default()).await?.brokers;
-    let Some(broker) = brokers.first() else { return Ok(false) };
+    let brokers = admin
+        .describe_cluster(DescribeClusterOptions::default())
+        .await?
+        .brokers;
+    let Some(broker) = brokers.first() else {
+        return Ok(false);
+    };
     let names = Some(vec!["transaction.state.log.replication.factor".to_owned()]);
-    let options = DescribeConfigsOptions { names, ..<_>::default() };
-    let entries =
-        admin.describe_configs(&[Resource::Broker(broker.id.to_string())], &options).await.only()?;
-    let factor = entries.into_iter().find_map(|entry| entry.value?.parse::<usize>().ok());
+    let options = DescribeConfigsOptions {
+        names,
+        ..<_>::default()
+    };
+    let entries = admin
+        .describe_configs(&[Resource::Broker(broker.id.to_string())], &options)
+        .await
+        .only()?;
+    let factor = entries
+        .into_iter()
+        .find_map(|entry| entry.value?.parse::<usize>().ok());
     Ok(factor.is_some_and(|factor| factor > brokers.len()))
 }
 
@@ -89,8 +114,14 @@ pub(super) async fn write_command(
     command: &Insertion,
     next_offset: i64,
 ) -> Result<CommandWrite, ClusterError> {
-    let mut writer =
-        Writer { cluster, transactional_id, command, next_offset, may_be_committed: false, offset: None };
+    let mut writer = Writer {
+        cluster,
+        transactional_id,
+        command,
+        next_offset,
+        may_be_committed: false,
+        offset: None,
+    };
     let (started, mut backoff) = (Instant::now(), FIRST_BACKOFF);
     loop {
         match writer.attempt().await {
@@ -103,7 +134,11 @@ pub(super) async fn write_command(
                 backoff = (backoff * 2).min(MAX_BACKOFF);
             }
             Err(error) => {
-                let doubt = if writer.may_be_committed { "; check whether it was executed" } else { "" };
+                let doubt = if writer.may_be_committed {
+                    "; check whether it was executed"
+                } else {
+                    ""
+                };
                 let cause = ClusterError::from(error);
                 return Err(ClusterError(format!(
                     "Could not write the statement into the command topic: {cause}{doubt}"
@@ -117,8 +152,13 @@ pub(super) async fn write_command(
 fn is_conflict(error: &Error) -> bool {
     use ErrorCode as E;
     error.code().is_some_and(|code| {
-        [E::PRODUCER_FENCED, E::INVALID_PRODUCER_EPOCH, E::INVALID_TXN_STATE, E::TRANSACTION_ABORTABLE]
-            .contains(&code)
+        [
+            E::PRODUCER_FENCED,
+            E::INVALID_PRODUCER_EPOCH,
+            E::INVALID_TXN_STATE,
+            E::TRANSACTION_ABORTABLE,
+        ]
+        .contains(&code)
     })
 }
 
@@ -144,14 +184,27 @@ impl Writer<'_> {
             ..producer::Config::default()
         };
         // After this, all earlier transactions have ended.
-        let mut producer = Producer::new(self.cluster, config).init_transactions().await?;
+        let mut producer = Producer::new(self.cluster, config)
+            .init_transactions()
+            .await?;
         if let Some(found) = self.newer_commands().await? {
             return Ok(Some(found));
         }
-        let Insertion { topic, timestamp, key, value } = self.command;
+        let Insertion {
+            topic,
+            timestamp,
+            key,
+            value,
+        } = self.command;
         let (key, value) = (key.as_deref(), value.as_deref());
-        let record =
-            Record { topic, partition: Some(0), timestamp: Some(*timestamp), key, value, headers: &[] };
+        let record = Record {
+            topic,
+            partition: Some(0),
+            timestamp: Some(*timestamp),
+            key,
+            value,
+            headers: &[],
+        };
         let transaction = producer.begin().await?;
         let offset = transaction.send(record).await?.wait().await?.offset;
         (self.may_be_committed, self.offset) = (true, offset);
@@ -160,22 +213,31 @@ impl Writer<'_> {
     }
 
     async fn newer_commands(&self) -> Result<Option<CommandWrite>, Error> {
-        let config =
-            consumer::Config { isolation: IsolationLevel::ReadCommitted, ..consumer::Config::default() };
+        let config = consumer::Config {
+            isolation: IsolationLevel::ReadCommitted,
+            ..consumer::Config::default()
+        };
         let mut consumer = Consumer::new(self.cluster, config);
         let at = TopicPartition::new(self.command.topic.as_str(), 0);
-        consumer.assign(&[(at, Start::Offset(self.next_offset))], End::Latest).await?;
+        consumer
+            .assign(&[(at, Start::Offset(self.next_offset))], End::Latest)
+            .await?;
         let mut found = None;
         while let Some(record) = consumer.next().await? {
             // Another server can have written an equal command.
             let is_own = match self.offset {
                 Some(offset) => record.offset == offset,
-                None => self.may_be_committed && record.value.as_deref() == self.command.value.as_deref(),
+                None => {
+                    self.may_be_committed
+                        && record.value.as_deref() == self.command.value.as_deref()
+                }
             };
             if is_own {
                 return Ok(Some(CommandWrite::Written(Some(record.offset))));
             }
-            found = Some(CommandWrite::Outdated { last_offset: record.offset });
+            found = Some(CommandWrite::Outdated {
+                last_offset: record.offset,
+            });
         }
         Ok(found)
     }

@@ -26,7 +26,10 @@ impl UserLimits {
     fn semaphore(&self, principal: String, activity: Activity, limit: usize) -> Arc<Semaphore> {
         let mut all = self.0.lock();
         all.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
-        Arc::clone(all.entry((principal, activity)).or_insert_with(|| Arc::new(Semaphore::new(limit))))
+        Arc::clone(
+            all.entry((principal, activity))
+                .or_insert_with(|| Arc::new(Semaphore::new(limit))),
+        )
     }
 }
 
@@ -38,10 +41,20 @@ impl Server {
     ) -> Result<R, Failure> {
         let mut turn = None;
         if let Some(principal) = self.1.principal() {
-            let turns = self.0.user_limits.semaphore(principal, Activity::Statement, CONCURRENT_STATEMENTS);
+            let turns =
+                self.0
+                    .user_limits
+                    .semaphore(principal, Activity::Statement, CONCURRENT_STATEMENTS);
             turn = turns.acquire_owned().await.ok();
         }
-        self.with_registry(move || if turn.is_some() { blocking(work) } else { work() }).await
+        self.with_registry(move || {
+            if turn.is_some() {
+                blocking(work)
+            } else {
+                work()
+            }
+        })
+        .await
     }
 
     /// Admits a push query or pull query. It counts for the user and for the server until the permits are dropped.
@@ -51,9 +64,17 @@ impl Server {
     ) -> Result<[Option<OwnedSemaphorePermit>; 2], Failure> {
         let is_push = activity == Activity::PushQuery;
         let (of_server, setting, busy) = if is_push {
-            (&self.0.pushes, "mainstem.sql.user.max.push.queries", FailureKind::TooManyPushQueries)
+            (
+                &self.0.pushes,
+                "mainstem.sql.user.max.push.queries",
+                FailureKind::TooManyPushQueries,
+            )
         } else {
-            (&self.0.pulls, "mainstem.sql.user.max.pull.queries", FailureKind::TooManyRequests)
+            (
+                &self.0.pulls,
+                "mainstem.sql.user.max.pull.queries",
+                FailureKind::TooManyRequests,
+            )
         };
         let (mut own, mut is_first) = (None, false);
         if let Some(principal) = self.1.principal() {
@@ -72,14 +93,22 @@ impl Server {
         }
         let shared = Arc::clone(of_server).try_acquire_owned().ok();
         // A limit that the operator has chosen is exact. The default one leaves room for one query of each user.
-        let has_reserve =
-            || is_push && is_first && find_setting(&self.0.parts.settings, "ksql.max.push.queries").is_none();
+        let has_reserve = || {
+            is_push
+                && is_first
+                && find_setting(&self.0.parts.settings, "ksql.max.push.queries").is_none()
+        };
         if shared.is_none() && !has_reserve() {
-            let setting =
-                if is_push { "ksql.max.push.queries" } else { "ksql.query.pull.max.concurrent.requests" };
+            let setting = if is_push {
+                "ksql.max.push.queries"
+            } else {
+                "ksql.query.pull.max.concurrent.requests"
+            };
             return Err(Failure::new(
                 busy,
-                format!("Too many queries run at the same time. Try again later. The limit is {setting}."),
+                format!(
+                    "Too many queries run at the same time. Try again later. The limit is {setting}."
+                ),
             ));
         }
         Ok([own, shared])
@@ -90,8 +119,11 @@ impl Server {
         if self.is_administrator().await? {
             return Ok(None);
         }
-        let (engine, principal, setting) =
-            (self.engine(), self.1.principal(), "mainstem.sql.user.max.persistent.queries");
+        let (engine, principal, setting) = (
+            self.engine(),
+            self.1.principal(),
+            "mainstem.sql.user.max.persistent.queries",
+        );
         let replaced = write.query().map(|query| query.query_id.as_str());
         let count = engine
             .queries()
@@ -102,12 +134,17 @@ impl Server {
                 "You own {count} persistent queries, and {setting} allows no more. TERMINATE one of them."
             )));
         }
-        let (properties, setting) =
-            (&mut write.command.streams_properties, "mainstem.sql.user.max.stream.threads");
-        let wanted = find_setting(&to_text(properties), THREADS).and_then(|it| it.parse::<usize>().ok());
+        let (properties, setting) = (
+            &mut write.command.streams_properties,
+            "mainstem.sql.user.max.stream.threads",
+        );
+        let wanted =
+            find_setting(&to_text(properties), THREADS).and_then(|it| it.parse::<usize>().ok());
         // More threads than this make no query faster.
         let useful = || (2 * std::thread::available_parallelism().map_or(1, usize::from)).max(16);
-        let limit = engine.number(&Session::default(), setting).unwrap_or_else(useful);
+        let limit = engine
+            .number(&Session::default(), setting)
+            .unwrap_or_else(useful);
         if wanted.is_none_or(|wanted| wanted <= limit) {
             return Ok(None);
         }
@@ -120,6 +157,8 @@ impl Server {
     }
 
     fn user_limit(&self, setting: &str) -> usize {
-        self.engine().number(&Session::default(), setting).unwrap_or(usize::MAX)
+        self.engine()
+            .number(&Session::default(), setting)
+            .unwrap_or(usize::MAX)
     }
 }

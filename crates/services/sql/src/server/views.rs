@@ -77,13 +77,29 @@ impl fmt::Debug for View {
 
 /// Returns the namespace of a table's view. It has all that decides which records are rows.
 pub(super) fn namespace(source: &Source) -> String {
-    let Source { name, topic, schema, formats, window, timestamp, .. } = source;
-    format!("table/{}", json!([name, topic, schema.to_string(), formats, window, timestamp]))
+    let Source {
+        name,
+        topic,
+        schema,
+        formats,
+        window,
+        timestamp,
+        ..
+    } = source;
+    format!(
+        "table/{}",
+        json!([name, topic, schema.to_string(), formats, window, timestamp])
+    )
 }
 
 impl Views {
     pub(super) fn new(cluster: Arc<dyn Cluster>, host: Arc<Host>, services: Arc<Services>) -> Self {
-        Self { cluster, host, services, views: Mutex::default() }
+        Self {
+            cluster,
+            host,
+            services,
+            views: Mutex::default(),
+        }
     }
 
     /// Brings a view up to date, and begins to read it. If this call is dropped, the view goes on catching up.
@@ -94,7 +110,11 @@ impl Views {
         keys: &KeyFilter,
     ) -> Result<ViewRead, String> {
         let (view, snapshot) = self.catch_up(source, purpose, max_staleness).await?;
-        Ok(ViewRead::new(snapshot, &keys.spans(&|key| view.keys.key_bytes(key)), source))
+        Ok(ViewRead::new(
+            snapshot,
+            &keys.spans(&|key| view.keys.key_bytes(key)),
+            source,
+        ))
     }
 
     /// Returns the partitions and the key bytes of the records with which a table's topic has rows for these keys.
@@ -103,18 +123,29 @@ impl Views {
         source: &Arc<Source>,
         keys: &[Bytes],
     ) -> Result<Vec<(i32, Bytes)>, String> {
-        let (view, snapshot) = self.catch_up(source, Purpose::OnlyCopy, Duration::ZERO).await?;
+        let (view, snapshot) = self
+            .catch_up(source, Purpose::OnlyCopy, Duration::ZERO)
+            .await?;
         let places = || -> Result<_, streams::BoxError> {
             let (backend, mut places) = (snapshot.state.backend(), Vec::new());
             for key in keys {
-                let tombstone = InputRecord { key: Some(key.clone()), ..InputRecord::default() };
-                let Some(TableChange { key, .. }) = view.keys.change(&tombstone)? else { continue };
+                let tombstone = InputRecord {
+                    key: Some(key.clone()),
+                    ..InputRecord::default()
+                };
+                let Some(TableChange { key, .. }) = view.keys.change(&tombstone)? else {
+                    continue;
+                };
                 let (from, to) = layout::hidden_range(&key);
-                let hidden = backend.scan(from, to, Order::Ascending).map(|entry| entry.map(|(_, row)| row));
+                let hidden = backend
+                    .scan(from, to, Order::Ascending)
+                    .map(|entry| entry.map(|(_, row)| row));
                 for row in hidden.chain(backend.get(&layout::row_key(&key, &[])).transpose()) {
-                    let row = layout::read_row(row?).filter(|(at, record)| snapshot.has(*at, record.offset));
+                    let row = layout::read_row(row?)
+                        .filter(|(at, record)| snapshot.has(*at, record.offset));
                     // A tombstone is stored without its key.
-                    places.extend(row.and_then(|(partition, record)| Some((partition, record.key?))));
+                    places
+                        .extend(row.and_then(|(partition, record)| Some((partition, record.key?))));
                 }
             }
             Ok(places)
@@ -145,11 +176,18 @@ impl Views {
             if let Ok(snapshot) = response.await {
                 return Ok((view, snapshot?));
             }
-            if self.views().get(&(source.name.clone(), purpose)).is_none_or(|it| !Arc::ptr_eq(it, &view)) {
+            if self
+                .views()
+                .get(&(source.name.clone(), purpose))
+                .is_none_or(|it| !Arc::ptr_eq(it, &view))
+            {
                 return Err(format!("The table {} was dropped or changed.", source.name));
             }
             if purpose == Purpose::OnlyCopy {
-                return Err(format!("The topic of the table {} is read no more.", source.name));
+                return Err(format!(
+                    "The topic of the table {} is read no more.",
+                    source.name
+                ));
             }
         }
     }
@@ -163,18 +201,34 @@ impl Views {
 
     /// Returns how many records the view of a table has skipped since the server's start.
     pub(super) fn unreadable_records(&self, source: &Source) -> u64 {
-        let view = self.views().get(&(source.name.clone(), Purpose::OnlyCopy)).cloned();
-        view.map_or(0, |view| view.observer.unreadable.counts().into_iter().map(|(_, count)| count).sum())
+        let view = self
+            .views()
+            .get(&(source.name.clone(), Purpose::OnlyCopy))
+            .cloned();
+        view.map_or(0, |view| {
+            view.observer
+                .unreadable
+                .counts()
+                .into_iter()
+                .map(|(_, count)| count)
+                .sum()
+        })
     }
 
     pub(super) fn count(&self) -> usize {
-        self.views().values().filter(|view| !view.requests.is_closed()).count()
+        self.views()
+            .values()
+            .filter(|view| !view.requests.is_closed())
+            .count()
     }
 
     /// Deletes the views of tables that a command has dropped or changed.
     pub(super) fn remove_outdated(&self, before: &Catalogue, catalogue: &Catalogue) {
         let is_outdated = |source: &Arc<Source>| catalogue.source(&source.name) != Some(source);
-        for (_, view) in self.views().extract_if(.., |_, view| is_outdated(&view.source)) {
+        for (_, view) in self
+            .views()
+            .extract_if(.., |_, view| is_outdated(&view.source))
+        {
             view.task.abort();
             self.services.storage.remove(&view.namespace);
         }
@@ -198,9 +252,16 @@ impl Views {
             None => {}
         }
         let storage = &self.services.storage;
-        let namespace = if purpose == Purpose::OnlyCopy { namespace(source) } else { storage.unique_name() };
-        let observer =
-            self.services.observer(&format!("table_{}", source.name), &self.host, [&*source.topic]);
+        let namespace = if purpose == Purpose::OnlyCopy {
+            namespace(source)
+        } else {
+            storage.unique_name()
+        };
+        let observer = self.services.observer(
+            &format!("table_{}", source.name),
+            &self.host,
+            [&*source.topic],
+        );
         let table = follower::Table {
             cluster: Arc::clone(&self.cluster),
             storage: Arc::clone(storage),
@@ -211,9 +272,17 @@ impl Views {
         let keys = SourceReader::new(source, &self.host).map_err(|error| error.to_string())?;
         let (requests, received) = mpsc::unbounded_channel();
         let latest = LatestSnapshot::default();
-        let task = tokio::spawn(follow(table, purpose, received, Arc::clone(&latest))).abort_handle();
-        let view =
-            Arc::new(View { source: Arc::clone(source), namespace, keys, observer, requests, latest, task });
+        let task =
+            tokio::spawn(follow(table, purpose, received, Arc::clone(&latest))).abort_handle();
+        let view = Arc::new(View {
+            source: Arc::clone(source),
+            namespace,
+            keys,
+            observer,
+            requests,
+            latest,
+            task,
+        });
         views.insert(key, Arc::clone(&view));
         Ok(view)
     }
@@ -229,7 +298,12 @@ async fn follow(
     let (mut follower, mut last_used) = (None, Instant::now());
     loop {
         let mut waiting = Vec::new();
-        match timeout(FOLLOW_INTERVAL, requests.recv_many(&mut waiting, usize::MAX)).await {
+        match timeout(
+            FOLLOW_INTERVAL,
+            requests.recv_many(&mut waiting, usize::MAX),
+        )
+        .await
+        {
             Ok(0) => return,
             Ok(_) => last_used = Instant::now(),
             Err(_) if purpose == Purpose::StandIn && last_used.elapsed() >= IDLE_TIMEOUT => {
@@ -260,17 +334,28 @@ impl ViewRead {
     fn new(view: Snapshot, spans: &[KeySpan], source: &Source) -> Self {
         let range = |span: &KeySpan| match span.only_key() {
             Some(key) if source.window.is_none() => (layout::row_key(key, &[]), None),
-            _ => (layout::row_key(&span.from, &[]), Some(layout::after(span.to.as_deref()))),
+            _ => (
+                layout::row_key(&span.from, &[]),
+                Some(layout::after(span.to.as_deref())),
+            ),
         };
-        let is_short = matches!(spans, [span] if span.only_key().is_some() && source.window.is_none());
+        let is_short =
+            matches!(spans, [span] if span.only_key().is_some() && source.window.is_none());
         let frozen = (!is_short).then(|| view.state.backend().snapshot());
-        Self { view, frozen, ranges: spans.iter().map(range).collect() }
+        Self {
+            view,
+            frozen,
+            ranges: spans.iter().map(range).collect(),
+        }
     }
 
     /// Looks at up to `limit` more rows. Returns `None` at the end.
     pub(super) fn next(&mut self, limit: usize) -> Result<Option<Vec<InputRecord>>, String> {
         let mut rows = Vec::new();
-        let (failed, had_more) = (|error: streams::BoxError| explain(&*error), !self.ranges.is_empty());
+        let (failed, had_more) = (
+            |error: streams::BoxError| explain(&*error),
+            !self.ranges.is_empty(),
+        );
         while rows.len() < limit
             && let Some((from, to)) = self.ranges.pop_front()
         {

@@ -21,7 +21,8 @@ pub(super) fn sink_topic(plan: &Step) -> Option<&str> {
 
 /// Whether a query only moves rows to other partitions, as a repartition topic does.
 pub(super) fn only_repartitions(plan: &Step) -> bool {
-    let has_new_key = |step: &&Step| matches!(step, Step::StreamSelectKey(_) | Step::StreamSelectKeyV1(_));
+    let has_new_key =
+        |step: &&Step| matches!(step, Step::StreamSelectKey(_) | Step::StreamSelectKeyV1(_));
     !plan.has_state() && plan.steps().iter().any(has_new_key)
 }
 
@@ -31,7 +32,8 @@ pub(super) fn retimes_results(plan: &Step) -> bool {
 }
 
 fn has_clock(step: &Step) -> bool {
-    step.operator().is_some_and(|(operator, _)| operator.has_clock())
+    step.operator()
+        .is_some_and(|(operator, _)| operator.has_clock())
 }
 
 /// Whether a plan has an operator that sorts its rows by time, so that it always needs watermarks.
@@ -42,9 +44,17 @@ pub(super) fn sorts_by_time(plan: &Step) -> bool {
 /// The steps whose rows reach windows.
 fn before_windows(plan: &Step) -> Vec<&Step> {
     let has_windows = |step: &&Step| {
-        matches!(step, Step::StreamWindowedAggregate(_) | Step::StreamStreamJoin(_)) || has_clock(step)
+        matches!(
+            step,
+            Step::StreamWindowedAggregate(_) | Step::StreamStreamJoin(_)
+        ) || has_clock(step)
     };
-    plan.steps().into_iter().filter(has_windows).flat_map(Step::inputs).flat_map(Step::steps).collect()
+    plan.steps()
+        .into_iter()
+        .filter(has_windows)
+        .flat_map(Step::inputs)
+        .flat_map(Step::steps)
+        .collect()
 }
 
 /// The source of a transient query's watermarks.
@@ -64,20 +74,39 @@ impl Server {
     ) -> Option<TransientWatermarks> {
         let (steps, tables) = (before_windows(plan), plan.table_topics());
         let sources = steps.iter().filter_map(|step| step.as_source());
-        let streams: Vec<_> =
-            sources.filter(|source| !tables.contains(&source.topic_name.as_str())).collect();
+        let streams: Vec<_> = sources
+            .filter(|source| !tables.contains(&source.topic_name.as_str()))
+            .collect();
         if streams.is_empty() {
             return None;
         }
-        let topics: Vec<&str> = streams.iter().map(|source| source.topic_name.as_str()).collect();
+        let topics: Vec<&str> = streams
+            .iter()
+            .map(|source| source.topic_name.as_str())
+            .collect();
         let awaits_all = topics.len() > 1 && find_setting(settings, WATERMARK_MODE).is_none();
-        let settings = self.0.parts.queries.applications()?.transient_settings(settings)?;
-        let tracker = WatermarkTracker::new(&Admin::new(self.0.parts.cluster.client()?), &settings, &topics)?;
+        let settings = self
+            .0
+            .parts
+            .queries
+            .applications()?
+            .transient_settings(settings)?;
+        let tracker = WatermarkTracker::new(
+            &Admin::new(self.0.parts.cluster.client()?),
+            &settings,
+            &topics,
+        )?;
         let delays_rows = |step: &&Step| matches!(step, Step::StreamStreamJoin(it) if it.join_type != JoinType::Inner && it.grace_millis.is_some());
-        let is_retimed = streams.iter().any(|source| source.timestamp_column.is_some());
+        let is_retimed = streams
+            .iter()
+            .any(|source| source.timestamp_column.is_some());
         let covers_history =
             sorts_by_time(plan) || steps.iter().any(delays_rows) || tracker.is_needed().await;
-        (covers_history || awaits_all).then_some(TransientWatermarks { tracker, is_retimed, covers_history })
+        (covers_history || awaits_all).then_some(TransientWatermarks {
+            tracker,
+            is_retimed,
+            covers_history,
+        })
     }
 }
 

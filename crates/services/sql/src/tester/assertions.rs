@@ -24,15 +24,34 @@ const PROPERTIES: [Property; 11] = [
     ("type", |it| format!("K{}", it.kind)),
     ("kafka topic", |it| it.topic.clone()),
     ("key format", |it| it.formats.key_format.format.to_string()),
-    ("key format properties", |it| format!("{:?}", it.formats.key_format.as_declared().properties)),
-    ("value format", |it| it.formats.value_format.format.to_string()),
-    ("value format properties", |it| format!("{:?}", it.formats.value_format.as_declared().properties)),
-    ("value serde features", |it| format!("{:?}", it.formats.value_features)),
-    ("timestamp column", |it| it.timestamp.as_ref().map_or("none", |it| &it.column).to_owned()),
-    ("timestamp format", |it| {
-        it.timestamp.as_ref().and_then(|it| it.format.clone()).unwrap_or("none".into())
+    ("key format properties", |it| {
+        format!("{:?}", it.formats.key_format.as_declared().properties)
     }),
-    ("window", |it| it.window.map_or("none".to_owned(), |window| format!("{window:?}"))),
+    ("value format", |it| {
+        it.formats.value_format.format.to_string()
+    }),
+    ("value format properties", |it| {
+        format!("{:?}", it.formats.value_format.as_declared().properties)
+    }),
+    ("value serde features", |it| {
+        format!("{:?}", it.formats.value_features)
+    }),
+    ("timestamp column", |it| {
+        it.timestamp
+            .as_ref()
+            .map_or("none", |it| &it.column)
+            .to_owned()
+    }),
+    ("timestamp format", |it| {
+        it.timestamp
+            .as_ref()
+            .and_then(|it| it.format.clone())
+            .unwrap_or("none".into())
+    }),
+    ("window", |it| {
+        it.window
+            .map_or("none".to_owned(), |window| format!("{window:?}"))
+    }),
 ];
 
 impl Bench {
@@ -42,26 +61,40 @@ impl Bench {
     }
 
     /// ASSERT STREAM and ASSERT TABLE: the statement would make an equal source, if it were not an assertion.
-    pub(super) fn assert_source(&self, parsed: &ParsedStatement, expected: &CreateSource) -> Result<()> {
+    pub(super) fn assert_source(
+        &self,
+        parsed: &ParsedStatement,
+        expected: &CreateSource,
+    ) -> Result<()> {
         let found = self.source(&expected.name)?;
         let mut catalogue = Catalogue::default();
         for (name, kind) in self.catalogue().types() {
-            catalogue
-                .apply(&DdlCommand::RegisterType { type_name: name.into(), kind: TypeText(kind.clone()) })?;
+            catalogue.apply(&DdlCommand::RegisterType {
+                type_name: name.into(),
+                kind: TypeText(kind.clone()),
+            })?;
         }
         let settings = self.engine.settings_for(&self.session);
-        let create =
-            ParsedStatement { statement: Statement::CreateSource(expected.clone()), ..parsed.clone() };
+        let create = ParsedStatement {
+            statement: Statement::CreateSource(expected.clone()),
+            ..parsed.clone()
+        };
         let create = with_columns(&create, &settings, &self.registry())?;
-        let planner =
-            Planner { catalogue: &catalogue, functions: Functions::built_in(), settings: &settings };
+        let planner = Planner {
+            catalogue: &catalogue,
+            functions: Functions::built_in(),
+            settings: &settings,
+        };
         if let Some(command) = planner.plan(&create, 0)?.and_then(|plan| plan.ddl_command) {
             catalogue.apply(&command)?;
         }
-        let wanted =
-            catalogue.source(&expected.name).ok_or_else(|| Error::new("the assertion names no source"))?;
+        let wanted = catalogue
+            .source(&expected.name)
+            .ok_or_else(|| Error::new("the assertion names no source"))?;
         // ksqlDB does not compare windows, so its tests leave them out.
-        let compared = PROPERTIES.iter().filter(|(name, _)| *name != "window" || wanted.window.is_some());
+        let compared = PROPERTIES
+            .iter()
+            .filter(|(name, _)| *name != "window" || wanted.window.is_some());
         for (name, property) in compared {
             let (wanted, actual) = (property(wanted), property(found));
             if wanted != actual {
@@ -77,11 +110,21 @@ impl Bench {
     /// ASSERT TOPIC and ASSERT SCHEMA. Nothing changes while a test waits, so they do not wait.
     pub(super) fn assert_resource(&self, request: &ExternalRequest) -> Result<()> {
         let (what, is_found, exists) = match request {
-            ExternalRequest::AssertTopic { exists, topic, expected, .. } => {
+            ExternalRequest::AssertTopic {
+                exists,
+                topic,
+                expected,
+                ..
+            } => {
                 let found = self.topics.get(topic);
                 for (name, wanted) in expected {
-                    let actual =
-                        found.map(|it| if name == "partitions" { it.partitions } else { it.replicas });
+                    let actual = found.map(|it| {
+                        if name == "partitions" {
+                            it.partitions
+                        } else {
+                            it.replicas
+                        }
+                    });
                     if let Some(actual) = actual.filter(|actual| *exists && actual != wanted) {
                         return Err(Error::new(format!(
                             "Mismatched configuration for topic {topic}: For config {name}, expected {wanted} got {actual}"
@@ -90,15 +133,22 @@ impl Bench {
                 }
                 (format!("Topic {topic}"), found.is_some(), *exists)
             }
-            ExternalRequest::AssertSchema { exists, subject, id, .. } => {
+            ExternalRequest::AssertSchema {
+                exists,
+                subject,
+                id,
+                ..
+            } => {
                 let is_found = match (subject, id) {
                     (Some(subject), _) => (1..)
                         .map_while(|version| self.registry.version(subject, version).ok())
                         .any(|version| id.is_none_or(|id| id == version.id)),
                     (None, id) => id.is_some_and(|id| self.registry.schema(id).is_ok()),
                 };
-                let subject =
-                    subject.as_ref().map(|name| format!(" subject name {name}")).unwrap_or_default();
+                let subject = subject
+                    .as_ref()
+                    .map(|name| format!(" subject name {name}"))
+                    .unwrap_or_default();
                 let id = id.map(|id| format!(" id {id}")).unwrap_or_default();
                 (format!("Schema with{subject}{id}"), is_found, *exists)
             }
@@ -112,19 +162,39 @@ impl Bench {
     }
 
     /// ASSERT VALUES and ASSERT NULL VALUES: compares the named columns of the record that follows `seen` others.
-    pub(super) fn assert_record(&self, values: &InsertValues, is_tombstone: bool, seen: usize) -> Result<()> {
+    pub(super) fn assert_record(
+        &self,
+        values: &InsertValues,
+        is_tombstone: bool,
+        seen: usize,
+    ) -> Result<()> {
         let (source, registry) = (self.source(&values.target)?, self.registry());
-        let width =
-            source.schema.key().count() + if is_tombstone { 0 } else { source.schema.value().count() };
-        let width = if values.columns.is_empty() { width } else { values.columns.len() };
+        let width = source.schema.key().count()
+            + if is_tombstone {
+                0
+            } else {
+                source.schema.value().count()
+            };
+        let width = if values.columns.is_empty() {
+            width
+        } else {
+            values.columns.len()
+        };
         if values.values.len() != width {
             let given = values.values.len();
             return Err(Error::new(format!(
                 "Expected a value for each column. Expected {width}, got {given}"
             )));
         }
-        if is_tombstone && source.schema.value().any(|column| values.columns.contains(&column.name)) {
-            return Err(Error::new("Unexpected value columns specified in ASSERT NULL VALUES."));
+        if is_tombstone
+            && source
+                .schema
+                .value()
+                .any(|column| values.columns.contains(&column.name))
+        {
+            return Err(Error::new(
+                "Unexpected value columns specified in ASSERT NULL VALUES.",
+            ));
         }
         let bounds = Bounds::read(values).map_err(Error::new)?;
         let mut row = values.clone();
@@ -145,12 +215,19 @@ impl Bench {
         }
         let has_time = values.columns.iter().any(|column| column == "ROWTIME");
         let wanted = InputRecord {
-            timestamp: if has_time { inserted.timestamp } else { found.timestamp },
+            timestamp: if has_time {
+                inserted.timestamp
+            } else {
+                found.timestamp
+            },
             key: key.map(Into::into),
             value: inserted.value.filter(|_| !is_tombstone).map(Into::into),
             ..found.clone()
         };
-        if self.has_columns(source, (found, &wanted), &values.columns).map_err(Error::new)? {
+        if self
+            .has_columns(source, (found, &wanted), &values.columns)
+            .map_err(Error::new)?
+        {
             return Ok(());
         }
         let shown = |record: &InputRecord| shown(record, Some(source), &registry);
@@ -169,15 +246,22 @@ impl Bench {
         names: &[String],
     ) -> std::result::Result<bool, String> {
         let registry = self.registry();
-        let (keys, values) = (Part::key(source, &registry)?, Part::value(source, &registry)?);
+        let (keys, values) = (
+            Part::key(source, &registry)?,
+            Part::value(source, &registry)?,
+        );
         let compared = |record: &InputRecord| {
             let key = record.key.as_deref();
-            let parts = key.map(|key| key.split_at(key.len().saturating_sub(window_bytes(Some(source)))));
+            let parts =
+                key.map(|key| key.split_at(key.len().saturating_sub(window_bytes(Some(source)))));
             let (key, window) = parts.unzip();
             let mut columns: Vec<Json> = Vec::new();
             for (part, bytes) in [(&keys, key), (&values, record.value.as_deref())] {
                 let row = part.columns(bytes)?.unwrap_or_default();
-                let named = part.columns.iter().filter(|it| names.is_empty() || names.contains(&it.name));
+                let named = part
+                    .columns
+                    .iter()
+                    .filter(|it| names.is_empty() || names.contains(&it.name));
                 columns.extend(named.map(|column| row[&column.name].clone()));
             }
             let window = window.unwrap_or_default().to_vec();
@@ -201,19 +285,33 @@ impl Bounds {
     fn read(values: &InsertValues) -> std::result::Result<Self, String> {
         let find = |wanted: &str| {
             let index = values.columns.iter().position(|name| name == wanted);
-            index.and_then(|index| values.values.get(index)).map(time).transpose()
+            index
+                .and_then(|index| values.values.get(index))
+                .map(time)
+                .transpose()
         };
-        Ok(Self { start: find("WINDOWSTART")?, end: find("WINDOWEND")? })
+        Ok(Self {
+            start: find("WINDOWSTART")?,
+            end: find("WINDOWEND")?,
+        })
     }
 
     /// The end of the key of a record in this window. `found` is the key that it is compared with.
     fn suffix(&self, window: WindowInfo, found: &[u8]) -> Vec<u8> {
         let number = |from_end: usize| {
-            let bytes = found.len().checked_sub(from_end).and_then(|at| found.get(at..at + 8));
-            bytes.and_then(|bytes| bytes.try_into().ok()).map_or(0, i64::from_be_bytes)
+            let bytes = found
+                .len()
+                .checked_sub(from_end)
+                .and_then(|at| found.get(at..at + 8));
+            bytes
+                .and_then(|bytes| bytes.try_into().ok())
+                .map_or(0, i64::from_be_bytes)
         };
         if window.kind == WindowKind::Session {
-            let (start, end) = (self.start.unwrap_or(number(8)), self.end.unwrap_or(number(16)));
+            let (start, end) = (
+                self.start.unwrap_or(number(8)),
+                self.end.unwrap_or(number(16)),
+            );
             return [end.to_be_bytes(), start.to_be_bytes()].concat();
         }
         // The key has only the start. If the assertion names both bounds, the wrong one shows.
@@ -227,11 +325,15 @@ impl Bounds {
 
 /// A bound of a window: milliseconds since 1970, or text such as `2026-01-31T10:00`.
 fn time(bound: &Expression) -> std::result::Result<i64, String> {
-    let program =
-        compile(bound, &Scope::new(&[], Functions::built_in())).map_err(|error| error.to_string())?;
-    let value = program.run(&[], &mut Scratch::new(0, 0)).map_err(|error| error.to_string())?;
+    let program = compile(bound, &Scope::new(&[], Functions::built_in()))
+        .map_err(|error| error.to_string())?;
+    let value = program
+        .run(&[], &mut Scratch::new(0, 0))
+        .map_err(|error| error.to_string())?;
     match &value {
         Value::String(text) => parse_timestamp(text).map_err(|error| error.to_string()),
-        value => value.as_i64().ok_or_else(|| format!("{bound} is not a time of a window")),
+        value => value
+            .as_i64()
+            .ok_or_else(|| format!("{bound} is not a time of a window")),
     }
 }

@@ -24,11 +24,14 @@ impl Bench {
         for input in inputs {
             let topic = input["topic"].as_str().ok_or("an input has no topic")?;
             if self.source_of(topic).is_none() {
-                return Err(format!("no stream or table reads the topic {topic} of the input {input}"));
+                return Err(format!(
+                    "no stream or table reads the topic {topic} of the input {input}"
+                ));
             }
             let record = record(input, self.source_of(topic), &self.registry())
                 .map_err(|error| format!("input {input}: {error}"))?;
-            self.send(topic, &record).map_err(|error| error.to_string())?;
+            self.send(topic, &record)
+                .map_err(|error| error.to_string())?;
         }
         Ok(())
     }
@@ -39,21 +42,35 @@ impl Bench {
     }
 
     /// Compares the topics of any cluster that has the same streams and tables.
-    pub fn compare_all(&self, expected: &[Value], records: &dyn Fn(&str) -> Vec<InputRecord>) -> Result<()> {
+    pub fn compare_all(
+        &self,
+        expected: &[Value],
+        records: &dyn Fn(&str) -> Vec<InputRecord>,
+    ) -> Result<()> {
         if let Some(record) = expected.iter().find(|record| !record["topic"].is_string()) {
             return Err(format!("the output {record} has no topic"));
         }
         let (log, registry) = (self.log(), self.registry());
-        let names: BTreeSet<&str> =
-            expected.iter().filter_map(|record| record["topic"].as_str()).collect_set();
+        let names: BTreeSet<&str> = expected
+            .iter()
+            .filter_map(|record| record["topic"].as_str())
+            .collect_set();
         for topic in names {
-            let wanted: Vec<&Value> = expected.iter().filter(|record| record["topic"] == topic).collect();
+            let wanted: Vec<&Value> = expected
+                .iter()
+                .filter(|record| record["topic"] == topic)
+                .collect();
             let found = records(topic);
             let source = self.source_of(topic);
-            let shown: Vec<String> = found.iter().map(|record| shown(record, source, &registry)).collect();
+            let shown: Vec<String> = found
+                .iter()
+                .map(|record| shown(record, source, &registry))
+                .collect();
             if found.len() != wanted.len() {
                 let (found, wanted) = (found.len(), wanted.len());
-                return Err(format!("{topic} has {found} records and not {wanted}: {shown:?} {log:?}"));
+                return Err(format!(
+                    "{topic} has {found} records and not {wanted}: {shown:?} {log:?}"
+                ));
             }
             for (place, (record, wanted)) in found.iter().zip(wanted).enumerate() {
                 same(record, wanted, source, &registry).map_err(|problem| {
@@ -74,12 +91,24 @@ fn same(
     source: Option<&Source>,
     registry: &Arc<dyn Registry>,
 ) -> Result<()> {
-    let Some(source) = source else { return Err("no stream or table has this topic".to_owned()) };
+    let Some(source) = source else {
+        return Err("no stream or table has this topic".to_owned());
+    };
     let (key, value) = parts(record, Some(source), registry);
     let formats = &source.formats;
     for (name, found, format, part) in [
-        ("key", key, formats.key_format.format, Part::key(source, registry)?),
-        ("value", value, formats.value_format.format, Part::value(source, registry)?),
+        (
+            "key",
+            key,
+            formats.key_format.format,
+            Part::key(source, registry)?,
+        ),
+        (
+            "value",
+            value,
+            formats.value_format.format,
+            Part::value(source, registry)?,
+        ),
     ] {
         let is_equal = match &wanted[name] {
             // Cases write a single number without quotes.
@@ -108,11 +137,17 @@ fn same(
 fn is_in_window(record: &InputRecord, window: &Value, source: &Source) -> bool {
     let length = window_bytes(Some(source));
     let key = record.key.as_deref().unwrap_or_default();
-    let Some(bounds) = key.len().checked_sub(length).map(|start| &key[start..]) else { return false };
-    let has = |name: &str, found: Option<&[u8; 8]>| {
-        window[name].as_i64().is_none_or(|wanted| found == Some(&wanted.to_be_bytes()))
+    let Some(bounds) = key.len().checked_sub(length).map(|start| &key[start..]) else {
+        return false;
     };
-    length > 0 && has("start", bounds.last_chunk()) && (length == 8 || has("end", bounds.first_chunk()))
+    let has = |name: &str, found: Option<&[u8; 8]>| {
+        window[name]
+            .as_i64()
+            .is_none_or(|wanted| found == Some(&wanted.to_be_bytes()))
+    };
+    length > 0
+        && has("start", bounds.last_chunk())
+        && (length == 8 || has("end", bounds.first_chunk()))
 }
 
 /// Compares JSON as ksqlDB's tests do: numbers by value, fields by name or by name in upper case.
@@ -125,7 +160,9 @@ pub fn equal(found: &Value, wanted: &Value) -> bool {
 /// Compares values of a type. Of all numbers, only a DOUBLE may differ a little.
 fn equal_as(found: &Value, wanted: &Value, kind: Option<&SqlType>) -> bool {
     match (found, wanted) {
-        (Value::Number(_), Value::Number(_) | Value::String(_)) => equal_numbers(found, wanted, kind),
+        (Value::Number(_), Value::Number(_) | Value::String(_)) => {
+            equal_numbers(found, wanted, kind)
+        }
         // A number with more digits than a DOUBLE has.
         (Value::String(_), Value::Number(_) | Value::String(_))
             if matches!(kind, Some(SqlType::Decimal { .. } | SqlType::Double)) =>
@@ -133,9 +170,16 @@ fn equal_as(found: &Value, wanted: &Value, kind: Option<&SqlType>) -> bool {
             found == wanted || equal_numbers(found, wanted, kind)
         }
         (Value::Array(found), Value::Array(wanted)) => {
-            let item = if let Some(SqlType::Array(item)) = kind { Some(&**item) } else { None };
+            let item = if let Some(SqlType::Array(item)) = kind {
+                Some(&**item)
+            } else {
+                None
+            };
             found.len() == wanted.len()
-                && found.iter().zip(wanted).all(|(found, wanted)| equal_as(found, wanted, item))
+                && found
+                    .iter()
+                    .zip(wanted)
+                    .all(|(found, wanted)| equal_as(found, wanted, item))
         }
         (Value::Object(found), Value::Object(wanted)) => {
             let present = found.iter().filter(|(_, value)| !value.is_null()).count();
@@ -143,7 +187,11 @@ fn equal_as(found: &Value, wanted: &Value, kind: Option<&SqlType>) -> bool {
             present == expected
                 && wanted.iter().all(|(name, value)| {
                     let found = found.get(name).or_else(|| found.get(&name.to_uppercase()));
-                    equal_as(found.unwrap_or(&Value::Null), value, kind.and_then(|kind| member(kind, name)))
+                    equal_as(
+                        found.unwrap_or(&Value::Null),
+                        value,
+                        kind.and_then(|kind| member(kind, name)),
+                    )
                 })
         }
         _ => found == wanted,
@@ -155,20 +203,31 @@ fn member<'a>(kind: &'a SqlType, name: &str) -> Option<&'a SqlType> {
         SqlType::Map(_, values) => Some(values),
         SqlType::Struct(fields) => {
             let field = fields.iter().find(|field| field.name == name);
-            field.or_else(|| fields.iter().find(|it| it.name.eq_ignore_ascii_case(name))).map(|it| &it.kind)
+            field
+                .or_else(|| fields.iter().find(|it| it.name.eq_ignore_ascii_case(name)))
+                .map(|it| &it.kind)
         }
         _ => None,
     }
 }
 
 fn equal_numbers(found: &Value, wanted: &Value, kind: Option<&SqlType>) -> bool {
-    let digits = |number: &Value| number.as_str().map_or_else(|| number.to_string(), str::to_owned);
-    let is_double = kind.map_or(found.is_f64() || wanted.is_f64(), |kind| *kind == SqlType::Double);
+    let digits = |number: &Value| {
+        number
+            .as_str()
+            .map_or_else(|| number.to_string(), str::to_owned)
+    };
+    let is_double = kind.map_or(found.is_f64() || wanted.is_f64(), |kind| {
+        *kind == SqlType::Double
+    });
     let (found, wanted) = (digits(found), digits(wanted));
     if is_double {
         let numbers = found.parse::<f64>().ok().zip(wanted.parse::<f64>().ok());
         return numbers.is_some_and(|(a, b)| a.total_cmp(&b).is_eq() || (a - b).abs() < TOLERANCE);
     }
-    let numbers = found.parse::<Decimal>().ok().zip(wanted.parse::<Decimal>().ok());
+    let numbers = found
+        .parse::<Decimal>()
+        .ok()
+        .zip(wanted.parse::<Decimal>().ok());
     numbers.is_some_and(|(found, wanted)| found.compare(&wanted).is_eq())
 }

@@ -52,11 +52,15 @@ impl Bench {
     }
 
     fn position(&self, id: &str) -> Option<usize> {
-        self.queries.iter().position(|query| query.plan.query_id == id)
+        self.queries
+            .iter()
+            .position(|query| query.plan.query_id == id)
     }
 
     fn start(&mut self, plan: Arc<QueryPlan>) -> Result<()> {
-        let replaced = self.position(&plan.query_id).map(|index| (index, self.queries.remove(index)));
+        let replaced = self
+            .position(&plan.query_id)
+            .map(|index| (index, self.queries.remove(index)));
         // A new query reads its topics from their beginning.
         let (index, state, unread) = match replaced {
             Some((index, old)) => (index, old.state, old.backlog.unwrap_or_default()),
@@ -72,8 +76,11 @@ impl Bench {
         });
         let application_id = format!("{APPLICATION_PREFIX}{}", plan.query_id);
         let aggregate_options = aggregate_options(&self.engine.settings_of(&plan.query_id));
-        let layout =
-            Layout { application_id: application_id.clone(), aggregate_options, ..Layout::default() };
+        let layout = Layout {
+            application_id: application_id.clone(),
+            aggregate_options,
+            ..Layout::default()
+        };
         let (topology, _) = laid_out(&plan.physical_plan, Functions::built_in(), host, layout)?;
         let mut internal_topics = Vec::new();
         for part in topology.subtopologies(&application_id) {
@@ -84,24 +91,45 @@ impl Bench {
             state: state.clone(),
             errors: ErrorPolicy::new(move |failed| {
                 note(failed.error.to_string());
-                let is_fatal = failed.error.downcast_ref().is_some_and(crate::eval::RowError::is_fatal);
-                if is_fatal { Decision::Fail } else { Decision::Skip }
+                let is_fatal = failed
+                    .error
+                    .downcast_ref()
+                    .is_some_and(crate::eval::RowError::is_fatal);
+                if is_fatal {
+                    Decision::Fail
+                } else {
+                    Decision::Skip
+                }
             }),
             emit_interval: Duration::ZERO,
             ..TaskOptions::new(application_id)
         };
-        let driver = TestDriver::with_options(&topology, options).map_err(|error| failed(&error))?;
+        let driver =
+            TestDriver::with_options(&topology, options).map_err(|error| failed(&error))?;
         let sink = self.catalogue().source(&plan.sink);
-        let sink = sink.ok_or_else(|| Error::new("the query has no sink"))?.topic.clone();
+        let sink = sink
+            .ok_or_else(|| Error::new("the query has no sink"))?
+            .topic
+            .clone();
         self.queries.insert(
             index,
-            Query { plan, sink, internal_topics, samples: BTreeMap::new(), driver, state, backlog: None },
+            Query {
+                plan,
+                sink,
+                internal_topics,
+                samples: BTreeMap::new(),
+                driver,
+                state,
+                backlog: None,
+            },
         );
         self.catch_up(index, &unread)
     }
 
     fn catch_up(&mut self, index: usize, records: &[(String, InputRecord)]) -> Result<()> {
-        records.iter().try_for_each(|(topic, record)| self.offer(index, topic, record, 0))
+        records
+            .iter()
+            .try_for_each(|(topic, record)| self.offer(index, topic, record, 0))
     }
 
     /// Appends a record to a topic, and what queries make of it to theirs.
@@ -111,14 +139,29 @@ impl Bench {
 
     fn append(&mut self, topic: &str, record: &InputRecord, hops: usize) -> Result<()> {
         if hops > MAX_HOPS {
-            return Err(Error::new(format!("Detected illegal cycle in topology: records return to {topic}")));
+            return Err(Error::new(format!(
+                "Detected illegal cycle in topology: records return to {topic}"
+            )));
         }
         self.records.push((topic.to_owned(), record.clone()));
         (0..self.queries.len()).try_for_each(|index| self.offer(index, topic, record, hops))
     }
 
-    fn offer(&mut self, index: usize, topic: &str, record: &InputRecord, hops: usize) -> Result<()> {
-        let Query { sink, driver, backlog, internal_topics, samples, .. } = &mut self.queries[index];
+    fn offer(
+        &mut self,
+        index: usize,
+        topic: &str,
+        record: &InputRecord,
+        hops: usize,
+    ) -> Result<()> {
+        let Query {
+            sink,
+            driver,
+            backlog,
+            internal_topics,
+            samples,
+            ..
+        } = &mut self.queries[index];
         if let Some(backlog) = backlog {
             backlog.push((topic.to_owned(), record.clone()));
             return Ok(());
@@ -129,11 +172,33 @@ impl Bench {
             Err(error) => return Err(failed(&error)),
         }
         for name in internal_topics.iter() {
-            samples.extend(driver.take(name).pop().map(|record| (Arc::clone(name), record)));
+            samples.extend(
+                driver
+                    .take(name)
+                    .pop()
+                    .map(|record| (Arc::clone(name), record)),
+            );
         }
         let (sink, results) = (sink.clone(), driver.take(sink));
-        for OutputRecord { timestamp, key, value, headers, .. } in results {
-            self.append(&sink, &InputRecord { offset: 0, timestamp, key, value, headers }, hops + 1)?;
+        for OutputRecord {
+            timestamp,
+            key,
+            value,
+            headers,
+            ..
+        } in results
+        {
+            self.append(
+                &sink,
+                &InputRecord {
+                    offset: 0,
+                    timestamp,
+                    key,
+                    value,
+                    headers,
+                },
+                hops + 1,
+            )?;
         }
         Ok(())
     }

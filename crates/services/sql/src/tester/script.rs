@@ -27,10 +27,17 @@ pub struct ScriptTest {
 
 /// Cuts a script into its tests.
 pub fn script_tests(script: &str) -> Vec<ScriptTest> {
-    let empty = |name: &str| ScriptTest { name: name.to_owned(), statements: String::new(), error: None };
+    let empty = |name: &str| ScriptTest {
+        name: name.to_owned(),
+        statements: String::new(),
+        error: None,
+    };
     let mut tests = vec![empty("statements")];
     for line in script.lines() {
-        let directive = line.trim().strip_prefix("--@").and_then(|line| line.split_once(':'));
+        let directive = line
+            .trim()
+            .strip_prefix("--@")
+            .and_then(|line| line.split_once(':'));
         let last = tests.len() - 1;
         match directive.map(|(name, value)| (name.trim(), value.trim())) {
             Some(("test", name)) => tests.push(empty(name)),
@@ -76,7 +83,9 @@ impl ScriptTest {
             });
             break;
         }
-        self.error.as_ref().map_or(Ok(()), |expected| judge_error(result, expected))
+        self.error
+            .as_ref()
+            .map_or(Ok(()), |expected| judge_error(result, expected))
     }
 }
 
@@ -102,13 +111,14 @@ impl ScriptRunner {
                 "RUN SCRIPT '{path}' is nested more than {MAX_SCRIPT_DEPTH} deep."
             )));
         }
-        let script =
-            std::fs::read_to_string(path).or_else(|_| std::fs::read_to_string(self.folder.join(path)));
-        let script =
-            script.map_err(|error| Error::new(format!("RUN SCRIPT cannot read '{path}': {error}")))?;
+        let script = std::fs::read_to_string(path)
+            .or_else(|_| std::fs::read_to_string(self.folder.join(path)));
+        let script = script
+            .map_err(|error| Error::new(format!("RUN SCRIPT cannot read '{path}': {error}")))?;
         self.depth += 1;
-        let result =
-            statements(&script).into_iter().try_for_each(|statement| self.run_text(statement, &script));
+        let result = statements(&script)
+            .into_iter()
+            .try_for_each(|statement| self.run_text(statement, &script));
         self.depth -= 1;
         result
     }
@@ -121,14 +131,19 @@ impl ScriptRunner {
             Statement::RunScript(path) => self.run_file(path),
             _ => {
                 self.bench.run(parsed)?;
-                self.seen.retain(|topic, _| self.bench.topics.contains_key(topic));
+                self.seen
+                    .retain(|topic, _| self.bench.topics.contains_key(topic));
                 Ok(())
             }
         }
     }
 
     fn next_record(&mut self, values: &InsertValues, is_tombstone: bool) -> Result<(), Error> {
-        let topic = self.bench.catalogue().source(&values.target).map(|source| source.topic.clone());
+        let topic = self
+            .bench
+            .catalogue()
+            .source(&values.target)
+            .map(|source| source.topic.clone());
         let seen = self.seen.entry(topic.unwrap_or_default()).or_default();
         *seen += 1;
         self.bench.assert_record(values, is_tombstone, *seen - 1)
@@ -179,15 +194,34 @@ ASSERT VALUES t (id, c, WINDOWSTART) VALUES (1, 1, 2000);
 
     #[test]
     fn scripts_pass_or_say_why_not() {
-        let results: Vec<(String, Result<(), String>)> =
-            script_tests(SCRIPT).into_iter().map(|test| (test.name.clone(), test.run())).collect();
+        let results: Vec<(String, Result<(), String>)> = script_tests(SCRIPT)
+            .into_iter()
+            .map(|test| (test.name.clone(), test.run()))
+            .collect();
         assert_eq!(results[0], ("rows are filtered".to_owned(), Ok(())));
-        assert_eq!(results[1], ("a missing stream is an error".to_owned(), Ok(())));
-        assert!(results[2].1.as_ref().unwrap_err().contains(r#"wanted 1 -> {"N":2}"#), "{:?}", results[2]);
+        assert_eq!(
+            results[1],
+            ("a missing stream is an error".to_owned(), Ok(()))
+        );
+        assert!(
+            results[2]
+                .1
+                .as_ref()
+                .unwrap_err()
+                .contains(r#"wanted 1 -> {"N":2}"#),
+            "{:?}",
+            results[2]
+        );
         assert_eq!(results[3].1, Ok(()));
         let shown = results[4].1.as_ref().unwrap_err();
-        assert!(shown.contains("found  1 in the window from 1000 ->"), "{shown}");
-        assert!(shown.contains("wanted 1 in the window from 2000 ->"), "{shown}");
+        assert!(
+            shown.contains("found  1 in the window from 1000 ->"),
+            "{shown}"
+        );
+        assert!(
+            shown.contains("wanted 1 in the window from 2000 ->"),
+            "{shown}"
+        );
         assert_eq!(results.len(), 5);
     }
 }

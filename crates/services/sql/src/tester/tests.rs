@@ -59,14 +59,24 @@ fn only_the_link_of_an_expected_message_is_ignored() {
 #[test]
 fn a_test_runs_the_scripts_beside_it() {
     let folder = tempfile::tempdir().unwrap();
-    let create =
-        "CREATE STREAM a (n INT) WITH (kafka_topic='a', value_format='JSON'); INSERT INTO a VALUES (1);";
+    let create = "CREATE STREAM a (n INT) WITH (kafka_topic='a', value_format='JSON'); INSERT INTO a VALUES (1);";
     std::fs::write(folder.path().join("a.sql"), create).unwrap();
     std::fs::write(folder.path().join("loop.sql"), "RUN SCRIPT 'loop.sql';").unwrap();
     let run = |test| script_tests(test)[0].run_in(folder.path());
-    assert_eq!(run("RUN SCRIPT 'a.sql'; ASSERT VALUES a (n) VALUES (1);"), Ok(()));
-    assert!(run("RUN SCRIPT 'loop.sql';").unwrap_err().contains("nested"));
-    assert!(run("RUN SCRIPT 'none.sql';").unwrap_err().contains("cannot read"));
+    assert_eq!(
+        run("RUN SCRIPT 'a.sql'; ASSERT VALUES a (n) VALUES (1);"),
+        Ok(())
+    );
+    assert!(
+        run("RUN SCRIPT 'loop.sql';")
+            .unwrap_err()
+            .contains("nested")
+    );
+    assert!(
+        run("RUN SCRIPT 'none.sql';")
+            .unwrap_err()
+            .contains("cannot read")
+    );
 }
 
 #[test]
@@ -76,7 +86,11 @@ fn expected_doubles_may_have_all_their_digits() {
                        "CREATE STREAM b AS SELECT * FROM a;"],
         "inputs": [{"topic": "a", "value": {"d": 2674.4900000000002}}],
         "outputs": [{"topic": "B", "value": {"D": EXPECTED}}]}]}"#;
-    for (expected, passes) in [("2674.4900000000002", true), ("2674.49", true), ("2674.48", false)] {
+    for (expected, passes) in [
+        ("2674.4900000000002", true),
+        ("2674.49", true),
+        ("2674.48", false),
+    ] {
         for case in super::cases(&file.replace("EXPECTED", expected)).unwrap() {
             assert_eq!(case.run().is_ok(), passes, "{expected}");
         }

@@ -18,10 +18,17 @@ use std::{
 #[ignore = "needs a folder: KSQLDB_PLANS=... cargo test -p mainstem-sql --test all ksqldb_plans -- --ignored"]
 fn recorded_plans_run_with_ksqldbs_internal_topics() {
     let root = std::env::var_os("KSQLDB_PLANS").expect("KSQLDB_PLANS is set");
-    let folders =
-        |path: &Path| path.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect::<Vec<_>>();
+    let folders = |path: &Path| {
+        path.read_dir()
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .collect::<Vec<_>>()
+    };
     let (mut counts, mut failures) = (BTreeMap::new(), Vec::new());
-    for folder in folders(Path::new(&root)).iter().flat_map(|case| folders(case)) {
+    for folder in folders(Path::new(&root))
+        .iter()
+        .flat_map(|case| folders(case))
+    {
         match check(&folder) {
             Ok(result) => *counts.entry(result).or_insert(0) += 1,
             Err(error) => failures.push(format!("{}: {error}", folder.display())),
@@ -47,8 +54,13 @@ fn check(folder: &Path) -> Result<&'static str, String> {
             return Err(failed.reason.clone());
         }
         for action in actions {
-            let Action::Start(query) = action else { continue };
-            let host = Host { registry: Some(Arc::new(Memory::default())), ..Host::of_this_machine() };
+            let Action::Start(query) = action else {
+                continue;
+            };
+            let host = Host {
+                registry: Some(Arc::new(Memory::default())),
+                ..Host::of_this_machine()
+            };
             last = match topology(&query.physical_plan, Functions::built_in(), Arc::new(host)) {
                 Ok(topology) => Some(topology.describe()),
                 Err(error) if error.message.starts_with("Can't find any functions") => {
@@ -58,14 +70,19 @@ fn check(folder: &Path) -> Result<&'static str, String> {
             };
         }
     }
-    let Some(ours) = last else { return Ok("has no query") };
+    let Some(ours) = last else {
+        return Ok("has no query");
+    };
     let theirs = read("topology");
     if theirs.contains("KTABLE-FK-JOIN") {
         return Ok("joins by foreign key, and is rebuilt");
     }
     let (ours, theirs) = (names(&ours), names(&theirs));
     let without_numbers = |names: &BTreeSet<String>| -> Vec<String> {
-        names.iter().map(|name| name.replace(|character: char| character.is_ascii_digit(), "")).collect()
+        names
+            .iter()
+            .map(|name| name.replace(|character: char| character.is_ascii_digit(), ""))
+            .collect()
     };
     if ours == theirs {
         Ok("has the same names")
@@ -79,12 +96,18 @@ fn check(folder: &Path) -> Result<&'static str, String> {
 /// Returns the stores and repartition topics in the description of a topology.
 fn names(description: &str) -> BTreeSet<String> {
     let words = description.lines().filter_map(|line| {
-        let list = line
-            .split_once("(stores: [")
-            .or_else(|| line.split_once("(topic: ").filter(|_| line.contains("-repartition)")));
+        let list = line.split_once("(stores: [").or_else(|| {
+            line.split_once("(topic: ")
+                .filter(|_| line.contains("-repartition)"))
+        });
         Some(list?.1.trim_end_matches([']', ')', ' ']).split(", "))
     });
     // These only copy results, for pull queries and EMIT FINAL.
-    let is_state = |name: &&str| !name.is_empty() && !name.ends_with("-Last") && *name != "Suppress-store";
-    words.flatten().filter(is_state).map(str::to_owned).collect()
+    let is_state =
+        |name: &&str| !name.is_empty() && !name.ends_with("-Last") && *name != "Suppress-store";
+    words
+        .flatten()
+        .filter(is_state)
+        .map(str::to_owned)
+        .collect()
 }

@@ -16,7 +16,8 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 #[test]
 fn the_list_of_functions_is_fresh() {
     let page = reference(Functions::built_in());
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/sql-functions.md");
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/sql-functions.md");
     if std::env::var_os("MAINSTEM_WRITE_DOCS").is_some() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, &page).unwrap();
@@ -45,11 +46,17 @@ const PAGES: [&str; 10] = [
 #[tokio::test]
 async fn the_examples_run() {
     for name in PAGES {
-        let page =
-            fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/sql").join(name))
-                .unwrap();
-        let blocks: Vec<&str> =
-            page.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+        let page = fs::read_to_string(
+            Path::new(env!("CARGO_MANIFEST_DIR"))
+                .join("../../../docs/sql")
+                .join(name),
+        )
+        .unwrap();
+        let blocks: Vec<&str> = page
+            .split("```sql\n")
+            .skip(1)
+            .filter_map(|rest| rest.split("```").next())
+            .collect();
         assert!(!blocks.is_empty(), "{name} has no examples");
         let (server, mut session) = (server().await, Session::default());
         for block in blocks {
@@ -61,11 +68,19 @@ async fn the_examples_run() {
 }
 
 async fn server() -> Server {
-    let host = Arc::new(Host { registry: Some(Arc::new(Memory::default())), ..Host::of_this_machine() });
+    let host = Arc::new(Host {
+        registry: Some(Arc::new(Memory::default())),
+        ..Host::of_this_machine()
+    });
     let cluster = Arc::new(MemoryCluster::new(Arc::clone(&host)));
-    Server::start(Parts { cluster: cluster.clone(), queries: cluster, host, settings: BTreeMap::new() })
-        .await
-        .unwrap()
+    Server::start(Parts {
+        cluster: cluster.clone(),
+        queries: cluster,
+        host,
+        settings: BTreeMap::new(),
+    })
+    .await
+    .unwrap()
 }
 
 async fn run(block: &str, server: &Server, session: &mut Session) -> Result<(), String> {
@@ -77,8 +92,14 @@ async fn run(block: &str, server: &Server, session: &mut Session) -> Result<(), 
     for statement in script.statements {
         let substituted =
             text::substitute(statement, &session.variables).map_err(|error| error.to_string())?;
-        let result = match text::parse(&substituted).map_err(|error| error.to_string())?.remove(0).statement {
-            Statement::Query(_) | Statement::Print(_) => server.select(statement, session).await.map(drop),
+        let result = match text::parse(&substituted)
+            .map_err(|error| error.to_string())?
+            .remove(0)
+            .statement
+        {
+            Statement::Query(_) | Statement::Print(_) => {
+                server.select(statement, session).await.map(drop)
+            }
             _ => server.execute(statement, session).await.map(drop),
         };
         result.map_err(|failure| format!("{statement}\n{}", failure.message))?;

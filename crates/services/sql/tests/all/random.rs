@@ -39,20 +39,37 @@ type Table = Vec<Vec<String>>;
 
 #[test]
 fn results_equal_those_of_sqlite() {
-    rounds(|random, data| (0..QUERIES).map(|_| Query::new(random, data.is_json)).collect());
+    rounds(|random, data| {
+        (0..QUERIES)
+            .map(|_| Query::new(random, data.is_json))
+            .collect()
+    });
 }
 
 #[test]
 fn results_of_further_operators_equal_those_of_sqlite() {
-    rounds(|random, _| (0..operators::KINDS).map(|kind| operators::query(random, kind)).collect());
+    rounds(|random, _| {
+        (0..operators::KINDS)
+            .map(|kind| operators::query(random, kind))
+            .collect()
+    });
 }
 
 type MakeQueries = fn(&mut Random, &Data) -> Vec<Query>;
 
 fn rounds(make: MakeQueries) {
-    let minutes = std::env::var("MAINSTEM_TEST_MINUTES").ok().map(|minutes| minutes.parse::<f64>().unwrap());
+    let minutes = std::env::var("MAINSTEM_TEST_MINUTES")
+        .ok()
+        .map(|minutes| minutes.parse::<f64>().unwrap());
     let is_chosen = minutes.is_some() || std::env::var_os("MAINSTEM_TEST_SEED").is_some();
-    let (began, first) = (Instant::now(), if is_chosen { testkit::seed() } else { FIXED_SEED });
+    let (began, first) = (
+        Instant::now(),
+        if is_chosen {
+            testkit::seed()
+        } else {
+            FIXED_SEED
+        },
+    );
     let mut failures = Vec::new();
     for seed in first.. {
         let started = Instant::now();
@@ -67,10 +84,14 @@ fn rounds(make: MakeQueries) {
             break;
         }
         // A long run leaves most of the machine to others.
-        let pause = std::env::var("MAINSTEM_TEST_PAUSE_FACTOR").map_or(3, |factor| factor.parse().unwrap());
+        let pause =
+            std::env::var("MAINSTEM_TEST_PAUSE_FACTOR").map_or(3, |factor| factor.parse().unwrap());
         thread::sleep(started.elapsed().min(Duration::from_secs(10)) * pause);
     }
-    assert!(failures.is_empty(), "the seeds {failures:?} fail; set MAINSTEM_TEST_SEED to repeat one");
+    assert!(
+        failures.is_empty(),
+        "the seeds {failures:?} fail; set MAINSTEM_TEST_SEED to repeat one"
+    );
 }
 
 fn start(broker: &TestBroker, state: &Path) -> Result<LiveServer, String> {
@@ -81,7 +102,13 @@ fn start(broker: &TestBroker, state: &Path) -> Result<LiveServer, String> {
         ("mainstem.sql.state.retention.ms", "86400000"),
         ("ksql.streams.state.dir", state.to_str().unwrap()),
     ];
-    LiveServer::start(broker, None, settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
+    LiveServer::start(
+        broker,
+        None,
+        settings
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .into(),
+    )
 }
 
 /// Returns the number of rows that were compared.
@@ -92,11 +119,17 @@ fn round(seed: u64, make: MakeQueries) -> Result<usize, String> {
     let state = broker.folder().path().join("sql");
     let (writer, server) = (Client::connect(&broker), start(&broker, &state)?);
     let execute = |server: &LiveServer, statement: &str| {
-        server.execute(statement, &mut Session::default()).map_err(|error| format!("{statement}\n{error}"))
+        server
+            .execute(statement, &mut Session::default())
+            .map_err(|error| format!("{statement}\n{error}"))
     };
     execute(&server, &data.statements())?;
     // Queries on empty topics cannot know their partitioners.
-    writer.produce(data.write(&mut random, if seed.is_multiple_of(4) { 0 } else { RECORDS }, "abtu"));
+    writer.produce(data.write(
+        &mut random,
+        if seed.is_multiple_of(4) { 0 } else { RECORDS },
+        "abtu",
+    ));
     for (index, query) in queries.iter().enumerate() {
         execute(&server, &query.persistent(&format!("q{index}")))?;
     }
@@ -119,12 +152,27 @@ fn round(seed: u64, make: MakeQueries) -> Result<usize, String> {
     writer.block_on(writer.admin().fence_producers(&transactions));
     writer.produce(data.write(&mut random, RECORDS, "abtu"));
     let folder = state.join(format!("_confluent-ksql-{SERVICE}/0"));
-    testkit::eventually("the end of the server", || streams::State::on_disk(&folder, 1 << 20).ok().map(drop));
-    let server = start(&broker, &if random.one_in(4) { state.with_file_name("empty") } else { state })?;
+    testkit::eventually("the end of the server", || {
+        streams::State::on_disk(&folder, 1 << 20).ok().map(drop)
+    });
+    let server = start(
+        &broker,
+        &if random.one_in(4) {
+            state.with_file_name("empty")
+        } else {
+            state
+        },
+    )?;
     let mut pushed = Vec::new();
     for query in &queries {
-        let rows = server.select(&query.push()).map_err(|error| format!("{}\n{error}", query.push()))?;
-        pushed.push(Pushed { rows, table: BTreeMap::new(), stream: Vec::new() });
+        let rows = server
+            .select(&query.push())
+            .map_err(|error| format!("{}\n{error}", query.push()))?;
+        pushed.push(Pushed {
+            rows,
+            table: BTreeMap::new(),
+            stream: Vec::new(),
+        });
     }
     writer.produce(data.write(&mut random, RECORDS, "abu"));
     if queries.iter().any(|query| query.is_delayed) {
@@ -133,22 +181,40 @@ fn round(seed: u64, make: MakeQueries) -> Result<usize, String> {
         writer.produce(data.close_windows());
     }
 
-    let expected: Vec<Table> = queries.iter().map(|query| data.rows(&query.sqlite)).collect();
+    let expected: Vec<Table> = queries
+        .iter()
+        .map(|query| data.rows(&query.sqlite))
+        .collect();
     let (mut differences, mut changed, mut agreements) = (Vec::new(), Instant::now(), 0);
     // The second agreement finds rows that came after the right ones.
     while agreements < 2 {
         let before = std::mem::take(&mut differences);
         for (index, query) in queries.iter().enumerate() {
-            let difference = check(&server, (query, index), &mut pushed[index], &expected[index]).err();
-            differences
-                .extend(difference.map(|difference| format!("q{index}: {}\n{difference}", query.push())));
+            let difference = check(
+                &server,
+                (query, index),
+                &mut pushed[index],
+                &expected[index],
+            )
+            .err();
+            differences.extend(
+                difference.map(|difference| format!("q{index}: {}\n{difference}", query.push())),
+            );
         }
-        agreements = if differences.is_empty() { agreements + 1 } else { 0 };
+        agreements = if differences.is_empty() {
+            agreements + 1
+        } else {
+            0
+        };
         if differences != before {
             changed = Instant::now();
         } else if agreements == 0 && changed.elapsed() > TIMEOUT {
             let errors = server.errors();
-            return Err(format!("{}\n{}\n{errors:?}", data.description(), differences.join("\n")));
+            return Err(format!(
+                "{}\n{}\n{errors:?}",
+                data.description(),
+                differences.join("\n")
+            ));
         }
         thread::sleep(Duration::from_millis(200) + changed.elapsed() / 5);
     }
@@ -158,9 +224,15 @@ fn round(seed: u64, make: MakeQueries) -> Result<usize, String> {
 /// Waits until the persistent queries have committed all records of their sources.
 fn await_commits(client: &Client, server: &LiveServer, queries: &Queries) -> Result<(), String> {
     let began = Instant::now();
-    while let Some(query) = client.lagging_query(queries).map_err(|error| error.to_string())? {
+    while let Some(query) = client
+        .lagging_query(queries)
+        .map_err(|error| error.to_string())?
+    {
         if began.elapsed() > 2 * TIMEOUT {
-            return Err(format!("{query} does not read its sources to their end: {:?}", server.errors()));
+            return Err(format!(
+                "{query} does not read its sources to their end: {:?}",
+                server.errors()
+            ));
         }
         thread::sleep(Duration::from_millis(100) + began.elapsed() / 5);
     }
@@ -174,8 +246,10 @@ fn check(
     expected: &Table,
 ) -> Result<(), String> {
     let pull = |clauses: &str| -> Result<Table, String> {
-        let mut rows =
-            server.select(&format!("SELECT {} FROM q{index} {clauses};", query.pulled_columns()))?;
+        let mut rows = server.select(&format!(
+            "SELECT {} FROM q{index} {clauses};",
+            query.pulled_columns()
+        ))?;
         let mut table = Vec::new();
         while let Some(item) = server.block_on(rows.items.recv()) {
             match item {
@@ -188,13 +262,27 @@ fn check(
     };
     compare("the persistent query", pull("")?, expected)?;
     compare("the push query", pushed.rows(query)?, expected)?;
-    let Some(row) = expected.first().filter(|_| query.is_table) else { return Ok(()) };
-    let with_key: Table = expected.iter().filter(|other| other[0] == row[0]).cloned().collect();
-    compare("the pull query by key", pull(&format!("WHERE k0 = '{}'", row[0]))?, &with_key)?;
+    let Some(row) = expected.first().filter(|_| query.is_table) else {
+        return Ok(());
+    };
+    let with_key: Table = expected
+        .iter()
+        .filter(|other| other[0] == row[0])
+        .cloned()
+        .collect();
+    compare(
+        "the pull query by key",
+        pull(&format!("WHERE k0 = '{}'", row[0]))?,
+        &with_key,
+    )?;
     let keys = |table: &Table| table.iter().map(|row| row[0].clone()).collect::<Vec<_>>();
     let (ordered, mut descending) = (keys(&pull("ORDER BY k0 DESC")?), keys(expected));
     descending.sort_by(|left, right| right.cmp(left));
-    if ordered == descending { Ok(()) } else { Err(format!("ORDER BY gives {ordered:?}")) }
+    if ordered == descending {
+        Ok(())
+    } else {
+        Err(format!("ORDER BY gives {ordered:?}"))
+    }
 }
 
 fn compare(what: &str, mut found: Table, expected: &Table) -> Result<(), String> {
@@ -208,7 +296,10 @@ fn compare(what: &str, mut found: Table, expected: &Table) -> Result<(), String>
     if missing.is_empty() && found.is_empty() {
         return Ok(());
     }
-    Err(format!("of {} rows, {what} lacks {missing:?}, and has {found:?} too many", expected.len()))
+    Err(format!(
+        "of {} rows, {what} lacks {missing:?}, and has {found:?} too many",
+        expected.len()
+    ))
 }
 
 /// The rows that a push query has sent so far.
@@ -222,7 +313,9 @@ struct Pushed {
 impl Pushed {
     fn rows(&mut self, query: &Query) -> Result<Table, String> {
         while let Ok(item) = self.rows.items.try_recv() {
-            let Item::Row(row) = item else { return Err(format!("the push query has ended: {item:?}")) };
+            let Item::Row(row) = item else {
+                return Err(format!("the push query has ended: {item:?}"));
+            };
             let columns: Vec<String> = row.columns.iter().map(text).collect();
             let key = columns[..query.key_width()].to_vec();
             match (query.is_table, row.is_tombstone) {

@@ -10,30 +10,45 @@ use streams::InputRecord;
 #[test]
 fn a_total_in_avro_is_found_under_ksqldbs_schema_ids() {
     let (broker, registry) = (broker(), Arc::new(Memory::default()));
-    let changelog =
-        format!("_confluent-ksql-{SERVICE}query_CTAS_T_1-Aggregate-Aggregate-Materialize-changelog");
+    let changelog = format!(
+        "_confluent-ksql-{SERVICE}query_CTAS_T_1-Aggregate-Aggregate-Materialize-changelog"
+    );
     let framed = |part: &str, schema: Value, bytes: &[u8]| {
         let definition = Definition::new(Format::Avro, schema.to_string());
-        let id = registry.register(&format!("{changelog}-{part}"), &definition).unwrap();
+        let id = registry
+            .register(&format!("{changelog}-{part}"), &definition)
+            .unwrap();
         Some([&[0], &id.to_be_bytes()[..], bytes].concat().into())
     };
-    let field = |name: &str, kind: &str| json!({ "name": name, "type": ["null", kind], "default": null });
+    let field =
+        |name: &str, kind: &str| json!({ "name": name, "type": ["null", kind], "default": null });
     let row = json!({
         "type": "record", "name": "KsqlDataSourceSchema", "namespace": "io.confluent.ksql.avro_schemas",
         "fields": [field("K", "string"), field("N", "int"), field("KSQL_AGG_VARIABLE_0", "int")],
     });
     // The key "a" under another schema than ours, and the row ("a", 50, 150).
-    let key = framed("key", json!({ "type": "string", "connect.doc": "theirs" }), b"\x02a");
+    let key = framed(
+        "key",
+        json!({ "type": "string", "connect.doc": "theirs" }),
+        b"\x02a",
+    );
     let value = framed("value", row, b"\x02\x02a\x02\x64\x02\xac\x02");
     let client = Client::connect(&broker);
     client.create_topic(&changelog, 1);
     client.produce([(
         &*changelog,
         Partitioner::Murmur2,
-        InputRecord { key, value, ..InputRecord::default() },
+        InputRecord {
+            key,
+            value,
+            ..InputRecord::default()
+        },
     )]);
 
-    let settings = BTreeMap::from([("ksql.streams.commit.interval.ms".to_owned(), "100".to_owned())]);
+    let settings = BTreeMap::from([(
+        "ksql.streams.commit.interval.ms".to_owned(),
+        "100".to_owned(),
+    )]);
     let server = LiveServer::start(&broker, Some(registry.clone()), settings).unwrap();
     let statements =
         "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions=1, format='AVRO');
@@ -42,5 +57,8 @@ fn a_total_in_avro_is_found_under_ksqldbs_schema_ids() {
     server.execute(statements, &mut Session::default()).unwrap();
     let mut changes = server.select("SELECT total FROM t EMIT CHANGES;").unwrap();
     let first = testkit::eventually("a total", || changes.items.try_recv().ok());
-    assert!(matches!(&first, Item::Row(row) if row.columns == [157.into()]), "{first:?}");
+    assert!(
+        matches!(&first, Item::Row(row) if row.columns == [157.into()]),
+        "{first:?}"
+    );
 }

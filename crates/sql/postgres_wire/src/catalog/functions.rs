@@ -48,13 +48,23 @@ const ALWAYS_NULL: &str = "
     pg_get_triggerdef(oid) text; pg_get_triggerdef(oid, bool) text";
 
 pub(super) fn signatures(name: &str) -> Vec<&'static str> {
-    let all = COMPUTED.split(';').chain(ALWAYS_NULL.split(';')).map(str::trim_ascii_start);
-    all.filter(|signature| signature.strip_prefix(name).is_some_and(|rest| rest.starts_with('('))).collect()
+    let all = COMPUTED
+        .split(';')
+        .chain(ALWAYS_NULL.split(';'))
+        .map(str::trim_ascii_start);
+    all.filter(|signature| {
+        signature
+            .strip_prefix(name)
+            .is_some_and(|rest| rest.starts_with('('))
+    })
+    .collect()
 }
 
 pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result<Value> {
     let is_true = |value: &Value| matches!(value, Value::Bool(true));
-    let (session, oid) = (&context.session, |value: &Value| context.oid(Type::RegClass, value));
+    let (session, oid) = (&context.session, |value: &Value| {
+        context.oid(Type::RegClass, value)
+    });
     Ok(match (name, arguments) {
         ("pg_options_to_table", [options]) => {
             Value::array(options.items().iter().map(option_row).collect::<Vec<_>>())
@@ -69,7 +79,11 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
         },
         ("set_config", [name, value, is_local]) => {
             let mut settings = session.settings.lock();
-            settings.set(name.as_str(), (!value.is_null()).then(|| value.as_str()), is_true(is_local))?;
+            settings.set(
+                name.as_str(),
+                (!value.is_null()).then(|| value.as_str()),
+                is_true(is_local),
+            )?;
             settings.get(name.as_str()).into()
         }
         _ if arguments.iter().any(Value::is_null) => Value::Null,
@@ -77,34 +91,58 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
         ("current_user" | "session_user", _) => session.user.as_str().into(),
         ("current_schema", _) => context.search_path(false).first().copied().into(),
         ("current_schemas", [implicit]) => Value::array(
-            context.search_path(is_true(implicit)).into_iter().map(Value::text).collect::<Vec<_>>(),
+            context
+                .search_path(is_true(implicit))
+                .into_iter()
+                .map(Value::text)
+                .collect::<Vec<_>>(),
         ),
-        ("current_setting", [name, Value::Bool(true)]) if Settings::spelling(name.as_str()).is_err() => {
+        ("current_setting", [name, Value::Bool(true)])
+            if Settings::spelling(name.as_str()).is_err() =>
+        {
             Value::Null
         }
-        ("current_setting", [name, ..]) => session.settings().get(Settings::spelling(name.as_str())?).into(),
-        ("version", _) => {
-            concat!("PostgreSQL 15.0 on Mainstem ", env!("CARGO_PKG_VERSION"), ", 64-bit").into()
-        }
+        ("current_setting", [name, ..]) => session
+            .settings()
+            .get(Settings::spelling(name.as_str())?)
+            .into(),
+        ("version", _) => concat!(
+            "PostgreSQL 15.0 on Mainstem ",
+            env!("CARGO_PKG_VERSION"),
+            ", 64-bit"
+        )
+        .into(),
         ("pg_client_encoding", _) => session.settings().get("client_encoding").into(),
         ("getdatabaseencoding", _) | ("pg_encoding_to_char", [Value::Int(6)]) => "UTF8".into(),
-        ("pg_encoding_to_char" | "pg_advisory_unlock_all" | "pg_tablespace_location", _) => "".into(),
-        ("pg_backend_pid", _) => Value::Int(session.process_id.into()),
-        ("pg_cancel_backend", [id]) => context.database.signal(id.as_int() as i32, Signal::Cancel)?.into(),
-        ("pg_terminate_backend", [id]) => {
-            context.database.signal(id.as_int() as i32, Signal::Terminate)?.into()
+        ("pg_encoding_to_char" | "pg_advisory_unlock_all" | "pg_tablespace_location", _) => {
+            "".into()
         }
+        ("pg_backend_pid", _) => Value::Int(session.process_id.into()),
+        ("pg_cancel_backend", [id]) => context
+            .database
+            .signal(id.as_int() as i32, Signal::Cancel)?
+            .into(),
+        ("pg_terminate_backend", [id]) => context
+            .database
+            .signal(id.as_int() as i32, Signal::Terminate)?
+            .into(),
         ("clock_timestamp", _) => Value::Timestamp(context.database.options().now_micros),
         ("statement_timestamp", _) => session.query_start(),
         ("pg_sleep", [Value::Float(seconds)]) => {
-            context.database.sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX))?;
+            context
+                .database
+                .sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX))?;
             "".into()
         }
-        ("pg_is_in_recovery" | "pg_is_other_temp_schema" | "pg_relation_is_publishable", _) => false.into(),
+        ("pg_is_in_recovery" | "pg_is_other_temp_schema" | "pg_relation_is_publishable", _) => {
+            false.into()
+        }
         ("pg_my_temp_schema", _) => Value::Int(0),
         ("pg_get_userbyid", [role]) if oid(role)? == ROLE_OID => session.user.as_str().into(),
         ("pg_get_userbyid", [role]) => format!("unknown (OID={})", oid(role)?).into(),
-        ("pg_get_keywords", _) => Value::array(query::reserved_words().map(keyword_row).collect::<Vec<_>>()),
+        ("pg_get_keywords", _) => {
+            Value::array(query::reserved_words().map(keyword_row).collect::<Vec<_>>())
+        }
         ("pg_has_role", [.., role, _]) => is_own_role(context, role).into(),
         (_, [subjects @ .., privileges]) if name.starts_with("has_") => {
             has_privilege(context, name, subjects, privileges.as_str())?
@@ -115,14 +153,19 @@ pub(super) fn call(context: &Context, name: &str, arguments: &[Value]) -> Result
                 found => found?,
             }
         }
-        ("pg_get_viewdef", [view, ..]) => context.class(oid(view)?)?.and_then(|it| it.view.clone()).into(),
-        ("pg_table_is_visible", [table]) => {
-            context.class(oid(table)?)?.map(|it| context.is_visible(it)).into()
-        }
+        ("pg_get_viewdef", [view, ..]) => context
+            .class(oid(view)?)?
+            .and_then(|it| it.view.clone())
+            .into(),
+        ("pg_table_is_visible", [table]) => context
+            .class(oid(table)?)?
+            .map(|it| context.is_visible(it))
+            .into(),
         _ if name.ends_with("_is_visible") => true.into(),
-        ("obj_description" | "pg_get_constraintdef" | "pg_get_indexdef", [object, options @ ..]) => {
-            describe(context, name, oid(object)?, options)?.into()
-        }
+        (
+            "obj_description" | "pg_get_constraintdef" | "pg_get_indexdef",
+            [object, options @ ..],
+        ) => describe(context, name, oid(object)?, options)?.into(),
         _ if ALWAYS_NULL.contains(&format!(" {name}(")) => Value::Null,
         _ => return Err(unsupported(&format!("the function {name}"))),
     })
@@ -134,16 +177,29 @@ fn option_row(option: &Value) -> Value {
 }
 
 fn keyword_row(word: &str) -> Value {
-    Value::array(vec![word.into(), "R".into(), false.into(), "reserved".into(), "requires AS".into()])
+    Value::array(vec![
+        word.into(),
+        "R".into(),
+        false.into(),
+        "reserved".into(),
+        "requires AS".into(),
+    ])
 }
 
 /// Returns the comment of a table, or the definition of its key or index.
-fn describe(context: &Context, function: &str, oid: u32, options: &[Value]) -> Result<Option<String>> {
+fn describe(
+    context: &Context,
+    function: &str,
+    oid: u32,
+    options: &[Value],
+) -> Result<Option<String>> {
     Ok(context.public_relation(oid)?.and_then(|relation| {
         match (function, oid - relation.table.oid, options) {
             ("obj_description", 0, _) => Some(relation.comment.clone()),
             _ if !relation.has_key() => None,
-            ("pg_get_constraintdef", CONSTRAINT, _) => Some(format!("PRIMARY KEY ({})", relation.key_list())),
+            ("pg_get_constraintdef", CONSTRAINT, _) => {
+                Some(format!("PRIMARY KEY ({})", relation.key_list()))
+            }
             ("pg_get_indexdef", INDEX, [Value::Int(number @ 1..), _]) => Some(
                 relation
                     .key_columns()
@@ -160,37 +216,60 @@ fn describe(context: &Context, function: &str, oid: u32, options: &[Value]) -> R
 }
 
 fn is_own_role(context: &Context, role: &Value) -> bool {
-    role.as_str() == context.session.user || context.oid(Type::RegRole, role).is_ok_and(|oid| oid == ROLE_OID)
+    role.as_str() == context.session.user
+        || context
+            .oid(Type::RegRole, role)
+            .is_ok_and(|oid| oid == ROLE_OID)
 }
 
 /// `subjects` are an optional user, the object, and for a column its name.
-fn has_privilege(context: &Context, function: &str, subjects: &[Value], privileges: &str) -> Result<Value> {
+fn has_privilege(
+    context: &Context,
+    function: &str,
+    subjects: &[Value],
+    privileges: &str,
+) -> Result<Value> {
     let (subjects, column) =
         subjects.split_at(subjects.len() - usize::from(function == "has_column_privilege"));
     check_privileges(function, privileges)?;
     let object = match subjects {
         [user, object] if is_own_role(context, user) => object,
         [object] => object,
-        _ => return Err(unsupported("a question about the privileges of another user")),
+        _ => {
+            return Err(unsupported(
+                "a question about the privileges of another user",
+            ));
+        }
     };
-    let asks_for = |wanted: &str| privileges.split(',').any(|it| it.trim().eq_ignore_ascii_case(wanted));
+    let asks_for = |wanted: &str| {
+        privileges
+            .split(',')
+            .any(|it| it.trim().eq_ignore_ascii_case(wanted))
+    };
     Ok(match function {
         "has_database_privilege" => asks_for("connect").into(),
         "has_function_privilege" => asks_for("execute").into(),
-        "has_schema_privilege" => context.oid(Type::RegNamespace, object).map(|_| asks_for("usage"))?.into(),
+        "has_schema_privilege" => context
+            .oid(Type::RegNamespace, object)
+            .map(|_| asks_for("usage"))?
+            .into(),
         _ => {
             let relation = context.class(context.oid(Type::RegClass, object)?)?;
             match (relation.map(|it| &it.table.columns), column) {
                 (Some(all), [Value::Int(number)]) if !(1..=all.len() as i64).contains(number) => {
                     return Ok(Value::Null);
                 }
-                (Some(all), [Value::Text(name)]) if all.iter().all(|it| it.name != name.as_str()) => {
+                (Some(all), [Value::Text(name)])
+                    if all.iter().all(|it| it.name != name.as_str()) =>
+                {
                     return Err(missing(SqlState::UNDEFINED_COLUMN, "column", name.as_str()));
                 }
                 _ => {}
             }
             relation
-                .map(|it| (it.may_select && asks_for("select")) || (it.may_insert && asks_for("insert")))
+                .map(|it| {
+                    (it.may_select && asks_for("select")) || (it.may_insert && asks_for("insert"))
+                })
                 .into()
         }
     })
@@ -205,7 +284,10 @@ fn check_privileges(function: &str, privileges: &str) -> Result<()> {
         _ => "select insert update references",
     };
     for privilege in privileges.to_ascii_lowercase().split(',').map(str::trim) {
-        if !known.split(' ').any(|it| it == privilege.trim_end_matches(" with grant option")) {
+        if !known
+            .split(' ')
+            .any(|it| it == privilege.trim_end_matches(" with grant option"))
+        {
             return Err(Error::new(
                 SqlState::INVALID_PARAMETER_VALUE,
                 format!("unrecognized privilege type: \"{privilege}\""),

@@ -14,7 +14,9 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
     }
     if name == "schemata" {
         rows.columns("catalog_name schema_name schema_owner");
-        NAMESPACES.iter().for_each(|(_, schema)| rows.add(&[database, schema, user]));
+        NAMESPACES
+            .iter()
+            .for_each(|(_, schema)| rows.add(&[database, schema, user]));
         return Ok(());
     }
     for relation in context.all_relations()? {
@@ -22,25 +24,42 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
         match name {
             "columns" => add_columns(relation, database, rows),
             "tables" => {
-                let kind = if relation.view.is_some() { "VIEW" } else { "BASE TABLE" };
+                let kind = if relation.view.is_some() {
+                    "VIEW"
+                } else {
+                    "BASE TABLE"
+                };
                 rows.columns(
                     "table_catalog table_schema table_name table_type is_insertable_into is_typed=NO",
                 );
-                rows.add(&[database, &table.schema, &table.name, &kind, &yes_or_no(relation.may_insert)]);
+                rows.add(&[
+                    database,
+                    &table.schema,
+                    &table.name,
+                    &kind,
+                    &yes_or_no(relation.may_insert),
+                ]);
             }
             "table_privileges" | "role_table_grants" => {
                 rows.columns(
                     "grantor grantee table_catalog table_schema table_name privilege_type is_grantable=NO",
                 );
-                let privileges =
-                    [relation.may_select.then_some("SELECT"), relation.may_insert.then_some("INSERT")];
+                let privileges = [
+                    relation.may_select.then_some("SELECT"),
+                    relation.may_insert.then_some("INSERT"),
+                ];
                 for privilege in privileges.iter().flatten() {
                     rows.add(&[user, user, database, &table.schema, &table.name, privilege]);
                 }
             }
             "views" if relation.view.is_some() => rows
                 .columns("table_catalog table_schema table_name view_definition")
-                .add(&[database, &table.schema, &table.name, &Value::from(relation.view.clone())]),
+                .add(&[
+                    database,
+                    &table.schema,
+                    &table.name,
+                    &Value::from(relation.view.clone()),
+                ]),
             _ if relation.has_key() => add_key(name, relation, database, rows),
             _ => {}
         }
@@ -61,7 +80,14 @@ fn add_key(name: &str, relation: &Relation, database: &str, rows: &mut RowBuilde
             }
             "key_column_usage" => {
                 rows.columns(&format!("{NAMES} column_name ordinal_position"));
-                rows.add(&[&database, &key, &database, table, &column.name, &(index + 1)]);
+                rows.add(&[
+                    &database,
+                    &key,
+                    &database,
+                    table,
+                    &column.name,
+                    &(index + 1),
+                ]);
             }
             "constraint_column_usage" => {
                 rows.columns(&format!("{NAMES} column_name")).add(&[
@@ -84,21 +110,37 @@ fn add_columns(relation: &Relation, database: &str, rows: &mut RowBuilder<'_>) {
          numeric_precision numeric_precision_radix numeric_scale datetime_precision udt_catalog udt_name dtd_identifier \
          udt_schema=pg_catalog is_self_referencing=NO is_identity=NO identity_cycle=NO is_generated=NEVER is_updatable=NO",
     );
-    for (index, Column { name, kind, modifier, .. }) in relation.columns().iter().enumerate() {
+    for (
+        index,
+        Column {
+            name,
+            kind,
+            modifier,
+            ..
+        },
+    ) in relation.columns().iter().enumerate()
+    {
         let (precision, radix, scale) = match kind {
             Type::Int2 | Type::Int4 | Type::Int8 => {
                 (Some(8 * i32::from(kind.length())), Some(2_i32), Some(0_i32))
             }
             Type::Float4 => (Some(24), Some(2), None),
             Type::Float8 => (Some(53), Some(2), None),
-            Type::Numeric if *modifier >= 0 => {
-                (Some((modifier - 4) >> 16), Some(10), Some((modifier - 4) & 0xffff))
-            }
+            Type::Numeric if *modifier >= 0 => (
+                Some((modifier - 4) >> 16),
+                Some(10),
+                Some((modifier - 4) & 0xffff),
+            ),
             _ => (None, None, None),
         };
-        let second_digits = (kind.category() == 'D').then_some(if *kind == Type::Date { 0_i32 } else { 6 });
+        let second_digits =
+            (kind.category() == 'D').then_some(if *kind == Type::Date { 0_i32 } else { 6 });
         let octets = matches!(kind, Type::Text | Type::Varchar).then_some(1_i32 << 30);
-        let data_type = if kind.element().is_some() { "ARRAY".to_owned() } else { kind.to_string() };
+        let data_type = if kind.element().is_some() {
+            "ARRAY".to_owned()
+        } else {
+            kind.to_string()
+        };
         let (number, is_nullable) = (index + 1, yes_or_no(!table.key.contains(&index)));
         rows.add(&[
             &database,

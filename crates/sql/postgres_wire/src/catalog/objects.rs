@@ -7,7 +7,8 @@ use crate::{
 };
 use query::{Error, Result, SqlState, Type, Value, quote_identifier};
 
-pub(super) const ROUTINE_SUFFIXES: [(u32, &str); 4] = [(0, "in"), (1, "out"), (2, "recv"), (3, "send")];
+pub(super) const ROUTINE_SUFFIXES: [(u32, &str); 4] =
+    [(0, "in"), (1, "out"), (2, "recv"), (3, "send")];
 
 /// Returns the OID and the name of a type's function for input or output. Drivers choose their codecs by these names.
 pub(super) fn routine(kind: Type, (number, suffix): (u32, &str)) -> (u32, String) {
@@ -31,8 +32,12 @@ pub(super) fn routine(kind: Type, (number, suffix): (u32, &str)) -> (u32, String
 }
 
 pub(super) fn routines() -> Vec<(u32, String)> {
-    let types = Type::all().filter(|kind| !matches!(kind, Type::Array(_))).chain(Type::Text.array());
-    types.flat_map(|kind| ROUTINE_SUFFIXES.map(|suffix| routine(kind, suffix))).collect()
+    let types = Type::all()
+        .filter(|kind| !matches!(kind, Type::Array(_)))
+        .chain(Type::Text.array());
+    types
+        .flat_map(|kind| ROUTINE_SUFFIXES.map(|suffix| routine(kind, suffix)))
+        .collect()
 }
 
 impl Context {
@@ -48,7 +53,11 @@ impl Context {
                 } else {
                     relation.key_name()
                 });
-                if self.is_visible(relation) { name } else { format!("{}.{name}", table.schema) }
+                if self.is_visible(relation) {
+                    name
+                } else {
+                    format!("{}.{name}", table.schema)
+                }
             }),
             _ => self
                 .listed(kind)
@@ -76,8 +85,9 @@ impl Context {
         let mut tokens = Tokens::new(text);
         let mut names = tokens.names(".").unwrap_or_default();
         let name = names.pop().filter(|_| tokens.is_at_end());
-        let name =
-            name.ok_or_else(|| Error::new(codes::INVALID_NAME, format!("invalid name syntax: {text}")))?;
+        let name = name.ok_or_else(|| {
+            Error::new(codes::INVALID_NAME, format!("invalid name syntax: {text}"))
+        })?;
         let (code, noun) = match kind {
             Type::RegClass => {
                 let found = self.class_named(names.pop().as_deref(), &name)?;
@@ -104,7 +114,9 @@ impl Context {
 
     fn class_named(&self, schema: Option<&str>, name: &str) -> Result<Option<u32>> {
         let find = |schema: &str, name: &str| -> Result<_> {
-            Ok(self.all_relations()?.find(|it| it.table.name == name && it.table.schema == schema))
+            Ok(self
+                .all_relations()?
+                .find(|it| it.table.name == name && it.table.schema == schema))
         };
         for schema in schema.map_or_else(|| self.search_path(true), |schema| vec![schema]) {
             if let Some(relation) = find(schema, name)? {
@@ -129,6 +141,8 @@ impl Context {
     }
 
     pub(super) fn is_visible(&self, relation: &Relation) -> bool {
-        self.search_path(true).iter().any(|schema| *schema == relation.table.schema)
+        self.search_path(true)
+            .iter()
+            .any(|schema| *schema == relation.table.schema)
     }
 }

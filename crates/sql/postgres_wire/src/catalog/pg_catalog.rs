@@ -16,33 +16,54 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
         }
         "pg_collation" => {
             rows.columns("collnamespace=11 collowner=10 collisdeterministic=t collencoding=-1");
-            rows.columns("oid=100 collname=default collprovider=d").add(&[]);
-            rows.columns("oid=950 collname=C collprovider=c collcollate=C collctype=C").add(&[]);
+            rows.columns("oid=100 collname=default collprovider=d")
+                .add(&[]);
+            rows.columns("oid=950 collname=C collprovider=c collcollate=C collctype=C")
+                .add(&[]);
         }
         "pg_database" => {
-            rows.columns("oid=16384 datdba=10 encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1");
-            rows.columns("datname dattablespace=1663 datcollate=C datctype=C").add(&[&session.database]);
+            rows.columns(
+                "oid=16384 datdba=10 encoding=6 datlocprovider=c datallowconn=t datconnlimit=-1",
+            );
+            rows.columns("datname dattablespace=1663 datcollate=C datctype=C")
+                .add(&[&session.database]);
         }
         "pg_namespace" => {
             rows.columns("oid nspname nspowner=10");
-            NAMESPACES.iter().for_each(|(oid, name)| rows.add(&[oid, name]));
+            NAMESPACES
+                .iter()
+                .for_each(|(oid, name)| rows.add(&[oid, name]));
         }
         "pg_opclass" => rows
-            .columns("oid=10000 opcmethod=403 opcname=key_ops opcnamespace=11 opcowner=10 opcdefault=t")
+            .columns(
+                "oid=10000 opcmethod=403 opcname=key_ops opcnamespace=11 opcowner=10 opcdefault=t",
+            )
             .add(&[]),
         "pg_proc" => {
-            rows.columns("oid proname proargtypes pronamespace=11 proowner=10 prokind=f provolatile=i");
-            routines().iter().for_each(|(oid, name)| rows.add(&[oid, name, &Value::array(Vec::new())]));
+            rows.columns(
+                "oid proname proargtypes pronamespace=11 proowner=10 prokind=f provolatile=i",
+            );
+            routines()
+                .iter()
+                .for_each(|(oid, name)| rows.add(&[oid, name, &Value::array(Vec::new())]));
         }
         "pg_roles" => {
-            rows.columns("oid=10 rolname rolinherit=t rolcanlogin=t rolconnlimit=-1").add(&[&session.user]);
+            rows.columns("oid=10 rolname rolinherit=t rolcanlogin=t rolconnlimit=-1")
+                .add(&[&session.user]);
         }
         "pg_settings" => {
             rows.columns("name setting context=user vartype=string");
-            session.settings().all().for_each(|(name, value)| rows.add(&[&name, &value]));
+            session
+                .settings()
+                .all()
+                .for_each(|(name, value)| rows.add(&[&name, &value]));
         }
         "pg_stat_activity" => {
-            context.database.sessions()?.iter().for_each(|it| it.add_activity(session, rows));
+            context
+                .database
+                .sessions()?
+                .iter()
+                .for_each(|it| it.add_activity(session, rows));
         }
         "pg_timezone_names" => {
             rows.columns("name abbrev utc_offset is_dst");
@@ -50,7 +71,9 @@ pub(super) fn fill(name: &str, context: &Context, rows: &mut RowBuilder<'_>) -> 
                 rows.add(&[name, abbreviation, offset, is_dst]);
             }
         }
-        "pg_tablespace" => rows.columns("oid=1663 spcname=pg_default spcowner=10").add(&[]),
+        "pg_tablespace" => rows
+            .columns("oid=1663 spcname=pg_default spcowner=10")
+            .add(&[]),
         "pg_type" => add_types(rows),
         "pg_user" => rows.columns("usesysid=10 usename").add(&[&session.user]),
         _ => {
@@ -71,9 +94,13 @@ fn add_types(rows: &mut RowBuilder<'_>) {
          typsend typnamespace=11 typowner=10 typisdefined=t typdelim=, typalign=i typtypmod=-1",
     );
     for kind in Type::all() {
-        let class = if matches!(kind.category(), 'P' | 'X') { "p" } else { "b" };
-        let [element, array] =
-            [kind.element(), kind.array().filter(|it| *it != kind)].map(|it| it.map_or(0, Type::oid));
+        let class = if matches!(kind.category(), 'P' | 'X') {
+            "p"
+        } else {
+            "b"
+        };
+        let [element, array] = [kind.element(), kind.array().filter(|it| *it != kind)]
+            .map(|it| it.map_or(0, Type::oid));
         let [input, output, receive, send] = ROUTINE_SUFFIXES.map(|suffix| {
             let (oid, name) = routine(kind, suffix);
             Value::object(oid, &name)
@@ -100,7 +127,9 @@ fn add_types(rows: &mut RowBuilder<'_>) {
 fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuilder<'_>) {
     let table = &*relation.table;
     match name {
-        "pg_attribute" => add_attributes(table.oid, &mut relation.columns().iter(), &table.key, rows),
+        "pg_attribute" => {
+            add_attributes(table.oid, &mut relation.columns().iter(), &table.key, rows)
+        }
         "pg_class" => {
             rows.columns("relowner=10 reltuples=-1 relpersistence=p relispopulated=t");
             rows.columns(if relation.view.is_some() {
@@ -118,24 +147,30 @@ fn add_relation(name: &str, relation: &Relation, owner: &str, rows: &mut RowBuil
             ]);
         }
         "pg_description" if !relation.comment.is_empty() => {
-            rows.columns("objoid classoid=1259 description").add(&[&table.oid, &relation.comment]);
+            rows.columns("objoid classoid=1259 description")
+                .add(&[&table.oid, &relation.comment]);
         }
-        "pg_stat_all_tables" | "pg_stat_user_tables" | "pg_statio_all_tables" | "pg_statio_user_tables"
+        "pg_stat_all_tables"
+        | "pg_stat_user_tables"
+        | "pg_statio_all_tables"
+        | "pg_statio_user_tables"
             if table.schema == crate::PUBLIC =>
         {
-            rows.columns("relid schemaname=public relname").add(&[&table.oid, &table.name]);
+            rows.columns("relid schemaname=public relname")
+                .add(&[&table.oid, &table.name]);
         }
         "pg_tables" if relation.view.is_none() => {
             rows.columns("schemaname tablename tableowner hasindexes");
             rows.add(&[&table.schema, &table.name, &owner, &relation.has_key()]);
         }
         "pg_views" if relation.view.is_some() => {
-            rows.columns("schemaname viewname viewowner definition").add(&[
-                &table.schema,
-                &table.name,
-                &owner,
-                &Value::from(relation.view.clone()),
-            ]);
+            rows.columns("schemaname viewname viewowner definition")
+                .add(&[
+                    &table.schema,
+                    &table.name,
+                    &owner,
+                    &Value::from(relation.view.clone()),
+                ]);
         }
         _ => {}
     }
@@ -145,18 +180,28 @@ fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {
     let table = &*relation.table;
     let (index, width) = (table.oid + INDEX, table.key.len());
     let each = |number: &dyn Fn(usize) -> u32| {
-        Value::array(table.key.iter().map(|it| number(*it).value()).collect::<Vec<_>>())
+        Value::array(
+            table
+                .key
+                .iter()
+                .map(|it| number(*it).value())
+                .collect::<Vec<_>>(),
+        )
     };
     let numbers = each(&|column| column as u32 + 1);
     match name {
         "pg_attribute" => add_attributes(index, &mut relation.key_columns(), &[], rows),
         "pg_class" => {
-            rows.columns("oid relname relnamespace=2200 relnatts relkind=i relam=403 relreplident=n");
+            rows.columns(
+                "oid relname relnamespace=2200 relnatts relkind=i relam=403 relreplident=n",
+            );
             rows.add(&[&index, &relation.key_name(), &width]);
         }
         "pg_constraint" => {
             rows.columns("connamespace=2200 contype=p convalidated=t conislocal=t connoinherit=t");
-            rows.columns("oid conname conrelid conindid conkey confupdtype confdeltype confmatchtype");
+            rows.columns(
+                "oid conname conrelid conindid conkey confupdtype confdeltype confmatchtype",
+            );
             rows.add(&[
                 &(table.oid + CONSTRAINT),
                 &relation.key_name(),
@@ -170,8 +215,12 @@ fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {
         }
         "pg_index" => {
             let collations = each(&|column| collation(table.columns[column].kind));
-            rows.columns("indisunique=t indisprimary=t indimmediate=t indisvalid=t indisready=t indislive=t");
-            rows.columns("indexrelid indrelid indnatts indnkeyatts indkey indcollation indclass indoption");
+            rows.columns(
+                "indisunique=t indisprimary=t indimmediate=t indisvalid=t indisready=t indislive=t",
+            );
+            rows.columns(
+                "indexrelid indrelid indnatts indnkeyatts indkey indcollation indclass indoption",
+            );
             rows.add(&[
                 &index,
                 &table.oid,
@@ -185,7 +234,11 @@ fn add_key(name: &str, relation: &Relation, rows: &mut RowBuilder<'_>) {
         }
         "pg_indexes" => {
             rows.columns("schemaname=public tablename indexname indexdef");
-            rows.add(&[&table.name, &relation.key_name(), &relation.index_definition(true)]);
+            rows.add(&[
+                &table.name,
+                &relation.key_name(),
+                &relation.index_definition(true),
+            ]);
         }
         _ => {}
     }
@@ -201,7 +254,16 @@ fn add_attributes(
         "attrelid attnum attname atttypid attlen atttypmod attndims attbyval attstorage attcollation attnotnull attstattarget=-1 \
          attcacheoff=-1 attalign=i attislocal=t",
     );
-    for (index, Column { name, kind, modifier, .. }) in columns.enumerate() {
+    for (
+        index,
+        Column {
+            name,
+            kind,
+            modifier,
+            ..
+        },
+    ) in columns.enumerate()
+    {
         let dimensions = i32::from(matches!(kind, Type::Array(_)));
         rows.add(&[
             &oid,

@@ -9,8 +9,12 @@ const FIRST_VIEW_OID: u32 = 10_000;
 
 pub(super) fn system_relations() -> &'static [Relation] {
     static ALL: LazyLock<Vec<Relation>> = LazyLock::new(|| {
-        let lines = include_str!("relations.txt").lines().filter(|line| !line.starts_with('#'));
-        lines.map(|line| parse(line).expect("the list of relations is valid")).collect()
+        let lines = include_str!("relations.txt")
+            .lines()
+            .filter(|line| !line.starts_with('#'));
+        lines
+            .map(|line| parse(line).expect("the list of relations is valid"))
+            .collect()
     });
     &ALL
 }
@@ -19,16 +23,26 @@ fn parse(line: &str) -> Option<Relation> {
     let mut words = line.split(' ');
     let (oid, (schema, name)) = (words.next()?.parse().ok()?, words.next()?.split_once('.')?);
     let column = |word: &str| {
-        word.split_once(':').and_then(|(name, kind)| Some(Column::new(name, Type::from_name(kind)?)))
+        word.split_once(':')
+            .and_then(|(name, kind)| Some(Column::new(name, Type::from_name(kind)?)))
     };
     let mut columns: Vec<Column> = words.map(column).collect::<Option<_>>()?;
     let listed_columns = columns.len();
     if oid < FIRST_VIEW_OID {
         let system = [("tableoid", Type::Oid), ("xmin", Type::Xid)];
-        columns.extend(system.map(|(name, kind)| Column { is_hidden: true, ..Column::new(name, kind) }));
+        columns.extend(system.map(|(name, kind)| Column {
+            is_hidden: true,
+            ..Column::new(name, kind)
+        }));
     }
     let key = Vec::from_iter((columns[0].name == "oid").then_some(0));
-    let table = Arc::new(Table { oid, schema: schema.to_owned(), name: name.to_owned(), columns, key });
+    let table = Arc::new(Table {
+        oid,
+        schema: schema.to_owned(),
+        name: name.to_owned(),
+        columns,
+        key,
+    });
     Some(Relation {
         view: is_system_view(&table).then(String::new),
         table,
@@ -49,7 +63,10 @@ impl Relation {
     }
 
     pub(super) fn namespace(&self) -> u32 {
-        NAMESPACES.iter().find(|(_, name)| *name == self.table.schema).map_or(0, |(oid, _)| *oid)
+        NAMESPACES
+            .iter()
+            .find(|(_, name)| *name == self.table.schema)
+            .map_or(0, |(oid, _)| *oid)
     }
 
     /// Whether the catalog lists a primary key and its index.
@@ -62,16 +79,29 @@ impl Relation {
     }
 
     pub(super) fn key_columns(&self) -> impl Iterator<Item = &Column> {
-        self.table.key.iter().map(|index| &self.table.columns[*index])
+        self.table
+            .key
+            .iter()
+            .map(|index| &self.table.columns[*index])
     }
 
     pub(super) fn key_list(&self) -> String {
-        Vec::from_iter(self.key_columns().map(|column| quote_identifier(&column.name))).join(", ")
+        Vec::from_iter(
+            self.key_columns()
+                .map(|column| quote_identifier(&column.name)),
+        )
+        .join(", ")
     }
 
     pub(super) fn index_definition(&self, is_qualified: bool) -> String {
-        let (index, table) = (quote_identifier(&self.key_name()), quote_identifier(&self.table.name));
+        let (index, table) = (
+            quote_identifier(&self.key_name()),
+            quote_identifier(&self.table.name),
+        );
         let schema = if is_qualified { "public." } else { "" };
-        format!("CREATE UNIQUE INDEX {index} ON {schema}{table} USING btree ({})", self.key_list())
+        format!(
+            "CREATE UNIQUE INDEX {index} ON {schema}{table} USING btree ({})",
+            self.key_list()
+        )
     }
 }

@@ -49,23 +49,33 @@ impl<'a> RowBuilder<'a> {
             Type::RegProc => Value::object(0, "-"),
             _ => Value::Null,
         });
-        Self { table, template: template.collect(), variables: Vec::new(), rows: Vec::new() }
+        Self {
+            table,
+            template: template.collect(),
+            variables: Vec::new(),
+            rows: Vec::new(),
+        }
     }
 
     /// Names the columns of [`add`](Self::add). `NAME=VALUE` is the same in all further rows.
     pub(super) fn columns(&mut self, names: &str) -> &mut Self {
         self.variables.clear();
         for word in names.split_whitespace() {
-            let (name, constant) =
-                word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
+            let (name, constant) = word
+                .split_once('=')
+                .map_or((word, None), |(name, value)| (name, Some(value)));
             let index = self
                 .table
                 .columns
                 .iter()
                 .position(|it| it.name == name)
                 .expect("the relation has the column");
-            match constant.map(|text| Value::parse(text, self.table.columns[index].kind, &Zone::utc())) {
-                Some(value) => self.template[index] = value.expect("the constant has the column's type"),
+            match constant
+                .map(|text| Value::parse(text, self.table.columns[index].kind, &Zone::utc()))
+            {
+                Some(value) => {
+                    self.template[index] = value.expect("the constant has the column's type")
+                }
                 None => self.variables.push(index),
             }
         }
@@ -73,9 +83,16 @@ impl<'a> RowBuilder<'a> {
     }
 
     pub(super) fn add(&mut self, cells: &[&dyn Cell]) {
-        assert_eq!(cells.len(), self.variables.len(), "each named column has a value");
+        assert_eq!(
+            cells.len(),
+            self.variables.len(),
+            "each named column has a value"
+        );
         let mut row = self.template.clone();
-        self.variables.iter().zip(cells).for_each(|(index, cell)| row[*index] = cell.value());
+        self.variables
+            .iter()
+            .zip(cells)
+            .for_each(|(index, cell)| row[*index] = cell.value());
         self.rows.push(row);
     }
 
@@ -92,7 +109,11 @@ pub(super) struct CatalogScan {
 
 impl CatalogScan {
     pub(super) fn new(rows: SharedRows, request: &ScanRequest) -> Self {
-        Self { rows, request: request.clone(), position: 0 }
+        Self {
+            rows,
+            request: request.clone(),
+            position: 0,
+        }
     }
 }
 
@@ -102,7 +123,10 @@ impl Scan for CatalogScan {
             self.position += 1;
             let excludes = |Constraint { column, condition }: &Constraint| matches!((condition, &found[*column]), (Condition::In(all), value @ Value::Int(_)) if !all.contains(value));
             if !self.request.constraints.iter().any(excludes) {
-                self.request.columns.iter().for_each(|index| row[*index] = found[*index].clone());
+                self.request
+                    .columns
+                    .iter()
+                    .for_each(|index| row[*index] = found[*index].clone());
                 return Ok(true);
             }
         }

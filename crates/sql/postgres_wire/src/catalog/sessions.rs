@@ -41,7 +41,11 @@ impl SessionState {
             process_id,
             start_micros,
             settings: Mutex::new(Settings::new(user)),
-            activity: Mutex::new(Activity { state: "idle", query: String::new(), query_start_micros: None }),
+            activity: Mutex::new(Activity {
+                state: "idle",
+                query: String::new(),
+                query_start_micros: None,
+            }),
         }
     }
 
@@ -61,12 +65,20 @@ impl SessionState {
     }
 
     pub(super) fn query_start(&self) -> Value {
-        self.activity.lock().query_start_micros.map(Value::Timestamp).into()
+        self.activity
+            .lock()
+            .query_start_micros
+            .map(Value::Timestamp)
+            .into()
     }
 
     /// Adds its row of `pg_stat_activity`. The catalog of the `viewer` has no other role or database than its own.
     pub(super) fn add_activity(&self, viewer: &Self, rows: &mut RowBuilder<'_>) {
-        let Activity { state, query, query_start_micros } = self.activity.lock().clone();
+        let Activity {
+            state,
+            query,
+            query_start_micros,
+        } = self.activity.lock().clone();
         rows.columns("datid=16384 datname pid usesysid usename application_name backend_start query_start state query backend_type");
         rows.add(&[
             &self.database,

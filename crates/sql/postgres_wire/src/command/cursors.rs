@@ -28,7 +28,11 @@ impl Declare {
         }
         let has_hold = !tokens.eat("without hold") && tokens.eat("with hold");
         tokens.require("for")?;
-        Ok(Self { name, is_binary, has_hold })
+        Ok(Self {
+            name,
+            is_binary,
+            has_hold,
+        })
     }
 }
 
@@ -44,12 +48,19 @@ impl Fetch {
     pub(super) fn parse(tokens: &mut Tokens<'_>, is_move: bool) -> Result<Self> {
         tokens.eat_any("next forward");
         if tokens.is_any("prior backward -") {
-            return Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward"));
+            return Err(Error::new(
+                codes::NOT_IN_PREREQUISITE_STATE,
+                "cursor can only scan forward",
+            ));
         }
         if tokens.is_any("first last absolute relative") {
             return Err(unsupported(&format!("the direction {}", tokens.peek())).at(tokens.offset));
         }
-        let count = if tokens.is_any("all") { Some(u64::MAX) } else { tokens.peek().parse().ok() };
+        let count = if tokens.is_any("all") {
+            Some(u64::MAX)
+        } else {
+            tokens.peek().parse().ok()
+        };
         if count.is_some() {
             tokens.next();
         }
@@ -61,6 +72,11 @@ impl Fetch {
             timeout = Some(parse_duration(&value).ok_or_else(|| invalid_value("timeout", &value))?);
             tokens.require(")")?;
         }
-        Ok(Self { cursor, count: count.unwrap_or(1), timeout, is_move })
+        Ok(Self {
+            cursor,
+            count: count.unwrap_or(1),
+            timeout,
+            is_move,
+        })
     }
 }

@@ -15,8 +15,14 @@ pub(crate) struct Assignment {
 }
 
 pub(crate) enum Transaction {
-    Begin { tag: &'static str, modes: Vec<Assignment> },
-    End { is_commit: bool, is_chained: bool },
+    Begin {
+        tag: &'static str,
+        modes: Vec<Assignment>,
+    },
+    End {
+        is_commit: bool,
+        is_chained: bool,
+    },
     Savepoint(String),
     Release(String),
     RollbackTo(String),
@@ -46,8 +52,14 @@ fn transaction(first: &str, tokens: &mut Tokens<'_>) -> Result<Option<Transactio
     };
     let has_noun = !matches!(first, "savepoint" | "release") && tokens.eat_any("work transaction");
     Ok(Some(match first {
-        "begin" => Transaction::Begin { tag: "BEGIN", modes: modes(tokens, "")? },
-        "start" if has_noun => Transaction::Begin { tag: "START TRANSACTION", modes: modes(tokens, "")? },
+        "begin" => Transaction::Begin {
+            tag: "BEGIN",
+            modes: modes(tokens, "")?,
+        },
+        "start" if has_noun => Transaction::Begin {
+            tag: "START TRANSACTION",
+            modes: modes(tokens, "")?,
+        },
         "savepoint" => Transaction::Savepoint(tokens.name()?),
         "release" => Transaction::Release(savepoint(tokens)?),
         "rollback" if tokens.eat("to") => Transaction::RollbackTo(savepoint(tokens)?),
@@ -62,9 +74,21 @@ fn transaction(first: &str, tokens: &mut Tokens<'_>) -> Result<Option<Transactio
 /// Parses the modes of a transaction as settings, whose names have a prefix.
 fn modes(tokens: &mut Tokens<'_>, prefix: &str) -> Result<Vec<Assignment>> {
     const MODES: [(&str, &str, &str); 8] = [
-        ("isolation level read uncommitted", "isolation", "read uncommitted"),
-        ("isolation level read committed", "isolation", "read committed"),
-        ("isolation level repeatable read", "isolation", "repeatable read"),
+        (
+            "isolation level read uncommitted",
+            "isolation",
+            "read uncommitted",
+        ),
+        (
+            "isolation level read committed",
+            "isolation",
+            "read committed",
+        ),
+        (
+            "isolation level repeatable read",
+            "isolation",
+            "repeatable read",
+        ),
         ("isolation level serializable", "isolation", "serializable"),
         ("read only", "read_only", "on"),
         ("read write", "read_only", "off"),
@@ -76,7 +100,11 @@ fn modes(tokens: &mut Tokens<'_>, prefix: &str) -> Result<Vec<Assignment>> {
         let found = MODES.iter().find(|(words, ..)| tokens.eat(words));
         let &(_, name, value) = found.ok_or_else(|| tokens.unexpected())?;
         let name = format!("{prefix}transaction_{name}");
-        modes.push(Assignment { name, value: Some(value.to_owned()), is_local: false });
+        modes.push(Assignment {
+            name,
+            value: Some(value.to_owned()),
+            is_local: false,
+        });
         tokens.eat(",");
     }
     Ok(modes)
@@ -108,7 +136,11 @@ fn assignments(tokens: &mut Tokens<'_>) -> Result<Vec<Assignment>> {
     let name = setting(tokens)?;
     tokens.eat_any("to =");
     if tokens.eat("default") || (name == "timezone" && tokens.eat("local")) {
-        return Ok(vec![Assignment { name, value: None, is_local }]);
+        return Ok(vec![Assignment {
+            name,
+            value: None,
+            is_local,
+        }]);
     }
     let mut value = String::new();
     if name == "timezone" && tokens.eat("interval") {
@@ -120,13 +152,25 @@ fn assignments(tokens: &mut Tokens<'_>) -> Result<Vec<Assignment>> {
         }
         let sign = if offset.starts_with('-') { '+' } else { '-' };
         value = format!("UTC{sign}{}", offset.trim_start_matches(['+', '-']));
-        return Ok(vec![Assignment { name, value: Some(value), is_local }]);
+        return Ok(vec![Assignment {
+            name,
+            value: Some(value),
+            is_local,
+        }]);
     }
     loop {
         let item = tokens.value()?;
-        value += &if name == "search_path" { quote_identifier(&item) } else { item };
+        value += &if name == "search_path" {
+            quote_identifier(&item)
+        } else {
+            item
+        };
         if !tokens.eat(",") {
-            return Ok(vec![Assignment { name, value: Some(value), is_local }]);
+            return Ok(vec![Assignment {
+                name,
+                value: Some(value),
+                is_local,
+            }]);
         }
         value += ", ";
     }

@@ -54,7 +54,11 @@ impl<'a> Tokens<'a> {
     }
 
     pub(crate) fn require(&mut self, words: &str) -> Result<()> {
-        if self.eat(words) { Ok(()) } else { Err(self.unexpected()) }
+        if self.eat(words) {
+            Ok(())
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     pub(crate) fn is_at_end(&self) -> bool {
@@ -71,8 +75,16 @@ impl<'a> Tokens<'a> {
 
     /// Takes an identifier.
     pub(crate) fn name(&mut self) -> Result<String> {
-        let is_name = self.peek().bytes().next().is_some_and(|first| first == b'"' || is_letter(first));
-        if is_name { self.value() } else { Err(self.unexpected()) }
+        let is_name = self
+            .peek()
+            .bytes()
+            .next()
+            .is_some_and(|first| first == b'"' || is_letter(first));
+        if is_name {
+            self.value()
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     /// Takes identifiers that have a separator between them.
@@ -87,11 +99,16 @@ impl<'a> Tokens<'a> {
 
     /// Takes an identifier, a string, or a number with its sign.
     pub(crate) fn value(&mut self) -> Result<String> {
-        let sign = if !self.eat("+") && self.eat("-") { "-" } else { "" };
-        let is_symbol =
-            matches!(self.peek().as_bytes(), [only] if !only.is_ascii_alphanumeric() && *only != b'_');
+        let sign = if !self.eat("+") && self.eat("-") {
+            "-"
+        } else {
+            ""
+        };
+        let is_symbol = matches!(self.peek().as_bytes(), [only] if !only.is_ascii_alphanumeric() && *only != b'_');
         let mut found = query::tokenize(self.peek()).unwrap_or_default();
-        let token = found.pop().filter(|_| found.is_empty() && !is_symbol && self.parameter().is_none());
+        let token = found
+            .pop()
+            .filter(|_| found.is_empty() && !is_symbol && self.parameter().is_none());
         let token = token.ok_or_else(|| self.unexpected())?;
         self.next();
         Ok(format!("{sign}{}", token.text))
@@ -128,7 +145,11 @@ fn is_letter(byte: u8) -> bool {
 
 fn blank_length(text: &[u8]) -> Option<usize> {
     match text {
-        [b'-', b'-', ..] => Some(text.iter().take_while(|byte| !b"\r\n".contains(byte)).count()),
+        [b'-', b'-', ..] => Some(
+            text.iter()
+                .take_while(|byte| !b"\r\n".contains(byte))
+                .count(),
+        ),
         [b'/', b'*', ..] => {
             let (mut depth, mut at) = (1, 2);
             while depth > 0 {
@@ -147,7 +168,8 @@ fn blank_length(text: &[u8]) -> Option<usize> {
 /// Returns `None` for a token or a comment that has no end.
 fn token_length(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
-    let run = |is_part: fn(u8) -> bool| 1 + bytes[1..].iter().take_while(|byte| is_part(**byte)).count();
+    let run =
+        |is_part: fn(u8) -> bool| 1 + bytes[1..].iter().take_while(|byte| is_part(**byte)).count();
     match bytes {
         [] | [b'/', b'*', ..] => None,
         [b'\'' | b'"' | b'`', ..] => quoted_length(bytes, false),
@@ -158,9 +180,9 @@ fn token_length(text: &str) -> Option<usize> {
             _ => Some(1),
         },
         [b'0'..=b'9', ..] => Some(run(|byte| byte.is_ascii_digit() || byte == b'.')),
-        [first, ..] if is_letter(*first) => {
-            Some(run(|byte| is_letter(byte) || byte.is_ascii_digit() || byte == b'$'))
-        }
+        [first, ..] if is_letter(*first) => Some(run(|byte| {
+            is_letter(byte) || byte.is_ascii_digit() || byte == b'$'
+        })),
         _ => Some(1),
     }
 }

@@ -56,7 +56,8 @@ impl Session {
         max_rows: Option<u64>,
         link: &mut Link<'_>,
     ) -> Result<Option<String>> {
-        let (max_rows, wait) = max_rows.map_or((u64::MAX, Wait::ForAll), |rows| (rows, Wait::ForFirst));
+        let (max_rows, wait) =
+            max_rows.map_or((u64::MAX, Wait::ForAll), |rows| (rows, Wait::ForFirst));
         let request = RowRequest {
             max_rows,
             wait,
@@ -84,7 +85,9 @@ impl Session {
         } else {
             ("FETCH", Destination::DataRows, max_rows)
         };
-        let deadline = fetch.timeout.map(|timeout| link.backend.now_micros() + timeout.as_micros() as i64);
+        let deadline = fetch
+            .timeout
+            .map(|timeout| link.backend.now_micros() + timeout.as_micros() as i64);
         let request = RowRequest {
             max_rows: (fetch.count - portal.position).min(max_rows.unwrap_or(u64::MAX)),
             wait: deadline.map_or(Wait::ForFirst, Wait::Until),
@@ -95,7 +98,10 @@ impl Session {
         self.with_portal(&fetch.cursor, &mut |session, cursor| {
             // A count of 0 asks for the latest row again.
             if fetch.count == 0 && cursor.position > 0 && !fetch.is_move {
-                return Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward"));
+                return Err(Error::new(
+                    codes::NOT_IN_PREREQUISITE_STATE,
+                    "cursor can only scan forward",
+                ));
             }
             count = session.send_rows(cursor, &request, link)?.0;
             Ok(())
@@ -105,15 +111,22 @@ impl Session {
     }
 
     /// Runs a command that sends no DataRows, and returns its tag.
-    fn run_once(&mut self, command: &Command, portal: &mut Portal, link: &mut Link<'_>) -> Result<String> {
-        let is_in_block = self.transaction.status != Status::Idle || self.transaction.has_several_statements;
+    fn run_once(
+        &mut self,
+        command: &Command,
+        portal: &mut Portal,
+        link: &mut Link<'_>,
+    ) -> Result<String> {
+        let is_in_block =
+            self.transaction.status != Status::Idle || self.transaction.has_several_statements;
         let tag = match command {
             Command::Copy(format) => return self.copy(format, portal, link),
             Command::Declare(declare) => {
                 if !declare.has_hold && !is_in_block {
                     self.require_block("DECLARE CURSOR")?;
                 }
-                self.declare(declare, portal, link).map(|()| "DECLARE CURSOR")?
+                self.declare(declare, portal, link)
+                    .map(|()| "DECLARE CURSOR")?
             }
             Command::Close(Some(name)) => {
                 self.portals
@@ -135,7 +148,11 @@ impl Session {
                 "DEALLOCATE ALL"
             }
             Command::Set(assignments) => {
-                if !is_in_block && assignments.iter().any(|it| it.is_local || is_of_transaction(&it.name)) {
+                if !is_in_block
+                    && assignments
+                        .iter()
+                        .any(|it| it.is_local || is_of_transaction(&it.name))
+                {
                     self.warn(
                         codes::NO_ACTIVE_TRANSACTION,
                         "this SET has an effect only in a transaction block",
@@ -145,7 +162,14 @@ impl Session {
                 self.assign(assignments, link).map(|()| "SET")?
             }
             Command::Reset(Some(name)) => self
-                .assign(&[Assignment { name: name.clone(), value: None, is_local: false }], link)
+                .assign(
+                    &[Assignment {
+                        name: name.clone(),
+                        value: None,
+                        is_local: false,
+                    }],
+                    link,
+                )
                 .map(|()| "RESET")?,
             Command::Reset(None) => self.reset_settings(link).map(|()| "RESET")?,
             Command::DiscardAll if is_in_block => {
@@ -161,14 +185,25 @@ impl Session {
             }
             Command::Transaction(command) => self.run_transaction(command, link)?,
             Command::NoEffect(tag) => tag,
-            Command::Run | Command::Explain | Command::Show(_) | Command::Fetch(_) | Command::Empty => {
-                return self.open(portal, link).map(|_| tag_of(&portal.statement.text, portal.position));
+            Command::Run
+            | Command::Explain
+            | Command::Show(_)
+            | Command::Fetch(_)
+            | Command::Empty => {
+                return self
+                    .open(portal, link)
+                    .map(|_| tag_of(&portal.statement.text, portal.position));
             }
         };
         Ok(tag.to_owned())
     }
 
-    fn declare(&mut self, declare: &Declare, portal: &mut Portal, link: &mut Link<'_>) -> Result<()> {
+    fn declare(
+        &mut self,
+        declare: &Declare,
+        portal: &mut Portal,
+        link: &mut Link<'_>,
+    ) -> Result<()> {
         let cursor = Portal {
             source: self.open(portal, link)?,
             statement: Rc::clone(&portal.statement),
@@ -180,9 +215,17 @@ impl Session {
         self.add_portal(&declare.name, cursor)
     }
 
-    fn copy(&mut self, format: &CopyFormat, portal: &mut Portal, link: &mut Link<'_>) -> Result<String> {
+    fn copy(
+        &mut self,
+        format: &CopyFormat,
+        portal: &mut Portal,
+        link: &mut Link<'_>,
+    ) -> Result<String> {
         portal.source = self.open(portal, link)?;
-        format.begin(portal.statement.columns.as_deref().unwrap_or_default(), link.output)?;
+        format.begin(
+            portal.statement.columns.as_deref().unwrap_or_default(),
+            link.output,
+        )?;
         let formats = &Formats(vec![format.is_binary()]);
         let request = RowRequest {
             max_rows: u64::MAX,

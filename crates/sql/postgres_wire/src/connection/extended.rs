@@ -33,8 +33,9 @@ impl Session {
             _ => Type::from_oid(oid)
                 .ok_or_else(|| unsupported(&format!("a parameter with the type OID {oid}"))),
         };
-        let types =
-            (0..body.u16()?).map(|_| kind(body.i32()?.cast_unsigned())).collect::<Result<Vec<_>>>()?;
+        let types = (0..body.u16()?)
+            .map(|_| kind(body.i32()?.cast_unsigned()))
+            .collect::<Result<Vec<_>>>()?;
         body.end()?;
         let mut statements = command::split(text);
         let tokens = statements.next().unwrap_or_else(|| Tokens::new(""));
@@ -54,7 +55,11 @@ impl Session {
         }
         if !name.is_empty() {
             let sizes = self.statements.values().map(|it| it.size_bytes);
-            check_room("prepared statements", MAX_STATEMENTS, &mut sizes.chain([statement.size_bytes]))?;
+            check_room(
+                "prepared statements",
+                MAX_STATEMENTS,
+                &mut sizes.chain([statement.size_bytes]),
+            )?;
         }
         self.statements.insert(name.to_owned(), Rc::new(statement));
         link.output.message(b'1', &[]);
@@ -66,7 +71,10 @@ impl Session {
         let (size_bytes, name) = (body.0.len(), body.string()?);
         let statement = self.statement(body.string()?)?;
         self.check_not_failed(&statement.command)?;
-        let (parameters, formats) = (self.read_parameters(body, &statement.parameters)?, body.formats()?);
+        let (parameters, formats) = (
+            self.read_parameters(body, &statement.parameters)?,
+            body.formats()?,
+        );
         body.end()?;
         if let Some(columns) = self.columns_of(&statement) {
             formats.check_count(columns.len(), "columns")?;
@@ -80,8 +88,11 @@ impl Session {
     }
 
     fn read_parameters(&self, body: &mut Reader<'_>, types: &[Type]) -> Result<Vec<Value>> {
-        let (formats, count, zone) =
-            (body.formats()?, usize::from(body.u16()?), self.state.settings().zone());
+        let (formats, count, zone) = (
+            body.formats()?,
+            usize::from(body.u16()?),
+            self.state.settings().zone(),
+        );
         formats.check_count(count, "parameters")?;
         if count != types.len() {
             return Err(violation(&format!(
@@ -105,27 +116,43 @@ impl Session {
                     .get(name)
                     .ok_or_else(|| missing(codes::INVALID_CURSOR_NAME, "portal", name))?;
                 let statement = &portal.statement;
-                let columns =
-                    if portal.is_cursor { statement.columns.as_deref() } else { self.columns_of(statement) };
+                let columns = if portal.is_cursor {
+                    statement.columns.as_deref()
+                } else {
+                    self.columns_of(statement)
+                };
                 link.output.describe_rows(columns, &portal.formats);
             }
             Target::Statement(name) => {
                 let statement = self.statement(name)?;
                 let start = link.output.start(b't');
                 link.output.0.put_u16(statement.parameters.len() as u16);
-                statement.parameters.iter().for_each(|kind| link.output.0.put_u32(kind.oid()));
+                statement
+                    .parameters
+                    .iter()
+                    .for_each(|kind| link.output.0.put_u32(kind.oid()));
                 link.output.finish(start);
-                link.output.describe_rows(self.columns_of(&statement), &Formats::default());
+                link.output
+                    .describe_rows(self.columns_of(&statement), &Formats::default());
             }
         }
         Ok(())
     }
 
-    pub(super) fn execute_portal(&mut self, body: &mut Reader<'_>, link: &mut Link<'_>) -> Result<()> {
+    pub(super) fn execute_portal(
+        &mut self,
+        body: &mut Reader<'_>,
+        link: &mut Link<'_>,
+    ) -> Result<()> {
         self.start_statement(link)?;
-        let (name, max_rows) = (body.string()?, u64::try_from(body.i32()?).ok().filter(|rows| *rows > 0));
+        let (name, max_rows) = (
+            body.string()?,
+            u64::try_from(body.i32()?).ok().filter(|rows| *rows > 0),
+        );
         body.end()?;
-        self.with_portal(name, &mut |session, portal| session.execute(portal, max_rows, link))
+        self.with_portal(name, &mut |session, portal| {
+            session.execute(portal, max_rows, link)
+        })
     }
 
     pub(super) fn close(&mut self, body: &mut Reader<'_>, link: &mut Link<'_>) -> Result<()> {

@@ -64,7 +64,10 @@ impl Source {
 }
 
 pub(super) fn unusable() -> Error {
-    Error::new(codes::NOT_IN_PREREQUISITE_STATE, "the portal cannot be run again")
+    Error::new(
+        codes::NOT_IN_PREREQUISITE_STATE,
+        "the portal cannot be run again",
+    )
 }
 
 /// How long to wait for the rows of a subscription.
@@ -97,8 +100,11 @@ impl Session {
         parameters: Vec<Value>,
         formats: Formats,
     ) -> Portal {
-        let (source, step, size_bytes) =
-            (Source::Parameters(parameters), self.transaction.step, statement.size_bytes);
+        let (source, step, size_bytes) = (
+            Source::Parameters(parameters),
+            self.transaction.step,
+            statement.size_bytes,
+        );
         Portal {
             statement,
             formats,
@@ -114,10 +120,17 @@ impl Session {
     pub(super) fn add_portal(&mut self, name: &str, portal: Portal) -> Result<()> {
         if !name.is_empty() {
             if self.portals.contains_key(name) {
-                return Err(Error::new(codes::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")));
+                return Err(Error::new(
+                    codes::DUPLICATE_CURSOR,
+                    format!("cursor \"{name}\" already exists"),
+                ));
             }
             let sizes = self.portals.values().map(|it| it.size_bytes);
-            check_room("portals and cursors", MAX_PORTALS, &mut sizes.chain([portal.size_bytes]))?;
+            check_room(
+                "portals and cursors",
+                MAX_PORTALS,
+                &mut sizes.chain([portal.size_bytes]),
+            )?;
         }
         self.portals.insert(name.to_owned(), portal);
         Ok(())
@@ -129,7 +142,8 @@ impl Session {
         work: &mut dyn FnMut(&mut Self, &mut Portal) -> Result<()>,
     ) -> Result<()> {
         let found = self.portals.remove_entry(name);
-        let (name, mut portal) = found.ok_or_else(|| missing(codes::INVALID_CURSOR_NAME, "cursor", name))?;
+        let (name, mut portal) =
+            found.ok_or_else(|| missing(codes::INVALID_CURSOR_NAME, "cursor", name))?;
         let outcome = work(self, &mut portal);
         self.portals.entry(name).or_insert(portal);
         outcome
@@ -141,30 +155,45 @@ impl Session {
         match statement.plan {
             // A connector's settings can have passwords.
             Plan::Engine { .. } => {
-                self.state.start_query(&without_literals(&statement.text), link.backend.now_micros());
+                self.state.start_query(
+                    &without_literals(&statement.text),
+                    link.backend.now_micros(),
+                );
             }
-            _ => self.state.start_query(&statement.text, link.backend.now_micros()),
+            _ => self
+                .state
+                .start_query(&statement.text, link.backend.now_micros()),
         }
         let parameters = match portal.source.take() {
             Source::Parameters(parameters) => parameters,
             // The user may have lost a right since the last rows.
             Source::Query(cursor, context) => {
-                return context.check_interrupt().map(|()| Source::Query(cursor, context));
+                return context
+                    .check_interrupt()
+                    .map(|()| Source::Query(cursor, context));
             }
             Source::Unusable => return Err(unusable()),
             open => return Ok(open),
         };
         self.revalidate(statement, link)?;
         let rows = match (&statement.plan, &statement.command) {
-            (Plan::Query { query, .. }, Command::Explain) => {
-                query.borrow().explain().into_iter().map(|line| vec![line.into()]).collect()
-            }
+            (Plan::Query { query, .. }, Command::Explain) => query
+                .borrow()
+                .explain()
+                .into_iter()
+                .map(|line| vec![line.into()])
+                .collect(),
             (Plan::Query { query, .. }, _) => {
                 let context = self.context(link)?;
                 self.context = None;
-                return Ok(Source::Query(Box::new(context.execute(&query.borrow(), parameters)?), context));
+                return Ok(Source::Query(
+                    Box::new(context.execute(&query.borrow(), parameters)?),
+                    context,
+                ));
             }
-            (Plan::Engine { is_write: true }, _) if settings.get("transaction_read_only") == "on" => {
+            (Plan::Engine { is_write: true }, _)
+                if settings.get("transaction_read_only") == "on" =>
+            {
                 return Err(Error::new(
                     codes::READ_ONLY_TRANSACTION,
                     "cannot write in a read-only transaction",
@@ -172,7 +201,11 @@ impl Session {
             }
             (Plan::Engine { is_write }, _) => {
                 self.context = None;
-                let bound = self.literals(link).bind(&statement.text, &statement.parameters, &parameters)?;
+                let bound = self.literals(link).bind(
+                    &statement.text,
+                    &statement.parameters,
+                    &parameters,
+                )?;
                 let rows = link.backend.run(&bound)?;
                 if *is_write {
                     self.transaction.last_write_step = self.transaction.step;
@@ -184,14 +217,17 @@ impl Session {
                         Vec::new()
                     }
                     Rows::Subscription(columns, rows) => {
-                        return statement.check_columns(&columns).map(|()| Source::Subscription(rows));
+                        return statement
+                            .check_columns(&columns)
+                            .map(|()| Source::Subscription(rows));
                     }
                 }
             }
             (Plan::None, Command::Show(Some(name))) => vec![vec![settings.get(name).into()]],
-            (Plan::None, _) => {
-                settings.all().map(|(name, value)| vec![name.into(), value.into(), Value::Null]).collect()
-            }
+            (Plan::None, _) => settings
+                .all()
+                .map(|(name, value)| vec![name.into(), value.into(), Value::Null])
+                .collect(),
         };
         Ok(Source::List(rows.into_iter()))
     }
@@ -207,16 +243,23 @@ impl Session {
             return Err(unusable());
         }
         let mut source = self.open(portal, link)?;
-        let (columns, zone) =
-            (portal.statement.columns.as_deref().unwrap_or_default(), self.state.settings().zone());
-        let mut encoder = RowEncoder { columns, formats: request.formats, zone, text: String::new() };
+        let (columns, zone) = (
+            portal.statement.columns.as_deref().unwrap_or_default(),
+            self.state.settings().zone(),
+        );
+        let mut encoder = RowEncoder {
+            columns,
+            formats: request.formats,
+            zone,
+            text: String::new(),
+        };
         let (mut count, mut ready_rows, mut has_ended) = (0, 0, false);
         while count < request.max_rows && ready_rows < MAX_READY_ROWS && !has_ended {
             let timeout = match (request.wait, &source) {
                 (Wait::ForFirst, Source::Subscription(_)) if count > 0 => Duration::ZERO,
-                (Wait::Until(deadline), Source::Subscription(_)) => {
-                    Duration::from_micros((deadline - link.backend.now_micros()).max(0).unsigned_abs())
-                }
+                (Wait::Until(deadline), Source::Subscription(_)) => Duration::from_micros(
+                    (deadline - link.backend.now_micros()).max(0).unsigned_abs(),
+                ),
                 _ => Duration::MAX,
             };
             match self.next_event(&mut source, timeout, link)? {
@@ -230,13 +273,22 @@ impl Session {
                 Event::End => has_ended = true,
             }
         }
-        portal.source = if has_ended { Source::List(Default::default()) } else { source };
+        portal.source = if has_ended {
+            Source::List(Default::default())
+        } else {
+            source
+        };
         portal.position += count;
         Ok((count, has_ended))
     }
 
     /// Sends all earlier rows before it waits.
-    fn next_event(&self, source: &mut Source, timeout: Duration, link: &mut Link<'_>) -> Result<Event> {
+    fn next_event(
+        &self,
+        source: &mut Source,
+        timeout: Duration,
+        link: &mut Link<'_>,
+    ) -> Result<Event> {
         match source.next(Duration::ZERO)? {
             Event::Timeout if !timeout.is_zero() => {
                 self.send_notices(link);

@@ -41,7 +41,13 @@ impl PreparedStatement {
         fn shape(column: &Column) -> (&str, Type, i32) {
             (&column.name, column.kind, column.modifier)
         }
-        if self.columns.iter().flatten().map(shape).eq(present.iter().map(shape)) {
+        if self
+            .columns
+            .iter()
+            .flatten()
+            .map(shape)
+            .eq(present.iter().map(shape))
+        {
             return Ok(());
         }
         Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, CHANGED_RESULT)
@@ -60,13 +66,21 @@ impl Session {
         let (command, body) = command::parse(tokens)?;
         self.check_not_failed(&command)?;
         let (plan, text, parameters) = (Plan::None, String::new(), types.to_vec());
-        let mut statement = PreparedStatement { command, plan, text, parameters, columns: None, size_bytes };
+        let mut statement = PreparedStatement {
+            command,
+            plan,
+            text,
+            parameters,
+            columns: None,
+            size_bytes,
+        };
         if let Some(body) = body {
             statement.text = body.text;
-            self.plan(&mut statement, link).map_err(|error| match body.start {
-                Some(start) => shifted(error, start),
-                None => without_offset(&error),
-            })?;
+            self.plan(&mut statement, link)
+                .map_err(|error| match body.start {
+                    Some(start) => shifted(error, start),
+                    None => without_offset(&error),
+                })?;
         }
         statement.size_bytes += size_of_val(&statement.parameters[..]);
         let names = match &statement.command {
@@ -78,13 +92,27 @@ impl Session {
             }
             _ => return Ok(statement),
         };
-        statement.columns = Some(names.into_iter().map(|name| Column::new(name, Type::Text)).collect());
+        statement.columns = Some(
+            names
+                .into_iter()
+                .map(|name| Column::new(name, Type::Text))
+                .collect(),
+        );
         Ok(statement)
     }
 
     fn plan(&mut self, statement: &mut PreparedStatement, link: &mut Link<'_>) -> Result<()> {
-        let (context, PreparedStatement { plan, text, parameters, columns, size_bytes, .. }) =
-            (self.context(link)?, statement);
+        let (
+            context,
+            PreparedStatement {
+                plan,
+                text,
+                parameters,
+                columns,
+                size_bytes,
+                ..
+            },
+        ) = (self.context(link)?, statement);
         if is_query(text) {
             let query = context.prepare(text, parameters)?;
             (*parameters, *columns) = (query.parameters().to_vec(), Some(query.columns().to_vec()));
@@ -99,19 +127,37 @@ impl Session {
         *text = names::unfold(text, &*context.database);
         let examples: Vec<_> = parameters.iter().copied().map(literals::example).collect();
         let bound = self.literals(link).bind(text, parameters, &examples)?;
-        let Description { columns: described, is_write } = link
-            .backend
-            .describe(&bound)
-            .map_err(|error| if examples.is_empty() { error } else { without_offset(&error) })?;
+        let Description {
+            columns: described,
+            is_write,
+        } = link.backend.describe(&bound).map_err(|error| {
+            if examples.is_empty() {
+                error
+            } else {
+                without_offset(&error)
+            }
+        })?;
         (*plan, *columns) = (Plan::Engine { is_write }, described);
         Ok(())
     }
 
     /// Plans a query again if what it uses has changed.
-    pub(super) fn revalidate(&mut self, statement: &PreparedStatement, link: &mut Link<'_>) -> Result<()> {
-        let Plan::Query { query, functions_version } = &statement.plan else { return Ok(()) };
+    pub(super) fn revalidate(
+        &mut self,
+        statement: &PreparedStatement,
+        link: &mut Link<'_>,
+    ) -> Result<()> {
+        let Plan::Query {
+            query,
+            functions_version,
+        } = &statement.plan
+        else {
+            return Ok(());
+        };
         let context = self.context(link)?;
-        if functions_version.get() != context.functions_version() || !context.is_current(&query.borrow())? {
+        if functions_version.get() != context.functions_version()
+            || !context.is_current(&query.borrow())?
+        {
             let fresh = context.prepare(&statement.text, &statement.parameters)?;
             if !matches!(statement.command, Command::Explain) {
                 statement.check_columns(fresh.columns())?;
@@ -123,11 +169,17 @@ impl Session {
     }
 
     /// Returns the columns of the DataRows that a statement sends.
-    pub(super) fn columns_of<'a>(&'a self, statement: &'a PreparedStatement) -> Option<&'a [Column]> {
+    pub(super) fn columns_of<'a>(
+        &'a self,
+        statement: &'a PreparedStatement,
+    ) -> Option<&'a [Column]> {
         match &statement.command {
-            Command::Fetch(fetch) if !fetch.is_move => {
-                self.portals.get(&fetch.cursor)?.statement.columns.as_deref()
-            }
+            Command::Fetch(fetch) if !fetch.is_move => self
+                .portals
+                .get(&fetch.cursor)?
+                .statement
+                .columns
+                .as_deref(),
             Command::Copy(_) | Command::Declare(_) => None,
             _ => statement.columns.as_deref(),
         }

@@ -61,7 +61,12 @@ impl Session {
     }
 
     /// Handles a message. An error ends the connection.
-    pub(super) fn handle(&mut self, tag: u8, mut body: Reader<'_>, link: &mut Link<'_>) -> Result<()> {
+    pub(super) fn handle(
+        &mut self,
+        tag: u8,
+        mut body: Reader<'_>,
+        link: &mut Link<'_>,
+    ) -> Result<()> {
         let mut text = "";
         let handled = match tag {
             b'S' => Ok(()),
@@ -87,8 +92,12 @@ impl Session {
             _ => Err(unsupported("the message FunctionCall")),
         };
         if let Err(error) = handled {
-            if [codes::CONNECTION_FAILURE, codes::ADMIN_SHUTDOWN, codes::INVALID_PASSWORD]
-                .contains(&error.code())
+            if [
+                codes::CONNECTION_FAILURE,
+                codes::ADMIN_SHUTDOWN,
+                codes::INVALID_PASSWORD,
+            ]
+            .contains(&error.code())
             {
                 return Err(error);
             }
@@ -135,14 +144,19 @@ impl Session {
                 return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message));
             }
             let formats = match &statement.command {
-                Command::Fetch(fetch) => self.portals.get(&fetch.cursor).map(|cursor| cursor.formats.clone()),
+                Command::Fetch(fetch) => self
+                    .portals
+                    .get(&fetch.cursor)
+                    .map(|cursor| cursor.formats.clone()),
                 _ => None,
             };
-            let mut portal = self.new_portal(Rc::new(statement), Vec::new(), formats.unwrap_or_default());
+            let mut portal =
+                self.new_portal(Rc::new(statement), Vec::new(), formats.unwrap_or_default());
             if let Some(columns) = self.columns_of(&portal.statement) {
                 link.output.describe_rows(Some(columns), &portal.formats);
             }
-            self.execute(&mut portal, None, link).map_err(|error| without_offset(&error))?;
+            self.execute(&mut portal, None, link)
+                .map_err(|error| without_offset(&error))?;
             link.flush_if_full()?;
         }
         Ok(())
@@ -161,22 +175,36 @@ impl Session {
     }
 
     pub(super) fn literals(&self, link: &Link<'_>) -> Literals {
-        Literals { zone: self.state.settings().zone(), has_variables: link.backend.has_variables() }
+        Literals {
+            zone: self.state.settings().zone(),
+            has_variables: link.backend.has_variables(),
+        }
     }
 
     pub(super) fn assign(&self, assignments: &[Assignment], link: &mut Link<'_>) -> Result<()> {
-        for assignment @ Assignment { name, value, is_local } in assignments {
+        for assignment @ Assignment {
+            name,
+            value,
+            is_local,
+        } in assignments
+        {
             if is_property(assignment) {
                 let literals = self.literals(link);
                 link.backend.run(&match value {
                     _ if *is_local => return Err(unsupported(&format!("SET LOCAL of {name}"))),
-                    Some(value) => format!("SET {}={}", literals.string(name), literals.string(value)),
+                    Some(value) => {
+                        format!("SET {}={}", literals.string(name), literals.string(value))
+                    }
                     None => format!("UNSET {}", literals.string(name)),
                 })?;
                 continue;
             }
-            self.state.settings.lock().set(name, value.as_deref(), *is_local)?;
-            if name.ends_with("_isolation") && !self.state.settings().get(name).starts_with("read ") {
+            self.state
+                .settings
+                .lock()
+                .set(name, value.as_deref(), *is_local)?;
+            if name.ends_with("_isolation") && !self.state.settings().get(name).starts_with("read ")
+            {
                 self.warn(
                     codes::WARNING,
                     "there are no snapshots: each statement reads the latest committed records",
@@ -208,7 +236,11 @@ impl Session {
     }
 
     pub(super) fn warn(&self, code: SqlState, message: &str, link: &mut Link<'_>) {
-        let severity = if code == codes::SUCCESSFUL_COMPLETION { "NOTICE" } else { "WARNING" };
+        let severity = if code == codes::SUCCESSFUL_COMPLETION {
+            "NOTICE"
+        } else {
+            "WARNING"
+        };
         if !matches!(
             (self.state.settings().get("client_min_messages"), severity),
             ("error", _) | ("warning", "NOTICE")
@@ -224,13 +256,18 @@ fn is_property(assignment: &Assignment) -> bool {
 }
 
 /// Fails if a session would keep too many statements, portals or savepoints. `sizes` are those of the old ones and the new one.
-pub(super) fn check_room(what: &str, max_count: usize, sizes: &mut dyn Iterator<Item = usize>) -> Result<()> {
+pub(super) fn check_room(
+    what: &str,
+    max_count: usize,
+    sizes: &mut dyn Iterator<Item = usize>,
+) -> Result<()> {
     const MAX_BYTES: usize = 32 << 20;
     let (count, bytes) = sizes.fold((0, 0), |(count, bytes), size| (count + 1, bytes + size));
     if count <= max_count && bytes <= MAX_BYTES {
         return Ok(());
     }
-    let message = format!("a connection can have {max_count} {what}, with {MAX_BYTES} bytes in all");
+    let message =
+        format!("a connection can have {max_count} {what}, with {MAX_BYTES} bytes in all");
     Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message)
         .with_hint("Close those that are no longer needed."))
 }

@@ -28,7 +28,10 @@ pub(super) struct Startup {
 pub(super) fn handle(phase: &mut Phase, mut body: Reader<'_>, link: &mut Link<'_>) -> Result<Next> {
     match (body.u16()?, body.u16()?) {
         CANCEL_REQUEST => {
-            link.backend.cancel(CancelKey { process_id: body.i32()?, secret: body.i32()? });
+            link.backend.cancel(CancelKey {
+                process_id: body.i32()?,
+                secret: body.i32()?,
+            });
             return Ok(Next::Close);
         }
         TLS_REQUEST if link.backend.offers_tls() => {
@@ -48,7 +51,9 @@ pub(super) fn handle(phase: &mut Phase, mut body: Reader<'_>, link: &mut Link<'_
             *phase = startup.log_in(None, link)?;
         }
         (major, minor) => {
-            return Err(unsupported(&format!("protocol {major}.{minor}")).with_hint("Use protocol 3.0."));
+            return Err(
+                unsupported(&format!("protocol {major}.{minor}")).with_hint("Use protocol 3.0.")
+            );
         }
     }
     Ok(Next::Read)
@@ -74,7 +79,10 @@ impl Startup {
         }
         body.end()?;
         if startup.user.is_empty() {
-            return Err(Error::new(codes::INVALID_AUTHORIZATION, "the startup message names no user"));
+            return Err(Error::new(
+                codes::INVALID_AUTHORIZATION,
+                "the startup message names no user",
+            ));
         }
         Ok((startup, extensions))
     }
@@ -89,10 +97,18 @@ impl Startup {
 
     /// Reads `-c NAME=VALUE` and `--NAME=VALUE`. A backslash keeps a space in a value.
     fn add_options(&mut self, options: &str) -> Result<()> {
-        for word in options.replace("\\ ", "\0").split_whitespace().filter(|word| *word != "-c") {
-            let setting = word.strip_prefix("--").or_else(|| word.strip_prefix("-c")).unwrap_or(word);
-            let (name, value) =
-                setting.split_once('=').ok_or_else(|| unsupported(&format!("the option {word}")))?;
+        for word in options
+            .replace("\\ ", "\0")
+            .split_whitespace()
+            .filter(|word| *word != "-c")
+        {
+            let setting = word
+                .strip_prefix("--")
+                .or_else(|| word.strip_prefix("-c"))
+                .unwrap_or(word);
+            let (name, value) = setting
+                .split_once('=')
+                .ok_or_else(|| unsupported(&format!("the option {word}")))?;
             self.add(&name.replace('-', "_"), &value.replace('\0', " "));
         }
         Ok(())
@@ -100,16 +116,24 @@ impl Startup {
 
     pub(super) fn log_in(self, password: Option<&str>, link: &mut Link<'_>) -> Result<Phase> {
         let Some(login) = link.backend.log_in(&self.user, password)? else {
-            link.output.message(b'R', &AUTHENTICATION_CLEARTEXT.to_be_bytes());
+            link.output
+                .message(b'R', &AUTHENTICATION_CLEARTEXT.to_be_bytes());
             return Ok(Phase::AwaitingPassword(self));
         };
         link.output.message(b'R', &AUTHENTICATION_OK.to_be_bytes());
         let CancelKey { process_id, secret } = login.key;
-        let database = if self.database.is_empty() { DATABASE } else { &self.database };
+        let database = if self.database.is_empty() {
+            DATABASE
+        } else {
+            &self.database
+        };
         let state = SessionState::new(&login.user, database, process_id, link.backend.now_micros());
         let mut session = Session::start(state, self.settings, link)?;
         link.backend.register(&session.state);
-        link.output.message(b'K', [process_id, secret].map(i32::to_be_bytes).as_flattened());
+        link.output.message(
+            b'K',
+            [process_id, secret].map(i32::to_be_bytes).as_flattened(),
+        );
         session.sync(link);
         Ok(Phase::Open(Box::new(session)))
     }

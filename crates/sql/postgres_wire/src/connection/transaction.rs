@@ -51,19 +51,22 @@ impl Session {
             self.add_savepoint("");
         }
         self.transaction.step += 1;
-        link.backend.start_statement(self.state.settings().statement_timeout())
+        link.backend
+            .start_statement(self.state.settings().statement_timeout())
     }
 
     /// In a failed transaction, refuses all but the commands that end the failure.
     pub(super) fn check_not_failed(&self, command: &Command) -> Result<()> {
         let is_exit = matches!(
             command,
-            Command::Empty | Command::Transaction(Transaction::End { .. } | Transaction::RollbackTo(_))
+            Command::Empty
+                | Command::Transaction(Transaction::End { .. } | Transaction::RollbackTo(_))
         );
         if is_exit || self.transaction.status != Status::Failed {
             return Ok(());
         }
-        let message = "current transaction is aborted, commands ignored until end of transaction block";
+        let message =
+            "current transaction is aborted, commands ignored until end of transaction block";
         Err(Error::new(codes::IN_FAILED_TRANSACTION, message))
     }
 
@@ -73,7 +76,10 @@ impl Session {
         if self.transaction.status == Status::Idle || timeout.is_zero() || idle < timeout {
             return Ok(());
         }
-        Err(Error::new(codes::IDLE_TRANSACTION_TIMEOUT, format!("terminating connection due to {SETTING}")))
+        Err(Error::new(
+            codes::IDLE_TRANSACTION_TIMEOUT,
+            format!("terminating connection due to {SETTING}"),
+        ))
     }
 
     pub(super) fn require_block(&self, what: &str) -> Result<()> {
@@ -95,13 +101,24 @@ impl Session {
     ) -> Result<&'static str> {
         match command {
             Transaction::Begin { tag, modes } => {
-                if std::mem::replace(&mut self.transaction.status, Status::InBlock) != Status::Idle {
-                    self.warn(codes::ACTIVE_TRANSACTION, "there is already a transaction in progress", link);
+                if std::mem::replace(&mut self.transaction.status, Status::InBlock) != Status::Idle
+                {
+                    self.warn(
+                        codes::ACTIVE_TRANSACTION,
+                        "there is already a transaction in progress",
+                        link,
+                    );
                 }
                 self.assign(modes, link).map(|()| *tag)
             }
-            Transaction::End { is_commit, is_chained: false } => Ok(self.end_block(*is_commit, link)),
-            Transaction::End { is_commit, is_chained: true } => {
+            Transaction::End {
+                is_commit,
+                is_chained: false,
+            } => Ok(self.end_block(*is_commit, link)),
+            Transaction::End {
+                is_commit,
+                is_chained: true,
+            } => {
                 self.require_block("AND CHAIN")?;
                 let (before, tag) = (self.state.settings(), self.end_block(*is_commit, link));
                 self.start_statement(link)?;
@@ -113,7 +130,12 @@ impl Session {
             }
             Transaction::Savepoint(name) => {
                 self.require_block("SAVEPOINT")?;
-                let sizes = self.transaction.savepoints.iter().skip(1).map(|it| it.name.len());
+                let sizes = self
+                    .transaction
+                    .savepoints
+                    .iter()
+                    .skip(1)
+                    .map(|it| it.name.len());
                 check_room("savepoints", MAX_SAVEPOINTS, &mut sizes.chain([name.len()]))?;
                 self.add_savepoint(name);
                 Ok("SAVEPOINT")
@@ -133,7 +155,11 @@ impl Session {
 
     fn end_block(&mut self, is_commit: bool, link: &mut Link<'_>) -> &'static str {
         if self.transaction.status == Status::Idle {
-            self.warn(codes::NO_ACTIVE_TRANSACTION, "there is no transaction in progress", link);
+            self.warn(
+                codes::NO_ACTIVE_TRANSACTION,
+                "there is no transaction in progress",
+                link,
+            );
         }
         let is_commit = is_commit && self.transaction.status != Status::Failed;
         if !is_commit {
@@ -152,27 +178,39 @@ impl Session {
 
     pub(super) fn end_transaction(&mut self) {
         self.transaction.savepoints.clear();
-        (self.transaction.status, self.transaction.has_several_statements) = (Status::Idle, false);
+        (
+            self.transaction.status,
+            self.transaction.has_several_statements,
+        ) = (Status::Idle, false);
         self.context = None;
         self.portals.retain(|_, portal| portal.has_hold);
         self.state.settings.lock().end_transaction();
     }
 
     fn add_savepoint(&mut self, name: &str) {
-        let savepoint =
-            Savepoint { name: name.to_owned(), step: self.transaction.step, settings: self.state.settings() };
+        let savepoint = Savepoint {
+            name: name.to_owned(),
+            step: self.transaction.step,
+            settings: self.state.settings(),
+        };
         self.transaction.savepoints.push(savepoint);
     }
 
     fn find_savepoint(&self, name: &str) -> Result<usize> {
         self.require_block("a savepoint")?;
-        let found = self.transaction.savepoints.iter().rposition(|it| it.name == name);
+        let found = self
+            .transaction
+            .savepoints
+            .iter()
+            .rposition(|it| it.name == name);
         found.ok_or_else(|| missing(codes::INVALID_SAVEPOINT, "savepoint", name))
     }
 
     fn roll_back(&mut self, savepoint: usize, link: &mut Link<'_>) {
         self.transaction.savepoints.truncate(savepoint + 1);
-        let Some(Savepoint { step, settings, .. }) = self.transaction.savepoints.last() else { return };
+        let Some(Savepoint { step, settings, .. }) = self.transaction.savepoints.last() else {
+            return;
+        };
         *self.state.settings.lock() = settings.clone();
         self.portals.retain(|_, portal| portal.step <= *step);
         if self.transaction.last_write_step > *step {

@@ -27,10 +27,17 @@ impl<'a> Binder<'a> {
         if is_plain && let Some(expr) = self.construct(name, nodes)? {
             return Ok(expr);
         }
-        let (mut arguments, (keys, order)) = (self.expressions(nodes)?, self.sort_keys(&call.order)?);
+        let (mut arguments, (keys, order)) =
+            (self.expressions(nodes)?, self.sort_keys(&call.order)?);
         if call.is_within_group {
-            if arguments.iter().any(|argument| argument.reads(&|slot| self.scope().has(slot))) {
-                fail!(FEATURE_NOT_SUPPORTED, "the direct arguments of {name} must not read columns");
+            if arguments
+                .iter()
+                .any(|argument| argument.reads(&|slot| self.scope().has(slot)))
+            {
+                fail!(
+                    FEATURE_NOT_SUPPORTED,
+                    "the direct arguments of {name} must not read columns"
+                );
             }
             arguments.extend_from_slice(&keys);
         }
@@ -43,26 +50,49 @@ impl<'a> Binder<'a> {
             fail!(
                 WRONG_OBJECT_TYPE,
                 "{name} {} WITHIN GROUP",
-                if call.is_within_group { "cannot have" } else { "requires" }
+                if call.is_within_group {
+                    "cannot have"
+                } else {
+                    "requires"
+                }
             );
         }
         match (&expr.function().body, &call.window) {
             (Body::Aggregate(_), _) if expr.operands.is_empty() && !call.has_star => {
-                fail!(WRONG_OBJECT_TYPE, "{name} without arguments is written {name}(*)")
+                fail!(
+                    WRONG_OBJECT_TYPE,
+                    "{name} without arguments is written {name}(*)"
+                )
             }
-            (Body::Aggregate(_), None) => self.aggregate(vec![expr, filter], call.is_distinct, keys, order),
+            (Body::Aggregate(_), None) => {
+                self.aggregate(vec![expr, filter], call.is_distinct, keys, order)
+            }
             (Body::Window(_), None) => {
-                fail!(WRONG_OBJECT_TYPE, "window function {name} requires an OVER clause")
+                fail!(
+                    WRONG_OBJECT_TYPE,
+                    "window function {name} requires an OVER clause"
+                )
             }
             (Body::Window(_), _) if call.filter.is_some() => {
-                fail!(FEATURE_NOT_SUPPORTED, "FILTER is not implemented for {name}")
+                fail!(
+                    FEATURE_NOT_SUPPORTED,
+                    "FILTER is not implemented for {name}"
+                )
             }
             (Body::Aggregate(_) | Body::Window(_), _) if is_sorted => {
-                fail!(FEATURE_NOT_SUPPORTED, "DISTINCT and ORDER BY are not implemented for window functions")
+                fail!(
+                    FEATURE_NOT_SUPPORTED,
+                    "DISTINCT and ORDER BY are not implemented for window functions"
+                )
             }
-            (Body::Aggregate(_) | Body::Window(_), Some(window)) => self.window(expr, filter, window),
+            (Body::Aggregate(_) | Body::Window(_), Some(window)) => {
+                self.window(expr, filter, window)
+            }
             _ if is_plain => Ok(expr),
-            _ => fail!(WRONG_OBJECT_TYPE, "{name} is not an aggregate or window function"),
+            _ => fail!(
+                WRONG_OBJECT_TYPE,
+                "{name} is not an aggregate or window function"
+            ),
         }
     }
 
@@ -75,10 +105,18 @@ impl<'a> Binder<'a> {
                     self.unify(operands.iter_mut().collect(), &name.to_ascii_uppercase())?;
                 if name != "coalesce" {
                     require_comparable(&operands)?;
-                    return Ok(Some(Expr { modifier, ..self.function(name, operands)? }));
+                    return Ok(Some(Expr {
+                        modifier,
+                        ..self.function(name, operands)?
+                    }));
                 }
-                operands.iter().try_for_each(|operand| forbid_rows(operand, "COALESCE"))?;
-                Expr { modifier, ..Expr::new(Op::Coalesce, operands, kind) }
+                operands
+                    .iter()
+                    .try_for_each(|operand| forbid_rows(operand, "COALESCE"))?;
+                Expr {
+                    modifier,
+                    ..Expr::new(Op::Coalesce, operands, kind)
+                }
             }
             ("nullif", [_, _]) => self.null_if(nodes)?,
             ("grouping", [_, ..]) if nodes.len() < 32 => {
@@ -92,7 +130,10 @@ impl<'a> Binder<'a> {
     /// Looks in PostgreSQL's functions, then in those of the catalog, and then in those of persistent queries.
     pub(super) fn function(&mut self, name: &str, arguments: Vec<Expr>) -> Result<Expr> {
         if arguments.len() > MAX_ARGUMENTS {
-            fail!(PROGRAM_LIMIT_EXCEEDED, "cannot pass more than {MAX_ARGUMENTS} arguments to a function");
+            fail!(
+                PROGRAM_LIMIT_EXCEEDED,
+                "cannot pass more than {MAX_ARGUMENTS} arguments to a function"
+            );
         }
         let mut overloads = functions::overloads(name).to_vec();
         if overloads.is_empty() {
@@ -107,7 +148,10 @@ impl<'a> Binder<'a> {
             overloads.push(Arc::new(function));
         }
         if overloads.is_empty() && functions::json_records::objects(name).is_some() {
-            fail!(SYNTAX_ERROR, "{name} needs a column definition list: FROM {name}(...) AS t(name type)");
+            fail!(
+                SYNTAX_ERROR,
+                "{name} needs a column definition list: FROM {name}(...) AS t(name type)"
+            );
         }
         self.resolve(name, &overloads, arguments)
     }
@@ -155,7 +199,10 @@ impl<'a> Binder<'a> {
                 fail!(GROUPING_ERROR @ window.at, "aggregate function calls cannot contain window function calls");
             }
         }
-        let aggregate = Expr { operands, ..aggregate };
+        let aggregate = Expr {
+            operands,
+            ..aggregate
+        };
         if aggregate.reads(&|_| true) && !aggregate.reads(&|slot| self.scope().has(slot)) {
             fail!(
                 FEATURE_NOT_SUPPORTED,

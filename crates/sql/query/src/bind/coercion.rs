@@ -12,7 +12,10 @@ use crate::{
 
 pub(super) fn array_of(element: Type) -> Result<Type> {
     let Some(array) = element.array() else {
-        fail!(FEATURE_NOT_SUPPORTED, "arrays of type {element} are not supported")
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "arrays of type {element} are not supported"
+        )
     };
     Ok(array)
 }
@@ -27,14 +30,23 @@ pub(super) fn common_type(kinds: &[Type], construct: &str) -> Result<Type> {
     let mut common = known.next().unwrap_or(Type::Text);
     for kind in known {
         if kind.category() != common.category() {
-            fail!(DATATYPE_MISMATCH, "{construct} types {common} and {kind} cannot be matched");
+            fail!(
+                DATATYPE_MISMATCH,
+                "{construct} types {common} and {kind} cannot be matched"
+            );
         }
-        if !common.is_preferred() && cast::is_implicit(common, kind) && !cast::is_implicit(kind, common) {
+        if !common.is_preferred()
+            && cast::is_implicit(common, kind)
+            && !cast::is_implicit(kind, common)
+        {
             common = kind;
         }
     }
     match kinds.iter().find(|kind| !cast::is_implicit(**kind, common)) {
-        Some(kind) => fail!(CANNOT_COERCE, "{construct} could not convert type {kind} to {common}"),
+        Some(kind) => fail!(
+            CANNOT_COERCE,
+            "{construct} could not convert type {kind} to {common}"
+        ),
         None => Ok(common),
     }
 }
@@ -44,13 +56,19 @@ pub(super) fn require_comparable(exprs: &[Expr]) -> Result<()> {
         Some(expr) => {
             fail!(UNDEFINED_FUNCTION @ expr.at, "could not identify an equality operator for type {}", expr.kind)
         }
-        None => exprs.iter().try_for_each(|expr| require_similar(expr.modifier)),
+        None => exprs
+            .iter()
+            .try_for_each(|expr| require_similar(expr.modifier)),
     }
 }
 
 /// Returns a sort key in which the padding of `char(n)` does not count.
 pub(super) fn without_padding(key: Expr) -> Expr {
-    if key.kind == Type::Bpchar { Expr::new(Op::Cast, vec![key], Type::Text) } else { key }
+    if key.kind == Type::Bpchar {
+        Expr::new(Op::Cast, vec![key], Type::Text)
+    } else {
+        key
+    }
 }
 
 impl Binder<'_> {
@@ -61,7 +79,9 @@ impl Binder<'_> {
             (Op::Parameter(index), Type::Unknown) => self.parameters[*index].kind = to,
             (Op::Constant(Value::Null), Type::Unknown) => {}
             (Op::Constant(value), Type::Unknown) if !to.element().unwrap_or(to).is_object() => {
-                *value = self.literal(value.as_str(), to).map_err(|error| error.at(expr.at))?;
+                *value = self
+                    .literal(value.as_str(), to)
+                    .map_err(|error| error.at(expr.at))?;
                 self.count_literal(value)?;
             }
             (Op::Constant(_), from) if cast::keeps_value(from, to) => expr.modifier = -1,
@@ -104,7 +124,8 @@ impl Binder<'_> {
     /// Converts expressions to their common type. Returns it, and their modifier if all have the same.
     pub(super) fn unify(&mut self, exprs: Vec<&mut Expr>, construct: &str) -> Result<(Type, i32)> {
         let kinds: Vec<_> = exprs.iter().map(|expr| expr.kind).collect();
-        let kind = common_type(&kinds, construct).map_err(|error| error.at(exprs[exprs.len() - 1].at))?;
+        let kind =
+            common_type(&kinds, construct).map_err(|error| error.at(exprs[exprs.len() - 1].at))?;
         let record = has_records(kind).then(|| {
             let typed = exprs.iter().filter(|expr| has_records(expr.kind));
             self.common_record(&Vec::from_iter(typed.map(|expr| expr.modifier)))
@@ -112,11 +133,13 @@ impl Binder<'_> {
         let mut modifier = None;
         for expr in exprs {
             self.coerce(expr, kind)?;
-            modifier = Some(if modifier.is_none_or(|modifier| modifier == expr.modifier) {
-                expr.modifier
-            } else {
-                -1
-            });
+            modifier = Some(
+                if modifier.is_none_or(|modifier| modifier == expr.modifier) {
+                    expr.modifier
+                } else {
+                    -1
+                },
+            );
         }
         Ok((kind, record.or(modifier).unwrap_or(-1)))
     }

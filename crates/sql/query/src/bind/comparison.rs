@@ -22,7 +22,9 @@ fn comparison_type(left: Type, right: Type) -> Option<Type> {
         _ if left == right => left,
         (Type::Bpchar | Type::Varchar, Type::Bpchar | Type::Varchar) => Type::Bpchar,
         (Type::Array(_), Type::Array(_)) => return None,
-        _ if cast::is_implicit(left, Type::Text) && cast::is_implicit(right, Type::Text) => Type::Text,
+        _ if cast::is_implicit(left, Type::Text) && cast::is_implicit(right, Type::Text) => {
+            Type::Text
+        }
         _ if left.is_string() || right.is_string() => return None,
         _ => match [right, left, Type::Oid]
             .into_iter()
@@ -42,8 +44,13 @@ fn comparison_type(left: Type, right: Type) -> Option<Type> {
 impl<'a> Binder<'a> {
     pub(super) fn operation(&mut self, operator: &str, nodes: &'a [Node]) -> Result<Expr> {
         if let [
-            row @ Node { form: Form::Row, .. },
-            Node { form: Form::Subquery(SubqueryKind::Scalar, query), .. },
+            row @ Node {
+                form: Form::Row, ..
+            },
+            Node {
+                form: Form::Subquery(SubqueryKind::Scalar, query),
+                ..
+            },
         ] = nodes
         {
             return self.compare_with_query(operator, row, query, SubqueryKind::Scalar);
@@ -53,13 +60,19 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn operator(&mut self, operator: &str, mut operands: Vec<Expr>) -> Result<Expr> {
-        let (Some(comparison), [left, right]) = (Comparison::parse(operator), operands.as_mut_slice()) else {
+        let (Some(comparison), [left, right]) =
+            (Comparison::parse(operator), operands.as_mut_slice())
+        else {
             return self.resolve(operator, functions::overloads(operator), operands);
         };
         self.make_comparable(operator, left, right)?;
         let are_rows = matches!((&left.op, &right.op), (Op::Row(_), Op::Row(_)));
         Ok(Expr::new(
-            if are_rows { Op::CompareRows(comparison) } else { Op::Compare(comparison) },
+            if are_rows {
+                Op::CompareRows(comparison)
+            } else {
+                Op::Compare(comparison)
+            },
             operands,
             Type::Bool,
         ))
@@ -104,9 +117,15 @@ impl<'a> Binder<'a> {
             self.compare_with_array(operator, value, array)?
         };
         if test.kind != Type::Bool {
-            fail!(WRONG_OBJECT_TYPE, "ANY and ALL require an operator that yields boolean");
+            fail!(
+                WRONG_OBJECT_TYPE,
+                "ANY and ALL require an operator that yields boolean"
+            );
         }
-        Ok(Expr { op: Op::Quantified(quantifier, Box::new(test.op)), ..test })
+        Ok(Expr {
+            op: Op::Quantified(quantifier, Box::new(test.op)),
+            ..test
+        })
     }
 
     /// Resolves an operator for the elements of an array, and makes the array its second operand.
@@ -114,11 +133,20 @@ impl<'a> Binder<'a> {
         let element = match array.kind.element() {
             Some(element) => element,
             None if array.kind == Type::Unknown => Type::Unknown,
-            None => fail!(WRONG_OBJECT_TYPE, "ANY and ALL require an array on the right side"),
+            None => fail!(
+                WRONG_OBJECT_TYPE,
+                "ANY and ALL require an array on the right side"
+            ),
         };
         let mut test = self.operator(
             operator,
-            vec![value, Expr { modifier: array.modifier, ..Expr::constant(Value::Null, element) }],
+            vec![
+                value,
+                Expr {
+                    modifier: array.modifier,
+                    ..Expr::constant(Value::Null, element)
+                },
+            ],
         )?;
         self.coerce(&mut array, array_of(test.operands[1].kind)?)?;
         test.operands[1] = array;
@@ -136,13 +164,19 @@ impl<'a> Binder<'a> {
         let (relation, value) = (self.query(query)?, self.expression(node)?);
         let row = match (&node.form, relation.columns.as_slice()) {
             (Form::Row, columns) => self.record(scope::visible(columns, query.at))?,
-            (_, [only]) => Expr { at: query.at, ..only.reference() },
+            (_, [only]) => Expr {
+                at: query.at,
+                ..only.reference()
+            },
             _ => fail!(SYNTAX_ERROR, "subquery must return only one column"),
         };
         let mut test = self.operator(operator, vec![value, row])?;
         let (row, mut plan) = (test.operands.remove(1), relation.plan);
         if kind == SubqueryKind::Array && Comparison::parse(operator).is_some() {
-            plan = plan.then(crate::plan::Step::Distinct, super::references(&relation.columns));
+            plan = plan.then(
+                crate::plan::Step::Distinct,
+                super::references(&relation.columns),
+            );
         }
         test.operands.push(self.subquery_of(kind, plan, row)?);
         Ok(test)
@@ -154,7 +188,10 @@ impl<'a> Binder<'a> {
         subject: Expr,
         body: &mut dyn FnMut(&mut Self, &Expr) -> Result<Expr>,
     ) -> Result<Expr> {
-        if matches!(subject.op, Op::Column(_) | Op::Constant(_) | Op::Parameter(_) | Op::Row(_)) {
+        if matches!(
+            subject.op,
+            Op::Column(_) | Op::Constant(_) | Op::Parameter(_) | Op::Row(_)
+        ) {
             if let (Op::Parameter(index), Type::Unknown) = (&subject.op, subject.kind) {
                 self.parameters[*index].untyped_uses += 1;
             }
@@ -162,10 +199,18 @@ impl<'a> Binder<'a> {
         }
         let body = body(self, &subject.stand_in(Op::Subject))?;
         let result = body.stand_in(Op::WithSubject);
-        Ok(Expr { operands: vec![subject, body], ..result })
+        Ok(Expr {
+            operands: vec![subject, body],
+            ..result
+        })
     }
 
-    pub(super) fn compare_subject(&mut self, subject: &Expr, operator: &str, other: Expr) -> Result<Expr> {
+    pub(super) fn compare_subject(
+        &mut self,
+        subject: &Expr,
+        operator: &str,
+        other: Expr,
+    ) -> Result<Expr> {
         let operands = vec![self.copy(subject)?, other];
         self.operator(operator, operands)
     }
@@ -194,28 +239,40 @@ impl<'a> Binder<'a> {
     pub(super) fn in_list(&mut self, nodes: &'a [Node]) -> Result<Expr> {
         let subject = self.expression(&nodes[0])?;
         self.with_subject(subject, &mut |binder, subject| {
-            let (mut items, mut constants): (Vec<_>, Vec<_>) =
-                binder.expressions(&nodes[1..])?.into_iter().partition(|item| item.reads(&|_| true));
+            let (mut items, mut constants): (Vec<_>, Vec<_>) = binder
+                .expressions(&nodes[1..])?
+                .into_iter()
+                .partition(|item| item.reads(&|_| true));
             let mut tests = Vec::new();
             if constants.len() > 1
-                && let Ok(kind) = common_type(&[vec![subject.kind], kinds(&constants)].concat(), "IN")
+                && let Ok(kind) =
+                    common_type(&[vec![subject.kind], kinds(&constants)].concat(), "IN")
                 && !has_records(kind)
                 && let Some(array) = kind.array()
             {
-                constants.iter_mut().try_for_each(|constant| binder.coerce(constant, kind))?;
+                constants
+                    .iter_mut()
+                    .try_for_each(|constant| binder.coerce(constant, kind))?;
                 let test = binder.compare_with_array(
                     "=",
                     subject.clone(),
                     Expr::new(Op::Array, constants, array),
                 )?;
-                tests.push(Expr { op: Op::Quantified(Quantifier::Any, Box::new(test.op)), ..test });
+                tests.push(Expr {
+                    op: Op::Quantified(Quantifier::Any, Box::new(test.op)),
+                    ..test
+                });
             } else {
                 items.append(&mut constants);
             }
             for item in items {
                 tests.push(binder.compare_subject(subject, "=", item)?);
             }
-            Ok(if tests.len() == 1 { tests.remove(0) } else { Expr::new(Op::Or, tests, Type::Bool) })
+            Ok(if tests.len() == 1 {
+                tests.remove(0)
+            } else {
+                Expr::new(Op::Or, tests, Type::Bool)
+            })
         })
     }
 
@@ -231,10 +288,16 @@ impl<'a> Binder<'a> {
                     subject.kind,
                     Type::Float4 | Type::Date | Type::Timestamp | Type::Name | Type::Bpchar
                 );
-            let result =
-                binder.copy(if is_kept && subject.kind != Type::Unknown { subject } else { compared })?;
+            let result = binder.copy(if is_kept && subject.kind != Type::Unknown {
+                subject
+            } else {
+                compared
+            })?;
             let case = result.stand_in(Op::Case);
-            Ok(Expr { operands: vec![test, result.stand_in(Op::Constant(Value::Null)), result], ..case })
+            Ok(Expr {
+                operands: vec![test, result.stand_in(Op::Constant(Value::Null)), result],
+                ..case
+            })
         })
     }
 }

@@ -9,17 +9,23 @@ use crate::{
 };
 
 pub(super) fn forbid_aggregates(expr: &Expr, place: &str) -> Result<()> {
-    let Some(found) = expr.find(&Expr::is_aggregate) else { return Ok(()) };
+    let Some(found) = expr.find(&Expr::is_aggregate) else {
+        return Ok(());
+    };
     fail!(GROUPING_ERROR @ found.at, "aggregate functions are not allowed in {place}")
 }
 
 pub(super) fn forbid_windows(expr: &Expr, place: &str) -> Result<()> {
-    let Some(found) = expr.find(&Expr::is_window) else { return Ok(()) };
+    let Some(found) = expr.find(&Expr::is_window) else {
+        return Ok(());
+    };
     fail!(WINDOWING_ERROR @ found.at, "window functions are not allowed in {place}")
 }
 
 pub(super) fn forbid_rows(expr: &Expr, place: &str) -> Result<()> {
-    let Some(found) = expr.find(&Expr::returns_rows) else { return Ok(()) };
+    let Some(found) = expr.find(&Expr::returns_rows) else {
+        return Ok(());
+    };
     fail!(FEATURE_NOT_SUPPORTED @ found.at, "set-returning functions are not allowed in {place}")
 }
 
@@ -31,13 +37,21 @@ impl<'a> Binder<'a> {
         self.depth += 1;
         let result = self.count_expressions(1).and_then(|()| self.form(node));
         self.depth -= 1;
-        if let Ok(Expr { op: Op::Constant(value @ Value::Numeric(_)), .. }) = &result {
+        if let Ok(Expr {
+            op: Op::Constant(value @ Value::Numeric(_)),
+            ..
+        }) = &result
+        {
             self.count_literal(value)?;
         }
         match result {
-            Ok(expr) => {
-                Ok(Expr { at: node.operands.first().map_or(node.at, |first| first.at.min(node.at)), ..expr })
-            }
+            Ok(expr) => Ok(Expr {
+                at: node
+                    .operands
+                    .first()
+                    .map_or(node.at, |first| first.at.min(node.at)),
+                ..expr
+            }),
             Err(error) => Err(error.at(node.at)),
         }
     }
@@ -90,10 +104,15 @@ impl<'a> Binder<'a> {
             Form::Not => self.logical(Op::Not, nodes, "NOT"),
             Form::Is(truth) => self.logical(Op::Is(*truth), nodes, "IS"),
             Form::IsNull => Ok(Expr::new(Op::IsNull, self.expressions(nodes)?, Type::Bool)),
-            Form::IsNotNull => Ok(Expr::new(Op::IsNotNull, self.expressions(nodes)?, Type::Bool)),
-            Form::IsDistinct => {
-                self.operation("=", nodes).map(|equality| Expr { op: Op::IsDistinct, ..equality })
-            }
+            Form::IsNotNull => Ok(Expr::new(
+                Op::IsNotNull,
+                self.expressions(nodes)?,
+                Type::Bool,
+            )),
+            Form::IsDistinct => self.operation("=", nodes).map(|equality| Expr {
+                op: Op::IsDistinct,
+                ..equality
+            }),
             Form::Between { is_symmetric } => self.between(nodes, *is_symmetric),
             Form::In => self.in_list(nodes),
             Form::Case { has_subject: false } => self.case(None, nodes),
@@ -103,15 +122,21 @@ impl<'a> Binder<'a> {
             Form::Array => self.array(nodes, None),
             Form::Subscript | Form::Slice => self.subscript(nodes),
             Form::Call(call) => self.call(call, nodes),
-            Form::Subquery(kind, query) => {
-                self.query(query).and_then(|relation| self.subquery(*kind, relation, node.at))
-            }
+            Form::Subquery(kind, query) => self
+                .query(query)
+                .and_then(|relation| self.subquery(*kind, relation, node.at)),
         }
     }
 
     fn parameter(&mut self, index: usize) -> Expr {
         if index >= self.parameters.len() {
-            self.parameters.resize(index + 1, Parameter { kind: Type::Unknown, untyped_uses: 0 });
+            self.parameters.resize(
+                index + 1,
+                Parameter {
+                    kind: Type::Unknown,
+                    untyped_uses: 0,
+                },
+            );
         }
         let parameter = &mut self.parameters[index];
         parameter.untyped_uses += usize::from(parameter.kind == Type::Unknown);
@@ -133,7 +158,8 @@ impl<'a> Binder<'a> {
         for node in nodes {
             match self.star(node)? {
                 Some(mut columns) => {
-                    self.count_expressions(columns.len()).map(|()| fields.append(&mut columns))?;
+                    self.count_expressions(columns.len())
+                        .map(|()| fields.append(&mut columns))?;
                 }
                 None => fields.push((String::new(), self.expression(node)?)),
             }
@@ -146,9 +172,17 @@ impl<'a> Binder<'a> {
 
     fn field(&mut self, node: &'a Node, name: &str) -> Result<Expr> {
         let record = self.expression(node)?;
-        match self.fields_of(&record)?.iter().enumerate().find(|(_, column)| column.name == name) {
+        match self
+            .fields_of(&record)?
+            .iter()
+            .enumerate()
+            .find(|(_, column)| column.name == name)
+        {
             Some((index, column)) => Ok(scope::field(record, index, column)),
-            None => fail!(UNDEFINED_COLUMN, "could not identify column \"{name}\" in record data type"),
+            None => fail!(
+                UNDEFINED_COLUMN,
+                "could not identify column \"{name}\" in record data type"
+            ),
         }
     }
 
@@ -157,7 +191,9 @@ impl<'a> Binder<'a> {
         if subject.kind == Type::Unknown {
             self.coerce(&mut subject, Type::Text)?;
         }
-        self.with_subject(subject, &mut |binder, subject| binder.case(Some(subject), &nodes[1..]))
+        self.with_subject(subject, &mut |binder, subject| {
+            binder.case(Some(subject), &nodes[1..])
+        })
     }
 
     fn case(&mut self, subject: Option<&Expr>, nodes: &'a [Node]) -> Result<Expr> {
@@ -172,11 +208,16 @@ impl<'a> Binder<'a> {
         }
         let mut default = self.expression(&nodes[nodes.len() - 1])?;
         let (kind, modifier) = self.unify(
-            std::iter::once(&mut default).chain(operands.iter_mut().skip(1).step_by(2)).collect(),
+            std::iter::once(&mut default)
+                .chain(operands.iter_mut().skip(1).step_by(2))
+                .collect(),
             "CASE",
         )?;
         operands.push(default);
-        let case = Expr { modifier, ..Expr::new(Op::Case, operands, kind) };
+        let case = Expr {
+            modifier,
+            ..Expr::new(Op::Case, operands, kind)
+        };
         forbid_rows(&case, "CASE").map(|()| case)
     }
 
@@ -189,14 +230,21 @@ impl<'a> Binder<'a> {
         Ok(if expr.modifier == modifier {
             expr
         } else {
-            Expr { modifier, ..Expr::new(Op::Cast, vec![expr], kind) }
+            Expr {
+                modifier,
+                ..Expr::new(Op::Cast, vec![expr], kind)
+            }
         })
     }
 
     fn collate(&mut self, node: &'a Node) -> Result<Expr> {
         let expr = self.expression(node)?;
         if expr.kind != Type::Unknown && !expr.kind.element().unwrap_or(expr.kind).is_string() {
-            fail!(DATATYPE_MISMATCH, "collations are not supported by type {}", expr.kind);
+            fail!(
+                DATATYPE_MISMATCH,
+                "collations are not supported by type {}",
+                expr.kind
+            );
         }
         Ok(expr)
     }
@@ -205,24 +253,40 @@ impl<'a> Binder<'a> {
         let mut items = self.expressions(nodes)?;
         let (element, modifier) = match element {
             Some(element) if items.iter().all(|item| !item.kind.is_array()) => {
-                items.iter_mut().try_for_each(|item| self.coerce(item, element))?;
+                items
+                    .iter_mut()
+                    .try_for_each(|item| self.coerce(item, element))?;
                 (element, -1)
             }
-            _ if items.is_empty() => fail!(INDETERMINATE_DATATYPE, "cannot determine type of empty array"),
+            _ if items.is_empty() => fail!(
+                INDETERMINATE_DATATYPE,
+                "cannot determine type of empty array"
+            ),
             _ => self.unify(items.iter_mut().collect(), "ARRAY")?,
         };
-        Ok(Expr { modifier, ..Expr::new(Op::Array, items, array_of(element)?) })
+        Ok(Expr {
+            modifier,
+            ..Expr::new(Op::Array, items, array_of(element)?)
+        })
     }
 
     fn subscript(&mut self, nodes: &'a [Node]) -> Result<Expr> {
         let mut operands = self.expressions(nodes)?;
         let Expr { kind, modifier, .. } = operands[0];
         if kind.element().is_some() || kind == Type::Name {
-            operands[1..].iter_mut().try_for_each(|index| self.require(index, Type::Int4, "a subscript"))?;
+            operands[1..]
+                .iter_mut()
+                .try_for_each(|index| self.require(index, Type::Int4, "a subscript"))?;
         } else if kind != Type::Jsonb || nodes.len() > 2 {
-            fail!(DATATYPE_MISMATCH, "cannot subscript type {kind} because it does not support subscripting");
+            fail!(
+                DATATYPE_MISMATCH,
+                "cannot subscript type {kind} because it does not support subscripting"
+            );
         }
-        Ok(Expr { modifier, ..self.operator("[]", operands)? })
+        Ok(Expr {
+            modifier,
+            ..self.operator("[]", operands)?
+        })
     }
 
     fn subquery(&mut self, kind: SubqueryKind, relation: Relation, at: usize) -> Result<Expr> {
@@ -231,16 +295,41 @@ impl<'a> Binder<'a> {
             (_, [only]) => only.reference(),
             _ => fail!(SYNTAX_ERROR, "subquery must return only one column"),
         };
-        let result = if kind == SubqueryKind::Array { array_of(value.kind)? } else { value.kind };
-        Ok(Expr { kind: result, ..self.subquery_of(kind, relation.plan, Expr { at, ..value })? })
+        let result = if kind == SubqueryKind::Array {
+            array_of(value.kind)?
+        } else {
+            value.kind
+        };
+        Ok(Expr {
+            kind: result,
+            ..self.subquery_of(kind, relation.plan, Expr { at, ..value })?
+        })
     }
 
     /// Returns a subquery that computes a value for each row of a plan. It has the type of that value.
-    pub(super) fn subquery_of(&mut self, kind: SubqueryKind, plan: Plan, value: Expr) -> Result<Expr> {
-        let op = Op::Subquery { kind, index: self.program.queries.len(), is_volatile: plan.is_volatile() };
-        let (subquery, slot) =
-            (Expr { operands: outer_references(&plan, value.at), ..value.stand_in(op) }, self.new_slot()?);
-        self.add_query(plan.then(Step::Project, vec![value]).writing(vec![slot]), vec![slot], Usage::Direct);
+    pub(super) fn subquery_of(
+        &mut self,
+        kind: SubqueryKind,
+        plan: Plan,
+        value: Expr,
+    ) -> Result<Expr> {
+        let op = Op::Subquery {
+            kind,
+            index: self.program.queries.len(),
+            is_volatile: plan.is_volatile(),
+        };
+        let (subquery, slot) = (
+            Expr {
+                operands: outer_references(&plan, value.at),
+                ..value.stand_in(op)
+            },
+            self.new_slot()?,
+        );
+        self.add_query(
+            plan.then(Step::Project, vec![value]).writing(vec![slot]),
+            vec![slot],
+            Usage::Direct,
+        );
         Ok(subquery)
     }
 }
@@ -249,7 +338,11 @@ fn number(text: &str) -> Result<Expr> {
     Ok(match text.parse::<i64>() {
         Ok(number) => Expr::constant(
             Value::Int(number),
-            if i32::try_from(number).is_ok() { Type::Int4 } else { Type::Int8 },
+            if i32::try_from(number).is_ok() {
+                Type::Int4
+            } else {
+                Type::Int8
+            },
         ),
         Err(_) => Expr::constant(Value::numeric(numeric::parse(text)?), Type::Numeric),
     })

@@ -32,9 +32,19 @@ impl<'a> Binder<'a> {
     /// `earlier` has the names that `LATERAL` makes visible.
     fn item(&mut self, item: &'a FromItem, earlier: &[&Scope]) -> Result<(Plan, Scope)> {
         let (depth, locate) = (self.scopes.len(), |error: crate::Error| error.at(item.at));
-        if matches!(item.source, Source::Functions { .. } | Source::Subquery { is_lateral: true, .. }) {
+        if matches!(
+            item.source,
+            Source::Functions { .. }
+                | Source::Subquery {
+                    is_lateral: true,
+                    ..
+                }
+        ) {
             let mut lateral = Scope::default();
-            earlier.iter().try_for_each(|scope| lateral.extend(Scope::clone(scope))).map_err(locate)?;
+            earlier
+                .iter()
+                .try_for_each(|scope| lateral.extend(Scope::clone(scope)))
+                .map_err(locate)?;
             self.scopes.push(lateral);
         }
         let mut variable = RangeVariable::default();
@@ -46,16 +56,25 @@ impl<'a> Binder<'a> {
             {
                 self.json_records(&calls[0], alias)
             }
-            Source::Functions { calls, has_ordinality } => {
-                variable.name =
-                    item.alias.as_ref().map_or(column_name(&calls[0]), |alias| &alias.name).to_owned();
+            Source::Functions {
+                calls,
+                has_ordinality,
+            } => {
+                variable.name = item
+                    .alias
+                    .as_ref()
+                    .map_or(column_name(&calls[0]), |alias| &alias.name)
+                    .to_owned();
                 self.functions(calls, *has_ordinality, &variable.name)
                     .inspect(|relation| variable.is_scalar = relation.columns.len() == 1)
             }
-            Source::Join(join) if item.alias.is_none() => return self.join(join, earlier).map_err(locate),
-            Source::Join(join) => {
-                self.join(join, earlier).map(|(plan, scope)| Relation { plan, columns: scope.columns })
+            Source::Join(join) if item.alias.is_none() => {
+                return self.join(join, earlier).map_err(locate);
             }
+            Source::Join(join) => self.join(join, earlier).map(|(plan, scope)| Relation {
+                plan,
+                columns: scope.columns,
+            }),
         }
         .map_err(locate)?;
         self.scopes.truncate(depth);
@@ -63,7 +82,16 @@ impl<'a> Binder<'a> {
             (variable.name, variable.schema) = (alias.name.clone(), None);
             rename(&mut columns, alias)?;
         }
-        Ok((plan, Scope { columns: columns.clone(), variables: vec![RangeVariable { columns, ..variable }] }))
+        Ok((
+            plan,
+            Scope {
+                columns: columns.clone(),
+                variables: vec![RangeVariable {
+                    columns,
+                    ..variable
+                }],
+            },
+        ))
     }
 
     fn table(&mut self, path: &[String], variable: &mut RangeVariable) -> Result<Relation> {
@@ -74,12 +102,20 @@ impl<'a> Binder<'a> {
         {
             return Ok(relation);
         }
-        let Some(table) = self.catalog.table(qualifier.last().map(String::as_str), name)? else {
-            fail!(UNDEFINED_TABLE, "relation \"{}\" does not exist", path.join("."))
+        let Some(table) = self
+            .catalog
+            .table(qualifier.last().map(String::as_str), name)?
+        else {
+            fail!(
+                UNDEFINED_TABLE,
+                "relation \"{}\" does not exist",
+                path.join(".")
+            )
         };
         let mut columns = self.new_attributes(table.columns.clone())?;
         for (attribute, number) in columns.iter_mut().zip(1..) {
-            attribute.column.origin = Some((table.oid, number)).filter(|_| !attribute.column.is_hidden);
+            attribute.column.origin =
+                Some((table.oid, number)).filter(|_| !attribute.column.is_hidden);
         }
         variable.schema = Some(table.schema.clone());
         variable.primary_key = table.key.iter().map(|index| columns[*index].slot).collect();
@@ -90,13 +126,21 @@ impl<'a> Binder<'a> {
         })
     }
 
-    fn functions(&mut self, nodes: &'a [Node], has_ordinality: bool, alias: &str) -> Result<Relation> {
+    fn functions(
+        &mut self,
+        nodes: &'a [Node],
+        has_ordinality: bool,
+        alias: &str,
+    ) -> Result<Relation> {
         let calls = self.function_calls(nodes)?;
         let (mut written, mut values) = (Vec::new(), Vec::new());
         for call in &calls {
             check_in_from(call)?;
             let Op::Call(function) = &call.op else {
-                fail!(FEATURE_NOT_SUPPORTED, "this expression is not supported in FROM")
+                fail!(
+                    FEATURE_NOT_SUPPORTED,
+                    "this expression is not supported in FROM"
+                )
             };
             written.push(self.new_slot()?);
             let value = call.stand_in(Op::Column(written[written.len() - 1]));
@@ -109,14 +153,24 @@ impl<'a> Binder<'a> {
         }
         if has_ordinality {
             written.push(self.new_slot()?);
-            values.push(("ordinality".to_owned(), Expr::column(written[calls.len()], Type::Int8)));
+            values.push((
+                "ordinality".to_owned(),
+                Expr::column(written[calls.len()], Type::Int8),
+            ));
         }
-        let columns =
-            self.new_attributes(values.iter().map(|(name, value)| column_of(name, value)).collect())?;
+        let columns = self.new_attributes(
+            values
+                .iter()
+                .map(|(name, value)| column_of(name, value))
+                .collect(),
+        )?;
         let plan = Plan::default().then(Step::Expand, calls).writing(written);
         Ok(Relation {
             plan: plan
-                .then(Step::Project, values.into_iter().map(|(_, value)| value).collect())
+                .then(
+                    Step::Project,
+                    values.into_iter().map(|(_, value)| value).collect(),
+                )
                 .writing(slots(&columns)),
             columns,
         })
@@ -126,7 +180,9 @@ impl<'a> Binder<'a> {
     fn function_calls(&mut self, nodes: &'a [Node]) -> Result<Vec<Expr>> {
         let mut calls = Vec::new();
         for node in nodes {
-            if matches!(&node.form, Form::Call(call) if call.name == "unnest") && node.operands.len() > 1 {
+            if matches!(&node.form, Form::Call(call) if call.name == "unnest")
+                && node.operands.len() > 1
+            {
                 for array in self.expressions(&node.operands)? {
                     calls.push(self.function("unnest", vec![array])?);
                 }
@@ -139,11 +195,15 @@ impl<'a> Binder<'a> {
 
     fn join(&mut self, join: &'a Join, earlier: &[&Scope]) -> Result<(Plan, Scope)> {
         let (mut left, mut scope) = self.item(&join.left, earlier)?;
-        let (mut right, mut right_scope) = self.item(&join.right, &[earlier, &[&scope]].concat())?;
+        let (mut right, mut right_scope) =
+            self.item(&join.right, &[earlier, &[&scope]].concat())?;
         if matches!(join.kind, JoinKind::Right | JoinKind::Full)
             && right.outer_slots().iter().any(|slot| scope.has(*slot))
         {
-            fail!(INVALID_COLUMN_REFERENCE, "the join must be INNER or LEFT for a LATERAL reference");
+            fail!(
+                INVALID_COLUMN_REFERENCE,
+                "the join must be INNER or LEFT for a LATERAL reference"
+            );
         }
         if matches!(join.kind, JoinKind::Right | JoinKind::Full) {
             left = self.mark_presence(left, &mut scope)?;
@@ -172,7 +232,10 @@ impl<'a> Binder<'a> {
                     .iter()
                     .map(|attribute| &attribute.column)
                     .filter(|column| !column.is_hidden);
-                visible.filter(is_shared).map(|column| column.name.clone()).collect()
+                visible
+                    .filter(is_shared)
+                    .map(|column| column.name.clone())
+                    .collect()
             }
         };
         self.join_using(plan, join.kind, &names, [scope, right_scope])
@@ -189,7 +252,10 @@ impl<'a> Binder<'a> {
         let (mut scope, mut computed, mut written) = (Scope::default(), Vec::new(), Vec::new());
         for name in names {
             if find_column(&scope.columns, name)?.is_some() {
-                fail!(DUPLICATE_COLUMN, "column name \"{name}\" appears more than once in USING clause");
+                fail!(
+                    DUPLICATE_COLUMN,
+                    "column name \"{name}\" appears more than once in USING clause"
+                );
             }
             let mut pair = Vec::new();
             for (side, word) in sides.iter_mut().zip(["left", "right"]) {
@@ -200,13 +266,17 @@ impl<'a> Binder<'a> {
                     )
                 };
                 pair.push(attribute.reference());
-                side.columns.retain(|attribute| attribute.column.name != *name);
+                side.columns
+                    .retain(|attribute| attribute.column.name != *name);
             }
             let mut values = pair.clone();
             let (common, modifier) = self.unify(values.iter_mut().collect(), "JOIN/USING")?;
             plan.exprs.push(self.operator("=", pair)?);
             let value = match kind {
-                JoinKind::Full => Expr { modifier, ..Expr::new(Op::Coalesce, values, common) },
+                JoinKind::Full => Expr {
+                    modifier,
+                    ..Expr::new(Op::Coalesce, values, common)
+                },
                 _ => values.remove((kind == JoinKind::Right).into()),
             };
             let mut attribute = self.new_attribute(column_of(name, &value))?;
@@ -220,7 +290,11 @@ impl<'a> Binder<'a> {
         }
         sides.into_iter().try_for_each(|side| scope.extend(side))?;
         Ok((
-            if computed.is_empty() { plan } else { plan.then(Step::Project, computed).writing(written) },
+            if computed.is_empty() {
+                plan
+            } else {
+                plan.then(Step::Project, computed).writing(written)
+            },
             scope,
         ))
     }
@@ -229,5 +303,7 @@ impl<'a> Binder<'a> {
 pub(super) fn check_in_from(call: &Expr) -> Result<()> {
     forbid_aggregates(call, "functions in FROM")?;
     forbid_windows(call, "functions in FROM")?;
-    call.operands.iter().try_for_each(|argument| forbid_rows(argument, "the arguments of functions in FROM"))
+    call.operands
+        .iter()
+        .try_for_each(|argument| forbid_rows(argument, "the arguments of functions in FROM"))
 }

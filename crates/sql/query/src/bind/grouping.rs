@@ -35,7 +35,9 @@ impl Binder<'_> {
     ) -> Result<Plan> {
         if sets.is_empty()
             && having.is_empty()
-            && targets.iter().all(|target| target.find(&Expr::is_aggregate).is_none())
+            && targets
+                .iter()
+                .all(|target| target.find(&Expr::is_aggregate).is_none())
         {
             return Ok(plan);
         }
@@ -48,22 +50,40 @@ impl Binder<'_> {
         }
         // A column keeps its slot, where subqueries expect it.
         for key in &distinct.exprs {
-            distinct
-                .slots
-                .push(key.slot().filter(|slot| self.scope().has(*slot)).map_or_else(|| self.new_slot(), Ok)?);
+            distinct.slots.push(
+                key.slot()
+                    .filter(|slot| self.scope().has(*slot))
+                    .map_or_else(|| self.new_slot(), Ok)?,
+            );
         }
-        let mut sets: Vec<Vec<usize>> =
-            sets.iter().map(|set| set.iter().map(|key| numbers[*key]).collect()).collect();
+        let mut sets: Vec<Vec<usize>> = sets
+            .iter()
+            .map(|set| set.iter().map(|key| numbers[*key]).collect())
+            .collect();
         sets.resize(sets.len().max(1), Vec::new());
-        let mut grouping = Grouping { keys: distinct, sets, aggregates: Outputs::default() };
+        let mut grouping = Grouping {
+            keys: distinct,
+            sets,
+            aggregates: Outputs::default(),
+        };
         for expr in targets.iter_mut().chain(&mut having) {
             self.read_groups(expr, &mut grouping)?;
         }
-        let Grouping { keys: Outputs { mut exprs, mut slots }, sets, mut aggregates } = grouping;
+        let Grouping {
+            keys: Outputs {
+                mut exprs,
+                mut slots,
+            },
+            sets,
+            mut aggregates,
+        } = grouping;
         let (plan, key_count) = (self.add_expansions(plan, &mut exprs)?, exprs.len());
         exprs.append(&mut aggregates.exprs);
         slots.append(&mut aggregates.slots);
-        Ok(plan.then(Step::Aggregate { key_count, sets }, exprs).writing(slots).filtered(having))
+        Ok(plan
+            .then(Step::Aggregate { key_count, sets }, exprs)
+            .writing(slots)
+            .filtered(having))
     }
 
     fn read_groups(&mut self, expr: &mut Expr, grouping: &mut Grouping) -> Result<()> {
@@ -88,8 +108,10 @@ impl Binder<'_> {
             }
             _ => {
                 // A constant inside an expression stays, even where a grouping set leaves an equal key out.
-                let mut parts =
-                    expr.operands.iter_mut().filter(|operand| !matches!(operand.op, Op::Constant(_)));
+                let mut parts = expr
+                    .operands
+                    .iter_mut()
+                    .filter(|operand| !matches!(operand.op, Op::Constant(_)));
                 parts.try_for_each(|operand| self.read_groups(operand, grouping))
             }
         }
@@ -98,14 +120,21 @@ impl Binder<'_> {
     /// A column need not be grouped if the primary key of its table is.
     fn add_dependent_key(&self, column: &Expr, slot: Slot, grouping: &mut Grouping) -> Result<()> {
         let Grouping { keys, sets, .. } = grouping;
-        let is_grouped = |slot: &Slot| sets.iter().all(|set| set.iter().any(|key| keys.slots[*key] == *slot));
+        let is_grouped = |slot: &Slot| {
+            sets.iter()
+                .all(|set| set.iter().any(|key| keys.slots[*key] == *slot))
+        };
         let owner = self.scope().owner(slot);
         if !owner.is_some_and(|(table, _)| {
             !table.primary_key.is_empty() && table.primary_key.iter().all(is_grouped)
         }) {
             let name = owner
                 .map(|(table, attribute)| {
-                    format!(" \"{}.{}\"", table.name, attribute.column.name.replace('\0', "*"))
+                    format!(
+                        " \"{}.{}\"",
+                        table.name,
+                        attribute.column.name.replace('\0', "*")
+                    )
                 })
                 .unwrap_or_default();
             fail!(GROUPING_ERROR @ column.at, "column{name} must appear in the GROUP BY clause or be used in an aggregate function");
@@ -117,7 +146,11 @@ impl Binder<'_> {
     }
 
     pub(super) fn add_windows(&mut self, mut plan: Plan, targets: &mut [Expr]) -> Result<Plan> {
-        while let Some(first) = targets.iter().find_map(|target| target.find(&Expr::is_window)).cloned() {
+        while let Some(first) = targets
+            .iter()
+            .find_map(|target| target.find(&Expr::is_window))
+            .cloned()
+        {
             let mut calls = Outputs::default();
             self.move_all(
                 targets,
@@ -134,7 +167,10 @@ impl Binder<'_> {
         const MAX_LEVELS: usize = 5;
         let is_innermost = |part: &Expr| {
             part.returns_rows()
-                && part.operands.iter().all(|operand| operand.find(&Expr::returns_rows).is_none())
+                && part
+                    .operands
+                    .iter()
+                    .all(|operand| operand.find(&Expr::returns_rows).is_none())
         };
         for _ in 0..=MAX_LEVELS {
             let mut calls = Outputs::default();
@@ -144,7 +180,10 @@ impl Binder<'_> {
             }
             plan = plan.then(Step::Expand, calls.exprs).writing(calls.slots);
         }
-        fail!(STATEMENT_TOO_COMPLEX, "set-returning functions are nested more than {MAX_LEVELS} levels deep")
+        fail!(
+            STATEMENT_TOO_COMPLEX,
+            "set-returning functions are nested more than {MAX_LEVELS} levels deep"
+        )
     }
 
     fn move_all(
@@ -165,7 +204,11 @@ impl Binder<'_> {
 
     fn move_out(&mut self, expr: &mut Expr, outputs: &mut Outputs) -> Result<()> {
         self.count_expressions(outputs.exprs.len() / 10)?;
-        if let Some(index) = outputs.exprs.iter().position(|known| known == expr && !known.is_volatile()) {
+        if let Some(index) = outputs
+            .exprs
+            .iter()
+            .position(|known| known == expr && !known.is_volatile())
+        {
             expr.replace(Op::Column(outputs.slots[index]));
         } else {
             let slot = self.new_slot()?;

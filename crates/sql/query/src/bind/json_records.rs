@@ -27,19 +27,35 @@ impl<'a> Binder<'a> {
         let (mut names, mut columns, mut values) = (BTreeSet::new(), Vec::new(), Vec::new());
         for (name, &(kind, modifier)) in alias.columns.iter().zip(&alias.types) {
             if !names.insert(name) {
-                fail!(DUPLICATE_COLUMN, "column name \"{name}\" specified more than once");
+                fail!(
+                    DUPLICATE_COLUMN,
+                    "column name \"{name}\" specified more than once"
+                );
             }
             if matches!(kind.category(), 'P' | 'X') || !cast::exists(Type::Text, kind) {
-                fail!(FEATURE_NOT_SUPPORTED, "column \"{name}\" cannot have the type {kind}");
+                fail!(
+                    FEATURE_NOT_SUPPORTED,
+                    "column \"{name}\" cannot have the type {kind}"
+                );
             }
-            let operands =
-                vec![call.stand_in(Op::Column(slot)), Expr::constant(Value::text(name), Type::Text)];
-            let value = Expr { modifier, ..Expr::new(Op::Call(Arc::clone(&field)), operands, kind) };
+            let operands = vec![
+                call.stand_in(Op::Column(slot)),
+                Expr::constant(Value::text(name), Type::Text),
+            ];
+            let value = Expr {
+                modifier,
+                ..Expr::new(Op::Call(Arc::clone(&field)), operands, kind)
+            };
             columns.push(column_of(name, &value));
             values.push(value);
         }
         let columns = self.new_attributes(columns)?;
-        let objects = Plan::default().then(Step::Expand, vec![call]).writing(vec![slot]);
-        Ok(Relation { plan: objects.then(Step::Project, values).writing(slots(&columns)), columns })
+        let objects = Plan::default()
+            .then(Step::Expand, vec![call])
+            .writing(vec![slot]);
+        Ok(Relation {
+            plan: objects.then(Step::Project, values).writing(slots(&columns)),
+            columns,
+        })
     }
 }

@@ -15,8 +15,15 @@ use crate::{
 use std::sync::Arc;
 
 /// The functions that compare the elements of arrays.
-const SEARCHES: [&str; 7] =
-    ["@>", "<@", "&&", "array_position", "array_positions", "array_remove", "array_replace"];
+const SEARCHES: [&str; 7] = [
+    "@>",
+    "<@",
+    "&&",
+    "array_position",
+    "array_positions",
+    "array_remove",
+    "array_replace",
+];
 
 impl Binder<'_> {
     pub(super) fn resolve(
@@ -42,7 +49,9 @@ impl Binder<'_> {
         for (name, pattern) in &function.results {
             columns.push(Column::new(name, concrete(*pattern, Type::Unknown)?));
         }
-        let records = arguments.iter().filter(|argument| has_records(argument.kind));
+        let records = arguments
+            .iter()
+            .filter(|argument| has_records(argument.kind));
         let record = self.common_record(&Vec::from_iter(records.map(|argument| argument.modifier)));
         if SEARCHES.contains(&name) {
             require_similar(record)?;
@@ -52,13 +61,20 @@ impl Binder<'_> {
             [only] => (only.kind, -1),
             _ => (Type::Record, intern(&mut self.records, columns) as i32),
         };
-        Ok(Expr { modifier, ..Expr::new(Op::Call(Arc::clone(function)), arguments, kind) })
+        Ok(Expr {
+            modifier,
+            ..Expr::new(Op::Call(Arc::clone(function)), arguments, kind)
+        })
     }
 }
 
 pub(super) fn undefined(name: &str, kinds: &[Type]) -> Error {
-    error!(UNDEFINED_FUNCTION, "{}", describe(name, kinds, "does not exist"))
-        .with_hint("Check the name, or cast the arguments to other types.")
+    error!(
+        UNDEFINED_FUNCTION,
+        "{}",
+        describe(name, kinds, "does not exist")
+    )
+    .with_hint("Check the name, or cast the arguments to other types.")
 }
 
 fn describe(name: &str, kinds: &[Type], problem: &str) -> String {
@@ -86,27 +102,46 @@ fn element_type(function: &Function, kinds: &[Type]) -> Option<Type> {
             _ => {}
         }
     }
-    common_type(&elements, "").ok().filter(|element| !(has_array && element.is_array()))
+    common_type(&elements, "")
+        .ok()
+        .filter(|element| !(has_array && element.is_array()))
 }
 
-fn choose<'f>(name: &str, overloads: &'f [Arc<Function>], kinds: &[Type]) -> Result<&'f Arc<Function>> {
-    let mut candidates: Vec<_> =
-        overloads.iter().filter(|function| element_type(function, kinds).is_some()).collect();
+fn choose<'f>(
+    name: &str,
+    overloads: &'f [Arc<Function>],
+    kinds: &[Type],
+) -> Result<&'f Arc<Function>> {
+    let mut candidates: Vec<_> = overloads
+        .iter()
+        .filter(|function| element_type(function, kinds).is_some())
+        .collect();
     let declared = |function: &Function, index| {
-        if let Pattern::Exact(kind) = function.parameter(index) { kind } else { Type::Void }
+        if let Pattern::Exact(kind) = function.parameter(index) {
+            kind
+        } else {
+            Type::Void
+        }
     };
     let count = |function: &Function, test: &dyn Fn(Type, Type) -> bool| {
-        (0..kinds.len()).filter(|index| test(kinds[*index], declared(function, *index))).count()
+        (0..kinds.len())
+            .filter(|index| test(kinds[*index], declared(function, *index)))
+            .count()
     };
     let first_known = kinds.iter().copied().find(|kind| *kind != Type::Unknown);
-    let only_known =
-        first_known.filter(|first| kinds.iter().all(|kind| kind == first || *kind == Type::Unknown));
+    let only_known = first_known.filter(|first| {
+        kinds
+            .iter()
+            .all(|kind| kind == first || *kind == Type::Unknown)
+    });
     if is_operator(name) {
         keep_best(&mut candidates, &|function| {
             (count(function, &|_, wanted| Some(wanted) == only_known) == kinds.len()).into()
         });
     }
-    keep_best(&mut candidates, &|function| count(function, &|given, wanted| given == wanted));
+    keep_best(&mut candidates, &|function| {
+        count(function, &|given, wanted| given == wanted)
+    });
     keep_best(&mut candidates, &|function| {
         count(function, &|given, wanted| {
             given == wanted || (wanted.is_preferred() && wanted.category() == given.category())
@@ -114,24 +149,34 @@ fn choose<'f>(name: &str, overloads: &'f [Arc<Function>], kinds: &[Type]) -> Res
     });
     // A literal prefers strings. Otherwise all candidates must agree on its category.
     for index in (0..kinds.len()).filter(|index| kinds[*index] == Type::Unknown) {
-        keep_best(&mut candidates, &|function| declared(function, index).is_string().into());
+        keep_best(&mut candidates, &|function| {
+            declared(function, index).is_string().into()
+        });
         if candidates
             .windows(2)
             .any(|pair| declared(pair[0], index).category() != declared(pair[1], index).category())
         {
             break;
         }
-        keep_best(&mut candidates, &|function| declared(function, index).is_preferred().into());
+        keep_best(&mut candidates, &|function| {
+            declared(function, index).is_preferred().into()
+        });
     }
     if let Some(kind) = only_known {
         keep_best(&mut candidates, &|function| {
-            element_type(function, &vec![kind; kinds.len()]).is_some().into()
+            element_type(function, &vec![kind; kinds.len()])
+                .is_some()
+                .into()
         });
     }
     match candidates[..] {
         [] => Err(undefined(name, kinds)),
         [only] => Ok(only),
-        _ => fail!(AMBIGUOUS_FUNCTION, "{}", describe(name, kinds, "is not unique")),
+        _ => fail!(
+            AMBIGUOUS_FUNCTION,
+            "{}",
+            describe(name, kinds, "is not unique")
+        ),
     }
 }
 

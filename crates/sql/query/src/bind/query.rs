@@ -16,13 +16,22 @@ use crate::{
 
 impl<'a> Binder<'a> {
     pub(super) fn query(&mut self, query: &'a Query) -> Result<Relation> {
-        let (scopes, common_tables, windows) =
-            (self.scopes.len(), self.common_tables.len(), std::mem::take(&mut self.windows));
+        let (scopes, common_tables, windows) = (
+            self.scopes.len(),
+            self.common_tables.len(),
+            std::mem::take(&mut self.windows),
+        );
         self.with(&query.with)?;
         let relation = match &query.body {
             Body::Select(select) => self.select(select, query),
-            Body::Values(rows) => self.values(rows).and_then(|relation| self.sorted_result(relation, query)),
-            Body::SetOperation { operator, keeps_duplicates, sides } => self
+            Body::Values(rows) => self
+                .values(rows)
+                .and_then(|relation| self.sorted_result(relation, query)),
+            Body::SetOperation {
+                operator,
+                keeps_duplicates,
+                sides,
+            } => self
                 .set_operation(*operator, *keeps_duplicates, sides)
                 .and_then(|relation| self.sorted_result(relation, query)),
         };
@@ -44,16 +53,19 @@ impl<'a> Binder<'a> {
             }
         }
         for index in 0..width {
-            let (kind, modifier) =
-                self.unify(values.iter_mut().skip(index).step_by(width).collect(), "VALUES")?;
-            columns.push(
-                self.new_attribute(Column {
-                    modifier,
-                    ..Column::new(&format!("column{}", index + 1), kind)
-                })?,
-            );
+            let (kind, modifier) = self.unify(
+                values.iter_mut().skip(index).step_by(width).collect(),
+                "VALUES",
+            )?;
+            columns.push(self.new_attribute(Column {
+                modifier,
+                ..Column::new(&format!("column{}", index + 1), kind)
+            })?);
         }
-        Ok(Relation { plan: Plan::new(Step::Values, Vec::new(), values).writing(slots(&columns)), columns })
+        Ok(Relation {
+            plan: Plan::new(Step::Values, Vec::new(), values).writing(slots(&columns)),
+            columns,
+        })
     }
 
     fn set_operation(
@@ -83,7 +95,11 @@ impl<'a> Binder<'a> {
             require_comparable(&keys)?;
         }
         let distinct = |plan: Plan| {
-            if keeps_duplicates { plan } else { plan.then(Step::Distinct, references(&columns)) }
+            if keeps_duplicates {
+                plan
+            } else {
+                plan.then(Step::Distinct, references(&columns))
+            }
         };
         let plan = match operator {
             SetOperator::Union => distinct(Plan::new(step, vec![left, right], Vec::new())),
@@ -99,18 +115,27 @@ impl<'a> Binder<'a> {
         word: &str,
     ) -> Result<([Plan; 2], Vec<Attribute>)> {
         if left.columns.len() != right.columns.len() {
-            fail!(SYNTAX_ERROR, "each {word} query must have the same number of columns");
+            fail!(
+                SYNTAX_ERROR,
+                "each {word} query must have the same number of columns"
+            );
         }
         let value = |attribute: &Attribute| {
-            attribute.target.as_deref().cloned().unwrap_or_else(|| attribute.reference())
+            attribute
+                .target
+                .as_deref()
+                .cloned()
+                .unwrap_or_else(|| attribute.reference())
         };
         let [mut first, mut second] =
             [&left, &right].map(|side| side.columns.iter().map(value).collect::<Vec<_>>());
         let mut columns = Vec::new();
         for (index, attribute) in left.columns.iter().enumerate() {
             let (kind, modifier) = self.unify(vec![&mut first[index], &mut second[index]], word)?;
-            columns
-                .push(self.new_attribute(Column { modifier, ..Column::new(&attribute.column.name, kind) })?);
+            columns.push(self.new_attribute(Column {
+                modifier,
+                ..Column::new(&attribute.column.name, kind)
+            })?);
         }
         Ok((
             [(left.plan, first), (right.plan, second)]
@@ -120,20 +145,35 @@ impl<'a> Binder<'a> {
     }
 
     /// Applies `ORDER BY` and `LIMIT` to a query that has no select list.
-    pub(super) fn sorted_result(&mut self, relation: Relation, query: &'a Query) -> Result<Relation> {
+    pub(super) fn sorted_result(
+        &mut self,
+        relation: Relation,
+        query: &'a Query,
+    ) -> Result<Relation> {
         let Relation { plan, columns } = relation;
         let (names, exprs) = visible(&columns, query.at).into_iter().unzip();
         let mut targets = Targets { names, exprs };
-        self.scopes.push(Scope { variables: Vec::new(), columns });
+        self.scopes.push(Scope {
+            variables: Vec::new(),
+            columns,
+        });
         let order = self.order_by(query, &mut targets)?;
         if let Some(extra) = targets.exprs.get(targets.names.len()) {
             fail!(FEATURE_NOT_SUPPORTED @ extra.at, "this ORDER BY can use only the names and numbers of result columns");
         }
         let plan = self.limit(targets.sort(plan, &order), query, targets.pick(&order))?;
-        Ok(Relation { plan, columns: self.scopes.pop().unwrap_or_default().columns })
+        Ok(Relation {
+            plan,
+            columns: self.scopes.pop().unwrap_or_default().columns,
+        })
     }
 
-    pub(super) fn limit(&mut self, plan: Plan, query: &'a Query, mut sort_keys: Vec<Expr>) -> Result<Plan> {
+    pub(super) fn limit(
+        &mut self,
+        plan: Plan,
+        query: &'a Query,
+        mut sort_keys: Vec<Expr>,
+    ) -> Result<Plan> {
         if query.limit.is_none() && query.offset.is_none() {
             return Ok(plan);
         }
@@ -148,7 +188,9 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn row_count(&mut self, node: Option<&'a Node>, clause: &str) -> Result<Expr> {
-        let Some(node) = node else { return Ok(Expr::constant(Value::Null, Type::Int8)) };
+        let Some(node) = node else {
+            return Ok(Expr::constant(Value::Null, Type::Int8));
+        };
         let mut count = self.offset_expression(node, clause)?;
         self.require(&mut count, Type::Int8, clause).map(|()| count)
     }

@@ -12,7 +12,10 @@ pub(super) fn has_records(kind: Type) -> bool {
 
 pub(super) fn require_similar(modifier: i32) -> Result<()> {
     if modifier == DISSIMILAR {
-        fail!(DATATYPE_MISMATCH, "cannot compare records with dissimilar column types");
+        fail!(
+            DATATYPE_MISMATCH,
+            "cannot compare records with dissimilar column types"
+        );
     }
     Ok(())
 }
@@ -23,7 +26,10 @@ impl Binder<'_> {
         let known = modifiers.iter().copied().max().unwrap_or(-1);
         if modifiers.iter().all(|modifier| *modifier == known) {
             known
-        } else if modifiers.iter().any(|modifier| self.are_dissimilar(known, *modifier)) {
+        } else if modifiers
+            .iter()
+            .any(|modifier| self.are_dissimilar(known, *modifier))
+        {
             DISSIMILAR
         } else {
             -1
@@ -36,10 +42,15 @@ impl Binder<'_> {
             if pair.contains(&DISSIMILAR) {
                 return true;
             }
-            let [Some(left), Some(right)] = pair.map(|index| self.records.get(index as usize)) else {
+            let [Some(left), Some(right)] = pair.map(|index| self.records.get(index as usize))
+            else {
                 continue;
             };
-            if !left.iter().map(|field| field.kind).eq(right.iter().map(|field| field.kind)) {
+            if !left
+                .iter()
+                .map(|field| field.kind)
+                .eq(right.iter().map(|field| field.kind))
+            {
                 return true;
             }
             for (left, right) in left.iter().zip(right) {

@@ -21,7 +21,10 @@ pub(super) struct Attribute {
 
 impl Attribute {
     pub(super) fn reference(&self) -> Expr {
-        Expr { modifier: self.column.modifier, ..Expr::column(self.slot, self.column.kind) }
+        Expr {
+            modifier: self.column.modifier,
+            ..Expr::column(self.slot, self.column.kind)
+        }
     }
 }
 
@@ -52,7 +55,11 @@ impl Scope {
                     && (old.schema == new.schema || old.schema.is_none() || new.schema.is_none())
             };
             if self.variables.iter().any(collides) {
-                fail!(DUPLICATE_ALIAS, "table name \"{}\" specified more than once", new.name);
+                fail!(
+                    DUPLICATE_ALIAS,
+                    "table name \"{}\" specified more than once",
+                    new.name
+                );
             }
         }
         self.variables.append(&mut other.variables);
@@ -62,7 +69,10 @@ impl Scope {
 
     pub(super) fn owner(&self, slot: Slot) -> Option<(&RangeVariable, &Attribute)> {
         self.variables.iter().find_map(|variable| {
-            Some((variable, variable.columns.iter().find(|column| column.slot == slot)?))
+            Some((
+                variable,
+                variable.columns.iter().find(|column| column.slot == slot)?,
+            ))
         })
     }
 
@@ -71,8 +81,13 @@ impl Scope {
     }
 }
 
-pub(super) fn find_column<'c>(columns: &'c [Attribute], name: &str) -> Result<Option<&'c Attribute>> {
-    let mut found = columns.iter().filter(|attribute| attribute.column.name == name);
+pub(super) fn find_column<'c>(
+    columns: &'c [Attribute],
+    name: &str,
+) -> Result<Option<&'c Attribute>> {
+    let mut found = columns
+        .iter()
+        .filter(|attribute| attribute.column.name == name);
     match (found.next(), found.next()) {
         (_, Some(_)) => fail!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous"),
         (first, None) => Ok(first),
@@ -80,7 +95,9 @@ pub(super) fn find_column<'c>(columns: &'c [Attribute], name: &str) -> Result<Op
 }
 
 pub(super) fn rename(columns: &mut [Attribute], alias: &Alias) -> Result<()> {
-    let mut visible = columns.iter_mut().filter(|attribute| !attribute.column.is_hidden);
+    let mut visible = columns
+        .iter_mut()
+        .filter(|attribute| !attribute.column.is_hidden);
     for name in &alias.columns {
         let Some(attribute) = visible.next() else {
             fail!(INVALID_COLUMN_REFERENCE @ alias.at, "\"{}\" has fewer than the {} columns specified", alias.name, alias.columns.len())
@@ -92,17 +109,29 @@ pub(super) fn rename(columns: &mut [Attribute], alias: &Alias) -> Result<()> {
 
 impl<'a> Binder<'a> {
     pub(super) fn scope(&self) -> &Scope {
-        self.scopes.last().expect("an expression is bound inside a scope")
+        self.scopes
+            .last()
+            .expect("an expression is bound inside a scope")
     }
 
     fn variable(&self, path: &[String]) -> Result<&RangeVariable> {
         let matches = |variable: &&RangeVariable| match path {
-            [.., schema, name] => variable.name == *name && variable.schema.as_ref() == Some(schema),
+            [.., schema, name] => {
+                variable.name == *name && variable.schema.as_ref() == Some(schema)
+            }
             _ => path.first() == Some(&variable.name),
         };
-        let found = self.scopes.iter().rev().find_map(|scope| scope.variables.iter().find(matches));
+        let found = self
+            .scopes
+            .iter()
+            .rev()
+            .find_map(|scope| scope.variables.iter().find(matches));
         found.ok_or_else(|| {
-            error!(UNDEFINED_TABLE, "missing FROM-clause entry for table \"{}\"", path.join("."))
+            error!(
+                UNDEFINED_TABLE,
+                "missing FROM-clause entry for table \"{}\"",
+                path.join(".")
+            )
         })
     }
 
@@ -110,9 +139,9 @@ impl<'a> Binder<'a> {
         let (name, qualifier) = path.split_last().expect("a path has a name");
         if !qualifier.is_empty() {
             let found = find_column(&self.variable(qualifier)?.columns, name)?;
-            return found
-                .map(Attribute::reference)
-                .ok_or_else(|| error!(UNDEFINED_COLUMN, "column {} does not exist", path.join(".")));
+            return found.map(Attribute::reference).ok_or_else(|| {
+                error!(UNDEFINED_COLUMN, "column {} does not exist", path.join("."))
+            });
         }
         for scope in self.scopes.iter().rev() {
             if let Some(attribute) = find_column(&scope.columns, name)? {
@@ -146,39 +175,59 @@ impl<'a> Binder<'a> {
     /// The row of a table as a record. It is NULL where an outer join found no row.
     pub(super) fn whole_row(&mut self, path: &[String]) -> Result<Expr> {
         let columns = &self.variable(path)?.columns;
-        let (presence, fields) =
-            (find_column(columns, PRESENCE)?.map(Attribute::reference), visible(columns, 0));
+        let (presence, fields) = (
+            find_column(columns, PRESENCE)?.map(Attribute::reference),
+            visible(columns, 0),
+        );
         let row = self.record(fields)?;
         // It is never a bare constructor, because NULL fields of whole rows are equal.
         let presence = presence.unwrap_or_else(|| Expr::constant(Value::Bool(true), Type::Bool));
-        let (case, null) = (row.stand_in(Op::Case), row.stand_in(Op::Constant(Value::Null)));
-        Ok(Expr { operands: vec![presence, row, null], ..case })
+        let (case, null) = (
+            row.stand_in(Op::Case),
+            row.stand_in(Op::Constant(Value::Null)),
+        );
+        Ok(Expr {
+            operands: vec![presence, row, null],
+            ..case
+        })
     }
 
     /// Gives the tables on the nullable side of a join the column [`PRESENCE`].
     pub(super) fn mark_presence(&mut self, plan: Plan, scope: &mut Scope) -> Result<Plan> {
-        let presence = self.new_attribute(Column { is_hidden: true, ..Column::new(PRESENCE, Type::Bool) })?;
+        let presence = self.new_attribute(Column {
+            is_hidden: true,
+            ..Column::new(PRESENCE, Type::Bool)
+        })?;
         for variable in &mut scope.variables {
             if find_column(&variable.columns, PRESENCE)?.is_none() {
                 variable.columns.push(presence.clone());
             }
         }
         Ok(plan
-            .then(Step::Project, vec![Expr::constant(Value::Bool(true), Type::Bool)])
+            .then(
+                Step::Project,
+                vec![Expr::constant(Value::Bool(true), Type::Bool)],
+            )
             .writing(vec![presence.slot]))
     }
 
     /// Returns the names and values that a node stands for, if it is a `*`.
     pub(super) fn star(&mut self, node: &'a Node) -> Result<Option<Vec<(String, Expr)>>> {
-        let Form::Star(path) = &node.form else { return Ok(None) };
+        let Form::Star(path) = &node.form else {
+            return Ok(None);
+        };
         Ok(Some(match node.operands.first() {
             Some(operand) => {
                 let record = self.expression(operand)?;
                 self.all_fields(&record)?
             }
-            None if !path.is_empty() => {
-                visible(&self.variable(path).map_err(|error| error.at(node.at))?.columns, node.at)
-            }
+            None if !path.is_empty() => visible(
+                &self
+                    .variable(path)
+                    .map_err(|error| error.at(node.at))?
+                    .columns,
+                node.at,
+            ),
             None if self.scope().variables.is_empty() => {
                 fail!(SYNTAX_ERROR @ node.at, "SELECT * with no tables specified is not valid")
             }
@@ -191,12 +240,22 @@ impl<'a> Binder<'a> {
         let modifier = if fields.iter().any(|(_, expr)| expr.modifier == DISSIMILAR) {
             DISSIMILAR
         } else {
-            intern(&mut self.records, fields.iter().map(|(name, expr)| column_of(name, expr)).collect())
-                as i32
+            intern(
+                &mut self.records,
+                fields
+                    .iter()
+                    .map(|(name, expr)| column_of(name, expr))
+                    .collect(),
+            ) as i32
         };
-        let (names, operands) =
-            fields.into_iter().map(|(name, expr)| (std::sync::Arc::from(name), expr)).unzip();
-        Ok(Expr { modifier, ..Expr::new(Op::Row(names), operands, Type::Record) })
+        let (names, operands) = fields
+            .into_iter()
+            .map(|(name, expr)| (std::sync::Arc::from(name), expr))
+            .unzip();
+        Ok(Expr {
+            modifier,
+            ..Expr::new(Op::Row(names), operands, Type::Record)
+        })
     }
 
     pub(super) fn fields_of(&self, record: &Expr) -> Result<&[Column]> {
@@ -219,10 +278,25 @@ impl<'a> Binder<'a> {
 }
 
 pub(super) fn field(record: Expr, index: usize, column: &Column) -> Expr {
-    Expr { modifier: column.modifier, ..Expr::new(Op::Field(index), vec![record], column.kind) }
+    Expr {
+        modifier: column.modifier,
+        ..Expr::new(Op::Field(index), vec![record], column.kind)
+    }
 }
 
 pub(super) fn visible(columns: &[Attribute], at: usize) -> Vec<(String, Expr)> {
-    let columns = columns.iter().filter(|attribute| !attribute.column.is_hidden);
-    columns.map(|attribute| (attribute.column.name.clone(), Expr { at, ..attribute.reference() })).collect()
+    let columns = columns
+        .iter()
+        .filter(|attribute| !attribute.column.is_hidden);
+    columns
+        .map(|attribute| {
+            (
+                attribute.column.name.clone(),
+                Expr {
+                    at,
+                    ..attribute.reference()
+                },
+            )
+        })
+        .collect()
 }

@@ -27,14 +27,19 @@ type SortTarget = (usize, Direction);
 
 impl Targets {
     pub(super) fn pick(&self, keys: &[SortTarget]) -> Vec<Expr> {
-        keys.iter().map(|(index, _)| without_padding(self.exprs[*index].clone())).collect()
+        keys.iter()
+            .map(|(index, _)| without_padding(self.exprs[*index].clone()))
+            .collect()
     }
 
     pub(super) fn sort(&self, plan: Plan, keys: &[SortTarget]) -> Plan {
         if keys.is_empty() {
             plan
         } else {
-            plan.then(Step::Sort(keys.iter().map(|key| key.1).collect()), self.pick(keys))
+            plan.then(
+                Step::Sort(keys.iter().map(|key| key.1).collect()),
+                self.pick(keys),
+            )
         }
     }
 
@@ -69,7 +74,10 @@ impl Targets {
 
     fn check_count(&self) -> Result<()> {
         if self.exprs.len() > MAX_TARGETS {
-            fail!(TOO_MANY_COLUMNS, "target lists can have at most {MAX_TARGETS} entries");
+            fail!(
+                TOO_MANY_COLUMNS,
+                "target lists can have at most {MAX_TARGETS} entries"
+            );
         }
         Ok(())
     }
@@ -98,30 +106,48 @@ impl<'a> Binder<'a> {
         }
         let repeats = |all: &[Expr], key: &Expr| all.iter().filter(|it| *it == key).count() > 1;
         if select.grouping_sets.len() > 1
-            && let Some(key) = keys.iter().find(|key| repeats(&keys, key) && repeats(&targets.exprs, key))
+            && let Some(key) = keys
+                .iter()
+                .find(|key| repeats(&keys, key) && repeats(&targets.exprs, key))
         {
             fail!(FEATURE_NOT_SUPPORTED @ key.at, "a key of grouping sets cannot be selected twice");
         }
         let distinct = self.distinct(select, &order, &mut targets)?;
-        plan = self.group(plan, (keys, &select.grouping_sets), having, &mut targets.exprs)?;
+        plan = self.group(
+            plan,
+            (keys, &select.grouping_sets),
+            having,
+            &mut targets.exprs,
+        )?;
         plan = self.add_windows(plan, &mut targets.exprs)?;
         plan = self.add_expansions(plan, &mut targets.exprs)?;
         let Relation { plan, columns } = self.project(plan, &mut targets, first_slot)?;
         let plan = match select.distinct.as_deref() {
             None => targets.sort(plan, &order),
             Some([]) => targets.sort(plan.then(Step::Distinct, targets.pick(&distinct)), &order),
-            Some(_) => targets.sort(plan, &order).then(Step::Distinct, targets.pick(&distinct)),
+            Some(_) => targets
+                .sort(plan, &order)
+                .then(Step::Distinct, targets.pick(&distinct)),
         };
-        Ok(Relation { plan: self.limit(plan, query, targets.pick(&order))?, columns })
+        Ok(Relation {
+            plan: self.limit(plan, query, targets.pick(&order))?,
+            columns,
+        })
     }
 
     fn targets(&mut self, select: &'a Select) -> Result<Targets> {
-        let mut targets = Targets { names: Vec::new(), exprs: Vec::new() };
+        let mut targets = Targets {
+            names: Vec::new(),
+            exprs: Vec::new(),
+        };
         for (node, label) in &select.targets {
             let columns = match self.star(node)? {
                 Some(columns) => columns,
                 None => vec![(
-                    label.as_deref().unwrap_or_else(|| column_name(node)).to_owned(),
+                    label
+                        .as_deref()
+                        .unwrap_or_else(|| column_name(node))
+                        .to_owned(),
                     self.expression(node)?,
                 )],
             };
@@ -144,7 +170,12 @@ impl<'a> Binder<'a> {
         Ok(having)
     }
 
-    fn target_or_expression(&mut self, node: &'a Node, targets: &Targets, clause: &str) -> Result<Expr> {
+    fn target_or_expression(
+        &mut self,
+        node: &'a Node,
+        targets: &Targets,
+        clause: &str,
+    ) -> Result<Expr> {
         targets.check_count()?;
         let expr = match targets.find(node, clause)? {
             Some(target) => self.copy(target)?,
@@ -153,7 +184,11 @@ impl<'a> Binder<'a> {
         require_comparable(std::slice::from_ref(&expr)).map(|()| expr)
     }
 
-    pub(super) fn order_by(&mut self, query: &'a Query, targets: &mut Targets) -> Result<Vec<SortTarget>> {
+    pub(super) fn order_by(
+        &mut self,
+        query: &'a Query,
+        targets: &mut Targets,
+    ) -> Result<Vec<SortTarget>> {
         let mut order = Vec::<SortTarget>::new();
         for key in &query.order {
             let expr = self.target_or_expression(&key.node, targets, "ORDER BY")?;
@@ -171,13 +206,19 @@ impl<'a> Binder<'a> {
         order: &[SortTarget],
         targets: &mut Targets,
     ) -> Result<Vec<SortTarget>> {
-        let Some(nodes) = &select.distinct else { return Ok(Vec::new()) };
+        let Some(nodes) = &select.distinct else {
+            return Ok(Vec::new());
+        };
         let mut keys = Vec::new();
         for node in nodes {
             let expr = self.target_or_expression(node, targets, "DISTINCT ON")?;
             intern(&mut keys, intern(&mut targets.exprs, expr));
         }
-        if order.iter().take(keys.len()).any(|(index, _)| !keys.contains(index)) {
+        if order
+            .iter()
+            .take(keys.len())
+            .any(|(index, _)| !keys.contains(index))
+        {
             fail!(INVALID_COLUMN_REFERENCE @ nodes[0].at, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions");
         }
         if nodes.is_empty() {
@@ -188,23 +229,39 @@ impl<'a> Binder<'a> {
             keys.extend(0..targets.exprs.len());
         }
         if !order.is_empty()
-            && order.iter().all(|key| targets.exprs[key.0].find(&Expr::returns_rows).is_none())
+            && order
+                .iter()
+                .all(|key| targets.exprs[key.0].find(&Expr::returns_rows).is_none())
         {
             // PostgreSQL would run them after it has removed duplicates.
-            for (_, target) in targets.exprs.iter().enumerate().filter(|(index, _)| !keys.contains(index)) {
+            for (_, target) in targets
+                .exprs
+                .iter()
+                .enumerate()
+                .filter(|(index, _)| !keys.contains(index))
+            {
                 forbid_rows(target, "a sorted query with DISTINCT ON")?;
             }
         }
-        Ok(keys.into_iter().map(|index| (index, Direction::default())).collect())
+        Ok(keys
+            .into_iter()
+            .map(|index| (index, Direction::default()))
+            .collect())
     }
 
     /// Computes the targets, and replaces them with their slots. A column of this query keeps its slot.
     fn project(&mut self, plan: Plan, targets: &mut Targets, first_slot: Slot) -> Result<Relation> {
-        let (mut plan, mut columns, mut kept) =
-            (plan.then(Step::Project, Vec::new()), Vec::new(), Slots::new());
+        let (mut plan, mut columns, mut kept) = (
+            plan.then(Step::Project, Vec::new()),
+            Vec::new(),
+            Slots::new(),
+        );
         for (index, expr) in targets.exprs.iter_mut().enumerate() {
-            let origin = expr.slot().and_then(|slot| self.scope().owner(slot)?.1.column.origin);
-            let literal = (expr.kind == Type::Unknown && expr.slot().is_none()).then(|| expr.clone());
+            let origin = expr
+                .slot()
+                .and_then(|slot| self.scope().owner(slot)?.1.column.origin);
+            let literal =
+                (expr.kind == Type::Unknown && expr.slot().is_none()).then(|| expr.clone());
             let slot = match expr.slot() {
                 Some(slot) if slot >= first_slot && kept.insert(slot) => slot,
                 _ => {
@@ -216,7 +273,10 @@ impl<'a> Binder<'a> {
             };
             if let Some(name) = targets.names.get(index) {
                 columns.push(Attribute {
-                    column: Column { origin, ..column_of(name, expr) },
+                    column: Column {
+                        origin,
+                        ..column_of(name, expr)
+                    },
                     slot,
                     target: Some(Box::new(literal.unwrap_or_else(|| expr.clone()))),
                 });
@@ -242,7 +302,9 @@ fn own_name(node: &Node) -> Option<&str> {
         Form::Name(path) => path.last().map(String::as_str),
         Form::Field(name) => Some(name),
         Form::Call(call) => Some(&call.name),
-        Form::Cast(..) | Form::Subscript | Form::Slice | Form::Collate => own_name(&node.operands[0]),
+        Form::Cast(..) | Form::Subscript | Form::Slice | Form::Collate => {
+            own_name(&node.operands[0])
+        }
         Form::Case { .. } => own_name(node.operands.last()?),
         Form::Row => Some("row"),
         Form::Array | Form::Subquery(SubqueryKind::Array, _) => Some("array"),
@@ -254,9 +316,10 @@ fn own_name(node: &Node) -> Option<&str> {
 
 fn first_name(query: &Query) -> Option<&str> {
     match &query.body {
-        Body::Select(select) => {
-            select.targets.first().map(|(node, label)| label.as_deref().unwrap_or_else(|| column_name(node)))
-        }
+        Body::Select(select) => select
+            .targets
+            .first()
+            .map(|(node, label)| label.as_deref().unwrap_or_else(|| column_name(node))),
         Body::Values(_) => Some("column1"),
         Body::SetOperation { sides, .. } => first_name(&sides[0]),
     }

@@ -23,7 +23,9 @@ fn inherit<'a>(
     window: &'a Window,
     named: &'a [(String, Window)],
 ) -> Result<(&'a [Node], &'a [SortKey], &'a Window)> {
-    let Some(name) = &window.base else { return Ok((&window.partition, &window.order, window)) };
+    let Some(name) = &window.base else {
+        return Ok((&window.partition, &window.order, window));
+    };
     let Some(index) = named.iter().position(|(known, _)| known == name) else {
         fail!(UNDEFINED_OBJECT @ window.at, "window \"{name}\" does not exist")
     };

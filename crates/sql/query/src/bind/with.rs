@@ -32,14 +32,24 @@ enum Content {
 }
 
 fn plain_columns(attributes: &[Attribute]) -> Vec<Column> {
-    attributes.iter().map(|attribute| attribute.column.clone()).collect()
+    attributes
+        .iter()
+        .map(|attribute| attribute.column.clone())
+        .collect()
 }
 
 impl<'a> Binder<'a> {
     pub(super) fn with(&mut self, tables: &'a [CommonTable]) -> Result<()> {
         for (position, table) in tables.iter().enumerate() {
-            let (name, at, depth) = (table.alias.name.clone(), table.alias.at, self.common_tables.len());
-            if tables[..position].iter().any(|earlier| earlier.alias.name == name) {
+            let (name, at, depth) = (
+                table.alias.name.clone(),
+                table.alias.at,
+                self.common_tables.len(),
+            );
+            if tables[..position]
+                .iter()
+                .any(|earlier| earlier.alias.name == name)
+            {
                 fail!(DUPLICATE_ALIAS @ at, "WITH query name \"{name}\" specified more than once");
             }
             for later in tables[position..].iter().filter(|_| table.may_recurse) {
@@ -49,8 +59,9 @@ impl<'a> Binder<'a> {
                     content: Content::Unavailable,
                 });
             }
-            let Relation { plan, mut columns } =
-                self.definition(table, depth).map_err(|error| error.at(at))?;
+            let Relation { plan, mut columns } = self
+                .definition(table, depth)
+                .map_err(|error| error.at(at))?;
             self.common_tables.truncate(depth);
             rename(&mut columns, &table.alias)?;
             let may_inline = !table.is_materialized && !plan.is_volatile();
@@ -67,8 +78,14 @@ impl<'a> Binder<'a> {
     /// `own` is the position of a recursive query's name in `common_tables`.
     fn definition(&mut self, table: &'a CommonTable, own: usize) -> Result<Relation> {
         let query = &table.query;
-        let (true, Body::SetOperation { operator: SetOperator::Union, keeps_duplicates, sides }) =
-            (table.may_recurse, &query.body)
+        let (
+            true,
+            Body::SetOperation {
+                operator: SetOperator::Union,
+                keeps_duplicates,
+                sides,
+            },
+        ) = (table.may_recurse, &query.body)
         else {
             return self.query(query);
         };
@@ -76,7 +93,10 @@ impl<'a> Binder<'a> {
         let (mut first, slot) = (self.query(&sides[0])?, self.new_slot()?);
         rename(&mut first.columns, &table.alias)?;
         self.common_tables[own].columns = plain_columns(&first.columns);
-        self.common_tables[own].content = Content::WorkTable { slot, is_read: false };
+        self.common_tables[own].content = Content::WorkTable {
+            slot,
+            is_read: false,
+        };
         let second = self.query(&sides[1])?;
         if let Content::WorkTable { is_read: false, .. } =
             std::mem::replace(&mut self.common_tables[own].content, Content::Unavailable)
@@ -92,7 +112,9 @@ impl<'a> Binder<'a> {
         }
         check_recursive_term(&second.plan, slot)?;
         let (sides, columns) = self.align([first, second], "UNION")?;
-        for (first, Attribute { column, .. }) in self.common_tables[own].columns.iter().zip(&columns) {
+        for (first, Attribute { column, .. }) in
+            self.common_tables[own].columns.iter().zip(&columns)
+        {
             if (first.kind, first.modifier) != (column.kind, column.modifier) {
                 fail!(
                     DATATYPE_MISMATCH,
@@ -103,7 +125,9 @@ impl<'a> Binder<'a> {
                 );
             }
         }
-        let step = Step::Recursive { keeps_duplicates: *keeps_duplicates };
+        let step = Step::Recursive {
+            keeps_duplicates: *keeps_duplicates,
+        };
         Ok(Relation {
             plan: Plan::new(step, sides.into(), references(&columns)).writing(vec![slot]),
             columns,
@@ -111,7 +135,10 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn common_table(&mut self, name: &str) -> Result<Option<Relation>> {
-        let Some(definition) = self.common_tables.iter_mut().rfind(|definition| definition.name == name)
+        let Some(definition) = self
+            .common_tables
+            .iter_mut()
+            .rfind(|definition| definition.name == name)
         else {
             return Ok(None);
         };
@@ -128,13 +155,20 @@ impl<'a> Binder<'a> {
             }
             Content::Query { index, may_inline } => {
                 let query = &mut self.program.queries[*index];
-                query.usage = if std::mem::take(may_inline) { Usage::Inlined } else { Usage::Materialized };
+                query.usage = if std::mem::take(may_inline) {
+                    Usage::Inlined
+                } else {
+                    Usage::Materialized
+                };
                 (Step::CommonTable(*index), outer_references(&query.plan, 0))
             }
         };
         let columns = definition.columns.clone();
         let columns = self.new_attributes(columns)?;
-        Ok(Some(Relation { plan: Plan::new(step, Vec::new(), exprs).writing(slots(&columns)), columns }))
+        Ok(Some(Relation {
+            plan: Plan::new(step, Vec::new(), exprs).writing(slots(&columns)),
+            columns,
+        }))
     }
 }
 
@@ -148,13 +182,20 @@ fn check_recursive_term(plan: &Plan, work_table: Slot) -> Result<()> {
         Step::Join(JoinKind::Left) | Step::Except => &plan.inputs[1..],
         _ => &[],
     };
-    if forbidden.iter().any(|input| input.outer_slots().contains(&work_table))
-        || plan.exprs.iter().any(|expr| expr.reads(&|slot| slot == work_table))
+    if forbidden
+        .iter()
+        .any(|input| input.outer_slots().contains(&work_table))
+        || plan
+            .exprs
+            .iter()
+            .any(|expr| expr.reads(&|slot| slot == work_table))
     {
         fail!(
             INVALID_RECURSION,
             "a recursive reference must not appear within a subquery, an outer join, EXCEPT or an aggregation"
         );
     }
-    plan.inputs.iter().try_for_each(|input| check_recursive_term(input, work_table))
+    plan.inputs
+        .iter()
+        .try_for_each(|input| check_recursive_term(input, work_table))
 }

@@ -29,8 +29,15 @@ pub(crate) const MONTHS: [&str; 12] = [
     "November",
     "December",
 ];
-pub(crate) const WEEKDAYS: [&str; 7] =
-    ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
+pub(crate) const WEEKDAYS: [&str; 7] = [
+    "Monday",
+    "Tuesday",
+    "Wednesday",
+    "Thursday",
+    "Friday",
+    "Saturday",
+    "Sunday",
+];
 
 /// A date by its fields.
 #[derive(Clone, Copy)]
@@ -42,8 +49,10 @@ pub(crate) struct Date {
 
 impl Date {
     pub(crate) fn from_days(days: i64) -> Self {
-        let (cycle, day) =
-            ((days + MARCH_EPOCH).div_euclid(CYCLE_DAYS), (days + MARCH_EPOCH).rem_euclid(CYCLE_DAYS));
+        let (cycle, day) = (
+            (days + MARCH_EPOCH).div_euclid(CYCLE_DAYS),
+            (days + MARCH_EPOCH).rem_euclid(CYCLE_DAYS),
+        );
         let year = (day - day / 1460 + day / 36_524 - day / (CYCLE_DAYS - 1)) / 365;
         let day = day - (365 * year + year / 4 - year / 100);
         let month = (5 * day + 2) / 153;
@@ -61,7 +70,10 @@ impl Date {
             || !(1..=12).contains(&month)
             || !(1..=month_length(year, month)).contains(&day)
         {
-            fail!(DATETIME_FIELD_OVERFLOW, "date field value out of range: {year}-{month:02}-{day:02}");
+            fail!(
+                DATETIME_FIELD_OVERFLOW,
+                "date field value out of range: {year}-{month:02}-{day:02}"
+            );
         }
         Ok(month_start(year, month) + day - 1)
     }
@@ -69,8 +81,13 @@ impl Date {
 
 /// The first day of a month. Months outside of 1 to 12 are in other years.
 pub(crate) fn month_start(year: i64, month: i64) -> i64 {
-    let (year, month) = (year + (month - 3).div_euclid(12), (month - 3).rem_euclid(12));
-    365 * year + year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400) + (153 * month + 2) / 5
+    let (year, month) = (
+        year + (month - 3).div_euclid(12),
+        (month - 3).rem_euclid(12),
+    );
+    365 * year + year.div_euclid(4) - year.div_euclid(100)
+        + year.div_euclid(400)
+        + (153 * month + 2) / 5
         - MARCH_EPOCH
 }
 
@@ -97,7 +114,9 @@ pub(crate) fn split(micros: i64) -> (i64, i64) {
 
 /// Returns the timestamp that is `micros` after the start of a day.
 pub(crate) fn timestamp(days: i64, micros: i64) -> Result<i64> {
-    let sum = days.checked_mul(DAY).and_then(|start| start.checked_add(micros));
+    let sum = days
+        .checked_mul(DAY)
+        .and_then(|start| start.checked_add(micros));
     sum.filter(|sum| (-JULIAN_EPOCH * DAY..i64::MAX - 8 * DAY).contains(sum))
         .ok_or_else(|| out_of_range("timestamp"))
 }
@@ -120,7 +139,10 @@ pub(crate) fn midnight(days: i64) -> Result<i64> {
 }
 
 pub(crate) fn is_infinite(value: &Value) -> bool {
-    matches!(value, Value::Date(i32::MIN | i32::MAX) | Value::Timestamp(i64::MIN | i64::MAX))
+    matches!(
+        value,
+        Value::Date(i32::MIN | i32::MAX) | Value::Timestamp(i64::MIN | i64::MAX)
+    )
 }
 
 pub(crate) fn out_of_range(kind: &str) -> Error {
@@ -130,14 +152,23 @@ pub(crate) fn out_of_range(kind: &str) -> Error {
 /// Formats a date. `time` goes between it and the era.
 pub(crate) fn format_date(days: i64, time: &str) -> String {
     let Date { year, month, day } = Date::from_days(days);
-    let (year, era) = if year > 0 { (year, "") } else { (1 - year, " BC") };
+    let (year, era) = if year > 0 {
+        (year, "")
+    } else {
+        (1 - year, " BC")
+    };
     format!("{year:04}-{month:02}-{day:02}{time}{era}")
 }
 
 /// Formats a time of day or a duration, without its sign.
 pub(crate) fn format_time(micros: i64) -> String {
-    let [hours, minutes, seconds, fraction] =
-        [micros / HOUR, micros / MINUTE % 60, micros / SECOND % 60, micros % SECOND].map(i64::abs);
+    let [hours, minutes, seconds, fraction] = [
+        micros / HOUR,
+        micros / MINUTE % 60,
+        micros / SECOND % 60,
+        micros % SECOND,
+    ]
+    .map(i64::abs);
     let mut text = format!("{hours:02}:{minutes:02}:{seconds:02}.{fraction:06}");
     text.truncate(text.trim_end_matches('0').trim_end_matches('.').len());
     text
@@ -145,5 +176,9 @@ pub(crate) fn format_time(micros: i64) -> String {
 
 /// Formats an offset from UTC, without minutes and seconds that are zero.
 pub(crate) fn format_offset(micros: i64) -> String {
-    [if micros < 0 { "-" } else { "+" }, format_time(micros).trim_end_matches(":00")].concat()
+    [
+        if micros < 0 { "-" } else { "+" },
+        format_time(micros).trim_end_matches(":00"),
+    ]
+    .concat()
 }

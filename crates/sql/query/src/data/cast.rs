@@ -11,9 +11,16 @@ use crate::{
 
 /// The position of a number type in the chain of implicit casts.
 fn number_rank(kind: Type) -> Option<usize> {
-    [Type::Int2, Type::Int4, Type::Int8, Type::Numeric, Type::Float4, Type::Float8]
-        .iter()
-        .position(|known| *known == kind)
+    [
+        Type::Int2,
+        Type::Int4,
+        Type::Int8,
+        Type::Numeric,
+        Type::Float4,
+        Type::Float8,
+    ]
+    .iter()
+    .position(|known| *known == kind)
 }
 
 pub(crate) fn is_implicit(from: Type, to: Type) -> bool {
@@ -65,13 +72,21 @@ pub(crate) fn keeps_value(from: Type, to: Type) -> bool {
 
 /// Casts a value that is not NULL. The caller casts arrays by element, and resolves objects.
 pub(crate) fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Result<Value> {
-    let local = |micros: i64| if from == Type::TimestampTz { zone.to_local(micros) } else { micros };
+    let local = |micros: i64| {
+        if from == Type::TimestampTz {
+            zone.to_local(micros)
+        } else {
+            micros
+        }
+    };
     Ok(match (value, to) {
         _ if keeps_value(from, to) => value.clone(),
         (Value::Text(text), Type::Int4) if from == Type::Char => {
             Value::Int(text.bytes().next().unwrap_or(0).into())
         }
-        (Value::Text(text), _) if from == Type::Bpchar => Value::parse(text.trim_end_matches(' '), to, zone)?,
+        (Value::Text(text), _) if from == Type::Bpchar => {
+            Value::parse(text.trim_end_matches(' '), to, zone)?
+        }
         (Value::Text(text), _) => Value::parse(text, to, zone)?,
         (Value::Bool(truth), _) if to.is_string() && to != Type::Name => truth.to_string().into(),
         _ if to.is_string() || to == Type::Json => value.to_text(from, zone).into(),
@@ -80,29 +95,43 @@ pub(crate) fn convert(value: &Value, from: Type, to: Type, zone: &Zone) -> Resul
             convert(&Value::Numeric(number.clone()), Type::Numeric, to, zone)?
         }
         (Value::Jsonb(json), _) => {
-            fail!(INVALID_PARAMETER_VALUE, "cannot cast jsonb {} to type {to}", json.type_name())
+            fail!(
+                INVALID_PARAMETER_VALUE,
+                "cannot cast jsonb {} to type {to}",
+                json.type_name()
+            )
         }
         (_, Type::Bool) => Value::Bool(value.as_int() != 0),
-        (Value::Numeric(number), Type::Float4 | Type::Float8) => Value::parse(&number.to_string(), to, zone)?,
+        (Value::Numeric(number), Type::Float4 | Type::Float8) => {
+            Value::parse(&number.to_string(), to, zone)?
+        }
         (_, Type::Float4 | Type::Float8) => {
             let number = value.as_float();
             float(number, to, number.is_infinite(), number == 0.0)?
         }
         (Value::Float(number), Type::Numeric) => {
             let places = if from == Type::Float4 { 5 } else { 14 };
-            Value::numeric(numeric::trim(&numeric::parse(&format!("{number:.places$e}"))?))
+            Value::numeric(numeric::trim(&numeric::parse(&format!(
+                "{number:.places$e}"
+            ))?))
         }
         (_, Type::Numeric) => Value::numeric(value.as_int().into()),
-        (Value::Float(number), _) => {
-            integer(i64::try_from(number.round_ties_even() as i128).ok().filter(|_| !number.is_nan()), to)?
-        }
+        (Value::Float(number), _) => integer(
+            i64::try_from(number.round_ties_even() as i128)
+                .ok()
+                .filter(|_| !number.is_nan()),
+            to,
+        )?,
         (Value::Numeric(number), _) => {
             let whole = numeric::round(number, 0, Rounding::HalfUp)?.unscaled_i128();
             integer(whole.and_then(|whole| whole.try_into().ok()), to)?
         }
-        (Value::Date(days), _) => {
-            convert(&Value::Timestamp(calendar::midnight((*days).into())?), Type::Timestamp, to, zone)?
-        }
+        (Value::Date(days), _) => convert(
+            &Value::Timestamp(calendar::midnight((*days).into())?),
+            Type::Timestamp,
+            to,
+            zone,
+        )?,
         (Value::Timestamp(i64::MIN), Type::Date) => Value::Date(i32::MIN),
         (Value::Timestamp(i64::MAX), Type::Date) => Value::Date(i32::MAX),
         (Value::Timestamp(i64::MIN | i64::MAX), Type::Time) => Value::Null,
@@ -140,7 +169,11 @@ pub(crate) fn apply_modifier(value: Value, kind: Type, modifier: i32) -> Result<
         Value::Text(text) => {
             let length = (modifier - 4) as usize;
             let padding = std::iter::repeat_n(' ', if kind == Type::Bpchar { length } else { 0 });
-            text.chars().chain(padding).take(length).collect::<String>().into()
+            text.chars()
+                .chain(padding)
+                .take(length)
+                .collect::<String>()
+                .into()
         }
         Value::Time(micros) => Value::Time(round(*micros)),
         Value::Timestamp(micros) => {
@@ -158,16 +191,27 @@ pub(crate) fn integer(number: Option<i64>, kind: Type) -> Result<Value> {
         Type::Int2 => i16::try_from(number).ok().map(i64::from),
         Type::Int4 => i32::try_from(number).ok().map(i64::from),
         Type::Int8 => Some(number),
-        _ => {
-            (i64::from(i32::MIN)..=i64::from(u32::MAX)).contains(&number).then_some(i64::from(number as u32))
-        }
+        _ => (i64::from(i32::MIN)..=i64::from(u32::MAX))
+            .contains(&number)
+            .then_some(i64::from(number as u32)),
     });
-    checked.map(Value::Int).ok_or_else(|| error!(NUMERIC_VALUE_OUT_OF_RANGE, "{kind} out of range"))
+    checked
+        .map(Value::Int)
+        .ok_or_else(|| error!(NUMERIC_VALUE_OUT_OF_RANGE, "{kind} out of range"))
 }
 
 /// Rounds to a floating-point type. An infinity or a zero that the operands do not explain is an error.
-pub(crate) fn float(number: f64, kind: Type, may_be_infinite: bool, may_be_zero: bool) -> Result<Value> {
-    let number = if matches!(kind, Type::Float4) { f64::from(number as f32) } else { number };
+pub(crate) fn float(
+    number: f64,
+    kind: Type,
+    may_be_infinite: bool,
+    may_be_zero: bool,
+) -> Result<Value> {
+    let number = if matches!(kind, Type::Float4) {
+        f64::from(number as f32)
+    } else {
+        number
+    };
     if number.is_infinite() && !may_be_infinite {
         fail!(NUMERIC_VALUE_OUT_OF_RANGE, "value out of range: overflow");
     }

@@ -12,7 +12,10 @@ impl Type {
             SqlType::Integer => Self::Int4,
             SqlType::Bigint => Self::Int8,
             SqlType::Decimal { precision, scale } => {
-                return (Self::Numeric, ((precision << 16) | scale).wrapping_add(4) as i32);
+                return (
+                    Self::Numeric,
+                    ((precision << 16) | scale).wrapping_add(4) as i32,
+                );
             }
             SqlType::Double => Self::Float8,
             SqlType::String => Self::Text,
@@ -24,7 +27,9 @@ impl Type {
                 let (element, modifier) = Self::of(element);
                 return (element.array().expect("scalars have arrays"), modifier);
             }
-            SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) | SqlType::Named(_) => Self::Jsonb,
+            SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_) | SqlType::Named(_) => {
+                Self::Jsonb
+            }
         };
         (kind, -1)
     }
@@ -36,7 +41,10 @@ impl Type {
             Self::Int2 | Self::Int4 => SqlType::Integer,
             Self::Int8 | Self::Oid | Self::Xid => SqlType::Bigint,
             Self::Float4 | Self::Float8 => SqlType::Double,
-            Self::Numeric if modifier < 4 => SqlType::Decimal { precision: 38, scale: 16 },
+            Self::Numeric if modifier < 4 => SqlType::Decimal {
+                precision: 38,
+                scale: 16,
+            },
             Self::Numeric => SqlType::Decimal {
                 precision: (modifier as u32 - 4) >> 16,
                 scale: (modifier as u32 - 4) & 0xffff,
@@ -63,7 +71,9 @@ impl Value {
             Datum::Int64(number) => Self::Int(number),
             Datum::Float32(number) => Self::Float(number.into()),
             Datum::Float64(number) => Self::Float(number),
-            Datum::String(text) if text.as_utf8().contains(&0) => text.replace('\0', "\u{fffd}").into(),
+            Datum::String(text) if text.as_utf8().contains(&0) => {
+                text.replace('\0', "\u{fffd}").into()
+            }
             Datum::String(text) => Self::Text(text),
             Datum::Bytes(bytes) => Self::Bytes(bytes),
             Datum::Decimal(number) => Self::numeric(*number),
@@ -97,28 +107,47 @@ impl Value {
 }
 
 fn is_scalar(kind: &SqlType) -> bool {
-    !matches!(kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_))
+    !matches!(
+        kind,
+        SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)
+    )
 }
 
 fn from_container(value: Datum, kind: &SqlType) -> Value {
     Value::Jsonb(match (value, kind) {
         (Datum::Array(items), SqlType::Array(element)) if is_scalar(element) => {
-            return Value::array(items.into_iter().map(|item| Value::from_sql(item, element)).collect());
+            return Value::array(
+                items
+                    .into_iter()
+                    .map(|item| Value::from_sql(item, element))
+                    .collect(),
+            );
         }
-        (Datum::Array(items), SqlType::Array(element)) => {
-            Json::Array(items.into_iter().map(|item| to_json(item, element)).collect())
-        }
+        (Datum::Array(items), SqlType::Array(element)) => Json::Array(
+            items
+                .into_iter()
+                .map(|item| to_json(item, element))
+                .collect(),
+        ),
         (Datum::Map(entries), SqlType::Map(key_kind, kind)) => {
-            let name =
-                |key| Value::from_sql(key, key_kind).to_text(Type::of(key_kind).0, &Zone::utc()).into();
-            Json::object(entries.into_iter().map(|(key, value)| (name(key), to_json(value, kind))).collect())
+            let name = |key| {
+                Value::from_sql(key, key_kind)
+                    .to_text(Type::of(key_kind).0, &Zone::utc())
+                    .into()
+            };
+            Json::object(
+                entries
+                    .into_iter()
+                    .map(|(key, value)| (name(key), to_json(value, kind)))
+                    .collect(),
+            )
         }
         (Datum::Struct(values), SqlType::Struct(fields)) => {
             // As with columns, a name in upper case is shown in lower case, unless two then collide.
             let name = |name: &str| {
                 let lower = name.to_ascii_lowercase();
-                let is_kept =
-                    name.contains(char::is_lowercase) || fields.iter().any(|field| field.name == lower);
+                let is_kept = name.contains(char::is_lowercase)
+                    || fields.iter().any(|field| field.name == lower);
                 Arc::from(if is_kept { name } else { &lower })
             };
             Json::object(

@@ -14,22 +14,35 @@ impl Value {
     ///
     /// `regclass` and similar types give the OID or the name, which only a catalog can resolve.
     pub fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Self> {
-        let invalid =
-            || error!(INVALID_TEXT_REPRESENTATION, "invalid input syntax for type {kind}: \"{text}\"");
-        let out_of_range =
-            || error!(NUMERIC_VALUE_OUT_OF_RANGE, "value \"{text}\" is out of range for type {kind}");
+        let invalid = || {
+            error!(
+                INVALID_TEXT_REPRESENTATION,
+                "invalid input syntax for type {kind}: \"{text}\""
+            )
+        };
+        let out_of_range = || {
+            error!(
+                NUMERIC_VALUE_OUT_OF_RANGE,
+                "value \"{text}\" is out of range for type {kind}"
+            )
+        };
         let trimmed = text.trim_ascii();
         Ok(match kind {
             Type::Bool => Self::Bool(boolean(&trimmed.to_ascii_lowercase()).ok_or_else(invalid)?),
-            Type::Int2 | Type::Int4 | Type::Int8 | Type::Oid | Type::Xid => match trimmed.parse::<i64>() {
-                Ok(number) => cast::integer(Some(number), kind).map_err(|_| out_of_range())?,
-                Err(error)
-                    if matches!(error.kind(), IntErrorKind::PosOverflow | IntErrorKind::NegOverflow) =>
-                {
-                    return Err(out_of_range());
+            Type::Int2 | Type::Int4 | Type::Int8 | Type::Oid | Type::Xid => {
+                match trimmed.parse::<i64>() {
+                    Ok(number) => cast::integer(Some(number), kind).map_err(|_| out_of_range())?,
+                    Err(error)
+                        if matches!(
+                            error.kind(),
+                            IntErrorKind::PosOverflow | IntErrorKind::NegOverflow
+                        ) =>
+                    {
+                        return Err(out_of_range());
+                    }
+                    Err(_) => return Err(invalid()),
                 }
-                Err(_) => return Err(invalid()),
-            },
+            }
             Type::Float4 | Type::Float8 => {
                 let number = if kind == Type::Float4 {
                     trimmed.parse::<f32>().map(f64::from)
@@ -37,8 +50,11 @@ impl Value {
                     trimmed.parse()
                 };
                 let number = number.map_err(|_| invalid())?;
-                let mut mantissa = trimmed.bytes().take_while(|byte| !byte.is_ascii_alphabetic());
-                if (number == 0.0 || number.is_infinite()) && mantissa.any(|byte| matches!(byte, b'1'..=b'9'))
+                let mut mantissa = trimmed
+                    .bytes()
+                    .take_while(|byte| !byte.is_ascii_alphabetic());
+                if (number == 0.0 || number.is_infinite())
+                    && mantissa.any(|byte| matches!(byte, b'1'..=b'9'))
                 {
                     return Err(out_of_range());
                 }
@@ -68,16 +84,23 @@ impl Value {
             Type::Jsonb => Self::Jsonb(Json::parse(text)?),
             Type::Uuid => uuid(text).ok_or_else(invalid)?.into(),
             Type::Int2Vector | Type::OidVector => {
-                let element = if kind == Type::OidVector { Type::Oid } else { Type::Int2 };
+                let element = if kind == Type::OidVector {
+                    Type::Oid
+                } else {
+                    Type::Int2
+                };
                 array(&format!("{{{}}}", trimmed.replace(' ', ",")), element, zone)?
             }
             Type::Array(element) => array(trimmed, *element, zone)?,
             Type::Record => {
-                fail!(FEATURE_NOT_SUPPORTED, "input of anonymous composite types is not implemented")
+                fail!(
+                    FEATURE_NOT_SUPPORTED,
+                    "input of anonymous composite types is not implemented"
+                )
             }
-            _ if kind.is_object() => {
-                text.parse::<u32>().map_or_else(|_| Self::text(text), |oid| Self::Int(oid.into()))
-            }
+            _ if kind.is_object() => text
+                .parse::<u32>()
+                .map_or_else(|_| Self::text(text), |oid| Self::Int(oid.into())),
             _ => Self::text(text),
         })
     }
@@ -90,11 +113,17 @@ fn boolean(word: &str) -> Option<bool> {
 }
 
 pub(crate) fn decode_hex(text: &str) -> Result<Vec<u8>> {
-    let mut digits = text.chars().filter(|next| !next.is_ascii_whitespace()).map(|digit| digit.to_digit(16));
+    let mut digits = text
+        .chars()
+        .filter(|next| !next.is_ascii_whitespace())
+        .map(|digit| digit.to_digit(16));
     let mut bytes = Vec::new();
     while let Some(high) = digits.next() {
         let Some((high, low)) = high.zip(digits.next().flatten()) else {
-            fail!(INVALID_PARAMETER_VALUE, "invalid hexadecimal data: \"{text}\"")
+            fail!(
+                INVALID_PARAMETER_VALUE,
+                "invalid hexadecimal data: \"{text}\""
+            )
         };
         bytes.push((high * 16 + low) as u8);
     }
@@ -107,7 +136,10 @@ fn unescape_bytes(mut rest: &[u8]) -> Option<Vec<u8>> {
         let (byte, length) = match rest {
             [] => return Some(bytes),
             [b'\\', b'\\', ..] => (b'\\', 2),
-            [b'\\', octal @ ..] => (u8::from_str_radix(str::from_utf8(octal.get(..3)?).ok()?, 8).ok()?, 4),
+            [b'\\', octal @ ..] => (
+                u8::from_str_radix(str::from_utf8(octal.get(..3)?).ok()?, 8).ok()?,
+                4,
+            ),
             [byte, ..] => (*byte, 1),
         };
         bytes.push(byte);
@@ -116,28 +148,65 @@ fn unescape_bytes(mut rest: &[u8]) -> Option<Vec<u8>> {
 }
 
 fn uuid(text: &str) -> Option<String> {
-    let text = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(text);
-    let hex = encode_hex(&decode_hex(&text.replace('-', "")).ok().filter(|bytes| bytes.len() == 16)?);
-    Some([&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
+    let text = text
+        .strip_prefix('{')
+        .and_then(|rest| rest.strip_suffix('}'))
+        .unwrap_or(text);
+    let hex = encode_hex(
+        &decode_hex(&text.replace('-', ""))
+            .ok()
+            .filter(|bytes| bytes.len() == 16)?,
+    );
+    Some(
+        [
+            &hex[..8],
+            &hex[8..12],
+            &hex[12..16],
+            &hex[16..20],
+            &hex[20..],
+        ]
+        .join("-"),
+    )
 }
 
 fn array(text: &str, element: Type, zone: &Zone) -> Result<Value> {
-    let malformed = || error!(INVALID_TEXT_REPRESENTATION, "malformed array literal: \"{text}\"");
-    let inner = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).map(str::trim_ascii_start);
+    let malformed = || {
+        error!(
+            INVALID_TEXT_REPRESENTATION,
+            "malformed array literal: \"{text}\""
+        )
+    };
+    let inner = text
+        .strip_prefix('{')
+        .and_then(|rest| rest.strip_suffix('}'))
+        .map(str::trim_ascii_start);
     if inner.map_or(text.contains("]={"), |inner| inner.starts_with('{')) {
-        fail!(FEATURE_NOT_SUPPORTED, "arrays with several dimensions or with bounds are not supported");
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "arrays with several dimensions or with bounds are not supported"
+        );
     }
     let (mut rest, mut items) = (inner.ok_or_else(malformed)?, Vec::new());
     while !rest.is_empty() {
         if items.len() == MAX_ELEMENTS {
-            fail!(PROGRAM_LIMIT_EXCEEDED, "an array literal has more than {MAX_ELEMENTS} elements");
+            fail!(
+                PROGRAM_LIMIT_EXCEEDED,
+                "an array literal has more than {MAX_ELEMENTS} elements"
+            );
         }
         if !items.is_empty() {
-            rest = rest.strip_prefix(',').ok_or_else(malformed)?.trim_ascii_start();
+            rest = rest
+                .strip_prefix(',')
+                .ok_or_else(malformed)?
+                .trim_ascii_start();
         }
         let (item, length) = array_element(rest).ok_or_else(malformed)?;
         let is_null = rest[..length].trim_ascii().eq_ignore_ascii_case("null");
-        items.push(if is_null { Value::Null } else { Value::parse(&item, element, zone)? });
+        items.push(if is_null {
+            Value::Null
+        } else {
+            Value::parse(&item, element, zone)?
+        });
         rest = rest[length..].trim_ascii_start();
     }
     Ok(Value::array(items))

@@ -36,19 +36,28 @@ const UNITS: &[(&str, [i64; 3])] = &[
 
 /// Returns the name of a unit, and its months, days and microseconds.
 pub(crate) fn unit(word: &str) -> Option<(&'static str, [i64; 3])> {
-    let (names, length) =
-        UNITS.iter().find(|(names, _)| names.split(' ').any(|name| name.eq_ignore_ascii_case(word)))?;
+    let (names, length) = UNITS
+        .iter()
+        .find(|(names, _)| names.split(' ').any(|name| name.eq_ignore_ascii_case(word)))?;
     Some((names.split(' ').next()?, *length))
 }
 
 impl Interval {
     pub(crate) fn from_micros(micros: i64) -> Self {
-        Self { months: 0, days: 0, micros }
+        Self {
+            months: 0,
+            days: 0,
+            micros,
+        }
     }
 
     pub(crate) fn from_parts([months, days, micros]: [i128; 3]) -> Result<Self> {
         match (months.try_into(), days.try_into(), micros.try_into()) {
-            (Ok(months), Ok(days), Ok(micros)) => Ok(Self { months, days, micros }),
+            (Ok(months), Ok(days), Ok(micros)) => Ok(Self {
+                months,
+                days,
+                micros,
+            }),
             _ => Err(out_of_range("interval")),
         }
     }
@@ -82,8 +91,12 @@ impl Interval {
             return Err(out_of_range("interval"));
         }
         Self::from_parts(
-            [months, days.trunc() + more_days.trunc() + (seconds / 86_400.0).trunc(), micros]
-                .map(|part| part as i128),
+            [
+                months,
+                days.trunc() + more_days.trunc() + (seconds / 86_400.0).trunc(),
+                micros,
+            ]
+            .map(|part| part as i128),
         )
     }
 
@@ -96,11 +109,16 @@ impl Interval {
             let (days, time) = calendar::split(zone.to_local(instant));
             let Date { year, month, day } = Date::from_days(days);
             let month = month + i64::from(self.months);
-            let days = calendar::month_start(year, month) + day.min(calendar::month_length(year, month)) - 1;
+            let days = calendar::month_start(year, month)
+                + day.min(calendar::month_length(year, month))
+                - 1;
             instant = zone.to_instant(calendar::timestamp(days, time)?);
         }
         if self.days != 0 {
-            instant = zone.to_instant(calendar::timestamp(self.days.into(), zone.to_local(instant))?);
+            instant = zone.to_instant(calendar::timestamp(
+                self.days.into(),
+                zone.to_local(instant),
+            )?);
         }
         calendar::timestamp(0, instant.saturating_add(self.micros))
     }
@@ -108,9 +126,16 @@ impl Interval {
     /// Drops what is smaller than a unit of this length.
     pub(crate) fn truncated(self, length: [i64; 3]) -> Self {
         match length {
-            [0, 0, micros] => Self { micros: self.micros - self.micros % micros, ..self },
+            [0, 0, micros] => Self {
+                micros: self.micros - self.micros % micros,
+                ..self
+            },
             [0, ..] => Self { micros: 0, ..self },
-            [months, ..] => Self { months: self.months - self.months % months as i32, days: 0, micros: 0 },
+            [months, ..] => Self {
+                months: self.months - self.months % months as i32,
+                days: 0,
+                micros: 0,
+            },
         }
     }
 
@@ -121,10 +146,17 @@ impl Interval {
             None => verbose_parts(&text.to_ascii_lowercase(), default_unit),
         };
         let parts = parts.ok_or_else(|| {
-            error!(INVALID_DATETIME_FORMAT, "invalid input syntax for type interval: \"{text}\"")
+            error!(
+                INVALID_DATETIME_FORMAT,
+                "invalid input syntax for type interval: \"{text}\""
+            )
         })?;
-        Self::from_parts(parts)
-            .map_err(|_| error!(INTERVAL_FIELD_OVERFLOW, "interval field value out of range: \"{text}\""))
+        Self::from_parts(parts).map_err(|_| {
+            error!(
+                INTERVAL_FIELD_OVERFLOW,
+                "interval field value out of range: \"{text}\""
+            )
+        })
     }
 }
 
@@ -142,13 +174,31 @@ impl Sum {
         self.units.push(name);
         let sign = amount.parse::<f64>().ok()?.signum();
         let (whole, fraction) = amount.split_once('.').unwrap_or((amount, ""));
-        let whole: i64 = if matches!(whole, "" | "-" | "+") { 0 } else { whole.parse().ok()? };
+        let whole: i64 = if matches!(whole, "" | "-" | "+") {
+            0
+        } else {
+            whole.parse().ok()?
+        };
         let fraction = sign * format!("0.{fraction}").parse::<f64>().ok()?;
-        let days = fraction * if name == "month" { 30.0 } else { length[1] as f64 };
-        let months = if name == "month" { 0.0 } else { fraction * length[0] as f64 };
-        let rest = [months, days.trunc(), days.fract() * DAY as f64 + fraction * length[2] as f64];
+        let days = fraction
+            * if name == "month" {
+                30.0
+            } else {
+                length[1] as f64
+            };
+        let months = if name == "month" {
+            0.0
+        } else {
+            fraction * length[0] as f64
+        };
+        let rest = [
+            months,
+            days.trunc(),
+            days.fract() * DAY as f64 + fraction * length[2] as f64,
+        ];
         for (index, part) in self.parts.iter_mut().enumerate() {
-            *part += i128::from(whole) * i128::from(length[index]) + rest[index].round_ties_even() as i128;
+            *part += i128::from(whole) * i128::from(length[index])
+                + rest[index].round_ties_even() as i128;
         }
         Some(())
     }
@@ -156,8 +206,15 @@ impl Sum {
     /// Adds fields such as `-1:30`. The sign counts for all, and those after the first are below `limit`.
     fn add_fields(&mut self, text: &str, units: &[&str], limit: f64) -> Option<()> {
         let sign = if text.starts_with('-') { "-" } else { "" };
-        for (index, field) in text.trim_start_matches(['-', '+']).split([':', '-']).enumerate() {
-            field.parse::<f64>().ok().filter(|number| index == 0 || *number < limit)?;
+        for (index, field) in text
+            .trim_start_matches(['-', '+'])
+            .split([':', '-'])
+            .enumerate()
+        {
+            field
+                .parse::<f64>()
+                .ok()
+                .filter(|number| index == 0 || *number < limit)?;
             self.add(&[sign, field].concat(), units.get(index)?)?;
         }
         Some(())
@@ -173,11 +230,15 @@ pub(super) fn take<'a>(text: &mut &'a str, belongs: fn(char) -> bool) -> &'a str
 
 fn verbose_parts(text: &str, default_unit: &str) -> Option<[i128; 3]> {
     let text = text.trim_start_matches(['@', ' ']).trim();
-    let (mut rest, sign) = text.strip_suffix("ago").map_or((text, 1), |rest| (rest, -1));
+    let (mut rest, sign) = text
+        .strip_suffix("ago")
+        .map_or((text, 1), |rest| (rest, -1));
     let mut sum = Sum::default();
     loop {
         let sign_text = take(&mut rest, |next| matches!(next, '+' | '-'));
-        let digits = take(&mut rest, |next| matches!(next, '0'..='9' | '.' | ':' | '-'));
+        let digits = take(&mut rest, |next| {
+            matches!(next, '0'..='9' | '.' | ':' | '-')
+        });
         let amount = [sign_text, digits].concat();
         match digits.matches(':').count() {
             1 if digits.contains('.') => sum.add_fields(&amount, &["m", "s"], 60.0),
@@ -212,9 +273,16 @@ impl fmt::Display for Interval {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         // A positive part after a negative one shows its sign.
         let (mut space, mut plus) = ("", "");
-        for (amount, unit) in [(self.months / 12, "year"), (self.months % 12, "mon"), (self.days, "day")] {
+        for (amount, unit) in [
+            (self.months / 12, "year"),
+            (self.months % 12, "mon"),
+            (self.days, "day"),
+        ] {
             if amount != 0 {
-                let (sign, plural) = (if amount > 0 { plus } else { "" }, if amount == 1 { "" } else { "s" });
+                let (sign, plural) = (
+                    if amount > 0 { plus } else { "" },
+                    if amount == 1 { "" } else { "s" },
+                );
                 write!(formatter, "{space}{sign}{amount} {unit}{plural}")?;
                 (space, plus) = (" ", if amount < 0 { "+" } else { "" });
             }

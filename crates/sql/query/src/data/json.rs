@@ -41,29 +41,57 @@ impl Json {
         entries.reverse();
         entries.cold_sort_by(|left, right| key_order(&left.0, &right.0));
         entries.dedup_by(|left, right| left.0 == right.0);
-        Self::Object { entries: entries.into(), is_struct: false }
+        Self::Object {
+            entries: entries.into(),
+            is_struct: false,
+        }
     }
 
     pub(super) fn into_struct(self) -> Self {
-        if let Self::Object { entries, .. } = self { Self::Object { entries, is_struct: true } } else { self }
+        if let Self::Object { entries, .. } = self {
+            Self::Object {
+                entries,
+                is_struct: true,
+            }
+        } else {
+            self
+        }
     }
 
     pub(crate) fn is_struct(&self) -> bool {
-        matches!(self, Self::Object { is_struct: true, .. })
+        matches!(
+            self,
+            Self::Object {
+                is_struct: true,
+                ..
+            }
+        )
     }
 
     /// Returns an object whose keys match as those of this one do.
     pub(crate) fn with_entries(&self, entries: Vec<(Arc<str>, Self)>) -> Self {
         let object = Self::object(entries);
-        if self.is_struct() { object.into_struct() } else { object }
+        if self.is_struct() {
+            object.into_struct()
+        } else {
+            object
+        }
     }
 
     pub(crate) fn items(&self) -> &[Self] {
-        if let Self::Array(items) = self { items } else { &[] }
+        if let Self::Array(items) = self {
+            items
+        } else {
+            &[]
+        }
     }
 
     pub(crate) fn entries(&self) -> &[(Arc<str>, Self)] {
-        if let Self::Object { entries, .. } = self { entries } else { &[] }
+        if let Self::Object { entries, .. } = self {
+            entries
+        } else {
+            &[]
+        }
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&Self> {
@@ -71,10 +99,20 @@ impl Json {
     }
 
     pub(crate) fn entry(&self, key: &str) -> Option<&(Arc<str>, Self)> {
-        let index = match (self.entries().binary_search_by(|entry| key_order(&entry.0, key)), self) {
-            (Err(_), Self::Object { entries, is_struct: true }) => {
-                entries.iter().position(|entry| entry.0.eq_ignore_ascii_case(key))?
-            }
+        let index = match (
+            self.entries()
+                .binary_search_by(|entry| key_order(&entry.0, key)),
+            self,
+        ) {
+            (
+                Err(_),
+                Self::Object {
+                    entries,
+                    is_struct: true,
+                },
+            ) => entries
+                .iter()
+                .position(|entry| entry.0.eq_ignore_ascii_case(key))?,
             (found, _) => found.ok()?,
         };
         Some(&self.entries()[index])
@@ -102,7 +140,9 @@ impl Json {
     /// Compares whole documents, among which PostgreSQL puts the empty array first.
     pub(crate) fn compare_documents(&self, other: &Self) -> Ordering {
         let is_empty = |json: &Self| matches!(json, Self::Array(items) if items.is_empty());
-        is_empty(other).cmp(&is_empty(self)).then_with(|| self.compare(other))
+        is_empty(other)
+            .cmp(&is_empty(self))
+            .then_with(|| self.compare(other))
     }
 
     fn compare(&self, other: &Self) -> Ordering {
@@ -112,11 +152,19 @@ impl Json {
             (Self::Number(left), Self::Number(right)) => left.compare(right),
             (Self::Bool(left), Self::Bool(right)) => left.cmp(right),
             _ => shape(self).cmp(&shape(other)).then_with(|| {
-                let items = self.items().iter().zip(other.items()).map(|(left, right)| left.compare(right));
+                let items = self
+                    .items()
+                    .iter()
+                    .zip(other.items())
+                    .map(|(left, right)| left.compare(right));
                 let entries = self.entries().iter().zip(other.entries());
-                let entries =
-                    entries.map(|(left, right)| left.0.cmp(&right.0).then_with(|| left.1.compare(&right.1)));
-                items.chain(entries).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+                let entries = entries.map(|(left, right)| {
+                    left.0.cmp(&right.0).then_with(|| left.1.compare(&right.1))
+                });
+                items
+                    .chain(entries)
+                    .find(|order| order.is_ne())
+                    .unwrap_or(Ordering::Equal)
             }),
         }
     }
@@ -166,14 +214,19 @@ impl fmt::Display for Json {
             Self::Array(items) => list(["[", ", ", "]"], &mut items.iter().map(Self::to_string)),
             Self::Object { entries, .. } => list(
                 ["{", ", ", "}"],
-                &mut entries.iter().map(|(key, value)| format!("{}: {value}", quote(key))),
+                &mut entries
+                    .iter()
+                    .map(|(key, value)| format!("{}: {value}", quote(key))),
             ),
         })
     }
 }
 
 /// Joins texts, and puts brackets around them.
-pub(crate) fn list([open, separator, close]: [&str; 3], items: &mut dyn Iterator<Item = String>) -> String {
+pub(crate) fn list(
+    [open, separator, close]: [&str; 3],
+    items: &mut dyn Iterator<Item = String>,
+) -> String {
     let mut out = open.to_owned();
     for (index, item) in items.enumerate() {
         out.push_str(if index > 0 { separator } else { "" });
@@ -203,7 +256,9 @@ pub(crate) fn encode(value: &Value, kind: Type, zone: &Zone) -> String {
         Value::Null => "null".to_owned(),
         Value::Bool(truth) => truth.to_string(),
         Value::Float(number) if number.is_finite() => text(),
-        _ if kind.is_integer() || matches!(kind, Type::Numeric | Type::Json | Type::Jsonb) => text(),
+        _ if kind.is_integer() || matches!(kind, Type::Numeric | Type::Json | Type::Jsonb) => {
+            text()
+        }
         Value::Timestamp(micros) if !calendar::is_infinite(value) => {
             let mut text = text().replacen(' ', "T", 1);
             if kind == Type::TimestampTz && zone.offset(*micros) % calendar::HOUR == 0 {
@@ -213,12 +268,18 @@ pub(crate) fn encode(value: &Value, kind: Type, zone: &Zone) -> String {
         }
         Value::Array(items) => list(
             ["[", ",", "]"],
-            &mut items.iter().map(|item| encode(item, kind.element().unwrap_or(Type::Text), zone)),
+            &mut items
+                .iter()
+                .map(|item| encode(item, kind.element().unwrap_or(Type::Text), zone)),
         ),
         Value::Record(fields) => {
-            let mut entries = fields
-                .iter()
-                .map(|field| format!("{}:{}", quote(&field.name), encode(&field.value, field.kind, zone)));
+            let mut entries = fields.iter().map(|field| {
+                format!(
+                    "{}:{}",
+                    quote(&field.name),
+                    encode(&field.value, field.kind, zone)
+                )
+            });
             list(["{", ",", "}"], &mut entries)
         }
         _ => quote(&text()),

@@ -60,7 +60,15 @@ const fn entry(
     length: i16,
     category: char,
 ) -> Entry {
-    Entry { kind, name, sql_name, oid, array_oid, length, category }
+    Entry {
+        kind,
+        name,
+        sql_name,
+        oid,
+        array_oid,
+        length,
+        category,
+    }
 }
 
 static ENTRIES: &[Entry] = &[
@@ -70,31 +78,97 @@ static ENTRIES: &[Entry] = &[
     entry(Type::Int4, ["int4", "integer"], [23, 1007], 4, 'N'),
     entry(Type::Int8, ["int8", "bigint"], [20, 1016], 8, 'N'),
     entry(Type::Float4, ["float4", "real"], [700, 1021], 4, 'N'),
-    entry(Type::Float8, ["float8", "double precision"], [701, 1022], 8, 'N'),
+    entry(
+        Type::Float8,
+        ["float8", "double precision"],
+        [701, 1022],
+        8,
+        'N',
+    ),
     entry(Type::Numeric, ["numeric", "numeric"], [1700, 1231], -1, 'N'),
     entry(Type::Text, ["text", "text"], [25, 1009], -1, 'S'),
-    entry(Type::Varchar, ["varchar", "character varying"], [1043, 1015], -1, 'S'),
+    entry(
+        Type::Varchar,
+        ["varchar", "character varying"],
+        [1043, 1015],
+        -1,
+        'S',
+    ),
     entry(Type::Bpchar, ["bpchar", "character"], [1042, 1014], -1, 'S'),
     entry(Type::Name, ["name", "name"], [19, 1003], 64, 'S'),
     entry(Type::Char, ["char", "\"char\""], [18, 1002], 1, 'Z'),
     entry(Type::Bytea, ["bytea", "bytea"], [17, 1001], -1, 'U'),
     entry(Type::Date, ["date", "date"], [1082, 1182], 4, 'D'),
-    entry(Type::Time, ["time", "time without time zone"], [1083, 1183], 8, 'D'),
-    entry(Type::Timestamp, ["timestamp", "timestamp without time zone"], [1114, 1115], 8, 'D'),
-    entry(Type::TimestampTz, ["timestamptz", "timestamp with time zone"], [1184, 1185], 8, 'D'),
-    entry(Type::Interval, ["interval", "interval"], [1186, 1187], 16, 'T'),
+    entry(
+        Type::Time,
+        ["time", "time without time zone"],
+        [1083, 1183],
+        8,
+        'D',
+    ),
+    entry(
+        Type::Timestamp,
+        ["timestamp", "timestamp without time zone"],
+        [1114, 1115],
+        8,
+        'D',
+    ),
+    entry(
+        Type::TimestampTz,
+        ["timestamptz", "timestamp with time zone"],
+        [1184, 1185],
+        8,
+        'D',
+    ),
+    entry(
+        Type::Interval,
+        ["interval", "interval"],
+        [1186, 1187],
+        16,
+        'T',
+    ),
     entry(Type::Json, ["json", "json"], [114, 199], -1, 'U'),
     entry(Type::Jsonb, ["jsonb", "jsonb"], [3802, 3807], -1, 'U'),
     entry(Type::Uuid, ["uuid", "uuid"], [2950, 2951], 16, 'U'),
     entry(Type::Oid, ["oid", "oid"], [26, 1028], 4, 'N'),
-    entry(Type::RegClass, ["regclass", "regclass"], [2205, 2210], 4, 'N'),
+    entry(
+        Type::RegClass,
+        ["regclass", "regclass"],
+        [2205, 2210],
+        4,
+        'N',
+    ),
     entry(Type::RegType, ["regtype", "regtype"], [2206, 2211], 4, 'N'),
     entry(Type::RegProc, ["regproc", "regproc"], [24, 1008], 4, 'N'),
-    entry(Type::RegNamespace, ["regnamespace", "regnamespace"], [4089, 4090], 4, 'N'),
+    entry(
+        Type::RegNamespace,
+        ["regnamespace", "regnamespace"],
+        [4089, 4090],
+        4,
+        'N',
+    ),
     entry(Type::RegRole, ["regrole", "regrole"], [4096, 4097], 4, 'N'),
-    entry(Type::Int2Vector, ["int2vector", "int2vector"], [22, 1006], -1, 'A'),
-    entry(Type::OidVector, ["oidvector", "oidvector"], [30, 1013], -1, 'A'),
-    entry(Type::NodeTree, ["pg_node_tree", "pg_node_tree"], [194, 0], -1, 'Z'),
+    entry(
+        Type::Int2Vector,
+        ["int2vector", "int2vector"],
+        [22, 1006],
+        -1,
+        'A',
+    ),
+    entry(
+        Type::OidVector,
+        ["oidvector", "oidvector"],
+        [30, 1013],
+        -1,
+        'A',
+    ),
+    entry(
+        Type::NodeTree,
+        ["pg_node_tree", "pg_node_tree"],
+        [194, 0],
+        -1,
+        'Z',
+    ),
     entry(Type::AclItem, ["aclitem", "aclitem"], [1033, 1034], 12, 'U'),
     entry(Type::Xid, ["xid", "xid"], [28, 1011], 4, 'U'),
     entry(Type::Record, ["record", "record"], [2249, 2287], -1, 'P'),
@@ -110,20 +184,37 @@ impl Type {
 
     /// Returns the type with this OID.
     pub fn from_oid(oid: u32) -> Option<Self> {
-        let entry = ENTRIES.iter().find(|entry| entry.oid == oid || entry.array_oid == oid)?;
-        if entry.oid == oid { Some(entry.kind) } else { entry.kind.array() }
+        let entry = ENTRIES
+            .iter()
+            .find(|entry| entry.oid == oid || entry.array_oid == oid)?;
+        if entry.oid == oid {
+            Some(entry.kind)
+        } else {
+            entry.kind.array()
+        }
     }
 
     /// Returns the type with this [`name`](Self::name). An array may also be written as `int4[]`.
     pub fn from_name(name: &str) -> Option<Self> {
         let element = name.strip_suffix("[]").or(name.strip_prefix('_'));
-        let kind = ENTRIES.iter().find(|entry| entry.name == element.unwrap_or(name))?.kind;
-        if element.is_some() { kind.array() } else { Some(kind) }
+        let kind = ENTRIES
+            .iter()
+            .find(|entry| entry.name == element.unwrap_or(name))?
+            .kind;
+        if element.is_some() {
+            kind.array()
+        } else {
+            Some(kind)
+        }
     }
 
     /// Returns its OID in `pg_type`.
     pub fn oid(self) -> u32 {
-        if self.is_array() { self.entry().array_oid } else { self.entry().oid }
+        if self.is_array() {
+            self.entry().array_oid
+        } else {
+            self.entry().oid
+        }
     }
 
     /// Returns its `typname`, such as `int4` or `_int4`.
@@ -133,12 +224,20 @@ impl Type {
 
     /// Returns its `typlen`.
     pub fn length(self) -> i16 {
-        if self.is_array() { -1 } else { self.entry().length }
+        if self.is_array() {
+            -1
+        } else {
+            self.entry().length
+        }
     }
 
     /// Returns its `typcategory`.
     pub fn category(self) -> char {
-        if self.is_array() { 'A' } else { self.entry().category }
+        if self.is_array() {
+            'A'
+        } else {
+            self.entry().category
+        }
     }
 
     /// Returns the type of arrays of this type.
@@ -163,7 +262,11 @@ impl Type {
         match self {
             Self::Array(element) => element.format(modifier) + "[]",
             Self::Numeric if modifier >= 4 => {
-                format!("{name}({},{})", (modifier - 4) >> 16, (modifier - 4) & 0xffff)
+                format!(
+                    "{name}({},{})",
+                    (modifier - 4) >> 16,
+                    (modifier - 4) & 0xffff
+                )
             }
             Self::Varchar | Self::Bpchar if modifier >= 4 => format!("{name}({})", modifier - 4),
             Self::Time | Self::Timestamp | Self::TimestampTz if modifier >= 0 => {
@@ -180,7 +283,11 @@ impl Type {
 
     /// A literal is text where nothing else decides its type.
     pub(crate) fn or_text(self) -> Self {
-        if self == Self::Unknown { Self::Text } else { self }
+        if self == Self::Unknown {
+            Self::Text
+        } else {
+            self
+        }
     }
 
     pub(crate) fn is_array(self) -> bool {
@@ -197,7 +304,10 @@ impl Type {
 
     /// Whether it is an OID that is shown as a name.
     pub(crate) fn is_object(self) -> bool {
-        matches!(self, Self::RegClass | Self::RegType | Self::RegProc | Self::RegNamespace | Self::RegRole)
+        matches!(
+            self,
+            Self::RegClass | Self::RegType | Self::RegProc | Self::RegNamespace | Self::RegRole
+        )
     }
 
     /// Whether it wins among the types of its category when a call is ambiguous.
@@ -220,7 +330,10 @@ impl Type {
     fn entry(self) -> &'static Entry {
         match self {
             Self::Array(element) => element.entry(),
-            _ => ENTRIES.iter().find(|entry| entry.kind == self).expect("each scalar type has an entry"),
+            _ => ENTRIES
+                .iter()
+                .find(|entry| entry.kind == self)
+                .expect("each scalar type has an entry"),
         }
     }
 }

@@ -26,26 +26,41 @@ pub(crate) fn parse(text: &str) -> Result<Decimal> {
     match trimmed.parse::<Decimal>() {
         Ok(number) if number.scale().unsigned_abs() > MAX_DIGITS as u32 => Err(overflow()),
         Ok(number) if trimmed.is_ascii() => round(&number, number.scale().max(0), Rounding::HalfUp),
-        _ if trimmed.parse::<f64>().is_ok() => {
-            Err(error!(FEATURE_NOT_SUPPORTED, "the numeric value \"{text}\" is not supported")
-                .with_hint("Use double precision for NaN and the infinities."))
-        }
-        _ => fail!(INVALID_TEXT_REPRESENTATION, "invalid input syntax for type numeric: \"{text}\""),
+        _ if trimmed.parse::<f64>().is_ok() => Err(error!(
+            FEATURE_NOT_SUPPORTED,
+            "the numeric value \"{text}\" is not supported"
+        )
+        .with_hint("Use double precision for NaN and the infinities.")),
+        _ => fail!(
+            INVALID_TEXT_REPRESENTATION,
+            "invalid input syntax for type numeric: \"{text}\""
+        ),
     }
 }
 
 /// Rounds to a scale. A negative one rounds to tens, hundreds and so on.
 pub(crate) fn round(number: &Decimal, scale: i32, rounding: Rounding) -> Result<Decimal> {
     let rounded = number.round(scale, rounding).ok_or_else(overflow)?;
-    if scale < 0 { round(&rounded, 0, rounding) } else { Ok(rounded) }
+    if scale < 0 {
+        round(&rounded, 0, rounding)
+    } else {
+        Ok(rounded)
+    }
 }
 
 pub(crate) fn add(left: &Decimal, right: &Decimal) -> Decimal {
     let scale = left.scale().max(right.scale());
     let shift = |number: &Decimal| (scale - number.scale()) as u32;
-    let small = |number: &Decimal| number.unscaled_i128()?.checked_mul(10_i128.checked_pow(shift(number))?);
+    let small = |number: &Decimal| {
+        number
+            .unscaled_i128()?
+            .checked_mul(10_i128.checked_pow(shift(number))?)
+    };
     let large = |number: &Decimal| number.unscaled().as_ref() * BigInt::from(10).pow(shift(number));
-    match small(left).zip(small(right)).and_then(|(left, right)| left.checked_add(right)) {
+    match small(left)
+        .zip(small(right))
+        .and_then(|(left, right)| left.checked_add(right))
+    {
         Some(sum) => Decimal::new(sum, scale),
         None => Decimal::from_bigint(large(left) + large(right), scale),
     }
@@ -56,7 +71,11 @@ pub(crate) fn negate(number: &Decimal) -> Decimal {
 }
 
 pub(crate) fn abs(number: &Decimal) -> Decimal {
-    if number.is_negative() { negate(number) } else { number.clone() }
+    if number.is_negative() {
+        negate(number)
+    } else {
+        number.clone()
+    }
 }
 
 pub(crate) fn subtract(left: &Decimal, right: &Decimal) -> Decimal {
@@ -72,7 +91,9 @@ pub(crate) fn multiply(left: &Decimal, right: &Decimal) -> Result<Decimal> {
             .and_then(|(left, right)| left.checked_mul(right))
         {
             Some(product) => Decimal::new(product, scale),
-            None => Decimal::from_bigint(left.unscaled().as_ref() * right.unscaled().as_ref(), scale),
+            None => {
+                Decimal::from_bigint(left.unscaled().as_ref() * right.unscaled().as_ref(), scale)
+            }
         },
     )
 }
@@ -81,10 +102,20 @@ pub(crate) fn divide(left: &Decimal, right: &Decimal) -> Result<Decimal> {
     let ((left_weight, left_digit), (right_weight, right_digit)) =
         (leading_digit(left), leading_digit(right));
     let weight = left_weight - right_weight - i32::from(left_digit <= right_digit);
-    divide_to(left, right, result_scale(weight * 4, left.scale().max(right.scale())), Rounding::HalfUp)
+    divide_to(
+        left,
+        right,
+        result_scale(weight * 4, left.scale().max(right.scale())),
+        Rounding::HalfUp,
+    )
 }
 
-pub(crate) fn divide_to(left: &Decimal, right: &Decimal, scale: i32, rounding: Rounding) -> Result<Decimal> {
+pub(crate) fn divide_to(
+    left: &Decimal,
+    right: &Decimal,
+    scale: i32,
+    rounding: Rounding,
+) -> Result<Decimal> {
     if right.is_zero() {
         return Err(division_by_zero());
     }
@@ -92,13 +123,22 @@ pub(crate) fn divide_to(left: &Decimal, right: &Decimal, scale: i32, rounding: R
 }
 
 pub(crate) fn remainder(left: &Decimal, right: &Decimal) -> Result<Decimal> {
-    Ok(subtract(left, &multiply(&divide_to(left, right, 0, Rounding::Down)?, right)?))
+    Ok(subtract(
+        left,
+        &multiply(&divide_to(left, right, 0, Rounding::Down)?, right)?,
+    ))
 }
 
 /// Returns the square root of a number that is not negative.
 pub(crate) fn square_root(number: &Decimal, scale: i32) -> Result<Decimal> {
-    let root = round(number, 2 * (scale + 1), Rounding::Down)?.unscaled().sqrt();
-    round(&Decimal::from_bigint(root, scale + 1), scale, Rounding::HalfUp)
+    let root = round(number, 2 * (scale + 1), Rounding::Down)?
+        .unscaled()
+        .sqrt();
+    round(
+        &Decimal::from_bigint(root, scale + 1),
+        scale,
+        Rounding::HalfUp,
+    )
 }
 
 /// The scale of an inexact result near `10^exponent`: 16 significant digits, and no fewer places than the input has.
@@ -108,7 +148,11 @@ pub(crate) fn result_scale(exponent: i32, input_scale: i32) -> i32 {
 
 /// The power of ten of the first digit, or 0 for zero.
 pub(crate) fn exponent(number: &Decimal) -> i32 {
-    if number.is_zero() { 0 } else { number.precision() as i32 - number.scale() - 1 }
+    if number.is_zero() {
+        0
+    } else {
+        number.precision() as i32 - number.scale() - 1
+    }
 }
 
 /// The weight and the value of the first digit in base 10,000, which PostgreSQL computes in.
@@ -126,8 +170,16 @@ fn leading_digit(number: &Decimal) -> (i32, i128) {
 /// Removes the zeros at the end of the fraction.
 pub(crate) fn trim(number: &Decimal) -> Decimal {
     let Some(mut unscaled) = number.unscaled_i128() else {
-        let zeros = number.unscaled().to_string().bytes().rev().take_while(|digit| *digit == b'0').count();
-        return number.with_scale((number.scale() - zeros as i32).max(0)).unwrap_or_else(|| number.clone());
+        let zeros = number
+            .unscaled()
+            .to_string()
+            .bytes()
+            .rev()
+            .take_while(|digit| *digit == b'0')
+            .count();
+        return number
+            .with_scale((number.scale() - zeros as i32).max(0))
+            .unwrap_or_else(|| number.clone());
     };
     let mut scale = number.scale();
     while scale > 0 && unscaled % 10 == 0 {
@@ -138,12 +190,18 @@ pub(crate) fn trim(number: &Decimal) -> Decimal {
 
 /// Estimates its memory, or the length of its text if that is more.
 pub(crate) fn heap_bytes(number: &Decimal) -> usize {
-    let digits = if number.unscaled_i128().is_some() { 16 } else { number.unscaled().bits() as usize / 3 };
+    let digits = if number.unscaled_i128().is_some() {
+        16
+    } else {
+        number.unscaled().bits() as usize / 3
+    };
     digits.max(number.scale().unsigned_abs() as usize)
 }
 
 fn bounded(number: Decimal) -> Result<Decimal> {
-    if number.scale() > MAX_DIGITS || (number.unscaled_i128().is_none() && exponent(&number) >= MAX_DIGITS) {
+    if number.scale() > MAX_DIGITS
+        || (number.unscaled_i128().is_none() && exponent(&number) >= MAX_DIGITS)
+    {
         return Err(overflow());
     }
     Ok(number)

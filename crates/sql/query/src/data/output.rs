@@ -43,7 +43,11 @@ impl Value {
                     out.push_str(if index > 0 { "," } else { "" });
                     let text = field.value.to_text(field.kind, zone);
                     if !field.value.is_null() && needs_quotes(&text, *b"()") {
-                        _ = write!(out, "\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\""));
+                        _ = write!(
+                            out,
+                            "\"{}\"",
+                            text.replace('\\', "\\\\").replace('"', "\"\"")
+                        );
                     } else {
                         out.push_str(&text);
                     }
@@ -55,7 +59,11 @@ impl Value {
 }
 
 fn write_array(items: &[Value], kind: Type, zone: &Zone, out: &mut String) {
-    let [open, separator, close] = if kind.is_array() { ["{", ",", "}"] } else { ["", " ", ""] };
+    let [open, separator, close] = if kind.is_array() {
+        ["{", ",", "}"]
+    } else {
+        ["", " ", ""]
+    };
     out.push_str(open);
     for (index, item) in items.iter().enumerate() {
         out.push_str(if index > 0 { separator } else { "" });
@@ -63,7 +71,11 @@ fn write_array(items: &[Value], kind: Type, zone: &Zone, out: &mut String) {
         if item.is_null() {
             out.push_str("NULL");
         } else if needs_quotes(&text, *b"{}") || text.eq_ignore_ascii_case("null") {
-            _ = write!(out, "\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+            _ = write!(
+                out,
+                "\"{}\"",
+                text.replace('\\', "\\\\").replace('"', "\\\"")
+            );
         } else {
             out.push_str(&text);
         }
@@ -73,9 +85,9 @@ fn write_array(items: &[Value], kind: Type, zone: &Zone, out: &mut String) {
 
 fn needs_quotes(text: &str, brackets: [u8; 2]) -> bool {
     text.is_empty()
-        || text
-            .bytes()
-            .any(|byte| matches!(byte, b'"' | b'\\' | b',' | b' ' | 9..=13) || brackets.contains(&byte))
+        || text.bytes().any(|byte| {
+            matches!(byte, b'"' | b'\\' | b',' | b' ' | 9..=13) || brackets.contains(&byte)
+        })
 }
 
 /// Returns the shortest text that reads as the same number.
@@ -84,8 +96,16 @@ fn float(number: f64, kind: Type) -> String {
         return number.to_string().replace("inf", "Infinity");
     }
     let is_single = kind == Type::Float4;
-    let number = if is_single { f64::from(number as f32) } else { number };
-    let mut scientific = if is_single { format!("{:e}", number as f32) } else { format!("{number:e}") };
+    let number = if is_single {
+        f64::from(number as f32)
+    } else {
+        number
+    };
+    let mut scientific = if is_single {
+        format!("{:e}", number as f32)
+    } else {
+        format!("{number:e}")
+    };
     let mut places = 0;
     while places < 17 && number.abs() >= 1e7 && is_halfway(&scientific, is_single) {
         places += 1;
@@ -94,9 +114,13 @@ fn float(number: f64, kind: Type) -> String {
             scientific = longer;
         }
     }
-    let (mantissa, exponent) = scientific.split_once('e').expect("the format has an exponent");
+    let (mantissa, exponent) = scientific
+        .split_once('e')
+        .expect("the format has an exponent");
     let exponent: i32 = exponent.parse().expect("an exponent is an integer");
-    let places = mantissa.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+    let places = mantissa
+        .split_once('.')
+        .map_or(0, |(_, fraction)| fraction.len());
     let is_plain = (-4..if is_single { 6 } else { 15 }).contains(&exponent);
     // Of two texts that are equally near, PostgreSQL takes the even one. Rust does so only with a precision.
     let even = if is_plain {
@@ -114,7 +138,11 @@ fn float(number: f64, kind: Type) -> String {
 }
 
 fn read_float(text: &str, is_single: bool) -> Option<f64> {
-    if is_single { text.parse::<f32>().ok().map(f64::from) } else { text.parse().ok() }
+    if is_single {
+        text.parse::<f32>().ok().map(f64::from)
+    } else {
+        text.parse().ok()
+    }
 }
 
 /// Whether a text is an integer exactly between two floats. PostgreSQL writes more digits then.
@@ -122,11 +150,24 @@ fn is_halfway(scientific: &str, is_single: bool) -> bool {
     let significant_bits = || {
         let (mantissa, exponent) = scientific.split_once('e')?;
         let digits = mantissa.replace(['-', '.'], "");
-        let zeros = exponent.parse::<u32>().ok()?.checked_sub(digits.len() as u32 - 1)?;
-        let integer = digits.parse::<u128>().ok()?.checked_mul(5_u128.checked_pow(zeros)?)?;
+        let zeros = exponent
+            .parse::<u32>()
+            .ok()?
+            .checked_sub(digits.len() as u32 - 1)?;
+        let integer = digits
+            .parse::<u128>()
+            .ok()?
+            .checked_mul(5_u128.checked_pow(zeros)?)?;
         Some(integer.checked_ilog2()? + 1 - integer.trailing_zeros())
     };
-    significant_bits() == Some(1 + if is_single { f32::MANTISSA_DIGITS } else { f64::MANTISSA_DIGITS })
+    significant_bits()
+        == Some(
+            1 + if is_single {
+                f32::MANTISSA_DIGITS
+            } else {
+                f64::MANTISSA_DIGITS
+            },
+        )
 }
 
 pub(crate) fn encode_hex(bytes: &[u8]) -> String {

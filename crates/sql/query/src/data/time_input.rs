@@ -11,27 +11,44 @@ use crate::{
 
 pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
     let lower = text.trim().to_ascii_lowercase();
-    let special = [("infinity", i32::MAX), ("-infinity", i32::MIN), ("epoch", 0)];
-    if let Some(&(_, days)) = special.iter().find(|(word, _)| *word == lower && kind != Type::Time) {
+    let special = [
+        ("infinity", i32::MAX),
+        ("-infinity", i32::MIN),
+        ("epoch", 0),
+    ];
+    if let Some(&(_, days)) = special
+        .iter()
+        .find(|(word, _)| *word == lower && kind != Type::Time)
+    {
         return Ok(if kind == Type::Date {
             Value::Date(days)
         } else {
             Value::Timestamp(calendar::midnight(days.into())?)
         });
     }
-    let invalid = || error!(INVALID_DATETIME_FORMAT, "invalid input syntax for type {kind}: \"{text}\"");
+    let invalid = || {
+        error!(
+            INVALID_DATETIME_FORMAT,
+            "invalid input syntax for type {kind}: \"{text}\""
+        )
+    };
     let fields = Fields::read(&lower).ok_or_else(invalid)?;
     let Some(time) = fields.time_of_day() else {
-        fail!(DATETIME_FIELD_OVERFLOW, "date/time field value out of range: \"{text}\"")
+        fail!(
+            DATETIME_FIELD_OVERFLOW,
+            "date/time field value out of range: \"{text}\""
+        )
     };
     let zone = match (fields.offset, fields.zone) {
         (Some(offset), _) if offset.abs() >= 16 * HOUR => {
-            fail!(INVALID_TIME_ZONE_DISPLACEMENT, "time zone displacement out of range: \"{text}\"")
+            fail!(
+                INVALID_TIME_ZONE_DISPLACEMENT,
+                "time zone displacement out of range: \"{text}\""
+            )
         }
         (Some(offset), _) => Zone::fixed(offset)?,
-        (_, Some(name)) => {
-            Zone::in_query(name).map_err(|error| if name.contains('/') { error } else { invalid() })?
-        }
+        (_, Some(name)) => Zone::in_query(name)
+            .map_err(|error| if name.contains('/') { error } else { invalid() })?,
         _ => zone.clone(),
     };
     if kind == Type::Time {
@@ -39,13 +56,26 @@ pub(super) fn parse(text: &str, kind: Type, zone: &Zone) -> Result<Value> {
     }
     let date = fields.date().ok_or_else(invalid)?;
     if date.year == 0 {
-        fail!(DATETIME_FIELD_OVERFLOW, "date/time field value out of range: \"{text}\"");
+        fail!(
+            DATETIME_FIELD_OVERFLOW,
+            "date/time field value out of range: \"{text}\""
+        );
     }
-    let days = Date { year: if fields.is_bc { 1 - date.year } else { date.year }, ..date }.to_days()?;
+    let days = Date {
+        year: if fields.is_bc {
+            1 - date.year
+        } else {
+            date.year
+        },
+        ..date
+    }
+    .to_days()?;
     match kind {
         Type::Date => calendar::date(days),
         Type::Timestamp => calendar::timestamp(days, time).map(Value::Timestamp),
-        _ => Ok(Value::Timestamp(zone.to_instant(calendar::timestamp(days, time)?))),
+        _ => Ok(Value::Timestamp(
+            zone.to_instant(calendar::timestamp(days, time)?),
+        )),
     }
 }
 
@@ -88,10 +118,15 @@ impl<'a> Fields<'a> {
                 {
                     rest = &rest[1..];
                     let [hours, minutes, micros] = clock(digits(&mut rest))?;
-                    fields.offset =
-                        Some((hours * HOUR + minutes * MINUTE + micros) * if first == '-' { -1 } else { 1 });
+                    fields.offset = Some(
+                        (hours * HOUR + minutes * MINUTE + micros)
+                            * if first == '-' { -1 } else { 1 },
+                    );
                 }
-                '-' | '/' if !has_date && (!fields.numbers.is_empty() || fields.named_month.is_some()) => {
+                '-' | '/'
+                    if !has_date
+                        && (!fields.numbers.is_empty() || fields.named_month.is_some()) =>
+                {
                     rest = &rest[1..];
                 }
                 'a'..='z' => fields.read_word(&mut rest)?,
@@ -104,9 +139,12 @@ impl<'a> Fields<'a> {
     fn read_word(&mut self, rest: &mut &'a str) -> Option<()> {
         let start = *rest;
         let word = take(rest, char::is_alphabetic);
-        let matches = |name: &&str| name.eq_ignore_ascii_case(word) || name[..3].eq_ignore_ascii_case(word);
+        let matches =
+            |name: &&str| name.eq_ignore_ascii_case(word) || name[..3].eq_ignore_ascii_case(word);
         match (word, MONTHS.iter().position(matches)) {
-            (_, Some(month)) if self.named_month.is_none() => self.named_month = Some(month as i64 + 1),
+            (_, Some(month)) if self.named_month.is_none() => {
+                self.named_month = Some(month as i64 + 1)
+            }
             ("am" | "pm", _) => self.is_pm = Some(word == "pm"),
             ("bc", _) => self.is_bc = true,
             ("t" | "ad" | "at", _) => {}
@@ -129,9 +167,16 @@ impl<'a> Fields<'a> {
             (&[day, year], Some(month)) => (year, month, day),
             _ => return None,
         };
-        let year =
-            if year.len() > 2 || self.is_bc { number(year)? } else { (number(year)? + 30) % 100 + 1970 };
-        Some(Date { year, month, day: number(day)? })
+        let year = if year.len() > 2 || self.is_bc {
+            number(year)?
+        } else {
+            (number(year)? + 30) % 100 + 1970
+        };
+        Some(Date {
+            year,
+            month,
+            day: number(day)?,
+        })
     }
 
     fn time_of_day(&self) -> Option<i64> {
@@ -159,5 +204,9 @@ fn clock(text: &str) -> Option<[i64; 3]> {
         (None, _) => (&text[..2], &text[2..4], &text[4..]),
     };
     let micros = (seconds.parse::<f64>().ok()?.min(100.0) * 1e6).round_ties_even() as i64;
-    Some([hours.parse::<u16>().ok()?.into(), minutes.parse::<u16>().ok()?.into(), micros])
+    Some([
+        hours.parse::<u16>().ok()?.into(),
+        minutes.parse::<u16>().ok()?.into(),
+        micros,
+    ])
 }

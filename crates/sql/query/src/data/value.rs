@@ -75,7 +75,11 @@ impl Value {
 
     /// Returns a `numeric`.
     pub fn numeric(number: Decimal) -> Self {
-        let whole = if number.scale() < 0 { number.with_scale(0) } else { None };
+        let whole = if number.scale() < 0 {
+            number.with_scale(0)
+        } else {
+            None
+        };
         Self::Numeric(Arc::new(whole.unwrap_or(number)))
     }
 
@@ -92,7 +96,11 @@ impl Value {
 
     /// Returns the text of a string, and an empty text for other values.
     pub fn as_str(&self) -> &str {
-        if let Self::Text(text) = self { text.as_str() } else { "" }
+        if let Self::Text(text) = self {
+            text.as_str()
+        } else {
+            ""
+        }
     }
 
     /// Returns the integer that represents it, and 0 if there is none.
@@ -108,11 +116,19 @@ impl Value {
 
     /// Returns the elements of an array, and none for other values.
     pub fn items(&self) -> &[Self] {
-        if let Self::Array(items) = self { items } else { &[] }
+        if let Self::Array(items) = self {
+            items
+        } else {
+            &[]
+        }
     }
 
     pub(crate) fn fields(&self) -> &[Field] {
-        if let Self::Record(fields) = self { fields } else { &[] }
+        if let Self::Record(fields) = self {
+            fields
+        } else {
+            &[]
+        }
     }
 
     pub(crate) fn is_true(&self) -> bool {
@@ -148,11 +164,19 @@ impl Value {
     }
 
     pub(crate) fn as_interval(&self) -> Interval {
-        if let Self::Interval(interval) = self { *interval } else { Interval::from_micros(self.as_int()) }
+        if let Self::Interval(interval) = self {
+            *interval
+        } else {
+            Interval::from_micros(self.as_int())
+        }
     }
 
     pub(crate) fn as_json(&self) -> &Json {
-        if let Self::Jsonb(json) = self { json } else { &Json::Null }
+        if let Self::Jsonb(json) = self {
+            json
+        } else {
+            &Json::Null
+        }
     }
 
     /// Returns a copy that does not keep the buffer of a whole fetch alive.
@@ -212,9 +236,9 @@ impl Ord for Value {
             (Self::Int(left), Self::Int(right)) => left.cmp(right),
             (Self::Text(left), Self::Text(right)) => left.as_utf8().cmp(right.as_utf8()),
             (Self::Null, _) | (_, Self::Null) => self.is_null().cmp(&other.is_null()),
-            (Self::Float(left), Self::Float(right)) => {
-                left.partial_cmp(right).unwrap_or_else(|| left.is_nan().cmp(&right.is_nan()))
-            }
+            (Self::Float(left), Self::Float(right)) => left
+                .partial_cmp(right)
+                .unwrap_or_else(|| left.is_nan().cmp(&right.is_nan())),
             (Self::Numeric(left), Self::Numeric(right)) => left.compare(right),
             (Self::Bytes(left), Self::Bytes(right)) => left.cmp(right),
             (Self::Interval(left), Self::Interval(right)) => left.span().cmp(&right.span()),
@@ -240,7 +264,10 @@ impl PartialEq for Value {
         match (self, other) {
             (Self::Int(left), Self::Int(right)) => left == right,
             (Self::Text(left), Self::Text(right)) => left.as_utf8() == right.as_utf8(),
-            _ => std::mem::discriminant(self) == std::mem::discriminant(other) && self.cmp(other).is_eq(),
+            _ => {
+                std::mem::discriminant(self) == std::mem::discriminant(other)
+                    && self.cmp(other).is_eq()
+            }
         }
     }
 }

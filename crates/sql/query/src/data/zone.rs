@@ -68,12 +68,18 @@ impl Zone {
                 info.dst().is_dst().into(),
             ])
         };
-        jiff::tz::db().available().filter_map(|name| row(name.as_str())).collect()
+        jiff::tz::db()
+            .available()
+            .filter_map(|name| row(name.as_str()))
+            .collect()
     }
 
     /// Reads the zone of a literal or of `AT TIME ZONE`, which may be an abbreviation.
     pub(crate) fn in_query(name: &str) -> Result<Self> {
-        match ABBREVIATIONS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) {
+        match ABBREVIATIONS
+            .iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+        {
             Some((_, minutes)) => Self::fixed(minutes * MINUTE),
             None => Self::named(name),
         }
@@ -86,13 +92,17 @@ impl Zone {
         {
             return Ok(Self(zone));
         }
-        Err(error!(INVALID_PARAMETER_VALUE, "time zone \"{name}\" not recognized")
-            .with_hint("Use a name such as Europe/Paris."))
+        Err(error!(
+            INVALID_PARAMETER_VALUE,
+            "time zone \"{name}\" not recognized"
+        )
+        .with_hint("Use a name such as Europe/Paris."))
     }
 
     pub(crate) fn fixed(micros: i64) -> Result<Self> {
-        let offset =
-            i32::try_from(micros / SECOND).ok().and_then(|seconds| Offset::from_seconds(seconds).ok());
+        let offset = i32::try_from(micros / SECOND)
+            .ok()
+            .and_then(|seconds| Offset::from_seconds(seconds).ok());
         offset
             .map(|offset| Self(TimeZone::fixed(offset)))
             .ok_or_else(|| error!(INVALID_PARAMETER_VALUE, "time zone offset out of range"))
@@ -104,7 +114,10 @@ impl Zone {
     }
 
     pub(crate) fn abbreviation(&self, instant: i64) -> String {
-        self.0.to_offset_info(in_range(instant)).abbreviation().to_owned()
+        self.0
+            .to_offset_info(in_range(instant))
+            .abbreviation()
+            .to_owned()
     }
 
     pub(crate) fn to_local(&self, instant: i64) -> i64 {
@@ -115,19 +128,29 @@ impl Zone {
     pub(crate) fn to_instant(&self, local: i64) -> i64 {
         let (AmbiguousOffset::Unambiguous { offset }
         | AmbiguousOffset::Gap { before: offset, .. }
-        | AmbiguousOffset::Fold { after: offset, .. }) =
-            self.0.to_ambiguous_timestamp(Offset::UTC.to_datetime(in_range(local))).offset();
+        | AmbiguousOffset::Fold { after: offset, .. }) = self
+            .0
+            .to_ambiguous_timestamp(Offset::UTC.to_datetime(in_range(local)))
+            .offset();
         shift(local, -i64::from(offset.seconds()) * SECOND)
     }
 }
 
 fn shift(micros: i64, offset: i64) -> i64 {
-    if matches!(micros, i64::MIN | i64::MAX) { micros } else { micros.saturating_add(offset) }
+    if matches!(micros, i64::MIN | i64::MAX) {
+        micros
+    } else {
+        micros.saturating_add(offset)
+    }
 }
 
 /// Returns an instant with the same rules within the years that `jiff` has.
 fn in_range(micros: i64) -> Timestamp {
     let cycle = CYCLE_DAYS * DAY;
-    let micros = if micros > cycle { cycle + micros % cycle } else { micros.max(-cycle) };
+    let micros = if micros > cycle {
+        cycle + micros % cycle
+    } else {
+        micros.max(-cycle)
+    };
     Timestamp::from_second(micros.div_euclid(SECOND)).expect("the year is between 1570 and 2770")
 }

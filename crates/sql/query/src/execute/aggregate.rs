@@ -31,15 +31,20 @@ struct Accumulator {
 impl Groups {
     fn number(&mut self, key: &[Value]) -> Result<usize> {
         let (number, is_new) = if self.has_key.contains(&false) {
-            let masked =
-                key.iter().zip(&self.has_key).map(|(value, is_kept)| is_kept.then(|| value.clone()).into());
+            let masked = key
+                .iter()
+                .zip(&self.has_key)
+                .map(|(value, is_kept)| is_kept.then(|| value.clone()).into());
             self.keys.insert(&masked.collect::<Vec<Value>>())?
         } else {
             self.keys.insert(key)?
         };
         if is_new {
-            self.memory.grow(self.accumulators.len() * size_of::<State>())?;
-            self.accumulators.iter_mut().for_each(|accumulator| accumulator.states.push(State::default()));
+            self.memory
+                .grow(self.accumulators.len() * size_of::<State>())?;
+            self.accumulators
+                .iter_mut()
+                .for_each(|accumulator| accumulator.states.push(State::default()));
         }
         Ok(number)
     }
@@ -57,7 +62,8 @@ impl Execution {
         for set in sets {
             all.push(self.groups(set, keys, aggregates)?);
         }
-        let (mut input, mut key, mut arguments) = (self.open(&plan.inputs[0], None)?, Vec::new(), Vec::new());
+        let (mut input, mut key, mut arguments) =
+            (self.open(&plan.inputs[0], None)?, Vec::new(), Vec::new());
         while input(self)? {
             if self.stored_list(keys).is_none() {
                 self.evaluate_into(keys, &mut key)?;
@@ -65,7 +71,12 @@ impl Execution {
             for groups in &mut all {
                 let group = groups.number(self.stored_list(keys).unwrap_or(&key))?;
                 for (aggregate, accumulator) in aggregates.iter().zip(&mut groups.accumulators) {
-                    groups.memory.grow(self.accumulate(aggregate, accumulator, group, &mut arguments)?)?;
+                    groups.memory.grow(self.accumulate(
+                        aggregate,
+                        accumulator,
+                        group,
+                        &mut arguments,
+                    )?)?;
                 }
             }
         }
@@ -77,10 +88,14 @@ impl Execution {
         Ok(Box::new(move |run| {
             loop {
                 if let Some((group, key)) = keys.next() {
-                    return run.write_group(&plan, &mut all[set], group, &key).map(|()| true);
+                    return run
+                        .write_group(&plan, &mut all[set], group, &key)
+                        .map(|()| true);
                 }
                 set += 1;
-                let Some(groups) = all.get_mut(set) else { return Ok(false) };
+                let Some(groups) = all.get_mut(set) else {
+                    return Ok(false);
+                };
                 keys = groups.keys.take_keys().into_iter().enumerate();
             }
         }))
@@ -93,7 +108,10 @@ impl Execution {
         let accumulator = |aggregate: &Expr| Accumulator {
             states: Vec::new(),
             seen: KeyTable::new(
-                aggregate.operands.first().map_or(&[], |call| &call.operands),
+                aggregate
+                    .operands
+                    .first()
+                    .map_or(&[], |call| &call.operands),
                 self.reservation(),
             ),
             deferred: RowBuffer::new(self.reservation()),
@@ -123,7 +141,9 @@ impl Execution {
         else {
             return Ok(0);
         };
-        if !matches!(filter.op, Op::Constant(Value::Bool(true))) && !self.evaluate(filter)?.is_true() {
+        if !matches!(filter.op, Op::Constant(Value::Bool(true)))
+            && !self.evaluate(filter)?.is_true()
+        {
             return Ok(0);
         }
         if !*is_distinct
@@ -149,12 +169,18 @@ impl Execution {
 
     fn accumulate_deferred(&self, aggregates: &[Expr], groups: &mut Groups) -> Result<()> {
         for (aggregate, accumulator) in aggregates.iter().zip(&mut groups.accumulators) {
-            let Op::Aggregate { order, .. } = &aggregate.op else { continue };
-            let rows = std::mem::replace(&mut accumulator.deferred, RowBuffer::new(self.reservation()));
+            let Op::Aggregate { order, .. } = &aggregate.op else {
+                continue;
+            };
+            let rows = std::mem::replace(
+                &mut accumulator.deferred,
+                RowBuffer::new(self.reservation()),
+            );
             for position in self.sorted_positions(&rows, order)? {
                 self.session.step()?;
-                let (group, arguments) =
-                    rows.row(position)[order.len()..].split_last().expect("a row ends with its group");
+                let (group, arguments) = rows.row(position)[order.len()..]
+                    .split_last()
+                    .expect("a row ends with its group");
                 groups.memory.grow(
                     accumulator.states[group.as_int() as usize]
                         .add(&self.call(&aggregate.operands[0], arguments))?,
@@ -164,18 +190,24 @@ impl Execution {
         Ok(())
     }
 
-    fn write_group(&mut self, plan: &Plan, groups: &mut Groups, group: usize, key: &[Value]) -> Result<()> {
+    fn write_group(
+        &mut self,
+        plan: &Plan,
+        groups: &mut Groups,
+        group: usize,
+        key: &[Value],
+    ) -> Result<()> {
         self.write(&plan.slots, key)?;
         for (index, accumulator) in (key.len()..).zip(&mut groups.accumulators) {
             let Expr { op, operands, .. } = &plan.exprs[index];
             self.slots[plan.slots[index]] = if matches!(op, Op::Grouping) {
                 let keys = self.evaluate_all(operands)?;
-                Value::Int(
-                    keys.iter()
-                        .fold(0, |bits, key| 2 * bits + i64::from(!groups.has_key[key.as_int() as usize])),
-                )
+                Value::Int(keys.iter().fold(0, |bits, key| {
+                    2 * bits + i64::from(!groups.has_key[key.as_int() as usize])
+                }))
             } else {
-                std::mem::take(&mut accumulator.states[group]).result(&self.call(&operands[0], &[]))?
+                std::mem::take(&mut accumulator.states[group])
+                    .result(&self.call(&operands[0], &[]))?
             };
         }
         Ok(())

@@ -61,7 +61,11 @@ impl Execution {
     }
 
     pub(super) fn call<'a>(&'a self, expr: &'a Expr, arguments: &'a [Value]) -> Call<'a> {
-        Call { arguments, expr, session: &self.session }
+        Call {
+            arguments,
+            expr,
+            session: &self.session,
+        }
     }
 
     pub(super) fn constant(&mut self, index: usize) -> Result<Value> {
@@ -118,7 +122,10 @@ impl Execution {
             (Op::Once(index), _) => self.constant(*index),
             (Op::And | Op::Or, operands) => {
                 let decisive = matches!(expr.op, Op::Or);
-                fold_truth(decisive, &mut operands.iter().map(|operand| self.evaluate(operand)))
+                fold_truth(
+                    decisive,
+                    &mut operands.iter().map(|operand| self.evaluate(operand)),
+                )
             }
             (Op::Case, [branches @ .., default]) => {
                 for branch in branches.chunks(2) {
@@ -130,7 +137,9 @@ impl Execution {
             }
             (Op::Coalesce, operands) => {
                 let mut values = operands.iter().map(|operand| self.evaluate(operand));
-                values.find(|value| !matches!(value, Ok(Value::Null))).unwrap_or(Ok(Value::Null))
+                values
+                    .find(|value| !matches!(value, Ok(Value::Null)))
+                    .unwrap_or(Ok(Value::Null))
             }
             (Op::WithSubject, [subject, body]) => {
                 let subject = self.operand(subject)?;
@@ -158,9 +167,12 @@ impl Execution {
             (Op::Compare(comparison), [left, right]) => compare(*comparison, left, right),
             (Op::CompareRows(comparison), [left, right]) => compare_rows(*comparison, left, right),
             (Op::Cast, [value]) => {
-                self.session.cast(value, expr.operands[0].kind, expr.kind, expr.modifier)?
+                self.session
+                    .cast(value, expr.operands[0].kind, expr.kind, expr.modifier)?
             }
-            (Op::Not | Op::SortedSet | Op::InSet | Op::Quantified(..), [.., Value::Null]) => Value::Null,
+            (Op::Not | Op::SortedSet | Op::InSet | Op::Quantified(..), [.., Value::Null]) => {
+                Value::Null
+            }
             (Op::Not, [value]) => Value::Bool(!value.is_true()),
             (Op::IsNull, [Value::Record(fields)]) => {
                 Value::Bool(fields.iter().all(|field| field.value.is_null()))
@@ -171,14 +183,18 @@ impl Execution {
             (Op::IsDistinct, [left, right]) => Value::Bool(left != right),
             (Op::Quantified(quantifier, test), [value, array]) => {
                 self.session.steps(array.items().len())?;
-                let mut results =
-                    array.items().iter().map(|item| self.apply(test, expr, &[value.clone(), item.clone()]));
+                let mut results = array
+                    .items()
+                    .iter()
+                    .map(|item| self.apply(test, expr, &[value.clone(), item.clone()]));
                 fold_truth(*quantifier == Quantifier::Any, &mut results)?
             }
             (Op::InSet, [value, set]) => is_in_set(value, set.items()),
             (Op::SortedSet, [array]) => {
                 let mut items = array.items().to_vec();
-                items.cold_sort_by(|left, right| (left.has_null(), left).cmp(&(right.has_null(), right)));
+                items.cold_sort_by(|left, right| {
+                    (left.has_null(), left).cmp(&(right.has_null(), right))
+                });
                 items.dedup();
                 Value::array(items)
             }
@@ -192,9 +208,11 @@ impl Execution {
                 self.session.memory.check(crate::data::row_bytes(values))?;
                 Value::Record((0..values.len()).map(field).collect())
             }
-            (Op::Field(index), [record]) => {
-                record.fields().get(*index).map(|field| field.value.clone()).into()
-            }
+            (Op::Field(index), [record]) => record
+                .fields()
+                .get(*index)
+                .map(|field| field.value.clone())
+                .into(),
             _ => unreachable!(
                 "the binder gives each operation its operands, and moves aggregates to their own step"
             ),
@@ -252,7 +270,9 @@ fn compare(comparison: Comparison, left: &Value, right: &Value) -> Value {
 
 fn compare_rows(comparison: Comparison, left: &Value, right: &Value) -> Value {
     let mut is_unknown = left.is_null() || right.is_null();
-    for (Field { value: left, .. }, Field { value: right, .. }) in left.fields().iter().zip(right.fields()) {
+    for (Field { value: left, .. }, Field { value: right, .. }) in
+        left.fields().iter().zip(right.fields())
+    {
         if left.is_null() || right.is_null() {
             is_unknown = true;
         } else if left != right
@@ -261,7 +281,9 @@ fn compare_rows(comparison: Comparison, left: &Value, right: &Value) -> Value {
             return compare(comparison, left, right);
         }
     }
-    (!is_unknown).then_some(comparison.accepts(Ordering::Equal)).into()
+    (!is_unknown)
+        .then_some(comparison.accepts(Ordering::Equal))
+        .into()
 }
 
 fn is_in_set(value: &Value, set: &[Value]) -> Value {

@@ -26,9 +26,16 @@ impl<'a> Partition<'a> {
         order: &'a [Direction],
     ) -> Self {
         let keys = |index: usize| &rows.row(positions[index])[first_key..][..order.len()];
-        let group_starts =
-            (0..positions.len()).filter(|index| *index == 0 || keys(*index) != keys(index - 1)).collect();
-        Self { rows, positions, first_key, order, group_starts }
+        let group_starts = (0..positions.len())
+            .filter(|index| *index == 0 || keys(*index) != keys(index - 1))
+            .collect();
+        Self {
+            rows,
+            positions,
+            first_key,
+            order,
+            group_starts,
+        }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -49,11 +56,19 @@ impl<'a> Partition<'a> {
     }
 
     fn group_start(&self, group: usize) -> usize {
-        self.group_starts.get(group).copied().unwrap_or(self.count())
+        self.group_starts
+            .get(group)
+            .copied()
+            .unwrap_or(self.count())
     }
 
     /// Returns the rows of a frame. Without an exclusion, all are in the first range.
-    pub(super) fn frame(&self, index: usize, frame: Frame, offsets: &[Value]) -> Result<[Range<usize>; 3]> {
+    pub(super) fn frame(
+        &self,
+        index: usize,
+        frame: Frame,
+        offsets: &[Value],
+    ) -> Result<[Range<usize>; 3]> {
         let start = self.edge(index, frame, 0, &offsets[0])?;
         let end = self.edge(index, frame, 1, &offsets[1])?.max(start);
         let (excluded, kept) = match frame.exclusion {
@@ -69,7 +84,11 @@ impl<'a> Partition<'a> {
     /// Side 0 is the first row of the frame, and side 1 the row after its last.
     fn edge(&self, index: usize, frame: Frame, side: usize, offset: &Value) -> Result<usize> {
         let (bound, key) = (frame.bounds[side], &self.row(index)[self.first_key..]);
-        let sign = if bound == FrameBound::Preceding { -1 } else { 1 };
+        let sign = if bound == FrameBound::Preceding {
+            -1
+        } else {
+            1
+        };
         let offsets = std::slice::from_ref(offset);
         let is_range = frame.unit == FrameUnit::Range;
         let distance = match bound {
@@ -80,7 +99,11 @@ impl<'a> Partition<'a> {
             _ if offset.is_null() => fail!(NULL_VALUE_NOT_ALLOWED, "frame offset must not be null"),
             _ if is_range && compare_keys(offsets, key, self.order) as isize != -sign => {
                 let order = |position: usize| {
-                    compare_keys(&self.rows.row(position)[self.first_key..], offsets, self.order)
+                    compare_keys(
+                        &self.rows.row(position)[self.first_key..],
+                        offsets,
+                        self.order,
+                    )
                 };
                 return Ok(self
                     .positions
@@ -92,7 +115,9 @@ impl<'a> Partition<'a> {
             _ => sign * offset.as_int() as isize,
         };
         Ok(match frame.unit {
-            FrameUnit::Rows => (index + side).saturating_add_signed(distance).min(self.count()),
+            FrameUnit::Rows => (index + side)
+                .saturating_add_signed(distance)
+                .min(self.count()),
             _ => self.group_start((self.group(index) + side).saturating_add_signed(distance)),
         })
     }

@@ -49,7 +49,8 @@ impl Execution {
     pub(super) fn right_or_full_join(&mut self, plan: Arc<Plan>, kind: JoinKind) -> Result<Rows> {
         let index = self.index(&plan.inputs[1])?;
         let mut left = Some(self.open(&plan.inputs[0], None)?);
-        let (mut is_matched, mut remaining) = (vec![false; index.rows.count()], 0..index.rows.count());
+        let (mut is_matched, mut remaining) =
+            (vec![false; index.rows.count()], 0..index.rows.count());
         let mut candidate = None;
         Ok(Box::new(move |run| {
             let (right, mut is_new_row) = (&plan.inputs[1], false);
@@ -73,7 +74,9 @@ impl Execution {
                     left = None;
                 }
             }
-            let Some(row) = remaining.find(|row| !is_matched[*row]) else { return Ok(false) };
+            let Some(row) = remaining.find(|row| !is_matched[*row]) else {
+                return Ok(false);
+            };
             run.write_nulls(&plan.inputs[0].live);
             run.write(&right.live, index.rows.row(row)).map(|()| true)
         }))
@@ -100,9 +103,14 @@ impl Execution {
 
     /// Returns the hash table of a step, and builds it if necessary.
     fn index(&mut self, plan: &Plan) -> Result<Arc<Index>> {
-        let Step::Index { id, outer } = &plan.step else { unreachable!("the planner puts an index here") };
+        let Step::Index { id, outer } = &plan.step else {
+            unreachable!("the planner puts an index here")
+        };
         let is_current = |index: &Arc<Index>| {
-            outer.iter().zip(&index.outer).all(|(slot, value)| value.is_identical(&self.slots[*slot]))
+            outer
+                .iter()
+                .zip(&index.outer)
+                .all(|(slot, value)| value.is_identical(&self.slots[*slot]))
         };
         let index = match self.indexes[*id].take().filter(is_current) {
             Some(index) => index,
@@ -113,8 +121,17 @@ impl Execution {
 
     fn build_index(&mut self, plan: &Plan, outer: Vec<Value>) -> Result<Index> {
         let exprs = &plan.exprs[..plan.exprs.len() / 2];
-        let (rows, keys) = (RowBuffer::new(self.reservation()), KeyTable::new(exprs, self.reservation()));
-        let mut index = Index { outer, rows, keys, ends: Vec::new(), next: Vec::new() };
+        let (rows, keys) = (
+            RowBuffer::new(self.reservation()),
+            KeyTable::new(exprs, self.reservation()),
+        );
+        let mut index = Index {
+            outer,
+            rows,
+            keys,
+            ends: Vec::new(),
+            next: Vec::new(),
+        };
         let (mut input, mut key) = (self.open(&plan.inputs[0], None)?, Vec::new());
         while input(self)? {
             self.evaluate_into(exprs, &mut key)?;
@@ -123,7 +140,9 @@ impl Execution {
             index.next.push(None);
             match index.keys.insert(&key)? {
                 (_, true) => index.ends.push((row, row)),
-                (number, false) => index.next[std::mem::replace(&mut index.ends[number].1, row)] = Some(row),
+                (number, false) => {
+                    index.next[std::mem::replace(&mut index.ends[number].1, row)] = Some(row)
+                }
             }
         }
         Ok(index)

@@ -46,7 +46,10 @@ impl Memory {
             .with_hint(format!("Select fewer rows or columns, or raise {setting}.")));
         }
         if bytes > MAX_VALUE_BYTES {
-            return Err(error!(PROGRAM_LIMIT_EXCEEDED, "a value has more than {MAX_VALUE_BYTES} bytes"));
+            return Err(error!(
+                PROGRAM_LIMIT_EXCEEDED,
+                "a value has more than {MAX_VALUE_BYTES} bytes"
+            ));
         }
         if total.abs_diff(self.reported.load(Relaxed)) >= REPORTED_CHANGE_BYTES {
             self.environment.reserve_memory(total)?;
@@ -64,7 +67,10 @@ pub(super) struct Reservation {
 
 impl Reservation {
     pub(super) fn new(memory: &Arc<Memory>) -> Self {
-        Self { memory: Arc::clone(memory), bytes: 0 }
+        Self {
+            memory: Arc::clone(memory),
+            bytes: 0,
+        }
     }
 
     pub(super) fn grow(&mut self, bytes: usize) -> Result<()> {
@@ -97,7 +103,12 @@ pub(super) struct RowBuffer {
 
 impl RowBuffer {
     pub(super) fn new(memory: Reservation) -> Self {
-        Self { values: Vec::new(), width: 0, count: 0, memory }
+        Self {
+            values: Vec::new(),
+            width: 0,
+            count: 0,
+            memory,
+        }
     }
 
     pub(super) fn push(&mut self, row: &[Value]) -> Result<()> {
@@ -105,7 +116,8 @@ impl RowBuffer {
         self.memory.grow(row_bytes(row) + 2 * size_of::<usize>())?;
         if self.values.capacity() - self.values.len() < row.len() {
             // Spare capacity is not counted, so there is little of it.
-            self.values.reserve_exact(8 * row.len() + self.values.len() / 4);
+            self.values
+                .reserve_exact(8 * row.len() + self.values.len() / 4);
         }
         self.values.extend(row.iter().map(Value::detached));
         (self.width, self.count) = (row.len(), self.count + 1);
@@ -140,8 +152,15 @@ pub(super) struct KeyTable {
 impl KeyTable {
     /// Returns a table for keys that begin with the values of these expressions.
     pub(super) fn new(exprs: &[Expr], memory: Reservation) -> Self {
-        let padded = (0..exprs.len()).filter(|position| exprs[*position].kind == Type::Bpchar).collect();
-        Self { numbers: HashMap::default(), padded, originals: Vec::new(), memory }
+        let padded = (0..exprs.len())
+            .filter(|position| exprs[*position].kind == Type::Bpchar)
+            .collect();
+        Self {
+            numbers: HashMap::default(),
+            padded,
+            originals: Vec::new(),
+            memory,
+        }
     }
 
     pub(super) fn get(&self, key: &[Value]) -> Option<usize> {
@@ -172,7 +191,8 @@ impl KeyTable {
         self.memory.grow(row_bytes(key) + ENTRY_BYTES)?;
         if !self.padded.is_empty() {
             self.memory.grow(row_bytes(key))?;
-            self.originals.push(key.iter().map(Value::detached).collect());
+            self.originals
+                .push(key.iter().map(Value::detached).collect());
         }
         self.numbers.insert(self.trimmed(key), self.numbers.len());
         Ok((self.numbers.len() - 1, true))

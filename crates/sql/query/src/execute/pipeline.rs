@@ -7,7 +7,9 @@ pub(super) fn values(plan: Arc<Plan>) -> Rows {
     let width = plan.slots.len();
     let mut rows = 0..plan.exprs.len().checked_div(width).unwrap_or(1);
     Box::new(move |run| {
-        let Some(row) = rows.next() else { return Ok(false) };
+        let Some(row) = rows.next() else {
+            return Ok(false);
+        };
         let values = run.evaluate_all(&plan.exprs[row * width..][..width])?;
         run.write(&plan.slots, &values).map(|()| true)
     })
@@ -65,7 +67,9 @@ impl Execution {
                 }
                 if has_row {
                     number += 1;
-                    return run.write(&plan.slots[running.len()..], &[Value::Int(number)]).map(|()| true);
+                    return run
+                        .write(&plan.slots[running.len()..], &[Value::Int(number)])
+                        .map(|()| true);
                 }
                 if !input(run)? {
                     return Ok(false);
@@ -98,12 +102,16 @@ impl Execution {
         let (mut position, mut last_keys) = (0, Vec::new());
         Ok(Box::new(move |run| {
             if Some(position) == end {
-                return Ok(with_ties && input(run)? && run.evaluate_all(&plan.exprs[2..])? == last_keys);
+                return Ok(with_ties
+                    && input(run)?
+                    && run.evaluate_all(&plan.exprs[2..])? == last_keys);
             }
             while input(run)? {
                 position += 1;
                 if position > offset {
-                    return run.evaluate_into(&plan.exprs[2..], &mut last_keys).map(|()| true);
+                    return run
+                        .evaluate_into(&plan.exprs[2..], &mut last_keys)
+                        .map(|()| true);
                 }
             }
             Ok(false)

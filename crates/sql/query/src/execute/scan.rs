@@ -16,7 +16,11 @@ pub(crate) struct Bound<'a> {
 }
 
 pub(crate) fn bounds(scan: &Plan) -> Vec<Bound<'_>> {
-    scan.exprs.iter().flat_map(implied_bounds).filter(|bound| scan.slots.contains(&bound.slot)).collect()
+    scan.exprs
+        .iter()
+        .flat_map(implied_bounds)
+        .filter(|bound| scan.slots.contains(&bound.slot))
+        .collect()
 }
 
 /// An `OR` bounds the columns for which each of its sides has an equality.
@@ -29,9 +33,12 @@ fn implied_bounds(condition: &Expr) -> Vec<Bound<'_>> {
             for mut side in sides {
                 common.retain_mut(|all| {
                     let partner = side.iter().position(|it| {
-                        it.slot == all.slot && [it.comparison, all.comparison] == [Comparison::Equal; 2]
+                        it.slot == all.slot
+                            && [it.comparison, all.comparison] == [Comparison::Equal; 2]
                     });
-                    partner.map(|index| all.values.append(&mut side.swap_remove(index).values)).is_some()
+                    partner
+                        .map(|index| all.values.append(&mut side.swap_remove(index).values))
+                        .is_some()
                 });
             }
             common
@@ -43,28 +50,50 @@ fn implied_bounds(condition: &Expr) -> Vec<Bound<'_>> {
 fn bound(condition: &Expr) -> Option<Bound<'_>> {
     let (column, comparison, value) = match (&condition.op, condition.operands.as_slice()) {
         (Op::Compare(Comparison::NotEqual), _) => return None,
-        (Op::Compare(comparison), [column, value]) if column.slot().is_some() => (column, *comparison, value),
+        (Op::Compare(comparison), [column, value]) if column.slot().is_some() => {
+            (column, *comparison, value)
+        }
         (Op::Compare(comparison), [value, column]) => (column, comparison.mirrored(), value),
         (Op::InSet, [column, set]) => (column, Comparison::Equal, set),
         _ => return None,
     };
     let is_known = matches!(value.op, Op::Constant(_) | Op::Parameter(_) | Op::Once(_));
-    let slot = column.slot().filter(|_| is_known && column.kind.element().is_none())?;
-    Some(Bound { slot, comparison, values: vec![value] })
+    let slot = column
+        .slot()
+        .filter(|_| is_known && column.kind.element().is_none())?;
+    Some(Bound {
+        slot,
+        comparison,
+        values: vec![value],
+    })
 }
 
 impl Execution {
-    pub(super) fn scan(&mut self, plan: Arc<Plan>, table: &Arc<Table>, limit: Option<usize>) -> Result<Rows> {
+    pub(super) fn scan(
+        &mut self,
+        plan: Arc<Plan>,
+        table: &Arc<Table>,
+        limit: Option<usize>,
+    ) -> Result<Rows> {
         // Tools ask for the columns of a table with `WHERE 1 = 0`.
-        for condition in plan.exprs.iter().filter(|condition| !condition.reads(&|_| true)) {
+        for condition in plan
+            .exprs
+            .iter()
+            .filter(|condition| !condition.reads(&|_| true))
+        {
             if !self.evaluate(condition)?.is_true() {
                 return Ok(no_rows());
             }
         }
         let (first, mut constraints) = (plan.slots.first().copied().unwrap_or(0), Vec::new());
         for bound in bounds(&plan) {
-            let Some(condition) = self.condition(&bound)? else { return Ok(no_rows()) };
-            constraints.push(Constraint { column: bound.slot - first, condition });
+            let Some(condition) = self.condition(&bound)? else {
+                return Ok(no_rows());
+            };
+            constraints.push(Constraint {
+                column: bound.slot - first,
+                condition,
+            });
         }
         let columns = plan.live.iter().map(|slot| slot - first).collect();
         let limit = limit.map(|limit| limit as u64);

@@ -19,10 +19,15 @@ impl Execution {
     }
 
     pub(super) fn append(&mut self, plan: &Plan, limit: Option<usize>) -> Result<Rows> {
-        let (mut input, mut second) = (self.open(&plan.inputs[0], limit)?, Some(Arc::clone(&plan.inputs[1])));
+        let (mut input, mut second) = (
+            self.open(&plan.inputs[0], limit)?,
+            Some(Arc::clone(&plan.inputs[1])),
+        );
         Ok(Box::new(move |run| {
             while !input(run)? {
-                let Some(second) = second.take() else { return Ok(false) };
+                let Some(second) = second.take() else {
+                    return Ok(false);
+                };
                 input = run.open(&second, limit)?;
             }
             Ok(true)
@@ -30,8 +35,11 @@ impl Execution {
     }
 
     pub(super) fn intersect_or_except(&mut self, plan: Arc<Plan>) -> Result<Rows> {
-        let (mut keys, mut counts, mut key) =
-            (KeyTable::new(&plan.exprs, self.reservation()), Vec::<usize>::new(), Vec::new());
+        let (mut keys, mut counts, mut key) = (
+            KeyTable::new(&plan.exprs, self.reservation()),
+            Vec::<usize>::new(),
+            Vec::new(),
+        );
         let mut right = self.open(&plan.inputs[1], None)?;
         while right(self)? {
             self.evaluate_into(&plan.exprs, &mut key)?;
@@ -42,8 +50,10 @@ impl Execution {
         }
         self.keep_rows(&Arc::clone(&plan), move |run| {
             run.evaluate_into(&plan.exprs, &mut key)?;
-            let partner =
-                keys.get(&key).filter(|number| counts[*number] > 0).inspect(|number| counts[*number] -= 1);
+            let partner = keys
+                .get(&key)
+                .filter(|number| counts[*number] > 0)
+                .inspect(|number| counts[*number] -= 1);
             Ok(partner.is_some() == matches!(plan.step, Step::Intersect))
         })
     }
@@ -54,13 +64,16 @@ impl Execution {
             if !input(run)? {
                 return Ok(false);
             }
-            run.write(&plan.slots, &run.read(&run.program.queries[index].outputs)).map(|()| true)
+            run.write(&plan.slots, &run.read(&run.program.queries[index].outputs))
+                .map(|()| true)
         }))
     }
 
     pub(super) fn recursive(&mut self, plan: Arc<Plan>, keeps_duplicates: bool) -> Result<Rows> {
-        let (mut input, mut seen) =
-            (self.open(&plan.inputs[0], None)?, KeyTable::new(&plan.exprs, self.reservation()));
+        let (mut input, mut seen) = (
+            self.open(&plan.inputs[0], None)?,
+            KeyTable::new(&plan.exprs, self.reservation()),
+        );
         let [mut round, mut previous] = [(); 2].map(|()| RowBuffer::new(self.reservation()));
         Ok(Box::new(move |run| {
             loop {
@@ -85,8 +98,11 @@ impl Execution {
         let values = self.evaluate(&plan.exprs[0])?;
         let mut starts = (0..values.items().len()).step_by(plan.slots.len().max(1));
         Ok(Box::new(move |run| {
-            let Some(start) = starts.next() else { return Ok(false) };
-            run.write(&plan.slots, &values.items()[start..]).map(|()| true)
+            let Some(start) = starts.next() else {
+                return Ok(false);
+            };
+            run.write(&plan.slots, &values.items()[start..])
+                .map(|()| true)
         }))
     }
 }

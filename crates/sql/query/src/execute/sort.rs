@@ -13,7 +13,10 @@ impl Execution {
         order: &[Direction],
         limit: Option<usize>,
     ) -> Result<Rows> {
-        let (mut input, mut rows) = (self.open(&plan.inputs[0], None)?, RowBuffer::new(self.reservation()));
+        let (mut input, mut rows) = (
+            self.open(&plan.inputs[0], None)?,
+            RowBuffer::new(self.reservation()),
+        );
         let (mut row, mut worst) = (Vec::new(), None);
         while input(self)? {
             self.evaluate_into(&plan.exprs, &mut row)?;
@@ -34,15 +37,22 @@ impl Execution {
         }
         let mut positions = self.sorted_positions(&rows, order)?.into_iter();
         Ok(Box::new(move |run| {
-            let Some(position) = positions.next() else { return Ok(false) };
-            run.write(&plan.live, &rows.row(position)[plan.exprs.len()..]).map(|()| true)
+            let Some(position) = positions.next() else {
+                return Ok(false);
+            };
+            run.write(&plan.live, &rows.row(position)[plan.exprs.len()..])
+                .map(|()| true)
         }))
     }
 
     /// Sorts by the first values of each row. Equal rows keep their order.
     ///
     /// This merge sort can be interrupted, unlike that of the standard library.
-    pub(super) fn sorted_positions(&self, rows: &RowBuffer, order: &[Direction]) -> Result<Vec<usize>> {
+    pub(super) fn sorted_positions(
+        &self,
+        rows: &RowBuffer,
+        order: &[Direction],
+    ) -> Result<Vec<usize>> {
         let (mut positions, mut width): (Vec<usize>, _) = ((0..rows.count()).collect(), 1);
         let is_before = |left, right| compare_keys(rows.row(left), rows.row(right), order).is_lt();
         let mut first_run = Vec::new();
@@ -56,9 +66,18 @@ impl Execution {
                 let (mut first, mut second) = (0, width);
                 while first < width {
                     self.session.step()?;
-                    let takes_second = second < runs.len() && is_before(runs[second], first_run[first]);
-                    runs[first + second - width] = if takes_second { runs[second] } else { first_run[first] };
-                    (first, second) = if takes_second { (first, second + 1) } else { (first + 1, second) };
+                    let takes_second =
+                        second < runs.len() && is_before(runs[second], first_run[first]);
+                    runs[first + second - width] = if takes_second {
+                        runs[second]
+                    } else {
+                        first_run[first]
+                    };
+                    (first, second) = if takes_second {
+                        (first, second + 1)
+                    } else {
+                        (first + 1, second)
+                    };
                 }
             }
             width *= 2;
@@ -69,11 +88,20 @@ impl Execution {
 
 pub(super) fn compare_keys(left: &[Value], right: &[Value], order: &[Direction]) -> Ordering {
     for ((left, right), direction) in left.iter().zip(right).zip(order) {
-        let is_reversed =
-            if left.is_null() || right.is_null() { direction.nulls_first } else { direction.is_descending };
+        let is_reversed = if left.is_null() || right.is_null() {
+            direction.nulls_first
+        } else {
+            direction.is_descending
+        };
         match left.cmp(right) {
             Ordering::Equal => {}
-            ordering => return if is_reversed { ordering.reverse() } else { ordering },
+            ordering => {
+                return if is_reversed {
+                    ordering.reverse()
+                } else {
+                    ordering
+                };
+            }
         }
     }
     Ordering::Equal

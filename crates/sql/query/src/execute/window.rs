@@ -31,8 +31,16 @@ struct Pass<'a> {
 impl Execution {
     pub(super) fn window(&mut self, plan: &Plan) -> Result<Rows> {
         let (keys, order) = plan.exprs[0].window_keys();
-        let live: Vec<_> = plan.live.iter().copied().filter(|slot| !plan.slots.contains(slot)).collect();
-        let (mut input, mut rows) = (self.open(&plan.inputs[0], None)?, RowBuffer::new(self.reservation()));
+        let live: Vec<_> = plan
+            .live
+            .iter()
+            .copied()
+            .filter(|slot| !plan.slots.contains(slot))
+            .collect();
+        let (mut input, mut rows) = (
+            self.open(&plan.inputs[0], None)?,
+            RowBuffer::new(self.reservation()),
+        );
         while input(self)? {
             let mut row = self.evaluate_all(keys)?;
             for Expr { operands, .. } in &plan.exprs {
@@ -48,17 +56,25 @@ impl Execution {
             rows.push(&row)?;
         }
         let first_key = keys.len() - order.len();
-        let positions =
-            self.sorted_positions(&rows, &[&vec![Direction::default(); first_key][..], order].concat())?;
+        let positions = self.sorted_positions(
+            &rows,
+            &[&vec![Direction::default(); first_key][..], order].concat(),
+        )?;
         let mut results = RowBuffer::new(self.reservation());
-        for positions in
-            positions.chunk_by(|left, right| rows.row(*left)[..first_key] == rows.row(*right)[..first_key])
+        for positions in positions
+            .chunk_by(|left, right| rows.row(*left)[..first_key] == rows.row(*right)[..first_key])
         {
-            self.compute_partition(plan, &Partition::new(&rows, positions, first_key, order), &mut results)?;
+            self.compute_partition(
+                plan,
+                &Partition::new(&rows, positions, first_key, order),
+                &mut results,
+            )?;
         }
         let (slots, mut positions) = (plan.slots.clone(), positions.into_iter().enumerate());
         Ok(Box::new(move |run| {
-            let Some((index, position)) = positions.next() else { return Ok(false) };
+            let Some((index, position)) = positions.next() else {
+                return Ok(false);
+            };
             let row = rows.row(position);
             run.write(&live, &row[row.len() - live.len()..])?;
             run.write(&slots, results.row(index)).map(|()| true)
@@ -73,7 +89,9 @@ impl Execution {
     ) -> Result<()> {
         let (mut passes, mut first_input) = (Vec::new(), plan.exprs[0].window_keys().0.len());
         for expr in &plan.exprs {
-            let (Op::Window { frame, .. }, call) = (&expr.op, &expr.operands[0]) else { continue };
+            let (Op::Window { frame, .. }, call) = (&expr.op, &expr.operands[0]) else {
+                continue;
+            };
             passes.push(Pass {
                 partition,
                 call,
@@ -107,7 +125,11 @@ impl<'a> Pass<'a> {
     }
 
     fn frame(&self, index: usize) -> Result<[Range<usize>; 3]> {
-        self.partition.frame(index, self.frame, &self.partition.row(index)[self.first_input + 1..])
+        self.partition.frame(
+            index,
+            self.frame,
+            &self.partition.row(index)[self.first_input + 1..],
+        )
     }
 
     /// A frame that only grew at its end continues the state of the previous row.
@@ -125,7 +147,9 @@ impl<'a> Pass<'a> {
         for index in ranges.into_iter().flatten() {
             run.session.step()?;
             if self.partition.row(index)[self.first_input].is_true() {
-                let bytes = self.state.add(&run.call(self.call, self.arguments(index)))?;
+                let bytes = self
+                    .state
+                    .add(&run.call(self.call, self.arguments(index)))?;
                 self.memory.grow(bytes)?;
             }
         }
@@ -133,7 +157,11 @@ impl<'a> Pass<'a> {
     }
 
     fn value(&self, function: WindowFunction, index: usize) -> Result<Value> {
-        let (partition, count, arguments) = (self.partition, self.partition.count(), self.arguments(index));
+        let (partition, count, arguments) = (
+            self.partition,
+            self.partition.count(),
+            self.arguments(index),
+        );
         let ordinal = |index: usize| Value::Int(index as i64 + 1);
         let value_at = |index: Option<usize>| index.map(|index| self.arguments(index)[0].clone());
         let frame = || self.frame(index).map(|ranges| ranges.into_iter().flatten());
@@ -146,10 +174,15 @@ impl<'a> Pass<'a> {
             WindowFunction::PercentRank => {
                 Value::Float(partition.peers(index).start as f64 / (count - 1).max(1) as f64)
             }
-            WindowFunction::CumeDist => Value::Float(partition.peers(index).end as f64 / count as f64),
+            WindowFunction::CumeDist => {
+                Value::Float(partition.peers(index).end as f64 / count as f64)
+            }
             WindowFunction::Ntile => match self.arguments(0)[0] {
                 Value::Int(..=0) => {
-                    fail!(INVALID_ARGUMENT_FOR_NTILE, "argument of ntile must be greater than zero")
+                    fail!(
+                        INVALID_ARGUMENT_FOR_NTILE,
+                        "argument of ntile must be greater than zero"
+                    )
                 }
                 Value::Int(buckets) => {
                     let (size, larger) = (count / buckets as usize, count % buckets as usize);
@@ -162,11 +195,16 @@ impl<'a> Pass<'a> {
                 _ => Value::Null,
             },
             WindowFunction::Shift(sign) => {
-                let other = index.checked_add_signed(sign * number).filter(|other| *other < count);
+                let other = index
+                    .checked_add_signed(sign * number)
+                    .filter(|other| *other < count);
                 value_at(other).or_else(|| arguments.get(2).cloned()).into()
             }
             WindowFunction::NthValue if number <= 0 => {
-                fail!(INVALID_ARGUMENT_FOR_NTH_VALUE, "argument of nth_value must be greater than zero")
+                fail!(
+                    INVALID_ARGUMENT_FOR_NTH_VALUE,
+                    "argument of nth_value must be greater than zero"
+                )
             }
             WindowFunction::NthValue => value_at(frame()?.nth(number as usize - 1)).into(),
             WindowFunction::LastValue => value_at(frame()?.next_back()).into(),

@@ -18,11 +18,19 @@ pub(crate) struct Aggregate {
 }
 
 pub(super) const fn strict(transition: Transition, result: Final) -> Body {
-    Body::Aggregate(Aggregate { transition, result, skips_nulls: true })
+    Body::Aggregate(Aggregate {
+        transition,
+        result,
+        skips_nulls: true,
+    })
 }
 
 const fn called_on_null(transition: Transition, result: Final) -> Body {
-    Body::Aggregate(Aggregate { transition, result, skips_nulls: false })
+    Body::Aggregate(Aggregate {
+        transition,
+        result,
+        skips_nulls: false,
+    })
 }
 
 /// The rows of one group so far. Each aggregate uses the fields that it needs.
@@ -48,11 +56,21 @@ impl State {
         if aggregate.skips_nulls && call.has_null() {
             return Ok(0);
         }
-        let size = |value: &Value| if value.is_null() { 0 } else { value.heap_bytes() };
+        let size = |value: &Value| {
+            if value.is_null() {
+                0
+            } else {
+                value.heap_bytes()
+            }
+        };
         let (items, bytes) = (self.items.len(), size(&self.value));
         self.count += 1;
         (aggregate.transition)(self, call)?;
-        let added = if self.items.len() > items { row_bytes(&self.items[items..]) } else { 0 };
+        let added = if self.items.len() > items {
+            row_bytes(&self.items[items..])
+        } else {
+            0
+        };
         Ok(added + size(&self.value).saturating_sub(bytes))
     }
 
@@ -61,7 +79,13 @@ impl State {
             return Ok(Value::Null);
         }
         call.session.steps(self.items.len())?;
-        (definition(call).result)(self, &Call { arguments: &self.items, ..*call })
+        (definition(call).result)(
+            self,
+            &Call {
+                arguments: &self.items,
+                ..*call
+            },
+        )
     }
 }
 
@@ -70,24 +94,68 @@ pub(super) const FUNCTIONS: Entries = &[
         "count(any?) int8; regr_count(float8, float8) int8",
         strict(|_, _| Ok(()), |state, _| Ok(state.count.into())),
     ),
-    ("sum(int2) int8; sum(int4) int8", strict(add, |state, c| c.integer(state.integer_sum.try_into().ok()))),
-    ("sum(int8) numeric", strict(add, |state, _| Ok(Value::numeric(Decimal::new(state.integer_sum, 0))))),
-    ("sum(T) T for numeric float4 float8 interval", strict(add, value)),
-    ("avg(T) numeric for int2 int4 int8 numeric", strict(add, average)),
+    (
+        "sum(int2) int8; sum(int4) int8",
+        strict(add, |state, c| c.integer(state.integer_sum.try_into().ok())),
+    ),
+    (
+        "sum(int8) numeric",
+        strict(add, |state, _| {
+            Ok(Value::numeric(Decimal::new(state.integer_sum, 0)))
+        }),
+    ),
+    (
+        "sum(T) T for numeric float4 float8 interval",
+        strict(add, value),
+    ),
+    (
+        "avg(T) numeric for int2 int4 int8 numeric",
+        strict(add, average),
+    ),
     ("avg(T) T for float8 interval", strict(add, average)),
-    ("min(T) T for int2 int4 int8 numeric float4 float8 oid text bpchar", strict(min, value)),
-    ("min(T) T for date time timestamp timestamptz interval anyarray", strict(min, value)),
-    ("max(T) T for int2 int4 int8 numeric float4 float8 oid text bpchar", strict(max, value)),
-    ("max(T) T for date time timestamp timestamptz interval anyarray", strict(max, value)),
+    (
+        "min(T) T for int2 int4 int8 numeric float4 float8 oid text bpchar",
+        strict(min, value),
+    ),
+    (
+        "min(T) T for date time timestamp timestamptz interval anyarray",
+        strict(min, value),
+    ),
+    (
+        "max(T) T for int2 int4 int8 numeric float4 float8 oid text bpchar",
+        strict(max, value),
+    ),
+    (
+        "max(T) T for date time timestamp timestamptz interval anyarray",
+        strict(max, value),
+    ),
     ("bool_and every(bool) bool", strict(min, value)),
     ("bool_or(bool) bool", strict(max, value)),
-    ("bit_and(T) T for int2 int4 int8", strict(|state, c| bits(state, c, |old, new| old & new), value)),
-    ("bit_or(T) T for int2 int4 int8", strict(|state, c| bits(state, c, |old, new| old | new), value)),
-    ("bit_xor(T) T for int2 int4 int8", strict(|state, c| bits(state, c, |old, new| old ^ new), value)),
-    ("array_agg(anyelement) anyarray", called_on_null(collect, |_, c| Ok(Value::array(c.to_vec())))),
+    (
+        "bit_and(T) T for int2 int4 int8",
+        strict(|state, c| bits(state, c, |old, new| old & new), value),
+    ),
+    (
+        "bit_or(T) T for int2 int4 int8",
+        strict(|state, c| bits(state, c, |old, new| old | new), value),
+    ),
+    (
+        "bit_xor(T) T for int2 int4 int8",
+        strict(|state, c| bits(state, c, |old, new| old ^ new), value),
+    ),
+    (
+        "array_agg(anyelement) anyarray",
+        called_on_null(collect, |_, c| Ok(Value::array(c.to_vec()))),
+    ),
     ("string_agg(text, text) text", called_on_null(collect, join)),
-    ("T_agg(any) T for json jsonb", called_on_null(collect, |_, c| json::build_array(c, ", \n "))),
-    ("T_object_agg(any, any) T for json jsonb", called_on_null(collect, |_, c| json::build_object(c, " "))),
+    (
+        "T_agg(any) T for json jsonb",
+        called_on_null(collect, |_, c| json::build_array(c, ", \n ")),
+    ),
+    (
+        "T_object_agg(any, any) T for json jsonb",
+        called_on_null(collect, |_, c| json::build_object(c, " ")),
+    ),
 ];
 
 fn value(state: &State, _: &Call<'_>) -> Result<Value> {
@@ -104,8 +172,12 @@ fn add(state: &mut State, call: &Call<'_>) -> Result<()> {
     match (&mut state.value, &call[0]) {
         (_, Value::Int(number)) => state.integer_sum += i128::from(*number),
         (Value::Float(sum), Value::Float(number)) => {
-            state.value =
-                cast::float(*sum + number, call.expr.kind, sum.is_infinite() || number.is_infinite(), true)?;
+            state.value = cast::float(
+                *sum + number,
+                call.expr.kind,
+                sum.is_infinite() || number.is_infinite(),
+                true,
+            )?;
         }
         (Value::Numeric(sum), Value::Numeric(number)) => {
             *std::sync::Arc::make_mut(sum) = numeric::add(sum, number);
@@ -121,7 +193,8 @@ fn average(state: &State, _: &Call<'_>) -> Result<Value> {
         Value::Float(sum) => Ok(((sum + 0.0) / state.count as f64).into()),
         Value::Interval(_) => time::divide(&state.value, state.count as f64),
         Value::Numeric(sum) => numeric::divide(sum, &state.count.into()).map(Value::numeric),
-        _ => numeric::divide(&Decimal::new(state.integer_sum, 0), &state.count.into()).map(Value::numeric),
+        _ => numeric::divide(&Decimal::new(state.integer_sum, 0), &state.count.into())
+            .map(Value::numeric),
     }
 }
 
@@ -149,8 +222,10 @@ fn bits(state: &mut State, call: &Call<'_>, combine: fn(i64, i64) -> i64) -> Res
 }
 
 fn join(_: &State, call: &Call<'_>) -> Result<Value> {
-    let mut parts =
-        call.chunks(2).filter(|row| !row[0].is_null()).flat_map(|row| [row[1].as_str(), row[0].as_str()]);
+    let mut parts = call
+        .chunks(2)
+        .filter(|row| !row[0].is_null())
+        .flat_map(|row| [row[1].as_str(), row[0].as_str()]);
     // The first value has no separator.
     Ok(parts.next().map(|_| parts.collect::<String>()).into())
 }

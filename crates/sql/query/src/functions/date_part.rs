@@ -11,28 +11,66 @@ use crate::{
 use schema::data::Decimal;
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("extract(text, T) numeric for date time timestamp timestamptz interval", Strict(extract)),
-    ("date_part(text, T) float8 for date time timestamp timestamptz interval", Strict(extract)),
-    ("date_trunc(text, T) T for timestamp timestamptz interval", Strict(|c| truncate(c, &c.zone_of(1)))),
-    ("date_trunc(text, timestamptz, text) timestamptz", Strict(|c| truncate(c, &Zone::in_query(c.text(2))?))),
-    ("date_bin(interval, T, T) T for timestamp timestamptz", Strict(bin)),
+    (
+        "extract(text, T) numeric for date time timestamp timestamptz interval",
+        Strict(extract),
+    ),
+    (
+        "date_part(text, T) float8 for date time timestamp timestamptz interval",
+        Strict(extract),
+    ),
+    (
+        "date_trunc(text, T) T for timestamp timestamptz interval",
+        Strict(|c| truncate(c, &c.zone_of(1))),
+    ),
+    (
+        "date_trunc(text, timestamptz, text) timestamptz",
+        Strict(|c| truncate(c, &Zone::in_query(c.text(2))?)),
+    ),
+    (
+        "date_bin(interval, T, T) T for timestamp timestamptz",
+        Strict(bin),
+    ),
 ];
 
 /// The fields that are not units of intervals.
-const FIELDS: [&str; 9] =
-    ["epoch", "dow", "isodow", "doy", "isoyear", "julian", "timezone", "timezone_hour", "timezone_minute"];
+const FIELDS: [&str; 9] = [
+    "epoch",
+    "dow",
+    "isodow",
+    "doy",
+    "isoyear",
+    "julian",
+    "timezone",
+    "timezone_hour",
+    "timezone_minute",
+];
 
 fn unrecognized(call: &Call<'_>) -> Error {
-    error!(INVALID_PARAMETER_VALUE, "unit \"{}\" not recognized for type {}", call.text(0), call.kind(1))
+    error!(
+        INVALID_PARAMETER_VALUE,
+        "unit \"{}\" not recognized for type {}",
+        call.text(0),
+        call.kind(1)
+    )
 }
 
 fn unsupported(call: &Call<'_>) -> Error {
-    error!(FEATURE_NOT_SUPPORTED, "unit \"{}\" not supported for this {}", call.text(0), call.kind(1))
+    error!(
+        FEATURE_NOT_SUPPORTED,
+        "unit \"{}\" not supported for this {}",
+        call.text(0),
+        call.kind(1)
+    )
 }
 
 fn extract(call: &Call<'_>) -> Result<Value> {
-    let field = FIELDS.into_iter().find(|field| field.eq_ignore_ascii_case(call.text(0)));
-    let field = field.or_else(|| Some(interval::unit(call.text(0))?.0)).ok_or_else(|| unrecognized(call))?;
+    let field = FIELDS
+        .into_iter()
+        .find(|field| field.eq_ignore_ascii_case(call.text(0)));
+    let field = field
+        .or_else(|| Some(interval::unit(call.text(0))?.0))
+        .ok_or_else(|| unrecognized(call))?;
     let (number, is_exact) = (call.int(1), call.expr.kind == Type::Numeric);
     let result = match (&call[1], field) {
         (value, _) if is_infinite(value) => None,
@@ -50,7 +88,11 @@ fn extract(call: &Call<'_>) -> Result<Value> {
         ),
     };
     let result = result.ok_or_else(|| unsupported(call))?;
-    Ok(if is_exact { Value::numeric(result) } else { Value::Float(result.to_f64()) })
+    Ok(if is_exact {
+        Value::numeric(result)
+    } else {
+        Value::Float(result.to_f64())
+    })
 }
 
 fn timestamp_field(micros: i64, offset: Option<i64>, field: &str) -> Option<Decimal> {
@@ -59,9 +101,10 @@ fn timestamp_field(micros: i64, offset: Option<i64>, field: &str) -> Option<Deci
         "timezone" => (offset? / SECOND).into(),
         "timezone_hour" => (offset? / HOUR).into(),
         "timezone_minute" => (offset? / MINUTE % 60).into(),
-        "julian" => {
-            numeric::add(&date_field(days, field)?.into(), &numeric::divide(&time.into(), &DAY.into()).ok()?)
-        }
+        "julian" => numeric::add(
+            &date_field(days, field)?.into(),
+            &numeric::divide(&time.into(), &DAY.into()).ok()?,
+        ),
         _ => time_field(time, field).or_else(|| date_field(days, field).map(Decimal::from))?,
     })
 }
@@ -103,11 +146,16 @@ fn interval_field(interval: Interval, field: &str) -> Option<Decimal> {
     let months = i64::from(interval.months);
     Some(match field {
         // A year has 365.25 days here, which is 126 hours more than in a comparison.
-        "epoch" => Decimal::new(interval.span() + i128::from(months / 12) * i128::from(126 * HOUR), 6),
+        "epoch" => Decimal::new(
+            interval.span() + i128::from(months / 12) * i128::from(126 * HOUR),
+            6,
+        ),
         "day" => i64::from(interval.days).into(),
         "month" => (months % 12).into(),
         "quarter" => (months % 12 / 3 + 1).into(),
-        "year" | "decade" | "century" | "millennium" => (months / interval::unit(field)?.1[0]).into(),
+        "year" | "decade" | "century" | "millennium" => {
+            (months / interval::unit(field)?.1[0]).into()
+        }
         _ => time_field(interval.micros, field)?,
     })
 }
@@ -126,15 +174,19 @@ fn truncate(call: &Call<'_>, zone: &Zone) -> Result<Value> {
         [0, 1, _] => days,
         [0, ..] => days - weekday(days),
         [months, ..] => {
-            let (date, first_year) =
-                (Date::from_days(days), i64::from(matches!(unit, "century" | "millennium")));
+            let (date, first_year) = (
+                Date::from_days(days),
+                i64::from(matches!(unit, "century" | "millennium")),
+            );
             month_start(
                 first_year,
                 (12 * (date.year - first_year) + date.month - 1).div_euclid(months) * months + 1,
             )
         }
     };
-    Ok(Value::Timestamp(zone.to_instant(calendar::timestamp(days, 0)?)))
+    Ok(Value::Timestamp(
+        zone.to_instant(calendar::timestamp(days, 0)?),
+    ))
 }
 
 fn bin(call: &Call<'_>) -> Result<Value> {
@@ -143,12 +195,23 @@ fn bin(call: &Call<'_>) -> Result<Value> {
         return Ok(call[1].clone());
     }
     if stride.months != 0 {
-        fail!(FEATURE_NOT_SUPPORTED, "timestamps cannot be binned into intervals containing months or years");
+        fail!(
+            FEATURE_NOT_SUPPORTED,
+            "timestamps cannot be binned into intervals containing months or years"
+        );
     }
     if stride.span() <= 0 || is_infinite(&call[2]) {
-        fail!(DATETIME_FIELD_OVERFLOW, "the stride must be greater than zero, and the origin finite");
+        fail!(
+            DATETIME_FIELD_OVERFLOW,
+            "the stride must be greater than zero, and the origin finite"
+        );
     }
     let [time, origin] = [1, 2].map(|index| i128::from(call.int(index)));
-    calendar::timestamp(0, (time - (time - origin).rem_euclid(stride.span())).try_into().unwrap_or(i64::MIN))
-        .map(Value::Timestamp)
+    calendar::timestamp(
+        0,
+        (time - (time - origin).rem_euclid(stride.span()))
+            .try_into()
+            .unwrap_or(i64::MIN),
+    )
+    .map(Value::Timestamp)
 }

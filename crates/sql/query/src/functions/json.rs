@@ -11,39 +11,99 @@ use crate::{
 };
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("->(T, text) T; ->(T, int4) T for json jsonb", Strict(|c| member(&c[0], &c[1]))),
-    ("->>(T, text) text; ->>(T, int4) text for json jsonb", Strict(|c| as_text(member(&c[0], &c[1])?))),
-    ("#>(T, text[]) T for json jsonb", Strict(|c| follow(&c[0], c[1].items()))),
-    ("#>>(T, text[]) text for json jsonb", Strict(|c| as_text(follow(&c[0], c[1].items())?))),
-    ("[](jsonb, T) jsonb for text int4", Strict(|c| follow(&c[0], &[c.output(1).into()]))),
-    ("T_extract_path(T, text...) T for json jsonb", Strict(|c| follow(&c[0], &c[1..]))),
-    ("T_extract_path_text(T, text...) text for json jsonb", Strict(|c| as_text(follow(&c[0], &c[1..])?))),
-    ("T_typeof(T) text for json jsonb", Strict(|c| Ok(type_name(&c[0]).into()))),
+    (
+        "->(T, text) T; ->(T, int4) T for json jsonb",
+        Strict(|c| member(&c[0], &c[1])),
+    ),
+    (
+        "->>(T, text) text; ->>(T, int4) text for json jsonb",
+        Strict(|c| as_text(member(&c[0], &c[1])?)),
+    ),
+    (
+        "#>(T, text[]) T for json jsonb",
+        Strict(|c| follow(&c[0], c[1].items())),
+    ),
+    (
+        "#>>(T, text[]) text for json jsonb",
+        Strict(|c| as_text(follow(&c[0], c[1].items())?)),
+    ),
+    (
+        "[](jsonb, T) jsonb for text int4",
+        Strict(|c| follow(&c[0], &[c.output(1).into()])),
+    ),
+    (
+        "T_extract_path(T, text...) T for json jsonb",
+        Strict(|c| follow(&c[0], &c[1..])),
+    ),
+    (
+        "T_extract_path_text(T, text...) text for json jsonb",
+        Strict(|c| as_text(follow(&c[0], &c[1..])?)),
+    ),
+    (
+        "T_typeof(T) text for json jsonb",
+        Strict(|c| Ok(type_name(&c[0]).into())),
+    ),
     (
         "T_array_length(T) int4 for json jsonb",
         Strict(|c| count(each(c, "array", |_, _| Ok(Value::Null))?.items().len())),
     ),
-    ("T_array_elements(T) setof value T for json jsonb", Strict(|c| each(c, "array", |_, value| Ok(value)))),
+    (
+        "T_array_elements(T) setof value T for json jsonb",
+        Strict(|c| each(c, "array", |_, value| Ok(value))),
+    ),
     (
         "T_array_elements_text(T) setof value text for json jsonb",
         Strict(|c| each(c, "array", |_, value| as_text(value))),
     ),
-    ("T_object_keys(T) setof text for json jsonb", Strict(|c| each(c, "object", |key, _| Ok(key.into())))),
-    ("T_each(T) setof key text, value T for json jsonb", Strict(|c| each(c, "object", pair))),
+    (
+        "T_object_keys(T) setof text for json jsonb",
+        Strict(|c| each(c, "object", |key, _| Ok(key.into()))),
+    ),
+    (
+        "T_each(T) setof key text, value T for json jsonb",
+        Strict(|c| each(c, "object", pair)),
+    ),
     (
         "T_each_text(T) setof key text, value text for json jsonb",
         Strict(|c| each(c, "object", |key, value| pair(key, as_text(value)?))),
     ),
     ("to_T(any) T for json jsonb", Strict(to_json)),
-    ("row_to_json(record) json; array_to_json(anyarray) json", Strict(to_json)),
-    ("T_build_array(any...?) T for json jsonb", CalledOnNull(|c| build_array(c, ", "))),
-    ("T_build_object(any...?) T for json jsonb", CalledOnNull(|c| build_object(c, ""))),
-    ("json_strip_nulls(json) json", Strict(|c| strip_nulls(c, c.text(0).trim_ascii()).map(Value::from))),
-    ("@> jsonb_contains(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[0], &c[1]))),
-    ("<@(jsonb, jsonb) bool", Strict(|c| document_contains(c, &c[1], &c[0]))),
-    ("? jsonb_exists(jsonb, text) bool", Strict(|c| Ok(has_key(&c[0], &c[1]).into()))),
-    ("?|(jsonb, text[]) bool", Strict(|c| Ok(any_key(c, true)?.into()))),
-    ("?&(jsonb, text[]) bool", Strict(|c| Ok((!any_key(c, false)?).into()))),
+    (
+        "row_to_json(record) json; array_to_json(anyarray) json",
+        Strict(to_json),
+    ),
+    (
+        "T_build_array(any...?) T for json jsonb",
+        CalledOnNull(|c| build_array(c, ", ")),
+    ),
+    (
+        "T_build_object(any...?) T for json jsonb",
+        CalledOnNull(|c| build_object(c, "")),
+    ),
+    (
+        "json_strip_nulls(json) json",
+        Strict(|c| strip_nulls(c, c.text(0).trim_ascii()).map(Value::from)),
+    ),
+    (
+        "@> jsonb_contains(jsonb, jsonb) bool",
+        Strict(|c| document_contains(c, &c[0], &c[1])),
+    ),
+    (
+        "<@(jsonb, jsonb) bool",
+        Strict(|c| document_contains(c, &c[1], &c[0])),
+    ),
+    (
+        "? jsonb_exists(jsonb, text) bool",
+        Strict(|c| Ok(has_key(&c[0], &c[1]).into())),
+    ),
+    (
+        "?|(jsonb, text[]) bool",
+        Strict(|c| Ok(any_key(c, true)?.into())),
+    ),
+    (
+        "?&(jsonb, text[]) bool",
+        Strict(|c| Ok((!any_key(c, false)?).into())),
+    ),
 ];
 
 pub(super) fn type_name(document: &Value) -> &'static str {
@@ -70,26 +130,34 @@ pub(super) fn as_text(document: Value) -> Result<Value> {
 
 /// A negative index counts from the end.
 pub(super) fn position(index: i64, length: usize) -> Option<usize> {
-    usize::try_from(if index < 0 { index + length as i64 } else { index })
-        .ok()
-        .filter(|index| *index < length)
+    usize::try_from(if index < 0 {
+        index + length as i64
+    } else {
+        index
+    })
+    .ok()
+    .filter(|index| *index < length)
 }
 
 /// The elements of an array. Anything else counts as an array of itself.
 pub(super) fn as_items(json: &Json) -> &[Json] {
-    if let Json::Array(items) = json { items } else { std::slice::from_ref(json) }
+    if let Json::Array(items) = json {
+        items
+    } else {
+        std::slice::from_ref(json)
+    }
 }
 
 pub(super) fn member(document: &Value, key: &Value) -> Result<Value> {
     Ok(match (document, key, type_name(document)) {
         (_, Value::Int(_), "object") => None,
         (Value::Jsonb(json), Value::Text(key), _) => json.get(key).cloned().map(Value::Jsonb),
-        (Value::Jsonb(json), Value::Int(index), _) => {
-            position(*index, as_items(json).len()).map(|index| Value::Jsonb(as_items(json)[index].clone()))
-        }
-        (Value::Text(text), Value::Text(key), "object") => {
-            members(text)?.iter().rfind(|member| member.0 == key.as_str()).map(|member| member.1.into())
-        }
+        (Value::Jsonb(json), Value::Int(index), _) => position(*index, as_items(json).len())
+            .map(|index| Value::Jsonb(as_items(json)[index].clone())),
+        (Value::Text(text), Value::Text(key), "object") => members(text)?
+            .iter()
+            .rfind(|member| member.0 == key.as_str())
+            .map(|member| member.1.into()),
         (Value::Text(text), Value::Int(index), _) => {
             let members = members(text)?;
             position(*index, members.len()).map(|index| members[index].1.into())
@@ -100,9 +168,11 @@ pub(super) fn member(document: &Value, key: &Value) -> Result<Value> {
 }
 
 fn follow(document: &Value, path: &[Value]) -> Result<Value> {
-    path.iter().try_fold(document.clone(), |document, key| match key.as_str().parse() {
-        Ok(index) if type_name(&document) == "array" => member(&document, &Value::Int(index)),
-        _ => member(&document, key),
+    path.iter().try_fold(document.clone(), |document, key| {
+        match key.as_str().parse() {
+            Ok(index) if type_name(&document) == "array" => member(&document, &Value::Int(index)),
+            _ => member(&document, key),
+        }
     })
 }
 
@@ -114,8 +184,15 @@ fn strip_nulls(call: &Call<'_>, text: &str) -> Result<String> {
         _ => return Ok(text.to_owned()),
     };
     let mut parts = Vec::new();
-    for (key, value) in members(text)?.into_iter().filter(|(_, value)| !is_object || *value != "null") {
-        let label = if is_object { quote(&key) + ":" } else { String::new() };
+    for (key, value) in members(text)?
+        .into_iter()
+        .filter(|(_, value)| !is_object || *value != "null")
+    {
+        let label = if is_object {
+            quote(&key) + ":"
+        } else {
+            String::new()
+        };
         parts.push(label + &strip_nulls(call, value)?);
     }
     Ok([&text[..1], &parts.join(","), &text[text.len() - 1..]].concat())
@@ -126,7 +203,11 @@ fn pair(key: &str, value: Value) -> Result<Value> {
 }
 
 /// Returns an array with a row for each member of an object or an array.
-pub(super) fn each(call: &Call<'_>, wanted: &str, row: fn(&str, Value) -> Result<Value>) -> Result<Value> {
+pub(super) fn each(
+    call: &Call<'_>,
+    wanted: &str,
+    row: fn(&str, Value) -> Result<Value>,
+) -> Result<Value> {
     if type_name(&call[0]) != wanted {
         fail!(
             INVALID_PARAMETER_VALUE,
@@ -136,16 +217,19 @@ pub(super) fn each(call: &Call<'_>, wanted: &str, row: fn(&str, Value) -> Result
         );
     }
     let Value::Jsonb(json) = &call[0] else {
-        return call
-            .session
-            .collect(&mut members(call.text(0))?.iter().map(|(key, text)| row(key, Value::text(text))));
+        return call.session.collect(
+            &mut members(call.text(0))?
+                .iter()
+                .map(|(key, text)| row(key, Value::text(text))),
+        );
     };
     let members = json
         .items()
         .iter()
         .map(|item| ("", item))
         .chain(json.entries().iter().map(|(key, value)| (&**key, value)));
-    call.session.collect(&mut members.map(|(key, value)| row(key, Value::Jsonb(value.clone()))))
+    call.session
+        .collect(&mut members.map(|(key, value)| row(key, Value::Jsonb(value.clone()))))
 }
 
 fn result(call: &Call<'_>, text: &str) -> Result<Value> {
@@ -154,7 +238,11 @@ fn result(call: &Call<'_>, text: &str) -> Result<Value> {
 
 /// An aggregate passes the arguments of all its rows, so their types repeat.
 fn argument(call: &Call<'_>, index: usize) -> String {
-    encode(&call[index], call.kind(index % call.expr.operands.len()), call.zone())
+    encode(
+        &call[index],
+        call.kind(index % call.expr.operands.len()),
+        call.zone(),
+    )
 }
 
 /// Returns a `jsonb` within the limits, which repeated calls could otherwise pass.
@@ -183,12 +271,20 @@ fn to_document(call: &Call<'_>, value: &Value, kind: Type) -> Result<Json> {
         Value::Jsonb(json) => json.clone(),
         Value::Array(items) => {
             let element = kind.element().unwrap_or(Type::Text);
-            Json::Array(items.iter().map(|item| to_document(call, item, element)).collect::<Result<_>>()?)
+            Json::Array(
+                items
+                    .iter()
+                    .map(|item| to_document(call, item, element))
+                    .collect::<Result<_>>()?,
+            )
         }
         Value::Record(fields) => {
             let mut entries = Vec::new();
             for field in fields.iter() {
-                entries.push((field.name.clone(), to_document(call, &field.value, field.kind)?));
+                entries.push((
+                    field.name.clone(),
+                    to_document(call, &field.value, field.kind)?,
+                ));
             }
             Json::object(entries)
         }
@@ -224,13 +320,21 @@ pub(super) fn build_array(call: &Call<'_>, container_separator: &str) -> Result<
 
 pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
     if !call.len().is_multiple_of(2) {
-        fail!(INVALID_PARAMETER_VALUE, "argument list must have even number of elements");
+        fail!(
+            INVALID_PARAMETER_VALUE,
+            "argument list must have even number of elements"
+        );
     }
     for (index, key) in call.iter().enumerate().step_by(2) {
-        if matches!(key, Value::Null | Value::Array(_) | Value::Record(_) | Value::Jsonb(_))
-            || call.kind(index % call.expr.operands.len()) == Type::Json
+        if matches!(
+            key,
+            Value::Null | Value::Array(_) | Value::Record(_) | Value::Jsonb(_)
+        ) || call.kind(index % call.expr.operands.len()) == Type::Json
         {
-            fail!(INVALID_PARAMETER_VALUE, "an object key must be a scalar that is not null");
+            fail!(
+                INVALID_PARAMETER_VALUE,
+                "an object key must be a scalar that is not null"
+            );
         }
     }
     if call.expr.kind == Type::Jsonb {
@@ -239,16 +343,33 @@ pub(super) fn build_object(call: &Call<'_>, margin: &str) -> Result<Value> {
             // A float keeps its exponent.
             _ => (argument(call, 2 * pair).into(), value.clone()),
         };
-        let entries = documents(call)?.as_chunks::<2>().0.iter().enumerate().map(entry).collect();
+        let entries = documents(call)?
+            .as_chunks::<2>()
+            .0
+            .iter()
+            .enumerate()
+            .map(entry)
+            .collect();
         return checked_document(call, Json::object(entries));
     }
     let entry = |index| {
         let key = argument(call, index);
-        format!("{} : {}", if key.starts_with('"') { key } else { quote(&key) }, argument(call, index + 1))
+        format!(
+            "{} : {}",
+            if key.starts_with('"') {
+                key
+            } else {
+                quote(&key)
+            },
+            argument(call, index + 1)
+        )
     };
     result(
         call,
-        &format!("{{{margin}{}{margin}}}", call.join(&mut (0..call.len()).step_by(2).map(entry), ", ")?),
+        &format!(
+            "{{{margin}{}{margin}}}",
+            call.join(&mut (0..call.len()).step_by(2).map(entry), ", ")?
+        ),
     )
 }
 
@@ -258,14 +379,17 @@ pub(super) fn is_string(json: &Json, wanted: &str) -> bool {
 
 fn has_key(document: &Value, key: &Value) -> bool {
     document.as_json().get(key.as_str()).is_some()
-        || as_items(document.as_json()).iter().any(|item| is_string(item, key.as_str()))
+        || as_items(document.as_json())
+            .iter()
+            .any(|item| is_string(item, key.as_str()))
 }
 
 /// Whether any of the keys is present in the document, or whether any is absent.
 fn any_key(call: &Call<'_>, is_present: bool) -> Result<bool> {
     let json = call[0].as_json();
     for key in call[1].items().iter().filter(|key| !key.is_null()) {
-        call.session.steps(json.items().len() + json.entries().len())?;
+        call.session
+            .steps(json.items().len() + json.entries().len())?;
         if has_key(&call[0], key) == is_present {
             return Ok(true);
         }
@@ -276,20 +400,35 @@ fn any_key(call: &Call<'_>, is_present: bool) -> Result<bool> {
 /// Only at the top does an array contain a bare scalar.
 fn document_contains(call: &Call<'_>, whole: &Value, part: &Value) -> Result<Value> {
     let (whole, part) = (whole.as_json(), part.as_json());
-    any_contains(call, if part.is_scalar() { as_items(whole) } else { std::slice::from_ref(whole) }, part)
-        .map(Value::Bool)
+    any_contains(
+        call,
+        if part.is_scalar() {
+            as_items(whole)
+        } else {
+            std::slice::from_ref(whole)
+        },
+        part,
+    )
+    .map(Value::Bool)
 }
 
 fn any_contains(call: &Call<'_>, candidates: &[Json], part: &Json) -> Result<bool> {
     call.session.steps(candidates.len())?;
-    for whole in candidates.iter().filter(|whole| whole.type_name() == part.type_name()) {
+    for whole in candidates
+        .iter()
+        .filter(|whole| whole.type_name() == part.type_name())
+    {
         let mut is_contained = !part.is_scalar() || whole.compare_documents(part).is_eq();
         for item in part.items() {
             is_contained = is_contained && any_contains(call, whole.items(), item)?;
         }
         for (key, value) in part.entries() {
-            is_contained =
-                is_contained && any_contains(call, whole.get(key).map_or(&[], std::slice::from_ref), value)?;
+            is_contained = is_contained
+                && any_contains(
+                    call,
+                    whole.get(key).map_or(&[], std::slice::from_ref),
+                    value,
+                )?;
         }
         if is_contained {
             return Ok(true);

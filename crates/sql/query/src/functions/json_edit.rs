@@ -9,15 +9,24 @@ use crate::{Json, Result, Value, data::json::quote, error::fail};
 pub(super) const FUNCTIONS: Entries = &[
     ("||(jsonb, jsonb) jsonb", Strict(concatenate)),
     ("-(jsonb, text) jsonb", Strict(|c| remove_keys(c, &c[1..]))),
-    ("-(jsonb, text[]) jsonb", Strict(|c| remove_keys(c, c[1].items()))),
+    (
+        "-(jsonb, text[]) jsonb",
+        Strict(|c| remove_keys(c, c[1].items())),
+    ),
     ("-(jsonb, int4) jsonb", Strict(remove_index)),
     (
         "#-(jsonb, text[]) jsonb",
         Strict(|c| edit(container(c)?, c[1].items(), Change::Remove).map(Value::Jsonb)),
     ),
     ("jsonb_set(jsonb, text[], jsonb, bool?) jsonb", Strict(set)),
-    ("jsonb_strip_nulls(jsonb) jsonb", Strict(|c| Ok(Value::Jsonb(strip_nulls(c[0].as_json()))))),
-    ("jsonb_pretty(jsonb) text", Strict(|c| pretty(c, c[0].as_json(), "\n").map(Value::from))),
+    (
+        "jsonb_strip_nulls(jsonb) jsonb",
+        Strict(|c| Ok(Value::Jsonb(strip_nulls(c[0].as_json())))),
+    ),
+    (
+        "jsonb_pretty(jsonb) text",
+        Strict(|c| pretty(c, c[0].as_json(), "\n").map(Value::from)),
+    ),
 ];
 
 #[derive(Clone, Copy)]
@@ -30,7 +39,10 @@ enum Change<'a> {
 fn container<'a>(call: &Call<'a>) -> Result<&'a Json> {
     match call.arguments[0].as_json() {
         json if json.is_scalar() => {
-            fail!(INVALID_PARAMETER_VALUE, "cannot change a part of the scalar {json}")
+            fail!(
+                INVALID_PARAMETER_VALUE,
+                "cannot change a part of the scalar {json}"
+            )
         }
         json => Ok(json),
     }
@@ -51,7 +63,11 @@ fn merge(call: &Call<'_>, left: &Json, right: &Json) -> Result<Json> {
     let mut entries = right.entries().to_vec();
     for entry in left.entries() {
         call.session.steps(right.entries().len())?;
-        if !right.entries().iter().any(|(key, _)| key.eq_ignore_ascii_case(&entry.0)) {
+        if !right
+            .entries()
+            .iter()
+            .any(|(key, _)| key.eq_ignore_ascii_case(&entry.0))
+        {
             entries.push(entry.clone());
         }
     }
@@ -76,24 +92,38 @@ fn remove_keys(call: &Call<'_>, keys: &[Value]) -> Result<Value> {
 
 fn remove_index(call: &Call<'_>) -> Result<Value> {
     let array @ Json::Array(_) = container(call)? else {
-        fail!(INVALID_PARAMETER_VALUE, "cannot delete from object using integer index")
+        fail!(
+            INVALID_PARAMETER_VALUE,
+            "cannot delete from object using integer index"
+        )
     };
     edit(array, &[call.output(1).into()], Change::Remove).map(Value::Jsonb)
 }
 
 fn set(call: &Call<'_>) -> Result<Value> {
-    let change = if call.get(3).is_none_or(Value::is_true) { Change::ReplaceOrAdd } else { Change::Replace };
-    checked_document(call, edit(container(call)?, call[1].items(), change(call[2].as_json()))?)
+    let change = if call.get(3).is_none_or(Value::is_true) {
+        Change::ReplaceOrAdd
+    } else {
+        Change::Replace
+    };
+    checked_document(
+        call,
+        edit(container(call)?, call[1].items(), change(call[2].as_json()))?,
+    )
 }
 
 fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
-    let Some((key, rest)) = path.split_first() else { return Ok(json.clone()) };
+    let Some((key, rest)) = path.split_first() else {
+        return Ok(json.clone());
+    };
     let changed = |old: Option<&Json>| match (old, change) {
         _ if !rest.is_empty() => old.map(|old| edit(old, rest, change)).transpose(),
         (_, Change::Remove) | (None, Change::Replace(_)) => Ok(None),
         (_, Change::Replace(new) | Change::ReplaceOrAdd(new)) => Ok(Some(new.clone())),
     };
-    let Value::Text(key) = key else { fail!(NULL_VALUE_NOT_ALLOWED, "a path element is null") };
+    let Value::Text(key) = key else {
+        fail!(NULL_VALUE_NOT_ALLOWED, "a path element is null")
+    };
     Ok(match json {
         Json::Object { entries, .. } => {
             let mut entries = entries.to_vec();
@@ -103,12 +133,20 @@ fn edit(json: &Json, path: &[Value], change: Change<'_>) -> Result<Json> {
         }
         Json::Array(items) if !items.is_empty() || matches!(change, Change::ReplaceOrAdd(_)) => {
             let Ok(index) = key.parse() else {
-                fail!(INVALID_TEXT_REPRESENTATION, "the path element \"{key}\" is not an integer")
+                fail!(
+                    INVALID_TEXT_REPRESENTATION,
+                    "the path element \"{key}\" is not an integer"
+                )
             };
             let found = position(index, items.len());
-            let (before, after) = items.split_at(found.unwrap_or(if index < 0 { 0 } else { items.len() }));
+            let (before, after) =
+                items.split_at(found.unwrap_or(if index < 0 { 0 } else { items.len() }));
             let (old, after) = after.split_at(found.is_some().into());
-            Json::Array([before, changed(old.first())?.as_slice(), after].concat().into())
+            Json::Array(
+                [before, changed(old.first())?.as_slice(), after]
+                    .concat()
+                    .into(),
+            )
         }
         _ => json.clone(),
     })
@@ -118,8 +156,13 @@ fn strip_nulls(json: &Json) -> Json {
     match json {
         Json::Array(items) => Json::Array(items.iter().map(strip_nulls).collect()),
         Json::Object { entries, .. } => {
-            let kept = entries.iter().filter(|entry| !matches!(entry.1, Json::Null));
-            json.with_entries(kept.map(|(key, value)| (key.clone(), strip_nulls(value))).collect())
+            let kept = entries
+                .iter()
+                .filter(|entry| !matches!(entry.1, Json::Null));
+            json.with_entries(
+                kept.map(|(key, value)| (key.clone(), strip_nulls(value)))
+                    .collect(),
+            )
         }
         _ => json.clone(),
     }
@@ -131,14 +174,28 @@ fn pretty(call: &Call<'_>, json: &Json, new_line: &str) -> Result<String> {
         Json::Object { .. } => (String::from('{'), "}"),
         _ => return Ok(json.to_string()),
     };
-    let (inner, entries) =
-        (format!("{new_line}    "), json.entries().iter().map(|(key, value)| (quote(key) + ": ", value)));
-    for (index, (label, value)) in
-        json.items().iter().map(|item| (String::new(), item)).chain(entries).enumerate()
+    let (inner, entries) = (
+        format!("{new_line}    "),
+        json.entries()
+            .iter()
+            .map(|(key, value)| (quote(key) + ": ", value)),
+    );
+    for (index, (label, value)) in json
+        .items()
+        .iter()
+        .map(|item| (String::new(), item))
+        .chain(entries)
+        .enumerate()
     {
         call.append(
             &mut out,
-            &[if index > 0 { "," } else { "" }, &inner, &label, &pretty(call, value, &inner)?].concat(),
+            &[
+                if index > 0 { "," } else { "" },
+                &inner,
+                &label,
+                &pretty(call, value, &inner)?,
+            ]
+            .concat(),
         )?;
     }
     Ok(out + new_line + close)

@@ -8,13 +8,22 @@ use crate::{Result, Type, Value, error::fail};
 use std::sync::Arc;
 
 const OBJECTS: Entries = &[
-    ("T_to_record(T) T for json jsonb", Strict(|c| object(c[0].clone()))),
-    ("T_to_recordset(T) setof T for json jsonb", Strict(|c| each(c, "array", |_, item| object(item)))),
+    (
+        "T_to_record(T) T for json jsonb",
+        Strict(|c| object(c[0].clone())),
+    ),
+    (
+        "T_to_recordset(T) setof T for json jsonb",
+        Strict(|c| each(c, "array", |_, item| object(item))),
+    ),
 ];
 
 /// Returns the function of this name, whose rows are still JSON objects.
 pub(crate) fn objects(name: &str) -> Option<Arc<Function>> {
-    OBJECTS.iter().flat_map(|(signature, body)| Function::parse(signature, body)).find(|it| it.name == name)
+    OBJECTS
+        .iter()
+        .flat_map(|(signature, body)| Function::parse(signature, body))
+        .find(|it| it.name == name)
 }
 
 /// Returns a function of an object and a key, whose result has the type of its expression.
@@ -26,7 +35,10 @@ pub(crate) fn field() -> Arc<Function> {
 fn object(document: Value) -> Result<Value> {
     match type_name(&document) {
         "object" => Ok(document),
-        other => fail!(INVALID_PARAMETER_VALUE, "a record needs a JSON object, not a JSON {other}"),
+        other => fail!(
+            INVALID_PARAMETER_VALUE,
+            "a record needs a JSON object, not a JSON {other}"
+        ),
     }
 }
 
@@ -36,14 +48,37 @@ fn convert(call: &Call<'_>, document: Value, kind: Type) -> Result<Value> {
         (_, Type::Json | Type::Jsonb) if kind == call.kind(0) => Ok(document),
         (_, Type::Json | Type::Jsonb) => call.session.cast(&document, call.kind(0), kind, -1),
         ("array", Type::Array(element)) => {
-            let array = each(&Call { arguments: &[document], ..*call }, "array", |_, item| Ok(item))?;
-            if array.items().first().is_some_and(|first| type_name(first) == "array") {
-                fail!(FEATURE_NOT_SUPPORTED, "arrays with several dimensions are not supported");
+            let array = each(
+                &Call {
+                    arguments: &[document],
+                    ..*call
+                },
+                "array",
+                |_, item| Ok(item),
+            )?;
+            if array
+                .items()
+                .first()
+                .is_some_and(|first| type_name(first) == "array")
+            {
+                fail!(
+                    FEATURE_NOT_SUPPORTED,
+                    "arrays with several dimensions are not supported"
+                );
             }
-            call.session.collect(&mut array.items().iter().map(|item| convert(call, item.clone(), *element)))
+            call.session.collect(
+                &mut array
+                    .items()
+                    .iter()
+                    .map(|item| convert(call, item.clone(), *element)),
+            )
         }
         ("object", Type::Array(_)) => {
-            fail!(INVALID_TEXT_REPRESENTATION, "the value of \"{}\" is no JSON array", call.text(1))
+            fail!(
+                INVALID_TEXT_REPRESENTATION,
+                "the value of \"{}\" is no JSON array",
+                call.text(1)
+            )
         }
         _ => {
             let (text, modifier) = (as_text(document)?, call.expr.modifier);
@@ -52,7 +87,11 @@ fn convert(call: &Call<'_>, document: Value, kind: Type) -> Result<Value> {
             if matches!(kind, Type::Varchar | Type::Bpchar)
                 && value.as_str().len() < text.as_str().trim_end_matches(' ').len()
             {
-                fail!(STRING_DATA_RIGHT_TRUNCATION, "value too long for type {}", kind.format(modifier));
+                fail!(
+                    STRING_DATA_RIGHT_TRUNCATION,
+                    "value too long for type {}",
+                    kind.format(modifier)
+                );
             }
             Ok(value)
         }

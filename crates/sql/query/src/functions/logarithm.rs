@@ -14,14 +14,29 @@ const GUARD_DIGITS: i32 = 30;
 const SERIES_STEPS: usize = 256;
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("|/ sqrt(float8) float8; sqrt(numeric) numeric", Strict(square_root)),
+    (
+        "|/ sqrt(float8) float8; sqrt(numeric) numeric",
+        Strict(square_root),
+    ),
     ("^ power pow(T, T) T for numeric float8", Strict(power)),
-    ("exp(float8) float8", Strict(|c| inexact(c, c.float(0).exp(), false))),
-    ("ln(float8) float8", Strict(|c| check_positive(c).map(|()| c.float(0).ln().into()))),
-    ("log log10(float8) float8", Strict(|c| check_positive(c).map(|()| c.float(0).log10().into()))),
+    (
+        "exp(float8) float8",
+        Strict(|c| inexact(c, c.float(0).exp(), false)),
+    ),
+    (
+        "ln(float8) float8",
+        Strict(|c| check_positive(c).map(|()| c.float(0).ln().into())),
+    ),
+    (
+        "log log10(float8) float8",
+        Strict(|c| check_positive(c).map(|()| c.float(0).log10().into())),
+    ),
     ("exp(numeric) numeric", Strict(exponential)),
     ("ln(numeric) numeric", Strict(natural_logarithm)),
-    ("log log10(numeric) numeric; log(numeric, numeric) numeric", Strict(logarithm)),
+    (
+        "log log10(numeric) numeric; log(numeric, numeric) numeric",
+        Strict(logarithm),
+    ),
 ];
 
 fn sign(value: &Value) -> i8 {
@@ -33,19 +48,30 @@ fn sign(value: &Value) -> i8 {
 
 fn check_positive(call: &Call<'_>) -> Result<()> {
     if call.iter().any(|value| sign(value) <= 0) {
-        fail!(INVALID_ARGUMENT_FOR_LOGARITHM, "cannot take logarithm of zero or of a negative number");
+        fail!(
+            INVALID_ARGUMENT_FOR_LOGARITHM,
+            "cannot take logarithm of zero or of a negative number"
+        );
     }
     Ok(())
 }
 
 fn square_root(call: &Call<'_>) -> Result<Value> {
     if sign(&call[0]) < 0 {
-        fail!(INVALID_ARGUMENT_FOR_POWER, "cannot take square root of a negative number");
+        fail!(
+            INVALID_ARGUMENT_FOR_POWER,
+            "cannot take square root of a negative number"
+        );
     }
-    let Value::Numeric(number) = &call[0] else { return Ok(call.float(0).sqrt().into()) };
+    let Value::Numeric(number) = &call[0] else {
+        return Ok(call.float(0).sqrt().into());
+    };
     numeric::square_root(
         number,
-        result_scale(numeric::exponent(number).div_euclid(4) * 2 + 1, number.scale()),
+        result_scale(
+            numeric::exponent(number).div_euclid(4) * 2 + 1,
+            number.scale(),
+        ),
     )
     .map(Value::numeric)
 }
@@ -53,7 +79,11 @@ fn square_root(call: &Call<'_>) -> Result<Value> {
 fn exponential(call: &Call<'_>) -> Result<Value> {
     call.session.steps(SERIES_STEPS)?;
     let number = call[0].as_decimal();
-    exp(&number, result_scale(digits_of_exp(number.to_f64())?, number.scale())).map(Value::numeric)
+    exp(
+        &number,
+        result_scale(digits_of_exp(number.to_f64())?, number.scale()),
+    )
+    .map(Value::numeric)
 }
 
 fn natural_logarithm(call: &Call<'_>) -> Result<Value> {
@@ -68,17 +98,33 @@ fn logarithm(call: &Call<'_>) -> Result<Value> {
     check_positive(call)?;
     call.session.steps(SERIES_STEPS)?;
     let (base, number) = (
-        if call.len() == 2 { call[0].as_decimal().into_owned() } else { 10.into() },
+        if call.len() == 2 {
+            call[0].as_decimal().into_owned()
+        } else {
+            10.into()
+        },
         call[call.len() - 1].as_decimal(),
     );
-    let scale = result_scale(digits_of_ln(&number)? - digits_of_ln(&base)?, base.scale().max(number.scale()));
-    numeric::divide_to(&ln(&number, 3 * scale)?, &ln(&base, 3 * scale)?, scale, HalfUp).map(Value::numeric)
+    let scale = result_scale(
+        digits_of_ln(&number)? - digits_of_ln(&base)?,
+        base.scale().max(number.scale()),
+    );
+    numeric::divide_to(
+        &ln(&number, 3 * scale)?,
+        &ln(&base, 3 * scale)?,
+        scale,
+        HalfUp,
+    )
+    .map(Value::numeric)
 }
 
 fn power(call: &Call<'_>) -> Result<Value> {
     let whole = call[1].as_decimal().with_scale(0);
     if sign(&call[0]) == 0 && sign(&call[1]) < 0 {
-        fail!(INVALID_ARGUMENT_FOR_POWER, "zero raised to a negative power is undefined");
+        fail!(
+            INVALID_ARGUMENT_FOR_POWER,
+            "zero raised to a negative power is undefined"
+        );
     }
     if sign(&call[0]) < 0 && (whole.is_none() || call.float(1).fract().abs() > 0.0) {
         fail!(
@@ -90,16 +136,25 @@ fn power(call: &Call<'_>) -> Result<Value> {
         return inexact(call, call.float(0).powf(call.float(1)), false);
     };
     call.session.steps(SERIES_STEPS)?;
-    let small = whole.as_ref().and_then(|whole| i32::try_from(whole.unscaled_i128()?).ok());
+    let small = whole
+        .as_ref()
+        .and_then(|whole| i32::try_from(whole.unscaled_i128()?).ok());
     let whole_scale = small.map(|_| result_scale(0, base.scale()));
     if let Some(count) = small
         && count.unsigned_abs() as usize * (base.precision() + base.scale() as usize) < 2000
     {
         let (product, one) = (
-            Decimal::from_bigint(base.unscaled().pow(count.unsigned_abs()), base.scale() * count.abs()),
+            Decimal::from_bigint(
+                base.unscaled().pow(count.unsigned_abs()),
+                base.scale() * count.abs(),
+            ),
             1.into(),
         );
-        let (dividend, divisor) = if count < 0 { (&one, &product) } else { (&product, &one) };
+        let (dividend, divisor) = if count < 0 {
+            (&one, &product)
+        } else {
+            (&product, &one)
+        };
         return numeric::divide_to(dividend, divisor, result_scale(0, base.scale()), HalfUp)
             .map(Value::numeric);
     }
@@ -107,18 +162,32 @@ fn power(call: &Call<'_>) -> Result<Value> {
         return Ok(Value::numeric(Decimal::new(0, whole_scale.unwrap_or(16))));
     }
     let product = |scale: i32| {
-        numeric::multiply(&ln(&numeric::abs(base), scale + numeric::exponent(exponent).max(0))?, exponent)
+        numeric::multiply(
+            &ln(
+                &numeric::abs(base),
+                scale + numeric::exponent(exponent).max(0),
+            )?,
+            exponent,
+        )
     };
     let digits = digits_of_exp(product(0)?.to_f64())?;
     let scale = whole_scale.unwrap_or(result_scale(digits, base.scale().max(exponent.scale())));
     let result = exp(&product(scale + digits.max(0))?, scale)?;
     let is_negative = base.is_negative() && whole.is_some_and(|whole| whole.unscaled().bit(0));
-    Ok(Value::numeric(if is_negative { numeric::negate(&result) } else { result }))
+    Ok(Value::numeric(if is_negative {
+        numeric::negate(&result)
+    } else {
+        result
+    }))
 }
 
 /// Estimates the power of ten of `exp(number)`.
 fn digits_of_exp(number: f64) -> Result<i32> {
-    if number >= 6000.0 { Err(numeric::overflow()) } else { Ok((number.max(-6000.0) * LOG10_E) as i32) }
+    if number >= 6000.0 {
+        Err(numeric::overflow())
+    } else {
+        Ok((number.max(-6000.0) * LOG10_E) as i32)
+    }
 }
 
 /// Estimates the power of ten of `ln(number)`.
@@ -131,7 +200,12 @@ fn digits_of_ln(number: &Decimal) -> Result<i32> {
 
 /// Returns the number and 1, both times `10^scale`.
 fn fixed_point(number: &Decimal, scale: i32) -> Result<(BigInt, BigInt)> {
-    Ok((numeric::round(number, scale, HalfUp)?.unscaled().into_owned(), BigInt::from(10).pow(scale as u32)))
+    Ok((
+        numeric::round(number, scale, HalfUp)?
+            .unscaled()
+            .into_owned(),
+        BigInt::from(10).pow(scale as u32),
+    ))
 }
 
 /// Halves the argument, sums Taylor's series, and squares the sum as often.

@@ -15,26 +15,80 @@ const MAX_PATTERN_BYTES: usize = 32 << 10;
 const MAX_COMPILED_BYTES: usize = 4 << 20;
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("~~(T, text) bool for text bpchar", Strict(|c| Ok(like(c, c.text(0), c.text(1))?.into()))),
-    ("!~~(T, text) bool for text bpchar", Strict(|c| Ok((!like(c, c.text(0), c.text(1))?).into()))),
-    ("~~*(T, text) bool for text bpchar", Strict(|c| Ok(ilike(c)?.into()))),
-    ("!~~*(T, text) bool for text bpchar", Strict(|c| Ok((!ilike(c)?).into()))),
+    (
+        "~~(T, text) bool for text bpchar",
+        Strict(|c| Ok(like(c, c.text(0), c.text(1))?.into())),
+    ),
+    (
+        "!~~(T, text) bool for text bpchar",
+        Strict(|c| Ok((!like(c, c.text(0), c.text(1))?).into())),
+    ),
+    (
+        "~~*(T, text) bool for text bpchar",
+        Strict(|c| Ok(ilike(c)?.into())),
+    ),
+    (
+        "!~~*(T, text) bool for text bpchar",
+        Strict(|c| Ok((!ilike(c)?).into())),
+    ),
     ("like_escape(text, text) text", Strict(like_escape)),
-    ("similar_to_escape(text, text?) text", Strict(similar_to_escape)),
-    ("~(T, text) bool for text bpchar", Strict(|c| Ok(is_match(c, "")?.into()))),
-    ("regexp_like(text, text, text?) bool", Strict(|c| Ok(is_match(c, plain_flags(c, 2)?)?.into()))),
-    ("!~(T, text) bool for text bpchar", Strict(|c| Ok((!is_match(c, "")?).into()))),
-    ("~*(T, text) bool for text bpchar", Strict(|c| Ok(is_match(c, "i")?.into()))),
-    ("!~*(T, text) bool for text bpchar", Strict(|c| Ok((!is_match(c, "i")?).into()))),
-    ("substring(text, text) text", Strict(|c| first_match(c, |found| groups(found).items()[0].clone()))),
-    ("regexp_substr(text, text) text", Strict(|c| first_match(c, |found| group(found, 0).into()))),
-    ("regexp_match(text, text, text?) text[]", Strict(|c| first_match(c, groups))),
-    ("regexp_matches(text, text, text?) setof text[]", Strict(|c| all_matches(c, c.text(2)))),
+    (
+        "similar_to_escape(text, text?) text",
+        Strict(similar_to_escape),
+    ),
+    (
+        "~(T, text) bool for text bpchar",
+        Strict(|c| Ok(is_match(c, "")?.into())),
+    ),
+    (
+        "regexp_like(text, text, text?) bool",
+        Strict(|c| Ok(is_match(c, plain_flags(c, 2)?)?.into())),
+    ),
+    (
+        "!~(T, text) bool for text bpchar",
+        Strict(|c| Ok((!is_match(c, "")?).into())),
+    ),
+    (
+        "~*(T, text) bool for text bpchar",
+        Strict(|c| Ok(is_match(c, "i")?.into())),
+    ),
+    (
+        "!~*(T, text) bool for text bpchar",
+        Strict(|c| Ok((!is_match(c, "i")?).into())),
+    ),
+    (
+        "substring(text, text) text",
+        Strict(|c| first_match(c, |found| groups(found).items()[0].clone())),
+    ),
+    (
+        "regexp_substr(text, text) text",
+        Strict(|c| first_match(c, |found| group(found, 0).into())),
+    ),
+    (
+        "regexp_match(text, text, text?) text[]",
+        Strict(|c| first_match(c, groups)),
+    ),
+    (
+        "regexp_matches(text, text, text?) setof text[]",
+        Strict(|c| all_matches(c, c.text(2))),
+    ),
     ("regexp_instr(text, text) int4", Strict(position)),
-    ("regexp_count(text, text) int4", Strict(|c| count(all_matches(c, "g")?.items().len()))),
-    ("regexp_replace(text, text, text, text?) text", Strict(replace)),
-    ("regexp_split_to_array(text, text, text?) text[]", Strict(split)),
-    ("regexp_split_to_table(text, text, text?) setof text", Strict(split)),
+    (
+        "regexp_count(text, text) int4",
+        Strict(|c| count(all_matches(c, "g")?.items().len())),
+    ),
+    (
+        "regexp_replace(text, text, text, text?) text",
+        Strict(replace),
+    ),
+    (
+        "regexp_split_to_array(text, text, text?) text[]",
+        Strict(split),
+    ),
+    (
+        "regexp_split_to_table(text, text, text?) setof text",
+        Strict(split),
+    ),
 ];
 
 /// After a mismatch, the last `%` takes one more character. Earlier ones never need to.
@@ -49,14 +103,20 @@ fn like(call: &Call<'_>, text: &str, pattern: &str) -> Result<bool> {
             }
             wanted if text.as_str().is_empty() => return Ok(wanted.is_none()),
             Some('\\') if pattern.as_str().is_empty() => {
-                fail!(INVALID_ESCAPE_SEQUENCE, "LIKE pattern must not end with escape character")
+                fail!(
+                    INVALID_ESCAPE_SEQUENCE,
+                    "LIKE pattern must not end with escape character"
+                )
             }
             Some('\\') => text.next() == pattern.next(),
             wanted => text.next() == wanted || wanted == Some('_'),
         };
         if !is_match {
-            let Some((start, rest)) = &mut retry else { return Ok(false) };
-            call.session.steps((start.as_str().len() - text.as_str().len()) / 16)?;
+            let Some((start, rest)) = &mut retry else {
+                return Ok(false);
+            };
+            call.session
+                .steps((start.as_str().len() - text.as_str().len()) / 16)?;
             start.next();
             (text, pattern) = (start.clone(), rest.clone());
         }
@@ -69,13 +129,19 @@ fn ilike(call: &Call<'_>) -> Result<bool> {
 
 /// Rewrites a pattern so that its escape character is the backslash. `convert` writes the other characters.
 fn with_backslash(call: &Call<'_>, convert: &mut dyn FnMut(char, &mut String)) -> Result<String> {
-    let (escape, mut characters, mut out) = (call.text_or(1, "\\"), call.text(0).chars(), String::new());
+    let (escape, mut characters, mut out) =
+        (call.text_or(1, "\\"), call.text(0).chars(), String::new());
     if escape.chars().count() > 1 {
-        fail!(INVALID_ESCAPE_SEQUENCE, "the escape string \"{escape}\" has more than one character");
+        fail!(
+            INVALID_ESCAPE_SEQUENCE,
+            "the escape string \"{escape}\" has more than one character"
+        );
     }
     while let Some(next) = characters.next() {
         match next {
-            _ if escape.starts_with(next) => out.extend(std::iter::once('\\').chain(characters.next())),
+            _ if escape.starts_with(next) => {
+                out.extend(std::iter::once('\\').chain(characters.next()))
+            }
             '\\' => out.push_str("\\\\"),
             _ => convert(next, &mut out),
         }
@@ -106,7 +172,10 @@ fn similar_to_escape(call: &Call<'_>) -> Result<Value> {
 }
 
 fn invalid(cause: &dyn Display) -> Error {
-    error!(INVALID_REGULAR_EXPRESSION, "invalid regular expression: {cause}")
+    error!(
+        INVALID_REGULAR_EXPRESSION,
+        "invalid regular expression: {cause}"
+    )
 }
 
 /// Rewrites what PostgreSQL spells differently.
@@ -135,13 +204,17 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
             'n' | 'm' => "(?m-s)",
             's' => "(?s-m)",
             'x' => "(?x)",
-            _ => fail!(INVALID_PARAMETER_VALUE, "invalid regular expression option: \"{flag}\""),
+            _ => fail!(
+                INVALID_PARAMETER_VALUE,
+                "invalid regular expression option: \"{flag}\""
+            ),
         });
     }
     let is_by_line = flags.rfind(['n', 'm']) > flags.rfind('s');
     while let Some(next) = rest.chars().next() {
-        if let Some((theirs, ours)) =
-            SPELLINGS.iter().find(|(theirs, _)| rest.starts_with(theirs) && (is_in_class || next != '['))
+        if let Some((theirs, ours)) = SPELLINGS
+            .iter()
+            .find(|(theirs, _)| rest.starts_with(theirs) && (is_in_class || next != '['))
         {
             out.push_str(ours);
             rest = &rest[theirs.len()..];
@@ -179,11 +252,16 @@ fn translate(pattern: &str, flags: &str) -> Result<String> {
 /// Compiles the second argument.
 fn regex(call: &Call<'_>, flags: &str) -> Result<Arc<Regex>> {
     let (pattern, mut cache) = (call.text(1), call.session.regexes.borrow_mut());
-    if let Some((.., regex)) = cache.iter().find(|entry| entry.0 == pattern && entry.1 == flags) {
+    if let Some((.., regex)) = cache
+        .iter()
+        .find(|entry| entry.0 == pattern && entry.1 == flags)
+    {
         return Ok(Arc::clone(regex));
     }
     if pattern.len() + flags.len() > MAX_PATTERN_BYTES {
-        return Err(invalid(&format_args!("it has more than {MAX_PATTERN_BYTES} bytes")));
+        return Err(invalid(&format_args!(
+            "it has more than {MAX_PATTERN_BYTES} bytes"
+        )));
     }
     call.session.environment.check_interrupt()?;
     let regex = Arc::new(
@@ -198,7 +276,9 @@ fn regex(call: &Call<'_>, flags: &str) -> Result<Arc<Regex>> {
 }
 
 fn is_match(call: &Call<'_>, flags: &str) -> Result<bool> {
-    regex(call, flags)?.is_match(call.text(0)).map_err(|cause| invalid(&cause))
+    regex(call, flags)?
+        .is_match(call.text(0))
+        .map_err(|cause| invalid(&cause))
 }
 
 fn group<'t>(found: &Captures<'t, str>, index: usize) -> Option<&'t str> {
@@ -206,13 +286,17 @@ fn group<'t>(found: &Captures<'t, str>, index: usize) -> Option<&'t str> {
 }
 
 fn span(found: &Captures<'_, str>) -> (usize, usize) {
-    found.get(0).map_or((0, 0), |whole| (whole.start(), whole.end()))
+    found
+        .get(0)
+        .map_or((0, 0), |whole| (whole.start(), whole.end()))
 }
 
 /// The groups, or the whole match if the pattern has none.
 fn groups(found: &Captures<'_, str>) -> Value {
     Value::array(
-        (usize::from(found.len() > 1)..found.len()).map(|index| group(found, index).into()).collect(),
+        (usize::from(found.len() > 1)..found.len())
+            .map(|index| group(found, index).into())
+            .collect(),
     )
 }
 
@@ -221,11 +305,17 @@ fn matches<'a>(
     call: &Call<'a>,
     flags: &str,
 ) -> Result<impl Iterator<Item = Result<Captures<'a, str>>> + use<'a>> {
-    let (regex, text, is_global, mut position) =
-        (regex(call, flags)?, call.text(0), flags.contains('g'), Some(0));
+    let (regex, text, is_global, mut position) = (
+        regex(call, flags)?,
+        call.text(0),
+        flags.contains('g'),
+        Some(0),
+    );
     Ok(std::iter::from_fn(move || {
-        let found =
-            regex.captures_from_pos(text, position.take()?).map_err(|cause| invalid(&cause)).transpose()?;
+        let found = regex
+            .captures_from_pos(text, position.take()?)
+            .map_err(|cause| invalid(&cause))
+            .transpose()?;
         if is_global && let Ok((start, end)) = found.as_ref().map(span) {
             position = if start < end {
                 Some(end)
@@ -250,16 +340,24 @@ fn plain_flags<'a>(call: &Call<'a>, index: usize) -> Result<&'a str> {
 }
 
 fn first_match(call: &Call<'_>, result: fn(&Captures<'_, str>) -> Value) -> Result<Value> {
-    Ok(matches(call, plain_flags(call, 2)?)?.next().transpose()?.as_ref().map(result).into())
+    Ok(matches(call, plain_flags(call, 2)?)?
+        .next()
+        .transpose()?
+        .as_ref()
+        .map(result)
+        .into())
 }
 
 fn position(call: &Call<'_>) -> Result<Value> {
     let found = matches(call, "")?.next().transpose()?;
-    count(found.map_or(0, |found| call.text(0)[..span(&found).0].chars().count() + 1))
+    count(found.map_or(0, |found| {
+        call.text(0)[..span(&found).0].chars().count() + 1
+    }))
 }
 
 fn all_matches(call: &Call<'_>, flags: &str) -> Result<Value> {
-    call.session.collect(&mut matches(call, flags)?.map(|found| Ok(groups(&found?))))
+    call.session
+        .collect(&mut matches(call, flags)?.map(|found| Ok(groups(&found?))))
 }
 
 fn replace(call: &Call<'_>) -> Result<Value> {

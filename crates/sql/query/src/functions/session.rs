@@ -1,5 +1,7 @@
 //! What the body of a function can use.
-use crate::{Environment, Options, Result, Type, Value, Zone, data::cast, execute::Memory, plan::Expr};
+use crate::{
+    Environment, Options, Result, Type, Value, Zone, data::cast, execute::Memory, plan::Expr,
+};
 use sql_plan::eval::Scratch;
 use std::{
     cell::{Cell, RefCell},
@@ -41,7 +43,11 @@ impl Session {
     pub(crate) fn steps(&self, count: usize) -> Result<()> {
         let total = self.steps.get() + count;
         self.steps.set(total % STEPS_BETWEEN_CHECKS);
-        if total < STEPS_BETWEEN_CHECKS { Ok(()) } else { self.environment.check_interrupt() }
+        if total < STEPS_BETWEEN_CHECKS {
+            Ok(())
+        } else {
+            self.environment.check_interrupt()
+        }
     }
 
     pub(crate) fn cast(&self, value: &Value, from: Type, to: Type, modifier: i32) -> Result<Value> {
@@ -52,17 +58,17 @@ impl Session {
             (Value::Text(text), Type::Array(_)) => {
                 self.cast(&Value::parse(text, to, zone)?, to, to, modifier)
             }
-            (Value::Array(items), Type::Array(element)) => self.collect(
-                &mut items
-                    .iter()
-                    .map(|item| self.cast(item, from.element().unwrap_or(from), *element, modifier)),
-            ),
-            (Value::Text(text), _) if to.is_object() => {
-                self.environment.resolve_object(to, &Value::parse(text, to, zone)?)
+            (Value::Array(items), Type::Array(element)) => {
+                self.collect(&mut items.iter().map(|item| {
+                    self.cast(item, from.element().unwrap_or(from), *element, modifier)
+                }))
             }
-            _ if to.is_object() => {
-                self.environment.resolve_object(to, &cast::integer(Some(value.as_int()), Type::Oid)?)
-            }
+            (Value::Text(text), _) if to.is_object() => self
+                .environment
+                .resolve_object(to, &Value::parse(text, to, zone)?),
+            _ if to.is_object() => self
+                .environment
+                .resolve_object(to, &cast::integer(Some(value.as_int()), Type::Oid)?),
             _ => cast::apply_modifier(cast::convert(value, from, to, zone)?, to, modifier),
         }
     }
@@ -141,7 +147,11 @@ impl<'a> Call<'a> {
 
     /// The zone in which a timestamp argument has its fields.
     pub(super) fn zone_of(&self, index: usize) -> Zone {
-        if self.kind(index) == Type::TimestampTz { self.zone().clone() } else { Zone::utc() }
+        if self.kind(index) == Type::TimestampTz {
+            self.zone().clone()
+        } else {
+            Zone::utc()
+        }
     }
 
     /// Returns a result after checking the range of its type.
@@ -162,10 +172,17 @@ impl<'a> Call<'a> {
     /// Appends to a result within the limits.
     pub(super) fn append(&self, out: &mut String, text: &str) -> Result<()> {
         self.session.step()?;
-        self.session.memory.check(out.len() + text.len()).map(|()| out.push_str(text))
+        self.session
+            .memory
+            .check(out.len() + text.len())
+            .map(|()| out.push_str(text))
     }
 
-    pub(super) fn join(&self, parts: &mut dyn Iterator<Item = String>, separator: &str) -> Result<String> {
+    pub(super) fn join(
+        &self,
+        parts: &mut dyn Iterator<Item = String>,
+        separator: &str,
+    ) -> Result<String> {
         let mut out = parts.next().unwrap_or_default();
         for part in parts {
             self.append(&mut out, separator)?;

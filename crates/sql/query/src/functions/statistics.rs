@@ -10,24 +10,37 @@ use crate::{
 };
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("variance var_samp var_pop(T) numeric for int2 int4 int8 numeric", strict(add_exact, exact_variance)),
+    (
+        "variance var_samp var_pop(T) numeric for int2 int4 int8 numeric",
+        strict(add_exact, exact_variance),
+    ),
     (
         "stddev stddev_samp stddev_pop(T) numeric for int2 int4 int8 numeric",
         strict(add_exact, exact_deviation),
     ),
-    ("variance var_samp var_pop stddev stddev_samp stddev_pop(float8) float8", strict(add_point, moment)),
+    (
+        "variance var_samp var_pop stddev stddev_samp stddev_pop(float8) float8",
+        strict(add_point, moment),
+    ),
     (
         "corr covar_samp covar_pop regr_slope regr_intercept regr_r2(float8, float8) float8",
         strict(add_point, moment),
     ),
-    ("regr_avgx regr_avgy regr_sxx regr_syy regr_sxy(float8, float8) float8", strict(add_point, moment)),
+    (
+        "regr_avgx regr_avgy regr_sxx regr_syy regr_sxy(float8, float8) float8",
+        strict(add_point, moment),
+    ),
     (
         "percentile_cont(float8, T) T; percentile_cont(float8[], T) T[] for float8 interval",
-        strict(add_sorted, |state, _| percentile(state, &state.value, continuous)),
+        strict(add_sorted, |state, _| {
+            percentile(state, &state.value, continuous)
+        }),
     ),
     (
         "percentile_disc(float8, anyelement) anyelement; percentile_disc(float8[], anyelement) anyarray",
-        strict(add_sorted, |state, _| percentile(state, &state.value, discrete)),
+        strict(add_sorted, |state, _| {
+            percentile(state, &state.value, discrete)
+        }),
     ),
     ("mode(anyelement) anyelement", strict(collect, mode)),
 ];
@@ -41,37 +54,64 @@ fn degrees_of_freedom(state: &State, call: &Call<'_>) -> i64 {
 fn add_exact(state: &mut State, call: &Call<'_>) -> Result<()> {
     let number = call[0].as_decimal();
     state.items.resize(2, Value::Int(0));
-    for (sum, term) in state.items.iter_mut().zip([&*number, &numeric::multiply(&number, &number)?]) {
+    for (sum, term) in state
+        .items
+        .iter_mut()
+        .zip([&*number, &numeric::multiply(&number, &number)?])
+    {
         *sum = Value::numeric(numeric::add(&sum.as_decimal(), term));
     }
     Ok(())
 }
 
 fn exact_variance(state: &State, call: &Call<'_>) -> Result<Value> {
-    let (sum, squares, count) = (call[0].as_decimal(), call[1].as_decimal(), state.count.into());
-    let spread = numeric::subtract(&numeric::multiply(&count, &squares)?, &numeric::multiply(&sum, &sum)?);
+    let (sum, squares, count) = (
+        call[0].as_decimal(),
+        call[1].as_decimal(),
+        state.count.into(),
+    );
+    let spread = numeric::subtract(
+        &numeric::multiply(&count, &squares)?,
+        &numeric::multiply(&sum, &sum)?,
+    );
     match degrees_of_freedom(state, call) {
         0 => Ok(Value::Null),
         _ if spread.is_zero() => Ok(Value::numeric(0.into())),
-        degrees => numeric::divide(&spread, &numeric::multiply(&count, &degrees.into())?).map(Value::numeric),
+        degrees => numeric::divide(&spread, &numeric::multiply(&count, &degrees.into())?)
+            .map(Value::numeric),
     }
 }
 
 fn exact_deviation(state: &State, call: &Call<'_>) -> Result<Value> {
-    let Value::Numeric(variance) = exact_variance(state, call)? else { return Ok(Value::Null) };
+    let Value::Numeric(variance) = exact_variance(state, call)? else {
+        return Ok(Value::Null);
+    };
     numeric::square_root(&variance, variance.scale()).map(Value::numeric)
 }
 
 /// Keeps the sums of x and y and of the products of their deviations, by the method of Youngs and Cramer.
 fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
     state.items.resize(5, Value::Float(0.0));
-    let (x, y, count) = (call.float(call.len() - 1), call.float(0), state.count as f64);
-    let (dx, dy) = (x * count - (state.items[0].as_float() + x), y * count - (state.items[1].as_float() + y));
+    let (x, y, count) = (
+        call.float(call.len() - 1),
+        call.float(0),
+        state.count as f64,
+    );
+    let (dx, dy) = (
+        x * count - (state.items[0].as_float() + x),
+        y * count - (state.items[1].as_float() + y),
+    );
     let pairs = (count * (count - 1.0)).max(1.0);
     // PostgreSQL divides for one variable and multiplies for two, which rounds differently.
-    let share = |product: f64| if call.len() == 1 { product / pairs } else { product * pairs.recip() };
-    let [x_is_infinite, y_is_infinite] =
-        [(0, x), (1, y)].map(|(index, new)| new.is_infinite() || state.items[index].as_float().is_infinite());
+    let share = |product: f64| {
+        if call.len() == 1 {
+            product / pairs
+        } else {
+            product * pairs.recip()
+        }
+    };
+    let [x_is_infinite, y_is_infinite] = [(0, x), (1, y)]
+        .map(|(index, new)| new.is_infinite() || state.items[index].as_float().is_infinite());
     let terms = [
         (x, x_is_infinite),
         (y, y_is_infinite),
@@ -80,15 +120,27 @@ fn add_point(state: &mut State, call: &Call<'_>) -> Result<()> {
         (share(dx * dy), x_is_infinite || y_is_infinite),
     ];
     for (index, (term, may_be_infinite)) in terms.into_iter().enumerate() {
-        let sum = cast::float(state.items[index].as_float() + term, call.expr.kind, may_be_infinite, true)?
-            .as_float();
-        state.items[index] = Value::Float(if index >= 2 && sum.is_infinite() { f64::NAN } else { sum });
+        let sum = cast::float(
+            state.items[index].as_float() + term,
+            call.expr.kind,
+            may_be_infinite,
+            true,
+        )?
+        .as_float();
+        state.items[index] = Value::Float(if index >= 2 && sum.is_infinite() {
+            f64::NAN
+        } else {
+            sum
+        });
     }
     Ok(())
 }
 
 fn moment(state: &State, call: &Call<'_>) -> Result<Value> {
-    let ([x, y, xx, yy, xy], count) = ([0, 1, 2, 3, 4].map(|index| call.float(index)), state.count as f64);
+    let ([x, y, xx, yy, xy], count) = (
+        [0, 1, 2, 3, 4].map(|index| call.float(index)),
+        state.count as f64,
+    );
     let ratio = |dividend: f64, divisor: f64| (divisor != 0.0).then(|| dividend / divisor);
     let covariance = ratio(xy, degrees_of_freedom(state, call) as f64);
     Ok(match call.expr.function().name.as_str() {
@@ -114,7 +166,11 @@ fn add_sorted(state: &mut State, call: &Call<'_>) -> Result<()> {
     Ok(())
 }
 
-fn percentile(state: &State, fraction: &Value, pick: fn(&[Value], f64) -> Result<Value>) -> Result<Value> {
+fn percentile(
+    state: &State,
+    fraction: &Value,
+    pick: fn(&[Value], f64) -> Result<Value>,
+) -> Result<Value> {
     match fraction {
         Value::Null => Ok(Value::Null),
         Value::Array(fractions) => fractions
@@ -138,15 +194,26 @@ fn discrete(values: &[Value], fraction: f64) -> Result<Value> {
 fn continuous(values: &[Value], fraction: f64) -> Result<Value> {
     let position = fraction * (values.len() - 1) as f64;
     let share = position.fract();
-    match (&values[position as usize], &values[position.ceil() as usize]) {
+    match (
+        &values[position as usize],
+        &values[position.ceil() as usize],
+    ) {
         (low, _) if share == 0.0 => Ok(low.clone()),
-        (Value::Interval(low), Value::Interval(high)) => {
-            high.plus(low.negated()?)?.scaled(&|part| part * share)?.plus(*low).map(Value::Interval)
-        }
+        (Value::Interval(low), Value::Interval(high)) => high
+            .plus(low.negated()?)?
+            .scaled(&|part| part * share)?
+            .plus(*low)
+            .map(Value::Interval),
         (low, high) => Ok((low.as_float() + share * (high.as_float() - low.as_float())).into()),
     }
 }
 
 fn mode(state: &State, _: &Call<'_>) -> Result<Value> {
-    Ok(state.items.chunk_by(Value::eq).rev().max_by_key(|run| run.len()).map(|run| run[0].clone()).into())
+    Ok(state
+        .items
+        .chunk_by(Value::eq)
+        .rev()
+        .max_by_key(|run| run.len())
+        .map(|run| run[0].clone())
+        .into())
 }

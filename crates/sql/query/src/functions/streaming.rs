@@ -14,23 +14,38 @@ pub(crate) fn find(functions: &Functions, name: &str, arguments: &[Expr]) -> Opt
         .get(&name.to_ascii_uppercase())
         .or(functions.get(name))
         .filter(|it| !it.is_aggregate() && !it.is_table())?;
-    let names: Vec<_> = (0..arguments.len()).map(|index| format!("A{index}")).collect();
-    let call =
-        parse_expression(&format!("{}({})", quoted_if_needed(&function.name), names.join(", "))).ok()?;
-    let mut overloads = std::iter::once(&[][..])
-        .chain(function.forms.iter().map(|form| form.signature.parameters.as_slice()));
+    let names: Vec<_> = (0..arguments.len())
+        .map(|index| format!("A{index}"))
+        .collect();
+    let call = parse_expression(&format!(
+        "{}({})",
+        quoted_if_needed(&function.name),
+        names.join(", ")
+    ))
+    .ok()?;
+    let mut overloads = std::iter::once(&[][..]).chain(
+        function
+            .forms
+            .iter()
+            .map(|form| form.signature.parameters.as_slice()),
+    );
     overloads.find_map(|declared| {
         let (mut columns, mut parameters) = (Vec::new(), Vec::new());
         for (index, argument) in arguments.iter().enumerate() {
-            let (kind, pattern) =
-                match (argument.kind, declared.get(index).and_then(|it| exact_type(&it.kind))) {
-                    (Type::Unknown, Some(kind)) if Type::of(&kind).0 != Type::Jsonb => {
-                        (kind.clone(), Pattern::Exact(Type::of(&kind).0))
-                    }
-                    (Type::Numeric, Some(kind @ SqlType::Decimal { .. })) => (kind, Pattern::Any),
-                    _ => (argument.kind.to_sql(argument.modifier), Pattern::Any),
-                };
-            columns.push(Field { name: names[index].clone(), kind });
+            let (kind, pattern) = match (
+                argument.kind,
+                declared.get(index).and_then(|it| exact_type(&it.kind)),
+            ) {
+                (Type::Unknown, Some(kind)) if Type::of(&kind).0 != Type::Jsonb => {
+                    (kind.clone(), Pattern::Exact(Type::of(&kind).0))
+                }
+                (Type::Numeric, Some(kind @ SqlType::Decimal { .. })) => (kind, Pattern::Any),
+                _ => (argument.kind.to_sql(argument.modifier), Pattern::Any),
+            };
+            columns.push(Field {
+                name: names[index].clone(),
+                kind,
+            });
             parameters.push(pattern);
         }
         let program = compile(&call, &Scope::new(&columns, functions)).ok()?;
@@ -55,14 +70,24 @@ fn exact_type(parameter: &ParameterType) -> Option<SqlType> {
 
 /// A failure is an error here, and not NULL as in a persistent query.
 pub(super) fn run(program: &Program, call: &Call<'_>) -> Result<Value> {
-    let row: Vec<_> =
-        (0..call.len()).map(|index| call[index].to_sql(call.kind(index), call.zone())).collect();
+    let row: Vec<_> = (0..call.len())
+        .map(|index| call[index].to_sql(call.kind(index), call.zone()))
+        .collect();
     // One call of a user's function can take long.
     call.session.environment.check_interrupt()?;
     let mut scratch = call.session.scratch.borrow_mut();
     let value = program.evaluate(&row, &mut scratch, &"the call failed");
     if let Some(entry) = scratch.log.pop() {
-        fail!(DATA_EXCEPTION, "{}: {}", call.expr.function().name, entry.cause);
+        fail!(
+            DATA_EXCEPTION,
+            "{}: {}",
+            call.expr.function().name,
+            entry.cause
+        );
     }
-    Ok(program.kind.as_ref().map(|kind| Value::from_sql(value, kind)).into())
+    Ok(program
+        .kind
+        .as_ref()
+        .map(|kind| Value::from_sql(value, kind))
+        .into())
 }

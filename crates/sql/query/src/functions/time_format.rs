@@ -7,8 +7,14 @@ use crate::{
 };
 
 pub(super) const FUNCTIONS: Entries = &[
-    ("to_char(T, text) text for timestamp timestamptz interval", Strict(write)),
-    ("to_timestamp(text, text) timestamptz; to_date(text, text) date", Strict(read)),
+    (
+        "to_char(T, text) text for timestamp timestamptz interval",
+        Strict(write),
+    ),
+    (
+        "to_timestamp(text, text) timestamptz; to_date(text, text) date",
+        Strict(read),
+    ),
 ];
 
 const MAX_TEMPLATE_BYTES: usize = 10_000;
@@ -37,8 +43,10 @@ fn items(mut rest: &str) -> Result<Vec<Item<'_>>> {
     }
     let mut items = Vec::new();
     while !rest.is_empty() {
-        let mut item =
-            Item { is_padded: !matches!(rest.get(..2), Some("FM" | "fm" | "TM" | "tm")), ..Item::default() };
+        let mut item = Item {
+            is_padded: !matches!(rest.get(..2), Some("FM" | "fm" | "TM" | "tm")),
+            ..Item::default()
+        };
         rest = &rest[if item.is_padded { 0 } else { 2 }..];
         let is_next = |keyword: &&str| {
             rest.get(..keyword.len()).is_some_and(|text| {
@@ -50,8 +58,11 @@ fn items(mut rest: &str) -> Result<Vec<Item<'_>>> {
         };
         if let Some(keyword) = KEYWORDS.split(' ').find(is_next) {
             (item.keyword, (item.text, rest)) = (keyword, rest.split_at(keyword.len()));
-            (item.suffix, rest) =
-                rest.split_at(if matches!(rest.get(..2), Some("TH" | "th")) { 2 } else { 0 });
+            (item.suffix, rest) = rest.split_at(if matches!(rest.get(..2), Some("TH" | "th")) {
+                2
+            } else {
+                0
+            });
         } else if let Some(quoted) = rest.strip_prefix('"') {
             (item.text, rest) = quoted.split_once('"').unwrap_or((quoted, ""));
         } else {
@@ -63,7 +74,10 @@ fn items(mut rest: &str) -> Result<Vec<Item<'_>>> {
 }
 
 fn unsupported(item: &Item<'_>) -> Error {
-    error!(FEATURE_NOT_SUPPORTED, "the template pattern \"{}\" is not supported here", item.text)
+    error!(
+        FEATURE_NOT_SUPPORTED,
+        "the template pattern \"{}\" is not supported here", item.text
+    )
 }
 
 /// The fields of a timestamp or of an interval, which has no `days` since 1970.
@@ -84,13 +98,22 @@ fn write(call: &Call<'_>) -> Result<Value> {
                 month: (interval.months % 12).into(),
                 day: interval.days.into(),
             };
-            Moment { date, days: None, time: interval.micros, offset: 0, abbreviation: String::new() }
+            Moment {
+                date,
+                days: None,
+                time: interval.micros,
+                offset: 0,
+                abbreviation: String::new(),
+            }
         }
         value => {
             let (zone, instant) = (call.zone_of(0), value.as_int());
             let (days, time) = calendar::split(zone.to_local(instant));
-            let abbreviation =
-                if call.kind(0) == Type::TimestampTz { zone.abbreviation(instant) } else { String::new() };
+            let abbreviation = if call.kind(0) == Type::TimestampTz {
+                zone.abbreviation(instant)
+            } else {
+                String::new()
+            };
             Moment {
                 date: Date::from_days(days),
                 days: Some(days),
@@ -102,7 +125,10 @@ fn write(call: &Call<'_>) -> Result<Value> {
     };
     let mut out = String::new();
     for item in items(call.text(1))? {
-        out += &moment.number(&item).or_else(|| moment.word(&item)).ok_or_else(|| unsupported(&item))?;
+        out += &moment
+            .number(&item)
+            .or_else(|| moment.word(&item))
+            .ok_or_else(|| unsupported(&item))?;
     }
     Ok(out.into())
 }
@@ -118,7 +144,10 @@ fn fraction_digits(keyword: &str) -> Option<u32> {
 
 /// Gives a word the case of the keyword that asked for it.
 fn in_case_of(keyword: &str, word: &str) -> String {
-    match (keyword.contains(char::is_uppercase), keyword.contains(char::is_lowercase)) {
+    match (
+        keyword.contains(char::is_uppercase),
+        keyword.contains(char::is_lowercase),
+    ) {
         (true, true) => word.to_owned(),
         (true, false) => word.to_ascii_uppercase(),
         (false, _) => word.to_ascii_lowercase(),
@@ -127,15 +156,35 @@ fn in_case_of(keyword: &str, word: &str) -> String {
 
 impl Moment {
     fn number(&self, item: &Item<'_>) -> Option<String> {
-        let (field, time, length) = (|name| date_field(self.days?, name), self.time, item.keyword.len());
-        let year = |year: i64| (if length < 4 { year % 10_i64.pow(length as u32) } else { year }, length);
+        let (field, time, length) = (
+            |name| date_field(self.days?, name),
+            self.time,
+            item.keyword.len(),
+        );
+        let year = |year: i64| {
+            (
+                if length < 4 {
+                    year % 10_i64.pow(length as u32)
+                } else {
+                    year
+                },
+                length,
+            )
+        };
         let (number, width) = match item.keyword {
             "YYYY" | "YYY" | "YY" | "Y" => year(field("year").map_or(self.date.year, i64::abs)),
             "IYYY" | "IYY" | "IY" | "I" => year(field("isoyear")?.abs()),
             "MM" => (self.date.month, 2),
             "DD" => (self.date.day, if self.date.day < 0 { 1 } else { 2 }),
             "HH24" => (time / HOUR, 2),
-            "HH12" | "HH" => (if time / HOUR % 12 == 0 { 12 } else { time / HOUR % 12 }, 2),
+            "HH12" | "HH" => (
+                if time / HOUR % 12 == 0 {
+                    12
+                } else {
+                    time / HOUR % 12
+                },
+                2,
+            ),
             "MI" => (time / MINUTE % 60, 2),
             "SS" => (time / SECOND % 60, 2),
             "SSSS" | "SSSSS" => (time / SECOND, 1),
@@ -151,7 +200,11 @@ impl Moment {
             "J" => (field("julian")?, 1),
             keyword => {
                 return fraction_digits(keyword).map(|digits| {
-                    format!("{:01$}", time % SECOND / 10_i64.pow(6 - digits), digits as usize)
+                    format!(
+                        "{:01$}",
+                        time % SECOND / 10_i64.pow(6 - digits),
+                        digits as usize
+                    )
                 });
             }
         };
@@ -160,15 +213,30 @@ impl Moment {
             (1, _) | (_, 0 | 4..) => "th",
             (_, last) => ["st", "nd", "rd"][last as usize - 1],
         };
-        let width = if item.is_padded { width + usize::from(number < 0) } else { 0 };
-        Some(format!("{number:0width$}{}", in_case_of(item.suffix, suffix)))
+        let width = if item.is_padded {
+            width + usize::from(number < 0)
+        } else {
+            0
+        };
+        Some(format!(
+            "{number:0width$}{}",
+            in_case_of(item.suffix, suffix)
+        ))
     }
 
     fn word(&self, item: &Item<'_>) -> Option<String> {
-        let (is_pm, is_ad) = (usize::from(self.time / HOUR % 24 >= 12), usize::from(self.date.year > 0));
+        let (is_pm, is_ad) = (
+            usize::from(self.time / HOUR % 24 >= 12),
+            usize::from(self.date.year > 0),
+        );
         let (month, day) = self
             .days
-            .map(|days| (MONTHS[self.date.month as usize - 1], WEEKDAYS[calendar::weekday(days) as usize]))
+            .map(|days| {
+                (
+                    MONTHS[self.date.month as usize - 1],
+                    WEEKDAYS[calendar::weekday(days) as usize],
+                )
+            })
             .unzip();
         let word = match item.keyword {
             "" => return Some(item.text.to_owned()),
@@ -186,7 +254,11 @@ impl Moment {
             "TZM" => &calendar::format_time(self.offset)[3..5],
             _ => return None,
         };
-        let width = if item.is_padded && matches!(item.keyword, "MONTH" | "DAY") { 9 } else { 0 };
+        let width = if item.is_padded && matches!(item.keyword, "MONTH" | "DAY") {
+            9
+        } else {
+            0
+        };
         Some(format!("{:width$}", in_case_of(item.text, word)))
     }
 }
@@ -204,7 +276,11 @@ struct Reader<'a> {
 fn read(call: &Call<'_>) -> Result<Value> {
     let mut reader = Reader {
         rest: call.text(0),
-        date: Date { year: 0, month: 1, day: 1 },
+        date: Date {
+            year: 0,
+            month: 1,
+            day: 1,
+        },
         hours: 0,
         micros: 0,
         is_pm: None,
@@ -214,12 +290,27 @@ fn read(call: &Call<'_>) -> Result<Value> {
     for (index, item) in items.iter().enumerate() {
         if !reader.rest.is_empty() {
             reader.check_width(item, items.get(index + 1))?;
-            reader.item(item, items.get(index + 1).is_some_and(|next| !next.keyword.is_empty()))?;
+            reader.item(
+                item,
+                items
+                    .get(index + 1)
+                    .is_some_and(|next| !next.keyword.is_empty()),
+            )?;
         }
     }
-    let Reader { date, hours, micros, is_pm, offset, .. } = reader;
+    let Reader {
+        date,
+        hours,
+        micros,
+        is_pm,
+        offset,
+        ..
+    } = reader;
     if is_pm.is_some() && !(1..=12).contains(&hours) {
-        fail!(INVALID_DATETIME_FORMAT, "hour \"{hours}\" is invalid for the 12-hour clock");
+        fail!(
+            INVALID_DATETIME_FORMAT,
+            "hour \"{hours}\" is invalid for the 12-hour clock"
+        );
     }
     if call.expr.kind == Type::Date {
         return calendar::date(date.to_days()?);
@@ -228,8 +319,12 @@ fn read(call: &Call<'_>) -> Result<Value> {
         date.to_days()?,
         is_pm.map_or(hours, |is_pm| hours % 12 + 12 * i64::from(is_pm)) * HOUR + micros,
     )?;
-    let zone = offset.map(|(sign, micros)| Zone::fixed(sign * micros)).transpose()?;
-    Ok(Value::Timestamp(zone.as_ref().unwrap_or(call.zone()).to_instant(local)))
+    let zone = offset
+        .map(|(sign, micros)| Zone::fixed(sign * micros))
+        .transpose()?;
+    Ok(Value::Timestamp(
+        zone.as_ref().unwrap_or(call.zone()).to_instant(local),
+    ))
 }
 
 impl Reader<'_> {
@@ -240,27 +335,47 @@ impl Reader<'_> {
             "YY" | "MM" | "DD" | "HH24" | "HH12" | "HH" | "MI" | "SS" => 2,
             _ => 0,
         };
-        let is_fixed = item.is_padded && item.suffix.is_empty() && next.is_some_and(|next| width(next) > 0);
-        let digits = self.rest.trim_start().bytes().take(4).take_while(u8::is_ascii_digit).count();
-        if is_fixed && digits < width(item) { Err(self.mismatch()) } else { Ok(()) }
+        let is_fixed =
+            item.is_padded && item.suffix.is_empty() && next.is_some_and(|next| width(next) > 0);
+        let digits = self
+            .rest
+            .trim_start()
+            .bytes()
+            .take(4)
+            .take_while(u8::is_ascii_digit)
+            .count();
+        if is_fixed && digits < width(item) {
+            Err(self.mismatch())
+        } else {
+            Ok(())
+        }
     }
 
     /// A number directly before another keyword has a fixed width.
     fn item(&mut self, item: &Item<'_>, is_fixed: bool) -> Result<()> {
-        self.rest = if item.keyword.is_empty() { self.rest } else { self.rest.trim_start() };
+        self.rest = if item.keyword.is_empty() {
+            self.rest
+        } else {
+            self.rest.trim_start()
+        };
         let width = |digits: usize| if is_fixed { digits } else { 9 };
         match item.keyword {
             "" => {
                 for wanted in item.text.chars() {
-                    let is_skipped = |next: char| wanted.is_alphanumeric() || !next.is_alphanumeric();
+                    let is_skipped =
+                        |next: char| wanted.is_alphanumeric() || !next.is_alphanumeric();
                     self.rest = self.rest.strip_prefix(is_skipped).unwrap_or(self.rest);
                 }
             }
             "YYYY" => self.date.year = self.number(width(4), i64::MAX)?,
             "YY" => {
-                self.date.year = self
-                    .number(width(2), i64::MAX)
-                    .map(|year| if year < 100 { (year + 30) % 100 + 1970 } else { year })?;
+                self.date.year = self.number(width(2), i64::MAX).map(|year| {
+                    if year < 100 {
+                        (year + 30) % 100 + 1970
+                    } else {
+                        year
+                    }
+                })?;
             }
             "MM" => self.date.month = self.number(width(2), 12)?.max(1),
             "DD" => self.date.day = self.number(width(2), 31)?.max(1),
@@ -275,15 +390,23 @@ impl Reader<'_> {
             "AM" | "PM" => self.is_pm = Some(self.word(&["AM", "PM"], 2)? == 1),
             "MI" => self.micros += self.number(width(2), 59)? * MINUTE,
             "SS" => self.micros += self.number(width(2), 59)? * SECOND,
-            "TZH" => self.offset = Some((2 * self.word(&["-", "+"], 1)? - 1, self.number(2, 15)? * HOUR)),
+            "TZH" => {
+                self.offset = Some((
+                    2 * self.word(&["-", "+"], 1)? - 1,
+                    self.number(2, 15)? * HOUR,
+                ))
+            }
             "TZM" => {
                 let (sign, hours) = self.offset.unwrap_or((1, 0));
                 self.offset = Some((sign, hours + self.number(2, 59)? * MINUTE));
             }
             keyword => {
-                let (digits, before) =
-                    (fraction_digits(keyword).ok_or_else(|| unsupported(item))?, self.rest.len());
-                self.micros += self.number(width(digits as usize), 10_i64.pow(digits) - 1)? * SECOND
+                let (digits, before) = (
+                    fraction_digits(keyword).ok_or_else(|| unsupported(item))?,
+                    self.rest.len(),
+                );
+                self.micros += self.number(width(digits as usize), 10_i64.pow(digits) - 1)?
+                    * SECOND
                     / 10_i64.pow((before - self.rest.len()) as u32);
             }
         }
@@ -292,12 +415,19 @@ impl Reader<'_> {
     }
 
     fn number(&mut self, max_digits: usize, maximum: i64) -> Result<i64> {
-        let (digits, rest) =
-            self.rest.split_at(self.rest.bytes().take(max_digits).take_while(u8::is_ascii_digit).count());
+        let (digits, rest) = self.rest.split_at(
+            self.rest
+                .bytes()
+                .take(max_digits)
+                .take_while(u8::is_ascii_digit)
+                .count(),
+        );
         let number = digits.parse().map_err(|_| self.mismatch())?;
         self.rest = rest;
         if number > maximum {
-            Err(calendar::out_of_range(&format!("date/time field value {number}")))
+            Err(calendar::out_of_range(&format!(
+                "date/time field value {number}"
+            )))
         } else {
             Ok(number)
         }
@@ -316,6 +446,9 @@ impl Reader<'_> {
     }
 
     fn mismatch(&self) -> Error {
-        error!(INVALID_DATETIME_FORMAT, "\"{}\" does not match the template", self.rest)
+        error!(
+            INVALID_DATETIME_FORMAT,
+            "\"{}\" does not match the template", self.rest
+        )
     }
 }

@@ -23,8 +23,17 @@ fn describe(plan: &Plan, depth: usize, lines: &mut Vec<String>) {
             let name = |slot: usize| table.columns[slot - plan.slots[0]].name.as_str();
             let columns: Vec<_> = plan.live.iter().map(|slot| name(*slot)).collect();
             let bounded: Vec<_> = bounds(plan).iter().map(|bound| name(bound.slot)).collect();
-            let bounds = if bounded.is_empty() { "" } else { ", bounds on " };
-            &format!("Scan {} ({}){bounds}{}", table.name, columns.join(", "), bounded.join(", "))
+            let bounds = if bounded.is_empty() {
+                ""
+            } else {
+                ", bounds on "
+            };
+            &format!(
+                "Scan {} ({}){bounds}{}",
+                table.name,
+                columns.join(", "),
+                bounded.join(", ")
+            )
         }
         Step::CommonTable(index) => &format!("Rows of subquery {index}"),
         Step::OneRow | Step::Values => "Values",
@@ -49,5 +58,7 @@ fn describe(plan: &Plan, depth: usize, lines: &mut Vec<String>) {
         Step::WorkTable => "Work table",
     };
     lines.push("  ".repeat(depth) + label);
-    plan.inputs.iter().for_each(|input| describe(input, depth + 1, lines));
+    plan.inputs
+        .iter()
+        .for_each(|input| describe(input, depth + 1, lines));
 }

@@ -120,7 +120,13 @@ impl Comparison {
 
 impl Expr {
     pub(crate) fn new(op: Op, operands: Vec<Self>, kind: Type) -> Self {
-        Self { at: operands.first().map_or(0, |first| first.at), op, operands, kind, modifier: -1 }
+        Self {
+            at: operands.first().map_or(0, |first| first.at),
+            op,
+            operands,
+            kind,
+            modifier: -1,
+        }
     }
 
     pub(crate) fn constant(value: Value, kind: Type) -> Self {
@@ -133,7 +139,11 @@ impl Expr {
 
     /// Returns an expression without operands that has the same type and position.
     pub(crate) fn stand_in(&self, op: Op) -> Self {
-        Self { op, operands: Vec::new(), ..*self }
+        Self {
+            op,
+            operands: Vec::new(),
+            ..*self
+        }
     }
 
     /// Replaces it with a stand-in, and returns what it was.
@@ -143,12 +153,20 @@ impl Expr {
     }
 
     pub(crate) fn slot(&self) -> Option<Slot> {
-        if let Op::Column(slot) = self.op { Some(slot) } else { None }
+        if let Op::Column(slot) = self.op {
+            Some(slot)
+        } else {
+            None
+        }
     }
 
     /// Returns the first part, from the top, that passes a test.
     pub(crate) fn find(&self, test: &dyn Fn(&Self) -> bool) -> Option<&Self> {
-        if test(self) { Some(self) } else { self.operands.iter().find_map(|operand| operand.find(test)) }
+        if test(self) {
+            Some(self)
+        } else {
+            self.operands.iter().find_map(|operand| operand.find(test))
+        }
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -157,7 +175,9 @@ impl Expr {
 
     pub(crate) fn add_slots(&self, slots: &mut Slots) {
         slots.extend(self.slot());
-        self.operands.iter().for_each(|operand| operand.add_slots(slots));
+        self.operands
+            .iter()
+            .for_each(|operand| operand.add_slots(slots));
     }
 
     /// Whether it reads a slot that passes a test.
@@ -175,7 +195,8 @@ impl Expr {
     }
 
     pub(crate) fn has_subquery(&self) -> bool {
-        self.find(&|part| matches!(part.op, Op::Subquery { .. })).is_some()
+        self.find(&|part| matches!(part.op, Op::Subquery { .. }))
+            .is_some()
     }
 
     pub(crate) fn is_aggregate(&self) -> bool {
@@ -191,7 +212,9 @@ impl Expr {
     }
 
     pub(crate) fn function(&self) -> &Function {
-        let Op::Call(function) = &self.op else { unreachable!("the binder puts a call here") };
+        let Op::Call(function) = &self.op else {
+            unreachable!("the binder puts a call here")
+        };
         function
     }
 

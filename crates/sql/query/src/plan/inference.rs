@@ -9,23 +9,40 @@ const MAX_SIZE: usize = 200;
 /// Rewrites `(a, b) = (c, d)` as `a = c AND b = d`.
 pub(super) fn split_row_equality(condition: &mut Expr) {
     if condition.op == Op::CompareRows(Comparison::Equal)
-        && condition.operands.iter().all(|side| matches!(side.op, Op::Row(_)))
+        && condition
+            .operands
+            .iter()
+            .all(|side| matches!(side.op, Op::Row(_)))
     {
         let (left, right) = (condition.operands.remove(0), condition.operands.remove(0));
-        let equality =
-            |(left, right)| Expr::new(Op::Compare(Comparison::Equal), vec![left, right], Type::Bool);
-        (condition.op, condition.operands) =
-            (Op::And, left.operands.into_iter().zip(right.operands).map(equality).collect());
+        let equality = |(left, right)| {
+            Expr::new(
+                Op::Compare(Comparison::Equal),
+                vec![left, right],
+                Type::Bool,
+            )
+        };
+        (condition.op, condition.operands) = (
+            Op::And,
+            left.operands
+                .into_iter()
+                .zip(right.operands)
+                .map(equality)
+                .collect(),
+        );
     }
 }
 
 /// From `a = b` among the equalities and `a = 5` or `a IN (...)` among the facts, returns the same for `b`.
 pub(super) fn carry_constants(equalities: &[Expr], facts: &[Expr]) -> Vec<Expr> {
     let mut inferred = Vec::new();
-    for equality in
-        equalities.iter().take(MAX_CONDITIONS).filter(|it| it.op == Op::Compare(Comparison::Equal))
+    for equality in equalities
+        .iter()
+        .take(MAX_CONDITIONS)
+        .filter(|it| it.op == Op::Compare(Comparison::Equal))
     {
-        let (Some(left), Some(right)) = (equality.operands[0].slot(), equality.operands[1].slot()) else {
+        let (Some(left), Some(right)) = (equality.operands[0].slot(), equality.operands[1].slot())
+        else {
             continue;
         };
         for fact in facts.iter().take(MAX_CONDITIONS) {
@@ -43,19 +60,31 @@ pub(super) fn carry_constants(equalities: &[Expr], facts: &[Expr]) -> Vec<Expr> 
 }
 
 fn fixed_column(condition: &Expr) -> Option<Slot> {
-    let test = if let Op::Quantified(_, test) = &condition.op { test } else { &condition.op };
-    let (Op::Compare(Comparison::Equal), [column, value]) = (test, condition.operands.as_slice()) else {
+    let test = if let Op::Quantified(_, test) = &condition.op {
+        test
+    } else {
+        &condition.op
+    };
+    let (Op::Compare(Comparison::Equal), [column, value]) = (test, condition.operands.as_slice())
+    else {
         return None;
     };
     column.slot().filter(|_| {
-        value.size() <= MAX_SIZE && !value.reads(&|_| true) && !value.is_volatile() && !value.has_subquery()
+        value.size() <= MAX_SIZE
+            && !value.reads(&|_| true)
+            && !value.is_volatile()
+            && !value.has_subquery()
     })
 }
 
 /// Whether a condition cannot be true while these slots are NULL. Such a condition makes an outer join an inner one.
 pub(super) fn rejects_nulls(condition: &Expr, slots: &Slots) -> bool {
     let is_null = |operand: &Expr| {
-        let column = if operand.op == Op::Cast { &operand.operands[0] } else { operand };
+        let column = if operand.op == Op::Cast {
+            &operand.operands[0]
+        } else {
+            operand
+        };
         column.slot().is_some_and(|slot| slots.contains(&slot))
     };
     matches!(condition.op, Op::Compare(_) | Op::IsNotNull) && condition.operands.iter().any(is_null)

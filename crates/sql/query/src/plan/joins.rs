@@ -37,17 +37,25 @@ impl Program {
         let nullable = right.written_slots();
         if kind == JoinKind::Full {
             let keys = extract_keys(&mut on, &nullable);
-            let inputs = vec![self.push(left, Vec::new(), frequency), self.index(right, Vec::new(), keys)];
+            let inputs = vec![
+                self.push(left, Vec::new(), frequency),
+                self.index(right, Vec::new(), keys),
+            ];
             return Plan::new(Step::Join(kind), inputs, on).filtered(conditions);
         }
-        if conditions.iter().any(|condition| rejects_nulls(condition, &nullable)) {
+        if conditions
+            .iter()
+            .any(|condition| rejects_nulls(condition, &nullable))
+        {
             return self.inner_join(
                 Plan::new(Step::Join(JoinKind::Inner), vec![left, right], on),
                 conditions,
                 frequency,
             );
         }
-        let early = extract(&mut conditions, &|condition| !condition.reads(&|slot| nullable.contains(&slot)));
+        let early = extract(&mut conditions, &|condition| {
+            !condition.reads(&|slot| nullable.contains(&slot))
+        });
         on.append(&mut carry_constants(&on, &early));
         if frequency == Frequency::Once
             && self.is_stream(&right)
@@ -58,11 +66,16 @@ impl Program {
                 !condition.is_volatile() && !condition.reads(&|slot| !nullable.contains(&slot))
             });
             let keys = extract_keys(&mut on, &left.written_slots());
-            let inputs = vec![self.push(right, local, frequency), self.index(left, early, keys)];
+            let inputs = vec![
+                self.push(right, local, frequency),
+                self.index(left, early, keys),
+            ];
             return Plan::new(Step::Join(JoinKind::Right), inputs, on).filtered(conditions);
         }
         let volatile = extract(&mut on, &Expr::is_volatile);
-        let right = self.second_input(right, on, &left.written_slots()).filtered(volatile);
+        let right = self
+            .second_input(right, on, &left.written_slots())
+            .filtered(volatile);
         let inputs = vec![self.push(left, early, frequency), right];
         Plan::new(Step::Join(JoinKind::Left), inputs, Vec::new()).filtered(conditions)
     }
@@ -77,8 +90,9 @@ impl Program {
             let Input { plan, own, .. } =
                 inputs.remove(self.choose(&inputs, &conditions, &available, &pending));
             pending.retain(|slot| !own.contains(slot));
-            let ready =
-                extract(&mut conditions, &|condition| !condition.reads(&|slot| pending.contains(&slot)));
+            let ready = extract(&mut conditions, &|condition| {
+                !condition.reads(&|slot| pending.contains(&slot))
+            });
             joined = Some(match joined {
                 None => self.push(plan, ready, frequency),
                 Some(left) => Plan::new(
@@ -102,9 +116,18 @@ impl Program {
     }
 
     /// Returns the index of the input to join next.
-    fn choose(&self, inputs: &[Input], conditions: &[Expr], available: &Slots, pending: &Slots) -> usize {
+    fn choose(
+        &self,
+        inputs: &[Input],
+        conditions: &[Expr],
+        available: &Slots,
+        pending: &Slots,
+    ) -> usize {
         // The work table changes in each round, so a hash table of it could not be kept.
-        if let Some(index) = inputs.iter().position(|input| matches!(input.plan.step, Step::WorkTable)) {
+        if let Some(index) = inputs
+            .iter()
+            .position(|input| matches!(input.plan.step, Step::WorkTable))
+        {
             return index;
         }
         let is_preferred = |input: &Input| {
@@ -113,7 +136,8 @@ impl Program {
             }
             conditions.iter().any(|condition| {
                 condition.reads(&|slot| available.contains(&slot))
-                    && !condition.reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
+                    && !condition
+                        .reads(&|slot| pending.contains(&slot) && !input.own.contains(&slot))
             })
         };
         if inputs.len() > MAX_REORDERED_INPUTS {
@@ -121,7 +145,9 @@ impl Program {
         }
         inputs
             .iter()
-            .position(|input| !input.outer.iter().any(|slot| pending.contains(slot)) && is_preferred(input))
+            .position(|input| {
+                !input.outer.iter().any(|slot| pending.contains(slot)) && is_preferred(input)
+            })
             .unwrap_or(0)
     }
 
@@ -142,7 +168,11 @@ impl Program {
 
 fn flatten(mut plan: Plan, inputs: &mut Vec<Input>, conditions: &mut Vec<Expr>) {
     if !matches!(plan.step, Step::Join(JoinKind::Inner)) {
-        return inputs.push(Input { own: plan.written_slots(), outer: plan.outer_slots(), plan });
+        return inputs.push(Input {
+            own: plan.written_slots(),
+            outer: plan.outer_slots(),
+            plan,
+        });
     }
     conditions.append(&mut conjuncts(take(&mut plan.exprs)));
     for input in plan.inputs {

@@ -24,7 +24,9 @@ impl Program {
             }
         }
         if matches!(plan.step, Step::Scan(_)) {
-            plan.exprs.iter().for_each(|condition| condition.add_slots(needed));
+            plan.exprs
+                .iter()
+                .for_each(|condition| condition.add_slots(needed));
         }
         plan.live = plan.written_slots().intersection(needed).copied().collect();
         for expr in &mut plan.exprs {
@@ -44,8 +46,11 @@ impl Program {
     fn simplify(&mut self, expr: &mut Expr, is_eager: bool) -> bool {
         split_row_equality(expr);
         let is_eager = is_eager && !matches!(expr.op, Op::Case | Op::Coalesce | Op::And | Op::Or);
-        let constant: Vec<bool> =
-            expr.operands.iter_mut().map(|operand| self.simplify(operand, is_eager)).collect();
+        let constant: Vec<bool> = expr
+            .operands
+            .iter_mut()
+            .map(|operand| self.simplify(operand, is_eager))
+            .collect();
         let is_pure = match &expr.op {
             Op::Column(_) | Op::Subject | Op::Grouping => false,
             Op::Call(function) => function.is_scalar() && !function.is_volatile(),
@@ -55,9 +60,16 @@ impl Program {
             return true;
         }
         match (&expr.op, expr.operands.as_slice()) {
-            (Op::Cast, [Expr { op: Op::Column(slot), kind, .. }])
-                if expr.modifier < 0 && cast::keeps_value(*kind, expr.kind) =>
-            {
+            (
+                Op::Cast,
+                [
+                    Expr {
+                        op: Op::Column(slot),
+                        kind,
+                        ..
+                    },
+                ],
+            ) if expr.modifier < 0 && cast::keeps_value(*kind, expr.kind) => {
                 *expr = expr.stand_in(Op::Column(*slot));
             }
             (Op::Quantified(Quantifier::Any, test), [_, array])
@@ -74,7 +86,12 @@ impl Program {
             }
             _ => {}
         }
-        for (operand, _) in expr.operands.iter_mut().zip(constant).filter(|(_, is_constant)| *is_constant) {
+        for (operand, _) in expr
+            .operands
+            .iter_mut()
+            .zip(constant)
+            .filter(|(_, is_constant)| *is_constant)
+        {
             self.hoist(operand, is_eager);
         }
         false
@@ -84,11 +101,11 @@ impl Program {
         if matches!(expr.op, Op::Constant(_) | Op::Parameter(_)) {
             return;
         }
-        let is_external =
-            |part: &Expr| matches!(&part.op, Op::Call(function) if matches!(function.body, Body::External));
+        let is_external = |part: &Expr| matches!(&part.op, Op::Call(function) if matches!(function.body, Body::External));
         if is_eager && !expr.has_subquery() && expr.find(&is_external).is_none() {
             self.eager_constants.push(self.constants.len());
         }
-        self.constants.push(expr.replace(Op::Once(self.constants.len())));
+        self.constants
+            .push(expr.replace(Op::Once(self.constants.len())));
     }
 }

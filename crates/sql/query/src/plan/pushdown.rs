@@ -3,7 +3,9 @@
 //! The second input of a join, a correlated subquery and a recursive term are all repeated. Their largest parts that
 //! read no outer column go into a [`Step::Index`], whose keys are the equalities with outer columns. That one rule
 //! gives hash joins and hashed subqueries.
-use super::{Comparison, Expr, Op, Plan, Program, Slots, Step, Usage, inference::split_row_equality};
+use super::{
+    Comparison, Expr, Op, Plan, Program, Slots, Step, Usage, inference::split_row_equality,
+};
 use crate::Type;
 use base::{ColdSort, CollectOrdered};
 use std::{mem::take, sync::Arc};
@@ -28,7 +30,11 @@ pub(crate) fn optimize(program: &mut Program) {
         let mut plan = if usage == Usage::Materialized {
             program.index(plan, Vec::new(), Vec::new())
         } else {
-            let frequency = if plan.outer_slots().is_empty() { Frequency::Once } else { Frequency::Repeated };
+            let frequency = if plan.outer_slots().is_empty() {
+                Frequency::Once
+            } else {
+                Frequency::Repeated
+            };
             program.push(plan, Vec::new(), frequency)
         };
         let mut needed = program.queries[index].outputs.iter().copied().collect_set();
@@ -43,7 +49,12 @@ impl Program {
     }
 
     /// Returns a plan for the rows of `plan` that meet the conditions.
-    pub(super) fn push(&mut self, mut plan: Plan, mut conditions: Vec<Expr>, frequency: Frequency) -> Plan {
+    pub(super) fn push(
+        &mut self,
+        mut plan: Plan,
+        mut conditions: Vec<Expr>,
+        frequency: Frequency,
+    ) -> Plan {
         if frequency == Frequency::Repeated
             && !matches!(plan.step, Step::OneRow)
             && !plan.is_volatile()
@@ -53,13 +64,20 @@ impl Program {
         }
         conditions.cold_sort_by_key(Expr::has_subquery);
         let passing = match &plan.step {
-            Step::Scan(_) => return Plan { exprs: conditions, ..plan },
+            Step::Scan(_) => {
+                return Plan {
+                    exprs: conditions,
+                    ..plan
+                };
+            }
             Step::Join(kind) => return self.join(*kind, plan, conditions, frequency),
             Step::Filter => {
                 let mut own = conjuncts(take(&mut plan.exprs));
                 let volatile = extract(&mut own, &Expr::is_volatile);
                 own.append(&mut conditions);
-                return self.push(plan.pop_input(), own, frequency).filtered(volatile);
+                return self
+                    .push(plan.pop_input(), own, frequency)
+                    .filtered(volatile);
             }
             Step::CommonTable(index) if self.queries[*index].usage == Usage::Inlined => {
                 let outputs = self.queries[*index]
@@ -67,24 +85,44 @@ impl Program {
                     .iter()
                     .map(|slot| Expr::column(*slot, Type::Unknown))
                     .collect();
-                let inlined = self.take_query(*index).then(Step::Project, outputs).writing(plan.slots);
+                let inlined = self
+                    .take_query(*index)
+                    .then(Step::Project, outputs)
+                    .writing(plan.slots);
                 return self.push(inlined, conditions, frequency);
             }
             Step::Project | Step::Expand | Step::Sort(_) => translate(&plan, &mut conditions),
-            Step::Aggregate { key_count: 1.., sets } if sets.len() == 1 => translate(&plan, &mut conditions),
+            Step::Aggregate {
+                key_count: 1..,
+                sets,
+            } if sets.len() == 1 => translate(&plan, &mut conditions),
             Step::Distinct => extract_on_keys(&mut conditions, &plan.exprs),
             Step::Window => {
                 let (keys, order) = plan.exprs[0].window_keys();
                 extract_on_keys(&mut conditions, &keys[..keys.len() - order.len()])
             }
-            Step::Append => extract(&mut conditions, &|condition| condition.size() <= MAX_COPIED_SIZE),
+            Step::Append => extract(&mut conditions, &|condition| {
+                condition.size() <= MAX_COPIED_SIZE
+            }),
             _ => Vec::new(),
         };
         let count = plan.inputs.len();
-        for (input, passing) in take(&mut plan.inputs).into_iter().zip(std::iter::repeat_n(passing, count)) {
-            let is_recursive_term = matches!(plan.step, Step::Recursive { .. }) && !plan.inputs.is_empty();
-            let frequency = if is_recursive_term { Frequency::Repeated } else { frequency };
-            plan.inputs.push(Arc::new(self.push(Arc::unwrap_or_clone(input), passing, frequency)));
+        for (input, passing) in take(&mut plan.inputs)
+            .into_iter()
+            .zip(std::iter::repeat_n(passing, count))
+        {
+            let is_recursive_term =
+                matches!(plan.step, Step::Recursive { .. }) && !plan.inputs.is_empty();
+            let frequency = if is_recursive_term {
+                Frequency::Repeated
+            } else {
+                frequency
+            };
+            plan.inputs.push(Arc::new(self.push(
+                Arc::unwrap_or_clone(input),
+                passing,
+                frequency,
+            )));
         }
         plan.filtered(conditions)
     }
@@ -92,7 +130,9 @@ impl Program {
     /// Keeps the rows of a plan, to find those that meet conditions on outer columns.
     pub(super) fn lookup(&mut self, plan: Plan, mut conditions: Vec<Expr>) -> Plan {
         let own = plan.written_slots();
-        let local = extract(&mut conditions, &|condition| !condition.reads(&|slot| !own.contains(&slot)));
+        let local = extract(&mut conditions, &|condition| {
+            !condition.reads(&|slot| !own.contains(&slot))
+        });
         let keys = extract_keys(&mut conditions, &own);
         self.index(plan, local, keys).filtered(conditions)
     }
@@ -100,8 +140,13 @@ impl Program {
     pub(super) fn index(&mut self, plan: Plan, conditions: Vec<Expr>, keys: Vec<Expr>) -> Plan {
         let (id, outer) = (self.index_count, plan.outer_slots());
         self.index_count += 1;
-        let frequency = if outer.is_empty() { Frequency::Once } else { Frequency::Repeated };
-        self.push(plan, conditions, frequency).then(Step::Index { id, outer }, keys)
+        let frequency = if outer.is_empty() {
+            Frequency::Once
+        } else {
+            Frequency::Repeated
+        };
+        self.push(plan, conditions, frequency)
+            .then(Step::Index { id, outer }, keys)
     }
 }
 
@@ -120,7 +165,9 @@ pub(super) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
 
 /// Removes and returns the conditions that pass a test.
 pub(super) fn extract(conditions: &mut Vec<Expr>, test: &dyn Fn(&Expr) -> bool) -> Vec<Expr> {
-    conditions.extract_if(.., |condition| test(condition)).collect()
+    conditions
+        .extract_if(.., |condition| test(condition))
+        .collect()
 }
 
 fn extract_on_keys(conditions: &mut Vec<Expr>, keys: &[Expr]) -> Vec<Expr> {
@@ -134,7 +181,9 @@ pub(super) fn extract_keys(conditions: &mut Vec<Expr>, own: &Slots) -> Vec<Expr>
     let is_inner = |side: &Expr| !side.reads(&|slot| !own.contains(&slot));
     let is_outer = |side: &Expr| !side.reads(&|slot| own.contains(&slot));
     let inner_side = |equality: &Expr| {
-        (0..2).find(|side| is_inner(&equality.operands[*side]) && is_outer(&equality.operands[1 - side]))
+        (0..2).find(|side| {
+            is_inner(&equality.operands[*side]) && is_outer(&equality.operands[1 - side])
+        })
     };
     let (mut keys, mut probes) = (Vec::new(), Vec::new());
     for mut condition in take(conditions) {
@@ -158,7 +207,9 @@ fn translate(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
         if let Some(slot) = expr.slot().and_then(source) {
             expr.op = Op::Column(slot);
         }
-        expr.operands.iter_mut().for_each(|operand| rename(operand, source));
+        expr.operands
+            .iter_mut()
+            .for_each(|operand| rename(operand, source));
     }
     let source = |slot| match plan.slots.iter().position(|written| *written == slot) {
         Some(index) => plan.exprs.get(index)?.slot(),
@@ -169,6 +220,8 @@ fn translate(plan: &Plan, conditions: &mut Vec<Expr>) -> Vec<Expr> {
         let can_rename = !condition.has_subquery();
         !condition.reads(&|slot| source(slot).is_none_or(|source| source != slot && !can_rename))
     });
-    passing.iter_mut().for_each(|condition| rename(condition, &source));
+    passing
+        .iter_mut()
+        .for_each(|condition| rename(condition, &source));
     passing
 }

@@ -30,26 +30,49 @@ impl Parser<'_> {
             self.expect(")")?;
             return self.node(Form::Cast(kind, modifier), vec![operand], at);
         }
-        if let Some(node) = if self.is_at_name() { self.typed_literal() } else { self.keyword_function() }? {
+        if let Some(node) = if self.is_at_name() {
+            self.typed_literal()
+        } else {
+            self.keyword_function()
+        }? {
             return Ok(node);
         }
         let path = self.path()?;
         if !self.eat("(") {
-            let form = if self.eat(". *") { Form::Star(path) } else { Form::Name(path) };
+            let form = if self.eat(". *") {
+                Form::Star(path)
+            } else {
+                Form::Name(path)
+            };
             return self.node(form, Vec::new(), at);
         }
-        let is_qualified = path.len() == 2 && matches!(path[0].as_str(), "pg_catalog" | "information_schema");
-        let mut call =
-            Box::new(Call { name: path[usize::from(is_qualified)..].join("."), ..Call::default() });
+        let is_qualified =
+            path.len() == 2 && matches!(path[0].as_str(), "pg_catalog" | "information_schema");
+        let mut call = Box::new(Call {
+            name: path[usize::from(is_qualified)..].join("."),
+            ..Call::default()
+        });
         let (operands, below) = self.measured(|parser| {
             let arguments = parser.arguments(&mut call)?;
             parser.call_clauses(&mut call).map(|()| arguments)
         })?;
-        Ok(Node { form: Form::Call(call), operands, at, height: self.height_above(below)? })
+        Ok(Node {
+            form: Form::Call(call),
+            operands,
+            at,
+            height: self.height_above(below)?,
+        })
     }
 
     pub(super) fn call_of(&mut self, name: &str, arguments: Vec<Node>, at: usize) -> Result<Node> {
-        self.node(Form::Call(Box::new(Call { name: name.to_owned(), ..Call::default() })), arguments, at)
+        self.node(
+            Form::Call(Box::new(Call {
+                name: name.to_owned(),
+                ..Call::default()
+            })),
+            arguments,
+            at,
+        )
     }
 
     fn keyword_function(&mut self) -> Result<Option<Node>> {
@@ -65,7 +88,9 @@ impl Parser<'_> {
         {
             let precision = self.small_number()?.min(6);
             self.expect(")")?;
-            return self.node(Form::Cast(kind, precision), vec![call], at).map(Some);
+            return self
+                .node(Form::Cast(kind, precision), vec![call], at)
+                .map(Some);
         }
         Ok(Some(call))
     }
@@ -79,7 +104,10 @@ impl Parser<'_> {
             "extract" if self.peek(1) == "from" => {
                 let unit = self.advance();
                 self.position += 1;
-                Ok(vec![self.literal(unit.into(), Type::Text)?, self.expression()?])
+                Ok(vec![
+                    self.literal(unit.into(), Type::Text)?,
+                    self.expression()?,
+                ])
             }
             "position" => {
                 let part = self.expression_above(Precedence::Pattern)?;
@@ -103,7 +131,11 @@ impl Parser<'_> {
 
     fn trim_arguments(&mut self, call: &mut Call) -> Result<Vec<Node>> {
         call.name = self
-            .choose(&[("leading", "ltrim"), ("trailing", "rtrim"), ("both", "btrim")])
+            .choose(&[
+                ("leading", "ltrim"),
+                ("trailing", "rtrim"),
+                ("both", "btrim"),
+            ])
             .unwrap_or("btrim")
             .to_owned();
         self.eat("from");
@@ -141,9 +173,9 @@ impl Parser<'_> {
         let (mut given, mut has_names) = (names.map(|_| false), false);
         for position in 0..names.len() {
             let at = self.at();
-            let named = names
-                .iter()
-                .position(|name| self.eat(&format!("{name} =>")) || self.eat(&format!("{name} : =")));
+            let named = names.iter().position(|name| {
+                self.eat(&format!("{name} =>")) || self.eat(&format!("{name} : ="))
+            });
             if has_names && named.is_none() {
                 fail!(SYNTAX_ERROR @ at, "positional argument cannot follow named argument");
             }
@@ -177,14 +209,21 @@ impl Parser<'_> {
             call.window = Some(if self.peek(0) == "(" {
                 self.window()?
             } else {
-                Window { base: Some(self.name()?), at, ..Window::default() }
+                Window {
+                    base: Some(self.name()?),
+                    at,
+                    ..Window::default()
+                }
             });
         }
         Ok(())
     }
 
     pub(super) fn window(&mut self) -> Result<Window> {
-        let mut window = Window { at: self.at(), ..Window::default() };
+        let mut window = Window {
+            at: self.at(),
+            ..Window::default()
+        };
         self.expect("(")?;
         if self.is_at_name() && !matches!(self.peek(0), "partition" | "rows" | "range" | "groups") {
             window.base = Some(self.advance());
@@ -199,12 +238,17 @@ impl Parser<'_> {
             ("groups", FrameUnit::Groups),
         ]) {
             let (has_end, at) = (self.eat("between"), self.at());
-            let (start, mut end) = (self.frame_bound(&mut window.offsets[0])?, FrameBound::CurrentRow);
+            let (start, mut end) = (
+                self.frame_bound(&mut window.offsets[0])?,
+                FrameBound::CurrentRow,
+            );
             if has_end {
                 self.expect("and")?;
                 end = self.frame_bound(&mut window.offsets[1])?;
             }
-            if start > end || start == FrameBound::UnboundedFollowing || end == FrameBound::UnboundedPreceding
+            if start > end
+                || start == FrameBound::UnboundedFollowing
+                || end == FrameBound::UnboundedPreceding
             {
                 fail!(WINDOWING_ERROR @ at, "a frame cannot start after its end");
             }
@@ -233,7 +277,10 @@ impl Parser<'_> {
             return Ok(bound);
         }
         *offset = Some(self.expression()?);
-        self.choose(&[("preceding", FrameBound::Preceding), ("following", FrameBound::Following)])
-            .ok_or_else(|| self.unexpected())
+        self.choose(&[
+            ("preceding", FrameBound::Preceding),
+            ("following", FrameBound::Following),
+        ])
+        .ok_or_else(|| self.unexpected())
     }
 }

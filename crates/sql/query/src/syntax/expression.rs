@@ -32,7 +32,11 @@ impl Parser<'_> {
 
     /// Reads an expression if a phrase introduces one.
     pub(super) fn expression_after(&mut self, phrase: &str) -> Result<Option<Node>> {
-        if self.eat(phrase) { self.expression().map(Some) } else { Ok(None) }
+        if self.eat(phrase) {
+            self.expression().map(Some)
+        } else {
+            Ok(None)
+        }
     }
 
     /// Reads an expression whose operators bind more tightly than `floor`.
@@ -81,7 +85,9 @@ impl Parser<'_> {
         let (operator, operand) = (self.operator()?, self.expression_above(floor)?);
         match &operand.form {
             Form::Number(text) if operator == "-" => {
-                let negated = text.strip_prefix('-').map_or_else(|| format!("-{text}"), str::to_owned);
+                let negated = text
+                    .strip_prefix('-')
+                    .map_or_else(|| format!("-{text}"), str::to_owned);
                 self.node(Form::Number(negated), Vec::new(), at)
             }
             _ => self.node(Form::Operator(operator), vec![operand], at),
@@ -104,8 +110,11 @@ impl Parser<'_> {
         let (at, precedence) = (self.at(), self.precedence());
         match precedence {
             Precedence::Or | Precedence::And => {
-                let (word, form) =
-                    if precedence == Precedence::Or { ("or", Form::Or) } else { ("and", Form::And) };
+                let (word, form) = if precedence == Precedence::Or {
+                    ("or", Form::Or)
+                } else {
+                    ("and", Form::And)
+                };
                 let mut operands = vec![left];
                 while self.eat(word) {
                     operands.push(self.expression_above(precedence)?);
@@ -152,7 +161,11 @@ impl Parser<'_> {
             ("all (", Quantifier::All),
         ]) {
             let right = self.parenthesized(at)?;
-            return self.node(Form::Quantified(operator, quantifier), vec![left, right], at);
+            return self.node(
+                Form::Quantified(operator, quantifier),
+                vec![left, right],
+                at,
+            );
         }
         let mut right = self.expression_above(precedence)?;
         if precedence == Precedence::Pattern && self.eat("escape") {
@@ -167,14 +180,29 @@ impl Parser<'_> {
 
     fn is_test(&mut self, left: Node) -> Result<Node> {
         let (at, mut operands) = (self.at(), vec![left]);
-        if let Some(is_null) =
-            self.choose(&[("is null", true), ("isnull", true), ("is not null", false), ("notnull", false)])
-        {
-            return self.node(if is_null { Form::IsNull } else { Form::IsNotNull }, operands, at);
+        if let Some(is_null) = self.choose(&[
+            ("is null", true),
+            ("isnull", true),
+            ("is not null", false),
+            ("notnull", false),
+        ]) {
+            return self.node(
+                if is_null {
+                    Form::IsNull
+                } else {
+                    Form::IsNotNull
+                },
+                operands,
+                at,
+            );
         }
         self.expect("is")?;
         let is_negated = self.eat("not");
-        let form = match self.choose(&[("true", Some(true)), ("false", Some(false)), ("unknown", None)]) {
+        let form = match self.choose(&[
+            ("true", Some(true)),
+            ("false", Some(false)),
+            ("unknown", None),
+        ]) {
             Some(truth) => Form::Is(truth),
             None => {
                 self.expect("distinct from")?;
@@ -183,7 +211,11 @@ impl Parser<'_> {
             }
         };
         let test = self.node(form, operands, at)?;
-        if is_negated { self.node(Form::Not, vec![test], at) } else { Ok(test) }
+        if is_negated {
+            self.node(Form::Not, vec![test], at)
+        } else {
+            Ok(test)
+        }
     }
 
     /// Reads `LIKE`, `SIMILAR TO`, `BETWEEN`, `IN` or `OVERLAPS`.
@@ -191,16 +223,24 @@ impl Parser<'_> {
         let at = self.at();
         if self.eat("overlaps") {
             let periods = [left, self.expression_above(Precedence::Pattern)?];
-            if let Some(other) =
-                periods.iter().find(|it| !matches!(it.form, Form::Row) || it.operands.len() != 2)
+            if let Some(other) = periods
+                .iter()
+                .find(|it| !matches!(it.form, Form::Row) || it.operands.len() != 2)
             {
                 fail!(SYNTAX_ERROR @ other.at, "each side of OVERLAPS must be a row of two values");
             }
-            return self.call_of("overlaps", periods.into_iter().flat_map(|it| it.operands).collect(), at);
+            return self.call_of(
+                "overlaps",
+                periods.into_iter().flat_map(|it| it.operands).collect(),
+                at,
+            );
         }
-        if let Some(operator) =
-            self.choose(&[("like", "~~"), ("ilike", "~~*"), ("not like", "!~~"), ("not ilike", "!~~*")])
-        {
+        if let Some(operator) = self.choose(&[
+            ("like", "~~"),
+            ("ilike", "~~*"),
+            ("not like", "!~~"),
+            ("not ilike", "!~~*"),
+        ]) {
             return self.right_operand(left, operator.to_owned(), Precedence::Pattern, at);
         }
         let (is_negated, mut operands) = (self.eat("not"), vec![left]);
@@ -230,7 +270,11 @@ impl Parser<'_> {
             }
         };
         let test = self.node(form, operands, at)?;
-        if is_negated { self.node(Form::Not, vec![test], at) } else { Ok(test) }
+        if is_negated {
+            self.node(Form::Not, vec![test], at)
+        } else {
+            Ok(test)
+        }
     }
 
     pub(super) fn primary(&mut self) -> Result<Node> {
@@ -267,7 +311,11 @@ impl Parser<'_> {
         if self.peek(0) == "[" {
             fail!(FEATURE_NOT_SUPPORTED @ at, "arrays with several dimensions are not supported");
         }
-        let operands = if self.peek(0) == close { Vec::new() } else { self.list(Self::expression)? };
+        let operands = if self.peek(0) == close {
+            Vec::new()
+        } else {
+            self.list(Self::expression)?
+        };
         self.expect(close)?;
         self.node(form, operands, at)
     }
@@ -279,7 +327,11 @@ impl Parser<'_> {
         }
         let mut items = self.list(Self::expression)?;
         self.expect(")")?;
-        if items.len() == 1 { Ok(items.remove(0)) } else { self.node(Form::Row, items, at) }
+        if items.len() == 1 {
+            Ok(items.remove(0))
+        } else {
+            self.node(Form::Row, items, at)
+        }
     }
 
     fn subquery(&mut self, kind: SubqueryKind, at: usize) -> Result<Node> {
@@ -295,7 +347,11 @@ impl Parser<'_> {
 
     fn case(&mut self, at: usize) -> Result<Node> {
         let has_subject = self.peek(0) != "when";
-        let mut operands = if has_subject { vec![self.expression()?] } else { Vec::new() };
+        let mut operands = if has_subject {
+            vec![self.expression()?]
+        } else {
+            Vec::new()
+        };
         while operands.len() < 2 || self.peek(0) == "when" {
             for word in ["when", "then"] {
                 self.expect(word)?;
@@ -326,7 +382,11 @@ impl Parser<'_> {
                     operands.push(self.subscript("]", i32::MAX)?);
                 }
                 self.expect("]")?;
-                if operands.len() == 2 { Form::Subscript } else { Form::Slice }
+                if operands.len() == 2 {
+                    Form::Subscript
+                } else {
+                    Form::Slice
+                }
             };
             if matches!(form, Form::Slice) && self.peek(0) == "[" {
                 fail!(FEATURE_NOT_SUPPORTED @ at, "arrays with several dimensions are not supported");

@@ -32,7 +32,9 @@ pub(super) fn is_reserved(word: &str) -> bool {
 /// Puts a name in quotes if it needs them, as `quote_ident` does.
 pub fn quote_identifier(name: &str) -> String {
     let is_plain = matches!(name.as_bytes(), [b'a'..=b'z' | b'_', ..])
-        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
+        && name
+            .bytes()
+            .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
     if is_plain && !is_reserved(name) && !QUOTED.split(' ').any(|word| word == name) {
         return name.to_owned();
     }

@@ -72,12 +72,19 @@ pub fn tokenize(text: &str) -> Result<Vec<Token>> {
         match tokens.last_mut() {
             // A string can be continued on the next line.
             Some(last)
-                if kind == TokenKind::String && last.kind == kind && text[last.end..start].contains('\n') =>
+                if kind == TokenKind::String
+                    && last.kind == kind
+                    && text[last.end..start].contains('\n') =>
             {
                 last.text.push_str(&content);
                 last.end = end;
             }
-            _ => tokens.push(Token { kind, text: content, start, end }),
+            _ => tokens.push(Token {
+                kind,
+                text: content,
+                start,
+                end,
+            }),
         }
     }
 }
@@ -111,9 +118,14 @@ fn token(text: &str) -> Result<(TokenKind, String, usize)> {
     let bytes = text.as_bytes();
     let (kind, length) = match bytes {
         [b'\'' | b'"', ..] => return quoted(bytes, 0, false),
-        [b'e' | b'E' | b'n' | b'N', b'\'', ..] => return quoted(bytes, 1, text.starts_with(['e', 'E'])),
+        [b'e' | b'E' | b'n' | b'N', b'\'', ..] => {
+            return quoted(bytes, 1, text.starts_with(['e', 'E']));
+        }
         [b'u' | b'U', b'&', b'\'' | b'"', ..] | [b'b' | b'B' | b'x' | b'X', b'\'', ..] => {
-            fail!(FEATURE_NOT_SUPPORTED, "bit strings and U& literals are not supported")
+            fail!(
+                FEATURE_NOT_SUPPORTED,
+                "bit strings and U& literals are not supported"
+            )
         }
         [b'$', b'0'..=b'9', ..] => {
             let length = 1 + span(&bytes[1..], u8::is_ascii_digit);
@@ -124,19 +136,28 @@ fn token(text: &str) -> Result<(TokenKind, String, usize)> {
             let Some(length) = rest.find(tag) else {
                 fail!(SYNTAX_ERROR, "unterminated dollar-quoted string")
             };
-            return Ok((TokenKind::String, rest[..length].to_owned(), length + 2 * tag.len()));
+            return Ok((
+                TokenKind::String,
+                rest[..length].to_owned(),
+                length + 2 * tag.len(),
+            ));
         }
         [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => (TokenKind::Number, number_length(bytes)?),
-        [first, ..] if is_name_byte(first) => {
-            (TokenKind::Word, span(bytes, |byte| is_name_byte(byte) || *byte == b'$'))
-        }
+        [first, ..] if is_name_byte(first) => (
+            TokenKind::Word,
+            span(bytes, |byte| is_name_byte(byte) || *byte == b'$'),
+        ),
         [b':', b':', ..] => (TokenKind::Punctuation, 2),
         _ => match operator_length(bytes) {
             0 => (TokenKind::Punctuation, 1),
             length => (TokenKind::Operator, length),
         },
     };
-    let content = if &text[..length] == "!=" { "<>" } else { &text[..length] };
+    let content = if &text[..length] == "!=" {
+        "<>"
+    } else {
+        &text[..length]
+    };
     Ok((kind, content.to_ascii_lowercase(), length))
 }
 
@@ -146,7 +167,9 @@ fn number_length(bytes: &[u8]) -> Result<usize> {
     if bytes.get(length) == Some(&b'.') {
         length = digits_end(length + 1);
     }
-    if let [b'e' | b'E', b'0'..=b'9', ..] | [b'e' | b'E', b'+' | b'-', b'0'..=b'9', ..] = bytes[length..] {
+    if let [b'e' | b'E', b'0'..=b'9', ..] | [b'e' | b'E', b'+' | b'-', b'0'..=b'9', ..] =
+        bytes[length..]
+    {
         length = digits_end(length + 2);
     }
     if bytes.get(length).is_some_and(is_name_byte) {
@@ -178,7 +201,11 @@ fn quoted(bytes: &[u8], prefix: usize, has_escapes: bool) -> Result<(TokenKind, 
             [] => fail!(
                 SYNTAX_ERROR,
                 "unterminated quoted {}",
-                if quote == b'"' { "identifier" } else { "string" }
+                if quote == b'"' {
+                    "identifier"
+                } else {
+                    "string"
+                }
             ),
             [b'\\', rest @ ..] if has_escapes => {
                 1 + unescape(rest, &mut content)
@@ -191,18 +218,36 @@ fn quoted(bytes: &[u8], prefix: usize, has_escapes: bool) -> Result<(TokenKind, 
             }
         };
     }
-    let Some(content) = String::from_utf8(content).ok().filter(|content| !content.contains('\0')) else {
-        fail!(CHARACTER_NOT_IN_REPERTOIRE, "invalid byte sequence for encoding \"UTF8\"")
+    let Some(content) = String::from_utf8(content)
+        .ok()
+        .filter(|content| !content.contains('\0'))
+    else {
+        fail!(
+            CHARACTER_NOT_IN_REPERTOIRE,
+            "invalid byte sequence for encoding \"UTF8\""
+        )
     };
-    Ok((if quote == b'"' { TokenKind::QuotedName } else { TokenKind::String }, content, length + 1))
+    Ok((
+        if quote == b'"' {
+            TokenKind::QuotedName
+        } else {
+            TokenKind::String
+        },
+        content,
+        length + 1,
+    ))
 }
 
 /// Appends what the escape after a backslash stands for, and returns its length.
 fn unescape(bytes: &[u8], out: &mut Vec<u8>) -> Option<usize> {
     let number = |start: usize, max_digits: usize, radix: u32| {
-        let digits =
-            bytes[start..].iter().take(max_digits).map_while(|byte| char::from(*byte).to_digit(radix));
-        digits.fold((0, start), |(number, length), digit| (number * radix + digit, length + 1))
+        let digits = bytes[start..]
+            .iter()
+            .take(max_digits)
+            .map_while(|byte| char::from(*byte).to_digit(radix));
+        digits.fold((0, start), |(number, length), digit| {
+            (number * radix + digit, length + 1)
+        })
     };
     let (byte, length) = match *bytes.first()? {
         letter @ (b'u' | b'U') => {

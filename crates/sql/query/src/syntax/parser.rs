@@ -30,8 +30,10 @@ impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str) -> Result<Self> {
         let tokens = tokenize(text)?;
         let (mut spans, mut open) = (vec![0; tokens.len()], Vec::new());
-        for (index, token) in
-            tokens.iter().enumerate().filter(|(_, token)| token.kind == TokenKind::Punctuation)
+        for (index, token) in tokens
+            .iter()
+            .enumerate()
+            .filter(|(_, token)| token.kind == TokenKind::Punctuation)
         {
             if token.text == "(" {
                 open.push(index);
@@ -41,16 +43,28 @@ impl<'a> Parser<'a> {
                 spans[start] = index - start;
             }
         }
-        Ok(Self { text, tokens, spans, position: 0, depth: 0, relations: 0, max_height: 0 })
+        Ok(Self {
+            text,
+            tokens,
+            spans,
+            position: 0,
+            depth: 0,
+            relations: 0,
+            max_height: 0,
+        })
     }
 
     /// The offset of the next token.
     pub(super) fn at(&self) -> usize {
-        self.tokens.get(self.position).map_or(self.text.len(), |token| token.start)
+        self.tokens
+            .get(self.position)
+            .map_or(self.text.len(), |token| token.start)
     }
 
     pub(super) fn kind(&self, ahead: usize) -> Option<TokenKind> {
-        self.tokens.get(self.position + ahead).map(|token| token.kind)
+        self.tokens
+            .get(self.position + ahead)
+            .map(|token| token.kind)
     }
 
     /// The text of a word or a symbol. It is empty for other tokens.
@@ -68,7 +82,10 @@ impl<'a> Parser<'a> {
     /// Consumes a token, and returns its text.
     pub(super) fn advance(&mut self) -> String {
         self.position += 1;
-        self.tokens.get(self.position - 1).map(|token| token.text.clone()).unwrap_or_default()
+        self.tokens
+            .get(self.position - 1)
+            .map(|token| token.text.clone())
+            .unwrap_or_default()
     }
 
     /// Consumes the words and symbols of a phrase, if all of them come next.
@@ -76,7 +93,10 @@ impl<'a> Parser<'a> {
         let next = self.peek(0);
         let is_next = !next.is_empty()
             && phrase.starts_with(next)
-            && phrase.split(' ').enumerate().all(|(index, word)| self.peek(index) == word);
+            && phrase
+                .split(' ')
+                .enumerate()
+                .all(|(index, word)| self.peek(index) == word);
         if is_next {
             self.position += phrase.split(' ').count();
         }
@@ -85,21 +105,36 @@ impl<'a> Parser<'a> {
 
     /// Consumes the first phrase that comes next, and returns its meaning.
     pub(super) fn choose<T: Copy>(&mut self, choices: &[(&str, T)]) -> Option<T> {
-        choices.iter().find(|(phrase, _)| self.eat(phrase)).map(|(_, meaning)| *meaning)
+        choices
+            .iter()
+            .find(|(phrase, _)| self.eat(phrase))
+            .map(|(_, meaning)| *meaning)
     }
 
     pub(super) fn expect(&mut self, phrase: &str) -> Result<()> {
-        if phrase.split(' ').all(|word| self.eat(word)) { Ok(()) } else { Err(self.unexpected()) }
+        if phrase.split(' ').all(|word| self.eat(word)) {
+            Ok(())
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     pub(super) fn expect_end(&self) -> Result<()> {
-        if self.kind(0).is_none() { Ok(()) } else { Err(self.unexpected()) }
+        if self.kind(0).is_none() {
+            Ok(())
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     pub(super) fn unexpected(&self) -> Error {
         match self.tokens.get(self.position) {
             Some(token) => {
-                error!(SYNTAX_ERROR, "syntax error at or near \"{}\"", &self.text[token.start..token.end])
+                error!(
+                    SYNTAX_ERROR,
+                    "syntax error at or near \"{}\"",
+                    &self.text[token.start..token.end]
+                )
             }
             None => error!(SYNTAX_ERROR, "syntax error at end of input"),
         }
@@ -127,18 +162,32 @@ impl<'a> Parser<'a> {
 
     /// Reads a name that may be a reserved word.
     pub(super) fn label(&mut self) -> Result<String> {
-        if self.is_at_label() { Ok(self.advance()) } else { Err(self.unexpected()) }
+        if self.is_at_label() {
+            Ok(self.advance())
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     pub(super) fn name(&mut self) -> Result<String> {
-        if self.is_at_name() { Ok(self.advance()) } else { Err(self.unexpected()) }
+        if self.is_at_name() {
+            Ok(self.advance())
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     /// Reads names with dots between them, up to a `.*`.
     pub(super) fn path(&mut self) -> Result<Vec<String>> {
-        let is_function =
-            matches!((self.peek(0), self.peek(1)), ("left" | "right" | "overlaps" | "current_schema", "("));
-        let mut path = vec![if is_function { self.advance() } else { self.name()? }];
+        let is_function = matches!(
+            (self.peek(0), self.peek(1)),
+            ("left" | "right" | "overlaps" | "current_schema", "(")
+        );
+        let mut path = vec![if is_function {
+            self.advance()
+        } else {
+            self.name()?
+        }];
         while path.len() < 4 && self.peek(1) != "*" && self.eat(".") {
             path.push(self.label()?);
         }
@@ -154,7 +203,10 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
-    pub(super) fn list_in_parentheses<T>(&mut self, item: fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub(super) fn list_in_parentheses<T>(
+        &mut self,
+        item: fn(&mut Self) -> Result<T>,
+    ) -> Result<Vec<T>> {
         self.expect("(")?;
         let items = self.list(item)?;
         self.expect(")").map(|()| items)
@@ -162,7 +214,9 @@ impl<'a> Parser<'a> {
 
     /// Whether a query comes next, and not an expression or a join that starts with a subquery.
     pub(super) fn is_at_query(&self) -> bool {
-        let open = (0..MAX_HEIGHT).take_while(|ahead| self.peek(*ahead) == "(").count();
+        let open = (0..MAX_HEIGHT)
+            .take_while(|ahead| self.peek(*ahead) == "(")
+            .count();
         if !matches!(
             (self.peek(open), self.peek(open + 1)),
             ("select" | "with" | "table", _) | ("values", "(")
@@ -171,7 +225,10 @@ impl<'a> Parser<'a> {
         }
         (0..open).all(|ahead| {
             let after = self.peek(ahead + self.spans[self.position + ahead] + 1);
-            matches!(after, ")" | "union" | "intersect" | "except" | "order" | "limit" | "offset" | "fetch")
+            matches!(
+                after,
+                ")" | "union" | "intersect" | "except" | "order" | "limit" | "offset" | "fetch"
+            )
         })
     }
 
@@ -185,7 +242,10 @@ impl<'a> Parser<'a> {
     }
 
     /// Runs a rule, and also returns the height of its tallest node.
-    pub(super) fn measured<T>(&mut self, rule: impl FnOnce(&mut Self) -> Result<T>) -> Result<(T, usize)> {
+    pub(super) fn measured<T>(
+        &mut self,
+        rule: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<(T, usize)> {
         let before = std::mem::take(&mut self.max_height);
         let result = (rule(self)?, self.max_height);
         self.max_height = self.max_height.max(before);
@@ -193,8 +253,17 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn node(&mut self, form: Form, operands: Vec<Node>, at: usize) -> Result<Node> {
-        let below = operands.iter().map(|operand| operand.height).max().unwrap_or(0);
-        Ok(Node { form, operands, at, height: self.height_above(below)? })
+        let below = operands
+            .iter()
+            .map(|operand| operand.height)
+            .max()
+            .unwrap_or(0);
+        Ok(Node {
+            form,
+            operands,
+            at,
+            height: self.height_above(below)?,
+        })
     }
 
     pub(super) fn height_above(&mut self, below: usize) -> Result<usize> {

@@ -3,8 +3,8 @@ use super::{
     keywords::NEED_AS,
     parser::Parser,
     tree::{
-        Alias, Body, CommonTable, Direction, Form, FromItem, Join, JoinCondition, JoinKind, Node, Query,
-        Select, SetOperator, SortKey, Source,
+        Alias, Body, CommonTable, Direction, Form, FromItem, Join, JoinCondition, JoinKind, Node,
+        Query, Select, SetOperator, SortKey, Source,
     },
 };
 use crate::{Result, Type, Value, error::fail};
@@ -29,8 +29,8 @@ impl Parser<'_> {
         let (mut with, mut height) = (Vec::new(), 0);
         if let Some(may_recurse) = self.choose(&[("with recursive", true), ("with", false)]) {
             while with.is_empty() || self.eat(",") {
-                let (table, own) =
-                    self.measured(|parser| parser.nested(|parser| parser.common_table(may_recurse)))?;
+                let (table, own) = self
+                    .measured(|parser| parser.nested(|parser| parser.common_table(may_recurse)))?;
                 with.push(table);
                 height += own;
             }
@@ -52,7 +52,12 @@ impl Parser<'_> {
         let query = self.query()?;
         self.expect(")")?;
         self.refuse(&["search", "cycle"])?;
-        Ok(CommonTable { alias, query, may_recurse, is_materialized })
+        Ok(CommonTable {
+            alias,
+            query,
+            may_recurse,
+            is_materialized,
+        })
     }
 
     fn order_and_limit(&mut self, query: &mut Query) -> Result<()> {
@@ -82,7 +87,12 @@ impl Parser<'_> {
                     self.expect("only")?;
                 }
             } else if !self.eat("for read only") {
-                return self.refuse(&["for update", "for share", "for no key update", "for key share"]);
+                return self.refuse(&[
+                    "for update",
+                    "for share",
+                    "for no key update",
+                    "for key share",
+                ]);
             }
         }
     }
@@ -95,18 +105,36 @@ impl Parser<'_> {
         self.list(|parser| {
             let node = parser.expression()?;
             let is_descending = parser
-                .choose(&[("asc", false), ("desc", true), ("using <", false), ("using >", true)])
+                .choose(&[
+                    ("asc", false),
+                    ("desc", true),
+                    ("using <", false),
+                    ("using >", true),
+                ])
                 .unwrap_or(false);
-            let nulls_first =
-                parser.choose(&[("nulls first", true), ("nulls last", false)]).unwrap_or(is_descending);
-            Ok(SortKey { node, direction: Direction { is_descending, nulls_first } })
+            let nulls_first = parser
+                .choose(&[("nulls first", true), ("nulls last", false)])
+                .unwrap_or(is_descending);
+            Ok(SortKey {
+                node,
+                direction: Direction {
+                    is_descending,
+                    nulls_first,
+                },
+            })
         })
     }
 
     fn union(&mut self) -> Result<Query> {
-        self.set_operations(&[("union", SetOperator::Union), ("except", SetOperator::Except)], |parser| {
-            parser.set_operations(&[("intersect", SetOperator::Intersect)], Self::simple_query)
-        })
+        self.set_operations(
+            &[
+                ("union", SetOperator::Union),
+                ("except", SetOperator::Except),
+            ],
+            |parser| {
+                parser.set_operations(&[("intersect", SetOperator::Intersect)], Self::simple_query)
+            },
+        )
     }
 
     fn set_operations(
@@ -118,7 +146,11 @@ impl Parser<'_> {
         while let Some(operator) = self.choose(operators) {
             let (keeps_duplicates, at) = (!self.eat("distinct") && self.eat("all"), left.at);
             left = Query::new(
-                Body::SetOperation { operator, keeps_duplicates, sides: Box::new([left, side(self)?]) },
+                Body::SetOperation {
+                    operator,
+                    keeps_duplicates,
+                    sides: Box::new([left, side(self)?]),
+                },
                 at,
             );
         }
@@ -141,8 +173,14 @@ impl Parser<'_> {
         }
         let mut select = Box::<Select>::default();
         if self.eat("table") {
-            select.targets.push((self.node(Form::Star(Vec::new()), Vec::new(), at)?, None));
-            select.from.push(FromItem { at: self.at(), source: Source::Table(self.path()?), alias: None });
+            select
+                .targets
+                .push((self.node(Form::Star(Vec::new()), Vec::new(), at)?, None));
+            select.from.push(FromItem {
+                at: self.at(),
+                source: Source::Table(self.path()?),
+                alias: None,
+            });
         } else {
             self.select(&mut select)?;
         }
@@ -152,11 +190,15 @@ impl Parser<'_> {
     fn select(&mut self, select: &mut Select) -> Result<()> {
         self.expect("select")?;
         if !self.eat("all") && self.eat("distinct") {
-            select.distinct =
-                Some(if self.eat("on") { self.list_in_parentheses(Self::expression)? } else { Vec::new() });
+            select.distinct = Some(if self.eat("on") {
+                self.list_in_parentheses(Self::expression)?
+            } else {
+                Vec::new()
+            });
         }
         if select.distinct.is_some()
-            || (self.kind(0).is_some() && !matches!(self.peek(0), "from" | "where" | "union" | ")" | ";"))
+            || (self.kind(0).is_some()
+                && !matches!(self.peek(0), "from" | "where" | "union" | ")" | ";"))
         {
             select.targets = self.list(Self::target)?;
         }
@@ -186,8 +228,8 @@ impl Parser<'_> {
             return Ok((self.node(Form::Star(Vec::new()), Vec::new(), at)?, None));
         }
         let node = self.expression()?;
-        let has_label =
-            self.eat("as") || (self.is_at_label() && !NEED_AS.split(' ').any(|word| word == self.peek(0)));
+        let has_label = self.eat("as")
+            || (self.is_at_label() && !NEED_AS.split(' ').any(|word| word == self.peek(0)));
         Ok((node, if has_label { Some(self.label()?) } else { None }))
     }
 
@@ -209,7 +251,11 @@ impl Parser<'_> {
         self.check_set_count(left.len() * right.len())?;
         Ok(left
             .iter()
-            .flat_map(|left| right.iter().map(move |right| [&left[..], &right[..]].concat()))
+            .flat_map(|left| {
+                right
+                    .iter()
+                    .map(move |right| [&left[..], &right[..]].concat())
+            })
             .collect())
     }
 
@@ -222,12 +268,18 @@ impl Parser<'_> {
 
     /// Reads one element of `GROUP BY`, and adds its expressions to `keys`.
     fn grouping_sets(&mut self, keys: &mut Vec<Node>) -> Result<Vec<Vec<usize>>> {
-        let Some(word) =
-            self.choose(&[("rollup (", "rollup"), ("cube (", "cube"), ("grouping sets (", "sets")])
-        else {
+        let Some(word) = self.choose(&[
+            ("rollup (", "rollup"),
+            ("cube (", "cube"),
+            ("grouping sets (", "sets"),
+        ]) else {
             return Ok(vec![self.grouping_set(keys)?]);
         };
-        let mut sets = if word == "sets" { Vec::new() } else { vec![Vec::new()] };
+        let mut sets = if word == "sets" {
+            Vec::new()
+        } else {
+            vec![Vec::new()]
+        };
         loop {
             match word {
                 "rollup" => sets.insert(0, [&sets[0][..], &self.grouping_set(keys)?[..]].concat()),
@@ -249,7 +301,11 @@ impl Parser<'_> {
         self.count_relation()?;
         if !self.eat("( )") {
             match self.expression()? {
-                Node { form: Form::Row, mut operands, .. } if is_list => keys.append(&mut operands),
+                Node {
+                    form: Form::Row,
+                    mut operands,
+                    ..
+                } if is_list => keys.append(&mut operands),
                 node => keys.push(node),
             }
         }
@@ -264,16 +320,29 @@ impl Parser<'_> {
         loop {
             let at = self.at();
             let (kind, right, condition) = if self.eat("cross join") {
-                (JoinKind::Inner, self.table()?, JoinCondition::Using(Vec::new()))
+                (
+                    JoinKind::Inner,
+                    self.table()?,
+                    JoinCondition::Using(Vec::new()),
+                )
             } else if self.eat("natural") {
-                (self.choose(JOINS).ok_or_else(|| self.unexpected())?, self.table()?, JoinCondition::Natural)
+                (
+                    self.choose(JOINS).ok_or_else(|| self.unexpected())?,
+                    self.table()?,
+                    JoinCondition::Natural,
+                )
             } else if let Some(kind) = self.choose(JOINS) {
                 (kind, self.nested(Self::joins)?, self.join_condition()?)
             } else {
                 return Ok(left);
             };
             left = FromItem {
-                source: Source::Join(Box::new(Join { kind, left, right, condition })),
+                source: Source::Join(Box::new(Join {
+                    kind,
+                    left,
+                    right,
+                    condition,
+                })),
                 alias: None,
                 at,
             };
@@ -295,7 +364,10 @@ impl Parser<'_> {
         let (at, mut alias) = (self.at(), None);
         let source = if self.eat("(") {
             let source = if self.is_at_query() {
-                Source::Subquery { query: Box::new(self.query()?), is_lateral }
+                Source::Subquery {
+                    query: Box::new(self.query()?),
+                    is_lateral,
+                }
             } else {
                 let inner = self.joins()?;
                 alias = inner.alias;
@@ -310,14 +382,27 @@ impl Parser<'_> {
             }
         } else {
             match self.name_or_call()? {
-                Node { form: Form::Name(path), .. } => Source::Table(path),
-                call => Source::Functions { calls: vec![call], has_ordinality: self.eat("with ordinality") },
+                Node {
+                    form: Form::Name(path),
+                    ..
+                } => Source::Table(path),
+                call => Source::Functions {
+                    calls: vec![call],
+                    has_ordinality: self.eat("with ordinality"),
+                },
             }
         };
         if self.eat("as") || self.is_at_name() {
             alias = Some(match &source {
-                Source::Functions { calls, has_ordinality: false }
-                    if let [Node { form: Form::Call(call), .. }] = calls.as_slice() =>
+                Source::Functions {
+                    calls,
+                    has_ordinality: false,
+                } if let [
+                    Node {
+                        form: Form::Call(call),
+                        ..
+                    },
+                ] = calls.as_slice() =>
                 {
                     self.function_alias(&call.name)?
                 }
@@ -330,8 +415,17 @@ impl Parser<'_> {
 
     fn alias(&mut self) -> Result<Alias> {
         let (at, name) = (self.at(), self.name()?);
-        let columns = if self.peek(0) == "(" { self.list_in_parentheses(Self::name)? } else { Vec::new() };
-        Ok(Alias { name, columns, types: Vec::new(), at })
+        let columns = if self.peek(0) == "(" {
+            self.list_in_parentheses(Self::name)?
+        } else {
+            Vec::new()
+        };
+        Ok(Alias {
+            name,
+            columns,
+            types: Vec::new(),
+            at,
+        })
     }
 
     /// The columns of a function can have types, and then the name is optional.
@@ -340,9 +434,19 @@ impl Parser<'_> {
         if has_name && (self.peek(1) != "(" || matches!(self.peek(3), "," | ")")) {
             return self.alias();
         }
-        let name = if has_name { self.name()? } else { function.to_owned() };
-        let definitions = self.list_in_parentheses(|parser| Ok((parser.name()?, parser.type_name()?)))?;
+        let name = if has_name {
+            self.name()?
+        } else {
+            function.to_owned()
+        };
+        let definitions =
+            self.list_in_parentheses(|parser| Ok((parser.name()?, parser.type_name()?)))?;
         let (columns, types) = definitions.into_iter().unzip();
-        Ok(Alias { name, columns, types, at })
+        Ok(Alias {
+            name,
+            columns,
+            types,
+            at,
+        })
     }
 }

@@ -155,7 +155,15 @@ pub(crate) struct Query {
 
 impl Query {
     pub(crate) fn new(body: Body, at: usize) -> Self {
-        Self { with: Vec::new(), body, order: Vec::new(), limit: None, offset: None, with_ties: false, at }
+        Self {
+            with: Vec::new(),
+            body,
+            order: Vec::new(),
+            limit: None,
+            offset: None,
+            with_ties: false,
+            at,
+        }
     }
 }
 
@@ -170,7 +178,11 @@ pub(crate) struct CommonTable {
 pub(crate) enum Body {
     Select(Box<Select>),
     Values(Vec<Vec<Node>>),
-    SetOperation { operator: SetOperator, keeps_duplicates: bool, sides: Box<[Query; 2]> },
+    SetOperation {
+        operator: SetOperator,
+        keeps_duplicates: bool,
+        sides: Box<[Query; 2]>,
+    },
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -210,8 +222,14 @@ pub(crate) struct Alias {
 
 pub(crate) enum Source {
     Table(Vec<String>),
-    Subquery { query: Box<Query>, is_lateral: bool },
-    Functions { calls: Vec<Node>, has_ordinality: bool },
+    Subquery {
+        query: Box<Query>,
+        is_lateral: bool,
+    },
+    Functions {
+        calls: Vec<Node>,
+        has_ordinality: bool,
+    },
     Join(Box<Join>),
 }
 

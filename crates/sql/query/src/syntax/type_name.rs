@@ -60,8 +60,11 @@ impl Parser<'_> {
         if kind == Type::Numeric && [self.peek(0), self.peek(2), self.peek(3)] == ["(", ",", "-"] {
             fail!(FEATURE_NOT_SUPPORTED @ at, "a negative scale is not supported");
         }
-        let numbers =
-            if self.peek(0) == "(" { self.list_in_parentheses(Self::small_number)? } else { Vec::new() };
+        let numbers = if self.peek(0) == "(" {
+            self.list_in_parentheses(Self::small_number)?
+        } else {
+            Vec::new()
+        };
         let modifier = match (kind, numbers.as_slice()) {
             (Type::Bpchar, []) if has_default_length => 5,
             (_, []) | (Type::Float8, [25..=53]) => -1,
@@ -70,7 +73,9 @@ impl Parser<'_> {
                 -1
             }
             (Type::Numeric, [precision @ 1..=1000]) => (precision << 16) + 4,
-            (Type::Numeric, [precision @ 1..=1000, scale @ 0..=1000]) => (precision << 16) + scale + 4,
+            (Type::Numeric, [precision @ 1..=1000, scale @ 0..=1000]) => {
+                (precision << 16) + scale + 4
+            }
             (Type::Varchar | Type::Bpchar, [length @ 1..=10_485_760]) => length + 4,
             (Type::Time | Type::Timestamp | Type::TimestampTz, [precision]) => *precision.min(&6),
             (Type::Interval, _) => {
@@ -92,9 +97,9 @@ impl Parser<'_> {
             is_array = true;
         }
         if is_array {
-            kind = kind
-                .array()
-                .ok_or_else(|| error!(UNDEFINED_OBJECT, "type \"{kind}[]\" does not exist").at(at))?;
+            kind = kind.array().ok_or_else(|| {
+                error!(UNDEFINED_OBJECT, "type \"{kind}[]\" does not exist").at(at)
+            })?;
         }
         Ok((kind, modifier))
     }
@@ -106,7 +111,9 @@ impl Parser<'_> {
         let (at, path) = (self.at(), self.path()?.join("."));
         match path.strip_prefix("pg_catalog.").unwrap_or(&path) {
             "information_schema.sql_identifier" => Ok(Type::Name),
-            "information_schema.character_data" | "information_schema.yes_or_no" => Ok(Type::Varchar),
+            "information_schema.character_data" | "information_schema.yes_or_no" => {
+                Ok(Type::Varchar)
+            }
             "information_schema.cardinal_number" => Ok(Type::Int4),
             name if UNSUPPORTED.contains(&name) => {
                 fail!(FEATURE_NOT_SUPPORTED @ at, "type {name} is not supported")
@@ -130,14 +137,19 @@ impl Parser<'_> {
         let is_certain = self.kind(1) == Some(TokenKind::String);
         if !is_certain
             && self.peek(0) != "pg_catalog"
-            && !matches!(self.peek(1), "(" | "with" | "without" | "precision" | "varying")
+            && !matches!(
+                self.peek(1),
+                "(" | "with" | "without" | "precision" | "varying"
+            )
         {
             return Ok(None);
         }
         let (kind, modifier) = match self.type_name() {
             Ok((kind, _)) if is_certain => (kind, -1),
             Ok(kind) if self.kind(0) == Some(TokenKind::String) => kind,
-            Err(error) if is_certain || error.code() == SqlState::FEATURE_NOT_SUPPORTED => return Err(error),
+            Err(error) if is_certain || error.code() == SqlState::FEATURE_NOT_SUPPORTED => {
+                return Err(error);
+            }
             _ => {
                 self.position = start;
                 return Ok(None);
@@ -148,17 +160,25 @@ impl Parser<'_> {
         if kind == Type::Interval
             && let Some((unit, length)) = interval::unit(self.peek(0))
             && unit == self.peek(0)
-            && matches!(unit, "year" | "month" | "day" | "hour" | "minute" | "second")
+            && matches!(
+                unit,
+                "year" | "month" | "day" | "hour" | "minute" | "second"
+            )
         {
             self.position += 1;
             self.refuse(&["to", "("])?;
             let interval = Interval::parse(&text, unit).map_err(|error| error.at(text_at))?;
             form = Form::Literal(
-                Value::Interval(if unit == "second" { interval } else { interval.truncated(length) }),
+                Value::Interval(if unit == "second" {
+                    interval
+                } else {
+                    interval.truncated(length)
+                }),
                 kind,
             );
         }
         let literal = self.node(form, Vec::new(), text_at)?;
-        self.node(Form::Cast(kind, modifier), vec![literal], at).map(Some)
+        self.node(Form::Cast(kind, modifier), vec![literal], at)
+            .map(Some)
     }
 }

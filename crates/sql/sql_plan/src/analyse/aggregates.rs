@@ -36,7 +36,9 @@ impl Aggregates {
         expression.try_rewrite(&mut |part| match part {
             Expression::Call(call) if functions.is_aggregate(&call.name) => {
                 let index = self.add(call, names, columns, functions)?;
-                Ok(Some(Expression::column(format!("KSQL_AGG_VARIABLE_{index}"))))
+                Ok(Some(Expression::column(format!(
+                    "KSQL_AGG_VARIABLE_{index}"
+                ))))
             }
             _ => Ok(None),
         })
@@ -45,7 +47,12 @@ impl Aggregates {
     /// Checks that states can be merged, if the window needs that.
     pub(crate) fn check_window(&self, window: Option<&Window>) -> Result<()> {
         let is_session = window.is_some_and(|it| matches!(it.shape, WindowShape::Session { .. }));
-        match self.calls.iter().zip(&self.kinds).find(|(_, kind)| is_session && !kind.can_merge()) {
+        match self
+            .calls
+            .iter()
+            .zip(&self.kinds)
+            .find(|(_, kind)| is_session && !kind.can_merge())
+        {
             Some((call, _)) => Err(Error::new(format!(
                 "The aggregate {} has no MERGE, which a session window needs.",
                 call.name
@@ -54,13 +61,22 @@ impl Aggregates {
         }
     }
 
-    fn add(&mut self, call: &Call, names: &Names, columns: &[Field], functions: &Functions) -> Result<usize> {
+    fn add(
+        &mut self,
+        call: &Call,
+        names: &Names,
+        columns: &[Field],
+        functions: &Functions,
+    ) -> Result<usize> {
         let mut call = call.clone();
         if call.arguments.is_empty() {
             call.arguments.push(self.star.clone());
         }
-        let nested =
-            call.arguments.iter().flat_map(Expression::calls).find(|it| functions.is_aggregate(&it.name));
+        let nested = call
+            .arguments
+            .iter()
+            .flat_map(Expression::calls)
+            .find(|it| functions.is_aggregate(&it.name));
         if let Some(Call { name: inner, .. }) = nested {
             return Err(Error::new(format!(
                 "Aggregate functions can not be nested: {}({inner}())",
@@ -68,7 +84,11 @@ impl Aggregates {
             ))
             .advise("Put the inner aggregate into a subquery."));
         }
-        call.arguments = call.arguments.iter().map(|argument| names.internal(argument)).collect();
+        call.arguments = call
+            .arguments
+            .iter()
+            .map(|argument| names.internal(argument))
+            .collect();
         if let Some(index) = self.calls.iter().position(|known| *known == call) {
             return Ok(index);
         }
@@ -80,7 +100,11 @@ impl Aggregates {
 
 /// Finds the overload of an aggregate function, and reads its literal arguments. Also tells how many arguments are
 /// before those.
-pub fn aggregation(call: &Call, columns: &[Field], functions: &Functions) -> Result<(Aggregation, usize)> {
+pub fn aggregation(
+    call: &Call,
+    columns: &[Field],
+    functions: &Functions,
+) -> Result<(Aggregation, usize)> {
     let scope = Scope::new(columns, functions);
     let (name, pinned) = match split_pinned(&call.name) {
         Some((name, definitions)) => (name, Some(Functions::pinned(definitions)?)),
@@ -89,38 +113,64 @@ pub fn aggregation(call: &Call, columns: &[Field], functions: &Functions) -> Res
     let functions = pinned.as_ref().unwrap_or(functions);
     let plain = |name: &str, arguments: &[Expression]| {
         unfiltered(
-            &Call { name: name.to_owned(), arguments: arguments.to_vec(), at: call.at },
+            &Call {
+                name: name.to_owned(),
+                arguments: arguments.to_vec(),
+                at: call.at,
+            },
             functions,
             &scope,
         )
     };
-    let (Some(name), [condition, arguments @ ..]) = (name.strip_suffix(FILTERED), &call.arguments[..]) else {
+    let (Some(name), [condition, arguments @ ..]) =
+        (name.strip_suffix(FILTERED), &call.arguments[..])
+    else {
         return plain(name, &call.arguments);
     };
     if scope.kind_of(condition)? != Some(SqlType::Boolean) {
-        return Err(Error::new(format!("The condition of FILTER must be a BOOLEAN: {condition}")).at(call.at));
+        return Err(Error::new(format!(
+            "The condition of FILTER must be a BOOLEAN: {condition}"
+        ))
+        .at(call.at));
     }
     plain(name, arguments).map(|(aggregation, varying)| (aggregation.filtered(), varying + 1))
 }
 
 /// The aggregate is one of `functions`, and its arguments use those of `scope`.
-fn unfiltered(call: &Call, functions: &Functions, scope: &Scope<'_>) -> Result<(Aggregation, usize)> {
+fn unfiltered(
+    call: &Call,
+    functions: &Functions,
+    scope: &Scope<'_>,
+) -> Result<(Aggregation, usize)> {
     let function = functions.find(&call.name)?;
     let (mut arguments, mut values) = (Vec::new(), Vec::new());
     for argument in &call.arguments {
         let program = compile(argument, scope)?;
         arguments.push(program.kind.clone().map_or(Argument::Null, Argument::Value));
         let literal = !argument.has_column();
-        values.push(if literal { program.run(&[], &mut Scratch::new(0, 0)).ok() } else { None });
+        values.push(if literal {
+            program.run(&[], &mut Scratch::new(0, 0)).ok()
+        } else {
+            None
+        });
     }
-    let found = function.overload(&arguments).map_err(|message| Error::new(message).at(call.at))?;
+    let found = function
+        .overload(&arguments)
+        .map_err(|message| Error::new(message).at(call.at))?;
     if let Some(definition) = found.form.form().definition() {
         let kinds: Vec<_> = arguments.into_iter().map(Argument::kind).collect();
-        return Ok((of_user(definition, &kinds, &Scope::new(&[], functions))?, kinds.len()));
+        return Ok((
+            of_user(definition, &kinds, &Scope::new(&[], functions))?,
+            kinds.len(),
+        ));
     }
     let signature = &found.form.form().signature;
     // The first argument changes from row to row, and so do others of free type. The rest must be literals.
-    let fixed = signature.parameters.iter().filter(|parameter| is_constant(&parameter.name)).count();
+    let fixed = signature
+        .parameters
+        .iter()
+        .filter(|parameter| is_constant(&parameter.name))
+        .count();
     let fixed_from = arguments.len().saturating_sub(fixed);
     let mut constants: Vec<Value> = Vec::new();
     for (index, value) in values.into_iter().enumerate().skip(fixed_from) {
@@ -143,7 +193,10 @@ fn unfiltered(call: &Call, functions: &Functions, scope: &Scope<'_>) -> Result<(
             let aggregation = make(&kinds, &constants).map_err(Error::new)?;
             Ok((aggregation, fixed_from))
         }
-        _ => Err(Error::new(format!("{} is not an aggregate function", call.name))),
+        _ => Err(Error::new(format!(
+            "{} is not an aggregate function",
+            call.name
+        ))),
     }
 }
 
@@ -163,7 +216,11 @@ pub(crate) fn check_grouping(
     }
     if let Expression::Column { name, .. } = expression {
         let bounds = WINDOW_BOUNDS.iter().any(|(bound, _)| bound == name);
-        return if bounds { Vec::new() } else { vec![expression.clone()] };
+        return if bounds {
+            Vec::new()
+        } else {
+            vec![expression.clone()]
+        };
     }
     let mut missing = Vec::new();
     expression.children(&mut |part| missing.extend(check_grouping(part, group_by, functions)));
@@ -179,11 +236,20 @@ pub(crate) fn with_aliases(
     functions: &Functions,
 ) -> Expression {
     having.rewrite(&mut |part| {
-        let is_grouped = || names.qualified(part, "HAVING", &[]).is_ok_and(|it| group_by.contains(&it));
+        let is_grouped = || {
+            names
+                .qualified(part, "HAVING", &[])
+                .is_ok_and(|it| group_by.contains(&it))
+        };
         if is_aggregate(part, functions) || is_grouped() {
             return Some(part.clone());
         }
-        let Expression::Column { source: None, name, .. } = part else { return None };
+        let Expression::Column {
+            source: None, name, ..
+        } = part
+        else {
+            return None;
+        };
         selected
             .iter()
             .find(|column| column.named && column.name == *name)

@@ -16,12 +16,21 @@ pub(crate) struct Criteria {
 impl Criteria {
     /// Puts what belongs to the left and the right side into the order of the statement.
     pub(crate) fn as_written<T>(&self, left: T, right: T) -> (T, T) {
-        if self.is_flipped { (right, left) } else { (left, right) }
+        if self.is_flipped {
+            (right, left)
+        } else {
+            (left, right)
+        }
     }
 
     pub(crate) fn equality(&self) -> Expression {
         let (left, right) = (Box::new(self.left.clone()), Box::new(self.right.clone()));
-        Expression::Comparison { operator: Comparison::Equal, left, right, at: Location::default() }
+        Expression::Comparison {
+            operator: Comparison::Equal,
+            left,
+            right,
+            at: Location::default(),
+        }
     }
 
     pub(crate) fn shown(&self) -> String {
@@ -35,7 +44,12 @@ pub(crate) fn conjuncts(condition: &Expression) -> Vec<&Expression> {
     let (mut pending, mut all) = (vec![condition], Vec::new());
     while let Some(part) = pending.pop() {
         match part {
-            Expression::Logical { or: false, left, right, .. } => pending.extend([&**right, &**left]),
+            Expression::Logical {
+                or: false,
+                left,
+                right,
+                ..
+            } => pending.extend([&**right, &**left]),
             _ => all.push(part),
         }
     }
@@ -46,7 +60,10 @@ pub(crate) fn conjuncts(condition: &Expression) -> Vec<&Expression> {
 pub(crate) fn sources_of(expression: &Expression) -> Vec<String> {
     let mut sources: Vec<String> = Vec::new();
     expression.walk(&mut |part| {
-        if let Expression::Column { source: Some(source), .. } = part
+        if let Expression::Column {
+            source: Some(source),
+            ..
+        } = part
             && !sources.contains(source)
         {
             sources.push(source.clone());
@@ -59,14 +76,31 @@ pub(crate) fn sources_of(expression: &Expression) -> Vec<String> {
 pub(crate) type JoinCondition = (Vec<Criteria>, Vec<Expression>);
 
 /// Splits the condition of joining the source `right`.
-pub(crate) fn criteria(on: &Expression, right: &str, names: &Names) -> Result<JoinCondition, Error> {
+pub(crate) fn criteria(
+    on: &Expression,
+    right: &str,
+    names: &Names,
+) -> Result<JoinCondition, Error> {
     let on = names.qualified(on, "JOIN ON", &[])?;
     let (mut all, mut rest, mut refusal) = (Vec::<Criteria>::new(), Vec::new(), None);
     for part in conjuncts(&on) {
-        if let Expression::Comparison { operator: Comparison::Equal, left: first, right: second, at } = part {
+        if let Expression::Comparison {
+            operator: Comparison::Equal,
+            left: first,
+            right: second,
+            at,
+        } = part
+        {
             match equality(part, (first, second), right, names) {
-                Ok(next) if all.iter().any(|known| known.left == next.left && known.right == next.right) => {
-                    let hint = format!("Equalities must differ, and {} stands there twice.", next.shown());
+                Ok(next)
+                    if all
+                        .iter()
+                        .any(|known| known.left == next.left && known.right == next.right) =>
+                {
+                    let hint = format!(
+                        "Equalities must differ, and {} stands there twice.",
+                        next.shown()
+                    );
                     return Err(several_conditions(&on).advise(&hint));
                 }
                 Ok(next) => {
@@ -94,7 +128,13 @@ pub(crate) fn criteria(on: &Expression, right: &str, names: &Names) -> Result<Jo
 }
 
 fn is_equality(condition: &Expression) -> bool {
-    matches!(condition, Expression::Comparison { operator: Comparison::Equal, .. })
+    matches!(
+        condition,
+        Expression::Comparison {
+            operator: Comparison::Equal,
+            ..
+        }
+    )
 }
 
 fn several_conditions(on: &Expression) -> Error {
@@ -148,9 +188,17 @@ fn equality(
     }
     check_windows(&first_source, &second_source, names)?;
     if second_source == right {
-        Ok(Criteria { left: first.clone(), right: second.clone(), is_flipped: false })
+        Ok(Criteria {
+            left: first.clone(),
+            right: second.clone(),
+            is_flipped: false,
+        })
     } else if first_source == right {
-        Ok(Criteria { left: second.clone(), right: first.clone(), is_flipped: true })
+        Ok(Criteria {
+            left: second.clone(),
+            right: first.clone(),
+            is_flipped: true,
+        })
     } else {
         Err(Error::new(format!(
             "A join criteria is expected to reference the source (`{right}`) in the FROM clause, instead the right source \

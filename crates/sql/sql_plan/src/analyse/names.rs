@@ -5,7 +5,8 @@ use crate::{
     functions::Functions,
     plan::{KeyPart, SORT_COLUMN_PREFIX, Step},
     text::{
-        Error, Expression, Field, Location, Query, SelectItem, SortKey, SqlType, TimeUnit, nearest, quoted,
+        Error, Expression, Field, Location, Query, SelectItem, SortKey, SqlType, TimeUnit, nearest,
+        quoted,
     },
 };
 use base::{ColdSort, CollectOrdered};
@@ -36,7 +37,11 @@ impl Alias {
     pub(crate) fn columns(&self) -> Vec<Field> {
         match &self.subquery {
             Some(subquery) => subquery.columns.clone(),
-            None => self.source.schema.processing(self.source.window.is_some()).fields(),
+            None => self
+                .source
+                .schema
+                .processing(self.source.window.is_some())
+                .fields(),
         }
     }
 }
@@ -84,9 +89,11 @@ pub(crate) struct SelectedColumn {
 /// An expression as people wrote it: without the sources of its columns.
 pub(crate) fn unqualified(expression: &Expression) -> Expression {
     expression.rewrite(&mut |part| match part {
-        Expression::Column { name, at, .. } => {
-            Some(Expression::Column { source: None, name: name.clone(), at: *at })
-        }
+        Expression::Column { name, at, .. } => Some(Expression::Column {
+            source: None,
+            name: name.clone(),
+            at: *at,
+        }),
         _ => None,
     })
 }
@@ -118,15 +125,19 @@ impl Names {
         expression.try_rewrite(&mut |part| {
             if let Expression::Lambda { parameters, body } = part {
                 // A plan stores `A.X` as `X`, which would then mean the parameter.
-                let is_column = |parameter: &&String| body.column_names().any(|name| name == *parameter);
+                let is_column =
+                    |parameter: &&String| body.column_names().any(|name| name == *parameter);
                 if let Some(name) = parameters.iter().find(is_column) {
                     return Err(Error::new(format!(
                         "Lambda function argument can't be a column name: {name}"
                     )));
                 }
             }
-            let Expression::Column { source, name, at } = part else { return Ok(None) };
-            self.source_of(source.as_deref(), name, *at, clause, extra).map(Some)
+            let Expression::Column { source, name, at } = part else {
+                return Ok(None);
+            };
+            self.source_of(source.as_deref(), name, *at, clause, extra)
+                .map(Some)
         })
     }
 
@@ -139,7 +150,8 @@ impl Names {
         extra: &[&str],
     ) -> Result<Expression> {
         let made = |source: Option<&str>| {
-            let known = source.is_none_or(|source| self.sources.iter().any(|alias| alias.name == source));
+            let known =
+                source.is_none_or(|source| self.sources.iter().any(|alias| alias.name == source));
             (known && extra.contains(&name)).then(|| Expression::Column {
                 source: None,
                 name: name.to_owned(),
@@ -147,33 +159,54 @@ impl Names {
             })
         };
         // The bounds of the query's own window hide those of its source.
-        if let (true, Some(bound)) = (WINDOW_BOUNDS.iter().any(|(bound, _)| *bound == name), made(source)) {
+        if let (true, Some(bound)) = (
+            WINDOW_BOUNDS.iter().any(|(bound, _)| *bound == name),
+            made(source),
+        ) {
             return Ok(bound);
         }
-        let fits =
-            |alias: &&Alias| source.is_none_or(|source| source == alias.name) && Self::has(alias, name);
+        let fits = |alias: &&Alias| {
+            source.is_none_or(|source| source == alias.name) && Self::has(alias, name)
+        };
         let found: Vec<&Alias> = self.sources.iter().filter(fits).collect();
         match found.as_slice() {
-            [only] => Ok(Expression::Column { source: Some(only.name.clone()), name: name.to_owned(), at }),
-            [] if source.is_none() && extra.contains(&name) => {
-                Ok(Expression::Column { source: None, name: name.to_owned(), at })
-            }
+            [only] => Ok(Expression::Column {
+                source: Some(only.name.clone()),
+                name: name.to_owned(),
+                at,
+            }),
+            [] if source.is_none() && extra.contains(&name) => Ok(Expression::Column {
+                source: None,
+                name: name.to_owned(),
+                at,
+            }),
             [] => {
                 if let Some(unit) = TimeUnit::named(name).filter(|_| source.is_none()) {
                     return Ok(Expression::Unit(unit));
                 }
-                if let Some(call) = Expression::column(name).as_clock().filter(|_| source.is_none()) {
+                if let Some(call) = Expression::column(name)
+                    .as_clock()
+                    .filter(|_| source.is_none())
+                {
                     return Ok(call);
                 }
                 let full = source.map_or(name.to_owned(), |source| format!("{source}.{name}"));
-                let known = self.sources.iter().flat_map(|alias| alias.source.schema.0.iter());
+                let known = self
+                    .sources
+                    .iter()
+                    .flat_map(|alias| alias.source.schema.0.iter());
                 let near = nearest(name, known.map(|column| column.name.as_str()));
                 let near = near.map(|near| format!("Did you mean {near}?"));
-                let in_subquery =
-                    is_system_column(name) && self.sources.iter().any(|alias| alias.subquery.is_some());
-                let select_it = in_subquery.then(|| format!("Select {name} in the subquery, with an alias."));
+                let in_subquery = is_system_column(name)
+                    && self.sources.iter().any(|alias| alias.subquery.is_some());
+                let select_it =
+                    in_subquery.then(|| format!("Select {name} in the subquery, with an alias."));
                 let mut message = format!("{at}: {clause} column '{full}' cannot be resolved.");
-                if clause == "SELECT" && source.is_none() && self.joined() && name.starts_with("ROWKEY") {
+                if clause == "SELECT"
+                    && source.is_none()
+                    && self.joined()
+                    && name.starts_with("ROWKEY")
+                {
                     message = format!("{at}: Column '{full}' cannot be resolved.");
                 }
                 if clause == "PARTITION BY" {
@@ -184,26 +217,41 @@ impl Names {
                 Err(Error::new(message).at(at).hint(select_it.or(near)))
             }
             several => {
-                let mut names: Vec<String> =
-                    several.iter().map(|alias| format!("{}.{name}", alias.name)).collect();
+                let mut names: Vec<String> = several
+                    .iter()
+                    .map(|alias| format!("{}.{name}", alias.name))
+                    .collect();
                 names.cold_sort();
                 let names = listed(&names, "or");
-                Err(Error::new(format!("{at}: Column '{name}' is ambiguous. Could be {names}.")).at(at))
+                Err(Error::new(format!(
+                    "{at}: Column '{name}' is ambiguous. Could be {names}."
+                ))
+                .at(at))
             }
         }
     }
 
     /// The name that a column has inside the query. In joins it begins with that of its source.
     pub(crate) fn internal_name(&self, source: &str, name: &str) -> String {
-        if self.joined() { format!("{source}_{name}") } else { name.to_owned() }
+        if self.joined() {
+            format!("{source}_{name}")
+        } else {
+            name.to_owned()
+        }
     }
 
     /// An expression with the names that columns have inside the query.
     pub(crate) fn internal(&self, expression: &Expression) -> Expression {
         expression.rewrite(&mut |part| match part {
-            Expression::Column { source: Some(source), name, at } => {
-                Some(Expression::Column { source: None, name: self.internal_name(source, name), at: *at })
-            }
+            Expression::Column {
+                source: Some(source),
+                name,
+                at,
+            } => Some(Expression::Column {
+                source: None,
+                name: self.internal_name(source, name),
+                at: *at,
+            }),
             _ => None,
         })
     }
@@ -237,8 +285,11 @@ impl Names {
         extra: &[&str],
     ) -> Result<Vec<SelectedColumn>> {
         let mut generated = NameGenerator::new(self);
-        let extra: Vec<&str> =
-            key.iter().map(|(_, name)| name.as_str()).chain(extra.iter().copied()).collect();
+        let extra: Vec<&str> = key
+            .iter()
+            .map(|(_, name)| name.as_str())
+            .chain(extra.iter().copied())
+            .collect();
         let mut selected: Vec<SelectedColumn> = Vec::new();
         for item in &query.select {
             match item {
@@ -249,19 +300,29 @@ impl Names {
                         name: name.clone(),
                         named: false,
                     }));
-                    let taken: Vec<Expression> =
-                        key.iter().map(|(expression, _)| expression.clone()).collect();
-                    let all = self.all(source.as_deref(), *at, query.partition_by.is_some()).into_iter();
-                    selected
-                        .extend(all.filter(|column| source.is_some() || !taken.contains(&column.expression)));
+                    let taken: Vec<Expression> = key
+                        .iter()
+                        .map(|(expression, _)| expression.clone())
+                        .collect();
+                    let all = self
+                        .all(source.as_deref(), *at, query.partition_by.is_some())
+                        .into_iter();
+                    selected.extend(
+                        all.filter(|column| {
+                            source.is_some() || !taken.contains(&column.expression)
+                        }),
+                    );
                 }
                 SelectItem::AllFields { base, at } => {
                     let base = self.qualified(base, "SELECT", &extra)?;
                     let columns = self.columns();
-                    let kind = compile(&self.internal(&base), &Scope::new(&columns, functions))?.kind;
+                    let kind =
+                        compile(&self.internal(&base), &Scope::new(&columns, functions))?.kind;
                     let Some(SqlType::Struct(fields)) = kind else {
                         let message = match self.internal(&base) {
-                            Expression::Field { name, .. } => format!("Field {name} is not a STRUCT type."),
+                            Expression::Field { name, .. } => {
+                                format!("Field {name} is not a STRUCT type.")
+                            }
                             Expression::Column { name, .. } => {
                                 format!("Column {} is not a STRUCT type.", quoted(&name))
                             }
@@ -271,22 +332,37 @@ impl Names {
                     };
                     for field in fields.iter() {
                         let base = Box::new(base.clone());
-                        let expression = Expression::Field { base, name: field.name.clone(), at: *at };
-                        selected.push(SelectedColumn { expression, name: field.name.clone(), named: false });
+                        let expression = Expression::Field {
+                            base,
+                            name: field.name.clone(),
+                            at: *at,
+                        };
+                        selected.push(SelectedColumn {
+                            expression,
+                            name: field.name.clone(),
+                            named: false,
+                        });
                     }
                 }
-                SelectItem::Expression { value, alias: Some(name), .. }
-                    if let Some(key) = SortKey::in_column(value) =>
-                {
+                SelectItem::Expression {
+                    value,
+                    alias: Some(name),
+                    ..
+                } if let Some(key) = SortKey::in_column(value) => {
                     let expression = self.sort_key(key, &selected, &extra)?;
-                    selected.push(SelectedColumn { expression, name: name.clone(), named: true });
+                    selected.push(SelectedColumn {
+                        expression,
+                        name: name.clone(),
+                        named: true,
+                    });
                 }
                 SelectItem::Expression { value, alias, at } => {
                     let expression = self.qualified(value, "SELECT", &extra)?;
                     let is_own = |alias: &str| matches!(value, Expression::Column { name, .. } if name.eq_ignore_ascii_case(alias));
                     let reserved = alias.as_ref().map(|alias| alias.to_uppercase());
-                    if let Some(alias) =
-                        reserved.as_ref().filter(|alias| is_system_column(alias) && !is_own(alias))
+                    if let Some(alias) = reserved
+                        .as_ref()
+                        .filter(|alias| is_system_column(alias) && !is_own(alias))
                     {
                         let message = format!(
                             "{} is a reserved column name. You cannot use it as an alias for a column.",
@@ -295,7 +371,11 @@ impl Names {
                         return Err(Error::new(message).at(*at));
                     }
                     let name = alias.clone().unwrap_or_else(|| generated.name(&expression));
-                    selected.push(SelectedColumn { expression, name, named: alias.is_some() });
+                    selected.push(SelectedColumn {
+                        expression,
+                        name,
+                        named: alias.is_some(),
+                    });
                 }
             }
         }
@@ -303,17 +383,35 @@ impl Names {
     }
 
     /// Resolves a key of ORDER BY: a position, the name of a selected column, or an expression over the sources.
-    fn sort_key(&self, key: &Expression, selected: &[SelectedColumn], extra: &[&str]) -> Result<Expression> {
-        let mut visible = selected.iter().filter(|column| !column.name.starts_with(SORT_COLUMN_PREFIX));
+    fn sort_key(
+        &self,
+        key: &Expression,
+        selected: &[SelectedColumn],
+        extra: &[&str],
+    ) -> Result<Expression> {
+        let mut visible = selected
+            .iter()
+            .filter(|column| !column.name.starts_with(SORT_COLUMN_PREFIX));
         if let Expression::Integer(position) = key {
-            let index = usize::try_from(*position).ok().and_then(|position| position.checked_sub(1));
-            let column = index.and_then(|index| visible.nth(index)).map(|column| column.expression.clone());
+            let index = usize::try_from(*position)
+                .ok()
+                .and_then(|position| position.checked_sub(1));
+            let column = index
+                .and_then(|index| visible.nth(index))
+                .map(|column| column.expression.clone());
             return column.ok_or_else(|| {
-                Error::new(format!("ORDER BY position {position} is not in the SELECT list."))
+                Error::new(format!(
+                    "ORDER BY position {position} is not in the SELECT list."
+                ))
             });
         }
         let with_aliases = key.rewrite(&mut |part| {
-            let Expression::Column { source: None, name, .. } = part else { return None };
+            let Expression::Column {
+                source: None, name, ..
+            } = part
+            else {
+                return None;
+            };
             // Inside an expression, a column of a source hides an alias.
             let is_hidden = part != key && self.sources.iter().any(|alias| Self::has(alias, name));
             visible
@@ -326,26 +424,52 @@ impl Names {
 
     /// Whether an expression is a key column of a source.
     pub(crate) fn is_key(&self, expression: &Expression) -> bool {
-        let Expression::Column { source: Some(source), name, .. } = expression else { return false };
-        self.sources.iter().any(|alias| alias.name == *source && alias.source.schema.is_key(name))
+        let Expression::Column {
+            source: Some(source),
+            name,
+            ..
+        } = expression
+        else {
+            return false;
+        };
+        self.sources
+            .iter()
+            .any(|alias| alias.name == *source && alias.source.schema.is_key(name))
     }
 
     /// The columns of one source or of all. Keys come first, unless the query makes new ones.
     fn all(&self, source: Option<&str>, at: Location, new_keys: bool) -> Vec<SelectedColumn> {
         let mut columns = Vec::new();
-        for alias in self.sources.iter().filter(|alias| source.is_none_or(|source| source == alias.name)) {
+        for alias in self
+            .sources
+            .iter()
+            .filter(|alias| source.is_none_or(|source| source == alias.name))
+        {
             let schema = &alias.source.schema;
             let key = || schema.key().map(|column| column.name.as_str());
-            let rest = schema.0.iter().map(|column| column.name.as_str()).filter(|name| !schema.is_key(name));
+            let rest = schema
+                .0
+                .iter()
+                .map(|column| column.name.as_str())
+                .filter(|name| !schema.is_key(name));
             // Behind a join, what every record has are columns like others.
             let shows_windows = self.joined() || self.shows_windows;
-            let bounds = WINDOW_BOUNDS.iter().filter(|_| shows_windows && alias.source.window.is_some());
+            let bounds = WINDOW_BOUNDS
+                .iter()
+                .filter(|_| shows_windows && alias.source.window.is_some());
             let pseudo = PSEUDO_COLUMNS.iter().filter(|_| self.joined() && new_keys);
             let bounds = bounds.map(|(name, _)| *name);
             let names: Vec<&str> = if let Some(subquery) = &alias.subquery {
-                subquery.columns.iter().map(|column| column.name.as_str()).collect()
+                subquery
+                    .columns
+                    .iter()
+                    .map(|column| column.name.as_str())
+                    .collect()
             } else if new_keys {
-                rest.chain(pseudo.map(|(name, _)| *name)).chain(bounds).chain(key()).collect()
+                rest.chain(pseudo.map(|(name, _)| *name))
+                    .chain(bounds)
+                    .chain(key())
+                    .collect()
             } else {
                 key().chain(bounds).chain(rest).collect()
             };
@@ -372,21 +496,38 @@ pub(crate) struct NameGenerator<'a> {
 
 /// Splits `NAME_2` into `NAME` and 2. A name without a number has 0.
 fn numbered(name: &str) -> (String, usize) {
-    let split =
-        name.rsplit_once('_').and_then(|(stem, number)| Some((stem.to_owned(), number.parse().ok()?)));
+    let split = name
+        .rsplit_once('_')
+        .and_then(|(stem, number)| Some((stem.to_owned(), number.parse().ok()?)));
     split.unwrap_or_else(|| (name.to_owned(), 0))
 }
 
 impl<'a> NameGenerator<'a> {
     pub(crate) fn new(names: &'a Names) -> Self {
-        let columns = names.sources.iter().flat_map(|alias| &alias.source.schema.0);
-        Self { names, used: columns.map(|column| numbered(&column.name)).collect_set() }
+        let columns = names
+            .sources
+            .iter()
+            .flat_map(|alias| &alias.source.schema.0);
+        Self {
+            names,
+            used: columns.map(|column| numbered(&column.name)).collect_set(),
+        }
     }
 
     pub(crate) fn name(&mut self, expression: &Expression) -> String {
-        let sources = |name: &str| self.names.sources.iter().filter(|alias| Names::has(alias, name)).count();
+        let sources = |name: &str| {
+            self.names
+                .sources
+                .iter()
+                .filter(|alias| Names::has(alias, name))
+                .count()
+        };
         match expression {
-            Expression::Column { source: Some(source), name, .. } if sources(name) > 1 => {
+            Expression::Column {
+                source: Some(source),
+                name,
+                ..
+            } if sources(name) > 1 => {
                 format!("{source}_{name}")
             }
             Expression::Column { name, .. } => name.clone(),
@@ -398,10 +539,19 @@ impl<'a> NameGenerator<'a> {
 
     /// Returns the stem with the first number that is free.
     pub(crate) fn next(&mut self, stem: &str) -> String {
-        let taken = self.used.range((stem.to_owned(), 0)..=(stem.to_owned(), usize::MAX));
-        let number = taken.zip(0..).take_while(|((_, taken), number)| taken == number).count();
+        let taken = self
+            .used
+            .range((stem.to_owned(), 0)..=(stem.to_owned(), usize::MAX));
+        let number = taken
+            .zip(0..)
+            .take_while(|((_, taken), number)| taken == number)
+            .count();
         self.used.insert((stem.to_owned(), number));
-        if number == 0 && stem != "KSQL_COL" { stem.to_owned() } else { format!("{stem}_{number}") }
+        if number == 0 && stem != "KSQL_COL" {
+            stem.to_owned()
+        } else {
+            format!("{stem}_{number}")
+        }
     }
 }
 
@@ -418,17 +568,33 @@ pub(crate) fn listed(items: &[String], word: &str) -> String {
 pub(crate) fn with_times(condition: &Expression) -> Result<Expression> {
     let is_time = |side: &Expression| matches!(side, Expression::Column { name, .. } if name == "ROWTIME" || WINDOW_BOUNDS.iter().any(|(bound, _)| bound == name));
     let moment = |side: &Expression| -> Result<Box<Expression>> {
-        let Expression::String(text) = side else { return Ok(Box::new(side.clone())) };
+        let Expression::String(text) = side else {
+            return Ok(Box::new(side.clone()));
+        };
         let at = parse_timestamp(text).map_err(|error| Error::new(error.to_string()))?;
         Ok(Box::new(Expression::Bigint(at)))
     };
     condition.try_rewrite(&mut |part| match part {
-        Expression::Comparison { operator, left, right, at } if is_time(left) || is_time(right) => {
+        Expression::Comparison {
+            operator,
+            left,
+            right,
+            at,
+        } if is_time(left) || is_time(right) => {
             let (left, right) = (moment(left)?, moment(right)?);
-            Ok(Some(Expression::Comparison { operator: *operator, left, right, at: *at }))
+            Ok(Some(Expression::Comparison {
+                operator: *operator,
+                left,
+                right,
+                at: *at,
+            }))
         }
         Expression::Between { value, from, to } if is_time(value) => {
-            Ok(Some(Expression::Between { value: value.clone(), from: moment(from)?, to: moment(to)? }))
+            Ok(Some(Expression::Between {
+                value: value.clone(),
+                from: moment(from)?,
+                to: moment(to)?,
+            }))
         }
         _ => Ok(None),
     })
@@ -444,7 +610,11 @@ pub(crate) fn check_where(
 ) -> Result<()> {
     let program = compile(condition, &Scope::new(columns, functions)).map_err(|error| {
         let message = format!("Error in {clause} expression: {}", error.message);
-        Error { message, statement: shown.to_owned(), ..error }
+        Error {
+            message,
+            statement: shown.to_owned(),
+            ..error
+        }
     })?;
     match program.kind {
         Some(SqlType::Boolean) => Ok(()),

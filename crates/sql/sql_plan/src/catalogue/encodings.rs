@@ -26,9 +26,12 @@ impl ColumnEncoding {
             (Time | Timestamp, "micros") => Self::TimeUnits(1000),
             (Time | Timestamp, "nanos") => Self::TimeUnits(1_000_000),
             (Integer | Bigint | Double | Decimal { .. }, "string") => Self::Digits,
-            (Decimal { .. }, _) => {
-                Self::Base64(text.strip_prefix("base64(")?.strip_suffix(')')?.parse().ok()?)
-            }
+            (Decimal { .. }, _) => Self::Base64(
+                text.strip_prefix("base64(")?
+                    .strip_suffix(')')?
+                    .parse()
+                    .ok()?,
+            ),
             _ => return None,
         })
     }
@@ -39,11 +42,16 @@ impl FormatInfo {
     pub fn encodings(&self, columns: &[Field]) -> Result<Vec<Option<ColumnEncoding>>, Error> {
         const HINT: &str = "Write 'created=micros, price=base64(2)'. TIME and TIMESTAMP take millis, micros or nanos. DECIMAL takes base64(scale), and all numbers take string.";
         let mut encodings = vec![None; columns.len()];
-        let Some((_, list)) = self.properties.get(ENVELOPE).and_then(|it| it.split_once(' ')) else {
+        let Some((_, list)) = self
+            .properties
+            .get(ENVELOPE)
+            .and_then(|it| it.split_once(' '))
+        else {
             return Ok(encodings);
         };
         for entry in list.split(',').map(str::trim) {
-            let wrong = |reason: &str| Error::new(format!("'{entry}' in ENCODINGS {reason}.")).advise(HINT);
+            let wrong =
+                |reason: &str| Error::new(format!("'{entry}' in ENCODINGS {reason}.")).advise(HINT);
             let (name, text) = entry.rsplit_once('=').ok_or_else(|| wrong("has no ="))?;
             let column = column_of(name.trim().trim_matches(['`', '"']), columns);
             let index = columns
@@ -51,7 +59,10 @@ impl FormatInfo {
                 .position(|it| Some(it) == column)
                 .ok_or_else(|| wrong("names no value column"))?;
             let encoding = ColumnEncoding::parse(&text.trim().to_lowercase(), &columns[index].kind);
-            if encodings[index].replace(encoding.ok_or_else(|| wrong("does not fit its column"))?).is_some() {
+            if encodings[index]
+                .replace(encoding.ok_or_else(|| wrong("does not fit its column"))?)
+                .is_some()
+            {
                 return Err(wrong("repeats a column"));
             }
         }
@@ -65,7 +76,10 @@ impl Formats {
         let is_ambiguous = |kind: &SqlType| match self.key_format.format {
             Format::Avro => false,
             Format::Protobuf => matches!(kind, SqlType::Time | SqlType::Timestamp),
-            _ => matches!(kind, SqlType::Time | SqlType::Timestamp | SqlType::Decimal { .. }),
+            _ => matches!(
+                kind,
+                SqlType::Time | SqlType::Timestamp | SqlType::Decimal { .. }
+            ),
         };
         if let Some(column) = schema.key().find(|column| is_ambiguous(&column.kind)) {
             let (name, kind, format) = (&column.name, &column.kind, self.key_format.format);

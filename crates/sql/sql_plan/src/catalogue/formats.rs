@@ -49,14 +49,21 @@ const ALL: [(&str, Format); 8] = [
 
 impl fmt::Display for Format {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(ALL.iter().find(|(_, format)| format == self).map_or("", |(name, _)| name))
+        f.write_str(
+            ALL.iter()
+                .find(|(_, format)| format == self)
+                .map_or("", |(name, _)| name),
+        )
     }
 }
 
 impl Format {
     /// Parses the name of a format, in upper or lower case.
     pub fn named(name: &str) -> Result<Self, Error> {
-        let known = ALL.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, format)| *format);
+        let known = ALL
+            .iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .map(|(_, format)| *format);
         known.ok_or_else(|| {
             let near = crate::text::nearest(name, ALL.iter().map(|(name, _)| *name));
             Error::new(format!("Unknown format: {}", name.to_uppercase())).suggest(near)
@@ -88,7 +95,10 @@ impl Format {
     /// Checks that the format can hold the columns.
     pub fn check(self, columns: &[&Column]) -> Result<(), String> {
         let listed = || {
-            let columns: Vec<String> = columns.iter().map(|column| super::schema::column(column)).collect();
+            let columns: Vec<String> = columns
+                .iter()
+                .map(|column| super::schema::column(column))
+                .collect();
             format!("[{}]", columns.join(", "))
         };
         match self {
@@ -99,7 +109,10 @@ impl Format {
                 ));
             }
             Self::Kafka if columns.len() > 1 => {
-                return Err(format!("The 'KAFKA' format only supports a single field. Got: {}", listed()));
+                return Err(format!(
+                    "The 'KAFKA' format only supports a single field. Got: {}",
+                    listed()
+                ));
             }
             _ => {}
         }
@@ -113,9 +126,15 @@ impl Format {
                 }
                 (
                     Self::Kafka,
-                    SqlType::Integer | SqlType::Bigint | SqlType::Double | SqlType::String | SqlType::Bytes,
+                    SqlType::Integer
+                    | SqlType::Bigint
+                    | SqlType::Double
+                    | SqlType::String
+                    | SqlType::Bytes,
                 ) => {}
-                (Self::Kafka, _) => return Err(format!("The 'KAFKA' format does not support type '{base}'")),
+                (Self::Kafka, _) => {
+                    return Err(format!("The 'KAFKA' format does not support type '{base}'"));
+                }
                 (Self::Avro, _) => avro_name(&column.name)?,
                 _ => {}
             }
@@ -127,12 +146,16 @@ impl Format {
 fn avro_name(name: &str) -> Result<(), String> {
     let problem = if name.starts_with(|first: char| !first.is_ascii_alphabetic() && first != '_') {
         "Illegal initial character"
-    } else if name.contains(|character: char| !character.is_ascii_alphanumeric() && character != '_') {
+    } else if name
+        .contains(|character: char| !character.is_ascii_alphanumeric() && character != '_')
+    {
         "Illegal character in"
     } else {
         return Ok(());
     };
-    Err(format!("Schema is not compatible with Avro: {problem}: {name}"))
+    Err(format!(
+        "Schema is not compatible with Avro: {problem}: {name}"
+    ))
 }
 
 /// How a key or value with a single column is serialized.
@@ -166,7 +189,11 @@ impl FormatInfo {
 
     /// Returns the id of the schema that records are resolved against.
     pub fn reader_schema_id(&self) -> Option<i32> {
-        self.properties.get("schemaId").or(self.properties.get(READER_SCHEMA_ID))?.parse().ok()
+        self.properties
+            .get("schemaId")
+            .or(self.properties.get(READER_SCHEMA_ID))?
+            .parse()
+            .ok()
     }
 
     /// Returns the format without [`READER_SCHEMA_ID`], which no statement gives, and which a replacement may change.
@@ -179,7 +206,10 @@ impl FormatInfo {
 
     /// Returns the format without settings.
     pub fn plain(format: Format) -> Self {
-        Self { format, properties: BTreeMap::new() }
+        Self {
+            format,
+            properties: BTreeMap::new(),
+        }
     }
 
     /// The format for a query's result. What names one schema stays with the source.
@@ -202,8 +232,13 @@ impl FormatInfo {
                     .chain(characters.map(|character| character.to_ascii_lowercase()))
                     .collect::<String>()
             });
-            let name = format!("io.confluent.ksql.avro_schemas.{}Key", words.collect::<String>());
-            self.properties.entry("fullSchemaName".to_owned()).or_insert(name);
+            let name = format!(
+                "io.confluent.ksql.avro_schemas.{}Key",
+                words.collect::<String>()
+            );
+            self.properties
+                .entry("fullSchemaName".to_owned())
+                .or_insert(name);
         }
         self
     }
@@ -228,7 +263,11 @@ pub struct Formats {
 impl fmt::Display for Formats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let part = |info: &FormatInfo, features: &[Feature]| {
-            format!("{} {:?} {features:?}", info.format, info.as_declared().properties)
+            format!(
+                "{} {:?} {features:?}",
+                info.format,
+                info.as_declared().properties
+            )
         };
         write!(
             f,
@@ -246,8 +285,15 @@ impl Formats {
         if old.schema.key().next().is_none() && old.formats.key_format.format == Format::None {
             self.key_format = old.formats.key_format.clone();
         }
-        let Self { key_format, value_format, .. } = &old.formats;
-        for (new, old) in [(&mut self.key_format, key_format), (&mut self.value_format, value_format)] {
+        let Self {
+            key_format,
+            value_format,
+            ..
+        } = &old.formats;
+        for (new, old) in [
+            (&mut self.key_format, key_format),
+            (&mut self.value_format, value_format),
+        ] {
             if !old.properties.contains_key(UNWRAP_PRIMITIVES) {
                 new.properties.remove(UNWRAP_PRIMITIVES);
             }
@@ -262,7 +308,12 @@ impl Formats {
     }
 
     /// The formats for a schema. A single key column is written bare where that is a choice.
-    pub fn new(key: FormatInfo, value: FormatInfo, schema: &Schema, value_feature: Option<Feature>) -> Self {
+    pub fn new(
+        key: FormatInfo,
+        value: FormatInfo,
+        schema: &Schema,
+        value_feature: Option<Feature>,
+    ) -> Self {
         let bare = schema.key().count() == 1 && key.format.wraps_and_unwraps();
         Self {
             key_format: key,
@@ -274,7 +325,8 @@ impl Formats {
 
     /// Checks that key and value can hold the columns of a schema.
     pub fn check(&self, schema: &Schema) -> Result<(), Error> {
-        let (key, value): (Vec<&Column>, Vec<&Column>) = (schema.key().collect(), schema.value().collect());
+        let (key, value): (Vec<&Column>, Vec<&Column>) =
+            (schema.key().collect(), schema.value().collect());
         for column in &key {
             if has_map(&column.kind) {
                 return Err(map_key(&column.name, &column.kind));

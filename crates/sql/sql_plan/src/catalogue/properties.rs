@@ -37,7 +37,11 @@ impl WindowInfo {
     /// How many bytes the window takes at the end of a key: its start, and before that the end of a session.
     #[inline]
     pub fn key_bytes(self) -> usize {
-        if self.kind == WindowKind::Session { 16 } else { 8 }
+        if self.kind == WindowKind::Session {
+            16
+        } else {
+            8
+        }
     }
 }
 
@@ -103,8 +107,12 @@ pub struct SourceProperties {
 impl SourceProperties {
     /// Parses a WITH clause, and rejects unknown properties. `has_query` is true for CREATE ... AS SELECT.
     pub fn read(properties: &[Property], has_query: bool) -> Result<Self, Error> {
-        let known =
-            || COMMON_PROPERTIES.iter().chain(SOURCE_PROPERTIES.iter().filter(|_| !has_query)).copied();
+        let known = || {
+            COMMON_PROPERTIES
+                .iter()
+                .chain(SOURCE_PROPERTIES.iter().filter(|_| !has_query))
+                .copied()
+        };
         let unknown: Vec<&str> = properties
             .iter()
             .map(|it| it.name.as_str())
@@ -119,7 +127,9 @@ impl SourceProperties {
             return Err(Error::new(message).suggest(near));
         }
         let is_repeated = |(index, property): &(usize, &Property)| {
-            properties[..*index].iter().any(|it| it.name == property.name && it.value != property.value)
+            properties[..*index]
+                .iter()
+                .any(|it| it.name == property.name && it.value != property.value)
         };
         if let Some((_, property)) = properties.iter().enumerate().find(is_repeated) {
             return Err(Error::new(format!(
@@ -153,8 +163,9 @@ impl SourceProperties {
                 return Err(Error::new(message));
             }
         }
-        let full_names =
-            reader.text("VALUE_AVRO_SCHEMA_FULL_NAME").zip(reader.text("VALUE_SCHEMA_FULL_NAME"));
+        let full_names = reader
+            .text("VALUE_AVRO_SCHEMA_FULL_NAME")
+            .zip(reader.text("VALUE_SCHEMA_FULL_NAME"));
         if full_names.is_some_and(|(old, new)| old != new) {
             return Err(Error::new(
                 "VALUE_AVRO_SCHEMA_FULL_NAME and VALUE_SCHEMA_FULL_NAME differ. Keep only the second.",
@@ -171,10 +182,16 @@ impl SourceProperties {
         read.value_feature = match reader.value("WRAP_SINGLE_VALUE") {
             None => None,
             Some(Expression::Boolean(wrap)) => Some(feature(*wrap)),
-            Some(Expression::String(text)) if text.eq_ignore_ascii_case("true") => Some(feature(true)),
-            Some(Expression::String(text)) if text.eq_ignore_ascii_case("false") => Some(feature(false)),
+            Some(Expression::String(text)) if text.eq_ignore_ascii_case("true") => {
+                Some(feature(true))
+            }
+            Some(Expression::String(text)) if text.eq_ignore_ascii_case("false") => {
+                Some(feature(false))
+            }
             Some(other) => {
-                return Err(Error::new(format!("WRAP_SINGLE_VALUE must be true or false, and not {other}")));
+                return Err(Error::new(format!(
+                    "WRAP_SINGLE_VALUE must be true or false, and not {other}"
+                )));
             }
         };
         Ok(read)
@@ -182,9 +199,14 @@ impl SourceProperties {
 
     /// Returns `CLEANUP_POLICY` of a WITH clause, as the topic setting `cleanup.policy` has it.
     pub fn cleanup_policy(properties: &[Property]) -> Result<Option<String>, Error> {
-        let Some(text) = Reader(properties).text("CLEANUP_POLICY") else { return Ok(None) };
+        let Some(text) = Reader(properties).text("CLEANUP_POLICY") else {
+            return Ok(None);
+        };
         let policy = text.to_lowercase().replace(' ', "");
-        if policy.split(',').all(|part| matches!(part, "compact" | "delete")) {
+        if policy
+            .split(',')
+            .all(|part| matches!(part, "compact" | "delete"))
+        {
             return Ok(Some(policy));
         }
         Err(Error::new(format!(
@@ -204,12 +226,18 @@ impl SourceProperties {
 }
 
 pub(crate) fn feature(wrap: bool) -> Feature {
-    if wrap { Feature::WrapSingles } else { Feature::UnwrapSingles }
+    if wrap {
+        Feature::WrapSingles
+    } else {
+        Feature::UnwrapSingles
+    }
 }
 
 /// A column's name in text: in upper case unless it is quoted.
 fn column_name(text: &str) -> String {
-    let quoted = ['`', '"'].iter().find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote));
+    let quoted = ['`', '"']
+        .iter()
+        .find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote));
     quoted.map_or_else(|| text.to_uppercase(), str::to_owned)
 }
 
@@ -217,7 +245,10 @@ struct Reader<'a>(&'a [Property]);
 
 impl<'a> Reader<'a> {
     fn value(&self, name: &str) -> Option<&'a Expression> {
-        self.0.iter().find(|property| property.name == name).map(|property| &property.value)
+        self.0
+            .iter()
+            .find(|property| property.name == name)
+            .map(|property| &property.value)
     }
 
     fn text(&self, name: &str) -> Option<String> {
@@ -232,20 +263,27 @@ impl<'a> Reader<'a> {
     }
 
     fn parsed<T: FromStr>(&self, name: &str, kind: &str) -> Result<Option<T>, Error> {
-        let Some(text) = self.text(name) else { return Ok(None) };
-        let message = || format!("Invalid value {text} for property {name}: Not a number of type {kind}");
+        let Some(text) = self.text(name) else {
+            return Ok(None);
+        };
+        let message =
+            || format!("Invalid value {text} for property {name}: Not a number of type {kind}");
         text.parse().map(Some).map_err(|_| Error::new(message()))
     }
 
     fn format(&self, part: &str, both: Option<&str>) -> Result<Option<FormatInfo>, Error> {
         let name = self.text(&format!("{part}_FORMAT"));
-        let Some(name) = name.as_deref().or(both) else { return Ok(None) };
-        self.with_options(part, FormatInfo::plain(Format::named(name)?)).map(Some)
+        let Some(name) = name.as_deref().or(both) else {
+            return Ok(None);
+        };
+        self.with_options(part, FormatInfo::plain(Format::named(name)?))
+            .map(Some)
     }
 
     fn with_options(&self, part: &str, mut info: FormatInfo) -> Result<FormatInfo, Error> {
         if matches!(info.format, Format::Protobuf | Format::ProtobufNosr) {
-            info.properties.insert(UNWRAP_PRIMITIVES.to_owned(), "true".to_owned());
+            info.properties
+                .insert(UNWRAP_PRIMITIVES.to_owned(), "true".to_owned());
         }
         if let Some(envelope) = self.text("ENVELOPE").filter(|_| part == "VALUE") {
             if !envelope.eq_ignore_ascii_case("DEBEZIUM")
@@ -257,21 +295,26 @@ impl<'a> Reader<'a> {
                 ))
                 .advise("It can be 'DEBEZIUM', in JSON, JSON_SR, AVRO or PROTOBUF."));
             }
-            let envelope =
-                self.text("ENCODINGS").map_or("debezium".to_owned(), |list| format!("debezium {list}"));
+            let envelope = self
+                .text("ENCODINGS")
+                .map_or("debezium".to_owned(), |list| format!("debezium {list}"));
             info.properties.insert(super::ENVELOPE.to_owned(), envelope);
         }
         if part == "VALUE"
             && self.value("ENCODINGS").is_some()
             && !(info.is_debezium() && matches!(info.format, Format::Json | Format::Protobuf))
         {
-            return Err(Error::new("ENCODINGS needs ENVELOPE='DEBEZIUM', and the format JSON or PROTOBUF.")
-                .advise("In AVRO and JSON_SR, the schema tells the units and scales."));
+            return Err(Error::new(
+                "ENCODINGS needs ENVELOPE='DEBEZIUM', and the format JSON or PROTOBUF.",
+            )
+            .advise("In AVRO and JSON_SR, the schema tells the units and scales."));
         }
         if let Some(delimiter) = self.delimiter(part)? {
             info.properties.insert("delimiter".to_owned(), delimiter);
         }
-        let old = self.text("VALUE_AVRO_SCHEMA_FULL_NAME").filter(|_| part == "VALUE");
+        let old = self
+            .text("VALUE_AVRO_SCHEMA_FULL_NAME")
+            .filter(|_| part == "VALUE");
         if let Some(name) = self.text(&format!("{part}_SCHEMA_FULL_NAME")).or(old) {
             if name.trim().is_empty() {
                 return Err(Error::new(
@@ -281,7 +324,8 @@ impl<'a> Reader<'a> {
             info.properties.insert("fullSchemaName".to_owned(), name);
         }
         if let Some(id) = self.number(&format!("{part}_SCHEMA_ID"))? {
-            info.properties.insert("schemaId".to_owned(), id.to_string());
+            info.properties
+                .insert("schemaId".to_owned(), id.to_string());
         }
         if let Some(nulls) = self.text(&format!("{part}_PROTOBUF_NULLABLE_REPRESENTATION")) {
             if !["optional", "wrapper"].contains(&nulls.to_lowercase().as_str()) {
@@ -290,7 +334,8 @@ impl<'a> Reader<'a> {
                      of: OPTIONAL, WRAPPER, null"
                 )));
             }
-            info.properties.insert("nullableRepresentation".to_owned(), nulls.to_lowercase());
+            info.properties
+                .insert("nullableRepresentation".to_owned(), nulls.to_lowercase());
         }
         Ok(info)
     }
@@ -298,13 +343,20 @@ impl<'a> Reader<'a> {
     fn delimiter(&self, part: &str) -> Result<Option<String>, Error> {
         let name = format!("{part}_DELIMITER");
         let delimiter = self.text(&name);
-        delimiter.as_deref().map_or(Ok(()), |delimiter| check_delimiter(&name, delimiter))?;
+        delimiter
+            .as_deref()
+            .map_or(Ok(()), |delimiter| check_delimiter(&name, delimiter))?;
         Ok(delimiter)
     }
 
     fn window(&self) -> Result<Option<WindowInfo>, Error> {
-        let size = self.text("WINDOW_SIZE").map(|text| seconds(&text)).transpose()?;
-        let Some(name) = self.text("WINDOW_TYPE") else { return Ok(None) };
+        let size = self
+            .text("WINDOW_SIZE")
+            .map(|text| seconds(&text))
+            .transpose()?;
+        let Some(name) = self.text("WINDOW_TYPE") else {
+            return Ok(None);
+        };
         let kind = match name.to_uppercase().as_str() {
             "SESSION" => WindowKind::Session,
             "TUMBLING" => WindowKind::Tumbling,
@@ -318,9 +370,9 @@ impl<'a> Reader<'a> {
             }
         };
         match (kind, size) {
-            (WindowKind::Session, Some(_)) => {
-                Err(Error::new("'WINDOW_SIZE' should not be set for SESSION windows."))
-            }
+            (WindowKind::Session, Some(_)) => Err(Error::new(
+                "'WINDOW_SIZE' should not be set for SESSION windows.",
+            )),
             (WindowKind::Tumbling | WindowKind::Hopping, None) => Err(Error::new(format!(
                 "{} windows require 'WINDOW_SIZE' to be provided in the WITH clause. For example: 'WINDOW_SIZE'='10 SECONDS'",
                 name.to_uppercase()
@@ -333,14 +385,18 @@ impl<'a> Reader<'a> {
 /// Reads a length such as `10 SECONDS`.
 fn seconds(text: &str) -> Result<f64, Error> {
     let span = text.trim().split_once(' ').and_then(|(count, unit)| {
-        Some(Span { count: count.parse().ok()?, unit: TimeUnit::named(unit.trim())? })
+        Some(Span {
+            count: count.parse().ok()?,
+            unit: TimeUnit::named(unit.trim())?,
+        })
     });
     let invalid = || {
         Error::new(format!(
             "Configuration WINDOW_SIZE is invalid: Invalid duration: '{text}'. Use something like '10 SECONDS'"
         ))
     };
-    span.map(|span| span.milliseconds() as f64 / 1000.0).ok_or_else(invalid)
+    span.map(|span| span.milliseconds() as f64 / 1000.0)
+        .ok_or_else(invalid)
 }
 
 fn check_delimiter(name: &str, delimiter: &str) -> Result<(), Error> {
@@ -351,7 +407,9 @@ fn check_delimiter(name: &str, delimiter: &str) -> Result<(), Error> {
     } else if delimiter.chars().count() == 1 || matches!(delimiter, "TAB" | "SPACE") {
         return Ok(());
     } else {
-        format!("Invalid delimiter value: '{delimiter}'. Delimiter must be a single character or TAB,SPACE")
+        format!(
+            "Invalid delimiter value: '{delimiter}'. Delimiter must be a single character or TAB,SPACE"
+        )
     };
     Err(Error::new(format!(
         "Failed to prepare statement: Configuration {name} is invalid: {problem}\nExample valid value: ';'"

@@ -4,16 +4,24 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 
 /// Columns that every record has, with their types.
-pub const PSEUDO_COLUMNS: [(&str, SqlType); 3] =
-    [("ROWTIME", SqlType::Bigint), ("ROWPARTITION", SqlType::Integer), ("ROWOFFSET", SqlType::Bigint)];
+pub const PSEUDO_COLUMNS: [(&str, SqlType); 3] = [
+    ("ROWTIME", SqlType::Bigint),
+    ("ROWPARTITION", SqlType::Integer),
+    ("ROWOFFSET", SqlType::Bigint),
+];
 
 /// Columns that records with a window have besides.
-pub const WINDOW_BOUNDS: [(&str, SqlType); 2] =
-    [("WINDOWSTART", SqlType::Bigint), ("WINDOWEND", SqlType::Bigint)];
+pub const WINDOW_BOUNDS: [(&str, SqlType); 2] = [
+    ("WINDOWSTART", SqlType::Bigint),
+    ("WINDOWEND", SqlType::Bigint),
+];
 
 /// Whether this is the name of a pseudocolumn or of a window bound.
 pub fn is_system_column(name: &str) -> bool {
-    PSEUDO_COLUMNS.iter().chain(&WINDOW_BOUNDS).any(|(system, _)| *system == name)
+    PSEUDO_COLUMNS
+        .iter()
+        .chain(&WINDOW_BOUNDS)
+        .any(|(system, _)| *system == name)
 }
 
 /// Columns in order. Keys of streams and of tables are both of the role `Key`.
@@ -34,22 +42,33 @@ impl Schema {
 
     /// Appends a column.
     pub fn push(&mut self, name: impl Into<String>, kind: SqlType, role: ColumnRole) {
-        self.0.push(Column { name: name.into(), kind, role, at: Location::default() });
+        self.0.push(Column {
+            name: name.into(),
+            kind,
+            role,
+            at: Location::default(),
+        });
     }
 
     /// Returns the key columns.
     pub fn key(&self) -> impl Iterator<Item = &Column> {
-        self.0.iter().filter(|column| column.role == ColumnRole::Key)
+        self.0
+            .iter()
+            .filter(|column| column.role == ColumnRole::Key)
     }
 
     /// The columns that are in a record's value.
     pub fn value(&self) -> impl Iterator<Item = &Column> {
-        self.0.iter().filter(|column| column.role == ColumnRole::Value)
+        self.0
+            .iter()
+            .filter(|column| column.role == ColumnRole::Value)
     }
 
     /// Returns the columns that come from record headers.
     pub fn headers(&self) -> impl Iterator<Item = &Column> {
-        self.0.iter().filter(|column| matches!(column.role, ColumnRole::Headers(_)))
+        self.0
+            .iter()
+            .filter(|column| matches!(column.role, ColumnRole::Headers(_)))
     }
 
     /// Returns the column with this name.
@@ -80,12 +99,22 @@ impl Schema {
 
     /// The key columns as fields.
     pub fn key_fields(&self) -> Vec<Field> {
-        self.key().map(|column| Field { name: column.name.clone(), kind: column.kind.clone() }).collect()
+        self.key()
+            .map(|column| Field {
+                name: column.name.clone(),
+                kind: column.kind.clone(),
+            })
+            .collect()
     }
 
     /// The value columns as fields.
     pub fn fields(&self) -> Vec<Field> {
-        self.value().map(|column| Field { name: column.name.clone(), kind: column.kind.clone() }).collect()
+        self.value()
+            .map(|column| Field {
+                name: column.name.clone(),
+                kind: column.kind.clone(),
+            })
+            .collect()
     }
 }
 
@@ -115,6 +144,8 @@ impl Serialize for Schema {
 impl<'de> Deserialize<'de> for Schema {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        parse_columns(&text).map(Self::of).map_err(|error| de::Error::custom(error.message))
+        parse_columns(&text)
+            .map(Self::of)
+            .map_err(|error| de::Error::custom(error.message))
     }
 }

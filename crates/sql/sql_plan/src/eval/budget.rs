@@ -71,7 +71,10 @@ fn weight_of_items(items: &[Value], copies: usize) -> usize {
 
 #[inline(never)]
 fn weight_of_entries(entries: &[(Value, Value)], copies: usize) -> usize {
-    entries.iter().map(|(key, value)| weight(key, copies) + weight(value, copies)).sum()
+    entries
+        .iter()
+        .map(|(key, value)| weight(key, copies) + weight(value, copies))
+        .sum()
 }
 
 #[derive(Debug)]
@@ -93,7 +96,11 @@ impl Default for Budget {
 
 impl Budget {
     pub(super) fn new(limit: usize) -> Self {
-        Self { limit, held: 0, turnover: 0 }
+        Self {
+            limit,
+            held: 0,
+            turnover: 0,
+        }
     }
 
     #[inline]
@@ -124,7 +131,11 @@ impl Budget {
     /// Checks that there is room for `count` times so many bytes.
     #[inline]
     pub(crate) fn check(&self, count: usize, bytes: usize) -> Result<(), RowError> {
-        if count.saturating_mul(bytes) <= self.limit - self.held { Ok(()) } else { Err(OVER_BUDGET.into()) }
+        if count.saturating_mul(bytes) <= self.limit - self.held {
+            Ok(())
+        } else {
+            Err(OVER_BUDGET.into())
+        }
     }
 
     /// The same for a count that is slow to find, and at most `bound`.
@@ -134,7 +145,8 @@ impl Budget {
         count: impl FnOnce() -> usize,
         bytes: usize,
     ) -> Result<(), RowError> {
-        self.check(bound, bytes).or_else(|_| self.check(count(), bytes))
+        self.check(bound, bytes)
+            .or_else(|_| self.check(count(), bytes))
     }
 
     /// Returns the length of the longest text for which there is room.
@@ -162,6 +174,10 @@ impl Budget {
 
     #[inline]
     pub(super) fn check_turnover(&self) -> Result<(), RowError> {
-        if self.turnover / MAX_TURNOVER <= self.limit as u64 { Ok(()) } else { Err(OVER_BUDGET.into()) }
+        if self.turnover / MAX_TURNOVER <= self.limit as u64 {
+            Ok(())
+        } else {
+            Err(OVER_BUDGET.into())
+        }
     }
 }

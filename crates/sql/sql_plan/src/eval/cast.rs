@@ -1,5 +1,7 @@
 //! Turns values of one type into another, for CAST and where ksqlDB converts by itself.
-use super::{Budget, RowError, number, parse_date, parse_time, parse_timestamp, printed, too_large};
+use super::{
+    Budget, RowError, number, parse_date, parse_time, parse_timestamp, printed, too_large,
+};
 use crate::text::SqlType;
 use schema::data::{Decimal, Value};
 use std::fmt;
@@ -10,7 +12,13 @@ pub type Cast = Box<dyn Fn(Value) -> Result<Value, RowError> + Send + Sync>;
 /// How values of one type become another; `None` if they cannot.
 pub fn cast(from: &SqlType, to: &SqlType) -> Option<Cast> {
     let convert = convert(from, to)?;
-    Some(Box::new(move |value| if value.is_null() { Ok(Value::Null) } else { convert(value) }))
+    Some(Box::new(move |value| {
+        if value.is_null() {
+            Ok(Value::Null)
+        } else {
+            convert(value)
+        }
+    }))
 }
 
 /// Counts an element of a result. A cast can make each one larger.
@@ -26,13 +34,18 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
     Some(match (from, to) {
         // ksqlDB's own tests want the lower digits of a number that is too large.
         (T::Bigint, T::Integer) => Box::new(|value| {
-            value.as_i64().map(|it| Value::Int32(it as i32)).ok_or_else(|| unexpected(&value))
+            value
+                .as_i64()
+                .map(|it| Value::Int32(it as i32))
+                .ok_or_else(|| unexpected(&value))
         }),
         (T::Double | T::Decimal { .. }, T::Integer) => {
             let from = from.clone();
             Box::new(move |value| {
                 let whole = integer(&value).and_then(|whole| i32::try_from(whole).ok());
-                whole.map(Value::Int32).ok_or_else(|| too_large(&DisplayValue(&value, &from), &T::Integer))
+                whole
+                    .map(Value::Int32)
+                    .ok_or_else(|| too_large(&DisplayValue(&value, &from), &T::Integer))
             })
         }
         (T::Integer | T::Double | T::Decimal { .. }, T::Bigint) => {
@@ -42,15 +55,20 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
                 whole.ok_or_else(|| too_large(&DisplayValue(&value, &from), &T::Bigint))
             })
         }
-        (T::Integer | T::Bigint | T::Decimal { .. }, T::Double) => {
-            Box::new(|value| value.as_f64().map(Value::Float64).ok_or_else(|| unexpected(&value)))
-        }
+        (T::Integer | T::Bigint | T::Decimal { .. }, T::Double) => Box::new(|value| {
+            value
+                .as_f64()
+                .map(Value::Float64)
+                .ok_or_else(|| unexpected(&value))
+        }),
         (
             T::Integer | T::Bigint | T::Double | T::Decimal { .. } | T::String,
             T::Decimal { precision, scale },
         ) => {
             let (precision, scale) = (*precision, *scale);
-            Box::new(move |value| Ok(number::fit(&decimal(&value, precision)?, precision, scale)?.into()))
+            Box::new(move |value| {
+                Ok(number::fit(&decimal(&value, precision)?, precision, scale)?.into())
+            })
         }
         (T::String, T::Bytes) => from_text(|text| {
             use base64::{Engine, engine::general_purpose::STANDARD};
@@ -67,9 +85,11 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
         (T::String, T::Bigint) => {
             from_text(|text| text.parse().map(Value::Int64).map_err(|_| no_number(text)))
         }
-        (T::String, T::Double) => {
-            from_text(|text| text.parse().map(Value::Float64).map_err(|_| no_number(text)))
-        }
+        (T::String, T::Double) => from_text(|text| {
+            text.parse()
+                .map(Value::Float64)
+                .map_err(|_| no_number(text))
+        }),
         (T::String, T::Date) => from_text(|text| parse_date(text).map(Value::Date)),
         (T::String, T::Time) => from_text(|text| parse_time(text).map(Value::Time)),
         (T::String, T::Timestamp) => from_text(|text| parse_timestamp(text).map(Value::Timestamp)),
@@ -95,7 +115,10 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
                 Value::Array(items) => {
                     let mut budget = Budget::default();
                     Ok(Value::Array(
-                        items.into_iter().map(|it| held(item(it)?, &mut budget)).collect::<Result<_, _>>()?,
+                        items
+                            .into_iter()
+                            .map(|it| held(item(it)?, &mut budget))
+                            .collect::<Result<_, _>>()?,
                     ))
                 }
                 other => Err(unexpected(&other)),
@@ -107,9 +130,17 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
                 Value::Map(entries) => {
                     let mut budget = Budget::default();
                     let entry = |(name, value)| {
-                        Ok((held(key(name)?, &mut budget)?, held(item(value)?, &mut budget)?))
+                        Ok((
+                            held(key(name)?, &mut budget)?,
+                            held(item(value)?, &mut budget)?,
+                        ))
                     };
-                    Ok(Value::unique_map(entries.into_iter().map(entry).collect::<Result<_, RowError>>()?))
+                    Ok(Value::unique_map(
+                        entries
+                            .into_iter()
+                            .map(entry)
+                            .collect::<Result<_, RowError>>()?,
+                    ))
                 }
                 other => Err(unexpected(&other)),
             })
@@ -130,7 +161,9 @@ fn convert(from: &SqlType, to: &SqlType) -> Option<Cast> {
                         Some((index, cast)) => cast(values[*index].clone()),
                         None => Ok(Value::Null),
                     };
-                    Ok(Value::Struct(fields.iter().map(field).collect::<Result<_, _>>()?))
+                    Ok(Value::Struct(
+                        fields.iter().map(field).collect::<Result<_, _>>()?,
+                    ))
                 }
                 other => Err(unexpected(&other)),
             })
@@ -164,9 +197,9 @@ fn is_true(text: &str) -> bool {
 fn integer(value: &Value) -> Option<i64> {
     match value {
         // The largest BIGINT becomes 2^63 as a double, which is too large by one.
-        Value::Float64(number) => {
-            (-(2_f64.powi(63))..2_f64.powi(63)).contains(number).then_some(*number as i64)
-        }
+        Value::Float64(number) => (-(2_f64.powi(63))..2_f64.powi(63))
+            .contains(number)
+            .then_some(*number as i64),
         Value::Decimal(number) => {
             let whole = number::rounded(number, 0, number::Rounding::Down).ok()?;
             whole.unscaled_i128()?.try_into().ok()

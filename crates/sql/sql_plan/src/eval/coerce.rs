@@ -39,15 +39,16 @@ fn join(
     kind_of: &KindOf<'_>,
     mismatch: &dyn Fn() -> Error,
 ) -> Result<SqlType, Error> {
-    let join_all = |common: &SqlType, parts: &mut dyn Iterator<Item = &Expression>| -> Result<_, Error> {
-        let mut common = common.clone();
-        for part in parts {
-            if let Some(kind) = kind_of(part)? {
-                common = join(part, &kind, &common, kind_of, mismatch)?;
+    let join_all =
+        |common: &SqlType, parts: &mut dyn Iterator<Item = &Expression>| -> Result<_, Error> {
+            let mut common = common.clone();
+            for part in parts {
+                if let Some(kind) = kind_of(part)? {
+                    common = join(part, &kind, &common, kind_of, mismatch)?;
+                }
             }
-        }
-        Ok(common)
-    };
+            Ok(common)
+        };
     match (expression, common) {
         (Expression::Array(items), SqlType::Array(item)) => {
             join_all(item, &mut items.iter()).map(SqlType::array)
@@ -62,14 +63,21 @@ fn join(
             for (name, value) in values {
                 let known = fields.iter().find(|field| field.name == *name);
                 let kind = match (known, kind_of(value)?) {
-                    (Some(known), Some(kind)) => join(value, &kind, &known.kind, kind_of, mismatch)?,
+                    (Some(known), Some(kind)) => {
+                        join(value, &kind, &known.kind, kind_of, mismatch)?
+                    }
                     (Some(known), None) => known.kind.clone(),
                     (None, Some(kind)) => kind,
                     (None, None) => continue,
                 };
-                all.push(Field { name: name.clone(), kind });
+                all.push(Field {
+                    name: name.clone(),
+                    kind,
+                });
             }
-            let missing = fields.iter().filter(|field| values.iter().all(|(name, _)| *name != field.name));
+            let missing = fields
+                .iter()
+                .filter(|field| values.iter().all(|(name, _)| *name != field.name));
             all.extend(missing.cloned());
             Ok(SqlType::Struct(all.into()))
         }
@@ -80,19 +88,29 @@ fn join(
         }
         (Expression::String(text), SqlType::Boolean) => {
             let words = ["true", "yes", "false", "no"];
-            let text_is_known =
-                words.iter().any(|word| !text.is_empty() && word.starts_with(&text.to_lowercase()));
-            if text_is_known { Ok(SqlType::Boolean) } else { Err(invalid(text, common)) }
+            let text_is_known = words
+                .iter()
+                .any(|word| !text.is_empty() && word.starts_with(&text.to_lowercase()));
+            if text_is_known {
+                Ok(SqlType::Boolean)
+            } else {
+                Err(invalid(text, common))
+            }
         }
         _ => {
             let literal = is_literal(expression);
-            coerced(kind, common, literal).or_else(|| coerced(common, kind, literal)).ok_or_else(mismatch)
+            coerced(kind, common, literal)
+                .or_else(|| coerced(common, kind, literal))
+                .ok_or_else(mismatch)
         }
     }
 }
 
 fn invalid(text: &str, kind: &SqlType) -> Error {
-    Error::new(format!("invalid input syntax for type {}: \"{text}\".", kind.base_name()))
+    Error::new(format!(
+        "invalid input syntax for type {}: \"{text}\".",
+        kind.base_name()
+    ))
 }
 
 fn is_literal(expression: &Expression) -> bool {
@@ -128,7 +146,9 @@ pub(super) fn decimal_kind(number: &Decimal) -> SqlType {
     let number = number::rounded(number, number.scale().max(0), number::Rounding::Down)
         .unwrap_or_else(|_| number.clone());
     let scale = number.scale().unsigned_abs();
-    let precision = u32::try_from(number.precision()).unwrap_or(u32::MAX).max(scale + 1);
+    let precision = u32::try_from(number.precision())
+        .unwrap_or(u32::MAX)
+        .max(scale + 1);
     SqlType::Decimal { precision, scale }
 }
 
@@ -142,7 +162,10 @@ pub fn widened(left: &SqlType, right: &SqlType) -> Option<SqlType> {
                 (digits(left)?, digits(right)?);
             let scale = left_scale.max(right_scale);
             let whole = (left_precision - left_scale).max(right_precision - right_scale);
-            T::Decimal { precision: whole + scale, scale }
+            T::Decimal {
+                precision: whole + scale,
+                scale,
+            }
         }
         (T::Integer, T::Integer) => T::Integer,
         (T::Integer | T::Bigint, T::Integer | T::Bigint) => T::Bigint,
@@ -168,22 +191,30 @@ fn coerced(from: &SqlType, to: &SqlType, literal: bool) -> Option<SqlType> {
     }
     match (from, to) {
         (T::Array(from), T::Array(to)) => coerced(from, to, literal).map(SqlType::array),
-        (T::Map(from_key, from_value), T::Map(to_key, to_value)) => {
-            Some(SqlType::map(coerced(from_key, to_key, literal)?, coerced(from_value, to_value, literal)?))
-        }
+        (T::Map(from_key, from_value), T::Map(to_key, to_value)) => Some(SqlType::map(
+            coerced(from_key, to_key, literal)?,
+            coerced(from_value, to_value, literal)?,
+        )),
         (T::Struct(from), T::Struct(to)) => {
             let field = |field: &Field| {
                 let kind = match from.iter().find(|source| source.name == field.name) {
                     Some(source) => coerced(&source.kind, &field.kind, literal)?,
                     None => field.kind.clone(),
                 };
-                Some(Field { name: field.name.clone(), kind })
+                Some(Field {
+                    name: field.name.clone(),
+                    kind,
+                })
             };
-            let known = from.iter().all(|source| to.iter().any(|field| field.name == source.name));
+            let known = from
+                .iter()
+                .all(|source| to.iter().any(|field| field.name == source.name));
             let fields = to.iter().map(field).collect::<Option<Vec<_>>>()?;
             known.then(|| T::Struct(fields.into()))
         }
-        (T::Boolean | T::Integer | T::Bigint | T::Decimal { .. } | T::Double, T::String) if literal => {
+        (T::Boolean | T::Integer | T::Bigint | T::Decimal { .. } | T::Double, T::String)
+            if literal =>
+        {
             Some(T::String)
         }
         (T::String, T::Time | T::Date | T::Timestamp) => Some(to.clone()),

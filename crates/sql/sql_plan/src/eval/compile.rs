@@ -50,7 +50,11 @@ impl fmt::Debug for Program {
 impl Program {
     /// The value for a row: its columns in the order of the scope that the program was compiled for.
     #[inline]
-    pub fn run(&self, row: &[Value], scratch: &mut Scratch) -> std::result::Result<Value, RowError> {
+    pub fn run(
+        &self,
+        row: &[Value],
+        scratch: &mut Scratch,
+    ) -> std::result::Result<Value, RowError> {
         if !scratch.shares_budget {
             scratch.reset_budget();
         }
@@ -74,15 +78,26 @@ impl Program {
 
     /// Takes another type, by a cast if that is needed.
     pub fn cast_to(self, kind: &SqlType) -> Result<Self> {
-        let Some(from) = &self.kind else { return Ok(Self { kind: Some(kind.clone()), ..self }) };
+        let Some(from) = &self.kind else {
+            return Ok(Self {
+                kind: Some(kind.clone()),
+                ..self
+            });
+        };
         if from == kind {
             return Ok(self);
         }
         let Some(cast) = cast(from, kind) else {
-            return Err(Error::new(format!("Cast of {from} to {kind} is not supported")));
+            return Err(Error::new(format!(
+                "Cast of {from} to {kind} is not supported"
+            )));
         };
         let (run, constant) = (self.run, self.constant);
-        folded(Some(kind.clone()), constant, Box::new(move |row, scratch| cast(run(row, scratch)?)))
+        folded(
+            Some(kind.clone()),
+            constant,
+            Box::new(move |row, scratch| cast(run(row, scratch)?)),
+        )
     }
 }
 
@@ -120,7 +135,10 @@ impl<'a> Scope<'a> {
 
     /// Returns the scope for the columns of a SELECT.
     pub(crate) fn in_select(self) -> Self {
-        Self { cast_error_prefix: "Invalid Select: ", ..self }
+        Self {
+            cast_error_prefix: "Invalid Select: ",
+            ..self
+        }
     }
 
     /// The type of an expression; `None` for NULL.
@@ -132,7 +150,11 @@ impl<'a> Scope<'a> {
 /// Compiles an expression for rows with the columns of the scope.
 pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
     // Each copy of a long string takes memory.
-    let steps = if let Expression::String(text) = expression { 1 + text.len() / 512 } else { 1 };
+    let steps = if let Expression::String(text) = expression {
+        1 + text.len() / 512
+    } else {
+        1
+    };
     if scope.steps.fetch_add(steps, Relaxed) > MAX_STEPS {
         return Err(too_complex());
     }
@@ -144,18 +166,21 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
         Expression::Double(value) => Ok(literal(Some(SqlType::Double), Value::Float64(*value))),
         Expression::String(value) => Ok(literal(Some(SqlType::String), Value::from(value))),
         Expression::Decimal(digits) => {
-            let value: Decimal = digits.parse().map_err(|error| Error::new(format!("{error}")))?;
+            let value: Decimal = digits
+                .parse()
+                .map_err(|error| Error::new(format!("{error}")))?;
             Ok(literal(Some(coerce::decimal_kind(&value)), value.into()))
         }
         Expression::Column { source, name, at } => column(source.as_deref(), name, *at, scope)
             .or_else(|error| compile(&expression.as_clock().ok_or(error)?, scope)),
         Expression::Parameter(name) => parameter(name, scope),
-        Expression::Unit(unit) => {
-            Err(Error::new(format!("{} can only be the argument of a function", unit.name())))
-        }
-        Expression::Lambda { .. } => {
-            Err(Error::new(format!("{expression} can only be the argument of a function")))
-        }
+        Expression::Unit(unit) => Err(Error::new(format!(
+            "{} can only be the argument of a function",
+            unit.name()
+        ))),
+        Expression::Lambda { .. } => Err(Error::new(format!(
+            "{expression} can only be the argument of a function"
+        ))),
         Expression::Field { base, name, at } => field(base, name, *at, scope),
         Expression::Subscript { base, index, .. } => subscript(expression, base, index, scope),
         Expression::Array(items) => array(items, scope),
@@ -163,13 +188,21 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
         Expression::Struct(fields) => structure(fields, scope),
         Expression::Call(call) => calls::call(call, scope),
         Expression::Sign { negative, value } => sign(*negative, value, scope),
-        Expression::Arithmetic { operator, left, right, at } => {
-            arithmetic(expression, *operator, (left, right), *at, scope)
-        }
-        Expression::Logical { or, left, right, .. } => logical(*or, left, right, scope),
-        Expression::Comparison { operator, left, right, at } => {
-            comparison(*operator, left, right, *at, scope)
-        }
+        Expression::Arithmetic {
+            operator,
+            left,
+            right,
+            at,
+        } => arithmetic(expression, *operator, (left, right), *at, scope),
+        Expression::Logical {
+            or, left, right, ..
+        } => logical(*or, left, right, scope),
+        Expression::Comparison {
+            operator,
+            left,
+            right,
+            at,
+        } => comparison(*operator, left, right, *at, scope),
         Expression::Not(value) => {
             let value = condition(value, scope)?;
             let (run, constant) = (value.run, value.constant);
@@ -195,14 +228,22 @@ pub fn compile(expression: &Expression, scope: &Scope<'_>) -> Result<Program> {
             both(above, below, false, constant)
         }
         Expression::In { value, list } => is_in(value, list, scope),
-        Expression::Like { value, pattern, escape } => like(value, pattern, *escape, scope),
-        Expression::Cast { value, kind } => compile(value, scope)?.cast_to(kind).map_err(|error| Error {
-            message: format!("{}{}", scope.cast_error_prefix, error.message),
-            ..error
-        }),
-        Expression::Case { operand, branches, otherwise } => {
-            case(operand.as_deref(), branches, otherwise.as_deref(), scope)
+        Expression::Like {
+            value,
+            pattern,
+            escape,
+        } => like(value, pattern, *escape, scope),
+        Expression::Cast { value, kind } => {
+            compile(value, scope)?.cast_to(kind).map_err(|error| Error {
+                message: format!("{}{}", scope.cast_error_prefix, error.message),
+                ..error
+            })
         }
+        Expression::Case {
+            operand,
+            branches,
+            otherwise,
+        } => case(operand.as_deref(), branches, otherwise.as_deref(), scope),
     }
 }
 
@@ -214,7 +255,11 @@ fn too_complex() -> Error {
 }
 
 fn literal(kind: Option<SqlType>, value: Value) -> Program {
-    Program { kind, constant: true, run: Box::new(move |_, _| Ok(value.clone())) }
+    Program {
+        kind,
+        constant: true,
+        run: Box::new(move |_, _| Ok(value.clone())),
+    }
 }
 
 /// A program that is run at once if it always has the same value.
@@ -223,25 +268,45 @@ fn folded(kind: Option<SqlType>, constant: bool, run: Run) -> Result<Program> {
         return Ok(literal(kind, value));
     }
     // A constant that fails does so in each row, so that each has its entry in the log.
-    Ok(Program { kind, constant: false, run })
+    Ok(Program {
+        kind,
+        constant: false,
+        run,
+    })
 }
 
 fn column(source: Option<&str>, name: &str, at: Location, scope: &Scope<'_>) -> Result<Program> {
-    let place = scope.columns.iter().position(|column| column.name == name).filter(|_| source.is_none());
+    let place = scope
+        .columns
+        .iter()
+        .position(|column| column.name == name)
+        .filter(|_| source.is_none());
     let Some(place) = place else {
         let full = source.map_or(name.to_owned(), |source| format!("{source}.{name}"));
         let known = scope.columns.iter().map(|column| column.name.as_str());
         let near = nearest(name, known);
-        return Err(Error::new(format!("Unknown column {full}.")).at(at).suggest(near));
+        return Err(Error::new(format!("Unknown column {full}."))
+            .at(at)
+            .suggest(near));
     };
     let kind = Some(scope.columns[place].kind.clone());
-    Ok(Program { kind, constant: false, run: Box::new(move |row, _| Ok(row[place].clone())) })
+    Ok(Program {
+        kind,
+        constant: false,
+        run: Box::new(move |row, _| Ok(row[place].clone())),
+    })
 }
 
 fn parameter(name: &str, scope: &Scope<'_>) -> Result<Program> {
-    let place = scope.parameters.iter().position(|(parameter, _)| parameter == name);
-    let place =
-        place.ok_or_else(|| Error::new(format!("Can not determine the type of lambda variable {name}")))?;
+    let place = scope
+        .parameters
+        .iter()
+        .position(|(parameter, _)| parameter == name);
+    let place = place.ok_or_else(|| {
+        Error::new(format!(
+            "Can not determine the type of lambda variable {name}"
+        ))
+    })?;
     let kind = Some(scope.parameters[place].1.clone());
     Ok(Program {
         kind,
@@ -255,14 +320,26 @@ fn alike<'e>(
     expressions: impl Iterator<Item = &'e Expression> + Clone,
     scope: &Scope<'_>,
 ) -> Result<Option<(SqlType, Vec<Program>)>> {
-    let programs: Vec<Program> = expressions.clone().map(|it| compile(it, scope)).collect::<Result<_>>()?;
-    let known: HashMap<_, _> = expressions.clone().map(std::ptr::from_ref).zip(&programs).collect();
+    let programs: Vec<Program> = expressions
+        .clone()
+        .map(|it| compile(it, scope))
+        .collect::<Result<_>>()?;
+    let known: HashMap<_, _> = expressions
+        .clone()
+        .map(std::ptr::from_ref)
+        .zip(&programs)
+        .collect();
     let kind_of = |expression: &Expression| match known.get(&std::ptr::from_ref(expression)) {
         Some(program) => Ok(program.kind.clone()),
         None => scope.kind_of(expression),
     };
-    let Some(common) = common_type(expressions, &kind_of)? else { return Ok(None) };
-    let programs = programs.into_iter().map(|program| program.cast_to(&common)).collect::<Result<_>>()?;
+    let Some(common) = common_type(expressions, &kind_of)? else {
+        return Ok(None);
+    };
+    let programs = programs
+        .into_iter()
+        .map(|program| program.cast_to(&common))
+        .collect::<Result<_>>()?;
     Ok(Some((common, programs)))
 }
 
@@ -292,7 +369,10 @@ fn sign(negative: bool, value: &Expression, scope: &Scope<'_>) -> Result<Program
     let program = compile(value, scope)?;
     let numeric = program.kind.as_ref().is_some_and(SqlType::is_numeric);
     if !numeric {
-        let (what, kind) = (if negative { "Negation" } else { "Unary plus" }, program.kind);
+        let (what, kind) = (
+            if negative { "Negation" } else { "Unary plus" },
+            program.kind,
+        );
         let kind = kind.map_or("null".to_owned(), |kind| kind.to_string());
         return Err(Error::new(format!("{what} on unsupported type: {kind}")));
     }
@@ -318,11 +398,16 @@ fn arithmetic(
         return shifted.map_err(|error| error.at(at));
     }
     let (left, right) = (compile(left, scope)?, compile(right, scope)?);
-    let fail = |reason: String| Error::new(format!("Error processing expression: {whole}. {reason}")).at(at);
+    let fail = |reason: String| {
+        Error::new(format!("Error processing expression: {whole}. {reason}")).at(at)
+    };
     let (Some(left_kind), Some(right_kind)) = (&left.kind, &right.kind) else {
-        let name = |kind: &Option<SqlType>| kind.as_ref().map_or("null".to_owned(), SqlType::to_string);
+        let name =
+            |kind: &Option<SqlType>| kind.as_ref().map_or("null".to_owned(), SqlType::to_string);
         let kinds = format!("{} and {}", name(&left.kind), name(&right.kind));
-        return Err(fail(format!("Arithmetic on types {kinds} are not supported.")));
+        return Err(fail(format!(
+            "Arithmetic on types {kinds} are not supported."
+        )));
     };
     let kind = operators::arithmetic_type(operator, left_kind, right_kind).map_err(fail)?;
     let constant = left.constant && right.constant;

@@ -12,7 +12,10 @@ const MAX_OFFSET_SECONDS: i64 = 18 * 3600;
 
 static DATE: LazyLock<DateTimeFormatter> = LazyLock::new(|| formatter("yyyy[-MM[-dd]]"));
 static TIME: LazyLock<DateTimeFormatter> = LazyLock::new(|| {
-    let fractions: String = (1..=9).rev().map(|digits| format!("[.{}]", "S".repeat(digits))).collect();
+    let fractions: String = (1..=9)
+        .rev()
+        .map(|digits| format!("[.{}]", "S".repeat(digits)))
+        .collect();
     formatter(&format!("HH[:mm[:ss{fractions}]]"))
 });
 
@@ -74,12 +77,14 @@ impl DatePattern {
 
 /// Reads `2020-02-29`; month and day may be missing. Returns the days since 1970.
 pub fn parse_date(text: &str) -> Result<i32, RowError> {
-    DATE.parse_date(text).map_err(|_| hint("date", text, "yyyy-MM-dd"))
+    DATE.parse_date(text)
+        .map_err(|_| hint("date", text, "yyyy-MM-dd"))
 }
 
 /// Reads `10:15:30.123`; parts may be missing from the end. Returns the milliseconds since midnight.
 pub fn parse_time(text: &str) -> Result<i32, RowError> {
-    TIME.parse_time(text).map_err(|_| hint("time", text, "HH:mm:ss.SSS"))
+    TIME.parse_time(text)
+        .map_err(|_| hint("time", text, "HH:mm:ss.SSS"))
 }
 
 /// Reads `2020-02-29T10:15:30.123+0100`; parts may be missing from the end. Without a zone it is in UTC.
@@ -110,7 +115,9 @@ pub fn parse_timestamp(text: &str) -> Result<i64, RowError> {
 }
 
 fn hint(what: &str, text: &str, pattern: &str) -> RowError {
-    RowError::from(format!("Failed to parse {what} '{text}'. Required format is: \"{pattern}\""))
+    RowError::from(format!(
+        "Failed to parse {what} '{text}'. Required format is: \"{pattern}\""
+    ))
 }
 
 #[cfg(test)]
@@ -119,7 +126,10 @@ mod tests {
 
     #[test]
     fn hours_and_offsets_have_the_range_of_java() {
-        assert_eq!(parse_timestamp("1970-01-01T24:00+18").ok(), Some(DAY_MS / 4));
+        assert_eq!(
+            parse_timestamp("1970-01-01T24:00+18").ok(),
+            Some(DAY_MS / 4)
+        );
         assert!(parse_timestamp("1970-01-01T24:01").is_err());
         assert!(parse_timestamp("1970-01-01T00:00+19").is_err());
     }

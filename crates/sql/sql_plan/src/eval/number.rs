@@ -23,7 +23,11 @@ pub fn fit(number: &Decimal, precision: u32, scale: u32) -> Result<Decimal, RowE
              value less than 10^{whole}. Got {number}"
         )));
     }
-    rounded(number, i32::try_from(scale).unwrap_or(i32::MAX), Rounding::HalfUp)
+    rounded(
+        number,
+        i32::try_from(scale).unwrap_or(i32::MAX),
+        Rounding::HalfUp,
+    )
 }
 
 /// A double with as many digits as the precision allows.
@@ -32,7 +36,9 @@ pub fn from_f64(number: f64, precision: u32) -> Result<Decimal, RowError> {
         return Err("Infinite or NaN".into());
     }
     let digits = precision.clamp(1, 400) as usize;
-    format!("{number:.*e}", digits - 1).parse().map_err(|_| RowError::from("not a number"))
+    format!("{number:.*e}", digits - 1)
+        .parse()
+        .map_err(|_| RowError::from("not a number"))
 }
 
 /// `left operator right` for a result with this precision and scale. A quotient is rounded; other results that do not fit
@@ -51,11 +57,15 @@ pub(super) fn calculate(
             left.scale() + right.scale(),
         ),
         Arithmetic::Divide if right.is_zero() => return Err("Division by zero".into()),
-        Arithmetic::Divide => left.divide(right, scale, Rounding::HalfUp).ok_or(OVERFLOW)?,
+        Arithmetic::Divide => left
+            .divide(right, scale, Rounding::HalfUp)
+            .ok_or(OVERFLOW)?,
         _ => {
             let common = left.scale().max(right.scale());
-            let (left, right) =
-                (rounded(left, common, Rounding::Down)?, rounded(right, common, Rounding::Down)?);
+            let (left, right) = (
+                rounded(left, common, Rounding::Down)?,
+                rounded(right, common, Rounding::Down)?,
+            );
             if let (Some(a), Some(b)) = (left.unscaled_i128(), right.unscaled_i128())
                 && let Some(sum) = small(operator, a, b)
             {
@@ -73,7 +83,11 @@ pub(super) fn calculate(
         }
     };
     let result = result.with_scale(scale).ok_or("Rounding necessary")?;
-    if result.precision() > precision as usize { Err("Rounding necessary".into()) } else { Ok(result) }
+    if result.precision() > precision as usize {
+        Err("Rounding necessary".into())
+    } else {
+        Ok(result)
+    }
 }
 
 fn small(operator: Arithmetic, left: i128, right: i128) -> Option<i128> {

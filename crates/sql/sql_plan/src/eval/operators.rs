@@ -7,15 +7,25 @@ use std::{cmp::Ordering, fmt};
 type Compute = Box<dyn Fn(&Value, &Value) -> Result<Value, RowError> + Send + Sync>;
 
 /// The type of `left operator right`.
-pub fn arithmetic_type(operator: Arithmetic, left: &SqlType, right: &SqlType) -> Result<SqlType, String> {
+pub fn arithmetic_type(
+    operator: Arithmetic,
+    left: &SqlType,
+    right: &SqlType,
+) -> Result<SqlType, String> {
     if operator == Arithmetic::Add && *left == SqlType::String && *right == SqlType::String {
         return Ok(SqlType::String);
     }
     let wider = coerce::widened(left, right).filter(|_| left.is_numeric() && right.is_numeric());
     let Some(wider) = wider else {
-        return Err(format!("Unsupported arithmetic types. {} {}", left.base_name(), right.base_name()));
+        return Err(format!(
+            "Unsupported arithmetic types. {} {}",
+            left.base_name(),
+            right.base_name()
+        ));
     };
-    let SqlType::Decimal { .. } = wider else { return Ok(wider) };
+    let SqlType::Decimal { .. } = wider else {
+        return Ok(wider);
+    };
     let ((lp, ls), (rp, rs)) = match (coerce::digits(left), coerce::digits(right)) {
         (Some(left), Some(right)) => (left, right),
         _ => return Ok(SqlType::Double),
@@ -39,7 +49,9 @@ pub(super) fn arithmetic(operator: Arithmetic, result: &SqlType) -> Compute {
         SqlType::Integer => Box::new(move |left, right| match (left, right) {
             (Value::Int32(left), Value::Int32(right)) => {
                 let result = calculate(operator, i64::from(*left), i64::from(*right))?;
-                let result = result.and_then(|result| i32::try_from(result).ok()).map(Value::Int32);
+                let result = result
+                    .and_then(|result| i32::try_from(result).ok())
+                    .map(Value::Int32);
                 let shown = || format!("{left} {} {right}", operator.symbol());
                 result.ok_or_else(|| too_large(&shown(), &SqlType::Integer))
             }
@@ -55,12 +67,14 @@ pub(super) fn arithmetic(operator: Arithmetic, result: &SqlType) -> Compute {
         }),
         SqlType::Decimal { precision, scale } => {
             let (precision, scale) = (*precision, *scale);
-            Box::new(move |left, right| match (left.to_decimal(), right.to_decimal()) {
-                (Some(left), Some(right)) => {
-                    Ok(number::calculate(operator, &left, &right, precision, scale)?.into())
-                }
-                _ => Ok(Value::Null),
-            })
+            Box::new(
+                move |left, right| match (left.to_decimal(), right.to_decimal()) {
+                    (Some(left), Some(right)) => {
+                        Ok(number::calculate(operator, &left, &right, precision, scale)?.into())
+                    }
+                    _ => Ok(Value::Null),
+                },
+            )
         }
         SqlType::String => Box::new(|left, right| match (left.as_str(), right.as_str()) {
             (Some(left), Some(right)) => Ok(Value::from(format!("{left}{right}"))),
@@ -98,12 +112,16 @@ pub(crate) fn too_large(number: &dyn fmt::Display, kind: &SqlType) -> RowError {
 
 pub(super) fn negated(value: &Value) -> Result<Value, RowError> {
     Ok(match value {
-        Value::Int32(number) => {
-            Value::Int32(number.checked_neg().ok_or_else(|| too_large(&"the result", &SqlType::Integer))?)
-        }
-        Value::Int64(number) => {
-            Value::Int64(number.checked_neg().ok_or_else(|| too_large(&"the result", &SqlType::Bigint))?)
-        }
+        Value::Int32(number) => Value::Int32(
+            number
+                .checked_neg()
+                .ok_or_else(|| too_large(&"the result", &SqlType::Integer))?,
+        ),
+        Value::Int64(number) => Value::Int64(
+            number
+                .checked_neg()
+                .ok_or_else(|| too_large(&"the result", &SqlType::Bigint))?,
+        ),
         Value::Float64(number) => Value::Float64(-number),
         Value::Decimal(number) => {
             Decimal::from_bigint(-number.unscaled().into_owned(), number.scale()).into()
@@ -128,10 +146,15 @@ pub(super) fn name(operator: Comparison) -> &'static str {
 /// Whether values of these types can be compared so.
 pub(super) fn comparable(operator: Comparison, left: &SqlType, right: &SqlType) -> bool {
     use SqlType as T;
-    let equality = matches!(operator, Comparison::Equal | Comparison::NotEqual | Comparison::DistinctFrom);
+    let equality = matches!(
+        operator,
+        Comparison::Equal | Comparison::NotEqual | Comparison::DistinctFrom
+    );
     match (left, right) {
         (T::String, T::String) | (T::Bytes, T::Bytes) => true,
-        (T::Boolean, T::Boolean) | (T::Array(_), T::Array(_)) | (T::Map(..), T::Map(..)) => equality,
+        (T::Boolean, T::Boolean) | (T::Array(_), T::Array(_)) | (T::Map(..), T::Map(..)) => {
+            equality
+        }
         (T::Struct(_), T::Struct(_)) => equality,
         (T::Time, T::Time | T::String) | (T::String, T::Time) => true,
         (T::Date | T::Timestamp, T::Date | T::Timestamp | T::String)
@@ -172,12 +195,17 @@ pub(crate) fn equal(left: &Value, right: &Value) -> bool {
             are_equal_maps(left, right)
         }
         (Value::Map(left), Value::Map(right)) => {
-            let has =
-                |(key, value): &(Value, Value)| right.iter().any(|(k, v)| equal(key, k) && equal(value, v));
+            let has = |(key, value): &(Value, Value)| {
+                right.iter().any(|(k, v)| equal(key, k) && equal(value, v))
+            };
             left.len() == right.len() && left.iter().all(has)
         }
         (Value::Array(left), Value::Array(right)) | (Value::Struct(left), Value::Struct(right)) => {
-            left.len() == right.len() && left.iter().zip(right).all(|(left, right)| equal(left, right))
+            left.len() == right.len()
+                && left
+                    .iter()
+                    .zip(right)
+                    .all(|(left, right)| equal(left, right))
         }
         _ => left == right || left.compare(right) == Some(Ordering::Equal),
     }
@@ -187,11 +215,21 @@ pub(crate) fn equal(left: &Value, right: &Value) -> bool {
 const MAX_SEARCHED_ENTRIES: usize = 64;
 
 fn are_equal_maps(left: &[(Value, Value)], right: &[(Value, Value)]) -> bool {
-    let index: std::collections::HashMap<_, _> = right.iter().map(|(key, value)| (key, value)).collect();
+    let index: std::collections::HashMap<_, _> =
+        right.iter().map(|(key, value)| (key, value)).collect();
     // Numbers of different types are equal with different hashes.
-    let search = |key: &Value| right.iter().find(|(other, _)| equal(key, other)).map(|(_, value)| value);
+    let search = |key: &Value| {
+        right
+            .iter()
+            .find(|(other, _)| equal(key, other))
+            .map(|(_, value)| value)
+    };
     let has = |(key, value): &(Value, Value)| {
-        index.get(key).copied().or_else(|| search(key)).is_some_and(|other| equal(value, other))
+        index
+            .get(key)
+            .copied()
+            .or_else(|| search(key))
+            .is_some_and(|other| equal(value, other))
     };
     left.len() == right.len() && left.iter().all(has)
 }

@@ -24,7 +24,9 @@ fn print(text: &mut String, value: &Value, kind: &SqlType) -> Result<(), RowErro
         Value::Time(milliseconds) => write!(text, "{}", print_time(*milliseconds)),
         Value::Timestamp(milliseconds) => write!(text, "{}", print_timestamp(*milliseconds)?),
         Value::Array(items) => {
-            let SqlType::Array(item) = kind else { return Err(unexpected(kind)) };
+            let SqlType::Array(item) = kind else {
+                return Err(unexpected(kind));
+            };
             text.push('[');
             for (index, value) in items.iter().enumerate() {
                 text.push_str(if index == 0 { "" } else { ", " });
@@ -33,7 +35,9 @@ fn print(text: &mut String, value: &Value, kind: &SqlType) -> Result<(), RowErro
             write!(text, "]")
         }
         Value::Map(entries) => {
-            let SqlType::Map(key_kind, value_kind) = kind else { return Err(unexpected(kind)) };
+            let SqlType::Map(key_kind, value_kind) = kind else {
+                return Err(unexpected(kind));
+            };
             text.push('{');
             for (index, (key, value)) in entries.iter().enumerate() {
                 text.push_str(if index == 0 { "" } else { ", " });
@@ -44,10 +48,16 @@ fn print(text: &mut String, value: &Value, kind: &SqlType) -> Result<(), RowErro
             write!(text, "}}")
         }
         Value::Struct(values) => {
-            let SqlType::Struct(fields) = kind else { return Err(unexpected(kind)) };
+            let SqlType::Struct(fields) = kind else {
+                return Err(unexpected(kind));
+            };
             text.push_str("Struct{");
             let mut comma = "";
-            for (field, value) in fields.iter().zip(values).filter(|(_, value)| !value.is_null()) {
+            for (field, value) in fields
+                .iter()
+                .zip(values)
+                .filter(|(_, value)| !value.is_null())
+            {
                 let _ = write!(text, "{comma}{}=", field.name);
                 print(text, value, &field.kind)?;
                 comma = ",";
@@ -59,7 +69,11 @@ fn print(text: &mut String, value: &Value, kind: &SqlType) -> Result<(), RowErro
         }
     };
     // The names of fields are repeated for each element of an array.
-    if text.len() > max_text_bytes() { Err(OVER_BUDGET.into()) } else { Ok(()) }
+    if text.len() > max_text_bytes() {
+        Err(OVER_BUDGET.into())
+    } else {
+        Ok(())
+    }
 }
 
 fn unexpected(kind: &SqlType) -> RowError {
@@ -86,9 +100,16 @@ pub fn print_time(milliseconds: i32) -> String {
 
 /// `2022-02-02T10:15:30.123`
 pub fn print_timestamp(milliseconds: i64) -> Result<String, RowError> {
-    let (days, of_day) = (milliseconds.div_euclid(86_400_000), milliseconds.rem_euclid(86_400_000));
+    let (days, of_day) = (
+        milliseconds.div_euclid(86_400_000),
+        milliseconds.rem_euclid(86_400_000),
+    );
     let days = i32::try_from(days).map_err(|_| RowError::from("timestamp out of range"))?;
     let seconds = of_day / 1000;
     let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    Ok(format!("{}T{hour:02}:{minute:02}:{second:02}.{:03}", print_date(days)?, of_day % 1000))
+    Ok(format!(
+        "{}T{hour:02}:{minute:02}:{second:02}.{:03}",
+        print_date(days)?,
+        of_day % 1000
+    ))
 }

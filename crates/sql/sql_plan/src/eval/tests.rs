@@ -7,8 +7,15 @@ use schema::data::Value;
 
 /// Runs an expression for one row with the columns A and B, which are BIGINTs, and S, which is a STRING.
 fn run(expression: &str, row: &[Value]) -> (Value, Vec<LogEntry>) {
-    let field = |name: &str, kind| Field { name: name.to_owned(), kind };
-    let columns = [field("A", SqlType::Bigint), field("B", SqlType::Bigint), field("S", SqlType::String)];
+    let field = |name: &str, kind| Field {
+        name: name.to_owned(),
+        kind,
+    };
+    let columns = [
+        field("A", SqlType::Bigint),
+        field("B", SqlType::Bigint),
+        field("S", SqlType::String),
+    ];
     let parsed = parse_expression(expression).unwrap();
     let program = compile(&parsed, &Scope::new(&columns, Functions::built_in())).unwrap();
     let mut scratch = Scratch::new(0, 0);
@@ -19,7 +26,11 @@ fn run(expression: &str, row: &[Value]) -> (Value, Vec<LogEntry>) {
 #[track_caller]
 fn gives(expression: &str, expected: impl Into<Value>) {
     let row = [Value::Int64(7), Value::Null, Value::from("x%y")];
-    assert_eq!(run(expression, &row), (expected.into(), Vec::new()), "{expression}");
+    assert_eq!(
+        run(expression, &row),
+        (expected.into(), Vec::new()),
+        "{expression}"
+    );
 }
 
 #[test]
@@ -39,7 +50,10 @@ fn predicates() {
     gives("A IN (1, '7')", true);
     gives("S LIKE 'x!%_' ESCAPE '!'", true);
     gives("S LIKE '%z'", false);
-    gives("CASE WHEN A > 7 THEN 'more' WHEN A = 7 THEN 'seven' END", "seven");
+    gives(
+        "CASE WHEN A > 7 THEN 'more' WHEN A = 7 THEN 'seven' END",
+        "seven",
+    );
     gives("CASE A WHEN 1 THEN 'one' ELSE 'other' END", "other");
     gives("A = 7.0", true);
 }
@@ -50,22 +64,43 @@ fn an_error_is_null_and_an_entry_in_the_log() {
     assert_eq!(value, Value::Null);
     assert_eq!(
         log,
-        [LogEntry { message: "A / (A - 7): / by zero".to_owned(), cause: "/ by zero".to_owned() }]
+        [LogEntry {
+            message: "A / (A - 7): / by zero".to_owned(),
+            cause: "/ by zero".to_owned()
+        }]
     );
-    let (value, log) =
-        run("IFNULL(PARSE_DATE(S, 'yyyy'), FROM_DAYS(1))", &[Value::Null, Value::Null, "no".into()]);
-    assert_eq!((value, log.len()), (Value::Date(1), 1), "only the function that failed is NULL");
+    let (value, log) = run(
+        "IFNULL(PARSE_DATE(S, 'yyyy'), FROM_DAYS(1))",
+        &[Value::Null, Value::Null, "no".into()],
+    );
+    assert_eq!(
+        (value, log.len()),
+        (Value::Date(1), 1),
+        "only the function that failed is NULL"
+    );
 }
 
 #[test]
 fn a_number_that_is_too_large_is_null_and_an_entry_in_the_log() {
     for (expression, cause) in [
         ("2147483647 + 1", "2147483647 + 1 is too large for INTEGER"),
-        ("A - 9223372036854775807 - 9", "-9223372036854775800 - 9 is too large for BIGINT"),
-        ("CAST(2147483648.5 AS INT)", "2147483648.5 is too large for INTEGER"),
+        (
+            "A - 9223372036854775807 - 9",
+            "-9223372036854775800 - 9 is too large for BIGINT",
+        ),
+        (
+            "CAST(2147483648.5 AS INT)",
+            "2147483648.5 is too large for INTEGER",
+        ),
         ("CAST(1E10 AS INT)", "1.0E10 is too large for INTEGER"),
-        ("CAST(12345678901234567890.5 AS BIGINT)", "12345678901234567890.5 is too large for BIGINT"),
-        ("ABS(-2147483647 - 1)", "the result is too large for INTEGER"),
+        (
+            "CAST(12345678901234567890.5 AS BIGINT)",
+            "12345678901234567890.5 is too large for BIGINT",
+        ),
+        (
+            "ABS(-2147483647 - 1)",
+            "the result is too large for INTEGER",
+        ),
     ] {
         let (value, log) = run(expression, &[Value::Int64(7), Value::Null, Value::Null]);
         let causes: Vec<&str> = log.iter().map(|entry| entry.cause.as_str()).collect();
@@ -77,7 +112,11 @@ fn a_number_that_is_too_large_is_null_and_an_entry_in_the_log() {
 fn decimals_keep_ksqldbs_precision() {
     let kind = |expression: &str| {
         let parsed = parse_expression(expression).unwrap();
-        Scope::new(&[], Functions::built_in()).kind_of(&parsed).unwrap().unwrap().to_string()
+        Scope::new(&[], Functions::built_in())
+            .kind_of(&parsed)
+            .unwrap()
+            .unwrap()
+            .to_string()
     };
     assert_eq!(kind("1.23 + 10.1"), "DECIMAL(5, 2)");
     assert_eq!(kind("1.23 * 10.1"), "DECIMAL(7, 3)");
@@ -88,7 +127,11 @@ fn decimals_keep_ksqldbs_precision() {
 }
 
 fn program(expression: &str) -> Program {
-    compile(&parse_expression(expression).unwrap(), &Scope::new(&[], Functions::built_in())).unwrap()
+    compile(
+        &parse_expression(expression).unwrap(),
+        &Scope::new(&[], Functions::built_in()),
+    )
+    .unwrap()
 }
 
 #[test]
@@ -110,7 +153,8 @@ fn every_way_to_grow_ends_at_the_budget() {
         "JSON_ARRAY_LENGTH('[' + LPAD('1]', 100000, '1,'))".to_owned(),
         format!("INSTR({text}, LPAD('b', 5000, 'a'))"),
         format!("{text} LIKE '%' + LPAD('b', 5000, 'a')"),
-        "SPLIT(TO_BYTES(LPAD('', 15000, 'a'), 'utf8'), TO_BYTES(LPAD('b', 7000, 'a'), 'utf8'))".to_owned(),
+        "SPLIT(TO_BYTES(LPAD('', 15000, 'a'), 'utf8'), TO_BYTES(LPAD('b', 7000, 'a'), 'utf8'))"
+            .to_owned(),
         "LPAD('', 2000000000, 'a')".to_owned(),
         "GENERATE_SERIES(1, 2000000000)".to_owned(),
     ] {
@@ -122,30 +166,40 @@ fn every_way_to_grow_ends_at_the_budget() {
 #[test]
 fn the_budget_counts_only_what_is_kept() {
     let mut scratch = Scratch::new(0, 0).with_budget(1 << 20);
-    let sum = program("REDUCE(GENERATE_SERIES(1, 20), 0, (s, x) => s + LEN(LPAD('', 100000, 'a')))");
+    let sum =
+        program("REDUCE(GENERATE_SERIES(1, 20), 0, (s, x) => s + LEN(LPAD('', 100000, 'a')))");
     assert_eq!(sum.run(&[], &mut scratch), Ok(Value::Int32(2_000_000)));
     let text = program("LPAD('', 100000, 'a')");
     let fitting = |scratch: &mut Scratch| (0..5).filter(|_| text.run(&[], scratch).is_ok()).count();
-    assert_eq!((scratch.share_budget(fitting), fitting(&mut scratch)), (3, 5));
+    assert_eq!(
+        (scratch.share_budget(fitting), fitting(&mut scratch)),
+        (3, 5)
+    );
 }
 
 #[test]
 fn a_lambda_cannot_fill_the_log() {
     let mut scratch = Scratch::new(0, 0);
-    program("TRANSFORM(GENERATE_SERIES(1, 5000), x => ARRAY[x / 0])").run(&[], &mut scratch).unwrap();
+    program("TRANSFORM(GENERATE_SERIES(1, 5000), x => ARRAY[x / 0])")
+        .run(&[], &mut scratch)
+        .unwrap();
     assert_eq!(scratch.log.len(), 1000);
 }
 
 #[test]
 fn large_maps_are_transformed_and_compared_by_their_keys() {
-    let map =
-        |range| format!("AS_MAP(CAST(GENERATE_SERIES({range}) AS ARRAY<STRING>), GENERATE_SERIES({range}))");
+    let map = |range| {
+        format!("AS_MAP(CAST(GENERATE_SERIES({range}) AS ARRAY<STRING>), GENERATE_SERIES({range}))")
+    };
     for (value, expected) in [("v", true), ("v + 1", false)] {
         let text = format!(
             "TRANSFORM({}, (k, v) => k, (k, v) => {value}) = {}",
             map("1, 20000"),
             map("20000, 1, -1")
         );
-        assert_eq!(program(&text).run(&[], &mut Scratch::new(0, 0)), Ok(Value::Boolean(expected)));
+        assert_eq!(
+            program(&text).run(&[], &mut Scratch::new(0, 0)),
+            Ok(Value::Boolean(expected))
+        );
     }
 }

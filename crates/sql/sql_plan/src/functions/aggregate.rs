@@ -106,10 +106,18 @@ const ORDERED: &str = "INTEGER BIGINT DOUBLE DECIMAL STRING BYTES DATE TIME TIME
 pub(super) fn functions() -> Vec<Function> {
     let define = |name, about, forms| function("AGGREGATE", name, about, forms);
     let by_offset = |name, about, make: MakeAggregation| {
-        let forms =
-            ["", ", ignore_nulls BOOLEAN", ", count INTEGER", ", count INTEGER, ignore_nulls BOOLEAN"];
+        let forms = [
+            "",
+            ", ignore_nulls BOOLEAN",
+            ", count INTEGER",
+            ", count INTEGER, ignore_nulls BOOLEAN",
+        ];
         let form = |more: &&str| {
-            let returns = if more.contains("count") { "ARRAY<T>" } else { "T" };
+            let returns = if more.contains("count") {
+                "ARRAY<T>"
+            } else {
+                "T"
+            };
             form(&format!("(value T{more}) -> {returns}"), make)
         };
         define(name, about, forms.iter().map(form).collect())
@@ -120,16 +128,24 @@ pub(super) fn functions() -> Vec<Function> {
             "The value that all rows have in common; NULL if they differ.",
             vec![form("(value T) -> T", attr)],
         ),
-        define("AVG", "The mean of the values.", vec![each(NUMBERS, "(value #) -> DOUBLE", average)]),
+        define(
+            "AVG",
+            "The mean of the values.",
+            vec![each(NUMBERS, "(value #) -> DOUBLE", average)],
+        ),
         define(
             "COLLECT_LIST",
             "The values as an array, up to `ksql.functions.collect_list.limit`.",
-            vec![form("(value T) -> ARRAY<T>", |kinds, _| Ok(collect(&kinds[0], false, usize::MAX)))],
+            vec![form("(value T) -> ARRAY<T>", |kinds, _| {
+                Ok(collect(&kinds[0], false, usize::MAX))
+            })],
         ),
         define(
             "COLLECT_SET",
             "The distinct values as an array, up to `ksql.functions.collect_set.limit`.",
-            vec![form("(value T) -> ARRAY<T>", |kinds, _| Ok(collect(&kinds[0], true, usize::MAX)))],
+            vec![form("(value T) -> ARRAY<T>", |kinds, _| {
+                Ok(collect(&kinds[0], true, usize::MAX))
+            })],
         ),
         define(
             "CORRELATION",
@@ -139,12 +155,16 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "COUNT",
             "The number of rows, or of values that are not NULL.",
-            vec![form("(value T) -> BIGINT", |kinds, _| Ok(count(kinds.is_empty())))],
+            vec![form("(value T) -> BIGINT", |kinds, _| {
+                Ok(count(kinds.is_empty()))
+            })],
         ),
         define(
             "COUNT_DISTINCT",
             "The approximate number of distinct values.",
-            vec![form("(value T) -> BIGINT", |kinds, _| Ok(count_distinct(&kinds[0])))],
+            vec![form("(value T) -> BIGINT", |kinds, _| {
+                Ok(count_distinct(&kinds[0]))
+            })],
         ),
         define(
             "COUNT_DISTINCT_EXACT",
@@ -159,7 +179,9 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "HISTOGRAM",
             "A map from each string to its number of occurrences.",
-            vec![form("(value STRING) -> MAP<STRING, BIGINT>", |_, _| Ok(histogram()))],
+            vec![form("(value STRING) -> MAP<STRING, BIGINT>", |_, _| {
+                Ok(histogram())
+            })],
         ),
         by_offset(
             "LATEST_BY_OFFSET",
@@ -169,37 +191,51 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "MAX",
             "The largest value.",
-            vec![each(ORDERED, "(value #) -> #", |kinds, _| Ok(extreme(&kinds[0], Ordering::Greater)))],
+            vec![each(ORDERED, "(value #) -> #", |kinds, _| {
+                Ok(extreme(&kinds[0], Ordering::Greater))
+            })],
         ),
         define(
             "MIN",
             "The smallest value.",
-            vec![each(ORDERED, "(value #) -> #", |kinds, _| Ok(extreme(&kinds[0], Ordering::Less)))],
+            vec![each(ORDERED, "(value #) -> #", |kinds, _| {
+                Ok(extreme(&kinds[0], Ordering::Less))
+            })],
         ),
         define(
             "STDDEV_SAMP",
             "The variance of a sample. STDDEV_SAMPLE is its square root.",
-            vec![each(NUMBERS, "(value #) -> DOUBLE", |_, _| Ok(deviation(false)))],
+            vec![each(NUMBERS, "(value #) -> DOUBLE", |_, _| {
+                Ok(deviation(false))
+            })],
         ),
         define(
             "STDDEV_SAMPLE",
             "The standard deviation of a sample.",
-            vec![each(NUMBERS, "(value #) -> DOUBLE", |_, _| Ok(deviation(true)))],
+            vec![each(NUMBERS, "(value #) -> DOUBLE", |_, _| {
+                Ok(deviation(true))
+            })],
         ),
         define(
             "SUM",
             "The sum of the values.",
-            vec![each("INTEGER BIGINT DOUBLE DECIMAL", "(value #) -> #", |kinds, _| {
-                Ok(sum(&kinds[0], false))
-            })],
+            vec![each(
+                "INTEGER BIGINT DOUBLE DECIMAL",
+                "(value #) -> #",
+                |kinds, _| Ok(sum(&kinds[0], false)),
+            )],
         ),
         define(
             "SUM_LIST",
             "The sum of all elements of all arrays.",
-            vec![each(NUMBERS, "(values ARRAY<#>) -> #", |kinds, _| match &kinds[0] {
-                SqlType::Array(item) => Ok(sum(item, true)),
-                other => Err(format!("SUM_LIST needs an array, and not {other}")),
-            })],
+            vec![each(
+                NUMBERS,
+                "(values ARRAY<#>) -> #",
+                |kinds, _| match &kinds[0] {
+                    SqlType::Array(item) => Ok(sum(item, true)),
+                    other => Err(format!("SUM_LIST needs an array, and not {other}")),
+                },
+            )],
         ),
         define(
             "TOPK",
@@ -213,15 +249,20 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "TOPKDISTINCT",
             "The largest values, each once.",
-            vec![each(ORDERED, "(value #, k INTEGER) -> ARRAY<#>", |kinds, constants| {
-                top(kinds, constants, true)
-            })],
+            vec![each(
+                ORDERED,
+                "(value #, k INTEGER) -> ARRAY<#>",
+                |kinds, constants| top(kinds, constants, true),
+            )],
         ),
     ]
 }
 
 fn each(types: &str, signature: &str, make: MakeAggregation) -> Vec<Form> {
-    types.split(' ').flat_map(|kind| form(&signature.replace('#', kind), make)).collect()
+    types
+        .split(' ')
+        .flat_map(|kind| form(&signature.replace('#', kind), make))
+        .collect()
 }
 
 fn form(signature: &str, make: MakeAggregation) -> Vec<Form> {
@@ -235,12 +276,16 @@ fn form(signature: &str, make: MakeAggregation) -> Vec<Form> {
 }
 
 fn field(name: &str, kind: SqlType) -> Field {
-    Field { name: name.to_owned(), kind }
+    Field {
+        name: name.to_owned(),
+        kind,
+    }
 }
 
 fn extreme(kind: &SqlType, wanted: Ordering) -> Aggregation {
     let better = move |state: Value, value: &Value| {
-        let replaces = !value.is_null() && (state.is_null() || value.compare(&state) == Some(wanted));
+        let replaces =
+            !value.is_null() && (state.is_null() || value.compare(&state) == Some(wanted));
         if replaces { value.clone() } else { state }
     };
     Aggregation {

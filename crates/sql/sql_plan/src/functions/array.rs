@@ -17,11 +17,15 @@ pub(super) fn functions() -> Vec<Function> {
             "ARRAY_CONCAT",
             "The elements of both arrays. A NULL counts as empty.",
             vec![lenient(both, |call| {
-                Ok(match (call.values[0].as_array(), call.values[1].as_array()) {
-                    (Some(left), Some(right)) => Value::array(left.iter().chain(right).cloned()),
-                    (Some(_), None) => call.values[0].clone(),
-                    _ => call.values[1].clone(),
-                })
+                Ok(
+                    match (call.values[0].as_array(), call.values[1].as_array()) {
+                        (Some(left), Some(right)) => {
+                            Value::array(left.iter().chain(right).cloned())
+                        }
+                        (Some(_), None) => call.values[0].clone(),
+                        _ => call.values[1].clone(),
+                    },
+                )
             })],
         ),
         define(
@@ -29,21 +33,27 @@ pub(super) fn functions() -> Vec<Function> {
             "Whether an array contains an element.",
             vec![lenient("(array ARRAY<T>, element T) -> BOOLEAN", |call| {
                 Ok(Value::Boolean(
-                    call.values[0].as_array().is_some_and(|items| items.contains(&call.values[1])),
+                    call.values[0]
+                        .as_array()
+                        .is_some_and(|items| items.contains(&call.values[1])),
                 ))
             })],
         ),
         define(
             "ARRAY_DISTINCT",
             "The distinct elements.",
-            vec![form("(array ARRAY<T>) -> ARRAY<T>", |call| Ok(distinct(call.items(0)?.iter())))],
+            vec![form("(array ARRAY<T>) -> ARRAY<T>", |call| {
+                Ok(distinct(call.items(0)?.iter()))
+            })],
         ),
         define(
             "ARRAY_EXCEPT",
             "The distinct elements of the first array that are not in the second.",
             vec![form(both, |call| {
                 let others: HashSet<&Value> = call.items(1)?.iter().collect();
-                Ok(distinct(call.items(0)?.iter().filter(|item| !others.contains(item))))
+                Ok(distinct(
+                    call.items(0)?.iter().filter(|item| !others.contains(item)),
+                ))
             })],
         ),
         define(
@@ -51,7 +61,9 @@ pub(super) fn functions() -> Vec<Function> {
             "The distinct elements that are in both arrays.",
             vec![form(both, |call| {
                 let others: HashSet<&Value> = call.items(1)?.iter().collect();
-                Ok(distinct(call.items(0)?.iter().filter(|item| others.contains(item))))
+                Ok(distinct(
+                    call.items(0)?.iter().filter(|item| others.contains(item)),
+                ))
             })],
         ),
         define(
@@ -65,24 +77,37 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "ARRAY_LENGTH",
             "The number of elements.",
-            vec![form("(array ARRAY<T>) -> INTEGER", |call| Ok(Value::Int32(call.items(0)?.len() as i32)))],
+            vec![form("(array ARRAY<T>) -> INTEGER", |call| {
+                Ok(Value::Int32(call.items(0)?.len() as i32))
+            })],
         ),
         define(
             "ARRAY_MAX",
             "The largest element.",
-            vec![form("(array ARRAY<T>) -> T", |call| Ok(extreme_of(call.items(0)?, Ordering::Greater)))],
+            vec![form("(array ARRAY<T>) -> T", |call| {
+                Ok(extreme_of(call.items(0)?, Ordering::Greater))
+            })],
         ),
         define(
             "ARRAY_MIN",
             "The smallest element.",
-            vec![form("(array ARRAY<T>) -> T", |call| Ok(extreme_of(call.items(0)?, Ordering::Less)))],
+            vec![form("(array ARRAY<T>) -> T", |call| {
+                Ok(extreme_of(call.items(0)?, Ordering::Less))
+            })],
         ),
         define(
             "ARRAY_REMOVE",
             "The array without the elements that equal a value.",
             vec![lenient("(array ARRAY<T>, element T) -> ARRAY<T>", |call| {
-                let Some(items) = call.values[0].as_array() else { return Ok(Value::Null) };
-                Ok(Value::array(items.iter().filter(|item| **item != call.values[1]).cloned()))
+                let Some(items) = call.values[0].as_array() else {
+                    return Ok(Value::Null);
+                };
+                Ok(Value::array(
+                    items
+                        .iter()
+                        .filter(|item| **item != call.values[1])
+                        .cloned(),
+                ))
             })],
         ),
         define(
@@ -96,20 +121,29 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "ARRAY_UNION",
             "The distinct elements of both arrays.",
-            vec![form(both, |call| Ok(distinct(call.items(0)?.iter().chain(call.items(1)?))))],
+            vec![form(both, |call| {
+                Ok(distinct(call.items(0)?.iter().chain(call.items(1)?)))
+            })],
         ),
         define(
             "GENERATE_SERIES",
             "The numbers from a first to a last, with a step between them.",
             vec![
                 each("INTEGER BIGINT", "(first #, last #) -> ARRAY<#>", series),
-                each("INTEGER BIGINT", "(first #, last #, step INTEGER) -> ARRAY<#>", series),
+                each(
+                    "INTEGER BIGINT",
+                    "(first #, last #, step INTEGER) -> ARRAY<#>",
+                    series,
+                ),
             ],
         ),
         define(
             "SLICE",
             "The elements between two indexes, inclusive. NULL stands for the first or last index.",
-            vec![lenient("(array ARRAY<T>, from INTEGER, to INTEGER) -> ARRAY<T>", slice)],
+            vec![lenient(
+                "(array ARRAY<T>, from INTEGER, to INTEGER) -> ARRAY<T>",
+                slice,
+            )],
         ),
     ]
 }
@@ -120,13 +154,20 @@ fn distinct<'a>(items: impl Iterator<Item = &'a Value>) -> Value {
 }
 
 fn joined(call: &mut Call<'_>) -> Result {
-    let Some(items) = call.values[0].as_array() else { return Ok(Value::Null) };
+    let Some(items) = call.values[0].as_array() else {
+        return Ok(Value::Null);
+    };
     let separator = match call.values.get(1) {
         None => ",",
         Some(separator) => separator.as_str().unwrap_or_default(),
     };
-    let Some(SqlType::Array(kind)) = &call.site.kinds[0] else { return Ok(Value::Null) };
-    if matches!(**kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)) {
+    let Some(SqlType::Array(kind)) = &call.site.kinds[0] else {
+        return Ok(Value::Null);
+    };
+    if matches!(
+        **kind,
+        SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)
+    ) {
         return Err("ARRAY_JOIN is for arrays of simple values".into());
     }
     let mut text = String::new();
@@ -139,17 +180,28 @@ fn joined(call: &mut Call<'_>) -> Result {
 }
 
 fn sorted(call: &mut Call<'_>) -> Result {
-    let descending = match call.values.get(1).and_then(Value::as_str).map(str::to_uppercase).as_deref() {
+    let descending = match call
+        .values
+        .get(1)
+        .and_then(Value::as_str)
+        .map(str::to_uppercase)
+        .as_deref()
+    {
         None | Some("ASC" | "ASCENDING") => false,
         Some("DESC" | "DESCENDING") => true,
         Some(_) => return Ok(Value::Null),
     };
-    let (mut items, nulls): (Vec<Value>, Vec<Value>) =
-        call.items(0)?.iter().cloned().partition(|item| !item.is_null());
+    let (mut items, nulls): (Vec<Value>, Vec<Value>) = call
+        .items(0)?
+        .iter()
+        .cloned()
+        .partition(|item| !item.is_null());
     items.sort_by(|left, right| {
         // NaN is the largest number, as in Java.
         let is_nan = |value: &Value| value.as_f64().is_some_and(f64::is_nan);
-        let order = left.compare(right).unwrap_or_else(|| is_nan(left).cmp(&is_nan(right)));
+        let order = left
+            .compare(right)
+            .unwrap_or_else(|| is_nan(left).cmp(&is_nan(right)));
         if descending { order.reverse() } else { order }
     });
     Ok(Value::array(items.into_iter().chain(nulls)))
@@ -158,7 +210,11 @@ fn sorted(call: &mut Call<'_>) -> Result {
 fn series(call: &mut Call<'_>) -> Result {
     let (first, last) = (i128::from(call.integer(0)?), i128::from(call.integer(1)?));
     let default = if last < first { -1 } else { 1 };
-    let step = if call.values.len() > 2 { i128::from(call.integer(2)?) } else { default };
+    let step = if call.values.len() > 2 {
+        i128::from(call.integer(2)?)
+    } else {
+        default
+    };
     if step == 0 {
         return Err("GENERATE_SERIES step cannot be zero".into());
     }
@@ -166,22 +222,33 @@ fn series(call: &mut Call<'_>) -> Result {
         return Err("GENERATE_SERIES step has wrong sign".into());
     }
     let count = (last - first) / step + 1;
-    call.scratch.budget.check(usize::try_from(count).unwrap_or(usize::MAX), VALUE_BYTES)?;
+    call.scratch
+        .budget
+        .check(usize::try_from(count).unwrap_or(usize::MAX), VALUE_BYTES)?;
     let small = matches!(call.values[0], Value::Int32(_));
     let number = |index: i128| {
         let number = (first + index * step) as i64;
-        if small { Value::Int32(number as i32) } else { Value::Int64(number) }
+        if small {
+            Value::Int32(number as i32)
+        } else {
+            Value::Int64(number)
+        }
     };
     Ok(Value::array((0..count).map(number)))
 }
 
 fn slice(call: &mut Call<'_>) -> Result {
-    let Some(items) = call.values[0].as_array() else { return Ok(Value::Null) };
+    let Some(items) = call.values[0].as_array() else {
+        return Ok(Value::Null);
+    };
     let index = |value: &Value, default: usize| match value.as_i64() {
         Some(index) => usize::try_from(index).unwrap_or(0),
         None => default,
     };
-    let (from, to) = (index(&call.values[1], 1), index(&call.values[2], items.len()));
+    let (from, to) = (
+        index(&call.values[1], 1),
+        index(&call.values[2], items.len()),
+    );
     let part = from.checked_sub(1).and_then(|start| items.get(start..to));
     Ok(part.map_or(Value::Null, |part| Value::array(part.iter().cloned())))
 }

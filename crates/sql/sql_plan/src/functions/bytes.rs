@@ -20,12 +20,20 @@ pub(super) fn functions() -> Vec<Function> {
     let number = |name, kind: &str, about, body: super::Scalar| {
         let short = format!("(bytes BYTES) -> {kind}");
         let long = format!("(bytes BYTES, order STRING) -> {kind}");
-        function("CONVERSIONS", name, about, vec![form(&short, body), form(&long, body)])
+        function(
+            "CONVERSIONS",
+            name,
+            about,
+            vec![form(&short, body), form(&long, body)],
+        )
     };
     vec![
-        number("INT_FROM_BYTES", "INTEGER", "The number in 4 bytes, BIG_ENDIAN or LITTLE_ENDIAN.", |call| {
-            Ok(Value::Int32(i32::from_be_bytes(ordered(call)?)))
-        }),
+        number(
+            "INT_FROM_BYTES",
+            "INTEGER",
+            "The number in 4 bytes, BIG_ENDIAN or LITTLE_ENDIAN.",
+            |call| Ok(Value::Int32(i32::from_be_bytes(ordered(call)?))),
+        ),
         number(
             "BIGINT_FROM_BYTES",
             "BIGINT",
@@ -42,10 +50,13 @@ pub(super) fn functions() -> Vec<Function> {
             "STRING",
             "ENCODE",
             "Text in another encoding: hex, utf8, ascii or base64.",
-            vec![form("(text STRING, from STRING, to STRING) -> STRING", |call| {
-                let bytes = decoded(call.text(0)?, call.text(1)?)?;
-                Ok(encoded(&bytes, call.text(2)?)?.into())
-            })],
+            vec![form(
+                "(text STRING, from STRING, to STRING) -> STRING",
+                |call| {
+                    let bytes = decoded(call.text(0)?, call.text(1)?)?;
+                    Ok(encoded(&bytes, call.text(2)?)?.into())
+                },
+            )],
         ),
         function(
             "STRING",
@@ -54,7 +65,12 @@ pub(super) fn functions() -> Vec<Function> {
             vec![form("(bytes BYTES, encoding STRING) -> STRING", |call| {
                 let (bytes, encoding) = (call.bytes(0)?, call.text(1)?);
                 let text = encoded(bytes, encoding)?;
-                Ok(if encoding.eq_ignore_ascii_case("hex") { text.to_uppercase() } else { text }.into())
+                Ok(if encoding.eq_ignore_ascii_case("hex") {
+                    text.to_uppercase()
+                } else {
+                    text
+                }
+                .into())
             })],
         ),
         function(
@@ -78,9 +94,18 @@ pub(super) fn functions() -> Vec<Function> {
 
 fn ordered<const N: usize>(call: &Call<'_>) -> std::result::Result<[u8; N], RowError> {
     let bytes = call.bytes(0)?;
-    let wrong = || RowError::from(format!("Number of bytes must be equal to {N}, but found {}", bytes.len()));
+    let wrong = || {
+        RowError::from(format!(
+            "Number of bytes must be equal to {N}, but found {}",
+            bytes.len()
+        ))
+    };
     let mut bytes = <[u8; N]>::try_from(bytes).map_err(|_| wrong())?;
-    let order = if call.values.len() > 1 { call.text(1)? } else { "BIG_ENDIAN" };
+    let order = if call.values.len() > 1 {
+        call.text(1)?
+    } else {
+        "BIG_ENDIAN"
+    };
     match order.to_ascii_uppercase().as_str() {
         "BIG_ENDIAN" => {}
         "LITTLE_ENDIAN" => bytes.reverse(),
@@ -98,9 +123,16 @@ fn decoded(text: &str, encoding: &str) -> std::result::Result<Vec<u8>, RowError>
         "utf8" => Ok(text.as_bytes().to_vec()),
         "ascii" => Ok(text
             .chars()
-            .map(|character| u8::try_from(character).ok().filter(u8::is_ascii).unwrap_or(b'?'))
+            .map(|character| {
+                u8::try_from(character)
+                    .ok()
+                    .filter(u8::is_ascii)
+                    .unwrap_or(b'?')
+            })
             .collect()),
-        "base64" => BASE64.decode(text).map_err(|error| format!("{text} is not base64: {error}").into()),
+        "base64" => BASE64
+            .decode(text)
+            .map_err(|error| format!("{text} is not base64: {error}").into()),
         "hex" => from_hexadecimal(text),
         _ => Err(unknown(encoding)),
     }
@@ -108,16 +140,23 @@ fn decoded(text: &str, encoding: &str) -> std::result::Result<Vec<u8>, RowError>
 
 /// Reads digits as `4578`, `0x4578` or `X'4578'`.
 fn from_hexadecimal(text: &str) -> std::result::Result<Vec<u8>, RowError> {
-    let quoted = text.strip_prefix(['X', 'x']).and_then(|text| text.strip_prefix('\'')?.strip_suffix('\''));
+    let quoted = text
+        .strip_prefix(['X', 'x'])
+        .and_then(|text| text.strip_prefix('\'')?.strip_suffix('\''));
     let digits = match (quoted, text.strip_prefix("0x")) {
         (None, Some(digits)) if digits.len() % 2 == 1 => format!("0{digits}"),
         (None, digits) => digits.unwrap_or(text).to_owned(),
         (Some(digits), _) => digits.to_owned(),
     };
-    let byte =
-        |pair: &[u8]| std::str::from_utf8(pair).ok().and_then(|pair| u8::from_str_radix(pair, 16).ok());
+    let byte = |pair: &[u8]| {
+        std::str::from_utf8(pair)
+            .ok()
+            .and_then(|pair| u8::from_str_radix(pair, 16).ok())
+    };
     let valid = digits.bytes().all(|digit| digit.is_ascii_hexdigit()) && digits.len() % 2 == 0;
-    let bytes = valid.then(|| digits.as_bytes().chunks(2).map(byte).collect::<Option<_>>()).flatten();
+    let bytes = valid
+        .then(|| digits.as_bytes().chunks(2).map(byte).collect::<Option<_>>())
+        .flatten();
     bytes.ok_or_else(|| format!("{text} is not hexadecimal").into())
 }
 
@@ -126,7 +165,13 @@ fn encoded(bytes: &[u8], encoding: &str) -> std::result::Result<String, RowError
         "utf8" => Ok(String::from_utf8_lossy(bytes).into_owned()),
         "ascii" => Ok(bytes
             .iter()
-            .map(|byte| if byte.is_ascii() { char::from(*byte) } else { '\u{fffd}' })
+            .map(|byte| {
+                if byte.is_ascii() {
+                    char::from(*byte)
+                } else {
+                    '\u{fffd}'
+                }
+            })
             .collect()),
         "base64" => Ok(BASE64.encode(bytes)),
         "hex" => Ok(hexadecimal(bytes)),
@@ -135,6 +180,8 @@ fn encoded(bytes: &[u8], encoding: &str) -> std::result::Result<String, RowError
 }
 
 fn unknown(encoding: &str) -> RowError {
-    format!("Supported input and output encodings are: hex, utf8, ascii, and base64, and not {encoding}")
-        .into()
+    format!(
+        "Supported input and output encodings are: hex, utf8, ascii, and base64, and not {encoding}"
+    )
+    .into()
 }

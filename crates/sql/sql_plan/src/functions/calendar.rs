@@ -16,12 +16,15 @@ const MONDAY_MS: i64 = 4 * DAY_MS;
 const UNITS: &str = "YEAR, QUARTER, MONTH, WEEK, DAY, HOUR, MINUTE, SECOND or MILLISECOND";
 
 fn unit(name: &str) -> Result<Interval> {
-    Ok(Interval::unit(name).ok_or_else(|| format!("'{name}' is not a unit of time; use {UNITS}"))?.1)
+    Ok(Interval::unit(name)
+        .ok_or_else(|| format!("'{name}' is not a unit of time; use {UNITS}"))?
+        .1)
 }
 
 fn field(name: &str) -> Result<&'static str> {
-    let unknown =
-        || format!("'{name}' is not a field of a time; use EPOCH, DOY, DOW, ISODOW, ISOYEAR, {UNITS}");
+    let unknown = || {
+        format!("'{name}' is not a field of a time; use EPOCH, DOY, DOW, ISODOW, ISOYEAR, {UNITS}")
+    };
     Ok(Interval::field(name).ok_or_else(unknown)?)
 }
 
@@ -71,12 +74,16 @@ fn month_number(at: i64) -> Result<i64> {
 /// Returns the start of a day of a month, or of its last day if it is shorter.
 fn day_of_month(month_number: i64, day: i8) -> Result<i64> {
     let year = i16::try_from(month_number.div_euclid(12)).map_err(|_| OUT_OF_RANGE)?;
-    let first = Date::new(year, month_number.rem_euclid(12) as i8 + 1, 1).map_err(|_| OUT_OF_RANGE)?;
+    let first =
+        Date::new(year, month_number.rem_euclid(12) as i8 + 1, 1).map_err(|_| OUT_OF_RANGE)?;
     Ok((i64::from(days(first)) + i64::from(day.min(first.days_in_month())) - 1) * DAY_MS)
 }
 
 fn add_months(at: i64, months: i64) -> Result<i64> {
-    Ok(day_of_month(month_number(at)?.saturating_add(months), date(at)?.day())? + at.rem_euclid(DAY_MS))
+    Ok(
+        day_of_month(month_number(at)?.saturating_add(months), date(at)?.day())?
+            + at.rem_euclid(DAY_MS),
+    )
 }
 
 pub(crate) fn add(time: &Value, interval: Interval) -> Result {
@@ -113,14 +120,19 @@ pub(super) fn part(call: &mut Call<'_>) -> Result {
 pub(super) fn truncate(call: &mut Call<'_>) -> Result {
     let at = milliseconds(&call.values[1])?;
     let start = match unit(call.text(0)?)? {
-        Interval::Milliseconds(length) => at.saturating_sub(at.saturating_sub(MONDAY_MS).rem_euclid(length)),
+        Interval::Milliseconds(length) => {
+            at.saturating_sub(at.saturating_sub(MONDAY_MS).rem_euclid(length))
+        }
         Interval::Months(months) => day_of_month(month_number(at)?.div_euclid(months) * months, 1)?,
     };
     like(&call.values[1], start)
 }
 
 pub(super) fn difference(call: &mut Call<'_>) -> Result {
-    let (from, to) = (milliseconds(&call.values[1])?, milliseconds(&call.values[2])?);
+    let (from, to) = (
+        milliseconds(&call.values[1])?,
+        milliseconds(&call.values[2])?,
+    );
     Ok(Value::Int64(match unit(call.text(0)?)? {
         Interval::Milliseconds(length) => to.checked_sub(from).ok_or(OUT_OF_RANGE)? / length,
         Interval::Months(length) => {

@@ -12,7 +12,8 @@ use std::{
 static RUNTIME: OnceLock<fn() -> Box<dyn Linker>> = OnceLock::new();
 
 /// Calls a function of a module. No argument is NULL.
-pub type GuestFunction = Box<dyn Fn(&[Value], &mut Scratch) -> Result<Value, RowError> + Send + Sync>;
+pub type GuestFunction =
+    Box<dyn Fn(&[Value], &mut Scratch) -> Result<Value, RowError> + Send + Sync>;
 
 /// Links the functions of one scope, which can share instances.
 pub trait Linker: fmt::Debug + Send + Sync {

@@ -21,7 +21,9 @@ pub(super) fn functions() -> Vec<Function> {
             "IS_JSON_STRING",
             "Whether a string is valid JSON.",
             vec![lenient("(text STRING) -> BOOLEAN", |call| {
-                let Some(text) = call.values[0].as_str() else { return Ok(Value::Boolean(false)) };
+                let Some(text) = call.values[0].as_str() else {
+                    return Ok(Value::Boolean(false));
+                };
                 Ok(Value::Boolean(Json::parse(affordable(call, text)?).is_ok()))
             })],
         ),
@@ -33,12 +35,13 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "JSON_ARRAY_LENGTH",
             "The length of a JSON array; NULL for other values.",
-            vec![form("(json STRING) -> INTEGER", |call| {
-                match Json::parse_start(affordable(call, call.text(0)?)?)? {
+            vec![form(
+                "(json STRING) -> INTEGER",
+                |call| match Json::parse_start(affordable(call, call.text(0)?)?)? {
                     Json::Array(items) => Ok(Value::Int32(items.len() as i32)),
                     _ => Ok(Value::Null),
-                }
-            })],
+                },
+            )],
         ),
         define(
             "JSON_CONCAT",
@@ -48,30 +51,35 @@ pub(super) fn functions() -> Vec<Function> {
         define(
             "JSON_ITEMS",
             "The elements of a JSON array, each as JSON.",
-            vec![form("(json STRING) -> ARRAY<STRING>", |call| {
-                match Json::parse_start(affordable(call, call.text(0)?)?)? {
-                    Json::Array(items) => Ok(Value::array(items.iter().map(|item| item.to_string().into()))),
+            vec![form(
+                "(json STRING) -> ARRAY<STRING>",
+                |call| match Json::parse_start(affordable(call, call.text(0)?)?)? {
+                    Json::Array(items) => Ok(Value::array(
+                        items.iter().map(|item| item.to_string().into()),
+                    )),
                     _ => Ok(Value::Null),
-                }
-            })],
+                },
+            )],
         ),
         define(
             "JSON_KEYS",
             "The keys of a JSON object.",
-            vec![form("(json STRING) -> ARRAY<STRING>", |call| {
-                match Json::parse_start(affordable(call, call.text(0)?)?)? {
-                    Json::Object(fields) => {
-                        Ok(Value::array(fields.iter().map(|(name, _)| Value::from(&**name))))
-                    }
+            vec![form(
+                "(json STRING) -> ARRAY<STRING>",
+                |call| match Json::parse_start(affordable(call, call.text(0)?)?)? {
+                    Json::Object(fields) => Ok(Value::array(
+                        fields.iter().map(|(name, _)| Value::from(&**name)),
+                    )),
                     _ => Ok(Value::Null),
-                }
-            })],
+                },
+            )],
         ),
         define(
             "JSON_RECORDS",
             "A JSON object as a map whose values are strings, or else JSON.",
-            vec![form("(json STRING) -> MAP<STRING, STRING>", |call| {
-                match Json::parse_start(affordable(call, call.text(0)?)?)? {
+            vec![form(
+                "(json STRING) -> MAP<STRING, STRING>",
+                |call| match Json::parse_start(affordable(call, call.text(0)?)?)? {
                     Json::Object(fields) => {
                         let entry = |(name, value): &(std::borrow::Cow<'_, str>, Json<'_>)| {
                             (Value::from(&**name), unquoted(value))
@@ -79,8 +87,8 @@ pub(super) fn functions() -> Vec<Function> {
                         Ok(Value::unique_map(fields.iter().map(entry).collect()))
                     }
                     _ => Ok(Value::Null),
-                }
-            })],
+                },
+            )],
         ),
         define(
             "TO_JSON_STRING",
@@ -89,7 +97,9 @@ pub(super) fn functions() -> Vec<Function> {
                 let kind = call.site.kinds[0].clone().unwrap_or(SqlType::String);
                 let mut json = String::new();
                 write(&mut json, &call.values[0], &kind, Dates::Text)?;
-                Ok(sorted(Json::parse(affordable(call, &json)?)?).to_string().into())
+                Ok(sorted(Json::parse(affordable(call, &json)?)?)
+                    .to_string()
+                    .into())
             })],
         ),
     ]
@@ -97,7 +107,8 @@ pub(super) fn functions() -> Vec<Function> {
 
 /// Returns a JSON text or path if the budget has room for its parsed form.
 fn affordable<'t>(call: &Call<'_>, text: &'t str) -> std::result::Result<&'t str, RowError> {
-    call.check_parts(text.len(), || count_parts(text)).map(|()| text)
+    call.check_parts(text.len(), || count_parts(text))
+        .map(|()| text)
 }
 
 fn count_parts(text: &str) -> usize {
@@ -134,7 +145,12 @@ fn sorted(json: Json<'_>) -> Json<'_> {
         Json::Array(items) => Json::Array(items.into_iter().map(sorted).collect()),
         Json::Object(mut fields) => {
             fields.sort_by(|(left, _), (right, _)| left.cmp(right));
-            Json::Object(fields.into_iter().map(|(name, value)| (name, sorted(value))).collect())
+            Json::Object(
+                fields
+                    .into_iter()
+                    .map(|(name, value)| (name, sorted(value)))
+                    .collect(),
+            )
         }
         scalar => scalar,
     }
@@ -160,15 +176,24 @@ fn steps(path: &str) -> std::result::Result<Vec<Step>, RowError> {
             rest = &name[end..];
         } else {
             let inner = rest.strip_prefix('[').ok_or_else(invalid)?;
-            let quote = inner.chars().next().filter(|quote| matches!(quote, '"' | '\''));
+            let quote = inner
+                .chars()
+                .next()
+                .filter(|quote| matches!(quote, '"' | '\''));
             let (step, behind) = match quote {
                 Some(quote) => {
                     let (name, behind) = inner[1..].split_once(quote).ok_or_else(invalid)?;
-                    (Step::Name(name.to_owned()), behind.strip_prefix(']').ok_or_else(invalid)?)
+                    (
+                        Step::Name(name.to_owned()),
+                        behind.strip_prefix(']').ok_or_else(invalid)?,
+                    )
                 }
                 None => {
                     let (index, behind) = inner.split_once(']').ok_or_else(invalid)?;
-                    (Step::Index(index.trim().parse().map_err(|_| invalid())?), behind)
+                    (
+                        Step::Index(index.trim().parse().map_err(|_| invalid())?),
+                        behind,
+                    )
                 }
             };
             steps.push(step);
@@ -179,7 +204,9 @@ fn steps(path: &str) -> std::result::Result<Vec<Step>, RowError> {
 }
 
 fn contains(call: &mut Call<'_>) -> Result {
-    let Some(text) = call.values[0].as_str() else { return Ok(Value::Boolean(false)) };
+    let Some(text) = call.values[0].as_str() else {
+        return Ok(Value::Boolean(false));
+    };
     let Ok(Json::Array(items)) = Json::parse_start(affordable(call, text)?) else {
         return Ok(Value::Boolean(false));
     };
@@ -194,9 +221,9 @@ fn contains(call: &mut Call<'_>) -> Result {
         (Json::Number(item), Value::Float64(wanted)) => {
             item.contains(['.', 'e', 'E']) && item.parse::<f64>().ok() == Some(*wanted)
         }
-        (Json::Number(item), Value::Decimal(wanted)) => {
-            item.parse::<schema::data::Decimal>().is_ok_and(|item| item.compare(wanted).is_eq())
-        }
+        (Json::Number(item), Value::Decimal(wanted)) => item
+            .parse::<schema::data::Decimal>()
+            .is_ok_and(|item| item.compare(wanted).is_eq()),
         _ => false,
     };
     Ok(Value::Boolean(items.iter().any(same)))
@@ -204,7 +231,9 @@ fn contains(call: &mut Call<'_>) -> Result {
 
 fn concat(call: &mut Call<'_>) -> Result {
     let texts = call.values.iter().filter_map(Value::as_str);
-    call.check_parts(texts.clone().map(str::len).sum(), || texts.map(count_parts).sum())?;
+    call.check_parts(texts.clone().map(str::len).sum(), || {
+        texts.map(count_parts).sum()
+    })?;
     let mut values = Vec::with_capacity(call.values.len());
     for position in 0..call.values.len() {
         values.push(Json::parse(call.text(position)?)?);
@@ -215,9 +244,13 @@ fn concat(call: &mut Call<'_>) -> Result {
     if values.iter().all(|value| matches!(value, Json::Object(_))) {
         let mut all: Vec<(std::borrow::Cow<'_, str>, Json<'_>)> = Vec::new();
         for value in values {
-            let Json::Object(fields) = value else { continue };
+            let Json::Object(fields) = value else {
+                continue;
+            };
             for (name, value) in fields {
-                call.scratch.budget.count_work(all.len() * size_of::<usize>())?;
+                call.scratch
+                    .budget
+                    .count_work(all.len() * size_of::<usize>())?;
                 match all.iter_mut().find(|(known, _)| *known == name) {
                     Some(known) => known.1 = value,
                     None => all.push((name, value)),

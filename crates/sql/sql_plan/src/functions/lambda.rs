@@ -11,24 +11,31 @@ pub(super) fn functions() -> Vec<Function> {
             "FILTER",
             "The elements for which a lambda is true.",
             vec![
-                form("(array ARRAY<T>, keep (T) => BOOLEAN) -> ARRAY<T>", |call| {
-                    let mut kept = Vec::new();
-                    for item in call.items(0)? {
-                        if call.lambda(0, [item.clone()])? == Value::Boolean(true) {
-                            kept.push(item.clone());
+                form(
+                    "(array ARRAY<T>, keep (T) => BOOLEAN) -> ARRAY<T>",
+                    |call| {
+                        let mut kept = Vec::new();
+                        for item in call.items(0)? {
+                            if call.lambda(0, [item.clone()])? == Value::Boolean(true) {
+                                kept.push(item.clone());
+                            }
                         }
-                    }
-                    Ok(Value::array(kept))
-                }),
-                form("(map MAP<K, V>, keep (K, V) => BOOLEAN) -> MAP<K, V>", |call| {
-                    let mut kept = Vec::new();
-                    for (key, value) in call.entries(0)? {
-                        if call.lambda(0, [key.clone(), value.clone()])? == Value::Boolean(true) {
-                            kept.push((key.clone(), value.clone()));
+                        Ok(Value::array(kept))
+                    },
+                ),
+                form(
+                    "(map MAP<K, V>, keep (K, V) => BOOLEAN) -> MAP<K, V>",
+                    |call| {
+                        let mut kept = Vec::new();
+                        for (key, value) in call.entries(0)? {
+                            if call.lambda(0, [key.clone(), value.clone()])? == Value::Boolean(true)
+                            {
+                                kept.push((key.clone(), value.clone()));
+                            }
                         }
-                    }
-                    Ok(Value::Map(kept.into()))
-                }),
+                        Ok(Value::Map(kept.into()))
+                    },
+                ),
             ],
         ),
         define(
@@ -45,16 +52,20 @@ pub(super) fn functions() -> Vec<Function> {
                     }
                     Ok(state)
                 }),
-                lenient("(map MAP<K, V>, start S, next (S, K, V) => S) -> S", |call| {
-                    let mut state = call.values[1].clone();
-                    let Some(entries) = call.values[0].as_map().filter(|_| !state.is_null()) else {
-                        return Ok(state);
-                    };
-                    for (key, value) in entries {
-                        state = next_state(call, state, [key.clone(), value.clone()])?;
-                    }
-                    Ok(state)
-                }),
+                lenient(
+                    "(map MAP<K, V>, start S, next (S, K, V) => S) -> S",
+                    |call| {
+                        let mut state = call.values[1].clone();
+                        let Some(entries) = call.values[0].as_map().filter(|_| !state.is_null())
+                        else {
+                            return Ok(state);
+                        };
+                        for (key, value) in entries {
+                            state = next_state(call, state, [key.clone(), value.clone()])?;
+                        }
+                        Ok(state)
+                    },
+                ),
             ],
         ),
         define(
@@ -68,19 +79,26 @@ pub(super) fn functions() -> Vec<Function> {
                     }
                     Ok(Value::array(changed))
                 }),
-                form("(map MAP<K, V>, key (K, V) => R, value (K, V) => S) -> MAP<R, S>", |call| {
-                    let mut changed = Vec::new();
-                    for (key, value) in call.entries(0)? {
-                        let new_key = call.lambda(0, [key.clone(), value.clone()])?;
-                        let new_value = call.lambda(1, [key.clone(), value.clone()])?;
-                        changed.push((new_key, new_value));
-                    }
-                    let mut keys = HashSet::with_capacity(changed.len());
-                    if let Some(key) = changed.iter().map(|(key, _)| key).find(|key| !keys.insert(*key)) {
-                        return Err(format!("Duplicate key {key:?}").into());
-                    }
-                    Ok(Value::Map(changed.into()))
-                }),
+                form(
+                    "(map MAP<K, V>, key (K, V) => R, value (K, V) => S) -> MAP<R, S>",
+                    |call| {
+                        let mut changed = Vec::new();
+                        for (key, value) in call.entries(0)? {
+                            let new_key = call.lambda(0, [key.clone(), value.clone()])?;
+                            let new_value = call.lambda(1, [key.clone(), value.clone()])?;
+                            changed.push((new_key, new_value));
+                        }
+                        let mut keys = HashSet::with_capacity(changed.len());
+                        if let Some(key) = changed
+                            .iter()
+                            .map(|(key, _)| key)
+                            .find(|key| !keys.insert(*key))
+                        {
+                            return Err(format!("Duplicate key {key:?}").into());
+                        }
+                        Ok(Value::Map(changed.into()))
+                    },
+                ),
             ],
         ),
     ]

@@ -16,44 +16,69 @@ fn in_java_order(call: &Call<'_>) -> std::result::Result<Vec<(Value, Value)>, Ro
 pub(super) fn functions() -> Vec<Function> {
     let define = |name, about, forms| function("MAP", name, about, forms);
     let entries = ["INTEGER", "BIGINT", "DOUBLE", "BOOLEAN", "STRING"].map(|kind| {
-        let signature =
-            format!("(map MAP<STRING, {kind}>, sorted BOOLEAN) -> ARRAY<STRUCT<K STRING, V {kind}>>");
+        let signature = format!(
+            "(map MAP<STRING, {kind}>, sorted BOOLEAN) -> ARRAY<STRUCT<K STRING, V {kind}>>"
+        );
         form(&signature, |call| {
             let mut entries = in_java_order(call)?;
             if call.values[1] == Value::Boolean(true) {
-                entries.sort_by(|(left, _), (right, _)| left.compare(right).unwrap_or(Ordering::Equal));
+                entries.sort_by(|(left, _), (right, _)| {
+                    left.compare(right).unwrap_or(Ordering::Equal)
+                });
             }
-            Ok(Value::array(entries.into_iter().map(|(key, value)| Value::Struct([key, value].into()))))
+            Ok(Value::array(
+                entries
+                    .into_iter()
+                    .map(|(key, value)| Value::Struct([key, value].into())),
+            ))
         })
     });
     vec![
         define(
             "AS_MAP",
             "A map from an array of keys and one of values.",
-            vec![form("(keys ARRAY<STRING>, values ARRAY<T>) -> MAP<STRING, T>", |call| {
-                let values = call.items(1)?.iter().cloned().chain(std::iter::repeat(Value::Null));
-                let entries = call.items(0)?.iter().cloned().zip(values);
-                Ok(Value::unique_map(entries.collect()))
-            })],
+            vec![form(
+                "(keys ARRAY<STRING>, values ARRAY<T>) -> MAP<STRING, T>",
+                |call| {
+                    let values = call
+                        .items(1)?
+                        .iter()
+                        .cloned()
+                        .chain(std::iter::repeat(Value::Null));
+                    let entries = call.items(0)?.iter().cloned().zip(values);
+                    Ok(Value::unique_map(entries.collect()))
+                },
+            )],
         ),
-        define("ENTRIES", "The entries of a map as structs with the fields K and V.", entries.into()),
+        define(
+            "ENTRIES",
+            "The entries of a map as structs with the fields K and V.",
+            entries.into(),
+        ),
         define(
             "MAP_KEYS",
             "The keys of a map.",
             vec![form("(map MAP<STRING, T>) -> ARRAY<STRING>", |call| {
-                Ok(Value::array(in_java_order(call)?.into_iter().map(|(key, _)| key)))
+                Ok(Value::array(
+                    in_java_order(call)?.into_iter().map(|(key, _)| key),
+                ))
             })],
         ),
         define(
             "MAP_UNION",
             "The entries of both maps; for keys in both, the value of the second.",
-            vec![lenient("(left MAP<STRING, T>, right MAP<STRING, T>) -> MAP<STRING, T>", union)],
+            vec![lenient(
+                "(left MAP<STRING, T>, right MAP<STRING, T>) -> MAP<STRING, T>",
+                union,
+            )],
         ),
         define(
             "MAP_VALUES",
             "The values of a map.",
             vec![form("(map MAP<STRING, T>) -> ARRAY<T>", |call| {
-                Ok(Value::array(in_java_order(call)?.into_iter().map(|(_, value)| value)))
+                Ok(Value::array(
+                    in_java_order(call)?.into_iter().map(|(_, value)| value),
+                ))
             })],
         ),
     ]

@@ -27,7 +27,10 @@ pub fn reference(functions: &Functions) -> String {
                     type; the same letter means the same type. A call that fails returns NULL for that row, and writes to the \
                     processing log.\n"
         .to_owned();
-    let mut categories: Vec<&str> = functions.iter().map(|function| function.category.as_str()).collect();
+    let mut categories: Vec<&str> = functions
+        .iter()
+        .map(|function| function.category.as_str())
+        .collect();
     categories.sort_unstable();
     categories.dedup();
     for category in categories {
@@ -36,14 +39,25 @@ pub fn reference(functions: &Functions) -> String {
             "JSON" | "URL" => category.to_owned(),
             _ => words[..1].to_uppercase() + &words[1..],
         };
-        let _ = write!(page, "\n## {heading}\n\n| function | description |\n|---|---|\n");
-        for function in functions.iter().filter(|function| function.category == category) {
+        let _ = write!(
+            page,
+            "\n## {heading}\n\n| function | description |\n|---|---|\n"
+        );
+        for function in functions
+            .iter()
+            .filter(|function| function.category == category)
+        {
             let name = function.name.to_uppercase();
             let forms = function.forms.iter().map(|form| {
                 let shown = form.signature.shown(&name).replace('|', "\\|");
                 format!("`{shown}` → `{}`", form.signature.returns)
             });
-            let _ = writeln!(page, "| {} | {} |", forms.collect::<Vec<_>>().join("<br>"), function.about);
+            let _ = writeln!(
+                page,
+                "| {} | {} |",
+                forms.collect::<Vec<_>>().join("<br>"),
+                function.about
+            );
         }
     }
     page

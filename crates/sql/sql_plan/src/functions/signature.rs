@@ -87,7 +87,9 @@ impl Generics {
     fn accepts(&mut self, parameter: &ParameterType, argument: &Argument, casts: bool) -> bool {
         match (parameter, argument) {
             (_, Argument::Null) => true,
-            (ParameterType::Unit, Argument::Unit) | (ParameterType::Any, Argument::Value(_)) => true,
+            (ParameterType::Unit, Argument::Unit) | (ParameterType::Any, Argument::Value(_)) => {
+                true
+            }
             (ParameterType::Lambda(inputs, _), Argument::Lambda(count)) => inputs.len() == *count,
             (_, Argument::Value(kind)) => self.fits(parameter, kind, casts),
             _ => false,
@@ -115,7 +117,9 @@ impl Generics {
                     })
             }
             (ParameterType::Exactly(SqlType::Decimal { .. }), SqlType::Decimal { .. }) => true,
-            (ParameterType::Exactly(wanted), kind) => wanted == kind || (casts && becomes(kind, wanted)),
+            (ParameterType::Exactly(wanted), kind) => {
+                wanted == kind || (casts && becomes(kind, wanted))
+            }
             _ => false,
         }
     }
@@ -126,10 +130,15 @@ impl Generics {
             ParameterType::Exactly(kind) => kind.clone(),
             ParameterType::Generic(letter) => self.0.get(letter)?.clone(),
             ParameterType::Array(item) => SqlType::array(self.resolve(item)?),
-            ParameterType::Map(key, value) => SqlType::map(self.resolve(key)?, self.resolve(value)?),
+            ParameterType::Map(key, value) => {
+                SqlType::map(self.resolve(key)?, self.resolve(value)?)
+            }
             ParameterType::Struct(fields) => {
                 let field = |(name, kind): &(String, ParameterType)| {
-                    Some(crate::text::Field { name: name.clone(), kind: self.resolve(kind)? })
+                    Some(crate::text::Field {
+                        name: name.clone(),
+                        kind: self.resolve(kind)?,
+                    })
                 };
                 SqlType::Struct(fields.iter().map(field).collect::<Option<Vec<_>>>()?.into())
             }
@@ -139,10 +148,17 @@ impl Generics {
 
     /// The types of a lambda's parameters.
     pub(crate) fn parameters_of(&self, lambda: &ParameterType) -> Result<Vec<SqlType>, String> {
-        let ParameterType::Lambda(inputs, _) = lambda else { return Ok(Vec::new()) };
-        let unknown =
-            || "The types of the lambda's parameters cannot be inferred from the other arguments.".to_owned();
-        inputs.iter().map(|input| self.resolve(input).ok_or_else(unknown)).collect()
+        let ParameterType::Lambda(inputs, _) = lambda else {
+            return Ok(Vec::new());
+        };
+        let unknown = || {
+            "The types of the lambda's parameters cannot be inferred from the other arguments."
+                .to_owned()
+        };
+        inputs
+            .iter()
+            .map(|input| self.resolve(input).ok_or_else(unknown))
+            .collect()
     }
 
     /// Notes the type that a lambda returns. It must be the one that other arguments have told.
@@ -152,18 +168,31 @@ impl Generics {
         kind: Option<&SqlType>,
     ) -> Result<(), ()> {
         match (lambda, kind) {
-            (ParameterType::Lambda(_, result), Some(kind)) if !self.fits(result, kind, false) => Err(()),
+            (ParameterType::Lambda(_, result), Some(kind)) if !self.fits(result, kind, false) => {
+                Err(())
+            }
             _ => Ok(()),
         }
     }
 
     /// The type that an argument must be cast to, if it has another.
-    pub(crate) fn wanted(&self, parameter: &ParameterType, kind: Option<&SqlType>) -> Option<SqlType> {
+    pub(crate) fn wanted(
+        &self,
+        parameter: &ParameterType,
+        kind: Option<&SqlType>,
+    ) -> Option<SqlType> {
         match (parameter, kind) {
-            (ParameterType::Exactly(SqlType::Decimal { .. }), Some(SqlType::Decimal { .. })) => None,
-            (ParameterType::Exactly(decimal @ SqlType::Decimal { .. }), Some(kind)) => {
-                widened(kind, &SqlType::Decimal { precision: 1, scale: 0 }).or_else(|| Some(decimal.clone()))
+            (ParameterType::Exactly(SqlType::Decimal { .. }), Some(SqlType::Decimal { .. })) => {
+                None
             }
+            (ParameterType::Exactly(decimal @ SqlType::Decimal { .. }), Some(kind)) => widened(
+                kind,
+                &SqlType::Decimal {
+                    precision: 1,
+                    scale: 0,
+                },
+            )
+            .or_else(|| Some(decimal.clone())),
             (ParameterType::Exactly(wanted), _) => Some(wanted.clone()),
             _ => None,
         }
@@ -200,7 +229,11 @@ impl Signature {
             parameters.push(Parameter { name, kind });
         }
         reader.expect("->");
-        Self { parameters, repeated, returns: reader.kind() }
+        Self {
+            parameters,
+            repeated,
+            returns: reader.kind(),
+        }
     }
 
     /// The parameter that takes the argument at this place of a call with so many arguments.
@@ -208,7 +241,9 @@ impl Signature {
         let extra = count.saturating_sub(self.parameters.len());
         let index = match self.repeated {
             Some(repeated) if count < self.parameters.len() && index >= repeated => index + 1,
-            Some(repeated) if index > repeated => (index - extra.min(index - repeated)).max(repeated),
+            Some(repeated) if index > repeated => {
+                (index - extra.min(index - repeated)).max(repeated)
+            }
             _ => index,
         };
         &self.parameters[index.min(self.parameters.len() - 1)].kind
@@ -217,19 +252,32 @@ impl Signature {
     /// Whether the arguments fit, and what the letters stand for then.
     pub(super) fn accepts(&self, arguments: &[Argument], casts: bool) -> Option<Generics> {
         let (count, known) = (arguments.len(), self.parameters.len());
-        let fits = if self.repeated.is_some() { count + 1 >= known } else { count == known };
+        let fits = if self.repeated.is_some() {
+            count + 1 >= known
+        } else {
+            count == known
+        };
         let mut generics = Generics::default();
         let mut accepted = arguments.iter().enumerate();
         (fits
-            && accepted
-                .all(|(index, argument)| generics.accepts(self.parameter(index, count), argument, casts)))
+            && accepted.all(|(index, argument)| {
+                generics.accepts(self.parameter(index, count), argument, casts)
+            }))
         .then_some(generics)
     }
 
     /// Orders signatures that fit the same call: fixed length first, then more parameters, then fewer letters.
     pub(super) fn rank(&self) -> (bool, usize, std::cmp::Reverse<usize>) {
-        let letters = self.parameters.iter().filter(|parameter| parameter.kind.is_generic()).count();
-        (self.repeated.is_none(), self.parameters.len(), std::cmp::Reverse(letters))
+        let letters = self
+            .parameters
+            .iter()
+            .filter(|parameter| parameter.kind.is_generic())
+            .count();
+        (
+            self.repeated.is_none(),
+            self.parameters.len(),
+            std::cmp::Reverse(letters),
+        )
     }
 }
 
@@ -240,7 +288,9 @@ impl ParameterType {
             Self::Array(item) => item.is_generic(),
             Self::Map(key, value) => key.is_generic() || value.is_generic(),
             Self::Struct(fields) => fields.iter().any(|(_, field)| field.is_generic()),
-            Self::Lambda(inputs, result) => result.is_generic() || inputs.iter().any(Self::is_generic),
+            Self::Lambda(inputs, result) => {
+                result.is_generic() || inputs.iter().any(Self::is_generic)
+            }
             Self::Exactly(_) | Self::Unit | Self::Any => false,
         }
     }
@@ -260,12 +310,18 @@ impl<'a> Reader<'a> {
     }
 
     fn expect(&mut self, symbol: &str) {
-        assert!(self.take(symbol), "a signature lacks {symbol:?} before {:?}", self.rest);
+        assert!(
+            self.take(symbol),
+            "a signature lacks {symbol:?} before {:?}",
+            self.rest
+        );
     }
 
     fn word(&mut self) -> &'a str {
         let rest = self.rest.trim_start();
-        let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
+        let end = rest
+            .find(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+            .unwrap_or(rest.len());
         self.rest = &rest[end..];
         &rest[..end]
     }
@@ -311,7 +367,10 @@ impl<'a> Reader<'a> {
             "BOOLEAN" => SqlType::Boolean,
             "INTEGER" => SqlType::Integer,
             "BIGINT" => SqlType::Bigint,
-            "DECIMAL" => SqlType::Decimal { precision: 38, scale: 10 },
+            "DECIMAL" => SqlType::Decimal {
+                precision: 38,
+                scale: 10,
+            },
             "DOUBLE" => SqlType::Double,
             "STRING" => SqlType::String,
             "BYTES" => SqlType::Bytes,
@@ -319,7 +378,10 @@ impl<'a> Reader<'a> {
             "DATE" => SqlType::Date,
             "TIMESTAMP" => SqlType::Timestamp,
             letter => {
-                assert!(letter.len() == 1, "a signature has the unknown type {letter:?}");
+                assert!(
+                    letter.len() == 1,
+                    "a signature has the unknown type {letter:?}"
+                );
                 return ParameterType::Generic(char::from(letter.as_bytes()[0]));
             }
         })
@@ -334,8 +396,10 @@ impl fmt::Display for ParameterType {
             Self::Array(item) => write!(f, "ARRAY<{item}>"),
             Self::Map(key, value) => write!(f, "MAP<{key}, {value}>"),
             Self::Struct(fields) => {
-                let fields: Vec<String> =
-                    fields.iter().map(|(name, kind)| format!("{name} {kind}")).collect();
+                let fields: Vec<String> = fields
+                    .iter()
+                    .map(|(name, kind)| format!("{name} {kind}"))
+                    .collect();
                 write!(f, "STRUCT<{}>", fields.join(", "))
             }
             Self::Lambda(inputs, result) => {
@@ -352,7 +416,11 @@ impl Signature {
     /// How messages and DESCRIBE FUNCTION show it: `SUBSTRING(STRING text, INTEGER from)`.
     pub fn shown(&self, function: &str) -> String {
         let parameter = |(index, it): (usize, &Parameter)| {
-            let dots = if self.repeated == Some(index) { "..." } else { "" };
+            let dots = if self.repeated == Some(index) {
+                "..."
+            } else {
+                ""
+            };
             format!("{}{dots} {}", it.kind, it.name)
         };
         let parameters: Vec<String> = self.parameters.iter().enumerate().map(parameter).collect();

@@ -1,6 +1,7 @@
 //! The functions of standard SQL, PostgreSQL and Flink that ksqlDB lacks, or has under another name.
 use super::{
-    Call, Form, Function, Functions, NEEDS_COMPILING, Origin, calendar, each, form, function, lenient, ruled,
+    Call, Form, Function, Functions, NEEDS_COMPILING, Origin, calendar, each, form, function,
+    lenient, ruled,
 };
 use crate::eval::RowError;
 use schema::data::Value;
@@ -27,33 +28,64 @@ const TEMPLATES: [(&str, &str, &str); 18] = [
     ("CURRENT_TIME", "() -> TIME", "CAST(NOW() AS TIME)"),
     ("DAY", "(time T) -> BIGINT", "EXTRACT(DAY FROM time)"),
     ("DAYOFMONTH", "(time T) -> BIGINT", "EXTRACT(DAY FROM time)"),
-    ("DAYOFWEEK", "(time T) -> BIGINT", "EXTRACT(DOW FROM time) + 1"),
+    (
+        "DAYOFWEEK",
+        "(time T) -> BIGINT",
+        "EXTRACT(DOW FROM time) + 1",
+    ),
     ("DAYOFYEAR", "(time T) -> BIGINT", "EXTRACT(DOY FROM time)"),
     ("HOUR", "(time T) -> BIGINT", "EXTRACT(HOUR FROM time)"),
-    ("IF", "(condition BOOLEAN, x T, y T) -> T", "CASE WHEN condition THEN x ELSE y END"),
-    ("JSON_VALUE", "(json STRING, path STRING) -> STRING", "EXTRACTJSONFIELD(json, path)"),
+    (
+        "IF",
+        "(condition BOOLEAN, x T, y T) -> T",
+        "CASE WHEN condition THEN x ELSE y END",
+    ),
+    (
+        "JSON_VALUE",
+        "(json STRING, path STRING) -> STRING",
+        "EXTRACTJSONFIELD(json, path)",
+    ),
     ("MINUTE", "(time T) -> BIGINT", "EXTRACT(MINUTE FROM time)"),
     ("MOD", "(x T, y T) -> T", "x % y"),
     ("MONTH", "(time T) -> BIGINT", "EXTRACT(MONTH FROM time)"),
-    ("QUARTER", "(time T) -> BIGINT", "EXTRACT(QUARTER FROM time)"),
+    (
+        "QUARTER",
+        "(time T) -> BIGINT",
+        "EXTRACT(QUARTER FROM time)",
+    ),
     ("SECOND", "(time T) -> BIGINT", "EXTRACT(SECOND FROM time)"),
     ("TO_DATE", "(text STRING) -> DATE", "CAST(text AS DATE)"),
-    ("TO_TIMESTAMP", "(text STRING) -> TIMESTAMP", "CAST(text AS TIMESTAMP)"),
+    (
+        "TO_TIMESTAMP",
+        "(text STRING) -> TIMESTAMP",
+        "CAST(text AS TIMESTAMP)",
+    ),
     ("WEEK", "(time T) -> BIGINT", "EXTRACT(WEEK FROM time)"),
     ("YEAR", "(time T) -> BIGINT", "EXTRACT(YEAR FROM time)"),
 ];
 
 pub(super) fn add_to(functions: &mut Functions) {
-    of_times().into_iter().chain(of_text()).chain(others()).for_each(|function| functions.add(function));
+    of_times()
+        .into_iter()
+        .chain(of_text())
+        .chain(others())
+        .for_each(|function| functions.add(function));
     for (name, signature, text) in TEMPLATES {
         let forms = vec![compiled(signature, Origin::Template(text))];
         functions.add(define(name, &format!("The same as `{text}`."), forms));
     }
     let forms_of = |functions: &Functions, name: &str| {
-        functions.get(name).map(|it| it.forms.clone()).unwrap_or_default()
+        functions
+            .get(name)
+            .map(|it| it.forms.clone())
+            .unwrap_or_default()
     };
     for (name, original) in ALIASES {
-        functions.add(define(name, &format!("The same as {original}."), vec![forms_of(functions, original)]));
+        functions.add(define(
+            name,
+            &format!("The same as {original}."),
+            vec![forms_of(functions, original)],
+        ));
     }
     for (name, about, parts) in [
         (
@@ -72,7 +104,11 @@ pub(super) fn add_to(functions: &mut Functions) {
             ["TO_TIMESTAMP", "PARSE_TIMESTAMP"],
         ),
     ] {
-        functions.add(define(name, about, parts.map(|part| forms_of(functions, part)).into()));
+        functions.add(define(
+            name,
+            about,
+            parts.map(|part| forms_of(functions, part)).into(),
+        ));
     }
 }
 
@@ -81,38 +117,64 @@ fn define(name: &str, about: &str, forms: Vec<Vec<Form>>) -> Function {
 }
 
 fn compiled(signature: &str, origin: Origin) -> Vec<Form> {
-    vec![Form { origin, ..Form::scalar(signature, |_| Err(NEEDS_COMPILING.into())) }]
+    vec![Form {
+        origin,
+        ..Form::scalar(signature, |_| Err(NEEDS_COMPILING.into()))
+    }]
 }
 
 fn of_times() -> Vec<Function> {
     let difference = |from: &str| {
-        let to = if from == "TIME" { from } else { "TIMESTAMP DATE BIGINT" };
-        each(to, &format!("(unit STRING, from {from}, to #) -> BIGINT"), calendar::difference)
+        let to = if from == "TIME" {
+            from
+        } else {
+            "TIMESTAMP DATE BIGINT"
+        };
+        each(
+            to,
+            &format!("(unit STRING, from {from}, to #) -> BIGINT"),
+            calendar::difference,
+        )
     };
     vec![
         define(
             "DATE_PART",
             "A field of a time in UTC, also written `EXTRACT(field FROM time)`.",
-            vec![each(TIMES, "(field STRING, time #) -> BIGINT", calendar::part)],
+            vec![each(
+                TIMES,
+                "(field STRING, time #) -> BIGINT",
+                calendar::part,
+            )],
         ),
         define(
             "DATE_TRUNC",
             "The start of the unit that a time is in, also written `FLOOR(time TO unit)`.",
-            vec![each(TIMES, "(unit STRING, time #) -> #", calendar::truncate)],
+            vec![each(
+                TIMES,
+                "(unit STRING, time #) -> #",
+                calendar::truncate,
+            )],
         ),
         define(
             "INTERVAL",
             "A length of time to add or subtract, written `INTERVAL '5' MINUTE`.",
             vec![ruled(
                 "(length STRING) -> ANY",
-                |_| Err("An interval can only be added to a time, or subtracted from one.".to_owned()),
+                |_| {
+                    Err(
+                        "An interval can only be added to a time, or subtracted from one."
+                            .to_owned(),
+                    )
+                },
                 |_| Err(NEEDS_COMPILING.into()),
             )],
         ),
         define(
             "NOW",
             "The time at which the row is processed.",
-            vec![form("() -> TIMESTAMP", |call| Ok(Value::Timestamp(call.scratch.now_ms)))],
+            vec![form("() -> TIMESTAMP", |call| {
+                Ok(Value::Timestamp(call.scratch.now_ms))
+            })],
         ),
         define(
             "TIMESTAMPDIFF",
@@ -123,65 +185,146 @@ fn of_times() -> Vec<Function> {
 }
 
 fn of_text() -> Vec<Function> {
-    let one = |name, about, signature, body: super::Scalar| define(name, about, vec![form(signature, body)]);
-    let trimming = |name, about, body: super::Scalar| {
-        let signatures = ["(text STRING) -> STRING", "(text STRING, characters STRING) -> STRING"];
-        define(name, about, signatures.map(|signature| form(signature, body)).into())
+    let one = |name, about, signature, body: super::Scalar| {
+        define(name, about, vec![form(signature, body)])
     };
-    let characters = form("(text STRING) -> INTEGER", |call| count(call.text(0)?.chars().count()));
-    let bytes = form("(bytes BYTES) -> INTEGER", |call| count(call.bytes(0)?.len()));
+    let trimming = |name, about, body: super::Scalar| {
+        let signatures = [
+            "(text STRING) -> STRING",
+            "(text STRING, characters STRING) -> STRING",
+        ];
+        define(
+            name,
+            about,
+            signatures.map(|signature| form(signature, body)).into(),
+        )
+    };
+    let characters = form("(text STRING) -> INTEGER", |call| {
+        count(call.text(0)?.chars().count())
+    });
+    let bytes = form("(bytes BYTES) -> INTEGER", |call| {
+        count(call.bytes(0)?.len())
+    });
     let counted = "(text STRING, count BIGINT) -> STRING";
     let indexed = "(text STRING, delimiter STRING, index BIGINT) -> STRING";
     let tested = "(text STRING, part STRING) -> BOOLEAN";
     vec![
-        define("CHAR_LENGTH", "The number of characters.", vec![characters.clone()]),
-        define("LENGTH", "The number of characters or bytes.", vec![characters, bytes.clone()]),
+        define(
+            "CHAR_LENGTH",
+            "The number of characters.",
+            vec![characters.clone()],
+        ),
+        define(
+            "LENGTH",
+            "The number of characters or bytes.",
+            vec![characters, bytes.clone()],
+        ),
         define(
             "OCTET_LENGTH",
             "The number of bytes, in UTF-8.",
-            vec![form("(text STRING) -> INTEGER", |call| count(call.text(0)?.len())), bytes],
+            vec![
+                form("(text STRING) -> INTEGER", |call| {
+                    count(call.text(0)?.len())
+                }),
+                bytes,
+            ],
         ),
-        trimming("BTRIM", "Removes spaces or other characters from both ends.", |call| {
-            trim(call, true, true)
-        }),
-        trimming("LTRIM", "Removes spaces or other characters from the start.", |call| {
-            trim(call, true, false)
-        }),
-        trimming("RTRIM", "Removes spaces or other characters from the end.", |call| trim(call, false, true)),
-        one("LEFT", "The first characters; with a negative count, all but the last.", counted, |call| {
-            let (text, count) = (call.text(0)?, call.integer(1)?);
-            Ok(slice(text, 0, if count < 0 { length(text) + count } else { count }))
-        }),
-        one("RIGHT", "The last characters; with a negative count, all but the first.", counted, |call| {
-            let (text, count) = (call.text(0)?, call.integer(1)?);
-            Ok(slice(text, if count < 0 { count.saturating_neg() } else { length(text) - count }, i64::MAX))
-        }),
+        trimming(
+            "BTRIM",
+            "Removes spaces or other characters from both ends.",
+            |call| trim(call, true, true),
+        ),
+        trimming(
+            "LTRIM",
+            "Removes spaces or other characters from the start.",
+            |call| trim(call, true, false),
+        ),
+        trimming(
+            "RTRIM",
+            "Removes spaces or other characters from the end.",
+            |call| trim(call, false, true),
+        ),
+        one(
+            "LEFT",
+            "The first characters; with a negative count, all but the last.",
+            counted,
+            |call| {
+                let (text, count) = (call.text(0)?, call.integer(1)?);
+                Ok(slice(
+                    text,
+                    0,
+                    if count < 0 {
+                        length(text) + count
+                    } else {
+                        count
+                    },
+                ))
+            },
+        ),
+        one(
+            "RIGHT",
+            "The last characters; with a negative count, all but the first.",
+            counted,
+            |call| {
+                let (text, count) = (call.text(0)?, call.integer(1)?);
+                Ok(slice(
+                    text,
+                    if count < 0 {
+                        count.saturating_neg()
+                    } else {
+                        length(text) - count
+                    },
+                    i64::MAX,
+                ))
+            },
+        ),
         one("REPEAT", "Repeats a string.", counted, |call| {
-            let (text, count) = (call.text(0)?, usize::try_from(call.integer(1)?).unwrap_or(0));
+            let (text, count) = (
+                call.text(0)?,
+                usize::try_from(call.integer(1)?).unwrap_or(0),
+            );
             call.check_text(count, text.len())?;
             Ok(text.repeat(count).into())
         }),
-        one("REVERSE", "Reverses the characters.", "(text STRING) -> STRING", |call| {
-            Ok(call.text(0)?.chars().rev().collect::<String>().into())
-        }),
-        one("STARTS_WITH", "Whether a string begins with another.", tested, |call| {
-            Ok(Value::Boolean(call.text(0)?.starts_with(call.text(1)?)))
-        }),
-        one("ENDS_WITH", "Whether a string ends with another.", tested, |call| {
-            Ok(Value::Boolean(call.text(0)?.ends_with(call.text(1)?)))
-        }),
+        one(
+            "REVERSE",
+            "Reverses the characters.",
+            "(text STRING) -> STRING",
+            |call| Ok(call.text(0)?.chars().rev().collect::<String>().into()),
+        ),
+        one(
+            "STARTS_WITH",
+            "Whether a string begins with another.",
+            tested,
+            |call| Ok(Value::Boolean(call.text(0)?.starts_with(call.text(1)?))),
+        ),
+        one(
+            "ENDS_WITH",
+            "Whether a string ends with another.",
+            tested,
+            |call| Ok(Value::Boolean(call.text(0)?.ends_with(call.text(1)?))),
+        ),
         one(
             "STRPOS",
             "The position of a part from 1, or 0. Also written `POSITION(part IN text)`.",
             "(text STRING, part STRING) -> INTEGER",
             |call| {
                 let text = call.text(0)?;
-                count(text.find(call.text(1)?).map_or(0, |at| text[..at].chars().count() + 1))
+                count(
+                    text.find(call.text(1)?)
+                        .map_or(0, |at| text[..at].chars().count() + 1),
+                )
             },
         ),
-        one("SPLIT_INDEX", "The part between delimiters at an index from 0, or NULL.", indexed, |call| {
-            Ok(part(call.text(0)?, call.text(1)?, call.integer(2)?).map_or(Value::Null, Value::from))
-        }),
+        one(
+            "SPLIT_INDEX",
+            "The part between delimiters at an index from 0, or NULL.",
+            indexed,
+            |call| {
+                Ok(part(call.text(0)?, call.text(1)?, call.integer(2)?)
+                    .map_or(Value::Null, Value::from))
+            },
+        ),
         one(
             "SPLIT_PART",
             "The part at an index from 1, or from -1 at the end, or an empty string.",
@@ -193,7 +336,10 @@ fn of_text() -> Vec<Function> {
             "The characters from a position, also written `SUBSTRING(text FROM start FOR count)`. Positions below 1 are before the string.",
             vec![
                 form("(text STRING, start BIGINT) -> STRING", substring),
-                form("(text STRING, start BIGINT, count BIGINT) -> STRING", substring),
+                form(
+                    "(text STRING, start BIGINT, count BIGINT) -> STRING",
+                    substring,
+                ),
             ],
         ),
         one(
@@ -208,7 +354,10 @@ fn of_text() -> Vec<Function> {
         define(
             "SIMILAR_TO",
             "The operator `text SIMILAR TO pattern`. Like LIKE, it is false for NULL.",
-            vec![lenient("(text STRING, pattern STRING, escape STRING) -> BOOLEAN", similar)],
+            vec![lenient(
+                "(text STRING, pattern STRING, escape STRING) -> BOOLEAN",
+                similar,
+            )],
         ),
     ]
 }
@@ -219,19 +368,27 @@ fn others() -> Vec<Function> {
             "CARDINALITY",
             "The number of elements or entries.",
             vec![
-                form("(array ARRAY<T>) -> INTEGER", |call| count(call.items(0)?.len())),
-                form("(map MAP<K, V>) -> INTEGER", |call| count(call.entries(0)?.len())),
+                form("(array ARRAY<T>) -> INTEGER", |call| {
+                    count(call.items(0)?.len())
+                }),
+                form("(map MAP<K, V>) -> INTEGER", |call| {
+                    count(call.entries(0)?.len())
+                }),
             ],
         ),
         define(
             "LOG10",
             "The logarithm to base 10.",
-            vec![form("(x DOUBLE) -> DOUBLE", |call| Ok(Value::Float64(call.double(0)?.log10())))],
+            vec![form("(x DOUBLE) -> DOUBLE", |call| {
+                Ok(Value::Float64(call.double(0)?.log10()))
+            })],
         ),
         define(
             "LOG2",
             "The logarithm to base 2.",
-            vec![form("(x DOUBLE) -> DOUBLE", |call| Ok(Value::Float64(call.double(0)?.log2())))],
+            vec![form("(x DOUBLE) -> DOUBLE", |call| {
+                Ok(Value::Float64(call.double(0)?.log2()))
+            })],
         ),
         define(
             "TRY",
@@ -242,7 +399,9 @@ fn others() -> Vec<Function> {
 }
 
 fn count(count: usize) -> Result {
-    i32::try_from(count).map(Value::Int32).map_err(|_| "the count is too large for INTEGER".into())
+    i32::try_from(count)
+        .map(Value::Int32)
+        .map_err(|_| "the count is too large for INTEGER".into())
 }
 
 fn length(text: &str) -> i64 {
@@ -252,12 +411,20 @@ fn length(text: &str) -> i64 {
 /// Returns the characters between two indexes, which can be outside the text.
 fn slice(text: &str, start: i64, end: i64) -> Value {
     let index = |index: i64| usize::try_from(index.max(0)).unwrap_or(usize::MAX);
-    text.chars().take(index(end)).skip(index(start)).collect::<String>().into()
+    text.chars()
+        .take(index(end))
+        .skip(index(start))
+        .collect::<String>()
+        .into()
 }
 
 fn substring(call: &mut Call<'_>) -> Result {
     let start = call.integer(1)?.saturating_sub(1);
-    let end = if call.values.len() > 2 { start.saturating_add(call.integer(2)?) } else { i64::MAX };
+    let end = if call.values.len() > 2 {
+        start.saturating_add(call.integer(2)?)
+    } else {
+        i64::MAX
+    };
     if end < start {
         return Err("the length of a substring cannot be negative".into());
     }
@@ -265,11 +432,17 @@ fn substring(call: &mut Call<'_>) -> Result {
 }
 
 fn trim(call: &Call<'_>, at_start: bool, at_end: bool) -> Result {
-    let characters = if call.values.len() > 1 { call.text(1)? } else { " " };
+    let characters = if call.values.len() > 1 {
+        call.text(1)?
+    } else {
+        " "
+    };
     let mut sorted: Vec<u32> = characters.chars().map(u32::from).collect();
     sorted.sort_unstable();
     let is_listed = |character: char| sorted.binary_search(&character.into()).is_ok();
-    let text = call.text(0)?.trim_start_matches(|it| at_start && is_listed(it));
+    let text = call
+        .text(0)?
+        .trim_start_matches(|it| at_start && is_listed(it));
     Ok(text.trim_end_matches(|it| at_end && is_listed(it)).into())
 }
 
@@ -303,15 +476,21 @@ fn similar(call: &mut Call<'_>) -> Result {
             _ if Some(character) == escape => {
                 regex.extend([
                     '\\',
-                    characters.next().ok_or("the pattern must not end with its escape character")?,
+                    characters
+                        .next()
+                        .ok_or("the pattern must not end with its escape character")?,
                 ]);
             }
             ('[', true) if characters.as_str().starts_with(':') => {
-                return Err("named classes such as [:alpha:] are not supported; list the characters".into());
+                return Err(
+                    "named classes such as [:alpha:] are not supported; list the characters".into(),
+                );
             }
             ('%', false) => regex.push_str(".*"),
             ('_', false) => regex.push('.'),
-            ('\\', _) | ('.' | '^' | '$', false) | ('[' | '&', true) => regex.extend(['\\', character]),
+            ('\\', _) | ('.' | '^' | '$', false) | ('[' | '&', true) => {
+                regex.extend(['\\', character])
+            }
             _ => {
                 in_class = character == '[' || (in_class && character != ']');
                 regex.push(character);

@@ -50,12 +50,16 @@ fn form(signature: &str, body: Table) -> Vec<Form> {
 
 /// The rows begin with all NULL and end with all elements. An element that is NULL is no choice.
 fn cube(call: &mut Call<'_>) -> Result<Vec<Value>, RowError> {
-    let Some(items) = call.values[0].as_array() else { return Ok(Vec::new()) };
+    let Some(items) = call.values[0].as_array() else {
+        return Ok(Vec::new());
+    };
     let present = items.iter().filter(|item| !item.is_null()).count();
     if present > MAX_CUBE_COLUMNS {
         return Err(format!("a cube of {present} columns is too wide").into());
     }
-    call.scratch.budget.check(1 << present, cost(&call.values[0]))?;
+    call.scratch
+        .budget
+        .check(1 << present, cost(&call.values[0]))?;
     let row = |choice: u32| {
         let mut left = present;
         Value::array(items.iter().map(|item| {
@@ -63,11 +67,16 @@ fn cube(call: &mut Call<'_>) -> Result<Vec<Value>, RowError> {
                 return Value::Null;
             }
             left -= 1;
-            if choice >> left & 1 == 1 { item.clone() } else { Value::Null }
+            if choice >> left & 1 == 1 {
+                item.clone()
+            } else {
+                Value::Null
+            }
         }))
     };
     let rows: Vec<Value> = (0..1_u32 << present).map(row).collect();
     // They stay while other table functions run.
-    rows.iter().try_for_each(|row| call.scratch.budget.hold(row))?;
+    rows.iter()
+        .try_for_each(|row| call.scratch.budget.hold(row))?;
     Ok(rows)
 }

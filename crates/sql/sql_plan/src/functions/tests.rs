@@ -8,8 +8,8 @@ use crate::{
 #[track_caller]
 fn gives(expression: &str, json: &str) {
     let parsed = parse_expression(&format!("TO_JSON_STRING({expression})")).unwrap();
-    let program =
-        compile(&parsed, &Scope::new(&[], Functions::built_in())).unwrap_or_else(|error| panic!("{error}"));
+    let program = compile(&parsed, &Scope::new(&[], Functions::built_in()))
+        .unwrap_or_else(|error| panic!("{error}"));
     let mut scratch = Scratch::new(1_700_000_000_123, 7);
     let value = program.run(&[], &mut scratch).unwrap();
     assert_eq!(value.as_str(), Some(json), "{expression} {:?}", scratch.log);
@@ -23,7 +23,12 @@ fn the_table_has_all_functions_and_signatures_of_ksqldb() {
         })
     };
     assert_eq!(functions().count(), 149);
-    assert_eq!(functions().map(|function| function.forms.len()).sum::<usize>(), 316);
+    assert_eq!(
+        functions()
+            .map(|function| function.forms.len())
+            .sum::<usize>(),
+        316
+    );
 }
 
 #[test]
@@ -40,7 +45,10 @@ fn text() {
     gives("MASK('Ab1', 'QQ', 'q', '9', '-')", "null");
     gives("MASK_LEFT('Ab1', CAST(null AS INT))", "null");
     gives("ENCODE('RXg', 'base64', 'utf8')", "\"Ex\"");
-    gives("INT_FROM_BYTES(TO_BYTES('01000000', 'hex'), 'little_endian')", "1");
+    gives(
+        "INT_FROM_BYTES(TO_BYTES('01000000', 'hex'), 'little_endian')",
+        "1",
+    );
     gives("REGEXP_SPLIT_TO_ARRAY('ab', 'x*')", r#"["a","b"]"#);
     gives("REGEXP_SPLIT_TO_ARRAY('', '')", r#"[""]"#);
     gives("REGEXP_SPLIT_TO_ARRAY('-a-', '-')", r#"["","a",""]"#);
@@ -53,7 +61,10 @@ fn text() {
     gives("URL_ENCODE_PARAM('a b+ü*~')", "\"a+b%2B%C3%BC*%7E\"");
     gives("URL_DECODE_PARAM('a+b%2B%C3%BC')", "\"a b+ü\"");
     gives("URL_DECODE_PARAM('100%')", "null");
-    gives("URL_EXTRACT_PORT('http://example.com:8080/a?b=c#d')", "8080");
+    gives(
+        "URL_EXTRACT_PORT('http://example.com:8080/a?b=c#d')",
+        "8080",
+    );
 }
 
 #[test]
@@ -67,7 +78,10 @@ fn numbers() {
     gives("CAST(1 AS DECIMAL(4, 2)) + 0.555", "1.555");
     gives("1 / 3.0", "0.333333");
     gives("-2 / 3.0", "-0.666667");
-    gives("INT_FROM_BYTES(TO_BYTES('00000102', 'hex'), 'LITTLE_ENDIAN')", "33619968");
+    gives(
+        "INT_FROM_BYTES(TO_BYTES('00000102', 'hex'), 'LITTLE_ENDIAN')",
+        "33619968",
+    );
 }
 
 #[test]
@@ -81,7 +95,10 @@ fn dates() {
         "\"2019-12-31T22:00:00.000\"",
     );
     gives("DATEADD(DAYS, -1, FROM_DAYS(0))", "\"1969-12-31\"");
-    gives("TIMEADD(HOURS, 25, PARSE_TIME('10:15', 'HH:mm'))", "\"11:15\"");
+    gives(
+        "TIMEADD(HOURS, 25, PARSE_TIME('10:15', 'HH:mm'))",
+        "\"11:15\"",
+    );
     gives("UNIX_TIMESTAMP()", "1700000000123");
     gives("CAST('2020-05' AS DATE)", "\"2020-05-01\"");
     gives("PARSE_DATE('30/02/2020', 'dd/MM/yyyy')", "null");
@@ -97,16 +114,31 @@ fn arrays_maps_and_lambdas() {
     gives("MAP('a' := 1)['a']", "1");
     gives("TRANSFORM(ARRAY[1, 2], x => x * 2)", "[2,4]");
     gives("REDUCE(ARRAY[1, 2, 3], 10, (s, x) => s + x)", "16");
-    gives("FILTER(MAP('a' := 1, 'b' := 2), (k, v) => v > 1)", r#"{"b":2}"#);
-    gives("TRANSFORM(ARRAY[1], x => REDUCE(ARRAY[1, 2], x, (s, y) => s + x * y))", "[4]");
+    gives(
+        "FILTER(MAP('a' := 1, 'b' := 2), (k, v) => v > 1)",
+        r#"{"b":2}"#,
+    );
+    gives(
+        "TRANSFORM(ARRAY[1], x => REDUCE(ARRAY[1, 2], x, (s, y) => s + x * y))",
+        "[4]",
+    );
     gives("STRUCT(a := 1, `b` := 'x')->`b`", "\"x\"");
-    gives("ENTRIES(MAP('b' := 1, 'a' := 2), true)", r#"[{"K":"a","V":2},{"K":"b","V":1}]"#);
+    gives(
+        "ENTRIES(MAP('b' := 1, 'a' := 2), true)",
+        r#"[{"K":"a","V":2},{"K":"b","V":1}]"#,
+    );
 }
 
 #[test]
 fn json() {
-    gives(r#"EXTRACTJSONFIELD('{"a": [{"b c": 1.10}]}', '$.a[0]["b c"]')"#, "\"1.10\"");
-    gives(r#"JSON_CONCAT('{"a": 1}', '{"b": 2}')"#, r#""{\"a\":1,\"b\":2}""#);
+    gives(
+        r#"EXTRACTJSONFIELD('{"a": [{"b c": 1.10}]}', '$.a[0]["b c"]')"#,
+        "\"1.10\"",
+    );
+    gives(
+        r#"JSON_CONCAT('{"a": 1}', '{"b": 2}')"#,
+        r#""{\"a\":1,\"b\":2}""#,
+    );
     gives("IS_JSON_STRING('[1, 2')", "false");
     gives("JSON_ARRAY_LENGTH('[1, [2, 3]]')", "2");
 }
@@ -115,22 +147,31 @@ fn json() {
 fn errors_name_what_would_fit() {
     let error = |text: &str| {
         let parsed = parse_expression(text).unwrap();
-        compile(&parsed, &Scope::new(&[], Functions::built_in())).unwrap_err().to_string()
+        compile(&parsed, &Scope::new(&[], Functions::built_in()))
+            .unwrap_err()
+            .to_string()
     };
-    assert_eq!(error("LENN('a')"), "Can't find any functions with the name 'LENN'\nDid you mean LEN?");
+    assert_eq!(
+        error("LENN('a')"),
+        "Can't find any functions with the name 'LENN'\nDid you mean LEN?"
+    );
     assert!(error("JSON_EXTRACT('a')").ends_with("Did you mean EXTRACTJSONFIELD?"));
     assert!(error("UPER('a')").ends_with("Did you mean UPPER?"));
     let rejected = error("LEN(1)");
+    assert!(rejected.starts_with(
+        "Function 'LEN' does not accept parameters (INTEGER).\nValid alternatives are:\n"
+    ));
     assert!(
-        rejected
-            .starts_with("Function 'LEN' does not accept parameters (INTEGER).\nValid alternatives are:\n")
+        error("LEAST(1, 3000000000)").contains("ambiguous method parameters (INTEGER, BIGINT)")
     );
-    assert!(error("LEAST(1, 3000000000)").contains("ambiguous method parameters (INTEGER, BIGINT)"));
 }
 
 #[test]
 fn descriptions_come_from_the_table() {
     let shown = describe(Functions::built_in().get("LEN").unwrap());
     assert!(shown.starts_with("Name        : LEN\n"), "{shown}");
-    assert!(shown.contains("Variation   : LEN(STRING text)\n\tReturns     : INTEGER"), "{shown}");
+    assert!(
+        shown.contains("Variation   : LEN(STRING text)\n\tReturns     : INTEGER"),
+        "{shown}"
+    );
 }

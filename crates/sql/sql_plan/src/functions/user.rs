@@ -1,5 +1,7 @@
 //! Adds, replaces and removes the functions of users.
-use super::{Body, Form, Function, Functions, Origin, Parameter, ParameterType, Signature, aggregate};
+use super::{
+    Body, Form, Function, Functions, Origin, Parameter, ParameterType, Signature, aggregate,
+};
 use crate::{
     eval::{Scope, compile_definition},
     text::{Definition, Error, Expression, FunctionStatement, SqlType},
@@ -19,31 +21,58 @@ impl Function {
     }
 
     fn calls(&self) -> Vec<&str> {
-        let bodies = self.definitions().flat_map(|definition| definition.bodies());
-        bodies.flat_map(Expression::calls).map(|call| call.name.as_str()).collect()
+        let bodies = self
+            .definitions()
+            .flat_map(|definition| definition.bodies());
+        bodies
+            .flat_map(Expression::calls)
+            .map(|call| call.name.as_str())
+            .collect()
     }
 }
 
 impl Form {
     pub(crate) fn definition(&self) -> Option<&Arc<Definition>> {
-        if let Origin::User(definition) = &self.origin { Some(definition) } else { None }
+        if let Origin::User(definition) = &self.origin {
+            Some(definition)
+        } else {
+            None
+        }
     }
 
     fn of_user(definition: Definition) -> Self {
         let parameters = definition.parameters.iter();
-        let parameters =
-            parameters.map(|it| Parameter { name: it.name.clone(), kind: pattern(&it.kind) }).collect();
-        let signature = Signature { parameters, repeated: None, returns: pattern(&definition.returns) };
+        let parameters = parameters
+            .map(|it| Parameter {
+                name: it.name.clone(),
+                kind: pattern(&it.kind),
+            })
+            .collect();
+        let signature = Signature {
+            parameters,
+            repeated: None,
+            returns: pattern(&definition.returns),
+        };
         let body = if definition.is_aggregate() {
             Body::Aggregate(|_, _| Err(super::NEEDS_COMPILING.to_owned()))
         } else {
             Body::Scalar(|_| Err(super::NEEDS_COMPILING.into()))
         };
-        Self { signature, body, lenient: true, rule: None, origin: Origin::User(Arc::new(definition)) }
+        Self {
+            signature,
+            body,
+            lenient: true,
+            rule: None,
+            origin: Origin::User(Arc::new(definition)),
+        }
     }
 
     fn takes(&self, kinds: &[ParameterType]) -> bool {
-        self.signature.parameters.iter().map(|it| &it.kind).eq(kinds)
+        self.signature
+            .parameters
+            .iter()
+            .map(|it| &it.kind)
+            .eq(kinds)
     }
 }
 
@@ -51,11 +80,19 @@ impl Form {
 fn pattern(kind: &SqlType) -> ParameterType {
     match kind {
         SqlType::Array(item) => ParameterType::Array(Box::new(pattern(item))),
-        SqlType::Map(key, value) => ParameterType::Map(Box::new(pattern(key)), Box::new(pattern(value))),
-        SqlType::Struct(fields) => {
-            ParameterType::Struct(fields.iter().map(|it| (it.name.clone(), pattern(&it.kind))).collect())
+        SqlType::Map(key, value) => {
+            ParameterType::Map(Box::new(pattern(key)), Box::new(pattern(value)))
         }
-        SqlType::Decimal { .. } => ParameterType::Exactly(SqlType::Decimal { precision: 38, scale: 10 }),
+        SqlType::Struct(fields) => ParameterType::Struct(
+            fields
+                .iter()
+                .map(|it| (it.name.clone(), pattern(&it.kind)))
+                .collect(),
+        ),
+        SqlType::Decimal { .. } => ParameterType::Exactly(SqlType::Decimal {
+            precision: 38,
+            scale: 10,
+        }),
         plain => ParameterType::Exactly(plain.clone()),
     }
 }
@@ -63,7 +100,10 @@ fn pattern(kind: &SqlType) -> ParameterType {
 impl Functions {
     /// Returns a table with the built-in functions, which is cheap to copy. A function that is added hides a built-in one.
     pub fn over_built_in() -> Self {
-        Self { own: BTreeMap::new(), base: Some(Self::built_in()) }
+        Self {
+            own: BTreeMap::new(),
+            base: Some(Self::built_in()),
+        }
     }
 
     /// Returns the table for the definitions that a call in a plan carries.
@@ -83,7 +123,8 @@ impl Functions {
         if !self.own.contains_key(name)
             && (self.get(name).is_some() || SYNTAX.split(' ').any(|it| it == name))
         {
-            return Err(Error::new(format!("{name} is a built-in function.")).advise("Choose another name."));
+            return Err(Error::new(format!("{name} is a built-in function."))
+                .advise("Choose another name."));
         }
         let mut changed = self.clone();
         if !changed.apply(statement.clone())? {
@@ -91,17 +132,26 @@ impl Functions {
         }
         if changed.own.values().map(|it| it.forms.len()).sum::<usize>() > MAX_OVERLOADS {
             return Err(
-                Error::new(format!("There are {MAX_OVERLOADS} functions already.")).advise("Drop one.")
+                Error::new(format!("There are {MAX_OVERLOADS} functions already."))
+                    .advise("Drop one."),
             );
         }
         for caller in changed.callers_of(name) {
-            for definition in changed.own.get(caller).into_iter().flat_map(|it| it.definitions()) {
-                changed.check(definition).map_err(|error| match caller == name {
-                    true => error,
-                    false => {
-                        Error::new(format!("The function {caller} needs {name} as it is: {}", error.message))
-                    }
-                })?;
+            for definition in changed
+                .own
+                .get(caller)
+                .into_iter()
+                .flat_map(|it| it.definitions())
+            {
+                changed
+                    .check(definition)
+                    .map_err(|error| match caller == name {
+                        true => error,
+                        false => Error::new(format!(
+                            "The function {caller} needs {name} as it is: {}",
+                            error.message
+                        )),
+                    })?;
             }
         }
         Ok(Some(changed))
@@ -112,8 +162,16 @@ impl Functions {
         if !definition.is_aggregate() {
             return compile_definition(definition, &scope).map(drop);
         }
-        if self.needed_by(&definition.name).iter().flat_map(|it| it.bodies()).any(Expression::is_volatile) {
-            let message = format!("The aggregate {} cannot use the clock or random values.", definition.name);
+        if self
+            .needed_by(&definition.name)
+            .iter()
+            .flat_map(|it| it.bodies())
+            .any(Expression::is_volatile)
+        {
+            let message = format!(
+                "The aggregate {} cannot use the clock or random values.",
+                definition.name
+            );
             return Err(Error::new(message).advise("Pass them as an argument."));
         }
         aggregate::of_user(definition, &[], &scope).map(drop)
@@ -122,14 +180,28 @@ impl Functions {
     /// Applies a statement that was checked before. Returns whether it has changed something.
     pub fn apply(&mut self, statement: FunctionStatement) -> Result<bool, Error> {
         let name = statement.name().to_owned();
-        let mut forms = self.own.get(&name).map(|it| it.forms.clone()).unwrap_or_default();
+        let mut forms = self
+            .own
+            .get(&name)
+            .map(|it| it.forms.clone())
+            .unwrap_or_default();
         let before = forms.len();
         match statement {
-            FunctionStatement::Create { or_replace, if_not_exists, definition } => {
-                let kinds: Vec<_> = definition.parameters.iter().map(|it| pattern(&it.kind)).collect();
+            FunctionStatement::Create {
+                or_replace,
+                if_not_exists,
+                definition,
+            } => {
+                let kinds: Vec<_> = definition
+                    .parameters
+                    .iter()
+                    .map(|it| pattern(&it.kind))
+                    .collect();
                 forms.retain(|form| !form.takes(&kinds));
                 if forms.len() < before && !or_replace {
-                    let exists = Error::new(format!("The function {name} already exists for these types."));
+                    let exists = Error::new(format!(
+                        "The function {name} already exists for these types."
+                    ));
                     return if if_not_exists {
                         Ok(false)
                     } else {
@@ -137,12 +209,19 @@ impl Functions {
                     };
                 }
                 if before > 0 && self.is_aggregate(&name) != definition.is_aggregate() {
-                    return Err(Error::new(format!("{name} cannot be both a function and an aggregate.")));
+                    return Err(Error::new(format!(
+                        "{name} cannot be both a function and an aggregate."
+                    )));
                 }
                 forms.push(Form::of_user(*definition));
             }
-            FunctionStatement::Drop { if_exists, parameters, .. } => {
-                let kinds: Option<Vec<_>> = parameters.map(|kinds| kinds.iter().map(pattern).collect());
+            FunctionStatement::Drop {
+                if_exists,
+                parameters,
+                ..
+            } => {
+                let kinds: Option<Vec<_>> =
+                    parameters.map(|kinds| kinds.iter().map(pattern).collect());
                 forms.retain(|form| kinds.as_ref().is_some_and(|kinds| !form.takes(kinds)));
                 if forms.len() == before {
                     let types = if before > 0 { " for these types" } else { "" };
@@ -157,7 +236,11 @@ impl Functions {
                 Some(owner) => format!("{it} -- owner: {owner}"),
                 None => it.to_string(),
             };
-            let about: Vec<String> = forms.iter().filter_map(Form::definition).map(described).collect();
+            let about: Vec<String> = forms
+                .iter()
+                .filter_map(Form::definition)
+                .map(described)
+                .collect();
             self.add(Function::new(name, about.join("\n"), forms));
         }
         Ok(true)
@@ -165,12 +248,17 @@ impl Functions {
 
     /// Returns a name, and those of all functions that call it, directly or not.
     fn callers_of<'a>(&'a self, name: &'a str) -> Vec<&'a str> {
-        let mut others: Vec<_> =
-            self.own.iter().filter(|it| it.0 != name).map(|(name, it)| (name, it.calls())).collect();
+        let mut others: Vec<_> = self
+            .own
+            .iter()
+            .filter(|it| it.0 != name)
+            .map(|(name, it)| (name, it.calls()))
+            .collect();
         let (mut names, mut next) = (vec![name], 0);
         while let Some(called) = names.get(next).copied() {
-            let callers =
-                others.extract_if(.., |(_, calls)| calls.iter().any(|it| it.eq_ignore_ascii_case(called)));
+            let callers = others.extract_if(.., |(_, calls)| {
+                calls.iter().any(|it| it.eq_ignore_ascii_case(called))
+            });
             names.extend(callers.map(|(name, _)| name.as_str()));
             next += 1;
         }
@@ -181,13 +269,20 @@ impl Functions {
     pub(crate) fn needed_by(&self, name: &str) -> Vec<&Arc<Definition>> {
         let (mut functions, mut next) = (Vec::from_iter(self.get(name)), 0);
         while let Some(function) = functions.get(next).copied() {
-            for called in function.calls().into_iter().filter_map(|name| self.get(name)) {
+            for called in function
+                .calls()
+                .into_iter()
+                .filter_map(|name| self.get(name))
+            {
                 if !functions.iter().any(|known| std::ptr::eq(*known, called)) {
                     functions.push(called);
                 }
             }
             next += 1;
         }
-        functions.into_iter().flat_map(Function::definitions).collect()
+        functions
+            .into_iter()
+            .flat_map(Function::definitions)
+            .collect()
     }
 }

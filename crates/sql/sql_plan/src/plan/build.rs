@@ -1,6 +1,7 @@
 //! From a statement to its plan.
 use super::{
-    AddedColumns, CreateSourceCommand, DdlCommand, Plan, Reads, TransientPlan, TypeText, insert, query,
+    AddedColumns, CreateSourceCommand, DdlCommand, Plan, Reads, TransientPlan, TypeText, insert,
+    query,
 };
 use crate::{
     catalogue::{
@@ -9,8 +10,8 @@ use crate::{
     },
     functions::Functions,
     text::{
-        Column, ColumnRole, CreateSource, Error, ParsedStatement, Position, Query, SourceKind, SqlType,
-        Statement, quoted,
+        Column, ColumnRole, CreateSource, Error, ParsedStatement, Position, Query, SourceKind,
+        SqlType, Statement, quoted,
     },
 };
 use std::collections::BTreeMap;
@@ -23,11 +24,15 @@ pub struct Settings(pub BTreeMap<String, String>);
 
 impl Settings {
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+        self.0
+            .get(name)
+            .map(|value| value.trim())
+            .filter(|value| !value.is_empty())
     }
 
     pub(super) fn is_off(&self, name: &str) -> bool {
-        self.get(name).is_some_and(|value| value.eq_ignore_ascii_case("false"))
+        self.get(name)
+            .is_some_and(|value| value.eq_ignore_ascii_case("false"))
     }
 
     /// Returns the default format of `part`, which is `key` or `value`, if one is set.
@@ -37,7 +42,8 @@ impl Settings {
         } else {
             "ksql.persistence.default.format.value"
         });
-        name.map(|name| Format::named(name).map(FormatInfo::plain)).transpose()
+        name.map(|name| Format::named(name).map(FormatInfo::plain))
+            .transpose()
     }
 
     /// How a single value column is written, if neither the statement nor the format decides it.
@@ -78,35 +84,76 @@ impl Planner<'_> {
                 let (command, query) = query::create_as(self, create, number)?;
                 (Some(command), Some(query))
             }
-            Statement::InsertInto { target, properties, query } => {
+            Statement::InsertInto {
+                target,
+                properties,
+                query,
+            } => {
                 let at = crate::text::Location(parsed.at);
-                (None, Some(query::insert_into(self, (target, at), properties, query, number)?))
+                (
+                    None,
+                    Some(query::insert_into(
+                        self,
+                        (target, at),
+                        properties,
+                        query,
+                        number,
+                    )?),
+                )
             }
             Statement::InsertValues(insert) => {
                 insert::check(self.catalogue, insert)?;
                 return Ok(None);
             }
-            Statement::DropSource { kind, if_exists, name, .. } => {
-                let Some(command) = self.drop_source(*kind, *if_exists, name)? else { return Ok(None) };
+            Statement::DropSource {
+                kind,
+                if_exists,
+                name,
+                ..
+            } => {
+                let Some(command) = self.drop_source(*kind, *if_exists, name)? else {
+                    return Ok(None);
+                };
                 (Some(command), None)
             }
-            Statement::CreateType { if_not_exists, name, kind } => {
+            Statement::CreateType {
+                if_not_exists,
+                name,
+                kind,
+            } => {
                 if *if_not_exists && self.catalogue.types().any(|(known, _)| known == name) {
                     return Ok(None);
                 }
                 let kind = TypeText(self.catalogue.resolved(kind)?);
-                (Some(DdlCommand::RegisterType { type_name: name.clone(), kind }), None)
+                (
+                    Some(DdlCommand::RegisterType {
+                        type_name: name.clone(),
+                        kind,
+                    }),
+                    None,
+                )
             }
             Statement::DropType { if_exists, name } => {
                 if *if_exists && self.catalogue.types().all(|(known, _)| known != name) {
                     return Ok(None);
                 }
-                (Some(DdlCommand::DropType { type_name: name.clone() }), None)
+                (
+                    Some(DdlCommand::DropType {
+                        type_name: name.clone(),
+                    }),
+                    None,
+                )
             }
-            Statement::AlterSource { kind, name, added } => (Some(self.alter(*kind, name, added)?), None),
+            Statement::AlterSource { kind, name, added } => {
+                (Some(self.alter(*kind, name, added)?), None)
+            }
             _ => return Ok(None),
         };
-        let mut plan = Plan { statement_text: parsed.statement.to_string(), ddl_command, query_plan };
+        let mut plan = Plan {
+            statement_text: parsed.statement.to_string(),
+            ddl_command,
+            query_plan,
+        };
         if let Some(command) = &plan.ddl_command {
             self.catalogue.clone().apply(command)?;
         }
@@ -119,10 +166,21 @@ impl Planner<'_> {
 
     /// The rules of CREATE OR REPLACE that stored commands were not held to.
     fn check_replacement(&self, plan: &Plan) -> Result<()> {
-        let Some(new) = plan.created() else { return Ok(()) };
-        let Some(old) = self.catalogue.source(&new.source_name) else { return Ok(()) };
-        if plan.query_plan.as_ref().is_some_and(|query| query.sources.contains(&old.name)) {
-            return Err(Error::new(format!("Source name '{}' should not be referenced itself.", old.name)));
+        let Some(new) = plan.created() else {
+            return Ok(());
+        };
+        let Some(old) = self.catalogue.source(&new.source_name) else {
+            return Ok(());
+        };
+        if plan
+            .query_plan
+            .as_ref()
+            .is_some_and(|query| query.sources.contains(&old.name))
+        {
+            return Err(Error::new(format!(
+                "Source name '{}' should not be referenced itself.",
+                old.name
+            )));
         }
         if old.read_only {
             let kind = old.kind.to_string().to_lowercase();
@@ -137,14 +195,23 @@ impl Planner<'_> {
         }
         let shown = |timestamp: &Option<TimestampColumn>| {
             let optional = |text: Option<String>| {
-                text.map_or("Optional.empty".to_owned(), |text| format!("Optional[{text}]"))
+                text.map_or("Optional.empty".to_owned(), |text| {
+                    format!("Optional[{text}]")
+                })
             };
             optional(timestamp.clone().map(|it| {
-                format!("TimestampColumn{{column={}, format={}}}", quoted(&it.column), optional(it.format))
+                format!(
+                    "TimestampColumn{{column={}, format={}}}",
+                    quoted(&it.column),
+                    optional(it.format)
+                )
             }))
         };
-        let reason =
-            old.not_upgradeable("timestampColumn", &shown(&old.timestamp), &shown(&new.timestamp_column));
+        let reason = old.not_upgradeable(
+            "timestampColumn",
+            &shown(&old.timestamp),
+            &shown(&new.timestamp_column),
+        );
         Err(Error::new(format!("Cannot upgrade data source: {reason}")))
     }
 
@@ -163,7 +230,10 @@ impl Planner<'_> {
     fn create_source(&self, create: &CreateSource) -> Result<DdlCommand> {
         let properties = SourceProperties::read(&create.properties, false)?;
         let kind = create.kind.to_string().to_lowercase();
-        let was_read_only = self.catalogue.source(&create.name).is_some_and(|old| old.read_only);
+        let was_read_only = self
+            .catalogue
+            .source(&create.name)
+            .is_some_and(|old| old.read_only);
         if create.or_replace && (create.read_only || was_read_only) {
             return Err(Error::new(format!(
                 "Cannot add {kind} '{}': CREATE OR REPLACE is not supported on source {kind}s.",
@@ -171,10 +241,17 @@ impl Planner<'_> {
             )));
         }
         let columns = self.columns(create)?;
-        let key_format = properties.key_format.clone().or(self.settings.format("key")?);
+        let key_format = properties
+            .key_format
+            .clone()
+            .or(self.settings.format("key")?);
         let key_format = key_format.unwrap_or_else(|| FormatInfo::plain(Format::Kafka));
         let key_format = SourceProperties::with_options(&create.properties, "key", key_format)?;
-        let value_format = match properties.value_format.clone().or(self.settings.format("value")?) {
+        let value_format = match properties
+            .value_format
+            .clone()
+            .or(self.settings.format("value")?)
+        {
             Some(format) => SourceProperties::with_options(&create.properties, "value", format)?,
             None => {
                 return Err(Error::new(
@@ -201,8 +278,9 @@ impl Planner<'_> {
             let is_declared = |column: &&Column| column.at.0 != Position::default();
             let mut declared = create.columns.iter().filter(is_declared);
             if declared.any(|column| (column.role == ColumnRole::Value) == (name == "VALUE")) {
-                let message =
-                    format!("Table elements and {name}_SCHEMA_ID cannot both exist for create statement.");
+                let message = format!(
+                    "Table elements and {name}_SCHEMA_ID cannot both exist for create statement."
+                );
                 return Err(Error::new(message));
             }
         }
@@ -213,7 +291,8 @@ impl Planner<'_> {
         })?;
         let no_key = schema.key().next().is_none();
         if schema.value().next().is_none() && value_format.format != Format::None {
-            if value_format.format.infers_schema() && (create.kind == SourceKind::Stream || !no_key) {
+            if value_format.format.infers_schema() && (create.kind == SourceKind::Stream || !no_key)
+            {
                 return Err(Error::new(format!(
                     "Schema for message values on topic '{topic}' does not exist in the Schema Registry."
                 )));
@@ -228,25 +307,36 @@ impl Planner<'_> {
             )));
         }
         if no_key && create.kind == SourceKind::Table {
-            return Err(Error::new("Tables require a PRIMARY KEY. Please define the PRIMARY KEY."));
+            return Err(Error::new(
+                "Tables require a PRIMARY KEY. Please define the PRIMARY KEY.",
+            ));
         }
         if no_key && properties.window.is_some() {
             return Err(Error::new("Windowed sources require a key column."));
         }
         check_wrapping(&properties, value_format.format, &schema)?;
-        let feature = properties.value_feature.or(self.settings.wrapping(value_format.format, &schema));
+        let feature = properties
+            .value_feature
+            .or(self.settings.wrapping(value_format.format, &schema));
         let mut formats = Formats::new(key_format, value_format, &schema, feature);
         if formats.value_format.is_debezium() {
             if create.kind == SourceKind::Stream || properties.value_feature.is_some() {
-                return Err(Error::new("ENVELOPE needs CREATE TABLE, without WRAP_SINGLE_VALUE.")
-                    .advise("A stream can declare the fields op, before and after as its columns."));
+                return Err(
+                    Error::new("ENVELOPE needs CREATE TABLE, without WRAP_SINGLE_VALUE.").advise(
+                        "A stream can declare the fields op, before and after as its columns.",
+                    ),
+                );
             }
             formats.check_encodings(&schema)?;
             (formats.key_features, formats.value_features) = (Vec::new(), Vec::new());
         }
         let is_source = create.read_only || formats.value_format.is_debezium();
         formats.check(&schema)?;
-        let formats = formats.continuing(self.catalogue.source(&create.name).filter(|_| create.or_replace));
+        let formats = formats.continuing(
+            self.catalogue
+                .source(&create.name)
+                .filter(|_| create.or_replace),
+        );
         let command = CreateSourceCommand {
             source_name: create.name.clone(),
             timestamp_column: timestamp(&properties, &schema)?,
@@ -295,7 +385,10 @@ impl Planner<'_> {
             if columns.iter().any(|known| known.name == column.name) {
                 return wrong(format!("Duplicate column names: {name}"));
             }
-            let kind = self.catalogue.resolved(&column.kind).map_err(|error| error.at(column.at))?;
+            let kind = self
+                .catalogue
+                .resolved(&column.kind)
+                .map_err(|error| error.at(column.at))?;
             match &column.role {
                 ColumnRole::Headers(Some(key)) if kind != SqlType::Bytes => {
                     return wrong(format!(
@@ -311,18 +404,31 @@ impl Planner<'_> {
                 }
                 _ => {}
             }
-            columns.push(Column { kind, ..column.clone() });
+            columns.push(Column {
+                kind,
+                ..column.clone()
+            });
         }
         Ok(columns)
     }
 
-    fn drop_source(&self, kind: SourceKind, if_exists: bool, name: &str) -> Result<Option<DdlCommand>> {
+    fn drop_source(
+        &self,
+        kind: SourceKind,
+        if_exists: bool,
+        name: &str,
+    ) -> Result<Option<DdlCommand>> {
         let Some(source) = self.catalogue.source(name) else {
             if if_exists {
                 return Ok(None);
             }
-            let kind = if kind == SourceKind::Stream { "Stream" } else { "Table" };
-            return Err(Error::new(format!("{kind} {name} does not exist.")).hint(self.catalogue.near(name)));
+            let kind = if kind == SourceKind::Stream {
+                "Stream"
+            } else {
+                "Table"
+            };
+            return Err(Error::new(format!("{kind} {name} does not exist."))
+                .hint(self.catalogue.near(name)));
         };
         if source.kind != kind {
             return Err(Error::new(format!(
@@ -332,12 +438,20 @@ impl Planner<'_> {
             ))
             .hint(Some(format!("Use DROP {} {name};", source.kind))));
         }
-        Ok(Some(DdlCommand::DropSource { source_name: name.to_owned() }))
+        Ok(Some(DdlCommand::DropSource {
+            source_name: name.to_owned(),
+        }))
     }
 
-    fn alter(&self, kind: SourceKind, name: &str, added: &[(String, SqlType)]) -> Result<DdlCommand> {
+    fn alter(
+        &self,
+        kind: SourceKind,
+        name: &str,
+        added: &[(String, SqlType)],
+    ) -> Result<DdlCommand> {
         let Some(source) = self.catalogue.source(name) else {
-            return Err(Error::new(format!("Source {name} does not exist.")).hint(self.catalogue.near(name)));
+            return Err(Error::new(format!("Source {name} does not exist."))
+                .hint(self.catalogue.near(name)));
         };
         let lower = source.kind.to_string().to_lowercase();
         if source.kind != kind {
@@ -352,7 +466,9 @@ impl Planner<'_> {
             )));
         }
         if source.derived {
-            return Err(Error::new("ALTER command is not supported for CREATE ... AS statements."));
+            return Err(Error::new(
+                "ALTER command is not supported for CREATE ... AS statements.",
+            ));
         }
         let mut columns = Schema::default();
         for (column, column_kind) in added {
@@ -362,7 +478,11 @@ impl Planner<'_> {
                 );
                 return Err(Error::new(message));
             }
-            columns.push(column, self.catalogue.resolved(column_kind)?, ColumnRole::Value);
+            columns.push(
+                column,
+                self.catalogue.resolved(column_kind)?,
+                ColumnRole::Value,
+            );
         }
         Ok(DdlCommand::AlterSource {
             source_name: name.to_owned(),
@@ -373,8 +493,14 @@ impl Planner<'_> {
 }
 
 /// Checks that WRAP_SINGLE_VALUE makes sense.
-pub(super) fn check_wrapping(properties: &SourceProperties, format: Format, schema: &Schema) -> Result<()> {
-    let Some(feature) = properties.value_feature else { return Ok(()) };
+pub(super) fn check_wrapping(
+    properties: &SourceProperties,
+    format: Format,
+    schema: &Schema,
+) -> Result<()> {
+    let Some(feature) = properties.value_feature else {
+        return Ok(());
+    };
     let wraps = feature == Feature::WrapSingles;
     if !format.supports(feature) {
         return Err(Error::new(format!(
@@ -382,18 +508,26 @@ pub(super) fn check_wrapping(properties: &SourceProperties, format: Format, sche
         )));
     }
     if schema.value().count() != 1 {
-        return Err(Error::new("'WRAP_SINGLE_VALUE' is only valid for single-field value schemas"));
+        return Err(Error::new(
+            "'WRAP_SINGLE_VALUE' is only valid for single-field value schemas",
+        ));
     }
     Ok(())
 }
 
 /// The column of the TIMESTAMP property, if it can be one.
-pub(super) fn timestamp(properties: &SourceProperties, schema: &Schema) -> Result<Option<TimestampColumn>> {
-    let Some(name) = &properties.timestamp else { return Ok(None) };
+pub(super) fn timestamp(
+    properties: &SourceProperties,
+    schema: &Schema,
+) -> Result<Option<TimestampColumn>> {
+    let Some(name) = &properties.timestamp else {
+        return Ok(None);
+    };
     let Some(column) = schema.column(name) else {
         let near = crate::text::nearest(name, schema.0.iter().map(|column| column.name.as_str()));
-        let message =
-            format!("The TIMESTAMP column set in the WITH clause does not exist in the schema: '{name}'");
+        let message = format!(
+            "The TIMESTAMP column set in the WITH clause does not exist in the schema: '{name}'"
+        );
         return Err(Error::new(message).suggest(near));
     };
     let format = properties.timestamp_format.clone();
@@ -407,9 +541,10 @@ pub(super) fn timestamp(properties: &SourceProperties, schema: &Schema) -> Resul
             )));
         }
         (SqlType::String, None) => {
-            let message =
-                "A String timestamp field has been specified without also specifying the timestamp_format";
-            return Err(Error::new(message).advise("Add a TIMESTAMP_FORMAT such as 'yyyy-MM-dd HH:mm:ss'."));
+            let message = "A String timestamp field has been specified without also specifying the timestamp_format";
+            return Err(
+                Error::new(message).advise("Add a TIMESTAMP_FORMAT such as 'yyyy-MM-dd HH:mm:ss'.")
+            );
         }
         _ => {
             return Err(Error::new(format!(
@@ -420,8 +555,13 @@ pub(super) fn timestamp(properties: &SourceProperties, schema: &Schema) -> Resul
     }
     if let Some(format) = &format {
         crate::eval::DatePattern::new(format).map_err(|error| {
-            Error::new(format!("Invalid datetime format for config:TIMESTAMP_FORMAT, reason:{error}"))
+            Error::new(format!(
+                "Invalid datetime format for config:TIMESTAMP_FORMAT, reason:{error}"
+            ))
         })?;
     }
-    Ok(Some(TimestampColumn { column: name.clone(), format }))
+    Ok(Some(TimestampColumn {
+        column: name.clone(),
+        format,
+    }))
 }

@@ -112,7 +112,9 @@ impl Serialize for TypeText {
 impl<'de> Deserialize<'de> for TypeText {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        parse_type(&text).map(Self).map_err(|error| de::Error::custom(error.message))
+        parse_type(&text)
+            .map(Self)
+            .map_err(|error| de::Error::custom(error.message))
     }
 }
 
@@ -123,7 +125,11 @@ pub struct AddedColumns(pub Vec<Column>);
 impl Serialize for AddedColumns {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let text = |column: &Column| Schema(vec![column.clone()]).to_string();
-        self.0.iter().map(text).collect::<Vec<_>>().serialize(serializer)
+        self.0
+            .iter()
+            .map(text)
+            .collect::<Vec<_>>()
+            .serialize(serializer)
     }
 }
 
@@ -132,8 +138,10 @@ impl<'de> Deserialize<'de> for AddedColumns {
         let texts = Vec::<String>::deserialize(deserializer)?;
         let mut columns = Vec::new();
         for text in texts {
-            columns
-                .extend(crate::text::parse_columns(&text).map_err(|error| de::Error::custom(error.message))?);
+            columns.extend(
+                crate::text::parse_columns(&text)
+                    .map_err(|error| de::Error::custom(error.message))?,
+            );
         }
         Ok(Self(columns))
     }

@@ -39,7 +39,10 @@ fn mark_steps(step: &mut Step, sink: Option<&Schema>) {
         (Step::StreamSink(it) | Step::TableSink(it), Some(schema)) => mark(&mut it.formats, schema),
         _ => {}
     }
-    step.parts_mut().1.into_iter().for_each(|input| mark_steps(input, sink));
+    step.parts_mut()
+        .1
+        .into_iter()
+        .for_each(|input| mark_steps(input, sink));
 }
 
 fn mark(formats: &mut Formats, schema: &Schema) {
@@ -48,10 +51,16 @@ fn mark(formats: &mut Formats, schema: &Schema) {
     let has_decimal_key =
         formats.key_format.format == Format::ProtobufNosr && keys.iter().copied().any(has_decimal);
     if has_decimal_key || is_whole_avro_bytes(&formats.key_format, &formats.key_features, &keys) {
-        formats.key_format.properties.insert(EARLIER_ENCODING.to_owned(), "true".to_owned());
+        formats
+            .key_format
+            .properties
+            .insert(EARLIER_ENCODING.to_owned(), "true".to_owned());
     }
     if is_whole_avro_bytes(&formats.value_format, &formats.value_features, &values) {
-        formats.value_format.properties.insert(EARLIER_ENCODING.to_owned(), "true".to_owned());
+        formats
+            .value_format
+            .properties
+            .insert(EARLIER_ENCODING.to_owned(), "true".to_owned());
     }
 }
 

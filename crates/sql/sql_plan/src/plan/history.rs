@@ -26,7 +26,9 @@ impl Step {
     /// `earlier` has run until now, and has left its state. Without it, the plan starts with empty state.
     #[must_use]
     pub fn continuing(&self, earlier: Option<&Self>) -> Self {
-        let known = earlier.filter(|_| final_filter(self).is_some()).and_then(sent_rows);
+        let known = earlier
+            .filter(|_| final_filter(self).is_some())
+            .and_then(sent_rows);
         let condition = match earlier {
             None => Expression::Null,
             Some(earlier) if has_unknown_rows(earlier) => Expression::Null,
@@ -39,8 +41,12 @@ impl Step {
 
     /// If [`continuing`](Self::continuing) has added this step, returns the filter before it and what it says.
     pub fn earlier_rows(&self) -> Option<(&FilterStep, EarlierRows<'_>)> {
-        let Self::TableFilter(step) = self else { return None };
-        let Self::TableFilter(filter) = &*step.source else { return None };
+        let Self::TableFilter(step) = self else {
+            return None;
+        };
+        let Self::TableFilter(filter) = &*step.source else {
+            return None;
+        };
         let rows = match &step.filter_expression {
             Expression::Null => EarlierRows::Unknown,
             condition => EarlierRows::Matching(condition),
@@ -56,12 +62,24 @@ fn has_unknown_rows(step: &Step) -> bool {
 
 /// Returns the step before the sink's projection, if it is the only filter behind a source table or an aggregate.
 fn final_filter(plan: &Step) -> Option<&FilterStep> {
-    let Step::TableSink(sink) = plan else { return None };
-    let Step::TableSelect(select) = &*sink.source else { return None };
-    let Step::TableFilter(last) = &*select.source else { return None };
-    let filter = select.source.earlier_rows().map_or(last, |(filter, _)| filter);
-    matches!(*filter.source, Step::TableSource(_) | Step::TableSourceV1(_) | Step::StreamAggregate(_))
-        .then_some(last)
+    let Step::TableSink(sink) = plan else {
+        return None;
+    };
+    let Step::TableSelect(select) = &*sink.source else {
+        return None;
+    };
+    let Step::TableFilter(last) = &*select.source else {
+        return None;
+    };
+    let filter = select
+        .source
+        .earlier_rows()
+        .map_or(last, |(filter, _)| filter);
+    matches!(
+        *filter.source,
+        Step::TableSource(_) | Step::TableSourceV1(_) | Step::StreamAggregate(_)
+    )
+    .then_some(last)
 }
 
 /// Returns a condition for the rows that a plan and those before it have sent, if the next plan can compute it.

@@ -104,7 +104,12 @@ pub struct FixedWindows {
 impl FixedWindows {
     /// Returns the start and the end of each window that has this time.
     pub fn of(self, time: i64) -> impl Iterator<Item = (i64, i64)> {
-        let Self { size, step, offset, is_cumulative } = self;
+        let Self {
+            size,
+            step,
+            offset,
+            is_cumulative,
+        } = self;
         let latest = time - (time - offset).rem_euclid(if is_cumulative { size } else { step });
         (0..).map_while(move |index| {
             let end = latest + size - index * step;
@@ -146,12 +151,21 @@ impl Operator {
         }
     }
 
-    pub(super) fn step(&self, context: &str, source: Step, mut expressions: Vec<Expression>) -> Step {
+    pub(super) fn step(
+        &self,
+        context: &str,
+        source: Step,
+        mut expressions: Vec<Expression>,
+    ) -> Step {
         let json = serde_json::to_string(self).expect("an operator has no map");
         let arguments = vec![Expression::String(json)];
         expressions.insert(
             0,
-            Expression::Call(Call { name: FUNCTION.to_owned(), arguments, at: Location::default() }),
+            Expression::Call(Call {
+                name: FUNCTION.to_owned(),
+                arguments,
+                at: Location::default(),
+            }),
         );
         Step::StreamFlatMap(FlatMapStep {
             properties: StepProperties::new(context),
@@ -185,9 +199,14 @@ impl Operator {
 impl Step {
     /// Returns the operator that this step stands for, and its expressions.
     pub fn operator(&self) -> Option<(Operator, &[Expression])> {
-        let Self::StreamFlatMap(step) = self else { return None };
-        let [Expression::Call(call), expressions @ ..] = &step.table_functions[..] else { return None };
-        let (FUNCTION, [Expression::String(json)]) = (call.name.as_str(), &call.arguments[..]) else {
+        let Self::StreamFlatMap(step) = self else {
+            return None;
+        };
+        let [Expression::Call(call), expressions @ ..] = &step.table_functions[..] else {
+            return None;
+        };
+        let (FUNCTION, [Expression::String(json)]) = (call.name.as_str(), &call.arguments[..])
+        else {
             return None;
         };
         Some((serde_json::from_str(json).ok()?, expressions))
@@ -196,9 +215,16 @@ impl Step {
     /// As [`inputs`](Self::inputs), but returns the two sides of an operator that joins.
     pub fn operands(&self) -> Vec<&Self> {
         let is_join = self.operator().is_some_and(|(it, _)| {
-            matches!(it.kind, OperatorKind::StreamJoin(_) | OperatorKind::TemporalJoin(_))
+            matches!(
+                it.kind,
+                OperatorKind::StreamJoin(_) | OperatorKind::TemporalJoin(_)
+            )
         });
-        if is_join { self.inputs()[0].inputs() } else { self.inputs() }
+        if is_join {
+            self.inputs()[0].inputs()
+        } else {
+            self.inputs()
+        }
     }
 
     /// Whether this step or one before it is an [`Operator`].
@@ -214,14 +240,24 @@ impl Plan {
             return Some("ENVELOPE");
         }
         let plan = &self.query_plan.as_ref()?.physical_plan;
-        let operator = plan.steps().into_iter().find(|step| step.operator().is_some());
-        operator.map(Step::label).or_else(|| plan.has_new_functions().then_some("a new function"))
+        let operator = plan
+            .steps()
+            .into_iter()
+            .find(|step| step.operator().is_some());
+        operator
+            .map(Step::label)
+            .or_else(|| plan.has_new_functions().then_some("a new function"))
     }
 
     /// Whether it declares or reads a table of Debezium's change events.
     pub fn has_envelope(&self) -> bool {
-        let steps = self.query_plan.iter().flat_map(|query| query.physical_plan.steps());
-        let read = steps.filter_map(Step::as_source).map(|source| &source.formats);
+        let steps = self
+            .query_plan
+            .iter()
+            .flat_map(|query| query.physical_plan.steps());
+        let read = steps
+            .filter_map(Step::as_source)
+            .map(|source| &source.formats);
         read.chain(self.created().map(|created| &created.formats))
             .any(|formats| formats.value_format.is_debezium())
     }

@@ -5,14 +5,15 @@
 use super::Step;
 use crate::{
     functions::{Functions, STANDARD},
-    text::{Call, Definition, Error, Expression, FILTERED, FunctionStatement, pinned_name, split_pinned},
+    text::{
+        Call, Definition, Error, Expression, FILTERED, FunctionStatement, pinned_name, split_pinned,
+    },
 };
 
 /// A plan must fit into one record of the command topic.
 const MAX_PINNED_BYTES: usize = 512 << 10;
 
-const VOLATILE: &str =
-    "CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP LOCALTIMESTAMP NOW RANDOM UNIX_DATE UNIX_TIMESTAMP UUID";
+const VOLATILE: &str = "CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP LOCALTIMESTAMP NOW RANDOM UNIX_DATE UNIX_TIMESTAMP UUID";
 
 impl Expression {
     /// Returns the definitions that the calls in this expression of a plan carry.
@@ -35,8 +36,13 @@ impl Expression {
 
     /// Whether it can have another value each time that it is computed. A module can read the clock, too.
     pub fn is_volatile(&self) -> bool {
-        let is_listed = |call: &Call| VOLATILE.split(' ').any(|name| call.name.eq_ignore_ascii_case(name));
-        self.calls().any(|call| call.arguments.is_empty() && is_listed(call))
+        let is_listed = |call: &Call| {
+            VOLATILE
+                .split(' ')
+                .any(|name| call.name.eq_ignore_ascii_case(name))
+        };
+        self.calls()
+            .any(|call| call.arguments.is_empty() && is_listed(call))
             || self.any(&|part| part.as_clock().is_some())
             || self
                 .definitions()
@@ -48,8 +54,16 @@ impl Expression {
         self.rewrite(&mut |part| {
             let Self::Call(call) = part else { return None };
             let name = rename(&call.name)?;
-            let arguments = call.arguments.iter().map(|argument| argument.with_names(rename)).collect();
-            Some(Self::Call(Call { name, arguments, at: call.at }))
+            let arguments = call
+                .arguments
+                .iter()
+                .map(|argument| argument.with_names(rename))
+                .collect();
+            Some(Self::Call(Call {
+                name,
+                arguments,
+                at: call.at,
+            }))
         })
     }
 }
@@ -58,7 +72,8 @@ impl Step {
     /// Returns the definitions of the users' functions that this step and those before it call.
     pub fn definitions(&self) -> Vec<Definition> {
         let mut definitions = Vec::new();
-        self.clone().for_each_expression(&mut |expression| definitions.extend(expression.definitions()));
+        self.clone()
+            .for_each_expression(&mut |expression| definitions.extend(expression.definitions()));
         definitions
     }
 
@@ -67,18 +82,28 @@ impl Step {
         let is_new = |call: &Call| {
             call.name.ends_with(FILTERED)
                 || split_pinned(&call.name).is_some()
-                || Functions::built_in().get(&call.name).is_some_and(|it| it.category == STANDARD)
+                || Functions::built_in()
+                    .get(&call.name)
+                    .is_some_and(|it| it.category == STANDARD)
         };
         let mut has_new = false;
-        self.clone().for_each_expression(&mut |expression| has_new |= expression.calls().any(is_new));
+        self.clone()
+            .for_each_expression(&mut |expression| has_new |= expression.calls().any(is_new));
         has_new
     }
 
     pub(super) fn pin(&mut self, functions: &Functions) -> Result<(), Error> {
         let mut bytes = 0;
         let mut rename = |name: &str| {
-            let needed = if bytes > MAX_PINNED_BYTES { Vec::new() } else { functions.needed_by(name) };
-            let text: String = needed.iter().map(|definition| definition.to_string()).collect();
+            let needed = if bytes > MAX_PINNED_BYTES {
+                Vec::new()
+            } else {
+                functions.needed_by(name)
+            };
+            let text: String = needed
+                .iter()
+                .map(|definition| definition.to_string())
+                .collect();
             bytes += text.len();
             (!text.is_empty()).then(|| pinned_name(name, &text))
         };
@@ -99,10 +124,14 @@ impl Step {
     fn for_each_expression(&mut self, visit: &mut dyn FnMut(&mut Expression)) {
         let expressions: &mut [Expression] = match self {
             Self::StreamSelect(it) | Self::TableSelect(it) => {
-                it.select_expressions.iter_mut().for_each(|it| visit(&mut it.expression));
+                it.select_expressions
+                    .iter_mut()
+                    .for_each(|it| visit(&mut it.expression));
                 &mut []
             }
-            Self::StreamFilter(it) | Self::TableFilter(it) => std::slice::from_mut(&mut it.filter_expression),
+            Self::StreamFilter(it) | Self::TableFilter(it) => {
+                std::slice::from_mut(&mut it.filter_expression)
+            }
             Self::StreamFlatMap(it) => &mut it.table_functions,
             Self::StreamSelectKey(it) | Self::StreamSelectKeyV1(it) | Self::TableSelectKey(it) => {
                 &mut it.key_expressions
@@ -111,13 +140,16 @@ impl Step {
             | Self::StreamGroupByV1(it)
             | Self::TableGroupBy(it)
             | Self::TableGroupByV1(it) => &mut it.group_by_expressions,
-            Self::StreamAggregate(it) | Self::StreamWindowedAggregate(it) | Self::TableAggregate(it) => {
-                &mut it.aggregation_functions
-            }
+            Self::StreamAggregate(it)
+            | Self::StreamWindowedAggregate(it)
+            | Self::TableAggregate(it) => &mut it.aggregation_functions,
             Self::ForeignKeyJoin(it) => it.left_join_expression.as_mut_slice(),
             _ => &mut [],
         };
         expressions.iter_mut().for_each(&mut *visit);
-        self.parts_mut().1.into_iter().for_each(|input| input.for_each_expression(visit));
+        self.parts_mut()
+            .1
+            .into_iter()
+            .for_each(|input| input.for_each_expression(visit));
     }
 }

@@ -23,10 +23,24 @@ impl Sorting {
         if query.emit.is_some() {
             return Err(unsorted());
         }
-        let column =
-            |(index, key): (usize, &SortKey)| key.clone().into_column(format!("{SORT_COLUMN_PREFIX}{index}"));
-        let select = query.projection().iter().cloned().chain(keys.iter().enumerate().map(column)).collect();
-        Ok(Some(Self { query: Query { select, limit: None, ..query.clone() }, keys }))
+        let column = |(index, key): (usize, &SortKey)| {
+            key.clone()
+                .into_column(format!("{SORT_COLUMN_PREFIX}{index}"))
+        };
+        let select = query
+            .projection()
+            .iter()
+            .cloned()
+            .chain(keys.iter().enumerate().map(column))
+            .collect();
+        Ok(Some(Self {
+            query: Query {
+                select,
+                limit: None,
+                ..query.clone()
+            },
+            keys,
+        }))
     }
 
     /// Returns the query without ORDER BY and LIMIT. Its last columns are the sort keys.
@@ -50,14 +64,20 @@ impl Sorting {
                 }
                 // NaN is the largest number.
                 (Value::Float64(left), Value::Float64(right)) => (
-                    left.partial_cmp(right).unwrap_or_else(|| left.is_nan().cmp(&right.is_nan())),
+                    left.partial_cmp(right)
+                        .unwrap_or_else(|| left.is_nan().cmp(&right.is_nan())),
                     key.descending,
                 ),
-                _ => (left.compare(right).unwrap_or(Ordering::Equal), key.descending),
+                _ => (
+                    left.compare(right).unwrap_or(Ordering::Equal),
+                    key.descending,
+                ),
             };
             if is_reversed { order.reverse() } else { order }
         });
-        orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+        orders
+            .find(|order| order.is_ne())
+            .unwrap_or(Ordering::Equal)
     }
 }
 

@@ -7,7 +7,9 @@ const DAY_MS: i64 = 86_400_000;
 impl Step {
     /// Returns the name of the step's kind, also for those that ksqlDB lacks.
     pub fn label(&self) -> &'static str {
-        let Some((operator, _)) = self.operator() else { return self.kind() };
+        let Some((operator, _)) = self.operator() else {
+            return self.kind();
+        };
         match operator.kind {
             OperatorKind::Windows(_) => "window table function",
             OperatorKind::WindowResults => "window results",
@@ -37,7 +39,10 @@ impl Step {
             }
             Self::ForeignKeyJoin(_) => "1 row for each key of both tables".to_owned(),
             Self::StreamAggregate(it) | Self::TableAggregate(it) => {
-                format!("1 row for each group{}, kept for ever", values(&it.aggregation_functions))
+                format!(
+                    "1 row for each group{}, kept for ever",
+                    values(&it.aggregation_functions)
+                )
             }
             Self::StreamWindowedAggregate(it) => {
                 let window = parse_window(it.window_expression.as_deref()?).ok()?;
@@ -47,14 +52,18 @@ impl Step {
                 );
                 let end = window
                     .retention
-                    .map_or("until it closes".to_owned(), |retention| format!("for {retention}"));
+                    .map_or("until it closes".to_owned(), |retention| {
+                        format!("for {retention}")
+                    });
                 format!("1 row for each group and window{values}, kept {end}; grace period {grace}")
             }
             Self::StreamStreamJoin(it) => {
                 let grace = it.grace_millis.map_or(DAY_MS, |grace| grace.milliseconds);
                 format!(
                     "the rows of both sides, {}",
-                    kept(Some(it.before_millis.milliseconds + it.after_millis.milliseconds + grace))
+                    kept(Some(
+                        it.before_millis.milliseconds + it.after_millis.milliseconds + grace
+                    ))
                 )
             }
             _ => return None,
@@ -85,10 +94,17 @@ fn of_operator(operator: &Operator, calls: &[Expression]) -> Option<String> {
         OperatorKind::Aggregate if operator.reads_table => {
             "1 row for each group, and the values that the table has".to_owned()
         }
-        OperatorKind::Aggregate => format!("1 row for each group{values}, kept until its window closes"),
+        OperatorKind::Aggregate => {
+            format!("1 row for each group{values}, kept until its window closes")
+        }
         OperatorKind::StreamJoin(join) => {
-            let [left, right] = join.reach_ms.map(|reach| kept(reach.map(|reach| reach.max(0))));
-            format!("left rows {left}, right rows {right}, and {} more for late rows", span(join.lateness_ms))
+            let [left, right] = join
+                .reach_ms
+                .map(|reach| kept(reach.map(|reach| reach.max(0))));
+            format!(
+                "left rows {left}, right rows {right}, and {} more for late rows",
+                span(join.lateness_ms)
+            )
         }
         OperatorKind::TemporalJoin(_) => {
             format!("1 row for each key of the table, and replaced versions {retention}")
@@ -98,9 +114,15 @@ fn of_operator(operator: &Operator, calls: &[Expression]) -> Option<String> {
 
 fn values(calls: &[Expression]) -> &'static str {
     let collects = |name: &str| {
-        ["COUNT_DISTINCT_EXACT", "COLLECT_", "HISTOGRAM"].iter().any(|start| name.starts_with(start))
+        ["COUNT_DISTINCT_EXACT", "COLLECT_", "HISTOGRAM"]
+            .iter()
+            .any(|start| name.starts_with(start))
     };
-    if calls.iter().flat_map(Expression::calls).any(|call| collects(&call.name)) {
+    if calls
+        .iter()
+        .flat_map(Expression::calls)
+        .any(|call| collects(&call.name))
+    {
         " with its collected values"
     } else {
         ""
@@ -108,14 +130,24 @@ fn values(calls: &[Expression]) -> &'static str {
 }
 
 fn kept(retention_ms: Option<i64>) -> String {
-    retention_ms.map_or("kept for ever".to_owned(), |ms| format!("kept for {}", span(ms)))
+    retention_ms.map_or("kept for ever".to_owned(), |ms| {
+        format!("kept for {}", span(ms))
+    })
 }
 
 fn span(ms: i64) -> Span {
-    let units = [TimeUnit::Days, TimeUnit::Hours, TimeUnit::Minutes, TimeUnit::Seconds];
+    let units = [
+        TimeUnit::Days,
+        TimeUnit::Hours,
+        TimeUnit::Minutes,
+        TimeUnit::Seconds,
+    ];
     let unit = units
         .into_iter()
         .find(|unit| ms != 0 && ms % unit.milliseconds() == 0)
         .unwrap_or(TimeUnit::Milliseconds);
-    Span { count: ms / unit.milliseconds(), unit }
+    Span {
+        count: ms / unit.milliseconds(),
+        unit,
+    }
 }

@@ -17,7 +17,9 @@ pub struct StepProperties {
 impl StepProperties {
     /// Returns the properties of the step with this name.
     pub fn new(query_context: impl Into<String>) -> Self {
-        Self { query_context: query_context.into() }
+        Self {
+            query_context: query_context.into(),
+        }
     }
 }
 
@@ -45,15 +47,21 @@ impl Serialize for SelectExpression {
 impl<'de> Deserialize<'de> for SelectExpression {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let invalid = || de::Error::custom(format!("{text} is not of the form `expression AS name`"));
+        let invalid =
+            || de::Error::custom(format!("{text} is not of the form `expression AS name`"));
         // A quoted name can have the word, too. Only the whole name has its backticks in pairs.
-        let mut splits =
-            text.rmatch_indices(" AS ").map(|(at, word)| (&text[..at], &text[at + word.len()..]));
-        let (expression, name) =
-            splits.find(|(_, name)| name.matches('`').count() % 2 == 0).ok_or_else(invalid)?;
-        let expression =
-            parse_expression(expression).map_err(|error: Error| de::Error::custom(error.message))?;
-        let name = match name.strip_prefix('`').and_then(|name| name.strip_suffix('`')) {
+        let mut splits = text
+            .rmatch_indices(" AS ")
+            .map(|(at, word)| (&text[..at], &text[at + word.len()..]));
+        let (expression, name) = splits
+            .find(|(_, name)| name.matches('`').count() % 2 == 0)
+            .ok_or_else(invalid)?;
+        let expression = parse_expression(expression)
+            .map_err(|error: Error| de::Error::custom(error.message))?;
+        let name = match name
+            .strip_prefix('`')
+            .and_then(|name| name.strip_suffix('`'))
+        {
             Some(name) => name.replace("``", "`"),
             None => name.to_owned(),
         };
@@ -77,7 +85,9 @@ impl Serialize for Seconds {
 impl<'de> Deserialize<'de> for Seconds {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let seconds = f64::deserialize(deserializer)?;
-        Ok(Self { milliseconds: (seconds * 1000.0).round() as i64 })
+        Ok(Self {
+            milliseconds: (seconds * 1000.0).round() as i64,
+        })
     }
 }
 
@@ -288,7 +298,11 @@ pub struct ForeignKeyJoinStep {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_join_column_name: Option<String>,
     /// Computes the foreign key from a left row.
-    #[serde(default, skip_serializing_if = "Option::is_none", with = "optional_expression_text")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        with = "optional_expression_text"
+    )]
     pub left_join_expression: Option<Expression>,
     /// The formats of keys and values.
     pub formats: Formats,
@@ -412,7 +426,9 @@ mod expression_text {
         serializer.collect_str(expression)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Expression, D::Error> {
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Expression, D::Error> {
         read(&String::deserialize(deserializer)?)
     }
 }
@@ -433,7 +449,10 @@ mod optional_expression_text {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Option<Expression>, D::Error> {
-        Option::<String>::deserialize(deserializer)?.as_deref().map(read).transpose()
+        Option::<String>::deserialize(deserializer)?
+            .as_deref()
+            .map(read)
+            .transpose()
     }
 }
 
@@ -445,12 +464,19 @@ mod expression_texts {
         expressions: &[Expression],
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        expressions.iter().map(ToString::to_string).collect::<Vec<_>>().serialize(serializer)
+        expressions
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .serialize(serializer)
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Vec<Expression>, D::Error> {
-        Vec::<String>::deserialize(deserializer)?.iter().map(|text| read(text)).collect()
+        Vec::<String>::deserialize(deserializer)?
+            .iter()
+            .map(|text| read(text))
+            .collect()
     }
 }

@@ -10,7 +10,9 @@ pub(super) const TOTAL: &str = "/Total";
 impl Step {
     /// Returns this step and all steps before it.
     pub fn steps(&self) -> Vec<&Self> {
-        std::iter::once(self).chain(self.inputs().into_iter().flat_map(Self::steps)).collect()
+        std::iter::once(self)
+            .chain(self.inputs().into_iter().flat_map(Self::steps))
+            .collect()
     }
 
     /// Whether this is the projection of a subquery with aggregates and without GROUP BY, which has one row.
@@ -33,7 +35,9 @@ impl Step {
     /// Returns the two inputs if this step is a UNION ALL.
     pub fn union_inputs(&self) -> Option<(&Self, &Self)> {
         match self {
-            Self::StreamTableJoin(it) if it.join_type == JoinType::Outer && it.key_col_name.is_empty() => {
+            Self::StreamTableJoin(it)
+                if it.join_type == JoinType::Outer && it.key_col_name.is_empty() =>
+            {
                 Some((&it.left_source, &it.right_source))
             }
             _ => None,
@@ -59,11 +63,15 @@ impl Step {
             | Self::TableGroupByV1(it)
             | Self::TableGroupBy(it) => vec![&it.source],
             Self::StreamGroupByKey(it) => vec![&it.source],
-            Self::StreamAggregate(it) | Self::StreamWindowedAggregate(it) | Self::TableAggregate(it) => {
+            Self::StreamAggregate(it)
+            | Self::StreamWindowedAggregate(it)
+            | Self::TableAggregate(it) => {
                 vec![&it.source]
             }
             Self::StreamStreamJoin(it) => vec![&it.left_source, &it.right_source],
-            Self::StreamTableJoin(it) | Self::TableTableJoin(it) => vec![&it.left_source, &it.right_source],
+            Self::StreamTableJoin(it) | Self::TableTableJoin(it) => {
+                vec![&it.left_source, &it.right_source]
+            }
             Self::ForeignKeyJoin(it) => vec![&it.left_source, &it.right_source],
             Self::StreamSink(it) | Self::TableSink(it) => vec![&it.source],
             Self::TableSuppress(it) => vec![&it.source],
@@ -77,9 +85,13 @@ impl Step {
             | Self::TableSourceV1(it)
             | Self::TableSource(it)
             | Self::WindowedTableSource(it) => (&mut it.properties, vec![]),
-            Self::StreamFilter(it) | Self::TableFilter(it) => (&mut it.properties, vec![&mut it.source]),
+            Self::StreamFilter(it) | Self::TableFilter(it) => {
+                (&mut it.properties, vec![&mut it.source])
+            }
             Self::StreamFlatMap(it) => (&mut it.properties, vec![&mut it.source]),
-            Self::StreamSelect(it) | Self::TableSelect(it) => (&mut it.properties, vec![&mut it.source]),
+            Self::StreamSelect(it) | Self::TableSelect(it) => {
+                (&mut it.properties, vec![&mut it.source])
+            }
             Self::StreamSelectKeyV1(it) | Self::StreamSelectKey(it) | Self::TableSelectKey(it) => {
                 (&mut it.properties, vec![&mut it.source])
             }
@@ -88,31 +100,45 @@ impl Step {
             | Self::TableGroupByV1(it)
             | Self::TableGroupBy(it) => (&mut it.properties, vec![&mut it.source]),
             Self::StreamGroupByKey(it) => (&mut it.properties, vec![&mut it.source]),
-            Self::StreamAggregate(it) | Self::StreamWindowedAggregate(it) | Self::TableAggregate(it) => {
+            Self::StreamAggregate(it)
+            | Self::StreamWindowedAggregate(it)
+            | Self::TableAggregate(it) => (&mut it.properties, vec![&mut it.source]),
+            Self::StreamStreamJoin(it) => (
+                &mut it.properties,
+                vec![&mut it.left_source, &mut it.right_source],
+            ),
+            Self::StreamTableJoin(it) | Self::TableTableJoin(it) => (
+                &mut it.properties,
+                vec![&mut it.left_source, &mut it.right_source],
+            ),
+            Self::ForeignKeyJoin(it) => (
+                &mut it.properties,
+                vec![&mut it.left_source, &mut it.right_source],
+            ),
+            Self::StreamSink(it) | Self::TableSink(it) => {
                 (&mut it.properties, vec![&mut it.source])
             }
-            Self::StreamStreamJoin(it) => {
-                (&mut it.properties, vec![&mut it.left_source, &mut it.right_source])
-            }
-            Self::StreamTableJoin(it) | Self::TableTableJoin(it) => {
-                (&mut it.properties, vec![&mut it.left_source, &mut it.right_source])
-            }
-            Self::ForeignKeyJoin(it) => (&mut it.properties, vec![&mut it.left_source, &mut it.right_source]),
-            Self::StreamSink(it) | Self::TableSink(it) => (&mut it.properties, vec![&mut it.source]),
             Self::TableSuppress(it) => (&mut it.properties, vec![&mut it.source]),
         }
     }
 
     /// Returns the number of steps on the longest way to a source.
     pub(super) fn height(&self) -> usize {
-        1 + self.inputs().into_iter().map(Self::height).max().unwrap_or_default()
+        1 + self
+            .inputs()
+            .into_iter()
+            .map(Self::height)
+            .max()
+            .unwrap_or_default()
     }
 
     /// Puts a prefix before the names of this step and all before it.
     pub(super) fn prefix_names(&mut self, prefix: &str) {
         let (properties, inputs) = self.parts_mut();
         properties.query_context.insert_str(0, prefix);
-        inputs.into_iter().for_each(|input| input.prefix_names(prefix));
+        inputs
+            .into_iter()
+            .for_each(|input| input.prefix_names(prefix));
     }
 
     /// Returns the topic that this step reads, if it is a source.
@@ -129,14 +155,23 @@ impl Step {
 
     /// The topics that this step and those before it read.
     pub fn topics(&self) -> Vec<&str> {
-        self.sources().into_iter().map(|(_, source)| source.topic_name.as_str()).collect()
+        self.sources()
+            .into_iter()
+            .map(|(_, source)| source.topic_name.as_str())
+            .collect()
     }
 
     /// Those of [`Step::topics`] that are read as tables.
     pub fn table_topics(&self) -> Vec<&str> {
-        let is_table = |step: &Self| !matches!(step, Step::StreamSource(_) | Step::WindowedStreamSource(_));
-        let tables = self.sources().into_iter().filter(|(step, _)| is_table(step));
-        tables.map(|(_, source)| source.topic_name.as_str()).collect()
+        let is_table =
+            |step: &Self| !matches!(step, Step::StreamSource(_) | Step::WindowedStreamSource(_));
+        let tables = self
+            .sources()
+            .into_iter()
+            .filter(|(step, _)| is_table(step));
+        tables
+            .map(|(_, source)| source.topic_name.as_str())
+            .collect()
     }
 
     /// Whether this step or one before it keeps state, as aggregates, joins and tables do.
@@ -155,6 +190,9 @@ impl Step {
     }
 
     fn sources(&self) -> Vec<(&Self, &SourceStep)> {
-        self.steps().into_iter().filter_map(|step| Some((step, step.as_source()?))).collect()
+        self.steps()
+            .into_iter()
+            .filter_map(|step| Some((step, step.as_source()?)))
+            .collect()
     }
 }

@@ -15,12 +15,16 @@ type Result<T> = std::result::Result<T, Error>;
 /// Returns the plan that replaces `old`, unless `new` cannot use its state.
 pub fn upgraded(old: &Step, mut new: Step) -> Result<Step> {
     keep_aggregate(old, &mut new);
-    if !computations(&new).iter().any(|text| text.contains("ROWPARTITION") || text.contains("ROWOFFSET")) {
+    if !computations(&new)
+        .iter()
+        .any(|text| text.contains("ROWPARTITION") || text.contains("ROWOFFSET"))
+    {
         keep_pseudocolumns(old, &mut new);
     }
-    let advice =
-        "Create the query under a new name, or DROP the old one first. It then starts with empty state.";
-    compare(old, &new).and_then(|()| check_stored_rows(old, &new)).map_err(|error| error.advise(advice))?;
+    let advice = "Create the query under a new name, or DROP the old one first. It then starts with empty state.";
+    compare(old, &new)
+        .and_then(|()| check_stored_rows(old, &new))
+        .map_err(|error| error.advise(advice))?;
     Ok(new)
 }
 
@@ -32,7 +36,10 @@ fn keep_pseudocolumns(old: &Step, new: &mut Step) {
     {
         is.pseudo_column_version = was.pseudo_column_version;
     }
-    new.parts_mut().1.into_iter().for_each(|new| keep_pseudocolumns(old, new));
+    new.parts_mut()
+        .1
+        .into_iter()
+        .for_each(|new| keep_pseudocolumns(old, new));
 }
 
 fn is_passive(step: &Step) -> bool {
@@ -44,7 +51,11 @@ fn is_passive(step: &Step) -> bool {
 
 /// Skips filters and projections.
 fn active(step: &Step) -> &Step {
-    if is_passive(step) { active(step.inputs()[0]) } else { step }
+    if is_passive(step) {
+        active(step.inputs()[0])
+    } else {
+        step
+    }
 }
 
 /// Refuses changes to rows that the old plan has stored or has counted. Both plans have the same active steps.
@@ -55,20 +66,27 @@ fn check_stored_rows(old: &Step, new: &Step) -> Result<()> {
     let is_table = matches!(old, Step::TableSource(it) | Step::TableSourceV1(it) if it.formats.value_format.format == Format::Delimited);
     let stores_rows = is_join || is_table || matches!(old, Step::TableAggregate(_));
     let mut changed = sources(old).into_iter().zip(sources(new));
-    if let Some((source, _)) = changed.find(|(old, new)| stores_rows && !reads_stored_rows(old, new)) {
+    if let Some((source, _)) =
+        changed.find(|(old, new)| stores_rows && !reads_stored_rows(old, new))
+    {
         let (topic, format) = (&source.topic_name, source.formats.value_format.format);
         return Err(not_upgradeable(&format!(
             "Its stored rows of {topic} are {format}, and cannot get further columns."
         )));
     }
     for (index, (was, is)) in old.inputs().into_iter().zip(new.inputs()).enumerate() {
-        let has_subquery = was.steps().iter().any(|step| step.properties().query_context.starts_with("Sub"));
+        let has_subquery = was
+            .steps()
+            .iter()
+            .any(|step| step.properties().query_context.starts_with("Sub"));
         let reason = match old {
             _ if old.operator().is_some_and(|(it, _)| !it.keeps_key()) => Some(
                 "The rows that reach OVER, a window or such a join cannot change, because they are stored.",
             ),
             // An old row would be subtracted as the new plan computes it.
-            Step::TableAggregate(_) => Some("The rows that an aggregate over a table counts cannot change."),
+            Step::TableAggregate(_) => {
+                Some("The rows that an aggregate over a table counts cannot change.")
+            }
             // Its subscriptions have a hash of the left row.
             Step::ForeignKeyJoin(_) if index == 0 => {
                 Some("The left table of a join by foreign key cannot change.")
@@ -97,7 +115,10 @@ fn not_upgradeable(reason: &str) -> Error {
 }
 
 fn sources(step: &Step) -> Vec<&SourceStep> {
-    step.steps().into_iter().filter_map(Step::as_source).collect()
+    step.steps()
+        .into_iter()
+        .filter_map(Step::as_source)
+        .collect()
 }
 
 /// Whether a stored row shows which of the new columns it lacks.
@@ -112,7 +133,10 @@ fn reads_stored_rows(old: &SourceStep, new: &SourceStep) -> bool {
 fn stores_joined_rows_by_position(join: &Step, side: &Step) -> bool {
     let is_stored = matches!(join, Step::StreamStreamJoin(_)) || active(side).inputs().len() == 1;
     let has_names = |it: &SourceStep| {
-        matches!(it.formats.value_format.format, Format::Json | Format::JsonSr | Format::Avro)
+        matches!(
+            it.formats.value_format.format,
+            Format::Json | Format::JsonSr | Format::Avro
+        )
     };
     is_stored && matches!(sources(side)[..], [first, _, ..] if !has_names(first))
 }
@@ -147,7 +171,11 @@ fn compare(step: &Step, other: &Step) -> Result<()> {
         return compare(other, inputs[0]);
     }
     let wanted = properties(step)?;
-    let other = if inputs.is_empty() { source_below(other, step)? } else { active(other) };
+    let other = if inputs.is_empty() {
+        source_below(other, step)?
+    } else {
+        active(other)
+    };
     let differs = |name: &str, value: &str, other: &str| {
         Error::new(format!(
             "Query is not upgradeable. Plan step of type {} must have matching {name}. Values differ: {value} vs. {other}",
@@ -168,7 +196,10 @@ fn compare(step: &Step, other: &Step) -> Result<()> {
             return Err(differs(name, value, &other));
         }
     }
-    inputs.into_iter().zip(other.inputs()).try_for_each(|(input, other)| compare(input, other))
+    inputs
+        .into_iter()
+        .zip(other.inputs())
+        .try_for_each(|(input, other)| compare(input, other))
 }
 
 fn java_class(step: &Step) -> String {
@@ -187,7 +218,10 @@ fn source_below<'a>(step: &'a Step, old: &Step) -> Result<&'a Step> {
         [input] if is_passive(step) => return source_below(input, old),
         [_] => {
             properties(step)?;
-            format!("Cannot add a {} step that is not in the original query plan.", java_class(step))
+            format!(
+                "Cannot add a {} step that is not in the original query plan.",
+                java_class(step)
+            )
         }
         _ => "Cannot change a non-join source into a join source.".to_owned(),
     };
@@ -212,7 +246,14 @@ fn properties(step: &Step) -> Result<Vec<(&'static str, String)>> {
             ("timestampColumn", format!("{:?}", it.timestamp_column)),
         ],
         Step::StreamSelectKey(it) | Step::StreamSelectKeyV1(it) | Step::TableSelectKey(it) => {
-            vec![("keyExpressions", list(it.key_expressions.iter().map(|key| expanded(key, &it.source))))]
+            vec![(
+                "keyExpressions",
+                list(
+                    it.key_expressions
+                        .iter()
+                        .map(|key| expanded(key, &it.source)),
+                ),
+            )]
         }
         Step::StreamGroupBy(it)
         | Step::StreamGroupByV1(it)
@@ -220,16 +261,25 @@ fn properties(step: &Step) -> Result<Vec<(&'static str, String)>> {
         | Step::TableGroupByV1(it) => {
             vec![(
                 "group by clause",
-                list(it.group_by_expressions.iter().map(|key| expanded(key, &it.source))),
+                list(
+                    it.group_by_expressions
+                        .iter()
+                        .map(|key| expanded(key, &it.source)),
+                ),
             )]
         }
         Step::StreamGroupByKey(_) | Step::TableSuppress(_) => Vec::new(),
         Step::StreamFlatMap(it) => vec![("table functions", list(it.table_functions.iter()))],
         Step::StreamTableJoin(it) | Step::TableTableJoin(it) => {
-            vec![("joinType", format!("{:?}", it.join_type)), ("keyColName", it.key_col_name.clone())]
+            vec![
+                ("joinType", format!("{:?}", it.join_type)),
+                ("keyColName", it.key_col_name.clone()),
+            ]
         }
         Step::StreamStreamJoin(it) => {
-            let times = [it.before_millis, it.after_millis].into_iter().chain(it.grace_millis);
+            let times = [it.before_millis, it.after_millis]
+                .into_iter()
+                .chain(it.grace_millis);
             vec![
                 ("joinType", format!("{:?}", it.join_type)),
                 ("keyColName", it.key_col_name.clone()),
@@ -242,11 +292,19 @@ fn properties(step: &Step) -> Result<Vec<(&'static str, String)>> {
                 .as_ref()
                 .map(Expression::column)
                 .or_else(|| it.left_join_expression.clone());
-            vec![("joinType", format!("{:?}", it.join_type)), ("foreign key", list(key.iter()))]
+            vec![
+                ("joinType", format!("{:?}", it.join_type)),
+                ("foreign key", list(key.iter())),
+            ]
         }
-        Step::StreamAggregate(it) | Step::StreamWindowedAggregate(it) | Step::TableAggregate(it) => vec![
+        Step::StreamAggregate(it)
+        | Step::StreamWindowedAggregate(it)
+        | Step::TableAggregate(it) => vec![
             ("window", window(it)?),
-            ("columns not part of aggregate", list(it.non_aggregate_columns.iter().map(|name| quoted(name)))),
+            (
+                "columns not part of aggregate",
+                list(it.non_aggregate_columns.iter().map(|name| quoted(name))),
+            ),
             ("aggregate functions", functions(it)),
             (
                 "internal format",
@@ -256,38 +314,62 @@ fn properties(step: &Step) -> Result<Vec<(&'static str, String)>> {
                 ),
             ),
         ],
-        _ => return Err(Error::new(format!("Upgrades not yet supported for {}", class(step)))),
+        _ => {
+            return Err(Error::new(format!(
+                "Upgrades not yet supported for {}",
+                class(step)
+            )));
+        }
     });
     Ok(properties)
 }
 
 fn list(items: impl Iterator<Item = impl ToString>) -> String {
-    format!("[{}]", items.map(|item| item.to_string()).collect::<Vec<_>>().join(", "))
+    format!(
+        "[{}]",
+        items
+            .map(|item| item.to_string())
+            .collect::<Vec<_>>()
+            .join(", ")
+    )
 }
 
 /// Returns the shape and the grace period of an aggregate's window, in one unit.
 fn window(aggregate: &AggregateStep) -> Result<String> {
-    let Some(text) = &aggregate.window_expression else { return Ok(String::new()) };
+    let Some(text) = &aggregate.window_expression else {
+        return Ok(String::new());
+    };
     let window = parse_window(text)?;
     let shape = match window.shape {
         WindowShape::Tumbling { size } => format!("size {}", size.milliseconds()),
         WindowShape::Hopping { size, advance } => {
-            format!("size {}, advance {}", size.milliseconds(), advance.milliseconds())
+            format!(
+                "size {}, advance {}",
+                size.milliseconds(),
+                advance.milliseconds()
+            )
         }
         WindowShape::Session { gap } => format!("gap {}", gap.milliseconds()),
     };
-    let grace = window.grace.unwrap_or(Span { count: 1, unit: TimeUnit::Days }).milliseconds();
-    Ok(format!("({shape}, grace {grace}, retention {} ms)", window.retention.map_or(0, Span::milliseconds)))
+    let grace = window
+        .grace
+        .unwrap_or(Span {
+            count: 1,
+            unit: TimeUnit::Days,
+        })
+        .milliseconds();
+    Ok(format!(
+        "({shape}, grace {grace}, retention {} ms)",
+        window.retention.map_or(0, Span::milliseconds)
+    ))
 }
 
 fn functions(aggregate: &AggregateStep) -> String {
     let rows = aggregate.source.inputs();
-    list(
-        aggregate
-            .aggregation_functions
-            .iter()
-            .map(|call| rows.first().map_or(call.clone(), |rows| expanded(call, rows))),
-    )
+    list(aggregate.aggregation_functions.iter().map(|call| {
+        rows.first()
+            .map_or(call.clone(), |rows| expanded(call, rows))
+    }))
 }
 
 /// Maximum number of parts of an expression that is expanded further.
@@ -300,14 +382,21 @@ fn expanded(expression: &Expression, rows: &Step) -> Expression {
     match rows {
         Step::StreamSelect(select) | Step::TableSelect(select) if parts <= MAX_EXPANDED_PARTS => {
             let mut definition = |part: &Expression| {
-                let Expression::Column { name, .. } = part else { return None };
-                let column = select.select_expressions.iter().find(|column| column.name == *name)?;
+                let Expression::Column { name, .. } = part else {
+                    return None;
+                };
+                let column = select
+                    .select_expressions
+                    .iter()
+                    .find(|column| column.name == *name)?;
                 column.expression.walk(&mut |_| parts += 1);
                 (parts <= MAX_EXPANDED_PARTS).then(|| column.expression.clone())
             };
             expanded(&expression.rewrite(&mut definition), &select.source)
         }
-        Step::StreamFilter(filter) | Step::TableFilter(filter) => expanded(expression, &filter.source),
+        Step::StreamFilter(filter) | Step::TableFilter(filter) => {
+            expanded(expression, &filter.source)
+        }
         Step::StreamSelectKey(key) => expanded(expression, &key.source),
         _ => expression.clone(),
     }
@@ -326,7 +415,11 @@ fn prepared(aggregate: &AggregateStep) -> Option<&SelectStep> {
 fn keep_aggregate(old: &Step, new: &mut Step) {
     let old = active(old);
     if is_passive(new) {
-        return new.parts_mut().1.into_iter().for_each(|new| keep_aggregate(old, new));
+        return new
+            .parts_mut()
+            .1
+            .into_iter()
+            .for_each(|new| keep_aggregate(old, new));
     }
     for (old, new) in old.inputs().into_iter().zip(new.parts_mut().1) {
         keep_aggregate(old, new);
@@ -337,30 +430,51 @@ fn keep_aggregate(old: &Step, new: &mut Step) {
     else {
         return;
     };
-    let (Some(old_rows), Some(new_rows)) = (prepared(was), prepared(is)) else { return };
+    let (Some(old_rows), Some(new_rows)) = (prepared(was), prepared(is)) else {
+        return;
+    };
     // A subquery may have lost or changed one of the old columns.
-    let columns =
-        |rows: &Step| list(old_rows.select_expressions.iter().map(|it| expanded(&it.expression, rows)));
+    let columns = |rows: &Step| {
+        list(
+            old_rows
+                .select_expressions
+                .iter()
+                .map(|it| expanded(&it.expression, rows)),
+        )
+    };
     let is_provided = |name: &str| provides(&new_rows.source, name);
     let is_same = functions(was) == functions(is)
         && properties(&was.source).ok() == properties(&is.source).ok()
         && columns(&old_rows.source) == columns(&new_rows.source)
-        && old_rows.select_expressions.iter().flat_map(|it| it.expression.column_names()).all(is_provided);
+        && old_rows
+            .select_expressions
+            .iter()
+            .flat_map(|it| it.expression.column_names())
+            .all(is_provided);
     if is_same {
         let (rows, mut kept) = (new_rows.source.clone(), was.clone());
-        if let [Step::StreamSelect(select) | Step::TableSelect(select)] = &mut kept.source.parts_mut().1[..] {
+        if let [Step::StreamSelect(select) | Step::TableSelect(select)] =
+            &mut kept.source.parts_mut().1[..]
+        {
             select.source = rows;
         }
-        *is = AggregateStep { window_expression: is.window_expression.take(), ..kept };
+        *is = AggregateStep {
+            window_expression: is.window_expression.take(),
+            ..kept
+        };
     }
 }
 
 /// Whether no projection has left out a column that the old plan has read of these rows.
 fn provides(rows: &Step, name: &str) -> bool {
     match rows {
-        Step::StreamSelect(it) | Step::TableSelect(it) => {
-            it.select_expressions.iter().any(|column| column.name == name)
+        Step::StreamSelect(it) | Step::TableSelect(it) => it
+            .select_expressions
+            .iter()
+            .any(|column| column.name == name),
+        _ => {
+            rows.as_source().is_some()
+                || rows.inputs().into_iter().any(|input| provides(input, name))
         }
-        _ => rows.as_source().is_some() || rows.inputs().into_iter().any(|input| provides(input, name)),
     }
 }

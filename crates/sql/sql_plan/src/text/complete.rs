@@ -33,24 +33,37 @@ pub fn complete(text: &str, sources: &[SourceNames], functions: &[&str]) -> (usi
         // The parser has accepted the statement's number of tokens.
         let words: Vec<Token<'_>> = tokens(statement).collect();
         let previous = last_token(statement);
-        let of_source = ["FROM", "JOIN", "INTO", "DESCRIBE", "STREAM", "TABLE", "EXISTS", "EXTENDED"];
+        let of_source = [
+            "FROM", "JOIN", "INTO", "DESCRIBE", "STREAM", "TABLE", "EXISTS", "EXTENDED",
+        ];
         if previous.is_some_and(|word| of_source.iter().any(|known| word.is(known))) {
             found.extend(sources.iter().map(|source| quoted_if_needed(&source.name)));
         } else {
-            let is_read =
-                |source: &&SourceNames| words.iter().any(|word| word.text.eq_ignore_ascii_case(&source.name));
+            let is_read = |source: &&SourceNames| {
+                words
+                    .iter()
+                    .any(|word| word.text.eq_ignore_ascii_case(&source.name))
+            };
             // The columns of all sources, as long as the statement has not said which ones it reads.
             let read: Vec<&SourceNames> = sources.iter().filter(is_read).collect();
-            let read = if read.is_empty() { sources.iter().collect() } else { read };
+            let read = if read.is_empty() {
+                sources.iter().collect()
+            } else {
+                read
+            };
             let columns = read.iter().flat_map(|source| &source.columns);
             found.extend(columns.map(|column| quoted_if_needed(column)));
             found.extend(functions.iter().map(|name| format!("{name}(")));
         }
     }
     found.retain(|word| {
-        let fits = word.get(..begun.len()).is_some_and(|head| head.eq_ignore_ascii_case(begun));
+        let fits = word
+            .get(..begun.len())
+            .is_some_and(|head| head.eq_ignore_ascii_case(begun));
         // Names in backticks begin with one, which nobody has typed yet.
-        fits || word.strip_prefix('`').is_some_and(|word| !begun.is_empty() && word.starts_with(begun))
+        fits || word
+            .strip_prefix('`')
+            .is_some_and(|word| !begun.is_empty() && word.starts_with(begun))
     });
     found.cold_sort();
     found.dedup();
@@ -63,7 +76,9 @@ fn last_token(text: &str) -> Option<Token<'_>> {
 
 /// What could stand behind the beginning of a statement.
 fn expected(beginning: &str) -> Vec<&'static str> {
-    let Ok(mut parser) = Parser::new(beginning, false) else { return Vec::new() };
+    let Ok(mut parser) = Parser::new(beginning, false) else {
+        return Vec::new();
+    };
     let _ = parser.statement().and_then(|_| parser.need(";"));
     parser.expected_at_end()
 }
@@ -74,9 +89,14 @@ mod tests {
 
     #[track_caller]
     fn completes(text: &str, expected: &[&str]) {
-        let orders =
-            SourceNames { name: "ORDERS".to_owned(), columns: vec!["CITY".to_owned(), "price".to_owned()] };
-        let users = SourceNames { name: "USERS".to_owned(), columns: vec!["CITIZEN".to_owned()] };
+        let orders = SourceNames {
+            name: "ORDERS".to_owned(),
+            columns: vec!["CITY".to_owned(), "price".to_owned()],
+        };
+        let users = SourceNames {
+            name: "USERS".to_owned(),
+            columns: vec!["CITIZEN".to_owned()],
+        };
         let (start, found) = complete(text, &[orders, users], &["CEIL", "COUNT"]);
         assert_eq!(found, expected, "{text}");
         assert!(text[start..].chars().all(char::is_alphanumeric), "{text}");

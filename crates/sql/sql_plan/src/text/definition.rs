@@ -1,6 +1,7 @@
 //! Reads and prints CREATE FUNCTION, CREATE AGGREGATE and their DROP statements.
 use super::{
-    Call, Error, Expression, Field, Result, SqlType, Statement, lexer::Kind, parser::Parser, quoted_if_needed,
+    Call, Error, Expression, Field, Result, SqlType, Statement, lexer::Kind, parser::Parser,
+    quoted_if_needed,
 };
 use std::fmt;
 
@@ -59,7 +60,10 @@ pub struct Definition {
 pub(crate) enum Implementation {
     Sql(Expression),
     Wasm(Export),
-    Aggregate { state: SqlType, steps: Vec<(&'static str, Expression)> },
+    Aggregate {
+        state: SqlType,
+        steps: Vec<(&'static str, Expression)>,
+    },
 }
 
 /// A function of a WebAssembly module.
@@ -77,7 +81,11 @@ pub struct Export {
 impl Definition {
     /// Returns the export of a function in WebAssembly.
     pub fn export(&self) -> Option<&Export> {
-        if let Implementation::Wasm(export) = &self.implementation { Some(export) } else { None }
+        if let Implementation::Wasm(export) = &self.implementation {
+            Some(export)
+        } else {
+            None
+        }
     }
 
     /// Fixes the version of the module that a function in WebAssembly calls.
@@ -89,16 +97,26 @@ impl Definition {
 
     /// Replaces each type, also those in casts.
     pub fn resolve_types(&mut self, resolve: &dyn Fn(&SqlType) -> Result<SqlType>) -> Result<()> {
-        fn in_casts(body: &Expression, resolve: &dyn Fn(&SqlType) -> Result<SqlType>) -> Result<Expression> {
+        fn in_casts(
+            body: &Expression,
+            resolve: &dyn Fn(&SqlType) -> Result<SqlType>,
+        ) -> Result<Expression> {
             body.try_rewrite(&mut |part| {
-                let Expression::Cast { value, kind } = part else { return Ok(None) };
+                let Expression::Cast { value, kind } = part else {
+                    return Ok(None);
+                };
                 Ok(Some(Expression::Cast {
                     value: Box::new(in_casts(value, resolve)?),
                     kind: resolve(kind)?,
                 }))
             })
         }
-        for kind in self.parameters.iter_mut().map(|it| &mut it.kind).chain([&mut self.returns]) {
+        for kind in self
+            .parameters
+            .iter_mut()
+            .map(|it| &mut it.kind)
+            .chain([&mut self.returns])
+        {
             *kind = resolve(kind)?;
         }
         match &mut self.implementation {
@@ -128,7 +146,10 @@ impl Definition {
 
     /// Returns what one of the [`STEPS`] of an aggregate can read.
     pub(crate) fn inputs_of(step: &str, state: &SqlType, parameters: &[Field]) -> Vec<Field> {
-        let named = |name: &str| Field { name: name.to_owned(), kind: state.clone() };
+        let named = |name: &str| Field {
+            name: name.to_owned(),
+            kind: state.clone(),
+        };
         match step {
             "INITIAL" => Vec::new(),
             "RESULT" => vec![named(STATE)],
@@ -138,21 +159,38 @@ impl Definition {
     }
 
     fn write(&self, f: &mut fmt::Formatter<'_>, replace: &str, exists: &str) -> fmt::Result {
-        let kind = if self.is_aggregate() { "AGGREGATE" } else { "FUNCTION" };
+        let kind = if self.is_aggregate() {
+            "AGGREGATE"
+        } else {
+            "FUNCTION"
+        };
         let parameter = |it: &Field| format!("{} {}", quoted_if_needed(&it.name), it.kind);
-        let parameters = self.parameters.iter().map(parameter).collect::<Vec<_>>().join(", ");
+        let parameters = self
+            .parameters
+            .iter()
+            .map(parameter)
+            .collect::<Vec<_>>()
+            .join(", ");
         let name = quoted_if_needed(&self.name);
-        write!(f, "CREATE {replace}{kind} {exists}{name}({parameters}) RETURNS {} ", self.returns)?;
+        write!(
+            f,
+            "CREATE {replace}{kind} {exists}{name}({parameters}) RETURNS {} ",
+            self.returns
+        )?;
         match &self.implementation {
             Implementation::Sql(body) => write!(f, "RETURN {body};"),
             Implementation::Wasm(Export { module, hash, name }) => {
-                let module = hash.as_ref().map_or_else(|| module.clone(), |hash| format!("{module}@{hash}"));
+                let module = hash
+                    .as_ref()
+                    .map_or_else(|| module.clone(), |hash| format!("{module}@{hash}"));
                 let [module, name] = [module, name.clone()].map(Expression::String);
                 write!(f, "LANGUAGE WASM AS {module} EXPORT {name};")
             }
             Implementation::Aggregate { state, steps } => {
                 write!(f, "WITH (STATE = {state}")?;
-                steps.iter().try_for_each(|(step, body)| write!(f, ", {step} = {body}"))?;
+                steps
+                    .iter()
+                    .try_for_each(|(step, body)| write!(f, ", {step} = {body}"))?;
                 f.write_str(");")
             }
         }
@@ -189,13 +227,36 @@ impl fmt::Display for FunctionStatement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words = |is_set: &bool, words: &'static str| if *is_set { words } else { "" };
         match self {
-            Self::Create { or_replace, if_not_exists, definition } => {
-                definition.write(f, words(or_replace, "OR REPLACE "), words(if_not_exists, "IF NOT EXISTS "))
-            }
-            Self::Drop { if_exists, name, parameters } => {
-                write!(f, "DROP FUNCTION {}{}", words(if_exists, "IF EXISTS "), quoted_if_needed(name))?;
+            Self::Create {
+                or_replace,
+                if_not_exists,
+                definition,
+            } => definition.write(
+                f,
+                words(or_replace, "OR REPLACE "),
+                words(if_not_exists, "IF NOT EXISTS "),
+            ),
+            Self::Drop {
+                if_exists,
+                name,
+                parameters,
+            } => {
+                write!(
+                    f,
+                    "DROP FUNCTION {}{}",
+                    words(if_exists, "IF EXISTS "),
+                    quoted_if_needed(name)
+                )?;
                 if let Some(kinds) = parameters {
-                    write!(f, "({})", kinds.iter().map(SqlType::to_string).collect::<Vec<_>>().join(", "))?;
+                    write!(
+                        f,
+                        "({})",
+                        kinds
+                            .iter()
+                            .map(SqlType::to_string)
+                            .collect::<Vec<_>>()
+                            .join(", ")
+                    )?;
                 }
                 f.write_str(";")
             }
@@ -215,7 +276,8 @@ impl Statement {
 
 /// Splits the name of a call in a plan into the function's name and the definitions that it needs.
 pub(crate) fn split_pinned(name: &str) -> Option<(&str, &str)> {
-    name.split_once(PIN).filter(|(_, definitions)| definitions.starts_with("CREATE "))
+    name.split_once(PIN)
+        .filter(|(_, definitions)| definitions.starts_with("CREATE "))
 }
 
 pub(crate) fn pinned_name(name: &str, definitions: &str) -> String {
@@ -225,12 +287,16 @@ pub(crate) fn pinned_name(name: &str, definitions: &str) -> String {
 impl Parser<'_> {
     pub(super) fn at_function_statement(&self) -> bool {
         let kind = self.peek_at(if self.peek_at(1).is("OR") { 3 } else { 1 });
-        (self.peek().is("CREATE") || self.peek().is("DROP")) && (kind.is("FUNCTION") || kind.is("AGGREGATE"))
+        (self.peek().is("CREATE") || self.peek().is("DROP"))
+            && (kind.is("FUNCTION") || kind.is("AGGREGATE"))
     }
 
     pub(super) fn function_as_statement(&mut self) -> Result<Statement> {
         let value = self.function_statement()?.to_string();
-        Ok(Statement::AlterSystem { name: FUNCTION.to_owned(), value })
+        Ok(Statement::AlterSystem {
+            name: FUNCTION.to_owned(),
+            value,
+        })
     }
 
     pub(super) fn function_statements(&mut self) -> Result<Vec<FunctionStatement>> {
@@ -254,41 +320,78 @@ impl Parser<'_> {
         if !is_aggregate {
             self.need("FUNCTION")?;
         }
-        let is_conditional =
-            self.take_all(if is_drop { &["IF", "EXISTS"] } else { &["IF", "NOT", "EXISTS"] });
+        let is_conditional = self.take_all(if is_drop {
+            &["IF", "EXISTS"]
+        } else {
+            &["IF", "NOT", "EXISTS"]
+        });
         let token = self.peek();
         let name = self.name()?.to_uppercase();
-        if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
-            let message = format!("The name of a function has only letters, digits and `_`: {}", token.text);
+        if name.is_empty()
+            || !name
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        {
+            let message = format!(
+                "The name of a function has only letters, digits and `_`: {}",
+                token.text
+            );
             return Err(self.wrong(token.at, message));
         }
         if is_drop {
-            let parameters =
-                if self.take("(") { Some(self.optional_list(")", Self::sql_type)?) } else { None };
-            return Ok(FunctionStatement::Drop { if_exists: is_conditional, name, parameters });
+            let parameters = if self.take("(") {
+                Some(self.optional_list(")", Self::sql_type)?)
+            } else {
+                None
+            };
+            return Ok(FunctionStatement::Drop {
+                if_exists: is_conditional,
+                name,
+                parameters,
+            });
         }
         let parameters = self.function_parameters(is_aggregate)?;
         self.need("RETURNS")?;
         let returns = self.sql_type()?;
-        let implementation =
-            if is_aggregate { self.aggregate_steps(&parameters)? } else { self.function_body(token.text)? };
-        let definition = Box::new(Definition { name, parameters, returns, owner: None, implementation });
-        Ok(FunctionStatement::Create { or_replace, if_not_exists: is_conditional, definition })
+        let implementation = if is_aggregate {
+            self.aggregate_steps(&parameters)?
+        } else {
+            self.function_body(token.text)?
+        };
+        let definition = Box::new(Definition {
+            name,
+            parameters,
+            returns,
+            owner: None,
+            implementation,
+        });
+        Ok(FunctionStatement::Create {
+            or_replace,
+            if_not_exists: is_conditional,
+            definition,
+        })
     }
 
     fn function_parameters(&mut self, is_aggregate: bool) -> Result<Vec<Field>> {
         let at = self.peek().at;
         self.need("(")?;
-        let parameters =
-            self.optional_list(")", |parser| Ok(Field { name: parser.name()?, kind: parser.sql_type()? }))?;
+        let parameters = self.optional_list(")", |parser| {
+            Ok(Field {
+                name: parser.name()?,
+                kind: parser.sql_type()?,
+            })
+        })?;
         let least = usize::from(is_aggregate);
         if !(least..=MAX_PARAMETERS).contains(&parameters.len()) {
-            return Err(
-                self.wrong(at, format!("The function must have {least} to {MAX_PARAMETERS} parameters."))
-            );
+            return Err(self.wrong(
+                at,
+                format!("The function must have {least} to {MAX_PARAMETERS} parameters."),
+            ));
         }
         for (index, Field { name, .. }) in parameters.iter().enumerate() {
-            if parameters[..index].iter().any(|it| it.name == *name) || (is_aggregate && name == STATE) {
+            if parameters[..index].iter().any(|it| it.name == *name)
+                || (is_aggregate && name == STATE)
+            {
                 return Err(self.wrong(at, format!("The parameter name {name} is already in use.")));
             }
         }
@@ -321,9 +424,14 @@ impl Parser<'_> {
         }
         let state = self.sql_type()?;
         let mut steps: Vec<(&'static str, Expression)> = Vec::new();
-        let lacks = |steps: &[(&str, Expression)], step: &str| steps.iter().all(|(known, _)| *known != step);
+        let lacks = |steps: &[(&str, Expression)], step: &str| {
+            steps.iter().all(|(known, _)| *known != step)
+        };
         while self.take(",") {
-            let Some(step) = STEPS.into_iter().find(|step| lacks(&steps, step) && self.take(step)) else {
+            let Some(step) = STEPS
+                .into_iter()
+                .find(|step| lacks(&steps, step) && self.take(step))
+            else {
                 return Err(self
                     .unexpected()
                     .advise("Write each of INITIAL, ADD, REMOVE, MERGE and RESULT at most once."));
@@ -332,9 +440,20 @@ impl Parser<'_> {
             let inputs = Definition::inputs_of(step, &state, parameters);
             let body = match self.expression()? {
                 // The name of a function stands for its call with all inputs.
-                Expression::Column { source: None, name, at } if inputs.iter().all(|it| it.name != name) => {
-                    let arguments = inputs.iter().map(|it| Expression::column(&it.name)).collect();
-                    Expression::Call(Call { name, arguments, at })
+                Expression::Column {
+                    source: None,
+                    name,
+                    at,
+                } if inputs.iter().all(|it| it.name != name) => {
+                    let arguments = inputs
+                        .iter()
+                        .map(|it| Expression::column(&it.name))
+                        .collect();
+                    Expression::Call(Call {
+                        name,
+                        arguments,
+                        at,
+                    })
                 }
                 body => body,
             };
@@ -342,7 +461,10 @@ impl Parser<'_> {
         }
         self.need(")")?;
         if lacks(&steps, "INITIAL") || lacks(&steps, "ADD") {
-            return Err(self.wrong(self.peek().at, "An aggregate needs INITIAL and ADD.".to_owned()));
+            return Err(self.wrong(
+                self.peek().at,
+                "An aggregate needs INITIAL and ADD.".to_owned(),
+            ));
         }
         if lacks(&steps, "RESULT") {
             steps.push(("RESULT", Expression::column(STATE)));

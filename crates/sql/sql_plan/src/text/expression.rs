@@ -85,7 +85,10 @@ impl Parser<'_> {
             self.grow(self.height)?;
             return Ok(match negated(&value).filter(|_| negative) {
                 Some(literal) => literal,
-                None => Expression::Sign { negative, value: Box::new(value) },
+                None => Expression::Sign {
+                    negative,
+                    value: Box::new(value),
+                },
             });
         }
         self.primary()
@@ -108,11 +111,27 @@ impl Parser<'_> {
             "%" => Arithmetic::Modulus,
             "||" => {
                 let arguments = vec![*left, *right];
-                return Ok(Expression::Call(Call { name: "CONCAT".to_owned(), arguments, at }));
+                return Ok(Expression::Call(Call {
+                    name: "CONCAT".to_owned(),
+                    arguments,
+                    at,
+                }));
             }
-            _ => return Ok(Expression::Logical { or: level == OR, left, right, at }),
+            _ => {
+                return Ok(Expression::Logical {
+                    or: level == OR,
+                    left,
+                    right,
+                    at,
+                });
+            }
         };
-        Ok(Expression::Arithmetic { operator, left, right, at })
+        Ok(Expression::Arithmetic {
+            operator,
+            left,
+            right,
+            at,
+        })
     }
 
     fn predicate(&mut self, value: Expression) -> Result<Expression> {
@@ -131,11 +150,20 @@ impl Parser<'_> {
             self.advance();
             let right = Box::new(self.value()?);
             self.grow(height.max(self.height))?;
-            return Ok(Expression::Comparison { operator, left: value, right, at });
+            return Ok(Expression::Comparison {
+                operator,
+                left: value,
+                right,
+                at,
+            });
         }
         let is = self.take("IS");
         let not = self.take("NOT");
-        let words = if is { ["TRUE", "FALSE"] } else { ["ILIKE", "SIMILAR"] };
+        let words = if is {
+            ["TRUE", "FALSE"]
+        } else {
+            ["ILIKE", "SIMILAR"]
+        };
         let predicate = if words.iter().any(|word| self.peek().is(word)) {
             let predicate = self.standard_predicate(*value, at)?;
             height = self.height + 1;
@@ -149,7 +177,12 @@ impl Parser<'_> {
             self.need("FROM")?;
             let right = Box::new(self.value()?);
             height = height.max(self.height);
-            Expression::Comparison { operator: Comparison::DistinctFrom, left: value, right, at }
+            Expression::Comparison {
+                operator: Comparison::DistinctFrom,
+                left: value,
+                right,
+                at,
+            }
         } else if self.take("BETWEEN") {
             let from = Box::new(self.value()?);
             height = height.max(self.height);
@@ -166,11 +199,23 @@ impl Parser<'_> {
             self.need("LIKE")?;
             let pattern = Box::new(self.value()?);
             height = height.max(self.height);
-            let escape = if self.take("ESCAPE") { Some(self.escape()?) } else { None };
-            Expression::Like { value, pattern, escape }
+            let escape = if self.take("ESCAPE") {
+                Some(self.escape()?)
+            } else {
+                None
+            };
+            Expression::Like {
+                value,
+                pattern,
+                escape,
+            }
         };
         self.grow(height + usize::from(not))?;
-        Ok(if not { Expression::Not(Box::new(predicate)) } else { predicate })
+        Ok(if not {
+            Expression::Not(Box::new(predicate))
+        } else {
+            predicate
+        })
     }
 
     pub(super) fn escape(&mut self) -> Result<char> {
@@ -179,7 +224,10 @@ impl Parser<'_> {
         let mut characters = text.chars();
         match (characters.next(), characters.next()) {
             (Some(character), None) => Ok(character),
-            _ => Err(self.wrong(at, format!("{at}: Expected single character escape but got: {text}"))),
+            _ => Err(self.wrong(
+                at,
+                format!("{at}: Expected single character escape but got: {text}"),
+            )),
         }
     }
 
@@ -196,17 +244,28 @@ impl Parser<'_> {
                 let index = Box::new(self.value()?);
                 self.need("]")?;
                 self.grow(height.max(self.height))?;
-                base = Expression::Subscript { base: Box::new(base), index, at };
+                base = Expression::Subscript {
+                    base: Box::new(base),
+                    index,
+                    at,
+                };
             } else if self.peek().is("->") && !self.peek_at(1).is("*") {
                 self.advance();
                 let height = self.height;
                 let name = self.name()?;
                 self.grow(height)?;
-                base = Expression::Field { base: Box::new(base), name, at };
+                base = Expression::Field {
+                    base: Box::new(base),
+                    name,
+                    at,
+                };
             } else if self.peek_at(1).is(":") && self.take_extension(":") {
                 self.advance();
                 let height = self.height;
-                base = Expression::Cast { value: Box::new(base), kind: self.sql_type()? };
+                base = Expression::Cast {
+                    value: Box::new(base),
+                    kind: self.sql_type()?,
+                };
                 self.grow(height)?;
             } else {
                 break;
@@ -214,7 +273,9 @@ impl Parser<'_> {
         }
         if self.peek().is("AT") {
             let message = "AT TIME ZONE is not supported.".to_owned();
-            return Err(self.wrong(self.peek().at, message).advise("Use CONVERT_TZ(timestamp, from, to)."));
+            return Err(self
+                .wrong(self.peek().at, message)
+                .advise("Use CONVERT_TZ(timestamp, from, to)."));
         }
         Ok(base)
     }
@@ -231,8 +292,11 @@ impl Parser<'_> {
             }
             Kind::Symbol if token.is("(") => return self.bracketed(),
             Kind::Variable => {
-                let advice = "Give it one with DEFINE, or turn ksql.variable.substitution.enable on.";
-                return Err(self.wrong(token.at, format!("{} has no value.", token.text)).advise(advice));
+                let advice =
+                    "Give it one with DEFINE, or turn ksql.variable.substitution.enable on.";
+                return Err(self
+                    .wrong(token.at, format!("{} has no value.", token.text))
+                    .advise(advice));
             }
             _ => {}
         }
@@ -270,12 +334,15 @@ impl Parser<'_> {
         let token = self.advance();
         let text = token.unquoted();
         let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
-        let (sign, whole) = whole.strip_prefix('-').map_or(("", whole), |whole| ("-", whole));
+        let (sign, whole) = whole
+            .strip_prefix('-')
+            .map_or(("", whole), |whole| ("-", whole));
         let digits = [whole, fraction].concat();
         if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
-            return Err(
-                self.wrong(token.at, format!("{}: {} is not a decimal number.", token.at, token.text))
-            );
+            return Err(self.wrong(
+                token.at,
+                format!("{}: {} is not a decimal number.", token.at, token.text),
+            ));
         }
         Ok(decimal_literal(sign, whole, fraction))
     }
@@ -285,9 +352,10 @@ impl Parser<'_> {
         let sign = if negative { "-" } else { "" };
         let text = format!("{sign}{}", token.text);
         match token.kind {
-            Kind::Integer => {
-                text.parse().map(integer_literal).map_err(|_| self.bad_number(token, INVALID_NUMBER, &text))
-            }
+            Kind::Integer => text
+                .parse()
+                .map(integer_literal)
+                .map_err(|_| self.bad_number(token, INVALID_NUMBER, &text)),
             Kind::Decimal => {
                 let (whole, fraction) = token.text.split_once('.').unwrap_or((token.text, ""));
                 Ok(decimal_literal(sign, whole, fraction))
@@ -301,13 +369,24 @@ impl Parser<'_> {
 
     /// The place of a number in messages is one to the right, as in ksqlDB.
     fn bad_number(&self, token: Token<'_>, reason: &str, text: &str) -> Error {
-        self.wrong(token.at, format!("line {}:{}: {reason}: {text}", token.at.line, token.at.column + 1))
+        self.wrong(
+            token.at,
+            format!(
+                "line {}:{}: {reason}: {text}",
+                token.at.line,
+                token.at.column + 1
+            ),
+        )
     }
 
     fn case(&mut self) -> Result<Expression> {
         self.advance();
         let mut height = 0;
-        let operand = if self.at("WHEN") { None } else { Some(Box::new(self.value()?)) };
+        let operand = if self.at("WHEN") {
+            None
+        } else {
+            Some(Box::new(self.value()?))
+        };
         height = height.max(self.height);
         let mut branches = Vec::new();
         while self.take("WHEN") {
@@ -321,10 +400,18 @@ impl Parser<'_> {
         if branches.is_empty() {
             return Err(self.unexpected());
         }
-        let otherwise = if self.take("ELSE") { Some(Box::new(self.expression()?)) } else { None };
+        let otherwise = if self.take("ELSE") {
+            Some(Box::new(self.expression()?))
+        } else {
+            None
+        };
         self.need("END")?;
         self.grow(height.max(self.height))?;
-        Ok(Expression::Case { operand, branches, otherwise })
+        Ok(Expression::Case {
+            operand,
+            branches,
+            otherwise,
+        })
     }
 
     fn cast(&mut self) -> Result<Expression> {
@@ -387,7 +474,11 @@ impl Parser<'_> {
                 "DATE" => SqlType::Date,
                 "TIME" => SqlType::Time,
                 "TIMESTAMP" => SqlType::Timestamp,
-                _ => return Err(self.wrong(token.at, format!("Unknown type: {name}, location:{at}"))),
+                _ => {
+                    return Err(
+                        self.wrong(token.at, format!("Unknown type: {name}, location:{at}"))
+                    );
+                }
             };
             let value = Box::new(Expression::String(self.advance().unquoted()));
             return Ok(Expression::Cast { value, kind });
@@ -395,17 +486,28 @@ impl Parser<'_> {
         if self.take(".") {
             let column = self.name()?;
             self.qualifiers.push((name.clone(), token.at));
-            return Ok(Expression::Column { source: Some(name), name: column, at });
+            return Ok(Expression::Column {
+                source: Some(name),
+                name: column,
+                at,
+            });
         }
         if self.parameters.contains(&name) {
             return Ok(Expression::Parameter(name));
         }
-        Ok(Expression::Column { source: None, name, at })
+        Ok(Expression::Column {
+            source: None,
+            name,
+            at,
+        })
     }
 
     fn call(&mut self, mut name: String, at: Location) -> Result<Expression> {
         if !self.is_stored() && split_pinned(&name).is_some() {
-            return Err(self.wrong(at.0, "The name of a function cannot contain a definition.".to_owned()));
+            return Err(self.wrong(
+                at.0,
+                "The name of a function cannot contain a definition.".to_owned(),
+            ));
         }
         if matches!(name.as_str(), "COUNT" | "MIN" | "MAX") && self.peek().is("DISTINCT") {
             self.advance();
@@ -429,7 +531,11 @@ impl Parser<'_> {
             self.height = 1;
             return Ok(self.constant(Expression::Unit(unit)));
         }
-        if self.at_lambda() { self.lambda() } else { self.expression() }
+        if self.at_lambda() {
+            self.lambda()
+        } else {
+            self.expression()
+        }
     }
 
     fn at_lambda(&self) -> bool {
@@ -448,13 +554,18 @@ impl Parser<'_> {
     }
 
     fn lambda(&mut self) -> Result<Expression> {
-        let parameters = if self.take("(") { self.list(")", Self::name)? } else { vec![self.name()?] };
+        let parameters = if self.take("(") {
+            self.list(")", Self::name)?
+        } else {
+            vec![self.name()?]
+        };
         self.need("=>")?;
         let at = self.peek().at;
         for parameter in &parameters {
             if !self.parameters.insert(parameter.clone()) {
-                let message =
-                    format!("Reusing lambda arguments in nested lambda is not allowed: {parameter}");
+                let message = format!(
+                    "Reusing lambda arguments in nested lambda is not allowed: {parameter}"
+                );
                 return Err(self.wrong(at, message));
             }
         }
@@ -468,13 +579,18 @@ impl Parser<'_> {
 
     /// Reads an integer with its sign.
     pub(super) fn integer<T: std::str::FromStr>(&mut self) -> Result<T> {
-        let sign = if self.peek().is("-") { self.advance().text } else { "" };
+        let sign = if self.peek().is("-") {
+            self.advance().text
+        } else {
+            ""
+        };
         if !self.at_kind(Kind::Integer, "INTEGER_VALUE") {
             return Err(self.unexpected());
         }
         let token = self.advance();
         let text = format!("{sign}{}", token.text);
-        text.parse().map_err(|_| self.bad_number(token, INVALID_NUMBER, &text))
+        text.parse()
+            .map_err(|_| self.bad_number(token, INVALID_NUMBER, &text))
     }
 }
 
@@ -483,7 +599,10 @@ fn integer_literal(number: i64) -> Expression {
 }
 
 fn decimal_literal(sign: &str, whole: &str, fraction: &str) -> Expression {
-    Expression::Decimal(format!("{sign}{:0>1}.{fraction}", whole.trim_start_matches('0')))
+    Expression::Decimal(format!(
+        "{sign}{:0>1}.{fraction}",
+        whole.trim_start_matches('0')
+    ))
 }
 
 /// The literal for a minus sign and a positive literal. `-(5)` is printed as `-5`, so it must be the same.
@@ -491,7 +610,9 @@ fn negated(value: &Expression) -> Option<Expression> {
     match value {
         Expression::Integer(number) if *number >= 0 => Some(Expression::Integer(-number)),
         Expression::Bigint(number) if *number >= 0 => Some(integer_literal(-number)),
-        Expression::Double(number) if number.is_sign_positive() => Some(Expression::Double(-number)),
+        Expression::Double(number) if number.is_sign_positive() => {
+            Some(Expression::Double(-number))
+        }
         Expression::Decimal(digits) if !digits.starts_with('-') => {
             Some(Expression::Decimal(format!("-{digits}")))
         }
@@ -507,7 +628,9 @@ fn level(token: Token<'_>, behind: Token<'_>) -> Option<u8> {
         return match () {
             () if is(&["OR"]) => Some(OR),
             () if is(&["AND"]) => Some(AND),
-            () if is(&["IS", "BETWEEN", "IN", "LIKE"]) || (is(&["NOT"]) && negated()) => Some(PREDICATE),
+            () if is(&["IS", "BETWEEN", "IN", "LIKE"]) || (is(&["NOT"]) && negated()) => {
+                Some(PREDICATE)
+            }
             () if begins_match(token, behind) => Some(PREDICATE),
             () => None,
         };

@@ -1,8 +1,8 @@
 //! Prints statements as ksqlDB's `SqlFormatter` does. All end with a semicolon.
 use super::{
-    Column, ColumnRole, CreateSource, Description, Emit, Expression, InsertValues, InsertedRows, Join,
-    Listing, Property, Query, QuerySelection, Relation, SelectItem, Span, SqlType, Statement, Window,
-    WindowShape, quoted_if_needed,
+    Column, ColumnRole, CreateSource, Description, Emit, Expression, InsertValues, InsertedRows,
+    Join, Listing, Property, Query, QuerySelection, Relation, SelectItem, Span, SqlType, Statement,
+    Window, WindowShape, quoted_if_needed,
 };
 use std::fmt::Write;
 
@@ -20,7 +20,11 @@ fn without_semicolon(statement: &Statement) -> String {
         return view.to_string();
     }
     if let Some((id, principal)) = statement.as_owner_change() {
-        return format!("ALTER QUERY {} OWNER TO {}", quoted_if_needed(id), string(principal));
+        return format!(
+            "ALTER QUERY {} OWNER TO {}",
+            quoted_if_needed(id),
+            string(principal)
+        );
     }
     match statement {
         Statement::Query(it) => query(it),
@@ -28,7 +32,11 @@ fn without_semicolon(statement: &Statement) -> String {
         Statement::Describe(description) => describe(description),
         Statement::Print(print) => {
             let mut text = format!("PRINT {}", string(&print.topic));
-            text += if print.from_beginning { " FROM BEGINNING" } else { "" };
+            text += if print.from_beginning {
+                " FROM BEGINNING"
+            } else {
+                ""
+            };
             optional(&mut text, " INTERVAL ", print.interval);
             optional(&mut text, " LIMIT ", print.limit);
             text
@@ -38,32 +46,74 @@ fn without_semicolon(statement: &Statement) -> String {
         Statement::Resume(it) => format!("RESUME {}", selection(it)),
         Statement::SetProperty { name, value } => format!("SET {}={}", string(name), string(value)),
         Statement::UnsetProperty(name) => format!("UNSET {}", string(name)),
-        Statement::AlterSystem { name, value } => format!("ALTER SYSTEM {}={}", string(name), string(value)),
+        Statement::AlterSystem { name, value } => {
+            format!("ALTER SYSTEM {}={}", string(name), string(value))
+        }
         Statement::Define { name, value } => format!("DEFINE {name}={}", string(value)),
         Statement::Undefine(name) => format!("UNDEFINE {name}"),
         Statement::CreateSource(it) => {
             let replace = if it.or_replace { "OR REPLACE " } else { "" };
             let source = if it.read_only { "SOURCE " } else { "" };
-            let exists = if it.if_not_exists { "IF NOT EXISTS " } else { "" };
-            format!("CREATE {replace}{source}{} {exists}{}", it.kind, source_definition(it))
+            let exists = if it.if_not_exists {
+                "IF NOT EXISTS "
+            } else {
+                ""
+            };
+            format!(
+                "CREATE {replace}{source}{} {exists}{}",
+                it.kind,
+                source_definition(it)
+            )
         }
         Statement::CreateAs(it) => {
             let replace = if it.or_replace { "OR REPLACE " } else { "" };
-            let exists = if it.if_not_exists { "IF NOT EXISTS " } else { "" };
+            let exists = if it.if_not_exists {
+                "IF NOT EXISTS "
+            } else {
+                ""
+            };
             let (name, with) = (quoted_if_needed(&it.name), with(&it.properties));
-            format!("CREATE {replace}{} {exists}{name}{with} AS {}", it.kind, query(&it.query))
+            format!(
+                "CREATE {replace}{} {exists}{name}{with} AS {}",
+                it.kind,
+                query(&it.query)
+            )
         }
-        Statement::CreateConnector { sink, if_not_exists, name, properties } => {
+        Statement::CreateConnector {
+            sink,
+            if_not_exists,
+            name,
+            properties,
+        } => {
             let kind = if *sink { "SINK" } else { "SOURCE" };
             let exists = if *if_not_exists { "IF NOT EXISTS " } else { "" };
             let property = |it: &Property| format!("{}={}", string(&it.name), it.value);
-            let properties = properties.iter().map(property).collect::<Vec<_>>().join(", ");
-            format!("CREATE {kind} CONNECTOR {exists}{} WITH ({properties})", quoted_if_needed(name))
+            let properties = properties
+                .iter()
+                .map(property)
+                .collect::<Vec<_>>()
+                .join(", ");
+            format!(
+                "CREATE {kind} CONNECTOR {exists}{} WITH ({properties})",
+                quoted_if_needed(name)
+            )
         }
         Statement::DropConnector { if_exists, name } => dropped("CONNECTOR", *if_exists, name),
-        Statement::InsertInto { target, properties, query: it } => {
-            let with = if properties.is_empty() { String::new() } else { format!("{} ", with(properties)) };
-            format!("INSERT INTO {} {with}{}", quoted_if_needed(target), query(it))
+        Statement::InsertInto {
+            target,
+            properties,
+            query: it,
+        } => {
+            let with = if properties.is_empty() {
+                String::new()
+            } else {
+                format!("{} ", with(properties))
+            };
+            format!(
+                "INSERT INTO {} {with}{}",
+                quoted_if_needed(target),
+                query(it)
+            )
         }
         Statement::InsertValues(it) => match it.rows() {
             InsertedRows::Values(_) => format!("INSERT INTO {}", values(it, "VALUES")),
@@ -71,30 +121,54 @@ fn without_semicolon(statement: &Statement) -> String {
                 format!("DELETE FROM {} WHERE {keys}", quoted_if_needed(&it.target))
             }
         },
-        Statement::DropSource { kind, if_exists, name, delete_topic } => {
+        Statement::DropSource {
+            kind,
+            if_exists,
+            name,
+            delete_topic,
+        } => {
             let topic = if *delete_topic { " DELETE TOPIC" } else { "" };
             dropped(&kind.to_string(), *if_exists, name) + topic
         }
         Statement::ExplainQuery(id) => format!("EXPLAIN {}", quoted_if_needed(id)),
         Statement::Explain(it) => format!("EXPLAIN \n{}", without_semicolon(it)),
-        Statement::CreateType { if_not_exists, name, kind } => {
+        Statement::CreateType {
+            if_not_exists,
+            name,
+            kind,
+        } => {
             let exists = if *if_not_exists { "IF NOT EXISTS " } else { "" };
-            format!("CREATE TYPE {exists}{} AS {}", quoted_if_needed(name), sql_type(kind))
+            format!(
+                "CREATE TYPE {exists}{} AS {}",
+                quoted_if_needed(name),
+                sql_type(kind)
+            )
         }
         Statement::DropType { if_exists, name } => dropped("TYPE", *if_exists, name),
         Statement::AlterSource { kind, name, added } => {
-            let column =
-                |(name, kind): &(String, SqlType)| format!("ADD COLUMN {} {kind}", quoted_if_needed(name));
+            let column = |(name, kind): &(String, SqlType)| {
+                format!("ADD COLUMN {} {kind}", quoted_if_needed(name))
+            };
             let added = added.iter().map(column).collect::<Vec<_>>().join(",\n");
             format!("ALTER {kind} {}\n{added}", quoted_if_needed(name))
         }
-        Statement::AssertTopic { exists, topic, properties, timeout } => {
+        Statement::AssertTopic {
+            exists,
+            topic,
+            properties,
+            timeout,
+        } => {
             let not = if *exists { "" } else { "NOT EXISTS " };
             let mut text = format!("ASSERT {not}TOPIC {}{}", string(topic), with(properties));
             optional(&mut text, " TIMEOUT ", *timeout);
             text
         }
-        Statement::AssertSchema { exists, subject, id, timeout } => {
+        Statement::AssertSchema {
+            exists,
+            subject,
+            id,
+            timeout,
+        } => {
             let mut text = format!("ASSERT {}SCHEMA", if *exists { "" } else { "NOT EXISTS " });
             optional(&mut text, " SUBJECT ", subject.as_deref().map(string));
             optional(&mut text, " ID ", *id);
@@ -134,8 +208,14 @@ fn selection(selection: &QuerySelection) -> String {
 fn list(listing: Listing) -> String {
     let (what, extended) = match listing {
         Listing::Properties => ("PROPERTIES", false),
-        Listing::Topics { all: true, extended } => ("ALL TOPICS", extended),
-        Listing::Topics { all: false, extended } => ("TOPICS", extended),
+        Listing::Topics {
+            all: true,
+            extended,
+        } => ("ALL TOPICS", extended),
+        Listing::Topics {
+            all: false,
+            extended,
+        } => ("TOPICS", extended),
         Listing::Streams { extended } => ("STREAMS", extended),
         Listing::Tables { extended } => ("TABLES", extended),
         Listing::Functions => ("FUNCTIONS", false),
@@ -178,7 +258,11 @@ fn column(column: &Column) -> String {
         ColumnRole::Headers(None) => " HEADERS".to_owned(),
         ColumnRole::Headers(Some(key)) => format!(" HEADER({})", string(key)),
     };
-    format!("{} {}{role}", quoted_if_needed(&column.name), sql_type(&column.kind))
+    format!(
+        "{} {}{role}",
+        quoted_if_needed(&column.name),
+        sql_type(&column.kind)
+    )
 }
 
 /// A type with names in backticks only where they need them.
@@ -187,8 +271,13 @@ fn sql_type(kind: &SqlType) -> String {
         SqlType::Array(item) => format!("ARRAY<{}>", sql_type(item)),
         SqlType::Map(key, value) => format!("MAP<{}, {}>", sql_type(key), sql_type(value)),
         SqlType::Struct(fields) => {
-            let field = |it: &super::Field| format!("{} {}", quoted_if_needed(&it.name), sql_type(&it.kind));
-            format!("STRUCT<{}>", fields.iter().map(field).collect::<Vec<_>>().join(", "))
+            let field = |it: &super::Field| {
+                format!("{} {}", quoted_if_needed(&it.name), sql_type(&it.kind))
+            };
+            format!(
+                "STRUCT<{}>",
+                fields.iter().map(field).collect::<Vec<_>>().join(", ")
+            )
         }
         SqlType::Named(name) => quoted_if_needed(name),
         plain => plain.to_string(),
@@ -208,7 +297,11 @@ fn with(properties: &[Property]) -> String {
 fn values(insert: &InsertValues, keyword: &str) -> String {
     let mut text = quoted_if_needed(&insert.target);
     if !insert.columns.is_empty() {
-        let columns = insert.columns.iter().map(|name| quoted_if_needed(name)).collect::<Vec<_>>();
+        let columns = insert
+            .columns
+            .iter()
+            .map(|name| quoted_if_needed(name))
+            .collect::<Vec<_>>();
         let _ = write!(text, " ({})", columns.join(", "));
     }
     if let InsertedRows::Values(rows) = insert.rows() {
@@ -248,9 +341,19 @@ pub(super) fn query(query: &Query) -> String {
     }
     optional(&mut text, "\nWINDOW ", query.window.as_ref());
     optional(&mut text, "\nWHERE ", query.filter.as_ref());
-    let keys = |keys: &Vec<Expression>| if keys.is_empty() { "()".to_owned() } else { joined(keys) };
+    let keys = |keys: &Vec<Expression>| {
+        if keys.is_empty() {
+            "()".to_owned()
+        } else {
+            joined(keys)
+        }
+    };
     optional(&mut text, "\nGROUP BY ", query.group_by.as_ref().map(keys));
-    optional(&mut text, "\nPARTITION BY ", query.partition_by.as_ref().map(keys));
+    optional(
+        &mut text,
+        "\nPARTITION BY ",
+        query.partition_by.as_ref().map(keys),
+    );
     optional(&mut text, "\nHAVING ", query.having.as_ref());
     for (position, key) in query.order_by().iter().enumerate() {
         let start = if position == 0 { "\nORDER BY" } else { "," };
@@ -285,8 +388,10 @@ fn select_item(text: &mut String, item: &SelectItem) {
 }
 
 fn relation(relation: &Relation) -> String {
-    let source =
-        relation.subquery_text().map_or_else(|| quoted_if_needed(&relation.name), |text| format!("({text})"));
+    let source = relation.subquery_text().map_or_else(
+        || quoted_if_needed(&relation.name),
+        |text| format!("({text})"),
+    );
     format!("{source} {}", quoted_if_needed(&relation.alias))
 }
 
@@ -307,8 +412,9 @@ fn join_clause(text: &mut String, join: &Join) {
 
 /// ksqlDB has these spaces inside the brackets.
 pub(super) fn window(window: &Window) -> String {
-    let clause =
-        |keyword: &str, span: Option<Span>| span.map_or(String::new(), |span| format!(" , {keyword} {span}"));
+    let clause = |keyword: &str, span: Option<Span>| {
+        span.map_or(String::new(), |span| format!(" , {keyword} {span}"))
+    };
     let end = clause("RETENTION", window.retention) + &clause("GRACE PERIOD", window.grace);
     match &window.shape {
         WindowShape::Tumbling { size } => format!("TUMBLING ( SIZE {size}{end} ) "),
@@ -322,7 +428,9 @@ pub(super) fn window(window: &Window) -> String {
 pub(super) fn expression(text: &mut String, it: &Expression) {
     match it {
         Expression::Null => text.push_str("null"),
-        Expression::Call(_) if let Some(over) = super::Over::of(it) => text.push_str(&over.to_string()),
+        Expression::Call(_) if let Some(over) = super::Over::of(it) => {
+            text.push_str(&over.to_string())
+        }
         Expression::Boolean(value) => text.push_str(if *value { "true" } else { "false" }),
         Expression::Integer(value) => optional(text, "", Some(value)),
         Expression::Bigint(value) => optional(text, "", Some(value)),
@@ -383,7 +491,11 @@ pub(super) fn expression(text: &mut String, it: &Expression) {
             text.push(')');
         }
         Expression::Lambda { parameters, body } => {
-            let names = parameters.iter().map(|name| quoted_if_needed(name)).collect::<Vec<_>>().join(", ");
+            let names = parameters
+                .iter()
+                .map(|name| quoted_if_needed(name))
+                .collect::<Vec<_>>()
+                .join(", ");
             let _ = match parameters.len() {
                 1 => write!(text, "{names} => "),
                 _ => write!(text, "({names}) => "),
@@ -399,11 +511,23 @@ pub(super) fn expression(text: &mut String, it: &Expression) {
                 text.insert(start, ' ');
             }
         }
-        Expression::Arithmetic { operator, left, right, .. } => infix(text, left, operator.symbol(), right),
-        Expression::Logical { or, left, right, .. } => {
+        Expression::Arithmetic {
+            operator,
+            left,
+            right,
+            ..
+        } => infix(text, left, operator.symbol(), right),
+        Expression::Logical {
+            or, left, right, ..
+        } => {
             infix(text, left, if *or { "OR" } else { "AND" }, right);
         }
-        Expression::Comparison { operator, left, right, .. } => infix(text, left, operator.symbol(), right),
+        Expression::Comparison {
+            operator,
+            left,
+            right,
+            ..
+        } => infix(text, left, operator.symbol(), right),
         Expression::Not(value) => {
             text.push_str("(NOT ");
             expression(text, value);
@@ -430,12 +554,20 @@ pub(super) fn expression(text: &mut String, it: &Expression) {
             join(text, list);
             text.push_str("))");
         }
-        Expression::Like { value, pattern, escape } => {
+        Expression::Like {
+            value,
+            pattern,
+            escape,
+        } => {
             text.push('(');
             expression(text, value);
             text.push_str(" LIKE ");
             expression(text, pattern);
-            optional(text, " ESCAPE ", escape.map(|escape| string(&escape.to_string())));
+            optional(
+                text,
+                " ESCAPE ",
+                escape.map(|escape| string(&escape.to_string())),
+            );
             text.push(')');
         }
         Expression::Cast { value, kind } => {
@@ -443,7 +575,11 @@ pub(super) fn expression(text: &mut String, it: &Expression) {
             expression(text, value);
             let _ = write!(text, " AS {kind})");
         }
-        Expression::Case { operand, branches, otherwise } => {
+        Expression::Case {
+            operand,
+            branches,
+            otherwise,
+        } => {
             text.push_str("(CASE");
             if let Some(operand) = operand {
                 text.push(' ');

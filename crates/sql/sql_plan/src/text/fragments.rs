@@ -26,7 +26,14 @@ pub fn expression(text: &str) -> Result<Expression, Error> {
 
 /// Reads names with their types.
 pub fn fields(text: &str) -> Result<Vec<Field>, Error> {
-    parser(text)?.only(|parser| parser.separated(|it| Ok(Field { name: it.name()?, kind: it.sql_type()? })))
+    parser(text)?.only(|parser| {
+        parser.separated(|it| {
+            Ok(Field {
+                name: it.name()?,
+                kind: it.sql_type()?,
+            })
+        })
+    })
 }
 
 /// Reads CREATE FUNCTION statements.
@@ -40,8 +47,20 @@ pub fn items(text: &str) -> Result<Vec<Item>, Error> {
 }
 
 fn item(parser: &mut Parser<'_>) -> Result<Item, Error> {
-    let value = if parser.take("*") { None } else { Some(parser.expression()?) };
+    let value = if parser.take("*") {
+        None
+    } else {
+        Some(parser.expression()?)
+    };
     let is_star = value.is_none() || parser.take_all(&["->", "*"]);
-    let alias = if !is_star && parser.take("AS") { Some(parser.name()?) } else { None };
-    Ok(Item { value, is_star, alias })
+    let alias = if !is_star && parser.take("AS") {
+        Some(parser.name()?)
+    } else {
+        None
+    };
+    Ok(Item {
+        value,
+        is_star,
+        alias,
+    })
 }

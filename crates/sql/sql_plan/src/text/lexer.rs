@@ -83,28 +83,44 @@ pub(super) fn is_reserved(word: &str) -> bool {
         words
     });
     let upper = || word.bytes().map(|byte| byte.to_ascii_uppercase());
-    SORTED.binary_search_by(|reserved| reserved.bytes().cmp(upper())).is_ok()
+    SORTED
+        .binary_search_by(|reserved| reserved.bytes().cmp(upper()))
+        .is_ok()
 }
 
 /// Longest first, so that `<=` is not read as `<`.
 const SYMBOLS: [&str; 27] = [
-    "<>", "!=", "<=", ">=", "||", ":=", "->", "=>", "=", "<", ">", "+", "-", "*", "/", "%", "(", ")", "[",
-    "]", ",", ".", ";", "{", "}", ":", "?",
+    "<>", "!=", "<=", ">=", "||", ":=", "->", "=>", "=", "<", ">", "+", "-", "*", "/", "%", "(",
+    ")", "[", "]", ",", ".", ";", "{", "}", ":", "?",
 ];
 
 /// The tokens of a text, with one of kind `End` behind them. Comments and white space are left out.
 pub(super) fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> {
-    let mut cursor = Cursor { text, offset: 0, at: Position { line: 1, column: 1 } };
+    let mut cursor = Cursor {
+        text,
+        offset: 0,
+        at: Position { line: 1, column: 1 },
+    };
     let mut has_ended = false;
     std::iter::from_fn(move || {
         if !cursor.skip_white_space_and_comments() {
-            let end = Token { kind: Kind::End, text: "<EOF>", at: cursor.at, start: text.len() };
+            let end = Token {
+                kind: Kind::End,
+                text: "<EOF>",
+                at: cursor.at,
+                start: text.len(),
+            };
             return (!std::mem::replace(&mut has_ended, true)).then_some(end);
         }
         let (start, at) = (cursor.offset, cursor.at);
         let (kind, length) = token(&text[start..]);
         cursor.advance(length);
-        Some(Token { kind, text: &text[start..start + length], at, start })
+        Some(Token {
+            kind,
+            text: &text[start..start + length],
+            at,
+            start,
+        })
     })
 }
 
@@ -118,7 +134,10 @@ impl Cursor<'_> {
     fn advance(&mut self, length: usize) {
         for character in self.text[self.offset..self.offset + length].chars() {
             if character == '\n' {
-                self.at = Position { line: self.at.line.saturating_add(1), column: 1 };
+                self.at = Position {
+                    line: self.at.line.saturating_add(1),
+                    column: 1,
+                };
             } else {
                 self.at.column = self.at.column.saturating_add(1);
             }
@@ -133,7 +152,9 @@ impl Cursor<'_> {
             let length = match rest.chars().next() {
                 None => return false,
                 Some(blank) if blank.is_whitespace() || blank == '\u{feff}' => blank.len_utf8(),
-                Some('-') if rest.starts_with("--") => rest.find(['\n', '\r']).unwrap_or(rest.len()),
+                Some('-') if rest.starts_with("--") => {
+                    rest.find(['\n', '\r']).unwrap_or(rest.len())
+                }
                 Some('/') if rest.starts_with("/*") => match rest[2..].find("*/") {
                     Some(end) => end + 4,
                     None => return true,
@@ -146,7 +167,10 @@ impl Cursor<'_> {
 }
 
 fn token(rest: &str) -> (Kind, usize) {
-    let first = rest.chars().next().expect("the caller has skipped to a character");
+    let first = rest
+        .chars()
+        .next()
+        .expect("the caller has skipped to a character");
     match first {
         'a'..='z' | 'A'..='Z' | '_' => (Kind::Word, name_length(rest)),
         '0'..='9' => number(rest),
@@ -166,7 +190,8 @@ fn token(rest: &str) -> (Kind, usize) {
 }
 
 fn name_length(rest: &str) -> usize {
-    rest.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == '@')).unwrap_or(rest.len())
+    rest.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == '@'))
+        .unwrap_or(rest.len())
 }
 
 /// A quoted text with its quotes; a doubled quote belongs to it.
@@ -185,7 +210,12 @@ fn quoted(kind: Kind, rest: &str, quote: char) -> (Kind, usize) {
 /// A number, or a name that starts with a digit: whichever is longer, as in ksqlDB.
 fn number(rest: &str) -> (Kind, usize) {
     let bytes = rest.as_bytes();
-    let digits = |from: usize| from + bytes[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let digits = |from: usize| {
+        from + bytes[from..]
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count()
+    };
     let mut kind = Kind::Integer;
     let mut end = digits(0);
     if bytes.get(end) == Some(&b'.') {
@@ -200,5 +230,9 @@ fn number(rest: &str) -> (Kind, usize) {
         }
     }
     let name = name_length(rest);
-    if name > end { (Kind::DigitName, name) } else { (kind, end) }
+    if name > end {
+        (Kind::DigitName, name)
+    } else {
+        (kind, end)
+    }
 }

@@ -6,7 +6,9 @@ pub fn without_literals(text: &str) -> String {
     let (mut masked, mut end) = (String::new(), 0);
     for token in tokens(text) {
         let shown = match token.kind {
-            Kind::Word | Kind::DigitName | Kind::QuotedName | Kind::Variable | Kind::Symbol => token.text,
+            Kind::Word | Kind::DigitName | Kind::QuotedName | Kind::Variable | Kind::Symbol => {
+                token.text
+            }
             Kind::String | Kind::Integer | Kind::Decimal | Kind::Float => "?",
             Kind::Unclosed | Kind::Unrecognized | Kind::End => break,
         };

@@ -18,7 +18,12 @@ pub struct Error {
 impl Error {
     /// An error of a statement that can be read, but means nothing.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), at: Position::default(), hint: None, statement: String::new() }
+        Self {
+            message: message.into(),
+            at: Position::default(),
+            hint: None,
+            statement: String::new(),
+        }
     }
 
     /// Adds the position, unless the error has a more exact one already.
@@ -71,7 +76,11 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
 }
 
 fn nearest_of<'a>(word: &str, candidates: &mut dyn Iterator<Item = &'a str>) -> Option<&'a str> {
-    let upper = |text: &str| text.chars().map(|c| c.to_ascii_uppercase()).collect::<Vec<_>>();
+    let upper = |text: &str| {
+        text.chars()
+            .map(|c| c.to_ascii_uppercase())
+            .collect::<Vec<_>>()
+    };
     let word = upper(word);
     let allowed = word.len().div_ceil(3).min(3);
     if word.len() > 64 {
@@ -80,10 +89,15 @@ fn nearest_of<'a>(word: &str, candidates: &mut dyn Iterator<Item = &'a str>) -> 
     let near = candidates.filter_map(|candidate| {
         let other = upper(candidate);
         let differs = other.len().abs_diff(word.len()) <= allowed && other != word;
-        let distance = if differs { distance(&word, &other) } else { usize::MAX };
+        let distance = if differs {
+            distance(&word, &other)
+        } else {
+            usize::MAX
+        };
         (distance <= allowed && distance < word.len()).then_some((distance, candidate))
     });
-    near.min_by_key(|(distance, _)| *distance).map(|(_, candidate)| candidate)
+    near.min_by_key(|(distance, _)| *distance)
+        .map(|(_, candidate)| candidate)
 }
 
 fn distance(left: &[char], right: &[char]) -> usize {

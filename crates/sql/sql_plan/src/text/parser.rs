@@ -61,8 +61,11 @@ impl<'a> Parser<'a> {
                     "Error processing statement: Statement is too large to parse. It has more than {MAX_TOKENS} tokens."
                 );
 
-                return Err(Error { at: token.at, ..Error::new(message) }
-                    .advise("Put a long list of values into a table, and join with it."));
+                return Err(Error {
+                    at: token.at,
+                    ..Error::new(message)
+                }
+                .advise("Put a long list of values into a table, and join with it."));
             }
             tokens.push(token);
             if token.is(";") {
@@ -74,7 +77,10 @@ impl<'a> Parser<'a> {
 
     /// Returns a parser for a part of a stored plan. It has no limit: what was accepted once must be read for ever.
     pub(super) fn for_plan(text: &'a str) -> Self {
-        Self { max_depth: MAX_STORED_DEPTH, ..Self::with_tokens(text, lexer::tokens(text).collect(), false) }
+        Self {
+            max_depth: MAX_STORED_DEPTH,
+            ..Self::with_tokens(text, lexer::tokens(text).collect(), false)
+        }
     }
 
     /// Whether the text comes from a plan.
@@ -123,7 +129,11 @@ impl<'a> Parser<'a> {
             self.check_qualifiers()?;
             let end = self.tokens[self.cursor - 1].start + 1;
             let text = self.text[first.start..end].to_owned();
-            statements.push(ParsedStatement { statement, text, at: first.at });
+            statements.push(ParsedStatement {
+                statement,
+                text,
+                at: first.at,
+            });
         }
         Ok(statements)
     }
@@ -131,15 +141,24 @@ impl<'a> Parser<'a> {
     /// Reads one thing that must be the whole text.
     pub(super) fn only<T>(&mut self, read: fn(&mut Self) -> Result<T>) -> Result<T> {
         let value = read(self)?;
-        if self.peek().kind == Kind::End { Ok(value) } else { Err(self.unexpected()) }
+        if self.peek().kind == Kind::End {
+            Ok(value)
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     fn check_qualifiers(&self) -> Result<()> {
         let unknown = |(name, _): &&(String, Position)| !self.sources.contains(name);
-        let Some((name, at)) = self.qualifiers.iter().find(unknown) else { return Ok(()) };
+        let Some((name, at)) = self.qualifiers.iter().find(unknown) else {
+            return Ok(());
+        };
         let known = self.sources.iter().map(String::as_str);
         Err(self
-            .wrong(*at, format!("'{name}' is not a valid stream/table name or alias."))
+            .wrong(
+                *at,
+                format!("'{name}' is not a valid stream/table name or alias."),
+            )
             .suggest(nearest(name, known)))
     }
 
@@ -181,7 +200,10 @@ impl<'a> Parser<'a> {
 
     /// What would have fitted at the end of the text.
     pub(super) fn expected_at_end(self) -> Vec<&'static str> {
-        let is_end = self.tokens.get(self.expected_at).is_some_and(|token| token.kind == Kind::End);
+        let is_end = self
+            .tokens
+            .get(self.expected_at)
+            .is_some_and(|token| token.kind == Kind::End);
         if is_end { self.expected } else { Vec::new() }
     }
 
@@ -195,7 +217,10 @@ impl<'a> Parser<'a> {
 
     /// Takes all words if they stand here one after the other, otherwise none.
     pub(super) fn take_all(&mut self, words: &[&'static str]) -> bool {
-        let found = words.iter().enumerate().all(|(ahead, word)| self.peek_at(ahead).is(word));
+        let found = words
+            .iter()
+            .enumerate()
+            .all(|(ahead, word)| self.peek_at(ahead).is(word));
         if found {
             self.cursor += words.len();
         } else {
@@ -205,7 +230,11 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn need(&mut self, word: &'static str) -> Result<()> {
-        if self.take(word) { Ok(()) } else { Err(self.unexpected()) }
+        if self.take(word) {
+            Ok(())
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     pub(super) fn at_kind(&mut self, kind: Kind, name: &'static str) -> bool {
@@ -237,9 +266,13 @@ impl<'a> Parser<'a> {
     pub(super) fn name(&mut self) -> Result<String> {
         let token = self.peek();
         if token.kind == Kind::QuotedName && token.text[1..].starts_with(MARK) {
-            return Err(
-                self.wrong(token.at, format!("{}: A name cannot begin with the character U+0000.", token.at))
-            );
+            return Err(self.wrong(
+                token.at,
+                format!(
+                    "{}: A name cannot begin with the character U+0000.",
+                    token.at
+                ),
+            ));
         }
         if Self::is_name(token) {
             self.advance();
@@ -263,13 +296,17 @@ impl<'a> Parser<'a> {
             "\"{word}\" is a reserved keyword and it can't be used as an identifier. You can use it as an identifier by \
              escaping it as '{word}' "
         );
-        Err(self
-            .syntax_error(&detail)
-            .advise(&format!("Write `{}` in backticks.", word.to_ascii_uppercase())))
+        Err(self.syntax_error(&detail).advise(&format!(
+            "Write `{}` in backticks.",
+            word.to_ascii_uppercase()
+        )))
     }
 
     /// Reads one or more items with commas between them. Leaves the height of the highest.
-    pub(super) fn separated<T>(&mut self, mut item: impl FnMut(&mut Self) -> Result<T>) -> Result<Vec<T>> {
+    pub(super) fn separated<T>(
+        &mut self,
+        mut item: impl FnMut(&mut Self) -> Result<T>,
+    ) -> Result<Vec<T>> {
         let (mut items, mut height) = (Vec::new(), 0);
         while items.is_empty() || self.take(",") {
             items.push(item(self)?);
@@ -297,7 +334,11 @@ impl<'a> Parser<'a> {
         item: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<Vec<T>> {
         self.height = 0;
-        if self.take(end) { Ok(Vec::new()) } else { self.list(end, item) }
+        if self.take(end) {
+            Ok(Vec::new())
+        } else {
+            self.list(end, item)
+        }
     }
 
     /// Reads one more level of nesting.
@@ -314,7 +355,11 @@ impl<'a> Parser<'a> {
     /// Notes that an expression was put around parts of which the highest is `parts` high.
     pub(super) fn grow(&mut self, parts: usize) -> Result<()> {
         self.height = parts + 1;
-        if self.height > MAX_EXPRESSION_HEIGHT { Err(self.too_large()) } else { Ok(()) }
+        if self.height > MAX_EXPRESSION_HEIGHT {
+            Err(self.too_large())
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn too_large(&self) -> Error {
@@ -325,10 +370,17 @@ impl<'a> Parser<'a> {
 
     pub(super) fn error(&self, at: Position, message: String) -> Error {
         let first = self.tokens[self.start.min(self.tokens.len() - 1)].start;
-        let rest = self.tokens[self.cursor..].iter().find(|token| token.is(";"));
+        let rest = self.tokens[self.cursor..]
+            .iter()
+            .find(|token| token.is(";"));
         let end = rest.map_or(self.text.len(), |token| token.start + 1);
         let statement = self.text[first..end.max(first)].trim_end().to_owned();
-        Error { message, at, hint: None, statement }
+        Error {
+            message,
+            at,
+            hint: None,
+            statement,
+        }
     }
 
     /// An error that ksqlDB finds when it looks at a statement that has no syntax error.
@@ -340,7 +392,11 @@ impl<'a> Parser<'a> {
     /// The next token fits nothing that was asked for.
     pub(super) fn unexpected(&self) -> Error {
         let token = self.peek();
-        let expected = if self.expected_at == self.cursor { self.expected.as_slice() } else { &[] };
+        let expected = if self.expected_at == self.cursor {
+            self.expected.as_slice()
+        } else {
+            &[]
+        };
         let mut names: Vec<String> = expected.iter().map(|name| display_name(name)).collect();
         names.cold_sort();
         // ksqlDB leaves the line empty when much would have fitted.
@@ -352,21 +408,30 @@ impl<'a> Parser<'a> {
         if let Some(error) = self.unsupported_feature().filter(|_| expecting.is_empty()) {
             return error;
         }
-        self.syntax_error(&expecting).hint(self.hint(token, expected))
+        self.syntax_error(&expecting)
+            .hint(self.hint(token, expected))
     }
 
     fn syntax_error(&self, detail: &str) -> Error {
         let at = self.peek().at;
-        self.error(at, format!("line {}:{}: Syntax Error\n{detail}", at.line, at.column))
+        self.error(
+            at,
+            format!("line {}:{}: Syntax Error\n{detail}", at.line, at.column),
+        )
     }
 
     /// The next token decides what kind of statement this is, and there is no such kind.
     pub(super) fn no_such_statement(&self) -> Error {
         let token = self.peek();
         let Position { line, column } = token.at;
-        let near = if token.kind == Kind::Unclosed { &token.text[..1] } else { token.text };
+        let near = if token.kind == Kind::Unclosed {
+            &token.text[..1]
+        } else {
+            token.text
+        };
         let message = format!("Syntax error at or near '{near}' at line {line}:{column}");
-        self.error(token.at, message).hint(self.hint(token, &self.expected))
+        self.error(token.at, message)
+            .hint(self.hint(token, &self.expected))
     }
 
     /// Returns the error for a feature of other dialects that the next token belongs to.
@@ -407,8 +472,12 @@ impl<'a> Parser<'a> {
             return Some(format!("Did you mean {near}?"));
         }
         // `SELECT A FORM B`: the misspelled keyword was read as a name, and the error shows behind it.
-        let before = self.cursor.checked_sub(1).map(|cursor| self.tokens[cursor])?;
-        let near = nearest(before.text, keywords(expected)).filter(|_| before.kind == Kind::Word)?;
+        let before = self
+            .cursor
+            .checked_sub(1)
+            .map(|cursor| self.tokens[cursor])?;
+        let near =
+            nearest(before.text, keywords(expected)).filter(|_| before.kind == Kind::Word)?;
         Some(format!("Did you mean {near} instead of {}?", before.text))
     }
 }
@@ -416,7 +485,11 @@ impl<'a> Parser<'a> {
 /// Leaves out the symbols and the kinds of tokens.
 pub(super) fn keywords(expected: &[&'static str]) -> impl Iterator<Item = &'static str> {
     let is_word = |name: &&str| name.bytes().all(|byte| byte.is_ascii_uppercase());
-    expected.iter().copied().filter(is_word).filter(|name| !matches!(*name, "IDENTIFIER" | "STRING"))
+    expected
+        .iter()
+        .copied()
+        .filter(is_word)
+        .filter(|name| !matches!(*name, "IDENTIFIER" | "STRING"))
 }
 
 /// How ksqlDB's messages name what they expect.

@@ -9,10 +9,14 @@ impl Parser<'_> {
     /// Whether the clause begins here. Before another clause, the word is an alias.
     pub(super) fn at_qualify(&self) -> bool {
         let (next, after) = (self.peek_at(1), self.peek_at(2));
-        let is_operand = (Self::is_name(next) || next.text.starts_with(|it: char| it.is_ascii_digit()))
+        let is_operand = (Self::is_name(next)
+            || next.text.starts_with(|it: char| it.is_ascii_digit()))
             && (after.kind == Kind::Symbol
-                || ["BETWEEN", "IN", "IS", "NOT"].iter().any(|word| after.is(word)));
-        self.peek().is("QUALIFY") && (next.is("(") || next.is("NOT") || next.is("CASE") || is_operand)
+                || ["BETWEEN", "IN", "IS", "NOT"]
+                    .iter()
+                    .any(|word| after.is(word)));
+        self.peek().is("QUALIFY")
+            && (next.is("(") || next.is("NOT") || next.is("CASE") || is_operand)
     }
 }
 
@@ -43,7 +47,16 @@ pub(super) fn qualified(mut query: Query, condition: &Expression) -> Query {
         Some(Expression::column(name))
     });
     let further = selected.into_iter().skip(aliases.len());
-    query.select.extend(further.map(|(value, name)| SelectItem::Expression { value, alias: Some(name), at }));
+    query
+        .select
+        .extend(further.map(|(value, name)| SelectItem::Expression {
+            value,
+            alias: Some(name),
+            at,
+        }));
     let alias = query.from.alias.clone();
-    Query { filter: Some(filter), ..Query::all_of(Relation::of_queries(&[query], alias, at)) }
+    Query {
+        filter: Some(filter),
+        ..Query::all_of(Relation::of_queries(&[query], alias, at))
+    }
 }

@@ -1,7 +1,7 @@
 //! Reads SELECT with its clauses.
 use super::{
-    Expression, Join, JoinKind, Location, Query, Result, SelectItem, Span, TimeUnit, Window, WindowShape,
-    Within, lexer::Kind, parser::Parser,
+    Expression, Join, JoinKind, Location, Query, Result, SelectItem, Span, TimeUnit, Window,
+    WindowShape, Within, lexer::Kind, parser::Parser,
 };
 
 impl Parser<'_> {
@@ -29,12 +29,31 @@ impl Parser<'_> {
                 break;
             }
         }
-        let window =
-            if !self.at_named_windows() && self.take("WINDOW") { Some(self.window()?) } else { None };
-        let filter = if self.take("WHERE") { Some(self.expression()?) } else { None };
-        let group_by = if self.take_all(&["GROUP", "BY"]) { Some(self.keys()?) } else { None };
-        let partition_by = if self.take_all(&["PARTITION", "BY"]) { Some(self.keys()?) } else { None };
-        let having = if self.take("HAVING") { Some(self.expression()?) } else { None };
+        let window = if !self.at_named_windows() && self.take("WINDOW") {
+            Some(self.window()?)
+        } else {
+            None
+        };
+        let filter = if self.take("WHERE") {
+            Some(self.expression()?)
+        } else {
+            None
+        };
+        let group_by = if self.take_all(&["GROUP", "BY"]) {
+            Some(self.keys()?)
+        } else {
+            None
+        };
+        let partition_by = if self.take_all(&["PARTITION", "BY"]) {
+            Some(self.keys()?)
+        } else {
+            None
+        };
+        let having = if self.take("HAVING") {
+            Some(self.expression()?)
+        } else {
+            None
+        };
         let (emit, limit) = (None, None);
         self.with_window_clauses(Query {
             select,
@@ -52,7 +71,11 @@ impl Parser<'_> {
     }
 
     pub(super) fn limit(&mut self) -> Result<Option<i32>> {
-        if self.take("LIMIT") { self.integer().map(Some) } else { Ok(None) }
+        if self.take("LIMIT") {
+            self.integer().map(Some)
+        } else {
+            Ok(None)
+        }
     }
 
     fn select_item(&mut self) -> Result<SelectItem> {
@@ -65,7 +88,10 @@ impl Parser<'_> {
             self.advance();
             self.advance();
             self.qualifiers.push((source.clone(), at.0));
-            return Ok(SelectItem::All { source: Some(source), at });
+            return Ok(SelectItem::All {
+                source: Some(source),
+                at,
+            });
         }
         let value = self.expression()?;
         if self.peek().is("->") && self.peek_at(1).is("*") {
@@ -73,7 +99,11 @@ impl Parser<'_> {
             self.advance();
             return Ok(SelectItem::AllFields { base: value, at });
         }
-        let alias = if self.take("AS") || Self::is_name(self.peek()) { Some(self.name()?) } else { None };
+        let alias = if self.take("AS") || Self::is_name(self.peek()) {
+            Some(self.name()?)
+        } else {
+            None
+        };
         Ok(SelectItem::Expression { value, alias, at })
     }
 
@@ -102,11 +132,21 @@ impl Parser<'_> {
             time = Some(self.primary()?);
             self.alias(&mut right)?;
         }
-        let within = if self.take("WITHIN") { Some(self.within()?) } else { None };
+        let within = if self.take("WITHIN") {
+            Some(self.within()?)
+        } else {
+            None
+        };
         let at = Location(self.peek().at);
         self.need("ON")?;
         let on = self.expression()?;
-        let join = Join { kind, right, within, on, at };
+        let join = Join {
+            kind,
+            right,
+            within,
+            on,
+            at,
+        };
         Ok(match time {
             Some(time) => join.with_system_time(time),
             None => join,
@@ -124,8 +164,16 @@ impl Parser<'_> {
             let both = self.span()?;
             (both, both)
         };
-        let grace = if self.take_all(&["GRACE", "PERIOD"]) { Some(self.span()?) } else { None };
-        Ok(Within { before, after, grace })
+        let grace = if self.take_all(&["GRACE", "PERIOD"]) {
+            Some(self.span()?)
+        } else {
+            None
+        };
+        Ok(Within {
+            before,
+            after,
+            grace,
+        })
     }
 
     pub(super) fn span(&mut self) -> Result<Span> {
@@ -134,12 +182,17 @@ impl Parser<'_> {
         for name in ["DAYS", "HOURS", "MINUTES", "SECONDS", "MILLISECONDS"] {
             self.expect(name);
         }
-        let Some(unit) = unit else { return Err(self.unexpected()) };
+        let Some(unit) = unit else {
+            return Err(self.unexpected());
+        };
         self.advance();
         let span = Span { count, unit };
         // Sums of a few spans and a timestamp must not overflow.
         if i32::try_from(span.milliseconds() / TimeUnit::Days.milliseconds()).is_err() {
-            return Err(self.wrong(at, format!("{at}: {span} is longer than {} days.", i32::MAX)));
+            return Err(self.wrong(
+                at,
+                format!("{at}: {span} is longer than {} days.", i32::MAX),
+            ));
         }
         Ok(span)
     }
@@ -147,7 +200,8 @@ impl Parser<'_> {
     pub(super) fn window(&mut self) -> Result<Window> {
         let shapes = ["TUMBLING", "HOPPING", "SESSION"];
         // A window may have a name, which means nothing.
-        let named = self.peek().kind == Kind::Word && !shapes.iter().any(|shape| self.peek().is(shape));
+        let named =
+            self.peek().kind == Kind::Word && !shapes.iter().any(|shape| self.peek().is(shape));
         if named && shapes.iter().any(|shape| self.peek_at(1).is(shape)) {
             self.advance();
         }
@@ -162,7 +216,10 @@ impl Parser<'_> {
             self.need(",")?;
             self.need("ADVANCE")?;
             self.need("BY")?;
-            WindowShape::Hopping { size, advance: self.span()? }
+            WindowShape::Hopping {
+                size,
+                advance: self.span()?,
+            }
         } else {
             self.need("SESSION")?;
             self.need("(")?;
@@ -180,7 +237,11 @@ impl Parser<'_> {
             }
         }
         self.need(")")?;
-        Ok(Window { shape, retention, grace })
+        Ok(Window {
+            shape,
+            retention,
+            grace,
+        })
     }
 
     /// What to group or partition by: values, which may stand in one pair of brackets.

@@ -31,14 +31,24 @@ pub fn split(text: &str) -> Script<'_> {
             rest = true;
         }
     }
-    Script { statements, unfinished: rest.then(|| text[start..].trim()) }
+    Script {
+        statements,
+        unfinished: rest.then(|| text[start..].trim()),
+    }
 }
 
 /// Returns the line of a statement's first word, from 1. The statement is a piece that [`split`] has cut from `text`.
 pub fn line_of(statement: &str, text: &str) -> usize {
-    let start = statement.as_ptr().addr().saturating_sub(text.as_ptr().addr());
+    let start = statement
+        .as_ptr()
+        .addr()
+        .saturating_sub(text.as_ptr().addr());
     let comments = tokens(statement).next().map_or(0, |token| token.start);
-    1 + text.bytes().take(start + comments).filter(|byte| *byte == b'\n').count()
+    1 + text
+        .bytes()
+        .take(start + comments)
+        .filter(|byte| *byte == b'\n')
+        .count()
 }
 
 /// Puts values in the place of `${name}`. `$${name}` stands for the text `${name}`.
@@ -63,7 +73,9 @@ pub fn substitute(text: &str, variables: &BTreeMap<String, String>) -> Result<St
                 Some(value) => alone(value, token)?,
                 None => continue,
             },
-            Kind::String | Kind::QuotedName if token.text.contains("${") => inside(token.text, variables)?,
+            Kind::String | Kind::QuotedName if token.text.contains("${") => {
+                inside(token.text, variables)?
+            }
             _ => continue,
         };
         result.push_str(&text[done..token.start]);
@@ -81,7 +93,9 @@ pub fn substitute(text: &str, variables: &BTreeMap<String, String>) -> Result<St
 
 /// Names of variables may be written in any case.
 fn find<'a>(name: &str, variables: &'a BTreeMap<String, String>) -> Option<&'a str> {
-    let found = variables.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
+    let found = variables
+        .iter()
+        .find(|(known, _)| known.eq_ignore_ascii_case(name));
     found.map(|(_, value)| value.as_str())
 }
 
@@ -91,7 +105,10 @@ fn alone(value: &str, variable: Token<'_>) -> Result<String, Error> {
     match found.as_slice() {
         [only, _]
             if only.is_number()
-                || matches!(only.kind, Kind::Word | Kind::DigitName | Kind::QuotedName | Kind::String) =>
+                || matches!(
+                    only.kind,
+                    Kind::Word | Kind::DigitName | Kind::QuotedName | Kind::String
+                ) =>
         {
             return Ok(only.text.to_owned());
         }
@@ -105,8 +122,15 @@ fn alone(value: &str, variable: Token<'_>) -> Result<String, Error> {
          Got: '{value}'",
         variable.at
     );
-    let advice = format!("Write '{}' in quotes to use the value as text.", variable.text);
-    Err(Error { at: variable.at, ..Error::new(message) }.hint(Some(advice)))
+    let advice = format!(
+        "Write '{}' in quotes to use the value as text.",
+        variable.text
+    );
+    Err(Error {
+        at: variable.at,
+        ..Error::new(message)
+    }
+    .hint(Some(advice)))
 }
 
 /// A quoted text with the values in it. Its quote is doubled in them.
@@ -114,7 +138,9 @@ fn inside(text: &str, variables: &BTreeMap<String, String>) -> Result<String, Er
     let quote = &text[..1];
     let (mut result, mut rest) = (String::with_capacity(text.len()), text);
     while let Some(start) = rest.find("${") {
-        let Some(end) = rest[start..].find('}').map(|length| start + length) else { break };
+        let Some(end) = rest[start..].find('}').map(|length| start + length) else {
+            break;
+        };
         let (before, name) = (&rest[..start], &rest[start + 2..end]);
         match find(name, variables) {
             _ if before.ends_with('$') => {
@@ -148,14 +174,32 @@ mod tests {
 
     #[track_caller]
     fn cuts(text: &str, statements: &[&str], unfinished: Option<&str>) {
-        assert_eq!(split(text), Script { statements: statements.to_vec(), unfinished });
+        assert_eq!(
+            split(text),
+            Script {
+                statements: statements.to_vec(),
+                unfinished
+            }
+        );
     }
 
     #[test]
     fn only_semicolons_between_tokens_end_a_statement() {
-        cuts("LIST STREAMS; SELECT ';' FROM `a;b`;", &["LIST STREAMS;", "SELECT ';' FROM `a;b`;"], None);
-        cuts("LIST -- all; of them\n STREAMS;\n-- done;", &["LIST -- all; of them\n STREAMS;"], None);
-        cuts("LIST STREAMS; SELECT 1", &["LIST STREAMS;"], Some("SELECT 1"));
+        cuts(
+            "LIST STREAMS; SELECT ';' FROM `a;b`;",
+            &["LIST STREAMS;", "SELECT ';' FROM `a;b`;"],
+            None,
+        );
+        cuts(
+            "LIST -- all; of them\n STREAMS;\n-- done;",
+            &["LIST -- all; of them\n STREAMS;"],
+            None,
+        );
+        cuts(
+            "LIST STREAMS; SELECT 1",
+            &["LIST STREAMS;"],
+            Some("SELECT 1"),
+        );
         cuts(" ;; ", &[], None);
         cuts("SELECT 'a;", &[], Some("SELECT 'a;"));
         cuts("LIST STREAMS; /* a;", &["LIST STREAMS;"], Some("/* a;"));
@@ -170,36 +214,67 @@ mod tests {
             ("who", "it's"),
             ("bad", "x; DROP STREAM x"),
         ];
-        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let variables = variables
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .into();
         let found = substitute(text, &variables).unwrap_or_else(|error| error.message);
-        assert!(found.starts_with(expected), "{text}\ngave    {found}\nand not {expected}");
+        assert!(
+            found.starts_with(expected),
+            "{text}\ngave    {found}\nand not {expected}"
+        );
     }
 
     #[test]
     fn variables_are_replaced() {
-        becomes("SELECT * FROM ${name} WHERE a > ${LIMIT};", "SELECT * FROM orders WHERE a > -5;");
-        becomes("SELECT 'for ${who}, ${name}' FROM a;", "SELECT 'for it''s, orders' FROM a;");
-        becomes("SELECT '$${who}', $${name} FROM a;", "SELECT '${who}', ${name} FROM a;");
-        becomes("SELECT '${unknown}' FROM ${unknown};", "SELECT '${unknown}' FROM ${unknown};");
+        becomes(
+            "SELECT * FROM ${name} WHERE a > ${LIMIT};",
+            "SELECT * FROM orders WHERE a > -5;",
+        );
+        becomes(
+            "SELECT 'for ${who}, ${name}' FROM a;",
+            "SELECT 'for it''s, orders' FROM a;",
+        );
+        becomes(
+            "SELECT '$${who}', $${name} FROM a;",
+            "SELECT '${who}', ${name} FROM a;",
+        );
+        becomes(
+            "SELECT '${unknown}' FROM ${unknown};",
+            "SELECT '${unknown}' FROM ${unknown};",
+        );
     }
 
     #[test]
     fn variables_cannot_make_a_statement_arbitrarily_long() {
         let variables = [("a".to_owned(), "a".repeat(1 << 20))].into();
         for text in ["${a} ".repeat(17), format!("'{}'", "${a}".repeat(17))] {
-            assert!(substitute(&text, &variables).unwrap_err().message.contains("more than 16777216 bytes"));
+            assert!(
+                substitute(&text, &variables)
+                    .unwrap_err()
+                    .message
+                    .contains("more than 16777216 bytes")
+            );
         }
     }
 
     #[test]
     fn a_value_hides_no_clause_in_a_comment() {
-        becomes("SELECT * FROM ${noted} WHERE b;", "SELECT * FROM a WHERE b;");
+        becomes(
+            "SELECT * FROM ${noted} WHERE b;",
+            "SELECT * FROM a WHERE b;",
+        );
         becomes("SELECT a-${limit} FROM b;", "SELECT a- -5 FROM b;");
     }
 
     #[test]
     fn a_value_is_never_a_statement() {
-        becomes("DROP STREAM ${bad};", "Illegal argument at Line: 1, Col: 13.");
-        becomes("SELECT '${bad}' FROM a;", "SELECT 'x; DROP STREAM x' FROM a;");
+        becomes(
+            "DROP STREAM ${bad};",
+            "Illegal argument at Line: 1, Col: 13.",
+        );
+        becomes(
+            "SELECT '${bad}' FROM a;",
+            "SELECT 'x; DROP STREAM x' FROM a;",
+        );
     }
 }

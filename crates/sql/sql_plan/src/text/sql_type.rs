@@ -82,7 +82,10 @@ impl SqlType {
 
     /// Whether it is INTEGER, BIGINT, DECIMAL or DOUBLE.
     pub fn is_numeric(&self) -> bool {
-        matches!(self, Self::Integer | Self::Bigint | Self::Decimal { .. } | Self::Double)
+        matches!(
+            self,
+            Self::Integer | Self::Bigint | Self::Decimal { .. } | Self::Double
+        )
     }
 
     /// Whether it is TIME, DATE or TIMESTAMP.

@@ -39,12 +39,19 @@ impl Interval {
     /// Returns the name and the length of a unit that is written in any case, singular or plural.
     pub(crate) fn unit(word: &str) -> Option<(&'static str, Self)> {
         let singular = word.strip_suffix(['s', 'S']).unwrap_or(word);
-        UNITS.iter().copied().find(|(name, _)| name.eq_ignore_ascii_case(singular))
+        UNITS
+            .iter()
+            .copied()
+            .find(|(name, _)| name.eq_ignore_ascii_case(singular))
     }
 
     /// Returns the name of a field of EXTRACT.
     pub(crate) fn field(word: &str) -> Option<&'static str> {
-        let other = || FIELDS.into_iter().find(|name| name.eq_ignore_ascii_case(word));
+        let other = || {
+            FIELDS
+                .into_iter()
+                .find(|name| name.eq_ignore_ascii_case(word))
+        };
         Self::unit(word).map(|(name, _)| name).or_else(other)
     }
 
@@ -61,11 +68,18 @@ impl Interval {
         while let Some(number) = words.next() {
             let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
             let divisor = 10_i64.checked_pow(fraction.len().try_into().ok()?)?;
-            let part = Self::unit(words.next()?)?.1.times([whole, fraction].concat().parse().ok()?)?;
-            let add = |sum: i64, part: i64| sum.checked_add(part / divisor).filter(|_| part % divisor == 0);
+            let part = Self::unit(words.next()?)?
+                .1
+                .times([whole, fraction].concat().parse().ok()?)?;
+            let add = |sum: i64, part: i64| {
+                sum.checked_add(part / divisor)
+                    .filter(|_| part % divisor == 0)
+            };
             sum = Some(match (sum.or(part.times(0))?, part) {
                 (Self::Months(sum), Self::Months(part)) => Self::Months(add(sum, part)?),
-                (Self::Milliseconds(sum), Self::Milliseconds(part)) => Self::Milliseconds(add(sum, part)?),
+                (Self::Milliseconds(sum), Self::Milliseconds(part)) => {
+                    Self::Milliseconds(add(sum, part)?)
+                }
                 _ => return None,
             });
         }
@@ -91,12 +105,23 @@ impl Expression {
 
     /// Returns the length of an INTERVAL literal, unless it counts months.
     pub fn interval_ms(&self) -> Option<i64> {
-        if let Interval::Milliseconds(length) = self.interval()? { Some(length) } else { None }
+        if let Interval::Milliseconds(length) = self.interval()? {
+            Some(length)
+        } else {
+            None
+        }
     }
 
     /// Returns the call that a name such as CURRENT_DATE stands for, where no column has that name.
     pub fn as_clock(&self) -> Option<Self> {
-        let Self::Column { source: None, name, at } = self else { return None };
+        let Self::Column {
+            source: None,
+            name,
+            at,
+        } = self
+        else {
+            return None;
+        };
         matches!(
             name.to_uppercase().as_str(),
             "CURRENT_DATE" | "CURRENT_TIME" | "CURRENT_TIMESTAMP" | "LOCALTIMESTAMP"
@@ -106,7 +131,11 @@ impl Expression {
 }
 
 fn call(name: &str, arguments: Vec<Expression>, at: Location) -> Expression {
-    Expression::Call(Call { name: name.to_owned(), arguments, at })
+    Expression::Call(Call {
+        name: name.to_owned(),
+        arguments,
+        at,
+    })
 }
 
 fn text(value: &str) -> Expression {
@@ -138,7 +167,11 @@ impl Parser<'_> {
     /// Reads `INTERVAL '5' MINUTE`, `INTERVAL 5 MINUTES` or `INTERVAL '5 minutes'`.
     pub(super) fn interval_literal(&mut self) -> Result<Expression> {
         let (at, token) = (self.advance().at, self.advance());
-        let mut length = if token.kind == Kind::String { token.unquoted() } else { token.text.to_owned() };
+        let mut length = if token.kind == Kind::String {
+            token.unquoted()
+        } else {
+            token.text.to_owned()
+        };
         if !length.contains(char::is_alphabetic) && self.peek().kind == Kind::Word {
             length = format!("{length} {}", self.advance().text);
             // Flink wants the number of digits, as in `DAY(3)`.
@@ -152,22 +185,42 @@ impl Parser<'_> {
                 "Write INTERVAL '5' MINUTE or INTERVAL '1 hour 30 minutes'. Months and years need an interval of their own.",
             ));
         }
-        Ok(call("INTERVAL", vec![text(&length.to_uppercase())], Location(at)))
+        Ok(call(
+            "INTERVAL",
+            vec![text(&length.to_uppercase())],
+            Location(at),
+        ))
     }
 
     /// Reads the rest of IS TRUE, IS FALSE, ILIKE or SIMILAR TO.
-    pub(super) fn standard_predicate(&mut self, value: Expression, at: Location) -> Result<Expression> {
+    pub(super) fn standard_predicate(
+        &mut self,
+        value: Expression,
+        at: Location,
+    ) -> Result<Expression> {
         let word = self.advance();
         if word.is("TRUE") || word.is("FALSE") {
-            let (left, right) = (Box::new(value), Box::new(Expression::Boolean(word.is("TRUE"))));
-            let differs = Expression::Comparison { operator: Comparison::DistinctFrom, left, right, at };
+            let (left, right) = (
+                Box::new(value),
+                Box::new(Expression::Boolean(word.is("TRUE"))),
+            );
+            let differs = Expression::Comparison {
+                operator: Comparison::DistinctFrom,
+                left,
+                right,
+                at,
+            };
             return Ok(Expression::Not(Box::new(differs)));
         }
         if word.is("SIMILAR") {
             self.need("TO")?;
         }
         let pattern = self.further_value()?;
-        let escape = if self.take("ESCAPE") { Some(self.escape()?) } else { None };
+        let escape = if self.take("ESCAPE") {
+            Some(self.escape()?)
+        } else {
+            None
+        };
         if word.is("SIMILAR") {
             return Ok(call(
                 "SIMILAR_TO",
@@ -176,10 +229,17 @@ impl Parser<'_> {
             ));
         }
         if escape.is_some_and(char::is_alphabetic) {
-            return Err(self.wrong(word.at, "The escape character of ILIKE cannot be a letter.".to_owned()));
+            return Err(self.wrong(
+                word.at,
+                "The escape character of ILIKE cannot be a letter.".to_owned(),
+            ));
         }
         let [value, pattern] = [value, pattern].map(|part| Box::new(call("LCASE", vec![part], at)));
-        Ok(Expression::Like { value, pattern, escape })
+        Ok(Expression::Like {
+            value,
+            pattern,
+            escape,
+        })
     }
 
     /// Reads the arguments of a call and its closing bracket. Some functions have words between them.
@@ -200,8 +260,14 @@ impl Parser<'_> {
 
     fn with_leading_word(&mut self, name: &str, at: Location) -> Result<Option<Expression>> {
         let (first, second) = (self.peek(), self.peek_at(1));
-        let unit = Interval::unit(first.text).filter(|_| second.is(",")).map(|(unit, _)| unit);
-        let sides = [("BOTH", "BTRIM"), ("LEADING", "LTRIM"), ("TRAILING", "RTRIM")];
+        let unit = Interval::unit(first.text)
+            .filter(|_| second.is(","))
+            .map(|(unit, _)| unit);
+        let sides = [
+            ("BOTH", "BTRIM"),
+            ("LEADING", "LTRIM"),
+            ("TRAILING", "RTRIM"),
+        ];
         let side = sides.iter().find(|(side, _)| first.is(side));
         let has_operand = second.kind == Kind::String || second.is("FROM") || Self::is_name(second);
         Ok(Some(match (name, unit, side) {
@@ -228,11 +294,19 @@ impl Parser<'_> {
                 };
                 let one = call("INTERVAL", vec![text(&format!("1 {unit}"))], at);
                 self.grow(self.height)?;
-                combine(second, Arithmetic::Add, combine(first, Arithmetic::Multiply, one))
+                combine(
+                    second,
+                    Arithmetic::Add,
+                    combine(first, Arithmetic::Multiply, one),
+                )
             }
             ("TRIM", _, Some((_, function))) if has_operand => {
                 self.advance();
-                let characters = if self.peek().is("FROM") { text(" ") } else { self.value()? };
+                let characters = if self.peek().is("FROM") {
+                    text(" ")
+                } else {
+                    self.value()?
+                };
                 self.need("FROM")?;
                 call(function, vec![self.further_value()?, characters], at)
             }
@@ -273,7 +347,10 @@ impl Parser<'_> {
             }
             "TRY_CAST" if self.take("AS") => {
                 let (height, value) = (self.height, Box::new(arguments.remove(0)));
-                arguments.push(Expression::Cast { value, kind: self.sql_type()? });
+                arguments.push(Expression::Cast {
+                    value,
+                    kind: self.sql_type()?,
+                });
                 self.grow(height)?;
                 "TRY"
             }
@@ -284,7 +361,9 @@ impl Parser<'_> {
 
     /// Reads `FILTER (WHERE condition)`, if it follows a call.
     fn filter_clause(&mut self, mut expression: Expression) -> Result<Expression> {
-        if let Expression::Call(Call { name, arguments, .. }) = &mut expression
+        if let Expression::Call(Call {
+            name, arguments, ..
+        }) = &mut expression
             && self.peek_at(1).is("(")
             && self.take_extension("FILTER")
         {
@@ -295,9 +374,20 @@ impl Parser<'_> {
             self.need(")")?;
             self.grow(height.max(self.height + 1))?;
             if SKIP_NULLS.split(' ').any(|known| known == name.as_str()) {
-                let result = if arguments.is_empty() { Expression::Integer(1) } else { arguments.remove(0) };
-                let branches = vec![Branch { condition: first, result }];
-                first = Expression::Case { operand: None, branches, otherwise: None };
+                let result = if arguments.is_empty() {
+                    Expression::Integer(1)
+                } else {
+                    arguments.remove(0)
+                };
+                let branches = vec![Branch {
+                    condition: first,
+                    result,
+                }];
+                first = Expression::Case {
+                    operand: None,
+                    branches,
+                    otherwise: None,
+                };
             } else {
                 name.push_str(FILTERED);
             }

@@ -1,8 +1,8 @@
 //! Reads statements: everything around queries and expressions.
 use super::{
-    Column, ColumnRole, CreateAs, CreateSource, Description, Error, Expression, InsertValues, Listing,
-    Location, Print, Property, QuerySelection, Result, SourceKind, SqlType, Statement, lexer::Kind,
-    parser::Parser,
+    Column, ColumnRole, CreateAs, CreateSource, Description, Error, Expression, InsertValues,
+    Listing, Location, Print, Property, QuerySelection, Result, SourceKind, SqlType, Statement,
+    lexer::Kind, parser::Parser,
 };
 use base::ColdSort;
 
@@ -39,7 +39,10 @@ impl Parser<'_> {
             () if self.take("DEFINE") => {
                 let name = self.variable()?;
                 self.need("=")?;
-                Ok(Statement::Define { name, value: self.string()? })
+                Ok(Statement::Define {
+                    name,
+                    value: self.string()?,
+                })
             }
             () if self.take("UNDEFINE") => self.variable().map(Statement::Undefine),
             () if self.take("ALTER") => self.alter(),
@@ -68,7 +71,11 @@ impl Parser<'_> {
     }
 
     fn selection(&mut self) -> Result<QuerySelection> {
-        if self.take("ALL") { Ok(QuerySelection::All) } else { self.name().map(QuerySelection::Id) }
+        if self.take("ALL") {
+            Ok(QuerySelection::All)
+        } else {
+            self.name().map(QuerySelection::Id)
+        }
     }
 
     fn if_not_exists(&mut self) -> bool {
@@ -86,7 +93,11 @@ impl Parser<'_> {
                 let if_not_exists = self.if_not_exists();
                 let name = self.name()?;
                 self.need("AS")?;
-                return Ok(Statement::CreateType { if_not_exists, name, kind: self.sql_type()? });
+                return Ok(Statement::CreateType {
+                    if_not_exists,
+                    name,
+                    kind: self.sql_type()?,
+                });
             }
             let sink = self.at("SINK");
             if (sink || self.peek().is("SOURCE")) && self.peek_at(1).is("CONNECTOR") {
@@ -104,10 +115,16 @@ impl Parser<'_> {
             }
         }
         let read_only = self.take("SOURCE");
-        let Some(kind) = self.source_kind() else { return Err(self.no_such_statement()) };
+        let Some(kind) = self.source_kind() else {
+            return Err(self.no_such_statement());
+        };
         let if_not_exists = self.if_not_exists();
         let name = self.name()?;
-        let columns = if self.take("(") { self.list(")", Self::column)? } else { Vec::new() };
+        let columns = if self.take("(") {
+            self.list(")", Self::column)?
+        } else {
+            Vec::new()
+        };
         let properties = self.with()?;
         if columns.is_empty() && !read_only && self.take("AS") {
             let query = self.query(true)?;
@@ -120,7 +137,15 @@ impl Parser<'_> {
                 query,
             }));
         }
-        let source = CreateSource { kind, or_replace, read_only, if_not_exists, name, columns, properties };
+        let source = CreateSource {
+            kind,
+            or_replace,
+            read_only,
+            if_not_exists,
+            name,
+            columns,
+            properties,
+        };
         Ok(Statement::CreateSource(source))
     }
 
@@ -146,7 +171,12 @@ impl Parser<'_> {
         } else {
             ColumnRole::Value
         };
-        Ok(Column { name, kind, role, at })
+        Ok(Column {
+            name,
+            kind,
+            role,
+            at,
+        })
     }
 
     /// A WITH clause in the order that it is printed in: by name.
@@ -166,7 +196,11 @@ impl Parser<'_> {
         self.need("(")?;
         self.list(")", |parser| {
             let quoted = parser.peek().kind == Kind::String;
-            let name = if quoted { parser.string()? } else { parser.name()? };
+            let name = if quoted {
+                parser.string()?
+            } else {
+                parser.name()?
+            };
             parser.need("=")?;
             let value = parser.primary()?;
             match value {
@@ -186,15 +220,29 @@ impl Parser<'_> {
         self.need("INTO")?;
         let target = self.name()?;
         if self.at_query() || self.at("WITH") {
-            let properties = if self.at_query() { Vec::new() } else { self.with()? };
-            return Ok(Statement::InsertInto { target, properties, query: self.query(true)? });
+            let properties = if self.at_query() {
+                Vec::new()
+            } else {
+                self.with()?
+            };
+            return Ok(Statement::InsertInto {
+                target,
+                properties,
+                query: self.query(true)?,
+            });
         }
-        let InsertValues { target, columns, values } = self.insert_values(target, "VALUES")?;
+        let InsertValues {
+            target,
+            columns,
+            values,
+        } = self.insert_values(target, "VALUES")?;
         let mut rows = vec![values];
         while self.take(",") {
             rows.push(self.row()?);
         }
-        Ok(Statement::InsertValues(InsertValues::of_rows(target, columns, rows)))
+        Ok(Statement::InsertValues(InsertValues::of_rows(
+            target, columns, rows,
+        )))
     }
 
     fn delete(&mut self) -> Result<Statement> {
@@ -203,9 +251,15 @@ impl Parser<'_> {
         self.sources.push(target.clone());
         if !self.take("WHERE") {
             let hint = "DELETE needs a WHERE clause that names keys. To delete all rows, use DROP TABLE ... DELETE TOPIC.";
-            return Err(Error { hint: Some(hint.to_owned()), ..self.unexpected() });
+            return Err(Error {
+                hint: Some(hint.to_owned()),
+                ..self.unexpected()
+            });
         }
-        Ok(Statement::InsertValues(InsertValues::deletion(target, self.expression()?)))
+        Ok(Statement::InsertValues(InsertValues::deletion(
+            target,
+            self.expression()?,
+        )))
     }
 
     fn row(&mut self) -> Result<Vec<Expression>> {
@@ -214,25 +268,46 @@ impl Parser<'_> {
     }
 
     fn insert_values(&mut self, target: String, keyword: &'static str) -> Result<InsertValues> {
-        let columns = if self.take("(") { self.list(")", Self::name)? } else { Vec::new() };
+        let columns = if self.take("(") {
+            self.list(")", Self::name)?
+        } else {
+            Vec::new()
+        };
         self.need(keyword)?;
-        Ok(InsertValues { target, columns, values: self.row()? })
+        Ok(InsertValues {
+            target,
+            columns,
+            values: self.row()?,
+        })
     }
 
     fn drop_statement(&mut self) -> Result<Statement> {
         if self.take("TYPE") {
             let if_exists = self.if_exists();
-            return Ok(Statement::DropType { if_exists, name: self.name()? });
+            return Ok(Statement::DropType {
+                if_exists,
+                name: self.name()?,
+            });
         }
         if self.take("CONNECTOR") {
             let if_exists = self.if_exists();
-            return Ok(Statement::DropConnector { if_exists, name: self.name()? });
+            return Ok(Statement::DropConnector {
+                if_exists,
+                name: self.name()?,
+            });
         }
-        let Some(kind) = self.source_kind() else { return Err(self.no_such_statement()) };
+        let Some(kind) = self.source_kind() else {
+            return Err(self.no_such_statement());
+        };
         let if_exists = self.if_exists();
         let name = self.name()?;
         let delete_topic = self.take_all(&["DELETE", "TOPIC"]);
-        Ok(Statement::DropSource { kind, if_exists, name, delete_topic })
+        Ok(Statement::DropSource {
+            kind,
+            if_exists,
+            name,
+            delete_topic,
+        })
     }
 
     fn source_kind(&mut self) -> Option<SourceKind> {
@@ -248,15 +323,24 @@ impl Parser<'_> {
     fn listing(&mut self) -> Result<Statement> {
         let all = self.take("ALL");
         let listing = match () {
-            () if self.take("TOPICS") => Listing::Topics { all, extended: self.take("EXTENDED") },
+            () if self.take("TOPICS") => Listing::Topics {
+                all,
+                extended: self.take("EXTENDED"),
+            },
             () if all => return Err(self.unexpected()),
             () if self.take("PROPERTIES") => Listing::Properties,
-            () if self.take("STREAMS") => Listing::Streams { extended: self.take("EXTENDED") },
-            () if self.take("TABLES") => Listing::Tables { extended: self.take("EXTENDED") },
+            () if self.take("STREAMS") => Listing::Streams {
+                extended: self.take("EXTENDED"),
+            },
+            () if self.take("TABLES") => Listing::Tables {
+                extended: self.take("EXTENDED"),
+            },
             () if self.take("FUNCTIONS") => Listing::Functions,
             () if self.take("TYPES") => Listing::Types,
             () if self.take("VARIABLES") => Listing::Variables,
-            () if self.take("QUERIES") => Listing::Queries { extended: self.take("EXTENDED") },
+            () if self.take("QUERIES") => Listing::Queries {
+                extended: self.take("EXTENDED"),
+            },
             () if self.take("CONNECTORS") => Listing::Connectors { sink: None },
             () if self.take("CONNECTOR") => {
                 self.need("PLUGINS")?;
@@ -275,28 +359,46 @@ impl Parser<'_> {
     fn description(&mut self) -> Result<Statement> {
         let named = Self::is_name(self.peek_at(1));
         let description = match () {
-            () if self.take("STREAMS") => Description::Streams { extended: self.take("EXTENDED") },
+            () if self.take("STREAMS") => Description::Streams {
+                extended: self.take("EXTENDED"),
+            },
             () if self.take("CONNECTOR") => Description::Connector(self.name()?),
             () if named && self.take("FUNCTION") => Description::Function(self.name()?),
-            () if self.take("TABLES") => Description::Tables { extended: self.take("EXTENDED") },
-            () => Description::Source { name: self.name()?, extended: self.take("EXTENDED") },
+            () if self.take("TABLES") => Description::Tables {
+                extended: self.take("EXTENDED"),
+            },
+            () => Description::Source {
+                name: self.name()?,
+                extended: self.take("EXTENDED"),
+            },
         };
         Ok(Statement::Describe(description))
     }
 
     fn explain(&mut self) -> Result<Statement> {
-        if Self::is_name(self.peek()) && (self.peek_at(1).is(";") || self.peek_at(1).kind == Kind::End) {
+        if Self::is_name(self.peek())
+            && (self.peek_at(1).is(";") || self.peek_at(1).kind == Kind::End)
+        {
             return self.name().map(Statement::ExplainQuery);
         }
-        self.statement().map(|statement| Statement::Explain(Box::new(statement)))
+        self.statement()
+            .map(|statement| Statement::Explain(Box::new(statement)))
     }
 
     fn print(&mut self) -> Result<Statement> {
         let topic = self.topic()?;
         let from_beginning = self.take_all(&["FROM", "BEGINNING"]);
-        let interval =
-            if self.take("INTERVAL") || self.take("SAMPLE") { Some(self.integer()?) } else { None };
-        Ok(Statement::Print(Print { topic, from_beginning, interval, limit: self.limit()? }))
+        let interval = if self.take("INTERVAL") || self.take("SAMPLE") {
+            Some(self.integer()?)
+        } else {
+            None
+        };
+        Ok(Statement::Print(Print {
+            topic,
+            from_beginning,
+            interval,
+            limit: self.limit()?,
+        }))
     }
 
     /// A topic's name keeps its case, quoted or not.
@@ -306,7 +408,11 @@ impl Parser<'_> {
             return self.string();
         }
         let name = self.name()?;
-        Ok(if token.kind == Kind::QuotedName { name } else { token.text.to_owned() })
+        Ok(if token.kind == Kind::QuotedName {
+            name
+        } else {
+            token.text.to_owned()
+        })
     }
 
     fn alter(&mut self) -> Result<Statement> {
@@ -320,9 +426,15 @@ impl Parser<'_> {
             let (name, value) = self.assignment()?;
             return Ok(Statement::AlterSystem { name, value });
         }
-        let Some(kind) = self.source_kind() else { return Err(self.no_such_statement()) };
+        let Some(kind) = self.source_kind() else {
+            return Err(self.no_such_statement());
+        };
         let name = self.name()?;
-        Ok(Statement::AlterSource { kind, name, added: self.separated(Self::added_column)? })
+        Ok(Statement::AlterSource {
+            kind,
+            name,
+            added: self.separated(Self::added_column)?,
+        })
     }
 
     fn added_column(&mut self) -> Result<(String, SqlType)> {
@@ -338,19 +450,34 @@ impl Parser<'_> {
         if self.script {
             if self.take_all(&["NULL", "VALUES"]) {
                 let target = self.name()?;
-                return self.insert_values(target, "KEY").map(Statement::AssertTombstone);
+                return self
+                    .insert_values(target, "KEY")
+                    .map(Statement::AssertTombstone);
             }
             if self.take("VALUES") {
                 let target = self.name()?;
-                return self.insert_values(target, "VALUES").map(Statement::AssertValues);
+                return self
+                    .insert_values(target, "VALUES")
+                    .map(Statement::AssertValues);
             }
             if let Some(kind) = self.source_kind() {
                 let name = self.name()?;
-                let columns = if self.take("(") { self.list(")", Self::column)? } else { Vec::new() };
+                let columns = if self.take("(") {
+                    self.list(")", Self::column)?
+                } else {
+                    Vec::new()
+                };
                 let (or_replace, read_only, if_not_exists) = (false, false, false);
                 let properties = self.with()?;
-                let source =
-                    CreateSource { kind, or_replace, read_only, if_not_exists, name, columns, properties };
+                let source = CreateSource {
+                    kind,
+                    or_replace,
+                    read_only,
+                    if_not_exists,
+                    name,
+                    columns,
+                    properties,
+                };
                 return Ok(Statement::AssertSource(source));
             }
         }
@@ -358,20 +485,47 @@ impl Parser<'_> {
         if self.take("TOPIC") {
             let topic = self.topic()?;
             let properties = self.with()?;
-            let timeout = if self.take("TIMEOUT") { Some(self.span()?) } else { None };
-            return Ok(Statement::AssertTopic { exists, topic, properties, timeout });
+            let timeout = if self.take("TIMEOUT") {
+                Some(self.span()?)
+            } else {
+                None
+            };
+            return Ok(Statement::AssertTopic {
+                exists,
+                topic,
+                properties,
+                timeout,
+            });
         }
         if !self.take("SCHEMA") {
             return Err(self.no_such_statement());
         }
-        let subject = if self.take("SUBJECT") { Some(self.topic()?) } else { None };
-        let id = if self.take("ID") { Some(self.integer()?) } else { None };
+        let subject = if self.take("SUBJECT") {
+            Some(self.topic()?)
+        } else {
+            None
+        };
+        let id = if self.take("ID") {
+            Some(self.integer()?)
+        } else {
+            None
+        };
         if subject.is_none() && id.is_none() {
-            return Err(
-                self.wrong(self.peek().at, "ASSERT SCHEMA must include a subject name or an id.".to_owned())
-            );
+            return Err(self.wrong(
+                self.peek().at,
+                "ASSERT SCHEMA must include a subject name or an id.".to_owned(),
+            ));
         }
-        let timeout = if self.take("TIMEOUT") { Some(self.span()?) } else { None };
-        Ok(Statement::AssertSchema { exists, subject, id, timeout })
+        let timeout = if self.take("TIMEOUT") {
+            Some(self.span()?)
+        } else {
+            None
+        };
+        Ok(Statement::AssertSchema {
+            exists,
+            subject,
+            id,
+            timeout,
+        })
     }
 }

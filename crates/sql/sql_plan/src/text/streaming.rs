@@ -1,7 +1,7 @@
 //! Reads OVER, window table functions, and the statements about views.
 use super::{
-    Call, Expression, Frame, Location, Over, OverWindow, Query, Relation, Result, SelectItem, ViewStatement,
-    WINDOWS_FUNCTION, lexer::Kind, parser::Parser,
+    Call, Expression, Frame, Location, Over, OverWindow, Query, Relation, Result, SelectItem,
+    ViewStatement, WINDOWS_FUNCTION, lexer::Kind, parser::Parser,
 };
 
 /// Maximum number of calls with OVER in one SELECT.
@@ -14,15 +14,22 @@ impl Parser<'_> {
         if !self.peek().is("OVER") || !(next.is("(") || Self::is_name(next)) {
             return Ok(function);
         }
-        let Expression::Call(call) = function else { return Err(self.unexpected()) };
+        let Expression::Call(call) = function else {
+            return Err(self.unexpected());
+        };
         self.advance();
         if !next.is("(") {
             return Ok(Over::named(Expression::Call(call), self.name()?));
         }
         let height = self.height;
-        let over = Over { function: call, window: self.nested(Self::over_window)? }.into_expression();
+        let over = Over {
+            function: call,
+            window: self.nested(Self::over_window)?,
+        }
+        .into_expression();
         if over.parts().skip(1).any(Over::is) {
-            return Err(self.refusal("Window functions cannot be nested. Put the inner one into a subquery."));
+            return Err(self
+                .refusal("Window functions cannot be nested. Put the inner one into a subquery."));
         }
         self.grow(height.max(self.height) + 2)?;
         Ok(over)
@@ -35,22 +42,35 @@ impl Parser<'_> {
 
     fn over_window(&mut self) -> Result<OverWindow> {
         self.need("(")?;
-        let partition_by =
-            if self.take_all(&["PARTITION", "BY"]) { self.separated(Self::expression)? } else { Vec::new() };
+        let partition_by = if self.take_all(&["PARTITION", "BY"]) {
+            self.separated(Self::expression)?
+        } else {
+            Vec::new()
+        };
         let height = self.height;
-        let order_by =
-            if self.take_all(&["ORDER", "BY"]) { self.separated(Self::sort_key)? } else { Vec::new() };
+        let order_by = if self.take_all(&["ORDER", "BY"]) {
+            self.separated(Self::sort_key)?
+        } else {
+            Vec::new()
+        };
         let height = height.max(self.height);
         let frame = self.frame()?;
         self.need(")")?;
         self.height = height;
-        Ok(OverWindow { partition_by, order_by, frame })
+        Ok(OverWindow {
+            partition_by,
+            order_by,
+            frame,
+        })
     }
 
     fn frame(&mut self) -> Result<Frame> {
         let is_range = !self.take("ROWS");
         if is_range && !self.take("RANGE") {
-            return Ok(Frame { is_range, preceding: None });
+            return Ok(Frame {
+                is_range,
+                preceding: None,
+            });
         }
         let has_end = self.take("BETWEEN");
         let (preceding, looks_back) = if self.take_all(&["CURRENT", "ROW"]) {
@@ -68,13 +88,18 @@ impl Parser<'_> {
         if !looks_back || (has_end && !self.take_all(&["AND", "CURRENT", "ROW"])) {
             return Err(self.refusal("A frame must begin with PRECEDING and end with CURRENT ROW, because a stream cannot look ahead."));
         }
-        Ok(Frame { is_range, preceding })
+        Ok(Frame {
+            is_range,
+            preceding,
+        })
     }
 
     fn interval_length(&mut self) -> Result<i64> {
         let length = self.primary()?.interval_ms();
         length.ok_or_else(|| {
-            self.refusal("This needs an interval of days or a shorter unit, such as INTERVAL '10' SECOND.")
+            self.refusal(
+                "This needs an interval of days or a shorter unit, such as INTERVAL '10' SECOND.",
+            )
         })
     }
 
@@ -100,7 +125,11 @@ impl Parser<'_> {
         self.advance();
         self.relations += 1;
         // As a selected value, the condition gets its windows and its checks.
-        query.select.push(SelectItem::Expression { value: self.expression()?, alias: None, at: query.at });
+        query.select.push(SelectItem::Expression {
+            value: self.expression()?,
+            alias: None,
+            at: query.at,
+        });
         query = self.with_named_windows(query, &windows)?;
         match (query.has_over(), query.select.pop()) {
             (true, Some(SelectItem::Expression { value, .. })) => {
@@ -111,34 +140,56 @@ impl Parser<'_> {
     }
 
     /// Puts windows in the place of their names.
-    fn with_named_windows(&self, mut query: Query, windows: &[(String, OverWindow)]) -> Result<Query> {
-        if query.clause_values().iter().any(|value| value.any(&Over::is)) {
-            return Err(self
-                .refusal("OVER can only stand in SELECT and QUALIFY. Write the condition behind QUALIFY."));
+    fn with_named_windows(
+        &self,
+        mut query: Query,
+        windows: &[(String, OverWindow)],
+    ) -> Result<Query> {
+        if query
+            .clause_values()
+            .iter()
+            .any(|value| value.any(&Over::is))
+        {
+            return Err(self.refusal(
+                "OVER can only stand in SELECT and QUALIFY. Write the condition behind QUALIFY.",
+            ));
         }
         if !query.has_over() {
             return Ok(query);
         }
-        if query.selected_values().flat_map(Expression::parts).filter(|part| Over::is(part)).count()
+        if query
+            .selected_values()
+            .flat_map(Expression::parts)
+            .filter(|part| Over::is(part))
+            .count()
             > MAX_WINDOW_FUNCTIONS
         {
-            return Err(
-                self.refusal(&format!("A SELECT can have at most {MAX_WINDOW_FUNCTIONS} window functions."))
-            );
+            return Err(self.refusal(&format!(
+                "A SELECT can have at most {MAX_WINDOW_FUNCTIONS} window functions."
+            )));
         }
         for item in &mut query.select {
-            let (SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. }) = item
+            let (SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. }) =
+                item
             else {
                 continue;
             };
             *value = value.try_rewrite(&mut |part| {
-                let Some((function, name)) = Over::as_named(part) else { return Ok(None) };
-                let Some((_, window)) = windows.iter().find(|(known, _)| known == name) else {
-                    return Err(
-                        self.refusal(&format!("There is no window {name}. Add WINDOW {name} AS (...)."))
-                    );
+                let Some((function, name)) = Over::as_named(part) else {
+                    return Ok(None);
                 };
-                Ok(Some(Over { function: function.clone(), window: window.clone() }.into_expression()))
+                let Some((_, window)) = windows.iter().find(|(known, _)| known == name) else {
+                    return Err(self.refusal(&format!(
+                        "There is no window {name}. Add WINDOW {name} AS (...)."
+                    )));
+                };
+                Ok(Some(
+                    Over {
+                        function: function.clone(),
+                        window: window.clone(),
+                    }
+                    .into_expression(),
+                ))
             })?;
         }
         Ok(query)
@@ -155,30 +206,60 @@ impl Parser<'_> {
         }
         let at = Location(self.peek().at);
         self.take_all(&["TABLE", "("]);
-        let Some(function) = ["TUMBLE", "HOP", "CUMULATE"].into_iter().find(|name| self.take(name)) else {
+        let Some(function) = ["TUMBLE", "HOP", "CUMULATE"]
+            .into_iter()
+            .find(|name| self.take(name))
+        else {
             return Err(self.refusal("The window table functions are TUMBLE, HOP and CUMULATE. For sessions, write WINDOW SESSION (10 SECONDS) behind FROM."));
         };
         self.need("(")?;
         self.take("TABLE");
         let from = self.nested(|parser| parser.nested(Self::relation))?;
-        [",", "DESCRIPTOR", "("].into_iter().try_for_each(|word| self.need(word))?;
-        let time = Expression::Column { source: None, at: Location(self.peek().at), name: self.name()? };
+        [",", "DESCRIPTOR", "("]
+            .into_iter()
+            .try_for_each(|word| self.need(word))?;
+        let time = Expression::Column {
+            source: None,
+            at: Location(self.peek().at),
+            name: self.name()?,
+        };
         self.need(")")?;
         self.need(",")?;
         let step = self.interval_length()?;
-        let size =
-            if function == "TUMBLE" { step } else { self.need(",").and_then(|()| self.interval_length())? };
-        let offset = if self.take(",") { self.interval_length()? } else { 0 };
+        let size = if function == "TUMBLE" {
+            step
+        } else {
+            self.need(",").and_then(|()| self.interval_length())?
+        };
+        let offset = if self.take(",") {
+            self.interval_length()?
+        } else {
+            0
+        };
         self.need(")")?;
         if is_wrapped {
             self.need(")")?;
         }
         let [size, step, offset] = [size, step, offset].map(Expression::Bigint);
-        let arguments = vec![time, size, step, offset, Expression::Boolean(function == "CUMULATE")];
-        let value = Expression::Call(Call { name: WINDOWS_FUNCTION.to_owned(), arguments, at });
+        let arguments = vec![
+            time,
+            size,
+            step,
+            offset,
+            Expression::Boolean(function == "CUMULATE"),
+        ];
+        let value = Expression::Call(Call {
+            name: WINDOWS_FUNCTION.to_owned(),
+            arguments,
+            at,
+        });
         let alias = from.alias.clone();
         let mut query = Query::all_of(from);
-        query.select.push(SelectItem::Expression { value, alias: None, at });
+        query.select.push(SelectItem::Expression {
+            value,
+            alias: None,
+            at,
+        });
         Ok(Some(Relation::of_queries(&[query], alias, at)))
     }
 
@@ -189,7 +270,10 @@ impl Parser<'_> {
         }
         if self.take_all(&["DROP", "VIEW"]) {
             let if_exists = self.take_all(&["IF", "EXISTS"]);
-            return Ok(Some(ViewStatement::Drop { name: self.name()?, if_exists }));
+            return Ok(Some(ViewStatement::Drop {
+                name: self.name()?,
+                if_exists,
+            }));
         }
         let or_replace = self.take_all(&["CREATE", "OR", "REPLACE", "VIEW"]);
         if !or_replace && !self.take_all(&["CREATE", "VIEW"]) {

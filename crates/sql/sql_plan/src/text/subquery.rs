@@ -19,15 +19,21 @@ pub(super) struct NamedQuery {
 impl Parser<'_> {
     /// Whether a query begins here.
     pub(super) fn at_query(&mut self) -> bool {
-        let in_brackets =
-            self.peek().is("(") && ["SELECT", "WITH"].iter().any(|word| self.peek_at(1).is(word));
+        let in_brackets = self.peek().is("(")
+            && ["SELECT", "WITH"]
+                .iter()
+                .any(|word| self.peek_at(1).is(word));
         self.at("SELECT") || in_brackets || (self.peek().is("WITH") && !self.peek_at(1).is("("))
     }
 
     /// Reads a query. One that is kept running emits changes, even if it does not say so.
     pub(super) fn query(&mut self, persistent: bool) -> Result<Query> {
         let mut branches = self.branches()?;
-        let mut query = if branches.len() == 1 { branches.remove(0) } else { all_of(&branches) };
+        let mut query = if branches.len() == 1 {
+            branches.remove(0)
+        } else {
+            all_of(&branches)
+        };
         query.emit = query.emit.or(persistent.then_some(Emit::Changes));
         Ok(query)
     }
@@ -44,8 +50,11 @@ impl Parser<'_> {
         let mut branches = self.branch()?;
         let mut emit = None;
         loop {
-            let sort_keys =
-                if self.take_all(&["ORDER", "BY"]) { self.separated(Self::sort_key)? } else { Vec::new() };
+            let sort_keys = if self.take_all(&["ORDER", "BY"]) {
+                self.separated(Self::sort_key)?
+            } else {
+                Vec::new()
+            };
             emit = self.emit()?.or(emit);
             let limit = self.limit()?;
             let is_unlimited = sort_keys.is_empty() && limit.is_none();
@@ -66,8 +75,14 @@ impl Parser<'_> {
                 [only] if !has_own(only) => branches.remove(0),
                 _ => all_of(&branches),
             };
-            query.select.extend(sort_keys.into_iter().map(SortKey::into_item));
-            return Ok(vec![Query { emit: emit.or(query.emit), limit, ..query }]);
+            query
+                .select
+                .extend(sort_keys.into_iter().map(SortKey::into_item));
+            return Ok(vec![Query {
+                emit: emit.or(query.emit),
+                limit,
+                ..query
+            }]);
         }
     }
 
@@ -81,7 +96,8 @@ impl Parser<'_> {
     fn in_brackets(&mut self) -> Result<Vec<Query>> {
         self.need("(")?;
         // A query takes more of the stack than a bracket in an expression.
-        let branches = self.nested(|parser| parser.nested(|parser| parser.nested(Self::branches)))?;
+        let branches =
+            self.nested(|parser| parser.nested(|parser| parser.nested(Self::branches)))?;
         self.need(")")?;
         Ok(branches)
     }
@@ -90,23 +106,36 @@ impl Parser<'_> {
     fn named_query(&mut self, outer: usize) -> Result<()> {
         let at = Location(self.peek().at);
         let name = self.name()?;
-        if self.named_queries[outer..].iter().any(|known| known.relation.alias == name) {
-            return Err(self.wrong(at.0, format!("{at}: WITH has two queries with the name {name}.")));
+        if self.named_queries[outer..]
+            .iter()
+            .any(|known| known.relation.alias == name)
+        {
+            return Err(self.wrong(
+                at.0,
+                format!("{at}: WITH has two queries with the name {name}."),
+            ));
         }
         self.need("AS")?;
         let before = self.relations;
         let branches = self.in_brackets()?;
         let relation = Relation::of_queries(&branches, name, at);
-        self.named_queries.push(NamedQuery { relation, relations: self.relations - before });
+        self.named_queries.push(NamedQuery {
+            relation,
+            relations: self.relations - before,
+        });
         Ok(())
     }
 
     pub(super) fn sort_key(&mut self) -> Result<SortKey> {
         let value = self.expression()?;
         let descending = !self.take("ASC") && self.take("DESC");
-        let nulls_first =
-            self.take_all(&["NULLS", "FIRST"]) || (!self.take_all(&["NULLS", "LAST"]) && descending);
-        Ok(SortKey { value, descending, nulls_first })
+        let nulls_first = self.take_all(&["NULLS", "FIRST"])
+            || (!self.take_all(&["NULLS", "LAST"]) && descending);
+        Ok(SortKey {
+            value,
+            descending,
+            nulls_first,
+        })
     }
 
     fn emit(&mut self) -> Result<Option<Emit>> {
@@ -128,19 +157,29 @@ impl Parser<'_> {
             Relation::of_queries(&branches, SUBQUERY.to_owned(), at)
         } else {
             let name = self.name()?;
-            match self.named_queries.iter().rev().find(|known| known.relation.alias == name) {
+            match self
+                .named_queries
+                .iter()
+                .rev()
+                .find(|known| known.relation.alias == name)
+            {
                 Some(named) => {
                     self.relations += named.relations;
                     self.replaced_bytes += named.relation.name.len();
                     named.relation.clone()
                 }
-                None => Relation { alias: name.clone(), name, at },
+                None => Relation {
+                    alias: name.clone(),
+                    name,
+                    at,
+                },
             }
         };
         self.relations += 1;
         if self.relations > MAX_RELATIONS {
-            let message =
-                format!("{at}: A statement can read at most {MAX_RELATIONS} sources and subqueries.");
+            let message = format!(
+                "{at}: A statement can read at most {MAX_RELATIONS} sources and subqueries."
+            );
             return Err(self.wrong(at.0, message));
         }
         if self.replaced_bytes > MAX_REPLACED_BYTES {
@@ -174,9 +213,9 @@ impl Parser<'_> {
             ("FOR", "SYSTEM_TIME"),
         ];
         self.at_qualify()
-            || starts
-                .iter()
-                .any(|(first, second)| word.is(first) && (next.is(second) || next.kind == Kind::End))
+            || starts.iter().any(|(first, second)| {
+                word.is(first) && (next.is(second) || next.kind == Kind::End)
+            })
     }
 }
 
@@ -184,7 +223,10 @@ impl Parser<'_> {
 fn all_of(branches: &[Query]) -> Query {
     let at = branches[0].at;
     Query {
-        emit: branches.iter().any(|branch| branch.emit.is_some()).then_some(Emit::Changes),
+        emit: branches
+            .iter()
+            .any(|branch| branch.emit.is_some())
+            .then_some(Emit::Changes),
         ..Query::all_of(Relation::of_queries(branches, SUBQUERY.to_owned(), at))
     }
 }

@@ -85,11 +85,21 @@ impl Parser<'_> {
             return Ok(SqlType::Struct([].into()));
         }
         self.advance();
-        let fields =
-            self.optional_list(">", |parser| Ok(Field { name: parser.name()?, kind: parser.sql_type()? }))?;
+        let fields = self.optional_list(">", |parser| {
+            Ok(Field {
+                name: parser.name()?,
+                kind: parser.sql_type()?,
+            })
+        })?;
         let mut names = HashSet::new();
-        if let Some(field) = fields.iter().find(|field| !names.insert(field.name.as_str())) {
-            let message = format!("Duplicate field names found in STRUCT: '{} {}'", field.name, field.kind);
+        if let Some(field) = fields
+            .iter()
+            .find(|field| !names.insert(field.name.as_str()))
+        {
+            let message = format!(
+                "Duplicate field names found in STRUCT: '{} {}'",
+                field.name, field.kind
+            );
             return Err(self.wrong(at, message));
         }
         Ok(SqlType::Struct(fields.into()))
@@ -104,13 +114,15 @@ impl Parser<'_> {
         self.need(")")?;
         let wrong = |message: String| Err(self.wrong(at, message));
         match (u32::try_from(precision), u32::try_from(scale)) {
-            (Ok(0) | Err(_), _) => {
-                wrong(format!("DECIMAL precision must be >= 1: DECIMAL({precision},{scale})"))
-            }
-            (_, Err(_)) => wrong(format!("DECIMAL scale must be >= 0: DECIMAL({precision},{scale})")),
-            (Ok(precision), Ok(scale)) if precision < scale => {
-                wrong(format!("DECIMAL precision must be >= scale: DECIMAL({precision},{scale})"))
-            }
+            (Ok(0) | Err(_), _) => wrong(format!(
+                "DECIMAL precision must be >= 1: DECIMAL({precision},{scale})"
+            )),
+            (_, Err(_)) => wrong(format!(
+                "DECIMAL scale must be >= 0: DECIMAL({precision},{scale})"
+            )),
+            (Ok(precision), Ok(scale)) if precision < scale => wrong(format!(
+                "DECIMAL precision must be >= scale: DECIMAL({precision},{scale})"
+            )),
             (Ok(precision), Ok(scale)) => Ok(SqlType::Decimal { precision, scale }),
         }
     }

@@ -12,16 +12,18 @@ enum Place {
     Before,
 }
 
-const GROUP: &str =
-    "Use GROUP BY with these columns and COUNT(*), which gives a table with one row for each value.";
+const GROUP: &str = "Use GROUP BY with these columns and COUNT(*), which gives a table with one row for each value.";
 const JOIN: &str = "Put the subquery into FROM or WITH, and join with it.";
 const ON: &str = "Write JOIN ... ON with one or more equalities.";
 const ONE_BY_ONE: &str = "Write one query for each set of columns.";
-const UPSERT: &str = "INSERT the whole row with the same key, which replaces the old row of a table.";
+const UPSERT: &str =
+    "INSERT the whole row with the same key, which replaces the old row of a table.";
 const TRANSACTION: &str = "Each statement takes effect by itself, so leave it out.";
 const DERIVE: &str = "Use CREATE STREAM ... AS SELECT or CREATE TABLE ... AS SELECT.";
-const COLUMNS: &str = "Make a new stream or table with CREATE ... AS SELECT. ALTER can only add columns.";
-const CHECK: &str = "Every column can be NULL. Filter rows with WHERE, or fill values in with COALESCE.";
+const COLUMNS: &str =
+    "Make a new stream or table with CREATE ... AS SELECT. ALTER can only add columns.";
+const CHECK: &str =
+    "Every column can be NULL. Filter rows with WHERE, or fill values in with COALESCE.";
 const SUBTRACT: &str =
     "LEFT JOIN the two queries, and keep the rows WHERE a column of the right side IS NULL.";
 const PAGE: &str =
@@ -41,15 +43,30 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
     ("BEGIN", Place::Start, "BEGIN", TRANSACTION),
     ("COMMIT", Place::Start, "COMMIT", TRANSACTION),
     ("ROLLBACK", Place::Start, "ROLLBACK", TRANSACTION),
-    ("GRANT", Place::Start, "GRANT", "Give access to the topics with Kafka's ACLs."),
-    ("TEMPORARY VIEW", Place::Error, "A temporary view", "Use CREATE VIEW, or WITH."),
+    (
+        "GRANT",
+        Place::Start,
+        "GRANT",
+        "Give access to the topics with Kafka's ACLs.",
+    ),
+    (
+        "TEMPORARY VIEW",
+        Place::Error,
+        "A temporary view",
+        "Use CREATE VIEW, or WITH.",
+    ),
     (
         "WATERMARK FOR",
         Place::Before,
         "WATERMARK FOR",
         "Name the column in WITH (TIMESTAMP='column'), and SET 'mainstem.sql.grace.period.ms' for a query.",
     ),
-    ("MATERIALIZED VIEW", Place::Error, "CREATE MATERIALIZED VIEW", DERIVE),
+    (
+        "MATERIALIZED VIEW",
+        Place::Error,
+        "CREATE MATERIALIZED VIEW",
+        DERIVE,
+    ),
     (
         "CREATE INDEX",
         Place::Error,
@@ -62,7 +79,12 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
     ("NOT NULL", Place::Error, "NOT NULL", CHECK),
     ("DEFAULT", Place::Error, "DEFAULT", CHECK),
     ("ON CONFLICT", Place::Error, "ON CONFLICT", UPSERT),
-    ("WITH RECURSIVE", Place::Before, "WITH RECURSIVE", "Write one join for each level."),
+    (
+        "WITH RECURSIVE",
+        Place::Before,
+        "WITH RECURSIVE",
+        "Write one join for each level.",
+    ),
     ("SELECT DISTINCT", Place::Error, "SELECT DISTINCT", GROUP),
     (
         "( DISTINCT",
@@ -71,7 +93,12 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
         "Use COUNT(DISTINCT x) or COLLECT_SET(x), or aggregate a subquery that has GROUP BY x.",
     ),
     ("EXISTS (", Place::Error, "EXISTS", JOIN),
-    ("( SELECT", Place::Error, "A subquery in an expression", JOIN),
+    (
+        "( SELECT",
+        Place::Error,
+        "A subquery in an expression",
+        JOIN,
+    ),
     (
         "UNION",
         Place::Error,
@@ -79,14 +106,29 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
         "Use UNION ALL. To remove duplicates, put it into a subquery and GROUP BY its columns.",
     ),
     ("EXCEPT", Place::Error, "EXCEPT", SUBTRACT),
-    ("INTERSECT", Place::Error, "INTERSECT", "JOIN the two queries on their columns."),
+    (
+        "INTERSECT",
+        Place::Error,
+        "INTERSECT",
+        "JOIN the two queries on their columns.",
+    ),
     ("USING (", Place::Error, "JOIN ... USING", ON),
     ("GROUPING SETS", Place::Error, "GROUPING SETS", ONE_BY_ONE),
     ("OFFSET", Place::Error, "OFFSET", PAGE),
     ("FETCH FIRST", Place::Error, "FETCH FIRST", "Use LIMIT."),
     ("SELECT TOP", Place::Before, "SELECT TOP", "Use LIMIT."),
-    ("LATERAL", Place::Error, "LATERAL", "Use EXPLODE(array) in SELECT."),
-    ("UNNEST (", Place::Error, "UNNEST", "Use EXPLODE(array) in SELECT."),
+    (
+        "LATERAL",
+        Place::Error,
+        "LATERAL",
+        "Use EXPLODE(array) in SELECT.",
+    ),
+    (
+        "UNNEST (",
+        Place::Error,
+        "UNNEST",
+        "Use EXPLODE(array) in SELECT.",
+    ),
     ("CROSS JOIN", Place::Before, "CROSS JOIN", ON),
     ("NATURAL JOIN", Place::Before, "NATURAL JOIN", ON),
 ];
@@ -95,8 +137,11 @@ const FEATURES: &[(&str, Place, &str, &str)] = &[
 pub(super) fn advice(tokens: &[Token<'_>], error: usize) -> Option<String> {
     let fits = |(words, place, ..): &&(&str, Place, &str, &str)| {
         let stands_at = |start: usize| {
-            let is_next =
-                |(ahead, word)| tokens.get(start + ahead).is_some_and(|token: &Token<'_>| token.is(word));
+            let is_next = |(ahead, word)| {
+                tokens
+                    .get(start + ahead)
+                    .is_some_and(|token: &Token<'_>| token.is(word))
+            };
             words.split(' ').enumerate().all(is_next)
         };
         match place {

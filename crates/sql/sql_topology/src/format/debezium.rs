@@ -1,7 +1,9 @@
 //! Reads Debezium's change events as the rows of a table.
 //!
 //! Units and scales come from the event's schema, or else from the table's ENCODINGS. They are never guessed.
-use super::{Codec, Topic, exact, first_json, from_json, json::Json, registered::position, time_of_day};
+use super::{
+    Codec, Topic, exact, first_json, from_json, json::Json, registered::position, time_of_day,
+};
 use crate::{
     catalogue::{ColumnEncoding, ENVELOPE, Format, FormatInfo},
     eval::RowError,
@@ -25,32 +27,54 @@ pub(super) struct Events {
 }
 
 /// Returns a codec that finds these columns in the field `after`.
-pub(super) fn codec(info: &FormatInfo, columns: Vec<Field>, topic: Topic<'_>) -> Result<Codec, Error> {
-    let (encodings, mut info, mut written) = (info.encodings(&columns)?, info.clone(), columns.clone());
+pub(super) fn codec(
+    info: &FormatInfo,
+    columns: Vec<Field>,
+    topic: Topic<'_>,
+) -> Result<Codec, Error> {
+    let (encodings, mut info, mut written) =
+        (info.encodings(&columns)?, info.clone(), columns.clone());
     info.properties.remove(ENVELOPE);
     for (column, encoding) in written.iter_mut().zip(&encodings) {
         if let (Format::Protobuf, Some(ColumnEncoding::TimeUnits(_))) = (info.format, encoding) {
             column.kind = as_numbers(&column.kind);
         }
     }
-    let fields = [("OP", SqlType::String), ("AFTER", SqlType::Struct(written.into()))];
-    let fields = fields.map(|(name, kind)| Field { name: name.to_owned(), kind });
+    let fields = [
+        ("OP", SqlType::String),
+        ("AFTER", SqlType::Struct(written.into())),
+    ];
+    let fields = fields.map(|(name, kind)| Field {
+        name: name.to_owned(),
+        kind,
+    });
     let events = Events {
         codec: Codec::for_topic(&info, &[], fields.into(), topic)?,
         columns: columns.clone(),
         encodings,
     };
-    Ok(Codec { format: info.format, columns, events: Some(Arc::new(events)), ..Codec::internal(Vec::new()) })
+    Ok(Codec {
+        format: info.format,
+        columns,
+        events: Some(Arc::new(events)),
+        ..Codec::internal(Vec::new())
+    })
 }
 
 fn as_numbers(kind: &SqlType) -> SqlType {
-    if let SqlType::Array(element) = kind { SqlType::array(as_numbers(element)) } else { SqlType::Bigint }
+    if let SqlType::Array(element) = kind {
+        SqlType::array(as_numbers(element))
+    } else {
+        SqlType::Bigint
+    }
 }
 
 impl Events {
     /// Returns the row after a change, and `None` for a deletion.
     pub(super) fn read(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, RowError> {
-        let Some(mut event) = self.event(bytes)? else { return Ok(None) };
+        let Some(mut event) = self.event(bytes)? else {
+            return Ok(None);
+        };
         match (event.pop(), event[0].as_str()) {
             (_, Some("d")) => Ok(None),
             (Some(Value::Struct(row)), Some("c" | "r" | "u")) => {
@@ -67,12 +91,21 @@ impl Events {
 
     /// Returns the fields `op` and `after`.
     fn event(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, RowError> {
-        let Some(registered) = &self.codec.registered else { return self.json_event(bytes) };
+        let Some(registered) = &self.codec.registered else {
+            return self.json_event(bytes);
+        };
         let mut event = registered.read(bytes, &self.codec.columns, false)?;
-        if let (Format::Protobuf, Some([_, Value::Struct(row)])) = (self.codec.format, event.as_deref_mut()) {
-            let schema = registered.decode(bytes).map_err(|error| error.to_string())?.schema;
+        if let (Format::Protobuf, Some([_, Value::Struct(row)])) =
+            (self.codec.format, event.as_deref_mut())
+        {
+            let schema = registered
+                .decode(bytes)
+                .map_err(|error| error.to_string())?
+                .schema;
             schema.map_or(Ok(()), |schema| check_units(&schema, &self.codec.columns))?;
-            for ((value, column), encoding) in row.iter_mut().zip(&self.columns).zip(&self.encodings) {
+            for ((value, column), encoding) in
+                row.iter_mut().zip(&self.columns).zip(&self.encodings)
+            {
                 if let Some(ColumnEncoding::TimeUnits(units)) = encoding {
                     *value = time(value, &column.kind, *units)?;
                 }
@@ -83,22 +116,40 @@ impl Events {
 
     fn json_event(&self, bytes: &[u8]) -> Result<Option<Vec<Value>>, RowError> {
         let envelope = Envelope::parse(bytes);
-        if let (Some(envelope), Some(kind)) =
-            (envelope.as_ref().filter(|it| it.has_schema()), &self.codec.payload)
-        {
-            return self.codec.read_json(Json::parse(&envelope.payload_as(kind)?)?);
+        if let (Some(envelope), Some(kind)) = (
+            envelope.as_ref().filter(|it| it.has_schema()),
+            &self.codec.payload,
+        ) {
+            return self
+                .codec
+                .read_json(Json::parse(&envelope.payload_as(kind)?)?);
         }
         let json = first_json(str::from_utf8(bytes).map_err(|_| "this is not UTF-8")?)?;
-        let members = match json.get("payload").filter(|_| envelope.is_some()).unwrap_or(&json) {
+        let members = match json
+            .get("payload")
+            .filter(|_| envelope.is_some())
+            .unwrap_or(&json)
+        {
             Json::Null => return Ok(None),
             Json::Object(members) => members,
             other => return Err(format!("{other} is not an object").into()),
         };
-        let field = |name: &str| members.iter().find(|it| it.0.eq_ignore_ascii_case(name)).map(|it| &it.1);
-        let op = field("op").map(|op| from_json(op, &SqlType::String)).transpose()?;
-        let after =
-            field("after").map(|after| decode_row(after, &self.columns, &self.encodings)).transpose()?;
-        Ok(Some(vec![op.unwrap_or_default(), after.unwrap_or_default()]))
+        let field = |name: &str| {
+            members
+                .iter()
+                .find(|it| it.0.eq_ignore_ascii_case(name))
+                .map(|it| &it.1)
+        };
+        let op = field("op")
+            .map(|op| from_json(op, &SqlType::String))
+            .transpose()?;
+        let after = field("after")
+            .map(|after| decode_row(after, &self.columns, &self.encodings))
+            .transpose()?;
+        Ok(Some(vec![
+            op.unwrap_or_default(),
+            after.unwrap_or_default(),
+        ]))
     }
 }
 
@@ -112,7 +163,9 @@ fn unknown_unit(name: &str) -> RowError {
 /// Refuses a time that a schema of Protobuf has as a plain number.
 fn check_units(schema: &Schema, columns: &[Field]) -> Result<(), RowError> {
     for Field { name, kind } in columns {
-        let Some((fields, index)) = schema.fields().zip(position(schema, name)) else { continue };
+        let Some((fields, index)) = schema.fields().zip(position(schema, name)) else {
+            continue;
+        };
         let (mut schema, mut kind): (&Schema, &SqlType) = (&fields[index].schema, kind);
         while let (Kind::Array(items), SqlType::Array(element)) = (schema.kind(), kind) {
             (schema, kind) = (&**items, &**element);
@@ -120,7 +173,9 @@ fn check_units(schema: &Schema, columns: &[Field]) -> Result<(), RowError> {
         let has_unit = schema.name().is_some_and(|name| name.contains("Time"));
         match (schema.kind(), kind) {
             (_, SqlType::Struct(columns)) => check_units(schema, columns)?,
-            (Kind::Int64, SqlType::Time | SqlType::Timestamp) if !has_unit => return Err(unknown_unit(name)),
+            (Kind::Int64, SqlType::Time | SqlType::Timestamp) if !has_unit => {
+                return Err(unknown_unit(name));
+            }
             _ => {}
         }
     }
@@ -130,9 +185,12 @@ fn check_units(schema: &Schema, columns: &[Field]) -> Result<(), RowError> {
 /// Turns numbers into times.
 fn time(value: &Value, kind: &SqlType, units: i64) -> Result<Value, RowError> {
     Ok(match (value, kind) {
-        (Value::Array(items), SqlType::Array(kind)) => {
-            Value::Array(items.iter().map(|item| time(item, kind, units)).collect::<Result<_, _>>()?)
-        }
+        (Value::Array(items), SqlType::Array(kind)) => Value::Array(
+            items
+                .iter()
+                .map(|item| time(item, kind, units))
+                .collect::<Result<_, _>>()?,
+        ),
         (Value::Int64(number), SqlType::Time) => {
             time_of_day(number.div_euclid(units).try_into().unwrap_or(-1))?
         }
@@ -146,11 +204,14 @@ fn decode_row(
     columns: &[Field],
     encodings: &[Option<ColumnEncoding>],
 ) -> Result<Value, RowError> {
-    let Json::Object(members) = json else { return from_json(json, &SqlType::Struct(columns.into())) };
+    let Json::Object(members) = json else {
+        return from_json(json, &SqlType::Struct(columns.into()));
+    };
     let mut row = vec![Value::Null; columns.len()];
     for (index, column @ Field { name, kind }) in columns.iter().enumerate() {
-        let is_own =
-            |member: &str| member.eq_ignore_ascii_case(name) && column_of(member, columns) == Some(column);
+        let is_own = |member: &str| {
+            member.eq_ignore_ascii_case(name) && column_of(member, columns) == Some(column)
+        };
         let exact = members.iter().rfind(|it| it.0 == *name);
         if let Some((_, json)) = exact.or_else(|| members.iter().rfind(|it| is_own(&it.0))) {
             let value = decode(json, (name, kind), encodings.get(index).copied().flatten());
@@ -170,27 +231,37 @@ fn decode(
     match (json, kind, encoding) {
         (Json::Object(_), SqlType::Struct(columns), _) => decode_row(json, columns, &[]),
         (Json::Array(items), SqlType::Array(kind), _) => Ok(Value::Array(
-            items.iter().map(|item| decode(item, (name, kind), encoding)).collect::<Result<_, _>>()?,
+            items
+                .iter()
+                .map(|item| decode(item, (name, kind), encoding))
+                .collect::<Result<_, _>>()?,
         )),
         (Json::Number(_), _, Some(ColumnEncoding::TimeUnits(units))) => {
             time(&from_json(json, &Bigint)?, kind, units)
         }
         (Json::Number(_), Time | Timestamp, _) => Err(unknown_unit(name)),
-        (Json::String(text), SqlType::Decimal { precision, scale }, Some(ColumnEncoding::Base64(own))) => {
-            exact(&base64_decimal(text, own.into())?, *precision, *scale)
-        }
+        (
+            Json::String(text),
+            SqlType::Decimal { precision, scale },
+            Some(ColumnEncoding::Base64(own)),
+        ) => exact(&base64_decimal(text, own.into())?, *precision, *scale),
         (Json::Object(_), SqlType::Decimal { precision, scale }, _)
             if let (Some(Json::String(text)), Some(Json::Number(own))) =
                 (json.get("value"), json.get("scale")) =>
         {
-            exact(&base64_decimal(text, own.parse().unwrap_or(i32::MAX))?, *precision, *scale)
+            exact(
+                &base64_decimal(text, own.parse().unwrap_or(i32::MAX))?,
+                *precision,
+                *scale,
+            )
         }
         // Some numbers, such as 1234, are base64 too. JSON has no number for an infinite double.
         (Json::String(text), Integer | Bigint | Double | SqlType::Decimal { .. }, None)
             if STANDARD.decode(&**text).is_ok() && !(*kind == Double && text == "Infinity") =>
         {
-            let advice =
-                format!("declare a DECIMAL with ENCODINGS='{name}=base64(scale)', or '{name}=string'");
+            let advice = format!(
+                "declare a DECIMAL with ENCODINGS='{name}=base64(scale)', or '{name}=string'"
+            );
             Err(format!("the event does not tell which number {json} is; {advice}").into())
         }
         _ => from_json(json, kind),
@@ -198,22 +269,24 @@ fn decode(
 }
 
 fn base64_decimal(text: &str, scale: i32) -> Result<Decimal, RowError> {
-    let found = STANDARD.decode(text).ok().and_then(|bytes| decimal(&bytes, scale));
+    let found = STANDARD
+        .decode(text)
+        .ok()
+        .and_then(|bytes| decimal(&bytes, scale));
     found.ok_or_else(|| format!("'{text}' is no decimal in base64 with the scale {scale}").into())
 }
 
 /// Returns the decimal with these unscaled digits, unless it is too large.
 pub(super) fn decimal(bytes: &[u8], scale: i32) -> Option<Decimal> {
-    let fits =
-        (1..=MAX_DECIMAL_SIZE).contains(&bytes.len()) && scale.unsigned_abs() as usize <= MAX_DECIMAL_SIZE;
+    let fits = (1..=MAX_DECIMAL_SIZE).contains(&bytes.len())
+        && scale.unsigned_abs() as usize <= MAX_DECIMAL_SIZE;
     fits.then(|| Decimal::from_signed_bytes(bytes, scale))
 }
 
 /// Refuses an infinite time, and the placeholder for a value in PostgreSQL's TOAST storage.
 fn check(value: &Value) -> Result<(), RowError> {
     const NO_TIME: &str = "is no time before the year 10000; check its unit, or declare a BIGINT";
-    const NO_VALUE: &str =
-        "the event lacks a long value that has not changed; set REPLICA IDENTITY FULL on the source table";
+    const NO_VALUE: &str = "the event lacks a long value that has not changed; set REPLICA IDENTITY FULL on the source table";
     match value {
         Value::Timestamp(time) if time.unsigned_abs() >= YEAR_10000_MS => {
             Err(format!("{time} {NO_TIME}").into())
@@ -237,9 +310,10 @@ fn is_placeholder(value: &Value) -> bool {
     ];
     match value {
         // An array of integers gets one element for each byte.
-        Value::Array(items) => {
-            items.iter().map(Value::as_i64).eq(PLACEHOLDER.iter().map(|byte| Some(i64::from(*byte))))
-        }
+        Value::Array(items) => items
+            .iter()
+            .map(Value::as_i64)
+            .eq(PLACEHOLDER.iter().map(|byte| Some(i64::from(*byte)))),
         _ if value.as_str().is_some_and(|text| TEXTS.contains(&text)) => true,
         _ => value.as_bytes().or(value.as_str().map(str::as_bytes)) == Some(PLACEHOLDER),
     }

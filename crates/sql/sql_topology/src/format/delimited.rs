@@ -17,15 +17,28 @@ pub(super) fn read(text: &str, columns: &[Field], delimiter: char) -> Result<Vec
         )
         .into());
     }
-    parts.iter().zip(columns).map(|(part, column)| value(part, column)).collect()
+    parts
+        .iter()
+        .zip(columns)
+        .map(|(part, column)| value(part, column))
+        .collect()
 }
 
-pub(super) fn read_shorter(text: &str, columns: &[Field], delimiter: char, end: usize) -> Option<Vec<Value>> {
+pub(super) fn read_shorter(
+    text: &str,
+    columns: &[Field],
+    delimiter: char,
+    end: usize,
+) -> Option<Vec<Value>> {
     let mut parts = split(text, delimiter).ok()?;
     let missing = columns.len().checked_sub(parts.len())?;
     let at = end.checked_sub(missing)?;
     parts.splice(at..at, std::iter::repeat_n((String::new(), false), missing));
-    parts.iter().zip(columns).map(|(part, column)| value(part, column).ok()).collect()
+    parts
+        .iter()
+        .zip(columns)
+        .map(|(part, column)| value(part, column).ok())
+        .collect()
 }
 
 /// The parts of a line, and whether each was quoted: only an unquoted empty part is NULL.
@@ -106,7 +119,13 @@ pub(super) fn write(values: &[Value], delimiter: char) -> Result<String, RowErro
 
 /// As Apache's CSV printer decides, so that the bytes are ksqlDB's.
 fn needs_quotes(text: &str, delimiter: char, is_first: bool) -> bool {
-    let (Some(first), Some(last)) = (text.chars().next(), text.chars().last()) else { return is_first };
-    let special = |character: char| character == delimiter || matches!(character, '"' | '\n' | '\r');
-    (is_first && !first.is_ascii_alphanumeric()) || first <= '#' || last <= ' ' || text.contains(special)
+    let (Some(first), Some(last)) = (text.chars().next(), text.chars().last()) else {
+        return is_first;
+    };
+    let special =
+        |character: char| character == delimiter || matches!(character, '"' | '\n' | '\r');
+    (is_first && !first.is_ascii_alphanumeric())
+        || first <= '#'
+        || last <= ' '
+        || text.contains(special)
 }

@@ -14,7 +14,9 @@ pub fn may_mean_payload(kind: &SqlType) -> bool {
 /// Returns the envelope in the bytes, unless the columns read it as it is.
 pub(super) fn to_unwrap<'a>(bytes: &'a [u8], kind: &SqlType) -> Option<Envelope<'a>> {
     let envelope = Envelope::parse(bytes)?;
-    let SqlType::Struct(columns) = kind else { return Some(envelope) };
+    let SqlType::Struct(columns) = kind else {
+        return Some(envelope);
+    };
     // A table, such as an outbox, may have a column `payload` of its own beside others.
     let is_in_payload = |column: &Field| match (envelope.field(&column.name), &column.kind) {
         (None, _) | (Some(Json::String(_)), SqlType::Struct(_) | SqlType::Map(..)) => false,
@@ -22,12 +24,20 @@ pub(super) fn to_unwrap<'a>(bytes: &'a [u8], kind: &SqlType) -> Option<Envelope<
         _ => true,
     };
     let is_table = || {
-        columns.iter().filter(|column| is_of_envelope(column)).all(is_in_payload)
-            && columns.iter().filter(|column| !is_of_envelope(column)).any(is_in_payload)
+        columns
+            .iter()
+            .filter(|column| is_of_envelope(column))
+            .all(is_in_payload)
+            && columns
+                .iter()
+                .filter(|column| !is_of_envelope(column))
+                .any(is_in_payload)
     };
     (!columns.iter().any(is_of_envelope) || is_table()).then_some(envelope)
 }
 
 fn is_of_envelope(field: &Field) -> bool {
-    ["schema", "payload"].iter().any(|name| field.name.eq_ignore_ascii_case(name))
+    ["schema", "payload"]
+        .iter()
+        .any(|name| field.name.eq_ignore_ascii_case(name))
 }

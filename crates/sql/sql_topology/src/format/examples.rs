@@ -27,7 +27,10 @@ impl Codec {
             parse_exactly(&text).map_err(|error| error.to_string())
         } else {
             let data = registered.decode(bytes).map_err(|error| error.to_string());
-            data.map(|data| data.schema.map_or(Json::Null, |schema| shown(&schema, &data.value)))
+            data.map(|data| {
+                data.schema
+                    .map_or(Json::Null, |schema| shown(&schema, &data.value))
+            })
         })
     }
 }
@@ -37,11 +40,21 @@ fn encode(registered: &RegistryCodec, format: Format, json: &Json) -> Result<Vec
     match &registered.records {
         Records::Columns(message) => {
             let mut bytes = Vec::new();
-            message.write(&value(message.schema(), json)?, &mut bytes).map_err(text)?;
+            message
+                .write(&value(message.schema(), json)?, &mut bytes)
+                .map_err(text)?;
             Ok(bytes)
         }
-        Records::Registry { codec, registry, is_key } => {
-            let subject = format!("{}-{}", registered.topic, if *is_key { "key" } else { "value" });
+        Records::Registry {
+            codec,
+            registry,
+            is_key,
+        } => {
+            let subject = format!(
+                "{}-{}",
+                registered.topic,
+                if *is_key { "key" } else { "value" }
+            );
             let id = registry.latest(&subject).map_err(text)?.id;
             if format == Format::JsonSr {
                 return Ok([&[0][..], &id.to_be_bytes(), json.to_string().as_bytes()].concat());
@@ -58,7 +71,11 @@ fn value(schema: &Schema, json: &Json) -> Result<Value> {
         Json::String(text) => text.clone(),
         other => other.to_string(),
     };
-    let integer = || json.as_i64().or_else(|| text().parse().ok()).ok_or_else(wrong);
+    let integer = || {
+        json.as_i64()
+            .or_else(|| text().parse().ok())
+            .ok_or_else(wrong)
+    };
     let int = || integer().and_then(|number| i32::try_from(number).map_err(|_| wrong()));
     Ok(match (schema.logical(), schema.kind(), json) {
         (_, _, Json::Null) => schema.default().cloned().unwrap_or_default(),
@@ -78,12 +95,18 @@ fn value(schema: &Schema, json: &Json) -> Result<Value> {
         (_, Kind::Boolean, _) => Value::Boolean(json.as_bool().ok_or_else(wrong)?),
         (_, Kind::String, _) => text().into(),
         (_, Kind::Bytes, _) => STANDARD.decode(text()).map_err(|_| wrong())?.into(),
-        (_, Kind::Array(items), Json::Array(values)) => {
-            Value::Array(values.iter().map(|json| value(items, json)).collect::<Result<_>>()?)
-        }
+        (_, Kind::Array(items), Json::Array(values)) => Value::Array(
+            values
+                .iter()
+                .map(|json| value(items, json))
+                .collect::<Result<_>>()?,
+        ),
         (_, Kind::Map(keys, values), Json::Object(entries)) => {
             let entry = |(name, json): (&String, &Json)| {
-                Ok((value(keys, &Json::from(name.as_str()))?, value(values, json)?))
+                Ok((
+                    value(keys, &Json::from(name.as_str()))?,
+                    value(values, json)?,
+                ))
             };
             Value::Map(entries.iter().map(entry).collect::<Result<_>>()?)
         }
@@ -131,7 +154,12 @@ fn shown(schema: &Schema, value: &Value) -> Json {
             let field = |(field, value): (&schema::data::Field, &Value)| {
                 (field.name.to_string(), shown(&field.schema, value))
             };
-            fields.iter().zip(values).map(field).collect::<Map<_, _>>().into()
+            fields
+                .iter()
+                .zip(values)
+                .map(field)
+                .collect::<Map<_, _>>()
+                .into()
         }
         (_, number) => number.as_i64().into(),
     }
@@ -142,7 +170,9 @@ pub fn parse_exactly(text: &str) -> serde_json::Result<Json> {
     let is_digit = |character: char| character.is_ascii_digit() || character == '-';
     let mut clean = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some(next) = rest.find(|character| matches!(character, '"' | '/') || is_digit(character)) {
+    while let Some(next) =
+        rest.find(|character| matches!(character, '"' | '/') || is_digit(character))
+    {
         clean.push_str(&rest[..next]);
         rest = &rest[next..];
         let length = if rest.starts_with("//") {
@@ -156,7 +186,11 @@ pub fn parse_exactly(text: &str) -> serde_json::Result<Json> {
             clean.extend([quote, number, quote]);
             number.len()
         } else {
-            let length = if rest.starts_with('"') { string_length(rest) } else { 1 };
+            let length = if rest.starts_with('"') {
+                string_length(rest)
+            } else {
+                1
+            };
             clean.push_str(&rest[..length]);
             length
         };
@@ -166,7 +200,13 @@ pub fn parse_exactly(text: &str) -> serde_json::Result<Json> {
 }
 
 fn loses_digits(number: &str) -> bool {
-    let kept = || serde_json::from_str::<Json>(number).ok()?.to_string().parse::<Decimal>().ok();
+    let kept = || {
+        serde_json::from_str::<Json>(number)
+            .ok()?
+            .to_string()
+            .parse::<Decimal>()
+            .ok()
+    };
     let is_changed = |given: Decimal| kept().is_some_and(|kept| kept.compare(&given).is_ne());
     number.len() > 15 && number.parse().is_ok_and(is_changed)
 }

@@ -35,7 +35,10 @@ struct Plan {
 
 impl Fields {
     pub(super) fn new(columns: &[Field], wanted: &dyn Fn(&Field) -> bool) -> Self {
-        Self { wanted: columns.iter().map(wanted).collect(), plans: RwLock::default() }
+        Self {
+            wanted: columns.iter().map(wanted).collect(),
+            plans: RwLock::default(),
+        }
     }
 
     /// Fills a row of NULLs. Returns `false` if it gives up, as it does for the first record of a schema.
@@ -51,8 +54,12 @@ impl Fields {
             return plan.read(bytes, columns, row).is_some();
         }
         drop(plans);
-        let Some(reader) = codec.field_reader(bytes) else { return false };
-        let Ok(schema) = codec.resolve(reader.schema()) else { return false };
+        let Some(reader) = codec.field_reader(bytes) else {
+            return false;
+        };
+        let Ok(schema) = codec.resolve(reader.schema()) else {
+            return false;
+        };
         let plan = Plan::new(reader, schema, columns, &self.wanted);
         let is_read = plan.read(bytes, columns, row).is_some();
         let mut plans = self.plans.write();
@@ -70,7 +77,9 @@ impl Plan {
         let columns = schema.fields().and_then(|fields| {
             let mut found = vec![None; fields.len()];
             for (index, column) in columns.iter().enumerate() {
-                let Some(field) = position(&schema, &column.name) else { continue };
+                let Some(field) = position(&schema, &column.name) else {
+                    continue;
+                };
                 // A conversion can fail, so it also runs for a column that nobody wants.
                 let is_converted = !is_same(&fields[field].schema, &column.kind);
                 converted.extend(is_converted.then_some(field));
@@ -80,12 +89,19 @@ impl Plan {
             }
             Some(found.into())
         });
-        Self { reader, schema, columns, converted }
+        Self {
+            reader,
+            schema,
+            columns,
+            converted,
+        }
     }
 
     fn read(&self, bytes: &[u8], columns: &[Field], row: &mut [Value]) -> Option<()> {
         let indexes = self.columns.as_deref()?;
-        self.reader.read(bytes, &indexes[..self.reader.schema().fields()?.len()], row).then_some(())?;
+        self.reader
+            .read(bytes, &indexes[..self.reader.schema().fields()?.len()], row)
+            .then_some(())?;
         for field in &self.converted {
             let (schema, index) = (&self.schema.fields()?[*field].schema, indexes[*field]?);
             row[index] = column(schema, &row[index], &columns[index].kind).ok()?;

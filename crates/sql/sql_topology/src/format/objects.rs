@@ -24,15 +24,23 @@ pub(super) struct Objects {
 
 impl Objects {
     /// A column that is not `wanted` is checked, but may be read as NULL.
-    pub(super) fn new(columns: &[Field], wanted: &dyn Fn(&Field) -> bool, is_sampled: bool) -> Self {
+    pub(super) fn new(
+        columns: &[Field],
+        wanted: &dyn Fn(&Field) -> bool,
+        is_sampled: bool,
+    ) -> Self {
         let mut reader = row_reader(columns, is_sampled);
         if let Some(reader) = &mut reader {
             (0..columns.len())
                 .filter(|index| !wanted(&columns[*index]))
                 .for_each(|index| reader.ignore(index));
         }
-        let is_nested =
-            |column: &Field| matches!(column.kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_));
+        let is_nested = |column: &Field| {
+            matches!(
+                column.kind,
+                SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)
+            )
+        };
         Self {
             reader,
             has_only_scalars: !columns.iter().any(is_nested),
@@ -42,7 +50,9 @@ impl Objects {
 
     /// Fills a row of NULLs. Returns `false` if it gives up.
     pub(super) fn read(&self, bytes: &[u8], row: &mut [Value]) -> bool {
-        self.reader.as_ref().is_some_and(|reader| reader.read(bytes, &Dialect::SQL, row))
+        self.reader
+            .as_ref()
+            .is_some_and(|reader| reader.read(bytes, &Dialect::SQL, row))
     }
 
     /// Returns `false` if it gives up.
@@ -61,7 +71,11 @@ impl Objects {
 }
 
 fn row_reader(columns: &[Field], is_sampled: bool) -> Option<RowReader> {
-    RowReader::new(columns.iter().map(|column| (&*column.name, value_reader(&column.kind, is_sampled))))
+    RowReader::new(
+        columns
+            .iter()
+            .map(|column| (&*column.name, value_reader(&column.kind, is_sampled))),
+    )
 }
 
 fn value_reader(kind: &SqlType, is_sampled: bool) -> ValueReader {
@@ -77,7 +91,9 @@ fn value_reader(kind: &SqlType, is_sampled: bool) -> ValueReader {
         SqlType::Map(key, value) if **key == SqlType::String => {
             Shape::Map(Box::new(value_reader(value, is_sampled)))
         }
-        SqlType::Struct(fields) => row_reader(fields, is_sampled).map_or(Shape::Other, Shape::Struct),
+        SqlType::Struct(fields) => {
+            row_reader(fields, is_sampled).map_or(Shape::Other, Shape::Struct)
+        }
         _ => Shape::Other,
     };
     let kind = kind.clone();

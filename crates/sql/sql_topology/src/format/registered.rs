@@ -87,14 +87,18 @@ pub fn format_of(format: Format) -> Option<registry::Format> {
 fn options(info: &FormatInfo) -> Options {
     let property = |name: &str| info.properties.get(name).map(String::as_str);
     Options {
-        writing: property("schemaId").and_then(|id| id.parse().ok()).map_or(Writing::Register, Writing::Id),
+        writing: property("schemaId")
+            .and_then(|id| id.parse().ok())
+            .map_or(Writing::Register, Writing::Id),
         decimals: Decimals::Numeric,
         nulls: match property("nullableRepresentation") {
             Some("optional") => Nulls::Optional,
             Some("wrapper") => Nulls::Wrapper,
             _ => Nulls::Default,
         },
-        message: property("fullSchemaName").filter(|_| info.format == Format::Protobuf).map(str::to_owned),
+        message: property("fullSchemaName")
+            .filter(|_| info.format == Format::Protobuf)
+            .map(str::to_owned),
         ..Options::default()
     }
 }
@@ -102,7 +106,8 @@ fn options(info: &FormatInfo) -> Options {
 /// Returns the format for writing into a topic that may have the schemas of another program.
 pub fn for_shared_topic(info: &FormatInfo) -> FormatInfo {
     let mut info = info.clone();
-    info.properties.insert(ADOPTS_LATEST.to_owned(), "true".to_owned());
+    info.properties
+        .insert(ADOPTS_LATEST.to_owned(), "true".to_owned());
     info
 }
 
@@ -112,7 +117,10 @@ fn has_branch(column: &Field) -> bool {
     while let SqlType::Array(inner) | SqlType::Map(_, inner) = kind {
         kind = inner;
     }
-    column.name.get(..BRANCH.len()).is_some_and(|start| start.eq_ignore_ascii_case(BRANCH))
+    column
+        .name
+        .get(..BRANCH.len())
+        .is_some_and(|start| start.eq_ignore_ascii_case(BRANCH))
         || matches!(kind, SqlType::Struct(fields) if fields.iter().any(has_branch))
 }
 
@@ -123,7 +131,10 @@ pub fn schema_codec(
     registry: &Arc<dyn Registry>,
     is_key: bool,
 ) -> Codec {
-    let unwraps = info.properties.get("unwrapPrimitives").is_some_and(|value| value == "true");
+    let unwraps = info
+        .properties
+        .get("unwrapPrimitives")
+        .is_some_and(|value| value == "true");
     let mut mapping = Mapping::default();
     mapping.bytes_with_length = info.properties.contains_key(EARLIER_ENCODING);
     mapping.bytes_without_length = !mapping.bytes_with_length;
@@ -147,17 +158,33 @@ impl RegistryCodec {
             (None, _) if info.format == Format::ProtobufNosr => {
                 let (schema, nulls) = (schema()?, options(info).nulls);
                 let is_earlier = info.properties.contains_key(EARLIER_ENCODING);
-                let file =
-                    if is_earlier { protobuf::earlier_form } else { protobuf::from_connect }(&schema, nulls)?;
-                (Records::Columns(Protobuf::parse(&file, [], Which::At(&[0]), nulls)?), schema)
+                let file = if is_earlier {
+                    protobuf::earlier_form
+                } else {
+                    protobuf::from_connect
+                }(&schema, nulls)?;
+                (
+                    Records::Columns(Protobuf::parse(&file, [], Which::At(&[0]), nulls)?),
+                    schema,
+                )
             }
             (None, _) => return Ok(None),
             (Some(_), None) => {
-                return Err(Error::Setting(format!("The format {} needs a schema registry.", info.format)));
+                return Err(Error::Setting(format!(
+                    "The format {} needs a schema registry.",
+                    info.format
+                )));
             }
             (Some(format), Some(registry)) => {
                 let codec = Box::new(schema_codec(info, format, registry, topic.is_key));
-                (Records::Registry { codec, registry: Arc::clone(registry), is_key: topic.is_key }, schema()?)
+                (
+                    Records::Registry {
+                        codec,
+                        registry: Arc::clone(registry),
+                        is_key: topic.is_key,
+                    },
+                    schema()?,
+                )
             }
         };
         let has_schema_id = info.properties.contains_key("schemaId");
@@ -168,7 +195,11 @@ impl RegistryCodec {
             has_schema_id,
             is_plain_json: info.format == Format::JsonSr && !columns.iter().any(has_branch),
             reader_id: info.reader_schema_id(),
-            kind: if bare { columns[0].kind.clone() } else { SqlType::Struct(columns.into()) },
+            kind: if bare {
+                columns[0].kind.clone()
+            } else {
+                SqlType::Struct(columns.into())
+            },
             schemas: Mutex::default(),
         }))
     }
@@ -176,11 +207,16 @@ impl RegistryCodec {
     /// Registers the schema of the columns.
     pub(super) fn register(&self) -> Result<(), Error> {
         match &self.records {
-            Records::Registry { codec, registry, is_key } => {
+            Records::Registry {
+                codec,
+                registry,
+                is_key,
+            } => {
                 let id = codec.register(&self.topic, &self.schema)?;
                 if self.has_schema_id {
                     // Readers look for the schema in the topic's subject.
-                    let subject = format!("{}-{}", self.topic, if *is_key { "key" } else { "value" });
+                    let subject =
+                        format!("{}-{}", self.topic, if *is_key { "key" } else { "value" });
                     registry.register(&subject, &*registry.schema(id)?)?;
                 }
                 Ok(())
@@ -215,7 +251,9 @@ impl RegistryCodec {
         bare: bool,
     ) -> Result<Option<Vec<Value>>, RowError> {
         let data = self.decode(bytes).map_err(|error| row_error(&error))?;
-        let Some(schema) = data.schema else { return Ok(None) };
+        let Some(schema) = data.schema else {
+            return Ok(None);
+        };
         let schema = self.resolve(&schema).map_err(|error| row_error(&error))?;
         if bare {
             return Ok(Some(vec![column(&schema, &data.value, &columns[0].kind)?]));
@@ -224,14 +262,20 @@ impl RegistryCodec {
             return Err(format!("{schema} is not a record with columns").into());
         };
         let read = |it: &Field| {
-            member(&schema, values, it).map_err(|error| RowError::from(format!("{}: {error}", it.name)))
+            member(&schema, values, it)
+                .map_err(|error| RowError::from(format!("{}: {error}", it.name)))
         };
         columns.iter().map(read).collect::<Result<_, _>>().map(Some)
     }
 
     /// Returns the schema of a record with the names and the defaults of the columns.
     pub(super) fn resolve(&self, writer: &Arc<Schema>) -> Result<Arc<Schema>, Error> {
-        if let Some((_, known)) = self.schemas.lock().iter().find(|(last, _)| Arc::ptr_eq(last, writer)) {
+        if let Some((_, known)) = self
+            .schemas
+            .lock()
+            .iter()
+            .find(|(last, _)| Arc::ptr_eq(last, writer))
+        {
             return Ok(Arc::clone(known));
         }
         let reader = match (&self.records, self.reader_id) {
@@ -255,12 +299,18 @@ impl RegistryCodec {
     pub(super) fn write(&self, values: &[Value], bare: bool) -> Result<Vec<u8>, RowError> {
         let mut bytes = Vec::new();
         let written = match (&self.records, bare) {
-            (Records::Registry { codec, .. }, true) => codec.encode(&self.topic, &self.schema, &values[0]),
+            (Records::Registry { codec, .. }, true) => {
+                codec.encode(&self.topic, &self.schema, &values[0])
+            }
             (Records::Registry { codec, .. }, false) => {
                 codec.encode_fields(&self.topic, &self.schema, values)
             }
-            (Records::Columns(message), true) => message.write(&values[0], &mut bytes).map(|()| bytes),
-            (Records::Columns(message), false) => message.write_fields(values, &mut bytes).map(|()| bytes),
+            (Records::Columns(message), true) => {
+                message.write(&values[0], &mut bytes).map(|()| bytes)
+            }
+            (Records::Columns(message), false) => {
+                message.write_fields(values, &mut bytes).map(|()| bytes)
+            }
         };
         written.map_err(|error| row_error(&error))
     }
@@ -275,7 +325,11 @@ pub(super) fn position(schema: &Schema, name: &str) -> Option<usize> {
     let fields = schema.fields()?;
     let found = fields.named(name);
     found
-        .or_else(|| fields.iter().find(|field| field.name.eq_ignore_ascii_case(name)))
+        .or_else(|| {
+            fields
+                .iter()
+                .find(|field| field.name.eq_ignore_ascii_case(name))
+        })
         .map(|field| field.index)
 }
 
@@ -284,7 +338,11 @@ fn member(schema: &Schema, values: &[Value], wanted: &Field) -> Result<Value, Ro
     let Some((fields, index)) = schema.fields().zip(position(schema, &wanted.name)) else {
         return Ok(Value::Null);
     };
-    column(&fields[index].schema, values.get(index).unwrap_or(&Value::Null), &wanted.kind)
+    column(
+        &fields[index].schema,
+        values.get(index).unwrap_or(&Value::Null),
+        &wanted.kind,
+    )
 }
 
 /// A value of Kafka Connect as one of a column.
@@ -309,11 +367,18 @@ pub(super) fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<V
             Value::Timestamp(number.div_euclid(units_per_millisecond(schema)))
         }
         (SqlType::Time, Value::Int64(number)) => super::time_of_day(
-            number.div_euclid(units_per_millisecond(schema)).try_into().map_err(|_| wrong())?,
+            number
+                .div_euclid(units_per_millisecond(schema))
+                .try_into()
+                .map_err(|_| wrong())?,
         )?,
-        (SqlType::String, Value::Bytes(bytes)) => std::str::from_utf8(bytes).map_err(|_| wrong())?.into(),
+        (SqlType::String, Value::Bytes(bytes)) => {
+            std::str::from_utf8(bytes).map_err(|_| wrong())?.into()
+        }
         (SqlType::Bytes, Value::String(text)) => text.as_utf8().into(),
-        (SqlType::Bigint, Value::Date(number) | Value::Time(number)) => Value::Int64((*number).into()),
+        (SqlType::Bigint, Value::Date(number) | Value::Time(number)) => {
+            Value::Int64((*number).into())
+        }
         (SqlType::String, Value::Float64(number)) => java_f64(*number).into(),
         (SqlType::Integer, _) => {
             let number = value.as_i64().and_then(|number| i32::try_from(number).ok());
@@ -341,7 +406,11 @@ pub(super) fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<V
             else {
                 return Err(wrong());
             };
-            exact(&super::debezium::decimal(bytes, *own_scale).ok_or_else(wrong)?, *precision, *scale)?
+            exact(
+                &super::debezium::decimal(bytes, *own_scale).ok_or_else(wrong)?,
+                *precision,
+                *scale,
+            )?
         }
         (SqlType::Timestamp, Value::String(text))
             if schema.name() == Some("io.debezium.time.ZonedTimestamp") =>
@@ -353,18 +422,33 @@ pub(super) fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<V
             number.as_i64().unwrap_or_default().to_string().into()
         }
         (SqlType::Array(item), Value::Array(values)) => {
-            let Kind::Array(schema) = schema.kind() else { return Err(wrong()) };
-            Value::Array(values.iter().map(|value| column(schema, value, item)).collect::<Result<_, _>>()?)
+            let Kind::Array(schema) = schema.kind() else {
+                return Err(wrong());
+            };
+            Value::Array(
+                values
+                    .iter()
+                    .map(|value| column(schema, value, item))
+                    .collect::<Result<_, _>>()?,
+            )
         }
         (SqlType::Map(key_kind, value_kind), Value::Map(entries)) => {
-            let Kind::Map(keys, values) = schema.kind() else { return Err(wrong()) };
+            let Kind::Map(keys, values) = schema.kind() else {
+                return Err(wrong());
+            };
             let entry = |(key, value): &(Value, Value)| {
-                Ok((column(keys, key, key_kind)?, column(values, value, value_kind)?))
+                Ok((
+                    column(keys, key, key_kind)?,
+                    column(values, value, value_kind)?,
+                ))
             };
             Value::Map(entries.iter().map(entry).collect::<Result<_, RowError>>()?)
         }
         (SqlType::Struct(columns), Value::Struct(values)) => Value::Struct(
-            columns.iter().map(|wanted| member(schema, values, wanted)).collect::<Result<_, _>>()?,
+            columns
+                .iter()
+                .map(|wanted| member(schema, values, wanted))
+                .collect::<Result<_, _>>()?,
         ),
         // A later version has made the type one branch of a union.
         (SqlType::Struct(branches), _) if let Some(index) = union_branch(schema, branches) => {
@@ -377,13 +461,20 @@ pub(super) fn column(schema: &Schema, value: &Value, kind: &SqlType) -> Result<V
             Value::Struct([column(schema, value, &columns[0].kind)?].into())
         }
         (SqlType::Array(item), Value::Map(entries)) => {
-            let Kind::Map(keys, values) = schema.kind() else { return Err(wrong()) };
-            let entry =
-                Schema::structure().field("key", Schema::clone(keys)).field("value", Schema::clone(values));
+            let Kind::Map(keys, values) = schema.kind() else {
+                return Err(wrong());
+            };
+            let entry = Schema::structure()
+                .field("key", Schema::clone(keys))
+                .field("value", Schema::clone(values));
             let entry = entry.build().map_err(|_| wrong())?;
-            let items = entries
-                .iter()
-                .map(|pair| column(&entry, &Value::Struct(<[Value; 2]>::from(pair.clone()).into()), item));
+            let items = entries.iter().map(|pair| {
+                column(
+                    &entry,
+                    &Value::Struct(<[Value; 2]>::from(pair.clone()).into()),
+                    item,
+                )
+            });
             Value::Array(items.collect::<Result<_, _>>()?)
         }
         _ => return Err(wrong()),
@@ -437,7 +528,8 @@ fn connect(kind: &SqlType, names: Option<&str>) -> Result<Schema, Error> {
         SqlType::Timestamp => Schema::timestamp(),
         SqlType::Decimal { precision, scale } => {
             let scale = i32::try_from(*scale).unwrap_or(i32::MAX);
-            Schema::decimal(scale).with_parameter("connect.decimal.precision", precision.to_string())
+            Schema::decimal(scale)
+                .with_parameter("connect.decimal.precision", precision.to_string())
         }
         SqlType::Array(item) => Schema::array(connect(item, names)?),
         SqlType::Map(key, value) => {

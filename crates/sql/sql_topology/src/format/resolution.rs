@@ -13,24 +13,36 @@ use std::sync::Arc;
 const PROTOBUF_NUMBER: &str = "io.confluent.connect.protobuf.Tag";
 
 /// Returns the writer's schema with the names of the columns. Fields that have only a default follow those of the record.
-pub(super) fn resolved(writer: &Arc<Schema>, reader: Option<&Schema>, kind: &SqlType) -> Arc<Schema> {
+pub(super) fn resolved(
+    writer: &Arc<Schema>,
+    reader: Option<&Schema>,
+    kind: &SqlType,
+) -> Arc<Schema> {
     let inner = reader.and_then(|reader| match reader.kind() {
         Kind::Array(inner) | Kind::Map(_, inner) => Some(&**inner),
         _ => None,
     });
     let changed = match (writer.kind(), kind) {
         (Kind::Struct(_), SqlType::Struct(columns)) => structure(writer, reader, columns),
-        (Kind::Array(items), SqlType::Array(kind)) => Some(Schema::array(resolved(items, inner, kind))),
+        (Kind::Array(items), SqlType::Array(kind)) => {
+            Some(Schema::array(resolved(items, inner, kind)))
+        }
         (Kind::Map(keys, values), SqlType::Map(_, kind)) => {
             Some(Schema::map(Arc::clone(keys), resolved(values, inner, kind)))
         }
         _ => None,
     };
     let with_default = |schema: Schema| match writer.default() {
-        Some(default) => schema.clone().with_default(default.clone()).unwrap_or(schema),
+        Some(default) => schema
+            .clone()
+            .with_default(default.clone())
+            .unwrap_or(schema),
         None => schema,
     };
-    changed.map_or_else(|| Arc::clone(writer), |schema| with_default(schema.optional()).into())
+    changed.map_or_else(
+        || Arc::clone(writer),
+        |schema| with_default(schema.optional()).into(),
+    )
 }
 
 fn structure(writer: &Schema, reader: Option<&Schema>, columns: &[Field]) -> Option<Schema> {
@@ -38,22 +50,40 @@ fn structure(writer: &Schema, reader: Option<&Schema>, columns: &[Field]) -> Opt
     // A topic can have records of several types, whose fields have nothing to do with each other.
     let same_type = reader.filter(|reader| reader.name() == writer.name());
     // The messages that SQL generates have no name, and their numbers only count the columns.
-    let numbered = same_type.filter(|_| writer.name().is_some()).and_then(Schema::fields);
-    let renamed =
-        |field: &data::Field| numbered?.iter().find(|it| has_same_number(&it.schema, &field.schema));
-    let mut fields: Vec<_> = written.iter().map(|it| (it.name.to_string(), Arc::clone(&it.schema))).collect();
-    let is_column = |name: &str| columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
-    for (field, name) in written.iter().filter_map(|it| Some((it, renamed(it)?.name.as_str()))) {
+    let numbered = same_type
+        .filter(|_| writer.name().is_some())
+        .and_then(Schema::fields);
+    let renamed = |field: &data::Field| {
+        numbered?
+            .iter()
+            .find(|it| has_same_number(&it.schema, &field.schema))
+    };
+    let mut fields: Vec<_> = written
+        .iter()
+        .map(|it| (it.name.to_string(), Arc::clone(&it.schema)))
+        .collect();
+    let is_column = |name: &str| {
+        columns
+            .iter()
+            .any(|column| column.name.eq_ignore_ascii_case(name))
+    };
+    for (field, name) in written
+        .iter()
+        .filter_map(|it| Some((it, renamed(it)?.name.as_str())))
+    {
         if name != field.name.as_str() && is_column(name) {
             // Its new name may have been that of another field.
-            fields.iter_mut().filter(|it| it.0 == name).for_each(|it| it.0.push('#'));
+            fields
+                .iter_mut()
+                .filter(|it| it.0 == name)
+                .for_each(|it| it.0.push('#'));
             name.clone_into(&mut fields[field.index].0);
         }
     }
     let named = struct_of(&fields)?;
     for column in columns {
-        let wanted =
-            reader.and_then(|reader| Some(&*reader.fields()?[position(reader, &column.name)?].schema));
+        let wanted = reader
+            .and_then(|reader| Some(&*reader.fields()?[position(reader, &column.name)?].schema));
         let is_alias = |field: &&data::Field| {
             !is_column(&field.name)
                 && (has_alias(&field.schema, &column.name)
@@ -62,9 +92,13 @@ fn structure(writer: &Schema, reader: Option<&Schema>, columns: &[Field]) -> Opt
         if let Some(index) = position(&named, &column.name) {
             fields[index].1 = resolved(&written[index].schema, wanted, &column.kind);
         } else if let Some(field) = written.iter().find(is_alias) {
-            fields[field.index] = (column.name.clone(), resolved(&field.schema, wanted, &column.kind));
-        } else if let Some(wanted) =
-            same_type.and(wanted).filter(|it| it.default().is_some_and(|it| !it.is_null()))
+            fields[field.index] = (
+                column.name.clone(),
+                resolved(&field.schema, wanted, &column.kind),
+            );
+        } else if let Some(wanted) = same_type
+            .and(wanted)
+            .filter(|it| it.default().is_some_and(|it| !it.is_null()))
         {
             fields.push((column.name.clone(), wanted.clone().into()));
         }
@@ -75,22 +109,37 @@ fn structure(writer: &Schema, reader: Option<&Schema>, columns: &[Field]) -> Opt
 fn struct_of(fields: &[(String, Arc<Schema>)]) -> Option<Schema> {
     fields
         .iter()
-        .fold(Schema::structure(), |all, (name, schema)| all.field(name.as_str(), Arc::clone(schema)))
+        .fold(Schema::structure(), |all, (name, schema)| {
+            all.field(name.as_str(), Arc::clone(schema))
+        })
         .build()
         .ok()
 }
 
 fn has_alias(field: &Schema, name: &str) -> bool {
-    field.parameter(ALIASES).is_some_and(|all| all.split(',').any(|alias| alias.eq_ignore_ascii_case(name)))
+    field
+        .parameter(ALIASES)
+        .is_some_and(|all| all.split(',').any(|alias| alias.eq_ignore_ascii_case(name)))
 }
 
 /// A `oneof` has no number, so its members decide.
 fn has_same_number(one: &Schema, other: &Schema) -> bool {
-    match (one.parameter(PROTOBUF_NUMBER), other.parameter(PROTOBUF_NUMBER), one.fields(), other.fields()) {
+    match (
+        one.parameter(PROTOBUF_NUMBER),
+        other.parameter(PROTOBUF_NUMBER),
+        one.fields(),
+        other.fields(),
+    ) {
         (Some(one), Some(other), ..) => one == other,
         (None, None, Some(members), Some(others)) => {
-            let mut numbers = members.iter().filter_map(|it| it.schema.parameter(PROTOBUF_NUMBER));
-            numbers.any(|number| others.iter().any(|it| it.schema.parameter(PROTOBUF_NUMBER) == Some(number)))
+            let mut numbers = members
+                .iter()
+                .filter_map(|it| it.schema.parameter(PROTOBUF_NUMBER));
+            numbers.any(|number| {
+                others
+                    .iter()
+                    .any(|it| it.schema.parameter(PROTOBUF_NUMBER) == Some(number))
+            })
         }
         _ => false,
     }
@@ -98,7 +147,9 @@ fn has_same_number(one: &Schema, other: &Schema) -> bool {
 
 /// Returns how many of a time's units make a millisecond, by Avro's logical type or Debezium's name.
 pub(super) fn units_per_millisecond(schema: &Schema) -> i64 {
-    let logical = schema.parameter(LOGICAL_TYPE).and_then(|name| name.rsplit('-').next());
+    let logical = schema
+        .parameter(LOGICAL_TYPE)
+        .and_then(|name| name.rsplit('-').next());
     match logical.or_else(|| schema.name()?.strip_prefix("io.debezium.time.")) {
         Some("micros" | "MicroTimestamp" | "MicroTime") => 1_000,
         Some("nanos" | "NanoTimestamp" | "NanoTime") => 1_000_000,
@@ -119,5 +170,9 @@ pub(super) fn union_branch(schema: &Schema, branches: &[Field]) -> Option<usize>
         Kind::Bytes => &["bytes", "string"],
         _ => &[],
     };
-    names.iter().find_map(|name| branches.iter().position(|branch| branch.name.eq_ignore_ascii_case(name)))
+    names.iter().find_map(|name| {
+        branches
+            .iter()
+            .position(|branch| branch.name.eq_ignore_ascii_case(name))
+    })
 }

@@ -12,12 +12,18 @@ use sql_plan::envelope::column_of;
 pub const SAMPLED: &str = "sampled";
 
 pub(super) fn fit_fields(json: &mut Json<'_>, columns: &[Field]) -> Result<(), RowError> {
-    let Json::Object(members) = json else { return Ok(()) };
+    let Json::Object(members) = json else {
+        return Ok(());
+    };
     let mut twins = Vec::new();
     for (name, value) in &mut *members {
-        let Some(column) = column_of(name, columns) else { continue };
-        fit(value, &column.kind).map_err(|error| RowError::from(format!("{}: {error}", column.name)))?;
-        let is_twin = |other: &&Field| other.name.eq_ignore_ascii_case(name) && other.name != column.name;
+        let Some(column) = column_of(name, columns) else {
+            continue;
+        };
+        fit(value, &column.kind)
+            .map_err(|error| RowError::from(format!("{}: {error}", column.name)))?;
+        let is_twin =
+            |other: &&Field| other.name.eq_ignore_ascii_case(name) && other.name != column.name;
         twins.extend(columns.iter().filter(is_twin));
     }
     // Otherwise the member `id` would also fill the column of a missing `ID`.
@@ -43,7 +49,9 @@ pub(super) fn fit(json: &mut Json<'_>, kind: &SqlType) -> Result<(), RowError> {
             whole.parse::<i64>().is_ok() && fraction.bytes().all(|digit| digit == b'0')
         }
         (Json::Number(digits), SqlType::Double) => fits_double(digits),
-        (Json::String(text), SqlType::Double) => ["NaN", "Infinity", "-Infinity"].contains(&&**text),
+        (Json::String(text), SqlType::Double) => {
+            ["NaN", "Infinity", "-Infinity"].contains(&&**text)
+        }
         (Json::String(_), _) => !kind.is_numeric(),
         (_, SqlType::String) => true,
         _ => from_json(json, kind).is_ok(),
@@ -59,8 +67,11 @@ pub(super) fn fit(json: &mut Json<'_>, kind: &SqlType) -> Result<(), RowError> {
 }
 
 fn fits_double(digits: &str) -> bool {
-    let is_same = |double: f64| digits.contains(['.', 'e', 'E']) || format!("{double:.0}") == digits;
-    digits.parse().is_ok_and(|double: f64| double.is_finite() && is_same(double))
+    let is_same =
+        |double: f64| digits.contains(['.', 'e', 'E']) || format!("{double:.0}") == digits;
+    digits
+        .parse()
+        .is_ok_and(|double: f64| double.is_finite() && is_same(double))
 }
 
 #[cfg(test)]
@@ -77,9 +88,20 @@ mod tests {
             ("9007199254740992", SqlType::Double, true),
             ("9007199254740993", SqlType::Double, false),
             ("1e999", SqlType::Double, false),
-            ("1.234", SqlType::Decimal { precision: 9, scale: 2 }, false),
+            (
+                "1.234",
+                SqlType::Decimal {
+                    precision: 9,
+                    scale: 2,
+                },
+                false,
+            ),
         ] {
-            assert_eq!(fit(&mut Json::parse(text).unwrap(), &kind).is_ok(), fits, "{text} as {kind}");
+            assert_eq!(
+                fit(&mut Json::parse(text).unwrap(), &kind).is_ok(),
+                fits,
+                "{text} as {kind}"
+            );
         }
     }
 }

@@ -38,14 +38,24 @@ fn delimited_values_are_quoted_where_they_must_be() {
         Schema::of(parse_columns("A INTEGER").unwrap()).fields(),
     )
     .unwrap();
-    assert!(codec.read(Some(b"1,2")).unwrap_err().to_string().contains("csvFields:2 schemaFields:1"));
+    assert!(
+        codec
+            .read(Some(b"1,2"))
+            .unwrap_err()
+            .to_string()
+            .contains("csvFields:2 schemaFields:1")
+    );
 }
 
 #[test]
 fn a_single_column_can_be_bare() {
     let schema = Schema::of(parse_columns("A INTEGER").unwrap());
-    let codec =
-        Codec::new(&FormatInfo::plain(Format::Json), &[Feature::UnwrapSingles], schema.fields()).unwrap();
+    let codec = Codec::new(
+        &FormatInfo::plain(Format::Json),
+        &[Feature::UnwrapSingles],
+        schema.fields(),
+    )
+    .unwrap();
     let value = codec.read(Some(b"7")).unwrap();
     assert_eq!(codec.write(value.as_deref()).unwrap().unwrap(), b"7");
 }
@@ -53,8 +63,22 @@ fn a_single_column_can_be_bare() {
 #[test]
 fn hostile_json_is_refused() {
     assert!(Json::parse(&"[".repeat(1_000_000)).is_err());
-    for text in ["", "{", "{\"a\"}", "[1,]", "01", "1.", "\"\\u12\"", "\"\\x\"", "nul", "1 2"] {
+    for text in [
+        "",
+        "{",
+        "{\"a\"}",
+        "[1,]",
+        "01",
+        "1.",
+        "\"\\u12\"",
+        "\"\\x\"",
+        "nul",
+        "1 2",
+    ] {
         assert!(Json::parse(text).is_err(), "{text}");
     }
-    assert_eq!(Json::parse("\"\\ud83d\\ude00\"").unwrap().to_string(), "\"😀\"");
+    assert_eq!(
+        Json::parse("\"\\ud83d\\ude00\"").unwrap().to_string(),
+        "\"😀\""
+    );
 }

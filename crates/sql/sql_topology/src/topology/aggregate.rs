@@ -10,7 +10,10 @@ use super::{
 };
 use crate::{
     catalogue::WINDOW_BOUNDS,
-    eval::{LogEntry, OVER_BUDGET, Program, RowError, Scope, Scratch, budget_bytes, compile, cost, printed},
+    eval::{
+        LogEntry, OVER_BUDGET, Program, RowError, Scope, Scratch, budget_bytes, compile, cost,
+        printed,
+    },
     functions::Aggregation,
     plan::{AggregateStep, Step, key_name, window_info},
     text::{Error, Expression, Field, Span, SqlType, TimeUnit, WindowShape, parse_window},
@@ -28,7 +31,10 @@ use std::{
 use streams::{Grouped, Hopping, KStream, Materialized, SessionWindows, TimeWindows, Window};
 
 /// How long windows take late rows in unless the statement says it.
-const DEFAULT_GRACE: Span = Span { count: 1, unit: TimeUnit::Days };
+const DEFAULT_GRACE: Span = Span {
+    count: 1,
+    unit: TimeUnit::Days,
+};
 
 /// A list is measured whenever it gets a value that costs more than this. [`is_full`] covers the smaller ones.
 const LARGE_VALUE_BYTES: usize = 8 << 10;
@@ -55,8 +61,15 @@ struct Aggregators {
 
 impl Aggregators {
     fn start(&self) -> Row {
-        let states = self.aggregators.iter().map(|(aggregation, _)| aggregation.start());
-        self.carried.iter().map(|_| Value::Null).chain(states).collect()
+        let states = self
+            .aggregators
+            .iter()
+            .map(|(aggregation, _)| aggregation.start());
+        self.carried
+            .iter()
+            .map(|_| Value::Null)
+            .chain(states)
+            .collect()
     }
 
     fn states<'a>(&self, state: &'a Row) -> std::slice::Iter<'a, Value> {
@@ -86,7 +99,11 @@ impl Aggregators {
                 };
                 let changed = match &programs[..] {
                     [only] => change(aggregation, old, &[evaluate(only)]),
-                    _ => change(aggregation, old, &programs.iter().map(evaluate).collect::<Vec<_>>()),
+                    _ => change(
+                        aggregation,
+                        old,
+                        &programs.iter().map(evaluate).collect::<Vec<_>>(),
+                    ),
                 };
                 if let Some(changed) = logged(changed, scratch) {
                     *state = changed;
@@ -96,23 +113,32 @@ impl Aggregators {
     }
 
     fn add(&self, row: &Row, state: &mut Row) {
-        let Some(calls) = &self.plain else { return self.add_within_budget(row, state) };
+        let Some(calls) = &self.plain else {
+            return self.add_within_budget(row, state);
+        };
         let (carried, states) = Arc::make_mut(state).split_at_mut(self.carried.len());
         for (value, index) in carried.iter_mut().zip(&self.carried) {
             assign(value, &row[*index]);
         }
         for ((call, (function, _)), state) in calls.iter().zip(&self.aggregators).zip(states) {
-            call.add(function, state, row).unwrap_or_else(|error| self.log(error));
+            call.add(function, state, row)
+                .unwrap_or_else(|error| self.log(error));
         }
     }
 
     /// Adds the state of later rows, if all calls are plain.
     fn combine(&self, state: &mut Row, later: &Row) {
         let (carried, states) = Arc::make_mut(state).split_at_mut(self.carried.len());
-        carried.iter_mut().zip(later.iter()).for_each(|(value, later)| assign(value, later));
+        carried
+            .iter_mut()
+            .zip(later.iter())
+            .for_each(|(value, later)| assign(value, later));
         let calls = self.plain.iter().flatten().zip(&self.aggregators);
-        for ((call, (function, _)), (state, later)) in calls.zip(states.iter_mut().zip(self.states(later))) {
-            call.combine(function, state, later).unwrap_or_else(|error| self.log(error));
+        for ((call, (function, _)), (state, later)) in
+            calls.zip(states.iter_mut().zip(self.states(later)))
+        {
+            call.combine(function, state, later)
+                .unwrap_or_else(|error| self.log(error));
         }
     }
 
@@ -125,7 +151,8 @@ impl Aggregators {
     #[inline(never)]
     fn add_within_budget(&self, row: &Row, state: &mut Row) {
         if self.follows_clock {
-            self.sequence.fetch_max(sequence_now(&self.evaluator.host), Ordering::Relaxed);
+            self.sequence
+                .fetch_max(sequence_now(&self.evaluator.host), Ordering::Relaxed);
         }
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         let is_full = is_full(self.states(state).as_slice(), budget_bytes());
@@ -156,7 +183,10 @@ impl Aggregators {
 
     fn merge(&self, left: &Row, right: &Row) -> Row {
         self.evaluator.run(|scratch| {
-            let pairs = self.aggregators.iter().zip(self.states(left).zip(self.states(right)));
+            let pairs = self
+                .aggregators
+                .iter()
+                .zip(self.states(left).zip(self.states(right)));
             let merged = pairs.map(|((aggregation, _), (left, right))| {
                 let merged = aggregation.merge(left.clone(), right.clone());
                 logged(merged, scratch).unwrap_or_else(|| left.clone())
@@ -172,13 +202,18 @@ impl Aggregators {
     /// The columns of the result: the key, other columns of the group, what the functions give, and the bounds of the window.
     fn finish(&self, key: &Key, state: &Row, window: Option<Window>) -> Row {
         self.evaluator.run(|scratch| {
-            let mut columns = Vec::with_capacity(key.columns.len() + state.len() + WINDOW_BOUNDS.len());
+            let mut columns =
+                Vec::with_capacity(key.columns.len() + state.len() + WINDOW_BOUNDS.len());
             columns.extend_from_slice(&key.columns);
             columns.extend(self.shown.iter().map(|index| state[*index].clone()));
             for ((aggregation, _), state) in self.aggregators.iter().zip(self.states(state)) {
                 columns.push(logged(aggregation.finish(state), scratch).unwrap_or_default());
             }
-            columns.extend(window.iter().flat_map(|it| [Value::Int64(it.start), Value::Int64(it.end)]));
+            columns.extend(
+                window
+                    .iter()
+                    .flat_map(|it| [Value::Int64(it.start), Value::Int64(it.end)]),
+            );
             columns.into()
         })
     }
@@ -210,11 +245,17 @@ fn by_value(change: impl Fn(&Key, &Row, &mut Row)) -> impl Fn(&Key, &Row, Row) -
     }
 }
 
-pub(super) fn logged(result: std::result::Result<Value, RowError>, scratch: &mut Scratch) -> Option<Value> {
+pub(super) fn logged(
+    result: std::result::Result<Value, RowError>,
+    scratch: &mut Scratch,
+) -> Option<Value> {
     let log = |error: RowError| {
         let message = format!("Error computing an aggregate function: {error}");
         let is_fatal = error.is_fatal();
-        scratch.log.push(LogEntry { message, cause: error.0.into_owned() });
+        scratch.log.push(LogEntry {
+            message,
+            cause: error.0.into_owned(),
+        });
         if is_fatal {
             super::evaluator::stop_if_fatal(scratch);
         }
@@ -240,32 +281,59 @@ impl GroupBy {
         scope: &Scope<'_>,
         host: &Arc<Host>,
     ) -> Result<(Self, Vec<Field>)> {
-        let programs: Vec<Program> =
-            expressions.iter().map(|it| compile(it, scope)).collect::<Result<_>>()?;
-        let is_concatenated =
-            matches!(step, Step::StreamGroupByV1(_) | Step::TableGroupByV1(_)) && programs.len() > 1;
+        let programs: Vec<Program> = expressions
+            .iter()
+            .map(|it| compile(it, scope))
+            .collect::<Result<_>>()?;
+        let is_concatenated = matches!(step, Step::StreamGroupByV1(_) | Step::TableGroupByV1(_))
+            && programs.len() > 1;
         let field = |(index, (expression, program)): (usize, (&Expression, &Program))| Field {
             name: key_name(expression, index),
             kind: program.kind.clone().unwrap_or(SqlType::String),
         };
         let key = if is_concatenated {
-            vec![Field { name: "ROWKEY".to_owned(), kind: SqlType::String }]
+            vec![Field {
+                name: "ROWKEY".to_owned(),
+                kind: SqlType::String,
+            }]
         } else {
-            expressions.iter().zip(&programs).enumerate().map(field).collect()
+            expressions
+                .iter()
+                .zip(&programs)
+                .enumerate()
+                .map(field)
+                .collect()
         };
-        let column = if let [only] = expressions { column_index(only, scope) } else { None };
-        Ok((Self { column, programs, is_concatenated, evaluator: Evaluator::new(host, expressions) }, key))
+        let column = if let [only] = expressions {
+            column_index(only, scope)
+        } else {
+            None
+        };
+        Ok((
+            Self {
+                column,
+                programs,
+                is_concatenated,
+                evaluator: Evaluator::new(host, expressions),
+            },
+            key,
+        ))
     }
 
     /// Returns `None` if a part of the key is NULL: such rows belong to no group.
     fn key(&self, row: &Row) -> Option<Key> {
         if let Some(index) = self.column {
-            return (!row[index].is_null())
-                .then(|| Key { columns: build_row(&row[index..=index], assign), window: None });
+            return (!row[index].is_null()).then(|| Key {
+                columns: build_row(&row[index..=index], assign),
+                window: None,
+            });
         }
         let what = "Error computing the group of a row";
         let mut columns: Row = self.evaluator.run(|scratch| {
-            self.programs.iter().map(|program| program.evaluate(row, scratch, &what)).collect()
+            self.programs
+                .iter()
+                .map(|program| program.evaluate(row, scratch, &what))
+                .collect()
         });
         if columns.iter().any(Value::is_null) {
             return None;
@@ -278,15 +346,22 @@ impl GroupBy {
             }
             columns = [text.into()].into();
         }
-        Some(Key { columns, window: None })
+        Some(Key {
+            columns,
+            window: None,
+        })
     }
 
     /// As [`key`](Self::key), and tells the processing log of a row that is left out.
     fn logged_key(&self, row: &Row) -> Option<Key> {
         self.key(row).or_else(|| {
             let message =
-                "A GROUP BY expression is NULL. The source row is excluded from the table.".to_owned();
-            (self.evaluator.host.log)(LogEntry { message, cause: "a key cannot be NULL".to_owned() });
+                "A GROUP BY expression is NULL. The source row is excluded from the table."
+                    .to_owned();
+            (self.evaluator.host.log)(LogEntry {
+                message,
+                cause: "a key cannot be NULL".to_owned(),
+            });
             None
         })
     }
@@ -303,7 +378,10 @@ fn stored_key(key: &[Field], expressions: &[Expression], input: &[Field]) -> Vec
             _ => format!("KSQL_COL_{number}"),
         };
         if !matches!(expression, Expression::Column { .. }) {
-            field.name = (0..=taken.len()).map(name).find(|name| !taken.contains(name)).unwrap_or_default();
+            field.name = (0..=taken.len())
+                .map(name)
+                .find(|name| !taken.contains(name))
+                .unwrap_or_default();
             taken.push(field.name.clone());
         }
     }
@@ -311,7 +389,10 @@ fn stored_key(key: &[Field], expressions: &[Expression], input: &[Field]) -> Vec
 }
 
 /// Adds a store for the values of COUNT(DISTINCT), if a step calls it.
-fn with_distinct_values(store: Materialized<Key, Row>, step: &AggregateStep) -> Materialized<Key, Row> {
+fn with_distinct_values(
+    store: Materialized<Key, Row>,
+    step: &AggregateStep,
+) -> Materialized<Key, Row> {
     let is_distinct = |function: &Expression| matches!(function, Expression::Call(call) if call.name.eq_ignore_ascii_case("COUNT_DISTINCT_EXACT"));
     let calls: Vec<bool> = step.aggregation_functions.iter().map(is_distinct).collect();
     if !calls.contains(&true) {
@@ -339,7 +420,11 @@ impl TopologyBuilder<'_> {
             Step::StreamGroupBy(it)
             | Step::StreamGroupByV1(it)
             | Step::TableGroupBy(it)
-            | Step::TableGroupByV1(it) => (&it.source, &it.internal_formats, Some(&it.group_by_expressions)),
+            | Step::TableGroupByV1(it) => (
+                &it.source,
+                &it.internal_formats,
+                Some(&it.group_by_expressions),
+            ),
             Step::StreamGroupByKey(it) => (&it.source, &it.internal_formats, None),
             other => return Err(Error::new(format!("{} cannot be aggregated", other.kind()))),
         };
@@ -355,16 +440,28 @@ impl TopologyBuilder<'_> {
             }
             None => (None, relation.key.clone()),
         };
-        let (aggregators, AggregateColumns { states, stored, results }) =
-            self.aggregators(it, &key, &scope)?;
+        let (
+            aggregators,
+            AggregateColumns {
+                states,
+                stored,
+                results,
+            },
+        ) = self.aggregators(it, &key, &scope)?;
         let mut columns = key.clone();
         columns.extend(results);
-        let window = it.window_expression.as_deref().map(parse_window).transpose()?;
+        let window = it
+            .window_expression
+            .as_deref()
+            .map(parse_window)
+            .transpose()?;
 
         let store = self.name(step, "Materialize");
         let changelog = self.state.layout.topic(&store, "changelog");
         let stored_key = match expressions {
-            Some(expressions) if !self.is_released() => stored_key(&key, expressions, &relation.columns),
+            Some(expressions) if !self.is_released() => {
+                stored_key(&key, expressions, &relation.columns)
+            }
             _ => key.clone(),
         };
         let keys = self.keys(&it.source, (&stored_key, None), &changelog);
@@ -375,7 +472,11 @@ impl TopologyBuilder<'_> {
             Some(_) => WINDOW_SUFFIX,
         };
         self.note_store(changelog, &keys, &states, suffix);
-        let rows = self.rows(formats, &relation.columns, &self.state.layout.topic(&name, "repartition"));
+        let rows = self.rows(
+            formats,
+            &relation.columns,
+            &self.state.layout.topic(&name, "repartition"),
+        );
         let grouped = Grouped::with(Arc::clone(&keys), rows).name(name);
         let store = with_distinct_values(Materialized::named(store).keys(keys).values(states), it);
         let (start, add, undo, merge) = (
@@ -385,7 +486,12 @@ impl TopologyBuilder<'_> {
             Arc::clone(&aggregators),
         );
         let is_plain = aggregators.plain.is_some();
-        let is_associative = is_plain && aggregators.plain.iter().flatten().all(|call| call.is_associative);
+        let is_associative = is_plain
+            && aggregators
+                .plain
+                .iter()
+                .flatten()
+                .all(|call| call.is_associative);
         let start = move || start.start();
         let add = move |_: &Key, row: &Row, state: &mut Row| add.add(row, state);
         let finish = move |key: &Key, state: &Row, window| aggregators.finish(key, state, window);
@@ -393,17 +499,28 @@ impl TopologyBuilder<'_> {
         let stream = match relation.flow {
             Flow::Windowed(_) => return Err(Error::new("a windowed table cannot be aggregated")),
             Flow::Table(table) => {
-                let group_by = Arc::new(group_by.ok_or_else(|| Error::new("a table needs GROUP BY"))?);
+                let group_by =
+                    Arc::new(group_by.ok_or_else(|| Error::new("a table needs GROUP BY"))?);
                 let known = Arc::clone(&group_by);
                 let group = move |key: &Key, row: &Row| {
-                    (group_by.key(row).unwrap_or_else(|| key.clone()), row.clone())
+                    (
+                        group_by.key(row).unwrap_or_else(|| key.clone()),
+                        row.clone(),
+                    )
                 };
-                let groups =
-                    table.filter(move |_, row| known.logged_key(row).is_some()).group_by(group, grouped);
+                let groups = table
+                    .filter(move |_, row| known.logged_key(row).is_some())
+                    .group_by(group, grouped);
                 let undo = move |_: &Key, row: &Row, state: &mut Row| undo.undo(row, state);
                 let table = groups.aggregate(start, by_value(add), by_value(undo), store);
-                let flow = Flow::Table(table.map_values(move |key, state| finish(key, state, None)));
-                return Ok(Relation { flow, key, columns, window: None });
+                let flow =
+                    Flow::Table(table.map_values(move |key, state| finish(key, state, None)));
+                return Ok(Relation {
+                    flow,
+                    key,
+                    columns,
+                    window: None,
+                });
             }
             Flow::Stream(stream) => stream,
         };
@@ -421,12 +538,21 @@ impl TopologyBuilder<'_> {
             }
             None => stream.filter(|_, _| true),
         };
-        let stream = if packs_groups { self.routed_groups(step, &stream) } else { stream };
+        let stream = if packs_groups {
+            self.routed_groups(step, &stream)
+        } else {
+            stream
+        };
         let groups = stream.group_by_key(grouped);
         let Some(window) = window else {
             let table = groups.aggregate_in_place(start, add, store);
             let flow = Flow::Table(table.map_values(move |key, state| finish(key, state, None)));
-            return Ok(Relation { flow, key, columns, window: None });
+            return Ok(Relation {
+                flow,
+                key,
+                columns,
+                window: None,
+            });
         };
         let grace = duration(window.grace.unwrap_or(DEFAULT_GRACE));
         let store = match window.retention {
@@ -435,25 +561,37 @@ impl TopologyBuilder<'_> {
         };
         let fixed = |windows: TimeWindows| {
             let stream = groups.windowed_by(windows.grace(grace));
-            if self.only_final { stream.emit_on_close() } else { stream }
+            if self.only_final {
+                stream.emit_on_close()
+            } else {
+                stream
+            }
         };
         let table = match window.shape {
-            WindowShape::Tumbling { size } => {
-                fixed(Hopping::of(duration(size), duration(size))).aggregate_in_place(start, add, store)
-            }
+            WindowShape::Tumbling { size } => fixed(Hopping::of(duration(size), duration(size)))
+                .aggregate_in_place(start, add, store),
             WindowShape::Hopping { size, advance } if is_associative => {
                 let combine = move |state: &mut Row, later: &Row| merge.combine(state, later);
                 fixed(Hopping::of(duration(size), duration(advance)))
                     .aggregate_in_slices(start, add, combine, store)
             }
             WindowShape::Hopping { size, advance } => {
-                fixed(Hopping::of(duration(size), duration(advance))).aggregate_in_place(start, add, store)
+                fixed(Hopping::of(duration(size), duration(advance)))
+                    .aggregate_in_place(start, add, store)
             }
             WindowShape::Session { gap } => {
                 let sessions = SessionWindows::of(duration(gap)).grace(grace);
                 let reopens = self.state.layout.aggregate_options.reopens_sessions;
-                let stream = groups.windowed_by(if reopens { sessions } else { sessions.never_reopen() });
-                let stream = if self.only_final { stream.emit_on_close() } else { stream };
+                let stream = groups.windowed_by(if reopens {
+                    sessions
+                } else {
+                    sessions.never_reopen()
+                });
+                let stream = if self.only_final {
+                    stream.emit_on_close()
+                } else {
+                    stream
+                };
                 let merge = move |_: &Key, left: Row, right: Row| merge.merge(&left, &right);
                 if is_plain {
                     stream.aggregate_in_place(start, add, merge, store)
@@ -462,12 +600,19 @@ impl TopologyBuilder<'_> {
                 }
             }
         };
-        columns.extend(
-            WINDOW_BOUNDS.iter().map(|(name, kind)| Field { name: (*name).to_owned(), kind: kind.clone() }),
+        columns.extend(WINDOW_BOUNDS.iter().map(|(name, kind)| Field {
+            name: (*name).to_owned(),
+            kind: kind.clone(),
+        }));
+        let flow = Flow::Windowed(
+            table.map_values(move |key, state| finish(&key.key, state, Some(key.window))),
         );
-        let flow =
-            Flow::Windowed(table.map_values(move |key, state| finish(&key.key, state, Some(key.window))));
-        Ok(Relation { flow, key, columns, window: Some(window_info(&window)) })
+        Ok(Relation {
+            flow,
+            key,
+            columns,
+            window: Some(window_info(&window)),
+        })
     }
 
     /// Returns the function of a call with the limits of the query's settings, and its arguments.
@@ -479,10 +624,21 @@ impl TopologyBuilder<'_> {
     ) -> Result<(Aggregation, Vec<Program>)> {
         let (aggregation, varying) = aggregation(call, scope.columns, self.functions)?;
 
-        let programs = call.arguments[..varying].iter().map(|argument| compile(argument, scope));
+        let programs = call.arguments[..varying]
+            .iter()
+            .map(|argument| compile(argument, scope));
         let programs: Vec<Program> = programs.collect::<Result<_>>()?;
-        let AggregateOptions { list_limit: list, set_limit: set, .. } = self.state.layout.aggregate_options;
-        let aggregation = match (&aggregation.result, call.name.to_ascii_uppercase().as_str(), list, set) {
+        let AggregateOptions {
+            list_limit: list,
+            set_limit: set,
+            ..
+        } = self.state.layout.aggregate_options;
+        let aggregation = match (
+            &aggregation.result,
+            call.name.to_ascii_uppercase().as_str(),
+            list,
+            set,
+        ) {
             (SqlType::Array(kind), "COLLECT_LIST", Some(limit), _) => {
                 Aggregation::collecting(kind, false, limit)
             }
@@ -493,9 +649,13 @@ impl TopologyBuilder<'_> {
             (SqlType::Array(kind), "COLLECT_SET", _, Some(limit)) => {
                 Aggregation::collecting(kind, true, limit)
             }
-            (_, name, ..) if removes_rows => {
-                aggregation.for_table(name, &programs.iter().map(|it| it.kind.clone()).collect::<Vec<_>>())
-            }
+            (_, name, ..) if removes_rows => aggregation.for_table(
+                name,
+                &programs
+                    .iter()
+                    .map(|it| it.kind.clone())
+                    .collect::<Vec<_>>(),
+            ),
             _ => aggregation,
         };
         Ok((aggregation, programs))
@@ -507,11 +667,20 @@ impl TopologyBuilder<'_> {
         key: &[Field],
         scope: &Scope<'_>,
     ) -> Result<(Arc<Aggregators>, AggregateColumns)> {
-        let mut columns = AggregateColumns { states: Vec::new(), stored: Vec::new(), results: Vec::new() };
+        let mut columns = AggregateColumns {
+            states: Vec::new(),
+            stored: Vec::new(),
+            results: Vec::new(),
+        };
         let (mut aggregators, mut carried, mut shown) = (Vec::new(), Vec::new(), Vec::new());
-        for name in step.non_aggregate_columns.iter().filter(|_| !self.is_released()) {
+        for name in step
+            .non_aggregate_columns
+            .iter()
+            .filter(|_| !self.is_released())
+        {
             let index = scope.columns.iter().position(|column| column.name == *name);
-            let index = index.ok_or_else(|| Error::new(format!("the column {name} does not exist")))?;
+            let index =
+                index.ok_or_else(|| Error::new(format!("the column {name} does not exist")))?;
             let field = &scope.columns[index];
             if key.iter().all(|part| part.name != *name) {
                 shown.push(carried.len());
@@ -526,25 +695,59 @@ impl TopologyBuilder<'_> {
             let Expression::Call(call) = function else {
                 return Err(Error::new(format!("{function} is not a function")));
             };
-            let is_table = matches!(*step.source, Step::TableGroupBy(_) | Step::TableGroupByV1(_));
+            let is_table = matches!(
+                *step.source,
+                Step::TableGroupBy(_) | Step::TableGroupByV1(_)
+            );
             let (aggregation, programs) = self.aggregation(call, scope, is_table)?;
             arguments.extend(&call.arguments);
-            let argument = programs.first().and_then(|first| first.kind.clone()).unwrap_or(SqlType::String);
+            let argument = programs
+                .first()
+                .and_then(|first| first.kind.clone())
+                .unwrap_or(SqlType::String);
             let name = format!("KSQL_AGG_VARIABLE_{index}");
-            columns.states.push(Field { name: format!("STATE_{index}"), kind: aggregation.state.clone() });
-            columns.stored.push(StoredColumn::state(name.clone(), call, &argument, &aggregation));
-            columns.results.push(Field { name, kind: aggregation.result.clone() });
+            columns.states.push(Field {
+                name: format!("STATE_{index}"),
+                kind: aggregation.state.clone(),
+            });
+            columns.stored.push(StoredColumn::state(
+                name.clone(),
+                call,
+                &argument,
+                &aggregation,
+            ));
+            columns.results.push(Field {
+                name,
+                kind: aggregation.result.clone(),
+            });
             aggregators.push((aggregation, programs));
         }
         let sequence = AtomicI64::new(sequence_now(&self.host));
-        let window = step.window_expression.as_deref().map(parse_window).transpose()?;
+        let window = step
+            .window_expression
+            .as_deref()
+            .map(parse_window)
+            .transpose()?;
         let is_ordered = |function: &Expression| matches!(function, Expression::Call(call) if call.name.to_ascii_uppercase().contains("_BY_OFFSET"));
-        let follows_clock = window.is_some_and(|window| matches!(window.shape, WindowShape::Session { .. }))
+        let follows_clock = window
+            .is_some_and(|window| matches!(window.shape, WindowShape::Session { .. }))
             && step.aggregation_functions.iter().any(is_ordered);
         let evaluator = Evaluator::new(&self.host, arguments);
-        let plain = step.aggregation_functions.iter().map(|call| PlainCall::new(call, scope)).collect();
+        let plain = step
+            .aggregation_functions
+            .iter()
+            .map(|call| PlainCall::new(call, scope))
+            .collect();
         Ok((
-            Arc::new(Aggregators { carried, shown, aggregators, plain, sequence, follows_clock, evaluator }),
+            Arc::new(Aggregators {
+                carried,
+                shown,
+                aggregators,
+                plain,
+                sequence,
+                follows_clock,
+                evaluator,
+            }),
             columns,
         ))
     }
@@ -558,9 +761,16 @@ mod tests {
     fn small_values_fill_the_budget_that_lists_share() {
         let (value, budget) = (Value::from("a".repeat(2700)), 1 << 20);
         for lists in [1, 3, 20] {
-            let states = |length: usize| vec![Value::Array(vec![value.clone(); length].into()); lists];
-            let full = (0..1000).map(states).find(|states| is_full(states, budget)).unwrap();
-            assert!((budget..budget / 4 * 5).contains(&full.iter().map(cost).sum()), "{lists}");
+            let states =
+                |length: usize| vec![Value::Array(vec![value.clone(); length].into()); lists];
+            let full = (0..1000)
+                .map(states)
+                .find(|states| is_full(states, budget))
+                .unwrap();
+            assert!(
+                (budget..budget / 4 * 5).contains(&full.iter().map(cost).sum()),
+                "{lists}"
+            );
         }
     }
 }

@@ -12,7 +12,13 @@ const MAX_STATE_BYTES: usize = 5 << 10;
 
 /// Leaves a state that has either a few values, or one set.
 pub(super) fn spill(sets: &mut Multisets<'_>, column: u32, state: &mut Value) -> Result<(), Error> {
-    let set = |entry| if let DistinctEntry::Set { id, size } = entry { Some((size, id)) } else { None };
+    let set = |entry| {
+        if let DistinctEntry::Set { id, size } = entry {
+            Some((size, id))
+        } else {
+            None
+        }
+    };
     // When sessions are merged, the largest set takes the others in.
     let target = match DistinctEntry::all(state).filter_map(set).max() {
         Some((_, number)) => MultisetId { column, number },
@@ -22,12 +28,20 @@ pub(super) fn spill(sets: &mut Multisets<'_>, column: u32, state: &mut Value) ->
     let mut values = Vec::new();
     for entry in DistinctEntry::all(state) {
         match entry {
-            DistinctEntry::Set { id, .. } => sets.merge(MultisetId { column, number: id }, target)?,
+            DistinctEntry::Set { id, .. } => {
+                sets.merge(MultisetId { column, number: id }, target)?
+            }
             DistinctEntry::Value(value, count) => values.push((encoded(value).into(), count)),
         }
     }
     let size = sets.add(target, &values)?;
-    *state = Value::array((size > 0).then(|| DistinctEntry::Set { id: target.number, size }.to_value()));
+    *state = Value::array((size > 0).then(|| {
+        DistinctEntry::Set {
+            id: target.number,
+            size,
+        }
+        .to_value()
+    }));
     Ok(())
 }
 
@@ -45,17 +59,24 @@ pub(super) fn encoded(value: &Value) -> Vec<u8> {
         Value::Timestamp(number) => number.to_be_bytes().into(),
         Value::Array(items) | Value::Struct(items) => items.iter().flat_map(with_length).collect(),
         Value::Map(entries) => {
-            let mut entries: Vec<_> =
-                entries.iter().map(|(key, value)| [with_length(key), with_length(value)].concat()).collect();
+            let mut entries: Vec<_> = entries
+                .iter()
+                .map(|(key, value)| [with_length(key), with_length(value)].concat())
+                .collect();
             entries.cold_sort();
             entries.concat()
         }
-        other => other.as_i64().map_or_else(Vec::new, |number| number.to_be_bytes().into()),
+        other => other
+            .as_i64()
+            .map_or_else(Vec::new, |number| number.to_be_bytes().into()),
     }
 }
 
 fn with_length(value: &Value) -> Vec<u8> {
     let bytes = encoded(value);
-    let length = u32::try_from(bytes.len()).ok().filter(|_| !value.is_null()).unwrap_or(u32::MAX);
+    let length = u32::try_from(bytes.len())
+        .ok()
+        .filter(|_| !value.is_null())
+        .unwrap_or(u32::MAX);
     [&length.to_be_bytes()[..], &bytes].concat()
 }

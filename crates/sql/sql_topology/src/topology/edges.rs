@@ -32,7 +32,10 @@ pub(super) struct Key {
 impl Key {
     /// `None` without columns, and for one that is NULL: the record then has no key.
     pub(super) fn of(columns: Vec<Value>, window: Option<Window>) -> Option<Self> {
-        has_key(&columns).then(|| Self { columns: columns.into(), window })
+        has_key(&columns).then(|| Self {
+            columns: columns.into(),
+            window,
+        })
     }
 }
 
@@ -72,7 +75,12 @@ impl KeyCodec for Codec {
 
 pub(super) fn source_key_codec(step: &SourceStep, host: &Host) -> Result<Codec, Error> {
     let (key, formats) = (step.source_schema.key_fields(), &step.formats);
-    Codec::for_topic(&formats.key_format, &formats.key_features, key, host.topic(&step.topic_name, true))
+    Codec::for_topic(
+        &formats.key_format,
+        &formats.key_features,
+        key,
+        host.topic(&step.topic_name, true),
+    )
 }
 
 /// Keys as bytes: the columns, and behind them the window as Kafka Streams writes it.
@@ -84,12 +92,20 @@ pub(super) struct KeySerde {
 
 impl KeySerde {
     pub(super) fn new(codec: impl KeyCodec, columns: &[Field], window: Option<WindowInfo>) -> Self {
-        Self { codec: Box::new(codec), window, width: columns.len() }
+        Self {
+            codec: Box::new(codec),
+            window,
+            width: columns.len(),
+        }
     }
 
     /// For the topic of a source.
     pub(super) fn of_source(step: &SourceStep, host: &Host) -> Result<Self, Error> {
-        Ok(Self::new(source_key_codec(step, host)?, &step.source_schema.key_fields(), step.window_info))
+        Ok(Self::new(
+            source_key_codec(step, host)?,
+            &step.source_schema.key_fields(),
+            step.window_info,
+        ))
     }
 
     /// For the stores and internal topics of earlier releases and of transient queries.
@@ -128,14 +144,30 @@ impl Serde<Key> for KeySerde {
     }
 
     fn deserialize(&self, _: &str, bytes: &Bytes) -> Result<Key, SerdeError> {
-        let length = bytes.len().checked_sub(self.suffix()).ok_or("a windowed key is too short")?;
+        let length = bytes
+            .len()
+            .checked_sub(self.suffix())
+            .ok_or("a windowed key is too short")?;
         let (key, suffix) = bytes.split_at(length);
-        let mut times = suffix.as_chunks::<8>().0.iter().rev().map(|time| i64::from_be_bytes(*time));
+        let mut times = suffix
+            .as_chunks::<8>()
+            .0
+            .iter()
+            .rev()
+            .map(|time| i64::from_be_bytes(*time));
         let window = self.window.map(|info| {
             let start = times.next().unwrap_or_default();
-            Window { start, end: times.next().unwrap_or_else(|| start.saturating_add(info.size_ms())) }
+            Window {
+                start,
+                end: times
+                    .next()
+                    .unwrap_or_else(|| start.saturating_add(info.size_ms())),
+            }
         });
-        let columns = self.codec.read_key(key)?.unwrap_or_else(|| vec![Value::Null; self.width].into());
+        let columns = self
+            .codec
+            .read_key(key)?
+            .unwrap_or_else(|| vec![Value::Null; self.width].into());
         Ok(Key { columns, window })
     }
 
@@ -157,12 +189,14 @@ impl Serde<Key> for EdgeKeys {
     }
 
     fn serialize(&self, topic: &str, key: &Key) -> Result<Bytes, SerdeError> {
-        let unwritable = |error: SerdeError| RecordError::Unwritable(Target::Key, error.to_string().into());
+        let unwritable =
+            |error: SerdeError| RecordError::Unwritable(Target::Key, error.to_string().into());
         Ok(self.0.serialize(topic, key).map_err(unwritable)?)
     }
 
     fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Key, SerdeError> {
-        let unreadable = |error: SerdeError| RecordError::Unreadable(Target::Key, error.to_string().into());
+        let unreadable =
+            |error: SerdeError| RecordError::Unreadable(Target::Key, error.to_string().into());
         Ok(self.0.deserialize(topic, bytes).map_err(unreadable)?)
     }
 
@@ -249,7 +283,12 @@ impl Reader {
         let is_windowed = step.window_info.is_some();
         Ok(Self {
             timestamp: TimestampAt::new(step.timestamp_column.as_ref(), key, &columns)?,
-            codec: Codec::for_topic(&formats.value_format, &formats.value_features, columns, topic)?,
+            codec: Codec::for_topic(
+                &formats.value_format,
+                &formats.value_features,
+                columns,
+                topic,
+            )?,
             pruned: OnceLock::new(),
             extra: headers.len() + PSEUDOCOLUMNS + 2 * usize::from(is_windowed) + key.len(),
             headers,
@@ -259,7 +298,10 @@ impl Reader {
 
     /// Lets the other columns of the value be read as NULL.
     pub(super) fn read_only(&self, used: &BTreeSet<&str>) {
-        self.pruned.get_or_init(|| self.codec.reading_only(&|column| used.contains(&*column.name)));
+        self.pruned.get_or_init(|| {
+            self.codec
+                .reading_only(&|column| used.contains(&*column.name))
+        });
     }
 
     pub(super) fn has_schema_id(&self) -> bool {
@@ -267,7 +309,10 @@ impl Reader {
     }
 
     pub(super) fn decode(&self, bytes: &[u8]) -> DecodedValue {
-        self.pruned.get().unwrap_or(&self.codec).read_row(bytes, self.extra)
+        self.pruned
+            .get()
+            .unwrap_or(&self.codec)
+            .read_row(bytes, self.extra)
     }
 
     /// The number of columns of a complete row.
@@ -284,13 +329,22 @@ impl Reader {
         keys: &Codec,
         row: &mut [Value],
     ) -> Option<i64> {
-        let has_id_in_header =
-            !input.headers.is_empty() && input.headers.iter().any(|(name, _)| name.ends_with("_schema_id"));
+        let has_id_in_header = !input.headers.is_empty()
+            && input
+                .headers
+                .iter()
+                .any(|(name, _)| name.ends_with("_schema_id"));
         let codec = self.pruned.get().unwrap_or(&self.codec);
-        if self.is_windowed || !self.headers.is_empty() || has_id_in_header || !codec.can_read_quickly() {
+        if self.is_windowed
+            || !self.headers.is_empty()
+            || has_id_in_header
+            || !codec.can_read_quickly()
+        {
             return None;
         }
-        let (value, [row_time, row_partition, row_offset, key @ ..]) = row.split_at_mut(codec.width()) else {
+        let (value, [row_time, row_partition, row_offset, key @ ..]) =
+            row.split_at_mut(codec.width())
+        else {
             return None;
         };
         let bytes = input.value.as_deref()?;
@@ -308,7 +362,9 @@ impl Reader {
 
     /// The time of a record. `None` if it has none, so that [`row`](Self::row) fails.
     pub(super) fn time(&self, record: &StreamRecord<Key, DecodedValue>) -> Option<i64> {
-        let Some(timestamp) = &self.timestamp else { return Some(record.timestamp) };
+        let Some(timestamp) = &self.timestamp else {
+            return Some(record.timestamp);
+        };
         let key = columns_of(record.key.as_ref());
         match &record.value {
             Some(Err(_)) => None,
@@ -325,12 +381,15 @@ impl Reader {
         (partition, offset): (i32, i64),
     ) -> Result<StreamRecord<Key, Row>, RecordError> {
         let read = record.value.take().unwrap_or(Ok(None));
-        let Some(mut row) = read.map_err(|error| RecordError::Unreadable(Target::Value, error))? else {
+        let Some(mut row) = read.map_err(|error| RecordError::Unreadable(Target::Value, error))?
+        else {
             return Ok(record.with_value(None));
         };
         let key = columns_of(record.key.as_ref());
         if let Some(timestamp) = &self.timestamp {
-            timestamp.read(key, &row).map_err(RecordError::NoTimestamp)?;
+            timestamp
+                .read(key, &row)
+                .map_err(RecordError::NoTimestamp)?;
         }
         let first = row.len() - self.extra;
         let mut slots = Arc::make_mut(&mut row)[first..].iter_mut();
@@ -339,7 +398,9 @@ impl Reader {
                 *slot = value;
             }
         };
-        self.headers.iter().for_each(|name| add(header_column(&record.headers, name.as_deref())));
+        self.headers
+            .iter()
+            .for_each(|name| add(header_column(&record.headers, name.as_deref())));
         add(Value::Int64(record.timestamp));
         add(Value::Int32(partition));
         add(Value::Int64(offset));
@@ -362,9 +423,10 @@ fn header_column(headers: &Headers, wanted: Option<&str>) -> Value {
     let bytes = |value: &Option<Bytes>| value.as_deref().map_or(Value::Null, Value::from);
     let headers = headers.iter();
     match wanted {
-        Some(wanted) => {
-            headers.filter(|(name, _)| name == wanted).last().map_or(Value::Null, |(_, value)| bytes(value))
-        }
+        Some(wanted) => headers
+            .filter(|(name, _)| name == wanted)
+            .last()
+            .map_or(Value::Null, |(_, value)| bytes(value)),
         None => Value::array(
             headers.map(|(name, value)| Value::Struct([name.as_str().into(), bytes(value)].into())),
         ),
@@ -403,9 +465,22 @@ impl Writer {
     ) -> Result<StreamRecord<Key, Bytes>, BoxError> {
         let (key, row, timestamp) = (record.key.clone(), record.value.clone(), record.timestamp);
         self.encode(record).map_err(|error| {
-            let key = keys.write(key.as_ref().map(|key| &*key.columns)).ok().flatten().map(Bytes::from);
+            let key = keys
+                .write(key.as_ref().map(|key| &*key.columns))
+                .ok()
+                .flatten()
+                .map(Bytes::from);
             let value = values.write(row.as_deref()).ok().flatten().map(Bytes::from);
-            FailedResult::new(error, InputRecord { timestamp, key, value, ..InputRecord::default() }).into()
+            FailedResult::new(
+                error,
+                InputRecord {
+                    timestamp,
+                    key,
+                    value,
+                    ..InputRecord::default()
+                },
+            )
+            .into()
         })
     }
 
@@ -414,8 +489,9 @@ impl Writer {
         mut record: StreamRecord<Key, Row>,
     ) -> Result<StreamRecord<Key, Bytes>, RecordError> {
         if let (Some(timestamp), Some(row)) = (&self.timestamp, &record.value) {
-            record.timestamp =
-                timestamp.read(columns_of(record.key.as_ref()), row).map_err(RecordError::NoTimestamp)?;
+            record.timestamp = timestamp
+                .read(columns_of(record.key.as_ref()), row)
+                .map_err(RecordError::NoTimestamp)?;
         }
         let value = self.codec.write(record.value.as_deref());
         let value = value.map_err(|error| RecordError::Unwritable(Target::Value, error))?;
@@ -438,11 +514,15 @@ impl RowSink {
     fn deleted(&self, key: Option<&Key>) -> Vec<Value> {
         let window = key.and_then(|key| key.window);
         let part = |part: &Option<KeyPart>| match part {
-            Some(KeyPart::Column(index)) => {
-                key.and_then(|key| key.columns.get(*index).cloned()).unwrap_or_default()
+            Some(KeyPart::Column(index)) => key
+                .and_then(|key| key.columns.get(*index).cloned())
+                .unwrap_or_default(),
+            Some(KeyPart::WindowStart) => {
+                window.map_or(Value::Null, |window| Value::Int64(window.start))
             }
-            Some(KeyPart::WindowStart) => window.map_or(Value::Null, |window| Value::Int64(window.start)),
-            Some(KeyPart::WindowEnd) => window.map_or(Value::Null, |window| Value::Int64(window.end)),
+            Some(KeyPart::WindowEnd) => {
+                window.map_or(Value::Null, |window| Value::Int64(window.end))
+            }
             None => Value::Null,
         };
         self.key_parts.iter().map(part).collect()
@@ -450,11 +530,20 @@ impl RowSink {
 
     pub(super) fn add(&self, record: &StreamRecord<Key, Row>) {
         match &record.value {
-            Some(row) => (self.take)(&record.key, ResultRow { columns: row.to_vec(), is_tombstone: false }),
+            Some(row) => (self.take)(
+                &record.key,
+                ResultRow {
+                    columns: row.to_vec(),
+                    is_tombstone: false,
+                },
+            ),
             None if self.is_table => {
                 (self.take)(
                     &record.key,
-                    ResultRow { columns: self.deleted(record.key.as_ref()), is_tombstone: true },
+                    ResultRow {
+                        columns: self.deleted(record.key.as_ref()),
+                        is_tombstone: true,
+                    },
                 );
             }
             None => {}

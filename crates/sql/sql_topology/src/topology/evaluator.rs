@@ -52,15 +52,23 @@ pub(super) struct Evaluator {
 }
 
 impl Evaluator {
-    pub(super) fn new<'a>(host: &Arc<Host>, expressions: impl IntoIterator<Item = &'a Expression>) -> Self {
-        let has_call = |expression: &Expression| expression.any(&|part| matches!(part, Expression::Call(_)));
-        Self { host: Arc::clone(host), reads_clock: expressions.into_iter().any(has_call) }
+    pub(super) fn new<'a>(
+        host: &Arc<Host>,
+        expressions: impl IntoIterator<Item = &'a Expression>,
+    ) -> Self {
+        let has_call =
+            |expression: &Expression| expression.any(&|part| matches!(part, Expression::Call(_)));
+        Self {
+            host: Arc::clone(host),
+            reads_clock: expressions.into_iter().any(has_call),
+        }
     }
 
     /// Runs the expressions, and hands on what they logged.
     pub(super) fn run<R>(&self, run: impl FnOnce(&mut Scratch) -> R) -> R {
         SCRATCH.with_borrow_mut(|scratch| {
-            let scratch = scratch.get_or_insert_with(|| Scratch::new((self.host.now)(), random_seed()));
+            let scratch =
+                scratch.get_or_insert_with(|| Scratch::new((self.host.now)(), random_seed()));
             if self.reads_clock {
                 scratch.now_ms = (self.host.now)();
             }
@@ -73,7 +81,10 @@ impl Evaluator {
     }
 
     /// Ends the rows of a table function once the later steps have built too much of them.
-    pub(super) fn within_budget<I: Iterator>(&self, rows: I) -> impl Iterator<Item = I::Item> + use<I> {
+    pub(super) fn within_budget<I: Iterator>(
+        &self,
+        rows: I,
+    ) -> impl Iterator<Item = I::Item> + use<I> {
         let spent = || {
             SCRATCH
                 .with_borrow(|scratch| scratch.as_ref().map_or(0, Scratch::spent))
@@ -85,8 +96,12 @@ impl Evaluator {
             count_bytes(ROW_BYTES);
             let has_room = spent().wrapping_sub(before) <= limit;
             if !has_room {
-                let message = format!("The remaining rows of a table function are skipped: {OVER_BUDGET}");
-                (host.log)(LogEntry { message, cause: OVER_BUDGET.to_owned() });
+                let message =
+                    format!("The remaining rows of a table function are skipped: {OVER_BUDGET}");
+                (host.log)(LogEntry {
+                    message,
+                    cause: OVER_BUDGET.to_owned(),
+                });
             }
             has_room
         })
@@ -95,7 +110,11 @@ impl Evaluator {
     #[cold]
     fn report(&self, scratch: &mut Scratch) {
         stop_if_fatal(scratch);
-        scratch.log.drain(..).filter(|_| !is_reading_state()).for_each(&self.host.log);
+        scratch
+            .log
+            .drain(..)
+            .filter(|_| !is_reading_state())
+            .for_each(&self.host.log);
     }
 }
 

@@ -61,7 +61,10 @@ impl TopicTallies {
     /// Returns each topic with its count.
     pub fn counts(&self) -> Vec<(String, u64)> {
         let tallies = self.0.lock();
-        tallies.iter().map(|(topic, tally)| (topic.clone(), tally.count())).collect()
+        tallies
+            .iter()
+            .map(|(topic, tally)| (topic.clone(), tally.count()))
+            .collect()
     }
 }
 

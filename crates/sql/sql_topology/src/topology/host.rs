@@ -31,23 +31,36 @@ impl fmt::Debug for Host {
 
 impl Host {
     pub(super) fn topic<'a>(&'a self, name: &'a str, is_key: bool) -> Topic<'a> {
-        Topic { registry: self.registry.as_ref(), name, is_key }
+        Topic {
+            registry: self.registry.as_ref(),
+            name,
+            is_key,
+        }
     }
 
     /// The clock of this machine. Entries of the processing log also go to the program's own, at a bounded rate.
     pub fn of_this_machine() -> Self {
         let now = || {
-            let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            let since = SystemTime::now()
+                .duration_since(UNIX_EPOCH)
+                .unwrap_or_default();
             i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
         };
         let limit = LogLimit::default();
-        Self { now: Box::new(now), log: Box::new(move |entry| limit.log(&entry)), registry: None }
+        Self {
+            now: Box::new(now),
+            log: Box::new(move |entry| limit.log(&entry)),
+            registry: None,
+        }
     }
 
     /// Takes the schema registry of the settings `ksql.schema.registry.*`, if there is one.
     pub fn with_registry(self, settings: &BTreeMap<String, String>) -> Result<Self, Error> {
         let client = |config| -> Arc<dyn Registry> { Arc::new(registry::Client::new(config)) };
-        Ok(Self { registry: registry_config(settings)?.map(client), ..self })
+        Ok(Self {
+            registry: registry_config(settings)?.map(client),
+            ..self
+        })
     }
 }
 
@@ -55,7 +68,9 @@ impl Host {
 pub fn registry_config(
     settings: &BTreeMap<String, String>,
 ) -> Result<Option<registry::Config>, schema::Error> {
-    let own = settings.iter().filter_map(|(name, value)| Some((name.strip_prefix("ksql.")?, value.as_str())));
+    let own = settings
+        .iter()
+        .filter_map(|(name, value)| Some((name.strip_prefix("ksql.")?, value.as_str())));
     registry::Config::read(own.filter(|(name, _)| name.starts_with("schema.registry.")))
 }
 
@@ -74,7 +89,9 @@ impl LogLimit {
                 tracing::warn!(target: LOG_TARGET, "{message}");
             }
             ..MAX_ENTRIES => tracing::warn!(target: LOG_TARGET, "{message}: {cause}"),
-            MAX_ENTRIES => tracing::warn!(target: LOG_TARGET, "more rows fail; the processing log has them"),
+            MAX_ENTRIES => {
+                tracing::warn!(target: LOG_TARGET, "more rows fail; the processing log has them")
+            }
             _ => {}
         }
     }

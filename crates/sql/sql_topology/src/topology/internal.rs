@@ -72,18 +72,28 @@ impl InternalCodec {
         // That schema is the source's, which has other columns.
         info.properties.remove("schemaId");
         info.properties.remove(crate::catalogue::ENVELOPE);
-        let stored = columns.iter().filter(|column| column.is_stored()).map(|column| column.field.clone());
+        let stored = columns
+            .iter()
+            .filter(|column| column.is_stored())
+            .map(|column| column.field.clone());
         let stored: Vec<Field> = stored.collect();
-        let ksqldb =
-            holds(info.format, &stored).then(|| Codec::for_topic(&info, features, stored, topic).ok());
-        let numbered =
-            |(index, field): (usize, &Field)| Field { name: index.to_string(), kind: field.kind.clone() };
+        let ksqldb = holds(info.format, &stored)
+            .then(|| Codec::for_topic(&info, features, stored, topic).ok());
+        let numbered = |(index, field): (usize, &Field)| Field {
+            name: index.to_string(),
+            kind: field.kind.clone(),
+        };
         let kind = SqlType::Struct(fields.iter().enumerate().map(numbered).collect());
         Self {
             ksqldb: ksqldb.flatten(),
             format: info.format,
-            exact: Codec::internal(vec![Field { name: EXACT_FIELD.to_owned(), kind }]),
-            converts: columns.iter().any(|column| column.conversion != Conversion::Same),
+            exact: Codec::internal(vec![Field {
+                name: EXACT_FIELD.to_owned(),
+                kind,
+            }]),
+            converts: columns
+                .iter()
+                .any(|column| column.conversion != Conversion::Same),
             columns,
             is_refused: AtomicBool::new(false),
             fields: fields.to_vec(),
@@ -93,18 +103,30 @@ impl InternalCodec {
 
     /// Returns ksqlDB's bytes, or `None` if they would lose something.
     fn write_as_ksqldb(&self, row: &[Value]) -> Result<Option<Vec<u8>>, SerdeError> {
-        let Some(codec) = &self.ksqldb else { return Ok(None) };
+        let Some(codec) = &self.ksqldb else {
+            return Ok(None);
+        };
         let converted: Option<Vec<Value>>;
         let row = if self.converts {
-            let stored = self.columns.iter().zip(row).filter(|(column, _)| column.is_stored());
-            converted = stored.map(|(column, value)| column.to_ksqldb(value)).collect();
-            let Some(converted) = &converted else { return Ok(None) };
+            let stored = self
+                .columns
+                .iter()
+                .zip(row)
+                .filter(|(column, _)| column.is_stored());
+            converted = stored
+                .map(|(column, value)| column.to_ksqldb(value))
+                .collect();
+            let Some(converted) = &converted else {
+                return Ok(None);
+            };
             converted
         } else {
             row
         };
         let bytes = match codec.write(Some(row)) {
-            Ok(Some(bytes)) if !bytes.starts_with(EXACT_PREFIX) && !bytes.starts_with(RELEASED_PREFIX) => {
+            Ok(Some(bytes))
+                if !bytes.starts_with(EXACT_PREFIX) && !bytes.starts_with(RELEASED_PREFIX) =>
+            {
                 bytes
             }
             Err(error) if self.format.infers_schema() => return Err(error.into()),
@@ -113,7 +135,9 @@ impl InternalCodec {
         let is_exact = match self.format {
             Format::Json | Format::JsonSr | Format::Avro | Format::Kafka => true,
             Format::Protobuf => codec.read(Some(&bytes))?.as_deref() == Some(row),
-            _ => codec.read(Some(&bytes)).is_ok_and(|read| read.as_deref() == Some(row)),
+            _ => codec
+                .read(Some(&bytes))
+                .is_ok_and(|read| read.as_deref() == Some(row)),
         };
         Ok(is_exact.then_some(bytes))
     }
@@ -123,19 +147,29 @@ impl InternalCodec {
     fn try_append_as_ksqldb(&self, row: &[Value], buffer: &mut Vec<u8>) -> bool {
         let start = buffer.len();
         !self.converts
-            && self.ksqldb.as_ref().is_some_and(|codec| codec.try_append(row, buffer))
+            && self
+                .ksqldb
+                .as_ref()
+                .is_some_and(|codec| codec.try_append(row, buffer))
             && !buffer[start..].starts_with(EXACT_PREFIX)
             && !buffer[start..].starts_with(RELEASED_PREFIX)
     }
 
     fn write_exactly(&self, row: &[Value]) -> Result<Vec<u8>, SerdeError> {
-        Ok(self.exact.write(Some(&[Value::Struct(row.into())]))?.unwrap_or_default())
+        Ok(self
+            .exact
+            .write(Some(&[Value::Struct(row.into())]))?
+            .unwrap_or_default())
     }
 
     fn read_exactly(&self, bytes: &[u8]) -> Result<Row, SerdeError> {
         // A row with a value in its last column lacks none.
-        if let Some(Value::Struct(row)) =
-            self.exact.read(Some(bytes)).ok().flatten().and_then(|mut row| row.pop())
+        if let Some(Value::Struct(row)) = self
+            .exact
+            .read(Some(bytes))
+            .ok()
+            .flatten()
+            .and_then(|mut row| row.pop())
             && row.last().is_none_or(|last| !last.is_null())
         {
             return Ok(row.into());
@@ -150,7 +184,11 @@ impl InternalCodec {
             return Err(ForeignState::Unreadable(format!("a row lacks {missing} columns")).into());
         };
         values.splice(at..at, std::iter::repeat_n(&Json::Null, missing));
-        values.into_iter().zip(&self.fields).map(|(json, field)| Ok(from_json(json, &field.kind)?)).collect()
+        values
+            .into_iter()
+            .zip(&self.fields)
+            .map(|(json, field)| Ok(from_json(json, &field.kind)?))
+            .collect()
     }
 
     fn read(&self, bytes: &[u8]) -> Result<Row, SerdeError> {
@@ -162,13 +200,16 @@ impl InternalCodec {
         }
         let unreadable = |reason: String| SerdeError::from(ForeignState::Unreadable(reason));
         let codec = self.ksqldb.as_ref();
-        let codec = codec.ok_or_else(|| unreadable(format!("{} cannot hold its columns", self.format)))?;
+        let codec =
+            codec.ok_or_else(|| unreadable(format!("{} cannot hold its columns", self.format)))?;
         let row = match codec.read_row(bytes, 0) {
             Ok(row) => row.ok_or_else(|| unreadable("a row is null".to_owned()))?,
             // The registry may be at fault.
             Err(error) if self.format.infers_schema() => return Err(error.into()),
             Err(error) => {
-                let shorter = self.values_end.and_then(|end| codec.read_shorter(bytes, end));
+                let shorter = self
+                    .values_end
+                    .and_then(|end| codec.read_shorter(bytes, end));
                 shorter.ok_or_else(|| unreadable(error.to_string()))?.into()
             }
         };
@@ -177,8 +218,14 @@ impl InternalCodec {
         }
         let mut stored = row.iter().cloned();
         let convert = |column: &StoredColumn| {
-            let value = if column.is_stored() { stored.next() } else { None };
-            column.read(value.unwrap_or_default()).map_err(|reason| unreadable(reason.to_owned()))
+            let value = if column.is_stored() {
+                stored.next()
+            } else {
+                None
+            };
+            column
+                .read(value.unwrap_or_default())
+                .map_err(|reason| unreadable(reason.to_owned()))
         };
         self.columns.iter().map(convert).collect()
     }
@@ -232,11 +279,21 @@ impl InternalKeys {
         schema_ids: BTreeMap<SchemaId, SchemaId>,
     ) -> Self {
         let json = FormatInfo::plain(Format::Json);
-        let info = if holds(info.format, fields) { info } else { &json };
-        let features: &[Feature] =
-            if info.format.wraps_and_unwraps() { &[Feature::UnwrapSingles] } else { &[] };
+        let info = if holds(info.format, fields) {
+            info
+        } else {
+            &json
+        };
+        let features: &[Feature] = if info.format.wraps_and_unwraps() {
+            &[Feature::UnwrapSingles]
+        } else {
+            &[]
+        };
         let columns = fields.iter().cloned().map(StoredColumn::same).collect();
-        Self { codec: InternalCodec::new((info, features), fields, columns, topic), schema_ids }
+        Self {
+            codec: InternalCodec::new((info, features), fields, columns, topic),
+            schema_ids,
+        }
     }
 }
 
@@ -286,17 +343,28 @@ impl<T: 'static> InEachSubject<T> {
             return first;
         }
         let application_id = application_id.to_owned();
-        Arc::new(Self { application_id, first, for_topic: Box::new(for_topic), topics: RwLock::default() })
+        Arc::new(Self {
+            application_id,
+            first,
+            for_topic: Box::new(for_topic),
+            topics: RwLock::default(),
+        })
     }
 }
 
 impl<T: 'static> Serde<T> for InEachSubject<T> {
     fn serialize(&self, topic: &str, value: &T) -> Result<Bytes, SerdeError> {
         // Streams gives a serde the name of a store, and not that of its changelog.
-        let is_store = ["-store", "-Materialize", "-Reduce"].iter().any(|end| topic.ends_with(end));
+        let is_store = ["-store", "-Materialize", "-Reduce"]
+            .iter()
+            .any(|end| topic.ends_with(end));
         if (is_store || topic.ends_with("-repartition")) && !self.topics.read().contains(topic) {
             self.topics.write().insert(topic.to_owned());
-            let topic = if is_store { &format!("{}-{topic}-changelog", self.application_id) } else { topic };
+            let topic = if is_store {
+                &format!("{}-{topic}-changelog", self.application_id)
+            } else {
+                topic
+            };
             if let Err(error) = (self.for_topic)(topic).serialize(topic, value) {
                 tracing::info!(target: LOG_TARGET, "no schema is registered for {topic}: {error}");
             }
@@ -325,7 +393,11 @@ pub(super) fn values_end(fields: &[Field], headers: &[String]) -> Option<usize> 
         (pair[1].name.strip_prefix(alias) == Some("ROWPARTITION")).then_some((index, alias))
     });
     let (index, alias) = starts.next().filter(|_| starts.next().is_none())?;
-    let is_header = |field: &&Field| headers.iter().any(|name| field.name.strip_prefix(alias) == Some(name));
+    let is_header = |field: &&Field| {
+        headers
+            .iter()
+            .any(|name| field.name.strip_prefix(alias) == Some(name))
+    };
     Some(index - fields[..index].iter().rev().take_while(is_header).count())
 }
 
@@ -358,14 +430,21 @@ mod tests {
     /// Writes a row of a string and a sum of INTEGER, expects how its bytes begin, and reads it back.
     #[track_caller]
     fn check(format: Format, row: &[Value; 2], start: &[u8]) {
-        let field = |name: &str, kind| Field { name: name.to_owned(), kind };
+        let field = |name: &str, kind| Field {
+            name: name.to_owned(),
+            kind,
+        };
         let fields = [field("A", SqlType::String), field("B", SqlType::Bigint)];
         let sum = StoredColumn {
             field: field("B", SqlType::Integer),
             conversion: Conversion::Numbers(SqlType::Bigint),
         };
         let columns = vec![StoredColumn::same(fields[0].clone()), sum];
-        let topic = Topic { registry: None, name: "", is_key: false };
+        let topic = Topic {
+            registry: None,
+            name: "",
+            is_key: false,
+        };
         let codec = InternalCodec::new((&FormatInfo::plain(format), &[]), &fields, columns, topic);
         let bytes = codec.serialize("", &row.clone().into()).unwrap();
         assert!(bytes.starts_with(start), "{bytes:?}");
@@ -375,11 +454,23 @@ mod tests {
     #[test]
     fn rows_have_ksqldbs_format_unless_it_loses_a_value() {
         let (small, large) = (Value::Int64(7), Value::Int64(1 << 40));
-        check(Format::Json, &["a".into(), small.clone()], br#"{"A":"a","B":7}"#);
+        check(
+            Format::Json,
+            &["a".into(), small.clone()],
+            br#"{"A":"a","B":7}"#,
+        );
         check(Format::Delimited, &["a".into(), small.clone()], b"a,7");
-        check(Format::ProtobufNosr, &["a".into(), small.clone()], b"\x0a\x01a\x10\x07");
+        check(
+            Format::ProtobufNosr,
+            &["a".into(), small.clone()],
+            b"\x0a\x01a\x10\x07",
+        );
         check(Format::Json, &["a".into(), large], EXACT_PREFIX);
-        check(Format::ProtobufNosr, &[Value::Null, small.clone()], EXACT_PREFIX);
+        check(
+            Format::ProtobufNosr,
+            &[Value::Null, small.clone()],
+            EXACT_PREFIX,
+        );
         check(Format::Kafka, &["a".into(), small.clone()], EXACT_PREFIX);
         for text in ["", "{\"MAINSTEM\""] {
             check(Format::Delimited, &[text.into(), small.clone()], b"");

@@ -19,7 +19,9 @@ use streams::{JoinWindows, Joined, KTable, Materialized, StreamJoined};
 /// How the column for the key of a join begins if its criteria match no column.
 const SYNTHETIC: &str = "ROWKEY";
 /// How long streams keep rows for late ones unless the statement says it. Then rows without a partner do not wait.
-const DEFAULT_GRACE: Seconds = Seconds { milliseconds: 86_400_000 };
+const DEFAULT_GRACE: Seconds = Seconds {
+    milliseconds: 86_400_000,
+};
 
 /// Puts two rows side by side.
 struct Joiner {
@@ -54,19 +56,29 @@ impl Joiner {
             }
         }
         let position = |name: &String| columns.iter().position(|column| column.name == *name);
-        let kept: Option<Vec<usize>> =
-            names.filter(|_| index.is_none()).and_then(|names| names.iter().map(position).collect());
+        let kept: Option<Vec<usize>> = names
+            .filter(|_| index.is_none())
+            .and_then(|names| names.iter().map(position).collect());
         if let Some(kept) = &kept {
             columns = kept.iter().map(|index| columns[*index].clone()).collect();
         }
-        (Arc::new(Self { left: left.columns.len(), right: right.columns.len(), key: index, kept }), columns)
+        (
+            Arc::new(Self {
+                left: left.columns.len(),
+                right: right.columns.len(),
+                key: index,
+                kept,
+            }),
+            columns,
+        )
     }
 
     fn join(&self, left: Option<&Row>, right: Option<&Row>) -> Row {
         if let Some(kept) = &self.kept {
             return build_row(kept, |slot, index| {
-                let (side, index) =
-                    index.checked_sub(self.left).map_or((left, *index), |index| (right, index));
+                let (side, index) = index
+                    .checked_sub(self.left)
+                    .map_or((left, *index), |index| (right, index));
                 if let Some(row) = side {
                     assign(slot, &row[index]);
                 }
@@ -89,7 +101,9 @@ impl Joiner {
     }
 
     fn with_key(&self, key: Option<&Key>, row: &Row) -> Row {
-        let (Some(index), Some(key)) = (self.key, key) else { return Arc::clone(row) };
+        let (Some(index), Some(key)) = (self.key, key) else {
+            return Arc::clone(row);
+        };
         let mut columns = row.to_vec();
         columns[index] = key.columns.first().cloned().unwrap_or_default();
         columns.into()
@@ -103,18 +117,30 @@ fn duration(span: Seconds) -> Duration {
 fn table(flow: Flow) -> Result<KTable<Key, Row>> {
     match flow {
         Flow::Table(table) => Ok(table),
-        _ => Err(Error::new("this side of a join must be a table without windows")),
+        _ => Err(Error::new(
+            "this side of a join must be a table without windows",
+        )),
     }
 }
 
 /// The key column of a join, which has the type of the left one.
 fn key_field(left: &Relation, name: &str) -> Result<Field> {
-    let key = left.key.first().ok_or_else(|| Error::new("the left side of a join has no key"))?;
-    Ok(Field { name: name.to_owned(), kind: key.kind.clone() })
+    let key = left
+        .key
+        .first()
+        .ok_or_else(|| Error::new("the left side of a join has no key"))?;
+    Ok(Field {
+        name: name.to_owned(),
+        kind: key.kind.clone(),
+    })
 }
 
 impl TopologyBuilder<'_> {
-    pub(super) fn join_streams(&mut self, step: &Step, it: &StreamStreamJoinStep) -> Result<Relation> {
+    pub(super) fn join_streams(
+        &mut self,
+        step: &Step,
+        it: &StreamStreamJoinStep,
+    ) -> Result<Relation> {
         let (left, right) = (self.build(&it.left_source)?, self.build(&it.right_source)?);
         let key = key_field(&left, &it.key_col_name)?;
         let (joiner, columns) = Joiner::new(&left, &right, &key);
@@ -122,8 +148,11 @@ impl TopologyBuilder<'_> {
         let number = self.state.survey.join_numbers.remove(0);
         let (this, other) = self.join_stores(it.join_type, &name, number);
         // A right join is a left join from the other side.
-        let (left_store, right_store) =
-            if it.join_type == JoinType::Right { (other, this) } else { (this, other) };
+        let (left_store, right_store) = if it.join_type == JoinType::Right {
+            (other, this)
+        } else {
+            (this, other)
+        };
         let keys = self.keys(step, (&left.key, left.window), &left_store);
         let rows = self.rows(&it.left_internal_formats, &left.columns, &left_store);
         let others = self.rows(&it.right_internal_formats, &right.columns, &right_store);
@@ -131,7 +160,11 @@ impl TopologyBuilder<'_> {
         self.note_store(right_store, &keys, &others, WINDOW_SUFFIX);
         let is_released = self.is_released();
         let named = |joined: StreamJoined<Key, Row, Row>| {
-            if is_released { joined.name(name) } else { joined.name(name).numbered_stores(number) }
+            if is_released {
+                joined.name(name)
+            } else {
+                joined.name(name).numbered_stores(number)
+            }
         };
         let (before, after) = (duration(it.before_millis), duration(it.after_millis));
         let grace = duration(it.grace_millis.unwrap_or(DEFAULT_GRACE));
@@ -140,28 +173,44 @@ impl TopologyBuilder<'_> {
         let join = Arc::clone(&joiner);
         let span = |before, after| {
             let windows = JoinWindows::of(after).before(before).grace(grace);
-            if it.grace_millis.is_none() { windows.eager() } else { windows }
+            if it.grace_millis.is_none() {
+                windows.eager()
+            } else {
+                windows
+            }
         };
         let windows = span(before, after);
         let stream = if it.join_type == JoinType::Right {
             let windows = span(after, before);
             let joined = named(StreamJoined::with(keys, others, rows));
-            right.left_join_stream(&left, windows, joined, move |_, right, left| join.join(left, Some(right)))
+            right.left_join_stream(&left, windows, joined, move |_, right, left| {
+                join.join(left, Some(right))
+            })
         } else {
             let joined = named(StreamJoined::with(keys, rows, others));
             match it.join_type {
-                JoinType::Inner => left.join_stream(&right, windows, joined, move |_, left, right| {
-                    join.join(Some(left), Some(right))
+                JoinType::Inner => {
+                    left.join_stream(&right, windows, joined, move |_, left, right| {
+                        join.join(Some(left), Some(right))
+                    })
+                }
+                JoinType::Left => {
+                    left.left_join_stream(&right, windows, joined, move |_, left, right| {
+                        join.join(Some(left), right)
+                    })
+                }
+                _ => left.outer_join_stream(&right, windows, joined, move |_, left, right| {
+                    join.join(left, right)
                 }),
-                JoinType::Left => left.left_join_stream(&right, windows, joined, move |_, left, right| {
-                    join.join(Some(left), right)
-                }),
-                _ => left
-                    .outer_join_stream(&right, windows, joined, move |_, left, right| join.join(left, right)),
             }
         };
         let stream = stream.map_values(move |key, row| joiner.with_key(key, row));
-        Ok(Relation { flow: Flow::Stream(stream), key: vec![key], columns, window })
+        Ok(Relation {
+            flow: Flow::Stream(stream),
+            key: vec![key],
+            columns,
+            window,
+        })
     }
 
     /// Returns the changelogs of a join's own stream and of the other one, as Kafka Streams names them.
@@ -176,15 +225,19 @@ impl TopologyBuilder<'_> {
             };
             self.state.layout.topic(&store, "store-changelog")
         };
-        (topic("THIS", this_is_outer, number), topic("OTHER", other_is_outer, number.saturating_add(1)))
+        (
+            topic("THIS", this_is_outer, number),
+            topic("OTHER", other_is_outer, number.saturating_add(1)),
+        )
     }
 
     /// Joins a stream or a table with a table.
     pub(super) fn join_table(&mut self, step: &Step, it: &TableJoinStep) -> Result<Relation> {
         let names = self.joined_columns.take();
         let left = self.build(&it.left_source)?;
-        self.omits_table_key =
-            names.as_ref().is_some_and(|names| usage::ignores_key(&it.right_source, names));
+        self.omits_table_key = names
+            .as_ref()
+            .is_some_and(|names| usage::ignores_key(&it.right_source, names));
         let right = self.build(&it.right_source)?;
         self.omits_table_key = false;
         let key = key_field(&left, &it.key_col_name)?;
@@ -203,10 +256,12 @@ impl TopologyBuilder<'_> {
         let flow = match left.flow {
             Flow::Stream(left) => {
                 let stream = match it.join_type {
-                    JoinType::Inner => {
-                        left.join(&right, joined, move |_, left, right| join.join(Some(left), Some(right)))
-                    }
-                    _ => left.left_join(&right, joined, move |_, left, right| join.join(Some(left), right)),
+                    JoinType::Inner => left.join(&right, joined, move |_, left, right| {
+                        join.join(Some(left), Some(right))
+                    }),
+                    _ => left.left_join(&right, joined, move |_, left, right| {
+                        join.join(Some(left), right)
+                    }),
                 };
                 if joiner.key.is_none() {
                     Flow::Stream(stream)
@@ -217,22 +272,35 @@ impl TopologyBuilder<'_> {
             left => {
                 let left = table(left)?;
                 let table = match it.join_type {
-                    JoinType::Inner => {
-                        left.join(&right, move |left, right| join.join(Some(left), Some(right)))
+                    JoinType::Inner => left.join(&right, move |left, right| {
+                        join.join(Some(left), Some(right))
+                    }),
+                    JoinType::Left => {
+                        left.left_join(&right, move |left, right| join.join(Some(left), right))
                     }
-                    JoinType::Left => left.left_join(&right, move |left, right| join.join(Some(left), right)),
                     JoinType::Right => {
                         right.left_join(&left, move |right, left| join.join(left, Some(right)))
                     }
-                    JoinType::Outer => left.outer_join(&right, move |left, right| join.join(left, right)),
+                    JoinType::Outer => {
+                        left.outer_join(&right, move |left, right| join.join(left, right))
+                    }
                 };
                 Flow::Table(table.map_values(move |key, row| joiner.with_key(Some(key), row)))
             }
         };
-        Ok(Relation { flow, key: vec![key], columns, window })
+        Ok(Relation {
+            flow,
+            key: vec![key],
+            columns,
+            window,
+        })
     }
 
-    pub(super) fn join_foreign(&mut self, step: &Step, it: &ForeignKeyJoinStep) -> Result<Relation> {
+    pub(super) fn join_foreign(
+        &mut self,
+        step: &Step,
+        it: &ForeignKeyJoinStep,
+    ) -> Result<Relation> {
         let (left, right) = (self.build(&it.left_source)?, self.build(&it.right_source)?);
         let expression = match (&it.left_join_expression, &it.left_join_column_name) {
             (Some(expression), _) => expression.clone(),
@@ -242,8 +310,14 @@ impl TopologyBuilder<'_> {
         let program = compile(&expression, &Scope::new(&left.columns, self.functions))?;
         let (joiner, columns) = Joiner::new(&left, &right, &key_field(&left, "")?);
         let name = self.name(step, "ForeignJoin");
-        let keys = self.keys(step, (&left.key, left.window), &self.state.layout.topic(&name, "changelog"));
-        let store = Materialized::named(name).keys(keys).values(RowSerde::new(&columns));
+        let keys = self.keys(
+            step,
+            (&left.key, left.window),
+            &self.state.layout.topic(&name, "changelog"),
+        );
+        let store = Materialized::named(name)
+            .keys(keys)
+            .values(RowSerde::new(&columns));
         let evaluator = Evaluator::new(&self.host, [&expression]);
         let foreign = move |_: &Key, row: &Row| {
             let what = "Error computing a foreign key";
@@ -254,7 +328,10 @@ impl TopologyBuilder<'_> {
         let name = self.name(step, "FK");
         let mut left = self.stored(left, (step, step), "LeftRows")?.named(&name);
         // A query keeps the topics that earlier releases have named after the step.
-        let named_topic = self.state.layout.topic(&name, "subscription-registration-topic");
+        let named_topic = self
+            .state
+            .layout
+            .topic(&name, "subscription-registration-topic");
         if !self.is_released() && !self.state.layout.partitions.contains_key(&named_topic) {
             let number = self.state.survey.foreign_join_number(step);
             left = left.numbered_foreign_join(number);
@@ -264,10 +341,16 @@ impl TopologyBuilder<'_> {
             JoinType::Inner => left.join_foreign(&right, foreign, store, move |left, right| {
                 joiner.join(Some(left), Some(right))
             }),
-            _ => left
-                .left_join_foreign(&right, foreign, store, move |left, right| joiner.join(Some(left), right)),
+            _ => left.left_join_foreign(&right, foreign, store, move |left, right| {
+                joiner.join(Some(left), right)
+            }),
         };
-        Ok(Relation { flow: Flow::Table(table), key, columns, window: None })
+        Ok(Relation {
+            flow: Flow::Table(table),
+            key,
+            columns,
+            window: None,
+        })
     }
 
     /// Gives a side of a join a store, so that its rows can be written. Its keys are those of the key group of `member`.
@@ -278,9 +361,14 @@ impl TopologyBuilder<'_> {
         part: &str,
     ) -> Result<KTable<Key, Row>> {
         let name = self.name(join, part);
-        let keys =
-            self.keys(member, (&relation.key, relation.window), &self.state.layout.topic(&name, "changelog"));
-        let store = Materialized::named(name).keys(keys).values(RowSerde::new(&relation.columns));
+        let keys = self.keys(
+            member,
+            (&relation.key, relation.window),
+            &self.state.layout.topic(&name, "changelog"),
+        );
+        let store = Materialized::named(name)
+            .keys(keys)
+            .values(RowSerde::new(&relation.columns));
         Ok(table(relation.flow)?.map_values_into(store, |_, row| Arc::clone(row)))
     }
 }

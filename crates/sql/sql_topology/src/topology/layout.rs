@@ -71,7 +71,10 @@ pub struct AggregateOptions {
 impl Layout {
     /// Returns the layout for a query whose state lives only in memory.
     pub fn transient() -> Self {
-        Self { naming: Naming::Released, ..Self::default() }
+        Self {
+            naming: Naming::Released,
+            ..Self::default()
+        }
     }
 
     /// Returns the name of an internal topic. `kind` is `changelog` or `repartition`.
@@ -82,8 +85,14 @@ impl Layout {
     /// Returns the numbers in the names of the existing stores for joins of streams. They differ between ksqlDB's versions.
     fn join_numbers(&self) -> Vec<u32> {
         let number = |topic: &String| {
-            let name = topic.strip_prefix(&self.application_id)?.strip_prefix("-KSTREAM-")?;
-            name.split_once("THIS-")?.1.strip_suffix("-store-changelog")?.parse().ok()
+            let name = topic
+                .strip_prefix(&self.application_id)?
+                .strip_prefix("-KSTREAM-")?;
+            name.split_once("THIS-")?
+                .1
+                .strip_suffix("-store-changelog")?
+                .parse()
+                .ok()
         };
         let numbers: BTreeSet<u32> = self.partitions.keys().filter_map(number).collect_set();
         numbers.into_iter().collect()
@@ -154,7 +163,11 @@ impl TopologyBuilder<'_> {
 
     /// Returns the name of a step's operator. Earlier releases appended `part` to it.
     pub(super) fn operator_name(&mut self, step: &Step, part: &str) -> String {
-        if self.is_released() { self.name(step, part) } else { self.unique(&step.properties().query_context) }
+        if self.is_released() {
+            self.name(step, part)
+        } else {
+            self.unique(&step.properties().query_context)
+        }
     }
 
     /// Returns the serde for the keys of a step's key group. `topic` gives the subject for their schema.
@@ -164,20 +177,36 @@ impl TopologyBuilder<'_> {
         (fields, window): (&[Field], Option<WindowInfo>),
         topic: &str,
     ) -> DynSerde<Key> {
-        let StatePlan { layout, survey, keys, inventory, .. } = &mut self.state;
-        inventory.group_partitions.extend(survey.group_of(step).zip(layout.partitions.get(topic).copied()));
-        let group = survey.group_of(step).filter(|_| layout.naming == Naming::Ksqldb);
+        let StatePlan {
+            layout,
+            survey,
+            keys,
+            inventory,
+            ..
+        } = &mut self.state;
+        inventory.group_partitions.extend(
+            survey
+                .group_of(step)
+                .zip(layout.partitions.get(topic).copied()),
+        );
+        let group = survey
+            .group_of(step)
+            .filter(|_| layout.naming == Naming::Ksqldb);
         let Some((index, group)) = group.map(|index| (index, &survey.groups[index])) else {
             return Arc::new(KeySerde::internal(fields, window));
         };
-        let Some(format) = &group.format else { return Arc::new(KeySerde::internal(fields, window)) };
+        let Some(format) = &group.format else {
+            return Arc::new(KeySerde::internal(fields, window));
+        };
         let (host, info, fields) = (Arc::clone(&self.host), format.clone(), fields.to_vec());
         let schema_ids = layout.key_schema_ids.clone();
         let for_topic = move |topic: &str| -> DynSerde<Key> {
-            let codec = InternalKeys::new(&info, &fields, host.topic(topic, true), schema_ids.clone());
+            let codec =
+                InternalKeys::new(&info, &fields, host.topic(topic, true), schema_ids.clone());
             Arc::new(KeySerde::new(codec, &fields, window))
         };
-        let make = || InEachSubject::serde(format.format, (&layout.application_id, topic), for_topic);
+        let make =
+            || InEachSubject::serde(format.format, (&layout.application_id, topic), for_topic);
         Arc::clone(keys.entry(index).or_insert_with(make))
     }
 
@@ -185,7 +214,10 @@ impl TopologyBuilder<'_> {
     pub(super) fn rows(&self, formats: &Formats, fields: &[Field], topic: &str) -> DynSerde<Row> {
         self.converted_rows(
             formats,
-            (fields, fields.iter().cloned().map(StoredColumn::same).collect()),
+            (
+                fields,
+                fields.iter().cloned().map(StoredColumn::same).collect(),
+            ),
             topic,
         )
     }
@@ -246,8 +278,12 @@ impl StateTopic {
     }
 
     /// Returns the bytes that the query writes for a key that it has read.
-    pub fn rewritten(&self, key: &bytes::Bytes) -> Result<bytes::Bytes, streams::serde::SerdeError> {
-        self.keys.serialize(&self.topic, &self.keys.deserialize(&self.topic, key)?)
+    pub fn rewritten(
+        &self,
+        key: &bytes::Bytes,
+    ) -> Result<bytes::Bytes, streams::serde::SerdeError> {
+        self.keys
+            .serialize(&self.topic, &self.keys.deserialize(&self.topic, key)?)
     }
 
     /// Checks that the query can read a value.

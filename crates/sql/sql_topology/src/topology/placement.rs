@@ -79,7 +79,11 @@ impl SeenKeys {
     const PARTITION: u64 = 0xffff;
 
     fn new() -> Self {
-        Self(std::iter::repeat_with(AtomicU64::default).take(Self::SLOTS).collect())
+        Self(
+            std::iter::repeat_with(AtomicU64::default)
+                .take(Self::SLOTS)
+                .collect(),
+        )
     }
 
     /// Notes a key, and returns another partition in which it was seen.
@@ -87,9 +91,11 @@ impl SeenKeys {
         let mut hasher = DefaultHasher::new();
         key.hash(&mut hasher);
         let hash = hasher.finish();
-        let entry = (hash & !Self::PARTITION) | (u64::from(partition.unsigned_abs()) & Self::PARTITION);
+        let entry =
+            (hash & !Self::PARTITION) | (u64::from(partition.unsigned_abs()) & Self::PARTITION);
         let before = self.0[(hash & Self::PARTITION) as usize].swap(entry, Relaxed);
-        (before != entry && (before ^ entry) <= Self::PARTITION).then_some((before & Self::PARTITION) as i32)
+        (before != entry && (before ^ entry) <= Self::PARTITION)
+            .then_some((before & Self::PARTITION) as i32)
     }
 }
 
@@ -101,7 +107,9 @@ impl PartitionCheck {
 
     /// Checks the key of a record in the topic. One that cannot be read is skipped by the query, so it passes.
     pub fn check_bytes(&self, key: &Bytes, partition: i32) -> std::result::Result<(), String> {
-        self.source_keys.deserialize(&self.topic, key).map_or(Ok(()), |key| self.check(&key, partition))
+        self.source_keys
+            .deserialize(&self.topic, key)
+            .map_or(Ok(()), |key| self.check(&key, partition))
     }
 
     /// Whether a key is where Java's partitioner puts it. It notes nothing.
@@ -117,14 +125,26 @@ impl PartitionCheck {
     }
 
     /// Checks the key of a record that is processed now.
-    pub(super) fn require(&self, key: &Key, partition: i32) -> std::result::Result<(), MisplacedKey> {
+    pub(super) fn require(
+        &self,
+        key: &Key,
+        partition: i32,
+    ) -> std::result::Result<(), MisplacedKey> {
         self.check(key, partition).map_err(MisplacedKey)
     }
 
     fn check(&self, key: &Key, partition: i32) -> std::result::Result<(), String> {
-        let Self { topic, group_keys, .. } = self;
-        let bytes = group_keys.serialize("", key).map_err(|error| error.to_string())?;
-        let bytes = if key.window.is_some() { group_keys.partition_bytes(&bytes) } else { bytes };
+        let Self {
+            topic, group_keys, ..
+        } = self;
+        let bytes = group_keys
+            .serialize("", key)
+            .map_err(|error| error.to_string())?;
+        let bytes = if key.window.is_some() {
+            group_keys.partition_bytes(&bytes)
+        } else {
+            bytes
+        };
         let expected = match &self.rule {
             Rule::Agree(seen) => seen.note(&bytes, partition).unwrap_or(partition),
             Rule::Repartition | Rule::Refuse => partition_of(&bytes, self.partitions),
@@ -135,7 +155,9 @@ impl PartitionCheck {
         let found = format!("a key of topic `{topic}` is in partition {partition}");
         if matches!(self.rule, Rule::Repartition) {
             self.has_misplaced_key.store(true, Relaxed);
-            return Err(format!("{found}, and not in partition {expected}, so the topic is repartitioned"));
+            return Err(format!(
+                "{found}, and not in partition {expected}, so the topic is repartitioned"
+            ));
         }
         Err(format!(
             "{found}, but the join also has it in partition {expected}, so it misses rows. The producers use different \
@@ -156,7 +178,10 @@ impl TopologyBuilder<'_> {
         let relation = self.source(source)?;
         if self.converts_keys(step, source) {
             let moved = stream(relation.flow)?.flat_map_records(|record| vec![record]);
-            return Ok(Relation { flow: Flow::Stream(moved), ..relation });
+            return Ok(Relation {
+                flow: Flow::Stream(moved),
+                ..relation
+            });
         }
         self.placed(step, source, relation)
     }
@@ -169,8 +194,15 @@ impl TopologyBuilder<'_> {
         relation: Relation,
     ) -> Result<Relation> {
         let is_stream = matches!(step, Step::StreamSource(_));
-        let open = self.unshared_source(&source.topic_name).filter(|_| is_stream);
-        let partitions = self.state.layout.partitions.get(&source.topic_name).copied();
+        let open = self
+            .unshared_source(&source.topic_name)
+            .filter(|_| is_stream);
+        let partitions = self
+            .state
+            .layout
+            .partitions
+            .get(&source.topic_name)
+            .copied();
         let Some((group, partitions)) = self.state.survey.group_of(step).zip(partitions) else {
             self.keep_open(step, open);
             return Ok(relation);
@@ -196,7 +228,12 @@ impl TopologyBuilder<'_> {
         let existing = layout.partitions.get(&topic).copied();
         let records = stream(relation.flow)?;
         if existing.is_some() || partitions != wanted || layout.misplaced.contains(&name) {
-            let columns = relation.columns.iter().cloned().map(StoredColumn::same).collect();
+            let columns = relation
+                .columns
+                .iter()
+                .cloned()
+                .map(StoredColumn::same)
+                .collect();
             let format = FormatInfo::plain(Format::Json);
             let rows = InternalCodec::new(
                 (&format, &[]),
@@ -205,11 +242,22 @@ impl TopologyBuilder<'_> {
                 self.host.topic(&topic, false),
             );
             let topic = Repartitioned::with(group_keys, rows).name(name);
-            let moved = records.repartition(topic.partitions(existing.unwrap_or(wanted).unsigned_abs()));
-            self.state.inventory.repartitioned.push(source.topic_name.clone());
-            return Ok(Relation { flow: Flow::Stream(moved), ..relation });
+            let moved =
+                records.repartition(topic.partitions(existing.unwrap_or(wanted).unsigned_abs()));
+            self.state
+                .inventory
+                .repartitioned
+                .push(source.topic_name.clone());
+            return Ok(Relation {
+                flow: Flow::Stream(moved),
+                ..relation
+            });
         }
-        let rule = match (layout.has_foreign_partitioning, members.has_repartition, members.is_join) {
+        let rule = match (
+            layout.has_foreign_partitioning,
+            members.has_repartition,
+            members.is_join,
+        ) {
             _ if partitions == 1 => None,
             (false, ..) => Some(Rule::Repartition),
             (true, true, _) => Some(Rule::Refuse),
@@ -218,11 +266,15 @@ impl TopologyBuilder<'_> {
         };
         let Some(rule) = rule else {
             self.keep_open(step, open);
-            return Ok(Relation { flow: Flow::Stream(records), ..relation });
+            return Ok(Relation {
+                flow: Flow::Stream(records),
+                ..relation
+            });
         };
         let is_table = matches!(step, Step::TableSource(_) | Step::TableSourceV1(_));
-        let is_looked_up =
-            is_table && self.state.survey.groups[group].has_lookup && matches!(rule, Rule::Repartition);
+        let is_looked_up = is_table
+            && self.state.survey.groups[group].has_lookup
+            && matches!(rule, Rule::Repartition);
         let check = Arc::new(PartitionCheck {
             name,
             topic: source.topic_name.clone(),
@@ -238,7 +290,10 @@ impl TopologyBuilder<'_> {
         if let Some(open) = open.filter(|_| !matches!(check.rule, Rule::Agree(_))) {
             open.check.get_or_init(|| check);
             self.keep_open(step, Some(open));
-            return Ok(Relation { flow: Flow::Stream(records), ..relation });
+            return Ok(Relation {
+                flow: Flow::Stream(records),
+                ..relation
+            });
         }
         let checked = records.try_map_records(move |record, context| {
             if let (Some(key), Some((at, _))) = (&record.key, context.origin) {
@@ -246,14 +301,22 @@ impl TopologyBuilder<'_> {
             }
             Ok(record)
         });
-        Ok(Relation { flow: Flow::Stream(checked), ..relation })
+        Ok(Relation {
+            flow: Flow::Stream(checked),
+            ..relation
+        })
     }
 
     fn seen_keys(&self, group: usize) -> Arc<SeenKeys> {
-        let known = self.state.inventory.checks.iter().find_map(|check| match &check.rule {
-            Rule::Agree(seen) if check.group == group => Some(Arc::clone(seen)),
-            _ => None,
-        });
+        let known = self
+            .state
+            .inventory
+            .checks
+            .iter()
+            .find_map(|check| match &check.rule {
+                Rule::Agree(seen) if check.group == group => Some(Arc::clone(seen)),
+                _ => None,
+            });
         known.unwrap_or_else(|| Arc::new(SeenKeys::new()))
     }
 }

@@ -18,9 +18,16 @@ pub(super) struct PlainCall {
 impl PlainCall {
     /// `None` for any other call.
     pub(super) fn new(call: &Expression, scope: &Scope<'_>) -> Option<Self> {
-        let Expression::Call(call) = call else { return None };
-        let [argument] = &call.arguments[..] else { return None };
-        let (column, name) = (column_index(argument, scope)?, call.name.to_ascii_uppercase());
+        let Expression::Call(call) = call else {
+            return None;
+        };
+        let [argument] = &call.arguments[..] else {
+            return None;
+        };
+        let (column, name) = (
+            column_index(argument, scope)?,
+            call.name.to_ascii_uppercase(),
+        );
         let kind = &scope.columns[column].kind;
         let is_associative = match name.as_str() {
             "COUNT" => true,
@@ -31,7 +38,11 @@ impl PlainCall {
             "AVG" => false,
             _ => return None,
         };
-        Some(Self { column, is_count: name == "COUNT", is_associative })
+        Some(Self {
+            column,
+            is_count: name == "COUNT",
+            is_associative,
+        })
     }
 
     /// Adds a row. An error leaves the state as it is.

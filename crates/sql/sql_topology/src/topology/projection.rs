@@ -20,7 +20,9 @@ pub struct Projection {
 impl Projection {
     /// `None` if the plan has other steps, or calls a module, whose limits only a topology reports.
     pub fn new(plan: &Step, host: &Arc<Host>) -> Result<Option<Self>> {
-        let Step::StreamSelect(select) = plan else { return Ok(None) };
+        let Step::StreamSelect(select) = plan else {
+            return Ok(None);
+        };
         let (source, condition) = match &*select.source {
             Step::StreamFilter(filter) => (&*filter.source, Some(&filter.filter_expression)),
             source => (source, None),
@@ -28,15 +30,29 @@ impl Projection {
         let (Step::StreamSource(source) | Step::WindowedStreamSource(source)) = source else {
             return Ok(None);
         };
-        let expressions = || select.select_expressions.iter().map(|it| &it.expression).chain(condition);
-        if expressions().flat_map(|it| it.definitions()).any(|it| it.export().is_some()) {
+        let expressions = || {
+            select
+                .select_expressions
+                .iter()
+                .map(|it| &it.expression)
+                .chain(condition)
+        };
+        if expressions()
+            .flat_map(|it| it.definitions())
+            .any(|it| it.export().is_some())
+        {
             return Ok(None);
         }
-        let columns = source.source_schema.processing(source.window_info.is_some()).fields();
+        let columns = source
+            .source_schema
+            .processing(source.window_info.is_some())
+            .fields();
         let scope = Scope::new(&columns, Functions::built_in());
         Ok(Some(Self {
             reader: SourceReader::of_step(source, host)?,
-            filter: condition.map(|condition| Filter::new(condition, &scope)).transpose()?,
+            filter: condition
+                .map(|condition| Filter::new(condition, &scope))
+                .transpose()?,
             select: Select::new(&select.select_expressions, &scope)?,
             evaluator: Evaluator::new(host, expressions()),
         }))
@@ -44,11 +60,18 @@ impl Projection {
 
     /// Returns the row of a record, if it has one that meets the condition.
     pub fn row(&self, record: &InputRecord) -> std::result::Result<Option<ResultRow>, RecordError> {
-        let Some(row) = self.reader.row(record)? else { return Ok(None) };
+        let Some(row) = self.reader.row(record)? else {
+            return Ok(None);
+        };
         Ok(self.evaluator.run(|scratch| {
-            let is_kept = self.filter.as_ref().is_none_or(|filter| filter.keeps(&row, scratch));
-            is_kept
-                .then(|| ResultRow { columns: self.select.run(&row, scratch).to_vec(), is_tombstone: false })
+            let is_kept = self
+                .filter
+                .as_ref()
+                .is_none_or(|filter| filter.keeps(&row, scratch));
+            is_kept.then(|| ResultRow {
+                columns: self.select.run(&row, scratch).to_vec(),
+                is_tombstone: false,
+            })
         }))
     }
 }

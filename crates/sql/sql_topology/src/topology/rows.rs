@@ -36,7 +36,11 @@ fn assign_other(slot: &mut Value, value: &Value) {
 #[inline]
 pub(super) fn build_row<T>(items: &[T], mut fill: impl FnMut(&mut Value, &T)) -> Row {
     let mut row = null_row(items.len());
-    for (slot, item) in Arc::get_mut(&mut row).expect("the row is new").iter_mut().zip(items) {
+    for (slot, item) in Arc::get_mut(&mut row)
+        .expect("the row is new")
+        .iter_mut()
+        .zip(items)
+    {
         fill(slot, item);
     }
     row
@@ -66,9 +70,10 @@ pub(super) fn value_size(value: &Value) -> usize {
                 step * values.iter().step_by(step).map(value_size).sum::<usize>()
             }
             Value::Array(values) | Value::Struct(values) => values.iter().map(value_size).sum(),
-            Value::Map(entries) => {
-                entries.iter().map(|(key, value)| value_size(key) + value_size(value)).sum()
-            }
+            Value::Map(entries) => entries
+                .iter()
+                .map(|(key, value)| value_size(key) + value_size(value))
+                .sum(),
             _ => 0,
         }
 }
@@ -84,8 +89,14 @@ pub(super) struct Filter {
 
 impl Filter {
     pub(super) fn new(condition: &Expression, scope: &Scope<'_>) -> Result<Self> {
-        let what = format!("Error evaluating predicate {}", condition.without_definitions());
-        Ok(Self { condition: compile(condition, scope)?, what })
+        let what = format!(
+            "Error evaluating predicate {}",
+            condition.without_definitions()
+        );
+        Ok(Self {
+            condition: compile(condition, scope)?,
+            what,
+        })
     }
 
     pub(super) fn keeps(&self, row: &[Value], scratch: &mut Scratch) -> bool {
@@ -95,8 +106,12 @@ impl Filter {
     /// As [`keeps`](Self::keeps), but returns `None` instead of logging an error.
     #[inline]
     pub(super) fn try_keep(&self, row: &[Value], scratch: &mut Scratch) -> Option<bool> {
-        let is_kept =
-            self.condition.run(row, scratch).as_ref().ok().map(|value| matches!(value, Value::Boolean(true)));
+        let is_kept = self
+            .condition
+            .run(row, scratch)
+            .as_ref()
+            .ok()
+            .map(|value| matches!(value, Value::Boolean(true)));
         if scratch.log.is_empty() {
             return is_kept;
         }
@@ -113,7 +128,9 @@ impl Filter {
 
 /// Returns the index of the column that an expression is.
 pub(super) fn column_index(expression: &Expression, scope: &Scope<'_>) -> Option<usize> {
-    let Expression::Column { name, .. } = expression else { return None };
+    let Expression::Column { name, .. } = expression else {
+        return None;
+    };
     scope.columns.iter().position(|column| column.name == *name)
 }
 
@@ -139,18 +156,30 @@ impl Select {
         let (mut programs, mut columns) = (Vec::new(), Vec::new());
         for SelectExpression { expression, name } in selected {
             let program = compile(expression, scope)?;
-            columns.push(Field { name: name.clone(), kind: kind_of(&program) });
+            columns.push(Field {
+                name: name.clone(),
+                kind: kind_of(&program),
+            });
             let expression = expression.without_definitions();
-            programs.push((program, format!("Error computing expression {expression} for column {name}")));
+            programs.push((
+                program,
+                format!("Error computing expression {expression} for column {name}"),
+            ));
         }
         let pick = |selected: &SelectExpression| match &selected.expression {
             Expression::Integer(number) => Some(Pick::Integer(*number)),
             other => column_index(other, scope).map(Pick::Column),
         };
         let picks: Option<Vec<Pick>> = selected.iter().map(pick).collect();
-        let keeps_order =
-            picks.as_ref().is_some_and(|picks| picks.iter().copied().eq((0..picks.len()).map(Pick::Column)));
-        Ok(Self { programs, picks, keeps_order, columns })
+        let keeps_order = picks
+            .as_ref()
+            .is_some_and(|picks| picks.iter().copied().eq((0..picks.len()).map(Pick::Column)));
+        Ok(Self {
+            programs,
+            picks,
+            keeps_order,
+            columns,
+        })
     }
 
     /// Returns the result if no column is computed.
@@ -167,7 +196,9 @@ impl Select {
 
     /// Whether no column is computed, and none is used twice.
     pub(super) fn can_take(&self) -> bool {
-        self.picks.as_ref().is_some_and(|picks| (0..picks.len()).all(|at| !picks[..at].contains(&picks[at])))
+        self.picks
+            .as_ref()
+            .is_some_and(|picks| (0..picks.len()).all(|at| !picks[..at].contains(&picks[at])))
     }
 
     /// As [`pick`](Self::pick), but moves the values out of the input. It needs [`can_take`](Self::can_take).
@@ -181,7 +212,10 @@ impl Select {
     }
 
     pub(super) fn run(&self, row: &[Value], scratch: &mut Scratch) -> Row {
-        self.programs.iter().map(|(program, what)| program.evaluate(row, scratch, what)).collect()
+        self.programs
+            .iter()
+            .map(|(program, what)| program.evaluate(row, scratch, what))
+            .collect()
     }
 }
 
@@ -205,25 +239,53 @@ struct KeyPart {
 
 impl NewKey {
     /// NULL alone means that there is no key.
-    pub(super) fn new(expressions: &[Expression], old: &[Field], scope: &Scope<'_>) -> Result<Self> {
+    pub(super) fn new(
+        expressions: &[Expression],
+        old: &[Field],
+        scope: &Scope<'_>,
+    ) -> Result<Self> {
         let (mut parts, mut key) = (Vec::new(), Vec::new());
         let mut columns = scope.columns.to_vec();
         let is_value = |part: &Expression| matches!(part, Expression::Column { name, .. } if old.iter().all(|field| field.name != *name));
-        for expression in expressions.iter().filter(|expression| **expression != Expression::Null) {
+        for expression in expressions
+            .iter()
+            .filter(|expression| **expression != Expression::Null)
+        {
             let program = compile(expression, scope)?;
-            let field = Field { name: key_name(expression, key.len()), kind: kind_of(&program) };
+            let field = Field {
+                name: key_name(expression, key.len()),
+                kind: kind_of(&program),
+            };
             let is_new_column = columns.iter().all(|column| column.name != field.name);
             if is_new_column {
                 columns.push(field.clone());
             }
-            let what =
-                format!("Error computing new key from expression {}", expression.without_definitions());
-            parts.push(KeyPart { program, what, is_new_column, needs_only_key: !expression.any(&is_value) });
+            let what = format!(
+                "Error computing new key from expression {}",
+                expression.without_definitions()
+            );
+            parts.push(KeyPart {
+                program,
+                what,
+                is_new_column,
+                needs_only_key: !expression.any(&is_value),
+            });
             key.push(field);
         }
-        let index = |field: &Field| scope.columns.iter().position(|column| column.name == field.name);
+        let index = |field: &Field| {
+            scope
+                .columns
+                .iter()
+                .position(|column| column.name == field.name)
+        };
         let indexes = old.iter().map(index).collect();
-        Ok(Self { parts, indexes, width: scope.columns.len(), key, columns })
+        Ok(Self {
+            parts,
+            indexes,
+            width: scope.columns.len(),
+            key,
+            columns,
+        })
     }
 
     /// The key, and the row with new columns.
@@ -237,7 +299,11 @@ impl NewKey {
             }
             key.push(value);
         }
-        let row = if added.is_empty() { Arc::clone(row) } else { row.iter().cloned().chain(added).collect() };
+        let row = if added.is_empty() {
+            Arc::clone(row)
+        } else {
+            row.iter().cloned().chain(added).collect()
+        };
         (key, row)
     }
 
@@ -250,7 +316,11 @@ impl NewKey {
             }
         }
         let part = |part: &KeyPart| {
-            if part.needs_only_key { part.program.evaluate(&row, scratch, &part.what) } else { Value::Null }
+            if part.needs_only_key {
+                part.program.evaluate(&row, scratch, &part.what)
+            } else {
+                Value::Null
+            }
         };
         self.parts.iter().map(part).collect()
     }
@@ -275,19 +345,32 @@ impl Explode {
         let mut columns = scope.columns.to_vec();
         for (index, function) in functions.iter().enumerate() {
             let call = TableCall::new(function, scope)?;
-            columns.push(Field { name: format!("KSQL_SYNTH_{index}"), kind: call.site.result.clone() });
+            columns.push(Field {
+                name: format!("KSQL_SYNTH_{index}"),
+                kind: call.site.result.clone(),
+            });
             calls.push(call);
         }
         Ok(Self { calls, columns })
     }
 
     /// Each result has a copy of the row, so they are made one at a time.
-    pub(super) fn run(&self, row: &Row, scratch: &mut Scratch) -> impl Iterator<Item = Row> + use<> {
-        let results: Vec<Vec<Value>> = self.calls.iter().map(|call| call.run(row, scratch)).collect();
+    pub(super) fn run(
+        &self,
+        row: &Row,
+        scratch: &mut Scratch,
+    ) -> impl Iterator<Item = Row> + use<> {
+        let results: Vec<Vec<Value>> = self
+            .calls
+            .iter()
+            .map(|call| call.run(row, scratch))
+            .collect();
         let rows = results.iter().map(Vec::len).max().unwrap_or_default();
         let row = Row::clone(row);
         let row_at = move |index: usize| -> Row {
-            let added = results.iter().map(|values| values.get(index).cloned().unwrap_or_default());
+            let added = results
+                .iter()
+                .map(|values| values.get(index).cloned().unwrap_or_default());
             row.iter().cloned().chain(added).collect()
         };
         (0..rows).map(row_at)
@@ -300,13 +383,27 @@ impl TableCall {
             return Err(Error::new(format!("{function} is not a function")));
         };
         let functions: &Functions = scope.functions;
-        let arguments: Vec<Program> =
-            call.arguments.iter().map(|argument| compile(argument, scope)).collect::<Result<_>>()?;
-        let kinds: Vec<Option<SqlType>> = arguments.iter().map(|program| program.kind.clone()).collect();
-        let given: Vec<Argument> =
-            kinds.iter().map(|kind| kind.clone().map_or(Argument::Null, Argument::Value)).collect();
-        let found = functions.find(&call.name)?.overload(&given).map_err(Error::new)?;
-        let result = found.form.returns(&found.types, &kinds).map_err(Error::new)?;
+        let arguments: Vec<Program> = call
+            .arguments
+            .iter()
+            .map(|argument| compile(argument, scope))
+            .collect::<Result<_>>()?;
+        let kinds: Vec<Option<SqlType>> = arguments
+            .iter()
+            .map(|program| program.kind.clone())
+            .collect();
+        let given: Vec<Argument> = kinds
+            .iter()
+            .map(|kind| kind.clone().map_or(Argument::Null, Argument::Value))
+            .collect();
+        let found = functions
+            .find(&call.name)?
+            .overload(&given)
+            .map_err(Error::new)?;
+        let result = found
+            .form
+            .returns(&found.types, &kinds)
+            .map_err(Error::new)?;
         let Body::Table(body) = found.form.form().body else {
             return Err(Error::new(format!("{} is not a table function", call.name)));
         };
@@ -315,17 +412,31 @@ impl TableCall {
             arguments,
             body,
             site,
-            what: format!("Table function {} threw an exception", function.without_definitions()),
+            what: format!(
+                "Table function {} threw an exception",
+                function.without_definitions()
+            ),
         })
     }
 
     fn run(&self, row: &[Value], scratch: &mut Scratch) -> Vec<Value> {
-        let values: Vec<Value> =
-            self.arguments.iter().map(|argument| argument.evaluate(row, scratch, &self.what)).collect();
-        let result = (self.body)(&mut Call { values: &values, site: &self.site, row, scratch });
+        let values: Vec<Value> = self
+            .arguments
+            .iter()
+            .map(|argument| argument.evaluate(row, scratch, &self.what))
+            .collect();
+        let result = (self.body)(&mut Call {
+            values: &values,
+            site: &self.site,
+            row,
+            scratch,
+        });
         result.unwrap_or_else(|error| {
             let message = format!("{}: {error}", self.what);
-            scratch.log.push(LogEntry { message, cause: error.0.into_owned() });
+            scratch.log.push(LogEntry {
+                message,
+                cause: error.0.into_owned(),
+            });
             Vec::new()
         })
     }
@@ -345,25 +456,41 @@ impl TimestampAt {
         key: &[Field],
         row: &[Field],
     ) -> Result<Option<Self>> {
-        let Some(column) = column else { return Ok(None) };
+        let Some(column) = column else {
+            return Ok(None);
+        };
         let index = |fields: &[Field]| fields.iter().position(|field| field.name == column.column);
         let (index, in_key) = match (index(row), index(key)) {
             (Some(index), _) => (index, false),
             (None, Some(index)) => (index, true),
             (None, None) => {
-                return Err(Error::new(format!("the timestamp column {} does not exist", column.column)));
+                return Err(Error::new(format!(
+                    "the timestamp column {} does not exist",
+                    column.column
+                )));
             }
         };
         let pattern = column.format.as_deref().map(DatePattern::new).transpose();
-        Ok(Some(Self { index, in_key, pattern: pattern.map_err(|error| Error::new(error.to_string()))? }))
+        Ok(Some(Self {
+            index,
+            in_key,
+            pattern: pattern.map_err(|error| Error::new(error.to_string()))?,
+        }))
     }
 
     pub(super) fn read(&self, key: &[Value], row: &[Value]) -> std::result::Result<i64, RowError> {
-        let timestamp = match (if self.in_key { key } else { row }.get(self.index), &self.pattern) {
+        let timestamp = match (
+            if self.in_key { key } else { row }.get(self.index),
+            &self.pattern,
+        ) {
             (Some(Value::Int64(at) | Value::Timestamp(at)), _) => *at,
             (Some(Value::String(text)), Some(pattern)) => pattern.read(text, &TimeZone::UTC)?,
             _ => return Err("the column of the timestamp is NULL".into()),
         };
-        if timestamp < 0 { Err(format!("{timestamp} is before 1970").into()) } else { Ok(timestamp) }
+        if timestamp < 0 {
+            Err(format!("{timestamp} is before 1970").into())
+        } else {
+            Ok(timestamp)
+        }
     }
 }

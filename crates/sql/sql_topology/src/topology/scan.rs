@@ -36,15 +36,28 @@ impl fmt::Debug for RowScanner {
 impl RowScanner {
     /// Returns a scanner that may read the columns as NULL whose names are not wanted.
     pub fn new(source: &Source, host: &Host, is_wanted: &dyn Fn(&str) -> bool) -> Result<Self> {
-        let (key, value, formats) = (source.schema.key_fields(), source.schema.fields(), &source.formats);
+        let (key, value, formats) = (
+            source.schema.key_fields(),
+            source.schema.fields(),
+            &source.formats,
+        );
         let time_index = value.len() + source.schema.headers().count();
         if source.window.is_some() || time_index > value.len() {
             let decoder = Decoder::General(Arc::new(SourceReader::new(source, host)?));
-            return Ok(Self { decoder, row: Vec::new(), time_index });
+            return Ok(Self {
+                decoder,
+                row: Vec::new(),
+                time_index,
+            });
         }
         let row = vec![Value::Null; time_index + 3 + key.len()];
-        let is_needed =
-            |name: &str| is_wanted(name) || source.timestamp.as_ref().is_some_and(|it| it.column == name);
+        let is_needed = |name: &str| {
+            is_wanted(name)
+                || source
+                    .timestamp
+                    .as_ref()
+                    .is_some_and(|it| it.column == name)
+        };
         let decoder = PlainDecoder {
             timestamp: TimestampAt::new(source.timestamp.as_ref(), &key, &value)?,
             keys: Codec::for_topic(
@@ -61,7 +74,11 @@ impl RowScanner {
             )?
             .reading_only(&|column| is_needed(&column.name)),
         };
-        Ok(Self { decoder: Decoder::Plain(Arc::new(decoder)), row, time_index })
+        Ok(Self {
+            decoder: Decoder::Plain(Arc::new(decoder)),
+            row,
+            time_index,
+        })
     }
 
     /// Returns the value columns of the source's processing schema, or `None` for a record without a value.
@@ -70,7 +87,11 @@ impl RowScanner {
         partition: i32,
         mut record: InputRecord,
     ) -> std::result::Result<Option<&mut [Value]>, RowError> {
-        let Self { decoder, row, time_index } = self;
+        let Self {
+            decoder,
+            row,
+            time_index,
+        } = self;
         match decoder {
             Decoder::General(reader) => {
                 let Some(found) = reader.row(&record).map_err(|error| error.to_string())? else {
@@ -79,9 +100,14 @@ impl RowScanner {
                 *row = found.to_vec();
             }
             Decoder::Plain(decoder) => {
-                let PlainDecoder { keys, values, timestamp } = &**decoder;
+                let PlainDecoder {
+                    keys,
+                    values,
+                    timestamp,
+                } = &**decoder;
                 if record.headers.iter().next().is_some() {
-                    record = record.with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id());
+                    record = record
+                        .with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id());
                 }
                 let (value, rest) = row.split_at_mut(*time_index);
                 let (pseudocolumns, key) = rest.split_at_mut(3);
@@ -89,8 +115,11 @@ impl RowScanner {
                 if !values.read_into(record.value.as_deref(), value)? {
                     return Ok(None);
                 }
-                let time = timestamp.as_ref().map_or(Ok(record.timestamp), |it| it.read(key, value))?;
-                (pseudocolumns[0], pseudocolumns[2]) = (Value::Int64(time), Value::Int64(record.offset));
+                let time = timestamp
+                    .as_ref()
+                    .map_or(Ok(record.timestamp), |it| it.read(key, value))?;
+                (pseudocolumns[0], pseudocolumns[2]) =
+                    (Value::Int64(time), Value::Int64(record.offset));
             }
         }
         row[*time_index + 1] = Value::Int32(partition);

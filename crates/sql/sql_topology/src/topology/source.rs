@@ -54,7 +54,8 @@ impl RowSource {
     pub(super) fn can_filter(&self, condition: &Expression) -> bool {
         self.filter.get().is_none()
             && self.select.get().is_none()
-            && !condition.any(&|part| matches!(part, Expression::Call(_)) || part.as_clock().is_some())
+            && !condition
+                .any(&|part| matches!(part, Expression::Call(_)) || part.as_clock().is_some())
     }
 
     #[inline]
@@ -65,20 +66,27 @@ impl RowSource {
         buffers: &mut Buffers,
     ) -> Option<Shortcut<Key, Row>> {
         let (row, key_start) = (&mut buffers.row[..self.width], self.width - self.key_width);
-        let timestamp = self.reader.read_quickly(input, partition, &self.keys, row)?;
+        let timestamp = self
+            .reader
+            .read_quickly(input, partition, &self.keys, row)?;
         let is_kept = match self.filter.get() {
             Some((filter, _)) => filter.try_keep(row, &mut buffers.scratch)?,
             None => true,
         };
         let check = self.check.get();
-        let needs_key =
-            input.key.is_some() && (check.is_some() || (is_kept && self.ignores_keys.get().is_none()));
+        let needs_key = input.key.is_some()
+            && (check.is_some() || (is_kept && self.ignores_keys.get().is_none()));
         let mut key = needs_key.then(|| build_row(&row[key_start..], assign));
         if let Some(check) = check
             && let Some(columns) = key
         {
-            let checked = Key { columns, window: None };
-            check.is_well_placed(&checked, partition, &mut buffers.key).then_some(())?;
+            let checked = Key {
+                columns,
+                window: None,
+            };
+            check
+                .is_well_placed(&checked, partition, &mut buffers.key)
+                .then_some(())?;
             key = Some(checked.columns);
         }
         if !is_kept {
@@ -90,8 +98,19 @@ impl RowSource {
         };
         // With the allocation first, the record is written straight into it.
         let (memory, headers) = (Box::new_uninit(), input.headers.clone());
-        let key = key.map(|columns| Key { columns, window: None });
-        Some(Shortcut::Record(Box::write(memory, Record { key, value: Some(row), timestamp, headers })))
+        let key = key.map(|columns| Key {
+            columns,
+            window: None,
+        });
+        Some(Shortcut::Record(Box::write(
+            memory,
+            Record {
+                key,
+                value: Some(row),
+                timestamp,
+                headers,
+            },
+        )))
     }
 }
 
@@ -109,7 +128,8 @@ impl SourceSteps<Key, DecodedValue, Row> for RowSource {
         }
         let Some(row) = &mut record.value else {
             return Ok(
-                (self.filter.get().is_none() && self.drops_tombstones.get().is_none()).then_some(record)
+                (self.filter.get().is_none() && self.drops_tombstones.get().is_none())
+                    .then_some(record),
             );
         };
         if self
@@ -120,14 +140,20 @@ impl SourceSteps<Key, DecodedValue, Row> for RowSource {
             return Ok(None);
         }
         if let Some(select) = self.select.get() {
-            *row = select.pick(row).expect("a fused projection computes nothing");
+            *row = select
+                .pick(row)
+                .expect("a fused projection computes nothing");
         }
         Ok(Some(record))
     }
 
     fn shortcut(&self, input: &InputRecord, partition: i32) -> Shortcut<Key, Row> {
         let mut buffers = BUFFERS.take().unwrap_or_else(|| {
-            Box::new(Buffers { row: Vec::new(), key: Vec::new(), scratch: Scratch::new(0, 0) })
+            Box::new(Buffers {
+                row: Vec::new(),
+                key: Vec::new(),
+                scratch: Scratch::new(0, 0),
+            })
         });
         if buffers.row.len() < self.width {
             buffers.row.resize(self.width, Value::Null);
@@ -156,8 +182,13 @@ impl TopologyBuilder<'_> {
     /// Reads a topic. Rows get what expressions can see besides the value.
     pub(super) fn source(&mut self, step: &SourceStep) -> Result<Relation> {
         let (schema, topic, window) = (&step.source_schema, &step.topic_name, step.window_info);
-        self.state.header_columns.extend(schema.headers().map(|column| column.name.clone()));
-        let (key, columns) = (schema.key_fields(), schema.processing(window.is_some()).fields());
+        self.state
+            .header_columns
+            .extend(schema.headers().map(|column| column.name.clone()));
+        let (key, columns) = (
+            schema.key_fields(),
+            schema.processing(window.is_some()).fields(),
+        );
         let keys = source_key_codec(step, &self.host)?;
         let reader = Arc::new(Reader::new(step, &key, self.host.topic(topic, false))?);
         let timestamps = Arc::clone(&reader);
@@ -179,26 +210,45 @@ impl TopologyBuilder<'_> {
             drops_tombstones: OnceLock::new(),
             ignores_keys: OnceLock::new(),
         });
-        assert!(!(self.topics.contains_key(topic) && self.is_read_once(topic)), "each step is built once");
+        assert!(
+            !(self.topics.contains_key(topic) && self.is_read_once(topic)),
+            "each step is built once"
+        );
         let stream = self.topics.entry(topic.clone()).or_insert_with(|| {
             self.sources.insert(topic.clone(), Arc::clone(&source));
-            self.builder.stream_with_steps::<Key, DecodedValue, Row>(topic, consumed, source)
+            self.builder
+                .stream_with_steps::<Key, DecodedValue, Row>(topic, consumed, source)
         });
-        Ok(Relation { flow: Flow::Stream(stream.clone()), key, columns, window })
+        Ok(Relation {
+            flow: Flow::Stream(stream.clone()),
+            key,
+            columns,
+            window,
+        })
     }
 
     fn is_read_once(&self, topic: &str) -> bool {
-        self.planned_topics.iter().filter(|planned| *planned == topic).count() == 1
+        self.planned_topics
+            .iter()
+            .filter(|planned| *planned == topic)
+            .count()
+            == 1
     }
 
     /// Returns the source of a topic that only one step reads.
     pub(super) fn unshared_source(&self, topic: &str) -> Option<Arc<RowSource>> {
-        self.sources.get(topic).filter(|_| self.is_read_once(topic)).cloned()
+        self.sources
+            .get(topic)
+            .filter(|_| self.is_read_once(topic))
+            .cloned()
     }
 
     /// Notes that the results of a step come straight from a source, so that the next step may be fused into it.
     pub(super) fn keep_open(&mut self, step: &Step, source: Option<Arc<RowSource>>) {
-        self.open_source = source.map(|source| OpenSource { step: std::ptr::from_ref(step).addr(), source });
+        self.open_source = source.map(|source| OpenSource {
+            step: std::ptr::from_ref(step).addr(),
+            source,
+        });
     }
 
     /// Returns that source, right after the step was built.

@@ -37,15 +37,25 @@ pub(super) enum Conversion {
 
 impl StoredColumn {
     pub(super) fn same(field: Field) -> Self {
-        Self { field, conversion: Conversion::Same }
+        Self {
+            field,
+            conversion: Conversion::Same,
+        }
     }
 
     /// Returns the column for the state of a call. `argument` is the type of its first argument.
-    pub(super) fn state(name: String, call: &Call, argument: &SqlType, aggregation: &Aggregation) -> Self {
+    pub(super) fn state(
+        name: String,
+        call: &Call,
+        argument: &SqlType,
+        aggregation: &Aggregation,
+    ) -> Self {
         let ours = aggregation.state.clone();
         let structure = |fields: &[(&str, &SqlType)]| {
-            let field =
-                |(name, kind): &(&str, &SqlType)| Field { name: (*name).to_owned(), kind: (*kind).clone() };
+            let field = |(name, kind): &(&str, &SqlType)| Field {
+                name: (*name).to_owned(),
+                kind: (*kind).clone(),
+            };
             SqlType::Struct(fields.iter().map(field).collect())
         };
         let (double, count) = (&SqlType::Double, ("COUNT", &SqlType::Bigint));
@@ -53,15 +63,23 @@ impl StoredColumn {
             "SUM" | "SUM_LIST" if ours != aggregation.result => {
                 (aggregation.result.clone(), Conversion::Numbers(ours))
             }
-            "AVG" => (structure(&[("SUM", argument), count]), Conversion::Numbers(ours)),
+            "AVG" => (
+                structure(&[("SUM", argument), count]),
+                Conversion::Numbers(ours),
+            ),
             "CORRELATION" => {
                 let sums = ["X_SUM", "Y_SUM", "X_SQUARED_SUM", "Y_SQUARED_SUM", "XY_SUM"];
-                let fields: Vec<_> = sums.into_iter().map(|name| (name, double)).chain([count]).collect();
+                let fields: Vec<_> = sums
+                    .into_iter()
+                    .map(|name| (name, double))
+                    .chain([count])
+                    .collect();
                 (structure(&fields), Conversion::Numbers(ours))
             }
-            "STDDEV_SAMP" | "STDDEV_SAMPLE" => {
-                (structure(&[("SUM", argument), count, ("M2", double)]), Conversion::Deviation)
-            }
+            "STDDEV_SAMP" | "STDDEV_SAMPLE" => (
+                structure(&[("SUM", argument), count, ("M2", double)]),
+                Conversion::Deviation,
+            ),
             "ATTR" => {
                 let entry = structure(&[("VALUE", argument), ("COUNT", &SqlType::Integer)]);
                 (SqlType::array(entry), Conversion::Counts(ours))
@@ -75,11 +93,17 @@ impl StoredColumn {
             }
             "COUNT_DISTINCT" => {
                 let reason = "ksqlDB's COUNT_DISTINCT hashes values in another way";
-                (SqlType::array(SqlType::Integer), Conversion::Impossible(reason))
+                (
+                    SqlType::array(SqlType::Integer),
+                    Conversion::Impossible(reason),
+                )
             }
             _ => (ours, Conversion::Same),
         };
-        Self { field: Field { name, kind }, conversion }
+        Self {
+            field: Field { name, kind },
+            conversion,
+        }
     }
 
     pub(super) fn is_stored(&self) -> bool {
@@ -94,9 +118,14 @@ impl StoredColumn {
             Conversion::Impossible(_) => return None,
             Conversion::Numbers(_) | Conversion::Counts(_) => recast(value, kind)?,
             Conversion::Deviation => {
-                let [count, mean, squares] = value.as_struct()? else { return None };
+                let [count, mean, squares] = value.as_struct()? else {
+                    return None;
+                };
                 let sum = Value::Float64(mean.as_f64()? * count.as_f64()?);
-                recast(&Value::Struct([sum, count.clone(), squares.clone()].into()), kind)?
+                recast(
+                    &Value::Struct([sum, count.clone(), squares.clone()].into()),
+                    kind,
+                )?
             }
             Conversion::OneEntry { .. } => {
                 let empty = || Value::Struct([Value::Int64(0), Value::Null].into());
@@ -114,14 +143,22 @@ impl StoredColumn {
             Conversion::Impossible(reason) => return Err(reason),
             Conversion::Numbers(kind) => recast(&value, kind),
             Conversion::Counts(kind) => {
-                let counts = |entry: &&Value| entry.as_struct().and_then(|it| it.get(1)?.as_i64()) > Some(0);
-                let entries = value.as_array().unwrap_or_default().iter().filter(counts).cloned();
+                let counts =
+                    |entry: &&Value| entry.as_struct().and_then(|it| it.get(1)?.as_i64()) > Some(0);
+                let entries = value
+                    .as_array()
+                    .unwrap_or_default()
+                    .iter()
+                    .filter(counts)
+                    .cloned();
                 recast(&Value::array(entries), kind)
             }
             Conversion::Deviation => deviation(&value),
             Conversion::OneEntry { ignores_nulls } => {
-                let has_value =
-                    value.as_struct().and_then(|entry| entry.get(1)).is_some_and(|it| !it.is_null());
+                let has_value = value
+                    .as_struct()
+                    .and_then(|entry| entry.get(1))
+                    .is_some_and(|it| !it.is_null());
                 let is_entry = has_value || !(*ignores_nulls || value.is_null());
                 Some(Value::array(is_entry.then_some(value)))
             }
@@ -131,16 +168,22 @@ impl StoredColumn {
 }
 
 fn deviation(theirs: &Value) -> Option<Value> {
-    let [sum, count, squares] = theirs.as_struct()? else { return None };
+    let [sum, count, squares] = theirs.as_struct()? else {
+        return None;
+    };
     let mean = sum.as_f64()? / count.as_f64()?.max(1.0);
-    Some(Value::Struct([count.clone(), Value::Float64(mean), squares.clone()].into()))
+    Some(Value::Struct(
+        [count.clone(), Value::Float64(mean), squares.clone()].into(),
+    ))
 }
 
 /// Gives the numbers in a value the types of `kind`. Returns `None` if one is too large.
 fn recast(value: &Value, kind: &SqlType) -> Option<Value> {
     let whole = || match value {
         Value::Decimal(number) => number.with_scale(0)?.unscaled_i128()?.try_into().ok(),
-        _ => value.as_i64().or_else(|| value.as_f64().map(|number| number.round() as i64)),
+        _ => value
+            .as_i64()
+            .or_else(|| value.as_f64().map(|number| number.round() as i64)),
     };
     Some(match (value, kind) {
         (Value::Null, _) => Value::Null,
@@ -154,12 +197,18 @@ fn recast(value: &Value, kind: &SqlType) -> Option<Value> {
             Decimal::new(whole()?.into(), 0).into()
         }
         (Value::Struct(values), SqlType::Struct(fields)) => {
-            let values = values.iter().zip(fields.iter()).map(|(value, field)| recast(value, &field.kind));
+            let values = values
+                .iter()
+                .zip(fields.iter())
+                .map(|(value, field)| recast(value, &field.kind));
             Value::Struct(values.collect::<Option<_>>()?)
         }
-        (Value::Array(items), SqlType::Array(kind)) => {
-            Value::Array(items.iter().map(|item| recast(item, kind)).collect::<Option<_>>()?)
-        }
+        (Value::Array(items), SqlType::Array(kind)) => Value::Array(
+            items
+                .iter()
+                .map(|item| recast(item, kind))
+                .collect::<Option<_>>()?,
+        ),
         _ => value.clone(),
     })
 }

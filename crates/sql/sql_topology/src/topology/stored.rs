@@ -64,7 +64,10 @@ impl StoredTable {
         loop {
             step = match step {
                 Step::TableSelect(it)
-                    if it.select_expressions.iter().any(|it| is_volatile(&it.expression)) =>
+                    if it
+                        .select_expressions
+                        .iter()
+                        .any(|it| is_volatile(&it.expression)) =>
                 {
                     return None;
                 }
@@ -80,7 +83,12 @@ impl StoredTable {
             };
         }
         let is_aggregate = matches!(step, Step::StreamAggregate(_) | Step::TableAggregate(_));
-        Some(Self { reader, keys, writer, is_aggregate })
+        Some(Self {
+            reader,
+            keys,
+            writer,
+            is_aggregate,
+        })
     }
 
     /// The name of the store.
@@ -90,7 +98,14 @@ impl StoredTable {
 
     /// Returns the bytes under which the store has a key.
     pub fn key_bytes(&self, columns: &[Value]) -> Option<Bytes> {
-        reading_state(|| self.reader.key_bytes(&Key { columns: columns.into(), window: None }).ok())
+        reading_state(|| {
+            self.reader
+                .key_bytes(&Key {
+                    columns: columns.into(),
+                    window: None,
+                })
+                .ok()
+        })
     }
 
     /// Returns the record that the query has written for an entry of the store. `None` if it has written none.
@@ -101,14 +116,27 @@ impl StoredTable {
         timestamp: i64,
     ) -> std::result::Result<Option<InputRecord>, BoxError> {
         reading_state(|| {
-            let Some((key, row)) = self.reader.row(key, value)? else { return Ok(None) };
-            let record = match self.writer.encode(StreamRecord::new(Some(key), Some(row), timestamp)) {
-                Err(RecordError::NoTimestamp(_)) => return Ok(None),
-                encoded => encoded?,
+            let Some((key, row)) = self.reader.row(key, value)? else {
+                return Ok(None);
             };
-            let (Some(key), Some(value)) = (record.key, record.value) else { return Ok(None) };
+            let record =
+                match self
+                    .writer
+                    .encode(StreamRecord::new(Some(key), Some(row), timestamp))
+                {
+                    Err(RecordError::NoTimestamp(_)) => return Ok(None),
+                    encoded => encoded?,
+                };
+            let (Some(key), Some(value)) = (record.key, record.value) else {
+                return Ok(None);
+            };
             let (key, value) = (Some(self.keys.serialize("", &key)?), Some(value));
-            Ok(Some(InputRecord { timestamp: record.timestamp, key, value, ..InputRecord::default() }))
+            Ok(Some(InputRecord {
+                timestamp: record.timestamp,
+                key,
+                value,
+                ..InputRecord::default()
+            }))
         })
     }
 }
@@ -168,11 +196,17 @@ impl SourceReader {
         &self,
         record: &InputRecord,
     ) -> std::result::Result<StreamRecord<Key, DecodedValue>, RecordError> {
-        let record =
-            record.clone().with_schema_ids_in_front(self.keys.has_schema_id(), self.reader.has_schema_id());
-        let unreadable = |error: BoxError| RecordError::Unreadable(Target::Key, error.to_string().into());
-        let key =
-            record.key.as_ref().map(|key| self.keys.deserialize("", key)).transpose().map_err(unreadable)?;
+        let record = record
+            .clone()
+            .with_schema_ids_in_front(self.keys.has_schema_id(), self.reader.has_schema_id());
+        let unreadable =
+            |error: BoxError| RecordError::Unreadable(Target::Key, error.to_string().into());
+        let key = record
+            .key
+            .as_ref()
+            .map(|key| self.keys.deserialize("", key))
+            .transpose()
+            .map_err(unreadable)?;
         let value = record.value.map(|value| self.reader.decode(&value));
         let mut decoded = StreamRecord::new(key, value, record.timestamp);
         decoded.headers = record.headers;
@@ -180,7 +214,10 @@ impl SourceReader {
     }
 
     /// Returns the row of a record with its pseudocolumns. `None` for a tombstone.
-    pub(super) fn row(&self, record: &InputRecord) -> std::result::Result<Option<Row>, RecordError> {
+    pub(super) fn row(
+        &self,
+        record: &InputRecord,
+    ) -> std::result::Result<Option<Row>, RecordError> {
         let keyed = self.with_key(record)?;
         let time = self.reader.time(&keyed).unwrap_or(record.timestamp);
         Ok(self.reader.row(keyed.at(time), (0, record.offset))?.value)
@@ -192,7 +229,10 @@ impl SourceReader {
     }
 
     /// Returns what a record changes in its table. `None` if it has no key.
-    pub fn change(&self, record: &InputRecord) -> std::result::Result<Option<TableChange>, RecordError> {
+    pub fn change(
+        &self,
+        record: &InputRecord,
+    ) -> std::result::Result<Option<TableChange>, RecordError> {
         let keyed = self.with_key(record)?;
         let (Some(key), Some(bytes)) = (keyed.key.clone(), &record.key) else {
             // Debezium's truncate event has no key, and must be reported.
@@ -203,11 +243,23 @@ impl SourceReader {
         };
         let is_deletion = self.reader.row(keyed, (0, 0))?.value.is_none();
         let partition_key = self.keys.partition_bytes(bytes);
-        Ok(self.key_bytes(&key.columns).map(|key| TableChange { key, partition_key, is_deletion }))
+        Ok(self.key_bytes(&key.columns).map(|key| TableChange {
+            key,
+            partition_key,
+            is_deletion,
+        }))
     }
 
     /// Returns [`TableChange::key`] for the columns of a key.
     pub fn key_bytes(&self, columns: &[Value]) -> Option<Bytes> {
-        self.canonical.serialize("", &Key { columns: columns.into(), window: None }).ok()
+        self.canonical
+            .serialize(
+                "",
+                &Key {
+                    columns: columns.into(),
+                    window: None,
+                },
+            )
+            .ok()
     }
 }

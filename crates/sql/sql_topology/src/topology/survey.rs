@@ -78,10 +78,13 @@ impl Survey {
     /// Whether the keys of a source have other bytes than those of its join. With a registry, the id of a schema is a part of them.
     pub(super) fn has_other_key_format(&self, step: &Step, source: &SourceStep) -> bool {
         let format = source.formats.key_format.format;
-        self.group_of(step).map(|group| &self.groups[group]).is_some_and(|group| {
-            group.is_join
-                && (format.infers_schema() || group.format.as_ref().is_some_and(|it| it.format != format))
-        })
+        self.group_of(step)
+            .map(|group| &self.groups[group])
+            .is_some_and(|group| {
+                group.is_join
+                    && (format.infers_schema()
+                        || group.format.as_ref().is_some_and(|it| it.format != format))
+            })
     }
 
     fn enter(&mut self, step: &Step, group: Option<usize>) -> usize {
@@ -122,8 +125,13 @@ impl Survey {
             return;
         }
         let (planned, below) = match step {
-            _ if step.union_inputs().is_some() => (None, group.map(|group| self.enter(step, Some(group)))),
-            Step::StreamStreamJoin(it) => (Some(&it.left_internal_formats), Some(self.enter(step, group))),
+            _ if step.union_inputs().is_some() => {
+                (None, group.map(|group| self.enter(step, Some(group))))
+            }
+            Step::StreamStreamJoin(it) => (
+                Some(&it.left_internal_formats),
+                Some(self.enter(step, group)),
+            ),
             Step::StreamTableJoin(it) | Step::TableTableJoin(it) => {
                 (it.internal_formats.as_ref(), Some(self.enter(step, group)))
             }
@@ -132,9 +140,16 @@ impl Survey {
                 self.visit(plan, &it.left_source, Some(left), &side_name(step, "Left"));
                 let right = self.enter(&it.right_source, None);
                 self.groups[right].has_repartition = true;
-                return self.visit(plan, &it.right_source, Some(right), &side_name(step, "Right"));
+                return self.visit(
+                    plan,
+                    &it.right_source,
+                    Some(right),
+                    &side_name(step, "Right"),
+                );
             }
-            Step::StreamGroupByKey(it) => (Some(&it.internal_formats), Some(self.enter(step, group))),
+            Step::StreamGroupByKey(it) => {
+                (Some(&it.internal_formats), Some(self.enter(step, group)))
+            }
             Step::StreamGroupBy(it)
             | Step::StreamGroupByV1(it)
             | Step::TableGroupBy(it)
@@ -153,7 +168,9 @@ impl Survey {
             _ => (None, group),
         };
         if let Some((group, formats)) = self.group_of(step).zip(planned) {
-            self.groups[group].format.get_or_insert_with(|| formats.key_format.clone());
+            self.groups[group]
+                .format
+                .get_or_insert_with(|| formats.key_format.clone());
         }
         match (step.inputs().as_slice(), below) {
             ([left, right], Some(group)) => {
@@ -168,12 +185,16 @@ impl Survey {
                         Step::TableSelect(it) => Some(&*it.source),
                         _ => None,
                     });
-                    self.lookup_tables.extend(selected.find(|step| step.as_source().is_some()).map(id));
+                    self.lookup_tables
+                        .extend(selected.find(|step| step.as_source().is_some()).map(id));
                 }
             }
             // The table has no store before its new key.
-            ([input], _) if matches!(step, Step::TableSelectKey(_)) && input.as_source().is_some() => {}
-            (inputs, _) => inputs.iter().for_each(|input| self.visit(plan, input, below, side)),
+            ([input], _)
+                if matches!(step, Step::TableSelectKey(_)) && input.as_source().is_some() => {}
+            (inputs, _) => inputs
+                .iter()
+                .for_each(|input| self.visit(plan, input, below, side)),
         }
     }
 
@@ -185,17 +206,24 @@ impl Survey {
         if matches!(step, Step::StreamTableJoin(_)) {
             inputs.reverse();
         }
-        let moved: Vec<bool> = inputs.into_iter().map(|input| self.number(input, next)).collect();
-        let repartitions = moved.iter().map(|moved| u32::from(*moved) * REPARTITION).sum::<u32>();
+        let moved: Vec<bool> = inputs
+            .into_iter()
+            .map(|input| self.number(input, next))
+            .collect();
+        let repartitions = moved
+            .iter()
+            .map(|moved| u32::from(*moved) * REPARTITION)
+            .sum::<u32>();
         let (names, is_moved) = match step {
             Step::StreamSource(it) | Step::WindowedStreamSource(it) => {
                 let is_moved = self.has_other_key_format(step, it);
                 (2 + u32::from(is_moved), is_moved)
             }
             Step::TableSourceV1(it) if it.force_changelog != Some(true) => (3, false),
-            Step::TableSourceV1(it) | Step::TableSource(it) => {
-                (5 + u32::from(self.has_other_key_format(step, it)) * TABLE_KEY, false)
-            }
+            Step::TableSourceV1(it) | Step::TableSource(it) => (
+                5 + u32::from(self.has_other_key_format(step, it)) * TABLE_KEY,
+                false,
+            ),
             Step::TableSelectKey(_) => (TABLE_KEY, false),
             Step::StreamSelectKeyV1(_) => (2, true),
             Step::StreamSelectKey(_) => (1, true),
@@ -217,7 +245,12 @@ impl Survey {
 
 /// The join `L_Join` has the sides `L_Left` and `L_Right`.
 fn side_name(join: &Step, side: &str) -> String {
-    let name = join.properties().query_context.rsplit('/').next().unwrap_or_default();
+    let name = join
+        .properties()
+        .query_context
+        .rsplit('/')
+        .next()
+        .unwrap_or_default();
     format!("{}{side}", name.strip_suffix("Join").unwrap_or_default())
 }
 
@@ -226,15 +259,19 @@ fn row_time_columns(step: &Step, table: &Step) -> Option<Vec<String>> {
     if std::ptr::eq(step, table) {
         return Some(vec!["ROWTIME".to_owned()]);
     }
-    let copies: Vec<Vec<String>> =
-        step.inputs().into_iter().map(|input| row_time_columns(input, table)).collect::<Option<_>>()?;
+    let copies: Vec<Vec<String>> = step
+        .inputs()
+        .into_iter()
+        .map(|input| row_time_columns(input, table))
+        .collect::<Option<_>>()?;
     let copies = copies.concat();
-    let is_copy =
-        |part: &Expression| matches!(part, Expression::Column { name, .. } if copies.contains(name));
+    let is_copy = |part: &Expression| matches!(part, Expression::Column { name, .. } if copies.contains(name));
     let computed: Vec<&Expression> = match step {
         Step::StreamSelect(it) | Step::TableSelect(it) => {
-            let (copied, others): (Vec<_>, Vec<_>) =
-                it.select_expressions.iter().partition(|column| is_copy(&column.expression));
+            let (copied, others): (Vec<_>, Vec<_>) = it
+                .select_expressions
+                .iter()
+                .partition(|column| is_copy(&column.expression));
             let is_used = others.iter().any(|column| column.expression.any(&is_copy));
             return (!is_used).then(|| copied.iter().map(|column| column.name.clone()).collect());
         }
@@ -248,13 +285,21 @@ fn row_time_columns(step: &Step, table: &Step) -> Option<Vec<String>> {
         | Step::StreamGroupBy(it)
         | Step::TableGroupByV1(it)
         | Step::TableGroupBy(it) => it.group_by_expressions.iter().collect(),
-        Step::StreamAggregate(it) | Step::StreamWindowedAggregate(it) | Step::TableAggregate(it) => {
+        Step::StreamAggregate(it)
+        | Step::StreamWindowedAggregate(it)
+        | Step::TableAggregate(it) => {
             // ksqlDB plans COUNT(*) as COUNT(ROWTIME).
             let counts_rows = |function: &&Expression| matches!(function, Expression::Call(call) if call.name == "COUNT" && call.arguments.iter().all(is_copy));
-            it.aggregation_functions.iter().filter(|function| !counts_rows(function)).collect()
+            it.aggregation_functions
+                .iter()
+                .filter(|function| !counts_rows(function))
+                .collect()
         }
         Step::ForeignKeyJoin(it)
-            if it.left_join_column_name.as_ref().is_some_and(|it| copies.contains(it)) =>
+            if it
+                .left_join_column_name
+                .as_ref()
+                .is_some_and(|it| copies.contains(it)) =>
         {
             return None;
         }

@@ -22,8 +22,16 @@ pub fn is_count(function: &str) -> bool {
 
 impl TopologyBuilder<'_> {
     /// Gives an aggregate its one row from the start.
-    pub(super) fn total(&mut self, step: &Step, relation: Relation, functions: &[Expression]) -> Relation {
-        let key = Key { columns: [Value::Int32(1)].into(), window: None };
+    pub(super) fn total(
+        &mut self,
+        step: &Step,
+        relation: Relation,
+        functions: &[Expression],
+    ) -> Relation {
+        let key = Key {
+            columns: [Value::Int32(1)].into(),
+            window: None,
+        };
         let mut row = vec![Value::Null; relation.columns.len() - functions.len()];
         row[0] = Value::Int32(1);
         row.extend(functions.iter().map(|function| match function {
@@ -31,18 +39,33 @@ impl TopologyBuilder<'_> {
             _ => Value::Null,
         }));
         let row = Row::from(row);
-        let start = self.topics.entry(START_TOPIC.to_owned()).or_insert_with(|| {
-            let keys = KeySerde::internal(&[], None);
-            self.builder.stream(START_TOPIC, Consumed::with(keys, Raw)).map_values(|_, _| Row::from([]))
-        });
+        let start = self
+            .topics
+            .entry(START_TOPIC.to_owned())
+            .or_insert_with(|| {
+                let keys = KeySerde::internal(&[], None);
+                self.builder
+                    .stream(START_TOPIC, Consumed::with(keys, Raw))
+                    .map_values(|_, _| Row::from([]))
+            });
         let start = start.flat_map_records(move |record| {
-            vec![record.with_key(Some(key.clone())).with_value(Some(row.clone()))]
+            vec![
+                record
+                    .with_key(Some(key.clone()))
+                    .with_value(Some(row.clone())),
+            ]
         });
         let name = self.name(step, "Total");
         let store = Materialized::named(&name)
             .keys(KeySerde::internal(&relation.key, None))
             .values(RowSerde::new(&relation.columns));
-        let table = start.merge(&records(relation.flow)).named(format!("{name}-ToTable")).to_table(store);
-        Relation { flow: Flow::Table(table), ..relation }
+        let table = start
+            .merge(&records(relation.flow))
+            .named(format!("{name}-ToTable"))
+            .to_table(store);
+        Relation {
+            flow: Flow::Table(table),
+            ..relation
+        }
     }
 }

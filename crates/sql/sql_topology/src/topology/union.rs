@@ -20,10 +20,21 @@ impl TopologyBuilder<'_> {
             return Ok(relation);
         }
         let name = self.name(step, "Rows");
-        let keys = self.keys(step, (&relation.key, None), &self.state.layout.topic(&name, "changelog"));
-        let store = Materialized::named(&name).keys(keys).values(RowSerde::new(&relation.columns));
-        let table = records(relation.flow).named(format!("{name}-ToTable")).to_table(store);
-        Ok(Relation { flow: Flow::Table(table), ..relation })
+        let keys = self.keys(
+            step,
+            (&relation.key, None),
+            &self.state.layout.topic(&name, "changelog"),
+        );
+        let store = Materialized::named(&name)
+            .keys(keys)
+            .values(RowSerde::new(&relation.columns));
+        let table = records(relation.flow)
+            .named(format!("{name}-ToTable"))
+            .to_table(store);
+        Ok(Relation {
+            flow: Flow::Table(table),
+            ..relation
+        })
     }
 
     /// Returns the records of all inputs as one stream, and whether they are changes of tables.
@@ -42,12 +53,17 @@ impl TopologyBuilder<'_> {
     /// Returns the changes of a table under keys that are computed from the old ones. The union has the only store.
     fn changes_with_key(&mut self, step: &SelectKeyStep) -> Result<Relation> {
         let relation = self.build(&step.source)?;
-        let new =
-            NewKey::new(&step.key_expressions, &relation.key, &Scope::new(&relation.key, self.functions))?;
+        let new = NewKey::new(
+            &step.key_expressions,
+            &relation.key,
+            &Scope::new(&relation.key, self.functions),
+        )?;
         let key = new.key.clone();
         let evaluator = Evaluator::new(&self.host, &step.key_expressions);
         let with_key = move |record: StreamRecord<Key, Row>| {
-            let Some(old) = &record.key else { return Vec::new() };
+            let Some(old) = &record.key else {
+                return Vec::new();
+            };
             let (columns, _) = evaluator.run(|scratch| new.run(&old.columns, scratch));
             vec![record.with_key(Key::of(columns, None))]
         };

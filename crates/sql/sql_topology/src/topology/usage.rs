@@ -19,7 +19,10 @@ pub(super) fn used_columns<'a>(
 ) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
     let mut topics = BTreeMap::new();
     visit(plan, None, converts_keys, &mut topics);
-    topics.into_iter().filter_map(|(topic, names)| Some((topic, names?))).collect_map()
+    topics
+        .into_iter()
+        .filter_map(|(topic, names)| Some((topic, names?)))
+        .collect_map()
 }
 
 /// `used` has the columns of the step's result that later steps use.
@@ -34,7 +37,11 @@ fn visit<'a>(
             // Two sources of one topic share their rows.
             let mut used = used.filter(|_| !topics.contains_key(&*it.topic_name));
             if let Some(used) = &mut used {
-                used.extend(it.timestamp_column.iter().map(|timestamp| &*timestamp.column));
+                used.extend(
+                    it.timestamp_column
+                        .iter()
+                        .map(|timestamp| &*timestamp.column),
+                );
             }
             topics.insert(&it.topic_name, used);
             return;
@@ -47,11 +54,16 @@ fn visit<'a>(
             // Any other expression may fail, which the processing log shows.
             let is_needed = |selected: &&SelectExpression| {
                 !matches!(selected.expression, Expression::Column { .. })
-                    || used.as_ref().is_none_or(|used| used.contains(&*selected.name))
+                    || used
+                        .as_ref()
+                        .is_none_or(|used| used.contains(&*selected.name))
             };
             with(
                 Some(BTreeSet::new()),
-                it.select_expressions.iter().filter(is_needed).map(|it| &it.expression),
+                it.select_expressions
+                    .iter()
+                    .filter(is_needed)
+                    .map(|it| &it.expression),
             )
         }
         Step::StreamTableJoin(it)
@@ -81,22 +93,36 @@ pub(super) fn joined_columns(select: &SelectStep) -> Option<Vec<String>> {
     if !matches!(join, Step::StreamTableJoin(_)) || join.union_inputs().is_some() {
         return None;
     }
-    let expressions = select.select_expressions.iter().map(|it| &it.expression).chain(condition);
+    let expressions = select
+        .select_expressions
+        .iter()
+        .map(|it| &it.expression)
+        .chain(condition);
     let mut seen = BTreeSet::new();
-    let names = expressions.flat_map(Expression::column_names).filter(|name| seen.insert(*name));
+    let names = expressions
+        .flat_map(Expression::column_names)
+        .filter(|name| seen.insert(*name));
     Some(names.map(str::to_owned).collect())
 }
 
 /// Whether a step only renames the columns of a table's source, and none of the `used` ones is a part of its key.
 pub(super) fn ignores_key(table: &Step, used: &[String]) -> bool {
-    let Step::TableSelect(select) = table else { return false };
-    let Step::TableSource(source) = &*select.source else { return false };
-    select.select_expressions.iter().all(|selected| match &selected.expression {
-        Expression::Column { name, .. } => {
-            !used.contains(&selected.name) || source.source_schema.key().all(|key| key.name != *name)
-        }
-        _ => false,
-    })
+    let Step::TableSelect(select) = table else {
+        return false;
+    };
+    let Step::TableSource(source) = &*select.source else {
+        return false;
+    };
+    select
+        .select_expressions
+        .iter()
+        .all(|selected| match &selected.expression {
+            Expression::Column { name, .. } => {
+                !used.contains(&selected.name)
+                    || source.source_schema.key().all(|key| key.name != *name)
+            }
+            _ => false,
+        })
 }
 
 /// Whether a stream has the key of its source, so that a join does not write it to a repartition topic.
@@ -129,24 +155,42 @@ mod tests {
         let plan = plan_of(&format!("{sources} {query} EMIT CHANGES;")).physical_plan;
         let used = used_columns(&plan, &|_, _| false);
         let is_used = |name: &&str| used.get("s").is_none_or(|used| used.contains(name));
-        assert_eq!(["A", "B", "C", "D"].into_iter().filter(is_used).collect::<String>(), expected);
+        assert_eq!(
+            ["A", "B", "C", "D"]
+                .into_iter()
+                .filter(is_used)
+                .collect::<String>(),
+            expected
+        );
         assert!(!used.contains_key("t"));
     }
 
     #[test]
     fn a_lookup_builds_the_key_of_a_table_only_if_it_is_used() {
-        for (columns, condition, expected) in
-            [("s.k, t.a", "", true), ("t.k + 1", "", false), ("t.a", "WHERE t.k IS NULL", false)]
-        {
+        for (columns, condition, expected) in [
+            ("s.k, t.a", "", true),
+            ("t.k + 1", "", false),
+            ("t.a", "WHERE t.k IS NULL", false),
+        ] {
             let sources = "CREATE STREAM s (k INT KEY, a INT) WITH (kafka_topic='s', value_format='JSON');
                 CREATE TABLE t (k INT PRIMARY KEY, a INT) WITH (kafka_topic='t', value_format='JSON');";
             let query = format!(
                 "{sources} SELECT {columns} FROM s LEFT JOIN t ON s.k = t.k {condition} EMIT CHANGES;"
             );
             let plan = plan_of(&query).physical_plan;
-            let Step::StreamSelect(select) = &plan else { panic!("a plan ends with its projection") };
-            let table = plan.steps().into_iter().find(|step| matches!(step, Step::TableSelect(_))).unwrap();
-            assert_eq!(ignores_key(table, &joined_columns(select).unwrap()), expected, "{query}");
+            let Step::StreamSelect(select) = &plan else {
+                panic!("a plan ends with its projection")
+            };
+            let table = plan
+                .steps()
+                .into_iter()
+                .find(|step| matches!(step, Step::TableSelect(_)))
+                .unwrap();
+            assert_eq!(
+                ignores_key(table, &joined_columns(select).unwrap()),
+                expected,
+                "{query}"
+            );
         }
     }
 
@@ -157,7 +201,10 @@ mod tests {
         check("SELECT TRANSFORM(ARRAY[1], x => x + a) FROM s", "AD");
         check("SELECT EXPLODE(b) FROM s", "BD");
         check("SELECT a, COUNT(*) FROM s WHERE c > 0 GROUP BY a", "ACD");
-        check("SELECT s.c, t.a FROM s JOIN t ON s.k = t.k WHERE s.b[1] > 0", "BCD");
+        check(
+            "SELECT s.c, t.a FROM s JOIN t ON s.k = t.k WHERE s.b[1] > 0",
+            "BCD",
+        );
         // Its repartition topic has all columns.
         check("SELECT s.c FROM s JOIN t ON s.a = t.k", "ABCD");
     }

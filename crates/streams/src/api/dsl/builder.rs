@@ -48,12 +48,20 @@ impl StreamsBuilder {
     }
 
     /// Reads a topic as a stream.
-    pub fn stream<K: Datum, V: Datum>(&self, topic: &str, consumed: Consumed<K, V>) -> KStream<K, V> {
+    pub fn stream<K: Datum, V: Datum>(
+        &self,
+        topic: &str,
+        consumed: Consumed<K, V>,
+    ) -> KStream<K, V> {
         self.streams(&[topic], consumed)
     }
 
     /// Reads several topics as one stream.
-    pub fn streams<K: Datum, V: Datum>(&self, topics: &[&str], consumed: Consumed<K, V>) -> KStream<K, V> {
+    pub fn streams<K: Datum, V: Datum>(
+        &self,
+        topics: &[&str],
+        consumed: Consumed<K, V>,
+    ) -> KStream<K, V> {
         self.read_stream(topics, None, consumed)
     }
 
@@ -78,7 +86,11 @@ impl StreamsBuilder {
         consumed: Consumed<K, V>,
     ) -> KStream<K, V> {
         // No topic has such a name, so only two calls with the same pattern share their source.
-        self.read_stream(&[&format!("/{pattern}/")], Some(pattern.to_owned()), consumed)
+        self.read_stream(
+            &[&format!("/{pattern}/")],
+            Some(pattern.to_owned()),
+            consumed,
+        )
     }
 
     /// Reads a topic as a stream, and runs some steps in its source. No other stream can read the topic.
@@ -90,15 +102,32 @@ impl StreamsBuilder {
         consumed: Consumed<K, V>,
         steps: Arc<dyn SourceSteps<K, V, R>>,
     ) -> KStream<K, R> {
-        let Consumed { name, keys, values, timestamps } = consumed;
+        let Consumed {
+            name,
+            keys,
+            values,
+            timestamps,
+        } = consumed;
         let name = self.graph.name(name.as_deref(), "KSTREAM-SOURCE-");
         let types = (TypeId::of::<K>(), TypeId::of::<R>());
-        let stream = StreamSource { topics: vec![topic.to_owned()], types, exclusive: Some(name.clone()) };
-        let source =
-            edges::Source { keys: Arc::clone(&keys), values, skips_negative_times: timestamps.is_some() };
+        let stream = StreamSource {
+            topics: vec![topic.to_owned()],
+            types,
+            exclusive: Some(name.clone()),
+        };
+        let source = edges::Source {
+            keys: Arc::clone(&keys),
+            values,
+            skips_negative_times: timestamps.is_some(),
+        };
         let make = source_steps::source(source, Arc::clone(&steps));
-        let node =
-            self.graph.add_stream(&name, stream, None, source_steps::timestamps(steps, timestamps), make);
+        let node = self.graph.add_stream(
+            &name,
+            stream,
+            None,
+            source_steps::timestamps(steps, timestamps),
+            make,
+        );
         KStream::new(&self.graph, name, node, Some(keys), None)
     }
 
@@ -108,12 +137,23 @@ impl StreamsBuilder {
         pattern: Option<String>,
         consumed: Consumed<K, V>,
     ) -> KStream<K, V> {
-        let Consumed { name, keys, values, timestamps } = consumed;
+        let Consumed {
+            name,
+            keys,
+            values,
+            timestamps,
+        } = consumed;
         let name = self.graph.name(name.as_deref(), "KSTREAM-SOURCE-");
         let topics = topics.iter().copied().map(str::to_owned).collect();
-        let source = StreamSource { topics, types: (TypeId::of::<K>(), TypeId::of::<V>()), exclusive: None };
+        let source = StreamSource {
+            topics,
+            types: (TypeId::of::<K>(), TypeId::of::<V>()),
+            exclusive: None,
+        };
         let make = edges::source(Arc::clone(&keys), Arc::clone(&values), timestamps.is_some());
-        let node = self.graph.add_stream(&name, source, pattern, timestamps, make);
+        let node = self
+            .graph
+            .add_stream(&name, source, pattern, timestamps, make);
         KStream::new(&self.graph, name, node, Some(keys), Some(values))
     }
 
@@ -125,12 +165,21 @@ impl StreamsBuilder {
         mut materialized: Materialized<K, V>,
     ) -> KTable<K, V> {
         let graph = &self.graph;
-        let Consumed { name: given, keys, values, timestamps } = consumed;
+        let Consumed {
+            name: given,
+            keys,
+            values,
+            timestamps,
+        } = consumed;
         let stored = materialized.name.is_some();
         // Java numbers the store first.
-        materialized.name.get_or_insert_with(|| graph.generate(&format!("{topic}-STATE-STORE-")));
+        materialized
+            .name
+            .get_or_insert_with(|| graph.generate(&format!("{topic}-STATE-STORE-")));
         materialized.keys.get_or_insert_with(|| Arc::clone(&keys));
-        materialized.values.get_or_insert_with(|| Arc::clone(&values));
+        materialized
+            .values
+            .get_or_insert_with(|| Arc::clone(&values));
         let source = graph.suffixed(given.as_deref(), "-source", "KSTREAM-SOURCE-");
         let name = graph.name(given.as_deref(), "KTABLE-SOURCE-");
         let table = materialized.table(graph, stored);
@@ -141,7 +190,14 @@ impl StreamsBuilder {
             builder.source(&source, topics, timestamps, make);
             write_table_source(builder, &site.name, &[source], written, stored);
         });
-        KTable::new(graph, name, node, materialized.keys, materialized.values, table)
+        KTable::new(
+            graph,
+            name,
+            node,
+            materialized.keys,
+            materialized.values,
+            table,
+        )
     }
 
     /// Reads a topic as a table of which every instance has all partitions. Streams can look values up in it by any key.
@@ -152,26 +208,50 @@ impl StreamsBuilder {
         materialized: Materialized<K, V>,
     ) -> GlobalTable<K, V> {
         let graph = &self.graph;
-        let Consumed { name: given, keys, values, timestamps } = consumed;
-        let mut materialized = materialized.without_changelog().resolve(graph, &format!("{topic}-"));
+        let Consumed {
+            name: given,
+            keys,
+            values,
+            timestamps,
+        } = consumed;
+        let mut materialized = materialized
+            .without_changelog()
+            .resolve(graph, &format!("{topic}-"));
         materialized.keys.get_or_insert(keys);
         materialized.values.get_or_insert(values);
         let source = graph.suffixed(given.as_deref(), "-source", "KSTREAM-SOURCE-");
         let name = graph.name(given.as_deref(), "KTABLE-SOURCE-");
         let spec = materialized.spec(graph, StoreKind::KeyValue);
         if spec.kind != StoreKind::KeyValue {
-            graph.problem(format!("the global table {} cannot be versioned", spec.name));
+            graph.problem(format!(
+                "the global table {} cannot be versioned",
+                spec.name
+            ));
         }
         // The store has the bytes of the topic, so its serdes are asked about the topic.
-        let format = Format { name: topic.into(), ..materialized.format(graph) };
+        let format = Format {
+            name: topic.into(),
+            ..materialized.format(graph)
+        };
         let (keys, values) = (Arc::clone(&format.keys), Arc::clone(&format.values));
         let check = move |topic: &str, record: &InputRecord| -> Result<InputRecord, Failure> {
-            let mut record =
-                record.clone().with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id());
-            let names_guid =
-                record.key.as_ref().is_some_and(|key| keys.has_schema_id() && key.starts_with(&[1]));
-            let key = record.key.as_ref().map(|key| decode(&keys, topic, key)).transpose()?;
-            record.value.as_ref().map(|value| decode(&values, topic, value)).transpose()?;
+            let mut record = record
+                .clone()
+                .with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id());
+            let names_guid = record
+                .key
+                .as_ref()
+                .is_some_and(|key| keys.has_schema_id() && key.starts_with(&[1]));
+            let key = record
+                .key
+                .as_ref()
+                .map(|key| decode(&keys, topic, key))
+                .transpose()?;
+            record
+                .value
+                .as_ref()
+                .map(|value| decode(&values, topic, value))
+                .transpose()?;
             // A key that names its schema by GUID would not be found by a lookup, which names it by id.
             if let Some(key) = key.filter(|_| names_guid) {
                 record.key = Some(encode(&keys, topic, &key)?);
@@ -185,8 +265,12 @@ impl StreamsBuilder {
             timestamps,
             check: Arc::new(check),
         };
-        graph.add(&name, &[], move |builder, site| builder.global(&source, &site.name, &spec, table));
-        GlobalTable { view: Arc::new(GlobalView { store, format }) }
+        graph.add(&name, &[], move |builder, site| {
+            builder.global(&source, &site.name, &spec, table)
+        });
+        GlobalTable {
+            view: Arc::new(GlobalView { store, format }),
+        }
     }
 
     /// Adds a store for processors.

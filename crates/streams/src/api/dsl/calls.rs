@@ -48,11 +48,21 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         R: Future<Output = Result<(K2, V2), E>> + Send + 'static,
     {
         let mapped = self.then_function("KSTREAM-MAPASYNC-", concurrency, move |record| {
-            let Record { key, value, timestamp, headers } = record;
+            let Record {
+                key,
+                value,
+                timestamp,
+                headers,
+            } = record;
             let call = value.map(|value| map(key, value));
             async move {
                 let (key, value) = result_of(call).await?.unzip();
-                Ok(vec![Record { key, value, timestamp, headers }])
+                Ok(vec![Record {
+                    key,
+                    value,
+                    timestamp,
+                    headers,
+                }])
             }
         });
         mapped.with_other_keys()
@@ -67,10 +77,14 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
     where
         R: Future<Output = Result<V2, E>> + Send + 'static,
     {
-        let mapped = self.then_function("KSTREAM-MAPVALUESASYNC-", concurrency, move |mut record| {
-            let call = record.value.take().map(|value| map(record.key.clone(), value));
-            async move { Ok(vec![record.with_value(result_of(call).await?)]) }
-        });
+        let mapped =
+            self.then_function("KSTREAM-MAPVALUESASYNC-", concurrency, move |mut record| {
+                let call = record
+                    .value
+                    .take()
+                    .map(|value| map(record.key.clone(), value));
+                async move { Ok(vec![record.with_value(result_of(call).await?)]) }
+            });
         mapped.with_keys_of(self)
     }
 
@@ -83,13 +97,22 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
     where
         R: Future<Output = Result<I, E>> + Send + 'static,
     {
-        let mapped = self.then_function("KSTREAM-FLATMAPVALUESASYNC-", concurrency, move |mut record| {
-            let call = record.value.take().map(|value| map(record.key.clone(), value));
-            async move {
-                let values = result_of(call).await?.into_iter().flatten();
-                Ok(values.map(|value| record.clone().with_value(Some(value))).collect())
-            }
-        });
+        let mapped = self.then_function(
+            "KSTREAM-FLATMAPVALUESASYNC-",
+            concurrency,
+            move |mut record| {
+                let call = record
+                    .value
+                    .take()
+                    .map(|value| map(record.key.clone(), value));
+                async move {
+                    let values = result_of(call).await?.into_iter().flatten();
+                    Ok(values
+                        .map(|value| record.clone().with_value(Some(value)))
+                        .collect())
+                }
+            },
+        );
         mapped.with_keys_of(self)
     }
 
@@ -103,8 +126,17 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         R: Future<Output = Result<bool, E>> + Send + 'static,
     {
         let filtered = self.then_function("KSTREAM-FILTERASYNC-", concurrency, move |record| {
-            let call = record.value.clone().map(|value| keep(record.key.clone(), value));
-            async move { Ok(if result_of(call).await? == Some(true) { vec![record] } else { Vec::new() }) }
+            let call = record
+                .value
+                .clone()
+                .map(|value| keep(record.key.clone(), value));
+            async move {
+                Ok(if result_of(call).await? == Some(true) {
+                    vec![record]
+                } else {
+                    Vec::new()
+                })
+            }
         });
         let mut filtered = filtered.with_keys_of(self);
         filtered.values.clone_from(&self.values);
@@ -133,7 +165,8 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         concurrency: Concurrency,
         make: impl Fn() -> P + Send + Sync + 'static,
     ) -> KStream<P::Key, P::Value> {
-        self.then_async("KSTREAM-PROCESSASYNC-", concurrency, make).with_other_keys()
+        self.then_async("KSTREAM-PROCESSASYNC-", concurrency, make)
+            .with_other_keys()
     }
 
     /// As [`process_async`](Self::process_async), for a processor that leaves the key as it is. A join or an aggregate behind
@@ -143,7 +176,8 @@ impl<K: Datum + Hash, V: Datum> KStream<K, V> {
         concurrency: Concurrency,
         make: impl Fn() -> P + Send + Sync + 'static,
     ) -> KStream<K, P::Value> {
-        self.then_async("KSTREAM-PROCESSVALUESASYNC-", concurrency, make).with_keys_of(self)
+        self.then_async("KSTREAM-PROCESSVALUESASYNC-", concurrency, make)
+            .with_keys_of(self)
     }
 
     fn then_function<K2: Datum, V2: Datum, R>(

@@ -39,7 +39,11 @@ type Repartitioner = Box<dyn Fn(&str, bool) -> GraphId>;
 enum Target<K, A> {
     Plain(Arc<StoredTable<K, A>>),
     Windows(FixedWindows, Arc<WindowedTable<K, A>>),
-    Sessions(SessionWindows, Arc<SessionTable<K, A>>, session::Merge<K, A>),
+    Sessions(
+        SessionWindows,
+        Arc<SessionTable<K, A>>,
+        session::Merge<K, A>,
+    ),
 }
 
 /// Several streams with the same key and one aggregate. Made by [`GroupedStream::cogroup`].
@@ -51,13 +55,19 @@ pub struct CogroupedStream<K, A> {
 
 impl<K, A> fmt::Debug for CogroupedStream<K, A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CogroupedStream").field("members", &self.members.len()).finish_non_exhaustive()
+        f.debug_struct("CogroupedStream")
+            .field("members", &self.members.len())
+            .finish_non_exhaustive()
     }
 }
 
 impl<K: Datum, A: Datum> CogroupedStream<K, A> {
     pub(super) fn new(graph: &Graph) -> Self {
-        Self { graph: graph.clone(), keys: None, members: Vec::new() }
+        Self {
+            graph: graph.clone(),
+            keys: None,
+            members: Vec::new(),
+        }
     }
 
     /// Adds a stream, with the function that takes its values into the aggregate.
@@ -73,7 +83,10 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
         let member = move |start: Start<A>, target: &Target<K, A>| {
             let add = Arc::clone(&add);
             let add = move |key: &K, value: &V, aggregate: A| add(key, value, aggregate);
-            let fold: Arc<dyn Fold<K, V, A>> = Arc::new(FunctionAggregator { start: move || start(), add });
+            let fold: Arc<dyn Fold<K, V, A>> = Arc::new(FunctionAggregator {
+                start: move || start(),
+                add,
+            });
             match target {
                 Target::Plain(table) => aggregate::stream_aggregate(Arc::clone(table), fold),
                 Target::Windows(windows, table) => windows.operator(Arc::clone(table), fold, None),
@@ -96,8 +109,20 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
         let graph = &self.graph;
         let (named, materialized) = self.resolve(materialized);
         let table = materialized.table(graph, true);
-        let (name, node) = self.write::<K>(start, &Target::Plain(Arc::clone(&table)), &table.spec, named);
-        KTable::new(graph, name, node, materialized.keys, materialized.values, table)
+        let (name, node) = self.write::<K>(
+            start,
+            &Target::Plain(Arc::clone(&table)),
+            &table.spec,
+            named,
+        );
+        KTable::new(
+            graph,
+            name,
+            node,
+            materialized.keys,
+            materialized.values,
+            table,
+        )
     }
 
     /// Cuts the streams into windows, so that each has an aggregate of its own.
@@ -145,15 +170,29 @@ impl<K: Datum, A: Datum> CogroupedStream<K, A> {
         named: bool,
     ) -> (String, GraphId) {
         let graph = &self.graph;
-        let places: Vec<GraphId> = self.members.iter().map(|(place, _)| place(&store.name, named)).collect();
+        let places: Vec<GraphId> = self
+            .members
+            .iter()
+            .map(|(place, _)| place(&store.name, named))
+            .collect();
         let start: Start<A> = Arc::new(start);
         let mut nodes = Vec::new();
         for ((_, member), parent) in self.members.iter().zip(places) {
             let make = member(Arc::clone(&start), target);
-            nodes.push(graph.processor(&graph.generate(PREFIX), &[parent], make, vec![store.clone()]));
+            nodes.push(graph.processor(
+                &graph.generate(PREFIX),
+                &[parent],
+                make,
+                vec![store.clone()],
+            ));
         }
         let name = graph.generate("COGROUPKSTREAM-MERGE-");
-        let node = graph.processor(&name, &nodes, pass_through::<TableRecord<Key, A>>(), Vec::new());
+        let node = graph.processor(
+            &name,
+            &nodes,
+            pass_through::<TableRecord<Key, A>>(),
+            Vec::new(),
+        );
         (name, node)
     }
 }
@@ -164,30 +203,51 @@ pub trait CogroupWindowing {
     type Streams<K: Datum, A: Datum>;
 
     #[doc(hidden)]
-    fn apply_to_cogroup<K: Datum, A: Datum>(self, streams: CogroupedStream<K, A>) -> Self::Streams<K, A>;
+    fn apply_to_cogroup<K: Datum, A: Datum>(
+        self,
+        streams: CogroupedStream<K, A>,
+    ) -> Self::Streams<K, A>;
 }
 
 impl CogroupWindowing for TimeWindows {
     type Streams<K: Datum, A: Datum> = CogroupedWindows<K, A>;
 
-    fn apply_to_cogroup<K: Datum, A: Datum>(self, streams: CogroupedStream<K, A>) -> CogroupedWindows<K, A> {
-        CogroupedWindows { streams, windows: FixedWindows::Time(self) }
+    fn apply_to_cogroup<K: Datum, A: Datum>(
+        self,
+        streams: CogroupedStream<K, A>,
+    ) -> CogroupedWindows<K, A> {
+        CogroupedWindows {
+            streams,
+            windows: FixedWindows::Time(self),
+        }
     }
 }
 
 impl CogroupWindowing for SlidingWindows {
     type Streams<K: Datum, A: Datum> = CogroupedWindows<K, A>;
 
-    fn apply_to_cogroup<K: Datum, A: Datum>(self, streams: CogroupedStream<K, A>) -> CogroupedWindows<K, A> {
-        CogroupedWindows { streams, windows: FixedWindows::Sliding(self) }
+    fn apply_to_cogroup<K: Datum, A: Datum>(
+        self,
+        streams: CogroupedStream<K, A>,
+    ) -> CogroupedWindows<K, A> {
+        CogroupedWindows {
+            streams,
+            windows: FixedWindows::Sliding(self),
+        }
     }
 }
 
 impl CogroupWindowing for SessionWindows {
     type Streams<K: Datum, A: Datum> = CogroupedSessions<K, A>;
 
-    fn apply_to_cogroup<K: Datum, A: Datum>(self, streams: CogroupedStream<K, A>) -> CogroupedSessions<K, A> {
-        CogroupedSessions { streams, windows: self }
+    fn apply_to_cogroup<K: Datum, A: Datum>(
+        self,
+        streams: CogroupedStream<K, A>,
+    ) -> CogroupedSessions<K, A> {
+        CogroupedSessions {
+            streams,
+            windows: self,
+        }
     }
 }
 
@@ -212,7 +272,14 @@ impl<K: Datum, A: Datum> CogroupedWindows<K, A> {
         let target = Target::Windows(windows, Arc::clone(&table));
         let (name, node) = streams.write::<Windowed<K>>(start, &target, &table.spec, named);
         graph.set_grace(node, windows.grace());
-        KTable::new(graph, name, node, window_keys(materialized.keys, table.size), materialized.values, table)
+        KTable::new(
+            graph,
+            name,
+            node,
+            window_keys(materialized.keys, table.size),
+            materialized.values,
+            table,
+        )
     }
 }
 
@@ -239,6 +306,13 @@ impl<K: Datum, A: Datum> CogroupedSessions<K, A> {
         let target = Target::Sessions(windows, Arc::clone(&table), merging(merge));
         let (name, node) = streams.write::<Windowed<K>>(start, &target, &table.spec, named);
         graph.set_grace(node, windows.gap + windows.grace);
-        KTable::new(graph, name, node, session_keys(materialized.keys), materialized.values, table)
+        KTable::new(
+            graph,
+            name,
+            node,
+            session_keys(materialized.keys),
+            materialized.values,
+            table,
+        )
     }
 }

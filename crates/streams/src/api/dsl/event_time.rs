@@ -31,10 +31,14 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let graph = &self.graph;
         let (topic, [sink, _, source]) = names(graph, name, None);
         let topic = SourceTopic::internal(topic);
-        let (write, read) = (packed::sink(topic.clone(), Arc::clone(&serde)), packed::source(serde));
+        let (write, read) = (
+            packed::sink(topic.clone(), Arc::clone(&serde)),
+            packed::source(serde),
+        );
         let sink = graph.sink(&sink, &[self.node], SinkTopic::One(topic.clone()), write);
-        let node = graph
-            .add(&source, &[sink], move |builder, site| builder.source(&site.name, vec![topic], None, read));
+        let node = graph.add(&source, &[sink], move |builder, site| {
+            builder.source(&site.name, vec![topic], None, read)
+        });
         Self::new(graph, source, node, None, None)
     }
 
@@ -47,7 +51,12 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         make: MakeOperator<K, V, R>,
     ) -> KStream<K, R> {
         let graph = &self.graph;
-        let store = StoreSpec { name: name.into(), kind: StoreKind::Plain, logged: true, cached: false };
+        let store = StoreSpec {
+            name: name.into(),
+            kind: StoreKind::Plain,
+            logged: true,
+            cached: false,
+        };
         let make = event_time(Arc::clone(&store.name), grace.is_some(), make);
         let name = graph.name(Some(name), "KSTREAM-OPERATOR-");
         let node = graph.processor(&name, &[self.node], make, vec![store]);
@@ -65,12 +74,22 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     /// table must not be joined. It gets its store only if a later operator needs old values.
     pub fn to_local_table(&self, materialized: Materialized<K, V>) -> KTable<K, V> {
         let graph = &self.graph;
-        let (name, table) = (graph.generate("KSTREAM-TOTABLE-"), materialized.table(graph, false));
+        let (name, table) = (
+            graph.generate("KSTREAM-TOTABLE-"),
+            materialized.table(graph, false),
+        );
         let written = Arc::clone(&table);
         let node = graph.add(&name, &[self.node], move |builder, site| {
             write_table_source(builder, &site.name, &site.parents, written, true);
         });
-        KTable::new(graph, name, node, materialized.keys, materialized.values, table)
+        KTable::new(
+            graph,
+            name,
+            node,
+            materialized.keys,
+            materialized.values,
+            table,
+        )
     }
 }
 
@@ -78,11 +97,22 @@ impl<K: Datum, V: Datum> KTable<K, V> {
     /// Returns the changes of the table, each with the value that it replaces.
     pub fn to_changes(&self) -> KStream<K, Change<V>> {
         let name = self.graph.generate("KTABLE-TOSTREAM-");
-        let make =
-            stateless(|context: &mut Context<'_, StreamRecord<K, Change<V>>>, record: TableRecord<K, V>| {
-                let Record { key, value, timestamp, headers } = record;
-                context.forward(Record { key: Some(key), value: Some(value), timestamp, headers })
-            });
+        let make = stateless(
+            |context: &mut Context<'_, StreamRecord<K, Change<V>>>, record: TableRecord<K, V>| {
+                let Record {
+                    key,
+                    value,
+                    timestamp,
+                    headers,
+                } = record;
+                context.forward(Record {
+                    key: Some(key),
+                    value: Some(value),
+                    timestamp,
+                    headers,
+                })
+            },
+        );
         let node = self.graph.processor(&name, &[self.node], make, Vec::new());
         self.graph.set_role(node, Role::Regroup);
         self.view.send_old_values(true);
@@ -96,14 +126,18 @@ impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
     /// Behind a repartition topic, the windows then also close in partitions that get no later record.
     pub fn to_final_results(&self) -> KStream<K, V> {
         let make = stateless(
-            |context: &mut Context<'_, StreamRecord<K, V>>, record: StreamRecord<Windowed<K>, V>| {
-                let (Some(key), Some(_)) = (&record.key, &record.value) else { return Ok(()) };
+            |context: &mut Context<'_, StreamRecord<K, V>>,
+             record: StreamRecord<Windowed<K>, V>| {
+                let (Some(key), Some(_)) = (&record.key, &record.value) else {
+                    return Ok(());
+                };
                 // A session includes its end. Watermarks stay true, because no timestamp gets smaller.
                 let timestamp = record.timestamp.max(key.window.end - 1);
                 context.forward(record.with_key(None).at(timestamp))
             },
         );
-        self.to_stream().then_as("KSTREAM-MAP-", make, Role::FinalResults)
+        self.to_stream()
+            .then_as("KSTREAM-MAP-", make, Role::FinalResults)
     }
 }
 
@@ -122,7 +156,11 @@ mod tests {
     struct Countdown(i64);
 
     impl EventTimeOperator<i64, i64, i64> for Countdown {
-        fn process(&mut self, _: &mut Context<'_, '_>, _: Record<(), i64>) -> Result<(), OperatorError> {
+        fn process(
+            &mut self,
+            _: &mut Context<'_, '_>,
+            _: Record<(), i64>,
+        ) -> Result<(), OperatorError> {
             Ok(())
         }
 
@@ -147,17 +185,33 @@ mod tests {
             .stream("in", Consumed::with(I64, I64))
             .operate("rows", Some(Duration::ZERO), make)
             .to("out", Produced::with(I64, I64));
-        let mut task =
-            Task::open(&builder.build().unwrap(), Part::Whole, 0, TaskOptions::new("app")).unwrap();
+        let mut task = Task::open(
+            &builder.build().unwrap(),
+            Part::Whole,
+            0,
+            TaskOptions::new("app"),
+        )
+        .unwrap();
         task.wait_for_watermarks();
-        task.offer(&TopicPartition::new("in", 0), vec![InputRecord::default()]).unwrap();
+        task.offer(&TopicPartition::new("in", 0), vec![InputRecord::default()])
+            .unwrap();
         task.step(0, 1, &mut Vec::new()).unwrap();
         task.end_input();
         for (sent, left) in [(4095, "5905"), (4095, "1810"), (1810, "0")] {
             task.close_windows_until(Some(Instant::now()));
             let commit = task.prepare_commit().unwrap();
-            assert_eq!(commit.records.iter().filter(|it| &*it.topic == "out").count(), sent);
-            assert_eq!(commit.records.last().unwrap().value.as_deref(), Some(left.as_bytes()));
+            assert_eq!(
+                commit
+                    .records
+                    .iter()
+                    .filter(|it| &*it.topic == "out")
+                    .count(),
+                sent
+            );
+            assert_eq!(
+                commit.records.last().unwrap().value.as_deref(),
+                Some(left.as_bytes())
+            );
             assert!(task.has_due_results() || left == "0");
             task.committed(commit, &BTreeMap::new()).unwrap();
         }

@@ -12,7 +12,9 @@ use crate::{
     },
     operators::{
         edges::Placement,
-        foreign_join::{self, ResponseSerde, Subscription, SubscriptionResponse, SubscriptionSerde},
+        foreign_join::{
+            self, ResponseSerde, Subscription, SubscriptionResponse, SubscriptionSerde,
+        },
     },
     processing::topology::SourceTopic,
     state::store::{Format, StoreKind, StoreSpec},
@@ -52,9 +54,16 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         materialized: Materialized<K, R>,
         join: impl Fn(&V, &V2) -> R + Send + Sync + 'static,
     ) -> KTable<K, R> {
-        let joiner =
-            move |left: &V, right: Option<&V2>| join(left, right.expect("an inner join has both sides"));
-        self.join_by(other, Arc::new(foreign_key), materialized, Arc::new(joiner), false)
+        let joiner = move |left: &V, right: Option<&V2>| {
+            join(left, right.expect("an inner join has both sides"))
+        };
+        self.join_by(
+            other,
+            Arc::new(foreign_key),
+            materialized,
+            Arc::new(joiner),
+            false,
+        )
     }
 
     /// Joins each row with the row of another table whose key it names, if there is one.
@@ -65,14 +74,23 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         materialized: Materialized<K, R>,
         join: impl Fn(&V, Option<&V2>) -> R + Send + Sync + 'static,
     ) -> KTable<K, R> {
-        self.join_by(other, Arc::new(foreign_key), materialized, Arc::new(join), true)
+        self.join_by(
+            other,
+            Arc::new(foreign_key),
+            materialized,
+            Arc::new(join),
+            true,
+        )
     }
 
     /// Gives the topics and the store of the next join by foreign key the names that Kafka Streams generates. `first` is
     /// the number in the name of the subscription topic. Use it together with [`named`](Self::named).
     #[must_use]
     pub fn numbered_foreign_join(&self, first: u32) -> Self {
-        Self { next_number: Some(first), ..self.clone() }
+        Self {
+            next_number: Some(first),
+            ..self.clone()
+        }
     }
 
     fn join_by<K2: Datum, V2: Datum, R: Datum>(
@@ -92,7 +110,9 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         let name = |suffix: &str, prefix: &str| graph.suffixed(given, suffix, prefix);
         let stored_name = |suffix: &str, prefix: &str, offset: u32| {
             let name = name(suffix, prefix);
-            self.next_number.map_or(name, |first| format!("{prefix}{:010}", first.saturating_add(offset)))
+            self.next_number.map_or(name, |first| {
+                format!("{prefix}{:010}", first.saturating_add(offset))
+            })
         };
         let topic = |name: String| {
             if given.is_none() {
@@ -100,13 +120,26 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             }
             SourceTopic::internal(format!("{name}-topic"))
         };
-        let keys = needed(graph, self.keys.clone(), "the key of a table that is joined by a foreign key");
-        let values =
-            needed(graph, self.values.clone(), "the value of a table that is joined by a foreign key");
-        let other_keys =
-            needed(graph, other.keys.clone(), "the key of a table that is named by a foreign key");
-        let other_values =
-            needed(graph, other.values.clone(), "the value of a table that is named by a foreign key");
+        let keys = needed(
+            graph,
+            self.keys.clone(),
+            "the key of a table that is joined by a foreign key",
+        );
+        let values = needed(
+            graph,
+            self.values.clone(),
+            "the value of a table that is joined by a foreign key",
+        );
+        let other_keys = needed(
+            graph,
+            other.keys.clone(),
+            "the key of a table that is named by a foreign key",
+        );
+        let other_values = needed(
+            graph,
+            other.values.clone(),
+            "the value of a table that is named by a foreign key",
+        );
         let responses: DynSerde<SubscriptionResponse<V2>> = Arc::new(ResponseSerde(other_values));
 
         // From here to the partition of the foreign key.
@@ -115,7 +148,8 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             keys: Arc::clone(&keys),
             topic: format!("{}-pk", registration.name).into(),
         });
-        let subscriptions: DynSerde<Subscription<K>> = Arc::<SubscriptionSerde<K>>::clone(&own_keys);
+        let subscriptions: DynSerde<Subscription<K>> =
+            Arc::<SubscriptionSerde<K>>::clone(&own_keys);
         let send = name("-subscription-registration-processor", REGISTRATION);
         let subscriber = Arc::new(foreign_join::Subscriber {
             foreign_key,
@@ -131,15 +165,35 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         let sink = name("-subscription-registration-sink", "KTABLE-SINK-");
         let source = name("-subscription-registration-source", "KTABLE-SOURCE-");
         let serdes = (Arc::clone(&other_keys), Arc::clone(&subscriptions));
-        let node = add_topic(graph, &[node], [&sink, &source], registration, serdes, Placement::ByKey);
+        let node = add_topic(
+            graph,
+            &[node],
+            [&sink, &source],
+            registration,
+            serdes,
+            Placement::ByKey,
+        );
 
         // What happens there.
-        let store = stored_name("-subscription-store", "KTABLE-FK-JOIN-SUBSCRIPTION-STATE-STORE-", 4);
+        let store = stored_name(
+            "-subscription-store",
+            "KTABLE-FK-JOIN-SUBSCRIPTION-STATE-STORE-",
+            4,
+        );
         if given.is_none() {
             graph.unnamed(&format!("the store {store}"), "KTable::named");
         }
-        let format = Format { name: store.as_str().into(), keys: Arc::new(Raw), values: subscriptions };
-        let spec = StoreSpec { name: store.into(), kind: StoreKind::KeyValue, logged: true, cached: false };
+        let format = Format {
+            name: store.as_str().into(),
+            keys: Arc::new(Raw),
+            values: subscriptions,
+        };
+        let spec = StoreSpec {
+            name: store.into(),
+            kind: StoreKind::KeyValue,
+            logged: true,
+            cached: false,
+        };
         let receive = name("-subscription-receive", PROCESSOR);
         let make = foreign_join::register(
             format.clone(),
@@ -157,13 +211,25 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         let changed = graph.processor(&changed, &[other.node], make, vec![spec]);
 
         // And back.
-        let response =
-            topic(stored_name("-subscription-response", "KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-", 8));
+        let response = topic(stored_name(
+            "-subscription-response",
+            "KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-",
+            8,
+        ));
         let sink = name("-subscription-response-sink", "KTABLE-SINK-");
         let source = name("-subscription-response-source", "KTABLE-SOURCE-");
-        let (serdes, placement) =
-            ((Arc::clone(&keys), responses), Placement::ByValue(SubscriptionResponse::partition));
-        let node = add_topic(graph, &[new_responses, changed], [&sink, &source], response, serdes, placement);
+        let (serdes, placement) = (
+            (Arc::clone(&keys), responses),
+            Placement::ByValue(SubscriptionResponse::partition),
+        );
+        let node = add_topic(
+            graph,
+            &[new_responses, changed],
+            [&sink, &source],
+            response,
+            serdes,
+            placement,
+        );
         let resolver = name(
             "-subscription-response-resolver",
             "KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-RESOLVER-PROCESSOR-",
@@ -174,13 +240,22 @@ impl<K: Datum, V: Datum> KTable<K, V> {
 
         let result = name("-result", "KTABLE-FK-JOIN-OUTPUT-");
         let stored = materialized.name.is_some();
-        materialized.name.get_or_insert_with(|| graph.generate("KTABLE-FK-JOIN-OUTPUT-STATE-STORE-"));
+        materialized
+            .name
+            .get_or_insert_with(|| graph.generate("KTABLE-FK-JOIN-OUTPUT-STATE-STORE-"));
         materialized.keys.get_or_insert(keys);
         let table = materialized.table(graph, stored);
         let written = Arc::clone(&table);
         let node = graph.add(&result, &[node], move |builder, site| {
             write_table_source(builder, &site.name, &site.parents, written, true);
         });
-        KTable::new(graph, result, node, materialized.keys, materialized.values, table)
+        KTable::new(
+            graph,
+            result,
+            node,
+            materialized.keys,
+            materialized.values,
+            table,
+        )
     }
 }

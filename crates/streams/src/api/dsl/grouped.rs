@@ -14,7 +14,9 @@ use crate::{
         sync::lock,
     },
     operators::{
-        aggregate::{self, Counter, Fold, FunctionAggregator, InPlaceAggregator, Reducer, Subtract},
+        aggregate::{
+            self, Counter, Fold, FunctionAggregator, InPlaceAggregator, Reducer, Subtract,
+        },
         edges::Placement,
     },
     processing::topology::{
@@ -58,7 +60,13 @@ impl<K, V> fmt::Debug for GroupedStream<K, V> {
 impl<K: Datum, V: Datum> GroupedStream<K, V> {
     pub(super) fn new(stream: KStream<K, V>, grouped: Grouped<K, V>) -> Self {
         let Grouped { name, keys, values } = grouped;
-        Self { stream, keys, values, name, repartitioned: Arc::default() }
+        Self {
+            stream,
+            keys,
+            values,
+            name,
+            repartitioned: Arc::default(),
+        }
     }
 
     pub(super) fn graph(&self) -> &Graph {
@@ -79,7 +87,14 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         let prefix = self.name.as_deref().unwrap_or(store);
         let unnamed = (self.name.is_none() && !store_is_named).then_some("Grouped::name");
         let written = (Arc::clone(&self.keys), Arc::clone(&self.values));
-        let (_, node) = repartition(self.graph(), self.stream.node, prefix, unnamed, written, None);
+        let (_, node) = repartition(
+            self.graph(),
+            self.stream.node,
+            prefix,
+            unnamed,
+            written,
+            None,
+        );
         *shared = Some(node);
         node
     }
@@ -92,7 +107,9 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
     ) -> (String, GraphId, Materialized<K, A>) {
         let named = materialized.name.is_some();
         let mut materialized = materialized.resolve(self.graph(), prefix);
-        materialized.keys.get_or_insert_with(|| Arc::clone(&self.keys));
+        materialized
+            .keys
+            .get_or_insert_with(|| Arc::clone(&self.keys));
         (
             self.graph().generate(prefix),
             self.partitioned_by_key(materialized.store_name(), named),
@@ -102,7 +119,11 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
 
     /// Counts the records of each key.
     pub fn count(&self, materialized: Materialized<K, i64>) -> KTable<K, i64> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), materialized.or_values(I64))
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(Counter),
+            materialized.or_values(I64),
+        )
     }
 
     /// Combines the values of each key into one of the same type.
@@ -111,7 +132,9 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         reduce: impl Fn(V, &V) -> V + Send + Sync + 'static,
         mut materialized: Materialized<K, V>,
     ) -> KTable<K, V> {
-        materialized.values.get_or_insert_with(|| Arc::clone(&self.values));
+        materialized
+            .values
+            .get_or_insert_with(|| Arc::clone(&self.values));
         self.fold("KSTREAM-REDUCE-", Arc::new(Reducer(reduce)), materialized)
     }
 
@@ -133,7 +156,11 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         add: impl Fn(&K, &V, A) -> A + Send + Sync + 'static,
         materialized: Materialized<K, A>,
     ) -> KTable<K, A> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(FunctionAggregator { start, add }), materialized)
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(FunctionAggregator { start, add }),
+            materialized,
+        )
     }
 
     /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate.
@@ -146,7 +173,11 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         add: impl Fn(&K, &V, &mut A) + Send + Sync + 'static,
         materialized: Materialized<K, A>,
     ) -> KTable<K, A> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(InPlaceAggregator { start, add }), materialized)
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(InPlaceAggregator { start, add }),
+            materialized,
+        )
     }
 
     fn fold<A: Datum>(
@@ -161,7 +192,14 @@ impl<K: Datum, V: Datum> GroupedStream<K, V> {
         let (fold, stores) = materialized.spilling(fold, table.specs());
         let make = aggregate::stream_aggregate(Arc::clone(&table), fold);
         let node = graph.processor(&name, &[parent], make, stores);
-        KTable::new(graph, name, node, materialized.keys, materialized.values, table)
+        KTable::new(
+            graph,
+            name,
+            node,
+            materialized.keys,
+            materialized.values,
+            table,
+        )
     }
 
     /// Starts an aggregate over several streams.
@@ -205,9 +243,16 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         subtract: impl Fn(V, &V) -> V + Send + Sync + 'static,
         mut materialized: Materialized<K, V>,
     ) -> KTable<K, V> {
-        materialized.values.get_or_insert_with(|| Arc::clone(&self.grouped.values));
+        materialized
+            .values
+            .get_or_insert_with(|| Arc::clone(&self.grouped.values));
         let subtract = Arc::new(move |_: &K, value: &V, aggregate: V| subtract(aggregate, value));
-        self.fold("KTABLE-REDUCE-", Arc::new(Reducer(add)), subtract, materialized)
+        self.fold(
+            "KTABLE-REDUCE-",
+            Arc::new(Reducer(add)),
+            subtract,
+            materialized,
+        )
     }
 
     /// Combines the values of each key into an aggregate. `subtract` takes out the value that a row had before.
@@ -219,7 +264,12 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         materialized: Materialized<K, A>,
     ) -> KTable<K, A> {
         let add = FunctionAggregator { start, add };
-        self.fold("KTABLE-AGGREGATE-", Arc::new(add), Arc::new(subtract), materialized)
+        self.fold(
+            "KTABLE-AGGREGATE-",
+            Arc::new(add),
+            Arc::new(subtract),
+            materialized,
+        )
     }
 
     fn fold<A: Datum>(
@@ -233,7 +283,9 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         let named = materialized.name.is_some();
         // Java names the stores of all three methods after `aggregate`.
         let mut materialized = materialized.resolve(graph, "KTABLE-AGGREGATE-");
-        materialized.keys.get_or_insert_with(|| Arc::clone(&self.grouped.keys));
+        materialized
+            .keys
+            .get_or_insert_with(|| Arc::clone(&self.grouped.keys));
         let sink = graph.generate("KSTREAM-SINK-");
         let source = graph.generate("KSTREAM-SOURCE-");
         let name = graph.generate(prefix);
@@ -242,24 +294,47 @@ impl<K: Datum, V: Datum> GroupedTable<K, V> {
         let (fold, stores) = materialized.spilling(fold, table.specs());
         let make = aggregate::table_aggregate(Arc::clone(&table), fold, subtract);
         let node = graph.processor(&name, &[parent], make, stores);
-        KTable::new(graph, name, node, materialized.keys, materialized.values, table)
+        KTable::new(
+            graph,
+            name,
+            node,
+            materialized.keys,
+            materialized.values,
+            table,
+        )
     }
 
     /// The source behind the repartition topic.
-    fn partitioned_by_key(&self, sink: &str, source: &str, store: &str, store_is_named: bool) -> GraphId {
+    fn partitioned_by_key(
+        &self,
+        sink: &str,
+        source: &str,
+        store: &str,
+        store_is_named: bool,
+    ) -> GraphId {
         let mut shared = lock(&self.repartitioned);
         if let Some(node) = shared.filter(|_| self.grouped.name.is_some()) {
             return node;
         }
-        let topic = format!("{}-repartition", self.grouped.name.as_deref().unwrap_or(store));
+        let topic = format!(
+            "{}-repartition",
+            self.grouped.name.as_deref().unwrap_or(store)
+        );
         if self.grouped.name.is_none() && !store_is_named {
-            self.graph.unnamed(&format!("the topic {topic}"), "Grouped::name");
+            self.graph
+                .unnamed(&format!("the topic {topic}"), "Grouped::name");
         }
         let topic = SourceTopic::internal(topic);
         let keys = Arc::clone(&self.grouped.keys);
         let values: DynSerde<Change<V>> = Arc::new(ChangeSerde(Arc::clone(&self.grouped.values)));
-        let node =
-            add_topic(&self.graph, &[self.node], [sink, source], topic, (keys, values), Placement::ByKey);
+        let node = add_topic(
+            &self.graph,
+            &[self.node],
+            [sink, source],
+            topic,
+            (keys, values),
+            Placement::ByKey,
+        );
         *shared = Some(node);
         node
     }

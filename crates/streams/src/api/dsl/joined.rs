@@ -43,20 +43,28 @@ impl<K: Datum, A: Datum, B: Datum> StreamJoined<K, A, B> {
     /// Names the join, its stores and its repartition topics.
     #[must_use]
     pub fn name(self, name: impl Into<String>) -> Self {
-        Self { name: Some(name.into()), ..self }
+        Self {
+            name: Some(name.into()),
+            ..self
+        }
     }
 
     /// Gives the stores the names that Java generates for a join without a store name, such as
     /// `KSTREAM-JOINTHIS-0000000008-store` for 8. The join then continues from the changelogs of that application.
     #[must_use]
     pub fn numbered_stores(self, number: u32) -> Self {
-        Self { store_number: Some(number), ..self }
+        Self {
+            store_number: Some(number),
+            ..self
+        }
     }
 }
 
 impl<K, A, B> fmt::Debug for StreamJoined<K, A, B> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StreamJoined").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("StreamJoined")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
     }
 }
 
@@ -103,7 +111,16 @@ impl<K: Datum, A: Datum> KStream<K, A> {
             let both = "an inner join has both sides";
             join(key, left.expect(both), right.expect(both))
         };
-        self.join_both(other, windows, joined, Arc::new(joiner), Outer { left: false, right: false })
+        self.join_both(
+            other,
+            windows,
+            joined,
+            Arc::new(joiner),
+            Outer {
+                left: false,
+                right: false,
+            },
+        )
     }
 
     /// As [`join_stream`](Self::join_stream), and every record of this stream is in the result. One without a partner comes
@@ -118,7 +135,16 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         let joiner = move |key: Option<&K>, left: Option<&A>, right: Option<&B>| {
             join(key, left.expect("a left join has its left side"), right)
         };
-        self.join_both(other, windows, joined, Arc::new(joiner), Outer { left: true, right: false })
+        self.join_both(
+            other,
+            windows,
+            joined,
+            Arc::new(joiner),
+            Outer {
+                left: true,
+                right: false,
+            },
+        )
     }
 
     /// As [`join_stream`](Self::join_stream), and every record of both streams is in the result.
@@ -129,7 +155,16 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         joined: StreamJoined<K, A, B>,
         join: impl Fn(Option<&K>, Option<&A>, Option<&B>) -> R + Send + Sync + 'static,
     ) -> KStream<K, R> {
-        self.join_both(other, windows, joined, Arc::new(join), Outer { left: true, right: true })
+        self.join_both(
+            other,
+            windows,
+            joined,
+            Arc::new(join),
+            Outer {
+                left: true,
+                right: true,
+            },
+        )
     }
 
     fn join_both<B: Datum, R: Datum>(
@@ -141,28 +176,49 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         outer: Outer,
     ) -> KStream<K, R> {
         let graph = &self.graph;
-        let StreamJoined { name: given, store_number, keys, values, others } = joined;
+        let StreamJoined {
+            name: given,
+            store_number,
+            keys,
+            values,
+            others,
+        } = joined;
         let given = given.as_deref();
         let unnamed = given.is_none().then_some("StreamJoined::name");
         let prefix = suffixed_or(given, "-left", &self.name);
-        let this =
-            self.partitioned_by_key(&prefix, unnamed, Some(Arc::clone(&keys)), Some(Arc::clone(&values)));
+        let this = self.partitioned_by_key(
+            &prefix,
+            unnamed,
+            Some(Arc::clone(&keys)),
+            Some(Arc::clone(&values)),
+        );
         let prefix = suffixed_or(given, "-right", &other.name);
-        let other =
-            other.partitioned_by_key(&prefix, unnamed, Some(Arc::clone(&keys)), Some(Arc::clone(&others)));
+        let other = other.partitioned_by_key(
+            &prefix,
+            unnamed,
+            Some(Arc::clone(&keys)),
+            Some(Arc::clone(&others)),
+        );
         let layout = JoinLayout::new(graph, given, store_number, windows, outer);
         graph.note_final_results(layout.unmatched.is_some());
         let left = SidePlan {
             join: layout.name.as_str().into(),
             is_left: true,
             windows,
-            this: Format { name: Arc::clone(&layout.stores[0].name), keys: Arc::clone(&keys), values },
+            this: Format {
+                name: Arc::clone(&layout.stores[0].name),
+                keys: Arc::clone(&keys),
+                values,
+            },
             other: Format {
                 name: Arc::clone(&layout.stores[1].name),
                 keys: Arc::clone(&keys),
                 values: others,
             },
-            unmatched: layout.unmatched.as_ref().map(|store| Arc::clone(&store.name)),
+            unmatched: layout
+                .unmatched
+                .as_ref()
+                .map(|store| Arc::clone(&store.name)),
             outer: outer.left,
             other_is_outer: outer.right,
             joiner,
@@ -170,7 +226,13 @@ impl<K: Datum, A: Datum> KStream<K, A> {
         let (name, right) = (layout.name.clone(), left.mirrored());
         let writers = [keep(left.this.clone()), keep(right.this.clone())];
         let merge = pass_through::<StreamRecord<K, R>>();
-        let node = layout.add(graph, [this.node, other.node], writers, [side(left), side(right)], merge);
+        let node = layout.add(
+            graph,
+            [this.node, other.node],
+            writers,
+            [side(left), side(right)],
+            merge,
+        );
         graph.note_grace(windows.grace);
         if outer.left || outer.right {
             graph.keep_null_keys(node);
@@ -197,13 +259,30 @@ impl JoinLayout {
         windows: JoinWindows,
         outer: Outer,
     ) -> Self {
-        let this_suffix = if outer.right { "-outer-this-join" } else { "-this-join" };
-        let other_suffix = if outer.left { "-outer-other-join" } else { "-other-join" };
+        let this_suffix = if outer.right {
+            "-outer-this-join"
+        } else {
+            "-this-join"
+        };
+        let other_suffix = if outer.left {
+            "-outer-other-join"
+        } else {
+            "-other-join"
+        };
         let this_kept = graph.suffixed(given, "-this-windowed", "KSTREAM-WINDOWED-");
         let other_kept = graph.suffixed(given, "-other-windowed", "KSTREAM-WINDOWED-");
-        let this_prefix = if outer.right { "KSTREAM-OUTERTHIS-" } else { "KSTREAM-JOINTHIS-" };
-        let other_prefix = if outer.left { "KSTREAM-OUTEROTHER-" } else { "KSTREAM-JOINOTHER-" };
-        let (this_generated, other_generated) = (graph.generate(this_prefix), graph.generate(other_prefix));
+        let this_prefix = if outer.right {
+            "KSTREAM-OUTERTHIS-"
+        } else {
+            "KSTREAM-JOINTHIS-"
+        };
+        let other_prefix = if outer.left {
+            "KSTREAM-OUTEROTHER-"
+        } else {
+            "KSTREAM-JOINOTHER-"
+        };
+        let (this_generated, other_generated) =
+            (graph.generate(this_prefix), graph.generate(other_prefix));
         let this_name = suffixed_or(given, this_suffix, &this_generated);
         let other_name = suffixed_or(given, other_suffix, &other_generated);
         let name = graph.suffixed(given, "-merge", "KSTREAM-MERGE-");
@@ -211,16 +290,27 @@ impl JoinLayout {
             if given.is_none() && store_number.is_none() {
                 graph.unnamed(&format!("the store {name}"), "StreamJoined::name");
             }
-            StoreSpec { name: name.into(), kind, logged: true, cached: false }
+            StoreSpec {
+                name: name.into(),
+                kind,
+                logged: true,
+                cached: false,
+            }
         };
-        let kind = StoreKind::Window { retention: windows.size() + windows.grace };
+        let kind = StoreKind::Window {
+            retention: windows.size() + windows.grace,
+        };
         let numbered = |prefix: &str, offset: u64| {
             store_number.map(|number| format!("{prefix}{:010}", u64::from(number) + offset))
         };
-        let this_store =
-            store(numbered(this_prefix, 0).unwrap_or_else(|| this_name.clone()) + "-store", kind);
-        let other_store =
-            store(numbered(other_prefix, 1).unwrap_or_else(|| other_name.clone()) + "-store", kind);
+        let this_store = store(
+            numbered(this_prefix, 0).unwrap_or_else(|| this_name.clone()) + "-store",
+            kind,
+        );
+        let other_store = store(
+            numbered(other_prefix, 1).unwrap_or_else(|| other_name.clone()) + "-store",
+            kind,
+        );
         let unmatched = (outer.left && !windows.is_eager).then(|| {
             let name = match given {
                 Some(given) if outer.right => format!("{given}-outer-shared-join"),
@@ -230,10 +320,19 @@ impl JoinLayout {
                     format!("KSTREAM-OUTERSHARED-{number}")
                 }
             };
-            store(numbered("KSTREAM-OUTERSHARED-", 0).unwrap_or(name) + "-store", StoreKind::Plain)
+            store(
+                numbered("KSTREAM-OUTERSHARED-", 0).unwrap_or(name) + "-store",
+                StoreKind::Plain,
+            )
         });
         let (writers, sides) = ([this_kept, other_kept], [this_name, other_name]);
-        Self { name, writers, sides, stores: [this_store, other_store], unmatched }
+        Self {
+            name,
+            writers,
+            sides,
+            stores: [this_store, other_store],
+            unmatched,
+        }
     }
 
     /// Adds the operators, and returns the one that merges the results.
@@ -247,7 +346,12 @@ impl JoinLayout {
     ) -> GraphId {
         // Both sides keep their records before anything is joined.
         for (side, make) in writers.into_iter().enumerate() {
-            graph.processor(&self.writers[side], &[parents[side]], make, vec![self.stores[side].clone()]);
+            graph.processor(
+                &self.writers[side],
+                &[parents[side]],
+                make,
+                vec![self.stores[side].clone()],
+            );
         }
         graph.add(&self.name, &parents, move |builder, site| {
             for (side, make) in sides.into_iter().enumerate() {

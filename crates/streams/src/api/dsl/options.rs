@@ -19,7 +19,11 @@ use crate::{
 use std::{fmt, sync::Arc, time::Duration};
 
 /// The serde, or a problem of the builder if there is none.
-pub(super) fn needed<T: 'static>(graph: &Graph, serde: Option<DynSerde<T>>, what: &str) -> DynSerde<T> {
+pub(super) fn needed<T: 'static>(
+    graph: &Graph,
+    serde: Option<DynSerde<T>>,
+    what: &str,
+) -> DynSerde<T> {
     serde.unwrap_or_else(|| {
         graph.problem(format!("{what} needs a serde"));
         Arc::new(MissingSerde)
@@ -56,7 +60,12 @@ pub struct Consumed<K, V> {
 impl<K: Datum, V: Datum> Consumed<K, V> {
     /// Uses these serdes for keys and values.
     pub fn with(keys: impl Serde<K>, values: impl Serde<V>) -> Self {
-        Self { name: None, keys: Arc::new(keys), values: Arc::new(values), timestamps: None }
+        Self {
+            name: None,
+            keys: Arc::new(keys),
+            values: Arc::new(values),
+            timestamps: None,
+        }
     }
 
     /// Takes the time of a record from its content. The second argument is the largest time of the partition so far.
@@ -87,30 +96,47 @@ impl<K: Datum, V: Datum> Consumed<K, V> {
         keep: fn(StreamRecord<K, V>) -> Decoded,
     ) -> Self {
         let (keys, values) = (Arc::clone(&self.keys), Arc::clone(&self.values));
-        self.timestamps =
-            Some(Arc::new(move |at: &client::TopicPartition, record: &InputRecord, time: i64| {
+        self.timestamps = Some(Arc::new(
+            move |at: &client::TopicPartition, record: &InputRecord, time: i64| {
                 let topic = &*at.topic;
-                let joined = (!record.headers.is_empty() && (keys.has_schema_id() || values.has_schema_id()))
-                    .then(|| {
-                        record.clone().with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id())
-                    });
+                let joined = (!record.headers.is_empty()
+                    && (keys.has_schema_id() || values.has_schema_id()))
+                .then(|| {
+                    record
+                        .clone()
+                        .with_schema_ids_in_front(keys.has_schema_id(), values.has_schema_id())
+                });
                 let record = joined.as_ref().unwrap_or(record);
                 let read = || -> Result<(i64, Decoded), Failure> {
-                    let key = record.key.as_ref().map(|key| decode(&keys, topic, key)).transpose()?;
-                    let value =
-                        record.value.as_ref().map(|value| decode(&values, topic, value)).transpose()?;
+                    let key = record
+                        .key
+                        .as_ref()
+                        .map(|key| decode(&keys, topic, key))
+                        .transpose()?;
+                    let value = record
+                        .value
+                        .as_ref()
+                        .map(|value| decode(&values, topic, value))
+                        .transpose()?;
                     let (timestamp, headers) = (record.timestamp, record.headers.clone());
-                    let typed = Record { key, value, timestamp, headers };
+                    let typed = Record {
+                        key,
+                        value,
+                        timestamp,
+                        headers,
+                    };
                     Ok((call(|| extract(&typed, time))?, keep(typed)))
                 };
                 match read() {
                     // The source may be able to read it later, and would give it a wrong time.
-                    Err(failure) if failure.stops_task() => {
-                        Err(failure.into_error("timestamps", &format!("{topic} at offset {}", record.offset)))
-                    }
+                    Err(failure) if failure.stops_task() => Err(failure.into_error(
+                        "timestamps",
+                        &format!("{topic} at offset {}", record.offset),
+                    )),
                     read => Ok(read.unwrap_or((record.timestamp, None))),
                 }
-            }));
+            },
+        ));
         self
     }
 }
@@ -131,7 +157,12 @@ pub struct Produced<K, V> {
 impl<K: Datum, V: Datum> Produced<K, V> {
     /// Uses these serdes for keys and values.
     pub fn with(keys: impl Serde<K>, values: impl Serde<V>) -> Self {
-        Self { name: None, partitioner: None, keys: Arc::new(keys), values: Arc::new(values) }
+        Self {
+            name: None,
+            partitioner: None,
+            keys: Arc::new(keys),
+            values: Arc::new(values),
+        }
     }
 
     /// Chooses the partition of each record. The second argument is the number of the topic's partitions; a result that is
@@ -151,7 +182,10 @@ impl<K: Datum, V: Datum> Produced<K, V> {
         self,
         choose: impl Fn(&StreamRecord<K, V>, u32) -> u32 + Send + Sync + 'static,
     ) -> Self {
-        Self { partitioner: Some(Arc::new(choose)), ..self }
+        Self {
+            partitioner: Some(Arc::new(choose)),
+            ..self
+        }
     }
 }
 named!(
@@ -169,7 +203,11 @@ pub struct Grouped<K, V> {
 impl<K: Datum, V: Datum> Grouped<K, V> {
     /// Uses these serdes for keys and values.
     pub fn with(keys: impl Serde<K>, values: impl Serde<V>) -> Self {
-        Self { name: None, keys: Arc::new(keys), values: Arc::new(values) }
+        Self {
+            name: None,
+            keys: Arc::new(keys),
+            values: Arc::new(values),
+        }
     }
 }
 named!(
@@ -202,7 +240,10 @@ impl<K: Datum, V: Datum> Repartitioned<K, V> {
     /// as the topics that the stream comes from.
     #[must_use]
     pub fn partitions(self, partitions: u32) -> Self {
-        Self { partitions: Some(partitions), ..self }
+        Self {
+            partitions: Some(partitions),
+            ..self
+        }
     }
 
     /// Chooses the partition of each record, as [`Produced::partitioner`] does.
@@ -213,7 +254,10 @@ impl<K: Datum, V: Datum> Repartitioned<K, V> {
         self,
         choose: impl Fn(&StreamRecord<K, V>, u32) -> u32 + Send + Sync + 'static,
     ) -> Self {
-        Self { partitioner: Some(Arc::new(choose)), ..self }
+        Self {
+            partitioner: Some(Arc::new(choose)),
+            ..self
+        }
     }
 }
 named!(
@@ -232,19 +276,32 @@ pub struct Joined<K, V> {
 impl<K: Datum, V: Datum> Joined<K, V> {
     /// With the serdes that the stream already has.
     pub fn new() -> Self {
-        Self { name: None, grace: None, keys: None, values: None }
+        Self {
+            name: None,
+            grace: None,
+            keys: None,
+            values: None,
+        }
     }
 
     /// Uses these serdes for keys and values.
     pub fn with(keys: impl Serde<K>, values: impl Serde<V>) -> Self {
-        Self { name: None, grace: None, keys: Some(Arc::new(keys)), values: Some(Arc::new(values)) }
+        Self {
+            name: None,
+            grace: None,
+            keys: Some(Arc::new(keys)),
+            values: Some(Arc::new(values)),
+        }
     }
 
     /// Lets records wait this long, by stream time, so that values of the table that belong to their time can still come.
     /// The table must be [versioned](Materialized::versioned).
     #[must_use]
     pub fn grace(self, grace: Duration) -> Self {
-        Self { grace: Some(grace), ..self }
+        Self {
+            grace: Some(grace),
+            ..self
+        }
     }
 }
 
@@ -272,14 +329,28 @@ pub struct Materialized<K, V> {
 impl<K: Datum, V: Datum> Materialized<K, V> {
     /// A store with this name, and the serdes that the stream already has.
     pub fn named(name: impl Into<String>) -> Self {
-        Self { name: Some(name.into()), ..Self::unnamed() }
+        Self {
+            name: Some(name.into()),
+            ..Self::unnamed()
+        }
     }
 
     /// A store with a generated name, which
     /// [`StreamsBuilder::generated_names`](crate::StreamsBuilder::generated_names) must allow.
     pub fn unnamed() -> Self {
-        let options = StoreOptions { logged: true, cached: true, retention: None, history: None };
-        Self { name: None, keys: None, values: None, options, spill: None }
+        let options = StoreOptions {
+            logged: true,
+            cached: true,
+            retention: None,
+            history: None,
+        };
+        Self {
+            name: None,
+            keys: None,
+            values: None,
+            options,
+            spill: None,
+        }
     }
 
     /// How keys are written.
@@ -353,7 +424,10 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
         self,
         spill: impl Fn(&mut Multisets<'_>, &mut V) -> Result<(), Error> + Send + Sync + 'static,
     ) -> Self {
-        Self { spill: Some(Arc::new(spill)), ..self }
+        Self {
+            spill: Some(Arc::new(spill)),
+            ..self
+        }
     }
 
     /// Adds the sets to the fold and to the stores of an aggregate, if it has any.
@@ -362,7 +436,9 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
         fold: Arc<dyn Fold<K, I, V>>,
         mut stores: Vec<StoreSpec>,
     ) -> (Arc<dyn Fold<K, I, V>>, Vec<StoreSpec>) {
-        let Some(spill) = self.spill.clone() else { return (fold, stores) };
+        let Some(spill) = self.spill.clone() else {
+            return (fold, stores);
+        };
         let retention = match stores.first().map(|store| store.kind) {
             // Behind a cache, a session is found until its whole segment has expired.
             Some(kind @ StoreKind::Session { retention }) => {
@@ -377,12 +453,21 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
             logged: self.options.logged,
             cached: false,
         });
-        (Arc::new(SpillingFold { fold, store, spill, retention }), stores)
+        (
+            Arc::new(SpillingFold {
+                fold,
+                store,
+                spill,
+                retention,
+            }),
+            stores,
+        )
     }
 
     /// Gives the store its name. A number is used up if there was none, as in Java.
     pub(super) fn resolve(mut self, graph: &Graph, prefix: &str) -> Self {
-        self.name.get_or_insert_with(|| generate_store_name(graph, prefix));
+        self.name
+            .get_or_insert_with(|| generate_store_name(graph, prefix));
         self
     }
 
@@ -396,19 +481,35 @@ impl<K: Datum, V: Datum> Materialized<K, V> {
 
     /// Returns the table with this store. If it is not `stored`, it keeps values only when a later operator needs them.
     pub(super) fn table(&self, graph: &Graph, stored: bool) -> Arc<StoredTable<K, V>> {
-        StoredTable::new(self.format(graph), self.spec(graph, StoreKind::KeyValue), stored)
+        StoredTable::new(
+            self.format(graph),
+            self.spec(graph, StoreKind::KeyValue),
+            stored,
+        )
     }
 
     /// Uses this serde for values, unless the program has given one.
     pub(super) fn or_values(self, serde: impl Serde<V>) -> Self {
-        if self.values.is_none() { self.values(serde) } else { self }
+        if self.values.is_none() {
+            self.values(serde)
+        } else {
+            self
+        }
     }
 
     pub(super) fn format(&self, graph: &Graph) -> Format<K, V> {
         let name = self.name.clone().unwrap_or_default();
         Format {
-            keys: needed(graph, self.keys.clone(), &format!("the key of store {name}")),
-            values: needed(graph, self.values.clone(), &format!("the value of store {name}")),
+            keys: needed(
+                graph,
+                self.keys.clone(),
+                &format!("the key of store {name}"),
+            ),
+            values: needed(
+                graph,
+                self.values.clone(),
+                &format!("the value of store {name}"),
+            ),
             name: name.into(),
         }
     }
@@ -443,15 +544,25 @@ impl StoreOptions {
             tracing::warn!("the retention of store {name} has no effect: it has no windows");
         }
         if kind != StoreKind::KeyValue && self.history.is_some() {
-            graph.problem(format!("the store {name} has windows, so it cannot be versioned"));
+            graph.problem(format!(
+                "the store {name} has windows, so it cannot be versioned"
+            ));
         }
         let (kind, cached) = match self.history {
-            Some(history) if kind == StoreKind::KeyValue => {
-                (StoreKind::Versioned { history: millis(history) }, false)
-            }
+            Some(history) if kind == StoreKind::KeyValue => (
+                StoreKind::Versioned {
+                    history: millis(history),
+                },
+                false,
+            ),
             _ => (kind, self.cached),
         };
-        StoreSpec { name: name.into(), kind, logged: self.logged, cached }
+        StoreSpec {
+            name: name.into(),
+            kind,
+            logged: self.logged,
+            cached,
+        }
     }
 }
 

@@ -34,10 +34,14 @@ pub(super) fn repartition<K: Datum, V: Datum>(
     serdes: (DynSerde<K>, DynSerde<V>),
     distribution: Option<Distribution<K, V>>,
 ) -> (String, GraphId) {
-    let (partitions, partitioner) =
-        distribution.map_or((None, None), |distribution| (distribution.partitions, distribution.partitioner));
+    let (partitions, partitioner) = distribution.map_or((None, None), |distribution| {
+        (distribution.partitions, distribution.partitioner)
+    });
     let (topic, [sink, filter, source]) = names(graph, prefix, unnamed);
-    let topic = SourceTopic { partitions, ..SourceTopic::internal(topic) };
+    let topic = SourceTopic {
+        partitions,
+        ..SourceTopic::internal(topic)
+    };
     let check = graph.add(&filter, &[parent], |builder, site| {
         let drops_null_keys = site.drops_null_keys;
         let check = stateless(move |context, record: StreamRecord<K, V>| {
@@ -49,7 +53,14 @@ pub(super) fn repartition<K: Datum, V: Datum>(
         });
         builder.processor(&site.name, check, &site.parents, Vec::new());
     });
-    let node = add_topic(graph, &[check], [&sink, &source], topic, serdes, partitioner.into());
+    let node = add_topic(
+        graph,
+        &[check],
+        [&sink, &source],
+        topic,
+        serdes,
+        partitioner.into(),
+    );
     (source, node)
 }
 
@@ -63,22 +74,37 @@ pub(super) fn add_topic<K: Datum, V: Datum>(
     placement: Placement<K, V>,
 ) -> GraphId {
     let role = placement.role();
-    let write = edges::sink(Target::One(topic.clone()), Arc::clone(&keys), Arc::clone(&values), placement);
+    let write = edges::sink(
+        Target::One(topic.clone()),
+        Arc::clone(&keys),
+        Arc::clone(&values),
+        placement,
+    );
     let sink = graph.sink(sink, parents, SinkTopic::One(topic.clone()), write);
     graph.set_role(sink, role);
     let read = edges::source(keys, values, false);
-    graph.add(source, &[sink], move |builder, site| builder.source(&site.name, vec![topic], None, read))
+    graph.add(source, &[sink], move |builder, site| {
+        builder.source(&site.name, vec![topic], None, read)
+    })
 }
 
 /// Returns the name of the topic, and those of its sink, its filter and its source.
-pub(super) fn names(graph: &Graph, prefix: &str, unnamed: Option<&'static str>) -> (String, [String; 3]) {
+pub(super) fn names(
+    graph: &Graph,
+    prefix: &str,
+    unnamed: Option<&'static str>,
+) -> (String, [String; 3]) {
     const SUFFIX: &str = "-repartition";
-    let topic = if prefix.ends_with(SUFFIX) { prefix.to_owned() } else { format!("{prefix}{SUFFIX}") };
+    let topic = if prefix.ends_with(SUFFIX) {
+        prefix.to_owned()
+    } else {
+        format!("{prefix}{SUFFIX}")
+    };
     if let Some(call) = unnamed {
         graph.unnamed(&format!("the topic {topic}"), call);
     }
-    let generated =
-        ["KSTREAM-SINK-", "KSTREAM-FILTER-", "KSTREAM-SOURCE-"].map(|prefix| graph.generate(prefix));
+    let generated = ["KSTREAM-SINK-", "KSTREAM-FILTER-", "KSTREAM-SOURCE-"]
+        .map(|prefix| graph.generate(prefix));
     let operators = if is_generated(prefix) {
         generated
     } else {
@@ -91,5 +117,7 @@ pub(super) fn names(graph: &Graph, prefix: &str, unnamed: Option<&'static str>) 
 fn is_generated(name: &str) -> bool {
     name.strip_prefix("KSTREAM")
         .and_then(|rest| rest.rsplit_once('-'))
-        .is_some_and(|(_, number)| number.len() == 10 && number.bytes().all(|digit| digit.is_ascii_digit()))
+        .is_some_and(|(_, number)| {
+            number.len() == 10 && number.bytes().all(|digit| digit.is_ascii_digit())
+        })
 }

@@ -81,7 +81,16 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         values: Option<DynSerde<V>>,
     ) -> Self {
         let (graph, repartitioned) = (graph.clone(), Arc::default());
-        Self { graph, name, node, keys, values, key_changed: false, next_name: None, repartitioned }
+        Self {
+            graph,
+            name,
+            node,
+            keys,
+            values,
+            key_changed: false,
+            next_name: None,
+            repartitioned,
+        }
     }
 
     /// Names the operator that follows in descriptions of the topology.
@@ -95,11 +104,18 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     /// ```
     #[must_use]
     pub fn named(&self, name: impl Into<String>) -> Self {
-        Self { next_name: Some(name.into()), ..self.clone() }
+        Self {
+            next_name: Some(name.into()),
+            ..self.clone()
+        }
     }
 
     /// Adds one operator behind this stream.
-    pub(super) fn then<K2: Datum, V2: Datum>(&self, prefix: &str, make: NodeFactory) -> KStream<K2, V2> {
+    pub(super) fn then<K2: Datum, V2: Datum>(
+        &self,
+        prefix: &str,
+        make: NodeFactory,
+    ) -> KStream<K2, V2> {
         self.then_as(prefix, make, Role::Plain)
     }
 
@@ -112,31 +128,46 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let name = self.graph.name(self.next_name.as_deref(), prefix);
         let node = self.graph.processor(&name, &[self.node], make, Vec::new());
         self.graph.set_role(node, role);
-        KStream { key_changed: self.key_changed, ..KStream::new(&self.graph, name, node, None, None) }
+        KStream {
+            key_changed: self.key_changed,
+            ..KStream::new(&self.graph, name, node, None, None)
+        }
     }
 
     /// Adds an operator that leaves the key as it is.
     pub(super) fn then_values<V2: Datum>(
         &self,
         prefix: &str,
-        process: impl Fn(&mut Context<'_, StreamRecord<K, V2>>, StreamRecord<K, V>) -> Result<(), Failure>
+        process: impl Fn(
+            &mut Context<'_, StreamRecord<K, V2>>,
+            StreamRecord<K, V>,
+        ) -> Result<(), Failure>
         + Send
         + Sync
         + 'static,
     ) -> KStream<K, V2> {
-        KStream { keys: self.keys.clone(), ..self.then(prefix, stateless(process)) }
+        KStream {
+            keys: self.keys.clone(),
+            ..self.then(prefix, stateless(process))
+        }
     }
 
     /// Adds an operator after which records may belong to other partitions.
     fn then_keys<K2: Datum, V2: Datum>(
         &self,
         prefix: &str,
-        process: impl Fn(&mut Context<'_, StreamRecord<K2, V2>>, StreamRecord<K, V>) -> Result<(), Failure>
+        process: impl Fn(
+            &mut Context<'_, StreamRecord<K2, V2>>,
+            StreamRecord<K, V>,
+        ) -> Result<(), Failure>
         + Send
         + Sync
         + 'static,
     ) -> KStream<K2, V2> {
-        KStream { key_changed: true, ..self.then(prefix, stateless(process)) }
+        KStream {
+            key_changed: true,
+            ..self.then(prefix, stateless(process))
+        }
     }
 
     /// Keeps the records for which the function is true.
@@ -146,13 +177,23 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 Some(value) => call(|| keep(record.key.as_ref(), value))?,
                 None => false,
             };
-            if kept { context.forward(record) } else { Ok(()) }
+            if kept {
+                context.forward(record)
+            } else {
+                Ok(())
+            }
         });
-        Self { values: self.values.clone(), ..filtered }
+        Self {
+            values: self.values.clone(),
+            ..filtered
+        }
     }
 
     /// Drops the records for which the function is true, and those with a null value.
-    pub fn filter_not(&self, drop: impl Fn(Option<&K>, &V) -> bool + Send + Sync + 'static) -> Self {
+    pub fn filter_not(
+        &self,
+        drop: impl Fn(Option<&K>, &V) -> bool + Send + Sync + 'static,
+    ) -> Self {
         self.filter(move |key, value| !drop(key, value))
     }
 
@@ -163,7 +204,11 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     ) -> KStream<K, V2> {
         self.then_values("KSTREAM-MAPVALUES-", move |context, record| {
             let key = record.key.as_ref();
-            let value = record.value.as_ref().map(|value| call(|| map(key, value))).transpose()?;
+            let value = record
+                .value
+                .as_ref()
+                .map(|value| call(|| map(key, value)))
+                .transpose()?;
             context.forward(record.with_value(value))
         })
     }
@@ -183,8 +228,10 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     ) -> KStream<K, V2> {
         self.then_values("KSTREAM-MAPVALUES-", move |context, record| {
             let key = record.key.as_ref();
-            let value =
-                record.value.as_ref().map(|value| call(|| map(key, value))?.map_err(Failure::process));
+            let value = record
+                .value
+                .as_ref()
+                .map(|value| call(|| map(key, value))?.map_err(Failure::process));
             let value = value.transpose()?;
             context.forward(record.with_value(value))
         })
@@ -198,7 +245,9 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         /// The values of one record go on in batches of this size, so that they need not fit into memory together.
         const BATCH: usize = 16;
         self.then_values("KSTREAM-FLATMAPVALUES-", move |context, record| {
-            let Some(value) = &record.value else { return Ok(()) };
+            let Some(value) = &record.value else {
+                return Ok(());
+            };
             let mut count = 0_usize;
             let mut values = call(|| map(record.key.as_ref(), value).into_iter())?;
             while let Some(value) = call(|| values.next())? {
@@ -224,9 +273,18 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     ) -> KStream<K2, V2> {
         self.then_keys("KSTREAM-MAP-", move |context, record| {
             let key = record.key.as_ref();
-            let pair = record.value.as_ref().map(|value| call(|| map(key, value))).transpose()?;
+            let pair = record
+                .value
+                .as_ref()
+                .map(|value| call(|| map(key, value)))
+                .transpose()?;
             let (key, value) = pair.unzip();
-            context.forward(Record { key, value, timestamp: record.timestamp, headers: record.headers })
+            context.forward(Record {
+                key,
+                value,
+                timestamp: record.timestamp,
+                headers: record.headers,
+            })
         })
     }
 
@@ -236,7 +294,10 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         map: impl Fn(Option<&K>, &V) -> I + Send + Sync + 'static,
     ) -> KStream<K2, V2> {
         self.flat_map_records(move |record| {
-            let pairs = record.value.as_ref().map(|value| map(record.key.as_ref(), value));
+            let pairs = record
+                .value
+                .as_ref()
+                .map(|value| map(record.key.as_ref(), value));
             let pairs: Vec<(K2, V2)> = pairs.into_iter().flatten().collect();
             let (timestamp, headers) = (record.timestamp, record.headers);
             let record = move |(key, value)| Record {
@@ -269,10 +330,17 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     ) -> KStream<K2, V> {
         let selected = self.then_keys("KSTREAM-KEY-SELECT-", move |context, record| {
             let key = record.key.as_ref();
-            let key = record.value.as_ref().map(|value| call(|| select(key, value))).transpose()?;
+            let key = record
+                .value
+                .as_ref()
+                .map(|value| call(|| select(key, value)))
+                .transpose()?;
             context.forward(record.with_key(key))
         });
-        KStream { values: self.values.clone(), ..selected }
+        KStream {
+            values: self.values.clone(),
+            ..selected
+        }
     }
 
     /// Gives every record another key of the same type. It drops those that get none, and those with a null value.
@@ -282,12 +350,19 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         select: impl Fn(Option<&K>, &V) -> Option<K> + Send + Sync + 'static,
     ) -> Self {
         let selected = self.then_keys("KSTREAM-KEY-SELECT-", move |context, mut record| {
-            let Some(value) = &record.value else { return Ok(()) };
-            let Some(key) = call(|| select(record.key.as_ref(), value))? else { return Ok(()) };
+            let Some(value) = &record.value else {
+                return Ok(());
+            };
+            let Some(key) = call(|| select(record.key.as_ref(), value))? else {
+                return Ok(());
+            };
             record.key = Some(key);
             context.forward(record)
         });
-        Self { values: self.values.clone(), ..selected }
+        Self {
+            values: self.values.clone(),
+            ..selected
+        }
     }
 
     /// Calls a function with every record that has a value.
@@ -298,15 +373,19 @@ impl<K: Datum, V: Datum> KStream<K, V> {
             }
             context.forward(record)
         });
-        Self { values: self.values.clone(), ..peeked }
+        Self {
+            values: self.values.clone(),
+            ..peeked
+        }
     }
 
     /// Calls a function with every record that has a value, and ends the stream.
     pub fn for_each(&self, act: impl Fn(Option<&K>, &V) + Send + Sync + 'static) {
-        let end: KStream<K, V> = self.then_values("KSTREAM-FOREACH-", move |_, record| match &record.value {
-            Some(value) => call(|| act(record.key.as_ref(), value)),
-            None => Ok(()),
-        });
+        let end: KStream<K, V> =
+            self.then_values("KSTREAM-FOREACH-", move |_, record| match &record.value {
+                Some(value) => call(|| act(record.key.as_ref(), value)),
+                None => Ok(()),
+            });
         drop(end);
     }
 
@@ -315,11 +394,19 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     pub fn merge(&self, other: &Self) -> Self {
         let name = self.graph.name(self.next_name.as_deref(), "KSTREAM-MERGE-");
         let make = pass_through::<StreamRecord<K, V>>();
-        let node = self.graph.processor(&name, &[self.node, other.node], make, Vec::new());
+        let node = self
+            .graph
+            .processor(&name, &[self.node, other.node], make, Vec::new());
         Self {
             key_changed: self.key_changed || other.key_changed,
             // Java forgets the serdes here. They are those of both streams, so ours does not.
-            ..Self::new(&self.graph, name, node, self.keys.clone(), self.values.clone())
+            ..Self::new(
+                &self.graph,
+                name,
+                node,
+                self.keys.clone(),
+                self.values.clone(),
+            )
         }
     }
 
@@ -338,7 +425,9 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     /// ```
     pub fn split(&self) -> Branches<K, V> {
         let conditions: Arc<Mutex<Vec<Condition<K, V>>>> = Arc::default();
-        let name = self.graph.name(self.next_name.as_deref(), "KSTREAM-BRANCH-");
+        let name = self
+            .graph
+            .name(self.next_name.as_deref(), "KSTREAM-BRANCH-");
         let node = self.graph.add(&name, &[self.node], {
             let (name, conditions) = (name.clone(), Arc::clone(&conditions));
             move |builder, site| {
@@ -348,20 +437,40 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         });
         let stream = Self {
             key_changed: self.key_changed,
-            ..Self::new(&self.graph, name, node, self.keys.clone(), self.values.clone())
+            ..Self::new(
+                &self.graph,
+                name,
+                node,
+                self.keys.clone(),
+                self.values.clone(),
+            )
         };
         Branches { stream, conditions }
     }
 
     /// Writes the stream to a topic of its own and reads it back, so that records lie in the partitions of their keys.
     pub fn repartition(&self, repartitioned: Repartitioned<K, V>) -> Self {
-        let unnamed = repartitioned.name.is_none().then_some("Repartitioned::name");
-        let prefix = repartitioned.name.unwrap_or_else(|| self.graph.generate("KSTREAM-REPARTITION-"));
+        let unnamed = repartitioned
+            .name
+            .is_none()
+            .then_some("Repartitioned::name");
+        let prefix = repartitioned
+            .name
+            .unwrap_or_else(|| self.graph.generate("KSTREAM-REPARTITION-"));
         let (keys, values) = (repartitioned.keys, repartitioned.values);
         let written = (Arc::clone(&keys), Arc::clone(&values));
-        let distribution =
-            Distribution { partitions: repartitioned.partitions, partitioner: repartitioned.partitioner };
-        let (name, node) = repartition(&self.graph, self.node, &prefix, unnamed, written, Some(distribution));
+        let distribution = Distribution {
+            partitions: repartitioned.partitions,
+            partitioner: repartitioned.partitioner,
+        };
+        let (name, node) = repartition(
+            &self.graph,
+            self.node,
+            &prefix,
+            unnamed,
+            written,
+            Some(distribution),
+        );
         Self::new(&self.graph, name, node, Some(keys), Some(values))
     }
 
@@ -376,10 +485,23 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let keys = keys.or_else(|| self.keys.clone());
         let values = values.or_else(|| self.values.clone());
         if !self.key_changed {
-            return Self { keys, values, next_name: None, ..self.clone() };
+            return Self {
+                keys,
+                values,
+                next_name: None,
+                ..self.clone()
+            };
         }
-        let keys = needed(&self.graph, keys, &format!("the key of the repartition topic {prefix}"));
-        let values = needed(&self.graph, values, &format!("the value of the repartition topic {prefix}"));
+        let keys = needed(
+            &self.graph,
+            keys,
+            &format!("the key of the repartition topic {prefix}"),
+        );
+        let values = needed(
+            &self.graph,
+            values,
+            &format!("the value of the repartition topic {prefix}"),
+        );
         let mut shared = lock(&self.repartitioned);
         let (name, node) = match &*shared {
             Some((name, node)) if prefix == self.name => {
@@ -419,7 +541,9 @@ impl<K: Datum, V: Datum> KStream<K, V> {
             Target::Chosen(_) => SinkTopic::Chosen,
         };
         if topic == SinkTopic::Chosen && produced.partitioner.is_some() {
-            self.graph.problem(format!("`{name}` chooses its topics, so it cannot have a partitioner"));
+            self.graph.problem(format!(
+                "`{name}` chooses its topics, so it cannot have a partitioner"
+            ));
         }
         let placement = Placement::from(produced.partitioner);
         let role = placement.role();
@@ -434,17 +558,30 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let given = self.next_name.as_deref();
         let name = graph.name(given, "KSTREAM-TOTABLE-");
         let stored = materialized.name.is_some();
-        materialized.name.get_or_insert_with(|| graph.generate("KSTREAM-TOTABLE-STATE-STORE-"));
+        materialized
+            .name
+            .get_or_insert_with(|| graph.generate("KSTREAM-TOTABLE-STATE-STORE-"));
         let unnamed = given.is_none().then_some("KStream::named");
-        let source =
-            self.partitioned_by_key(&name, unnamed, materialized.keys.take(), materialized.values.take());
+        let source = self.partitioned_by_key(
+            &name,
+            unnamed,
+            materialized.keys.take(),
+            materialized.values.take(),
+        );
         (materialized.keys, materialized.values) = (source.keys, source.values);
         let table = materialized.table(graph, stored);
         let written = Arc::clone(&table);
         let node = graph.add(&name, &[source.node], move |builder, site| {
             write_table_source(builder, &site.name, &site.parents, written, stored);
         });
-        KTable::new(graph, name, node, materialized.keys, materialized.values, table)
+        KTable::new(
+            graph,
+            name,
+            node,
+            materialized.keys,
+            materialized.values,
+            table,
+        )
     }
 
     /// Groups records by their key.
@@ -458,7 +595,10 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         select: impl Fn(Option<&K>, &V) -> K2 + Send + Sync + 'static,
         grouped: Grouped<K2, V>,
     ) -> GroupedStream<K2, V> {
-        let named = Self { next_name: grouped.name.clone(), ..self.clone() };
+        let named = Self {
+            next_name: grouped.name.clone(),
+            ..self.clone()
+        };
         GroupedStream::new(named.select_key(select), grouped)
     }
 
@@ -471,7 +611,11 @@ impl<K: Datum, V: Datum> KStream<K, V> {
     ) -> KStream<P::Key, P::Value> {
         KStream {
             key_changed: true,
-            ..self.then_processor("KSTREAM-PROCESSOR-", stores, processor::user_processor(stores, make))
+            ..self.then_processor(
+                "KSTREAM-PROCESSOR-",
+                stores,
+                processor::user_processor(stores, make),
+            )
         }
     }
 
@@ -482,9 +626,16 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         stores: &[&str],
         make: impl Fn() -> P + Send + Sync + 'static,
     ) -> KStream<K, P::Value> {
-        let processed =
-            self.then_processor("KSTREAM-PROCESSVALUES-", stores, processor::user_processor(stores, make));
-        KStream { keys: self.keys.clone(), key_changed: self.key_changed, ..processed }
+        let processed = self.then_processor(
+            "KSTREAM-PROCESSVALUES-",
+            stores,
+            processor::user_processor(stores, make),
+        );
+        KStream {
+            keys: self.keys.clone(),
+            key_changed: self.key_changed,
+            ..processed
+        }
     }
 
     fn then_processor<K2: Datum, V2: Datum>(
@@ -497,7 +648,8 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let node = self.graph.add(&name, &[self.node], move |builder, site| {
             builder.user_processor(&site.name, make, &site.parents);
         });
-        self.graph.connect(node, stores.iter().copied().map(str::to_owned).collect());
+        self.graph
+            .connect(node, stores.iter().copied().map(str::to_owned).collect());
         KStream::new(&self.graph, name, node, None, None)
     }
 }
@@ -505,23 +657,25 @@ impl<K: Datum, V: Datum> KStream<K, V> {
 type Condition<K, V> = Arc<dyn Fn(Option<&K>, &V) -> bool + Send + Sync>;
 
 fn branching<K: Datum, V: Datum>(conditions: Vec<Condition<K, V>>) -> NodeFactory {
-    stateless(move |context: &mut Context<'_, StreamRecord<K, V>>, record: StreamRecord<K, V>| {
-        for (branch, condition) in conditions.iter().enumerate() {
-            let holds = match &record.value {
-                Some(value) => call(|| condition(record.key.as_ref(), value))?,
-                None => false,
-            };
-            if holds {
-                return context.forward_to(branch, record);
+    stateless(
+        move |context: &mut Context<'_, StreamRecord<K, V>>, record: StreamRecord<K, V>| {
+            for (branch, condition) in conditions.iter().enumerate() {
+                let holds = match &record.value {
+                    Some(value) => call(|| condition(record.key.as_ref(), value))?,
+                    None => false,
+                };
+                if holds {
+                    return context.forward_to(branch, record);
+                }
             }
-        }
-        // The branch for the rest, if there is one, comes last.
-        if context.children() > conditions.len() {
-            context.forward_to(conditions.len(), record)
-        } else {
-            Ok(())
-        }
-    })
+            // The branch for the rest, if there is one, comes last.
+            if context.children() > conditions.len() {
+                context.forward_to(conditions.len(), record)
+            } else {
+                Ok(())
+            }
+        },
+    )
 }
 
 /// The branches of a stream, in the order in which their conditions are tried. Made by [`KStream::split`].
@@ -559,7 +713,9 @@ impl<K: Datum, V: Datum> Branches<K, V> {
         let name = format!("{}{number}", splitter.name);
         splitter.graph.skip_names(1);
         let make = pass_through::<StreamRecord<K, V>>();
-        let node = splitter.graph.processor(&name, &[splitter.node], make, Vec::new());
+        let node = splitter
+            .graph
+            .processor(&name, &[splitter.node], make, Vec::new());
         let (keys, values) = (splitter.keys.clone(), splitter.values.clone());
         KStream {
             key_changed: splitter.key_changed,

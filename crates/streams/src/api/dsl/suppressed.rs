@@ -23,13 +23,20 @@ impl Suppressed {
     /// Sends the last change of a key when this time has passed since the first one, by stream time. The name is that of the
     /// operator, and of its store.
     pub fn until_time(name: impl Into<String>, wait: Duration) -> Self {
-        Self { name: name.into(), wait, records: None }
+        Self {
+            name: name.into(),
+            wait,
+            records: None,
+        }
     }
 
     /// Sends the oldest changes early if more keys than this are held back.
     #[must_use]
     pub fn max_records(self, records: usize) -> Self {
-        Self { records: Some(records), ..self }
+        Self {
+            records: Some(records),
+            ..self
+        }
     }
 }
 
@@ -54,28 +61,63 @@ impl<K: Datum, V: Datum> KTable<K, V> {
     /// # Ok::<(), mainstem_streams::Error>(())
     /// ```
     pub fn suppress(&self, suppressed: Suppressed) -> Self {
-        let Suppressed { name, wait, records } = suppressed;
-        self.hold_back(&name, |_, time| time, Limits { wait: millis(wait), records, deletions: true })
+        let Suppressed {
+            name,
+            wait,
+            records,
+        } = suppressed;
+        self.hold_back(
+            &name,
+            |_, time| time,
+            Limits {
+                wait: millis(wait),
+                records,
+                deletions: true,
+            },
+        )
     }
 
     fn hold_back(&self, name: &str, time_of: TimeOf<K>, limits: Limits) -> Self {
         let graph = &self.graph;
         self.view.send_old_values(true);
         if self.view.is_versioned() {
-            graph.problem(format!("`{name}` cannot hold back the changes of a versioned table"));
+            graph.problem(format!(
+                "`{name}` cannot hold back the changes of a versioned table"
+            ));
         }
         let store = format!("{name}-store");
         let format = Format {
             keys: needed(graph, self.keys.clone(), &format!("the key of `{name}`")),
-            values: needed(graph, self.values.clone(), &format!("the value of `{name}`")),
+            values: needed(
+                graph,
+                self.values.clone(),
+                &format!("the value of `{name}`"),
+            ),
             name: store.as_str().into(),
         };
-        let spec = StoreSpec { name: store.into(), kind: StoreKind::Buffer, logged: true, cached: true };
-        let table =
-            Arc::new(SuppressedTable { parent: Arc::clone(&self.view), format, spec, time_of, limits });
+        let spec = StoreSpec {
+            name: store.into(),
+            kind: StoreKind::Buffer,
+            logged: true,
+            cached: true,
+        };
+        let table = Arc::new(SuppressedTable {
+            parent: Arc::clone(&self.view),
+            format,
+            spec,
+            time_of,
+            limits,
+        });
         let make = suppress::suppress(Arc::clone(&table));
         let node = graph.processor(name, &[self.node], make, vec![table.spec.clone()]);
-        Self::new(graph, name.to_owned(), node, self.keys.clone(), self.values.clone(), table)
+        Self::new(
+            graph,
+            name.to_owned(),
+            node,
+            self.keys.clone(),
+            self.values.clone(),
+            table,
+        )
     }
 }
 
@@ -86,11 +128,17 @@ impl<K: Datum, V: Datum> KTable<Windowed<K>, V> {
     /// millisecond gives a second result. [`emit_on_close`](crate::SessionStream::emit_on_close) sends only one.
     pub fn suppress_until_close(&self, name: &str) -> Self {
         let grace = self.graph.grace(self.node).unwrap_or_else(|| {
-            self.graph.problem(format!("`{name}` waits for windows to close, but its table has none"));
+            self.graph.problem(format!(
+                "`{name}` waits for windows to close, but its table has none"
+            ));
             0
         });
         self.graph.note_final_results(true);
-        let limits = Limits { wait: grace, records: None, deletions: false };
+        let limits = Limits {
+            wait: grace,
+            records: None,
+            deletions: false,
+        };
         self.hold_back(name, |key, _| key.window.end, limits)
     }
 }

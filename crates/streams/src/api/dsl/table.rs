@@ -87,13 +87,25 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         values: Option<DynSerde<V>>,
         view: Arc<dyn View<K, V>>,
     ) -> Self {
-        Self { graph: graph.clone(), name, node, keys, values, view, next_name: None, next_number: None }
+        Self {
+            graph: graph.clone(),
+            name,
+            node,
+            keys,
+            values,
+            view,
+            next_name: None,
+            next_number: None,
+        }
     }
 
     /// Names the operator that follows in descriptions of the topology.
     #[must_use]
     pub fn named(&self, name: impl Into<String>) -> Self {
-        Self { next_name: Some(name.into()), ..self.clone() }
+        Self {
+            next_name: Some(name.into()),
+            ..self.clone()
+        }
     }
 
     /// Returns how queries read this table from a key-value store: its own, or that of the table which it is filtered
@@ -104,13 +116,33 @@ impl<K: Datum, V: Datum> KTable<K, V> {
 
     /// Every change of the table as a record. A deleted key is a record with a null value.
     pub fn to_stream(&self) -> KStream<K, V> {
-        let name = self.graph.name(self.next_name.as_deref(), "KTABLE-TOSTREAM-");
-        let make = stateless(|context: &mut Context<'_, StreamRecord<K, V>>, record: TableRecord<K, V>| {
-            let Record { key, value, timestamp, headers } = record;
-            context.forward(Record { key: Some(key), value: value.new, timestamp, headers })
-        });
+        let name = self
+            .graph
+            .name(self.next_name.as_deref(), "KTABLE-TOSTREAM-");
+        let make = stateless(
+            |context: &mut Context<'_, StreamRecord<K, V>>, record: TableRecord<K, V>| {
+                let Record {
+                    key,
+                    value,
+                    timestamp,
+                    headers,
+                } = record;
+                context.forward(Record {
+                    key: Some(key),
+                    value: value.new,
+                    timestamp,
+                    headers,
+                })
+            },
+        );
         let node = self.graph.processor(&name, &[self.node], make, Vec::new());
-        KStream::new(&self.graph, name, node, self.keys.clone(), self.values.clone())
+        KStream::new(
+            &self.graph,
+            name,
+            node,
+            self.keys.clone(),
+            self.values.clone(),
+        )
     }
 
     /// Keeps the rows for which the function is true.
@@ -150,15 +182,30 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             materialized.values = materialized.values.or_else(|| self.values.clone());
             materialized
         });
-        let filtered =
-            self.derive("KTABLE-FILTER-", Arc::new(derive), materialized, Tombstones::Needed(was_sent));
-        Self { values: self.values.clone(), ..filtered }
+        let filtered = self.derive(
+            "KTABLE-FILTER-",
+            Arc::new(derive),
+            materialized,
+            Tombstones::Needed(was_sent),
+        );
+        Self {
+            values: self.values.clone(),
+            ..filtered
+        }
     }
 
     /// Gives every row another value.
-    pub fn map_values<V2: Datum>(&self, map: impl Fn(&K, &V) -> V2 + Send + Sync + 'static) -> KTable<K, V2> {
+    pub fn map_values<V2: Datum>(
+        &self,
+        map: impl Fn(&K, &V) -> V2 + Send + Sync + 'static,
+    ) -> KTable<K, V2> {
         let derive = move |key: &K, value: &V| Some(map(key, value));
-        self.derive("KTABLE-MAPVALUES-", Arc::new(derive), None, Tombstones::Always)
+        self.derive(
+            "KTABLE-MAPVALUES-",
+            Arc::new(derive),
+            None,
+            Tombstones::Always,
+        )
     }
 
     /// [`map_values`](Self::map_values) with a store for the result.
@@ -168,7 +215,12 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         map: impl Fn(&K, &V) -> V2 + Send + Sync + 'static,
     ) -> KTable<K, V2> {
         let derive = move |key: &K, value: &V| Some(map(key, value));
-        self.derive("KTABLE-MAPVALUES-", Arc::new(derive), Some(materialized), Tombstones::Always)
+        self.derive(
+            "KTABLE-MAPVALUES-",
+            Arc::new(derive),
+            Some(materialized),
+            Tombstones::Always,
+        )
     }
 
     fn derive<V2: Datum>(
@@ -184,9 +236,16 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             materialized.resolve(graph, prefix)
         });
         let name = graph.name(self.next_name.as_deref(), prefix);
-        let store = materialized.as_ref().map(|materialized| materialized.table(graph, true));
+        let store = materialized
+            .as_ref()
+            .map(|materialized| materialized.table(graph, true));
         let view = DerivedTable::new(Arc::clone(&self.view), derive, store, tombstones);
-        let node = graph.processor(&name, &[self.node], table::deriving(Arc::clone(&view)), view.specs());
+        let node = graph.processor(
+            &name,
+            &[self.node],
+            table::deriving(Arc::clone(&view)),
+            view.specs(),
+        );
         let values = materialized.and_then(|materialized| materialized.values);
         KTable::new(graph, name, node, self.keys.clone(), values, view)
     }
@@ -198,19 +257,34 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         grouped: Grouped<K2, V2>,
     ) -> GroupedTable<K2, V2> {
         let name = self.graph.name(grouped.name.as_deref(), "KTABLE-SELECT-");
-        let make =
-            stateless(move |context: &mut Context<'_, RekeyedChange<K2, V2>>, record: TableRecord<K, V>| {
-                let Record { key, value: change, timestamp, headers } = record;
+        let make = stateless(
+            move |context: &mut Context<'_, RekeyedChange<K2, V2>>, record: TableRecord<K, V>| {
+                let Record {
+                    key,
+                    value: change,
+                    timestamp,
+                    headers,
+                } = record;
                 if !change.is_latest {
                     context.engine.drop_record(DropReason::Outdated);
                     return Ok(());
                 }
-                let select = |value: Option<V>| value.map(|value| call(|| select(&key, &value))).transpose();
+                let select =
+                    |value: Option<V>| value.map(|value| call(|| select(&key, &value))).transpose();
                 let (new, old) = (select(change.new)?, select(change.old)?);
                 let is_latest = change.is_latest;
                 let mut forward = |key: K2, new: Option<V2>, old: Option<V2>| {
-                    let value = Some(Change { new, old, is_latest });
-                    context.forward(Record { key: Some(key), value, timestamp, headers: headers.clone() })
+                    let value = Some(Change {
+                        new,
+                        old,
+                        is_latest,
+                    });
+                    context.forward(Record {
+                        key: Some(key),
+                        value,
+                        timestamp,
+                        headers: headers.clone(),
+                    })
                 };
                 match (new, old) {
                     (Some((new_key, new)), Some((old_key, old))) if new_key == old_key => {
@@ -226,11 +300,17 @@ impl<K: Datum, V: Datum> KTable<K, V> {
                         Ok(())
                     }
                 }
-            });
+            },
+        );
         let node = self.graph.processor(&name, &[self.node], make, Vec::new());
         self.graph.set_role(node, Role::Regroup);
         self.view.send_old_values(true);
-        GroupedTable { graph: self.graph.clone(), node, grouped, repartitioned: Mutex::default() }
+        GroupedTable {
+            graph: self.graph.clone(),
+            node,
+            grouped,
+            repartitioned: Mutex::default(),
+        }
     }
 
     /// Joins rows with the same key. A row without a partner is not in the result.
@@ -313,7 +393,9 @@ impl<K: Datum, V: Datum> KTable<K, V> {
         let this_name = graph.suffixed(given, "-join-this", "KTABLE-JOINTHIS-");
         let other_name = graph.suffixed(given, "-join-other", "KTABLE-JOINOTHER-");
         let (this_stores, other_stores) = (self.view.stores(), other.view.stores());
-        let store = materialized.as_ref().map(|materialized| materialized.table(graph, true));
+        let store = materialized
+            .as_ref()
+            .map(|materialized| materialized.table(graph, true));
         let table = Arc::new(JoinedTable {
             left: Arc::clone(&self.view),
             right: Arc::clone(&other.view),
@@ -323,7 +405,10 @@ impl<K: Datum, V: Datum> KTable<K, V> {
             old_values: false.into(),
         });
         let parents = [self.name.clone(), other.name.clone()];
-        let (left, right) = (table_join::left_side::<K, V, V2>(), table_join::right_side::<K, V, V2>());
+        let (left, right) = (
+            table_join::left_side::<K, V, V2>(),
+            table_join::right_side::<K, V, V2>(),
+        );
         let (join, stores) = (table_join::join(Arc::clone(&table)), table.specs());
         let node = graph.add(&name, &[self.node, other.node], move |builder, site| {
             builder.processor(&this_name, left, &parents[..1], Vec::new());
@@ -348,7 +433,10 @@ pub(super) fn write_table_source<K: Datum, V: Datum>(
 ) {
     let stores = table.specs();
     if !is_name_accepted && !stores.is_empty() {
-        builder.unnamed(&format!("the store {}", table.spec.name), "Materialized::named");
+        builder.unnamed(
+            &format!("the store {}", table.spec.name),
+            "Materialized::named",
+        );
     }
     builder.processor(name, table::table_source(table), parents, stores);
 }
@@ -356,9 +444,18 @@ pub(super) fn write_table_source<K: Datum, V: Datum>(
 /// A change on its way to another key.
 type RekeyedChange<K, V> = StreamRecord<K, Change<V>>;
 
-const INNER: RequiredSides = RequiredSides { this: true, other: true };
-const LEFT: RequiredSides = RequiredSides { this: true, other: false };
-const OUTER: RequiredSides = RequiredSides { this: false, other: false };
+const INNER: RequiredSides = RequiredSides {
+    this: true,
+    other: true,
+};
+const LEFT: RequiredSides = RequiredSides {
+    this: true,
+    other: false,
+};
+const OUTER: RequiredSides = RequiredSides {
+    this: false,
+    other: false,
+};
 
 fn inner<A, B, R>(join: impl Fn(&A, &B) -> R + Send + Sync + 'static) -> Joiner<A, B, R> {
     Arc::new(move |left, right| {

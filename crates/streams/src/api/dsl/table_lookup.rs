@@ -48,14 +48,22 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         let prefix = joined.name.as_deref().unwrap_or(&self.name);
         let unnamed = joined.name.is_none().then_some("Joined::name");
         let stream = self.partitioned_by_key(prefix, unnamed, joined.keys, joined.values);
-        let name =
-            graph.name(joined.name.as_deref(), if left { "KSTREAM-LEFTJOIN-" } else { "KSTREAM-JOIN-" });
+        let name = graph.name(
+            joined.name.as_deref(),
+            if left {
+                "KSTREAM-LEFTJOIN-"
+            } else {
+                "KSTREAM-JOIN-"
+            },
+        );
         let view = Arc::clone(&table.view);
         let stores = view.stores();
         graph.note_final_results(joined.grace.is_some());
         let grace = joined.grace.map(|grace| {
             if !view.is_versioned() {
-                graph.problem(format!("`{name}` has a grace period, for which its table must be versioned"));
+                graph.problem(format!(
+                    "`{name}` has a grace period, for which its table must be versioned"
+                ));
             }
             if joined.name.is_none() {
                 graph.unnamed(&format!("the store {name}-Buffer"), "Joined::name");
@@ -64,7 +72,11 @@ impl<K: Datum, V: Datum> KStream<K, V> {
                 millis: millis(grace),
                 format: Format {
                     keys: needed(graph, stream.keys.clone(), &format!("the key of `{name}`")),
-                    values: needed(graph, stream.values.clone(), &format!("the value of `{name}`")),
+                    values: needed(
+                        graph,
+                        stream.values.clone(),
+                        &format!("the value of `{name}`"),
+                    ),
                     name: format!("{name}-Buffer").into(),
                 },
             }
@@ -76,7 +88,13 @@ impl<K: Datum, V: Datum> KStream<K, V> {
             cached: false,
         });
         let key_of = Arc::new(|key: Option<&K>, _: &V| key.cloned());
-        let make = table_lookup::lookup(LookupPlan { table: view, key_of, joiner, left, grace });
+        let make = table_lookup::lookup(LookupPlan {
+            table: view,
+            key_of,
+            joiner,
+            left,
+            grace,
+        });
         let node = graph.processor(&name, &[stream.node], make, Vec::from_iter(buffer));
         graph.connect(node, stores);
         graph.set_role(node, Role::Lookup);
@@ -120,7 +138,13 @@ impl<K: Datum, V: Datum> KStream<K, V> {
         // Java names both kinds so.
         let joined = self.then(
             "KSTREAM-LEFTJOIN-",
-            table_lookup::lookup(LookupPlan { table: view, key_of, joiner, left, grace: None }),
+            table_lookup::lookup(LookupPlan {
+                table: view,
+                key_of,
+                joiner,
+                left,
+                grace: None,
+            }),
         );
         if left {
             self.graph.keep_null_keys(joined.node);

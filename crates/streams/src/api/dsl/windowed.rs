@@ -55,11 +55,21 @@ impl FixedWindows {
         emit: Emit,
     ) -> Arc<WindowedTable<K, A>> {
         let (size, _, needed) = self.times();
-        let retention = materialized.options.retention_of_at_least(materialized.store_name(), needed);
-        let (format, spec) =
-            (materialized.format(graph), materialized.spec(graph, StoreKind::Window { retention }));
+        let retention = materialized
+            .options
+            .retention_of_at_least(materialized.store_name(), needed);
+        let (format, spec) = (
+            materialized.format(graph),
+            materialized.spec(graph, StoreKind::Window { retention }),
+        );
         graph.note_final_results(emit == Emit::OnClose);
-        Arc::new(WindowedTable { format, spec, size, emit, old_values: false.into() })
+        Arc::new(WindowedTable {
+            format,
+            spec,
+            size,
+            emit,
+            old_values: false.into(),
+        })
     }
 
     pub(super) fn operator<K: Datum, V: Datum, A: Datum>(
@@ -81,23 +91,36 @@ pub(super) fn session_table<K: Datum, A: Datum>(
     materialized: &Materialized<K, A>,
     emit: Emit,
 ) -> Arc<SessionTable<K, A>> {
-    let retention =
-        materialized.options.retention_of_at_least(materialized.store_name(), windows.gap + windows.grace);
-    let (format, spec) =
-        (materialized.format(graph), materialized.spec(graph, StoreKind::Session { retention }));
+    let retention = materialized
+        .options
+        .retention_of_at_least(materialized.store_name(), windows.gap + windows.grace);
+    let (format, spec) = (
+        materialized.format(graph),
+        materialized.spec(graph, StoreKind::Session { retention }),
+    );
     graph.note_final_results(emit == Emit::OnClose);
-    Arc::new(SessionTable { format, spec, emit, old_values: false.into() })
+    Arc::new(SessionTable {
+        format,
+        spec,
+        emit,
+        old_values: false.into(),
+    })
 }
 
 /// A user's function that merges two sessions, of which the first may be new.
-pub(super) fn merging<K, A>(merge: impl Fn(&K, A, A) -> A + Send + Sync + 'static) -> session::Merge<K, A> {
+pub(super) fn merging<K, A>(
+    merge: impl Fn(&K, A, A) -> A + Send + Sync + 'static,
+) -> session::Merge<K, A> {
     Arc::new(move |key: &K, one: Option<A>, other: A| match one {
         Some(one) => merge(key, one, other),
         None => other,
     })
 }
 
-pub(super) fn window_keys<K: Datum>(keys: Option<DynSerde<K>>, size: i64) -> Option<DynSerde<Windowed<K>>> {
+pub(super) fn window_keys<K: Datum>(
+    keys: Option<DynSerde<K>>,
+    size: i64,
+) -> Option<DynSerde<Windowed<K>>> {
     Some(Arc::new(TimeWindowed::with_millis(keys?, size)))
 }
 
@@ -109,7 +132,11 @@ impl Windowing for TimeWindows {
     type Stream<K: Datum, V: Datum> = WindowedStream<K, V>;
 
     fn apply<K: Datum, V: Datum>(self, grouped: GroupedStream<K, V>) -> WindowedStream<K, V> {
-        WindowedStream { grouped, windows: FixedWindows::Time(self), emit: Emit::default() }
+        WindowedStream {
+            grouped,
+            windows: FixedWindows::Time(self),
+            emit: Emit::default(),
+        }
     }
 }
 
@@ -117,7 +144,11 @@ impl Windowing for SlidingWindows {
     type Stream<K: Datum, V: Datum> = WindowedStream<K, V>;
 
     fn apply<K: Datum, V: Datum>(self, grouped: GroupedStream<K, V>) -> WindowedStream<K, V> {
-        WindowedStream { grouped, windows: FixedWindows::Sliding(self), emit: Emit::default() }
+        WindowedStream {
+            grouped,
+            windows: FixedWindows::Sliding(self),
+            emit: Emit::default(),
+        }
     }
 }
 
@@ -125,7 +156,11 @@ impl Windowing for SessionWindows {
     type Stream<K: Datum, V: Datum> = SessionStream<K, V>;
 
     fn apply<K: Datum, V: Datum>(self, grouped: GroupedStream<K, V>) -> SessionStream<K, V> {
-        SessionStream { grouped, windows: self, emit: Emit::default() }
+        SessionStream {
+            grouped,
+            windows: self,
+            emit: Emit::default(),
+        }
     }
 }
 
@@ -176,12 +211,20 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
     /// Sends one result for each window, when it takes no more records in.
     #[must_use]
     pub fn emit_on_close(self) -> Self {
-        Self { emit: Emit::OnClose, ..self }
+        Self {
+            emit: Emit::OnClose,
+            ..self
+        }
     }
 
     /// Counts the records of each key and window.
     pub fn count(&self, materialized: Materialized<K, i64>) -> KTable<Windowed<K>, i64> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), None, materialized.or_values(I64))
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(Counter),
+            None,
+            materialized.or_values(I64),
+        )
     }
 
     /// Combines the values of each key and window into one of the same type.
@@ -190,8 +233,15 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         reduce: impl Fn(V, &V) -> V + Send + Sync + 'static,
         mut materialized: Materialized<K, V>,
     ) -> KTable<Windowed<K>, V> {
-        materialized.values.get_or_insert_with(|| Arc::clone(&self.grouped.values));
-        self.fold("KSTREAM-REDUCE-", Arc::new(Reducer(reduce)), None, materialized)
+        materialized
+            .values
+            .get_or_insert_with(|| Arc::clone(&self.grouped.values));
+        self.fold(
+            "KSTREAM-REDUCE-",
+            Arc::new(Reducer(reduce)),
+            None,
+            materialized,
+        )
     }
 
     /// Combines the values of each key and window into an aggregate that begins with `start`.
@@ -201,7 +251,12 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         add: impl Fn(&K, &V, A) -> A + Send + Sync + 'static,
         materialized: Materialized<K, A>,
     ) -> KTable<Windowed<K>, A> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(FunctionAggregator { start, add }), None, materialized)
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(FunctionAggregator { start, add }),
+            None,
+            materialized,
+        )
     }
 
     /// As [`aggregate`](Self::aggregate), with a function that changes the aggregate. See
@@ -212,7 +267,12 @@ impl<K: Datum, V: Datum> WindowedStream<K, V> {
         add: impl Fn(&K, &V, &mut A) + Send + Sync + 'static,
         materialized: Materialized<K, A>,
     ) -> KTable<Windowed<K>, A> {
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(InPlaceAggregator { start, add }), None, materialized)
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(InPlaceAggregator { start, add }),
+            None,
+            materialized,
+        )
     }
 
     /// As [`aggregate_in_place`](Self::aggregate_in_place), but faster for hopping windows whose aggregates
@@ -274,13 +334,21 @@ impl<K: Datum, V: Datum> SessionStream<K, V> {
     /// Sends one result for each session, when it takes no more records in.
     #[must_use]
     pub fn emit_on_close(self) -> Self {
-        Self { emit: Emit::OnClose, ..self }
+        Self {
+            emit: Emit::OnClose,
+            ..self
+        }
     }
 
     /// Counts the records of each session.
     pub fn count(&self, materialized: Materialized<K, i64>) -> KTable<Windowed<K>, i64> {
         let merge = |_: &K, one: Option<i64>, other: i64| one.unwrap_or_default() + other;
-        self.fold("KSTREAM-AGGREGATE-", Arc::new(Counter), Arc::new(merge), materialized.or_values(I64))
+        self.fold(
+            "KSTREAM-AGGREGATE-",
+            Arc::new(Counter),
+            Arc::new(merge),
+            materialized.or_values(I64),
+        )
     }
 
     /// Combines the values of each session into one of the same type.
@@ -289,12 +357,19 @@ impl<K: Datum, V: Datum> SessionStream<K, V> {
         reduce: impl Fn(V, &V) -> V + Send + Sync + 'static,
         mut materialized: Materialized<K, V>,
     ) -> KTable<Windowed<K>, V> {
-        materialized.values.get_or_insert_with(|| Arc::clone(&self.grouped.values));
+        materialized
+            .values
+            .get_or_insert_with(|| Arc::clone(&self.grouped.values));
         let reduce = Arc::new(reduce);
         let shared = Arc::clone(&reduce);
         let merge = merging(move |_: &K, one: V, other: V| shared(one, &other));
         let reduce = move |one: V, other: &V| reduce(one, other);
-        self.fold("KSTREAM-REDUCE-", Arc::new(Reducer(reduce)), merge, materialized)
+        self.fold(
+            "KSTREAM-REDUCE-",
+            Arc::new(Reducer(reduce)),
+            merge,
+            materialized,
+        )
     }
 
     /// Combines the values of each session into an aggregate that begins with `start`. `merge` makes one aggregate of two

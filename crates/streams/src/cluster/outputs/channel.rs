@@ -32,8 +32,16 @@ enum Writer {
 impl Channel {
     /// Returns a channel that is still closed.
     pub(super) fn new(shared: &Shared, session: Session) -> Self {
-        let (cluster, committer) = (shared.producer.cluster.clone(), Admin::new(&shared.main.cluster));
-        Self { cluster, committer, session, writer: Writer::Closed }
+        let (cluster, committer) = (
+            shared.producer.cluster.clone(),
+            Admin::new(&shared.main.cluster),
+        );
+        Self {
+            cluster,
+            committer,
+            session,
+            writer: Writer::Closed,
+        }
     }
 
     /// `name` is that of the stream thread. No other one may have it.
@@ -42,7 +50,10 @@ impl Channel {
         let transactional_id = (guarantee == Guarantee::ExactlyOnce).then(|| name.to_owned());
         let producer = Producer::new(
             &self.cluster,
-            producer::Config { transactional_id, ..shared.producer.config.clone() },
+            producer::Config {
+                transactional_id,
+                ..shared.producer.config.clone()
+            },
         );
         self.writer = match guarantee {
             Guarantee::AtLeastOnce => {
@@ -91,7 +102,10 @@ impl Channel {
         Ok(())
     }
 
-    pub(super) async fn send_one(&mut self, record: &OutputRecord) -> Result<Delivery, client::Error> {
+    pub(super) async fn send_one(
+        &mut self,
+        record: &OutputRecord,
+    ) -> Result<Delivery, client::Error> {
         self.begin().await?;
         let headers = headers(record);
         let partition = self.partition(record).await?;
@@ -144,7 +158,13 @@ impl Channel {
     }
 
     async fn partition_count(&self, topic: &str) -> Result<usize, client::Error> {
-        Ok(self.cluster.topic(topic, OnUnknownTopic::Create).await?.partitions.len().max(1))
+        Ok(self
+            .cluster
+            .topic(topic, OnUnknownTopic::Create)
+            .await?
+            .partitions
+            .len()
+            .max(1))
     }
 
     /// Opens a transaction, unless one is open or none are used.
@@ -222,7 +242,9 @@ impl Channel {
 
 /// Why nothing is written while the session of a stream thread is not alive.
 pub(crate) fn lapsed() -> client::Error {
-    client::Error::Awaited { what: "a heartbeat that the group's coordinator accepts".to_owned() }
+    client::Error::Awaited {
+        what: "a heartbeat that the group's coordinator accepts".to_owned(),
+    }
 }
 
 #[inline]
@@ -231,7 +253,12 @@ pub(crate) fn headers(record: &OutputRecord) -> Vec<Header<'_>> {
         return Vec::new();
     }
     let headers = record.headers.iter();
-    headers.map(|(name, value)| Header { key: name.as_bytes(), value: value.as_deref() }).collect()
+    headers
+        .map(|(name, value)| Header {
+            key: name.as_bytes(),
+            value: value.as_deref(),
+        })
+        .collect()
 }
 
 pub(crate) fn to_send<'a>(

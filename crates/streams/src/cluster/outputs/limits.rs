@@ -24,7 +24,12 @@ pub(super) struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         // One hour is the default since Kafka 4.0.
-        Self { needs_key: None, max_bytes: None, max_before: i64::MAX, max_after: 3_600_000 }
+        Self {
+            needs_key: None,
+            max_bytes: None,
+            max_before: i64::MAX,
+            max_after: 3_600_000,
+        }
     }
 }
 
@@ -62,7 +67,13 @@ impl Limits {
     }
 
     /// Judges a record with `size` bytes. The broker has its own clock, so no timestamp is certainly refused.
-    pub(super) fn judge(&self, record: &OutputRecord, size: usize, is_compressed: bool, now: i64) -> Verdict {
+    pub(super) fn judge(
+        &self,
+        record: &OutputRecord,
+        size: usize,
+        is_compressed: bool,
+        now: i64,
+    ) -> Verdict {
         /// The default of `max.message.bytes`, about.
         const USUAL_MAX_BYTES: usize = 1 << 20;
         if record.key.is_none() && self.needs_key == Some(true) {
@@ -75,7 +86,11 @@ impl Limits {
             || size + OVERHEAD > self.max_bytes.unwrap_or(USUAL_MAX_BYTES)
             || now.saturating_sub(record.timestamp) > self.max_before
             || record.timestamp.saturating_sub(now) > self.max_after;
-        if is_doubtful { Verdict::Doubtful } else { Verdict::Acceptable }
+        if is_doubtful {
+            Verdict::Doubtful
+        } else {
+            Verdict::Acceptable
+        }
     }
 }
 
@@ -98,11 +113,26 @@ mod tests {
     #[test]
     fn only_what_is_certain_is_refused_without_the_broker() {
         let values = ["compact,delete", "1000", "CreateTime", "50", "10"];
-        let strict = Limits::of(|key| Some(values[Limits::KEYS.iter().position(|known| *known == key)?]));
+        let strict =
+            Limits::of(|key| Some(values[Limits::KEYS.iter().position(|known| *known == key)?]));
         for (limits, has_key, size, is_compressed, timestamp, expected) in [
             (strict, true, 10, false, 100, Acceptable),
-            (strict, false, 10, false, 100, Refused(ErrorCode::INVALID_RECORD)),
-            (strict, true, 1001, false, 100, Refused(ErrorCode::MESSAGE_TOO_LARGE)),
+            (
+                strict,
+                false,
+                10,
+                false,
+                100,
+                Refused(ErrorCode::INVALID_RECORD),
+            ),
+            (
+                strict,
+                true,
+                1001,
+                false,
+                100,
+                Refused(ErrorCode::MESSAGE_TOO_LARGE),
+            ),
             (strict, true, 1001, true, 100, Doubtful),
             (strict, true, 999, false, 100, Doubtful),
             (strict, true, 10, false, 49, Doubtful),
@@ -119,7 +149,11 @@ mod tests {
                 value: None,
                 headers,
             };
-            assert_eq!(limits.judge(&record, size, is_compressed, 100), expected, "{record:?} {size}");
+            assert_eq!(
+                limits.judge(&record, size, is_compressed, 100),
+                expected,
+                "{record:?} {size}"
+            );
         }
     }
 }

@@ -12,8 +12,12 @@ use client::{
 };
 use std::{collections::BTreeMap, time::Duration};
 
-pub(super) const CONSUMER_PREFIXES: [&str; 4] =
-    ["consumer.", "main.consumer.", "restore.consumer.", "global.consumer."];
+pub(super) const CONSUMER_PREFIXES: [&str; 4] = [
+    "consumer.",
+    "main.consumer.",
+    "restore.consumer.",
+    "global.consumer.",
+];
 
 /// Others wait this long for the end of a dead instance's transaction.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,7 +52,8 @@ pub(crate) struct Client<C> {
 }
 
 /// Applies properties to the settings of connections and of one kind of client.
-type Apply<C> = fn(&Properties, &mut client::Config, &mut C) -> Result<Vec<Warning>, properties::Error>;
+type Apply<C> =
+    fn(&Properties, &mut client::Config, &mut C) -> Result<Vec<Warning>, properties::Error>;
 
 struct Resolver<'a> {
     cluster: &'a client::Config,
@@ -68,7 +73,8 @@ impl Clients {
             // The default depends on `max.request.size`, and follows below.
             buffer_memory: usize::MAX,
             linger: Duration::from_millis(if exactly_once { 5 } else { 100 }),
-            transaction_timeout: TRANSACTION_TIMEOUT.max(config.commit_interval().saturating_mul(2)),
+            transaction_timeout: TRANSACTION_TIMEOUT
+                .max(config.commit_interval().saturating_mul(2)),
             ..producer::Config::default()
         };
         let consumer = consumer::Config {
@@ -81,14 +87,21 @@ impl Clients {
             prefetch: share(CONSUMER_MEMORY),
             ..consumer::Config::default()
         };
-        let global = consumer::Config { prefetch: MIN_CLIENT_MEMORY, ..consumer.clone() };
+        let global = consumer::Config {
+            prefetch: MIN_CLIENT_MEMORY,
+            ..consumer.clone()
+        };
         // A task that opens must not wait for a fetch of the standbys, which may have nothing to read.
         let restore = consumer::Config {
             max_wait: Duration::from_millis(100),
             prefetch: 2 * MIN_CLIENT_MEMORY,
             ..consumer.clone()
         };
-        let mut resolver = Resolver { cluster: &config.cluster, given, notices };
+        let mut resolver = Resolver {
+            cluster: &config.cluster,
+            given,
+            notices,
+        };
         let connections: Apply<()> = |properties, cluster, ()| properties.apply(cluster);
         let mut consumer_of = |prefix, defaults| {
             resolver.client(
@@ -121,7 +134,8 @@ impl Clients {
         };
         let producer = &mut clients.producer.config;
         if producer.buffer_memory == usize::MAX {
-            producer.buffer_memory = share(PRODUCER_MEMORY).max(producer.max_request_size.saturating_mul(2));
+            producer.buffer_memory =
+                share(PRODUCER_MEMORY).max(producer.max_request_size.saturating_mul(2));
         }
         if exactly_once {
             clients.check_exactly_once(config.commit_interval())?;
@@ -131,11 +145,18 @@ impl Clients {
 
     fn check_exactly_once(&self, commit_interval: Duration) -> Result<(), Refusal> {
         let refuse = |key, value: &str, needs: &str| {
-            Err(Refusal::new(key, value, format!("`processing.guarantee=exactly_once_v2` needs {needs}")))
+            Err(Refusal::new(
+                key,
+                value,
+                format!("`processing.guarantee=exactly_once_v2` needs {needs}"),
+            ))
         };
         let producer = &self.producer.config;
         if producer.transaction_timeout <= commit_interval {
-            let needs = format!("more than `commit.interval.ms`, which is {}", commit_interval.as_millis());
+            let needs = format!(
+                "more than `commit.interval.ms`, which is {}",
+                commit_interval.as_millis()
+            );
             return refuse(
                 "transaction.timeout.ms",
                 &producer.transaction_timeout.as_millis().to_string(),
@@ -143,7 +164,15 @@ impl Clients {
             );
         }
         if producer.acks != Acks::All {
-            return refuse("acks", if producer.acks == Acks::None { "0" } else { "1" }, "`all`");
+            return refuse(
+                "acks",
+                if producer.acks == Acks::None {
+                    "0"
+                } else {
+                    "1"
+                },
+                "`all`",
+            );
         }
         if !producer.idempotent {
             return refuse("enable.idempotence", "false", "`true`");
@@ -159,7 +188,10 @@ impl Clients {
             );
         }
         let consumers = [&self.main, &self.restore, &self.global];
-        if consumers.iter().any(|consumer| consumer.config.isolation != IsolationLevel::ReadCommitted) {
+        if consumers
+            .iter()
+            .any(|consumer| consumer.config.isolation != IsolationLevel::ReadCommitted)
+        {
             return refuse("isolation.level", "read_uncommitted", "`read_committed`");
         }
         Ok(())
@@ -175,7 +207,10 @@ impl Resolver<'_> {
         apply: Apply<C>,
     ) -> Result<Client<C>, Refusal> {
         let (cluster, is_own) = self.apply(prefixes, policy, &mut config, apply)?;
-        Ok(Client { cluster: is_own.then_some(cluster), config })
+        Ok(Client {
+            cluster: is_own.then_some(cluster),
+            config,
+        })
     }
 
     /// Applies the settings without a prefix, and over them those with each of `prefixes`. Returns the settings of

@@ -11,16 +11,24 @@ const JAVA_CLASS: &str = "Java classes cannot be loaded; remove it";
 pub(super) static POLICY: LazyLock<Policy> = LazyLock::new(|| {
     // Without a prefix, a setting counts for each client that has it. Of two rules for a key, the later one wins.
     let unprefixed = producer_policy().clone().obey(consumer_policy().obeyed());
-    let mut policy = unprefixed.include("", &consumer_overrides()).include("", &producer_overrides());
+    let mut policy = unprefixed
+        .include("", &consumer_overrides())
+        .include("", &producer_overrides());
     let consumer = consumer_policy().clone().include("", &consumer_overrides());
     for prefix in CONSUMER_PREFIXES {
         policy = policy.include(prefix, &consumer);
     }
     policy
-        .include("producer.", &producer_policy().clone().include("", &producer_overrides()))
+        .include(
+            "producer.",
+            &producer_policy().clone().include("", &producer_overrides()),
+        )
         .include("admin.", admin_policy())
         .without_effect(
-            ["restore.consumer.auto.offset.reset", "global.consumer.auto.offset.reset"],
+            [
+                "restore.consumer.auto.offset.reset",
+                "global.consumer.auto.offset.reset",
+            ],
             "changelogs and global tables are always read from their beginning",
         )
         .include("", &application())
@@ -41,8 +49,14 @@ fn consumer_overrides() -> Policy {
             ],
             "offsets are committed with the results, as `commit.interval.ms` says",
         )
-        .without_effect(["allow.auto.create.topics"], "source topics are never created")
-        .without_effect(["max.poll.records"], "`buffered.records.per.partition` limits the records in memory")
+        .without_effect(
+            ["allow.auto.create.topics"],
+            "source topics are never created",
+        )
+        .without_effect(
+            ["max.poll.records"],
+            "`buffered.records.per.partition` limits the records in memory",
+        )
         .without_effect(
             [
                 "group.instance.id",
@@ -61,7 +75,10 @@ fn consumer_overrides() -> Policy {
 fn producer_overrides() -> Policy {
     let reason = "joins and state stores need the default partitioning by key; remove it";
     Policy::new()
-        .without_effect(["transactional.id"], "each thread has a transactional id of its own")
+        .without_effect(
+            ["transactional.id"],
+            "each thread has a transactional id of its own",
+        )
         .refuse(["partitioner.class"], reason)
         .refuse_unless("partitioner", &["murmur2_random"], reason)
         .refuse_unless("partitioner.ignore.keys", &["false"], reason)

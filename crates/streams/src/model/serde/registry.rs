@@ -72,9 +72,14 @@ impl SchemaRegistry {
     pub fn with_settings<'a>(
         settings: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, SchemaError> {
-        let url = std::env::var("MAINSTEM_REGISTRY_URL").ok().filter(|url| !url.is_empty());
+        let url = std::env::var("MAINSTEM_REGISTRY_URL")
+            .ok()
+            .filter(|url| !url.is_empty());
         let mut settings: Vec<(&str, &str)> = settings.into_iter().collect();
-        if !settings.iter().any(|(key, _)| matches!(*key, "schema.registry.url" | "url")) {
+        if !settings
+            .iter()
+            .any(|(key, _)| matches!(*key, "schema.registry.url" | "url"))
+        {
             settings.push(("schema.registry.url", url.as_deref().unwrap_or(DEFAULT_URL)));
         }
         let policy = Config::policy().refuse(
@@ -90,7 +95,8 @@ impl SchemaRegistry {
         let notices = policy.review(settings.iter().copied());
         let notices = notices.map_err(|refusals| Error::Setting(refusals.to_string()))?;
         let config = Config::read(settings)?;
-        let config = config.ok_or_else(|| Error::Setting("`schema.registry.url` is empty".to_owned()))?;
+        let config =
+            config.ok_or_else(|| Error::Setting("`schema.registry.url` is empty".to_owned()))?;
         for notice in notices.iter().chain(config.notices()) {
             tracing::warn!("{notice}");
         }
@@ -103,7 +109,11 @@ impl SchemaRegistry {
 
     /// Keeps schemas in this process, for tests.
     pub fn in_memory() -> Self {
-        Self { registry: Arc::new(Memory::default()), timeout: DEFAULT_TIMEOUT, bytes_with_length: None }
+        Self {
+            registry: Arc::new(Memory::default()),
+            timeout: DEFAULT_TIMEOUT,
+            bytes_with_length: None,
+        }
     }
 
     /// Sets how long a registry that is down is retried before the task begins again from its last commit. Default: 2 minutes.
@@ -116,21 +126,29 @@ impl SchemaRegistry {
     /// data format 2 wrote it. Confluent's serializers write none.
     #[must_use]
     pub fn bytes_with_length(self) -> Self {
-        Self { bytes_with_length: Some(true), ..self }
+        Self {
+            bytes_with_length: Some(true),
+            ..self
+        }
     }
 
     /// Makes serdes that know that such a key or value has no length. Others fail at a record that fits both forms.
     #[must_use]
     pub fn bytes_without_length(self) -> Self {
-        Self { bytes_with_length: Some(false), ..self }
+        Self {
+            bytes_with_length: Some(false),
+            ..self
+        }
     }
 
     /// Returns a serde that writes with this Avro schema. Records of other versions are resolved against it.
     pub fn avro<T>(&self, schema: &str) -> Result<SchemaSerde<T>, SchemaError> {
         let reader = Avro::parse(schema, [], Style::default())?;
         let mut serde = self.serde(Format::Avro, Some(schema));
-        serde.reader =
-            Some((Arc::clone(reader.schema()), Arc::new(self.codec(Format::Avro).with_reader(reader))));
+        serde.reader = Some((
+            Arc::clone(reader.schema()),
+            Arc::new(self.codec(Format::Avro).with_reader(reader)),
+        ));
         Ok(serde)
     }
 
@@ -158,7 +176,13 @@ impl SchemaRegistry {
         mapping.ignore_default_for_nullables = true;
         mapping.bytes_with_length = self.bytes_with_length == Some(true);
         mapping.bytes_without_length = self.bytes_with_length == Some(false);
-        Codec::new(Arc::clone(&self.registry), format, false, Options::default()).with_mapping(mapping)
+        Codec::new(
+            Arc::clone(&self.registry),
+            format,
+            false,
+            Options::default(),
+        )
+        .with_mapping(mapping)
     }
 
     fn serde<T>(&self, format: Format, text: Option<&str>) -> SchemaSerde<T> {
@@ -238,29 +262,49 @@ impl<T> SchemaSerde<T> {
     /// Uses the subject `TOPIC-key` in place of `TOPIC-value`.
     #[must_use]
     pub fn for_keys(self) -> Self {
-        Self { subject: Subject::OfTopic("key"), writers: Arc::default(), ..self }
+        Self {
+            subject: Subject::OfTopic("key"),
+            writers: Arc::default(),
+            ..self
+        }
     }
 
     /// Uses one subject for all topics. With the name of the record, this is `RecordNameStrategy`.
     #[must_use]
     pub fn subject(self, subject: &str) -> Self {
-        Self { subject: Subject::Fixed(subject.into()), writers: Arc::default(), ..self }
+        Self {
+            subject: Subject::Fixed(subject.into()),
+            writers: Arc::default(),
+            ..self
+        }
     }
 
     /// Requires that the subject has the schema already (`auto.register.schemas=false`).
     #[must_use]
     pub fn without_registering(self) -> Self {
-        Self { registers: false, writers: Arc::default(), ..self }
+        Self {
+            registers: false,
+            writers: Arc::default(),
+            ..self
+        }
     }
 
     /// Makes sinks name the schema by its GUID in a header, as Confluent's `HeaderSchemaIdSerializer` does.
     #[must_use]
     pub fn id_in_header(self) -> Self {
-        Self { has_id_in_header: true, ..self }
+        Self {
+            has_id_in_header: true,
+            ..self
+        }
     }
 
     fn writer(&self, topic: &str) -> Result<Writer, Error> {
-        if let Some(writer) = self.writers.read().unwrap_or_else(PoisonError::into_inner).get(topic) {
+        if let Some(writer) = self
+            .writers
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(topic)
+        {
             return Ok(writer.clone());
         }
         let subject = match &self.subject {
@@ -276,30 +320,45 @@ impl<T> SchemaSerde<T> {
         registry.check_writable(id)?;
         let found = registry.schema(id)?.format;
         if found != self.format {
-            return Err(Error::Schema(format!("the subject `{subject}` has {found}, not {}", self.format)));
+            return Err(Error::Schema(format!(
+                "the subject `{subject}` has {found}, not {}",
+                self.format
+            )));
         }
-        let schema = (self.format != Format::Json).then(|| self.codec.schema(id)).transpose()?;
+        let schema = (self.format != Format::Json)
+            .then(|| self.codec.schema(id))
+            .transpose()?;
         let mut writers = self.writers.write().unwrap_or_else(PoisonError::into_inner);
-        Ok(writers.entry(topic.to_owned()).or_insert(Writer { id, schema }).clone())
+        Ok(writers
+            .entry(topic.to_owned())
+            .or_insert(Writer { id, schema })
+            .clone())
     }
 }
 
 impl<T: Serialize + DeserializeOwned + Datum> Serde<T> for SchemaSerde<T> {
     fn serialize(&self, topic: &str, value: &T) -> Result<Bytes, SerdeError> {
-        let Writer { id, schema } = self.registry.retry(|| self.writer(topic)).map_err(Unavailable::new)?;
+        let Writer { id, schema } = self
+            .registry
+            .retry(|| self.writer(topic))
+            .map_err(Unavailable::new)?;
         let Some(schema) = schema else {
             let mut bytes = [&[0][..], &id.to_be_bytes()].concat();
             serde_json::to_writer(&mut bytes, value)?;
             return Ok(bytes.into());
         };
         let value = typed::to_value(value, &schema)?;
-        Ok(self.registry.retry(|| self.codec.encode_with(id, &value)).map_err(classify)?.into())
+        Ok(self
+            .registry
+            .retry(|| self.codec.encode_with(id, &value))
+            .map_err(classify)?
+            .into())
     }
 
     fn deserialize(&self, _topic: &str, bytes: &Bytes) -> Result<T, SerdeError> {
         if self.format == Format::Json {
-            let (_, json) =
-                SchemaId::split(bytes).ok_or("the record does not begin with the id of a schema")?;
+            let (_, json) = SchemaId::split(bytes)
+                .ok_or("the record does not begin with the id of a schema")?;
             return Ok(serde_json::from_slice(json)?);
         }
         let mut refusal = None;
@@ -314,10 +373,14 @@ impl<T: Serialize + DeserializeOwned + Datum> Serde<T> for SchemaSerde<T> {
             });
         }
         // The type may take what the schema cannot, through `Option` or `#[serde(default)]`.
-        let data = self.registry.retry(|| self.codec.decode(bytes)).map_err(classify)?;
+        let data = self
+            .registry
+            .retry(|| self.codec.decode(bytes))
+            .map_err(classify)?;
         let writer = data.schema.ok_or("the record has no schema")?;
         let reader = self.reader.as_ref().map(|(reader, _)| &**reader);
-        Ok(typed::from_value(&data.value, &writer, reader).map_err(|error| refusal.unwrap_or(error))?)
+        Ok(typed::from_value(&data.value, &writer, reader)
+            .map_err(|error| refusal.unwrap_or(error))?)
     }
 
     fn has_schema_id(&self) -> bool {
@@ -325,8 +388,9 @@ impl<T: Serialize + DeserializeOwned + Datum> Serde<T> for SchemaSerde<T> {
     }
 
     fn split_schema_id(&self, bytes: &Bytes) -> Result<Option<(Bytes, Bytes)>, SerdeError> {
-        let split =
-            self.has_id_in_header.then(|| self.registry.retry(|| self.codec.move_id_to_header(bytes)));
+        let split = self
+            .has_id_in_header
+            .then(|| self.registry.retry(|| self.codec.move_id_to_header(bytes)));
         Ok(split.transpose().map_err(Unavailable::new)?)
     }
 }
@@ -356,6 +420,9 @@ impl<T> Clone for SchemaSerde<T> {
 impl<T> fmt::Debug for SchemaSerde<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = f.debug_struct("SchemaSerde");
-        fields.field("format", &self.format).field("subject", &self.subject).finish_non_exhaustive()
+        fields
+            .field("format", &self.format)
+            .field("subject", &self.subject)
+            .finish_non_exhaustive()
     }
 }

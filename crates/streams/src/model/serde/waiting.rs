@@ -1,7 +1,10 @@
 //! Tells the instance that a serde on one of its threads waits for a service.
 //!
 //! Serdes are synchronous and know nothing of the instance, so the link is a property of the thread.
-#![cfg_attr(not(feature = "registry"), allow(dead_code, reason = "only the serdes of a registry wait"))]
+#![cfg_attr(
+    not(feature = "registry"),
+    allow(dead_code, reason = "only the serdes of a registry wait")
+)]
 
 use std::{
     cell::{Cell, RefCell},
@@ -68,7 +71,9 @@ pub(super) struct Waiting {
 impl Waiting {
     pub(super) fn begin() -> Self {
         set_waiting(true);
-        Self { since: Instant::now() }
+        Self {
+            since: Instant::now(),
+        }
     }
 }
 
@@ -81,7 +86,9 @@ impl Drop for Waiting {
 /// Blocks the thread for a time, but not the other tasks of its runtime. Returns `false` as soon as its instance stops.
 pub(super) fn pause(time: Duration) -> bool {
     match Handle::try_current() {
-        Ok(handle) if handle.runtime_flavor() == RuntimeFlavor::MultiThread => block_in_place(|| sleep(time)),
+        Ok(handle) if handle.runtime_flavor() == RuntimeFlavor::MultiThread => {
+            block_in_place(|| sleep(time))
+        }
         _ => sleep(time),
     }
 }

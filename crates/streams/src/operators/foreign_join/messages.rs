@@ -45,7 +45,11 @@ impl<V> SubscriptionResponse<V> {
 
 /// A version byte whose highest bit says that the hash is missing, and the hash.
 fn put_hash(bytes: &mut BytesMut, version: u8, hash: Option<&Hash>, between: &[u8]) {
-    bytes.put_u8(if hash.is_some() { version } else { version | 0x80 });
+    bytes.put_u8(if hash.is_some() {
+        version
+    } else {
+        version | 0x80
+    });
     bytes.put_slice(between);
     bytes.put_slice(hash.map_or(&[], Hash::as_slice));
 }
@@ -54,12 +58,20 @@ fn take_hash(bytes: &Bytes, version: u8, at: usize) -> Result<(Option<Hash>, Byt
     let too_short = || SerdeError::from("a message of a foreign-key join is too short");
     let first = *bytes.first().ok_or_else(too_short)?;
     if first & 0x7f != version {
-        return Err(
-            format!("a message of a foreign-key join has the unknown version {}", first & 0x7f).into()
-        );
+        return Err(format!(
+            "a message of a foreign-key join has the unknown version {}",
+            first & 0x7f
+        )
+        .into());
     }
     if first & 0x80 != 0 {
-        return Ok((None, bytes.get(at..).map(|_| bytes.slice(at..)).ok_or_else(too_short)?));
+        return Ok((
+            None,
+            bytes
+                .get(at..)
+                .map(|_| bytes.slice(at..))
+                .ok_or_else(too_short)?,
+        ));
     }
     let hash = bytes.get(at..at + 16).ok_or_else(too_short)?.try_into()?;
     Ok((Some(hash), bytes.slice(at + 16..)))
@@ -75,7 +87,12 @@ pub(crate) struct SubscriptionSerde<K> {
 impl<K: 'static> Serde<Subscription<K>> for SubscriptionSerde<K> {
     fn serialize(&self, _topic: &str, value: &Subscription<K>) -> Result<Bytes, SerdeError> {
         let mut bytes = BytesMut::new();
-        put_hash(&mut bytes, 1, value.hash.as_ref(), &[value.instruction as u8]);
+        put_hash(
+            &mut bytes,
+            1,
+            value.hash.as_ref(),
+            &[value.instruction as u8],
+        );
         bytes.put_slice(&self.keys.serialize(&self.topic, &value.key)?);
         bytes.put_i32(value.partition);
         Ok(bytes.freeze())
@@ -88,11 +105,22 @@ impl<K: 'static> Serde<Subscription<K>> for SubscriptionSerde<K> {
             1 => Instruction::DeleteAndAnswer,
             2 => Instruction::AnswerAlways,
             3 => Instruction::AnswerValue,
-            other => return Err(format!("a subscription has the unknown instruction {other}").into()),
+            other => {
+                return Err(format!("a subscription has the unknown instruction {other}").into());
+            }
         };
-        let (key, partition) = rest.split_last_chunk::<4>().ok_or("a subscription is too short")?;
-        let key = self.keys.deserialize(&self.topic, &rest.slice(..key.len()))?;
-        Ok(Subscription { hash, instruction, key, partition: i32::from_be_bytes(*partition) })
+        let (key, partition) = rest
+            .split_last_chunk::<4>()
+            .ok_or("a subscription is too short")?;
+        let key = self
+            .keys
+            .deserialize(&self.topic, &rest.slice(..key.len()))?;
+        Ok(Subscription {
+            hash,
+            instruction,
+            key,
+            partition: i32::from_be_bytes(*partition),
+        })
     }
 }
 
@@ -100,7 +128,11 @@ impl<K: 'static> Serde<Subscription<K>> for SubscriptionSerde<K> {
 pub(crate) struct ResponseSerde<V>(pub(crate) DynSerde<V>);
 
 impl<V: 'static> Serde<SubscriptionResponse<V>> for ResponseSerde<V> {
-    fn serialize(&self, topic: &str, response: &SubscriptionResponse<V>) -> Result<Bytes, SerdeError> {
+    fn serialize(
+        &self,
+        topic: &str,
+        response: &SubscriptionResponse<V>,
+    ) -> Result<Bytes, SerdeError> {
         let mut bytes = BytesMut::new();
         put_hash(&mut bytes, 0, response.hash.as_ref(), &[]);
         if let Some(value) = &response.value {
@@ -109,11 +141,23 @@ impl<V: 'static> Serde<SubscriptionResponse<V>> for ResponseSerde<V> {
         Ok(bytes.freeze())
     }
 
-    fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<SubscriptionResponse<V>, SerdeError> {
+    fn deserialize(
+        &self,
+        topic: &str,
+        bytes: &Bytes,
+    ) -> Result<SubscriptionResponse<V>, SerdeError> {
         let (hash, rest) = take_hash(bytes, 0, 1)?;
         // As in Java, an empty value is no value.
-        let value = if rest.is_empty() { None } else { Some(self.0.deserialize(topic, &rest)?) };
-        Ok(SubscriptionResponse { hash, value, partition: -1 })
+        let value = if rest.is_empty() {
+            None
+        } else {
+            Some(self.0.deserialize(topic, &rest)?)
+        };
+        Ok(SubscriptionResponse {
+            hash,
+            value,
+            partition: -1,
+        })
     }
 }
 
@@ -129,14 +173,22 @@ pub(super) fn murmur3(bytes: &[u8]) -> Hash {
         h ^ (h >> 33)
     };
     let word = |bytes: &[u8]| {
-        bytes.iter().take(8).enumerate().fold(0, |word, (at, byte)| word | u64::from(*byte) << (8 * at))
+        bytes
+            .iter()
+            .take(8)
+            .enumerate()
+            .fold(0, |word, (at, byte)| word | u64::from(*byte) << (8 * at))
     };
     let (mut h1, mut h2) = (104_729_u64, 104_729_u64);
     let (blocks, tail) = bytes.as_chunks::<16>();
     for block in blocks {
-        h1 = (h1 ^ mix1(word(&block[..8]))).rotate_left(27).wrapping_add(h2);
+        h1 = (h1 ^ mix1(word(&block[..8])))
+            .rotate_left(27)
+            .wrapping_add(h2);
         h1 = h1.wrapping_mul(5).wrapping_add(0x52dc_e729);
-        h2 = (h2 ^ mix2(word(&block[8..]))).rotate_left(31).wrapping_add(h1);
+        h2 = (h2 ^ mix2(word(&block[8..])))
+            .rotate_left(31)
+            .wrapping_add(h1);
         h2 = h2.wrapping_mul(5).wrapping_add(0x3849_5ab5);
     }
     h2 ^= mix2(word(tail.get(8..).unwrap_or_default()));
@@ -169,7 +221,10 @@ mod tests {
 
     #[test]
     fn broken_messages_are_errors() {
-        let serde = SubscriptionSerde { keys: Arc::new(crate::serde::Str), topic: Arc::default() };
+        let serde = SubscriptionSerde {
+            keys: Arc::new(crate::serde::Str),
+            topic: Arc::default(),
+        };
         let whole = Subscription {
             hash: Some([7; 16]),
             instruction: Instruction::AnswerValue,
@@ -179,7 +234,10 @@ mod tests {
         let bytes = serde.serialize("", &whole).unwrap();
         assert_eq!(serde.deserialize("", &bytes).unwrap().key, "key");
         for end in 0..22 {
-            assert!(serde.deserialize("", &bytes.slice(..end)).is_err(), "{end} bytes");
+            assert!(
+                serde.deserialize("", &bytes.slice(..end)).is_err(),
+                "{end} bytes"
+            );
         }
     }
 }

@@ -40,14 +40,26 @@ struct Declaration<K, V> {
 
 impl<K, V> Clone for Declaration<K, V> {
     fn clone(&self) -> Self {
-        Self { format: self.format.clone(), kind: self.kind, logged: self.logged }
+        Self {
+            format: self.format.clone(),
+            kind: self.kind,
+            logged: self.logged,
+        }
     }
 }
 
 impl<K: Datum, V: Datum> Declaration<K, V> {
     fn new(name: &str, keys: impl Serde<K>, values: impl Serde<V>, kind: StoreKind) -> Self {
-        let format = Format { name: name.into(), keys: Arc::new(keys), values: Arc::new(values) };
-        Self { format, kind, logged: true }
+        let format = Format {
+            name: name.into(),
+            keys: Arc::new(keys),
+            values: Arc::new(values),
+        };
+        Self {
+            format,
+            kind,
+            logged: true,
+        }
     }
 
     fn find(&self, engine: &Engine) -> Result<StoreId, Failure> {
@@ -65,7 +77,11 @@ impl<K: Datum, V: Datum> Declaration<K, V> {
     {
         let format = self.format.clone();
         let read = move |entry: StoredEntry| {
-            Ok(item(format.read_key(&entry.key)?, &entry, format.read_value(&entry.value)?))
+            Ok(item(
+                format.read_key(&entry.key)?,
+                &entry,
+                format.read_value(&entry.value)?,
+            ))
         };
         let (name, kind) = (Arc::clone(&self.format.name), self.kind);
         Entries {
@@ -110,12 +126,24 @@ macro_rules! store {
             /// Keeps no changelog. The state is lost with the machine.
             #[must_use]
             pub fn without_changelog(self) -> Self {
-                Self(Declaration { logged: false, ..self.0 })
+                Self(Declaration {
+                    logged: false,
+                    ..self.0
+                })
             }
 
             pub(crate) fn spec(&self) -> StoreSpec {
-                let Declaration { format, kind, logged } = &self.0;
-                StoreSpec { name: Arc::clone(&format.name), kind: *kind, logged: *logged, cached: false }
+                let Declaration {
+                    format,
+                    kind,
+                    logged,
+                } = &self.0;
+                StoreSpec {
+                    name: Arc::clone(&format.name),
+                    kind: *kind,
+                    logged: *logged,
+                    cached: false,
+                }
             }
         }
     };
@@ -144,14 +172,24 @@ impl<K: Datum, V: Datum> Store<K, V> {
             let format = &self.0.format;
             if let Ok(global) = engine.globals.find(&format.name) {
                 let bytes = engine.globals.get(global, &format.key(key)?)?;
-                return bytes.map(|bytes| Ok(format.read_stamped(&bytes)?.value)).transpose();
+                return bytes
+                    .map(|bytes| Ok(format.read_stamped(&bytes)?.value))
+                    .transpose();
             }
             let id = self.0.find(engine)?;
             if engine.stores.kind(id) != StoreKind::Plain {
-                let found = KeyValues { id, format: format.clone() }.get(&engine.stores, key)?;
+                let found = KeyValues {
+                    id,
+                    format: format.clone(),
+                }
+                .get(&engine.stores, key)?;
                 return Ok(found.map(|found| found.value));
             }
-            engine.stores.get(id, &format.key(key)?)?.map(|bytes| format.read_value(&bytes)).transpose()
+            engine
+                .stores
+                .get(id, &format.key(key)?)?
+                .map(|bytes| format.read_value(&bytes))
+                .transpose()
         })
     }
 
@@ -168,7 +206,13 @@ impl<K: Datum, V: Datum> Store<K, V> {
                 let value = value.map(|value| format.value(value)).transpose()?;
                 return engine.put(id, &format.key(key)?, value);
             }
-            let (table, timestamp) = (KeyValues { id, format: format.clone() }, engine.current.timestamp);
+            let (table, timestamp) = (
+                KeyValues {
+                    id,
+                    format: format.clone(),
+                },
+                engine.current.timestamp,
+            );
             if table.put(engine, key, value, timestamp)? == Put::TooLate {
                 engine.drop_late(engine.stores.latest_time(id))?;
             }
@@ -206,7 +250,9 @@ impl<K: Datum, V: Datum> Store<K, V> {
 
     /// Iterates over the entries whose serialized keys begin with these bytes.
     pub fn prefix(&self, prefix: impl AsRef<[u8]>) -> Entries<(K, V)> {
-        self.select(Ok(KeyRange::prefix(Bytes::copy_from_slice(prefix.as_ref()))))
+        self.select(Ok(KeyRange::prefix(Bytes::copy_from_slice(
+            prefix.as_ref(),
+        ))))
     }
 
     fn select(&self, keys: Result<KeyRange, Failure>) -> Entries<(K, V)> {
@@ -223,8 +269,20 @@ store!(WindowStore);
 
 impl<K: Datum, V: Datum> WindowStore<K, V> {
     /// Declares a store that keeps a window while its start is less than `retention` before the latest start in it.
-    pub fn new(name: &str, keys: impl Serde<K>, values: impl Serde<V>, retention: Duration) -> Self {
-        Self(Declaration::new(name, keys, values, StoreKind::Window { retention: millis(retention) }))
+    pub fn new(
+        name: &str,
+        keys: impl Serde<K>,
+        values: impl Serde<V>,
+        retention: Duration,
+    ) -> Self {
+        Self(Declaration::new(
+            name,
+            keys,
+            values,
+            StoreKind::Window {
+                retention: millis(retention),
+            },
+        ))
     }
 
     /// The value of the window that has this start.
@@ -234,8 +292,12 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
         key: &K,
         start: i64,
     ) -> Result<Option<V>, BoxError> {
-        context
-            .read(|engine| Ok(self.open(engine)?.get(&engine.stores, key, start)?.map(|found| found.value)))
+        context.read(|engine| {
+            Ok(self
+                .open(engine)?
+                .get(&engine.stores, key, start)?
+                .map(|found| found.value))
+        })
     }
 
     /// Sets the value of a window, or deletes it. A value for a window that has expired counts as a
@@ -251,9 +313,17 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
             check(Window { start, end: start })?;
             let (store, timestamp) = (self.open(engine)?, engine.current.timestamp);
             let key = store.format.keyed(key)?;
-            store.put(engine, &key, start, value.map(|value| ValueAndTimestamp { value, timestamp }))?;
+            store.put(
+                engine,
+                &key,
+                start,
+                value.map(|value| ValueAndTimestamp { value, timestamp }),
+            )?;
             if value.is_some()
-                && engine.stores.window(store.id, &key.bytes, Suffix::window(start, 0))?.is_none()
+                && engine
+                    .stores
+                    .window(store.id, &key.bytes, Suffix::window(start, 0))?
+                    .is_none()
             {
                 engine.drop_late(engine.stores.latest_time(store.id))?;
             }
@@ -264,17 +334,24 @@ impl<K: Datum, V: Datum> WindowStore<K, V> {
     /// Iterates over the starts and values of a key's windows that start in a range, by their start.
     pub fn windows_of(&self, key: &K, starts: impl RangeBounds<i64>) -> Entries<(i64, V)> {
         let keys = self.0.format.key(key).map(KeyRange::key);
-        self.0.entries(keys, inclusive(&starts), |_, entry, value| (entry.start.unwrap_or_default(), value))
+        self.0.entries(keys, inclusive(&starts), |_, entry, value| {
+            (entry.start.unwrap_or_default(), value)
+        })
     }
 
     /// Iterates over the keys, starts and values of all windows that start in a range. Those of one key come by their start.
     pub fn windows(&self, starts: impl RangeBounds<i64>) -> Entries<(K, i64, V)> {
         let item = |key, entry: &StoredEntry, value| (key, entry.start.unwrap_or_default(), value);
-        self.0.entries(Ok(KeyRange::all()), inclusive(&starts), item)
+        self.0
+            .entries(Ok(KeyRange::all()), inclusive(&starts), item)
     }
 
     fn open(&self, engine: &Engine) -> Result<Windows<K, V>, Failure> {
-        Ok(Windows { id: self.0.find(engine)?, format: self.0.format.clone(), size: 0 })
+        Ok(Windows {
+            id: self.0.find(engine)?,
+            format: self.0.format.clone(),
+            size: 0,
+        })
     }
 }
 
@@ -287,8 +364,20 @@ store!(SessionStore);
 
 impl<K: Datum, V: Datum> SessionStore<K, V> {
     /// Declares a store that keeps a session while its end is less than `retention` before the latest end in it.
-    pub fn new(name: &str, keys: impl Serde<K>, values: impl Serde<V>, retention: Duration) -> Self {
-        Self(Declaration::new(name, keys, values, StoreKind::Session { retention: millis(retention) }))
+    pub fn new(
+        name: &str,
+        keys: impl Serde<K>,
+        values: impl Serde<V>,
+        retention: Duration,
+    ) -> Self {
+        Self(Declaration::new(
+            name,
+            keys,
+            values,
+            StoreKind::Session {
+                retention: millis(retention),
+            },
+        ))
     }
 
     /// The value of the session that has exactly this start and end.
@@ -313,9 +402,17 @@ impl<K: Datum, V: Datum> SessionStore<K, V> {
         context.write(|engine| {
             check(session)?;
             let store = self.open(engine)?;
-            let (key, suffix) = (store.format.keyed(key)?, Suffix::session(session.start, session.end));
+            let (key, suffix) = (
+                store.format.keyed(key)?,
+                Suffix::session(session.start, session.end),
+            );
             store.put(engine, &key, session, value)?;
-            if value.is_some() && engine.stores.window(store.id, &key.bytes, suffix)?.is_none() {
+            if value.is_some()
+                && engine
+                    .stores
+                    .window(store.id, &key.bytes, suffix)?
+                    .is_none()
+            {
                 engine.drop_late(engine.stores.latest_time(store.id))?;
             }
             Ok(())
@@ -325,22 +422,38 @@ impl<K: Datum, V: Datum> SessionStore<K, V> {
     /// Iterates over the sessions of a key that overlap a range of times, by their end.
     pub fn sessions_of(&self, key: &K, times: impl RangeBounds<i64>) -> Entries<(Window, V)> {
         let keys = self.0.format.key(key).map(KeyRange::key);
-        self.0.entries(keys, inclusive(&times), |_, entry, value| (session(entry), value))
+        self.0.entries(keys, inclusive(&times), |_, entry, value| {
+            (session(entry), value)
+        })
     }
 
     /// Iterates over all sessions that overlap a range of times. Those of one key come by their end.
     pub fn sessions(&self, times: impl RangeBounds<i64>) -> Entries<(Windowed<K>, V)> {
-        let item = |key, entry: &StoredEntry, value| (Windowed { key, window: session(entry) }, value);
+        let item = |key, entry: &StoredEntry, value| {
+            (
+                Windowed {
+                    key,
+                    window: session(entry),
+                },
+                value,
+            )
+        };
         self.0.entries(Ok(KeyRange::all()), inclusive(&times), item)
     }
 
     fn open(&self, engine: &Engine) -> Result<Sessions<K, V>, Failure> {
-        Ok(Sessions { id: self.0.find(engine)?, format: self.0.format.clone() })
+        Ok(Sessions {
+            id: self.0.find(engine)?,
+            format: self.0.format.clone(),
+        })
     }
 }
 
 fn session(entry: &StoredEntry) -> Window {
-    Window { start: entry.start.unwrap_or_default(), end: entry.end.unwrap_or_default() }
+    Window {
+        start: entry.start.unwrap_or_default(),
+        end: entry.end.unwrap_or_default(),
+    }
 }
 
 fn check(Window { start, end }: Window) -> Result<(), Failure> {
@@ -371,7 +484,10 @@ pub struct Entries<T> {
 impl<T> Entries<T> {
     /// Reads in the opposite order. Call it before the first entry.
     pub fn descending(self) -> Self {
-        Self { order: Order::Descending, ..self }
+        Self {
+            order: Order::Descending,
+            ..self
+        }
     }
 
     /// The next entry; `None` after the last.
@@ -384,7 +500,9 @@ impl<T> Entries<T> {
                 let id = find(engine, &self.name, self.kind)?;
                 self.cursor = Some(Cursor::new(id, keys?, self.times.clone(), self.order));
             }
-            let Some(cursor) = &mut self.cursor else { return Ok(None) };
+            let Some(cursor) = &mut self.cursor else {
+                return Ok(None);
+            };
             cursor.next(&engine.stores)?.map(&self.read).transpose()
         })
     }

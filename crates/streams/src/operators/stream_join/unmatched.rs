@@ -37,13 +37,24 @@ impl UnmatchedRecords {
     ) -> Result<Self, Error> {
         let store = init.store(&name)?;
         // After a restart, records may wait already.
-        if let Some(entry) = init.stores.scan(store, &Bytes::new(), None, Order::Ascending).next() {
+        if let Some(entry) = init
+            .stores
+            .scan(store, &Bytes::new(), None, Order::Ascending)
+            .next()
+        {
             let (key, _) = entry.map_err(Error::State)?;
             let clock = init.clocks.get(clock);
             clock.first_unmatched = split(&key)?.0;
             clock.pending = clock.first_unmatched;
         }
-        Ok(Self { name, store, clock, windows, is_left, has_both_sides })
+        Ok(Self {
+            name,
+            store,
+            clock,
+            windows,
+            is_left,
+            has_both_sides,
+        })
     }
 
     pub(super) fn add(
@@ -58,7 +69,11 @@ impl UnmatchedRecords {
         clock.pending = clock.pending.min(time);
         let place = waiting_key(time, self.is_left, key);
         let before = engine.stores.get(self.store, &place)?;
-        engine.put(self.store, &place, Some(add_to_list(before.as_ref(), self.is_left, value)))
+        engine.put(
+            self.store,
+            &place,
+            Some(add_to_list(before.as_ref(), self.is_left, value)),
+        )
     }
 
     /// Removes all values under a key of the store. Only the first call for a key reaches the changelog.
@@ -71,7 +86,12 @@ impl UnmatchedRecords {
 
     /// Returns the records of both sides that cannot find a partner any more, unless the search is deferred.
     pub(super) fn expired(&self, engine: &mut Engine) -> Result<Vec<UnmatchedRecord>, Error> {
-        let JoinWindows { before, after, grace, .. } = self.windows;
+        let JoinWindows {
+            before,
+            after,
+            grace,
+            ..
+        } = self.windows;
         let own_after = if self.is_left { after } else { before };
         let (wall_time, interval) = (engine.clocks.wall_time, engine.clocks.emit_interval);
         let clock = engine.clocks.get(self.clock);
@@ -84,7 +104,10 @@ impl UnmatchedRecords {
         let mut open = [false, false];
         let mut due = Vec::new();
         let mut first_waiting = i64::MAX;
-        'entries: for entry in engine.stores.scan(self.store, &Bytes::new(), None, Order::Ascending) {
+        'entries: for entry in engine
+            .stores
+            .scan(self.store, &Bytes::new(), None, Order::Ascending)
+        {
             let (key, values) = entry.map_err(Error::State)?;
             let (time, is_left) = split(&key)?;
             let reach = if is_left { after } else { before };
@@ -107,16 +130,31 @@ impl UnmatchedRecords {
 
     /// The same before a commit. Kafka's search can overlook records until later ones have expired, and this one does not.
     pub(super) fn all_expired(&self, engine: &mut Engine) -> Result<Vec<UnmatchedRecord>, Error> {
-        let JoinWindows { before, after, grace, .. } = self.windows;
+        let JoinWindows {
+            before,
+            after,
+            grace,
+            ..
+        } = self.windows;
         let clock = engine.clocks.get(self.clock);
-        let (close, from) = (clock.stream_time - grace, waiting_key(clock.pending, false, &[]));
+        let (close, from) = (
+            clock.stream_time - grace,
+            waiting_key(clock.pending, false, &[]),
+        );
         let (mut due, mut pending) = (Vec::new(), i64::MAX);
-        for entry in engine.stores.scan(self.store, &from, None, Order::Ascending) {
+        for entry in engine
+            .stores
+            .scan(self.store, &from, None, Order::Ascending)
+        {
             let (key, values) = entry.map_err(Error::State)?;
             let (time, is_left) = split(&key)?;
             if time + if is_left { after } else { before } < close {
                 let values = list(&values).ok_or_else(broken)?;
-                due.extend(values.into_iter().map(|value| (key.clone(), time, is_left, value)));
+                due.extend(
+                    values
+                        .into_iter()
+                        .map(|value| (key.clone(), time, is_left, value)),
+                );
                 continue;
             }
             pending = pending.min(time);
@@ -137,7 +175,10 @@ fn broken() -> Error {
 /// The time and the side in a [`waiting_key`].
 fn split(key: &[u8]) -> Result<(i64, bool), Error> {
     let (time, rest) = key.split_first_chunk().ok_or_else(broken)?;
-    Ok((i64::from_be_bytes(*time), *rest.first().ok_or_else(broken)? == 1))
+    Ok((
+        i64::from_be_bytes(*time),
+        *rest.first().ok_or_else(broken)? == 1,
+    ))
 }
 
 /// `timestamp i64 | side | key`, where the left side is 1.
@@ -151,7 +192,9 @@ pub(super) fn waiting_key(time: i64, is_left: bool, key: &[u8]) -> Bytes {
 
 /// Adds a value to a list in the format of Java's `ListSerializer`, where each entry has its length.
 fn add_to_list(list: Option<&Bytes>, is_left: bool, value: &[u8]) -> Bytes {
-    let count = list.and_then(|list| list.get(1..5)?.try_into().ok()).map_or(0, i32::from_be_bytes);
+    let count = list
+        .and_then(|list| list.get(1..5)?.try_into().ok())
+        .map_or(0, i32::from_be_bytes);
     let mut bytes = BytesMut::new();
     bytes.put_u8(1);
     bytes.put_i32(count + 1);
@@ -167,7 +210,8 @@ fn list(bytes: &Bytes) -> Option<Vec<Bytes>> {
     let mut values = Vec::new();
     let mut at = 5;
     while at < bytes.len() {
-        let length = usize::try_from(i32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?)).ok()?;
+        let length =
+            usize::try_from(i32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?)).ok()?;
         bytes.get(at + 5..at + 4 + length)?;
         values.push(bytes.slice(at + 5..at + 4 + length));
         at += 4 + length;

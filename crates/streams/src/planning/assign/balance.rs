@@ -31,7 +31,9 @@ pub(crate) fn balance(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<BT
     let mut left: Vec<TaskId> = tasks.iter().copied().collect();
     left.cold_sort_by_key(|task| (task.partition, task.subtopology));
     left.retain(|task| {
-        let owner = members.iter().position(|member| member.running.contains(task));
+        let owner = members
+            .iter()
+            .position(|member| member.running.contains(task));
         !owner.is_some_and(|owner| shares.give(owner, *task))
     });
     left.retain(|task| {
@@ -46,16 +48,26 @@ pub(crate) fn balance(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<BT
             .filter_map(|(at, member)| Some((Reverse(state(member)?), shares.tasks[at].len(), at)))
             .collect();
         with_state.cold_sort();
-        !with_state.into_iter().any(|(.., at)| shares.give(at, *task))
+        !with_state
+            .into_iter()
+            .any(|(.., at)| shares.give(at, *task))
     });
     for task in left {
         let load = |at: &usize| {
             let tasks = &shares.tasks[*at];
-            let alike = tasks.iter().filter(|other| other.subtopology == task.subtopology).count();
+            let alike = tasks
+                .iter()
+                .filter(|other| other.subtopology == task.subtopology)
+                .count();
             (tasks.len(), alike, *at)
         };
-        let least = (0..members.len()).min_by_key(load).expect("there are members");
-        assert!(shares.give(least, task), "the shares add up to the number of tasks");
+        let least = (0..members.len())
+            .min_by_key(load)
+            .expect("there are members");
+        assert!(
+            shares.give(least, task),
+            "the shares add up to the number of tasks"
+        );
     }
     shares.tasks
 }
@@ -72,7 +84,11 @@ struct Shares {
 impl Shares {
     fn new(tasks: usize, members: usize) -> Self {
         let least = tasks.checked_div(members).unwrap_or(0);
-        Self { tasks: vec![BTreeSet::new(); members], least, larger: tasks - least * members }
+        Self {
+            tasks: vec![BTreeSet::new(); members],
+            least,
+            larger: tasks - least * members,
+        }
     }
 
     /// Gives a task to a member, if it has room. Returns whether it has it.
@@ -93,7 +109,12 @@ mod tests {
     use super::*;
 
     fn tasks(subtopologies: i32, partitions: i32) -> BTreeSet<TaskId> {
-        let of = |subtopology| (0..partitions).map(move |partition| TaskId { subtopology, partition });
+        let of = |subtopology| {
+            (0..partitions).map(move |partition| TaskId {
+                subtopology,
+                partition,
+            })
+        };
         (0..subtopologies).flat_map(of).collect()
     }
 
@@ -101,9 +122,15 @@ mod tests {
     fn divide(tasks: &BTreeSet<TaskId>, members: &[Candidate]) -> Vec<BTreeSet<TaskId>> {
         let shares = balance(tasks, members);
         assert_eq!(shares.iter().map(BTreeSet::len).sum::<usize>(), tasks.len());
-        assert_eq!(&shares.iter().flatten().copied().collect::<BTreeSet<_>>(), tasks);
+        assert_eq!(
+            &shares.iter().flatten().copied().collect::<BTreeSet<_>>(),
+            tasks
+        );
         let sizes = shares.iter().map(BTreeSet::len);
-        assert!(sizes.clone().max().unwrap() - sizes.min().unwrap() <= 1, "{shares:?}");
+        assert!(
+            sizes.clone().max().unwrap() - sizes.min().unwrap() <= 1,
+            "{shares:?}"
+        );
         shares
     }
 
@@ -117,8 +144,14 @@ mod tests {
 
     #[test]
     fn new_members_get_equal_parts_of_each_sub_topology() {
-        for share in divide(&tasks(2, 6), &[Candidate::default(), Candidate::default(), Candidate::default()])
-        {
+        for share in divide(
+            &tasks(2, 6),
+            &[
+                Candidate::default(),
+                Candidate::default(),
+                Candidate::default(),
+            ],
+        ) {
             let first = share.iter().filter(|task| task.subtopology == 0).count();
             assert_eq!((first, share.len()), (2, 4));
         }
@@ -128,7 +161,11 @@ mod tests {
     fn a_new_member_takes_only_its_share() {
         let tasks = tasks(1, 12);
         let before = divide(&tasks, &[Candidate::default(), Candidate::default()]);
-        let members = [running(&before[0]), running(&before[1]), Candidate::default()];
+        let members = [
+            running(&before[0]),
+            running(&before[1]),
+            Candidate::default(),
+        ];
         let after = divide(&tasks, &members);
         assert!(after[0].is_subset(&before[0]) && after[1].is_subset(&before[1]));
         // The same members get the same again.
@@ -142,14 +179,28 @@ mod tests {
         let with_state = |offsets: &[(i32, i64)]| Candidate {
             state: offsets
                 .iter()
-                .map(|(partition, offset)| (TaskId { subtopology: 0, partition: *partition }, *offset))
+                .map(|(partition, offset)| {
+                    (
+                        TaskId {
+                            subtopology: 0,
+                            partition: *partition,
+                        },
+                        *offset,
+                    )
+                })
                 .collect(),
             ..Candidate::default()
         };
-        let shares = divide(&tasks, &[with_state(&[(0, 5), (1, 9)]), with_state(&[(0, 8), (3, 1)])]);
+        let shares = divide(
+            &tasks,
+            &[with_state(&[(0, 5), (1, 9)]), with_state(&[(0, 8), (3, 1)])],
+        );
         let partitions =
             |share: &BTreeSet<TaskId>| share.iter().map(|task| task.partition).collect::<Vec<_>>();
-        assert_eq!(shares.iter().map(partitions).collect::<Vec<_>>(), [[1, 2], [0, 3]]);
+        assert_eq!(
+            shares.iter().map(partitions).collect::<Vec<_>>(),
+            [[1, 2], [0, 3]]
+        );
     }
 
     #[test]

@@ -73,9 +73,23 @@ impl Report {
     fn tags(&self) -> Vec<(&'static str, String)> {
         let list = |items: Vec<String>| items.join(",");
         vec![
-            (Self::ENDS, list(self.ends.iter().map(|(task, end)| format!("{task}={end}")).collect())),
-            (Self::CAUGHT_UP, list(self.caught_up.iter().map(ToString::to_string).collect())),
-            (Self::READS_BACKLOG, list(self.reads_backlog.iter().map(ToString::to_string).collect())),
+            (
+                Self::ENDS,
+                list(
+                    self.ends
+                        .iter()
+                        .map(|(task, end)| format!("{task}={end}"))
+                        .collect(),
+                ),
+            ),
+            (
+                Self::CAUGHT_UP,
+                list(self.caught_up.iter().map(ToString::to_string).collect()),
+            ),
+            (
+                Self::READS_BACKLOG,
+                list(self.reads_backlog.iter().map(ToString::to_string).collect()),
+            ),
         ]
     }
 
@@ -86,14 +100,21 @@ impl Report {
         };
         let task = |text: &str| {
             let (subtopology, partition) = text.split_once('_')?;
-            Some(TaskId { subtopology: subtopology.parse().ok()?, partition: partition.parse().ok()? })
+            Some(TaskId {
+                subtopology: subtopology.parse().ok()?,
+                partition: partition.parse().ok()?,
+            })
         };
-        let end =
-            |text: &str| text.split_once('=').and_then(|(id, end)| Some((task(id)?, end.parse().ok()?)));
+        let end = |text: &str| {
+            text.split_once('=')
+                .and_then(|(id, end)| Some((task(id)?, end.parse().ok()?)))
+        };
         Some(Self {
             ends: list(Self::ENDS)?.map(end).collect::<Option<_>>()?,
             caught_up: list(Self::CAUGHT_UP)?.map(task).collect::<Option<_>>()?,
-            reads_backlog: list(Self::READS_BACKLOG)?.map(|id| id.parse().ok()).collect::<Option<_>>()?,
+            reads_backlog: list(Self::READS_BACKLOG)?
+                .map(|id| id.parse().ok())
+                .collect::<Option<_>>()?,
         })
     }
 }
@@ -104,7 +125,11 @@ impl MemberInfo {
         out.put_i32(VERSION);
         out.put_i32(VERSION);
         out.put_slice(self.process.as_bytes());
-        let host = self.host.as_ref().map(ToString::to_string).unwrap_or_default();
+        let host = self
+            .host
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default();
         put_length(&mut out, host.len());
         out.put_slice(host.as_bytes());
         put_length(&mut out, self.state.len());
@@ -135,25 +160,41 @@ impl MemberInfo {
         bytes.read_array(false, |bytes| {
             let subtopology = bytes.read_i32()?;
             if version >= WITH_TOPOLOGY_NAMES {
-                let task = TaskId { subtopology, partition: bytes.read_i32()? };
+                let task = TaskId {
+                    subtopology,
+                    partition: bytes.read_i32()?,
+                };
                 state.insert(task, bytes.read_i64()?);
                 bytes.read_nullable_string(false)?;
                 return Ok(());
             }
             bytes.read_array(false, |bytes| {
-                state.insert(TaskId { subtopology, partition: bytes.read_i32()? }, bytes.read_i64()?);
+                state.insert(
+                    TaskId {
+                        subtopology,
+                        partition: bytes.read_i32()?,
+                    },
+                    bytes.read_i64()?,
+                );
                 Ok(())
             })?;
             Ok(())
         })?;
         Ok(Self {
             process,
-            host: std::str::from_utf8(&host).ok().and_then(|host| host.parse().ok()),
+            host: std::str::from_utf8(&host)
+                .ok()
+                .and_then(|host| host.parse().ok()),
             state,
-            rebalance: if version >= 8 { bytes.read_i8()?.cast_unsigned() } else { 0 },
+            rebalance: if version >= 8 {
+                bytes.read_i8()?.cast_unsigned()
+            } else {
+                0
+            },
             error: if version >= 9 { bytes.read_i32()? } else { 0 },
             report: if version >= WITH_TAGS {
-                let tag = |bytes: &mut Reader| Ok((bytes.read_bytes(false)?, bytes.read_bytes(false)?));
+                let tag =
+                    |bytes: &mut Reader| Ok((bytes.read_bytes(false)?, bytes.read_bytes(false)?));
                 Report::from_tags(&bytes.read_array(false, tag)?)
             } else {
                 None
@@ -189,7 +230,13 @@ pub(crate) struct LeaderInfo {
 impl Default for LeaderInfo {
     fn default() -> Self {
         let (tasks, standbys, hosts) = Default::default();
-        Self { tasks, standbys, hosts, error: 0, next_rebalance: i64::MAX }
+        Self {
+            tasks,
+            standbys,
+            hosts,
+            error: 0,
+            next_rebalance: i64::MAX,
+        }
     }
 }
 
@@ -244,16 +291,19 @@ impl LeaderInfo {
         let tasks = bytes.read_array(false, |bytes| read_task(bytes, version))?;
         let standbys = bytes.read_array(false, |bytes| {
             let task = read_task(bytes, version)?;
-            let inputs = bytes
-                .read_array(false, |bytes| Ok(TopicPartition::new(read_text(bytes)?, bytes.read_i32()?)))?;
+            let inputs = bytes.read_array(false, |bytes| {
+                Ok(TopicPartition::new(read_text(bytes)?, bytes.read_i32()?))
+            })?;
             Ok((task, inputs.into_iter().collect_set()))
         })?;
         let topics: HashMap<i32, Arc<str>> = bytes
             .read_array(false, |bytes| Ok((bytes.read_i32()?, read_text(bytes)?)))?
             .into_iter()
             .collect();
-        let hosts =
-            Hosts { active: read_hosts(&mut bytes, &topics)?, standby: read_hosts(&mut bytes, &topics)? };
+        let hosts = Hosts {
+            active: read_hosts(&mut bytes, &topics)?,
+            standby: read_hosts(&mut bytes, &topics)?,
+        };
         Ok(Self {
             tasks,
             standbys: standbys.into_iter().collect_map(),
@@ -266,11 +316,18 @@ impl LeaderInfo {
 
 fn read_version(bytes: &mut Reader) -> Result<i32, Error> {
     let version = bytes.read_i32()?;
-    if (OLDEST..=VERSION).contains(&version) { Ok(version) } else { Err(Error::Version(version)) }
+    if (OLDEST..=VERSION).contains(&version) {
+        Ok(version)
+    } else {
+        Err(Error::Version(version))
+    }
 }
 
 fn read_task(bytes: &mut Reader, version: i32) -> Result<TaskId, DecodeError> {
-    let task = TaskId { subtopology: bytes.read_i32()?, partition: bytes.read_i32()? };
+    let task = TaskId {
+        subtopology: bytes.read_i32()?,
+        partition: bytes.read_i32()?,
+    };
     if version >= WITH_TOPOLOGY_NAMES {
         // A name in two bytes for each character.
         let characters = usize::try_from(bytes.read_i32()?).unwrap_or(0);
@@ -279,14 +336,27 @@ fn read_task(bytes: &mut Reader, version: i32) -> Result<TaskId, DecodeError> {
     Ok(task)
 }
 
-fn read_hosts(bytes: &mut Reader, topics: &HashMap<i32, Arc<str>>) -> Result<PartitionsByHost, DecodeError> {
+fn read_hosts(
+    bytes: &mut Reader,
+    topics: &HashMap<i32, Arc<str>>,
+) -> Result<PartitionsByHost, DecodeError> {
     let hosts = bytes.read_array(false, |bytes| {
         let (name, port) = (read_text(bytes)?.to_string(), bytes.read_i32()?);
-        let partitions = bytes.read_array(false, |bytes| Ok((bytes.read_i32()?, bytes.read_i32()?)))?;
+        let partitions =
+            bytes.read_array(false, |bytes| Ok((bytes.read_i32()?, bytes.read_i32()?)))?;
         let named = partitions.into_iter().filter_map(|(topic, partition)| {
-            Some(TopicPartition::new(Arc::clone(topics.get(&topic)?), partition))
+            Some(TopicPartition::new(
+                Arc::clone(topics.get(&topic)?),
+                partition,
+            ))
         });
-        Ok((Host { name, port: u16::try_from(port).unwrap_or(0) }, named.collect_set()))
+        Ok((
+            Host {
+                name,
+                port: u16::try_from(port).unwrap_or(0),
+            },
+            named.collect_set(),
+        ))
     })?;
     Ok(hosts.into_iter().collect_map())
 }
@@ -320,7 +390,10 @@ mod tests {
     use super::*;
 
     fn task(subtopology: i32, partition: i32) -> TaskId {
-        TaskId { subtopology, partition }
+        TaskId {
+            subtopology,
+            partition,
+        }
     }
 
     #[test]
@@ -338,7 +411,12 @@ mod tests {
             }),
         };
         assert_eq!(MemberInfo::decode(info.encode()).unwrap(), info);
-        let alone = MemberInfo { host: None, state: BTreeMap::new(), report: None, ..info };
+        let alone = MemberInfo {
+            host: None,
+            state: BTreeMap::new(),
+            report: None,
+            ..info
+        };
         assert_eq!(MemberInfo::decode(alone.encode()).unwrap(), alone);
     }
 
@@ -359,7 +437,9 @@ mod tests {
         expected.push(1);
         expected.extend([0, 0, 0, 4]);
         expected.extend(b"h:80");
-        expected.extend([0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 255, 255]);
+        expected.extend([
+            0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 255, 255,
+        ]);
         expected.extend([5, 0, 0, 0, 0, 0, 0, 0, 0]);
         assert_eq!(info.encode(), expected);
     }
@@ -387,8 +467,14 @@ mod tests {
     #[test]
     fn bytes_that_are_no_message_are_an_error() {
         for bytes in [&b""[..], b"\0\0\0\x0b", b"\0\0\0\x63\0\0\0\x63", &[255; 64]] {
-            assert!(MemberInfo::decode(Bytes::copy_from_slice(bytes)).is_err(), "{bytes:?}");
-            assert!(LeaderInfo::decode(Bytes::copy_from_slice(bytes)).is_err(), "{bytes:?}");
+            assert!(
+                MemberInfo::decode(Bytes::copy_from_slice(bytes)).is_err(),
+                "{bytes:?}"
+            );
+            assert!(
+                LeaderInfo::decode(Bytes::copy_from_slice(bytes)).is_err(),
+                "{bytes:?}"
+            );
         }
     }
 }

@@ -45,10 +45,19 @@ pub(crate) struct Share {
 /// Returns the share of each member.
 pub(crate) fn place(tasks: &BTreeSet<TaskId>, members: &[Candidate], rules: &Rules) -> Vec<Share> {
     let shares = vec![Share::default(); members.len()];
-    let mut placement = Placement { members, rules, states: States::of(members), shares };
+    let mut placement = Placement {
+        members,
+        rules,
+        states: States::of(members),
+        shares,
+    };
     let mut left = tasks.clone();
     let tasks_of = |component: &BTreeSet<i32>| -> Vec<TaskId> {
-        tasks.iter().copied().filter(|task| component.contains(&task.subtopology)).collect()
+        tasks
+            .iter()
+            .copied()
+            .filter(|task| component.contains(&task.subtopology))
+            .collect()
     };
     for component in &rules.ordered {
         let together = tasks_of(component);
@@ -96,11 +105,17 @@ impl States {
         let mut states = Self::default();
         for member in members {
             for (task, offsets) in &member.state {
-                let known = if *offsets == RUNNING { i64::MAX } else { *offsets };
+                let known = if *offsets == RUNNING {
+                    i64::MAX
+                } else {
+                    *offsets
+                };
                 raise(&mut states.offsets, (member.process, *task), known);
                 raise(&mut states.ends, *task, *offsets);
             }
-            let Some(report) = &member.report else { continue };
+            let Some(report) = &member.report else {
+                continue;
+            };
             for (task, end) in &report.ends {
                 raise(&mut states.ends, *task, *end);
             }
@@ -148,11 +163,19 @@ impl Placement<'_> {
             return None;
         }
         let mut all = 0..self.members.len();
-        if self.members.iter().any(|member| tasks.iter().any(|task| member.running.contains(task))) {
+        if self
+            .members
+            .iter()
+            .any(|member| tasks.iter().any(|task| member.running.contains(task)))
+        {
             return all.find(|member| {
-                let Candidate { running, report, .. } = &self.members[*member];
+                let Candidate {
+                    running, report, ..
+                } = &self.members[*member];
                 tasks.iter().all(|task| running.contains(task))
-                    && report.as_ref().is_some_and(|report| !report.reads_backlog.is_disjoint(component))
+                    && report
+                        .as_ref()
+                        .is_some_and(|report| !report.reads_backlog.is_disjoint(component))
             });
         }
         // A member without a report would not say when it has finished.
@@ -164,8 +187,13 @@ impl Placement<'_> {
     /// Holds one task back if all would move at once. Nobody would run them in the next rebalance, so they would begin on one
     /// member again, and the group would never settle.
     fn keep_one_running(&mut self, tasks: &[TaskId]) {
-        let owner = |task: &TaskId| self.members.iter().position(|member| member.running.contains(task));
-        let moves = |task| owner(task).is_some_and(|owner| !self.shares[owner].active.contains(task));
+        let owner = |task: &TaskId| {
+            self.members
+                .iter()
+                .position(|member| member.running.contains(task))
+        };
+        let moves =
+            |task| owner(task).is_some_and(|owner| !self.shares[owner].active.contains(task));
         if let [first, _, ..] = tasks
             && tasks.iter().all(moves)
             && let Some(owner) = owner(first)
@@ -180,29 +208,46 @@ impl Placement<'_> {
     /// The member at which a task can run soonest.
     fn nearest(&self, task: TaskId) -> usize {
         let distance = |member: &usize| {
-            let Candidate { process, running, .. } = &self.members[*member];
-            let lag = self.states.lag(*process, task).max(self.rules.acceptable_lag);
+            let Candidate {
+                process, running, ..
+            } = &self.members[*member];
+            let lag = self
+                .states
+                .lag(*process, task)
+                .max(self.rules.acceptable_lag);
             (lag, !running.contains(&task), self.load(*member))
         };
-        (0..self.members.len()).min_by_key(distance).expect("a member has the task as its goal")
+        (0..self.members.len())
+            .min_by_key(distance)
+            .expect("a member has the task as its goal")
     }
 
     fn add_standbys(&mut self) {
         let mut logged = BTreeMap::new();
         for (share, member) in self.shares.iter().zip(self.members) {
-            let tasks = share.active.iter().filter(|task| self.rules.logged.contains(&task.subtopology));
+            let tasks = share
+                .active
+                .iter()
+                .filter(|task| self.rules.logged.contains(&task.subtopology));
             logged.extend(tasks.map(|task| (*task, member.process)));
         }
         for (task, active) in logged {
             let mut taken = vec![active];
             for _ in 0..self.rules.standbys {
-                let free =
-                    (0..self.members.len()).filter(|member| !taken.contains(&self.members[*member].process));
+                let free = (0..self.members.len())
+                    .filter(|member| !taken.contains(&self.members[*member].process));
                 let distance = |member: &usize| {
                     let offsets = self.states.offsets(self.members[*member].process, task);
-                    (offsets < i64::MAX, !self.is_caught_up(*member, task), offsets == 0, self.load(*member))
+                    (
+                        offsets < i64::MAX,
+                        !self.is_caught_up(*member, task),
+                        offsets == 0,
+                        self.load(*member),
+                    )
                 };
-                let Some(member) = free.min_by_key(distance) else { break };
+                let Some(member) = free.min_by_key(distance) else {
+                    break;
+                };
                 self.shares[member].standbys.insert(task);
                 taken.push(self.members[member].process);
             }
@@ -214,10 +259,15 @@ impl Placement<'_> {
         let process = self.members[goal].process;
         let mut neighbours =
             (0..self.members.len()).filter(|member| self.members[*member].process == process);
-        if neighbours.clone().any(|member| self.shares[member].active.contains(&task)) {
+        if neighbours
+            .clone()
+            .any(|member| self.shares[member].active.contains(&task))
+        {
             return;
         }
-        let member = neighbours.find(|member| self.shares[*member].standbys.contains(&task)).unwrap_or(goal);
+        let member = neighbours
+            .find(|member| self.shares[*member].standbys.contains(&task))
+            .unwrap_or(goal);
         self.shares[member].standbys.insert(task);
         self.shares[member].is_provisional = true;
     }
@@ -230,41 +280,77 @@ mod tests {
     const END: i64 = 1_000_000;
 
     fn tasks(partitions: &[i32]) -> BTreeSet<TaskId> {
-        partitions.iter().map(|partition| TaskId { subtopology: 0, partition: *partition }).collect()
+        partitions
+            .iter()
+            .map(|partition| TaskId {
+                subtopology: 0,
+                partition: *partition,
+            })
+            .collect()
     }
 
     /// A member that runs some tasks, and has standbys of others that have caught up.
     fn member(process: u128, runs: &[i32], follows: &[i32]) -> Candidate {
         let (running, caught_up) = (tasks(runs), tasks(follows));
-        let mut state: BTreeMap<TaskId, i64> = running.iter().map(|task| (*task, RUNNING)).collect();
+        let mut state: BTreeMap<TaskId, i64> =
+            running.iter().map(|task| (*task, RUNNING)).collect();
         state.extend(caught_up.iter().map(|task| (*task, END - 1)));
         let ends = running.iter().map(|task| (*task, END)).collect();
-        let report = Some(Report { ends, caught_up, ..Report::default() });
-        Candidate { process: Uuid::from_u128(process), running, state, report }
+        let report = Some(Report {
+            ends,
+            caught_up,
+            ..Report::default()
+        });
+        Candidate {
+            process: Uuid::from_u128(process),
+            running,
+            state,
+            report,
+        }
     }
 
     fn rules(standbys: usize) -> Rules {
-        Rules { standbys, max_warmups: 2, acceptable_lag: 10_000, logged: [0].into(), ordered: [].into() }
+        Rules {
+            standbys,
+            max_warmups: 2,
+            acceptable_lag: 10_000,
+            logged: [0].into(),
+            ordered: [].into(),
+        }
     }
 
     /// Each expected share is the active tasks, the standbys, and whether it is provisional.
     #[track_caller]
-    fn check(count: i32, members: &[Candidate], rules: &Rules, expected: &[(&[i32], &[i32], bool)]) {
+    fn check(
+        count: i32,
+        members: &[Candidate],
+        rules: &Rules,
+        expected: &[(&[i32], &[i32], bool)],
+    ) {
         let share = |(active, standbys, is_provisional): &(&[i32], &[i32], bool)| Share {
             active: tasks(active),
             standbys: tasks(standbys),
             is_provisional: *is_provisional,
         };
         let all = tasks(&(0..count).collect::<Vec<_>>());
-        assert_eq!(place(&all, members, rules), expected.iter().map(share).collect::<Vec<_>>());
+        assert_eq!(
+            place(&all, members, rules),
+            expected.iter().map(share).collect::<Vec<_>>()
+        );
     }
 
     #[test]
     fn a_task_moves_when_its_warm_up_has_caught_up() {
         let all = [0, 1, 2, 3, 4, 5];
         let old = member(1, &all, &[]);
-        check(6, &[old.clone(), member(2, &[], &[])], &rules(0), &[(&all, &[], false), (&[], &[3, 4], true)]);
-        let moved: [(&[i32], &[i32], bool); 2] = [(&[0, 1, 2, 5], &[], false), (&[3, 4], &[5], true)];
+        check(
+            6,
+            &[old.clone(), member(2, &[], &[])],
+            &rules(0),
+            &[(&all, &[], false), (&[], &[3, 4], true)],
+        );
+        let moved: [(&[i32], &[i32], bool); 2] =
+            [(&[0, 1, 2, 5], &[], false), (&[3, 4], &[5], true)];
         check(6, &[old, member(2, &[], &[3, 4])], &rules(0), &moved);
     }
 
@@ -272,32 +358,82 @@ mod tests {
     fn a_task_moves_at_once_if_little_is_to_restore() {
         let moved: [(&[i32], &[i32], bool); 2] = [(&[0], &[], false), (&[1], &[], false)];
         let members = [member(1, &[0, 1], &[]), member(2, &[], &[])];
-        check(2, &members, &Rules { acceptable_lag: END, ..rules(0) }, &moved);
+        check(
+            2,
+            &members,
+            &Rules {
+                acceptable_lag: END,
+                ..rules(0)
+            },
+            &moved,
+        );
         // Threads of one process share their state, and keep no copies for each other.
-        check(2, &[member(1, &[0, 1], &[]), member(1, &[], &[])], &rules(1), &moved);
+        check(
+            2,
+            &[member(1, &[0, 1], &[]), member(1, &[], &[])],
+            &rules(1),
+            &moved,
+        );
     }
 
     #[test]
     fn a_standby_takes_over_even_if_it_has_more_than_its_share() {
         let members = [member(1, &[0, 1], &[3]), member(2, &[2], &[0, 1])];
-        check(4, &members, &rules(1), &[(&[0, 1, 3], &[2], false), (&[2], &[0, 1, 3], true)]);
+        check(
+            4,
+            &members,
+            &rules(1),
+            &[(&[0, 1, 3], &[2], false), (&[2], &[0, 1, 3], true)],
+        );
     }
 
     #[test]
     fn there_are_no_more_copies_than_other_processes() {
-        let members = [member(1, &[0], &[]), member(2, &[], &[]), member(2, &[], &[])];
-        check(1, &members, &rules(3), &[(&[0], &[], false), (&[], &[0], false), (&[], &[], false)]);
-        let stateless = Rules { logged: [].into(), ..rules(3) };
-        check(1, &members, &stateless, &[(&[0], &[], false), (&[], &[], false), (&[], &[], false)]);
+        let members = [
+            member(1, &[0], &[]),
+            member(2, &[], &[]),
+            member(2, &[], &[]),
+        ];
+        check(
+            1,
+            &members,
+            &rules(3),
+            &[(&[0], &[], false), (&[], &[0], false), (&[], &[], false)],
+        );
+        let stateless = Rules {
+            logged: [].into(),
+            ..rules(3)
+        };
+        check(
+            1,
+            &members,
+            &stateless,
+            &[(&[0], &[], false), (&[], &[], false), (&[], &[], false)],
+        );
     }
 
     #[test]
     fn one_member_reads_a_backlog() {
-        let rules = Rules { ordered: vec![[0].into()], logged: [].into(), acceptable_lag: END, ..rules(0) };
+        let rules = Rules {
+            ordered: vec![[0].into()],
+            logged: [].into(),
+            acceptable_lag: END,
+            ..rules(0)
+        };
         let together: [(&[i32], &[i32], bool); 2] = [(&[0, 1], &[], true), (&[], &[], false)];
-        check(2, &[member(1, &[], &[]), member(2, &[], &[])], &rules, &together);
+        check(
+            2,
+            &[member(1, &[], &[]), member(2, &[], &[])],
+            &rules,
+            &together,
+        );
         let mut members = [member(1, &[0, 1], &[]), member(2, &[], &[])];
-        check(2, &members, &rules, &[(&[0], &[], false), (&[1], &[], false)]);
+        check(
+            2,
+            &members,
+            &rules,
+            &[(&[0], &[], false), (&[1], &[], false)],
+        );
         members[0].report.as_mut().unwrap().reads_backlog.insert(0);
         check(2, &members, &rules, &together);
     }

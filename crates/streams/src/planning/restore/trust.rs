@@ -24,7 +24,10 @@ pub(crate) struct Log {
 
 impl Log {
     pub(crate) fn identity(&self, kind: StoreKind) -> LogIdentity {
-        LogIdentity { topic_id: self.topic_id, segment_interval: kind.segment_interval() }
+        LogIdentity {
+            topic_id: self.topic_id,
+            segment_interval: kind.segment_interval(),
+        }
     }
 }
 
@@ -47,11 +50,16 @@ pub(crate) enum Reason {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoCheckpoint => f.write_str("it is not known how much of the topic the store has"),
+            Self::NoCheckpoint => {
+                f.write_str("it is not known how much of the topic the store has")
+            }
             Self::OtherTopic => f.write_str("the store was filled from another topic of this name"),
             Self::OtherRetention => f.write_str("the retention of its windows has changed"),
             Self::OutOfRange { offset, first, end } => {
-                write!(f, "the store is at offset {offset}, and the log has {first} to {end}")
+                write!(
+                    f,
+                    "the store is at offset {offset}, and the log has {first} to {end}"
+                )
             }
             Self::MissedDeletions { age_ms, kept_ms } => write!(
                 f,
@@ -69,14 +77,23 @@ pub(crate) fn judge(
     log: &Log,
     now: i64,
 ) -> Result<Verdict, Error> {
-    Ok(match (state.identity(name, partition)?, state.restored(name, partition)?) {
-        (Some(identity), _) if identity.topic_id != log.topic_id => Verdict::Rebuild(Reason::OtherTopic),
-        (Some(identity), _) if identity != log.identity(kind) => Verdict::Rebuild(Reason::OtherRetention),
-        (Some(_), Some(checkpoint)) => {
-            missed(checkpoint, log, now).map_or(Verdict::Resume(checkpoint), Verdict::Rebuild)
-        }
-        _ => Verdict::Rebuild(Reason::NoCheckpoint),
-    })
+    Ok(
+        match (
+            state.identity(name, partition)?,
+            state.restored(name, partition)?,
+        ) {
+            (Some(identity), _) if identity.topic_id != log.topic_id => {
+                Verdict::Rebuild(Reason::OtherTopic)
+            }
+            (Some(identity), _) if identity != log.identity(kind) => {
+                Verdict::Rebuild(Reason::OtherRetention)
+            }
+            (Some(_), Some(checkpoint)) => {
+                missed(checkpoint, log, now).map_or(Verdict::Resume(checkpoint), Verdict::Rebuild)
+            }
+            _ => Verdict::Rebuild(Reason::NoCheckpoint),
+        },
+    )
 }
 
 /// Whether the log may have lost something that the store never saw.
@@ -95,13 +112,28 @@ mod tests {
     use super::*;
 
     const KIND: StoreKind = StoreKind::Window { retention: 600_000 };
-    const LOG: Log = Log { topic_id: Uuid::from_u128(7), first: 0, end: 20, deletions_kept_ms: Some(1000) };
+    const LOG: Log = Log {
+        topic_id: Uuid::from_u128(7),
+        first: 0,
+        end: 20,
+        deletions_kept_ms: Some(1000),
+    };
 
     /// Judges a store that was at offset 10 of `LOG` at the time 0.
     fn reason(kind: StoreKind, log: Log, now: i64) -> Option<Reason> {
         let state = State::default();
-        assert_eq!(judge(&state, ("a", 0), kind, &log, now).unwrap(), Verdict::Rebuild(Reason::NoCheckpoint));
-        let rows = vec![Checkpoint { offset: 10, written: 0 }.row("a", 0), LOG.identity(KIND).row("a", 0)];
+        assert_eq!(
+            judge(&state, ("a", 0), kind, &log, now).unwrap(),
+            Verdict::Rebuild(Reason::NoCheckpoint)
+        );
+        let rows = vec![
+            Checkpoint {
+                offset: 10,
+                written: 0,
+            }
+            .row("a", 0),
+            LOG.identity(KIND).row("a", 0),
+        ];
         state.write_rows(rows).unwrap();
         match judge(&state, ("a", 0), kind, &log, now).unwrap() {
             Verdict::Resume(_) => None,
@@ -114,17 +146,64 @@ mod tests {
         use Reason::{MissedDeletions, OtherRetention, OtherTopic, OutOfRange};
         for (log, now, expected) in [
             (LOG, 999, None),
-            (LOG, 1000, Some(MissedDeletions { age_ms: 1000, kept_ms: 1000 })),
-            (LOG, -60_001, Some(MissedDeletions { age_ms: -60_001, kept_ms: 1000 })),
+            (
+                LOG,
+                1000,
+                Some(MissedDeletions {
+                    age_ms: 1000,
+                    kept_ms: 1000,
+                }),
+            ),
+            (
+                LOG,
+                -60_001,
+                Some(MissedDeletions {
+                    age_ms: -60_001,
+                    kept_ms: 1000,
+                }),
+            ),
             (Log { end: 10, ..LOG }, 1000, None),
-            (Log { deletions_kept_ms: None, ..LOG }, 1000, None),
+            (
+                Log {
+                    deletions_kept_ms: None,
+                    ..LOG
+                },
+                1000,
+                None,
+            ),
             (Log { first: 10, ..LOG }, 0, None),
-            (Log { first: 11, ..LOG }, 0, Some(OutOfRange { offset: 10, first: 11, end: 20 })),
-            (Log { end: 9, ..LOG }, 0, Some(OutOfRange { offset: 10, first: 0, end: 9 })),
-            (Log { topic_id: Uuid::from_u128(8), ..LOG }, 0, Some(OtherTopic)),
+            (
+                Log { first: 11, ..LOG },
+                0,
+                Some(OutOfRange {
+                    offset: 10,
+                    first: 11,
+                    end: 20,
+                }),
+            ),
+            (
+                Log { end: 9, ..LOG },
+                0,
+                Some(OutOfRange {
+                    offset: 10,
+                    first: 0,
+                    end: 9,
+                }),
+            ),
+            (
+                Log {
+                    topic_id: Uuid::from_u128(8),
+                    ..LOG
+                },
+                0,
+                Some(OtherTopic),
+            ),
         ] {
             assert_eq!(reason(KIND, log, now), expected, "{log:?} at {now}");
         }
-        assert_eq!(reason(StoreKind::Window { retention: 900_000 }, LOG, 0), Some(OtherRetention));
+        assert_eq!(
+            reason(StoreKind::Window { retention: 900_000 }, LOG, 0),
+            Some(OtherRetention)
+        );
     }
 }

@@ -24,9 +24,18 @@ impl Reader {
             reorders: false,
         };
         let flows: Vec<Flow> = flows.iter().map(flow).collect();
-        let upstream = Upstream::of(&["out".into()].into(), &Vec::from_iter(&flows), &Topics::new());
+        let upstream = Upstream::of(
+            &["out".into()].into(),
+            &Vec::from_iter(&flows),
+            &Topics::new(),
+        );
         let planner = WatermarkPlanner::new(upstream, Timeouts::default());
-        Self { planner, now: Instant::now(), is_retimed: false, pending: None }
+        Self {
+            planner,
+            now: Instant::now(),
+            is_retimed: false,
+            pending: None,
+        }
     }
 
     /// Returns the times of all sources and of the active ones, after the same sample for some seconds.
@@ -34,9 +43,16 @@ impl Reader {
         let mut last = None;
         for _ in 0..seconds {
             self.now += Duration::from_secs(1);
-            let input =
-                |&(committed, end, time): &Input| WriterInput { committed, end, time, pending: self.pending };
-            let flows = flows.iter().map(|inputs| inputs.iter().map(input).collect()).collect();
+            let input = |&(committed, end, time): &Input| WriterInput {
+                committed,
+                end,
+                time,
+                pending: self.pending,
+            };
+            let flows = flows
+                .iter()
+                .map(|inputs| inputs.iter().map(input).collect())
+                .collect();
             let ends = [(TopicPartition::new("out", 0), 9)].into();
             last = self.planner.handle(&Sample {
                 began: self.now,
@@ -52,11 +68,23 @@ impl Reader {
 #[test]
 fn a_partition_holds_the_watermark_until_it_is_idle() {
     let mut reader = Reader::behind(&[("a", "out")]);
-    assert_eq!(reader.after(3, &[&[(1, 1, 10), (5, 9, 50)]]), Some((10, 10)));
-    assert_eq!(reader.after(1, &[&[(1, 1, 10), (5, 9, 50)]]), Some((10, 50)));
+    assert_eq!(
+        reader.after(3, &[&[(1, 1, 10), (5, 9, 50)]]),
+        Some((10, 10))
+    );
+    assert_eq!(
+        reader.after(1, &[&[(1, 1, 10), (5, 9, 50)]]),
+        Some((10, 50))
+    );
     assert_eq!(reader.planner.held_by(), "the backlog of A in a-1");
-    assert_eq!(reader.after(3, &[&[(2, 2, 20), (9, 9, 90)]]), Some((20, 20)));
-    assert_eq!(reader.after(1, &[&[(2, 2, 20), (9, 9, 90)]]), Some((20, ALL)));
+    assert_eq!(
+        reader.after(3, &[&[(2, 2, 20), (9, 9, 90)]]),
+        Some((20, 20))
+    );
+    assert_eq!(
+        reader.after(1, &[&[(2, 2, 20), (9, 9, 90)]]),
+        Some((20, ALL))
+    );
 }
 
 #[test]
@@ -64,29 +92,53 @@ fn a_watermark_does_not_overtake_records_between_two_applications() {
     let mut reader = Reader::behind(&[("b", "out"), ("a", "b")]);
     assert_eq!(reader.after(1, &[&[(1, 9, 10)], &[(0, 4, -1)]]), None);
     assert_eq!(reader.planner.held_by(), "the backlog of B in b-0");
-    assert_eq!(reader.after(1, &[&[(5, 9, 50)], &[(4, 8, 99)]]), Some((10, 10)));
-    assert_eq!(reader.after(1, &[&[(5, 9, 50)], &[(8, 8, 99)]]), Some((50, 50)));
+    assert_eq!(
+        reader.after(1, &[&[(5, 9, 50)], &[(4, 8, 99)]]),
+        Some((10, 10))
+    );
+    assert_eq!(
+        reader.after(1, &[&[(5, 9, 50)], &[(8, 8, 99)]]),
+        Some((50, 50))
+    );
 }
 
 #[test]
 fn a_stalled_writer_is_left_out_only_if_there_are_others() {
-    assert_eq!(Reader::behind(&[("a", "out")]).after(1000, &[&[(1, 9, 10), (9, 9, 90)]]), Some((10, 10)));
+    assert_eq!(
+        Reader::behind(&[("a", "out")]).after(1000, &[&[(1, 9, 10), (9, 9, 90)]]),
+        Some((10, 10))
+    );
     let mut reader = Reader::behind(&[("a", "out"), ("b", "out")]);
-    assert_eq!(reader.after(300, &[&[(1, 9, 10)], &[(9, 9, 90)]]), Some((10, 10)));
-    assert_eq!(reader.after(2, &[&[(1, 9, 10)], &[(9, 9, 90)]]), Some((10, ALL)));
-    assert_eq!(reader.after(1, &[&[(2, 9, 20)], &[(9, 9, 90)]]), Some((20, 20)));
+    assert_eq!(
+        reader.after(300, &[&[(1, 9, 10)], &[(9, 9, 90)]]),
+        Some((10, 10))
+    );
+    assert_eq!(
+        reader.after(2, &[&[(1, 9, 10)], &[(9, 9, 90)]]),
+        Some((10, ALL))
+    );
+    assert_eq!(
+        reader.after(1, &[&[(2, 9, 20)], &[(9, 9, 90)]]),
+        Some((20, 20))
+    );
 }
 
 #[test]
 fn pending_results_hold_the_watermark_but_not_for_ever() {
-    let mut reader = Reader { pending: Some(30), ..Reader::behind(&[("a", "out")]) };
+    let mut reader = Reader {
+        pending: Some(30),
+        ..Reader::behind(&[("a", "out")])
+    };
     assert_eq!(reader.after(300, &[&[(9, 9, 90)]]), Some((30, 30)));
     assert_eq!(reader.after(2, &[&[(9, 9, 90)]]), Some((90, ALL)));
 }
 
 #[test]
 fn with_other_timestamps_the_whole_backlog_is_awaited() {
-    let mut reader = Reader { is_retimed: true, ..Reader::behind(&[("a", "out")]) };
+    let mut reader = Reader {
+        is_retimed: true,
+        ..Reader::behind(&[("a", "out")])
+    };
     assert_eq!(reader.after(9, &[&[(5, 9, 50)]]), None);
     assert_eq!(reader.after(1, &[&[(9, 12, 90)]]), Some((-1, ALL)));
     reader.pending = Some(80);

@@ -30,7 +30,11 @@ impl<A: Datum> ChangedAggregates<A> {
         if let [Ok(first), Ok(last)] =
             [starts.0, starts.1].map(|start| self.find(key, Suffix::window(start, 0)))
         {
-            self.keys[key.0].slice = Some(Slice { starts, entries: first..last + 1, partial: None });
+            self.keys[key.0].slice = Some(Slice {
+                starts,
+                entries: first..last + 1,
+                partial: None,
+            });
         }
     }
 
@@ -43,7 +47,11 @@ impl<A: Datum> ChangedAggregates<A> {
         first: impl FnOnce() -> A,
         add: impl FnOnce(&mut A),
     ) -> Result<bool, Failure> {
-        let Some(slice) = self.keys[key.0].slice.as_mut().filter(|slice| slice.starts == starts) else {
+        let Some(slice) = self.keys[key.0]
+            .slice
+            .as_mut()
+            .filter(|slice| slice.starts == starts)
+        else {
             return Ok(false);
         };
         let timestamp = engine.current.timestamp;
@@ -55,15 +63,27 @@ impl<A: Datum> ChangedAggregates<A> {
                 partial
             }
             empty => {
-                let (aggregate, cause) =
-                    (ValueAndTimestamp { value: call(first)?, timestamp }, engine.cause(self.store));
-                empty.insert(Changed { suffix: Self::NO_WINDOW, aggregate, revision: 0, size: 0, cause })
+                let (aggregate, cause) = (
+                    ValueAndTimestamp {
+                        value: call(first)?,
+                        timestamp,
+                    },
+                    engine.cause(self.store),
+                );
+                empty.insert(Changed {
+                    suffix: Self::NO_WINDOW,
+                    aggregate,
+                    revision: 0,
+                    size: 0,
+                    cause,
+                })
             }
         };
         partial.revision = self.next_revision;
         self.next_revision += slice.entries.len() as u64;
         // Each window may grow by as much.
-        let size = (self.size_of)(&partial.aggregate.value) * slice.entries.len() + partial.cause.size();
+        let size =
+            (self.size_of)(&partial.aggregate.value) * slice.entries.len() + partial.cause.size();
         let freed = std::mem::replace(&mut partial.size, size);
         self.count(engine, (0, size), (0, freed));
         Ok(true)
@@ -77,7 +97,14 @@ impl<A: Datum> ChangedAggregates<A> {
         combine: &Combine<A>,
     ) -> Result<(), Failure> {
         let key = &mut self.keys[key.0];
-        let Some(Slice { entries, partial: Some(partial), .. }) = key.slice.take() else { return Ok(()) };
+        let Some(Slice {
+            entries,
+            partial: Some(partial),
+            ..
+        }) = key.slice.take()
+        else {
+            return Ok(());
+        };
         let (mut added, mut freed) = (0, partial.size);
         for (entry, revision) in key.entries[entries].iter_mut().zip(partial.revision..) {
             // No single record is to blame, so the policy must not skip one.
@@ -86,7 +113,8 @@ impl<A: Datum> ChangedAggregates<A> {
             entry.aggregate.timestamp = entry.aggregate.timestamp.max(partial.aggregate.timestamp);
             (entry.revision, entry.cause) = (revision, partial.cause.clone());
             freed += entry.size;
-            entry.size = self.overhead + (self.size_of)(&entry.aggregate.value) + entry.cause.size();
+            entry.size =
+                self.overhead + (self.size_of)(&entry.aggregate.value) + entry.cause.size();
             added += entry.size;
         }
         self.count(engine, (0, added), (0, freed));
@@ -94,7 +122,11 @@ impl<A: Datum> ChangedAggregates<A> {
     }
 
     /// The same for all keys, before they are written back.
-    pub(crate) fn close_slices(&mut self, engine: &mut Engine, combine: &Combine<A>) -> Result<(), Failure> {
+    pub(crate) fn close_slices(
+        &mut self,
+        engine: &mut Engine,
+        combine: &Combine<A>,
+    ) -> Result<(), Failure> {
         (0..self.keys.len()).try_for_each(|key| self.close_slice(engine, KeyIndex(key), combine))
     }
 }

@@ -60,7 +60,10 @@ impl Concurrency {
     /// The default is 16 for each call.
     #[must_use]
     pub fn max_records(self, max_records: usize) -> Self {
-        Self { max_records, ..self }
+        Self {
+            max_records,
+            ..self
+        }
     }
 
     /// The same for the bytes that these records had in their topics. The default is 16 MiB.
@@ -79,7 +82,10 @@ impl Concurrency {
     /// Lets calls with the same key run at once. Their results still go on in the order of the records.
     #[must_use]
     pub fn overlapping_keys(self) -> Self {
-        Self { is_ordered_by_key: false, ..self }
+        Self {
+            is_ordered_by_key: false,
+            ..self
+        }
     }
 }
 
@@ -153,13 +159,25 @@ impl Drop for Ending {
 impl Caller {
     pub(super) fn new(node: usize, stage: usize, limits: Concurrency) -> Self {
         let permits = Semaphore::new(limits.calls as usize);
-        let shared = Arc::new(Shared { permits, unfinished: 0.into(), micros: 0.into() });
-        Self { node, stage, limits, shared, keys: HashMap::new(), last_key: None }
+        let shared = Arc::new(Shared {
+            permits,
+            unfinished: 0.into(),
+            micros: 0.into(),
+        });
+        Self {
+            node,
+            stage,
+            limits,
+            shared,
+            keys: HashMap::new(),
+            last_key: None,
+        }
     }
 
     /// Whether another record should come.
     pub(super) fn has_room(&self) -> bool {
-        let backlog = MAX_KEY_BACKLOG_MICROS.checked_div(self.shared.micros.load(Ordering::Relaxed));
+        let backlog =
+            MAX_KEY_BACKLOG_MICROS.checked_div(self.shared.micros.load(Ordering::Relaxed));
         let queue = self.last_key.and_then(|key| self.keys.get(&key));
         self.shared.unfinished.load(Ordering::Relaxed) < self.limits.calls as usize
             && queue.is_none_or(|queue| queue.calls <= backlog.unwrap_or(0).max(1))
@@ -185,7 +203,14 @@ impl Caller {
         self.shared.unfinished.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         let (shared, wake) = (Arc::clone(&self.shared), Arc::clone(&host.wake));
-        let (ending, timeout) = (Ending { sender: Some(sender), shared, wake }, self.limits.timeout);
+        let (ending, timeout) = (
+            Ending {
+                sender: Some(sender),
+                shared,
+                wake,
+            },
+            self.limits.timeout,
+        );
         let task = runtime.spawn(async move {
             if let Some(turn) = turn
                 && turn.await.is_err()
@@ -202,12 +227,21 @@ impl Caller {
             };
             ending.send(Outcome { result, next });
         });
-        Ok(Call { caller, key, receiver, outcome: None, task: task.abort_handle() })
+        Ok(Call {
+            caller,
+            key,
+            receiver,
+            outcome: None,
+            task: task.abort_handle(),
+        })
     }
 
     /// The result of a call goes on.
     pub(super) fn finish(&mut self, call: &Call) {
-        let Some((key, queue)) = call.key.and_then(|key| Some((key, self.keys.get_mut(&key)?))) else {
+        let Some((key, queue)) = call
+            .key
+            .and_then(|key| Some((key, self.keys.get_mut(&key)?)))
+        else {
             return;
         };
         queue.calls -= 1;
@@ -232,20 +266,27 @@ impl Shared {
         mut work: BoxFuture<Result<Results, BoxError>>,
         timeout: Duration,
     ) -> Result<Results, Failure> {
-        let _permit =
-            self.permits.acquire().await.map_err(|error| Failure::process(Unavailable::new(error)))?;
+        let _permit = self
+            .permits
+            .acquire()
+            .await
+            .map_err(|error| Failure::process(Unavailable::new(error)))?;
         let began = Instant::now();
-        let guarded =
-            poll_fn(move |context| match guard(ErrorKind::Process, || work.as_mut().poll(context)) {
+        let guarded = poll_fn(move |context| {
+            match guard(ErrorKind::Process, || work.as_mut().poll(context)) {
                 Ok(polled) => polled.map_err(Failure::process),
                 Err(panic) => Poll::Ready(Err(panic)),
-            });
+            }
+        });
         let result = tokio::time::timeout(timeout, guarded).await;
         let took = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
         let before = self.micros.load(Ordering::Relaxed);
-        self.micros.store(took.max(before - before / 8).max(1), Ordering::Relaxed);
+        self.micros
+            .store(took.max(before - before / 8).max(1), Ordering::Relaxed);
         result.unwrap_or_else(|_| {
-            let error = format!("the call took longer than {timeout:?}; `Concurrency::timeout` allows more");
+            let error = format!(
+                "the call took longer than {timeout:?}; `Concurrency::timeout` allows more"
+            );
             Err(Failure::process(Unavailable::new(error)))
         })
     }
@@ -267,7 +308,10 @@ impl Call {
             Err(oneshot::error::TryRecvError::Empty) => None,
             Err(oneshot::error::TryRecvError::Closed) => {
                 let error = "an async call was cancelled: its tokio runtime has shut down, or has no timers";
-                Some(Outcome { result: Err(crate::Error::Thread(error.into()).into()), next: None })
+                Some(Outcome {
+                    result: Err(crate::Error::Thread(error.into()).into()),
+                    next: None,
+                })
             }
         }
     }

@@ -66,7 +66,9 @@ pub(crate) struct OperatorClock {
 
 impl OperatorClock {
     pub(crate) fn awaits_writers(&self) -> bool {
-        self.follows_writers && self.watermark.is_some() && (self.pending < i64::MAX || !self.knows_pending)
+        self.follows_writers
+            && self.watermark.is_some()
+            && (self.pending < i64::MAX || !self.knows_pending)
     }
 }
 
@@ -75,8 +77,16 @@ pub(crate) struct ClockId(usize);
 
 impl Clocks {
     /// Finds the clock with this name, or adds it. Its time is committed with the offsets.
-    pub(crate) fn register(&mut self, name: &Arc<str>, kind: ClockKind, node: Option<usize>) -> ClockId {
-        if let Some(known) = self.operators.iter().position(|clock| clock.name == *name && clock.kind == kind)
+    pub(crate) fn register(
+        &mut self,
+        name: &Arc<str>,
+        kind: ClockKind,
+        node: Option<usize>,
+    ) -> ClockId {
+        if let Some(known) = self
+            .operators
+            .iter()
+            .position(|clock| clock.name == *name && clock.kind == kind)
         {
             self.operators[known].nodes.extend(node);
             return ClockId(known);
@@ -101,7 +111,13 @@ impl Clocks {
     }
 
     pub(crate) fn register_join_store(&mut self, clock: ClockId, this: StoreId, other: StoreId) {
-        self.join_stores.push(JoinStore { clock, this, other, other_time: -1, stall: None });
+        self.join_stores.push(JoinStore {
+            clock,
+            this,
+            other,
+            other_time: -1,
+            stall: None,
+        });
     }
 
     /// Whether a record is so far behind its own side of a join that it is not kept, wherever the watermark is.
@@ -109,7 +125,10 @@ impl Clocks {
     pub(crate) fn has_expired(&self, store: StoreId, time: i64, stores: &Stores) -> bool {
         let is_ordered =
             |join: &JoinStore| join.this == store && self.operators[join.clock.0].has_ordered_sides;
-        stores.kind(store).retention().is_some_and(|retention| stores.latest_time(store) - time > retention)
+        stores
+            .kind(store)
+            .retention()
+            .is_some_and(|retention| stores.latest_time(store) - time > retention)
             && self.join_stores.iter().any(is_ordered)
     }
 
@@ -130,7 +149,8 @@ impl Clocks {
     }
 
     pub(crate) fn schedule(&mut self, node: usize, clock: Clock, interval: Duration) -> Timer {
-        self.punctuations.schedule(node, clock, interval, self.wall_time)
+        self.punctuations
+            .schedule(node, clock, interval, self.wall_time)
     }
 }
 
@@ -146,7 +166,13 @@ pub(crate) struct JoinStore {
 
 impl JoinStore {
     /// Returns how much of a watermark counts for the expiry of records.
-    pub(crate) fn expiry(&mut self, watermark: i64, other_time: i64, wall_time: i64, timeout_ms: i64) -> i64 {
+    pub(crate) fn expiry(
+        &mut self,
+        watermark: i64,
+        other_time: i64,
+        wall_time: i64,
+        timeout_ms: i64,
+    ) -> i64 {
         let has_advanced = std::mem::replace(&mut self.other_time, other_time) != other_time;
         if has_advanced || watermark <= other_time {
             self.stall = None;
@@ -175,7 +201,8 @@ impl EmitThrottle {
     #[inline]
     pub(crate) fn admit(&mut self, wall_time: i64, interval: i64) -> bool {
         // Not just `wall_time < next_time`, as the clock may jump back.
-        self.is_deferred = (self.next_time.saturating_sub(interval)..self.next_time).contains(&wall_time);
+        self.is_deferred =
+            (self.next_time.saturating_sub(interval)..self.next_time).contains(&wall_time);
         if !self.is_deferred {
             self.next_time = wall_time.saturating_add(interval);
         }

@@ -62,7 +62,14 @@ impl<'a, M: Message> Context<'a, M> {
     pub(super) fn new(engine: &'a mut Engine, expected: usize) -> Self {
         let node = engine.node;
         let by_record = engine.nodes[node].by_record;
-        Self { engine, node, by_record, expected, pending: Vec::new(), pending_for: Vec::new() }
+        Self {
+            engine,
+            node,
+            by_record,
+            expected,
+            pending: Vec::new(),
+            pending_for: Vec::new(),
+        }
     }
 
     /// Hands a message to all operators behind this one.
@@ -92,7 +99,8 @@ impl<'a, M: Message> Context<'a, M> {
             return self.engine.forward_now(None, Box::new(vec![message]));
         }
         if self.pending.capacity() == 0 {
-            self.pending.reserve_exact(std::mem::take(&mut self.expected));
+            self.pending
+                .reserve_exact(std::mem::take(&mut self.expected));
         }
         self.pending.push(message);
         Ok(())
@@ -110,7 +118,8 @@ impl<'a, M: Message> Context<'a, M> {
             return Ok(());
         }
         self.expected = self.pending.len();
-        self.engine.forward_now(None, Box::new(std::mem::take(&mut self.pending)))
+        self.engine
+            .forward_now(None, Box::new(std::mem::take(&mut self.pending)))
     }
 
     /// Hands on a message that has waited in a store. Its dead letter would have the key and value that `stored` gives, and
@@ -120,14 +129,27 @@ impl<'a, M: Message> Context<'a, M> {
         message: M,
         stored: impl FnOnce(&M) -> Result<(Bytes, Option<Bytes>), Failure>,
     ) -> Result<(), Failure> {
-        let Some((partition, offset)) =
-            self.engine.current.position().filter(|_| self.engine.errors.policy.reads_records())
+        let Some((partition, offset)) = self
+            .engine
+            .current
+            .position()
+            .filter(|_| self.engine.errors.policy.reads_records())
         else {
             return self.forward(message);
         };
         let ((key, value), headers) = (stored(&message)?, message.headers().clone());
-        let record = InputRecord { offset, timestamp: message.timestamp(), key: Some(key), value, headers };
-        let origin = RecordOrigin { partition: partition.clone(), offset, record: Some(Arc::new(record)) };
+        let record = InputRecord {
+            offset,
+            timestamp: message.timestamp(),
+            key: Some(key),
+            value,
+            headers,
+        };
+        let origin = RecordOrigin {
+            partition: partition.clone(),
+            offset,
+            record: Some(Arc::new(record)),
+        };
         self.forward_from(Some(origin), message)
     }
 
@@ -156,9 +178,15 @@ impl<'a, M: Message> Context<'a, M> {
     pub(crate) fn forward_to(&mut self, child: usize, message: M) -> Result<(), Failure> {
         let message = (self.engine.current.index, message);
         if self.by_record {
-            return self.engine.forward_now(Some(child), Box::new(vec![message]));
+            return self
+                .engine
+                .forward_now(Some(child), Box::new(vec![message]));
         }
-        match self.pending_for.iter_mut().find(|(found, _)| *found == child) {
+        match self
+            .pending_for
+            .iter_mut()
+            .find(|(found, _)| *found == child)
+        {
             Some((_, messages)) => messages.push(message),
             None => self.pending_for.push((child, vec![message])),
         }
@@ -172,7 +200,8 @@ impl<'a, M: Message> Context<'a, M> {
             self.engine.forward(self.node, Box::new(self.pending))?;
         }
         for (child, messages) in self.pending_for {
-            self.engine.forward_to(self.node, child, Box::new(messages))?;
+            self.engine
+                .forward_to(self.node, child, Box::new(messages))?;
         }
         Ok(())
     }

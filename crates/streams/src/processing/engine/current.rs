@@ -45,14 +45,23 @@ impl CurrentRecord {
 
     pub(super) fn end_batch(&mut self) {
         let latest = self.partition.take().zip(self.input.last());
-        self.latest =
-            latest.map(|(partition, last)| RecordOrigin { partition, offset: last.offset, record: None });
+        self.latest = latest.map(|(partition, last)| RecordOrigin {
+            partition,
+            offset: last.offset,
+            record: None,
+        });
         self.input.clear();
     }
 
     /// Makes one row of a pack the input record, so that a dead letter has only that row.
     #[inline]
-    pub(crate) fn begin_part(&mut self, offset: i64, timestamp: i64, row: Bytes, headers: &Headers) {
+    pub(crate) fn begin_part(
+        &mut self,
+        offset: i64,
+        timestamp: i64,
+        row: Bytes,
+        headers: &Headers,
+    ) {
         self.index = self.input.len();
         self.input.push(InputRecord {
             offset,
@@ -79,7 +88,9 @@ impl CurrentRecord {
     fn carried(&self) -> (&Origin, usize) {
         self.carried_batch
             .get(self.index)
-            .map_or((&self.carried, self.carried_size), |(origin, size)| (origin, *size))
+            .map_or((&self.carried, self.carried_size), |(origin, size)| {
+                (origin, *size)
+            })
     }
 
     /// The input record, for its source.
@@ -90,8 +101,13 @@ impl CurrentRecord {
 
     /// The time that the record's source partition had reached, if its writer has found it out of order.
     pub(super) fn source_time(&self) -> Option<i64> {
-        let input = self.input.get(self.index).filter(|input| input.timestamp == self.timestamp)?;
-        Some(i64::from_be_bytes(*input.headers.last(PARTITION_TIME_HEADER)?.first_chunk()?))
+        let input = self
+            .input
+            .get(self.index)
+            .filter(|input| input.timestamp == self.timestamp)?;
+        Some(i64::from_be_bytes(
+            *input.headers.last(PARTITION_TIME_HEADER)?.first_chunk()?,
+        ))
     }
 
     /// Takes the decoded form of the input record, if it was kept.
@@ -105,24 +121,37 @@ impl CurrentRecord {
     pub(crate) fn position(&self) -> Option<(&TopicPartition, i64)> {
         match &self.partition {
             Some(partition) => Some((partition, self.input.get(self.index)?.offset)),
-            None => self.carried().0.as_ref().map(|origin| (&origin.partition, origin.offset)),
+            None => self
+                .carried()
+                .0
+                .as_ref()
+                .map(|origin| (&origin.partition, origin.offset)),
         }
     }
 
     #[inline]
     pub(super) fn origin(&mut self, policy: &ErrorPolicy) -> Origin {
-        let Some(partition) = &self.partition else { return self.carried().0.clone() };
+        let Some(partition) = &self.partition else {
+            return self.carried().0.clone();
+        };
         let input = self.input.get(self.index)?;
         if policy.reads_records() && self.copied.as_ref().is_none_or(|(at, _)| *at != self.index) {
             self.copied = Some((self.index, copy_of(input)));
         }
         let record = self.copied.as_ref().map(|(_, record)| Arc::clone(record));
-        Some(RecordOrigin { partition: partition.clone(), offset: input.offset, record })
+        Some(RecordOrigin {
+            partition: partition.clone(),
+            offset: input.offset,
+            record,
+        })
     }
 
     /// The size of the input record or cache entry.
     pub(super) fn size(&self) -> usize {
-        let input = self.partition.as_ref().and_then(|_| self.input.get(self.index));
+        let input = self
+            .partition
+            .as_ref()
+            .and_then(|_| self.input.get(self.index));
         input.map_or(self.carried().1, InputRecord::size)
     }
 
@@ -132,8 +161,15 @@ impl CurrentRecord {
             return self.input.get(self.index).cloned();
         }
         let RecordOrigin { offset, record, .. } = self.carried().0.as_ref()?;
-        let empty = InputRecord { offset: *offset, timestamp: self.timestamp, ..InputRecord::default() };
-        record.as_deref().cloned().or((!policy.reads_records()).then_some(empty))
+        let empty = InputRecord {
+            offset: *offset,
+            timestamp: self.timestamp,
+            ..InputRecord::default()
+        };
+        record
+            .as_deref()
+            .cloned()
+            .or((!policy.reads_records()).then_some(empty))
     }
 }
 
@@ -141,5 +177,10 @@ impl CurrentRecord {
 fn copy_of(input: &InputRecord) -> Arc<InputRecord> {
     let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
     let (key, value, headers) = (copy(&input.key), copy(&input.value), input.headers.clone());
-    Arc::new(InputRecord { key, value, headers, ..*input })
+    Arc::new(InputRecord {
+        key,
+        value,
+        headers,
+        ..*input
+    })
 }

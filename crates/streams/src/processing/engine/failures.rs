@@ -4,7 +4,8 @@ use super::Engine;
 use crate::model::{
     drops::{DropReason, Drops},
     error::{
-        BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, FailedResult, Failure, is_outage,
+        BoxError, Decision, Error, ErrorKind, ErrorPolicy, FailedRecord, FailedResult, Failure,
+        is_outage,
     },
     record::{InputRecord, OutputRecord, Partitioning},
     watermark::without_partition_time,
@@ -33,7 +34,13 @@ impl Subject<'_> {
 
 impl fmt::Display for Subject<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "in `{}`, from {}, with timestamp {}", self.node, self.place(), self.timestamp)
+        write!(
+            f,
+            "in `{}`, from {}, with timestamp {}",
+            self.node,
+            self.place(),
+            self.timestamp
+        )
     }
 }
 
@@ -50,7 +57,9 @@ pub(crate) struct ErrorHandler {
 
 /// The error of a late record.
 #[derive(Debug, thiserror::Error)]
-#[error("the record is late: its timestamp is {timestamp}, and the watermark is {watermark}; {advice}")]
+#[error(
+    "the record is late: its timestamp is {timestamp}, and the watermark is {watermark}; {advice}"
+)]
 struct LateRecord {
     timestamp: i64,
     watermark: i64,
@@ -72,44 +81,96 @@ impl ErrorHandler {
         let error = match error.downcast::<FailedResult>() {
             Ok(result) => {
                 let FailedResult { cause, content } = *result;
-                let subject = Subject { position: None, record: Some(&content), ..subject };
+                let subject = Subject {
+                    position: None,
+                    record: Some(&content),
+                    ..subject
+                };
                 return self.handle(subject, Failure::Record(kind, cause), wall_time);
             }
             Err(error) => error,
         };
-        let Subject { node, position, record, timestamp } = subject;
+        let Subject {
+            node,
+            position,
+            record,
+            timestamp,
+        } = subject;
         let partition = position.map(|(partition, _)| partition);
-        let failed = FailedRecord { kind, node, partition, record, error: &error };
+        let failed = FailedRecord {
+            kind,
+            node,
+            partition,
+            record,
+            error: &error,
+        };
         let (reason, decision) = if error.is::<LateRecord>() {
             (DropReason::Late, self.policy.decide_late(&failed))
         } else {
-            (kind.into(), if is_outage(&*error) { Decision::Fail } else { self.policy.decide(&failed) })
+            (
+                kind.into(),
+                if is_outage(&*error) {
+                    Decision::Fail
+                } else {
+                    self.policy.decide(&failed)
+                },
+            )
         };
-        if let Some(counter) = self.policy.counter.as_ref().filter(|_| !matches!(decision, Decision::Fail)) {
-            let name = if reason == DropReason::Late { "late" } else { counter(&failed) };
-            for name in
-                matches!(decision, Decision::DeadLetter(_)).then_some("deadLetters").into_iter().chain([name])
+        if let Some(counter) = self
+            .policy
+            .counter
+            .as_ref()
+            .filter(|_| !matches!(decision, Decision::Fail))
+        {
+            let name = if reason == DropReason::Late {
+                "late"
+            } else {
+                counter(&failed)
+            };
+            for name in matches!(decision, Decision::DeadLetter(_))
+                .then_some("deadLetters")
+                .into_iter()
+                .chain([name])
             {
                 *self.skipped.entry(name.to_owned()).or_default() += 1;
             }
         }
         let chain = transport::Chain(&*error);
-        let cause: &dyn std::fmt::Display = if self.policy.logs_causes { &chain } else { &"[hidden]" };
+        let cause: &dyn std::fmt::Display = if self.policy.logs_causes {
+            &chain
+        } else {
+            &"[hidden]"
+        };
         match decision {
             Decision::Skip => {
-                self.drops.add(reason, wall_time, format_args!("{subject}: {cause}"));
+                self.drops
+                    .add(reason, wall_time, format_args!("{subject}: {cause}"));
                 Ok(None)
             }
             Decision::DeadLetter(topic) => {
-                self.drops.add(reason, wall_time, format_args!("{subject}, sent to `{topic}`: {cause}"));
+                self.drops.add(
+                    reason,
+                    wall_time,
+                    format_args!("{subject}, sent to `{topic}`: {cause}"),
+                );
                 // Negative and future timestamps are refused, and they may be what has failed.
                 let timestamp = record.map_or(timestamp, |record| record.timestamp).max(0);
-                let timestamp = if self.checks_future { timestamp.min(wall_time) } else { timestamp };
-                Ok(Some(OutputRecord { timestamp, ..dead_letter(topic, &failed) }))
+                let timestamp = if self.checks_future {
+                    timestamp.min(wall_time)
+                } else {
+                    timestamp
+                };
+                Ok(Some(OutputRecord {
+                    timestamp,
+                    ..dead_letter(topic, &failed)
+                }))
             }
-            Decision::Fail => {
-                Err(Error::Record { kind, node: Arc::clone(node), place: subject.place(), source: error })
-            }
+            Decision::Fail => Err(Error::Record {
+                kind,
+                node: Arc::clone(node),
+                place: subject.place(),
+                source: error,
+            }),
         }
     }
 }
@@ -118,16 +179,30 @@ impl Engine {
     /// Counts and logs the current record, which the current operator does not process.
     pub(crate) fn drop_record(&mut self, reason: DropReason) {
         let (node, timestamp) = (&self.nodes[self.node].name, self.current.timestamp);
-        let subject = Subject { node, position: self.current.position(), record: None, timestamp };
-        self.errors.drops.add(reason, self.clocks.wall_time, format_args!("{subject}"));
+        let subject = Subject {
+            node,
+            position: self.current.position(),
+            record: None,
+            timestamp,
+        };
+        self.errors
+            .drops
+            .add(reason, self.clocks.wall_time, format_args!("{subject}"));
     }
 
     /// Counts the current record as late, and asks the policy about it.
     #[cold]
     pub(crate) fn drop_late(&mut self, watermark: i64) -> Result<(), Failure> {
-        let clock = self.clocks.operators.iter().find(|clock| clock.nodes.contains(&self.node));
+        let clock = self
+            .clocks
+            .operators
+            .iter()
+            .find(|clock| clock.nodes.contains(&self.node));
         // The sides of a join share a clock.
-        let advice = match clock.filter(|clock| clock.nodes.len() > 1).map(|clock| clock.watermark) {
+        let advice = match clock
+            .filter(|clock| clock.nodes.len() > 1)
+            .map(|clock| clock.watermark)
+        {
             Some(None) => {
                 "raise the grace period, or set `mainstem.watermark.mode=always` if one input is written ahead of the other"
             }
@@ -136,13 +211,20 @@ impl Engine {
             }
             None => "a longer grace period would accept it",
         };
-        let error: BoxError = Box::new(LateRecord { timestamp: self.current.timestamp, watermark, advice });
+        let error: BoxError = Box::new(LateRecord {
+            timestamp: self.current.timestamp,
+            watermark,
+            advice,
+        });
         self.failed(self.node, Failure::process(error))
     }
 
     /// Asks the policy about the current record, which `at` could not process.
     pub(super) fn failed(&mut self, at: usize, failure: Failure) -> Result<(), Failure> {
-        let position = self.current.position().map(|(partition, offset)| (partition.clone(), offset));
+        let position = self
+            .current
+            .position()
+            .map(|(partition, offset)| (partition.clone(), offset));
         let record = self.current.for_policy(&self.errors.policy);
         self.failed_record(at, failure, position, record.as_ref())
     }
@@ -157,8 +239,16 @@ impl Engine {
     ) -> Result<(), Failure> {
         let (partition, offset) = position.unzip();
         let (node, timestamp) = (&self.nodes[at].name, self.current.timestamp);
-        let subject = Subject { node, position: partition.as_ref().zip(offset), record, timestamp };
-        self.outputs.extend(self.errors.handle(subject, failure, self.clocks.wall_time)?);
+        let subject = Subject {
+            node,
+            position: partition.as_ref().zip(offset),
+            record,
+            timestamp,
+        };
+        self.outputs.extend(
+            self.errors
+                .handle(subject, failure, self.clocks.wall_time)?,
+        );
         Ok(())
     }
 }
@@ -178,7 +268,10 @@ pub(crate) fn dead_letter(topic: Arc<str>, failed: &FailedRecord<'_>) -> OutputR
     headers.push("__streams.errors.message", failed.error.to_string());
     if let Some(partition) = failed.partition {
         headers.push("__streams.errors.topic", partition.topic.to_string());
-        headers.push("__streams.errors.partition", partition.partition.to_string());
+        headers.push(
+            "__streams.errors.partition",
+            partition.partition.to_string(),
+        );
         headers.push("__streams.errors.offset", record.offset.to_string());
     }
     OutputRecord {

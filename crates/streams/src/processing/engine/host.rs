@@ -30,25 +30,43 @@ pub struct TaskHost {
 impl TaskHost {
     /// Async calls are spawned on `runtime`, which needs timers. `wake` is notified whenever one ends.
     pub fn new(runtime: Handle, wake: Arc<Notify>) -> Self {
-        Self { runtime: Some(runtime), wake, ..Self::detached() }
+        Self {
+            runtime: Some(runtime),
+            wake,
+            ..Self::detached()
+        }
     }
 
     /// Tells partitioners how many partitions the [topics](crate::Topology::partitioned_topics) have.
     /// Without this call every topic has one.
     #[must_use]
-    pub fn partition_counts(self, count: impl Fn(&str) -> Option<u32> + Send + Sync + 'static) -> Self {
-        Self { partition_counts: Some(Arc::new(count)), ..self }
+    pub fn partition_counts(
+        self,
+        count: impl Fn(&str) -> Option<u32> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            partition_counts: Some(Arc::new(count)),
+            ..self
+        }
     }
 
     /// Once the flag is set, the task fails before it calls the next function. It must be dropped without a commit then.
     #[must_use]
     pub fn interrupt(self, flag: Arc<AtomicBool>) -> Self {
-        Self { interrupt: Some(flag), ..self }
+        Self {
+            interrupt: Some(flag),
+            ..self
+        }
     }
 
     /// The host of a task whose owner has attached none.
     pub(crate) fn detached() -> Self {
-        Self { runtime: None, wake: Arc::default(), partition_counts: None, interrupt: None }
+        Self {
+            runtime: None,
+            wake: Arc::default(),
+            partition_counts: None,
+            interrupt: None,
+        }
     }
 
     /// `None` also if the owner has not told the numbers.
@@ -57,12 +75,16 @@ impl TaskHost {
     }
 
     pub(crate) fn partition_count(&self, topic: &str) -> Option<u32> {
-        self.partition_counts.as_ref().map_or(Some(1), |count| count(topic))
+        self.partition_counts
+            .as_ref()
+            .map_or(Some(1), |count| count(topic))
     }
 
     #[inline]
     pub(super) fn is_interrupted(&self) -> bool {
-        self.interrupt.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
+        self.interrupt
+            .as_ref()
+            .is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
     /// An owner that has named no runtime blocks its thread while it waits, so its calls need a thread of their own.
@@ -72,17 +94,27 @@ impl TaskHost {
             return Ok(runtime);
         }
         let build = || {
-            Builder::new_multi_thread().worker_threads(1).thread_name("streams-calls").enable_all().build()
+            Builder::new_multi_thread()
+                .worker_threads(1)
+                .thread_name("streams-calls")
+                .enable_all()
+                .build()
         };
         let runtime = FALLBACK.get_or_init(build).as_ref();
-        runtime.map(Runtime::handle).map_err(|error| Error::Thread(error.into()))
+        runtime
+            .map(Runtime::handle)
+            .map_err(|error| Error::Thread(error.into()))
     }
 
     /// Blocks the thread until a call has ended, or has ended since the previous wait.
     pub(crate) fn wait(&self) {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
         let mut notified = pin!(self.wake.notified());
-        while notified.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
+        while notified
+            .as_mut()
+            .poll(&mut Context::from_waker(&waker))
+            .is_pending()
+        {
             thread::park();
         }
     }

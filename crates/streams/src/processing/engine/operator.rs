@@ -22,7 +22,11 @@ pub(crate) trait Operator: Send + 'static {
     type In: Message;
     type Out: Message;
 
-    fn process(&mut self, context: &mut Context<'_, Self::Out>, message: Self::In) -> Result<(), Failure>;
+    fn process(
+        &mut self,
+        context: &mut Context<'_, Self::Out>,
+        message: Self::In,
+    ) -> Result<(), Failure>;
 
     /// The cached store that this operator owns is flushed next. Changes that the operator has kept go into it now.
     fn write_back(&mut self, _run: &mut Engine) -> Result<(), Failure> {
@@ -59,7 +63,11 @@ pub(crate) trait Operator: Send + 'static {
     }
 
     /// Sends on one of the records that it holds back until this moment. Returns whether there was one.
-    fn release(&mut self, _context: &mut Context<'_, Self::Out>, _moment: Release) -> Result<bool, Failure> {
+    fn release(
+        &mut self,
+        _context: &mut Context<'_, Self::Out>,
+        _moment: Release,
+    ) -> Result<bool, Failure> {
         Ok(false)
     }
 
@@ -104,7 +112,9 @@ impl<O: Operator> Node for O {
         let batch = batch.expect("the typed streams of the DSL connect only operators that fit");
         let mut context = Context::new(engine, batch.len());
         for (index, message) in *batch {
-            context.engine.enter(index, message.timestamp(), message.headers())?;
+            context
+                .engine
+                .enter(index, message.timestamp(), message.headers())?;
             let processed = match message.timestamp() {
                 ..=LONGEST => Operator::process(self, &mut context, message),
                 time => Err(Failure::invalid_timestamp(time)),
@@ -117,7 +127,11 @@ impl<O: Operator> Node for O {
     }
 
     fn call(&mut self, engine: &mut Engine, callback: Callback) -> Result<bool, Failure> {
-        let expected = if let Callback::FlushedBatch(entries) = &callback { entries.len() } else { 1 };
+        let expected = if let Callback::FlushedBatch(entries) = &callback {
+            entries.len()
+        } else {
+            1
+        };
         let mut context = Context::new(engine, expected);
         let result = match callback {
             // No single record is to blame, so the policy is not asked.
@@ -128,7 +142,9 @@ impl<O: Operator> Node for O {
                 .and(Ok(false)),
             Callback::EmitDeferred => self.emit_deferred(&mut context).and(Ok(false)),
             Callback::CloseWindows => self.close_windows(&mut context).and(Ok(false)),
-            Callback::Punctuate(timer, time) => self.punctuate(&mut context, timer, time).and(Ok(false)),
+            Callback::Punctuate(timer, time) => {
+                self.punctuate(&mut context, timer, time).and(Ok(false))
+            }
             Callback::Release(moment) => self.release(&mut context, moment),
         };
         let is_released = !matches!(result, Ok(false));
@@ -144,7 +160,8 @@ impl<O: Operator> Node for O {
 }
 
 /// Opens an operator for each task.
-pub(crate) type NodeFactory = Arc<dyn Fn(&mut InitContext<'_>) -> Result<Box<dyn Node>, Error> + Send + Sync>;
+pub(crate) type NodeFactory =
+    Arc<dyn Fn(&mut InitContext<'_>) -> Result<Box<dyn Node>, Error> + Send + Sync>;
 
 /// A factory for an operator that knows its types.
 pub(crate) fn factory<O: Operator>(

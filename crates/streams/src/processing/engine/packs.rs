@@ -42,14 +42,27 @@ impl Pack {
     fn push(&mut self, row: &PackedRow<'_>) {
         self.timestamp = self.timestamp.min(row.timestamp);
         self.rows.extend_from_slice(&row.timestamp.to_be_bytes());
-        self.rows.extend_from_slice(&(row.value.len() as u32).to_be_bytes());
+        self.rows
+            .extend_from_slice(&(row.value.len() as u32).to_be_bytes());
         self.rows.extend_from_slice(row.value);
     }
 
     pub(crate) fn into_record(self, topic: &Arc<str>) -> OutputRecord {
-        let Self { key, timestamp, headers, rows } = self;
+        let Self {
+            key,
+            timestamp,
+            headers,
+            rows,
+        } = self;
         let (topic, partition) = (Arc::clone(topic), Partitioning::ByKey);
-        OutputRecord { topic, partition, timestamp, key: Some(key), value: Some(rows.into()), headers }
+        OutputRecord {
+            topic,
+            partition,
+            timestamp,
+            key: Some(key),
+            value: Some(rows.into()),
+            headers,
+        }
     }
 
     /// Takes the timestamp and the bytes of the first row.
@@ -64,11 +77,21 @@ impl Pack {
 
 impl Packs {
     /// Adds a row, and returns a pack that is complete now.
-    pub(crate) fn add(&mut self, host: &TaskHost, topic: &Arc<str>, row: &PackedRow<'_>) -> Option<Pack> {
-        let index = self.0.iter().position(|(known, _)| Arc::ptr_eq(known, topic)).unwrap_or(self.0.len());
+    pub(crate) fn add(
+        &mut self,
+        host: &TaskHost,
+        topic: &Arc<str>,
+        row: &PackedRow<'_>,
+    ) -> Option<Pack> {
+        let index = self
+            .0
+            .iter()
+            .position(|(known, _)| Arc::ptr_eq(known, topic))
+            .unwrap_or(self.0.len());
         if index == self.0.len() {
             let count = host.known_partition_count(topic).unwrap_or(0);
-            self.0.push((Arc::clone(topic), (0..count).map(|_| None).collect()));
+            self.0
+                .push((Arc::clone(topic), (0..count).map(|_| None).collect()));
         }
         let packs = &mut self.0[index].1;
         if packs.is_empty() {
@@ -90,7 +113,12 @@ impl Packs {
     /// Completes all packs, because the step ends.
     pub(crate) fn close(&mut self, outputs: &mut Vec<OutputRecord>) {
         for (topic, packs) in self.0.drain(..) {
-            outputs.extend(packs.into_iter().flatten().map(|pack| pack.into_record(&topic)));
+            outputs.extend(
+                packs
+                    .into_iter()
+                    .flatten()
+                    .map(|pack| pack.into_record(&topic)),
+            );
         }
     }
 }
@@ -102,20 +130,37 @@ mod tests {
     #[test]
     fn rows_keep_their_partitions_their_order_and_their_headers() {
         for (count, sizes) in [(Some(3), 6..20), (None, 3000..3001)] {
-            let (host, topic) = (TaskHost::detached().partition_counts(move |_| count), Arc::from("t"));
+            let (host, topic) = (
+                TaskHost::detached().partition_counts(move |_| count),
+                Arc::from("t"),
+            );
             let (mut packs, mut outputs) = (Packs::default(), Vec::new());
             for time in 0..3000_i64 {
                 let bytes = time.to_be_bytes();
-                let headers = (time == 70).then(|| ("h".to_owned(), None)).into_iter().collect();
-                let row = Record { key: &bytes[..], value: &bytes[..], timestamp: time, headers };
-                outputs.extend(packs.add(&host, &topic, &row).map(|pack| pack.into_record(&topic)));
+                let headers = (time == 70)
+                    .then(|| ("h".to_owned(), None))
+                    .into_iter()
+                    .collect();
+                let row = Record {
+                    key: &bytes[..],
+                    value: &bytes[..],
+                    timestamp: time,
+                    headers,
+                };
+                outputs.extend(
+                    packs
+                        .add(&host, &topic, &row)
+                        .map(|pack| pack.into_record(&topic)),
+                );
             }
             packs.close(&mut outputs);
             assert!(sizes.contains(&outputs.len()), "{}", outputs.len());
             let mut times = [vec![], vec![], vec![]];
             for record in &outputs {
-                let (partition, mut rows) =
-                    (partition_for_key(record.key.as_ref().unwrap(), 3), record.value.as_deref().unwrap());
+                let (partition, mut rows) = (
+                    partition_for_key(record.key.as_ref().unwrap(), 3),
+                    record.value.as_deref().unwrap(),
+                );
                 assert!(rows.len() <= MAX_PACK_BYTES);
                 while let Some((time, row)) = Pack::take_row(&mut rows) {
                     assert_eq!(

@@ -45,7 +45,11 @@ struct Queue {
 
 impl Default for Queue {
     fn default() -> Self {
-        Self { entries: VecDeque::new(), bytes: 0, stream_time: -1 }
+        Self {
+            entries: VecDeque::new(),
+            bytes: 0,
+            stream_time: -1,
+        }
     }
 }
 
@@ -86,7 +90,9 @@ impl Stages {
 
     /// Stream time as the current operator knows it.
     pub(crate) fn stream_time(&self) -> i64 {
-        self.current.checked_sub(1).map_or(self.stream_time, |before| self.queues[before].stream_time)
+        self.current
+            .checked_sub(1)
+            .map_or(self.stream_time, |before| self.queues[before].stream_time)
     }
 
     /// Takes over the stream time of an earlier task.
@@ -115,12 +121,17 @@ impl Stages {
 
     /// The timestamp of the entry that has waited longest.
     pub(crate) fn delayed_time(&self) -> Option<i64> {
-        self.queues.iter().filter_map(|queue| Some(queue.entries.front()?.timestamp)).min()
+        self.queues
+            .iter()
+            .filter_map(|queue| Some(queue.entries.front()?.timestamp))
+            .min()
     }
 
     /// The time up to which results are ready to leave the last queue. `i64::MAX` if no others are on their way.
     pub(crate) fn ready_up_to(&mut self) -> i64 {
-        let Some((last, earlier)) = self.queues.split_last_mut() else { return i64::MAX };
+        let Some((last, earlier)) = self.queues.split_last_mut() else {
+            return i64::MAX;
+        };
         let mut ready = i64::MIN;
         for delayed in &mut last.entries {
             if let Work::Call(call) = &mut delayed.work
@@ -131,7 +142,10 @@ impl Stages {
             ready = ready.max(delayed.timestamp);
         }
         // The earlier queues may wait for room in the last one, so they must not hold back what is ready there.
-        let coming = earlier.iter().filter_map(|queue| Some(queue.entries.front()?.timestamp)).min();
+        let coming = earlier
+            .iter()
+            .filter_map(|queue| Some(queue.entries.front()?.timestamp))
+            .min();
         coming.map_or(i64::MAX, |coming| coming.max(ready))
     }
 
@@ -140,7 +154,8 @@ impl Stages {
         self.callers.iter().all(|caller| {
             let stage = caller.stage;
             let (queue, limits) = (&self.queues[stage], caller.limits);
-            let is_full = queue.entries.len() >= limits.max_records || queue.bytes >= limits.max_bytes;
+            let is_full =
+                queue.entries.len() >= limits.max_records || queue.bytes >= limits.max_bytes;
             stage < from_stage || queue.entries.is_empty() || (!is_full && caller.has_room())
         })
     }
@@ -153,7 +168,11 @@ impl Engine {
         key: Option<u64>,
         work: BoxFuture<Result<Results, BoxError>>,
     ) -> Result<(), Failure> {
-        let caller = self.stages.callers.iter().position(|caller| caller.node == self.node);
+        let caller = self
+            .stages
+            .callers
+            .iter()
+            .position(|caller| caller.node == self.node);
         let caller = caller.expect("the plan marks every async operator");
         let call = self.stages.callers[caller].start(caller, &self.host, key, work)?;
         self.delay(Work::Call(call));
@@ -188,10 +207,12 @@ impl Engine {
         if now < 0 {
             return Ok(());
         }
-        while let Some((node, timer)) = self
-            .clocks
-            .punctuations
-            .next_due_of(Clock::StreamTime, now, |node| self.nodes[node].stage == stage)
+        while let Some((node, timer)) =
+            self.clocks
+                .punctuations
+                .next_due_of(Clock::StreamTime, now, |node| {
+                    self.nodes[node].stage == stage
+                })
         {
             self.call(node, Callback::Punctuate(timer, now))?;
             self.settle()?;
@@ -220,10 +241,17 @@ impl Engine {
     }
 
     fn resume_first(&mut self, stage: usize) -> Result<bool, Failure> {
-        let limit =
-            self.stages.result_limit.filter(|_| stage + 1 == self.stages.queues.len()).unwrap_or(i64::MAX);
+        let limit = self
+            .stages
+            .result_limit
+            .filter(|_| stage + 1 == self.stages.queues.len())
+            .unwrap_or(i64::MAX);
         let queue = &mut self.stages.queues[stage];
-        if queue.entries.front().is_some_and(|first| first.timestamp > limit) {
+        if queue
+            .entries
+            .front()
+            .is_some_and(|first| first.timestamp > limit)
+        {
             return Ok(false);
         }
         let outcome = match queue.entries.front_mut().map(|first| &mut first.work) {
@@ -233,7 +261,14 @@ impl Engine {
             },
             _ => None,
         };
-        let Some(Delayed { work, origin, size, timestamp, stream_time }) = queue.entries.pop_front() else {
+        let Some(Delayed {
+            work,
+            origin,
+            size,
+            timestamp,
+            stream_time,
+        }) = queue.entries.pop_front()
+        else {
             return Ok(false);
         };
         queue.bytes -= size;
@@ -246,7 +281,9 @@ impl Engine {
                 caller.finish(&call);
                 let node = caller.node;
                 match outcome.result {
-                    Ok(results) => results.into_iter().try_for_each(|batch| self.forward(node, batch))?,
+                    Ok(results) => results
+                        .into_iter()
+                        .try_for_each(|batch| self.forward(node, batch))?,
                     Err(failure) => self.failed(node, failure)?,
                 }
                 if let Some(next) = outcome.next {
@@ -263,11 +300,21 @@ impl Engine {
 
     /// Cancels the calls and closes the operators. Returns the async part of that, which has been started.
     pub(crate) fn close(&mut self) -> Vec<tokio::task::JoinHandle<()>> {
-        self.stages.queues.iter_mut().for_each(|queue| queue.entries.clear());
+        self.stages
+            .queues
+            .iter_mut()
+            .for_each(|queue| queue.entries.clear());
         let mut closing = Vec::new();
         for (at, slot) in self.nodes.iter_mut().enumerate() {
-            let Some(close) = slot.node.take().and_then(|mut node| node.close()) else { continue };
-            let idle = self.stages.callers.iter().find(|caller| caller.node == at).map(Caller::idle);
+            let Some(close) = slot.node.take().and_then(|mut node| node.close()) else {
+                continue;
+            };
+            let idle = self
+                .stages
+                .callers
+                .iter()
+                .find(|caller| caller.node == at)
+                .map(Caller::idle);
             let close = async move {
                 if let Some(idle) = idle {
                     idle.await;
@@ -276,7 +323,9 @@ impl Engine {
             };
             match self.host.runtime() {
                 Ok(runtime) => closing.push(runtime.spawn(boxed(close))),
-                Err(error) => tracing::warn!("cannot close `{}`: {}", slot.name, transport::Chain(&error)),
+                Err(error) => {
+                    tracing::warn!("cannot close `{}`: {}", slot.name, transport::Chain(&error))
+                }
             }
         }
         closing

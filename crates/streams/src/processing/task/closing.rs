@@ -61,15 +61,23 @@ impl Task {
         while let Some(slot) = engine.nodes.get(closing.node) {
             let (node, mut limit) = (closing.node, closing.limits[closing.node]);
             let mut is_postponed = false;
-            if let Some(clock) =
-                engine.clocks.operators.iter_mut().find(|clock| clock.nodes.last() == Some(&node))
+            if let Some(clock) = engine
+                .clocks
+                .operators
+                .iter_mut()
+                .find(|clock| clock.nodes.last() == Some(&node))
             {
-                limit = clock.nodes.iter().map(|node| closing.limits[*node]).fold(limit, i64::min);
+                limit = clock
+                    .nodes
+                    .iter()
+                    .map(|node| closing.limits[*node])
+                    .fold(limit, i64::min);
                 let is_paused = std::mem::take(&mut clock.is_paused);
                 is_postponed = clock.kind == ClockKind::EventTime
                     && (is_paused || closing.has_moved)
                     && closing.deadline.is_some_and(|deadline| {
-                        Instant::now() >= deadline || engine.stores.uncommitted_bytes() > MAX_CHANGED_BYTES
+                        Instant::now() >= deadline
+                            || engine.stores.uncommitted_bytes() > MAX_CHANGED_BYTES
                     });
                 if !is_postponed && (is_paused || closing.advance(clock, limit)) {
                     engine.current.timestamp = clock.latest.max(0);
@@ -99,14 +107,26 @@ impl Task {
         let held = self
             .clocks()
             .filter(|clock| !clock.nodes.is_empty() && Some(clock.stream_time) < clock.watermark);
-        let limit = held.map(|clock| clock.stream_time).min().unwrap_or(i64::MAX);
+        let limit = held
+            .map(|clock| clock.stream_time)
+            .min()
+            .unwrap_or(i64::MAX);
         let (clocks, stores) = (&mut self.engine.clocks, &mut self.engine.stores);
         for clock in &mut clocks.operators {
             if let (ClockKind::Retention(store), Some(watermark)) = (clock.kind, clock.watermark) {
                 let mut time = watermark.min(limit);
-                if let Some(join) = clocks.join_stores.iter_mut().find(|join| join.this == store) {
+                if let Some(join) = clocks
+                    .join_stores
+                    .iter_mut()
+                    .find(|join| join.this == store)
+                {
                     let other_time = stores.latest_time(join.other);
-                    time = join.expiry(time, other_time, clocks.wall_time, self.watermarks.stall_timeout_ms);
+                    time = join.expiry(
+                        time,
+                        other_time,
+                        clocks.wall_time,
+                        self.watermarks.stall_timeout_ms,
+                    );
                 }
                 clock.stream_time = clock.stream_time.max(time);
                 stores.set_watermark(store, clock.stream_time);
@@ -118,14 +138,21 @@ impl Task {
     pub(super) fn has_windows_behind_outer_join(&self) -> bool {
         let mut is_behind = vec![false; self.engine.nodes.len()];
         for (node, slot) in self.engine.nodes.iter().enumerate() {
-            let is_join =
-                self.clocks().any(|clock| clock.kind == ClockKind::OuterJoin && clock.nodes.contains(&node));
+            let is_join = self
+                .clocks()
+                .any(|clock| clock.kind == ClockKind::OuterJoin && clock.nodes.contains(&node));
             if is_join || is_behind[node] {
-                slot.children.iter().for_each(|child| is_behind[*child] = true);
+                slot.children
+                    .iter()
+                    .for_each(|child| is_behind[*child] = true);
             }
         }
-        let windows = self.clocks().filter(|clock| clock.kind != ClockKind::RateLimit);
-        windows.flat_map(|clock| &clock.nodes).any(|node| is_behind[*node])
+        let windows = self
+            .clocks()
+            .filter(|clock| clock.kind != ClockKind::RateLimit);
+        windows
+            .flat_map(|clock| &clock.nodes)
+            .any(|node| is_behind[*node])
     }
 }
 

@@ -60,9 +60,14 @@ impl Task {
         self.engine.held = HeldBack::default();
         records.extend(self.engine.stores.take_log());
         let partitions = &self.inputs.partitions;
-        let offsets =
-            partitions.iter().filter_map(|partition| Some((partition.at.clone(), partition.position?)));
-        Ok(Commit { records, offsets: offsets.collect(), writes: self.engine.stores.take_writes() })
+        let offsets = partitions
+            .iter()
+            .filter_map(|partition| Some((partition.at.clone(), partition.position?)));
+        Ok(Commit {
+            records,
+            offsets: offsets.collect(),
+            writes: self.engine.stores.take_writes(),
+        })
     }
 
     /// Writes the state of a commit whose records and offsets are safe.
@@ -74,7 +79,11 @@ impl Task {
         changelog_ends: &BTreeMap<Arc<str>, i64>,
     ) -> Result<(), Error> {
         let writes = self.end_commit(commit, changelog_ends);
-        self.engine.stores.state().write(writes).inspect_err(|_| self.committing = true)
+        self.engine
+            .stores
+            .state()
+            .write(writes)
+            .inspect_err(|_| self.committing = true)
     }
 
     /// As [`committed`](Self::committed), for a caller that writes the state of several tasks at once. The task must take
@@ -86,14 +95,28 @@ impl Task {
     ) -> WriteBatch {
         let (mut writes, mut rows) = (commit.writes, Vec::new());
         for partition in &self.inputs.partitions {
-            let Some(position) = partition.position else { continue };
-            let row = MetaRow::Input { topic: &partition.at.topic, partition: partition.at.partition };
-            rows.push((row.key(), Some(layout::row([position, partition.processed_time]))));
+            let Some(position) = partition.position else {
+                continue;
+            };
+            let row = MetaRow::Input {
+                topic: &partition.at.topic,
+                partition: partition.at.partition,
+            };
+            rows.push((
+                row.key(),
+                Some(layout::row([position, partition.processed_time])),
+            ));
         }
         for (name, topic) in self.engine.stores.changelogs() {
             if let Some(end) = changelog_ends.get(topic) {
-                let row = MetaRow::Changelog { name, partition: self.partition };
-                rows.push((row.key(), Some(layout::row([*end, self.engine.clocks.wall_time]))));
+                let row = MetaRow::Changelog {
+                    name,
+                    partition: self.partition,
+                };
+                rows.push((
+                    row.key(),
+                    Some(layout::row([*end, self.engine.clocks.wall_time])),
+                ));
             }
         }
         layout::add_rows(&mut writes, rows);
@@ -103,7 +126,10 @@ impl Task {
 
     pub(super) fn read_positions(&mut self) -> Result<(), Error> {
         for partition in &mut self.inputs.partitions {
-            let row = MetaRow::Input { topic: &partition.at.topic, partition: partition.at.partition };
+            let row = MetaRow::Input {
+                topic: &partition.at.topic,
+                partition: partition.at.partition,
+            };
             let found = self.engine.stores.state().get(&row.key())?;
             if let Some([position, time]) = found.and_then(|row| layout::numbers(&row)) {
                 partition.position = Some(position);

@@ -34,13 +34,24 @@ impl GlobalTables {
     /// Opens the tables in the state that the tasks also use.
     pub fn open(topology: &Topology, state: &State) -> Result<Self, Error> {
         let sources = &topology.0.globals;
-        let names: Vec<Arc<str>> = sources.iter().map(|source| Arc::clone(&source.store)).collect();
+        let names: Vec<Arc<str>> = sources
+            .iter()
+            .map(|source| Arc::clone(&source.store))
+            .collect();
         let globals = Globals::open(state.clone(), &names)?;
         let table = |source: &GlobalSource| {
-            Ok(GlobalTable { source: source.clone(), store: globals.find(&source.store)?, time: -1 })
+            Ok(GlobalTable {
+                source: source.clone(),
+                store: globals.find(&source.store)?,
+                time: -1,
+            })
         };
         let tables: Result<_, Error> = sources.iter().map(table).collect();
-        Ok(Self { tables: tables?, globals, errors: ErrorHandler::default() })
+        Ok(Self {
+            tables: tables?,
+            globals,
+            errors: ErrorHandler::default(),
+        })
     }
 
     /// Lets a policy decide about records that cannot be read. Without this call they are errors.
@@ -56,7 +67,8 @@ impl GlobalTables {
     /// here they are errors.
     pub fn update(&mut self, topic: &str, record: &InputRecord) -> Result<usize, Error> {
         let mut dead_letters = Vec::new();
-        let updated = self.update_from(&TopicPartition::new(topic, 0), record, 0, &mut dead_letters)?;
+        let updated =
+            self.update_from(&TopicPartition::new(topic, 0), record, 0, &mut dead_letters)?;
         if dead_letters.is_empty() {
             return Ok(updated);
         }
@@ -76,15 +88,30 @@ impl GlobalTables {
     ) -> Result<usize, Error> {
         self.errors.drops.report(wall_time);
         let mut updated = 0;
-        for table in self.tables.iter_mut().filter(|table| table.source.topic == at.topic) {
+        for table in self
+            .tables
+            .iter_mut()
+            .filter(|table| table.source.topic == at.topic)
+        {
             updated += 1;
             let outcome = table.update(&self.globals, at, record);
             let (position, timestamp) = (Some((at, record.offset)), record.timestamp);
-            let subject = Subject { node: &table.source.store, position, record: Some(record), timestamp };
+            let subject = Subject {
+                node: &table.source.store,
+                position,
+                record: Some(record),
+                timestamp,
+            };
             match outcome {
                 Ok(None) => {}
-                Ok(Some(reason)) => self.errors.drops.add(reason, wall_time, format_args!("{subject}")),
-                Err(failure) => dead_letters.extend(self.errors.handle(subject, failure, wall_time)?),
+                Ok(Some(reason)) => {
+                    self.errors
+                        .drops
+                        .add(reason, wall_time, format_args!("{subject}"))
+                }
+                Err(failure) => {
+                    dead_letters.extend(self.errors.handle(subject, failure, wall_time)?)
+                }
             }
         }
         Ok(updated)
@@ -104,16 +131,28 @@ impl GlobalTable {
         at: &TopicPartition,
         record: &InputRecord,
     ) -> Result<Option<DropReason>, Failure> {
-        let GlobalSource { topic, timestamps, check, .. } = &self.source;
-        let extracted = timestamps.as_ref().map(|extract| extract(at, record, self.time)).transpose()?;
-        let timestamp = extracted.as_ref().map_or(record.timestamp, |(time, _)| *time);
+        let GlobalSource {
+            topic,
+            timestamps,
+            check,
+            ..
+        } = &self.source;
+        let extracted = timestamps
+            .as_ref()
+            .map(|extract| extract(at, record, self.time))
+            .transpose()?;
+        let timestamp = extracted
+            .as_ref()
+            .map_or(record.timestamp, |(time, _)| *time);
         match timestamp {
             ..0 if extracted.is_some() => return Ok(Some(DropReason::NegativeTimestamp)),
             0..=LONGEST => self.time = self.time.max(timestamp),
             _ => return Err(Failure::invalid_timestamp(timestamp)),
         }
         let record = check(topic, record)?;
-        let Some(key) = &record.key else { return Ok(Some(DropReason::NullKey)) };
+        let Some(key) = &record.key else {
+            return Ok(Some(DropReason::NullKey));
+        };
         globals.put(self.store, key, record.value.as_deref(), timestamp)?;
         Ok(None)
     }
@@ -121,7 +160,13 @@ impl GlobalTable {
 
 impl fmt::Debug for GlobalTables {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let topics: Vec<&str> = self.tables.iter().map(|table| &*table.source.topic).collect();
-        f.debug_struct("GlobalTables").field("topics", &topics).finish()
+        let topics: Vec<&str> = self
+            .tables
+            .iter()
+            .map(|table| &*table.source.topic)
+            .collect();
+        f.debug_struct("GlobalTables")
+            .field("topics", &topics)
+            .finish()
     }
 }

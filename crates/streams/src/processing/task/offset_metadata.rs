@@ -59,12 +59,17 @@ impl TimeEntry<'_> {
 impl OffsetMetadata {
     pub(crate) fn get(&self, entry: TimeEntry<'_>) -> Option<i64> {
         let wanted = entry.name();
-        self.clocks.iter().find(|(name, _)| *name == wanted).map(|(_, time)| *time)
+        self.clocks
+            .iter()
+            .find(|(name, _)| *name == wanted)
+            .map(|(_, time)| *time)
     }
 
     /// The stores that have a [`TimeEntry::Retention`], with its time.
     pub(crate) fn retention_times(&self) -> impl Iterator<Item = (&str, i64)> {
-        self.clocks.iter().filter_map(|(name, time)| Some((name.strip_prefix(RETENTION)?, *time)))
+        self.clocks
+            .iter()
+            .filter_map(|(name, time)| Some((name.strip_prefix(RETENTION)?, *time)))
     }
 
     /// The counts of [`TimeEntry::Skipped`], with their names.
@@ -78,7 +83,10 @@ impl OffsetMetadata {
         let mut entries = self.closed.clone();
         let size = |name: &str| 4 + name.len() + 8;
         let mut length = 1 + 8 + 4 + entries.iter().map(|(name, _)| size(name)).sum::<usize>();
-        let clocks = self.clocks.iter().map(|(name, time)| (format!("{CLOCK}{name}"), *time));
+        let clocks = self
+            .clocks
+            .iter()
+            .map(|(name, time)| (format!("{CLOCK}{name}"), *time));
         entries.extend(clocks.take_while(|(name, _)| {
             length += size(name);
             length <= MAX_BYTES
@@ -99,11 +107,19 @@ impl OffsetMetadata {
     /// What such a text says, as far as it can be read.
     pub(crate) fn decode(text: &str) -> Self {
         let bytes = STANDARD.decode(text).unwrap_or_default();
-        let mut position = Self { time: -1, closed: Vec::new(), clocks: Vec::new() };
-        let Some((1..=VERSION, mut rest)) = bytes.split_first() else { return position };
+        let mut position = Self {
+            time: -1,
+            closed: Vec::new(),
+            clocks: Vec::new(),
+        };
+        let Some((1..=VERSION, mut rest)) = bytes.split_first() else {
+            return position;
+        };
         position.time = rest.try_get_i64().unwrap_or(-1);
         for _ in 0..rest.try_get_i32().unwrap_or(0) {
-            let Some((name, time)) = read_entry(&mut rest) else { break };
+            let Some((name, time)) = read_entry(&mut rest) else {
+                break;
+            };
             match name.strip_prefix(CLOCK) {
                 Some(name) => position.clocks.push((name.to_owned(), time)),
                 None => position.closed.push((name, time)),
@@ -124,18 +140,33 @@ mod tests {
     use super::*;
 
     fn position(time: i64, closed: Vec<(String, i64)>) -> OffsetMetadata {
-        OffsetMetadata { time, closed, clocks: Vec::new() }
+        OffsetMetadata {
+            time,
+            closed,
+            clocks: Vec::new(),
+        }
     }
 
     #[test]
     fn clocks_are_kept_as_far_as_a_broker_takes_them() {
-        let clocks: Vec<_> = (0..200).map(|number| (format!("store-{number:03}"), number)).collect();
+        let clocks: Vec<_> = (0..200)
+            .map(|number| (format!("store-{number:03}"), number))
+            .collect();
         let closed = vec![("store-000".to_owned(), 7)];
-        let text = OffsetMetadata { time: 9, closed: closed.clone(), clocks: clocks.clone() }.encode();
+        let text = OffsetMetadata {
+            time: 9,
+            closed: closed.clone(),
+            clocks: clocks.clone(),
+        }
+        .encode();
         assert!(text.len() <= 4096);
         assert_eq!(
             OffsetMetadata::decode(&text),
-            OffsetMetadata { time: 9, closed, clocks: clocks[..138].to_vec() }
+            OffsetMetadata {
+                time: 9,
+                closed,
+                clocks: clocks[..138].to_vec()
+            }
         );
     }
 
@@ -143,23 +174,31 @@ mod tests {
     fn positions_are_those_of_java() {
         assert_eq!(position(1, Vec::new()).encode(), "AgAAAAAAAAAB");
         for time in [-1, 0, 1_700_000_000_000] {
-            for closed in [Vec::new(), vec![("minutes".to_owned(), 7), ("hours".to_owned(), time)]] {
+            for closed in [
+                Vec::new(),
+                vec![("minutes".to_owned(), 7), ("hours".to_owned(), time)],
+            ] {
                 let position = position(time, closed);
                 assert_eq!(OffsetMetadata::decode(&position.encode()), position);
             }
         }
         for text in ["", "?", "Ag==", "CQAAAAAAAAAB"] {
-            assert_eq!(OffsetMetadata::decode(text), position(-1, Vec::new()), "{text}");
+            assert_eq!(
+                OffsetMetadata::decode(text),
+                position(-1, Vec::new()),
+                "{text}"
+            );
         }
         // The second entry is missing, and the length of the first is wrong.
-        let [cut, long] =
-            [&[0, 0, 0, 2, 0, 0, 0, 1, b'a', 0, 0, 0, 0, 0, 0, 0, 5][..], &[0, 0, 0, 1, 9, 9, 9, 9]].map(
-                |rest| {
-                    OffsetMetadata::decode(
-                        &STANDARD.encode([&[2, 0, 0, 0, 0, 0, 0, 0, 3][..], rest].concat()),
-                    )
-                },
-            );
+        let [cut, long] = [
+            &[0, 0, 0, 2, 0, 0, 0, 1, b'a', 0, 0, 0, 0, 0, 0, 0, 5][..],
+            &[0, 0, 0, 1, 9, 9, 9, 9],
+        ]
+        .map(|rest| {
+            OffsetMetadata::decode(
+                &STANDARD.encode([&[2, 0, 0, 0, 0, 0, 0, 0, 3][..], rest].concat()),
+            )
+        });
         assert_eq!(cut, position(3, vec![("a".to_owned(), 5)]));
         assert_eq!(long, position(3, Vec::new()));
     }

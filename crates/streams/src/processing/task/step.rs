@@ -54,7 +54,12 @@ pub struct StepLimit {
 impl StepLimit {
     /// At most this many input records, however long they take.
     pub fn records(records: usize) -> Self {
-        Self { records, up_to: i64::MAX, deadline: None, result_bytes: None }
+        Self {
+            records,
+            up_to: i64::MAX,
+            deadline: None,
+            result_bytes: None,
+        }
     }
 
     /// Lets records with a later timestamp wait.
@@ -66,7 +71,10 @@ impl StepLimit {
     /// Ends the step at a deadline.
     #[must_use]
     pub fn until(self, deadline: Instant) -> Self {
-        Self { deadline: Some(deadline), ..self }
+        Self {
+            deadline: Some(deadline),
+            ..self
+        }
     }
 }
 
@@ -119,7 +127,9 @@ impl Task {
             Progress::NeedsInput { until } if self.pending_calls() == 0 => {
                 return Ok(Step::NeedsInput { until });
             }
-            Progress::NeedsInput { .. } | Progress::AwaitsCalls { .. } if self.waiting() == waiting => {
+            Progress::NeedsInput { .. } | Progress::AwaitsCalls { .. }
+                if self.waiting() == waiting =>
+            {
                 self.engine.host.wait();
             }
             _ => {}
@@ -138,7 +148,10 @@ impl Task {
         self.begin(wall_time)?;
         (self.flush.next_store, self.flush.releasing) = (0, None);
         self.flush.has_large_results = limit.result_bytes.is_some();
-        let progress = self.run_timers().and_then(|()| self.process(limit)).map_err(fatal)?;
+        let progress = self
+            .run_timers()
+            .and_then(|()| self.process(limit))
+            .map_err(fatal)?;
         outputs.append(&mut self.engine.outputs);
         self.engine.packs.close(outputs);
         Ok(progress)
@@ -194,7 +207,10 @@ impl Task {
     }
 
     fn begin(&mut self, wall_time: i64) -> Result<(), Error> {
-        assert!(!self.committing, "a task takes no step before its commit has ended");
+        assert!(
+            !self.committing,
+            "a task takes no step before its commit has ended"
+        );
         self.set_wall_time(wall_time);
         self.engine.errors.drops.report(wall_time);
         while self.engine.stages.result_limit.is_some() && self.engine.resume().map_err(fatal)? {}
@@ -203,7 +219,12 @@ impl Task {
 
     fn run_timers(&mut self) -> Result<(), Failure> {
         let now = self.engine.clocks.wall_time;
-        while let Some((node, timer)) = self.engine.clocks.punctuations.next_due(Clock::WallTime, now) {
+        while let Some((node, timer)) = self
+            .engine
+            .clocks
+            .punctuations
+            .next_due(Clock::WallTime, now)
+        {
             self.engine.call(node, Callback::Punctuate(timer, now))?;
             self.engine.settle()?;
         }
@@ -224,9 +245,20 @@ impl Task {
                 if !self.engine.stages.has_room(0) {
                     return Ok(Progress::AwaitsCalls { until });
                 }
-                let size = if self.one_by_one || limit.result_bytes.is_some() { 1 } else { batch }.min(left);
-                let input = if size == 0 { None } else { self.inputs.next(size, limit.up_to)? };
-                let Some(input) = input else { return Ok(Progress::Again) };
+                let size = if self.one_by_one || limit.result_bytes.is_some() {
+                    1
+                } else {
+                    batch
+                }
+                .min(left);
+                let input = if size == 0 {
+                    None
+                } else {
+                    self.inputs.next(size, limit.up_to)?
+                };
+                let Some(input) = input else {
+                    return Ok(Progress::Again);
+                };
                 left -= input.records.len();
                 let partition = &mut self.inputs.partitions[input.partition];
                 partition.position = input.records.last().map(|record| record.offset + 1);
@@ -235,7 +267,10 @@ impl Task {
                     left = 0;
                 }
                 // A time beyond all windows is a failure of its record. It must not stop every clock.
-                let times = input.records.iter().map(|record| partition.usable(record.timestamp));
+                let times = input
+                    .records
+                    .iter()
+                    .map(|record| partition.usable(record.timestamp));
                 let newest = times.filter(|time| *time <= LONGEST).max().unwrap_or(-1);
                 partition.processed_time = partition.processed_time.max(newest);
                 self.engine.clocks.latest_allowed = partition.latest_allowed;
@@ -249,8 +284,12 @@ impl Task {
             }
             if let Some(max_bytes) = limit.result_bytes {
                 for output in &self.engine.outputs[measured..] {
-                    result_bytes +=
-                        output.key.iter().chain(&output.value).map(bytes::Bytes::len).sum::<usize>();
+                    result_bytes += output
+                        .key
+                        .iter()
+                        .chain(&output.value)
+                        .map(bytes::Bytes::len)
+                        .sum::<usize>();
                 }
                 measured = self.engine.outputs.len();
                 if result_bytes >= max_bytes {
@@ -262,14 +301,22 @@ impl Task {
                 if now >= deadline {
                     return Ok(Progress::Again);
                 }
-                batch = if now - *began < FAST_BATCH { (batch * 2).min(MAX_BATCH) } else { 1 };
+                batch = if now - *began < FAST_BATCH {
+                    (batch * 2).min(MAX_BATCH)
+                } else {
+                    1
+                };
                 *began = now;
             }
         }
     }
 
     fn send_held(&mut self, deadline: Option<Instant>) -> Result<Progress, Failure> {
-        let max_batch = if self.one_by_one || self.flush.has_large_results { 1 } else { MAX_BATCH };
+        let max_batch = if self.one_by_one || self.flush.has_large_results {
+            1
+        } else {
+            MAX_BATCH
+        };
         let (mut batch, mut began) = (1, None);
         loop {
             if !self.send_next(batch)? {
@@ -293,8 +340,14 @@ impl Task {
                 if now >= deadline {
                     return Ok(Progress::Again);
                 }
-                let was_fast = began.replace(now).is_some_and(|began| now - began < FAST_BATCH);
-                batch = if was_fast { (batch * 2).min(max_batch) } else { 1 };
+                let was_fast = began
+                    .replace(now)
+                    .is_some_and(|began| now - began < FAST_BATCH);
+                batch = if was_fast {
+                    (batch * 2).min(max_batch)
+                } else {
+                    1
+                };
             }
         }
     }
@@ -308,11 +361,21 @@ impl Task {
             return Ok(false);
         }
         let is_small = |entry: &&FlushedEntry| entry.size() <= MAX_BATCHED_ENTRY_BYTES;
-        let count = self.flush.entries.iter().take(batch).take_while(is_small).count();
+        let count = self
+            .flush
+            .entries
+            .iter()
+            .take(batch)
+            .take_while(is_small)
+            .count();
         if count > 1 {
-            self.engine.send_flushed(self.flush.owner, self.flush.entries.drain(..count).collect())?;
+            self.engine.send_flushed(
+                self.flush.owner,
+                self.flush.entries.drain(..count).collect(),
+            )?;
         } else if let Some(entry) = self.flush.entries.pop_front() {
-            self.engine.call(self.flush.owner, Callback::Flushed(entry))?;
+            self.engine
+                .call(self.flush.owner, Callback::Flushed(entry))?;
             if self.flush.entries.is_empty() {
                 self.engine.held.flushing = None;
             }

@@ -64,11 +64,20 @@ impl Task {
             return;
         }
         let nodes = &self.engine.nodes;
-        let is_merge =
-            |node: usize| nodes.iter().filter(|parent| parent.children.contains(&node)).count() > 1;
+        let is_merge = |node: usize| {
+            nodes
+                .iter()
+                .filter(|parent| parent.children.contains(&node))
+                .count()
+                > 1
+        };
         for clock in &mut self.engine.clocks.operators {
-            let follows_merge = clock.nodes.last().is_some_and(|last| (0..=*last).any(is_merge));
-            clock.has_ordered_sides = are_ordered && self.inputs.partitions.len() == 2 && !follows_merge;
+            let follows_merge = clock
+                .nodes
+                .last()
+                .is_some_and(|last| (0..=*last).any(is_merge));
+            clock.has_ordered_sides =
+                are_ordered && self.inputs.partitions.len() == 2 && !follows_merge;
         }
     }
 
@@ -77,7 +86,10 @@ impl Task {
         if !self.watermarks.is_on {
             return;
         }
-        let (clocks, history) = (&mut self.engine.clocks.operators, &mut self.watermarks.history);
+        let (clocks, history) = (
+            &mut self.engine.clocks.operators,
+            &mut self.watermarks.history,
+        );
         for clock in clocks.iter_mut() {
             if let ClockKind::Retention(store) = clock.kind {
                 clock.latest = self.engine.stores.latest_time(store);
@@ -85,7 +97,8 @@ impl Task {
         }
         let times = || clocks.iter().map(|clock| clock.latest);
         let is_outdated = |(at, known): &(Instant, Vec<i64>)| {
-            now.saturating_duration_since(*at) >= HISTORY_INTERVAL && !times().eq(known.iter().copied())
+            now.saturating_duration_since(*at) >= HISTORY_INTERVAL
+                && !times().eq(known.iter().copied())
         };
         if history.last().is_none_or(is_outdated) {
             push_thinned(history, (now, times().collect()));
@@ -96,7 +109,9 @@ impl Task {
     pub fn offer_watermark(&mut self, watermark: &Arc<Watermark>) {
         self.watermarks.stall_timeout_ms = millis(watermark.stall_timeout);
         let Watermarks { history, ahead, .. } = &mut self.watermarks;
-        let before_idle = history.iter().rposition(|(at, _)| Some(*at) <= watermark.idle_since);
+        let before_idle = history
+            .iter()
+            .rposition(|(at, _)| Some(*at) <= watermark.idle_since);
         let time = |clock: usize| before_idle.map_or(-1, |entry| history[entry].1[clock]);
         let times = (0..self.engine.clocks.operators.len()).map(time).collect();
         history.drain(..before_idle.unwrap_or(0));
@@ -112,11 +127,20 @@ impl Task {
         let inputs = self.inputs.partitions.iter();
         let inputs: Vec<_> = inputs
             .map(|input| {
-                (input, input.waiting.front().map(|next| next.offset).or_else(|| position(&input.at)))
+                (
+                    input,
+                    input
+                        .waiting
+                        .front()
+                        .map(|next| next.offset)
+                        .or_else(|| position(&input.at)),
+                )
             })
             .collect();
         let is_reached = |(watermark, _): &(Arc<Watermark>, _)| {
-            inputs.iter().all(|(input, next)| next.as_ref() >= watermark.ends.get(&input.at))
+            inputs
+                .iter()
+                .all(|(input, next)| next.as_ref() >= watermark.ends.get(&input.at))
         };
         // After a log was truncated, a later watermark may be reached first.
         let count = match &self.watermarks.ahead[..] {
@@ -127,7 +151,9 @@ impl Task {
         for (watermark, times) in self.watermarks.ahead.drain(..count) {
             let (mut of_all, mut of_active) = (watermark.time, watermark.active_time);
             for (input, next) in &inputs {
-                let Some(end) = watermark.source_ends.get(&input.at) else { continue };
+                let Some(end) = watermark.source_ends.get(&input.at) else {
+                    continue;
+                };
                 of_all = of_all.min(input.processed_time);
                 if *next < Some(*end) || watermark.active_sources.contains(&input.at) {
                     of_active = of_active.min(input.processed_time);
@@ -140,7 +166,12 @@ impl Task {
                     _ => of_all,
                 };
                 if clock.awaits_writers() && of_all < i64::MAX {
-                    of_all = of_all.max(watermark.idle_time.min(of_active).min(self.engine.clocks.wall_time));
+                    of_all = of_all.max(
+                        watermark
+                            .idle_time
+                            .min(of_active)
+                            .min(self.engine.clocks.wall_time),
+                    );
                     clock.latest = clock.latest.max(of_all);
                 }
                 let time = of_all.max(seen.min(of_active)).min(clock.latest);
@@ -154,14 +185,23 @@ impl Task {
 
     /// Lets [`close_windows`](Self::close_windows) close all windows, because no more records will come.
     pub fn end_input(&mut self) {
-        for clock in self.engine.clocks.operators.iter_mut().filter(|clock| !clock.nodes.is_empty()) {
+        for clock in self
+            .engine
+            .clocks
+            .operators
+            .iter_mut()
+            .filter(|clock| !clock.nodes.is_empty())
+        {
             (clock.latest, clock.watermark) = (LONGEST, Some(LONGEST));
         }
     }
 
     /// The earliest timestamp of the results that wait for their windows to close, as of [`close_windows`](Self::close_windows).
     pub fn earliest_pending_result(&self) -> Option<i64> {
-        self.clocks().map(|clock| clock.pending).min().filter(|time| *time < i64::MAX)
+        self.clocks()
+            .map(|clock| clock.pending)
+            .min()
+            .filter(|time| *time < i64::MAX)
     }
 
     /// Whether the task needs watermarks whoever writes its inputs.
@@ -173,8 +213,11 @@ impl Task {
 
     /// Whether it has seen records beyond its watermark.
     pub(crate) fn awaits_watermark(&self) -> bool {
-        self.clocks()
-            .any(|clock| clock.watermark.is_some_and(|time| time < clock.latest || clock.awaits_writers()))
+        self.clocks().any(|clock| {
+            clock
+                .watermark
+                .is_some_and(|time| time < clock.latest || clock.awaits_writers())
+        })
     }
 
     /// Whether it knows of watermarks whose offsets it has not reached.
@@ -184,14 +227,23 @@ impl Task {
 
     /// The least stream time of its windows; -1 before the first. Without windows, that of the task.
     pub(crate) fn watermark(&self) -> i64 {
-        let started = self.clocks().filter(|clock| !clock.nodes.is_empty() && clock.latest >= 0);
-        started.map(|clock| clock.stream_time).min().unwrap_or_else(|| self.stream_time())
+        let started = self
+            .clocks()
+            .filter(|clock| !clock.nodes.is_empty() && clock.latest >= 0);
+        started
+            .map(|clock| clock.stream_time)
+            .min()
+            .unwrap_or_else(|| self.stream_time())
     }
 
     /// Whether its windows go by other times than the timestamps in the topics for which `has_writers` holds.
     pub(crate) fn is_retimed(&self, has_writers: &dyn Fn(&str) -> bool) -> bool {
         self.engine.clocks.has_retimed
-            || self.inputs.partitions.iter().any(|input| input.is_retimed && has_writers(&input.at.topic))
+            || self
+                .inputs
+                .partitions
+                .iter()
+                .any(|input| input.is_retimed && has_writers(&input.at.topic))
     }
 
     /// The input that it has read least far in time.
@@ -199,8 +251,14 @@ impl Task {
         &self,
         is_wanted: &dyn Fn(&TopicPartition) -> bool,
     ) -> Option<(&TopicPartition, i64)> {
-        let inputs = self.inputs.partitions.iter().filter(|input| is_wanted(&input.at));
-        inputs.map(|input| (&input.at, input.processed_time)).min_by_key(|(_, time)| *time)
+        let inputs = self
+            .inputs
+            .partitions
+            .iter()
+            .filter(|input| is_wanted(&input.at));
+        inputs
+            .map(|input| (&input.at, input.processed_time))
+            .min_by_key(|(_, time)| *time)
     }
 
     /// Whether the metadata of its offsets can change while the offsets do not.
@@ -214,25 +272,52 @@ impl Task {
 
     /// The times to commit with the offset of a partition. Those come last whose loss only delays results.
     pub(super) fn committed_times(&self, at: &TopicPartition) -> Vec<(String, i64)> {
-        let is_retimed = self.inputs.partitions.iter().any(|input| input.at == *at && input.is_retimed);
+        let is_retimed = self
+            .inputs
+            .partitions
+            .iter()
+            .any(|input| input.at == *at && input.is_retimed);
         let (mut needed, mut optional) = (Vec::new(), Vec::new());
-        needed.extend(self.earliest_pending_result().map(|time| (TimeEntry::Pending, time)));
-        needed.extend(self.engine.clocks.has_retimed.then_some((TimeEntry::RetimedResults, 0)));
+        needed.extend(
+            self.earliest_pending_result()
+                .map(|time| (TimeEntry::Pending, time)),
+        );
+        needed.extend(
+            self.engine
+                .clocks
+                .has_retimed
+                .then_some((TimeEntry::RetimedResults, 0)),
+        );
         needed.extend(is_retimed.then_some((TimeEntry::RetimedInput, 0)));
-        for OperatorClock { name, kind, latest, stream_time, .. } in self.clocks() {
+        for OperatorClock {
+            name,
+            kind,
+            latest,
+            stream_time,
+            ..
+        } in self.clocks()
+        {
             let entries = match kind {
                 ClockKind::Retention(_) => {
-                    needed
-                        .extend(self.watermarks.is_on.then_some((TimeEntry::Retention(name), *stream_time)));
+                    needed.extend(
+                        self.watermarks
+                            .is_on
+                            .then_some((TimeEntry::Retention(name), *stream_time)),
+                    );
                     continue;
                 }
                 ClockKind::Windows | ClockKind::OuterJoin | ClockKind::EventTime => &mut needed,
                 ClockKind::Buffer | ClockKind::RateLimit => &mut optional,
             };
-            entries.extend((*stream_time >= 0).then_some((TimeEntry::StreamTime(name), *stream_time)));
+            entries
+                .extend((*stream_time >= 0).then_some((TimeEntry::StreamTime(name), *stream_time)));
             optional.extend((latest > stream_time).then_some((TimeEntry::Latest(name), *latest)));
         }
-        needed.iter().chain(&optional).map(|(entry, time)| (entry.name(), *time)).collect()
+        needed
+            .iter()
+            .chain(&optional)
+            .map(|(entry, time)| (entry.name(), *time))
+            .collect()
     }
 
     /// Takes over the times of an earlier task, so that closed windows stay closed, and open ones open.
@@ -240,7 +325,8 @@ impl Task {
         self.watermarks.was_on |= metadata.retention_times().next().is_some();
         self.engine.clocks.has_retimed |= metadata.get(TimeEntry::RetimedResults).is_some();
         if let Some(input) = self.inputs.find(at) {
-            self.inputs.partitions[input].is_retimed |= metadata.get(TimeEntry::RetimedInput).is_some();
+            self.inputs.partitions[input].is_retimed |=
+                metadata.get(TimeEntry::RetimedInput).is_some();
         }
         for clock in &mut self.engine.clocks.operators {
             let (time, latest) = match clock.kind {
@@ -251,7 +337,10 @@ impl Task {
                 ),
             };
             clock.stream_time = clock.stream_time.max(time.unwrap_or(-1));
-            clock.latest = clock.latest.max(clock.stream_time).max(latest.unwrap_or(-1));
+            clock.latest = clock
+                .latest
+                .max(clock.stream_time)
+                .max(latest.unwrap_or(-1));
         }
     }
 }

@@ -30,12 +30,22 @@ pub(super) fn describe(plan: &Plan) -> String {
     for (at, node) in plan.nodes.iter().enumerate() {
         groups.entry(node.group).or_default().push(at);
     }
-    let mut described = vec![DescribedNode { size: 1, ..DescribedNode::default() }; plan.nodes.len()];
+    let mut described = vec![
+        DescribedNode {
+            size: 1,
+            ..DescribedNode::default()
+        };
+        plan.nodes.len()
+    ];
     let mut text = "Topologies:\n ".to_owned();
     for (group, members) in groups {
         let global = plan.nodes[members[0]].make.is_none();
         let order = arrange(plan, &members, &mut described);
-        let suffix = if global { " for global store (will not generate tasks)" } else { "" };
+        let suffix = if global {
+            " for global store (will not generate tasks)"
+        } else {
+            ""
+        };
         let _ = writeln!(text, "  Sub-topology: {group}{suffix}");
         for at in order {
             write_node(&mut text, plan, &described, at);
@@ -50,7 +60,12 @@ pub(super) fn describe(plan: &Plan) -> String {
 /// Links the operators of a sub-topology as Java does, and gives the order in which they are printed.
 fn arrange(plan: &Plan, members: &[usize], described: &mut [DescribedNode]) -> Vec<usize> {
     let names: Vec<&str> = members.iter().map(|at| &*plan.nodes[*at].name).collect();
-    let by_name = |name: &str| members.iter().copied().find(|at| &*plan.nodes[*at].name == name);
+    let by_name = |name: &str| {
+        members
+            .iter()
+            .copied()
+            .find(|at| &*plan.nodes[*at].name == name)
+    };
     for name in hash_set_order(hash_set_order(names)) {
         let Some(at) = by_name(name) else { continue };
         for parent in plan.nodes[at].parents.clone() {
@@ -64,7 +79,9 @@ fn arrange(plan: &Plan, members: &[usize], described: &mut [DescribedNode]) -> V
     let sizes: Vec<usize> = described.iter().map(|node| node.size).collect();
     let mut order = members.to_vec();
     order.cold_sort_by(|left, right| {
-        sizes[*right].cmp(&sizes[*left]).then_with(|| plan.nodes[*left].name.cmp(&plan.nodes[*right].name))
+        sizes[*right]
+            .cmp(&sizes[*left])
+            .then_with(|| plan.nodes[*left].name.cmp(&plan.nodes[*right].name))
     });
     order
 }
@@ -83,28 +100,61 @@ fn grow(described: &mut [DescribedNode], at: usize, by: usize) {
 fn write_node(text: &mut String, plan: &Plan, described: &[DescribedNode], at: usize) {
     let node = &plan.nodes[at];
     let names = |tree: &Tree| {
-        let names: Vec<&str> = tree.elements().into_iter().map(|at| &*plan.nodes[at].name).collect();
-        if names.is_empty() { "none".to_owned() } else { names.join(", ") }
+        let names: Vec<&str> = tree
+            .elements()
+            .into_iter()
+            .map(|at| &*plan.nodes[at].name)
+            .collect();
+        if names.is_empty() {
+            "none".to_owned()
+        } else {
+            names.join(", ")
+        }
     };
-    let (down, up) = (names(&described[at].children), names(&described[at].parents));
+    let (down, up) = (
+        names(&described[at].children),
+        names(&described[at].parents),
+    );
     let name = &node.name;
     let _ = match &node.kind {
-        PlanKind::Source { pattern: Some(pattern), .. } => {
-            writeln!(text, "    Source: {name} (topics: {})\n      --> {down}", pattern.as_str())
+        PlanKind::Source {
+            pattern: Some(pattern),
+            ..
+        } => {
+            writeln!(
+                text,
+                "    Source: {name} (topics: {})\n      --> {down}",
+                pattern.as_str()
+            )
         }
         PlanKind::Source { topics, .. } => {
-            let topics: Vec<Arc<str>> = topics.iter().map(|topic| Arc::clone(&topic.name)).collect();
-            writeln!(text, "    Source: {name} (topics: {})\n      --> {down}", bracketed(&topics))
+            let topics: Vec<Arc<str>> =
+                topics.iter().map(|topic| Arc::clone(&topic.name)).collect();
+            writeln!(
+                text,
+                "    Source: {name} (topics: {})\n      --> {down}",
+                bracketed(&topics)
+            )
         }
         PlanKind::Processor { .. } => {
             let stores = bracketed(&node.stores);
-            writeln!(text, "    Processor: {name} (stores: {stores})\n      --> {down}\n      <-- {up}")
+            writeln!(
+                text,
+                "    Processor: {name} (stores: {stores})\n      --> {down}\n      <-- {up}"
+            )
         }
         PlanKind::Sink(SinkTopic::One(topic)) => {
-            writeln!(text, "    Sink: {name} (topic: {})\n      <-- {up}", topic.name)
+            writeln!(
+                text,
+                "    Sink: {name} (topic: {})\n      <-- {up}",
+                topic.name
+            )
         }
         PlanKind::Sink(SinkTopic::Chosen) => {
-            writeln!(text, "    Sink: {name} (topic chosen for each record)\n      <-- {up}")
+            writeln!(
+                text,
+                "    Sink: {name} (topic chosen for each record)\n      <-- {up}"
+            )
         }
     };
 }

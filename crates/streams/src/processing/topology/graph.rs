@@ -141,7 +141,9 @@ impl Graph {
         topic: SinkTopic,
         make: NodeFactory,
     ) -> GraphId {
-        self.add(name, parents, move |builder, site| builder.sink(&site.name, topic, make, &site.parents))
+        self.add(name, parents, move |builder, site| {
+            builder.sink(&site.name, topic, make, &site.parents)
+        })
     }
 
     pub(crate) fn set_role(&self, id: GraphId, role: Role) {
@@ -199,7 +201,11 @@ impl Graph {
         timestamps: Timestamps,
         make: NodeFactory,
     ) -> GraphId {
-        let topics = stream.topics.iter().map(|topic| SourceTopic::external(topic)).collect();
+        let topics = stream
+            .topics
+            .iter()
+            .map(|topic| SourceTopic::external(topic))
+            .collect();
         let id = self.add(name, &[], move |builder, site| match pattern {
             Some(pattern) => builder.pattern_source(&site.name, &pattern, timestamps, make),
             None => builder.source(&site.name, topics, timestamps, make),
@@ -234,7 +240,12 @@ impl Graph {
             let node = &inner.nodes[id];
             match node.grace {
                 Some(grace) => found = found.max(Some(grace)),
-                None => next.extend(node.parents.iter().copied().filter(|parent| seen.insert(*parent))),
+                None => next.extend(
+                    node.parents
+                        .iter()
+                        .copied()
+                        .filter(|parent| seen.insert(*parent)),
+                ),
             }
         }
         found
@@ -258,7 +269,11 @@ impl Graph {
         }
         inner.write(&mut builder);
         let plan = builder.finish().map_err(Error::Topology)?;
-        Ok(Plan { min_grace: inner.min_grace, has_final_results: inner.has_final_results, ..plan })
+        Ok(Plan {
+            min_grace: inner.min_grace,
+            has_final_results: inner.has_final_results,
+            ..plan
+        })
     }
 }
 
@@ -276,20 +291,34 @@ impl Inner {
     fn merge_sources(&mut self) {
         let mut sources: Vec<GraphId> = Vec::new();
         for id in self.root_children.clone() {
-            let Some(stream) = self.nodes[id].stream.clone() else { continue };
+            let Some(stream) = self.nodes[id].stream.clone() else {
+                continue;
+            };
             let shared = |other: &&GraphId| {
                 let other = self.nodes[**other].stream.as_ref();
-                other.is_some_and(|other| other.topics.iter().any(|topic| stream.topics.contains(topic)))
+                other.is_some_and(|other| {
+                    other
+                        .topics
+                        .iter()
+                        .any(|topic| stream.topics.contains(topic))
+                })
             };
             let Some(first) = sources.iter().find(shared).copied() else {
                 sources.push(id);
                 continue;
             };
             let topics = stream.topics.join(", ");
-            if self.nodes[first].stream.as_ref().is_none_or(|other| other.topics != stream.topics) {
-                self.problems.push(format!("two sources read {topics} together with different other topics"));
+            if self.nodes[first]
+                .stream
+                .as_ref()
+                .is_none_or(|other| other.topics != stream.topics)
+            {
+                self.problems.push(format!(
+                    "two sources read {topics} together with different other topics"
+                ));
             } else if self.nodes[first].stream.as_ref() != Some(&stream) {
-                self.problems.push(format!("two sources read {topics} as different types"));
+                self.problems
+                    .push(format!("two sources read {topics} as different types"));
             }
             self.root_children.retain(|child| *child != id);
             for child in std::mem::take(&mut self.nodes[id].children) {
@@ -305,19 +334,49 @@ impl Inner {
 
     fn write(&mut self, builder: &mut Builder) {
         let mut next: BinaryHeap<Reverse<(u32, GraphId)>> = BinaryHeap::new();
-        next.extend(self.root_children.iter().map(|id| Reverse((self.nodes[*id].priority, *id))));
+        next.extend(
+            self.root_children
+                .iter()
+                .map(|id| Reverse((self.nodes[*id].priority, *id))),
+        );
         while let Some(Reverse((_, id))) = next.pop() {
-            let ready = self.nodes[id].parents.iter().all(|parent| self.nodes[*parent].write.is_none());
-            let Some(write) = self.nodes[id].write.take_if(|_| ready) else { continue };
-            let GraphNode { name, parents, children, role, reads, .. } = &self.nodes[id];
-            let parents = parents.iter().map(|parent| self.nodes[*parent].name.clone()).collect();
+            let ready = self.nodes[id]
+                .parents
+                .iter()
+                .all(|parent| self.nodes[*parent].write.is_none());
+            let Some(write) = self.nodes[id].write.take_if(|_| ready) else {
+                continue;
+            };
+            let GraphNode {
+                name,
+                parents,
+                children,
+                role,
+                reads,
+                ..
+            } = &self.nodes[id];
+            let parents = parents
+                .iter()
+                .map(|parent| self.nodes[*parent].name.clone())
+                .collect();
             let drops_null_keys = !self.null_keys_are_kept_behind(id);
-            write(builder, &Site { name: name.clone(), parents, drops_null_keys });
+            write(
+                builder,
+                &Site {
+                    name: name.clone(),
+                    parents,
+                    drops_null_keys,
+                },
+            );
             builder.connect(name, reads);
             if let Some(role) = role {
                 builder.set_role(name, *role);
             }
-            next.extend(children.iter().map(|id| Reverse((self.nodes[*id].priority, *id))));
+            next.extend(
+                children
+                    .iter()
+                    .map(|id| Reverse((self.nodes[*id].priority, *id))),
+            );
         }
     }
 

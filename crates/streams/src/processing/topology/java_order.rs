@@ -28,7 +28,11 @@ impl Tree {
     pub(crate) fn insert(&mut self, element: usize, before: &dyn Fn(usize, usize) -> bool) {
         match &mut self.root {
             None => {
-                self.root = Some(Box::new(Branch { element, left: Self::default(), right: Self::default() }));
+                self.root = Some(Box::new(Branch {
+                    element,
+                    left: Self::default(),
+                    right: Self::default(),
+                }));
             }
             Some(branch) if branch.element == element => {}
             Some(branch) if before(element, branch.element) => branch.left.insert(element, before),
@@ -38,7 +42,9 @@ impl Tree {
 
     /// The elements from left to right.
     pub(crate) fn elements(&self) -> Vec<usize> {
-        let Some(branch) = &self.root else { return Vec::new() };
+        let Some(branch) = &self.root else {
+            return Vec::new();
+        };
         let mut elements = branch.left.elements();
         elements.push(branch.element);
         elements.extend(branch.right.elements());

@@ -34,7 +34,11 @@ pub struct Subtopology {
 impl Subtopology {
     /// All topics that it reads.
     pub(crate) fn inputs(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.sources.iter().chain(self.repartition_sources.iter().map(|repartition| &repartition.topic))
+        self.sources.iter().chain(
+            self.repartition_sources
+                .iter()
+                .map(|repartition| &repartition.topic),
+        )
     }
 }
 
@@ -74,9 +78,16 @@ impl Topology {
     /// ```
     pub fn subtopologies(&self, application_id: &str) -> Vec<Subtopology> {
         let plan = &*self.0;
-        let groups: BTreeSet<usize> =
-            plan.nodes.iter().filter(|node| node.make.is_some()).map(|node| node.group).collect_set();
-        groups.into_iter().map(|id| subtopology(plan, id, application_id)).collect()
+        let groups: BTreeSet<usize> = plan
+            .nodes
+            .iter()
+            .filter(|node| node.make.is_some())
+            .map(|node| node.group)
+            .collect_set();
+        groups
+            .into_iter()
+            .map(|id| subtopology(plan, id, application_id))
+            .collect()
     }
 
     /// Returns this topology with fixed numbers of partitions for repartition topics. `partitions` gets their full names.
@@ -90,8 +101,13 @@ impl Topology {
     ) -> Self {
         let mut plan = (*self.0).clone();
         for node in &mut plan.nodes {
-            let PlanKind::Source { topics, .. } = &mut node.kind else { continue };
-            for topic in topics.iter_mut().filter(|topic| topic.internal && topic.partitions.is_none()) {
+            let PlanKind::Source { topics, .. } = &mut node.kind else {
+                continue;
+            };
+            for topic in topics
+                .iter_mut()
+                .filter(|topic| topic.internal && topic.partitions.is_none())
+            {
                 topic.partitions = partitions(&topic.full_name(application_id));
             }
         }
@@ -100,30 +116,42 @@ impl Topology {
 
     /// The full names of the topics that are written with a partitioner, which must know their numbers of partitions.
     pub fn partitioned_topics(&self, application_id: &str) -> Vec<Arc<str>> {
-        let topics = self.0.nodes.iter().filter_map(|node| match (&node.kind, node.role) {
-            (PlanKind::Sink(SinkTopic::One(topic)), Role::Partitioner) => {
-                Some(topic.full_name(application_id))
-            }
-            _ => None,
-        });
+        let topics = self
+            .0
+            .nodes
+            .iter()
+            .filter_map(|node| match (&node.kind, node.role) {
+                (PlanKind::Sink(SinkTopic::One(topic)), Role::Partitioner) => {
+                    Some(topic.full_name(application_id))
+                }
+                _ => None,
+            });
         topics.collect_set().into_iter().collect()
     }
 }
 
 fn subtopology(plan: &Plan, id: usize, application_id: &str) -> Subtopology {
-    let members: Vec<usize> = (0..plan.nodes.len()).filter(|at| plan.nodes[*at].group == id).collect();
+    let members: Vec<usize> = (0..plan.nodes.len())
+        .filter(|at| plan.nodes[*at].group == id)
+        .collect();
     let full = |topic: &SourceTopic| topic.full_name(application_id);
     let sources = || members.iter().flat_map(|at| topics(plan, *at));
     let sinks = members.iter().filter_map(|at| match &plan.nodes[*at].kind {
         PlanKind::Sink(SinkTopic::One(topic)) if topic.internal => Some(full(topic)),
         _ => None,
     });
-    let stores = plan.stores_of(&members).into_iter().filter(|store| store.logged);
-    let extended = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0)) + ADDITIONAL_RETENTION;
+    let stores = plan
+        .stores_of(&members)
+        .into_iter()
+        .filter(|store| store.logged);
+    let extended =
+        |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0)) + ADDITIONAL_RETENTION;
     let changelogs = stores.map(|store| Changelog {
         topic: changelog_topic(application_id, &store.name),
         retention: match store.kind {
-            StoreKind::Window { retention } | StoreKind::Session { retention } => Some(extended(retention)),
+            StoreKind::Window { retention } | StoreKind::Session { retention } => {
+                Some(extended(retention))
+            }
             _ => None,
         },
         compaction_lag: match store.kind {
@@ -133,10 +161,16 @@ fn subtopology(plan: &Plan, id: usize, application_id: &str) -> Subtopology {
     });
     Subtopology {
         id,
-        sources: sources().filter(|topic| !topic.internal).map(full).collect(),
+        sources: sources()
+            .filter(|topic| !topic.internal)
+            .map(full)
+            .collect(),
         repartition_sources: sources()
             .filter(|topic| topic.internal)
-            .map(|topic| RepartitionTopic { topic: full(topic), partitions: topic.partitions })
+            .map(|topic| RepartitionTopic {
+                topic: full(topic),
+                partitions: topic.partitions,
+            })
             .collect(),
         repartition_sinks: sinks.collect(),
         changelogs: changelogs.collect(),
@@ -163,8 +197,17 @@ fn copartitioned(
             let mut next = vec![*at];
             let mut seen = BTreeSet::new();
             while let Some(at) = next.pop() {
-                by_store.entry(store).or_default().extend(topics(plan, at).iter().map(full));
-                next.extend(plan.nodes[at].parents.iter().copied().filter(|parent| seen.insert(*parent)));
+                by_store
+                    .entry(store)
+                    .or_default()
+                    .extend(topics(plan, at).iter().map(full));
+                next.extend(
+                    plan.nodes[at]
+                        .parents
+                        .iter()
+                        .copied()
+                        .filter(|parent| seen.insert(*parent)),
+                );
             }
         }
     }
@@ -190,20 +233,32 @@ mod tests {
     fn topics_that_meet_in_a_join_are_divided_alike() {
         let builder = StreamsBuilder::new();
         let read = |topic| builder.stream(topic, Consumed::with(Str, Str));
-        let prices = builder.table("prices", Consumed::with(Str, Str), Materialized::named("prices"));
+        let prices = builder.table(
+            "prices",
+            Consumed::with(Str, Str),
+            Materialized::named("prices"),
+        );
         let joined = StreamJoined::with(Str, Str, Str).name("paid");
         let minute = JoinWindows::of(Duration::from_secs(60));
         let orders = read("orders").select_key(|_, order| order.clone());
-        orders.join_stream(&read("payments"), minute, joined, |_, order, _| order.clone()).join(
-            &prices,
-            Joined::new(),
-            |_, order, _| order.clone(),
-        );
-        read("others").merge(&read("more")).to("out", Produced::with(Str, Str));
+        orders
+            .join_stream(&read("payments"), minute, joined, |_, order, _| {
+                order.clone()
+            })
+            .join(&prices, Joined::new(), |_, order, _| order.clone());
+        read("others")
+            .merge(&read("more"))
+            .to("out", Produced::with(Str, Str));
         let parts = builder.build().unwrap().subtopologies("app");
         let groups: Vec<Vec<String>> = parts
             .iter()
-            .map(|part| part.copartitioned.iter().flatten().map(ToString::to_string).collect())
+            .map(|part| {
+                part.copartitioned
+                    .iter()
+                    .flatten()
+                    .map(ToString::to_string)
+                    .collect()
+            })
             .collect();
         assert!(groups.contains(&vec![
             "app-paid-left-repartition".to_owned(),

@@ -13,7 +13,8 @@ pub(crate) struct TopicPattern(Arc<AnchoredPattern>);
 impl TopicPattern {
     pub(crate) fn new(text: &str) -> Result<Self, String> {
         let pattern = AnchoredPattern::new(text);
-        let pattern = pattern.map_err(|error| format!("the topic pattern `{text}` is not valid: {error}"))?;
+        let pattern =
+            pattern.map_err(|error| format!("the topic pattern `{text}` is not valid: {error}"))?;
         Ok(Self(Arc::new(pattern)))
     }
 
@@ -23,7 +24,10 @@ impl TopicPattern {
 
     fn matches(&self, topic: &str) -> Result<bool, Error> {
         self.0.matches(topic).map_err(|error| {
-            let problem = format!("the pattern `{}` cannot be tried on `{topic}`: {error}", self.as_str());
+            let problem = format!(
+                "the pattern `{}` cannot be tried on `{topic}`: {error}",
+                self.as_str()
+            );
             Error::Topology(vec![problem])
         })
     }
@@ -32,7 +36,15 @@ impl TopicPattern {
 impl Topology {
     /// Whether a source reads the topics that match a pattern.
     pub fn has_patterns(&self) -> bool {
-        self.0.nodes.iter().any(|node| matches!(node.kind, PlanKind::Source { pattern: Some(_), .. }))
+        self.0.nodes.iter().any(|node| {
+            matches!(
+                node.kind,
+                PlanKind::Source {
+                    pattern: Some(_),
+                    ..
+                }
+            )
+        })
     }
 
     /// The same topology, in which each source with a pattern reads those of `topics` that match it.
@@ -40,8 +52,10 @@ impl Topology {
     /// No pattern matches the application's own topics, or those whose names begin with `__`. Fails if two sources would read
     /// the same topic.
     pub fn matching(&self, application_id: &str, topics: &[Arc<str>]) -> Result<Self, Error> {
-        let mut candidates: BTreeSet<&Arc<str>> =
-            topics.iter().filter(|name| !name.starts_with("__")).collect_set();
+        let mut candidates: BTreeSet<&Arc<str>> = topics
+            .iter()
+            .filter(|name| !name.starts_with("__"))
+            .collect_set();
         for part in self.subtopologies(application_id) {
             let changelogs = part.changelogs.iter().map(|changelog| &changelog.topic);
             for own in changelogs.chain(&part.repartition_sinks) {
@@ -51,7 +65,12 @@ impl Topology {
         let mut plan = (*self.0).clone();
         let mut read = BTreeSet::new();
         for node in plan.nodes.iter_mut().filter(|node| node.make.is_some()) {
-            let PlanKind::Source { topics, pattern, .. } = &mut node.kind else { continue };
+            let PlanKind::Source {
+                topics, pattern, ..
+            } = &mut node.kind
+            else {
+                continue;
+            };
             if let Some(pattern) = pattern {
                 topics.clear();
                 for topic in &candidates {
@@ -60,8 +79,14 @@ impl Topology {
                     }
                 }
             }
-            if let Some(twice) = topics.iter().find(|topic| !read.insert(topic.full_name(application_id))) {
-                let problem = format!("two sources read the topic `{}`; narrow the pattern", twice.name);
+            if let Some(twice) = topics
+                .iter()
+                .find(|topic| !read.insert(topic.full_name(application_id)))
+            {
+                let problem = format!(
+                    "two sources read the topic `{}`; narrow the pattern",
+                    twice.name
+                );
                 return Err(Error::Topology(vec![problem]));
             }
         }

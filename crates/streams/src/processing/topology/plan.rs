@@ -37,8 +37,16 @@ impl Plan {
 
     /// The stores of these operators, in the order in which tasks flush them.
     pub(crate) fn stores_of(&self, members: &[usize]) -> Vec<StoreSpec> {
-        let uses = |store: &StoreSpec| members.iter().any(|at| self.nodes[*at].stores.contains(&store.name));
-        self.stores.iter().filter(|store| uses(store)).cloned().collect()
+        let uses = |store: &StoreSpec| {
+            members
+                .iter()
+                .any(|at| self.nodes[*at].stores.contains(&store.name))
+        };
+        self.stores
+            .iter()
+            .filter(|store| uses(store))
+            .cloned()
+            .collect()
     }
 }
 
@@ -52,7 +60,8 @@ pub(crate) struct GlobalSource {
 }
 
 /// Reads a record of a topic with the serdes of its table, to find out whether that works. Returns what to store.
-pub(crate) type CheckRecord = Arc<dyn Fn(&str, &InputRecord) -> Result<InputRecord, Failure> + Send + Sync>;
+pub(crate) type CheckRecord =
+    Arc<dyn Fn(&str, &InputRecord) -> Result<InputRecord, Failure> + Send + Sync>;
 
 #[derive(Clone)]
 pub(crate) struct PlanNode {
@@ -118,16 +127,28 @@ pub(crate) struct SourceTopic {
 impl SourceTopic {
     /// A topic of somebody else.
     pub(crate) fn external(name: &str) -> Self {
-        Self { name: name.into(), internal: false, partitions: None }
+        Self {
+            name: name.into(),
+            internal: false,
+            partitions: None,
+        }
     }
 
     /// A topic that the application owns.
     pub(crate) fn internal(name: String) -> Self {
-        Self { name: name.into(), internal: true, partitions: None }
+        Self {
+            name: name.into(),
+            internal: true,
+            partitions: None,
+        }
     }
 
     pub(crate) fn full_name(&self, application_id: &str) -> Arc<str> {
-        if self.internal { format!("{application_id}-{}", self.name).into() } else { Arc::clone(&self.name) }
+        if self.internal {
+            format!("{application_id}-{}", self.name).into()
+        } else {
+            Arc::clone(&self.name)
+        }
     }
 }
 
@@ -141,8 +162,9 @@ pub(crate) enum SinkTopic {
 
 /// How a source finds the time of a record: from its topic, the record and the largest time of its partition so far.
 /// A negative time skips the record. Only an outage is an error.
-pub(crate) type Timestamps =
-    Option<Arc<dyn Fn(&TopicPartition, &InputRecord, i64) -> Result<(i64, Decoded), Error> + Send + Sync>>;
+pub(crate) type Timestamps = Option<
+    Arc<dyn Fn(&TopicPartition, &InputRecord, i64) -> Result<(i64, Decoded), Error> + Send + Sync>,
+>;
 
 /// Collects the operators in the order in which the graph is written out.
 #[derive(Default)]
@@ -159,7 +181,10 @@ pub(crate) struct Builder {
 
 impl Builder {
     pub(crate) fn new(generated_names: bool) -> Self {
-        Self { generated_names, ..Self::default() }
+        Self {
+            generated_names,
+            ..Self::default()
+        }
     }
 
     /// Notes that a store or topic has a generated name, which changes when an operator is added before it.
@@ -167,20 +192,25 @@ impl Builder {
     pub(crate) fn unnamed(&mut self, what: &str, call: &str) {
         if !self.generated_names {
             self.names_are_missing = true;
-            self.problems.push(format!("{what} has no name of its own, which `{call}` gives"));
+            self.problems.push(format!(
+                "{what} has no name of its own, which `{call}` gives"
+            ));
         }
     }
 
     fn add(&mut self, name: &str, kind: PlanKind, make: Option<NodeFactory>, parents: &[String]) {
         let name: Arc<str> = name.into();
-        let parents: Vec<usize> =
-            parents.iter().filter_map(|parent| self.index.get(&**parent).copied()).collect();
+        let parents: Vec<usize> = parents
+            .iter()
+            .filter_map(|parent| self.index.get(&**parent).copied())
+            .collect();
         let at = self.nodes.len();
         for parent in &parents {
             self.nodes[*parent].children.push(at);
         }
         if self.index.insert(Arc::clone(&name), at).is_some() {
-            self.problems.push(format!("two operators are named `{name}`"));
+            self.problems
+                .push(format!("two operators are named `{name}`"));
         }
         let node = PlanNode {
             name,
@@ -209,8 +239,19 @@ impl Builder {
         timestamps: Timestamps,
         make: NodeFactory,
     ) {
-        let pattern = TopicPattern::new(pattern).map_err(|problem| self.problems.push(problem)).ok();
-        self.add(name, PlanKind::Source { topics: Vec::new(), pattern, timestamps }, Some(make), &[]);
+        let pattern = TopicPattern::new(pattern)
+            .map_err(|problem| self.problems.push(problem))
+            .ok();
+        self.add(
+            name,
+            PlanKind::Source {
+                topics: Vec::new(),
+                pattern,
+                timestamps,
+            },
+            Some(make),
+            &[],
+        );
     }
 
     pub(crate) fn source(
@@ -220,7 +261,16 @@ impl Builder {
         timestamps: Timestamps,
         make: NodeFactory,
     ) {
-        self.add(name, PlanKind::Source { topics, pattern: None, timestamps }, Some(make), &[]);
+        self.add(
+            name,
+            PlanKind::Source {
+                topics,
+                pattern: None,
+                timestamps,
+            },
+            Some(make),
+            &[],
+        );
     }
 
     pub(crate) fn processor(
@@ -230,25 +280,61 @@ impl Builder {
         parents: &[String],
         stores: Vec<StoreSpec>,
     ) {
-        self.add(name, PlanKind::Processor { sees_time: false }, Some(make), parents);
+        self.add(
+            name,
+            PlanKind::Processor { sees_time: false },
+            Some(make),
+            parents,
+        );
         self.own_stores(name, stores);
     }
 
     /// A processor that a user has written.
     pub(crate) fn user_processor(&mut self, name: &str, make: NodeFactory, parents: &[String]) {
-        self.add(name, PlanKind::Processor { sees_time: true }, Some(make), parents);
+        self.add(
+            name,
+            PlanKind::Processor { sees_time: true },
+            Some(make),
+            parents,
+        );
         self.set_role(name, Role::Lookup);
     }
 
-    pub(crate) fn sink(&mut self, name: &str, topic: SinkTopic, make: NodeFactory, parents: &[String]) {
+    pub(crate) fn sink(
+        &mut self,
+        name: &str,
+        topic: SinkTopic,
+        make: NodeFactory,
+        parents: &[String],
+    ) {
         self.add(name, PlanKind::Sink(topic), Some(make), parents);
     }
 
     /// A global table: the source and the processor that Java has for it, and what fills its store.
-    pub(crate) fn global(&mut self, source: &str, processor: &str, store: &StoreSpec, table: GlobalSource) {
+    pub(crate) fn global(
+        &mut self,
+        source: &str,
+        processor: &str,
+        store: &StoreSpec,
+        table: GlobalSource,
+    ) {
         let topics = vec![SourceTopic::external(&table.topic)];
-        self.add(source, PlanKind::Source { topics, pattern: None, timestamps: None }, None, &[]);
-        self.add(processor, PlanKind::Processor { sees_time: false }, None, &[source.to_owned()]);
+        self.add(
+            source,
+            PlanKind::Source {
+                topics,
+                pattern: None,
+                timestamps: None,
+            },
+            None,
+            &[],
+        );
+        self.add(
+            processor,
+            PlanKind::Processor { sees_time: false },
+            None,
+            &[source.to_owned()],
+        );
         self.globals.push(table);
         self.own_stores(processor, vec![store.clone()]);
     }
@@ -256,8 +342,13 @@ impl Builder {
     /// Adds a store, or another user of the same one: copies of a store share the text of their name.
     pub(crate) fn add_store(&mut self, store: StoreSpec) {
         let is_same = |known: &StoreSpec| *known == store && Arc::ptr_eq(&known.name, &store.name);
-        if self.stores.get(&store.name).is_some_and(|known| !is_same(known)) {
-            self.problems.push(format!("two different stores are named `{}`", store.name));
+        if self
+            .stores
+            .get(&store.name)
+            .is_some_and(|known| !is_same(known))
+        {
+            self.problems
+                .push(format!("two different stores are named `{}`", store.name));
         }
         self.stores.insert(Arc::clone(&store.name), store);
     }
@@ -265,7 +356,9 @@ impl Builder {
     fn own_stores(&mut self, processor: &str, stores: Vec<StoreSpec>) {
         let names: Vec<String> = stores.iter().map(|store| store.name.to_string()).collect();
         for store in stores {
-            self.nodes[self.index[processor]].owned.push(Arc::clone(&store.name));
+            self.nodes[self.index[processor]]
+                .owned
+                .push(Arc::clone(&store.name));
             self.add_store(store);
         }
         self.connect(processor, &names);
@@ -286,7 +379,9 @@ impl Builder {
     fn check_sources(&mut self) {
         let mut seen = HashSet::new();
         for node in self.nodes.iter().filter(|node| node.make.is_some()) {
-            let PlanKind::Source { topics, .. } = &node.kind else { continue };
+            let PlanKind::Source { topics, .. } = &node.kind else {
+                continue;
+            };
             for SourceTopic { name, internal, .. } in topics {
                 if seen.insert((Arc::clone(name), *internal)) {
                     continue;
@@ -306,18 +401,30 @@ impl Builder {
     pub(crate) fn finish(mut self) -> Result<Plan, Vec<String>> {
         self.check_sources();
         for node in &self.nodes {
-            for store in node.stores.iter().filter(|store| !self.stores.contains_key(*store)) {
-                self.problems.push(format!("`{}` uses the store `{store}`, which does not exist", node.name));
+            for store in node
+                .stores
+                .iter()
+                .filter(|store| !self.stores.contains_key(*store))
+            {
+                self.problems.push(format!(
+                    "`{}` uses the store `{store}`, which does not exist",
+                    node.name
+                ));
             }
         }
         if self.names_are_missing {
-            self.problems.push("`StreamsBuilder::generated_names` allows generated names".to_owned());
+            self.problems
+                .push("`StreamsBuilder::generated_names` allows generated names".to_owned());
         }
         if !self.problems.is_empty() {
             return Err(self.problems);
         }
         self.number_groups();
-        let mut plan = Plan { nodes: self.nodes, globals: self.globals, ..Plan::default() };
+        let mut plan = Plan {
+            nodes: self.nodes,
+            globals: self.globals,
+            ..Plan::default()
+        };
         let mut seen = HashSet::new();
         for node in &plan.nodes {
             for store in describe::java_set(&node.stores) {

@@ -11,8 +11,14 @@ pub(super) fn annotate(plan: &mut Plan) {
     let ancestors = ancestors(plan);
     remove_caches_before_lookups(plan, &ancestors);
     for at in 0..plan.nodes.len() {
-        let users = |store| plan.nodes.iter().filter(|node| node.stores.contains(store)).count();
-        plan.nodes[at].traits.shares_stores = plan.nodes[at].stores.iter().any(|store| users(store) > 1);
+        let users = |store| {
+            plan.nodes
+                .iter()
+                .filter(|node| node.stores.contains(store))
+                .count()
+        };
+        plan.nodes[at].traits.shares_stores =
+            plan.nodes[at].stores.iter().any(|store| users(store) > 1);
         match (plan.nodes[at].role, &plan.nodes[at].parents[..]) {
             (Role::TableJoin, &[left, right]) => {
                 plan.nodes[at].traits.rejoins = !ancestors[left].is_disjoint(&ancestors[right]);
@@ -30,7 +36,11 @@ pub(super) fn annotate(plan: &mut Plan) {
             _ => {}
         }
     }
-    if plan.nodes.iter().any(|node| matches!(node.role, Role::Async(_))) {
+    if plan
+        .nodes
+        .iter()
+        .any(|node| matches!(node.role, Role::Async(_)))
+    {
         let stages = stages(plan);
         for (node, stage) in plan.nodes.iter_mut().zip(stages) {
             node.traits.stage = stage;
@@ -43,7 +53,10 @@ fn ancestors(plan: &Plan) -> Vec<BTreeSet<usize>> {
     let mut all: Vec<BTreeSet<usize>> = Vec::with_capacity(plan.nodes.len());
     // Parents come before their children.
     for node in &plan.nodes {
-        let before = node.parents.iter().flat_map(|parent| all[*parent].iter().chain([parent]));
+        let before = node
+            .parents
+            .iter()
+            .flat_map(|parent| all[*parent].iter().chain([parent]));
         all.push(before.copied().collect_set());
     }
     all
@@ -52,12 +65,19 @@ fn ancestors(plan: &Plan) -> Vec<BTreeSet<usize>> {
 /// A store behind a cache changes only with a commit. A record that is looked up in it would miss what came before it.
 fn remove_caches_before_lookups(plan: &mut Plan, ancestors: &[BTreeSet<usize>]) {
     let lookups = plan.nodes.iter().filter(|node| node.role == Role::Lookup);
-    let read: HashSet<&Arc<str>> =
-        lookups.flat_map(|node| node.stores.iter().filter(|store| !node.owned.contains(store))).collect();
+    let read: HashSet<&Arc<str>> = lookups
+        .flat_map(|node| {
+            node.stores
+                .iter()
+                .filter(|store| !node.owned.contains(store))
+        })
+        .collect();
     let owners = plan.nodes.iter().zip(ancestors);
     let owners = owners.filter(|(node, _)| node.owned.iter().any(|store| read.contains(store)));
-    let before: HashSet<&Arc<str>> =
-        owners.flat_map(|(_, before)| before).flat_map(|at| &plan.nodes[*at].owned).collect();
+    let before: HashSet<&Arc<str>> = owners
+        .flat_map(|(_, before)| before)
+        .flat_map(|at| &plan.nodes[*at].owned)
+        .collect();
     for store in &mut plan.stores {
         store.cached &= !before.contains(&store.name);
     }
@@ -89,7 +109,10 @@ fn solve(plan: &Plan, together: &[Vec<usize>]) -> Option<Vec<usize>> {
     loop {
         let before = stages.clone();
         for (at, node) in plan.nodes.iter().enumerate() {
-            let behind = node.parents.iter().map(|parent| stages[*parent] + calls(*parent));
+            let behind = node
+                .parents
+                .iter()
+                .map(|parent| stages[*parent] + calls(*parent));
             stages[at] = behind.fold(stages[at], usize::max);
         }
         for group in together {

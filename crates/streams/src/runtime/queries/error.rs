@@ -66,7 +66,10 @@ impl QueryError {
         match self {
             Self::Unavailable { .. } | Self::Stopped => true,
             Self::Serde { source, .. } => is_outage(&**source),
-            Self::UnknownStore { .. } | Self::Invalid { .. } | Self::Remote { .. } | Self::State(_) => false,
+            Self::UnknownStore { .. }
+            | Self::Invalid { .. }
+            | Self::Remote { .. }
+            | Self::State(_) => false,
         }
     }
 
@@ -75,6 +78,9 @@ impl QueryError {
             crate::Error::Record { source, .. } => source,
             error => error.into(),
         };
-        Self::Serde { store: store.to_owned(), source }
+        Self::Serde {
+            store: store.to_owned(),
+            source,
+        }
     }
 }

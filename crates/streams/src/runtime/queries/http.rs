@@ -90,7 +90,9 @@ impl Queries {
 
     /// Responds to a request that another instance has sent through its [`PageTransport`]. No secret is checked.
     pub async fn respond(&self, body: &[u8]) -> Response {
-        serve_page(self, body).await.unwrap_or_else(|(status, message)| refusal(status, &message))
+        serve_page(self, body)
+            .await
+            .unwrap_or_else(|(status, message)| refusal(status, &message))
     }
 
     fn routes(&self) -> Router {
@@ -100,25 +102,33 @@ impl Queries {
                 .await
                 .unwrap_or_else(|(status, message)| refusal(status, &message))
         };
-        Router::new().route(PATH, post(handler).layer(DefaultBodyLimit::max(MAX_REQUEST_BYTES)))
+        Router::new().route(
+            PATH,
+            post(handler).layer(DefaultBodyLimit::max(MAX_REQUEST_BYTES)),
+        )
     }
 
     /// Serves the [`router`](Self::router) on loopback, at the port of [`Config::host`](crate::Config::host). Instances on
     /// other machines need [`serve_on`](Self::serve_on).
     pub async fn serve(&self) -> io::Result<QueryServer> {
         let host = self.shared().map_err(io::Error::other)?.config.host.clone();
-        let problem =
-            "serving queries needs an address for this instance; set `Config::host` or `application.server`";
+        let problem = "serving queries needs an address for this instance; set `Config::host` or `application.server`";
         let host = host.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, problem))?;
-        let loopback = host.name.trim_matches(['[', ']']).parse().ok().filter(IpAddr::is_loopback);
+        let loopback = host
+            .name
+            .trim_matches(['[', ']'])
+            .parse()
+            .ok()
+            .filter(IpAddr::is_loopback);
         let address = SocketAddr::new(loopback.unwrap_or(Ipv4Addr::LOCALHOST.into()), host.port);
         if loopback.is_none() && host.name != "localhost" {
             tracing::warn!(
                 "serving queries on {address} only, but others will ask at {host}; see `Queries::serve_on`"
             );
         }
-        let context =
-            |error: io::Error| io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"));
+        let context = |error: io::Error| {
+            io::Error::new(error.kind(), format!("cannot listen on {address}: {error}"))
+        };
         self.serve_on(TcpListener::bind(address).await.map_err(context)?)
     }
 
@@ -128,15 +138,27 @@ impl Queries {
         let mut options = web::ServerOptions::new("streams queries");
         options.max_body_bytes = MAX_REQUEST_BYTES;
         options.security.tls.clone_from(&self.tls);
-        options
-            .allowed_hosts
-            .extend(self.shared().ok().and_then(|shared| Some(shared.config.host.clone()?.name)));
+        options.allowed_hosts.extend(
+            self.shared()
+                .ok()
+                .and_then(|shared| Some(shared.config.host.clone()?.name)),
+        );
         let (stop, stopped) = oneshot::channel();
         let stopped = async {
             let _ = stopped.await;
         };
-        let server = tokio::spawn(web::serve(listener, options, self.routes(), refusal, stopped));
-        Ok(QueryServer { address, stop, server })
+        let server = tokio::spawn(web::serve(
+            listener,
+            options,
+            self.routes(),
+            refusal,
+            stopped,
+        ));
+        Ok(QueryServer {
+            address,
+            stop,
+            server,
+        })
     }
 }
 
@@ -154,51 +176,99 @@ async fn respond(
     headers: &HeaderMap,
     body: &[u8],
 ) -> Result<Response, (StatusCode, String)> {
-    let sent = headers.get(AUTHORIZATION).map_or(&[][..], |value| value.as_bytes());
-    if queries.secret.as_ref().is_some_and(|secret| !is_same_secret(secret.as_bytes(), sent)) {
-        return Err((StatusCode::UNAUTHORIZED, "the secret is wrong; give all instances the same".into()));
+    let sent = headers
+        .get(AUTHORIZATION)
+        .map_or(&[][..], |value| value.as_bytes());
+    if queries
+        .secret
+        .as_ref()
+        .is_some_and(|secret| !is_same_secret(secret.as_bytes(), sent))
+    {
+        return Err((
+            StatusCode::UNAUTHORIZED,
+            "the secret is wrong; give all instances the same".into(),
+        ));
     }
     serve_page(queries, body).await
 }
 
 async fn serve_page(queries: &Queries, body: &[u8]) -> Result<Response, (StatusCode, String)> {
     let not_served = |reason: String| (StatusCode::SERVICE_UNAVAILABLE, reason);
-    let request: RequestBody = serde_json::from_slice(body)
-        .map_err(|error| (StatusCode::BAD_REQUEST, format!("the request cannot be read: {error}")))?;
-    let shared = queries.shared().map_err(|_| not_served("is not running".into()))?;
+    let request: RequestBody = serde_json::from_slice(body).map_err(|error| {
+        (
+            StatusCode::BAD_REQUEST,
+            format!("the request cannot be read: {error}"),
+        )
+    })?;
+    let shared = queries
+        .shared()
+        .map_err(|_| not_served("is not running".into()))?;
     // The address of an instance that has ended may belong to another application now.
     if request.application != shared.config.application_id {
-        return Err(not_served(format!("belongs to the application `{}`", shared.config.application_id)));
+        return Err(not_served(format!(
+            "belongs to the application `{}`",
+            shared.config.application_id
+        )));
     }
-    let unknown = |_| not_served(format!("has a topology without the store `{}`", request.store));
+    let unknown = |_| {
+        not_served(format!(
+            "has a topology without the store `{}`",
+            request.store
+        ))
+    };
     let request = PageRequest {
         store: QueriedStore::find(&shared, &request.store).map_err(unknown)?,
         partition: request.partition,
         selection: Selection {
-            keys: KeyRange { from: request.from.0, to: request.to.map(|to| to.0) },
+            keys: KeyRange {
+                from: request.from.0,
+                to: request.to.map(|to| to.0),
+            },
             times: request.from_time..=request.to_time,
-            order: if request.descending { Order::Descending } else { Order::Ascending },
+            order: if request.descending {
+                Order::Descending
+            } else {
+                Order::Ascending
+            },
         },
         after: request.after.map(|after| after.0),
         max_bytes: request.max_bytes.min(MAX_PAGE_BYTES),
         max_lag: request.max_lag,
     };
-    if !request.store.partitions(&shared).contains(&request.partition) {
-        return Err(not_served(format!("knows no partition {}", request.partition)));
+    if !request
+        .store
+        .partitions(&shared)
+        .contains(&request.partition)
+    {
+        return Err(not_served(format!(
+            "knows no partition {}",
+            request.partition
+        )));
     }
     match routing::read_here(shared, &request).await {
         Ok(PageResponse::Page { page, lag }) => {
             let entries = page.entries.into_iter().map(EntryBody::from).collect();
-            Ok(Json(PageBody { entries, next: page.next.map(Base64), lag }).into_response())
+            Ok(Json(PageBody {
+                entries,
+                next: page.next.map(Base64),
+                lag,
+            })
+            .into_response())
         }
         Ok(PageResponse::NotServed(reason)) => Err(not_served(reason)),
-        Err(error) => Err((StatusCode::INTERNAL_SERVER_ERROR, transport::Chain(&error).to_string())),
+        Err(error) => Err((
+            StatusCode::INTERNAL_SERVER_ERROR,
+            transport::Chain(&error).to_string(),
+        )),
     }
 }
 
 /// Compares in a time that does not tell where the two differ.
 fn is_same_secret(expected: &[u8], sent: &[u8]) -> bool {
-    let differences = expected.iter().zip(sent).fold(0, |bits, (left, right)| bits | (left ^ right));
+    let differences = expected
+        .iter()
+        .zip(sent)
+        .fold(0, |bits, (left, right)| bits | (left ^ right));
     std::hint::black_box(differences) == 0 && expected.len() == sent.len()
 }
 
@@ -209,7 +279,10 @@ pub(super) async fn request(
     request: &PageRequest,
     timeout: Duration,
 ) -> Result<PageResponse, QueryError> {
-    let failed = |reason: String| QueryError::Remote { host: host.clone(), reason };
+    let failed = |reason: String| QueryError::Remote {
+        host: host.clone(),
+        reason,
+    };
     let Selection { keys, times, order } = request.selection.clone();
     let body = RequestBody {
         application: application.to_owned(),
@@ -228,8 +301,15 @@ pub(super) async fn request(
     let sent = match &queries.transport {
         Some(transport) => transport.send(host, application, body, timeout).await,
         None => {
-            let url = url_of(if queries.tls.is_some() { "https" } else { "http" }, host)
-                .map_err(|error| failed(format!("its address is not valid: {}", error.reason())))?;
+            let url = url_of(
+                if queries.tls.is_some() {
+                    "https"
+                } else {
+                    "http"
+                },
+                host,
+            )
+            .map_err(|error| failed(format!("its address is not valid: {}", error.reason())))?;
             send(queries, &url, body, timeout).await
         }
     };
@@ -237,18 +317,29 @@ pub(super) async fn request(
         Ok(response) => response,
         Err(reason) => return Ok(PageResponse::NotServed(reason)),
     };
-    let text = || String::from_utf8_lossy(&body).chars().take(500).collect::<String>();
+    let text = || {
+        String::from_utf8_lossy(&body)
+            .chars()
+            .take(500)
+            .collect::<String>()
+    };
     match StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY) {
         StatusCode::OK => {
             let PageBody { entries, next, lag } = serde_json::from_slice(&body)
                 .map_err(|error| failed(format!("its response is not a page: {error}")))?;
             let entries = entries.into_iter().map(StoredEntry::from).collect();
-            Ok(PageResponse::Page { page: Page { entries, next: next.map(|next| next.0) }, lag })
+            Ok(PageResponse::Page {
+                page: Page {
+                    entries,
+                    next: next.map(|next| next.0),
+                },
+                lag,
+            })
         }
         StatusCode::SERVICE_UNAVAILABLE => Ok(PageResponse::NotServed(text())),
-        StatusCode::NOT_FOUND => {
-            Err(failed(format!("it has no route {PATH}; mount `Queries::router` there")))
-        }
+        StatusCode::NOT_FOUND => Err(failed(format!(
+            "it has no route {PATH}; mount `Queries::router` there"
+        ))),
         status => Err(failed(format!("{status}: {}", text()))),
     }
 }
@@ -272,12 +363,20 @@ async fn send(
     let mut client = web::Client::new();
     (client.connect_timeout, client.timeout) = (CONNECT_TIMEOUT, Some(timeout));
     client.max_response_bytes = MAX_RESPONSE_BYTES;
-    client.tls = queries.tls.as_ref().map(|tls| tls.files().clone()).unwrap_or_default();
+    client.tls = queries
+        .tls
+        .as_ref()
+        .map(|tls| tls.files().clone())
+        .unwrap_or_default();
     let mut call = client.request(web::Method::POST, url, PATH);
     if let Some(secret) = &queries.secret {
         call = call.header("Authorization", secret);
     }
-    let response = call.json(body).send().await.map_err(|error| error.reason().to_owned())?;
+    let response = call
+        .json(body)
+        .send()
+        .await
+        .map_err(|error| error.reason().to_owned())?;
     Ok((response.status.as_u16(), response.body))
 }
 
@@ -314,14 +413,46 @@ struct EntryBody {
 }
 
 impl From<StoredEntry> for EntryBody {
-    fn from(StoredEntry { place, key, value, timestamp, start, end }: StoredEntry) -> Self {
-        Self { place: Base64(place), key: Base64(key), value: Base64(value), timestamp, start, end }
+    fn from(
+        StoredEntry {
+            place,
+            key,
+            value,
+            timestamp,
+            start,
+            end,
+        }: StoredEntry,
+    ) -> Self {
+        Self {
+            place: Base64(place),
+            key: Base64(key),
+            value: Base64(value),
+            timestamp,
+            start,
+            end,
+        }
     }
 }
 
 impl From<EntryBody> for StoredEntry {
-    fn from(EntryBody { place, key, value, timestamp, start, end }: EntryBody) -> Self {
-        Self { place: place.0, key: key.0, value: value.0, timestamp, start, end }
+    fn from(
+        EntryBody {
+            place,
+            key,
+            value,
+            timestamp,
+            start,
+            end,
+        }: EntryBody,
+    ) -> Self {
+        Self {
+            place: place.0,
+            key: key.0,
+            value: value.0,
+            timestamp,
+            start,
+            end,
+        }
     }
 }
 
@@ -335,7 +466,9 @@ impl Serialize for Base64 {
 
 impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let bytes = BASE64.decode(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)?;
+        let bytes = BASE64
+            .decode(String::deserialize(deserializer)?)
+            .map_err(serde::de::Error::custom)?;
         Ok(Self(bytes.into()))
     }
 }

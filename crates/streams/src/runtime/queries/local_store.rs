@@ -42,12 +42,19 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
         values: impl Serde<V>,
     ) -> Result<Self, Error> {
         let has_no_windows = |store: &QueriedStore| {
-            !matches!(store.spec.kind, StoreKind::Window { .. } | StoreKind::Session { .. })
+            !matches!(
+                store.spec.kind,
+                StoreKind::Window { .. } | StoreKind::Session { .. }
+            )
         };
         let store = QueriedStore::find(shared, name).ok().filter(has_no_windows);
         Ok(Self {
             store: store.ok_or_else(|| Error::UnknownStore(name.to_owned()))?,
-            format: Format { name: name.into(), keys: Arc::new(keys), values: Arc::new(values) },
+            format: Format {
+                name: name.into(),
+                keys: Arc::new(keys),
+                values: Arc::new(values),
+            },
             shared: Arc::clone(shared),
         })
     }
@@ -55,9 +62,15 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
     /// The value of a key. Fails with [`Error::Elsewhere`] if another instance has it, and says which one if that has
     /// given its address.
     pub fn get(&self, key: &K) -> Result<Option<V>, Error> {
-        let key = self.format.key(key).map_err(|failure| self.error(failure))?;
+        let key = self
+            .format
+            .key(key)
+            .map_err(|failure| self.error(failure))?;
         let partition = self.store.partition_of(&self.shared, &key);
-        Ok(self.read(partition, KeyRange::key(key))?.pop().map(|(_, value)| value))
+        Ok(self
+            .read(partition, KeyRange::key(key))?
+            .pop()
+            .map(|(_, value)| value))
     }
 
     /// All entries that this instance has, partition by partition. A table's are in the order of their keys' bytes, and a
@@ -74,16 +87,32 @@ impl<K: Datum, V: Datum> LocalStore<K, V> {
     }
 
     fn read(&self, partition: i32, keys: KeyRange) -> Result<Vec<(K, V)>, Error> {
-        let selection = Selection { keys, times: i64::MAX..=i64::MAX, order: Order::Ascending };
+        let selection = Selection {
+            keys,
+            times: i64::MAX..=i64::MAX,
+            order: Order::Ascending,
+        };
         let store = self.store.clone();
-        let mut request =
-            PageRequest { store, partition, selection, after: None, max_bytes: PAGE_BYTES, max_lag: None };
+        let mut request = PageRequest {
+            store,
+            partition,
+            selection,
+            after: None,
+            max_bytes: PAGE_BYTES,
+            max_lag: None,
+        };
         let Format { name, keys, values } = &self.format;
         let mut entries = Vec::new();
         loop {
             let PageResponse::Page { page, .. } = request.read(&self.shared)? else {
-                let host = self.store.task(partition).and_then(|task| self.shared.host_of(task));
-                return Err(Error::Elsewhere { store: name.to_string(), host });
+                let host = self
+                    .store
+                    .task(partition)
+                    .and_then(|task| self.shared.host_of(task));
+                return Err(Error::Elsewhere {
+                    store: name.to_string(),
+                    host,
+                });
             };
             for entry in page.entries {
                 let read = decode(keys, name, &entry.key)

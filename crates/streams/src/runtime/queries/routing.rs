@@ -32,14 +32,23 @@ pub(super) async fn fetch(
         };
         let (application, hosts) = {
             let shared = queries.shared()?;
-            (shared.config.application_id.clone(), other_hosts(&shared, request))
+            (
+                shared.config.application_id.clone(),
+                other_hosts(&shared, request),
+            )
         };
         if hosts.is_empty() {
             reasons.push("no other is known to have it: the group is rebalancing, or its owner has no `application.server`".into());
         }
         for (number, host) in hosts.iter().enumerate() {
-            let left = deadline.saturating_duration_since(Instant::now()).max(ATTEMPT_TIMEOUT);
-            let timeout = if number + 1 < hosts.len() { ATTEMPT_TIMEOUT } else { left };
+            let left = deadline
+                .saturating_duration_since(Instant::now())
+                .max(ATTEMPT_TIMEOUT);
+            let timeout = if number + 1 < hosts.len() {
+                ATTEMPT_TIMEOUT
+            } else {
+                left
+            };
             let response = tokio::select! {
                 response = Box::pin(http::request(queries, (host, &application), request, timeout)) => response?,
                 () = until_moved(queries, request, &hosts) => PageResponse::NotServed("has not responded yet".into()),
@@ -51,7 +60,11 @@ pub(super) async fn fetch(
         }
         if Instant::now() >= deadline {
             let (store, partition) = (request.store.spec.name.to_string(), request.partition);
-            return Err(QueryError::Unavailable { store, partition, reason: reasons.join("; ") });
+            return Err(QueryError::Unavailable {
+                store,
+                partition,
+                reason: reasons.join("; "),
+            });
         }
         sleep(BACKOFF).await;
     }
@@ -78,18 +91,26 @@ pub(super) async fn read_here(
 
 /// The other instances that may serve a request, the active one first.
 fn other_hosts(shared: &Shared, request: &PageRequest) -> Vec<Host> {
-    let Some(task) = request.store.task(request.partition) else { return Vec::new() };
-    let standbys = request.max_lag.map(|_| shared.standby_hosts_of(task)).unwrap_or_default();
+    let Some(task) = request.store.task(request.partition) else {
+        return Vec::new();
+    };
+    let standbys = request
+        .max_lag
+        .map(|_| shared.standby_hosts_of(task))
+        .unwrap_or_default();
     let hosts = shared.host_of(task).into_iter().chain(standbys);
-    hosts.filter(|host| shared.config.host.as_ref() != Some(host)).collect()
+    hosts
+        .filter(|host| shared.config.host.as_ref() != Some(host))
+        .collect()
 }
 
 /// Waits until a partition is no longer where `hosts` says, so that an instance that hangs does not delay a failover.
 async fn until_moved(queries: &Queries, request: &PageRequest, hosts: &[Host]) {
     loop {
         sleep(BACKOFF).await;
-        let is_unchanged =
-            |shared: Arc<Shared>| request.replica(&shared).is_err() && other_hosts(&shared, request) == hosts;
+        let is_unchanged = |shared: Arc<Shared>| {
+            request.replica(&shared).is_err() && other_hosts(&shared, request) == hosts
+        };
         if !queries.shared().is_ok_and(is_unchanged) {
             return;
         }

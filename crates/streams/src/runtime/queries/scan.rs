@@ -83,11 +83,23 @@ pub(super) enum Partitions {
 }
 
 impl<K: Datum, V: Datum> Scan<K, V> {
-    pub(super) fn new(source: Source, keys: Result<KeyRange, QueryError>, format: Format<K, V>) -> Self {
+    pub(super) fn new(
+        source: Source,
+        keys: Result<KeyRange, QueryError>,
+        format: Format<K, V>,
+    ) -> Self {
         let is_versioned = matches!(source.store.spec.kind, StoreKind::Versioned { .. });
         let from = if is_versioned { i64::MAX } else { i64::MIN };
-        let selection = keys.map(|keys| Selection { keys, times: from..=i64::MAX, order: Order::Ascending });
-        Self { merge: Merge::new(source, selection), format, undecoded: None }
+        let selection = keys.map(|keys| Selection {
+            keys,
+            times: from..=i64::MAX,
+            order: Order::Ascending,
+        });
+        Self {
+            merge: Merge::new(source, selection),
+            format,
+            undecoded: None,
+        }
     }
 
     /// Selects the windows that start in this range, or the sessions or versions that overlap it. Times are milliseconds
@@ -95,21 +107,39 @@ impl<K: Datum, V: Datum> Scan<K, V> {
     pub fn times(self, times: impl RangeBounds<i64>) -> Self {
         self.select(|selection, store| match store.spec.kind {
             StoreKind::KeyValue | StoreKind::Plain | StoreKind::Buffer => {
-                Err(store.invalid("it has neither windows nor versions, so it cannot be read by time"))
+                Err(store
+                    .invalid("it has neither windows nor versions, so it cannot be read by time"))
             }
-            _ => Ok(Selection { times: inclusive(&times), ..selection }),
+            _ => Ok(Selection {
+                times: inclusive(&times),
+                ..selection
+            }),
         })
     }
 
     /// Reverses the order. The scan begins anew.
     pub fn descending(self) -> Self {
-        self.select(|selection, _| Ok(Selection { order: Order::Descending, ..selection }))
+        self.select(|selection, _| {
+            Ok(Selection {
+                order: Order::Descending,
+                ..selection
+            })
+        })
     }
 
-    fn select(self, change: impl FnOnce(Selection, &QueriedStore) -> Result<Selection, QueryError>) -> Self {
-        let Merge { source, selection, .. } = self.merge;
+    fn select(
+        self,
+        change: impl FnOnce(Selection, &QueriedStore) -> Result<Selection, QueryError>,
+    ) -> Self {
+        let Merge {
+            source, selection, ..
+        } = self.merge;
         let selection = selection.and_then(|selection| change(selection, &source.store));
-        Self { merge: Merge::new(source, selection), format: self.format, undecoded: None }
+        Self {
+            merge: Merge::new(source, selection),
+            format: self.format,
+            undecoded: None,
+        }
     }
 
     /// Returns the next entry, or `None` at the end. If the call is dropped, or fails because a partition or a
@@ -131,7 +161,9 @@ impl<K: Datum, V: Datum> Scan<K, V> {
     pub async fn take(mut self, limit: usize) -> Result<Vec<StoreEntry<K, V>>, QueryError> {
         let mut entries = Vec::new();
         while entries.len() < limit {
-            let Some(entry) = self.next().await? else { break };
+            let Some(entry) = self.next().await? else {
+                break;
+            };
             entries.push(entry);
         }
         Ok(entries)
@@ -145,9 +177,18 @@ pub(super) fn decode_entry<K: Datum, V: Datum>(
     let (entry, partition, lag) = (&merged.0, merged.1, merged.2);
     let Format { name, keys, values } = format;
     let key = decode(keys, name, &entry.key).map_err(|failure| QueryError::serde(name, failure))?;
-    let value = decode(values, name, &entry.value).map_err(|failure| QueryError::serde(name, failure))?;
+    let value =
+        decode(values, name, &entry.value).map_err(|failure| QueryError::serde(name, failure))?;
     let (timestamp, start, end) = (entry.timestamp, entry.start, entry.end);
-    Ok(StoreEntry { key, value, timestamp, start, end, partition, lag })
+    Ok(StoreEntry {
+        key,
+        value,
+        timestamp,
+        start,
+        end,
+        partition,
+        lag,
+    })
 }
 
 impl<K, V> fmt::Debug for Scan<K, V> {
@@ -181,11 +222,19 @@ type Merged = (StoredEntry, i32, Option<u64>);
 
 impl Merge {
     fn new(source: Source, selection: Result<Selection, QueryError>) -> Self {
-        Self { source, selection, partitions: None, heads: BTreeSet::new(), drained: BTreeSet::new() }
+        Self {
+            source,
+            selection,
+            partitions: None,
+            heads: BTreeSet::new(),
+            drained: BTreeSet::new(),
+        }
     }
 
     /// The future is boxed, so that it is compiled here and not in each program that polls it.
-    fn next(&mut self) -> Pin<Box<dyn Future<Output = Result<Option<Merged>, QueryError>> + Send + '_>> {
+    fn next(
+        &mut self,
+    ) -> Pin<Box<dyn Future<Output = Result<Option<Merged>, QueryError>> + Send + '_>> {
         Box::pin(async move {
             if let Err(error) = &mut self.selection {
                 return Err(std::mem::replace(
@@ -196,10 +245,18 @@ impl Merge {
             while self.partitions.is_none() || !self.drained.is_empty() {
                 Box::pin(self.fetch()).await?;
             }
-            let is_descending =
-                self.selection.as_ref().is_ok_and(|selection| selection.order == Order::Descending);
-            let head = if is_descending { self.heads.pop_last() } else { self.heads.pop_first() };
-            let Some((_, partition)) = head else { return Ok(None) };
+            let is_descending = self
+                .selection
+                .as_ref()
+                .is_ok_and(|selection| selection.order == Order::Descending);
+            let head = if is_descending {
+                self.heads.pop_last()
+            } else {
+                self.heads.pop_first()
+            };
+            let Some((_, partition)) = head else {
+                return Ok(None);
+            };
             let buffered = self.buffered(partition);
             let (entry, lag) = (buffered.entries.pop_front(), buffered.lag);
             self.note_head(partition);
@@ -209,24 +266,45 @@ impl Merge {
 
     /// Fetches the next page of some drained partitions.
     async fn fetch(&mut self) -> Result<(), QueryError> {
-        let Ok(selection) = &self.selection else { return Ok(()) };
+        let Ok(selection) = &self.selection else {
+            return Ok(());
+        };
         if self.partitions.is_none() {
-            self.drained = self.source.partitions(&selection.keys)?.into_iter().collect_set();
+            self.drained = self
+                .source
+                .partitions(&selection.keys)?
+                .into_iter()
+                .collect_set();
         }
-        let begin = || self.drained.iter().map(|partition| (*partition, Buffered::default())).collect();
+        let begin = || {
+            self.drained
+                .iter()
+                .map(|partition| (*partition, Buffered::default()))
+                .collect()
+        };
         let (partitions, source) = (self.partitions.get_or_insert_with(begin), &self.source);
         let request = |partition: &i32| PageRequest {
             store: source.store.clone(),
             partition: *partition,
             selection: selection.clone(),
-            after: partitions.get(partition).and_then(|buffered| buffered.next.clone()),
+            after: partitions
+                .get(partition)
+                .and_then(|buffered| buffered.next.clone()),
             max_bytes: (SCAN_BYTES / partitions.len()).clamp(MIN_PAGE_BYTES, MAX_PAGE_BYTES),
             max_lag: source.max_lag,
         };
-        let requests: Vec<PageRequest> = self.drained.iter().take(CONCURRENT_PAGES).map(request).collect();
+        let requests: Vec<PageRequest> = self
+            .drained
+            .iter()
+            .take(CONCURRENT_PAGES)
+            .map(request)
+            .collect();
         let is_local_lookup = |request: &PageRequest| {
             request.is_lookup()
-                && source.queries.shared().is_ok_and(|shared| request.replica(&shared).is_ok())
+                && source
+                    .queries
+                    .shared()
+                    .is_ok_and(|shared| request.replica(&shared).is_ok())
         };
         if requests.len() == 1 || requests.iter().all(is_local_lookup) {
             for request in &requests {
@@ -238,7 +316,9 @@ impl Merge {
         let mut fetches = JoinSet::new();
         for request in requests {
             let queries = source.queries.clone();
-            fetches.spawn(async move { (request.partition, routing::fetch(&queries, &request).await) });
+            fetches.spawn(
+                async move { (request.partition, routing::fetch(&queries, &request).await) },
+            );
         }
         while let Some(joined) = fetches.join_next().await {
             let (partition, fetched) = joined.map_err(|error| QueryError::State(error.into()))?;
@@ -248,7 +328,11 @@ impl Merge {
     }
 
     fn add_page(&mut self, partition: i32, (page, lag): (Page, Option<u64>)) {
-        *self.buffered(partition) = Buffered { entries: page.entries.into(), next: page.next, lag };
+        *self.buffered(partition) = Buffered {
+            entries: page.entries.into(),
+            next: page.next,
+            lag,
+        };
         self.drained.remove(&partition);
         self.note_head(partition);
     }
@@ -264,7 +348,10 @@ impl Merge {
     }
 
     fn buffered(&mut self, partition: i32) -> &mut Buffered {
-        self.partitions.get_or_insert_default().entry(partition).or_default()
+        self.partitions
+            .get_or_insert_default()
+            .entry(partition)
+            .or_default()
     }
 }
 
@@ -272,7 +359,11 @@ impl Source {
     /// Reads a key from this instance, without the buffers of a merge. Returns `None` if that takes a scan: the key can have
     /// several entries, or its partition is not served here.
     pub(super) fn look_up_here(&self, key: Bytes) -> Option<Result<Option<Merged>, QueryError>> {
-        let shared = self.queries.shared().ok().filter(|_| matches!(self.partitions, Partitions::ByKey))?;
+        let shared = self
+            .queries
+            .shared()
+            .ok()
+            .filter(|_| matches!(self.partitions, Partitions::ByKey))?;
         let partition = self.store.partition_of(&shared, &key);
         let request = PageRequest {
             store: self.store.clone(),
@@ -300,15 +391,23 @@ impl Source {
         let shared = self.queries.shared()?;
         let mut all = self.store.partitions(&shared);
         match (self.partitions, keys.only_key()) {
-            (Partitions::ByKey, Some(key)) => return Ok(vec![self.store.partition_of(&shared, key)]),
+            (Partitions::ByKey, Some(key)) => {
+                return Ok(vec![self.store.partition_of(&shared, key)]);
+            }
             (Partitions::ByKey | Partitions::All, _) => {}
-            (Partitions::One(partition), _) if all.contains(&partition) => return Ok(vec![partition]),
+            (Partitions::One(partition), _) if all.contains(&partition) => {
+                return Ok(vec![partition]);
+            }
             (Partitions::One(partition), _) => {
-                return Err(self.store.invalid(format!("it has no partition {partition}, only {all:?}")));
+                return Err(self
+                    .store
+                    .invalid(format!("it has no partition {partition}, only {all:?}")));
             }
             (Partitions::Local, _) => {
                 all.retain(|partition| {
-                    self.store.task(*partition).is_none_or(|task| shared.local_tasks.is_running(task))
+                    self.store
+                        .task(*partition)
+                        .is_none_or(|task| shared.local_tasks.is_running(task))
                 });
             }
         }

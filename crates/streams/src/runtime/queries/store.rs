@@ -51,7 +51,15 @@ pub struct KeyLocation {
 
 impl<K: Datum, V: Datum> QueryStore<K, V> {
     pub(super) fn new(queries: Queries, store: QueriedStore, format: Format<K, V>) -> Self {
-        Self { source: Source { queries, store, partitions: Partitions::ByKey, max_lag: None }, format }
+        Self {
+            source: Source {
+                queries,
+                store,
+                partitions: Partitions::ByKey,
+                max_lag: None,
+            },
+            format,
+        }
     }
 
     /// What the store has for each key.
@@ -113,7 +121,9 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
     pub async fn entry(&self, key: &K) -> Result<Option<StoreEntry<K, V>>, QueryError> {
         let key = self.encode(key)?;
         if let Some(found) = self.source.look_up_here(key.clone()) {
-            return found?.map(|found| without_waiting(|| decode_entry(&self.format, &found))).transpose();
+            return found?
+                .map(|found| without_waiting(|| decode_entry(&self.format, &found)))
+                .transpose();
         }
         self.scan(Ok(KeyRange::key(key))).next().await
     }
@@ -121,7 +131,12 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
     /// Returns the value that a key of a versioned store had at a time, that of its window which starts at that time, or
     /// that of its session which includes it.
     pub async fn get_at(&self, key: &K, time: i64) -> Result<Option<V>, QueryError> {
-        Ok(self.key(key).times(time..=time).next().await?.map(|entry| entry.value))
+        Ok(self
+            .key(key)
+            .times(time..=time)
+            .next()
+            .await?
+            .map(|entry| entry.value))
     }
 
     /// Scans the entries of one key. Its windows, sessions or versions come by time.
@@ -136,7 +151,9 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
 
     /// Scans the keys whose bytes begin with `prefix`, on all instances.
     pub fn prefix(&self, prefix: impl AsRef<[u8]>) -> Scan<K, V> {
-        self.scan(Ok(KeyRange::prefix(Bytes::copy_from_slice(prefix.as_ref()))))
+        self.scan(Ok(KeyRange::prefix(Bytes::copy_from_slice(
+            prefix.as_ref(),
+        ))))
     }
 
     /// Scans all keys on all instances.
@@ -155,7 +172,11 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
             Some(task) => (shared.host_of(task), shared.standby_hosts_of(task)),
             None => (shared.config.host.clone(), Vec::new()),
         };
-        Ok(KeyLocation { partition, active, standbys })
+        Ok(KeyLocation {
+            partition,
+            active,
+            standbys,
+        })
     }
 
     fn encode(&self, key: &K) -> Result<Bytes, QueryError> {
@@ -171,7 +192,10 @@ impl<K: Datum, V: Datum> QueryStore<K, V> {
 
 impl<K, V> Clone for QueryStore<K, V> {
     fn clone(&self) -> Self {
-        Self { source: self.source.clone(), format: self.format.clone() }
+        Self {
+            source: self.source.clone(),
+            format: self.format.clone(),
+        }
     }
 }
 

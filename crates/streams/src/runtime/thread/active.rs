@@ -62,8 +62,10 @@ impl InputBuffer {
 
     /// Returns the memory of the input while so many of its records wait. A batch is kept whole until its last record.
     pub(super) fn bytes(&mut self, waiting: usize) -> usize {
-        while let Some(&(records, bytes)) =
-            self.batches.front().filter(|(records, _)| self.records - records >= waiting)
+        while let Some(&(records, bytes)) = self
+            .batches
+            .front()
+            .filter(|(records, _)| self.records - records >= waiting)
         {
             self.batches.pop_front();
             (self.records, self.bytes) = (self.records - records, self.bytes - bytes);
@@ -73,18 +75,28 @@ impl InputBuffer {
 
     /// The offset of the first of so many waiting records, or a larger one if offsets have gaps.
     fn head(&self, waiting: usize) -> i64 {
-        self.last.map_or(0, |(end, _)| end - i64::try_from(waiting).unwrap_or(0))
+        self.last
+            .map_or(0, |(end, _)| end - i64::try_from(waiting).unwrap_or(0))
     }
 }
 
 impl ActiveTask {
     pub(super) fn new(
-        OpenTask { task, starts, has_new_start, committed, ownership }: OpenTask,
+        OpenTask {
+            task,
+            starts,
+            has_new_start,
+            committed,
+            ownership,
+        }: OpenTask,
         disorder: Option<DisorderMarker>,
     ) -> Self {
         Self {
             task,
-            inputs: starts.into_iter().map(|(at, _)| (at, InputBuffer::default())).collect_map(),
+            inputs: starts
+                .into_iter()
+                .map(|(at, _)| (at, InputBuffer::default()))
+                .collect_map(),
             committed,
             // The first step finds out when the timers are due.
             timer: Some(Instant::now()),
@@ -100,7 +112,9 @@ impl ActiveTask {
 
     /// The inputs of which no record waits.
     pub(super) fn empty_inputs(&self) -> impl Iterator<Item = &TopicPartition> {
-        self.inputs.keys().filter(|at| self.task.waiting_in(at) == 0)
+        self.inputs
+            .keys()
+            .filter(|at| self.task.waiting_in(at) == 0)
     }
 
     /// Whether an input is empty although the broker has more of it, or may have.
@@ -120,7 +134,9 @@ impl ActiveTask {
         max_idle: Option<Duration>,
         now: Instant,
     ) -> bool {
-        let Some(max_idle) = max_idle.filter(|_| self.inputs.len() > 1) else { return false };
+        let Some(max_idle) = max_idle.filter(|_| self.inputs.len() > 1) else {
+            return false;
+        };
         if self.task.waiting() == 0 || self.empty_inputs().next().is_none() {
             self.idle_since = None;
             return false;
@@ -148,13 +164,19 @@ impl ActiveTask {
     /// The offset before which an input is processed, if no record of it waits. It passes the last record where the log
     /// ends with transaction markers or removed records.
     pub(super) fn drained_to(&self, at: &TopicPartition, consumer: &Consumer) -> Option<i64> {
-        if self.task.waiting_in(at) > 0 { None } else { Some(consumer.position(at)?.offset) }
+        if self.task.waiting_in(at) > 0 {
+            None
+        } else {
+            Some(consumer.position(at)?.offset)
+        }
     }
 
     /// Whether the task has processed everything that its inputs had at the end of a barrier.
     pub(super) fn has_passed(&self, barrier: &Barrier, consumer: &Consumer) -> bool {
         self.inputs.iter().all(|(at, buffer)| {
-            let next = self.drained_to(at, consumer).unwrap_or_else(|| buffer.head(self.task.waiting_in(at)));
+            let next = self
+                .drained_to(at, consumer)
+                .unwrap_or_else(|| buffer.head(self.task.waiting_in(at)));
             barrier.after.get(at).is_none_or(|end| next >= *end)
         })
     }
@@ -170,18 +192,23 @@ impl ActiveTask {
 
     /// `due` and `wall_time` are milliseconds since 1970, and `now` is the same moment as `wall_time`.
     pub(super) fn set_timer(&mut self, due: Option<i64>, wall_time: i64, now: Instant) {
-        let after =
-            |due: i64| Duration::from_millis(u64::try_from(due.saturating_sub(wall_time)).unwrap_or(0));
+        let after = |due: i64| {
+            Duration::from_millis(u64::try_from(due.saturating_sub(wall_time)).unwrap_or(0))
+        };
         self.timer = due.and_then(|due| now.checked_add(after(due)));
     }
 
     pub(super) fn until_timer(&self, now: Instant) -> Duration {
-        self.timer.map_or(MAX_SLEEP, |timer| timer.saturating_duration_since(now))
+        self.timer
+            .map_or(MAX_SLEEP, |timer| timer.saturating_duration_since(now))
     }
 
     pub(super) fn gauges(&self, consumer: &Consumer, held_by: Option<String>) -> TaskGauges {
         let lag = |at: &TopicPartition| {
-            Some((at.clone(), consumer.current_lag(at)? + i64::try_from(self.task.waiting_in(at)).ok()?))
+            Some((
+                at.clone(),
+                consumer.current_lag(at)? + i64::try_from(self.task.waiting_in(at)).ok()?,
+            ))
         };
         TaskGauges {
             lags: self.inputs.keys().filter_map(lag).collect(),
@@ -203,8 +230,17 @@ mod tests {
     fn a_batch_takes_memory_until_its_last_record() {
         let mut buffer = InputBuffer::default();
         buffer.add(&[InputRecord::default(), InputRecord::default()], 100);
-        buffer.add(&[InputRecord { offset: 7, ..InputRecord::default() }], 10);
-        assert_eq!([3, 2, 1, 0].map(|waiting| buffer.bytes(waiting)), [110, 110, 10, 0]);
+        buffer.add(
+            &[InputRecord {
+                offset: 7,
+                ..InputRecord::default()
+            }],
+            10,
+        );
+        assert_eq!(
+            [3, 2, 1, 0].map(|waiting| buffer.bytes(waiting)),
+            [110, 110, 10, 0]
+        );
         assert_eq!(buffer.head(1), 7);
     }
 }

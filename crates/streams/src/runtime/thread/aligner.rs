@@ -42,7 +42,10 @@ struct Wait {
 
 impl Aligner {
     pub(super) fn new(shared: &Arc<Shared>) -> Self {
-        Self { shared: Arc::clone(shared), waits: HashMap::new() }
+        Self {
+            shared: Arc::clone(shared),
+            waits: HashMap::new(),
+        }
     }
 
     pub(super) fn bound(
@@ -52,10 +55,15 @@ impl Aligner {
         group: &[TaskId],
         now: Instant,
     ) -> Result<StepBound, Error> {
-        const CLOSED: Result<StepBound, Error> = Ok(StepBound { records: 0, up_to: None });
+        const CLOSED: Result<StepBound, Error> = Ok(StepBound {
+            records: 0,
+            up_to: None,
+        });
         let component = tasks.component(group[0]);
         // Opening a task ends by itself. Whoever went ahead meanwhile would make its records late.
-        if tasks.writes_for_others(component) && tasks.opening().any(|id| tasks.component(*id) == component) {
+        if tasks.writes_for_others(component)
+            && tasks.opening().any(|id| tasks.component(*id) == component)
+        {
             return CLOSED;
         }
         if group.iter().all(|id| tasks.active[id].task.waiting() == 0) {
@@ -68,13 +76,27 @@ impl Aligner {
         }
         let (max_idle, mut inputs) = (self.shared.tuning.max_task_idle, Vec::new());
         for id in group {
-            let running = tasks.active.get_mut(id).expect("the group is made of running tasks");
+            let running = tasks
+                .active
+                .get_mut(id)
+                .expect("the group is made of running tasks");
             let waits = running.waits_for_others(consumer, max_idle, now);
             if group.len() == 1 {
-                return if waits { CLOSED } else { Ok(StepBound { records, up_to: None }) };
+                return if waits {
+                    CLOSED
+                } else {
+                    Ok(StepBound {
+                        records,
+                        up_to: None,
+                    })
+                };
             }
             // A task whose calls are at their limit takes nothing, and the others must not get ahead of it.
-            let step = if running.task.makes_calls() { 1 } else { running.step_size.records().min(records) };
+            let step = if running.task.makes_calls() {
+                1
+            } else {
+                running.step_size.records().min(records)
+            };
             inputs.push(match running.task.reach(step)? {
                 Some(up_to) if !waits => Input::Buffered { up_to },
                 None if !running.expects_records(consumer) => Input::Idle,
@@ -83,21 +105,35 @@ impl Aligner {
         }
         if let Some(up_to) = alignment::up_to(inputs.iter().copied()) {
             self.waits.remove(&component);
-            return Ok(StepBound { records, up_to: Some(up_to) });
+            return Ok(StepBound {
+                records,
+                up_to: Some(up_to),
+            });
         }
         // A partition without a leader must not stop the others for ever.
-        let wait = self.waits.entry(component).or_insert(Wait { since: now, has_warned: false });
+        let wait = self.waits.entry(component).or_insert(Wait {
+            since: now,
+            has_warned: false,
+        });
         if now.saturating_duration_since(wait.since) < MAX_ALIGNMENT_WAIT {
             return CLOSED;
         }
-        let goes_ahead = inputs.iter().any(|input| matches!(input, Input::Buffered { .. }));
+        let goes_ahead = inputs
+            .iter()
+            .any(|input| matches!(input, Input::Buffered { .. }));
         if goes_ahead && !std::mem::replace(&mut wait.has_warned, true) {
-            let lagging = group.iter().zip(&inputs).filter(|(_, input)| **input == Input::Lagging);
+            let lagging = group
+                .iter()
+                .zip(&inputs)
+                .filter(|(_, input)| **input == Input::Lagging);
             tracing::warn!(
                 "{}: tasks [{}] have waited {MAX_ALIGNMENT_WAIT:?} for an input partition, so the other tasks continue \
                  without them; their records may be late for joins and windows",
                 self.shared.config.application_id,
-                lagging.map(|(id, _)| id.to_string()).collect::<Vec<_>>().join(", ")
+                lagging
+                    .map(|(id, _)| id.to_string())
+                    .collect::<Vec<_>>()
+                    .join(", ")
             );
         }
         Ok(StepBound {
@@ -110,8 +146,10 @@ impl Aligner {
     fn covered(&self, tasks: &TaskSet, consumer: &Consumer, group: &[TaskId]) -> usize {
         let component = tasks.component(group[0]);
         let dataflow = &self.shared.dataflow;
-        let (reader, looks_up) =
-            (dataflow.readers.get(&component), dataflow.lookups.contains_key(&component));
+        let (reader, looks_up) = (
+            dataflow.readers.get(&component),
+            dataflow.lookups.contains_key(&component),
+        );
         if reader.is_none() && !looks_up {
             return usize::MAX;
         }
@@ -120,8 +158,10 @@ impl Aligner {
                 || (looks_up && self.shared.has_other_writer(topic))
         };
         let tasks = || group.iter().map(|id| &tasks.active[id]);
-        let mut empty =
-            tasks().flat_map(ActiveTask::empty_inputs).filter(|at| is_awaited(&at.topic)).peekable();
+        let mut empty = tasks()
+            .flat_map(ActiveTask::empty_inputs)
+            .filter(|at| is_awaited(&at.topic))
+            .peekable();
         if empty.peek().is_none() {
             return usize::MAX;
         }
@@ -129,9 +169,13 @@ impl Aligner {
             self.shared.barriers.request(component);
             return 0;
         };
-        let is_reached =
-            empty.all(|at| consumer.position(at).map(|next| next.offset) >= barrier.after.get(at).copied());
-        let covered = tasks().map(|running| running.covered_by(&barrier)).min().unwrap_or(0);
+        let is_reached = empty.all(|at| {
+            consumer.position(at).map(|next| next.offset) >= barrier.after.get(at).copied()
+        });
+        let covered = tasks()
+            .map(|running| running.covered_by(&barrier))
+            .min()
+            .unwrap_or(0);
         if covered == 0 || (!is_reached && barrier.began.elapsed() > MAX_BARRIER_WAIT) {
             self.shared.barriers.request(component);
         }

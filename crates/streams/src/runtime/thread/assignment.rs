@@ -52,7 +52,10 @@ impl StreamThread {
     }
 
     fn group_error(&self, reason: String) -> Error {
-        Error::Group { application: self.shared.config.application_id.clone(), reason }
+        Error::Group {
+            application: self.shared.config.application_id.clone(),
+            reason,
+        }
     }
 
     /// Forgets everything that the group has given.
@@ -64,14 +67,21 @@ impl StreamThread {
     }
 
     async fn accept(&mut self, generation: i32, given: TaskAssignment) -> Result<(), Error> {
-        let TaskAssignment { tasks, mut standbys, hosts, next_rebalance, .. } = given;
+        let TaskAssignment {
+            tasks,
+            mut standbys,
+            hosts,
+            next_rebalance,
+            ..
+        } = given;
         if let Some(hosts) = hosts {
             self.shared.set_hosts(hosts);
         }
         self.group.assign(tasks, generation);
         // A standby lets go of the state first, so that its task can open.
         standbys.retain(|id| {
-            self.tasks.layout.part(id.subtopology).is_some() && !self.group.assigned.contains_key(id)
+            self.tasks.layout.part(id.subtopology).is_some()
+                && !self.group.assigned.contains_key(id)
         });
         self.standbys.keep(&standbys);
         let adopted = self.adopt().await;
@@ -88,23 +98,34 @@ impl StreamThread {
             return Ok(());
         }
         self.tasks.layout = layout;
-        self.group.request_rebalance("the input topics have changed");
+        self.group
+            .request_rebalance("the input topics have changed");
         self.adopt().await
     }
 
     /// Begins and ends tasks, until the stream thread has what the group has given to it.
     async fn adopt(&mut self) -> Result<(), Error> {
-        let given =
-            self.tasks.layout.runnable(&self.group.assigned).map_err(|reason| self.group_error(reason))?;
+        let given = self
+            .tasks
+            .layout
+            .runnable(&self.group.assigned)
+            .map_err(|reason| self.group_error(reason))?;
         if given.len() < self.group.assigned.len() {
             self.shared.check_topics.notify_one();
         }
         let before = std::mem::replace(&mut self.tasks.runnable, given);
-        self.backlogs.begin(&self.shared.dataflow, &self.tasks, &before);
+        self.backlogs
+            .begin(&self.shared.dataflow, &self.tasks, &before);
         let changed = |of: &Tasks, other: &Tasks| -> Vec<TaskId> {
-            of.iter().filter(|(id, inputs)| other.get(id) != Some(inputs)).map(|(id, _)| *id).collect()
+            of.iter()
+                .filter(|(id, inputs)| other.get(id) != Some(inputs))
+                .map(|(id, _)| *id)
+                .collect()
         };
-        let (ends, begins) = (changed(&before, &self.tasks.runnable), changed(&self.tasks.runnable, &before));
+        let (ends, begins) = (
+            changed(&before, &self.tasks.runnable),
+            changed(&self.tasks.runnable, &before),
+        );
         if ends.iter().any(|id| self.tasks.active.contains_key(id)) {
             self.commit_or_fail().await?;
         }
@@ -119,7 +140,9 @@ impl StreamThread {
 
     /// Returns whether the leader has yet to learn of something that lets tasks move.
     fn tell_progress(&mut self) -> bool {
-        self.group.member.advance(&self.standbys.lags(), self.backlogs.components())
+        self.group
+            .member
+            .advance(&self.standbys.lags(), self.backlogs.components())
     }
 
     pub(super) fn request_rebalance_if_due(&mut self, now: Instant) {
@@ -132,7 +155,11 @@ impl StreamThread {
     }
 
     /// Begins with a task whose state is up to date.
-    pub(super) async fn begin(&mut self, id: TaskId, opened: Result<OpenTask, Error>) -> Result<(), Error> {
+    pub(super) async fn begin(
+        &mut self,
+        id: TaskId,
+        opened: Result<OpenTask, Error>,
+    ) -> Result<(), Error> {
         // It was opened for a newer topology than this stream thread has followed, which lacks one of its topics.
         if let Err(Error::UnknownTopic(topic)) = &opened
             && !Arc::ptr_eq(&self.tasks.layout, &self.shared.layout())
@@ -142,7 +169,11 @@ impl StreamThread {
         let mut opened = opened?;
         opened.task.attach(self.task_host().await?);
         let starts = &opened.starts;
-        let is_outdated = |layout: &Layout| starts.iter().any(|(at, _)| !layout.inputs.contains(&at.topic));
+        let is_outdated = |layout: &Layout| {
+            starts
+                .iter()
+                .any(|(at, _)| !layout.inputs.contains(&at.topic))
+        };
         tokio::select! {
             biased;
             assigned = self.inputs.consumer.assign(starts, End::Never) => assigned?,
@@ -153,12 +184,20 @@ impl StreamThread {
         if opened.has_new_start {
             self.commits.due_at = Instant::now();
         }
-        self.inputs.readers.extend(starts.iter().map(|(at, _)| (at.clone(), id)));
-        self.tasks.active.insert(id, ActiveTask::new(opened, DisorderMarker::of(&self.shared, id)));
+        self.inputs
+            .readers
+            .extend(starts.iter().map(|(at, _)| (at.clone(), id)));
+        self.tasks.active.insert(
+            id,
+            ActiveTask::new(opened, DisorderMarker::of(&self.shared, id)),
+        );
         // The task may be behind the slice of its cycle.
-        self.cycles.reset(self.shared.dataflow.component(id.subtopology));
+        self.cycles
+            .reset(self.shared.dataflow.component(id.subtopology));
         self.group.member.set_running(id, true);
-        self.shared.local_tasks.started(id, self.group.session.clone());
+        self.shared
+            .local_tasks
+            .started(id, self.group.session.clone());
         self.shared.metrics.created.increment();
         tracing::info!("{}: task {id} begins", self.name);
         Ok(())
@@ -167,19 +206,29 @@ impl StreamThread {
     /// Async calls run in the instance's runtime. Partitioners get the numbers of partitions that the producer knows.
     async fn task_host(&mut self) -> Result<TaskHost, client::Error> {
         let cluster = self.shared.producer.cluster.clone();
-        for topic in self.tasks.layout.topology.partitioned_topics(&self.shared.config.application_id) {
+        for topic in self
+            .tasks
+            .layout
+            .topology
+            .partitioned_topics(&self.shared.config.application_id)
+        {
             cluster.topic(&topic, OnUnknownTopic::Create).await?;
         }
-        let partitions =
-            move |topic: &str| u32::try_from(cluster.metadata().topics.get(topic)?.partitions.len()).ok();
+        let partitions = move |topic: &str| {
+            u32::try_from(cluster.metadata().topics.get(topic)?.partitions.len()).ok()
+        };
         let host = TaskHost::new(tokio::runtime::Handle::current(), Arc::clone(&self.wake));
-        Ok(host.partition_counts(partitions).interrupt(Arc::clone(&self.control.interrupt)))
+        Ok(host
+            .partition_counts(partitions)
+            .interrupt(Arc::clone(&self.control.interrupt)))
     }
 
     /// Ends a task. What it did since the last commit is gone.
     fn close(&mut self, id: TaskId) {
         self.shared.metrics.forget_task(id);
-        let Some(running) = self.tasks.take(id) else { return };
+        let Some(running) = self.tasks.take(id) else {
+            return;
+        };
         self.inputs.unassign(&running);
         self.group.member.set_running(id, false);
         self.shared.local_tasks.ended(id);
@@ -191,7 +240,13 @@ impl StreamThread {
     pub(super) fn drop_tasks(&mut self) {
         self.outputs.close();
         self.commits.pending = None;
-        let all: Vec<TaskId> = self.tasks.active.keys().chain(self.tasks.opening()).copied().collect();
+        let all: Vec<TaskId> = self
+            .tasks
+            .active
+            .keys()
+            .chain(self.tasks.opening())
+            .copied()
+            .collect();
         for id in all {
             self.close(id);
         }

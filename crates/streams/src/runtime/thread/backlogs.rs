@@ -28,23 +28,45 @@ impl Backlogs {
     pub(super) fn begin(&mut self, dataflow: &Dataflow, tasks: &TaskSet, before: &Tasks) {
         for component in &dataflow.ordered {
             let parts = dataflow.parts(*component);
-            let ids = || tasks.layout.tasks.keys().filter(|id| parts.contains(&id.subtopology));
+            let ids = || {
+                tasks
+                    .layout
+                    .tasks
+                    .keys()
+                    .filter(|id| parts.contains(&id.subtopology))
+            };
             if ids().count() < 2 || !ids().all(|id| tasks.runnable.contains_key(id)) {
                 self.0.remove(component);
             } else if !ids().any(|id| before.contains_key(id)) {
-                self.0.insert(*component, Backlog { since: Instant::now(), end: None });
+                self.0.insert(
+                    *component,
+                    Backlog {
+                        since: Instant::now(),
+                        end: None,
+                    },
+                );
             }
         }
     }
 
     /// Finds out where the backlogs end, and forgets those that are read. Returns whether there was such a one.
-    pub(super) fn update(&mut self, barriers: &Barriers, tasks: &TaskSet, consumer: &Consumer) -> bool {
+    pub(super) fn update(
+        &mut self,
+        barriers: &Barriers,
+        tasks: &TaskSet,
+        consumer: &Consumer,
+    ) -> bool {
         let count = self.0.len();
         self.0.retain(|component, backlog| {
-            let ids = tasks.runnable.keys().filter(|id| tasks.component(**id) == *component);
+            let ids = tasks
+                .runnable
+                .keys()
+                .filter(|id| tasks.component(**id) == *component);
             let mut tasks = ids.map(|id| tasks.active.get(id));
             if backlog.end.is_none() && tasks.clone().all(|running| running.is_some()) {
-                backlog.end = barriers.last(*component).filter(|barrier| barrier.began >= backlog.since);
+                backlog.end = barriers
+                    .last(*component)
+                    .filter(|barrier| barrier.began >= backlog.since);
                 if backlog.end.is_none() {
                     barriers.request(*component);
                 }

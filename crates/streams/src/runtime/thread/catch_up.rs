@@ -21,7 +21,10 @@ pub(super) struct CatchUp {
 impl CatchUp {
     /// Without a transaction timeout, no commit is postponed.
     pub(super) fn new(transaction_timeout: Option<Duration>) -> Self {
-        Self { max_interval: MAX_INTERVAL.min(transaction_timeout.unwrap_or_default() / 10), deadline: None }
+        Self {
+            max_interval: MAX_INTERVAL.min(transaction_timeout.unwrap_or_default() / 10),
+            deadline: None,
+        }
     }
 
     /// Begins the next interval.
@@ -31,8 +34,14 @@ impl CatchUp {
     }
 
     /// Is called when tasks have processed records. Returns the time before which no commit is needed.
-    pub(super) fn on_progress(&mut self, now: Instant, backlog: impl FnOnce() -> u64) -> Option<Instant> {
-        self.deadline = self.deadline.filter(|deadline| now < *deadline && backlog() >= MIN_BACKLOG);
+    pub(super) fn on_progress(
+        &mut self,
+        now: Instant,
+        backlog: impl FnOnce() -> u64,
+    ) -> Option<Instant> {
+        self.deadline = self
+            .deadline
+            .filter(|deadline| now < *deadline && backlog() >= MIN_BACKLOG);
         Some(self.deadline?.min(now + MAX_STALL))
     }
 }
@@ -44,10 +53,15 @@ mod tests {
     /// Plays `(ms since a commit, backlog)`, and expects until when the next commit waits after the last of these.
     #[track_caller]
     fn check(timeout_ms: Option<u64>, steps: &[(u64, u64)], expected: Option<u64>) {
-        let (start, mut catch_up) = (Instant::now(), CatchUp::new(timeout_ms.map(Duration::from_millis)));
+        let (start, mut catch_up) = (
+            Instant::now(),
+            CatchUp::new(timeout_ms.map(Duration::from_millis)),
+        );
         let at = |ms| start + Duration::from_millis(ms);
         catch_up.on_commit(start, || steps[0].1);
-        let found = steps.iter().fold(None, |_, (ms, backlog)| catch_up.on_progress(at(*ms), || *backlog));
+        let found = steps.iter().fold(None, |_, (ms, backlog)| {
+            catch_up.on_progress(at(*ms), || *backlog)
+        });
         assert_eq!(found, expected.map(at));
     }
 

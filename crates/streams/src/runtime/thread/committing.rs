@@ -62,7 +62,8 @@ impl CommitSchedule {
     pub(super) fn new(shared: &Shared) -> Self {
         let (now, config) = (Instant::now(), &shared.config);
         let is_default = config.is_exactly_once() && config.commit_interval.is_none();
-        let catch_up = CatchUp::new(is_default.then_some(shared.producer.config.transaction_timeout));
+        let catch_up =
+            CatchUp::new(is_default.then_some(shared.producer.config.transaction_timeout));
         Self {
             due_at: now + config.commit_interval(),
             progress_at: now,
@@ -104,25 +105,34 @@ impl StreamThread {
             return Some(Scope::All);
         }
         let has_news = || {
-            self.tasks
-                .active
-                .iter()
-                .any(|(id, running)| self.is_awaited(id) && running.needs_commit(&self.inputs.consumer))
+            self.tasks.active.iter().any(|(id, running)| {
+                self.is_awaited(id) && running.needs_commit(&self.inputs.consumer)
+            })
         };
         // A transaction has the records of all tasks.
-        let scope = if self.shared.config.is_exactly_once() { Scope::All } else { Scope::Awaited };
-        (self.commits.pending.is_none() && now >= self.commits.progress_at && has_news()).then_some(scope)
+        let scope = if self.shared.config.is_exactly_once() {
+            Scope::All
+        } else {
+            Scope::Awaited
+        };
+        (self.commits.pending.is_none() && now >= self.commits.progress_at && has_news())
+            .then_some(scope)
     }
 
     pub(super) fn until_commit(&self) -> Duration {
-        let is_awaited =
-            || self.tasks.active.iter().any(|(id, running)| running.has_worked && self.is_awaited(id));
+        let is_awaited = || {
+            self.tasks
+                .active
+                .iter()
+                .any(|(id, running)| running.has_worked && self.is_awaited(id))
+        };
         let due = if !self.group.is_rebalancing() && is_awaited() {
             self.commits.due_at.min(self.commits.progress_at)
         } else {
             self.commits.due_at
         };
-        due.max(self.commits.not_before.unwrap_or(due)).saturating_duration_since(Instant::now())
+        due.max(self.commits.not_before.unwrap_or(due))
+            .saturating_duration_since(Instant::now())
     }
 
     /// Commits what the tasks have done. If that is not possible for now, returns why, and the tasks rest until it is
@@ -162,8 +172,10 @@ impl StreamThread {
             (scope == Scope::All || self.is_awaited(id))
                 && self.tasks.active[id].needs_commit(&self.inputs.consumer)
         });
-        let deadline =
-            Some(Instant::now() + MAX_CLOSING_TIME.min(self.shared.producer.config.transaction_timeout / 10));
+        let deadline = Some(
+            Instant::now()
+                + MAX_CLOSING_TIME.min(self.shared.producer.config.transaction_timeout / 10),
+        );
         for id in &ids {
             self.tasks
                 .active
@@ -173,10 +185,18 @@ impl StreamThread {
                 .close_windows_until(deadline);
         }
         self.drain(ids.clone()).await?;
-        let mut pending = PendingCommit { scope, commits: Vec::new(), offsets: BTreeMap::new() };
+        let mut pending = PendingCommit {
+            scope,
+            commits: Vec::new(),
+            offsets: BTreeMap::new(),
+        };
         let is_exactly_once = self.shared.config.is_exactly_once();
         for id in ids {
-            let running = self.tasks.active.get_mut(&id).expect("it was there a moment ago");
+            let running = self
+                .tasks
+                .active
+                .get_mut(&id)
+                .expect("it was there a moment ago");
             let commit = running.task.prepare_commit();
             self.shared.metrics.count_drops(running.task.take_drops());
             let mut commit = commit?;
@@ -185,19 +205,30 @@ impl StreamThread {
             self.outputs.send(&records).await?;
             let logged = self.outputs.send_logged(&changes).await?;
             for at in running.inputs.keys() {
-                let processed =
-                    commit.offsets.iter().find(|(known, _)| known == at).map(|(_, offset)| *offset);
-                let Some(offset) = processed.max(running.drained_to(at, &self.inputs.consumer)) else {
+                let processed = commit
+                    .offsets
+                    .iter()
+                    .find(|(known, _)| known == at)
+                    .map(|(_, offset)| *offset);
+                let Some(offset) = processed.max(running.drained_to(at, &self.inputs.consumer))
+                else {
                     continue;
                 };
                 // With its offsets, the group checks that the stream thread still has the tasks. So a transaction commits
                 // all of them.
-                if is_exactly_once || running.task.has_clocks() || running.committed.get(at) != Some(&offset)
+                if is_exactly_once
+                    || running.task.has_clocks()
+                    || running.committed.get(at) != Some(&offset)
                 {
                     let metadata = running.task.offset_metadata(at);
-                    pending
-                        .offsets
-                        .insert(at.clone(), CommittedOffset { offset, leader_epoch: -1, metadata });
+                    pending.offsets.insert(
+                        at.clone(),
+                        CommittedOffset {
+                            offset,
+                            leader_epoch: -1,
+                            metadata,
+                        },
+                    );
                 }
             }
             pending.commits.push((id, commit, logged));
@@ -209,22 +240,27 @@ impl StreamThread {
     async fn drain(&mut self, mut ids: Vec<TaskId>) -> Result<(), Error> {
         while !ids.is_empty() {
             let (mut left, mut has_more) = (Vec::new(), false);
-            let groups: Vec<&[TaskId]> =
-                ids.chunk_by(|one, next| self.tasks.are_aligned(*one, *next)).collect();
+            let groups: Vec<&[TaskId]> = ids
+                .chunk_by(|one, next| self.tasks.are_aligned(*one, *next))
+                .collect();
             for group in groups {
                 self.tasks.align_results(group);
                 let mut outputs = Vec::with_capacity(group.len());
                 for id in group {
-                    let (task, mut records) =
-                        (&mut self.tasks.active.get_mut(id).expect("the task runs").task, Vec::new());
-                    let progress = task.drain(now_ms(), Some(Instant::now() + STEP_TIME), &mut records);
+                    let (task, mut records) = (
+                        &mut self.tasks.active.get_mut(id).expect("the task runs").task,
+                        Vec::new(),
+                    );
+                    let progress =
+                        task.drain(now_ms(), Some(Instant::now() + STEP_TIME), &mut records);
                     self.shared.metrics.count_drops(task.take_drops());
                     let progress = progress?;
                     has_more |= matches!(progress, Progress::Again);
                     left.extend((!matches!(progress, Progress::NeedsInput { .. })).then_some(*id));
                     outputs.push(records);
                 }
-                self.send_joined(self.tasks.component(group[0]), outputs).await?;
+                self.send_joined(self.tasks.component(group[0]), outputs)
+                    .await?;
             }
             if has_more {
                 // A stop that has run out of time ends the commit here.
@@ -239,19 +275,33 @@ impl StreamThread {
 
     /// Commits the offsets of the pending commit, and writes the state.
     async fn complete(&mut self, began: Instant) -> Result<Option<client::Error>, Error> {
-        if self.commits.pending.as_ref().is_some_and(|pending| !pending.commits.is_empty()) {
+        if self
+            .commits
+            .pending
+            .as_ref()
+            .is_some_and(|pending| !pending.commits.is_empty())
+        {
             if let Some(reason) = self.commit_offsets().await? {
                 self.commits.due_at = Instant::now() + PAUSE;
                 return Ok(Some(reason));
             }
             self.shared.metrics.committed(began.elapsed());
         }
-        let Some(PendingCommit { scope, commits, offsets }) = self.commits.pending.take() else {
+        let Some(PendingCommit {
+            scope,
+            commits,
+            offsets,
+        }) = self.commits.pending.take()
+        else {
             return Ok(None);
         };
         let mut has_advanced = false;
         for (at, CommittedOffset { offset, .. }) in offsets {
-            let Some(running) = self.inputs.readers.get(&at).and_then(|id| self.tasks.active.get_mut(id))
+            let Some(running) = self
+                .inputs
+                .readers
+                .get(&at)
+                .and_then(|id| self.tasks.active.get_mut(id))
             else {
                 continue;
             };
@@ -260,7 +310,9 @@ impl StreamThread {
         }
         let mut batches = Vec::with_capacity(commits.len());
         for (id, commit, logged) in commits {
-            let Some(running) = self.tasks.active.get_mut(&id) else { continue };
+            let Some(running) = self.tasks.active.get_mut(&id) else {
+                continue;
+            };
             let ends = logged.into_iter().filter_map(|(topic, last)| {
                 // Without an offset, the state just says less than it has.
                 Some((topic, last.outcome()?.ok()?.offset? + 1))
@@ -281,44 +333,62 @@ impl StreamThread {
 
     /// Returns why the offsets of the pending commit must be committed again later, if they must.
     async fn commit_offsets(&mut self) -> Result<Option<client::Error>, Error> {
-        let Some(PendingCommit { offsets, .. }) = &mut self.commits.pending else { return Ok(None) };
+        let Some(PendingCommit { offsets, .. }) = &mut self.commits.pending else {
+            return Ok(None);
+        };
         // A topic that a pattern has matched can be deleted at any time. The group refuses its offsets from then on.
         let layout = self.shared.layout();
         offsets.retain(|at, _| layout.inputs.contains(&at.topic));
         check_topics(&self.shared, &layout, offsets)?;
-        let is_outdated = |layout: &Layout| offsets.keys().any(|at| !layout.inputs.contains(&at.topic));
+        let is_outdated =
+            |layout: &Layout| offsets.keys().any(|at| !layout.inputs.contains(&at.topic));
         let member = self.group.member.metadata();
         tokio::select! {
             biased;
             committed = self.outputs.commit(&member, offsets) => return Ok(committed?),
             () = self.shared.wait_for_layout(is_outdated) => {}
         }
-        let reason = client::Error::Awaited { what: "a commit without the deleted topic".to_owned() };
-        if self.shared.config.is_exactly_once() { Err(reason.into()) } else { Ok(Some(reason)) }
+        let reason = client::Error::Awaited {
+            what: "a commit without the deleted topic".to_owned(),
+        };
+        if self.shared.config.is_exactly_once() {
+            Err(reason.into())
+        } else {
+            Ok(Some(reason))
+        }
     }
 
     /// Sets the times of the next commits, and ends the retries if the tasks make progress again.
     fn schedule(&mut self, scope: Scope, has_advanced: bool) {
         let now = Instant::now();
         let has_state = self.shared.dataflow.awaits_state;
-        self.commits.progress_at =
-            now + if has_state { PROGRESS_INTERVAL_WITH_STATE } else { PROGRESS_INTERVAL };
+        self.commits.progress_at = now
+            + if has_state {
+                PROGRESS_INTERVAL_WITH_STATE
+            } else {
+                PROGRESS_INTERVAL
+            };
         if scope == Scope::Awaited {
             return;
         }
         let is_idle = || {
-            self.tasks
-                .active
-                .values()
-                .all(|running| running.task.waiting() == 0 && !running.expects_records(&self.inputs.consumer))
+            self.tasks.active.values().all(|running| {
+                running.task.waiting() == 0 && !running.expects_records(&self.inputs.consumer)
+            })
         };
         if self.tasks.opening().next().is_none() && (has_advanced || self.is_paused || is_idle()) {
             self.retry.on_progress(now);
         }
-        self.commits.catch_up.on_commit(now, || self.tasks.backlog(&self.inputs.consumer));
+        self.commits
+            .catch_up
+            .on_commit(now, || self.tasks.backlog(&self.inputs.consumer));
         let interval = self.shared.config.commit_interval();
-        self.commits.due_at =
-            now + if self.retry == RetryState::Healthy { interval } else { interval.min(RESTART_PAUSE) };
+        self.commits.due_at = now
+            + if self.retry == RetryState::Healthy {
+                interval
+            } else {
+                interval.min(RESTART_PAUSE)
+            };
     }
 }
 

@@ -36,7 +36,12 @@ impl CycleSlices {
     }
 
     /// Notes whether results go into a cycle.
-    pub(super) fn note_sent(&mut self, dataflow: &Dataflow, component: i32, records: &[OutputRecord]) {
+    pub(super) fn note_sent(
+        &mut self,
+        dataflow: &Dataflow,
+        component: i32,
+        records: &[OutputRecord],
+    ) {
         if let Some(slice) = self.0.get_mut(&component) {
             let topics = &dataflow.cycles[&component].topics;
             slice.has_sent |= records.iter().any(|record| topics.contains(&record.topic));
@@ -46,22 +51,43 @@ impl CycleSlices {
 
 impl StreamThread {
     /// Returns the time up to which the tasks of a cycle may go. Begins the next slice if the last one is complete.
-    pub(super) async fn slice_end(&mut self, component: i32, group: &[TaskId]) -> Result<i64, Error> {
-        let first = || TimeSlice { end: i64::MIN, has_sent: true, sent_up_to: BTreeMap::new() };
+    pub(super) async fn slice_end(
+        &mut self,
+        component: i32,
+        group: &[TaskId],
+    ) -> Result<i64, Error> {
+        let first = || TimeSlice {
+            end: i64::MIN,
+            has_sent: true,
+            sent_up_to: BTreeMap::new(),
+        };
         let slice = self.cycles.0.entry(component).or_insert_with(first);
-        let Some(next) = group.iter().filter_map(|id| self.tasks.active[id].task.next_time()).min() else {
+        let Some(next) = group
+            .iter()
+            .filter_map(|id| self.tasks.active[id].task.next_time())
+            .min()
+        else {
             return Ok(slice.end);
         };
-        if next <= slice.end || group.iter().any(|id| self.tasks.active[id].task.pending_calls() > 0) {
+        if next <= slice.end
+            || group
+                .iter()
+                .any(|id| self.tasks.active[id].task.pending_calls() > 0)
+        {
             return Ok(slice.end);
         }
         if slice.has_sent {
             self.look_up_sent(component, group).await?;
         }
-        let slice = self.cycles.0.get_mut(&component).expect("no task has begun meanwhile");
+        let slice = self
+            .cycles
+            .0
+            .get_mut(&component)
+            .expect("no task has begun meanwhile");
         let tasks = || group.iter().map(|id| &self.tasks.active[id]);
         let is_on_its_way = |at: &TopicPartition| {
-            self.inputs.consumer.position(at).map(|next| next.offset) < slice.sent_up_to.get(at).copied()
+            self.inputs.consumer.position(at).map(|next| next.offset)
+                < slice.sent_up_to.get(at).copied()
         };
         if !slice.has_sent && !tasks().any(|running| running.empty_inputs().any(is_on_its_way)) {
             slice.end = next.saturating_add(self.shared.dataflow.slice_ms);
@@ -81,10 +107,20 @@ impl StreamThread {
             return Ok(());
         }
         let topics = &self.shared.dataflow.cycles[&component].topics;
-        let inputs = group.iter().flat_map(|id| self.tasks.active[id].inputs.keys());
-        let own: Vec<_> = inputs.filter(|at| topics.contains(&at.topic)).cloned().collect();
-        let sent_up_to =
-            logs::offsets(&self.shared, &own, OffsetSpec::Latest, IsolationLevel::ReadUncommitted).await?;
+        let inputs = group
+            .iter()
+            .flat_map(|id| self.tasks.active[id].inputs.keys());
+        let own: Vec<_> = inputs
+            .filter(|at| topics.contains(&at.topic))
+            .cloned()
+            .collect();
+        let sent_up_to = logs::offsets(
+            &self.shared,
+            &own,
+            OffsetSpec::Latest,
+            IsolationLevel::ReadUncommitted,
+        )
+        .await?;
         if let Some(slice) = self.cycles.0.get_mut(&component) {
             (slice.has_sent, slice.sent_up_to) = (false, sent_up_to);
         }

@@ -19,17 +19,28 @@ impl DisorderMarker {
     pub(super) fn of(shared: &Shared, id: TaskId) -> Option<Self> {
         let (layout, plan) = (shared.layout(), &shared.topology.0);
         let part = layout.part(id.subtopology)?;
-        let ([source], []) = (&part.sources[..], &part.repartition_sources[..]) else { return None };
+        let ([source], []) = (&part.sources[..], &part.repartition_sources[..]) else {
+            return None;
+        };
         let is_held = |topic: &&Arc<str>| {
             shared
                 .watermarks
                 .values()
                 .any(|slot| slot.is_needed.load(Ordering::Relaxed) && slot.inputs.contains(*topic))
         };
-        let topics: Vec<_> =
-            part.repartition_sinks.iter().filter(is_held).map(|topic| (Arc::clone(topic), -1)).collect();
-        let is_useful = !topics.is_empty() && plan.stores_of(&plan.members(Some(part.id))).is_empty();
-        is_useful.then_some(Self { source: Arc::clone(source), grace: shared.topology.min_grace()?, topics })
+        let topics: Vec<_> = part
+            .repartition_sinks
+            .iter()
+            .filter(is_held)
+            .map(|topic| (Arc::clone(topic), -1))
+            .collect();
+        let is_useful =
+            !topics.is_empty() && plan.stores_of(&plan.members(Some(part.id))).is_empty();
+        is_useful.then_some(Self {
+            source: Arc::clone(source),
+            grace: shared.topology.min_grace()?,
+            topics,
+        })
     }
 
     pub(super) fn mark(&mut self, shared: &Shared, records: &mut [OutputRecord]) {
@@ -40,7 +51,9 @@ impl DisorderMarker {
             for record in records.iter_mut().filter(|record| record.topic == *topic) {
                 *latest = record.timestamp.max(*latest);
                 if record.timestamp < *latest - self.grace {
-                    record.headers.push(PARTITION_TIME_HEADER, latest.to_be_bytes().to_vec());
+                    record
+                        .headers
+                        .push(PARTITION_TIME_HEADER, latest.to_be_bytes().to_vec());
                 }
             }
         }

@@ -36,7 +36,12 @@ pub(super) struct Inputs {
 impl Inputs {
     pub(super) fn new(shared: &Arc<Shared>) -> Self {
         let consumer = idling::consumer(shared);
-        Self { shared: Arc::clone(shared), consumer, readers: HashMap::new(), drops: Drops::default() }
+        Self {
+            shared: Arc::clone(shared),
+            consumer,
+            readers: HashMap::new(),
+            drops: Drops::default(),
+        }
     }
 
     pub(super) fn unassign(&mut self, running: &ActiveTask) {
@@ -49,10 +54,20 @@ impl Inputs {
     /// Finds out what has come during a pause. Full inputs were not fetched, so the consumer takes them for read to their end.
     pub(super) async fn look_up_ends(&mut self, tasks: &mut TaskSet) {
         let inputs: Vec<_> = self.readers.keys().cloned().collect();
-        let ends =
-            logs::offsets(&self.shared, &inputs, OffsetSpec::Latest, self.shared.main.config.isolation);
-        let Ok(Ok(ends)) = tokio::time::timeout(END_OFFSETS_TIMEOUT, ends).await else { return };
-        for (at, buffer) in tasks.active.values_mut().flat_map(|running| &mut running.inputs) {
+        let ends = logs::offsets(
+            &self.shared,
+            &inputs,
+            OffsetSpec::Latest,
+            self.shared.main.config.isolation,
+        );
+        let Ok(Ok(ends)) = tokio::time::timeout(END_OFFSETS_TIMEOUT, ends).await else {
+            return;
+        };
+        for (at, buffer) in tasks
+            .active
+            .values_mut()
+            .flat_map(|running| &mut running.inputs)
+        {
             buffer.end_after_pause = ends.get(at).copied();
         }
     }
@@ -83,8 +98,12 @@ impl Inputs {
             }
         };
         let at = batch.at.clone();
-        let Some(&id) = self.readers.get(&at) else { return Ok(true) };
-        let expected = usize::try_from(batch.batch().record_count).unwrap_or(0).min(MAX_EXPECTED_RECORDS);
+        let Some(&id) = self.readers.get(&at) else {
+            return Ok(true);
+        };
+        let expected = usize::try_from(batch.batch().record_count)
+            .unwrap_or(0)
+            .min(MAX_EXPECTED_RECORDS);
         let (mut records, mut bytes, mut broken) = (Vec::with_capacity(expected), 0, None);
         for record in batch.records() {
             match record {
@@ -97,8 +116,15 @@ impl Inputs {
             }
         }
         self.shared.metrics.polled.add(records.len() as u64);
-        let running = tasks.active.get_mut(&id).expect("only a task that runs is a reader");
-        running.inputs.entry(at.clone()).or_default().add(&records, bytes);
+        let running = tasks
+            .active
+            .get_mut(&id)
+            .expect("only a task that runs is a reader");
+        running
+            .inputs
+            .entry(at.clone())
+            .or_default()
+            .add(&records, bytes);
         running.task.set_wall_time(now_ms());
         running.task.offer(&at, records)?;
         self.regulate(running)?;
@@ -110,7 +136,8 @@ impl Inputs {
         let share = INPUT_MEMORY / self.shared.wakers.len() / self.readers.len().max(1);
         for (at, buffer) in &mut running.inputs {
             let waiting = running.task.waiting_in(at);
-            let is_full = buffer.bytes(waiting) > share || waiting >= self.shared.config.buffered_records;
+            let is_full =
+                buffer.bytes(waiting) > share || waiting >= self.shared.config.buffered_records;
             match (std::mem::replace(&mut buffer.is_paused, is_full), is_full) {
                 (false, true) => self.consumer.pause(slice::from_ref(at))?,
                 (true, false) => self.consumer.resume(slice::from_ref(at))?,
@@ -127,7 +154,13 @@ impl Inputs {
         }
         let cause: BoxError = error.clone().into();
         let kind = ErrorKind::Deserialize;
-        let failed = FailedRecord { kind, node: "consumer", partition: None, record: None, error: &cause };
+        let failed = FailedRecord {
+            kind,
+            node: "consumer",
+            partition: None,
+            record: None,
+            error: &cause,
+        };
         match self.shared.config.errors.decide(&failed) {
             Decision::Fail => Err(error.into()),
             // There is no record that could be sent to a topic, and nothing tells how many there were.

@@ -36,7 +36,13 @@ pub(super) enum NextRebalance {
 impl GroupState {
     pub(super) fn new(member: Membership) -> Self {
         let (session, phase) = (member.session(), GroupPhase::Joining);
-        Self { member, session, phase, assigned: Tasks::new(), next_rebalance: NextRebalance::Never }
+        Self {
+            member,
+            session,
+            phase,
+            assigned: Tasks::new(),
+            next_rebalance: NextRebalance::Never,
+        }
     }
 
     pub(super) fn is_rebalancing(&self) -> bool {
@@ -45,7 +51,8 @@ impl GroupState {
 
     /// Takes over an assignment, which the member reports in the next rebalance.
     pub(super) fn assign(&mut self, tasks: Tasks, generation: i32) {
-        self.member.set_owned(tasks.values().flatten().cloned().collect(), generation);
+        self.member
+            .set_owned(tasks.values().flatten().cloned().collect(), generation);
         self.assigned = tasks;
         if matches!(self.phase, GroupPhase::Joining | GroupPhase::Rebalancing) {
             self.phase = GroupPhase::Stable;
@@ -78,8 +85,11 @@ impl GroupState {
         let after = Duration::from_millis(u64::try_from(at.saturating_sub(now_ms())).unwrap_or(0));
         // The leader may have any clock.
         let latest = Instant::now() + after.min(Duration::from_secs(3600));
-        self.next_rebalance =
-            if at == i64::MAX { NextRebalance::Never } else { NextRebalance::WhenAdvanced(latest) };
+        self.next_rebalance = if at == i64::MAX {
+            NextRebalance::Never
+        } else {
+            NextRebalance::WhenAdvanced(latest)
+        };
     }
 
     pub(super) fn request_rebalance(&mut self, reason: &str) {

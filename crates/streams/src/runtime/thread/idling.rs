@@ -16,7 +16,9 @@ const FETCH_MAX_WAIT: Duration = Duration::from_secs(10);
 /// Returns the consumer of a stream thread.
 pub(super) fn consumer(shared: &Shared) -> Consumer {
     let mut consumer = Consumer::new(&shared.main.cluster, shared.main.config.clone());
-    if shared.tuning.pool.is_some() && shared.main.config.max_wait == consumer::Config::default().max_wait {
+    if shared.tuning.pool.is_some()
+        && shared.main.config.max_wait == consumer::Config::default().max_wait
+    {
         consumer.set_idle_max_wait(FETCH_MAX_WAIT);
     }
     consumer

@@ -12,7 +12,10 @@ pub(super) struct RepartitionPurger {
 
 impl RepartitionPurger {
     pub(super) fn new() -> Self {
-        Self { processed: BTreeMap::new(), purged_at: Instant::now() }
+        Self {
+            processed: BTreeMap::new(),
+            purged_at: Instant::now(),
+        }
     }
 
     pub(super) fn note_committed(&mut self, shared: &Shared, at: TopicPartition, offset: i64) {

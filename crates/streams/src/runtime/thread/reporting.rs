@@ -20,7 +20,12 @@ pub(super) struct ThreadStatus {
 impl ThreadStatus {
     pub(super) fn new(number: usize) -> Self {
         let now = Instant::now();
-        Self { number, activity: Activity::Rebalancing, report_at: now, busy_at: now }
+        Self {
+            number,
+            activity: Activity::Rebalancing,
+            report_at: now,
+            busy_at: now,
+        }
     }
 }
 
@@ -30,16 +35,24 @@ impl StreamThread {
         /// Standbys and backlogs are looked at this often while tasks wait for them to move.
         const INTERVAL: Duration = Duration::from_millis(100);
         let now = Instant::now();
-        if self.backlogs.update(&self.shared.barriers, &self.tasks, &self.inputs.consumer) {
+        if self
+            .backlogs
+            .update(&self.shared.barriers, &self.tasks, &self.inputs.consumer)
+        {
             self.request_rebalance_if_due(now);
         }
         if now >= self.status.report_at {
             self.status.report_at = now
-                + if self.group.next_rebalance == NextRebalance::Never { MAX_SLEEP / 2 } else { INTERVAL };
+                + if self.group.next_rebalance == NextRebalance::Never {
+                    MAX_SLEEP / 2
+                } else {
+                    INTERVAL
+                };
             for (id, running) in &self.tasks.active {
-                self.shared
-                    .metrics
-                    .set_task(*id, running.gauges(&self.inputs.consumer, self.held_by(*id, running)));
+                self.shared.metrics.set_task(
+                    *id,
+                    running.gauges(&self.inputs.consumer, self.held_by(*id, running)),
+                );
             }
             while self.tasks.closing.try_join_next().is_some() {}
             self.inputs.drops.report(now_ms());
@@ -71,7 +84,9 @@ impl StreamThread {
             GroupPhase::Stable => Activity::Running,
         };
         if std::mem::replace(&mut self.status.activity, activity) != activity {
-            self.shared.lifecycle.report(|reports| reports.threads[self.status.number] = activity);
+            self.shared
+                .lifecycle
+                .report(|reports| reports.threads[self.status.number] = activity);
         }
     }
 }

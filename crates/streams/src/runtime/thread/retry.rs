@@ -8,7 +8,11 @@ pub(super) const RESTART_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RetryState {
     Healthy,
-    Retrying { since: Instant, restarted: Instant, cause: RetryCause },
+    Retrying {
+        since: Instant,
+        restarted: Instant,
+        cause: RetryCause,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,8 +36,16 @@ impl RetryState {
             Self::Healthy => now,
             Self::Retrying { since, .. } => since,
         };
-        let pause = if cause == RetryCause::RefusedRecord { Duration::ZERO } else { RESTART_PAUSE };
-        *self = Self::Retrying { since, restarted: now + pause, cause };
+        let pause = if cause == RetryCause::RefusedRecord {
+            Duration::ZERO
+        } else {
+            RESTART_PAUSE
+        };
+        *self = Self::Retrying {
+            since,
+            restarted: now + pause,
+            cause,
+        };
         (now - since <= timeout).then_some(pause)
     }
 
@@ -45,7 +57,13 @@ impl RetryState {
     }
 
     pub(super) fn is_outage(self) -> bool {
-        matches!(self, Self::Retrying { cause: RetryCause::Outage, .. })
+        matches!(
+            self,
+            Self::Retrying {
+                cause: RetryCause::Outage,
+                ..
+            }
+        )
     }
 }
 
@@ -59,10 +77,19 @@ mod tests {
         let at = |seconds| start + Duration::from_secs(seconds);
         for (progress, expected) in [(1, None), (2, Some(RESTART_PAUSE))] {
             let (mut state, timeout) = (RetryState::Healthy, Duration::from_secs(10));
-            assert_eq!(state.on_error(at(0), RetryCause::RefusedRecord, timeout), Some(Duration::ZERO));
-            assert_eq!(state.on_error(at(0), RetryCause::Outage, timeout), Some(RESTART_PAUSE));
+            assert_eq!(
+                state.on_error(at(0), RetryCause::RefusedRecord, timeout),
+                Some(Duration::ZERO)
+            );
+            assert_eq!(
+                state.on_error(at(0), RetryCause::Outage, timeout),
+                Some(RESTART_PAUSE)
+            );
             state.on_progress(at(progress));
-            assert_eq!(state.on_error(at(11), RetryCause::Outage, timeout), expected);
+            assert_eq!(
+                state.on_error(at(11), RetryCause::Outage, timeout),
+                expected
+            );
         }
     }
 }

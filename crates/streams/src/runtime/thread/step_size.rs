@@ -22,7 +22,9 @@ impl StepSize {
     }
 
     pub(super) fn learn(&mut self, records: usize, took: Duration, bytes: usize) {
-        let cost = took.div_duration_f64(STEP_TIME).max(bytes as f64 / STEP_BYTES as f64);
+        let cost = took
+            .div_duration_f64(STEP_TIME)
+            .max(bytes as f64 / STEP_BYTES as f64);
         // Results of timers and of async calls come in steps without records.
         if cost > 2.0 {
             self.0 = ((records as f64 / cost) as usize).clamp(1, self.0);
@@ -40,7 +42,11 @@ mod tests {
     fn after(mut size: StepSize, steps: usize, micros: u64, bytes: usize) -> usize {
         for _ in 0..steps {
             let records = size.records();
-            size.learn(records, Duration::from_micros(micros * records as u64), bytes * records);
+            size.learn(
+                records,
+                Duration::from_micros(micros * records as u64),
+                bytes * records,
+            );
         }
         size.records()
     }

@@ -2,7 +2,8 @@
 //! writers of their repartition topics (`barriers`).
 
 use super::{
-    MAX_SLEEP, PAUSE, SHORT_PAUSE, StreamThread, aligner::StepBound, committing::Scope, step_size::STEP_TIME,
+    MAX_SLEEP, PAUSE, SHORT_PAUSE, StreamThread, aligner::StepBound, committing::Scope,
+    step_size::STEP_TIME,
 };
 use crate::{
     cluster::outputs,
@@ -27,15 +28,17 @@ impl StreamThread {
     pub(super) async fn step(&mut self) -> Result<Duration, Error> {
         let now = Instant::now();
         if self.commits.pending.is_some()
-            || (self.group.is_rebalancing() && (now >= self.commits.due_at || self.tasks.is_over_budget()))
+            || (self.group.is_rebalancing()
+                && (now >= self.commits.due_at || self.tasks.is_over_budget()))
         {
             return Ok(PAUSE);
         }
         let mut pause = MAX_SLEEP;
         if !self.is_paused {
             let ids = self.tasks.in_components();
-            let groups: Vec<&[TaskId]> =
-                ids.chunk_by(|one, next| self.tasks.are_aligned(*one, *next)).collect();
+            let groups: Vec<&[TaskId]> = ids
+                .chunk_by(|one, next| self.tasks.are_aligned(*one, *next))
+                .collect();
             for group in groups {
                 if self.is_stopping() || !self.group.session.is_alive() {
                     return Ok(Duration::ZERO);
@@ -55,7 +58,8 @@ impl StreamThread {
         let began = Instant::now();
         let (component, mut bound) = (
             self.tasks.component(group[0]),
-            self.aligner.bound(&mut self.tasks, &self.inputs.consumer, group, began)?,
+            self.aligner
+                .bound(&mut self.tasks, &self.inputs.consumer, group, began)?,
         );
         if bound.records > 0 && self.shared.dataflow.cycles.contains_key(&component) {
             let end = Box::pin(self.slice_end(component, group)).await?;
@@ -67,7 +71,8 @@ impl StreamThread {
         self.tasks.align_results(group);
         let (mut pause, mut outputs) = (MAX_SLEEP, Vec::with_capacity(group.len()));
         for id in group {
-            if self.is_stopping() && began.elapsed() > self.shared.tuning.stop_timeout / STEP_AT_STOP_DIVISOR
+            if self.is_stopping()
+                && began.elapsed() > self.shared.tuning.stop_timeout / STEP_AT_STOP_DIVISOR
             {
                 // Results of calls still go on with those of the other tasks. With the commit they would be late.
                 if !self.tasks.active[id].task.makes_calls() {
@@ -90,7 +95,8 @@ impl StreamThread {
         outputs: Vec<Vec<OutputRecord>>,
     ) -> Result<(), Error> {
         let records = alignment::joined(outputs);
-        self.cycles.note_sent(&self.shared.dataflow, component, &records);
+        self.cycles
+            .note_sent(&self.shared.dataflow, component, &records);
         self.outputs.send(&records).await
     }
 
@@ -101,9 +107,17 @@ impl StreamThread {
         bound: StepBound,
         records: &mut Vec<OutputRecord>,
     ) -> Result<Duration, Error> {
-        let running = self.tasks.active.get_mut(&id).expect("the group is made of running tasks");
+        let running = self
+            .tasks
+            .active
+            .get_mut(&id)
+            .expect("the group is made of running tasks");
         let (began, waiting) = (Instant::now(), running.task.waiting());
-        let mut size = if waiting == 0 { 0 } else { running.step_size.records().min(bound.records) };
+        let mut size = if waiting == 0 {
+            0
+        } else {
+            running.step_size.records().min(bound.records)
+        };
         // Only after the others have waited too long for this task does it get here with a time.
         let max_idle = self.shared.tuning.max_task_idle;
         if size > 0
@@ -114,10 +128,16 @@ impl StreamThread {
         }
         // Nothing tells that a partition has turned out to be empty.
         let retry = if waiting > 0 { SHORT_PAUSE } else { MAX_SLEEP };
-        if bound.up_to.is_some_and(|up_to| running.task.next_time().is_some_and(|time| time > up_to)) {
+        if bound
+            .up_to
+            .is_some_and(|up_to| running.task.next_time().is_some_and(|time| time > up_to))
+        {
             size = 0;
         }
-        if size == 0 && running.task.pending_calls() == 0 && running.timer.is_none_or(|timer| timer > began) {
+        if size == 0
+            && running.task.pending_calls() == 0
+            && running.timer.is_none_or(|timer| timer > began)
+        {
             return Ok(retry.min(running.until_timer(began)));
         }
         let mut limit = match bound.up_to {
@@ -126,9 +146,15 @@ impl StreamThread {
             Some(up_to) => StepLimit::records(size * running.inputs.len()).up_to(up_to),
             None => StepLimit::records(size).until(began + STEP_TIME),
         };
-        limit.result_bytes = self.shared.tuning.has_large_results.then_some(MAX_RESULT_BYTES);
+        limit.result_bytes = self
+            .shared
+            .tuning
+            .has_large_results
+            .then_some(MAX_RESULT_BYTES);
         let wall_time = now_ms();
-        self.control.is_in_record.store(size == 1, Ordering::Relaxed);
+        self.control
+            .is_in_record
+            .store(size == 1, Ordering::Relaxed);
         let progress = running.task.advance(wall_time, limit, records);
         self.control.is_in_record.store(false, Ordering::Relaxed);
         self.shared.metrics.count_drops(running.task.take_drops());
@@ -141,8 +167,8 @@ impl StreamThread {
         self.commits.has_progress |= processed > 0;
         let before = std::mem::replace(&mut running.uncommitted, running.task.uncommitted_bytes());
         self.tasks.uncommitted = self.tasks.uncommitted + running.uncommitted - before;
-        let bytes =
-            running.uncommitted.saturating_sub(before) + records.iter().map(outputs::size).sum::<usize>();
+        let bytes = running.uncommitted.saturating_sub(before)
+            + records.iter().map(outputs::size).sum::<usize>();
         running.step_size.learn(processed, began.elapsed(), bytes);
         running.has_worked |= processed > 0
             || !records.is_empty()
@@ -159,11 +185,19 @@ impl StreamThread {
                     wall_time,
                     began,
                 );
-                if size > 0 { Duration::ZERO } else { retry.min(running.until_timer(began)) }
+                if size > 0 {
+                    Duration::ZERO
+                } else {
+                    retry.min(running.until_timer(began))
+                }
             }
         };
         self.inputs.regulate(running)?;
         // A task that has run empty may have held the others of its group back.
-        Ok(if processed > 0 && bound.up_to.is_some() { Duration::ZERO } else { pause })
+        Ok(if processed > 0 && bound.up_to.is_some() {
+            Duration::ZERO
+        } else {
+            pause
+        })
     }
 }

@@ -50,9 +50,13 @@ impl TaskSet {
 
     /// Begins to open a task in the background.
     pub(super) fn open(&mut self, id: TaskId) {
-        let Some(inputs) = self.runnable.get(&id).cloned() else { return };
+        let Some(inputs) = self.runnable.get(&id).cloned() else {
+            return;
+        };
         let shared = Arc::clone(&self.shared);
-        let job = self.open_jobs.spawn(async move { (id, opening::open(shared, id, inputs).await) });
+        let job = self
+            .open_jobs
+            .spawn(async move { (id, opening::open(shared, id, inputs).await) });
         self.opening.insert(id, job);
     }
 
@@ -65,7 +69,9 @@ impl TaskSet {
         while let Some(ended) = self.open_jobs.join_next_with_id().await {
             match ended {
                 // It may have been given to others meanwhile, and come back.
-                Ok((job, (id, opened))) if self.opening.get(&id).map(AbortHandle::id) == Some(job) => {
+                Ok((job, (id, opened)))
+                    if self.opening.get(&id).map(AbortHandle::id) == Some(job) =>
+                {
                     self.opening.remove(&id);
                     return Ok((id, opened));
                 }
@@ -94,8 +100,16 @@ impl TaskSet {
     }
 
     pub(super) fn is_over_budget(&self) -> bool {
-        let Shared { config, tuning, wakers, .. } = &*self.shared;
-        let budget = config.state.uncommitted_budget().min(tuning.cache_bytes.unwrap_or(usize::MAX));
+        let Shared {
+            config,
+            tuning,
+            wakers,
+            ..
+        } = &*self.shared;
+        let budget = config
+            .state
+            .uncommitted_budget()
+            .min(tuning.cache_bytes.unwrap_or(usize::MAX));
         self.budget.set(self.uncommitted) || self.uncommitted > budget / wakers.len()
     }
 
@@ -119,28 +133,44 @@ impl TaskSet {
 
     pub(super) fn writes_for_others(&self, subtopology: i32) -> bool {
         self.shared.tuning.orders_results
-            || self.layout.part(subtopology).is_some_and(|part| !part.repartition_sinks.is_empty())
+            || self
+                .layout
+                .part(subtopology)
+                .is_some_and(|part| !part.repartition_sinks.is_empty())
     }
 
     /// Lets the results of async calls go on only as far as all tasks of a group have them. A slow call would else make the
     /// records of its task late behind a repartition.
     pub(super) fn align_results(&mut self, group: &[TaskId]) {
-        let ready = group.iter().filter_map(|id| Some(self.active.get_mut(id)?.task.ready_up_to()));
+        let ready = group
+            .iter()
+            .filter_map(|id| Some(self.active.get_mut(id)?.task.ready_up_to()));
         let limit = ready.min().filter(|_| group.len() > 1);
         for id in group {
-            self.active.get_mut(id).expect("the group is made of running tasks").task.limit_results(limit);
+            self.active
+                .get_mut(id)
+                .expect("the group is made of running tasks")
+                .task
+                .limit_results(limit);
         }
     }
 
     /// How many records of all inputs are known to be unprocessed. A pack counts with its probable number of rows.
     pub(super) fn backlog(&self, consumer: &client::Consumer) -> u64 {
         let of_task = |running: &ActiveTask| {
-            let lags = running.inputs.keys().filter_map(|at| consumer.current_lag(at));
-            let records =
-                lags.map(i64::unsigned_abs).fold(running.task.waiting() as u64, u64::saturating_add);
+            let lags = running
+                .inputs
+                .keys()
+                .filter_map(|at| consumer.current_lag(at));
+            let records = lags
+                .map(i64::unsigned_abs)
+                .fold(running.task.waiting() as u64, u64::saturating_add);
             records.saturating_mul(running.task.engine().current.rows_per_pack.max(1))
         };
-        self.active.values().map(of_task).fold(0, u64::saturating_add)
+        self.active
+            .values()
+            .map(of_task)
+            .fold(0, u64::saturating_add)
     }
 
     pub(super) fn has_uncommitted_work(&self) -> bool {

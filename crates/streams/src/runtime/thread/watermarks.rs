@@ -18,7 +18,9 @@ impl StreamThread {
                 && slot.is_needed.load(Ordering::Acquire)
             {
                 running.task.wait_for_watermarks();
-                running.task.set_ordered_inputs(!slot.can_reorder.load(Ordering::Relaxed));
+                running
+                    .task
+                    .set_ordered_inputs(!slot.can_reorder.load(Ordering::Relaxed));
             }
         }
     }
@@ -29,9 +31,21 @@ impl StreamThread {
             return;
         }
         let (now, mut is_waiting) = (Instant::now(), false);
-        for (id, ActiveTask { task, last_watermark, has_worked, .. }) in &mut self.tasks.active {
+        for (
+            id,
+            ActiveTask {
+                task,
+                last_watermark,
+                has_worked,
+                ..
+            },
+        ) in &mut self.tasks.active
+        {
             task.note_latest_times(now);
-            let Some(slot) = shared.watermarks.get(&id.subtopology).filter(|_| task.awaits_watermark())
+            let Some(slot) = shared
+                .watermarks
+                .get(&id.subtopology)
+                .filter(|_| task.awaits_watermark())
             else {
                 continue;
             };
@@ -40,7 +54,9 @@ impl StreamThread {
             }
             slot.wanted.notify_one();
             if let Some(latest) = &*lock(&slot.latest)
-                && last_watermark.as_ref().is_none_or(|last| !Arc::ptr_eq(last, latest))
+                && last_watermark
+                    .as_ref()
+                    .is_none_or(|last| !Arc::ptr_eq(last, latest))
             {
                 task.offer_watermark(last_watermark.insert(Arc::clone(latest)));
             }
@@ -48,7 +64,10 @@ impl StreamThread {
             is_waiting = true;
         }
         // The reader may be in another instance.
-        is_waiting |= shared.watermarks.values().any(|slot| slot.is_needed.load(Ordering::Relaxed));
+        is_waiting |= shared
+            .watermarks
+            .values()
+            .any(|slot| slot.is_needed.load(Ordering::Relaxed));
         if is_waiting && shared.topology.has_final_results() && self.tasks.has_uncommitted_work() {
             self.commits.due_at = self.commits.due_at.min(now + FINAL_RESULT_DELAY);
         }
@@ -64,7 +83,9 @@ impl StreamThread {
         } else if running.task.is_behind_watermarks() {
             Some("its own backlog".to_owned())
         } else if let Some(last) = &running.last_watermark
-            && let Some((at, time)) = running.task.earliest_input(&|at| last.active_sources.contains(at))
+            && let Some((at, time)) = running
+                .task
+                .earliest_input(&|at| last.active_sources.contains(at))
             && time < last.active_time
         {
             Some(format!("the time of {at}"))

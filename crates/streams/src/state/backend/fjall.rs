@@ -105,7 +105,13 @@ impl Disk {
         };
         let entries = database.keyspace("entries", options).map_err(context)?;
         let unflushed = AtomicU64::new(database.write_buffer_size());
-        Ok(Self { folder, database, entries, memory, unflushed })
+        Ok(Self {
+            folder,
+            database,
+            entries,
+            memory,
+            unflushed,
+        })
     }
 
     /// Counts bytes that went into the memtable. A full one is flushed as soon as the one before it has been.
@@ -115,13 +121,18 @@ impl Disk {
         }
         stall_while(|| self.entries.sealed_memtable_count() > 0);
         if self.unflushed.swap(0, Ordering::Relaxed) >= memtable_size(self.memory) {
-            self.entries.rotate_memtable().map_err(|error| self.explain(error))?;
+            self.entries
+                .rotate_memtable()
+                .map_err(|error| self.explain(error))?;
         }
         Ok(())
     }
 
     fn get_stored(&self, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
-        Ok(self.entries.get(key)?.map(|value| Bytes::copy_from_slice(&value)))
+        Ok(self
+            .entries
+            .get(key)?
+            .map(|value| Bytes::copy_from_slice(&value)))
     }
 
     /// Returns the batch with the keys that fjall takes.
@@ -135,7 +146,11 @@ impl Disk {
         for key in self.cleared(batch) {
             let key = key?;
             // An entry that is written again has one change in the batch.
-            if batch.entries.binary_search_by(|(written, _)| written.as_ref().cmp(&*key)).is_err() {
+            if batch
+                .entries
+                .binary_search_by(|(written, _)| written.as_ref().cmp(&*key))
+                .is_err()
+            {
                 added += ENTRY_OVERHEAD + key.len() as u64;
                 changes.remove(&self.entries, key);
             }
@@ -153,10 +168,14 @@ impl Disk {
     fn write_to_files(&self, batch: &WriteBatch) -> Result<(), BoxError> {
         stall_while(|| self.entries.l0_table_count() >= MAX_FIRST_LEVEL_FILES);
         let mut cleared = self.cleared(batch).peekable();
-        let mut files = self.entries.start_ingestion().map_err(|error| self.explain(error))?;
+        let mut files = self
+            .entries
+            .start_ingestion()
+            .map_err(|error| self.explain(error))?;
         for (key, value) in &batch.entries {
-            let comes_before =
-                |cleared: &fjall::Result<UserKey>| cleared.as_ref().map_or(true, |cleared| **cleared < **key);
+            let comes_before = |cleared: &fjall::Result<UserKey>| {
+                cleared.as_ref().map_or(true, |cleared| **cleared < **key)
+            };
             while let Some(cleared) = cleared.next_if(comes_before) {
                 files.write_tombstone(cleared?)?;
             }
@@ -175,7 +194,11 @@ impl Disk {
     /// The keys in the ranges that a batch empties, in their order.
     fn cleared(&self, batch: &WriteBatch) -> impl Iterator<Item = fjall::Result<UserKey>> {
         let mut ranges: Vec<(&[u8], &[u8])> = Vec::new();
-        let mut sorted: Vec<_> = batch.cleared.iter().filter(|(from, to)| from < to).collect();
+        let mut sorted: Vec<_> = batch
+            .cleared
+            .iter()
+            .filter(|(from, to)| from < to)
+            .collect();
         sorted.sort_unstable();
         for (from, to) in sorted {
             match ranges.last_mut() {
@@ -183,7 +206,10 @@ impl Disk {
                 _ => ranges.push((&from[..], &to[..])),
             }
         }
-        ranges.into_iter().flat_map(move |(from, to)| self.entries.range(from..to)).map(fjall::Guard::key)
+        ranges
+            .into_iter()
+            .flat_map(move |(from, to)| self.entries.range(from..to))
+            .map(fjall::Guard::key)
     }
 
     fn is_large(&self, batch: &WriteBatch) -> bool {
@@ -225,8 +251,13 @@ fn memtable_size(memory: u64) -> u64 {
 
 /// What the entries of a batch take in a memtable.
 fn size(batch: &WriteBatch) -> u64 {
-    let size = |(key, value): &(Bytes, Option<Bytes>)| key.len() + value.as_ref().map_or(0, Bytes::len);
-    batch.entries.iter().map(|entry| size(entry) as u64 + ENTRY_OVERHEAD).sum()
+    let size =
+        |(key, value): &(Bytes, Option<Bytes>)| key.len() + value.as_ref().map_or(0, Bytes::len);
+    batch
+        .entries
+        .iter()
+        .map(|entry| size(entry) as u64 + ENTRY_OVERHEAD)
+        .sum()
 }
 
 fn stall_while(is_busy: impl Fn() -> bool) {
@@ -242,12 +273,18 @@ impl Backend for Disk {
     }
 
     fn scan(&self, from: Bytes, to: Bytes, order: Order) -> Box<dyn Iterator<Item = Entry> + '_> {
-        long_keys::scan(from, to, order, |range| in_order(self.entries.range::<Bytes, _>(range), order))
+        long_keys::scan(from, to, order, |range| {
+            in_order(self.entries.range::<Bytes, _>(range), order)
+        })
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), BoxError> {
         let batch = self.shorten(batch)?;
-        if self.is_large(&batch) { self.write_to_files(&batch) } else { self.write_to_journal(&batch) }
+        if self.is_large(&batch) {
+            self.write_to_files(&batch)
+        } else {
+            self.write_to_journal(&batch)
+        }
     }
 
     /// Writes files at once, without the journal.
@@ -269,7 +306,10 @@ impl Backend for Disk {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        Box::new(View { entries: self.entries.clone(), at: self.database.snapshot() })
+        Box::new(View {
+            entries: self.entries.clone(),
+            at: self.database.snapshot(),
+        })
     }
 }
 
@@ -281,7 +321,10 @@ struct View {
 impl Snapshot for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
         long_keys::get(key, |key| {
-            Ok(self.at.get(&self.entries, key)?.map(|value| Bytes::copy_from_slice(&value)))
+            Ok(self
+                .at
+                .get(&self.entries, key)?
+                .map(|value| Bytes::copy_from_slice(&value)))
         })
     }
 
@@ -314,13 +357,21 @@ mod tests {
     }
 
     fn entries(numbers: std::ops::Range<u32>) -> WriteBatch {
-        let entries = numbers.map(|number| (key(number), Some(key(number)))).collect();
-        WriteBatch { cleared: Vec::new(), entries }
+        let entries = numbers
+            .map(|number| (key(number), Some(key(number))))
+            .collect();
+        WriteBatch {
+            cleared: Vec::new(),
+            entries,
+        }
     }
 
     fn numbers(disk: &Disk, order: Order) -> Vec<u32> {
-        let number = |entry: Entry| u32::from_be_bytes(entry.unwrap().0.as_ref().try_into().unwrap());
-        disk.scan(key(0), key(u32::MAX), order).map(number).collect()
+        let number =
+            |entry: Entry| u32::from_be_bytes(entry.unwrap().0.as_ref().try_into().unwrap());
+        disk.scan(key(0), key(u32::MAX), order)
+            .map(number)
+            .collect()
     }
 
     #[test]
@@ -330,12 +381,19 @@ mod tests {
         disk.write(entries(0..10)).unwrap();
         disk.ingest(entries(8..12)).unwrap();
         let rewritten = vec![(key(3), None), (key(5), Some(key(50)))];
-        disk.write(WriteBatch { cleared: vec![(key(4), key(7))], entries: rewritten }).unwrap();
+        disk.write(WriteBatch {
+            cleared: vec![(key(4), key(7))],
+            entries: rewritten,
+        })
+        .unwrap();
         drop(disk);
         let disk = Disk::open(folder.path(), MEMORY).unwrap();
         let expected = [0, 1, 2, 5, 7, 8, 9, 10, 11];
         assert_eq!(numbers(&disk, Order::Ascending), expected);
-        assert_eq!(numbers(&disk, Order::Descending), expected.into_iter().rev().collect::<Vec<_>>());
+        assert_eq!(
+            numbers(&disk, Order::Descending),
+            expected.into_iter().rev().collect::<Vec<_>>()
+        );
         assert_eq!(disk.get(&key(5)).unwrap(), Some(key(50)));
         assert_eq!(disk.scan(key(9), key(2), Order::Ascending).count(), 0);
     }
@@ -346,13 +404,26 @@ mod tests {
         let disk = Disk::open(folder.path(), MEMORY).unwrap();
         let large = LARGE as u32;
         disk.write(entries(0..10)).unwrap();
-        let rewritten = (5..large + 5).map(|number| (key(number), Some(key(number + 1)))).collect();
-        disk.write(WriteBatch { cleared: vec![(key(0), key(8))], entries: rewritten }).unwrap();
-        disk.write(WriteBatch { cleared: Vec::new(), entries: vec![(key(6), Some(key(60)))] }).unwrap();
+        let rewritten = (5..large + 5)
+            .map(|number| (key(number), Some(key(number + 1))))
+            .collect();
+        disk.write(WriteBatch {
+            cleared: vec![(key(0), key(8))],
+            entries: rewritten,
+        })
+        .unwrap();
+        disk.write(WriteBatch {
+            cleared: Vec::new(),
+            entries: vec![(key(6), Some(key(60)))],
+        })
+        .unwrap();
         let check = |disk: &Disk| {
             let values = [4, 5, 6, 7].map(|number| disk.get(&key(number)).unwrap());
             assert_eq!(values, [None, Some(key(6)), Some(key(60)), Some(key(8))]);
-            assert_eq!(numbers(disk, Order::Ascending), (5..large + 5).collect::<Vec<_>>());
+            assert_eq!(
+                numbers(disk, Order::Ascending),
+                (5..large + 5).collect::<Vec<_>>()
+            );
         };
         check(&disk);
         drop(disk);
@@ -366,9 +437,20 @@ mod tests {
         let large = LARGE as u32;
         disk.write(entries(0..large * 2)).unwrap();
         // The ranges overlap, and are not in order.
-        let cleared = vec![(key(9), key(large * 2 - 5)), (key(7), key(20)), (key(7), key(3))];
-        disk.write(WriteBatch { cleared, ..entries(10..12) }).unwrap();
-        let expected: Vec<u32> = (0..7).chain(10..12).chain(large * 2 - 5..large * 2).collect();
+        let cleared = vec![
+            (key(9), key(large * 2 - 5)),
+            (key(7), key(20)),
+            (key(7), key(3)),
+        ];
+        disk.write(WriteBatch {
+            cleared,
+            ..entries(10..12)
+        })
+        .unwrap();
+        let expected: Vec<u32> = (0..7)
+            .chain(10..12)
+            .chain(large * 2 - 5..large * 2)
+            .collect();
         assert_eq!(numbers(&disk, Order::Ascending), expected);
     }
 
@@ -396,7 +478,10 @@ mod tests {
     #[test]
     fn long_keys_give_the_same_as_in_memory() {
         let folder = tempfile::tempdir().unwrap();
-        let (disk, memory) = (Disk::open(folder.path(), MEMORY).unwrap(), crate::backend::Memory::default());
+        let (disk, memory) = (
+            Disk::open(folder.path(), MEMORY).unwrap(),
+            crate::backend::Memory::default(),
+        );
         let long = |first: u8, length: usize, last: u8| {
             Bytes::from([vec![first], vec![7; length - 2], vec![last]].concat())
         };
@@ -408,7 +493,9 @@ mod tests {
         keys.sort();
         let mut chance = testkit::seed();
         let mut below = |limit: usize| {
-            chance = chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            chance = chance
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
             (chance >> 33) as usize % limit
         };
         for round in 0..40 {
@@ -425,7 +512,12 @@ mod tests {
                 }
             }
             memory.write(batch.clone()).unwrap();
-            if round % 10 == 9 { disk.ingest(batch) } else { disk.write(batch) }.unwrap();
+            if round % 10 == 9 {
+                disk.ingest(batch)
+            } else {
+                disk.write(batch)
+            }
+            .unwrap();
             let snapshot = disk.snapshot();
             for key in &keys {
                 let expected = memory.get(key).unwrap();
@@ -436,9 +528,17 @@ mod tests {
                 let to = &keys[below(keys.len())];
                 let order = [Order::Ascending, Order::Descending][below(2)];
                 let scan = |backend: &dyn Backend| -> Vec<_> {
-                    backend.scan(key.clone(), to.clone(), order).map(Result::unwrap).collect()
+                    backend
+                        .scan(key.clone(), to.clone(), order)
+                        .map(Result::unwrap)
+                        .collect()
                 };
-                assert!(scan(&disk) == scan(&memory), "round {round}, {} to {} bytes", key.len(), to.len());
+                assert!(
+                    scan(&disk) == scan(&memory),
+                    "round {round}, {} to {} bytes",
+                    key.len(),
+                    to.len()
+                );
             }
         }
     }

@@ -21,9 +21,15 @@ type Found = Result<Option<Bytes>, BoxError>;
 
 /// Returns the value of a key. `get_stored` reads the map.
 pub(super) fn get(key: &[u8], get_stored: impl FnOnce(&[u8]) -> Found) -> Found {
-    let Some((head, rest)) = key.split_at_checked(LIMIT) else { return get_stored(key) };
-    let Some(stored) = get_stored(head)? else { return Ok(None) };
-    Ok(decode(stored)?.get(rest).map(|value| Bytes::copy_from_slice(value)))
+    let Some((head, rest)) = key.split_at_checked(LIMIT) else {
+        return get_stored(key);
+    };
+    let Some(stored) = get_stored(head)? else {
+        return Ok(None);
+    };
+    Ok(decode(stored)?
+        .get(rest)
+        .map(|value| Bytes::copy_from_slice(value)))
 }
 
 /// Returns the entries with `from <= key < to`. `scan_stored` scans the map in the same order.
@@ -36,7 +42,11 @@ pub(super) fn scan<'a>(
     if from >= to {
         return Box::new(std::iter::empty());
     }
-    let end = if to.len() > LIMIT { Bound::Included(head(&to)) } else { Bound::Excluded(to.clone()) };
+    let end = if to.len() > LIMIT {
+        Bound::Included(head(&to))
+    } else {
+        Bound::Excluded(to.clone())
+    };
     let mut stored = scan_stored((Bound::Included(head(&from)), end));
     let mut unpacked = Vec::new();
     Box::new(std::iter::from_fn(move || {
@@ -49,7 +59,9 @@ pub(super) fn scan<'a>(
                 entry => return Some(entry),
             };
             let entries = match bucket {
-                Ok(bucket) => bucket.into_iter().map(|(rest, value)| (joined(&head, &rest), value)),
+                Ok(bucket) => bucket
+                    .into_iter()
+                    .map(|(rest, value)| (joined(&head, &rest), value)),
                 Err(error) => return Some(Err(error)),
             };
             unpacked.extend(entries.filter(|(key, _)| (&from..&to).contains(&key)));
@@ -67,16 +79,24 @@ pub(super) fn shorten(
 ) -> Result<WriteBatch, BoxError> {
     let bounds = || batch.cleared.iter().flat_map(|(from, to)| [from, to]);
     let keys = bounds().chain(batch.entries.iter().map(|(key, _)| key));
-    let mut buckets: BTreeMap<Bytes, Bucket> =
-        keys.filter(|key| key.len() >= LIMIT).map(|key| (head(key), Bucket::new())).collect_map();
+    let mut buckets: BTreeMap<Bytes, Bucket> = keys
+        .filter(|key| key.len() >= LIMIT)
+        .map(|key| (head(key), Bucket::new()))
+        .collect_map();
     if buckets.is_empty() {
         return Ok(batch);
     }
     for (head, bucket) in &mut buckets {
-        *bucket = get_stored(head)?.map(decode).transpose()?.unwrap_or_default();
+        *bucket = get_stored(head)?
+            .map(decode)
+            .transpose()?
+            .unwrap_or_default();
         bucket.retain(|rest, _| {
             let key = joined(head, rest);
-            !batch.cleared.iter().any(|(from, to)| (from..to).contains(&&key))
+            !batch
+                .cleared
+                .iter()
+                .any(|(from, to)| (from..to).contains(&&key))
         });
     }
     let mut entries = Vec::with_capacity(batch.entries.len());
@@ -87,10 +107,18 @@ pub(super) fn shorten(
             (None, value) => entries.push((key, value)),
         }
     }
-    entries.extend(buckets.into_iter().map(|(head, bucket)| (head, encode(&bucket))));
+    entries.extend(
+        buckets
+            .into_iter()
+            .map(|(head, bucket)| (head, encode(&bucket))),
+    );
     sort_entries(&mut entries);
     // A bucket at the edge of a range is written again, with what is left of it.
-    let cleared = batch.cleared.iter().map(|(from, to)| (head(from), head(to))).collect();
+    let cleared = batch
+        .cleared
+        .iter()
+        .map(|(from, to)| (head(from), head(to)))
+        .collect();
     Ok(WriteBatch { cleared, entries })
 }
 
@@ -118,9 +146,14 @@ fn decode(mut stored: Bytes) -> Result<Bucket, BoxError> {
     }
     stored.advance(MARKER.len());
     let part = |stored: &mut Bytes| {
-        let length = stored.try_get_u64().ok().and_then(|length| usize::try_from(length).ok());
+        let length = stored
+            .try_get_u64()
+            .ok()
+            .and_then(|length| usize::try_from(length).ok());
         let length = length.filter(|length| *length <= stored.len());
-        length.map(|length| stored.split_to(length)).ok_or("an entry with a long key is damaged")
+        length
+            .map(|length| stored.split_to(length))
+            .ok_or("an entry with a long key is damaged")
     };
     let mut bucket = Bucket::new();
     while !stored.is_empty() {

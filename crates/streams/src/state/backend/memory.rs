@@ -20,7 +20,12 @@ pub struct Memory(RwLock<BTreeMap<Bytes, Bytes>>);
 
 impl Backend for Memory {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
-        Ok(self.0.read().unwrap_or_else(PoisonError::into_inner).get(key).cloned())
+        Ok(self
+            .0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(key)
+            .cloned())
     }
 
     fn scan(&self, from: Bytes, to: Bytes, order: Order) -> Box<dyn Iterator<Item = Entry> + '_> {
@@ -53,7 +58,11 @@ impl Backend for Memory {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        let map = self.0.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let map = self
+            .0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         Box::new(MemorySnapshot(Self(RwLock::new(map))))
     }
 }
@@ -133,17 +142,31 @@ mod tests {
     }
 
     fn scan(memory: &Memory, from: u32, to: u32, order: Order) -> Vec<u32> {
-        let number = |entry: Entry| u32::from_be_bytes(entry.unwrap().0.as_ref().try_into().unwrap());
+        let number =
+            |entry: Entry| u32::from_be_bytes(entry.unwrap().0.as_ref().try_into().unwrap());
         memory.scan(key(from), key(to), order).map(number).collect()
     }
 
     #[test]
     fn scans_go_both_ways_over_many_chunks() {
         let memory = Memory::default();
-        let entries = (0..200).map(|number| (key(number), Some(key(number)))).collect();
-        memory.write(WriteBatch { cleared: Vec::new(), entries }).unwrap();
-        assert_eq!(scan(&memory, 5, 195, Order::Ascending), (5..195).collect::<Vec<_>>());
-        assert_eq!(scan(&memory, 5, 195, Order::Descending), (5..195).rev().collect::<Vec<_>>());
+        let entries = (0..200)
+            .map(|number| (key(number), Some(key(number))))
+            .collect();
+        memory
+            .write(WriteBatch {
+                cleared: Vec::new(),
+                entries,
+            })
+            .unwrap();
+        assert_eq!(
+            scan(&memory, 5, 195, Order::Ascending),
+            (5..195).collect::<Vec<_>>()
+        );
+        assert_eq!(
+            scan(&memory, 5, 195, Order::Descending),
+            (5..195).rev().collect::<Vec<_>>()
+        );
         assert!(scan(&memory, 7, 7, Order::Ascending).is_empty());
         assert!(scan(&memory, 9, 7, Order::Descending).is_empty());
     }
@@ -151,22 +174,42 @@ mod tests {
     #[test]
     fn a_snapshot_does_not_see_later_writes() {
         let memory = Memory::default();
-        let write =
-            |number| WriteBatch { cleared: Vec::new(), entries: vec![(key(number), Some(key(number)))] };
+        let write = |number| WriteBatch {
+            cleared: Vec::new(),
+            entries: vec![(key(number), Some(key(number)))],
+        };
         memory.write(write(1)).unwrap();
         let snapshot = memory.snapshot();
         memory.write(write(2)).unwrap();
         assert_eq!(snapshot.scan(key(0), key(9), Order::Descending).count(), 1);
-        assert_eq!((snapshot.get(&key(1)).unwrap(), snapshot.get(&key(2)).unwrap()), (Some(key(1)), None));
+        assert_eq!(
+            (
+                snapshot.get(&key(1)).unwrap(),
+                snapshot.get(&key(2)).unwrap()
+            ),
+            (Some(key(1)), None)
+        );
     }
 
     #[test]
     fn ranges_are_cleared_before_entries_are_written() {
         let memory = Memory::default();
-        let entries = (0..10).map(|number| (key(number), Some(key(number)))).collect();
-        memory.write(WriteBatch { cleared: Vec::new(), entries }).unwrap();
+        let entries = (0..10)
+            .map(|number| (key(number), Some(key(number))))
+            .collect();
+        memory
+            .write(WriteBatch {
+                cleared: Vec::new(),
+                entries,
+            })
+            .unwrap();
         let entries = vec![(key(4), Some(key(4))), (key(9), None)];
-        memory.write(WriteBatch { cleared: vec![(key(2), key(8))], entries }).unwrap();
+        memory
+            .write(WriteBatch {
+                cleared: vec![(key(2), key(8))],
+                entries,
+            })
+            .unwrap();
         assert_eq!(scan(&memory, 0, 100, Order::Ascending), [0, 1, 4, 8]);
     }
 }

@@ -29,7 +29,9 @@ impl Prefix {
         self,
         entries: Box<dyn Iterator<Item = Entry> + 'a>,
     ) -> Box<dyn Iterator<Item = Entry> + 'a> {
-        Box::new(entries.map(move |entry| entry.map(|(key, value)| (key.slice(self.0.len()..), value))))
+        Box::new(
+            entries.map(move |entry| entry.map(|(key, value)| (key.slice(self.0.len()..), value))),
+        )
     }
 
     fn add_to_all(self, mut batch: WriteBatch) -> WriteBatch {
@@ -49,7 +51,10 @@ impl Backend for Prefixed {
     }
 
     fn scan(&self, from: Bytes, to: Bytes, order: Order) -> Box<dyn Iterator<Item = Entry> + '_> {
-        self.prefix.strip(self.inner.scan(self.prefix.add(&from), self.prefix.add(&to), order))
+        self.prefix.strip(
+            self.inner
+                .scan(self.prefix.add(&from), self.prefix.add(&to), order),
+        )
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), BoxError> {
@@ -69,7 +74,10 @@ impl Backend for Prefixed {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        Box::new(PrefixedSnapshot { inner: self.inner.snapshot(), prefix: self.prefix })
+        Box::new(PrefixedSnapshot {
+            inner: self.inner.snapshot(),
+            prefix: self.prefix,
+        })
     }
 }
 
@@ -84,6 +92,9 @@ impl Snapshot for PrefixedSnapshot {
     }
 
     fn scan(&self, from: Bytes, to: Bytes, order: Order) -> Box<dyn Iterator<Item = Entry> + '_> {
-        self.prefix.strip(self.inner.scan(self.prefix.add(&from), self.prefix.add(&to), order))
+        self.prefix.strip(
+            self.inner
+                .scan(self.prefix.add(&from), self.prefix.add(&to), order),
+        )
     }
 }

@@ -40,8 +40,14 @@ impl FlushedEntry {
 impl Stores {
     /// The cached stores with their owners, in the order in which they are flushed.
     pub(crate) fn cached(&self) -> Vec<(StoreId, Option<usize>)> {
-        let stores = self.stores.iter().enumerate().filter(|(_, store)| store.spec.cached);
-        stores.map(|(index, store)| (StoreId(index), store.owner)).collect()
+        let stores = self
+            .stores
+            .iter()
+            .enumerate()
+            .filter(|(_, store)| store.spec.cached);
+        stores
+            .map(|(index, store)| (StoreId(index), store.owner))
+            .collect()
     }
 
     /// Takes the changed entries of a cached store, in the order of their last changes, and logs them.
@@ -54,15 +60,34 @@ impl Stores {
         let mut dirty = std::mem::take(&mut store.dirty);
         let mut entries = Vec::with_capacity(revisions.len());
         for key in revisions.into_values() {
-            let Some(DirtyEntry { old, cause, .. }) = dirty.remove(&key) else { continue };
+            let Some(DirtyEntry { old, cause, .. }) = dirty.remove(&key) else {
+                continue;
+            };
             let new = self.get(id, &key)?;
             let store = &self.stores[id.0];
             if new.is_none() && old.is_none() && store.spec.kind != StoreKind::Buffer {
                 continue;
             }
-            store.log(key.clone(), new.as_ref(), &cause, &mut self.log, self.partition);
-            let Cause { timestamp, headers, origin } = cause;
-            entries.push(FlushedEntry { key, new, old, timestamp, headers, origin });
+            store.log(
+                key.clone(),
+                new.as_ref(),
+                &cause,
+                &mut self.log,
+                self.partition,
+            );
+            let Cause {
+                timestamp,
+                headers,
+                origin,
+            } = cause;
+            entries.push(FlushedEntry {
+                key,
+                new,
+                old,
+                timestamp,
+                headers,
+                origin,
+            });
         }
         Ok(entries)
     }
@@ -71,31 +96,61 @@ impl Stores {
         let store = &mut self.stores[id.0];
         let sending = store.groups.take_unsent();
         let mut entries = Vec::with_capacity(sending.len());
-        for UnsentEntry { key, suffix, new, unsent: UnsentChange { old, cause, .. } } in sending {
+        for UnsentEntry {
+            key,
+            suffix,
+            new,
+            unsent: UnsentChange { old, cause, .. },
+        } in sending
+        {
             // What was too old for the store behind the cache was not there any more. But a session that was merged must be
             // deleted however old it is, or its records would count in both. Java leaves that tombstone out.
-            let old = old.filter(|_| new.is_none() || suffix.time() >= store.horizon_at(store.flushed));
+            let old =
+                old.filter(|_| new.is_none() || suffix.time() >= store.horizon_at(store.flushed));
             if new.is_none() && old.is_none() {
                 continue;
             }
             let key = store.spec.kind.windowed_key(&key, suffix);
-            store.log(key.clone(), new.as_ref(), &cause, &mut self.log, self.partition);
+            store.log(
+                key.clone(),
+                new.as_ref(),
+                &cause,
+                &mut self.log,
+                self.partition,
+            );
             store.flushed = store.flushed.max(suffix.time());
-            let Cause { timestamp, headers, origin } = cause;
-            entries.push(FlushedEntry { key, new, old, timestamp, headers, origin });
+            let Cause {
+                timestamp,
+                headers,
+                origin,
+            } = cause;
+            entries.push(FlushedEntry {
+                key,
+                new,
+                old,
+                timestamp,
+                headers,
+                origin,
+            });
         }
         entries
     }
 
     /// How many changes wait for the next commit.
     pub(crate) fn uncommitted(&self) -> usize {
-        self.stores.iter().map(|store| store.writes.len() + store.groups.changed()).sum::<usize>()
+        self.stores
+            .iter()
+            .map(|store| store.writes.len() + store.groups.changed())
+            .sum::<usize>()
             + self.log.len()
     }
 
     /// The memory that these changes take, in bytes.
     pub(crate) fn uncommitted_bytes(&self) -> usize {
-        let stores = self.stores.iter().map(|store| store.pending_bytes + store.groups.changed_bytes());
+        let stores = self
+            .stores
+            .iter()
+            .map(|store| store.pending_bytes + store.groups.changed_bytes());
         stores.sum::<usize>() + self.log.bytes()
     }
 
@@ -115,19 +170,29 @@ impl Stores {
                 let first = store.first_kept();
                 let kept = store.segments.split_off(&first);
                 for segment in std::mem::replace(&mut store.segments, kept) {
-                    let [from, to] =
-                        [segment, segment + 1].map(|segment| store.backend_key(&place_in(segment, &[])));
+                    let [from, to] = [segment, segment + 1]
+                        .map(|segment| store.backend_key(&place_in(segment, &[])));
                     batch.cleared.push((from, to));
                 }
                 let (number, kind) = (store.number, store.spec.kind);
                 store.segment_keys.keep_from(first);
-                store.groups.take_changes(first, |segment, key, suffix, value| {
-                    store.segment_keys.add(segment, key);
-                    batch.entries.push((backend_entry(number, kind, segment, key, suffix), value));
-                });
+                store
+                    .groups
+                    .take_changes(first, |segment, key, suffix, value| {
+                        store.segment_keys.add(segment, key);
+                        batch
+                            .entries
+                            .push((backend_entry(number, kind, segment, key, suffix), value));
+                    });
                 if store.saved_observed.replace(store.observed) != Some(store.observed) {
-                    let row = MetaRow::Observed { name: &store.spec.name, partition: self.partition };
-                    rows.push((row.key(), Some(layout::row([store.observed, self.state.session]))));
+                    let row = MetaRow::Observed {
+                        name: &store.spec.name,
+                        partition: self.partition,
+                    };
+                    rows.push((
+                        row.key(),
+                        Some(layout::row([store.observed, self.state.session])),
+                    ));
                 }
             }
             store.pending_bytes = 0;
@@ -135,12 +200,15 @@ impl Stores {
                 batch.entries.push((store.backend_key(&place), value));
             }
             if std::mem::take(&mut store.operator_state_changed) {
-                let row = MetaRow::OperatorState { name: &store.spec.name, partition: self.partition };
+                let row = MetaRow::OperatorState {
+                    name: &store.spec.name,
+                    partition: self.partition,
+                };
                 rows.push((
                     row.key(),
-                    store
-                        .operator_state
-                        .map(|operator_state| Bytes::copy_from_slice(&operator_state.to_be_bytes())),
+                    store.operator_state.map(|operator_state| {
+                        Bytes::copy_from_slice(&operator_state.to_be_bytes())
+                    }),
                 ));
             }
         }

@@ -80,7 +80,12 @@ pub(crate) struct Cursor {
 }
 
 impl Cursor {
-    pub(crate) fn new(id: StoreId, keys: KeyRange, times: RangeInclusive<i64>, order: Order) -> Self {
+    pub(crate) fn new(
+        id: StoreId,
+        keys: KeyRange,
+        times: RangeInclusive<i64>,
+        order: Order,
+    ) -> Self {
         Self {
             id,
             selection: Selection { keys, times, order },
@@ -100,21 +105,32 @@ impl Cursor {
                 StoreKind::Window { .. } | StoreKind::Session { .. } => {
                     let writes = self.window_writes.get_or_insert_with(|| {
                         let mut writes = Writes::new();
-                        store.groups.changes(&selection.keys, |segment, key, suffix, value| {
-                            writes.insert(
-                                backend_entry(0, kind, segment, key, suffix).slice(4..),
-                                value.cloned(),
-                            );
-                        });
+                        store
+                            .groups
+                            .changes(&selection.keys, |segment, key, suffix, value| {
+                                writes.insert(
+                                    backend_entry(0, kind, segment, key, suffix).slice(4..),
+                                    value.cloned(),
+                                );
+                            });
                         writes
                     });
                     (&*writes, store.horizon())
                 }
                 _ => (&store.writes, horizon(kind, store.operator_state)),
             };
-            let entries = Entries { state: &stores.state, number: store.number, writes };
-            let page =
-                Reader { entries, kind, horizon, selection }.page(self.after.take(), self.page_bytes)?;
+            let entries = Entries {
+                state: &stores.state,
+                number: store.number,
+                writes,
+            };
+            let page = Reader {
+                entries,
+                kind,
+                horizon,
+                selection,
+            }
+            .page(self.after.take(), self.page_bytes)?;
             self.is_finished = page.next.is_none();
             (self.entries, self.after) = (page.entries.into(), page.next);
             self.page_bytes = (self.page_bytes * 4).min(MAX_PAGE_BYTES);
@@ -134,15 +150,24 @@ impl State {
     ) -> Result<Page, Error> {
         let observed = match spec.kind {
             StoreKind::Versioned { .. } => self.operator_state(&spec.name, partition)?,
-            StoreKind::Window { .. } | StoreKind::Session { .. } => {
-                self.observed(&spec.name, partition)?.map(|[observed, _]| observed)
-            }
+            StoreKind::Window { .. } | StoreKind::Session { .. } => self
+                .observed(&spec.name, partition)?
+                .map(|[observed, _]| observed),
             _ => None,
         };
         let number = self.number(&spec.name, partition, spec.kind)?;
-        let entries = Entries { state: self, number, writes: &Writes::new() };
-        Reader { entries, kind: spec.kind, horizon: horizon(spec.kind, observed), selection }
-            .page(after, max_bytes)
+        let entries = Entries {
+            state: self,
+            number,
+            writes: &Writes::new(),
+        };
+        Reader {
+            entries,
+            kind: spec.kind,
+            horizon: horizon(spec.kind, observed),
+            selection,
+        }
+        .page(after, max_bytes)
     }
 }
 
@@ -172,17 +197,30 @@ impl Reader<'_> {
         if self.selection.times.is_empty() {
             return Ok(page);
         }
-        if let (Some(key), 0, None) = (self.selection.keys.only_key(), self.section_length(), &after) {
+        if let (Some(key), 0, None) = (
+            self.selection.keys.only_key(),
+            self.section_length(),
+            &after,
+        ) {
             let value = match self.entries.writes.get(key) {
                 Some(written) => written.clone(),
-                None => self.entries.state.get(&layout::backend_key(self.entries.number, key))?,
+                None => self
+                    .entries
+                    .state
+                    .get(&layout::backend_key(self.entries.number, key))?,
             };
-            page.entries.extend(value.map(|value| self.decode(key, value)).transpose()?.flatten());
+            page.entries.extend(
+                value
+                    .map(|value| self.decode(key, value))
+                    .transpose()?
+                    .flatten(),
+            );
             return Ok(page);
         }
         let mut left = self.places();
         if let Some(after) = after {
-            left = left.intersect(&beyond(&KeyRange::key(after), order).unwrap_or_else(KeyRange::all));
+            left =
+                left.intersect(&beyond(&KeyRange::key(after), order).unwrap_or_else(KeyRange::all));
         }
         let mut bytes = 0;
         while let Some(section) = self.next_section(&left)? {
@@ -196,7 +234,8 @@ impl Reader<'_> {
                     return Ok(page);
                 }
             }
-            let rest = beyond(&KeyRange::prefix(section), order).filter(|_| self.section_length() > 0);
+            let rest =
+                beyond(&KeyRange::prefix(section), order).filter(|_| self.section_length() > 0);
             let Some(rest) = rest else { break };
             left = left.intersect(&rest);
         }
@@ -214,7 +253,11 @@ impl Reader<'_> {
     /// The times in the places of the selected windows or sessions: starts of windows, ends of sessions.
     fn stored_times(&self) -> RangeInclusive<i64> {
         let times = &self.selection.times;
-        let last = if let StoreKind::Session { .. } = self.kind { i64::MAX } else { *times.end() };
+        let last = if let StoreKind::Session { .. } = self.kind {
+            i64::MAX
+        } else {
+            *times.end()
+        };
         (*times.start()).max(self.horizon).max(0)..=last
     }
 
@@ -224,7 +267,10 @@ impl Reader<'_> {
             (StoreKind::Window { .. } | StoreKind::Session { .. }, _) => {
                 let (first, last) = self.stored_times().into_inner();
                 let to = place_in(self.kind.segment(last) + 1, &[]);
-                KeyRange { from: place_in(self.kind.segment(first), &[]), to: Some(to) }
+                KeyRange {
+                    from: place_in(self.kind.segment(first), &[]),
+                    to: Some(to),
+                }
             }
             (StoreKind::Versioned { .. }, Some(key)) => {
                 KeyRange::prefix(version_key(key, 0).slice(..4 + key.len()))
@@ -239,13 +285,23 @@ impl Reader<'_> {
         if length == 0 {
             return Ok(Some(Bytes::new()));
         }
-        let Some(place) = self.first_place(left, self.selection.order)? else { return Ok(None) };
-        (place.len() >= length).then(|| Some(place.slice(..length))).ok_or_else(damaged)
+        let Some(place) = self.first_place(left, self.selection.order)? else {
+            return Ok(None);
+        };
+        (place.len() >= length)
+            .then(|| Some(place.slice(..length)))
+            .ok_or_else(damaged)
     }
 
     fn first_place(&self, places: &KeyRange, order: Order) -> Result<Option<Bytes>, Error> {
-        let first = self.entries.scan(&places.from, places.to.as_ref(), order).next();
-        Ok(first.transpose().map_err(Error::State)?.map(|(place, _)| place))
+        let first = self
+            .entries
+            .scan(&places.from, places.to.as_ref(), order)
+            .next();
+        Ok(first
+            .transpose()
+            .map_err(Error::State)?
+            .map(|(place, _)| place))
     }
 
     /// The part of a section that has all selected entries. Others may lie in between.
@@ -254,11 +310,16 @@ impl Reader<'_> {
         let place = |parts: [&[u8]; 2]| Bytes::from([&section[..], parts[0], parts[1]].concat());
         // One more than the largest time does not fit an `i64`.
         let after = |time: i64| u64::try_from(time).map_or(0, |time| time + 1).to_be_bytes();
-        let number = section.iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
+        let number = section
+            .iter()
+            .fold(0, |number, byte| number << 8 | u64::from(*byte));
         let places = match (self.kind, keys.only_key(), &keys.to) {
             (StoreKind::KeyValue | StoreKind::Plain | StoreKind::Buffer, ..) => keys.clone(),
             (StoreKind::Versioned { .. }, Some(key), _) => {
-                let up_to = |time| KeyRange { from: place([key, &[]]), to: Some(place([key, &after(time)])) };
+                let up_to = |time| KeyRange {
+                    from: place([key, &[]]),
+                    to: Some(place([key, &after(time)])),
+                };
                 let valid_first = self.first_place(&up_to(*times.start()), Order::Descending)?;
                 KeyRange {
                     from: valid_first.unwrap_or_else(|| place([key, &[]])),
@@ -267,22 +328,41 @@ impl Reader<'_> {
             }
             (_, Some(key), _) => {
                 let (first, last) = self.stored_times().into_inner();
-                KeyRange { from: place([key, &first.to_be_bytes()]), to: Some(place([key, &after(last)])) }
+                KeyRange {
+                    from: place([key, &first.to_be_bytes()]),
+                    to: Some(place([key, &after(last)])),
+                }
             }
-            (_, None, None) => KeyRange { from: place([&keys.from, &[]]), to: None },
+            (_, None, None) => KeyRange {
+                from: place([&keys.from, &[]]),
+                to: None,
+            },
             // A key that `to` begins with is in the range, but its place may come after `to`.
             (StoreKind::Versioned { .. }, None, Some(to)) => {
                 let shorter = to.get(..usize::try_from(number).unwrap_or(usize::MAX));
-                let to = shorter.map_or_else(|| place([to, &[]]), |key| place([key, &after(i64::MAX)]));
-                KeyRange { from: place([&keys.from, &[]]), to: Some(to) }
+                let to =
+                    shorter.map_or_else(|| place([to, &[]]), |key| place([key, &after(i64::MAX)]));
+                KeyRange {
+                    from: place([&keys.from, &[]]),
+                    to: Some(to),
+                }
             }
             (_, None, Some(to)) => {
                 let interval = self.kind.segment_interval().cast_unsigned();
-                let later = number.saturating_add(1).saturating_mul(interval).to_be_bytes();
-                let shorter =
-                    (0..to.len()).filter(|length| later[..] > to[*length..]).map(|length| &to[..length]);
-                let shorter = shorter.filter(|key| **key >= *keys.from).map(|key| place([key, &later]));
-                KeyRange { from: place([&keys.from, &[]]), to: shorter.chain([place([to, &[]])]).max() }
+                let later = number
+                    .saturating_add(1)
+                    .saturating_mul(interval)
+                    .to_be_bytes();
+                let shorter = (0..to.len())
+                    .filter(|length| later[..] > to[*length..])
+                    .map(|length| &to[..length]);
+                let shorter = shorter
+                    .filter(|key| **key >= *keys.from)
+                    .map(|key| place([key, &later]));
+                KeyRange {
+                    from: place([&keys.from, &[]]),
+                    to: shorter.chain([place([to, &[]])]).max(),
+                }
             }
         };
         Ok(places.intersect(&KeyRange::prefix(section.clone())))
@@ -306,26 +386,42 @@ impl Reader<'_> {
         let is_selected = match self.kind {
             StoreKind::KeyValue | StoreKind::Plain | StoreKind::Buffer => true,
             StoreKind::Window { .. } | StoreKind::Session { .. } => {
-                let (end, suffix) =
-                    self.kind.split(place).filter(|(end, _)| *end >= 8).ok_or_else(damaged)?;
+                let (end, suffix) = self
+                    .kind
+                    .split(place)
+                    .filter(|(end, _)| *end >= 8)
+                    .ok_or_else(damaged)?;
                 entry.key = place.slice(8..end);
                 (entry.start, entry.end) = match self.kind {
-                    StoreKind::Session { .. } => (Some(suffix.session_start()), Some(suffix.time())),
+                    StoreKind::Session { .. } => {
+                        (Some(suffix.session_start()), Some(suffix.time()))
+                    }
                     _ => (Some(suffix.time()), None),
                 };
                 self.stored_times().contains(&suffix.time()) && entry.start <= Some(*times.end())
             }
             StoreKind::Versioned { .. } => {
-                let end = place.len().checked_sub(8).filter(|end| *end >= 4).ok_or_else(damaged)?;
+                let end = place
+                    .len()
+                    .checked_sub(8)
+                    .filter(|end| *end >= 4)
+                    .ok_or_else(damaged)?;
                 entry.key = place.slice(4..end);
-                let Version { timestamp, value, .. } = Version::read((place.clone(), entry.value))?;
-                let Some(value) = value.filter(|_| timestamp <= *times.end()) else { return Ok(None) };
+                let Version {
+                    timestamp, value, ..
+                } = Version::read((place.clone(), entry.value))?;
+                let Some(value) = value.filter(|_| timestamp <= *times.end()) else {
+                    return Ok(None);
+                };
                 let later = KeyRange::new(Bound::Excluded(place.clone()), Bound::Unbounded);
                 let later = later.intersect(&KeyRange::prefix(place.slice(..end)));
                 let next = self.first_place(&later, Order::Ascending)?;
                 entry.end = next.and_then(|next| Some(i64::from_be_bytes(*next.last_chunk()?)));
-                (entry.value, entry.timestamp, entry.start) = (value, Some(timestamp), Some(timestamp));
-                entry.end.is_none_or(|end| end > self.horizon.max(*times.start()))
+                (entry.value, entry.timestamp, entry.start) =
+                    (value, Some(timestamp), Some(timestamp));
+                entry
+                    .end
+                    .is_none_or(|end| end > self.horizon.max(*times.start()))
             }
         };
         Ok((is_selected && keys.contains(&entry.key)).then_some(entry))
@@ -335,8 +431,14 @@ impl Reader<'_> {
 /// The places that a scan in this order reaches after a range. `None` if there are none.
 fn beyond(passed: &KeyRange, order: Order) -> Option<KeyRange> {
     Some(match order {
-        Order::Ascending => KeyRange { from: passed.to.clone()?, to: None },
-        Order::Descending => KeyRange { from: Bytes::new(), to: Some(passed.from.clone()) },
+        Order::Ascending => KeyRange {
+            from: passed.to.clone()?,
+            to: None,
+        },
+        Order::Descending => KeyRange {
+            from: Bytes::new(),
+            to: Some(passed.from.clone()),
+        },
     })
 }
 

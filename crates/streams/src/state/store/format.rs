@@ -48,7 +48,11 @@ pub(crate) struct Format<K, V> {
 
 impl<K, V> Clone for Format<K, V> {
     fn clone(&self) -> Self {
-        Self { name: Arc::clone(&self.name), keys: Arc::clone(&self.keys), values: Arc::clone(&self.values) }
+        Self {
+            name: Arc::clone(&self.name),
+            keys: Arc::clone(&self.keys),
+            values: Arc::clone(&self.values),
+        }
     }
 }
 
@@ -71,7 +75,10 @@ impl<K: 'static, V: 'static> Format<K, V> {
 
     /// Encodes a key, for all that a record needs it for.
     pub(crate) fn keyed<'a>(&self, key: &'a K) -> Result<EncodedKey<'a, K>, Failure> {
-        Ok(EncodedKey { key, bytes: KeyBytes::Owned(self.key(key)?) })
+        Ok(EncodedKey {
+            key,
+            bytes: KeyBytes::Owned(self.key(key)?),
+        })
     }
 
     /// The same without an allocation, if the serde can write into a buffer.
@@ -83,7 +90,10 @@ impl<K: 'static, V: 'static> Format<K, V> {
     ) -> Result<EncodedKey<'a, K>, Failure> {
         buffer.clear();
         if guard(ErrorKind::Serialize, || self.keys.try_append(key, buffer))? {
-            Ok(EncodedKey { key, bytes: KeyBytes::Borrowed(buffer) })
+            Ok(EncodedKey {
+                key,
+                bytes: KeyBytes::Borrowed(buffer),
+            })
         } else {
             self.keyed(key)
         }
@@ -92,11 +102,17 @@ impl<K: 'static, V: 'static> Format<K, V> {
     /// Returns what is in the buffer, followed by the bytes of a value.
     pub(crate) fn value_behind(&self, buffer: &mut Vec<u8>, value: &V) -> Result<Bytes, Failure> {
         let start = buffer.len();
-        if guard(ErrorKind::Serialize, || self.values.try_append(value, buffer))? {
+        if guard(ErrorKind::Serialize, || {
+            self.values.try_append(value, buffer)
+        })? {
             return Ok(Bytes::copy_from_slice(buffer));
         }
         let value = self.value(value)?;
-        Ok(if start == 0 { value } else { [&buffer[..start], &value[..]].concat().into() })
+        Ok(if start == 0 {
+            value
+        } else {
+            [&buffer[..start], &value[..]].concat().into()
+        })
     }
 
     pub(crate) fn stamped(&self, value: ValueAndTimestamp<&V>) -> Result<Bytes, Failure> {
@@ -121,8 +137,12 @@ impl<K: 'static, V: 'static> Format<K, V> {
     }
 
     pub(crate) fn read_stamped(&self, bytes: &Bytes) -> Result<ValueAndTimestamp<V>, Failure> {
-        let (timestamp, value) = layout::split_stamped(bytes).ok_or_else(|| too_short(&self.name))?;
-        Ok(ValueAndTimestamp { value: self.read_value(&value)?, timestamp })
+        let (timestamp, value) =
+            layout::split_stamped(bytes).ok_or_else(|| too_short(&self.name))?;
+        Ok(ValueAndTimestamp {
+            value: self.read_value(&value)?,
+            timestamp,
+        })
     }
 }
 
@@ -139,9 +159,14 @@ struct UnreadableEntry {
 /// The current record is not to blame for what a store holds, so the policy must not skip it.
 fn unreadable(store: &str, failure: Failure) -> Failure {
     match failure {
-        Failure::Record(_, source) => {
-            Error::State(UnreadableEntry { store: store.to_owned(), source }.into()).into()
-        }
+        Failure::Record(_, source) => Error::State(
+            UnreadableEntry {
+                store: store.to_owned(),
+                source,
+            }
+            .into(),
+        )
+        .into(),
         fatal => fatal,
     }
 }
@@ -152,14 +177,22 @@ pub(crate) fn too_short(store: &str) -> Failure {
 
 /// Calls a serde, which may be a user's.
 #[inline]
-pub(crate) fn encode<T: 'static>(serde: &DynSerde<T>, topic: &str, value: &T) -> Result<Bytes, Failure> {
+pub(crate) fn encode<T: 'static>(
+    serde: &DynSerde<T>,
+    topic: &str,
+    value: &T,
+) -> Result<Bytes, Failure> {
     let bytes = guard(ErrorKind::Serialize, || serde.serialize(topic, value))?;
     bytes.map_err(|error| Failure::Record(ErrorKind::Serialize, error))
 }
 
 /// Calls a serde, which may be a user's.
 #[inline]
-pub(crate) fn decode<T: 'static>(serde: &DynSerde<T>, topic: &str, bytes: &Bytes) -> Result<T, Failure> {
+pub(crate) fn decode<T: 'static>(
+    serde: &DynSerde<T>,
+    topic: &str,
+    bytes: &Bytes,
+) -> Result<T, Failure> {
     let value = guard(ErrorKind::Deserialize, || serde.deserialize(topic, bytes))?;
     value.map_err(|error| Failure::Record(ErrorKind::Deserialize, error))
 }

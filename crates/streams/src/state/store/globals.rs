@@ -17,13 +17,24 @@ impl Globals {
     pub(crate) fn open(state: State, names: &[Arc<str>]) -> Result<Self, Error> {
         let numbers: Result<_, Error> = names
             .iter()
-            .map(|name| Ok((Arc::clone(name), state.number(name, -1, StoreKind::KeyValue)?)))
+            .map(|name| {
+                Ok((
+                    Arc::clone(name),
+                    state.number(name, -1, StoreKind::KeyValue)?,
+                ))
+            })
             .collect();
-        Ok(Self { state, numbers: Arc::new(numbers?) })
+        Ok(Self {
+            state,
+            numbers: Arc::new(numbers?),
+        })
     }
 
     pub(crate) fn find(&self, name: &str) -> Result<u32, Error> {
-        self.numbers.get(name).copied().ok_or_else(|| Error::UnknownStore(name.to_owned()))
+        self.numbers
+            .get(name)
+            .copied()
+            .ok_or_else(|| Error::UnknownStore(name.to_owned()))
     }
 
     pub(crate) fn get(&self, store: u32, key: &[u8]) -> Result<Option<Bytes>, Error> {
@@ -37,8 +48,13 @@ impl Globals {
         value: Option<&[u8]>,
         timestamp: i64,
     ) -> Result<(), Error> {
-        let entries =
-            vec![(layout::backend_key(store, key), value.map(|value| layout::stamped(timestamp, value)))];
-        self.state.write(WriteBatch { cleared: Vec::new(), entries })
+        let entries = vec![(
+            layout::backend_key(store, key),
+            value.map(|value| layout::stamped(timestamp, value)),
+        )];
+        self.state.write(WriteBatch {
+            cleared: Vec::new(),
+            entries,
+        })
     }
 }

@@ -51,7 +51,11 @@ pub(super) struct ReadCacheBudget {
 
 impl ReadCacheBudget {
     pub(super) fn new(taken: &Arc<AtomicU64>, limit: u64) -> Self {
-        Self { taken: Arc::clone(taken), limit, own: 0 }
+        Self {
+            taken: Arc::clone(taken),
+            limit,
+            own: 0,
+        }
     }
 
     /// Takes some bytes. Returns whether there were that many.
@@ -67,7 +71,8 @@ impl ReadCacheBudget {
     }
 
     pub(super) fn give_back(&mut self) {
-        self.taken.fetch_sub(std::mem::take(&mut self.own), Ordering::Relaxed);
+        self.taken
+            .fetch_sub(std::mem::take(&mut self.own), Ordering::Relaxed);
     }
 }
 
@@ -108,7 +113,13 @@ struct Entry {
 
 impl Entry {
     fn read(suffix: Suffix, value: Option<Bytes>) -> Self {
-        Self { suffix, is_below: value.is_some(), value, is_changed: false, unsent: None }
+        Self {
+            suffix,
+            is_below: value.is_some(),
+            value,
+            is_changed: false,
+            unsent: None,
+        }
     }
 
     fn size(&self) -> usize {
@@ -136,16 +147,20 @@ struct Group {
 
 impl Default for Group {
     fn default() -> Self {
-        Self { entries: Vec::new(), complete_from: NEVER, read_from: NEVER }
+        Self {
+            entries: Vec::new(),
+            complete_from: NEVER,
+            read_from: NEVER,
+        }
     }
 }
 
 impl Group {
     fn find(&self, suffix: Suffix) -> Result<usize, usize> {
         match self.entries.last() {
-            Some(last) if last.suffix >= suffix => {
-                self.entries.binary_search_by(|entry| entry.suffix.cmp(&suffix))
-            }
+            Some(last) if last.suffix >= suffix => self
+                .entries
+                .binary_search_by(|entry| entry.suffix.cmp(&suffix)),
             _ => Err(self.entries.len()),
         }
     }
@@ -163,7 +178,9 @@ impl Group {
     }
 
     fn range(&self, times: &RangeInclusive<u64>) -> &[Entry] {
-        let from = self.entries.partition_point(|entry| entry.suffix.0 < *times.start());
+        let from = self
+            .entries
+            .partition_point(|entry| entry.suffix.0 < *times.start());
         let rest = &self.entries[from..];
         // Most ranges reach to the last entry.
         match rest.last() {
@@ -190,7 +207,8 @@ impl Group {
     /// Forgets what was not read since the last commit. Returns whether anything is left.
     fn forget(&mut self) -> bool {
         let from = std::mem::replace(&mut self.read_from, NEVER);
-        self.entries.retain(|entry| entry.suffix.0 >= from && entry.value.is_some());
+        self.entries
+            .retain(|entry| entry.suffix.0 >= from && entry.value.is_some());
         self.complete_from = self.complete_from.max(from);
         self.complete_from != NEVER || !self.entries.is_empty()
     }
@@ -213,7 +231,14 @@ pub(super) struct Groups {
 
 impl Groups {
     pub(super) fn new(room: ReadCacheBudget) -> Self {
-        Self { segments: BTreeMap::new(), changed: 0, changed_bytes: 0, unsent: 0, next_revision: 0, room }
+        Self {
+            segments: BTreeMap::new(),
+            changed: 0,
+            changed_bytes: 0,
+            unsent: 0,
+            next_revision: 0,
+            room,
+        }
     }
 
     /// How many entries the next commit writes.
@@ -227,7 +252,11 @@ impl Groups {
     }
 
     /// Calls `visit` with segment, key, suffix and value of each change of these keys, in no order.
-    pub(super) fn changes(&self, keys: &KeyRange, mut visit: impl FnMut(u64, &[u8], Suffix, Option<&Bytes>)) {
+    pub(super) fn changes(
+        &self,
+        keys: &KeyRange,
+        mut visit: impl FnMut(u64, &[u8], Suffix, Option<&Bytes>),
+    ) {
         for (segment, groups) in &self.segments {
             let mut visit_group = |(key, group): (&CompactKey, &Group)| {
                 for entry in group.entries.iter().filter(|entry| entry.is_changed) {
@@ -235,8 +264,14 @@ impl Groups {
                 }
             };
             match keys.only_key() {
-                Some(key) => groups.get_key_value(&key[..]).into_iter().for_each(&mut visit_group),
-                None => groups.iter().filter(|(key, _)| keys.contains(key)).for_each(&mut visit_group),
+                Some(key) => groups
+                    .get_key_value(&key[..])
+                    .into_iter()
+                    .for_each(&mut visit_group),
+                None => groups
+                    .iter()
+                    .filter(|(key, _)| keys.contains(key))
+                    .for_each(&mut visit_group),
             }
         }
     }
@@ -253,7 +288,12 @@ impl Groups {
     }
 
     /// The same, and the entry stays here after the next commit.
-    pub(super) fn read(&mut self, segment: u64, key: &[u8], suffix: Suffix) -> Option<Option<&Bytes>> {
+    pub(super) fn read(
+        &mut self,
+        segment: u64,
+        key: &[u8],
+        suffix: Suffix,
+    ) -> Option<Option<&Bytes>> {
         let group = self.segments.get_mut(&segment)?.get_mut(key)?;
         group.read_from = group.read_from.min(suffix.0);
         group.get(suffix)
@@ -298,8 +338,18 @@ impl Groups {
         let at = group.find(suffix).unwrap_or_else(|at| {
             let old = unsent.as_ref().and_then(|(old, _)| old.clone());
             // Without a look into the backend it may have one.
-            let is_below = if unsent.is_some() { old.is_some() } else { !has_all };
-            group.entries.insert(at, Entry { is_below, ..Entry::read(suffix, old) });
+            let is_below = if unsent.is_some() {
+                old.is_some()
+            } else {
+                !has_all
+            };
+            group.entries.insert(
+                at,
+                Entry {
+                    is_below,
+                    ..Entry::read(suffix, old)
+                },
+            );
             at
         });
         let entry = &mut group.entries[at];
@@ -308,20 +358,36 @@ impl Groups {
         let (added, freed) = match (entry.is_changed, &unsent) {
             (true, _) => (length(&value), length(&entry.value)),
             // A cached store keeps the old value until it has sent the change on.
-            (false, Some(_)) => (CHANGE_SIZE + key.len() + length(&value) + length(&entry.value), 0),
+            (false, Some(_)) => (
+                CHANGE_SIZE + key.len() + length(&value) + length(&entry.value),
+                0,
+            ),
             (false, None) => (CHANGE_SIZE + key.len() + length(&value), 0),
         };
         let added = added + unsent.as_ref().map_or(0, |(_, cause)| cause.size());
-        let freed = freed + entry.unsent.as_ref().map_or(0, |unsent| unsent.cause.size());
+        let freed = freed
+            + entry
+                .unsent
+                .as_ref()
+                .map_or(0, |unsent| unsent.cause.size());
         let old = std::mem::replace(&mut entry.value, value);
         if let Some((_, cause)) = unsent {
             match &mut entry.unsent {
                 Some(unsent) => (unsent.revision, unsent.cause) = (revision, cause),
-                None => entry.unsent = Some(Box::new(UnsentChange { revision, old, cause })),
+                None => {
+                    entry.unsent = Some(Box::new(UnsentChange {
+                        revision,
+                        old,
+                        cause,
+                    }))
+                }
             }
         }
         // Nobody has heard of an entry that comes and goes between two commits.
-        let is_known = entry.unsent.as_ref().is_some_and(|unsent| unsent.old.is_some());
+        let is_known = entry
+            .unsent
+            .as_ref()
+            .is_some_and(|unsent| unsent.old.is_some());
         let is_gone = entry.value.is_none() && !entry.is_below && !is_known;
         entry.is_changed = !is_gone;
         if is_gone {
@@ -348,12 +414,26 @@ impl Groups {
             return None;
         }
         group.read_from = group.read_from.min(*times.start());
-        Some(group.range(times).iter().filter_map(|entry| Some((entry.suffix, entry.value.clone()?))))
+        Some(
+            group
+                .range(times)
+                .iter()
+                .filter_map(|entry| Some((entry.suffix, entry.value.clone()?))),
+        )
     }
 
     /// Takes over all entries of a key that the backend has from a time on, if there is room for them.
-    pub(super) fn complete(&mut self, segment: u64, key: &[u8], from: u64, below: &[(Suffix, Bytes)]) {
-        let size: usize = below.iter().map(|(_, value)| size_of::<Entry>() + value.len()).sum();
+    pub(super) fn complete(
+        &mut self,
+        segment: u64,
+        key: &[u8],
+        from: u64,
+        below: &[(Suffix, Bytes)],
+    ) {
+        let size: usize = below
+            .iter()
+            .map(|(_, value)| size_of::<Entry>() + value.len())
+            .sum();
         if !self.room.take(GROUP_SIZE + key.len() + size) {
             return;
         }
@@ -370,11 +450,15 @@ impl Groups {
                     if is_below {
                         below.next();
                     }
-                    group.entries.extend(known.next().map(|entry| Entry { is_below, ..entry }));
+                    group
+                        .entries
+                        .extend(known.next().map(|entry| Entry { is_below, ..entry }));
                 }
                 _ => match below.next() {
                     Some((suffix, value)) => {
-                        group.entries.push(Entry::read(*suffix, Some(value.clone())));
+                        group
+                            .entries
+                            .push(Entry::read(*suffix, Some(value.clone())));
                     }
                     None => break,
                 },
@@ -392,15 +476,28 @@ impl Groups {
         times: &RangeInclusive<u64>,
         below: Vec<(Suffix, Bytes)>,
     ) -> Vec<(Suffix, Bytes)> {
-        let group = self.segments.get(&segment).and_then(|groups| groups.get(key));
-        let Some(changes) = group.map(|group| group.range(times)).filter(|changes| !changes.is_empty())
+        let group = self
+            .segments
+            .get(&segment)
+            .and_then(|groups| groups.get(key));
+        let Some(changes) = group
+            .map(|group| group.range(times))
+            .filter(|changes| !changes.is_empty())
         else {
             return below;
         };
-        let mut all: BTreeMap<Suffix, Option<Bytes>> =
-            below.into_iter().map(|(suffix, value)| (suffix, Some(value))).collect();
-        all.extend(changes.iter().map(|entry| (entry.suffix, entry.value.clone())));
-        all.into_iter().filter_map(|(suffix, value)| Some((suffix, value?))).collect()
+        let mut all: BTreeMap<Suffix, Option<Bytes>> = below
+            .into_iter()
+            .map(|(suffix, value)| (suffix, Some(value)))
+            .collect();
+        all.extend(
+            changes
+                .iter()
+                .map(|entry| (entry.suffix, entry.value.clone())),
+        );
+        all.into_iter()
+            .filter_map(|(suffix, value)| Some((suffix, value?)))
+            .collect()
     }
 
     /// Takes the changes that a cached store has not sent on, in the order in which they were made.
@@ -413,7 +510,12 @@ impl Groups {
             for entry in &mut group.entries {
                 if let Some(unsent) = entry.unsent.take() {
                     let (key, new) = (key.clone(), entry.value.clone());
-                    sending.push(UnsentEntry { key, suffix: entry.suffix, new, unsent: *unsent });
+                    sending.push(UnsentEntry {
+                        key,
+                        suffix: entry.suffix,
+                        new,
+                        unsent: *unsent,
+                    });
                 }
             }
         }
@@ -433,8 +535,10 @@ impl Groups {
         (self.changed, self.changed_bytes, self.unsent) = (0, 0, 0);
         let room = &mut self.room;
         self.segments.retain(|segment, groups| {
-            let mut sorted: Vec<(&[u8], &mut Group)> =
-                groups.iter_mut().map(|(key, group)| (&**key, group)).collect();
+            let mut sorted: Vec<(&[u8], &mut Group)> = groups
+                .iter_mut()
+                .map(|(key, group)| (&**key, group))
+                .collect();
             sorted.sort_unstable_by_key(|(key, _)| *key);
             for (key, group) in sorted {
                 group.take_changes(|suffix, value| write(*segment, key, suffix, value));

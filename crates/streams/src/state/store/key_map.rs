@@ -20,7 +20,9 @@ pub(crate) enum CompactKey {
 impl From<&[u8]> for CompactKey {
     fn from(key: &[u8]) -> Self {
         let mut bytes = [0; MAX_INLINE];
-        let Some(start) = bytes.get_mut(..key.len()) else { return Self::Heap(key.into()) };
+        let Some(start) = bytes.get_mut(..key.len()) else {
+            return Self::Heap(key.into());
+        };
         start.copy_from_slice(key);
         Self::Inline(key.len() as u8, bytes)
     }

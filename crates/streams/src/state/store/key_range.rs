@@ -36,21 +36,33 @@ impl KeyRange {
             Bound::Excluded(key) => to_bytes(key).map(Bound::Excluded),
             Bound::Unbounded => Ok(Bound::Unbounded),
         };
-        Ok(Self::new(bound(keys.start_bound())?, bound(keys.end_bound())?))
+        Ok(Self::new(
+            bound(keys.start_bound())?,
+            bound(keys.end_bound())?,
+        ))
     }
 
     pub(crate) fn all() -> Self {
-        Self { from: Bytes::new(), to: None }
+        Self {
+            from: Bytes::new(),
+            to: None,
+        }
     }
 
     pub(crate) fn key(key: Bytes) -> Self {
-        Self { to: Some(successor(&key)), from: key }
+        Self {
+            to: Some(successor(&key)),
+            from: key,
+        }
     }
 
     /// The keys that begin with these bytes.
     pub(crate) fn prefix(prefix: Bytes) -> Self {
         let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
-        Self { to: last.map(|last| [&prefix[..last], &[prefix[last] + 1]].concat().into()), from: prefix }
+        Self {
+            to: last.map(|last| [&prefix[..last], &[prefix[last] + 1]].concat().into()),
+            from: prefix,
+        }
     }
 
     /// The key, if the range has exactly one.
@@ -65,7 +77,10 @@ impl KeyRange {
     /// The keys that are in both ranges.
     pub(super) fn intersect(self, other: &Self) -> Self {
         let to = [self.to, other.to.clone()].into_iter().flatten().min();
-        Self { from: self.from.max(other.from.clone()), to }
+        Self {
+            from: self.from.max(other.from.clone()),
+            to,
+        }
     }
 }
 

@@ -58,7 +58,13 @@ impl Stores {
         if self.stores[id.0].spec.cached {
             self.remember(id, &key, cause)?;
         } else {
-            self.stores[id.0].log(key.clone(), value.as_ref(), &cause, &mut self.log, self.partition);
+            self.stores[id.0].log(
+                key.clone(),
+                value.as_ref(),
+                &cause,
+                &mut self.log,
+                self.partition,
+            );
         }
         self.stores[id.0].write(key, value);
         Ok(())
@@ -84,14 +90,32 @@ impl Stores {
         let revision = store.next_revision;
         store.next_revision += 1;
         store.revisions.insert(revision, key.clone());
-        store.dirty.insert(key.clone(), DirtyEntry { revision, old, cause });
+        store.dirty.insert(
+            key.clone(),
+            DirtyEntry {
+                revision,
+                old,
+                cause,
+            },
+        );
         Ok(())
     }
 
     /// The entries of a key-value store with `from <= key < to`; without an end where that is `None`.
-    pub(crate) fn scan(&self, id: StoreId, from: &Bytes, to: Option<&Bytes>, order: Order) -> Scan<'_> {
+    pub(crate) fn scan(
+        &self,
+        id: StoreId,
+        from: &Bytes,
+        to: Option<&Bytes>,
+        order: Order,
+    ) -> Scan<'_> {
         let store = &self.stores[id.0];
-        Entries { state: &self.state, number: store.number, writes: &store.writes }.scan(from, to, order)
+        Entries {
+            state: &self.state,
+            number: store.number,
+            writes: &store.writes,
+        }
+        .scan(from, to, order)
     }
 }
 
@@ -106,18 +130,30 @@ pub(super) struct Entries<'a> {
 impl<'a> Entries<'a> {
     /// The entries with `from <= place < to`; without an end where that is `None`.
     pub(super) fn scan(self, from: &Bytes, to: Option<&Bytes>, order: Order) -> Scan<'a> {
-        let end = to.map_or_else(|| backend_key(self.number + 1, &[]), |to| backend_key(self.number, to));
-        let below = self.state.backend.scan(backend_key(self.number, from), end, order).peekable();
+        let end = to.map_or_else(
+            || backend_key(self.number + 1, &[]),
+            |to| backend_key(self.number, to),
+        );
+        let below = self
+            .state
+            .backend
+            .scan(backend_key(self.number, from), end, order)
+            .peekable();
         let end = to.cloned().map_or(Bound::Unbounded, Bound::Excluded);
         // `BTreeMap::range` panics if the end comes before the start.
-        let writes =
-            to.is_none_or(|to| from < to).then(|| self.writes.range((Bound::Included(from.clone()), end)));
+        let writes = to
+            .is_none_or(|to| from < to)
+            .then(|| self.writes.range((Bound::Included(from.clone()), end)));
         let writes = writes.into_iter().flatten();
         let above: PendingWrites<'_> = match order {
             Order::Ascending => Box::new(writes),
             Order::Descending => Box::new(writes.rev()),
         };
-        Scan { above: above.peekable(), below, order }
+        Scan {
+            above: above.peekable(),
+            below,
+            order,
+        }
     }
 }
 

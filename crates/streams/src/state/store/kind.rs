@@ -18,7 +18,12 @@ pub(crate) struct StoreSpec {
 impl StoreSpec {
     /// The store of a global table.
     pub(crate) fn global(name: &str) -> Self {
-        Self { name: name.into(), kind: StoreKind::KeyValue, logged: false, cached: false }
+        Self {
+            name: name.into(),
+            kind: StoreKind::KeyValue,
+            logged: false,
+            cached: false,
+        }
     }
 }
 
@@ -53,7 +58,8 @@ impl StoreKind {
 
     /// The length of a segment. Kafka drops whole segments: half a retention long, and a minute at least.
     pub(crate) fn segment_interval(self) -> i64 {
-        self.retention().map_or(i64::MAX, |retention| (retention / 2).max(60_000))
+        self.retention()
+            .map_or(i64::MAX, |retention| (retention / 2).max(60_000))
     }
 
     /// The segment that has the entries of a time.
@@ -95,7 +101,11 @@ impl StoreKind {
     }
 
     pub(super) fn suffix_len(self) -> usize {
-        if let Self::Session { .. } = self { 16 } else { 12 }
+        if let Self::Session { .. } = self {
+            16
+        } else {
+            12
+        }
     }
 
     /// The length of the key itself, and what follows it.

@@ -68,13 +68,19 @@ pub(crate) fn add_rows(batch: &mut WriteBatch, mut rows: Vec<(Bytes, Option<Byte
 
 /// Numbers as the rows of [`META`] keep them.
 pub(crate) fn row<const N: usize>(numbers: [i64; N]) -> Bytes {
-    numbers.iter().flat_map(|number| number.to_be_bytes()).collect()
+    numbers
+        .iter()
+        .flat_map(|number| number.to_be_bytes())
+        .collect()
 }
 
 /// The numbers of a [`row`]. `None` if it has another length.
 pub(crate) fn numbers<const N: usize>(row: &[u8]) -> Option<[i64; N]> {
     let (chunks, rest) = row.as_chunks::<8>();
-    let numbers: Vec<i64> = chunks.iter().map(|chunk| i64::from_be_bytes(*chunk)).collect();
+    let numbers: Vec<i64> = chunks
+        .iter()
+        .map(|chunk| i64::from_be_bytes(*chunk))
+        .collect();
     rest.is_empty().then_some(numbers)?.try_into().ok()
 }
 

@@ -23,11 +23,19 @@ struct Lookups {
 
 impl LookupCache {
     pub(super) fn new(room: ReadCacheBudget) -> Self {
-        Self(Mutex::new(Lookups { values: KeyMap::default(), key_buffer: Vec::new(), room }))
+        Self(Mutex::new(Lookups {
+            values: KeyMap::default(),
+            key_buffer: Vec::new(),
+            room,
+        }))
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) {
-        let values = &mut self.0.get_mut().unwrap_or_else(PoisonError::into_inner).values;
+        let values = &mut self
+            .0
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner)
+            .values;
         if !values.is_empty() {
             values.remove(key);
         }
@@ -59,14 +67,23 @@ impl Stores {
         format: &Format<K, V>,
     ) -> Result<Option<ValueAndTimestamp<V>>, Failure> {
         let cache = &self.stores[id.0].lookups;
-        let read = |key: &[u8]| self.get(id, key)?.map(|bytes| format.read_stamped(&bytes)).transpose();
-        let Some(size_of) = format.values.size_in_memory() else { return read(&format.key(key)?) };
+        let read = |key: &[u8]| {
+            self.get(id, key)?
+                .map(|bytes| format.read_stamped(&bytes))
+                .transpose()
+        };
+        let Some(size_of) = format.values.size_in_memory() else {
+            return read(&format.key(key)?);
+        };
         let key = {
             let mut lookups = lock(&cache.0);
-            let Lookups { values, key_buffer, .. } = &mut *lookups;
+            let Lookups {
+                values, key_buffer, ..
+            } = &mut *lookups;
             let key = format.keyed_in(key, key_buffer)?.bytes;
-            if let Some(known) =
-                values.get(&*key).and_then(|known| known.downcast_ref::<ValueAndTimestamp<V>>())
+            if let Some(known) = values
+                .get(&*key)
+                .and_then(|known| known.downcast_ref::<ValueAndTimestamp<V>>())
             {
                 return Ok(Some(known.clone()));
             }

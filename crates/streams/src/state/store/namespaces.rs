@@ -39,8 +39,15 @@ impl State {
                 number
             }
         };
-        let backend = Prefixed { inner: Arc::clone(&self.backend), prefix: Prefix::new(number) };
-        Ok(Self { backend: Arc::new(backend), store_rows: Arc::default(), ..self.clone() })
+        let backend = Prefixed {
+            inner: Arc::clone(&self.backend),
+            prefix: Prefix::new(number),
+        };
+        Ok(Self {
+            backend: Arc::new(backend),
+            store_rows: Arc::default(),
+            ..self.clone()
+        })
     }
 
     /// Returns the names of all namespaces, in order.
@@ -48,9 +55,11 @@ impl State {
         let empty = MetaRow::Namespace { name: "" }.key();
         let from = empty.slice(..empty.len() - 1);
         let to = [&from[..], &[u8::MAX]].concat().into();
-        let name = |row: &[u8]| String::from_utf8_lossy(&row[from.len()..row.len() - 1]).into_owned();
+        let name =
+            |row: &[u8]| String::from_utf8_lossy(&row[from.len()..row.len() - 1]).into_owned();
         let rows = self.backend.scan(from.clone(), to, Order::Ascending);
-        rows.map(|row| row.map(|(row, _)| name(&row)).map_err(Error::State)).collect()
+        rows.map(|row| row.map(|(row, _)| name(&row)).map_err(Error::State))
+            .collect()
     }
 
     /// Gives a namespace another name, which no other may have. It takes no time, so the old name is free for a new
@@ -58,18 +67,31 @@ impl State {
     pub fn rename_namespace(&self, name: &str, new_name: &str) -> Result<bool, Error> {
         let _guard = lock(&self.numbering);
         let row = MetaRow::Namespace { name }.key();
-        let Some(number) = self.get(&row)? else { return Ok(false) };
-        self.write_rows(vec![(row, None), (MetaRow::Namespace { name: new_name }.key(), Some(number))])
-            .map(|()| true)
+        let Some(number) = self.get(&row)? else {
+            return Ok(false);
+        };
+        self.write_rows(vec![
+            (row, None),
+            (MetaRow::Namespace { name: new_name }.key(), Some(number)),
+        ])
+        .map(|()| true)
     }
 
     /// Deletes a namespace with all its stores, if it exists. Nobody may use it any more. It blocks for a time that grows
     /// with the number of entries.
     pub fn remove_namespace(&self, name: &str) -> Result<(), Error> {
         let row = MetaRow::Namespace { name }.key();
-        let Some(number) = self.namespace_number(&row)? else { return Ok(()) };
-        let keys = (Prefix::new(number).add(&[]), Prefix::new(number + 1).add(&[]));
-        self.write(WriteBatch { cleared: vec![keys], entries: vec![(row, None)] })
+        let Some(number) = self.namespace_number(&row)? else {
+            return Ok(());
+        };
+        let keys = (
+            Prefix::new(number).add(&[]),
+            Prefix::new(number + 1).add(&[]),
+        );
+        self.write(WriteBatch {
+            cleared: vec![keys],
+            entries: vec![(row, None)],
+        })
     }
 
     /// Returns the ordered map behind this state. A program can keep data of its own in that of a namespace which no
@@ -89,9 +111,13 @@ impl State {
     }
 
     fn namespace_number(&self, row: &[u8]) -> Result<Option<u32>, Error> {
-        let Some(found) = self.get(row)? else { return Ok(None) };
+        let Some(found) = self.get(row)? else {
+            return Ok(None);
+        };
         let number = layout::numbers(&found).and_then(|[number]| u32::try_from(number).ok());
-        number.map(Some).ok_or_else(|| Error::State("the table of namespaces is damaged".into()))
+        number
+            .map(Some)
+            .ok_or_else(|| Error::State("the table of namespaces is damaged".into()))
     }
 }
 
@@ -105,7 +131,11 @@ pub struct ChangeBudget {
 
 impl ChangeBudget {
     fn new(total: &Arc<AtomicUsize>, limit: usize) -> Self {
-        Self { own: AtomicUsize::new(0), total: Arc::clone(total), limit }
+        Self {
+            own: AtomicUsize::new(0),
+            total: Arc::clone(total),
+            limit,
+        }
     }
 
     /// Notes how many bytes this user holds. Returns whether it must write them, because all together hold too many.
@@ -113,7 +143,10 @@ impl ChangeBudget {
     /// One that holds very little need not: that would cost a commit, and free nothing.
     pub fn set(&self, bytes: usize) -> bool {
         let added = bytes.wrapping_sub(self.own.swap(bytes, Ordering::Relaxed));
-        let total = self.total.fetch_add(added, Ordering::Relaxed).wrapping_add(added);
+        let total = self
+            .total
+            .fetch_add(added, Ordering::Relaxed)
+            .wrapping_add(added);
         total > self.limit && bytes > self.limit / 256
     }
 }
@@ -130,21 +163,31 @@ mod tests {
     use bytes::Bytes;
 
     fn entries(state: &State) -> Vec<(Bytes, Bytes)> {
-        state.backend().scan(Bytes::new(), "z".into(), Order::Ascending).map(Result::unwrap).collect()
+        state
+            .backend()
+            .scan(Bytes::new(), "z".into(), Order::Ascending)
+            .map(Result::unwrap)
+            .collect()
     }
 
     #[test]
     fn namespaces_see_only_their_own_entries() {
         let state = State::default();
         for name in ["a", "ab", "b"] {
-            let batch = WriteBatch { cleared: Vec::new(), entries: vec![("key".into(), Some(name.into()))] };
+            let batch = WriteBatch {
+                cleared: Vec::new(),
+                entries: vec![("key".into(), Some(name.into()))],
+            };
             state.namespace(name).unwrap().write(batch).unwrap();
         }
         assert!(state.rename_namespace("ab", "old").unwrap());
         state.remove_namespace("old").unwrap();
         assert_eq!(state.namespaces().unwrap(), ["a", "b"]);
         for name in ["a", "b"] {
-            assert_eq!(entries(&state.namespace(name).unwrap()), [("key".into(), name.into())]);
+            assert_eq!(
+                entries(&state.namespace(name).unwrap()),
+                [("key".into(), name.into())]
+            );
         }
         assert_eq!(entries(&state.namespace("ab").unwrap()), []);
     }
@@ -155,7 +198,10 @@ mod tests {
         let [first, second, small] =
             ["a", "b", "c"].map(|name| state.namespace(name).unwrap().change_budget());
         let most = state.uncommitted_budget() / 4 * 3;
-        assert_eq!([first.set(most), second.set(most), small.set(1)], [false, true, false]);
+        assert_eq!(
+            [first.set(most), second.set(most), small.set(1)],
+            [false, true, false]
+        );
         drop(first);
         assert!(!second.set(most));
     }

@@ -31,13 +31,22 @@ struct Keys {
 impl SegmentKeys {
     /// Notes that the backend has nothing in a segment.
     pub(super) fn begin(&mut self, segment: u64, room: ReadCacheBudget) {
-        self.segments.insert(segment, Keys { hashes: HashSet::default(), room });
+        self.segments.insert(
+            segment,
+            Keys {
+                hashes: HashSet::default(),
+                room,
+            },
+        );
     }
 
     /// Notes that a key is written to the backend.
     pub(super) fn add(&mut self, segment: u64, key: &[u8]) {
-        let Some(Keys { hashes, room }) = self.segments.get_mut(&segment) else { return };
-        let needs_room = hashes.insert(self.hasher.hash_one(key)) && hashes.len() % KEYS_PER_STEP == 1;
+        let Some(Keys { hashes, room }) = self.segments.get_mut(&segment) else {
+            return;
+        };
+        let needs_room =
+            hashes.insert(self.hasher.hash_one(key)) && hashes.len() % KEYS_PER_STEP == 1;
         if needs_room && !room.take(KEYS_PER_STEP * BYTES_PER_KEY) {
             self.segments.remove(&segment);
         }
@@ -45,7 +54,9 @@ impl SegmentKeys {
 
     /// Whether the backend may have an entry of a key.
     pub(super) fn may_have(&self, segment: u64, key: &[u8]) -> bool {
-        let has = |keys: &Keys| !keys.hashes.is_empty() && keys.hashes.contains(&self.hasher.hash_one(key));
+        let has = |keys: &Keys| {
+            !keys.hashes.is_empty() && keys.hashes.contains(&self.hasher.hash_one(key))
+        };
         self.segments.get(&segment).is_none_or(has)
     }
 
@@ -61,7 +72,9 @@ struct Unchanged(u64);
 
 impl Hasher for Unchanged {
     fn write(&mut self, bytes: &[u8]) {
-        self.0 = bytes.iter().fold(self.0, |hash, byte| hash << 8 | u64::from(*byte));
+        self.0 = bytes
+            .iter()
+            .fold(self.0, |hash, byte| hash << 8 | u64::from(*byte));
     }
 
     fn write_u64(&mut self, hash: u64) {

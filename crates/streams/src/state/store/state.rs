@@ -68,7 +68,9 @@ impl State {
     /// ```
     #[cfg(feature = "disk")]
     pub fn on_disk(folder: impl AsRef<std::path::Path>, memory: u64) -> Result<Self, Error> {
-        Ok(Self::new(crate::backend::Disk::open(folder, memory).map_err(Error::State)?))
+        Ok(Self::new(
+            crate::backend::Disk::open(folder, memory).map_err(Error::State)?,
+        ))
     }
 
     /// The size of the state's files in bytes. `None` for state in memory.
@@ -106,19 +108,27 @@ impl State {
         if let Some(found) = self.store_row(&row)? {
             let (form, number) = found.split_first().unwrap_or((&0, &[]));
             if *form != kind.form() {
-                let problem =
-                    format!("`{name}` was another kind of store before; give the new one another name");
+                let problem = format!(
+                    "`{name}` was another kind of store before; give the new one another name"
+                );
                 return Err(Error::State(problem.into()));
             }
-            let number: [u8; 4] =
-                number.try_into().map_err(|_| Error::State("the table of stores is damaged".into()))?;
+            let number: [u8; 4] = number
+                .try_into()
+                .map_err(|_| Error::State("the table of stores is damaged".into()))?;
             return Ok(u32::from_be_bytes(number));
         }
         let next_row = MetaRow::NextStore.key();
         let number = number(self.get(&next_row)?).unwrap_or(layout::META + 1);
         self.write_rows(vec![
-            (row, Some([&[kind.form()][..], &number.to_be_bytes()].concat().into())),
-            (next_row, Some(Bytes::copy_from_slice(&(number + 1).to_be_bytes()))),
+            (
+                row,
+                Some([&[kind.form()][..], &number.to_be_bytes()].concat().into()),
+            ),
+            (
+                next_row,
+                Some(Bytes::copy_from_slice(&(number + 1).to_be_bytes())),
+            ),
         ])?;
         Ok(number)
     }
@@ -141,23 +151,33 @@ impl State {
     }
 
     /// Which topic that checkpoint belongs to. `None` in the state of a version that did not record it.
-    pub(crate) fn identity(&self, name: &str, partition: i32) -> Result<Option<LogIdentity>, Error> {
+    pub(crate) fn identity(
+        &self,
+        name: &str,
+        partition: i32,
+    ) -> Result<Option<LogIdentity>, Error> {
         let row = self.get(&MetaRow::Identity { name, partition }.key())?;
-        Ok(row.and_then(|row| layout::numbers(&row)).map(|[high, low, segment_interval]| LogIdentity {
-            topic_id: Uuid::from_u64_pair(high.cast_unsigned(), low.cast_unsigned()),
-            segment_interval,
-        }))
+        Ok(row
+            .and_then(|row| layout::numbers(&row))
+            .map(|[high, low, segment_interval]| LogIdentity {
+                topic_id: Uuid::from_u64_pair(high.cast_unsigned(), low.cast_unsigned()),
+                segment_interval,
+            }))
     }
 
     /// The number that an operator keeps beside a store.
     pub(super) fn operator_state(&self, name: &str, partition: i32) -> Result<Option<i64>, Error> {
         let row = self.get(&MetaRow::OperatorState { name, partition }.key())?;
-        Ok(row.and_then(|row| layout::numbers(&row)).map(|[operator_state]| operator_state))
+        Ok(row
+            .and_then(|row| layout::numbers(&row))
+            .map(|[operator_state]| operator_state))
     }
 
     /// The largest time of a windowed store, and the session that has written it.
     pub(super) fn observed(&self, name: &str, partition: i32) -> Result<Option<[i64; 2]>, Error> {
-        Ok(self.get(&MetaRow::Observed { name, partition }.key())?.and_then(|row| layout::numbers(&row)))
+        Ok(self
+            .get(&MetaRow::Observed { name, partition }.key())?
+            .and_then(|row| layout::numbers(&row)))
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
@@ -171,7 +191,10 @@ impl State {
     /// Writes rows that are not part of a store, in any order.
     pub(crate) fn write_rows(&self, mut entries: Vec<(Bytes, Option<Bytes>)>) -> Result<(), Error> {
         sort_entries(&mut entries);
-        self.write(WriteBatch { cleared: Vec::new(), entries })
+        self.write(WriteBatch {
+            cleared: Vec::new(),
+            entries,
+        })
     }
 
     /// As [`write`](Self::write), for large batches that nobody reads soon.
@@ -205,7 +228,10 @@ pub(crate) struct Checkpoint {
 
 impl Checkpoint {
     pub(crate) fn row(self, name: &str, partition: i32) -> (Bytes, Option<Bytes>) {
-        (MetaRow::Changelog { name, partition }.key(), Some(layout::row([self.offset, self.written])))
+        (
+            MetaRow::Changelog { name, partition }.key(),
+            Some(layout::row([self.offset, self.written])),
+        )
     }
 }
 
@@ -222,6 +248,9 @@ impl LogIdentity {
     pub(crate) fn row(self, name: &str, partition: i32) -> (Bytes, Option<Bytes>) {
         let (high, low) = self.topic_id.as_u64_pair();
         let numbers = [high.cast_signed(), low.cast_signed(), self.segment_interval];
-        (MetaRow::Identity { name, partition }.key(), Some(layout::row(numbers)))
+        (
+            MetaRow::Identity { name, partition }.key(),
+            Some(layout::row(numbers)),
+        )
     }
 }

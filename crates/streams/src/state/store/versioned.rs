@@ -30,7 +30,11 @@ impl Version {
         let broken = || Error::State("a version is broken".into());
         let timestamp = i64::from_be_bytes(*place.last_chunk().ok_or_else(broken)?);
         let kind = *value.first().ok_or_else(broken)?;
-        Ok(Self { timestamp, value: (kind == VALUE).then(|| value.slice(1..)), forgotten: kind == FORGOTTEN })
+        Ok(Self {
+            timestamp,
+            value: (kind == VALUE).then(|| value.slice(1..)),
+            forgotten: kind == FORGOTTEN,
+        })
     }
 }
 
@@ -46,17 +50,30 @@ pub(crate) enum Put {
 
 impl Stores {
     /// The version of a key that was valid at a time, or the last one. Its value is `None` if the key was deleted.
-    pub(crate) fn version(&self, id: StoreId, key: &[u8], at: Option<i64>) -> Result<Option<Version>, Error> {
+    pub(crate) fn version(
+        &self,
+        id: StoreId,
+        key: &[u8],
+        at: Option<i64>,
+    ) -> Result<Option<Version>, Error> {
         let observed = self.latest_time(id).min(self.stores[id.0].watermark);
-        let StoreKind::Versioned { history } = self.kind(id) else { return Ok(None) };
+        let StoreKind::Versioned { history } = self.kind(id) else {
+            return Ok(None);
+        };
         if let Some(at) = at.filter(|at| *at < observed - history) {
             // All that is known of that time is that the last version may have been there already.
-            return Ok(self.version(id, key, None)?.filter(|version| version.timestamp <= at));
+            return Ok(self
+                .version(id, key, None)?
+                .filter(|version| version.timestamp <= at));
         }
-        let (from, to) =
-            (version_key(key, 0), version_key(key, at.map_or(i64::MAX, |at| at.saturating_add(1))));
+        let (from, to) = (
+            version_key(key, 0),
+            version_key(key, at.map_or(i64::MAX, |at| at.saturating_add(1))),
+        );
         let newest = self.scan(id, &from, Some(&to), Order::Descending).next();
-        newest.map(|entry| Version::read(entry.map_err(Error::State)?)).transpose()
+        newest
+            .map(|entry| Version::read(entry.map_err(Error::State)?))
+            .transpose()
     }
 
     /// Adds a version, and forgets those that are older than the history.
@@ -67,7 +84,9 @@ impl Stores {
         timestamp: i64,
         value: Option<Bytes>,
     ) -> Result<Put, Error> {
-        let StoreKind::Versioned { history } = self.kind(id) else { return Ok(Put::TooLate) };
+        let StoreKind::Versioned { history } = self.kind(id) else {
+            return Ok(Put::TooLate);
+        };
         if let Some(topic) = &self.stores[id.0].changelog {
             self.log.push(OutputRecord {
                 topic: Arc::clone(topic),
@@ -88,8 +107,8 @@ impl Stores {
         let latest = match &last {
             Some(last) if last.timestamp > timestamp => {
                 let before = self.version(id, key, Some(last.timestamp - 1))?;
-                let nothing =
-                    before.is_none_or(|before| before.value.is_none() && before.timestamp <= timestamp);
+                let nothing = before
+                    .is_none_or(|before| before.value.is_none() && before.timestamp <= timestamp);
                 let forgotten = last.forgotten && nothing;
                 if forgotten {
                     self.stores[id.0].write(version_key(key, last.timestamp), None);

@@ -5,7 +5,9 @@
 #[cfg(test)]
 mod tests;
 
-use super::{Cause, Store, StoreId, Stores, detached, groups::Suffix, kind::StoreKind, state::State};
+use super::{
+    Cause, Store, StoreId, Stores, detached, groups::Suffix, kind::StoreKind, state::State,
+};
 use crate::{model::error::Error, state::backend::Order};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::collections::BTreeSet;
@@ -24,21 +26,33 @@ impl Store {
     /// closed since the last one may still have to be sent.
     pub(super) fn first_kept(&self) -> u64 {
         let retention = self.spec.kind.retention();
-        retention
-            .map_or(0, |retention| self.segment(self.observed.min(self.watermark).saturating_sub(retention)))
+        retention.map_or(0, |retention| {
+            self.segment(self.observed.min(self.watermark).saturating_sub(retention))
+        })
     }
 
     /// The earliest time that is still read. Behind a cache Kafka goes on reading what it has not dropped yet.
     pub(super) fn horizon(&self) -> i64 {
-        if self.spec.cached { i64::MIN } else { self.horizon_at(self.observed) }
+        if self.spec.cached {
+            i64::MIN
+        } else {
+            self.horizon_at(self.observed)
+        }
     }
 
     /// The earliest time that is still kept at some stream time. Windows that are sent when they close are kept for one
     /// moment longer.
     pub(super) fn horizon_at(&self, time: i64) -> i64 {
-        let is_sent_late = self.by_time.is_some() && matches!(self.spec.kind, StoreKind::Window { .. });
-        let (time, more) = (time.min(self.watermark), i64::from(!is_sent_late && !self.reads_oldest));
-        self.spec.kind.retention().map_or(i64::MIN, |retention| time.saturating_sub(retention) + more)
+        let is_sent_late =
+            self.by_time.is_some() && matches!(self.spec.kind, StoreKind::Window { .. });
+        let (time, more) = (
+            time.min(self.watermark),
+            i64::from(!is_sent_late && !self.reads_oldest),
+        );
+        self.spec
+            .kind
+            .retention()
+            .map_or(i64::MIN, |retention| time.saturating_sub(retention) + more)
     }
 
     /// Where an entry of a windowed store lies in the backend.
@@ -78,8 +92,11 @@ impl Store {
         for entry in state.backend.scan(start, end, Order::Ascending) {
             let (place, value) = entry.map_err(Error::State)?;
             // Longer keys may lie in between.
-            let Some((_, suffix)) =
-                self.spec.kind.split(&place).filter(|(length, _)| *length == 12 + key.len())
+            let Some((_, suffix)) = self
+                .spec
+                .kind
+                .split(&place)
+                .filter(|(length, _)| *length == 12 + key.len())
             else {
                 continue;
             };
@@ -93,7 +110,13 @@ impl Store {
     }
 }
 
-pub(super) fn backend_entry(number: u32, kind: StoreKind, segment: u64, key: &[u8], suffix: Suffix) -> Bytes {
+pub(super) fn backend_entry(
+    number: u32,
+    kind: StoreKind,
+    segment: u64,
+    key: &[u8],
+    suffix: Suffix,
+) -> Bytes {
     let mut bytes = BytesMut::with_capacity(12 + key.len() + kind.suffix_len());
     bytes.put_u32(number);
     bytes.put_u64(segment);
@@ -113,11 +136,22 @@ impl Stores {
     /// Tells the changelog of a null that was never kept, as Kafka does.
     pub(crate) fn log_null(&mut self, id: StoreId, key: &[u8], suffix: Suffix, cause: &Cause) {
         let store = &self.stores[id.0];
-        store.log(store.spec.kind.windowed_key(key, suffix), None, cause, &mut self.log, self.partition);
+        store.log(
+            store.spec.kind.windowed_key(key, suffix),
+            None,
+            cause,
+            &mut self.log,
+            self.partition,
+        );
     }
 
     /// The value of a window or a session.
-    pub(crate) fn window(&self, id: StoreId, key: &[u8], suffix: Suffix) -> Result<Option<Bytes>, Error> {
+    pub(crate) fn window(
+        &self,
+        id: StoreId,
+        key: &[u8],
+        suffix: Suffix,
+    ) -> Result<Option<Bytes>, Error> {
         if suffix.time() < self.stores[id.0].horizon() {
             return Ok(None);
         }
@@ -175,7 +209,8 @@ impl Stores {
             if let Some(entries) = store.groups.range(segment, key, &times) {
                 found.extend(entries);
             } else {
-                let (mut below, is_all) = store.read_below(&self.state, segment, key, (from, to))?;
+                let (mut below, is_all) =
+                    store.read_below(&self.state, segment, key, (from, to))?;
                 if is_all {
                     store.groups.complete(segment, key, *times.start(), &below);
                 }
@@ -214,7 +249,9 @@ impl Stores {
             }
         }
         if store.segments.insert(segment) {
-            store.segment_keys.begin(segment, self.state.room_for_hashes());
+            store
+                .segment_keys
+                .begin(segment, self.state.room_for_hashes());
         }
         if let Some(index) = &mut store.by_time {
             let entry = (time, kind.windowed_key(key, suffix));
@@ -240,7 +277,11 @@ impl Stores {
     pub(crate) fn index(&mut self, id: StoreId) -> Result<(), Error> {
         let store = &mut self.stores[id.0];
         let mut index = BTreeSet::new();
-        for entry in self.state.backend.scan(store.backend_key(&[]), store.backend_end(), Order::Ascending) {
+        for entry in self.state.backend.scan(
+            store.backend_key(&[]),
+            store.backend_end(),
+            Order::Ascending,
+        ) {
             let key = entry.map_err(Error::State)?.0.slice(12..);
             let time = store.spec.kind.split(&key).map(|(_, suffix)| suffix.time());
             index.extend(time.filter(|time| *time >= 0).map(|time| (time, key)));
@@ -256,16 +297,31 @@ impl Stores {
 
     /// The first time in the index that is not before `from`.
     pub(crate) fn first_indexed(&self, id: StoreId, from: i64) -> Option<i64> {
-        Some(self.stores[id.0].by_time.as_ref()?.range((from, Bytes::new())..).next()?.0)
+        Some(
+            self.stores[id.0]
+                .by_time
+                .as_ref()?
+                .range((from, Bytes::new())..)
+                .next()?
+                .0,
+        )
     }
 
     /// Takes the entries up to a time out of the index, by time and key. They stay in the store.
-    pub(crate) fn take_until(&mut self, id: StoreId, to: i64) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let Some(index) = &mut self.stores[id.0].by_time else { return Ok(Vec::new()) };
+    pub(crate) fn take_until(
+        &mut self,
+        id: StoreId,
+        to: i64,
+    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        let Some(index) = &mut self.stores[id.0].by_time else {
+            return Ok(Vec::new());
+        };
         let later = index.split_off(&(to.saturating_add(1), Bytes::new()));
         let mut found = Vec::new();
         for (_, key) in std::mem::replace(index, later) {
-            let Some((length, suffix)) = self.kind(id).split(&key) else { continue };
+            let Some((length, suffix)) = self.kind(id).split(&key) else {
+                continue;
+            };
             if let Some(value) = self.kept_window(id, &key[..length], suffix)? {
                 found.push((key, value));
             }
@@ -280,26 +336,43 @@ pub(super) fn find_segments(state: &State, store: &mut Store, partition: i32) ->
         return Ok(());
     }
     let mut from = store.backend_key(&[]);
-    while let Some(entry) = state.backend.scan(from, store.backend_end(), Order::Ascending).next() {
+    while let Some(entry) = state
+        .backend
+        .scan(from, store.backend_end(), Order::Ascending)
+        .next()
+    {
         let (key, _) = entry.map_err(Error::State)?;
-        let segment = key.get(4..12).and_then(|bytes| Some(u64::from_be_bytes(bytes.try_into().ok()?)));
-        let segment = segment.ok_or_else(|| Error::State("a key of a windowed store is too short".into()))?;
+        let segment = key
+            .get(4..12)
+            .and_then(|bytes| Some(u64::from_be_bytes(bytes.try_into().ok()?)));
+        let segment =
+            segment.ok_or_else(|| Error::State("a key of a windowed store is too short".into()))?;
         store.segments.insert(segment);
         from = store.backend_key(&place_in(segment + 1, &[]));
     }
     // This spares the scan when a standby becomes active.
-    if let Some([observed, _]) =
-        state.observed(&store.spec.name, partition)?.filter(|row| row[1] == state.session)
+    if let Some([observed, _]) = state
+        .observed(&store.spec.name, partition)?
+        .filter(|row| row[1] == state.session)
     {
         (store.observed, store.saved_observed) = (observed, Some(observed));
         return Ok(());
     }
     // The newest entry tells how far time has come.
-    let Some(last) = store.segments.last() else { return Ok(()) };
+    let Some(last) = store.segments.last() else {
+        return Ok(());
+    };
     let from = store.backend_key(&place_in(*last, &[]));
-    for entry in state.backend.scan(from, store.backend_end(), Order::Ascending) {
+    for entry in state
+        .backend
+        .scan(from, store.backend_end(), Order::Ascending)
+    {
         let (key, _) = entry.map_err(Error::State)?;
-        let time = store.spec.kind.split(&key).map_or(-1, |(_, suffix)| suffix.time());
+        let time = store
+            .spec
+            .kind
+            .split(&key)
+            .map_or(-1, |(_, suffix)| suffix.time());
         store.observed = store.observed.max(time);
     }
     Ok(())

@@ -15,7 +15,12 @@ async fn check(flow: &str) {
     }
     let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let start = |number: usize| {
-        Instance::start(&place, flow.name, Guarantee::ExactlyOnce, folders[number % 2].path())
+        Instance::start(
+            &place,
+            flow.name,
+            Guarantee::ExactlyOnce,
+            folders[number % 2].path(),
+        )
     };
     let mut instances = vec![start(0), start(1)];
     for round in 0..ROUNDS {

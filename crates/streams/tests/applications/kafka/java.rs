@@ -9,7 +9,10 @@ use std::{collections::BTreeMap, path::Path, process::Command, time::Duration};
 
 /// The class path of Kafka Streams.
 const CLASSES: &str = "MAINSTEM_TEST_KAFKA_STREAMS";
-const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../interop/streams/Counting.java");
+const PROGRAM: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../interop/streams/Counting.java"
+);
 const WORDS: usize = 30;
 
 /// The topology of `Counting.java`.
@@ -18,9 +21,14 @@ fn counting(lines: &str, counts: &str) -> Topology {
     let words = builder
         .stream(lines, Consumed::with(Str, Str))
         .flat_map_values(|_, line| line.split(' ').map(str::to_owned).collect::<Vec<_>>())
-        .group_by(|_, word| word.clone(), Grouped::with(Str, Str).name("words"));
+        .group_by(
+            |_, word| word.clone(),
+            Grouped::with(Str, Str).name("words"),
+        );
     let to = |counted: KStream<String, i64>| {
-        counted.map_values(|_, count| count.to_string()).to(counts, Produced::with(Str, Str));
+        counted
+            .map_values(|_, count| count.to_string())
+            .to(counts, Produced::with(Str, Str));
     };
     to(words
         .count(Materialized::named("all"))
@@ -41,15 +49,33 @@ fn counting(lines: &str, counts: &str) -> Topology {
 
 fn java(place: &Place, classes: &str, protocol: &str, folder: &Path) -> Instance {
     let mut program = Command::new("java");
-    program.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classes, PROGRAM]);
-    program.args([&place.address, &place.name("app"), &place.name("lines"), &place.name("counts"), protocol]);
+    program.args([
+        "-Xmx256m",
+        "-XX:+UseSerialGC",
+        "-XX:TieredStopAtLevel=1",
+        "-cp",
+        classes,
+        PROGRAM,
+    ]);
+    program.args([
+        &place.address,
+        &place.name("app"),
+        &place.name("lines"),
+        &place.name("counts"),
+        protocol,
+    ]);
     program.arg(folder);
     Instance::spawn(program)
 }
 
 /// How many words the instance has counted last.
 fn counted_here(application: &Application) -> usize {
-    application.store("all", Str, I64).unwrap().entries().unwrap().len()
+    application
+        .store("all", Str, I64)
+        .unwrap()
+        .entries()
+        .unwrap()
+        .len()
 }
 
 async fn share(protocol: GroupProtocol, name: &str) {
@@ -68,15 +94,23 @@ async fn share(protocol: GroupProtocol, name: &str) {
                 expected.insert(format!("{kind} w{number}"), (rounds * 2).to_string());
             }
         }
-        let expected = expected.iter().map(|(word, count)| (word.as_str(), count.as_str())).collect();
-        place.read_until("counts", |counts| table(counts) == expected).await;
+        let expected = expected
+            .iter()
+            .map(|(word, count)| (word.as_str(), count.as_str()))
+            .collect();
+        place
+            .read_until("counts", |counts| table(counts) == expected)
+            .await;
     };
     let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
 
     let in_java = java(&place, &classes, name, folders[0].path());
     count().await;
     // Java leads, and gives some of its tasks away.
-    let config = Config { protocol, ..place.config("app") };
+    let config = Config {
+        protocol,
+        ..place.config("app")
+    };
     let topology = counting(&place.name("lines"), &place.name("counts"));
     let in_rust = start(&topology, config, &[]).await;
     let has_some = || (1..WORDS).contains(&counted_here(&in_rust)).then_some(());
@@ -85,7 +119,10 @@ async fn share(protocol: GroupProtocol, name: &str) {
     in_java.stop();
     count().await;
     // The state follows the results.
-    wait_for("all words", || (counted_here(&in_rust) == WORDS).then_some(())).await;
+    wait_for("all words", || {
+        (counted_here(&in_rust) == WORDS).then_some(())
+    })
+    .await;
     // Now Rust leads.
     let in_java = java(&place, &classes, name, folders[1].path());
     wait_for("tasks that went to Java", has_some).await;

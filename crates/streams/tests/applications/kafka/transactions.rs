@@ -18,7 +18,13 @@ async fn a_global_table_has_no_aborted_records() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Apache Kafka; run by cargo xtask interop streams"]
 async fn a_zombie_of_a_streams_group_commits_nothing() {
-    stall(&Place::kafka().await, GroupProtocol::Streams, ApiKey::Produce, Ending::Wakes).await;
+    stall(
+        &Place::kafka().await,
+        GroupProtocol::Streams,
+        ApiKey::Produce,
+        Ending::Wakes,
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

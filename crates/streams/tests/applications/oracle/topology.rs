@@ -1,9 +1,10 @@
 //! Builds topologies from the statements that `StreamsOracle.java` also reads, with the same functions.
 
 use mainstem_streams::{
-    BoxError, Clock, Error, GlobalTable, GroupedStream, GroupedTable, Hopping, JoinWindows, Processor,
-    ProcessorContext, SessionStream, SessionWindows, Setup, SlidingWindows, Store, StreamJoined,
-    StreamRecord, StreamsBuilder, Suppressed, Timer, Topology, Tumbling, Windowed, WindowedStream,
+    BoxError, Clock, Error, GlobalTable, GroupedStream, GroupedTable, Hopping, JoinWindows,
+    Processor, ProcessorContext, SessionStream, SessionWindows, Setup, SlidingWindows, Store,
+    StreamJoined, StreamRecord, StreamsBuilder, Suppressed, Timer, Topology, Tumbling, Windowed,
+    WindowedStream,
     prelude::*,
     serde::{DynSerde, I64, SessionWindowed, Str, TimeWindowed},
 };
@@ -81,16 +82,28 @@ fn join(left: Option<&String>, right: Option<&String>) -> String {
 
 fn grouped(name: &str) -> Grouped<String, String> {
     let grouped = Grouped::with(Str, Str);
-    if name == "-" { grouped } else { grouped.name(name) }
+    if name == "-" {
+        grouped
+    } else {
+        grouped.name(name)
+    }
 }
 
 fn kept(store: &str) -> Materialized<String, String> {
-    let materialized = if store == "-" { Materialized::unnamed() } else { Materialized::named(store) };
+    let materialized = if store == "-" {
+        Materialized::unnamed()
+    } else {
+        Materialized::named(store)
+    };
     materialized.keys(Str).values(Str)
 }
 
 fn counts(store: &str) -> Materialized<String, i64> {
-    let materialized = if store == "-" { Materialized::unnamed() } else { Materialized::named(store) };
+    let materialized = if store == "-" {
+        Materialized::unnamed()
+    } else {
+        Materialized::named(store)
+    };
     materialized.keys(Str).values(I64)
 }
 
@@ -127,7 +140,9 @@ impl Processor<String, String> for Sums {
         context: &mut ProcessorContext<'_, '_, String, String>,
         record: StreamRecord<String, String>,
     ) -> Result<(), BoxError> {
-        let (Some(key), Some(value)) = (&record.key, &record.value) else { return Ok(()) };
+        let (Some(key), Some(value)) = (&record.key, &record.value) else {
+            return Ok(());
+        };
         let sum = append(self.store.get(context, key)?.unwrap_or_default(), value);
         self.store.put(context, key, Some(&sum))?;
         context.forward(record.with_value(Some(sum)))
@@ -160,7 +175,9 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
     if words[0] == "to" {
         match &known[words[1]] {
             Part::Stream(stream) => stream.to(words[2], Produced::with(Str, Str)),
-            Part::WindowStream(stream, keys) => stream.to(words[2], Produced::with(Arc::clone(&keys.0), Str)),
+            Part::WindowStream(stream, keys) => {
+                stream.to(words[2], Produced::with(Arc::clone(&keys.0), Str))
+            }
             other => panic!("{other:?} has no records"),
         }
         return;
@@ -184,7 +201,11 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
         "stream" => Part::Stream(builder.stream(a[0], Consumed::with(Str, Str))),
         "table" => {
             let kept = kept(a[1]);
-            let kept = if let Some(history) = a.get(2) { kept.versioned(ms(history)) } else { kept };
+            let kept = if let Some(history) = a.get(2) {
+                kept.versioned(ms(history))
+            } else {
+                kept
+            };
             Part::Table(builder.table(a[0], Consumed::with(Str, Str), kept))
         }
         "global" => Part::Global(builder.global_table(a[0], Consumed::with(Str, Str), kept(a[1]))),
@@ -196,7 +217,9 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
             let suffix = a[1].to_owned();
             Part::Stream(stream().map_values(move |_, value| format!("{value}{suffix}")))
         }
-        "map" => Part::Stream(stream().map(|key, value| (first(value), format!("{}{value}", shown(key))))),
+        "map" => Part::Stream(
+            stream().map(|key, value| (first(value), format!("{}{value}", shown(key)))),
+        ),
         "flatMap" => Part::Stream(stream().flat_map(|key, value| {
             let key = shown(key).to_owned();
             parts(value)
@@ -220,22 +243,35 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
                 let n: usize = condition.parse().expect("a number");
                 made.push((branch, branches.branch(move |_, value| keep(value, n))));
             }
-            parts_by_name.extend(made.into_iter().map(|(name, stream)| (name, Part::Stream(stream))));
+            parts_by_name.extend(
+                made.into_iter()
+                    .map(|(name, stream)| (name, Part::Stream(stream))),
+            );
             return;
         }
         "repartition" => {
             let repartitioned = Repartitioned::with(Str, Str);
-            let named = if a[1] == "-" { repartitioned } else { repartitioned.name(a[1]) };
+            let named = if a[1] == "-" {
+                repartitioned
+            } else {
+                repartitioned.name(a[1])
+            };
             Part::Stream(stream().repartition(named))
         }
         "toTable" => Part::Table(stream().to_table(kept(a[1]))),
         "groupByKey" => Part::Grouped(stream().group_by_key(grouped(a[1]))),
         "groupBy" => Part::Grouped(stream().group_by(|_, value| first(value), grouped(a[1]))),
-        "count" => Part::Table(group().count(counts(a[1])).map_values(|_, count| count.to_string())),
+        "count" => Part::Table(
+            group()
+                .count(counts(a[1]))
+                .map_values(|_, count| count.to_string()),
+        ),
         "reduce" => Part::Table(group().reduce(|all, value| append(all, value), kept(a[1]))),
-        "aggregate" => {
-            Part::Table(group().aggregate(String::new, |_, value, all| append(all, value), kept(a[1])))
-        }
+        "aggregate" => Part::Table(group().aggregate(
+            String::new,
+            |_, value, all| append(all, value),
+            kept(a[1]),
+        )),
         "cogroup" => {
             let (store, members) = a.split_last().expect("a store");
             let mut all = group().cogroup(|_, value, all: String| format!("{all}0{value}"));
@@ -265,12 +301,14 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
             Part::WindowTable(table, keys) => Part::WindowStream(table.to_stream(), keys.clone()),
             _ => Part::Stream(table().to_stream()),
         },
-        "tableGroupBy" => {
-            Part::GroupedTable(table().group_by(|_, value| (first(value), value.clone()), grouped(a[1])))
-        }
-        "tableCount" => {
-            Part::Table(table_group().count(counts(a[1])).map_values(|_, count| count.to_string()))
-        }
+        "tableGroupBy" => Part::GroupedTable(
+            table().group_by(|_, value| (first(value), value.clone()), grouped(a[1])),
+        ),
+        "tableCount" => Part::Table(
+            table_group()
+                .count(counts(a[1]))
+                .map_values(|_, count| count.to_string()),
+        ),
         "tableReduce" => Part::Table(table_group().reduce(
             |all, value| append(all, value),
             |all, value| subtract(&all, value),
@@ -307,11 +345,21 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
         }
         "lookup" | "leftLookup" => {
             let joined = Joined::with(Str, Str);
-            let joined = if let Some(name) = a.get(2) { joined.name(*name) } else { joined };
-            let joined = if let Some(grace) = a.get(3) { joined.grace(ms(grace)) } else { joined };
+            let joined = if let Some(name) = a.get(2) {
+                joined.name(*name)
+            } else {
+                joined
+            };
+            let joined = if let Some(grace) = a.get(3) {
+                joined.grace(ms(grace))
+            } else {
+                joined
+            };
             let other = get!(known, a[1], Table);
             Part::Stream(if operator == "lookup" {
-                stream().join(other, joined, |_, left, right| join(Some(left), Some(right)))
+                stream().join(other, joined, |_, left, right| {
+                    join(Some(left), Some(right))
+                })
             } else {
                 stream().left_join(other, joined, |_, left, right| join(Some(left), right))
             })
@@ -338,19 +386,24 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
             kept(a[2]),
             |left, right| join(Some(left), right),
         )),
-        "tumbling" => {
-            Part::Windowed(group().windowed_by(Tumbling::of(ms(a[1])).grace(ms(a[2]))), time_keys(a[1]))
-        }
+        "tumbling" => Part::Windowed(
+            group().windowed_by(Tumbling::of(ms(a[1])).grace(ms(a[2]))),
+            time_keys(a[1]),
+        ),
         "hopping" => {
             let windows = Hopping::of(ms(a[1]), ms(a[2])).grace(ms(a[3]));
             Part::Windowed(group().windowed_by(windows), time_keys(a[1]))
         }
-        "sliding" => {
-            Part::Windowed(group().windowed_by(SlidingWindows::of(ms(a[1])).grace(ms(a[2]))), time_keys(a[1]))
-        }
+        "sliding" => Part::Windowed(
+            group().windowed_by(SlidingWindows::of(ms(a[1])).grace(ms(a[2]))),
+            time_keys(a[1]),
+        ),
         "session" => {
             let windows = SessionWindows::of(ms(a[1])).grace(ms(a[2]));
-            Part::Session(group().windowed_by(windows), Keys(Arc::new(SessionWindowed::new(Str))))
+            Part::Session(
+                group().windowed_by(windows),
+                Keys(Arc::new(SessionWindowed::new(Str))),
+            )
         }
         "onClose" => match parts_by_name.remove(a[0]) {
             Some(Part::Windowed(windowed, keys)) => Part::Windowed(windowed.emit_on_close(), keys),
@@ -363,26 +416,37 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
                 Part::Session(session, keys) => (session.count(counts(a[1])), keys),
                 other => panic!("{other:?} has no windows"),
             };
-            Part::WindowTable(counts.map_values(|_, count| count.to_string()), keys.clone())
+            Part::WindowTable(
+                counts.map_values(|_, count| count.to_string()),
+                keys.clone(),
+            )
         }
         "windowReduce" => match &known[a[0]] {
-            Part::Windowed(windowed, keys) => {
-                Part::WindowTable(windowed.reduce(|all, value| append(all, value), kept(a[1])), keys.clone())
-            }
-            Part::Session(session, keys) => {
-                Part::WindowTable(session.reduce(|all, value| append(all, value), kept(a[1])), keys.clone())
-            }
+            Part::Windowed(windowed, keys) => Part::WindowTable(
+                windowed.reduce(|all, value| append(all, value), kept(a[1])),
+                keys.clone(),
+            ),
+            Part::Session(session, keys) => Part::WindowTable(
+                session.reduce(|all, value| append(all, value), kept(a[1])),
+                keys.clone(),
+            ),
             other => panic!("{other:?} has no windows"),
         },
         "windowAggregate" => match &known[a[0]] {
             Part::Windowed(windowed, keys) => {
                 let add = |_: &String, value: &String, all| append(all, value);
-                Part::WindowTable(windowed.aggregate(String::new, add, kept(a[1])), keys.clone())
+                Part::WindowTable(
+                    windowed.aggregate(String::new, add, kept(a[1])),
+                    keys.clone(),
+                )
             }
             Part::Session(session, keys) => {
                 let add = |_: &String, value: &String, all| append(all, value);
                 let merge = |_: &String, one: String, other: String| one + &other;
-                Part::WindowTable(session.aggregate(String::new, add, merge, kept(a[1])), keys.clone())
+                Part::WindowTable(
+                    session.aggregate(String::new, add, merge, kept(a[1])),
+                    keys.clone(),
+                )
             }
             other => panic!("{other:?} has no windows"),
         },
@@ -392,28 +456,48 @@ fn add(builder: &StreamsBuilder, parts_by_name: &mut HashMap<String, Part>, word
             }
             other => panic!("{other:?} has no windows"),
         },
-        "suppressTime" => {
-            Part::Table(table().suppress(Suppressed::until_time(a[1], ms(a[2])).max_records(number(3))))
-        }
+        "suppressTime" => Part::Table(
+            table().suppress(Suppressed::until_time(a[1], ms(a[2])).max_records(number(3))),
+        ),
         "joinStream" | "leftJoinStream" | "outerJoinStream" => {
             let other = get!(known, a[1], Stream);
-            let windows = JoinWindows::of(ms(a[2])).after(ms(a[3])).grace(ms(a[4])).eager_in_grace();
+            let windows = JoinWindows::of(ms(a[2]))
+                .after(ms(a[3]))
+                .grace(ms(a[4]))
+                .eager_in_grace();
             let joined = StreamJoined::with(Str, Str, Str);
-            let joined = if a[5] == "-" { joined } else { joined.name(a[5]) };
+            let joined = if a[5] == "-" {
+                joined
+            } else {
+                joined.name(a[5])
+            };
             Part::Stream(match operator {
-                "joinStream" => stream()
-                    .join_stream(other, windows, joined, |_, left, right| join(Some(left), Some(right))),
-                "leftJoinStream" => stream()
-                    .left_join_stream(other, windows, joined, |_, left, right| join(Some(left), right)),
-                _ => stream().outer_join_stream(other, windows, joined, |_, left, right| join(left, right)),
+                "joinStream" => stream().join_stream(other, windows, joined, |_, left, right| {
+                    join(Some(left), Some(right))
+                }),
+                "leftJoinStream" => {
+                    stream().left_join_stream(other, windows, joined, |_, left, right| {
+                        join(Some(left), right)
+                    })
+                }
+                _ => stream()
+                    .outer_join_stream(other, windows, joined, |_, left, right| join(left, right)),
             })
         }
         "process" => {
             let store = Store::new(a[1], Str, Str);
             builder.add_store(&store);
-            let clock = if a[2] == "wall" { Clock::WallTime } else { Clock::StreamTime };
+            let clock = if a[2] == "wall" {
+                Clock::WallTime
+            } else {
+                Clock::StreamTime
+            };
             let interval = ms(a[3]);
-            Part::Stream(stream().process(&[a[1]], move || Sums { store: store.clone(), clock, interval }))
+            Part::Stream(stream().process(&[a[1]], move || Sums {
+                store: store.clone(),
+                clock,
+                interval,
+            }))
         }
         other => panic!("no statement {other}"),
     };

@@ -7,7 +7,9 @@ pub(super) const TABLES: [&str; 2] = ["t0", "t1"];
 /// These two are complete before the first record of a stream, so that a lookup has one right result.
 pub(super) const DIMENSION: &str = "dimension";
 pub(super) const GLOBAL: &str = "global";
-pub(super) const TOPICS: [&str; 6] = [STREAMS[0], STREAMS[1], TABLES[0], TABLES[1], DIMENSION, GLOBAL];
+pub(super) const TOPICS: [&str; 6] = [
+    STREAMS[0], STREAMS[1], TABLES[0], TABLES[1], DIMENSION, GLOBAL,
+];
 
 /// Values are below this.
 pub(super) const VALUES: i64 = 1000;
@@ -61,22 +63,35 @@ impl Inputs {
         let topics = [STREAMS, TABLES].concat();
         let round = |_| {
             let (history, live) = (random.pick(&[20, 300, 600]), random.pick(&[0, 60]));
-            let mut round = Round { history: std::mem::take(&mut lookups), live: Vec::new() };
+            let mut round = Round {
+                history: std::mem::take(&mut lookups),
+                live: Vec::new(),
+            };
             round.history.extend(records(random, &topics, history, 600));
             round.live = records(random, &topics, live, 50);
             round
         };
-        Self { rounds: (0..3).map(round).collect() }
+        Self {
+            rounds: (0..3).map(round).collect(),
+        }
     }
 
     pub(super) fn of(&self, topic: &str) -> impl Iterator<Item = &Input> {
-        let all = self.rounds.iter().flat_map(|round| round.history.iter().chain(&round.live));
+        let all = self
+            .rounds
+            .iter()
+            .flat_map(|round| round.history.iter().chain(&round.live));
         all.filter(move |input| input.topic == topic)
     }
 
     /// The last value of each key that was not deleted.
     pub(super) fn table(&self, topic: &str) -> BTreeMap<String, i64> {
-        let last: BTreeMap<_, _> = self.of(topic).map(|input| (input.key.clone(), input.value)).collect();
-        last.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+        let last: BTreeMap<_, _> = self
+            .of(topic)
+            .map(|input| (input.key.clone(), input.value))
+            .collect();
+        last.into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect()
     }
 }

@@ -11,7 +11,9 @@ use mainstem_streams::{Config, Health};
 use std::{iter::repeat_n, time::Duration};
 
 async fn send(place: &Place, count: usize) {
-    place.send("in", repeat_n(("k".to_owned(), "x".to_owned()), count)).await;
+    place
+        .send("in", repeat_n(("k".to_owned(), "x".to_owned()), count))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -19,22 +21,39 @@ async fn an_instance_without_a_session_does_not_turn_counts_back() {
     let place = place(1).await;
     let (proxy, config) = place.behind_proxy();
     let never = Some(Duration::from_secs(3600));
-    let old =
-        start(&count(), Config { session_timeout: SHORT_SESSION, commit_interval: never, ..config }, &[])
-            .await;
+    let old = start(
+        &count(),
+        Config {
+            session_timeout: SHORT_SESSION,
+            commit_interval: never,
+            ..config
+        },
+        &[],
+    )
+    .await;
     // The producer of the old instance knows its topics after this.
     send(&place, 1).await;
-    wait_for("a record", || (metric(&old, "process_total") >= 1).then_some(())).await;
+    wait_for("a record", || {
+        (metric(&old, "process_total") >= 1).then_some(())
+    })
+    .await;
     old.pause();
-    place.read_until("out", |counts| last(counts, "k") == Some("1")).await;
+    place
+        .read_until("out", |counts| last(counts, "k") == Some("1"))
+        .await;
     old.resume();
     send(&place, 10).await;
-    wait_for("ten more", || (metric(&old, "process_total") >= 11).then_some(())).await;
+    wait_for("ten more", || {
+        (metric(&old, "process_total") >= 11).then_some(())
+    })
+    .await;
 
     proxy.freeze();
     let new = start(&count(), place.config("app"), &[]).await;
     send(&place, 1000).await;
-    place.read_until("out", |counts| last(counts, "k") == Some("1011")).await;
+    place
+        .read_until("out", |counts| last(counts, "k") == Some("1011"))
+        .await;
     becomes(&old, Health::Unavailable).await;
     assert_eq!(old.active_tasks(), []);
     // A pause commits at once.
@@ -45,10 +64,21 @@ async fn an_instance_without_a_session_does_not_turn_counts_back() {
     let counted = metric(&old, "process_total");
     old.resume();
     send(&place, 1).await;
-    wait_for("the last record", || (metric(&old, "process_total") > counted).then_some(())).await;
+    wait_for("the last record", || {
+        (metric(&old, "process_total") > counted).then_some(())
+    })
+    .await;
     old.stop().await.unwrap();
-    let counts: Vec<u32> = place.read("out").await.iter().map(|(_, count)| count.parse().unwrap()).collect();
-    assert!(counts.is_sorted() && counts.last() >= Some(&1012), "{counts:?}");
+    let counts: Vec<u32> = place
+        .read("out")
+        .await
+        .iter()
+        .map(|(_, count)| count.parse().unwrap())
+        .collect();
+    assert!(
+        counts.is_sorted() && counts.last() >= Some(&1012),
+        "{counts:?}"
+    );
 }
 
 struct Nothing;
@@ -71,12 +101,29 @@ impl Protocol for Nothing {
 async fn a_producer_holds_records_back_without_a_session() {
     let place = place(1).await;
     let mut member = Member::join(&place.cluster, group::Config::new("group"), Nothing);
-    let producer =
-        Producer::new(&place.cluster, producer::Config { linger: Duration::ZERO, ..Default::default() });
+    let producer = Producer::new(
+        &place.cluster,
+        producer::Config {
+            linger: Duration::ZERO,
+            ..Default::default()
+        },
+    );
     producer.send_only_during(member.session());
-    let held = producer.send(Record { topic: "out", key: Some(b"held"), ..Record::default() }).await.unwrap();
-    place.send("out", [("free".to_owned(), String::new())]).await;
+    let held = producer
+        .send(Record {
+            topic: "out",
+            key: Some(b"held"),
+            ..Record::default()
+        })
+        .await
+        .unwrap();
+    place
+        .send("out", [("free".to_owned(), String::new())])
+        .await;
     assert!(matches!(member.next().await, Event::Joined { .. }));
-    let delivered = tokio::time::timeout(LIMIT, held.wait()).await.unwrap().unwrap();
+    let delivered = tokio::time::timeout(LIMIT, held.wait())
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(delivered.offset, Some(1));
 }

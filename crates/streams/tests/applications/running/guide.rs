@@ -20,7 +20,10 @@ fn serve(_: impl Fn() -> bool) {}
 
 fn with_settings(config: Config) -> Outcome {
     let mut settings = Settings::new(config);
-    settings.apply([("num.standby.replicas", "1"), ("session.timeout.ms", "10000")])?;
+    settings.apply([
+        ("num.standby.replicas", "1"),
+        ("session.timeout.ms", "10000"),
+    ])?;
     settings.stop_timeout(Duration::from_secs(8));
     settings.on_health_change(|old, new| eprintln!("{old} -> {new}"));
     settings.on_restore(|event| eprintln!("{event:?}"));
@@ -29,9 +32,20 @@ fn with_settings(config: Config) -> Outcome {
 
 #[test]
 fn the_lines_of_the_page_are_compiled() {
-    let lines = |text: &str| text.lines().flat_map(|line| [line.trim(), "\n"]).collect::<String>();
+    let lines = |text: &str| {
+        text.lines()
+            .flat_map(|line| [line.trim(), "\n"])
+            .collect::<String>()
+    };
     let page = include_str!("../../../../../docs/streams/operating.md");
-    for block in page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next()) {
-        assert!(lines(include_str!("guide.rs")).contains(&lines(block)), "not compiled:\n{block}");
+    for block in page
+        .split("```rust\n")
+        .skip(1)
+        .filter_map(|rest| rest.split("```").next())
+    {
+        assert!(
+            lines(include_str!("guide.rs")).contains(&lines(block)),
+            "not compiled:\n{block}"
+        );
     }
 }

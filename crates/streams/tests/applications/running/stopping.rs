@@ -3,7 +3,8 @@
 use super::{copy, count, keys, metric, place, send_at, settings, start};
 use crate::{LIMIT, last, table, wait_for};
 use mainstem_streams::{
-    Application, BoxError, Concurrency, Config, Health, State, prelude::*, serde::Str, shutdown_signal,
+    Application, BoxError, Concurrency, Config, Health, State, prelude::*, serde::Str,
+    shutdown_signal,
 };
 use std::{
     env,
@@ -28,23 +29,38 @@ async fn a_slow_function_holds_back_neither_results_nor_the_stop() {
         std::thread::sleep(Duration::from_millis(20));
         value.clone()
     };
-    builder.stream("in", Consumed::with(Str, Str)).map_values(slow).to("out", Produced::with(Str, Str));
+    builder
+        .stream("in", Consumed::with(Str, Str))
+        .map_values(slow)
+        .to("out", Produced::with(Str, Str));
     let application = start(&builder.build().unwrap(), place.config("app"), &[]).await;
     place.read_until("out", |records| !records.is_empty()).await;
     let handle = application.handle();
-    let (stopped, before) = tokio::join!(biased; application.stop(), async { calls.load(Ordering::Relaxed) });
+    let (stopped, before) =
+        tokio::join!(biased; application.stop(), async { calls.load(Ordering::Relaxed) });
     stopped.unwrap();
     let after = calls.load(Ordering::Relaxed);
-    assert!(before < 1000 && after <= before + 1, "{before} calls before the stop, and {after} in all");
-    assert_eq!((place.read("out").await.len(), handle.health()), (after, Health::Stopped));
+    assert!(
+        before < 1000 && after <= before + 1,
+        "{before} calls before the stop, and {after} in all"
+    );
+    assert_eq!(
+        (place.read("out").await.len(), handle.health()),
+        (after, Health::Stopped)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stop_keeps_the_results_of_calls_in_the_order_of_time() {
     let place = place(3).await;
     let now = i64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
-    let records =
-        (0..60_i64).map(|number| (Some(format!("k{number}")), format!("{number:02}"), now + number));
+    let records = (0..60_i64).map(|number| {
+        (
+            Some(format!("k{number}")),
+            format!("{number:02}"),
+            now + number,
+        )
+    });
     send_at(&place, "in", records).await;
     let results = Arc::new(AtomicUsize::new(0));
     let (builder, counted) = (StreamsBuilder::new(), Arc::clone(&results));
@@ -61,10 +77,16 @@ async fn a_stop_keeps_the_results_of_calls_in_the_order_of_time() {
         })
         .group_by(|_, _| "all".to_owned(), Grouped::with(Str, Str))
         .count(Materialized::named("counts"));
-    let config = Config { commit_interval: NEVER, ..place.config("app") };
+    let config = Config {
+        commit_interval: NEVER,
+        ..place.config("app")
+    };
     let topic = format!("{}-counts-repartition", config.application_id);
     let application = start(&builder.build().unwrap(), config, &[]).await;
-    wait_for("results", || (results.load(Ordering::Relaxed) > 1).then_some(())).await;
+    wait_for("results", || {
+        (results.load(Ordering::Relaxed) > 1).then_some(())
+    })
+    .await;
     application.stop().await.unwrap();
     let sent = place.read(&topic).await;
     assert!(!sent.is_empty() && sent.is_sorted(), "{sent:?}");
@@ -74,10 +96,16 @@ async fn a_stop_keeps_the_results_of_calls_in_the_order_of_time() {
 async fn a_stop_that_cannot_commit_ends_and_says_so() {
     let place = place(1).await;
     let (proxy, config) = place.behind_proxy();
-    let config = Config { commit_interval: NEVER, ..config };
+    let config = Config {
+        commit_interval: NEVER,
+        ..config
+    };
     let application = Application::start(&count(), config).await.unwrap();
     place.send("in", keys(1)).await;
-    wait_for("the record", || (metric(&application, "process_total") == 1).then_some(())).await;
+    wait_for("the record", || {
+        (metric(&application, "process_total") == 1).then_some(())
+    })
+    .await;
     proxy.freeze();
     let error = application.handle().stop().await.unwrap_err().to_string();
     assert!(error.contains("not committed within 2s"), "{error}");
@@ -103,12 +131,21 @@ async fn changes_are_committed_when_they_fill_their_share_of_the_memory() {
     let state = State::on_disk(folder.path(), 8 << 20).unwrap();
     let application = start(
         &builder.build().unwrap(),
-        Config { state, commit_interval: NEVER, ..place.config("app") },
+        Config {
+            state,
+            commit_interval: NEVER,
+            ..place.config("app")
+        },
         &[],
     )
     .await;
-    place.read_until("out", |records| table(records).len() >= 100).await;
-    wait_for("several commits", || (metric(&application, "commit_total") >= 2).then_some(())).await;
+    place
+        .read_until("out", |records| table(records).len() >= 100)
+        .await;
+    wait_for("several commits", || {
+        (metric(&application, "commit_total") >= 2).then_some(())
+    })
+    .await;
     application.stop().await.unwrap();
 }
 
@@ -120,17 +157,35 @@ async fn sigterm_commits_and_leaves_the_group() {
     let place = place(1).await;
     place.send("in", keys(1)).await;
     let mut program = Command::new(env::current_exe().unwrap());
-    program.args(["--exact", "running::stopping::runs_until_a_signal", "--ignored", "--nocapture"]);
-    let mut child = program.env(ADDRESS, &place.address).stdout(Stdio::null()).spawn().unwrap();
+    program.args([
+        "--exact",
+        "running::stopping::runs_until_a_signal",
+        "--ignored",
+        "--nocapture",
+    ]);
+    let mut child = program
+        .env(ADDRESS, &place.address)
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
     place.read_until("out", |records| !records.is_empty()).await;
     assert!(
-        Command::new("sh").arg("-c").arg(format!("kill -TERM {}", child.id())).status().unwrap().success()
+        Command::new("sh")
+            .arg("-c")
+            .arg(format!("kill -TERM {}", child.id()))
+            .status()
+            .unwrap()
+            .success()
     );
     assert!(child.wait().unwrap().success());
 
     let next = start(&copy(), place.config("app"), &[]).await;
-    place.send("in", [("next".to_owned(), "x".to_owned())]).await;
-    let records = place.read_until("out", |records| last(records, "next").is_some()).await;
+    place
+        .send("in", [("next".to_owned(), "x".to_owned())])
+        .await;
+    let records = place
+        .read_until("out", |records| last(records, "next").is_some())
+        .await;
     assert_eq!(records.iter().filter(|(key, _)| key == "k0").count(), 1);
     next.stop().await.unwrap();
 }
@@ -138,7 +193,9 @@ async fn sigterm_commits_and_leaves_the_group() {
 #[tokio::test]
 #[ignore = "another test starts it: cargo test -p mainstem-streams --test applications"]
 async fn runs_until_a_signal() {
-    let Ok(address) = env::var(ADDRESS) else { return };
+    let Ok(address) = env::var(ADDRESS) else {
+        return;
+    };
     // It listens before the first result can come, and ends by itself if the other test has died.
     let signal = tokio::spawn(tokio::time::timeout(LIMIT, shutdown_signal()));
     let config = Config {
@@ -146,6 +203,8 @@ async fn runs_until_a_signal() {
         session_timeout: LIMIT * 2,
         ..Config::new("app", &address).unwrap()
     };
-    let application = Application::start_with(&copy(), settings(config, &[])).await.unwrap();
+    let application = Application::start_with(&copy(), settings(config, &[]))
+        .await
+        .unwrap();
     application.run_until(signal).await.unwrap();
 }

@@ -9,15 +9,25 @@ const MAX_PROFILES: usize = 8;
 
 /// Returns the first source that is configured. `None` if requests are anonymous.
 pub(super) fn resolve(config: &Config, variable: Environment<'_>) -> Result<Option<Source>> {
-    let providers =
-        if config.providers.is_empty() { &[Provider::DefaultChain][..] } else { &config.providers };
-    let signing = providers.split(|provider| *provider == Provider::Anonymous).next().unwrap_or_default();
+    let providers = if config.providers.is_empty() {
+        &[Provider::DefaultChain][..]
+    } else {
+        &config.providers
+    };
+    let signing = providers
+        .split(|provider| *provider == Provider::Anonymous)
+        .next()
+        .unwrap_or_default();
     match (Chain { config, variable }.first(signing)?, &config.role) {
         (Some(source), Some(role)) => Ok(Some(Source::AssumedRole(Box::new(source), role.clone()))),
         (Some(source), None) => Ok(Some(source)),
         (None, None) if signing.len() < providers.len() => Ok(None),
         (None, _) => Err(Error::refused(
-            providers.iter().map(|provider| absence(*provider)).collect::<Vec<_>>().join("; "),
+            providers
+                .iter()
+                .map(|provider| absence(*provider))
+                .collect::<Vec<_>>()
+                .join("; "),
         )),
     }
 }
@@ -46,22 +56,37 @@ struct Chain<'a> {
 
 impl Chain<'_> {
     fn first(&self, providers: &[Provider]) -> Result<Option<Source>> {
-        providers.iter().find_map(|provider| self.find(*provider).transpose()).transpose()
+        providers
+            .iter()
+            .find_map(|provider| self.find(*provider).transpose())
+            .transpose()
     }
 
     fn find(&self, provider: Provider) -> Result<Option<Source>> {
         let variable = self.variable;
         Ok(match provider {
             Provider::DefaultChain => {
-                let is_aws = self.config.connection.is_in(&[".amazonaws.com", ".amazonaws.com.cn"]);
-                let instance = || self.instance().filter(|_| is_aws || variable(INSTANCE_ENDPOINT).is_some());
-                self.first(&[Provider::Keys, Provider::WebIdentity, Provider::Container])?.or_else(instance)
+                let is_aws = self
+                    .config
+                    .connection
+                    .is_in(&[".amazonaws.com", ".amazonaws.com.cn"]);
+                let instance = || {
+                    self.instance()
+                        .filter(|_| is_aws || variable(INSTANCE_ENDPOINT).is_some())
+                };
+                self.first(&[Provider::Keys, Provider::WebIdentity, Provider::Container])?
+                    .or_else(instance)
             }
             Provider::Keys if self.config.keys[0].is_some() => keys(self.config.keys.clone()),
             Provider::Keys => self.first(&[Provider::Environment, Provider::Profile])?,
-            Provider::Environment => {
-                keys(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"].map(variable))
-            }
+            Provider::Environment => keys(
+                [
+                    "AWS_ACCESS_KEY_ID",
+                    "AWS_SECRET_ACCESS_KEY",
+                    "AWS_SESSION_TOKEN",
+                ]
+                .map(variable),
+            ),
             Provider::Profile => self.profile(
                 &Profiles::read(variable),
                 variable("AWS_PROFILE").as_deref().unwrap_or("default"),
@@ -70,8 +95,11 @@ impl Chain<'_> {
             Provider::WebIdentity => variable("AWS_WEB_IDENTITY_TOKEN_FILE")
                 .zip(variable("AWS_ROLE_ARN"))
                 .map(|(token_file, arn)| {
-                    let role =
-                        Role { arn, session_name: variable("AWS_ROLE_SESSION_NAME"), external_id: None };
+                    let role = Role {
+                        arn,
+                        session_name: variable("AWS_ROLE_SESSION_NAME"),
+                        external_id: None,
+                    };
                     Source::WebIdentity { token_file, role }
                 }),
             Provider::Container => self.container(),
@@ -100,8 +128,11 @@ impl Chain<'_> {
         } else {
             "http://169.254.169.254"
         };
-        let url =
-            (self.variable)(INSTANCE_ENDPOINT).as_deref().unwrap_or(default).trim_end_matches('/').to_owned();
+        let url = (self.variable)(INSTANCE_ENDPOINT)
+            .as_deref()
+            .unwrap_or(default)
+            .trim_end_matches('/')
+            .to_owned();
         (!is("AWS_EC2_METADATA_DISABLED", "true")).then_some(Source::Instance { url })
     }
 
@@ -109,29 +140,49 @@ impl Chain<'_> {
         let get = |key: &str| profiles.get(name, key);
         let refused = |reason: &str| Error::refused(format!("the AWS profile `{name}` {reason}"));
         if name != "default" && !profiles.has(name) {
-            return Err(refused("is neither in ~/.aws/credentials nor in ~/.aws/config"));
+            return Err(refused(
+                "is neither in ~/.aws/credentials nor in ~/.aws/config",
+            ));
         }
-        if let Some(keys) = keys(["aws_access_key_id", "aws_secret_access_key", "aws_session_token"].map(get))
-        {
+        if let Some(keys) = keys(
+            [
+                "aws_access_key_id",
+                "aws_secret_access_key",
+                "aws_session_token",
+            ]
+            .map(get),
+        ) {
             // A profile can be its own source.
-            let role = role(&get).filter(|_| depth == 0 && get("source_profile").as_deref() == Some(name));
+            let role =
+                role(&get).filter(|_| depth == 0 && get("source_profile").as_deref() == Some(name));
             return Ok(Some(match role {
                 Some(role) => Source::AssumedRole(Box::new(keys), role),
                 None => keys,
             }));
         }
-        if let Some(key) = ["credential_process", "sso_session", "sso_start_url", "mfa_serial"]
-            .iter()
-            .find(|key| get(key).is_some())
+        if let Some(key) = [
+            "credential_process",
+            "sso_session",
+            "sso_start_url",
+            "mfa_serial",
+        ]
+        .iter()
+        .find(|key| get(key).is_some())
         {
-            return Err(refused(&format!("has `{key}`, which is not supported; give keys or a role")));
+            return Err(refused(&format!(
+                "has `{key}`, which is not supported; give keys or a role"
+            )));
         }
-        let Some(role) = role(&get) else { return Ok(None) };
+        let Some(role) = role(&get) else {
+            return Ok(None);
+        };
         if let Some(token_file) = get("web_identity_token_file") {
             return Ok(Some(Source::WebIdentity { token_file, role }));
         }
         let source = match (get("source_profile"), get("credential_source").as_deref()) {
-            (Some(source), _) if depth < MAX_PROFILES => self.profile(profiles, &source, depth + 1)?,
+            (Some(source), _) if depth < MAX_PROFILES => {
+                self.profile(profiles, &source, depth + 1)?
+            }
             (_, Some("Environment")) => self.find(Provider::Environment)?,
             (_, Some("EcsContainer")) => self.container(),
             (_, Some("Ec2InstanceMetadata")) => self.instance(),
@@ -153,7 +204,11 @@ fn role(profile: &dyn Fn(&str) -> Option<String>) -> Option<Role> {
 }
 
 fn keys([id, secret, token]: [Option<String>; 3]) -> Option<Source> {
-    Some(Source::Keys { id: id?, secret: secret?, token })
+    Some(Source::Keys {
+        id: id?,
+        secret: secret?,
+        token,
+    })
 }
 
 #[cfg(test)]
@@ -170,7 +225,12 @@ mod tests {
     }
 
     fn found(config: &Config, variables: &[(&str, &str)]) -> Result<String> {
-        let variable = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
+        let variable = |name: &str| {
+            variables
+                .iter()
+                .find(|it| it.0 == name)
+                .map(|it| it.1.to_owned())
+        };
         Ok(describe(&resolve(config, &variable)?.unwrap()))
     }
 
@@ -196,10 +256,22 @@ mod tests {
             ("AWS_ACCESS_KEY_ID", "c"),
             ("AWS_SECRET_ACCESS_KEY", "d"),
         ];
-        for (count, expected) in [(2, "machine"), (3, "container"), (5, "pod"), (6, "ef"), (8, "cd")] {
-            assert_eq!(found(&Config::default(), &variables[..count]).unwrap(), expected);
+        for (count, expected) in [
+            (2, "machine"),
+            (3, "container"),
+            (5, "pod"),
+            (6, "ef"),
+            (8, "cd"),
+        ] {
+            assert_eq!(
+                found(&Config::default(), &variables[..count]).unwrap(),
+                expected
+            );
         }
-        let given = Config { keys: [Some("a".to_owned()), Some("b".to_owned()), None], ..Config::default() };
+        let given = Config {
+            keys: [Some("a".to_owned()), Some("b".to_owned()), None],
+            ..Config::default()
+        };
         assert_eq!(found(&given, &variables).unwrap(), "ab");
     }
 
@@ -209,7 +281,10 @@ mod tests {
         let profile = |name| {
             found(
                 &Config::default(),
-                &[("AWS_CONFIG_FILE", file.path().to_str().unwrap()), ("AWS_PROFILE", name)],
+                &[
+                    ("AWS_CONFIG_FILE", file.path().to_str().unwrap()),
+                    ("AWS_PROFILE", name),
+                ],
             )
         };
         assert_eq!(profile("two").unwrap(), "ef as 1 as 2");
@@ -228,9 +303,10 @@ mod tests {
         assert!(found(&config, &[]).is_err());
         config.providers.clear();
         assert!(found(&config, &[("AWS_EC2_METADATA_DISABLED", "true")]).is_err());
-        for (endpoint, is_used) in
-            [("https://s3.amazonaws.com", true), ("https://s3.amazonaws.com.invalid", false)]
-        {
+        for (endpoint, is_used) in [
+            ("https://s3.amazonaws.com", true),
+            ("https://s3.amazonaws.com.invalid", false),
+        ] {
             config.connection.endpoint = Some(endpoint.to_owned());
             assert_eq!(found(&config, &[]).is_ok(), is_used);
         }

@@ -36,8 +36,17 @@ impl Signer {
         body: &'a str,
     ) -> Pending<'a, Result<Vec<(String, String)>>> {
         Box::pin(async move {
-            let caller = self.login.get_credential().await.map_err(|error| Error::of_library(&error))?;
-            sign(&AwsAuthorizer::new(&caller, &self.service, &self.region), method, url, body)
+            let caller = self
+                .login
+                .get_credential()
+                .await
+                .map_err(|error| Error::of_library(&error))?;
+            sign(
+                &AwsAuthorizer::new(&caller, &self.service, &self.region),
+                method,
+                url,
+                body,
+            )
         })
     }
 }

@@ -20,10 +20,23 @@ use transport::{
 type Credentials = AccessToken<Arc<AwsCredential>>;
 
 pub(super) enum Source {
-    Keys { id: String, secret: String, token: Option<String> },
-    WebIdentity { token_file: String, role: Role },
-    Container { url: String, token: Option<String>, token_file: Option<String> },
-    Instance { url: String },
+    Keys {
+        id: String,
+        secret: String,
+        token: Option<String>,
+    },
+    WebIdentity {
+        token_file: String,
+        role: Role,
+    },
+    Container {
+        url: String,
+        token: Option<String>,
+        token_file: Option<String>,
+    },
+    Instance {
+        url: String,
+    },
     AssumedRole(Box<Source>, Role),
 }
 
@@ -52,9 +65,10 @@ impl Login {
         let sts_url = named.unwrap_or_else(regional);
         // The signature names the region of the service, which need not be that of the bucket.
         let sts_region = match sts_url.split_once(".amazonaws.com") {
-            Some((host, _)) => {
-                host.trim_end_matches(".vpce").rsplit_once('.').map_or("us-east-1", |(_, region)| region)
-            }
+            Some((host, _)) => host
+                .trim_end_matches(".vpce")
+                .rsplit_once('.')
+                .map_or("us-east-1", |(_, region)| region),
             None => region,
         };
         Self {
@@ -77,7 +91,10 @@ impl Login {
                     let token = read_file(token_file)?;
                     self.assume(
                         role,
-                        vec![("Action", "AssumeRoleWithWebIdentity"), ("WebIdentityToken", &token)],
+                        vec![
+                            ("Action", "AssumeRoleWithWebIdentity"),
+                            ("WebIdentityToken", &token),
+                        ],
                         None,
                     )
                     .await
@@ -88,10 +105,17 @@ impl Login {
                     fields.extend(role.external_id.as_deref().map(|id| ("ExternalId", id)));
                     self.assume(role, fields, Some(&caller)).await
                 }
-                Source::Container { url, token, token_file } => {
+                Source::Container {
+                    url,
+                    token,
+                    token_file,
+                } => {
                     let mut request = request(&local_client(), Method::GET, url)?;
-                    if let Some(token) =
-                        token_file.as_deref().map(read_file).transpose()?.or_else(|| token.clone())
+                    if let Some(token) = token_file
+                        .as_deref()
+                        .map(read_file)
+                        .transpose()?
+                        .or_else(|| token.clone())
                     {
                         request = request.header("Authorization", &token);
                     }
@@ -100,9 +124,9 @@ impl Login {
                         .and_then(|text| from_json(&text))
                         .map_err(|error| error.within("cannot get the role of the container"))
                 }
-                Source::Instance { url } => instance(url)
-                    .await
-                    .map_err(|error| error.within("there are no keys, and the machine gives no role")),
+                Source::Instance { url } => instance(url).await.map_err(|error| {
+                    error.within("there are no keys, and the machine gives no role")
+                }),
             }
         })
     }
@@ -114,16 +138,26 @@ impl Login {
         caller: Option<&AwsCredential>,
     ) -> Result<Credentials> {
         let session = role.session_name.as_deref().unwrap_or("mainstem");
-        fields.extend([("Version", "2011-06-15"), ("RoleArn", &role.arn), ("RoleSessionName", session)]);
+        fields.extend([
+            ("Version", "2011-06-15"),
+            ("RoleArn", &role.arn),
+            ("RoleSessionName", session),
+        ]);
         let mut request = request(&self.client, Method::POST, &self.sts_url)?.form(&fields);
         if let Some(caller) = caller {
             let authorizer = AwsAuthorizer::new(caller, "sts", &self.sts_region);
-            for (name, value) in sign(&authorizer, Method::POST, &self.sts_url, &form_encode(&fields))? {
+            for (name, value) in sign(
+                &authorizer,
+                Method::POST,
+                &self.sts_url,
+                &form_encode(&fields),
+            )? {
                 request = request.header(&name, &value);
             }
         }
         let read = |xml: String| {
-            let parts = ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| element(&xml, name));
+            let parts =
+                ["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| element(&xml, name));
             credentials(parts, expiry_ms(element(&xml, "Expiration"))?)
         };
         send(request)
@@ -142,12 +176,21 @@ pub(super) fn sign(
 ) -> Result<Vec<(String, String)>> {
     let mut request = HttpRequest::new(body.to_owned().into());
     *request.method_mut() = method;
-    *request.uri_mut() = url.parse().map_err(|_| Error::refused(format!("`{url}` is no URL")))?;
-    authorizer.try_authorize(&mut request, None).map_err(|error| Error::of_library(&error))?;
+    *request.uri_mut() = url
+        .parse()
+        .map_err(|_| Error::refused(format!("`{url}` is no URL")))?;
+    authorizer
+        .try_authorize(&mut request, None)
+        .map_err(|error| Error::of_library(&error))?;
     Ok(request
         .headers()
         .iter()
-        .map(|(name, value)| (name.to_string(), value.to_str().unwrap_or_default().to_owned()))
+        .map(|(name, value)| {
+            (
+                name.to_string(),
+                value.to_str().unwrap_or_default().to_owned(),
+            )
+        })
         .collect())
 }
 
@@ -165,11 +208,9 @@ async fn instance(url: &str) -> Result<Credentials> {
             Method::GET,
             &format!("{url}/latest/meta-data/iam/security-credentials/{role}"),
         )?;
-        Ok::<_, Error>(
-            token
-                .iter()
-                .fold(request, |request, token| request.header("X-aws-ec2-metadata-token", token.trim())),
-        )
+        Ok::<_, Error>(token.iter().fold(request, |request, token| {
+            request.header("X-aws-ec2-metadata-token", token.trim())
+        }))
     };
     let roles = send(get("")?).await?;
     from_json(&send(get(roles.lines().next().unwrap_or_default())?).await?)
@@ -187,7 +228,9 @@ fn credentials([id, secret, token]: [Option<&str>; 3], expires_ms: i64) -> Resul
     let credential = AwsCredential {
         key_id: header_text("AccessKeyId", id)?,
         secret_key: header_text("SecretAccessKey", secret)?,
-        token: token.map(|token| header_text("SessionToken", Some(token))).transpose()?,
+        token: token
+            .map(|token| header_text("SessionToken", Some(token)))
+            .transpose()?,
     };
     Ok(AccessToken::until(Arc::new(credential), expires_ms))
 }
@@ -200,7 +243,12 @@ impl CredentialProvider for Login {
         'a: 'b,
         Self: 'b,
     {
-        Box::pin(async { self.cache.get(self.fetch(&self.source)).await.map_err(Error::into_library) })
+        Box::pin(async {
+            self.cache
+                .get(self.fetch(&self.source))
+                .await
+                .map_err(Error::into_library)
+        })
     }
 }
 

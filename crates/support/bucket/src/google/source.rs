@@ -43,9 +43,7 @@ pub(super) enum Source {
         url: String,
     },
     /// The service account of a machine, or of a pod with workload identity.
-    Metadata {
-        host: String,
-    },
+    Metadata { host: String },
 }
 
 impl Source {
@@ -100,19 +98,28 @@ impl Source {
             }
         };
         Ok(match field("service_account_impersonation_url") {
-            Ok(url) => {
-                Self::Impersonation { caller: Box::new(source), delegates: file["delegates"].clone(), url }
-            }
+            Ok(url) => Self::Impersonation {
+                caller: Box::new(source),
+                delegates: file["delegates"].clone(),
+                url,
+            },
             Err(_) => source,
         })
     }
 
     pub(super) fn urls(&self) -> Vec<String> {
         match self {
-            Self::ServiceAccount { token_url, .. } | Self::User { token_url, .. } => vec![token_url.clone()],
-            Self::Federation { token_url, subject, .. } => {
-                subject["url"].as_str().into_iter().chain([token_url.as_str()]).map(str::to_owned).collect()
+            Self::ServiceAccount { token_url, .. } | Self::User { token_url, .. } => {
+                vec![token_url.clone()]
             }
+            Self::Federation {
+                token_url, subject, ..
+            } => subject["url"]
+                .as_str()
+                .into_iter()
+                .chain([token_url.as_str()])
+                .map(str::to_owned)
+                .collect(),
             Self::Impersonation { caller, url, .. } => [caller.urls(), vec![url.clone()]].concat(),
             Self::Metadata { .. } => Vec::new(),
         }
@@ -158,7 +165,11 @@ impl Source {
     async fn token_request(&self, client: &Client, scopes: &str) -> Result<Request> {
         let post = |url: &str| request(client, Method::POST, url);
         Ok(match self {
-            Self::ServiceAccount { email, key, token_url } => {
+            Self::ServiceAccount {
+                email,
+                key,
+                token_url,
+            } => {
                 let claims = serde_json::json!({"iss": email, "scope": scopes, "aud": token_url});
                 let assertion = key.sign(claims, ASSERTION_LIFETIME).map_err(bad_key)?;
                 post(token_url)?.form(&[
@@ -166,29 +177,51 @@ impl Source {
                     ("assertion", &assertion),
                 ])
             }
-            Self::User { client_id, client_secret, refresh_token, token_url } => post(token_url)?.form(&[
+            Self::User {
+                client_id,
+                client_secret,
+                refresh_token,
+                token_url,
+            } => post(token_url)?.form(&[
                 ("grant_type", "refresh_token"),
                 ("client_id", client_id),
                 ("client_secret", client_secret),
                 ("refresh_token", refresh_token),
             ]),
-            Self::Federation { audience, token_type, subject, token_url } => {
+            Self::Federation {
+                audience,
+                token_type,
+                subject,
+                token_url,
+            } => {
                 let token = subject_token(subject)
                     .await
                     .map_err(|error| error.within("cannot use the `credential_source`"))?;
                 post(token_url)?.form(&[
-                    ("grant_type", "urn:ietf:params:oauth:grant-type:token-exchange"),
+                    (
+                        "grant_type",
+                        "urn:ietf:params:oauth:grant-type:token-exchange",
+                    ),
                     ("audience", audience),
                     ("scope", scopes),
-                    ("requested_token_type", "urn:ietf:params:oauth:token-type:access_token"),
+                    (
+                        "requested_token_type",
+                        "urn:ietf:params:oauth:token-type:access_token",
+                    ),
                     ("subject_token", &token),
                     ("subject_token_type", token_type),
                 ])
             }
-            Self::Impersonation { caller, delegates, url } => {
+            Self::Impersonation {
+                caller,
+                delegates,
+                url,
+            } => {
                 let token = caller.fetch(client, IMPERSONATION_SCOPE).await?.value;
                 let body = serde_json::json!({"delegates": delegates, "scope": scopes.split(' ').collect::<Vec<_>>(), "lifetime": "3600s"});
-                post(url)?.header("Authorization", &format!("Bearer {token}")).json(body.to_string())
+                post(url)?
+                    .header("Authorization", &format!("Bearer {token}"))
+                    .json(body.to_string())
             }
             Self::Metadata { host } => {
                 let scopes = percent_encode(&scopes.replace(' ', ","));
@@ -202,10 +235,12 @@ impl Source {
 
     fn explain(&self, error: Error) -> Error {
         match self {
-            Self::Metadata { .. } => {
-                error.within("there is no file of credentials, and the machine gives no service account")
+            Self::Metadata { .. } => error.within(
+                "there is no file of credentials, and the machine gives no service account",
+            ),
+            _ if error.kind == ErrorKind::Unavailable => {
+                error.within("Google's login is unavailable")
             }
-            _ if error.kind == ErrorKind::Unavailable => error.within("Google's login is unavailable"),
             Self::ServiceAccount { email, .. } => Error::refused(format!(
                 "it has a key of {email} that Google refuses: {error}; check the key and this machine's clock"
             )),
@@ -218,15 +253,20 @@ async fn subject_token(subject: &Value) -> Result<String> {
     let text = if let Some(path) = subject["file"].as_str() {
         read_file(path)?
     } else {
-        let mut request =
-            request(&local_client().with_proxy(), Method::GET, subject["url"].as_str().unwrap_or_default())?;
+        let mut request = request(
+            &local_client().with_proxy(),
+            Method::GET,
+            subject["url"].as_str().unwrap_or_default(),
+        )?;
         for (name, value) in subject["headers"].as_object().into_iter().flatten() {
             request = request.header(name, value.as_str().unwrap_or_default());
         }
         send(request).await?
     };
     match subject["format"]["subject_token_field_name"].as_str() {
-        Some(name) if subject["format"]["type"] == "json" => header_text(name, json(&text)[name].as_str()),
+        Some(name) if subject["format"]["type"] == "json" => {
+            header_text(name, json(&text)[name].as_str())
+        }
         _ => Ok(text),
     }
 }

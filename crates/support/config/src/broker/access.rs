@@ -4,7 +4,8 @@ use crate::{Scope, config};
 use std::time::Duration;
 
 /// The one authorizer that exists. Kafka has it under this name.
-pub(super) const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(super) const STANDARD_AUTHORIZER: &str =
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 config! {
     /// Access control with ACLs.
@@ -55,6 +56,8 @@ config! {
 impl DelegationTokenConfig {
     /// Returns the secret, if delegation tokens are turned on.
     pub fn secret(&self) -> Option<&str> {
-        self.delegation_token_secret_key.as_deref().filter(|secret| !secret.is_empty())
+        self.delegation_token_secret_key
+            .as_deref()
+            .filter(|secret| !secret.is_empty())
     }
 }

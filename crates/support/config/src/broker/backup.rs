@@ -28,25 +28,32 @@ config! {
 impl BackupConfig {
     /// Returns the earliest time to which a restore must be possible. Both are in milliseconds since 1970.
     pub fn retained_since_ms(&self, now_ms: i64) -> i64 {
-        now_ms
-            .saturating_sub(i64::try_from(self.mainstem_backup_retention_ms.as_millis()).unwrap_or(i64::MAX))
+        now_ms.saturating_sub(
+            i64::try_from(self.mainstem_backup_retention_ms.as_millis()).unwrap_or(i64::MAX),
+        )
     }
 }
 
 impl ServerConfig {
     /// Returns the settings of backups. They have a URL if backups are on. Each call parses them.
     pub fn backup(&self) -> BackupConfig {
-        let mut backup: BackupConfig = self.section(BackupConfig::has, BackupConfig::apply_unchecked);
-        let remote =
-            self.properties.get("mainstem.remote.url").filter(|_| self.properties.contains_key(INTERVAL));
+        let mut backup: BackupConfig =
+            self.section(BackupConfig::has, BackupConfig::apply_unchecked);
+        let remote = self
+            .properties
+            .get("mainstem.remote.url")
+            .filter(|_| self.properties.contains_key(INTERVAL));
         let urls = backup.mainstem_backup_url.iter().chain(remote);
-        backup.mainstem_backup_url = urls.map(|url| url.trim().to_owned()).find(|url| !url.is_empty());
+        backup.mainstem_backup_url = urls
+            .map(|url| url.trim().to_owned())
+            .find(|url| !url.is_empty());
         backup
     }
 
     /// Whoever has set an interval believes that there are backups.
     pub(super) fn check_backup(&self) -> Result<(), Error> {
-        match self.properties.contains_key(INTERVAL) && self.backup().mainstem_backup_url.is_none() {
+        match self.properties.contains_key(INTERVAL) && self.backup().mainstem_backup_url.is_none()
+        {
             true => Err(Error::conflict(
                 INTERVAL,
                 URL,

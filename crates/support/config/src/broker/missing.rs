@@ -30,7 +30,10 @@ impl ServerConfig {
         self.missing_security().or_else(|| {
             let refusals = Some(self.refusals()).filter(|refusals| !refusals.is_empty())?;
             let instead = "correct the server's settings, and start it again";
-            Some(MissingFeature { what: Refusals(refusals).to_string(), instead })
+            Some(MissingFeature {
+                what: Refusals(refusals).to_string(),
+                instead,
+            })
         })
     }
 
@@ -39,10 +42,13 @@ impl ServerConfig {
     pub fn other_controllers(&self, is_here: impl Fn(&str) -> bool) -> Option<MissingFeature> {
         // Kafka ignores these if `controller.quorum.voters` is set.
         let servers = &self.quorum.controller_quorum_bootstrap_servers;
-        if !self.node.process_roles.controller || !self.quorum.controller_quorum_voters.0.is_empty() {
+        if !self.node.process_roles.controller || !self.quorum.controller_quorum_voters.0.is_empty()
+        {
             return None;
         }
-        let other = servers.iter().find(|server| !self.is_own_controller(server, &is_here))?;
+        let other = servers
+            .iter()
+            .find(|server| !self.is_own_controller(server, &is_here))?;
         Some(MissingFeature {
             what: format!(
                 "`controller.quorum.bootstrap.servers` names {other}, which is another node, but this node was not formatted for a \
@@ -55,11 +61,14 @@ impl ServerConfig {
 
     /// Whether this is the address of this node's own controller.
     fn is_own_controller(&self, address: &str, is_here: impl Fn(&str) -> bool) -> bool {
-        let Some((host, port)) = crate::listener::split_address(address) else { return false };
+        let Some((host, port)) = crate::listener::split_address(address) else {
+            return false;
+        };
         let all = || self.listeners.iter().chain(&self.advertised_listeners);
-        let has_port =
-            all().any(|listener| listener.port == port && self.is_controller_listener(&listener.name));
-        has_port && (all().any(|listener| listener.host.eq_ignore_ascii_case(&host)) || is_here(&host))
+        let has_port = all()
+            .any(|listener| listener.port == port && self.is_controller_listener(&listener.name));
+        has_port
+            && (all().any(|listener| listener.host.eq_ignore_ascii_case(&host)) || is_here(&host))
     }
 
     /// Returns the settings that are not at their default and have no effect.

@@ -52,7 +52,8 @@ config! {
 impl QuorumConfig {
     /// Returns the size at which a new segment of the metadata log begins.
     pub fn metadata_segment_bytes(&self) -> ByteCount {
-        self.internal_metadata_log_segment_bytes.unwrap_or(self.metadata_log_segment_bytes)
+        self.internal_metadata_log_segment_bytes
+            .unwrap_or(self.metadata_log_segment_bytes)
     }
 }
 

@@ -2,18 +2,22 @@
 //!
 //! As in Kafka, `listener.name.NAME.MECHANISM.KEY` is stronger than `listener.name.NAME.KEY`, and that is stronger than `KEY`.
 use super::{
-    AuthorizerConfig, DelegationTokenConfig, MissingFeature, OAuthBearerConfig, SaslConfig, ServerConfig,
-    SslConfig, access::STANDARD_AUTHORIZER,
+    AuthorizerConfig, DelegationTokenConfig, MissingFeature, OAuthBearerConfig, SaslConfig,
+    ServerConfig, SslConfig, access::STANDARD_AUTHORIZER,
 };
 use crate::{Error, Scope, SecurityProtocol, Setting, lookup};
 
 const KAFKA: &str = "org.apache.kafka.common.security.";
-const NO_JAVA: &str = "remove the setting; Mainstem has TLS, PLAIN, SCRAM, OAUTHBEARER and ACLs built in";
+const NO_JAVA: &str =
+    "remove the setting; Mainstem has TLS, PLAIN, SCRAM, OAUTHBEARER and ACLs built in";
 
 /// Settings that name Java code, and the classes below [`KAFKA`] or the algorithms whose work is built in.
 const JAVA_CODE: [(&str, &[&str]); 12] = [
     ("principal.builder.class", &[]),
-    ("sasl.client.callback.handler.class", &["authenticator.SaslClientCallbackHandler"]),
+    (
+        "sasl.client.callback.handler.class",
+        &["authenticator.SaslClientCallbackHandler"],
+    ),
     (
         "sasl.login.callback.handler.class",
         &[
@@ -24,9 +28,15 @@ const JAVA_CODE: [(&str, &[&str]); 12] = [
     ("sasl.login.class", &["authenticator.DefaultLogin"]),
     (
         "sasl.oauthbearer.jwt.retriever.class",
-        &["oauthbearer.ClientCredentialsJwtRetriever", "oauthbearer.FileJwtRetriever"],
+        &[
+            "oauthbearer.ClientCredentialsJwtRetriever",
+            "oauthbearer.FileJwtRetriever",
+        ],
     ),
-    ("sasl.oauthbearer.jwt.validator.class", &["oauthbearer.BrokerJwtValidator"]),
+    (
+        "sasl.oauthbearer.jwt.validator.class",
+        &["oauthbearer.BrokerJwtValidator"],
+    ),
     (
         "sasl.server.callback.handler.class",
         &[
@@ -63,7 +73,10 @@ impl ServerConfig {
 
     /// Returns the settings of delegation tokens. Each call parses them.
     pub fn delegation_tokens(&self) -> DelegationTokenConfig {
-        self.section(DelegationTokenConfig::has, DelegationTokenConfig::apply_unchecked)
+        self.section(
+            DelegationTokenConfig::has,
+            DelegationTokenConfig::apply_unchecked,
+        )
     }
 
     /// Returns the security protocol of the listener with this name, which may be one of other nodes.
@@ -73,9 +86,17 @@ impl ServerConfig {
 
     /// Returns the TLS settings of a listener.
     pub fn ssl(&self, listener: &str) -> SslConfig {
-        let mut ssl = self.of_listener(listener, None, SslConfig::settings(), SslConfig::apply_unchecked);
+        let mut ssl = self.of_listener(
+            listener,
+            None,
+            SslConfig::settings(),
+            SslConfig::apply_unchecked,
+        );
         // KIP-684: before it, the general setting had no effect with SASL.
-        let own = format!("listener.name.{}.ssl.client.auth", listener.to_ascii_lowercase());
+        let own = format!(
+            "listener.name.{}.ssl.client.auth",
+            listener.to_ascii_lowercase()
+        );
         if self.protocol_of(listener) == Some(SecurityProtocol::SaslSsl)
             && !self.properties.contains_key(&own)
         {
@@ -86,13 +107,23 @@ impl ServerConfig {
 
     /// Returns the SASL settings of a listener, or of one of its mechanisms.
     pub fn sasl(&self, listener: &str, mechanism: Option<&str>) -> SaslConfig {
-        self.of_listener(listener, mechanism, SaslConfig::settings(), SaslConfig::apply_unchecked)
+        self.of_listener(
+            listener,
+            mechanism,
+            SaslConfig::settings(),
+            SaslConfig::apply_unchecked,
+        )
     }
 
     /// Returns the OAUTHBEARER settings of a listener.
     pub fn oauthbearer(&self, listener: &str) -> OAuthBearerConfig {
         let settings = OAuthBearerConfig::settings();
-        self.of_listener(listener, Some("oauthbearer"), settings, OAuthBearerConfig::apply_unchecked)
+        self.of_listener(
+            listener,
+            Some("oauthbearer"),
+            settings,
+            OAuthBearerConfig::apply_unchecked,
+        )
     }
 
     fn of_listener<T: Default>(
@@ -103,12 +134,15 @@ impl ServerConfig {
         apply: fn(&mut T, &str, &str) -> Result<(), Error>,
     ) -> T {
         let of_listener = format!("listener.name.{listener}.").to_ascii_lowercase();
-        let of_mechanism = mechanism.map(|name| format!("{of_listener}{name}.").to_ascii_lowercase());
+        let of_mechanism =
+            mechanism.map(|name| format!("{of_listener}{name}.").to_ascii_lowercase());
         let prefixes = [of_mechanism.as_deref(), Some(&of_listener), Some("")];
         let mut section = T::default();
         for Setting { key, .. } in settings {
-            let value =
-                prefixes.iter().flatten().find_map(|prefix| self.properties.get(&format!("{prefix}{key}")));
+            let value = prefixes
+                .iter()
+                .flatten()
+                .find_map(|prefix| self.properties.get(&format!("{prefix}{key}")));
             if let Some(value) = value {
                 // Each value was checked when it came into the properties.
                 let _ = apply(&mut section, key, value);
@@ -121,8 +155,13 @@ impl ServerConfig {
     fn listeners_in_use(&self) -> impl Iterator<Item = &str> {
         let served = self.listeners.iter().map(|listener| listener.name.as_str());
         let is_observer = !self.node.process_roles.controller;
-        served
-            .chain(self.network.controller_listener_names.first().filter(|_| is_observer).map(String::as_str))
+        served.chain(
+            self.network
+                .controller_listener_names
+                .first()
+                .filter(|_| is_observer)
+                .map(String::as_str),
+        )
     }
 
     /// Finds Kerberos and Java classes. Without a secure listener or an authorizer they do nothing, as in Kafka.
@@ -140,7 +179,9 @@ impl ServerConfig {
         }
         let mut is_secure = authorizer.is_enabled();
         for listener in self.listeners_in_use() {
-            let protocol = self.protocol_of(listener).unwrap_or(SecurityProtocol::Plaintext);
+            let protocol = self
+                .protocol_of(listener)
+                .unwrap_or(SecurityProtocol::Plaintext);
             is_secure |= protocol != SecurityProtocol::Plaintext;
             let is_served = self.listeners.iter().any(|served| served.name == listener);
             let mechanisms = self.sasl(listener, None).sasl_enabled_mechanisms;
@@ -153,9 +194,14 @@ impl ServerConfig {
                 );
             }
         }
-        let (key, value) =
-            self.properties.iter().find(|(key, value)| is_secure && names_java_code(key, value))?;
-        missing(format!("`{key}` is {value}, but Mainstem loads no Java classes"), NO_JAVA)
+        let (key, value) = self
+            .properties
+            .iter()
+            .find(|(key, value)| is_secure && names_java_code(key, value))?;
+        missing(
+            format!("`{key}` is {value}, but Mainstem loads no Java classes"),
+            NO_JAVA,
+        )
     }
 }
 
@@ -165,8 +211,12 @@ pub(crate) fn names_java_code(key: &str, value: &str) -> bool {
     if !JAVA_CODE.iter().any(|(known, _)| key.ends_with(known)) {
         return false;
     }
-    let Ok(setting) = lookup(Scope::Broker, key) else { return false };
-    let Some((_, built_in)) = JAVA_CODE.iter().find(|(key, _)| *key == setting.key) else { return false };
+    let Ok(setting) = lookup(Scope::Broker, key) else {
+        return false;
+    };
+    let Some((_, built_in)) = JAVA_CODE.iter().find(|(key, _)| *key == setting.key) else {
+        return false;
+    };
     let value = value.trim();
     !value.is_empty()
         && !setting.is_default(value)
@@ -175,5 +225,8 @@ pub(crate) fn names_java_code(key: &str, value: &str) -> bool {
 
 /// Whether a setting is read for each listener.
 pub(crate) fn is_for_listeners(key: &str) -> bool {
-    SslConfig::has(key) || SaslConfig::has(key) || OAuthBearerConfig::has(key) || key.starts_with("sasl.")
+    SslConfig::has(key)
+        || SaslConfig::has(key)
+        || OAuthBearerConfig::has(key)
+        || key.starts_with("sasl.")
 }

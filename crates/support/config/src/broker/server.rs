@@ -1,9 +1,11 @@
 use super::{
-    CleanerConfig, ClientQuotaConfig, GroupConfig, LogConfig, ModernGroupConfig, NetworkConfig, NodeConfig,
-    QuorumConfig, QuotaConfig, ReplicationConfig, ShareCoordinatorConfig, TransactionConfig,
+    CleanerConfig, ClientQuotaConfig, GroupConfig, LogConfig, ModernGroupConfig, NetworkConfig,
+    NodeConfig, QuorumConfig, QuotaConfig, ReplicationConfig, ShareCoordinatorConfig,
+    TransactionConfig,
 };
 use crate::{
-    Error, Listener, Properties, ProtocolMap, Scope, SecurityProtocol, listener::split_address, lookup, typed,
+    Error, Listener, Properties, ProtocolMap, Scope, SecurityProtocol, listener::split_address,
+    lookup, typed,
 };
 use std::path::PathBuf;
 
@@ -45,20 +47,27 @@ pub struct ServerConfig {
 impl Default for ServerConfig {
     fn default() -> Self {
         let mut config = Self::unresolved();
-        config.resolve().expect("the defaults agree with each other");
+        config
+            .resolve()
+            .expect("the defaults agree with each other");
         config
     }
 }
 
 impl ServerConfig {
     /// Reads and checks settings. If a key appears more than once, its last value counts, so pass files before overrides.
-    pub fn from_properties<K, V>(properties: impl IntoIterator<Item = (K, V)>) -> Result<Self, Error>
+    pub fn from_properties<K, V>(
+        properties: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Self, Error>
     where
         K: Into<String>,
         V: Into<String>,
     {
         let mut config = Self::unresolved();
-        config.properties = properties.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
+        config.properties = properties
+            .into_iter()
+            .map(|(key, value)| (key.into(), value.into()))
+            .collect();
         // Two names for one number. Like Kafka, show both if one is set.
         for (given, other) in [("node.id", "broker.id"), ("broker.id", "node.id")] {
             if let Some(id) = config.properties.get(given).cloned() {
@@ -123,7 +132,10 @@ impl ServerConfig {
 
     /// Returns the settings of the coordinator of share state. Each call parses them.
     pub fn share_coordinator(&self) -> ShareCoordinatorConfig {
-        self.section(ShareCoordinatorConfig::has, ShareCoordinatorConfig::apply_unchecked)
+        self.section(
+            ShareCoordinatorConfig::has,
+            ShareCoordinatorConfig::apply_unchecked,
+        )
     }
 
     /// Returns the limits for changes of metadata, and for the metrics of clients. Each call parses them.
@@ -146,24 +158,43 @@ impl ServerConfig {
 
     /// Returns the folders for partition logs.
     pub fn log_dirs(&self) -> Vec<PathBuf> {
-        self.log.log_dirs.as_ref().unwrap_or(&self.log.log_dir).iter().map(PathBuf::from).collect()
+        self.log
+            .log_dirs
+            .as_ref()
+            .unwrap_or(&self.log.log_dir)
+            .iter()
+            .map(PathBuf::from)
+            .collect()
     }
 
     /// Returns the folder of the metadata log.
     pub fn metadata_log_dir(&self) -> PathBuf {
-        let first = || self.log_dirs().into_iter().next().expect("neither list of folders may be empty");
-        self.quorum.metadata_log_dir.as_ref().map_or_else(first, PathBuf::from)
+        let first = || {
+            self.log_dirs()
+                .into_iter()
+                .next()
+                .expect("neither list of folders may be empty")
+        };
+        self.quorum
+            .metadata_log_dir
+            .as_ref()
+            .map_or_else(first, PathBuf::from)
     }
 
     /// Whether the listener of this name is for controllers.
     pub fn is_controller_listener(&self, name: &str) -> bool {
-        self.network.controller_listener_names.iter().any(|listener| listener.eq_ignore_ascii_case(name))
+        self.network
+            .controller_listener_names
+            .iter()
+            .any(|listener| listener.eq_ignore_ascii_case(name))
     }
 
     /// Returns host and port of each controller that the settings name. Like Kafka, it prefers `controller.quorum.voters`.
     pub fn controller_addresses(&self) -> Vec<(String, u16)> {
         let voters = self.quorum.controller_quorum_voters.0.iter();
-        let voters: Vec<_> = voters.map(|voter| (voter.host.clone(), voter.port)).collect();
+        let voters: Vec<_> = voters
+            .map(|voter| (voter.host.clone(), voter.port))
+            .collect();
         match voters.is_empty() {
             true => {
                 let servers = self.quorum.controller_quorum_bootstrap_servers.iter();
@@ -209,27 +240,49 @@ impl ServerConfig {
         let is_controller = |listener: &Listener| self.is_controller_listener(&listener.name);
         let advertised = match &self.network.advertised_listeners {
             Some(texts) => Listener::parse_all("advertised.listeners", texts, &map)?,
-            None => self.listeners.iter().filter(|listener| !is_controller(listener)).cloned().collect(),
+            None => self
+                .listeners
+                .iter()
+                .filter(|listener| !is_controller(listener))
+                .cloned()
+                .collect(),
         };
         if let Some(listener) = advertised.iter().find(|listener| listener.is_unspecified()) {
             let mut expected = "an address that clients can connect to".to_owned();
             if self.network.advertised_listeners.is_none() {
-                expected += "; it was taken from `listeners`, so set `advertised.listeners` as well";
+                expected +=
+                    "; it was taken from `listeners`, so set `advertised.listeners` as well";
             }
-            return Err(Error::bad_value("advertised.listeners", &listener.to_string(), &expected));
+            return Err(Error::bad_value(
+                "advertised.listeners",
+                &listener.to_string(),
+                &expected,
+            ));
         }
         let known = |name: &str| self.listeners.iter().any(|listener| listener.name == name);
-        if let Some(listener) =
-            advertised.iter().find(|listener| !known(&listener.name) && !is_controller(listener))
+        if let Some(listener) = advertised
+            .iter()
+            .find(|listener| !known(&listener.name) && !is_controller(listener))
         {
             let reason = format!("the second does not have `{}`", listener.name);
-            return Err(Error::conflict("advertised.listeners", "listeners", &reason));
+            return Err(Error::conflict(
+                "advertised.listeners",
+                "listeners",
+                &reason,
+            ));
         }
         if self.node.process_roles.broker {
             self.inter_broker_listener = self.inter_broker_name(&map)?;
-            if !advertised.iter().any(|listener| listener.name == self.inter_broker_listener) {
+            if !advertised
+                .iter()
+                .any(|listener| listener.name == self.inter_broker_listener)
+            {
                 let reason = format!("the second does not have `{}`", self.inter_broker_listener);
-                return Err(Error::conflict("inter.broker.listener.name", "advertised.listeners", &reason));
+                return Err(Error::conflict(
+                    "inter.broker.listener.name",
+                    "advertised.listeners",
+                    &reason,
+                ));
             }
         }
         self.advertised_listeners = advertised;
@@ -241,13 +294,20 @@ impl ServerConfig {
     pub(super) fn protocols(&self) -> ProtocolMap {
         let mut map = self.network.listener_security_protocol_map.clone();
         let is_secure = |name: &str| {
-            let protocol =
-                SecurityProtocol::NAMES.iter().position(|protocol| protocol.eq_ignore_ascii_case(name));
+            let protocol = SecurityProtocol::NAMES
+                .iter()
+                .position(|protocol| protocol.eq_ignore_ascii_case(name));
             protocol.is_some_and(|at| at != 0)
         };
-        let mut names = self.network.listeners.iter().filter_map(|text| text.split("://").next());
+        let mut names = self
+            .network
+            .listeners
+            .iter()
+            .filter_map(|text| text.split("://").next());
         let controllers = &self.network.controller_listener_names;
-        if !self.properties.contains_key("listener.security.protocol.map")
+        if !self
+            .properties
+            .contains_key("listener.security.protocol.map")
             && !names.any(is_secure)
             && !controllers.iter().any(|name| is_secure(name))
         {
@@ -260,9 +320,16 @@ impl ServerConfig {
 
     fn inter_broker_name(&self, map: &ProtocolMap) -> Result<String, Error> {
         let Some(name) = &self.network.inter_broker_listener_name else {
-            return Ok(self.network.security_inter_broker_protocol.name().to_owned());
+            return Ok(self
+                .network
+                .security_inter_broker_protocol
+                .name()
+                .to_owned());
         };
-        if self.properties.contains_key("security.inter.broker.protocol") {
+        if self
+            .properties
+            .contains_key("security.inter.broker.protocol")
+        {
             let reason = "set only one of them";
             return Err(Error::conflict(
                 "inter.broker.listener.name",
@@ -272,32 +339,53 @@ impl ServerConfig {
         }
         let name = name.to_ascii_uppercase();
         if map.get(&name).is_none() || self.is_controller_listener(&name) {
-            let expected = "a name from `listener.security.protocol.map` that is not for controllers";
-            return Err(Error::bad_value("inter.broker.listener.name", &name, expected));
+            let expected =
+                "a name from `listener.security.protocol.map` that is not for controllers";
+            return Err(Error::bad_value(
+                "inter.broker.listener.name",
+                &name,
+                expected,
+            ));
         }
         Ok(name)
     }
 
     fn check_roles(&self) -> Result<(), Error> {
         let conflict = |first: &str, second: &str, reason: String| {
-            Err(Error::Conflict { first: first.to_owned(), second: second.to_owned(), reason })
+            Err(Error::Conflict {
+                first: first.to_owned(),
+                second: second.to_owned(),
+                reason,
+            })
         };
         let (node, voters) = (&self.node, &self.quorum.controller_quorum_voters);
-        if let Some(broker_id) =
-            self.properties.get("broker.id").filter(|id| id.trim() != node.node_id.0.to_string())
+        if let Some(broker_id) = self
+            .properties
+            .get("broker.id")
+            .filter(|id| id.trim() != node.node_id.0.to_string())
             && self.properties.contains_key("node.id")
         {
-            return conflict("node.id", "broker.id", format!("{} is not {broker_id}", node.node_id.0));
+            return conflict(
+                "node.id",
+                "broker.id",
+                format!("{} is not {broker_id}", node.node_id.0),
+            );
         }
-        let alone = voters.0.len() <= 1 && self.quorum.controller_quorum_bootstrap_servers.is_empty();
-        let has_controller_listener =
-            self.listeners.iter().any(|listener| self.is_controller_listener(&listener.name));
+        let alone =
+            voters.0.len() <= 1 && self.quorum.controller_quorum_bootstrap_servers.is_empty();
+        let has_controller_listener = self
+            .listeners
+            .iter()
+            .any(|listener| self.is_controller_listener(&listener.name));
         if node.process_roles.controller {
             if !voters.0.is_empty() && !voters.contains(node.node_id) {
                 return conflict(
                     "node.id",
                     "controller.quorum.voters",
-                    format!("this node is a controller, but {} is not one of the voters", node.node_id.0),
+                    format!(
+                        "this node is a controller, but {} is not one of the voters",
+                        node.node_id.0
+                    ),
                 );
             }
             if !alone && !has_controller_listener {
@@ -313,26 +401,40 @@ impl ServerConfig {
             return conflict(
                 "node.id",
                 "controller.quorum.voters",
-                format!("this node is not a controller, but {} is one of the voters", node.node_id.0),
+                format!(
+                    "this node is not a controller, but {} is one of the voters",
+                    node.node_id.0
+                ),
             );
         }
         if has_controller_listener {
             return conflict(
                 "controller.listener.names",
                 "listeners",
-                "this node is not a controller, so it cannot have a listener for controllers".to_owned(),
+                "this node is not a controller, so it cannot have a listener for controllers"
+                    .to_owned(),
             );
         }
         if voters.0.is_empty() && self.quorum.controller_quorum_bootstrap_servers.is_empty() {
-            return Err(Error::Missing { key: "controller.quorum.bootstrap.servers".to_owned() });
+            return Err(Error::Missing {
+                key: "controller.quorum.bootstrap.servers".to_owned(),
+            });
         }
-        let is_address =
-            |server: &&String| split_address(server).is_some_and(|(host, port)| !host.is_empty() && port > 0);
-        if let Some(server) =
-            self.quorum.controller_quorum_bootstrap_servers.iter().find(|server| !is_address(server))
+        let is_address = |server: &&String| {
+            split_address(server).is_some_and(|(host, port)| !host.is_empty() && port > 0)
+        };
+        if let Some(server) = self
+            .quorum
+            .controller_quorum_bootstrap_servers
+            .iter()
+            .find(|server| !is_address(server))
         {
             let expected = "addresses as `host:port`";
-            return Err(Error::bad_value("controller.quorum.bootstrap.servers", server, expected));
+            return Err(Error::bad_value(
+                "controller.quorum.bootstrap.servers",
+                server,
+                expected,
+            ));
         }
         Ok(())
     }
@@ -340,14 +442,19 @@ impl ServerConfig {
     fn check_pairs(&self) -> Result<(), Error> {
         let conflict = |first, second, reason| Err(Error::conflict(first, second, reason));
         let network = &self.network;
-        if network.queued_max_request_bytes.is_some_and(|queued| queued < network.socket_request_max_bytes) {
+        if network
+            .queued_max_request_bytes
+            .is_some_and(|queued| queued < network.socket_request_max_bytes)
+        {
             return conflict(
                 "queued.max.request.bytes",
                 "socket.request.max.bytes",
                 "the first cannot be less than the second, or the largest request would not fit",
             );
         }
-        if network.max_connections_per_ip == 0 && network.max_connections_per_ip_overrides.0.is_empty() {
+        if network.max_connections_per_ip == 0
+            && network.max_connections_per_ip_overrides.0.is_empty()
+        {
             return conflict(
                 "max.connections.per.ip",
                 "max.connections.per.ip.overrides",
@@ -360,10 +467,16 @@ impl ServerConfig {
     /// Checks pairs of settings of which the first cannot be larger than the second.
     fn check_ranges(&self) -> Result<(), Error> {
         const ORDERED: [(&str, &str); 4] = [
-            ("group.min.session.timeout.ms", "group.max.session.timeout.ms"),
+            (
+                "group.min.session.timeout.ms",
+                "group.max.session.timeout.ms",
+            ),
             ("replica.fetch.wait.max.ms", "replica.lag.time.max.ms"),
             ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms"),
-            ("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
+            (
+                "log.cleaner.min.compaction.lag.ms",
+                "log.cleaner.max.compaction.lag.ms",
+            ),
         ];
         for (low, high) in ORDERED {
             if self.number(low)? > self.number(high)? {

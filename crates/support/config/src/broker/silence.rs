@@ -28,9 +28,11 @@ config! {
 impl ServerConfig {
     /// Returns `mainstem.silence.timeout.ms`, or `None` if only Kafka's timeouts apply. Each call parses it.
     pub fn silence_timeout(&self) -> Option<Duration> {
-        let silence: SilenceConfig = self.section(SilenceConfig::has, SilenceConfig::apply_unchecked);
+        let silence: SilenceConfig =
+            self.section(SilenceConfig::has, SilenceConfig::apply_unchecked);
         let is_set = |key: &str| self.properties.contains_key(key);
-        let applies = is_set("mainstem.silence.timeout.ms") || !KAFKA_TIMEOUTS.into_iter().any(is_set);
+        let applies =
+            is_set("mainstem.silence.timeout.ms") || !KAFKA_TIMEOUTS.into_iter().any(is_set);
         let timeout = silence.mainstem_silence_timeout_ms;
         (applies && !timeout.is_zero()).then(|| timeout.max(MIN_TIMEOUT))
     }
@@ -43,7 +45,10 @@ mod tests {
     #[track_caller]
     fn check(settings: &[(&str, &str)], expected_ms: Option<u64>) {
         let config = ServerConfig::from_properties(settings.iter().copied()).unwrap();
-        assert_eq!(config.silence_timeout(), expected_ms.map(Duration::from_millis));
+        assert_eq!(
+            config.silence_timeout(),
+            expected_ms.map(Duration::from_millis)
+        );
     }
 
     #[test]
@@ -53,7 +58,10 @@ mod tests {
         check(&[("mainstem.silence.timeout.ms", "1")], Some(500));
         for key in KAFKA_TIMEOUTS {
             check(&[(key, "9000")], None);
-            check(&[(key, "9000"), ("mainstem.silence.timeout.ms", "3000")], Some(3000));
+            check(
+                &[(key, "9000"), ("mainstem.silence.timeout.ms", "3000")],
+                Some(3000),
+            );
         }
     }
 }

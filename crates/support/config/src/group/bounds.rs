@@ -38,10 +38,19 @@ pub(crate) const ASSIGNORS: [(&str, &[&str]); 3] = [
             "org.apache.kafka.coordinator.group.assignor.RangeAssignor",
         ],
     ),
-    ("group.share.assignors", &["simple", "org.apache.kafka.coordinator.group.assignor.SimpleAssignor"]),
+    (
+        "group.share.assignors",
+        &[
+            "simple",
+            "org.apache.kafka.coordinator.group.assignor.SimpleAssignor",
+        ],
+    ),
     (
         "group.streams.assignors",
-        &["sticky", "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor"],
+        &[
+            "sticky",
+            "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor",
+        ],
     ),
 ];
 
@@ -59,9 +68,21 @@ pub(crate) fn all_bounds() -> impl Iterator<Item = Bounds> {
         max: Some(format!("group.{kind}.max.{name}")),
     });
     let one_sided = [
-        ("streams.num.standby.replicas", None, Some("group.streams.max.standby.replicas")),
-        ("streams.num.warmup.replicas", None, Some("group.streams.max.warmup.replicas")),
-        ("streams.task.offset.interval.ms", Some("group.streams.min.task.offset.interval.ms"), None),
+        (
+            "streams.num.standby.replicas",
+            None,
+            Some("group.streams.max.standby.replicas"),
+        ),
+        (
+            "streams.num.warmup.replicas",
+            None,
+            Some("group.streams.max.warmup.replicas"),
+        ),
+        (
+            "streams.task.offset.interval.ms",
+            Some("group.streams.min.task.offset.interval.ms"),
+            None,
+        ),
     ];
     between.chain(one_sided.into_iter().map(|(key, min, max)| Bounds {
         key: key.to_owned(),
@@ -73,14 +94,28 @@ pub(crate) fn all_bounds() -> impl Iterator<Item = Bounds> {
 impl ServerConfig {
     /// Checks the settings that a group will have after a change against this broker's bounds, except those that are `stored` already.
     /// Call [`check_changes`](crate::check_changes) first: unknown keys and bad types are not judged here.
-    pub fn check_group_changes(&self, properties: &Properties, stored: &Properties) -> Result<(), Error> {
-        let changed = |key: &str| properties.get(key).filter(|value| stored.get(key) != Some(*value));
+    pub fn check_group_changes(
+        &self,
+        properties: &Properties,
+        stored: &Properties,
+    ) -> Result<(), Error> {
+        let changed = |key: &str| {
+            properties
+                .get(key)
+                .filter(|value| stored.get(key) != Some(*value))
+        };
         let bad_value = |key: &str, value: &String, expected: String| {
-            Err(Error::BadValue { key: key.to_owned(), value: value.clone(), expected })
+            Err(Error::BadValue {
+                key: key.to_owned(),
+                value: value.clone(),
+                expected,
+            })
         };
         for Bounds { key, min, max } in all_bounds() {
             let Some(text) = changed(&key) else { continue };
-            let Some(value) = i64::parse(text) else { continue };
+            let Some(value) = i64::parse(text) else {
+                continue;
+            };
             if let Some(min) = min
                 && value < self.number(&min)?
             {
@@ -101,12 +136,17 @@ impl ServerConfig {
             }
         }
         for kind in KINDS {
-            let keys = [format!("{kind}.heartbeat.interval.ms"), format!("{kind}.session.timeout.ms")];
+            let keys = [
+                format!("{kind}.heartbeat.interval.ms"),
+                format!("{kind}.session.timeout.ms"),
+            ];
             let value = |key: &String| match properties.get(key).and_then(|text| i64::parse(text)) {
                 Some(own) => Ok(own),
                 None => self.number(&format!("group.{key}")),
             };
-            let is_changed = keys.iter().any(|key| properties.get(key) != stored.get(key));
+            let is_changed = keys
+                .iter()
+                .any(|key| properties.get(key) != stored.get(key));
             if is_changed && value(&keys[0])? >= value(&keys[1])? {
                 return Err(heartbeat_too_slow(keys));
             }
@@ -117,7 +157,11 @@ impl ServerConfig {
         }
         let key = "streams.assignor.name";
         if let Some(name) = changed(key).filter(|name| !STREAMS_ASSIGNORS.contains(&name.trim())) {
-            return bad_value(key, name, format!("one of {}", STREAMS_ASSIGNORS.join(", ")));
+            return bad_value(
+                key,
+                name,
+                format!("one of {}", STREAMS_ASSIGNORS.join(", ")),
+            );
         }
         let key = "streams.rack.aware.assignment.tags";
         changed(key).map_or(Ok(()), |tags| check_tags(key, tags))
@@ -127,23 +171,32 @@ impl ServerConfig {
     pub(crate) fn check_group_defaults(&self) -> Result<(), Error> {
         for Bounds { key, min, max } in all_bounds() {
             let default = format!("group.{key}");
-            let pairs = [min.map(|min| (min, default.clone())), max.map(|max| (default, max))];
+            let pairs = [
+                min.map(|min| (min, default.clone())),
+                max.map(|max| (default, max)),
+            ];
             for (first, second) in pairs.into_iter().flatten() {
                 if self.number(&first)? > self.number(&second)? {
                     let reason = "the first cannot be larger than the second".to_owned();
-                    return Err(Error::Conflict { first, second, reason });
+                    return Err(Error::Conflict {
+                        first,
+                        second,
+                        reason,
+                    });
                 }
             }
         }
         for kind in KINDS {
-            let keys =
-                ["heartbeat.interval.ms", "session.timeout.ms"].map(|name| format!("group.{kind}.{name}"));
+            let keys = ["heartbeat.interval.ms", "session.timeout.ms"]
+                .map(|name| format!("group.{kind}.{name}"));
             if self.number(&keys[0])? >= self.number(&keys[1])? {
                 return Err(heartbeat_too_slow(keys));
             }
         }
         let key = "group.streams.rack.aware.assignment.tags";
-        self.properties.get(key).map_or(Ok(()), |tags| check_tags(key, tags))
+        self.properties
+            .get(key)
+            .map_or(Ok(()), |tags| check_tags(key, tags))
     }
 
     /// Moves each setting of a group that is outside its bounds to the nearest one. Returns the keys of those that were moved.
@@ -151,10 +204,17 @@ impl ServerConfig {
         let entries = settings.entries();
         let mut moved = Vec::new();
         for Bounds { key, min, max } in all_bounds() {
-            let text = entries.iter().find(|(name, _)| *name == key).and_then(|(_, text)| text.as_deref());
-            let Some(value) = text.and_then(i64::parse) else { continue };
+            let text = entries
+                .iter()
+                .find(|(name, _)| *name == key)
+                .and_then(|(_, text)| text.as_deref());
+            let Some(value) = text.and_then(i64::parse) else {
+                continue;
+            };
             let limit = |bound: Option<String>| self.number(&bound?).ok();
-            let limited = value.max(limit(min).unwrap_or(value)).min(limit(max).unwrap_or(i64::MAX));
+            let limited = value
+                .max(limit(min).unwrap_or(value))
+                .min(limit(max).unwrap_or(i64::MAX));
             if limited != value && settings.apply_unchecked(&key, &limited.to_string()).is_ok() {
                 moved.push(key);
             }
@@ -165,15 +225,24 @@ impl ServerConfig {
 
 fn heartbeat_too_slow([first, second]: [String; 2]) -> Error {
     let reason =
-        "the first must be less than the second, or members time out between two heartbeats".to_owned();
-    Error::Conflict { first, second, reason }
+        "the first must be less than the second, or members time out between two heartbeats"
+            .to_owned();
+    Error::Conflict {
+        first,
+        second,
+        reason,
+    }
 }
 
 fn check_tags(key: &str, text: &str) -> Result<(), Error> {
     let distinct = Vec::<String>::parse(text).unwrap_or_default().len();
     if distinct > 0 && distinct < text.split(',').count() {
         let expected = "a list without repeated tags".to_owned();
-        return Err(Error::BadValue { key: key.to_owned(), value: text.to_owned(), expected });
+        return Err(Error::BadValue {
+            key: key.to_owned(),
+            value: text.to_owned(),
+            expected,
+        });
     }
     Ok(())
 }

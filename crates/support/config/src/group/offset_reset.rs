@@ -37,13 +37,15 @@ impl Value for ShareOffsetReset {
 /// Reads `PnDTnHnMn.nS` with at least one part, not negative.
 fn iso_8601_duration(text: &str) -> Option<Duration> {
     let text = text.to_ascii_uppercase();
-    let rest = text.strip_prefix('P').filter(|rest| rest.is_ascii() && !rest.is_empty())?;
+    let rest = text
+        .strip_prefix('P')
+        .filter(|rest| rest.is_ascii() && !rest.is_empty())?;
     let (days, time) = match rest.split_once('T') {
         Some((_, "")) => return None,
         parts => parts.unwrap_or((rest, "")),
     };
-    let seconds =
-        seconds(days, &[('D', 86_400.0)])? + seconds(time, &[('H', 3600.0), ('M', 60.0), ('S', 1.0)])?;
+    let seconds = seconds(days, &[('D', 86_400.0)])?
+        + seconds(time, &[('H', 3600.0), ('M', 60.0), ('S', 1.0)])?;
     Duration::try_from_secs_f64(seconds).ok()
 }
 

@@ -4,7 +4,11 @@ fn policy() -> Policy {
     let producer = Policy::new()
         .obey(["acks"])
         .refuse(["interceptor.classes"], "no classes")
-        .without_effect_if("interceptor.classes", |class| class == "Metrics", "no metrics");
+        .without_effect_if(
+            "interceptor.classes",
+            |class| class == "Metrics",
+            "no metrics",
+        );
     Policy::new()
         .obey(["listeners", "errors.*"])
         .without_effect(["errors.log.*", "plugin.path"], "not needed")
@@ -28,10 +32,18 @@ fn check(key: &str, value: &str, expected: &str) {
 #[test]
 fn the_most_specific_pattern_decides() {
     check("errors.tolerance", "all", "");
-    check("errors.log.include.messages", "true", "`errors.log.include.messages` has no effect: not needed");
+    check(
+        "errors.log.include.messages",
+        "true",
+        "`errors.log.include.messages` has no effect: not needed",
+    );
     check("errors.log.enable", "true", "");
     check("producer.acks", "all", "");
-    check("producer.interceptor.classes", "A", "cannot use `producer.interceptor.classes=A`: no classes");
+    check(
+        "producer.interceptor.classes",
+        "A",
+        "cannot use `producer.interceptor.classes=A`: no classes",
+    );
     check(
         "producer.interceptor.classes",
         "Metrics",
@@ -41,33 +53,72 @@ fn the_most_specific_pattern_decides() {
 
 #[test]
 fn a_value_that_asks_for_nothing_is_not_refused() {
-    check("authentication.method", "BASIC", "cannot use `authentication.method=BASIC`: no authentication");
+    check(
+        "authentication.method",
+        "BASIC",
+        "cannot use `authentication.method=BASIC`: no authentication",
+    );
     check("authentication.method", " none ", "");
     check("authentication.method", "", "");
 }
 
 #[test]
 fn an_unknown_setting_is_named_unless_it_protects_data() {
-    check("listners", "x", "`listners` has no effect: unknown setting, did you mean `listeners`?");
+    check(
+        "listners",
+        "x",
+        "`listners` has no effect: unknown setting, did you mean `listeners`?",
+    );
     check("author", "x", "`author` has no effect: unknown setting");
-    check("requireSSL", "false", "`requireSSL` has no effect: unknown setting");
-    check("x.security.protocol", "PLAINTEXT", "`x.security.protocol` has no effect: unknown setting");
-    for key in ["requireSSL", "field_denylist", "rest.auth.realm", "autentication.method"] {
-        assert!(matches!(policy().judge(key, "true"), Verdict::Refused(_)), "{key}");
+    check(
+        "requireSSL",
+        "false",
+        "`requireSSL` has no effect: unknown setting",
+    );
+    check(
+        "x.security.protocol",
+        "PLAINTEXT",
+        "`x.security.protocol` has no effect: unknown setting",
+    );
+    for key in [
+        "requireSSL",
+        "field_denylist",
+        "rest.auth.realm",
+        "autentication.method",
+    ] {
+        assert!(
+            matches!(policy().judge(key, "true"), Verdict::Refused(_)),
+            "{key}"
+        );
     }
-    assert!(matches!(policy().strict().judge("author", "x"), Verdict::Refused(_)));
+    assert!(matches!(
+        policy().strict().judge("author", "x"),
+        Verdict::Refused(_)
+    ));
 }
 
 #[test]
 fn a_message_is_one_short_line_without_secrets() {
-    check("ssl.key.password", "hunter2", "cannot use `ssl.key.password`: no TLS");
+    check(
+        "ssl.key.password",
+        "hunter2",
+        "cannot use `ssl.key.password`: no TLS",
+    );
     check("a\nb", "x", "`a\\nb` has no effect: unknown setting");
-    check(&"x".repeat(1 << 20), "x", &format!("`{}...` has no effect: unknown setting", "x".repeat(200)));
+    check(
+        &"x".repeat(1 << 20),
+        "x",
+        &format!("`{}...` has no effect: unknown setting", "x".repeat(200)),
+    );
 }
 
 #[test]
 fn a_review_returns_all_refusals() {
-    let settings = [("authentication.method", "BASIC"), ("plugin.path", "x"), ("ssl.key.password", "x")];
+    let settings = [
+        ("authentication.method", "BASIC"),
+        ("plugin.path", "x"),
+        ("ssl.key.password", "x"),
+    ];
     let refused = policy().review(settings).unwrap_err().0;
     assert_eq!(
         refused.iter().map(|it| &it.key).collect::<Vec<_>>(),
@@ -77,9 +128,13 @@ fn a_review_returns_all_refusals() {
 
 #[test]
 fn a_typo_of_a_decisive_or_refused_setting_is_refused() {
-    let policy =
-        Policy::new().obey(["processing.guarantee"]).refuse(["rest.extension.classes"], "no classes");
+    let policy = Policy::new()
+        .obey(["processing.guarantee"])
+        .refuse(["rest.extension.classes"], "no classes");
     for key in ["procesing.guarantee", "rest.extension.class"] {
-        assert!(matches!(policy.judge(key, "x"), Verdict::Refused(_)), "{key}");
+        assert!(
+            matches!(policy.judge(key, "x"), Verdict::Refused(_)),
+            "{key}"
+        );
     }
 }

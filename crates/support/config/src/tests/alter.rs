@@ -5,10 +5,16 @@ use super::*;
 #[test]
 fn what_may_be_told_while_the_cluster_runs() {
     let check = |target, pairs: &[(&str, &str)], expected: Option<&str>| {
-        let error = check_all(target, &properties(pairs)).err().map(|error| error.to_string());
+        let error = check_all(target, &properties(pairs))
+            .err()
+            .map(|error| error.to_string());
         assert_eq!(error.as_deref(), expected, "{target:?} {pairs:?}");
     };
-    check(Target::Topic, &[("retention.ms", "5"), ("cleanup.policy", "delete,compact")], None);
+    check(
+        Target::Topic,
+        &[("retention.ms", "5"), ("cleanup.policy", "delete,compact")],
+        None,
+    );
     check(
         Target::Topic,
         &[("cleanup.policy", "delete,shred")],
@@ -18,7 +24,10 @@ fn what_may_be_told_while_the_cluster_runs() {
     );
     check(
         Target::Topic,
-        &[("max.compaction.lag.ms", "10"), ("min.compaction.lag.ms", "11")],
+        &[
+            ("max.compaction.lag.ms", "10"),
+            ("min.compaction.lag.ms", "11"),
+        ],
         Some(
             "`min.compaction.lag.ms` and `max.compaction.lag.ms` contradict each other: the first cannot be larger than the \
              second",
@@ -30,7 +39,11 @@ fn what_may_be_told_while_the_cluster_runs() {
         Some("unknown setting `retention.m`, did you mean `retention.ms`?"),
     );
     check(Target::Cluster, &[("log.retention.ms", "5")], None);
-    check(Target::Broker, &[("listener.name.a.ssl.keystore.location", "f")], None);
+    check(
+        Target::Broker,
+        &[("listener.name.a.ssl.keystore.location", "f")],
+        None,
+    );
     check(
         Target::Broker,
         &[("num.partitions", "5")],
@@ -55,10 +68,25 @@ fn what_may_be_told_while_the_cluster_runs() {
 
 #[test]
 fn a_whole_set_is_checked_at_once() {
-    assert_eq!(check_all(Target::Topic, &properties(&[("retention.ms", "5"), ("segment.ms", "5")])), Ok(()));
-    assert!(check_all(Target::Topic, &properties(&[("retention.ms", "5"), ("segment.ms", "0")])).is_err());
+    assert_eq!(
+        check_all(
+            Target::Topic,
+            &properties(&[("retention.ms", "5"), ("segment.ms", "5")])
+        ),
+        Ok(())
+    );
+    assert!(
+        check_all(
+            Target::Topic,
+            &properties(&[("retention.ms", "5"), ("segment.ms", "0")])
+        )
+        .is_err()
+    );
     assert!(check_all(Target::Group, &properties(&[("retention.ms", "5")])).is_err());
-    let stored = properties(&[("segment.bytes", "16384"), ("message.format.version", "2.8")]);
+    let stored = properties(&[
+        ("segment.bytes", "16384"),
+        ("message.format.version", "2.8"),
+    ]);
     let with = |key: &str, value: &str| {
         let mut all = stored.clone();
         all.insert(key.to_owned(), value.to_owned());

@@ -38,15 +38,23 @@ fn typed_keys() -> BTreeSet<&'static str> {
 
 /// What the other crates do with settings, or one of them, without their tests.
 fn code_of_other_crates(only: &str) -> String {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the folder of all crates");
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("the folder of all crates");
     let mut code = String::new();
     let mut folders = vec![crates.join(only)];
     while let Some(path) = folders.pop() {
-        if path.file_stem().is_some_and(|name| name == "tests") || path.ends_with("support/config") {
+        if path.file_stem().is_some_and(|name| name == "tests") || path.ends_with("support/config")
+        {
             continue;
         }
         if path.is_dir() {
-            folders.extend(std::fs::read_dir(path).expect("a folder").map(|entry| entry.unwrap().path()));
+            folders.extend(
+                std::fs::read_dir(path)
+                    .expect("a folder")
+                    .map(|entry| entry.unwrap().path()),
+            );
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let source = std::fs::read_to_string(path).expect("source code");
             // Tests in a file of their own are declared above the code.
@@ -58,7 +66,8 @@ fn code_of_other_crates(only: &str) -> String {
 }
 
 fn words(code: &str) -> BTreeSet<&str> {
-    code.split(|c: char| !c.is_alphanumeric() && c != '_').collect()
+    code.split(|c: char| !c.is_alphanumeric() && c != '_')
+        .collect()
 }
 
 fn field(setting: &Setting) -> String {
@@ -72,15 +81,20 @@ fn stands_in(setting: &Setting) -> bool {
 
 /// Whether it is the minimum or maximum of a setting of groups.
 fn bounds_groups(setting: &Setting) -> bool {
-    crate::group::bounds::all_bounds()
-        .any(|bounds| [bounds.min, bounds.max].iter().flatten().any(|key| key == setting.key))
+    crate::group::bounds::all_bounds().any(|bounds| {
+        [bounds.min, bounds.max]
+            .iter()
+            .flatten()
+            .any(|key| key == setting.key)
+    })
 }
 
 /// Whether code reads the field of a setting.
 fn reads_field(code: &str, setting: &Setting) -> bool {
     let field = field(setting);
     let is_whole = |at: usize| !code[at..].starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    code.match_indices(&format!(".{field}")).any(|(at, found)| is_whole(at + found.len()))
+    code.match_indices(&format!(".{field}"))
+        .any(|(at, found)| is_whole(at + found.len()))
 }
 
 /// The mark *not acted on yet* in the reference page is there exactly if no code acts on a setting: none reads its field,
@@ -92,10 +106,16 @@ fn marks_agree_with_the_code() {
     let others = code_of_other_crates("");
     let own = [
         // Values are compared with each other whether anything acts on them or not.
-        include_str!("../broker/server.rs").split("fn check_ranges").next().unwrap(),
+        include_str!("../broker/server.rs")
+            .split("fn check_ranges")
+            .next()
+            .unwrap(),
         include_str!("../broker/missing.rs"),
         include_str!("../broker/security.rs"),
-        include_str!("../broker/access.rs").split("impl DelegationTokenConfig").nth(1).unwrap(),
+        include_str!("../broker/access.rs")
+            .split("impl DelegationTokenConfig")
+            .nth(1)
+            .unwrap(),
         include_str!("../broker/quorum.rs")
             .split("impl QuorumConfig")
             .nth(1)
@@ -103,14 +123,25 @@ fn marks_agree_with_the_code() {
             .split("known!")
             .next()
             .unwrap(),
-        include_str!("../broker/silence.rs").split("impl ServerConfig").nth(1).unwrap(),
-        include_str!("../topic.rs").split("impl TopicConfig").nth(1).unwrap(),
+        include_str!("../broker/silence.rs")
+            .split("impl ServerConfig")
+            .nth(1)
+            .unwrap(),
+        include_str!("../topic.rs")
+            .split("impl TopicConfig")
+            .nth(1)
+            .unwrap(),
     ]
     .concat();
     let (read, named) = (
         [&*others, &own].concat(),
-        [code_of_other_crates("server/broker"), code_of_other_crates("server/balance"), code_of_other_crates("server/tier"), own]
-            .concat(),
+        [
+            code_of_other_crates("server/broker"),
+            code_of_other_crates("server/balance"),
+            code_of_other_crates("server/tier"),
+            own,
+        ]
+        .concat(),
     );
     let fields = typed_keys();
     let mut wrong = Vec::new();
@@ -123,13 +154,19 @@ fn marks_agree_with_the_code() {
             wrong.push((setting.key, setting.effect));
         }
     }
-    assert!(wrong.is_empty(), "change the mark where they are declared, or what the code does: {wrong:#?}");
+    assert!(
+        wrong.is_empty(),
+        "change the mark where they are declared, or what the code does: {wrong:#?}"
+    );
 }
 
 /// What can change at run time is asked for again when it does. Listeners are bound once.
 #[test]
 fn a_setting_that_can_change_at_run_time_is_read_again() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the folder of all crates");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("the folder of all crates");
     let readers = [
         "server/reconfiguration.rs",
         "context/security/tls.rs",
@@ -141,13 +178,19 @@ fn a_setting_that_can_change_at_run_time_is_read_again() {
         "context/limits/connections.rs",
         "partitions/replicas/fetchers.rs",
     ];
-    let read = |path| std::fs::read_to_string(folder.join("server/broker/src").join(path)).expect("source code");
+    let read = |path| {
+        std::fs::read_to_string(folder.join("server/broker/src").join(path)).expect("source code")
+    };
     let code: String = readers.into_iter().map(read).collect();
     let words = words(&code);
     // The others have no field that could keep an old value. They are looked up by key.
     let fields = typed_keys();
-    for setting in settings(Scope::Broker).iter().filter(|setting| fields.contains(setting.key)) {
-        let changes = setting.is_acted_on() && setting.update != Update::ReadOnly && !stands_in(setting);
+    for setting in settings(Scope::Broker)
+        .iter()
+        .filter(|setting| fields.contains(setting.key))
+    {
+        let changes =
+            setting.is_acted_on() && setting.update != Update::ReadOnly && !stands_in(setting);
         if changes && !crate::unsupported::READ_AT_START.contains(&setting.key) {
             assert!(words.contains(field(setting).as_str()), "`{}`", setting.key);
         }

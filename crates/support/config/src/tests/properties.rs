@@ -7,15 +7,24 @@ fn java_properties_are_read() {
     let cases: &[(&str, &[(&str, &str)])] = &[
         ("", &[]),
         ("# a\n! b\n   \n", &[]),
-        ("a=1\nb:2\nc 3\nd\t=\t4\ne = 5 ", &[("a", "1"), ("b", "2"), ("c", "3"), ("d", "4"), ("e", "5 ")]),
+        (
+            "a=1\nb:2\nc 3\nd\t=\t4\ne = 5 ",
+            &[("a", "1"), ("b", "2"), ("c", "3"), ("d", "4"), ("e", "5 ")],
+        ),
         ("a\nb=\n", &[("a", ""), ("b", "")]),
         ("a=1\r\na=2\r\n", &[("a", "2")]),
         ("a=x\\\n   y,\\\n\tz\nb=1", &[("a", "xy,z"), ("b", "1")]),
         ("a=ends\\\\\nb=1", &[("a", "ends\\"), ("b", "1")]),
         ("a=b=c:d", &[("a", "b=c:d")]),
         ("a\\=b\\:c\\ d=1", &[("a=b:c d", "1")]),
-        ("a=\\t\\n\\r\\q\\u00e9\\ud83d\\ude00", &[("a", "\t\n\rq\u{e9}\u{1f600}")]),
-        ("listeners=PLAINTEXT://:9092", &[("listeners", "PLAINTEXT://:9092")]),
+        (
+            "a=\\t\\n\\r\\q\\u00e9\\ud83d\\ude00",
+            &[("a", "\t\n\rq\u{e9}\u{1f600}")],
+        ),
+        (
+            "listeners=PLAINTEXT://:9092",
+            &[("listeners", "PLAINTEXT://:9092")],
+        ),
         ("a=last\\", &[("a", "last")]),
         ("\u{feff}a=1\nb=2", &[("a", "1"), ("b", "2")]),
         ("# k\ra=1\rb=2\r", &[("a", "1"), ("b", "2")]),
@@ -52,15 +61,23 @@ fn a_file_is_read_however_it_was_saved() {
         (b"a", ""),
     ];
     for (bytes, value) in cases {
-        assert_eq!(read_properties(bytes), Ok(properties(&[("a", value)])), "{bytes:?}");
+        assert_eq!(
+            read_properties(bytes),
+            Ok(properties(&[("a", value)])),
+            "{bytes:?}"
+        );
     }
     let utf_16 = |mark: Option<u16>, to_bytes: fn(u16) -> [u8; 2]| {
-        mark.into_iter().chain("a=1".encode_utf16()).flat_map(to_bytes).collect::<Vec<u8>>()
+        mark.into_iter()
+            .chain("a=1".encode_utf16())
+            .flat_map(to_bytes)
+            .collect::<Vec<u8>>()
     };
     for mark in [None, Some(0xfeff)] {
         for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-            let error =
-                read_properties(&utf_16(mark, to_bytes)).expect_err("it is no text in bytes").to_string();
+            let error = read_properties(&utf_16(mark, to_bytes))
+                .expect_err("it is no text in bytes")
+                .to_string();
             assert!(error.contains("in UTF-16; save it as UTF-8"), "{error}");
         }
     }
@@ -71,7 +88,10 @@ fn the_environment_follows_the_rule_of_the_images() {
     let cases = [
         ("KAFKA_NUM_PARTITIONS", Some("num.partitions")),
         ("KAFKA_ADVERTISED_LISTENERS", Some("advertised.listeners")),
-        ("KAFKA_LISTENER_NAME_A__B_SSL_KEY_PASSWORD", Some("listener.name.a_b.ssl.key.password")),
+        (
+            "KAFKA_LISTENER_NAME_A__B_SSL_KEY_PASSWORD",
+            Some("listener.name.a_b.ssl.key.password"),
+        ),
         (
             "KAFKA_LISTENER_NAME_X_SCRAM___SHA___256_SASL_JAAS_CONFIG",
             Some("listener.name.x.scram-sha-256.sasl.jaas.config"),
@@ -85,7 +105,11 @@ fn the_environment_follows_the_rule_of_the_images() {
     ];
     for (name, key) in cases {
         let found: Vec<String> = from_environment([(name, "v")]).into_keys().collect();
-        assert_eq!(found, key.map(str::to_owned).into_iter().collect::<Vec<_>>(), "{name}");
+        assert_eq!(
+            found,
+            key.map(str::to_owned).into_iter().collect::<Vec<_>>(),
+            "{name}"
+        );
     }
 }
 
@@ -98,5 +122,8 @@ fn the_variables_of_a_kubernetes_service_are_no_settings() {
         ("KAFKA_TLS_PORT_9092_TCP_PROTO", "tcp"),
         ("KAFKA_NODE_ID", "1"),
     ];
-    assert_eq!(from_environment(variables).into_keys().collect::<Vec<_>>(), ["node.id"]);
+    assert_eq!(
+        from_environment(variables).into_keys().collect::<Vec<_>>(),
+        ["node.id"]
+    );
 }

@@ -53,12 +53,24 @@ impl LogFile for LinuxFile {
         crate::fs::read_at(&self.0, buffer, position)
     }
 
-    fn send_cached(&self, socket: BorrowedFd<'_>, mut position: u64, length: usize) -> io::Result<usize> {
+    fn send_cached(
+        &self,
+        socket: BorrowedFd<'_>,
+        mut position: u64,
+        length: usize,
+    ) -> io::Result<usize> {
         // `sendfile` itself would wait for the disk.
-        if length == 0 || !linux::is_cached(self.0.as_fd(), position, length as u64).unwrap_or(false) {
+        if length == 0
+            || !linux::is_cached(self.0.as_fd(), position, length as u64).unwrap_or(false)
+        {
             return Err(io::ErrorKind::Unsupported.into());
         }
-        Ok(rustix::fs::sendfile(socket, &self.0, Some(&mut position), length)?)
+        Ok(rustix::fs::sendfile(
+            socket,
+            &self.0,
+            Some(&mut position),
+            length,
+        )?)
     }
 
     fn read_ahead(&self, position: u64, length: u64) {
@@ -123,7 +135,12 @@ impl LogFile for LinuxFile {
     fn check_written(&self) -> io::Result<()> {
         match linux::write_back(self.0.as_fd()) {
             // Sandboxes may lack the call, or forbid it.
-            Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOSYS | Errno::PERM)) => {
+            Err(error)
+                if matches!(
+                    Errno::from_io_error(&error),
+                    Some(Errno::NOSYS | Errno::PERM)
+                ) =>
+            {
                 self.sync()
             }
             written => written,
@@ -167,13 +184,18 @@ mod tests {
 
     #[test]
     fn a_check_of_writes_reports_what_the_system_says() {
-        let path = std::env::temp_dir().join(format!("mainstem-host-written-{}", std::process::id()));
+        let path =
+            std::env::temp_dir().join(format!("mainstem-host-written-{}", std::process::id()));
         let file = OsFileSystem.open(&path, Access::Fresh).unwrap();
         fs::remove_file(&path).unwrap();
         file.write_at(&[IoSlice::new(b"0123456789")], 0).unwrap();
         file.check_written().unwrap();
         let (_reader, writer) = io::pipe().unwrap();
-        assert!(LinuxFile(std::os::fd::OwnedFd::from(writer).into()).check_written().is_err());
+        assert!(
+            LinuxFile(std::os::fd::OwnedFd::from(writer).into())
+                .check_written()
+                .is_err()
+        );
     }
 
     #[test]
@@ -191,7 +213,8 @@ mod tests {
         let (socket, mut peer) = UnixStream::pair().unwrap();
         socket.set_nonblocking(true).unwrap();
         let send = |position, length| {
-            file.send_cached(socket.as_fd(), position, length).map_err(|error| error.kind())
+            file.send_cached(socket.as_fd(), position, length)
+                .map_err(|error| error.kind())
         };
         assert_eq!(send(0, 64 << 20), Err(io::ErrorKind::Unsupported));
         // Older systems cannot tell what is cached.

@@ -153,7 +153,10 @@ impl MemoryFileSystem {
     /// So what two threads do to a log is put in one order after the other, and each can be had again. Not before a
     /// removal: those are made with locks held that the action may want.
     pub fn interrupt(&self, skip: usize, action: impl FnOnce() + Send + 'static) {
-        self.0.lock().interruption = Some(Interruption { skip, action: Box::new(action) });
+        self.0.lock().interruption = Some(Interruption {
+            skip,
+            action: Box::new(action),
+        });
     }
 
     /// Takes an interruption back that has not happened. Returns whether there was one.
@@ -179,7 +182,11 @@ impl MemoryFileSystem {
     /// Room reserved beyond the ends of files.
     pub fn reserved_bytes(&self) -> u64 {
         let state = self.0.lock();
-        state.inodes.values().map(|inode| inode.reserved_end.saturating_sub(inode.data.len() as u64)).sum()
+        state
+            .inodes
+            .values()
+            .map(|inode| inode.reserved_end.saturating_sub(inode.data.len() as u64))
+            .sum()
     }
 
     /// How many files were synced so far.
@@ -205,9 +212,18 @@ impl MemoryFileSystem {
 
     /// Runs `work`, and returns the disk after a loss of power at every `interval`th operation of all threads.
     pub fn crashes_during(&self, interval: u64, work: impl FnOnce()) -> Vec<Self> {
-        self.0.lock().sampling = Some(Sampling { interval, operations: 0, disks: Vec::new() });
+        self.0.lock().sampling = Some(Sampling {
+            interval,
+            operations: 0,
+            disks: Vec::new(),
+        });
         work();
-        self.0.lock().sampling.take().map(|sampling| sampling.disks).unwrap_or_default()
+        self.0
+            .lock()
+            .sampling
+            .take()
+            .map(|sampling| sampling.disks)
+            .unwrap_or_default()
     }
 
     /// The disk as another process finds it after this one was killed: nothing is lost but the locks.
@@ -243,7 +259,11 @@ impl MemoryFileSystem {
             state.nodes.insert(parent.to_owned(), Node::Folder);
             state.durable.insert(parent.to_owned(), Node::Folder);
         }
-        let id = state.new_inode(Inode { synced: content.clone(), data: content, ..Inode::default() });
+        let id = state.new_inode(Inode {
+            synced: content.clone(),
+            data: content,
+            ..Inode::default()
+        });
         state.nodes.insert(path.to_owned(), Node::File(id));
         state.durable.insert(path.to_owned(), Node::File(id));
     }
@@ -259,7 +279,11 @@ impl Inode {
     fn after_crash(&self, random: &mut SplitMix) -> Vec<u8> {
         if !self.data.starts_with(&self.synced) {
             // Shortened or overwritten since, which may or may not have reached the disk.
-            return if random.below(2) == 0 { self.synced.clone() } else { self.data.clone() };
+            return if random.below(2) == 0 {
+                self.synced.clone()
+            } else {
+                self.data.clone()
+            };
         }
         let unsynced = self.data.len() - self.synced.len();
         let mut data = self.data[..self.synced.len() + random.below(unsynced + 1)].to_vec();
@@ -280,17 +304,32 @@ impl State {
         }
         let survive = |(&id, inode): (&u64, &Inode)| {
             let data = inode.after_crash(&mut random);
-            (id, Inode { synced: data.clone(), data, is_marked: false, ..*inode })
+            (
+                id,
+                Inode {
+                    synced: data.clone(),
+                    data,
+                    is_marked: false,
+                    ..*inode
+                },
+            )
         };
         let inodes = self.inodes.iter().map(survive).collect();
-        let after =
-            Self { durable: nodes.clone(), nodes, inodes, next_inode: self.next_inode, ..Self::default() };
+        let after = Self {
+            durable: nodes.clone(),
+            nodes,
+            inodes,
+            next_inode: self.next_inode,
+            ..Self::default()
+        };
         MemoryFileSystem(Arc::new(Mutex::new(after)))
     }
 
     /// Counts an operation. The caller holds the lock, so no other thread's operation goes uncounted.
     fn sample(&mut self) {
-        let Some(mut sampling) = self.sampling.take() else { return };
+        let Some(mut sampling) = self.sampling.take() else {
+            return;
+        };
         sampling.operations += 1;
         if sampling.operations.is_multiple_of(sampling.interval) {
             sampling.disks.push(self.crash(sampling.disks.len() as u64));
@@ -299,13 +338,20 @@ impl State {
     }
 
     fn used(&self) -> u64 {
-        let size = |node: &Node| if let Node::File(id) = node { self.inodes[id].taken() } else { 0 };
+        let size = |node: &Node| {
+            if let Node::File(id) = node {
+                self.inodes[id].taken()
+            } else {
+                0
+            }
+        };
         self.nodes.values().map(size).sum()
     }
 
     /// What the disk has left.
     fn free(&self) -> u64 {
-        self.capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(self.used()))
+        self.capacity
+            .map_or(u64::MAX, |capacity| capacity.saturating_sub(self.used()))
     }
 
     /// Sets room aside up to `end`.
@@ -356,9 +402,17 @@ impl State {
 
     fn entry(&self, path: &Path, node: Node) -> Entry {
         Entry {
-            name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            name: path
+                .file_name()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned(),
             is_folder: node == Node::Folder,
-            length: if let Node::File(id) = node { self.inodes[&id].data.len() as u64 } else { 0 },
+            length: if let Node::File(id) = node {
+                self.inodes[&id].data.len() as u64
+            } else {
+                0
+            },
             modified_ms: 0,
         }
     }
@@ -378,11 +432,22 @@ fn apply(tree: &mut Tree, change: &Change) {
             tree.insert(path.clone(), *node);
         }
         Change::Rename(from, to) => {
-            let moved: Vec<_> = tree.keys().filter(|path| path.starts_with(from)).cloned().collect();
+            let moved: Vec<_> = tree
+                .keys()
+                .filter(|path| path.starts_with(from))
+                .cloned()
+                .collect();
             for path in moved {
                 let node = tree.remove(&path).expect("it was listed");
                 let rest = path.strip_prefix(from).expect("it starts so");
-                tree.insert(if rest.as_os_str().is_empty() { to.clone() } else { to.join(rest) }, node);
+                tree.insert(
+                    if rest.as_os_str().is_empty() {
+                        to.clone()
+                    } else {
+                        to.join(rest)
+                    },
+                    node,
+                );
             }
         }
         Change::Remove(path) => tree.retain(|candidate, _| !candidate.starts_with(path)),
@@ -416,10 +481,17 @@ impl FileSystem for MemoryFileSystem {
         let inode = match (state.inode_at(path), access) {
             (Ok(inode), Access::ReadOnly | Access::Existing | Access::Kept) => inode,
             (Ok(inode), Access::Fresh) => {
-                state.inodes.get_mut(&inode).expect("every name has its file").data.clear();
+                state
+                    .inodes
+                    .get_mut(&inode)
+                    .expect("every name has its file")
+                    .data
+                    .clear();
                 inode
             }
-            (Err(error), Access::Fresh | Access::Kept) if error.kind() == io::ErrorKind::NotFound => {
+            (Err(error), Access::Fresh | Access::Kept)
+                if error.kind() == io::ErrorKind::NotFound =>
+            {
                 let folder = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
                 if state.nodes.get(folder) != Some(&Node::Folder) {
                     return Err(io::ErrorKind::NotFound.into());
@@ -430,7 +502,11 @@ impl FileSystem for MemoryFileSystem {
             }
             (Err(error), _) => return Err(error),
         };
-        Ok(Arc::new(MemoryFile { state: Arc::clone(&self.0), inode, path: path.to_owned() }))
+        Ok(Arc::new(MemoryFile {
+            state: Arc::clone(&self.0),
+            inode,
+            path: path.to_owned(),
+        }))
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -447,8 +523,13 @@ impl FileSystem for MemoryFileSystem {
         if state.nodes.get(folder) != Some(&Node::Folder) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let children = state.nodes.iter().filter(|(path, _)| path.parent() == Some(folder));
-        Ok(children.map(|(path, node)| state.entry(path, *node)).collect())
+        let children = state
+            .nodes
+            .iter()
+            .filter(|(path, _)| path.parent() == Some(folder));
+        Ok(children
+            .map(|(path, node)| state.entry(path, *node))
+            .collect())
     }
 
     fn find(&self, path: &Path) -> io::Result<Option<Entry>> {
@@ -458,7 +539,10 @@ impl FileSystem for MemoryFileSystem {
 
     fn create_folder(&self, folder: &Path) -> io::Result<()> {
         let mut state = enter(&self.0);
-        let missing: Vec<_> = folder.ancestors().filter(|path| !state.nodes.contains_key(*path)).collect();
+        let missing: Vec<_> = folder
+            .ancestors()
+            .filter(|path| !state.nodes.contains_key(*path))
+            .collect();
         for path in missing.into_iter().rev() {
             state.change(Change::Put(path.to_owned(), Node::Folder));
         }
@@ -497,7 +581,11 @@ impl FileSystem for MemoryFileSystem {
             Change::Put(path, _) | Change::Remove(path) => path.starts_with(folder),
             Change::Rename(from, to) => from.starts_with(folder) || to.starts_with(folder),
         };
-        let upto = state.journal.iter().rposition(touches).map_or(0, |last| last + 1);
+        let upto = state
+            .journal
+            .iter()
+            .rposition(touches)
+            .map_or(0, |last| last + 1);
         let committed: Vec<_> = state.journal.drain(..upto).collect();
         for change in &committed {
             apply(&mut state.durable, change);
@@ -509,7 +597,10 @@ impl FileSystem for MemoryFileSystem {
         let mut state = enter(&self.0);
         state.check(Operation::Sync, folder)?;
         state.syncs += 1;
-        state.inodes.values_mut().for_each(|inode| inode.synced.clone_from(&inode.data));
+        state
+            .inodes
+            .values_mut()
+            .for_each(|inode| inode.synced.clone_from(&inode.data));
         for change in std::mem::take(&mut state.journal) {
             apply(&mut state.durable, &change);
         }
@@ -519,7 +610,10 @@ impl FileSystem for MemoryFileSystem {
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         let free = enter(&self.0).locks.insert(path.to_owned());
         Ok(free.then(|| {
-            Box::new(MemoryLock { state: Arc::clone(&self.0), path: path.to_owned() }) as Box<dyn Lock>
+            Box::new(MemoryLock {
+                state: Arc::clone(&self.0),
+                path: path.to_owned(),
+            }) as Box<dyn Lock>
         }))
     }
 
@@ -527,7 +621,10 @@ impl FileSystem for MemoryFileSystem {
         let mut state = enter(&self.0);
         state.check(Operation::Space, folder)?;
         let total_bytes = state.capacity.unwrap_or(1 << 40);
-        Ok(Space { total_bytes, usable_bytes: state.free().min(total_bytes) })
+        Ok(Space {
+            total_bytes,
+            usable_bytes: state.free().min(total_bytes),
+        })
     }
 }
 
@@ -546,17 +643,27 @@ impl LogFile for MemoryFile {
         }
         state.check(Operation::Read, &self.path)?;
         let data = &state.inodes[&self.inode].data;
-        let from = data.len().min(usize::try_from(position).unwrap_or(usize::MAX));
+        let from = data
+            .len()
+            .min(usize::try_from(position).unwrap_or(usize::MAX));
         let before = buffer.len();
         buffer.extend_from_slice(&data[from..data.len().min(from.saturating_add(length))]);
         state.bytes_read += (buffer.len() - before) as u64;
         Ok(())
     }
 
-    fn send_cached(&self, socket: BorrowedSocket<'_>, position: u64, length: usize) -> io::Result<usize> {
+    fn send_cached(
+        &self,
+        socket: BorrowedSocket<'_>,
+        position: u64,
+        length: usize,
+    ) -> io::Result<usize> {
         let state = enter(&self.state);
         let from = usize::try_from(position).expect("test files are small");
-        let cached = state.inodes[&self.inode].data.get(from..from + length).filter(|_| !state.is_cold);
+        let cached = state.inodes[&self.inode]
+            .data
+            .get(from..from + length)
+            .filter(|_| !state.is_cold);
         socket2::SockRef::from(&socket).send(cached.ok_or(io::ErrorKind::Unsupported)?)
     }
 
@@ -572,14 +679,23 @@ impl LogFile for MemoryFile {
         }
         if state.capacity.is_some() {
             // A full disk still takes what goes where the file has room already.
-            let end = state.inodes[&self.inode].taken().saturating_add(state.free());
+            let end = state.inodes[&self.inode]
+                .taken()
+                .saturating_add(state.free());
             room = room.min(usize::try_from(end.saturating_sub(position)).unwrap_or(usize::MAX));
             if room == 0 {
                 return Err(io::ErrorKind::StorageFull.into());
             }
         }
-        let data = &mut state.inodes.get_mut(&self.inode).expect("an open file exists").data;
-        let mut bytes: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.iter().copied()).collect();
+        let data = &mut state
+            .inodes
+            .get_mut(&self.inode)
+            .expect("an open file exists")
+            .data;
+        let mut bytes: Vec<u8> = buffers
+            .iter()
+            .flat_map(|buffer| buffer.iter().copied())
+            .collect();
         bytes.truncate(room);
         let from = usize::try_from(position).expect("test files are small");
         data.resize(data.len().max(from + bytes.len()), 0);
@@ -591,7 +707,10 @@ impl LogFile for MemoryFile {
         let mut state = enter(&self.state);
         state.check(Operation::SetLen, &self.path)?;
         let length = usize::try_from(length).expect("test files are small");
-        let inode = state.inodes.get_mut(&self.inode).expect("an open file exists");
+        let inode = state
+            .inodes
+            .get_mut(&self.inode)
+            .expect("an open file exists");
         inode.data.resize(length, 0);
         inode.reserved_end = 0;
         Ok(())
@@ -612,13 +731,20 @@ impl LogFile for MemoryFile {
         let mut state = enter(&self.state);
         state.check(Operation::Sync, &self.path)?;
         state.syncs += 1;
-        let inode = state.inodes.get_mut(&self.inode).expect("an open file exists");
+        let inode = state
+            .inodes
+            .get_mut(&self.inode)
+            .expect("an open file exists");
         inode.synced = inode.data.clone();
         Ok(())
     }
 
     fn mark(&self, is_marked: bool) -> io::Result<()> {
-        enter(&self.state).inodes.get_mut(&self.inode).expect("an open file exists").is_marked = is_marked;
+        enter(&self.state)
+            .inodes
+            .get_mut(&self.inode)
+            .expect("an open file exists")
+            .is_marked = is_marked;
         Ok(())
     }
 
@@ -667,7 +793,8 @@ mod tests {
         let fs = MemoryFileSystem::new();
         fs.create_folder(Path::new("/d")).unwrap();
         let [a, b] = ["/d/a", "/d/b"].map(|path| fs.open(Path::new(path), Access::Fresh).unwrap());
-        let write = |file: &Arc<dyn LogFile>, position| file.write_at(&[IoSlice::new(b"1234")], position);
+        let write =
+            |file: &Arc<dyn LogFile>, position| file.write_at(&[IoSlice::new(b"1234")], position);
         write(&a, 0).unwrap();
         fs.limit_space(Some(14));
         a.allocate(0, 10).unwrap();
@@ -675,7 +802,11 @@ mod tests {
         assert!(b.allocate(0, 5).is_err());
         assert_eq!(write(&b, 0).unwrap(), 4);
         assert!(write(&b, 4).is_err() && write(&b, 0).is_ok(), "it is full");
-        assert_eq!([write(&a, 4).unwrap(), write(&a, 8).unwrap()], [4, 2], "as far as room was set aside");
+        assert_eq!(
+            [write(&a, 4).unwrap(), write(&a, 8).unwrap()],
+            [4, 2],
+            "as far as room was set aside"
+        );
         a.set_len(10).unwrap();
         assert_eq!(fs.space(Path::new("/d")).unwrap().usable_bytes, 0);
     }
@@ -685,7 +816,8 @@ mod tests {
         let (fs, path) = (MemoryFileSystem::new(), Path::new("/d/a"));
         fs.plant(path, vec![1]);
         fs.open(path, Access::Existing).unwrap().mark(true).unwrap();
-        let is_marked = |fs: &MemoryFileSystem| fs.open(path, Access::ReadOnly).unwrap().is_marked();
+        let is_marked =
+            |fs: &MemoryFileSystem| fs.open(path, Access::ReadOnly).unwrap().is_marked();
         assert!(is_marked(&fs) && is_marked(&fs.kill()) && !is_marked(&fs.crash(1)));
     }
 }

@@ -78,10 +78,19 @@ impl FileSystem for OsFileSystem {
     }
 
     fn find(&self, path: &Path) -> io::Result<Option<Entry>> {
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
         match fs::metadata(literal_path(path)) {
             Ok(metadata) => entry(name, &metadata).map(Some),
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+                ) =>
+            {
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -89,7 +98,9 @@ impl FileSystem for OsFileSystem {
     }
 
     fn exists_in_other_case(&self, path: &Path) -> io::Result<bool> {
-        let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else { return Ok(false) };
+        let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else {
+            return Ok(false);
+        };
         if self.find(path)?.is_none() {
             return Ok(false);
         }
@@ -128,11 +139,19 @@ impl FileSystem for OsFileSystem {
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        if *IS_TRACKED { retry(&|| tracked::remove_file(path)) } else { fs::remove_file(path) }
+        if *IS_TRACKED {
+            retry(&|| tracked::remove_file(path))
+        } else {
+            fs::remove_file(path)
+        }
     }
 
     fn remove_folder(&self, folder: &Path) -> io::Result<()> {
-        if *IS_TRACKED { retry(&|| tracked::remove_folder(folder)) } else { fs::remove_dir_all(folder) }
+        if *IS_TRACKED {
+            retry(&|| tracked::remove_folder(folder))
+        } else {
+            fs::remove_dir_all(folder)
+        }
     }
 
     fn sync_folder(&self, folder: &Path) -> io::Result<()> {
@@ -141,7 +160,11 @@ impl FileSystem for OsFileSystem {
 
     #[cfg(target_os = "linux")]
     fn sync_all(&self, folder: &Path) -> io::Result<()> {
-        if *IS_TRACKED { Err(io::ErrorKind::Unsupported.into()) } else { super::linux::sync_all(folder) }
+        if *IS_TRACKED {
+            Err(io::ErrorKind::Unsupported.into())
+        } else {
+            super::linux::sync_all(folder)
+        }
     }
 
     fn lock(&self, path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
@@ -168,7 +191,10 @@ pub(super) fn retry<T>(action: &dyn Fn() -> io::Result<T>) -> io::Result<T> {
 }
 
 fn entry(name: String, metadata: &Metadata) -> io::Result<Entry> {
-    let modified = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let modified = metadata
+        .modified()?
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     Ok(Entry {
         name,
         is_folder: metadata.is_dir(),

@@ -17,7 +17,11 @@ use std::{
 };
 
 /// Locked while a file is opened or a name changes, so that the paths are always true.
-static TABLE: Mutex<Table> = Mutex::new(Table { files: BTreeMap::new(), next_number: 0, sweep_at: 0 });
+static TABLE: Mutex<Table> = Mutex::new(Table {
+    files: BTreeMap::new(),
+    next_number: 0,
+    sweep_at: 0,
+});
 
 /// A path, and a number that tells the uses of one file apart.
 type Key = (PathBuf, u64);
@@ -29,10 +33,17 @@ struct Table {
     sweep_at: usize,
 }
 
-pub(super) fn open(path: &Path, options: &OpenOptions, access: Access) -> io::Result<Arc<dyn LogFile>> {
+pub(super) fn open(
+    path: &Path,
+    options: &OpenOptions,
+    access: Access,
+) -> io::Result<Arc<dyn LogFile>> {
     let mut table = TABLE.lock();
     let handle = RwLock::new(Ok(PlainFile(options.open(literal_path(path))?)));
-    let file = Arc::new(TrackedFile { handle, is_writable: access != Access::ReadOnly });
+    let file = Arc::new(TrackedFile {
+        handle,
+        is_writable: access != Access::ReadOnly,
+    });
     table.insert(path.to_owned(), &file);
     Ok(file)
 }
@@ -44,7 +55,9 @@ pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
 /// Replaces an open file in two steps, for file systems such as exFAT that cannot do it in one.
 pub(super) fn replace_open(from: &Path, to: &Path) -> io::Result<()> {
     let mut table = TABLE.lock();
-    let aside = table.move_aside_if_open(to)?.ok_or(io::ErrorKind::ResourceBusy)?;
+    let aside = table
+        .move_aside_if_open(to)?
+        .ok_or(io::ErrorKind::ResourceBusy)?;
     if let Err(error) = table.rename(from, to) {
         return table.rename(&aside, to).and(Err(error));
     }
@@ -70,14 +83,19 @@ impl Table {
             self.sweep_at = 2 * self.files.len() + 16;
         }
         self.next_number += 1;
-        self.files.insert((path, self.next_number), Arc::downgrade(file));
+        self.files
+            .insert((path, self.next_number), Arc::downgrade(file));
     }
 
     /// Returns the open files at or below a path.
     fn below(&self, path: &Path) -> Vec<(Key, Arc<TrackedFile>)> {
-        let below =
-            self.files.range((path.to_owned(), 0)..).take_while(|((own, _), _)| own.starts_with(path));
-        below.filter_map(|(key, file)| Some((key.clone(), file.upgrade()?))).collect()
+        let below = self
+            .files
+            .range((path.to_owned(), 0)..)
+            .take_while(|((own, _), _)| own.starts_with(path));
+        below
+            .filter_map(|(key, file)| Some((key.clone(), file.upgrade()?)))
+            .collect()
     }
 
     fn forget(&mut self, path: &Path) {
@@ -93,7 +111,11 @@ impl Table {
     }
 
     fn move_aside_if_open(&mut self, path: &Path) -> io::Result<Option<PathBuf>> {
-        let Some(((_, number), _)) = self.below(path).into_iter().find(|((own, _), _)| own == path) else {
+        let Some(((_, number), _)) = self
+            .below(path)
+            .into_iter()
+            .find(|((own, _), _)| own == path)
+        else {
             return Ok(None);
         };
         let aside = path.with_added_extension(format!("{number}.deleted"));
@@ -102,12 +124,22 @@ impl Table {
     }
 
     fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        self.rename_with(from, to, &|| fs::rename(literal_path(from), literal_path(to)))
+        self.rename_with(from, to, &|| {
+            fs::rename(literal_path(from), literal_path(to))
+        })
     }
 
-    fn rename_with(&mut self, from: &Path, to: &Path, rename: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
-        let moved =
-            |path: &Path| -> PathBuf { to.iter().chain(path.iter().skip(from.iter().count())).collect() };
+    fn rename_with(
+        &mut self,
+        from: &Path,
+        to: &Path,
+        rename: &dyn Fn() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let moved = |path: &Path| -> PathBuf {
+            to.iter()
+                .chain(path.iter().skip(from.iter().count()))
+                .collect()
+        };
         let files = self.below(from);
         let mut closed = Vec::new();
         for ((path, _), file) in files.iter().filter(|((path, _), _)| path != from) {
@@ -118,7 +150,12 @@ impl Table {
         let renamed = rename();
         for (path, is_writable, mut handle) in closed {
             let path = if renamed.is_ok() { &moved(path) } else { path };
-            let open = || File::options().read(true).write(is_writable).open(literal_path(path));
+            let open = || {
+                File::options()
+                    .read(true)
+                    .write(is_writable)
+                    .open(literal_path(path))
+            };
             *handle = retry(&open).map(PlainFile);
         }
         renamed?;
@@ -142,9 +179,9 @@ impl TrackedFile {
     fn with<T>(&self, action: impl FnOnce(&PlainFile) -> io::Result<T>) -> io::Result<T> {
         match &*self.handle.read() {
             Ok(file) => action(file),
-            Err(error) => {
-                Err(io::Error::other(format!("cannot open it again after its folder was renamed: {error}")))
-            }
+            Err(error) => Err(io::Error::other(format!(
+                "cannot open it again after its folder was renamed: {error}"
+            ))),
         }
     }
 }
@@ -185,12 +222,20 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let [a, b, c] = ["a", "b", "c"].map(|name| root.path().canonicalize().unwrap().join(name));
         let open_in = |folder: &Path| {
-            let links = fs::read_dir("/proc/self/fd").unwrap().flat_map(|link| fs::read_link(link?.path()));
+            let links = fs::read_dir("/proc/self/fd")
+                .unwrap()
+                .flat_map(|link| fs::read_link(link?.path()));
             links.filter(|path| path.starts_with(folder)).count()
         };
         fs::create_dir(&a).unwrap();
-        let create =
-            |name| open(&a.join(name), File::options().write(true).create(true), Access::Kept).unwrap();
+        let create = |name| {
+            open(
+                &a.join(name),
+                File::options().write(true).create(true),
+                Access::Kept,
+            )
+            .unwrap()
+        };
         let _files = ["twice", "twice", "old"].map(create);
         rename(&a.join("old"), &a.join("new")).unwrap();
         for (from, to) in [(&a, &b), (&b, &c)] {

@@ -25,8 +25,10 @@ impl UncachedFile {
     /// Returns `None` if the file system has no direct I/O, or needs a larger alignment.
     pub(super) fn open(path: &Path) -> io::Result<Option<Self>> {
         let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
-        let opened = rustix::fs::open(path, flags, Mode::empty())
-            .map(|descriptor| Self { descriptor, is_direct_io_refused: AtomicBool::new(false) });
+        let opened = rustix::fs::open(path, flags, Mode::empty()).map(|descriptor| Self {
+            descriptor,
+            is_direct_io_refused: AtomicBool::new(false),
+        });
         match opened.and_then(|file| file.read(&mut Vec::new(), 1, 0).map(|()| file)) {
             Ok(file) => Ok(Some(file)),
             Err(Errno::INVAL | Errno::OPNOTSUPP) => Ok(None),
@@ -36,9 +38,17 @@ impl UncachedFile {
 
     /// Creates or empties a file. Without direct I/O it uses the page cache.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
-        let file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(path)?;
         let is_refused = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_err();
-        Ok(Self { descriptor: file.into(), is_direct_io_refused: AtomicBool::new(is_refused) })
+        Ok(Self {
+            descriptor: file.into(),
+            is_direct_io_refused: AtomicBool::new(is_refused),
+        })
     }
 
     fn read(&self, buffer: &mut Vec<u8>, length: usize, position: u64) -> Result<(), Errno> {
@@ -81,7 +91,9 @@ impl LogFile for UncachedFile {
         let mut memory = Vec::new();
         let bytes = aligned(&mut memory, buffers.iter().map(|buffer| buffer.len()).sum());
         let mut unfilled = &mut *bytes;
-        buffers.iter().try_for_each(|buffer| unfilled.write_all(buffer))?;
+        buffers
+            .iter()
+            .try_for_each(|buffer| unfilled.write_all(buffer))?;
         match rustix::io::pwrite(&self.descriptor, bytes, position) {
             // The write is not aligned for this disk. It and all later ones go through the page cache.
             Err(Errno::INVAL | Errno::OPNOTSUPP) => {
@@ -104,7 +116,9 @@ impl LogFile for UncachedFile {
     fn reserve(&self, _position: u64, _length: u64) {}
 
     fn sync(&self) -> io::Result<()> {
-        Ok(rustix::io::retry_on_intr(|| rustix::fs::fdatasync(&self.descriptor))?)
+        Ok(rustix::io::retry_on_intr(|| {
+            rustix::fs::fdatasync(&self.descriptor)
+        })?)
     }
 }
 
@@ -118,10 +132,21 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("file");
         let (file, mut expected) = (OsFileSystem.create_uncached(&path).unwrap(), vec![0; 8192]);
-        for (byte, range) in [(1, 0..8192), (2, 512..1536), (3, 1024..4608), (4, 700..703), (5, 0..512)] {
+        for (byte, range) in [
+            (1, 0..8192),
+            (2, 512..1536),
+            (3, 1024..4608),
+            (4, 700..703),
+            (5, 0..512),
+        ] {
             expected[range.clone()].fill(byte);
             let (head, rest) = expected[range.clone()].split_at(1);
-            write_all_at(&*file, &mut [head, rest].map(IoSlice::new), range.start as u64).unwrap();
+            write_all_at(
+                &*file,
+                &mut [head, rest].map(IoSlice::new),
+                range.start as u64,
+            )
+            .unwrap();
             file.sync().unwrap();
             assert!(std::fs::read(&path).unwrap() == expected, "{range:?}");
         }
@@ -136,7 +161,11 @@ mod tests {
         for length in [4096, 1] {
             file.write_at(&[IoSlice::new(&vec![1; length])], 0).unwrap();
             let flags = rustix::fs::fcntl_getfl(&file.descriptor).unwrap();
-            assert_ne!(file.is_direct_io_refused(), flags.contains(OFlags::DIRECT), "{length}");
+            assert_ne!(
+                file.is_direct_io_refused(),
+                flags.contains(OFlags::DIRECT),
+                "{length}"
+            );
         }
     }
 
@@ -146,9 +175,15 @@ mod tests {
         let content: Vec<u8> = (0..10_000_u32).map(|i| (i % 251) as u8).collect();
         std::fs::write(&path, &content).unwrap();
         let file = OsFileSystem.open_uncached(&path).unwrap();
-        for (position, length) in
-            [(0, 0), (0, 1), (1, 4096), (4096, 4096), (4095, 2), (9000, 5000), (20_000, 1)]
-        {
+        for (position, length) in [
+            (0, 0),
+            (0, 1),
+            (1, 4096),
+            (4096, 4096),
+            (4095, 2),
+            (9000, 5000),
+            (20_000, 1),
+        ] {
             let mut read = vec![7];
             file.read_at(&mut read, length, position as u64).unwrap();
             let expected = &content[position.min(10_000)..(position + length).min(10_000)];

@@ -38,7 +38,11 @@ pub fn has_missed() -> bool {
 
 /// Fails if so many bytes are to be read from the disk on a thread that must not wait.
 pub(super) fn check_may_wait(bytes: usize) -> io::Result<()> {
-    if may_wait() || bytes == 0 { Ok(()) } else { Err(missed()) }
+    if may_wait() || bytes == 0 {
+        Ok(())
+    } else {
+        Err(missed())
+    }
 }
 
 /// The error of a read that would have to wait.

@@ -17,20 +17,44 @@ pub fn mapping_limit(files: &dyn FileSystem) -> Option<u64> {
 }
 
 fn find_mapping_limit(limits: &str) -> Option<u64> {
-    let soft = |name: &str| limits.split_once(name)?.1.split_whitespace().next()?.parse::<u64>().ok();
-    ["Max data size", "Max address space"].into_iter().filter_map(soft).min()
+    let soft = |name: &str| {
+        limits
+            .split_once(name)?
+            .1
+            .split_whitespace()
+            .next()?
+            .parse::<u64>()
+            .ok()
+    };
+    ["Max data size", "Max address space"]
+        .into_iter()
+        .filter_map(soft)
+        .min()
 }
 
 fn find(read: impl Fn(&Path) -> Option<String>) -> u64 {
     let of_machine = read(Path::new("/proc/meminfo")).and_then(|text| {
-        let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-        line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()?.checked_mul(1024)
+        let line = text
+            .lines()
+            .find_map(|line| line.strip_prefix("MemTotal:"))?;
+        line.trim()
+            .strip_suffix("kB")?
+            .trim()
+            .parse::<u64>()
+            .ok()?
+            .checked_mul(1024)
     });
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     let limits = groups.lines().filter_map(limits_of).flatten();
     // A group without a limit says `max`, or in the first version a number larger than any machine.
-    let of_groups = limits.filter_map(|path| read(&path)?.trim().parse::<u64>().ok()).min();
-    of_machine.into_iter().chain(of_groups).min().unwrap_or(ASSUMED)
+    let of_groups = limits
+        .filter_map(|path| read(&path)?.trim().parse::<u64>().ok())
+        .min();
+    of_machine
+        .into_iter()
+        .chain(of_groups)
+        .min()
+        .unwrap_or(ASSUMED)
 }
 
 /// The files with the limits of a group and of those around it, from a line `number:controllers:path`.
@@ -45,14 +69,22 @@ fn limits_of(line: &str) -> Option<Vec<PathBuf>> {
         _ => return None,
     };
     let group = Path::new(group.trim_start_matches('/'));
-    Some(group.ancestors().map(|group| Path::new(root).join(group).join(file)).collect())
+    Some(
+        group
+            .ancestors()
+            .map(|group| Path::new(root).join(group).join(file))
+            .collect(),
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const MACHINE: (&str, &str) = ("/proc/meminfo", "MemTotal:        8000000 kB\nMemFree: 5 kB\n");
+    const MACHINE: (&str, &str) = (
+        "/proc/meminfo",
+        "MemTotal:        8000000 kB\nMemFree: 5 kB\n",
+    );
 
     #[track_caller]
     fn check(files: &[(&str, &str)], expected: u64) {
@@ -66,7 +98,9 @@ mod tests {
     #[test]
     fn mappings_end_at_the_soft_limit() {
         assert_eq!(
-            find_mapping_limit("Max data size unlimited unlimited bytes\nMax address space 5 9 bytes"),
+            find_mapping_limit(
+                "Max data size unlimited unlimited bytes\nMax address space 5 9 bytes"
+            ),
             Some(5)
         );
     }
@@ -77,15 +111,39 @@ mod tests {
         check(&[], ASSUMED);
         check(&[MACHINE], machine);
         let second = ("/proc/self/cgroup", "0::/a/b\n");
-        check(&[MACHINE, second, ("/sys/fs/cgroup/a/b/memory.max", "max\n")], machine);
-        check(&[MACHINE, second, ("/sys/fs/cgroup/a/b/memory.max", "1000\n")], 1000);
-        check(&[MACHINE, second, ("/sys/fs/cgroup/a/memory.max", "2000\n")], 2000);
-        check(&[MACHINE, ("/proc/self/cgroup", "0::/\n"), ("/sys/fs/cgroup/memory.max", "3000\n")], 3000);
+        check(
+            &[MACHINE, second, ("/sys/fs/cgroup/a/b/memory.max", "max\n")],
+            machine,
+        );
+        check(
+            &[MACHINE, second, ("/sys/fs/cgroup/a/b/memory.max", "1000\n")],
+            1000,
+        );
+        check(
+            &[MACHINE, second, ("/sys/fs/cgroup/a/memory.max", "2000\n")],
+            2000,
+        );
+        check(
+            &[
+                MACHINE,
+                ("/proc/self/cgroup", "0::/\n"),
+                ("/sys/fs/cgroup/memory.max", "3000\n"),
+            ],
+            3000,
+        );
         let first = ("/proc/self/cgroup", "5:cpu,cpuacct:/x\n4:memory:/x\n");
-        let unlimited = ("/sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
+        let unlimited = (
+            "/sys/fs/cgroup/memory/memory.limit_in_bytes",
+            "9223372036854771712\n",
+        );
         check(&[MACHINE, first, unlimited], machine);
         check(
-            &[MACHINE, first, unlimited, ("/sys/fs/cgroup/memory/x/memory.limit_in_bytes", "4000\n")],
+            &[
+                MACHINE,
+                first,
+                unlimited,
+                ("/sys/fs/cgroup/memory/x/memory.limit_in_bytes", "4000\n"),
+            ],
             4000,
         );
     }

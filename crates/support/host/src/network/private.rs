@@ -26,7 +26,10 @@ impl PrivateListener {
             std::env::temp_dir().join(name)
         };
         #[cfg(unix)]
-        return Ok(Self { socket: tokio::net::UnixListener::bind(&path)?, path });
+        return Ok(Self {
+            socket: tokio::net::UnixListener::bind(&path)?,
+            path,
+        });
         #[cfg(windows)]
         return Err(io::Error::new(
             io::ErrorKind::Unsupported,

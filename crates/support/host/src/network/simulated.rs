@@ -114,9 +114,15 @@ impl SimulatedNetwork {
     pub fn member(&self, name: &str) -> Member {
         let mut state = self.0.lock();
         let number = u8::try_from(state.names.len() + 1).expect("a simulation has few machines");
-        let ip = *state.names.entry(name.to_owned()).or_insert(Ipv4Addr::new(10, 0, 0, number).into());
+        let ip = *state
+            .names
+            .entry(name.to_owned())
+            .or_insert(Ipv4Addr::new(10, 0, 0, number).into());
         drop(state);
-        Member { network: self.clone(), ip }
+        Member {
+            network: self.clone(),
+            ip,
+        }
     }
 
     /// From now on, nothing arrives that `from` sends to `to`.
@@ -128,11 +134,17 @@ impl SimulatedNetwork {
     pub fn block(&self, from: &Member, to: &Member, port: u16) {
         let (mut state, server) = (self.0.lock(), SocketAddr::new(to.ip, port));
         state.blocked.insert((from.ip, server));
-        let open = state.pipes.iter().filter(|(_, pipe)| pipe.from == from.ip && pipe.server == server);
+        let open = state
+            .pipes
+            .iter()
+            .filter(|(_, pipe)| pipe.from == from.ip && pipe.server == server);
         for number in open.map(|(number, _)| *number).collect::<Vec<_>>() {
             for direction in [number, number ^ 1] {
                 let pipe = state.pipes.remove(&direction);
-                pipe.into_iter().flat_map(|pipe| [pipe.reader, pipe.writer]).flatten().for_each(Waker::wake);
+                pipe.into_iter()
+                    .flat_map(|pipe| [pipe.reader, pipe.writer])
+                    .flatten()
+                    .for_each(Waker::wake);
             }
         }
     }
@@ -174,13 +186,20 @@ impl SimulatedNetwork {
         let mut state = self.0.lock();
         state.forget(member.ip);
         let own = |pipe: &&mut Pipe| [pipe.from, pipe.to].contains(&member.ip);
-        state.pipes.values_mut().filter(own).for_each(|pipe| pipe.is_dead = true);
+        state
+            .pipes
+            .values_mut()
+            .filter(own)
+            .for_each(|pipe| pipe.is_dead = true);
     }
 
     /// The machine has power again, and knows nothing of its former connections.
     pub fn is_back(&self, member: &Member) {
         let mut state = self.0.lock();
-        state.pipes.values_mut().for_each(|pipe| pipe.is_dead &= ![pipe.from, pipe.to].contains(&member.ip));
+        state
+            .pipes
+            .values_mut()
+            .for_each(|pipe| pipe.is_dead &= ![pipe.from, pipe.to].contains(&member.ip));
         state.reset(member.ip);
     }
 
@@ -210,7 +229,12 @@ impl State {
     }
 
     fn delay(&self, from: IpAddr, to: IpAddr) -> Duration {
-        [from, to].iter().filter_map(|ip| self.delays.get(ip)).max().copied().unwrap_or_default()
+        [from, to]
+            .iter()
+            .filter_map(|ip| self.delays.get(ip))
+            .max()
+            .copied()
+            .unwrap_or_default()
     }
 
     fn is_cut(&self, from: IpAddr, to: IpAddr) -> bool {
@@ -228,7 +252,8 @@ impl State {
         for number in due {
             let (from, to) = (self.asked[&number].from, self.asked[&number].to);
             let is_there = self.names.values().any(|ip| *ip == to.ip());
-            let is_lost = self.is_cut(from.ip(), to.ip()) || self.is_cut(to.ip(), from.ip()) || !is_there;
+            let is_lost =
+                self.is_cut(from.ip(), to.ip()) || self.is_cut(to.ip(), from.ip()) || !is_there;
             let answer = if is_lost {
                 None
             } else if self.listeners.contains_key(&to) && !self.blocked.contains(&(from.ip(), to)) {
@@ -246,7 +271,10 @@ impl State {
                     is_dead: false,
                 };
                 let there = self.next * 2;
-                let pipes = [(there, pipe(from.ip(), to.ip())), (there + 1, pipe(to.ip(), from.ip()))];
+                let pipes = [
+                    (there, pipe(from.ip(), to.ip())),
+                    (there + 1, pipe(to.ip(), from.ip())),
+                ];
                 self.next += 1;
                 self.pipes.extend(pipes);
                 let listening = self.listeners.get_mut(&to).expect("seen above");
@@ -285,7 +313,11 @@ impl State {
 
     /// Ends all connections of a machine.
     fn reset(&mut self, ip: IpAddr) {
-        let own = self.pipes.iter().filter(|(_, pipe)| pipe.from == ip).map(|(number, _)| *number);
+        let own = self
+            .pipes
+            .iter()
+            .filter(|(_, pipe)| pipe.from == ip)
+            .map(|(number, _)| *number);
         for number in own.collect::<Vec<_>>() {
             self.end(number, false);
             self.remove(number ^ 1);
@@ -296,7 +328,9 @@ impl State {
     fn remove(&mut self, number: u64) {
         if self.pipes.get(&number).is_some_and(|pipe| !pipe.is_dead) {
             let pipe = self.pipes.remove(&number);
-            pipe.and_then(|pipe| pipe.writer).into_iter().for_each(Waker::wake);
+            pipe.and_then(|pipe| pipe.writer)
+                .into_iter()
+                .for_each(Waker::wake);
         }
     }
 
@@ -316,7 +350,11 @@ impl State {
 
 impl Pipe {
     fn has_news(&self, now: Duration, cut: &BTreeSet<(IpAddr, IpAddr)>) -> bool {
-        let first = self.pieces.front().map(|(due, _)| *due).or(self.end.map(|(due, _)| due));
+        let first = self
+            .pieces
+            .front()
+            .map(|(due, _)| *due)
+            .or(self.end.map(|(due, _)| due));
         !cut.contains(&(self.from, self.to)) && first.is_some_and(|due| due <= now)
     }
 }
@@ -330,7 +368,12 @@ impl Member {
     pub(super) fn look_up(&self, host: &str, port: u16) -> io::Result<SocketAddr> {
         let known = self.network.0.lock().names.get(host).copied();
         let ip = known.or_else(|| host.parse().ok());
-        let unknown = || io::Error::new(io::ErrorKind::NotFound, format!("no machine is called `{host}`"));
+        let unknown = || {
+            io::Error::new(
+                io::ErrorKind::NotFound,
+                format!("no machine is called `{host}`"),
+            )
+        };
         ip.map(|ip| SocketAddr::new(ip, port)).ok_or_else(unknown)
     }
 
@@ -343,7 +386,10 @@ impl Member {
             return Err(io::ErrorKind::AddrInUse.into());
         }
         state.listeners.insert(address, ListenerState::default());
-        Ok(Listener { network: self.network.clone(), address })
+        Ok(Listener {
+            network: self.network.clone(),
+            address,
+        })
     }
 
     /// Opens a connection.
@@ -354,12 +400,28 @@ impl Member {
             let due = state.now + state.latency() + 2 * state.delay(self.ip, to.ip());
             let number = state.next;
             state.next += 1;
-            state.asked.insert(number, ConnectRequest { from, to, due, answer: None, waker: None });
+            state.asked.insert(
+                number,
+                ConnectRequest {
+                    from,
+                    to,
+                    due,
+                    answer: None,
+                    waker: None,
+                },
+            );
             number
         };
-        let question = ConnectGuard { network: &self.network, number };
+        let question = ConnectGuard {
+            network: &self.network,
+            number,
+        };
         let pipe = poll_fn(|context| question.poll(context)).await?;
-        Ok(Stream { network: self.network.clone(), out: pipe, has_ended: false })
+        Ok(Stream {
+            network: self.network.clone(),
+            out: pipe,
+            has_ended: false,
+        })
     }
 }
 
@@ -380,7 +442,9 @@ impl ConnectGuard<'_> {
     fn poll(&self, context: &Context<'_>) -> Poll<io::Result<u64>> {
         let mut state = self.network.0.lock();
         // A machine that was stopped asks for nothing.
-        let Some(asked) = state.asked.get_mut(&self.number) else { return Poll::Pending };
+        let Some(asked) = state.asked.get_mut(&self.number) else {
+            return Poll::Pending;
+        };
         match asked.answer.take() {
             Some(answer) => Poll::Ready(answer),
             None => {
@@ -415,7 +479,9 @@ impl Listener {
         let (out, peer) = poll_fn(|context| {
             let mut state = self.network.0.lock();
             // After a stop of the machine nobody connects any more.
-            let Some(listening) = state.listeners.get_mut(&self.address) else { return Poll::Pending };
+            let Some(listening) = state.listeners.get_mut(&self.address) else {
+                return Poll::Pending;
+            };
             match listening.accepted.pop_front() {
                 Some(accepted) => Poll::Ready(accepted),
                 None => {
@@ -425,7 +491,14 @@ impl Listener {
             }
         })
         .await;
-        Ok((Stream { network: self.network.clone(), out, has_ended: false }, peer))
+        Ok((
+            Stream {
+                network: self.network.clone(),
+                out,
+                has_ended: false,
+            },
+            peer,
+        ))
     }
 }
 
@@ -447,7 +520,9 @@ pub struct Stream {
 impl Stream {
     fn poll_readable(&self, context: &Context<'_>) -> Poll<io::Result<()>> {
         let mut state = self.network.0.lock();
-        let State { now, cut, pipes, .. } = &mut *state;
+        let State {
+            now, cut, pipes, ..
+        } = &mut *state;
         let Some(pipe) = pipes.get_mut(&(self.out ^ 1)) else {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         };
@@ -481,11 +556,20 @@ impl Stream {
 
     fn write(&self, buffers: &[IoSlice<'_>]) -> usize {
         let mut state = self.network.0.lock();
-        let delay = state.pipes.get(&self.out).map_or(Duration::ZERO, |pipe| state.delay(pipe.from, pipe.to));
+        let delay = state
+            .pipes
+            .get(&self.out)
+            .map_or(Duration::ZERO, |pipe| state.delay(pipe.from, pipe.to));
         let due = state.now + state.latency() + delay;
         let State { pipes, trace, .. } = &mut *state;
-        let Some(pipe) = pipes.get_mut(&self.out) else { return 0 };
-        let piece: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.iter().copied()).take(WINDOW).collect();
+        let Some(pipe) = pipes.get_mut(&self.out) else {
+            return 0;
+        };
+        let piece: Vec<u8> = buffers
+            .iter()
+            .flat_map(|buffer| buffer.iter().copied())
+            .take(WINDOW)
+            .collect();
         (self.out, due, &piece).hash(trace);
         let count = piece.len();
         if count > 0 {
@@ -526,13 +610,22 @@ impl AsyncRead for Stream {
         if pipe.size < WINDOW {
             pipe.writer.take().into_iter().for_each(Waker::wake);
         }
-        let is_reset = buffer.filled().is_empty() && pipe.end.is_some_and(|(_, is_clean)| !is_clean);
-        Poll::Ready(if is_reset { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(()) })
+        let is_reset =
+            buffer.filled().is_empty() && pipe.end.is_some_and(|(_, is_clean)| !is_clean);
+        Poll::Ready(if is_reset {
+            Err(io::ErrorKind::ConnectionReset.into())
+        } else {
+            Ok(())
+        })
     }
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
 
@@ -611,13 +704,20 @@ mod tests {
             client.write_all(&[byte]).await.unwrap();
         }
         let mut bytes = Vec::new();
-        assert!(poll_now(&mut Box::pin(server.read_buf(&mut bytes))).await.is_none());
+        assert!(
+            poll_now(&mut Box::pin(server.read_buf(&mut bytes)))
+                .await
+                .is_none()
+        );
         network.advance(12 * MS);
         drop(client);
         network.advance(20 * MS);
         server.read_to_end(&mut bytes).await.unwrap();
         assert!(bytes.into_iter().eq(0..100));
-        assert_eq!(server.write_all(b"x").await.unwrap_err().kind(), io::ErrorKind::BrokenPipe);
+        assert_eq!(
+            server.write_all(b"x").await.unwrap_err().kind(),
+            io::ErrorKind::BrokenPipe
+        );
     }
 
     #[tokio::test]
@@ -637,7 +737,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_that_is_killed_closes_its_connections_and_a_machine_without_power_says_nothing() {
+    async fn a_process_that_is_killed_closes_its_connections_and_a_machine_without_power_says_nothing()
+     {
         let (network, [_, server_member], client, server) = connected().await;
         network.kill(&server_member);
         drop(server);
@@ -653,7 +754,10 @@ mod tests {
         assert!(poll_now(&mut Box::pin(client.readable())).await.is_none());
         network.is_back(&server_member);
         network.advance(30 * MS);
-        assert_eq!(client.read_u8().await.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
+        assert_eq!(
+            client.read_u8().await.unwrap_err().kind(),
+            io::ErrorKind::ConnectionReset
+        );
         assert!(client.write_all(b"x").await.is_err());
     }
 
@@ -665,12 +769,18 @@ mod tests {
         let mut refused = Box::pin(client.connect(address));
         assert!(poll_now(&mut refused).await.is_none());
         network.advance(5 * MS);
-        assert_eq!(refused.await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+        assert_eq!(
+            refused.await.unwrap_err().kind(),
+            io::ErrorKind::ConnectionRefused
+        );
         network.cut(&server, &client);
         let mut lost = Box::pin(client.connect(address));
         assert!(poll_now(&mut lost).await.is_none());
         network.advance(900 * MS);
         assert!(poll_now(&mut lost).await.is_none());
-        assert_eq!(client.look_up("nobody", 1).unwrap_err().kind(), io::ErrorKind::NotFound);
+        assert_eq!(
+            client.look_up("nobody", 1).unwrap_err().kind(),
+            io::ErrorKind::NotFound
+        );
     }
 }

@@ -20,13 +20,19 @@ pub fn borrow_socket(stream: &TcpStream) -> BorrowedSocket<'_> {
 /// Lets a socket bind a port that has connections in TIME_WAIT.
 pub fn allow_rebinding(socket: &Socket) -> io::Result<()> {
     // Windows always allows it. There the option would let two servers listen on one port.
-    if cfg!(windows) { Ok(()) } else { socket.set_reuse_address(true) }
+    if cfg!(windows) {
+        Ok(())
+    } else {
+        socket.set_reuse_address(true)
+    }
 }
 
 /// Waits until a client connects to a non-blocking listener, without accepting the connection.
 pub async fn wait_for_client(listener: &TcpListener) -> io::Result<()> {
     // A listening socket is readable while a connection is pending. Tokio offers that test only for streams.
-    TcpStream::from_std(Socket::from(listener.try_clone()?).into())?.readable().await
+    TcpStream::from_std(Socket::from(listener.try_clone()?).into())?
+        .readable()
+        .await
 }
 
 impl Stream {

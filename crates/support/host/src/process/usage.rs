@@ -29,18 +29,30 @@ pub struct Usage {
 impl Usage {
     /// Asks the system.
     pub fn read() -> Self {
-        let paths = ["/proc/self/stat", "/proc/self/status", "/proc/self/io", "/proc/stat"];
-        let [stat, status, io, machine] = paths.map(|path| fs::read_to_string(path).unwrap_or_default());
+        let paths = [
+            "/proc/self/stat",
+            "/proc/self/status",
+            "/proc/self/io",
+            "/proc/stat",
+        ];
+        let [stat, status, io, machine] =
+            paths.map(|path| fs::read_to_string(path).unwrap_or_default());
         let field = |number| field_after_name(&stat, number);
         let seconds = |ticks: u64| ticks as f64 / TICKS_PER_SECOND;
         let boot = number_after(&machine, "\nbtime");
         Self {
-            cpu_seconds: field(14).zip(field(15)).map(|(user, system)| seconds(user + system)),
-            start_seconds: boot.zip(field(22)).map(|(boot, started)| boot as f64 + seconds(started)),
+            cpu_seconds: field(14)
+                .zip(field(15))
+                .map(|(user, system)| seconds(user + system)),
+            start_seconds: boot
+                .zip(field(22))
+                .map(|(boot, started)| boot as f64 + seconds(started)),
             threads: field(20),
             resident_bytes: number_after(&status, "VmRSS:").map(|kib| kib * 1024),
             virtual_bytes: number_after(&status, "VmSize:").map(|kib| kib * 1024),
-            open_files: fs::read_dir("/proc/self/fd").ok().map(|open| open.count() as u64),
+            open_files: fs::read_dir("/proc/self/fd")
+                .ok()
+                .map(|open| open.count() as u64),
             read_bytes: number_after(&io, "read_bytes:"),
             written_bytes: number_after(&io, "\nwrite_bytes:"),
         }
@@ -54,5 +66,10 @@ fn field_after_name(stat: &str, number: usize) -> Option<u64> {
 }
 
 fn number_after(text: &str, field: &str) -> Option<u64> {
-    text.split_once(field)?.1.split_whitespace().next()?.parse().ok()
+    text.split_once(field)?
+        .1
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()
 }

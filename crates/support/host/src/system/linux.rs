@@ -27,7 +27,15 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io:
     // `struct cachestat_range`, and `struct cachestat`, which begins with the number of cached pages.
     let (range, mut counts) = ([position, length], [0_u64; 5]);
     // SAFETY: the file is open. The system reads two numbers of eight bytes from `range`, and writes five to `counts`.
-    check(unsafe { libc::syscall(CACHESTAT, file.as_raw_fd(), &raw const range, &raw mut counts, 0) })?;
+    check(unsafe {
+        libc::syscall(
+            CACHESTAT,
+            file.as_raw_fd(),
+            &raw const range,
+            &raw mut counts,
+            0,
+        )
+    })?;
     // SAFETY: the call takes no pointer.
     let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as u64;
     Ok(counts[0] == (position + length).div_ceil(page) - position / page)
@@ -36,19 +44,35 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64, length: u64) -> io:
 /// Writes the changed pages of a file and waits for that, without a flush of the disk's cache. It reports the same errors of earlier writes as
 /// `fsync` (`man 2 sync_file_range`).
 pub(crate) fn write_back(file: BorrowedFd<'_>) -> io::Result<()> {
-    let flags =
-        libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
+        | libc::SYNC_FILE_RANGE_WRITE
+        | libc::SYNC_FILE_RANGE_WAIT_AFTER;
     // SAFETY: the file is open, and the call takes no pointer. A length of zero is the whole file.
     check(unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) })
 }
 
 /// Sets how many bytes a socket must have before it counts as readable (`SO_RCVLOWAT` in `man 7 socket`).
 pub(crate) fn set_low_water_mark(socket: BorrowedFd<'_>, bytes: libc::c_int) -> io::Result<()> {
-    let (value, size) = ((&raw const bytes).cast(), size_of_val(&bytes) as libc::socklen_t);
+    let (value, size) = (
+        (&raw const bytes).cast(),
+        size_of_val(&bytes) as libc::socklen_t,
+    );
     // SAFETY: the socket is open, and the system reads `size` bytes from where `bytes` is.
-    check(unsafe { libc::setsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, libc::SO_RCVLOWAT, value, size) })
+    check(unsafe {
+        libc::setsockopt(
+            socket.as_raw_fd(),
+            libc::SOL_SOCKET,
+            libc::SO_RCVLOWAT,
+            value,
+            size,
+        )
+    })
 }
 
 fn check(result: impl Into<i64>) -> io::Result<()> {
-    if result.into() == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
+    if result.into() == -1 {
+        Err(io::Error::last_os_error())
+    } else {
+        Ok(())
+    }
 }

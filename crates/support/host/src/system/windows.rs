@@ -7,7 +7,11 @@ use std::{ffi::OsStr, io, os::windows::ffi::OsStrExt};
 
 /// Converts the result of a call that returns zero for a failure.
 fn check(result: i32) -> io::Result<()> {
-    if result == 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+    if result == 0 {
+        Err(io::Error::last_os_error())
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns the text in UTF-16, with a zero at its end.

@@ -1,6 +1,8 @@
 //! The calendar of `java.util.GregorianCalendar`: Julian until 4 October 1582, and Gregorian from the next day on.
 
-use crate::calendar::{date_from_days, days_from_date, days_from_julian_date, julian_date_from_days};
+use crate::calendar::{
+    date_from_days, days_from_date, days_from_julian_date, julian_date_from_days,
+};
 
 /// 15 October 1582, the first day of the Gregorian calendar.
 const GREGORIAN_START: i64 = -141_427;
@@ -18,14 +20,26 @@ pub(super) struct Date {
 
 impl Date {
     pub(super) fn from_days(days: i64) -> Self {
-        let (year, month, day) =
-            if days >= GREGORIAN_START { date_from_days(days) } else { julian_date_from_days(days) };
-        Self { days, year, month, day }
+        let (year, month, day) = if days >= GREGORIAN_START {
+            date_from_days(days)
+        } else {
+            julian_date_from_days(days)
+        };
+        Self {
+            days,
+            year,
+            month,
+            day,
+        }
     }
 
     /// Returns the year to which the week belongs, and the week's number in it.
     pub(super) fn week(self) -> (i64, i64) {
-        let year = if self.days >= first_week(self.year + 1) { self.year + 1 } else { self.year };
+        let year = if self.days >= first_week(self.year + 1) {
+            self.year + 1
+        } else {
+            self.year
+        };
         (year, (self.days - first_week(year)) / 7 + 1)
     }
 }
@@ -33,7 +47,11 @@ impl Date {
 /// Returns the days since 1970-01-01. A month or day beyond its range counts on.
 pub(super) fn epoch_day(year: i64, month: i64, day: i64) -> i64 {
     let gregorian = days_from_date(year, month, day);
-    if gregorian >= GREGORIAN_START { gregorian } else { days_from_julian_date(year, month, day) }
+    if gregorian >= GREGORIAN_START {
+        gregorian
+    } else {
+        days_from_julian_date(year, month, day)
+    }
 }
 
 /// Returns 0 for Sunday, up to 6 for Saturday.

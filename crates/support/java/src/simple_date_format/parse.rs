@@ -58,7 +58,11 @@ impl Fields {
                 return Some(rest);
             }
             'z' | 'Z' | 'X' => {
-                let (zone, rest) = if letter == 'X' { iso_zone(text, count) } else { zone(text) }?;
+                let (zone, rest) = if letter == 'X' {
+                    iso_zone(text, count)
+                } else {
+                    zone(text)
+                }?;
                 self.zone = zone;
                 return Some(rest);
             }
@@ -74,7 +78,11 @@ impl Fields {
                     value if century + value < first_short_year => century + value + 100,
                     value => century + value,
                 };
-                *(if letter == 'y' { &mut self.year } else { &mut self.week_year }) = Some(year);
+                *(if letter == 'y' {
+                    &mut self.year
+                } else {
+                    &mut self.week_year
+                }) = Some(year);
             }
             'M' | 'L' => self.month = Some(value),
             'd' => self.day = Some(value),
@@ -94,22 +102,35 @@ impl Fields {
     }
 
     pub(super) fn millis(&self) -> Option<i64> {
-        let year = self.year.map(|year| if self.before_christ { 1 - year } else { year });
-        let week_year =
-            self.week_year.or(year.filter(|_| self.month.or(self.day).or(self.day_of_year).is_none()));
+        let year = self
+            .year
+            .map(|year| if self.before_christ { 1 - year } else { year });
+        let week_year = self
+            .week_year
+            .or(year.filter(|_| self.month.or(self.day).or(self.day_of_year).is_none()));
         let day = match (self.week_year, self.week, self.day_of_year) {
             (Some(_), ..) | (_, Some(_), None) if week_year.is_some() => {
                 let week = self.week.unwrap_or(1) - 1;
                 first_week(week_year.unwrap_or(1970)) + week * 7 + self.weekday.unwrap_or(0)
             }
             (_, _, Some(day)) => epoch_day(year.unwrap_or(1970), 1, 1) + day - 1,
-            _ => epoch_day(year.unwrap_or(1970), self.month.unwrap_or(1), self.day.unwrap_or(1)),
+            _ => epoch_day(
+                year.unwrap_or(1970),
+                self.month.unwrap_or(1),
+                self.day.unwrap_or(1),
+            ),
         };
-        let half_day = || self.half_day_hour.unwrap_or(0) + if self.afternoon == Some(true) { 12 } else { 0 };
+        let half_day =
+            || self.half_day_hour.unwrap_or(0) + if self.afternoon == Some(true) { 12 } else { 0 };
         let hour = self.hour.unwrap_or_else(half_day);
-        let minutes = hour.checked_mul(60)?.checked_add(self.minute)?.checked_sub(self.zone)?;
+        let minutes = hour
+            .checked_mul(60)?
+            .checked_add(self.minute)?
+            .checked_sub(self.zone)?;
         let seconds = minutes.checked_mul(60)?.checked_add(self.second)?;
-        day.checked_mul(DAY_MS)?.checked_add(seconds.checked_mul(1000)?)?.checked_add(self.millis)
+        day.checked_mul(DAY_MS)?
+            .checked_add(seconds.checked_mul(1000)?)?
+            .checked_add(self.millis)
     }
 }
 
@@ -127,7 +148,10 @@ fn number(text: &str, max_length: usize) -> Option<(i64, &str)> {
 
 /// Finds a name, or its first three letters, at the beginning of the text. Returns its index in the list.
 fn find<'a>(names: &[&str], text: &'a str) -> Option<(i64, &'a str)> {
-    let begins = |name: &str| text.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name));
+    let begins = |name: &str| {
+        text.get(..name.len())
+            .is_some_and(|start| start.eq_ignore_ascii_case(name))
+    };
     let lengths = names.iter().map(|name| {
         let short = name.get(..3).unwrap_or(name);
         if begins(name) {
@@ -138,8 +162,10 @@ fn find<'a>(names: &[&str], text: &'a str) -> Option<(i64, &'a str)> {
             0
         }
     });
-    let (index, length) =
-        lengths.enumerate().max_by_key(|(_, length)| *length).filter(|(_, length)| *length > 0)?;
+    let (index, length) = lengths
+        .enumerate()
+        .max_by_key(|(_, length)| *length)
+        .filter(|(_, length)| *length > 0)?;
     Some((i64::try_from(index).ok()?, &text[length..]))
 }
 
@@ -169,10 +195,17 @@ fn zone(text: &str) -> Option<(i64, &str)> {
     if text.starts_with(['+', '-']) {
         return offset(text, false);
     }
-    let begins = |name: &str| text.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name));
+    let begins = |name: &str| {
+        text.get(..name.len())
+            .is_some_and(|start| start.eq_ignore_ascii_case(name))
+    };
     let (name, minutes) = ZONES.into_iter().find(|(name, _)| begins(name))?;
     let rest = &text[name.len()..];
-    if name == "GMT" && rest.starts_with(['+', '-']) { offset(rest, true) } else { Some((minutes, rest)) }
+    if name == "GMT" && rest.starts_with(['+', '-']) {
+        offset(rest, true)
+    } else {
+        Some((minutes, rest))
+    }
 }
 
 /// Reads `Z`, or as many parts of `+01:00` as the pattern has letters.
@@ -182,7 +215,8 @@ fn iso_zone(text: &str, count: usize) -> Option<(i64, &str)> {
     }
     if count == 1 {
         let (hours, rest) = text.get(..3).zip(text.get(3..))?;
-        let digits = hours.starts_with(['+', '-']) && hours[1..].bytes().all(|byte| byte.is_ascii_digit());
+        let digits =
+            hours.starts_with(['+', '-']) && hours[1..].bytes().all(|byte| byte.is_ascii_digit());
         return digits.then(|| Some((hours.parse::<i64>().ok()? * 60, rest)))?;
     }
     offset(text, count == 3)
@@ -196,12 +230,18 @@ fn offset(text: &str, colon: bool) -> Option<(i64, &str)> {
         _ => return None,
     };
     let text = &text[1..];
-    let hour_digits = if colon { text.find(':').filter(|length| (1..=2).contains(length))? } else { 2 };
+    let hour_digits = if colon {
+        text.find(':').filter(|length| (1..=2).contains(length))?
+    } else {
+        2
+    };
     let minutes_at = hour_digits + usize::from(colon);
     let digits = |range: std::ops::Range<usize>| {
-        text.get(range)?
-            .bytes()
-            .try_fold(0, |value, digit| digit.is_ascii_digit().then(|| value * 10 + i64::from(digit - b'0')))
+        text.get(range)?.bytes().try_fold(0, |value, digit| {
+            digit
+                .is_ascii_digit()
+                .then(|| value * 10 + i64::from(digit - b'0'))
+        })
     };
     let (hours, minutes) = (digits(0..hour_digits)?, digits(minutes_at..minutes_at + 2)?);
     (hours < 24 && minutes < 60).then(|| (sign * (hours * 60 + minutes), &text[minutes_at + 2..]))

@@ -52,7 +52,11 @@ pub(super) fn write_parts(
                 let _ = match count {
                     2 => write!(text, "0{quarter}"),
                     3 => write!(text, "Q{quarter}"),
-                    4 => write!(text, "{} quarter", ["1st", "2nd", "3rd", "4th"][quarter - 1]),
+                    4 => write!(
+                        text,
+                        "{} quarter",
+                        ["1st", "2nd", "3rd", "4th"][quarter - 1]
+                    ),
                     _ => write!(text, "{quarter}"),
                 };
                 continue;
@@ -61,7 +65,8 @@ pub(super) fn write_parts(
             'd' => local.day().into(),
             'D' => local.date().day_of_year().into(),
             'E' | 'e' => {
-                let name = WEEKDAYS[usize::from(local.weekday().to_sunday_zero_offset().unsigned_abs())];
+                let name =
+                    WEEKDAYS[usize::from(local.weekday().to_sunday_zero_offset().unsigned_abs())];
                 text.push_str(shortened(name, count));
                 continue;
             }
@@ -85,8 +90,9 @@ pub(super) fn write_parts(
             'N' => return Err(Error::new("Unsupported field: NanoOfDay")),
             'V' => {
                 let zone = info.ok_or_else(missing)?.zone;
-                let name =
-                    zone.iana_name().map_or_else(|| offset_text(info, "XXX"), |name| Ok(name.to_owned()))?;
+                let name = zone
+                    .iana_name()
+                    .map_or_else(|| offset_text(info, "XXX"), |name| Ok(name.to_owned()))?;
                 text.push_str(&name);
                 continue;
             }
@@ -115,7 +121,10 @@ fn shortened(name: &str, count: usize) -> &str {
 }
 
 fn offset_text(info: Option<&ZoneInfo<'_>>, style: &str) -> Result<String, Error> {
-    let seconds = info.ok_or_else(|| Error::new(format!("Unsupported field: {style}")))?.offset.seconds();
+    let seconds = info
+        .ok_or_else(|| Error::new(format!("Unsupported field: {style}")))?
+        .offset
+        .seconds();
     let (hours, minutes) = (seconds.abs() / 3600, seconds.abs() / 60 % 60);
     let sign = if seconds < 0 { '-' } else { '+' };
     Ok(match style {

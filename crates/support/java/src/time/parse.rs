@@ -27,7 +27,11 @@ pub(super) struct Fields {
 }
 
 /// Reads the parts from the start of a text. Returns what follows, or `None` if they are not there.
-pub(super) fn read_parts<'a>(parts: &[Part], text: &'a str, fields: &mut Fields) -> Option<&'a str> {
+pub(super) fn read_parts<'a>(
+    parts: &[Part],
+    text: &'a str,
+    fields: &mut Fields,
+) -> Option<&'a str> {
     let mut rest = text;
     for (index, part) in parts.iter().enumerate() {
         rest = match part {
@@ -55,7 +59,9 @@ pub(super) fn read_parts<'a>(parts: &[Part], text: &'a str, fields: &mut Fields)
 /// Letters match in either case, as ksqlDB reads dates.
 fn strip<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     let found = text.get(..start.len())?;
-    found.eq_ignore_ascii_case(start).then(|| &text[start.len()..])
+    found
+        .eq_ignore_ascii_case(start)
+        .then(|| &text[start.len()..])
 }
 
 fn field<'a>(
@@ -66,8 +72,18 @@ fn field<'a>(
     fields: &mut Fields,
 ) -> Option<&'a str> {
     let named = |names: &[&str], short: bool| {
-        let name = |name: &&str| if short { name[..3].to_owned() } else { (*name).to_owned() };
-        names.iter().map(name).enumerate().find_map(|(index, name)| Some((index, strip(text, &name)?)))
+        let name = |name: &&str| {
+            if short {
+                name[..3].to_owned()
+            } else {
+                (*name).to_owned()
+            }
+        };
+        names
+            .iter()
+            .map(name)
+            .enumerate()
+            .find_map(|(index, name)| Some((index, strip(text, &name)?)))
     };
     match letter {
         'M' | 'L' if count >= 3 => {
@@ -78,14 +94,16 @@ fn field<'a>(
         'e' if count <= 2 && text.starts_with(|first: char| first.is_ascii_digit()) => {}
         'E' | 'e' => return named(&WEEKDAYS, count <= 3).map(|(_, rest)| rest),
         'a' => {
-            let (half, rest) =
-                ["AM", "PM"].iter().enumerate().find_map(|(n, half)| Some((n, strip(text, half)?)))?;
+            let (half, rest) = ["AM", "PM"]
+                .iter()
+                .enumerate()
+                .find_map(|(n, half)| Some((n, strip(text, half)?)))?;
             fields.afternoon = Some(half == 1);
             return Some(rest);
         }
         'X' | 'x' | 'Z' | 'O' => {
-            if let Some(rest) =
-                strip(text, "Z").or_else(|| strip(text, "GMT").filter(|rest| !rest.starts_with(['+', '-'])))
+            if let Some(rest) = strip(text, "Z")
+                .or_else(|| strip(text, "GMT").filter(|rest| !rest.starts_with(['+', '-'])))
             {
                 fields.zone = Some(TimeZone::UTC);
                 return Some(rest);
@@ -95,7 +113,8 @@ fn field<'a>(
             return Some(rest);
         }
         'V' | 'z' => {
-            let belongs = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '_' | '-' | '+' | ':');
+            let belongs =
+                |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '_' | '-' | '+' | ':');
             let end = text.find(|c| !belongs(c)).unwrap_or(text.len());
             fields.zone = Some(zone(&text[..end]).ok()?);
             return Some(&text[end..]);
@@ -111,7 +130,11 @@ fn field<'a>(
         _ if count == 1 || matches!(letter, 'y' | 'u') => 9,
         _ => count,
     };
-    let length = digits.bytes().take(max_length).take_while(u8::is_ascii_digit).count();
+    let length = digits
+        .bytes()
+        .take(max_length)
+        .take_while(u8::is_ascii_digit)
+        .count();
     if length < count {
         return None;
     }
@@ -137,7 +160,8 @@ fn field<'a>(
         'A' => {
             let time = time(number.into());
             (fields.hour, fields.minute) = (Some(time.hour()), Some(time.minute()));
-            (fields.second, fields.nanosecond) = (Some(time.second()), Some(time.subsec_nanosecond()));
+            (fields.second, fields.nanosecond) =
+                (Some(time.second()), Some(time.subsec_nanosecond()));
         }
         'Q' | 'e' => {}
         _ => return None,
@@ -147,7 +171,11 @@ fn field<'a>(
 
 impl Fields {
     pub(super) fn date(&self, text: &str) -> Result<Date, Error> {
-        let invalid = |_| Error::new(format!("Text '{text}' could not be parsed: there is no such date"));
+        let invalid = |_| {
+            Error::new(format!(
+                "Text '{text}' could not be parsed: there is no such date"
+            ))
+        };
         let year = self.year.unwrap_or(1970);
         if let Some(day) = self.day_of_year {
             let first = Date::new(year, 1, 1).map_err(invalid)?;
@@ -158,9 +186,15 @@ impl Fields {
 
     pub(super) fn time(&self, text: &str) -> Result<Time, Error> {
         let half = if self.afternoon == Some(true) { 12 } else { 0 };
-        let hour = self.hour.or(self.hour_of_half.map(|hour| hour + half)).unwrap_or(0);
+        let hour = self
+            .hour
+            .or(self.hour_of_half.map(|hour| hour + half))
+            .unwrap_or(0);
         let (minute, second) = (self.minute.unwrap_or(0), self.second.unwrap_or(0));
-        Time::new(hour, minute, second, self.nanosecond.unwrap_or(0))
-            .map_err(|_| Error::new(format!("Text '{text}' could not be parsed: there is no such time")))
+        Time::new(hour, minute, second, self.nanosecond.unwrap_or(0)).map_err(|_| {
+            Error::new(format!(
+                "Text '{text}' could not be parsed: there is no such time"
+            ))
+        })
     }
 }

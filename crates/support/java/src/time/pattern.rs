@@ -24,7 +24,9 @@ fn parts(pattern: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Part>, E
     while let Some(letter) = pattern.next() {
         match letter {
             '\'' => parts.push(Part::Literal(quoted(pattern)?)),
-            '[' if depth < MAX_DEPTH => parts.push(Part::Optional(self::parts(pattern, depth + 1)?)),
+            '[' if depth < MAX_DEPTH => {
+                parts.push(Part::Optional(self::parts(pattern, depth + 1)?))
+            }
             ']' if depth > 0 => return Ok(parts),
             'a'..='z' | 'A'..='Z' => {
                 let mut count = 1;
@@ -34,13 +36,18 @@ fn parts(pattern: &mut Peekable<Chars<'_>>, depth: usize) -> Result<Vec<Part>, E
                 if !"uyMLdDHhKkmsSnNAaEeVzOXxZQ".contains(letter) {
                     return Err(Error::new(format!("Unknown pattern letter: {letter}")));
                 }
-                if count > 19 || (letter == 'd' && count > 2) || ("HhKkms".contains(letter) && count > 2) {
+                if count > 19
+                    || (letter == 'd' && count > 2)
+                    || ("HhKkms".contains(letter) && count > 2)
+                {
                     return Err(Error::new(format!("Too many pattern letters: {letter}")));
                 }
                 parts.push(Part::Field(letter, count));
             }
             '[' | ']' | '{' | '}' | '#' => {
-                return Err(Error::new(format!("Pattern includes reserved character: '{letter}'")));
+                return Err(Error::new(format!(
+                    "Pattern includes reserved character: '{letter}'"
+                )));
             }
             other => parts.push(Part::Literal(other.to_string())),
         }

@@ -26,14 +26,18 @@ pub fn zone(name: &str) -> Result<TimeZone, Error> {
     if matches!(name, "Z" | "UTC" | "GMT" | "UT") {
         return Ok(TimeZone::UTC);
     }
-    let offset =
-        ["UTC", "GMT", "UT", ""].iter().find_map(|prefix| name.strip_prefix(prefix).and_then(parse_offset));
+    let offset = ["UTC", "GMT", "UT", ""]
+        .iter()
+        .find_map(|prefix| name.strip_prefix(prefix).and_then(parse_offset));
     if let Some((seconds, "")) = offset {
         return Offset::from_seconds(seconds)
             .map(TimeZone::fixed)
             .map_err(|error| Error::new(error.to_string()));
     }
-    let known = SHORT_ZONES.iter().find(|(short, _)| *short == name).map_or(name, |(_, zone)| zone);
+    let known = SHORT_ZONES
+        .iter()
+        .find(|(short, _)| *short == name)
+        .map_or(name, |(_, zone)| zone);
     TimeZone::get(known).map_err(|_| Error::new(format!("Unknown time-zone ID: {name}")))
 }
 
@@ -47,7 +51,11 @@ pub fn parse_offset(text: &str) -> Option<(i32, &str)> {
     let mut rest = &text[1..];
     let mut seconds = 0;
     for (index, unit) in [3600, 60, 1].into_iter().enumerate() {
-        let part = if index == 0 { rest } else { rest.strip_prefix(':').unwrap_or(rest) };
+        let part = if index == 0 {
+            rest
+        } else {
+            rest.strip_prefix(':').unwrap_or(rest)
+        };
         let digits = part.bytes().take(2).take_while(u8::is_ascii_digit).count();
         if digits != 2 {
             // `+8` has one digit, but only for the hours.

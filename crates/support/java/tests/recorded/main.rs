@@ -30,21 +30,23 @@ fn answer(case: &[&str]) -> Result<String, Box<dyn Error>> {
         ["SimpleDateFormat.format", pattern, id, millis] => {
             SimpleDateFormat::new(pattern)?.format_in_zone(millis.parse()?, &zone(id)?)
         }
-        ["SimpleDateFormat.parse", pattern, text] => {
-            SimpleDateFormat::new(pattern)?.parse(text).ok_or("no match")?.to_string()
-        }
+        ["SimpleDateFormat.parse", pattern, text] => SimpleDateFormat::new(pattern)?
+            .parse(text)
+            .ok_or("no match")?
+            .to_string(),
         ["DateTimeFormatter.format", pattern, id, millis] => {
             DateTimeFormatter::new(pattern)?.format_timestamp(millis.parse()?, &zone(id)?)?
         }
-        ["DateTimeFormatter.parse", pattern, id, text] => {
-            DateTimeFormatter::new(pattern)?.parse_timestamp(text, &zone(id)?)?.to_string()
-        }
+        ["DateTimeFormatter.parse", pattern, id, text] => DateTimeFormatter::new(pattern)?
+            .parse_timestamp(text, &zone(id)?)?
+            .to_string(),
         ["matches", pattern, text] => AnchoredPattern::new(pattern)?.matches(text)?.to_string(),
         ["find", pattern, text] => {
             let pattern = Pattern::new(pattern)?;
             let matches = pattern.find_all(text).collect::<Result<Vec<_>, _>>()?;
-            let last_groups =
-                matches.iter().map(|found| found.group(pattern.group_count()).unwrap_or("null"));
+            let last_groups = matches
+                .iter()
+                .map(|found| found.group(pattern.group_count()).unwrap_or("null"));
             list(&last_groups.collect::<Vec<_>>())
         }
         ["split", pattern, text] => list(&Pattern::new(pattern)?.split(text)?),
@@ -61,12 +63,17 @@ fn answer(case: &[&str]) -> Result<String, Box<dyn Error>> {
 #[test]
 fn answers_are_those_of_java() {
     let mut differences = Vec::new();
-    for line in include_str!("answers.tsv").lines().filter(|line| !line.starts_with('#')) {
+    for line in include_str!("answers.tsv")
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+    {
         let cells: Vec<&str> = line.split('\t').collect();
         let (expected, case) = cells.split_last().unwrap();
         let actual = answer(case).unwrap_or_else(|_| "ERROR".to_owned());
         if actual != *expected {
-            differences.push(format!("{case:?}: Java answers `{expected}`, not `{actual}`"));
+            differences.push(format!(
+                "{case:?}: Java answers `{expected}`, not `{actual}`"
+            ));
         }
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));

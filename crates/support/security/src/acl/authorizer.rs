@@ -1,5 +1,7 @@
 //! Decides whether a principal may do something.
-use super::{Acl, Acls, GROUP_PREFIX, Groups, Operation, PatternType, Permission, ResourceType, WILDCARD};
+use super::{
+    Acl, Acls, GROUP_PREFIX, Groups, Operation, PatternType, Permission, ResourceType, WILDCARD,
+};
 use std::{collections::BTreeSet, fmt, net::IpAddr};
 
 /// A client that wants to do something.
@@ -23,7 +25,10 @@ static NO_GROUPS: Groups = Groups::new();
 impl<'a> Subject<'a> {
     /// Adds the groups of a token or a certificate. Those that the cluster keeps count anyway.
     pub fn in_groups(self, groups: &'a Groups) -> Member<'a> {
-        Member { subject: self, groups }
+        Member {
+            subject: self,
+            groups,
+        }
     }
 }
 
@@ -49,7 +54,10 @@ pub enum Verdict<'a> {
 impl Verdict<'_> {
     /// Whether the operation may be done.
     pub fn is_allowed(self) -> bool {
-        matches!(self, Self::SuperUser | Self::AllowedBy(_) | Self::NoAclFound { is_allowed: true })
+        matches!(
+            self,
+            Self::SuperUser | Self::AllowedBy(_) | Self::NoAclFound { is_allowed: true }
+        )
     }
 }
 
@@ -60,7 +68,10 @@ impl fmt::Display for Verdict<'_> {
             Self::AllowedBy(acl) => write!(f, "the ACL `{acl}` allows it"),
             Self::DeniedBy(acl) => write!(f, "the ACL `{acl}` denies it"),
             Self::NoAclFound { is_allowed } => {
-                write!(f, "the resource has no ACL, and allow.everyone.if.no.acl.found is {is_allowed}")
+                write!(
+                    f,
+                    "the resource has no ACL, and allow.everyone.if.no.acl.found is {is_allowed}"
+                )
             }
             Self::NoMatchingAcl => f.write_str("no ACL of the resource allows it"),
         }
@@ -85,12 +96,18 @@ pub struct Authorizer {
 
 impl Authorizer {
     /// Takes the values of `super.users`, such as `User:a;User:b`, and `allow.everyone.if.no.acl.found`.
-    pub fn new(super_users: &str, allow_everyone_if_no_acl_found: bool) -> Result<Self, InvalidPrincipal> {
+    pub fn new(
+        super_users: &str,
+        allow_everyone_if_no_acl_found: bool,
+    ) -> Result<Self, InvalidPrincipal> {
         let principal = |text: &str| match text.contains(':') {
             true => Ok(text.to_owned()),
             false => Err(InvalidPrincipal(text.to_owned())),
         };
-        let names = super_users.split(';').map(str::trim).filter(|name| !name.is_empty());
+        let names = super_users
+            .split(';')
+            .map(str::trim)
+            .filter(|name| !name.is_empty());
         Ok(Self {
             super_groups: names
                 .clone()
@@ -109,7 +126,10 @@ impl Authorizer {
 
     /// Returns a group of the member that is in `super.users`.
     pub fn super_group(&self, acls: &Acls, member: Member<'_>) -> Option<&str> {
-        self.super_groups.iter().map(String::as_str).find(|group| acls.is_in_group(member, group))
+        self.super_groups
+            .iter()
+            .map(String::as_str)
+            .find(|group| acls.is_in_group(member, group))
     }
 
     /// Decides on one operation on one resource.
@@ -121,7 +141,13 @@ impl Authorizer {
         resource_type: ResourceType,
         name: &str,
     ) -> Verdict<'a> {
-        self.authorize_member(acls, subject.in_groups(&NO_GROUPS), operation, resource_type, name)
+        self.authorize_member(
+            acls,
+            subject.in_groups(&NO_GROUPS),
+            operation,
+            resource_type,
+            name,
+        )
     }
 
     /// Like [`Self::authorize`], for a login with groups.
@@ -133,14 +159,19 @@ impl Authorizer {
         resource_type: ResourceType,
         name: &str,
     ) -> Verdict<'a> {
-        if self.is_super_user(member.subject.principal) || self.super_group(acls, member).is_some() {
+        if self.is_super_user(member.subject.principal) || self.super_group(acls, member).is_some()
+        {
             return Verdict::SuperUser;
         }
         let (mut allowing, mut denying) = (None, None);
         // `for_each` runs the chained iterators as plain loops.
         acls.applying(member, resource_type, name).for_each(|acl| {
             if acl.covers(operation) {
-                let first = if acl.permission == Permission::Deny { &mut denying } else { &mut allowing };
+                let first = if acl.permission == Permission::Deny {
+                    &mut denying
+                } else {
+                    &mut allowing
+                };
                 first.get_or_insert(acl);
             }
         });
@@ -148,7 +179,9 @@ impl Authorizer {
             (Some(acl), _) => Verdict::DeniedBy(acl),
             (None, Some(acl)) => Verdict::AllowedBy(acl),
             (None, None) if acls.has_any_for(resource_type, name) => Verdict::NoMatchingAcl,
-            (None, None) => Verdict::NoAclFound { is_allowed: self.allow_everyone_if_no_acl_found },
+            (None, None) => Verdict::NoAclFound {
+                is_allowed: self.allow_everyone_if_no_acl_found,
+            },
         }
     }
 
@@ -160,7 +193,12 @@ impl Authorizer {
         operation: Operation,
         resource_type: ResourceType,
     ) -> bool {
-        self.allows_member_on_some(acls, subject.in_groups(&NO_GROUPS), operation, resource_type)
+        self.allows_member_on_some(
+            acls,
+            subject.in_groups(&NO_GROUPS),
+            operation,
+            resource_type,
+        )
     }
 
     /// Like [`Self::allows_on_some`], for a login with groups.
@@ -172,7 +210,10 @@ impl Authorizer {
         resource_type: ResourceType,
     ) -> bool {
         // Kafka tries this name for super users and for resources without ACLs.
-        if self.authorize_member(acls, member, operation, resource_type, "hardcode").is_allowed() {
+        if self
+            .authorize_member(acls, member, operation, resource_type, "hardcode")
+            .is_allowed()
+        {
             return true;
         }
         let has = |acl: &Acl, permission| acl.permission == permission && acl.covers(operation);
@@ -182,7 +223,9 @@ impl Authorizer {
             let is_as_wide = |denying: &Acl| match (denying.pattern_type, allowing.pattern_type) {
                 _ if is_wildcard(denying) => true,
                 _ if is_wildcard(allowing) => false,
-                (denied, allowed) => denied == PatternType::Prefixed || allowed == PatternType::Literal,
+                (denied, allowed) => {
+                    denied == PatternType::Prefixed || allowed == PatternType::Literal
+                }
             };
             acls.applying(member, resource_type, name)
                 .any(|acl| has(acl, Permission::Deny) && is_as_wide(acl))

@@ -35,16 +35,30 @@ pub struct AclFilter<'a> {
 impl AclFilter<'_> {
     /// Whether the ACL meets the condition.
     pub fn matches(&self, acl: &Acl) -> bool {
-        let has_name = || self.resource_name.is_none_or(|name| name == acl.resource_name);
-        self.resource_type.is_none_or(|resource_type| resource_type == acl.resource_type)
-            && self.operation.is_none_or(|operation| operation == acl.operation)
-            && self.permission.is_none_or(|permission| permission == acl.permission)
-            && self.principal.is_none_or(|principal| principal == acl.principal)
+        let has_name = || {
+            self.resource_name
+                .is_none_or(|name| name == acl.resource_name)
+        };
+        self.resource_type
+            .is_none_or(|resource_type| resource_type == acl.resource_type)
+            && self
+                .operation
+                .is_none_or(|operation| operation == acl.operation)
+            && self
+                .permission
+                .is_none_or(|permission| permission == acl.permission)
+            && self
+                .principal
+                .is_none_or(|principal| principal == acl.principal)
             && self.host.is_none_or(|host| host == acl.host)
             && match self.pattern {
                 PatternFilter::Any => has_name(),
-                PatternFilter::Match => self.resource_name.is_none_or(|name| acl.matches_name(name)),
-                PatternFilter::Exactly(pattern_type) => pattern_type == acl.pattern_type && has_name(),
+                PatternFilter::Match => {
+                    self.resource_name.is_none_or(|name| acl.matches_name(name))
+                }
+                PatternFilter::Exactly(pattern_type) => {
+                    pattern_type == acl.pattern_type && has_name()
+                }
             }
     }
 }

@@ -36,7 +36,10 @@ impl Identity {
     pub fn new(principal: String, group_names: &[&str]) -> Self {
         let mut groups = Groups::new();
         groups.extend(
-            group_names.iter().filter(|name| !name.is_empty()).map(|name| format!("{GROUP_PREFIX}{name}")),
+            group_names
+                .iter()
+                .filter(|name| !name.is_empty())
+                .map(|name| format!("{GROUP_PREFIX}{name}")),
         );
         Self { principal, groups }
     }
@@ -52,10 +55,14 @@ impl Identity {
 
     /// Reads what [`Self::to_text`] has written.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut names = text.split('.').map(|part| String::from_utf8(BASE64.decode(part).ok()?).ok());
+        let mut names = text
+            .split('.')
+            .map(|part| String::from_utf8(BASE64.decode(part).ok()?).ok());
         let mut identity = Self::new(names.next()?.filter(|name| name.contains(':'))?, &[]);
         for name in names {
-            identity.groups.insert(name.filter(|name| name.starts_with(GROUP_PREFIX))?);
+            identity
+                .groups
+                .insert(name.filter(|name| name.starts_with(GROUP_PREFIX))?);
         }
         Some(identity)
     }

@@ -27,17 +27,29 @@ impl Hosts {
             // Java writes the zone behind a link-local address.
             let address = text.split_once('%').map_or(text, |(address, _)| address);
             let network = address.parse::<IpAddr>().ok()?.to_canonical();
-            return Some(Self::Range { network, prefix_length: width(network) });
+            return Some(Self::Range {
+                network,
+                prefix_length: width(network),
+            });
         };
         let (network, prefix_length): (IpAddr, u32) = (network.parse().ok()?, length.parse().ok()?);
         // A client with an IPv4 address is never in a range of IPv6 addresses, so a mapped range would be empty.
         let is_valid = prefix_length <= width(network) && network == network.to_canonical();
-        (is_valid && !length.starts_with('+')).then_some(Self::Range { network, prefix_length })
+        (is_valid && !length.starts_with('+')).then_some(Self::Range {
+            network,
+            prefix_length,
+        })
     }
 
     /// Whether the address is one of them.
     pub fn contains(self, address: IpAddr) -> bool {
-        let Self::Range { network, prefix_length } = self else { return true };
+        let Self::Range {
+            network,
+            prefix_length,
+        } = self
+        else {
+            return true;
+        };
         let common_bits = match (network, address.to_canonical()) {
             (IpAddr::V4(a), IpAddr::V4(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
             (IpAddr::V6(a), IpAddr::V6(b)) => (a.to_bits() ^ b.to_bits()).leading_zeros(),

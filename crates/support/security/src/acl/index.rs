@@ -1,7 +1,9 @@
 //! Finds the ACLs of a principal for a resource, without a look at the others.
 //!
 //! The maps are persistent: a clone shares everything, and a change copies only the path to what it changes.
-use super::{ANY_PRINCIPAL, Acl, GROUP_PREFIX, Hosts, Member, PatternType, ResourceType, Subject, WILDCARD};
+use super::{
+    ANY_PRINCIPAL, Acl, GROUP_PREFIX, Hosts, Member, PatternType, ResourceType, Subject, WILDCARD,
+};
 use imbl::OrdMap;
 use std::{iter, net::IpAddr, sync::Arc};
 
@@ -51,7 +53,13 @@ impl Acls {
         index.counts.update(&acl, |count| *count += 1);
         index.update_entries(&acl, |entries| {
             let position = entries.partition_point(|entry| entry.acl < acl);
-            entries.insert(position, Entry { hosts: Hosts::parse(&acl.host), acl: acl.clone() });
+            entries.insert(
+                position,
+                Entry {
+                    hosts: Hosts::parse(&acl.host),
+                    acl: acl.clone(),
+                },
+            );
         });
     }
 
@@ -76,14 +84,23 @@ impl Acls {
             false => index.by_principal.get(acl.principal.as_bytes()),
         };
         let entries = patterns.and_then(|patterns| patterns.get(acl));
-        entries.is_some_and(|entries| entries.binary_search_by(|entry| (*entry.acl).cmp(acl)).is_ok())
+        entries.is_some_and(|entries| {
+            entries
+                .binary_search_by(|entry| (*entry.acl).cmp(acl))
+                .is_ok()
+        })
     }
 
     /// Returns the groups that the cluster keeps for a user.
     pub fn groups_of(&self, subject: Subject<'_>) -> Vec<&str> {
-        let acls = for_address(self.on_users(subject).into_iter().flat_map(OrdMap::values), subject.address);
-        let mut groups: Vec<_> =
-            acls.filter(|acl| acl.is_membership()).map(|acl| &*acl.resource_name).collect();
+        let acls = for_address(
+            self.on_users(subject).into_iter().flat_map(OrdMap::values),
+            subject.address,
+        );
+        let mut groups: Vec<_> = acls
+            .filter(|acl| acl.is_membership())
+            .map(|acl| &*acl.resource_name)
+            .collect();
         groups.dedup();
         groups
     }
@@ -92,13 +109,21 @@ impl Acls {
         if subject.principal == group || groups.contains(group) {
             return true;
         }
-        let entries = self.on_users(subject).and_then(|by_name| by_name.get(group.as_bytes()));
+        let entries = self
+            .on_users(subject)
+            .and_then(|by_name| by_name.get(group.as_bytes()));
         for_address(entries.into_iter(), subject.address).any(Acl::is_membership)
     }
 
     /// Returns the principal's ACLs on resources of the type `USER`, among which its memberships are.
     fn on_users(&self, subject: Subject<'_>) -> Option<&OrdMap<Name, Entries>> {
-        Some(&self.of_type(ResourceType::User).by_principal.get(subject.principal.as_bytes())?.literal)
+        Some(
+            &self
+                .of_type(ResourceType::User)
+                .by_principal
+                .get(subject.principal.as_bytes())?
+                .literal,
+        )
     }
 
     /// Returns the ACLs that apply to the member and to the resource, whatever their operations.
@@ -108,8 +133,13 @@ impl Acls {
         resource_type: ResourceType,
         name: &str,
     ) -> impl Iterator<Item = &'a Acl> {
-        let patterns = self.of_type(resource_type).of_principal(member.subject.principal);
-        self.for_member(patterns.flat_map(move |patterns| patterns.matching(name)), member)
+        let patterns = self
+            .of_type(resource_type)
+            .of_principal(member.subject.principal);
+        self.for_member(
+            patterns.flat_map(move |patterns| patterns.matching(name)),
+            member,
+        )
     }
 
     /// Like [`Self::applying`], for all resources of the type.
@@ -118,7 +148,9 @@ impl Acls {
         member: Member<'_>,
         resource_type: ResourceType,
     ) -> impl Iterator<Item = &'a Acl> {
-        let patterns = self.of_type(resource_type).of_principal(member.subject.principal);
+        let patterns = self
+            .of_type(resource_type)
+            .of_principal(member.subject.principal);
         self.for_member(patterns.flat_map(Patterns::values), member)
     }
 
@@ -134,7 +166,10 @@ impl Acls {
 
     /// Whether the pattern of any ACL matches the resource.
     pub(super) fn has_any_for(&self, resource_type: ResourceType, name: &str) -> bool {
-        self.of_type(resource_type).counts.matching(name).any(|count| *count > 0)
+        self.of_type(resource_type)
+            .counts
+            .matching(name)
+            .any(|count| *count > 0)
     }
 
     fn of_type(&self, resource_type: ResourceType) -> &TypeIndex {
@@ -167,15 +202,23 @@ fn for_address<'a>(
 }
 
 impl TypeIndex {
-    fn of_principal<'a>(&'a self, principal: &str) -> impl Iterator<Item = &'a Patterns<Entries>> + use<'a> {
-        self.by_principal.get(principal.as_bytes()).into_iter().chain([&self.everyone, &self.groups])
+    fn of_principal<'a>(
+        &'a self,
+        principal: &str,
+    ) -> impl Iterator<Item = &'a Patterns<Entries>> + use<'a> {
+        self.by_principal
+            .get(principal.as_bytes())
+            .into_iter()
+            .chain([&self.everyone, &self.groups])
     }
 
     fn update_entries(&mut self, acl: &Acl, change: impl FnOnce(&mut Entries)) {
         match acl.principal == ANY_PRINCIPAL {
             true => self.everyone.update(acl, change),
             false if acl.principal.starts_with(GROUP_PREFIX) => self.groups.update(acl, change),
-            false => update(&mut self.by_principal, &acl.principal, |patterns| patterns.update(acl, change)),
+            false => update(&mut self.by_principal, &acl.principal, |patterns| {
+                patterns.update(acl, change)
+            }),
         }
     }
 }
@@ -198,7 +241,9 @@ impl<T: Clone + Default + PartialEq> Patterns<T> {
     }
 
     fn values(&self) -> impl Iterator<Item = &T> {
-        iter::once(&self.wildcard).chain(self.literal.values()).chain(self.prefixed.values())
+        iter::once(&self.wildcard)
+            .chain(self.literal.values())
+            .chain(self.prefixed.values())
     }
 
     /// Returns the values of the patterns that match the name, the most specific one first.
@@ -217,12 +262,20 @@ impl<T: Clone + Default + PartialEq> Patterns<T> {
                 rest = Some(&name[..common]);
             }
         });
-        self.literal.get(name.as_bytes()).into_iter().chain(prefixes).chain([&self.wildcard])
+        self.literal
+            .get(name.as_bytes())
+            .into_iter()
+            .chain(prefixes)
+            .chain([&self.wildcard])
     }
 }
 
 /// Changes the value of a key, and removes the key if the default value is left.
-fn update<T: Clone + Default + PartialEq>(map: &mut OrdMap<Name, T>, key: &str, change: impl FnOnce(&mut T)) {
+fn update<T: Clone + Default + PartialEq>(
+    map: &mut OrdMap<Name, T>,
+    key: &str,
+    change: impl FnOnce(&mut T),
+) {
     let value = map.entry(key.as_bytes().into()).or_default();
     change(value);
     if *value == T::default() {

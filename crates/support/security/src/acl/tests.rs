@@ -1,8 +1,10 @@
 use super::{Operation::*, *};
 use proptest::prelude::*;
 
-const ALICE: Subject<'_> =
-    Subject { principal: "User:alice", address: std::net::IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 2, 3)) };
+const ALICE: Subject<'_> = Subject {
+    principal: "User:alice",
+    address: std::net::IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 2, 3)),
+};
 
 /// Reads `ALLOW alice * READ orders`. A name that ends with `+` is a prefix.
 fn acl(text: &str) -> Acl {
@@ -12,11 +14,21 @@ fn acl(text: &str) -> Acl {
     Acl {
         resource_type: ResourceType::Topic,
         resource_name: name.trim_end_matches('+').to_owned(),
-        pattern_type: if name.ends_with('+') { PatternType::Prefixed } else { PatternType::Literal },
+        pattern_type: if name.ends_with('+') {
+            PatternType::Prefixed
+        } else {
+            PatternType::Literal
+        },
         principal: format!("User:{user}"),
         host: host.to_owned(),
-        operation: *Operation::VALUES.iter().find(|value| value.name() == operation).unwrap(),
-        permission: *Permission::VALUES.iter().find(|value| value.name() == permission).unwrap(),
+        operation: *Operation::VALUES
+            .iter()
+            .find(|value| value.name() == operation)
+            .unwrap(),
+        permission: *Permission::VALUES
+            .iter()
+            .find(|value| value.name() == permission)
+            .unwrap(),
     }
 }
 
@@ -27,7 +39,8 @@ fn index(acls: &[&str]) -> Acls {
 #[track_caller]
 fn check(acls: &[&str], operation: Operation, topic: &str, expected: bool) {
     let acls = index(acls);
-    let verdict = Authorizer::default().authorize(&acls, ALICE, operation, ResourceType::Topic, topic);
+    let verdict =
+        Authorizer::default().authorize(&acls, ALICE, operation, ResourceType::Topic, topic);
     assert_eq!(verdict.is_allowed(), expected, "{verdict}");
 }
 
@@ -35,9 +48,24 @@ fn check(acls: &[&str], operation: Operation, topic: &str, expected: bool) {
 fn a_denial_wins_however_wide_it_is() {
     check(&["ALLOW alice * READ orders"], Read, "orders", true);
     check(&["ALLOW alice * READ orders"], Read, "orders2", false);
-    check(&["ALLOW alice * READ orders", "DENY * * ALL *"], Read, "orders", false);
-    check(&["ALLOW * * ALL *", "DENY alice * READ o+"], Read, "orders", false);
-    check(&["ALLOW * * ALL *", "DENY alice * READ o+"], Write, "orders", true);
+    check(
+        &["ALLOW alice * READ orders", "DENY * * ALL *"],
+        Read,
+        "orders",
+        false,
+    );
+    check(
+        &["ALLOW * * ALL *", "DENY alice * READ o+"],
+        Read,
+        "orders",
+        false,
+    );
+    check(
+        &["ALLOW * * ALL *", "DENY alice * READ o+"],
+        Write,
+        "orders",
+        true,
+    );
     check(&["ALLOW alice * READ *+"], Read, "orders", false);
     check(&["ALLOW Alice * READ orders"], Read, "orders", false);
 }
@@ -45,11 +73,29 @@ fn a_denial_wins_however_wide_it_is() {
 #[test]
 fn only_an_allowed_operation_implies_describing() {
     for operation in ["READ", "WRITE", "DELETE", "ALTER"] {
-        check(&[&format!("ALLOW alice * {operation} t")], Describe, "t", true);
-        check(&[&format!("DENY alice * {operation} t"), "ALLOW alice * DESCRIBE t"], Describe, "t", true);
+        check(
+            &[&format!("ALLOW alice * {operation} t")],
+            Describe,
+            "t",
+            true,
+        );
+        check(
+            &[
+                &format!("DENY alice * {operation} t"),
+                "ALLOW alice * DESCRIBE t",
+            ],
+            Describe,
+            "t",
+            true,
+        );
     }
     check(&["ALLOW alice * CREATE t"], Describe, "t", false);
-    check(&["ALLOW alice * ALTER_CONFIGS t"], DescribeConfigs, "t", true);
+    check(
+        &["ALLOW alice * ALTER_CONFIGS t"],
+        DescribeConfigs,
+        "t",
+        true,
+    );
     check(&["ALLOW alice * ALTER_CONFIGS t"], Describe, "t", false);
 }
 
@@ -73,30 +119,60 @@ fn hosts_are_addresses_or_ranges() {
         assert_eq!(found, expected, "{host} {address}");
     }
     check(&["ALLOW alice 10.0.0.0/8 READ t"], Read, "t", true);
-    check(&["ALLOW alice 10.0.0.0/8 READ t", "DENY alice 10.1.2.3 READ t"], Read, "t", false);
+    check(
+        &[
+            "ALLOW alice 10.0.0.0/8 READ t",
+            "DENY alice 10.1.2.3 READ t",
+        ],
+        Read,
+        "t",
+        false,
+    );
 }
 
 #[test]
 fn the_verdict_gives_its_reason() {
-    let acls = index(&["ALLOW alice * READ a+", "DENY * * READ ab", "ALLOW bob * READ b"]);
+    let acls = index(&[
+        "ALLOW alice * READ a+",
+        "DENY * * READ ab",
+        "ALLOW bob * READ b",
+    ]);
     let authorizer = Authorizer::new(" User:root ; User:CN=a,O=b;", true).unwrap();
     let reason = |principal, topic| {
         authorizer
-            .authorize(&acls, Subject { principal, ..ALICE }, Read, ResourceType::Topic, topic)
+            .authorize(
+                &acls,
+                Subject { principal, ..ALICE },
+                Read,
+                ResourceType::Topic,
+                topic,
+            )
             .to_string()
     };
     assert_eq!(
         reason("User:alice", "ac"),
         "the ACL `ALLOW User:alice from * to READ TOPIC:PREFIXED:a` allows it"
     );
-    assert_eq!(reason("User:alice", "ab"), "the ACL `DENY User:* from * to READ TOPIC:LITERAL:ab` denies it");
-    assert_eq!(reason("User:alice", "b"), "no ACL of the resource allows it");
+    assert_eq!(
+        reason("User:alice", "ab"),
+        "the ACL `DENY User:* from * to READ TOPIC:LITERAL:ab` denies it"
+    );
+    assert_eq!(
+        reason("User:alice", "b"),
+        "no ACL of the resource allows it"
+    );
     assert_eq!(
         reason("User:alice", "c"),
         "the resource has no ACL, and allow.everyone.if.no.acl.found is true"
     );
-    assert_eq!(reason("User:CN=a,O=b", "ab"), "the principal is in super.users");
-    assert_eq!(Authorizer::new("User:a;root", false), Err(InvalidPrincipal("root".to_owned())));
+    assert_eq!(
+        reason("User:CN=a,O=b", "ab"),
+        "the principal is in super.users"
+    );
+    assert_eq!(
+        Authorizer::new("User:a;root", false),
+        Err(InvalidPrincipal("root".to_owned()))
+    );
 }
 
 #[test]
@@ -110,25 +186,56 @@ fn some_resource_is_allowed_unless_denials_cover_all_that_is() {
         (&["ALLOW alice * WRITE a+", "DENY alice * WRITE a"], true),
         (&["ALLOW alice * WRITE ab+", "DENY * * ALL a+"], false),
         (&["ALLOW alice * WRITE a+", "DENY * * ALL ab+"], true),
-        (&["ALLOW alice * WRITE *", "DENY alice * WRITE h+", "DENY alice * WRITE *+"], true),
-        (&["ALLOW alice * WRITE *", "ALLOW alice * WRITE a+", "DENY alice * WRITE *"], false),
+        (
+            &[
+                "ALLOW alice * WRITE *",
+                "DENY alice * WRITE h+",
+                "DENY alice * WRITE *+",
+            ],
+            true,
+        ),
+        (
+            &[
+                "ALLOW alice * WRITE *",
+                "ALLOW alice * WRITE a+",
+                "DENY alice * WRITE *",
+            ],
+            false,
+        ),
     ] {
-        let found = Authorizer::default().allows_on_some(&index(acls), ALICE, Write, ResourceType::Topic);
+        let found =
+            Authorizer::default().allows_on_some(&index(acls), ALICE, Write, ResourceType::Topic);
         assert_eq!(found, expected, "{acls:?}");
     }
 }
 
 #[test]
 fn a_filter_compares_names_unless_it_asks_for_matches() {
-    let acls =
-        ["ALLOW a * READ foo", "ALLOW a * READ foo+", "ALLOW a * READ f+", "ALLOW a * READ *"].map(acl);
+    let acls = [
+        "ALLOW a * READ foo",
+        "ALLOW a * READ foo+",
+        "ALLOW a * READ f+",
+        "ALLOW a * READ *",
+    ]
+    .map(acl);
     for (pattern, expected) in [
         (PatternFilter::Any, [true, true, false, false]),
         (PatternFilter::Match, [true; 4]),
-        (PatternFilter::Exactly(PatternType::Prefixed), [false, true, false, false]),
+        (
+            PatternFilter::Exactly(PatternType::Prefixed),
+            [false, true, false, false],
+        ),
     ] {
-        let filter = AclFilter { resource_name: Some("foo"), pattern, ..Default::default() };
-        assert_eq!(acls.each_ref().map(|acl| filter.matches(acl)), expected, "{pattern:?}");
+        let filter = AclFilter {
+            resource_name: Some("foo"),
+            pattern,
+            ..Default::default()
+        };
+        assert_eq!(
+            acls.each_ref().map(|acl| filter.matches(acl)),
+            expected,
+            "{pattern:?}"
+        );
     }
 }
 
@@ -158,8 +265,16 @@ proptest! {
 
 #[test]
 fn groups_of_the_login_and_of_the_cluster_count_alike() {
-    let of_group = |text| Acl { principal: acl(text).principal.replace("User:", GROUP_PREFIX), ..acl(text) };
-    let rules = ["ALLOW shop * READ shop-+", "DENY guests * ALL shop-+", "ALLOW hr * READ *"].map(of_group);
+    let of_group = |text| Acl {
+        principal: acl(text).principal.replace("User:", GROUP_PREFIX),
+        ..acl(text)
+    };
+    let rules = [
+        "ALLOW shop * READ shop-+",
+        "DENY guests * ALL shop-+",
+        "ALLOW hr * READ *",
+    ]
+    .map(of_group);
     let authorizer = Authorizer::new("Group:root", false).unwrap();
     for (login, kept, expected) in [
         ("", "ALLOW bob * READ Group:shop", false),
@@ -174,13 +289,24 @@ fn groups_of_the_login_and_of_the_cluster_count_alike() {
         ("", "ALLOW alice * READ Group:+", false),
         ("", "ALLOW alice * READ *", false),
     ] {
-        let acls: Acls =
-            rules.iter().cloned().chain([Acl { resource_type: ResourceType::User, ..acl(kept) }]).collect();
+        let acls: Acls = rules
+            .iter()
+            .cloned()
+            .chain([Acl {
+                resource_type: ResourceType::User,
+                ..acl(kept)
+            }])
+            .collect();
         let identity = Identity::new(ALICE.principal.to_owned(), &[login]);
         let member = ALICE.in_groups(&identity.groups);
-        let verdict = authorizer.authorize_member(&acls, member, Read, ResourceType::Topic, "shop-orders");
+        let verdict =
+            authorizer.authorize_member(&acls, member, Read, ResourceType::Topic, "shop-orders");
         let on_some = authorizer.allows_member_on_some(&acls, member, Read, ResourceType::Topic);
-        assert_eq!((verdict.is_allowed(), on_some), (expected, expected), "{login} {kept}");
+        assert_eq!(
+            (verdict.is_allowed(), on_some),
+            (expected, expected),
+            "{login} {kept}"
+        );
     }
     let mut acls: Acls = rules.iter().cloned().collect();
     rules.iter().for_each(|acl| acls.remove(acl));

@@ -51,7 +51,15 @@ impl AwaitsChallenge {
         let extension = if is_token { ",tokenauth=true" } else { "" };
         let first_bare = format!("n={},r={nonce}{extension}", escape(username));
         let message = format!("{HEADER}{first_bare}").into_bytes();
-        Ok((message, Self { hash, password: password.to_owned(), nonce, first_bare }))
+        Ok((
+            message,
+            Self {
+                hash,
+                password: password.to_owned(),
+                nonce,
+                first_bare,
+            },
+        ))
     }
 
     /// Takes the challenge and returns the proof. This takes as many iterations as the server wants.
@@ -65,16 +73,27 @@ impl AwaitsChallenge {
         if !is_nonce(nonce) || nonce.len() <= self.nonce.len() || !nonce.starts_with(&self.nonce) {
             return Err(attributes.malformed("its nonce does not continue ours"));
         }
-        let salt = decode(hash, attributes.expect('s', "it has no salt")?, "its salt is not base64")?;
+        let salt = decode(
+            hash,
+            attributes.expect('s', "it has no salt")?,
+            "its salt is not base64",
+        )?;
         if salt.is_empty() {
             return Err(attributes.malformed("its salt is empty"));
         }
         let asked = attributes.expect('i', "it has no iteration count")?;
-        let asked: u64 =
-            asked.parse().map_err(|_| attributes.malformed("its iteration count is not a number"))?;
-        let iterations = u32::try_from(asked).ok().filter(|n| (MIN_ITERATIONS..=MAX_ITERATIONS).contains(n));
+        let asked: u64 = asked
+            .parse()
+            .map_err(|_| attributes.malformed("its iteration count is not a number"))?;
+        let iterations = u32::try_from(asked)
+            .ok()
+            .filter(|n| (MIN_ITERATIONS..=MAX_ITERATIONS).contains(n));
         let iterations = iterations.and_then(NonZeroU32::new);
-        let too_far = Error::Iterations { asked, least: MIN_ITERATIONS, most: MAX_ITERATIONS };
+        let too_far = Error::Iterations {
+            asked,
+            least: MIN_ITERATIONS,
+            most: MAX_ITERATIONS,
+        };
         let iterations = iterations.ok_or(too_far)?;
         attributes.extensions()?;
 
@@ -86,7 +105,10 @@ impl AwaitsChallenge {
         let client_signature = hash.sign(&hash.digest(&client_key), signed.as_bytes());
         let proof = encode(&xor(&client_key, &client_signature));
         let signature = hash.sign(&hash.server_key(&salted), signed.as_bytes());
-        Ok((format!("{without_proof},p={proof}").into_bytes(), AwaitsSignature { hash, signature }))
+        Ok((
+            format!("{without_proof},p={proof}").into_bytes(),
+            AwaitsSignature { hash, signature },
+        ))
     }
 }
 
@@ -101,19 +123,27 @@ impl AwaitsSignature {
         let signature = decode(self.hash, signature, "its signature is not base64")?;
         attributes.extensions()?;
         let is_equal: bool = signature.ct_eq(&self.signature).into();
-        if is_equal { Ok(()) } else { Err(Error::ServerSignature) }
+        if is_equal {
+            Ok(())
+        } else {
+            Err(Error::ServerSignature)
+        }
     }
 }
 
 /// Does not show the password.
 impl fmt::Debug for AwaitsChallenge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AwaitsChallenge").field("hash", &self.hash).finish_non_exhaustive()
+        f.debug_struct("AwaitsChallenge")
+            .field("hash", &self.hash)
+            .finish_non_exhaustive()
     }
 }
 
 impl fmt::Debug for AwaitsSignature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AwaitsSignature").field("hash", &self.hash).finish_non_exhaustive()
+        f.debug_struct("AwaitsSignature")
+            .field("hash", &self.hash)
+            .finish_non_exhaustive()
     }
 }

@@ -15,7 +15,10 @@ impl<'a> Attributes<'a> {
     }
 
     pub(super) fn of(hash: Hash, text: &'a str) -> Self {
-        Self { hash, rest: Some(text) }
+        Self {
+            hash,
+            rest: Some(text),
+        }
     }
 
     pub(super) fn malformed(&self, reason: &'static str) -> Error {
@@ -42,12 +45,17 @@ impl<'a> Attributes<'a> {
     pub(super) fn extensions(self) -> Result<Vec<(&'a str, &'a str)>, Error> {
         let parts = self.rest.into_iter().flat_map(|rest| rest.split(','));
         let pairs = parts.map(|part| part.split_once('=').filter(|(key, _)| !key.is_empty()));
-        pairs.collect::<Option<_>>().ok_or_else(|| malformed(self.hash, "an extension is no KEY=VALUE"))
+        pairs
+            .collect::<Option<_>>()
+            .ok_or_else(|| malformed(self.hash, "an extension is no KEY=VALUE"))
     }
 }
 
 pub(super) fn malformed(hash: Hash, reason: &'static str) -> Error {
-    Error::Malformed { mechanism: hash.name(), reason }
+    Error::Malformed {
+        mechanism: hash.name(),
+        reason,
+    }
 }
 
 pub(super) fn encode(bytes: &[u8]) -> String {
@@ -60,7 +68,10 @@ pub(super) fn decode(hash: Hash, text: &str, reason: &'static str) -> Result<Vec
 
 /// Whether the text is not empty and has only printable characters without commas.
 pub(super) fn is_nonce(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| (0x21..=0x7e).contains(&byte) && byte != b',')
+    !text.is_empty()
+        && text
+            .bytes()
+            .all(|byte| (0x21..=0x7e).contains(&byte) && byte != b',')
 }
 
 /// Returns a user name in SCRAM's form.
@@ -77,7 +88,12 @@ pub(super) fn unescape(hash: Hash, saslname: &str) -> Result<String, Error> {
             .strip_prefix("2C")
             .map(|rest| (',', rest))
             .or_else(|| part.strip_prefix("3D").map(|rest| ('=', rest)))
-            .ok_or_else(|| malformed(hash, "the user name has a `=` that is neither `=2C` nor `=3D`"))?;
+            .ok_or_else(|| {
+                malformed(
+                    hash,
+                    "the user name has a `=` that is neither `=2C` nor `=3D`",
+                )
+            })?;
         name.push(c);
         name.push_str(rest);
     }

@@ -43,10 +43,15 @@ impl ClientFirst {
             return Err(malformed("it asks for channel binding"));
         }
         let bare_at = text.match_indices(',').nth(1).map(|(at, _)| at + 1);
-        let (header, bare) = text.split_at(bare_at.ok_or_else(|| malformed("its header does not end"))?);
+        let (header, bare) =
+            text.split_at(bare_at.ok_or_else(|| malformed("its header does not end"))?);
         let authorization_id = match &header[2..header.len() - 1] {
             "" => None,
-            named => Some(named.strip_prefix("a=").ok_or_else(|| malformed("its header has no `a=`"))?),
+            named => Some(
+                named
+                    .strip_prefix("a=")
+                    .ok_or_else(|| malformed("its header has no `a=`"))?,
+            ),
         };
         let mut attributes = Attributes::of(hash, bare);
         let username = unescape(hash, attributes.expect('n', "it has no user name")?)?;
@@ -61,15 +66,29 @@ impl ClientFirst {
         }
         let is_token = attributes.extensions()?.contains(&("tokenauth", "true"));
         let (header, bare, nonce) = (header.to_owned(), bare.to_owned(), nonce.to_owned());
-        Ok(Self { hash, username, is_token, header, bare, nonce })
+        Ok(Self {
+            hash,
+            username,
+            is_token,
+            header,
+            bare,
+            nonce,
+        })
     }
 
     /// Returns the challenge and the next step. `nonce` must be random and printable. For an unknown user, pass
     /// [`Credential::decoy`].
     pub fn challenge(self, credential: &Credential, nonce: &str) -> (Vec<u8>, AwaitsProof) {
-        assert!(is_nonce(nonce), "a server makes nonces of printable characters");
+        assert!(
+            is_nonce(nonce),
+            "a server makes nonces of printable characters"
+        );
         let nonce = format!("{}{nonce}", self.nonce);
-        let challenge = format!("r={nonce},s={},i={}", encode(&credential.salt), credential.iterations);
+        let challenge = format!(
+            "r={nonce},s={},i={}",
+            encode(&credential.salt),
+            credential.iterations
+        );
         let awaits = AwaitsProof {
             hash: self.hash,
             header: self.header,
@@ -90,12 +109,16 @@ impl AwaitsProof {
         let text = crate::text(hash.name(), message)?;
         let malformed = |reason| malformed(hash, reason);
         // The proof comes last. It covers everything before it.
-        let (without_proof, proof) = text.rsplit_once(",p=").ok_or_else(|| malformed("it has no proof"))?;
+        let (without_proof, proof) = text
+            .rsplit_once(",p=")
+            .ok_or_else(|| malformed("it has no proof"))?;
         let proof = decode(hash, proof, "its proof is not base64")?;
         let mut attributes = Attributes::of(hash, without_proof);
         let header = attributes.expect('c', "it has no channel binding")?;
         if header != encode(self.header.as_bytes()) {
-            return Err(malformed("its channel binding is not that of the first message"));
+            return Err(malformed(
+                "its channel binding is not that of the first message",
+            ));
         }
         let nonce = attributes.expect('r', "it has no nonce")?;
         let is_ours = |nonce: &str| bool::from(nonce.as_bytes().ct_eq(self.nonce.as_bytes()));
@@ -114,13 +137,19 @@ impl AwaitsProof {
         if !is_right {
             return Err(Error::InvalidCredentials);
         }
-        Ok(format!("v={}", encode(&hash.sign(&self.server_key, signed.as_bytes()))).into_bytes())
+        Ok(format!(
+            "v={}",
+            encode(&hash.sign(&self.server_key, signed.as_bytes()))
+        )
+        .into_bytes())
     }
 }
 
 /// Does not show the keys.
 impl fmt::Debug for AwaitsProof {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AwaitsProof").field("hash", &self.hash).finish_non_exhaustive()
+        f.debug_struct("AwaitsProof")
+            .field("hash", &self.hash)
+            .finish_non_exhaustive()
     }
 }

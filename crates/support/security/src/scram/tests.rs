@@ -18,11 +18,18 @@ fn least() -> NonZeroU32 {
 }
 
 fn credential() -> Credential {
-    Credential::of(Sha256, PASSWORD, messages::decode(Sha256, SALT, "").unwrap(), least())
+    Credential::of(
+        Sha256,
+        PASSWORD,
+        messages::decode(Sha256, SALT, "").unwrap(),
+        least(),
+    )
 }
 
 fn start() -> AwaitsChallenge {
-    AwaitsChallenge::start(Sha256, USER, PASSWORD, CLIENT_NONCE.to_owned(), false).unwrap().1
+    AwaitsChallenge::start(Sha256, USER, PASSWORD, CLIENT_NONCE.to_owned(), false)
+        .unwrap()
+        .1
 }
 
 #[test]
@@ -37,11 +44,15 @@ fn the_example_of_rfc_7677_from_the_client() {
 
 #[test]
 fn the_example_of_rfc_7677_from_the_server() {
-    let first = ClientFirst::read(Sha256, format!("n,,n=user,r={CLIENT_NONCE}").as_bytes()).unwrap();
+    let first =
+        ClientFirst::read(Sha256, format!("n,,n=user,r={CLIENT_NONCE}").as_bytes()).unwrap();
     assert_eq!((first.username.as_str(), first.is_token), (USER, false));
     let (challenge, server) = first.challenge(&credential(), SERVER_NONCE);
     assert_eq!(challenge, CHALLENGE.as_bytes());
-    assert_eq!(server.verify(PROOF.as_bytes()).unwrap(), SIGNATURE.as_bytes());
+    assert_eq!(
+        server.verify(PROOF.as_bytes()).unwrap(),
+        SIGNATURE.as_bytes()
+    );
 }
 
 #[test]
@@ -75,7 +86,10 @@ fn a_client_refuses_bad_challenges() {
     for asked in [0, 1, 4095, 1_000_001, u64::MAX] {
         let challenge = format!("r={nonce},s={SALT},i={asked}");
         let refused = start().prove(challenge.as_bytes()).unwrap_err();
-        assert!(matches!(refused, Error::Iterations { asked: told, .. } if told == asked), "{refused}");
+        assert!(
+            matches!(refused, Error::Iterations { asked: told, .. } if told == asked),
+            "{refused}"
+        );
     }
     let refused = start().prove(b"e=unknown-user").unwrap_err();
     assert_eq!(refused, Error::Refused("unknown-user".to_owned()));
@@ -87,12 +101,25 @@ fn a_client_believes_only_the_right_signature() {
     for (message, expected) in [
         ("v=", Error::ServerSignature),
         ("v=AAAA", Error::ServerSignature),
-        ("v=7rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=", Error::ServerSignature),
-        ("e=invalid-proof", Error::Refused("invalid-proof".to_owned())),
-        ("v=?", messages::malformed(Sha256, "its signature is not base64")),
+        (
+            "v=7rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=",
+            Error::ServerSignature,
+        ),
+        (
+            "e=invalid-proof",
+            Error::Refused("invalid-proof".to_owned()),
+        ),
+        (
+            "v=?",
+            messages::malformed(Sha256, "its signature is not base64"),
+        ),
         ("", messages::malformed(Sha256, "it has no signature")),
     ] {
-        assert_eq!(client.verify(message.as_bytes()), Err(expected), "{message}");
+        assert_eq!(
+            client.verify(message.as_bytes()),
+            Err(expected),
+            "{message}"
+        );
     }
 }
 
@@ -116,7 +143,10 @@ fn a_server_refuses_bad_first_messages() {
         "n,,n=user,r=abc,broken",
     ] {
         let refused = ClientFirst::read(Sha256, message.as_bytes()).unwrap_err();
-        assert!(matches!(refused, Error::Malformed { .. }), "{message}: {refused}");
+        assert!(
+            matches!(refused, Error::Malformed { .. }),
+            "{message}: {refused}"
+        );
     }
     let other = ClientFirst::read(Sha256, b"n,a=root,n=user,r=abc").unwrap_err();
     assert_eq!(other, Error::OtherIdentity("root".to_owned()));
@@ -127,19 +157,30 @@ fn a_server_refuses_bad_first_messages() {
         ("n,,n=id,r=abc,tokenauth=true", "id", true),
     ] {
         let read = ClientFirst::read(Sha256, message.as_bytes()).unwrap();
-        assert_eq!((read.username.as_str(), read.is_token), (username, is_token));
+        assert_eq!(
+            (read.username.as_str(), read.is_token),
+            (username, is_token)
+        );
     }
 }
 
 /// What the server says to this instead of the right proof.
 fn verify(proof: &str) -> Error {
-    let first = ClientFirst::read(Sha256, format!("n,,n=user,r={CLIENT_NONCE}").as_bytes()).unwrap();
-    first.challenge(&credential(), SERVER_NONCE).1.verify(proof.as_bytes()).unwrap_err()
+    let first =
+        ClientFirst::read(Sha256, format!("n,,n=user,r={CLIENT_NONCE}").as_bytes()).unwrap();
+    first
+        .challenge(&credential(), SERVER_NONCE)
+        .1
+        .verify(proof.as_bytes())
+        .unwrap_err()
 }
 
 #[test]
 fn a_server_refuses_bad_proofs() {
-    assert_eq!(verify(&PROOF.replace("p=dH", "p=eH")), Error::InvalidCredentials);
+    assert_eq!(
+        verify(&PROOF.replace("p=dH", "p=eH")),
+        Error::InvalidCredentials
+    );
     for proof in [
         String::new(),
         PROOF.replace(",p=", ",q="),
@@ -151,7 +192,11 @@ fn a_server_refuses_bad_proofs() {
         PROOF.replace("dHzb", "dHz?"),
         PROOF.replace("p=dHzb", "p="),
     ] {
-        assert!(matches!(verify(&proof), Error::Malformed { .. }), "{proof}: {}", verify(&proof));
+        assert!(
+            matches!(verify(&proof), Error::Malformed { .. }),
+            "{proof}: {}",
+            verify(&proof)
+        );
     }
 }
 
@@ -159,7 +204,9 @@ fn a_server_refuses_bad_proofs() {
 fn a_missing_user_is_challenged_like_any_other() {
     let challenge = |secret: &[u8], name: &str| {
         let first = ClientFirst::read(Sha256, format!("n,,n={name},r=abc").as_bytes()).unwrap();
-        first.challenge(&Credential::decoy(Sha256, secret, name), "xyz").0
+        first
+            .challenge(&Credential::decoy(Sha256, secret, name), "xyz")
+            .0
     };
     assert_eq!(challenge(b"s", "a"), challenge(b"s", "a"));
     assert_ne!(challenge(b"s", "a"), challenge(b"s", "b"));
@@ -173,12 +220,16 @@ fn a_missing_user_is_challenged_like_any_other() {
 #[test]
 fn secrets_are_not_shown() {
     let shown = format!("{:?} {:?}", start(), credential());
-    assert!(!shown.contains(PASSWORD) && !shown.contains("stored_key"), "{shown}");
+    assert!(
+        !shown.contains(PASSWORD) && !shown.contains("stored_key"),
+        "{shown}"
+    );
 }
 
 /// Both sides against each other; the error is the server's.
 fn play(hash: Hash, username: &str, password: &str, credential: &Credential) -> Result<(), Error> {
-    let (first, mut client) = Client::scram(hash, username, password, "abc".to_owned(), false).unwrap();
+    let (first, mut client) =
+        Client::scram(hash, username, password, "abc".to_owned(), false).unwrap();
     let first = ClientFirst::read(hash, &first)?;
     assert_eq!(first.username, username);
     let (challenge, server) = first.challenge(credential, "xyz");
@@ -217,5 +268,8 @@ proptest! {
 
 fn verify_bytes(message: &[u8]) -> Result<Vec<u8>, Error> {
     let first = ClientFirst::read(Sha256, format!("n,,n=user,r={CLIENT_NONCE}").as_bytes())?;
-    first.challenge(&Credential::decoy(Sha256, b"s", "user"), SERVER_NONCE).1.verify(message)
+    first
+        .challenge(&Credential::decoy(Sha256, b"s", "user"), SERVER_NONCE)
+        .1
+        .verify(message)
 }

@@ -50,7 +50,10 @@ impl Budget {
             lines: 0,
             lines_by_source: BTreeMap::new(),
             written: BTreeSet::new(),
-            left_out: LeftOut { repeated: 0, over_limit: 0 },
+            left_out: LeftOut {
+                repeated: 0,
+                over_limit: 0,
+            },
             events: 0,
         }
     }
@@ -68,7 +71,10 @@ impl Budget {
 
     /// Begins the next minute if it is time. Returns what was left out in the one that has ended.
     pub(super) fn advance(&mut self, now: Instant) -> Option<LeftOut> {
-        if self.window_start.is_some_and(|start| now.saturating_duration_since(start) < WINDOW) {
+        if self
+            .window_start
+            .is_some_and(|start| now.saturating_duration_since(start) < WINDOW)
+        {
             return None;
         }
         self.window_start = Some(now);
@@ -90,7 +96,10 @@ impl Budget {
             self.left_out.repeated += 1;
             return Admission::Skip;
         }
-        let of_source = self.lines_by_source.get(&source).map_or(1, |lines| lines + 1);
+        let of_source = self
+            .lines_by_source
+            .get(&source)
+            .map_or(1, |lines| lines + 1);
         if of_source > self.max_lines_per_source || self.lines >= self.max_lines {
             self.left_out.over_limit += 1;
             return Admission::Skip;
@@ -116,13 +125,30 @@ mod tests {
         let start = Instant::now();
         let mut budget = Budget::without_repeats(2, 4);
         assert_eq!(budget.advance(start), None);
-        let events = [(1, 10), (1, 10), (1, 11), (1, 12), (2, 20), (3, 30), (4, 40)];
+        let events = [
+            (1, 10),
+            (1, 10),
+            (1, 11),
+            (1, 12),
+            (2, 20),
+            (3, 30),
+            (4, 40),
+        ];
         let admissions = events.map(|(source, content)| budget.admit(source, content));
-        assert_eq!(admissions, [Write, Skip, WriteLast, Skip, Write, WriteLast, Skip]);
+        assert_eq!(
+            admissions,
+            [Write, Skip, WriteLast, Skip, Write, WriteLast, Skip]
+        );
         (100..10_000).for_each(|source| assert_eq!(budget.admit(source, source), Skip));
         assert_eq!((budget.lines_by_source.len(), budget.written.len()), (3, 4));
         assert_eq!(budget.advance(start + WINDOW / 2), None);
-        assert_eq!(budget.advance(start + WINDOW), Some(LeftOut { repeated: 1, over_limit: 9_902 }));
+        assert_eq!(
+            budget.advance(start + WINDOW),
+            Some(LeftOut {
+                repeated: 1,
+                over_limit: 9_902
+            })
+        );
         assert_eq!(budget.admit(1, 10), Write);
         assert_eq!(budget.events(), 9_908);
     }

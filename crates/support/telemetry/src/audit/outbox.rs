@@ -19,7 +19,10 @@ const MAX_QUEUE_BYTES: usize = 32 << 20;
 const FIELD_BYTES: usize = 64;
 
 /// One lock covers both, so each queue is in the order of the numbers.
-static PUBLISHER: Mutex<Publisher> = Mutex::new(Publisher { sequence: 0, queues: Vec::new() });
+static PUBLISHER: Mutex<Publisher> = Mutex::new(Publisher {
+    sequence: 0,
+    queues: Vec::new(),
+});
 
 struct Publisher {
     /// The number of the latest entry.
@@ -68,7 +71,9 @@ impl Marker {
 
     /// Returns the marker with this name.
     pub fn parse(event: &str) -> Option<Self> {
-        [Self::Start, Self::Heartbeat, Self::Stop].into_iter().find(|marker| marker.name() == event)
+        [Self::Start, Self::Heartbeat, Self::Stop]
+            .into_iter()
+            .find(|marker| marker.name() == event)
     }
 }
 
@@ -87,7 +92,10 @@ impl Outbox {
     /// Returns an outbox with a [`Marker::Start`], which gets all entries from now on.
     pub fn open() -> Self {
         let (outbox, mut publisher) = (Self(Arc::default()), PUBLISHER.lock());
-        outbox.0.lock().push(Entry::new(publisher.sequence, Marker::Start.name(), &[]));
+        outbox
+            .0
+            .lock()
+            .push(Entry::new(publisher.sequence, Marker::Start.name(), &[]));
         publisher.queues.retain(|queue| queue.strong_count() > 0);
         publisher.queues.push(Arc::downgrade(&outbox.0));
         outbox
@@ -96,7 +104,9 @@ impl Outbox {
     /// Adds a marker, even if the outbox is full.
     pub fn mark(&self, marker: Marker) {
         let publisher = PUBLISHER.lock();
-        self.0.lock().push(Entry::new(publisher.sequence, marker.name(), &[]));
+        self.0
+            .lock()
+            .push(Entry::new(publisher.sequence, marker.name(), &[]));
     }
 
     /// Returns up to `count` of the oldest entries, and keeps them.
@@ -128,16 +138,29 @@ pub(super) fn publish(event: &'static str, fields: &[(&'static str, &str)]) -> u
     let mut publisher = PUBLISHER.lock();
     publisher.sequence += 1;
     for queue in publisher.queues.iter().filter_map(Weak::upgrade) {
-        queue.lock().offer(Entry::new(publisher.sequence, event, fields));
+        queue
+            .lock()
+            .offer(Entry::new(publisher.sequence, event, fields));
     }
     publisher.sequence
 }
 
 /// Returns how long the oldest entry has waited for the topic. `None` if this process writes no topic.
 pub fn topic_delay() -> Option<Duration> {
-    let delay =
-        |queue: Arc<Mutex<Queue>>| queue.lock().entries.front().map_or(0, |entry| now_ms() - entry.time_ms);
-    let delay_ms = PUBLISHER.lock().queues.iter().filter_map(Weak::upgrade).map(delay).max()?;
+    let delay = |queue: Arc<Mutex<Queue>>| {
+        queue
+            .lock()
+            .entries
+            .front()
+            .map_or(0, |entry| now_ms() - entry.time_ms)
+    };
+    let delay_ms = PUBLISHER
+        .lock()
+        .queues
+        .iter()
+        .filter_map(Weak::upgrade)
+        .map(delay)
+        .max()?;
     Some(Duration::from_millis(delay_ms.try_into().unwrap_or(0)))
 }
 
@@ -170,12 +193,18 @@ impl Entry {
             sequence,
             time_ms: now_ms(),
             event,
-            fields: fields.iter().map(|(key, value)| (*key, cut(value))).collect(),
+            fields: fields
+                .iter()
+                .map(|(key, value)| (*key, cut(value)))
+                .collect(),
         }
     }
 
     fn bytes(&self) -> usize {
-        self.fields.iter().map(|(_, value)| FIELD_BYTES + value.len()).sum()
+        self.fields
+            .iter()
+            .map(|(_, value)| FIELD_BYTES + value.len())
+            .sum()
     }
 }
 
@@ -188,12 +217,24 @@ mod tests {
         let outbox = Outbox(Arc::default());
         let fields = || vec![("detail", "x".repeat(MAX_QUEUE_BYTES / 2))];
         let offer = |sequence| {
-            outbox.0.lock().offer(Entry { sequence, time_ms: 0, event: "change", fields: fields() });
+            outbox.0.lock().offer(Entry {
+                sequence,
+                time_ms: 0,
+                event: "change",
+                fields: fields(),
+            });
         };
         (1..=4).for_each(offer);
         outbox.remove(1);
         offer(5);
-        assert_eq!(outbox.oldest(9).iter().map(|entry| entry.sequence).collect::<Vec<_>>(), [2, 5]);
+        assert_eq!(
+            outbox
+                .oldest(9)
+                .iter()
+                .map(|entry| entry.sequence)
+                .collect::<Vec<_>>(),
+            [2, 5]
+        );
         assert_eq!([outbox.take_dropped(), outbox.take_dropped()], [2, 0]);
     }
 }

@@ -25,11 +25,17 @@ impl<'a> MakeWriter<'a> for Output {
     type Writer = EventWriter<'a>;
 
     fn make_writer(&'a self) -> EventWriter<'a> {
-        EventWriter { output: self, is_audit: false }
+        EventWriter {
+            output: self,
+            is_audit: false,
+        }
     }
 
     fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> EventWriter<'a> {
-        EventWriter { output: self, is_audit: metadata.target() == audit::TARGET }
+        EventWriter {
+            output: self,
+            is_audit: metadata.target() == audit::TARGET,
+        }
     }
 }
 
@@ -74,14 +80,20 @@ mod tests {
     #[test]
     fn no_text_passes_for_a_line_of_the_audit_log() {
         let [log, audit_log] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
-        let [file, audit_file] = [&log, &audit_log].map(|file| Some(Mutex::new(file.reopen().unwrap())));
-        let subscriber = tracing_subscriber::fmt().without_time().with_writer(Output { file, audit_file });
+        let [file, audit_file] =
+            [&log, &audit_log].map(|file| Some(Mutex::new(file.reopen().unwrap())));
+        let subscriber = tracing_subscriber::fmt()
+            .without_time()
+            .with_writer(Output { file, audit_file });
         tracing::subscriber::with_default(subscriber.finish(), || {
             tracing::warn!(target: "sql", value = %"é\r\u{2028}", "a\n INFO mainstem_audit: event=change");
             tracing::info!(target: audit::TARGET, "event=login");
         });
         let [log, audit_log] = [log, audit_log].map(|file| std::fs::read_to_string(file).unwrap());
-        assert_eq!(log.trim(), r"WARN sql: a\n INFO mainstem\u{5f}audit: event=change value=é\r\u{2028}");
+        assert_eq!(
+            log.trim(),
+            r"WARN sql: a\n INFO mainstem\u{5f}audit: event=change value=é\r\u{2028}"
+        );
         assert_eq!(audit_log, " INFO mainstem_audit: event=login\n");
     }
 }

@@ -5,7 +5,12 @@ use tokio::{
 };
 
 pub(super) trait Socket: Send {
-    fn halves(&mut self) -> (&mut (dyn AsyncRead + Unpin + Send), &mut (dyn AsyncWrite + Unpin + Send));
+    fn halves(
+        &mut self,
+    ) -> (
+        &mut (dyn AsyncRead + Unpin + Send),
+        &mut (dyn AsyncWrite + Unpin + Send),
+    );
 
     /// Closes the socket, and discards what the kernel has not delivered yet.
     fn reset(self: Box<Self>);
@@ -19,12 +24,20 @@ pub(super) struct SplitStream<R, W> {
 }
 
 impl<R: AsyncRead + Unpin + Send, W: AsyncWrite + Unpin + Send> Socket for SplitStream<R, W> {
-    fn halves(&mut self) -> (&mut (dyn AsyncRead + Unpin + Send), &mut (dyn AsyncWrite + Unpin + Send)) {
+    fn halves(
+        &mut self,
+    ) -> (
+        &mut (dyn AsyncRead + Unpin + Send),
+        &mut (dyn AsyncWrite + Unpin + Send),
+    ) {
         (&mut self.halves.0, &mut self.halves.1)
     }
 
     fn reset(self: Box<Self>) {
-        let Self { halves: (read, write), into_tcp } = *self;
+        let Self {
+            halves: (read, write),
+            into_tcp,
+        } = *self;
         if let Some(socket) = into_tcp(read, write) {
             // This fails only if the connection has ended already.
             let _ = socket.set_zero_linger();

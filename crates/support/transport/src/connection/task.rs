@@ -47,7 +47,9 @@ struct ReportClosed(Arc<Shared>);
 
 impl Drop for ReportClosed {
     fn drop(&mut self) {
-        self.0.fail(&Error::Disconnected { address: self.0.address.clone() });
+        self.0.fail(&Error::Disconnected {
+            address: self.0.address.clone(),
+        });
     }
 }
 
@@ -60,15 +62,29 @@ async fn read_responses(mut socket: impl AsyncRead + Unpin, shared: &Shared) -> 
                 Ok(Some(frame)) => shared.deliver(frame)?,
                 Ok(None) => break,
                 Err(BadLength(length)) if is_tls_alert(length) => {
-                    return Err(tls::Error::OnlyTls { address: shared.address.clone() }.into());
+                    return Err(tls::Error::OnlyTls {
+                        address: shared.address.clone(),
+                    }
+                    .into());
                 }
                 Err(BadLength(length)) => {
-                    return Err(Error::FrameLength { address: shared.address.clone(), length, limit });
+                    return Err(Error::FrameLength {
+                        address: shared.address.clone(),
+                        length,
+                        limit,
+                    });
                 }
             }
         }
-        if socket.read_buf(&mut buffer).await.map_err(|source| shared.lost(source))? == 0 {
-            return Err(Error::Disconnected { address: shared.address.clone() });
+        if socket
+            .read_buf(&mut buffer)
+            .await
+            .map_err(|source| shared.lost(source))?
+            == 0
+        {
+            return Err(Error::Disconnected {
+                address: shared.address.clone(),
+            });
         }
     }
 }
@@ -100,10 +116,18 @@ async fn write_requests(
             socket.flush().await
         };
         // For requests with a response, the time is measured elsewhere.
-        let limit = if writer.is_none() { FOREVER } else { shared.request_timeout };
+        let limit = if writer.is_none() {
+            FOREVER
+        } else {
+            shared.request_timeout
+        };
         let Ok(written) = timeout(limit, written).await else {
             let address = shared.address.clone();
-            return Err(Error::RequestTimeout { address, api: ApiKey::Produce, after: limit });
+            return Err(Error::RequestTimeout {
+                address,
+                api: ApiKey::Produce,
+                after: limit,
+            });
         };
         if let Err(source) = written {
             // If an unknown server closes the connection, the reader may find the reason.
@@ -127,17 +151,25 @@ impl Shared {
         let address = self.address.clone();
         match tls::Error::of(&address, &self.host, &source) {
             Some(error) if self.is_broker.get().is_none() => error.into(),
-            _ => Error::ConnectionLost { address, source: Arc::new(source) },
+            _ => Error::ConnectionLost {
+                address,
+                source: Arc::new(source),
+            },
         }
     }
 
     /// Returns when the connection was unused for the maximum time.
     async fn idle(&self) {
-        let Some(max_idle) = self.max_idle else { return std::future::pending().await };
+        let Some(max_idle) = self.max_idle else {
+            return std::future::pending().await;
+        };
         loop {
             let (until, is_waited_for) = {
                 let waiting = self.waiting();
-                (waiting.last_used + max_idle, !waiting.queue.is_empty() || waiting.held.is_some())
+                (
+                    waiting.last_used + max_idle,
+                    !waiting.queue.is_empty() || waiting.held.is_some(),
+                )
             };
             let now = Instant::now();
             if until > now {
@@ -171,7 +203,11 @@ impl Shared {
                     continue;
                 }
                 let address = self.address.clone();
-                return Error::RequestTimeout { address, api: timing.api, after: timing.limit };
+                return Error::RequestTimeout {
+                    address,
+                    api: timing.api,
+                    after: timing.limit,
+                };
             }
             looks = 0;
             // Requests that are sent meanwhile have at least this much time.
@@ -183,10 +219,19 @@ impl Shared {
 
     fn deliver(&self, frame: Bytes) -> Result<(), Error> {
         let mut waiting = self.waiting();
-        let expected = waiting.queue.front().map(|in_flight| in_flight.timing.correlation_id);
-        let received = frame.first_chunk::<4>().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
+        let expected = waiting
+            .queue
+            .front()
+            .map(|in_flight| in_flight.timing.correlation_id);
+        let received = frame
+            .first_chunk::<4>()
+            .map_or(-1, |bytes| i32::from_be_bytes(*bytes));
         if expected != Some(received) {
-            return Err(Error::OutOfStep { address: self.address.clone(), expected, received });
+            return Err(Error::OutOfStep {
+                address: self.address.clone(),
+                expected,
+                received,
+            });
         }
         if let Some(in_flight) = waiting.queue.pop_front() {
             // The caller may have been dropped.

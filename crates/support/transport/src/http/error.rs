@@ -49,7 +49,12 @@ impl Error {
     }
 
     pub(super) fn new(kind: ErrorKind, url: &Url, reason: String) -> Self {
-        Self { kind, url: url.to_string(), reason, is_unsent: kind == ErrorKind::Connect }
+        Self {
+            kind,
+            url: url.to_string(),
+            reason,
+            is_unsent: kind == ErrorKind::Connect,
+        }
     }
 
     /// Whether it happened while connecting, so that the server has not seen the request.
@@ -59,42 +64,75 @@ impl Error {
 
     /// Adds why the attempt through a proxy had failed before.
     pub(super) fn after_proxy(self, earlier: &Self) -> Self {
-        Self { reason: format!("{}; through `HTTPS_PROXY` it {}", self.reason, earlier.reason), ..self }
+        Self {
+            reason: format!(
+                "{}; through `HTTPS_PROXY` it {}",
+                self.reason, earlier.reason
+            ),
+            ..self
+        }
     }
 
     pub(super) fn through(self, proxy: &Proxy) -> Self {
-        Self { reason: format!("{} (through the proxy {proxy:?})", self.reason), ..self }
+        Self {
+            reason: format!("{} (through the proxy {proxy:?})", self.reason),
+            ..self
+        }
     }
 
     pub(super) fn from_tls(url: &Url, error: &tls::Error) -> Self {
-        Self::new(ErrorKind::Tls, url, format!("cannot be reached with TLS: {}", Chain(error)))
+        Self::new(
+            ErrorKind::Tls,
+            url,
+            format!("cannot be reached with TLS: {}", Chain(error)),
+        )
     }
 
     pub(super) fn from_reqwest(url: &Url, error: &reqwest::Error) -> Self {
         let authority = url.authority().into();
         let mut io_errors = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>());
-        if let Some(cause) = io_errors.find_map(|error| tls::Error::of(&authority, url.host(), error)) {
-            return Self { is_unsent: error.is_connect(), ..Self::from_tls(url, &cause) };
+        if let Some(cause) =
+            io_errors.find_map(|error| tls::Error::of(&authority, url.host(), error))
+        {
+            return Self {
+                is_unsent: error.is_connect(),
+                ..Self::from_tls(url, &cause)
+            };
         }
         let cause = causes(error).last().unwrap_or(error);
-        let is_not_http = cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse);
+        let is_not_http = cause
+            .downcast_ref::<hyper::Error>()
+            .is_some_and(hyper::Error::is_parse);
         let (kind, reason) = match error.is_connect() {
-            true if error.is_timeout() => {
-                (ErrorKind::Connect, "cannot be reached: connecting timed out".to_owned())
-            }
+            true if error.is_timeout() => (
+                ErrorKind::Connect,
+                "cannot be reached: connecting timed out".to_owned(),
+            ),
             true => (ErrorKind::Connect, format!("cannot be reached: {cause}")),
-            false if is_not_http => (ErrorKind::NoResponse, format!("does not speak HTTP: {cause}")),
-            false => (ErrorKind::NoResponse, format!("sent no complete response: {cause}")),
+            false if is_not_http => (
+                ErrorKind::NoResponse,
+                format!("does not speak HTTP: {cause}"),
+            ),
+            false => (
+                ErrorKind::NoResponse,
+                format!("sent no complete response: {cause}"),
+            ),
         };
         Self::new(kind, url, reason)
     }
 }
 
 /// Returns an error and its causes, including those that `io::Error::source` skips.
-fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
-    iter::successors(Some(error), |&error| match error.downcast_ref::<io::Error>() {
-        Some(error) => error.get_ref().map(|inner| inner as &(dyn StdError + 'static)),
-        None => error.source(),
+fn causes<'a>(
+    error: &'a (dyn StdError + 'static),
+) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
+    iter::successors(Some(error), |&error| {
+        match error.downcast_ref::<io::Error>() {
+            Some(error) => error
+                .get_ref()
+                .map(|inner| inner as &(dyn StdError + 'static)),
+            None => error.source(),
+        }
     })
 }
 
@@ -105,7 +143,9 @@ impl From<Error> for io::Error {
             ErrorKind::Connect => io::ErrorKind::ConnectionRefused,
             ErrorKind::NoResponse => io::ErrorKind::UnexpectedEof,
             ErrorKind::Timeout => io::ErrorKind::TimedOut,
-            ErrorKind::Tls | ErrorKind::TooLarge | ErrorKind::Redirect => io::ErrorKind::InvalidData,
+            ErrorKind::Tls | ErrorKind::TooLarge | ErrorKind::Redirect => {
+                io::ErrorKind::InvalidData
+            }
         };
         Self::new(kind, error)
     }

@@ -29,20 +29,33 @@ pub struct Proxy {
 impl Proxy {
     /// Parses `[http[s]://][USER:PASSWORD@]HOST[:PORT]`. A `port` and a user that is not empty replace those of the address.
     pub fn parse(address: &str, port: Option<u16>, (user, password): (&str, &str)) -> Option<Self> {
-        let scheme = if address.contains("://") { "" } else { "http://" };
+        let scheme = if address.contains("://") {
+            ""
+        } else {
+            "http://"
+        };
         let mut url = reqwest::Url::parse(&format!("{scheme}{address}")).ok()?;
         url.set_port(port.or(url.port())).ok()?;
         if !user.is_empty() {
             url.set_username(&percent_encode(user)).ok()?;
             url.set_password(Some(&percent_encode(password))).ok()?;
         }
-        matches!(url.scheme(), "http" | "https").then(|| Self { url, exceptions: Vec::new() })
+        matches!(url.scheme(), "http" | "https").then(|| Self {
+            url,
+            exceptions: Vec::new(),
+        })
     }
 
     /// Names hosts that are contacted directly, as Java's `http.nonProxyHosts` does: `*.example.com|10.*`.
     #[must_use]
     pub fn except(self, hosts: &str) -> Self {
-        Self { exceptions: hosts.split(['|', ',']).map(|host| host.trim().to_lowercase()).collect(), ..self }
+        Self {
+            exceptions: hosts
+                .split(['|', ','])
+                .map(|host| host.trim().to_lowercase())
+                .collect(),
+            ..self
+        }
     }
 
     /// Returns the URL with the password, for another HTTP client.
@@ -52,10 +65,13 @@ impl Proxy {
 
     pub(super) fn select(&self, server: &Url) -> Option<reqwest::Proxy> {
         let host = server.host().to_lowercase();
-        let is_exception = self.exceptions.iter().any(|pattern| match pattern.split_once('*') {
-            Some((start, end)) => host.starts_with(start) && host.ends_with(end),
-            None => host == *pattern,
-        });
+        let is_exception = self
+            .exceptions
+            .iter()
+            .any(|pattern| match pattern.split_once('*') {
+                Some((start, end)) => host.starts_with(start) && host.ends_with(end),
+                None => host == *pattern,
+            });
         (!is_exception).then(|| reqwest::Proxy::all(self.url.clone()).expect("the URL has a host"))
     }
 }
@@ -88,19 +104,31 @@ impl Proxies {
             return None;
         }
         if let Err(error) = Url::parse_with_default_port(proxy, 80) {
-            tracing::warn!("`HTTPS_PROXY={}` has no effect: {error}", without_credentials(proxy));
+            tracing::warn!(
+                "`HTTPS_PROXY={}` has no effect: {error}",
+                without_credentials(proxy)
+            );
             return None;
         }
-        let matcher = Matcher::builder().https(proxy).no(exceptions.replace("*.", ".")).build();
-        Some(Self { matcher, bypassed: Mutex::default() })
+        let matcher = Matcher::builder()
+            .https(proxy)
+            .no(exceptions.replace("*.", "."))
+            .build();
+        Some(Self {
+            matcher,
+            bypassed: Mutex::default(),
+        })
     }
 
     /// Returns the proxy for a server, or `None` if it is contacted directly.
     pub(super) fn select(&self, server: &Url) -> Option<reqwest::Proxy> {
-        if !server.is_https() || is_loopback(server.host()) || self.is_bypassed(&server.authority()) {
+        if !server.is_https() || is_loopback(server.host()) || self.is_bypassed(&server.authority())
+        {
             return None;
         }
-        let selected = self.matcher.intercept(&format!("https://{}", server.authority()).parse().ok()?)?;
+        let selected = self
+            .matcher
+            .intercept(&format!("https://{}", server.authority()).parse().ok()?)?;
         let proxy = reqwest::Proxy::https(selected.uri().to_string()).ok()?;
         Some(match selected.basic_auth() {
             Some(header) => proxy.custom_http_auth(header.clone()),
@@ -111,7 +139,9 @@ impl Proxies {
     /// Notes that a server was reached directly after the proxy had failed with `error`.
     pub(super) fn bypass(&self, server: &Url, error: &Error) {
         tracing::warn!(%error, "the proxy in `HTTPS_PROXY` is bypassed; add {} to `NO_PROXY`", server.host());
-        self.bypassed.lock().push((server.authority(), Instant::now()));
+        self.bypassed
+            .lock()
+            .push((server.authority(), Instant::now()));
     }
 
     fn is_bypassed(&self, authority: &str) -> bool {

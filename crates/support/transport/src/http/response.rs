@@ -38,13 +38,21 @@ pub struct StreamingResponse {
 
 impl fmt::Debug for StreamingResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StreamingResponse").field("url", &self.url).field("status", &self.status()).finish()
+        f.debug_struct("StreamingResponse")
+            .field("url", &self.url)
+            .field("status", &self.status())
+            .finish()
     }
 }
 
 impl StreamingResponse {
     pub(super) fn new(response: reqwest::Response, url: Url, max_bytes: usize) -> Self {
-        Self { response: Box::new(response), url, max_bytes, buffer: BytesMut::new() }
+        Self {
+            response: Box::new(response),
+            url,
+            max_bytes,
+            buffer: BytesMut::new(),
+        }
     }
 
     /// Returns the status, which may be that of an error.
@@ -56,7 +64,10 @@ impl StreamingResponse {
     pub async fn line(&mut self) -> Result<Option<String>, Error> {
         let mut searched = 0;
         let length = loop {
-            if let Some(index) = self.buffer[searched..].iter().position(|&byte| byte == b'\n') {
+            if let Some(index) = self.buffer[searched..]
+                .iter()
+                .position(|&byte| byte == b'\n')
+            {
                 self.check_size(searched + index)?;
                 break searched + index + 1;
             }
@@ -86,13 +97,23 @@ impl StreamingResponse {
             self.check_size(self.buffer.len())?;
         }
         let headers = mem::take(self.response.headers_mut());
-        Ok(Response { status: self.status(), headers, body: self.buffer.freeze() })
+        Ok(Response {
+            status: self.status(),
+            headers,
+            body: self.buffer.freeze(),
+        })
     }
 
     /// Appends the next chunk to the buffer. Returns `false` at the end of the body.
     async fn receive(&mut self) -> Result<bool, Error> {
-        let chunk = self.response.chunk().await.map_err(|error| Error::from_reqwest(&self.url, &error))?;
-        Ok(chunk.map(|chunk| self.buffer.extend_from_slice(&chunk)).is_some())
+        let chunk = self
+            .response
+            .chunk()
+            .await
+            .map_err(|error| Error::from_reqwest(&self.url, &error))?;
+        Ok(chunk
+            .map(|chunk| self.buffer.extend_from_slice(&chunk))
+            .is_some())
     }
 
     fn check_size(&self, bytes: usize) -> Result<(), Error> {

@@ -4,7 +4,11 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use std::fmt;
 
 /// Everything but the unreserved characters of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
 
 /// The base URL of a server: `http(s)://[USER:PASSWORD@]HOST[:PORT][/PREFIX]`.
 ///
@@ -42,14 +46,19 @@ impl Url {
 
     /// Parses an address as people type it. The default scheme is `http`, and the default port for it is `port`.
     pub fn parse_with_default_port(text: &str, port: u16) -> Result<Self, UrlError> {
-        let (scheme, rest) = text.trim().split_once("://").unwrap_or(("http", text.trim()));
+        let (scheme, rest) = text
+            .trim()
+            .split_once("://")
+            .unwrap_or(("http", text.trim()));
         Self::from_parts(scheme, rest, port)
     }
 
     /// Parses the URL of a resource. Returns its server, and its path and query as they were written.
     pub fn parse_resource(text: &str) -> Result<(Self, String), UrlError> {
         let authority = text.find("://").ok_or(WRONG_SCHEME)? + "://".len();
-        let end = text[authority..].find(['/', '?']).map_or(text.len(), |end| authority + end);
+        let end = text[authority..]
+            .find(['/', '?'])
+            .map_or(text.len(), |end| authority + end);
         let (server, path) = text.split_at(end);
         let slash = if path.starts_with('/') { "" } else { "/" };
         Ok((Self::parse(server)?, format!("{slash}{path}")))
@@ -68,19 +77,30 @@ impl Url {
         };
         let (host, port) = split_port(authority);
         let port = match port {
-            Some(digits) => digits.parse().map_err(|_| UrlError("it has no valid port"))?,
+            Some(digits) => digits
+                .parse()
+                .map_err(|_| UrlError("it has no valid port"))?,
             None if is_https => 443,
             None => http_port,
         };
-        let is_forbidden = |character: char| character.is_whitespace() || "?#\\".contains(character);
-        if host.contains(is_forbidden) || reqwest::Url::parse(&format!("http://{host}:{port}/")).is_err() {
+        let is_forbidden =
+            |character: char| character.is_whitespace() || "?#\\".contains(character);
+        if host.contains(is_forbidden)
+            || reqwest::Url::parse(&format!("http://{host}:{port}/")).is_err()
+        {
             return Err(UrlError("it has no valid host"));
         }
         if path.contains(['?', '#']) {
             return Err(UrlError("it must not have a query or a fragment"));
         }
         let path = path.trim_end_matches('/').to_owned();
-        Ok(Self { is_https, host: host.to_owned(), port, path, credentials })
+        Ok(Self {
+            is_https,
+            host: host.to_owned(),
+            port,
+            path,
+            credentials,
+        })
     }
 
     /// Whether the scheme is `https`.
@@ -131,12 +151,16 @@ pub fn split_port(authority: &str) -> (&str, Option<&str>) {
 
 /// Removes the brackets around an IPv6 address.
 pub fn without_brackets(host: &str) -> &str {
-    host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
+    host.strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'))
+        .unwrap_or(host)
 }
 
 /// Removes `USER:PASSWORD@` from a URL that may be invalid, so that a message can show it.
 pub fn without_credentials(text: &str) -> String {
-    let Some((before, after)) = text.rsplit_once('@') else { return text.to_owned() };
+    let Some((before, after)) = text.rsplit_once('@') else {
+        return text.to_owned();
+    };
     match before.split_once("://") {
         Some((scheme, _)) if !scheme.contains(':') => format!("{scheme}://{after}"),
         _ => after.to_owned(),
@@ -150,8 +174,9 @@ pub fn percent_encode(text: &str) -> String {
 
 /// Encodes the fields of a form or of a query.
 pub fn form_encode(fields: &[(&str, &str)]) -> String {
-    let fields =
-        fields.iter().map(|(name, value)| format!("{}={}", percent_encode(name), percent_encode(value)));
+    let fields = fields
+        .iter()
+        .map(|(name, value)| format!("{}={}", percent_encode(name), percent_encode(value)));
     fields.collect::<Vec<_>>().join("&")
 }
 
@@ -167,11 +192,31 @@ mod tests {
     #[test]
     fn urls_are_parsed_as_people_write_them() {
         for (text, strict, lenient) in [
-            ("http://host:8081", Some("http://host:8081"), Some("http://host:8081")),
-            (" HTTPS://host/a/b/ ", Some("https://host:443/a/b"), Some("https://host:443/a/b")),
-            ("http://me:secret@host", Some("http://host:80"), Some("http://host:7")),
-            ("http://[::1]:8081/", Some("http://[::1]:8081"), Some("http://[::1]:8081")),
-            ("http://[::1]", Some("http://[::1]:80"), Some("http://[::1]:7")),
+            (
+                "http://host:8081",
+                Some("http://host:8081"),
+                Some("http://host:8081"),
+            ),
+            (
+                " HTTPS://host/a/b/ ",
+                Some("https://host:443/a/b"),
+                Some("https://host:443/a/b"),
+            ),
+            (
+                "http://me:secret@host",
+                Some("http://host:80"),
+                Some("http://host:7"),
+            ),
+            (
+                "http://[::1]:8081/",
+                Some("http://[::1]:8081"),
+                Some("http://[::1]:8081"),
+            ),
+            (
+                "http://[::1]",
+                Some("http://[::1]:80"),
+                Some("http://[::1]:7"),
+            ),
             ("schema_registry:1", None, Some("http://schema_registry:1")),
             ("host", None, Some("http://host:7")),
             ("ftp://host", None, None),
@@ -184,16 +229,25 @@ mod tests {
         ] {
             let shown = |url: Result<Url, UrlError>| url.ok().map(|url| format!("{url:?}"));
             assert_eq!(shown(Url::parse(text)).as_deref(), strict, "{text}");
-            assert_eq!(shown(Url::parse_with_default_port(text, 7)).as_deref(), lenient, "{text}");
+            assert_eq!(
+                shown(Url::parse_with_default_port(text, 7)).as_deref(),
+                lenient,
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn credentials_are_decoded_and_never_shown() {
-        assert_eq!(Url::parse("http://me:a%40b@host").unwrap().credentials(), Some("me:a@b"));
-        for (text, shown) in
-            [("ftp://me:a@b/c@host/d", "ftp://host/d"), ("me:a://b@host", "host"), ("host", "host")]
-        {
+        assert_eq!(
+            Url::parse("http://me:a%40b@host").unwrap().credentials(),
+            Some("me:a@b")
+        );
+        for (text, shown) in [
+            ("ftp://me:a@b/c@host/d", "ftp://host/d"),
+            ("me:a://b@host", "host"),
+            ("host", "host"),
+        ] {
             assert_eq!(without_credentials(text), shown);
         }
     }

@@ -25,7 +25,9 @@ pub enum KeyError {
     #[error("is not a private key in PEM, or its passphrase is missing or wrong")]
     Unreadable,
     /// It has another type or size.
-    #[error("is not an RSA key with 2048 to 4096 bits, or it is encrypted and its passphrase is missing")]
+    #[error(
+        "is not an RSA key with 2048 to 4096 bits, or it is encrypted and its passphrase is missing"
+    )]
     Unsupported,
     /// Its numbers do not fit together.
     #[error("cannot sign a token")]
@@ -42,17 +44,24 @@ impl SigningKey {
             _ => ("PRIVATE KEY", &text[..]),
         };
         let content: String = content.split_whitespace().collect();
-        let pem = Pem::Text(format!("-----BEGIN {label}-----\n{content}\n-----END {label}-----\n"));
+        let pem = Pem::Text(format!(
+            "-----BEGIN {label}-----\n{content}\n-----END {label}-----\n"
+        ));
         // The messages of `Pem` name the settings of Kafka's clients.
-        let key = pem.private_key(passphrase).map_err(|_| KeyError::Unreadable)?;
-        let pair =
-            RsaKeyPair::from_pkcs8(key.secret_der()).or_else(|_| RsaKeyPair::from_der(key.secret_der()));
+        let key = pem
+            .private_key(passphrase)
+            .map_err(|_| KeyError::Unreadable)?;
+        let pair = RsaKeyPair::from_pkcs8(key.secret_der())
+            .or_else(|_| RsaKeyPair::from_der(key.secret_der()));
         pair.map(Self).map_err(|_| KeyError::Unsupported)
     }
 
     /// Returns the SHA-256 of the public key's `SubjectPublicKeyInfo`, in Base64.
     pub fn fingerprint(&self) -> String {
-        STANDARD.encode(digest(&SHA256, &public_key_to_spki(&RSA_ENCRYPTION, self.0.public())))
+        STANDARD.encode(digest(
+            &SHA256,
+            &public_key_to_spki(&RSA_ENCRYPTION, self.0.public()),
+        ))
     }
 
     /// Adds `iat` and `exp` to the claims, which must be an object, and signs them. The token is valid from now on.
@@ -64,7 +73,12 @@ impl SigningKey {
         let message = format!("{header}.{}", URL_SAFE_NO_PAD.encode(claims.to_string()));
         let mut signature = vec![0; self.0.public().modulus_len()];
         // This padding takes no random bytes.
-        let signed = self.0.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), message.as_bytes(), &mut signature);
+        let signed = self.0.sign(
+            &RSA_PKCS1_SHA256,
+            &SystemRandom::new(),
+            message.as_bytes(),
+            &mut signature,
+        );
         signed.map_err(|_| KeyError::Inconsistent)?;
         Ok(format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature)))
     }

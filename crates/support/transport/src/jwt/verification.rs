@@ -22,7 +22,9 @@ pub enum Error {
     #[error("the token is not a signed JWT")]
     Malformed,
     /// It is unsigned, or its algorithm is not supported.
-    #[error("the token must be signed with RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA")]
+    #[error(
+        "the token must be signed with RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA"
+    )]
     Algorithm,
     /// No key has its id and algorithm.
     #[error("the broker has no key of the identity provider for this token")]
@@ -94,19 +96,41 @@ pub fn read_keys(json: &[u8]) -> Result<Vec<Key>, &'static str> {
 impl Key {
     fn read(key: &Value) -> Option<Self> {
         let text = |name: &str| key[name].as_str().map(str::to_owned);
-        let bytes = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?.trim_end_matches('=')).ok();
+        let bytes = |name: &str| {
+            URL_SAFE_NO_PAD
+                .decode(key[name].as_str()?.trim_end_matches('='))
+                .ok()
+        };
         // Some providers write a sign byte in front.
-        let number = |name: &str| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect());
+        let number = |name: &str| {
+            Some(
+                bytes(name)?
+                    .into_iter()
+                    .skip_while(|byte| *byte == 0)
+                    .collect(),
+            )
+        };
         let material = match key["kty"].as_str()? {
-            "RSA" => Material::Rsa { modulus: number("n")?, exponent: number("e")? },
-            "EC" => {
-                Material::Point { curve: text("crv")?, bytes: [vec![4], bytes("x")?, bytes("y")?].concat() }
-            }
-            "OKP" => Material::Point { curve: text("crv")?, bytes: bytes("x")? },
+            "RSA" => Material::Rsa {
+                modulus: number("n")?,
+                exponent: number("e")?,
+            },
+            "EC" => Material::Point {
+                curve: text("crv")?,
+                bytes: [vec![4], bytes("x")?, bytes("y")?].concat(),
+            },
+            "OKP" => Material::Point {
+                curve: text("crv")?,
+                bytes: bytes("x")?,
+            },
             _ => return None,
         };
         let is_for_signatures = text("use").is_none_or(|purpose| purpose == "sig");
-        is_for_signatures.then(|| Self { id: text("kid"), algorithm: text("alg"), material })
+        is_for_signatures.then(|| Self {
+            id: text("kid"),
+            algorithm: text("alg"),
+            material,
+        })
     }
 }
 
@@ -154,26 +178,48 @@ impl<'a> Token<'a> {
     pub fn parse(text: &'a str) -> Result<Self, Error> {
         let (signed, signature) = text.rsplit_once('.').ok_or(Error::Malformed)?;
         let header = object(signed.split_once('.').ok_or(Error::Malformed)?.0)?;
-        let algorithm = header["alg"].as_str().and_then(Algorithm::named).ok_or(Error::Algorithm)?;
+        let algorithm = header["alg"]
+            .as_str()
+            .and_then(Algorithm::named)
+            .ok_or(Error::Algorithm)?;
         // It names extensions that must be understood, and none is.
         if !header["crit"].is_null() {
             return Err(Error::Malformed);
         }
-        let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| Error::Malformed)?;
-        Ok(Self { header, algorithm, signed, signature })
+        let signature = URL_SAFE_NO_PAD
+            .decode(signature)
+            .map_err(|_| Error::Malformed)?;
+        Ok(Self {
+            header,
+            algorithm,
+            signed,
+            signature,
+        })
     }
 
     /// Whether the token may have been signed with this key.
     pub fn names(&self, key: &Key) -> bool {
-        self.header["kid"].as_str().is_none_or(|id| key.id.as_deref() == Some(id))
-            && key.algorithm.as_deref().is_none_or(|algorithm| self.header["alg"] == algorithm)
+        self.header["kid"]
+            .as_str()
+            .is_none_or(|id| key.id.as_deref() == Some(id))
+            && key
+                .algorithm
+                .as_deref()
+                .is_none_or(|algorithm| self.header["alg"] == algorithm)
     }
 
     /// Returns the subject, and when its session must end, in milliseconds since 1970.
-    pub fn verify(&self, keys: &[Key], expected: &Expectations, now_ms: i64) -> Result<(String, i64), Error> {
+    pub fn verify(
+        &self,
+        keys: &[Key],
+        expected: &Expectations,
+        now_ms: i64,
+    ) -> Result<(String, i64), Error> {
         let mut named = keys.iter().filter(|key| self.names(key)).peekable();
         named.peek().ok_or(Error::UnknownKey)?;
-        named.find(|key| self.is_signed_by(key)).ok_or(Error::Signature)?;
+        named
+            .find(|key| self.is_signed_by(key))
+            .ok_or(Error::Signature)?;
         let claims = object(self.signed.split_once('.').ok_or(Error::Malformed)?.1)?;
         let expires_ms = time_ms(&claims["exp"]).ok_or(Error::NoExpiry)?;
         let tolerated_ms = expires_ms.saturating_add(expected.clock_skew_ms);
@@ -184,17 +230,28 @@ impl<'a> Token<'a> {
         if !claims["nbf"].is_null() && !time_ms(&claims["nbf"]).is_some_and(has_begun) {
             return Err(Error::NotYetValid);
         }
-        if expected.issuer.as_ref().is_some_and(|issuer| claims["iss"] != **issuer) {
+        if expected
+            .issuer
+            .as_ref()
+            .is_some_and(|issuer| claims["iss"] != **issuer)
+        {
             return Err(Error::Issuer);
         }
         let is_named = |audience: &String| has_audience(&claims, audience);
         if !expected.audiences.is_empty() && !expected.audiences.iter().any(is_named) {
             return Err(Error::Audience);
         }
-        let subject = claims[&expected.subject_claim].as_str().map(str::trim).filter(|name| !name.is_empty());
+        let subject = claims[&expected.subject_claim]
+            .as_str()
+            .map(str::trim)
+            .filter(|name| !name.is_empty());
         Ok((
             subject.ok_or(Error::NoSubject)?.to_owned(),
-            if expires_ms > now_ms { expires_ms } else { tolerated_ms },
+            if expires_ms > now_ms {
+                expires_ms
+            } else {
+                tolerated_ms
+            },
         ))
     }
 
@@ -202,12 +259,18 @@ impl<'a> Token<'a> {
         let (message, signature) = (self.signed.as_bytes(), &self.signature);
         match (self.algorithm, &key.material) {
             (Algorithm::Rsa(parameters), Material::Rsa { modulus, exponent }) => {
-                RsaPublicKeyComponents { n: modulus, e: exponent }
-                    .verify(parameters, message, signature)
-                    .is_ok()
+                RsaPublicKeyComponents {
+                    n: modulus,
+                    e: exponent,
+                }
+                .verify(parameters, message, signature)
+                .is_ok()
             }
             (Algorithm::Curve(name, algorithm), Material::Point { curve, bytes }) => {
-                name == curve && UnparsedPublicKey::new(algorithm, bytes).verify(message, signature).is_ok()
+                name == curve
+                    && UnparsedPublicKey::new(algorithm, bytes)
+                        .verify(message, signature)
+                        .is_ok()
             }
             _ => false,
         }
@@ -232,14 +295,24 @@ mod tests {
 
     /// Signs a good token, after `header` and `claims` have replaced members of it.
     fn verify(seed: u8, header: Value, claims: Value) -> Result<(String, i64), Error> {
-        let good =
-            [json!({"alg": "EdDSA", "kid": "1"}), json!({"iss": "i", "aud": "a", "sub": "ann", "exp": 2000})];
-        let parts = good.into_iter().zip([header, claims]).map(|(mut part, changes)| {
-            part.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
-            URL_SAFE_NO_PAD.encode(part.to_string())
-        });
+        let good = [
+            json!({"alg": "EdDSA", "kid": "1"}),
+            json!({"iss": "i", "aud": "a", "sub": "ann", "exp": 2000}),
+        ];
+        let parts = good
+            .into_iter()
+            .zip([header, claims])
+            .map(|(mut part, changes)| {
+                part.as_object_mut()
+                    .unwrap()
+                    .extend(changes.as_object().unwrap().clone());
+                URL_SAFE_NO_PAD.encode(part.to_string())
+            });
         let signed = parts.collect::<Vec<_>>().join(".");
-        let token = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(key_pair(seed).sign(signed.as_bytes())));
+        let token = format!(
+            "{signed}.{}",
+            URL_SAFE_NO_PAD.encode(key_pair(seed).sign(signed.as_bytes()))
+        );
         let public = URL_SAFE_NO_PAD.encode(key_pair(1).public_key());
         let set = json!({"keys": [{"kty": "oct", "k": public}, {"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": public}]});
         let expected = Expectations {
@@ -248,7 +321,11 @@ mod tests {
             subject_claim: "sub".to_owned(),
             clock_skew_ms: 30_000,
         };
-        Token::parse(&token)?.verify(&read_keys(set.to_string().as_bytes()).unwrap(), &expected, NOW_MS)
+        Token::parse(&token)?.verify(
+            &read_keys(set.to_string().as_bytes()).unwrap(),
+            &expected,
+            NOW_MS,
+        )
     }
 
     #[test]

@@ -39,7 +39,8 @@ impl Peer {
             ])),
             ApiKey::SaslHandshake => {
                 self.is_authenticated = false;
-                let request = SaslHandshakeRequest::decode(&mut requested.body, requested.version).unwrap();
+                let request =
+                    SaslHandshakeRequest::decode(&mut requested.body, requested.version).unwrap();
                 let mechanism = request.mechanism.as_str();
                 let error_code = match self.offered {
                     [] => ErrorCode::ILLEGAL_SASL_STATE,
@@ -48,15 +49,23 @@ impl Peer {
                 };
                 mechanism.clone_into(&mut self.mechanism);
                 let mechanisms = self.offered.iter().map(|name| (*name).into()).collect();
-                Some(requested.respond(&SaslHandshakeResponse { error_code: error_code.0, mechanisms }))
+                Some(requested.respond(&SaslHandshakeResponse {
+                    error_code: error_code.0,
+                    mechanisms,
+                }))
             }
             ApiKey::SaslAuthenticate => {
                 let request =
-                    SaslAuthenticateRequest::decode(&mut requested.body, requested.version).unwrap();
+                    SaslAuthenticateRequest::decode(&mut requested.body, requested.version)
+                        .unwrap();
                 let response = match self.authenticate(&request.auth_bytes) {
                     Ok(bytes) => SaslAuthenticateResponse {
                         auth_bytes: bytes.into(),
-                        session_lifetime_ms: if self.is_authenticated { self.lifetime_ms } else { 0 },
+                        session_lifetime_ms: if self.is_authenticated {
+                            self.lifetime_ms
+                        } else {
+                            0
+                        },
                         error_message: None,
                         ..Default::default()
                     },
@@ -80,7 +89,11 @@ impl Peer {
     }
 
     fn authenticate(&mut self, message: &[u8]) -> Result<Vec<u8>, Fault> {
-        let hash = if self.mechanism == "SCRAM-SHA-512" { Hash::Sha512 } else { Hash::Sha256 };
+        let hash = if self.mechanism == "SCRAM-SHA-512" {
+            Hash::Sha512
+        } else {
+            Hash::Sha256
+        };
         match self.mechanism.as_str() {
             "PLAIN" => {
                 let read = plain::Credentials::read(message)?;
@@ -145,16 +158,25 @@ async fn broker(offered: &'static [&'static str], lifetime_ms: i64) -> Address {
 const ALL: &[&str] = &["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
 
 async fn open(address: &Address, sasl: Sasl) -> Result<Connection, Error> {
-    let config = Config { sasl: Some(sasl), ..Config::default() };
+    let config = Config {
+        sasl: Some(sasl),
+        ..Config::default()
+    };
     Dialer::new(config)?.open(address).await
 }
 
 fn every_mechanism(username: &str, password: &str) -> [Sasl; 4] {
     let (username, password) = (username.to_owned(), password.to_owned());
-    let scram =
-        Scram { username: username.clone(), password: password.clone().into(), is_delegation_token: false };
+    let scram = Scram {
+        username: username.clone(),
+        password: password.clone().into(),
+        is_delegation_token: false,
+    };
     [
-        Sasl::Plain { username, password: password.clone().into() },
+        Sasl::Plain {
+            username,
+            password: password.clone().into(),
+        },
         Sasl::ScramSha256(scram.clone()),
         Sasl::ScramSha512(scram),
         Sasl::OauthBearer(Arc::new(Token::new(password))),
@@ -166,23 +188,37 @@ async fn each_mechanism_lets_the_right_credentials_in() {
     let address = broker(ALL, 0).await;
     for sasl in every_mechanism(USER, PASSWORD) {
         let mechanism = sasl.mechanism();
-        let connection = open(&address, sasl).await.unwrap_or_else(|error| panic!("{mechanism}: {error}"));
-        connection.request(&ListGroupsRequest::default()).await.unwrap();
+        let connection = open(&address, sasl)
+            .await
+            .unwrap_or_else(|error| panic!("{mechanism}: {error}"));
+        connection
+            .request(&ListGroupsRequest::default())
+            .await
+            .unwrap();
     }
 }
 
 #[tokio::test]
 async fn wrong_credentials_are_final_and_one_line() {
     let address = broker(ALL, 0).await;
-    for sasl in every_mechanism("bob", "wrong").into_iter().chain(every_mechanism(USER, "wrong")) {
+    for sasl in every_mechanism("bob", "wrong")
+        .into_iter()
+        .chain(every_mechanism(USER, "wrong"))
+    {
         let mechanism = sasl.mechanism();
         let error = open(&address, sasl).await.unwrap_err();
-        assert!(error.is_authentication() && !error.is_retriable(), "{error:?}");
+        assert!(
+            error.is_authentication() && !error.is_retriable(),
+            "{error:?}"
+        );
         assert_eq!(error.code(), Some(ErrorCode::SASL_AUTHENTICATION_FAILED));
-        assert!(matches!(&error, Error::Sasl(sasl::Error::Refused { mechanism: m, .. }) if *m == mechanism));
+        assert!(
+            matches!(&error, Error::Sasl(sasl::Error::Refused { mechanism: m, .. }) if *m == mechanism)
+        );
         let said = error.to_string();
         assert!(
-            said.contains("no: the credentials are not valid; check the user") && !said.contains('\n'),
+            said.contains("no: the credentials are not valid; check the user")
+                && !said.contains('\n'),
             "{said}"
         );
     }
@@ -191,12 +227,24 @@ async fn wrong_credentials_are_final_and_one_line() {
 #[tokio::test]
 async fn a_missing_mechanism_names_those_that_there_are() {
     let address = broker(&["GSSAPI", "SCRAM-SHA-512"], 0).await;
-    let error = open(&address, every_mechanism(USER, PASSWORD)[0].clone()).await.unwrap_err();
+    let error = open(&address, every_mechanism(USER, PASSWORD)[0].clone())
+        .await
+        .unwrap_err();
     assert!(!error.is_retriable());
-    assert!(error.to_string().contains("does not support PLAIN, only GSSAPI, SCRAM-SHA-512"), "{error}");
+    assert!(
+        error
+            .to_string()
+            .contains("does not support PLAIN, only GSSAPI, SCRAM-SHA-512"),
+        "{error}"
+    );
     let address = broker(&[], 0).await;
-    let error = open(&address, every_mechanism(USER, PASSWORD)[0].clone()).await.unwrap_err();
-    assert!(error.to_string().contains("does not ask for SASL"), "{error}");
+    let error = open(&address, every_mechanism(USER, PASSWORD)[0].clone())
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains("does not ask for SASL"),
+        "{error}"
+    );
 }
 
 /// A provider that fails.
@@ -212,8 +260,13 @@ impl TokenProvider for NoToken {
 #[tokio::test]
 async fn without_a_token_it_may_be_tried_again() {
     let address = broker(ALL, 0).await;
-    let error = open(&address, Sasl::OauthBearer(Arc::new(NoToken))).await.unwrap_err();
-    assert!(error.is_retriable() && error.to_string().ends_with("the issuer is away"), "{error}");
+    let error = open(&address, Sasl::OauthBearer(Arc::new(NoToken)))
+        .await
+        .unwrap_err();
+    assert!(
+        error.is_retriable() && error.to_string().ends_with("the issuer is away"),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -226,14 +279,17 @@ async fn a_session_is_renewed_on_its_connection_while_requests_go_on() {
         let renewed = tokio::time::timeout(Duration::from_secs(30), async {
             loop {
                 let request = ListGroupsRequest::default();
-                let (one, two) = tokio::join!(connection.request(&request), connection.request(&request));
+                let (one, two) =
+                    tokio::join!(connection.request(&request), connection.request(&request));
                 let authentications = one.and(two).map(|response| response.throttle_time_ms);
                 if authentications.unwrap_or_else(|error| panic!("{mechanism}: {error}")) > 3 {
                     return;
                 }
             }
         });
-        renewed.await.unwrap_or_else(|_| panic!("{mechanism} was not renewed"));
+        renewed
+            .await
+            .unwrap_or_else(|_| panic!("{mechanism} was not renewed"));
     }
 }
 
@@ -251,7 +307,12 @@ impl TokenProvider for OneGoodToken {
 #[tokio::test]
 async fn a_renewal_that_is_refused_costs_the_connection_and_no_request() {
     let address = broker(ALL, 60).await;
-    let connection = open(&address, Sasl::OauthBearer(Arc::new(OneGoodToken::default()))).await.unwrap();
+    let connection = open(
+        &address,
+        Sasl::OauthBearer(Arc::new(OneGoodToken::default())),
+    )
+    .await
+    .unwrap();
     let failed = async {
         loop {
             if let Err(error) = connection.request(&ListGroupsRequest::default()).await {
@@ -259,17 +320,25 @@ async fn a_renewal_that_is_refused_costs_the_connection_and_no_request() {
             }
         }
     };
-    let error = tokio::time::timeout(Duration::from_secs(30), failed).await.expect("the session ends");
+    let error = tokio::time::timeout(Duration::from_secs(30), failed)
+        .await
+        .expect("the session ends");
     // So that whoever asked does so again, over a new connection.
     assert!(error.is_connection() && error.is_retriable(), "{error:?}");
-    assert!(Chain(&error).to_string().contains("credentials"), "{error:?}");
+    assert!(
+        Chain(&error).to_string().contains("credentials"),
+        "{error:?}"
+    );
     assert!(!connection.is_open());
 }
 
 #[test]
 fn sessions_are_renewed_before_they_end() {
     for (random_fraction, ms) in [(0.0, 8500), (0.5, 9000), (1.0, 9500), (2.0, 9500)] {
-        assert_eq!(renew_after(Duration::from_secs(10), random_fraction).as_millis(), ms);
+        assert_eq!(
+            renew_after(Duration::from_secs(10), random_fraction).as_millis(),
+            ms
+        );
     }
 }
 

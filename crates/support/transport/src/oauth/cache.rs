@@ -29,8 +29,14 @@ pub struct TokenCache<T = String, E = Error> {
 #[derive(Debug)]
 enum State<T, E> {
     Empty,
-    Filled { token: AccessToken<T>, refresh_ms: i64 },
-    Failed { error: E, at: Instant },
+    Filled {
+        token: AccessToken<T>,
+        refresh_ms: i64,
+    },
+    Failed {
+        error: E,
+        at: Instant,
+    },
 }
 
 impl<T: Clone, E: Clone + Display> Default for TokenCache<T, E> {
@@ -41,7 +47,10 @@ impl<T: Clone, E: Clone + Display> Default for TokenCache<T, E> {
 
 impl<T: Clone, E: Clone + Display> TokenCache<T, E> {
     pub(super) fn new(schedule: RefreshSchedule) -> Self {
-        Self { schedule, state: Mutex::new(State::Empty) }
+        Self {
+            schedule,
+            state: Mutex::new(State::Empty),
+        }
     }
 
     /// Returns a token that is valid now.
@@ -51,12 +60,15 @@ impl<T: Clone, E: Clone + Display> TokenCache<T, E> {
         let now = now_ms();
         let fetched = match &mut *state {
             State::Failed { error, at } if *at > called => return Err(error.clone()),
-            State::Filled { token, refresh_ms } if now < *refresh_ms => return Ok(token.value.clone()),
+            State::Filled { token, refresh_ms } if now < *refresh_ms => {
+                return Ok(token.value.clone());
+            }
             State::Filled { token, refresh_ms } if now < token.expires_ms => {
                 let remaining_ms = token.expires_ms - now;
                 // Set first, because the caller may be dropped during the fetch.
                 *refresh_ms = now + REFRESH_BACKOFF_MS.min(remaining_ms / 4 * 3);
-                let Some(new) = refresh(fetch, REFRESH_TIMEOUT_MS.min(remaining_ms / 2)).await else {
+                let Some(new) = refresh(fetch, REFRESH_TIMEOUT_MS.min(remaining_ms / 2)).await
+                else {
                     return Ok(token.value.clone());
                 };
                 Ok(new)
@@ -66,10 +78,16 @@ impl<T: Clone, E: Clone + Display> TokenCache<T, E> {
         *state = match fetched.clone() {
             Ok(token) => {
                 let now = now_ms();
-                let refresh_ms = now + self.schedule.delay_ms(token.expires_ms - now, rand::random());
+                let refresh_ms = now
+                    + self
+                        .schedule
+                        .delay_ms(token.expires_ms - now, rand::random());
                 State::Filled { token, refresh_ms }
             }
-            Err(error) => State::Failed { error, at: Instant::now() },
+            Err(error) => State::Failed {
+                error,
+                at: Instant::now(),
+            },
         };
         fetched.map(|token| token.value)
     }
@@ -86,7 +104,10 @@ async fn refresh<T, E: Display>(fetch: Fetch<'_, T, E>, timeout_ms: i64) -> Opti
         Ok(Err(error)) => error.to_string(),
         Err(_) => format!("the identity provider gave none within {timeout_ms} ms"),
     };
-    tracing::warn!(reason, "cannot refresh a token; the old one is used until it expires");
+    tracing::warn!(
+        reason,
+        "cannot refresh a token; the old one is used until it expires"
+    );
     None
 }
 
@@ -104,7 +125,12 @@ pub(crate) struct RefreshSchedule {
 
 impl Default for RefreshSchedule {
     fn default() -> Self {
-        Self { window_factor: 0.8, window_jitter: 0.05, min_period_seconds: 60, buffer_seconds: 300 }
+        Self {
+            window_factor: 0.8,
+            window_jitter: 0.05,
+            min_period_seconds: 60,
+            buffer_seconds: 300,
+        }
     }
 }
 
@@ -113,7 +139,14 @@ impl RefreshSchedule {
     pub(super) fn delay_ms(&self, lifetime_ms: i64, random_fraction: f64) -> i64 {
         let share = self.window_factor + self.window_jitter * random_fraction;
         let delay = (lifetime_ms as f64 * share) as i64;
-        let (earliest, latest) = (self.min_period_seconds * 1000, lifetime_ms - self.buffer_seconds * 1000);
-        if earliest <= latest { delay.clamp(earliest, latest) } else { delay.min(lifetime_ms) }
+        let (earliest, latest) = (
+            self.min_period_seconds * 1000,
+            lifetime_ms - self.buffer_seconds * 1000,
+        );
+        if earliest <= latest {
+            delay.clamp(earliest, latest)
+        } else {
+            delay.min(lifetime_ms)
+        }
     }
 }

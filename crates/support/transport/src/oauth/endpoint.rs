@@ -43,7 +43,10 @@ impl Endpoint {
     ) -> Result<Self, settings::Error> {
         let mut client = Client::new().with_proxy();
         if let Some(path) = text.strip_prefix("file:") {
-            return Ok(Self { client, location: Location::File(file_path(path)) });
+            return Ok(Self {
+                client,
+                location: Location::File(file_path(path)),
+            });
         }
         let (server, path_and_query) =
             Url::parse_resource(text).map_err(|error| settings::Error::BadValue {
@@ -51,18 +54,28 @@ impl Endpoint {
                 value: without_credentials(text),
                 expected: format!("a `file:` URL or that of a server ({error})"),
             })?;
-        let ssl = options.into_iter().flatten().filter(|(option, _)| option.starts_with("ssl."));
+        let ssl = options
+            .into_iter()
+            .flatten()
+            .filter(|(option, _)| option.starts_with("ssl."));
         (client.tls, _) = Tls::from_settings(ssl)?;
         (client.timeout, client.max_response_bytes) = (Some(TIMEOUT), MAX_RESPONSE_BYTES);
-        Ok(Self { client, location: Location::Http { server, path_and_query } })
+        Ok(Self {
+            client,
+            location: Location::Http {
+                server,
+                path_and_query,
+            },
+        })
     }
 
     /// Returns the content of the file, or the body of the response to a GET.
     pub async fn get(&self) -> Result<Bytes, Error> {
         match &self.location {
-            Location::Http { server, path_and_query } => {
-                super::send(self.client.request(Method::GET, server, path_and_query)).await
-            }
+            Location::Http {
+                server,
+                path_and_query,
+            } => super::send(self.client.request(Method::GET, server, path_and_query)).await,
             Location::File(path) => {
                 let owned = path.clone();
                 tokio::task::spawn_blocking(move || read(&owned))
@@ -74,7 +87,9 @@ impl Endpoint {
 
     /// Reads the file, and blocks meanwhile. `None` for a server.
     pub fn read_file(&self) -> Option<Result<Bytes, Error>> {
-        let Location::File(path) = &self.location else { return None };
+        let Location::File(path) = &self.location else {
+            return None;
+        };
         Some(read(path))
     }
 
@@ -84,7 +99,13 @@ impl Endpoint {
 
     /// Begins a POST. `None` for a file.
     pub(super) fn post(&self) -> Option<Request> {
-        let Location::Http { server, path_and_query } = &self.location else { return None };
+        let Location::Http {
+            server,
+            path_and_query,
+        } = &self.location
+        else {
+            return None;
+        };
         Some(self.client.request(Method::POST, server, path_and_query))
     }
 }
@@ -98,7 +119,10 @@ fn file_path(text: &str) -> PathBuf {
 fn read(path: &Path) -> Result<Bytes, Error> {
     let mut bytes = Vec::new();
     File::open(path)
-        .and_then(|file| file.take(MAX_RESPONSE_BYTES as u64 + 1).read_to_end(&mut bytes))
+        .and_then(|file| {
+            file.take(MAX_RESPONSE_BYTES as u64 + 1)
+                .read_to_end(&mut bytes)
+        })
         .map_err(|error| unreadable(path, &error))?;
     if bytes.len() > MAX_RESPONSE_BYTES {
         return Err(unreadable(path, &"it is larger than 1 MiB"));
@@ -107,14 +131,20 @@ fn read(path: &Path) -> Result<Bytes, Error> {
 }
 
 fn unreadable(path: &Path, reason: &dyn fmt::Display) -> Error {
-    Error::File { path: path.display().to_string(), reason: reason.to_string() }
+    Error::File {
+        path: path.display().to_string(),
+        reason: reason.to_string(),
+    }
 }
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.location {
             Location::File(path) => path.display().fmt(f),
-            Location::Http { server, path_and_query } => write!(f, "{server}{path_and_query}"),
+            Location::Http {
+                server,
+                path_and_query,
+            } => write!(f, "{server}{path_and_query}"),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tokens for OAUTHBEARER: from a file, or from an identity provider by the client credentials grant.
 use super::{
-    AccessToken, Authentication, Client, Endpoint, Error, TokenCache, cache::RefreshSchedule, client_grant,
-    now_ms,
+    AccessToken, Authentication, Client, Endpoint, Error, TokenCache, cache::RefreshSchedule,
+    client_grant, now_ms,
 };
 use crate::{
     Backoff,
@@ -47,7 +47,10 @@ impl Default for Settings {
             client_id: None,
             client_secret: None,
             scope: None,
-            retry: Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(10) },
+            retry: Backoff {
+                initial: Duration::from_millis(100),
+                max: Duration::from_secs(10),
+            },
             timeout: Duration::from_secs(10),
             connect_timeout: Duration::from_secs(10),
             authentication: Authentication::Basic,
@@ -60,7 +63,9 @@ impl Default for Settings {
 
 impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settings").field("client_id", &self.client_id).finish_non_exhaustive()
+        f.debug_struct("Settings")
+            .field("client_id", &self.client_id)
+            .finish_non_exhaustive()
     }
 }
 
@@ -104,9 +109,11 @@ impl TokenSource {
             authentication: settings.authentication,
         };
         for (option, value) in options.into_iter().flatten() {
-            settings
-                .extensions
-                .extend(option.strip_prefix("extension_").map(|name| (name.to_owned(), value.clone())));
+            settings.extensions.extend(
+                option
+                    .strip_prefix("extension_")
+                    .map(|name| (name.to_owned(), value.clone())),
+            );
         }
         if endpoint.is_file() {
             // A file may be replaced at any time.
@@ -129,7 +136,9 @@ impl TokenSource {
 
     /// Returns a token that is valid now, and blocks meanwhile. The outer error says that no thread could be started.
     pub fn token_blocking(&self) -> std::io::Result<Result<String, Error>> {
-        crate::http::block_on(Box::pin(self.cache.get(Box::pin(self.fetch_with_retries()))))
+        crate::http::block_on(Box::pin(
+            self.cache.get(Box::pin(self.fetch_with_retries())),
+        ))
     }
 
     async fn fetch_with_retries(&self) -> Result<AccessToken, Error> {
@@ -141,7 +150,11 @@ impl TokenSource {
                 result => return result,
             };
             failures += 1;
-            let next = Instant::now() + self.retry.wait(failures, rand::random()).min(crate::FOREVER);
+            let next = Instant::now()
+                + self
+                    .retry
+                    .wait(failures, rand::random())
+                    .min(crate::FOREVER);
             if next >= deadline {
                 return Err(error);
             }
@@ -154,12 +167,21 @@ impl TokenSource {
 
     async fn fetch(&self) -> Result<AccessToken, Error> {
         if let Some(request) = self.endpoint.post() {
-            let response = self.client.request_tokens(request, &client_grant(self.scope.as_deref())).await?;
+            let response = self
+                .client
+                .request_tokens(request, &client_grant(self.scope.as_deref()))
+                .await?;
             return AccessToken::read(&response, "access_token", now_ms());
         }
         let content = self.endpoint.get().await?;
-        match String::from_utf8_lossy(&content).trim_start_matches('\u{feff}').trim() {
-            "" => Err(Error::File { path: self.endpoint.to_string(), reason: "it is empty".to_owned() }),
+        match String::from_utf8_lossy(&content)
+            .trim_start_matches('\u{feff}')
+            .trim()
+        {
+            "" => Err(Error::File {
+                path: self.endpoint.to_string(),
+                reason: "it is empty".to_owned(),
+            }),
             token => Ok(AccessToken::new(token, None, now_ms())),
         }
     }
@@ -175,7 +197,10 @@ impl TokenProvider for TokenSource {
                 }
                 value => value?,
             };
-            Ok(Token { value: value.into(), extensions: self.extensions.clone() })
+            Ok(Token {
+                value: value.into(),
+                extensions: self.extensions.clone(),
+            })
         })
     }
 

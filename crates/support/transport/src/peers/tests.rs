@@ -28,31 +28,47 @@ fn response(number: i32, requested: &ReceivedRequest) -> Option<Vec<u8>> {
             (ApiKey::ListGroups, 3),
             (ApiKey::DescribeGroups, 5),
         ])),
-        ApiKey::ListGroups => {
-            Some(requested.respond(&ListGroupsResponse { throttle_time_ms: number, ..Default::default() }))
-        }
+        ApiKey::ListGroups => Some(requested.respond(&ListGroupsResponse {
+            throttle_time_ms: number,
+            ..Default::default()
+        })),
         _ => Some(Vec::new()),
     }
 }
 
 fn peers(addresses: &[(NodeId, &Address)]) -> Peers {
     let long = Duration::from_secs(3600);
-    let peers = Peers::new(Dialer::new(Config::default()).unwrap(), Backoff { initial: long, max: long });
-    peers.set_addresses(addresses.iter().map(|(id, address)| (*id, (*address).clone())).collect());
+    let peers = Peers::new(
+        Dialer::new(Config::default()).unwrap(),
+        Backoff {
+            initial: long,
+            max: long,
+        },
+    );
+    peers.set_addresses(
+        addresses
+            .iter()
+            .map(|(id, address)| (*id, (*address).clone()))
+            .collect(),
+    );
     peers
 }
 
 /// Returns the number of the connection on which the node answers.
 async fn connection(peers: &Peers, purpose: Purpose) -> Result<i32, Error> {
-    let response = peers.ask(NODE, purpose, &ListGroupsRequest::default()).await?;
+    let response = peers
+        .ask(NODE, purpose, &ListGroupsRequest::default())
+        .await?;
     Ok(response.throttle_time_ms)
 }
 
 #[tokio::test]
 async fn each_purpose_has_one_connection() {
     let peers = peers(&[(NODE, &node().await)]);
-    let (first, again) =
-        tokio::join!(connection(&peers, Purpose::Control), connection(&peers, Purpose::Control));
+    let (first, again) = tokio::join!(
+        connection(&peers, Purpose::Control),
+        connection(&peers, Purpose::Control)
+    );
     assert_eq!((first.unwrap(), again.unwrap()), (0, 0));
     for (purpose, expected) in [
         (Purpose::Heartbeat, 1),
@@ -62,7 +78,11 @@ async fn each_purpose_has_one_connection() {
         (Purpose::Fetcher(0), 2),
         (Purpose::Control, 0),
     ] {
-        assert_eq!(connection(&peers, purpose).await.unwrap(), expected, "{purpose:?}");
+        assert_eq!(
+            connection(&peers, purpose).await.unwrap(),
+            expected,
+            "{purpose:?}"
+        );
     }
 }
 
@@ -71,7 +91,9 @@ async fn a_request_that_waits_holds_back_its_own_purpose_only() {
     let peers = peers(&[(NODE, &node().await)]);
     let waits = peers.connection(NODE, Purpose::Fetcher(0)).await.unwrap();
     let version = waits.version_of::<DescribeGroupsRequest>(i16::MAX).unwrap();
-    let _pending = waits.send(&DescribeGroupsRequest::default(), version).unwrap();
+    let _pending = waits
+        .send(&DescribeGroupsRequest::default(), version)
+        .unwrap();
     assert_eq!(connection(&peers, Purpose::Heartbeat).await.unwrap(), 1);
 }
 
@@ -80,13 +102,21 @@ async fn a_node_that_moved_is_asked_at_its_new_address() {
     // A socket that does not listen refuses connections, and keeps other tests from getting its port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let nobody = Address { host: "127.0.0.1".to_owned(), port: closed.local_addr().unwrap().port() };
+    let nobody = Address {
+        host: "127.0.0.1".to_owned(),
+        port: closed.local_addr().unwrap().port(),
+    };
     let peers = peers(&[]);
     let unknown = connection(&peers, Purpose::Control).await.unwrap_err();
     assert!(matches!(unknown, Error::UnknownNode(NODE)), "{unknown}");
 
     peers.set_addresses(BTreeMap::from([(NODE, nobody)]));
-    assert!(connection(&peers, Purpose::Control).await.unwrap_err().is_connection());
+    assert!(
+        connection(&peers, Purpose::Control)
+            .await
+            .unwrap_err()
+            .is_connection()
+    );
     let here = node().await;
     peers.set_addresses(BTreeMap::from([(NODE, here.clone())]));
     assert_eq!(connection(&peers, Purpose::Control).await.unwrap(), 0);
@@ -108,7 +138,12 @@ async fn a_node_that_hangs_up_is_left_alone_for_a_while() {
     });
     let peers = peers(&[(NODE, &hangs_up.await)]);
     for _ in 0..3 {
-        assert!(connection(&peers, Purpose::Control).await.unwrap_err().is_connection());
+        assert!(
+            connection(&peers, Purpose::Control)
+                .await
+                .unwrap_err()
+                .is_connection()
+        );
     }
     assert_eq!(dials.load(Relaxed), 1);
 }
@@ -128,7 +163,10 @@ async fn the_end_of_a_connection_can_be_awaited() {
             response(0, &requested).filter(|_| requested.key == ApiKey::ApiVersions)
         })
     };
-    let peers = peers(&[(NODE, &fake::listen("127.0.0.1", closes_at_first_request).await)]);
+    let peers = peers(&[(
+        NODE,
+        &fake::listen("127.0.0.1", closes_at_first_request).await,
+    )]);
     let open = peers.connection(NODE, Purpose::Control).await.unwrap();
     let ((), failed) = tokio::join!(open.closed(), connection(&peers, Purpose::Control));
     assert!(failed.is_err());

@@ -16,7 +16,9 @@ pub struct Jaas {
 
 impl fmt::Debug for Jaas {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Jaas").field("module", &self.module).finish_non_exhaustive()
+        f.debug_struct("Jaas")
+            .field("module", &self.module)
+            .finish_non_exhaustive()
     }
 }
 
@@ -25,7 +27,8 @@ const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 impl Jaas {
     /// Parses the text. The error does not repeat any of it, because it contains passwords.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let expected = |what: &str| format!("a login module, `required`, options and `;`, but {what}");
+        let expected =
+            |what: &str| format!("a login module, `required`, options and `;`, but {what}");
         let mut tokens = tokens(text, sign).map_err(expected)?.into_iter();
         let module = Self::read(&mut tokens).map_err(expected)?;
         match tokens.next() {
@@ -40,7 +43,10 @@ impl Jaas {
             format!("sections such as `KafkaServer {{ MODULE required OPTIONS; }};`, but {what}")
         };
         let text = text.trim_start_matches('\u{feff}');
-        let mut tokens = tokens(text, sign_in_file).map_err(expected)?.into_iter().peekable();
+        let mut tokens = tokens(text, sign_in_file)
+            .map_err(expected)?
+            .into_iter()
+            .peekable();
         let mut sections = BTreeMap::new();
         while let Some(first) = tokens.next() {
             let (Token::Word(name), Some(Token::Open)) = (first, tokens.next()) else {
@@ -59,7 +65,9 @@ impl Jaas {
     }
 
     fn read(tokens: &mut impl Iterator<Item = Token>) -> Result<Self, &'static str> {
-        let Some(Token::Word(class)) = tokens.next() else { return Err("the module is missing") };
+        let Some(Token::Word(class)) = tokens.next() else {
+            return Err("the module is missing");
+        };
         let module = class.rsplit('.').next().unwrap_or_default().to_owned();
         let is_flag = |word: &str| FLAGS.iter().any(|known| known.eq_ignore_ascii_case(word));
         if !matches!(tokens.next(), Some(Token::Word(flag)) if is_flag(&flag)) {
@@ -69,7 +77,13 @@ impl Jaas {
         loop {
             match tokens.next() {
                 None | Some(Token::Close) => return Err("the `;` is missing"),
-                Some(Token::Semicolon) => return Ok(Self { class, module, options }),
+                Some(Token::Semicolon) => {
+                    return Ok(Self {
+                        class,
+                        module,
+                        options,
+                    });
+                }
                 Some(name) => match (name, tokens.next(), tokens.next()) {
                     (Token::Word(name), Some(Token::Equals), Some(Token::Word(value))) => {
                         options.insert(name, value);
@@ -114,7 +128,10 @@ fn tokens(text: &str, sign: fn(char) -> Option<Token>) -> Result<Vec<Token>, &'s
                 let is_comment = rest[at..].starts_with("//") || rest[at..].starts_with("/*");
                 is_comment || c.is_whitespace() || matches!(c, '"' | '\'') || sign(c).is_some()
             };
-            let end = rest.char_indices().find(|&indexed| ends(indexed)).map_or(rest.len(), |(at, _)| at);
+            let end = rest
+                .char_indices()
+                .find(|&indexed| ends(indexed))
+                .map_or(rest.len(), |(at, _)| at);
             tokens.push(Token::Word(rest[..end].to_owned()));
             rest = &rest[end..];
         }
@@ -160,9 +177,16 @@ fn quoted(text: &str, quote: char) -> Option<(String, &str)> {
 
 /// Returns the character that an escape stands for, and the length of the escape. `text` begins after the backslash.
 fn escaped(text: &str) -> Option<(char, usize)> {
-    let digits = text.bytes().take_while(|digit| matches!(digit, b'0'..=b'7')).count();
+    let digits = text
+        .bytes()
+        .take_while(|digit| matches!(digit, b'0'..=b'7'))
+        .count();
     // The largest octal escape is `\377`.
-    let digits = digits.min(if text.starts_with(['0', '1', '2', '3']) { 3 } else { 2 });
+    let digits = digits.min(if text.starts_with(['0', '1', '2', '3']) {
+        3
+    } else {
+        2
+    });
     if let Ok(octal) = u8::from_str_radix(&text[..digits], 8) {
         return Some((octal.into(), digits));
     }
@@ -198,15 +222,27 @@ mod tests {
                 "ScramLoginModule",
                 &[("password", "p"), ("tokenauth", "true"), ("username", "u")],
             ),
-            ("x.OAuthBearerLoginModule required;", "OAuthBearerLoginModule", &[]),
+            (
+                "x.OAuthBearerLoginModule required;",
+                "OAuthBearerLoginModule",
+                &[],
+            ),
             ("M required a=\"\" b=\"=\";", "M", &[("a", ""), ("b", "=")]),
             (
                 "M required username='a b' password='x;\"y';",
                 "M",
                 &[("password", "x;\"y"), ("username", "a b")],
             ),
-            ("M required username = \"a\" b= 'c' d ='e';", "M", &[("b", "c"), ("d", "e"), ("username", "a")]),
-            ("/* who\n; */ M // 'how\nrequired a='/*//';", "M", &[("a", "/*//")]),
+            (
+                "M required username = \"a\" b= 'c' d ='e';",
+                "M",
+                &[("b", "c"), ("d", "e"), ("username", "a")],
+            ),
+            (
+                "/* who\n; */ M // 'how\nrequired a='/*//';",
+                "M",
+                &[("a", "/*//")],
+            ),
             (
                 "M required a=x/y b='\\t\\n\\101\\1018\\477\\'\\q';",
                 "M",
@@ -214,8 +250,16 @@ mod tests {
             ),
         ] {
             let jaas = Jaas::parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
-            let found: Vec<_> = jaas.options.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
-            assert_eq!((jaas.module.as_str(), &found[..]), (module, options), "{text}");
+            let found: Vec<_> = jaas
+                .options
+                .iter()
+                .map(|(k, v)| (k.as_str(), v.as_str()))
+                .collect();
+            assert_eq!(
+                (jaas.module.as_str(), &found[..]),
+                (module, options),
+                "{text}"
+            );
         }
     }
 
@@ -223,7 +267,10 @@ mod tests {
     fn reads_the_sections_of_a_file() {
         let text = "\u{feff}// users\r\nKafkaServer{\r\n a.M required user_a=\"}\";\r\n b.N required;\r\n};\r\nClient {}";
         let sections = Jaas::parse_file(text).unwrap();
-        let classes: Vec<_> = sections["KafkaServer"].iter().map(|module| &module.class).collect();
+        let classes: Vec<_> = sections["KafkaServer"]
+            .iter()
+            .map(|module| &module.class)
+            .collect();
         assert_eq!(classes, ["a.M", "b.N"]);
         assert_eq!(sections["KafkaServer"][0].options["user_a"], "}");
         assert!(sections["Client"].is_empty());
@@ -233,7 +280,10 @@ mod tests {
             ("A { M required;", "the module is missing"),
             ("A {}; A {};", "the same name"),
         ] {
-            assert!(Jaas::parse_file(text).unwrap_err().ends_with(said), "{text}");
+            assert!(
+                Jaas::parse_file(text).unwrap_err().ends_with(said),
+                "{text}"
+            );
         }
     }
 
@@ -248,7 +298,10 @@ mod tests {
             ("M required username;", "an option is not NAME=VALUE"),
             ("M required username=;", "an option is not NAME=VALUE"),
             ("M required username='a'b;", "an option is not NAME=VALUE"),
-            ("M required username \"=\" a;", "an option is not NAME=VALUE"),
+            (
+                "M required username \"=\" a;",
+                "an option is not NAME=VALUE",
+            ),
             ("M required password=a==;", "an option is not NAME=VALUE"),
             ("M required a=b; /* never ends", "a comment does not end"),
             ("M required; N required;", "there is more than one module"),

@@ -13,22 +13,43 @@ const CA_LOCATION: &str = "https.ca.location";
 
 pub(super) const OAUTH_SETTINGS: &[Setting<Settings>] = &[
     setting(ENDPOINT_URL, &[], |s, v| v.text(&mut s.url)),
-    setting(CLIENT_ID, &["sasl.oauthbearer.client.id"], |s, v| v.optional_text(&mut s.client_id)),
-    secret(CLIENT_SECRET, &["sasl.oauthbearer.client.secret"], |s, v| v.optional_text(&mut s.client_secret)),
-    setting("sasl.oauthbearer.scope", &[], |s, v| v.optional_text(&mut s.scope)),
-    setting("sasl.oauthbearer.grant.type", &[], |_, v| v.choice(&mut (), &[("client_credentials", ())])),
+    setting(CLIENT_ID, &["sasl.oauthbearer.client.id"], |s, v| {
+        v.optional_text(&mut s.client_id)
+    }),
+    secret(
+        CLIENT_SECRET,
+        &["sasl.oauthbearer.client.secret"],
+        |s, v| v.optional_text(&mut s.client_secret),
+    ),
+    setting("sasl.oauthbearer.scope", &[], |s, v| {
+        v.optional_text(&mut s.scope)
+    }),
+    setting("sasl.oauthbearer.grant.type", &[], |_, v| {
+        v.choice(&mut (), &[("client_credentials", ())])
+    }),
     setting("sasl.oauthbearer.header.urlencode", &[], |s, v| {
         v.choice(
             &mut s.authentication,
-            &[("true", Authentication::EncodedBasic), ("false", Authentication::Basic)],
+            &[
+                ("true", Authentication::EncodedBasic),
+                ("false", Authentication::Basic),
+            ],
         )
     }),
     setting(CA_LOCATION, &[], |s, v| file(&mut s.roots, v)),
     secret("https.ca.pem", &[], |s, v| text(&mut s.roots, v)),
-    setting("sasl.login.connect.timeout.ms", &[], |s, v| timeout(&mut s.connect_timeout, v)),
-    setting("sasl.login.read.timeout.ms", &[], |s, v| timeout(&mut s.timeout, v)),
-    setting("sasl.login.retry.backoff.ms", &[], |s, v| v.millis(&mut s.retry.initial, INT)),
-    setting("sasl.login.retry.backoff.max.ms", &[], |s, v| v.millis(&mut s.retry.max, INT)),
+    setting("sasl.login.connect.timeout.ms", &[], |s, v| {
+        timeout(&mut s.connect_timeout, v)
+    }),
+    setting("sasl.login.read.timeout.ms", &[], |s, v| {
+        timeout(&mut s.timeout, v)
+    }),
+    setting("sasl.login.retry.backoff.ms", &[], |s, v| {
+        v.millis(&mut s.retry.initial, INT)
+    }),
+    setting("sasl.login.retry.backoff.max.ms", &[], |s, v| {
+        v.millis(&mut s.retry.max, INT)
+    }),
     setting("sasl.login.refresh.window.factor", &[], |s, v| {
         fraction(&mut s.refresh.window_factor, v, 0.5..=1.0)
     }),
@@ -53,7 +74,11 @@ fn timeout(field: &mut Duration, value: Value<'_>) -> Result<(), String> {
 }
 
 fn fraction(field: &mut f64, value: Value<'_>, range: RangeInclusive<f64>) -> Result<(), String> {
-    let number = value.as_str().parse().ok().filter(|number| range.contains(number));
+    let number = value
+        .as_str()
+        .parse()
+        .ok()
+        .filter(|number| range.contains(number));
     *field = number.ok_or_else(|| format!("a number from {} to {}", range.start(), range.end()))?;
     Ok(())
 }
@@ -70,8 +95,10 @@ pub fn oauth_locations(key: &str, value: &str) -> Vec<String> {
         && let Ok(jaas) = Jaas::parse(value.trim())
         && jaas.module == "OAuthBearerLoginModule"
     {
-        let stores =
-            jaas.options.iter().filter(|(name, _)| name.starts_with("ssl.") && name.ends_with(".location"));
+        let stores = jaas
+            .options
+            .iter()
+            .filter(|(name, _)| name.starts_with("ssl.") && name.ends_with(".location"));
         locations.extend(stores.map(|(_, path)| path.trim().to_owned()));
     }
     locations.retain(|location| !location.is_empty());

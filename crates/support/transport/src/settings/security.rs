@@ -55,10 +55,17 @@ pub(super) const SASL_SETTINGS: &[Setting<Draft>] = &[
         v.choice(&mut d.protocol, &words)
     }),
     setting("sasl.mechanism", &["sasl.mechanisms"], |d, v| {
-        v.choice(&mut d.mechanism, &Mechanism::ALL.map(|mechanism| (mechanism.name(), Some(mechanism))))
+        v.choice(
+            &mut d.mechanism,
+            &Mechanism::ALL.map(|mechanism| (mechanism.name(), Some(mechanism))),
+        )
     }),
-    setting("sasl.username", &[], |d, v| v.optional_text(&mut d.username)),
-    secret("sasl.password", &[], |d, v| v.optional_text(&mut d.password)),
+    setting("sasl.username", &[], |d, v| {
+        v.optional_text(&mut d.username)
+    }),
+    secret("sasl.password", &[], |d, v| {
+        v.optional_text(&mut d.password)
+    }),
     secret("sasl.jaas.config", &[], |d, v| {
         d.jaas = Some(Jaas::parse(v.as_str())?);
         Ok(())
@@ -71,29 +78,60 @@ pub(super) const SASL_SETTINGS: &[Setting<Draft>] = &[
         d.extensions = pairs(v.list())?;
         Ok(())
     }),
-    setting("enable.sasl.oauthbearer.unsecure.jwt", &[], |d, v| v.flag(&mut d.is_unsecured)),
+    setting("enable.sasl.oauthbearer.unsecure.jwt", &[], |d, v| {
+        v.flag(&mut d.is_unsecured)
+    }),
     // As in Java, the token endpoint decides.
-    setting("sasl.oauthbearer.method", &[], |_, v| v.choice(&mut (), &[("default", ()), ("oidc", ())])),
+    setting("sasl.oauthbearer.method", &[], |_, v| {
+        v.choice(&mut (), &[("default", ()), ("oidc", ())])
+    }),
 ];
 
 pub(super) const TLS_SETTINGS: &[Setting<Draft>] = &[
-    setting("ssl.ca.location", &["ssl.truststore.location"], |d, v| file(&mut d.roots, v)),
-    secret("ssl.ca.pem", &["ssl.truststore.certificates", "ssl_ca"], |d, v| text(&mut d.roots, v)),
-    setting("ssl.truststore.type", &[], |d, v| form(&mut d.truststore_opening, v)),
-    secret("ssl.truststore.password", &[], |d, v| password(&mut d.truststore_opening.password, v)),
-    setting("ssl.keystore.location", &[], |d, v| file(&mut d.keystore, v)),
-    setting("ssl.keystore.type", &[], |d, v| form(&mut d.keystore_opening, v)),
-    secret("ssl.keystore.password", &[], |d, v| password(&mut d.keystore_opening.password, v)),
-    setting("ssl.certificate.location", &[], |d, v| file(&mut d.certificates, v)),
-    secret("ssl.certificate.pem", &["ssl.keystore.certificate.chain", "ssl_certificate"], |d, v| {
-        text(&mut d.certificates, v)
+    setting("ssl.ca.location", &["ssl.truststore.location"], |d, v| {
+        file(&mut d.roots, v)
     }),
+    secret(
+        "ssl.ca.pem",
+        &["ssl.truststore.certificates", "ssl_ca"],
+        |d, v| text(&mut d.roots, v),
+    ),
+    setting("ssl.truststore.type", &[], |d, v| {
+        form(&mut d.truststore_opening, v)
+    }),
+    secret("ssl.truststore.password", &[], |d, v| {
+        password(&mut d.truststore_opening.password, v)
+    }),
+    setting("ssl.keystore.location", &[], |d, v| {
+        file(&mut d.keystore, v)
+    }),
+    setting("ssl.keystore.type", &[], |d, v| {
+        form(&mut d.keystore_opening, v)
+    }),
+    secret("ssl.keystore.password", &[], |d, v| {
+        password(&mut d.keystore_opening.password, v)
+    }),
+    setting("ssl.certificate.location", &[], |d, v| {
+        file(&mut d.certificates, v)
+    }),
+    secret(
+        "ssl.certificate.pem",
+        &["ssl.keystore.certificate.chain", "ssl_certificate"],
+        |d, v| text(&mut d.certificates, v),
+    ),
     setting("ssl.key.location", &[], |d, v| file(&mut d.key, v)),
-    secret("ssl.key.pem", &["ssl.keystore.key", "ssl_key"], |d, v| text(&mut d.key, v)),
-    secret("ssl.key.password", &[], |d, v| password(&mut d.keystore_opening.key_password, v)),
+    secret("ssl.key.pem", &["ssl.keystore.key", "ssl_key"], |d, v| {
+        text(&mut d.key, v)
+    }),
+    secret("ssl.key.password", &[], |d, v| {
+        password(&mut d.keystore_opening.key_password, v)
+    }),
     setting("ssl.endpoint.identification.algorithm", &[], |d, v| {
-        v.choice(&mut d.any_host, &[("https", false), ("none", true), ("", true)])
-            .map_err(|_| "`https`, or `none` to accept a certificate with any host name".to_owned())
+        v.choice(
+            &mut d.any_host,
+            &[("https", false), ("none", true), ("", true)],
+        )
+        .map_err(|_| "`https`, or `none` to accept a certificate with any host name".to_owned())
     }),
     // TLS 1.2 and 1.3 are always offered. So a list is refused if it forbids 1.2, and named if it only lacks 1.3.
     setting("ssl.enabled.protocols", &[], |d, v| {
@@ -108,14 +146,19 @@ pub(super) const TLS_SETTINGS: &[Setting<Draft>] = &[
                     .to_owned(),
             );
         }
-        d.without_tls13.extend((!has("TLSv1.3")).then_some("ssl.enabled.protocols"));
+        d.without_tls13
+            .extend((!has("TLSv1.3")).then_some("ssl.enabled.protocols"));
         Ok(())
     }),
     // In Java, this is the highest version.
     setting("ssl.protocol", &[], |d, v| {
         let mut has_tls13 = true;
-        v.choice(&mut has_tls13, &[("TLSv1.3", true), ("TLSv1.2", false), ("TLS", true)])?;
-        d.without_tls13.extend((!has_tls13).then_some("ssl.protocol"));
+        v.choice(
+            &mut has_tls13,
+            &[("TLSv1.3", true), ("TLSv1.2", false), ("TLS", true)],
+        )?;
+        d.without_tls13
+            .extend((!has_tls13).then_some("ssl.protocol"));
         Ok(())
     }),
     setting("enable.ssl.certificate.verification", &[], |_, v| {
@@ -148,7 +191,11 @@ fn password(field: &mut Option<String>, value: Value<'_>) -> Result<(), String> 
 }
 
 fn form(opening: &mut StoreOptions, value: Value<'_>) -> Result<(), String> {
-    let forms = [("JKS", Some(Form::Java)), ("PKCS12", Some(Form::Java)), ("PEM", Some(Form::Pem))];
+    let forms = [
+        ("JKS", Some(Form::Java)),
+        ("PKCS12", Some(Form::Java)),
+        ("PEM", Some(Form::Pem)),
+    ];
     value.choice(&mut opening.form, &forms).map_err(|_| {
         "`JKS`, `PKCS12` or `PEM`; to convert another store, run `keytool -importkeystore -srckeystore STORE \
          -destkeystore store.p12 -deststoretype PKCS12`"
@@ -157,13 +204,23 @@ fn form(opening: &mut StoreOptions, value: Value<'_>) -> Result<(), String> {
 }
 
 fn pairs<'a>(words: impl Iterator<Item = &'a str>) -> Result<BTreeMap<String, String>, String> {
-    let pair = |word: &str| word.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
-    words.map(pair).collect::<Option<_>>().ok_or_else(|| "pairs of NAME=VALUE".to_owned())
+    let pair = |word: &str| {
+        word.split_once('=')
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+    };
+    words
+        .map(pair)
+        .collect::<Option<_>>()
+        .ok_or_else(|| "pairs of NAME=VALUE".to_owned())
 }
 
 impl Draft {
     /// Writes the settings. Fields without a setting keep the value that the program has set.
-    pub(super) fn finish(&self, tls: &mut Option<Tls>, sasl: &mut Option<Sasl>) -> Result<(), Error> {
+    pub(super) fn finish(
+        &self,
+        tls: &mut Option<Tls>,
+        sasl: &mut Option<Sasl>,
+    ) -> Result<(), Error> {
         let (is_encrypted, has_sasl) = match self.protocol {
             Some(Protocol::Plaintext) => (false, false),
             Some(Protocol::Ssl) => (true, false),
@@ -174,8 +231,16 @@ impl Draft {
         if self.protocol.is_none() {
             self.check_without_protocol(is_encrypted, has_sasl)?;
         }
-        let new_sasl = if has_sasl { Some(self.sasl(sasl.clone())?) } else { None };
-        *tls = if is_encrypted { Some(self.tls(tls.clone().unwrap_or_default())?) } else { None };
+        let new_sasl = if has_sasl {
+            Some(self.sasl(sasl.clone())?)
+        } else {
+            None
+        };
+        *tls = if is_encrypted {
+            Some(self.tls(tls.clone().unwrap_or_default())?)
+        } else {
+            None
+        };
         *sasl = new_sasl;
         Ok(())
     }
@@ -186,24 +251,35 @@ impl Draft {
             ("sasl.mechanism", !has_sasl && self.mechanism.is_some()),
             ("sasl.jaas.config", !has_sasl && self.jaas.is_some()),
             ("sasl.username", !has_sasl && self.username.is_some()),
-            (oauth::ENDPOINT_URL, !has_sasl && self.token_endpoint.is_some()),
+            (
+                oauth::ENDPOINT_URL,
+                !has_sasl && self.token_endpoint.is_some(),
+            ),
             ("ssl.ca.location", !is_encrypted && self.roots.is_some()),
             (
                 "ssl.keystore.location",
                 !is_encrypted && (self.keystore.is_some() || self.certificates.is_some()),
             ),
         ];
-        let Some((first, _)) = ignored.into_iter().find(|(_, is_ignored)| *is_ignored) else { return Ok(()) };
+        let Some((first, _)) = ignored.into_iter().find(|(_, is_ignored)| *is_ignored) else {
+            return Ok(());
+        };
         let because = format!(
             ", because its default PLAINTEXT ignores `{first}`; set it to `SSL`, `SASL_SSL` or `SASL_PLAINTEXT`"
         );
-        Err(Error::Missing { key: "security.protocol", because })
+        Err(Error::Missing {
+            key: "security.protocol",
+            because,
+        })
     }
 
     /// Returns the settings of TLS that have no effect.
     pub(super) fn tls_notices(&self) -> Vec<Notice> {
         let reason = "the client offers TLS 1.3 as well as 1.2";
-        self.without_tls13.iter().map(|key| Notice::new(key, reason)).collect()
+        self.without_tls13
+            .iter()
+            .map(|key| Notice::new(key, reason))
+            .collect()
     }
 
     pub(super) fn tls(&self, mut tls: Tls) -> Result<Tls, Error> {
@@ -218,7 +294,10 @@ impl Draft {
         let key = self.key.as_ref().or(self.keystore.as_ref());
         match (certificates, key) {
             (Some(certificates), Some(key)) => {
-                tls.identity = Some(Identity { certificates: certificates.clone(), key: key.clone() });
+                tls.identity = Some(Identity {
+                    certificates: certificates.clone(),
+                    key: key.clone(),
+                });
                 tls.identity_opening = self.keystore_opening.clone();
                 if self.certificates.is_some() || self.key.is_some() {
                     // `ssl.keystore.type` is only about the key store.
@@ -228,11 +307,17 @@ impl Draft {
             (None, None) => {}
             (Some(_), None) => {
                 let because = ", because a certificate needs its private key".to_owned();
-                return Err(Error::Missing { key: "ssl.key.location", because });
+                return Err(Error::Missing {
+                    key: "ssl.key.location",
+                    because,
+                });
             }
             (None, Some(_)) => {
                 let because = ", because a private key needs its certificate".to_owned();
-                return Err(Error::Missing { key: "ssl.certificate.location", because });
+                return Err(Error::Missing {
+                    key: "ssl.certificate.location",
+                    because,
+                });
             }
         }
         Ok(tls)
@@ -244,30 +329,52 @@ impl Draft {
                 ", because its default GSSAPI is not supported; set it to `PLAIN`, `SCRAM-SHA-256`, \
                            `SCRAM-SHA-512` or `OAUTHBEARER`"
                     .to_owned();
-            return Err(Error::Missing { key: "sasl.mechanism", because });
+            return Err(Error::Missing {
+                key: "sasl.mechanism",
+                because,
+            });
         };
         let in_code = in_code.filter(|sasl| sasl.mechanism() == mechanism);
         match mechanism {
-            Mechanism::OauthBearer => {
-                self.token_provider()?.map(Sasl::OauthBearer).or(in_code).ok_or_else(|| {
+            Mechanism::OauthBearer => self
+                .token_provider()?
+                .map(Sasl::OauthBearer)
+                .or(in_code)
+                .ok_or_else(|| {
                     let because =
-                        " for OAUTHBEARER, or your program must provide signed tokens itself".to_owned();
-                    Error::Missing { key: oauth::ENDPOINT_URL, because }
-                })
-            }
+                        " for OAUTHBEARER, or your program must provide signed tokens itself"
+                            .to_owned();
+                    Error::Missing {
+                        key: oauth::ENDPOINT_URL,
+                        because,
+                    }
+                }),
             Mechanism::Plain => {
-                let Some((username, password, _)) = self.user("PlainLoginModule", in_code.is_some())? else {
-                    return Ok(in_code.expect("the user can be missing only if the program has set one"));
+                let Some((username, password, _)) =
+                    self.user("PlainLoginModule", in_code.is_some())?
+                else {
+                    return Ok(
+                        in_code.expect("the user can be missing only if the program has set one")
+                    );
                 };
-                Ok(Sasl::Plain { username, password: password.into() })
+                Ok(Sasl::Plain {
+                    username,
+                    password: password.into(),
+                })
             }
             Mechanism::Scram(hash) => {
                 let Some((username, password, is_token)) =
                     self.user("ScramLoginModule", in_code.is_some())?
                 else {
-                    return Ok(in_code.expect("the user can be missing only if the program has set one"));
+                    return Ok(
+                        in_code.expect("the user can be missing only if the program has set one")
+                    );
                 };
-                let scram = Scram { username, password: password.into(), is_delegation_token: is_token };
+                let scram = Scram {
+                    username,
+                    password: password.into(),
+                    is_delegation_token: is_token,
+                };
                 Ok(match hash {
                     Hash::Sha256 => Sasl::ScramSha256(scram),
                     Hash::Sha512 => Sasl::ScramSha512(scram),
@@ -278,7 +385,11 @@ impl Draft {
 
     /// Returns the user, the password, and whether they belong to a delegation token. `None` is possible only with
     /// `may_miss`.
-    fn user(&self, module: &'static str, may_miss: bool) -> Result<Option<(String, String, bool)>, Error> {
+    fn user(
+        &self,
+        module: &'static str,
+        may_miss: bool,
+    ) -> Result<Option<(String, String, bool)>, Error> {
         let jaas = self.jaas_of(module)?;
         let of_jaas = |name: &str| jaas.and_then(|jaas| jaas.options.get(name).cloned());
         let username = self.username.clone().or_else(|| of_jaas("username"));
@@ -288,8 +399,14 @@ impl Draft {
         match (username, password) {
             (Some(username), Some(password)) => Ok(Some((username, password, is_token))),
             (None, None) if may_miss => Ok(None),
-            (None, _) => Err(Error::Missing { key: "sasl.username", because: because() }),
-            (_, None) => Err(Error::Missing { key: "sasl.password", because: because() }),
+            (None, _) => Err(Error::Missing {
+                key: "sasl.username",
+                because: because(),
+            }),
+            (_, None) => Err(Error::Missing {
+                key: "sasl.password",
+                because: because(),
+            }),
         }
     }
 
@@ -299,7 +416,10 @@ impl Draft {
             Some(jaas) if jaas.module != module => Err(Error::Conflict {
                 first: "sasl.mechanism",
                 second: "sasl.jaas.config",
-                reason: format!("the first needs {module}, but the second has {}", jaas.module),
+                reason: format!(
+                    "the first needs {module}, but the second has {}",
+                    jaas.module
+                ),
             }),
             jaas => Ok(jaas.as_ref()),
         }
@@ -308,8 +428,14 @@ impl Draft {
     fn token_provider(&self) -> Result<Option<Arc<dyn TokenProvider>>, Error> {
         let jaas = self.jaas_of("OAuthBearerLoginModule")?;
         if let Some(settings) = self.token_endpoint.clone() {
-            let settings = oauth::Settings { extensions: self.extensions.clone(), ..settings };
-            return Ok(Some(Arc::new(TokenSource::new(settings, jaas.map(|jaas| &jaas.options))?)));
+            let settings = oauth::Settings {
+                extensions: self.extensions.clone(),
+                ..settings
+            };
+            return Ok(Some(Arc::new(TokenSource::new(
+                settings,
+                jaas.map(|jaas| &jaas.options),
+            )?)));
         }
         let mut tokens = match (&self.oauth, jaas) {
             (Some(pairs), _) if self.is_unsecured => of_librdkafka(pairs)?,
@@ -358,10 +484,16 @@ fn of_java(jaas: &Jaas) -> Result<Option<UnsecuredTokens>, Error> {
                     .next()
                     .ok_or_else(|| bad(option, "a list that begins with its separator"))?;
                 let list = value[separator.len_utf8()..].split(separator);
-                Claim::List(list.filter(|part| !part.is_empty()).map(str::to_owned).collect())
+                Claim::List(
+                    list.filter(|part| !part.is_empty())
+                        .map(str::to_owned)
+                        .collect(),
+                )
             }
             "unsecuredLoginLifetimeSeconds" => {
-                let seconds = value.parse().map_err(|_| bad(option, "a whole number as its value"))?;
+                let seconds = value
+                    .parse()
+                    .map_err(|_| bad(option, "a whole number as its value"))?;
                 tokens.lifetime = Duration::from_secs(seconds);
                 continue;
             }
@@ -389,14 +521,29 @@ fn of_librdkafka(pairs: &BTreeMap<String, String>) -> Result<UnsecuredTokens, Er
     let mut claims = BTreeMap::from([(claim.to_owned(), Claim::Text(principal.to_owned()))]);
     if let Some(scope) = get("scope") {
         let list = scope.split(',').map(str::to_owned).collect();
-        claims.insert(get("scopeClaimName").unwrap_or("scope").to_owned(), Claim::List(list));
+        claims.insert(
+            get("scopeClaimName").unwrap_or("scope").to_owned(),
+            Claim::List(list),
+        );
     }
     let seconds = get("lifeSeconds").map_or(Ok(3600), str::parse);
-    let seconds =
-        seconds.map_err(|_| bad(get("lifeSeconds").unwrap_or_default(), "whole seconds in `lifeSeconds`"))?;
-    let extensions = pairs.iter().filter_map(|(name, value)| Some((name.strip_prefix("extension_")?, value)));
-    let extensions = extensions.map(|(name, value)| (name.to_owned(), value.clone())).collect_map();
-    Ok(UnsecuredTokens { claims, lifetime: Duration::from_secs(seconds), extensions })
+    let seconds = seconds.map_err(|_| {
+        bad(
+            get("lifeSeconds").unwrap_or_default(),
+            "whole seconds in `lifeSeconds`",
+        )
+    })?;
+    let extensions = pairs
+        .iter()
+        .filter_map(|(name, value)| Some((name.strip_prefix("extension_")?, value)));
+    let extensions = extensions
+        .map(|(name, value)| (name.to_owned(), value.clone()))
+        .collect_map();
+    Ok(UnsecuredTokens {
+        claims,
+        lifetime: Duration::from_secs(seconds),
+        extensions,
+    })
 }
 
 #[cfg(test)]
@@ -406,7 +553,8 @@ mod tests {
 
     fn apply_to(config: &mut Config, text: &str) -> Result<Vec<String>, Error> {
         let values = ::config::parse_properties(text).unwrap();
-        let mut notices = settings::review(settings::policy(), &values, &mut settings::known_keys())?;
+        let mut notices =
+            settings::review(settings::policy(), &values, &mut settings::known_keys())?;
         notices.extend(settings::apply(&values, &mut config.tls, &mut config.sasl)?);
         Ok(notices.into_iter().map(|notice| notice.key).collect())
     }
@@ -436,20 +584,47 @@ mod tests {
             ("sasl.kerberos.service.name=kafka", Ok(1)),
             ("sasl.username=u", Ok(1)),
         ] {
-            let notices = apply_to(&mut Config::default(), &format!("security.protocol=SSL\n{setting}"));
-            assert_eq!(notices.map(|notices| notices.len()).map_err(drop), expected, "{setting}");
+            let notices = apply_to(
+                &mut Config::default(),
+                &format!("security.protocol=SSL\n{setting}"),
+            );
+            assert_eq!(
+                notices.map(|notices| notices.len()).map_err(drop),
+                expected,
+                "{setting}"
+            );
         }
     }
 
     #[test]
     fn settings_apply_to_the_protocol_that_code_has_set() {
-        let sasl = Sasl::Plain { username: "old".to_owned(), password: "old".into() };
-        let mut config = Config { tls: Some(Tls::default()), sasl: Some(sasl), ..Config::default() };
-        apply_to(&mut config, "ssl.ca.location=/ca.pem\nsasl.username=new\nsasl.password=p").unwrap();
-        assert!(matches!(config.tls, Some(Tls { roots: Roots::Pem(_), .. })));
+        let sasl = Sasl::Plain {
+            username: "old".to_owned(),
+            password: "old".into(),
+        };
+        let mut config = Config {
+            tls: Some(Tls::default()),
+            sasl: Some(sasl),
+            ..Config::default()
+        };
+        apply_to(
+            &mut config,
+            "ssl.ca.location=/ca.pem\nsasl.username=new\nsasl.password=p",
+        )
+        .unwrap();
+        assert!(matches!(
+            config.tls,
+            Some(Tls {
+                roots: Roots::Pem(_),
+                ..
+            })
+        ));
         assert!(matches!(&config.sasl, Some(Sasl::Plain { username, .. }) if username == "new"));
         config.tls = None;
-        assert!(matches!(apply_to(&mut config, "ssl.ca.location=/ca.pem"), Err(Error::Missing { .. })));
+        assert!(matches!(
+            apply_to(&mut config, "ssl.ca.location=/ca.pem"),
+            Err(Error::Missing { .. })
+        ));
     }
 
     #[test]
@@ -457,7 +632,13 @@ mod tests {
         let (tls, notices) = Tls::from_settings([("ssl.truststore.location", "/ca.pem")]).unwrap();
         assert!(matches!(tls.roots, Roots::Pem(_)) && notices.is_empty());
         let error = Tls::from_settings([("ssl.truststore.locaton", "/ca.pem")]).unwrap_err();
-        assert!(matches!(error, Error::UnknownKey { nearest: Some("ssl.truststore.location"), .. }));
+        assert!(matches!(
+            error,
+            Error::UnknownKey {
+                nearest: Some("ssl.truststore.location"),
+                ..
+            }
+        ));
     }
 
     const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
@@ -492,7 +673,8 @@ mod tests {
                  sasl.oauthbearer.config=principal=alice scope=a,b lifeSeconds=60 extension_traceId=7",
             ),
             (
-                "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=/ca.pem".to_owned(),
+                "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=/ca.pem"
+                    .to_owned(),
                 "security.protocol=ssl\nssl.truststore.type=pem\nssl.ca.location=/ca.pem",
             ),
             (
@@ -520,16 +702,24 @@ mod tests {
             ("SASL_PLAINTEXT", false, true),
             ("SASL_SSL", true, true),
         ] {
-            let rest = "sasl.mechanism=PLAIN\nsasl.username=u\nsasl.password=p\nssl.ca.location=/ca.pem";
+            let rest =
+                "sasl.mechanism=PLAIN\nsasl.username=u\nsasl.password=p\nssl.ca.location=/ca.pem";
             let config = apply(&format!("security.protocol={protocol}\n{rest}")).unwrap();
-            assert_eq!((config.tls.is_some(), config.sasl.is_some()), (is_encrypted, has_sasl), "{protocol}");
+            assert_eq!(
+                (config.tls.is_some(), config.sasl.is_some()),
+                (is_encrypted, has_sasl),
+                "{protocol}"
+            );
         }
     }
 
     #[test]
     fn what_code_has_set_stands_where_no_key_says_otherwise() {
         let sasl = Some(Sasl::OauthBearer(Arc::new(UnsecuredTokens::of("alice"))));
-        let mut config = Config { sasl, ..Config::default() };
+        let mut config = Config {
+            sasl,
+            ..Config::default()
+        };
         let text = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER";
         apply_to(&mut config, text).unwrap();
         assert!(matches!(config.sasl, Some(Sasl::OauthBearer(_))));
@@ -543,8 +733,14 @@ mod tests {
                 "sasl.mechanism=PLAIN".to_owned(),
                 "`security.protocol` is required, because its default PLAINTEXT",
             ),
-            ("ssl.ca.location=/ca".to_owned(), "`security.protocol` is required"),
-            (sasl.to_owned(), "`sasl.mechanism` is required, because its default GSSAPI is not supported"),
+            (
+                "ssl.ca.location=/ca".to_owned(),
+                "`security.protocol` is required",
+            ),
+            (
+                sasl.to_owned(),
+                "`sasl.mechanism` is required, because its default GSSAPI is not supported",
+            ),
             (
                 format!("{sasl}sasl.mechanism=GSSAPI"),
                 "`sasl.mechanism` cannot be `GSSAPI`: expected one of PLAIN, SCRAM-SHA-256",
@@ -553,7 +749,10 @@ mod tests {
                 format!("{sasl}sasl.mechanism=PLAIN"),
                 "`sasl.username` is required, or a user name and password in `sasl.jaas.config`",
             ),
-            (format!("{sasl}sasl.mechanism=PLAIN\nsasl.username=u"), "`sasl.password` is required"),
+            (
+                format!("{sasl}sasl.mechanism=PLAIN\nsasl.username=u"),
+                "`sasl.password` is required",
+            ),
             (
                 format!(
                     "{sasl}sasl.mechanism=PLAIN\nsasl.jaas.config={SCRAM} required username=u password=geheim;"
@@ -566,13 +765,22 @@ mod tests {
                 ),
                 "`sasl.jaas.config` cannot be `[hidden]`: expected a login module",
             ),
-            (format!("{sasl}sasl.mechanism=OAUTHBEARER"), "your program must provide signed tokens"),
+            (
+                format!("{sasl}sasl.mechanism=OAUTHBEARER"),
+                "your program must provide signed tokens",
+            ),
             (
                 format!("{sasl}sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.config=principal=a"),
                 "`enable.sasl.oauthbearer.unsecure.jwt` is required",
             ),
-            ("security.protocol=SSL\nssl.truststore.type=JCEKS".to_owned(), "`JKS`, `PKCS12` or `PEM`"),
-            ("security.protocol=SSL\nssl.keystore.type=BCFKS".to_owned(), "keytool -importkeystore"),
+            (
+                "security.protocol=SSL\nssl.truststore.type=JCEKS".to_owned(),
+                "`JKS`, `PKCS12` or `PEM`",
+            ),
+            (
+                "security.protocol=SSL\nssl.keystore.type=BCFKS".to_owned(),
+                "keytool -importkeystore",
+            ),
             (
                 "security.protocol=SSL\nssl.certificate.location=/a".to_owned(),
                 "`ssl.key.location` is required",
@@ -581,11 +789,23 @@ mod tests {
                 "security.protocol=SSL\nssl.key.location=/a".to_owned(),
                 "`ssl.certificate.location` is required",
             ),
-            ("enable.ssl.certificate.verification=false".to_owned(), "certificates are always checked"),
-            ("security.protocol=TLS".to_owned(), "one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"),
+            (
+                "enable.ssl.certificate.verification=false".to_owned(),
+                "certificates are always checked",
+            ),
+            (
+                "security.protocol=TLS".to_owned(),
+                "one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL",
+            ),
         ] {
-            let error = apply(&text).err().unwrap_or_else(|| panic!("{text}")).to_string();
-            assert!(error.contains(said) && !error.contains("geheim"), "{text}: {error}");
+            let error = apply(&text)
+                .err()
+                .unwrap_or_else(|| panic!("{text}"))
+                .to_string();
+            assert!(
+                error.contains(said) && !error.contains("geheim"),
+                "{text}: {error}"
+            );
         }
     }
 }

@@ -20,27 +20,57 @@ pub struct Setting<C> {
 pub type Read<C> = fn(&mut C, Value<'_>) -> Result<(), String>;
 
 /// Declares a setting with its other names.
-pub const fn setting<C>(key: &'static str, also: &'static [&'static str], read: Read<C>) -> Setting<C> {
-    Setting { key, also, read, secret: false }
+pub const fn setting<C>(
+    key: &'static str,
+    also: &'static [&'static str],
+    read: Read<C>,
+) -> Setting<C> {
+    Setting {
+        key,
+        also,
+        read,
+        secret: false,
+    }
 }
 
 /// Declares a setting whose value is never shown.
-pub const fn secret<C>(key: &'static str, also: &'static [&'static str], read: Read<C>) -> Setting<C> {
-    Setting { key, also, read, secret: true }
+pub const fn secret<C>(
+    key: &'static str,
+    also: &'static [&'static str],
+    read: Read<C>,
+) -> Setting<C> {
+    Setting {
+        key,
+        also,
+        read,
+        secret: true,
+    }
 }
 
 /// Returns all names of all settings of a table.
 pub fn keys<C>(table: &'static [Setting<C>]) -> impl Iterator<Item = &'static str> {
-    table.iter().flat_map(|setting| std::iter::once(setting.key).chain(setting.also.iter().copied()))
+    table
+        .iter()
+        .flat_map(|setting| std::iter::once(setting.key).chain(setting.also.iter().copied()))
 }
 
 /// Applies the rows of a table that have a value in `settings`, in the order of the table.
-pub fn fill<C>(table: &[Setting<C>], settings: &BTreeMap<String, String>, into: &mut C) -> Result<(), Error> {
+pub fn fill<C>(
+    table: &[Setting<C>],
+    settings: &BTreeMap<String, String>,
+    into: &mut C,
+) -> Result<(), Error> {
     for setting in table {
-        let Some((key, value)) = find(setting.key, setting.also, settings)? else { continue };
+        let Some((key, value)) = find(setting.key, setting.also, settings)? else {
+            continue;
+        };
         (setting.read)(into, Value(value.trim())).map_err(|expected| {
             let value = if setting.secret { "[hidden]" } else { value };
-            Error::BadValue { key: key.to_owned(), value: value.to_owned(), expected }
+            Error::BadValue {
+                key: key.to_owned(),
+                value: value.to_owned(),
+                expected,
+            }
         })?;
     }
     Ok(())
@@ -54,9 +84,14 @@ fn find<'a>(
 ) -> Result<Option<(&'a str, &'a str)>, Error> {
     let names = std::iter::once(key).chain(also.iter().copied());
     let mut given = names.filter_map(|name| settings.get_key_value(name));
-    let Some((key, value)) = given.next() else { return Ok(None) };
+    let Some((key, value)) = given.next() else {
+        return Ok(None);
+    };
     match given.find(|(_, other)| other.trim() != value.trim()) {
-        Some((second, _)) => Err(Error::Twice { first: key.clone(), second: second.clone() }),
+        Some((second, _)) => Err(Error::Twice {
+            first: key.clone(),
+            second: second.clone(),
+        }),
         None => Ok(Some((key, value))),
     }
 }
@@ -89,7 +124,11 @@ impl<'a> Value<'a> {
     }
 
     /// A whole number in `range`.
-    pub fn number<N: TryFrom<i64>>(self, field: &mut N, range: RangeInclusive<i64>) -> Result<(), String> {
+    pub fn number<N: TryFrom<i64>>(
+        self,
+        field: &mut N,
+        range: RangeInclusive<i64>,
+    ) -> Result<(), String> {
         let number = self.0.parse().ok().filter(|number| range.contains(number));
         *field = number
             .and_then(|number| N::try_from(number).ok())
@@ -107,7 +146,11 @@ impl<'a> Value<'a> {
 
     /// A time in milliseconds that can have a fraction, as in librdkafka.
     pub fn fractional_millis(self, field: &mut Duration) -> Result<(), String> {
-        let ms = self.0.parse().ok().filter(|ms| (0.0..=f64::from(i32::MAX)).contains(ms));
+        let ms = self
+            .0
+            .parse()
+            .ok()
+            .filter(|ms| (0.0..=f64::from(i32::MAX)).contains(ms));
         let expected = || format!("a number from 0 to {}, in milliseconds", i32::MAX);
         *field = Duration::from_secs_f64(ms.ok_or_else(expected)? / 1e3);
         Ok(())
@@ -125,7 +168,8 @@ impl<'a> Value<'a> {
             return Ok(());
         }
         let mut time = Duration::ZERO;
-        self.millis(&mut time, range).map_err(|expected| format!("{expected}, or {off} for none"))?;
+        self.millis(&mut time, range)
+            .map_err(|expected| format!("{expected}, or {off} for none"))?;
         *field = Some(time);
         Ok(())
     }
@@ -145,7 +189,9 @@ impl<'a> Value<'a> {
 
     /// One of some words, in upper or lower case.
     pub fn choice<T: Clone>(self, field: &mut T, words: &[(&str, T)]) -> Result<(), String> {
-        let found = words.iter().find(|(word, _)| word.eq_ignore_ascii_case(self.0));
+        let found = words
+            .iter()
+            .find(|(word, _)| word.eq_ignore_ascii_case(self.0));
         let (_, value) = found.ok_or_else(|| {
             let words: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
             format!("one of {}", words.join(", "))
@@ -156,6 +202,9 @@ impl<'a> Value<'a> {
 
     /// The elements of a list with commas, without surrounding blanks and without empty elements.
     pub fn list(self) -> impl Iterator<Item = &'a str> {
-        self.0.split(',').map(str::trim).filter(|element| !element.is_empty())
+        self.0
+            .split(',')
+            .map(str::trim)
+            .filter(|element| !element.is_empty())
     }
 }

@@ -32,7 +32,10 @@ pub enum NoAlgorithm {
 
 impl Default for Algorithms {
     fn default() -> Self {
-        Self { provider: Arc::new(ring::default_provider()), versions: vec![&TLS13, &TLS12] }
+        Self {
+            provider: Arc::new(ring::default_provider()),
+            versions: vec![&TLS13, &TLS12],
+        }
     }
 }
 
@@ -43,24 +46,42 @@ impl Algorithms {
             list.is_empty() || list.iter().any(|listed| listed.eq_ignore_ascii_case(name))
         };
         let versions = [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)].into_iter();
-        let mut versions: Vec<_> =
-            versions.filter(|(name, _)| has(protocols, name)).map(|(_, version)| version).collect();
+        let mut versions: Vec<_> = versions
+            .filter(|(name, _)| has(protocols, name))
+            .map(|(_, version)| version)
+            .collect();
         if versions.is_empty() {
             return Err(NoAlgorithm::Version(protocols.join(",")));
         }
         let mut provider = ring::default_provider();
-        provider.cipher_suites.retain(|suite| versions.contains(&suite.version()));
+        provider
+            .cipher_suites
+            .retain(|suite| versions.contains(&suite.version()));
         let supported: Vec<_> = provider.cipher_suites.iter().map(iana_name).collect();
-        provider.cipher_suites.retain(|suite| has(cipher_suites, &iana_name(suite)));
-        versions.retain(|version| provider.cipher_suites.iter().any(|suite| suite.version() == *version));
+        provider
+            .cipher_suites
+            .retain(|suite| has(cipher_suites, &iana_name(suite)));
+        versions.retain(|version| {
+            provider
+                .cipher_suites
+                .iter()
+                .any(|suite| suite.version() == *version)
+        });
         if versions.is_empty() {
             let (given, supported) = (cipher_suites.join(","), supported.join(", "));
             return Err(NoAlgorithm::CipherSuite { given, supported });
         }
-        Ok(Self { provider: Arc::new(provider), versions })
+        Ok(Self {
+            provider: Arc::new(provider),
+            versions,
+        })
     }
 }
 
 fn iana_name(suite: &SupportedCipherSuite) -> String {
-    suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_")
+    suite
+        .suite()
+        .as_str()
+        .unwrap_or_default()
+        .replace("TLS13_", "TLS_")
 }

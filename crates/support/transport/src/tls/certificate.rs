@@ -104,8 +104,14 @@ impl<'a> CertificateFields<'a> {
     }
 
     /// Whether it has the name and the signature of this issuer. The issuer's name constraints are not looked at.
-    pub fn is_issued_by(&self, issuer: &TrustAnchor<'_>, algorithms: &WebPkiSupportedAlgorithms) -> bool {
-        let Some(key) = PublicKey::parse(Der(&issuer.subject_public_key_info)) else { return false };
+    pub fn is_issued_by(
+        &self,
+        issuer: &TrustAnchor<'_>,
+        algorithms: &WebPkiSupportedAlgorithms,
+    ) -> bool {
+        let Some(key) = PublicKey::parse(Der(&issuer.subject_public_key_info)) else {
+            return false;
+        };
         let mut named = algorithms
             .all
             .iter()
@@ -133,7 +139,10 @@ impl<'a> CertificateFields<'a> {
         algorithms: &WebPkiSupportedAlgorithms,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
         let key = self.public_key().ok_or(CertificateError::BadEncoding)?;
-        let schemes = algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let schemes = algorithms
+            .mapping
+            .iter()
+            .filter(|(scheme, _)| *scheme == signed.scheme);
         let mut fitting = schemes.flat_map(|(_, algorithms)| *algorithms);
         match fitting.any(|algorithm| key.has_signed(*algorithm, message, signed.signature())) {
             true => Ok(HandshakeSignatureValid::assertion()),
@@ -207,10 +216,14 @@ impl<'a> CertificateFields<'a> {
         let mut names = self.alternative_names()?;
         while !names.is_empty() {
             match names.any()? {
-                (DNS_NAME, name) => certificate.dns_names.push(String::from_utf8_lossy(name).into_owned()),
+                (DNS_NAME, name) => certificate
+                    .dns_names
+                    .push(String::from_utf8_lossy(name).into_owned()),
                 (IP_ADDRESS, octets) => {
                     let v4 = <[u8; 4]>::try_from(octets).map(IpAddr::from);
-                    certificate.ip_addresses.extend(v4.or(<[u8; 16]>::try_from(octets).map(IpAddr::from)));
+                    certificate
+                        .ip_addresses
+                        .extend(v4.or(<[u8; 16]>::try_from(octets).map(IpAddr::from)));
                 }
                 _ => {}
             }
@@ -240,7 +253,10 @@ pub(super) struct PublicKey<'a> {
 impl<'a> PublicKey<'a> {
     /// Reads the content of a `SubjectPublicKeyInfo`.
     fn parse(mut info: Der<'a>) -> Option<Self> {
-        Some(Self { algorithm: info.take(SEQUENCE).ok()?, bits: info.bits().ok()? })
+        Some(Self {
+            algorithm: info.take(SEQUENCE).ok()?,
+            bits: info.bits().ok()?,
+        })
     }
 
     fn has_signed(
@@ -250,14 +266,19 @@ impl<'a> PublicKey<'a> {
         signature: &[u8],
     ) -> bool {
         *algorithm.public_key_alg_id() == *self.algorithm
-            && algorithm.verify_signature(self.bits, message, signature).is_ok()
+            && algorithm
+                .verify_signature(self.bits, message, signature)
+                .is_ok()
     }
 }
 
 type Attribute = (&'static str, String);
 
 fn common_name(attributes: &[Attribute]) -> Option<String> {
-    attributes.iter().rfind(|(keyword, _)| *keyword == "CN").map(|(_, value)| value.clone())
+    attributes
+        .iter()
+        .rfind(|(keyword, _)| *keyword == "CN")
+        .map(|(_, value)| value.clone())
 }
 
 /// Returns a name in the form of RFC 2253, and its attributes that have a keyword.
@@ -268,7 +289,10 @@ fn distinguished_name(name: &[u8]) -> Result<(String, Vec<Attribute>), Error> {
         while !attributes.is_empty() {
             let mut attribute = attributes.enter(SEQUENCE)?;
             let (oid, value) = (dotted(attribute.take(OID)?)?, attribute.whole()?);
-            let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
+            let keyword = KEYWORDS
+                .iter()
+                .find(|(known, _)| *known == oid)
+                .map(|(_, keyword)| *keyword);
             match keyword.zip(text(value)) {
                 Some((keyword, text)) => {
                     written.push(format!("{keyword}={}", escaped(&text)));
@@ -298,7 +322,9 @@ fn text(value: &[u8]) -> Option<String> {
         (0x14, bytes) => Some(bytes.iter().copied().map(char::from).collect()),
         // BMPString
         (0x1e, bytes) if bytes.len() % 2 == 0 => {
-            let units = bytes.chunks_exact(2).map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
+            let units = bytes
+                .chunks_exact(2)
+                .map(|pair| u16::from_be_bytes([pair[0], pair[1]]));
             char::decode_utf16(units).collect::<Result<_, _>>().ok()
         }
         _ => None,
@@ -308,7 +334,8 @@ fn text(value: &[u8]) -> Option<String> {
 /// Escapes a value, so that it cannot be read as several attributes.
 fn escaped(text: &str) -> String {
     let is_blank = |c| matches!(c, ' ' | '\r');
-    let inner = text.len() - text.trim_start_matches(is_blank).len()..text.trim_end_matches(is_blank).len();
+    let inner =
+        text.len() - text.trim_start_matches(is_blank).len()..text.trim_end_matches(is_blank).len();
     let mut escaped = String::new();
     for (at, c) in text.char_indices() {
         match c {
@@ -323,7 +350,9 @@ fn escaped(text: &str) -> String {
 fn dotted(oid: &[u8]) -> Result<String, Error> {
     let (mut arcs, mut arc) = (Vec::new(), 0_u128);
     for byte in oid {
-        arc = arc.checked_mul(128).ok_or(Error::Damaged("an identifier is too long"))?
+        arc = arc
+            .checked_mul(128)
+            .ok_or(Error::Damaged("an identifier is too long"))?
             | u128::from(byte & 0x7f);
         if byte & 0x80 == 0 {
             if arcs.is_empty() {
@@ -343,10 +372,15 @@ mod tests {
     use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, KeyPair, date_time_ymd};
 
     fn issue(change: impl FnOnce(&mut CertificateParams)) -> Vec<u8> {
-        let mut params = CertificateParams::new(["a.example".to_owned(), "::1".to_owned()]).unwrap();
+        let mut params =
+            CertificateParams::new(["a.example".to_owned(), "::1".to_owned()]).unwrap();
         params.distinguished_name = DistinguishedName::new();
         change(&mut params);
-        params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
+        params
+            .self_signed(&KeyPair::generate().unwrap())
+            .unwrap()
+            .der()
+            .to_vec()
     }
 
     #[test]
@@ -354,10 +388,16 @@ mod tests {
         let email = DnType::CustomDnType(vec![1, 2, 840, 113_549, 1, 9, 1]);
         for (attributes, expected) in [
             (
-                vec![(DnType::OrganizationName, "Ü, Inc.".into()), (DnType::CommonName, "a".into())],
+                vec![
+                    (DnType::OrganizationName, "Ü, Inc.".into()),
+                    (DnType::CommonName, "a".into()),
+                ],
                 r"CN=a,O=Ü\, Inc.",
             ),
-            (vec![(DnType::CommonName, " x,OU=admin\0 ".into())], r"CN=\ x\,OU\=admin\00\ "),
+            (
+                vec![(DnType::CommonName, " x,OU=admin\0 ".into())],
+                r"CN=\ x\,OU\=admin\00\ ",
+            ),
             (
                 vec![(email, DnValue::Ia5String("a@b".try_into().unwrap()))],
                 "1.2.840.113549.1.9.1=#1603614062",
@@ -365,7 +405,9 @@ mod tests {
             (vec![], ""),
         ] {
             let der = issue(|params| {
-                attributes.into_iter().for_each(|(kind, value)| params.distinguished_name.push(kind, value));
+                attributes
+                    .into_iter()
+                    .for_each(|(kind, value)| params.distinguished_name.push(kind, value));
             });
             assert_eq!(Certificate::parse(&der).unwrap().subject, expected);
         }
@@ -392,7 +434,10 @@ mod tests {
         let (begin, end) = (date_time_ymd(1950, 3, 1), date_time_ymd(9999, 12, 31));
         let der = issue(|params| (params.not_before, params.not_after) = (begin, end));
         let read = Certificate::parse(&[&[SEQUENCE, der[1] + 1, 0], &der[2..]].concat()).unwrap();
-        assert_eq!((read.not_before, read.not_after), (begin.unix_timestamp(), end.unix_timestamp()));
+        assert_eq!(
+            (read.not_before, read.not_after),
+            (begin.unix_timestamp(), end.unix_timestamp())
+        );
     }
 
     #[test]
@@ -400,9 +445,15 @@ mod tests {
         let (begin, end) = (date_time_ymd(1996, 2, 29), date_time_ymd(2100, 3, 1));
         let der = issue(|params| (params.not_before, params.not_after) = (begin, end));
         let read = Certificate::parse(&der).unwrap();
-        assert_eq!((read.not_before, read.not_after), (begin.unix_timestamp(), end.unix_timestamp()));
+        assert_eq!(
+            (read.not_before, read.not_after),
+            (begin.unix_timestamp(), end.unix_timestamp())
+        );
         assert_eq!(read.dns_names, ["a.example"]);
-        assert_eq!(read.ip_addresses, [IpAddr::from(std::net::Ipv6Addr::LOCALHOST)]);
+        assert_eq!(
+            read.ip_addresses,
+            [IpAddr::from(std::net::Ipv6Addr::LOCALHOST)]
+        );
         for at in 0..der.len() {
             assert_eq!(Certificate::parse(&der[..at]), None);
             let mut changed = der.clone();

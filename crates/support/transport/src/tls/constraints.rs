@@ -28,8 +28,10 @@ pub(super) struct Constraints<'a> {
 
 impl<'a> Constraints<'a> {
     pub(super) fn read(extensions: &'a [u8]) -> Result<Self, Error> {
-        let is_true =
-            |der: &mut Der<'_>| der.optional(BOOLEAN).map(|value| value.is_some_and(|value| value != [0]));
+        let is_true = |der: &mut Der<'_>| {
+            der.optional(BOOLEAN)
+                .map(|value| value.is_some_and(|value| value != [0]))
+        };
         let (mut extensions, mut read) = (Der(extensions), Self::default());
         while !extensions.is_empty() {
             let mut extension = extensions.enter(SEQUENCE)?;
@@ -39,7 +41,8 @@ impl<'a> Constraints<'a> {
                 BASIC_CONSTRAINTS => {
                     let mut fields = value.enter(SEQUENCE)?;
                     read.is_issuer = is_true(&mut fields)?;
-                    read.max_path_length = (!fields.is_empty()).then(|| fields.number()).transpose()?;
+                    read.max_path_length =
+                        (!fields.is_empty()).then(|| fields.number()).transpose()?;
                 }
                 KEY_USAGE => read.key_usage = Some(value.take(BITS)?.get(1).copied().unwrap_or(0)),
                 EXTENDED_KEY_USAGE => read.purposes = Some(value.enter(SEQUENCE)?),
@@ -52,20 +55,24 @@ impl<'a> Constraints<'a> {
 
     /// Whether the key may sign a handshake.
     pub(super) fn may_sign(&self) -> bool {
-        self.key_usage.is_none_or(|bits| bits & DIGITAL_SIGNATURE != 0)
+        self.key_usage
+            .is_none_or(|bits| bits & DIGITAL_SIGNATURE != 0)
     }
 
     /// Whether the key may sign a chain that has this many intermediates below it.
     pub(super) fn may_issue(&self, intermediates: usize) -> bool {
         self.is_issuer
             && self.key_usage.is_none_or(|bits| bits & KEY_CERT_SIGN != 0)
-            && self.max_path_length.is_none_or(|max| intermediates <= max as usize)
+            && self
+                .max_path_length
+                .is_none_or(|max| intermediates <= max as usize)
     }
 
     /// Whether it may be in a chain for [`SERVER_AUTH`] or [`CLIENT_AUTH`].
     pub(super) fn allows(&self, purpose: &[u8]) -> bool {
-        let lists =
-            |mut list: Der<'_>| std::iter::from_fn(|| list.take(OID).ok()).any(|listed| listed == purpose);
+        let lists = |mut list: Der<'_>| {
+            std::iter::from_fn(|| list.take(OID).ok()).any(|listed| listed == purpose)
+        };
         !self.has_others && self.purposes.is_none_or(lists)
     }
 }

@@ -8,7 +8,8 @@ use ::der::{DateTime, Decode, Encode, Length, Reader, SliceReader};
 /// Encodes an object identifier at compile time.
 macro_rules! oid {
     ($dotted:literal) => {{
-        const OID: &::der::oid::ObjectIdentifier = &::der::oid::ObjectIdentifier::new_unwrap($dotted);
+        const OID: &::der::oid::ObjectIdentifier =
+            &::der::oid::ObjectIdentifier::new_unwrap($dotted);
         OID.as_bytes()
     }};
 }
@@ -37,7 +38,9 @@ impl<'a> Der<'a> {
     /// Returns the tag and the content of the next value.
     pub(super) fn any(&mut self) -> Result<(u8, &'a [u8]), Error> {
         let (tag, rest) = self.0.split_first().ok_or(CUT)?;
-        let (length, rest) = minimal_length(rest).or_else(|| padded_length(rest)).ok_or(BAD_LENGTH)?;
+        let (length, rest) = minimal_length(rest)
+            .or_else(|| padded_length(rest))
+            .ok_or(BAD_LENGTH)?;
         let (value, rest) = rest.split_at_checked(length).ok_or(CUT)?;
         self.0 = rest;
         Ok((*tag, value))
@@ -58,7 +61,11 @@ impl<'a> Der<'a> {
     }
 
     pub(super) fn optional(&mut self, wanted: u8) -> Result<Option<&'a [u8]>, Error> {
-        if self.0.first() == Some(&wanted) { self.take(wanted).map(Some) } else { Ok(None) }
+        if self.0.first() == Some(&wanted) {
+            self.take(wanted).map(Some)
+        } else {
+            Ok(None)
+        }
     }
 
     /// Returns a reader for the content of the next value.
@@ -72,15 +79,19 @@ impl<'a> Der<'a> {
         if bytes.first().is_none_or(|first| *first >= 0x80) {
             return Err(Error::Damaged("a number is negative"));
         }
-        Ok(bytes.iter().fold(0_u32, |sum, byte| match sum.checked_mul(256) {
-            Some(sum) => sum | u32::from(*byte),
-            None => u32::MAX,
-        }))
+        Ok(bytes
+            .iter()
+            .fold(0_u32, |sum, byte| match sum.checked_mul(256) {
+                Some(sum) => sum | u32::from(*byte),
+                None => u32::MAX,
+            }))
     }
 
     /// Reads a bit string of whole bytes.
     pub(super) fn bits(&mut self) -> Result<&'a [u8], Error> {
-        self.take(BITS)?.strip_prefix(&[0]).ok_or(Error::Damaged("a bit string has unused bits"))
+        self.take(BITS)?
+            .strip_prefix(&[0])
+            .ok_or(Error::Damaged("a bit string has unused bits"))
     }
 
     /// Reads `YYMMDDHHMMSSZ` or `YYYYMMDDHHMMSSZ` as seconds since 1970.
@@ -88,9 +99,15 @@ impl<'a> Der<'a> {
         const BAD: Error = Error::Damaged("a time has the wrong form");
         const DAYS_IN_400_YEARS: i64 = 146_097;
         let (tag, text) = self.any()?;
-        let digits =
-            text.strip_suffix(b"Z").filter(|digits| digits.iter().all(u8::is_ascii_digit)).ok_or(BAD)?;
-        let number = |digits: &[u8]| digits.iter().fold(0, |sum, digit| sum * 10 + i64::from(digit - b'0'));
+        let digits = text
+            .strip_suffix(b"Z")
+            .filter(|digits| digits.iter().all(u8::is_ascii_digit))
+            .ok_or(BAD)?;
+        let number = |digits: &[u8]| {
+            digits
+                .iter()
+                .fold(0, |sum, digit| sum * 10 + i64::from(digit - b'0'))
+        };
         let year = match (tag, digits.len()) {
             (UTC_TIME, 12) => (number(&digits[..2]) + 50) % 100 + 1950,
             (GENERALIZED_TIME, 14) => number(&digits[..4]),
@@ -99,9 +116,12 @@ impl<'a> Der<'a> {
         let [month, day, hour, minute, second] =
             [10, 8, 6, 4, 2].map(|from_end| number(&digits[digits.len() - from_end..][..2]));
         // `DateTime` begins in 1970, and the calendar repeats after 400 years.
-        let month = DateTime::new(2000 + (year % 400) as u16, month as u8, 1, 0, 0, 0).map_err(|_| BAD)?;
+        let month =
+            DateTime::new(2000 + (year % 400) as u16, month as u8, 1, 0, 0, 0).map_err(|_| BAD)?;
         let days = (year - 2000).div_euclid(400) * DAYS_IN_400_YEARS + day - 1;
-        Ok(month.unix_duration().as_secs().cast_signed() + ((days * 24 + hour) * 60 + minute) * 60 + second)
+        Ok(month.unix_duration().as_secs().cast_signed()
+            + ((days * 24 + hour) * 60 + minute) * 60
+            + second)
     }
 }
 
@@ -113,16 +133,28 @@ fn minimal_length(bytes: &[u8]) -> Option<(usize, &[u8])> {
 
 /// Reads a length with more bytes than it needs, which BER and so PKCS#12 allow.
 fn padded_length(bytes: &[u8]) -> Option<(usize, &[u8])> {
-    let [size @ 0x81..=0x84, rest @ ..] = bytes else { return None };
+    let [size @ 0x81..=0x84, rest @ ..] = bytes else {
+        return None;
+    };
     let (length, rest) = rest.split_at_checked(usize::from(size - 0x80))?;
-    Some((length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)), rest))
+    Some((
+        length
+            .iter()
+            .fold(0, |sum, byte| sum << 8 | usize::from(*byte)),
+        rest,
+    ))
 }
 
 /// Writes a value with this tag and these parts.
 pub(super) fn wrap(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let length = Length::try_from(content.len()).and_then(|length| length.to_der());
-    [vec![tag], length.expect("a key is shorter than 4 GiB"), content].concat()
+    [
+        vec![tag],
+        length.expect("a key is shorter than 4 GiB"),
+        content,
+    ]
+    .concat()
 }
 
 const CUT: Error = Error::Damaged("it ends too early");

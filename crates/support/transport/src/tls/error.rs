@@ -72,7 +72,9 @@ pub enum Error {
         reason: StoreError,
     },
     /// The private key does not belong to the certificate, or is not supported.
-    #[error("the private key in {key} and the certificate in {certificates} cannot be used: {reason}")]
+    #[error(
+        "the private key in {key} and the certificate in {certificates} cannot be used: {reason}"
+    )]
     Identity {
         /// Where the private key comes from.
         key: String,
@@ -145,7 +147,9 @@ pub enum Error {
         address: Arc<str>,
     },
     /// The broker does not accept the client's certificate.
-    #[error("{address} refused the client certificate ({alert}); does the broker trust its issuer?")]
+    #[error(
+        "{address} refused the client certificate ({alert}); does the broker trust its issuer?"
+    )]
     CertificateRefused {
         /// The address of the other side, as `HOST:PORT`.
         address: Arc<str>,
@@ -153,7 +157,9 @@ pub enum Error {
         alert: String,
     },
     /// The broker does not use TLS at this address.
-    #[error("{address} does not use TLS; should `security.protocol` be PLAINTEXT or SASL_PLAINTEXT?")]
+    #[error(
+        "{address} does not use TLS; should `security.protocol` be PLAINTEXT or SASL_PLAINTEXT?"
+    )]
     NotTls {
         /// The address of the other side, as `HOST:PORT`.
         address: Arc<str>,
@@ -177,7 +183,11 @@ pub enum Error {
 fn list(names: &[String]) -> String {
     match names {
         [] => "no host".to_owned(),
-        names => names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "),
+        names => names
+            .iter()
+            .map(|name| format!("`{name}`"))
+            .collect::<Vec<_>>()
+            .join(", "),
     }
 }
 
@@ -198,15 +208,20 @@ impl Error {
                 CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                     Self::UnknownIssuer { address }
                 }
-                CertificateError::NotValidForName => {
-                    Self::OtherName { address, host: host.to_owned(), names: Vec::new() }
-                }
+                CertificateError::NotValidForName => Self::OtherName {
+                    address,
+                    host: host.to_owned(),
+                    names: Vec::new(),
+                },
                 CertificateError::NotValidForNameContext { presented, .. } => Self::OtherName {
                     address,
                     host: host.to_owned(),
                     names: presented.iter().map(|name| plain(name)).collect(),
                 },
-                other => Self::Certificate { address, reason: other.to_string() },
+                other => Self::Certificate {
+                    address,
+                    reason: other.to_string(),
+                },
             },
             rustls::Error::AlertReceived(AlertDescription::CertificateRequired) => {
                 Self::WantsCertificate { address }
@@ -220,15 +235,23 @@ impl Error {
                 | AlertDescription::UnknownCA
                 | AlertDescription::DecryptError
                 | AlertDescription::AccessDenied),
-            ) => Self::CertificateRefused { address, alert: format!("{alert:?}") },
+            ) => Self::CertificateRefused {
+                address,
+                alert: format!("{alert:?}"),
+            },
             rustls::Error::InvalidMessage(_) => Self::NotTls { address },
-            other => Self::Other { address, reason: other.to_string() },
+            other => Self::Other {
+                address,
+                reason: other.to_string(),
+            },
         })
     }
 }
 
 /// Returns the plain name in texts such as `DnsName("a")`, which is how rustls shows the names of a certificate.
 fn plain(name: &str) -> String {
-    let inner = name.split_once('(').map_or(name, |(_, rest)| rest.trim_end_matches(')'));
+    let inner = name
+        .split_once('(')
+        .map_or(name, |(_, rest)| rest.trim_end_matches(')'));
     inner.trim_matches('"').to_owned()
 }

@@ -15,18 +15,31 @@ enum Content<'a> {
 impl Pem {
     /// Reads a private key that is used without a certificate, and decrypts it with `password`.
     pub fn private_key(&self, password: Option<&str>) -> Result<PrivateKeyDer<'static>, Error> {
-        self.key(&StoreOptions { key_password: password.map(str::to_owned), ..StoreOptions::default() })
+        self.key(&StoreOptions {
+            key_password: password.map(str::to_owned),
+            ..StoreOptions::default()
+        })
     }
 
-    pub(super) fn issuers(&self, opening: &StoreOptions) -> Result<Vec<CertificateDer<'static>>, Error> {
+    pub(super) fn issuers(
+        &self,
+        opening: &StoreOptions,
+    ) -> Result<Vec<CertificateDer<'static>>, Error> {
         match self.read(opening, "certificate")? {
             Content::Pem(text) => self.certificates(&text),
             Content::Store(kind, bytes) => {
-                let store = self.store(kind, &bytes, &mut Decryptor::new(opening.password.as_deref()))?;
+                let store = self.store(
+                    kind,
+                    &bytes,
+                    &mut Decryptor::new(opening.password.as_deref()),
+                )?;
                 let issuers = store.issuers();
                 let what = "trusted certificate";
                 if issuers.is_empty() {
-                    Err(Error::NotInStore { place: self.to_string(), what })
+                    Err(Error::NotInStore {
+                        place: self.to_string(),
+                        what,
+                    })
                 } else {
                     Ok(issuers)
                 }
@@ -34,14 +47,22 @@ impl Pem {
         }
     }
 
-    pub(super) fn chain(&self, opening: &StoreOptions) -> Result<Vec<CertificateDer<'static>>, Error> {
+    pub(super) fn chain(
+        &self,
+        opening: &StoreOptions,
+    ) -> Result<Vec<CertificateDer<'static>>, Error> {
         match self.read(opening, "certificate")? {
             Content::Pem(text) => self.certificates(&text),
             Content::Store(kind, bytes) => {
-                let store = self.store(kind, &bytes, &mut Decryptor::new(opening.password.as_deref()))?;
-                store
-                    .chain()
-                    .ok_or_else(|| Error::NotInStore { place: self.to_string(), what: "private key" })
+                let store = self.store(
+                    kind,
+                    &bytes,
+                    &mut Decryptor::new(opening.password.as_deref()),
+                )?;
+                store.chain().ok_or_else(|| Error::NotInStore {
+                    place: self.to_string(),
+                    what: "private key",
+                })
             }
         }
     }
@@ -57,27 +78,47 @@ impl Pem {
                     decryptor = Decryptor::new(Some(own));
                 }
                 let key = store.key(&mut decryptor);
-                let key = key.map_err(|reason| Error::Key { place: self.to_string(), reason })?;
-                key.ok_or_else(|| Error::NotInStore { place: self.to_string(), what: "private key" })
+                let key = key.map_err(|reason| Error::Key {
+                    place: self.to_string(),
+                    reason,
+                })?;
+                key.ok_or_else(|| Error::NotInStore {
+                    place: self.to_string(),
+                    what: "private key",
+                })
             }
         }
     }
 
-    fn store(&self, kind: Kind, bytes: &[u8], decryptor: &mut Decryptor<'_>) -> Result<Store, Error> {
-        Store::parse(kind, bytes, decryptor)
-            .map_err(|reason| Error::Store { place: self.to_string(), reason })
+    fn store(
+        &self,
+        kind: Kind,
+        bytes: &[u8],
+        decryptor: &mut Decryptor<'_>,
+    ) -> Result<Store, Error> {
+        Store::parse(kind, bytes, decryptor).map_err(|reason| Error::Store {
+            place: self.to_string(),
+            reason,
+        })
     }
 
     fn certificates(&self, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
         let list: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
         let list = list.map_err(|error| self.broken(&error))?;
         if list.is_empty() {
-            return Err(Error::Nothing { place: self.to_string(), what: "certificate" });
+            return Err(Error::Nothing {
+                place: self.to_string(),
+                what: "certificate",
+            });
         }
         Ok(list)
     }
 
-    fn key_of_text(&self, text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, Error> {
+    fn key_of_text(
+        &self,
+        text: &[u8],
+        password: Option<&str>,
+    ) -> Result<PrivateKeyDer<'static>, Error> {
         if let Some(key) = PrivateKeyDer::pem_slice_iter(text).next() {
             return key.map_err(|error| self.broken(&error));
         }
@@ -87,13 +128,19 @@ impl Pem {
         if let Some(info) = PrivatePkcs8KeyDer::pem_slice_iter(renamed.as_bytes()).next() {
             let info = info.map_err(|error| self.broken(&error))?;
             let key = Decryptor::new(password).key(info.secret_pkcs8_der());
-            let key = key.map_err(|reason| Error::Key { place: self.to_string(), reason })?;
+            let key = key.map_err(|reason| Error::Key {
+                place: self.to_string(),
+                reason,
+            })?;
             return Ok(PrivatePkcs8KeyDer::from(key).into());
         }
         if text.contains("ENCRYPTED") {
             return Err(Error::EncryptedKey(self.to_string()));
         }
-        Err(Error::Nothing { place: self.to_string(), what: "private key" })
+        Err(Error::Nothing {
+            place: self.to_string(),
+            what: "private key",
+        })
     }
 
     fn read(&self, opening: &StoreOptions, what: &'static str) -> Result<Content<'_>, Error> {
@@ -102,8 +149,10 @@ impl Pem {
             Self::File(path) => path,
         };
         let place = self.to_string();
-        let bytes =
-            fs::read(path).map_err(|source| Error::File { path: place.clone(), source: Arc::new(source) })?;
+        let bytes = fs::read(path).map_err(|source| Error::File {
+            path: place.clone(),
+            source: Arc::new(source),
+        })?;
         match (Kind::of(&bytes), opening.form) {
             (Some(kind), Some(Form::Pem)) => Err(Error::NotPem { place, kind }),
             (Some(kind), _) => Ok(Content::Store(kind, bytes)),
@@ -116,6 +165,9 @@ impl Pem {
     }
 
     fn broken(&self, error: &rustls::pki_types::pem::Error) -> Error {
-        Error::Broken { place: self.to_string(), reason: error.to_string() }
+        Error::Broken {
+            place: self.to_string(),
+            reason: error.to_string(),
+        }
     }
 }

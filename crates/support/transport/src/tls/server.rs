@@ -26,9 +26,16 @@ pub struct Server {
 
 impl Tls {
     /// Reads the files that this names. The server shows `identity`, and checks its clients against `roots`.
-    pub fn server(&self, client_auth: ClientAuth, algorithms: &Algorithms) -> Result<Server, Error> {
+    pub fn server(
+        &self,
+        client_auth: ClientAuth,
+        algorithms: &Algorithms,
+    ) -> Result<Server, Error> {
         let provider = &algorithms.provider;
-        let no_identity = || Error::Nothing { place: "the configuration".to_owned(), what: "private key" };
+        let no_identity = || Error::Nothing {
+            place: "the configuration".to_owned(),
+            what: "private key",
+        };
         let identity = self.identity.as_ref().ok_or_else(no_identity)?;
         let (key, certificate) = identity.read(&self.identity_opening, provider)?;
         let builder = ServerConfig::builder_with_provider(provider.clone())
@@ -46,6 +53,9 @@ impl Tls {
         // A resumed session would skip the check of the client's certificate, which may have expired since.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        Ok(Server { config, certificate })
+        Ok(Server {
+            config,
+            certificate,
+        })
     }
 }

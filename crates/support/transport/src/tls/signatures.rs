@@ -18,7 +18,11 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
     let (mut all, mut mapping) = (standard.all.to_vec(), standard.mapping.to_vec());
     let mut add = |key, signature, method| {
         let algorithm: &'static dyn SignatureVerificationAlgorithm =
-            Box::leak(Box::new(Algorithm { key, signature, method }));
+            Box::leak(Box::new(Algorithm {
+                key,
+                signature,
+                method,
+            }));
         all.push(algorithm);
         algorithm
     };
@@ -30,7 +34,11 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
             _ => continue,
         };
         let mut extended = algorithms.to_vec();
-        extended.push(add(alg_id::ECDSA_P521, id, Method::Ecdsa(Curve::P521, hash)));
+        extended.push(add(
+            alg_id::ECDSA_P521,
+            id,
+            Method::Ecdsa(Curve::P521, hash),
+        ));
         *algorithms = extended.leak();
     }
     let curves = [
@@ -38,21 +46,44 @@ pub(super) static EXTENDED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(
         (alg_id::ECDSA_P384, Curve::P384),
         (alg_id::ECDSA_P256, Curve::P256),
     ];
-    let with_sha512 =
-        curves.map(|(key, curve)| add(key, alg_id::ECDSA_SHA512, Method::Ecdsa(curve, &digest::SHA512)));
-    mapping.push((SignatureScheme::ECDSA_NISTP521_SHA512, Vec::from(with_sha512).leak()));
+    let with_sha512 = curves.map(|(key, curve)| {
+        add(
+            key,
+            alg_id::ECDSA_SHA512,
+            Method::Ecdsa(curve, &digest::SHA512),
+        )
+    });
+    mapping.push((
+        SignatureScheme::ECDSA_NISTP521_SHA512,
+        Vec::from(with_sha512).leak(),
+    ));
     // The schemes `rsa_pss_pss_*` of RFC 8446.
     for (scheme, id, parameters) in [
-        (0x0809_u16, alg_id::RSA_PSS_SHA256, &signature::RSA_PSS_2048_8192_SHA256),
-        (0x080a, alg_id::RSA_PSS_SHA384, &signature::RSA_PSS_2048_8192_SHA384),
-        (0x080b, alg_id::RSA_PSS_SHA512, &signature::RSA_PSS_2048_8192_SHA512),
+        (
+            0x0809_u16,
+            alg_id::RSA_PSS_SHA256,
+            &signature::RSA_PSS_2048_8192_SHA256,
+        ),
+        (
+            0x080a,
+            alg_id::RSA_PSS_SHA384,
+            &signature::RSA_PSS_2048_8192_SHA384,
+        ),
+        (
+            0x080b,
+            alg_id::RSA_PSS_SHA512,
+            &signature::RSA_PSS_2048_8192_SHA512,
+        ),
     ] {
         mapping.push((
             scheme.into(),
             Vec::from([PSS_KEY, id].map(|key| add(key, id, Method::Rsa(parameters)))).leak(),
         ));
     }
-    WebPkiSupportedAlgorithms { all: all.leak(), mapping: mapping.leak() }
+    WebPkiSupportedAlgorithms {
+        all: all.leak(),
+        mapping: mapping.leak(),
+    }
 });
 
 #[derive(Debug)]
@@ -89,14 +120,19 @@ impl Curve {
 }
 
 impl SignatureVerificationAlgorithm for Algorithm {
-    fn verify_signature(&self, key: &[u8], message: &[u8], signed: &[u8]) -> Result<(), InvalidSignature> {
+    fn verify_signature(
+        &self,
+        key: &[u8],
+        message: &[u8],
+        signed: &[u8],
+    ) -> Result<(), InvalidSignature> {
         let is_valid = match self.method {
-            Method::Ecdsa(curve, hash) => {
-                curve.verify(key, digest::digest(hash, message).as_ref(), signed).is_ok()
-            }
-            Method::Rsa(parameters) => {
-                signature::UnparsedPublicKey::new(parameters, key).verify(message, signed).is_ok()
-            }
+            Method::Ecdsa(curve, hash) => curve
+                .verify(key, digest::digest(hash, message).as_ref(), signed)
+                .is_ok(),
+            Method::Rsa(parameters) => signature::UnparsedPublicKey::new(parameters, key)
+                .verify(message, signed)
+                .is_ok(),
         };
         is_valid.then_some(()).ok_or(InvalidSignature)
     }

@@ -82,7 +82,11 @@ enum Key {
 }
 
 impl Store {
-    pub(super) fn parse(kind: Kind, bytes: &[u8], decryptor: &mut Decryptor<'_>) -> Result<Self, Error> {
+    pub(super) fn parse(
+        kind: Kind,
+        bytes: &[u8],
+        decryptor: &mut Decryptor<'_>,
+    ) -> Result<Self, Error> {
         match kind {
             Kind::Jks => jks::parse(bytes, decryptor.password()),
             Kind::Pkcs12 => pkcs12::parse(bytes, decryptor),
@@ -91,7 +95,10 @@ impl Store {
 
     /// Returns the issuers that Java would trust: all trusted certificates, and the certificate of each key.
     pub(super) fn issuers(self) -> Vec<Certificate> {
-        let own = self.keys.into_iter().filter_map(|entry| entry.chain.into_iter().next());
+        let own = self
+            .keys
+            .into_iter()
+            .filter_map(|entry| entry.chain.into_iter().next());
         self.trusted.into_iter().chain(own).collect()
     }
 
@@ -100,8 +107,13 @@ impl Store {
         self.keys.into_iter().next().map(|entry| entry.chain)
     }
 
-    pub(super) fn key(self, decryptor: &mut Decryptor<'_>) -> Result<Option<PrivateKeyDer<'static>>, Error> {
-        let Some(entry) = self.keys.into_iter().next() else { return Ok(None) };
+    pub(super) fn key(
+        self,
+        decryptor: &mut Decryptor<'_>,
+    ) -> Result<Option<PrivateKeyDer<'static>>, Error> {
+        let Some(entry) = self.keys.into_iter().next() else {
+            return Ok(None);
+        };
         let key = match entry.key {
             Key::Plain(key) => key,
             Key::Encrypted(key) => decryptor.key(&key)?,

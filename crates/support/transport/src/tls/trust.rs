@@ -13,7 +13,8 @@ use super::{
     constraints::{CLIENT_AUTH, SERVER_AUTH},
 };
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
+    SignatureScheme,
     client::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_cert_signed_by_trust_anchor, verify_server_name,
@@ -55,12 +56,19 @@ struct PresentedChain<'a> {
 impl TrustAnchors {
     /// Judges a certificate that rustls has refused with `refusal`.
     fn reconsider(&self, chain: PresentedChain<'_>, refusal: Error) -> Result<(), Error> {
-        let Some(fields) = CertificateFields::parse(chain.certificate) else { return Err(refusal) };
+        let Some(fields) = CertificateFields::parse(chain.certificate) else {
+            return Err(refusal);
+        };
         if self.certificates.contains(chain.certificate) {
             return Ok(fields.check_validity(chain.now)?);
         }
-        match fields.constraints().filter(|own| self.is_private && (fields.is_version_1 || own.is_issuer)) {
-            Some(own) if own.allows(chain.purpose) && own.may_sign() => Ok(self.verify_path(fields, chain)?),
+        match fields
+            .constraints()
+            .filter(|own| self.is_private && (fields.is_version_1 || own.is_issuer))
+        {
+            Some(own) if own.allows(chain.purpose) && own.may_sign() => {
+                Ok(self.verify_path(fields, chain)?)
+            }
             Some(own) if own.has_others => Err(CertificateError::UnhandledCriticalExtension.into()),
             Some(_) => Err(CertificateError::InvalidPurpose.into()),
             None => Err(refusal),
@@ -76,30 +84,39 @@ impl TrustAnchors {
         let mut path = vec![own];
         loop {
             let top = &path[path.len() - 1];
-            let mut roots = self.issuers.roots.iter().filter(|root| root.name_constraints.is_none());
+            let mut roots = self
+                .issuers
+                .roots
+                .iter()
+                .filter(|root| root.name_constraints.is_none());
             if roots.any(|root| top.is_issued_by(root, &self.algorithms)) {
                 break;
             }
             let fits = |next: &CertificateFields<'_>| {
                 next.subject == top.issuer
                     && path.iter().all(|below| below.subject != next.subject)
-                    && next
-                        .constraints()
-                        .is_some_and(|own| own.may_issue(path.len() - 1) && own.allows(chain.purpose))
+                    && next.constraints().is_some_and(|own| {
+                        own.may_issue(path.len() - 1) && own.allows(chain.purpose)
+                    })
             };
             let sent = chain.intermediates.iter().take(MAX_INTERMEDIATES);
             // A chain can still have the expired certificate of an issuer beside its renewed one.
-            let fitting = sent.filter_map(|der| CertificateFields::parse(der)).filter(fits);
+            let fitting = sent
+                .filter_map(|der| CertificateFields::parse(der))
+                .filter(fits);
             let next = fitting.min_by_key(|next| next.check_validity(chain.now).is_err());
             path.push(next.ok_or(CertificateError::UnknownIssuer)?);
         }
         let is_signed = |pair: &[CertificateFields<'_>]| {
-            pair[1].as_issuer().is_some_and(|issuer| pair[0].is_issued_by(&issuer, &self.algorithms))
+            pair[1]
+                .as_issuer()
+                .is_some_and(|issuer| pair[0].is_issued_by(&issuer, &self.algorithms))
         };
         if !path.windows(2).rev().all(is_signed) {
             return Err(CertificateError::BadSignature);
         }
-        path.iter().try_for_each(|fields| fields.check_validity(chain.now))
+        path.iter()
+            .try_for_each(|fields| fields.check_validity(chain.now))
     }
 
     fn verify_tls12(
@@ -142,7 +159,11 @@ pub(super) struct ServerVerifier {
 }
 
 impl ServerVerifier {
-    fn verify_name(&self, certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), Error> {
+    fn verify_name(
+        &self,
+        certificate: &CertificateDer<'_>,
+        name: &ServerName<'_>,
+    ) -> Result<(), Error> {
         let refusal = match ParsedCertificate::try_from(certificate) {
             Ok(parsed) => match verify_server_name(&parsed, name) {
                 Ok(()) => return Ok(()),
@@ -162,7 +183,9 @@ impl ServerVerifier {
 /// Whether a name is that of the host. `*` stands for its first label.
 fn is_name_of(name: &str, host: &str) -> bool {
     match (name.strip_prefix("*."), host.split_once('.')) {
-        (Some(domain), Some((_, of_host))) => domain.contains('.') && domain.eq_ignore_ascii_case(of_host),
+        (Some(domain), Some((_, of_host))) => {
+            domain.contains('.') && domain.eq_ignore_ascii_case(of_host)
+        }
         _ => name.eq_ignore_ascii_case(host),
     }
 }
@@ -176,7 +199,11 @@ impl ServerCertVerifier for ServerVerifier {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let TrustAnchors { issuers, algorithms, .. } = &self.trusted;
+        let TrustAnchors {
+            issuers,
+            algorithms,
+            ..
+        } = &self.trusted;
         ParsedCertificate::try_from(certificate)
             .and_then(|parsed| {
                 verify_server_cert_signed_by_trust_anchor(
@@ -189,7 +216,12 @@ impl ServerCertVerifier for ServerVerifier {
             })
             .or_else(|refusal| {
                 self.trusted.reconsider(
-                    PresentedChain { certificate, intermediates, purpose: SERVER_AUTH, now },
+                    PresentedChain {
+                        certificate,
+                        intermediates,
+                        purpose: SERVER_AUTH,
+                        now,
+                    },
                     refusal,
                 )
             })?;
@@ -231,14 +263,23 @@ pub(super) struct ClientVerifier {
 }
 
 impl ClientVerifier {
-    pub(super) fn new(trusted: TrustAnchors, client_auth: ClientAuth, provider: &CryptoProvider) -> Self {
+    pub(super) fn new(
+        trusted: TrustAnchors,
+        client_auth: ClientAuth,
+        provider: &CryptoProvider,
+    ) -> Self {
         let provider = Arc::new(CryptoProvider {
             signature_verification_algorithms: trusted.algorithms,
             ..provider.clone()
         });
-        let standard = WebPkiClientVerifier::builder_with_provider(trusted.issuers.clone(), provider).build();
+        let standard =
+            WebPkiClientVerifier::builder_with_provider(trusted.issuers.clone(), provider).build();
         let standard = standard.expect("there is an issuer, and no revocation list");
-        Self { trusted, standard, is_required: client_auth == ClientAuth::Required }
+        Self {
+            trusted,
+            standard,
+            is_required: client_auth == ClientAuth::Required,
+        }
     }
 }
 
@@ -257,9 +298,17 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if let Err(refusal) = self.standard.verify_client_cert(certificate, intermediates, now) {
+        if let Err(refusal) = self
+            .standard
+            .verify_client_cert(certificate, intermediates, now)
+        {
             self.trusted.reconsider(
-                PresentedChain { certificate, intermediates, purpose: CLIENT_AUTH, now },
+                PresentedChain {
+                    certificate,
+                    intermediates,
+                    purpose: CLIENT_AUTH,
+                    now,
+                },
                 refusal,
             )?;
         }

@@ -60,30 +60,50 @@ pub(super) struct BrokerSettings {
 impl AccessRules {
     /// Checks that the owner has all these rights.
     pub fn check(&self, owner: &Owner, rights: &[Right]) -> Judgement {
-        let denied = |right| Judgement::Denied(format!("the owner {owner} lacks the right {right}"));
-        let snapshot = match (&self.0, rights.iter().find(|right| changes_audit_topic(right))) {
+        let denied =
+            |right| Judgement::Denied(format!("the owner {owner} lacks the right {right}"));
+        let snapshot = match (
+            &self.0,
+            rights.iter().find(|right| changes_audit_topic(right)),
+        ) {
             (Knowledge::NoAuthorizer, _) => return Judgement::Allowed,
             (_, Some(right)) => return denied(right),
             (Knowledge::Unreadable(reason), None) => return Judgement::Unknown(reason.clone()),
             (Knowledge::Acls(snapshot), None) => snapshot,
         };
-        if !["User:", GROUP_PREFIX].iter().any(|kind| owner.principal().starts_with(kind)) {
+        if !["User:", GROUP_PREFIX]
+            .iter()
+            .any(|kind| owner.principal().starts_with(kind))
+        {
             return Judgement::Unknown(format!(
                 "the brokers do not say which user {owner} is; hand the work over to that user"
             ));
         }
         if owner.is_scram_user
-            && snapshot.scram_users.as_ref().is_some_and(|all| !all.contains(owner.principal()))
+            && snapshot
+                .scram_users
+                .as_ref()
+                .is_some_and(|all| !all.contains(owner.principal()))
         {
             return Judgement::Denied(format!("the owner {owner} was deleted"));
         }
-        let has = |right: &Right| snapshot.operations(owner, &right.resource).contains(right.operation);
-        let is_implied =
-            |right: &Right| right.operation == Operation::Create && has(&Operation::Create.on_cluster());
-        match rights.iter().find(|right| !has(right) && !is_implied(right)) {
-            Some(right) if snapshot.settings.authorizer_class.is_none() => Judgement::Denied(format!(
-                "the owner {owner} lacks the right {right}; if the brokers allow it, give this server's user `describe-configs` on the cluster"
-            )),
+        let has = |right: &Right| {
+            snapshot
+                .operations(owner, &right.resource)
+                .contains(right.operation)
+        };
+        let is_implied = |right: &Right| {
+            right.operation == Operation::Create && has(&Operation::Create.on_cluster())
+        };
+        match rights
+            .iter()
+            .find(|right| !has(right) && !is_implied(right))
+        {
+            Some(right) if snapshot.settings.authorizer_class.is_none() => {
+                Judgement::Denied(format!(
+                    "the owner {owner} lacks the right {right}; if the brokers allow it, give this server's user `describe-configs` on the cluster"
+                ))
+            }
             missing => missing.map_or(Judgement::Allowed, denied),
         }
     }
@@ -92,13 +112,23 @@ impl AccessRules {
     pub fn groups_of(&self, owner: &Owner) -> Vec<String> {
         let mut groups = owner.identity.groups.clone();
         if let Some(snapshot) = self.snapshot() {
-            groups.extend(snapshot.acls.groups_of(snapshot.subject(owner)).into_iter().map(str::to_owned));
+            groups.extend(
+                snapshot
+                    .acls
+                    .groups_of(snapshot.subject(owner))
+                    .into_iter()
+                    .map(str::to_owned),
+            );
         }
         groups.into_iter().collect()
     }
 
     /// Returns all that the owner may do with a resource, or why that is unknown.
-    pub(super) fn operations(&self, owner: &Owner, resource: &Resource) -> Result<Operations, String> {
+    pub(super) fn operations(
+        &self,
+        owner: &Owner,
+        resource: &Resource,
+    ) -> Result<Operations, String> {
         match &self.0 {
             Knowledge::NoAuthorizer => Ok(Operations::ALL),
             Knowledge::Unreadable(reason) => Err(reason.clone()),
@@ -107,7 +137,9 @@ impl AccessRules {
     }
 
     pub(super) fn owner(&self, identity: Identity) -> Owner {
-        let users = self.snapshot().and_then(|snapshot| snapshot.scram_users.as_ref());
+        let users = self
+            .snapshot()
+            .and_then(|snapshot| snapshot.scram_users.as_ref());
         Owner {
             is_scram_user: users.is_some_and(|all| all.contains(&identity.principal)),
             ..Owner::new(identity)
@@ -119,16 +151,25 @@ impl AccessRules {
             Knowledge::NoAuthorizer => false,
             Knowledge::Unreadable(_) => true,
             Knowledge::Acls(snapshot) => {
-                snapshot.settings.authorizer.is_none() || snapshot.settings.allows_everyone.is_none()
+                snapshot.settings.authorizer.is_none()
+                    || snapshot.settings.allows_everyone.is_none()
             }
         }
     }
 
     /// Notes in the owner what the cluster allows on itself and on [`PROBE_TOPIC`] beyond its ACLs.
     /// While those cannot be read, all counts as beyond them, so that the work goes on once they can.
-    pub(super) fn infer_settings(&self, owner: &mut Owner, on_cluster: Operations, on_probe: Operations) {
+    pub(super) fn infer_settings(
+        &self,
+        owner: &mut Owner,
+        on_cluster: Operations,
+        on_probe: Operations,
+    ) {
         let exceeds = |granted: Operations, resource| {
-            !self.operations(owner, &resource).unwrap_or(Operations::NONE).includes(granted)
+            !self
+                .operations(owner, &resource)
+                .unwrap_or(Operations::NONE)
+                .includes(granted)
         };
         let has_more_on_probe = exceeds(on_probe, Resource::Topic(PROBE_TOPIC.to_owned()));
         let has_more = has_more_on_probe || exceeds(on_cluster, Resource::Cluster);
@@ -136,8 +177,11 @@ impl AccessRules {
             .into_iter()
             .all(|it| on_probe.contains(it));
         // An administrator by ACLs lacks some right, at least that of brokers. Their work must stop when the ACLs go.
-        let of_super_user =
-            [acl::Operation::Alter, acl::Operation::AlterConfigs, acl::Operation::ClusterAction];
+        let of_super_user = [
+            acl::Operation::Alter,
+            acl::Operation::AlterConfigs,
+            acl::Operation::ClusterAction,
+        ];
         let of_super_user =
             Operations::from_bits(of_super_user.into_iter().map(|it| 1 << it.to_wire()).sum());
         owner.is_super_user = has_more && is_probe_open && on_cluster.includes(of_super_user);
@@ -146,19 +190,28 @@ impl AccessRules {
     }
 
     pub(super) fn snapshot(&self) -> Option<&Snapshot> {
-        if let Knowledge::Acls(snapshot) = &self.0 { Some(snapshot) } else { None }
+        if let Knowledge::Acls(snapshot) = &self.0 {
+            Some(snapshot)
+        } else {
+            None
+        }
     }
 }
 
 /// The server's own user may write that topic, and must never do so for an owner.
 fn changes_audit_topic(right: &Right) -> bool {
-    !matches!(right.operation, Operation::Read | Operation::Describe | Operation::DescribeConfigs)
-        && matches!(&right.resource, Resource::Topic(name) if name == telemetry::audit::TOPIC)
+    !matches!(
+        right.operation,
+        Operation::Read | Operation::Describe | Operation::DescribeConfigs
+    ) && matches!(&right.resource, Resource::Topic(name) if name == telemetry::audit::TOPIC)
 }
 
 impl Snapshot {
     fn subject<'a>(&self, owner: &'a Owner) -> Subject<'a> {
-        Subject { principal: owner.principal(), address: self.address }
+        Subject {
+            principal: owner.principal(),
+            address: self.address,
+        }
     }
 
     fn operations(&self, owner: &Owner, resource: &Resource) -> Operations {
@@ -169,7 +222,10 @@ impl Snapshot {
             Resource::TransactionalId(id) => (ResourceType::TransactionalId, Some(id.as_str())),
             Resource::AnyTopic => (ResourceType::Topic, None),
         };
-        let (member, plain) = (self.subject(owner).in_groups(&owner.identity.groups), Authorizer::default());
+        let (member, plain) = (
+            self.subject(owner).in_groups(&owner.identity.groups),
+            Authorizer::default(),
+        );
         let authorizer = self.settings.authorizer.as_ref().unwrap_or(&plain);
         let is_open = self.settings.allows_everyone.unwrap_or(owner.needs_no_acl);
         let is_allowed = |operation: &acl::Operation| match name {
@@ -180,16 +236,32 @@ impl Snapshot {
             }
             _ if owner.is_super_user && self.settings.authorizer.is_none() => true,
             None => {
-                is_open || authorizer.allows_member_on_some(&self.acls, member, *operation, resource_type)
+                is_open
+                    || authorizer.allows_member_on_some(
+                        &self.acls,
+                        member,
+                        *operation,
+                        resource_type,
+                    )
             }
             Some(name) => {
-                match authorizer.authorize_member(&self.acls, member, *operation, resource_type, name) {
+                match authorizer.authorize_member(
+                    &self.acls,
+                    member,
+                    *operation,
+                    resource_type,
+                    name,
+                ) {
                     Verdict::NoAclFound { .. } => is_open,
                     verdict => verdict.is_allowed(),
                 }
             }
         };
-        let allowed = resource_type.operations().iter().copied().filter(is_allowed);
+        let allowed = resource_type
+            .operations()
+            .iter()
+            .copied()
+            .filter(is_allowed);
         Operations::from_bits(allowed.map(|operation| 1 << operation.to_wire()).sum())
     }
 }
@@ -201,9 +273,11 @@ mod tests {
     #[test]
     fn a_holder_of_alter_is_no_super_user() {
         let alter = Operations::from_bits(1 << acl::Operation::Alter.to_wire());
-        for (on_cluster, on_probe) in
-            [(alter, Operations::NONE), (alter, Operations::ALL), (Operations::ALL, Operations::NONE)]
-        {
+        for (on_cluster, on_probe) in [
+            (alter, Operations::NONE),
+            (alter, Operations::ALL),
+            (Operations::ALL, Operations::NONE),
+        ] {
             let mut owner = Owner::new(Identity::new("User:a".to_owned(), &[]));
             AccessRules(Knowledge::Unreadable(String::new()))
                 .infer_settings(&mut owner, on_cluster, on_probe);
@@ -228,7 +302,12 @@ mod tests {
             (Operations::ALL, BrokerSettings::default(), "a", true),
             (Operations::NONE, BrokerSettings::default(), "a", false),
             (Operations::ALL, shown(), "a", false),
-            (Operations::ALL, BrokerSettings::default(), telemetry::audit::TOPIC, false),
+            (
+                Operations::ALL,
+                BrokerSettings::default(),
+                telemetry::audit::TOPIC,
+                false,
+            ),
         ] {
             let rules = AccessRules(Knowledge::Acls(Box::new(snapshot(settings))));
             for at_creation in [
@@ -238,7 +317,11 @@ mod tests {
                 let mut owner = Owner::new(Identity::new("User:a".to_owned(), &[]));
                 AccessRules(at_creation).infer_settings(&mut owner, granted, granted);
                 let judgement = rules.check(&owner, &[Write.on_topic(topic)]);
-                assert_eq!(judgement == Judgement::Allowed, expected, "{owner:?} {topic}");
+                assert_eq!(
+                    judgement == Judgement::Allowed,
+                    expected,
+                    "{owner:?} {topic}"
+                );
             }
         }
     }

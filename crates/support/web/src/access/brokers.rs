@@ -39,7 +39,11 @@ pub(super) struct Brokers {
 
 impl Bootstrap {
     pub(super) fn new(addresses: Vec<Address>, tls: Option<Tls>) -> Arc<Self> {
-        Arc::new(Self { addresses, tls, current: AtomicUsize::new(0) })
+        Arc::new(Self {
+            addresses,
+            tls,
+            current: AtomicUsize::new(0),
+        })
     }
 
     /// Returns the address from which this machine reaches the current broker. It sends nothing.
@@ -67,8 +71,14 @@ impl Bootstrap {
         };
         // It reads and decrypts key stores.
         let dialer = tokio::task::spawn_blocking(|| Dialer::new(config)).await;
-        let dialer = dialer.map_err(|_| Error::Disconnected { address: "the runtime".into() })??;
-        let brokers = Brokers { bootstrap: self.clone(), dialer, connections: Mutex::default() };
+        let dialer = dialer.map_err(|_| Error::Disconnected {
+            address: "the runtime".into(),
+        })??;
+        let brokers = Brokers {
+            bootstrap: self.clone(),
+            dialer,
+            connections: Mutex::default(),
+        };
         brokers.any_broker().await?;
         Ok(brokers)
     }
@@ -76,9 +86,15 @@ impl Bootstrap {
 
 impl Brokers {
     pub(super) async fn any_broker(&self) -> Result<Connection, Error> {
-        let Bootstrap { addresses, current, .. } = &*self.bootstrap;
-        let (first, mut last) =
-            (current.load(Relaxed), Error::Disconnected { address: "the cluster".into() });
+        let Bootstrap {
+            addresses, current, ..
+        } = &*self.bootstrap;
+        let (first, mut last) = (
+            current.load(Relaxed),
+            Error::Disconnected {
+                address: "the cluster".into(),
+            },
+        );
         for index in (0..addresses.len()).map(|step| (first + step) % addresses.len()) {
             current.store(index, Relaxed);
             match self.connection(&addresses[index]).await {
@@ -90,11 +106,18 @@ impl Brokers {
     }
 
     pub(super) async fn connection(&self, address: &Address) -> Result<Connection, Error> {
-        if let Some(open) = self.connections.lock().get(address).filter(|connection| connection.is_open()) {
+        if let Some(open) = self
+            .connections
+            .lock()
+            .get(address)
+            .filter(|connection| connection.is_open())
+        {
             return Ok(open.clone());
         }
         let connection = self.dialer.open(address).await?;
-        self.connections.lock().insert(address.clone(), connection.clone());
+        self.connections
+            .lock()
+            .insert(address.clone(), connection.clone());
         Ok(connection)
     }
 }
@@ -114,8 +137,14 @@ pub(super) fn all_acls() -> DescribeAclsRequest {
 
 /// Returns whom the broker takes this connection for, and its address. `None` if the broker has no groups, as Apache Kafka.
 pub(super) async fn identify(broker: &Connection) -> Result<Option<(Identity, IpAddr)>, Error> {
-    let request = DescribeAclsRequest { host_filter: Some(Text::from_static(IDENTITY_FILTER)), ..all_acls() };
+    let request = DescribeAclsRequest {
+        host_filter: Some(Text::from_static(IDENTITY_FILTER)),
+        ..all_acls()
+    };
     let response = broker.request(&request).await?;
-    let found = response.resources.first().and_then(|resource| resource.acls.first());
+    let found = response
+        .resources
+        .first()
+        .and_then(|resource| resource.acls.first());
     Ok(found.and_then(|acl| Identity::parse(&acl.principal).zip(acl.host.parse().ok())))
 }

@@ -82,12 +82,19 @@ impl Denial {
     }
 
     fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, message: message.into(), cause: None }
+        Self {
+            status,
+            message: message.into(),
+            cause: None,
+        }
     }
 
     fn of_session(error: LoginError) -> Self {
         match error {
-            LoginError::Refused => Self::new(StatusCode::UNAUTHORIZED, "the session has ended; log in again"),
+            LoginError::Refused => Self::new(
+                StatusCode::UNAUTHORIZED,
+                "the session has ended; log in again",
+            ),
             other => other.into(),
         }
     }
@@ -105,7 +112,10 @@ impl From<LoginError> for Denial {
             LoginError::Forbidden(message) => Self::new(StatusCode::FORBIDDEN, message),
             LoginError::Unavailable(cause) => {
                 let message = "the server cannot check logins and rights now; its log says why";
-                Self { cause: Some(cause), ..Self::new(StatusCode::SERVICE_UNAVAILABLE, message) }
+                Self {
+                    cause: Some(cause),
+                    ..Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
+                }
             }
         }
     }
@@ -117,7 +127,12 @@ impl Caller {
         Self(None)
     }
 
-    pub(crate) fn new(login: Login, credentials: Option<Credentials>, origin: Origin, call: String) -> Self {
+    pub(crate) fn new(
+        login: Login,
+        credentials: Option<Credentials>,
+        origin: Origin,
+        call: String,
+    ) -> Self {
         let (session, required, denial, changes) = Default::default();
         Self(Some(Arc::new(Request {
             login,
@@ -175,11 +190,23 @@ impl Caller {
 
     /// Returns the owner for work that outlives this request. `None` if no ACLs limit the caller: without a login, or with users from a file.
     pub async fn owner(&self) -> Result<Option<Owner>, Denial> {
-        let Some(request) = &self.0 else { return Ok(None) };
+        let Some(request) = &self.0 else {
+            return Ok(None);
+        };
         self.has(&[]).await?;
-        let account = request.proof.account.get().expect("the login has just been checked");
-        let late = |_| Err(LoginError::Unavailable(format!("the ACLs were not read within {TIMEOUT:?}")));
-        let owner = tokio::time::timeout(TIMEOUT, account.owner()).await.unwrap_or_else(late);
+        let account = request
+            .proof
+            .account
+            .get()
+            .expect("the login has just been checked");
+        let late = |_| {
+            Err(LoginError::Unavailable(format!(
+                "the ACLs were not read within {TIMEOUT:?}"
+            )))
+        };
+        let owner = tokio::time::timeout(TIMEOUT, account.owner())
+            .await
+            .unwrap_or_else(late);
         request.note(owner.map_err(Denial::from))
     }
 
@@ -188,7 +215,10 @@ impl Caller {
         if let (Some(request), Some(principal), Some(credentials)) =
             (&self.0, self.principal(), self.credentials())
         {
-            request.proof.renewed.get_or_init(|| request.login.renew(principal, id, credentials));
+            request
+                .proof
+                .renewed
+                .get_or_init(|| request.login.renew(principal, id, credentials));
         }
     }
 
@@ -197,7 +227,9 @@ impl Caller {
     /// If this fails, the denial becomes the response, whatever error the handler returns. If it succeeds, a streaming
     /// response or a web socket ends when the caller loses one of the rights.
     pub async fn require(&self, rights: &[Right]) -> Result<(), Denial> {
-        let Some(request) = &self.0 else { return Ok(()) };
+        let Some(request) = &self.0 else {
+            return Ok(());
+        };
         request.note(self.check(rights).await)?;
         request.required.lock().extend(rights.iter().cloned());
         request.changes.lock().latest = rights.iter().cloned().collect_set();
@@ -246,16 +278,25 @@ impl Caller {
 
     /// Returns for each right whether the caller has it, so that a list can leave out what the caller may not see.
     pub async fn has(&self, rights: &[Right]) -> Result<Vec<bool>, Denial> {
-        let Some(request) = &self.0 else { return Ok(vec![true; rights.len()]) };
+        let Some(request) = &self.0 else {
+            return Ok(vec![true; rights.len()]);
+        };
         request.note(request.has(rights).await)
     }
 
     async fn check(&self, rights: &[Right]) -> Result<(), Denial> {
-        let Some(request) = &self.0 else { return Ok(()) };
-        match rights.iter().zip(request.has(rights).await?).find(|(_, has)| !has) {
-            Some((right, _)) => {
-                Err(Denial::new(StatusCode::FORBIDDEN, format!("{self} needs the right {right}")))
-            }
+        let Some(request) = &self.0 else {
+            return Ok(());
+        };
+        match rights
+            .iter()
+            .zip(request.has(rights).await?)
+            .find(|(_, has)| !has)
+        {
+            Some((right, _)) => Err(Denial::new(
+                StatusCode::FORBIDDEN,
+                format!("{self} needs the right {right}"),
+            )),
             None => Ok(()),
         }
     }
@@ -268,33 +309,49 @@ impl Caller {
     /// Tells the audit log that the request has succeeded, or may have.
     pub(crate) fn audit_end(&self, is_certain: bool) {
         let Some(request) = &self.0 else { return };
-        let Changes { latest, are_audited, detail } = std::mem::take(&mut *request.changes.lock());
+        let Changes {
+            latest,
+            are_audited,
+            detail,
+        } = std::mem::take(&mut *request.changes.lock());
         let resource = match (are_audited, is_certain) {
             (false, _) => changed_resource(&request.required.lock(), false),
             (true, false) => changed_resource(&latest, false),
             (true, true) => None,
         };
         if resource.is_some() || detail.is_some() {
-            request.audit_change(&resource.unwrap_or_default(), &detail.unwrap_or_default(), is_certain);
+            request.audit_change(
+                &resource.unwrap_or_default(),
+                &detail.unwrap_or_default(),
+                is_certain,
+            );
         }
     }
 
     pub(crate) fn audit_denial(&self, resource: &str) {
         if let Some(request) = &self.0 {
-            audit::denial(request.actor(&request.audit_name()), &excerpt(&request.call), resource);
+            audit::denial(
+                request.actor(&request.audit_name()),
+                &excerpt(&request.call),
+                resource,
+            );
         }
     }
 
     /// Waits until the caller no longer has what the request has required.
     pub async fn revoked(&self) -> Denial {
-        let Some(request) = &self.0 else { return std::future::pending().await };
+        let Some(request) = &self.0 else {
+            return std::future::pending().await;
+        };
         let mut missed = 0;
         loop {
             tokio::time::sleep(request.login.rights_lifetime).await;
             let required: Vec<_> = request.required.lock().iter().cloned().collect();
             match self.check(&required).await {
                 Ok(()) => missed = 0,
-                Err(denial) if denial.status.is_server_error() && missed < MAX_MISSED_CHECKS => missed += 1,
+                Err(denial) if denial.status.is_server_error() && missed < MAX_MISSED_CHECKS => {
+                    missed += 1
+                }
                 Err(denial) => return denial,
             }
         }
@@ -304,7 +361,8 @@ impl Caller {
 impl Request {
     async fn has(&self, rights: &[Right]) -> Result<Vec<bool>, Denial> {
         let Some(credentials) = &self.credentials else {
-            let message = "this server needs a login: send a user name and password, or a bearer token";
+            let message =
+                "this server needs a login: send a user name and password, or a bearer token";
             return Err(Denial::new(StatusCode::UNAUTHORIZED, message));
         };
         let renewed = match &self.session {
@@ -312,26 +370,55 @@ impl Request {
             None => self.proof.renewed.get().map(|newest| newest.lock().clone()),
         };
         let credentials = renewed.as_ref().unwrap_or(credentials);
-        let resources = rights.iter().map(|right| right.resource.clone()).collect_set();
-        let (account, found) = Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
+        let resources = rights
+            .iter()
+            .map(|right| right.resource.clone())
+            .collect_set();
+        let (account, found) =
+            Box::pin(self.login.operations(credentials, self.origin, resources)).await?;
         self.proof.account.get_or_init(|| account);
-        let has = |right: &Right| found.get(&right.resource).is_some_and(|all| all.contains(right.operation));
+        let has = |right: &Right| {
+            found
+                .get(&right.resource)
+                .is_some_and(|all| all.contains(right.operation))
+        };
         Ok(rights.iter().map(has).collect())
     }
 
     fn audit_change(&self, resource: &str, detail: &str, is_certain: bool) {
-        audit::detailed_change(self.actor(&self.audit_name()), &self.call, resource, detail, is_certain);
+        audit::detailed_change(
+            self.actor(&self.audit_name()),
+            &self.call,
+            resource,
+            detail,
+            is_certain,
+        );
     }
 
     fn audit_name(&self) -> String {
-        match self.proof.account.get().and_then(|account| account.principal()) {
+        match self
+            .proof
+            .account
+            .get()
+            .and_then(|account| account.principal())
+        {
             Some(principal) => principal.to_owned(),
-            None => self.credentials.as_ref().map(Credentials::audit_names).unwrap_or_default().0,
+            None => {
+                self.credentials
+                    .as_ref()
+                    .map(Credentials::audit_names)
+                    .unwrap_or_default()
+                    .0
+            }
         }
     }
 
     fn actor<'a>(&self, principal: &'a str) -> Actor<'a> {
-        Actor { principal, address: self.origin.address, listener: self.origin.port }
+        Actor {
+            principal,
+            address: self.origin.address,
+            listener: self.origin.port,
+        }
     }
 
     fn note<T>(&self, result: Result<T, Denial>) -> Result<T, Denial> {
@@ -341,8 +428,14 @@ impl Request {
 
 /// Lists the rights that allow a change, or all of them if the step `is_change`.
 fn changed_resource(rights: &BTreeSet<Right>, is_change: bool) -> Option<String> {
-    let reads = [Operation::Read, Operation::Describe, Operation::DescribeConfigs];
-    let changing = rights.iter().filter(|right| is_change || !reads.contains(&right.operation));
+    let reads = [
+        Operation::Read,
+        Operation::Describe,
+        Operation::DescribeConfigs,
+    ];
+    let changing = rights
+        .iter()
+        .filter(|right| is_change || !reads.contains(&right.operation));
     let changing: Vec<_> = changing.map(Right::to_string).collect();
     (!changing.is_empty()).then(|| changing.join(", "))
 }
@@ -367,6 +460,10 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
-        Ok(parts.extensions.get().cloned().unwrap_or_else(Self::unrestricted))
+        Ok(parts
+            .extensions
+            .get()
+            .cloned()
+            .unwrap_or_else(Self::unrestricted))
     }
 }

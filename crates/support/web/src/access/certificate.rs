@@ -20,11 +20,19 @@ impl CertificateUsers {
     /// principals that may speak for others, with `;` between them.
     pub fn new(rules: &str, groups_attribute: &str, proxies: &str) -> Result<Self, String> {
         if !["", "OU", "O", "DC"].contains(&groups_attribute) {
-            return Err(format!("`groups.attribute` cannot be `{groups_attribute}`: expected OU, O or DC"));
+            return Err(format!(
+                "`groups.attribute` cannot be `{groups_attribute}`: expected OU, O or DC"
+            ));
         }
-        let proxies = proxies.split(';').map(str::trim).filter(|name| !name.is_empty());
+        let proxies = proxies
+            .split(';')
+            .map(str::trim)
+            .filter(|name| !name.is_empty());
         let proxies: Vec<_> = proxies.map(str::to_owned).collect();
-        if let Some(name) = proxies.iter().find(|name| !name.starts_with("User:") || *name == "User:*") {
+        if let Some(name) = proxies
+            .iter()
+            .find(|name| !name.starts_with("User:") || *name == "User:*")
+        {
             return Err(format!(
                 "`proxy.principals` cannot have `{name}`: expected one user, such as `User:CN=console`"
             ));
@@ -38,9 +46,15 @@ impl CertificateUsers {
 
     /// Returns the holder of a certificate that a handshake has verified.
     pub fn identify(&self, certificate: &Certificate) -> Result<Identity, String> {
-        let groups = certificate.attributes.iter().filter(|(keyword, _)| *keyword == self.groups_attribute);
+        let groups = certificate
+            .attributes
+            .iter()
+            .filter(|(keyword, _)| *keyword == self.groups_attribute);
         let groups: Vec<_> = groups.map(|(_, value)| value.as_str()).collect();
-        Ok(Identity::new(format!("User:{}", self.rules.apply(&certificate.subject)?), &groups))
+        Ok(Identity::new(
+            format!("User:{}", self.rules.apply(&certificate.subject)?),
+            &groups,
+        ))
     }
 
     /// Whether the holder of a certificate with this principal may speak for any user.
@@ -85,7 +99,9 @@ mod tests {
         let credentials = |name: &str, header: Option<&str>| {
             let mut params = CertificateParams::default();
             params.distinguished_name = DistinguishedName::new();
-            params.distinguished_name.push(DnType::OrganizationalUnitName, "shop,OU=root");
+            params
+                .distinguished_name
+                .push(DnType::OrganizationalUnitName, "shop,OU=root");
             params.distinguished_name.push(DnType::CommonName, name);
             let signed = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
             users.credentials(&Certificate::parse(signed.der()).unwrap(), header)
@@ -97,6 +113,10 @@ mod tests {
         assert_eq!(credentials("console", Some(&header)), Ok(Some(ann)));
         assert_eq!(credentials("console", None), Ok(None));
         assert_eq!(credentials("ann", Some("Basic ?")), Ok(None));
-        assert!(credentials("bob", Some(&header)).unwrap_err().contains("User:bob may not speak"));
+        assert!(
+            credentials("bob", Some(&header))
+                .unwrap_err()
+                .contains("User:bob may not speak")
+        );
     }
 }

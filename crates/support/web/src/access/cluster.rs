@@ -7,13 +7,14 @@
 //! The holder of a certificate cannot be logged in to the cluster, and is judged as [`Owners`] are.
 
 use super::{
-    Account, Authenticator, Credentials, LoginError, LoginFuture, Operations, Owner, Owners, Resource,
+    Account, Authenticator, Credentials, LoginError, LoginFuture, Operations, Owner, Owners,
+    Resource,
     access_rules::PROBE_TOPIC,
     brokers::{Brokers, identify},
 };
 use protocol::{
-    DescribeClusterRequest, DescribeGroupsRequest, ErrorCode, FindCoordinatorRequest, MetadataRequest,
-    metadata::request::MetadataRequestTopic,
+    DescribeClusterRequest, DescribeGroupsRequest, ErrorCode, FindCoordinatorRequest,
+    MetadataRequest, metadata::request::MetadataRequestTopic,
 };
 use security::acl::Identity;
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -59,8 +60,15 @@ impl ClusterUsers {
     }
 
     /// Without SASL, only certificates are users.
-    pub(crate) fn of_listener(bootstrap: Vec<Address>, tls: Option<Tls>, sasl: Option<&Sasl>) -> Self {
-        Self { owners: Owners::new(bootstrap, tls, sasl.cloned()), preferred: sasl.map(Sasl::mechanism) }
+    pub(crate) fn of_listener(
+        bootstrap: Vec<Address>,
+        tls: Option<Tls>,
+        sasl: Option<&Sasl>,
+    ) -> Self {
+        Self {
+            owners: Owners::new(bootstrap, tls, sasl.cloned()),
+            preferred: sasl.map(Sasl::mechanism),
+        }
     }
 
     async fn account(
@@ -73,20 +81,31 @@ impl ClusterUsers {
             Credentials::Password { user: name, .. } => Some(user(name)),
             _ => {
                 let told = async { identify(&brokers.any_broker().await?).await };
-                told.await.map_err(|error| login_error(&error))?.map(|(identity, _)| identity)
+                told.await
+                    .map_err(|error| login_error(&error))?
+                    .map(|(identity, _)| identity)
             }
         };
         // The broker has verified the token. A console need not have a login of its own, and then cannot read the rules.
         if let (None, Credentials::BearerToken(token)) = (&identity, credentials)
             && let Ok(rules) = self.owners.rules().await
         {
-            let claim = rules.snapshot().and_then(|snapshot| snapshot.settings.subject_claim.as_deref());
-            identity = claim.and_then(|claim| jwt::unverified_claims(token)?[claim].as_str().map(user));
+            let claim = rules
+                .snapshot()
+                .and_then(|snapshot| snapshot.settings.subject_claim.as_deref());
+            identity =
+                claim.and_then(|claim| jwt::unverified_claims(token)?[claim].as_str().map(user));
         }
         let claimed = Some(credentials.audit_names().0).filter(|name| !name.is_empty());
-        let identity =
-            identity.unwrap_or_else(|| Identity::new(claimed.unwrap_or_else(|| "Subject:".to_owned()), &[]));
-        Ok(ClusterAccount { brokers, identity, owners: self.owners.clone(), owner: OnceCell::new() })
+        let identity = identity.unwrap_or_else(|| {
+            Identity::new(claimed.unwrap_or_else(|| "Subject:".to_owned()), &[])
+        });
+        Ok(ClusterAccount {
+            brokers,
+            identity,
+            owners: self.owners.clone(),
+            owner: OnceCell::new(),
+        })
     }
 }
 
@@ -94,14 +113,24 @@ impl Authenticator for ClusterUsers {
     fn log_in<'a>(&'a self, credentials: &'a Credentials) -> LoginFuture<'a, Arc<dyn Account>> {
         Box::pin(async move {
             if let Credentials::Certificate(identity) = credentials {
-                let account =
-                    CertificateAccount { owners: self.owners.clone(), owner: Owner::new(identity.clone()) };
+                let account = CertificateAccount {
+                    owners: self.owners.clone(),
+                    owner: Owner::new(identity.clone()),
+                };
                 return Ok(Arc::new(account) as Arc<dyn Account>);
             }
             for sasl in credentials.sasl_logins(Some(self.preferred.ok_or(LoginError::Refused)?)) {
-                match self.owners.bootstrap().log_in(Some(sasl)).await.map_err(|error| login_error(&error)) {
+                match self
+                    .owners
+                    .bootstrap()
+                    .log_in(Some(sasl))
+                    .await
+                    .map_err(|error| login_error(&error))
+                {
                     Ok(brokers) => {
-                        return Ok(Arc::new(self.account(brokers, credentials).await?) as Arc<dyn Account>);
+                        return Ok(
+                            Arc::new(self.account(brokers, credentials).await?) as Arc<dyn Account>
+                        );
                     }
                     Err(LoginError::Refused) => {}
                     Err(error) => return Err(error),
@@ -118,7 +147,11 @@ impl Account for CertificateAccount {
             let rules = self.owners.rules().await?;
             resources
                 .iter()
-                .map(|resource| rules.operations(&self.owner, resource).map_err(LoginError::Unavailable))
+                .map(|resource| {
+                    rules
+                        .operations(&self.owner, resource)
+                        .map_err(LoginError::Unavailable)
+                })
                 .collect()
         })
     }
@@ -131,7 +164,9 @@ impl Account for CertificateAccount {
 fn login_error(error: &Error) -> LoginError {
     use sasl::Error::{Exchange, Refused, UnsupportedMechanism};
     match error {
-        Error::Sasl(Refused { .. } | Exchange { .. } | UnsupportedMechanism { .. }) => LoginError::Refused,
+        Error::Sasl(Refused { .. } | Exchange { .. } | UnsupportedMechanism { .. }) => {
+            LoginError::Refused
+        }
         _ => LoginError::Unavailable(Chain(error).to_string()),
     }
 }
@@ -149,8 +184,12 @@ impl Account for ClusterAccount {
                     result => break result.map_err(|error| login_error(&error))?,
                 }
             };
-            let operations =
-                |resource| found.get(resource).copied().map_or(Operations::NONE, Operations::from_bits);
+            let operations = |resource| {
+                found
+                    .get(resource)
+                    .copied()
+                    .map_or(Operations::NONE, Operations::from_bits)
+            };
             Ok(resources.iter().map(operations).collect())
         })
     }
@@ -160,7 +199,14 @@ impl Account for ClusterAccount {
     }
 
     fn owner(&self) -> LoginFuture<'_, Option<Owner>> {
-        Box::pin(async move { Ok(Some(self.owner.get_or_try_init(|| self.describe_owner()).await?.clone())) })
+        Box::pin(async move {
+            Ok(Some(
+                self.owner
+                    .get_or_try_init(|| self.describe_owner())
+                    .await?
+                    .clone(),
+            ))
+        })
     }
 }
 
@@ -169,8 +215,9 @@ impl ClusterAccount {
         let rules = self.owners.fresh_rules().await?;
         let mut owner = rules.owner(self.identity.clone());
         if rules.has_hidden_settings() {
-            let granted =
-                self.operations(&[Resource::Cluster, Resource::Topic(PROBE_TOPIC.to_owned())]).await?;
+            let granted = self
+                .operations(&[Resource::Cluster, Resource::Topic(PROBE_TOPIC.to_owned())])
+                .await?;
             rules.infer_settings(&mut owner, granted[0], granted[1]);
         }
         Ok(owner)
@@ -180,9 +227,14 @@ impl ClusterAccount {
     async fn describe(&self, resources: &[Resource]) -> Result<HashMap<Resource, i32>, Error> {
         let (broker, mut found) = (self.brokers.any_broker().await?, HashMap::new());
         let (mut topics, mut groups) = (Vec::new(), Vec::new());
-        for resource in resources.iter().filter(|resource| resource.name().len() <= MAX_NAME_BYTES) {
+        for resource in resources
+            .iter()
+            .filter(|resource| resource.name().len() <= MAX_NAME_BYTES)
+        {
             match resource {
-                Resource::Cluster => drop(found.insert(Resource::Cluster, describe_cluster(&broker).await?)),
+                Resource::Cluster => {
+                    drop(found.insert(Resource::Cluster, describe_cluster(&broker).await?))
+                }
                 Resource::Topic(name) => topics.push(Text::copy_from(name)),
                 Resource::Group(id) => groups.push(Text::copy_from(id)),
                 Resource::AnyTopic => {
@@ -201,7 +253,9 @@ impl ClusterAccount {
         }
         if !groups.is_empty() {
             for (coordinator, groups) in find_coordinators(&broker, groups).await? {
-                found.extend(describe_groups(&self.brokers.connection(&coordinator).await?, groups).await?);
+                found.extend(
+                    describe_groups(&self.brokers.connection(&coordinator).await?, groups).await?,
+                );
             }
         }
         Ok(found)
@@ -209,11 +263,17 @@ impl ClusterAccount {
 }
 
 async fn describe_cluster(broker: &Connection) -> Result<i32, Error> {
-    let request =
-        DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
+    let request = DescribeClusterRequest {
+        include_cluster_authorized_operations: true,
+        ..Default::default()
+    };
     let response = broker.request(&request).await?;
     let is_allowed = is_allowed(response.error_code, "DescribeCluster")?;
-    Ok(if is_allowed { response.cluster_authorized_operations } else { 0 })
+    Ok(if is_allowed {
+        response.cluster_authorized_operations
+    } else {
+        0
+    })
 }
 
 /// `None` stands for all topics.
@@ -221,7 +281,10 @@ async fn describe_topics(
     broker: &Connection,
     names: Option<Vec<Text>>,
 ) -> Result<Vec<(Resource, i32)>, Error> {
-    let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
+    let topic = |name| MetadataRequestTopic {
+        name: Some(name),
+        ..Default::default()
+    };
     let request = MetadataRequest {
         topics: names.map(|names| names.into_iter().map(topic).collect()),
         allow_auto_topic_creation: false,
@@ -229,11 +292,19 @@ async fn describe_topics(
         ..Default::default()
     };
     let version = broker.version_in::<MetadataRequest>(&(8..=i16::MAX))?;
-    let topics = broker.request_in(&request, version).await?.topics.into_iter();
-    let allowed = topics.filter(|topic| topic.error_code != ErrorCode::TOPIC_AUTHORIZATION_FAILED.0);
+    let topics = broker
+        .request_in(&request, version)
+        .await?
+        .topics
+        .into_iter();
+    let allowed =
+        topics.filter(|topic| topic.error_code != ErrorCode::TOPIC_AUTHORIZATION_FAILED.0);
     Ok(allowed
         .filter_map(|topic| {
-            Some((Resource::Topic(topic.name?.to_string()), topic.topic_authorized_operations))
+            Some((
+                Resource::Topic(topic.name?.to_string()),
+                topic.topic_authorized_operations,
+            ))
         })
         .collect())
 }
@@ -242,26 +313,41 @@ async fn find_coordinators(
     broker: &Connection,
     groups: Vec<Text>,
 ) -> Result<HashMap<Address, Vec<Text>>, Error> {
-    let request = FindCoordinatorRequest { coordinator_keys: groups, ..Default::default() };
+    let request = FindCoordinatorRequest {
+        coordinator_keys: groups,
+        ..Default::default()
+    };
     let version = broker.version_in::<FindCoordinatorRequest>(&(4..=i16::MAX))?;
     let mut by_coordinator = HashMap::<_, Vec<_>>::new();
     for found in broker.request_in(&request, version).await?.coordinators {
         if is_allowed(found.error_code, "FindCoordinator")? {
-            let address = Address { host: found.host.to_string(), port: found.port.try_into().unwrap_or(0) };
+            let address = Address {
+                host: found.host.to_string(),
+                port: found.port.try_into().unwrap_or(0),
+            };
             by_coordinator.entry(address).or_default().push(found.key);
         }
     }
     Ok(by_coordinator)
 }
 
-async fn describe_groups(coordinator: &Connection, groups: Vec<Text>) -> Result<Vec<(Resource, i32)>, Error> {
-    let request = DescribeGroupsRequest { groups, include_authorized_operations: true };
+async fn describe_groups(
+    coordinator: &Connection,
+    groups: Vec<Text>,
+) -> Result<Vec<(Resource, i32)>, Error> {
+    let request = DescribeGroupsRequest {
+        groups,
+        include_authorized_operations: true,
+    };
     // From version 6 on, a group that does not exist is an error without operations (KIP-1043).
     let version = coordinator.version_in::<DescribeGroupsRequest>(&(3..=5))?;
     let mut found = Vec::new();
     for group in coordinator.request_in(&request, version).await?.groups {
         if is_allowed(group.error_code, "DescribeGroups")? {
-            found.push((Resource::Group(group.group_id.to_string()), group.authorized_operations));
+            found.push((
+                Resource::Group(group.group_id.to_string()),
+                group.authorized_operations,
+            ));
         }
     }
     Ok(found)
@@ -271,7 +357,13 @@ async fn describe_groups(coordinator: &Connection, groups: Vec<Text>) -> Result<
 fn is_allowed(error_code: i16, api: &str) -> Result<bool, Error> {
     match ErrorCode(error_code) {
         ErrorCode::NONE => Ok(true),
-        ErrorCode::GROUP_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => Ok(false),
-        code => Err(Error::Refused { subject: api.to_owned(), code, message: None }),
+        ErrorCode::GROUP_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
+            Ok(false)
+        }
+        code => Err(Error::Refused {
+            subject: api.to_owned(),
+            code,
+            message: None,
+        }),
     }
 }

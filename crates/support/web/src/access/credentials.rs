@@ -65,16 +65,21 @@ impl Credentials {
             Self::Password { user, .. } => (format!("User:{}", excerpt(user)), "Basic"),
             Self::Certificate(identity) => (identity.principal.clone(), "SSL"),
             Self::DelegationToken { id, .. } => (format!("Token:{}", excerpt(id)), "Bearer"),
-            Self::BearerToken(token) => {
-                (subject(token).map_or_else(String::new, |it| format!("Subject:{}", excerpt(&it))), "Bearer")
-            }
+            Self::BearerToken(token) => (
+                subject(token).map_or_else(String::new, |it| format!("Subject:{}", excerpt(&it))),
+                "Bearer",
+            ),
         }
     }
 
     /// Returns each way to log in to a broker, the preferred one first. A user may have a password for only one mechanism.
     pub fn sasl_logins(&self, preferred: Option<Mechanism>) -> Vec<Sasl> {
         let scram = |username: &String, password: &String, is_delegation_token| {
-            let scram = Scram { username: username.clone(), password: password.into(), is_delegation_token };
+            let scram = Scram {
+                username: username.clone(),
+                password: password.into(),
+                is_delegation_token,
+            };
             vec![Sasl::ScramSha512(scram.clone()), Sasl::ScramSha256(scram)]
         };
         let mut candidates = match self {
@@ -87,7 +92,10 @@ impl Credentials {
                 }]
             }
             Self::Password { user, password } => {
-                let plain = Sasl::Plain { username: user.clone(), password: password.into() };
+                let plain = Sasl::Plain {
+                    username: user.clone(),
+                    password: password.into(),
+                };
                 [scram(user, password, false), vec![plain]].concat()
             }
             Self::DelegationToken { id, hmac } => scram(id, hmac, true),
@@ -139,7 +147,10 @@ mod tests {
     #[test]
     fn headers_are_read_as_clients_write_them() {
         let password = |user: &str, password: &str| {
-            Some(Credentials::Password { user: user.to_owned(), password: password.to_owned() })
+            Some(Credentials::Password {
+                user: user.to_owned(),
+                password: password.to_owned(),
+            })
         };
         for (header, expected) in [
             ("Basic YTpiOmM=", password("a", "b:c")),
@@ -149,13 +160,27 @@ mod tests {
             ("Basic YTo=", None),
             ("Basic YQ==", None),
             ("Basic ???", None),
-            ("Bearer a.b.c", Some(Credentials::BearerToken("a.b.c".to_owned()))),
-            ("Bearer i:h", Some(Credentials::DelegationToken { id: "i".to_owned(), hmac: "h".to_owned() })),
+            (
+                "Bearer a.b.c",
+                Some(Credentials::BearerToken("a.b.c".to_owned())),
+            ),
+            (
+                "Bearer i:h",
+                Some(Credentials::DelegationToken {
+                    id: "i".to_owned(),
+                    hmac: "h".to_owned(),
+                }),
+            ),
             ("Bearer ", None),
             ("Negotiate abc", None),
         ] {
             assert_eq!(Credentials::parse(header), expected, "{header}");
-            assert_eq!(expected.as_ref().and_then(|it| Credentials::parse(&it.to_header())), expected);
+            assert_eq!(
+                expected
+                    .as_ref()
+                    .and_then(|it| Credentials::parse(&it.to_header())),
+                expected
+            );
         }
     }
 }

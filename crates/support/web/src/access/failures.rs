@@ -25,8 +25,11 @@ pub(super) struct Failures {
 impl Failures {
     /// Whether another attempt must be refused unchecked.
     pub(super) fn is_exhausted(&self, address: IpAddr, user: u64, now: Instant) -> bool {
-        keys(address, user)
-            .any(|(key, cost)| self.paid_at.get(&key).is_some_and(|&paid_at| paid_at + cost > now + MAX_DEBT))
+        keys(address, user).any(|(key, cost)| {
+            self.paid_at
+                .get(&key)
+                .is_some_and(|&paid_at| paid_at + cost > now + MAX_DEBT)
+        })
     }
 
     pub(super) fn record(&mut self, address: IpAddr, user: u64, now: Instant) {
@@ -49,7 +52,9 @@ fn keys(address: IpAddr, user: u64) -> impl Iterator<Item = ((IpAddr, Option<u64
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         address => address,
     };
-    [(address, Some(user)), (address, None)].into_iter().zip(COSTS)
+    [(address, Some(user)), (address, None)]
+        .into_iter()
+        .zip(COSTS)
 }
 
 #[cfg(test)]
@@ -77,6 +82,8 @@ mod tests {
         let guesser = "192.0.2.1".parse().unwrap();
         (0..10).for_each(|_| failures.record(guesser, 0, now));
         (0..20_000).for_each(|number| failures.record(IpAddr::V4(number.into()), 0, now));
-        assert!(failures.paid_at.len() <= MAX_ENTRIES + 1 && failures.is_exhausted(guesser, 0, now));
+        assert!(
+            failures.paid_at.len() <= MAX_ENTRIES + 1 && failures.is_exhausted(guesser, 0, now)
+        );
     }
 }

@@ -1,8 +1,8 @@
 //! Remembers logins and rights, so that SCRAM does not run for every request.
 
 use super::{
-    Account, Authenticator, CertificateUsers, Credentials, Denial, LoginError, Operations, Resource,
-    Sessions,
+    Account, Authenticator, CertificateUsers, Credentials, Denial, LoginError, Operations,
+    Resource, Sessions,
     failures::Failures,
     renewals::{Renewals, SharedCredentials},
 };
@@ -72,7 +72,9 @@ struct Session {
 
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Login").field(&self.shared.authenticator).finish()
+        f.debug_tuple("Login")
+            .field(&self.shared.authenticator)
+            .finish()
     }
 }
 
@@ -88,7 +90,14 @@ impl Login {
             open_paths: Vec::new(),
             browser_sessions: None,
             certificates: None,
-            shared: Arc::new(Shared { authenticator, key, sessions, failures, renewals, lanes }),
+            shared: Arc::new(Shared {
+                authenticator,
+                key,
+                sessions,
+                failures,
+                renewals,
+                lanes,
+            }),
         }
     }
 
@@ -98,10 +107,13 @@ impl Login {
         header: Option<&str>,
         certificate: Option<&Certificate>,
     ) -> Result<Option<Credentials>, Denial> {
-        match (header.and_then(Credentials::parse), self.certificates.as_ref().zip(certificate)) {
-            (None, Some((users, certificate))) => {
-                Ok(users.credentials(certificate, header).map_err(LoginError::Forbidden)?)
-            }
+        match (
+            header.and_then(Credentials::parse),
+            self.certificates.as_ref().zip(certificate),
+        ) {
+            (None, Some((users, certificate))) => Ok(users
+                .credentials(certificate, header)
+                .map_err(LoginError::Forbidden)?),
             (sent, _) => Ok(sent),
         }
     }
@@ -112,7 +124,10 @@ impl Login {
         stream_id: &str,
         credentials: &Credentials,
     ) -> SharedCredentials {
-        self.shared.renewals.lock().renew(principal, stream_id, credentials)
+        self.shared
+            .renewals
+            .lock()
+            .renew(principal, stream_id, credentials)
     }
 
     /// Checks the credentials, and returns their account and what they may do with each resource.
@@ -131,8 +146,9 @@ impl Login {
             }
             Ok((session.account.clone(), operations?))
         };
-        let late =
-            |_| Err(LoginError::Unavailable(format!("there was no response within {TIMEOUT:?}")).into());
+        let late = |_| {
+            Err(LoginError::Unavailable(format!("there was no response within {TIMEOUT:?}")).into())
+        };
         timeout(TIMEOUT, asked).await.unwrap_or_else(late)
     }
 
@@ -142,7 +158,14 @@ impl Login {
         hash: &[u8],
         Origin { address, port }: Origin,
     ) -> Result<Arc<Session>, Denial> {
-        let Shared { authenticator, key, sessions, failures, lanes, .. } = &*self.shared;
+        let Shared {
+            authenticator,
+            key,
+            sessions,
+            failures,
+            lanes,
+            ..
+        } = &*self.shared;
         let known = || sessions.lock().get(hash).cloned();
         let is_current = |session: &Arc<Session>| session.started.elapsed() < self.login_lifetime;
         if let Some(session) = known().filter(is_current) {
@@ -161,21 +184,35 @@ impl Login {
             return Err(Denial::too_many_failures());
         }
         let started = Instant::now();
-        let actor = audit::Actor { principal: &principal, address, listener: port };
-        let account = authenticator.log_in(credentials).await.inspect_err(|error| {
-            if *error == LoginError::Refused {
-                sessions.lock().remove(hash);
-                failures.lock().record(address, user, Instant::now());
-                audit::failed_login(actor, scheme, "wrong credentials");
-            }
-        })?;
+        let actor = audit::Actor {
+            principal: &principal,
+            address,
+            listener: port,
+        };
+        let account = authenticator
+            .log_in(credentials)
+            .await
+            .inspect_err(|error| {
+                if *error == LoginError::Refused {
+                    sessions.lock().remove(hash);
+                    failures.lock().record(address, user, Instant::now());
+                    audit::failed_login(actor, scheme, "wrong credentials");
+                }
+            })?;
         if earlier.is_none() {
             audit::login(
-                audit::Actor { principal: account.principal().unwrap_or(&principal), ..actor },
+                audit::Actor {
+                    principal: account.principal().unwrap_or(&principal),
+                    ..actor
+                },
                 scheme,
             );
         }
-        let session = Arc::new(Session { account, started, operations: Mutex::default() });
+        let session = Arc::new(Session {
+            account,
+            started,
+            operations: Mutex::default(),
+        });
         let mut sessions = sessions.lock();
         sessions.insert(hash.to_vec(), session.clone());
         if sessions.len() > MAX_SESSIONS {

@@ -17,7 +17,12 @@ pub struct Owner {
 
 impl Owner {
     pub(super) fn new(identity: Identity) -> Self {
-        Self { identity, is_scram_user: false, is_super_user: false, needs_no_acl: false }
+        Self {
+            identity,
+            is_scram_user: false,
+            is_super_user: false,
+            needs_no_acl: false,
+        }
     }
 
     /// Returns the principal, such as `User:alice`.
@@ -38,7 +43,12 @@ impl Owner {
         let (flags, identity) = text.split_once('.')?;
         let flags = flags.parse::<u8>().ok().filter(|flags| *flags < 8)?;
         let [is_scram_user, is_super_user, needs_no_acl] = [1, 2, 4].map(|bit| flags & bit != 0);
-        Some(Self { identity: Identity::parse(identity)?, is_scram_user, is_super_user, needs_no_acl })
+        Some(Self {
+            identity: Identity::parse(identity)?,
+            is_scram_user,
+            is_super_user,
+            needs_no_acl,
+        })
     }
 }
 
@@ -54,7 +64,10 @@ mod tests {
 
     #[test]
     fn the_stored_form_stays_readable() {
-        let owner = Owner { is_scram_user: true, ..Owner::new(Identity::new("User:a".to_owned(), &["b"])) };
+        let owner = Owner {
+            is_scram_user: true,
+            ..Owner::new(Identity::new("User:a".to_owned(), &["b"]))
+        };
         assert_eq!(owner.to_text(), "1.VXNlcjph.R3JvdXA6Yg");
         assert_eq!(Owner::parse(&owner.to_text()), Some(owner));
         for damaged in ["", "1.", "8.VXNlcjph", "User:a", "0.VXNlcjph.VXNlcjph"] {

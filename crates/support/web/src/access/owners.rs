@@ -11,7 +11,8 @@ use super::{
 };
 use protocol::{
     DescribeAclsResponse, DescribeClusterRequest, DescribeClusterResponse, DescribeConfigsRequest,
-    DescribeUserScramCredentialsRequest, ErrorCode, describe_configs::request::DescribeConfigsResource,
+    DescribeUserScramCredentialsRequest, ErrorCode,
+    describe_configs::request::DescribeConfigsResource,
 };
 use security::acl::{
     Acl, Authorizer, GROUP_PREFIX, Identity, Operation, PatternType, Permission, ResourceType,
@@ -26,8 +27,7 @@ use std::{
 use tokio::sync::{Mutex, OnceCell};
 use transport::{Address, Chain, Connection, Error, Sasl, Tls};
 
-const NO_DESCRIBE: &str =
-    "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the cluster";
+const NO_DESCRIBE: &str = "this server may not read the ACLs; allow its user `describe` and `describe-configs` on the cluster";
 /// The type of a broker in DescribeConfigs.
 const BROKER: i8 = 4;
 /// How long a failure is remembered, so that callers do not wait for one timeout after another.
@@ -64,7 +64,12 @@ impl Owners {
     /// Takes the server's own way to connect. It connects when it is first asked.
     pub fn new(bootstrap: Vec<Address>, tls: Option<Tls>, sasl: Option<Sasl>) -> Self {
         let bootstrap = Bootstrap::new(bootstrap, tls);
-        Self(Arc::new(Shared { bootstrap, sasl, brokers: OnceCell::new(), latest: Mutex::default() }))
+        Self(Arc::new(Shared {
+            bootstrap,
+            sasl,
+            brokers: OnceCell::new(),
+            latest: Mutex::default(),
+        }))
     }
 
     /// Checks that the owner has all these rights. Only the present rules deny, so a right that was just given counts.
@@ -100,7 +105,10 @@ impl Owners {
                 "`{shown}` cannot be an owner; expected `User:NAME` or `Group:NAME`"
             )));
         }
-        Ok(self.fresh_rules().await?.owner(Identity::new(format!("{kind}:{name}"), &[])))
+        Ok(self
+            .fresh_rules()
+            .await?
+            .owner(Identity::new(format!("{kind}:{name}"), &[])))
     }
 
     pub(super) fn bootstrap(&self) -> &Arc<Bootstrap> {
@@ -119,7 +127,9 @@ impl Owners {
         }
         let started = Instant::now();
         let fetched = Box::pin(self.0.fetch()).await;
-        let earlier = latest.as_ref().and_then(|fetch| fetch.result.as_deref().ok());
+        let earlier = latest
+            .as_ref()
+            .and_then(|fetch| fetch.result.as_deref().ok());
         if let Ok(Knowledge::Unreadable(reason)) = &fetched
             && !matches!(earlier, Some(AccessRules(Knowledge::Unreadable(_))))
         {
@@ -127,20 +137,33 @@ impl Owners {
         }
         let result = fetched.map(|knowledge| Arc::new(AccessRules(knowledge)));
         let result = result.map_err(|error| LoginError::Unavailable(Chain(&error).to_string()));
-        latest.insert(Fetch { started, ended: Instant::now(), result }).result.clone()
+        latest
+            .insert(Fetch {
+                started,
+                ended: Instant::now(),
+                result,
+            })
+            .result
+            .clone()
     }
 }
 
 impl Shared {
     async fn fetch(&self) -> Result<Knowledge, Error> {
-        let brokers = self.brokers.get_or_try_init(|| self.bootstrap.log_in(self.sasl.clone())).await?;
+        let brokers = self
+            .brokers
+            .get_or_try_init(|| self.bootstrap.log_in(self.sasl.clone()))
+            .await?;
         let broker = brokers.any_broker().await?;
-        let request =
-            DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
+        let request = DescribeClusterRequest {
+            include_cluster_authorized_operations: true,
+            ..Default::default()
+        };
         let cluster = broker.request(&request).await?;
         // A request without its right would be a denial in the audit log each time.
         let granted = super::Operations::from_bits(cluster.cluster_authorized_operations);
-        if cluster.error_code == ErrorCode::NONE.0 && !granted.contains(super::Operation::Describe) {
+        if cluster.error_code == ErrorCode::NONE.0 && !granted.contains(super::Operation::Describe)
+        {
             return Ok(Knowledge::Unreadable(NO_DESCRIBE.to_owned()));
         }
         let response = broker.request(&all_acls()).await?;
@@ -150,14 +173,23 @@ impl Shared {
             ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
                 return Ok(Knowledge::Unreadable(NO_DESCRIBE.to_owned()));
             }
-            code => return Err(Error::Refused { subject: "DescribeAcls".to_owned(), code, message: None }),
+            code => {
+                return Err(Error::Refused {
+                    subject: "DescribeAcls".to_owned(),
+                    code,
+                    message: None,
+                });
+            }
         }
         let settings = match granted.contains(super::Operation::DescribeConfigs) {
             true => settings(brokers, cluster).await?,
             false => BrokerSettings::default(),
         };
-        let is_foreign =
-            |class: &&String| ![".StandardAuthorizer", ".AclAuthorizer"].iter().any(|it| class.ends_with(it));
+        let is_foreign = |class: &&String| {
+            ![".StandardAuthorizer", ".AclAuthorizer"]
+                .iter()
+                .any(|it| class.ends_with(it))
+        };
         if let Some(class) = settings.authorizer_class.as_ref().filter(is_foreign) {
             return Ok(Knowledge::Unreadable(format!(
                 "the brokers use {class}, whose rules this server does not know"
@@ -165,13 +197,25 @@ impl Shared {
         }
         let (address, has_groups) = match identify(&broker).await? {
             Some((_, address)) => (address, true),
-            None => (self.bootstrap.local_address().await.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), false),
+            None => (
+                self.bootstrap
+                    .local_address()
+                    .await
+                    .unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
+                false,
+            ),
         };
-        let counts =
-            |acl: &Acl| has_groups || !(acl.principal.starts_with(GROUP_PREFIX) || acl.is_membership());
+        let counts = |acl: &Acl| {
+            has_groups || !(acl.principal.starts_with(GROUP_PREFIX) || acl.is_membership())
+        };
         let acls = acls(&response).filter(counts).collect();
         let scram_users = scram_users(&broker).await?;
-        Ok(Knowledge::Acls(Box::new(Snapshot { acls, settings, scram_users, address })))
+        Ok(Knowledge::Acls(Box::new(Snapshot {
+            acls,
+            settings,
+            scram_users,
+            address,
+        })))
     }
 }
 
@@ -196,16 +240,29 @@ async fn scram_users(broker: &Connection) -> Result<Option<HashSet<String>>, Err
     if !broker.has(protocol::ApiKey::DescribeUserScramCredentials) {
         return Ok(None);
     }
-    let response = broker.request(&DescribeUserScramCredentialsRequest { users: None }).await?;
-    let users = response.results.iter().map(|result| format!("User:{}", result.user));
+    let response = broker
+        .request(&DescribeUserScramCredentialsRequest { users: None })
+        .await?;
+    let users = response
+        .results
+        .iter()
+        .map(|result| format!("User:{}", result.user));
     Ok((response.error_code == ErrorCode::NONE.0).then(|| users.collect()))
 }
 
 /// Reads the settings of the first broker that can be reached.
-async fn settings(brokers: &Brokers, cluster: DescribeClusterResponse) -> Result<BrokerSettings, Error> {
-    let mut last = Error::Disconnected { address: "the cluster".into() };
+async fn settings(
+    brokers: &Brokers,
+    cluster: DescribeClusterResponse,
+) -> Result<BrokerSettings, Error> {
+    let mut last = Error::Disconnected {
+        address: "the cluster".into(),
+    };
     for node in cluster.brokers {
-        let address = Address { host: node.host.to_string(), port: node.port.try_into().unwrap_or(0) };
+        let address = Address {
+            host: node.host.to_string(),
+            port: node.port.try_into().unwrap_or(0),
+        };
         match brokers.connection(&address).await {
             Ok(broker) => return settings_of(&broker, node.broker_id.to_string()).await,
             Err(error) => last = error,
@@ -215,30 +272,54 @@ async fn settings(brokers: &Brokers, cluster: DescribeClusterResponse) -> Result
 }
 
 async fn settings_of(broker: &Connection, id: String) -> Result<BrokerSettings, Error> {
-    let resource =
-        DescribeConfigsResource { resource_type: BROKER, resource_name: id.into(), configuration_keys: None };
-    let response =
-        broker.request(&DescribeConfigsRequest { resources: vec![resource], ..Default::default() }).await?;
+    let resource = DescribeConfigsResource {
+        resource_type: BROKER,
+        resource_name: id.into(),
+        configuration_keys: None,
+    };
+    let response = broker
+        .request(&DescribeConfigsRequest {
+            resources: vec![resource],
+            ..Default::default()
+        })
+        .await?;
     let configs = match response.results.first() {
         Some(result) if result.error_code == ErrorCode::NONE.0 => &result.configs,
         other => {
-            let code = other.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |result| ErrorCode(result.error_code));
-            return Err(Error::Refused { subject: "DescribeConfigs".to_owned(), code, message: None });
+            let code = other.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |result| {
+                ErrorCode(result.error_code)
+            });
+            return Err(Error::Refused {
+                subject: "DescribeConfigs".to_owned(),
+                code,
+                message: None,
+            });
         }
     };
     // Apache Kafka lists a setting of its authorizer only if it is set, and then hides the value.
     let value = |key: &str| match configs.iter().find(|entry| *entry.name == *key) {
         Some(entry) if entry.is_sensitive => None,
-        entry => Some(entry.and_then(|entry| entry.value.as_deref()).unwrap_or_default().trim()),
+        entry => Some(
+            entry
+                .and_then(|entry| entry.value.as_deref())
+                .unwrap_or_default()
+                .trim(),
+        ),
     };
     // A listener can have a claim of its own, and the server does not know the name of its listener.
-    let mut claims = configs.iter().filter(|entry| entry.name.ends_with("sasl.oauthbearer.sub.claim.name"));
-    let claim = claims.next().filter(|first| claims.all(|other| other.value == first.value));
+    let mut claims = configs
+        .iter()
+        .filter(|entry| entry.name.ends_with("sasl.oauthbearer.sub.claim.name"));
+    let claim = claims
+        .next()
+        .filter(|first| claims.all(|other| other.value == first.value));
     Ok(BrokerSettings {
         authorizer: value("super.users").and_then(|users| Authorizer::new(users, false).ok()),
         allows_everyone: value("allow.everyone.if.no.acl.found")
             .map(|value| value.eq_ignore_ascii_case("true")),
-        subject_claim: claim.and_then(|entry| entry.value.as_deref()).map(str::to_owned),
+        subject_claim: claim
+            .and_then(|entry| entry.value.as_deref())
+            .map(str::to_owned),
         authorizer_class: value("authorizer.class.name").map(str::to_owned),
     })
 }

@@ -26,7 +26,9 @@ impl MappingRules {
         let mut rules = Vec::new();
         let mut rest = text.trim();
         while !rest.is_empty() {
-            let bad = |expected| format!("`ssl.principal.mapping.rules` cannot have `{rest}`: {expected}");
+            let bad = |expected| {
+                format!("`ssl.principal.mapping.rules` cannot have `{rest}`: {expected}")
+            };
             let (rule, after) = Rule::parse(rest).map_err(bad)?;
             let after = after.trim_start();
             let next = after.strip_prefix(',').or(after.is_empty().then_some(""));
@@ -39,14 +41,21 @@ impl MappingRules {
     pub(super) fn apply(&self, name: &str) -> Result<String, String> {
         let failed = |error| format!("`ssl.principal.mapping.rules` fails for `{name}`: {error}");
         for rule in &self.0 {
-            let Rule::Replace(rule) = rule else { return Ok(name.to_owned()) };
+            let Rule::Replace(rule) = rule else {
+                return Ok(name.to_owned());
+            };
             if rule.whole.matches(name).map_err(failed)? {
                 return Ok((rule.change_case)(
-                    &rule.pattern.replace_all(name, &rule.replacement).map_err(failed)?,
+                    &rule
+                        .pattern
+                        .replace_all(name, &rule.replacement)
+                        .map_err(failed)?,
                 ));
             }
         }
-        Err(format!("no rule of `ssl.principal.mapping.rules` matches `{name}`"))
+        Err(format!(
+            "no rule of `ssl.principal.mapping.rules` matches `{name}`"
+        ))
     }
 }
 
@@ -58,7 +67,10 @@ impl Rule {
         if let Some(rest) = text.strip_prefix("DEFAULT") {
             return Ok((Self::Default, rest));
         }
-        let (source, rest) = text.strip_prefix("RULE:").and_then(up_to_slash).ok_or(FORM)?;
+        let (source, rest) = text
+            .strip_prefix("RULE:")
+            .and_then(up_to_slash)
+            .ok_or(FORM)?;
         let (replacement, rest) = up_to_slash(rest).ok_or(FORM)?;
         let (change_case, rest): (ChangeCase, _) = match rest.split_at_checked(1) {
             Some(("L", rest)) => (str::to_lowercase, rest),
@@ -68,8 +80,18 @@ impl Rule {
         let whole = AnchoredPattern::new(source).map_err(|error| error.to_string())?;
         let pattern = Pattern::new(source).map_err(|error| error.to_string())?;
         let replacement = without_missing_groups(replacement, pattern.group_count());
-        pattern.check_replacement(&replacement).map_err(|error| error.to_string())?;
-        Ok((Self::Replace(Box::new(Replacement { whole, pattern, replacement, change_case })), rest))
+        pattern
+            .check_replacement(&replacement)
+            .map_err(|error| error.to_string())?;
+        Ok((
+            Self::Replace(Box::new(Replacement {
+                whole,
+                pattern,
+                replacement,
+                change_case,
+            })),
+            rest,
+        ))
     }
 }
 
@@ -118,15 +140,24 @@ mod tests {
         ] {
             assert_eq!(rules.apply(name).as_deref(), Ok(expected));
         }
-        let error = MappingRules::parse("RULE:CN=a/a/").unwrap().apply("CN=b").unwrap_err();
+        let error = MappingRules::parse("RULE:CN=a/a/")
+            .unwrap()
+            .apply("CN=b")
+            .unwrap_err();
         assert!(error.starts_with("no rule"), "{error}");
     }
 
     #[test]
     fn a_malformed_rule_is_named() {
-        for text in
-            ["default", "RULE:a", "RULE:a/b", "RULE:a/b/X", "RULE:(/b/", "DEFAULT DEFAULT", "RULE:a/$/"]
-        {
+        for text in [
+            "default",
+            "RULE:a",
+            "RULE:a/b",
+            "RULE:a/b/X",
+            "RULE:(/b/",
+            "DEFAULT DEFAULT",
+            "RULE:a/$/",
+        ] {
             let error = MappingRules::parse(text).unwrap_err();
             assert!(error.contains(&format!("cannot have `{text}`")), "{error}");
         }

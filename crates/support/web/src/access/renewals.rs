@@ -26,7 +26,9 @@ impl Renewals {
     ) -> SharedCredentials {
         self.0.retain(|_, shared| shared.strong_count() > 0);
         let slot = self.0.entry((principal, super::excerpt(id))).or_default();
-        let shared = slot.upgrade().unwrap_or_else(|| Arc::new(Mutex::new(credentials.clone())));
+        let shared = slot
+            .upgrade()
+            .unwrap_or_else(|| Arc::new(Mutex::new(credentials.clone())));
         shared.lock().clone_from(credentials);
         *slot = Arc::downgrade(&shared);
         shared
@@ -39,12 +41,15 @@ mod tests {
 
     #[test]
     fn only_the_same_user_renews_a_stream() {
-        let (mut renewals, token) =
-            (Renewals::default(), |text: &str| Credentials::BearerToken(text.to_owned()));
+        let (mut renewals, token) = (Renewals::default(), |text: &str| {
+            Credentials::BearerToken(text.to_owned())
+        });
         let stream = renewals.renew("User:a".to_owned(), "1", &token("old"));
-        for (principal, id, expected) in
-            [("User:b", "1", "old"), ("User:a", "2", "old"), ("User:a", "1", "new")]
-        {
+        for (principal, id, expected) in [
+            ("User:b", "1", "old"),
+            ("User:a", "2", "old"),
+            ("User:a", "1", "new"),
+        ] {
             renewals.renew(principal.to_owned(), id, &token("new"));
             assert_eq!(*stream.lock(), token(expected), "{principal} {id}");
         }

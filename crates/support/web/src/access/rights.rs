@@ -57,27 +57,42 @@ pub struct Right {
 impl Operation {
     /// Returns the right to do this with the cluster.
     pub fn on_cluster(self) -> Right {
-        Right { operation: self, resource: Resource::Cluster }
+        Right {
+            operation: self,
+            resource: Resource::Cluster,
+        }
     }
 
     /// Returns the right to do this with a topic.
     pub fn on_topic(self, name: impl Into<String>) -> Right {
-        Right { operation: self, resource: Resource::Topic(name.into()) }
+        Right {
+            operation: self,
+            resource: Resource::Topic(name.into()),
+        }
     }
 
     /// Returns the right to do this with at least one topic.
     pub fn on_any_topic(self) -> Right {
-        Right { operation: self, resource: Resource::AnyTopic }
+        Right {
+            operation: self,
+            resource: Resource::AnyTopic,
+        }
     }
 
     /// Returns the right to do this with a transactional id.
     pub fn on_transactional_id(self, id: impl Into<String>) -> Right {
-        Right { operation: self, resource: Resource::TransactionalId(id.into()) }
+        Right {
+            operation: self,
+            resource: Resource::TransactionalId(id.into()),
+        }
     }
 
     /// Returns the right to do this with a group.
     pub fn on_group(self, id: impl Into<String>) -> Right {
-        Right { operation: self, resource: Resource::Group(id.into()) }
+        Right {
+            operation: self,
+            resource: Resource::Group(id.into()),
+        }
     }
 }
 
@@ -104,7 +119,11 @@ impl Operations {
 
 impl FromIterator<Operation> for Operations {
     fn from_iter<I: IntoIterator<Item = Operation>>(operations: I) -> Self {
-        Self(operations.into_iter().fold(0, |bits, operation| bits | 1 << operation as i32))
+        Self(
+            operations
+                .into_iter()
+                .fold(0, |bits, operation| bits | 1 << operation as i32),
+        )
     }
 }
 
@@ -124,7 +143,9 @@ impl fmt::Display for Right {
             Resource::Cluster => write!(f, "{operation:?} on the cluster"),
             Resource::Topic(_) => write!(f, "{operation:?} on the topic `{name}`"),
             Resource::Group(_) => write!(f, "{operation:?} on the group `{name}`"),
-            Resource::TransactionalId(_) => write!(f, "{operation:?} on the transactional id `{name}`"),
+            Resource::TransactionalId(_) => {
+                write!(f, "{operation:?} on the transactional id `{name}`")
+            }
             Resource::AnyTopic => write!(f, "{operation:?} on some topic"),
         }
     }
@@ -132,5 +153,14 @@ impl fmt::Display for Right {
 
 /// Returns a name that a client has chosen as one line of bounded length.
 pub(crate) fn excerpt(name: &str) -> String {
-    name.chars().map(|character| if character.is_control() { '?' } else { character }).take(256).collect()
+    name.chars()
+        .map(|character| {
+            if character.is_control() {
+                '?'
+            } else {
+                character
+            }
+        })
+        .take(256)
+        .collect()
 }

@@ -49,12 +49,17 @@ impl UserFile {
         entry: &str,
         roles: Option<Vec<String>>,
     ) -> Result<Self, UserFileError> {
-        let error = |reason: String| UserFileError { path: jaas_file.to_owned(), reason };
+        let error = |reason: String| UserFileError {
+            path: jaas_file.to_owned(),
+            reason,
+        };
         let bytes = fs::read(jaas_file).map_err(|cause| error(cause.to_string()))?;
         let entries = Jaas::parse_file(&String::from_utf8_lossy(&bytes));
         let entries = entries.map_err(|expected| error(format!("expected {expected}")))?;
         let [module] = entries.get(entry).map_or(&[][..], Vec::as_slice) else {
-            return Err(error(format!("it must have an entry `{entry}` with exactly one login module")));
+            return Err(error(format!(
+                "it must have an entry `{entry}` with exactly one login module"
+            )));
         };
         if module.module != "PropertyFileLoginModule" {
             return Err(error(format!(
@@ -64,38 +69,63 @@ impl UserFile {
             )));
         }
         let path = module.options.get("file");
-        let path = path.ok_or_else(|| error(format!("the entry `{entry}` has no option `file`")))?;
-        let file =
-            Self { path: path.into(), is_jetty: !module.class.starts_with("org.apache.kafka."), roles };
+        let path =
+            path.ok_or_else(|| error(format!("the entry `{entry}` has no option `file`")))?;
+        let file = Self {
+            path: path.into(),
+            is_jetty: !module.class.starts_with("org.apache.kafka."),
+            roles,
+        };
         // Kafka Connect lets everybody in if the file is empty.
         if file.read()?.is_empty() {
-            return Err(UserFileError { path: file.path, reason: "it has no user".to_owned() });
+            return Err(UserFileError {
+                path: file.path,
+                reason: "it has no user".to_owned(),
+            });
         }
         Ok(file)
     }
 
     fn read(&self) -> Result<BTreeMap<String, User>, UserFileError> {
-        let error = |reason: String| UserFileError { path: self.path.clone(), reason };
+        let error = |reason: String| UserFileError {
+            path: self.path.clone(),
+            reason,
+        };
         let bytes = fs::read(&self.path).map_err(|cause| error(cause.to_string()))?;
         let lines = config::read_properties(&bytes).map_err(|cause| error(cause.to_string()))?;
         let user = |(name, line): (String, String)| {
-            let user = if self.is_jetty { User::of_jetty(&line) } else { Ok(User::new(line.as_bytes())) };
-            let user = user.map_err(|reason| error(format!("the password of `{name}` {reason}")))?;
+            let user = if self.is_jetty {
+                User::of_jetty(&line)
+            } else {
+                Ok(User::new(line.as_bytes()))
+            };
+            let user =
+                user.map_err(|reason| error(format!("the password of `{name}` {reason}")))?;
             Ok((name, user))
         };
         lines.into_iter().map(user).try_collect_map()
     }
 
     fn check(&self, name: &str, password: &str) -> Result<(), LoginError> {
-        let users = self.read().map_err(|error| LoginError::Unavailable(error.to_string()))?;
-        let nobody = User { digest: vec![0; SHA256.output_len()], is_md5: false, roles: Vec::new() };
+        let users = self
+            .read()
+            .map_err(|error| LoginError::Unavailable(error.to_string()))?;
+        let nobody = User {
+            digest: vec![0; SHA256.output_len()],
+            is_md5: false,
+            roles: Vec::new(),
+        };
         let user = users.get(name).unwrap_or(&nobody);
         if !user.has_password(password.as_bytes()) {
             return Err(LoginError::Refused);
         }
         // In ksqlDB, the name of a user is one of their roles.
         let has = |role: &String| role == name || user.roles.contains(role);
-        if self.roles.as_ref().is_some_and(|roles| !roles.iter().any(has)) {
+        if self
+            .roles
+            .as_ref()
+            .is_some_and(|roles| !roles.iter().any(has))
+        {
             return Err(LoginError::Forbidden(format!(
                 "user `{name}` has none of the roles that may use this server"
             )));
@@ -106,7 +136,11 @@ impl UserFile {
 
 impl User {
     fn new(password: &[u8]) -> Self {
-        Self { digest: digest(&SHA256, password).as_ref().to_vec(), is_md5: false, roles: Vec::new() }
+        Self {
+            digest: digest(&SHA256, password).as_ref().to_vec(),
+            is_md5: false,
+            roles: Vec::new(),
+        }
     }
 
     fn of_jetty(line: &str) -> Result<Self, &'static str> {
@@ -114,21 +148,36 @@ impl User {
         let password = parts.next().unwrap_or_default();
         let user = match password.split_once(':') {
             Some(("MD5", digits)) => {
-                let digest = u128::from_str_radix(digits, 16).ok().filter(|_| digits.len() == 32);
+                let digest = u128::from_str_radix(digits, 16)
+                    .ok()
+                    .filter(|_| digits.len() == 32);
                 let digest = digest.ok_or("must have 32 hexadecimal digits after `MD5:`")?;
-                Self { digest: digest.to_be_bytes().to_vec(), is_md5: true, roles: Vec::new() }
+                Self {
+                    digest: digest.to_be_bytes().to_vec(),
+                    is_md5: true,
+                    roles: Vec::new(),
+                }
             }
-            Some(("OBF", text)) => Self::new(&deobfuscate(text).ok_or("is not valid after `OBF:`")?),
+            Some(("OBF", text)) => {
+                Self::new(&deobfuscate(text).ok_or("is not valid after `OBF:`")?)
+            }
             Some(("CRYPT" | "MD", _)) => {
                 return Err("has a form that is not supported; use `MD5:`, `OBF:` or plain text");
             }
             _ => Self::new(password.as_bytes()),
         };
-        Ok(Self { roles: parts.map(str::to_owned).collect(), ..user })
+        Ok(Self {
+            roles: parts.map(str::to_owned).collect(),
+            ..user
+        })
     }
 
     fn has_password(&self, password: &[u8]) -> bool {
-        let sent = if self.is_md5 { Md5::digest(password).to_vec() } else { Self::new(password).digest };
+        let sent = if self.is_md5 {
+            Md5::digest(password).to_vec()
+        } else {
+            Self::new(password).digest
+        };
         sent.ct_eq(&self.digest).into()
     }
 }
@@ -141,7 +190,11 @@ fn deobfuscate(mut text: &str) -> Option<Vec<u8>> {
         let is_plain = text.starts_with('U');
         let (digits, rest) = text[usize::from(is_plain)..].split_at_checked(4)?;
         let number = u32::from_str_radix(digits, 36).ok()?;
-        let byte = if is_plain { number >> 8 } else { (number / 256 + number % 256).checked_sub(254)? / 2 };
+        let byte = if is_plain {
+            number >> 8
+        } else {
+            (number / 256 + number % 256).checked_sub(254)? / 2
+        };
         bytes.push(byte.to_le_bytes()[0]);
         text = rest;
     }
@@ -172,7 +225,8 @@ impl Account for AllRights {
 mod tests {
     use super::*;
 
-    const KAFKA: &str = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
+    const KAFKA: &str =
+        "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
     const JETTY: &str = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";
 
     fn check(class: &str, users: &str, roles: Option<&str>, login: (&str, &str)) -> String {
@@ -181,9 +235,9 @@ mod tests {
         fs::write(&jaas, format!("A {{ {class} required file={file:?}; }};")).unwrap();
         fs::write(&file, users).unwrap();
         match UserFile::from_jaas(&jaas, "A", roles.map(|role| vec![role.to_owned()])) {
-            Ok(file) => {
-                file.check(login.0, login.1).map_or_else(|error| format!("{error:?}"), |()| "in".to_owned())
-            }
+            Ok(file) => file
+                .check(login.0, login.1)
+                .map_or_else(|error| format!("{error:?}"), |()| "in".to_owned()),
             Err(error) => error.reason,
         }
     }
@@ -198,7 +252,13 @@ mod tests {
             (JETTY, "a: b, dev ,ops", Some("dev"), ("a", "b"), "in"),
             (JETTY, "a: b,ops", Some("dev"), ("a", "b"), "Forbidden"),
             (JETTY, "a: b,ops", Some("dev"), ("a", "c"), "Refused"),
-            (JETTY, "a: MD5:5F4DCC3B5AA765D61D8327DEB882CF99,ops", None, ("a", "password"), "in"),
+            (
+                JETTY,
+                "a: MD5:5F4DCC3B5AA765D61D8327DEB882CF99,ops",
+                None,
+                ("a", "password"),
+                "in",
+            ),
             (
                 JETTY,
                 "a: MD5:5f4dcc3b5aa765d61d8327deb882cf99",
@@ -206,10 +266,34 @@ mod tests {
                 ("a", "MD5:5f4dcc3b5aa765d61d8327deb882cf99"),
                 "Refused",
             ),
-            (JETTY, "a: OBF:1v2j1uum1xtv1zej1zer1xtn1uvk1v1v", None, ("a", "password"), "in"),
-            (JETTY, "a: OBF:1v2", None, ("a", "b"), "the password of `a` is not valid"),
-            (JETTY, "a: CRYPT:xyz", None, ("a", "CRYPT:xyz"), "the password of `a` has a form"),
-            ("a.LdapLoginModule", "a=b", None, ("a", "b"), "Java classes such as `LdapLoginModule`"),
+            (
+                JETTY,
+                "a: OBF:1v2j1uum1xtv1zej1zer1xtn1uvk1v1v",
+                None,
+                ("a", "password"),
+                "in",
+            ),
+            (
+                JETTY,
+                "a: OBF:1v2",
+                None,
+                ("a", "b"),
+                "the password of `a` is not valid",
+            ),
+            (
+                JETTY,
+                "a: CRYPT:xyz",
+                None,
+                ("a", "CRYPT:xyz"),
+                "the password of `a` has a form",
+            ),
+            (
+                "a.LdapLoginModule",
+                "a=b",
+                None,
+                ("a", "b"),
+                "Java classes such as `LdapLoginModule`",
+            ),
         ] {
             let result = check(class, users, roles, login);
             assert!(result.starts_with(expected), "{users}: {result}");

@@ -35,7 +35,10 @@ pub(crate) struct RemoteTopic {
 
 impl RemoteTopic {
     pub(crate) fn new(cluster: ClusterAccess) -> Self {
-        Self { cluster, leader: None }
+        Self {
+            cluster,
+            leader: None,
+        }
     }
 
     async fn produce(&mut self, batch: Bytes) -> Result<()> {
@@ -43,9 +46,15 @@ impl RemoteTopic {
             Some(leader) => leader,
             None => self.connect_to_leader().await?,
         };
-        let partition_data = vec![PartitionProduceData { index: 0, records: Some(batch.into()) }];
-        let topic_data =
-            vec![TopicProduceData { name: Text::from_static(TOPIC), partition_data, ..Default::default() }];
+        let partition_data = vec![PartitionProduceData {
+            index: 0,
+            records: Some(batch.into()),
+        }];
+        let topic_data = vec![TopicProduceData {
+            name: Text::from_static(TOPIC),
+            partition_data,
+            ..Default::default()
+        }];
         let request = ProduceRequest {
             transactional_id: None,
             acks: -1,
@@ -54,7 +63,10 @@ impl RemoteTopic {
         };
         let version = leader.version_of::<ProduceRequest>(MAX_PRODUCE_VERSION)?;
         let response = leader.request_in(&request, version).await?;
-        let result = response.responses.first().and_then(|topic| topic.partition_responses.first());
+        let result = response
+            .responses
+            .first()
+            .and_then(|topic| topic.partition_responses.first());
         check(result.ok_or("the response has no partition")?.error_code)?;
         self.leader = Some(leader);
         Ok(())
@@ -62,7 +74,12 @@ impl RemoteTopic {
 
     /// Each call asks the next bootstrap server, and reads the certificates again.
     async fn connect_to_leader(&mut self) -> Result<Connection> {
-        let bootstrap = self.cluster.bootstrap.first().ok_or("there is no bootstrap server")?.clone();
+        let bootstrap = self
+            .cluster
+            .bootstrap
+            .first()
+            .ok_or("there is no bootstrap server")?
+            .clone();
         self.cluster.bootstrap.rotate_left(1);
         let config = transport::Config {
             client_id: "mainstem-audit".to_owned(),
@@ -73,7 +90,10 @@ impl RemoteTopic {
             ..transport::Config::default()
         };
         let dialer = tokio::task::spawn_blocking(|| Dialer::new(config)).await??;
-        let topic = MetadataRequestTopic { name: Some(Text::from_static(TOPIC)), ..Default::default() };
+        let topic = MetadataRequestTopic {
+            name: Some(Text::from_static(TOPIC)),
+            ..Default::default()
+        };
         // With the defaults of a cluster, the topic would lose its entries after some days.
         let request = MetadataRequest {
             topics: Some(vec![topic]),
@@ -83,18 +103,31 @@ impl RemoteTopic {
         let metadata = dialer.open(&bootstrap).await?.request(&request).await?;
         let topic = metadata.topics.first().ok_or("the response has no topic")?;
         check(topic.error_code)?;
-        let partition = topic.partitions.iter().find(|partition| partition.partition_index == 0);
+        let partition = topic
+            .partitions
+            .iter()
+            .find(|partition| partition.partition_index == 0);
         let leader_id = partition.map(|partition| partition.leader_id);
-        let leader = metadata.brokers.iter().find(|broker| Some(broker.node_id) == leader_id);
+        let leader = metadata
+            .brokers
+            .iter()
+            .find(|broker| Some(broker.node_id) == leader_id);
         let leader = leader.ok_or("the topic has no leader")?;
-        let address = Address { host: leader.host.to_string(), port: leader.port.try_into()? };
+        let address = Address {
+            host: leader.host.to_string(),
+            port: leader.port.try_into()?,
+        };
         Ok(dialer.open(&address).await?)
     }
 }
 
 impl AuditDestination for RemoteTopic {
     fn write(&mut self, batch: Bytes) -> AuditWrite<'_> {
-        Box::pin(async move { self.produce(batch).await.map_err(|error| Chain(&*error).to_string()) })
+        Box::pin(async move {
+            self.produce(batch)
+                .await
+                .map_err(|error| Chain(&*error).to_string())
+        })
     }
 }
 

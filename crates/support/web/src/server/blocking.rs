@@ -28,9 +28,14 @@ impl BlockingSocket {
     pub fn is_closed(&self) -> bool {
         let mut ahead = self.read_ahead.lock();
         let mut limited = (&self.stream).take((MAX_READ_AHEAD_BYTES - ahead.len()) as u64);
-        let read = self.stream.set_nonblocking(true).and_then(|()| io::copy(&mut limited, &mut *ahead));
-        let has_ended =
-            read.map_or_else(|error| error.kind() != ErrorKind::WouldBlock, |_| limited.limit() > 0);
+        let read = self
+            .stream
+            .set_nonblocking(true)
+            .and_then(|()| io::copy(&mut limited, &mut *ahead));
+        let has_ended = read.map_or_else(
+            |error| error.kind() != ErrorKind::WouldBlock,
+            |_| limited.limit() > 0,
+        );
         self.stream.set_nonblocking(false).is_err() || has_ended
     }
 
@@ -44,7 +49,11 @@ impl BlockingSocket {
 impl Read for &BlockingSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut ahead = self.read_ahead.lock();
-        if ahead.is_empty() { (&self.stream).read(buffer) } else { ahead.read(buffer) }
+        if ahead.is_empty() {
+            (&self.stream).read(buffer)
+        } else {
+            ahead.read(buffer)
+        }
     }
 }
 
@@ -82,8 +91,18 @@ impl BlockingConnection {
         stream.set_write_timeout(Some(write_timeout))?;
         SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE)?;
         let peer = stream.peer_addr()?;
-        let socket = Arc::new(BlockingSocket { stream, read_ahead: Mutex::default() });
-        Ok(Self { socket, tls: None, security, port, peer, read_timeout: None })
+        let socket = Arc::new(BlockingSocket {
+            stream,
+            read_ahead: Mutex::default(),
+        });
+        Ok(Self {
+            socket,
+            tls: None,
+            security,
+            port,
+            peer,
+            read_timeout: None,
+        })
     }
 
     /// Returns the socket.
@@ -99,15 +118,23 @@ impl BlockingConnection {
     /// Waits for the first byte, and returns whether it begins a handshake that the port can take.
     pub fn begins_with_tls(&self) -> bool {
         let mut first = [0];
-        self.lacks_tls() && self.socket.stream.peek(&mut first).is_ok() && first == [super::tls::HANDSHAKE]
+        self.lacks_tls()
+            && self.socket.stream.peek(&mut first).is_ok()
+            && first == [super::tls::HANDSHAKE]
     }
 
     /// Does the TLS handshake. `protocol` is the name for ALPN.
     pub fn start_tls(&mut self, protocol: &str) -> io::Result<()> {
-        let mut config = self.security.tls.as_ref().ok_or(ErrorKind::Unsupported)?.blocking_config();
+        let mut config = self
+            .security
+            .tls
+            .as_ref()
+            .ok_or(ErrorKind::Unsupported)?
+            .blocking_config();
         config.alpn_protocols = vec![protocol.into()];
-        let tls =
-            self.tls.insert(Box::new(ServerConnection::new(Arc::new(config)).map_err(io::Error::other)?));
+        let tls = self.tls.insert(Box::new(
+            ServerConnection::new(Arc::new(config)).map_err(io::Error::other)?,
+        ));
         tls.complete_io(&mut &*self.socket).map(drop)
     }
 
@@ -156,15 +183,24 @@ impl BlockingConnection {
 
     /// Returns the user of the client's certificate, if the port takes certificates as users.
     pub fn certificate_user(&self) -> Result<Option<Credentials>, Denial> {
-        let certificate =
-            self.tls.as_ref().and_then(|tls| Certificate::parse(tls.peer_certificates()?.first()?));
-        self.security.login.as_ref().map_or(Ok(None), |login| login.credentials(None, certificate.as_ref()))
+        let certificate = self
+            .tls
+            .as_ref()
+            .and_then(|tls| Certificate::parse(tls.peer_certificates()?.first()?));
+        self.security.login.as_ref().map_or(Ok(None), |login| {
+            login.credentials(None, certificate.as_ref())
+        })
     }
 
     /// Returns the caller of one request. `call` names the request in the audit log.
     pub fn caller(&self, credentials: Option<&Credentials>, call: &str) -> Caller {
-        let Some(login) = &self.security.login else { return Caller::unrestricted() };
-        let origin = Origin { address: self.peer.ip().to_canonical(), port: self.port };
+        let Some(login) = &self.security.login else {
+            return Caller::unrestricted();
+        };
+        let origin = Origin {
+            address: self.peer.ip().to_canonical(),
+            port: self.port,
+        };
         Caller::new(login.clone(), credentials.cloned(), origin, call.to_owned())
     }
 }
@@ -175,7 +211,9 @@ impl Caller {
     pub fn report_denial(&self) -> Option<Denial> {
         self.denial().inspect(|denial| match denial.status() {
             StatusCode::FORBIDDEN => self.audit_denial(denial.cause()),
-            status if status.is_server_error() => tracing::warn!("cannot check {self}: {}", denial.cause()),
+            status if status.is_server_error() => {
+                tracing::warn!("cannot check {self}: {}", denial.cause())
+            }
             _ => {}
         })
     }

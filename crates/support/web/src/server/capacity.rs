@@ -83,7 +83,8 @@ impl Capacity {
     /// It allows 64 MiB of bodies, and as many connections as a quarter of the limit of open files, at most 4,096. The other
     /// files remain for a broker's logs and clients.
     pub fn process() -> Self {
-        static PROCESS: LazyLock<Capacity> = LazyLock::new(|| Capacity::with_limits(None, MAX_BODY_BYTES));
+        static PROCESS: LazyLock<Capacity> =
+            LazyLock::new(|| Capacity::with_limits(None, MAX_BODY_BYTES));
         PROCESS.clone()
     }
 
@@ -94,15 +95,25 @@ impl Capacity {
 
     fn with_limits(max_connections: Option<usize>, max_body_bytes: usize) -> Self {
         let (body_bytes, table, released) = Default::default();
-        Self(Arc::new(Shared { max_connections, max_body_bytes, body_bytes, table, released }))
+        Self(Arc::new(Shared {
+            max_connections,
+            max_body_bytes,
+            body_bytes,
+            table,
+            released,
+        }))
     }
 
     pub(super) fn max_connections(&self) -> usize {
         let by_open_files = || {
-            let open_files = host::process::open_file_limit().and_then(|limit| usize::try_from(limit).ok());
+            let open_files =
+                host::process::open_file_limit().and_then(|limit| usize::try_from(limit).ok());
             open_files.map_or(MAX_CONNECTIONS, |limit| MAX_CONNECTIONS.min(limit / 4))
         };
-        self.0.max_connections.unwrap_or_else(by_open_files).max(MIN_CONNECTIONS)
+        self.0
+            .max_connections
+            .unwrap_or_else(by_open_files)
+            .max(MIN_CONNECTIONS)
     }
 
     /// Waits until there is room for another connection, and makes room if it can.
@@ -136,12 +147,20 @@ impl Capacity {
             eviction: eviction.clone(),
         };
         table.connections.insert(id, entry);
-        Some(Slot { capacity: self.clone(), id, eviction })
+        Some(Slot {
+            capacity: self.clone(),
+            id,
+            eviction,
+        })
     }
 
     /// Returns an empty share of the memory budget.
     pub(super) fn reservation(&self, holder: Holder) -> Reservation {
-        Reservation { capacity: self.clone(), holder, bytes: 0 }
+        Reservation {
+            capacity: self.clone(),
+            holder,
+            bytes: 0,
+        }
     }
 }
 
@@ -149,7 +168,10 @@ impl Table {
     /// Evicts the connection that has been waiting longest. It stays the longest until it has closed, so repeated calls
     /// evict only one.
     fn evict_one(&mut self) {
-        let waiting = self.connections.values_mut().filter(|entry| entry.busy_requests == 0);
+        let waiting = self
+            .connections
+            .values_mut()
+            .filter(|entry| entry.busy_requests == 0);
         if let Some(entry) = waiting.min_by_key(|entry| entry.waiting_since)
             && entry.waiting_since.elapsed() >= EVICTION_GRACE
         {
@@ -159,7 +181,9 @@ impl Table {
     }
 
     fn entry(&mut self, slot: &Slot) -> &mut Entry {
-        self.connections.get_mut(&slot.id).expect("an entry lives as long as its slot")
+        self.connections
+            .get_mut(&slot.id)
+            .expect("an entry lives as long as its slot")
     }
 }
 
@@ -203,8 +227,10 @@ impl Slot {
     pub(super) fn idleness(&self) -> Option<Idleness> {
         let mut table = self.capacity.0.table.lock();
         let entry = table.entry(self);
-        (entry.requests == 0)
-            .then_some(Idleness { since: entry.waiting_since, has_had_request: entry.has_had_request })
+        (entry.requests == 0).then_some(Idleness {
+            since: entry.waiting_since,
+            has_had_request: entry.has_had_request,
+        })
     }
 
     /// Records that the headers of a request have arrived.
@@ -214,7 +240,10 @@ impl Slot {
         entry.requests += 1;
         entry.has_had_request = true;
         entry.waiting_since = Instant::now();
-        ActiveRequest { slot: self.clone(), is_busy: AtomicBool::new(false) }
+        ActiveRequest {
+            slot: self.clone(),
+            is_busy: AtomicBool::new(false),
+        }
     }
 }
 
@@ -234,7 +263,13 @@ pub(super) struct ActiveRequest {
 impl ActiveRequest {
     /// Records that more of the body has arrived.
     pub(super) fn record_progress(&self) {
-        self.slot.capacity.0.table.lock().entry(&self.slot).waiting_since = Instant::now();
+        self.slot
+            .capacity
+            .0
+            .table
+            .lock()
+            .entry(&self.slot)
+            .waiting_since = Instant::now();
     }
 
     /// Protects the connection from eviction until this request ends. Returns `false` if too many are busy.
@@ -246,8 +281,14 @@ impl ActiveRequest {
             _ => priority.share_of(all),
         };
         let mut table = self.slot.capacity.0.table.lock();
-        let Entry { is_evicted, busy_requests, .. } = *table.entry(&self.slot);
-        if is_evicted || (busy_requests == 0 && !table.busy_connections.try_take(holder, 1, max_busy, all)) {
+        let Entry {
+            is_evicted,
+            busy_requests,
+            ..
+        } = *table.entry(&self.slot);
+        if is_evicted
+            || (busy_requests == 0 && !table.busy_connections.try_take(holder, 1, max_busy, all))
+        {
             return false;
         }
         let entry = table.entry(&self.slot);
@@ -290,10 +331,19 @@ impl Reservation {
 
     /// Grows to `bytes`, or returns `false`. It never waits: bodies that wait for each other's memory would deadlock.
     pub(super) fn try_grow_to(&mut self, bytes: usize, priority: Priority) -> bool {
-        let Shared { body_bytes, max_body_bytes, .. } = &*self.capacity.0;
-        let (more, limit) = (bytes.saturating_sub(self.bytes), priority.share_of(*max_body_bytes));
+        let Shared {
+            body_bytes,
+            max_body_bytes,
+            ..
+        } = &*self.capacity.0;
+        let (more, limit) = (
+            bytes.saturating_sub(self.bytes),
+            priority.share_of(*max_body_bytes),
+        );
         let ceiling = max_body_bytes.saturating_add(max_body_bytes / 2);
-        let has_grown = body_bytes.lock().try_take(&self.holder, more, limit, ceiling);
+        let has_grown = body_bytes
+            .lock()
+            .try_take(&self.holder, more, limit, ceiling);
         if has_grown {
             self.bytes += more;
         }
@@ -303,6 +353,10 @@ impl Reservation {
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.capacity.0.body_bytes.lock().release(&self.holder, self.bytes);
+        self.capacity
+            .0
+            .body_bytes
+            .lock()
+            .release(&self.holder, self.bytes);
     }
 }

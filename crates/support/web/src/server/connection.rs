@@ -88,7 +88,10 @@ pub(super) async fn serve(
         };
         let Some(stream) = stream else { return };
         speak_http(&connection, stream, &slot, &upgrade, stopping).await;
-        let caller = upgrade.lock().as_mut().and_then(|(_, caller)| caller.take());
+        let caller = upgrade
+            .lock()
+            .as_mut()
+            .and_then(|(_, caller)| caller.take());
         select! {
             () = handle.closed() => {}
             () = connection.revoked(caller.unwrap_or_else(Caller::unrestricted)) => {}
@@ -111,22 +114,31 @@ async fn speak_http(
     mut stopping: watch::Receiver<()>,
 ) {
     let service = service_fn(|mut request: Request<Incoming>| {
-        let (connection, upgrade, active) =
-            (connection.enter_mount(&mut request), upgrade.clone(), Arc::new(slot.begin_request()));
+        let (connection, upgrade, active) = (
+            connection.enter_mount(&mut request),
+            upgrade.clone(),
+            Arc::new(slot.begin_request()),
+        );
         async move {
             let mut response = connection.respond(request, &active).await;
-            let (mut active, mut caller) = (Some(active), response.extensions_mut().remove::<Caller>());
+            let (mut active, mut caller) =
+                (Some(active), response.extensions_mut().remove::<Caller>());
             if response.status() == StatusCode::SWITCHING_PROTOCOLS {
                 *upgrade.lock() = active.take().map(|active| (active, caller.take()));
             }
             let is_stream = response.body().size_hint().exact().is_none();
-            let revoked = caller.filter(|_| is_stream).map(|caller| connection.revoked(caller));
+            let revoked = caller
+                .filter(|_| is_stream)
+                .map(|caller| connection.revoked(caller));
             Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, active, revoked)))
         }
     });
     let mut builder = auto::Builder::new(StreamExecutor(connection.clone()));
     builder.http1().max_buf_size(MAX_BUFFER_BYTES);
-    builder.http2().max_send_buf_size(MAX_BUFFER_BYTES).initial_connection_window_size(WINDOW_BYTES);
+    builder
+        .http2()
+        .max_send_buf_size(MAX_BUFFER_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES);
     // Browsers speak HTTP/2 only inside TLS. Without this, they open their web sockets with HTTP/1, which the routes expect.
     if connection.port.options.security.tls.is_none() {
         builder.http2().enable_connect_protocol();
@@ -161,14 +173,20 @@ impl Connection {
         let connection = self.clone();
         Box::pin(async move {
             let denial = caller.revoked().await;
-            connection.warn(Event::Revoked, &format_args!("{caller}: {}", denial.cause()));
+            connection.warn(
+                Event::Revoked,
+                &format_args!("{caller}: {}", denial.cause()),
+            );
         })
     }
 
     /// Logs why HTTP has ended. It is normal that a client leaves in the middle of a response.
     fn report(&self, result: Result<(), Box<dyn std::error::Error + Send + Sync>>) {
         let Err(error) = result else { return };
-        if error.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_parse) {
+        if error
+            .downcast_ref::<hyper::Error>()
+            .is_some_and(hyper::Error::is_parse)
+        {
             self.warn(Event::InvalidHttp, &error);
         } else {
             tracing::debug!(port = self.port.options.name, peer = %self.peer, %error, "an HTTP connection broke");
@@ -182,8 +200,11 @@ impl Connection {
             // A request that ends from now on cannot lead to an earlier deadline than this.
             let mut next_check = time::Instant::now() + options.idle_timeout;
             if let Some(idleness) = slot.idleness() {
-                let timeout =
-                    if idleness.has_had_request { options.idle_timeout } else { options.header_timeout };
+                let timeout = if idleness.has_had_request {
+                    options.idle_timeout
+                } else {
+                    options.header_timeout
+                };
                 if idleness.since.elapsed() >= timeout {
                     return idleness;
                 }
@@ -193,11 +214,19 @@ impl Connection {
         }
     }
 
-    async fn respond(self: &Arc<Self>, request: Request<Incoming>, active: &Arc<ActiveRequest>) -> Response {
+    async fn respond(
+        self: &Arc<Self>,
+        request: Request<Incoming>,
+        active: &Arc<ActiveRequest>,
+    ) -> Response {
         let request = request.map(Body::new);
         let framing = Framing::of(&request);
         let refuse = |refusal| self.refuse(refusal, framing);
-        let cors = match self.port.guard.check(request.method(), request.uri(), request.headers()) {
+        let cors = match self
+            .port
+            .guard
+            .check(request.method(), request.uri(), request.headers())
+        {
             Ok(cors) => cors,
             Err(refusal) => return refuse(refusal),
         };
@@ -219,7 +248,10 @@ impl Connection {
     ) -> Result<Response, Refusal> {
         if self.port.options.security.login.is_some() {
             // The gate admits the request when it knows the caller.
-            request.extensions_mut().insert(Arrival { connection: self.clone(), active: active.clone() });
+            request.extensions_mut().insert(Arrival {
+                connection: self.clone(),
+                active: active.clone(),
+            });
         } else {
             request = self.admit(request, active, &Holder::Anybody).await?;
         }
@@ -243,13 +275,17 @@ impl Connection {
     /// The streams of a connection share one window, so together they never need more than that.
     fn reserve_buffer(&self, bytes: usize) -> Option<Arc<Mutex<Reservation>>> {
         let mut buffered = self.buffered.lock();
-        let new = || Arc::new(Mutex::new(self.port.options.capacity.reservation(Holder::Anybody)));
+        let new = || {
+            Arc::new(Mutex::new(
+                self.port.options.capacity.reservation(Holder::Anybody),
+            ))
+        };
         let shared = buffered.upgrade().unwrap_or_else(new);
         *buffered = Arc::downgrade(&shared);
         let mut reservation = shared.lock();
         let total = (reservation.bytes() + bytes).min(WINDOW_BYTES as usize);
-        let has_room =
-            total == reservation.bytes() || reservation.try_grow_to(total, request_body::priority(bytes));
+        let has_room = total == reservation.bytes()
+            || reservation.try_grow_to(total, request_body::priority(bytes));
         drop(reservation);
         has_room.then_some(shared)
     }
@@ -268,31 +304,57 @@ impl Connection {
         if options.streaming_paths.contains(&parts.uri.path()) {
             parts.extensions.insert((self.clone(), holder.clone()));
         } else if !body.is_end_stream() {
-            body = request_body::read(body, parts.uri.path(), options, active, holder).await?.into();
+            body = request_body::read(body, parts.uri.path(), options, active, holder)
+                .await?
+                .into();
         }
-        if !active.try_become_busy(holder, if is_probe { Priority::High } else { Priority::Normal }) {
+        if !active.try_become_busy(
+            holder,
+            if is_probe {
+                Priority::High
+            } else {
+                Priority::Normal
+            },
+        ) {
             let limit = options.capacity.max_connections();
-            let message =
-                format!("the server is near its limit of {limit} HTTP connections; try again later");
-            return Err(Refusal { status: StatusCode::SERVICE_UNAVAILABLE, message });
+            let message = format!(
+                "the server is near its limit of {limit} HTTP connections; try again later"
+            );
+            return Err(Refusal {
+                status: StatusCode::SERVICE_UNAVAILABLE,
+                message,
+            });
         }
         Ok(Request::from_parts(parts, body))
     }
 
-    pub(super) fn refuse(&self, Refusal { status, message }: Refusal, framing: Framing) -> Response {
+    pub(super) fn refuse(
+        &self,
+        Refusal { status, message }: Refusal,
+        framing: Framing,
+    ) -> Response {
         self.warn(Event::Refused(status), &message);
         let mut response = (self.port.error_format)(status, &message);
         if status == StatusCode::SERVICE_UNAVAILABLE {
-            response.headers_mut().entry(header::RETRY_AFTER).or_insert(HeaderValue::from_static("1"));
+            response
+                .headers_mut()
+                .entry(header::RETRY_AFTER)
+                .or_insert(HeaderValue::from_static("1"));
         }
         self.without_reading_body(response, framing)
     }
 
     /// Prepares a response that is sent while the client may still be sending the body.
-    pub(super) fn without_reading_body(&self, mut response: Response, framing: Framing) -> Response {
+    pub(super) fn without_reading_body(
+        &self,
+        mut response: Response,
+        framing: Framing,
+    ) -> Response {
         if framing.has_body && framing.version < Version::HTTP_2 {
             self.has_unread_body.store(true, Relaxed);
-            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            response
+                .headers_mut()
+                .insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         response
     }

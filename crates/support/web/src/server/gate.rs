@@ -45,30 +45,62 @@ impl Drop for PendingChange<'_> {
 
 /// Runs after routing, and before the part's own layers.
 pub(super) async fn check(mut request: Request, next: Next) -> Response {
-    let Arrival { connection, active } =
-        request.extensions_mut().remove().expect("the connection has added itself");
+    let Arrival { connection, active } = request
+        .extensions_mut()
+        .remove()
+        .expect("the connection has added itself");
     let port = &connection.port;
-    let login = port.options.security.login.as_ref().expect("only a port with a login has a gate");
+    let login = port
+        .options
+        .security
+        .login
+        .as_ref()
+        .expect("only a port with a login has a gate");
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-    let hops = request.headers().get_all(FORWARDED_FOR).into_iter().map(HeaderValue::as_bytes);
-    let address = port.options.security.trusted_proxies.client(connection.peer.ip(), hops);
+    let hops = request
+        .headers()
+        .get_all(FORWARDED_FOR)
+        .into_iter()
+        .map(HeaderValue::as_bytes);
+    let address = port
+        .options
+        .security
+        .trusted_proxies
+        .client(connection.peer.ip(), hops);
     let framing = Framing::of(&request);
-    if login.open_paths.iter().any(|pattern| matches_wildcards(pattern, &path)) {
+    if login
+        .open_paths
+        .iter()
+        .any(|pattern| matches_wildcards(pattern, &path))
+    {
         return match connection.admit(request, &active, &Holder::Anybody).await {
             Ok(request) => next.run(request).await,
             Err(refusal) => connection.refuse(refusal, framing),
         };
     }
-    let header = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-    let origin = Origin { address, port: port.options.name };
-    let full_path = request.extensions().get().map_or(path.as_str(), |FullUri(uri)| uri.path());
-    let call = format!("{method} {full_path}");
-    let (credentials, unusable_certificate) = match login.credentials(header, connection.certificate.get()) {
-        Ok(credentials) => (credentials, None),
-        Err(denial) => (None, Some(denial)),
+    let header = request
+        .headers()
+        .get(header::AUTHORIZATION)
+        .and_then(|value| value.to_str().ok());
+    let origin = Origin {
+        address,
+        port: port.options.name,
     };
+    let full_path = request
+        .extensions()
+        .get()
+        .map_or(path.as_str(), |FullUri(uri)| uri.path());
+    let call = format!("{method} {full_path}");
+    let (credentials, unusable_certificate) =
+        match login.credentials(header, connection.certificate.get()) {
+            Ok(credentials) => (credentials, None),
+            Err(denial) => (None, Some(denial)),
+        };
     let mut caller = Caller::new(login.clone(), credentials, origin, call.clone());
-    let pattern = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+    let pattern = request
+        .extensions()
+        .get::<MatchedPath>()
+        .map(MatchedPath::as_str);
     let rights = needed(&port.routes, &method, pattern, &path);
     let sessions = login.browser_sessions.as_ref();
     // A browser would answer a challenge with its own dialog, and then send that password until it is closed.
@@ -87,7 +119,9 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
     if let Some(session) = sessions.and_then(|sessions| sessions.find(request.headers())) {
         match Caller::of_session(login.clone(), session, origin, call).await {
             Ok(known) => caller = known,
-            Err(denial) => return connection.without_reading_body(refuse(&caller, &denial), framing),
+            Err(denial) => {
+                return connection.without_reading_body(refuse(&caller, &denial), framing);
+            }
         }
     }
     if let Some(rights) = &rights {
@@ -100,7 +134,11 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
             return connection.without_reading_body(refuse(&caller, &denial), framing);
         }
     }
-    if let Some(id) = request.headers().get(STREAM_ID_HEADER).and_then(|id| id.to_str().ok()) {
+    if let Some(id) = request
+        .headers()
+        .get(STREAM_ID_HEADER)
+        .and_then(|id| id.to_str().ok())
+    {
         caller.join_stream(id);
     }
     // A handler that passes the request on to another server copies this header.
@@ -110,7 +148,12 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
     }
     request.extensions_mut().insert(caller.clone());
     let holder = match rights {
-        Some(_) => Holder::User(caller.principal().unwrap_or_else(|| caller.to_string()).into()),
+        Some(_) => Holder::User(
+            caller
+                .principal()
+                .unwrap_or_else(|| caller.to_string())
+                .into(),
+        ),
         None => Holder::Stranger(address),
     };
     let request = match connection.admit(request, &active, &holder).await {
@@ -124,7 +167,10 @@ pub(super) async fn check(mut request: Request, next: Next) -> Response {
         pending.0.take_if(|_| !response.status().is_server_error());
         response
     };
-    if let Some(denial) = caller.denial().filter(|_| response.status().as_u16() >= 400) {
+    if let Some(denial) = caller
+        .denial()
+        .filter(|_| response.status().as_u16() >= 400)
+    {
         return refuse(&caller, &denial);
     }
     if rights.is_some() {
@@ -151,14 +197,18 @@ fn refuse(
         // A wrong password is in the audit log already. Many clients send credentials only after they were asked for them.
         StatusCode::UNAUTHORIZED => {}
         StatusCode::FORBIDDEN => caller.audit_denial(denial.cause()),
-        _ => connection.warn(Event::Refused(status), &format_args!("{call} of {caller}: {}", denial.cause())),
+        _ => connection.warn(
+            Event::Refused(status),
+            &format_args!("{call} of {caller}: {}", denial.cause()),
+        ),
     }
     let mut response = (connection.port.error_format)(status, &denial.to_string());
     let headers = response.headers_mut();
     match status {
-        StatusCode::UNAUTHORIZED => {
-            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(CHALLENGE))
-        }
+        StatusCode::UNAUTHORIZED => headers.insert(
+            header::WWW_AUTHENTICATE,
+            HeaderValue::from_static(CHALLENGE),
+        ),
         StatusCode::FORBIDDEN => None,
         _ => headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1")),
     };
@@ -166,13 +216,31 @@ fn refuse(
 }
 
 /// Returns the rights that a request needs, or `None` if it needs not even a login. `pattern` is the path of its route.
-fn needed(routes: &[Route], method: &Method, pattern: Option<&str>, path: &str) -> Option<Vec<Right>> {
+fn needed(
+    routes: &[Route],
+    method: &Method,
+    pattern: Option<&str>,
+    path: &str,
+) -> Option<Vec<Right>> {
     // A stranger does not learn which paths exist.
-    let Some(pattern) = pattern else { return Some(Vec::new()) };
-    let method = if method == Method::HEAD { &Method::GET } else { method };
-    let find = |pattern: &str| routes.iter().find(|route| route.method == method && route.path == pattern);
+    let Some(pattern) = pattern else {
+        return Some(Vec::new());
+    };
+    let method = if method == Method::HEAD {
+        &Method::GET
+    } else {
+        method
+    };
+    let find = |pattern: &str| {
+        routes
+            .iter()
+            .find(|route| route.method == method && route.path == pattern)
+    };
     let route = find(pattern).or_else(|| find(pattern.strip_suffix('/')?));
-    let name = pattern.split('/').zip(path.split('/')).find(|(part, _)| part.starts_with('{'));
+    let name = pattern
+        .split('/')
+        .zip(path.split('/'))
+        .find(|(part, _)| part.starts_with('{'));
     match (route.map(|route| route.need), name) {
         (Some(Need::Nothing), _) => None,
         (Some(Need::Login), _) => Some(Vec::new()),
@@ -184,10 +252,15 @@ fn needed(routes: &[Route], method: &Method, pattern: Option<&str>, path: &str) 
 
 /// Whether a path or a name fits a pattern in which `*` stands for any text.
 pub fn matches_wildcards(pattern: &str, path: &str) -> bool {
-    let Some((head, last)) = pattern.rsplit_once('*') else { return pattern == path };
+    let Some((head, last)) = pattern.rsplit_once('*') else {
+        return pattern == path;
+    };
     let mut parts = head.split('*');
-    let rest = path.strip_prefix(parts.next().unwrap_or_default()).and_then(|rest| rest.strip_suffix(last));
-    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1))).is_some()
+    let rest = path
+        .strip_prefix(parts.next().unwrap_or_default())
+        .and_then(|rest| rest.strip_suffix(last));
+    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
+        .is_some()
 }
 
 #[cfg(test)]
@@ -204,7 +277,11 @@ mod tests {
             ("/a*b*c", "/a-c", false),
             ("/ab*b", "/ab", false),
         ] {
-            assert_eq!(matches_wildcards(pattern, path), expected, "{pattern} {path}");
+            assert_eq!(
+                matches_wildcards(pattern, path),
+                expected,
+                "{pattern} {path}"
+            );
         }
     }
 }

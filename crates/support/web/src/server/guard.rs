@@ -46,13 +46,24 @@ pub(super) struct Cors<'a> {
 
 impl Guard {
     pub(super) fn new(options: &ServerOptions, address: IpAddr) -> Self {
-        let names = LOCAL_NAMES.iter().map(|&name| name.to_owned()).chain([machine_name()]);
-        let names = names.chain(options.allowed_hosts.iter().cloned()).map(|name| name.to_ascii_lowercase());
-        let origins =
-            options.allowed_origins.iter().map(|origin| origin.trim()).filter(|origin| !origin.is_empty());
+        let names = LOCAL_NAMES
+            .iter()
+            .map(|&name| name.to_owned())
+            .chain([machine_name()]);
+        let names = names
+            .chain(options.allowed_hosts.iter().cloned())
+            .map(|name| name.to_ascii_lowercase());
+        let origins = options
+            .allowed_origins
+            .iter()
+            .map(|origin| origin.trim())
+            .filter(|origin| !origin.is_empty());
         let methods = Some(options.allowed_methods.trim()).filter(|methods| !methods.is_empty());
         Self {
-            host_names: address.to_canonical().is_loopback().then(|| names.collect()),
+            host_names: address
+                .to_canonical()
+                .is_loopback()
+                .then(|| names.collect()),
             origins: origins.map(str::to_owned).collect(),
             methods: methods.unwrap_or(DEFAULT_METHODS).to_owned(),
             headers: if options.security.login.is_some() {
@@ -70,22 +81,40 @@ impl Guard {
         uri: &Uri,
         headers: &HeaderMap,
     ) -> Result<Option<Cors<'_>>, Refusal> {
-        let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+        let text = |name: &str| {
+            headers
+                .get(name)
+                .map(|value| value.to_str().unwrap_or_default())
+        };
         // HTTP/2 has the host in the URI.
         let host = text("host").or_else(|| uri.authority().map(|authority| authority.as_str()));
         if host.is_some_and(|host| !self.allows_host(host)) {
-            let message = "this server listens on loopback only, so its name is localhost".to_owned();
-            return Err(Refusal { status: StatusCode::MISDIRECTED_REQUEST, message });
+            let message =
+                "this server listens on loopback only, so its name is localhost".to_owned();
+            return Err(Refusal {
+                status: StatusCode::MISDIRECTED_REQUEST,
+                message,
+            });
         }
         if let Some(origin) = headers.get(header::ORIGIN)
-            && self.origins.iter().any(|allowed| allowed == "*" || origin == allowed)
+            && self
+                .origins
+                .iter()
+                .any(|allowed| allowed == "*" || origin == allowed)
         {
-            return Ok(Some(Cors { origin: origin.clone(), methods: &self.methods, headers: self.headers }));
+            return Ok(Some(Cors {
+                origin: origin.clone(),
+                methods: &self.methods,
+                headers: self.headers,
+            }));
         }
         // A reverse proxy may replace `Host`. A page of another site can set neither of the other two headers.
         let forwarded_host = text("x-forwarded-host").and_then(|hosts| hosts.split(',').next());
         let is_own = |origin: &str| {
-            [host, forwarded_host].into_iter().flatten().any(|host| is_origin_of(origin, host))
+            [host, forwarded_host]
+                .into_iter()
+                .flatten()
+                .any(|host| is_origin_of(origin, host))
         };
         let is_foreign = match text("sec-fetch-site") {
             Some("same-origin") => false,
@@ -95,27 +124,39 @@ impl Guard {
         };
         if is_foreign {
             let message = "this server takes no requests from pages of other sites".to_owned();
-            return Err(Refusal { status: StatusCode::FORBIDDEN, message });
+            return Err(Refusal {
+                status: StatusCode::FORBIDDEN,
+                message,
+            });
         }
         Ok(None)
     }
 
     fn allows_host(&self, host: &str) -> bool {
-        let Some(names) = &self.host_names else { return true };
-        let name = without_brackets(split_port(host).0).trim_end_matches('.').to_ascii_lowercase();
+        let Some(names) = &self.host_names else {
+            return true;
+        };
+        let name = without_brackets(split_port(host).0)
+            .trim_end_matches('.')
+            .to_ascii_lowercase();
         name.parse::<IpAddr>().is_ok() || name.ends_with(".localhost") || names.contains(&name)
     }
 }
 
 fn is_origin_of(origin: &str, host: &str) -> bool {
-    origin.split_once("://").is_some_and(|(_, authority)| authority.eq_ignore_ascii_case(host.trim()))
+    origin
+        .split_once("://")
+        .is_some_and(|(_, authority)| authority.eq_ignore_ascii_case(host.trim()))
 }
 
 impl Cors<'_> {
     pub(super) fn add_to(self, headers: &mut HeaderMap) {
         headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, self.origin);
         headers.append(header::VARY, HeaderValue::from_static("Origin"));
-        headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(self.headers));
+        headers.insert(
+            header::ACCESS_CONTROL_ALLOW_HEADERS,
+            HeaderValue::from_static(self.headers),
+        );
         // Without this header a browser allows only the default methods.
         if let Ok(methods) = HeaderValue::from_str(self.methods) {
             headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, methods);
@@ -132,8 +173,10 @@ mod tests {
         let mut options = ServerOptions::new("test");
         options.allowed_hosts = vec!["Advertised.example".to_owned()];
         options.allowed_origins = vec![String::new(), " http://friend.example".to_owned()];
-        let headers =
-            headers.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
+        let headers = headers
+            .iter()
+            .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()))
+            .collect();
         let guard = Guard::new(&options, address.parse().unwrap());
         let result = guard.check(&method.parse().unwrap(), &Uri::default(), &headers);
         result.map_or_else(|refusal| refusal.status.as_u16(), |_| 200)
@@ -150,18 +193,30 @@ mod tests {
             "a.localhost",
             "192.0.2.1",
         ];
-        for name in
-            own.into_iter().chain(["advertised.example:1", "host.docker.internal:9644", &machine_name()])
-        {
+        for name in own.into_iter().chain([
+            "advertised.example:1",
+            "host.docker.internal:9644",
+            &machine_name(),
+        ]) {
             assert_eq!(status("127.0.0.1", "GET", &[("host", name)]), 200, "{name}");
         }
-        for name in ["example.com", "localhost.example.com:8083", "", "127.0.0.1.example.com", "évil"] {
+        for name in [
+            "example.com",
+            "localhost.example.com:8083",
+            "",
+            "127.0.0.1.example.com",
+            "évil",
+        ] {
             for loopback in ["127.0.0.1", "::1", "::ffff:127.0.0.1"] {
                 assert_eq!(status(loopback, "GET", &[("host", name)]), 421, "{name}");
             }
             assert_eq!(status("0.0.0.0", "GET", &[("host", name)]), 200, "{name}");
         }
-        assert_eq!(status("127.0.0.1", "GET", &[]), 200, "HTTP/1.0 needs no host");
+        assert_eq!(
+            status("127.0.0.1", "GET", &[]),
+            200,
+            "HTTP/1.0 needs no host"
+        );
     }
 
     #[test]
@@ -175,16 +230,46 @@ mod tests {
             ("POST", &[(origin, "")], 403),
             ("GET", &[(origin, "http://other.example")], 403),
             ("POST", &[(site, "cross-site")], 403),
-            ("POST", &[(site, "same-site"), (origin, "https://server:1")], 403),
+            (
+                "POST",
+                &[(site, "same-site"), (origin, "https://server:1")],
+                403,
+            ),
             ("POST", &[(site, "none")], 200),
             ("GET", &[(site, "cross-site")], 200),
-            ("POST", &[(site, "cross-site"), (origin, "http://friend.example")], 200),
-            ("POST", &[(site, "same-origin"), (origin, "https://proxy.example")], 200),
-            ("POST", &[("x-forwarded-host", "proxy.example, inner"), (origin, "http://proxy.example")], 200),
-            ("POST", &[("x-forwarded-host", "proxy.example"), (origin, "http://other.example")], 403),
+            (
+                "POST",
+                &[(site, "cross-site"), (origin, "http://friend.example")],
+                200,
+            ),
+            (
+                "POST",
+                &[(site, "same-origin"), (origin, "https://proxy.example")],
+                200,
+            ),
+            (
+                "POST",
+                &[
+                    ("x-forwarded-host", "proxy.example, inner"),
+                    (origin, "http://proxy.example"),
+                ],
+                200,
+            ),
+            (
+                "POST",
+                &[
+                    ("x-forwarded-host", "proxy.example"),
+                    (origin, "http://other.example"),
+                ],
+                403,
+            ),
         ] {
             let headers = [&[("host", "server:1")], headers].concat();
-            assert_eq!(status("0.0.0.0", method, &headers), expected, "{method} {headers:?}");
+            assert_eq!(
+                status("0.0.0.0", method, &headers),
+                expected,
+                "{method} {headers:?}"
+            );
         }
     }
 }

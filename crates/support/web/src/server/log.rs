@@ -34,7 +34,9 @@ impl fmt::Display for Event {
             Self::InvalidHttp => "closed a connection that sent invalid HTTP",
             Self::FailedHandshake => "closed an HTTP connection whose TLS handshake failed",
             Self::Revoked => "ended an HTTP response whose caller has lost access",
-            Self::Refused(status) => return write!(f, "refused an HTTP request with {}", status.as_u16()),
+            Self::Refused(status) => {
+                return write!(f, "refused an HTTP request with {}", status.as_u16());
+            }
         })
     }
 }
@@ -47,7 +49,10 @@ pub(super) struct Log {
 
 impl Log {
     pub(super) fn new(port: &'static str) -> Self {
-        Self { port, recent: Mutex::default() }
+        Self {
+            port,
+            recent: Mutex::default(),
+        }
     }
 
     /// Logs a warning. Repetitions are logged at the debug level, and the next warning counts them.
@@ -68,7 +73,11 @@ impl Log {
             *suppressed += 1;
             return None;
         }
-        Some(recent.insert(event, (now, 0)).map_or(0, |(_, suppressed)| suppressed))
+        Some(
+            recent
+                .insert(event, (now, 0))
+                .map_or(0, |(_, suppressed)| suppressed),
+        )
     }
 }
 
@@ -84,6 +93,10 @@ mod tests {
             [0, 1, 9, 10, 30].map(|at| count(Event::Evicted, at)),
             [Some(0), None, None, Some(2), Some(0)]
         );
-        assert_eq!(count(Event::HeaderTimeout, 30), Some(0), "one type of event does not hide another");
+        assert_eq!(
+            count(Event::HeaderTimeout, 30),
+            Some(0),
+            "one type of event does not hide another"
+        );
     }
 }

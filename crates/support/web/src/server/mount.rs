@@ -21,7 +21,11 @@ impl Routes {
     /// Gives all requests below `prefix`, such as `/clusters/a`, to `routes`. The login of `security` judges them instead of
     /// the port's. TLS, limits and the audit topic stay those of the port. Mounts do not nest.
     pub fn mount(mut self, prefix: String, security: Security, routes: Self) -> Self {
-        self.mounts.push(Mount { prefix, security, routes });
+        self.mounts.push(Mount {
+            prefix,
+            security,
+            routes,
+        });
         self
     }
 }
@@ -29,9 +33,12 @@ impl Routes {
 impl Connection {
     /// Returns the connection as the request's mount sees it, and removes the prefix from the request.
     pub(super) fn enter_mount<B>(self: &Arc<Self>, request: &mut Request<B>) -> Arc<Self> {
-        let below =
-            |(prefix, port): &(String, Arc<Port>)| Some((strip(request.uri(), prefix)?, port.clone()));
-        let Some((uri, port)) = self.port.mounts.iter().find_map(below) else { return self.clone() };
+        let below = |(prefix, port): &(String, Arc<Port>)| {
+            Some((strip(request.uri(), prefix)?, port.clone()))
+        };
+        let Some((uri, port)) = self.port.mounts.iter().find_map(below) else {
+            return self.clone();
+        };
         let full = FullUri(std::mem::replace(request.uri_mut(), uri));
         request.extensions_mut().insert(full);
         Arc::new(Self {
@@ -45,7 +52,11 @@ impl Connection {
 }
 
 fn strip(uri: &Uri, prefix: &str) -> Option<Uri> {
-    let rest = uri.path_and_query()?.as_str().strip_prefix(prefix).filter(|rest| rest.starts_with('/'))?;
+    let rest = uri
+        .path_and_query()?
+        .as_str()
+        .strip_prefix(prefix)
+        .filter(|rest| rest.starts_with('/'))?;
     let mut parts = uri.clone().into_parts();
     parts.path_and_query = Some(rest.parse().ok()?);
     Uri::from_parts(parts).ok()
@@ -57,10 +68,16 @@ mod tests {
 
     #[test]
     fn a_prefix_is_whole_segments() {
-        for (uri, expected) in
-            [("/a/b?c", Some("/b?c")), ("http://h/a/", Some("http://h/")), ("/ab/c", None), ("/a", None)]
-        {
-            assert_eq!(strip(&Uri::from_static(uri), "/a"), expected.map(Uri::from_static));
+        for (uri, expected) in [
+            ("/a/b?c", Some("/b?c")),
+            ("http://h/a/", Some("http://h/")),
+            ("/ab/c", None),
+            ("/a", None),
+        ] {
+            assert_eq!(
+                strip(&Uri::from_static(uri), "/a"),
+                expected.map(Uri::from_static)
+            );
         }
     }
 }

@@ -67,7 +67,13 @@ impl ServerOptions {
 
     /// Caps the timeouts, so that they can be added to an `Instant`.
     pub(super) fn with_finite_timeouts(mut self) -> Self {
-        let Self { header_timeout, body_timeout, idle_timeout, write_timeout, .. } = &mut self;
+        let Self {
+            header_timeout,
+            body_timeout,
+            idle_timeout,
+            write_timeout,
+            ..
+        } = &mut self;
         for timeout in [header_timeout, body_timeout, idle_timeout, write_timeout] {
             *timeout = transport::FOREVER.min(*timeout);
         }

@@ -15,7 +15,11 @@ pub(crate) struct TrustedProxies(Vec<Hosts>);
 impl TrustedProxies {
     /// Parses addresses and networks such as `10.0.0.0/8`. The error is the item that is neither.
     pub(crate) fn parse(items: &[String]) -> Result<Self, &str> {
-        items.iter().map(|item| network(item).ok_or(item.as_str())).collect::<Result<_, _>>().map(Self)
+        items
+            .iter()
+            .map(|item| network(item).ok_or(item.as_str()))
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 
     /// Returns the first address that is not trusted. `headers` are the values of [`FORWARDED_FOR`], in their order.
@@ -24,7 +28,9 @@ impl TrustedProxies {
         peer: IpAddr,
         headers: impl DoubleEndedIterator<Item = &'a [u8]>,
     ) -> IpAddr {
-        let mut hops = headers.flat_map(|value| value.split(|&byte| byte == b',')).rev();
+        let mut hops = headers
+            .flat_map(|value| value.split(|&byte| byte == b','))
+            .rev();
         let mut client = peer;
         while self.contains(client)
             && let Some(address) = hops.next().and_then(hop)
@@ -68,7 +74,8 @@ mod tests {
             ("::1", "192.0.2.7, unknown, 10.2.2.2", "10.2.2.2"),
             ("::1", "[2001:db8::1]:80", "2001:db8::1"),
         ] {
-            let client = proxies.client(peer.parse().unwrap(), headers.split('|').map(str::as_bytes));
+            let client =
+                proxies.client(peer.parse().unwrap(), headers.split('|').map(str::as_bytes));
             assert_eq!(client.to_string(), expected, "{peer} {headers}");
         }
         assert_eq!(["proxy", "10.0.0.0/33", "*"].map(network), [None; 3]);

@@ -66,7 +66,10 @@ impl BodyError {
 
 impl From<BodyError> for Refusal {
     fn from(error: BodyError) -> Self {
-        Self { status: error.status(), message: error.to_string() }
+        Self {
+            status: error.status(),
+            message: error.to_string(),
+        }
     }
 }
 
@@ -78,7 +81,9 @@ pub(super) async fn read(
     request: &ActiveRequest,
     holder: &Holder,
 ) -> Result<Bytes, BodyError> {
-    let upload = options.uploads.filter(|(prefix, _)| path.starts_with(prefix));
+    let upload = options
+        .uploads
+        .filter(|(prefix, _)| path.starts_with(prefix));
     let limit = upload.map_or(options.max_body_bytes, |(_, bytes)| bytes);
     let too_large = || BodyError::TooLarge(limit);
     let max_bytes = match body.size_hint().exact() {
@@ -99,11 +104,19 @@ pub(super) async fn read(
 }
 
 pub(super) fn priority(length: usize) -> Priority {
-    if length <= SMALL_BYTES { Priority::High } else { Priority::Normal }
+    if length <= SMALL_BYTES {
+        Priority::High
+    } else {
+        Priority::Normal
+    }
 }
 
 async fn next_chunk(body: &mut Body) -> Result<Option<Bytes>, BodyError> {
-    let frame = body.frame().await.transpose().map_err(|error| BodyError::Incomplete(error.to_string()))?;
+    let frame = body
+        .frame()
+        .await
+        .transpose()
+        .map_err(|error| BodyError::Incomplete(error.to_string()))?;
     Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
 }
 
@@ -118,7 +131,12 @@ struct Buffer {
 impl Buffer {
     fn new(options: &ServerOptions, holder: &Holder) -> Self {
         let reservation = options.capacity.reservation(holder.clone());
-        Self { bytes: Vec::new(), reservation, timeout: options.body_timeout, step_started: Instant::now() }
+        Self {
+            bytes: Vec::new(),
+            reservation,
+            timeout: options.body_timeout,
+            step_started: Instant::now(),
+        }
     }
 
     async fn within_timeout<T>(
@@ -131,7 +149,12 @@ impl Buffer {
     }
 
     /// Appends a chunk. The allocation grows by half each time, but not beyond `max_bytes`.
-    fn append(&mut self, chunk: &[u8], max_bytes: usize, priority: Priority) -> Result<(), BodyError> {
+    fn append(
+        &mut self,
+        chunk: &[u8],
+        max_bytes: usize,
+        priority: Priority,
+    ) -> Result<(), BodyError> {
         let (old_length, length) = (self.bytes.len(), self.bytes.len() + chunk.len());
         if length > self.bytes.capacity() {
             let capacity = (old_length + old_length / 2).min(max_bytes).max(length);
@@ -178,12 +201,21 @@ impl<S: Sync> FromRequest<S> for BodyLines {
     type Rejection = (StatusCode, &'static str);
 
     async fn from_request(mut request: Request, _: &S) -> Result<Self, Self::Rejection> {
-        let not_declared =
-            (StatusCode::INTERNAL_SERVER_ERROR, "this path is not one of the server's `streaming_paths`");
+        let not_declared = (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "this path is not one of the server's `streaming_paths`",
+        );
         let (connection, holder): (Arc<Connection>, Holder) =
             request.extensions_mut().remove().ok_or(not_declared)?;
         let line = Buffer::new(&connection.port.options, &holder);
-        Ok(Self { body: request.into_body(), connection, holder, rest: Bytes::new(), line, has_ended: false })
+        Ok(Self {
+            body: request.into_body(),
+            connection,
+            holder,
+            rest: Bytes::new(),
+            line,
+            has_ended: false,
+        })
     }
 }
 
@@ -194,8 +226,11 @@ impl BodyLines {
             return Ok(None);
         }
         let result = self.read_line(max_line_bytes).await;
-        let line =
-            mem::replace(&mut self.line, Buffer::new(&self.connection.port.options, &self.holder)).bytes;
+        let line = mem::replace(
+            &mut self.line,
+            Buffer::new(&self.connection.port.options, &self.holder),
+        )
+        .bytes;
         if let Err(error) = result {
             self.has_ended = true;
             self.connection.has_unread_body.store(true, Relaxed);
@@ -223,7 +258,11 @@ impl BodyLines {
             }
             let chunk = next_chunk(&mut self.body);
             let is_small = self.line.bytes.len() <= SMALL_BYTES;
-            let chunk = if is_small { chunk.await? } else { self.line.within_timeout(chunk).await? };
+            let chunk = if is_small {
+                chunk.await?
+            } else {
+                self.line.within_timeout(chunk).await?
+            };
             let Some(chunk) = chunk else {
                 self.has_ended = true;
                 return Ok(());

@@ -43,11 +43,23 @@ impl ResponseBody {
         request: Option<Arc<ActiveRequest>>,
         revoked: Option<BoxFuture<()>>,
     ) -> Self {
-        Self { body, rest: Bytes::new(), revoked, _request: request }
+        Self {
+            body,
+            rest: Bytes::new(),
+            revoked,
+            _request: request,
+        }
     }
 
-    fn poll_chunk(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        if self.revoked.as_mut().is_some_and(|revoked| revoked.as_mut().poll(context).is_ready()) {
+    fn poll_chunk(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self
+            .revoked
+            .as_mut()
+            .is_some_and(|revoked| revoked.as_mut().poll(context).is_ready())
+        {
             (self.body, self.rest, self.revoked) = Default::default();
             // An error, so that the client does not take the response for complete.
             return Poll::Ready(Some(Err(axum::Error::new("the caller has lost access"))));
@@ -59,7 +71,9 @@ impl ResponseBody {
                 None => return Poll::Ready(None),
             }
         }
-        Poll::Ready(Some(Ok(Frame::data(self.rest.split_to(self.rest.len().min(MAX_CHUNK_BYTES))))))
+        Poll::Ready(Some(Ok(Frame::data(
+            self.rest.split_to(self.rest.len().min(MAX_CHUNK_BYTES)),
+        ))))
     }
 }
 
@@ -83,7 +97,9 @@ impl HttpBody for ResponseBody {
 
     fn size_hint(&self) -> SizeHint {
         let exact = self.body.size_hint().exact();
-        exact.map_or_else(SizeHint::new, |bytes| SizeHint::with_exact(bytes + self.rest.len() as u64))
+        exact.map_or_else(SizeHint::new, |bytes| {
+            SizeHint::with_exact(bytes + self.rest.len() as u64)
+        })
     }
 }
 
@@ -93,7 +109,10 @@ pub(super) struct StreamExecutor(pub(super) Arc<Connection>);
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
-        tokio::spawn(BLOCKED_SINCE.scope(Cell::new(None), run_stream(Box::pin(stream), self.0.clone())));
+        tokio::spawn(BLOCKED_SINCE.scope(
+            Cell::new(None),
+            run_stream(Box::pin(stream), self.0.clone()),
+        ));
     }
 }
 
@@ -107,7 +126,10 @@ async fn run_stream(mut stream: BoxFuture<()>, connection: Arc<Connection>) {
             () = time::sleep_until(since.unwrap_or_else(Instant::now) + timeout) => {}
         }
         if since.is_some() && since == BLOCKED_SINCE.with(Cell::get) {
-            return connection.warn(Event::WriteTimeout, &format_args!("the timeout is {timeout:?}"));
+            return connection.warn(
+                Event::WriteTimeout,
+                &format_args!("the timeout is {timeout:?}"),
+            );
         }
     }
 }

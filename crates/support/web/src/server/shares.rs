@@ -29,7 +29,13 @@ pub(super) struct Shares {
 
 impl Shares {
     /// Takes `amount`, or returns `false`. The reserve lies between `limit` and `ceiling`.
-    pub(super) fn try_take(&mut self, holder: &Holder, amount: usize, limit: usize, ceiling: usize) -> bool {
+    pub(super) fn try_take(
+        &mut self,
+        holder: &Holder,
+        amount: usize,
+        limit: usize,
+        ceiling: usize,
+    ) -> bool {
         let held = self.by_holder.get(holder).copied().unwrap_or(0);
         let total = self.total + amount;
         let is_granted = match holder {
@@ -37,8 +43,9 @@ impl Shares {
             Holder::User(_) => total <= limit || total + held + amount <= ceiling,
             Holder::Stranger(_) => {
                 let left = limit.div_ceil(2).checked_sub(self.of_strangers + amount);
-                let is_fair =
-                    |left: usize| held == 0 || held + amount <= left.saturating_mul(MAX_HELD_PER_FREE);
+                let is_fair = |left: usize| {
+                    held == 0 || held + amount <= left.saturating_mul(MAX_HELD_PER_FREE)
+                };
                 total <= limit && left.is_some_and(is_fair)
             }
         };
@@ -47,18 +54,28 @@ impl Shares {
         }
         self.by_holder.insert(holder.clone(), held + amount);
         self.total = total;
-        self.of_strangers += if matches!(holder, Holder::Stranger(_)) { amount } else { 0 };
+        self.of_strangers += if matches!(holder, Holder::Stranger(_)) {
+            amount
+        } else {
+            0
+        };
         true
     }
 
     pub(super) fn release(&mut self, holder: &Holder, amount: usize) {
-        let Some(held) = self.by_holder.get_mut(holder) else { return };
+        let Some(held) = self.by_holder.get_mut(holder) else {
+            return;
+        };
         *held -= amount;
         if *held == 0 {
             self.by_holder.remove(holder);
         }
         self.total -= amount;
-        self.of_strangers -= if matches!(holder, Holder::Stranger(_)) { amount } else { 0 };
+        self.of_strangers -= if matches!(holder, Holder::Stranger(_)) {
+            amount
+        } else {
+            0
+        };
     }
 }
 
@@ -72,13 +89,20 @@ mod tests {
         let mut shares = Shares::default();
         for (holder, amount) in expected {
             assert_eq!(
-                (0..100).filter(|_| shares.try_take(holder, 1, 64, 96)).count(),
+                (0..100)
+                    .filter(|_| shares.try_take(holder, 1, 64, 96))
+                    .count(),
                 *amount,
                 "{holder:?}"
             );
         }
-        expected.iter().for_each(|(holder, amount)| shares.release(holder, *amount));
-        assert_eq!((shares.total, shares.of_strangers, shares.by_holder.len()), (0, 0, 0));
+        expected
+            .iter()
+            .for_each(|(holder, amount)| shares.release(holder, *amount));
+        assert_eq!(
+            (shares.total, shares.of_strangers, shares.by_holder.len()),
+            (0, 0, 0)
+        );
     }
 
     #[test]
@@ -86,7 +110,12 @@ mod tests {
         let user = |name: &str| Holder::User(name.into());
         let stranger = |host: u8| Holder::Stranger([10, 0, 0, host].into());
         check(&[(Holder::Anybody, 64)]);
-        check(&[(user("a"), 64), (user("b"), 16), (user("c"), 8), (user("d"), 4)]);
+        check(&[
+            (user("a"), 64),
+            (user("b"), 16),
+            (user("c"), 8),
+            (user("d"), 4),
+        ]);
         check(&[
             (stranger(1), 24),
             (stranger(2), 6),

@@ -18,8 +18,9 @@ use tokio::{
 };
 
 /// Silence after which the kernel asks whether the client still exists, and the interval of further probes.
-pub(super) const KEEPALIVE: TcpKeepalive =
-    TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(15));
+pub(super) const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
+    .with_time(Duration::from_secs(60))
+    .with_interval(Duration::from_secs(15));
 
 /// Maximum time for which the rest of a refused body is discarded before the socket closes.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,23 +44,44 @@ pub(super) struct SocketHandle {
 
 impl Socket {
     pub(super) fn new(stream: TcpStream, connection: Arc<Connection>) -> (Self, SocketHandle) {
-        let configured =
-            stream.set_nodelay(true).and_then(|()| SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE));
+        let configured = stream
+            .set_nodelay(true)
+            .and_then(|()| SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE));
         if let Err(error) = configured {
             tracing::debug!(%error, "cannot set the options of a socket; its client has probably left");
         }
         let (stream, (sender, alive)) = (Arc::new(stream), oneshot::channel());
-        let handle = SocketHandle { stream: Arc::downgrade(&stream), alive };
-        (Self { stream, connection, write_timer: None, linger_timer: None, _alive: sender }, handle)
+        let handle = SocketHandle {
+            stream: Arc::downgrade(&stream),
+            alive,
+        };
+        (
+            Self {
+                stream,
+                connection,
+                write_timer: None,
+                linger_timer: None,
+                _alive: sender,
+            },
+            handle,
+        )
     }
 
     /// Waits for the first byte, and leaves it unread. Returns `None` if the client has left.
     pub(super) async fn first_byte(&self) -> Option<u8> {
         let mut byte = [0];
-        self.stream.peek(&mut byte).await.is_ok_and(|count| count == 1).then_some(byte[0])
+        self.stream
+            .peek(&mut byte)
+            .await
+            .is_ok_and(|count| count == 1)
+            .then_some(byte[0])
     }
 
-    fn poll_receive(&self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<usize>> {
+    fn poll_receive(
+        &self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.stream.poll_read_ready(context))?;
             let mut count = 0;
@@ -73,14 +95,20 @@ impl Socket {
                 }
             });
             match result {
-                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Poll::Ready(Err(error)),
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => {
+                    return Poll::Ready(Err(error));
+                }
                 Err(_) if count == 0 => {}
                 _ => return Poll::Ready(Ok(count)),
             }
         }
     }
 
-    fn poll_send(&mut self, context: &mut Context<'_>, buffers: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+    fn poll_send(
+        &mut self,
+        context: &mut Context<'_>,
+        buffers: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
         while self.stream.poll_write_ready(context)?.is_ready() {
             match self.stream.try_write_vectored(buffers) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -88,11 +116,19 @@ impl Socket {
             }
         }
         let timeout = self.connection.port.options.write_timeout;
-        ready!(self.write_timer.get_or_insert_with(|| Box::pin(time::sleep(timeout))).as_mut().poll(context));
+        ready!(
+            self.write_timer
+                .get_or_insert_with(|| Box::pin(time::sleep(timeout)))
+                .as_mut()
+                .poll(context)
+        );
         // The kernel reports a socket as writable only when much of its buffer is free. A slow client frees less.
         Poll::Ready(match SockRef::from(&*self.stream).send_vectored(buffers) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                self.connection.warn(Event::WriteTimeout, &format_args!("the timeout is {timeout:?}"));
+                self.connection.warn(
+                    Event::WriteTimeout,
+                    &format_args!("the timeout is {timeout:?}"),
+                );
                 Err(io::ErrorKind::TimedOut.into())
             }
             result => result,
@@ -111,7 +147,11 @@ impl AsyncRead for Socket {
 }
 
 impl AsyncWrite for Socket {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(bytes)])
     }
 
@@ -142,7 +182,9 @@ impl AsyncWrite for Socket {
         if !self.connection.has_unread_body.load(Relaxed) {
             return Poll::Ready(Ok(()));
         }
-        let timer = self.linger_timer.get_or_insert_with(|| Box::pin(time::sleep(LINGER_TIMEOUT)));
+        let timer = self
+            .linger_timer
+            .get_or_insert_with(|| Box::pin(time::sleep(LINGER_TIMEOUT)));
         if timer.as_mut().poll(context).is_pending() {
             let mut discarded = [0; 16 << 10];
             while ready!(self.poll_receive(context, &mut ReadBuf::new(&mut discarded)))? > 0 {}

@@ -21,7 +21,8 @@ use transport::{
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The first byte of a TLS handshake.
 pub(super) const HANDSHAKE: u8 = 22;
-const USE_HTTPS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 38\r\n\
+const USE_HTTPS: &[u8] =
+    b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 38\r\n\
                            Connection: close\r\n\r\nthis port has TLS; use https:// for it";
 
 /// A connection, with or without TLS.
@@ -53,16 +54,29 @@ struct Loaded {
 
 impl fmt::Debug for ServerTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ServerTls").field(&self.0.files).field(&self.0.client_auth).finish()
+        f.debug_tuple("ServerTls")
+            .field(&self.0.files)
+            .field(&self.0.client_auth)
+            .finish()
     }
 }
 
 impl ServerTls {
     /// Reads the files. The port shows the identity of `files`, and checks the certificates of clients against its roots.
-    pub fn new(files: Tls, client_auth: ClientAuth, algorithms: Algorithms) -> Result<Self, tls::Error> {
+    pub fn new(
+        files: Tls,
+        client_auth: ClientAuth,
+        algorithms: Algorithms,
+    ) -> Result<Self, tls::Error> {
         let last_check = Mutex::new((files.files_digest(), Instant::now()));
         let current = Mutex::new(load(&files, client_auth, &algorithms)?);
-        Ok(Self(Arc::new(Shared { files, client_auth, algorithms, current, last_check })))
+        Ok(Self(Arc::new(Shared {
+            files,
+            client_auth,
+            algorithms,
+            current,
+            last_check,
+        })))
     }
 
     /// Returns the files. Servers of one group use them for their requests to each other, too.
@@ -80,7 +94,10 @@ impl ServerTls {
     }
 
     fn is_check_due(&self) -> bool {
-        self.0.last_check.try_lock().is_some_and(|last| last.1.elapsed() >= CHECK_INTERVAL)
+        self.0
+            .last_check
+            .try_lock()
+            .is_some_and(|last| last.1.elapsed() >= CHECK_INTERVAL)
     }
 
     pub(super) fn blocking_config(&self) -> rustls::ServerConfig {
@@ -102,7 +119,9 @@ impl ServerTls {
 
 impl Shared {
     fn renew(&self) {
-        let Some(mut last) = self.last_check.try_lock() else { return };
+        let Some(mut last) = self.last_check.try_lock() else {
+            return;
+        };
         let (digest, earlier) = (self.files.files_digest(), last.0);
         *last = (digest, Instant::now());
         if digest == earlier {
@@ -113,27 +132,49 @@ impl Shared {
                 *self.current.lock() = loaded;
                 tracing::info!("an HTTP port has loaded its changed certificate files");
             }
-            Err(error) => tracing::error!("an HTTP port keeps its old certificate: {}", Chain(&error)),
+            Err(error) => {
+                tracing::error!("an HTTP port keeps its old certificate: {}", Chain(&error))
+            }
         }
     }
 }
 
-fn load(files: &Tls, client_auth: ClientAuth, algorithms: &Algorithms) -> Result<Loaded, tls::Error> {
-    let tls::Server { mut config, certificate, .. } = files.server(client_auth, algorithms)?;
+fn load(
+    files: &Tls,
+    client_auth: ClientAuth,
+    algorithms: &Algorithms,
+) -> Result<Loaded, tls::Error> {
+    let tls::Server {
+        mut config,
+        certificate,
+        ..
+    } = files.server(client_auth, algorithms)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(Loaded { acceptor: Arc::new(config).into(), not_after: certificate.not_after })
+    Ok(Loaded {
+        acceptor: Arc::new(config).into(),
+        not_after: certificate.not_after,
+    })
 }
 
 /// Performs the handshake if the port has TLS. Logs why it has failed.
 pub(super) async fn accept(connection: &Connection, socket: Socket) -> Option<Box<dyn Stream>> {
     let options = &connection.port.options;
-    let Some(tls) = &options.security.tls else { return Some(Box::new(socket)) };
-    match timeout(options.header_timeout, Box::pin(handshake(connection, tls, socket))).await {
+    let Some(tls) = &options.security.tls else {
+        return Some(Box::new(socket));
+    };
+    match timeout(
+        options.header_timeout,
+        Box::pin(handshake(connection, tls, socket)),
+    )
+    .await
+    {
         Ok(Ok(stream)) => return stream,
         Ok(Err(error)) => connection.warn(Event::FailedHandshake, &error),
         Err(_) => {
-            connection
-                .warn(Event::HeaderTimeout, &format_args!("the timeout is {:?}", options.header_timeout));
+            connection.warn(
+                Event::HeaderTimeout,
+                &format_args!("the timeout is {:?}", options.header_timeout),
+            );
         }
     }
     None

@@ -14,7 +14,12 @@ async fn a_connection_without_a_complete_request_is_closed() {
     let mut options = options();
     options.header_timeout = SHORT;
     let server = Server::start(options).await;
-    for text in ["", "GET /hea", "GET /health HTTP/1.1\r\nA: b\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"] {
+    for text in [
+        "",
+        "GET /hea",
+        "GET /health HTTP/1.1\r\nA: b\r\n",
+        "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+    ] {
         let started = Instant::now();
         server.connect(text).await.rest().await;
         assert!(started.elapsed() >= SHORT, "{text}");
@@ -56,8 +61,10 @@ async fn silent_handlers_streams_and_web_sockets_have_no_timeout() {
 #[tokio::test]
 async fn a_client_that_stops_reading_is_disconnected() {
     let server = Server::start(short_timeouts()).await;
-    let mut peers =
-        [server.connect("GET /flood HTTP/1.1\r\n\r\n").await, server.web_socket("/flood-socket").await];
+    let mut peers = [
+        server.connect("GET /flood HTTP/1.1\r\n\r\n").await,
+        server.web_socket("/flood-socket").await,
+    ];
     for peer in &mut peers {
         peer.expect("\r\n\r\n").await;
     }
@@ -69,7 +76,9 @@ async fn a_slow_reader_gets_the_whole_response() {
     let mut options = short_timeouts();
     options.write_timeout = SHORT * 3;
     let server = Server::start(options).await;
-    let mut peer = server.connect("GET /large HTTP/1.1\r\nConnection: close\r\n\r\n").await;
+    let mut peer = server
+        .connect("GET /large HTTP/1.1\r\nConnection: close\r\n\r\n")
+        .await;
     let mut chunk = vec![0; 64 << 10];
     for _ in 0..30 {
         peer.stream.read_exact(&mut chunk).await.unwrap();
@@ -82,11 +91,21 @@ async fn a_slow_reader_gets_the_whole_response() {
 async fn waiting_connections_on_one_port_lock_out_nobody() {
     let mut options = options();
     options.capacity = Capacity::new(8, 1 << 20);
-    let (flooded, other) = (Server::start(options.clone()).await, Server::start(options).await);
+    let (flooded, other) = (
+        Server::start(options.clone()).await,
+        Server::start(options).await,
+    );
     let mut push = flooded.connect("POST /push HTTP/1.1\r\n\r\n").await;
     flooded.wait_for_handlers(1).await;
     let mut waiting = Vec::new();
-    for text in ["", "GET /", HEALTH, "POST /size HTTP/1.1\r\nContent-Length: 9\r\n\r\na"].repeat(8) {
+    for text in [
+        "",
+        "GET /",
+        HEALTH,
+        "POST /size HTTP/1.1\r\nContent-Length: 9\r\n\r\na",
+    ]
+    .repeat(8)
+    {
         waiting.push(flooded.connect(text).await);
     }
     for server in [&flooded, &other] {
@@ -106,14 +125,27 @@ async fn busy_connections_leave_room_for_probes() {
     options.capacity = Capacity::new(4, 1 << 20);
     let server = Server::start(options).await;
     let push = "POST /push HTTP/1.1\r\n\r\n";
-    let [_first, _second, socket] =
-        [server.connect(push).await, server.connect(push).await, server.web_socket("/socket").await];
+    let [_first, _second, socket] = [
+        server.connect(push).await,
+        server.connect(push).await,
+        server.web_socket("/socket").await,
+    ];
     server.wait_for_handlers(3).await;
 
     let refused = server.request(Method::POST, "/push").send().await.unwrap();
-    assert_eq!((refused.status.as_u16(), refused.header("retry-after")), (503, Some("1")));
-    assert_eq!(refused.text(), "<the server is near its limit of 4 HTTP connections; try again later>");
-    server.web_socket("/socket").await.expect("HTTP/1.1 503").await;
+    assert_eq!(
+        (refused.status.as_u16(), refused.header("retry-after")),
+        (503, Some("1"))
+    );
+    assert_eq!(
+        refused.text(),
+        "<the server is near its limit of 4 HTTP connections; try again later>"
+    );
+    server
+        .web_socket("/socket")
+        .await
+        .expect("HTTP/1.1 503")
+        .await;
     assert_eq!(server.status(Method::GET, "/health", 0).await, 200);
 
     drop(socket);
@@ -126,11 +158,29 @@ async fn invalid_requests_and_panics_cost_only_their_connection() {
     options.capacity = Capacity::new(2, 1 << 20);
     let server = Server::start(options).await;
     for _ in 0..3 {
-        server.connect("\x16\x03\x01 no HTTP\r\n\r\n").await.expect("HTTP/1.1 400").await;
-        assert_eq!(server.connect("GET /panic HTTP/1.1\r\n\r\n").await.rest().await, "");
+        server
+            .connect("\x16\x03\x01 no HTTP\r\n\r\n")
+            .await
+            .expect("HTTP/1.1 400")
+            .await;
+        assert_eq!(
+            server
+                .connect("GET /panic HTTP/1.1\r\n\r\n")
+                .await
+                .rest()
+                .await,
+            ""
+        );
     }
     let long_header = format!("GET /health HTTP/1.1\r\nA: {}", "a".repeat(72 << 10));
-    assert!(!server.connect(&long_header).await.rest().await.contains("200 OK"));
+    assert!(
+        !server
+            .connect(&long_header)
+            .await
+            .rest()
+            .await
+            .contains("200 OK")
+    );
     assert_eq!(server.status(Method::POST, "/size", 1).await, 200);
 }
 
@@ -160,7 +210,10 @@ async fn shutdown_ends_streams_and_web_sockets_after_its_timeout_or_when_it_is_a
         let mut options = options();
         options.shutdown_timeout = SHORT;
         let mut server = Server::start(options).await;
-        let peers = [server.connect("GET /push HTTP/1.1\r\n\r\n").await, server.web_socket("/socket").await];
+        let peers = [
+            server.connect("GET /push HTTP/1.1\r\n\r\n").await,
+            server.web_socket("/socket").await,
+        ];
         server.wait_for_handlers(2).await;
         if is_aborted {
             server.task.abort();

@@ -41,12 +41,18 @@ pub(crate) fn options() -> ServerOptions {
 /// Returns options whose timeouts for waiting on a client are all [`SHORT`], except the one for the first request.
 pub(crate) fn short_timeouts() -> ServerOptions {
     let mut options = options();
-    (options.body_timeout, options.idle_timeout, options.write_timeout) = (SHORT, SHORT, SHORT);
+    (
+        options.body_timeout,
+        options.idle_timeout,
+        options.write_timeout,
+    ) = (SHORT, SHORT, SHORT);
     options
 }
 
 pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {
-    time::timeout(DEADLINE, future).await.expect("it should have happened by now")
+    time::timeout(DEADLINE, future)
+        .await
+        .expect("it should have happened by now")
 }
 
 pub(crate) async fn eventually(mut condition: impl AsyncFnMut() -> bool) {
@@ -74,9 +80,19 @@ impl Server {
         let error_format =
             |status: StatusCode, message: &str| (status, format!("<{message}>")).into_response();
         let stopped = async { stopped.await.unwrap_or_default() };
-        let task =
-            tokio::spawn(mainstem_web::serve(listener, options, router(&events), error_format, stopped));
-        Self { address, events, task, stop: Some(stop) }
+        let task = tokio::spawn(mainstem_web::serve(
+            listener,
+            options,
+            router(&events),
+            error_format,
+            stopped,
+        ));
+        Self {
+            address,
+            events,
+            task,
+            stop: Some(stop),
+        }
     }
 
     pub(crate) fn stop(&mut self) {
@@ -84,29 +100,45 @@ impl Server {
     }
 
     pub(crate) fn request(&self, method: Method, path: &str) -> mainstem_web::Request {
-        Client::new().request(method, &Url::parse(&format!("http://{}", self.address)).unwrap(), path)
+        Client::new().request(
+            method,
+            &Url::parse(&format!("http://{}", self.address)).unwrap(),
+            path,
+        )
     }
 
     pub(crate) async fn status(&self, method: Method, path: &str, body_bytes: usize) -> u16 {
-        self.request(method, path).body(vec![0; body_bytes]).send().await.unwrap().status.as_u16()
+        self.request(method, path)
+            .body(vec![0; body_bytes])
+            .send()
+            .await
+            .unwrap()
+            .status
+            .as_u16()
     }
 
     /// Opens a connection and sends `text`.
     pub(crate) async fn connect(&self, text: &str) -> Peer {
-        let mut peer =
-            Peer { stream: TcpStream::connect(self.address).await.unwrap(), received: String::new() };
+        let mut peer = Peer {
+            stream: TcpStream::connect(self.address).await.unwrap(),
+            received: String::new(),
+        };
         peer.send(text).await;
         peer
     }
 
     /// Sends the headers of a POST with a body of `length` bytes.
     pub(crate) async fn begin_post(&self, path: &str, length: usize) -> Peer {
-        self.connect(&format!("POST {path} HTTP/1.1\r\nContent-Length: {length}\r\n\r\n")).await
+        self.connect(&format!(
+            "POST {path} HTTP/1.1\r\nContent-Length: {length}\r\n\r\n"
+        ))
+        .await
     }
 
     pub(crate) async fn web_socket(&self, path: &str) -> Peer {
         let headers = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a2V5";
-        self.connect(&format!("GET {path} HTTP/1.1\r\n{headers}\r\n\r\n")).await
+        self.connect(&format!("GET {path} HTTP/1.1\r\n{headers}\r\n\r\n"))
+            .await
     }
 
     /// Waits until this many requests are inside `/push`, `/hold`, `/flood` or a web socket.
@@ -129,10 +161,12 @@ fn router(events: &broadcast::Sender<&'static str>) -> Router {
     };
     let flood = async |events: Events| {
         let handler = events.subscribe();
-        Body::from_stream(stream::repeat(Bytes::from(vec![b'x'; 64 << 10])).map(move |chunk| {
-            let _alive = &handler;
-            Ok::<_, Infallible>(chunk)
-        }))
+        Body::from_stream(
+            stream::repeat(Bytes::from(vec![b'x'; 64 << 10])).map(move |chunk| {
+                let _alive = &handler;
+                Ok::<_, Infallible>(chunk)
+            }),
+        )
     };
     let echo_socket = async |events: Events, upgrade: WebSocketUpgrade| {
         let handler = events.subscribe();
@@ -152,9 +186,15 @@ fn router(events: &broadcast::Sender<&'static str>) -> Router {
     };
     Router::new()
         .route("/health", any(async || "healthy"))
-        .route("/size", post(async |body: Bytes| format!("{} bytes", body.len())))
+        .route(
+            "/size",
+            post(async |body: Bytes| format!("{} bytes", body.len())),
+        )
         .route("/large", get(async || vec![b'x'; LARGE_BYTES]))
-        .route("/panic", get(async || -> Response { panic!("a handler fails on purpose") }))
+        .route(
+            "/panic",
+            get(async || -> Response { panic!("a handler fails on purpose") }),
+        )
         .route("/push", any(push))
         .route("/hold", any(hold))
         .route("/flood", get(flood))
@@ -192,7 +232,11 @@ impl Peer {
     /// Reads up to and including `text`.
     pub(crate) async fn expect(&mut self, text: &str) {
         while !self.received.contains(text) {
-            assert!(self.receive().await, "closed before {text:?} after {:?}", self.received);
+            assert!(
+                self.receive().await,
+                "closed before {text:?} after {:?}",
+                self.received
+            );
         }
         self.received = self.received.split_once(text).unwrap().1.to_owned();
     }

@@ -18,8 +18,16 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
     let (tools, options) = (bench.tools, bench.options);
     let (mut clusters, mut servers) = (Vec::new(), Vec::new());
     for &kind in &options.kinds {
-        let setup = Setup { java: JAVA_RUNS_LONG, settings: SETTINGS, ..Setup::of(kind) };
-        let nodes = Nodes::start(tools, &bench.folder.join(format!("cluster-{}", kind.name())), setup)?;
+        let setup = Setup {
+            java: JAVA_RUNS_LONG,
+            settings: SETTINGS,
+            ..Setup::of(kind)
+        };
+        let nodes = Nodes::start(
+            tools,
+            &bench.folder.join(format!("cluster-{}", kind.name())),
+            setup,
+        )?;
         servers.push(Server {
             kind,
             addresses: nodes.addresses.clone(),
@@ -28,16 +36,26 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
         });
         clusters.push(nodes);
     }
-    let (turns, mib) = ((&servers[..], options.runs.div_ceil(2)), options.mib.div_ceil(4));
-    servers.iter().try_for_each(|server| latency::prepare(server, options.time))?;
+    let (turns, mib) = (
+        (&servers[..], options.runs.div_ceil(2)),
+        options.mib.div_ceil(4),
+    );
+    servers
+        .iter()
+        .try_for_each(|server| latency::prepare(server, options.time))?;
     // Small batches first, which warm the JVMs best.
     for (batches, batch_bytes) in throughput::BATCHES.into_iter().rev() {
-        bench.rounds(turns, &throughput::rows(&format!("{PREFIX}produce, {batches}")), |server, round| {
-            let topic = format!("replicated.{batch_bytes}.{round}");
-            let cost = throughput::fill(tools, server, (&topic, COUNT as u32), batch_bytes, mib)?;
-            server.delete(&topic)?;
-            Ok(cost.of_mib(mib).into())
-        })?;
+        bench.rounds(
+            turns,
+            &throughput::rows(&format!("{PREFIX}produce, {batches}")),
+            |server, round| {
+                let topic = format!("replicated.{batch_bytes}.{round}");
+                let cost =
+                    throughput::fill(tools, server, (&topic, COUNT as u32), batch_bytes, mib)?;
+                server.delete(&topic)?;
+                Ok(cost.of_mib(mib).into())
+            },
+        )?;
     }
     for rate in [10_000, 1000] {
         latency::steady(bench, turns, PREFIX, rate)?;
@@ -52,8 +70,16 @@ pub(super) fn run(bench: &mut Bench<'_>) -> Result<()> {
             server.kind,
             100.0 * idle.processor_seconds / idle.seconds,
         );
-        let memory = server.pids.iter().map(|pid| resident(*pid)).sum::<Result<f64>>()?;
-        bench.add(&Row::cost("3 nodes: memory after these rows", "MiB"), server.kind, memory);
+        let memory = server
+            .pids
+            .iter()
+            .map(|pid| resident(*pid))
+            .sum::<Result<f64>>()?;
+        bench.add(
+            &Row::cost("3 nodes: memory after these rows", "MiB"),
+            server.kind,
+            memory,
+        );
     }
     for (server, nodes) in servers.iter().zip(clusters) {
         for (row, pause) in failover::pauses(tools, &nodes, &bench.folder)? {

@@ -35,18 +35,39 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
     let (runs, mib) = (bench.options.runs, bench.options.mib);
     steady(bench, (servers, runs), "unflushed ", 1000)?;
     for server in servers {
-        throughput::fill(bench.tools, server, (COLD_TOPIC, 1), throughput::BATCHES[0].1, mib)?;
+        throughput::fill(
+            bench.tools,
+            server,
+            (COLD_TOPIC, 1),
+            throughput::BATCHES[0].1,
+            mib,
+        )?;
     }
     let [rate, cost] = throughput::rows("catch up from the disk");
-    let rows = [rate, cost, Row::cost("unflushed end to end at 1,000/s meanwhile, p99", "ms")];
+    let rows = [
+        rate,
+        cost,
+        Row::cost("unflushed end to end at 1,000/s meanwhile, p99", "ms"),
+    ];
     bench.rounds((servers, runs), &rows, |server, _| {
-        let (mut total, mut meanwhile) = (Cost { seconds: 0.0, processor_seconds: 0.0 }, Vec::new());
+        let (mut total, mut meanwhile) = (
+            Cost {
+                seconds: 0.0,
+                processor_seconds: 0.0,
+            },
+            Vec::new(),
+        );
         for _ in 0..COLD_PASSES {
             evict(server)?;
             let ((), cost) = thread::scope(|scope| {
-                let reader = scope.spawn(|| server.measure(|| throughput::read_all(server, COLD_TOPIC, mib)));
-                meanwhile.extend(latencies(&server.addresses[0], 1000, |_| reader.is_finished())?);
-                reader.join().map_err(|_| anyhow!("the reader has panicked"))?
+                let reader = scope
+                    .spawn(|| server.measure(|| throughput::read_all(server, COLD_TOPIC, mib)));
+                meanwhile.extend(latencies(&server.addresses[0], 1000, |_| {
+                    reader.is_finished()
+                })?);
+                reader
+                    .join()
+                    .map_err(|_| anyhow!("the reader has panicked"))?
             })?;
             total.seconds += cost.seconds;
             total.processor_seconds += cost.processor_seconds;
@@ -54,13 +75,24 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
         let ([rate, cost], [_, p99]) = (total.of_mib(COLD_PASSES * mib), percentiles(meanwhile));
         Ok(vec![rate, cost, p99])
     })?;
-    servers.iter().try_for_each(|server| server.delete(COLD_TOPIC))
+    servers
+        .iter()
+        .try_for_each(|server| server.delete(COLD_TOPIC))
 }
 
 /// The median and the 99th percentile at so many records a second, which are whole thousands.
-pub(super) fn steady(bench: &mut Bench<'_>, turns: (&[Server], u32), prefix: &str, rate: u32) -> Result<()> {
-    let rows = ["p50", "p99"]
-        .map(|name| Row::cost(format!("{prefix}end to end at {},000/s, {name}", rate / 1000), "ms"));
+pub(super) fn steady(
+    bench: &mut Bench<'_>,
+    turns: (&[Server], u32),
+    prefix: &str,
+    rate: u32,
+) -> Result<()> {
+    let rows = ["p50", "p99"].map(|name| {
+        Row::cost(
+            format!("{prefix}end to end at {},000/s, {name}", rate / 1000),
+            "ms",
+        )
+    });
     let time = bench.options.time;
     bench.rounds(turns, &rows, |server, _| {
         let leader = thin::write_to_each(&server.addresses, TOPIC, 1)?.remove(0);
@@ -72,7 +104,9 @@ pub(super) fn steady(bench: &mut Bench<'_>, turns: (&[Server], u32), prefix: &st
 pub(super) fn prepare(server: &Server, round_time: Duration) -> Result<()> {
     let leader = server.create(TOPIC, 1)?.remove(0);
     if server.kind == Kind::Kafka {
-        latencies(&leader, WARM_UP_RATE, |elapsed| elapsed >= WARM_UP * round_time)?;
+        latencies(&leader, WARM_UP_RATE, |elapsed| {
+            elapsed >= WARM_UP * round_time
+        })?;
     }
     Ok(())
 }
@@ -93,10 +127,20 @@ fn percentiles(mut latencies: Vec<Duration>) -> [f64; 2] {
     [50, 99].map(|percent| latencies[latencies.len() * percent / 100].as_secs_f64() * 1e3)
 }
 
-fn latencies(leader: &str, rate: u32, is_over: impl Fn(Duration) -> bool + Send) -> Result<Vec<Duration>> {
+fn latencies(
+    leader: &str,
+    rate: u32,
+    is_over: impl Fn(Duration) -> bool + Send,
+) -> Result<Vec<Duration>> {
     let (producer, mut consumer) = (Connection::to(leader)?, Connection::to(leader)?);
     let first = consumer.end_offset(TOPIC, 0)?;
-    let (schedule, sent) = (Schedule { begun: Instant::now(), rate }, OnceLock::new());
+    let (schedule, sent) = (
+        Schedule {
+            begun: Instant::now(),
+            rate,
+        },
+        OnceLock::new(),
+    );
     let mut latencies = Vec::new();
     thread::scope(|scope| {
         scope.spawn(|| sent.set(produce(producer, schedule, is_over)));
@@ -105,11 +149,15 @@ fn latencies(leader: &str, rate: u32, is_over: impl Fn(Duration) -> bool + Send)
             match sent.get() {
                 Some(Err(error)) => return Err(anyhow!("{error:#}")),
                 Some(Ok(count)) if *count == received => return Ok(()),
-                _ => ensure!(schedule.due(received).elapsed() < TIMEOUT, "record {received} does not arrive"),
+                _ => ensure!(
+                    schedule.due(received).elapsed() < TIMEOUT,
+                    "record {received} does not arrive"
+                ),
             }
             let (next, _) = consumer.fetch(TOPIC, first + i64::from(received))?;
             let now = Instant::now();
-            latencies.extend((received..(next - first) as u32).map(|record| now - schedule.due(record)));
+            latencies
+                .extend((received..(next - first) as u32).map(|record| now - schedule.due(record)));
         }
     })?;
     Ok(latencies)
@@ -151,6 +199,12 @@ fn produce(
         )?;
         (sent, in_flight) = (sent + count, in_flight + 1);
     }
-    (0..in_flight).try_for_each(|_| connection.receive()?.skip_to_partition()?.no_error().map(drop))?;
+    (0..in_flight).try_for_each(|_| {
+        connection
+            .receive()?
+            .skip_to_partition()?
+            .no_error()
+            .map(drop)
+    })?;
     Ok(sent)
 }

@@ -23,10 +23,19 @@ pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
         (0..mib).try_for_each(|_| client.read_exact(&mut chunk))
     });
     let (mut socket, mut chunk) = (listener.accept()?.0, vec![0; MIB]);
-    let mut file = File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+    let mut file = File::options()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(path)?;
     fs::remove_file(path)?;
     let received = measure(|| {
-        Ok((0..mib).try_for_each(|_| socket.read_exact(&mut chunk).and_then(|()| file.write_all(&chunk)))?)
+        Ok((0..mib).try_for_each(|_| {
+            socket
+                .read_exact(&mut chunk)
+                .and_then(|()| file.write_all(&chunk))
+        })?)
     })?;
     let sent = measure(|| {
         let mut position = 0;
@@ -36,7 +45,9 @@ pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
                 "the file is too short"
             );
         }
-        Ok(client.join().map_err(|_| anyhow!("the client has panicked"))??)
+        Ok(client
+            .join()
+            .map_err(|_| anyhow!("the client has panicked"))??)
     })?;
     Ok([received, sent])
 }
@@ -45,9 +56,17 @@ pub(super) fn there_and_back(path: &Path, mib: u64) -> Result<[Cost; 2]> {
 fn measure(work: impl FnOnce() -> Result<()>) -> Result<Cost> {
     let used = || -> Result<f64> {
         let statistics = fs::read_to_string("/proc/thread-self/schedstat")?;
-        Ok(statistics.split(' ').next().context("an odd schedstat")?.parse::<f64>()? / 1e9)
+        Ok(statistics
+            .split(' ')
+            .next()
+            .context("an odd schedstat")?
+            .parse::<f64>()?
+            / 1e9)
     };
     let (before, begun) = (used()?, Instant::now());
     work()?;
-    Ok(Cost { seconds: begun.elapsed().as_secs_f64(), processor_seconds: used()? - before })
+    Ok(Cost {
+        seconds: begun.elapsed().as_secs_f64(),
+        processor_seconds: used()? - before,
+    })
 }

@@ -15,7 +15,10 @@ use std::time::{Duration, Instant};
 pub(super) const CONNECTIONS: u32 = 64;
 /// The JVM's warm-up is so many times as long as a round.
 const WARM_UP: u32 = 4;
-const RESPONSE_TIMEOUT: Timespec = Timespec { tv_sec: 60, tv_nsec: 0 };
+const RESPONSE_TIMEOUT: Timespec = Timespec {
+    tv_sec: 60,
+    tv_nsec: 0,
+};
 const CONCURRENT_TRANSACTIONS: i64 = 51;
 const TOPIC: &str = "requests";
 const FLUSHED_TOPIC: &str = "requests.flushed";
@@ -38,41 +41,63 @@ pub(super) fn run(bench: &mut Bench<'_>, servers: &[Server]) -> Result<()> {
         server.create(FLUSHED_TOPIC, CONNECTIONS)?;
     }
     let name = "unflushed single records, 64 partitions";
-    bench.rounds(turns, &[Row::rate(name, "1/s"), Row::cost(name, "CPU-µs")], |server, round| {
-        single_records(server, (TOPIC, CONNECTIONS), time(server, round))
-    })?;
-    for (name, partitions) in
-        [("flushed single records, 64 partitions", CONNECTIONS), ("flushed single records, 1 partition", 1)]
-    {
+    bench.rounds(
+        turns,
+        &[Row::rate(name, "1/s"), Row::cost(name, "CPU-µs")],
+        |server, round| single_records(server, (TOPIC, CONNECTIONS), time(server, round)),
+    )?;
+    for (name, partitions) in [
+        ("flushed single records, 64 partitions", CONNECTIONS),
+        ("flushed single records, 1 partition", 1),
+    ] {
         bench.rounds(turns, &[Row::rate(name, "1/s")], |server, _| {
             single_records(server, (FLUSHED_TOPIC, partitions), round_time)
         })?;
     }
     for server in servers {
         for (key_type, topic) in [(0_u8, "__consumer_offsets"), (1, "__transaction_state")] {
-            let (mut connection, find) =
-                (Connection::to(&server.addresses[0])?, fields![[text("any")], key_type]);
+            let (mut connection, find) = (
+                Connection::to(&server.addresses[0])?,
+                fields![[text("any")], key_type],
+            );
             thin::retry("there is no coordinator", || {
-                connection.ask(&request((10, 1), &find))?.skip(4)?.no_error().map(drop)
+                connection
+                    .ask(&request((10, 1), &find))?
+                    .skip(4)?
+                    .no_error()
+                    .map(drop)
             })?;
             server.flush_each(topic)?;
         }
     }
-    bench.rounds(turns, &[Row::rate("flushed offset commits, 64 groups", "1/s")], |server, round| {
-        commits(server, time(server, round))
-    })?;
-    bench.rounds(turns, &[Row::rate("flushed transactions, 64 producers", "1/s")], |server, round| {
-        transactions(server, time(server, round))
-    })
+    bench.rounds(
+        turns,
+        &[Row::rate("flushed offset commits, 64 groups", "1/s")],
+        |server, round| commits(server, time(server, round)),
+    )?;
+    bench.rounds(
+        turns,
+        &[Row::rate("flushed transactions, 64 producers", "1/s")],
+        |server, round| transactions(server, time(server, round)),
+    )
 }
 
 /// Keeps one request of each client under way. Returns the number of operations, and their rate and processor time in microseconds.
-pub(super) fn drive(server: &Server, clients: &mut [impl Client], time: Duration) -> Result<(i64, Vec<f64>)> {
+pub(super) fn drive(
+    server: &Server,
+    clients: &mut [impl Client],
+    time: Duration,
+) -> Result<(i64, Vec<f64>)> {
     let connections = clients.iter().map(|_| Connection::to(&server.addresses[0]));
     let mut connections = connections.collect::<Result<Vec<_>>>()?;
-    let sockets = connections.iter().map(|connection| connection.socket().try_clone());
+    let sockets = connections
+        .iter()
+        .map(|connection| connection.socket().try_clone());
     let sockets = sockets.collect::<Result<Vec<_>, _>>()?;
-    let mut polled: Vec<_> = sockets.iter().map(|socket| PollFd::new(socket, PollFlags::IN)).collect();
+    let mut polled: Vec<_> = sockets
+        .iter()
+        .map(|socket| PollFd::new(socket, PollFlags::IN))
+        .collect();
     let (count, cost) = server.measure(|| {
         let (end, mut count, mut busy) = (Instant::now() + time, 0, clients.len());
         clients
@@ -80,7 +105,10 @@ pub(super) fn drive(server: &Server, clients: &mut [impl Client], time: Duration
             .zip(&mut connections)
             .try_for_each(|(client, connection)| client.send(connection))?;
         while busy > 0 {
-            ensure!(poll(&mut polled, Some(&RESPONSE_TIMEOUT))? > 0, "the broker does not answer");
+            ensure!(
+                poll(&mut polled, Some(&RESPONSE_TIMEOUT))? > 0,
+                "the broker does not answer"
+            );
             let is_over = Instant::now() >= end;
             for index in (0..clients.len()).filter(|index| !polled[*index].revents().is_empty()) {
                 let is_complete = clients[index].check(connections[index].receive()?)?;
@@ -94,7 +122,13 @@ pub(super) fn drive(server: &Server, clients: &mut [impl Client], time: Duration
         }
         Ok(count)
     })?;
-    Ok((count, vec![count as f64 / cost.seconds, cost.processor_seconds * 1e6 / count as f64]))
+    Ok((
+        count,
+        vec![
+            count as f64 / cost.seconds,
+            cost.processor_seconds * 1e6 / count as f64,
+        ],
+    ))
 }
 
 /// Sends single records to its partitions in turn.
@@ -107,7 +141,9 @@ impl Producer {
     pub(super) fn new<'a>(partitions: impl Iterator<Item = (&'a str, u32)>) -> Self {
         let record = thin::batch(1, None);
         Self {
-            requests: partitions.map(|(topic, index)| thin::produce(topic, &[index], &record)).collect(),
+            requests: partitions
+                .map(|(topic, index)| thin::produce(topic, &[index], &record))
+                .collect(),
             sent: 0,
         }
     }
@@ -127,15 +163,25 @@ impl Client for Producer {
 /// The sum of the end offsets.
 fn stored(server: &Server, topic: &str) -> Result<i64> {
     let mut connection = Connection::to(&server.addresses[0])?;
-    (0..CONNECTIONS).map(|index| connection.end_offset(topic, index)).sum()
+    (0..CONNECTIONS)
+        .map(|index| connection.end_offset(topic, index))
+        .sum()
 }
 
-fn single_records(server: &Server, (topic, partitions): (&str, u32), time: Duration) -> Result<Vec<f64>> {
-    let mut clients: Vec<_> =
-        (0..CONNECTIONS).map(|index| Producer::new([(topic, index % partitions)].into_iter())).collect();
+fn single_records(
+    server: &Server,
+    (topic, partitions): (&str, u32),
+    time: Duration,
+) -> Result<Vec<f64>> {
+    let mut clients: Vec<_> = (0..CONNECTIONS)
+        .map(|index| Producer::new([(topic, index % partitions)].into_iter()))
+        .collect();
     let before = stored(server, topic)?;
     let (count, values) = drive(server, &mut clients, time)?;
-    ensure!(stored(server, topic)? == before + count, "not all of {count} acknowledged records are stored");
+    ensure!(
+        stored(server, topic)? == before + count,
+        "not all of {count} acknowledged records are stored"
+    );
     Ok(values)
 }
 
@@ -165,11 +211,24 @@ fn commits(server: &Server, time: Duration) -> Result<Vec<f64>> {
     let mut clients = Vec::new();
     for index in 0..CONNECTIONS {
         let group = text(&format!("group-{index}"));
-        let body =
-            fields![[group], (-1_i32), [text("")], (-1_i64), [one_partition(TOPIC, 0)], 0_i64, [text("")]];
-        let mut client = Committer { group, request: request((8, 2), &body), offset: 0 };
+        let body = fields![
+            [group],
+            (-1_i32),
+            [text("")],
+            (-1_i64),
+            [one_partition(TOPIC, 0)],
+            0_i64,
+            [text("")]
+        ];
+        let mut client = Committer {
+            group,
+            request: request((8, 2), &body),
+            offset: 0,
+        };
         thin::retry("a group is not loaded", || {
-            client.send(&mut connection).and_then(|()| client.check(connection.receive()?))
+            client
+                .send(&mut connection)
+                .and_then(|()| client.check(connection.receive()?))
         })?;
         clients.push(client);
     }
@@ -177,7 +236,10 @@ fn commits(server: &Server, time: Duration) -> Result<Vec<f64>> {
     for Committer { group, offset, .. } in clients {
         let fetch = request((9, 1), &fields![[group], [one_partition(TOPIC, 0)]]);
         let found = connection.ask(&fetch)?.skip_to_partition()?.number(8)?;
-        ensure!(found == offset, "offset {offset} was committed, and the group has {found}");
+        ensure!(
+            found == offset,
+            "offset {offset} was committed, and the group has {found}"
+        );
     }
     Ok(values)
 }
@@ -196,19 +258,43 @@ fn compact(bytes: &[u8]) -> Vec<u8> {
 
 impl Client for Transactor {
     fn send(&mut self, connection: &mut Connection) -> Result<()> {
-        let Self { id, partition, producer: (producer, epoch), .. } = self;
+        let Self {
+            id,
+            partition,
+            producer: (producer, epoch),
+            ..
+        } = self;
         if self.has_record {
-            return connection.send(&request((26, 5), &fields![0_u8, [id], producer, epoch, 1_u8, 0_u8]));
+            return connection.send(&request(
+                (26, 5),
+                &fields![0_u8, [id], producer, epoch, 1_u8, 0_u8],
+            ));
         }
-        let (topic, batch) =
-            (compact(FLUSHED_TOPIC.as_bytes()), compact(&thin::batch(1, Some((*producer, *epoch)))));
-        let body =
-            fields![0_u8, [id], (-1_i16), 30_000_i32, 2_u8, [topic], 2_u8, partition, [batch], [[0; 3]]];
+        let (topic, batch) = (
+            compact(FLUSHED_TOPIC.as_bytes()),
+            compact(&thin::batch(1, Some((*producer, *epoch)))),
+        );
+        let body = fields![
+            0_u8,
+            [id],
+            (-1_i16),
+            30_000_i32,
+            2_u8,
+            [topic],
+            2_u8,
+            partition,
+            [batch],
+            [[0; 3]]
+        ];
         connection.send(&request((0, 12), &body))
     }
 
     fn check(&mut self, mut response: Response<'_>) -> Result<bool> {
-        let before_code = if self.has_record { 1 + 4 } else { 1 + 1 + 1 + FLUSHED_TOPIC.len() + 1 + 4 };
+        let before_code = if self.has_record {
+            1 + 4
+        } else {
+            1 + 1 + 1 + FLUSHED_TOPIC.len() + 1 + 4
+        };
         match response.skip(before_code)?.number(2)? {
             CONCURRENT_TRANSACTIONS => return Ok(false),
             code => ensure!(code == 0, "the broker answers with error code {code}"),
@@ -229,14 +315,25 @@ fn transactions(server: &Server, time: Duration) -> Result<Vec<f64>> {
         let init = request((22, 1), &fields![[text(&id)], 60_000_i32]);
         let producer = thin::retry("a producer gets no id", || {
             let mut response = connection.ask(&init)?;
-            Ok((response.skip(4)?.no_error()?.number(8)?, response.number(2)? as i16))
+            Ok((
+                response.skip(4)?.no_error()?.number(8)?,
+                response.number(2)? as i16,
+            ))
         })?;
-        clients.push(Transactor { id: compact(id.as_bytes()), partition, producer, has_record: false });
+        clients.push(Transactor {
+            id: compact(id.as_bytes()),
+            partition,
+            producer,
+            has_record: false,
+        });
     }
     let before = stored(server, FLUSHED_TOPIC)?;
     let (count, values) = drive(server, &mut clients, time)?;
     thin::retry("not each transaction has its record and its marker", || {
-        ensure!(stored(server, FLUSHED_TOPIC)? == before + 2 * count, "{count} were committed");
+        ensure!(
+            stored(server, FLUSHED_TOPIC)? == before + 2 * count,
+            "{count} were committed"
+        );
         Ok(values.clone())
     })
 }

@@ -36,7 +36,10 @@ impl Connection {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
-        Ok(Self { stream: BufReader::new(stream), response: Vec::new() })
+        Ok(Self {
+            stream: BufReader::new(stream),
+            response: Vec::new(),
+        })
     }
 
     pub(super) fn socket(&self) -> &TcpStream {
@@ -52,7 +55,10 @@ impl Connection {
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
         let length = u32::from_be_bytes(length) as usize;
-        ensure!((4..64 << 20).contains(&length), "a response of {length} bytes");
+        ensure!(
+            (4..64 << 20).contains(&length),
+            "a response of {length} bytes"
+        );
         if self.response.len() < length {
             self.response = vec![0; length.next_power_of_two()];
         }
@@ -86,10 +92,20 @@ impl Connection {
         ];
         let mut response = self.ask(&request((1, 4), &body))?;
         // High watermark, last stable offset, no aborted transactions, and the length of the records.
-        let records = response.skip(4)?.skip_to_partition()?.no_error()?.skip(8 + 8 + 4 + 4)?.0;
+        let records = response
+            .skip(4)?
+            .skip_to_partition()?
+            .no_error()?
+            .skip(8 + 8 + 4 + 4)?
+            .0;
         let (mut at, mut next) = (0, offset);
-        while let Ok(length) = Response(&records[at..]).skip(LENGTH_AT).and_then(|rest| rest.number(4)) {
-            let Some(batch) = records.get(at..at + BATCH_PREFIX + usize::try_from(length)?) else { break };
+        while let Ok(length) = Response(&records[at..])
+            .skip(LENGTH_AT)
+            .and_then(|rest| rest.number(4))
+        {
+            let Some(batch) = records.get(at..at + BATCH_PREFIX + usize::try_from(length)?) else {
+                break;
+            };
             ensure!(
                 Response(batch).number(8)? == next,
                 "a batch of `{topic}` does not begin at offset {next}"
@@ -148,7 +164,14 @@ pub(super) fn one_partition(topic: &str, partition: u32) -> Vec<u8> {
 
 /// Produce v7 with `acks=all`, and the same batch for each partition.
 pub(super) fn produce(topic: &str, partitions: &[u32], batch: &[u8]) -> Vec<u8> {
-    let mut body = fields![(-1_i16), (-1_i16), 30_000_i32, 1_i32, [text(topic)], (partitions.len() as u32)];
+    let mut body = fields![
+        (-1_i16),
+        (-1_i16),
+        30_000_i32,
+        1_i32,
+        [text(topic)],
+        (partitions.len() as u32)
+    ];
     for partition in partitions {
         body.extend(fields![partition, (batch.len() as u32), [batch]]);
     }
@@ -160,15 +183,45 @@ pub(super) fn batch(count: i32, producer: Option<(i64, i16)>) -> Vec<u8> {
     let mut records = Vec::new();
     for index in 0..count as usize {
         // Attributes and timestamp delta, offset delta, no key, the value, no headers. Signed varints are doubled.
-        let record =
-            fields![0_u16, [varint(2 * index)], 1_u8, [varint(2 * VALUE_BYTES)], [[b'x'; VALUE_BYTES]], 0_u8];
+        let record = fields![
+            0_u16,
+            [varint(2 * index)],
+            1_u8,
+            [varint(2 * VALUE_BYTES)],
+            [[b'x'; VALUE_BYTES]],
+            0_u8
+        ];
         records.extend(fields![[varint(2 * record.len())], [record]]);
     }
-    let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
-    let (attributes, sequence) = if producer.is_some() { (0x10_i16, 0_i32) } else { (0, -1) };
+    let now_ms = SystemTime::UNIX_EPOCH
+        .elapsed()
+        .unwrap_or_default()
+        .as_millis() as i64;
+    let (attributes, sequence) = if producer.is_some() {
+        (0x10_i16, 0_i32)
+    } else {
+        (0, -1)
+    };
     let (id, epoch) = producer.unwrap_or((-1, -1));
-    let checked = fields![attributes, (count - 1), now_ms, now_ms, id, epoch, sequence, count, [records]];
-    fields![0_i64, (checked.len() as u32 + 9), (-1_i32), 2_u8, (crc32c(&checked)), [checked]]
+    let checked = fields![
+        attributes,
+        (count - 1),
+        now_ms,
+        now_ms,
+        id,
+        epoch,
+        sequence,
+        count,
+        [records]
+    ];
+    fields![
+        0_i64,
+        (checked.len() as u32 + 9),
+        (-1_i32),
+        2_u8,
+        (crc32c(&checked)),
+        [checked]
+    ]
 }
 
 pub(super) fn varint(mut number: usize) -> Vec<u8> {
@@ -182,12 +235,17 @@ pub(super) fn varint(mut number: usize) -> Vec<u8> {
 }
 
 /// Writes a record to each partition, as soon as one of the brokers takes it. Returns the address of each partition's leader.
-pub(super) fn write_to_each(addresses: &[String], topic: &str, partitions: u32) -> Result<Vec<String>> {
+pub(super) fn write_to_each(
+    addresses: &[String],
+    topic: &str,
+    partitions: u32,
+) -> Result<Vec<String>> {
     let (mut leaders, record) = (vec![String::new(); partitions as usize], batch(1, None));
     retry("partitions take no record", || {
         for address in addresses {
-            let left: Vec<u32> =
-                (0..partitions).filter(|index| leaders[*index as usize].is_empty()).collect();
+            let left: Vec<u32> = (0..partitions)
+                .filter(|index| leaders[*index as usize].is_empty())
+                .collect();
             if left.is_empty() {
                 break;
             }
@@ -197,7 +255,10 @@ pub(super) fn write_to_each(addresses: &[String], topic: &str, partitions: u32) 
                 let (index, code) = (response.number(4)? as usize, response.number(2)?);
                 response.skip(3 * 8)?;
                 if code == 0 {
-                    leaders.get_mut(index).context("an unknown partition")?.clone_from(address);
+                    leaders
+                        .get_mut(index)
+                        .context("an unknown partition")?
+                        .clone_from(address);
                 }
             }
         }

@@ -23,7 +23,10 @@ pub(super) fn repeat(
     let (begun, mut calm) = (Instant::now(), 0);
     for number in (0..).take_while(|_| begun.elapsed() < limit) {
         let ((), share) = jit::share_during(&server.pids, || round(number))?;
-        println!("    warm-up: compiling takes {:.0} % of the JVM's time", 100.0 * share);
+        println!(
+            "    warm-up: compiling takes {:.0} % of the JVM's time",
+            100.0 * share
+        );
         calm = if share > jit::WARM_SHARE { 0 } else { calm + 1 };
         if calm == CALM_ROUNDS {
             return Ok(());

@@ -64,7 +64,10 @@ pub(super) const QUERIES: [Query; 15] = [
         name: "filter",
         is_table: false,
         mainstem: "SELECT auction, price FROM bids WHERE bidder % 123 = 0",
-        flink: ("auction STRING, price BIGINT", "SELECT auction, price FROM bids WHERE MOD(bidder, 123) = 0"),
+        flink: (
+            "auction STRING, price BIGINT",
+            "SELECT auction, price FROM bids WHERE MOD(bidder, 123) = 0",
+        ),
         duckdb: "SELECT auction, price FROM bids WHERE bidder % 123 = 0",
     },
     Query {
@@ -172,7 +175,10 @@ pub(super) const QUERIES: [Query; 15] = [
         name: "MAX of a table",
         is_table: true,
         mainstem: BUSIEST_CHANNEL,
-        flink: ("auction STRING, n BIGINT, PRIMARY KEY (auction) NOT ENFORCED", BUSIEST_CHANNEL),
+        flink: (
+            "auction STRING, n BIGINT, PRIMARY KEY (auction) NOT ENFORCED",
+            BUSIEST_CHANNEL,
+        ),
         duckdb: BUSIEST_CHANNEL,
     },
     Query {
@@ -256,7 +262,11 @@ fn hash(text: &str) -> u64 {
 
 /// Puts an auction that is the key of a record into its row.
 fn with_key(hex: &str, json: &str) -> String {
-    let byte = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok().map(char::from);
+    let byte = |at| {
+        u8::from_str_radix(hex.get(at..at + 2)?, 16)
+            .ok()
+            .map(char::from)
+    };
     let auction: String = (0..hex.len()).step_by(2).filter_map(byte).collect();
     json.replacen('{', &format!(r#"{{"auction":"{auction}","#), 1)
 }
@@ -264,26 +274,41 @@ fn with_key(hex: &str, json: &str) -> String {
 impl Query {
     /// Sums up lines of JSON. A line may begin with a key in hex and a blank. In a table, a later row replaces that of the same key.
     pub(super) fn digest(&self, lines: &str) -> Digest {
-        let names = if self.is_table { ["\"N\"", "\"n\""] } else { ["\"PRICE\"", "\"price\""] };
+        let names = if self.is_table {
+            ["\"N\"", "\"n\""]
+        } else {
+            ["\"PRICE\"", "\"price\""]
+        };
         let value = |json: &str| {
             // In a debug build, a search for a character is much faster than one for a text.
             let rest = json
                 .split(':')
                 .skip_while(|part| !part.ends_with(names[0]) && !part.ends_with(names[1]))
                 .nth(1)?;
-            rest.split([',', '}']).next()?.trim_matches('"').parse().ok()
+            rest.split([',', '}'])
+                .next()?
+                .trim_matches('"')
+                .parse()
+                .ok()
         };
         let (mut digest, mut table) = (Digest::default(), HashMap::new());
         for line in lines.lines() {
-            let keyed = line.split_once(' ').filter(|(key, _)| !key.is_empty() && !key.starts_with('{'));
+            let keyed = line
+                .split_once(' ')
+                .filter(|(key, _)| !key.is_empty() && !key.starts_with('{'));
             match (keyed, value(line)) {
                 (Some((key, _)), count) if self.is_table => drop(table.insert(key, count)),
                 (None, count) if self.is_table => digest.add_count(count.unwrap_or(0)),
-                (Some((key, json)), price) => digest.add_row(price.unwrap_or(0), || with_key(key, json)),
+                (Some((key, json)), price) => {
+                    digest.add_row(price.unwrap_or(0), || with_key(key, json))
+                }
                 (None, price) => digest.add_row(price.unwrap_or(0), || line.to_owned()),
             }
         }
-        table.into_values().flatten().for_each(|count| digest.add_count(count));
+        table
+            .into_values()
+            .flatten()
+            .for_each(|count| digest.add_count(count));
         digest
     }
 }
@@ -299,17 +324,27 @@ pub(super) fn generate(
     let details = |id: u64| format!(r#""seller":{},"category":{}"#, id * 7 % 997, id % 5);
     for id in 0..ACTIVE + events / TURNOVER + 1 {
         let (opened, details) = (opened(id), details(id));
-        writeln!(auctions, r#"{id} {{"id":"{id}",{details},"item":"item number {id}","ts":{opened}}}"#)?;
+        writeln!(
+            auctions,
+            r#"{id} {{"id":"{id}",{details},"item":"item number {id}","ts":{opened}}}"#
+        )?;
     }
     let [mut all, mut filtered, mut joined, mut sessions, mut early] = [Digest::default(); 5];
     let mut by_auction: HashMap<u64, Vec<Bid>> = HashMap::new();
     let (mut slices, mut open_sessions, mut random) = (HashMap::new(), HashMap::new(), 1_u64);
     for number in 0..events {
-        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        random = random
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         let (oldest, ts) = (number / TURNOVER + 1, start_ms + number / PACE);
-        let (auction, bidder) = (oldest + (random >> 44) % ACTIVE, oldest + (random >> 24) % ACTIVE);
-        let (price, channel) =
-            ((random >> 12) % 1_000_000, ["web", "mobile", "telephone", "partner"][number as usize % 4]);
+        let (auction, bidder) = (
+            oldest + (random >> 44) % ACTIVE,
+            oldest + (random >> 24) % ACTIVE,
+        );
+        let (price, channel) = (
+            (random >> 12) % 1_000_000,
+            ["web", "mobile", "telephone", "partner"][number as usize % 4],
+        );
         let bid = format!(
             r#"{{"auction":"{auction}","bidder":{bidder},"price":{price},"channel":"{channel}","url":"https://auctions.example/items/{auction}/bid?from={channel}","ts":{ts},"extra":"{random:032x}{number:032x}"}}"#
         );
@@ -324,7 +359,12 @@ pub(super) fn generate(
         if (opened(auction)..=opened(auction) + HOP).contains(&ts) {
             early.add_row(price, pair);
         }
-        by_auction.entry(auction).or_default().push(Bid { bidder, price, channel, ts });
+        by_auction.entry(auction).or_default().push(Bid {
+            bidder,
+            price,
+            channel,
+            ts,
+        });
         *slices.entry((auction, ts / HOP)).or_insert(0) += 1;
         let (last, count) = open_sessions.entry(bidder).or_insert((ts, 0));
         if ts - *last > WINDOW {
@@ -332,13 +372,16 @@ pub(super) fn generate(
         }
         (*last, *count) = (ts, *count + 1);
     }
-    open_sessions.into_values().for_each(|(_, count)| sessions.add_count(count));
+    open_sessions
+        .into_values()
+        .for_each(|(_, count)| sessions.add_count(count));
     let (hops, mut tumbling, mut hopping) = (WINDOW / HOP, HashMap::new(), HashMap::new());
     for ((auction, slice), count) in slices {
         *tumbling.entry((auction, slice / hops)).or_insert(0) += count;
         (0..hops).for_each(|hop| *hopping.entry((auction, slice - hop)).or_insert(0) += count);
     }
-    let [tumbling, hopping] = [tumbling, hopping].map(|counts| Digest::of_counts(counts.into_values()));
+    let [tumbling, hopping] =
+        [tumbling, hopping].map(|counts| Digest::of_counts(counts.into_values()));
     Ok([
         &[all, filtered, tumbling, hopping, sessions, joined][..],
         &of_auctions(&by_auction, closed_until(events, start_ms)),
@@ -361,30 +404,47 @@ struct Bid {
 
 /// Returns the right results from Top-N to the window table function.
 fn of_auctions(auctions: &HashMap<u64, Vec<Bid>>, closed: u64) -> [Digest; 7] {
-    let [mut top, mut last, mut first, mut previous, mut moving, mut busiest, mut windows] =
-        [Digest::default(); 7];
+    let [
+        mut top,
+        mut last,
+        mut first,
+        mut previous,
+        mut moving,
+        mut busiest,
+        mut windows,
+    ] = [Digest::default(); 7];
     for (auction, bids) in auctions {
         let add = |digest: &mut Digest, price: u64| {
-            digest.add_row(price, || format!(r#""auction":"{auction}","price":{price}"#));
+            digest.add_row(price, || {
+                format!(r#""auction":"{auction}","price":{price}"#)
+            });
         };
         let mut prices: Vec<u64> = bids.iter().map(|bid| bid.price).collect();
         prices.sort_unstable();
-        prices.iter().rev().take(3).for_each(|price| top.add_count(*price));
-        let (mut last_times, mut channels, mut time_before) = (HashMap::new(), HashMap::new(), bids[0].ts);
+        prices
+            .iter()
+            .rev()
+            .take(3)
+            .for_each(|price| top.add_count(*price));
+        let (mut last_times, mut channels, mut time_before) =
+            (HashMap::new(), HashMap::new(), bids[0].ts);
         for bid in bids {
             if last_times.insert(bid.bidder, bid.ts).is_none() {
                 add(&mut first, bid.ts);
             }
             add(&mut previous, std::mem::replace(&mut time_before, bid.ts));
-            let frame =
-                bids.partition_point(|it| it.ts < bid.ts - HOP)..bids.partition_point(|it| it.ts <= bid.ts);
+            let frame = bids.partition_point(|it| it.ts < bid.ts - HOP)
+                ..bids.partition_point(|it| it.ts <= bid.ts);
             add(&mut moving, bids[frame].iter().map(|bid| bid.price).sum());
             *channels.entry(bid.channel).or_insert(0) += 1;
         }
-        last_times.into_values().for_each(|time| last.add_count(time));
+        last_times
+            .into_values()
+            .for_each(|time| last.add_count(time));
         busiest.add_count(channels.into_values().max().unwrap_or(0));
-        for window in
-            bids.chunk_by(|bid, next| bid.ts / HOP == next.ts / HOP).filter(|window| window[0].ts < closed)
+        for window in bids
+            .chunk_by(|bid, next| bid.ts / HOP == next.ts / HOP)
+            .filter(|window| window[0].ts < closed)
         {
             add(&mut windows, window.iter().map(|bid| bid.price).sum());
         }
@@ -399,8 +459,14 @@ mod tests {
     #[test]
     fn a_table_counts_the_last_row_of_each_key() {
         let table = &QUERIES[2];
-        assert_eq!(table.digest("0a {\"N\":1}\n0b {\"N\":2}\n0a {\"N\":5}\n0b \n"), Digest::of_counts([5]));
-        assert_eq!(table.digest(" {\"n\":1}\n{\"at\":\"a b\",\"n\":3}\n"), Digest::of_counts([3, 1]));
+        assert_eq!(
+            table.digest("0a {\"N\":1}\n0b {\"N\":2}\n0a {\"N\":5}\n0b \n"),
+            Digest::of_counts([5])
+        );
+        assert_eq!(
+            table.digest(" {\"n\":1}\n{\"at\":\"a b\",\"n\":3}\n"),
+            Digest::of_counts([3, 1])
+        );
         assert_ne!(Digest::of_counts([3, 1]), Digest::of_counts([2, 2]));
     }
 

@@ -8,7 +8,9 @@ use super::super::{
     session::CLIENT_TIMEOUT,
 };
 use anyhow::{Context, Result};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
+};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -44,7 +46,10 @@ impl Security {
         fs::create_dir_all(&folder)?;
         write_certificates(&folder)?;
         make_stores(&folder)?;
-        Ok(Self { folder, ports: broker::free_ports()? })
+        Ok(Self {
+            folder,
+            ports: broker::free_ports()?,
+        })
     }
 
     /// Settings of the broker, beyond what every broker of the suites has.
@@ -56,7 +61,8 @@ impl Security {
             map.push_str(&format!(",{name}:{protocol}"));
             listeners.push(format!("{name}://127.0.0.1:{port}"));
             let prefix = format!("listener.name.{}", name.to_lowercase());
-            let mut line = |key: &str, value: &str| lines.push((format!("{prefix}.{key}"), value.to_owned()));
+            let mut line =
+                |key: &str, value: &str| lines.push((format!("{prefix}.{key}"), value.to_owned()));
             if protocol.ends_with("SSL") {
                 for (store, file) in [("keystore", *certificate), ("truststore", "ca")] {
                     line(&format!("ssl.{store}.type"), "PEM");
@@ -76,9 +82,15 @@ impl Security {
                 };
                 line("sasl.enabled.mechanisms", mechanisms);
                 for mechanism in mechanisms.to_lowercase().split(',') {
-                    line(&format!("{mechanism}.sasl.jaas.config"), &login_module(mechanism));
+                    line(
+                        &format!("{mechanism}.sasl.jaas.config"),
+                        &login_module(mechanism),
+                    );
                     if *name == "REAUTH" {
-                        line(&format!("{mechanism}.connections.max.reauth.ms"), SESSION_MS);
+                        line(
+                            &format!("{mechanism}.connections.max.reauth.ms"),
+                            SESSION_MS,
+                        );
                     }
                 }
             }
@@ -92,9 +104,14 @@ impl Security {
     pub(super) fn environment(&self) -> Vec<(String, String)> {
         let addresses = LISTENERS.iter().zip(self.ports);
         let mut variables: Vec<_> = addresses
-            .map(|((name, ..), port)| (format!("MAINSTEM_TEST_{name}"), format!("localhost:{port}")))
+            .map(|((name, ..), port)| {
+                (format!("MAINSTEM_TEST_{name}"), format!("localhost:{port}"))
+            })
             .collect();
-        variables.push(("MAINSTEM_TEST_CERTIFICATES".to_owned(), self.folder.display().to_string()));
+        variables.push((
+            "MAINSTEM_TEST_CERTIFICATES".to_owned(),
+            self.folder.display().to_string(),
+        ));
         variables.push(("MAINSTEM_TEST_SESSION_MS".to_owned(), SESSION_MS.to_owned()));
         variables
     }
@@ -102,11 +119,16 @@ impl Security {
     /// SCRAM's credentials lie in the cluster's metadata, so the broker must run.
     pub(super) fn add_users(tools: &Tools, address: &str) -> Result<()> {
         let mechanisms = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
-        mechanisms.into_iter().try_for_each(|mechanism| add_user(tools, address, mechanism, USER, PASSWORD))
+        mechanisms
+            .into_iter()
+            .try_for_each(|mechanism| add_user(tools, address, mechanism, USER, PASSWORD))
     }
 
     fn file(&self, name: &str) -> String {
-        self.folder.join(format!("{name}.pem")).display().to_string()
+        self.folder
+            .join(format!("{name}.pem"))
+            .display()
+            .to_string()
     }
 }
 
@@ -130,9 +152,16 @@ fn write_certificates(folder: &Path) -> Result<()> {
     let local = ["localhost", "127.0.0.1"];
     write("broker", issue(&authority, &local, |_| {})?)?;
     write("misnamed", issue(&authority, &["broker.example"], |_| {})?)?;
-    write("expired", issue(&authority, &local, |params| params.not_after = date_time_ymd(2001, 1, 1))?)?;
+    write(
+        "expired",
+        issue(&authority, &local, |params| {
+            params.not_after = date_time_ymd(2001, 1, 1)
+        })?,
+    )?;
     // The broker knows a client by the name of its certificate.
-    let named = |params: &mut CertificateParams| params.distinguished_name.push(DnType::CommonName, "client");
+    let named = |params: &mut CertificateParams| {
+        params.distinguished_name.push(DnType::CommonName, "client")
+    };
     write("client", issue(&authority, &["client"], named)?)?;
     write("stranger-client", issue(&stranger, &["client"], named)?)?;
     Ok(())
@@ -142,11 +171,18 @@ fn write_certificates(folder: &Path) -> Result<()> {
 fn make_stores(folder: &Path) -> Result<()> {
     let run = |program: &str, line: &str| {
         let mut command = process::command(program);
-        command.current_dir(folder).args(line.replace("PASSWORD", STORE_PASSWORD).split(' '));
-        process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok().with_context(|| format!("{program} {line}"))
+        command
+            .current_dir(folder)
+            .args(line.replace("PASSWORD", STORE_PASSWORD).split(' '));
+        process::capture(&mut command, b"", CLIENT_TIMEOUT)?
+            .ok()
+            .with_context(|| format!("{program} {line}"))
     };
     let client = "-in client.pem -inkey client.pem -certfile ca.pem -name client";
-    run("openssl", &format!("pkcs12 -export {client} -out from.p12 -passout pass:PASSWORD"))?;
+    run(
+        "openssl",
+        &format!("pkcs12 -export {client} -out from.p12 -passout pass:PASSWORD"),
+    )?;
     for (kind, ending) in [("JKS", "jks"), ("PKCS12", "p12")] {
         for store in ["trust", "client"].map(|name| folder.join(format!("{name}.{ending}"))) {
             // A folder that is there from before has them, of another issuer.
@@ -154,10 +190,14 @@ fn make_stores(folder: &Path) -> Result<()> {
                 fs::remove_file(store)?;
             }
         }
-        let trust = format!("-importcert -alias ca -file ca.pem -keystore trust.{ending} -storetype {kind}");
+        let trust = format!(
+            "-importcert -alias ca -file ca.pem -keystore trust.{ending} -storetype {kind}"
+        );
         run("keytool", &format!("{trust} -storepass PASSWORD -noprompt"))?;
-        let from = "-importkeystore -srckeystore from.p12 -srcstoretype PKCS12 -srcstorepass PASSWORD";
-        let to = format!("-destkeystore client.{ending} -deststoretype {kind} -deststorepass PASSWORD");
+        let from =
+            "-importkeystore -srckeystore from.p12 -srcstoretype PKCS12 -srcstorepass PASSWORD";
+        let to =
+            format!("-destkeystore client.{ending} -deststoretype {kind} -deststorepass PASSWORD");
         run("keytool", &format!("{from} {to} -noprompt"))?;
     }
     Ok(())

@@ -83,23 +83,33 @@ impl Worker {
     ) -> Result<Self> {
         fs::create_dir_all(folder)?;
         let [port] = broker::free_ports()?;
-        let mut text = format!("bootstrap.servers={bootstrap}\nlisteners=http://127.0.0.1:{port}\n");
+        let mut text =
+            format!("bootstrap.servers={bootstrap}\nlisteners=http://127.0.0.1:{port}\n");
         for (key, value) in SETTINGS.iter().chain(more) {
             writeln!(text, "{key}={value}")?;
         }
         fs::write(folder.join("worker.properties"), text)?;
         let libraries = tools.connect_libraries();
         let process = launch(kind, java, &libraries, folder, 1)?;
-        let mut worker =
-            Self { kind, java, libraries, folder: folder.to_path_buf(), port, process, starts: 1 };
+        let mut worker = Self {
+            kind,
+            java,
+            libraries,
+            folder: folder.to_path_buf(),
+            port,
+            process,
+            starts: 1,
+        };
         worker.join()?;
         Ok(worker)
     }
 
     fn join(&mut self) -> Result<()> {
         let port = self.port;
-        let is_ready = |_: &str| request(port, "GET", "/health", "").is_ok_and(|(status, _)| status == 200);
-        self.process.until("worker in its group", START_TIMEOUT, is_ready)
+        let is_ready =
+            |_: &str| request(port, "GET", "/health", "").is_ok_and(|(status, _)| status == 200);
+        self.process
+            .until("worker in its group", START_TIMEOUT, is_ready)
     }
 
     /// `kill -9`.
@@ -110,7 +120,13 @@ impl Worker {
     /// Starts it again with the same settings.
     pub(crate) fn restart(&mut self) -> Result<()> {
         self.starts += 1;
-        self.process = launch(self.kind, self.java, &self.libraries, &self.folder, self.starts)?;
+        self.process = launch(
+            self.kind,
+            self.java,
+            &self.libraries,
+            &self.folder,
+            self.starts,
+        )?;
         self.join()
     }
 
@@ -133,7 +149,8 @@ impl Worker {
     /// Creates a connector, once the group is ready for it.
     pub(crate) fn put(&self, name: &str, config: &str) -> Result<()> {
         process::until("connector", START_TIMEOUT, || {
-            let (status, said) = self.request("PUT", &format!("/connectors/{name}/config"), config)?;
+            let (status, said) =
+                self.request("PUT", &format!("/connectors/{name}/config"), config)?;
             ensure!([200, 201, 409].contains(&status), "{status} {said}");
             Ok((status != 409).then_some(()))
         })
@@ -151,19 +168,32 @@ fn launch(kind: Kind, java: Java, libraries: &Path, folder: &Path, starts: u32) 
         (Kind::Kafka, Java::StartsFast) => broker::java(libraries, CLASS),
         (Kind::Kafka, Java::RunsLong) => {
             let mut command = process::command("java");
-            command.args(JAVA_LONG_RUN).args(broker::class_path(libraries)).arg(CLASS);
+            command
+                .args(JAVA_LONG_RUN)
+                .args(broker::class_path(libraries))
+                .arg(CLASS);
             command
         }
     };
     // Without colours, a log can be searched.
-    command.arg(folder.join("worker.properties")).env("NO_COLOR", "1");
-    Process::start(kind.name(), &mut command, &folder.join(format!("worker-{starts}.log")))
+    command
+        .arg(folder.join("worker.properties"))
+        .env("NO_COLOR", "1");
+    Process::start(
+        kind.name(),
+        &mut command,
+        &folder.join(format!("worker-{starts}.log")),
+    )
 }
 
 fn request(port: u16, method: &str, path: &str, body: &str) -> Result<(u16, String)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.set_read_timeout(Some(Duration::from_secs(95)))?;
-    let kind = if body.is_empty() { "" } else { "Content-Type: application/json\r\n" };
+    let kind = if body.is_empty() {
+        ""
+    } else {
+        "Content-Type: application/json\r\n"
+    };
     let length = body.len();
     write!(
         stream,
@@ -171,7 +201,13 @@ fn request(port: u16, method: &str, path: &str, body: &str) -> Result<(u16, Stri
     )?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").context("the answer has no end of its headers")?;
-    let status = head.split(' ').nth(1).context("the answer has no status")?.parse()?;
+    let (head, body) = answer
+        .split_once("\r\n\r\n")
+        .context("the answer has no end of its headers")?;
+    let status = head
+        .split(' ')
+        .nth(1)
+        .context("the answer has no status")?
+        .parse()?;
     Ok((status, body.to_owned()))
 }

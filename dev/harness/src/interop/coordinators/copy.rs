@@ -29,11 +29,17 @@ const SETTINGS: &[(&str, &str)] = &[
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     ("transaction.state.log.min.isr", "2"),
-    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
+    (
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        "1000",
+    ),
 ];
 
 pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
-    let setup = Setup { settings: SETTINGS, ..Setup::of(session.kind) };
+    let setup = Setup {
+        settings: SETTINGS,
+        ..Setup::of(session.kind)
+    };
     let nodes = Nodes::start(session.tools, &session.folder("nodes"), setup)?;
     let (brokers, logs, tools) = (nodes.bootstrap(), session.logs()?, session.tools);
     for (name, is_group) in [("assigned", false), ("grouped", true)] {
@@ -75,7 +81,16 @@ struct Job<'a> {
 impl Job<'_> {
     fn run(&mut self, nodes: &Nodes) -> Result<()> {
         for topic in [self.name, &self.output()] {
-            mainstem(self.java.address, &["topic", "create", topic, "--partitions", &WORKERS.to_string()])?;
+            mainstem(
+                self.java.address,
+                &[
+                    "topic",
+                    "create",
+                    topic,
+                    "--partitions",
+                    &WORKERS.to_string(),
+                ],
+            )?;
         }
         self.write_input()?;
         self.start_all(SMALL)?;
@@ -93,7 +108,10 @@ impl Job<'_> {
         self.wait_for_progress()?;
         self.start_all(LARGE)?;
         self.finish()?;
-        println!("            {} records, {} starts of workers", self.written, self.starts);
+        println!(
+            "            {} records, {} starts of workers",
+            self.written, self.starts
+        );
         self.compare()
     }
 
@@ -102,13 +120,23 @@ impl Job<'_> {
     }
 
     fn kcat(&self) -> Kcat<'_> {
-        Kcat { address: self.java.address }
+        Kcat {
+            address: self.java.address,
+        }
     }
 
     fn write_input(&mut self) -> Result<()> {
         for partition in 0..WORKERS {
-            let arguments = ["-t", self.name, "-p", &partition.to_string(), "-X", "enable.idempotence=true"];
-            self.kcat().produce(&arguments, &lines(self.written..self.written + PORTION))?;
+            let arguments = [
+                "-t",
+                self.name,
+                "-p",
+                &partition.to_string(),
+                "-X",
+                "enable.idempotence=true",
+            ];
+            self.kcat()
+                .produce(&arguments, &lines(self.written..self.written + PORTION))?;
             self.written += PORTION;
         }
         Ok(())
@@ -117,7 +145,9 @@ impl Job<'_> {
     /// Kills the workers that there are, and starts new ones.
     fn start_all(&mut self, size: u32) -> Result<()> {
         self.workers.clear();
-        self.workers = (0..WORKERS).map(|number| self.start(number, size)).collect::<Result<_>>()?;
+        self.workers = (0..WORKERS)
+            .map(|number| self.start(number, size))
+            .collect::<Result<_>>()?;
         Ok(())
     }
 
@@ -151,7 +181,11 @@ impl Job<'_> {
             command.args(["--group-mode", "--use-group-metadata"]);
         }
         self.starts += 1;
-        Process::start(&id, &mut command, &self.logs.join(format!("{id}-{}.log", self.starts)))
+        Process::start(
+            &id,
+            &mut command,
+            &self.logs.join(format!("{id}-{}.log", self.starts)),
+        )
     }
 
     /// Starts the workers that have ended. Returns whether one of them had nothing left to copy.
@@ -168,14 +202,18 @@ impl Job<'_> {
 
     /// Waits until each worker has committed a transaction.
     fn wait_for_progress(&mut self) -> Result<()> {
-        let mut before: BTreeMap<u32, u64> =
-            self.workers.iter().map(|worker| (worker.pid(), copied(worker))).collect();
+        let mut before: BTreeMap<u32, u64> = self
+            .workers
+            .iter()
+            .map(|worker| (worker.pid(), copied(worker)))
+            .collect();
         process::until("commit of each worker", PROGRAM_TIMEOUT, || {
             thread::sleep(PAUSE);
             if self.replace_ended(SMALL)? {
                 self.write_input()?;
             }
-            let has_progressed = |worker: &Process| copied(worker) > *before.entry(worker.pid()).or_default();
+            let has_progressed =
+                |worker: &Process| copied(worker) > *before.entry(worker.pid()).or_default();
             Ok(self.workers.iter().all(has_progressed).then_some(()))
         })
     }
@@ -190,11 +228,16 @@ impl Job<'_> {
             self.replace_ended(LARGE).map(|_| None)
         })?;
         self.workers.clear();
-        process::until("lag of 0", PROGRAM_TIMEOUT, || Ok((lag_of(self.java, self.name)? == 0).then_some(())))
+        process::until("lag of 0", PROGRAM_TIMEOUT, || {
+            Ok((lag_of(self.java, self.name)? == 0).then_some(()))
+        })
     }
 
     fn read(&self, format: &str) -> Result<String> {
-        self.kcat().consume(&["-t", &self.output(), "-X", "isolation.level=read_committed"], format)
+        self.kcat().consume(
+            &["-t", &self.output(), "-X", "isolation.level=read_committed"],
+            format,
+        )
     }
 
     fn compare(&self) -> Result<()> {
@@ -205,10 +248,20 @@ impl Job<'_> {
         for (partition, number) in found.lines().filter_map(|line| line.split_once(' ')) {
             let number: u64 = number.parse()?;
             let before = last.insert(partition, number);
-            ensure!(before < Some(number), "partition {partition} has {number} behind {before:?}");
+            ensure!(
+                before < Some(number),
+                "partition {partition} has {number} behind {before:?}"
+            );
         }
-        let all =
-            self.kcat().consume(&["-t", &self.output(), "-X", "isolation.level=read_uncommitted"], "%s\n")?;
+        let all = self.kcat().consume(
+            &[
+                "-t",
+                &self.output(),
+                "-X",
+                "isolation.level=read_uncommitted",
+            ],
+            "%s\n",
+        )?;
         ensure!(
             all.lines().count() as u64 > self.written,
             "no transaction was aborted, so this proves little"

@@ -16,33 +16,49 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
     // Flink cannot load the classes of a program that runs from its source.
     let (libraries, compiled) = (session.tools.flink_classes(), session.folder("classes"));
     let mut javac = process::command("javac");
-    javac.args(["-proc:none", "-cp", &libraries, &source("FlinkSink"), "-d"]).arg(&compiled);
+    javac
+        .args(["-proc:none", "-cp", &libraries, &source("FlinkSink"), "-d"])
+        .arg(&compiled);
     process::capture(&mut javac, b"", PROGRAM_TIMEOUT)?.ok()?;
     let classes = format!("{libraries}:{}", compiled.display());
     // After a failure, the first finds open transactions by trying ids, and the second lists them.
     for naming in ["INCREMENTING", "POOLING"] {
-        session.check(&format!("a job that fails writes each number once ({naming})"), || {
-            let topic = naming.to_lowercase();
-            mainstem(&broker.address, &["topic", "create", &topic, "--partitions", "3"])?;
-            let mut job = program("FlinkSink", &classes);
-            job.args([&broker.address, &topic, &NUMBERS.to_string(), naming]);
-            contains("the job", &process::capture(&mut job, b"", PROGRAM_TIMEOUT)?.ok()?, "2 failures")?;
-            let read = |isolation: &str| {
-                let arguments = ["-t", &topic, "-X", &format!("isolation.level={isolation}")];
-                Kcat { address: &broker.address }.consume(&arguments, "%s\n")
-            };
-            // Markers follow a moment after the commit.
-            let committed = process::until("last number", CLIENT_TIMEOUT, || {
-                thread::sleep(Duration::from_millis(200));
-                Ok(Some(read("read_committed")?).filter(|found| found.lines().count() as u64 >= NUMBERS))
-            })?;
-            each_once(&committed, NUMBERS)?;
-            ensure!(
-                read("read_uncommitted")?.len() > committed.len(),
-                "nothing was aborted, so this proves little"
-            );
-            Ok(())
-        });
+        session.check(
+            &format!("a job that fails writes each number once ({naming})"),
+            || {
+                let topic = naming.to_lowercase();
+                mainstem(
+                    &broker.address,
+                    &["topic", "create", &topic, "--partitions", "3"],
+                )?;
+                let mut job = program("FlinkSink", &classes);
+                job.args([&broker.address, &topic, &NUMBERS.to_string(), naming]);
+                contains(
+                    "the job",
+                    &process::capture(&mut job, b"", PROGRAM_TIMEOUT)?.ok()?,
+                    "2 failures",
+                )?;
+                let read = |isolation: &str| {
+                    let arguments = ["-t", &topic, "-X", &format!("isolation.level={isolation}")];
+                    Kcat {
+                        address: &broker.address,
+                    }
+                    .consume(&arguments, "%s\n")
+                };
+                // Markers follow a moment after the commit.
+                let committed = process::until("last number", CLIENT_TIMEOUT, || {
+                    thread::sleep(Duration::from_millis(200));
+                    Ok(Some(read("read_committed")?)
+                        .filter(|found| found.lines().count() as u64 >= NUMBERS))
+                })?;
+                each_once(&committed, NUMBERS)?;
+                ensure!(
+                    read("read_uncommitted")?.len() > committed.len(),
+                    "nothing was aborted, so this proves little"
+                );
+                Ok(())
+            },
+        );
     }
     Ok(())
 }

@@ -22,7 +22,9 @@ const RECORDS: &str = "20000";
 
 pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
     let Some(program) = session.tools.franz_go_tests() else {
-        TESTS.iter().for_each(|test| session.skip(test, "there is no `go`, and no micromamba to install it"));
+        TESTS.iter().for_each(|test| {
+            session.skip(test, "there is no `go`, and no micromamba to install it")
+        });
         return Ok(());
     };
     let broker = session.broker(SETTINGS)?;
@@ -30,8 +32,12 @@ pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
     for test in TESTS {
         session.check(test, || {
             let mut command = process::command(&program);
-            command.args(["-test.v", "-test.run", &format!("^{test}$")]).env("KGO_SEEDS", &broker.address);
-            command.env("KGO_TEST_RF", "1").env("KGO_TEST_RECORDS", RECORDS);
+            command
+                .args(["-test.v", "-test.run", &format!("^{test}$")])
+                .env("KGO_SEEDS", &broker.address);
+            command
+                .env("KGO_TEST_RF", "1")
+                .env("KGO_TEST_RECORDS", RECORDS);
             let outcome = process::capture(&mut command, b"", PROGRAM_TIMEOUT)?;
             let log = logs.join(format!("{test}.log"));
             fs::write(&log, outcome.all())?;

@@ -29,14 +29,21 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
-    let setup = Setup { settings: SETTINGS, ..Setup::of(session.kind) };
+    let setup = Setup {
+        settings: SETTINGS,
+        ..Setup::of(session.kind)
+    };
     let nodes = Nodes::start(session.tools, &session.folder("nodes"), setup)?;
     let (brokers, logs) = (nodes.bootstrap(), session.logs()?);
     let java = Java::at(session.tools, &brokers);
-    session.check("accepted and rejected records come once, and released ones five times", || {
-        patterns(java, &logs)
-    });
-    session.check("each record is accepted once while each node is killed", || kills(java, &logs, &nodes));
+    session.check(
+        "accepted and rejected records come once, and released ones five times",
+        || patterns(java, &logs),
+    );
+    session.check(
+        "each record is accepted once while each node is killed",
+        || kills(java, &logs, &nodes),
+    );
     Ok(())
 }
 
@@ -46,7 +53,11 @@ fn patterns(java: Java<'_>, logs: &Path) -> Result<()> {
     let expected = |offset: u64| if offset % 3 == 1 { DELIVERIES } else { 1 };
     group.wait("last acknowledgement", |group| {
         let acknowledged = group.count("offsets_acknowledged");
-        group.records().all(|at| acknowledged.get(&at).is_some_and(|count| *count >= expected(at.1)))
+        group.records().all(|at| {
+            acknowledged
+                .get(&at)
+                .is_some_and(|count| *count >= expected(at.1))
+        })
     })?;
     group.stop()?;
     for ((partition, offset), count) in group.count("records_consumed") {
@@ -60,10 +71,13 @@ fn patterns(java: Java<'_>, logs: &Path) -> Result<()> {
 
 fn kills(java: Java<'_>, logs: &Path, nodes: &Nodes) -> Result<()> {
     let mut group = Group::start(java, logs, "kills", "accept")?;
-    let has_all = |group: &Group<'_>| group.count("records_consumed").len() == group.records().count();
+    let has_all =
+        |group: &Group<'_>| group.count("records_consumed").len() == group.records().count();
     for node in 1..=COUNT {
         group.write()?;
-        group.wait("record", |group| !group.count("records_consumed").is_empty())?;
+        group.wait("record", |group| {
+            !group.count("records_consumed").is_empty()
+        })?;
         nodes.order(&format!("kill {node}"))?;
         group.write()?;
         group.wait("last record", has_all)?;
@@ -71,8 +85,14 @@ fn kills(java: Java<'_>, logs: &Path, nodes: &Nodes) -> Result<()> {
     }
     group.stop()?;
     // A record comes again if its acknowledgement has failed, and only then.
-    let twice = group.count("offsets_acknowledged").into_iter().find(|(_, count)| *count > 1);
-    ensure!(twice.is_none(), "this partition and offset was accepted several times: {twice:?}");
+    let twice = group
+        .count("offsets_acknowledged")
+        .into_iter()
+        .find(|(_, count)| *count > 1);
+    ensure!(
+        twice.is_none(),
+        "this partition and offset was accepted several times: {twice:?}"
+    );
     Ok(())
 }
 
@@ -88,21 +108,63 @@ struct Group<'a> {
 impl<'a> Group<'a> {
     /// `pattern` says how records are acknowledged, by their offset.
     fn start(java: Java<'a>, logs: &Path, name: &'static str, pattern: &str) -> Result<Self> {
-        mainstem(java.address, &["topic", "create", name, "--partitions", &PARTITIONS.to_string()])?;
+        mainstem(
+            java.address,
+            &[
+                "topic",
+                "create",
+                name,
+                "--partitions",
+                &PARTITIONS.to_string(),
+            ],
+        )?;
         let member = |member: &str| {
-            let mut command =
-                java.command(CONSUMER, &["--topic", name, "--group-id", name, "--ack-pattern", pattern]);
-            command.args(["--acknowledgement-mode", "sync", "--offset-reset-strategy", "earliest"]);
-            Process::start(member, &mut command, &logs.join(format!("{name}-{member}.log")))
+            let mut command = java.command(
+                CONSUMER,
+                &[
+                    "--topic",
+                    name,
+                    "--group-id",
+                    name,
+                    "--ack-pattern",
+                    pattern,
+                ],
+            );
+            command.args([
+                "--acknowledgement-mode",
+                "sync",
+                "--offset-reset-strategy",
+                "earliest",
+            ]);
+            Process::start(
+                member,
+                &mut command,
+                &logs.join(format!("{name}-{member}.log")),
+            )
         };
-        Ok(Self { name, brokers: java.address, members: vec![member("a")?, member("b")?], end: 0 })
+        Ok(Self {
+            name,
+            brokers: java.address,
+            members: vec![member("a")?, member("b")?],
+            end: 0,
+        })
     }
 
     fn write(&mut self) -> Result<()> {
         for partition in 0..PARTITIONS {
-            let arguments = ["-t", self.name, "-p", &partition.to_string(), "-X", "enable.idempotence=true"];
+            let arguments = [
+                "-t",
+                self.name,
+                "-p",
+                &partition.to_string(),
+                "-X",
+                "enable.idempotence=true",
+            ];
             let arguments = [&arguments[..], &["-X", "batch.num.messages=50"]].concat();
-            Kcat { address: self.brokers }.produce(&arguments, &lines(0..PORTION))?;
+            Kcat {
+                address: self.brokers,
+            }
+            .produce(&arguments, &lines(0..PORTION))?;
         }
         self.end += PORTION;
         Ok(())
@@ -115,12 +177,23 @@ impl<'a> Group<'a> {
 
     /// Counts for each partition and offset the events of this name that report no failure.
     fn count(&self, name: &str) -> BTreeMap<(u64, u64), usize> {
-        let said: String = self.members.iter().map(|member| member.output() + "\n").collect();
+        let said: String = self
+            .members
+            .iter()
+            .map(|member| member.output() + "\n")
+            .collect();
         let mut counts = BTreeMap::new();
         for event in named(&said, name).filter(|event| event["success"] != false) {
             for part in event["partitions"].as_array().into_iter().flatten() {
-                for offset in part["offsets"].as_array().into_iter().flatten().filter_map(Value::as_u64) {
-                    *counts.entry((part["partition"].as_u64().unwrap_or_default(), offset)).or_default() += 1;
+                for offset in part["offsets"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(Value::as_u64)
+                {
+                    *counts
+                        .entry((part["partition"].as_u64().unwrap_or_default(), offset))
+                        .or_default() += 1;
                 }
             }
         }
@@ -131,13 +204,19 @@ impl<'a> Group<'a> {
         process::until(what, PROGRAM_TIMEOUT, || {
             thread::sleep(Duration::from_millis(300));
             for member in &mut self.members {
-                ensure!(member.ended()?.is_none(), "a consumer has ended: {}", member.errors());
+                ensure!(
+                    member.ended()?.is_none(),
+                    "a consumer has ended: {}",
+                    member.errors()
+                );
             }
             Ok(is_there(self).then_some(()))
         })
     }
 
     fn stop(&mut self) -> Result<()> {
-        self.members.iter_mut().try_for_each(|member| member.stop(CLIENT_TIMEOUT))
+        self.members
+            .iter_mut()
+            .try_for_each(|member| member.stop(CLIENT_TIMEOUT))
     }
 }

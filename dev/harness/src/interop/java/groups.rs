@@ -11,15 +11,24 @@ use anyhow::{Context, Result, ensure};
 use std::path::Path;
 
 pub(super) fn run(session: &mut Session<'_>, java: Java<'_>) {
-    session.check("kafka-consumer-groups lists and describes an empty group", || describes(java));
+    session.check(
+        "kafka-consumer-groups lists and describes an empty group",
+        || describes(java),
+    );
     session.check("kafka-consumer-groups resets offsets", || resets(java));
-    session.check("kafka-consumer-groups deletes offsets and groups", || deletes(java));
+    session.check("kafka-consumer-groups deletes offsets and groups", || {
+        deletes(java)
+    });
     let logs = session.logs();
-    session.check("kafka-consumer-groups sees members and spares an active group", || active(java, &logs?));
+    session.check(
+        "kafka-consumer-groups sees members and spares an active group",
+        || active(java, &logs?),
+    );
 }
 
 fn describes(java: Java<'_>) -> Result<()> {
-    java.topics("--create --topic watched --partitions 2")?.ok()?;
+    java.topics("--create --topic watched --partitions 2")?
+        .ok()?;
     java.produce(
         "--topic watched --reader-property parse.key=true --reader-property key.separator=:",
         "a:1\nb:2\nc:3\n",
@@ -29,13 +38,30 @@ fn describes(java: Java<'_>) -> Result<()> {
     let lag = lag_of(java, "watchers")?;
     ensure!(lag == 0, "the lag is {lag}");
     let state = java.groups("--describe --group watchers --state")?.ok()?;
-    let row = state.lines().find(|line| line.starts_with("watchers")).unwrap_or_default();
+    let row = state
+        .lines()
+        .find(|line| line.starts_with("watchers"))
+        .unwrap_or_default();
     ensure!(row.contains("Empty") && row.ends_with('0'), "{state}");
     let all = java.groups("--list --state")?.ok()?;
-    ensure!(all.lines().any(|line| line.starts_with("watchers") && line.contains("Empty")), "{all}");
-    contains("kafka-groups", &java.run("org.apache.kafka.tools.GroupsCommand", "--list")?.ok()?, "watchers")?;
+    ensure!(
+        all.lines()
+            .any(|line| line.starts_with("watchers") && line.contains("Empty")),
+        "{all}"
+    );
+    contains(
+        "kafka-groups",
+        &java
+            .run("org.apache.kafka.tools.GroupsCommand", "--list")?
+            .ok()?,
+        "watchers",
+    )?;
     let missing = java.groups("--describe --group nobody")?.all();
-    contains("a group that is not there", &missing, "GroupIdNotFoundException")
+    contains(
+        "a group that is not there",
+        &missing,
+        "GroupIdNotFoundException",
+    )
 }
 
 /// Sum of the lag column, from the table that a person would read.
@@ -63,10 +89,17 @@ pub(in crate::interop) fn wait_until_committed(java: Java<'_>, group: &str) -> R
 }
 
 fn resets(java: Java<'_>) -> Result<()> {
-    let reset =
-        |to: &str| java.groups(&format!("--reset-offsets --group watchers --topic watched {to}"))?.ok();
+    let reset = |to: &str| {
+        java.groups(&format!(
+            "--reset-offsets --group watchers --topic watched {to}"
+        ))?
+        .ok()
+    };
     reset("--to-earliest --dry-run")?;
-    ensure!(lag_of(java, "watchers")? == 0, "a dry run changed something");
+    ensure!(
+        lag_of(java, "watchers")? == 0,
+        "a dry run changed something"
+    );
     reset("--to-earliest --execute")?;
     ensure!(lag_of(java, "watchers")? == 3, "not at the start");
     reset("--to-latest --execute")?;
@@ -79,33 +112,70 @@ fn resets(java: Java<'_>) -> Result<()> {
 }
 
 fn deletes(java: Java<'_>) -> Result<()> {
-    let said = java.groups("--delete-offsets --group watchers --topic watched")?.ok()?;
+    let said = java
+        .groups("--delete-offsets --group watchers --topic watched")?
+        .ok()?;
     contains("--delete-offsets", &said, "Successful")?;
     java.produce("--topic watched", "d\n")?;
     java.consume("--topic watched --group leavers --from-beginning --max-messages 1")?;
     let said = java.groups("--delete --group leavers")?.ok()?;
-    contains("--delete", &said, "Deletion of requested consumer groups ('leavers') was successful.")?;
-    ensure!(!java.groups("--list")?.ok()?.contains("leavers"), "it is still listed");
+    contains(
+        "--delete",
+        &said,
+        "Deletion of requested consumer groups ('leavers') was successful.",
+    )?;
+    ensure!(
+        !java.groups("--list")?.ok()?.contains("leavers"),
+        "it is still listed"
+    );
     let said = java.groups("--delete --group nobody")?.all();
-    contains("a group that is not there", &said, "GroupIdNotFoundException")
+    contains(
+        "a group that is not there",
+        &said,
+        "GroupIdNotFoundException",
+    )
 }
 
 fn active(java: Java<'_>, logs: &Path) -> Result<()> {
     java.topics("--create --topic busy --partitions 2")?.ok()?;
     java.produce("--topic busy", "a\n")?;
     let arguments = ["--topic", "busy", "--group", "busy", "--from-beginning"];
-    let mut command = java.command("org.apache.kafka.tools.consumer.ConsoleConsumer", &arguments);
+    let mut command = java.command(
+        "org.apache.kafka.tools.consumer.ConsoleConsumer",
+        &arguments,
+    );
     let mut member = Process::start("member", &mut command, &logs.join("busy.log"))?;
     member.until("the record", CLIENT_TIMEOUT, |said| said.contains("a\n"))?;
-    let members = java.groups("--describe --group busy --members --verbose")?.ok()?;
+    let members = java
+        .groups("--describe --group busy --members --verbose")?
+        .ok()?;
     contains("--members", &members, "console-consumer-")?;
-    contains("--members", &members, "busy:0,1").or_else(|_| contains("--members", &members, "busy(0,1)"))?;
-    contains("--state", &java.groups("--describe --group busy --state")?.ok()?, "Stable")?;
-    let said = java.groups("--reset-offsets --group busy --topic busy --to-earliest --execute")?.all();
-    contains("a reset", &said, "Assignments can only be reset if the group 'busy' is inactive")?;
+    contains("--members", &members, "busy:0,1")
+        .or_else(|_| contains("--members", &members, "busy(0,1)"))?;
+    contains(
+        "--state",
+        &java.groups("--describe --group busy --state")?.ok()?,
+        "Stable",
+    )?;
+    let said = java
+        .groups("--reset-offsets --group busy --topic busy --to-earliest --execute")?
+        .all();
+    contains(
+        "a reset",
+        &said,
+        "Assignments can only be reset if the group 'busy' is inactive",
+    )?;
     let said = java.groups("--delete --group busy")?.all();
     contains("a deletion", &said, "GroupNotEmptyException")?;
     member.stop(CLIENT_TIMEOUT)?;
     let state = java.groups("--describe --group busy --state")?.ok()?;
-    same("after it left", if state.contains("Empty") { "Empty" } else { &state }, "Empty")
+    same(
+        "after it left",
+        if state.contains("Empty") {
+            "Empty"
+        } else {
+            &state
+        },
+        "Empty",
+    )
 }

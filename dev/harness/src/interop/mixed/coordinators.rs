@@ -20,7 +20,9 @@ const RECORDS: usize = 2 * IDS.len();
 pub(super) fn run(session: &mut Session<'_>, address: &str, assignment: &str) {
     let tool = |line: &str| {
         let mut command = process::command(binary());
-        command.args(line.split(' ')).args(["--bootstrap-server", address]);
+        command
+            .args(line.split(' '))
+            .args(["--bootstrap-server", address]);
         process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok()
     };
     let expected: Vec<&str> = IDS.iter().flat_map(|id| [*id; 2]).collect();
@@ -47,17 +49,24 @@ pub(super) fn run(session: &mut Session<'_>, address: &str, assignment: &str) {
         let offsets = tool(&format!("{read} --max-messages 400 --formatter-property print.value=false --formatter-property print.offset=true"))?;
         same("records", &offsets.lines().count().to_string(), "400")
     });
-    session.check("serves consumer groups and share groups across both products", || {
-        for id in IDS {
-            let read = format!("--topic {TOPIC} --max-messages {RECORDS}");
-            let protocol = "--command-property group.protocol=consumer";
-            has_all(tool(&format!(
-                "kafka-console-consumer {read} --group {id} --from-beginning {protocol}"
-            ))?)?;
-            let earliest = "--add-config share.auto.offset.reset=earliest";
-            tool(&format!("kafka-configs --alter --group share-{id} {earliest}"))?;
-            has_all(tool(&format!("kafka-console-share-consumer {read} --group share-{id}"))?)?;
-        }
-        Ok(())
-    });
+    session.check(
+        "serves consumer groups and share groups across both products",
+        || {
+            for id in IDS {
+                let read = format!("--topic {TOPIC} --max-messages {RECORDS}");
+                let protocol = "--command-property group.protocol=consumer";
+                has_all(tool(&format!(
+                    "kafka-console-consumer {read} --group {id} --from-beginning {protocol}"
+                ))?)?;
+                let earliest = "--add-config share.auto.offset.reset=earliest";
+                tool(&format!(
+                    "kafka-configs --alter --group share-{id} {earliest}"
+                ))?;
+                has_all(tool(&format!(
+                    "kafka-console-share-consumer {read} --group share-{id}"
+                ))?)?;
+            }
+            Ok(())
+        },
+    );
 }

@@ -20,7 +20,11 @@ const PARTITIONS: [&str; 3] = ["0", "1", "2"];
 const PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
-    let nodes = Nodes::start(session.tools, &session.folder("nodes"), Setup::of(session.kind))?;
+    let nodes = Nodes::start(
+        session.tools,
+        &session.folder("nodes"),
+        Setup::of(session.kind),
+    )?;
     let controllers = nodes.controllers.join(",");
     let settings = [
         ("process.roles", "broker"),
@@ -30,12 +34,18 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         KAFKA[1],
     ];
     let mut member = session.broker_of(Kind::Kafka, "kafka-member", &settings)?;
-    let mut written = Workload { brokers: nodes.bootstrap(), count: 0 };
-    session.check("a broker of Apache Kafka joins our cluster, leads and follows", || {
-        written.create()?;
-        written.more()?;
-        written.is_at(&member.address)
-    });
+    let mut written = Workload {
+        brokers: nodes.bootstrap(),
+        count: 0,
+    };
+    session.check(
+        "a broker of Apache Kafka joins our cluster, leads and follows",
+        || {
+            written.create()?;
+            written.more()?;
+            written.is_at(&member.address)
+        },
+    );
     session.check("it is killed and comes back", || {
         member.kill()?;
         written.more()?;
@@ -52,13 +62,16 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         written.more()?;
         written.is_at(&member.address)
     });
-    session.check("it hands its partitions over before it stops, and gets them back", || {
-        member.stop()?;
-        written.more()?;
-        member.restart()?;
-        written.in_sync()?;
-        written.more()
-    });
+    session.check(
+        "it hands its partitions over before it stops, and gets them back",
+        || {
+            member.stop()?;
+            written.more()?;
+            member.restart()?;
+            written.in_sync()?;
+            written.more()
+        },
+    );
     session.check("all replicas have the same batches", || {
         written.in_sync()?;
         written.is_at(&nodes.addresses[1])?;
@@ -75,23 +88,43 @@ struct Workload {
 
 impl Workload {
     fn kcat(&self) -> Kcat<'_> {
-        Kcat { address: &self.brokers }
+        Kcat {
+            address: &self.brokers,
+        }
     }
 
     fn create(&self) -> Result<()> {
         ours(
             &self.brokers,
-            &["kafka-topics", "--create", "--topic", TOPIC, "--replica-assignment", ASSIGNMENT],
+            &[
+                "kafka-topics",
+                "--create",
+                "--topic",
+                TOPIC,
+                "--replica-assignment",
+                ASSIGNMENT,
+            ],
         )?;
         Ok(())
     }
 
     /// Adds some to each partition, each acknowledged by all replicas that are in sync.
     fn more(&mut self) -> Result<()> {
-        let numbers: String = (self.count..self.count + 500).map(|number| format!("{number}\n")).collect();
+        let numbers: String = (self.count..self.count + 500)
+            .map(|number| format!("{number}\n"))
+            .collect();
         for partition in PARTITIONS {
-            self.kcat()
-                .produce(&["-t", TOPIC, "-p", partition, "-X", "enable.idempotence=true"], &numbers)?;
+            self.kcat().produce(
+                &[
+                    "-t",
+                    TOPIC,
+                    "-p",
+                    partition,
+                    "-X",
+                    "enable.idempotence=true",
+                ],
+                &numbers,
+            )?;
         }
         self.count += 500;
         Ok(())
@@ -99,7 +132,9 @@ impl Workload {
 
     /// Reads everything through a client that knows only this broker at first.
     fn is_at(&self, address: &str) -> Result<()> {
-        let expected: String = (0..self.count).map(|number| format!("{number}\n")).collect();
+        let expected: String = (0..self.count)
+            .map(|number| format!("{number}\n"))
+            .collect();
         for partition in PARTITIONS {
             let found = Kcat { address }.consume(&["-t", TOPIC, "-p", partition], "%s\n")?;
             same(&format!("partition {partition}"), &found, &expected)?;
@@ -112,7 +147,9 @@ impl Workload {
             thread::sleep(PAUSE);
             let list = self.kcat().run(&["-L", "-t", TOPIC], "")?.ok()?;
             let replicas = list.lines().filter_map(|line| line.rsplit_once("isrs: "));
-            let whole = replicas.filter(|(_, isrs)| isrs.split(',').count() == 3).count();
+            let whole = replicas
+                .filter(|(_, isrs)| isrs.split(',').count() == 3)
+                .count();
             Ok((whole == PARTITIONS.len()).then_some(()))
         })
     }
@@ -121,13 +158,20 @@ impl Workload {
 /// One of our own tools, which start faster than Kafka's.
 fn ours(brokers: &str, arguments: &[&str]) -> Result<String> {
     let mut command = process::command(binary());
-    command.args(arguments).args(["--bootstrap-server", brokers]);
+    command
+        .args(arguments)
+        .args(["--bootstrap-server", brokers]);
     process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok()
 }
 
 fn leading_controller(nodes: &Nodes) -> Result<String> {
-    let status = ours(&nodes.bootstrap(), &["kafka-metadata-quorum", "describe", "--status"])?;
-    let leader = status.lines().find_map(|line| line.strip_prefix("LeaderId:"));
+    let status = ours(
+        &nodes.bootstrap(),
+        &["kafka-metadata-quorum", "describe", "--status"],
+    )?;
+    let leader = status
+        .lines()
+        .find_map(|line| line.strip_prefix("LeaderId:"));
     Ok(leader.with_context(|| status.clone())?.trim().to_owned())
 }
 
@@ -141,7 +185,10 @@ fn replicas_are_equal(nodes: &Nodes, member: &Broker) -> Result<()> {
         let kafkas = log(&member.data(), partition)?;
         for id in replicas.split(':').filter(|id| *id != "4") {
             let ours = log(&nodes.data(id.parse()?), partition)?;
-            ensure!(!ours.is_empty() && ours == kafkas, "partition {partition} differs on node {id}");
+            ensure!(
+                !ours.is_empty() && ours == kafkas,
+                "partition {partition} differs on node {id}"
+            );
         }
     }
     Ok(())

@@ -26,9 +26,21 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 pub(super) fn run(tools: &Tools, folder: &Path) -> Result<()> {
-    let broker = Broker::start(tools, Kind::Mainstem, &folder.join("broker"), &[("num.partitions", "1")])?;
+    let broker = Broker::start(
+        tools,
+        Kind::Mainstem,
+        &folder.join("broker"),
+        &[("num.partitions", "1")],
+    )?;
     let start = |kind: Kind| {
-        Worker::start(tools, kind, Java::StartsFast, &folder.join(kind.name()), &broker, SETTINGS)
+        Worker::start(
+            tools,
+            kind,
+            Java::StartsFast,
+            &folder.join(kind.name()),
+            &broker,
+            SETTINGS,
+        )
     };
     let mut workers = [start(Kind::Mainstem)?, start(Kind::Kafka)?];
     let (path, is_over) = (folder.join("lines.txt"), AtomicBool::new(false));
@@ -69,12 +81,17 @@ fn kill_each(broker: &Broker, workers: &mut [Worker; 2], file: &Path) -> Result<
             workers[leader].put(topic, &config.to_string())?;
         }
         process::until("a running task on each worker", RECOVERY_TIMEOUT, || {
-            let owners =
-                TOPICS.iter().map(|topic| owner(&workers[leader], topic)).collect::<Result<Vec<_>>>()?;
+            let owners = TOPICS
+                .iter()
+                .map(|topic| owner(&workers[leader], topic))
+                .collect::<Result<Vec<_>>>()?;
             Ok(matches!(&owners[..], [Some(a), Some(b)] if a != b).then_some(()))
         })?;
         makes_progress(broker)?;
-        ensure!(workers[0].leads() == (leader == 0), "the worker that was there first does not lead");
+        ensure!(
+            workers[0].leads() == (leader == 0),
+            "the worker that was there first does not lead"
+        );
         workers[leader].kill()?;
         makes_progress(broker)?;
         workers[leader].restart()?;
@@ -94,7 +111,9 @@ fn makes_progress(broker: &Broker) -> Result<()> {
     let length = |topic| committed(broker, topic).map_or(0, |lines| lines.len());
     for topic in TOPICS.into_iter().chain(TOPICS) {
         let before = length(topic);
-        process::until("new lines", RECOVERY_TIMEOUT, || Ok((length(topic) > before).then_some(())))?;
+        process::until("new lines", RECOVERY_TIMEOUT, || {
+            Ok((length(topic) > before).then_some(()))
+        })?;
     }
     Ok(())
 }
@@ -102,5 +121,10 @@ fn makes_progress(broker: &Broker) -> Result<()> {
 fn committed(broker: &Broker, topic: &str) -> Result<String> {
     let mut consume = process::command(broker::binary());
     consume.args(["consume", topic, "-e", "-b", &broker.address]);
-    process::capture(consume.args(["-X", "isolation.level=read_committed"]), b"", CLIENT_TIMEOUT)?.ok()
+    process::capture(
+        consume.args(["-X", "isolation.level=read_committed"]),
+        b"",
+        CLIENT_TIMEOUT,
+    )?
+    .ok()
 }

@@ -34,7 +34,10 @@ impl Credentials {
             "keytool -importcert -file ca.pem -keystore trust.jks -storetype JKS -noprompt -storepass",
             &[PASSWORD],
         )?;
-        fs::write(folder.join("names"), "subjectAltName=DNS:localhost,IP:127.0.0.1")?;
+        fs::write(
+            folder.join("names"),
+            "subjectAltName=DNS:localhost,IP:127.0.0.1",
+        )?;
         made.issue("broker", "/CN=broker", &["-extfile", "names"])?;
         Ok(made)
     }
@@ -45,10 +48,15 @@ impl Credentials {
         self.issue("alice", "/C=DE/O=Shop, Inc./CN=Alice/emailAddress=a@b", &[])?;
         self.issue("old-broker", "/CN=localhost", &[])?;
         let convert = "keytool -importkeystore -srckeystore old-broker.p12 -destkeystore old-broker.jks -deststoretype JKS";
-        self.run(convert, &["-srcstorepass", PASSWORD, "-deststorepass", PASSWORD])?;
+        self.run(
+            convert,
+            &["-srcstorepass", PASSWORD, "-deststorepass", PASSWORD],
+        )?;
         let modulus = self.run("openssl rsa -in ca.key -noout -modulus", &[])?;
         let hex = modulus.trim().trim_start_matches("Modulus=");
-        let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16));
+        let bytes = (0..hex.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16));
         let modulus = URL_SAFE_NO_PAD.encode(bytes.collect::<Result<Vec<_>, _>>()?);
         let keys = json!({"keys": [{"kty": "RSA", "kid": "1", "use": "sig", "alg": "RS256", "n": modulus, "e": "AQAB"}]});
         Ok(fs::write(self.0.join("keys.json"), keys.to_string())?)
@@ -57,13 +65,20 @@ impl Credentials {
     /// Returns a token for `alice`, signed with `SIGNER.key`. Only the key of `ca` is in `keys.json`.
     pub(super) fn token(&self, signer: &str) -> Result<String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-        let claims = json!({"iss": "issuer", "aud": "kafka", "sub": "alice", "iat": now, "exp": now + 3600});
+        let claims =
+            json!({"iss": "issuer", "aud": "kafka", "sub": "alice", "iat": now, "exp": now + 3600});
         let parts = [json!({"alg": "RS256", "kid": "1"}), claims]
             .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
         let signed = parts.join(".");
         fs::write(self.0.join("claims"), &signed)?;
-        self.run(&format!("openssl dgst -sha256 -sign {signer}.key -out signature claims"), &[])?;
-        Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(fs::read(self.0.join("signature"))?)))
+        self.run(
+            &format!("openssl dgst -sha256 -sign {signer}.key -out signature claims"),
+            &[],
+        )?;
+        Ok(format!(
+            "{signed}.{}",
+            URL_SAFE_NO_PAD.encode(fs::read(self.0.join("signature"))?)
+        ))
     }
 
     pub(crate) fn path(&self, file: &str) -> String {
@@ -94,13 +109,21 @@ impl Credentials {
         let export = format!(
             "openssl pkcs12 -export -in {name}.pem -inkey {name}.key -certfile ca.pem -out {name}.p12"
         );
-        self.run(&export, &["-passout", &format!("pass:{PASSWORD}")]).map(drop)
+        self.run(&export, &["-passout", &format!("pass:{PASSWORD}")])
+            .map(drop)
     }
 
     fn run(&self, line: &str, more: &[&str]) -> Result<String> {
-        let (program, arguments) = line.split_once(' ').context("a command without arguments")?;
+        let (program, arguments) = line
+            .split_once(' ')
+            .context("a command without arguments")?;
         let mut command = process::command(program);
-        command.current_dir(&self.0).args(arguments.split(' ')).args(more);
-        process::capture(&mut command, b"", CLIENT_TIMEOUT)?.ok().with_context(|| line.to_owned())
+        command
+            .current_dir(&self.0)
+            .args(arguments.split(' '))
+            .args(more);
+        process::capture(&mut command, b"", CLIENT_TIMEOUT)?
+            .ok()
+            .with_context(|| line.to_owned())
     }
 }

@@ -21,8 +21,11 @@ use std::{fs, path::PathBuf, thread, time::Duration};
 
 const NODES: usize = 4;
 const VOTERS: usize = 3;
-const DIRECTORIES: [&str; VOTERS] =
-    ["MvDxzVmcRsaTz33bUuRU6A", "07R5amHmR32VDA6jHkGbTA", "JEXY6aqzQY-32P5TStzaFg"];
+const DIRECTORIES: [&str; VOTERS] = [
+    "MvDxzVmcRsaTz33bUuRU6A",
+    "07R5amHmR32VDA6jHkGbTA",
+    "JEXY6aqzQY-32P5TStzaFg",
+];
 const MECHANISM: &str = "SCRAM-SHA-512";
 
 /// The ports of a node, in this order.
@@ -41,14 +44,27 @@ enum Stage {
 
 pub(in crate::interop) fn run(session: &mut Session<'_>) -> Result<()> {
     let credentials = Credentials::new(&session.folder("credentials"))?;
-    for (voters, has_static_voters) in
-        [("controller.quorum.voters", true), ("controller.quorum.bootstrap.servers", false)]
-    {
+    for (voters, has_static_voters) in [
+        ("controller.quorum.voters", true),
+        ("controller.quorum.bootstrap.servers", false),
+    ] {
         let (tools, folder) = (session.tools, session.folder(voters));
-        session.check(&format!("no record is lost or repeated, with {voters}"), || {
-            let ports = (0..NODES).map(|_| broker::free_ports()).collect::<Result<_>>()?;
-            Cluster { tools, credentials: &credentials, folder, has_static_voters, ports }.roll_out()
-        });
+        session.check(
+            &format!("no record is lost or repeated, with {voters}"),
+            || {
+                let ports = (0..NODES)
+                    .map(|_| broker::free_ports())
+                    .collect::<Result<_>>()?;
+                Cluster {
+                    tools,
+                    credentials: &credentials,
+                    folder,
+                    has_static_voters,
+                    ports,
+                }
+                .roll_out()
+            },
+        );
     }
     Ok(())
 }
@@ -68,10 +84,17 @@ impl Cluster<'_> {
         }
         fs::create_dir_all(&self.folder)?;
         (0..NODES).try_for_each(|node| self.format(node))?;
-        let mut nodes =
-            (0..NODES).map(|node| self.launch(node, Stage::Plaintext)).collect::<Result<Vec<_>>>()?;
+        let mut nodes = (0..NODES)
+            .map(|node| self.launch(node, Stage::Plaintext))
+            .collect::<Result<Vec<_>>>()?;
         nodes.iter_mut().try_for_each(wait_until_ready)?;
-        add_user(self.tools, &self.address(0, "PLAINTEXT"), MECHANISM, "node", "node-secret")?;
+        add_user(
+            self.tools,
+            &self.address(0, "PLAINTEXT"),
+            MECHANISM,
+            "node",
+            "node-secret",
+        )?;
         let mut before = self.produce("PLAINTEXT")?;
         self.roll(&mut nodes, Stage::Added, &mut before)?;
         let mut after = self.produce("SECURE")?;
@@ -80,8 +103,9 @@ impl Cluster<'_> {
         self.roll(&mut nodes, Stage::Removed, &mut after)?;
         for (topic, said) in [("PLAINTEXT", before), ("SECURE", finished(after)?)] {
             let values = named(&said, "producer_send_success");
-            let mut acknowledged: Vec<_> =
-                values.filter_map(|event| event["value"].as_str().map(str::to_owned)).collect();
+            let mut acknowledged: Vec<_> = values
+                .filter_map(|event| event["value"].as_str().map(str::to_owned))
+                .collect();
             let found = self.kcat(&["-C", "-e", "-q", "-t", topic])?;
             let mut found: Vec<_> = found.lines().collect();
             acknowledged.sort();
@@ -92,7 +116,10 @@ impl Cluster<'_> {
                 acknowledged.len(),
                 found.len()
             );
-            println!("            {} values through the listener {topic}", found.len());
+            println!(
+                "            {} values through the listener {topic}",
+                found.len()
+            );
         }
         Ok(())
     }
@@ -108,22 +135,32 @@ impl Cluster<'_> {
                 || {
                     thread::sleep(Duration::from_millis(200));
                     let list = match stage {
-                        Stage::Added => {
-                            Kcat { address: &self.address(0, "PLAINTEXT") }.run(&["-L"], "")?.ok()?
+                        Stage::Added => Kcat {
+                            address: &self.address(0, "PLAINTEXT"),
                         }
+                        .run(&["-L"], "")?
+                        .ok()?,
                         _ => self.kcat(&["-L"])?,
                     };
                     let mut replicas = list.lines().filter_map(|line| line.rsplit_once("isrs: "));
-                    Ok(replicas.all(|(_, in_sync)| in_sync.split(',').count() == NODES).then_some(()))
+                    Ok(replicas
+                        .all(|(_, in_sync)| in_sync.split(',').count() == NODES)
+                        .then_some(()))
                 },
             )?;
-            has_acknowledged(producer, named(&producer.output(), "producer_send_success").count() + 100)?;
+            has_acknowledged(
+                producer,
+                named(&producer.output(), "producer_send_success").count() + 100,
+            )?;
         }
         Ok(())
     }
 
     fn address(&self, node: usize, listener: &str) -> String {
-        let at = LISTENERS.iter().position(|name| *name == listener).expect("it is one of the listeners");
+        let at = LISTENERS
+            .iter()
+            .position(|name| *name == listener)
+            .expect("it is one of the listeners");
         format!("127.0.0.1:{}", self.ports[node][at])
     }
 
@@ -136,12 +173,22 @@ impl Cluster<'_> {
         };
         let [between_brokers, to_controllers] =
             [for_clients, for_controllers].map(|names| names.split(',').next().unwrap_or(names));
-        let own = for_clients.split(',').chain(for_controllers.split(',').filter(|_| node < VOTERS));
-        let listeners: Vec<_> = own.map(|name| format!("{name}://{}", self.address(node, name))).collect();
-        let id =
-            |voter: usize| if self.has_static_voters { format!("{}@", voter + 1) } else { String::new() };
-        let voters: Vec<_> =
-            (0..VOTERS).map(|voter| id(voter) + &self.address(voter, to_controllers)).collect();
+        let own = for_clients
+            .split(',')
+            .chain(for_controllers.split(',').filter(|_| node < VOTERS));
+        let listeners: Vec<_> = own
+            .map(|name| format!("{name}://{}", self.address(node, name)))
+            .collect();
+        let id = |voter: usize| {
+            if self.has_static_voters {
+                format!("{}@", voter + 1)
+            } else {
+                String::new()
+            }
+        };
+        let voters: Vec<_> = (0..VOTERS)
+            .map(|voter| id(voter) + &self.address(voter, to_controllers))
+            .collect();
         let mut text = format!(
             "node.id={}\nprocess.roles={}\nlog.dirs={}\nlisteners={}\ncontroller.quorum.{}={}
              inter.broker.listener.name={between_brokers}
@@ -174,20 +221,40 @@ impl Cluster<'_> {
 
     fn format(&self, node: usize) -> Result<()> {
         let mut format = process::command(broker::binary());
-        format.args(["kafka-storage", "format", "--cluster-id", CLUSTER_ID, "--config"]);
+        format.args([
+            "kafka-storage",
+            "format",
+            "--cluster-id",
+            CLUSTER_ID,
+            "--config",
+        ]);
         format.arg(self.settings(node, Stage::Plaintext)?);
         if !self.has_static_voters && node < VOTERS {
-            let voter =
-                |at: usize| format!("{}@{}:{}", at + 1, self.address(at, "CONTROLLER"), DIRECTORIES[at]);
-            format.arg("--initial-controllers").arg((0..VOTERS).map(voter).collect::<Vec<_>>().join(","));
+            let voter = |at: usize| {
+                format!(
+                    "{}@{}:{}",
+                    at + 1,
+                    self.address(at, "CONTROLLER"),
+                    DIRECTORIES[at]
+                )
+            };
+            format
+                .arg("--initial-controllers")
+                .arg((0..VOTERS).map(voter).collect::<Vec<_>>().join(","));
         }
-        process::capture(&mut format, b"", START_TIMEOUT)?.ok().map(drop)
+        process::capture(&mut format, b"", START_TIMEOUT)?
+            .ok()
+            .map(drop)
     }
 
     fn launch(&self, node: usize, stage: Stage) -> Result<Process> {
         let mut server = process::command(broker::binary());
         server.arg("server").arg(self.settings(node, stage)?);
-        Process::start("node", &mut server, &self.folder.join(format!("{}-{stage:?}.log", node + 1)))
+        Process::start(
+            "node",
+            &mut server,
+            &self.folder.join(format!("{}-{stage:?}.log", node + 1)),
+        )
     }
 
     /// Starts a producer at a listener. Its topic is called like that.
@@ -200,10 +267,13 @@ impl Cluster<'_> {
             );
             settings += &self.credentials.stores();
         }
-        let (file, address) = (self.folder.join(format!("{listener}.properties")), self.address(0, listener));
+        let (file, address) = (
+            self.folder.join(format!("{listener}.properties")),
+            self.address(0, listener),
+        );
         fs::write(&file, settings)?;
-        let mut command =
-            Java::at(self.tools, &address).command(PRODUCER, &["--topic", listener, "--throughput", "200"]);
+        let mut command = Java::at(self.tools, &address)
+            .command(PRODUCER, &["--topic", listener, "--throughput", "200"]);
         command.arg("--command-config").arg(&file);
         let mut producer = Process::start("producer", &mut command, &file.with_extension("log"))?;
         has_acknowledged(&mut producer, 1)?;
@@ -223,8 +293,15 @@ impl Cluster<'_> {
             "sasl.username=node",
             "sasl.password=node-secret",
         ];
-        let settings: Vec<_> = settings.into_iter().flat_map(|setting| ["-X", setting]).collect();
-        Kcat { address: &self.address(0, "SECURE") }.run(&[&settings, arguments].concat(), "")?.ok()
+        let settings: Vec<_> = settings
+            .into_iter()
+            .flat_map(|setting| ["-X", setting])
+            .collect();
+        Kcat {
+            address: &self.address(0, "SECURE"),
+        }
+        .run(&[&settings, arguments].concat(), "")?
+        .ok()
     }
 }
 

@@ -30,7 +30,9 @@ pub(super) struct Answer {
 
 impl Answer {
     fn head(&self) -> String {
-        let exit = self.exit.map_or("signal".to_owned(), |code| code.to_string());
+        let exit = self
+            .exit
+            .map_or("signal".to_owned(), |code| code.to_string());
         let stderr = match self.stderr {
             Stderr::Nothing => "",
             Stderr::Warning => ", warning",
@@ -40,15 +42,25 @@ impl Answer {
     }
 
     fn parse_head(head: &str) -> Result<Self> {
-        let words = head.strip_prefix("exit ").with_context(|| format!("`{head}` is no exit code"))?;
+        let words = head
+            .strip_prefix("exit ")
+            .with_context(|| format!("`{head}` is no exit code"))?;
         let (exit, stderr) = match words.split_once(", ") {
             None => (words, Stderr::Nothing),
             Some((exit, "warning")) => (exit, Stderr::Warning),
             Some((exit, "error")) => (exit, Stderr::Error),
             Some((_, other)) => bail!("`{other}` is no kind of message"),
         };
-        let exit = if exit == "signal" { None } else { Some(exit.parse()?) };
-        Ok(Self { exit, stderr, lines: Vec::new() })
+        let exit = if exit == "signal" {
+            None
+        } else {
+            Some(exit.parse()?)
+        };
+        Ok(Self {
+            exit,
+            stderr,
+            lines: Vec::new(),
+        })
     }
 }
 
@@ -112,8 +124,13 @@ impl Answers {
                 let head = lines.next().context("a command without an answer")?;
                 answers.push(command, Answer::parse_head(head)?);
             } else {
-                let (_, answer) = answers.0.last_mut().context("an answer without a command")?;
-                answer.lines.push(line.strip_prefix("  ").unwrap_or(line).to_owned());
+                let (_, answer) = answers
+                    .0
+                    .last_mut()
+                    .context("an answer without a command")?;
+                answer
+                    .lines
+                    .push(line.strip_prefix("  ").unwrap_or(line).to_owned());
             }
         }
         Ok(answers)
@@ -121,7 +138,9 @@ impl Answers {
 }
 
 fn path(file: &Path) -> Result<PathBuf> {
-    Ok(workspace::root().join(FOLDER).join(file.file_name().context("a file has a name")?))
+    Ok(workspace::root()
+        .join(FOLDER)
+        .join(file.file_name().context("a file has a name")?))
 }
 
 #[cfg(test)]
@@ -132,11 +151,35 @@ mod tests {
     fn answers_come_back_as_they_were_written() {
         let mut answers = Answers::default();
         let lines = ["one", "", "  two"].map(str::to_owned).to_vec();
-        answers.push("~a b", Answer { exit: Some(0), stderr: Stderr::Nothing, lines });
-        answers.push("a", Answer { exit: Some(1), stderr: Stderr::Error, lines: Vec::new() });
-        answers.push("a", Answer { exit: None, stderr: Stderr::Warning, lines: Vec::new() });
+        answers.push(
+            "~a b",
+            Answer {
+                exit: Some(0),
+                stderr: Stderr::Nothing,
+                lines,
+            },
+        );
+        answers.push(
+            "a",
+            Answer {
+                exit: Some(1),
+                stderr: Stderr::Error,
+                lines: Vec::new(),
+            },
+        );
+        answers.push(
+            "a",
+            Answer {
+                exit: None,
+                stderr: Stderr::Warning,
+                lines: Vec::new(),
+            },
+        );
         let text = answers.text();
-        assert_eq!(text, "$ ~a b\nexit 0\n  one\n\n    two\n$ a\nexit 1, error\n$ a\nexit signal, warning\n");
+        assert_eq!(
+            text,
+            "$ ~a b\nexit 0\n  one\n\n    two\n$ a\nexit 1, error\n$ a\nexit signal, warning\n"
+        );
         assert_eq!(Answers::parse(&text).unwrap(), answers);
         assert_eq!(answers.get(1, "a").unwrap().exit, Some(1));
         assert!(answers.get(0, "a").is_err() && answers.get(3, "a").is_err());

@@ -12,7 +12,10 @@ pub(super) enum Line<'a> {
     /// `>NAME CONTENT`: a file, with `\n`, `\r` and `\xHH` for what a line cannot have.
     File { name: &'a str, content: &'a str },
     /// `!COMMAND`: prepares what follows. `!=COMMAND`: with Kafka's tool.
-    Prepare { command: Command<'a>, by_kafka: bool },
+    Prepare {
+        command: Command<'a>,
+        by_kafka: bool,
+    },
     /// `*TEXT COMMAND`: runs the command again and again until it prints the text.
     Until { text: &'a str, command: Command<'a> },
     /// A command whose answer is compared.
@@ -37,23 +40,37 @@ pub(super) struct Command<'a> {
 
 /// The lines of a file, without comments and `@` marks.
 pub(super) fn parse(text: &str) -> Result<Vec<Line<'_>>> {
-    let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with(['#', '@']));
-    lines.map(|line| Line::parse(line).with_context(|| line.to_owned())).collect()
+    let lines = text
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with(['#', '@']));
+    lines
+        .map(|line| Line::parse(line).with_context(|| line.to_owned()))
+        .collect()
 }
 
 impl<'a> Line<'a> {
     fn parse(line: &'a str) -> Result<Self> {
         if let Some(file) = line.strip_prefix('>') {
-            let (name, content) = file.split_once(' ').context("`>` wants a file and its content")?;
+            let (name, content) = file
+                .split_once(' ')
+                .context("`>` wants a file and its content")?;
             return Ok(Self::File { name, content });
         }
         if let Some(command) = line.strip_prefix('!') {
             let by_kafka = command.starts_with('=');
-            return Ok(Self::Prepare { command: Command::parse(command.trim_start_matches('=')), by_kafka });
+            return Ok(Self::Prepare {
+                command: Command::parse(command.trim_start_matches('=')),
+                by_kafka,
+            });
         }
         if let Some(awaited) = line.strip_prefix('*') {
-            let (text, command) = awaited.split_once(' ').context("`*` wants a text and a command")?;
-            return Ok(Self::Until { text, command: Command::parse(command) });
+            let (text, command) = awaited
+                .split_once(' ')
+                .context("`*` wants a text and a command")?;
+            return Ok(Self::Until {
+                text,
+                command: Command::parse(command),
+            });
         }
         Ok(Self::Compare(Command::parse(line)))
     }
@@ -68,7 +85,14 @@ impl<'a> Command<'a> {
             None => (words, None),
         };
         let [any_order, any_number, any_text] = ['~', '%', '?'].map(|mark| marks.contains(mark));
-        Self { line, words, input, any_order, any_number, any_text }
+        Self {
+            line,
+            words,
+            input,
+            any_order,
+            any_number,
+            any_text,
+        }
     }
 
     /// Returns what of an outcome is compared. `names` are texts that differ from run to run, each with a constant name.
@@ -76,17 +100,29 @@ impl<'a> Command<'a> {
         let mut lines: Vec<String> = match self.any_text {
             true if outcome.stdout.trim().is_empty() => Vec::new(),
             true => vec!["(a text for people)".to_owned()],
-            false => outcome.stdout.lines().map(|line| self.neutral(line, names)).collect(),
+            false => outcome
+                .stdout
+                .lines()
+                .map(|line| self.neutral(line, names))
+                .collect(),
         };
         if self.any_order {
             lines.sort();
         }
-        Answer { exit: outcome.status.code(), stderr: Stderr::of(&outcome.stderr), lines }
+        Answer {
+            exit: outcome.status.code(),
+            stderr: Stderr::of(&outcome.stderr),
+            lines,
+        }
     }
 
     fn neutral(&self, line: &str, names: &[(String, &str)]) -> String {
         let line = neutral(line, names);
-        if self.any_number { without_numbers(&line) } else { line }
+        if self.any_number {
+            without_numbers(&line)
+        } else {
+            line
+        }
     }
 }
 
@@ -101,8 +137,11 @@ pub(super) enum Stderr {
 impl Stderr {
     fn of(stderr: &str) -> Self {
         let text = stderr.trim();
-        let is_warning =
-            |line: &str| ["WARN", "Warning", "deprecated"].iter().any(|word| line.contains(word));
+        let is_warning = |line: &str| {
+            ["WARN", "Warning", "deprecated"]
+                .iter()
+                .any(|word| line.contains(word))
+        };
         match text.lines().find(|line| !line.is_empty()) {
             None => Self::Nothing,
             Some(first) if is_warning(first) && !text.contains("Exception") => Self::Warning,
@@ -162,20 +201,33 @@ fn neutral(line: &str, names: &[(String, &str)]) -> String {
     }
     let id = |found: &Captures<'_>| {
         let is_id = found[2].contains(char::is_uppercase) && found[2].contains(char::is_lowercase);
-        format!("{}{}{}", &found[1], if is_id { "ID" } else { &found[2] }, &found[3])
+        format!(
+            "{}{}{}",
+            &found[1],
+            if is_id { "ID" } else { &found[2] },
+            &found[3]
+        )
     };
     // First, because a part of a token's secret can look like an id. The keys of SCRAM are as long, and are the same in each run.
-    let secret = if line.contains("storedKey") { "$0" } else { "SECRET" };
+    let secret = if line.contains("storedKey") {
+        "$0"
+    } else {
+        "SECRET"
+    };
     let line = SECRET.replace_all(&line, secret);
     let line = ID.replace_all(&line, id).into_owned();
-    NUMBERS.iter().fold(line, |line, (pattern, name)| pattern.replace_all(&line, *name).into_owned())
+    NUMBERS.iter().fold(line, |line, (pattern, name)| {
+        pattern.replace_all(&line, *name).into_owned()
+    })
 }
 
 fn sorted(value: Value) -> Value {
     match value {
         Value::Object(fields) => {
-            let fields: BTreeMap<String, Value> =
-                fields.into_iter().map(|(name, value)| (name, sorted(value))).collect();
+            let fields: BTreeMap<String, Value> = fields
+                .into_iter()
+                .map(|(name, value)| (name, sorted(value)))
+                .collect();
             Value::Object(fields.into_iter().collect())
         }
         Value::Array(items) => Value::Array(items.into_iter().map(sorted).collect()),
@@ -203,11 +255,23 @@ mod tests {
             ),
             ("at 127.0.0.1:9 ", "at BROKER"),
             ("{id=4L6g3nShT-eMCtK--X86sw, n=1}", "{id=ID, n=1}"),
-            (r#"key: {"id":"4L6g3nShT-eMCtK--X86sw"}"#, r#"key: {"id":"ID"}"#),
-            (r#"{"b":1,"a":{"d":2,"c":3}}"#, r#"{"a":{"c":3,"d":2},"b":1}"#),
-            ("CreateTime: 1796060471552 crc: 17 size: 1234", "CreateTime: TIME crc: CRC size: 1234"),
+            (
+                r#"key: {"id":"4L6g3nShT-eMCtK--X86sw"}"#,
+                r#"key: {"id":"ID"}"#,
+            ),
+            (
+                r#"{"b":1,"a":{"d":2,"c":3}}"#,
+                r#"{"a":{"c":3,"d":2},"b":1}"#,
+            ),
+            (
+                "CreateTime: 1796060471552 crc: 17 size: 1234",
+                "CreateTime: TIME crc: CRC size: 1234",
+            ),
         ] {
-            assert_eq!(neutral(line, &[("127.0.0.1:9".to_owned(), "BROKER")]), expected);
+            assert_eq!(
+                neutral(line, &[("127.0.0.1:9".to_owned(), "BROKER")]),
+                expected
+            );
         }
     }
 
@@ -219,14 +283,32 @@ mod tests {
             ("a b", None, false, false)
         );
         let line = "~%a b < in.txt";
-        let marked = Command { line, any_order: true, any_number: true, input: Some("in.txt"), ..plain };
+        let marked = Command {
+            line,
+            any_order: true,
+            any_number: true,
+            input: Some("in.txt"),
+            ..plain
+        };
         assert_eq!(Command::parse(line), marked);
-        assert!(matches!(Line::parse("!=a").unwrap(), Line::Prepare { by_kafka: true, .. }));
-        assert!(matches!(Line::parse("*text a b").unwrap(), Line::Until { text: "text", .. }));
+        assert!(matches!(
+            Line::parse("!=a").unwrap(),
+            Line::Prepare { by_kafka: true, .. }
+        ));
+        assert!(matches!(
+            Line::parse("*text a b").unwrap(),
+            Line::Until { text: "text", .. }
+        ));
         assert!(Line::parse(">name").is_err());
-        assert_eq!(without_numbers("5 sent, 0.25 ms, -1, 1.2E-4, v2, Infinity"), "N sent, N ms, N, N, vN, N");
+        assert_eq!(
+            without_numbers("5 sent, 0.25 ms, -1, 1.2E-4, v2, Infinity"),
+            "N sent, N ms, N, N, vN, N"
+        );
         // A fraction of 13 digits looks like a timestamp.
-        assert_eq!(without_numbers(&neutral("rate 14.1796060471552", &[])), "rate N");
+        assert_eq!(
+            without_numbers(&neutral("rate 14.1796060471552", &[])),
+            "rate N"
+        );
     }
 
     #[test]

@@ -11,16 +11,29 @@ mod api; mod server; #[cfg(test)] mod testing; pub use server::{broker::Broker a
 /// Checks a broker of these files. Each expected text is part of one problem.
 #[track_caller]
 fn check(files: &[(&str, &str)], expected: &[&str]) {
-    let always = [("lib", LIB), ("testing", "use crate::Node;"), ("server/broker", "")];
+    let always = [
+        ("lib", LIB),
+        ("testing", "use crate::Node;"),
+        ("server/broker", ""),
+    ];
     let file = |(name, text): &(&str, &str)| (format!("{SOURCES}{name}.rs"), (*text).to_owned());
     let found = problems(&always.iter().chain(files).map(file).collect::<Vec<_>>());
     assert_eq!(found.len(), expected.len(), "{found:#?}");
-    assert!(found.iter().zip(expected).all(|(problem, part)| problem.contains(part)), "{found:#?}");
+    assert!(
+        found
+            .iter()
+            .zip(expected)
+            .all(|(problem, part)| problem.contains(part)),
+        "{found:#?}"
+    );
 }
 
 #[test]
 fn a_layer_uses_only_those_before_it() {
-    check(&[("api/a", "use crate::{cluster::x::Y, context::{self, z}};")], &[]);
+    check(
+        &[("api/a", "use crate::{cluster::x::Y, context::{self, z}};")],
+        &[],
+    );
     for code in [
         "use crate::server::broker::Broker;",
         "use crate::{context::a, server::{broker::{self, B}}};",
@@ -32,7 +45,10 @@ fn a_layer_uses_only_those_before_it() {
         "#[cfg(test)] mod tests { fn f() {} } use crate::Node;",
         "struct S { #[cfg(test)] a: u8, b: crate::Node }",
     ] {
-        check(&[("api/a", code)], &["api/a.rs: `api` uses `server::broker`"]);
+        check(
+            &[("api/a", code)],
+            &["api/a.rs: `api` uses `server::broker`"],
+        );
     }
     check(&[("state", "")], &["state.rs: is in no layer"]);
 }
@@ -47,21 +63,50 @@ fn comments_strings_and_tests_are_free() {
     ] {
         check(&[("api/a", code)], &[]);
     }
-    check(&[("api/a", "#[cfg(test)] mod tests;"), ("api/a/tests", "use crate::Node;")], &[]);
+    check(
+        &[
+            ("api/a", "#[cfg(test)] mod tests;"),
+            ("api/a/tests", "use crate::Node;"),
+        ],
+        &[],
+    );
 }
 
 #[test]
 fn modules_of_a_layer_form_no_circle() {
-    let (a, b) = (("api/a", "mod child; use child::X; use super::b::B;"), ("api/b", "use crate::api::c;"));
-    check(&[a, b, ("api/c", ""), ("api/a/child", "use super::*;")], &[]);
-    check(&[a, b, ("api/c", "use super::a::child::X;")], &["api::a -> api::b -> api::c -> api::a"]);
-    check(&[a, ("api/b", ""), ("api/b/child", "use super::super::a;")], &["api::a -> api::b -> api::a"]);
-    check(&[("api", "mod a; struct S(a::A);"), ("api/a", "use super::S;")], &["api -> api::a -> api"]);
+    let (a, b) = (
+        ("api/a", "mod child; use child::X; use super::b::B;"),
+        ("api/b", "use crate::api::c;"),
+    );
+    check(
+        &[a, b, ("api/c", ""), ("api/a/child", "use super::*;")],
+        &[],
+    );
+    check(
+        &[a, b, ("api/c", "use super::a::child::X;")],
+        &["api::a -> api::b -> api::c -> api::a"],
+    );
+    check(
+        &[a, ("api/b", ""), ("api/b/child", "use super::super::a;")],
+        &["api::a -> api::b -> api::a"],
+    );
+    check(
+        &[
+            ("api", "mod a; struct S(a::A);"),
+            ("api/a", "use super::S;"),
+        ],
+        &["api -> api::a -> api"],
+    );
 }
 
 #[test]
 fn imports_that_hide_modules_are_refused() {
-    for code in ["use super::*;", "use crate::*;", "use crate::api;", "use crate::{self as root};"] {
+    for code in [
+        "use super::*;",
+        "use crate::*;",
+        "use crate::api;",
+        "use crate::{self as root};",
+    ] {
         check(&[("api/a", code)], &["name the modules"]);
     }
 }
@@ -73,14 +118,25 @@ fn a_circle_in_the_real_broker_is_found() {
     let (mut files, mut paths) = (Vec::new(), vec![root.join(SOURCES)]);
     while let Some(path) = paths.pop() {
         if path.is_dir() {
-            paths.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+            paths.extend(
+                fs::read_dir(path)
+                    .unwrap()
+                    .map(|entry| entry.unwrap().path()),
+            );
         } else {
             let name = path.strip_prefix(root).unwrap().display().to_string();
             files.push((name, fs::read_to_string(path).unwrap_or_default()));
         }
     }
     assert_eq!(problems(&files), [""; 0]);
-    let (_, text) = files.iter_mut().find(|(name, _)| name.ends_with("api/services.rs")).unwrap();
+    let (_, text) = files
+        .iter_mut()
+        .find(|(name, _)| name.ends_with("api/services.rs"))
+        .unwrap();
     text.push_str("use super::dispatch;");
-    assert!(problems(&files).iter().any(|problem| problem.contains("circle")));
+    assert!(
+        problems(&files)
+            .iter()
+            .any(|problem| problem.contains("circle"))
+    );
 }

@@ -47,7 +47,8 @@ pub(super) fn principal(text: &str) -> Result<String, String> {
 }
 
 fn member(text: &str) -> Result<String, String> {
-    let user = Some(super::principal(text)?).filter(|user| user.starts_with("User:") && user != "User:*");
+    let user =
+        Some(super::principal(text)?).filter(|user| user.starts_with("User:") && user != "User:*");
     user.ok_or_else(|| "expected one user; groups do not nest".to_owned())
 }
 
@@ -58,13 +59,20 @@ impl Change {
             name: self.group.clone(),
             pattern_type: PatternType::Literal,
         };
-        self.users.iter().map(|user| super::allowing(user, AclOperation::Read, group.clone())).collect()
+        self.users
+            .iter()
+            .map(|user| super::allowing(user, AclOperation::Read, group.clone()))
+            .collect()
     }
 }
 
 /// Brokers store an ACL for any principal, also for one that no client can have.
 pub(super) async fn warn_if_unmatched(admin: &Admin, acl: &AclBinding) {
-    let principal = if is_membership(acl) { &acl.pattern.name } else { &acl.principal };
+    let principal = if is_membership(acl) {
+        &acl.pattern.name
+    } else {
+        &acl.principal
+    };
     if principal.starts_with("User:") {
         return;
     }
@@ -74,11 +82,14 @@ pub(super) async fn warn_if_unmatched(admin: &Admin, acl: &AclBinding) {
             "warning: with Kafka's own authorizer, `{principal}` matches nobody; groups need Mainstem's broker"
         ),
         Ok(true) if !principal.starts_with(GROUP_PREFIX) || principal.ends_with('*') => {
-            note!("warning: `{principal}` matches nobody; write `User:NAME`, `User:*` or `Group:NAME`");
+            note!(
+                "warning: `{principal}` matches nobody; write `User:NAME`, `User:*` or `Group:NAME`"
+            );
         }
         Ok(true) if !is_membership(acl) => {
-            let is_empty =
-                memberships(admin).await.is_ok_and(|all| all.iter().all(|it| it.pattern.name != *principal));
+            let is_empty = memberships(admin)
+                .await
+                .is_ok_and(|all| all.iter().all(|it| it.pattern.name != *principal));
             if is_empty && lacks_login_groups(admin).await {
                 note!(
                     "warning: `{principal}` has no members until `mainstem acl join` adds some, because {NO_LOGIN_GROUPS}"
@@ -96,8 +107,12 @@ pub(super) async fn lacks_login_groups(admin: &Admin) -> bool {
 
 pub(super) async fn memberships(admin: &Admin) -> Result<Vec<AclBinding>, Failure> {
     // Brokers before Kafka 3.3 refuse a filter with the resource type `User`.
-    let mut acls =
-        admin.describe_acls(&AclFilter { operation: AclOperation::Read, ..AclFilter::any() }).await?;
+    let mut acls = admin
+        .describe_acls(&AclFilter {
+            operation: AclOperation::Read,
+            ..AclFilter::any()
+        })
+        .await?;
     acls.retain(is_membership);
     acls.cold_sort();
     Ok(acls)
@@ -110,8 +125,10 @@ struct MemberRow {
 }
 
 impl Row for MemberRow {
-    const COLUMNS: &'static [Column<Self>] =
-        &[Column::text("GROUP", |row| row.group.clone()), Column::text("USER", |row| row.user.clone())];
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::text("GROUP", |row| row.group.clone()),
+        Column::text("USER", |row| row.user.clone()),
+    ];
 
     fn name(&self) -> String {
         self.user.clone()
@@ -120,7 +137,15 @@ impl Row for MemberRow {
 
 pub(super) async fn list(arguments: List) -> Result<(), Failure> {
     let acls = memberships(&Admin::new(&arguments.cluster.connect().await?)).await?;
-    let rows = acls.into_iter().map(|acl| MemberRow { group: acl.pattern.name, user: acl.principal });
-    let rows = rows.filter(|row| arguments.group.as_ref().is_none_or(|group| *group == row.group));
+    let rows = acls.into_iter().map(|acl| MemberRow {
+        group: acl.pattern.name,
+        user: acl.principal,
+    });
+    let rows = rows.filter(|row| {
+        arguments
+            .group
+            .as_ref()
+            .is_none_or(|group| *group == row.group)
+    });
     output::list(arguments.output.format, &rows.collect::<Vec<_>>())
 }

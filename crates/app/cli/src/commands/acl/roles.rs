@@ -37,25 +37,45 @@ pub(crate) struct Arguments {
 
 fn prefix(text: &str) -> Result<String, String> {
     let prefix = text.strip_suffix('*').unwrap_or(text);
-    if prefix.is_empty() || !prefix.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
+    if prefix.is_empty()
+        || !prefix
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+    {
         return Err("expected the beginning of a topic's name, such as `shop-`".to_owned());
     }
-    match RESERVED.iter().find(|own| own.starts_with(prefix) || prefix.starts_with(**own)) {
-        Some(own) => {
-            Err(format!("names that begin with `{own}` belong to the platform; choose another prefix"))
-        }
+    match RESERVED
+        .iter()
+        .find(|own| own.starts_with(prefix) || prefix.starts_with(**own))
+    {
+        Some(own) => Err(format!(
+            "names that begin with `{own}` belong to the platform; choose another prefix"
+        )),
         None => Ok(prefix.to_owned()),
     }
 }
 
 impl Arguments {
     pub(super) fn acls(&self) -> Vec<AclBinding> {
-        let reader = vec![(Read, Topic, ""), (DescribeConfigs, Topic, ""), (Read, Group, "")];
+        let reader = vec![
+            (Read, Topic, ""),
+            (DescribeConfigs, Topic, ""),
+            (Read, Group, ""),
+        ];
         let rights = match self.role {
             Role::Reader => reader,
-            Role::Writer => [reader, vec![(Write, Topic, ""), (Write, TransactionalId, "")]].concat(),
+            Role::Writer => [
+                reader,
+                vec![(Write, Topic, ""), (Write, TransactionalId, "")],
+            ]
+            .concat(),
             Role::Owner => {
-                vec![(All, Topic, ""), (All, Group, ""), (All, Group, "connect-"), (All, TransactionalId, "")]
+                vec![
+                    (All, Topic, ""),
+                    (All, Group, ""),
+                    (All, Group, "connect-"),
+                    (All, TransactionalId, ""),
+                ]
             }
         };
         let acls = rights.into_iter().map(|(operation, resource_type, start)| {
@@ -63,7 +83,11 @@ impl Arguments {
             super::allowing(
                 &self.principal,
                 operation,
-                ResourcePattern { resource_type, name, pattern_type: PatternType::Prefixed },
+                ResourcePattern {
+                    resource_type,
+                    name,
+                    pattern_type: PatternType::Prefixed,
+                },
             )
         });
         acls.collect()

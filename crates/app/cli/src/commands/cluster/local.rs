@@ -31,7 +31,12 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
   mainstem cluster local --json")]
 pub(crate) struct Arguments {
     /// Number of nodes. Default: 3, or as many as the data directory has.
-    #[arg(short = 'n', long = "nodes", value_name = "N", allow_negative_numbers = true)]
+    #[arg(
+        short = 'n',
+        long = "nodes",
+        value_name = "N",
+        allow_negative_numbers = true
+    )]
     count: Option<i32>,
     /// Data directory, which the next start opens again. Default: a temporary directory, which is deleted at the end.
     #[arg(long, value_name = "DIR")]
@@ -58,7 +63,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         cluster.start().await?;
         let text = match arguments.json {
             true => cluster.json(),
-            false => cluster.screen(started.elapsed(), directory.path(), arguments.data_dir.is_some()),
+            false => cluster.screen(
+                started.elapsed(),
+                directory.path(),
+                arguments.data_dir.is_some(),
+            ),
         };
         // A closed standard output does not stop the cluster.
         let _ = output::print(&text);
@@ -99,22 +108,35 @@ enum Event {
 impl Cluster {
     fn of(nodes: Vec<Node>) -> Self {
         let (sender, events) = unbounded_channel();
-        Self { nodes, processes: BTreeMap::new(), events, sender }
+        Self {
+            nodes,
+            processes: BTreeMap::new(),
+            events,
+            sender,
+        }
     }
 
     /// Starts all nodes, and returns when each of them takes part.
     async fn start(&mut self) -> Result<(), Failure> {
         for node in &self.nodes {
             let pid = start(node, self.sender.clone()).map_err(|error| {
-                Failure::new(Exit::Other, format!("cannot start node {}: {error}", node.id))
+                Failure::new(
+                    Exit::Other,
+                    format!("cannot start node {}: {error}", node.id),
+                )
             })?;
             self.processes.insert(node.id, pid);
         }
         for _ in 0..self.nodes.len() {
             if let (id, Event::Ended(_)) = self.next().await {
                 let node = self.nodes.iter().find(|node| node.id == id);
-                let last = node.map_or_else(String::new, |node| last_line(&node.directory.join(LOG_FILE)));
-                return Err(Failure::new(Exit::Other, format!("node {id} did not start: {last}")));
+                let last = node.map_or_else(String::new, |node| {
+                    last_line(&node.directory.join(LOG_FILE))
+                });
+                return Err(Failure::new(
+                    Exit::Other,
+                    format!("node {id} did not start: {last}"),
+                ));
             }
         }
         Ok(())
@@ -122,7 +144,11 @@ impl Cluster {
 
     /// Returns what happened to a node next.
     async fn next(&mut self) -> (i32, Event) {
-        let (id, event) = self.events.recv().await.expect("this cluster has a sender, too");
+        let (id, event) = self
+            .events
+            .recv()
+            .await
+            .expect("this cluster has a sender, too");
         if matches!(event, Event::Ended(_)) {
             self.processes.remove(&id);
         }
@@ -132,18 +158,34 @@ impl Cluster {
     /// Says which nodes end. It does not start them again.
     async fn watch(&mut self) {
         loop {
-            let (id, Event::Ended(status)) = self.next().await else { continue };
+            let (id, Event::Ended(status)) = self.next().await else {
+                continue;
+            };
             let how = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-            let running = self.nodes.iter().filter(|node| node.owner().is_some()).count();
+            let running = self
+                .nodes
+                .iter()
+                .filter(|node| node.owner().is_some())
+                .count();
             let needed = self.nodes.len() / 2 + 1;
             let others = match running >= needed {
                 true => "the others go on".to_owned(),
                 false => {
-                    format!("the cluster waits, because it needs {needed} of {} nodes", self.nodes.len())
+                    format!(
+                        "the cluster waits, because it needs {needed} of {} nodes",
+                        self.nodes.len()
+                    )
                 }
             };
-            let again = self.nodes.iter().find(|node| node.id == id).map(Node::start_command);
-            note!("node {id} has ended ({how}); {others}; to start it again: {}", again.unwrap_or_default());
+            let again = self
+                .nodes
+                .iter()
+                .find(|node| node.id == id)
+                .map(Node::start_command);
+            note!(
+                "node {id} has ended ({how}); {others}; to start it again: {}",
+                again.unwrap_or_default()
+            );
         }
     }
 
@@ -168,7 +210,10 @@ impl Cluster {
     }
 
     fn process(&self, node: &Node) -> Option<u32> {
-        self.processes.get(&node.id).copied().or_else(|| node.owner())
+        self.processes
+            .get(&node.id)
+            .copied()
+            .or_else(|| node.owner())
     }
 
     fn json(&self) -> String {
@@ -180,19 +225,29 @@ impl Cluster {
                 "data_dir": node.directory.to_string_lossy(),
             })
         };
-        format!("{}\n", json!({ "nodes": self.nodes.iter().map(node).collect::<Vec<_>>() }))
+        format!(
+            "{}\n",
+            json!({ "nodes": self.nodes.iter().map(node).collect::<Vec<_>>() })
+        )
     }
 
     fn screen(&self, after: Duration, directory: &Path, is_kept: bool) -> String {
         let count = self.nodes.len();
         let nodes = if count == 1 { "node" } else { "nodes" };
         let ready = format!("{count} {nodes} ready in {:.2} s", after.as_secs_f64());
-        let mut lines = vec![format!("Mainstem {}  {ready}", env!("CARGO_PKG_VERSION")), String::new()];
+        let mut lines = vec![
+            format!("Mainstem {}  {ready}", env!("CARGO_PKG_VERSION")),
+            String::new(),
+        ];
         for node in &self.nodes {
             let pid = or_dash(self.process(node));
             lines.push(format!("  Node {}  {}  process {pid}", node.id, node.kafka));
         }
-        let fate = if is_kept { "" } else { "  (deleted at the end)" };
+        let fate = if is_kept {
+            ""
+        } else {
+            "  (deleted at the end)"
+        };
         lines.push(format!("  Data    {}{fate}", directory.display()));
         let servers = joined(self.nodes.iter().map(|node| &node.kafka));
         lines.extend([
@@ -204,11 +259,18 @@ impl Cluster {
             lines.extend([
                 String::new(),
                 format!("Kill node {}, and start it again:", node.id),
-                format!("  {} {}", process::KILL_COMMAND, or_dash(self.process(node))),
+                format!(
+                    "  {} {}",
+                    process::KILL_COMMAND,
+                    or_dash(self.process(node))
+                ),
                 format!("  {}", node.start_command()),
             ]);
         }
-        lines.extend([String::new(), "Press Ctrl-C to stop the cluster.\n".to_owned()]);
+        lines.extend([
+            String::new(),
+            "Press Ctrl-C to stop the cluster.\n".to_owned(),
+        ]);
         lines.join("\n")
     }
 }
@@ -216,13 +278,19 @@ impl Cluster {
 /// Starts a node. A thread sends when it is ready and when it has ended.
 fn start(node: &Node, events: UnboundedSender<(i32, Event)>) -> io::Result<u32> {
     let mut command = Command::new(env::current_exe()?);
-    command.arg("server").arg(node.settings()).arg("--stop-with-stdin");
+    command
+        .arg("server")
+        .arg(node.settings())
+        .arg("--stop-with-stdin");
     // A server prefers these to its file.
     for (name, _) in env::vars_os().filter(|(name, _)| is_for_server(&name.to_string_lossy())) {
         command.env_remove(name);
     }
     let log = File::create(node.directory.join(LOG_FILE))?;
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(log);
     // A terminal sends Ctrl-C to a whole process group. This command tells the nodes itself.
     let mut child = process::in_own_group(&mut command).spawn()?;
     let pid = child.id();
@@ -247,7 +315,12 @@ fn is_for_server(variable: &str) -> bool {
 
 /// Returns the last line of a log, which says why a server did not start.
 fn last_line(log: &Path) -> String {
-    let text = fs::read(log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
-    let last = text.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("its log is empty");
+    let text = fs::read(log)
+        .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+        .unwrap_or_default();
+    let last = text
+        .lines()
+        .rfind(|line| !line.trim().is_empty())
+        .unwrap_or("its log is empty");
     last.strip_prefix("error: ").unwrap_or(last).to_owned()
 }

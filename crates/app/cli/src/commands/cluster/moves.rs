@@ -135,8 +135,9 @@ struct Throttle(Option<NonZeroU64>);
 
 fn node_id(text: &str) -> Result<NodeId, String> {
     let id = text.parse().ok().filter(|id| *id >= 0);
-    id.map(NodeId)
-        .ok_or_else(|| "expected the number of a node; `mainstem cluster info` shows them".to_owned())
+    id.map(NodeId).ok_or_else(|| {
+        "expected the number of a node; `mainstem cluster info` shows them".to_owned()
+    })
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
@@ -149,7 +150,8 @@ fn throttle(text: &str) -> Result<Throttle, String> {
     }
     let rate = NonZeroU64::new(size(text.strip_suffix("/s").unwrap_or(text))?);
     let never = || {
-        "with a throttle of zero, the moves would never end; use a rate such as 10MiB, or `none`".to_owned()
+        "with a throttle of zero, the moves would never end; use a rate such as 10MiB, or `none`"
+            .to_owned()
     };
     rate.map(|rate| Throttle(Some(rate))).ok_or_else(never)
 }
@@ -167,7 +169,12 @@ fn size(text: &str) -> Result<u64, String> {
         ("" | "ib", power) => Some(1024_f64.powi(power)),
         _ => None,
     };
-    let bytes = number.trim().parse::<f64>().ok().zip(factor).map(|(number, factor)| number * factor);
+    let bytes = number
+        .trim()
+        .parse::<f64>()
+        .ok()
+        .zip(factor)
+        .map(|(number, factor)| number * factor);
     let bytes = bytes.filter(|bytes| (0.0..9e18).contains(bytes));
     bytes
         .map(|bytes| bytes as u64)
@@ -178,15 +185,21 @@ impl MoveArguments {
     fn options(&self) -> Options {
         let mut options = Options::default();
         (options.throttle, options.timeout) = (self.throttle.0, self.timeout);
-        (options.limits.batch_size, options.limits.min_free) = (self.batch_size.into(), self.min_free);
+        (options.limits.batch_size, options.limits.min_free) =
+            (self.batch_size.into(), self.min_free);
         options
     }
 
     /// Connects, makes the plan, and shows it.
     async fn propose(&self, operation: Operation, options: Options) -> Result<Proposal, Failure> {
         let admin = Admin::new(&self.cluster.connect().await?);
-        let proposal = Proposal::new(&admin, operation, options).await.map_err(failure)?;
-        output::describe(self.output.format, &PlanDocument::of(&proposal, options.throttle))?;
+        let proposal = Proposal::new(&admin, operation, options)
+            .await
+            .map_err(failure)?;
+        output::describe(
+            self.output.format,
+            &PlanDocument::of(&proposal, options.throttle),
+        )?;
         Ok(proposal)
     }
 
@@ -198,8 +211,9 @@ impl MoveArguments {
             // A script must not take a broker for empty that is not.
             Some(_) if !self.execute => {
                 let what = "nothing was changed, because there is no terminal on which to ask";
-                return Err(Failure::new(Exit::Usage, what)
-                    .next_step("use --execute to carry the plan out, or --dry-run to only show it"));
+                return Err(Failure::new(Exit::Usage, what).next_step(
+                    "use --execute to carry the plan out, or --dry-run to only show it",
+                ));
             }
             _ => true,
         };
@@ -213,7 +227,9 @@ impl MoveArguments {
     async fn run(&self, operation: Operation) -> Result<(), Failure> {
         let proposal = self.propose(operation, self.options()).await?;
         let moves = proposal.plan().moves.len() as u64;
-        if self.is_approved((moves > 0).then(|| format!("Move {}?", counted(moves, "partition"))))? {
+        if self
+            .is_approved((moves > 0).then(|| format!("Move {}?", counted(moves, "partition"))))?
+        {
             let done = execute(proposal).await?;
             report(done);
             if done.skipped > 0 {
@@ -221,8 +237,10 @@ impl MoveArguments {
                     "{} changed or deleted by somebody else meanwhile",
                     counted(done.skipped as u64, "partition")
                 );
-                return Err(Failure::new(Exit::Other, format!("the plan is not complete: {what}"))
-                    .next_step("run the command again for a new plan"));
+                return Err(
+                    Failure::new(Exit::Other, format!("the plan is not complete: {what}"))
+                        .next_step("run the command again for a new plan"),
+                );
             }
         }
         Ok(())
@@ -238,32 +256,68 @@ impl MoveArguments {
 
 pub(super) async fn balance(arguments: Balance) -> Result<(), Failure> {
     match arguments {
-        Balance { cancel: true, moving, .. } => moving.cancel(&BTreeSet::new()).await,
-        Balance { leaders_only: true, moving, .. } => moving.run(Operation::BalanceLeaders).await,
+        Balance {
+            cancel: true,
+            moving,
+            ..
+        } => moving.cancel(&BTreeSet::new()).await,
+        Balance {
+            leaders_only: true,
+            moving,
+            ..
+        } => moving.run(Operation::BalanceLeaders).await,
         Balance { moving, .. } => moving.run(Operation::Balance).await,
     }
 }
 
 pub(super) async fn replicate(arguments: Replicate) -> Result<(), Failure> {
-    let topics = arguments.topics.iter().map(|topic| topic.as_str().into()).collect_set();
-    arguments.moving.run(Operation::Replicate(topics, arguments.replication_factor.into())).await
+    let topics = arguments
+        .topics
+        .iter()
+        .map(|topic| topic.as_str().into())
+        .collect_set();
+    arguments
+        .moving
+        .run(Operation::Replicate(
+            topics,
+            arguments.replication_factor.into(),
+        ))
+        .await
 }
 
 pub(super) async fn decommission(arguments: Decommission) -> Result<(), Failure> {
-    let Decommission { brokers, allow_fewer_racks, cancel, moving } = arguments;
+    let Decommission {
+        brokers,
+        allow_fewer_racks,
+        cancel,
+        moving,
+    } = arguments;
     let brokers: BTreeSet<NodeId> = brokers.into_iter().collect_set();
     if cancel {
         return moving.cancel(&brokers).await;
     }
     let mut options = moving.options();
     options.allow_fewer_racks = allow_fewer_racks;
-    let proposal = moving.propose(Operation::Decommission(brokers.clone()), options).await?;
-    let names = brokers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let noun = if brokers.len() == 1 { "broker" } else { "brokers" };
+    let proposal = moving
+        .propose(Operation::Decommission(brokers.clone()), options)
+        .await?;
+    let names = brokers
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
+    let noun = if brokers.len() == 1 {
+        "broker"
+    } else {
+        "brokers"
+    };
     if !moving.is_approved(Some(format!("Empty and remove {noun} {names}?")))? {
         return Ok(());
     }
-    let endings: Vec<String> = brokers.iter().map(|id| after_removal(&proposal, *id)).collect();
+    let endings: Vec<String> = brokers
+        .iter()
+        .map(|id| after_removal(&proposal, *id))
+        .collect();
     report(execute(proposal).await?);
     for ending in endings {
         note!("{ending}");
@@ -286,12 +340,25 @@ fn after_removal(proposal: &Proposal, id: NodeId) -> String {
 }
 
 pub(super) async fn maintenance(arguments: Maintenance) -> Result<(), Failure> {
-    let Maintenance { node, end, dry_run, timeout, output, cluster } = arguments;
+    let Maintenance {
+        node,
+        end,
+        dry_run,
+        timeout,
+        output,
+        cluster,
+    } = arguments;
     let mut options = Options::default();
     options.timeout = timeout;
     let admin = Admin::new(&cluster.connect().await?);
-    let operation = if end { Operation::LeaveMaintenance(node) } else { Operation::EnterMaintenance(node) };
-    let proposal = Proposal::new(&admin, operation, options).await.map_err(failure)?;
+    let operation = if end {
+        Operation::LeaveMaintenance(node)
+    } else {
+        Operation::EnterMaintenance(node)
+    };
+    let proposal = Proposal::new(&admin, operation, options)
+        .await
+        .map_err(failure)?;
     output::describe(output.format, &PlanDocument::of(&proposal, None))?;
     match (dry_run, end) {
         (true, true) => note!("nothing was changed"),
@@ -334,7 +401,9 @@ async fn execute(proposal: Proposal) -> Result<Progress, Failure> {
     match ended {
         Ok(result) => result.map_err(failure),
         Err(exit) => {
-            note!("interrupted; moves that have begun go on, and the same command continues with the others");
+            note!(
+                "interrupted; moves that have begun go on, and the same command continues with the others"
+            );
             Err(Failure::ended(exit))
         }
     }
@@ -357,21 +426,29 @@ fn failure(error: Error) -> Failure {
         Error::Client(error) => return error.into(),
         Error::Throttle(error) => {
             let what = format!("{what}: {}", failure::description_of(&error));
-            return Failure::new(Exit::Other, what).next_step("use --throttle none to move without one");
+            return Failure::new(Exit::Other, what)
+                .next_step("use --throttle none to move without one");
         }
-        Error::UnknownBroker(_) => {
-            (Exit::NotFound, "`mainstem cluster info` shows the existing brokers".to_owned())
-        }
-        Error::OnlyController(_) => {
-            (Exit::Usage, "use `mainstem kafka-metadata-quorum remove-controller`".to_owned())
-        }
-        Error::BrokerAway(id) => {
-            (Exit::Other, format!("start it, or remove it with `mainstem cluster decommission {id}`"))
-        }
-        Error::LastBroker => (Exit::Usage, "add a broker first".to_owned()),
-        Error::Obstacles { first: Obstacle::Offline(_), .. } => (
+        Error::UnknownBroker(_) => (
+            Exit::NotFound,
+            "`mainstem cluster info` shows the existing brokers".to_owned(),
+        ),
+        Error::OnlyController(_) => (
+            Exit::Usage,
+            "use `mainstem kafka-metadata-quorum remove-controller`".to_owned(),
+        ),
+        Error::BrokerAway(id) => (
             Exit::Other,
-            "the other partitions have moved; start a broker that has it, or delete its topic".to_owned(),
+            format!("start it, or remove it with `mainstem cluster decommission {id}`"),
+        ),
+        Error::LastBroker => (Exit::Usage, "add a broker first".to_owned()),
+        Error::Obstacles {
+            first: Obstacle::Offline(_),
+            ..
+        } => (
+            Exit::Other,
+            "the other partitions have moved; start a broker that has it, or delete its topic"
+                .to_owned(),
         ),
         Error::Obstacles { first, .. } => (Exit::Usage, past_obstacle(&first)),
         Error::Stalled { pause, .. } => (Exit::Timeout, past_pause(pause.as_ref())),
@@ -379,18 +456,27 @@ fn failure(error: Error) -> Failure {
             let end = format!("`mainstem cluster maintenance {node} --end` ends a maintenance");
             (Exit::Other, format!("{}; {end}", past_risk(&first)))
         }
-        _ => (Exit::Timeout, "look at its log, and run the command again".to_owned()),
+        _ => (
+            Exit::Timeout,
+            "look at its log, and run the command again".to_owned(),
+        ),
     };
     Failure::new(exit, what).next_step(step)
 }
 
 fn past_obstacle(obstacle: &Obstacle) -> String {
     match obstacle {
-        Obstacle::TooFewBrokers { partition, possible: possible @ 1.., .. } => format!(
+        Obstacle::TooFewBrokers {
+            partition,
+            possible: possible @ 1..,
+            ..
+        } => format!(
             "add or start a broker, or choose fewer replicas with `mainstem cluster replicate {} -r {possible}`",
             partition.topic
         ),
-        Obstacle::TooFewRacks { .. } => "add a broker to the rack, or use --allow-fewer-racks".to_owned(),
+        Obstacle::TooFewRacks { .. } => {
+            "add a broker to the rack, or use --allow-fewer-racks".to_owned()
+        }
         Obstacle::NoRoom { .. } => "add a broker, free disk space, or lower --min-free".to_owned(),
         _ => "add or start a broker".to_owned(),
     }
@@ -410,7 +496,9 @@ fn past_pause(pause: Option<&Pause>) -> String {
 
 fn past_risk(risk: &Risk) -> String {
     match risk {
-        Risk::OnlyReplica(partition) | Risk::TooFewInSync { partition, .. } if risk.is_permanent() => {
+        Risk::OnlyReplica(partition) | Risk::TooFewInSync { partition, .. }
+            if risk.is_permanent() =>
+        {
             format!(
                 "add replicas with `mainstem cluster replicate {} -r N`, or accept the outage",
                 partition.topic
@@ -435,7 +523,11 @@ mod tests {
             ("10 B", 10),
             ("none", 0),
         ] {
-            assert_eq!(throttle(text), Ok(Throttle(NonZeroU64::new(expected))), "{text}");
+            assert_eq!(
+                throttle(text),
+                Ok(Throttle(NonZeroU64::new(expected))),
+                "{text}"
+            );
         }
         for (text, expected) in [
             ("0", "zero"),

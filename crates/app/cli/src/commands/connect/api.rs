@@ -31,8 +31,16 @@ impl Api {
     }
 
     /// Sends a request, and returns the JSON of the response.
-    pub(super) fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value, Failure> {
-        let mut request = self.0.request(method, path).header("Accept", "application/json");
+    pub(super) fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Value, Failure> {
+        let mut request = self
+            .0
+            .request(method, path)
+            .header("Accept", "application/json");
         if let Some(body) = body {
             request = request.json(body.to_string());
         }
@@ -42,11 +50,18 @@ impl Api {
             rest::failure(&error, "a Connect worker", step)
         })?;
         let body = response.body.trim_ascii();
-        let json = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(body) };
+        let json = if body.is_empty() {
+            Ok(Value::Null)
+        } else {
+            serde_json::from_slice(body)
+        };
         if response.status.is_success() {
             return json.map_err(|_| {
-                Failure::new(Exit::Other, format!("{} did not respond as a Connect worker does", self.0.url))
-                    .next_step("choose another address with --url")
+                Failure::new(
+                    Exit::Other,
+                    format!("{} did not respond as a Connect worker does", self.0.url),
+                )
+                .next_step("choose another address with --url")
             });
         }
         let status = response.status.as_u16();
@@ -56,8 +71,11 @@ impl Api {
             409 => Exit::Exists,
             _ => Exit::Other,
         };
-        let message = json.ok().and_then(|json: Value| json["message"].as_str().map(str::to_owned));
-        let message = message.unwrap_or_else(|| format!("the worker responded with status {status}"));
+        let message = json
+            .ok()
+            .and_then(|json: Value| json["message"].as_str().map(str::to_owned));
+        let message =
+            message.unwrap_or_else(|| format!("the worker responded with status {status}"));
         Err(if matches!(status, 401 | 403) {
             rest::refusal(status.into(), &message)
         } else {

@@ -90,7 +90,14 @@ async fn replay(arguments: Replay) -> Result<(), Failure> {
     let cluster = arguments.cluster.connect_producer(&mut config).await?;
     let replay = dead_letters::Replay::prepare(&cluster, config, options).await?;
     let (report, result) = replay.of_connector(arguments.connector).run().await;
-    let (queue, verb) = (arguments.topic, if arguments.dry_run { "would send" } else { "sent" });
+    let (queue, verb) = (
+        arguments.topic,
+        if arguments.dry_run {
+            "would send"
+        } else {
+            "sent"
+        },
+    );
     for (topic, count) in &report.sent {
         output::say(&format!("{verb} {count} of {queue} to {topic}"))?;
     }
@@ -109,13 +116,18 @@ impl From<Error> for Failure {
         let (exit, next_step) = match error {
             Error::Client(error) => return error.into(),
             Error::SameTopic(_) => (Exit::Usage, "choose another topic with --to"),
-            Error::Interrupted { .. } => (Exit::Other, "choose `--interrupted send` or `--interrupted skip`"),
-            Error::NotReplayable { obstacle: Obstacle::Truncated, .. } => {
-                (Exit::Other, "skip such records with --skip-others")
-            }
-            Error::NotReplayable { .. } => {
-                (Exit::Other, "choose a topic with --to, or skip such records with --skip-others")
-            }
+            Error::Interrupted { .. } => (
+                Exit::Other,
+                "choose `--interrupted send` or `--interrupted skip`",
+            ),
+            Error::NotReplayable {
+                obstacle: Obstacle::Truncated,
+                ..
+            } => (Exit::Other, "skip such records with --skip-others"),
+            Error::NotReplayable { .. } => (
+                Exit::Other,
+                "choose a topic with --to, or skip such records with --skip-others",
+            ),
         };
         Self::new(exit, error.to_string()).next_step(next_step)
     }

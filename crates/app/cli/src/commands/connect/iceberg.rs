@@ -66,13 +66,22 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
         "/connectors",
         Some(&json!({ "name": config["name"], "config": config })),
     )?;
-    let [name, table] = ["name", "iceberg.tables"].map(|key| config[key].as_str().unwrap_or_default());
+    let [name, table] =
+        ["name", "iceberg.tables"].map(|key| config[key].as_str().unwrap_or_default());
     output::say(&format!("created {name}, which writes the table {table}"))
 }
 
 fn config(arguments: &Arguments) -> Value {
-    let Arguments { topic, table, upsert, format, .. } = arguments;
-    let table = table.clone().unwrap_or_else(|| format!("kafka.{}", topic.replace(['.', '-'], "_")));
+    let Arguments {
+        topic,
+        table,
+        upsert,
+        format,
+        ..
+    } = arguments;
+    let table = table
+        .clone()
+        .unwrap_or_else(|| format!("kafka.{}", topic.replace(['.', '-'], "_")));
     let mut config = json!({
         "name": format!("iceberg-{topic}"),
         "connector.class": "org.apache.iceberg.connect.IcebergSinkConnector",
@@ -93,10 +102,20 @@ fn config(arguments: &Arguments) -> Value {
         ("iceberg.catalog.warehouse", &arguments.warehouse),
         ("iceberg.catalog.uri", &arguments.catalog),
         ("iceberg.tables.default-id-columns", &arguments.key_column),
-        ("iceberg.tables.default-partition-by", &arguments.partition_by),
+        (
+            "iceberg.tables.default-partition-by",
+            &arguments.partition_by,
+        ),
     ];
-    let given = optional.into_iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
-    for (key, value) in given.chain(arguments.settings.iter().map(|(key, value)| (key.as_str(), value))) {
+    let given = optional
+        .into_iter()
+        .filter_map(|(key, value)| Some((key, value.as_ref()?)));
+    for (key, value) in given.chain(
+        arguments
+            .settings
+            .iter()
+            .map(|(key, value)| (key.as_str(), value)),
+    ) {
         config[key] = value.as_str().into();
     }
     config
@@ -110,7 +129,11 @@ impl Format {
             Self::ConnectJson => ("JsonConverter", "replace.null.with.default", "false"),
             Self::Avro => ("AvroConverter", "ignore.default.for.nullables", "true"),
             Self::Protobuf => ("ProtobufConverter", "ignore.default.for.nullables", "true"),
-            Self::JsonSchema => ("JsonSchemaConverter", "ignore.default.for.nullables", "true"),
+            Self::JsonSchema => (
+                "JsonSchemaConverter",
+                "ignore.default.for.nullables",
+                "true",
+            ),
         };
         config[converter] = class.into();
         config[format!("{converter}.{setting}")] = value.into();

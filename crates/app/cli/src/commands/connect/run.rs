@@ -46,8 +46,11 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     settings.extend(arguments.overrides);
     roles::warn_of_variables("CONNECT_");
     if arguments.in_group && !settings.contains_key("group.id") {
-        return Err(Failure::new(Exit::Usage, "a worker in a group needs the setting `group.id`")
-            .next_step("add it to the file, or start a worker by itself with connect-standalone"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "a worker in a group needs the setting `group.id`",
+        )
+        .next_step("add it to the file, or start a worker by itself with connect-standalone"));
     }
     if settings.contains_key("group.id") && !files.is_empty() {
         return Err(Failure::new(
@@ -64,15 +67,21 @@ pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
     let settings = node::connect::Settings::review(settings)?;
     roles::warn(settings.notices());
     roles::start_logging(None)?;
-    let aborted =
-        || Failure::new(Exit::Other, "a second signal stopped the worker before all offsets were committed");
+    let aborted = || {
+        Failure::new(
+            Exit::Other,
+            "a second signal stopped the worker before all offsets were committed",
+        )
+    };
     roles::run(aborted, async move |node| {
         let role = node::connect::start(&settings, settings.bind()?)?;
         let worker = role.worker().clone();
         let (address, scheme) = (node.add(role), worker.security().scheme());
         for (name, config) in connectors {
             let created = worker.put_or_forward(&name, config).await;
-            created.map_err(|problem| Failure::new(Exit::Usage, format!("connector {name}: {problem}")))?;
+            created.map_err(|problem| {
+                Failure::new(Exit::Usage, format!("connector {name}: {problem}"))
+            })?;
         }
         node.ready().await?;
         Ok(format!("Kafka Connect is ready at {scheme}://{address}\n"))
@@ -87,34 +96,53 @@ enum Content {
 
 fn read(path: &PathBuf) -> Result<Content, Failure> {
     let failed = |error: &dyn std::fmt::Display| {
-        Failure::new(Exit::Usage, format!("cannot read {}: {error}", path.display()))
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read {}: {error}", path.display()),
+        )
     };
     let bytes = fs::read(path).map_err(|error| failed(&error))?;
     // Editors on Windows put a byte-order mark in front.
-    let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&bytes).trim_ascii_start();
+    let text = bytes
+        .strip_prefix(b"\xef\xbb\xbf")
+        .unwrap_or(&bytes)
+        .trim_ascii_start();
     if text.starts_with(b"{") || text.starts_with(b"[") {
-        return serde_json::from_slice(text).map(Content::Json).map_err(|error| failed(&error));
+        return serde_json::from_slice(text)
+            .map(Content::Json)
+            .map_err(|error| failed(&error));
     }
     if let Some(line) = before_json(text) {
         return Err(failed(&format!("JSON has no comments; remove `{line}`")));
     }
-    config::read_properties(&bytes).map(Content::Properties).map_err(|error| failed(&error))
+    config::read_properties(&bytes)
+        .map(Content::Properties)
+        .map_err(|error| failed(&error))
 }
 
 /// Returns the first line of a text in which only comments, or a Markdown code fence, stand before JSON.
 fn before_json(text: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(text);
-    let is_comment = |line: &str| ["#", "//", "/*", "*", "```"].iter().any(|start| line.starts_with(start));
+    let is_comment = |line: &str| {
+        ["#", "//", "/*", "*", "```"]
+            .iter()
+            .any(|start| line.starts_with(start))
+    };
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let first = lines.clone().next().filter(|line| is_comment(line))?;
-    lines.find(|line| !is_comment(line)).filter(|line| line.starts_with(['{', '[']))?;
+    lines
+        .find(|line| !is_comment(line))
+        .filter(|line| line.starts_with(['{', '[']))?;
     Some(first.chars().take(40).collect())
 }
 
 pub(super) fn read_json(path: &PathBuf) -> Result<Value, Failure> {
     match read(path)? {
         Content::Json(json) => Ok(json),
-        Content::Properties(_) => Err(Failure::new(Exit::Usage, format!("{} is not JSON", path.display()))),
+        Content::Properties(_) => Err(Failure::new(
+            Exit::Usage,
+            format!("{} is not JSON", path.display()),
+        )),
     }
 }
 
@@ -122,12 +150,17 @@ pub(super) fn read_json(path: &PathBuf) -> Result<Value, Failure> {
 pub(super) fn read_connector(path: &PathBuf) -> Result<(String, Map<String, Value>), Failure> {
     let mut settings = match read(path)? {
         Content::Properties(properties) if properties.is_empty() => {
-            return Err(Failure::new(Exit::Usage, format!("{} has no settings", path.display())));
+            return Err(Failure::new(
+                Exit::Usage,
+                format!("{} has no settings", path.display()),
+            ));
         }
-        Content::Properties(properties) => {
-            properties.into_iter().map(|(key, value)| (key, Value::String(value))).collect()
-        }
-        Content::Json(Value::Object(mut object)) => match object.get_mut("config").map(Value::take) {
+        Content::Properties(properties) => properties
+            .into_iter()
+            .map(|(key, value)| (key, Value::String(value)))
+            .collect(),
+        Content::Json(Value::Object(mut object)) => match object.get_mut("config").map(Value::take)
+        {
             Some(Value::Object(mut config)) => {
                 if let Some(name) = object.remove("name") {
                     config.entry("name").or_insert(name);
@@ -137,12 +170,19 @@ pub(super) fn read_connector(path: &PathBuf) -> Result<(String, Map<String, Valu
             _ => object,
         },
         Content::Json(_) => {
-            return Err(Failure::new(Exit::Usage, format!("{} must have one JSON object", path.display())));
+            return Err(Failure::new(
+                Exit::Usage,
+                format!("{} must have one JSON object", path.display()),
+            ));
         }
     };
-    let name = settings.get("name").and_then(Value::as_str).map(|name| name.trim().to_owned());
+    let name = settings
+        .get("name")
+        .and_then(Value::as_str)
+        .map(|name| name.trim().to_owned());
     let name = name.filter(|name| !name.is_empty()).or_else(|| stem(path));
-    let name = name.ok_or_else(|| Failure::new(Exit::Usage, format!("{} has no `name`", path.display())))?;
+    let name =
+        name.ok_or_else(|| Failure::new(Exit::Usage, format!("{} has no `name`", path.display())))?;
     settings.insert("name".to_owned(), name.clone().into());
     Ok((name, settings))
 }
@@ -157,7 +197,10 @@ fn to_strings(config: Map<String, Value>) -> Result<Properties, Failure> {
     let text = |(key, value)| match value {
         Value::String(text) => Ok((key, text)),
         Value::Number(_) | Value::Bool(_) => Ok((key, value.to_string())),
-        _ => Err(Failure::new(Exit::Usage, format!("the value of `{key}` must be a string"))),
+        _ => Err(Failure::new(
+            Exit::Usage,
+            format!("the value of `{key}` must be a string"),
+        )),
     };
     config.into_iter().map(text).try_collect_map()
 }
@@ -170,8 +213,14 @@ mod tests {
     fn connectors_are_read_in_all_forms() {
         let folder = tempfile::tempdir().unwrap();
         for (file, text) in [
-            ("a.properties", "name=a\r\nconnector.class=FileStreamSource\r\ntasks.max=1"),
-            ("a.json", r#"{"name":"a","config":{"connector.class":"FileStreamSource","tasks.max":1}}"#),
+            (
+                "a.properties",
+                "name=a\r\nconnector.class=FileStreamSource\r\ntasks.max=1",
+            ),
+            (
+                "a.json",
+                r#"{"name":"a","config":{"connector.class":"FileStreamSource","tasks.max":1}}"#,
+            ),
             (
                 "b.json",
                 "\u{feff}{\"name\":\"a\",\"connector.class\":\"FileStreamSource\",\"tasks.max\":\"1\"}",
@@ -181,7 +230,11 @@ mod tests {
             fs::write(&path, text).unwrap();
             let (name, config) = read_connector(&path).unwrap();
             let config = to_strings(config).unwrap();
-            assert_eq!((name.as_str(), config["tasks.max"].as_str(), config.len()), ("a", "1", 3), "{file}");
+            assert_eq!(
+                (name.as_str(), config["tasks.max"].as_str(), config.len()),
+                ("a", "1", 3),
+                "{file}"
+            );
         }
     }
 
@@ -192,7 +245,10 @@ mod tests {
         for (text, expected) in [
             ("", "has no settings"),
             ("# only a comment\n", "has no settings"),
-            ("// my connector\n{\"name\":\"a\"}", "remove `// my connector`"),
+            (
+                "// my connector\n{\"name\":\"a\"}",
+                "remove `// my connector`",
+            ),
             ("```json\n{\"name\":\"a\"}\n```", "```json"),
         ] {
             fs::write(&path, text).unwrap();

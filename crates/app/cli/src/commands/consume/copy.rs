@@ -135,7 +135,11 @@ impl ConsumeLoop<'_> {
                 output.write_to(out)?;
                 out.flush()?;
                 // If the count ends in the middle of a batch, only the records before it are committed.
-                let next = output.next.get(&batch.at).copied().filter(|_| output.number >= self.max_records);
+                let next = output
+                    .next
+                    .get(&batch.at)
+                    .copied()
+                    .filter(|_| output.number >= self.max_records);
                 next.map_or(Ok(()), |next| consumer.seek(&batch.at, next))?;
             } else if output.buffer.len() >= CHUNK {
                 output.write_to(out)?;
@@ -157,7 +161,9 @@ impl ConsumeLoop<'_> {
             self.progress.finish("read");
         }
         self.search.iter().for_each(|search| search.warn());
-        let damaged = damage.given_up.map(|reason| Failure::new(Exit::Other, reason));
+        let damaged = damage
+            .given_up
+            .map(|reason| Failure::new(Exit::Other, reason));
         given_up.or(damaged).map_or(Ok(ended), Err)
     }
 
@@ -180,7 +186,10 @@ impl ConsumeLoop<'_> {
 
 fn has_read_all(consumer: &Consumer) -> bool {
     let assigned = consumer.assignment();
-    !assigned.is_empty() && assigned.iter().all(|at| consumer.current_lag(at) == Some(0))
+    !assigned.is_empty()
+        && assigned
+            .iter()
+            .all(|at| consumer.current_lag(at) == Some(0))
 }
 
 /// Adds the next step for an invalid `--offset`.
@@ -216,7 +225,13 @@ impl Output {
         batch: &FetchedBatch,
         stop: i64,
     ) -> Option<Obstacle> {
-        let ConsumeLoop { renderer, decoder, search, max_records, .. } = parameters;
+        let ConsumeLoop {
+            renderer,
+            decoder,
+            search,
+            max_records,
+            ..
+        } = parameters;
         let mut next = None;
         let mut failure = None;
         for record in batch.records() {
@@ -230,7 +245,10 @@ impl Output {
             if record.offset.0 >= stop || self.number >= *max_records {
                 break;
             }
-            match search.as_mut().map(|search| search.matches(&batch.at, &record)) {
+            match search
+                .as_mut()
+                .map(|search| search.matches(&batch.at, &record))
+            {
                 None | Some(Ok(true)) => {}
                 Some(Ok(false)) => {
                     next = Some(record.offset.0 + 1);
@@ -242,7 +260,10 @@ impl Output {
                 }
             }
             let mut decoded = [None, None];
-            if let Some(decoder) = decoder.as_mut().filter(|decoder| decoder.may_decode(&record)) {
+            if let Some(decoder) = decoder
+                .as_mut()
+                .filter(|decoder| decoder.may_decode(&record))
+            {
                 let mut decode = |part| decoder.decode(&batch.at.topic, &record, part);
                 match decode(Part::Key).and_then(|key| Ok([key, decode(Part::Value)?])) {
                     Ok(both) => decoded = both,
@@ -294,15 +315,24 @@ impl Output {
     fn summary(&self) -> String {
         /// Maximum number of partitions in the message.
         const MAX_LISTED_PARTITIONS: usize = 8;
-        let next = self.next.iter().take(MAX_LISTED_PARTITIONS).map(|(at, next)| format!("{next} in {at}"));
+        let next = self
+            .next
+            .iter()
+            .take(MAX_LISTED_PARTITIONS)
+            .map(|(at, next)| format!("{next} in {at}"));
         let next = next.collect::<Vec<_>>().join(", ");
         let read = format!("stopped after {}", counted(self.number, "record"));
         match self.next.len() {
             0 => read,
             1 => format!("{read}; the next offset is {next}"),
-            count if count <= MAX_LISTED_PARTITIONS => format!("{read}; the next offsets are {next}"),
+            count if count <= MAX_LISTED_PARTITIONS => {
+                format!("{read}; the next offsets are {next}")
+            }
             count => {
-                format!("{read}; the next offsets are {next} and {} more", count - MAX_LISTED_PARTITIONS)
+                format!(
+                    "{read}; the next offsets are {next} and {} more",
+                    count - MAX_LISTED_PARTITIONS
+                )
             }
         }
     }
@@ -318,13 +348,23 @@ struct Damage {
 impl Damage {
     /// Returns the partition if this offset failed before.
     fn repeated(&mut self, error: Error) -> Option<TopicPartition> {
-        let Error::Records { partition, offset, .. } = error else { return None };
-        let is_known = self.last.as_ref().is_some_and(|last| *last == (partition.clone(), offset));
+        let Error::Records {
+            partition, offset, ..
+        } = error
+        else {
+            return None;
+        };
+        let is_known = self
+            .last
+            .as_ref()
+            .is_some_and(|last| *last == (partition.clone(), offset));
         if !is_known {
             self.last = Some((partition, offset));
             return None;
         }
-        self.given_up = Some(format!("{partition} cannot be read from offset {offset} on"));
+        self.given_up = Some(format!(
+            "{partition} cannot be read from offset {offset} on"
+        ));
         let (topic, index) = partition.rsplit_once('-')?;
         Some(TopicPartition::new(topic, index.parse().ok()?))
     }
@@ -348,24 +388,48 @@ mod tests {
             ("a-b-1", 7, None),
             ("a-b-1", 7, Some(TopicPartition::new("a-b", 1))),
         ] {
-            assert_eq!(damage.repeated(error(partition, offset)), expected, "{partition} {offset}");
+            assert_eq!(
+                damage.repeated(error(partition, offset)),
+                expected,
+                "{partition} {offset}"
+            );
         }
-        assert_eq!(damage.given_up.as_deref(), Some("a-b-1 cannot be read from offset 7 on"));
+        assert_eq!(
+            damage.given_up.as_deref(),
+            Some("a-b-1 cannot be read from offset 7 on")
+        );
     }
 
     #[test]
     fn the_summary_says_where_to_go_on() {
         let next = |count| {
-            (0..count).map(|partition| (TopicPartition::new("t", partition), 7)).collect::<BTreeMap<_, _>>()
+            (0..count)
+                .map(|partition| (TopicPartition::new("t", partition), 7))
+                .collect::<BTreeMap<_, _>>()
         };
         for (number, partitions, expected) in [
             (0, 0, "stopped after 0 records"),
             (1, 1, "stopped after 1 record; the next offset is 7 in t-0"),
-            (9, 2, "stopped after 9 records; the next offsets are 7 in t-0, 7 in t-1"),
+            (
+                9,
+                2,
+                "stopped after 9 records; the next offsets are 7 in t-0, 7 in t-1",
+            ),
         ] {
-            let output = Output { number, next: next(partitions), ..Output::default() };
+            let output = Output {
+                number,
+                next: next(partitions),
+                ..Output::default()
+            };
             assert_eq!(output.summary(), expected);
         }
-        assert!(Output { next: next(10), ..Output::default() }.summary().ends_with("7 in t-7 and 2 more"));
+        assert!(
+            Output {
+                next: next(10),
+                ..Output::default()
+            }
+            .summary()
+            .ends_with("7 in t-7 and 2 more")
+        );
     }
 }

@@ -143,7 +143,10 @@ impl Decoder {
     #[inline]
     pub(super) fn may_decode(&self, record: &Record<'_>) -> bool {
         let may_have_id = |bytes: Option<&[u8]>| matches!(bytes, Some(&[0 | 1, ..]));
-        self.unwraps || may_have_id(record.value) || may_have_id(record.key) || !record.headers.is_empty()
+        self.unwraps
+            || may_have_id(record.value)
+            || may_have_id(record.key)
+            || !record.headers.is_empty()
     }
 
     /// Returns the key or the value as JSON, if it has a schema.
@@ -157,34 +160,51 @@ impl Decoder {
             Part::Key => (record.key, KEY_SCHEMA_ID_HEADER),
             Part::Value => (record.value, VALUE_SCHEMA_ID_HEADER),
         };
-        let Some(bytes) = bytes.filter(|_| self.wants(part)) else { return Ok(None) };
-        let header =
-            record.headers.filter(|header| header.key == name.as_bytes()).last().and_then(|it| it.value);
+        let Some(bytes) = bytes.filter(|_| self.wants(part)) else {
+            return Ok(None);
+        };
+        let header = record
+            .headers
+            .filter(|header| header.key == name.as_bytes())
+            .last()
+            .and_then(|it| it.value);
         match SchemaId::split(header.unwrap_or(bytes)) {
-            None if self.unwraps => {
-                Ok(Field::connect_json(bytes)
-                    .map(|field| Decoded { id: None, json: field.text.into_owned() }))
-            }
+            None if self.unwraps => Ok(Field::connect_json(bytes).map(|field| Decoded {
+                id: None,
+                json: field.text.into_owned(),
+            })),
             None | Some((SchemaId::Id(..=0), _)) => Ok(None),
-            Some((id, _)) => {
-                self.decode_candidate(&Candidate { topic, offset: record.offset.0, part, id, bytes, header })
-            }
+            Some((id, _)) => self.decode_candidate(&Candidate {
+                topic,
+                offset: record.offset.0,
+                part,
+                id,
+                bytes,
+                header,
+            }),
         }
     }
 
     fn decode_candidate(&mut self, candidate: &Candidate<'_>) -> Result<Option<Decoded>, Failure> {
         if !self.topics.contains_key(candidate.topic) {
-            self.topics.insert(candidate.topic.to_owned(), Default::default());
+            self.topics
+                .insert(candidate.topic.to_owned(), Default::default());
         }
         let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < RETRY_INTERVAL);
         if self.fetched.contains(&candidate.id) {
-            return self.convert(candidate).or_else(|failure| self.fail(candidate, failure));
+            return self
+                .convert(candidate)
+                .or_else(|failure| self.fail(candidate, failure));
         }
         let findings = findings(&mut self.topics, candidate);
         if !is_recent(findings.missed_at) {
             findings.misses.clear();
         }
-        let max_misses = if candidate.is_likely() { 50 * MAX_MISSES } else { MAX_MISSES };
+        let max_misses = if candidate.is_likely() {
+            50 * MAX_MISSES
+        } else {
+            MAX_MISSES
+        };
         if findings.misses.contains(&candidate.id) || findings.misses.len() >= max_misses {
             return Ok(None);
         }
@@ -192,7 +212,9 @@ impl Decoder {
         if is_recent(self.failed_at) && !(self.is_strict && candidate.has_likely_id()) {
             return self.stay_raw(candidate, "the schema registry cannot be asked");
         }
-        self.connect().and_then(|()| self.convert(candidate)).or_else(|failure| self.fail(candidate, failure))
+        self.connect()
+            .and_then(|()| self.convert(candidate))
+            .or_else(|failure| self.fail(candidate, failure))
     }
 
     fn connect(&mut self) -> Result<(), Failure> {
@@ -200,29 +222,52 @@ impl Decoder {
             let url = match self.settings.url() {
                 Some(url) => url.to_owned(),
                 None => discover(self.cluster.clone(), None)?.ok_or_else(|| {
-                    Failure::new(Exit::Connection, "no schema registry was found for the cluster")
-                        .next_step("name one with --registry URL")
+                    Failure::new(
+                        Exit::Connection,
+                        "no schema registry was found for the cluster",
+                    )
+                    .next_step("name one with --registry URL")
                 })?,
             };
             let api = self.settings.open(&url)?;
             let decoder = RecordDecoder::new(api.client.clone());
-            self.registry = Some((api, if self.has_dates { decoder.with_dates() } else { decoder }));
+            self.registry = Some((
+                api,
+                if self.has_dates {
+                    decoder.with_dates()
+                } else {
+                    decoder
+                },
+            ));
         }
         Ok(())
     }
 
     /// Fails only if the registry does.
     fn convert(&mut self, candidate: &Candidate<'_>) -> Result<Option<Decoded>, Failure> {
-        let Some((api, decoder)) = &self.registry else { return Ok(None) };
-        let (findings, id, mut json) = (findings(&mut self.topics, candidate), candidate.id, String::new());
+        let Some((api, decoder)) = &self.registry else {
+            return Ok(None);
+        };
+        let (findings, id, mut json) = (
+            findings(&mut self.topics, candidate),
+            candidate.id,
+            String::new(),
+        );
         let problem = match decoder.to_json(candidate.bytes, candidate.header, &mut json) {
             Ok(_) => {
                 self.fetched.insert(id);
                 if !candidate.may_be_long() {
                     findings.own_ids.insert(id, true);
                 }
-                if *findings.own_ids.entry(id).or_insert_with(|| belongs_to_topic(api, candidate)) {
-                    self.hint.take().into_iter().for_each(|hint| note!("{hint}"));
+                if *findings
+                    .own_ids
+                    .entry(id)
+                    .or_insert_with(|| belongs_to_topic(api, candidate))
+                {
+                    self.hint
+                        .take()
+                        .into_iter()
+                        .for_each(|hint| note!("{hint}"));
                     return Ok(Some(Decoded { id: Some(id), json }));
                 }
                 "it may be a `long`, since that schema is not registered for the topic".to_owned()
@@ -243,7 +288,11 @@ impl Decoder {
         self.stay_raw(candidate, &problem)
     }
 
-    fn fail(&mut self, candidate: &Candidate<'_>, failure: Failure) -> Result<Option<Decoded>, Failure> {
+    fn fail(
+        &mut self,
+        candidate: &Candidate<'_>,
+        failure: Failure,
+    ) -> Result<Option<Decoded>, Failure> {
         if self.is_strict && candidate.has_likely_id() {
             return Err(failure.next_step("--raw writes the bytes without a registry"));
         }
@@ -254,14 +303,26 @@ impl Decoder {
     }
 
     /// Says once for the keys and once for the values of a topic why they are not decoded.
-    fn stay_raw(&mut self, candidate: &Candidate<'_>, problem: &str) -> Result<Option<Decoded>, Failure> {
+    fn stay_raw(
+        &mut self,
+        candidate: &Candidate<'_>,
+        problem: &str,
+    ) -> Result<Option<Decoded>, Failure> {
         let findings = findings(&mut self.topics, candidate);
         // A registry that exists and fails could have had any schema.
-        let is_away =
-            self.registry.is_some() && self.failed_at.is_some_and(|at| at.elapsed() < RETRY_INTERVAL);
-        let is_notable = if is_away { candidate.has_likely_id() } else { candidate.is_likely() };
+        let is_away = self.registry.is_some()
+            && self
+                .failed_at
+                .is_some_and(|at| at.elapsed() < RETRY_INTERVAL);
+        let is_notable = if is_away {
+            candidate.has_likely_id()
+        } else {
+            candidate.is_likely()
+        };
         if is_notable && !std::mem::replace(&mut findings.is_warned, true) {
-            let Candidate { topic, offset, id, .. } = candidate;
+            let Candidate {
+                topic, offset, id, ..
+            } = candidate;
             let (part, problem) = (candidate.part.name(), terminal::visible(problem));
             note!(
                 "warning: the {part} at offset {offset} of `{topic}` seems to have the schema {id}, but {problem}; such {part}s are written as they are"
@@ -275,15 +336,23 @@ fn findings<'a>(
     topics: &'a mut HashMap<String, [Findings; 2]>,
     candidate: &Candidate<'_>,
 ) -> &'a mut Findings {
-    &mut topics.get_mut(candidate.topic).expect("the topic was added")[candidate.part as usize]
+    &mut topics
+        .get_mut(candidate.topic)
+        .expect("the topic was added")[candidate.part as usize]
 }
 
 /// Whether the schema is registered for this part of the topic, or under a name that is not that of any topic. If the
 /// registry does not tell, the bytes stay as they are.
 fn belongs_to_topic(api: &Api, candidate: &Candidate<'_>) -> bool {
-    let Some(id) = candidate.id.number() else { return true };
+    let Some(id) = candidate.id.number() else {
+        return true;
+    };
     let own = format!("{}-{}", candidate.topic, candidate.part.name());
-    let subjects = api.list(&format!("/schemas/ids/{id}/subjects?deleted=true")).unwrap_or_default();
+    let subjects = api
+        .list(&format!("/schemas/ids/{id}/subjects?deleted=true"))
+        .unwrap_or_default();
     let mut subjects = subjects.iter().filter_map(serde_json::Value::as_str);
-    subjects.any(|subject| subject == own || !(subject.ends_with("-key") || subject.ends_with("-value")))
+    subjects.any(|subject| {
+        subject == own || !(subject.ends_with("-key") || subject.ends_with("-value"))
+    })
 }

@@ -106,9 +106,9 @@ impl Encoding {
             Some("hex") => Ok(Self::Hex),
             Some("base64") => Ok(Self::Base64),
             Some("base64raw") => Ok(Self::Base64Unpadded),
-            Some(other) => {
-                Err(format!("`{{{other}}}` is not an encoding of text; use hex, base64 or base64raw"))
-            }
+            Some(other) => Err(format!(
+                "`{{{other}}}` is not an encoding of text; use hex, base64 or base64raw"
+            )),
         }
     }
 
@@ -144,7 +144,9 @@ pub(crate) enum Notation {
 
 impl Notation {
     pub(crate) fn parse(modifier: Option<&str>) -> Result<Self, String> {
-        let Some(modifier) = modifier else { return Ok(Self::Decimal) };
+        let Some(modifier) = modifier else {
+            return Ok(Self::Decimal);
+        };
         Ok(match modifier {
             "ascii" => Self::Decimal,
             "hex64" => Self::Hex(16),
@@ -186,9 +188,14 @@ impl Template {
     /// Whether the format itself has control characters other than newlines and tabs. Then the user wants the terminal
     /// to obey them.
     pub(crate) fn has_control(&self) -> bool {
-        let has =
-            |bytes: &[u8]| bytes.iter().any(|byte| byte.is_ascii_control() && !b"\n\t\r".contains(byte));
-        self.0.iter().any(|piece| matches!(piece, Piece::Literal(bytes) if has(bytes)))
+        let has = |bytes: &[u8]| {
+            bytes
+                .iter()
+                .any(|byte| byte.is_ascii_control() && !b"\n\t\r".contains(byte))
+        };
+        self.0
+            .iter()
+            .any(|piece| matches!(piece, Piece::Literal(bytes) if has(bytes)))
     }
 
     /// Returns whether it shows the key and the value as JSON.
@@ -216,7 +223,9 @@ impl Template {
                 }
                 Piece::EachHeader(pieces) => {
                     for header in found.record.headers {
-                        pieces.iter().for_each(|piece| piece.write(out, header.key, header.value));
+                        pieces
+                            .iter()
+                            .for_each(|piece| piece.write(out, header.key, header.value));
                     }
                 }
             }
@@ -237,7 +246,9 @@ impl HeaderPiece {
 }
 
 fn write_time(out: &mut Vec<u8>, format: &str, timestamp: i64) {
-    let shown = Timestamp::from_millisecond(timestamp).ok().filter(|_| timestamp >= 0);
+    let shown = Timestamp::from_millisecond(timestamp)
+        .ok()
+        .filter(|_| timestamp >= 0);
     match shown.and_then(|time| strtime::format(format, time).ok()) {
         Some(text) => out.extend_from_slice(text.as_bytes()),
         None => text::decimal(out, timestamp),
@@ -376,7 +387,9 @@ impl FromStr for Template {
             pieces.push(match verb {
                 't' => text(Text::Topic)?,
                 'k' if modifier == Some("json") => Piece::Text(Text::DecodedKey, Encoding::Raw),
-                's' | 'v' if modifier == Some("json") => Piece::Text(Text::DecodedValue, Encoding::Raw),
+                's' | 'v' if modifier == Some("json") => {
+                    Piece::Text(Text::DecodedValue, Encoding::Raw)
+                }
                 'k' => text(Text::Key)?,
                 's' | 'v' => text(Text::Value)?,
                 'p' => number(Number::Partition)?,
@@ -414,10 +427,14 @@ pub(crate) fn unknown(verb: char) -> String {
 /// Reads `strftime[...]`. More brackets are allowed, if the format inside has brackets itself.
 fn time(modifier: &str) -> Result<Piece, String> {
     let bracketed = modifier.strip_prefix("strftime").ok_or_else(|| {
-        format!("`{{{modifier}}}` is not a format of times; write `{{strftime[%Y-%m-%d %H:%M:%S]}}`")
+        format!(
+            "`{{{modifier}}}` is not a format of times; write `{{strftime[%Y-%m-%d %H:%M:%S]}}`"
+        )
     })?;
     let open = bracketed.bytes().take_while(|byte| *byte == b'[').count();
-    let inner = bracketed.get(open..bracketed.len().saturating_sub(open)).unwrap_or_default();
+    let inner = bracketed
+        .get(open..bracketed.len().saturating_sub(open))
+        .unwrap_or_default();
     if open == 0 || !bracketed.ends_with(&"]".repeat(open)) || inner.is_empty() {
         return Err(format!(
             "`{{{modifier}}}` has no format in brackets; write `{{strftime[%Y-%m-%d %H:%M:%S]}}`"
@@ -441,9 +458,13 @@ fn header_pieces(format: &str) -> Result<Vec<HeaderPiece>, String> {
             Token::Verb('k', modifier) => HeaderPiece::Key(Encoding::parse(modifier)?),
             Token::Verb('s' | 'v', modifier) => HeaderPiece::Value(Encoding::parse(modifier)?),
             Token::Verb('K', modifier) => HeaderPiece::KeyLength(Notation::parse(modifier)?),
-            Token::Verb('S' | 'V', modifier) => HeaderPiece::ValueLength(Notation::parse(modifier)?),
+            Token::Verb('S' | 'V', modifier) => {
+                HeaderPiece::ValueLength(Notation::parse(modifier)?)
+            }
             Token::Verb(other, _) => {
-                return Err(format!("`%{other}` has no meaning for a header; use %k, %v, %K or %V"));
+                return Err(format!(
+                    "`%{other}` has no meaning for a header; use %k, %v, %K or %V"
+                ));
             }
         };
         pieces.push(piece);
@@ -458,10 +479,23 @@ mod tests {
     use records::{BatchBuilder, Compression, NewRecord};
 
     fn shown(format: &str) -> Vec<u8> {
-        let headers = [Header { key: b"a", value: Some(b"1") }, Header { key: b"b", value: None }];
+        let headers = [
+            Header {
+                key: b"a",
+                value: Some(b"1"),
+            },
+            Header {
+                key: b"b",
+                value: None,
+            },
+        ];
         let mut builder = BatchBuilder::new(Compression::None);
-        let record =
-            NewRecord { timestamp: 1_700_000_000_123, key: Some(b"k\xff"), value: None, headers: &headers };
+        let record = NewRecord {
+            timestamp: 1_700_000_000_123,
+            key: Some(b"k\xff"),
+            value: None,
+            headers: &headers,
+        };
         builder.append(&record).unwrap();
         let batch = RecordBatch::parse(builder.build()).unwrap();
         let records = batch.records(1 << 20).unwrap();
@@ -493,7 +527,10 @@ mod tests {
             ("%h{<%k{hex}=%v>}%H", b"<61=1><62=>2"),
             ("%h{%%%{%k%}\\t}", b"%{a}\t%{b}\t"),
             ("%k{hex} %k{base64} %k{base64raw}", b"6bff a/8= a/8"),
-            ("%]{big16}%]{little32}%]{byte}%]{hex16}%]{ascii}", b"\x01\x02\x02\x01\0\0\x020102258"),
+            (
+                "%]{big16}%]{little32}%]{byte}%]{hex16}%]{ascii}",
+                b"\x01\x02\x02\x01\0\0\x020102258",
+            ),
             ("%e %x %y %a %i", b"-1 -1 -1 0 9"),
             ("100%% \\x41\\\\ %{%}", b"100% A\\ {}"),
             ("", b""),

@@ -55,7 +55,10 @@ impl OutageDetector {
 }
 
 async fn watch(cluster: Cluster, limit: Option<Duration>, report: mpsc::Sender<OutageEvent>) {
-    let mut outage = Outage { limit, ..Outage::default() };
+    let mut outage = Outage {
+        limit,
+        ..Outage::default()
+    };
     loop {
         tokio::time::sleep(PROBE_INTERVAL).await;
         let sent_at = Instant::now();
@@ -71,7 +74,10 @@ async fn watch(cluster: Cluster, limit: Option<Duration>, report: mpsc::Sender<O
 /// Returns the error if no broker responds. A response with an error code counts, too.
 async fn probe(cluster: &Cluster) -> Option<Error> {
     let response = async {
-        let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+        let request = MetadataRequest {
+            topics: Some(Vec::new()),
+            ..Default::default()
+        };
         cluster.any().await?.request(&request).await
     };
     response
@@ -89,7 +95,12 @@ struct Outage {
 }
 
 impl Outage {
-    fn record_probe(&mut self, sent_at: Instant, now: Instant, error: Option<Error>) -> Option<OutageEvent> {
+    fn record_probe(
+        &mut self,
+        sent_at: Instant,
+        now: Instant,
+        error: Option<Error>,
+    ) -> Option<OutageEvent> {
         let Some(error) = error else {
             self.since = None;
             return mem::take(&mut self.is_reported).then_some(OutageEvent::End);
@@ -110,7 +121,11 @@ pub(super) fn addresses() -> String {
 }
 
 fn gone(error: &Error, limit: Duration) -> Failure {
-    let what = format!("no broker answered for {} s: {}", limit.as_secs_f64(), description_of(error));
+    let what = format!(
+        "no broker answered for {} s: {}",
+        limit.as_secs_f64(),
+        description_of(error)
+    );
     Failure::new(Exit::Connection, what)
         .next_step("to wait longer, set -X default.api.timeout.ms=MILLISECONDS")
 }
@@ -138,7 +153,12 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn new(limit: Option<Duration>, needs_partition: bool) -> Self {
-        Self { limit, needs_partition, waited: Duration::ZERO, position: (0, 0) }
+        Self {
+            limit,
+            needs_partition,
+            waited: Duration::ZERO,
+            position: (0, 0),
+        }
     }
 
     /// Must be called after each poll that returned nothing, with the time that it waited. Returns what has been missing
@@ -147,13 +167,23 @@ impl Progress {
         let limit = self.limit?;
         let assigned = consumer.assignment();
         let positions = consumer.positions();
-        let position = (positions.values().map(|position| position.offset).sum(), assigned.len());
+        let position = (
+            positions.values().map(|position| position.offset).sum(),
+            assigned.len(),
+        );
         // A member that still joins waits for the others, which may take longer.
-        let is_member = || consumer.group_metadata().is_some_and(|member| member.generation > 0);
+        let is_member = || {
+            consumer
+                .group_metadata()
+                .is_some_and(|member| member.generation > 0)
+        };
         let missing = if assigned.is_empty() {
             (self.needs_partition && is_member()).then_some(Missing::Partition)
         } else {
-            assigned.into_iter().find(|at| consumer.current_lag(at) != Some(0)).map(Missing::Records)
+            assigned
+                .into_iter()
+                .find(|at| consumer.current_lag(at) != Some(0))
+                .map(Missing::Records)
         };
         if missing.is_none() || self.position != position {
             self.waited = Duration::ZERO;
@@ -177,10 +207,19 @@ pub(super) async fn explain(cluster: &Cluster, missing: &Missing, limit: Duratio
         return Failure::new(Exit::Timeout, what).next_step("`mainstem group describe` shows them");
     };
     let metadata = cluster.metadata();
-    let partition = metadata.topics.get(&at.topic).and_then(|topic| topic.partition(at.partition));
+    let partition = metadata
+        .topics
+        .get(&at.topic)
+        .and_then(|topic| topic.partition(at.partition));
     let (reason, next_step) = match partition.and_then(|partition| partition.leader) {
-        Some(leader) => (format!("its leader is broker {leader}"), "look at the log of this broker"),
-        None => ("it has no leader".to_owned(), "start the brokers that have its replicas"),
+        Some(leader) => (
+            format!("its leader is broker {leader}"),
+            "look at the log of this broker",
+        ),
+        None => (
+            "it has no leader".to_owned(),
+            "start the brokers that have its replicas",
+        ),
     };
     let what = format!("{at} sent no records for {seconds} s; {reason}");
     Failure::new(Exit::Timeout, what).next_step(next_step)
@@ -193,11 +232,16 @@ mod tests {
     /// Plays probes as `(second, is there a response)`, and returns the events.
     fn play(limit: Option<u64>, probes: &[(u64, bool)]) -> Vec<(u64, &'static str)> {
         let start = Instant::now();
-        let mut outage = Outage { limit: limit.map(Duration::from_secs), ..Outage::default() };
+        let mut outage = Outage {
+            limit: limit.map(Duration::from_secs),
+            ..Outage::default()
+        };
         let mut all = Vec::new();
         for (second, has_response) in probes {
             let now = start + Duration::from_secs(*second);
-            let error = (!has_response).then(|| Error::Disconnected { address: "a:1".into() });
+            let error = (!has_response).then(|| Error::Disconnected {
+                address: "a:1".into(),
+            });
             let event = outage.record_probe(now, now, error);
             all.extend(event.map(|event| match event {
                 OutageEvent::Start => (*second, "silence"),
@@ -211,7 +255,11 @@ mod tests {
     #[test]
     fn an_outage_is_reported_once() {
         let gone = |from, until| (from..until).map(|second| (second, false));
-        let probes: Vec<_> = gone(0, 9).chain([(9, true)]).chain(gone(10, 12)).chain([(12, true)]).collect();
+        let probes: Vec<_> = gone(0, 9)
+            .chain([(9, true)])
+            .chain(gone(10, 12))
+            .chain([(12, true)])
+            .collect();
         assert_eq!(play(None, &probes), [(3, "silence"), (9, "answer")]);
         let probes: Vec<_> = gone(0, 11).collect();
         assert_eq!(play(Some(10), &probes), [(3, "silence"), (10, "too long")]);

@@ -36,7 +36,10 @@ pub(crate) enum Position {
 impl Span {
     /// Combines two values. Where both have a position, the later value wins.
     pub(crate) fn and(self, later: Self) -> Self {
-        Self { from: later.from.or(self.from), until: later.until.or(self.until) }
+        Self {
+            from: later.from.or(self.from),
+            until: later.until.or(self.until),
+        }
     }
 
     /// Returns the start for the client, unless [`Self::needs_bounds`].
@@ -69,10 +72,13 @@ impl Span {
 
     /// Returns the times whose offsets the brokers must look up.
     pub(crate) fn times(self) -> impl Iterator<Item = OffsetSpec> {
-        [self.from, self.until].into_iter().flatten().filter_map(|point| match point {
-            Position::Time(ms) => Some(OffsetSpec::Timestamp(ms)),
-            _ => None,
-        })
+        [self.from, self.until]
+            .into_iter()
+            .flatten()
+            .filter_map(|point| match point {
+                Position::Time(ms) => Some(OffsetSpec::Timestamp(ms)),
+                _ => None,
+            })
     }
 }
 
@@ -116,21 +122,39 @@ impl FromStr for Span {
         let wrong = || "expected start, end, N, +N, -N, A:B, @TIME or @TIME:TIME".to_owned();
         let ms = |digits: &str| digits.parse().map(Position::Time).map_err(|_| wrong());
         if let Some(digits) = text.strip_prefix("s@") {
-            return Ok(Self { from: Some(ms(digits)?), until: None });
+            return Ok(Self {
+                from: Some(ms(digits)?),
+                until: None,
+            });
         }
         if let Some(digits) = text.strip_prefix("e@") {
-            return Ok(Self { from: None, until: Some(ms(digits)?) });
+            return Ok(Self {
+                from: None,
+                until: Some(ms(digits)?),
+            });
         }
         if let Some(times) = text.strip_prefix('@') {
             return times_of(times);
         }
         let point = |text: &str| point(text).ok_or_else(wrong);
         match text.split_once(':') {
-            None => Ok(Self { from: Some(point(text)?), until: None }),
+            None => Ok(Self {
+                from: Some(point(text)?),
+                until: None,
+            }),
             Some(("", "")) => Err(wrong()),
-            Some((from, "")) => Ok(Self { from: Some(point(from)?), until: None }),
-            Some(("", until)) => Ok(Self { from: None, until: Some(point(until)?) }),
-            Some((from, until)) => Ok(Self { from: Some(point(from)?), until: Some(point(until)?) }),
+            Some((from, "")) => Ok(Self {
+                from: Some(point(from)?),
+                until: None,
+            }),
+            Some(("", until)) => Ok(Self {
+                from: None,
+                until: Some(point(until)?),
+            }),
+            Some((from, until)) => Ok(Self {
+                from: Some(point(from)?),
+                until: Some(point(until)?),
+            }),
         }
     }
 }
@@ -151,25 +175,39 @@ fn point(text: &str) -> Option<Position> {
 
 /// Reads `T`, `T:`, `:U` or `T:U`. A time can contain colons, so it tries every colon as the separator.
 fn times_of(text: &str) -> Result<Span, String> {
-    let whole = time(text).map(|ms| Span { from: Some(Position::Time(ms)), until: None });
+    let whole = time(text).map(|ms| Span {
+        from: Some(Position::Time(ms)),
+        until: None,
+    });
     if whole.is_ok() {
         return whole;
     }
     for (at, _) in text.match_indices(':') {
         let (from, until) = (&text[..at], &text[at + 1..]);
-        let from_ms = if from.is_empty() { None } else { Some(time(from)) };
-        let Ok(from_ms) = from_ms.transpose() else { continue };
+        let from_ms = if from.is_empty() {
+            None
+        } else {
+            Some(time(from))
+        };
+        let Ok(from_ms) = from_ms.transpose() else {
+            continue;
+        };
         let until = match (until, from_ms) {
             ("", None) => continue,
             ("", Some(_)) => None,
             ("end", _) => Some(Position::End),
             (until, from_ms) => {
                 let span_after = from_ms.and_then(|ms| time_after(ms, until));
-                let Some(ms) = span_after.or_else(|| time(until).ok()) else { continue };
+                let Some(ms) = span_after.or_else(|| time(until).ok()) else {
+                    continue;
+                };
                 Some(Position::Time(ms))
             }
         };
-        return Ok(Span { from: from_ms.map(Position::Time), until });
+        return Ok(Span {
+            from: from_ms.map(Position::Time),
+            until,
+        });
     }
     whole
 }
@@ -208,11 +246,20 @@ mod tests {
             ("@1700000000000:", Some((Some(Time(T)), None))),
             ("@:1700000000000", Some((None, Some(Time(T))))),
             ("@1700000000000:end", Some((Some(Time(T)), Some(End)))),
-            ("@1700000000000:1h", Some((Some(Time(T)), Some(Time(T + 3_600_000))))),
-            ("@1700000000000:7d", Some((Some(Time(T)), Some(Time(T + 7 * 86_400_000))))),
+            (
+                "@1700000000000:1h",
+                Some((Some(Time(T)), Some(Time(T + 3_600_000)))),
+            ),
+            (
+                "@1700000000000:7d",
+                Some((Some(Time(T)), Some(Time(T + 7 * 86_400_000)))),
+            ),
             ("@2023-11-14T22:13:20Z", Some((Some(Time(T)), None))),
             ("@2023-11-14T23:13:20+01:00", Some((Some(Time(T)), None))),
-            ("@2023-11-14T22:13:20Z:2023-11-14T22:13:21Z", Some((Some(Time(T)), Some(Time(T + 1000))))),
+            (
+                "@2023-11-14T22:13:20Z:2023-11-14T22:13:21Z",
+                Some((Some(Time(T)), Some(Time(T + 1000)))),
+            ),
             ("middle", None),
             ("", None),
             (":", None),
@@ -230,13 +277,21 @@ mod tests {
     #[test]
     fn a_span_is_how_long_ago() {
         for text in ["@1h", "@-1h", "@60m"] {
-            let Ok(Span { from: Some(Time(ms)), until: None }) = text.parse() else {
+            let Ok(Span {
+                from: Some(Time(ms)),
+                until: None,
+            }) = text.parse()
+            else {
                 panic!("{text} is a time")
             };
             let ago = Timestamp::now().as_millisecond() - ms;
             assert!((3_600_000..3_660_000).contains(&ago), "{text}: {ago}");
         }
-        let Ok(Span { from: Some(Time(from)), until: Some(Time(until)) }) = "@-2h:-1h".parse() else {
+        let Ok(Span {
+            from: Some(Time(from)),
+            until: Some(Time(until)),
+        }) = "@-2h:-1h".parse()
+        else {
             panic!("two times")
         };
         assert!((3_590_000..3_610_000).contains(&(until - from)));
@@ -245,12 +300,22 @@ mod tests {
     #[test]
     fn two_of_kcats_add_up() {
         let both = "s@5".parse::<Span>().unwrap().and("e@9".parse().unwrap());
-        assert_eq!(both, Span { from: Some(Time(5)), until: Some(Time(9)) });
+        assert_eq!(
+            both,
+            Span {
+                from: Some(Time(5)),
+                until: Some(Time(9))
+            }
+        );
     }
 
     #[test]
     fn a_span_that_retention_has_removed_is_known() {
-        let bounds = Bounds { earliest: 50, latest: 60, ..Bounds::default() };
+        let bounds = Bounds {
+            earliest: 50,
+            latest: 60,
+            ..Bounds::default()
+        };
         for (text, first) in [
             ("0:20", Some(0)),
             ("20:50", Some(20)),
@@ -262,13 +327,21 @@ mod tests {
             ("+0:20", None),
             ("@0:1", None),
         ] {
-            assert_eq!(text.parse::<Span>().unwrap().deleted_from(&bounds), first, "{text}");
+            assert_eq!(
+                text.parse::<Span>().unwrap().deleted_from(&bounds),
+                first,
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn points_are_found_in_a_partition() {
-        let bounds = Bounds { earliest: 10, latest: 20, times: [(5, 12)].into() };
+        let bounds = Bounds {
+            earliest: 10,
+            latest: 20,
+            times: [(5, 12)].into(),
+        };
         for (point, offset) in [
             (Start, 10),
             (End, 20),

@@ -30,8 +30,9 @@ impl Renderer {
             }
             let columns = ("PARTITION", "OFFSET", "TIMESTAMP", "KEY", "HEADERS");
             let (partition, offset, timestamp, key, headers) = columns;
-            let line =
-                format!("{partition:>9}  {offset:>8}  {timestamp:<24}  {key:<12}  {headers:<16}  VALUE\n");
+            let line = format!(
+                "{partition:>9}  {offset:>8}  {timestamp:<24}  {key:<12}  {headers:<16}  VALUE\n"
+            );
             out.extend_from_slice(line.as_bytes());
         }
     }
@@ -39,7 +40,11 @@ impl Renderer {
     #[inline]
     pub(super) fn write(&self, out: &mut Vec<u8>, found: &RecordView<'_>) {
         match self {
-            Self::Value { key_delimiter, delimiter, null } => {
+            Self::Value {
+                key_delimiter,
+                delimiter,
+                null,
+            } => {
                 if let Some(key_delimiter) = key_delimiter {
                     out.extend_from_slice(found.shown_key().unwrap_or(null));
                     out.extend_from_slice(key_delimiter);
@@ -63,8 +68,9 @@ impl Renderer {
 /// of its row.
 fn table_row(out: &mut Vec<u8>, found: &RecordView<'_>) {
     let record = &found.record;
-    let headers =
-        record.headers.map(|header| format!("{}={}", visible(&header.key_text()), cell(header.value)));
+    let headers = record
+        .headers
+        .map(|header| format!("{}={}", visible(&header.key_text()), cell(header.value)));
     let headers = match headers.collect::<Vec<_>>() {
         empty if empty.is_empty() => "-".to_owned(),
         list => list.join(","),
@@ -72,18 +78,23 @@ fn table_row(out: &mut Vec<u8>, found: &RecordView<'_>) {
     let (partition, offset) = (found.partition, record.offset);
     let time = time(record.timestamp).unwrap_or_else(|| "-".to_owned());
     let (key, value) = (cell(found.shown_key()), cell(found.shown_value()));
-    let line = format!("{partition:>9}  {offset:>8}  {time:<24}  {key:<12}  {headers:<16}  {value}\n");
+    let line =
+        format!("{partition:>9}  {offset:>8}  {time:<24}  {key:<12}  {headers:<16}  {value}\n");
     out.extend_from_slice(line.as_bytes());
 }
 
 /// Returns a key or value for people: `-` for null, and control characters escaped so that a row stays a row.
 fn cell(bytes: Option<&[u8]>) -> String {
-    let Some(bytes) = bytes else { return "-".to_owned() };
+    let Some(bytes) = bytes else {
+        return "-".to_owned();
+    };
     visible(&String::from_utf8_lossy(bytes)).into_owned()
 }
 
 fn time(timestamp: i64) -> Option<String> {
-    let known = Timestamp::from_millisecond(timestamp).ok().filter(|_| timestamp >= 0)?;
+    let known = Timestamp::from_millisecond(timestamp)
+        .ok()
+        .filter(|_| timestamp >= 0)?;
     Some(format!("{known:.3}"))
 }
 
@@ -111,7 +122,9 @@ fn json(out: &mut Vec<u8>, found: &RecordView<'_>) {
     for (name, decoded) in ["key", "value"].into_iter().zip(found.decoded) {
         if let Some(decoded) = decoded {
             if let Some(id) = decoded.id {
-                out.extend_from_slice(format!(",\"{name}_schema_id\":{}", serde_json::json!(id)).as_bytes());
+                out.extend_from_slice(
+                    format!(",\"{name}_schema_id\":{}", serde_json::json!(id)).as_bytes(),
+                );
             }
             out.extend_from_slice(
                 format!(",\"{name}_decoded\":{}", terminal::json(&decoded.json)).as_bytes(),
@@ -120,7 +133,11 @@ fn json(out: &mut Vec<u8>, found: &RecordView<'_>) {
     }
     out.extend_from_slice(b",\"headers\":[");
     for (nth, header) in record.headers.enumerate() {
-        out.extend_from_slice(if nth == 0 { b"{\"key\":" } else { b",{\"key\":" });
+        out.extend_from_slice(if nth == 0 {
+            b"{\"key\":"
+        } else {
+            b",{\"key\":"
+        });
         json_text(out, &header.key_text());
         if str::from_utf8(header.key).is_err() {
             json_bytes(out, b",\"key", Some(header.key));
@@ -162,9 +179,19 @@ mod tests {
     use client::consumer::RecordBatch;
     use records::{BatchBuilder, Compression, NewRecord};
 
-    fn written(renderer: &Renderer, topic: &str, key: Option<&[u8]>, value: Option<&[u8]>) -> Vec<u8> {
+    fn written(
+        renderer: &Renderer,
+        topic: &str,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> Vec<u8> {
         let mut builder = BatchBuilder::new(Compression::None);
-        let record = NewRecord { timestamp: 1_700_000_000_123, key, value, headers: &[] };
+        let record = NewRecord {
+            timestamp: 1_700_000_000_123,
+            key,
+            value,
+            headers: &[],
+        };
         builder.append(&record).unwrap();
         let batch = RecordBatch::parse(builder.build()).unwrap();
         let records = batch.records(1 << 20).unwrap();
@@ -185,7 +212,11 @@ mod tests {
 
     fn value(key_delimiter: Option<&[u8]>, null: &'static [u8]) -> Renderer {
         let key_delimiter = key_delimiter.map(<[u8]>::to_vec);
-        Renderer::Value { key_delimiter, delimiter: b"\n".to_vec(), null }
+        Renderer::Value {
+            key_delimiter,
+            delimiter: b"\n".to_vec(),
+            null,
+        }
     }
 
     #[test]
@@ -203,8 +234,16 @@ mod tests {
     fn json_is_one_object_a_line() {
         let start = r#"{"topic":"t\"","partition":3,"offset":0,"timestamp":1700000000123,"time":"2023-11-14T22:13:20.123Z""#;
         for (key, value, expected) in [
-            (None, Some(&b"a\n\"b\""[..]), r#","key":null,"value":"a\n\"b\"","headers":[]}"#),
-            (Some(&b"\xff\xfe"[..]), None, r#","key_base64":"//4=","value":null,"headers":[]}"#),
+            (
+                None,
+                Some(&b"a\n\"b\""[..]),
+                r#","key":null,"value":"a\n\"b\"","headers":[]}"#,
+            ),
+            (
+                Some(&b"\xff\xfe"[..]),
+                None,
+                r#","key_base64":"//4=","value":null,"headers":[]}"#,
+            ),
         ] {
             let line = String::from_utf8(written(&Renderer::Json, "t\"", key, value)).unwrap();
             assert_eq!(line, format!("{start}{expected}\n"));
@@ -224,7 +263,9 @@ mod tests {
         assert_eq!(row.trim_end().lines().count(), 1);
         assert!(row.ends_with("a\\nb\\tü\n"), "{row}");
         assert!(row.contains("2023-11-14T22:13:20.123Z"), "{row}");
-        let several = Renderer::Table { topic_width: Some(5) };
+        let several = Renderer::Table {
+            topic_width: Some(5),
+        };
         let mut heading = Vec::new();
         several.heading(&mut heading);
         assert!(heading.starts_with(b"TOPIC  PARTITION  "), "{heading:?}");

@@ -26,11 +26,21 @@ impl Search {
     ) -> Result<Self, Failure> {
         let condition = condition.map(Condition::parse).transpose();
         let condition = condition.map_err(|error| Failure::new(Exit::Usage, error.to_string()))?;
-        let reads = |side| condition.as_ref().is_some_and(|condition| condition.reads(side));
+        let reads = |side| {
+            condition
+                .as_ref()
+                .is_some_and(|condition| condition.reads(side))
+        };
         let wanted = [key.is_some() || reads(Side::Key), reads(Side::Value)];
         let mut decoder = Decoder::new(registry, cluster, wanted, None);
         decoder.has_dates = true;
-        Ok(Self { key, has_found_key: false, other_key: None, condition, decoder })
+        Ok(Self {
+            key,
+            has_found_key: false,
+            other_key: None,
+            condition,
+            decoder,
+        })
     }
 
     /// Fails only if the schema registry does.
@@ -51,8 +61,16 @@ impl Search {
         }
         self.has_found_key = true;
         let value = self.field(&at.topic, record, Part::Value)?;
-        let subject = Subject { partition: at.partition, record, key: key.as_ref(), value: value.as_ref() };
-        Ok(self.condition.as_mut().is_none_or(|condition| condition.matches(&subject)))
+        let subject = Subject {
+            partition: at.partition,
+            record,
+            key: key.as_ref(),
+            value: value.as_ref(),
+        };
+        Ok(self
+            .condition
+            .as_mut()
+            .is_none_or(|condition| condition.matches(&subject)))
     }
 
     fn field<'a>(
@@ -61,10 +79,19 @@ impl Search {
         record: &Record<'a>,
         part: Part,
     ) -> Result<Option<Field<'a>>, Failure> {
-        let bytes = if part == Part::Key { record.key } else { record.value };
-        let Some(bytes) = bytes.filter(|_| self.decoder.wants(part)) else { return Ok(None) };
+        let bytes = if part == Part::Key {
+            record.key
+        } else {
+            record.value
+        };
+        let Some(bytes) = bytes.filter(|_| self.decoder.wants(part)) else {
+            return Ok(None);
+        };
         Ok(Some(match self.decoder.decode(topic, record, part)? {
-            Some(decoded) => Field { is_json: true, ..Field::new("json", decoded.json, bytes) },
+            Some(decoded) => Field {
+                is_json: true,
+                ..Field::new("json", decoded.json, bytes)
+            },
             None => Field::plain(bytes),
         }))
     }
@@ -72,7 +99,10 @@ impl Search {
     /// Says which key and names no record had, and how many records the condition could not judge.
     pub(super) fn warn(&self) {
         if let Some(other) = self.other_key.as_ref().filter(|_| !self.has_found_key) {
-            note!("no record has that key; the first key was {}", terminal::visible(other));
+            note!(
+                "no record has that key; the first key was {}",
+                terminal::visible(other)
+            );
         }
         for problem in self.condition.iter().flat_map(Condition::notes) {
             note!("warning: {}", terminal::visible(&problem));

@@ -11,8 +11,12 @@ use std::{
     str::FromStr,
 };
 
-const HTTP_PORTS: &[u16] =
-    &[console::DEFAULT_PORT, registry::DEFAULT_PORT, connect::DEFAULT_PORT, sql::DEFAULT_PORT];
+const HTTP_PORTS: &[u16] = &[
+    console::DEFAULT_PORT,
+    registry::DEFAULT_PORT,
+    connect::DEFAULT_PORT,
+    sql::DEFAULT_PORT,
+];
 const POSTGRES_PORT: u16 = 15432;
 /// Maximum number of ports that are tried if the user chose none.
 const MAX_PORT_ATTEMPTS: u16 = 100;
@@ -31,20 +35,27 @@ impl FromStr for AdvertisedAddress {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid =
-            || format!("`{text}` is no address that clients can connect to; write HOST or HOST:PORT");
+        let invalid = || {
+            format!("`{text}` is no address that clients can connect to; write HOST or HOST:PORT")
+        };
         let address = text.trim().trim_start_matches("PLAINTEXT://");
         let (host, port) = match address.rsplit_once(':').filter(|_| !address.ends_with(']')) {
             Some((host, port)) => (host, Some(port.parse().map_err(|_| invalid())?)),
             None => (address, None),
         };
-        let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
-        let is_usable =
-            format!("{host}:0").parse::<SocketAddr>().map_or(is_name, |it| !it.ip().is_unspecified());
+        let is_name = host
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+        let is_usable = format!("{host}:0")
+            .parse::<SocketAddr>()
+            .map_or(is_name, |it| !it.ip().is_unspecified());
         if address.is_empty() || !is_usable || port == Some(0) {
             return Err(invalid());
         }
-        Ok(Self { host: host.to_owned(), port })
+        Ok(Self {
+            host: host.to_owned(),
+            port,
+        })
     }
 }
 
@@ -56,17 +67,34 @@ pub(super) struct Network<'a> {
 
 impl Network<'_> {
     /// Returns the broker's settings for its listeners.
-    pub(super) fn broker_settings(&self, kafka_port: u16, admin_port: u16) -> Result<Properties, Failure> {
+    pub(super) fn broker_settings(
+        &self,
+        kafka_port: u16,
+        admin_port: u16,
+    ) -> Result<Properties, Failure> {
         let socket = |port: u16| SocketAddr::new(self.listen, port);
-        let mut listeners =
-            vec![("PLAINTEXT".to_owned(), socket(kafka_port), self.first_address(kafka_port))];
+        let mut listeners = vec![(
+            "PLAINTEXT".to_owned(),
+            socket(kafka_port),
+            self.first_address(kafka_port),
+        )];
         for AdvertisedAddress { host, port } in self.advertised.iter().skip(1) {
-            let is_new = |port: &u16| listeners.iter().all(|(_, socket, _)| socket.port() != *port);
+            let is_new = |port: &u16| {
+                listeners
+                    .iter()
+                    .all(|(_, socket, _)| socket.port() != *port)
+            };
             let Some(port) = port.filter(is_new) else {
                 let what = format!("the advertised address `{host}` needs a port of its own");
-                return Err(Failure::new(Exit::Usage, what).next_step(format!("write it as {host}:19092")));
+                return Err(
+                    Failure::new(Exit::Usage, what).next_step(format!("write it as {host}:19092"))
+                );
             };
-            listeners.push((format!("PLAINTEXT_{port}"), socket(port), format!("{host}:{port}")));
+            listeners.push((
+                format!("PLAINTEXT_{port}"),
+                socket(port),
+                format!("{host}:{port}"),
+            ));
         }
         let mut settings = vec![("mainstem.admin.listener", socket(admin_port).to_string())];
         // The first listener serves this process too, unless it leads somewhere else.
@@ -76,7 +104,10 @@ impl Network<'_> {
             settings.push(("inter.broker.listener.name", INTERNAL.to_owned()));
         }
         let all = || listeners.iter();
-        settings.push(("listeners", joined(all().map(|(name, socket, _)| format!("{name}://{socket}")))));
+        settings.push((
+            "listeners",
+            joined(all().map(|(name, socket, _)| format!("{name}://{socket}"))),
+        ));
         if listeners.len() > 1 || self.listen.is_unspecified() {
             settings.extend([
                 (
@@ -89,7 +120,10 @@ impl Network<'_> {
                 ),
             ]);
         }
-        Ok(settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect())
+        Ok(settings
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value))
+            .collect())
     }
 
     fn first_address(&self, kafka_port: u16) -> String {
@@ -126,10 +160,11 @@ impl Network<'_> {
     /// Fails if the address is not one of this machine, before it looks as if all its ports were in use.
     pub(super) fn check(&self) -> Result<(), Failure> {
         match TcpListener::bind((self.listen, 0)) {
-            Err(error) if error.kind() == ErrorKind::AddrNotAvailable => {
-                Err(Failure::new(Exit::Usage, format!("{} is not an address of this machine", self.listen))
-                    .next_step("use --listen 0.0.0.0, and give the address to --advertise"))
-            }
+            Err(error) if error.kind() == ErrorKind::AddrNotAvailable => Err(Failure::new(
+                Exit::Usage,
+                format!("{} is not an address of this machine", self.listen),
+            )
+            .next_step("use --listen 0.0.0.0, and give the address to --advertise")),
             _ => Ok(()),
         }
     }
@@ -145,7 +180,8 @@ impl Network<'_> {
     ) -> Result<Listener, Failure> {
         let bind = |port: u16| Listener::bind(role, (self.listen, port).into());
         let first = bind(requested.unwrap_or(default));
-        let mut others = (default + 1..default + MAX_PORT_ATTEMPTS).filter(|port| !HTTP_PORTS.contains(port));
+        let mut others =
+            (default + 1..default + MAX_PORT_ATTEMPTS).filter(|port| !HTTP_PORTS.contains(port));
         if first.is_err()
             && requested.is_none()
             && let Some(listener) = others.find_map(|port| bind(port).ok())
@@ -159,26 +195,42 @@ impl Network<'_> {
 
     /// Binds the port for PostgreSQL's protocol. Unless one is requested, any will do, without a note: scripts that choose all
     /// other ports do not know this one.
-    pub(super) fn postgres_listener(&self, requested: Option<u16>) -> Result<Listener, node::Error> {
+    pub(super) fn postgres_listener(
+        &self,
+        requested: Option<u16>,
+    ) -> Result<Listener, node::Error> {
         let bind = |port: u16| Listener::bind(sql::POSTGRES_NAME, (self.listen, port).into());
-        let mut usual = (POSTGRES_PORT..POSTGRES_PORT + MAX_PORT_ATTEMPTS).filter(|_| requested.is_none());
-        usual.find_map(|port| bind(port).ok()).map_or_else(|| bind(requested.unwrap_or(0)), Ok)
+        let mut usual =
+            (POSTGRES_PORT..POSTGRES_PORT + MAX_PORT_ATTEMPTS).filter(|_| requested.is_none());
+        usual
+            .find_map(|port| bind(port).ok())
+            .map_or_else(|| bind(requested.unwrap_or(0)), Ok)
     }
 
     /// Returns the requested port. Without one, returns the first free port from the default on, and prints a note if that
     /// is not the default.
-    pub(super) fn port(&self, requested: Option<u16>, default: u16, option: &str) -> Result<u16, Failure> {
+    pub(super) fn port(
+        &self,
+        requested: Option<u16>,
+        default: u16,
+        option: &str,
+    ) -> Result<u16, Failure> {
         if let Some(port) = requested {
             return Ok(port);
         }
         let is_free = |port: &u16| TcpListener::bind((self.listen, *port)).is_ok();
         let Some(free) = (default..default + MAX_PORT_ATTEMPTS).find(is_free) else {
             let last = default + MAX_PORT_ATTEMPTS - 1;
-            return Err(Failure::new(Exit::Other, format!("ports {default} to {last} are all in use"))
-                .next_step(format!("choose another port with {option}")));
+            return Err(Failure::new(
+                Exit::Other,
+                format!("ports {default} to {last} are all in use"),
+            )
+            .next_step(format!("choose another port with {option}")));
         };
         if free != default {
-            note!("port {default} is in use, so the broker uses port {free}; {option} chooses another");
+            note!(
+                "port {default} is in use, so the broker uses port {free}; {option} chooses another"
+            );
         }
         Ok(free)
     }
@@ -202,17 +254,36 @@ mod tests {
 
     /// Returns the listeners and the advertised ones.
     fn listeners(listen: &str, advertised: &[&str]) -> Option<String> {
-        let advertised: Vec<_> = advertised.iter().map(|text| text.parse().ok()).collect::<Option<_>>()?;
-        let network = Network { listen: listen.parse().unwrap(), advertised: &advertised };
-        let config = config::ServerConfig::from_properties(network.broker_settings(1, 9).ok()?).unwrap();
-        Some(format!("{} {}", joined(&config.listeners), joined(&config.advertised_listeners)))
+        let advertised: Vec<_> = advertised
+            .iter()
+            .map(|text| text.parse().ok())
+            .collect::<Option<_>>()?;
+        let network = Network {
+            listen: listen.parse().unwrap(),
+            advertised: &advertised,
+        };
+        let config =
+            config::ServerConfig::from_properties(network.broker_settings(1, 9).ok()?).unwrap();
+        Some(format!(
+            "{} {}",
+            joined(&config.listeners),
+            joined(&config.advertised_listeners)
+        ))
     }
 
     #[test]
     fn each_advertised_address_has_a_listener() {
         for (listen, advertised, expected) in [
-            ("127.0.0.1", &[][..], "PLAINTEXT://127.0.0.1:1 PLAINTEXT://127.0.0.1:1"),
-            ("0.0.0.0", &[], "PLAINTEXT://0.0.0.0:1 PLAINTEXT://127.0.0.1:1"),
+            (
+                "127.0.0.1",
+                &[][..],
+                "PLAINTEXT://127.0.0.1:1 PLAINTEXT://127.0.0.1:1",
+            ),
+            (
+                "0.0.0.0",
+                &[],
+                "PLAINTEXT://0.0.0.0:1 PLAINTEXT://127.0.0.1:1",
+            ),
             ("::", &["[::1]"], "PLAINTEXT://[::]:1 PLAINTEXT://[::1]:1"),
             (
                 "0.0.0.0",
@@ -243,8 +314,12 @@ mod tests {
 
     #[test]
     fn a_second_process_gets_another_postgres_port() {
-        let network = Network { listen: Ipv4Addr::LOCALHOST.into(), advertised: &[] };
-        let [first, second] = [None, None].map(|requested| network.postgres_listener(requested).unwrap());
+        let network = Network {
+            listen: Ipv4Addr::LOCALHOST.into(),
+            advertised: &[],
+        };
+        let [first, second] =
+            [None, None].map(|requested| network.postgres_listener(requested).unwrap());
         assert_ne!(first.address(), second.address());
     }
 
@@ -252,11 +327,18 @@ mod tests {
     fn a_requested_port_is_not_replaced() {
         // A port near the end of the range has too few others after it.
         let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let has_room = |busy: &TcpListener| busy.local_addr().unwrap().port() <= u16::MAX - MAX_PORT_ATTEMPTS;
+        let has_room =
+            |busy: &TcpListener| busy.local_addr().unwrap().port() <= u16::MAX - MAX_PORT_ATTEMPTS;
         let busy = std::iter::repeat_with(bind).find(has_room).unwrap();
         let taken = busy.local_addr().unwrap().port();
-        let network = Network { listen: Ipv4Addr::LOCALHOST.into(), advertised: &[] };
-        assert_eq!(network.port(Some(taken), 9092, "--kafka-port").unwrap(), taken);
+        let network = Network {
+            listen: Ipv4Addr::LOCALHOST.into(),
+            advertised: &[],
+        };
+        assert_eq!(
+            network.port(Some(taken), 9092, "--kafka-port").unwrap(),
+            taken
+        );
         assert!(
             (taken + 1..taken + MAX_PORT_ATTEMPTS)
                 .contains(&network.port(None, taken, "--kafka-port").unwrap())

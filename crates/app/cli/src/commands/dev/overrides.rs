@@ -63,14 +63,32 @@ mod tests {
     use super::*;
 
     fn split(keys: &[&str]) -> Result<Overrides, Failure> {
-        Overrides::split(&keys.iter().map(|key| ((*key).to_owned(), "1".to_owned())).collect::<Vec<_>>())
+        Overrides::split(
+            &keys
+                .iter()
+                .map(|key| ((*key).to_owned(), "1".to_owned()))
+                .collect::<Vec<_>>(),
+        )
     }
 
     #[test]
     fn each_role_gets_its_settings() {
-        let all = split(&["connections.max.idle.ms", "connect.value.converter", "ksql.service.id"]).unwrap();
-        let keys = [all.broker, all.connect, all.sql].map(|role| role.into_keys().collect::<Vec<_>>());
-        assert_eq!(keys, [["connections.max.idle.ms"], ["value.converter"], ["ksql.service.id"]]);
+        let all = split(&[
+            "connections.max.idle.ms",
+            "connect.value.converter",
+            "ksql.service.id",
+        ])
+        .unwrap();
+        let keys =
+            [all.broker, all.connect, all.sql].map(|role| role.into_keys().collect::<Vec<_>>());
+        assert_eq!(
+            keys,
+            [
+                ["connections.max.idle.ms"],
+                ["value.converter"],
+                ["ksql.service.id"]
+            ]
+        );
         let shared = split(&["mainstem.wasm.fuel"]).unwrap();
         assert_eq!((shared.connect.len(), shared.sql.len()), (1, 1));
         for key in [

@@ -97,8 +97,9 @@ impl Row for Record {
             None => or_dash(r.key.as_ref()),
         }),
         Column::text("HEADERS", |r| {
-            let shown =
-                |(key, value): &(String, Option<String>)| format!("{key}={}", or_dash(value.as_ref()));
+            let shown = |(key, value): &(String, Option<String>)| {
+                format!("{key}={}", or_dash(value.as_ref()))
+            };
             r.headers.iter().map(shown).collect::<Vec<_>>().join(",")
         }),
         Column::text("VALUE", |r| match &r.decoded {
@@ -141,10 +142,7 @@ enum Entry {
         batch: Box<RecordBatch>,
     },
     /// Nothing can be read from this position on.
-    Broken {
-        position: u64,
-        reason: String,
-    },
+    Broken { position: u64, reason: String },
 }
 
 /// Reads the batches of a file one after the other.
@@ -158,24 +156,38 @@ struct Segment {
 impl Segment {
     fn open(path: &Path) -> Result<Self, Failure> {
         let file = File::open(path).map_err(|error| cannot_read(path, &error))?;
-        let length = file.metadata().map_err(|error| cannot_read(path, &error))?.len();
-        Ok(Self { file: BufReader::with_capacity(256 << 10, file), position: 0, length, is_over: false })
+        let length = file
+            .metadata()
+            .map_err(|error| cannot_read(path, &error))?
+            .len();
+        Ok(Self {
+            file: BufReader::with_capacity(256 << 10, file),
+            position: 0,
+            length,
+            is_over: false,
+        })
     }
 
     fn read(&mut self) -> Result<RecordBatch, String> {
         let plain = |error: io::Error| error.to_string();
         let mut bytes = vec![0; HEADER_LEN];
-        self.file.read_exact(&mut bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => "the file ends in the header of a batch".to_owned(),
-            _ => plain(error),
-        })?;
+        self.file
+            .read_exact(&mut bytes)
+            .map_err(|error| match error.kind() {
+                io::ErrorKind::UnexpectedEof => "the file ends in the header of a batch".to_owned(),
+                _ => plain(error),
+            })?;
         let header = BatchHeader::read(&bytes).map_err(|error| terminal::with_causes(&error))?;
         let size = header.size_in_bytes();
         if size as u64 > self.length - self.position {
-            return Err(format!("a batch of {size} bytes goes beyond the end of the file"));
+            return Err(format!(
+                "a batch of {size} bytes goes beyond the end of the file"
+            ));
         }
         bytes.resize(size, 0);
-        self.file.read_exact(&mut bytes[HEADER_LEN..]).map_err(plain)?;
+        self.file
+            .read_exact(&mut bytes[HEADER_LEN..])
+            .map_err(plain)?;
         RecordBatch::parse(Bytes::from(bytes)).map_err(|error| terminal::with_causes(&error))
     }
 }
@@ -191,7 +203,10 @@ impl Iterator for Segment {
         Some(match self.read() {
             Ok(batch) => {
                 self.position += batch.bytes().len() as u64;
-                Entry::Batch { position, batch: Box::new(batch) }
+                Entry::Batch {
+                    position,
+                    batch: Box::new(batch),
+                }
             }
             Err(reason) => {
                 self.is_over = true;
@@ -208,19 +223,29 @@ pub(super) struct Damage(u64);
 impl Damage {
     fn found(&mut self, path: &Path, position: u64, reason: &str) {
         self.0 += 1;
-        note!("warning: {}: at position {position}: {reason}", path.display());
+        note!(
+            "warning: {}: at position {position}: {reason}",
+            path.display()
+        );
     }
 
     pub(super) fn ended(self) -> Result<(), Failure> {
         match self.0 {
             0 => Ok(()),
-            count => Err(Failure::new(Exit::Other, format!("{} damaged", counted_ranges(count)))),
+            count => Err(Failure::new(
+                Exit::Other,
+                format!("{} damaged", counted_ranges(count)),
+            )),
         }
     }
 }
 
 fn counted_ranges(count: u64) -> String {
-    if count == 1 { "1 place is".to_owned() } else { format!("{count} places are") }
+    if count == 1 {
+        "1 place is".to_owned()
+    } else {
+        format!("{count} places are")
+    }
 }
 
 const WRONG_CRC: &str = "the checksum of the batch is wrong";
@@ -256,7 +281,9 @@ fn describe(position: u64, batch: &RecordBatch) -> Batch {
         control: batch.is_control(),
         base_timestamp: batch.base_timestamp,
         max_timestamp: batch.max_timestamp,
-        codec: batch.compression().map_or("unknown".to_owned(), |codec| format!("{codec:?}").to_lowercase()),
+        codec: batch.compression().map_or("unknown".to_owned(), |codec| {
+            format!("{codec:?}").to_lowercase()
+        }),
         size: batch.bytes().len(),
         crc: batch.crc,
         valid: batch.verify_crc().is_ok(),
@@ -275,7 +302,9 @@ pub(super) fn records(path: &Path, format: Format, damage: &mut Damage) -> Resul
             );
             None
         });
-        let headers = record.headers.map(|header| (header.key_text().into_owned(), header.value.map(shown)));
+        let headers = record
+            .headers
+            .map(|header| (header.key_text().into_owned(), header.value.map(shown)));
         out.push(Record {
             offset: record.offset.0,
             timestamp: record.timestamp,
@@ -292,7 +321,16 @@ pub(super) fn records(path: &Path, format: Format, damage: &mut Damage) -> Resul
 /// Returns the topic from the name of the file's folder, which is `TOPIC-PARTITION`, or `TOPIC-PARTITION.ID-STATE` while it is moved or deleted.
 fn topic_of(path: &Path) -> Option<String> {
     let path = std::path::absolute(path).ok()?;
-    Some(path.parent()?.file_name()?.to_str()?.split('.').next()?.rsplit_once('-')?.0.to_owned())
+    Some(
+        path.parent()?
+            .file_name()?
+            .to_str()?
+            .split('.')
+            .next()?
+            .rsplit_once('-')?
+            .0
+            .to_owned(),
+    )
 }
 
 fn decode(
@@ -312,9 +350,15 @@ fn decode(
             value: json!({ "coordinatorEpoch": marker.coordinator_epoch }),
         }));
     }
-    let Some((decoder, key)) = decoder.zip(record.key) else { return Ok(None) };
+    let Some((decoder, key)) = decoder.zip(record.key) else {
+        return Ok(None);
+    };
     let decoded = decoder.decode(key, record.value)?;
-    Ok(decoded.map(|decoded| DecodedRecord { kind: decoded.kind, key: decoded.key, value: decoded.value }))
+    Ok(decoded.map(|decoded| DecodedRecord {
+        kind: decoded.kind,
+        key: decoded.key,
+        value: decoded.value,
+    }))
 }
 
 /// Returns text unchanged, and other bytes as hexadecimal digits.
@@ -331,11 +375,17 @@ pub(super) fn metadata(path: &Path, format: Format, damage: &mut Damage) -> Resu
     let mut out = stream::<MetadataRecord>(format)?;
     each_record(path, damage, |batch, record| {
         let (kind, fields) = match (batch.is_control(), record.value) {
-            (true, _) => ("Control".to_owned(), record.key.map(shown_control).unwrap_or_default()),
+            (true, _) => (
+                "Control".to_owned(),
+                record.key.map(shown_control).unwrap_or_default(),
+            ),
             (false, None) => ("Empty".to_owned(), String::new()),
             (false, Some(value)) => match metadata::record::decode(Bytes::copy_from_slice(value)) {
                 Ok(record) => kind_and_fields(&format!("{:?}", without_secrets(record))),
-                Err(error) => ("Unreadable".to_owned(), format!("{error}: {}", shown(value))),
+                Err(error) => (
+                    "Unreadable".to_owned(),
+                    format!("{error}: {}", shown(value)),
+                ),
             },
         };
         out.push(MetadataRecord {
@@ -349,7 +399,8 @@ pub(super) fn metadata(path: &Path, format: Format, damage: &mut Damage) -> Resu
 }
 
 fn shown_control(key: &[u8]) -> String {
-    records::ControlType::from_key(key).map_or_else(|error| error.to_string(), |kind| format!("{kind:?}"))
+    records::ControlType::from_key(key)
+        .map_or_else(|error| error.to_string(), |kind| format!("{kind:?}"))
 }
 
 /// Hides passwords. The metadata log has them in clear text, as Kafka's has, and people paste this output elsewhere.
@@ -372,7 +423,9 @@ fn without_secrets(record: Decoded) -> Decoded {
 fn kind_and_fields(debug: &str) -> (String, String) {
     let (kind, rest) = debug.split_once('(').unwrap_or((debug, ""));
     let inner = rest.strip_suffix(')').unwrap_or(rest);
-    let fields = inner.split_once('{').map_or(inner, |(_, fields)| fields.trim_end_matches('}'));
+    let fields = inner
+        .split_once('{')
+        .map_or(inner, |(_, fields)| fields.trim_end_matches('}'));
     (kind.to_owned(), fields.trim().to_owned())
 }
 
@@ -429,6 +482,9 @@ mod tests {
 
     #[test]
     fn bytes_that_are_no_text_are_digits() {
-        assert_eq!((shown(b"text").as_str(), shown(b"\xff\0").as_str()), ("text", "0xff00"));
+        assert_eq!(
+            (shown(b"text").as_str(), shown(b"\xff\0").as_str()),
+            ("text", "0xff00")
+        );
     }
 }

@@ -79,8 +79,10 @@ impl Row for PartitionOffset {
 }
 
 impl Row for Property {
-    const COLUMNS: &'static [Column<Self>] =
-        &[Column::text("KEY", |p| p.key.clone()), Column::text("VALUE", |p| p.value.clone())];
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::text("KEY", |p| p.key.clone()),
+        Column::text("VALUE", |p| p.value.clone()),
+    ];
 
     fn name(&self) -> String {
         self.key.clone()

@@ -100,8 +100,13 @@ impl Row for NewOffset {
         Column::number("PARTITION", |p| p.partition.to_string()),
         Column::number("CURRENT-OFFSET", |p| or_dash(p.current_offset)),
         Column::number("NEW-OFFSET", |p| p.new_offset.to_string()),
-        Column::number("CHANGE", |p| p.change.map_or("-".to_owned(), |change| format!("{change:+}"))),
-        Column::text("NOTE", |p| p.clamped_to.map_or("", LogBound::note).to_owned()),
+        Column::number("CHANGE", |p| {
+            p.change
+                .map_or("-".to_owned(), |change| format!("{change:+}"))
+        }),
+        Column::text("NOTE", |p| {
+            p.clamped_to.map_or("", LogBound::note).to_owned()
+        }),
     ];
 
     fn name(&self) -> String {
@@ -114,8 +119,11 @@ pub(super) async fn run(arguments: Reset) -> Result<(), Failure> {
     let admin = arguments.cluster.connect_to_change().await?;
     let plan = Plan::new(&admin, &arguments.group, &arguments.topics, &target).await?;
     output::list(arguments.output.format, plan.offsets())?;
-    let scope =
-        format!("{} of group `{}`", counted(plan.offsets().len() as u64, "partition"), arguments.group);
+    let scope = format!(
+        "{} of group `{}`",
+        counted(plan.offsets().len() as u64, "partition"),
+        arguments.group
+    );
     if !arguments.execute && !arguments.dry_run && !can_ask() {
         note!(
             "warning: nothing was changed, because there is no terminal on which to ask; use --execute to change the \
@@ -136,9 +144,10 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let (exit, next_step) = match error {
             Error::Client(error) => return error.into(),
-            Error::GroupInUse { .. } => {
-                (Exit::Other, "stop its consumers first, because they would overwrite the new offsets")
-            }
+            Error::GroupInUse { .. } => (
+                Exit::Other,
+                "stop its consumers first, because they would overwrite the new offsets",
+            ),
             Error::NoOffsets(_) => (Exit::NotFound, "choose topics with --topic"),
         };
         Self::new(exit, error.to_string()).next_step(next_step)
@@ -159,7 +168,11 @@ mod tests {
     fn a_duration_is_before_now() {
         let now = Zoned::now();
         for text in ["PT1H", "1h", "60m"] {
-            assert_eq!(ago(text, &now).unwrap(), now.timestamp().as_millisecond() - 3_600_000, "{text}");
+            assert_eq!(
+                ago(text, &now).unwrap(),
+                now.timestamp().as_millisecond() - 3_600_000,
+                "{text}"
+            );
         }
         assert!(ago("-PT1H", &now).is_err() && ago("soon", &now).is_err());
     }

@@ -34,11 +34,18 @@ pub(super) async fn check_start(flows: &[Settings], is_strict: bool) -> Result<(
     for flow in flows {
         let findings = connect(flow, Exit::Usage).await?.before_start().await;
         for finding in &findings {
-            let level = if finding.severity == Severity::Conflict { "warning" } else { "note" };
+            let level = if finding.severity == Severity::Conflict {
+                "warning"
+            } else {
+                "note"
+            };
             note!("{level}: {}", line(finding));
         }
         let is_fatal = |it: &&Finding| is_strict || it.is_fatal;
-        if let Some(conflict) = findings.iter().filter(|it| it.severity == Severity::Conflict).find(is_fatal)
+        if let Some(conflict) = findings
+            .iter()
+            .filter(|it| it.severity == Severity::Conflict)
+            .find(is_fatal)
         {
             return Err(Failure::new(Exit::Other, line(conflict))
                 .next_step("correct it, or leave it out of the mirror"));
@@ -50,8 +57,13 @@ pub(super) async fn check_start(flows: &[Settings], is_strict: bool) -> Result<(
 pub(super) async fn show(flows: &[Settings], format: Format) -> Result<(), Failure> {
     let (mut rows, mut open) = (Vec::new(), Vec::new());
     for flow in flows {
-        for Finding { area, severity, name, message, .. } in
-            connect(flow, Exit::Connection).await?.status().await
+        for Finding {
+            area,
+            severity,
+            name,
+            message,
+            ..
+        } in connect(flow, Exit::Connection).await?.status().await
         {
             open.extend(Some(severity).filter(|severity| !severity.is_safe()));
             rows.push(FindingRow {
@@ -90,9 +102,16 @@ pub(super) async fn finish(flows: &[Settings]) -> Result<(), Failure> {
 
 async fn connect(flow: &Settings, if_away: Exit) -> Result<Comparison, Failure> {
     flow.comparison().await.map_err(|error| {
-        let exit = if error.is_retriable() { if_away } else { Exit::Usage };
+        let exit = if error.is_retriable() {
+            if_away
+        } else {
+            Exit::Usage
+        };
         let finding = error.into_finding();
-        Failure::new(exit, format!("{}: {} {}", flow.name(), finding.key, finding.message))
+        Failure::new(
+            exit,
+            format!("{}: {} {}", flow.name(), finding.key, finding.message),
+        )
     })
 }
 

@@ -7,7 +7,9 @@ use crate::{
     schema_registry::{Api, Settings, number},
 };
 use clap::Args;
-use schema::{KEY_SCHEMA_ID_HEADER, ParsedSchema, SchemaId, VALUE_SCHEMA_ID_HEADER, registry::Registry};
+use schema::{
+    KEY_SCHEMA_ID_HEADER, ParsedSchema, SchemaId, VALUE_SCHEMA_ID_HEADER, registry::Registry,
+};
 use std::path::Path;
 
 #[derive(Debug, Args)]
@@ -63,16 +65,26 @@ impl SchemaArguments {
     }
 
     /// Fetches the schemas, or registers those that are files.
-    pub(super) fn encoders(&self, topic: &str, cluster: &ClusterArguments) -> Result<Encoders, Failure> {
+    pub(super) fn encoders(
+        &self,
+        topic: &str,
+        cluster: &ClusterArguments,
+    ) -> Result<Encoders, Failure> {
         if self.schema.is_none() && self.key_schema.is_none() {
             return Ok(Encoders::default());
         }
         let api = Settings::new(self.registry.as_deref(), cluster)?.find(cluster)?;
         let encoder = |schema: &Option<String>, message: &Option<String>, part: &str| {
-            let Some(schema) = schema else { return Ok::<_, Failure>(None) };
+            let Some(schema) = schema else {
+                return Ok::<_, Failure>(None);
+            };
             let (id, schema) = find(&api, schema, &format!("{topic}-{part}"))?;
             api.client.check_writable(id)?;
-            Ok(Some(Encoder { id, schema, message: message.clone() }))
+            Ok(Some(Encoder {
+                id,
+                schema,
+                message: message.clone(),
+            }))
         };
         Ok(Encoders {
             key: encoder(&self.key_schema, &self.key_message, "key")?,
@@ -85,12 +97,15 @@ impl SchemaArguments {
 fn find(api: &Api, argument: &str, subject: &str) -> Result<(i32, ParsedSchema), Failure> {
     let path = Path::new(argument);
     if argument.starts_with(['{', '[', '"']) {
-        let failure =
-            Failure::new(Exit::Usage, "a schema is a file, a subject, an id or `latest`, and not JSON");
+        let failure = Failure::new(
+            Exit::Usage,
+            "a schema is a file, a subject, an id or `latest`, and not JSON",
+        );
         return Err(failure.next_step("put values before --schema, or write --schema latest"));
     }
-    let has_extension =
-        path.extension().is_some_and(|it| ["avsc", "json", "proto"].iter().any(|known| it == *known));
+    let has_extension = path
+        .extension()
+        .is_some_and(|it| ["avsc", "json", "proto"].iter().any(|known| it == *known));
     let stored = if argument == "latest" {
         api.version(subject, "latest", false)?
     } else if argument.parse::<i32>().is_ok() {
@@ -100,7 +115,9 @@ fn find(api: &Api, argument: &str, subject: &str) -> Result<(i32, ParsedSchema),
         let definition = local.definition(api, IfNew::Register)?;
         // A producer that may only read the subject can still use a schema that it has.
         let known = files::lookup(api, subject, &definition, false)?;
-        let id = number(&known.map_or_else(|| files::register(api, subject, &definition, false), Ok)?["id"]);
+        let id = number(
+            &known.map_or_else(|| files::register(api, subject, &definition, false), Ok)?["id"],
+        );
         // The registry may have normalised it, and readers count the messages of what it has stored.
         files::by_id(api, &id.to_string())?
     } else {
@@ -119,20 +136,39 @@ impl Encoders {
     pub(super) fn encode(&self, record: &mut ParsedRecord<'_>) -> Result<(), String> {
         for (encoder, bytes, part, header) in [
             (&self.key, &mut record.key, "key", KEY_SCHEMA_ID_HEADER),
-            (&self.value, &mut record.value, "value", VALUE_SCHEMA_ID_HEADER),
+            (
+                &self.value,
+                &mut record.value,
+                "value",
+                VALUE_SCHEMA_ID_HEADER,
+            ),
         ] {
-            let (Some(Encoder { id, schema, message }), Some(json)) = (encoder, bytes.as_deref()) else {
+            let (
+                Some(Encoder {
+                    id,
+                    schema,
+                    message,
+                }),
+                Some(json),
+            ) = (encoder, bytes.as_deref())
+            else {
                 continue;
             };
-            let json = str::from_utf8(json).map_err(|_| format!("the {part} is not JSON in UTF-8"))?;
+            let json =
+                str::from_utf8(json).map_err(|_| format!("the {part} is not JSON in UTF-8"))?;
             let mut encoded = Vec::with_capacity(json.len());
             SchemaId::Id(*id).write(&mut encoded);
-            let result =
-                schema.from_json(json.trim_start_matches('\u{feff}'), message.as_deref(), &mut encoded);
+            let result = schema.from_json(
+                json.trim_start_matches('\u{feff}'),
+                message.as_deref(),
+                &mut encoded,
+            );
             result.map_err(|error| format!("the {part} does not fit the schema {id}: {error}"))?;
             *bytes = Some(encoded.into());
             // Readers would prefer the id that a copied record has in its header.
-            record.headers.retain(|(name, _)| **name != *header.as_bytes());
+            record
+                .headers
+                .retain(|(name, _)| **name != *header.as_bytes());
         }
         Ok(())
     }

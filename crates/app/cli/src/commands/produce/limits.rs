@@ -26,16 +26,28 @@ impl<'a> Limits<'a> {
         // The size of a compressed batch is not known before.
         let is_known = config.compression != Codec::new(Compression::None);
         let (max_request_size, max_message_bytes) = (config.max_request_size, usize::MAX);
-        let max_unchecked_size =
-            if is_known { max_request_size } else { max_request_size.min(Self::LOOKUP_THRESHOLD) };
-        Self { cluster, max_request_size, max_message_bytes, is_known, max_unchecked_size }
+        let max_unchecked_size = if is_known {
+            max_request_size
+        } else {
+            max_request_size.min(Self::LOOKUP_THRESHOLD)
+        };
+        Self {
+            cluster,
+            max_request_size,
+            max_message_bytes,
+            is_known,
+            max_unchecked_size,
+        }
     }
 
     pub(super) async fn are_exceeded(&mut self, record: &Record<'_>) -> bool {
         let size = batch_size(record);
         if size > self.max_unchecked_size && !self.is_known {
             self.is_known = true;
-            self.max_message_bytes = self.fetch_topic_limit(record.topic).await.unwrap_or(usize::MAX);
+            self.max_message_bytes = self
+                .fetch_topic_limit(record.topic)
+                .await
+                .unwrap_or(usize::MAX);
             self.max_unchecked_size = self.max_message_bytes.min(self.max_request_size);
         }
         size > self.max_message_bytes || self.is_above_request(size)
@@ -48,16 +60,32 @@ impl<'a> Limits<'a> {
 
     async fn fetch_topic_limit(&self, topic: &str) -> Option<usize> {
         const KEY: &str = "max.message.bytes";
-        let options = DescribeConfigsOptions { names: Some(vec![KEY.to_owned()]), ..Default::default() };
+        let options = DescribeConfigsOptions {
+            names: Some(vec![KEY.to_owned()]),
+            ..Default::default()
+        };
         let resource = Resource::Topic(topic.to_owned());
-        let entries = Admin::new(self.cluster).describe_configs(&[resource], &options).await.only().ok()?;
-        entries.into_iter().find(|entry| entry.name == KEY)?.value?.parse().ok()
+        let entries = Admin::new(self.cluster)
+            .describe_configs(&[resource], &options)
+            .await
+            .only()
+            .ok()?;
+        entries
+            .into_iter()
+            .find(|entry| entry.name == KEY)?
+            .value?
+            .parse()
+            .ok()
     }
 }
 
 /// Returns the minimum size of a batch with only this record.
 pub(super) fn batch_size(record: &Record<'_>) -> usize {
     let of = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
-    let headers: usize = record.headers.iter().map(|header| header.key.len() + of(header.value)).sum();
+    let headers: usize = record
+        .headers
+        .iter()
+        .map(|header| header.key.len() + of(header.value))
+        .sum();
     records::HEADER_LEN + of(record.key) + of(record.value) + headers
 }

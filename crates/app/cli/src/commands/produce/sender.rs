@@ -56,7 +56,9 @@ impl SendError {
     /// `sent` is the number of records before the invalid input. A user who corrects the input must know them.
     pub(super) fn failure(self, sent: u64) -> Failure {
         match self {
-            Self::Input(failure) if sent > 0 => failure.after(&format!("sent {}", counted(sent, "record"))),
+            Self::Input(failure) if sent > 0 => {
+                failure.after(&format!("sent {}", counted(sent, "record")))
+            }
             Self::Input(failure) => failure,
             Self::Delivery(error) => error.into(),
         }
@@ -80,7 +82,10 @@ pub(super) struct RecordSender<'a> {
 }
 
 fn header<'a>(key: &'a str, value: &'a str) -> Header<'a> {
-    Header { key: key.as_bytes(), value: Some(value.as_bytes()) }
+    Header {
+        key: key.as_bytes(),
+        value: Some(value.as_bytes()),
+    }
 }
 
 impl<'a> RecordSender<'a> {
@@ -93,8 +98,15 @@ impl<'a> RecordSender<'a> {
     ) -> Self {
         Self {
             limits,
-            headers: arguments.headers.iter().map(|(key, value)| header(key, value)).collect(),
-            key_delimiter: arguments.key_delimiter.as_deref().map(memchr::memmem::Finder::new),
+            headers: arguments
+                .headers
+                .iter()
+                .map(|(key, value)| header(key, value))
+                .collect(),
+            key_delimiter: arguments
+                .key_delimiter
+                .as_deref()
+                .map(memchr::memmem::Finder::new),
             key: arguments.key.as_deref().map(OsStr::as_encoded_bytes),
             unused_schemas: UnusedSchemas::default(),
             line: 0,
@@ -111,7 +123,11 @@ impl<'a> RecordSender<'a> {
             return self.files().await;
         }
         if !self.arguments.values.is_empty() {
-            let values = self.arguments.values.iter().map(|value| value.as_encoded_bytes());
+            let values = self
+                .arguments
+                .values
+                .iter()
+                .map(|value| value.as_encoded_bytes());
             self.records(values).await?;
             return self.handed_over(0).await;
         }
@@ -127,21 +143,36 @@ impl<'a> RecordSender<'a> {
             let (file, limit) = (path.clone(), self.limits.max_request_size as u64 + 1);
             let content = run_blocking(move || {
                 let mut content = Vec::new();
-                File::open(file)?.take(limit).read_to_end(&mut content).map(|_| content)
+                File::open(file)?
+                    .take(limit)
+                    .read_to_end(&mut content)
+                    .map(|_| content)
             });
             let content = content.await.map_err(|error| unreadable(path, &error))?;
-            let record = self.arguments.record(self.key, &content, &self.headers, now_ms());
+            let record = self
+                .arguments
+                .record(self.key, &content, &self.headers, now_ms());
             if self.limits.are_exceeded(&record).await {
-                let length = fs::metadata(path).ok().filter(fs::Metadata::is_file).map(|file| file.len());
+                let length = fs::metadata(path)
+                    .ok()
+                    .filter(fs::Metadata::is_file)
+                    .map(|file| file.len());
                 let unread = length.map(|length| length.saturating_sub(content.len() as u64));
                 return Err(self.too_large(&record, &path.display().to_string(), unread));
             }
             if self.encoders.are_used() {
                 self.line += 1;
-                self.parsed(ParsedRecord { value: Some(content[..].into()), ..Default::default() }, now_ms())
-                    .await?;
+                self.parsed(
+                    ParsedRecord {
+                        value: Some(content[..].into()),
+                        ..Default::default()
+                    },
+                    now_ms(),
+                )
+                .await?;
             } else {
-                self.unused_schemas.check(std::slice::from_ref(&record), !self.arguments.reads_stdin())?;
+                self.unused_schemas
+                    .check(std::slice::from_ref(&record), !self.arguments.reads_stdin())?;
                 drop(self.producer.send(record).await?);
                 self.progress.records += 1;
             }
@@ -158,10 +189,17 @@ impl<'a> RecordSender<'a> {
         let (mut ends, mut is_first) = (LineEnds::default(), true);
         loop {
             ready(&input.source).await.map_err(|error| broken(&error))?;
-            let chunk = match input.records(used, delimiter).map_err(|error| broken(&error))? {
+            let chunk = match input
+                .records(used, delimiter)
+                .map_err(|error| broken(&error))?
+            {
                 Step::Records(chunk) => {
                     // PowerShell and Notepad write UTF-16. Its newline has two bytes, so the lines would be split wrongly.
-                    if is_first && [b"\xff\xfe", b"\xfe\xff"].iter().any(|mark| chunk.starts_with(*mark)) {
+                    if is_first
+                        && [b"\xff\xfe", b"\xfe\xff"]
+                            .iter()
+                            .any(|mark| chunk.starts_with(*mark))
+                    {
                         note!(
                             "warning: the input looks like UTF-16, and only UTF-8 is split into the right lines; convert it with `iconv -f UTF-16 -t UTF-8`"
                         );
@@ -178,7 +216,11 @@ impl<'a> RecordSender<'a> {
                     return Ok(());
                 }
             };
-            let mark = if mem::take(&mut is_first) { mark_length(chunk) } else { 0 };
+            let mark = if mem::take(&mut is_first) {
+                mark_length(chunk)
+            } else {
+                0
+            };
             if has_lines {
                 ends.add_lines(chunk);
             }
@@ -207,7 +249,8 @@ impl<'a> RecordSender<'a> {
                     }
                     Err(ParseError::Incomplete) => break,
                     Err(ParseError::Invalid(reason)) => {
-                        let what = format!("record {} does not fit the format: {reason}", self.line + 1);
+                        let what =
+                            format!("record {} does not fit the format: {reason}", self.line + 1);
                         return Err(Failure::new(Exit::Usage, what).into());
                     }
                 }
@@ -233,7 +276,9 @@ impl<'a> RecordSender<'a> {
             self.progress.records + 1,
             self.limits.max_request_size
         );
-        Err(Failure::new(Exit::Usage, what).next_step("to send it, set -X max.request.size=BYTES").into())
+        Err(Failure::new(Exit::Usage, what)
+            .next_step("to send it, set -X max.request.size=BYTES")
+            .into())
     }
 
     /// Must be called after each chunk. Shows the progress, lets the producer work, and fails if a record could not be
@@ -242,7 +287,9 @@ impl<'a> RecordSender<'a> {
         self.progress.bytes += bytes as u64;
         self.progress.show();
         tokio::task::yield_now().await;
-        self.producer.failure().map_or(Ok(()), |error| Err(error.into()))
+        self.producer
+            .failure()
+            .map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// Sends records as they are in the input.
@@ -279,7 +326,8 @@ impl<'a> RecordSender<'a> {
                 Some(delimiter) => split_key(record, delimiter),
                 None => (None, record),
             };
-            self.arguments.record(key.or(self.key), value, &self.headers, now)
+            self.arguments
+                .record(key.or(self.key), value, &self.headers, now)
         });
         let mut some = Vec::with_capacity(RECORDS_PER_SEND);
         loop {
@@ -300,10 +348,13 @@ impl<'a> RecordSender<'a> {
             let mut rest = &some[..too_large.unwrap_or(some.len())];
             // `failure` and `flush` report the results of all records together.
             loop {
-                self.unused_schemas.check(rest, !self.arguments.reads_stdin())?;
+                self.unused_schemas
+                    .check(rest, !self.arguments.reads_stdin())?;
                 let taken = self.producer.try_send_all(rest)?;
                 self.progress.records += taken as u64;
-                let Some((waits, others)) = rest[taken..].split_first() else { break };
+                let Some((waits, others)) = rest[taken..].split_first() else {
+                    break;
+                };
                 drop(self.producer.send(*waits).await?);
                 self.progress.records += 1;
                 rest = others;
@@ -316,21 +367,34 @@ impl<'a> RecordSender<'a> {
     }
 
     fn split<'r>(&self, record: &'r [u8]) -> (Option<&'r [u8]>, &'r [u8]) {
-        self.key_delimiter.as_ref().map_or((None, record), |delimiter| split_key(record, delimiter))
+        self.key_delimiter
+            .as_ref()
+            .map_or((None, record), |delimiter| split_key(record, delimiter))
     }
 
     /// Returns the error for a record that is too large, with every limit that is in the way. `unread` is the number of
     /// bytes that follow those of the record, if it is known.
     fn too_large(&self, record: &Record<'_>, which: &str, unread: Option<u64>) -> SendError {
-        let (read, Limits { max_request_size, max_message_bytes, .. }) = (batch_size(record), &self.limits);
-        let (is_above_topic, is_above_request) =
-            (read > *max_message_bytes, self.limits.is_above_request(read));
+        let (
+            read,
+            Limits {
+                max_request_size,
+                max_message_bytes,
+                ..
+            },
+        ) = (batch_size(record), &self.limits);
+        let (is_above_topic, is_above_request) = (
+            read > *max_message_bytes,
+            self.limits.is_above_request(read),
+        );
         let size = match unread {
             Some(unread) => (read as u64 + unread).to_string(),
             None => format!("more than {max_request_size}"),
         };
-        let topic =
-            format!("topic `{}` accepts at most {max_message_bytes} (`max.message.bytes`)", record.topic);
+        let topic = format!(
+            "topic `{}` accepts at most {max_message_bytes} (`max.message.bytes`)",
+            record.topic
+        );
         let request = format!("this command sends at most {max_request_size} (`max.request.size`)");
         let needed = unread.map_or("BYTES", |_| &size);
         let (limits, step) = match (is_above_topic, is_above_request) {
@@ -339,7 +403,10 @@ impl<'a> RecordSender<'a> {
                 format!("raise the setting of the topic, and set -X max.request.size={needed}"),
             ),
             (false, true) => (request, format!("set -X max.request.size={needed}")),
-            _ => (topic, "raise the setting, or compress the records with -z".to_owned()),
+            _ => (
+                topic,
+                "raise the setting, or compress the records with -z".to_owned(),
+            ),
         };
         let what = format!("{which} has {size} bytes; {limits}");
         Failure::new(Exit::Usage, what).next_step(step).into()
@@ -349,35 +416,65 @@ impl<'a> RecordSender<'a> {
         if record.trim_ascii().is_empty() {
             return Ok(());
         }
-        let parsed = json::parse(record, [self.encoders.key.is_some(), self.encoders.value.is_some()])
-            .map_err(|reason| {
-                Failure::new(Exit::Usage, format!("line {} is not a record in JSON: {reason}", self.line))
-            })?;
+        let parsed = json::parse(
+            record,
+            [self.encoders.key.is_some(), self.encoders.value.is_some()],
+        )
+        .map_err(|reason| {
+            Failure::new(
+                Exit::Usage,
+                format!("line {} is not a record in JSON: {reason}", self.line),
+            )
+        })?;
         self.parsed(parsed, now_ms).await
     }
 
-    async fn parsed<'r>(&mut self, mut parsed: ParsedRecord<'r>, now_ms: i64) -> Result<(), SendError>
+    async fn parsed<'r>(
+        &mut self,
+        mut parsed: ParsedRecord<'r>,
+        now_ms: i64,
+    ) -> Result<(), SendError>
     where
         'a: 'r,
     {
         parsed.key = parsed.key.or(self.key.map(Into::into));
         let has_schema = self.encoders.value.is_some();
-        let is_empty =
-            |value: &[u8]| if has_schema { value.trim_ascii().is_empty() } else { value.is_empty() };
-        parsed.value = parsed.value.filter(|value| !(self.arguments.tombstone && is_empty(value)));
+        let is_empty = |value: &[u8]| {
+            if has_schema {
+                value.trim_ascii().is_empty()
+            } else {
+                value.is_empty()
+            }
+        };
+        parsed.value = parsed
+            .value
+            .filter(|value| !(self.arguments.tombstone && is_empty(value)));
         self.encoders.encode(&mut parsed).map_err(|reason| {
             let arguments = self.arguments;
-            let is_line =
-                arguments.format.is_none() && arguments.files.is_empty() && arguments.values.is_empty();
+            let is_line = arguments.format.is_none()
+                && arguments.files.is_empty()
+                && arguments.values.is_empty();
             Failure::new(
                 Exit::Usage,
-                format!("{} {}: {reason}", if is_line { "line" } else { "record" }, self.line),
+                format!(
+                    "{} {}: {reason}",
+                    if is_line { "line" } else { "record" },
+                    self.line
+                ),
             )
         })?;
-        if let Some(partition) = parsed.partition.filter(|_| self.arguments.partition.is_none()) {
+        if let Some(partition) = parsed
+            .partition
+            .filter(|_| self.arguments.partition.is_none())
+        {
             self.check_partition(partition).await?;
         }
-        let headers: Vec<Header<'_>> = self.headers.iter().copied().chain(parsed.headers()).collect();
+        let headers: Vec<Header<'_>> = self
+            .headers
+            .iter()
+            .copied()
+            .chain(parsed.headers())
+            .collect();
         let record = Record {
             topic: &self.arguments.topic,
             partition: self.arguments.partition.or(parsed.partition),
@@ -387,9 +484,14 @@ impl<'a> RecordSender<'a> {
             headers: &headers,
         };
         if self.limits.are_exceeded(&record).await {
-            return Err(self.too_large(&record, &format!("record {}", self.progress.records + 1), Some(0)));
+            return Err(self.too_large(
+                &record,
+                &format!("record {}", self.progress.records + 1),
+                Some(0),
+            ));
         }
-        self.unused_schemas.check(std::slice::from_ref(&record), !self.arguments.reads_stdin())?;
+        self.unused_schemas
+            .check(std::slice::from_ref(&record), !self.arguments.reads_stdin())?;
         drop(self.producer.send(record).await?);
         self.progress.records += 1;
         Ok(())
@@ -397,35 +499,60 @@ impl<'a> RecordSender<'a> {
 
     /// Fails if the topic does not have this partition. The producer would wait for it to be added.
     async fn check_partition(&mut self, partition: i32) -> Result<(), SendError> {
-        let is_known = |partitions| usize::try_from(partition).is_ok_and(|partition| partition < partitions);
+        let is_known =
+            |partitions| usize::try_from(partition).is_ok_and(|partition| partition < partitions);
         if is_known(self.partitions) {
             return Ok(());
         }
         let (cluster, topic) = (self.limits.cluster, &self.arguments.topic);
-        self.partitions = cluster.topic(topic, OnUnknownTopic::Create).await?.partitions.len();
+        self.partitions = cluster
+            .topic(topic, OnUnknownTopic::Create)
+            .await?
+            .partitions
+            .len();
         if !is_known(self.partitions) {
             // Partitions may have been added since.
-            self.partitions = cluster.fresh_topic(topic, OnUnknownTopic::Fail).await?.partitions.len();
+            self.partitions = cluster
+                .fresh_topic(topic, OnUnknownTopic::Fail)
+                .await?
+                .partitions
+                .len();
         }
         if is_known(self.partitions) {
             return Ok(());
         }
-        let unit = if self.arguments.json { "line" } else { "record" };
-        let error = Error::UnknownPartition { topic: topic.clone(), partition, partitions: self.partitions };
+        let unit = if self.arguments.json {
+            "line"
+        } else {
+            "record"
+        };
+        let error = Error::UnknownPartition {
+            topic: topic.clone(),
+            partition,
+            partitions: self.partitions,
+        };
         let what = format!("{unit} {}: {}", self.line, description_of(&error));
         Err(Failure::new(Exit::NotFound, what).into())
     }
 }
 
-fn split_key<'a>(record: &'a [u8], delimiter: &memchr::memmem::Finder<'_>) -> (Option<&'a [u8]>, &'a [u8]) {
+fn split_key<'a>(
+    record: &'a [u8],
+    delimiter: &memchr::memmem::Finder<'_>,
+) -> (Option<&'a [u8]>, &'a [u8]) {
     match delimiter.find(record) {
-        Some(at) => (Some(&record[..at]), &record[at + delimiter.needle().len()..]),
+        Some(at) => (
+            Some(&record[..at]),
+            &record[at + delimiter.needle().len()..],
+        ),
         None => (None, record),
     }
 }
 
 fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
@@ -443,7 +570,10 @@ mod tests {
             (b"a=>b", b"=>", Some(b"a"), b"b"),
             (b"", b":", None, b""),
         ] {
-            assert_eq!(split_key(line, &memchr::memmem::Finder::new(delimiter)), (key, value));
+            assert_eq!(
+                split_key(line, &memchr::memmem::Finder::new(delimiter)),
+                (key, value)
+            );
         }
     }
 }

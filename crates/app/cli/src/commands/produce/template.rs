@@ -48,7 +48,9 @@ impl FromStr for Template {
         let mut after_text = false;
         for (at, piece) in pieces.iter().enumerate() {
             let has_length = |number| {
-                pieces[..at].iter().any(|piece| matches!(piece, Piece::Number(known, _) if *known == number))
+                pieces[..at]
+                    .iter()
+                    .any(|piece| matches!(piece, Piece::Number(known, _) if *known == number))
             };
             let is_open = match piece {
                 Piece::Text(Text::Key, _) => !has_length(Number::KeyLength),
@@ -82,7 +84,8 @@ fn pieces(format: &str, in_header: bool) -> Result<Vec<Piece>, String> {
             }
             Token::Verb(verb, modifier) => (verb, modifier),
         };
-        let number = |number| Notation::parse(modifier).map(|notation| Piece::Number(number, notation));
+        let number =
+            |number| Notation::parse(modifier).map(|notation| Piece::Number(number, notation));
         pieces.push(match verb {
             'k' => Piece::Text(Text::Key, Encoding::parse(modifier)?),
             's' | 'v' => Piece::Text(Text::Value, Encoding::parse(modifier)?),
@@ -125,7 +128,11 @@ impl Template {
         input: &'a [u8],
         is_last: bool,
     ) -> Result<(ParsedRecord<'a>, usize), ParseError> {
-        let mut reading = Cursor { input, at: 0, is_last };
+        let mut reading = Cursor {
+            input,
+            at: 0,
+            is_last,
+        };
         let record = reading.fields(&self.0)?;
         Ok((record, reading.at))
     }
@@ -148,7 +155,9 @@ impl<'a> Cursor<'a> {
             };
             match piece {
                 Piece::Literal(bytes) => self.literal(bytes)?,
-                Piece::Text(Text::Key, encoding) => parsed.key = self.text(key_length, next, *encoding)?,
+                Piece::Text(Text::Key, encoding) => {
+                    parsed.key = self.text(key_length, next, *encoding)?
+                }
                 Piece::Text(Text::Value, encoding) => {
                     parsed.value = self.text(value_length, next, *encoding)?;
                 }
@@ -162,7 +171,9 @@ impl<'a> Cursor<'a> {
                         Number::Partition => {
                             let partition = i32::try_from(value);
                             let partition = partition.map_err(|_| {
-                                ParseError::Invalid(format!("{value} is not the number of a partition"))
+                                ParseError::Invalid(format!(
+                                    "{value} is not the number of a partition"
+                                ))
                             })?;
                             parsed.partition = Some(partition);
                         }
@@ -171,7 +182,9 @@ impl<'a> Cursor<'a> {
                 Piece::Headers(pieces) => {
                     for _ in 0..header_count.unwrap_or(1) {
                         let header = self.fields(pieces)?;
-                        parsed.headers.push((header.key.unwrap_or_default(), header.value));
+                        parsed
+                            .headers
+                            .push((header.key.unwrap_or_default(), header.value));
                     }
                 }
             }
@@ -204,7 +217,10 @@ impl<'a> Cursor<'a> {
             return Err(self.incomplete());
         }
         let found = rest[..rest.len().min(expected.len())].escape_ascii();
-        Err(ParseError::Invalid(format!("expected `{}`, found `{found}`", expected.escape_ascii())))
+        Err(ParseError::Invalid(format!(
+            "expected `{}`, found `{found}`",
+            expected.escape_ascii()
+        )))
     }
 
     fn take(&mut self, length: usize) -> Result<&'a [u8], ParseError> {
@@ -234,7 +250,9 @@ impl<'a> Cursor<'a> {
             Some(-1) => return Ok(None),
             Some(length) => {
                 let length = usize::try_from(length);
-                self.take(length.map_err(|_| ParseError::Invalid("a length is negative".to_owned()))?)?
+                self.take(
+                    length.map_err(|_| ParseError::Invalid("a length is negative".to_owned()))?,
+                )?
             }
         };
         if encoding == Encoding::Raw {
@@ -254,7 +272,9 @@ impl<'a> Cursor<'a> {
             1 => i64::from(bytes[0]),
             2 => i64::from(i16::from_be_bytes([bytes[0], bytes[1]])),
             4 => i64::from(i32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])),
-            _ => bytes.iter().fold(0, |number, byte| number << 8 | i64::from(*byte)),
+            _ => bytes
+                .iter()
+                .fold(0, |number, byte| number << 8 | i64::from(*byte)),
         };
         match notation {
             Notation::Big(length) => self.take(length).map(big),
@@ -264,22 +284,31 @@ impl<'a> Cursor<'a> {
             }
             Notation::Hex(length) => {
                 let digits = self.take(length)?;
-                let text = std::str::from_utf8(digits).ok().filter(|text| !text.starts_with(['+', '-']));
+                let text = std::str::from_utf8(digits)
+                    .ok()
+                    .filter(|text| !text.starts_with(['+', '-']));
                 let number = text.and_then(|text| u64::from_str_radix(text, 16).ok());
-                number.map(u64::cast_signed).ok_or_else(|| no_number(digits))
+                number
+                    .map(u64::cast_signed)
+                    .ok_or_else(|| no_number(digits))
             }
             Notation::Decimal => {
                 let digits = match next {
                     Some(next) => self.until(Some(next))?,
                     None => {
-                        let end = self.rest().iter().position(|byte| !byte.is_ascii_digit() && *byte != b'-');
+                        let end = self
+                            .rest()
+                            .iter()
+                            .position(|byte| !byte.is_ascii_digit() && *byte != b'-');
                         match end {
                             Some(length) => self.take(length)?,
                             None => self.until(None)?,
                         }
                     }
                 };
-                let number = std::str::from_utf8(digits).ok().and_then(|text| text.parse().ok());
+                let number = std::str::from_utf8(digits)
+                    .ok()
+                    .and_then(|text| text.parse().ok());
                 number.ok_or_else(|| no_number(digits))
             }
         }
@@ -335,13 +364,25 @@ mod tests {
             ("%k %v\\n", &b"a b c\nd e\n"[..], &["a=b c", "d=e"][..]),
             ("%v\\n", b"a\n\nb\n", &["null=a", "null=", "null=b"]),
             ("%k{hex}:%v{base64}\\n", b"6b:dg==\n", &["k=v"]),
-            ("%K{big16}%k%V{big32}%v", b"\0\x01k\0\0\0\x02v\n", &["k=v\\n"]),
-            ("%R%s", b"\0\0\0\x01a\xff\xff\xff\xff", &["null=a", "null=null"]),
+            (
+                "%K{big16}%k%V{big32}%v",
+                b"\0\x01k\0\0\0\x02v\n",
+                &["k=v\\n"],
+            ),
+            (
+                "%R%s",
+                b"\0\0\0\x01a\xff\xff\xff\xff",
+                &["null=a", "null=null"],
+            ),
             ("%K,%V,%k%v", b"1,2,kvv1,0,k", &["k=vv", "k="]),
             ("%V{little16}%v", b"\x01\0a", &["null=a"]),
             ("%V{hex8}%v", b"02ab", &["null=ab"]),
             ("%p %T %v\\n", b"3 17 a\n", &["null=a (Some(3), Some(17))"]),
-            ("%H %h{%k=%v,}%v\\n", b"2 a=1,b=2,x\n0 y\n", &["null=x a=1 b=2", "null=y"]),
+            (
+                "%H %h{%k=%v,}%v\\n",
+                b"2 a=1,b=2,x\n0 y\n",
+                &["null=x a=1 b=2", "null=y"],
+            ),
             ("%h{%k=%v;}%v\\n", b"a=1;x\n", &["null=x a=1"]),
         ] {
             let expected: Vec<String> = expected.iter().map(|text| (*text).to_owned()).collect();
@@ -364,7 +405,11 @@ mod tests {
             ("%V{big32}%v", b"\xff\xff\xff\xfea", "negative"),
             ("%K %k%v\\n", b"x kv\n", "`x` is not a number"),
             ("%k{hex} %v\\n", b"zz v\n", "`zz` is not in the encoding"),
-            ("%p %v\\n", b"99999999999 v\n", "is not the number of a partition"),
+            (
+                "%p %v\\n",
+                b"99999999999 v\n",
+                "is not the number of a partition",
+            ),
         ] {
             let template: Template = format.parse().unwrap();
             let Err(ParseError::Invalid(error)) = template.read(input, true) else {

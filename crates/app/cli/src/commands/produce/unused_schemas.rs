@@ -21,15 +21,22 @@ impl UnusedSchemas {
     pub(super) async fn look_up(settings: Settings, cluster: &Cluster, topic: &str) -> Self {
         let url = match settings.url() {
             Some(url) => Some(url.to_owned()),
-            None => timeout(TIMEOUT, Box::pin(members(cluster))).await.ok().flatten(),
+            None => timeout(TIMEOUT, Box::pin(members(cluster)))
+                .await
+                .ok()
+                .flatten(),
         };
-        let Some(url) = url else { return Self::default() };
-        let [key, value] =
-            ["key", "value"].map(|part| subject_path(&format!("{topic}-{part}")) + "/versions/latest");
+        let Some(url) = url else {
+            return Self::default();
+        };
+        let [key, value] = ["key", "value"]
+            .map(|part| subject_path(&format!("{topic}-{part}")) + "/versions/latest");
         let look_up = move || {
             let api = settings.open(&url).ok()?;
             let format = |path: &str| match api.get(path) {
-                Ok(Some(latest)) => Some(Some(latest["schemaType"].as_str().unwrap_or("AVRO").to_owned())),
+                Ok(Some(latest)) => Some(Some(
+                    latest["schemaType"].as_str().unwrap_or("AVRO").to_owned(),
+                )),
                 Err(Error::Unreachable { .. }) => None,
                 // Who writes plain records needs no rights in the registry.
                 _ => Some(None),
@@ -47,23 +54,33 @@ impl UnusedSchemas {
 
     /// Warns at the first key and the first value that name no schema. With `may_ask`, a person can stop the command there.
     pub(super) fn check(&mut self, records: &[Record<'_>], may_ask: bool) -> Result<(), Failure> {
-        let parts =
-            [("key", KEY_SCHEMA_ID_HEADER, "--key-schema"), ("value", VALUE_SCHEMA_ID_HEADER, "--schema")];
+        let parts = [
+            ("key", KEY_SCHEMA_ID_HEADER, "--key-schema"),
+            ("value", VALUE_SCHEMA_ID_HEADER, "--schema"),
+        ];
         for (format, (part, header, option)) in self.0.iter_mut().zip(parts) {
             let is_plain = |record: &Record<'_>| {
-                let bytes = if part == "key" { record.key } else { record.value };
+                let bytes = if part == "key" {
+                    record.key
+                } else {
+                    record.value
+                };
                 bytes.is_some_and(|bytes| SchemaId::split(bytes).is_none())
                     && record.headers.iter().all(|it| it.key != header.as_bytes())
             };
-            let Some(format) = format.take_if(|_| records.iter().any(is_plain)) else { continue };
+            let Some(format) = format.take_if(|_| records.iter().any(is_plain)) else {
+                continue;
+            };
             note!(
                 "warning: the {part}s of `{}` have a schema ({}), and consumers may fail on {part}s without it; {option} encodes JSON with it, and --raw sends bytes without this warning",
                 records[0].topic,
                 terminal::visible(&format)
             );
             if may_ask && is_typed() && !is_confirmed("Send them without the schema?") {
-                return Err(Failure::new(Exit::Usage, format!("the {part} was not sent"))
-                    .next_step(format!("add {option}")));
+                return Err(
+                    Failure::new(Exit::Usage, format!("the {part} was not sent"))
+                        .next_step(format!("add {option}")),
+                );
             }
         }
         Ok(())

@@ -6,8 +6,13 @@ use std::str;
 pub(super) fn mark_length(input: &[u8]) -> usize {
     const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
     // The last character may not be complete yet.
-    let is_text = || str::from_utf8(input).map_or_else(|error| error.error_len().is_none(), |_| true);
-    if input.starts_with(BYTE_ORDER_MARK) && is_text() { BYTE_ORDER_MARK.len() } else { 0 }
+    let is_text =
+        || str::from_utf8(input).map_or_else(|error| error.error_len().is_none(), |_| true);
+    if input.starts_with(BYTE_ORDER_MARK) && is_text() {
+        BYTE_ORDER_MARK.len()
+    } else {
+        0
+    }
 }
 
 /// Whether all lines end with a carriage return, so that it is likely no part of the values.
@@ -31,7 +36,11 @@ impl LineEnds {
     }
 
     pub(super) fn add(&mut self, line: &[u8]) {
-        *self = if *self != Self::Other && line.ends_with(b"\r") { Self::WithReturn } else { Self::Other };
+        *self = if *self != Self::Other && line.ends_with(b"\r") {
+            Self::WithReturn
+        } else {
+            Self::Other
+        };
     }
 
     /// Must be called at the end of the input. `way_out` says how to leave the carriage returns out.

@@ -22,18 +22,31 @@ pub(super) struct Tokens {
 impl Tokens {
     pub(super) fn of(settings: &config::Properties) -> Option<Self> {
         settings.get("sasl.oauthbearer.token.endpoint.url")?;
-        let login = settings
-            .iter()
-            .filter(|(key, _)| ["security.", "sasl.", "https."].iter().any(|it| key.starts_with(it)));
+        let login = settings.iter().filter(|(key, _)| {
+            ["security.", "sasl.", "https."]
+                .iter()
+                .any(|it| key.starts_with(it))
+        });
         let mut config = client::Config::new(Vec::new());
-        client::Properties::from_iter(login).apply(&mut config).map_err(|error| warn(&error)).ok()?;
-        let Sasl::OauthBearer(provider) = config.sasl? else { return None };
-        Some(Self { provider, failed_at: Mutex::default() })
+        client::Properties::from_iter(login)
+            .apply(&mut config)
+            .map_err(|error| warn(&error))
+            .ok()?;
+        let Sasl::OauthBearer(provider) = config.sasl? else {
+            return None;
+        };
+        Some(Self {
+            provider,
+            failed_at: Mutex::default(),
+        })
     }
 
     /// Blocks while it fetches a token. That runs on its own thread, so the caller may be inside a runtime.
     pub(super) fn current(&self) -> Option<Credentials> {
-        let mut failed_at = self.failed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failed_at = self
+            .failed_at
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if failed_at.is_some_and(|at| at.elapsed() < BACKOFF) {
             return None;
         }
@@ -43,10 +56,17 @@ impl Tokens {
                 .build()?
                 .block_on(self.provider.token())
         };
-        let token =
-            thread::scope(|scope| scope.spawn(fetch).join()).expect("fetching a token does not panic");
+        let token = thread::scope(|scope| scope.spawn(fetch).join())
+            .expect("fetching a token does not panic");
         *failed_at = token.is_err().then(Instant::now);
-        Some(Credentials::BearerToken(token.map_err(|error| warn(&error)).ok()?.value.reveal().to_owned()))
+        Some(Credentials::BearerToken(
+            token
+                .map_err(|error| warn(&error))
+                .ok()?
+                .value
+                .reveal()
+                .to_owned(),
+        ))
     }
 }
 

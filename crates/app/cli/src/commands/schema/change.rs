@@ -35,21 +35,32 @@ impl Document for Registration<'_> {
 
 pub(super) fn register(arguments: &Register) -> Result<(), Failure> {
     let (api, subject) = (arguments.registry.api()?, &arguments.subject);
-    let schema =
-        LocalSchema::read(&arguments.file, &arguments.reading, &api)?.definition(&api, IfNew::Register)?;
+    let schema = LocalSchema::read(&arguments.file, &arguments.reading, &api)?
+        .definition(&api, IfNew::Register)?;
     let (stored, created) = match files::lookup(&api, subject, &schema, arguments.normalize)? {
         Some(stored) => (stored, false),
-        None => (files::register(&api, subject, &schema, arguments.normalize)?, true),
+        None => (
+            files::register(&api, subject, &schema, arguments.normalize)?,
+            true,
+        ),
     };
     let (version, id) = (number(&stored["version"]), number(&stored["id"]));
     match arguments.output.format {
-        Format::Table if created => {
-            output::say(&format!("registered version {version} of `{subject}` with the id {id}"))
-        }
+        Format::Table if created => output::say(&format!(
+            "registered version {version} of `{subject}` with the id {id}"
+        )),
         Format::Table => output::say(&format!(
             "`{subject}` has this schema already, as version {version} with the id {id}"
         )),
-        format => output::describe(format, &Registration { subject, version, id, created }),
+        format => output::describe(
+            format,
+            &Registration {
+                subject,
+                version,
+                id,
+                created,
+            },
+        ),
     }
 }
 
@@ -74,60 +85,109 @@ impl Document for Verdict<'_> {
 
 pub(super) fn check(arguments: &Register) -> Result<(), Failure> {
     let (api, subject) = (arguments.registry.api()?, &arguments.subject);
-    let schema =
-        LocalSchema::read(&arguments.file, &arguments.reading, &api)?.definition(&api, IfNew::Fail)?;
+    let schema = LocalSchema::read(&arguments.file, &arguments.reading, &api)?
+        .definition(&api, IfNew::Fail)?;
     let level = level(&api, Some(subject))?;
-    let mut verdict = Verdict { subject, level, compatible: true, reasons: Vec::new() };
+    let mut verdict = Verdict {
+        subject,
+        level,
+        compatible: true,
+        reasons: Vec::new(),
+    };
     // A subject accepts what it has, even if later versions are not compatible with it.
-    let summary = if let Some(stored) = files::lookup(&api, subject, &schema, arguments.normalize)? {
-        format!("`{subject}` has this schema already, as version {}", stored["version"])
+    let summary = if let Some(stored) = files::lookup(&api, subject, &schema, arguments.normalize)?
+    {
+        format!(
+            "`{subject}` has this schema already, as version {}",
+            stored["version"]
+        )
     } else {
-        let normalize = if arguments.normalize { "&normalize=true" } else { "" };
-        let path = format!("/compatibility{}/versions?verbose=true{normalize}", subject_path(subject));
+        let normalize = if arguments.normalize {
+            "&normalize=true"
+        } else {
+            ""
+        };
+        let path = format!(
+            "/compatibility{}/versions?verbose=true{normalize}",
+            subject_path(subject)
+        );
         if let Some(response) = api.send(&Method::POST, &path, Some(&body(&schema)))? {
             verdict.compatible = response["is_compatible"] == true;
-            let messages = response["messages"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            let messages = response["messages"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str);
             verdict.reasons = messages.filter_map(reason).collect();
         }
         match verdict.compatible {
             true if api.versions(subject, false)?.is_empty() => {
                 format!("the schema is valid, and `{subject}` has no versions yet")
             }
-            true => format!("the schema is compatible with `{subject}` at the level {}", verdict.level),
-            false => format!("the schema is not compatible with `{subject}` at the level {}", verdict.level),
+            true => format!(
+                "the schema is compatible with `{subject}` at the level {}",
+                verdict.level
+            ),
+            false => format!(
+                "the schema is not compatible with `{subject}` at the level {}",
+                verdict.level
+            ),
         }
     };
     match arguments.output.format {
         Format::Table if verdict.compatible => output::say(&summary)?,
-        Format::Table => verdict.reasons.iter().try_for_each(|reason| output::say(reason))?,
+        Format::Table => verdict
+            .reasons
+            .iter()
+            .try_for_each(|reason| output::say(reason))?,
         format => output::describe(format, &verdict)?,
     }
-    if verdict.compatible { Ok(()) } else { Err(Failure::new(Exit::Other, summary)) }
+    if verdict.compatible {
+        Ok(())
+    } else {
+        Err(Failure::new(Exit::Other, summary))
+    }
 }
 
 /// Returns one of the registry's messages without the braces around it, unless it only repeats the request.
 fn reason(message: &str) -> Option<String> {
-    let text = message.strip_prefix('{').and_then(|it| it.strip_suffix('}')).unwrap_or(message);
-    let is_context =
-        ["oldSchema:", "validateFields:", "compatibility:"].iter().any(|it| text.starts_with(it));
+    let text = message
+        .strip_prefix('{')
+        .and_then(|it| it.strip_suffix('}'))
+        .unwrap_or(message);
+    let is_context = ["oldSchema:", "validateFields:", "compatibility:"]
+        .iter()
+        .any(|it| text.starts_with(it));
     let parts = || {
-        let (kind, rest) = text.strip_prefix("errorType:'")?.split_once("', description:'")?;
-        let (description, advice) = rest.strip_suffix('\'')?.rsplit_once("', additionalInfo:'")?;
+        let (kind, rest) = text
+            .strip_prefix("errorType:'")?
+            .split_once("', description:'")?;
+        let (description, advice) = rest
+            .strip_suffix('\'')?
+            .rsplit_once("', additionalInfo:'")?;
         Some(format!("{kind}: {description}; {advice}"))
     };
     (!is_context).then(|| parts().unwrap_or_else(|| text.to_owned()))
 }
 
 fn config_path(subject: Option<&str>) -> String {
-    subject.map_or_else(|| "/config".to_owned(), |subject| format!("/config/{}", percent_encode(subject)))
+    subject.map_or_else(
+        || "/config".to_owned(),
+        |subject| format!("/config/{}", percent_encode(subject)),
+    )
 }
 
 fn level(api: &Api, subject: Option<&str>) -> Result<String, Failure> {
-    let config = api.get(&format!("{}?defaultToGlobal=true", config_path(subject)))?.unwrap_or_default();
+    let config = api
+        .get(&format!("{}?defaultToGlobal=true", config_path(subject)))?
+        .unwrap_or_default();
     match (config["compatibilityLevel"].as_str(), subject) {
         (Some(level), _) => Ok(level.to_owned()),
         (None, Some(_)) => level(api, None),
-        (None, None) => Err(Failure::new(Exit::Other, format!("{} names no compatibility level", api.url))),
+        (None, None) => Err(Failure::new(
+            Exit::Other,
+            format!("{} names no compatibility level", api.url),
+        )),
     }
 }
 
@@ -137,24 +197,41 @@ pub(super) fn compatibility(arguments: &Compatibility) -> Result<(), Failure> {
     if let Some(subject) = subject
         && api.versions(subject, false)?.is_empty()
     {
-        note!("warning: subject `{}` has no versions", terminal::visible(subject));
+        note!(
+            "warning: subject `{}` has no versions",
+            terminal::visible(subject)
+        );
     }
     let Some(new) = arguments.set.as_deref().map(str::to_ascii_uppercase) else {
         return output::say(&level(&api, subject)?);
     };
-    let response = api.send(&Method::PUT, &config_path(subject), Some(&json!({ "compatibility": new })))?;
+    let response = api.send(
+        &Method::PUT,
+        &config_path(subject),
+        Some(&json!({ "compatibility": new })),
+    )?;
     response.ok_or_else(|| api.missing(subject.unwrap_or_default(), "latest"))?;
-    let owner = subject.map_or_else(|| "the registry".to_owned(), |subject| format!("`{subject}`"));
+    let owner = subject.map_or_else(
+        || "the registry".to_owned(),
+        |subject| format!("`{subject}`"),
+    );
     output::say(&format!("set the compatibility level of {owner} to {new}"))
 }
 
 pub(super) fn delete(arguments: &Delete) -> Result<(), Failure> {
     let api = arguments.registry.api()?;
     // All are looked up first, so that a typo deletes nothing.
-    let targets = arguments.subjects.iter().map(|subject| Target::find(&api, subject, arguments));
+    let targets = arguments
+        .subjects
+        .iter()
+        .map(|subject| Target::find(&api, subject, arguments));
     let targets = targets.collect::<Result<Vec<_>, _>>()?;
     if !arguments.yes && is_typed() {
-        let names = targets.iter().map(|target| target.name.as_str()).collect::<Vec<_>>().join(", ");
+        let names = targets
+            .iter()
+            .map(|target| target.name.as_str())
+            .collect::<Vec<_>>()
+            .join(", ");
         let effect = if arguments.permanent {
             " for good, so that records with these schemas cannot be read"
         } else {
@@ -173,14 +250,20 @@ pub(super) fn delete(arguments: &Delete) -> Result<(), Failure> {
         if arguments.permanent {
             let path = format!("{}?permanent=true", target.path);
             let changed = || {
-                Failure::new(Exit::Other, format!("{} changed meanwhile", target.name)).next_step("try again")
+                Failure::new(Exit::Other, format!("{} changed meanwhile", target.name))
+                    .next_step("try again")
             };
-            api.send(&Method::DELETE, &path, None)?.ok_or_else(changed)?;
+            api.send(&Method::DELETE, &path, None)?
+                .ok_or_else(changed)?;
         }
         output::say(&format!(
             "deleted {}{}",
             target.name,
-            if arguments.permanent { " permanently" } else { "" }
+            if arguments.permanent {
+                " permanently"
+            } else {
+                ""
+            }
         ))?;
     }
     Ok(())
@@ -195,14 +278,32 @@ struct Target {
 
 impl Target {
     fn find(api: &Api, subject: &str, arguments: &Delete) -> Result<Self, Failure> {
-        let (active, all) = (api.versions(subject, false)?, api.versions(subject, arguments.permanent)?);
+        let (active, all) = (
+            api.versions(subject, false)?,
+            api.versions(subject, arguments.permanent)?,
+        );
         let Some(version) = &arguments.version else {
-            let name = format!("subject `{subject}` with {}", counted(all.len() as u64, "version"));
-            let target = Self { name, path: subject_path(subject), is_active: !active.is_empty() };
-            return if all.is_empty() { Err(api.missing(subject, "latest")) } else { Ok(target) };
+            let name = format!(
+                "subject `{subject}` with {}",
+                counted(all.len() as u64, "version")
+            );
+            let target = Self {
+                name,
+                path: subject_path(subject),
+                is_active: !active.is_empty(),
+            };
+            return if all.is_empty() {
+                Err(api.missing(subject, "latest"))
+            } else {
+                Ok(target)
+            };
         };
         // `latest` becomes a number here, since it would mean another version in the second request.
-        let number = version.parse().ok().or(active.last().copied()).filter(|number| all.contains(number));
+        let number = version
+            .parse()
+            .ok()
+            .or(active.last().copied())
+            .filter(|number| all.contains(number));
         let number = number.ok_or_else(|| api.missing(subject, version))?;
         let path = format!("{}/versions/{number}", subject_path(subject));
         Ok(Self {

@@ -14,7 +14,14 @@ use terminal::counted;
 use web::percent_encode;
 
 /// What a version has. Registries differ in what else they tell.
-const VERSION_FIELDS: [&str; 6] = ["id", "schemaType", "schema", "references", "metadata", "ruleSet"];
+const VERSION_FIELDS: [&str; 6] = [
+    "id",
+    "schemaType",
+    "schema",
+    "references",
+    "metadata",
+    "ruleSet",
+];
 
 #[derive(Debug, Serialize)]
 struct Mismatch {
@@ -49,28 +56,57 @@ fn excerpt(value: &Value, other: &Value) -> String {
         value => value.to_string(),
     });
     let length = text.chars().count();
-    let common = text.chars().zip(other.chars()).take_while(|(left, right)| left == right).count();
-    let start = if length > MAX_CHARACTERS { common.saturating_sub(MAX_CHARACTERS / 4) } else { 0 };
+    let common = text
+        .chars()
+        .zip(other.chars())
+        .take_while(|(left, right)| left == right)
+        .count();
+    let start = if length > MAX_CHARACTERS {
+        common.saturating_sub(MAX_CHARACTERS / 4)
+    } else {
+        0
+    };
     let dots = |is_cut: bool| if is_cut { "..." } else { "" };
     let part: String = text.chars().skip(start).take(MAX_CHARACTERS).collect();
-    format!("{}{part}{}", dots(start > 0), dots(start + MAX_CHARACTERS < length))
+    format!(
+        "{}{part}{}",
+        dots(start > 0),
+        dots(start + MAX_CHARACTERS < length)
+    )
 }
 
 pub(super) fn run(arguments: &Compare) -> Result<(), Failure> {
     let mut settings = arguments.access.settings(Some(&arguments.first))?;
     // One failed request of thousands should not end the comparison.
     settings.set_default("max.retries", "2");
-    let apis = [settings.open(&arguments.first)?, settings.open(&arguments.second)?];
-    let mut comparison = Comparison { apis: &apis, mismatches: Vec::new(), versions: 0 };
-    let subjects: BTreeSet<String> =
-        comparison.both(&|api| api.subjects(true))?.into_iter().flatten().collect_set();
+    let apis = [
+        settings.open(&arguments.first)?,
+        settings.open(&arguments.second)?,
+    ];
+    let mut comparison = Comparison {
+        apis: &apis,
+        mismatches: Vec::new(),
+        versions: 0,
+    };
+    let subjects: BTreeSet<String> = comparison
+        .both(&|api| api.subjects(true))?
+        .into_iter()
+        .flatten()
+        .collect_set();
     comparison.settings(None)?;
     for subject in &subjects {
         comparison.subject(subject)?;
     }
-    let Comparison { mismatches, versions, .. } = comparison;
-    let compared =
-        format!("{} and {}", counted(subjects.len() as u64, "subject"), counted(versions, "version"));
+    let Comparison {
+        mismatches,
+        versions,
+        ..
+    } = comparison;
+    let compared = format!(
+        "{} and {}",
+        counted(subjects.len() as u64, "subject"),
+        counted(versions, "version")
+    );
     if mismatches.is_empty() && arguments.output.format == Format::Table {
         return output::say(&format!("the registries are the same, with {compared}"));
     }
@@ -79,7 +115,10 @@ pub(super) fn run(arguments: &Compare) -> Result<(), Failure> {
         0 => Ok(()),
         count => Err(Failure::new(
             Exit::Other,
-            format!("the registries have {} in {compared}", counted(count, "difference")),
+            format!(
+                "the registries have {} in {compared}",
+                counted(count, "difference")
+            ),
         )),
     }
 }
@@ -96,7 +135,9 @@ impl Comparison<'_> {
     }
 
     fn responses(&self, path: &str) -> Result<[Value; 2], Error> {
-        Ok(self.both(&|api| api.get(path))?.map(Option::unwrap_or_default))
+        Ok(self
+            .both(&|api| api.get(path))?
+            .map(Option::unwrap_or_default))
     }
 
     fn expect_same(
@@ -113,7 +154,13 @@ impl Comparison<'_> {
         });
         if first != second {
             let (subject, property) = (subject.map(str::to_owned), property.to_owned());
-            self.mismatches.push(Mismatch { subject, version, property, first, second });
+            self.mismatches.push(Mismatch {
+                subject,
+                version,
+                property,
+                first,
+                second,
+            });
         }
     }
 
@@ -123,20 +170,32 @@ impl Comparison<'_> {
         for version in all.iter().flatten().copied().collect_set() {
             self.versions += 1;
             let place = (Some(subject), Some(version));
-            let states =
-                [0, 1].map(|side| match (all[side].contains(&version), active[side].contains(&version)) {
+            let states = [0, 1].map(|side| {
+                match (
+                    all[side].contains(&version),
+                    active[side].contains(&version),
+                ) {
                     (_, true) => "active",
                     (true, false) => "deleted",
                     (false, false) => "missing",
-                });
+                }
+            });
             self.expect_same(place, "state", states.map(Value::from));
             if !states.contains(&"missing") {
-                let stored =
-                    self.responses(&format!("{}/versions/{version}?deleted=true", subject_path(subject)))?;
+                let stored = self.responses(&format!(
+                    "{}/versions/{version}?deleted=true",
+                    subject_path(subject)
+                ))?;
                 let has_same_schema = self.has_same_schema(&stored);
-                for field in VERSION_FIELDS.into_iter().filter(|field| *field != "schema" || !has_same_schema)
+                for field in VERSION_FIELDS
+                    .into_iter()
+                    .filter(|field| *field != "schema" || !has_same_schema)
                 {
-                    self.expect_same(place, field, [&stored[0], &stored[1]].map(|it| it[field].clone()));
+                    self.expect_same(
+                        place,
+                        field,
+                        [&stored[0], &stored[1]].map(|it| it[field].clone()),
+                    );
                 }
             }
         }
@@ -145,13 +204,17 @@ impl Comparison<'_> {
 
     /// Karapace prints each text anew, with sorted keys. So texts that differ are compared in their normal form.
     fn has_same_schema(&self, stored: &[Value; 2]) -> bool {
-        let normal = |side: usize| Some(self.apis[side].parse(&stored[side]).ok()?.normalized_text());
-        stored[0]["schema"] == stored[1]["schema"] || normal(0).is_some_and(|first| Some(first) == normal(1))
+        let normal =
+            |side: usize| Some(self.apis[side].parse(&stored[side]).ok()?.normalized_text());
+        stored[0]["schema"] == stored[1]["schema"]
+            || normal(0).is_some_and(|first| Some(first) == normal(1))
     }
 
     /// Compares the settings and the modes that apply to a subject, or to the whole registry.
     fn settings(&mut self, subject: Option<&str>) -> Result<(), Error> {
-        let path = subject.map(|subject| format!("/{}", percent_encode(subject))).unwrap_or_default();
+        let path = subject
+            .map(|subject| format!("/{}", percent_encode(subject)))
+            .unwrap_or_default();
         for kind in ["config", "mode"] {
             let mut found = self.responses(&format!("/{kind}{path}"))?;
             if kind == "mode" && found[0].is_null() != found[1].is_null() {
@@ -159,10 +222,17 @@ impl Comparison<'_> {
                 let side = usize::from(found[1].is_null());
                 found[side] = self.apis[side].get("/mode")?.unwrap_or_default();
             }
-            let keys: BTreeSet<&String> =
-                found.iter().filter_map(Value::as_object).flat_map(|it| it.keys()).collect_set();
+            let keys: BTreeSet<&String> = found
+                .iter()
+                .filter_map(Value::as_object)
+                .flat_map(|it| it.keys())
+                .collect_set();
             for key in keys {
-                self.expect_same((subject, None), key, [&found[0], &found[1]].map(|it| it[key].clone()));
+                self.expect_same(
+                    (subject, None),
+                    key,
+                    [&found[0], &found[1]].map(|it| it[key].clone()),
+                );
             }
         }
         Ok(())

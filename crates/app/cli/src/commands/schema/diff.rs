@@ -57,7 +57,10 @@ pub(super) fn run(arguments: &Diff) -> Result<(), Failure> {
         [] => match api.versions(subject, false)?[..] {
             [.., old, new] => (old.to_string(), new.to_string()),
             [_] => {
-                let failure = Failure::new(Exit::Usage, format!("subject `{subject}` has only one version"));
+                let failure = Failure::new(
+                    Exit::Usage,
+                    format!("subject `{subject}` has only one version"),
+                );
                 return Err(failure.next_step("name a file to compare it with"));
             }
             [] => return Err(api.missing(subject, "latest")),
@@ -65,11 +68,23 @@ pub(super) fn run(arguments: &Diff) -> Result<(), Failure> {
     };
     let (old, new) = (side(&api, arguments, &old)?, side(&api, arguments, &new)?);
     let config = api
-        .get(&format!("/config/{}?defaultToGlobal=true", web::percent_encode(subject)))?
+        .get(&format!(
+            "/config/{}?defaultToGlobal=true",
+            web::percent_encode(subject)
+        ))?
         .unwrap_or_default();
-    let policy = if config["compatibilityPolicy"] == "LENIENT" { Policy::Lenient } else { Policy::Strict };
+    let policy = if config["compatibilityPolicy"] == "LENIENT" {
+        Policy::Lenient
+    } else {
+        Policy::Strict
+    };
     let reasons = |reader: &Side, writer: &Side| -> Vec<String> {
-        reader.parsed.incompatibilities(&writer.parsed, policy).iter().map(ToString::to_string).collect()
+        reader
+            .parsed
+            .incompatibilities(&writer.parsed, policy)
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     };
     let comparison = Comparison {
         lines: changed_lines(&old.text, &new.text),
@@ -88,14 +103,24 @@ fn side(api: &Api, arguments: &Diff, name: &str) -> Result<Side, Failure> {
     let Ok(version) = version(name) else {
         let local = LocalSchema::read(Path::new(name), &arguments.reading, api)?;
         let text = readable(local.parsed.format(), &local.parsed.canonical_text());
-        return Ok(Side { name: name.to_owned(), text, parsed: local.parsed });
+        return Ok(Side {
+            name: name.to_owned(),
+            text,
+            parsed: local.parsed,
+        });
     };
     let stored = api.version(&arguments.subject, &version, version != "latest")?;
     let parsed = api.parse(&stored)?;
     let references = definition(&stored)?.references;
-    let used = references.iter().map(|it| format!(", with {}:{}", it.subject, it.version));
+    let used = references
+        .iter()
+        .map(|it| format!(", with {}:{}", it.subject, it.version));
     let name = format!("version {}{}", stored["version"], used.collect::<String>());
-    Ok(Side { name, text: readable(parsed.format(), &parsed.canonical_text()), parsed })
+    Ok(Side {
+        name,
+        text: readable(parsed.format(), &parsed.canonical_text()),
+        parsed,
+    })
 }
 
 impl Comparison {
@@ -103,10 +128,15 @@ impl Comparison {
         let mut lines = vec![format!("--- {}", self.old), format!("+++ {}", self.new)];
         lines.extend(self.lines.iter().cloned());
         lines.push(String::new());
-        for (direction, reader, writer, reasons) in
-            [("backward", "new", "old", &self.backward), ("forward", "old", "new", &self.forward)]
-        {
-            let (not, can) = if reasons.is_empty() { ("", "can") } else { ("not ", "cannot") };
+        for (direction, reader, writer, reasons) in [
+            ("backward", "new", "old", &self.backward),
+            ("forward", "old", "new", &self.forward),
+        ] {
+            let (not, can) = if reasons.is_empty() {
+                ("", "can")
+            } else {
+                ("not ", "cannot")
+            };
             lines.push(format!(
                 "{not}{direction} compatible: the {reader} schema {can} read all records of the {writer} one"
             ));
@@ -118,11 +148,14 @@ impl Comparison {
 
 /// Returns the changed lines with some unchanged ones around them.
 fn changed_lines(old: &str, new: &str) -> Vec<String> {
-    let marked = marked_lines(&old.lines().collect::<Vec<_>>(), &new.lines().collect::<Vec<_>>());
+    let marked = marked_lines(
+        &old.lines().collect::<Vec<_>>(),
+        &new.lines().collect::<Vec<_>>(),
+    );
     let (mut lines, mut is_skipping) = (Vec::new(), true);
     for (index, (mark, line)) in marked.iter().enumerate() {
-        let around =
-            &marked[index.saturating_sub(CONTEXT_LINES)..marked.len().min(index + CONTEXT_LINES + 1)];
+        let around = &marked
+            [index.saturating_sub(CONTEXT_LINES)..marked.len().min(index + CONTEXT_LINES + 1)];
         let is_shown = around.iter().any(|(mark, _)| *mark != ' ');
         if is_shown && is_skipping {
             lines.push("@@".to_owned());
@@ -137,9 +170,17 @@ fn changed_lines(old: &str, new: &str) -> Vec<String> {
 
 /// Marks each line as removed, added or kept, by the longest common subsequence.
 fn marked_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
-    let start = old.iter().zip(new).take_while(|(old, new)| old == new).count();
-    let end =
-        old[start..].iter().rev().zip(new[start..].iter().rev()).take_while(|(old, new)| old == new).count();
+    let start = old
+        .iter()
+        .zip(new)
+        .take_while(|(old, new)| old == new)
+        .count();
+    let end = old[start..]
+        .iter()
+        .rev()
+        .zip(new[start..].iter().rev())
+        .take_while(|(old, new)| old == new)
+        .count();
     let (removed, added) = (&old[start..old.len() - end], &new[start..new.len() - end]);
     // The number of common lines from each pair of lines on. Without it, all lines count as changed.
     let (width, mut common) = (added.len() + 1, Vec::new());
@@ -168,7 +209,10 @@ fn marked_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
             (_, Some(new)) => ('+', new),
         };
         marked.push((mark, *line));
-        (row, column) = (row + usize::from(mark != '+'), column + usize::from(mark != '-'));
+        (row, column) = (
+            row + usize::from(mark != '+'),
+            column + usize::from(mark != '-'),
+        );
     }
     marked.extend(old[old.len() - end..].iter().map(|line| (' ', *line)));
     marked
@@ -180,7 +224,12 @@ mod tests {
 
     #[test]
     fn only_changes_and_their_neighbours_are_shown() {
-        let lines = |letters: &str| letters.chars().flat_map(|letter| [letter, '\n']).collect::<String>();
+        let lines = |letters: &str| {
+            letters
+                .chars()
+                .flat_map(|letter| [letter, '\n'])
+                .collect::<String>()
+        };
         for (old, new, expected) in [
             ("abc", "abc", ""),
             ("abc", "axc", "@@| a|-b|+x| c"),

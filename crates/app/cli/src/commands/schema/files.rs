@@ -83,8 +83,14 @@ impl LocalSchema {
             Some(Language::Protobuf) => Format::Protobuf,
             None => guess(path, &text),
         };
-        let mut loader =
-            Loader { api, arguments, format, used: Vec::new(), texts: Vec::new(), open: Vec::new() };
+        let mut loader = Loader {
+            api,
+            arguments,
+            format,
+            used: Vec::new(),
+            texts: Vec::new(),
+            open: Vec::new(),
+        };
         for (name, target) in &arguments.references {
             let (subject, version) = split_version(target);
             loader.add_registered(name, &api.version(subject, &version, false)?)?;
@@ -95,7 +101,11 @@ impl LocalSchema {
                 source.imports.push(name.clone());
             }
         }
-        Ok(Self { parsed, source, used: loader.used })
+        Ok(Self {
+            parsed,
+            source,
+            used: loader.used,
+        })
     }
 
     /// Returns the schema with references to the registered versions of its imports.
@@ -136,7 +146,9 @@ impl LocalSchema {
                         Exit::NotFound,
                         format!("the registry lacks this version of the import `{name}`"),
                     )
-                    .next_step(format!("check and register it first, under the subject `{name}`")));
+                    .next_step(format!(
+                        "check and register it first, under the subject `{name}`"
+                    )));
                 }
             };
             references.push(Reference {
@@ -160,7 +172,9 @@ pub(crate) fn lookup(
     let stored = api.send(&Method::POST, &path, Some(&body(schema)))?;
     // For a subject without a context, a registry also looks into the subjects of that name in other contexts.
     let has_context = |name: &str| name.starts_with(":.");
-    Ok(stored.filter(|stored| has_context(subject) || !stored["subject"].as_str().is_some_and(has_context)))
+    Ok(stored.filter(|stored| {
+        has_context(subject) || !stored["subject"].as_str().is_some_and(has_context)
+    }))
 }
 
 /// Registers a schema, and returns its version.
@@ -171,19 +185,30 @@ pub(crate) fn register(
     normalize: bool,
 ) -> Result<Value, Failure> {
     let path = format!("{}/versions{}", subject_path(subject), query(normalize));
-    let response = api.send(&Method::POST, &path, Some(&body(schema))).map_err(|error| match error {
-        Error::Refused { code: 409 | 40_901, message } => {
-            // The message ends with the whole old schema.
-            let reasons = message.split(", {oldSchema:").next().unwrap_or_default();
-            let reasons = reasons.split_once(", details: [").map_or(reasons, |(_, details)| details);
-            Failure::new(Exit::Other, format!("subject `{subject}` refuses the schema: {reasons}"))
-        }
-        error => error.into(),
-    })?;
+    let response = api
+        .send(&Method::POST, &path, Some(&body(schema)))
+        .map_err(|error| match error {
+            Error::Refused {
+                code: 409 | 40_901,
+                message,
+            } => {
+                // The message ends with the whole old schema.
+                let reasons = message.split(", {oldSchema:").next().unwrap_or_default();
+                let reasons = reasons
+                    .split_once(", details: [")
+                    .map_or(reasons, |(_, details)| details);
+                Failure::new(
+                    Exit::Other,
+                    format!("subject `{subject}` refuses the schema: {reasons}"),
+                )
+            }
+            error => error.into(),
+        })?;
     // Older registries respond only with the id.
     match response {
         Some(stored) if stored["version"].is_number() => Ok(stored),
-        _ => lookup(api, subject, schema, normalize)?.ok_or_else(|| api.missing(subject, "with this schema")),
+        _ => lookup(api, subject, schema, normalize)?
+            .ok_or_else(|| api.missing(subject, "with this schema")),
     }
 }
 
@@ -194,8 +219,9 @@ fn query(normalize: bool) -> &'static str {
 
 /// Splits `SUBJECT[:VERSION]`. A subject may have colons of its own.
 pub(crate) fn split_version(text: &str) -> (&str, String) {
-    let split =
-        text.rsplit_once(':').and_then(|(subject, version)| Some((subject, super::version(version).ok()?)));
+    let split = text
+        .rsplit_once(':')
+        .and_then(|(subject, version)| Some((subject, super::version(version).ok()?)));
     split.unwrap_or_else(|| (text, "latest".to_owned()))
 }
 
@@ -214,18 +240,22 @@ impl Loader<'_> {
     fn parse(&mut self, path: &Path, text: String) -> Result<(Source, ParsedSchema), Failure> {
         let format = self.format;
         let invalid = |error| {
-            Failure::new(Exit::Usage, format!("{} is not a valid {format} schema: {error}", name_of(path)))
+            Failure::new(
+                Exit::Usage,
+                format!("{} is not a valid {format} schema: {error}", name_of(path)),
+            )
         };
         let imports = imports(format, &text).map_err(invalid)?;
         for import in &imports {
             self.import(path, import)?;
         }
-        let parsed = ParsedSchema::parse(format, &text, &self.texts).map_err(|error| match format {
-            Format::Protobuf if !imports.is_empty() => {
-                invalid(error).next_step("-I names the directory of imported files")
-            }
-            _ => invalid(error),
-        })?;
+        let parsed =
+            ParsedSchema::parse(format, &text, &self.texts).map_err(|error| match format {
+                Format::Protobuf if !imports.is_empty() => {
+                    invalid(error).next_step("-I names the directory of imported files")
+                }
+                _ => invalid(error),
+            })?;
         Ok((Source { text, imports }, parsed))
     }
 
@@ -235,42 +265,66 @@ impl Loader<'_> {
             return Ok(());
         }
         if self.open.iter().any(|open| open == name) || self.open.len() >= MAX_IMPORT_DEPTH {
-            let what = format!("the imports are circular or too deep: {} -> {name}", self.open.join(" -> "));
-            return Err(
-                Failure::new(Exit::Usage, what).next_step("put types that use each other into one file")
+            let what = format!(
+                "the imports are circular or too deep: {} -> {name}",
+                self.open.join(" -> ")
             );
+            return Err(Failure::new(Exit::Usage, what)
+                .next_step("put types that use each other into one file"));
         }
         // An import of Protobuf is relative to a root, which is often above the importing file.
-        let levels = if self.format == Format::Protobuf { usize::MAX } else { 1 };
+        let levels = if self.format == Format::Protobuf {
+            usize::MAX
+        } else {
+            1
+        };
         let directories = self
             .arguments
             .directories
             .iter()
             .map(PathBuf::as_path)
             .chain(importer.ancestors().skip(1).take(levels));
-        let found = directories.map(|directory| directory.join(name)).find(|path| path.is_file());
+        let found = directories
+            .map(|directory| directory.join(name))
+            .find(|path| path.is_file());
         let Some(path) = found else {
-            let stored = self.api.get(&format!("{}/versions/latest", subject_path(name)))?;
+            let stored = self
+                .api
+                .get(&format!("{}/versions/latest", subject_path(name)))?;
             return stored.map_or(Ok(()), |stored| self.add_registered(name, &stored));
         };
         self.open.push(name.to_owned());
         let (source, _) = self.parse(&path, read_text(&path)?)?;
         self.open.pop();
-        self.texts.push(ResolvedReference { name: name.to_owned(), text: source.text.clone() });
+        self.texts.push(ResolvedReference {
+            name: name.to_owned(),
+            text: source.text.clone(),
+        });
         self.used.push((name.to_owned(), Used::File(source)));
         Ok(())
     }
 
     fn add_registered(&mut self, name: &str, stored: &Value) -> Result<(), Failure> {
         let subject = stored["subject"].as_str().unwrap_or_default().to_owned();
-        let reference = Reference { name: name.to_owned(), subject, version: number(&stored["version"]) };
-        let user = Definition { references: vec![reference.clone()], ..Definition::new(self.format, "") };
+        let reference = Reference {
+            name: name.to_owned(),
+            subject,
+            version: number(&stored["version"]),
+        };
+        let user = Definition {
+            references: vec![reference.clone()],
+            ..Definition::new(self.format, "")
+        };
         for (name, used) in schema::registry::references(&*self.api.client, &user)? {
             if self.texts.iter().all(|known| known.name != name) {
-                self.texts.push(ResolvedReference { name, text: used.text.clone() });
+                self.texts.push(ResolvedReference {
+                    name,
+                    text: used.text.clone(),
+                });
             }
         }
-        self.used.push((name.to_owned(), Used::Registered(reference)));
+        self.used
+            .push((name.to_owned(), Used::Registered(reference)));
         Ok(())
     }
 }
@@ -287,8 +341,10 @@ fn imports(format: Format, text: &str) -> Result<Vec<String>, schema::ParseError
                 match value {
                     Value::Array(items) => waiting.extend(items.iter().rev()),
                     Value::Object(members) => {
-                        let file =
-                            members.get("$ref").and_then(Value::as_str).and_then(|it| it.split('#').next());
+                        let file = members
+                            .get("$ref")
+                            .and_then(Value::as_str)
+                            .and_then(|it| it.split('#').next());
                         names.extend(file.filter(|file| !file.is_empty()).map(str::to_owned));
                         waiting.extend(members.values().rev());
                     }
@@ -304,11 +360,20 @@ fn imports(format: Format, text: &str) -> Result<Vec<String>, schema::ParseError
 }
 
 fn name_of(path: &Path) -> String {
-    if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() }
+    if path == Path::new("-") {
+        "standard input".to_owned()
+    } else {
+        path.display().to_string()
+    }
 }
 
 fn read_text(path: &Path) -> Result<String, Failure> {
-    let refuse = |reason: &str| Failure::new(Exit::Usage, format!("cannot read {}: {reason}", name_of(path)));
+    let refuse = |reason: &str| {
+        Failure::new(
+            Exit::Usage,
+            format!("cannot read {}: {reason}", name_of(path)),
+        )
+    };
     let input: Box<dyn Read> = match path.to_str() {
         Some("-") => Box::new(io::stdin()),
         _ => Box::new(File::open(path).map_err(|error| refuse(&error.to_string()))?),
@@ -319,11 +384,21 @@ fn read_text(path: &Path) -> Result<String, Failure> {
         .read_to_end(&mut bytes)
         .map_err(|error| refuse(&error.to_string()))?;
     if bytes.len() > MAX_SCHEMA_BYTES {
-        return Err(refuse(&format!("it has more than {MAX_SCHEMA_BYTES} bytes, the maximum for a schema")));
+        return Err(refuse(&format!(
+            "it has more than {MAX_SCHEMA_BYTES} bytes, the maximum for a schema"
+        )));
     }
     // PowerShell writes UTF-16.
     let utf16 = |unit: fn([u8; 2]) -> u16, bytes: &[u8]| {
-        String::from_utf16(&bytes.as_chunks().0.iter().map(|pair| unit(*pair)).collect::<Vec<_>>()).ok()
+        String::from_utf16(
+            &bytes
+                .as_chunks()
+                .0
+                .iter()
+                .map(|pair| unit(*pair))
+                .collect::<Vec<_>>(),
+        )
+        .ok()
     };
     let text = match &bytes[..] {
         [0xff, 0xfe, rest @ ..] => utf16(u16::from_le_bytes, rest),
@@ -331,23 +406,44 @@ fn read_text(path: &Path) -> Result<String, Failure> {
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(str::to_owned),
     };
     let text = text.ok_or_else(|| refuse("it is not text in UTF-8 or UTF-16"))?;
-    if text.trim().is_empty() { Err(refuse("it is empty")) } else { Ok(text.replace("\r\n", "\n")) }
+    if text.trim().is_empty() {
+        Err(refuse("it is empty"))
+    } else {
+        Ok(text.replace("\r\n", "\n"))
+    }
 }
 
 fn guess(path: &Path, text: &str) -> Format {
-    let extension = path.extension().and_then(|it| it.to_str()).unwrap_or_default().to_ascii_lowercase();
+    let extension = path
+        .extension()
+        .and_then(|it| it.to_str())
+        .unwrap_or_default()
+        .to_ascii_lowercase();
     let json: Value = serde_json::from_str(text).unwrap_or_default();
     let has = |keys: &[&str]| keys.iter().any(|key| json.get(key).is_some());
     match (extension.as_str(), json["type"].as_str()) {
         ("avsc" | "avro", _) => Format::Avro,
         ("proto", _) => Format::Protobuf,
-        _ if has(&["$schema", "$id", "$ref", "properties", "oneOf", "anyOf", "allOf", "enum"]) => {
+        _ if has(&[
+            "$schema",
+            "$id",
+            "$ref",
+            "properties",
+            "oneOf",
+            "anyOf",
+            "allOf",
+            "enum",
+        ]) =>
+        {
             Format::Json
         }
         (_, Some("object" | "integer" | "number")) => Format::Json,
-        (_, Some("record" | "enum" | "fixed" | "map" | "int" | "long" | "float" | "double" | "bytes")) => {
-            Format::Avro
-        }
+        (
+            _,
+            Some(
+                "record" | "enum" | "fixed" | "map" | "int" | "long" | "float" | "double" | "bytes",
+            ),
+        ) => Format::Avro,
         // It may be damaged, and the error should come from the right parser.
         _ if json.is_array() || json.is_string() || text.contains("\"fields\"") => Format::Avro,
         ("json", _) => Format::Json,
@@ -365,7 +461,11 @@ mod tests {
     fn the_language_is_guessed() {
         for (name, text, expected) in [
             ("a.AVSC", "{", Format::Avro),
-            ("a.json", r#"{"type":"record","name":"A","fields":[]}"#, Format::Avro),
+            (
+                "a.json",
+                r#"{"type":"record","name":"A","fields":[]}"#,
+                Format::Avro,
+            ),
             ("a.json", r#"{"type":"record","fields":[,]}"#, Format::Avro),
             ("a.json", r#"{"type":"string"}"#, Format::Json),
             ("-", r#"{"type":"string"}"#, Format::Avro),
@@ -378,9 +478,11 @@ mod tests {
 
     #[test]
     fn a_subject_may_have_colons() {
-        for (text, subject, version) in
-            [("a:2", "a", "2"), (":.eu:a", ":.eu:a", "latest"), (":.eu:a:3", ":.eu:a", "3")]
-        {
+        for (text, subject, version) in [
+            ("a:2", "a", "2"),
+            (":.eu:a", ":.eu:a", "latest"),
+            (":.eu:a:3", ":.eu:a", "3"),
+        ] {
             assert_eq!(split_version(text), (subject, version.to_owned()));
         }
     }

@@ -33,7 +33,9 @@ impl VersionRow {
             version: number(&stored["version"]),
             id: number(&stored["id"]),
             language: stored["schemaType"].as_str().unwrap_or("AVRO").to_owned(),
-            references: references.map(|it| format!("{}:{}", text(&it["subject"]), it["version"])).collect(),
+            references: references
+                .map(|it| format!("{}:{}", text(&it["subject"]), it["version"]))
+                .collect(),
             deleted,
         }
     }
@@ -45,9 +47,15 @@ impl Row for VersionRow {
         Column::number("VERSION", |row| row.version.to_string()),
         Column::number("ID", |row| row.id.to_string()),
         Column::text("TYPE", |row| row.language.clone()),
-        Column::text("STATE", |row| if row.deleted { "deleted" } else { "active" }.to_owned()),
+        Column::text("STATE", |row| {
+            if row.deleted { "deleted" } else { "active" }.to_owned()
+        }),
         Column::text("REFERENCES", |row| {
-            output::or_dash(row.references.first().map(|_| output::joined(&row.references)))
+            output::or_dash(
+                row.references
+                    .first()
+                    .map(|_| output::joined(&row.references)),
+            )
         }),
     ];
 
@@ -58,10 +66,16 @@ impl Row for VersionRow {
 
 pub(super) fn list(arguments: &List) -> Result<(), Failure> {
     let api = arguments.registry.api()?;
-    let mut rows =
-        if arguments.subjects.is_empty() { latest_versions(&api, arguments.deleted)? } else { Vec::new() };
+    let mut rows = if arguments.subjects.is_empty() {
+        latest_versions(&api, arguments.deleted)?
+    } else {
+        Vec::new()
+    };
     for subject in &arguments.subjects {
-        let (active, all) = (api.versions(subject, false)?, api.versions(subject, arguments.deleted)?);
+        let (active, all) = (
+            api.versions(subject, false)?,
+            api.versions(subject, arguments.deleted)?,
+        );
         if all.is_empty() {
             return Err(api.missing(subject, "latest"));
         }
@@ -77,18 +91,26 @@ pub(super) fn list(arguments: &List) -> Result<(), Failure> {
 
 fn latest_versions(api: &Api, with_deleted: bool) -> Result<Vec<VersionRow>, Failure> {
     let active = api.subjects(false)?;
-    let all = if with_deleted { api.subjects(true)? } else { active.clone() };
+    let all = if with_deleted {
+        api.subjects(true)?
+    } else {
+        active.clone()
+    };
     // One request has most of them, but a registry may limit or lack it.
     let listed = api.list("/schemas?latestOnly=true").unwrap_or_default();
     let rows = listed.iter().map(|stored| VersionRow::new(stored, false));
-    let mut known: HashMap<String, VersionRow> = rows.map(|row| (row.subject.clone(), row)).collect();
+    let mut known: HashMap<String, VersionRow> =
+        rows.map(|row| (row.subject.clone(), row)).collect();
     let mut rows = Vec::new();
     for subject in all {
         let is_deleted = active.binary_search(&subject).is_err();
         if let Some(row) = known.remove(&subject) {
             rows.push(row);
         } else if let Some(version) = api.versions(&subject, is_deleted)?.last() {
-            rows.push(VersionRow::new(&api.version(&subject, &version.to_string(), true)?, is_deleted));
+            rows.push(VersionRow::new(
+                &api.version(&subject, &version.to_string(), true)?,
+                is_deleted,
+            ));
         }
     }
     Ok(rows)
@@ -100,7 +122,9 @@ struct SchemaDocument(Value);
 
 impl Document for SchemaDocument {
     fn name(&self) -> String {
-        self.0["subject"].as_str().map_or_else(|| self.0["id"].to_string(), str::to_owned)
+        self.0["subject"]
+            .as_str()
+            .map_or_else(|| self.0["id"].to_string(), str::to_owned)
     }
 
     fn sections(&self) -> Vec<Section> {
@@ -121,7 +145,9 @@ pub(super) fn get(arguments: &Get) -> Result<(), Failure> {
     let definition = schema_registry::definition(&stored)?;
     if arguments.output.format != Format::Table {
         if let Some(fields) = stored.as_object_mut() {
-            fields.entry("schemaType").or_insert(definition.format.name().into());
+            fields
+                .entry("schemaType")
+                .or_insert(definition.format.name().into());
         }
         return output::describe(arguments.output.format, &SchemaDocument(stored));
     }
@@ -139,7 +165,12 @@ pub(crate) fn by_id(api: &Api, id: &str) -> Result<Value, Failure> {
             ));
         }
     };
-    let missing = || Failure::new(Exit::NotFound, format!("the registry has no schema with the id {id}"));
+    let missing = || {
+        Failure::new(
+            Exit::NotFound,
+            format!("the registry has no schema with the id {id}"),
+        )
+    };
     let mut stored = api.get(&path)?.ok_or_else(missing)?;
     if let Some(fields) = stored.as_object_mut() {
         fields.entry("id").or_insert(known);
@@ -149,7 +180,11 @@ pub(crate) fn by_id(api: &Api, id: &str) -> Result<Value, Failure> {
 
 /// Prints lines. A terminal gets control characters as escapes.
 pub(super) fn print_text(text: &str) -> Result<(), Failure> {
-    output::print(&if io::stdout().is_terminal() { terminal::visible_lines(text) } else { text.into() })
+    output::print(&if io::stdout().is_terminal() {
+        terminal::visible_lines(text)
+    } else {
+        text.into()
+    })
 }
 
 /// Returns a stored schema as people write it: in lines that end with a newline.
@@ -178,7 +213,8 @@ fn indented(json: &str) -> String {
         } else if character.is_whitespace() {
             continue;
         } else {
-            let (is_opened, is_closing) = (matches!(last, '{' | '['), matches!(character, '}' | ']'));
+            let (is_opened, is_closing) =
+                (matches!(last, '{' | '['), matches!(character, '}' | ']'));
             depth = (depth + usize::from(is_opened)).saturating_sub(is_closing.into());
             if last == ',' || is_opened != is_closing {
                 out.push('\n');

@@ -26,14 +26,18 @@ pub(crate) struct Node {
 pub(super) fn host(text: &str) -> Result<String, String> {
     let is_label = |label: &str| {
         (1..=63).contains(&label.len())
-            && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+            && label
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
     };
     match text.parse::<IpAddr>() {
         Ok(address) if address.is_unspecified() => {
             Err("expected the address that others connect to".to_owned())
         }
         Ok(_) => Ok(text.to_owned()),
-        Err(_) if text.len() <= 253 && text.split('.').all(is_label) => Ok(text.to_ascii_lowercase()),
+        Err(_) if text.len() <= 253 && text.split('.').all(is_label) => {
+            Ok(text.to_ascii_lowercase())
+        }
         Err(_) => Err("expected one host name or IP address".to_owned()),
     }
 }
@@ -51,10 +55,18 @@ impl Node {
     fn parse_with(text: &str, default_port: u16, max_port: u16) -> Result<Self, String> {
         let has_port = text.parse::<IpAddr>().is_err() && !text.ends_with(']');
         let (name, port) = match text.rsplit_once(':').filter(|_| has_port) {
-            Some((name, port)) => (name, port.parse().ok().filter(|port| (1..=max_port).contains(port))),
+            Some((name, port)) => (
+                name,
+                port.parse()
+                    .ok()
+                    .filter(|port| (1..=max_port).contains(port)),
+            ),
             None => (text, Some(default_port)),
         };
-        let name = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
+        let name = name
+            .strip_prefix('[')
+            .and_then(|name| name.strip_suffix(']'))
+            .unwrap_or(name);
         Ok(Self {
             port: port.ok_or_else(|| format!("expected a port from 1 to {max_port}"))?,
             host: host(name)?,
@@ -63,11 +75,19 @@ impl Node {
 
     pub(super) fn address(&self, offset: u16) -> String {
         let (host, port) = (&self.host, self.port + offset);
-        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+        if host.contains(':') {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
+        }
     }
 
     pub(super) fn is_loopback(&self) -> bool {
-        self.host == "localhost" || self.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+        self.host == "localhost"
+            || self
+                .host
+                .parse::<IpAddr>()
+                .is_ok_and(|address| address.is_loopback())
     }
 
     fn shares_host(&self, other: &Self) -> bool {
@@ -83,13 +103,22 @@ pub(super) struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    pub(super) fn new(nodes: &'a [Node], admin: &'a str, token_secret: String) -> Result<Self, Failure> {
+    pub(super) fn new(
+        nodes: &'a [Node],
+        admin: &'a str,
+        token_secret: String,
+    ) -> Result<Self, Failure> {
         for (index, node) in nodes.iter().enumerate() {
             for other in &nodes[..index] {
                 let pair = format!("{} and {}", other.address(0), node.address(0));
                 if node.shares_host(other) && node.port.abs_diff(other.port) <= BROKERS {
-                    return Err(Failure::new(Exit::Usage, format!("the ports of the nodes {pair} overlap"))
-                        .next_step("a node takes three ports in a row, so use ports such as 9092 and 9192"));
+                    return Err(Failure::new(
+                        Exit::Usage,
+                        format!("the ports of the nodes {pair} overlap"),
+                    )
+                    .next_step(
+                        "a node takes three ports in a row, so use ports such as 9092 and 9192",
+                    ));
                 }
                 if node.is_loopback() != other.is_loopback() {
                     return Err(Failure::new(
@@ -100,7 +129,11 @@ impl<'a> Plan<'a> {
                 }
             }
         }
-        Ok(Self { nodes, admin, token_secret })
+        Ok(Self {
+            nodes,
+            admin,
+            token_secret,
+        })
     }
 
     pub(super) fn shares_hosts(&self) -> bool {
@@ -108,11 +141,18 @@ impl<'a> Plan<'a> {
     }
 
     fn earlier_on_host(&self, index: usize) -> usize {
-        self.nodes[..index].iter().filter(|other| other.shares_host(&self.nodes[index])).count()
+        self.nodes[..index]
+            .iter()
+            .filter(|other| other.shares_host(&self.nodes[index]))
+            .count()
     }
 
     pub(super) fn bootstrap_servers(&self) -> String {
-        self.nodes.iter().map(|node| node.address(0)).collect::<Vec<_>>().join(",")
+        self.nodes
+            .iter()
+            .map(|node| node.address(0))
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     /// Returns the settings of a node that has its files in `folder`, in sections with a comment each.
@@ -121,26 +161,45 @@ impl<'a> Plan<'a> {
         // Two controllers would fail twice as often as one.
         let controllers = &self.nodes[..if self.nodes.len() < 3 { 1 } else { 3 }];
         let is_controller = id <= controllers.len();
-        let voters = (1..).zip(controllers).map(|(id, node)| format!("{id}@{}", node.address(CONTROLLER)));
+        let voters = (1..)
+            .zip(controllers)
+            .map(|(id, node)| format!("{id}@{}", node.address(CONTROLLER)));
         let listeners = |is_advertised: bool| {
-            let all = [("CLIENTS", 0), ("BROKERS", BROKERS), ("CONTROLLER", CONTROLLER)];
-            let own = all[..2 + usize::from(is_controller)].iter().map(|(name, offset)| {
-                match is_advertised || node.is_loopback() {
+            let all = [
+                ("CLIENTS", 0),
+                ("BROKERS", BROKERS),
+                ("CONTROLLER", CONTROLLER),
+            ];
+            let own = all[..2 + usize::from(is_controller)]
+                .iter()
+                .map(|(name, offset)| match is_advertised || node.is_loopback() {
                     true => format!("{name}://{}", node.address(*offset)),
                     false => format!("{name}://:{}", node.port + offset),
-                }
-            });
+                });
             own.collect::<Vec<_>>().join(",")
         };
         let path = |name: &str| folder.join(name).display().to_string();
         let section = |pairs: &[(&str, &str)]| -> Properties {
-            pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect_map()
+            pairs
+                .iter()
+                .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
+                .collect_map()
         };
         let replicas = self.nodes.len().min(3);
         let mut basics = section(&[
             ("node.id", &id.to_string()),
-            ("process.roles", if is_controller { "broker,controller" } else { "broker" }),
-            ("controller.quorum.voters", &voters.collect::<Vec<_>>().join(",")),
+            (
+                "process.roles",
+                if is_controller {
+                    "broker,controller"
+                } else {
+                    "broker"
+                },
+            ),
+            (
+                "controller.quorum.voters",
+                &voters.collect::<Vec<_>>().join(","),
+            ),
             ("log.dirs", &path(NODE_DATA)),
             ("default.replication.factor", &replicas.to_string()),
             ("min.insync.replicas", if replicas == 3 { "2" } else { "1" }),
@@ -154,7 +213,10 @@ impl<'a> Plan<'a> {
         let ports = section(&[
             ("listeners", &listeners(false)),
             ("advertised.listeners", &listeners(true)),
-            ("listener.security.protocol.map", "CLIENTS:SASL_SSL,BROKERS:SSL,CONTROLLER:SSL"),
+            (
+                "listener.security.protocol.map",
+                "CLIENTS:SASL_SSL,BROKERS:SSL,CONTROLLER:SSL",
+            ),
             ("inter.broker.listener.name", "BROKERS"),
             ("controller.listener.names", "CONTROLLER"),
         ]);
@@ -170,27 +232,51 @@ impl<'a> Plan<'a> {
         let scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
         let login = section(&[
             ("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512"),
-            ("listener.name.clients.scram-sha-256.sasl.jaas.config", scram),
-            ("listener.name.clients.scram-sha-512.sasl.jaas.config", scram),
+            (
+                "listener.name.clients.scram-sha-256.sasl.jaas.config",
+                scram,
+            ),
+            (
+                "listener.name.clients.scram-sha-512.sasl.jaas.config",
+                scram,
+            ),
             ("delegation.token.secret.key", &self.token_secret),
         ]);
         let rights = section(&[
-            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            (
+                "authorizer.class.name",
+                "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            ),
             ("mainstem.oauthbearer.groups.claim.name", "groups"),
-            ("super.users", &format!("User:{};User:CN={NODE_NAME}", self.admin)),
+            (
+                "super.users",
+                &format!("User:{};User:CN={NODE_NAME}", self.admin),
+            ),
         ]);
         let servers = Server::ALL.map(|server| server.user()).join(";User:");
         let audit = section(&[
             ("mainstem.audit.topic.enable", "true"),
-            ("mainstem.audit.topic.writers", &format!("User:CN={NODE_NAME};User:{servers}")),
+            (
+                "mainstem.audit.topic.writers",
+                &format!("User:CN={NODE_NAME};User:{servers}"),
+            ),
         ]);
         vec![
             ("This node.", basics),
-            ("One port for clients, and two that only nodes can use.", ports),
+            (
+                "One port for clients, and two that only nodes can use.",
+                ports,
+            ),
             ("Nodes know each other by their certificates.", tls),
-            ("Clients log in with a password or a token. All nodes need the same secret key.", login),
+            (
+                "Clients log in with a password or a token. All nodes need the same secret key.",
+                login,
+            ),
             ("Everybody else may do only what an ACL allows.", rights),
-            ("The audit trail is a topic that only the servers write.", audit),
+            (
+                "The audit trail is a topic that only the servers write.",
+                audit,
+            ),
         ]
     }
 }
@@ -200,7 +286,9 @@ mod tests {
     use super::*;
 
     fn nodes(text: &str) -> Vec<Node> {
-        text.split(' ').map(|node| Node::parse(node).unwrap()).collect()
+        text.split(' ')
+            .map(|node| Node::parse(node).unwrap())
+            .collect()
     }
 
     #[test]
@@ -218,7 +306,14 @@ mod tests {
             ("a:65534", None),
             ("", None),
         ] {
-            assert_eq!(Node::parse(text).ok().map(|node| node.address(0)).as_deref(), expected, "{text}");
+            assert_eq!(
+                Node::parse(text)
+                    .ok()
+                    .map(|node| node.address(0))
+                    .as_deref(),
+                expected,
+                "{text}"
+            );
         }
     }
 
@@ -231,7 +326,11 @@ mod tests {
             ("localhost 127.0.0.1", false),
             ("localhost b", false),
         ] {
-            assert_eq!(Plan::new(&nodes(text), "admin", String::new()).is_ok(), is_valid, "{text}");
+            assert_eq!(
+                Plan::new(&nodes(text), "admin", String::new()).is_ok(),
+                is_valid,
+                "{text}"
+            );
         }
     }
 
@@ -241,10 +340,15 @@ mod tests {
             let nodes = nodes(text);
             let plan = Plan::new(&nodes, "admin", "secret".to_owned()).unwrap();
             for id in 1..=nodes.len() {
-                let settings =
-                    plan.settings(id, Path::new("/n")).into_iter().flat_map(|(_, section)| section);
+                let settings = plan
+                    .settings(id, Path::new("/n"))
+                    .into_iter()
+                    .flat_map(|(_, section)| section);
                 let server = config::ServerConfig::from_properties(settings).unwrap();
-                let found = (server.controller_addresses().len(), server.node.process_roles.controller);
+                let found = (
+                    server.controller_addresses().len(),
+                    server.node.process_roles.controller,
+                );
                 assert_eq!(found, (voters, id <= voters), "{text}");
             }
         }

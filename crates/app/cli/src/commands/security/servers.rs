@@ -77,13 +77,20 @@ impl Server {
                 (Topic, "__schema_ids", STORE),
                 (Group, "schema-registry", &[Read]),
             ],
-            Self::Connect | Self::Sql => {
-                &[(Topic, WILDCARD, &[All]), (Group, WILDCARD, &[All]), (TransactionalId, WILDCARD, &[All])]
-            }
-            Self::Console => &[(Topic, WILDCARD, &[Read, DescribeConfigs]), (Group, WILDCARD, &[Describe])],
+            Self::Connect | Self::Sql => &[
+                (Topic, WILDCARD, &[All]),
+                (Group, WILDCARD, &[All]),
+                (TransactionalId, WILDCARD, &[All]),
+            ],
+            Self::Console => &[
+                (Topic, WILDCARD, &[Read, DescribeConfigs]),
+                (Group, WILDCARD, &[Describe]),
+            ],
         };
         let mut acls = Vec::new();
-        for (resource_type, name, operations) in own.iter().copied().chain([(Cluster, CLUSTER_NAME, WATCH)]) {
+        for (resource_type, name, operations) in
+            own.iter().copied().chain([(Cluster, CLUSTER_NAME, WATCH)])
+        {
             acls.extend(operations.iter().map(|operation| AccessControlEntryRecord {
                 resource_type: resource_type.to_wire(),
                 resource_name: name.to_owned().into(),
@@ -100,23 +107,49 @@ impl Server {
 
     /// Returns its settings, apart from the connection to the cluster.
     pub(super) fn settings(self, placement: &Placement<'_>) -> Properties {
-        let Placement { machine, folder, password, replicas } = *placement;
+        let Placement {
+            machine,
+            folder,
+            password,
+            replicas,
+        } = *placement;
         let path = |name: &str| folder.join(name).display().to_string();
-        let (trusted, login, factor) =
-            (path(CA_CERTIFICATE), format!("{}:{password}", self.user()), replicas.to_string());
+        let (trusted, login, factor) = (
+            path(CA_CERTIFICATE),
+            format!("{}:{password}", self.user()),
+            replicas.to_string(),
+        );
         let [registry, connect, sql, _] = Self::ALL.map(|server| server.url(machine));
         let mut settings = Properties::new();
-        let mut set = |key: &str, value: &str| drop(settings.insert(key.to_owned(), value.to_owned()));
+        let mut set =
+            |key: &str, value: &str| drop(settings.insert(key.to_owned(), value.to_owned()));
         set("mainstem.http.authentication", "cluster");
-        set("mainstem.http.ssl.keystore.location", &path(HTTP_CERTIFICATE));
+        set(
+            "mainstem.http.ssl.keystore.location",
+            &path(HTTP_CERTIFICATE),
+        );
         set("mainstem.http.ssl.truststore.location", &trusted);
         set("mainstem.audit.topic.enable", "true");
         if self != Self::Console {
             let everywhere = format!("https://:{}", machine.port + self as u16);
-            set("listeners", &if machine.is_loopback() { self.url(machine) } else { everywhere });
+            set(
+                "listeners",
+                &if machine.is_loopback() {
+                    self.url(machine)
+                } else {
+                    everywhere
+                },
+            );
             // The console is on the same machine.
-            let own = machine.host.parse::<IpAddr>().map(|address| format!(",{address}")).unwrap_or_default();
-            set("mainstem.http.trusted.proxies", &format!("127.0.0.1,::1{own}"));
+            let own = machine
+                .host
+                .parse::<IpAddr>()
+                .map(|address| format!(",{address}"))
+                .unwrap_or_default();
+            set(
+                "mainstem.http.trusted.proxies",
+                &format!("127.0.0.1,::1{own}"),
+            );
         }
         match self {
             Self::Registry => {
@@ -128,10 +161,16 @@ impl Server {
                 set("rest.advertised.host.name", &machine.host);
                 set("group.id", "_connect");
                 for kind in ["config", "offset", "status"] {
-                    set(&format!("{kind}.storage.topic"), &format!("_connect-{kind}"));
+                    set(
+                        &format!("{kind}.storage.topic"),
+                        &format!("_connect-{kind}"),
+                    );
                     set(&format!("{kind}.storage.replication.factor"), &factor);
                 }
-                set("schema.registry.url", &registry.replacen("//", &format!("//{login}@"), 1));
+                set(
+                    "schema.registry.url",
+                    &registry.replacen("//", &format!("//{login}@"), 1),
+                );
                 set("schema.registry.ssl.truststore.location", &trusted);
                 set("mainstem.connector.check.administrators", "true");
             }
@@ -139,11 +178,17 @@ impl Server {
                 set("ksql.advertised.listener", &sql);
                 set("ksql.streams.state.dir", &path("state"));
                 set("ksql.internal.topic.replicas", &factor);
-                set("ksql.internal.topic.min.insync.replicas", if replicas == 3 { "2" } else { "1" });
+                set(
+                    "ksql.internal.topic.min.insync.replicas",
+                    if replicas == 3 { "2" } else { "1" },
+                );
                 set("ksql.connect.url", &connect);
                 set("ksql.schema.registry.url", &registry);
                 set("ksql.schema.registry.ssl.truststore.location", &trusted);
-                set("ksql.schema.registry.basic.auth.credentials.source", "USER_INFO");
+                set(
+                    "ksql.schema.registry.basic.auth.credentials.source",
+                    "USER_INFO",
+                );
                 set("ksql.schema.registry.basic.auth.user.info", &login);
                 set("mainstem.sql.connect.checks.rights", "true");
                 set("mainstem.sql.protect.queries", "true");

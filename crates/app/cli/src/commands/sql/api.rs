@@ -17,8 +17,10 @@ pub(super) struct Response(StreamingResponse);
 impl Api {
     /// Takes the address from the command line, or else from the environment.
     pub(super) fn new(url: Option<String>, login: rest::LoginArguments) -> Result<Self, Failure> {
-        let mut server =
-            rest::Server::with_profile(rest::url(url, "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT)?, login)?;
+        let mut server = rest::Server::with_profile(
+            rest::url(url, "MAINSTEM_SQL_URL", node::sql::DEFAULT_PORT)?,
+            login,
+        )?;
         // A statement can take any time, and Ctrl-C ends it.
         server.client.timeout = None;
         Ok(Self(server))
@@ -26,14 +28,21 @@ impl Api {
 
     /// Sends a request, and returns when the headers of the response are there.
     pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Response, Failure> {
-        let request = self.0.request(Method::POST, path).header("Accept", "*/*").json(body.to_string());
-        Box::pin(request.stream()).await.map(Response).map_err(|error| {
-            rest::failure(
-                &error,
-                "an SQL server",
-                "start one with `mainstem sql server`, or choose another with --url",
-            )
-        })
+        let request = self
+            .0
+            .request(Method::POST, path)
+            .header("Accept", "*/*")
+            .json(body.to_string());
+        Box::pin(request.stream())
+            .await
+            .map(Response)
+            .map_err(|error| {
+                rest::failure(
+                    &error,
+                    "an SQL server",
+                    "start one with `mainstem sql server`, or choose another with --url",
+                )
+            })
     }
 }
 
@@ -61,11 +70,18 @@ impl Response {
     /// Returns the whole body as JSON.
     pub(super) async fn json(self) -> Result<Value, Failure> {
         let text = self.0.text().await.map_err(|error| broken(&error))?;
-        serde_json::from_str(&text)
-            .map_err(|_| Failure::new(Exit::Other, "the SQL server sent a response that is not JSON"))
+        serde_json::from_str(&text).map_err(|_| {
+            Failure::new(
+                Exit::Other,
+                "the SQL server sent a response that is not JSON",
+            )
+        })
     }
 }
 
 fn broken(error: &web::Error) -> Failure {
-    Failure::new(Exit::Connection, format!("the connection to the SQL server broke: {error}"))
+    Failure::new(
+        Exit::Connection,
+        format!("the connection to the SQL server broke: {error}"),
+    )
 }

@@ -13,7 +13,12 @@ pub(super) fn entity(entity: &Value, width: Option<usize>) -> String {
         "tables" => list("tables", SOURCES),
         "views" => list("views", &[("NAME", "name"), ("QUERY", "query")]),
         "queries" => listed(
-            &entity["queries"].as_array().into_iter().flatten().map(with_error_counts).collect(),
+            &entity["queries"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(with_error_counts)
+                .collect(),
             &[
                 ("ID", "id"),
                 ("STATE", "state"),
@@ -30,42 +35,72 @@ pub(super) fn entity(entity: &Value, width: Option<usize>) -> String {
             let row = |topic: &Value| {
                 let replicas = topic["replicaInfo"].as_array();
                 let partitions = replicas.map_or(0, Vec::len).to_string();
-                let replicas = replicas.and_then(|all| all.first()).map(cell).unwrap_or_default();
+                let replicas = replicas
+                    .and_then(|all| all.first())
+                    .map(cell)
+                    .unwrap_or_default();
                 vec![cell(&topic["name"]), partitions, replicas]
             };
-            drawn(&["TOPIC", "PARTITIONS", "REPLICAS"], &topics.map(row).collect::<Vec<_>>(), width)
+            drawn(
+                &["TOPIC", "PARTITIONS", "REPLICAS"],
+                &topics.map(row).collect::<Vec<_>>(),
+                width,
+            )
         }
         "properties" => list("properties", &[("PROPERTY", "name"), ("VALUE", "value")]),
-        "function_names" => {
-            list("functions", &[("FUNCTION", "name"), ("CATEGORY", "category"), ("TYPE", "type")])
-        }
+        "function_names" => list(
+            "functions",
+            &[
+                ("FUNCTION", "name"),
+                ("CATEGORY", "category"),
+                ("TYPE", "type"),
+            ],
+        ),
         "variables" => list("variables", &[("VARIABLE", "name"), ("VALUE", "value")]),
         "type_list" => {
             let types = entity["types"].as_object().into_iter().flatten();
-            let rows: Vec<Vec<String>> =
-                types.map(|(name, kind)| vec![name.clone(), type_name(kind)]).collect();
+            let rows: Vec<Vec<String>> = types
+                .map(|(name, kind)| vec![name.clone(), type_name(kind)])
+                .collect();
             drawn(&["TYPE", "SCHEMA"], &rows, width)
         }
         "describe_function" => function(entity),
         "sourceDescription" => source(&entity["sourceDescription"], width),
         "source_descriptions" => {
-            let all = entity["sourceDescriptions"].as_array().into_iter().flatten();
-            all.map(|one| source(one, width)).collect::<Vec<_>>().join("\n")
+            let all = entity["sourceDescriptions"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            all.map(|one| source(one, width))
+                .collect::<Vec<_>>()
+                .join("\n")
         }
         "queryDescription" => query(&entity["queryDescription"], width),
         "query_descriptions" => {
             let all = entity["queryDescriptions"].as_array().into_iter().flatten();
-            all.map(|one| query(one, width)).collect::<Vec<_>>().join("\n")
+            all.map(|one| query(one, width))
+                .collect::<Vec<_>>()
+                .join("\n")
         }
         "connector_info" => format!("Created connector {}\n", cell(&entity["info"]["name"])),
         "drop_connector" => format!("Dropped connector {}\n", cell(&entity["connectorName"])),
         "connector_list" => list(
             "connectors",
-            &[("CONNECTOR", "name"), ("TYPE", "type"), ("CLASS", "className"), ("STATE", "state")],
+            &[
+                ("CONNECTOR", "name"),
+                ("TYPE", "type"),
+                ("CLASS", "className"),
+                ("STATE", "state"),
+            ],
         ),
-        "connector_plugins_list" => {
-            list("connectorsPlugins", &[("CLASS", "className"), ("TYPE", "type"), ("VERSION", "version")])
-        }
+        "connector_plugins_list" => list(
+            "connectorsPlugins",
+            &[
+                ("CLASS", "className"),
+                ("TYPE", "type"),
+                ("VERSION", "version"),
+            ],
+        ),
         "connector_description" => connector(entity, width),
         "assert_topic" => "The topic is as expected.\n".to_owned(),
         "assert_schema" => "The schema is as expected.\n".to_owned(),
@@ -101,19 +136,32 @@ fn line(value: &Value) -> String {
 fn listed(items: &Value, columns: &[(&str, &str)], width: Option<usize>) -> String {
     let items: Vec<&Value> = items.as_array().into_iter().flatten().collect();
     // A column that nobody fills takes no room, as that with reasons when all is well.
-    let is_filled = |field: &str| items.is_empty() || items.iter().any(|item| !item[field].is_null());
+    let is_filled =
+        |field: &str| items.is_empty() || items.iter().any(|item| !item[field].is_null());
     // A script may count the columns of a piped table.
     let is_shown = |field: &str| is_filled(field) && (field != "owner" || width.is_some());
-    let columns: Vec<_> = columns.iter().filter(|(_, field)| is_shown(field)).collect();
+    let columns: Vec<_> = columns
+        .iter()
+        .filter(|(_, field)| is_shown(field))
+        .collect();
     let headings: Vec<&str> = columns.iter().map(|(heading, _)| *heading).collect();
-    let row = |item: &&Value| columns.iter().map(|(_, field)| cell(&item[*field])).collect();
+    let row = |item: &&Value| {
+        columns
+            .iter()
+            .map(|(_, field)| cell(&item[*field]))
+            .collect()
+    };
     drawn(&headings, &items.iter().map(row).collect::<Vec<_>>(), width)
 }
 
 fn drawn(headings: &[&str], rows: &[Vec<String>], width: Option<usize>) -> String {
-    let headings: Vec<String> = headings.iter().map(|heading| (*heading).to_owned()).collect();
+    let headings: Vec<String> = headings
+        .iter()
+        .map(|heading| (*heading).to_owned())
+        .collect();
     let table = Table::new(&headings, rows, width);
-    rows.iter().fold(table.row(&headings), |text, row| text + &table.row(row))
+    rows.iter()
+        .fold(table.row(&headings), |text, row| text + &table.row(row))
 }
 
 /// A type as statements write it.
@@ -124,13 +172,17 @@ fn type_name(kind: &Value) -> String {
         "MAP" => format!("MAP<STRING, {}>", member()),
         "STRUCT" => {
             let fields = kind["fields"].as_array().into_iter().flatten();
-            let fields =
-                fields.map(|field| format!("{} {}", cell(&field["name"]), type_name(&field["schema"])));
+            let fields = fields
+                .map(|field| format!("{} {}", cell(&field["name"]), type_name(&field["schema"])));
             format!("STRUCT<{}>", fields.collect::<Vec<_>>().join(", "))
         }
         "DECIMAL" => {
             let parameters = &kind["parameters"];
-            format!("DECIMAL({}, {})", cell(&parameters["precision"]), cell(&parameters["scale"]))
+            format!(
+                "DECIMAL({}, {})",
+                cell(&parameters["precision"]),
+                cell(&parameters["scale"])
+            )
         }
         plain => plain.to_owned(),
     }
@@ -138,8 +190,18 @@ fn type_name(kind: &Value) -> String {
 
 fn columns(fields: &Value, width: Option<usize>) -> String {
     let fields = fields.as_array().into_iter().flatten();
-    let row = |field: &Value| vec![cell(&field["name"]), type_name(&field["schema"]), cell(&field["type"])];
-    drawn(&["COLUMN", "TYPE", "ROLE"], &fields.map(row).collect::<Vec<_>>(), width)
+    let row = |field: &Value| {
+        vec![
+            cell(&field["name"]),
+            type_name(&field["schema"]),
+            cell(&field["type"]),
+        ]
+    };
+    drawn(
+        &["COLUMN", "TYPE", "ROLE"],
+        &fields.map(row).collect::<Vec<_>>(),
+        width,
+    )
 }
 
 fn source(source: &Value, width: Option<usize>) -> String {
@@ -158,12 +220,23 @@ fn source(source: &Value, width: Option<usize>) -> String {
         }
     }
     for (what, field) in [("Rows", "statistics"), ("Errors", "errorStats")] {
-        if source[field].as_str().is_some_and(|counts| !counts.is_empty()) {
+        if source[field]
+            .as_str()
+            .is_some_and(|counts| !counts.is_empty())
+        {
             text += &format!("\n{what} on this server: {}", line(&source[field]));
         }
     }
-    for query in source["queryOffsetSummaries"].as_array().into_iter().flatten() {
-        text += &format!("\nGroup {}\n{}", cell(&query["groupId"]), lags(&query["topicSummaries"], width));
+    for query in source["queryOffsetSummaries"]
+        .as_array()
+        .into_iter()
+        .flatten()
+    {
+        text += &format!(
+            "\nGroup {}\n{}",
+            cell(&query["groupId"]),
+            lags(&query["topicSummaries"], width)
+        );
     }
     text
 }
@@ -173,26 +246,48 @@ fn lags(topics: &Value, width: Option<usize>) -> String {
     let mut rows = Vec::new();
     for topic in topics.as_array().into_iter().flatten() {
         for partition in topic["offsets"].as_array().into_iter().flatten() {
-            let [number, start, end, offset] =
-                ["partition", "logStartOffset", "logEndOffset", "consumerOffset"]
-                    .map(|field| partition[field].as_i64().unwrap_or_default());
-            let numbers =
-                [number, start, end, offset, (end - offset.max(start)).max(0)].map(|it| it.to_string());
-            rows.push([cell(&topic["kafkaTopic"])].into_iter().chain(numbers).collect());
+            let [number, start, end, offset] = [
+                "partition",
+                "logStartOffset",
+                "logEndOffset",
+                "consumerOffset",
+            ]
+            .map(|field| partition[field].as_i64().unwrap_or_default());
+            let numbers = [number, start, end, offset, (end - offset.max(start)).max(0)]
+                .map(|it| it.to_string());
+            rows.push(
+                [cell(&topic["kafkaTopic"])]
+                    .into_iter()
+                    .chain(numbers)
+                    .collect(),
+            );
         }
     }
-    drawn(&["TOPIC", "PARTITION", "START", "END", "OFFSET", "LAG"], &rows, width)
+    drawn(
+        &["TOPIC", "PARTITION", "START", "END", "OFFSET", "LAG"],
+        &rows,
+        width,
+    )
 }
 
 fn connector(connector: &Value, width: Option<usize>) -> String {
     let status = &connector["status"];
-    let mut text = format!("{}: {}\n", cell(&status["name"]), cell(&connector["connectorClass"]));
+    let mut text = format!(
+        "{}: {}\n",
+        cell(&status["name"]),
+        cell(&connector["connectorClass"])
+    );
     let topics = cell(&connector["topics"]);
     if !topics.is_empty() {
         text += &format!("Topics: {topics}\n");
     }
     let row = |(what, part): (String, &Value)| {
-        vec![what, cell(&part["state"]), cell(&part["worker_id"]), cell(&part["trace"])]
+        vec![
+            what,
+            cell(&part["state"]),
+            cell(&part["worker_id"]),
+            cell(&part["trace"]),
+        ]
     };
     let tasks = status["tasks"].as_array().into_iter().flatten();
     let parts = std::iter::once(("connector".to_owned(), &status["connector"]));
@@ -208,8 +303,14 @@ fn connector(connector: &Value, width: Option<usize>) -> String {
 
 /// Replaces the counts of a query's late and failed records by a text, or by null if there are none.
 fn with_error_counts(query: &Value) -> Value {
-    let counts = query["recordErrors"].as_object().into_iter().flatten().filter(|(_, count)| **count != 0);
-    let counts: Vec<String> = counts.map(|(kind, count)| format!("{kind}: {count}")).collect();
+    let counts = query["recordErrors"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(_, count)| **count != 0);
+    let counts: Vec<String> = counts
+        .map(|(kind, count)| format!("{kind}: {count}"))
+        .collect();
     let mut query = query.clone();
     if let Some(field) = query.get_mut("recordErrors") {
         *field = (!counts.is_empty()).then(|| counts.join(", ")).into();
@@ -218,8 +319,15 @@ fn with_error_counts(query: &Value) -> Value {
 }
 
 fn query(query: &Value, width: Option<usize>) -> String {
-    let mut text = format!("{}\n{}\n", cell(&query["id"]), cell(&query["statementText"]));
-    if query["fields"].as_array().is_some_and(|fields| !fields.is_empty()) {
+    let mut text = format!(
+        "{}\n{}\n",
+        cell(&query["id"]),
+        cell(&query["statementText"])
+    );
+    if query["fields"]
+        .as_array()
+        .is_some_and(|fields| !fields.is_empty())
+    {
         text += &format!("\n{}", columns(&query["fields"], width));
     }
     if let Some(owner) = query["owner"].as_str() {
@@ -228,29 +336,55 @@ fn query(query: &Value, width: Option<usize>) -> String {
     if let Some(counts) = with_error_counts(query)["recordErrors"].as_str() {
         text += &format!("\nRecords: {counts}\n");
     }
-    if query["watermarks"].as_array().is_some_and(|tasks| !tasks.is_empty()) {
-        let columns = [("TASK", "task"), ("WATERMARK", "watermark"), ("HELD BY", "heldBy")];
+    if query["watermarks"]
+        .as_array()
+        .is_some_and(|tasks| !tasks.is_empty())
+    {
+        let columns = [
+            ("TASK", "task"),
+            ("WATERMARK", "watermark"),
+            ("HELD BY", "heldBy"),
+        ];
         text += &format!("\n{}", listed(&query["watermarks"], &columns, width));
     }
     for notice in query["notices"].as_array().into_iter().flatten() {
         text += &format!("\nNote: {}", line(notice));
     }
-    for (heading, field) in [("Execution plan", "executionPlan"), ("Topology", "topology")] {
+    for (heading, field) in [
+        ("Execution plan", "executionPlan"),
+        ("Topology", "topology"),
+    ] {
         text += &format!("\n{heading}\n{}\n", cell(&query[field]).trim_end());
     }
     text.trim_start().to_owned()
 }
 
 fn function(function: &Value) -> String {
-    let mut text = format!("{}: {}\n", cell(&function["name"]), cell(&function["description"]));
+    let mut text = format!(
+        "{}: {}\n",
+        cell(&function["name"]),
+        cell(&function["description"])
+    );
     for form in function["functions"].as_array().into_iter().flatten() {
         let arguments = form["arguments"].as_array().into_iter().flatten();
         let argument = |argument: &Value| {
-            let dots = if argument["isVariadic"] == true { "..." } else { "" };
-            format!("{}{dots} {}", cell(&argument["type"]), cell(&argument["name"]))
+            let dots = if argument["isVariadic"] == true {
+                "..."
+            } else {
+                ""
+            };
+            format!(
+                "{}{dots} {}",
+                cell(&argument["type"]),
+                cell(&argument["name"])
+            )
         };
         let arguments = arguments.map(argument).collect::<Vec<_>>().join(", ");
-        text += &format!("  {}({arguments}) -> {}\n", cell(&function["name"]), cell(&form["returnType"]));
+        text += &format!(
+            "  {}({arguments}) -> {}\n",
+            cell(&function["name"]),
+            cell(&form["returnType"])
+        );
     }
     text
 }
@@ -262,26 +396,40 @@ mod tests {
 
     #[test]
     fn responses_are_short_and_aligned() {
-        let status = json!({ "@type": "currentStatus", "commandStatus": { "message": "Stream created" } });
+        let status =
+            json!({ "@type": "currentStatus", "commandStatus": { "message": "Stream created" } });
         assert_eq!(entity(&status, None), "Stream created\n");
         let queries = json!({
             "@type": "queries",
             "queries": [{ "id": "CSAS_A_1", "state": "RUNNING", "sinks": ["A"], "queryString": "CREATE ...;" }],
         });
-        let expected = "ID        STATE    SINKS  STATEMENT\nCSAS_A_1  RUNNING  A      CREATE ...;\n";
+        let expected =
+            "ID        STATE    SINKS  STATEMENT\nCSAS_A_1  RUNNING  A      CREATE ...;\n";
         assert_eq!(entity(&queries, None), expected);
     }
 
     #[test]
     fn an_extended_description_has_counts_and_lag() {
-        let offsets =
-            [json!({ "partition": 0, "logStartOffset": 2, "logEndOffset": 9, "consumerOffset": 5 })];
-        let summary =
-            json!({ "groupId": "g", "topicSummaries": [{ "kafkaTopic": "a", "offsets": offsets }] });
-        let text =
-            source(&json!({ "statistics": "total-messages: 5", "queryOffsetSummaries": [summary] }), None);
-        assert!(text.contains("Rows on this server: total-messages: 5\n"), "{text}");
-        assert!(text.lines().last().unwrap().split_whitespace().eq(["a", "0", "2", "9", "5", "4"]), "{text}");
+        let offsets = [
+            json!({ "partition": 0, "logStartOffset": 2, "logEndOffset": 9, "consumerOffset": 5 }),
+        ];
+        let summary = json!({ "groupId": "g", "topicSummaries": [{ "kafkaTopic": "a", "offsets": offsets }] });
+        let text = source(
+            &json!({ "statistics": "total-messages: 5", "queryOffsetSummaries": [summary] }),
+            None,
+        );
+        assert!(
+            text.contains("Rows on this server: total-messages: 5\n"),
+            "{text}"
+        );
+        assert!(
+            text.lines()
+                .last()
+                .unwrap()
+                .split_whitespace()
+                .eq(["a", "0", "2", "9", "5", "4"]),
+            "{text}"
+        );
     }
 
     #[test]

@@ -58,15 +58,31 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn new(api: Api, format: Format, variables: Vec<(String, String)>) -> Self {
         let variables = variables.into_iter().collect_map();
-        Self { api, format, properties: BTreeMap::new(), variables, is_prompt: false }
+        Self {
+            api,
+            format,
+            properties: BTreeMap::new(),
+            variables,
+            is_prompt: false,
+        }
     }
 
     /// Runs statements up to the first that fails. The failure says which one that is.
-    pub(super) async fn run_all(&mut self, statements: &str, file: Option<&Path>) -> Result<(), Failure> {
+    pub(super) async fn run_all(
+        &mut self,
+        statements: &str,
+        file: Option<&Path>,
+    ) -> Result<(), Failure> {
         let script = text::split(statements);
-        let all: Vec<&str> = script.statements.into_iter().chain(script.unfinished).collect();
+        let all: Vec<&str> = script
+            .statements
+            .into_iter()
+            .chain(script.unfinished)
+            .collect();
         for (number, statement) in (1..).zip(&all) {
-            let Err(failure) = self.run(statement).await else { continue };
+            let Err(failure) = self.run(statement).await else {
+                continue;
+            };
             // The text of a statement is not shown, because it can have a password.
             let place = format!("statement {number} of {}", all.len());
             let line = text::line_of(statement, statements);
@@ -101,7 +117,12 @@ impl Session {
             }
             parsed => parsed.map_err(|error| syntax_error(&error))?,
         };
-        let Some(Parsed { statement: parsed, .. }) = parsed.into_iter().next() else { return Ok(()) };
+        let Some(Parsed {
+            statement: parsed, ..
+        }) = parsed.into_iter().next()
+        else {
+            return Ok(());
+        };
         match parsed {
             Statement::Query(query) => return self.select(statement, query.emit.is_some()).await,
             Statement::Print(_) => return self.select(statement, true).await,
@@ -118,7 +139,9 @@ impl Session {
         }
         self.remember(parsed);
         if self.format == Format::Json {
-            return output::print(&(serde_json::to_string_pretty(&response).unwrap_or_default() + "\n"));
+            return output::print(
+                &(serde_json::to_string_pretty(&response).unwrap_or_default() + "\n"),
+            );
         }
         for response in response.as_array().into_iter().flatten() {
             let warnings = response["warnings"].as_array().into_iter().flatten();
@@ -136,7 +159,9 @@ impl Session {
             Statement::SetProperty { name, value } => drop(self.properties.insert(name, value)),
             Statement::UnsetProperty(name) => drop(self.properties.remove(&name)),
             Statement::Define { name, value } => drop(self.variables.insert(name, value)),
-            Statement::Undefine(name) => self.variables.retain(|known, _| !known.eq_ignore_ascii_case(&name)),
+            Statement::Undefine(name) => self
+                .variables
+                .retain(|known, _| !known.eq_ignore_ascii_case(&name)),
             _ => {}
         }
     }
@@ -154,7 +179,9 @@ impl Session {
     }
 
     async fn show(&self, response: &mut Response, is_push_query: bool) -> Result<(), Failure> {
-        let Some(first) = response.line().await? else { return Ok(()) };
+        let Some(first) = response.line().await? else {
+            return Ok(());
+        };
         let header: Value = serde_json::from_str(&first).unwrap_or_default();
         let names = header["columnNames"].as_array();
         let (Some(names), Format::Table) = (names, self.format) else {
@@ -173,7 +200,8 @@ impl Session {
         let width = output::width();
         let (mut rows, mut ended) = (Vec::new(), false);
         // A person wants to see at once that the query runs.
-        let mut deadline = (is_push_query && width.is_some()).then(|| Instant::now() + SAMPLING_TIME);
+        let mut deadline =
+            (is_push_query && width.is_some()).then(|| Instant::now() + SAMPLING_TIME);
         while rows.len() < MAX_SAMPLED_ROWS {
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             let line = match left {
@@ -210,10 +238,15 @@ impl Session {
     /// Names for completion. Without a server there are none.
     async fn names(&self) -> Vec<Nameable> {
         let body = json!({ "ksql": "LIST STREAMS EXTENDED; LIST TABLES EXTENDED;" });
-        let Ok(response) = self.api.post("/ksql", &body).await else { return Vec::new() };
-        let Ok(response) = response.json().await else { return Vec::new() };
+        let Ok(response) = self.api.post("/ksql", &body).await else {
+            return Vec::new();
+        };
+        let Ok(response) = response.json().await else {
+            return Vec::new();
+        };
         let lists = response.as_array().into_iter().flatten();
-        let sources = lists.flat_map(|list| list["sourceDescriptions"].as_array().into_iter().flatten());
+        let sources =
+            lists.flat_map(|list| list["sourceDescriptions"].as_array().into_iter().flatten());
         let names = |source: &Value| Nameable {
             name: cell(&source["name"]),
             columns: source["fields"]
@@ -244,14 +277,17 @@ fn row(line: &str) -> Result<Vec<String>, Failure> {
     }
     match serde_json::from_str(line) {
         Ok(error) => Err(server_error(&error)),
-        Err(_) => {
-            Err(Failure::new(Exit::Other, format!("the SQL server sent a row that is not JSON: {line}")))
-        }
+        Err(_) => Err(Failure::new(
+            Exit::Other,
+            format!("the SQL server sent a row that is not JSON: {line}"),
+        )),
     }
 }
 
 fn server_error(response: &Value) -> Failure {
-    let message = response["message"].as_str().unwrap_or("the SQL server refused the statement");
+    let message = response["message"]
+        .as_str()
+        .unwrap_or("the SQL server refused the statement");
     let exit = match response["error_code"].as_u64().unwrap_or_default() / 100 {
         400 | 417 => Exit::Usage,
         status @ (401 | 403) => return crate::commands::rest::refusal(status, message),
@@ -272,8 +308,12 @@ fn syntax_error(error: &text::Error) -> Failure {
 /// Reads statements from a person until they leave.
 pub(super) fn run(mut session: Session) -> Result<(), Failure> {
     session.is_prompt = true;
-    let failed =
-        |error: ReadlineError| Failure::new(Exit::Other, format!("cannot read from the terminal: {error}"));
+    let failed = |error: ReadlineError| {
+        Failure::new(
+            Exit::Other,
+            format!("cannot read from the terminal: {error}"),
+        )
+    };
     let runtime = crate::runtime::current_thread()?;
     let mut editor: Editor<EditorHelper, FileHistory> =
         Editor::with_config(Config::builder().auto_add_history(true).build()).map_err(failed)?;
@@ -284,7 +324,9 @@ pub(super) fn run(mut session: Session) -> Result<(), Failure> {
     }
     output::print("Type a statement, or help. Ctrl-D ends the prompt.\n")?;
     loop {
-        editor.set_helper(Some(EditorHelper { names: runtime.block_on(session.names()) }));
+        editor.set_helper(Some(EditorHelper {
+            names: runtime.block_on(session.names()),
+        }));
         let line = match editor.readline("sql> ") {
             Ok(line) => line,
             // Forgets what was typed, as a shell does.
@@ -356,9 +398,16 @@ impl Completer for EditorHelper {
         _: &rustyline::Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
         let functions = sql::functions::Functions::built_in();
-        let functions: Vec<String> = functions.iter().map(|function| function.name.to_uppercase()).collect();
+        let functions: Vec<String> = functions
+            .iter()
+            .map(|function| function.name.to_uppercase())
+            .collect();
         let functions: Vec<&str> = functions.iter().map(String::as_str).collect();
-        Ok(text::complete(line.get(..pos).unwrap_or_default(), &self.names, &functions))
+        Ok(text::complete(
+            line.get(..pos).unwrap_or_default(),
+            &self.names,
+            &functions,
+        ))
     }
 }
 
@@ -403,10 +452,17 @@ mod tests {
 
     #[test]
     fn an_error_in_the_place_of_a_row_ends_the_query() {
-        assert_eq!(row(r#"[12.50, "a", null, ["b", "c"]]"#).unwrap(), ["12.50", "a", "null", "b, c"]);
+        assert_eq!(
+            row(r#"[12.50, "a", null, ["b", "c"]]"#).unwrap(),
+            ["12.50", "a", "null", "b, c"]
+        );
         let failure =
-            row(r#"{"@type": "generic_error", "error_code": 50000, "message": "too slow"}"#).unwrap_err();
-        assert_eq!((failure.exit(), failure.line()), (Exit::Other, "error: too slow".to_owned()));
+            row(r#"{"@type": "generic_error", "error_code": 50000, "message": "too slow"}"#)
+                .unwrap_err();
+        assert_eq!(
+            (failure.exit(), failure.line()),
+            (Exit::Other, "error: too slow".to_owned())
+        );
     }
 
     #[test]

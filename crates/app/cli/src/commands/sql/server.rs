@@ -27,8 +27,12 @@ pub(crate) struct Arguments {
 }
 
 pub(super) fn run(arguments: Arguments) -> Result<(), Failure> {
-    let mut properties =
-        arguments.config.as_deref().map(roles::read_settings).transpose()?.unwrap_or_default();
+    let mut properties = arguments
+        .config
+        .as_deref()
+        .map(roles::read_settings)
+        .transpose()?
+        .unwrap_or_default();
     properties.extend(arguments.overrides);
     roles::warn_of_variables("KSQL_");
     let (settings, mode) = review(properties, arguments.queries_file)?;
@@ -41,6 +45,10 @@ pub(crate) fn review(
     queries_file: Option<PathBuf>,
 ) -> Result<(Settings, Mode), Failure> {
     let file = queries_file.or_else(|| properties.get("ksql.queries.file").map(PathBuf::from));
-    let mode = file.as_deref().map(super::read).transpose()?.map_or(Mode::Interactive, Mode::Headless);
+    let mode = file
+        .as_deref()
+        .map(super::read)
+        .transpose()?
+        .map_or(Mode::Interactive, Mode::Headless);
     Ok((Settings::review(properties)?, mode))
 }

@@ -20,29 +20,47 @@ impl Table {
     ///
     /// `None` as the width of the terminal leaves every cell whole.
     pub(super) fn new(headings: &[String], rows: &[Vec<String>], terminal: Option<usize>) -> Self {
-        let mut widths: Vec<usize> = headings.iter().map(|heading| heading.width().max(1)).collect();
+        let mut widths: Vec<usize> = headings
+            .iter()
+            .map(|heading| heading.width().max(1))
+            .collect();
         for row in rows {
             for (width, cell) in widths.iter_mut().zip(row) {
-                *width = cell.lines().map(|line| visible(line).width()).max().unwrap_or_default().max(*width);
+                *width = cell
+                    .lines()
+                    .map(|line| visible(line).width())
+                    .max()
+                    .unwrap_or_default()
+                    .max(*width);
             }
         }
         let gaps = COLUMN_GAP * widths.len().saturating_sub(1);
         while let Some(terminal) = terminal
             && widths.iter().sum::<usize>() + gaps > terminal
         {
-            let Some(widest) = widths.iter_mut().max().filter(|width| **width > MIN_COLUMN_WIDTH) else {
+            let Some(widest) = widths
+                .iter_mut()
+                .max()
+                .filter(|width| **width > MIN_COLUMN_WIDTH)
+            else {
                 break;
             };
             *widest -= 1;
         }
-        Self { widths, wraps: terminal.is_some() }
+        Self {
+            widths,
+            wraps: terminal.is_some(),
+        }
     }
 
     /// Equal columns over the whole terminal, for rows that nobody has seen yet.
     pub(super) fn even(headings: &[String], terminal: usize) -> Self {
         let columns = headings.len().max(1);
         let width = terminal.saturating_sub(COLUMN_GAP * (columns - 1)) / columns;
-        Self { widths: vec![width.max(MIN_COLUMN_WIDTH); columns], wraps: true }
+        Self {
+            widths: vec![width.max(MIN_COLUMN_WIDTH); columns],
+            wraps: true,
+        }
     }
 
     /// A row, with a line break at its end.
@@ -52,7 +70,14 @@ impl Table {
             .iter()
             .zip(cells)
             .map(|(width, cell)| {
-                wrap(cell, if self.wraps { (*width).max(MIN_COLUMN_WIDTH) } else { usize::MAX })
+                wrap(
+                    cell,
+                    if self.wraps {
+                        (*width).max(MIN_COLUMN_WIDTH)
+                    } else {
+                        usize::MAX
+                    },
+                )
             })
             .collect();
         // A row of empty strings is a row, too.
@@ -103,7 +128,10 @@ mod tests {
     fn columns_are_as_wide_as_their_cells() {
         let (headings, row) = (texts(&["ID", "CITY"]), texts(&["1", "Zürich"]));
         let table = Table::new(&headings, std::slice::from_ref(&row), None);
-        assert_eq!(table.row(&headings) + &table.row(&row), "ID  CITY\n1   Zürich\n");
+        assert_eq!(
+            table.row(&headings) + &table.row(&row),
+            "ID  CITY\n1   Zürich\n"
+        );
     }
 
     #[test]

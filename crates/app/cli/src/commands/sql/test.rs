@@ -22,7 +22,13 @@ pub(crate) struct Arguments {
     #[arg(value_name = "FILE", required_unless_present = "sql_file")]
     files: Vec<PathBuf>,
     /// File with the statements to test.
-    #[arg(short, long, value_name = "FILE", requires = "output_file", conflicts_with = "files")]
+    #[arg(
+        short,
+        long,
+        value_name = "FILE",
+        requires = "output_file",
+        conflicts_with = "files"
+    )]
     sql_file: Option<PathBuf>,
     /// File with the records that come in, as `{"inputs": [...]}`.
     #[arg(short, long, value_name = "FILE", requires = "sql_file")]
@@ -41,7 +47,11 @@ type Outcome = (String, Result<(), String>);
 fn run_all(arguments: &Arguments) -> Result<Vec<Outcome>, Failure> {
     let mut outcomes = Vec::new();
     if let Some(statements) = &arguments.sql_file {
-        let case = case(statements, arguments.input_file.as_deref(), arguments.output_file.as_deref())?;
+        let case = case(
+            statements,
+            arguments.input_file.as_deref(),
+            arguments.output_file.as_deref(),
+        )?;
         outcomes.push((statements.display().to_string(), case.run()));
     }
     for path in &arguments.files {
@@ -57,8 +67,9 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
     let mut outcomes = run_all(arguments)?;
     if !arguments.modules.is_empty() {
-        for ((_, first), (_, second)) in
-            outcomes.iter_mut().zip(wasm::with_new_instances(|| run_all(arguments))?)
+        for ((_, first), (_, second)) in outcomes
+            .iter_mut()
+            .zip(wasm::with_new_instances(|| run_all(arguments))?)
         {
             if let (Ok(()), Err(reason)) | (Err(reason), Ok(())) = (&*first, &second) {
                 *first = Err(format!(
@@ -67,7 +78,10 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
             }
         }
     }
-    let failed = outcomes.iter().filter(|(_, result)| result.is_err()).count();
+    let failed = outcomes
+        .iter()
+        .filter(|(_, result)| result.is_err())
+        .count();
     for (name, result) in &outcomes {
         match result {
             Ok(()) => output::say(&format!("passed  {name}"))?,
@@ -80,22 +94,37 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     match (failed, outcomes.len()) {
         (_, 0) => Err(Failure::new(Exit::Usage, "the files have no tests")),
         (0, _) => Ok(()),
-        (failed, all) => Err(Failure::new(Exit::Other, format!("{failed} of {all} tests failed"))),
+        (failed, all) => Err(Failure::new(
+            Exit::Other,
+            format!("{failed} of {all} tests failed"),
+        )),
     }
 }
 
 fn run_file(path: &Path) -> Result<Vec<Outcome>, Failure> {
     let text = super::read(path)?;
-    if path.extension().is_some_and(|extension| extension == "json") {
+    if path
+        .extension()
+        .is_some_and(|extension| extension == "json")
+    {
         let cases = cases(&text).map_err(|reason| unreadable(path, &reason))?;
-        return Ok(cases.iter().map(|case| (case.name.clone(), case.run())).collect());
+        return Ok(cases
+            .iter()
+            .map(|case| (case.name.clone(), case.run()))
+            .collect());
     }
     let folder = path.parent().unwrap_or(path);
-    Ok(script_tests(&text).iter().map(|test| (test.name.clone(), test.run_in(folder))).collect())
+    Ok(script_tests(&text)
+        .iter()
+        .map(|test| (test.name.clone(), test.run_in(folder)))
+        .collect())
 }
 
 fn unreadable(path: &Path, reason: &str) -> Failure {
-    Failure::new(Exit::Usage, format!("cannot read {}: {reason}", path.display()))
+    Failure::new(
+        Exit::Usage,
+        format!("cannot read {}: {reason}", path.display()),
+    )
 }
 
 /// Makes one case of the files for ksql-test-runner.
@@ -103,8 +132,8 @@ fn case(statements: &Path, inputs: Option<&Path>, outputs: Option<&Path>) -> Res
     let mut json = serde_json::Map::new();
     for (field, path) in [("inputs", inputs), ("outputs", outputs)] {
         let Some(path) = path else { continue };
-        let mut file =
-            parse_exactly(&super::read(path)?).map_err(|error| unreadable(path, &error.to_string()))?;
+        let mut file = parse_exactly(&super::read(path)?)
+            .map_err(|error| unreadable(path, &error.to_string()))?;
         if !file[field].is_array() {
             return Err(unreadable(path, &format!("it has no list `{field}`")));
         }

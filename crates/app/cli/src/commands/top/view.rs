@@ -45,10 +45,19 @@ impl View {
 
     /// Returns the status of each part, and at most so many findings.
     fn health_lines(&self, max_findings: usize) -> Vec<String> {
-        let mut problems = self.health.findings.iter().filter(|problem| problem.status != Status::Healthy);
-        let mut lines = Vec::from_iter((!self.health.parts.is_empty()).then(|| self.health.summary()));
+        let mut problems = self
+            .health
+            .findings
+            .iter()
+            .filter(|problem| problem.status != Status::Healthy);
+        let mut lines =
+            Vec::from_iter((!self.health.parts.is_empty()).then(|| self.health.summary()));
         for problem in problems.by_ref().take(max_findings) {
-            let label = if problem.is_stale { "stale" } else { problem.status.name() };
+            let label = if problem.is_stale {
+                "stale"
+            } else {
+                problem.status.name()
+            };
             lines.push(format!(
                 "{label:<9}{} {}",
                 visible(&problem.finding.subject),
@@ -93,7 +102,10 @@ impl View {
         topics.retain(|line| !is_platform_topic(&line.topic.name));
         let groups = self.monitor.groups(self.order);
         let total: f64 = topics.iter().map(|line| line.rate).sum();
-        let behind: i64 = groups.iter().filter_map(|line| line.group.lag).fold(0, inspect::groups::add_lags);
+        let behind: i64 = groups
+            .iter()
+            .filter_map(|line| line.group.lag)
+            .fold(0, inspect::groups::add_lags);
         let mut lines = vec![format!(
             "cluster {}   {}   {}   {total:.0} records/s   lag {behind}",
             visible(&now.cluster_id),
@@ -101,7 +113,11 @@ impl View {
             counted(topics.len() as u64, "topic")
         )];
         if let Some(count @ 1..) = self.open_transactions {
-            lines[0] = format!("{}   {}", lines[0], counted(count as u64, "open transaction"));
+            lines[0] = format!(
+                "{}   {}",
+                lines[0],
+                counted(count as u64, "open transaction")
+            );
         }
         lines.push(match &self.failure {
             Some(failure) => failure.clone(),
@@ -120,14 +136,26 @@ impl View {
             headings.push(lines.len());
             lines.extend(aligned(heading, rows, width));
         };
-        let mark =
-            |id| self.marks.get(&NodeId(id)).map(|mark| format!(" ({})", mark.name())).unwrap_or_default();
+        let mark = |id| {
+            self.marks
+                .get(&NodeId(id))
+                .map(|mark| format!(" ({})", mark.name()))
+                .unwrap_or_default()
+        };
         let broker = |broker: &Broker| Line {
-            name: format!("{}{} at {}", broker.id, mark(broker.id), visible(&broker.address)),
+            name: format!(
+                "{}{} at {}",
+                broker.id,
+                mark(broker.id),
+                visible(&broker.address)
+            ),
             rest: format!("{:>10}", broker.leader_count),
         };
         table(
-            Line { name: "BROKER".to_owned(), rest: format!("{:>10}", "LEADS") },
+            Line {
+                name: "BROKER".to_owned(),
+                rest: format!("{:>10}", "LEADS"),
+            },
             now.brokers.iter().take(for_brokers).map(broker).collect(),
         );
         table(
@@ -141,7 +169,10 @@ impl View {
             topics.iter().take(for_topics).map(Line::of_topic).collect(),
         );
         table(
-            Line { name: "GROUP".to_owned(), rest: format!("{:>10}  {:>12}  {}", "LAG", "LAG/S", "STATE") },
+            Line {
+                name: "GROUP".to_owned(),
+                rest: format!("{:>10}  {:>12}  {}", "LAG", "LAG/S", "STATE"),
+            },
             groups.iter().take(for_groups).map(Line::of_group).collect(),
         );
         lines.truncate(height);
@@ -165,8 +196,11 @@ struct Line {
 
 impl Line {
     fn of_topic(&TopicRate { topic, rate }: &TopicRate<'_>) -> Self {
-        let (end, partitions, out_of_sync) =
-            (topic.log_end_offsets, topic.partitions, topic.under_replicated);
+        let (end, partitions, out_of_sync) = (
+            topic.log_end_offsets,
+            topic.partitions,
+            topic.under_replicated,
+        );
         Self {
             name: visible(&topic.name).into_owned(),
             rest: format!("{rate:>10.1}  {end:>12}  {partitions:>10}  {out_of_sync:>11}"),
@@ -174,7 +208,10 @@ impl Line {
     }
 
     fn of_group(&GroupRate { group, lag_rate }: &GroupRate<'_>) -> Self {
-        let (lag, state) = (or_dash(group.lag), or_dash(group.state.map(GroupState::word)));
+        let (lag, state) = (
+            or_dash(group.lag),
+            or_dash(group.state.map(GroupState::word)),
+        );
         Self {
             name: visible(&group.name).into_owned(),
             rest: format!("{lag:>10}  {lag_rate:>+12.1}  {state}"),
@@ -188,7 +225,9 @@ fn aligned(heading: Line, rows: Vec<Line>, width: usize) -> Vec<String> {
     const MIN_NAME_WIDTH: usize = 12;
     let lines: Vec<Line> = std::iter::once(heading).chain(rows).collect();
     let longest = |of: fn(&Line) -> usize| lines.iter().map(of).max().unwrap_or(0);
-    let room = width.saturating_sub(longest(|line| line.rest.chars().count()) + 2).max(MIN_NAME_WIDTH);
+    let room = width
+        .saturating_sub(longest(|line| line.rest.chars().count()) + 2)
+        .max(MIN_NAME_WIDTH);
     let room = room.min(longest(|line| line.name.width()));
     let padded = |line: &Line| {
         let name = shortened(&line.name, room);
@@ -199,14 +238,22 @@ fn aligned(heading: Line, rows: Vec<Line>, width: usize) -> Vec<String> {
 }
 
 fn shortened(name: &str, room: usize) -> String {
-    if name.width() <= room { name.to_owned() } else { cut(name, room.saturating_sub(1)) + "…" }
+    if name.width() <= room {
+        name.to_owned()
+    } else {
+        cut(name, room.saturating_sub(1)) + "…"
+    }
 }
 
 /// Returns the beginning of the text that fits into this many columns. It measures the text as a whole, because some
 /// characters take two columns, and some change the width of their neighbours.
 fn cut(text: &str, columns: usize) -> String {
     // A limit on the characters, because a text can have thousands of marks without a width.
-    let mut beginning: String = text.trim_end().chars().take(columns.saturating_mul(4)).collect();
+    let mut beginning: String = text
+        .trim_end()
+        .chars()
+        .take(columns.saturating_mul(4))
+        .collect();
     while beginning.width() > columns {
         beginning.pop();
     }
@@ -224,7 +271,11 @@ mod tests {
         let sample = Sample {
             at,
             cluster_id: "c".to_owned(),
-            brokers: vec![Broker { id: 1, address: "h:1".to_owned(), leader_count: 2 }],
+            brokers: vec![Broker {
+                id: 1,
+                address: "h:1".to_owned(),
+                leader_count: 2,
+            }],
             topics: ends
                 .iter()
                 .map(|(name, end)| Topic {
@@ -248,7 +299,11 @@ mod tests {
 
     fn view() -> View {
         let (start, mut view) = (Instant::now(), View::default());
-        view.update(sample(start, &[("a", 100), ("b", 100)], &[("slow", 10), ("fast", 50), ("new", -1)]));
+        view.update(sample(
+            start,
+            &[("a", 100), ("b", 100)],
+            &[("slow", 10), ("fast", 50), ("new", -1)],
+        ));
         let ends = [("a", 110), ("b", 140), ("new\u{1b}[2J", 7)];
         view.update(sample(
             start + Duration::from_secs(2),
@@ -261,7 +316,11 @@ mod tests {
     #[test]
     fn wide_characters_keep_columns() {
         let mut view = View::default();
-        view.update(sample(Instant::now(), &[("日本", 1), (&"日".repeat(60), 2)], &[]));
+        view.update(sample(
+            Instant::now(),
+            &[("日本", 1), (&"日".repeat(60), 2)],
+            &[],
+        ));
         let drawn = view.draw(80, 40, false);
         assert_eq!(drawn[6].width(), drawn[7].width(), "{drawn:?}");
         assert!(drawn.iter().all(|line| line.width() <= 80), "{drawn:?}");
@@ -298,7 +357,10 @@ mod tests {
         view.press(b'n');
         let names = |view: &View| {
             let drawn = view.draw(120, 40, false);
-            drawn[7..9].iter().map(|line| line.chars().next().unwrap_or_default()).collect::<String>()
+            drawn[7..9]
+                .iter()
+                .map(|line| line.chars().next().unwrap_or_default())
+                .collect::<String>()
         };
         assert_eq!(names(&view), "ab");
         view.press(b'r');
@@ -325,9 +387,19 @@ mod tests {
         for (width, height) in [(20, 5), (40, 9), (80, 24), (0, 0)] {
             let drawn = view().draw(width, height, false);
             assert!(drawn.len() <= height, "{width}x{height}: {drawn:?}");
-            assert!(drawn.iter().all(|line| line.chars().count() <= width), "{drawn:?}");
+            assert!(
+                drawn.iter().all(|line| line.chars().count() <= width),
+                "{drawn:?}"
+            );
         }
-        assert_eq!(view().draw(80, 24, true).iter().filter(|line| line.contains('\u{1b}')).count(), 4);
+        assert_eq!(
+            view()
+                .draw(80, 24, true)
+                .iter()
+                .filter(|line| line.contains('\u{1b}'))
+                .count(),
+            4
+        );
         assert_eq!(View::default().draw(80, 24, false), ["loading"]);
     }
 }

@@ -52,8 +52,14 @@ pub(crate) struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let (admin, name) = (arguments.cluster.connect_to_change().await?, &arguments.name);
-    let selection = PartitionSelection { topic: name.clone(), partitions: arguments.partition };
+    let (admin, name) = (
+        arguments.cluster.connect_to_change().await?,
+        &arguments.name,
+    );
+    let selection = PartitionSelection {
+        topic: name.clone(),
+        partitions: arguments.partition,
+    };
     let partitions = selection.resolve(&admin).await?;
     let starts = offsets(&admin, &partitions, OffsetSpec::Earliest).await?;
     let mut ends = offsets(&admin, &partitions, OffsetSpec::Latest).await?;
@@ -76,9 +82,21 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         ranges.insert(at.clone(), earliest..*end);
     }
-    let total = Count::total(Counter::default().count_each(admin.cluster(), &ranges).await.into_values());
-    let about = if total.is_some_and(|total| !total.is_exact) { "about " } else { "" };
-    let records = counted(total.map_or(0, |total| total.records.unsigned_abs()), "record");
+    let total = Count::total(
+        Counter::default()
+            .count_each(admin.cluster(), &ranges)
+            .await
+            .into_values(),
+    );
+    let about = if total.is_some_and(|total| !total.is_exact) {
+        "about "
+    } else {
+        ""
+    };
+    let records = counted(
+        total.map_or(0, |total| total.records.unsigned_abs()),
+        "record",
+    );
     let what = format!("{about}{records} of topic `{name}`");
     if arguments.dry_run {
         return output::say(&format!("would delete {what}"));
@@ -98,6 +116,12 @@ async fn offsets(
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
     let specs = partitions.iter().map(|at| (at.clone(), spec)).collect_map();
-    let listed: Vec<_> = admin.list_offsets(&specs, IsolationLevel::ReadUncommitted).await.all()?;
-    Ok(listed.into_iter().filter_map(|(at, listed)| Some((at, listed.offset?))).collect_map())
+    let listed: Vec<_> = admin
+        .list_offsets(&specs, IsolationLevel::ReadUncommitted)
+        .await
+        .all()?;
+    Ok(listed
+        .into_iter()
+        .filter_map(|(at, listed)| Some((at, listed.offset?)))
+        .collect_map())
 }

@@ -34,15 +34,33 @@ impl Provider {
     pub(super) fn start(lifetime_seconds: i64) -> Arc<Self> {
         let own = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
         let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
-        let tls = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
-        let tls = Arc::new(tls.with_single_cert(vec![own.cert.der().clone()], key.into()).unwrap());
+        let tls =
+            ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let tls = tls
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth();
+        let tls = Arc::new(
+            tls.with_single_cert(vec![own.cert.der().clone()], key.into())
+                .unwrap(),
+        );
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (proxy, certificate) = (listener.local_addr().unwrap(), own.cert.pem());
-        let provider =
-            Arc::new(Self { proxy, certificate, issued: 0.into(), outage: 0.into(), lifetime_seconds, tls });
+        let provider = Arc::new(Self {
+            proxy,
+            certificate,
+            issued: 0.into(),
+            outage: 0.into(),
+            lifetime_seconds,
+            tls,
+        });
         let serving = provider.clone();
-        thread::spawn(move || listener.incoming().flatten().for_each(|stream| drop(serving.serve(stream))));
+        thread::spawn(move || {
+            listener
+                .incoming()
+                .flatten()
+                .for_each(|stream| drop(serving.serve(stream)))
+        });
         provider
     }
 
@@ -57,7 +75,11 @@ impl Provider {
                 200,
                 json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(key.public_key())}]}),
             )
-        } else if self.outage.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok() {
+        } else if self
+            .outage
+            .try_update(Relaxed, Relaxed, |left| left.checked_sub(1))
+            .is_ok()
+        {
             (503, json!({}))
         } else if request.contains(&STANDARD.encode("shop:hush")) {
             self.issued.fetch_add(1, Relaxed);
@@ -66,23 +88,38 @@ impl Provider {
             (401, json!({"error": "invalid_client"}))
         };
         let body = body.to_string();
-        write!(stream, "HTTP/1.1 {status} -\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
+        write!(
+            stream,
+            "HTTP/1.1 {status} -\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        )?;
         stream.flush()
     }
 
     fn token(&self, key: &Ed25519KeyPair) -> String {
         let exp = testkit::now_ms() / 1000 + self.lifetime_seconds;
-        let parts =
-            [json!({"alg": "EdDSA"}), json!({"iss": HOST, "aud": "kafka", "sub": "shop", "exp": exp})];
-        let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        format!("{signed}.{}", URL_SAFE_NO_PAD.encode(key.sign(signed.as_bytes())))
+        let parts = [
+            json!({"alg": "EdDSA"}),
+            json!({"iss": HOST, "aud": "kafka", "sub": "shop", "exp": exp}),
+        ];
+        let signed = parts
+            .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+            .join(".");
+        format!(
+            "{signed}.{}",
+            URL_SAFE_NO_PAD.encode(key.sign(signed.as_bytes()))
+        )
     }
 }
 
 fn read_request(stream: &mut impl Read) -> io::Result<String> {
     let (mut stream, mut request) = (BufReader::new(stream), String::new());
     while stream.read_line(&mut request)? > "\r\n".len() {}
-    let length = request.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
-    stream.take(length.unwrap_or(0)).read_to_string(&mut request)?;
+    let length = request
+        .lines()
+        .find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
+    stream
+        .take(length.unwrap_or(0))
+        .read_to_string(&mut request)?;
     Ok(request)
 }

@@ -47,12 +47,18 @@ impl Reference {
     /// Returns `None` unless the expression is a name with fields and constant subscripts behind it.
     pub(super) fn of(expression: &Expression) -> Option<Self> {
         let (root, path) = Self::parts(expression)?;
-        Some(Self { name: expression.to_string().replace('`', ""), root, path })
+        Some(Self {
+            name: expression.to_string().replace('`', ""),
+            root,
+            path,
+        })
     }
 
     fn parts(expression: &Expression) -> Option<(Root, Vec<Step>)> {
         let (base, step) = match expression {
-            Expression::Column { source: None, name, .. } => {
+            Expression::Column {
+                source: None, name, ..
+            } => {
                 let root = match name.as_str() {
                     "KEY" | "ROWKEY" => Root::Field(Side::Key),
                     "VALUE" => Root::Field(Side::Value),
@@ -94,25 +100,36 @@ impl Reference {
     /// A pattern sees the text among binary bytes. Other expressions see their hexadecimal digits.
     pub(super) fn read(&self, documents: &Documents<'_>, is_pattern: bool) -> Typed {
         let text = |field: &Field<'_>, bytes: Option<&[u8]>| match bytes {
-            Some(bytes) if is_pattern && field.format == "binary" => string(&String::from_utf8_lossy(bytes)),
+            Some(bytes) if is_pattern && field.format == "binary" => {
+                string(&String::from_utf8_lossy(bytes))
+            }
             _ => string(&field.text),
         };
-        let Subject { partition, record, .. } = documents.subject;
+        let Subject {
+            partition, record, ..
+        } = documents.subject;
         match (self.root, &self.path[..]) {
             (Root::Partition, []) => (Some(SqlType::Integer), Value::Int32(*partition)),
             (Root::Offset, []) => (Some(SqlType::Bigint), Value::Int64(record.offset.0)),
             (Root::Timestamp, []) => (Some(SqlType::Timestamp), Value::Timestamp(record.timestamp)),
             (Root::RowTime, []) => (Some(SqlType::Bigint), Value::Int64(record.timestamp)),
             (Root::Headers, [Step::Name(name)]) => {
-                let named = record.headers.filter(|it| it.key.eq_ignore_ascii_case(name.as_bytes()));
+                let named = record
+                    .headers
+                    .filter(|it| it.key.eq_ignore_ascii_case(name.as_bytes()));
                 let last = named.max_by_key(|header| header.key == name.as_bytes());
                 last.and_then(|header| header.value)
                     .map_or(NULL, |value| text(&Field::plain(value), Some(value)))
             }
             (Root::Field(side), path) => match documents.field(side) {
-                Some(field) if path.is_empty() && !field.is_json => {
-                    text(field, if side == Side::Key { record.key } else { record.value })
-                }
+                Some(field) if path.is_empty() && !field.is_json => text(
+                    field,
+                    if side == Side::Key {
+                        record.key
+                    } else {
+                        record.value
+                    },
+                ),
                 _ => documents
                     .json(side)
                     .and_then(|json| path.iter().try_fold(json, descend))
@@ -131,26 +148,43 @@ pub(super) struct Documents<'a> {
 
 impl<'a> Documents<'a> {
     pub(super) fn new(subject: &'a Subject<'a>) -> Self {
-        Self { subject, parsed: Default::default() }
+        Self {
+            subject,
+            parsed: Default::default(),
+        }
     }
 
     fn field(&self, side: Side) -> Option<&'a Field<'a>> {
-        if side == Side::Key { self.subject.key } else { self.subject.value }
+        if side == Side::Key {
+            self.subject.key
+        } else {
+            self.subject.value
+        }
     }
 
     fn json(&self, side: Side) -> Option<&Json<'a>> {
-        self.parsed[side as usize].get_or_init(|| Json::parse(&self.field(side)?.text).ok()).as_ref()
+        self.parsed[side as usize]
+            .get_or_init(|| Json::parse(&self.field(side)?.text).ok())
+            .as_ref()
     }
 }
 
 fn descend<'j, 'a>(json: &'j Json<'a>, step: &Step) -> Option<&'j Json<'a>> {
     match (json, step) {
         (Json::Object(fields), Step::Name(name)) => json.get(name).or_else(|| {
-            fields.iter().rev().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+            fields
+                .iter()
+                .rev()
+                .find(|(known, _)| known.eq_ignore_ascii_case(name))
+                .map(|(_, value)| value)
         }),
         (Json::Array(items), Step::Index(index)) => {
             let count = usize::try_from(index.unsigned_abs()).ok()?;
-            items.get(if *index > 0 { count - 1 } else { items.len().checked_sub(count)? })
+            items.get(if *index > 0 {
+                count - 1
+            } else {
+                items.len().checked_sub(count)?
+            })
         }
         _ => None,
     }
@@ -171,7 +205,10 @@ fn typed(json: &Json<'_>) -> Typed {
         Json::Array(items) => {
             let (kinds, values): (Vec<_>, Vec<_>) = items.iter().map(typed).unzip();
             let mut kinds = kinds.into_iter().flatten();
-            match kinds.next().filter(|first| kinds.all(|kind| kind == *first)) {
+            match kinds
+                .next()
+                .filter(|first| kinds.all(|kind| kind == *first))
+            {
                 Some(kind) => (Some(SqlType::array(kind)), Value::array(values)),
                 None => string(&json.to_string()),
             }
@@ -184,14 +221,23 @@ fn number(text: &str) -> Option<Typed> {
     if let Ok(integer) = text.parse() {
         return Some((Some(SqlType::Bigint), Value::Int64(integer)));
     }
-    let double = text.parse::<f64>().ok().filter(|double| double.is_finite())?;
+    let double = text
+        .parse::<f64>()
+        .ok()
+        .filter(|double| double.is_finite())?;
     let is_plain = text.len() <= MAX_DECIMAL_DIGITS && !text.contains(['e', 'E']);
     let Some(decimal) = is_plain.then(|| text.parse::<Decimal>().ok()).flatten() else {
         return Some((Some(SqlType::Double), Value::Float64(double)));
     };
     // Few precisions, so that few programs are compiled.
     let precision = u32::try_from(text.len().next_multiple_of(20)).ok()?;
-    Some((Some(SqlType::Decimal { precision, scale: decimal.scale().unsigned_abs() }), decimal.into()))
+    Some((
+        Some(SqlType::Decimal {
+            precision,
+            scale: decimal.scale().unsigned_abs(),
+        }),
+        decimal.into(),
+    ))
 }
 
 /// Turns text that is a number into that number.
@@ -225,7 +271,9 @@ pub(super) fn with_arrows(text: &str) -> String {
             (Some(_), _) => {}
             (None, '\'' | '"' | '`') => quote = Some(character),
             (None, ']') => word = Some(character),
-            (None, _) if character.is_alphanumeric() || character == '_' => word = word.or(Some(character)),
+            (None, _) if character.is_alphanumeric() || character == '_' => {
+                word = word.or(Some(character))
+            }
             (None, _) => word = None,
         }
     }

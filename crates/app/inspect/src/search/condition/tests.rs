@@ -17,8 +17,12 @@ fn judge(filter: &str, value: &str) -> (bool, Vec<String>) {
     };
     let (key, value) = (Field::plain(b"42"), Field::plain(value.as_bytes()));
     let mut condition = Condition::parse(filter).unwrap();
-    let matches =
-        condition.matches(&Subject { partition: 3, record: &record, key: Some(&key), value: Some(&value) });
+    let matches = condition.matches(&Subject {
+        partition: 3,
+        record: &record,
+        key: Some(&key),
+        value: Some(&value),
+    });
     (matches, condition.notes())
 }
 
@@ -31,34 +35,55 @@ fn conditions_see_all_parts_of_a_record() {
         ("value.address.city = 'St. Paul'", true),
         ("address->city LIKE 'St.%'", true),
         ("ordertype = 'Web' AND `orderType` <> 'web'", true),
-        ("tags[2] = 'b' AND ARRAY_CONTAINS(tags, 'a') AND items[1].n = 2", true),
+        (
+            "tags[2] = 'b' AND ARRAY_CONTAINS(tags, 'a') AND items[1].n = 2",
+            true,
+        ),
         ("isPaid AND note IS NULL", true),
         ("key = '42' AND key = 42 AND count > 9", true),
         ("partition = 3 AND offset = 7 AND value.offset = 1", true),
-        ("timestamp > '2023-11-14T22:00:00' AND ROWTIME = 1700000000000", true),
+        (
+            "timestamp > '2023-11-14T22:00:00' AND ROWTIME = 1700000000000",
+            true,
+        ),
         ("missing > 1 OR id IN (1, 9007199254740993)", true),
         ("missing > 1 AND id > 1", false),
         ("ordertype > 1 OR isPaid", true),
         ("NOT (ordertype > 1)", false),
         ("headers['none'] IS NULL AND value LIKE '%Paul%'", true),
     ] {
-        assert_eq!(judge(filter, ORDER).0, expected, "{filter}: {:?}", judge(filter, ORDER).1);
+        assert_eq!(
+            judge(filter, ORDER).0,
+            expected,
+            "{filter}: {:?}",
+            judge(filter, ORDER).1
+        );
     }
     assert!(judge("value = 'no JSON' AND id IS NULL", "no JSON").0);
 }
 
 #[test]
 fn a_filter_that_cannot_match_says_why() {
-    assert_eq!(judge("prize > 1", ORDER).1, ["no record so far has a value for PRIZE"]);
+    assert_eq!(
+        judge("prize > 1", ORDER).1,
+        ["no record so far has a value for PRIZE"]
+    );
     assert!(
-        judge("ordertype > 1", ORDER).1[0].starts_with("the filter does not fit 1 record: Cannot compare")
+        judge("ordertype > 1", ORDER).1[0]
+            .starts_with("the filter does not fit 1 record: Cannot compare")
     );
     assert!(judge("price", ORDER).1[0].ends_with("and not true or false"));
 }
 
 #[test]
 fn text_that_is_no_condition_is_refused() {
-    for filter in ["id >", "id = 1 LIMIT 3", "id = 1; DROP STREAM a", "NO_SUCH(id) = 1", &"(".repeat(3000)] {
+    for filter in [
+        "id >",
+        "id = 1 LIMIT 3",
+        "id = 1; DROP STREAM a",
+        "NO_SUCH(id) = 1",
+        &"(".repeat(3000),
+    ] {
         assert!(Condition::parse(filter).is_err(), "{filter}");
     }
 }
@@ -77,5 +102,11 @@ fn times_compare_by_their_instant() {
 
 #[test]
 fn a_pattern_finds_text_among_binary_bytes() {
-    assert!(judge("value LIKE '%ORD-4711%' AND value NOT LIKE '%4f52%'", "\n\x08ORD-4711\x10").0);
+    assert!(
+        judge(
+            "value LIKE '%ORD-4711%' AND value NOT LIKE '%4f52%'",
+            "\n\x08ORD-4711\x10"
+        )
+        .0
+    );
 }

@@ -26,20 +26,28 @@ pub(crate) struct Columns {
 impl Columns {
     pub(super) fn new(properties: &Pairs) -> Self {
         let flag = |key: &str, default: bool| {
-            properties.get(key).map_or(default, |value| value.trim().eq_ignore_ascii_case("true"))
+            properties
+                .get(key)
+                .map_or(default, |value| value.trim().eq_ignore_ascii_case("true"))
         };
         let bytes = |key: &str, default: &str| {
-            properties.get(key).map_or(default, String::as_str).as_bytes().to_vec()
+            properties
+                .get(key)
+                .map_or(default, String::as_str)
+                .as_bytes()
+                .to_vec()
         };
-        let deserializer =
-            |key: &str| match properties.get(key).map(|class| (class, Deserializer::named(class))) {
-                None => Deserializer::ByteArray,
-                Some((_, Some(known))) => known,
-                Some((class, None)) => {
-                    complain!("ERROR Unable to instantiate a deserializer from {class}");
-                    Deserializer::ByteArray
-                }
-            };
+        let deserializer = |key: &str| match properties
+            .get(key)
+            .map(|class| (class, Deserializer::named(class)))
+        {
+            None => Deserializer::ByteArray,
+            Some((_, Some(known))) => known,
+            Some((class, None)) => {
+                complain!("ERROR Unable to instantiate a deserializer from {class}");
+                Deserializer::ByteArray
+            }
+        };
         Self {
             timestamp: flag("print.timestamp", false),
             partition: flag("print.partition", false),
@@ -90,10 +98,16 @@ impl Columns {
                 4 => out.extend_from_slice(b"Epoch:NOT_PRESENT"),
                 5 => self.write_headers(out, record)?,
                 6 => self.as_key.write(out, record.key.unwrap_or(&self.null))?,
-                _ => self.as_value.write(out, record.value.unwrap_or(&self.null))?,
+                _ => self
+                    .as_value
+                    .write(out, record.value.unwrap_or(&self.null))?,
             }
             let is_last = !shown[column + 1..].contains(&true);
-            out.extend_from_slice(if is_last { &self.line_end } else { &self.between });
+            out.extend_from_slice(if is_last {
+                &self.line_end
+            } else {
+                &self.between
+            });
         }
         Ok(())
     }
@@ -108,7 +122,8 @@ impl Columns {
             }
             out.extend_from_slice(header.key_text().as_bytes());
             out.push(b':');
-            self.as_header.write(out, header.value.unwrap_or(&self.null))?;
+            self.as_header
+                .write(out, header.value.unwrap_or(&self.null))?;
         }
         Ok(())
     }
@@ -121,11 +136,26 @@ mod tests {
     use records::{BatchBuilder, Codec, Compression, NewRecord};
 
     /// What is written of one record: offset 0, timestamp 5, key `k`, the value, headers.
-    fn written(properties: &str, value: Option<&[u8]>, headers: &[Header<'_>]) -> Result<String, String> {
-        let pairs = properties.split(' ').filter_map(|pair| pair.split_once('='));
-        let pairs: Pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    fn written(
+        properties: &str,
+        value: Option<&[u8]>,
+        headers: &[Header<'_>],
+    ) -> Result<String, String> {
+        let pairs = properties
+            .split(' ')
+            .filter_map(|pair| pair.split_once('='));
+        let pairs: Pairs = pairs
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect();
         let mut builder = BatchBuilder::new(Codec::new(Compression::None));
-        builder.append(&NewRecord { timestamp: 5, key: Some(b"k"), value, headers }).unwrap();
+        builder
+            .append(&NewRecord {
+                timestamp: 5,
+                key: Some(b"k"),
+                value,
+                headers,
+            })
+            .unwrap();
         let batch = records::RecordBatch::parse(builder.build()).unwrap();
         let records = batch.records(1 << 20).unwrap();
         let mut out = Vec::new();
@@ -136,7 +166,10 @@ mod tests {
 
     #[test]
     fn columns_are_printed_in_kafkas_order() {
-        let header = |key: &'static str, value: Option<&'static [u8]>| Header { key: key.as_bytes(), value };
+        let header = |key: &'static str, value: Option<&'static [u8]>| Header {
+            key: key.as_bytes(),
+            value,
+        };
         let two = [header("a", Some(b"1")), header("b", None)];
         let all = "print.timestamp=true print.partition=true print.offset=true print.delivery=true print.epoch=true \
                    print.headers=true print.key=true";
@@ -151,9 +184,18 @@ mod tests {
                 &two,
                 "CreateTime:5\tPartition:3\tOffset:0\tDelivery:NOT_PRESENT\tEpoch:NOT_PRESENT\ta:1,b:null\tk\tv\n",
             ),
-            ("print.headers=TRUE key.separator=; line.separator=|", Some(b"v"), &[], "NO_HEADERS;v|"),
+            (
+                "print.headers=TRUE key.separator=; line.separator=|",
+                Some(b"v"),
+                &[],
+                "NO_HEADERS;v|",
+            ),
         ] {
-            assert_eq!(written(properties, value, headers).as_deref(), Ok(expected), "{properties}");
+            assert_eq!(
+                written(properties, value, headers).as_deref(),
+                Ok(expected),
+                "{properties}"
+            );
         }
     }
 
@@ -169,14 +211,31 @@ mod tests {
             ("Boolean", &[1], Ok("true\n")),
             ("ByteArray", b"v", Ok("v\n")),
             ("Bytes", &[b'v', b'\\', 0x0f], Ok("v\\x5C\\x0F\n")),
-            ("ByteBuffer", b"abc", Ok("java.nio.HeapByteBuffer[pos=0 lim=3 cap=3]\n")),
-            ("Void", b"", Err("Data should be null for a VoidDeserializer.")),
-            ("Integer", b"v", Err("Size of data received by IntegerDeserializer is 1, not 4")),
+            (
+                "ByteBuffer",
+                b"abc",
+                Ok("java.nio.HeapByteBuffer[pos=0 lim=3 cap=3]\n"),
+            ),
+            (
+                "Void",
+                b"",
+                Err("Data should be null for a VoidDeserializer."),
+            ),
+            (
+                "Integer",
+                b"v",
+                Err("Size of data received by IntegerDeserializer is 1, not 4"),
+            ),
         ] {
-            let properties =
-                format!("value.deserializer=org.apache.kafka.common.serialization.{class}Deserializer");
+            let properties = format!(
+                "value.deserializer=org.apache.kafka.common.serialization.{class}Deserializer"
+            );
             let found = written(&properties, Some(value), &[]);
-            assert_eq!(found.as_deref().map_err(String::as_str), expected, "{class}");
+            assert_eq!(
+                found.as_deref().map_err(String::as_str),
+                expected,
+                "{class}"
+            );
         }
     }
 }

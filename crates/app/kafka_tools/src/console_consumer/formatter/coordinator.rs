@@ -34,19 +34,25 @@ impl Coordinator {
     /// One after the other, without anything between them.
     pub(super) fn write(&self, out: &mut Vec<u8>, record: &Record<'_>) -> Result<(), String> {
         let Some(key) = record.key else { return Ok(()) };
-        let CoordinatorRecord { number, key, value, .. } =
-            match CoordinatorRecord::read(self.layouts, key, record.value) {
-                Ok(found) => found,
-                Err(RecordError::Unknown(_)) => return Ok(()),
-                Err(RecordError::Unreadable(error)) => {
-                    return Err(format!("Could not read record at offset {} due to: {error}", record.offset));
-                }
-            };
+        let CoordinatorRecord {
+            number, key, value, ..
+        } = match CoordinatorRecord::read(self.layouts, key, record.value) {
+            Ok(found) => found,
+            Err(RecordError::Unknown(_)) => return Ok(()),
+            Err(RecordError::Unreadable(error)) => {
+                return Err(format!(
+                    "Could not read record at offset {} due to: {error}",
+                    record.offset
+                ));
+            }
+        };
         if !self.numbers.contains(&number) {
             return Ok(());
         }
-        let value =
-            value.map_or(Value::Null, |value| json!({ "version": value.version, "data": value.data }));
+        let value = value.map_or(
+            Value::Null,
+            |value| json!({ "version": value.version, "data": value.data }),
+        );
         let shown = json!({ "key": { "type": number, "data": key }, "value": value });
         out.extend_from_slice(shown.to_string().as_bytes());
         Ok(())
@@ -54,10 +60,18 @@ impl Coordinator {
 }
 
 /// A record of tiered storage.
-pub(super) fn write_remote(out: &mut Vec<u8>, partition: i32, record: &Record<'_>) -> Result<(), String> {
+pub(super) fn write_remote(
+    out: &mut Vec<u8>,
+    partition: i32,
+    record: &Record<'_>,
+) -> Result<(), String> {
     let shown = remote::show(record.value)?;
     out.extend_from_slice(
-        format!("partition: {partition}, offset: {}, value: {shown}\n", record.offset).as_bytes(),
+        format!(
+            "partition: {partition}, offset: {}, value: {shown}\n",
+            record.offset
+        )
+        .as_bytes(),
     );
     Ok(())
 }

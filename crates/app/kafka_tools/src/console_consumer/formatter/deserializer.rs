@@ -21,8 +21,9 @@ pub(super) enum Deserializer {
 
 impl Deserializer {
     pub(super) fn named(class: &str) -> Option<Self> {
-        let name =
-            class.strip_prefix("org.apache.kafka.common.serialization.")?.strip_suffix("Deserializer")?;
+        let name = class
+            .strip_prefix("org.apache.kafka.common.serialization.")?
+            .strip_suffix("Deserializer")?;
         Some(match name {
             "ByteArray" => Self::ByteArray,
             "Bytes" => Self::Bytes,
@@ -61,11 +62,18 @@ impl Deserializer {
             Self::Boolean => match self.exactly(bytes)? {
                 [0] => "false".to_owned(),
                 [1] => "true".to_owned(),
-                [other] => return Err(format!("Unexpected byte received by BooleanDeserializer: {other}")),
+                [other] => {
+                    return Err(format!(
+                        "Unexpected byte received by BooleanDeserializer: {other}"
+                    ));
+                }
             },
             Self::Uuid => {
-                let text = std::str::from_utf8(bytes).ok().and_then(|text| uuid::Uuid::parse_str(text).ok());
-                text.ok_or_else(|| "Error parsing data into UUID".to_owned())?.to_string()
+                let text = std::str::from_utf8(bytes)
+                    .ok()
+                    .and_then(|text| uuid::Uuid::parse_str(text).ok());
+                text.ok_or_else(|| "Error parsing data into UUID".to_owned())?
+                    .to_string()
             }
         };
         out.extend_from_slice(text.as_bytes());
@@ -73,9 +81,12 @@ impl Deserializer {
     }
 
     fn exactly<const N: usize>(self, bytes: &[u8]) -> Result<[u8; N], String> {
-        bytes
-            .try_into()
-            .map_err(|_| format!("Size of data received by {self:?}Deserializer is {}, not {N}", bytes.len()))
+        bytes.try_into().map_err(|_| {
+            format!(
+                "Size of data received by {self:?}Deserializer is {}, not {N}",
+                bytes.len()
+            )
+        })
     }
 }
 

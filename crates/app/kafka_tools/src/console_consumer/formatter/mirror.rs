@@ -21,13 +21,18 @@ impl Mirror {
 
     pub(super) fn write(self, out: &mut Vec<u8>, record: &Record<'_>) -> Result<(), String> {
         let bytes = |part: Option<&[u8]>, name| {
-            let part = part.ok_or_else(|| format!("the record at offset {} has no {name}", record.offset))?;
+            let part = part
+                .ok_or_else(|| format!("the record at offset {} has no {name}", record.offset))?;
             Ok::<_, String>(Reader::new(part.to_vec()))
         };
         let (mut key, mut value) = (bytes(record.key, "key")?, bytes(record.value, "value")?);
         let shown = self.read(&mut key, &mut value);
-        let shown =
-            shown.map_err(|error| format!("Could not read {self:?} at offset {}: {error}", record.offset))?;
+        let shown = shown.map_err(|error| {
+            format!(
+                "Could not read {self:?} at offset {}: {error}",
+                record.offset
+            )
+        })?;
         out.extend_from_slice(format!("{self:?}{{{shown}}}\n").as_bytes());
         Ok(())
     }
@@ -120,8 +125,18 @@ mod tests {
                 Some("topicPartition=t-0, upstreamOffset=3, downstreamOffset=4"),
             ),
             (Mirror::Checkpoint, b"\0\x01g", checkpoint, None),
-            (Mirror::Heartbeat, b"\0\x01a\0\x01b", with(&[0, 1], &[7]), None),
-            (Mirror::OffsetSync, b"\xff\xff\0\0\0\0", with(&[], &[3, 4]), None),
+            (
+                Mirror::Heartbeat,
+                b"\0\x01a\0\x01b",
+                with(&[0, 1], &[7]),
+                None,
+            ),
+            (
+                Mirror::OffsetSync,
+                b"\xff\xff\0\0\0\0",
+                with(&[], &[3, 4]),
+                None,
+            ),
         ] {
             let found = mirror.read(&mut Reader::new(key.to_vec()), &mut Reader::new(value));
             assert_eq!(found.ok().as_deref(), expected, "{mirror:?} {key:?}");

@@ -23,7 +23,9 @@ status.storage.partitions=1
 pub(super) async fn start(fixture: &mut Fixture, settings: &str) -> SocketAddr {
     let settings = Settings::review(fixture.settings(settings)).unwrap();
     assert_eq!(settings.notices(), []);
-    let address = fixture.node.add(role::start(&settings, settings.bind().unwrap()).unwrap());
+    let address = fixture
+        .node
+        .add(role::start(&settings, settings.bind().unwrap()).unwrap());
     fixture.node.ready().await.unwrap();
     address
 }
@@ -31,26 +33,53 @@ pub(super) async fn start(fixture: &mut Fixture, settings: &str) -> SocketAddr {
 /// Returns the address of a worker that goes on running.
 pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
     let (leader, follower) = (start(fixture, WORKER).await, start(fixture, WORKER).await);
-    fixture.allow("reader", &[AclOperation::Describe], AclResourceType::Group, "connect-shop-").await;
-    fixture.allow("reader", &[AclOperation::AlterConfigs], AclResourceType::Group, "connect-shop-b").await;
+    fixture
+        .allow(
+            "reader",
+            &[AclOperation::Describe],
+            AclResourceType::Group,
+            "connect-shop-",
+        )
+        .await;
+    fixture
+        .allow(
+            "reader",
+            &[AclOperation::AlterConfigs],
+            AclResourceType::Group,
+            "connect-shop-b",
+        )
+        .await;
     let file = fixture.folder.path().join("out.txt");
     let config = json!({ "connector.class": "FileStreamSink", "topics": "lines", "file": file });
     for name in ["shop-a", "other"] {
         // The follower passes it on over TLS.
         let put = format!("PUT /connectors/{name}/config");
         eventually("it is created", async || {
-            matches!(fixture.send(follower, "admin", &put, &config).await.0, 200 | 201)
+            matches!(
+                fixture.send(follower, "admin", &put, &config).await.0,
+                200 | 201
+            )
         })
         .await;
     }
     // One connector runs on the follower, which sends its tasks to the leader with a signature.
     eventually("both have a task", async || {
-        let (_, all) = fixture.send(leader, "admin", "GET /connectors?expand=status", &Value::Null).await;
+        let (_, all) = fixture
+            .send(
+                leader,
+                "admin",
+                "GET /connectors?expand=status",
+                &Value::Null,
+            )
+            .await;
         all.matches(r#""id":0,"state":"RUNNING""#).count() == 2
     })
     .await;
 
-    let signed = ["POST /connectors/{name}/tasks", "PUT /connectors/{name}/fence"];
+    let signed = [
+        "POST /connectors/{name}/tasks",
+        "PUT /connectors/{name}/fence",
+    ];
     // The last three need rights on the name in their body, which the test of teams sends.
     let for_all_users = [
         "GET /",
@@ -67,23 +96,46 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
         "PUT /connector-plugins/{plugin}/config/preview",
     ];
     fixture
-        .walk(follower, &connect::rest::route_table(), &[signed[0], signed[1], "GET /health"], &for_all_users)
+        .walk(
+            follower,
+            &connect::rest::route_table(),
+            &[signed[0], signed[1], "GET /health"],
+            &for_all_users,
+        )
         .await;
     for call in signed {
-        let (status, text) = fixture.send(leader, "", &call.replace("{name}", "other"), &json!([])).await;
-        assert!(status == 400 && text.contains("signature"), "{call}: {status} {text}");
+        let (status, text) = fixture
+            .send(leader, "", &call.replace("{name}", "other"), &json!([]))
+            .await;
+        assert!(
+            status == 400 && text.contains("signature"),
+            "{call}: {status} {text}"
+        );
     }
 
-    for (caller, expected) in
-        [("nobody", json!([])), ("reader", json!(["shop-a"])), ("admin", json!(["other", "shop-a"]))]
-    {
+    for (caller, expected) in [
+        ("nobody", json!([])),
+        ("reader", json!(["shop-a"])),
+        ("admin", json!(["other", "shop-a"])),
+    ] {
         assert_eq!(
-            fixture.send(leader, caller, "GET /connectors", &Value::Null).await.1,
+            fixture
+                .send(leader, caller, "GET /connectors", &Value::Null)
+                .await
+                .1,
             expected.to_string()
         );
     }
     assert_eq!(
-        fixture.send(leader, "reader", "GET /connectors?expand=info", &Value::Null).await.1,
+        fixture
+            .send(
+                leader,
+                "reader",
+                "GET /connectors?expand=info",
+                &Value::Null
+            )
+            .await
+            .1,
         r#"{"shop-a":{}}"#
     );
     for (call, expected) in [
@@ -95,9 +147,19 @@ pub(super) async fn check(fixture: &mut Fixture) -> SocketAddr {
         ("GET /connectors/shop-a/config", 403),
         ("DELETE /connectors/shop-a", 403),
     ] {
-        assert_eq!(fixture.status(leader, "reader", call).await, expected, "{call}");
+        assert_eq!(
+            fixture.status(leader, "reader", call).await,
+            expected,
+            "{call}"
+        );
     }
-    assert_eq!(fixture.send(leader, "reader", "PUT /connectors/shop-b/config", &config).await.0, 403);
+    assert_eq!(
+        fixture
+            .send(leader, "reader", "PUT /connectors/shop-b/config", &config)
+            .await
+            .0,
+        403
+    );
     check_iceberg_catalog(fixture, leader).await;
     check_users_of_a_file(fixture).await;
     leader
@@ -116,26 +178,56 @@ async fn check_iceberg_catalog(fixture: &Fixture, worker: SocketAddr) {
         "properties": { "mainstem.offset/lake-a//0/c/main": "", "mainstem.offset/lake-b//0/c/main": "" },
     });
     fs::create_dir_all(warehouse.join("db/t/metadata")).unwrap();
-    fs::write(warehouse.join("db/t/metadata/v1.metadata.json"), metadata.to_string()).unwrap();
+    fs::write(
+        warehouse.join("db/t/metadata/v1.metadata.json"),
+        metadata.to_string(),
+    )
+    .unwrap();
     let config = json!({ "connector.class": "IcebergSink", "topics": "lake-a", "iceberg.tables": "db.t", "iceberg.catalog.warehouse": warehouse });
     let stopped = json!({ "name": "lake", "config": config, "initial_state": "STOPPED" });
     eventually("it is created", async || {
-        fixture.send(worker, "admin", "POST /connectors", &stopped).await.0 == 201
+        fixture
+            .send(worker, "admin", "POST /connectors", &stopped)
+            .await
+            .0
+            == 201
     })
     .await;
     let call = "GET /iceberg/v1/namespaces/db/tables/t";
-    fixture.allow("reader", &[AclOperation::Read], AclResourceType::Topic, "lake-a").await;
-    eventually("it is served", async || fixture.status(worker, "admin", call).await == 200).await;
+    fixture
+        .allow(
+            "reader",
+            &[AclOperation::Read],
+            AclResourceType::Topic,
+            "lake-a",
+        )
+        .await;
+    eventually("it is served", async || {
+        fixture.status(worker, "admin", call).await == 200
+    })
+    .await;
     assert_eq!(fixture.status(worker, "reader", call).await, 404);
-    fixture.allow("reader", &[AclOperation::Read], AclResourceType::Topic, "lake-b").await;
-    eventually("the reader sees it", async || fixture.status(worker, "reader", call).await == 200).await;
+    fixture
+        .allow(
+            "reader",
+            &[AclOperation::Read],
+            AclResourceType::Topic,
+            "lake-b",
+        )
+        .await;
+    eventually("the reader sees it", async || {
+        fixture.status(worker, "reader", call).await == 200
+    })
+    .await;
 }
 
 /// Kafka Connect's own settings. The worker's connection to Kafka has no TLS, so `ssl.*` is for the port alone.
 async fn check_users_of_a_file(fixture: &mut Fixture) {
     let package = "org.apache.kafka.connect.rest.basic.auth.extension";
-    let (jaas, users) =
-        (fixture.folder.path().join("jaas.conf"), fixture.folder.path().join("users.properties"));
+    let (jaas, users) = (
+        fixture.folder.path().join("jaas.conf"),
+        fixture.folder.path().join("users.properties"),
+    );
     fs::write(
         jaas,
         format!("KafkaConnect {{ {package}.PropertyFileLoginModule required file={users:?}; }};"),
@@ -147,7 +239,16 @@ async fn check_users_of_a_file(fixture: &mut Fixture) {
          mainstem.jaas.file={{folder}}/jaas.conf"
     );
     let worker = start(fixture, &settings).await;
-    for (caller, expected) in [("", 401), ("admin", 401), ("operator:wrong", 401), ("operator", 200)] {
-        assert_eq!(fixture.status(worker, caller, "GET /metrics").await, expected, "{caller}");
+    for (caller, expected) in [
+        ("", 401),
+        ("admin", 401),
+        ("operator:wrong", 401),
+        ("operator", 200),
+    ] {
+        assert_eq!(
+            fixture.status(worker, caller, "GET /metrics").await,
+            expected,
+            "{caller}"
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! Groups from tokens and from certificates, on an HTTP port.
 use super::{
-    AclBinding, AclOperation, AclPermission, AclResourceType, Fixture, PatternType, Pem, ResourcePattern,
-    registry, signed_jwt,
+    AclBinding, AclOperation, AclPermission, AclResourceType, Fixture, PatternType, Pem,
+    ResourcePattern, registry, signed_jwt,
 };
 use client::tls::Identity;
 use rcgen::{CertificateParams, DnType, KeyPair};
@@ -31,15 +31,19 @@ pub(super) async fn check(fixture: &mut Fixture) {
     };
     fixture.admin.create_acls(&[acl]).await.only().unwrap();
     let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
-    params.distinguished_name.push(DnType::OrganizationalUnitName, "lab");
+    params
+        .distinguished_name
+        .push(DnType::OrganizationalUnitName, "lab");
     let certificate = params.self_signed(&key).unwrap().pem();
     std::fs::write(fixture.folder.path().join("client.pem"), &certificate).unwrap();
     let server = registry::start(fixture, CERTIFICATES);
     fixture.node.ready().await.unwrap();
     assert_eq!(fixture.status(server, "", "GET /subjects").await, 401);
 
-    fixture.http.tls.identity =
-        Some(Identity { certificates: Pem::Text(certificate), key: Pem::Text(key.serialize_pem()) });
+    fixture.http.tls.identity = Some(Identity {
+        certificates: Pem::Text(certificate),
+        key: Pem::Text(key.serialize_pem()),
+    });
     let expiry = testkit::now_ms() / 1000 + 3600;
     let [member, other] = ["lab", "other"].map(|group| {
         let claims = json!({"iss": "issuer", "aud": "kafka", "sub": "ann", "exp": expiry, "groups": [group]});
@@ -55,7 +59,9 @@ pub(super) async fn check(fixture: &mut Fixture) {
         ("Mainstem-Certificate VXNlcjphZG1pbg", "lab-a", 403),
     ] {
         let call = format!("POST /subjects/{topic}-value/versions");
-        let (status, text) = fixture.send(server, caller, &call, &json!({"schema": "\"int\""})).await;
+        let (status, text) = fixture
+            .send(server, caller, &call, &json!({"schema": "\"int\""}))
+            .await;
         assert_eq!(status, expected, "{caller} {topic}: {text}");
     }
     fixture.http.tls.identity = None;

@@ -24,21 +24,42 @@ ksql.streams.state.dir={folder}/state
 /// Returns the address of a server that goes on running.
 pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketAddr {
     let settings =
-        Settings::review(fixture.settings(&format!("{SERVER}ksql.connect.url=https://{connect}"))).unwrap();
+        Settings::review(fixture.settings(&format!("{SERVER}ksql.connect.url=https://{connect}")))
+            .unwrap();
     let listener = settings.bind().unwrap();
-    let server = fixture.node.add(role::start(settings, listener, Mode::Interactive).unwrap());
+    let server = fixture
+        .node
+        .add(role::start(settings, listener, Mode::Interactive).unwrap());
     fixture.node.ready().await.unwrap();
     let fixture = &*fixture;
-    fixture.allow("reader", &[AclOperation::Read], AclResourceType::Topic, "shop").await;
-    let own = [AclOperation::Read, AclOperation::Write, AclOperation::Create];
-    fixture.allow("reader", &own, AclResourceType::Topic, "OWN").await;
+    fixture
+        .allow(
+            "reader",
+            &[AclOperation::Read],
+            AclResourceType::Topic,
+            "shop",
+        )
+        .await;
+    let own = [
+        AclOperation::Read,
+        AclOperation::Write,
+        AclOperation::Create,
+    ];
+    fixture
+        .allow("reader", &own, AclResourceType::Topic, "OWN")
+        .await;
     let run = async |caller: &str, statement: &str| {
-        let call = if ["SELECT", "PRINT"].iter().any(|it| statement.starts_with(it)) {
+        let call = if ["SELECT", "PRINT"]
+            .iter()
+            .any(|it| statement.starts_with(it))
+        {
             "POST /query"
         } else {
             "POST /ksql"
         };
-        fixture.send(server, caller, call, &json!({ "ksql": statement })).await
+        fixture
+            .send(server, caller, call, &json!({ "ksql": statement }))
+            .await
     };
     let setup =
         "CREATE STREAM shop (id INT KEY, n INT) WITH (KAFKA_TOPIC='shop', FORMAT='JSON', PARTITIONS=1);
@@ -50,15 +71,33 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     let lines = fixture.audit_lines("action=\"POST /ksql\"");
     assert_eq!(lines.len(), 4, "each statement has its line: {lines:#?}");
     let insert = r#"resource="Write on the topic `shop`" detail="INSERT INTO shop VALUES (?, ?);""#;
-    assert!(lines[3].contains(insert) && lines[3].contains("User:admin"), "{}", lines[3]);
+    assert!(
+        lines[3].contains(insert) && lines[3].contains("User:admin"),
+        "{}",
+        lines[3]
+    );
 
     let create = "CREATE FUNCTION salt() RETURNS STRING RETURN 'secret';";
-    assert_eq!((run("nobody", create).await.0, run("admin", create).await.0), (403, 200));
+    assert_eq!(
+        (run("nobody", create).await.0, run("admin", create).await.0),
+        (403, 200)
+    );
     assert_eq!(run("nobody", "DROP FUNCTION salt;").await.0, 403);
-    assert_eq!(fixture.audit_lines("CREATE FUNCTION salt() RETURNS STRING RETURN ?;").len(), 1);
-    assert!(run("admin", "DESCRIBE FUNCTION salt;").await.1.contains("owner: User:admin"));
-    let add =
-        fixture.request(server, "admin", "PUT /modules/empty", &Value::Null).body(&b"\0asm\x01\0\0\0"[..]);
+    assert_eq!(
+        fixture
+            .audit_lines("CREATE FUNCTION salt() RETURNS STRING RETURN ?;")
+            .len(),
+        1
+    );
+    assert!(
+        run("admin", "DESCRIBE FUNCTION salt;")
+            .await
+            .1
+            .contains("owner: User:admin")
+    );
+    let add = fixture
+        .request(server, "admin", "PUT /modules/empty", &Value::Null)
+        .body(&b"\0asm\x01\0\0\0"[..]);
     let added = add.send().await.unwrap().text();
     assert!(added.contains(r#""owner":"User:admin""#), "{added}");
     assert_eq!(fixture.audit_lines("added the module empty@").len(), 1);
@@ -67,8 +106,13 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     let mut routes = sql::rest::route_table();
     routes.retain(|route| !["/", "/_sql/v1/pages/{application}"].contains(&route.path));
     assert_eq!(fixture.status(server, "", "GET /").await, 401);
-    let open =
-        ["GET /healthcheck", "GET /v1/metadata", "GET /v1/metadata/id", "GET /chc/live", "GET /chc/ready"];
+    let open = [
+        "GET /healthcheck",
+        "GET /v1/metadata",
+        "GET /v1/metadata/id",
+        "GET /chc/live",
+        "GET /chc/ready",
+    ];
     let for_all_users = [
         "GET /info",
         "POST /ksql",
@@ -84,14 +128,21 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     ];
     fixture.walk(server, &routes, &open, &for_all_users).await;
     let select = json!({ "sql": "SELECT * FROM shop;" });
-    for (call, body) in
-        [("POST /query-stream", &select), ("POST /inserts-stream", &json!({ "target": "shop" }))]
-    {
-        assert_eq!(fixture.send(server, "nobody", call, body).await.0, 403, "{call}");
+    for (call, body) in [
+        ("POST /query-stream", &select),
+        ("POST /inserts-stream", &json!({ "target": "shop" })),
+    ] {
+        assert_eq!(
+            fixture.send(server, "nobody", call, body).await.0,
+            403,
+            "{call}"
+        );
     }
     let (_, queries) = run("admin", "SHOW QUERIES;").await;
-    let query =
-        serde_json::from_str::<Value>(&queries).unwrap()[0]["queries"][0]["id"].as_str().unwrap().to_owned();
+    let query = serde_json::from_str::<Value>(&queries).unwrap()[0]["queries"][0]["id"]
+        .as_str()
+        .unwrap()
+        .to_owned();
     let page = format!("POST /_sql/v1/pages/_confluent-ksql-default_query_{query}");
     assert_eq!(fixture.status(server, "", &page).await, 401);
     eventually("the query runs, and refuses its pages", async || {
@@ -101,18 +152,36 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
 
     for (statement, missing) in [
         ("SELECT * FROM wages;", "Read on the topic `wages`"),
-        ("SELECT * FROM totals WHERE id = 1;", "Read on the topic `TOTALS`"),
+        (
+            "SELECT * FROM totals WHERE id = 1;",
+            "Read on the topic `TOTALS`",
+        ),
         (
             "SELECT * FROM shop JOIN wages WITHIN 1 HOUR ON shop.id = wages.id EMIT CHANGES;",
             "Read on the topic `wages`",
         ),
-        ("SELECT * FROM (SELECT * FROM wages) w EMIT CHANGES;", "Read on the topic `wages`"),
+        (
+            "SELECT * FROM (SELECT * FROM wages) w EMIT CHANGES;",
+            "Read on the topic `wages`",
+        ),
         ("PRINT wages;", "Read on the topic `wages`"),
         ("DESCRIBE wages;", "Describe on the topic `wages`"),
-        ("EXPLAIN SELECT * FROM wages EMIT CHANGES;", "Describe on the topic `wages`"),
-        ("INSERT INTO shop VALUES (1, 1);", "Write on the topic `shop`"),
-        ("INSERT INTO wages SELECT * FROM shop;", "Write on the topic `wages`"),
-        ("CREATE STREAM own_copy AS SELECT * FROM wages;", "Read on the topic `wages`"),
+        (
+            "EXPLAIN SELECT * FROM wages EMIT CHANGES;",
+            "Describe on the topic `wages`",
+        ),
+        (
+            "INSERT INTO shop VALUES (1, 1);",
+            "Write on the topic `shop`",
+        ),
+        (
+            "INSERT INTO wages SELECT * FROM shop;",
+            "Write on the topic `wages`",
+        ),
+        (
+            "CREATE STREAM own_copy AS SELECT * FROM wages;",
+            "Read on the topic `wages`",
+        ),
         (
             "CREATE STREAM own_copy WITH (KAFKA_TOPIC='wages') AS SELECT * FROM shop;",
             "Write on the topic `wages`",
@@ -125,16 +194,31 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
             "CREATE STREAM more (n INT) WITH (KAFKA_TOPIC='shop2', FORMAT='JSON', PARTITIONS=1);",
             "Create on the topic `shop2`",
         ),
-        ("CREATE STREAM own_first AS SELECT * FROM shop; DROP TABLE totals;", "Write on the topic `TOTALS`"),
+        (
+            "CREATE STREAM own_first AS SELECT * FROM shop; DROP TABLE totals;",
+            "Write on the topic `TOTALS`",
+        ),
         ("TERMINATE ALL;", "Write on the topic `TOTALS`"),
         (&format!("PAUSE {query};"), "Write on the topic `TOTALS`"),
-        ("ALTER STREAM shop ADD COLUMN x INT;", "Write on the topic `shop`"),
+        (
+            "ALTER STREAM shop ADD COLUMN x INT;",
+            "Write on the topic `shop`",
+        ),
         ("CREATE TYPE t AS INT;", "Alter on the cluster"),
-        ("ALTER SYSTEM 'ksql.connect.url'='http://localhost:1';", "Alter on the cluster"),
-        ("DROP CONNECTOR `shop-a`;", "Delete on the group `connect-shop-a`"),
+        (
+            "ALTER SYSTEM 'ksql.connect.url'='http://localhost:1';",
+            "Alter on the cluster",
+        ),
+        (
+            "DROP CONNECTOR `shop-a`;",
+            "Delete on the group `connect-shop-a`",
+        ),
     ] {
         let (status, text) = run("reader", statement).await;
-        assert!(status == 403 && text.contains(missing), "{statement} {status} {text}");
+        assert!(
+            status == 403 && text.contains(missing),
+            "{statement} {status} {text}"
+        );
     }
     Box::pin(check_hidden_columns(fixture, server)).await;
     // In quotes, a name means the topic. Who may not read it learns nothing about it.
@@ -147,7 +231,11 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         ("SHOW STREAMS;", "SHOP", "OWN_FIRST"),
         ("SHOW TOPICS;", "shop", "wages"),
         ("SHOW CONNECTORS;", "shop-a", "other"),
-        ("CREATE STREAM own_copy AS SELECT * FROM shop;", "SUCCESS", "ERROR"),
+        (
+            "CREATE STREAM own_copy AS SELECT * FROM shop;",
+            "SUCCESS",
+            "ERROR",
+        ),
         ("SHOW QUERIES;", "OWN_COPY", "TOTALS"),
     ] {
         let (status, text) = run("reader", statement).await;
@@ -160,7 +248,10 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
     let hidden = "CREATE STREAM copied AS SELECT * FROM shop WHERE CAST(n AS STRING) <> 'SALT';
         CREATE STREAM own_pay AS SELECT * FROM wages WHERE CAST(n AS STRING) <> 'SALT';";
     assert_eq!(run("admin", hidden).await.0, 200);
-    assert_eq!([" STRING) <> ?;", "SALT", "SHOW"].map(|text| fixture.audit_lines(text).len()), [2, 0, 0]);
+    assert_eq!(
+        [" STRING) <> ?;", "SALT", "SHOW"].map(|text| fixture.audit_lines(text).len()),
+        [2, 0, 0]
+    );
     let failing = "INSERT INTO wages VALUES (1, 1); ASSERT TOPIC absent;";
     assert_ne!(run("admin", failing).await.0, 200);
     assert_eq!(
@@ -168,7 +259,12 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         1,
         "what was done before a failure has its line"
     );
-    for statement in ["SHOW QUERIES;", "DESCRIBE shop;", "DESCRIBE own_pay;", "DESCRIBE STREAMS;"] {
+    for statement in [
+        "SHOW QUERIES;",
+        "DESCRIBE shop;",
+        "DESCRIBE own_pay;",
+        "DESCRIBE STREAMS;",
+    ] {
         for caller in ["admin", "reader"] {
             let (status, text) = run(caller, statement).await;
             assert!(
@@ -178,16 +274,36 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
         }
     }
     let (_, text) = run("reader", "DESCRIBE shop;").await;
-    assert!(text.contains("OWN_COPY") && !text.contains("[hidden]"), "{text}");
-    for (id, expected) in [("stream/%60SHOP%60/create", 200), ("table/%60TOTALS%60/create", 403)] {
-        assert_eq!(fixture.status(server, "reader", &format!("GET /status/{id}")).await, expected, "{id}");
+    assert!(
+        text.contains("OWN_COPY") && !text.contains("[hidden]"),
+        "{text}"
+    );
+    for (id, expected) in [
+        ("stream/%60SHOP%60/create", 200),
+        ("table/%60TOTALS%60/create", 403),
+    ] {
+        assert_eq!(
+            fixture
+                .status(server, "reader", &format!("GET /status/{id}"))
+                .await,
+            expected,
+            "{id}"
+        );
     }
     Box::pin(check_closing(fixture, server)).await;
     let words = fixture
-        .send(server, "reader", "POST /console/complete", &json!({ "ksql": "SELECT * FROM " }))
+        .send(
+            server,
+            "reader",
+            "POST /console/complete",
+            &json!({ "ksql": "SELECT * FROM " }),
+        )
         .await
         .1;
-    assert!(words.to_uppercase().contains("SHOP") && !words.to_uppercase().contains("WAGES"), "{words}");
+    assert!(
+        words.to_uppercase().contains("SHOP") && !words.to_uppercase().contains("WAGES"),
+        "{words}"
+    );
     Box::pin(owners::check(fixture, server)).await;
     server
 }
@@ -195,7 +311,9 @@ pub(super) async fn check(fixture: &mut Fixture, connect: SocketAddr) -> SocketA
 /// The error of a mistaken statement names the columns only to those who may run it.
 async fn check_hidden_columns(fixture: &Fixture, server: SocketAddr) {
     let post = async |caller: &str, call: &str, statement: &str| {
-        fixture.send(server, caller, call, &json!({ "ksql": statement })).await
+        fixture
+            .send(server, caller, call, &json!({ "ksql": statement }))
+            .await
     };
     for statement in [
         "CREATE STREAM own_guess AS SELECT idd FROM wages;",
@@ -206,21 +324,32 @@ async fn check_hidden_columns(fixture: &Fixture, server: SocketAddr) {
         "CREATE OR REPLACE STREAM wages (x INT) WITH (KAFKA_TOPIC='wages', FORMAT='JSON');",
         "SELECT idd FROM wages EMIT CHANGES;",
     ] {
-        let call = if statement.starts_with("SELECT") { "POST /query" } else { "POST /ksql" };
+        let call = if statement.starts_with("SELECT") {
+            "POST /query"
+        } else {
+            "POST /ksql"
+        };
         for (caller, expected) in [("admin", 400), ("reader", 403)] {
             let (status, text) = post(caller, call, statement).await;
             assert_eq!(status, expected, "{statement} {text}");
             let (status, text) = post(caller, "POST /console/check", statement).await;
-            assert!(status == 200 && text.contains("problem") == (caller == "admin"), "{caller} {text}");
+            assert!(
+                status == 200 && text.contains("problem") == (caller == "admin"),
+                "{caller} {text}"
+            );
         }
     }
     let unplanned = "CREATE STREAM IF NOT EXISTS shop AS SELECT idd FROM wages;";
     assert_eq!(post("reader", "POST /ksql", unplanned).await.0, 200);
     assert!(
-        post("reader", "POST /console/check", "SELECT idd FROM shop EMIT CHANGES;")
-            .await
-            .1
-            .contains("problem")
+        post(
+            "reader",
+            "POST /console/check",
+            "SELECT idd FROM shop EMIT CHANGES;"
+        )
+        .await
+        .1
+        .contains("problem")
     );
 }
 
@@ -228,11 +357,17 @@ async fn check_hidden_columns(fixture: &Fixture, server: SocketAddr) {
 async fn check_closing(fixture: &Fixture, server: SocketAddr) {
     let push = json!({ "sql": "SELECT * FROM shop EMIT CHANGES;" });
     for allowed in ["reader", "admin"] {
-        let mut rows = fixture.request(server, "reader", "POST /query-stream", &push).stream().await.unwrap();
+        let mut rows = fixture
+            .request(server, "reader", "POST /query-stream", &push)
+            .stream()
+            .await
+            .unwrap();
         let header: Value = serde_json::from_str(&rows.line().await.unwrap().unwrap()).unwrap();
         let body = json!({ "queryId": header["queryId"] });
         for (caller, expected) in [("nobody", 403), (allowed, 200)] {
-            let (status, text) = fixture.send(server, caller, "POST /close-query", &body).await;
+            let (status, text) = fixture
+                .send(server, caller, "POST /close-query", &body)
+                .await;
             assert_eq!(status, expected, "{caller}: {text}");
         }
     }

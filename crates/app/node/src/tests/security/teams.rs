@@ -50,16 +50,31 @@ struct Platform<'a> {
 pub(super) async fn check(fixture: &mut Fixture, registry: SocketAddr, sql: SocketAddr) {
     fixture.allow("viewer", &[Read], Topic, "north-").await;
     for team in TEAMS {
-        fixture.allow(team, &[All], Topic, &format!("{team}-")).await;
-        fixture.allow(team, &[All], Group, &format!("connect-{team}-")).await;
-        fixture.allow("viewer", &[Describe], Group, &format!("connect-{team}-")).await;
+        fixture
+            .allow(team, &[All], Topic, &format!("{team}-"))
+            .await;
+        fixture
+            .allow(team, &[All], Group, &format!("connect-{team}-"))
+            .await;
+        fixture
+            .allow("viewer", &[Describe], Group, &format!("connect-{team}-"))
+            .await;
     }
     fixture.allow("north", &[Read], Topic, "loan").await;
     fixture.allow("north", &[Write], Topic, "absent").await;
     let service = TcpListener::bind("127.0.0.1:0").unwrap();
-    let worker = format!("{WORKER}mainstem.team.north.addresses={}", service.local_addr().unwrap());
+    let worker = format!(
+        "{WORKER}mainstem.team.north.addresses={}",
+        service.local_addr().unwrap()
+    );
     let connect = super::connect::start(fixture, &worker).await;
-    let platform = Platform { fixture, connect, registry, sql, service };
+    let platform = Platform {
+        fixture,
+        connect,
+        registry,
+        sql,
+        service,
+    };
     for team in TEAMS {
         Box::pin(platform.set_up(team)).await;
     }
@@ -77,8 +92,14 @@ impl Platform<'_> {
         self.create_topic(&topic).await;
         fs::create_dir(self.path(team)).unwrap();
         fs::write(&file, format!("{team}-private\n")).unwrap();
-        self.create(team, &format!("{team}-in"), &self.source(team, &topic)).await;
-        self.create(team, &format!("{team}-out"), &self.sink(&topic, &format!("{team}/out"))).await;
+        self.create(team, &format!("{team}-in"), &self.source(team, &topic))
+            .await;
+        self.create(
+            team,
+            &format!("{team}-out"),
+            &self.sink(&topic, &format!("{team}/out")),
+        )
+        .await;
         self.wait_for_file(&format!("{team}/out"), "private").await;
     }
 
@@ -108,11 +129,23 @@ impl Platform<'_> {
     }
 
     async fn create(&self, user: &str, name: &str, config: &Value) {
-        self.expect(self.connect, (user, &format!("PUT /connectors/{name}/config")), config, 201).await;
+        self.expect(
+            self.connect,
+            (user, &format!("PUT /connectors/{name}/config")),
+            config,
+            201,
+        )
+        .await;
     }
 
     async fn status(&self, user: &str, name: &str) -> String {
-        self.expect(self.connect, (user, &format!("GET /connectors/{name}/status")), &Value::Null, 200).await
+        self.expect(
+            self.connect,
+            (user, &format!("GET /connectors/{name}/status")),
+            &Value::Null,
+            200,
+        )
+        .await
     }
 
     async fn wait_for_task(&self, name: &str, part: &str) {
@@ -128,17 +161,30 @@ impl Platform<'_> {
     }
 
     async fn wait_for_file(&self, file: &str, part: &str) {
-        eventually(&format!("{file} has {part}"), async || self.read(file).contains(part)).await;
+        eventually(&format!("{file} has {part}"), async || {
+            self.read(file).contains(part)
+        })
+        .await;
     }
 
     async fn create_topic(&self, name: &str) {
-        let topic = client::admin::NewTopic { name: name.to_owned(), ..<_>::default() };
-        self.fixture.admin.create_topic(&topic, <_>::default()).await.unwrap();
+        let topic = client::admin::NewTopic {
+            name: name.to_owned(),
+            ..<_>::default()
+        };
+        self.fixture
+            .admin
+            .create_topic(&topic, <_>::default())
+            .await
+            .unwrap();
     }
 }
 
 /// Returns a configuration with more settings.
 fn with(mut config: Value, more: &Value) -> Value {
-    config.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    config
+        .as_object_mut()
+        .unwrap()
+        .extend(more.as_object().unwrap().clone());
     config
 }

@@ -9,18 +9,23 @@ use std::collections::VecDeque;
 pub(super) fn assign(group: &Group<'_>, previous: &PreviousClaims) -> Owners {
     let mut shares = Shares::new(group);
     shares.keep(previous);
-    let mut unassigned: Vec<usize> =
-        (0..group.partitions.len()).filter(|&partition| shares.owners[partition].is_none()).collect();
+    let mut unassigned: Vec<usize> = (0..group.partitions.len())
+        .filter(|&partition| shares.owners[partition].is_none())
+        .collect();
     if group.racks_matter {
         // Begin with the partitions that are near the fewest members.
         unassigned.sort_by_cached_key(|&partition| {
-            (0..group.members.len()).filter(|&member| group.is_in_its_rack(member, partition)).count()
+            (0..group.members.len())
+                .filter(|&member| group.is_in_its_rack(member, partition))
+                .count()
         });
         unassigned = shares.match_racks(unassigned);
     }
     shares.give_round(unassigned);
     let owners = shares.owners.into_iter();
-    owners.map(|owner| owner.expect("the shares add up to all partitions")).collect()
+    owners
+        .map(|owner| owner.expect("the shares add up to all partitions"))
+        .collect()
 }
 
 struct Shares<'a> {
@@ -63,7 +68,8 @@ impl<'a> Shares<'a> {
         }
         for (member, mut owned) in owned.into_iter().enumerate() {
             // If a member must give up partitions, those with the highest index go first.
-            owned.cold_sort_by_key(|&partition| (self.group.partitions[partition].index, partition));
+            owned
+                .cold_sort_by_key(|&partition| (self.group.partitions[partition].index, partition));
             if owned.len() < self.quota {
                 self.below.push(member);
             } else if owned.len() > self.quota && self.extras > 0 {
@@ -75,7 +81,9 @@ impl<'a> Shares<'a> {
                     self.level.push_back(member);
                 }
             }
-            owned.into_iter().for_each(|partition| self.give(partition, member));
+            owned
+                .into_iter()
+                .for_each(|partition| self.give(partition, member));
         }
     }
 
@@ -117,7 +125,9 @@ impl<'a> Shares<'a> {
             *turn = turn.checked_rem(self.below.len()).unwrap_or(0);
             return true;
         }
-        let Some(at) = self.level.iter().position(|&member| is_near(member)) else { return false };
+        let Some(at) = self.level.iter().position(|&member| is_near(member)) else {
+            return false;
+        };
         let member = self.level.remove(at).expect("it was found there");
         self.give(partition, member);
         self.use_extra();
@@ -129,7 +139,10 @@ impl<'a> Shares<'a> {
         let mut turn = 0;
         for partition in partitions {
             if self.below.is_empty() {
-                let member = self.level.pop_front().expect("the shares add up to all partitions");
+                let member = self
+                    .level
+                    .pop_front()
+                    .expect("the shares add up to all partitions");
                 self.give(partition, member);
                 continue;
             }

@@ -25,8 +25,13 @@ impl Claim {
     /// Reads the claim from the user data. Data that cannot be read claims nothing, so that one member cannot stop
     /// the group.
     pub(crate) fn of_sticky(member: &Member) -> Self {
-        let nothing = Self { owned: BTreeSet::new(), generation: -1 };
-        let Some(data) = &member.subscription.user_data else { return nothing };
+        let nothing = Self {
+            owned: BTreeSet::new(),
+            generation: -1,
+        };
+        let Some(data) = &member.subscription.user_data else {
+            return nothing;
+        };
         read_owned(data.clone()).unwrap_or(nothing)
     }
 
@@ -37,18 +42,31 @@ impl Claim {
             0.. => subscription.generation,
             _ => of_user_data().unwrap_or(-1),
         };
-        Self { owned: subscription.owned.clone(), generation }
+        Self {
+            owned: subscription.owned.clone(),
+            generation,
+        }
     }
 }
 
 fn read_owned(data: Bytes) -> Result<Claim, DecodeError> {
     let mut reader = Reader::new(data);
     let topics = reader.read_array(false, |reader| {
-        Ok((reader.read_string(false)?, reader.read_array(false, Reader::read_i32)?))
+        Ok((
+            reader.read_string(false)?,
+            reader.read_array(false, Reader::read_i32)?,
+        ))
     })?;
-    let owned = flat(topics.iter().map(|(topic, partitions)| (topic.as_str(), &partitions[..])));
+    let owned = flat(
+        topics
+            .iter()
+            .map(|(topic, partitions)| (topic.as_str(), &partitions[..])),
+    );
     // Before Kafka 2.3, there was no generation.
-    Ok(Claim { owned, generation: reader.read_i32().unwrap_or(-1) })
+    Ok(Claim {
+        owned,
+        generation: reader.read_i32().unwrap_or(-1),
+    })
 }
 
 /// Returns `None` before the first assignment.
@@ -59,7 +77,12 @@ pub(crate) fn sticky_user_data(
     if generation < 0 {
         return Ok(None);
     }
-    write_owned(generation, owned).map(Some).map_err(|source| Error::Encode { what: "user data", source })
+    write_owned(generation, owned)
+        .map(Some)
+        .map_err(|source| Error::Encode {
+            what: "user data",
+            source,
+        })
 }
 
 fn write_owned(generation: i32, owned: &BTreeSet<TopicPartition>) -> Result<Bytes, EncodeError> {
@@ -69,7 +92,9 @@ fn write_owned(generation: i32, owned: &BTreeSet<TopicPartition>) -> Result<Byte
     for (topic, partitions) in topics {
         writer.put_string(topic, false)?;
         writer.put_array_len(partitions.len(), false)?;
-        partitions.into_iter().for_each(|partition| writer.put_i32(partition));
+        partitions
+            .into_iter()
+            .for_each(|partition| writer.put_i32(partition));
     }
     writer.put_i32(generation);
     writer.into_bytes()
@@ -102,14 +127,19 @@ enum LastClaim {
 
 impl PreviousClaims {
     pub(super) fn new(group: &Group<'_>, claims: &[Claim]) -> Self {
-        let newest = claims.iter().map(|claim| claim.generation).max().unwrap_or(-1);
+        let newest = claims
+            .iter()
+            .map(|claim| claim.generation)
+            .max()
+            .unwrap_or(-1);
         let mut last = vec![LastClaim::None; group.partitions.len()];
         let mut returning = vec![None; group.partitions.len()];
         for (member, claim) in claims.iter().enumerate() {
             for number in claim.owned.iter().filter_map(|at| group.number_of(at)) {
                 last[number] = last[number].after(member, claim.generation);
                 if claim.generation < newest {
-                    let earlier = returning[number].map(|earlier: usize| claims[earlier].generation);
+                    let earlier =
+                        returning[number].map(|earlier: usize| claims[earlier].generation);
                     if earlier.is_none_or(|earlier| claim.generation > earlier) {
                         returning[number] = Some(member);
                     }
@@ -143,12 +173,18 @@ impl PreviousClaims {
 impl LastClaim {
     fn after(self, member: usize, generation: i32) -> Self {
         match self {
-            Self::By { generation: newer, .. } | Self::Contested { generation: newer }
+            Self::By {
+                generation: newer, ..
+            }
+            | Self::Contested { generation: newer }
                 if newer > generation =>
             {
                 self
             }
-            Self::By { generation: same, .. } | Self::Contested { generation: same }
+            Self::By {
+                generation: same, ..
+            }
+            | Self::Contested { generation: same }
                 if same == generation =>
             {
                 Self::Contested { generation }

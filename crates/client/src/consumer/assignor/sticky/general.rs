@@ -11,12 +11,18 @@ pub(super) fn assign(group: &Group<'_>, previous: &PreviousClaims) -> Owners {
     // Begin with the topics that the fewest members can read.
     let mut topics: Vec<usize> = (0..group.topics.len()).collect();
     topics.cold_sort_by_key(|&topic| group.topics[topic].subscribers.len());
-    let all: Vec<usize> = topics.iter().flat_map(|&topic| group.topics[topic].partitions.clone()).collect();
+    let all: Vec<usize> = topics
+        .iter()
+        .flat_map(|&topic| group.topics[topic].partitions.clone())
+        .collect();
 
     let mut balance = Balance::new(group);
     let must_revoke = balance.keep(previous);
-    let unassigned: Vec<usize> =
-        all.iter().copied().filter(|&partition| balance.owners[partition].is_none()).collect();
+    let unassigned: Vec<usize> = all
+        .iter()
+        .copied()
+        .filter(|&partition| balance.owners[partition].is_none())
+        .collect();
     if group.racks_matter {
         unassigned.iter().for_each(|&partition| {
             balance.give_to_least(partition, |member| !group.is_far(member, partition));
@@ -28,15 +34,25 @@ pub(super) fn assign(group: &Group<'_>, previous: &PreviousClaims) -> Owners {
         }
     }
 
-    let can_move = |partition: &usize| group.topics[group.partitions[*partition].topic].subscribers.len() > 1;
+    let can_move = |partition: &usize| {
+        group.topics[group.partitions[*partition].topic]
+            .subscribers
+            .len()
+            > 1
+    };
     if !must_revoke {
         // If moving new partitions is enough, no other ones move.
         let new: Vec<usize> = unassigned.into_iter().filter(can_move).collect();
         balance.improve(&new, previous);
     }
-    balance.improve(&all.into_iter().filter(can_move).collect::<Vec<_>>(), previous);
+    balance.improve(
+        &all.into_iter().filter(can_move).collect::<Vec<_>>(),
+        previous,
+    );
     let owners = balance.owners.into_iter();
-    owners.map(|owner| owner.expect("each topic has a subscriber")).collect()
+    owners
+        .map(|owner| owner.expect("each topic has a subscriber"))
+        .collect()
 }
 
 struct Balance<'a> {
@@ -64,7 +80,9 @@ impl<'a> Balance<'a> {
     fn keep(&mut self, previous: &PreviousClaims) -> bool {
         let mut must_revoke = false;
         for partition in 0..self.owners.len() {
-            let Some(owner) = previous.owner(partition) else { continue };
+            let Some(owner) = previous.owner(partition) else {
+                continue;
+            };
             let topic = self.group.partitions[partition].topic;
             if self.group.subscribes_to(owner, topic) && !self.group.is_far(owner, partition) {
                 self.give(partition, owner);
@@ -118,7 +136,8 @@ impl<'a> Balance<'a> {
 
     /// Whether no member has two partitions more than another.
     fn is_level(&self) -> bool {
-        let sizes = [self.by_size.first(), self.by_size.last()].map(|of| of.map_or(0, |&(size, _)| size));
+        let sizes =
+            [self.by_size.first(), self.by_size.last()].map(|of| of.map_or(0, |&(size, _)| size));
         sizes[1] <= sizes[0] + 1
     }
 
@@ -126,9 +145,12 @@ impl<'a> Balance<'a> {
         let topic = self.group.partitions[partition].topic;
         let owner = self.owners[partition].expect("all were given out before");
         let gains = |member: &usize| self.sizes[owner] > self.sizes[*member] + 1;
-        let returning =
-            previous.returning(partition).filter(|&member| self.group.subscribes_to(member, topic));
-        let to = returning.filter(gains).or_else(|| self.least(topic, |_| true).filter(gains));
+        let returning = previous
+            .returning(partition)
+            .filter(|&member| self.group.subscribes_to(member, topic));
+        let to = returning
+            .filter(gains)
+            .or_else(|| self.least(topic, |_| true).filter(gains));
         let Some(to) = to else { return false };
 
         // If another partition has moved in the opposite direction, move that one back, if it also improves the

@@ -17,9 +17,25 @@ pub(super) struct Movements {
 
 impl Movements {
     /// Returns a partition of the topic that has moved in the opposite direction, if there is one. It can move back.
-    pub(super) fn way_back(&self, topic: usize, partition: usize, from: usize, to: usize) -> Option<usize> {
-        let from = self.by_partition.get(&partition).map_or(from, |way| way.from);
-        self.by_way.get(&Movement { topic, from: to, to: from })?.first().copied()
+    pub(super) fn way_back(
+        &self,
+        topic: usize,
+        partition: usize,
+        from: usize,
+        to: usize,
+    ) -> Option<usize> {
+        let from = self
+            .by_partition
+            .get(&partition)
+            .map_or(from, |way| way.from);
+        self.by_way
+            .get(&Movement {
+                topic,
+                from: to,
+                to: from,
+            })?
+            .first()
+            .copied()
     }
 
     pub(super) fn record(&mut self, topic: usize, partition: usize, from: usize, to: usize) {

@@ -21,9 +21,12 @@ fn some_racks() -> impl Strategy<Value = Racks> {
 
 /// Some of the partitions do not exist, and several members claim some of them.
 fn claims() -> impl Strategy<Value = (BTreeSet<TopicPartition>, i32)> {
-    let partition =
-        (select(&NAMES[..]), -1..8).prop_map(|(topic, partition)| TopicPartition::new(topic, partition));
-    (btree_set(partition, 0..9), prop_oneof![3 => Just(7), 1 => -1..7])
+    let partition = (select(&NAMES[..]), -1..8)
+        .prop_map(|(topic, partition)| TopicPartition::new(topic, partition));
+    (
+        btree_set(partition, 0..9),
+        prop_oneof![3 => Just(7), 1 => -1..7],
+    )
 }
 
 fn members() -> impl Strategy<Value = Vec<Member>> {
@@ -31,11 +34,19 @@ fn members() -> impl Strategy<Value = Vec<Member>> {
     let rack = prop::option::of(select(&["x", "y", "z", ""][..]).prop_map(str::to_owned));
     prop::collection::vec((topics, rack, any::<bool>(), claims()), 1..9).prop_map(|members| {
         let member =
-            |(nth, (topics, rack, is_static, (owned, generation))): (usize, (_, _, bool, _))| Member {
-                id: format!("m{nth}").into(),
-                // Against the order of member ids.
-                instance_id: is_static.then(|| format!("i{}", 9 - nth)),
-                subscription: Subscription { topics, rack, owned, generation, user_data: None },
+            |(nth, (topics, rack, is_static, (owned, generation))): (usize, (_, _, bool, _))| {
+                Member {
+                    id: format!("m{nth}").into(),
+                    // Against the order of member ids.
+                    instance_id: is_static.then(|| format!("i{}", 9 - nth)),
+                    subscription: Subscription {
+                        topics,
+                        rack,
+                        owned,
+                        generation,
+                        user_data: None,
+                    },
+                }
             };
         members.into_iter().enumerate().map(member).collect()
     })
@@ -68,8 +79,9 @@ impl Group {
     fn assign(&self, assignor: Assignor) -> Plan {
         let mut members = self.members.clone();
         for Member { subscription, .. } in &mut members {
-            subscription.user_data =
-                assignor.user_data(subscription.generation, &subscription.owned).expect("it can be encoded");
+            subscription.user_data = assignor
+                .user_data(subscription.generation, &subscription.owned)
+                .expect("it can be encoded");
         }
         assignor.assign(&members, &self.topics)
     }
@@ -77,7 +89,10 @@ impl Group {
     /// The same group after everyone got what the plan says.
     fn after(&self, plan: &Plan) -> Self {
         let mut next = self.clone();
-        for Member { id, subscription, .. } in &mut next.members {
+        for Member {
+            id, subscription, ..
+        } in &mut next.members
+        {
             subscription.owned.clone_from(&plan[id]);
             subscription.generation = 8;
         }
@@ -88,9 +103,21 @@ impl Group {
     fn times_given(&self, plan: &Plan) -> BTreeMap<TopicPartition, usize> {
         let mut times = BTreeMap::new();
         for (topic, partitions) in &self.topics {
-            if self.members.iter().any(|member| member.subscribes_to(topic)) {
+            if self
+                .members
+                .iter()
+                .any(|member| member.subscribes_to(topic))
+            {
                 let all = (0..).take(partitions.len());
-                times.extend(all.map(|partition| (TopicPartition { topic: topic.clone(), partition }, 0)));
+                times.extend(all.map(|partition| {
+                    (
+                        TopicPartition {
+                            topic: topic.clone(),
+                            partition,
+                        },
+                        0,
+                    )
+                }));
             }
         }
         for at in plan.values().flatten() {
@@ -101,8 +128,14 @@ impl Group {
 
     /// Who claims the partition in the newest generation in which anybody does.
     fn owners(&self, at: &TopicPartition) -> Vec<&Arc<str>> {
-        let claimants = || self.members.iter().filter(|member| member.subscription.owned.contains(at));
-        let newest = claimants().map(|member| member.subscription.generation).max();
+        let claimants = || {
+            self.members
+                .iter()
+                .filter(|member| member.subscription.owned.contains(at))
+        };
+        let newest = claimants()
+            .map(|member| member.subscription.generation)
+            .max();
         let owners = claimants().filter(|member| Some(member.subscription.generation) == newest);
         owners.map(|member| &member.id).collect()
     }

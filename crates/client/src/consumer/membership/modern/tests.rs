@@ -13,11 +13,17 @@ fn id(topic: u128) -> TopicId {
 }
 
 fn by_id(of: &[i32]) -> ById {
-    if of.is_empty() { ById::new() } else { [(id(1), of.iter().copied().collect())].into() }
+    if of.is_empty() {
+        ById::new()
+    } else {
+        [(id(1), of.iter().copied().collect())].into()
+    }
 }
 
 fn partitions(of: &[i32]) -> Partitions {
-    of.iter().map(|&partition| TopicPartition::new("t", partition)).collect()
+    of.iter()
+        .map(|&partition| TopicPartition::new("t", partition))
+        .collect()
 }
 
 fn topics(of: &[&str]) -> Subscription {
@@ -25,7 +31,11 @@ fn topics(of: &[&str]) -> Subscription {
 }
 
 fn told(epoch: i32, assignment: Option<ById>) -> Result<HeartbeatReply, Error> {
-    Ok(HeartbeatReply { epoch, interval: Duration::from_millis(100), assignment })
+    Ok(HeartbeatReply {
+        epoch,
+        interval: Duration::from_millis(100),
+        assignment,
+    })
 }
 
 fn refused(code: ErrorCode) -> Result<HeartbeatReply, Error> {
@@ -38,13 +48,20 @@ impl Play {
         let settings = Settings {
             max_poll_interval: ms(1000),
             instance_id: instance_id.map(str::to_owned),
-            backoff: Backoff { initial: ms(50), max: ms(200) },
+            backoff: Backoff {
+                initial: ms(50),
+                max: ms(200),
+            },
         };
         let start = Instant::now();
         let mut member = Modern::new(settings, "m".to_owned(), start);
         member.subscribe(topics(&["t"]));
         member.learn([(id(1), "t".into())]);
-        Self { member, start, requested: None }
+        Self {
+            member,
+            start,
+            requested: None,
+        }
     }
 
     fn at(&self, ms: u64) -> Instant {
@@ -55,8 +72,16 @@ impl Play {
     #[track_caller]
     fn sends(&mut self, ms: u64, expected: &str) {
         let requested = self.member.next(self.at(ms));
-        assert_eq!(requested.as_ref().map(shown).unwrap_or_default(), expected, "at {ms} ms");
-        self.requested = self.member.in_flight_request().zip(requested).or(self.requested.take());
+        assert_eq!(
+            requested.as_ref().map(shown).unwrap_or_default(),
+            expected,
+            "at {ms} ms"
+        );
+        self.requested = self
+            .member
+            .in_flight_request()
+            .zip(requested)
+            .or(self.requested.take());
     }
 
     #[track_caller]
@@ -84,7 +109,10 @@ impl Play {
         play.receives(0, told(1, Some(by_id(gets))));
         play.member.learn([(id(1), "t".into())]);
         play.changes(&[Change::Assign(partitions(gets))]);
-        let owned: String = gets.iter().map(|partition| format!(" {partition}")).collect();
+        let owned: String = gets
+            .iter()
+            .map(|partition| format!(" {partition}"))
+            .collect();
         play.sends(0, &format!("1 owns{owned}"));
         play.receives(0, told(1, None));
         play
@@ -96,15 +124,31 @@ fn shown(heartbeat: &Heartbeat) -> String {
         None => String::new(),
         Some(Subscription::Nothing) => " []".to_owned(),
         Some(Subscription::Topics(topics)) => {
-            format!(" [{}]", topics.iter().map(AsRef::as_ref).collect::<Vec<_>>().join(","))
+            format!(
+                " [{}]",
+                topics
+                    .iter()
+                    .map(AsRef::as_ref)
+                    .collect::<Vec<_>>()
+                    .join(",")
+            )
         }
         Some(Subscription::Pattern(pattern)) => format!(" /{pattern}/"),
     };
     let owned = heartbeat.owned.as_ref().map(|owned| {
         let partitions = owned.values().flatten();
-        format!(" owns{}", partitions.map(|partition| format!(" {partition}")).collect::<String>())
+        format!(
+            " owns{}",
+            partitions
+                .map(|partition| format!(" {partition}"))
+                .collect::<String>()
+        )
     });
-    format!("{}{subscription}{}", heartbeat.epoch, owned.unwrap_or_default())
+    format!(
+        "{}{subscription}{}",
+        heartbeat.epoch,
+        owned.unwrap_or_default()
+    )
 }
 
 #[test]
@@ -133,7 +177,10 @@ fn what_goes_is_revoked_before_it_is_acknowledged() {
     play.sends(110, "");
     play.sends(200, "2");
     play.receives(200, told(2, None));
-    play.changes(&[Change::Revoke(partitions(&[0])), Change::Assign(partitions(&[]))]);
+    play.changes(&[
+        Change::Revoke(partitions(&[0])),
+        Change::Assign(partitions(&[])),
+    ]);
     play.sends(201, "2 owns 1");
     play.receives(201, told(3, Some(by_id(&[1, 2]))));
     play.changes(&[Change::Assign(partitions(&[2]))]);
@@ -145,12 +192,20 @@ fn an_assignment_that_comes_meanwhile_waits() {
     let mut play = Play::settled(&[0]);
     play.sends(100, "1");
     play.receives(100, told(2, Some(by_id(&[]))));
-    let (number, change) = play.member.ownership().change().map(|(n, c)| (n, c.clone())).unwrap();
+    let (number, change) = play
+        .member
+        .ownership()
+        .change()
+        .map(|(n, c)| (n, c.clone()))
+        .unwrap();
     assert_eq!(change, Change::Revoke(partitions(&[0])));
     play.sends(200, "2");
     play.receives(200, told(3, Some(by_id(&[0]))));
     play.member.complete_change(number);
-    play.changes(&[Change::Assign(partitions(&[])), Change::Assign(partitions(&[0]))]);
+    play.changes(&[
+        Change::Assign(partitions(&[])),
+        Change::Assign(partitions(&[0])),
+    ]);
 }
 
 /// The coordinator gives a partition that was given up to others only after such a report.
@@ -176,7 +231,12 @@ fn each_assignment_is_acknowledged_also_where_nothing_changed_in_the_end() {
     play.changes(&[]);
     play.sends(311, "4 owns 0");
     // What may not have arrived is said again.
-    play.receives(311, Err(Error::NoLeader { subject: "group".to_owned() }));
+    play.receives(
+        311,
+        Err(Error::NoLeader {
+            subject: "group".to_owned(),
+        }),
+    );
     play.sends(361, "4 [t] owns 0");
 }
 
@@ -214,7 +274,10 @@ fn a_topic_without_a_name_waits_for_one() {
     assert_eq!(play.member.nameless().count(), 0);
     play.changes(&[Change::Assign([TopicPartition::new("u", 4)].into())]);
     let requested = play.member.next(play.at(101)).unwrap();
-    assert_eq!(requested.owned, Some([(id(1), [0].into()), (id(2), [4].into())].into()));
+    assert_eq!(
+        requested.owned,
+        Some([(id(1), [0].into()), (id(2), [4].into())].into())
+    );
 }
 
 #[test]
@@ -235,7 +298,12 @@ fn who_is_fenced_loses_what_it_has_and_joins_anew() {
 fn after_a_failure_all_is_said_again() {
     let mut play = Play::settled(&[0]);
     play.sends(100, "1");
-    let then = play.receives(100, Err(Error::NoLeader { subject: "group".to_owned() }));
+    let then = play.receives(
+        100,
+        Err(Error::NoLeader {
+            subject: "group".to_owned(),
+        }),
+    );
     assert!(matches!(then, NextStep::FindCoordinator), "{then:?}");
     play.sends(149, "");
     assert_eq!(play.member.wake_at(play.at(149)), Some(play.at(150)));
@@ -268,7 +336,10 @@ fn what_cannot_go_on_is_said() {
         let mut play = Play::settled(&[0]);
         play.sends(100, "1");
         let then = play.receives(100, refused(code));
-        assert!(matches!(&then, NextStep::Failed(error) if error.code() == Some(code)), "{then:?}");
+        assert!(
+            matches!(&then, NextStep::Failed(error) if error.code() == Some(code)),
+            "{then:?}"
+        );
         play.changes(&[Change::Lose(partitions(&[0]))]);
         play.sends(900, "");
         assert!(play.member.has_left());

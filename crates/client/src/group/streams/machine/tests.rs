@@ -10,42 +10,70 @@ struct Play {
 }
 
 fn tasks(active: &[i32]) -> StreamsTasks {
-    let active =
-        if active.is_empty() { Default::default() } else { [("0".to_owned(), active.to_vec())].into() };
-    StreamsTasks { active, ..Default::default() }
+    let active = if active.is_empty() {
+        Default::default()
+    } else {
+        [("0".to_owned(), active.to_vec())].into()
+    };
+    StreamsTasks {
+        active,
+        ..Default::default()
+    }
 }
 
 impl Play {
     fn new() -> Self {
-        let backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_millis(200) };
+        let backoff = Backoff {
+            initial: Duration::from_millis(50),
+            max: Duration::from_millis(200),
+        };
         let start = Instant::now();
-        Self { member: Machine::new(backoff, "m".to_owned()), start, requested: None }
+        Self {
+            member: Machine::new(backoff, "m".to_owned()),
+            start,
+            requested: None,
+        }
     }
 
     /// The epoch and the active tasks of the next heartbeat; empty for none.
     #[track_caller]
     fn says(&mut self, ms: u64, expected: &str) {
         let requested = self.member.next(self.start + Duration::from_millis(ms));
-        let shown = requested.as_ref().map(|(_, heartbeat)| match &heartbeat.tasks {
-            Some(tasks) => {
-                format!("{} has {:?}", heartbeat.epoch, tasks.active.get("0").unwrap_or(&Vec::new()))
-            }
-            None => heartbeat.epoch.to_string(),
-        });
+        let shown = requested
+            .as_ref()
+            .map(|(_, heartbeat)| match &heartbeat.tasks {
+                Some(tasks) => {
+                    format!(
+                        "{} has {:?}",
+                        heartbeat.epoch,
+                        tasks.active.get("0").unwrap_or(&Vec::new())
+                    )
+                }
+                None => heartbeat.epoch.to_string(),
+            });
         assert_eq!(shown.unwrap_or_default(), expected, "at {ms} ms");
         self.requested = requested.or(self.requested.take());
     }
 
     fn receives(&mut self, ms: u64, response: Result<Reply, Error>) -> NextStep {
         let (number, _) = self.requested.take().expect("something was asked");
-        self.member.on_response(self.start + Duration::from_millis(ms), number, response)
+        self.member
+            .on_response(self.start + Duration::from_millis(ms), number, response)
     }
 
     #[track_caller]
     fn gets(&mut self, ms: u64, epoch: i32, active: Option<&[i32]>) {
-        let assignment =
-            Assignment { tasks: active.map(tasks), statuses: Vec::new(), endpoint_epoch: 0, endpoints: None };
-        let reply = Reply { epoch, interval: Duration::from_millis(100), assignment };
+        let assignment = Assignment {
+            tasks: active.map(tasks),
+            statuses: Vec::new(),
+            endpoint_epoch: 0,
+            endpoints: None,
+        };
+        let reply = Reply {
+            epoch,
+            interval: Duration::from_millis(100),
+            assignment,
+        };
         assert!(matches!(self.receives(ms, Ok(reply)), NextStep::Nothing));
     }
 
@@ -54,7 +82,9 @@ impl Play {
     fn tells(&mut self, expected: &str) -> u64 {
         let (number, event) = self.member.event().expect("the program is told something");
         let shown = match &event {
-            StreamsEvent::Tasks(tasks) => format!("{:?}", tasks.active.get("0").unwrap_or(&Vec::new())),
+            StreamsEvent::Tasks(tasks) => {
+                format!("{:?}", tasks.active.get("0").unwrap_or(&Vec::new()))
+            }
             StreamsEvent::Lost => "lost".to_owned(),
             StreamsEvent::Failed(_) => "failed".to_owned(),
             other => format!("{other:?}"),
@@ -138,7 +168,10 @@ fn a_fenced_member_gives_up_its_tasks_before_it_joins_again() {
 fn a_failed_heartbeat_is_repeated_with_all_that_it_may_have_said() {
     let mut play = Play::settled(&[0]);
     play.says(100, "1");
-    assert!(matches!(play.receives(100, refused(ErrorCode::NOT_COORDINATOR)), NextStep::FindCoordinator));
+    assert!(matches!(
+        play.receives(100, refused(ErrorCode::NOT_COORDINATOR)),
+        NextStep::FindCoordinator
+    ));
     play.says(149, "");
     play.says(150, "1 has [0]");
 }

@@ -11,7 +11,10 @@ struct Play {
 }
 
 fn id(task: usize) -> TaskId {
-    TaskId { connector: "a".to_owned(), task }
+    TaskId {
+        connector: "a".to_owned(),
+        task,
+    }
 }
 
 fn settings(value: &str) -> Settings {
@@ -21,8 +24,8 @@ fn settings(value: &str) -> Settings {
 fn restarts(_: &Settings) -> Restarts {
     let defaults =
         crate::settings::connector::definition(crate::catalogue::Kind::Source, &Default::default());
-    let named =
-        [("name", "a"), ("connector.class", "A")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let named = [("name", "a"), ("connector.class", "A")]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()));
     Restarts::new(&defaults.parse(&named.into()).unwrap())
 }
 
@@ -30,9 +33,17 @@ impl Play {
     /// Begins with a connector of two tasks that run. The runs are 1, 2 and 3.
     fn with_two_tasks() -> Self {
         let (configs, assigned) = Default::default();
-        let mut play = Self { configs, assigned, start: Instant::now(), now: Duration::ZERO };
+        let mut play = Self {
+            configs,
+            assigned,
+            start: Instant::now(),
+            now: Duration::ZERO,
+        };
         play.configure("1");
-        assert_eq!(play.divide(2), [start_connector(1), start_task(0, 2), start_task(1, 3)]);
+        assert_eq!(
+            play.divide(2),
+            [start_connector(1), start_task(0, 2), start_task(1, 3)]
+        );
         for task in 0..2 {
             play.assigned.started(&id(task), task as u64 + 2, false);
         }
@@ -42,48 +53,80 @@ impl Play {
 
     fn write(&mut self, record: &ConfigRecord) {
         let record = record.encode();
-        self.configs.read(self.configs.offset().max(0), &record.key, record.value.as_deref()).unwrap();
+        self.configs
+            .read(
+                self.configs.offset().max(0),
+                &record.key,
+                record.value.as_deref(),
+            )
+            .unwrap();
     }
 
     fn configure(&mut self, value: &str) {
-        self.write(&ConfigRecord::Connector { name: "a".to_owned(), config: Some(settings(value)) });
+        self.write(&ConfigRecord::Connector {
+            name: "a".to_owned(),
+            config: Some(settings(value)),
+        });
     }
 
     fn divide(&mut self, tasks: usize) -> Vec<Action> {
         for task in 0..tasks {
-            self.write(&ConfigRecord::Task { id: id(task), config: settings("x") });
+            self.write(&ConfigRecord::Task {
+                id: id(task),
+                config: settings("x"),
+            });
         }
-        self.write(&ConfigRecord::Commit { connector: "a".to_owned(), tasks });
+        self.write(&ConfigRecord::Commit {
+            connector: "a".to_owned(),
+            tasks,
+        });
         self.follow()
     }
 
     fn aim(&mut self, target: Target) -> Vec<Action> {
-        self.write(&ConfigRecord::Target { connector: "a".to_owned(), target: Some(target) });
+        self.write(&ConfigRecord::Target {
+            connector: "a".to_owned(),
+            target: Some(target),
+        });
         self.follow()
     }
 
     fn follow(&mut self) -> Vec<Action> {
-        let parts: Vec<_> =
-            crate::distributed::balance::leader::configured(&self.configs).into_iter().collect();
-        self.assigned.follow(self.start + self.now, &self.configs, &parts, restarts)
+        let parts: Vec<_> = crate::distributed::balance::leader::configured(&self.configs)
+            .into_iter()
+            .collect();
+        self.assigned
+            .follow(self.start + self.now, &self.configs, &parts, restarts)
     }
 
     fn updates(&mut self) -> Vec<(String, State)> {
         let updates = self.assigned.take_updates().into_iter();
-        updates.map(|updates| (updates.part.to_string(), updates.status.state)).collect()
+        updates
+            .map(|updates| (updates.part.to_string(), updates.status.state))
+            .collect()
     }
 }
 
 fn start_connector(run: u64) -> Action {
-    StartConnector { name: "a".to_owned(), run }
+    StartConnector {
+        name: "a".to_owned(),
+        run,
+    }
 }
 
 fn start_task(task: usize, run: u64) -> Action {
-    StartTask { id: id(task), run, is_paused: false }
+    StartTask {
+        id: id(task),
+        run,
+        is_paused: false,
+    }
 }
 
 fn stop_connector(is_deleted: bool) -> Action {
-    StopConnector { name: "a".to_owned(), is_deleted }
+    StopConnector {
+        name: "a".to_owned(),
+        is_deleted,
+    }
 }
 
 #[test]
@@ -94,7 +137,10 @@ fn only_what_has_changed_starts_anew() {
     assert_eq!(play.divide(1), [StopTask(id(1)), StopTask(id(2))]);
     assert_eq!(
         play.updates(),
-        [("a-1".to_owned(), State::Unassigned), ("a-2".to_owned(), State::Unassigned)]
+        [
+            ("a-1".to_owned(), State::Unassigned),
+            ("a-2".to_owned(), State::Unassigned)
+        ]
     );
     play.configure("2");
     assert_eq!(play.follow(), [start_connector(5)]);
@@ -104,14 +150,26 @@ fn only_what_has_changed_starts_anew() {
 #[test]
 fn everybody_learns_what_a_worker_does() {
     let mut play = Play::with_two_tasks();
-    assert_eq!(play.aim(Target::Paused), [stop_connector(false), PauseTask(id(0)), PauseTask(id(1))]);
+    assert_eq!(
+        play.aim(Target::Paused),
+        [stop_connector(false), PauseTask(id(0)), PauseTask(id(1))]
+    );
     assert_eq!(play.updates(), [("a".to_owned(), State::Paused)]);
-    assert_eq!(play.aim(Target::Running), [start_connector(5), ResumeTask(id(0)), ResumeTask(id(1))]);
+    assert_eq!(
+        play.aim(Target::Running),
+        [start_connector(5), ResumeTask(id(0)), ResumeTask(id(1))]
+    );
     assert!(play.assigned.divided("a", 5, None) && !play.assigned.divided("a", 1, None));
     assert_eq!(play.updates(), [("a".to_owned(), State::Running)]);
     // The statuses of a deleted connector are deleted, so nobody writes new ones.
-    play.write(&ConfigRecord::Connector { name: "a".to_owned(), config: None });
-    assert_eq!(play.follow(), [StopTask(id(0)), StopTask(id(1)), stop_connector(true)]);
+    play.write(&ConfigRecord::Connector {
+        name: "a".to_owned(),
+        config: None,
+    });
+    assert_eq!(
+        play.follow(),
+        [StopTask(id(0)), StopTask(id(1)), stop_connector(true)]
+    );
     assert_eq!(play.assigned.take_given_up("a"), Some(settings("1")));
     assert_eq!(play.updates(), []);
 }
@@ -120,16 +178,27 @@ fn everybody_learns_what_a_worker_does() {
 fn a_failed_task_starts_again_after_a_pause() {
     let mut play = Play::with_two_tasks();
     let now = play.start;
-    play.assigned.failed(now, &id(0), 99, crate::Error::new("an earlier start").into());
+    play.assigned.failed(
+        now,
+        &id(0),
+        99,
+        crate::Error::new("an earlier start").into(),
+    );
     assert_eq!(play.assigned.next_tick(now), None);
-    play.assigned.failed(now, &id(0), 2, crate::Error::new("away").into());
+    play.assigned
+        .failed(now, &id(0), 2, crate::Error::new("away").into());
     assert_eq!(play.updates(), [("a-0".to_owned(), State::Failed)]);
     let pause = play.assigned.next_tick(now).unwrap();
     assert_eq!(play.assigned.tick(now), []);
     assert_eq!(play.assigned.tick(now + pause), [start_task(0, 4)]);
     assert_eq!(play.updates(), [("a-0".to_owned(), State::Restarting)]);
     // By request, at once, and only what has failed.
-    play.assigned.failed(now, &id(1), 3, crate::Error::new("away").into());
-    let restart = Restart { connector: "a".to_owned(), includes_tasks: true, only_failed: true };
+    play.assigned
+        .failed(now, &id(1), 3, crate::Error::new("away").into());
+    let restart = Restart {
+        connector: "a".to_owned(),
+        includes_tasks: true,
+        only_failed: true,
+    };
     assert_eq!(play.assigned.restart(now, &restart), [start_task(1, 5)]);
 }

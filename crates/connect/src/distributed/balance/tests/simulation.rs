@@ -116,17 +116,31 @@ impl Group {
             return self.write(&ConfigRecord::Connector { name, config: None });
         }
         let tasks = self.chance.below(6);
-        self.write(&ConfigRecord::Connector { name: name.clone(), config: Some(BTreeMap::new()) });
+        self.write(&ConfigRecord::Connector {
+            name: name.clone(),
+            config: Some(BTreeMap::new()),
+        });
         for task in 0..tasks {
-            let id = TaskId { connector: name.clone(), task };
-            self.write(&ConfigRecord::Task { id, config: BTreeMap::new() });
+            let id = TaskId {
+                connector: name.clone(),
+                task,
+            };
+            self.write(&ConfigRecord::Task {
+                id,
+                config: BTreeMap::new(),
+            });
         }
-        self.write(&ConfigRecord::Commit { connector: name, tasks });
+        self.write(&ConfigRecord::Commit {
+            connector: name,
+            tasks,
+        });
     }
 
     /// Lets the group agree on who runs what.
     fn rebalance(&mut self) {
-        let Some(first) = self.workers.values().next() else { return };
+        let Some(first) = self.workers.values().next() else {
+            return;
+        };
         if !self.workers.values().any(|worker| worker.id == self.leader) {
             self.leader.clone_from(&first.id);
         }
@@ -137,15 +151,31 @@ impl Group {
                 worker.running.remove(&part);
             }
             let url = format!("http://{}/", worker.id);
-            let offered = worker.membership.offers(self.best[number], &url, worker.configs.offset());
+            let offered =
+                worker
+                    .membership
+                    .offers(self.best[number], &url, worker.configs.offset());
             offers.insert(worker.id.clone(), offered.into_iter().collect());
         }
         self.check();
-        let protocol = self.workers.keys().map(|number| self.best[number]).min().unwrap();
-        let said =
-            |offers: &BTreeMap<String, Bytes>| Metadata::decode(offers[protocol.name()].clone()).unwrap();
-        let members = offers.iter().map(|(member, offers)| (member.clone(), said(offers))).collect();
-        let leader = self.workers.values_mut().find(|worker| worker.id == self.leader).unwrap();
+        let protocol = self
+            .workers
+            .keys()
+            .map(|number| self.best[number])
+            .min()
+            .unwrap();
+        let said = |offers: &BTreeMap<String, Bytes>| {
+            Metadata::decode(offers[protocol.name()].clone()).unwrap()
+        };
+        let members = offers
+            .iter()
+            .map(|(member, offers)| (member.clone(), said(offers)))
+            .collect();
+        let leader = self
+            .workers
+            .values_mut()
+            .find(|worker| worker.id == self.leader)
+            .unwrap();
         let joined = JoinResult {
             generation: self.generation,
             last_completed: leader.last_completed,
@@ -173,7 +203,11 @@ impl Group {
                 Step::Rejoin => return true,
                 Step::Run { rejoins } => {
                     let configured = configured(&worker.configs);
-                    let parts = worker.membership.parts().iter().filter(|part| configured.contains(part));
+                    let parts = worker
+                        .membership
+                        .parts()
+                        .iter()
+                        .filter(|part| configured.contains(part));
                     worker.running = parts.cloned().collect();
                     self.check();
                     return rejoins;
@@ -235,7 +269,12 @@ impl Group {
                 self.rebalance();
                 continue;
             }
-            let Some(due) = self.workers.values().filter_map(|worker| worker.membership.due()).min() else {
+            let Some(due) = self
+                .workers
+                .values()
+                .filter_map(|worker| worker.membership.due())
+                .min()
+            else {
                 return;
             };
             self.now = due;
@@ -261,15 +300,30 @@ fn nothing_runs_twice_and_in_the_end_everything_runs() {
             }
         }
         group.settle();
-        let running: BTreeSet<_> = group.workers.values().flat_map(|worker| worker.running.clone()).collect();
-        assert_eq!(running, configured(&group.workers[&0].configs), "seed {seed}");
+        let running: BTreeSet<_> = group
+            .workers
+            .values()
+            .flat_map(|worker| worker.running.clone())
+            .collect();
+        assert_eq!(
+            running,
+            configured(&group.workers[&0].configs),
+            "seed {seed}"
+        );
         for is_task in [false, true] {
             let count = |worker: &Worker| {
-                worker.running.iter().filter(|part| matches!(part, Part::Task(_)) == is_task).count()
+                worker
+                    .running
+                    .iter()
+                    .filter(|part| matches!(part, Part::Task(_)) == is_task)
+                    .count()
             };
             let counts: Vec<_> = group.workers.values().map(count).collect();
             let (least, most) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
-            assert!(most - least <= 1, "seed {seed}: the workers have {counts:?}");
+            assert!(
+                most - least <= 1,
+                "seed {seed}: the workers have {counts:?}"
+            );
         }
     }
 }

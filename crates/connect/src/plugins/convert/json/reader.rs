@@ -18,11 +18,18 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(buffer: &'a Arc<Bytes>) -> Self {
-        Self { json: json::Reader::new(buffer, &Dialect::CONNECT), buffer, is_exact: false }
+        Self {
+            json: json::Reader::new(buffer, &Dialect::CONNECT),
+            buffer,
+            is_exact: false,
+        }
     }
 
     pub(super) fn at(&self, position: usize) -> Self {
-        Self { json: self.json.at(position), ..*self }
+        Self {
+            json: self.json.at(position),
+            ..*self
+        }
     }
 
     pub(super) fn position(&self) -> usize {
@@ -64,5 +71,7 @@ impl<'a> Reader<'a> {
 
 #[cold]
 fn invalid(error: &json::Error) -> Error {
-    Error::new(format!("Converting byte[] to Kafka Connect data failed due to serialization error: {error}"))
+    Error::new(format!(
+        "Converting byte[] to Kafka Connect data failed due to serialization error: {error}"
+    ))
 }

@@ -34,15 +34,25 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl SchemaCache {
     pub(super) fn new(capacity: usize) -> Self {
-        Self { capacity, by_text: Mutex::default(), last: Mutex::default(), by_schema: Mutex::default() }
+        Self {
+            capacity,
+            by_text: Mutex::default(),
+            last: Mutex::default(),
+            by_schema: Mutex::default(),
+        }
     }
 
     /// Reads the schema that comes next, and passes over it.
-    pub(super) fn read_next(&self, reader: &mut Reader<'_>, defaults: bool) -> Result<Option<Arc<Schema>>> {
+    pub(super) fn read_next(
+        &self,
+        reader: &mut Reader<'_>,
+        defaults: bool,
+    ) -> Result<Option<Arc<Schema>>> {
         let (buffer, start) = (reader.buffer(), reader.position());
         // An object ends with its brace, so the same bytes are the same value whatever follows.
-        if let Some((text, schema)) =
-            lock(&self.last).as_ref().filter(|(text, _)| buffer[start..].starts_with(text))
+        if let Some((text, schema)) = lock(&self.last)
+            .as_ref()
+            .filter(|(text, _)| buffer[start..].starts_with(text))
         {
             *reader = reader.at(start + text.len());
             return Ok(Some(Arc::clone(schema)));
@@ -69,7 +79,12 @@ impl SchemaCache {
         // A copy, so that names and defaults do not keep the whole record in memory.
         let copy = Arc::new(Bytes::copy_from_slice(text));
         let schema = read(&Reader::new(&copy), defaults)?.map(Arc::new);
-        insert_bounded(&mut lock(&self.by_text), self.capacity, text.to_vec(), schema.clone());
+        insert_bounded(
+            &mut lock(&self.by_text),
+            self.capacity,
+            text.to_vec(),
+            schema.clone(),
+        );
         Ok(schema)
     }
 
@@ -80,7 +95,12 @@ impl SchemaCache {
             return Ok(known.clone());
         }
         let mut json = Vec::new();
-        write(&mut Writer::new(&mut json, &Dialect::CONNECT), schema, None, encoder)?;
+        write(
+            &mut Writer::new(&mut json, &Dialect::CONNECT),
+            schema,
+            None,
+            encoder,
+        )?;
         let json = Bytes::from(json);
         insert_bounded(
             &mut lock(&self.by_schema),
@@ -92,7 +112,12 @@ impl SchemaCache {
     }
 }
 
-fn insert_bounded<K: Eq + std::hash::Hash, V>(known: &mut HashMap<K, V>, capacity: usize, key: K, value: V) {
+fn insert_bounded<K: Eq + std::hash::Hash, V>(
+    known: &mut HashMap<K, V>,
+    capacity: usize,
+    key: K,
+    value: V,
+) {
     if known.len() >= capacity {
         known.clear();
     }
@@ -101,7 +126,12 @@ fn insert_bounded<K: Eq + std::hash::Hash, V>(known: &mut HashMap<K, V>, capacit
     }
 }
 
-fn write(out: &mut Writer<'_>, schema: &Schema, field: Option<&str>, encoder: &Encoder) -> Result<()> {
+fn write(
+    out: &mut Writer<'_>,
+    schema: &Schema,
+    field: Option<&str>,
+    encoder: &Encoder,
+) -> Result<()> {
     let member = |out: &mut Writer<'_>, name: &str| {
         out.raw(",");
         out.key(name);
@@ -125,7 +155,9 @@ fn write(out: &mut Writer<'_>, schema: &Schema, field: Option<&str>, encoder: &E
         }
         Kind::Struct(fields) => {
             member(out, "fields");
-            out.array(fields, |out, field| write(out, &field.schema, Some(&field.name), encoder))?;
+            out.array(fields, |out, field| {
+                write(out, &field.schema, Some(&field.name), encoder)
+            })?;
         }
         _ => {}
     }
@@ -188,7 +220,11 @@ impl Members<'_> {
 
     /// The schema in this member. `missing` is the error if there is none.
     fn schema(&self, name: &str, missing: &str, defaults: bool) -> Result<Schema> {
-        let schema = self.reader(name).map(|reader| read(&reader, defaults)).transpose()?.flatten();
+        let schema = self
+            .reader(name)
+            .map(|reader| read(&reader, defaults))
+            .transpose()?
+            .flatten();
         schema.ok_or_else(|| Error::new(missing))
     }
 }
@@ -201,7 +237,10 @@ fn read(reader: &Reader<'_>, defaults: bool) -> Result<Option<Schema>> {
         Token::Null => return Ok(None),
         _ => return Err(no_type()),
     }
-    let mut members = Members { reader, positions: Vec::new() };
+    let mut members = Members {
+        reader,
+        positions: Vec::new(),
+    };
     let mut first = true;
     while let Some(name) = inside.key(&mut first)? {
         members.positions.push((name, inside.skip()?.start));
@@ -223,7 +262,11 @@ fn read(reader: &Reader<'_>, defaults: bool) -> Result<Option<Schema>> {
         )?),
         "map" => Schema::map(
             members.schema("keys", "Map schema did not specify the key type", defaults)?,
-            members.schema("values", "Map schema did not specify the value type", defaults)?,
+            members.schema(
+                "values",
+                "Map schema did not specify the value type",
+                defaults,
+            )?,
         ),
         "struct" => read_struct(&members, defaults)?,
         other => return Err(Error::new(format!("Unknown schema type: {other}"))),
@@ -234,7 +277,9 @@ fn read(reader: &Reader<'_>, defaults: bool) -> Result<Option<Schema>> {
 fn read_struct(members: &Members<'_>, defaults: bool) -> Result<Schema> {
     let no_fields = || Error::new("Struct schema's \"fields\" argument is not an array.");
     let mut list = members.reader("fields").ok_or_else(no_fields)?;
-    let Token::Array = list.token()? else { return Err(no_fields()) };
+    let Token::Array = list.token()? else {
+        return Err(no_fields());
+    };
     let (mut all, mut first) = (Schema::structure(), true);
     while list.element(&mut first)? {
         let position = list.skip()?.start;
@@ -250,9 +295,13 @@ fn read_struct(members: &Members<'_>, defaults: bool) -> Result<Schema> {
                 field.skip()?;
             }
         }
-        let name = name.ok_or_else(|| Error::new("Struct schema's field name not specified properly"))?;
+        let name =
+            name.ok_or_else(|| Error::new("Struct schema's field name not specified properly"))?;
         let schema = read(&list.at(position), defaults)?;
-        all = all.field(name, schema.ok_or_else(|| Error::new("Schema must contain 'type' field"))?);
+        all = all.field(
+            name,
+            schema.ok_or_else(|| Error::new("Schema must contain 'type' field"))?,
+        );
     }
     Ok(all.build()?)
 }

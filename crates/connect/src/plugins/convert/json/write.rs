@@ -16,8 +16,15 @@ pub(super) struct Encoder {
 }
 
 impl Encoder {
-    pub(super) fn write(&self, out: &mut Writer<'_>, schema: Option<&Schema>, value: &Value) -> Result<()> {
-        let Some(schema) = schema else { return self.write_plain(out, value) };
+    pub(super) fn write(
+        &self,
+        out: &mut Writer<'_>,
+        schema: Option<&Schema>,
+        value: &Value,
+    ) -> Result<()> {
+        let Some(schema) = schema else {
+            return self.write_plain(out, value);
+        };
         if value.is_null() {
             return match schema.default() {
                 Some(default) if self.defaults => self.write(out, Some(schema), default),
@@ -68,11 +75,15 @@ impl Encoder {
         match value {
             Value::Array(values) => out.array(values, |out, value| self.write_plain(out, value))?,
             Value::Map(entries) => {
-                let as_object = entries.iter().all(|(key, _)| matches!(key, Value::String(_)));
+                let as_object = entries
+                    .iter()
+                    .all(|(key, _)| matches!(key, Value::String(_)));
                 self.map(out, entries, as_object, None, None)?;
             }
             Value::Struct(_) => {
-                return Err(Error::new("a struct without a schema has no names to write as JSON"));
+                return Err(Error::new(
+                    "a struct without a schema has no names to write as JSON",
+                ));
             }
             scalar => out.scalar(scalar),
         }
@@ -112,7 +123,9 @@ fn base64_decimal(out: &mut Writer<'_>, value: &Decimal, scale: i32) -> Result<(
     let scaled = value.with_scale(scale).ok_or_else(|| {
         let own = value.scale();
         let problem = "Decimal value has mismatching scale for given Decimal schema.";
-        Error::new(format!("{problem} Schema has scale {scale}, value has scale {own}."))
+        Error::new(format!(
+            "{problem} Schema has scale {scale}, value has scale {own}."
+        ))
     })?;
     out.base64(&scaled.to_signed_bytes());
     Ok(())
@@ -127,5 +140,7 @@ fn wrong_type(logical: Option<Logical>, kind: &Kind, value: &Value) -> Error {
         Some(Logical::Time) => ("Time", "Date"),
         Some(Logical::Timestamp) => ("Timestamp", "Date"),
     };
-    Error::new(format!("Invalid type for {name}, expected {expected} but was class {class}"))
+    Error::new(format!(
+        "Invalid type for {name}, expected {expected} but was class {class}"
+    ))
 }

@@ -60,8 +60,16 @@ pub(super) fn avro() -> Policy {
             ],
             NO_JAVA_CLASSES,
         )
-        .refuse_unless("avro.remove.java.properties", FALSE, "the properties of a schema are kept; remove it")
-        .refuse_unless("avro.fail.on.trailing.data", FALSE, "bytes after a value are ignored; remove it")
+        .refuse_unless(
+            "avro.remove.java.properties",
+            FALSE,
+            "the properties of a schema are kept; remove it",
+        )
+        .refuse_unless(
+            "avro.fail.on.trailing.data",
+            FALSE,
+            "bytes after a value are ignored; remove it",
+        )
         .refuse_unless(
             "discard.type.doc.default",
             FALSE,
@@ -87,11 +95,24 @@ pub(super) fn json_schema() -> Policy {
             ],
             NO_JAVA_CLASSES,
         )
-        .without_effect(["json.envelope.detection"], "the schema is always that of the Connect record")
-        .without_effect(["json.validate.before.domain.rules"], "the rules of a schema are not executed")
-        .without_effect(["ignore.modern.dialects"], "a schema is always read by the draft that it names")
+        .without_effect(
+            ["json.envelope.detection"],
+            "the schema is always that of the Connect record",
+        )
+        .without_effect(
+            ["json.validate.before.domain.rules"],
+            "the rules of a schema are not executed",
+        )
+        .without_effect(
+            ["ignore.modern.dialects"],
+            "a schema is always read by the draft that it names",
+        )
         .without_effect(["scrub.invalid.names"], "JSON allows every name")
-        .refuse_unless("json.indent.output", FALSE, "JSON is written without white space; remove it")
+        .refuse_unless(
+            "json.indent.output",
+            FALSE,
+            "JSON is written without white space; remove it",
+        )
         .refuse_unless(
             "preserve.additional.properties",
             FALSE,
@@ -103,33 +124,51 @@ pub(super) fn json_schema() -> Policy {
 pub(super) fn protobuf() -> Policy {
     Policy::new()
         .without_effect(
-            ["specific.protobuf.key.type", "specific.protobuf.value.type", "derive.type"],
+            [
+                "specific.protobuf.key.type",
+                "specific.protobuf.value.type",
+                "derive.type",
+            ],
             NO_JAVA_CLASSES,
         )
         .without_effect(
             ["reference.lookup.only", "reference.subject.name.strategy"],
             "generated schemas import only well-known types, which are not registered",
         )
-        .refuse_unless("skip.known.types", TRUE, "well-known types are never registered; remove it")
+        .refuse_unless(
+            "skip.known.types",
+            TRUE,
+            "well-known types are never registered; remove it",
+        )
         .refuse_unless(
             "optional.for.proto2",
             TRUE,
             "an absent optional field of proto2 is read as null; remove it",
         )
-        .refuse_unless("generate.struct.for.nulls", FALSE, "an absent message is read as null; remove it")
+        .refuse_unless(
+            "generate.struct.for.nulls",
+            FALSE,
+            "an absent message is read as null; remove it",
+        )
 }
 
 /// Names the settings that others override.
 pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
-    let has_id =
-        settings.get("use.schema.id").is_some_and(|id| id.trim().parse::<i32>().is_ok_and(|id| id >= 0));
+    let has_id = settings
+        .get("use.schema.id")
+        .is_some_and(|id| id.trim().parse::<i32>().is_ok_and(|id| id >= 0));
     let mut notices = Vec::new();
     if !is(settings, "auto.register.schemas", "false") {
-        let reason = "it chooses the schema for writing, and only with `auto.register.schemas=false`";
+        let reason =
+            "it chooses the schema for writing, and only with `auto.register.schemas=false`";
         notices.extend(has_id.then(|| Notice::new("use.schema.id", reason)));
     }
     // If the client's settings are invalid, creating the converter reports that.
-    let client = registry::Config::read(settings.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+    let client = registry::Config::read(
+        settings
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str())),
+    );
     if let Ok(Some(client)) = client {
         notices.extend_from_slice(client.notices());
     }
@@ -138,12 +177,20 @@ pub(super) fn review(settings: &Settings) -> Vec<Verdict> {
 
 /// Protobuf has two ways to express null, and a field can use only one.
 pub(super) fn review_nullables(settings: &Settings) -> Vec<Verdict> {
-    let has_both =
-        is(settings, "wrapper.for.nullables", "true") && is(settings, "optional.for.nullables", "true");
-    let notice = Notice::new("optional.for.nullables", "`wrapper.for.nullables` overrides it");
-    has_both.then_some(Verdict::NoEffect(notice)).into_iter().collect()
+    let has_both = is(settings, "wrapper.for.nullables", "true")
+        && is(settings, "optional.for.nullables", "true");
+    let notice = Notice::new(
+        "optional.for.nullables",
+        "`wrapper.for.nullables` overrides it",
+    );
+    has_both
+        .then_some(Verdict::NoEffect(notice))
+        .into_iter()
+        .collect()
 }
 
 fn is(settings: &Settings, key: &str, value: &str) -> bool {
-    settings.get(key).is_some_and(|given| given.trim().eq_ignore_ascii_case(value))
+    settings
+        .get(key)
+        .is_some_and(|given| given.trim().eq_ignore_ascii_case(value))
 }

@@ -12,7 +12,9 @@ use schema::data::Value;
 
 pub(super) fn definition() -> ConfigDef {
     let is_path = |value: &Setting| match value {
-        Setting::String(text) => JsonPath::parse(text).map(drop).map_err(|error| error.to_string()),
+        Setting::String(text) => JsonPath::parse(text)
+            .map(drop)
+            .map_err(|error| error.to_string()),
         _ => Ok(()),
     };
     ConfigDef::of(vec![
@@ -21,8 +23,11 @@ pub(super) fn definition() -> ConfigDef {
             "A JSONPath, such as `$[?(@.price > 10 && @.shop.country in ['DE', 'FR'])]`.",
         )
         .check(is_path),
-        keys::required("filter.type", "`include` keeps the records that match, and `exclude` drops them.")
-            .one_of_any_case(&["include", "exclude"]),
+        keys::required(
+            "filter.type",
+            "`include` keeps the records that match, and `exclude` drops them.",
+        )
+        .one_of_any_case(&["include", "exclude"]),
         keys::choice(
             "missing.or.null.behavior",
             &["fail", "include", "exclude"],
@@ -58,14 +63,20 @@ impl Transformation for Filter {
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
         let data = self.part.of(&mut record).view();
-        if !matches!(data.value, Value::Null | Value::Struct(_) | Value::Map(_) | Value::Array(_)) {
+        if !matches!(
+            data.value,
+            Value::Null | Value::Struct(_) | Value::Map(_) | Value::Array(_)
+        ) {
             let found = data.value.java_class();
             return Err(Error::new(format!(
                 "Filter needs a struct or a map, but found a {found}; read JSON with JsonConverter"
             )));
         }
-        let keeps =
-            self.path.matches(data)?.map(|matches| matches == self.keeps_matches).or(self.keeps_incomplete);
+        let keeps = self
+            .path
+            .matches(data)?
+            .map(|matches| matches == self.keeps_matches)
+            .or(self.keeps_incomplete);
         let keeps = keeps.ok_or_else(|| {
             Error::new("the record is null, or lacks a field of filter.condition; set missing.or.null.behavior to `include` or `exclude`")
         })?;

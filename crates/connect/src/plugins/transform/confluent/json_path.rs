@@ -42,7 +42,10 @@ enum Condition {
 
 enum Operand {
     Literal(Value),
-    Field { is_from_root: bool, selectors: Vec<Selector> },
+    Field {
+        is_from_root: bool,
+        selectors: Vec<Selector>,
+    },
     Length(Box<Operand>),
 }
 
@@ -55,18 +58,30 @@ impl JsonPath {
     pub(super) fn matches(&self, root: View<'_>) -> Result<Option<bool>> {
         let (mut node, mut path) = (root, &self.0[..]);
         while let [Segment::Child(selector), rest @ ..] = path {
-            let Some(child) = selector.select(node) else { return Ok(None) };
+            let Some(child) = selector.select(node) else {
+                return Ok(None);
+            };
             (node, path) = (child, rest);
         }
-        if node.value.is_null() { Ok(None) } else { finds(path, node, root).map(Some) }
+        if node.value.is_null() {
+            Ok(None)
+        } else {
+            finds(path, node, root).map(Some)
+        }
     }
 }
 
 fn finds<'a>(path: &[Segment], node: View<'a>, root: View<'a>) -> Result<bool> {
-    let Some((segment, rest)) = path.split_first() else { return Ok(true) };
+    let Some((segment, rest)) = path.split_first() else {
+        return Ok(true);
+    };
     match segment {
-        Segment::Child(selector) => selector.select(node).map_or(Ok(false), |child| finds(rest, child, root)),
-        Segment::Wildcard => any(&mut children(node).into_iter().map(|child| finds(rest, child, root))),
+        Segment::Child(selector) => selector
+            .select(node)
+            .map_or(Ok(false), |child| finds(rest, child, root)),
+        Segment::Wildcard => any(&mut children(node)
+            .into_iter()
+            .map(|child| finds(rest, child, root))),
         Segment::Descendants => {
             let mut open = vec![node];
             while let Some(node) = open.pop() {
@@ -102,7 +117,10 @@ fn any(parts: &mut dyn Iterator<Item = Result<bool>>) -> Result<bool> {
 fn children(node: View<'_>) -> Vec<View<'_>> {
     match node.value {
         Value::Array(items) => items.iter().map(|value| element(node, value)).collect(),
-        Value::Map(entries) => entries.iter().map(|(_, value)| element(node, value)).collect(),
+        Value::Map(entries) => entries
+            .iter()
+            .map(|(_, value)| element(node, value))
+            .collect(),
         _ => node.fields().map(|(_, field)| field.or_default()).collect(),
     }
 }
@@ -110,8 +128,14 @@ fn children(node: View<'_>) -> Vec<View<'_>> {
 /// Gives a value of an array or a map its schema.
 fn element<'a>(parent: View<'a>, value: &'a Value) -> View<'a> {
     match parent.schema.map(|schema| schema.kind()) {
-        Some(Kind::Array(schema) | Kind::Map(_, schema)) => View { schema: Some(schema), value },
-        _ => View { schema: None, value },
+        Some(Kind::Array(schema) | Kind::Map(_, schema)) => View {
+            schema: Some(schema),
+            value,
+        },
+        _ => View {
+            schema: None,
+            value,
+        },
     }
 }
 
@@ -130,21 +154,31 @@ impl Selector {
 
 impl Condition {
     fn holds<'a>(&'a self, node: View<'a>, root: View<'a>) -> Result<bool> {
-        let value = |operand: &'a Operand| operand.value(node, root).unwrap_or(Cow::Owned(UNDEFINED));
+        let value =
+            |operand: &'a Operand| operand.value(node, root).unwrap_or(Cow::Owned(UNDEFINED));
         Ok(match self {
             Self::Any(parts) => any(&mut parts.iter().map(|part| part.holds(node, root)))?,
-            Self::All(parts) => {
-                !any(&mut parts.iter().map(|part| part.holds(node, root).map(|holds| !holds)))?
-            }
+            Self::All(parts) => !any(&mut parts
+                .iter()
+                .map(|part| part.holds(node, root).map(|holds| !holds)))?,
             Self::Not(inner) => !inner.holds(node, root)?,
             Self::Exists(field) => field.value(node, root).is_some(),
             Self::Comparison(left, operator, right) => operator(&value(left), &value(right)),
             Self::Pattern(operand, pattern) => {
                 let value = value(operand);
-                let failed =
-                    |error| Error::new(format!("cannot match the pattern `{}`: {error}", pattern.as_str()));
-                let matches = |value: &Value| pattern.matches(&operator::text(value)).map_err(failed);
-                any(&mut value.as_array().unwrap_or(std::slice::from_ref(&*value)).iter().map(matches))?
+                let failed = |error| {
+                    Error::new(format!(
+                        "cannot match the pattern `{}`: {error}",
+                        pattern.as_str()
+                    ))
+                };
+                let matches =
+                    |value: &Value| pattern.matches(&operator::text(value)).map_err(failed);
+                any(&mut value
+                    .as_array()
+                    .unwrap_or(std::slice::from_ref(&*value))
+                    .iter()
+                    .map(matches))?
             }
         })
     }
@@ -154,15 +188,21 @@ impl Operand {
     fn value<'a>(&'a self, node: View<'a>, root: View<'a>) -> Option<Cow<'a, Value>> {
         match self {
             Self::Literal(value) => Some(Cow::Borrowed(value)),
-            Self::Field { is_from_root, selectors } => {
+            Self::Field {
+                is_from_root,
+                selectors,
+            } => {
                 let start = if *is_from_root { root } else { node };
                 Some(Cow::Borrowed(
-                    selectors.iter().try_fold(start, |node, selector| selector.select(node))?.value,
+                    selectors
+                        .iter()
+                        .try_fold(start, |node, selector| selector.select(node))?
+                        .value,
                 ))
             }
-            Self::Length(inner) => {
-                inner.value(node, root).map(|value| Cow::Owned(operator::length(&value).into()))
-            }
+            Self::Length(inner) => inner
+                .value(node, root)
+                .map(|value| Cow::Owned(operator::length(&value).into())),
         }
     }
 }

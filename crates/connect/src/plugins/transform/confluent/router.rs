@@ -13,7 +13,9 @@ use schema::data::Value;
 
 pub(super) fn definition() -> ConfigDef {
     let is_format = |value: &Setting| match value {
-        Setting::String(text) => Format::new(text).map(drop).map_err(|error| error.to_string()),
+        Setting::String(text) => Format::new(text)
+            .map(drop)
+            .map_err(|error| error.to_string()),
         _ => Ok(()),
     };
     ConfigDef::of(vec![
@@ -43,7 +45,10 @@ impl Router {
     pub(super) fn new(config: &Config) -> Result<Self> {
         Ok(Self {
             fields: config.list("message.timestamp.keys").to_vec(),
-            input: config.non_empty_string("message.timestamp.format").map(Format::new).transpose()?,
+            input: config
+                .non_empty_string("message.timestamp.format")
+                .map(Format::new)
+                .transpose()?,
             topic: config.string("topic.format").to_owned(),
             output: Format::new(config.string("topic.timestamp.format"))?,
         })
@@ -56,8 +61,17 @@ impl Router {
             (_, Some(format)) => format.parse(&value.to_string()),
             (_, None) => {
                 let text = value.as_str()?;
-                let without_zone = || TimeZone::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
-                Some(text.parse::<Timestamp>().ok().or_else(without_zone)?.as_millisecond())
+                let without_zone = || {
+                    TimeZone::UTC
+                        .to_timestamp(text.parse::<DateTime>().ok()?)
+                        .ok()
+                };
+                Some(
+                    text.parse::<Timestamp>()
+                        .ok()
+                        .or_else(without_zone)?
+                        .as_millisecond(),
+                )
             }
         }
     }
@@ -69,8 +83,11 @@ impl Transformation for Router {
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
-        let found =
-            self.fields.iter().filter_map(|name| record.value.get(name)).find(|field| !field.value.is_null());
+        let found = self
+            .fields
+            .iter()
+            .filter_map(|name| record.value.get(name))
+            .find(|field| !field.value.is_null());
         let field = found.ok_or_else(|| {
             Error::new(format!(
                 "the value has none of the fields in message.timestamp.keys: {}",
@@ -82,7 +99,11 @@ impl Transformation for Router {
                 "`{field}` is no time in message.timestamp.format; correct that, or put TimestampConverter before this transformation"
             ))
         })?;
-        record.topic = self.topic.replace("${topic}", &record.topic).replace("${timestamp}", &time).into();
+        record.topic = self
+            .topic
+            .replace("${topic}", &record.topic)
+            .replace("${timestamp}", &time)
+            .into();
         Ok(Some(record))
     }
 }

@@ -12,8 +12,16 @@ use std::sync::Arc;
 
 pub(super) fn definition() -> ConfigDef {
     ConfigDef::new()
-        .define(text("header.changed.name", "", "The header with the names of the fields that have changed."))
-        .define(text("header.unchanged.name", "", "The header with the names of the others."))
+        .define(text(
+            "header.changed.name",
+            "",
+            "The header with the names of the fields that have changed.",
+        ))
+        .define(text(
+            "header.unchanged.name",
+            "",
+            "The header with the names of the others.",
+        ))
         .with_policy(Policy::new())
 }
 
@@ -22,23 +30,42 @@ pub(super) struct ChangedFields(Vec<(Text, Arc<Schema>, bool)>);
 
 impl ChangedFields {
     pub(super) fn new(config: &Config) -> Self {
-        let names =
-            [(config.string("header.changed.name"), true), (config.string("header.unchanged.name"), false)];
+        let names = [
+            (config.string("header.changed.name"), true),
+            (config.string("header.unchanged.name"), false),
+        ];
         let header = |(name, is_changed): (&str, bool)| {
             (
                 name.into(),
-                Schema::array(Schema::string().optional()).optional().with_name(name).into(),
+                Schema::array(Schema::string().optional())
+                    .optional()
+                    .with_name(name)
+                    .into(),
                 is_changed,
             )
         };
-        Self(names.into_iter().filter(|(name, _)| !name.is_empty()).map(header).collect())
+        Self(
+            names
+                .into_iter()
+                .filter(|(name, _)| !name.is_empty())
+                .map(header)
+                .collect(),
+        )
     }
 }
 
 /// Returns the names of a struct's fields, or of a map's entries.
 fn names(row: View<'_>) -> Vec<&str> {
-    let entries = row.value.as_map().unwrap_or_default().iter().filter_map(|(key, _)| key.as_str());
-    row.fields().map(|(name, _)| name.as_str()).chain(entries).collect()
+    let entries = row
+        .value
+        .as_map()
+        .unwrap_or_default()
+        .iter()
+        .filter_map(|(key, _)| key.as_str());
+    row.fields()
+        .map(|(name, _)| name.as_str())
+        .chain(entries)
+        .collect()
 }
 
 impl Transformation for ChangedFields {
@@ -53,10 +80,15 @@ impl Transformation for ChangedFields {
                 let differs = move |name: &str| {
                     before.get(name).map(|it| it.value) != after.get(name).map(|it| it.value)
                 };
-                names(after).into_iter().filter(move |name| differs(name) == *is_changed)
+                names(after)
+                    .into_iter()
+                    .filter(move |name| differs(name) == *is_changed)
             });
             let value = Data::new(Arc::clone(schema), Value::array(listed.map(Value::string)));
-            record.headers.push(Header { key: key.clone(), value });
+            record.headers.push(Header {
+                key: key.clone(),
+                value,
+            });
         }
         Ok(Some(record))
     }

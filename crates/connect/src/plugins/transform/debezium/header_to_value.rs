@@ -22,7 +22,9 @@ pub(super) fn definition() -> ConfigDef {
             .one_of(&["move", "copy"])
             .doc("`move` removes the headers, and `copy` keeps them."),
     ];
-    keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(Policy::new())
+    keys.into_iter()
+        .fold(ConfigDef::new(), ConfigDef::define)
+        .with_policy(Policy::new())
 }
 
 struct Target {
@@ -63,36 +65,57 @@ impl HeaderToValue {
 
 /// Returns a struct's schema with a field at the end of the path. Structs on the way are added if they are missing.
 fn with_field(schema: &Schema, path: &[Text], field: &Arc<Schema>) -> Result<Arc<Schema>> {
-    let [name, rest @ ..] = path else { return Ok(Arc::clone(field)) };
-    let no_struct =
-        || Error::new(format!("the field `{name}` cannot be added to a {}", schema.kind().name()));
-    let (fields, empty) = (schema.fields().ok_or_else(no_struct)?, Schema::structure().build()?.optional());
+    let [name, rest @ ..] = path else {
+        return Ok(Arc::clone(field));
+    };
+    let no_struct = || {
+        Error::new(format!(
+            "the field `{name}` cannot be added to a {}",
+            schema.kind().name()
+        ))
+    };
+    let (fields, empty) = (
+        schema.fields().ok_or_else(no_struct)?,
+        Schema::structure().build()?.optional(),
+    );
     let mut builder = Schema::structure();
     for old in fields {
-        let own =
-            if old.name == *name { with_field(&old.schema, rest, field)? } else { Arc::clone(&old.schema) };
+        let own = if old.name == *name {
+            with_field(&old.schema, rest, field)?
+        } else {
+            Arc::clone(&old.schema)
+        };
         builder = builder.field(old.name.clone(), own);
     }
     if schema.field(name).is_none() {
         builder = builder.field(name.clone(), with_field(&empty, rest, field)?);
     }
-    Ok(builder.build_like(schema)?.with_optional(schema.is_optional()).into())
+    Ok(builder
+        .build_like(schema)?
+        .with_optional(schema.is_optional())
+        .into())
 }
 
 /// `schema` has the field already. A struct that is null stays so, as `after` of a delete does.
 fn set(value: &mut Value, schema: Option<&Schema>, path: &[Text], new: Value) {
-    let [name, rest @ ..] = path else { return *value = new };
+    let [name, rest @ ..] = path else {
+        return *value = new;
+    };
     match (value, schema.and_then(|schema| schema.field(name))) {
         (Value::Struct(values), Some(field)) => {
             if values.len() <= field.index {
-                *values = std::mem::take(values).into_iter().chain([Value::Struct([].into())]).collect();
+                *values = std::mem::take(values)
+                    .into_iter()
+                    .chain([Value::Struct([].into())])
+                    .collect();
             }
             set(&mut values[field.index], Some(&field.schema), rest, new);
         }
         (Value::Map(entries), _) => {
             let mut all = std::mem::take(entries).into_vec();
             let old = all.iter_mut().find(|(key, _)| key.as_str() == Some(name));
-            let mut inner = old.map_or_else(|| Value::Map([].into()), |(_, old)| std::mem::take(old));
+            let mut inner =
+                old.map_or_else(|| Value::Map([].into()), |(_, old)| std::mem::take(old));
             set(&mut inner, None, rest, new);
             put(&mut all, name, inner);
             *entries = all.into();
@@ -114,21 +137,38 @@ impl Transformation for HeaderToValue {
             }
         }
         for target in &mut self.targets {
-            let Some(Data { schema: field, value }) = record.header(&target.header).cloned() else {
+            let Some(Data {
+                schema: field,
+                value,
+            }) = record.header(&target.header).cloned()
+            else {
                 continue;
             };
             if let Some(schema) = &mut record.value.schema {
                 let field = field.unwrap_or_else(|| Schema::string().optional().into());
                 if target.field.as_ref() != Some(&field) {
-                    (target.field, target.schemas) = (Some(Arc::clone(&field)), PerSchema::default());
+                    (target.field, target.schemas) =
+                        (Some(Arc::clone(&field)), PerSchema::default());
                 }
-                *schema =
-                    Arc::clone(target.schemas.get(schema, || with_field(schema, &target.path, &field))?);
+                *schema = Arc::clone(
+                    target
+                        .schemas
+                        .get(schema, || with_field(schema, &target.path, &field))?,
+                );
             }
-            set(&mut record.value.value, record.value.schema.as_deref(), &target.path, value);
+            set(
+                &mut record.value.value,
+                record.value.schema.as_deref(),
+                &target.path,
+                value,
+            );
         }
         if self.moves {
-            record.headers.retain(|header| self.targets.iter().all(|target| target.header != *header.key));
+            record.headers.retain(|header| {
+                self.targets
+                    .iter()
+                    .all(|target| target.header != *header.key)
+            });
         }
         Ok(Some(record))
     }

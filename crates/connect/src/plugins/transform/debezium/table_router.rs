@@ -24,23 +24,36 @@ pub(super) fn definition(key_field: &str) -> ConfigDef {
         Key::new("topic.replacement", Type::String)
             .non_empty()
             .doc("The new topic. `$1` stands for what the first group matched."),
-        flag("key.enforce.uniqueness", true, "Adds a field with the old topic to the key."),
+        flag(
+            "key.enforce.uniqueness",
+            true,
+            "Adds a field with the old topic to the key.",
+        ),
         text("key.field.name", key_field, "The name of that field."),
         text(
             "key.field.regex",
             "",
             "Regular expression for the old topic, if the field should have only a part of it.",
         ),
-        text("key.field.replacement", "", "The value of the field, with the groups of that expression."),
+        text(
+            "key.field.replacement",
+            "",
+            "The value of the field, with the groups of that expression.",
+        ),
     ];
     let policy = Policy::new()
-        .without_effect(["logical.table.cache.size"], "schemas are cached for each topic")
+        .without_effect(
+            ["logical.table.cache.size"],
+            "schemas are cached for each topic",
+        )
         .refuse_unless(
             "schema.name.adjustment.mode",
             &["none"],
             "choose a topic whose name Avro allows, and remove it",
         );
-    keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(policy)
+    keys.into_iter()
+        .fold(ConfigDef::new(), ConfigDef::define)
+        .with_policy(policy)
 }
 
 struct Route {
@@ -64,11 +77,18 @@ impl TableRouter {
         let regex = Some(config.string("key.field.regex")).filter(|regex| !regex.is_empty());
         let replacement = config.string("key.field.replacement");
         if regex.is_some() && replacement.is_empty() {
-            return Err(crate::Error::new("key.field.replacement must be set beside key.field.regex"));
+            return Err(crate::Error::new(
+                "key.field.replacement must be set beside key.field.regex",
+            ));
         }
         Ok(Self {
-            topics: Renaming::new(config.string("topic.regex"), config.string("topic.replacement"))?,
-            origins: regex.map(|regex| Renaming::new(regex, replacement)).transpose()?,
+            topics: Renaming::new(
+                config.string("topic.regex"),
+                config.string("topic.replacement"),
+            )?,
+            origins: regex
+                .map(|regex| Renaming::new(regex, replacement))
+                .transpose()?,
             key_field: config
                 .boolean("key.enforce.uniqueness")
                 .then(|| config.string("key.field.name").into()),
@@ -77,8 +97,15 @@ impl TableRouter {
     }
 
     fn route(&self, old: &str) -> Result<Option<Route>> {
-        let Some(topic) = self.topics.apply(old)?.filter(|topic| !topic.is_empty()) else { return Ok(None) };
-        let origin = self.origins.as_ref().map(|origins| origins.apply(old)).transpose()?.flatten();
+        let Some(topic) = self.topics.apply(old)?.filter(|topic| !topic.is_empty()) else {
+            return Ok(None);
+        };
+        let origin = self
+            .origins
+            .as_ref()
+            .map(|origins| origins.apply(old))
+            .transpose()?
+            .flatten();
         let origin = origin.as_deref().unwrap_or(old).into();
         Ok(Some(Route {
             topic: topic.into(),
@@ -96,9 +123,13 @@ impl Route {
             (Value::Struct(values), Some(schema), _) => {
                 *schema = Arc::clone(self.keys.get(schema, || {
                     let builder = Schema::structure().fields(schema.fields().into_iter().flatten());
-                    let builder =
-                        field.into_iter().fold(builder, |it, name| it.field(name.clone(), Schema::string()));
-                    Ok(builder.build_like(schema)?.with_name(format!("{}.Key", self.topic)).into())
+                    let builder = field
+                        .into_iter()
+                        .fold(builder, |it, name| it.field(name.clone(), Schema::string()));
+                    Ok(builder
+                        .build_like(schema)?
+                        .with_name(format!("{}.Key", self.topic))
+                        .into())
                 })?);
                 Value::Struct(values.into_iter().chain(field.map(|_| origin)).collect())
             }
@@ -120,14 +151,17 @@ impl Route {
                 builder = builder.field(
                     field.name.clone(),
                     match field.name.as_str() {
-                        "before" | "after" => {
-                            Schema::clone(&field.schema).with_name(format!("{}.Value", self.topic)).into()
-                        }
+                        "before" | "after" => Schema::clone(&field.schema)
+                            .with_name(format!("{}.Value", self.topic))
+                            .into(),
                         _ => Arc::clone(&field.schema),
                     },
                 );
             }
-            Ok(builder.build_like(schema)?.with_name(format!("{}.Envelope", self.topic)).into())
+            Ok(builder
+                .build_like(schema)?
+                .with_name(format!("{}.Envelope", self.topic))
+                .into())
         })?);
         Ok(())
     }
@@ -140,14 +174,20 @@ impl Transformation for TableRouter {
             if self.routes.len() >= MAX_TOPICS {
                 self.routes.clear();
             }
-            self.routes.insert(Arc::clone(&record.topic), self.route(&record.topic)?);
+            self.routes
+                .insert(Arc::clone(&record.topic), self.route(&record.topic)?);
         }
-        let Some(Some(route)) = self.routes.get_mut(&record.topic) else { return Ok(Some(record)) };
+        let Some(Some(route)) = self.routes.get_mut(&record.topic) else {
+            return Ok(Some(record));
+        };
         route.change_key(&mut record.key, self.key_field.as_ref())?;
         let is_event = is_envelope(&record.value);
         if let Some(schema) = record.value.schema.as_mut().filter(|_| is_event) {
             route.rename(schema)?;
         }
-        Ok(Some(Record { topic: Arc::clone(&route.topic), ..record }))
+        Ok(Some(Record {
+            topic: Arc::clone(&route.topic),
+            ..record
+        }))
     }
 }

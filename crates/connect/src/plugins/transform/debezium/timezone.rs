@@ -26,7 +26,9 @@ pub(super) fn definition() -> ConfigDef {
         ),
         keys::list("exclude.list", "", "What to leave as it is, in the same form."),
     ];
-    keys.into_iter().fold(ConfigDef::new(), ConfigDef::define).with_policy(Policy::new())
+    keys.into_iter()
+        .fold(ConfigDef::new(), ConfigDef::define)
+        .with_policy(Policy::new())
 }
 
 struct Rule {
@@ -45,13 +47,20 @@ pub(super) struct TimezoneConverter {
 
 impl TimezoneConverter {
     pub(super) fn new(config: &Config) -> Result<Self> {
-        let (name, included, excluded) =
-            (config.string("converted.timezone"), config.list("include.list"), config.list("exclude.list"));
+        let (name, included, excluded) = (
+            config.string("converted.timezone"),
+            config.list("include.list"),
+            config.list("exclude.list"),
+        );
         let zone = DateTimeParser::new().parse_time_zone(name).map_err(|_| {
-            Error::new(format!("converted.timezone is `{name}`; write a zone as in Asia/Tokyo or +09:00"))
+            Error::new(format!(
+                "converted.timezone is `{name}`; write a zone as in Asia/Tokyo or +09:00"
+            ))
         })?;
         if !included.is_empty() && !excluded.is_empty() {
-            return Err(Error::new("include.list and exclude.list are both set; remove one"));
+            return Err(Error::new(
+                "include.list and exclude.list are both set; remove one",
+            ));
         }
         // A scope also holds for the items behind it.
         let (mut scope, mut rules) = ("", Vec::new());
@@ -60,48 +69,88 @@ impl TimezoneConverter {
             if let Some(scoped @ ("source" | "topic", _)) = item.split_once(':') {
                 (scope, rest) = scoped;
             }
-            let (name, field) =
-                rest.split_once(':').map_or((rest, None), |(name, field)| (name, Some(field.to_owned())));
-            rules.push(Rule { scope: scope.to_owned(), name: name.to_owned(), field });
+            let (name, field) = rest
+                .split_once(':')
+                .map_or((rest, None), |(name, field)| (name, Some(field.to_owned())));
+            rules.push(Rule {
+                scope: scope.to_owned(),
+                name: name.to_owned(),
+                field,
+            });
         }
-        Ok(Self { zone, rules, includes: !included.is_empty() })
+        Ok(Self {
+            zone,
+            rules,
+            includes: !included.is_empty(),
+        })
     }
 
     /// Returns `None` for a value that stays as it is, such as `infinity`.
     fn convert(&self, field: &Field, value: &Value) -> Option<Value> {
         let to_utc = |number: i64, per_second: i64| {
-            let clock =
-                TimeZone::UTC.to_datetime(Timestamp::from_second(number.div_euclid(per_second)).ok()?);
+            let clock = TimeZone::UTC
+                .to_datetime(Timestamp::from_second(number.div_euclid(per_second)).ok()?);
             let instant = self.zone.to_ambiguous_timestamp(clock).compatible().ok()?;
-            instant.as_second().checked_mul(per_second)?.checked_add(number.rem_euclid(per_second))
+            instant
+                .as_second()
+                .checked_mul(per_second)?
+                .checked_add(number.rem_euclid(per_second))
         };
         let shown = |instant: Timestamp, offset: Offset| {
-            instant.display_with_offset(offset).to_string().replace("+00:00", "Z")
+            instant
+                .display_with_offset(offset)
+                .to_string()
+                .replace("+00:00", "Z")
         };
-        Some(match (field.schema.name()?.strip_prefix("io.debezium.time."), value) {
-            (_, Value::Timestamp(millis)) => Value::Timestamp(to_utc(*millis, 1000)?),
-            (Some("Timestamp"), Value::Int64(millis)) => to_utc(*millis, 1000)?.into(),
-            (Some("MicroTimestamp"), Value::Int64(micros)) => to_utc(*micros, 1_000_000)?.into(),
-            (Some("NanoTimestamp"), Value::Int64(nanos)) => to_utc(*nanos, 1_000_000_000)?.into(),
-            (Some("ZonedTimestamp"), Value::String(text)) => {
-                let instant = text.parse().ok()?;
-                Value::string(shown(instant, self.zone.to_offset(instant)))
-            }
-            (Some("ZonedTime"), Value::String(text)) => {
-                let instant = format!("2000-01-01T{text}").parse().ok()?;
-                Value::string(shown(instant, self.zone.to_offset(Timestamp::now())).split_once('T')?.1)
-            }
-            _ => return None,
-        })
+        Some(
+            match (
+                field.schema.name()?.strip_prefix("io.debezium.time."),
+                value,
+            ) {
+                (_, Value::Timestamp(millis)) => Value::Timestamp(to_utc(*millis, 1000)?),
+                (Some("Timestamp"), Value::Int64(millis)) => to_utc(*millis, 1000)?.into(),
+                (Some("MicroTimestamp"), Value::Int64(micros)) => {
+                    to_utc(*micros, 1_000_000)?.into()
+                }
+                (Some("NanoTimestamp"), Value::Int64(nanos)) => {
+                    to_utc(*nanos, 1_000_000_000)?.into()
+                }
+                (Some("ZonedTimestamp"), Value::String(text)) => {
+                    let instant = text.parse().ok()?;
+                    Value::string(shown(instant, self.zone.to_offset(instant)))
+                }
+                (Some("ZonedTime"), Value::String(text)) => {
+                    let instant = format!("2000-01-01T{text}").parse().ok()?;
+                    Value::string(
+                        shown(instant, self.zone.to_offset(Timestamp::now()))
+                            .split_once('T')?
+                            .1,
+                    )
+                }
+                _ => return None,
+            },
+        )
     }
 
     /// Makes a time of `source` show the zone's clock.
     fn shift(&self, field: &Field, value: &Value) -> Option<Value> {
-        let units = [("ts_ms", 1000), ("ts_us", 1_000_000), ("ts_ns", 1_000_000_000)];
-        let (number, (_, per_second)) =
-            (value.as_i64()?, units.into_iter().find(|(name, _)| field.name == *name)?);
-        let offset = self.zone.to_offset(Timestamp::from_second(number / per_second).ok()?);
-        Some(number.checked_add(i64::from(offset.seconds()) * per_second)?.into())
+        let units = [
+            ("ts_ms", 1000),
+            ("ts_us", 1_000_000),
+            ("ts_ns", 1_000_000_000),
+        ];
+        let (number, (_, per_second)) = (
+            value.as_i64()?,
+            units.into_iter().find(|(name, _)| field.name == *name)?,
+        );
+        let offset = self
+            .zone
+            .to_offset(Timestamp::from_second(number / per_second).ok()?);
+        Some(
+            number
+                .checked_add(i64::from(offset.seconds()) * per_second)?
+                .into(),
+        )
     }
 }
 
@@ -110,21 +159,27 @@ impl Transformation for TimezoneConverter {
         if record.value.value.is_null() || !is_envelope(&record.value) {
             return Ok(Some(record));
         }
-        let table = record.value.get("source").and_then(|source| source.get("table")?.value.as_str());
+        let table = record
+            .value
+            .get("source")
+            .and_then(|source| source.get("table")?.value.as_str());
         let applies = |rule: &&Rule| {
             rule.scope != "source" && rule.name == *record.topic
                 || rule.scope != "topic" && Some(&*rule.name) == table
         };
         let rules: Vec<_> = self.rules.iter().filter(applies).collect();
-        let (Some(parts), Value::Struct(values)) =
-            (record.value.schema.as_ref().and_then(|it| it.fields()), &mut record.value.value)
-        else {
+        let (Some(parts), Value::Struct(values)) = (
+            record.value.schema.as_ref().and_then(|it| it.fields()),
+            &mut record.value.value,
+        ) else {
             return Err(Error::new(
                 "only its schema says which fields of an event are times; use a converter that has schemas",
             ));
         };
         for (part, values) in parts.iter().zip(values) {
-            let (Some(fields), Value::Struct(values)) = (part.schema.fields(), values) else { continue };
+            let (Some(fields), Value::Struct(values)) = (part.schema.fields(), values) else {
+                continue;
+            };
             let is_row = part.name == "before" || part.name == "after";
             for (field, value) in fields.iter().zip(values) {
                 let is_named = rules.iter().any(|rule| match rule.field.as_deref() {
@@ -139,7 +194,9 @@ impl Transformation for TimezoneConverter {
                     false if is_named && self.includes => self.shift(field, value),
                     _ => None,
                 };
-                converted.into_iter().for_each(|converted| *value = converted);
+                converted
+                    .into_iter()
+                    .for_each(|converted| *value = converted);
             }
         }
         Ok(Some(record))

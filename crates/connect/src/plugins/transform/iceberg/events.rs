@@ -17,7 +17,10 @@ const SOURCE_HEADER: &str = "__debezium.source";
 
 pub(super) fn keys() -> Vec<Key> {
     let doc = "The value of `_cdc.target`. `{db}` is the schema, if the database has schemas.";
-    vec![keys::text("cdc.target.pattern", "{db}.{table}", doc), replace_null()]
+    vec![
+        keys::text("cdc.target.pattern", "{db}.{table}", doc),
+        replace_null(),
+    ]
 }
 
 pub(super) struct Debezium {
@@ -31,7 +34,10 @@ pub(super) struct Debezium {
 impl Debezium {
     pub(super) fn new(config: &Config) -> Self {
         Self {
-            pattern: config.non_empty_string("cdc.target.pattern").unwrap_or("{db}.{table}").to_owned(),
+            pattern: config
+                .non_empty_string("cdc.target.pattern")
+                .unwrap_or("{db}.{table}")
+                .to_owned(),
             schema: change_schema(None),
             key_schema: None,
             appender: Appender::new(config.boolean(REPLACE_NULL)),
@@ -43,12 +49,15 @@ impl Debezium {
         // For a map, the schema only supplies the names.
         let schema = match &row.schema {
             Some(_) => key.schema.clone(),
-            None => {
-                key.value.as_map().map(|_| self.key_schema.clone().unwrap_or_else(|| Schema::string().into()))
-            }
+            None => key.value.as_map().map(|_| {
+                self.key_schema
+                    .clone()
+                    .unwrap_or_else(|| Schema::string().into())
+            }),
         };
         if schema != self.key_schema {
-            (self.schema, self.appender.schemas) = (change_schema(schema.clone()), PerSchema::default());
+            (self.schema, self.appender.schemas) =
+                (change_schema(schema.clone()), PerSchema::default());
             self.key_schema = schema;
         }
         self.key_schema.is_some().then(|| key.value.clone())
@@ -57,7 +66,10 @@ impl Debezium {
 
 impl Transformation for Debezium {
     fn looks_at(&self) -> Parts {
-        Parts { headers: false, ..Parts::ALL }
+        Parts {
+            headers: false,
+            ..Parts::ALL
+        }
     }
 
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
@@ -69,27 +81,43 @@ impl Transformation for Debezium {
             "d" => ("D", field(event, "before")?.to_data()),
             "u" => ("U", field(event, "after")?.to_data()),
             "t" if event.schema.is_none() => ("T", Data::schemaless(Value::Map(Box::default()))),
-            "t" => ("T", Data::new(Schema::structure().build()?, Value::Struct(Box::default()))),
+            "t" => (
+                "T",
+                Data::new(Schema::structure().build()?, Value::Struct(Box::default())),
+            ),
             _ => ("I", field(event, "after")?.to_data()),
         };
         let source = field(event, "source")?;
         let database = text(source, "schema").or_else(|_| text(source, "db"))?;
-        let table = text(source, "table").or_else(|error| text(source, "collection").or(Err(error)))?;
+        let table =
+            text(source, "table").or_else(|error| text(source, "collection").or(Err(error)))?;
         let time = field(event, "ts_ms")?.value;
         let mut values = vec![
             Value::string(operation),
-            time.as_i64().filter(|_| row.schema.is_some()).map_or_else(|| time.clone(), Value::Timestamp),
+            time.as_i64()
+                .filter(|_| row.schema.is_some())
+                .map_or_else(|| time.clone(), Value::Timestamp),
             record.offset.into(),
             format!("{database}.{table}").into(),
-            self.pattern.replace("{db}", database).replace("{table}", table).into(),
+            self.pattern
+                .replace("{db}", database)
+                .replace("{table}", table)
+                .into(),
         ];
         values.extend(self.follow_key(&record.key, &row));
         let change = child_of(&row, &self.schema, values);
-        self.appender.append(&mut row, vec![(FIELD.into(), change)])?;
+        self.appender
+            .append(&mut row, vec![(FIELD.into(), change)])?;
         if record.offset.is_some() {
-            record.headers.push(Header { key: SOURCE_HEADER.into(), value: source.to_data() });
+            record.headers.push(Header {
+                key: SOURCE_HEADER.into(),
+                value: source.to_data(),
+            });
         }
-        Ok(Some(Record { value: row, ..record }))
+        Ok(Some(Record {
+            value: row,
+            ..record
+        }))
     }
 }
 
@@ -100,7 +128,11 @@ fn change_schema(key: Option<Arc<Schema>>) -> Arc<Schema> {
         .field("offset", Schema::int64().optional())
         .field("source", Schema::string())
         .field("target", Schema::string());
-    key.into_iter().fold(fixed, |all, key| all.field("key", key)).build().expect("the names differ").into()
+    key.into_iter()
+        .fold(fixed, |all, key| all.field("key", key))
+        .build()
+        .expect("the names differ")
+        .into()
 }
 
 /// For the events of AWS's Database Migration Service.
@@ -128,7 +160,9 @@ impl Transformation for Dms {
             )));
         }
         // A control record has no row.
-        let Ok(mut row) = field(event, "data").map(View::to_data) else { return Ok(None) };
+        let Ok(mut row) = field(event, "data").map(View::to_data) else {
+            return Ok(None);
+        };
         let operation = match text(metadata, "operation")? {
             "update" => "U",
             "delete" => "D",
@@ -136,23 +170,44 @@ impl Transformation for Dms {
         };
         let change = Value::map([
             ("op", Value::string(operation)),
-            ("ts", metadata.value.entry("timestamp").cloned().unwrap_or_default()),
+            (
+                "ts",
+                metadata
+                    .value
+                    .entry("timestamp")
+                    .cloned()
+                    .unwrap_or_default(),
+            ),
             (
                 "source",
-                format!("{}.{}", text(metadata, "schema-name")?, text(metadata, "table-name")?).into(),
+                format!(
+                    "{}.{}",
+                    text(metadata, "schema-name")?,
+                    text(metadata, "table-name")?
+                )
+                .into(),
             ),
         ]);
         Appender::new(false).append(&mut row, vec![(FIELD.into(), Data::schemaless(change))])?;
-        Ok(Some(Record { value: row, ..record }))
+        Ok(Some(Record {
+            value: row,
+            ..record
+        }))
     }
 }
 
 fn field<'a>(parent: View<'a>, name: &str) -> Result<View<'a>> {
-    parent.get(name).filter(|field| !field.value.is_null()).ok_or_else(|| missing(name))
+    parent
+        .get(name)
+        .filter(|field| !field.value.is_null())
+        .ok_or_else(|| missing(name))
 }
 
 fn text<'a>(parent: View<'a>, name: &str) -> Result<&'a str> {
-    field(parent, name)?.value.as_str().ok_or_else(|| missing(name))
+    field(parent, name)?
+        .value
+        .as_str()
+        .ok_or_else(|| missing(name))
 }
 
 fn missing(name: &str) -> Error {

@@ -58,9 +58,15 @@ impl Transformation for CopyValue {
             }
         };
         if self.appender.replaces_null && copy.value.is_null() {
-            copy.value = copy.schema.as_deref().and_then(Schema::default).cloned().unwrap_or_default();
+            copy.value = copy
+                .schema
+                .as_deref()
+                .and_then(Schema::default)
+                .cloned()
+                .unwrap_or_default();
         }
-        self.appender.append(data, vec![(self.target.clone(), copy)])?;
+        self.appender
+            .append(data, vec![(self.target.clone(), copy)])?;
         Ok(Some(record))
     }
 }
@@ -73,7 +79,10 @@ pub(super) fn metadata_keys() -> Vec<Key> {
             "The prefix of the new fields, or the name of their struct.",
         ),
         keys::flag("nested", false, "Whether the new fields are in a struct."),
-        keys::optional("external_field", "A further field with a fixed string, as `NAME,VALUE`."),
+        keys::optional(
+            "external_field",
+            "A further field with a fixed string, as `NAME,VALUE`.",
+        ),
         replace_null(),
     ]
 }
@@ -101,8 +110,18 @@ impl Metadata {
             ("timestamp", Schema::int64().optional()),
         ];
         let mut all = Schema::structure();
-        for (field, schema) in fields.into_iter().chain(external.map(|field| (field, Schema::string()))) {
-            all = all.field(if is_nested { field.to_owned() } else { format!("{name}_{field}") }, schema);
+        for (field, schema) in fields
+            .into_iter()
+            .chain(external.map(|field| (field, Schema::string())))
+        {
+            all = all.field(
+                if is_nested {
+                    field.to_owned()
+                } else {
+                    format!("{name}_{field}")
+                },
+                schema,
+            );
         }
         Ok(Self {
             parent: is_nested.then(|| name.into()),
@@ -137,7 +156,9 @@ impl Transformation for Metadata {
             None => {
                 let fields = self.schema.fields().into_iter().flatten().zip(values);
                 fields
-                    .map(|(field, value)| (field.name.clone(), Data::new(field.schema.clone(), value)))
+                    .map(|(field, value)| {
+                        (field.name.clone(), Data::new(field.schema.clone(), value))
+                    })
                     .collect()
             }
         };

@@ -16,7 +16,11 @@ use schema::{
 const MAX_DIGITS: usize = 1000;
 
 pub(super) fn keys() -> Vec<Key> {
-    vec![keys::flag("json.root", false, "Whether the whole object becomes one map, in the field `payload`.")]
+    vec![keys::flag(
+        "json.root",
+        false,
+        "Whether the whole object becomes one map, in the field `payload`.",
+    )]
 }
 
 pub(super) struct JsonToMap {
@@ -25,7 +29,9 @@ pub(super) struct JsonToMap {
 
 impl JsonToMap {
     pub(super) fn new(config: &Config) -> Self {
-        Self { starts_at_root: config.boolean("json.root") }
+        Self {
+            starts_at_root: config.boolean("json.root"),
+        }
     }
 }
 
@@ -48,7 +54,9 @@ impl Transformation for JsonToMap {
         let mut reader = Reader::from_text(text, &Dialect::SQL);
         let root = parse(&mut reader).and_then(|root| reader.finish().map(|()| root));
         let root = root.map_err(|error| Error::new(format!("the value is no JSON: {error}")))?;
-        let entries = root.as_map().ok_or_else(|| Error::new("the value is no JSON object"))?;
+        let entries = root
+            .as_map()
+            .ok_or_else(|| Error::new("the value is no JSON object"))?;
         let fields = if self.starts_at_root {
             vec![("payload", map_schema(false), &root)]
         } else {
@@ -62,7 +70,10 @@ impl Transformation for JsonToMap {
             values.push(convert(value, &schema));
             all = all.field(name, schema.optional());
         }
-        Ok(Some(Record { value: Data::new(all.build()?, Value::Struct(values.into())), ..record }))
+        Ok(Some(Record {
+            value: Data::new(all.build()?, Value::Struct(values.into())),
+            ..record
+        }))
     }
 }
 
@@ -93,16 +104,30 @@ fn parse(reader: &mut Reader<'_>) -> std::result::Result<Value, json::Error> {
 /// Returns a number in the smallest type that Apache's class knows. A fraction is a double.
 fn number(text: &str) -> Option<Value> {
     if text.contains(['.', 'e', 'E']) {
-        return text.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Float64);
+        return text
+            .parse()
+            .ok()
+            .filter(|number: &f64| number.is_finite())
+            .map(Value::Float64);
     }
-    let integer = text.parse().map(Value::Int32).or_else(|_| text.parse().map(Value::Int64));
-    integer
-        .ok()
-        .or_else(|| (text.len() <= MAX_DIGITS).then_some(text)?.parse::<Decimal>().ok().map(Value::from))
+    let integer = text
+        .parse()
+        .map(Value::Int32)
+        .or_else(|_| text.parse().map(Value::Int64));
+    integer.ok().or_else(|| {
+        (text.len() <= MAX_DIGITS)
+            .then_some(text)?
+            .parse::<Decimal>()
+            .ok()
+            .map(Value::from)
+    })
 }
 
 fn map_schema(has_nulls: bool) -> Schema {
-    Schema::map(Schema::string().with_optional(has_nulls), Schema::string().with_optional(has_nulls))
+    Schema::map(
+        Schema::string().with_optional(has_nulls),
+        Schema::string().with_optional(has_nulls),
+    )
 }
 
 /// Returns `None` for nulls and empty values, which are left out.
@@ -123,7 +148,10 @@ fn schema_of(value: &Value) -> Option<Schema> {
 /// Items of different types become strings.
 fn item_schema(items: &[Value]) -> Option<Schema> {
     let (first, others) = items.split_first()?;
-    if first.is_null() || others.iter().any(|it| std::mem::discriminant(it) != std::mem::discriminant(first))
+    if first.is_null()
+        || others
+            .iter()
+            .any(|it| std::mem::discriminant(it) != std::mem::discriminant(first))
     {
         return Some(Schema::string());
     }
@@ -139,10 +167,15 @@ fn item_schema(items: &[Value]) -> Option<Schema> {
 
 fn convert(value: &Value, schema: &Schema) -> Value {
     match (schema.kind(), value) {
-        (Kind::Array(inner), Value::Array(items)) => Value::array(items.iter().map(|it| convert(it, inner))),
-        (Kind::Map(_, inner), Value::Map(entries)) => {
-            Value::Map(entries.iter().map(|(name, it)| (name.clone(), convert(it, inner))).collect())
+        (Kind::Array(inner), Value::Array(items)) => {
+            Value::array(items.iter().map(|it| convert(it, inner)))
         }
+        (Kind::Map(_, inner), Value::Map(entries)) => Value::Map(
+            entries
+                .iter()
+                .map(|(name, it)| (name.clone(), convert(it, inner)))
+                .collect(),
+        ),
         (Kind::String, _) if value.as_str().is_none() => {
             let mut text = String::new();
             print(value, &mut Writer::new(&mut text, &Dialect::SQL));

@@ -25,29 +25,41 @@ pub(super) enum ZeroDay {
 
 impl ZeroDay {
     pub(super) fn new(address: &Address) -> Result<Self, Error> {
-        let written = address.parameter("zeroDateTimeBehavior").unwrap_or("EXCEPTION");
-        Ok(match written.to_ascii_lowercase().replace('_', "").as_str() {
-            "exception" => Self::Exception,
-            "converttonull" => Self::Null,
-            "round" => Self::Round,
-            _ => {
-                let known = "EXCEPTION, CONVERT_TO_NULL or ROUND";
-                let message = format!("zeroDateTimeBehavior=`{written}` is not one of {known}");
-                return Err(Error::permanent(message));
-            }
-        })
+        let written = address
+            .parameter("zeroDateTimeBehavior")
+            .unwrap_or("EXCEPTION");
+        Ok(
+            match written.to_ascii_lowercase().replace('_', "").as_str() {
+                "exception" => Self::Exception,
+                "converttonull" => Self::Null,
+                "round" => Self::Round,
+                _ => {
+                    let known = "EXCEPTION, CONVERT_TO_NULL or ROUND";
+                    let message = format!("zeroDateTimeBehavior=`{written}` is not one of {known}");
+                    return Err(Error::permanent(message));
+                }
+            },
+        )
     }
 
     /// Describes a column whose rows are read.
     pub(super) fn column(self, found: &mysql_async::Column) -> Column {
         let column = column(found);
-        let becomes_null = self == Self::Null && matches!(column.kind, Kind::Date | Kind::Timestamp { .. });
-        Column { optional: column.optional || becomes_null, ..column }
+        let becomes_null =
+            self == Self::Null && matches!(column.kind, Kind::Date | Kind::Timestamp { .. });
+        Column {
+            optional: column.optional || becomes_null,
+            ..column
+        }
     }
 }
 
 pub(super) fn values(cells: &[Cell]) -> Params {
-    if cells.is_empty() { Params::Empty } else { Params::Positional(cells.iter().map(value).collect()) }
+    if cells.is_empty() {
+        Params::Empty
+    } else {
+        Params::Positional(cells.iter().map(value).collect())
+    }
 }
 
 fn value(cell: &Cell) -> Value {
@@ -84,7 +96,10 @@ fn column(column: &mysql_async::Column) -> Column {
             // The length counts the point and the sign.
             let scale = i32::from(column.decimals());
             let length = i32::try_from(column.column_length()).unwrap_or(i32::MAX);
-            Kind::Numeric { precision: length - i32::from(scale > 0) - i32::from(!unsigned), scale }
+            Kind::Numeric {
+                precision: length - i32::from(scale > 0) - i32::from(!unsigned),
+                scale,
+            }
         }
         ColumnType::MYSQL_TYPE_DATE | ColumnType::MYSQL_TYPE_NEWDATE => Kind::Date,
         ColumnType::MYSQL_TYPE_YEAR => Kind::Year,
@@ -99,7 +114,9 @@ fn column(column: &mysql_async::Column) -> Column {
         ColumnType::MYSQL_TYPE_BIT if column.column_length() == 1 => Kind::Int8,
         ColumnType::MYSQL_TYPE_BIT => Kind::Bytes,
         ColumnType::MYSQL_TYPE_GEOMETRY => Kind::Other("geometry".to_owned()),
-        _ if binary && !flags.intersects(ColumnFlags::ENUM_FLAG | ColumnFlags::SET_FLAG) => Kind::Bytes,
+        _ if binary && !flags.intersects(ColumnFlags::ENUM_FLAG | ColumnFlags::SET_FLAG) => {
+            Kind::Bytes
+        }
         _ => Kind::String,
     };
     Column {
@@ -112,9 +129,13 @@ fn column(column: &mysql_async::Column) -> Column {
 /// Describes a column for writing. A `TIMESTAMP` takes what the session's clock shows, as a `DATETIME` does.
 pub(super) fn written_column(found: &mysql_async::Column) -> Column {
     match column(found) {
-        column @ Column { kind: Kind::Timestamp { .. }, .. } => {
-            Column { kind: Kind::Timestamp { zoned: false }, ..column }
-        }
+        column @ Column {
+            kind: Kind::Timestamp { .. },
+            ..
+        } => Column {
+            kind: Kind::Timestamp { zoned: false },
+            ..column
+        },
         column => column,
     }
 }
@@ -134,9 +155,8 @@ pub(super) fn cells(row: mysql_async::Row, kinds: &[Kind], zero: ZeroDay) -> Row
 fn cell(value: Value, kind: &Kind, zero: ZeroDay) -> Cell {
     match (value, kind) {
         (Value::NULL, _) => Cell::Null,
-        (Value::Int(year), Kind::Year) => {
-            days(i16::try_from(year).unwrap_or_default(), 1, 1).map_or(Cell::Integer(year), Cell::Date)
-        }
+        (Value::Int(year), Kind::Year) => days(i16::try_from(year).unwrap_or_default(), 1, 1)
+            .map_or(Cell::Integer(year), Cell::Date),
         (Value::Int(value), _) => Cell::Integer(value),
         (Value::UInt(value), _) => match i64::try_from(value) {
             Ok(value) => Cell::Integer(value),
@@ -145,17 +165,22 @@ fn cell(value: Value, kind: &Kind, zero: ZeroDay) -> Cell {
         (Value::Float(value), _) => Cell::Float(value.into()),
         (Value::Double(value), _) => Cell::Float(value),
         // A single bit.
-        (Value::Bytes(bytes), Kind::Int8) => Cell::Integer(bytes.last().copied().unwrap_or_default().into()),
+        (Value::Bytes(bytes), Kind::Int8) => {
+            Cell::Integer(bytes.last().copied().unwrap_or_default().into())
+        }
         (Value::Bytes(bytes), Kind::Bytes) => Cell::Bytes(bytes.into()),
         (Value::Bytes(bytes), _) => match String::from_utf8(bytes) {
-            Ok(text) if matches!(kind, Kind::Numeric { .. }) => {
-                text.parse().map_or_else(|_| Cell::Text(text.as_str().into()), Cell::Decimal)
-            }
+            Ok(text) if matches!(kind, Kind::Numeric { .. }) => text
+                .parse()
+                .map_or_else(|_| Cell::Text(text.as_str().into()), Cell::Decimal),
             Ok(text) => Cell::Text(text.into()),
             Err(error) => Cell::Bytes(error.into_bytes().into()),
         },
         (Value::Date(year, month, day, hour, minute, second, micros), _) => {
-            let days = match (days(year.cast_signed(), month.cast_signed(), day.cast_signed()), zero) {
+            let days = match (
+                days(year.cast_signed(), month.cast_signed(), day.cast_signed()),
+                zero,
+            ) {
                 (Some(days), _) => days,
                 (None, ZeroDay::Null) => return Cell::Null,
                 (None, ZeroDay::Round) => days(1, 1, 1).unwrap_or_default(),

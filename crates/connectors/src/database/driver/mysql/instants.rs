@@ -8,16 +8,28 @@ use std::collections::HashMap;
 const MAX_EXPRESSIONS: usize = 1000;
 
 fn second(cell: &Cell) -> Option<i64> {
-    if let Cell::Instant(at) = cell { Some(at.div_euclid(SECOND)) } else { None }
+    if let Cell::Instant(at) = cell {
+        Some(at.div_euclid(SECOND))
+    } else {
+        None
+    }
 }
 
 impl Server {
-    pub(super) async fn execute_with_instants(&mut self, sql: &str, row: &[Cell]) -> Result<(), Error> {
+    pub(super) async fn execute_with_instants(
+        &mut self,
+        sql: &str,
+        row: &[Cell],
+    ) -> Result<(), Error> {
         let seconds: Vec<_> = row.iter().filter_map(second).collect();
         if seconds.is_empty() {
             return self.execute(sql, row).await;
         }
-        let offsets = if self.is_in_utc { Some(HashMap::new()) } else { self.offsets(&seconds).await? };
+        let offsets = if self.is_in_utc {
+            Some(HashMap::new())
+        } else {
+            self.offsets(&seconds).await?
+        };
         let offset = |cell| offsets.as_ref()?.get(&second(cell)?).copied();
         let local = |cell| match cell {
             &Cell::Instant(at) => {
@@ -29,13 +41,19 @@ impl Server {
         if offsets.is_some() {
             return self.execute(sql, &row).await;
         }
-        self.run("SET @mainstem_time_zone = @@time_zone, time_zone = '+00:00'").await?;
+        self.run("SET @mainstem_time_zone = @@time_zone, time_zone = '+00:00'")
+            .await?;
         let executed = self.execute(sql, &row).await;
-        self.run("SET time_zone = @mainstem_time_zone").await.and(executed)
+        self.run("SET time_zone = @mainstem_time_zone")
+            .await
+            .and(executed)
     }
 
     async fn execute(&mut self, sql: &str, row: &[Cell]) -> Result<(), Error> {
-        self.client.exec_drop(sql, values(row)).await.map_err(|error| explain(&error, &self.place))
+        self.client
+            .exec_drop(sql, values(row))
+            .await
+            .map_err(|error| explain(&error, &self.place))
     }
 
     /// Returns the session's offset from UTC at each of these seconds. `None` if its clock cannot name one, as in the repeated hour in autumn.
@@ -51,10 +69,16 @@ impl Server {
                 "SELECT CONCAT_WS(',', {}) AS offsets",
                 chunk.iter().map(offset).collect::<Vec<_>>().join(", ")
             );
-            let found: Option<String> =
-                self.client.query_first(sql).await.map_err(|error| explain(&error, &self.place))?;
-            let found: Vec<i64> =
-                found.unwrap_or_default().split(',').filter_map(|it| it.parse().ok()).collect();
+            let found: Option<String> = self
+                .client
+                .query_first(sql)
+                .await
+                .map_err(|error| explain(&error, &self.place))?;
+            let found: Vec<i64> = found
+                .unwrap_or_default()
+                .split(',')
+                .filter_map(|it| it.parse().ok())
+                .collect();
             if found.len() < chunk.len() {
                 return Ok(None);
             }

@@ -42,9 +42,16 @@ pub(super) async fn connect(address: &Address, max_packet: Option<usize>) -> Res
         SslMode::VerifyIdentity | SslMode::VerifyCa => Verification::Issuer,
         _ => Verification::None,
     };
-    let tls =
-        Tls::new(verification, address.parameter("serverSslCert").or(address.parameter("sslCa")), None)?;
-    let millis = address.parameter("connectTimeout").and_then(|text| text.parse().ok());
+    let tls = Tls::new(
+        verification,
+        address
+            .parameter("serverSslCert")
+            .or(address.parameter("sslCa")),
+        None,
+    )?;
+    let millis = address
+        .parameter("connectTimeout")
+        .and_then(|text| text.parse().ok());
     let limit = Duration::from_millis(millis.filter(|millis| *millis > 0).unwrap_or(10_000));
     let mut last = Error::unreachable(address, "the URL names no server");
     for host in &address.hosts {
@@ -65,8 +72,11 @@ async fn connect_to(
     max_packet: Option<usize>,
 ) -> Result<Conn, Error> {
     let unreachable = |error| Error::unreachable(address, error);
-    let tunnel =
-        if mode == SslMode::Disabled { None } else { Tunnel::open(host).await.map_err(unreachable)? };
+    let tunnel = if mode == SslMode::Disabled {
+        None
+    } else {
+        Tunnel::open(host).await.map_err(unreachable)?
+    };
     let options = OptsBuilder::default()
         .ip_or_hostname(&host.0)
         .tcp_port(host.1)
@@ -83,9 +93,14 @@ async fn connect_to(
         // The driver panics at a plug-in that it was built without.
         let unknown = |_| {
             let known = "mysql_native_password, caching_sha2_password or ed25519";
-            Error::refused(format!("the user's authentication plug-in is not supported; use {known}"))
+            Error::refused(format!(
+                "the user's authentication plug-in is not supported; use {known}"
+            ))
         };
-        let connected = AssertUnwindSafe(Conn::new(options)).catch_unwind().await.map_err(unknown)?;
+        let connected = AssertUnwindSafe(Conn::new(options))
+            .catch_unwind()
+            .await
+            .map_err(unknown)?;
         connected.map_err(|error| explain(&error, &address.to_string()))
     };
     match tunnel {
@@ -94,13 +109,20 @@ async fn connect_to(
             Ok(tokio::try_join!(carry, log_in)?.1)
         }
         None if mode <= SslMode::Preferred => log_in.await,
-        None => Err(Error::unreachable(address, "the server has no TLS, which the URL requires")),
+        None => Err(Error::unreachable(
+            address,
+            "the server has no TLS, which the URL requires",
+        )),
     }
 }
 
 /// Returns the statements that prepare a session. Its time zone stays that of the server unless the URL says otherwise.
 fn setup(address: &Address) -> Vec<String> {
-    let given = |name: &str| address.parameter(name).filter(|text| !text.trim().is_empty());
+    let given = |name: &str| {
+        address
+            .parameter(name)
+            .filter(|text| !text.trim().is_empty())
+    };
     // A server can ignore the character set of the handshake.
     let mut statements = vec!["SET NAMES utf8mb4".to_owned()];
     statements.extend(
@@ -109,7 +131,12 @@ fn setup(address: &Address) -> Vec<String> {
             .map(|_| "SET time_zone = '+00:00'".to_owned()),
     );
     statements.extend(given("sessionVariables").map(|variables| format!("SET {variables}")));
-    statements.extend(given("initSql").into_iter().chain([SESSION]).map(str::to_owned));
+    statements.extend(
+        given("initSql")
+            .into_iter()
+            .chain([SESSION])
+            .map(str::to_owned),
+    );
     statements
 }
 
@@ -126,7 +153,11 @@ fn ssl_mode(address: &Address) -> Result<SslMode, Error> {
         return Ok(mode);
     }
     let trusts = address.flag("trustServerCertificate") == Some(true);
-    Ok(mode.max(if trusts { SslMode::Required } else { SslMode::VerifyIdentity }))
+    Ok(mode.max(if trusts {
+        SslMode::Required
+    } else {
+        SslMode::VerifyIdentity
+    }))
 }
 
 fn named_mode(mode: &str) -> Result<SslMode, Error> {
@@ -138,7 +169,9 @@ fn named_mode(mode: &str) -> Result<SslMode, Error> {
         "verify_identity" | "verify_full" | "true" | "1" => SslMode::VerifyIdentity,
         _ => {
             let known = "DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY";
-            return Err(Error::refused(format!("sslMode=`{mode}` is not one of {known}")));
+            return Err(Error::refused(format!(
+                "sslMode=`{mode}` is not one of {known}"
+            )));
         }
     })
 }
@@ -152,14 +185,27 @@ mod tests {
         for (url, expected) in [
             ("mariadb://db/shop?useSsl=true", SslMode::VerifyIdentity),
             ("mariadb://db/shop?useSsl", SslMode::VerifyIdentity),
-            ("mariadb://db/shop?useSsl=true&sslMode=disable", SslMode::VerifyIdentity),
-            ("mariadb://db/shop?useSsl=true&trustServerCertificate=true", SslMode::Required),
+            (
+                "mariadb://db/shop?useSsl=true&sslMode=disable",
+                SslMode::VerifyIdentity,
+            ),
+            (
+                "mariadb://db/shop?useSsl=true&trustServerCertificate=true",
+                SslMode::Required,
+            ),
             ("mariadb://db/shop?useSsl=0", SslMode::Disabled),
             ("mariadb://db/shop", SslMode::Preferred),
             ("mysql://db/shop?useSSL=true", SslMode::Preferred),
-            ("mysql://db/shop?useSSL=true&requireSSL=true", SslMode::Required),
+            (
+                "mysql://db/shop?useSSL=true&requireSSL=true",
+                SslMode::Required,
+            ),
         ] {
-            assert_eq!(ssl_mode(&Address::parse(&format!("jdbc:{url}")).unwrap()), Ok(expected), "{url}");
+            assert_eq!(
+                ssl_mode(&Address::parse(&format!("jdbc:{url}")).unwrap()),
+                Ok(expected),
+                "{url}"
+            );
         }
     }
 }

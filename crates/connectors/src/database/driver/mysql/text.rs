@@ -43,9 +43,10 @@ pub(crate) enum LogError {
 fn explain_query(error: &mysql_async::Error, place: &str) -> Error {
     const DEFINITION_CHANGED: u16 = 1412;
     match error {
-        mysql_async::Error::Server(said) if said.code == DEFINITION_CHANGED => {
-            Error { class: ErrorClass::Changed, ..explain(error, place) }
-        }
+        mysql_async::Error::Server(said) if said.code == DEFINITION_CHANGED => Error {
+            class: ErrorClass::Changed,
+            ..explain(error, place)
+        },
         _ => explain(error, place),
     }
 }
@@ -62,23 +63,39 @@ fn explain_log(error: &mysql_async::Error, place: &str) -> LogError {
 
 impl TextSession {
     pub(crate) async fn connect(address: &Address) -> Result<Self, Error> {
-        let client = Arc::new(Mutex::new(login::connect(address, Some(MAX_PACKET_BYTES)).await?));
-        Ok(Self { client, place: address.to_string(), parts: None, part: Vec::new().into_iter() })
+        let client = Arc::new(Mutex::new(
+            login::connect(address, Some(MAX_PACKET_BYTES)).await?,
+        ));
+        Ok(Self {
+            client,
+            place: address.to_string(),
+            parts: None,
+            part: Vec::new().into_iter(),
+        })
     }
 
     pub(crate) async fn run(&mut self, sql: &str) -> Result<(), Error> {
-        self.client.lock().await.query_drop(sql).await.map_err(|error| explain(&error, &self.place))
+        self.client
+            .lock()
+            .await
+            .query_drop(sql)
+            .await
+            .map_err(|error| explain(&error, &self.place))
     }
 
     /// Begins a query, and returns the names of its columns.
     pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<String>, Error> {
         let ((sender, parts), (named, names)) = (mpsc::channel(1), oneshot::channel());
         self.parts = Some(parts);
-        let (mut client, sql, place) =
-            (Arc::clone(&self.client).lock_owned().await, sql.to_owned(), self.place.clone());
+        let (mut client, sql, place) = (
+            Arc::clone(&self.client).lock_owned().await,
+            sql.to_owned(),
+            self.place.clone(),
+        );
         tokio::spawn(async move {
-            let end =
-                fetch(&mut client, sql, named, &sender).await.map_err(|error| explain_query(&error, &place));
+            let end = fetch(&mut client, sql, named, &sender)
+                .await
+                .map_err(|error| explain_query(&error, &place));
             let _ = sender.send(end.map(|()| Vec::new())).await;
         });
         match names.await {
@@ -92,7 +109,11 @@ impl TextSession {
         if self.part.len() == 0
             && let Some(mut parts) = self.parts.take()
         {
-            self.part = parts.recv().await.ok_or_else(Error::abandoned)??.into_iter();
+            self.part = parts
+                .recv()
+                .await
+                .ok_or_else(Error::abandoned)??
+                .into_iter();
             self.parts = (self.part.len() > 0).then_some(parts);
         }
         Ok(self.part.next())
@@ -104,12 +125,15 @@ impl TextSession {
         server_id: u32,
         start: BinlogStart<'_>,
     ) -> Result<(Binlog, Event), LogError> {
-        let client = Arc::into_inner(self.client).ok_or(LogError::Other(Error::abandoned()))?.into_inner();
+        let client = Arc::into_inner(self.client)
+            .ok_or(LogError::Other(Error::abandoned()))?
+            .into_inner();
         let request = BinlogStreamRequest::new(server_id);
         let request = match start {
             BinlogStart::File(name, pos) => request.with_filename(name.as_bytes()).with_pos(pos),
             BinlogStart::After(servers) => {
-                let interval = |(first, last): &(u64, u64)| GnoInterval::new(*first, last.saturating_add(1));
+                let interval =
+                    |(first, last): &(u64, u64)| GnoInterval::new(*first, last.saturating_add(1));
                 let of_server = |((server, tag), intervals): (&(u128, String), &Vec<_>)| {
                     let sid = Sid::new(server.to_be_bytes())
                         .with_intervals(intervals.iter().map(interval).collect());
@@ -124,9 +148,14 @@ impl TextSession {
                     .with_gtid_set(servers.iter().map(of_server).collect::<Vec<_>>())
             }
         };
-        let stream =
-            client.get_binlog_stream(request).await.map_err(|error| explain_log(&error, &self.place))?;
-        let mut binlog = Binlog { stream: Mutex::new(stream), place: self.place };
+        let stream = client
+            .get_binlog_stream(request)
+            .await
+            .map_err(|error| explain_log(&error, &self.place))?;
+        let mut binlog = Binlog {
+            stream: Mutex::new(stream),
+            place: self.place,
+        };
         let first = binlog.next().await?;
         Ok((binlog, first))
     }
@@ -139,12 +168,27 @@ async fn fetch(
     parts: &mpsc::Sender<Part>,
 ) -> Result<(), mysql_async::Error> {
     let mut result = client.query_iter(sql).await?;
-    let _ = named.send(result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect());
+    let _ = named.send(
+        result
+            .columns_ref()
+            .iter()
+            .map(|column| column.name_str().into_owned())
+            .collect(),
+    );
     let (mut part, mut bytes) = (Vec::new(), 0);
     while let Some(row) = result.next().await? {
-        let text = |value| if let Value::Bytes(text) = value { Some(Bytes::from(text)) } else { None };
+        let text = |value| {
+            if let Value::Bytes(text) = value {
+                Some(Bytes::from(text))
+            } else {
+                None
+            }
+        };
         let row: TextRow = row.unwrap().into_iter().map(text).collect();
-        bytes += row.iter().map(|value| 32 + value.as_ref().map_or(0, Bytes::len)).sum::<usize>();
+        bytes += row
+            .iter()
+            .map(|value| 32 + value.as_ref().map_or(0, Bytes::len))
+            .sum::<usize>();
         part.push(row);
         if bytes >= PART_BYTES {
             bytes = 0;
@@ -168,7 +212,12 @@ pub(crate) struct Binlog {
 impl Binlog {
     /// Returns the next event. It may be dropped at any time.
     pub(crate) async fn next(&mut self) -> Result<Event, LogError> {
-        let event = self.stream.get_mut().next().await.ok_or(LogError::Other(Error::abandoned()))?;
+        let event = self
+            .stream
+            .get_mut()
+            .next()
+            .await
+            .ok_or(LogError::Other(Error::abandoned()))?;
         event.map_err(|error| explain_log(&error, &self.place))
     }
 }

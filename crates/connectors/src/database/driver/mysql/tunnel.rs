@@ -38,7 +38,10 @@ impl Tunnel {
         let mut server = dial(host).await?;
         let (_, greeting) = read(&mut server).await?;
         // The capabilities follow the version, the id of the connection, and nine bytes of the nonce.
-        let capabilities = greeting.iter().position(|byte| *byte == 0).and_then(|end| greeting.get(end + 15));
+        let capabilities = greeting
+            .iter()
+            .position(|byte| *byte == 0)
+            .and_then(|end| greeting.get(end + 15));
         if greeting.first() != Some(&ERROR) && capabilities.is_none_or(|byte| byte & SSL == 0) {
             return Ok(None);
         }
@@ -47,7 +50,11 @@ impl Tunnel {
             io::ErrorKind::Unsupported => io::Error::other(UNSUPPORTED),
             _ => error,
         })?;
-        Ok(Some(Self { server, greeting, listener }))
+        Ok(Some(Self {
+            server,
+            greeting,
+            listener,
+        }))
     }
 
     /// Returns the socket for the client.
@@ -57,7 +64,11 @@ impl Tunnel {
 
     /// Returns when the client has logged in or was refused. The rest of the connection is copied in the background.
     pub(super) async fn run(self, host: &str, tls: &Tls) -> io::Result<()> {
-        let Self { mut server, greeting, listener } = self;
+        let Self {
+            mut server,
+            greeting,
+            listener,
+        } = self;
         let mut client = listener.accept().await?;
         drop(listener);
         write(&mut client, 0, &greeting).await?;
@@ -65,7 +76,9 @@ impl Tunnel {
             return Ok(());
         }
         let (_, mut response) = read(&mut client).await?;
-        let request = response.get_mut(..SSL_REQUEST_BYTES).ok_or(io::ErrorKind::InvalidData)?;
+        let request = response
+            .get_mut(..SSL_REQUEST_BYTES)
+            .ok_or(io::ErrorKind::InvalidData)?;
         request[1] |= SSL;
         write(&mut server, 1, request).await?;
         let mut server = tls.connect(host, server).await?;
@@ -95,7 +108,9 @@ async fn authenticate(client: &mut PrivateStream, server: &mut Stream) -> io::Re
 async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<(u8, Vec<u8>)> {
     let [low, middle, high, number] = from.read_u32_le().await?.to_le_bytes();
     if high != 0 {
-        return Err(io::Error::other("the server does not speak MySQL's protocol"));
+        return Err(io::Error::other(
+            "the server does not speak MySQL's protocol",
+        ));
     }
     let mut payload = vec![0; u16::from_le_bytes([low, middle]).into()];
     from.read_exact(&mut payload).await?;
@@ -104,6 +119,7 @@ async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<(u8, Vec<u8>)> 
 
 async fn write(to: &mut (impl AsyncWrite + Unpin), number: u8, payload: &[u8]) -> io::Result<()> {
     let [low, middle, high, ..] = payload.len().to_le_bytes();
-    to.write_all(&[&[low, middle, high, number], payload].concat()).await?;
+    to.write_all(&[&[low, middle, high, number], payload].concat())
+        .await?;
     to.flush().await
 }

@@ -4,8 +4,8 @@
 //! element as it would read a single parameter.
 
 use super::columns::{
-    BOOL, BPCHAR, BYTEA, DATE, EPOCH, EPOCH_DAYS, FLOAT4, FLOAT8, INT2, INT4, INT8, JSON, JSONB, NUMERIC,
-    TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, TIMETZ, UUID, VARCHAR,
+    BOOL, BPCHAR, BYTEA, DATE, EPOCH, EPOCH_DAYS, FLOAT4, FLOAT8, INT2, INT4, INT8, JSON, JSONB,
+    NUMERIC, TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, TIMETZ, UUID, VARCHAR,
 };
 use crate::database::{cell::Cell, table::ElementType};
 use bytes::BufMut;
@@ -50,8 +50,14 @@ pub(super) fn encode<'a>(
     cells: impl ExactSizeIterator<Item = &'a Cell> + Clone,
 ) -> Array {
     match binary(element.id, cells.clone()) {
-        Some(bytes) => Array { is_binary: true, bytes },
-        None => Array { is_binary: false, bytes: text(cells) },
+        Some(bytes) => Array {
+            is_binary: true,
+            bytes,
+        },
+        None => Array {
+            is_binary: false,
+            bytes: text(cells),
+        },
     }
 }
 
@@ -78,12 +84,18 @@ fn binary<'a>(id: u32, cells: impl ExactSizeIterator<Item = &'a Cell>) -> Option
             (BYTEA, Cell::Bytes(bytes)) => put(bytes)?,
             // The least and the greatest numbers are infinities, which go as text.
             (DATE, Cell::Date(days)) if *days != i32::MAX => {
-                put(&days.checked_sub(EPOCH_DAYS).filter(|days| *days != i32::MIN)?.to_be_bytes())?;
+                put(&days
+                    .checked_sub(EPOCH_DAYS)
+                    .filter(|days| *days != i32::MIN)?
+                    .to_be_bytes())?;
             }
             (TIMESTAMP, Cell::Local(micros)) | (TIMESTAMPTZ, Cell::Instant(micros))
                 if *micros != i64::MAX =>
             {
-                put(&micros.checked_sub(EPOCH).filter(|micros| *micros != i64::MIN)?.to_be_bytes())?;
+                put(&micros
+                    .checked_sub(EPOCH)
+                    .filter(|micros| *micros != i64::MIN)?
+                    .to_be_bytes())?;
             }
             _ => return None,
         }

@@ -96,7 +96,10 @@ fn built_in(id: u32, modifier: i32) -> Option<Kind> {
             precision: ((modifier - 4) >> 16) & 0xffff,
             scale: (((modifier - 4) & 0x7ff) ^ 1024) - 1024,
         },
-        NUMERIC => Kind::Numeric { precision: 0, scale: 0 },
+        NUMERIC => Kind::Numeric {
+            precision: 0,
+            scale: 0,
+        },
         TEXT | VARCHAR | BPCHAR | NAME | CHAR | XML | UUID | UNKNOWN => Kind::String,
         JSON | JSONB => Kind::Json,
         BYTEA => Kind::Bytes,
@@ -121,14 +124,17 @@ fn since_1970(micros: i64, cell: fn(i64) -> Cell) -> Cell {
     match micros {
         i64::MIN | i64::MAX => cell(micros),
         // PostgreSQL's last years do not fit. As a text, such a time is refused.
-        _ => micros.checked_add(EPOCH).map_or_else(|| Cell::Text("after the year 294246".into()), cell),
+        _ => micros
+            .checked_add(EPOCH)
+            .map_or_else(|| Cell::Text("after the year 294246".into()), cell),
     }
 }
 
 /// Reads the value in a part of a message. Texts and bytes share its memory.
 pub(super) fn decode(id: u32, message: &Arc<Bytes>, range: Range<usize>) -> Option<Cell> {
     let raw = &message[range.clone()];
-    let text = |skipped: usize| Text::shared(message, range.start + skipped..range.end).map(Cell::Text);
+    let text =
+        |skipped: usize| Text::shared(message, range.start + skipped..range.end).map(Cell::Text);
     let long = |raw: &[u8]| Some(i64::from_be_bytes(raw.get(..8)?.try_into().ok()?));
     Some(match id {
         BOOL => Cell::Boolean(raw.first()? != &0),
@@ -156,7 +162,10 @@ pub(super) fn decode(id: u32, message: &Arc<Bytes>, range: Range<usize>) -> Opti
         TIMESTAMP => since_1970(long(raw)?, Cell::Local),
         TIMESTAMPTZ => since_1970(long(raw)?, Cell::Instant),
         // Their length in bits, and then the bits from the left.
-        BIT => match (i32::from_be_bytes(raw.get(..4)?.try_into().ok()?), raw.get(4..)?) {
+        BIT => match (
+            i32::from_be_bytes(raw.get(..4)?.try_into().ok()?),
+            raw.get(4..)?,
+        ) {
             (bits @ 1..=8, [byte, ..]) => Cell::Integer((byte >> (8 - bits)).cast_signed().into()),
             (_, bytes) => Cell::Bytes(bytes.into()),
         },
@@ -166,8 +175,15 @@ pub(super) fn decode(id: u32, message: &Arc<Bytes>, range: Range<usize>) -> Opti
 
 /// A decimal comes as digits to the base of 10,000.
 fn numeric(raw: &[u8]) -> Option<Cell> {
-    let mut numbers = raw.chunks_exact(2).map(|pair| i16::from_be_bytes([pair[0], pair[1]]));
-    let (_, weight, sign, scale) = (numbers.next()?, numbers.next()?, numbers.next()?, numbers.next()?);
+    let mut numbers = raw
+        .chunks_exact(2)
+        .map(|pair| i16::from_be_bytes([pair[0], pair[1]]));
+    let (_, weight, sign, scale) = (
+        numbers.next()?,
+        numbers.next()?,
+        numbers.next()?,
+        numbers.next()?,
+    );
     let negative = match sign.cast_unsigned() {
         0 => false,
         0x4000 => true,
@@ -177,16 +193,21 @@ fn numeric(raw: &[u8]) -> Option<Cell> {
     };
     let digits = numbers;
     let fraction = 4 * (i32::try_from(digits.len()).ok()? - 1 - i32::from(weight));
-    let small =
-        digits.clone().try_fold(0_i128, |sum, digit| sum.checked_mul(10_000)?.checked_add(digit.into()));
+    let small = digits.clone().try_fold(0_i128, |sum, digit| {
+        sum.checked_mul(10_000)?.checked_add(digit.into())
+    });
     let number = match small {
         Some(value) => Decimal::new(if negative { -value } else { value }, fraction),
         None => {
             let digits: String = digits.map(|digit| format!("{digit:04}")).collect();
-            format!("{}{digits}E{}", if negative { "-" } else { "" }, -fraction).parse().ok()?
+            format!("{}{digits}E{}", if negative { "-" } else { "" }, -fraction)
+                .parse()
+                .ok()?
         }
     };
-    Some(Cell::Decimal(number.with_scale(scale.into()).unwrap_or(number)))
+    Some(Cell::Decimal(
+        number.with_scale(scale.into()).unwrap_or(number),
+    ))
 }
 
 #[cfg(test)]
@@ -196,8 +217,14 @@ mod tests {
     #[test]
     fn decimals_keep_their_scale() {
         let check = |numbers: &[u16], expected: &str| {
-            let raw: Vec<u8> = numbers.iter().flat_map(|number| number.to_be_bytes()).collect();
-            assert_eq!(numeric(&raw).map(|cell| cell.to_string()).as_deref(), Some(expected));
+            let raw: Vec<u8> = numbers
+                .iter()
+                .flat_map(|number| number.to_be_bytes())
+                .collect();
+            assert_eq!(
+                numeric(&raw).map(|cell| cell.to_string()).as_deref(),
+                Some(expected)
+            );
         };
         check(&[0, 0, 0, 2], "0.00");
         check(&[2, 0, 0, 2, 12, 3400], "12.34");
@@ -215,7 +242,9 @@ mod tests {
         let check = |id: u32, raw: &[u8], expected: &str| {
             let message = Arc::new(Bytes::copy_from_slice(raw));
             assert_eq!(
-                decode(id, &message, 0..raw.len()).map(|cell| cell.to_string()).as_deref(),
+                decode(id, &message, 0..raw.len())
+                    .map(|cell| cell.to_string())
+                    .as_deref(),
                 Some(expected)
             );
         };
@@ -230,12 +259,24 @@ mod tests {
     fn declared_digits_are_read() {
         assert_eq!(
             Types::default().kind(NUMERIC, (10 << 16 | 2) + 4),
-            Kind::Numeric { precision: 10, scale: 2 }
+            Kind::Numeric {
+                precision: 10,
+                scale: 2
+            }
         );
         assert_eq!(
             Types::default().kind(NUMERIC, (5 << 16 | (-3_i32 & 0x7ff)) + 4),
-            Kind::Numeric { precision: 5, scale: -3 }
+            Kind::Numeric {
+                precision: 5,
+                scale: -3
+            }
         );
-        assert_eq!(Types::default().kind(NUMERIC, -1), Kind::Numeric { precision: 0, scale: 0 });
+        assert_eq!(
+            Types::default().kind(NUMERIC, -1),
+            Kind::Numeric {
+                precision: 0,
+                scale: 0
+            }
+        );
     }
 }

@@ -27,8 +27,18 @@ use tokio::{
 pub(super) async fn connect(address: &Address, is_replication: bool) -> Result<Session, Error> {
     let (attempts, tls) = encryption(address)?;
     let (wants_primary, is_required) = target(address)?;
-    let seconds = |name| address.parameter(name)?.parse().ok().filter(|seconds| *seconds > 0);
-    let limit = Duration::from_secs(seconds("connectTimeout").or(seconds("loginTimeout")).unwrap_or(10));
+    let seconds = |name| {
+        address
+            .parameter(name)?
+            .parse()
+            .ok()
+            .filter(|seconds| *seconds > 0)
+    };
+    let limit = Duration::from_secs(
+        seconds("connectTimeout")
+            .or(seconds("loginTimeout"))
+            .unwrap_or(10),
+    );
     let mut hosts = address.hosts.clone();
     if address.flag("loadBalanceHosts") == Some(true) {
         hosts.shuffle(&mut rand::rng());
@@ -37,17 +47,33 @@ pub(super) async fn connect(address: &Address, is_replication: bool) -> Result<S
     let mut outcome = Err(Error::unreachable(&place, "the URL names no server"));
     for host in &hosts {
         let attempt = async {
-            let mut session = Login { address, host, tls: &tls, is_replication }.try_each(attempts).await?;
-            let fits = wants_primary.is_none() || wants_primary == Some(is_primary(&mut session).await?);
+            let mut session = Login {
+                address,
+                host,
+                tls: &tls,
+                is_replication,
+            }
+            .try_each(attempts)
+            .await?;
+            let fits =
+                wants_primary.is_none() || wants_primary == Some(is_primary(&mut session).await?);
             Ok((session, fits))
         };
-        let late = |_| Err(Error::unreachable(&place, format!("no response in {limit:?}")));
+        let late = |_| {
+            Err(Error::unreachable(
+                &place,
+                format!("no response in {limit:?}"),
+            ))
+        };
         match timeout(limit, attempt).await.unwrap_or_else(late) {
             Ok((session, true)) => return Ok(session),
             _ if outcome.is_ok() => {}
             Ok((session, false)) if !is_required => outcome = Ok(session),
             Ok(_) => {
-                outcome = Err(Error::unreachable(&place, "no server has the role in `targetServerType`"));
+                outcome = Err(Error::unreachable(
+                    &place,
+                    "no server has the role in `targetServerType`",
+                ));
             }
             Err(error) => outcome = Err(error),
         }
@@ -57,27 +83,34 @@ pub(super) async fn connect(address: &Address, is_replication: bool) -> Result<S
 
 /// Reads `targetServerType`: whether the server must be a primary, and whether no other will do.
 fn target(address: &Address) -> Result<(Option<bool>, bool), Error> {
-    Ok(match address.parameter("targetServerType").unwrap_or("any") {
-        "any" => (None, true),
-        "primary" | "master" => (Some(true), true),
-        "secondary" | "slave" => (Some(false), true),
-        "preferPrimary" => (Some(true), false),
-        "preferSecondary" | "preferSlave" => (Some(false), false),
-        other => {
-            let known = "any, primary, secondary, preferPrimary or preferSecondary";
-            return Err(Error::permanent(format!("targetServerType=`{other}` is not one of {known}")));
-        }
-    })
+    Ok(
+        match address.parameter("targetServerType").unwrap_or("any") {
+            "any" => (None, true),
+            "primary" | "master" => (Some(true), true),
+            "secondary" | "slave" => (Some(false), true),
+            "preferPrimary" => (Some(true), false),
+            "preferSecondary" | "preferSlave" => (Some(false), false),
+            other => {
+                let known = "any, primary, secondary, preferPrimary or preferSecondary";
+                return Err(Error::permanent(format!(
+                    "targetServerType=`{other}` is not one of {known}"
+                )));
+            }
+        },
+    )
 }
 
 async fn is_primary(session: &mut Session) -> Result<bool, Error> {
     // A connection for replication takes only simple queries.
-    frontend::query("SHOW transaction_read_only", &mut session.requests).expect("it has no zero byte");
+    frontend::query("SHOW transaction_read_only", &mut session.requests)
+        .expect("it has no zero byte");
     session.send().await?;
     let mut is_primary = false;
     loop {
         match session.event().await? {
-            Event::Row(row) => is_primary = row.values().iter().flatten().any(|value| value == "off"),
+            Event::Row(row) => {
+                is_primary = row.values().iter().flatten().any(|value| value == "off")
+            }
             Event::Ready => return Ok(is_primary),
             _ => {}
         }
@@ -86,22 +119,32 @@ async fn is_primary(session: &mut Session) -> Result<bool, Error> {
 
 /// Reads `sslmode`, `ssl`, `sslrootcert`, `sslcert` and `sslkey`. Returns for each attempt whether it uses TLS.
 fn encryption(address: &Address) -> Result<(&'static [bool], Tls), Error> {
-    let (attempts, verification): (&[bool], _) =
-        match address.parameter("sslmode").map(str::to_ascii_lowercase).as_deref() {
-            None if address.flag("ssl") == Some(true) => (&[true], Verification::Host),
-            // `allow` differs only in the order, and some servers take either.
-            None | Some("prefer" | "allow") => (&[true, false], Verification::None),
-            Some("disable") => (&[false], Verification::None),
-            Some("require") => (&[true], Verification::None),
-            Some("verify-ca") => (&[true], Verification::Issuer),
-            Some("verify-full") => (&[true], Verification::Host),
-            Some(other) => {
-                let known = "disable, allow, prefer, require, verify-ca or verify-full";
-                return Err(Error::refused(format!("sslmode=`{other}` is not one of {known}")));
-            }
-        };
-    let identity = address.parameter("sslcert").zip(address.parameter("sslkey"));
-    Ok((attempts, Tls::new(verification, address.parameter("sslrootcert"), identity)?))
+    let (attempts, verification): (&[bool], _) = match address
+        .parameter("sslmode")
+        .map(str::to_ascii_lowercase)
+        .as_deref()
+    {
+        None if address.flag("ssl") == Some(true) => (&[true], Verification::Host),
+        // `allow` differs only in the order, and some servers take either.
+        None | Some("prefer" | "allow") => (&[true, false], Verification::None),
+        Some("disable") => (&[false], Verification::None),
+        Some("require") => (&[true], Verification::None),
+        Some("verify-ca") => (&[true], Verification::Issuer),
+        Some("verify-full") => (&[true], Verification::Host),
+        Some(other) => {
+            let known = "disable, allow, prefer, require, verify-ca or verify-full";
+            return Err(Error::refused(format!(
+                "sslmode=`{other}` is not one of {known}"
+            )));
+        }
+    };
+    let identity = address
+        .parameter("sslcert")
+        .zip(address.parameter("sslkey"));
+    Ok((
+        attempts,
+        Tls::new(verification, address.parameter("sslrootcert"), identity)?,
+    ))
 }
 
 struct Login<'a> {
@@ -118,7 +161,9 @@ impl Login<'_> {
         let (stream, is_encrypted) = self.open(attempts.contains(&true), may_be_plain).await?;
         match self.log_in(stream).await {
             Err(error) if is_encrypted && may_be_plain && error.message.contains("pg_hba.conf") => {
-                self.log_in(self.open(false, true).await?.0).await.map_err(|_| error)
+                self.log_in(self.open(false, true).await?.0)
+                    .await
+                    .map_err(|_| error)
             }
             outcome => outcome,
         }
@@ -135,48 +180,71 @@ impl Login<'_> {
                     return Ok((self.tls.connect(&self.host.0, socket).await?, true));
                 }
                 if !may_be_plain {
-                    return Err(io::Error::other("the server has no TLS, which `sslmode` requires"));
+                    return Err(io::Error::other(
+                        "the server has no TLS, which `sslmode` requires",
+                    ));
                 }
             }
             let plain: Stream = Box::new(socket);
             Ok((plain, false))
         };
-        open.await.map_err(|error| Error::unreachable(self.address, error))
+        open.await
+            .map_err(|error| Error::unreachable(self.address, error))
     }
 
     async fn log_in(&self, stream: Stream) -> Result<Session, Error> {
         let address = self.address;
-        let failed = |error: io::Error| Error::refused(format!("cannot log in to {address}: {error}"));
+        let failed =
+            |error: io::Error| Error::refused(format!("cannot log in to {address}: {error}"));
         let user = address.user.clone().or_else(|| std::env::var("USER").ok());
         let user = user.ok_or_else(|| failed(io::Error::other("no user is set")))?;
         let mut options = address.parameter("options").unwrap_or_default().to_owned();
         if let Some(schema) = address.parameter("currentSchema") {
-            options += &format!(" -c search_path={}", schema.replace('\\', "\\\\").replace(' ', "\\ "));
+            options += &format!(
+                " -c search_path={}",
+                schema.replace('\\', "\\\\").replace(' ', "\\ ")
+            );
         }
         let parameters = [
             ("user", user.as_str()),
             ("database", &address.database),
             ("client_encoding", "UTF8"),
-            ("application_name", address.parameter("ApplicationName").unwrap_or("mainstem")),
+            (
+                "application_name",
+                address.parameter("ApplicationName").unwrap_or("mainstem"),
+            ),
             ("options", options.trim()),
-            ("replication", if self.is_replication { "database" } else { "" }),
+            (
+                "replication",
+                if self.is_replication { "database" } else { "" },
+            ),
         ];
         let mut session = Session::new(stream, address.to_string());
         // A pooler refuses even empty options.
-        let parameters = parameters.into_iter().filter(|(_, value)| !value.is_empty());
+        let parameters = parameters
+            .into_iter()
+            .filter(|(_, value)| !value.is_empty());
         frontend::startup_message(parameters, &mut session.requests).map_err(failed)?;
-        let mut authentication =
-            Authentication { user: &user, password: address.password.as_deref(), scram: None };
+        let mut authentication = Authentication {
+            user: &user,
+            password: address.password.as_deref(),
+            scram: None,
+        };
         loop {
             session.send().await?;
             match session.message().await? {
-                (b'R', body) => authentication.respond(&body, &mut session.requests).map_err(failed)?,
+                (b'R', body) => authentication
+                    .respond(&body, &mut session.requests)
+                    .map_err(failed)?,
                 (b'E', body) => {
                     let error = session::error(&body);
                     // A pooler has no state of its own for a wrong password.
                     let is_login = error.message.contains("authentication failed");
                     return Err(if is_login {
-                        Error { class: ErrorClass::Authentication, ..error }
+                        Error {
+                            class: ErrorClass::Authentication,
+                            ..error
+                        }
                     } else {
                         error
                     });
@@ -215,11 +283,21 @@ impl Authentication<'_> {
             (OK, _) => Ok(()),
             (CLEARTEXT, None) => frontend::password_message(password?, response),
             (MD5, None) => {
-                let hash = md5_hash(self.user.as_bytes(), password?, request.try_get_u32()?.to_be_bytes());
+                let hash = md5_hash(
+                    self.user.as_bytes(),
+                    password?,
+                    request.try_get_u32()?.to_be_bytes(),
+                );
                 frontend::password_message(hash.as_bytes(), response)
             }
-            (SASL, None) if request.split(|byte| *byte == 0).any(|name| name == SCRAM_SHA_256.as_bytes()) => {
-                let scram = self.scram.insert(ScramSha256::new(password?, ChannelBinding::unsupported()));
+            (SASL, None)
+                if request
+                    .split(|byte| *byte == 0)
+                    .any(|name| name == SCRAM_SHA_256.as_bytes()) =>
+            {
+                let scram = self
+                    .scram
+                    .insert(ScramSha256::new(password?, ChannelBinding::unsupported()));
                 frontend::sasl_initial_response(SCRAM_SHA_256, scram.message(), response)
             }
             (SASL_CONTINUE, Some(scram)) => {

@@ -61,14 +61,18 @@ impl DataRow {
         std::iter::from_fn(move || {
             let length = i32::from_be_bytes(*body.get(at..)?.first_chunk()?);
             at += 4;
-            let Ok(length) = usize::try_from(length) else { return Some(None) };
+            let Ok(length) = usize::try_from(length) else {
+                return Some(None);
+            };
             at += length;
             (at <= body.len()).then_some(Some(at - length..at))
         })
     }
 
     pub(super) fn values(&self) -> RawRow {
-        self.ranges().map(|range| Some(self.0.slice(range?))).collect()
+        self.ranges()
+            .map(|range| Some(self.0.slice(range?)))
+            .collect()
     }
 }
 
@@ -91,7 +95,15 @@ pub(super) struct ResultSet {
 impl Session {
     pub(super) fn new(stream: Stream, place: String) -> Self {
         let (stream, writer) = tokio::io::split(stream);
-        Self { reader: Reader { stream, buffer: BytesMut::new(), place }, writer, requests: BytesMut::new() }
+        Self {
+            reader: Reader {
+                stream,
+                buffer: BytesMut::new(),
+                place,
+            },
+            writer,
+            requests: BytesMut::new(),
+        }
     }
 
     pub(super) fn parse(&mut self, sql: &str) -> Result<(), Error> {
@@ -116,7 +128,8 @@ impl Session {
             Ok(IsNull::No)
         };
         self.add(|requests| {
-            frontend::bind(portal, "", [], parameters, write, [BINARY], requests).map_err(|_| too_large())
+            frontend::bind(portal, "", [], parameters, write, [BINARY], requests)
+                .map_err(|_| too_large())
         })
     }
 
@@ -148,7 +161,10 @@ impl Session {
     fn add(&mut self, request: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> Result<(), Error> {
         request(&mut self.requests).map_err(|error| {
             self.requests.clear();
-            Error { class: ErrorClass::Data, message: format!("the statement cannot be sent: {error}") }
+            Error {
+                class: ErrorClass::Data,
+                message: format!("the statement cannot be sent: {error}"),
+            }
         })
     }
 
@@ -162,7 +178,10 @@ impl Session {
             let mut results: Vec<ResultSet> = Vec::new();
             loop {
                 match (reader.event().await?, results.last_mut()) {
-                    (Event::Fields(fields), _) => results.push(ResultSet { fields, rows: Vec::new() }),
+                    (Event::Fields(fields), _) => results.push(ResultSet {
+                        fields,
+                        rows: Vec::new(),
+                    }),
                     (Event::Row(row), Some(result)) => result.rows.push(row),
                     (Event::Ready, _) => return Ok(results),
                     _ => {}
@@ -227,7 +246,12 @@ impl Reader {
             }
             self.buffer.reserve(READ_BYTES);
             match self.stream.read_buf(&mut self.buffer).await {
-                Ok(0) => return Err(Error::unreachable(&self.place, "the server closed the connection")),
+                Ok(0) => {
+                    return Err(Error::unreachable(
+                        &self.place,
+                        "the server closed the connection",
+                    ));
+                }
                 Ok(_) => {}
                 Err(error) => return Err(Error::unreachable(&self.place, error)),
             }
@@ -240,14 +264,27 @@ impl Reader {
         loop {
             let (kind, body) = match (self.message().await, &failure) {
                 (Ok(message), _) => message,
-                (Err(_), Some(last)) => return Err(Error { class: ErrorClass::Unavailable, ..last.clone() }),
+                (Err(_), Some(last)) => {
+                    return Err(Error {
+                        class: ErrorClass::Unavailable,
+                        ..last.clone()
+                    });
+                }
                 (Err(error), None) => return Err(error),
             };
             match kind {
                 b'E' => failure = Some(error(&body)),
                 b'Z' => return failure.map_or(Ok(Event::Ready), Err),
-                b'T' => return fields(body).map(Event::Fields).ok_or_else(|| self.malformed()),
-                b'D' => return DataRow::new(body).map(Event::Row).ok_or_else(|| self.malformed()),
+                b'T' => {
+                    return fields(body)
+                        .map(Event::Fields)
+                        .ok_or_else(|| self.malformed());
+                }
+                b'D' => {
+                    return DataRow::new(body)
+                        .map(Event::Row)
+                        .ok_or_else(|| self.malformed());
+                }
                 b's' => return Ok(Event::Suspended),
                 _ => {}
             }
@@ -255,7 +292,10 @@ impl Reader {
     }
 
     fn malformed(&self) -> Error {
-        Error::unreachable(&self.place, "the server does not speak PostgreSQL's protocol")
+        Error::unreachable(
+            &self.place,
+            "the server does not speak PostgreSQL's protocol",
+        )
     }
 }
 
@@ -265,8 +305,17 @@ fn fields(mut body: Bytes) -> Option<Vec<Field>> {
         let name = body.split_to(body.iter().position(|byte| *byte == 0)? + 1);
         let name = String::from_utf8_lossy(&name[..name.len() - 1]).into_owned();
         let mut rest = (body.len() >= 18).then(|| body.split_to(18))?;
-        let (origin, type_id, _size) = ((rest.get_u32(), rest.get_i16()), rest.get_u32(), rest.get_i16());
-        Some(Field { name, origin, type_id, modifier: rest.get_i32() })
+        let (origin, type_id, _size) = (
+            (rest.get_u32(), rest.get_i16()),
+            rest.get_u32(),
+            rest.get_i16(),
+        );
+        Some(Field {
+            name,
+            origin,
+            type_id,
+            modifier: rest.get_i32(),
+        })
     };
     (0..count).map(field).collect()
 }
@@ -274,14 +323,22 @@ fn fields(mut body: Bytes) -> Option<Vec<Field>> {
 /// Reads an `ErrorResponse`.
 pub(super) fn error(body: &[u8]) -> Error {
     let field = |name: u8| {
-        let found = body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[name]));
+        let found = body
+            .split(|byte| *byte == 0)
+            .find_map(|field| field.strip_prefix(&[name]));
         found.map(String::from_utf8_lossy)
     };
-    let (state, routine) = (field(b'C').unwrap_or_default(), field(b'R').unwrap_or_default());
+    let (state, routine) = (
+        field(b'C').unwrap_or_default(),
+        field(b'R').unwrap_or_default(),
+    );
     let class = match (&*state, state.get(..2).unwrap_or_default()) {
         ("42P01" | "3F000", _) => ErrorClass::NoTable,
         ("42704" | "55000", _)
-            if matches!(&*routine, "get_publication_oid" | "GetPublicationByName" | "LoadPublications") =>
+            if matches!(
+                &*routine,
+                "get_publication_oid" | "GetPublicationByName" | "LoadPublications"
+            ) =>
         {
             ErrorClass::NoPublication
         }
@@ -293,14 +350,22 @@ pub(super) fn error(body: &[u8]) -> Error {
         ("428C9" | "54000", _) => ErrorClass::Data,
         (
             _,
-            "" | "0A" | "0B" | "0L" | "0P" | "26" | "2B" | "2D" | "34" | "3D" | "42" | "54" | "72" | "F0"
-            | "HV" | "XX",
+            "" | "0A" | "0B" | "0L" | "0P" | "26" | "2B" | "2D" | "34" | "3D" | "42" | "54" | "72"
+            | "F0" | "HV" | "XX",
         ) => ErrorClass::Statement,
         // Triggers raise any other state.
         _ => Error::class_of_state(&state).unwrap_or(ErrorClass::Data),
     };
-    let detail = field(b'D').map(|detail| format!(": {detail}")).unwrap_or_default();
-    Error { class, message: format!("PostgreSQL says: {}{detail}", field(b'M').unwrap_or_default()) }
+    let detail = field(b'D')
+        .map(|detail| format!(": {detail}"))
+        .unwrap_or_default();
+    Error {
+        class,
+        message: format!(
+            "PostgreSQL says: {}{detail}",
+            field(b'M').unwrap_or_default()
+        ),
+    }
 }
 
 #[cfg(test)]
@@ -311,11 +376,20 @@ mod tests {
     fn messages_that_are_cut_off_are_refused() {
         let description = b"\0\x01id\0\0\0\0\x07\0\x02\0\0\0\x17\0\x04\xff\xff\xff\xff\0\0";
         let field = fields(Bytes::from_static(description)).unwrap().remove(0);
-        assert_eq!((&*field.name, field.origin, field.type_id, field.modifier), ("id", (7, 2), 23, -1));
+        assert_eq!(
+            (&*field.name, field.origin, field.type_id, field.modifier),
+            ("id", (7, 2), 23, -1)
+        );
         let values = b"\0\x02\xff\xff\xff\xff\0\0\0\x01a";
         let row = |body| DataRow::new(body).map(|row| row.values());
-        assert_eq!(row(Bytes::from_static(values)), Some(vec![None, Some(Bytes::from_static(b"a"))]));
-        assert!((0..description.len()).all(|end| fields(Bytes::from_static(&description[..end])).is_none()));
+        assert_eq!(
+            row(Bytes::from_static(values)),
+            Some(vec![None, Some(Bytes::from_static(b"a"))])
+        );
+        assert!(
+            (0..description.len())
+                .all(|end| fields(Bytes::from_static(&description[..end])).is_none())
+        );
         assert!((0..values.len()).all(|end| row(Bytes::from_static(&values[..end])).is_none()));
     }
 
@@ -331,7 +405,11 @@ mod tests {
             ("53100", Unavailable),
             ("57014", Busy),
         ] {
-            assert_eq!(error(format!("C{state}\0Mno\0\0").as_bytes()).class, class, "{state}");
+            assert_eq!(
+                error(format!("C{state}\0Mno\0\0").as_bytes()).class,
+                class,
+                "{state}"
+            );
         }
     }
 }

@@ -29,19 +29,25 @@ pub(crate) struct TextSession {
 
 impl TextSession {
     pub(crate) async fn connect(address: &Address, is_replication: bool) -> Result<Self, Error> {
-        Ok(Self { session: login::connect(address, is_replication).await?, is_reading: false })
+        Ok(Self {
+            session: login::connect(address, is_replication).await?,
+            is_reading: false,
+        })
     }
 
     async fn send(&mut self, sql: &str) -> Result<(), Error> {
         let added = frontend::query(sql, &mut self.session.requests);
-        added.map_err(|error| Error::permanent(format!("the statement cannot be sent: {error}")))?;
+        added
+            .map_err(|error| Error::permanent(format!("the statement cannot be sent: {error}")))?;
         self.session.send().await
     }
 
     /// Begins a query, and returns the names of its columns.
     pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<String>, Error> {
         self.send(sql).await?;
-        let Event::Fields(fields) = self.session.event().await? else { return Ok(Vec::new()) };
+        let Event::Fields(fields) = self.session.event().await? else {
+            return Ok(Vec::new());
+        };
         self.is_reading = true;
         Ok(fields.into_iter().map(|field| field.name).collect())
     }
@@ -86,7 +92,11 @@ impl TextSession {
                 let _ = sender.send(Err(error)).await;
             }
         });
-        Ok(ReplicationStream { batches, batch: Vec::new().into_iter(), confirmed })
+        Ok(ReplicationStream {
+            batches,
+            batch: Vec::new().into_iter(),
+            confirmed,
+        })
     }
 }
 
@@ -106,7 +116,12 @@ impl ReplicationStream {
             if let Some(data) = self.batch.next() {
                 return Ok(data);
             }
-            self.batch = self.batches.recv().await.ok_or_else(Error::abandoned)??.into_iter();
+            self.batch = self
+                .batches
+                .recv()
+                .await
+                .ok_or_else(Error::abandoned)??
+                .into_iter();
         }
     }
 
@@ -157,7 +172,11 @@ async fn pump(
 }
 
 /// Adds a message and those that have arrived behind it. Returns their size.
-fn collect(session: &mut Session, first: (u8, Bytes), batch: &mut Vec<Bytes>) -> Result<usize, Error> {
+fn collect(
+    session: &mut Session,
+    first: (u8, Bytes),
+    batch: &mut Vec<Bytes>,
+) -> Result<usize, Error> {
     let (mut next, mut bytes) = (Some(first), 0);
     while let Some((kind, body)) = next {
         bytes += body.len();
@@ -171,7 +190,11 @@ fn collect(session: &mut Session, first: (u8, Bytes), batch: &mut Vec<Bytes>) ->
             b'c' | b'C' | b'Z' => return Err(Error::abandoned()),
             _ => {}
         }
-        next = if bytes < MAX_BATCH_BYTES { session.message().now_or_never().transpose()? } else { None };
+        next = if bytes < MAX_BATCH_BYTES {
+            session.message().now_or_never().transpose()?
+        } else {
+            None
+        };
     }
     Ok(bytes)
 }
@@ -180,6 +203,8 @@ fn collect(session: &mut Session, first: (u8, Bytes), batch: &mut Vec<Bytes>) ->
 fn write_status(session: &mut Session, lsn: u64) {
     let requests = &mut session.requests;
     requests.put_slice(b"d\0\0\0\x26r");
-    [lsn, lsn, lsn, 0].into_iter().for_each(|number| requests.put_u64(number));
+    [lsn, lsn, lsn, 0]
+        .into_iter()
+        .for_each(|number| requests.put_u64(number));
     requests.put_u8(1);
 }

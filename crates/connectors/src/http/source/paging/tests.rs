@@ -1,7 +1,12 @@
 use super::*;
 
 fn paging(mode: Mode) -> Paging {
-    Paging { mode, initial: "0".to_owned(), data_pointer: "/d".to_owned(), id_pointer: String::new() }
+    Paging {
+        mode,
+        initial: "0".to_owned(),
+        data_pointer: "/d".to_owned(),
+        id_pointer: String::new(),
+    }
 }
 
 fn chain() -> Paging {
@@ -17,8 +22,15 @@ fn cursor() -> Paging {
 fn check(paging: &Paging, responses: &[&str], expected: &str) -> Position {
     let (mut position, mut found) = (paging.start(), Vec::new());
     for response in responses {
-        let batch = paging.advance(&position, paging.page(response.as_bytes(), None).unwrap()).unwrap();
-        let items = batch.items.iter().map(Value::to_string).collect::<String>().replace(' ', "");
+        let batch = paging
+            .advance(&position, paging.page(response.as_bytes(), None).unwrap())
+            .unwrap();
+        let items = batch
+            .items
+            .iter()
+            .map(Value::to_string)
+            .collect::<String>()
+            .replace(' ', "");
         found.push(format!(
             "{items}@{}{}{}",
             batch.end.offset,
@@ -33,12 +45,29 @@ fn check(paging: &Paging, responses: &[&str], expected: &str) -> Position {
 
 #[test]
 fn each_item_comes_once() {
-    check(&paging(Mode::Count), &[r#"{"d":[7,7]}"#, "", r#"{"d":null}"#, r#"{"d":8}"#], "77@2 @2 @2 8@3");
-    check(&paging(Mode::Snapshot), &[r#"{"d":7}"#, "\u{feff}{\"d\":7}"], "7@0 7@0");
-    check(&chain(), &[r#"{"d":[[4],[5]]}"#, r#"{"d":[[5],[6]]}"#, r#"{"d":[[6]]}"#], "[4][5]@5 [6]@6 @6");
+    check(
+        &paging(Mode::Count),
+        &[r#"{"d":[7,7]}"#, "", r#"{"d":null}"#, r#"{"d":8}"#],
+        "77@2 @2 @2 8@3",
+    );
+    check(
+        &paging(Mode::Snapshot),
+        &[r#"{"d":7}"#, "\u{feff}{\"d\":7}"],
+        "7@0 7@0",
+    );
+    check(
+        &chain(),
+        &[r#"{"d":[[4],[5]]}"#, r#"{"d":[[5],[6]]}"#, r#"{"d":[[6]]}"#],
+        "[4][5]@5 [6]@6 @6",
+    );
     check(
         &cursor(),
-        &[r#"{"d":[1],"n":null}"#, r#"{"d":[1,1],"n":"b"}"#, r#"{"n":"c"}"#, r#"{"d":[1]}"#],
+        &[
+            r#"{"d":[1],"n":null}"#,
+            r#"{"d":[1,1],"n":"b"}"#,
+            r#"{"n":"c"}"#,
+            r#"{"d":[1]}"#,
+        ],
         "1@0 1@b @c? 1@c",
     );
 }
@@ -47,30 +76,55 @@ fn each_item_comes_once() {
 fn equal_offsets_can_span_pages() {
     check(
         &chain(),
-        &[r#"{"d":[[4],[5,1],[5,2]]}"#, r#"{"d":[[5,3],[5,1],[5,2],[6]]}"#, r#"{"d":[[6]]}"#],
+        &[
+            r#"{"d":[[4],[5,1],[5,2]]}"#,
+            r#"{"d":[[5,3],[5,1],[5,2],[6]]}"#,
+            r#"{"d":[[6]]}"#,
+        ],
         "[4][5,1][5,2]@4 [5,3][6]@5 @6",
     );
 }
 
 #[test]
 fn a_changed_record_comes_again_unless_it_has_an_id() {
-    let responses = [r#"{"d":[[1,0],[2,0]],"n":null}"#, r#"{"d":[[1,9],[3,0],[2,0]],"n":null}"#];
+    let responses = [
+        r#"{"d":[[1,0],[2,0]],"n":null}"#,
+        r#"{"d":[[1,9],[3,0],[2,0]],"n":null}"#,
+    ];
     check(&cursor(), &responses, "[1,0][2,0]@0 [1,9][3,0]@0");
-    check(&Paging { id_pointer: "/0".to_owned(), ..cursor() }, &responses, "[1,0][2,0]@0 [3,0]@0");
+    check(
+        &Paging {
+            id_pointer: "/0".to_owned(),
+            ..cursor()
+        },
+        &responses,
+        "[1,0][2,0]@0 [3,0]@0",
+    );
 }
 
 #[test]
 fn no_stall_is_silent() {
-    check(&chain(), &[r#"{"d":[[5,1],[5,2]]}"#; 2], "[5,1][5,2]@5! @5?");
+    check(
+        &chain(),
+        &[r#"{"d":[[5,1],[5,2]]}"#; 2],
+        "[5,1][5,2]@5! @5?",
+    );
     check(&chain(), &[r#"{"d":[[5]]}"#; 2], "[5]@5 @5?");
     check(&chain(), &[r#"{"d":[[6],[5]]}"#; 2], "[6][5]@5! @5!");
-    check(&cursor(), &[r#"{"other":[1],"n":"b"}"#, r#"{"d":[1],"other":"b"}"#], "@0? 1@0?");
+    check(
+        &cursor(),
+        &[r#"{"other":[1],"n":"b"}"#, r#"{"d":[1],"other":"b"}"#],
+        "@0? 1@0?",
+    );
     check(&paging(Mode::Count), &[r#"{"d":[1,2]}"#; 2], "12@2 12@4?");
     check(&cursor(), &[r#"{"d":[1],"n":"b"}"#; 3], "1@b 1@b @b?");
     let pages = paging(Mode::PageNumber);
     let [mut first, second] = [br#"{"d":[1]}"#; 2].map(|body| pages.page(body, None).unwrap());
     first.link("1".to_owned(), &second);
-    assert_eq!(pages.advance(&pages.start(), first).unwrap().notice, Some(SAME_PAGE));
+    assert_eq!(
+        pages.advance(&pages.start(), first).unwrap().notice,
+        Some(SAME_PAGE)
+    );
 }
 
 #[test]
@@ -79,7 +133,11 @@ fn counting_follows_a_deletion() {
     let position = check(&paging, &[r#"{"d":[1,2,3]}"#], "123@3");
     let history = |body: &str| {
         paging
-            .history(&position, position.last.as_ref().unwrap(), &paging.page(body.as_bytes(), None).unwrap())
+            .history(
+                &position,
+                position.last.as_ref().unwrap(),
+                &paging.page(body.as_bytes(), None).unwrap(),
+            )
             .unwrap()
     };
     assert!(matches!(history(r#"{"d":[9,2,3]}"#), History::Intact));

@@ -27,11 +27,17 @@ fn mix(number: u64) -> u64 {
 
 impl Dice {
     pub(super) fn new(case: u64, mutates: bool) -> Self {
-        Self { place: mix(case + 1), mutates }
+        Self {
+            place: mix(case + 1),
+            mutates,
+        }
     }
 
     fn at(self, label: usize) -> Self {
-        Self { place: mix(self.place.wrapping_add(label as u64 + 1)), ..self }
+        Self {
+            place: mix(self.place.wrapping_add(label as u64 + 1)),
+            ..self
+        }
     }
 
     fn roll(self, label: usize, sides: usize) -> usize {
@@ -59,11 +65,21 @@ struct Generator {
 impl Generator {
     /// Returns a type and a default for it.
     fn any(&mut self, dice: Dice, namespace: &str, depth: usize) -> (Json, Option<Json>) {
-        let kinds = if depth < 3 { &[0, 1, 1, 1, 2, 3, 4, 5, 6, 6, 6, 6, 7][..] } else { &[4, 6, 6, 7] };
+        let kinds = if depth < 3 {
+            &[0, 1, 1, 1, 2, 3, 4, 5, 6, 6, 6, 6, 7][..]
+        } else {
+            &[4, 6, 6, 7]
+        };
         self.of_kind(dice.pick(0, kinds), dice, namespace, depth)
     }
 
-    fn of_kind(&mut self, kind: usize, dice: Dice, namespace: &str, depth: usize) -> (Json, Option<Json>) {
+    fn of_kind(
+        &mut self,
+        kind: usize,
+        dice: Dice,
+        namespace: &str,
+        depth: usize,
+    ) -> (Json, Option<Json>) {
         let (mut type_, default) = match kind {
             0 | 4 | 5 => self.named(kind, dice, namespace, depth),
             1 => return self.union(dice, namespace, depth),
@@ -81,7 +97,9 @@ impl Generator {
                 names.push(("lib.Money".into(), Some(json!({"unit": "B", "cents": 5}))));
                 names.push(("lib.Unit".into(), Some("A".into())));
                 let (full, default) = dice.pick(2, &names);
-                let short = full.strip_prefix(&format!("{namespace}.")).filter(|_| dice.roll(3, 2) == 0);
+                let short = full
+                    .strip_prefix(&format!("{namespace}."))
+                    .filter(|_| dice.roll(3, 2) == 0);
                 return (short.unwrap_or(&full).into(), default);
             }
         };
@@ -95,7 +113,11 @@ impl Generator {
         let mut branches: Vec<(Json, Option<Json>)> = Vec::new();
         for index in 0..dice.pick(4, &[1, 1, 1, 2, 3]) {
             let dice = dice.at(10 + index);
-            let kind = if depth < 3 { dice.pick(0, &[0, 2, 3, 4, 5, 6, 6, 6, 7]) } else { 6 };
+            let kind = if depth < 3 {
+                dice.pick(0, &[0, 2, 3, 4, 5, 6, 6, 6, 7])
+            } else {
+                6
+            };
             let branch = self.of_kind(kind, dice, namespace, depth + 1);
             if branches.iter().all(|(known, _)| *known != branch.0) {
                 branches.push(branch);
@@ -106,17 +128,34 @@ impl Generator {
             1 => branches.push(("null".into(), Some(Json::Null))),
             _ => branches.insert(0, ("null".into(), Some(Json::Null))),
         }
-        (branches.iter().map(|(type_, _)| type_.clone()).collect(), branches[0].1.clone())
+        (
+            branches.iter().map(|(type_, _)| type_.clone()).collect(),
+            branches[0].1.clone(),
+        )
     }
 
-    fn named(&mut self, kind: usize, dice: Dice, outer: &str, depth: usize) -> (Json, Option<Json>) {
+    fn named(
+        &mut self,
+        kind: usize,
+        dice: Dice,
+        outer: &str,
+        depth: usize,
+    ) -> (Json, Option<Json>) {
         let stem = format!("T{}", dice.place % 1000);
         let short = dice.pick(
             6,
-            &[&stem; 9].map(String::clone).into_iter().chain([format!("{stem}x")]).collect::<Vec<_>>(),
+            &[&stem; 9]
+                .map(String::clone)
+                .into_iter()
+                .chain([format!("{stem}x")])
+                .collect::<Vec<_>>(),
         );
         let namespace = dice.pick(7, &[outer, outer, outer, "a", "a.b", ""]);
-        let full = if namespace.is_empty() { short.clone() } else { format!("{namespace}.{short}") };
+        let full = if namespace.is_empty() {
+            short.clone()
+        } else {
+            format!("{namespace}.{short}")
+        };
         let mut type_ = match dice.roll(8, 3) {
             0 if !namespace.is_empty() => json!({"name": full, "namespace": "ignored"}),
             1 if namespace == outer => json!({"name": short}),
@@ -127,12 +166,21 @@ impl Generator {
         }
         let index = self.names.len();
         // A type without a namespace cannot be named from inside one before its definition has ended.
-        self.names.push((if namespace.is_empty() { "long".to_owned() } else { full.clone() }, None));
+        self.names.push((
+            if namespace.is_empty() {
+                "long".to_owned()
+            } else {
+                full.clone()
+            },
+            None,
+        ));
         let (keyword, default) = match kind {
             0 => ("record", self.fields(dice, namespace, depth, &mut type_)),
             4 => {
-                type_["symbols"] =
-                    dice.pick(21, &[json!(["A", "B"]), json!(["A", "B", "C"]), json!(["C", "A"])]);
+                type_["symbols"] = dice.pick(
+                    21,
+                    &[json!(["A", "B"]), json!(["A", "B", "C"]), json!(["C", "A"])],
+                );
                 if dice.roll(22, 3) == 0 {
                     type_["default"] = "A".into();
                 }
@@ -149,22 +197,38 @@ impl Generator {
         (type_, default)
     }
 
-    fn fields(&mut self, dice: Dice, namespace: &str, depth: usize, record: &mut Json) -> Option<Json> {
+    fn fields(
+        &mut self,
+        dice: Dice,
+        namespace: &str,
+        depth: usize,
+        record: &mut Json,
+    ) -> Option<Json> {
         let (mut fields, mut defaults) = (Vec::new(), Some(json!({})));
         for index in (0..4).filter(|index| dice.roll(30 + index, 3) > 0) {
             let dice = dice.at(40 + index);
             let (type_, default) = self.any(dice.at(0), namespace, depth + 1);
-            let suffix = if dice.roll(1, 60) == 0 { "-" } else { dice.pick(2, &["", "", "", "_new"]) };
+            let suffix = if dice.roll(1, 60) == 0 {
+                "-"
+            } else {
+                dice.pick(2, &["", "", "", "_new"])
+            };
             let name = format!("f{index}{suffix}");
             let mut field = json!({"type": type_, "name": name});
             match (dice.roll(3, 60), &default) {
-                (0, _) => field["default"] = dice.pick(4, &[Json::Null, 1.5.into(), true.into(), json!([1])]),
+                (0, _) => {
+                    field["default"] =
+                        dice.pick(4, &[Json::Null, 1.5.into(), true.into(), json!([1])])
+                }
                 (1..35, Some(default)) => field["default"] = default.clone(),
                 _ => {}
             }
             if dice.roll(5, 3) == 0 {
-                field["aliases"] =
-                    json!([if suffix.is_empty() { format!("f{index}_new") } else { format!("f{index}") }]);
+                field["aliases"] = json!([if suffix.is_empty() {
+                    format!("f{index}_new")
+                } else {
+                    format!("f{index}")
+                }]);
             }
             if dice.roll(6, 8) == 0 {
                 field["order"] = dice.pick(7, &["ascending", "DESCENDING", "ignore"]).into();
@@ -204,7 +268,9 @@ fn primitive(dice: Dice) -> (Json, Option<Json>) {
     let type_ = match (dice.roll(51, 5), keyword) {
         (0, _) => json!({"type": keyword}),
         (1, "int") => json!({"logicalType": "date", "type": "int"}),
-        (1, "bytes") => json!({"scale": 2, "type": "bytes", "precision": 9, "logicalType": "decimal"}),
+        (1, "bytes") => {
+            json!({"scale": 2, "type": "bytes", "precision": 9, "logicalType": "decimal"})
+        }
         _ => keyword.into(),
     };
     (type_, Some(default))
@@ -215,13 +281,24 @@ fn add_properties(dice: Dice, json: &mut Json) {
         json["doc"] = dice.pick(61, &["", "a\tb / c"]).into();
     }
     if dice.roll(62, 5) == 0 {
-        let values = [json!("v"), json!(1e21), json!({"z": [null, 2.50], "a": false}), json!(i64::MAX)];
+        let values = [
+            json!("v"),
+            json!(1e21),
+            json!({"z": [null, 2.50], "a": false}),
+            json!(i64::MAX),
+        ];
         json[dice.pick(63, &["zz", "connect.name", "size2"])] = dice.pick(64, &values);
     }
 }
 
 /// Appends a value of a type. Returns `None` if the type has no value that ends soon.
-pub(super) fn record(tree: &Tree, id: NodeId, dice: Dice, depth: usize, out: &mut Vec<u8>) -> Option<()> {
+pub(super) fn record(
+    tree: &Tree,
+    id: NodeId,
+    dice: Dice,
+    depth: usize,
+    out: &mut Vec<u8>,
+) -> Option<()> {
     match &tree[id].kind {
         _ if depth > 12 => return None,
         Kind::Null => {}

@@ -18,17 +18,36 @@ struct Route {
 
 impl Handovers {
     pub(super) fn new(topic: usize) -> Self {
-        Self { topic, offers: BTreeMap::new() }
+        Self {
+            topic,
+            offers: BTreeMap::new(),
+        }
     }
 
     pub(super) fn offer(&mut self, layout: &Layout<'_>, partition: usize) {
         let planned = &layout.partitions[partition];
-        let Some(first) = planned.first().filter(|first| layout.brokers[*first].is_available) else { return };
+        let Some(first) = planned
+            .first()
+            .filter(|first| layout.brokers[*first].is_available)
+        else {
+            return;
+        };
         // An election must be possible at once if the leader has to leave.
-        let is_urgent = planned.brokers().any(|broker| layout.brokers[broker].in_maintenance);
-        for other in planned.brokers().skip(1).filter(|other| layout.brokers[*other].is_available) {
+        let is_urgent = planned
+            .brokers()
+            .any(|broker| layout.brokers[broker].in_maintenance);
+        for other in planned
+            .brokers()
+            .skip(1)
+            .filter(|other| layout.brokers[*other].is_available)
+        {
             if !is_urgent || planned.state.isr.contains(&layout.brokers[other].id) {
-                self.offers.entry(first).or_default().entry(other).or_default().push(partition);
+                self.offers
+                    .entry(first)
+                    .or_default()
+                    .entry(other)
+                    .or_default()
+                    .push(partition);
             }
         }
     }
@@ -36,7 +55,10 @@ impl Handovers {
     /// Hands leaders over until no broker can pass one to a broker with two fewer of this topic.
     pub(super) fn even(&mut self, layout: &mut Layout<'_>, counts: &mut Counts) {
         let mut open = layout.available();
-        while let Some(from) = open.iter().copied().max_by_key(|broker| counts.rank(self.topic, *broker))
+        while let Some(from) = open
+            .iter()
+            .copied()
+            .max_by_key(|broker| counts.rank(self.topic, *broker))
             && counts.of(self.topic, from) >= 2
         {
             if !self
@@ -58,8 +80,11 @@ impl Handovers {
         gap: i64,
     ) -> Vec<usize> {
         let (routes, most) = (self.routes(layout, from), counts.of(self.topic, from) - gap);
-        let mut takers: Vec<usize> =
-            routes.keys().copied().filter(|to| counts.of(self.topic, *to) <= most).collect();
+        let mut takers: Vec<usize> = routes
+            .keys()
+            .copied()
+            .filter(|to| counts.of(self.topic, *to) <= most)
+            .collect();
         takers.cold_sort_by_key(|to| (routes[to].length, counts.rank(self.topic, *to)));
         takers
     }
@@ -75,7 +100,10 @@ impl Handovers {
         let routes = self.routes(layout, from);
         // From the end, so that no step takes a partition that an earlier step has just brought.
         while let Some(&Route { previous, .. }) = routes.get(&to) {
-            let partition = self.offers.get_mut(&previous).and_then(|offers| offers.get_mut(&to)?.pop());
+            let partition = self
+                .offers
+                .get_mut(&previous)
+                .and_then(|offers| offers.get_mut(&to)?.pop());
             let partition = partition.expect("a route has only possible handovers");
             layout.partitions[partition].put_first(to);
             self.offer(layout, partition);
@@ -90,8 +118,10 @@ impl Handovers {
         let (mut routes, mut queue) = (BTreeMap::new(), VecDeque::from([(from, 1)]));
         while let Some((previous, length)) = queue.pop_front() {
             for (next, partitions) in self.offers.get_mut(&previous).into_iter().flatten() {
-                while partitions.pop_if(|last| layout.partitions[*last].first() != Some(previous)).is_some() {
-                }
+                while partitions
+                    .pop_if(|last| layout.partitions[*last].first() != Some(previous))
+                    .is_some()
+                {}
                 if !partitions.is_empty() && *next != from && !routes.contains_key(next) {
                     routes.insert(*next, Route { previous, length });
                     queue.push_back((*next, length + 1));

@@ -1,5 +1,7 @@
 //! Changes of settings, replicas, nodes and features.
-use super::{Auditor, Change, change, group, list, partition, set_all, set_by_resource, topic, unless};
+use super::{
+    Auditor, Change, change, group, list, partition, set_all, set_by_resource, topic, unless,
+};
 use ::metadata::{ConfigResourceType, controller::config_operation};
 use config::Scope;
 use protocol::*;
@@ -19,8 +21,15 @@ fn config_resource(resource_type: i8, name: &str) -> String {
 }
 
 /// Each result has the type and the name of its resource, and its error code.
-fn set_config_results<'a>(changes: &mut [Change], results: impl Iterator<Item = (i8, &'a Text, i16)>) {
-    set_by_resource(changes, 0, results.map(|(kind, name, code)| (config_resource(kind, name), code)));
+fn set_config_results<'a>(
+    changes: &mut [Change],
+    results: impl Iterator<Item = (i8, &'a Text, i16)>,
+) {
+    set_by_resource(
+        changes,
+        0,
+        results.map(|(kind, name, code)| (config_resource(kind, name), code)),
+    );
 }
 
 /// Shows a setting. Its value is shown only if the key is known not to be sensitive.
@@ -45,8 +54,10 @@ pub(crate) const ALTER_CONFIGS: Auditor<AlterConfigsRequest> = Auditor {
     changes: |request| {
         let changes = request.resources.iter().map(|resource| {
             let kind = resource.resource_type;
-            let values =
-                resource.configs.iter().map(|config| setting(kind, &config.name, config.value.as_ref()));
+            let values = resource
+                .configs
+                .iter()
+                .map(|config| setting(kind, &config.name, config.value.as_ref()));
             change(
                 config_resource(kind, &resource.resource_name),
                 format!("replace all by [{}]", list(values)),
@@ -56,7 +67,10 @@ pub(crate) const ALTER_CONFIGS: Auditor<AlterConfigsRequest> = Auditor {
     },
     results: |response, changes| {
         let results = response.responses.iter();
-        set_config_results(changes, results.map(|it| (it.resource_type, &it.resource_name, it.error_code)));
+        set_config_results(
+            changes,
+            results.map(|it| (it.resource_type, &it.resource_name, it.error_code)),
+        );
     },
 };
 
@@ -70,39 +84,53 @@ pub(crate) const INCREMENTAL_ALTER_CONFIGS: Auditor<IncrementalAlterConfigsReque
                     config_operation::SUBTRACT => ("subtract", config.value.as_ref()),
                     _ => ("set", config.value.as_ref()),
                 };
-                format!("{verb} {}", setting(resource.resource_type, &config.name, value))
+                format!(
+                    "{verb} {}",
+                    setting(resource.resource_type, &config.name, value)
+                )
             });
-            change(config_resource(resource.resource_type, &resource.resource_name), list(operations))
+            change(
+                config_resource(resource.resource_type, &resource.resource_name),
+                list(operations),
+            )
         });
         unless(request.validate_only, changes)
     },
     results: |response, changes| {
         let results = response.responses.iter();
-        set_config_results(changes, results.map(|it| (it.resource_type, &it.resource_name, it.error_code)));
+        set_config_results(
+            changes,
+            results.map(|it| (it.resource_type, &it.resource_name, it.error_code)),
+        );
     },
 };
 
-pub(crate) const ALTER_PARTITION_REASSIGNMENTS: Auditor<AlterPartitionReassignmentsRequest> = Auditor {
-    changes: |request| {
-        let changes = request.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|moved| {
-                let detail =
-                    moved.replicas.as_ref().map_or("cancel".to_owned(), |ids| format!("replicas {ids:?}"));
-                change(partition(&topic.name, moved.partition_index), detail)
-            })
-        });
-        changes.collect()
-    },
-    results: |response, changes| {
-        let results = response.responses.iter().flat_map(|topic| {
-            topic
-                .partitions
-                .iter()
-                .map(|result| (partition(&topic.name, result.partition_index), result.error_code))
-        });
-        set_by_resource(changes, response.error_code, results);
-    },
-};
+pub(crate) const ALTER_PARTITION_REASSIGNMENTS: Auditor<AlterPartitionReassignmentsRequest> =
+    Auditor {
+        changes: |request| {
+            let changes = request.topics.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|moved| {
+                    let detail = moved
+                        .replicas
+                        .as_ref()
+                        .map_or("cancel".to_owned(), |ids| format!("replicas {ids:?}"));
+                    change(partition(&topic.name, moved.partition_index), detail)
+                })
+            });
+            changes.collect()
+        },
+        results: |response, changes| {
+            let results = response.responses.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|result| {
+                    (
+                        partition(&topic.name, result.partition_index),
+                        result.error_code,
+                    )
+                })
+            });
+            set_by_resource(changes, response.error_code, results);
+        },
+    };
 
 pub(crate) const ALTER_REPLICA_LOG_DIRS: Auditor<AlterReplicaLogDirsRequest> = Auditor {
     changes: |request| {
@@ -121,10 +149,12 @@ pub(crate) const ALTER_REPLICA_LOG_DIRS: Auditor<AlterReplicaLogDirsRequest> = A
     },
     results: |response, changes| {
         let results = response.results.iter().flat_map(|topic| {
-            topic
-                .partitions
-                .iter()
-                .map(|result| (partition(&topic.topic_name, result.partition_index), result.error_code))
+            topic.partitions.iter().map(|result| {
+                (
+                    partition(&topic.topic_name, result.partition_index),
+                    result.error_code,
+                )
+            })
         });
         set_by_resource(changes, 0, results);
     },
@@ -133,11 +163,20 @@ pub(crate) const ALTER_REPLICA_LOG_DIRS: Auditor<AlterReplicaLogDirsRequest> = A
 /// A request for all partitions has none to name. So the response says which leaders were elected.
 pub(crate) const ELECT_LEADERS: Auditor<ElectLeadersRequest> = Auditor {
     changes: |request| {
-        vec![change(CLUSTER.to_owned(), if request.election_type == 0 { "preferred" } else { "unclean" })]
+        vec![change(
+            CLUSTER.to_owned(),
+            if request.election_type == 0 {
+                "preferred"
+            } else {
+                "unclean"
+            },
+        )]
     },
     results: |response, changes| {
         set_all(changes, response.error_code);
-        let Some(whole) = changes.pop_if(|_| response.error_code == ErrorCode::NONE.0) else { return };
+        let Some(whole) = changes.pop_if(|_| response.error_code == ErrorCode::NONE.0) else {
+            return;
+        };
         for topic in &response.replica_election_results {
             changes.extend(topic.partition_result.iter().map(|result| super::Change {
                 result: Some(ErrorCode(result.error_code)),
@@ -150,7 +189,10 @@ pub(crate) const ELECT_LEADERS: Auditor<ElectLeadersRequest> = Auditor {
 pub(crate) const UPDATE_FEATURES: Auditor<UpdateFeaturesRequest> = Auditor {
     changes: |request| {
         let changes = request.feature_updates.iter().map(|update| {
-            change(format!("FEATURE:{}", update.feature), format!("level {}", update.max_version_level))
+            change(
+                format!("FEATURE:{}", update.feature),
+                format!("level {}", update.max_version_level),
+            )
         });
         unless(request.validate_only, changes)
     },

@@ -12,7 +12,10 @@ use wire::Text;
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-pub(super) fn handle(context: &RequestContext, request: &DescribeClusterRequest) -> DescribeClusterResponse {
+pub(super) fn handle(
+    context: &RequestContext,
+    request: &DescribeClusterRequest,
+) -> DescribeClusterResponse {
     let code = match request.endpoint_type {
         CONTROLLERS => ErrorCode::NONE,
         BROKERS => ErrorCode::MISMATCHED_ENDPOINT_TYPE,
@@ -20,7 +23,11 @@ pub(super) fn handle(context: &RequestContext, request: &DescribeClusterRequest)
     };
     if code != ErrorCode::NONE {
         let error_message = Some(Text::from(code.message()));
-        return DescribeClusterResponse { error_code: code.0, error_message, ..Default::default() };
+        return DescribeClusterResponse {
+            error_code: code.0,
+            error_message,
+            ..Default::default()
+        };
     }
     let quorum = voter(context).describe();
     let controllers = quorum.voters.iter().filter_map(|voter| {

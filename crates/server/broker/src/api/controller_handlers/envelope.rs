@@ -19,7 +19,8 @@ use crate::{
 };
 use bytes::Bytes;
 use protocol::{
-    ApiKey, EnvelopeRequest, EnvelopeResponse, ErrorCode, RequestHeader, Response, read_request_header,
+    ApiKey, EnvelopeRequest, EnvelopeResponse, ErrorCode, RequestHeader, Response,
+    read_request_header,
 };
 use std::{net::IpAddr, sync::Arc};
 use wire::Reader;
@@ -27,26 +28,42 @@ use wire::Reader;
 /// Bytes before a response that say how long it is.
 const LENGTH: usize = 4;
 /// Forwarded requests that concern the quorum, and not the metadata.
-const FOR_QUORUM: [ApiKey; 3] = [ApiKey::DescribeQuorum, ApiKey::AddRaftVoter, ApiKey::RemoveRaftVoter];
+const FOR_QUORUM: [ApiKey; 3] = [
+    ApiKey::DescribeQuorum,
+    ApiKey::AddRaftVoter,
+    ApiKey::RemoveRaftVoter,
+];
 
 pub(super) async fn handle(context: &RequestContext, request: EnvelopeRequest) -> EnvelopeResponse {
     let answered = if let Some(message) = controller_network::unwrap(&request.request_data) {
         from_controller(context, message).await
     } else if let Some(keepalive) = keepalives::message::decode(request.request_data.clone()) {
         let watch = context.services().silence.as_ref();
-        Ok(keepalives::message::encode_response(watch.and_then(|watch| watch.receive(keepalive))))
+        Ok(keepalives::message::encode_response(
+            watch.and_then(|watch| watch.receive(keepalive)),
+        ))
     } else {
         forwarded(context, request).await
     };
     match answered {
-        Ok(response) => EnvelopeResponse { response_data: Some(response), error_code: ErrorCode::NONE.0 },
-        Err(code) => EnvelopeResponse { response_data: None, error_code: code.0 },
+        Ok(response) => EnvelopeResponse {
+            response_data: Some(response),
+            error_code: ErrorCode::NONE.0,
+        },
+        Err(code) => EnvelopeResponse {
+            response_data: None,
+            error_code: code.0,
+        },
     }
 }
 
 async fn from_controller(context: &RequestContext, message: Bytes) -> Result<Bytes, ErrorCode> {
-    let is_mainstem =
-        context.connection.client_software.lock().as_ref().is_some_and(|(name, _)| **name == *SOFTWARE);
+    let is_mainstem = context
+        .connection
+        .client_software
+        .lock()
+        .as_ref()
+        .is_some_and(|(name, _)| **name == *SOFTWARE);
     if !is_mainstem {
         return Err(ErrorCode::INVALID_REQUEST);
     }
@@ -59,8 +76,14 @@ async fn from_controller(context: &RequestContext, message: Bytes) -> Result<Byt
     })
 }
 
-async fn forwarded(envelope: &RequestContext, request: EnvelopeRequest) -> Result<Bytes, ErrorCode> {
-    let client = (principal(request.request_principal)?, address(&request.client_host_address)?);
+async fn forwarded(
+    envelope: &RequestContext,
+    request: EnvelopeRequest,
+) -> Result<Bytes, ErrorCode> {
+    let client = (
+        principal(request.request_principal)?,
+        address(&request.client_host_address)?,
+    );
     let mut reader = Reader::new(request.request_data);
     let (key, header) = read_request_header(&mut reader).map_err(|_| ErrorCode::INVALID_REQUEST)?;
     if !DECIDED.contains(&key) && !FOR_QUORUM.contains(&key) {
@@ -88,10 +111,16 @@ async fn forwarded(envelope: &RequestContext, request: EnvelopeRequest) -> Resul
             .await
         }
         ApiKey::AddRaftVoter => {
-            answer(context, reader, async |request| raft_voters::add(context, request).await).await
+            answer(context, reader, async |request| {
+                raft_voters::add(context, request).await
+            })
+            .await
         }
         ApiKey::RemoveRaftVoter => {
-            answer(context, reader, async |request| raft_voters::remove(context, request).await).await
+            answer(context, reader, async |request| {
+                raft_voters::remove(context, request).await
+            })
+            .await
         }
         _ => decide_forwarded(context, key, reader).await,
     }
@@ -99,12 +128,15 @@ async fn forwarded(envelope: &RequestContext, request: EnvelopeRequest) -> Resul
 
 /// Reads the principal of the client, which follows its version.
 fn principal(bytes: Option<Bytes>) -> Result<Principal, ErrorCode> {
-    bytes.and_then(Principal::decode).ok_or(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE)
+    bytes
+        .and_then(Principal::decode)
+        .ok_or(ErrorCode::PRINCIPAL_DESERIALIZATION_FAILURE)
 }
 
 fn address(octets: &[u8]) -> Result<IpAddr, ErrorCode> {
     let v4 = <[u8; 4]>::try_from(octets).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from)).map_err(|_| ErrorCode::INVALID_REQUEST)
+    v4.or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from))
+        .map_err(|_| ErrorCode::INVALID_REQUEST)
 }
 
 /// Applies the rule of the forwarded request to its client, and runs the handler.
@@ -113,7 +145,8 @@ pub(super) async fn answer<R: Rule>(
     mut body: Reader,
     handle: impl AsyncFnOnce(R) -> R::Response,
 ) -> Result<Bytes, ErrorCode> {
-    let mut request = R::decode(&mut body, context.version()).map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    let mut request =
+        R::decode(&mut body, context.version()).map_err(|_| ErrorCode::INVALID_REQUEST)?;
     let admission = match rules::admit(context, &mut request) {
         Ok(admission) => admission,
         Err(refusal) => return encode(&context.header, &refusal),
@@ -124,7 +157,8 @@ pub(super) async fn answer<R: Rule>(
 }
 
 fn encode<R: Response>(header: &RequestHeader, response: &R) -> Result<Bytes, ErrorCode> {
-    let segments = protocol::encode_response(header.correlation_id, response, header.request_api_version);
+    let segments =
+        protocol::encode_response(header.correlation_id, response, header.request_api_version);
     let segments = segments.map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
     Ok(Bytes::from(segments.concat()).slice(LENGTH..))
 }

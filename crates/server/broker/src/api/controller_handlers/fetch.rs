@@ -14,7 +14,8 @@ use protocol::{
     fetch::{
         request::FetchPartition,
         response::{
-            EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData, SnapshotId,
+            EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
+            SnapshotId,
         },
     },
 };
@@ -30,12 +31,23 @@ const MAX_BYTES: usize = 8 << 20;
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) async fn handle(context: &RequestContext, request: FetchRequest) -> FetchResponse {
-    let refuse = |code: ErrorCode| FetchResponse { error_code: code.0, ..Default::default() };
-    if request.cluster_id.as_ref().is_some_and(|id| **id != *context.node().cluster_id) {
+    let refuse = |code: ErrorCode| FetchResponse {
+        error_code: code.0,
+        ..Default::default()
+    };
+    if request
+        .cluster_id
+        .as_ref()
+        .is_some_and(|id| **id != *context.node().cluster_id)
+    {
         return refuse(ErrorCode::INCONSISTENT_CLUSTER_ID);
     }
-    let [topic] = &request.topics[..] else { return refuse(ErrorCode::INVALID_REQUEST) };
-    let [wanted] = &topic.partitions[..] else { return refuse(ErrorCode::INVALID_REQUEST) };
+    let [topic] = &request.topics[..] else {
+        return refuse(ErrorCode::INVALID_REQUEST);
+    };
+    let [wanted] = &topic.partitions[..] else {
+        return refuse(ErrorCode::INVALID_REQUEST);
+    };
     let is_metadata = match context.version() {
         TOPIC_IDS.. => topic.topic_id == METADATA_TOPIC_ID,
         _ => *topic.topic == *METADATA_TOPIC,
@@ -58,7 +70,10 @@ pub(super) async fn handle(context: &RequestContext, request: FetchRequest) -> F
     let response = FetchableTopicResponse {
         topic: topic.topic.clone(),
         topic_id: topic.topic_id,
-        partitions: vec![PartitionData { current_leader, ..partition }],
+        partitions: vec![PartitionData {
+            current_leader,
+            ..partition
+        }],
     };
     FetchResponse {
         responses: vec![response],
@@ -82,16 +97,24 @@ fn note_reader(quorum: &Quorum, request: &FetchRequest, wanted: &FetchPartition)
     let id = NodeId(request.replica_state.replica_id.max(request.replica_id));
     if id.0 >= 0 {
         quorum.note_reader(
-            VoterKey { id, directory: wanted.replica_directory_id },
+            VoterKey {
+                id,
+                directory: wanted.replica_directory_id,
+            },
             Offset(wanted.fetch_offset),
         );
     }
 }
 
-async fn read(context: &RequestContext, request: &FetchRequest, wanted: &FetchPartition) -> PartitionData {
+async fn read(
+    context: &RequestContext,
+    request: &FetchRequest,
+    wanted: &FetchPartition,
+) -> PartitionData {
     let quorum = voter(context);
     let sent = LeaderEpoch(wanted.current_leader_epoch);
-    let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into()).min(MAX_WAIT);
+    let wait =
+        Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into()).min(MAX_WAIT);
     // A broker that has lost the leader learns of the next one as soon as it is elected.
     let started = tokio::time::Instant::now();
     quorum.wait_for_election(wait).await;
@@ -104,15 +127,27 @@ async fn read(context: &RequestContext, request: &FetchRequest, wanted: &FetchPa
         last_epoch: LeaderEpoch(wanted.last_fetched_epoch),
     };
     let room = usize::try_from(wanted.partition_max_bytes.min(request.max_bytes)).unwrap_or(0);
-    let LogRead { high_watermark, log_start_offset, part } =
-        match quorum.read_log(position, room.min(MAX_BYTES), wait.saturating_sub(started.elapsed())).await {
-            Ok(read) => read,
-            Err(quorum::Error::NotLeader { .. }) => return refused(0, ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            Err(error) => {
-                tracing::warn!(%error, "the metadata log cannot be read");
-                return refused(0, ErrorCode::KAFKA_STORAGE_ERROR);
-            }
-        };
+    let LogRead {
+        high_watermark,
+        log_start_offset,
+        part,
+    } = match quorum
+        .read_log(
+            position,
+            room.min(MAX_BYTES),
+            wait.saturating_sub(started.elapsed()),
+        )
+        .await
+    {
+        Ok(read) => read,
+        Err(quorum::Error::NotLeader { .. }) => {
+            return refused(0, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+        Err(error) => {
+            tracing::warn!(%error, "the metadata log cannot be read");
+            return refused(0, ErrorCode::KAFKA_STORAGE_ERROR);
+        }
+    };
     let partition = PartitionData {
         high_watermark: high_watermark.0,
         log_start_offset: log_start_offset.0,
@@ -122,14 +157,26 @@ async fn read(context: &RequestContext, request: &FetchRequest, wanted: &FetchPa
         LogPart::Batches(batches) => {
             let mut records = RecordBytes::new();
             batches.into_iter().for_each(|batch| records.push(batch));
-            PartitionData { records: Some(records), ..partition }
+            PartitionData {
+                records: Some(records),
+                ..partition
+            }
         }
         LogPart::Diverging { epoch, end_offset } => {
-            let diverging_epoch = EpochEndOffset { epoch: epoch.0, end_offset: end_offset.0 };
-            PartitionData { diverging_epoch, ..partition }
+            let diverging_epoch = EpochEndOffset {
+                epoch: epoch.0,
+                end_offset: end_offset.0,
+            };
+            PartitionData {
+                diverging_epoch,
+                ..partition
+            }
         }
         LogPart::Snapshot { end_offset, epoch } => PartitionData {
-            snapshot_id: SnapshotId { end_offset: end_offset.0, epoch: epoch.0 },
+            snapshot_id: SnapshotId {
+                end_offset: end_offset.0,
+                epoch: epoch.0,
+            },
             ..partition
         },
     }

@@ -28,15 +28,24 @@ pub(super) fn check(
 
 /// Where the leader can be reached by those who are connected to this listener. A leader without an address is not named: that would
 /// end the process of a Kafka broker.
-pub(super) fn address(context: &RequestContext, leader: &QuorumLeader) -> Option<(NodeId, Text, u16)> {
+pub(super) fn address(
+    context: &RequestContext,
+    leader: &QuorumLeader,
+) -> Option<(NodeId, Text, u16)> {
     let endpoint = endpoint(context, &leader.endpoints)?;
     // `controller.quorum.voters` names one listener of each controller. Of its own others, a controller knows the ports.
     let config = &context.node().config;
     let is_unnamed =
         leader.id == Some(context.node().node_id) && *endpoint.listener != *context.listener_name();
     let own = config.advertised_listeners.iter().chain(&config.listeners);
-    let own = own.filter(|own| is_unnamed && own.name == context.listener_name()).find(|own| own.port != 0);
-    Some((leader.id?, endpoint.host.clone(), own.map_or(endpoint.port, |own| own.port)))
+    let own = own
+        .filter(|own| is_unnamed && own.name == context.listener_name())
+        .find(|own| own.port != 0);
+    Some((
+        leader.id?,
+        endpoint.host.clone(),
+        own.map_or(endpoint.port, |own| own.port),
+    ))
 }
 
 /// The endpoint of a controller on the listener that the request came in by, else its first one.

@@ -4,8 +4,9 @@ use ::metadata::feature;
 use base::Offset;
 use bytes::Bytes;
 use protocol::{
-    AllocateProducerIdsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest, CreateTopicsRequest,
-    CreateTopicsResponse, EnvelopeRequest, ErrorCode, FetchRequest, FetchSnapshotRequest, MetadataRecord,
+    AllocateProducerIdsRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
+    CreateTopicsRequest, CreateTopicsResponse, EnvelopeRequest, ErrorCode, FetchRequest,
+    FetchSnapshotRequest, MetadataRecord,
     broker_registration::request::{Feature, Listener},
     create_topics::request::CreatableTopic,
     fetch::{
@@ -20,7 +21,10 @@ use testkit::Wire;
 use uuid::Uuid;
 use wire::Text;
 
-const LISTENERS: (&str, &str) = ("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0");
+const LISTENERS: (&str, &str) = (
+    "listeners",
+    "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0",
+);
 
 async fn server(settings: &[(&str, &str)]) -> TestServer {
     TestServer::start(&[&[LISTENERS], settings].concat()).await
@@ -35,11 +39,24 @@ fn fetch(wire: &mut Wire, offset: i64, last_epoch: i32, leader_epoch: i32) -> Pa
         partition_max_bytes: 1 << 20,
         ..Default::default()
     };
-    let topic =
-        FetchTopic { topic_id: Uuid::from_u128(1), partitions: vec![partition], ..Default::default() };
-    let response = wire.ask(17, &FetchRequest { topics: vec![topic], ..Default::default() });
+    let topic = FetchTopic {
+        topic_id: Uuid::from_u128(1),
+        partitions: vec![partition],
+        ..Default::default()
+    };
+    let response = wire.ask(
+        17,
+        &FetchRequest {
+            topics: vec![topic],
+            ..Default::default()
+        },
+    );
     assert_eq!(response.error_code, 0);
-    assert_eq!(response.node_endpoints.len(), 1, "the leader has an address");
+    assert_eq!(
+        response.node_endpoints.len(),
+        1,
+        "the leader has an address"
+    );
     response.responses[0].partitions[0].clone()
 }
 
@@ -52,7 +69,10 @@ fn read_log(wire: &mut Wire) -> (Vec<MetadataRecord>, i64) {
         assert_eq!(part.error_code, 0);
         for batch in Batches::new(part.records.unwrap().into_bytes()) {
             let batch = batch.unwrap();
-            (offset, last_epoch) = (batch.next_offset().0, batch.header().partition_leader_epoch.0);
+            (offset, last_epoch) = (
+                batch.next_offset().0,
+                batch.header().partition_leader_epoch.0,
+            );
             if batch.is_control() {
                 continue;
             }
@@ -97,7 +117,10 @@ async fn a_broker_lives_and_dies_under_this_controller() {
     let mut wire = server.connect_to_controller();
     let refused = fetch(&mut wire, 0, 0, 0);
     assert_eq!(refused.error_code, ErrorCode::FENCED_LEADER_EPOCH.0);
-    assert_eq!((refused.current_leader.leader_id, refused.high_watermark), (1, -1));
+    assert_eq!(
+        (refused.current_leader.leader_id, refused.high_watermark),
+        (1, -1)
+    );
     let (records, end) = read_log(&mut wire);
     assert_eq!(Offset(end), server.node().image().next_offset());
     let is_level = |record: &MetadataRecord| matches!(record, MetadataRecord::FeatureLevel(level) if *level.name == *feature::METADATA_VERSION);
@@ -120,7 +143,10 @@ async fn a_broker_lives_and_dies_under_this_controller() {
     assert!(beat(0).is_fenced, "it does not know its own registration");
     assert!(!beat(broker_epoch).is_fenced);
     assert_eq!(server.node().image().live_brokers().count(), 2);
-    let request = AllocateProducerIdsRequest { broker_id: 2, broker_epoch };
+    let request = AllocateProducerIdsRequest {
+        broker_id: 2,
+        broker_epoch,
+    };
     assert_eq!(wire.ask(0, &request).producer_id_len, 1000);
 
     let mut images = server.node().metadata.changes();
@@ -129,8 +155,13 @@ async fn a_broker_lives_and_dies_under_this_controller() {
             images.next().await.unwrap();
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), fenced).await.expect("a silent broker is fenced");
-    assert!(server.node().image().is_active(server.node().node_id), "the controller's own broker stays");
+    tokio::time::timeout(Duration::from_secs(20), fenced)
+        .await
+        .expect("a silent broker is fenced");
+    assert!(
+        server.node().image().is_active(server.node().node_id),
+        "the controller's own broker stays"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,7 +171,14 @@ async fn a_broker_forwards_requests_of_its_clients() {
     let mut forward = |request: Bytes| {
         let client_host_address = Bytes::from_static(&[127, 0, 0, 1]);
         let request_principal = Some(Bytes::from_static(b"\0\0\x05User\x02a\0\0"));
-        wire.ask(0, &EnvelopeRequest { request_data: request, request_principal, client_host_address })
+        wire.ask(
+            0,
+            &EnvelopeRequest {
+                request_data: request,
+                request_principal,
+                client_host_address,
+            },
+        )
     };
     let topic = CreatableTopic {
         name: Text::from_static("forwarded"),
@@ -148,8 +186,13 @@ async fn a_broker_forwards_requests_of_its_clients() {
         replication_factor: 1,
         ..Default::default()
     };
-    let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-    let frame = protocol::encode_request(5, Some(Text::from_static("c")), &request, 7).unwrap().concat();
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        ..Default::default()
+    };
+    let frame = protocol::encode_request(5, Some(Text::from_static("c")), &request, 7)
+        .unwrap()
+        .concat();
     let answer = forward(Bytes::from(frame).slice(4..));
     assert_eq!(answer.error_code, 0);
     let (id, created): (i32, CreateTopicsResponse) =
@@ -158,16 +201,31 @@ async fn a_broker_forwards_requests_of_its_clients() {
     assert!(server.node().image().topic_named("forwarded").is_some());
 
     // Nothing, a request that is not for controllers, and a message of a controller from one that does not say so.
-    for request in [&b""[..], &[0, 3, 0, 12, 0, 0, 0, 1, 0, 0], &[0x27, 0x10, 0, 0]] {
+    for request in [
+        &b""[..],
+        &[0, 3, 0, 12, 0, 0, 0, 1, 0, 0],
+        &[0x27, 0x10, 0, 0],
+    ] {
         let refused = forward(Bytes::copy_from_slice(request));
-        assert_eq!(refused.error_code, ErrorCode::INVALID_REQUEST.0, "{request:?}");
+        assert_eq!(
+            refused.error_code,
+            ErrorCode::INVALID_REQUEST.0,
+            "{request:?}"
+        );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_behind_gets_a_snapshot() {
     let server = server(&[]).await;
-    server.services().controller.voter().unwrap().snapshot_now().await.unwrap();
+    server
+        .services()
+        .controller
+        .voter()
+        .unwrap()
+        .snapshot_now()
+        .await
+        .unwrap();
     let mut wire = server.connect_to_controller();
     let epoch = fetch(&mut wire, 0, 0, 0).current_leader.leader_epoch;
     let id = fetch(&mut wire, 0, 0, epoch).snapshot_id;
@@ -175,13 +233,22 @@ async fn who_is_behind_gets_a_snapshot() {
     let mut read = |end_offset: i64, position: i64| {
         let partition = PartitionSnapshot {
             current_leader_epoch: epoch,
-            snapshot_id: SnapshotId { end_offset, epoch: id.epoch },
+            snapshot_id: SnapshotId {
+                end_offset,
+                epoch: id.epoch,
+            },
             position,
             ..Default::default()
         };
-        let topic =
-            TopicSnapshot { name: Text::from_static("__cluster_metadata"), partitions: vec![partition] };
-        let request = FetchSnapshotRequest { max_bytes: 100, topics: vec![topic], ..Default::default() };
+        let topic = TopicSnapshot {
+            name: Text::from_static("__cluster_metadata"),
+            partitions: vec![partition],
+        };
+        let request = FetchSnapshotRequest {
+            max_bytes: 100,
+            topics: vec![topic],
+            ..Default::default()
+        };
         wire.ask(1, &request).topics[0].partitions[0].clone()
     };
     let mut file = Vec::new();
@@ -195,7 +262,10 @@ async fn who_is_behind_gets_a_snapshot() {
     }
     assert!(Batches::new(Bytes::from(file)).all(|batch| batch.unwrap().verify_crc().is_ok()));
     assert_eq!(read(1, 0).error_code, ErrorCode::SNAPSHOT_NOT_FOUND.0);
-    assert_eq!(read(id.end_offset, -1).error_code, ErrorCode::POSITION_OUT_OF_RANGE.0);
+    assert_eq!(
+        read(id.end_offset, -1).error_code,
+        ErrorCode::POSITION_OUT_OF_RANGE.0
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -206,17 +276,41 @@ async fn a_connection_for_another_node_is_refused_and_names_this_one() {
     let other = base::NodeId(own.0 + 1);
     for at in server.addresses() {
         let connect = async |cluster_id: &str, id| {
-            let backoff = Backoff { initial: Duration::ZERO, max: Duration::ZERO };
+            let backoff = Backoff {
+                initial: Duration::ZERO,
+                max: Duration::ZERO,
+            };
             let peers = Peers::new(Dialer::new(transport::Config::default()).unwrap(), backoff)
                 .in_cluster(cluster_id);
-            peers.set_addresses([(id, Address { host: at.ip().to_string(), port: at.port() })].into());
-            peers.connection(id, Purpose::Control).await.map(drop).map_err(|error| Chain(&error).to_string())
+            peers.set_addresses(
+                [(
+                    id,
+                    Address {
+                        host: at.ip().to_string(),
+                        port: at.port(),
+                    },
+                )]
+                .into(),
+            );
+            peers
+                .connection(id, Purpose::Control)
+                .await
+                .map(drop)
+                .map_err(|error| Chain(&error).to_string())
         };
         assert_eq!(connect(&cluster_id, own).await, Ok(()));
         let refused = |who: String, id| {
-            Err(format!("cannot connect to {at}: {who} responds at {at} in place of node {id}"))
+            Err(format!(
+                "cannot connect to {at}: {who} responds at {at} in place of node {id}"
+            ))
         };
-        assert_eq!(connect(&cluster_id, other).await, refused(format!("node {own}"), other));
-        assert_eq!(connect("another", own).await, refused(format!("a node of cluster `{cluster_id}`"), own));
+        assert_eq!(
+            connect(&cluster_id, other).await,
+            refused(format!("node {own}"), other)
+        );
+        assert_eq!(
+            connect("another", own).await,
+            refused(format!("a node of cluster `{cluster_id}`"), own)
+        );
     }
 }

@@ -16,7 +16,10 @@ use txn::{Action, Partitions, Version};
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::AddOffsetsToTxn,
     versions: 0..=4,
-    authorization: Authorization::AllOf(&[permission!(Write on TransactionalId), permission!(Read on Group)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Write on TransactionalId),
+        permission!(Read on Group),
+    ]),
 };
 
 const FENCED_FROM_VERSION: i16 = 2;
@@ -37,8 +40,15 @@ async fn add(context: &RequestContext, request: AddOffsetsToTxnRequest) -> Resul
     services.topic_creator.create_internal(OFFSETS_TOPIC).await;
     let index = partition_of(&context.node().image(), OFFSETS_TOPIC, &request.group_id);
     let mut partitions = Partitions::default();
-    partitions.insert(&Text::from_static(OFFSETS_TOPIC), index.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?);
-    let action = Action::Add(producer(request.producer_id, request.producer_epoch), partitions, Version::V1);
+    partitions.insert(
+        &Text::from_static(OFFSETS_TOPIC),
+        index.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?,
+    );
+    let action = Action::Add(
+        producer(request.producer_id, request.producer_epoch),
+        partitions,
+        Version::V1,
+    );
     services
         .transactions
         .begin(&request.transactional_id, action)

@@ -15,7 +15,8 @@ use protocol::{
     add_partitions_to_txn::{
         request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction},
         response::{
-            AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
+            AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult,
+            AddPartitionsToTxnTopicResult,
         },
     },
 };
@@ -47,7 +48,8 @@ pub(crate) async fn handle(
             verify_only: false,
             topics: request.v3_and_below_topics,
         };
-        response.results_by_topic_v3_and_below = begin(context, transaction, Version::V1).await.topic_results;
+        response.results_by_topic_v3_and_below =
+            begin(context, transaction, Version::V1).await.topic_results;
         return response;
     }
     // All begin before the first is waited for, so that they share the wait.
@@ -67,8 +69,13 @@ fn begin(
     transaction: AddPartitionsToTxnTransaction,
     protocol: Version,
 ) -> impl Future<Output = AddPartitionsToTxnResult> + Send + use<> {
-    let AddPartitionsToTxnTransaction { transactional_id, producer_id, producer_epoch, verify_only, topics } =
-        transaction;
+    let AddPartitionsToTxnTransaction {
+        transactional_id,
+        producer_id,
+        producer_epoch,
+        verify_only,
+        topics,
+    } = transaction;
     let image = context.node().image();
     let (mut known, mut unknown) = (Partitions::default(), Partitions::default());
     for topic in &topics {
@@ -80,9 +87,17 @@ fn begin(
         }
     }
     let sender = producer(producer_id, producer_epoch);
-    let action =
-        if verify_only { Action::Verify(sender, known) } else { Action::Add(sender, known, protocol) };
-    let reply = unknown.is_empty().then(|| context.services().transactions.begin(&transactional_id, action));
+    let action = if verify_only {
+        Action::Verify(sender, known)
+    } else {
+        Action::Add(sender, known, protocol)
+    };
+    let reply = unknown.is_empty().then(|| {
+        context
+            .services()
+            .transactions
+            .begin(&transactional_id, action)
+    });
     let version = context.version();
     async move {
         let reply = match reply {
@@ -97,7 +112,11 @@ fn begin(
         let topic_result = |AddPartitionsToTxnTopic { name, partitions }| {
             let result = |partition_index| AddPartitionsToTxnPartitionResult {
                 partition_index,
-                partition_error_code: code_for(code(&name, partition_index), version, FENCED_FROM_VERSION),
+                partition_error_code: code_for(
+                    code(&name, partition_index),
+                    version,
+                    FENCED_FROM_VERSION,
+                ),
             };
             AddPartitionsToTxnTopicResult {
                 results_by_partition: partitions.into_iter().map(result).collect(),

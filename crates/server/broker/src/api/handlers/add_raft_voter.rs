@@ -12,9 +12,15 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Alter on Cluster)]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: AddRaftVoterRequest) -> AddRaftVoterResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: AddRaftVoterRequest,
+) -> AddRaftVoterResponse {
     let controller = &context.services().controller;
-    match controller.forward_unless_local(context.requester(), &request, context.version()).await {
+    match controller
+        .forward_unless_local(context.requester(), &request, context.version())
+        .await
+    {
         None => raft_voters::add(context, request).await,
         Some(Ok(response)) => response,
         Some(Err(error)) => AddRaftVoterResponse {

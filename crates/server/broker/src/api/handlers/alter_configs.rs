@@ -20,16 +20,29 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     ]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: AlterConfigsRequest) -> AlterConfigsResponse {
-    let AlterConfigsRequest { resources, validate_only } = request;
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: AlterConfigsRequest,
+) -> AlterConfigsResponse {
+    let AlterConfigsRequest {
+        resources,
+        validate_only,
+    } = request;
     let answer_here = |resource: &AlterConfigsResource| {
-        let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
+        let (resource_type, resource_name) =
+            (resource.resource_type, resource.resource_name.clone());
         let replace = |own: &mut config::Properties| {
-            let values = resource.configs.iter().filter_map(|new| Some((&new.name, new.value.as_ref()?)));
-            *own = values.map(|(key, value)| (key.to_string(), value.to_string())).collect_map();
+            let values = resource
+                .configs
+                .iter()
+                .filter_map(|new| Some((&new.name, new.value.as_ref()?)));
+            *own = values
+                .map(|(key, value)| (key.to_string(), value.to_string()))
+                .collect_map();
         };
         let failed =
-            config_changes::check_broker(context.node(), resource_type, &resource_name, &replace).err()?;
+            config_changes::check_broker(context.node(), resource_type, &resource_name, &replace)
+                .err()?;
         Some(AlterConfigsResourceResponse {
             error_code: failed.code.0,
             error_message: Some(Text::from(failed.message)),
@@ -38,8 +51,17 @@ pub(crate) async fn handle(context: &RequestContext, request: AlterConfigsReques
         })
     };
     let ask = async |resources| {
-        context.send_to_controller(AlterConfigsRequest { resources, validate_only }).await.responses
+        context
+            .send_to_controller(AlterConfigsRequest {
+                resources,
+                validate_only,
+            })
+            .await
+            .responses
     };
     let responses = config_changes::answer_each(resources, answer_here, ask).await;
-    AlterConfigsResponse { responses, ..Default::default() }
+    AlterConfigsResponse {
+        responses,
+        ..Default::default()
+    }
 }

@@ -10,7 +10,9 @@ use super::{by_topic::by_topic, *};
 use crate::context::{NodeContext, tasks};
 use protocol::{
     AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse,
-    alter_replica_log_dirs::response::{AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult},
+    alter_replica_log_dirs::response::{
+        AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
+    },
 };
 use std::path::Path;
 use storage::{DirectoryId, LogManager, TopicPartition};
@@ -28,7 +30,10 @@ pub(crate) async fn handle(
     context: &RequestContext,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let (node, storage) = (context.services().node.clone(), context.services().storage.clone());
+    let (node, storage) = (
+        context.services().node.clone(),
+        context.services().storage.clone(),
+    );
     let alter_all = move || {
         let mut results = Vec::new();
         for directory in &request.dirs {
@@ -40,7 +45,10 @@ pub(crate) async fn handle(
                     });
                     results.push((
                         topic.name.clone(),
-                        AlterReplicaLogDirPartitionResult { partition_index, error_code: code.0 },
+                        AlterReplicaLogDirPartitionResult {
+                            partition_index,
+                            error_code: code.0,
+                        },
                     ));
                 }
             }
@@ -50,7 +58,10 @@ pub(crate) async fn handle(
     let results = tasks::blocking(&context.node().host.threads, alter_all)
         .await
         .expect("beginning a move does not panic");
-    let topic = |(topic_name, partitions)| AlterReplicaLogDirTopicResult { topic_name, partitions };
+    let topic = |(topic_name, partitions)| AlterReplicaLogDirTopicResult {
+        topic_name,
+        partitions,
+    };
     AlterReplicaLogDirsResponse {
         results: by_topic(results).into_iter().map(topic).collect(),
         ..Default::default()
@@ -61,7 +72,13 @@ pub(crate) async fn handle(
 fn find_directory(node: &NodeContext, storage: &LogManager, wanted: &Path) -> Option<DirectoryId> {
     let is_wanted =
         |path: &Path| path == wanted || std::path::absolute(path).is_ok_and(|path| path == wanted);
-    storage.directory_id_of(&node.config.log_dirs().into_iter().find(|path| is_wanted(path))?)
+    storage.directory_id_of(
+        &node
+            .config
+            .log_dirs()
+            .into_iter()
+            .find(|path| is_wanted(path))?,
+    )
 }
 
 fn alter(
@@ -77,7 +94,11 @@ fn alter(
     match storage.move_log(&partition, target) {
         Ok(()) => ErrorCode::NONE,
         Err(storage::Error::NoLog(_) | storage::Error::Closed(_)) => {
-            match node.image().topic_named(topic).and_then(|topic| topic.partition(index)) {
+            match node
+                .image()
+                .topic_named(topic)
+                .and_then(|topic| topic.partition(index))
+            {
                 Some(_) => ErrorCode::REPLICA_NOT_AVAILABLE,
                 None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             }

@@ -16,8 +16,11 @@ use protocol::{
     api_versions::response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey},
 };
 
-pub(crate) const SPEC: ApiSpec =
-    ApiSpec { key: ApiKey::ApiVersions, versions: 0..=5, authorization: Authorization::Anyone };
+pub(crate) const SPEC: ApiSpec = ApiSpec {
+    key: ApiKey::ApiVersions,
+    versions: 0..=5,
+    authorization: Authorization::Anyone,
+};
 
 /// librdkafka before 2.8 takes a Produce range that starts above 0 for a broker without compression and
 /// message format v2, so Kafka advertises versions it refuses (KAFKA-18659).
@@ -26,12 +29,21 @@ const ADVERTISED_PRODUCE_MINIMUM: i16 = 0;
 /// Kafka advertises these only if a plug-in receives the metrics. Here, a subscription takes its place.
 const TELEMETRY: [ApiKey; 2] = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
 
-pub(crate) async fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: ApiVersionsRequest,
+) -> ApiVersionsResponse {
     let version = context.version();
     if version >= 3 {
-        let (name, software_version) = (&request.client_software_name, &request.client_software_version);
+        let (name, software_version) = (
+            &request.client_software_name,
+            &request.client_software_version,
+        );
         if !is_software_text(name) || !is_software_text(software_version) {
-            return ApiVersionsResponse { error_code: ErrorCode::INVALID_REQUEST.0, ..Default::default() };
+            return ApiVersionsResponse {
+                error_code: ErrorCode::INVALID_REQUEST.0,
+                ..Default::default()
+            };
         }
         let software = (name.detached(), software_version.detached());
         *context.connection.client_software.lock() = Some(software);
@@ -43,7 +55,10 @@ pub(crate) async fn handle(context: &RequestContext, request: ApiVersionsRequest
         **cluster != *node.cluster_id || is_other_node
     });
     if version >= 5 && is_elsewhere {
-        return ApiVersionsResponse { error_code: ErrorCode::REBOOTSTRAP_REQUIRED.0, ..Default::default() };
+        return ApiVersionsResponse {
+            error_code: ErrorCode::REBOOTSTRAP_REQUIRED.0,
+            ..Default::default()
+        };
     }
 
     let image = node.image();
@@ -54,10 +69,20 @@ pub(crate) async fn handle(context: &RequestContext, request: ApiVersionsRequest
         .map(|feature| SupportedFeatureKey {
             name: Text::from_static(feature.name),
             min_version: feature.range.min,
-            max_version: if feature.name == KRAFT_VERSION { kraft_version.max } else { feature.range.max },
+            max_version: if feature.name == KRAFT_VERSION {
+                kraft_version.max
+            } else {
+                feature.range.max
+            },
         })
         .collect();
-    let level = |name| if name == KRAFT_VERSION { kraft_version.min } else { node.feature_level(name) };
+    let level = |name| {
+        if name == KRAFT_VERSION {
+            kraft_version.min
+        } else {
+            node.feature_level(name)
+        }
+    };
     let finalized_features = features::SUPPORTED
         .iter()
         .map(|feature| (feature.name, level(feature.name)))
@@ -122,7 +147,9 @@ fn is_software_text(text: &str) -> bool {
     let bytes = text.as_bytes();
     alphanumeric(bytes.first())
         && alphanumeric(bytes.last())
-        && bytes.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-'))
+        && bytes
+            .iter()
+            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-'))
 }
 
 #[cfg(test)]

@@ -20,7 +20,10 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::ConsumerGroupDescribe,
     versions: 0..=1,
-    authorization: Authorization::AllOf(&[permission!(Describe on Group), permission!(Describe on Topic)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Describe on Group),
+        permission!(Describe on Topic),
+    ]),
 };
 
 const CLASSIC_MEMBER: i8 = 0;
@@ -56,19 +59,36 @@ pub(crate) async fn handle(
         };
         groups.push(group);
     }
-    ConsumerGroupDescribeResponse { groups, ..Default::default() }
+    ConsumerGroupDescribeResponse {
+        groups,
+        ..Default::default()
+    }
 }
 
-async fn describe(context: &RequestContext, group_id: GroupId) -> Result<Description, (ErrorCode, Text)> {
+async fn describe(
+    context: &RequestContext,
+    group_id: GroupId,
+) -> Result<Description, (ErrorCode, Text)> {
     let groups = &context.services().groups;
     let described = match group_id.as_str() {
         "" => Err(group::Error::InvalidGroupId.into()),
-        _ => groups.execute(&group_id, Describe { group_id: group_id.clone() }).await,
+        _ => {
+            groups
+                .execute(
+                    &group_id,
+                    Describe {
+                        group_id: group_id.clone(),
+                    },
+                )
+                .await
+        }
     };
     described.map_err(|error| {
         // Kafka's tools show these two as they are.
         let message = match &error {
-            Failure::Common(group::Error::GroupNotFound(_)) => format!("Group {group_id} not found."),
+            Failure::Common(group::Error::GroupNotFound(_)) => {
+                format!("Group {group_id} not found.")
+            }
             Failure::WrongKind { .. } => format!("Group {group_id} is not a consumer group."),
             error => error.to_string(),
         };
@@ -88,7 +108,11 @@ fn member(member: DescribedMember) -> Member {
         subscribed_topic_regex: Some(member.pattern.unwrap_or_default()),
         assignment: assignment(member.assignment),
         target_assignment: assignment(member.target),
-        member_type: if member.is_classic { CLASSIC_MEMBER } else { CONSUMER_MEMBER },
+        member_type: if member.is_classic {
+            CLASSIC_MEMBER
+        } else {
+            CONSUMER_MEMBER
+        },
     }
 }
 
@@ -98,5 +122,7 @@ fn assignment(topics: Vec<AssignedTopic>) -> Assignment {
         topic_name: topic.name,
         partitions: topic.partitions,
     };
-    Assignment { topic_partitions: topics.into_iter().map(topic).collect() }
+    Assignment {
+        topic_partitions: topics.into_iter().map(topic).collect(),
+    }
 }

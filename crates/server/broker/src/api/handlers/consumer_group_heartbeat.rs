@@ -19,7 +19,10 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::ConsumerGroupHeartbeat,
     versions: 0..=1,
-    authorization: Authorization::AllOf(&[permission!(Read on Group), permission!(Describe on Topic)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Read on Group),
+        permission!(Describe on Topic),
+    ]),
 };
 
 const OWN_MEMBER_ID_FROM_VERSION: i16 = 1;
@@ -60,14 +63,23 @@ async fn heartbeat(
     context: &RequestContext,
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<HeartbeatReply, Failure> {
-    if let Some(pattern) = request.subscribed_topic_regex.clone().filter(|pattern| !pattern.is_empty()) {
-        let checked = tasks::blocking(&context.node().host.threads, move || check_pattern(&pattern));
+    if let Some(pattern) = request
+        .subscribed_topic_regex
+        .clone()
+        .filter(|pattern| !pattern.is_empty())
+    {
+        let checked = tasks::blocking(&context.node().host.threads, move || {
+            check_pattern(&pattern)
+        });
         // The task is cancelled only when the broker stops.
         checked.await.map_err(|_| group::Error::NotCoordinator)??;
     }
-    let owned = request
-        .topic_partitions
-        .map(|topics| topics.into_iter().map(|topic| (TopicId(topic.topic_id), topic.partitions)).collect());
+    let owned = request.topic_partitions.map(|topics| {
+        topics
+            .into_iter()
+            .map(|topic| (TopicId(topic.topic_id), topic.partitions))
+            .collect()
+    });
     let heartbeat = Heartbeat {
         group_id: request.group_id.into(),
         member_id: MemberId(request.member_id),
@@ -85,16 +97,29 @@ async fn heartbeat(
     let (groups, group_id) = (&context.services().groups, heartbeat.group_id.clone());
     let filter = context.access().describable_topics().map(TopicFilter::new);
     match filter {
-        Some(filter) => groups.execute(&group_id, RestrictedHeartbeat(heartbeat, filter)).await,
+        Some(filter) => {
+            groups
+                .execute(&group_id, RestrictedHeartbeat(heartbeat, filter))
+                .await
+        }
         None => groups.execute(&group_id, heartbeat).await,
     }
 }
 
 fn assignment(topics: Vec<(TopicId, Vec<i32>)>) -> Assignment {
-    let topic = |(topic_id, partitions): (TopicId, _)| TopicPartitions { topic_id: topic_id.0, partitions };
-    Assignment { topic_partitions: topics.into_iter().map(topic).collect() }
+    let topic = |(topic_id, partitions): (TopicId, _)| TopicPartitions {
+        topic_id: topic_id.0,
+        partitions,
+    };
+    Assignment {
+        topic_partitions: topics.into_iter().map(topic).collect(),
+    }
 }
 
 fn failed(code: ErrorCode, message: Text) -> ConsumerGroupHeartbeatResponse {
-    ConsumerGroupHeartbeatResponse { error_code: code.0, error_message: Some(message), ..Default::default() }
+    ConsumerGroupHeartbeatResponse {
+        error_code: code.0,
+        error_message: Some(message),
+        ..Default::default()
+    }
 }

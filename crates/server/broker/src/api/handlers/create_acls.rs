@@ -12,6 +12,9 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Alter on Cluster)]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: CreateAclsRequest) -> CreateAclsResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: CreateAclsRequest,
+) -> CreateAclsResponse {
     context.change_access(request).await
 }

@@ -18,14 +18,28 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     ]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    throttling::within_mutation_quota(context, request, async |request| create(context, request).await).await
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: CreateTopicsRequest,
+) -> CreateTopicsResponse {
+    throttling::within_mutation_quota(context, request, async |request| {
+        create(context, request).await
+    })
+    .await
 }
 
 async fn create(context: &RequestContext, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let (creator, version) = (&context.services().topic_creator, context.version());
     match request.validate_only {
-        true => creator.create(Some(context.requester()), request, version, None).await,
-        false => creator.create_for(context.requester(), context.client_id(), request, version).await,
+        true => {
+            creator
+                .create(Some(context.requester()), request, version, None)
+                .await
+        }
+        false => {
+            creator
+                .create_for(context.requester(), context.client_id(), request, version)
+                .await
+        }
     }
 }

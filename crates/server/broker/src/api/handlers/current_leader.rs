@@ -19,14 +19,17 @@ impl CurrentLeader {
         index: i32,
     ) -> Option<Self> {
         let partition = topic.partition(index)?;
-        let leader =
-            partition.leader.filter(|_| context.node().leader_for_clients(partition) == partition.leader)?;
+        let leader = partition
+            .leader
+            .filter(|_| context.node().leader_for_clients(partition) == partition.leader)?;
         let broker = image.broker(leader);
         Some(Self {
             id: leader.0,
             epoch: partition.leader_epoch.0,
             rack: broker.and_then(|broker| broker.rack.clone()),
-            endpoint: broker.and_then(|broker| broker.endpoint(context.listener_name())).cloned(),
+            endpoint: broker
+                .and_then(|broker| broker.endpoint(context.listener_name()))
+                .cloned(),
         })
     }
 }

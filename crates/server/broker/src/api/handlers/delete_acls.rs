@@ -11,6 +11,9 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Alter on Cluster)]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: DeleteAclsRequest) -> DeleteAclsResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: DeleteAclsRequest,
+) -> DeleteAclsResponse {
     context.change_access(request).await
 }

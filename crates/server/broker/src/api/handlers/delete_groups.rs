@@ -9,7 +9,9 @@
 use super::*;
 use crate::{api::share_offsets, coordinators::persister::ShareError};
 use group::{DeleteGroup, Failure, GroupId};
-use protocol::{DeleteGroupsRequest, DeleteGroupsResponse, delete_groups::response::DeletableGroupResult};
+use protocol::{
+    DeleteGroupsRequest, DeleteGroupsResponse, delete_groups::response::DeletableGroupResult,
+};
 
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::DeleteGroups,
@@ -17,19 +19,36 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Delete on Group)]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: DeleteGroupsRequest,
+) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in request.groups_names {
         let deleted = delete(context, &GroupId::from(group_id.clone())).await;
         let (error_code, error_message) = ShareError::fields(&deleted);
-        results.push(DeletableGroupResult { group_id, error_code, error_message });
+        results.push(DeletableGroupResult {
+            group_id,
+            error_code,
+            error_message,
+        });
     }
-    DeleteGroupsResponse { results, ..Default::default() }
+    DeleteGroupsResponse {
+        results,
+        ..Default::default()
+    }
 }
 
 async fn delete(context: &RequestContext, group_id: &GroupId) -> Result<(), ShareError> {
     let services = context.services();
-    let delete = || services.groups.execute(group_id, DeleteGroup { group_id: group_id.clone() });
+    let delete = || {
+        services.groups.execute(
+            group_id,
+            DeleteGroup {
+                group_id: group_id.clone(),
+            },
+        )
+    };
     match delete().await {
         Err(Failure::HasShareState(_)) => {}
         result => return Ok(result?),

@@ -34,31 +34,46 @@ const TO_HIGH_WATERMARK: Offset = Offset(-1);
 /// Time between looks at which brokers are alive.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(crate) async fn handle(context: &RequestContext, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
-    let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: DeleteRecordsRequest,
+) -> DeleteRecordsResponse {
+    let deadline =
+        Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let (mut topics, moved) = delete_all(context, request);
     let led = moved.clone();
     if !moved.is_empty()
         && let Err(error) = persist(context, moved).await
     {
-        tracing::error!(error = &error as &dyn std::error::Error, "log start offsets were not written");
+        tracing::error!(
+            error = &error as &dyn std::error::Error,
+            "log start offsets were not written"
+        );
         let results = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         for result in results.filter(|result| result.error_code == ErrorCode::NONE.0) {
-            (result.low_watermark, result.error_code) = (Offset::NONE.0, storage_error_code(&error).0);
+            (result.low_watermark, result.error_code) =
+                (Offset::NONE.0, storage_error_code(&error).0);
         }
-        return DeleteRecordsResponse { topics, ..Default::default() };
+        return DeleteRecordsResponse {
+            topics,
+            ..Default::default()
+        };
     }
     let results = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
     let deleted = results.filter(|result| result.error_code == ErrorCode::NONE.0);
     for (result, partition) in deleted.zip(led) {
-        let removed = removed_everywhere(context, &partition, Offset(result.low_watermark), deadline).await;
+        let removed =
+            removed_everywhere(context, &partition, Offset(result.low_watermark), deadline).await;
         let (low_watermark, code) = match removed {
             Ok(low_watermark) => (low_watermark, ErrorCode::NONE),
             Err(code) => (Offset::NONE, code),
         };
         (result.low_watermark, result.error_code) = (low_watermark.0, code.0);
     }
-    DeleteRecordsResponse { topics, ..Default::default() }
+    DeleteRecordsResponse {
+        topics,
+        ..Default::default()
+    }
 }
 
 /// Waits until no live replica has records below `start`. Returns where the log begins on all of them.
@@ -95,11 +110,13 @@ fn delete_all(
     let mut moved = Vec::new();
     let mut topics = Vec::new();
     for topic in request.topics {
-        let known = table.by_name(&topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        let known = table
+            .by_name(&topic.name)
+            .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         let mut partitions = Vec::new();
         for wanted in topic.partitions {
-            let deleted =
-                known.and_then(|topic| delete(topic, wanted.partition_index, Offset(wanted.offset)));
+            let deleted = known
+                .and_then(|topic| delete(topic, wanted.partition_index, Offset(wanted.offset)));
             let (low_watermark, code) = match deleted {
                 Ok(partition) => {
                     let low_watermark = partition.log.earliest_offset();
@@ -114,16 +131,29 @@ fn delete_all(
                 error_code: code.0,
             });
         }
-        topics.push(DeleteRecordsTopicResult { name: topic.name, partitions });
+        topics.push(DeleteRecordsTopicResult {
+            name: topic.name,
+            partitions,
+        });
     }
     (topics, moved)
 }
 
-async fn persist(context: &RequestContext, moved: Vec<Arc<Partition>>) -> Result<(), storage::Error> {
-    let moved: Vec<_> = moved.iter().map(|partition| partition.log.clone()).collect();
+async fn persist(
+    context: &RequestContext,
+    moved: Vec<Arc<Partition>>,
+) -> Result<(), storage::Error> {
+    let moved: Vec<_> = moved
+        .iter()
+        .map(|partition| partition.log.clone())
+        .collect();
     let storage = context.services().storage.clone();
-    let persisted = tasks::blocking(&context.node().host.threads, move || storage.persist_log_starts(&moved));
-    persisted.await.expect("writing a checkpoint does not panic")
+    let persisted = tasks::blocking(&context.node().host.threads, move || {
+        storage.persist_log_starts(&moved)
+    });
+    persisted
+        .await
+        .expect("writing a checkpoint does not panic")
 }
 
 fn delete(topic: &Topic, index: i32, before: Offset) -> Result<Arc<Partition>, ErrorCode> {
@@ -140,5 +170,7 @@ fn delete(topic: &Topic, index: i32, before: Offset) -> Result<Arc<Partition>, E
         offset => offset,
     };
     let moved = partition.delete_records(before);
-    moved.map(|()| partition.clone()).map_err(|error| storage_error_code(&error))
+    moved
+        .map(|()| partition.clone())
+        .map_err(|error| storage_error_code(&error))
 }

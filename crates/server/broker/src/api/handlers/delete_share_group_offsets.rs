@@ -14,7 +14,10 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::DeleteShareGroupOffsets,
     versions: 0..=0,
-    authorization: Authorization::AllOf(&[permission!(Delete on Group), permission!(Read on Topic)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Delete on Group),
+        permission!(Read on Topic),
+    ]),
 };
 
 pub(crate) async fn handle(
@@ -35,15 +38,25 @@ async fn delete(
     context: &RequestContext,
     request: DeleteShareGroupOffsetsRequest,
 ) -> Result<Vec<Topic>, ShareError> {
-    let (group_id, image) = (shared::group_id(context, &request.group_id)?, context.node().image());
-    let ids = request.topics.iter().filter_map(|topic| image.topic_id(&topic.topic_name)).collect_set();
+    let (group_id, image) = (
+        shared::group_id(context, &request.group_id)?,
+        context.node().image(),
+    );
+    let ids = request
+        .topics
+        .iter()
+        .filter_map(|topic| image.topic_id(&topic.topic_name))
+        .collect_set();
     let results = share_offsets::delete(context.services(), &group_id, Some(ids)).await?;
     let topics = request.topics.into_iter().map(|topic| {
         let id = image.topic_id(&topic.topic_name);
         let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         let result = match id.map(|id| results.get(&id)) {
             Some(Some(result)) => result.clone(),
-            Some(None) => Err(ShareError::new(unknown, "the group has no offsets for this topic")),
+            Some(None) => Err(ShareError::new(
+                unknown,
+                "the group has no offsets for this topic",
+            )),
             None => Err(unknown.into()),
         };
         let (error_code, error_message) = ShareError::fields(&result);

@@ -16,7 +16,10 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     ]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: DeleteTopicsRequest,
+) -> DeleteTopicsResponse {
     throttling::within_mutation_quota(context, request, async |request| {
         context.send_to_controller(request).await
     })

@@ -19,7 +19,10 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 
 pub(crate) const NO_AUTHORIZER: &str = "this node has no authorizer, so there are no ACLs; set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-pub(crate) async fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: DescribeAclsRequest,
+) -> DescribeAclsResponse {
     if request.host_filter.as_deref() == Some(IDENTITY_FILTER) {
         return identity(context);
     }
@@ -37,26 +40,49 @@ pub(crate) async fn handle(context: &RequestContext, request: DescribeAclsReques
     };
     let image = context.node().image();
     let mut by_pattern = BTreeMap::<_, BTreeSet<_>>::new();
-    for entry in image.acls().filter(|entry| entry.to_acl().is_some_and(|acl| filter.matches(&acl))) {
-        let acls =
-            by_pattern.entry((entry.resource_type, &entry.resource_name, entry.pattern_type)).or_default();
-        acls.insert((&entry.principal, &entry.host, entry.operation, entry.permission_type));
+    for entry in image
+        .acls()
+        .filter(|entry| entry.to_acl().is_some_and(|acl| filter.matches(&acl)))
+    {
+        let acls = by_pattern
+            .entry((
+                entry.resource_type,
+                &entry.resource_name,
+                entry.pattern_type,
+            ))
+            .or_default();
+        acls.insert((
+            &entry.principal,
+            &entry.host,
+            entry.operation,
+            entry.permission_type,
+        ));
     }
-    let resources = by_pattern.into_iter().map(|((resource_type, name, pattern_type), acls)| {
-        let acls = acls.into_iter().map(|(principal, host, operation, permission_type)| AclDescription {
-            principal: principal.clone(),
-            host: host.clone(),
-            operation,
-            permission_type,
+    let resources = by_pattern
+        .into_iter()
+        .map(|((resource_type, name, pattern_type), acls)| {
+            let acls = acls
+                .into_iter()
+                .map(
+                    |(principal, host, operation, permission_type)| AclDescription {
+                        principal: principal.clone(),
+                        host: host.clone(),
+                        operation,
+                        permission_type,
+                    },
+                );
+            DescribeAclsResource {
+                resource_type,
+                resource_name: name.clone(),
+                pattern_type,
+                acls: acls.collect(),
+            }
         });
-        DescribeAclsResource {
-            resource_type,
-            resource_name: name.clone(),
-            pattern_type,
-            acls: acls.collect(),
-        }
-    });
-    DescribeAclsResponse { error_message: None, resources: resources.collect(), ..Default::default() }
+    DescribeAclsResponse {
+        error_message: None,
+        resources: resources.collect(),
+        ..Default::default()
+    }
 }
 
 fn identity(context: &RequestContext) -> DescribeAclsResponse {
@@ -73,5 +99,9 @@ fn identity(context: &RequestContext) -> DescribeAclsResponse {
         pattern_type: acl::PatternType::Literal.to_wire(),
         acls: vec![sender],
     };
-    DescribeAclsResponse { error_message: None, resources: vec![resource], ..Default::default() }
+    DescribeAclsResponse {
+        error_message: None,
+        resources: vec![resource],
+        ..Default::default()
+    }
 }

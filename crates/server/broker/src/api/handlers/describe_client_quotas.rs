@@ -50,33 +50,56 @@ pub(crate) async fn handle(
                     entity_name: name.clone(),
                 })
                 .collect(),
-            values: values.iter().map(|(key, value)| ValueData { key: key.clone(), value: *value }).collect(),
+            values: values
+                .iter()
+                .map(|(key, value)| ValueData {
+                    key: key.clone(),
+                    value: *value,
+                })
+                .collect(),
         })
         .collect();
-    DescribeClientQuotasResponse { error_message: None, entries: Some(entries), ..Default::default() }
+    DescribeClientQuotasResponse {
+        error_message: None,
+        entries: Some(entries),
+        ..Default::default()
+    }
 }
 
 fn fault(components: &[ComponentData]) -> Option<String> {
     for (position, component) in components.iter().enumerate() {
         let entity_type = &*component.entity_type;
         if !ENTITY_TYPES.contains(&entity_type) {
-            return Some(format!("entity type `{entity_type}` is not one of {}", ENTITY_TYPES.join(", ")));
+            return Some(format!(
+                "entity type `{entity_type}` is not one of {}",
+                ENTITY_TYPES.join(", ")
+            ));
         }
-        if components[..position].iter().any(|other| other.entity_type == component.entity_type) {
-            return Some(format!("entity type `{entity_type}` is named more than once"));
+        if components[..position]
+            .iter()
+            .any(|other| other.entity_type == component.entity_type)
+        {
+            return Some(format!(
+                "entity type `{entity_type}` is named more than once"
+            ));
         }
         if !(match_type::EXACT..=match_type::SPECIFIED).contains(&component.match_type) {
             return Some(format!("match type {} is not known", component.match_type));
         }
     }
-    let has_ip = components.iter().any(|component| &*component.entity_type == "ip");
-    (has_ip && components.len() > 1).then(|| "entity type `ip` cannot be combined with others".to_owned())
+    let has_ip = components
+        .iter()
+        .any(|component| &*component.entity_type == "ip");
+    (has_ip && components.len() > 1)
+        .then(|| "entity type `ip` cannot be combined with others".to_owned())
 }
 
 /// Whether an entity has every component asked for, and with `strict` nothing else.
 fn matches(components: &[ComponentData], strict: bool, parts: &[(Text, Option<Text>)]) -> bool {
     let has = |component: &ComponentData| {
-        let part = parts.iter().find(|(entity_type, _)| *entity_type == component.entity_type);
+        let part = parts
+            .iter()
+            .find(|(entity_type, _)| *entity_type == component.entity_type);
         part.is_some_and(|(_, name)| match component.match_type {
             match_type::EXACT => name.is_some() && *name == component.r#match,
             match_type::DEFAULT => name.is_none(),

@@ -5,11 +5,15 @@
 //! UNSUPPORTED_ENDPOINT_TYPE.
 use super::*;
 use protocol::{
-    DescribeClusterRequest, DescribeClusterResponse, describe_cluster::response::DescribeClusterBroker,
+    DescribeClusterRequest, DescribeClusterResponse,
+    describe_cluster::response::DescribeClusterBroker,
 };
 
-pub(crate) const SPEC: ApiSpec =
-    ApiSpec { key: ApiKey::DescribeCluster, versions: 0..=2, authorization: Authorization::Anyone };
+pub(crate) const SPEC: ApiSpec = ApiSpec {
+    key: ApiKey::DescribeCluster,
+    versions: 0..=2,
+    authorization: Authorization::Anyone,
+};
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;

@@ -53,10 +53,15 @@ pub(crate) async fn handle(
             .iter()
             .flatten()
             .any(|key| key.starts_with(INQUIRY) || key.starts_with(BACKUP_REQUEST))
-        && context.access().has_on_cluster(permission!(ClusterAction on Cluster))
+        && context
+            .access()
+            .has_on_cluster(permission!(ClusterAction on Cluster))
     {
         let results = vec![Box::pin(answer_inquiries(context, resource)).await];
-        return DescribeConfigsResponse { results, ..Default::default() };
+        return DescribeConfigsResponse {
+            results,
+            ..Default::default()
+        };
     }
     let results = request
         .resources
@@ -67,11 +72,20 @@ pub(crate) async fn handle(
                 Ok(entries) => (ErrorCode::NONE, None, entries),
                 Err((code, message)) => (code, Some(Text::from(message)), Vec::new()),
             };
-            let keys: HashSet<&str> =
-                resource.configuration_keys.iter().flatten().map(|key| &**key).collect();
+            let keys: HashSet<&str> = resource
+                .configuration_keys
+                .iter()
+                .flatten()
+                .map(|key| &**key)
+                .collect();
             let asked = |entry: &Entry| keys.is_empty() || keys.contains(&*entry.name);
-            let result =
-                |entry: Entry| to_result(entry, request.include_synonyms, request.include_documentation);
+            let result = |entry: Entry| {
+                to_result(
+                    entry,
+                    request.include_synonyms,
+                    request.include_documentation,
+                )
+            };
             DescribeConfigsResult {
                 error_code: code.0,
                 error_message: message,
@@ -81,7 +95,10 @@ pub(crate) async fn handle(
             }
         })
         .collect();
-    DescribeConfigsResponse { results, ..Default::default() }
+    DescribeConfigsResponse {
+        results,
+        ..Default::default()
+    }
 }
 
 async fn answer_inquiries(
@@ -90,16 +107,30 @@ async fn answer_inquiries(
 ) -> DescribeConfigsResult {
     let mut configs = Vec::new();
     for name in resource.configuration_keys.iter().flatten() {
-        let value = match context.services().backups.get().filter(|_| name.starts_with(BACKUP_REQUEST)) {
+        let value = match context
+            .services()
+            .backups
+            .get()
+            .filter(|_| name.starts_with(BACKUP_REQUEST))
+        {
             Some(backups) => backups.answer(name).await.map(Text::from),
             None => context.services().transactions.answer_inquiry(name).await,
         };
-        configs.push(DescribeConfigsResourceResult { name: name.clone(), value, ..Default::default() });
+        configs.push(DescribeConfigsResourceResult {
+            name: name.clone(),
+            value,
+            ..Default::default()
+        });
         // Each inquiry goes through all transactional ids of a shard.
         tokio::task::yield_now().await;
     }
     let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
-    DescribeConfigsResult { resource_type, resource_name, configs, ..Default::default() }
+    DescribeConfigsResult {
+        resource_type,
+        resource_name,
+        configs,
+        ..Default::default()
+    }
 }
 
 fn entries(
@@ -117,13 +148,24 @@ fn entries(
                 let message = format!("topic `{name}` does not exist");
                 return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message));
             }
-            Ok(config_view::of_existing_topic(node, &image, &resource.resource_name))
+            Ok(config_view::of_existing_topic(
+                node,
+                &image,
+                &resource.resource_name,
+            ))
         }
-        Some(ConfigResourceType::Broker) if name.is_empty() => Ok(config_view::of_cluster_default(node)),
+        Some(ConfigResourceType::Broker) if name.is_empty() => {
+            Ok(config_view::of_cluster_default(node))
+        }
         Some(ConfigResourceType::Broker) if name == node.node_id.to_string() => {
             let mut entries = config_view::of_broker(node);
-            let is_named =
-                |name: &str| resource.configuration_keys.iter().flatten().any(|key| **key == *name);
+            let is_named = |name: &str| {
+                resource
+                    .configuration_keys
+                    .iter()
+                    .flatten()
+                    .any(|key| **key == *name)
+            };
             if is_named(CLEANER_PROBLEMS) {
                 entries.push(cleaner_problems(&context.services().cleaning));
             }
@@ -133,29 +175,40 @@ fn entries(
             Ok(entries)
         }
         Some(ConfigResourceType::Broker) => {
-            let message = format!("broker `{name}` was asked for, this is broker {}", node.node_id);
+            let message = format!(
+                "broker `{name}` was asked for, this is broker {}",
+                node.node_id
+            );
             Err((ErrorCode::INVALID_REQUEST, message))
         }
         Some(ConfigResourceType::BrokerLogger) if name == node.node_id.to_string() => {
             Ok(log_levels::describe())
         }
         Some(ConfigResourceType::BrokerLogger) => {
-            let message =
-                format!("loggers of broker `{name}` were asked for, this is broker {}", node.node_id);
+            let message = format!(
+                "loggers of broker `{name}` were asked for, this is broker {}",
+                node.node_id
+            );
             Err((ErrorCode::INVALID_REQUEST, message))
         }
-        Some(ConfigResourceType::ClientMetrics) if name.is_empty() => {
-            Err((ErrorCode::INVALID_REQUEST, "the subscription's name is empty".to_owned()))
-        }
-        Some(ConfigResourceType::ClientMetrics) => {
-            Ok(config_view::of_client_metrics(node, &resource.resource_name))
-        }
-        Some(ConfigResourceType::Group) if name.is_empty() => {
-            Err((ErrorCode::INVALID_REQUEST, "the group id is empty".to_owned()))
-        }
+        Some(ConfigResourceType::ClientMetrics) if name.is_empty() => Err((
+            ErrorCode::INVALID_REQUEST,
+            "the subscription's name is empty".to_owned(),
+        )),
+        Some(ConfigResourceType::ClientMetrics) => Ok(config_view::of_client_metrics(
+            node,
+            &resource.resource_name,
+        )),
+        Some(ConfigResourceType::Group) if name.is_empty() => Err((
+            ErrorCode::INVALID_REQUEST,
+            "the group id is empty".to_owned(),
+        )),
         Some(ConfigResourceType::Group) => Ok(config_view::of_group(node, &resource.resource_name)),
         None => {
-            let message = format!("config resource type {} is not known", resource.resource_type);
+            let message = format!(
+                "config resource type {} is not known",
+                resource.resource_type
+            );
             Err((ErrorCode::INVALID_REQUEST, message))
         }
     }
@@ -170,7 +223,11 @@ fn cleaner_problems(cleaning: &Cleaning) -> Entry {
             Problem::Late(waited) => format!("{partition} late {}", waited.as_secs()),
         });
     }
-    report(CLEANER_PROBLEMS, &lines, "What keeps logs from being compacted.")
+    report(
+        CLEANER_PROBLEMS,
+        &lines,
+        "What keeps logs from being compacted.",
+    )
 }
 
 fn broker_problems(services: &Services) -> Entry {
@@ -189,18 +246,29 @@ fn broker_problems(services: &Services) -> Entry {
         lines.extend(backups.status.lock().problems(services.node.now_ms()));
     }
     for log in services.storage.logs() {
-        let (damage, storage::TopicPartition { topic, partition }) = (log.damage(), log.partition());
+        let (damage, storage::TopicPartition { topic, partition }) =
+            (log.damage(), log.partition());
         if let Some(offset) = damage.first_damaged_offset {
-            lines.push(format!("damaged {topic} {partition} {} {offset}", damage.damaged_places));
+            lines.push(format!(
+                "damaged {topic} {partition} {} {offset}",
+                damage.damaged_places
+            ));
         }
-        let counts = [("missing", damage.missing_offsets), ("set-aside", damage.set_aside_bytes)];
+        let counts = [
+            ("missing", damage.missing_offsets),
+            ("set-aside", damage.set_aside_bytes),
+        ];
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
         lines.extend(counts.map(|(kind, count)| format!("{kind} {topic} {partition} {count}")));
     }
     if let Some(tiering) = &services.tiering {
         lines.extend(tiering.problems(&services.topics.load()));
     }
-    report(BROKER_PROBLEMS, &lines, "What this broker knows to be wrong with its session and its logs.")
+    report(
+        BROKER_PROBLEMS,
+        &lines,
+        "What this broker knows to be wrong with its session and its logs.",
+    )
 }
 
 fn report(name: &str, lines: &[String], documentation: &'static str) -> Entry {
@@ -228,8 +296,15 @@ fn to_result(entry: Entry, synonyms: bool, documentation: bool) -> DescribeConfi
         read_only: entry.read_only,
         config_source: entry.source as i8,
         is_sensitive: entry.is_sensitive,
-        synonyms: if synonyms { entry.synonyms.into_iter().map(synonym).collect() } else { Vec::new() },
+        synonyms: if synonyms {
+            entry.synonyms.into_iter().map(synonym).collect()
+        } else {
+            Vec::new()
+        },
         config_type: entry.kind,
-        documentation: entry.documentation.filter(|_| documentation).map(Text::from_static),
+        documentation: entry
+            .documentation
+            .filter(|_| documentation)
+            .map(Text::from_static),
     }
 }

@@ -32,16 +32,28 @@ pub(crate) async fn handle(
         };
     };
     let owners: Option<BTreeSet<String>> = request.owners.map(|owners| {
-        owners.iter().map(|owner| format!("{}:{}", owner.principal_type, owner.principal_name)).collect_set()
+        owners
+            .iter()
+            .map(|owner| format!("{}:{}", owner.principal_type, owner.principal_name))
+            .collect_set()
     });
     let is_wanted = |token: &DelegationToken| {
-        let mut principals = [&token.owner, &token.requester].into_iter().chain(&token.renewers);
-        owners.as_ref().is_none_or(|owners| principals.any(|principal| owners.contains(principal.as_str())))
+        let mut principals = [&token.owner, &token.requester]
+            .into_iter()
+            .chain(&token.renewers);
+        owners
+            .as_ref()
+            .is_none_or(|owners| principals.any(|principal| owners.contains(principal.as_str())))
     };
     let image = context.node().image();
-    let tokens =
-        image.delegation_tokens().filter(|token| is_wanted(token)).map(|token| describe(token, secret));
-    DescribeDelegationTokenResponse { tokens: tokens.collect(), ..Default::default() }
+    let tokens = image
+        .delegation_tokens()
+        .filter(|token| is_wanted(token))
+        .map(|token| describe(token, secret));
+    DescribeDelegationTokenResponse {
+        tokens: tokens.collect(),
+        ..Default::default()
+    }
 }
 
 fn describe(token: &DelegationToken, secret: &str) -> DescribedDelegationToken {
@@ -49,7 +61,10 @@ fn describe(token: &DelegationToken, secret: &str) -> DescribedDelegationToken {
         (type_and_name(&token.owner), type_and_name(&token.requester));
     let renewers = token.renewers.iter().map(|renewer| {
         let (principal_type, principal_name) = type_and_name(renewer);
-        DescribedDelegationTokenRenewer { principal_type, principal_name }
+        DescribedDelegationTokenRenewer {
+            principal_type,
+            principal_name,
+        }
     });
     DescribedDelegationToken {
         principal_type,

@@ -27,17 +27,34 @@ pub(crate) async fn handle(
     let mut groups = Vec::with_capacity(request.groups.len());
     for group_id in request.groups {
         let group = GroupId::from(group_id.clone());
-        let described =
-            match context.services().groups.execute(&group, Describe { group_id: group.clone() }).await {
-                Ok(description) => describe(group_id, description),
-                Err(error) => failed(context, group_id, &error),
-            };
+        let described = match context
+            .services()
+            .groups
+            .execute(
+                &group,
+                Describe {
+                    group_id: group.clone(),
+                },
+            )
+            .await
+        {
+            Ok(description) => describe(group_id, description),
+            Err(error) => failed(context, group_id, &error),
+        };
         let asked = request.include_authorized_operations && described.error_code == 0;
         let authorized_operations =
-            context.access().operations_if(asked, ResourceType::Group, &described.group_id);
-        groups.push(DescribedGroup { authorized_operations, ..described });
+            context
+                .access()
+                .operations_if(asked, ResourceType::Group, &described.group_id);
+        groups.push(DescribedGroup {
+            authorized_operations,
+            ..described
+        });
     }
-    DescribeGroupsResponse { groups, ..Default::default() }
+    DescribeGroupsResponse {
+        groups,
+        ..Default::default()
+    }
 }
 
 fn describe(group_id: Text, description: Description) -> DescribedGroup {
@@ -66,12 +83,26 @@ fn failed(context: &RequestContext, group_id: Text, error: &Failure) -> Describe
     let message = match error {
         Failure::Common(group::Error::GroupNotFound(_)) => format!("Group {group_id} not found."),
         Failure::WrongKind { .. } => format!("Group {group_id} is not a classic group."),
-        _ => return DescribedGroup { group_id, error_code: error.code().0, ..Default::default() },
+        _ => {
+            return DescribedGroup {
+                group_id,
+                error_code: error.code().0,
+                ..Default::default()
+            };
+        }
     };
-    let group = DescribedGroup { group_id, group_state: DEAD, ..Default::default() };
+    let group = DescribedGroup {
+        group_id,
+        group_state: DEAD,
+        ..Default::default()
+    };
     if context.version() < 6 {
         return group;
     }
     let error_message = Some(error_message(message));
-    DescribedGroup { error_code: ErrorCode::GROUP_ID_NOT_FOUND.0, error_message, ..group }
+    DescribedGroup {
+        error_code: ErrorCode::GROUP_ID_NOT_FOUND.0,
+        error_message,
+        ..group
+    }
 }

@@ -30,13 +30,23 @@ pub(crate) async fn handle(
     let moves = context.services().storage.moves();
     let described = context.services().storage.describe();
     let wanted = request.topics.as_deref().map(wanted_partitions);
-    let results = described.iter().map(|directory| result(directory, &moves, wanted.as_ref())).collect();
-    DescribeLogDirsResponse { results, ..Default::default() }
+    let results = described
+        .iter()
+        .map(|directory| result(directory, &moves, wanted.as_ref()))
+        .collect();
+    DescribeLogDirsResponse {
+        results,
+        ..Default::default()
+    }
 }
 
 fn wanted_partitions(topics: &[DescribableLogDirTopic]) -> HashSet<(&str, i32)> {
-    let each =
-        topics.iter().flat_map(|topic| topic.partitions.iter().map(move |index| (&*topic.topic, *index)));
+    let each = topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(move |index| (&*topic.topic, *index))
+    });
     each.collect()
 }
 
@@ -53,29 +63,41 @@ fn result(
             ..Default::default()
         };
     }
-    let is_wanted =
-        |topic: &str, partition: i32| wanted.is_none_or(|wanted| wanted.contains(&(topic, partition)));
+    let is_wanted = |topic: &str, partition: i32| {
+        wanted.is_none_or(|wanted| wanted.contains(&(topic, partition)))
+    };
     let mut topics = BTreeMap::<_, Vec<_>>::new();
     let bytes = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
-    let present = directory.logs.iter().map(|log| (&log.partition, log.size_in_bytes, None));
-    let coming = moves.iter().filter(|copy| copy.target == directory.directory_id);
+    let present = directory
+        .logs
+        .iter()
+        .map(|log| (&log.partition, log.size_in_bytes, None));
+    let coming = moves
+        .iter()
+        .filter(|copy| copy.target == directory.directory_id);
     let coming = coming.map(|copy| (&copy.partition, copy.size_in_bytes, Some(copy.offset_lag)));
     let mut listed = HashSet::new();
     for (partition, size, lag) in present.chain(coming) {
         if is_wanted(&partition.topic, partition.partition) && listed.insert(partition) {
-            topics.entry(partition.topic.clone()).or_default().push(DescribeLogDirsPartition {
-                partition_index: partition.partition,
-                partition_size: bytes(size),
-                offset_lag: lag.unwrap_or(0),
-                is_future_key: lag.is_some(),
-            });
+            topics
+                .entry(partition.topic.clone())
+                .or_default()
+                .push(DescribeLogDirsPartition {
+                    partition_index: partition.partition,
+                    partition_size: bytes(size),
+                    offset_lag: lag.unwrap_or(0),
+                    is_future_key: lag.is_some(),
+                });
         }
     }
     DescribeLogDirsResult {
         log_dir,
         topics: topics
             .into_iter()
-            .map(|(name, partitions)| DescribeLogDirsTopic { name: Text::copy_from(&name), partitions })
+            .map(|(name, partitions)| DescribeLogDirsTopic {
+                name: Text::copy_from(&name),
+                partitions,
+            })
             .collect(),
         total_bytes: bytes(directory.total_bytes),
         usable_bytes: bytes(directory.usable_bytes),

@@ -22,10 +22,15 @@ pub(crate) async fn handle(
         .topics
         .into_iter()
         .map(|topic| {
-            let known = table.by_name(&topic.name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            let known = table
+                .by_name(&topic.name)
+                .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
             let log = |index: i32| {
                 let topic = known?;
-                topic.partition(index).map(|led| &led.log).or_else(|code| topic.log(index).ok_or(code))
+                topic
+                    .partition(index)
+                    .map(|led| &led.log)
+                    .or_else(|code| topic.log(index).ok_or(code))
             };
             let partition = |index: &i32| match log(*index) {
                 Ok(log) => PartitionResponse {
@@ -46,7 +51,10 @@ pub(crate) async fn handle(
             }
         })
         .collect();
-    DescribeProducersResponse { topics, ..Default::default() }
+    DescribeProducersResponse {
+        topics,
+        ..Default::default()
+    }
 }
 
 fn state(producer: storage::ActiveProducer) -> ProducerState {

@@ -86,17 +86,33 @@ pub(crate) fn describe(
             host: endpoint.host.clone(),
             port: endpoint.port,
         };
-        Node { node_id: voter.key.id.0, listeners: voter.endpoints.iter().map(listener).collect() }
+        Node {
+            node_id: voter.key.id.0,
+            listeners: voter.endpoints.iter().map(listener).collect(),
+        }
     };
-    let nodes = quorum.voters.iter().filter(|_| version >= NODES_FROM_VERSION).map(node).collect();
-    DescribeQuorumResponse { topics, nodes, ..Default::default() }
+    let nodes = quorum
+        .voters
+        .iter()
+        .filter(|_| version >= NODES_FROM_VERSION)
+        .map(node)
+        .collect();
+    DescribeQuorumResponse {
+        topics,
+        nodes,
+        ..Default::default()
+    }
 }
 
 fn partition(version: i16, quorum: &QuorumDescription) -> PartitionData {
     let knows_directories = version >= NODES_FROM_VERSION;
     let replica = |replica: &quorum::ReplicaState| ReplicaState {
         replica_id: replica.key.id.0,
-        replica_directory_id: if knows_directories { replica.key.directory } else { Uuid::nil() },
+        replica_directory_id: if knows_directories {
+            replica.key.directory
+        } else {
+            Uuid::nil()
+        },
         log_end_offset: replica.log_end_offset.0,
         last_fetch_timestamp: replica.last_fetch_timestamp_ms,
         last_caught_up_timestamp: replica.last_caught_up_timestamp_ms,

@@ -26,7 +26,10 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::DescribeShareGroupOffsets,
     versions: 0..=1,
-    authorization: Authorization::AllOf(&[permission!(Describe on Group), permission!(Describe on Topic)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Describe on Group),
+        permission!(Describe on Topic),
+    ]),
 };
 
 pub(crate) async fn handle(
@@ -38,49 +41,94 @@ pub(crate) async fn handle(
         let group_id = group.group_id.clone();
         let topics = Box::pin(describe(context, group)).await;
         let (error_code, error_message) = ShareError::fields(&topics);
-        groups.push(Group { group_id, topics: topics.unwrap_or_default(), error_code, error_message });
+        groups.push(Group {
+            group_id,
+            topics: topics.unwrap_or_default(),
+            error_code,
+            error_message,
+        });
     }
-    DescribeShareGroupOffsetsResponse { groups, ..Default::default() }
+    DescribeShareGroupOffsetsResponse {
+        groups,
+        ..Default::default()
+    }
 }
 
-async fn describe(context: &RequestContext, request: RequestGroup) -> Result<Vec<Topic>, ShareError> {
-    let (services, group_id) = (context.services(), shared::group_id(context, &request.group_id)?);
+async fn describe(
+    context: &RequestContext,
+    request: RequestGroup,
+) -> Result<Vec<Topic>, ShareError> {
+    let (services, group_id) = (
+        context.services(),
+        shared::group_id(context, &request.group_id)?,
+    );
     let topics: Vec<(Text, TopicId, Vec<i32>)> = match request.topics {
         Some(topics) => {
             let image = context.node().image();
             let id = |name: &Text| image.topic_id(name).unwrap_or(TopicId::NONE);
             topics
                 .into_iter()
-                .map(|topic| (topic.topic_name.clone(), id(&topic.topic_name), topic.partitions))
+                .map(|topic| {
+                    (
+                        topic.topic_name.clone(),
+                        id(&topic.topic_name),
+                        topic.partitions,
+                    )
+                })
                 .collect()
         }
         None => {
-            let topics = services.groups.execute(&group_id, ListInitialized(group_id.clone())).await?;
-            topics.into_iter().map(|topic| (topic.name, topic.topic_id, topic.partitions)).collect()
+            let topics = services
+                .groups
+                .execute(&group_id, ListInitialized(group_id.clone()))
+                .await?;
+            topics
+                .into_iter()
+                .map(|topic| (topic.name, topic.topic_id, topic.partitions))
+                .collect()
         }
     };
     let known = topics.iter().filter(|(_, id, _)| !id.is_none());
-    let partitions =
-        known.flat_map(|(_, id, indexes)| indexes.iter().map(|index| (*id, *index))).collect_set();
+    let partitions = known
+        .flat_map(|(_, id, indexes)| indexes.iter().map(|index| (*id, *index)))
+        .collect_set();
     let progress = share_offsets::progress(services, &group_id, &partitions).await;
     // Clients retry an error of the group, and take one of a partition for final.
-    if let Some(error) =
-        progress.values().filter_map(|result| result.as_ref().err()).find(|error| error.is_unavailable())
+    if let Some(error) = progress
+        .values()
+        .filter_map(|result| result.as_ref().err())
+        .find(|error| error.is_unavailable())
     {
         return Err(error.clone());
     }
     let partition = |topic_id: TopicId, partition_index: i32| {
-        let result =
-            progress.get(&(topic_id, partition_index)).cloned().unwrap_or_else(|| Ok(Progress::default()));
+        let result = progress
+            .get(&(topic_id, partition_index))
+            .cloned()
+            .unwrap_or_else(|| Ok(Progress::default()));
         let (error_code, error_message) = ShareError::fields(&result);
-        let Progress { start_offset, leader_epoch, lag } = result.unwrap_or_default();
+        let Progress {
+            start_offset,
+            leader_epoch,
+            lag,
+        } = result.unwrap_or_default();
         let (start_offset, leader_epoch, lag) = (start_offset.0, leader_epoch.0, lag.unwrap_or(-1));
-        Partition { partition_index, start_offset, leader_epoch, lag, error_code, error_message }
+        Partition {
+            partition_index,
+            start_offset,
+            leader_epoch,
+            lag,
+            error_code,
+            error_message,
+        }
     };
     let topics = topics.into_iter().map(|(topic_name, id, indexes)| Topic {
         topic_name,
         topic_id: id.0,
-        partitions: indexes.into_iter().map(|index| partition(id, index)).collect(),
+        partitions: indexes
+            .into_iter()
+            .map(|index| partition(id, index))
+            .collect(),
     });
     Ok(topics.collect())
 }

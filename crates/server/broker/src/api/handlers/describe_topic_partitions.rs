@@ -25,10 +25,19 @@ pub(crate) async fn handle(
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let image = context.node().image();
-    let configured = context.node().config.network.max_request_partition_size_limit;
-    let limit = usize::try_from(request.response_partition_limit.min(configured).max(1)).unwrap_or(1);
+    let configured = context
+        .node()
+        .config
+        .network
+        .max_request_partition_size_limit;
+    let limit =
+        usize::try_from(request.response_partition_limit.min(configured).max(1)).unwrap_or(1);
     let all = request.topics.is_empty();
-    let mut names: BTreeSet<Text> = request.topics.into_iter().map(|topic| topic.name).collect_set();
+    let mut names: BTreeSet<Text> = request
+        .topics
+        .into_iter()
+        .map(|topic| topic.name)
+        .collect_set();
     if let Some(cursor) = &request.cursor {
         let misses_cursor = !all && !names.contains(&cursor.topic_name);
         if misses_cursor || cursor.partition_index < 0 {
@@ -40,12 +49,16 @@ pub(crate) async fn handle(
         }
         names = names.split_off(&cursor.topic_name);
     }
-    let (first_topic, first_partition) =
-        request.cursor.map_or((Text::default(), 0), |cursor| (cursor.topic_name, cursor.partition_index));
+    let (first_topic, first_partition) = request.cursor.map_or((Text::default(), 0), |cursor| {
+        (cursor.topic_name, cursor.partition_index)
+    });
     let (access, permission) = (context.access(), permission!(Describe on Topic));
     let mut refused = Vec::new();
     names.retain(|name| {
-        access.require(permission, name).map_err(|code| refused.push(unknown(name.clone(), code))).is_ok()
+        access
+            .require(permission, name)
+            .map_err(|code| refused.push(unknown(name.clone(), code)))
+            .is_ok()
     });
     let names: Box<dyn Iterator<Item = Text>> = match all {
         true => Box::new(
@@ -56,7 +69,13 @@ pub(crate) async fn handle(
         ),
         false => Box::new(names.into_iter()),
     };
-    let mut response = page(&image, context.listener_name(), names, (&first_topic, first_partition), limit);
+    let mut response = page(
+        &image,
+        context.listener_name(),
+        names,
+        (&first_topic, first_partition),
+        limit,
+    );
     for topic in &mut response.topics {
         let name = topic.name.as_deref().unwrap_or_default();
         topic.topic_authorized_operations = access.operations_if(true, ResourceType::Topic, name);
@@ -87,7 +106,11 @@ fn page(
             response.next_cursor = Some(cursor(name, 0));
             break;
         }
-        let from = if *name == *first_topic { first_partition } else { 0 };
+        let from = if *name == *first_topic {
+            first_partition
+        } else {
+            0
+        };
         let partitions: Vec<_> = topic
             .partitions
             .range(from..)
@@ -95,7 +118,9 @@ fn page(
             .map(|(index, partition)| describe(image, listener, *index, partition))
             .collect();
         left -= partitions.len();
-        let next = partitions.last().map_or(from, |partition| partition.partition_index + 1);
+        let next = partitions
+            .last()
+            .map_or(from, |partition| partition.partition_index + 1);
         let is_cut = topic.partitions.range(next..).next().is_some();
         response.topics.push(described(topic, partitions));
         if is_cut {
@@ -107,11 +132,18 @@ fn page(
 }
 
 fn cursor(topic_name: Text, partition_index: i32) -> Cursor {
-    Cursor { topic_name, partition_index }
+    Cursor {
+        topic_name,
+        partition_index,
+    }
 }
 
 fn unknown(name: Text, code: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
-    DescribeTopicPartitionsResponseTopic { error_code: code.0, name: Some(name), ..Default::default() }
+    DescribeTopicPartitionsResponseTopic {
+        error_code: code.0,
+        name: Some(name),
+        ..Default::default()
+    }
 }
 
 fn described(
@@ -134,12 +166,16 @@ fn describe(
     partition: &::metadata::Partition,
 ) -> DescribeTopicPartitionsResponsePartition {
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
-    let leader = partition
-        .leader
-        .filter(|leader| image.broker(*leader).is_some_and(|broker| broker.endpoint(listener).is_some()));
+    let leader = partition.leader.filter(|leader| {
+        image
+            .broker(*leader)
+            .is_some_and(|broker| broker.endpoint(listener).is_some())
+    });
     let is_offline = |node: &&NodeId| image.broker(**node).is_none_or(|broker| broker.fenced);
     DescribeTopicPartitionsResponsePartition {
-        error_code: leader.map_or(ErrorCode::LEADER_NOT_AVAILABLE, |_| ErrorCode::NONE).0,
+        error_code: leader
+            .map_or(ErrorCode::LEADER_NOT_AVAILABLE, |_| ErrorCode::NONE)
+            .0,
         partition_index: index,
         leader_id: leader.map_or(-1, |leader| leader.0),
         leader_epoch: partition.leader_epoch.0,
@@ -147,6 +183,11 @@ fn describe(
         isr_nodes: ids(&partition.isr),
         eligible_leader_replicas: Some(ids(&partition.eligible_leader_replicas)),
         last_known_elr: Some(ids(&partition.last_known_elr)),
-        offline_replicas: partition.replicas.iter().filter(is_offline).map(|node| node.0).collect(),
+        offline_replicas: partition
+            .replicas
+            .iter()
+            .filter(is_offline)
+            .map(|node| node.0)
+            .collect(),
     }
 }

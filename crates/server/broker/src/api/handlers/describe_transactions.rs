@@ -30,15 +30,24 @@ pub(crate) async fn handle(
         }
         let state = match context.services().transactions.describe(&id).await {
             Ok(transaction) => state(&transaction),
-            Err(error) => TransactionState { error_code: error.code().0, ..Default::default() },
+            Err(error) => TransactionState {
+                error_code: error.code().0,
+                ..Default::default()
+            },
         };
-        response.transaction_states.push(TransactionState { transactional_id: id, ..state });
+        response.transaction_states.push(TransactionState {
+            transactional_id: id,
+            ..state
+        });
     }
     response
 }
 
 fn state(transaction: &Transaction) -> TransactionState {
-    let topics = transaction.partitions.by_topic().map(|(topic, partitions)| TopicData { topic, partitions });
+    let topics = transaction
+        .partitions
+        .by_topic()
+        .map(|(topic, partitions)| TopicData { topic, partitions });
     TransactionState {
         transaction_state: Text::from_static(transaction.state.name()),
         transaction_timeout_ms: transaction.timeout_ms,

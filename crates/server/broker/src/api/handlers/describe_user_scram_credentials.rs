@@ -4,7 +4,9 @@
 use super::*;
 use protocol::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
-    describe_user_scram_credentials::response::{CredentialInfo, DescribeUserScramCredentialsResult},
+    describe_user_scram_credentials::response::{
+        CredentialInfo, DescribeUserScramCredentialsResult,
+    },
 };
 use std::collections::BTreeMap;
 
@@ -21,10 +23,10 @@ pub(crate) async fn handle(
     let image = context.node().image();
     let mut known = BTreeMap::<&Text, Vec<_>>::new();
     for ((user, mechanism), credential) in image.scram_credentials() {
-        known
-            .entry(user)
-            .or_default()
-            .push(CredentialInfo { mechanism: mechanism.to_wire(), iterations: credential.iterations });
+        known.entry(user).or_default().push(CredentialInfo {
+            mechanism: mechanism.to_wire(),
+            iterations: credential.iterations,
+        });
     }
     let mut times_named = BTreeMap::<&Text, usize>::new();
     for user in request.users.iter().flatten() {
@@ -35,9 +37,17 @@ pub(crate) async fn handle(
     }
     let describe = |(user, times): (&Text, usize)| {
         let (code, why, credential_infos) = match known.remove(user) {
-            _ if times > 1 => (ErrorCode::DUPLICATE_RESOURCE, Some("is named more than once"), Vec::new()),
+            _ if times > 1 => (
+                ErrorCode::DUPLICATE_RESOURCE,
+                Some("is named more than once"),
+                Vec::new(),
+            ),
             Some(credentials) => (ErrorCode::NONE, None, credentials),
-            None => (ErrorCode::RESOURCE_NOT_FOUND, Some("has no credentials"), Vec::new()),
+            None => (
+                ErrorCode::RESOURCE_NOT_FOUND,
+                Some("has no credentials"),
+                Vec::new(),
+            ),
         };
         let error_message = why.map(|why| Text::from(format!("user `{user}` {why}")));
         DescribeUserScramCredentialsResult {
@@ -48,5 +58,9 @@ pub(crate) async fn handle(
         }
     };
     let results = times_named.into_iter().map(describe).collect();
-    DescribeUserScramCredentialsResponse { error_message: None, results, ..Default::default() }
+    DescribeUserScramCredentialsResponse {
+        error_message: None,
+        results,
+        ..Default::default()
+    }
 }

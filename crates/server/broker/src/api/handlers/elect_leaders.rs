@@ -13,6 +13,9 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Alter on Cluster)]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: ElectLeadersRequest) -> ElectLeadersResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: ElectLeadersRequest,
+) -> ElectLeadersResponse {
     context.send_to_controller(request).await
 }

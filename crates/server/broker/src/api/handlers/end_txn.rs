@@ -22,13 +22,27 @@ const FENCED_FROM_VERSION: i16 = 2;
 const NEW_EPOCH_FROM_VERSION: i16 = 5;
 
 pub(crate) async fn handle(context: &RequestContext, request: EndTxnRequest) -> EndTxnResponse {
-    let version = if context.version() >= NEW_EPOCH_FROM_VERSION { Version::V2 } else { Version::V1 };
-    let action =
-        Action::End(producer(request.producer_id, request.producer_epoch), end(request.committed), version);
-    match context.services().transactions.advance_producer(&request.transactional_id, action).await {
-        Ok(next) => {
-            EndTxnResponse { producer_id: next.id.0, producer_epoch: next.epoch.0, ..Default::default() }
-        }
+    let version = if context.version() >= NEW_EPOCH_FROM_VERSION {
+        Version::V2
+    } else {
+        Version::V1
+    };
+    let action = Action::End(
+        producer(request.producer_id, request.producer_epoch),
+        end(request.committed),
+        version,
+    );
+    match context
+        .services()
+        .transactions
+        .advance_producer(&request.transactional_id, action)
+        .await
+    {
+        Ok(next) => EndTxnResponse {
+            producer_id: next.id.0,
+            producer_epoch: next.epoch.0,
+            ..Default::default()
+        },
         Err(code) => EndTxnResponse {
             error_code: code_for(code, context.version(), FENCED_FROM_VERSION),
             ..Default::default()

@@ -6,8 +6,11 @@
 use super::*;
 use protocol::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 
-pub(crate) const SPEC: ApiSpec =
-    ApiSpec { key: ApiKey::ExpireDelegationToken, versions: 1..=2, authorization: Authorization::Anyone };
+pub(crate) const SPEC: ApiSpec = ApiSpec {
+    key: ApiKey::ExpireDelegationToken,
+    versions: 1..=2,
+    authorization: Authorization::Anyone,
+};
 
 pub(crate) async fn handle(
     context: &RequestContext,

@@ -26,8 +26,8 @@ use crate::{
     api::request::ResponseWithFiles,
     partitions::{
         fetch_sessions::{
-            AdmittedFetch, Error as SessionError, Interest, LastResponse, PartitionKey, PartitionResponse,
-            Request as SessionRequest, TopicKey,
+            AdmittedFetch, Error as SessionError, Interest, LastResponse, PartitionKey,
+            PartitionResponse, Request as SessionRequest, TopicKey,
         },
         topics::Topic,
     },
@@ -69,11 +69,17 @@ pub(crate) async fn handle(
     let mut limits = Limits::of(context, &request);
     let allowance = throttling::admit_fetch(context, limits.follower.is_some());
     let empty = |throttle_time_ms, session_id| {
-        FetchResponse { throttle_time_ms, session_id, ..Default::default() }.into()
+        FetchResponse {
+            throttle_time_ms,
+            session_id,
+            ..Default::default()
+        }
+        .into()
     };
     match allowance {
         Ok(bytes) => {
-            (limits.max_bytes, limits.min_bytes) = (limits.max_bytes.min(bytes), limits.min_bytes.min(bytes));
+            (limits.max_bytes, limits.min_bytes) =
+                (limits.max_bytes.min(bytes), limits.min_bytes.min(bytes));
         }
         // Clients discard a session whose first response is empty.
         Err(throttle_time_ms) if request.session_epoch <= 0 => return empty(throttle_time_ms, 0),
@@ -87,16 +93,29 @@ pub(crate) async fn handle(
     let admitted = match admitted {
         Ok(admitted) => admitted,
         Err(error) => {
-            let response = FetchResponse { error_code: session_error_code(error).0, ..Default::default() };
-            return ResponseWithFiles { response, files: Vec::new() };
+            let response = FetchResponse {
+                error_code: session_error_code(error).0,
+                ..Default::default()
+            };
+            return ResponseWithFiles {
+                response,
+                files: Vec::new(),
+            };
         }
     };
     if let Err(throttle_time_ms) = allowance {
         return empty(throttle_time_ms, admitted.session_id);
     }
     let registration = services.fetch_sessions.lock().registration(&admitted);
-    let limits = Limits { topic_access: topic_access(context, &admitted, &limits), ..limits };
-    let mut fetch = Arc::new(Fetch { context: context.clone(), admitted, limits: Arc::new(limits) });
+    let limits = Limits {
+        topic_access: topic_access(context, &admitted, &limits),
+        ..limits
+    };
+    let mut fetch = Arc::new(Fetch {
+        context: context.clone(),
+        admitted,
+        limits: Arc::new(limits),
+    });
     context.connection.cold_reads.catch_up().await;
     let parts = match registration {
         Some(registration) => {
@@ -108,12 +127,18 @@ pub(crate) async fn handle(
     };
     if let Some(follower) = &fetch.limits.follower {
         let throttled = parts.iter().map(Part::throttled_bytes).sum();
-        services.replication.leader_throttle.charge(follower.replica.broker, throttled);
+        services
+            .replication
+            .leader_throttle
+            .charge(follower.replica.broker, throttled);
     } else {
         throttling::charge_fetched(context, || parts.iter().map(Part::record_bytes).sum());
     }
     let files = parts.iter().filter_map(|part| part.file.as_ref());
-    context.connection.cold_reads.advance(files, parts.len(), &services.node.host.threads);
+    context
+        .connection
+        .cold_reads
+        .advance(files, parts.len(), &services.node.host.threads);
     count(&fetch, &parts);
     answer(&fetch, parts)
 }
@@ -140,7 +165,11 @@ fn topic_access(
     admitted: &AdmittedFetch,
     limits: &Limits,
 ) -> Option<BTreeMap<TopicKey, Result<(), ErrorCode>>> {
-    context.node().access_control.as_ref().filter(|_| limits.follower.is_none())?;
+    context
+        .node()
+        .access_control
+        .as_ref()
+        .filter(|_| limits.follower.is_none())?;
     let (access, read) = (context.access(), permission!(Read on Topic));
     let mut topics = BTreeMap::new();
     for (PartitionKey { topic, .. }, _) in &admitted.wanted {
@@ -167,19 +196,27 @@ struct Follower {
 /// Returns the broker that the sender claims to be. A follower sends its node id. Consumers send -1, and tools for debugging -2.
 pub(crate) fn follower(context: &RequestContext, request: &FetchRequest) -> Option<InSyncReplica> {
     let (id, epoch) = match context.version() {
-        REPLICA_STATE_FROM_VERSION.. => {
-            (request.replica_state.replica_id, BrokerEpoch(request.replica_state.replica_epoch))
-        }
+        REPLICA_STATE_FROM_VERSION.. => (
+            request.replica_state.replica_id,
+            BrokerEpoch(request.replica_state.replica_epoch),
+        ),
         _ => (request.replica_id, BrokerEpoch::NONE),
     };
-    (id >= 0).then_some(InSyncReplica { broker: NodeId(id), epoch })
+    (id >= 0).then_some(InSyncReplica {
+        broker: NodeId(id),
+        epoch,
+    })
 }
 
 impl Follower {
     fn of(context: &RequestContext, request: &FetchRequest) -> Option<Self> {
         let replica = follower(context, request)?;
         let request = context.services().replication.note_fetch(replica.broker);
-        Some(Self { replica, image: context.node().image(), request })
+        Some(Self {
+            replica,
+            image: context.node().image(),
+            request,
+        })
     }
 }
 
@@ -205,11 +242,19 @@ impl Limits {
     }
 }
 
-fn session_request(context: &RequestContext, request: &FetchRequest, from_follower: bool) -> SessionRequest {
+fn session_request(
+    context: &RequestContext,
+    request: &FetchRequest,
+    from_follower: bool,
+) -> SessionRequest {
     let by_id = context.version() >= TOPIC_IDS_FROM_VERSION;
     let key = |name: &Text, id, partition| {
         // A session outlives the request whose buffer the name lies in.
-        let topic = if by_id { TopicKey::Id(TopicId(id)) } else { TopicKey::Name(name.detached()) };
+        let topic = if by_id {
+            TopicKey::Id(TopicId(id))
+        } else {
+            TopicKey::Name(name.detached())
+        };
         PartitionKey { topic, partition }
     };
     let mut partitions = Vec::new();
@@ -222,13 +267,21 @@ fn session_request(context: &RequestContext, request: &FetchRequest, from_follow
                 last_fetched_epoch: LeaderEpoch(wanted.last_fetched_epoch),
                 max_bytes: wanted.partition_max_bytes,
             };
-            partitions.push((key(&topic.topic, topic.topic_id, wanted.partition), interest));
+            partitions.push((
+                key(&topic.topic, topic.topic_id, wanted.partition),
+                interest,
+            ));
         }
     }
     let forgotten = request
         .forgotten_topics_data
         .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|index| key(&topic.topic, topic.topic_id, *index)))
+        .flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|index| key(&topic.topic, topic.topic_id, *index))
+        })
         .collect();
     SessionRequest {
         session_id: request.session_id,
@@ -250,7 +303,9 @@ fn session_error_code(error: SessionError) -> ErrorCode {
 
 /// Counts what is answered, which may be other than what an earlier look found.
 fn count(fetch: &Fetch, parts: &[Part]) {
-    let Fetch { context, admitted, .. } = fetch;
+    let Fetch {
+        context, admitted, ..
+    } = fetch;
     let topics = context.services().topics.load();
     let counters = &context.connection.counters;
     let mut last: Option<(&TopicKey, &Arc<Topic>)> = None;
@@ -259,13 +314,19 @@ fn count(fetch: &Fetch, parts: &[Part]) {
         let topic = match last.filter(|(last, _)| **last == key.topic) {
             Some((_, topic)) => topic,
             None => {
-                let Some(topic) = find_topic(&topics, &key.topic) else { continue };
+                let Some(topic) = find_topic(&topics, &key.topic) else {
+                    continue;
+                };
                 last = Some((&key.topic, topic));
                 topic
             }
         };
         counters.of_topic(&topic.counters, |topic| &topic.fetch_requests, 1);
-        counters.of_topic(&topic.counters, |topic| &topic.bytes_out, part.record_bytes() as u64);
+        counters.of_topic(
+            &topic.counters,
+            |topic| &topic.bytes_out,
+            part.record_bytes() as u64,
+        );
         if part.data.error_code != 0 {
             counters.of_topic(&topic.counters, |topic| &topic.failed_fetch_requests, 1);
         }
@@ -273,13 +334,23 @@ fn count(fetch: &Fetch, parts: &[Part]) {
 }
 
 fn answer(fetch: &Fetch, parts: Vec<Part>) -> ResponseWithFiles<FetchResponse> {
-    let Fetch { context, admitted, .. } = fetch;
+    let Fetch {
+        context, admitted, ..
+    } = fetch;
     let mut files = Vec::new();
-    let mut response = FetchResponse { session_id: admitted.session_id, ..Default::default() };
+    let mut response = FetchResponse {
+        session_id: admitted.session_id,
+        ..Default::default()
+    };
     let mut sessions = context.services().fetch_sessions.lock();
     for ((key, _), part) in admitted.wanted.iter().zip(parts) {
         let has_records = part.record_bytes() > 0;
-        let Part { data: mut part, file, has_more, .. } = part;
+        let Part {
+            data: mut part,
+            file,
+            has_more,
+            ..
+        } = part;
         let answered = PartitionResponse {
             told: LastResponse {
                 high_watermark: Offset(part.high_watermark),
@@ -310,7 +381,10 @@ fn name_leader(
 ) {
     let code = ErrorCode(part.error_code);
     if context.version() < 16
-        || !matches!(code, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH)
+        || !matches!(
+            code,
+            ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH
+        )
     {
         return;
     }
@@ -319,16 +393,25 @@ fn name_leader(
         TopicKey::Id(id) => image.topic(*id),
         TopicKey::Name(name) => image.topic_named(name),
     };
-    let Some(leader) = topic.and_then(|topic| CurrentLeader::of(context, &image, topic, key.partition))
+    let Some(leader) =
+        topic.and_then(|topic| CurrentLeader::of(context, &image, topic, key.partition))
     else {
         return;
     };
-    part.current_leader = LeaderIdAndEpoch { leader_id: leader.id, leader_epoch: leader.epoch };
+    part.current_leader = LeaderIdAndEpoch {
+        leader_id: leader.id,
+        leader_epoch: leader.epoch,
+    };
     if let Some(endpoint) = leader.endpoint
         && endpoints.iter().all(|told| told.node_id != leader.id)
     {
         let (node_id, rack) = (leader.id, leader.rack);
-        endpoints.push(NodeEndpoint { node_id, host: endpoint.host, port: endpoint.port.into(), rack });
+        endpoints.push(NodeEndpoint {
+            node_id,
+            host: endpoint.host,
+            port: endpoint.port.into(),
+            rack,
+        });
     }
 }
 
@@ -339,6 +422,10 @@ fn add_part(responses: &mut Vec<FetchableTopicResponse>, topic: &TopicKey, part:
     };
     match responses.last_mut() {
         Some(last) if last.topic == name && last.topic_id == id.0 => last.partitions.push(part),
-        _ => responses.push(FetchableTopicResponse { topic: name, topic_id: id.0, partitions: vec![part] }),
+        _ => responses.push(FetchableTopicResponse {
+            topic: name,
+            topic_id: id.0,
+            partitions: vec![part],
+        }),
     }
 }

@@ -6,8 +6,12 @@
 //!
 //! It creates the coordinator's internal topic where that does not exist, and waits for it: the client would only ask again.
 use super::*;
-use crate::context::internal_topics::{OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC, coordinator_of};
-use protocol::{FindCoordinatorRequest, FindCoordinatorResponse, find_coordinator::response::Coordinator};
+use crate::context::internal_topics::{
+    OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC, coordinator_of,
+};
+use protocol::{
+    FindCoordinatorRequest, FindCoordinatorResponse, find_coordinator::response::Coordinator,
+};
 
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::FindCoordinator,
@@ -39,13 +43,30 @@ pub(crate) async fn handle(
         _ => None,
     };
     let has_several = context.version() >= SEVERAL_KEYS_FROM_VERSION;
-    let keys = if has_several { request.coordinator_keys } else { vec![request.key] };
-    if let Some(topic) = topic.filter(|topic| keys.iter().any(|key| refusal(context, topic, key).is_none())) {
-        context.services().topic_creator.create_internal(topic).await;
+    let keys = if has_several {
+        request.coordinator_keys
+    } else {
+        vec![request.key]
+    };
+    if let Some(topic) = topic.filter(|topic| {
+        keys.iter()
+            .any(|key| refusal(context, topic, key).is_none())
+    }) {
+        context
+            .services()
+            .topic_creator
+            .create_internal(topic)
+            .await;
     }
-    let mut coordinators: Vec<_> = keys.into_iter().map(|key| find(context, topic, key)).collect();
+    let mut coordinators: Vec<_> = keys
+        .into_iter()
+        .map(|key| find(context, topic, key))
+        .collect();
     if has_several {
-        return FindCoordinatorResponse { coordinators, ..Default::default() };
+        return FindCoordinatorResponse {
+            coordinators,
+            ..Default::default()
+        };
     }
     let found = coordinators.swap_remove(0);
     FindCoordinatorResponse {
@@ -62,12 +83,14 @@ pub(crate) async fn handle(
 fn refusal(context: &RequestContext, topic: &str, key: &str) -> Option<(ErrorCode, String)> {
     match topic {
         TRANSACTIONS_TOPIC => context.node().outdated_broker().map(|broker| {
-            let message = format!("broker {broker} has no transactions yet; upgrade it, or unregister it");
+            let message =
+                format!("broker {broker} has no transactions yet; upgrade it, or unregister it");
             (ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
         }),
-        SHARE_TOPIC if !is_share_key(key) => {
-            Some((ErrorCode::INVALID_REQUEST, "a share key has the form group:topicId:partition".to_owned()))
-        }
+        SHARE_TOPIC if !is_share_key(key) => Some((
+            ErrorCode::INVALID_REQUEST,
+            "a share key has the form group:topicId:partition".to_owned(),
+        )),
         _ => None,
     }
 }
@@ -75,7 +98,9 @@ fn refusal(context: &RequestContext, topic: &str, key: &str) -> Option<(ErrorCod
 /// A share key is `group:topic id:partition`. The group's name may have colons.
 fn is_share_key(key: &str) -> bool {
     let mut parts = key.rsplitn(3, ':');
-    parts.next().is_some_and(|index| index.parse::<i32>().is_ok())
+    parts
+        .next()
+        .is_some_and(|index| index.parse::<i32>().is_ok())
         && parts.next().is_some_and(|id| id.parse::<TopicId>().is_ok())
         && parts.next().is_some_and(|group| !group.trim().is_empty())
 }
@@ -90,13 +115,17 @@ fn find(context: &RequestContext, topic: Option<&str>, key: Text) -> Coordinator
         ..Default::default()
     };
     let failed = |key: Text, code: ErrorCode| refused(key, code, code.message());
-    let Some(topic) = topic else { return failed(key, ErrorCode::INVALID_REQUEST) };
+    let Some(topic) = topic else {
+        return failed(key, ErrorCode::INVALID_REQUEST);
+    };
     if let Some((code, message)) = refusal(context, topic, &key) {
         return refused(key, code, &message);
     }
     let image = context.node().image();
-    let leader = coordinator_of(context.node(), &image, topic, &key).and_then(|id| image.broker(id));
-    let endpoint = leader.and_then(|broker| Some((broker.id, broker.endpoint(context.listener_name())?)));
+    let leader =
+        coordinator_of(context.node(), &image, topic, &key).and_then(|id| image.broker(id));
+    let endpoint =
+        leader.and_then(|broker| Some((broker.id, broker.endpoint(context.listener_name())?)));
     match endpoint {
         Some((node, endpoint)) => Coordinator {
             key,

@@ -7,27 +7,41 @@ use protocol::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsRespon
 use records::Compression;
 use uuid::Uuid;
 
-pub(crate) const SPEC: ApiSpec =
-    ApiSpec { key: ApiKey::GetTelemetrySubscriptions, versions: 0..=0, authorization: Authorization::Anyone };
+pub(crate) const SPEC: ApiSpec = ApiSpec {
+    key: ApiKey::GetTelemetrySubscriptions,
+    versions: 0..=0,
+    authorization: Authorization::Anyone,
+};
 
 /// In the order of preference.
-const COMPRESSIONS: [Compression; 4] =
-    [Compression::Zstd, Compression::Lz4, Compression::Gzip, Compression::Snappy];
+const COMPRESSIONS: [Compression; 4] = [
+    Compression::Zstd,
+    Compression::Lz4,
+    Compression::Gzip,
+    Compression::Snappy,
+];
 
 pub(crate) async fn handle(
     context: &RequestContext,
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {
     let metrics = &context.node().client_metrics;
-    let instance_id = Some(request.client_instance_id).filter(|id| !id.is_nil()).unwrap_or_else(Uuid::new_v4);
+    let instance_id = Some(request.client_instance_id)
+        .filter(|id| !id.is_nil())
+        .unwrap_or_else(Uuid::new_v4);
     let (demand, result) = metrics.subscribe(&sender(context, instance_id));
     if let Err(code) = result {
-        return GetTelemetrySubscriptionsResponse { error_code: code.0, ..Default::default() };
+        return GetTelemetrySubscriptionsResponse {
+            error_code: code.0,
+            ..Default::default()
+        };
     }
     GetTelemetrySubscriptionsResponse {
         client_instance_id: instance_id,
         subscription_id: demand.id(),
-        accepted_compression_types: COMPRESSIONS.map(|compression| compression.id().cast_signed()).into(),
+        accepted_compression_types: COMPRESSIONS
+            .map(|compression| compression.id().cast_signed())
+            .into(),
         push_interval_ms: demand.interval.as_millis().try_into().unwrap_or(i32::MAX),
         telemetry_max_bytes: metrics.max_bytes.try_into().unwrap_or(i32::MAX),
         // Prometheus wants the totals of counters.

@@ -14,16 +14,27 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Read on Group)]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: HeartbeatRequest) -> HeartbeatResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: HeartbeatRequest,
+) -> HeartbeatResponse {
     let heartbeat = group::Heartbeat {
         group_id: request.group_id.into(),
         member_id: request.member_id.into(),
         instance_id: request.group_instance_id.map(InstanceId::from),
         generation: Generation(request.generation_id),
     };
-    let error_code = match context.services().groups.execute(&heartbeat.group_id.clone(), heartbeat).await {
+    let error_code = match context
+        .services()
+        .groups
+        .execute(&heartbeat.group_id.clone(), heartbeat)
+        .await
+    {
         Ok(()) | Err(group::Failure::Common(group::Error::Loading)) => ErrorCode::NONE,
         Err(error) => error.code(),
     };
-    HeartbeatResponse { error_code: error_code.0, ..Default::default() }
+    HeartbeatResponse {
+        error_code: error_code.0,
+        ..Default::default()
+    }
 }

@@ -9,7 +9,9 @@ use crate::api::{config_changes, log_levels};
 use ::metadata::{ConfigResourceType, controller::repeated};
 use protocol::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-    incremental_alter_configs::{request::AlterConfigsResource, response::AlterConfigsResourceResponse},
+    incremental_alter_configs::{
+        request::AlterConfigsResource, response::AlterConfigsResourceResponse,
+    },
 };
 use std::collections::BTreeSet;
 
@@ -28,32 +30,55 @@ pub(crate) async fn handle(
     context: &RequestContext,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let IncrementalAlterConfigsRequest { resources, validate_only } = request;
-    let repeated =
-        repeated(resources.iter().map(|resource| (resource.resource_type, resource.resource_name.clone())));
+    let IncrementalAlterConfigsRequest {
+        resources,
+        validate_only,
+    } = request;
+    let repeated = repeated(
+        resources
+            .iter()
+            .map(|resource| (resource.resource_type, resource.resource_name.clone())),
+    );
     let answer_here = |resource: &AlterConfigsResource| {
-        let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
+        let (resource_type, resource_name) =
+            (resource.resource_type, resource.resource_name.clone());
         let outcome = if resource_type == ConfigResourceType::BrokerLogger.to_wire() {
             alter_log_levels(context, resource, &repeated, validate_only)
         } else {
             // The controller has the answer if nothing is wrong here.
-            Err(config_changes::check_broker(context.node(), resource_type, &resource_name, &|own| {
-                set_and_delete(own, resource);
-            })
+            Err(config_changes::check_broker(
+                context.node(),
+                resource_type,
+                &resource_name,
+                &|own| {
+                    set_and_delete(own, resource);
+                },
+            )
             .err()?)
         };
         let (error_code, error_message) = match outcome {
             Ok(()) => (ErrorCode::NONE.0, None),
             Err(failed) => (failed.code.0, Some(Text::from(failed.message))),
         };
-        Some(AlterConfigsResourceResponse { error_code, error_message, resource_type, resource_name })
+        Some(AlterConfigsResourceResponse {
+            error_code,
+            error_message,
+            resource_type,
+            resource_name,
+        })
     };
     let ask = async |resources| {
-        let request = IncrementalAlterConfigsRequest { resources, validate_only };
+        let request = IncrementalAlterConfigsRequest {
+            resources,
+            validate_only,
+        };
         context.send_to_controller(request).await.responses
     };
     let responses = config_changes::answer_each(resources, answer_here, ask).await;
-    IncrementalAlterConfigsResponse { responses, ..Default::default() }
+    IncrementalAlterConfigsResponse {
+        responses,
+        ..Default::default()
+    }
 }
 
 /// Applies the operations SET and DELETE. Only the controller works out changes of lists.
@@ -76,8 +101,14 @@ fn alter_log_levels(
 ) -> Result<(), config_changes::ResourceError> {
     let this = (resource.resource_type, resource.resource_name.clone());
     if repeated.contains(&this) {
-        let message = format!("the loggers of broker `{}` are named more than once", this.1);
-        return Err(config_changes::ResourceError { code: ErrorCode::INVALID_REQUEST, message });
+        let message = format!(
+            "the loggers of broker `{}` are named more than once",
+            this.1
+        );
+        return Err(config_changes::ResourceError {
+            code: ErrorCode::INVALID_REQUEST,
+            message,
+        });
     }
     log_levels::alter(context.node(), resource, validate_only)
 }

@@ -48,7 +48,11 @@ async fn init(
     request: InitProducerIdRequest,
 ) -> Result<coordinator::Producer, ErrorCode> {
     let InitProducerIdRequest {
-        transactional_id, transaction_timeout_ms, producer_id, producer_epoch, ..
+        transactional_id,
+        transaction_timeout_ms,
+        producer_id,
+        producer_epoch,
+        ..
     } = request;
     if (producer_id == -1) != (producer_epoch == -1)
         || transactional_id.as_ref().is_some_and(|id| id.is_empty())
@@ -58,12 +62,23 @@ async fn init(
     let services = context.services();
     let Some(id) = transactional_id else {
         // A producer without transactions that lost its state starts over with another id (KIP-360).
-        return services.producer_ids.next().await.map(|id| producer(id.0, 0)).map_err(|error| error.code());
+        return services
+            .producer_ids
+            .next()
+            .await
+            .map(|id| producer(id.0, 0))
+            .map_err(|error| error.code());
     };
     if context.node().outdated_broker().is_some() {
         return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     }
     let current = (producer_id != -1).then(|| producer(producer_id, producer_epoch));
-    let init = Init { timeout_ms: transaction_timeout_ms, current };
-    services.transactions.advance_producer(&id, Action::Init(init)).await
+    let init = Init {
+        timeout_ms: transaction_timeout_ms,
+        current,
+    };
+    services
+        .transactions
+        .advance_producer(&id, Action::Init(init))
+        .await
 }

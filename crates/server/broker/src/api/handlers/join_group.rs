@@ -8,7 +8,9 @@
 //! NOT_COORDINATOR, REBALANCE_IN_PROGRESS.
 use super::*;
 use group::{InstanceId, Join, MemberId, Protocol};
-use protocol::{JoinGroupRequest, JoinGroupResponse, join_group::response::JoinGroupResponseMember};
+use protocol::{
+    JoinGroupRequest, JoinGroupResponse, join_group::response::JoinGroupResponseMember,
+};
 
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::JoinGroup,
@@ -19,7 +21,10 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 /// What the protocol name is in an answer without one, in versions where it cannot be null.
 const NO_PROTOCOL: Text = Text::from_static("");
 
-pub(crate) async fn handle(context: &RequestContext, request: JoinGroupRequest) -> JoinGroupResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: JoinGroupRequest,
+) -> JoinGroupResponse {
     let version = context.version();
     let asked_by = request.member_id.clone();
     let join = Join {
@@ -34,16 +39,29 @@ pub(crate) async fn handle(context: &RequestContext, request: JoinGroupRequest) 
         protocols: request
             .protocols
             .into_iter()
-            .map(|protocol| Protocol { name: protocol.name, metadata: protocol.metadata })
+            .map(|protocol| Protocol {
+                name: protocol.name,
+                metadata: protocol.metadata,
+            })
             .collect(),
         reason: request.reason,
         requires_known_member: version >= 4,
         can_skip_assignment: version >= 9,
         uuid: uuid::Uuid::from_u128(rand::random()),
     };
-    let nullable_protocol =
-        |protocol: Option<Text>| if version >= 7 { protocol } else { protocol.or(Some(NO_PROTOCOL)) };
-    match context.services().groups.execute(&join.group_id.clone(), join).await {
+    let nullable_protocol = |protocol: Option<Text>| {
+        if version >= 7 {
+            protocol
+        } else {
+            protocol.or(Some(NO_PROTOCOL))
+        }
+    };
+    match context
+        .services()
+        .groups
+        .execute(&join.group_id.clone(), join)
+        .await
+    {
         Ok(joined) => JoinGroupResponse {
             generation_id: joined.generation.0,
             protocol_type: joined.protocol_type,

@@ -16,7 +16,10 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 /// First version that names several members.
 const SEVERAL_FROM_VERSION: i16 = 3;
 
-pub(crate) async fn handle(context: &RequestContext, request: LeaveGroupRequest) -> LeaveGroupResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: LeaveGroupRequest,
+) -> LeaveGroupResponse {
     let several = context.version() >= SEVERAL_FROM_VERSION;
     let members = if several {
         let leaving = |member: protocol::leave_group::request::MemberIdentity| LeavingMember {
@@ -26,10 +29,21 @@ pub(crate) async fn handle(context: &RequestContext, request: LeaveGroupRequest)
         };
         request.members.into_iter().map(leaving).collect()
     } else {
-        vec![LeavingMember { member_id: Some(request.member_id.into()), ..Default::default() }]
+        vec![LeavingMember {
+            member_id: Some(request.member_id.into()),
+            ..Default::default()
+        }]
     };
-    let leave = Leave { group_id: request.group_id.into(), members };
-    match context.services().groups.execute(&leave.group_id.clone(), leave).await {
+    let leave = Leave {
+        group_id: request.group_id.into(),
+        members,
+    };
+    match context
+        .services()
+        .groups
+        .execute(&leave.group_id.clone(), leave)
+        .await
+    {
         Ok(left) if several => LeaveGroupResponse {
             members: left.into_iter().map(member_response).collect(),
             ..Default::default()
@@ -37,9 +51,15 @@ pub(crate) async fn handle(context: &RequestContext, request: LeaveGroupRequest)
         Ok(left) => {
             let failed = left.into_iter().find_map(|member| member.result.err());
             let code = failed.map_or(ErrorCode::NONE, |error| error.code());
-            LeaveGroupResponse { error_code: code.0, ..Default::default() }
+            LeaveGroupResponse {
+                error_code: code.0,
+                ..Default::default()
+            }
         }
-        Err(error) => LeaveGroupResponse { error_code: error.code().0, ..Default::default() },
+        Err(error) => LeaveGroupResponse {
+            error_code: error.code().0,
+            ..Default::default()
+        },
     }
 }
 
@@ -47,6 +67,9 @@ fn member_response(left: group::Left) -> MemberResponse {
     MemberResponse {
         member_id: left.member_id.map(|id| id.0).unwrap_or_default(),
         group_instance_id: left.instance_id.map(|id| id.0),
-        error_code: left.result.map_or_else(|error| error.code(), |()| ErrorCode::NONE).0,
+        error_code: left
+            .result
+            .map_or_else(|error| error.code(), |()| ErrorCode::NONE)
+            .0,
     }
 }

@@ -5,7 +5,8 @@
 use super::*;
 use ::metadata::ConfigResourceType;
 use protocol::{
-    ListConfigResourcesRequest, ListConfigResourcesResponse, list_config_resources::response::ConfigResource,
+    ListConfigResourcesRequest, ListConfigResourcesResponse,
+    list_config_resources::response::ConfigResource,
 };
 use std::collections::BTreeSet;
 
@@ -45,20 +46,27 @@ pub(crate) async fn handle(
     let config_resources = wanted
         .into_iter()
         .flat_map(|known| {
-            let entry = move |name| ConfigResource { resource_name: name, resource_type: known.to_wire() };
+            let entry = move |name| ConfigResource {
+                resource_name: name,
+                resource_type: known.to_wire(),
+            };
             names(context, known).into_iter().map(entry)
         })
         .collect();
-    ListConfigResourcesResponse { config_resources, ..Default::default() }
+    ListConfigResourcesResponse {
+        config_resources,
+        ..Default::default()
+    }
 }
 
 fn names(context: &RequestContext, resource_type: ConfigResourceType) -> Vec<Text> {
     let image = context.node().image();
     match resource_type {
         ConfigResourceType::Topic => image.topics().map(|topic| topic.name.clone()).collect(),
-        ConfigResourceType::Broker | ConfigResourceType::BrokerLogger => {
-            image.brokers().map(|broker| Text::from(broker.id.to_string())).collect()
-        }
+        ConfigResourceType::Broker | ConfigResourceType::BrokerLogger => image
+            .brokers()
+            .map(|broker| Text::from(broker.id.to_string()))
+            .collect(),
         ConfigResourceType::ClientMetrics | ConfigResourceType::Group => image
             .configs()
             .filter(|(resource, _)| resource.resource_type == resource_type)

@@ -9,11 +9,20 @@ use protocol::{ListGroupsRequest, ListGroupsResponse, list_groups::response::Lis
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::ListGroups,
     versions: 0..=5,
-    authorization: Authorization::AnyOf(&[permission!(Describe on Cluster), permission!(Describe on Group)]),
+    authorization: Authorization::AnyOf(&[
+        permission!(Describe on Cluster),
+        permission!(Describe on Group),
+    ]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: ListGroupsRequest) -> ListGroupsResponse {
-    let filter = List { states: request.states_filter, types: request.types_filter };
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: ListGroupsRequest,
+) -> ListGroupsResponse {
+    let filter = List {
+        states: request.states_filter,
+        types: request.types_filter,
+    };
     match context.services().groups.list(&filter).await {
         Ok(groups) => {
             let listed = |group: group::GroupSummary| ListedGroup {
@@ -22,8 +31,14 @@ pub(crate) async fn handle(context: &RequestContext, request: ListGroupsRequest)
                 group_state: Text::from_static(group.state),
                 group_type: Text::from_static(group.group_type.name()),
             };
-            ListGroupsResponse { groups: groups.into_iter().map(listed).collect(), ..Default::default() }
+            ListGroupsResponse {
+                groups: groups.into_iter().map(listed).collect(),
+                ..Default::default()
+            }
         }
-        Err(error) => ListGroupsResponse { error_code: error.code().0, ..Default::default() },
+        Err(error) => ListGroupsResponse {
+            error_code: error.code().0,
+            ..Default::default()
+        },
     }
 }

@@ -60,7 +60,10 @@ fn supported_from(timestamp: i64) -> Option<i16> {
     }
 }
 
-pub(crate) async fn handle(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: ListOffsetsRequest,
+) -> ListOffsetsResponse {
     match &context.services().tiering {
         Some(tiering) => {
             let mut response = list_local(context, request.clone()).await;
@@ -74,7 +77,12 @@ pub(crate) async fn handle(context: &RequestContext, request: ListOffsetsRequest
 async fn list_local(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let needs_records =
         |wanted: &ListOffsetsPartition| matches!(wanted.timestamp, marker::MAX_TIMESTAMP | 0..);
-    if !request.topics.iter().flat_map(|topic| &topic.partitions).any(needs_records) {
+    if !request
+        .topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .any(needs_records)
+    {
         return list(context, request);
     }
     let asking = context.clone();
@@ -100,10 +108,17 @@ fn list(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsRes
         } else if supported_from(wanted.timestamp).is_none_or(|from| context.version() < from) {
             Err(ErrorCode::UNSUPPORTED_VERSION)
         } else {
-            let topic = topics.by_name(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            let topic = topics
+                .by_name(name)
+                .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
             topic.and_then(|topic| {
                 let partition = topic.partition(index)?;
-                let found = look_up(partition, &wanted, request.replica_id, request.isolation_level);
+                let found = look_up(
+                    partition,
+                    &wanted,
+                    request.replica_id,
+                    request.isolation_level,
+                );
                 if matches!(wanted.timestamp, marker::MAX_TIMESTAMP | 0..) {
                     partition.check_complete()?;
                 }
@@ -124,7 +139,11 @@ fn list(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsRes
             error_code: code.0,
             timestamp: found.timestamp,
             offset: found.offset.0,
-            leader_epoch: if context.version() >= 4 { found.leader_epoch.0 } else { LeaderEpoch::NONE.0 },
+            leader_epoch: if context.version() >= 4 {
+                found.leader_epoch.0
+            } else {
+                LeaderEpoch::NONE.0
+            },
         }
     };
     let topics = request
@@ -139,7 +158,10 @@ fn list(context: &RequestContext, request: ListOffsetsRequest) -> ListOffsetsRes
             name: topic.name,
         })
         .collect();
-    ListOffsetsResponse { topics, ..Default::default() }
+    ListOffsetsResponse {
+        topics,
+        ..Default::default()
+    }
 }
 
 struct ListedOffset {
@@ -149,8 +171,11 @@ struct ListedOffset {
 }
 
 impl ListedOffset {
-    const NOTHING: Self =
-        Self { timestamp: NO_TIMESTAMP, offset: Offset::NONE, leader_epoch: LeaderEpoch::NONE };
+    const NOTHING: Self = Self {
+        timestamp: NO_TIMESTAMP,
+        offset: Offset::NONE,
+        leader_epoch: LeaderEpoch::NONE,
+    };
 }
 
 fn look_up(
@@ -168,24 +193,37 @@ fn look_up(
         CONSUMER => partition.high_watermark(),
         _ => log.log_end_offset(),
     };
-    let at = |offset: Offset, epoch| ListedOffset { timestamp: NO_TIMESTAMP, offset, leader_epoch: epoch };
+    let at = |offset: Offset, epoch| ListedOffset {
+        timestamp: NO_TIMESTAMP,
+        offset,
+        leader_epoch: epoch,
+    };
     let by_time = match wanted.timestamp {
         marker::LATEST if !may_be_more => return Ok(at(last_fetchable, partition.leader_epoch())),
         marker::LATEST => return Err(ErrorCode::OFFSET_NOT_AVAILABLE),
         marker::EARLIEST | marker::EARLIEST_LOCAL => {
-            let local = (wanted.timestamp == marker::EARLIEST_LOCAL).then(|| log.log_start_offset());
+            let local =
+                (wanted.timestamp == marker::EARLIEST_LOCAL).then(|| log.log_start_offset());
             let start = partition.first_offset().max(local.unwrap_or_default());
             return Ok(at(start, log.epoch_at(start).unwrap_or(LeaderEpoch::NONE)));
         }
         // Only a remote tier has these.
-        marker::LATEST_TIERED | marker::EARLIEST_PENDING_UPLOAD => return Ok(ListedOffset::NOTHING),
+        marker::LATEST_TIERED | marker::EARLIEST_PENDING_UPLOAD => {
+            return Ok(ListedOffset::NOTHING);
+        }
         marker::MAX_TIMESTAMP => log.max_timestamp(),
         timestamp => log.offset_for_timestamp(timestamp),
     };
     match by_time.map_err(|error| storage_error_code(&error))? {
-        Some(TimestampedOffset { timestamp, offset, leader_epoch }) if offset < last_fetchable => {
-            Ok(ListedOffset { timestamp, offset, leader_epoch })
-        }
+        Some(TimestampedOffset {
+            timestamp,
+            offset,
+            leader_epoch,
+        }) if offset < last_fetchable => Ok(ListedOffset {
+            timestamp,
+            offset,
+            leader_epoch,
+        }),
         Some(_) if may_be_more => Err(ErrorCode::OFFSET_NOT_AVAILABLE),
         _ => Ok(ListedOffset::NOTHING),
     }

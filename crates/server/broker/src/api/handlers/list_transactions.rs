@@ -9,7 +9,8 @@ use super::*;
 use crate::{context::tasks, coordinators::transactions::TransactionCoordinator};
 use base::{CollectOrdered, ProducerId};
 use protocol::{
-    ListTransactionsRequest, ListTransactionsResponse, list_transactions::response::TransactionState,
+    ListTransactionsRequest, ListTransactionsResponse,
+    list_transactions::response::TransactionState,
 };
 use regex::{Regex, RegexBuilder};
 use std::sync::Arc;
@@ -31,20 +32,42 @@ pub(crate) async fn handle(
     request: ListTransactionsRequest,
 ) -> ListTransactionsResponse {
     let named = |name: &Text| State::ALL.into_iter().find(|state| *name == state.name());
-    let is_unknown = |name: &&Text| named(name).is_none() && !UNUSED_STATES.contains(&name.as_str());
-    let unknown_state_filters = request.state_filters.iter().filter(is_unknown).cloned().collect();
-    let is_wanted = |state: &State| request.state_filters.iter().any(|name| *name == state.name());
+    let is_unknown =
+        |name: &&Text| named(name).is_none() && !UNUSED_STATES.contains(&name.as_str());
+    let unknown_state_filters = request
+        .state_filters
+        .iter()
+        .filter(is_unknown)
+        .cloned()
+        .collect();
+    let is_wanted = |state: &State| {
+        request
+            .state_filters
+            .iter()
+            .any(|name| *name == state.name())
+    };
     let mut filter = Filter::default();
-    filter.states =
-        (!request.state_filters.is_empty()).then(|| State::ALL.into_iter().filter(is_wanted).collect());
-    filter.producer_ids = request.producer_id_filters.into_iter().map(ProducerId).collect_set();
+    filter.states = (!request.state_filters.is_empty())
+        .then(|| State::ALL.into_iter().filter(is_wanted).collect());
+    filter.producer_ids = request
+        .producer_id_filters
+        .into_iter()
+        .map(ProducerId)
+        .collect_set();
     filter.min_duration_ms = Some(request.duration_filter).filter(|ms| *ms >= 0);
-    let pattern = request.transactional_id_pattern.filter(|pattern| !pattern.is_empty());
+    let pattern = request
+        .transactional_id_pattern
+        .filter(|pattern| !pattern.is_empty());
     match list(context, Arc::new(filter), pattern).await {
-        Ok(transaction_states) => {
-            ListTransactionsResponse { transaction_states, unknown_state_filters, ..Default::default() }
-        }
-        Err(code) => ListTransactionsResponse { error_code: code.0, ..Default::default() },
+        Ok(transaction_states) => ListTransactionsResponse {
+            transaction_states,
+            unknown_state_filters,
+            ..Default::default()
+        },
+        Err(code) => ListTransactionsResponse {
+            error_code: code.0,
+            ..Default::default()
+        },
     }
 }
 
@@ -56,9 +79,12 @@ async fn list(
     let threads = &context.node().host.threads;
     let pattern = match pattern {
         Some(text) => {
-            let compiled =
-                tasks::blocking(threads, move || compile(&text)).await.expect("compiling does not panic");
-            Some(Arc::new(compiled.map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?))
+            let compiled = tasks::blocking(threads, move || compile(&text))
+                .await
+                .expect("compiling does not panic");
+            Some(Arc::new(
+                compiled.map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?,
+            ))
         }
         None => None,
     };
@@ -73,9 +99,15 @@ async fn list(
             };
             let mut listings = page.listings;
             if let Some(pattern) = pattern.clone().filter(|_| !listings.is_empty()) {
-                let matching =
-                    move || listings.into_iter().filter(|found| pattern.is_match(&found.id)).collect();
-                listings = tasks::blocking(threads, matching).await.expect("matching does not panic");
+                let matching = move || {
+                    listings
+                        .into_iter()
+                        .filter(|found| pattern.is_match(&found.id))
+                        .collect()
+                };
+                listings = tasks::blocking(threads, matching)
+                    .await
+                    .expect("matching does not panic");
             }
             states.extend(listings.into_iter().map(state));
             after = page.next;
@@ -89,7 +121,11 @@ async fn list(
 }
 
 fn compile(pattern: &str) -> Result<Regex, regex::Error> {
-    let build = |text: &str| RegexBuilder::new(text).size_limit(MAX_PATTERN_BYTES).build();
+    let build = |text: &str| {
+        RegexBuilder::new(text)
+            .size_limit(MAX_PATTERN_BYTES)
+            .build()
+    };
     // Alone first: `a)|(b` would be valid within the group.
     build(pattern)?;
     build(&format!("^(?:{pattern})$"))

@@ -60,8 +60,9 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
         RequestedTopics::All => {
             let image = context.node().image();
             let access = context.access();
-            let visible =
-                image.topics().filter(|topic| access.has(permission!(Describe on Topic), &topic.name));
+            let visible = image
+                .topics()
+                .filter(|topic| access.has(permission!(Describe on Topic), &topic.name));
             topics.extend(visible.map(|topic| describe(context, &image, topic)));
         }
         RequestedTopics::Named(mut named) => {
@@ -74,9 +75,16 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
                 topics.extend(create(context, &missing).await);
             }
             let image = context.node().image();
-            let answered: BTreeSet<Text> = topics.iter().filter_map(|topic| topic.name.clone()).collect_set();
-            let left =
-                named.iter().filter(|topic| topic.name.as_ref().is_none_or(|name| !answered.contains(name)));
+            let answered: BTreeSet<Text> = topics
+                .iter()
+                .filter_map(|topic| topic.name.clone())
+                .collect_set();
+            let left = named.iter().filter(|topic| {
+                topic
+                    .name
+                    .as_ref()
+                    .is_none_or(|name| !answered.contains(name))
+            });
             topics.extend(left.map(|topic| find(context, &image, topic)));
             topics.extend(refused);
         }
@@ -84,11 +92,13 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
     if request.include_topic_authorized_operations {
         // Also for a topic that does not exist, so that a client can learn its rights before it creates one.
         let access = context.access();
-        for topic in
-            topics.iter_mut().filter(|topic| topic.error_code != ErrorCode::TOPIC_AUTHORIZATION_FAILED.0)
+        for topic in topics
+            .iter_mut()
+            .filter(|topic| topic.error_code != ErrorCode::TOPIC_AUTHORIZATION_FAILED.0)
         {
             if let Some(name) = &topic.name {
-                topic.topic_authorized_operations = access.operations_if(true, ResourceType::Topic, name);
+                topic.topic_authorized_operations =
+                    access.operations_if(true, ResourceType::Topic, name);
             }
         }
     }
@@ -97,8 +107,13 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
     let brokers = brokers(context, &image);
     let here = context.node().node_id.0;
     // Clients send requests for the controller there, and this broker forwards them.
-    let other = brokers.iter().map(|broker| broker.node_id).find(|id| *id != here);
-    let controller_id = other.filter(|_| context.node().is_isolated()).unwrap_or(here);
+    let other = brokers
+        .iter()
+        .map(|broker| broker.node_id)
+        .find(|id| *id != here);
+    let controller_id = other
+        .filter(|_| context.node().is_isolated())
+        .unwrap_or(here);
     MetadataResponse {
         brokers,
         cluster_id: Some(context.node().cluster_id.clone()),
@@ -110,9 +125,14 @@ pub(crate) async fn handle(context: &RequestContext, request: MetadataRequest) -
 }
 
 /// Takes out the topics that the sender may not describe, and answers for them. The answer has no more than the question had.
-fn take_hidden(access: &Access<'_>, named: &mut Vec<MetadataRequestTopic>) -> Vec<MetadataResponseTopic> {
-    let (describe, has_ids) =
-        (permission!(Describe on Topic), access.context.version() >= TOPIC_IDS_FROM_VERSION);
+fn take_hidden(
+    access: &Access<'_>,
+    named: &mut Vec<MetadataRequestTopic>,
+) -> Vec<MetadataResponseTopic> {
+    let (describe, has_ids) = (
+        permission!(Describe on Topic),
+        access.context.version() >= TOPIC_IDS_FROM_VERSION,
+    );
     let mut refused = Vec::new();
     named.retain(|topic| {
         let id = TopicId(topic.topic_id);
@@ -165,8 +185,11 @@ async fn create(context: &RequestContext, missing: &[Text]) -> Vec<MetadataRespo
     }
     if !allowed.is_empty() {
         let mut log = ChangeLog::of_automatic_creation(context, &allowed);
-        let not_created =
-            context.services().topic_creator.create_missing(Some(context.requester()), &allowed).await;
+        let not_created = context
+            .services()
+            .topic_creator
+            .create_missing(Some(context.requester()), &allowed)
+            .await;
         log.set_creation_results(&not_created);
         failed.extend(not_created);
     }
@@ -174,9 +197,16 @@ async fn create(context: &RequestContext, missing: &[Text]) -> Vec<MetadataRespo
         .into_iter()
         .map(|(name, code)| {
             // Whoever lost a race finds the topic.
-            let code =
-                if code == ErrorCode::TOPIC_ALREADY_EXISTS { ErrorCode::LEADER_NOT_AVAILABLE } else { code };
-            MetadataResponseTopic { error_code: code.0, name: Some(name), ..Default::default() }
+            let code = if code == ErrorCode::TOPIC_ALREADY_EXISTS {
+                ErrorCode::LEADER_NOT_AVAILABLE
+            } else {
+                code
+            };
+            MetadataResponseTopic {
+                error_code: code.0,
+                name: Some(name),
+                ..Default::default()
+            }
         })
         .collect()
 }
@@ -215,14 +245,24 @@ fn find(
     }
 }
 
-fn describe(context: &RequestContext, image: &MetadataImage, topic: &Topic) -> MetadataResponseTopic {
-    let no_listener =
-        if context.version() >= 6 { ErrorCode::LISTENER_NOT_FOUND } else { ErrorCode::LEADER_NOT_AVAILABLE };
+fn describe(
+    context: &RequestContext,
+    image: &MetadataImage,
+    topic: &Topic,
+) -> MetadataResponseTopic {
+    let no_listener = if context.version() >= 6 {
+        ErrorCode::LISTENER_NOT_FOUND
+    } else {
+        ErrorCode::LEADER_NOT_AVAILABLE
+    };
     let partitions = topic
         .partitions
         .iter()
         .map(|(index, partition)| {
-            let leader = context.node().leader_for_clients(partition).and_then(|leader| image.broker(leader));
+            let leader = context
+                .node()
+                .leader_for_clients(partition)
+                .and_then(|leader| image.broker(leader));
             // An epoch has one leader, so a guess goes without.
             let is_guess = leader.is_some_and(|leader| Some(leader.id) != partition.leader);
             let code = match leader {
@@ -231,15 +271,27 @@ fn describe(context: &RequestContext, image: &MetadataImage, topic: &Topic) -> M
                 Some(_) => ErrorCode::NONE,
             };
             let ids = |nodes: &[base::NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
-            let is_offline = |node: &&base::NodeId| image.broker(**node).is_none_or(|broker| broker.fenced);
+            let is_offline =
+                |node: &&base::NodeId| image.broker(**node).is_none_or(|broker| broker.fenced);
             MetadataResponsePartition {
                 error_code: code.0,
                 partition_index: *index,
-                leader_id: leader.filter(|_| code == ErrorCode::NONE).map_or(-1, |leader| leader.id.0),
-                leader_epoch: if is_guess { LeaderEpoch::NONE.0 } else { partition.leader_epoch.0 },
+                leader_id: leader
+                    .filter(|_| code == ErrorCode::NONE)
+                    .map_or(-1, |leader| leader.id.0),
+                leader_epoch: if is_guess {
+                    LeaderEpoch::NONE.0
+                } else {
+                    partition.leader_epoch.0
+                },
                 replica_nodes: ids(&partition.replicas),
                 isr_nodes: ids(&partition.isr),
-                offline_replicas: partition.replicas.iter().filter(is_offline).map(|node| node.0).collect(),
+                offline_replicas: partition
+                    .replicas
+                    .iter()
+                    .filter(is_offline)
+                    .map(|node| node.0)
+                    .collect(),
             }
         })
         .collect();

@@ -9,8 +9,8 @@
 //! Two phases: the commit takes its place in the group's order at once, the answer waits until it is safe.
 use super::*;
 use group::{
-    Commit, CommitPartition, CommitTopic, CommitWithoutEpoch, Failure, Generation, GroupId, InstanceId,
-    MemberId,
+    Commit, CommitPartition, CommitTopic, CommitWithoutEpoch, Failure, Generation, GroupId,
+    InstanceId, MemberId,
 };
 use protocol::{
     OffsetCommitRequest, OffsetCommitResponse,
@@ -57,7 +57,11 @@ pub(crate) fn begin(
     };
     let (version, groups) = (context.version(), &context.services().groups);
     if version < MEMBER_EPOCH_FROM_VERSION {
-        answer_later(version, response, groups.begin(&group_id, CommitWithoutEpoch(commit)))
+        answer_later(
+            version,
+            response,
+            groups.begin(&group_id, CommitWithoutEpoch(commit)),
+        )
     } else {
         answer_later(version, response, groups.begin(&group_id, commit))
     }
@@ -66,7 +70,10 @@ pub(crate) fn begin(
 fn answer_later(
     version: i16,
     mut response: OffsetCommitResponse,
-    begun: Result<impl Future<Output = Result<Vec<group::TopicResult>, Failure>> + Send + 'static, Failure>,
+    begun: Result<
+        impl Future<Output = Result<Vec<group::TopicResult>, Failure>> + Send + 'static,
+        Failure,
+    >,
 ) -> Phase<Outcome<OffsetCommitResponse>> {
     match begun {
         Err(error) => {
@@ -90,8 +97,11 @@ fn resolve(
     requested: OffsetCommitRequestTopic,
 ) -> (OffsetCommitResponseTopic, Option<CommitTopic>) {
     let image = context.node().image();
-    let topic =
-        if by_id { image.topic(TopicId(requested.topic_id)) } else { image.topic_named(&requested.name) };
+    let topic = if by_id {
+        image.topic(TopicId(requested.topic_id))
+    } else {
+        image.topic_named(&requested.name)
+    };
     let mut answer = OffsetCommitResponseTopic {
         name: requested.name,
         topic_id: requested.topic_id,
@@ -115,16 +125,19 @@ fn resolve(
             known.push(CommitPartition {
                 partition: wanted.partition_index,
                 offset: Offset(wanted.committed_offset),
-                leader_epoch: Some(LeaderEpoch(wanted.committed_leader_epoch)).filter(|epoch| epoch.0 >= 0),
+                leader_epoch: Some(LeaderEpoch(wanted.committed_leader_epoch))
+                    .filter(|epoch| epoch.0 >= 0),
                 metadata: wanted.committed_metadata,
             });
         }
     }
-    let commit = topic.filter(|_| !known.is_empty()).map(|topic| CommitTopic {
-        name: topic.name.clone(),
-        id: topic.id,
-        partitions: known,
-    });
+    let commit = topic
+        .filter(|_| !known.is_empty())
+        .map(|topic| CommitTopic {
+            name: topic.name.clone(),
+            id: topic.id,
+            partitions: known,
+        });
     (answer, commit)
 }
 
@@ -138,8 +151,13 @@ fn error_code(version: i16, error: &Failure) -> ErrorCode {
 }
 
 /// Returns the partitions that go to the group, in the order of its results.
-fn known(response: &mut OffsetCommitResponse) -> impl Iterator<Item = &mut OffsetCommitResponsePartition> {
-    let all = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+fn known(
+    response: &mut OffsetCommitResponse,
+) -> impl Iterator<Item = &mut OffsetCommitResponsePartition> {
+    let all = response
+        .topics
+        .iter_mut()
+        .flat_map(|topic| &mut topic.partitions);
     all.filter(|partition| partition.error_code == ErrorCode::NONE.0)
 }
 
@@ -148,7 +166,9 @@ fn fail_all(response: &mut OffsetCommitResponse, code: ErrorCode) {
 }
 
 fn fill_in(response: &mut OffsetCommitResponse, results: &[group::TopicResult]) {
-    for (partition, (_, result)) in known(response).zip(results.iter().flat_map(|topic| &topic.partitions)) {
+    for (partition, (_, result)) in
+        known(response).zip(results.iter().flat_map(|topic| &topic.partitions))
+    {
         partition.error_code = result.as_ref().map_or_else(|error| error.code().0, |()| 0);
     }
 }

@@ -29,7 +29,10 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::OffsetFetch,
     versions: 1..=10,
-    authorization: Authorization::AllOf(&[permission!(Describe on Group), permission!(Describe on Topic)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Describe on Group),
+        permission!(Describe on Topic),
+    ]),
 };
 
 /// What a client outside the group sends.
@@ -39,7 +42,10 @@ const TOPIC_IDS_FROM_VERSION: i16 = 10;
 /// How long a request waits for the offsets topic, which another broker may have created a moment ago.
 const NEW_TOPIC_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
-pub(crate) async fn handle(context: &RequestContext, request: OffsetFetchRequest) -> OffsetFetchResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: OffsetFetchRequest,
+) -> OffsetFetchResponse {
     let require_stable = request.require_stable;
     wait_for_offsets_topic(context).await;
     if context.version() < SEVERAL_GROUPS_FROM_VERSION {
@@ -49,29 +55,46 @@ pub(crate) async fn handle(context: &RequestContext, request: OffsetFetchRequest
     for group in request.groups {
         groups.push(fetch_group(context, group, require_stable).await);
     }
-    OffsetFetchResponse { groups, ..Default::default() }
-}
-
-async fn wait_for_offsets_topic(context: &RequestContext) {
-    let is_settled =
-        |image: &MetadataImage| image.topic_id(OFFSETS_TOPIC).is_some() || image.brokers().nth(1).is_none();
-    if !is_settled(&context.node().image()) {
-        let _ = tokio::time::timeout(NEW_TOPIC_TIMEOUT, context.node().wait_for_metadata(is_settled)).await;
+    OffsetFetchResponse {
+        groups,
+        ..Default::default()
     }
 }
 
-async fn ask(context: &RequestContext, fetch: FetchOffsets) -> Result<Vec<FetchedTopic>, group::Failure> {
+async fn wait_for_offsets_topic(context: &RequestContext) {
+    let is_settled = |image: &MetadataImage| {
+        image.topic_id(OFFSETS_TOPIC).is_some() || image.brokers().nth(1).is_none()
+    };
+    if !is_settled(&context.node().image()) {
+        let _ = tokio::time::timeout(
+            NEW_TOPIC_TIMEOUT,
+            context.node().wait_for_metadata(is_settled),
+        )
+        .await;
+    }
+}
+
+async fn ask(
+    context: &RequestContext,
+    fetch: FetchOffsets,
+) -> Result<Vec<FetchedTopic>, group::Failure> {
     let (node, group_id) = (context.node(), fetch.group_id.clone());
-    let is_coordinator =
-        || coordinator_of(node, &node.image(), OFFSETS_TOPIC, group_id.as_str()) == Some(node.node_id);
-    read(context, fetch).await.map_err(|error| match group_error_code(&error) {
-        ErrorCode::NOT_COORDINATOR if is_coordinator() => group::Error::Loading.into(),
-        _ => error,
-    })
+    let is_coordinator = || {
+        coordinator_of(node, &node.image(), OFFSETS_TOPIC, group_id.as_str()) == Some(node.node_id)
+    };
+    read(context, fetch)
+        .await
+        .map_err(|error| match group_error_code(&error) {
+            ErrorCode::NOT_COORDINATOR if is_coordinator() => group::Error::Loading.into(),
+            _ => error,
+        })
 }
 
 /// Reads offsets. A coordinator that was cut off could know only older ones than its successor.
-async fn read(context: &RequestContext, fetch: FetchOffsets) -> Result<Vec<FetchedTopic>, group::Failure> {
+async fn read(
+    context: &RequestContext,
+    fetch: FetchOffsets,
+) -> Result<Vec<FetchedTopic>, group::Failure> {
     let (services, group_id) = (context.services(), fetch.group_id.clone());
     let partition = services.groups.partition_of(&group_id)?;
     Box::pin(services.groups.rewind_offsets(&group_id)).await?;
@@ -90,7 +113,9 @@ async fn one_group(context: &RequestContext, request: OffsetFetchRequest) -> Off
         partitions: topic.partition_indexes,
     };
     // v1 has no null: an empty list is all it can say, and it means none.
-    let topics = request.topics.map(|topics| topics.into_iter().map(named).collect::<Vec<_>>());
+    let topics = request
+        .topics
+        .map(|topics| topics.into_iter().map(named).collect::<Vec<_>>());
     let fetch = FetchOffsets {
         group_id: request.group_id.into(),
         topics: topics.clone(),
@@ -99,9 +124,10 @@ async fn one_group(context: &RequestContext, request: OffsetFetchRequest) -> Off
         ..Default::default()
     };
     match ask(context, fetch).await {
-        Ok(fetched) => {
-            OffsetFetchResponse { topics: fetched.into_iter().map(old_topic).collect(), ..Default::default() }
-        }
+        Ok(fetched) => OffsetFetchResponse {
+            topics: fetched.into_iter().map(old_topic).collect(),
+            ..Default::default()
+        },
         Err(error) => {
             let code = group_error_code(&error);
             // v1 has no error for the group: every partition says it.
@@ -135,9 +161,17 @@ async fn fetch_group(
         let mut known = Vec::with_capacity(topics.len());
         for topic in topics {
             let id = TopicId(topic.topic_id);
-            let name = if by_id { image.topic(id).map(|topic| topic.name.clone()) } else { Some(topic.name) };
+            let name = if by_id {
+                image.topic(id).map(|topic| topic.name.clone())
+            } else {
+                Some(topic.name)
+            };
             match name {
-                Some(name) => known.push(FetchTopic { id, name, partitions: topic.partition_indexes }),
+                Some(name) => known.push(FetchTopic {
+                    id,
+                    name,
+                    partitions: topic.partition_indexes,
+                }),
                 None => unknown.push((id, topic.partition_indexes)),
             }
         }
@@ -154,10 +188,16 @@ async fn fetch_group(
         Ok(fetched) => {
             let found = fetched.into_iter().filter_map(|topic| {
                 // A topic may have been deleted since: then its id cannot be told.
-                let id = if by_id { image.topic_id(&topic.name)? } else { TopicId::NONE };
+                let id = if by_id {
+                    image.topic_id(&topic.name)?
+                } else {
+                    TopicId::NONE
+                };
                 Some(new_topic(topic, id))
             });
-            let missing = unknown.into_iter().map(|(id, partitions)| unknown_topic(id, &partitions));
+            let missing = unknown
+                .into_iter()
+                .map(|(id, partitions)| unknown_topic(id, &partitions));
             OffsetFetchResponseGroup {
                 group_id: group.group_id,
                 topics: found.chain(missing).collect(),
@@ -181,13 +221,22 @@ fn group_error_code(error: &group::Failure) -> ErrorCode {
 }
 
 fn missing(partition: i32) -> FetchedPartition {
-    FetchedPartition { partition, offset: Ok(None) }
+    FetchedPartition {
+        partition,
+        offset: Ok(None),
+    }
 }
 
 fn old_topic(topic: FetchedTopic) -> OffsetFetchResponseTopic {
-    let partitions =
-        topic.partitions.iter().map(|partition| old_partition(partition, ErrorCode::NONE)).collect();
-    OffsetFetchResponseTopic { name: topic.name, partitions }
+    let partitions = topic
+        .partitions
+        .iter()
+        .map(|partition| old_partition(partition, ErrorCode::NONE))
+        .collect();
+    OffsetFetchResponseTopic {
+        name: topic.name,
+        partitions,
+    }
 }
 
 fn old_partition(partition: &FetchedPartition, code: ErrorCode) -> OffsetFetchResponsePartition {
@@ -202,9 +251,16 @@ fn old_partition(partition: &FetchedPartition, code: ErrorCode) -> OffsetFetchRe
 }
 
 fn new_topic(topic: FetchedTopic, id: TopicId) -> OffsetFetchResponseTopics {
-    let partitions =
-        topic.partitions.iter().map(|partition| new_partition(partition, ErrorCode::NONE)).collect();
-    OffsetFetchResponseTopics { name: topic.name, topic_id: id.0, partitions }
+    let partitions = topic
+        .partitions
+        .iter()
+        .map(|partition| new_partition(partition, ErrorCode::NONE))
+        .collect();
+    OffsetFetchResponseTopics {
+        name: topic.name,
+        topic_id: id.0,
+        partitions,
+    }
 }
 
 fn unknown_topic(id: TopicId, partitions: &[i32]) -> OffsetFetchResponseTopics {
@@ -223,12 +279,18 @@ fn new_partition(fetched: &FetchedPartition, code: ErrorCode) -> OffsetFetchResp
     };
     OffsetFetchResponsePartitions {
         partition_index: fetched.partition,
-        committed_offset: committed.map_or(Offset::NONE, |committed| committed.offset).0,
+        committed_offset: committed
+            .map_or(Offset::NONE, |committed| committed.offset)
+            .0,
         committed_leader_epoch: committed
             .and_then(|committed| committed.leader_epoch)
             .unwrap_or(LeaderEpoch::NONE)
             .0,
-        metadata: Some(committed.map(|committed| committed.metadata.clone()).unwrap_or_default()),
+        metadata: Some(
+            committed
+                .map(|committed| committed.metadata.clone())
+                .unwrap_or_default(),
+        ),
         error_code: code.0,
     }
 }

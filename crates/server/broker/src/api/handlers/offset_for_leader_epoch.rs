@@ -27,12 +27,15 @@ pub(crate) async fn handle(
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
     let topics = context.services().topics.load();
-    let look_up = |name: &str, wanted: &OffsetForLeaderPartition| -> Result<Option<End>, ErrorCode> {
-        let topic = topics.by_name(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        let partition = topic.partition(wanted.partition)?;
-        partition.check_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
-        Ok(partition.end_of_epoch(LeaderEpoch(wanted.leader_epoch)))
-    };
+    let look_up =
+        |name: &str, wanted: &OffsetForLeaderPartition| -> Result<Option<End>, ErrorCode> {
+            let topic = topics
+                .by_name(name)
+                .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+            let partition = topic.partition(wanted.partition)?;
+            partition.check_epoch(LeaderEpoch(wanted.current_leader_epoch))?;
+            Ok(partition.end_of_epoch(LeaderEpoch(wanted.leader_epoch)))
+        };
     let answer = |name: &str, wanted: &OffsetForLeaderPartition| {
         let (end, code) = match look_up(name, wanted) {
             Ok(end) => (end, ErrorCode::NONE),
@@ -49,9 +52,16 @@ pub(crate) async fn handle(
         .topics
         .into_iter()
         .map(|topic| OffsetForLeaderTopicResult {
-            partitions: topic.partitions.iter().map(|partition| answer(&topic.topic, partition)).collect(),
+            partitions: topic
+                .partitions
+                .iter()
+                .map(|partition| answer(&topic.topic, partition))
+                .collect(),
             topic: topic.topic,
         })
         .collect();
-    OffsetForLeaderEpochResponse { topics, ..Default::default() }
+    OffsetForLeaderEpochResponse {
+        topics,
+        ..Default::default()
+    }
 }

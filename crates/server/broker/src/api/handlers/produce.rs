@@ -36,7 +36,9 @@ use protocol::{
     ProduceRequest, ProduceResponse,
     produce::{
         request::{PartitionProduceData, TopicProduceData},
-        response::{LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse},
+        response::{
+            LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
+        },
     },
 };
 use records::{BatchHeader, HEADER_LEN, RecordBatch};
@@ -147,12 +149,22 @@ pub(crate) async fn begin_all(
         .map(|(index, (context, request))| {
             let acks = request.acks;
             let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-            let (response, transactional_id) = accept(&context, request, index, buffer, &mut sorted);
+            let (response, transactional_id) =
+                accept(&context, request, index, buffer, &mut sorted);
             let timeout = timeout.max(MIN_TIMEOUT);
-            PendingProduce { context, transactional_id, acks, timeout, response, waiting: Vec::new() }
+            PendingProduce {
+                context,
+                transactional_id,
+                acks,
+                timeout,
+                response,
+                waiting: Vec::new(),
+            }
         })
         .collect();
-    let Validation { mut accepted, long, .. } = sorted;
+    let Validation {
+        mut accepted, long, ..
+    } = sorted;
     for candidate in long {
         validate_on_pool(&mut all, candidate, buffer, &mut accepted).await;
     }
@@ -172,8 +184,14 @@ async fn validate_on_pool(
 ) {
     let slot = candidate.slot;
     let decompression_pool = &all[slot.request].context.services().decompression_pool;
-    let validated = candidate.submitted.clone().validate_on_pool(decompression_pool).await;
-    let PendingProduce { context, response, .. } = &mut all[slot.request];
+    let validated = candidate
+        .submitted
+        .clone()
+        .validate_on_pool(decompression_pool)
+        .await;
+    let PendingProduce {
+        context, response, ..
+    } = &mut all[slot.request];
     match validated {
         Ok(batch) => accepted.push(candidate.accepted(batch, buffer)),
         Err(refused) => {
@@ -193,8 +211,16 @@ fn accept(
     sorted: &mut Validation,
 ) -> (ProduceResponse, Option<Text>) {
     let is_transactional = has_transactional_batch(&request);
-    let transactional_id = request.transactional_id.filter(|_| is_transactional).map(|id| id.detached());
-    let may_write = |id: &Text| context.access().require(permission!(Write on TransactionalId), id).is_ok();
+    let transactional_id = request
+        .transactional_id
+        .filter(|_| is_transactional)
+        .map(|id| id.detached());
+    let may_write = |id: &Text| {
+        context
+            .access()
+            .require(permission!(Write on TransactionalId), id)
+            .is_ok()
+    };
     let transactional_id = transactional_id.filter(may_write);
     let acks = request.acks;
     let topics = request.topic_data.into_iter().enumerate();
@@ -202,9 +228,26 @@ fn accept(
         if is_transactional && transactional_id.is_none() {
             return refuse_topic(&data, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
         }
-        accept_topic(context, data, acks, Slot { request: index, topic, partition: 0 }, buffer, sorted)
+        accept_topic(
+            context,
+            data,
+            acks,
+            Slot {
+                request: index,
+                topic,
+                partition: 0,
+            },
+            buffer,
+            sorted,
+        )
     });
-    (ProduceResponse { responses: responses.collect(), ..Default::default() }, transactional_id)
+    (
+        ProduceResponse {
+            responses: responses.collect(),
+            ..Default::default()
+        },
+        transactional_id,
+    )
 }
 
 /// Appends, partition by partition, and enters the outcomes.
@@ -212,16 +255,37 @@ fn append(all: &mut [PendingProduce], mut accepted: Vec<ValidBatch>) {
     // The batches of a partition keep their order.
     accepted.sort_by_key(|accepted| (Arc::as_ptr(&accepted.target), accepted.slot));
     let mut accepted = accepted.into_iter().peekable();
-    while let Some(ValidBatch { slot, topic, target, append, facts }) = accepted.next() {
+    while let Some(ValidBatch {
+        slot,
+        topic,
+        target,
+        append,
+        facts,
+    }) = accepted.next()
+    {
         let (mut places, mut appends) = (vec![(slot, facts)], vec![append]);
         while let Some(next) = accepted.next_if(|next| Arc::ptr_eq(&next.target, &target)) {
             places.push((next.slot, next.facts));
             appends.push(next.append);
         }
-        for ((slot, BatchFacts { size, record_count, sequences }), result) in
-            places.into_iter().zip(target.append_all(appends))
+        for (
+            (
+                slot,
+                BatchFacts {
+                    size,
+                    record_count,
+                    sequences,
+                },
+            ),
+            result,
+        ) in places.into_iter().zip(target.append_all(appends))
         {
-            let PendingProduce { context, response, waiting, .. } = &mut all[slot.request];
+            let PendingProduce {
+                context,
+                response,
+                waiting,
+                ..
+            } = &mut all[slot.request];
             let counters = &context.connection.counters;
             let topic_id = response.responses[slot.topic].topic_id;
             let answer = slot.answer(response);
@@ -241,24 +305,40 @@ fn append(all: &mut [PendingProduce], mut accepted: Vec<ValidBatch>) {
                     answer.log_append_time_ms = info.log_append_time_ms;
                     answer.log_start_offset = info.log_start_offset.0;
                     let (end, is_durable) = (info.last_offset.next(), info.durable);
-                    waiting.push(PendingAppend { slot, target: target.clone(), end, is_durable });
+                    waiting.push(PendingAppend {
+                        slot,
+                        target: target.clone(),
+                        end,
+                        is_durable,
+                    });
                 }
                 Err(error) => {
                     counters.of_topic(&topic.counters, |topic| &topic.failed_produce_requests, 1);
                     // A directory that goes offline is logged once, by storage; here it could be every request.
                     tracing::debug!(topic = %topic.name, partition = answer.index, %error, "append refused");
-                    let partition = NamedPartition { topic: &topic.name, topic_id, index: answer.index };
+                    let partition = NamedPartition {
+                        topic: &topic.name,
+                        topic_id,
+                        index: answer.index,
+                    };
                     let own = storage_error_code(&error);
                     let earlier = match own {
-                        ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => earlier_error(context, partition, || {
-                            sequences
-                        })
-                        .or_else(|| target.excuses(&error).then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
+                        ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => {
+                            earlier_error(context, partition, || sequences).or_else(|| {
+                                target
+                                    .excuses(&error)
+                                    .then_some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+                            })
+                        }
                         _ => None,
                     };
                     let code = earlier.unwrap_or(own);
                     note_refusal(context, partition, sequences, code);
-                    *answer = refusal(answer.index, code, earlier.is_none().then(|| error.to_string()));
+                    *answer = refusal(
+                        answer.index,
+                        code,
+                        earlier.is_none().then(|| error.to_string()),
+                    );
                 }
             }
         }
@@ -273,10 +353,20 @@ impl Slot {
 
 impl PendingProduce {
     fn finish(self) -> Phase<Outcome<ProduceResponse>> {
-        let Self { context, acks, timeout, mut response, mut waiting, .. } = self;
+        let Self {
+            context,
+            acks,
+            timeout,
+            mut response,
+            mut waiting,
+            ..
+        } = self;
         name_leaders(&context, &mut response);
         if acks == 0 {
-            let answers = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+            let answers = response
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partition_responses);
             let mut codes = answers.map(|partition| ErrorCode(partition.error_code));
             return Phase::Done(match codes.find(|code| *code != ErrorCode::NONE) {
                 None => Outcome::Silence,
@@ -287,7 +377,9 @@ impl PendingProduce {
             });
         }
         let waits_for_all = acks != LEADER_ONLY;
-        waiting.retain(|part| part.target.high_watermark() < part.end && (waits_for_all || !part.is_durable));
+        waiting.retain(|part| {
+            part.target.high_watermark() < part.end && (waits_for_all || !part.is_durable)
+        });
         if waiting.is_empty() {
             return Phase::Done(Outcome::Answer(response));
         }
@@ -301,7 +393,10 @@ impl PendingProduce {
 /// Whether the request belongs to a transaction, which concerns every partition in it. A flag that was damaged on the way
 /// says nothing: its batch is refused by the CRC.
 fn has_transactional_batch(request: &ProduceRequest) -> bool {
-    let parts = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    let parts = request
+        .topic_data
+        .iter()
+        .flat_map(|topic| &topic.partition_data);
     let is_transactional = |chunk: &bytes::Bytes| {
         BatchHeader::read(chunk).is_ok_and(|header| {
             header.is_transactional()
@@ -310,11 +405,17 @@ fn has_transactional_batch(request: &ProduceRequest) -> bool {
                     .is_none_or(|body| header.verify_crc(body).is_ok())
         })
     };
-    parts.filter_map(|part| part.records.as_ref()?.chunks().next()).any(is_transactional)
+    parts
+        .filter_map(|part| part.records.as_ref()?.chunks().next())
+        .any(is_transactional)
 }
 
 fn refuse_topic(topic: &TopicProduceData, code: ErrorCode) -> TopicProduceResponse {
-    let partitions = topic.partition_data.iter().map(|data| refusal(data.index, code, None)).collect();
+    let partitions = topic
+        .partition_data
+        .iter()
+        .map(|data| refusal(data.index, code, None))
+        .collect();
     TopicProduceResponse {
         // The answer may wait for other topics. A text of the request would keep its whole buffer until then.
         name: topic.name.detached(),
@@ -349,7 +450,9 @@ fn authorize(
         None if context.version() >= 13 => return Ok(()),
         None => &data.name,
     };
-    context.access().require(permission!(Write on Topic), name)?;
+    context
+        .access()
+        .require(permission!(Write on Topic), name)?;
     sorted.writable = id;
     Ok(())
 }
@@ -378,8 +481,17 @@ fn accept_topic(
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
         };
         for part in &data.partition_data {
-            let partition = NamedPartition { topic: &data.name, topic_id: data.topic_id, index: part.index };
-            note_refusal(context, partition, sequences_of(part.records.as_ref()), unknown);
+            let partition = NamedPartition {
+                topic: &data.name,
+                topic_id: data.topic_id,
+                index: part.index,
+            };
+            note_refusal(
+                context,
+                partition,
+                sequences_of(part.records.as_ref()),
+                unknown,
+            );
         }
         return refuse_topic(&data, unknown);
     };
@@ -392,16 +504,25 @@ fn accept_topic(
     };
     let counters = &context.connection.counters;
     let mut partition_responses = Vec::with_capacity(data.partition_data.len());
-    for (partition, PartitionProduceData { index, records }) in data.partition_data.into_iter().enumerate() {
+    for (partition, PartitionProduceData { index, records }) in
+        data.partition_data.into_iter().enumerate()
+    {
         counters.of_topic(&topic.counters, |topic| &topic.produce_requests, 1);
-        let named = NamedPartition { topic: &topic.name, topic_id: data.topic_id, index };
+        let named = NamedPartition {
+            topic: &topic.name,
+            topic_id: data.topic_id,
+            index,
+        };
         let target = topic.partition(index).and_then(|target| match refused {
             Some(code) => Err(code),
             None if context.node().is_isolated() && target.has_followers() => {
                 Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             }
-            None if acks == ALL && !target.has_enough_replicas() => Err(ErrorCode::NOT_ENOUGH_REPLICAS),
-            None => earlier_error(context, named, || sequences_of(records.as_ref())).map_or(Ok(target), Err),
+            None if acks == ALL && !target.has_enough_replicas() => {
+                Err(ErrorCode::NOT_ENOUGH_REPLICAS)
+            }
+            None => earlier_error(context, named, || sequences_of(records.as_ref()))
+                .map_or(Ok(target), Err),
         });
         let target = match target {
             Ok(target) => target.clone(),
@@ -415,13 +536,23 @@ fn accept_topic(
         let submitted = ProducedBatch {
             records: records.unwrap_or_default().into_bytes(),
             topic: topic.config.clone(),
-            max_record_size: topic.record_limits.max_decompressed_message_bytes.as_usize(),
+            max_record_size: topic
+                .record_limits
+                .max_decompressed_message_bytes
+                .as_usize(),
             version: context.version(),
             now_ms: context.node().now_ms(),
         };
-        let candidate =
-            Candidate { slot: Slot { partition, ..slot }, topic: topic.clone(), target, submitted };
-        let mut response = PartitionProduceResponse { index, ..Default::default() };
+        let candidate = Candidate {
+            slot: Slot { partition, ..slot },
+            topic: topic.clone(),
+            target,
+            submitted,
+        };
+        let mut response = PartitionProduceResponse {
+            index,
+            ..Default::default()
+        };
         match candidate.submitted.accept(sorted.since) {
             Some(Ok(batch)) => sorted.accepted.push(candidate.accepted(batch, buffer)),
             Some(Err(refused)) => response = candidate.refused(context, index, refused),
@@ -429,7 +560,11 @@ fn accept_topic(
         }
         partition_responses.push(response);
     }
-    TopicProduceResponse { name: topic.name.clone(), topic_id: data.topic_id, partition_responses }
+    TopicProduceResponse {
+        name: topic.name.clone(),
+        topic_id: data.topic_id,
+        partition_responses,
+    }
 }
 
 fn sequences_of(records: Option<&RecordBytes>) -> Option<Sequences> {
@@ -456,28 +591,64 @@ fn note_refusal(
     code: ErrorCode,
 ) {
     if let Some(sequences) = sequences {
-        context.connection.refused_batches.lock().note(partition, sequences, code, context.node().now_ms());
+        context.connection.refused_batches.lock().note(
+            partition,
+            sequences,
+            code,
+            context.node().now_ms(),
+        );
     }
 }
 
 impl Candidate {
     fn accepted(self, batch: RecordBatch, buffer: ReadBuffer) -> ValidBatch {
-        let Self { slot, topic, target, submitted } = self;
+        let Self {
+            slot,
+            topic,
+            target,
+            submitted,
+        } = self;
         let record_count = u64::try_from(batch.record_count).unwrap_or(0);
         let size = submitted.records.len() as u64;
-        let facts = BatchFacts { size, record_count, sequences: Sequences::of(batch.header()) };
+        let facts = BatchFacts {
+            size,
+            record_count,
+            sequences: Sequences::of(batch.header()),
+        };
         let mut append = Append::new(batch.into_bytes(), target.leader_epoch(), submitted.now_ms);
         append.retained_bytes = buffer.share(append.batch.len());
-        ValidBatch { slot, topic, target, append, facts }
+        ValidBatch {
+            slot,
+            topic,
+            target,
+            append,
+            facts,
+        }
     }
 
-    fn refused(&self, context: &RequestContext, index: i32, refused: BatchError) -> PartitionProduceResponse {
-        let BatchError { code, message, record_errors } = refused;
+    fn refused(
+        &self,
+        context: &RequestContext,
+        index: i32,
+        refused: BatchError,
+    ) -> PartitionProduceResponse {
+        let BatchError {
+            code,
+            message,
+            record_errors,
+        } = refused;
         let counters = &context.connection.counters;
         let length = self.submitted.records.len() as u64;
         counters.of_topic(&self.topic.counters, |topic| &topic.bytes_rejected, length);
-        counters.of_topic(&self.topic.counters, |topic| &topic.failed_produce_requests, 1);
-        PartitionProduceResponse { record_errors, ..refusal(index, code, message) }
+        counters.of_topic(
+            &self.topic.counters,
+            |topic| &topic.failed_produce_requests,
+            1,
+        );
+        PartitionProduceResponse {
+            record_errors,
+            ..refusal(index, code, message)
+        }
     }
 }
 
@@ -486,18 +657,35 @@ fn name_leaders(context: &RequestContext, response: &mut ProduceResponse) {
     if context.version() < LEADERS_FROM_VERSION {
         return;
     }
-    let ProduceResponse { responses, node_endpoints, .. } = response;
+    let ProduceResponse {
+        responses,
+        node_endpoints,
+        ..
+    } = response;
     let partitions = responses.iter_mut().flat_map(|topic| {
         let (name, id) = (&topic.name, TopicId(topic.topic_id));
-        topic.partition_responses.iter_mut().map(move |partition| (name, id, partition))
+        topic
+            .partition_responses
+            .iter_mut()
+            .map(move |partition| (name, id, partition))
     });
     let is_elsewhere = |code: i16| code == ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
-    for (name, id, partition) in partitions.filter(|(.., partition)| is_elsewhere(partition.error_code)) {
+    for (name, id, partition) in
+        partitions.filter(|(.., partition)| is_elsewhere(partition.error_code))
+    {
         let image = context.node().image();
-        let topic = if id.is_none() { image.topic_named(name) } else { image.topic(id) };
-        let leader = topic.and_then(|topic| CurrentLeader::of(context, &image, topic, partition.index));
+        let topic = if id.is_none() {
+            image.topic_named(name)
+        } else {
+            image.topic(id)
+        };
+        let leader =
+            topic.and_then(|topic| CurrentLeader::of(context, &image, topic, partition.index));
         let Some(leader) = leader else { continue };
-        partition.current_leader = LeaderIdAndEpoch { leader_id: leader.id, leader_epoch: leader.epoch };
+        partition.current_leader = LeaderIdAndEpoch {
+            leader_id: leader.id,
+            leader_epoch: leader.epoch,
+        };
         if let Some(endpoint) = leader.endpoint
             && node_endpoints.iter().all(|told| told.node_id != leader.id)
         {
@@ -514,7 +702,12 @@ fn name_leaders(context: &RequestContext, response: &mut ProduceResponse) {
 
 /// Waits until all replicas that must have the parts have them, or this broker's disk. Fills in an error for each part for which
 /// that does not happen before the timeout, or never will.
-async fn wait(response: &mut ProduceResponse, waiting: Vec<PendingAppend>, for_all: bool, timeout: Duration) {
+async fn wait(
+    response: &mut ProduceResponse,
+    waiting: Vec<PendingAppend>,
+    for_all: bool,
+    timeout: Duration,
+) {
     let deadline = Instant::now() + timeout;
     let begin = |part: PendingAppend| match for_all {
         true => (part.target.committed(part.end), part),

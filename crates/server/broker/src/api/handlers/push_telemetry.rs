@@ -5,14 +5,26 @@
 use super::{get_telemetry_subscriptions::sender, *};
 use protocol::{PushTelemetryRequest, PushTelemetryResponse};
 
-pub(crate) const SPEC: ApiSpec =
-    ApiSpec { key: ApiKey::PushTelemetry, versions: 0..=0, authorization: Authorization::Anyone };
+pub(crate) const SPEC: ApiSpec = ApiSpec {
+    key: ApiKey::PushTelemetry,
+    versions: 0..=0,
+    authorization: Authorization::Anyone,
+};
 
-pub(crate) async fn handle(context: &RequestContext, request: PushTelemetryRequest) -> PushTelemetryResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: PushTelemetryRequest,
+) -> PushTelemetryResponse {
     // Kafka reserves 0 and 1.
     let result = match request.client_instance_id.as_u128() {
         0 | 1 => Err(ErrorCode::INVALID_REQUEST),
-        _ => context.node().client_metrics.push(&sender(context, request.client_instance_id), &request),
+        _ => context
+            .node()
+            .client_metrics
+            .push(&sender(context, request.client_instance_id), &request),
     };
-    PushTelemetryResponse { error_code: result.err().unwrap_or(ErrorCode::NONE).0, ..Default::default() }
+    PushTelemetryResponse {
+        error_code: result.err().unwrap_or(ErrorCode::NONE).0,
+        ..Default::default()
+    }
 }

@@ -16,7 +16,10 @@ pub(crate) async fn handle(
     request: RemoveRaftVoterRequest,
 ) -> RemoveRaftVoterResponse {
     let controller = &context.services().controller;
-    match controller.forward_unless_local(context.requester(), &request, context.version()).await {
+    match controller
+        .forward_unless_local(context.requester(), &request, context.version())
+        .await
+    {
         None => raft_voters::remove(context, request).await,
         Some(Ok(response)) => response,
         Some(Err(error)) => RemoveRaftVoterResponse {

@@ -4,9 +4,15 @@
 use super::*;
 use protocol::{SaslHandshakeRequest, SaslHandshakeResponse};
 
-pub(crate) const SPEC: ApiSpec =
-    ApiSpec { key: ApiKey::SaslHandshake, versions: 0..=1, authorization: Authorization::Anyone };
+pub(crate) const SPEC: ApiSpec = ApiSpec {
+    key: ApiKey::SaslHandshake,
+    versions: 0..=1,
+    authorization: Authorization::Anyone,
+};
 
 pub(crate) async fn handle(_: &RequestContext, _: SaslHandshakeRequest) -> SaslHandshakeResponse {
-    SaslHandshakeResponse { error_code: ErrorCode::ILLEGAL_SASL_STATE.0, mechanisms: Vec::new() }
+    SaslHandshakeResponse {
+        error_code: ErrorCode::ILLEGAL_SASL_STATE.0,
+        mechanisms: Vec::new(),
+    }
 }

@@ -26,11 +26,13 @@ pub(crate) async fn handle(
     context: &RequestContext,
     request: ShareAcknowledgeRequest,
 ) -> ShareAcknowledgeResponse {
-    acknowledge(context, &request).await.unwrap_or_else(|error| ShareAcknowledgeResponse {
-        error_code: error.code.0,
-        error_message: Some(error.message),
-        ..Default::default()
-    })
+    acknowledge(context, &request)
+        .await
+        .unwrap_or_else(|error| ShareAcknowledgeResponse {
+            error_code: error.code.0,
+            error_message: Some(error.message),
+            ..Default::default()
+        })
 }
 
 async fn acknowledge(
@@ -38,15 +40,26 @@ async fn acknowledge(
     request: &ShareAcknowledgeRequest,
 ) -> Result<ShareAcknowledgeResponse, ShareError> {
     let share = &context.services().share;
-    let (session, connection) =
-        shared::session(context, request.group_id.as_ref(), request.member_id.as_ref())?;
-    share.sessions.lock().acknowledge(&session, connection, request.share_session_epoch)?;
+    let (session, connection) = shared::session(
+        context,
+        request.group_id.as_ref(),
+        request.member_id.as_ref(),
+    )?;
+    share
+        .sessions
+        .lock()
+        .acknowledge(&session, connection, request.share_session_epoch)?;
     let mut acknowledgements = Vec::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
             let batches = partition.acknowledgement_batches.iter();
-            let batches =
-                batches.map(|batch| (batch.first_offset, batch.last_offset, &*batch.acknowledge_types));
+            let batches = batches.map(|batch| {
+                (
+                    batch.first_offset,
+                    batch.last_offset,
+                    &*batch.acknowledge_types,
+                )
+            });
             let id = (TopicId(topic.topic_id), partition.partition_index);
             acknowledgements.push((id, Acknowledgements::parse(batches, request.is_renew_ack)));
         }
@@ -56,25 +69,51 @@ async fn acknowledge(
         share.close_session(&session);
     }
     let acquisition_lock_timeout_ms = shared::lock_timeout_ms(context, &session);
-    let mut response = ShareAcknowledgeResponse { acquisition_lock_timeout_ms, ..Default::default() };
+    let mut response = ShareAcknowledgeResponse {
+        acquisition_lock_timeout_ms,
+        ..Default::default()
+    };
     for (id @ (TopicId(topic_id), partition_index), result) in acknowledged.await {
         let (error_code, error_message) = ShareError::fields(&result);
         let leader = shared::other_leader(context, id, &[error_code]);
-        let (leader_id, leader_epoch) = leader.as_ref().map_or((-1, -1), |leader| (leader.id, leader.epoch));
+        let (leader_id, leader_epoch) = leader
+            .as_ref()
+            .map_or((-1, -1), |leader| (leader.id, leader.epoch));
         if let Some(leader) = leader
             && let Some(endpoint) = leader.endpoint
-            && response.node_endpoints.iter().all(|told| told.node_id != leader_id)
+            && response
+                .node_endpoints
+                .iter()
+                .all(|told| told.node_id != leader_id)
         {
             let (host, port) = (endpoint.host, endpoint.port.into());
-            response.node_endpoints.push(NodeEndpoint { node_id: leader_id, host, port, rack: leader.rack });
+            response.node_endpoints.push(NodeEndpoint {
+                node_id: leader_id,
+                host,
+                port,
+                rack: leader.rack,
+            });
         }
-        let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
-        let partition = PartitionData { partition_index, error_code, error_message, current_leader };
-        match response.responses.last_mut().filter(|last| last.topic_id == topic_id) {
+        let current_leader = LeaderIdAndEpoch {
+            leader_id,
+            leader_epoch,
+        };
+        let partition = PartitionData {
+            partition_index,
+            error_code,
+            error_message,
+            current_leader,
+        };
+        match response
+            .responses
+            .last_mut()
+            .filter(|last| last.topic_id == topic_id)
+        {
             Some(last) => last.partitions.push(partition),
-            None => response
-                .responses
-                .push(ShareAcknowledgeTopicResponse { topic_id, partitions: vec![partition] }),
+            None => response.responses.push(ShareAcknowledgeTopicResponse {
+                topic_id,
+                partitions: vec![partition],
+            }),
         }
     }
     Ok(response)

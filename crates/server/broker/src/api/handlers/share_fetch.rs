@@ -35,14 +35,24 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
 /// A session keeps this many partitions beyond those that this broker knows of: its metadata can be behind the member's.
 const MAX_UNKNOWN_PARTITIONS: usize = 10_000;
 
-pub(crate) async fn handle(context: &RequestContext, request: ShareFetchRequest) -> ShareFetchResponse {
-    let response = Box::pin(fetch(context, request)).await.unwrap_or_else(|error| ShareFetchResponse {
-        error_code: error.code.0,
-        error_message: Some(error.message),
-        ..Default::default()
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: ShareFetchRequest,
+) -> ShareFetchResponse {
+    let response = Box::pin(fetch(context, request))
+        .await
+        .unwrap_or_else(|error| ShareFetchResponse {
+            error_code: error.code.0,
+            error_message: Some(error.message),
+            ..Default::default()
+        });
+    let partitions = response
+        .responses
+        .iter()
+        .flat_map(|topic| &topic.partitions);
+    throttling::charge_fetched(context, || {
+        partitions.map(|partition| partition.records.len()).sum()
     });
-    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-    throttling::charge_fetched(context, || partitions.map(|partition| partition.records.len()).sum());
     response
 }
 
@@ -51,33 +61,54 @@ async fn fetch(
     request: ShareFetchRequest,
 ) -> Result<ShareFetchResponse, ShareError> {
     let share = &context.services().share;
-    let (session, connection) =
-        shared::session(context, request.group_id.as_ref(), request.member_id.as_ref())?;
+    let (session, connection) = shared::session(
+        context,
+        request.group_id.as_ref(),
+        request.member_id.as_ref(),
+    )?;
     let (limits, epoch) = (limits(context, &request)?, request.share_session_epoch);
     let (mut named, mut acknowledgements) = (Vec::new(), Vec::new());
     for topic in &request.topics {
         for partition in &topic.partitions {
-            let (id, batches) =
-                ((TopicId(topic.topic_id), partition.partition_index), &partition.acknowledgement_batches);
+            let (id, batches) = (
+                (TopicId(topic.topic_id), partition.partition_index),
+                &partition.acknowledgement_batches,
+            );
             named.push(id);
             if !batches.is_empty() {
-                let batches = batches
-                    .iter()
-                    .map(|batch| (batch.first_offset, batch.last_offset, &*batch.acknowledge_types));
+                let batches = batches.iter().map(|batch| {
+                    (
+                        batch.first_offset,
+                        batch.last_offset,
+                        &*batch.acknowledge_types,
+                    )
+                });
                 acknowledgements.push((id, Acknowledgements::parse(batches, request.is_renew_ack)));
             }
         }
     }
     if epoch == OPEN_EPOCH && !acknowledgements.is_empty() {
-        return Err(invalid("a request that opens a share session cannot acknowledge records"));
+        return Err(invalid(
+            "a request that opens a share session cannot acknowledge records",
+        ));
     }
     let forgotten = request.forgotten_topics_data.iter();
     let forgotten: Vec<_> = forgotten
-        .flat_map(|topic| topic.partitions.iter().map(|index| (TopicId(topic.topic_id), *index)))
+        .flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|index| (TopicId(topic.topic_id), *index))
+        })
         .collect();
     drop(request);
     let max_partitions = context.node().image().partition_count() + MAX_UNKNOWN_PARTITIONS;
-    let update = SessionUpdate { epoch, named: &named, forgotten: &forgotten, max_partitions };
+    let update = SessionUpdate {
+        epoch,
+        named: &named,
+        forgotten: &forgotten,
+        max_partitions,
+    };
     let admitted = share.sessions.lock().fetch(&session, connection, update);
     if let Err(sessions::Error::LimitReached(_)) = admitted {
         // The client would try again at once.
@@ -87,8 +118,14 @@ async fn fetch(
     let unreadable = shared::unreadable(context, partitions.all.iter());
     partitions.all.retain(|id| !unreadable.contains_key(id));
     partitions.added.retain(|id| !unreadable.contains_key(id));
-    let limits =
-        if unreadable.is_empty() { limits } else { FetchLimits { max_wait: Duration::ZERO, ..limits } };
+    let limits = if unreadable.is_empty() {
+        limits
+    } else {
+        FetchLimits {
+            max_wait: Duration::ZERO,
+            ..limits
+        }
+    };
     let acknowledged = shared::acknowledge(context, &session, acknowledgements);
     if epoch == CLOSE_EPOCH {
         share.close_session(&session);
@@ -107,9 +144,17 @@ async fn fetch(
     })
 }
 
-fn limits(context: &RequestContext, request: &ShareFetchRequest) -> Result<FetchLimits, ShareError> {
+fn limits(
+    context: &RequestContext,
+    request: &ShareFetchRequest,
+) -> Result<FetchLimits, ShareError> {
     if request.is_renew_ack
-        && [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms] != [0; 4]
+        && [
+            request.max_bytes,
+            request.min_bytes,
+            request.max_records,
+            request.max_wait_ms,
+        ] != [0; 4]
     {
         return Err(invalid(
             "a request that renews locks must set max_bytes, min_bytes, max_records and max_wait_ms to 0",
@@ -118,13 +163,22 @@ fn limits(context: &RequestContext, request: &ShareFetchRequest) -> Result<Fetch
     let mode = match request.share_acquire_mode {
         0 => AcquireMode::BatchOptimized,
         1 => AcquireMode::RecordLimit,
-        other => return Err(invalid(&format!("acquire mode {other} is unknown; use 0 or 1"))),
+        other => {
+            return Err(invalid(&format!(
+                "acquire mode {other} is unknown; use 0 or 1"
+            )));
+        }
     };
     let bytes = |count: i32| usize::try_from(count).unwrap_or(0);
-    let max_bytes = bytes(request.max_bytes).min(context.node().config.network.fetch_max_bytes.as_usize());
+    let max_bytes =
+        bytes(request.max_bytes).min(context.node().config.network.fetch_max_bytes.as_usize());
     // Above its quota a member acquires nothing, also on a new connection. Its acknowledgements still count.
     let (max_bytes, max_records, max_wait_ms) = match throttling::admit_fetch(context, false) {
-        Ok(allowance) => (max_bytes.min(allowance), request.max_records, request.max_wait_ms),
+        Ok(allowance) => (
+            max_bytes.min(allowance),
+            request.max_records,
+            request.max_wait_ms,
+        ),
         Err(_) => (0, 0, 0),
     };
     Ok(FetchLimits {
@@ -169,13 +223,23 @@ fn respond(
             delivery_count: range.delivery_count,
         });
         let leader = shared::other_leader(context, id, &[error_code, acknowledge_error_code]);
-        let (leader_id, leader_epoch) = leader.as_ref().map_or((-1, -1), |leader| (leader.id, leader.epoch));
+        let (leader_id, leader_epoch) = leader
+            .as_ref()
+            .map_or((-1, -1), |leader| (leader.id, leader.epoch));
         if let Some(leader) = leader
             && let Some(endpoint) = leader.endpoint
-            && response.node_endpoints.iter().all(|told| told.node_id != leader_id)
+            && response
+                .node_endpoints
+                .iter()
+                .all(|told| told.node_id != leader_id)
         {
             let (host, port) = (endpoint.host, endpoint.port.into());
-            response.node_endpoints.push(NodeEndpoint { node_id: leader_id, host, port, rack: leader.rack });
+            response.node_endpoints.push(NodeEndpoint {
+                node_id: leader_id,
+                host,
+                port,
+                rack: leader.rack,
+            });
         }
         let partition = PartitionData {
             partition_index,
@@ -183,15 +247,23 @@ fn respond(
             error_message,
             acknowledge_error_code,
             acknowledge_error_message,
-            current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },
+            current_leader: LeaderIdAndEpoch {
+                leader_id,
+                leader_epoch,
+            },
             records,
             acquired_records: acquired.collect(),
         };
-        match response.responses.last_mut().filter(|last| last.topic_id == topic_id.0) {
+        match response
+            .responses
+            .last_mut()
+            .filter(|last| last.topic_id == topic_id.0)
+        {
             Some(last) => last.partitions.push(partition),
-            None => response
-                .responses
-                .push(ShareFetchableTopicResponse { topic_id: topic_id.0, partitions: vec![partition] }),
+            None => response.responses.push(ShareFetchableTopicResponse {
+                topic_id: topic_id.0,
+                partitions: vec![partition],
+            }),
         }
     }
     response

@@ -13,7 +13,10 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::ShareGroupDescribe,
     versions: 1..=1,
-    authorization: Authorization::AllOf(&[permission!(Describe on Group), permission!(Describe on Topic)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Describe on Group),
+        permission!(Describe on Topic),
+    ]),
 };
 
 pub(crate) async fn handle(
@@ -24,9 +27,17 @@ pub(crate) async fn handle(
     for group_id in request.group_ids {
         let described = describe(context, &group_id, request.include_authorized_operations).await;
         let (error_code, error_message) = ShareError::fields(&described);
-        groups.push(DescribedGroup { group_id, error_code, error_message, ..described.unwrap_or_default() });
+        groups.push(DescribedGroup {
+            group_id,
+            error_code,
+            error_message,
+            ..described.unwrap_or_default()
+        });
     }
-    ShareGroupDescribeResponse { groups, ..Default::default() }
+    ShareGroupDescribeResponse {
+        groups,
+        ..Default::default()
+    }
 }
 
 async fn describe(
@@ -35,7 +46,11 @@ async fn describe(
     with_operations: bool,
 ) -> Result<DescribedGroup, ShareError> {
     let group_id = shared::group_id(context, group_id)?;
-    let group = context.services().groups.execute(&group_id, Describe(group_id.clone())).await?;
+    let group = context
+        .services()
+        .groups
+        .execute(&group_id, Describe(group_id.clone()))
+        .await?;
     Ok(DescribedGroup {
         group_state: Text::from_static(group.state),
         group_epoch: group.group_epoch,
@@ -64,6 +79,8 @@ fn member(member: MemberDescription) -> Member {
         client_id: member.client_id,
         client_host: member.client_host,
         subscribed_topic_names: member.topics,
-        assignment: Assignment { topic_partitions: topics.collect() },
+        assignment: Assignment {
+            topic_partitions: topics.collect(),
+        },
     }
 }

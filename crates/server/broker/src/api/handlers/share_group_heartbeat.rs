@@ -16,18 +16,23 @@ use protocol::{
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::ShareGroupHeartbeat,
     versions: 1..=1,
-    authorization: Authorization::AllOf(&[permission!(Read on Group), permission!(Describe on Topic)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Read on Group),
+        permission!(Describe on Topic),
+    ]),
 };
 
 pub(crate) async fn handle(
     context: &RequestContext,
     request: ShareGroupHeartbeatRequest,
 ) -> ShareGroupHeartbeatResponse {
-    heartbeat(context, request).await.unwrap_or_else(|error| ShareGroupHeartbeatResponse {
-        error_code: error.code.0,
-        error_message: Some(error.message),
-        ..Default::default()
-    })
+    heartbeat(context, request)
+        .await
+        .unwrap_or_else(|error| ShareGroupHeartbeatResponse {
+            error_code: error.code.0,
+            error_message: Some(error.message),
+            ..Default::default()
+        })
 }
 
 async fn heartbeat(
@@ -47,12 +52,19 @@ async fn heartbeat(
         topics: request.subscribed_topic_names,
     };
     heartbeat.validate()?;
-    let reply = context.services().groups.execute(&group_id, heartbeat).await?;
+    let reply = context
+        .services()
+        .groups
+        .execute(&group_id, heartbeat)
+        .await?;
     let assignment = reply.assignment.map(|topics| {
-        let topics = topics
-            .into_iter()
-            .map(|topic| TopicPartitions { topic_id: topic.topic_id.0, partitions: topic.partitions });
-        Assignment { topic_partitions: topics.collect() }
+        let topics = topics.into_iter().map(|topic| TopicPartitions {
+            topic_id: topic.topic_id.0,
+            partitions: topic.partitions,
+        });
+        Assignment {
+            topic_partitions: topics.collect(),
+        }
     });
     Ok(ShareGroupHeartbeatResponse {
         member_id: Some(request.member_id),

@@ -125,7 +125,9 @@ fn batch_of_request(batch: &protocol::write_share_group_state::request::StateBat
     }
 }
 
-fn batch_for_response(batch: &StateBatch) -> protocol::read_share_group_state::response::StateBatch {
+fn batch_for_response(
+    batch: &StateBatch,
+) -> protocol::read_share_group_state::response::StateBatch {
     protocol::read_share_group_state::response::StateBatch {
         first_offset: batch.first.0,
         last_offset: batch.last.0,

@@ -9,8 +9,8 @@ use crate::{api::authorization::ResourceType, context::error_message::error_mess
 use group::{
     Error, Failure, GroupId, GroupType,
     streams::{
-        Describe, Description, InternalTopic, MemberDescription, Role, TaskOffsets, Tasks, Topology,
-        by_subtopology,
+        Describe, Description, InternalTopic, MemberDescription, Role, TaskOffsets, Tasks,
+        Topology, by_subtopology,
     },
 };
 use protocol::{
@@ -22,7 +22,10 @@ use std::collections::BTreeMap;
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::StreamsGroupDescribe,
     versions: 0..=1,
-    authorization: Authorization::AllOf(&[permission!(Describe on Group), permission!(Describe on Topic)]),
+    authorization: Authorization::AllOf(&[
+        permission!(Describe on Group),
+        permission!(Describe on Topic),
+    ]),
 };
 
 /// The status of a topology description that was requested and is not stored.
@@ -48,29 +51,48 @@ pub(crate) async fn handle(
                 },
                 ..described(description)
             },
-            Err((code, message)) => {
-                DescribedGroup { error_code: code.0, error_message: Some(message), ..Default::default() }
-            }
+            Err((code, message)) => DescribedGroup {
+                error_code: code.0,
+                error_message: Some(message),
+                ..Default::default()
+            },
         };
         groups.push(DescribedGroup { group_id, ..group });
     }
-    StreamsGroupDescribeResponse { groups, ..Default::default() }
+    StreamsGroupDescribeResponse {
+        groups,
+        ..Default::default()
+    }
 }
 
-async fn describe(context: &RequestContext, group_id: GroupId) -> Result<Description, (ErrorCode, Text)> {
+async fn describe(
+    context: &RequestContext,
+    group_id: GroupId,
+) -> Result<Description, (ErrorCode, Text)> {
     let groups = &context.services().groups;
     if !groups.serves(GroupType::Streams) {
         return Err((ErrorCode::UNSUPPORTED_VERSION, TURNED_OFF));
     }
     let result = match group_id.as_str() {
         "" => Err(Error::InvalidGroupId.into()),
-        _ => groups.execute(&group_id, Describe { group_id: group_id.clone() }).await,
+        _ => {
+            groups
+                .execute(
+                    &group_id,
+                    Describe {
+                        group_id: group_id.clone(),
+                    },
+                )
+                .await
+        }
     };
     result.map_err(|failure| {
         // Kafka's tools print these two messages.
         let id = group_id.as_str();
         let message = match failure {
-            Failure::Common(Error::GroupNotFound(_)) => format!("Group {id:.1000} not found.").into(),
+            Failure::Common(Error::GroupNotFound(_)) => {
+                format!("Group {id:.1000} not found.").into()
+            }
             Failure::WrongKind { .. } => format!("Group {id:.1000} is not a streams group.").into(),
             _ => error_message(&failure),
         };
@@ -84,7 +106,9 @@ fn described(group: Description) -> DescribedGroup {
         group_epoch: group.group_epoch,
         assignment_epoch: group.assignment_epoch,
         assignor_name: Some(Text::from_static(group.assignor)),
-        topology: group.topology.map(|known| topology(&known, &group.internal_partitions)),
+        topology: group
+            .topology
+            .map(|known| topology(&known, &group.internal_partitions)),
         members: group.members.into_iter().map(member).collect(),
         ..Default::default()
     }
@@ -97,14 +121,29 @@ fn topology(topology: &Topology, partitions: &BTreeMap<Text, i32>) -> response::
         replication_factor: topic.replication_factor,
         topic_configs: key_values(&topic.configs),
     };
-    let subtopologies = topology.subtopologies().iter().map(|(id, subtopology)| response::Subtopology {
-        subtopology_id: id.clone(),
-        source_topics: subtopology.source_topics.iter().cloned().collect(),
-        repartition_sink_topics: subtopology.repartition_sink_topics.iter().cloned().collect(),
-        state_changelog_topics: subtopology.changelog_topics.iter().map(info).collect(),
-        repartition_source_topics: subtopology.repartition_source_topics.iter().map(info).collect(),
-    });
-    response::Topology { epoch: topology.epoch(), subtopologies: Some(subtopologies.collect()) }
+    let subtopologies =
+        topology
+            .subtopologies()
+            .iter()
+            .map(|(id, subtopology)| response::Subtopology {
+                subtopology_id: id.clone(),
+                source_topics: subtopology.source_topics.iter().cloned().collect(),
+                repartition_sink_topics: subtopology
+                    .repartition_sink_topics
+                    .iter()
+                    .cloned()
+                    .collect(),
+                state_changelog_topics: subtopology.changelog_topics.iter().map(info).collect(),
+                repartition_source_topics: subtopology
+                    .repartition_source_topics
+                    .iter()
+                    .map(info)
+                    .collect(),
+            });
+    response::Topology {
+        epoch: topology.epoch(),
+        subtopologies: Some(subtopologies.collect()),
+    }
 }
 
 fn member(member: MemberDescription) -> response::Member {
@@ -118,9 +157,10 @@ fn member(member: MemberDescription) -> response::Member {
         client_host: metadata.client_host,
         topology_epoch: metadata.topology_epoch,
         process_id: metadata.process_id,
-        user_endpoint: metadata
-            .endpoint
-            .map(|endpoint| response::Endpoint { host: endpoint.host, port: endpoint.port }),
+        user_endpoint: metadata.endpoint.map(|endpoint| response::Endpoint {
+            host: endpoint.host,
+            port: endpoint.port,
+        }),
         client_tags: key_values(&metadata.tags),
         task_offsets: offsets(member.task_offsets),
         task_end_offsets: offsets(member.task_end_offsets),
@@ -133,7 +173,12 @@ fn member(member: MemberDescription) -> response::Member {
 fn assignment(tasks: &Tasks) -> response::Assignment {
     let list = |role| {
         let lists = by_subtopology(tasks, role).into_iter();
-        lists.map(|(subtopology_id, partitions)| response::TaskIds { subtopology_id, partitions }).collect()
+        lists
+            .map(|(subtopology_id, partitions)| response::TaskIds {
+                subtopology_id,
+                partitions,
+            })
+            .collect()
     };
     response::Assignment {
         active_tasks: list(Role::Active),
@@ -143,14 +188,22 @@ fn assignment(tasks: &Tasks) -> response::Assignment {
 }
 
 fn offsets(offsets: TaskOffsets) -> Vec<response::TaskOffset> {
-    let entries = offsets.into_iter().map(|(task, offset)| response::TaskOffset {
-        subtopology_id: task.subtopology,
-        partition: task.partition,
-        offset,
-    });
+    let entries = offsets
+        .into_iter()
+        .map(|(task, offset)| response::TaskOffset {
+            subtopology_id: task.subtopology,
+            partition: task.partition,
+            offset,
+        });
     entries.collect()
 }
 
 fn key_values(pairs: &BTreeMap<Text, Text>) -> Vec<response::KeyValue> {
-    pairs.iter().map(|(key, value)| response::KeyValue { key: key.clone(), value: value.clone() }).collect()
+    pairs
+        .iter()
+        .map(|(key, value)| response::KeyValue {
+            key: key.clone(),
+            value: value.clone(),
+        })
+        .collect()
 }

@@ -64,7 +64,11 @@ async fn heartbeat(
 ) -> Result<HeartbeatReply, Failure> {
     let heartbeat = request::read(context, request)?;
     let group_id = heartbeat.group_id.clone();
-    let mut reply = context.services().groups.execute(&group_id, heartbeat).await?;
+    let mut reply = context
+        .services()
+        .groups
+        .execute(&group_id, heartbeat)
+        .await?;
     if !reply.create_topics.is_empty() {
         internal_topics::create(context, group_id, std::mem::take(&mut reply.create_topics));
     }
@@ -81,15 +85,23 @@ fn respond(
         let lists = by_subtopology(reply.tasks.as_ref()?, role).into_iter();
         Some(
             lists
-                .map(|(subtopology_id, partitions)| response::TaskIds { subtopology_id, partitions })
+                .map(|(subtopology_id, partitions)| response::TaskIds {
+                    subtopology_id,
+                    partitions,
+                })
                 .collect(),
         )
     };
     // Java's client fails on a code that it does not know.
     let is_known = |code| code != StatusCode::MissingClientTags || context.version() >= 1;
-    let statuses = reply.statuses.iter().filter(|status| is_known(status.code)).map(|status| {
-        response::Status { status_code: status.code as i8, status_detail: status.detail.as_str().into() }
-    });
+    let statuses = reply
+        .statuses
+        .iter()
+        .filter(|status| is_known(status.code))
+        .map(|status| response::Status {
+            status_code: status.code as i8,
+            status_detail: status.detail.as_str().into(),
+        });
     StreamsGroupHeartbeatResponse {
         member_id,
         member_epoch: reply.member_epoch,
@@ -101,17 +113,25 @@ fn respond(
         standby_tasks: tasks(Role::Standby),
         warmup_tasks: tasks(Role::Warmup),
         endpoint_information_epoch: reply.endpoints_epoch,
-        partitions_by_user_endpoint: reply.endpoints.map(|all| all.into_iter().map(endpoint).collect()),
+        partitions_by_user_endpoint: reply
+            .endpoints
+            .map(|all| all.into_iter().map(endpoint).collect()),
         ..Default::default()
     }
 }
 
 fn endpoint(partitions: EndpointPartitions) -> response::EndpointToPartitions {
     let topics = |topics: Vec<(Text, Vec<i32>)>| {
-        topics.into_iter().map(|(topic, partitions)| response::TopicPartition { topic, partitions }).collect()
+        topics
+            .into_iter()
+            .map(|(topic, partitions)| response::TopicPartition { topic, partitions })
+            .collect()
     };
     response::EndpointToPartitions {
-        user_endpoint: response::Endpoint { host: partitions.endpoint.host, port: partitions.endpoint.port },
+        user_endpoint: response::Endpoint {
+            host: partitions.endpoint.host,
+            port: partitions.endpoint.port,
+        },
         active_partitions: topics(partitions.active),
         standby_partitions: topics(partitions.standby),
     }

@@ -4,7 +4,9 @@
 //! response asks for it, which this broker's never do.
 //! Errors: always UNSUPPORTED_VERSION, as from a Kafka without the plugin.
 use super::*;
-use protocol::{StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse};
+use protocol::{
+    StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
+};
 
 pub(crate) const SPEC: ApiSpec = ApiSpec {
     key: ApiKey::StreamsGroupTopologyDescriptionUpdate,
@@ -18,7 +20,9 @@ pub(crate) async fn handle(
 ) -> StreamsGroupTopologyDescriptionUpdateResponse {
     StreamsGroupTopologyDescriptionUpdateResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION.0,
-        error_message: Some(Text::from_static("this broker stores no descriptions of topologies")),
+        error_message: Some(Text::from_static(
+            "this broker stores no descriptions of topologies",
+        )),
         ..Default::default()
     }
 }

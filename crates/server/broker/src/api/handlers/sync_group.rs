@@ -15,7 +15,10 @@ pub(crate) const SPEC: ApiSpec = ApiSpec {
     authorization: Authorization::AllOf(&[permission!(Read on Group)]),
 };
 
-pub(crate) async fn handle(context: &RequestContext, request: SyncGroupRequest) -> SyncGroupResponse {
+pub(crate) async fn handle(
+    context: &RequestContext,
+    request: SyncGroupRequest,
+) -> SyncGroupResponse {
     let sync = Sync {
         group_id: request.group_id.into(),
         member_id: request.member_id.into(),
@@ -29,7 +32,12 @@ pub(crate) async fn handle(context: &RequestContext, request: SyncGroupRequest) 
             .map(|assignment| (MemberId::from(assignment.member_id), assignment.assignment))
             .collect(),
     };
-    match context.services().groups.execute(&sync.group_id.clone(), sync).await {
+    match context
+        .services()
+        .groups
+        .execute(&sync.group_id.clone(), sync)
+        .await
+    {
         Ok(synced) => SyncGroupResponse {
             protocol_type: synced.protocol_type,
             protocol_name: synced.protocol,
@@ -41,7 +49,10 @@ pub(crate) async fn handle(context: &RequestContext, request: SyncGroupRequest) 
                 group::Failure::Common(group::Error::Loading) => ErrorCode::REBALANCE_IN_PROGRESS,
                 error => error.code(),
             };
-            SyncGroupResponse { error_code: code.0, ..Default::default() }
+            SyncGroupResponse {
+                error_code: code.0,
+                ..Default::default()
+            }
         }
     }
 }

@@ -11,7 +11,9 @@ use crate::{
     context::internal_topics::OFFSETS_TOPIC,
     coordinators::transactions::{Entrant, GatedPartition},
 };
-use group::{Commit, CommitPartition, CommitTopic, Generation, GroupId, InstanceId, MemberId, TopicResult};
+use group::{
+    Commit, CommitPartition, CommitTopic, Generation, GroupId, InstanceId, MemberId, TopicResult,
+};
 use protocol::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
     txn_offset_commit::{
@@ -41,9 +43,15 @@ pub(crate) async fn handle(
     context: &RequestContext,
     request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
-    let (answers, topics): (Vec<_>, Vec<_>) =
-        request.topics.into_iter().map(|topic| resolve(context, topic)).unzip();
-    let mut response = TxnOffsetCommitResponse { topics: answers, ..Default::default() };
+    let (answers, topics): (Vec<_>, Vec<_>) = request
+        .topics
+        .into_iter()
+        .map(|topic| resolve(context, topic))
+        .unzip();
+    let mut response = TxnOffsetCommitResponse {
+        topics: answers,
+        ..Default::default()
+    };
     let topics: Vec<_> = topics.into_iter().flatten().collect();
     if topics.is_empty() {
         return response;
@@ -51,7 +59,11 @@ pub(crate) async fn handle(
     let entrant = Entrant {
         transactional_id: request.transactional_id,
         producer: producer(request.producer_id, request.producer_epoch),
-        version: if context.version() >= ADDS_PARTITION_FROM_VERSION { Version::V2 } else { Version::V1 },
+        version: if context.version() >= ADDS_PARTITION_FROM_VERSION {
+            Version::V2
+        } else {
+            Version::V1
+        },
     };
     let commit = Commit {
         group_id: GroupId::from(request.group_id),
@@ -64,16 +76,23 @@ pub(crate) async fn handle(
     };
     let results = admit_and_commit(context, &entrant, commit).await;
     // The results are in the order of the partitions that have no error yet.
-    let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+    let partitions = response
+        .topics
+        .iter_mut()
+        .flat_map(|topic| &mut topic.partitions);
     let known = partitions.filter(|partition| partition.error_code == ErrorCode::NONE.0);
     match results {
         Ok(results) => {
-            for (partition, (_, result)) in known.zip(results.iter().flat_map(|topic| &topic.partitions)) {
+            for (partition, (_, result)) in
+                known.zip(results.iter().flat_map(|topic| &topic.partitions))
+            {
                 partition.error_code = result.as_ref().map_or_else(|error| error.code().0, |()| 0);
             }
         }
         Err(code) => {
-            known.for_each(|partition| partition.error_code = for_version(code, context.version()).0);
+            known.for_each(|partition| {
+                partition.error_code = for_version(code, context.version()).0
+            });
         }
     }
     response
@@ -88,10 +107,21 @@ async fn admit_and_commit(
     if group_id.as_str().is_empty() {
         return Err(ErrorCode::INVALID_GROUP_ID);
     }
-    let partition = services.groups.partition_of(&group_id).map_err(|error| error.code())?;
-    let target = GatedPartition { topic: Text::from_static(OFFSETS_TOPIC), partition, sequence: NO_SEQUENCE };
+    let partition = services
+        .groups
+        .partition_of(&group_id)
+        .map_err(|error| error.code())?;
+    let target = GatedPartition {
+        topic: Text::from_static(OFFSETS_TOPIC),
+        partition,
+        sequence: NO_SEQUENCE,
+    };
     match services.transactions.admit(entrant, &[target]).await[0] {
-        ErrorCode::NONE => services.groups.execute(&group_id, commit).await.map_err(|error| error.code()),
+        ErrorCode::NONE => services
+            .groups
+            .execute(&group_id, commit)
+            .await
+            .map_err(|error| error.code()),
         ErrorCode::NOT_LEADER_OR_FOLLOWER => Err(ErrorCode::NOT_COORDINATOR),
         // The transaction's coordinator is missing, so the client need not look for the group's again.
         ErrorCode::COORDINATOR_NOT_AVAILABLE => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
@@ -108,8 +138,12 @@ fn for_version(code: ErrorCode, version: i16) -> ErrorCode {
         ErrorCode::COORDINATOR_LOAD_IN_PROGRESS if version < LOADING_FROM_VERSION => {
             ErrorCode::COORDINATOR_NOT_AVAILABLE
         }
-        ErrorCode::TRANSACTION_ABORTABLE if version < ABORTABLE_FROM_VERSION => ErrorCode::INVALID_TXN_STATE,
-        ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::STALE_MEMBER_EPOCH if version < TOPIC_IDS_FROM_VERSION => {
+        ErrorCode::TRANSACTION_ABORTABLE if version < ABORTABLE_FROM_VERSION => {
+            ErrorCode::INVALID_TXN_STATE
+        }
+        ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::STALE_MEMBER_EPOCH
+            if version < TOPIC_IDS_FROM_VERSION =>
+        {
             ErrorCode::ILLEGAL_GENERATION
         }
         code => code,
@@ -121,10 +155,18 @@ fn resolve(
     context: &RequestContext,
     requested: TxnOffsetCommitRequestTopic,
 ) -> (TxnOffsetCommitResponseTopic, Option<CommitTopic>) {
-    let TxnOffsetCommitRequestTopic { name, topic_id, partitions: requested } = requested;
+    let TxnOffsetCommitRequestTopic {
+        name,
+        topic_id,
+        partitions: requested,
+    } = requested;
     let image = context.node().image();
     let by_id = context.version() >= TOPIC_IDS_FROM_VERSION;
-    let topic = if by_id { image.topic(TopicId(topic_id)) } else { image.topic_named(&name) };
+    let topic = if by_id {
+        image.topic(TopicId(topic_id))
+    } else {
+        image.topic_named(&name)
+    };
     let (mut partitions, mut known) = (Vec::with_capacity(requested.len()), Vec::new());
     for wanted in requested {
         let partition_index = wanted.partition_index;
@@ -133,17 +175,32 @@ fn resolve(
             Some(topic) if topic.partition(partition_index).is_some() => ErrorCode::NONE,
             _ => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         };
-        partitions.push(TxnOffsetCommitResponsePartition { partition_index, error_code: code.0 });
+        partitions.push(TxnOffsetCommitResponsePartition {
+            partition_index,
+            error_code: code.0,
+        });
         if code == ErrorCode::NONE {
             known.push(CommitPartition {
                 partition: partition_index,
                 offset: Offset(wanted.committed_offset),
-                leader_epoch: Some(LeaderEpoch(wanted.committed_leader_epoch)).filter(|epoch| epoch.0 >= 0),
+                leader_epoch: Some(LeaderEpoch(wanted.committed_leader_epoch))
+                    .filter(|epoch| epoch.0 >= 0),
                 metadata: wanted.committed_metadata,
             });
         }
     }
     let topic = topic.filter(|_| !known.is_empty());
-    let commit = topic.map(|topic| CommitTopic { name: topic.name.clone(), id: topic.id, partitions: known });
-    (TxnOffsetCommitResponseTopic { name, topic_id, partitions }, commit)
+    let commit = topic.map(|topic| CommitTopic {
+        name: topic.name.clone(),
+        id: topic.id,
+        partitions: known,
+    });
+    (
+        TxnOffsetCommitResponseTopic {
+            name,
+            topic_id,
+            partitions,
+        },
+        commit,
+    )
 }

@@ -42,22 +42,35 @@ pub(crate) async fn handle(
         let mut topics = Vec::new();
         for topic in wanted.topics {
             let indexes = topic.partition_indexes.iter().copied();
-            pending.extend(indexes.clone().map(|index| writer.append(&topic.name, index, &marker)));
-            let result =
-                |partition_index| WritableTxnMarkerPartitionResult { partition_index, error_code: 0 };
+            pending.extend(
+                indexes
+                    .clone()
+                    .map(|index| writer.append(&topic.name, index, &marker)),
+            );
+            let result = |partition_index| WritableTxnMarkerPartitionResult {
+                partition_index,
+                error_code: 0,
+            };
             topics.push(WritableTxnMarkerTopicResult {
                 partitions: indexes.map(result).collect(),
                 name: topic.name,
             });
         }
-        markers.push(WritableTxnMarkerResult { producer_id: wanted.producer_id, topics });
+        markers.push(WritableTxnMarkerResult {
+            producer_id: wanted.producer_id,
+            topics,
+        });
     }
     let mut codes = Vec::with_capacity(pending.len());
     for marker in pending {
         codes.push(marker.result().await);
     }
-    let results =
-        markers.iter_mut().flat_map(|marker| &mut marker.topics).flat_map(|topic| &mut topic.partitions);
-    results.zip(codes).for_each(|(result, code)| result.error_code = code.0);
+    let results = markers
+        .iter_mut()
+        .flat_map(|marker| &mut marker.topics)
+        .flat_map(|topic| &mut topic.partitions);
+    results
+        .zip(codes)
+        .for_each(|(result, code)| result.error_code = code.0);
     WriteTxnMarkersResponse { markers }
 }

@@ -98,7 +98,9 @@ fn reassignments(
     _: i16,
     code: ErrorCode,
 ) -> AlterPartitionReassignmentsResponse {
-    use alter_partition_reassignments::response::{ReassignablePartitionResponse, ReassignableTopicResponse};
+    use alter_partition_reassignments::response::{
+        ReassignablePartitionResponse, ReassignableTopicResponse,
+    };
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             refused!(ReassignablePartitionResponse, code, partition_index: partition.partition_index, error_message: message(code))
@@ -116,14 +118,23 @@ fn replica_log_dirs(
     use alter_replica_log_dirs::response::{
         AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
     };
-    let results = request.dirs.iter().flat_map(|directory| &directory.topics).map(|topic| {
-        let partitions = topic
-            .partitions
-            .iter()
-            .map(|index| refused!(AlterReplicaLogDirPartitionResult, code, partition_index: *index));
-        AlterReplicaLogDirTopicResult { topic_name: topic.name.clone(), partitions: partitions.collect() }
-    });
-    AlterReplicaLogDirsResponse { results: results.collect(), ..Default::default() }
+    let results = request
+        .dirs
+        .iter()
+        .flat_map(|directory| &directory.topics)
+        .map(|topic| {
+            let partitions = topic.partitions.iter().map(
+                |index| refused!(AlterReplicaLogDirPartitionResult, code, partition_index: *index),
+            );
+            AlterReplicaLogDirTopicResult {
+                topic_name: topic.name.clone(),
+                partitions: partitions.collect(),
+            }
+        });
+    AlterReplicaLogDirsResponse {
+        results: results.collect(),
+        ..Default::default()
+    }
 }
 
 /// Version 0 has no error for the whole request.
@@ -183,7 +194,9 @@ impl Rule for DescribeClusterRequest {
         let is_node = || access.has_on_cluster(permission!(ClusterAction on Cluster));
         if access.context.connection.is_for_controllers && !is_node() {
             let allowed = access.require_on_cluster(permission!(Alter on Cluster));
-            allowed.map_err(|code| refused!(DescribeClusterResponse, code, error_message: message(code)))?;
+            allowed.map_err(
+                |code| refused!(DescribeClusterResponse, code, error_message: message(code)),
+            )?;
         }
         Ok(None)
     }

@@ -20,7 +20,9 @@ fn require(
     match ConfigResourceType::from_wire(resource_type) {
         Some(ConfigResourceType::Topic) => access.require(on(ResourceType::Topic), name),
         Some(ConfigResourceType::Group) => access.require(on(ResourceType::Group), name),
-        Some(ConfigResourceType::BrokerLogger) if is_controller && operation == Operation::AlterConfigs => {
+        Some(ConfigResourceType::BrokerLogger)
+            if is_controller && operation == Operation::AlterConfigs =>
+        {
             access.require_on_cluster(permission!(ClusterAction on Cluster))
         }
         Some(_) => access.require_on_cluster(on(ResourceType::Cluster)),
@@ -29,17 +31,30 @@ fn require(
 }
 
 /// Refuses to change the settings of the audit topic.
-fn protect(access: &Access<'_>, resource_type: i8, name: &str) -> Option<(ErrorCode, Option<Text>)> {
+fn protect(
+    access: &Access<'_>,
+    resource_type: i8,
+    name: &str,
+) -> Option<(ErrorCode, Option<Text>)> {
     let is_topic = ConfigResourceType::from_wire(resource_type) == Some(ConfigResourceType::Topic);
-    access.context.node().audit_topic_named(name).filter(|_| is_topic)?;
+    access
+        .context
+        .node()
+        .audit_topic_named(name)
+        .filter(|_| is_topic)?;
     Some((
         access.deny(permission!(AlterConfigs on Topic), name, &PROTECTED),
         Some(Text::from_static(PROTECTED)),
     ))
 }
 
-fn changes_fixed_setting(resource: &incremental_alter_configs::request::AlterConfigsResource) -> bool {
-    resource.configs.iter().any(|config| !AuditTopic::is_alterable(&config.name))
+fn changes_fixed_setting(
+    resource: &incremental_alter_configs::request::AlterConfigsResource,
+) -> bool {
+    resource
+        .configs
+        .iter()
+        .any(|config| !AuditTopic::is_alterable(&config.name))
 }
 
 /// The rule of a request that needs one operation on each of its resources. Their results are in the field `$list` of the response.

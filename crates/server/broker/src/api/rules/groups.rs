@@ -47,7 +47,10 @@ fn share_topics(request: &ShareGroupHeartbeatRequest) -> impl Iterator<Item = &T
 macro_rules! topics_of {
     ($subtopologies:expr) => {
         $subtopologies.flat_map(|part| {
-            let internal = part.repartition_source_topics.iter().chain(&part.state_changelog_topics);
+            let internal = part
+                .repartition_source_topics
+                .iter()
+                .chain(&part.state_changelog_topics);
             part.source_topics
                 .iter()
                 .chain(&part.repartition_sink_topics)
@@ -57,7 +60,12 @@ macro_rules! topics_of {
 }
 
 fn streams_topics(request: &StreamsGroupHeartbeatRequest) -> impl Iterator<Item = &Text> {
-    topics_of!(request.topology.iter().flat_map(|topology| &topology.subtopologies))
+    topics_of!(
+        request
+            .topology
+            .iter()
+            .flat_map(|topology| &topology.subtopologies)
+    )
 }
 
 impl Rule for JoinGroupRequest {
@@ -65,7 +73,9 @@ impl Rule for JoinGroupRequest {
         // The name can be null from version 7 on.
         let protocol = (access.context.version() < 7).then(Text::default);
         let allowed = access.require(permission!(Read on Group), &self.group_id);
-        allowed.map(|()| None).map_err(|code| refused!(JoinGroupResponse, code, protocol_name: protocol))
+        allowed
+            .map(|()| None)
+            .map_err(|code| refused!(JoinGroupResponse, code, protocol_name: protocol))
     }
 }
 
@@ -119,7 +129,9 @@ impl Rule for ListGroupsRequest {
             return Ok(None);
         }
         amend(|access, response: &mut ListGroupsResponse| {
-            response.groups.retain(|group| access.has(permission!(Describe on Group), &group.group_id));
+            response
+                .groups
+                .retain(|group| access.has(permission!(Describe on Group), &group.group_id));
         })
     }
 }
@@ -131,7 +143,9 @@ impl Rule for DescribeGroupsRequest {
             |response: &mut DescribeGroupsResponse| &mut response.groups,
             |id| {
                 let code = access.require(permission!(Describe on Group), id).err()?;
-                Some(refused!(describe_groups::response::DescribedGroup, code, group_id: id.clone()))
+                Some(
+                    refused!(describe_groups::response::DescribedGroup, code, group_id: id.clone()),
+                )
             },
         )
     }
@@ -182,7 +196,9 @@ impl Rule for DeleteGroupsRequest {
             |response: &mut DeleteGroupsResponse| &mut response.results,
             |id| {
                 let code = access.require(permission!(Delete on Group), id).err()?;
-                Some(refused!(delete_groups::response::DeletableGroupResult, code, group_id: id.clone()))
+                Some(
+                    refused!(delete_groups::response::DeletableGroupResult, code, group_id: id.clone()),
+                )
             },
         )
     }

@@ -1,6 +1,7 @@
 //! Requests about the offsets of groups. They need a permission on the group, and one on each topic.
 use super::{
-    Access, Auditor, Rule, Ruling, amend, each, message, permission, refused, require_topic, take_refused,
+    Access, Auditor, Rule, Ruling, amend, each, message, permission, refused, require_topic,
+    take_refused,
 };
 use crate::api::{
     audit,
@@ -47,8 +48,12 @@ impl Rule for TxnOffsetCommitRequest {
         use txn_offset_commit::response::{
             TxnOffsetCommitResponsePartition as Partition, TxnOffsetCommitResponseTopic as Topic,
         };
-        let transaction = access.require(permission!(Write on TransactionalId), &self.transactional_id);
-        let both = transaction.and_then(|()| access.require(permission!(Read on Group), &self.group_id));
+        let transaction = access.require(
+            permission!(Write on TransactionalId),
+            &self.transactional_id,
+        );
+        let both =
+            transaction.and_then(|()| access.require(permission!(Read on Group), &self.group_id));
         committed_topics!(self, access, both, txn_handler, Topic, Partition)
     }
 }
@@ -68,12 +73,15 @@ impl Rule for OffsetFetchRequest {
             return fetch_one_group(self, access);
         }
         let refused_groups = take_refused(&mut self.groups, |group| {
-            let code = access.require(permission!(Describe on Group), &group.group_id).err()?;
+            let code = access
+                .require(permission!(Describe on Group), &group.group_id)
+                .err()?;
             Some(refused!(OffsetFetchResponseGroup, code, group_id: group.group_id.clone()))
         });
         let (describe, ids_from) = (permission!(Describe on Topic), FETCH_BY_ID_FROM_VERSION);
         let refuse = |topic: &offset_fetch::request::OffsetFetchRequestTopics| {
-            let code = require_topic(access, describe, ids_from, (&topic.name, topic.topic_id)).err()?;
+            let code =
+                require_topic(access, describe, ids_from, (&topic.name, topic.topic_id)).err()?;
             let partitions = topic.partition_indexes.iter().map(|index| {
                 refused!(OffsetFetchResponsePartitions, code, partition_index: *index, committed_offset: -1, metadata: Some(Text::default()))
             });
@@ -86,14 +94,23 @@ impl Rule for OffsetFetchRequest {
         let refused_topics: Vec<_> = self
             .groups
             .iter_mut()
-            .map(|group| group.topics.as_mut().map(|topics| take_refused(topics, refuse)))
+            .map(|group| {
+                group
+                    .topics
+                    .as_mut()
+                    .map(|topics| take_refused(topics, refuse))
+            })
             .collect();
         amend(move |access, response: &mut OffsetFetchResponse| {
             // The handler keeps the order of groups, and fills in names also where the version has only ids.
             for (group, refused) in response.groups.iter_mut().zip(refused_topics) {
                 match refused {
-                    None => group.topics.retain(|topic| access.has(describe, &topic.name)),
-                    Some(refused) if group.error_code == ErrorCode::NONE.0 => group.topics.extend(refused),
+                    None => group
+                        .topics
+                        .retain(|topic| access.has(describe, &topic.name)),
+                    Some(refused) if group.error_code == ErrorCode::NONE.0 => {
+                        group.topics.extend(refused)
+                    }
                     Some(_) => {}
                 }
             }
@@ -102,7 +119,10 @@ impl Rule for OffsetFetchRequest {
     }
 }
 
-fn fetch_one_group(request: &mut OffsetFetchRequest, access: &Access<'_>) -> Ruling<OffsetFetchResponse> {
+fn fetch_one_group(
+    request: &mut OffsetFetchRequest,
+    access: &Access<'_>,
+) -> Ruling<OffsetFetchResponse> {
     use offset_fetch::response::{OffsetFetchResponsePartition, OffsetFetchResponseTopic};
     let group = access.require(permission!(Describe on Group), &request.group_id);
     // Version 1 has no error for the group, so every partition says it.
@@ -122,11 +142,15 @@ fn fetch_one_group(request: &mut OffsetFetchRequest, access: &Access<'_>) -> Rul
     if let Err(code) = group {
         return Err(refused!(OffsetFetchResponse, code, topics: refused.unwrap_or_default()));
     }
-    amend(move |access, response: &mut OffsetFetchResponse| match refused {
-        None => response.topics.retain(|topic| access.has(permission!(Describe on Topic), &topic.name)),
-        Some(_) if has_group_error && response.error_code != ErrorCode::NONE.0 => {}
-        Some(refused) => response.topics.extend(refused),
-    })
+    amend(
+        move |access, response: &mut OffsetFetchResponse| match refused {
+            None => response
+                .topics
+                .retain(|topic| access.has(permission!(Describe on Topic), &topic.name)),
+            Some(_) if has_group_error && response.error_code != ErrorCode::NONE.0 => {}
+            Some(refused) => response.topics.extend(refused),
+        },
+    )
 }
 
 impl Rule for OffsetDeleteRequest {
@@ -140,9 +164,14 @@ impl Rule for OffsetDeleteRequest {
             &mut self.topics,
             |response: &mut OffsetDeleteResponse| &mut response.topics,
             |topic| {
-                let code = access.require(permission!(Read on Topic), &topic.name).err()?;
+                let code = access
+                    .require(permission!(Read on Topic), &topic.name)
+                    .err()?;
                 let partitions = topic.partitions.iter().map(|sent| refused!(OffsetDeleteResponsePartition, code, partition_index: sent.partition_index));
-                Some(OffsetDeleteResponseTopic { name: topic.name.clone(), partitions: partitions.collect() })
+                Some(OffsetDeleteResponseTopic {
+                    name: topic.name.clone(),
+                    partitions: partitions.collect(),
+                })
             },
         )
     }
@@ -159,11 +188,17 @@ impl Rule for DescribeShareGroupOffsetsRequest {
             },
         };
         let refused_groups = take_refused(&mut self.groups, |group| {
-            let code = access.require(permission!(Describe on Group), &group.group_id).err()?;
-            Some(refused!(Group, code, group_id: group.group_id.clone(), error_message: message(code)))
+            let code = access
+                .require(permission!(Describe on Group), &group.group_id)
+                .err()?;
+            Some(
+                refused!(Group, code, group_id: group.group_id.clone(), error_message: message(code)),
+            )
         });
         let refuse = |topic: &RequestTopic| {
-            let code = access.require(permission!(Describe on Topic), &topic.topic_name).err()?;
+            let code = access
+                .require(permission!(Describe on Topic), &topic.topic_name)
+                .err()?;
             let partitions = topic.partitions.iter().map(|index| {
                 refused!(Partition, code, partition_index: *index, start_offset: -1, error_message: message(code))
             });
@@ -176,20 +211,29 @@ impl Rule for DescribeShareGroupOffsetsRequest {
         let refused_topics: Vec<_> = self
             .groups
             .iter_mut()
-            .map(|group| group.topics.as_mut().map(|topics| take_refused(topics, refuse)))
+            .map(|group| {
+                group
+                    .topics
+                    .as_mut()
+                    .map(|topics| take_refused(topics, refuse))
+            })
             .collect();
-        amend(move |access, response: &mut DescribeShareGroupOffsetsResponse| {
-            for (group, refused) in response.groups.iter_mut().zip(refused_topics) {
-                match refused {
-                    None => group
-                        .topics
-                        .retain(|topic| access.has(permission!(Describe on Topic), &topic.topic_name)),
-                    Some(refused) if group.error_code == ErrorCode::NONE.0 => group.topics.extend(refused),
-                    Some(_) => {}
+        amend(
+            move |access, response: &mut DescribeShareGroupOffsetsResponse| {
+                for (group, refused) in response.groups.iter_mut().zip(refused_topics) {
+                    match refused {
+                        None => group.topics.retain(|topic| {
+                            access.has(permission!(Describe on Topic), &topic.topic_name)
+                        }),
+                        Some(refused) if group.error_code == ErrorCode::NONE.0 => {
+                            group.topics.extend(refused)
+                        }
+                        Some(_) => {}
+                    }
                 }
-            }
-            response.groups.extend(refused_groups);
-        })
+                response.groups.extend(refused_groups);
+            },
+        )
     }
 }
 
@@ -202,12 +246,16 @@ impl Rule for AlterShareGroupOffsetsRequest {
             AlterShareGroupOffsetsResponseTopic as Topic,
         };
         let group = access.require(permission!(Read on Group), &self.group_id);
-        group.map_err(|code| refused!(AlterShareGroupOffsetsResponse, code, error_message: message(code)))?;
+        group.map_err(
+            |code| refused!(AlterShareGroupOffsetsResponse, code, error_message: message(code)),
+        )?;
         each(
             &mut self.topics,
             |response: &mut AlterShareGroupOffsetsResponse| &mut response.responses,
             |topic| {
-                let code = access.require(permission!(Read on Topic), &topic.topic_name).err()?;
+                let code = access
+                    .require(permission!(Read on Topic), &topic.topic_name)
+                    .err()?;
                 let partitions = topic.partitions.iter().map(|sent| refused!(Partition, code, partition_index: sent.partition_index, error_message: message(code)));
                 Some(Topic {
                     topic_name: topic.topic_name.clone(),
@@ -225,13 +273,16 @@ impl Rule for DeleteShareGroupOffsetsRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<DeleteShareGroupOffsetsResponse> {
         use delete_share_group_offsets::response::DeleteShareGroupOffsetsResponseTopic as Topic;
         let group = access.require(permission!(Delete on Group), &self.group_id);
-        group
-            .map_err(|code| refused!(DeleteShareGroupOffsetsResponse, code, error_message: message(code)))?;
+        group.map_err(
+            |code| refused!(DeleteShareGroupOffsetsResponse, code, error_message: message(code)),
+        )?;
         each(
             &mut self.topics,
             |response: &mut DeleteShareGroupOffsetsResponse| &mut response.responses,
             |topic| {
-                let code = access.require(permission!(Read on Topic), &topic.topic_name).err()?;
+                let code = access
+                    .require(permission!(Read on Topic), &topic.topic_name)
+                    .err()?;
                 Some(
                     refused!(Topic, code, topic_name: topic.topic_name.clone(), error_message: message(code)),
                 )

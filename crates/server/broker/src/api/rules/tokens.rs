@@ -18,11 +18,15 @@ fn require_login(access: &Access<'_>) -> Result<(), ErrorCode> {
 
 /// A delegation token lacks the groups of the login, so it would escape an ACL that denies one of them.
 fn is_in_denied_group(access: &Access<'_>) -> bool {
-    let (groups, image) =
-        (&access.context.requester().principal.identity.groups, access.context.node().image());
+    let (groups, image) = (
+        &access.context.requester().principal.identity.groups,
+        access.context.node().image(),
+    );
     let deny = security::acl::Permission::Deny.to_wire();
     !groups.is_empty()
-        && image.acls().any(|acl| acl.permission_type == deny && groups.contains(&*acl.principal))
+        && image
+            .acls()
+            .any(|acl| acl.permission_type == deny && groups.contains(&*acl.principal))
 }
 
 impl Rule for CreateDelegationTokenRequest {
@@ -42,7 +46,11 @@ impl Rule for CreateDelegationTokenRequest {
             _ => access.require(permission!(CreateTokens on User), &owner),
         });
         allowed.map(|()| None).map_err(|code| {
-            let requester = if access.context.version() >= REQUESTER_FROM_VERSION { requester } else { "" };
+            let requester = if access.context.version() >= REQUESTER_FROM_VERSION {
+                requester
+            } else {
+                ""
+            };
             let [(owner_type, owner_name), (requester_type, requester_name)] =
                 [&owner, requester].map(|principal| principal.split_once(':').unwrap_or_default());
             CreateDelegationTokenResponse {
@@ -81,11 +89,19 @@ impl Rule for DescribeDelegationTokenRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<DescribeDelegationTokenResponse> {
         require_login(access).map_err(|code| refused!(DescribeDelegationTokenResponse, code))?;
         amend(|access, response: &mut DescribeDelegationTokenResponse| {
-            let sender = access.context.requester().principal.as_str().split_once(':');
+            let sender = access
+                .context
+                .requester()
+                .principal
+                .as_str()
+                .split_once(':');
             let is_sender = |kind: &str, name: &str| sender == Some((kind, name));
             response.tokens.retain(|token| {
                 is_sender(&token.principal_type, &token.principal_name)
-                    || is_sender(&token.token_requester_principal_type, &token.token_requester_principal_name)
+                    || is_sender(
+                        &token.token_requester_principal_type,
+                        &token.token_requester_principal_name,
+                    )
                     || token
                         .renewers
                         .iter()
@@ -98,8 +114,10 @@ impl Rule for DescribeDelegationTokenRequest {
             });
             if access.context.version() < REQUESTER_FROM_VERSION {
                 for token in &mut response.tokens {
-                    (token.token_requester_principal_type, token.token_requester_principal_name) =
-                        Default::default();
+                    (
+                        token.token_requester_principal_type,
+                        token.token_requester_principal_name,
+                    ) = Default::default();
                 }
             }
         })

@@ -36,9 +36,10 @@ impl Rule for FetchRequest {
             }
             true => (denied, denied),
             // An incremental fetch may name nothing. The error makes the follower begin anew, with a request that does.
-            false if self.session_epoch > 0 => {
-                (ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ErrorCode::TOPIC_AUTHORIZATION_FAILED)
-            }
+            false if self.session_epoch > 0 => (
+                ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
+                ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            ),
             false => (ErrorCode::NONE, ErrorCode::TOPIC_AUTHORIZATION_FAILED),
         };
         let topics = self.topics.iter().map(|topic| {
@@ -67,9 +68,14 @@ impl Rule for ListOffsetsRequest {
             &mut self.topics,
             |response: &mut ListOffsetsResponse| &mut response.topics,
             |topic| {
-                let code = access.require(permission!(Describe on Topic), &topic.name).err()?;
+                let code = access
+                    .require(permission!(Describe on Topic), &topic.name)
+                    .err()?;
                 let partitions = topic.partitions.iter().map(|wanted| refused!(ListOffsetsPartitionResponse, code, partition_index: wanted.partition_index));
-                Some(ListOffsetsTopicResponse { name: topic.name.clone(), partitions: partitions.collect() })
+                Some(ListOffsetsTopicResponse {
+                    name: topic.name.clone(),
+                    partitions: partitions.collect(),
+                })
             },
         )
     }
@@ -85,7 +91,9 @@ impl Rule for OffsetForLeaderEpochRequest {
             &mut self.topics,
             |response: &mut OffsetForLeaderEpochResponse| &mut response.topics,
             |topic| {
-                let code = access.require(permission!(Describe on Topic), &topic.topic).err()?;
+                let code = access
+                    .require(permission!(Describe on Topic), &topic.topic)
+                    .err()?;
                 let partitions = topic
                     .partitions
                     .iter()
@@ -106,9 +114,14 @@ impl Rule for DescribeProducersRequest {
             &mut self.topics,
             |response: &mut DescribeProducersResponse| &mut response.topics,
             |topic| {
-                let code = access.require(permission!(Read on Topic), &topic.name).err()?;
+                let code = access
+                    .require(permission!(Read on Topic), &topic.name)
+                    .err()?;
                 let partitions = topic.partition_indexes.iter().map(|index| refused!(PartitionResponse, code, partition_index: *index, error_message: message(code)));
-                Some(TopicResponse { name: topic.name.clone(), partitions: partitions.collect() })
+                Some(TopicResponse {
+                    name: topic.name.clone(),
+                    partitions: partitions.collect(),
+                })
             },
         )
     }
@@ -123,11 +136,16 @@ impl Rule for DeleteRecordsRequest {
             &mut self.topics,
             |response: &mut DeleteRecordsResponse| &mut response.topics,
             |topic| {
-                let code = access.require(permission!(Delete on Topic), &topic.name).err()?;
+                let code = access
+                    .require(permission!(Delete on Topic), &topic.name)
+                    .err()?;
                 let partitions = topic.partitions.iter().map(|wanted| {
                 refused!(DeleteRecordsPartitionResult, code, partition_index: wanted.partition_index, low_watermark: -1)
             });
-                Some(DeleteRecordsTopicResult { name: topic.name.clone(), partitions: partitions.collect() })
+                Some(DeleteRecordsTopicResult {
+                    name: topic.name.clone(),
+                    partitions: partitions.collect(),
+                })
             },
         )
     }
@@ -149,11 +167,18 @@ impl Rule for CreateTopicsRequest {
             },
         );
         and_filter(ruling, |access, response| {
-            for topic in response.topics.iter_mut().filter(|topic| topic.error_code == ErrorCode::NONE.0) {
+            for topic in response
+                .topics
+                .iter_mut()
+                .filter(|topic| topic.error_code == ErrorCode::NONE.0)
+            {
                 if !access.has(permission!(DescribeConfigs on Topic), &topic.name) {
                     topic.topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.0;
-                    (topic.num_partitions, topic.replication_factor, topic.configs) =
-                        (-1, -1, Some(Vec::new()));
+                    (
+                        topic.num_partitions,
+                        topic.replication_factor,
+                        topic.configs,
+                    ) = (-1, -1, Some(Vec::new()));
                 }
             }
         })
@@ -169,7 +194,9 @@ impl Rule for CreatePartitionsRequest {
             &mut self.topics,
             |response: &mut CreatePartitionsResponse| &mut response.results,
             |topic| {
-                let code = access.require(permission!(Alter on Topic), &topic.name).err()?;
+                let code = access
+                    .require(permission!(Alter on Topic), &topic.name)
+                    .err()?;
                 Some(
                     refused!(CreatePartitionsTopicResult, code, name: topic.name.clone(), error_message: message(code)),
                 )
@@ -194,13 +221,14 @@ impl Rule for DeleteTopicsRequest {
             }
             let code = match access.require(permission!(Describe on Topic), name) {
                 Ok(())
-                    if image.topic_id(name).is_none() && !access.has(permission!(Delete on Topic), name) =>
+                    if image.topic_id(name).is_none()
+                        && !access.has(permission!(Delete on Topic), name) =>
                 {
                     ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
                 }
-                described => {
-                    described.and_then(|()| access.require(permission!(Delete on Topic), name)).err()?
-                }
+                described => described
+                    .and_then(|()| access.require(permission!(Delete on Topic), name))
+                    .err()?,
             };
             Some(result(Some(name.clone()), TopicId::NONE.0, code))
         };
@@ -209,15 +237,23 @@ impl Rule for DeleteTopicsRequest {
         if self.topics.is_empty() {
             return each(&mut self.topic_names, list, by_name);
         }
-        each(&mut self.topics, list, |topic| match (&topic.name, TopicId(topic.topic_id)) {
-            (Some(name), id) if id.is_none() => by_name(name),
-            (_, id) if needs_no_check(image.topic(id).map_or("", |topic| &*topic.name)) => None,
-            (None, id) if !id.is_none() => {
-                let code = access.require_by_id(permission!(Delete on Topic), id).err()?;
-                let name = image.topic(id).map(|topic| topic.name.clone());
-                Some(result(name.filter(|name| access.has(permission!(Describe on Topic), name)), id.0, code))
+        each(&mut self.topics, list, |topic| {
+            match (&topic.name, TopicId(topic.topic_id)) {
+                (Some(name), id) if id.is_none() => by_name(name),
+                (_, id) if needs_no_check(image.topic(id).map_or("", |topic| &*topic.name)) => None,
+                (None, id) if !id.is_none() => {
+                    let code = access
+                        .require_by_id(permission!(Delete on Topic), id)
+                        .err()?;
+                    let name = image.topic(id).map(|topic| topic.name.clone());
+                    Some(result(
+                        name.filter(|name| access.has(permission!(Describe on Topic), name)),
+                        id.0,
+                        code,
+                    ))
+                }
+                (name, id) => Some(result(name.clone(), id.0, ErrorCode::INVALID_REQUEST)),
             }
-            (name, id) => Some(result(name.clone(), id.0, ErrorCode::INVALID_REQUEST)),
         })
     }
 }

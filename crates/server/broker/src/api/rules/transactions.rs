@@ -11,7 +11,9 @@ impl Rule for InitProducerIdRequest {
             None if access.has_on_some(permission!(Write on Topic)) => Ok(()),
             None => access.require_on_cluster(permission!(IdempotentWrite on Cluster)),
         };
-        allowed.map(|()| None).map_err(|code| refused!(InitProducerIdResponse, code, producer_epoch: -1))
+        allowed
+            .map(|()| None)
+            .map_err(|code| refused!(InitProducerIdResponse, code, producer_epoch: -1))
     }
 }
 
@@ -23,17 +25,23 @@ impl Rule for AddPartitionsToTxnRequest {
         };
         if access.context.version() >= BROKERS_FROM_VERSION {
             let allowed = access.require_on_cluster(permission!(ClusterAction on Cluster));
-            return allowed.map(|()| None).map_err(|code| refused!(AddPartitionsToTxnResponse, code));
+            return allowed
+                .map(|()| None)
+                .map_err(|code| refused!(AddPartitionsToTxnResponse, code));
         }
-        let transaction =
-            access.require(permission!(Write on TransactionalId), &self.v3_and_below_transactional_id);
+        let transaction = access.require(
+            permission!(Write on TransactionalId),
+            &self.v3_and_below_transactional_id,
+        );
         let require = |topic: &str| match internal_topics::is_internal(topic) {
             true => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
             false => access.require(permission!(Write on Topic), topic),
         };
         let topics = &self.v3_and_below_topics;
-        let allowed: Vec<_> =
-            topics.iter().map(|topic| transaction.and_then(|()| require(&topic.name))).collect();
+        let allowed: Vec<_> = topics
+            .iter()
+            .map(|topic| transaction.and_then(|()| require(&topic.name)))
+            .collect();
         if transaction.is_ok() && allowed.iter().all(Result::is_ok) {
             return Ok(None);
         }
@@ -41,12 +49,18 @@ impl Rule for AddPartitionsToTxnRequest {
         let results = topics.iter().zip(allowed).map(|(topic, allowed)| {
             let known = image.topic_named(&topic.name);
             let partitions = topic.partitions.iter().map(|&partition_index| {
-                let code = match (allowed, known.and_then(|topic| topic.partition(partition_index))) {
+                let code = match (
+                    allowed,
+                    known.and_then(|topic| topic.partition(partition_index)),
+                ) {
                     (Err(code), _) => code,
                     (Ok(()), None) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                     (Ok(()), Some(_)) => ErrorCode::OPERATION_NOT_ATTEMPTED,
                 };
-                AddPartitionsToTxnPartitionResult { partition_index, partition_error_code: code.0 }
+                AddPartitionsToTxnPartitionResult {
+                    partition_index,
+                    partition_error_code: code.0,
+                }
             });
             AddPartitionsToTxnTopicResult {
                 name: topic.name.clone(),
@@ -62,16 +76,26 @@ impl Rule for AddPartitionsToTxnRequest {
 
 impl Rule for AddOffsetsToTxnRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<AddOffsetsToTxnResponse> {
-        let transaction = access.require(permission!(Write on TransactionalId), &self.transactional_id);
-        let both = transaction.and_then(|()| access.require(permission!(Read on Group), &self.group_id));
-        both.map(|()| None).map_err(|code| refused!(AddOffsetsToTxnResponse, code))
+        let transaction = access.require(
+            permission!(Write on TransactionalId),
+            &self.transactional_id,
+        );
+        let both =
+            transaction.and_then(|()| access.require(permission!(Read on Group), &self.group_id));
+        both.map(|()| None)
+            .map_err(|code| refused!(AddOffsetsToTxnResponse, code))
     }
 }
 
 impl Rule for EndTxnRequest {
     fn check(&mut self, access: &Access<'_>) -> Ruling<EndTxnResponse> {
-        let allowed = access.require(permission!(Write on TransactionalId), &self.transactional_id);
-        allowed.map(|()| None).map_err(|code| refused!(EndTxnResponse, code))
+        let allowed = access.require(
+            permission!(Write on TransactionalId),
+            &self.transactional_id,
+        );
+        allowed
+            .map(|()| None)
+            .map_err(|code| refused!(EndTxnResponse, code))
     }
 }
 
@@ -97,7 +121,9 @@ impl Rule for WriteTxnMarkersRequest {
             });
             WritableTxnMarkerResult { producer_id: marker.producer_id, topics: topics.collect() }
         });
-        Err(WriteTxnMarkersResponse { markers: markers.collect() })
+        Err(WriteTxnMarkersResponse {
+            markers: markers.collect(),
+        })
     }
 }
 
@@ -107,7 +133,9 @@ impl Rule for DescribeTransactionsRequest {
             &mut self.transactional_ids,
             |response: &mut DescribeTransactionsResponse| &mut response.transaction_states,
             |id| {
-                let code = access.require(permission!(Describe on TransactionalId), id).err()?;
+                let code = access
+                    .require(permission!(Describe on TransactionalId), id)
+                    .err()?;
                 Some(
                     refused!(describe_transactions::response::TransactionState, code, transactional_id: id.clone()),
                 )
@@ -115,7 +143,9 @@ impl Rule for DescribeTransactionsRequest {
         );
         and_filter(ruling, |access, response| {
             for state in &mut response.transaction_states {
-                state.topics.retain(|topic| access.has(permission!(Describe on Topic), &topic.topic));
+                state
+                    .topics
+                    .retain(|topic| access.has(permission!(Describe on Topic), &topic.topic));
             }
         })
     }
@@ -125,7 +155,9 @@ impl Rule for ListTransactionsRequest {
     fn check(&mut self, _: &Access<'_>) -> Ruling<ListTransactionsResponse> {
         amend(|access, response: &mut ListTransactionsResponse| {
             let describe = permission!(Describe on TransactionalId);
-            response.transaction_states.retain(|state| access.has(describe, &state.transactional_id));
+            response
+                .transaction_states
+                .retain(|state| access.has(describe, &state.transactional_id));
         })
     }
 }

@@ -10,8 +10,8 @@ use crate::{
 use base::TopicId;
 use protocol::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, ErrorCode, Request,
-    create_partitions::response::CreatePartitionsTopicResult, create_topics::response::CreatableTopicResult,
-    delete_topics::response::DeletableTopicResult,
+    create_partitions::response::CreatePartitionsTopicResult,
+    create_topics::response::CreatableTopicResult, delete_topics::response::DeletableTopicResult,
 };
 use std::{collections::HashSet, time::Duration};
 use uuid::Uuid;
@@ -49,7 +49,9 @@ pub(crate) async fn within_mutation_quota<R: Mutation>(
                 quotas.add(QuotaType::Mutation, client, cost);
             } else if wait.is_zero() {
                 let result = quotas.try_add(QuotaType::Mutation, client, cost);
-                wait = result.err().map_or(wait, |wait| wait.max(Duration::from_millis(1)));
+                wait = result
+                    .err()
+                    .map_or(wait, |wait| wait.max(Duration::from_millis(1)));
             }
             let is_admitted = partitions == 0 || wait.is_zero();
             if is_admitted {
@@ -64,9 +66,14 @@ pub(crate) async fn within_mutation_quota<R: Mutation>(
     if charged.is_empty() && refused.is_empty() {
         return response;
     }
-    let failed: HashSet<Name> =
-        R::results(&response).filter_map(|(name, code)| has_failed(code).then_some(name)).collect();
-    let refund: f64 = charged.iter().filter(|(name, _)| failed.contains(name)).map(|(_, cost)| cost).sum();
+    let failed: HashSet<Name> = R::results(&response)
+        .filter_map(|(name, code)| has_failed(code).then_some(name))
+        .collect();
+    let refund: f64 = charged
+        .iter()
+        .filter(|(name, _)| failed.contains(name))
+        .map(|(_, cost)| cost)
+        .sum();
     quotas.add(QuotaType::Mutation, client, -refund);
     if !is_refusable || refund > 0.0 && !refused.is_empty() {
         wait = quotas.charge(QuotaType::Mutation, client, 0.0);
@@ -85,7 +92,10 @@ fn named(name: &Text) -> Name {
 
 /// A request that has timed out may still be carried out.
 fn has_failed(error_code: i16) -> bool {
-    !matches!(ErrorCode(error_code), ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT)
+    !matches!(
+        ErrorCode(error_code),
+        ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT
+    )
 }
 
 fn message() -> Option<Text> {
@@ -109,16 +119,21 @@ impl Mutation for CreateTopicsRequest {
     }
 
     fn results(response: &Self::Response) -> impl Iterator<Item = (Name, i16)> {
-        response.topics.iter().map(|topic| (named(&topic.name), topic.error_code))
+        response
+            .topics
+            .iter()
+            .map(|topic| (named(&topic.name), topic.error_code))
     }
 
     fn add_refused(response: &mut Self::Response, refused: Vec<Name>) {
-        response.topics.extend(refused.into_iter().map(|(name, _)| CreatableTopicResult {
-            name: name.unwrap_or_default(),
-            error_code: EXCEEDED.0,
-            error_message: message(),
-            ..Default::default()
-        }));
+        response
+            .topics
+            .extend(refused.into_iter().map(|(name, _)| CreatableTopicResult {
+                name: name.unwrap_or_default(),
+                error_code: EXCEEDED.0,
+                error_message: message(),
+                ..Default::default()
+            }));
     }
 }
 
@@ -128,22 +143,34 @@ impl Mutation for CreatePartitionsRequest {
     fn retain(&mut self, node: &NodeContext, admit: &mut dyn FnMut(Name, usize) -> bool) {
         let image = node.image();
         self.topics.retain(|topic| {
-            let known = image.topic_named(&topic.name).filter(|_| !self.validate_only);
+            let known = image
+                .topic_named(&topic.name)
+                .filter(|_| !self.validate_only);
             let count = usize::try_from(topic.count).unwrap_or(0);
-            admit(named(&topic.name), known.map_or(0, |known| count.saturating_sub(known.partitions.len())))
+            admit(
+                named(&topic.name),
+                known.map_or(0, |known| count.saturating_sub(known.partitions.len())),
+            )
         });
     }
 
     fn results(response: &Self::Response) -> impl Iterator<Item = (Name, i16)> {
-        response.results.iter().map(|topic| (named(&topic.name), topic.error_code))
+        response
+            .results
+            .iter()
+            .map(|topic| (named(&topic.name), topic.error_code))
     }
 
     fn add_refused(response: &mut Self::Response, refused: Vec<Name>) {
-        response.results.extend(refused.into_iter().map(|(name, _)| CreatePartitionsTopicResult {
-            name: name.unwrap_or_default(),
-            error_code: EXCEEDED.0,
-            error_message: message(),
-        }));
+        response.results.extend(
+            refused
+                .into_iter()
+                .map(|(name, _)| CreatePartitionsTopicResult {
+                    name: name.unwrap_or_default(),
+                    error_code: EXCEEDED.0,
+                    error_message: message(),
+                }),
+        );
     }
 }
 
@@ -153,26 +180,36 @@ impl Mutation for DeleteTopicsRequest {
     fn retain(&mut self, node: &NodeContext, admit: &mut dyn FnMut(Name, usize) -> bool) {
         let image = node.image();
         let mut admit = |name: Name| {
-            let known =
-                name.0.as_ref().map_or_else(|| image.topic(TopicId(name.1)), |name| image.topic_named(name));
+            let known = name.0.as_ref().map_or_else(
+                || image.topic(TopicId(name.1)),
+                |name| image.topic_named(name),
+            );
             admit(name, known.map_or(0, |known| known.partitions.len()))
         };
         self.topic_names.retain(|name| admit(named(name)));
-        self.topics.retain(|topic| admit((topic.name.clone(), topic.topic_id)));
+        self.topics
+            .retain(|topic| admit((topic.name.clone(), topic.topic_id)));
     }
 
     fn results(response: &Self::Response) -> impl Iterator<Item = (Name, i16)> {
         response.responses.iter().flat_map(|topic| {
-            [(topic.name.clone(), Uuid::nil()), (None, topic.topic_id)].map(|name| (name, topic.error_code))
+            [(topic.name.clone(), Uuid::nil()), (None, topic.topic_id)]
+                .map(|name| (name, topic.error_code))
         })
     }
 
     fn add_refused(response: &mut Self::Response, refused: Vec<Name>) {
-        response.responses.extend(refused.into_iter().map(|(name, topic_id)| DeletableTopicResult {
-            name,
-            topic_id,
-            error_code: EXCEEDED.0,
-            error_message: message(),
-        }));
+        response
+            .responses
+            .extend(
+                refused
+                    .into_iter()
+                    .map(|(name, topic_id)| DeletableTopicResult {
+                        name,
+                        topic_id,
+                        error_code: EXCEEDED.0,
+                        error_message: message(),
+                    }),
+            );
     }
 }

@@ -26,21 +26,37 @@ pub(super) struct Requests {
 
 impl Requests {
     /// What is refused for a single partition is not reported: the next step sees the reason in the metadata.
-    pub(super) async fn send(&self, cluster: &Cluster, step: &Step, rate: u64) -> Result<(), Error> {
-        self.set_throttles(&throttle::lists(cluster, &step.start), Some(rate)).await?;
-        let starts = step.start.iter().map(|planned| (&planned.partition, Some(&planned.to[..])));
+    pub(super) async fn send(
+        &self,
+        cluster: &Cluster,
+        step: &Step,
+        rate: u64,
+    ) -> Result<(), Error> {
+        self.set_throttles(&throttle::lists(cluster, &step.start), Some(rate))
+            .await?;
+        let starts = step
+            .start
+            .iter()
+            .map(|planned| (&planned.partition, Some(&planned.to[..])));
         let request = reassignments(starts.chain(step.cancel.iter().map(|id| (id, None))));
         if !request.topics.is_empty() {
             self.commit(request).await?;
         }
         if !step.elect.is_empty() {
-            let topics = step.elect.chunk_by(|a, b| a.topic == b.topic).map(|ids| TopicPartitions {
-                topic: Text::copy_from(&ids[0].topic),
-                partitions: ids.iter().map(|id| id.index).collect(),
-            });
+            let topics =
+                step.elect
+                    .chunk_by(|a, b| a.topic == b.topic)
+                    .map(|ids| TopicPartitions {
+                        topic: Text::copy_from(&ids[0].topic),
+                        partitions: ids.iter().map(|id| id.index).collect(),
+                    });
             let topic_partitions = Some(topics.collect());
-            self.commit(ElectLeadersRequest { election_type: 0, topic_partitions, ..Default::default() })
-                .await?;
+            self.commit(ElectLeadersRequest {
+                election_type: 0,
+                topic_partitions,
+                ..Default::default()
+            })
+            .await?;
         }
         Ok(())
     }
@@ -51,13 +67,18 @@ impl Requests {
 
     /// Removes all throttles, unless a reassignment runs that may need them.
     pub(super) async fn remove_throttles(&self, cluster: &Cluster) -> Result<(), Error> {
-        if cluster.is_reassigning() { Ok(()) } else { self.set_throttles(&Lists::new(), None).await }
+        if cluster.is_reassigning() {
+            Ok(())
+        } else {
+            self.set_throttles(&Lists::new(), None).await
+        }
     }
 
     fn lists(&self) -> Lists {
         let image = self.node.image();
-        let topics =
-            image.configs().filter(|(resource, _)| resource.resource_type == ConfigResourceType::Topic);
+        let topics = image
+            .configs()
+            .filter(|(resource, _)| resource.resource_type == ConfigResourceType::Topic);
         let lists = topics.map(|(topic, values)| {
             (
                 Arc::from(&*topic.name),
@@ -70,23 +91,40 @@ impl Requests {
     async fn set_throttles(&self, wanted: &Lists, rate: Option<u64>) -> Result<(), Error> {
         let (image, rate) = (self.node.image(), rate.map(|rate| rate.to_string()));
         let differs = |broker: &ConfigResource| {
-            RATES.iter().any(|key| image.config_value(broker, key).map(|value| &**value) != rate.as_deref())
+            RATES
+                .iter()
+                .any(|key| image.config_value(broker, key).map(|value| &**value) != rate.as_deref())
         };
-        let brokers = image.brokers().map(|broker| ConfigResource::broker(broker.id)).filter(differs);
-        let rates = brokers.map(|broker| alteration(broker, RATES.map(|key| (key, rate.clone())).into()));
+        let brokers = image
+            .brokers()
+            .map(|broker| ConfigResource::broker(broker.id))
+            .filter(differs);
+        let rates =
+            brokers.map(|broker| alteration(broker, RATES.map(|key| (key, rate.clone())).into()));
         let lists = throttle::changes(&self.lists(), wanted).into_iter();
-        let lists =
-            lists.map(|(topic, changes)| alteration(ConfigResource::topic(Text::copy_from(&topic)), changes));
+        let lists = lists.map(|(topic, changes)| {
+            alteration(ConfigResource::topic(Text::copy_from(&topic)), changes)
+        });
         let resources: Vec<_> = rates.chain(lists).collect();
         if resources.is_empty() {
             return Ok(());
         }
-        let response =
-            self.commit(IncrementalAlterConfigsRequest { resources, validate_only: false }).await?;
-        let refused = response.responses.into_iter().find(|result| result.error_code != ErrorCode::NONE.0);
+        let response = self
+            .commit(IncrementalAlterConfigsRequest {
+                resources,
+                validate_only: false,
+            })
+            .await?;
+        let refused = response
+            .responses
+            .into_iter()
+            .find(|result| result.error_code != ErrorCode::NONE.0);
         refused.map_or(Ok(()), |result| {
             let message = result.error_message.as_ref().map(ToString::to_string);
-            Err(Error::Refused { code: ErrorCode(result.error_code), message })
+            Err(Error::Refused {
+                code: ErrorCode(result.error_code),
+                message,
+            })
         })
     }
 
@@ -95,14 +133,22 @@ impl Requests {
         R: Decide + Send + Sync + 'static,
         R::Response: Send + 'static,
     {
-        Ok(self.controller.commit(None, Arc::new(request), *R::VERSIONS.end(), None).await?.reply)
+        Ok(self
+            .controller
+            .commit(None, Arc::new(request), *R::VERSIONS.end(), None)
+            .await?
+            .reply)
     }
 }
 
 fn alteration(resource: ConfigResource, changes: Vec<Change>) -> AlterConfigsResource {
     let config = |(key, value): Change| AlterableConfig {
         name: Text::from_static(key),
-        config_operation: if value.is_some() { config_operation::SET } else { config_operation::DELETE },
+        config_operation: if value.is_some() {
+            config_operation::SET
+        } else {
+            config_operation::DELETE
+        },
         value: value.map(Text::from),
     };
     let configs = changes.into_iter().map(config).collect();

@@ -15,7 +15,10 @@ use std::{
 use transport::{Address, Backoff, Config, Dialer, Peers, Purpose};
 use wire::Text;
 
-const RECONNECT: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
+const RECONNECT: Backoff = Backoff {
+    initial: Duration::from_millis(50),
+    max: Duration::from_secs(1),
+};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns all brokers and these topics, without sizes.
@@ -42,9 +45,17 @@ pub(in crate::cluster) fn of<'a>(
             let mut partition = Partition::default();
             (partition.replicas, partition.isr, partition.leader) =
                 (found.replicas.clone(), found.isr.clone(), found.leader);
-            (partition.adding, partition.removing) =
-                (found.adding_replicas.clone(), found.removing_replicas.clone());
-            cluster.partitions.insert(PartitionId { topic: name.clone(), index: *index }, partition);
+            (partition.adding, partition.removing) = (
+                found.adding_replicas.clone(),
+                found.removing_replicas.clone(),
+            );
+            cluster.partitions.insert(
+                PartitionId {
+                    topic: name.clone(),
+                    index: *index,
+                },
+                partition,
+            );
         }
     }
     cluster
@@ -60,9 +71,15 @@ pub(in crate::cluster) fn reassignments<'a>(
         topics
             .entry(&id.topic)
             .or_default()
-            .push(ReassignablePartition { partition_index: id.index, replicas });
+            .push(ReassignablePartition {
+                partition_index: id.index,
+                replicas,
+            });
     }
-    let topic = |(name, partitions)| ReassignableTopic { name: Text::copy_from(name), partitions };
+    let topic = |(name, partitions)| ReassignableTopic {
+        name: Text::copy_from(name),
+        partitions,
+    };
     AlterPartitionReassignmentsRequest {
         topics: topics.into_iter().map(topic).collect(),
         ..Default::default()
@@ -94,12 +111,33 @@ impl SizeReader {
     pub(super) async fn read(&self, image: &MetadataImage, cluster: &mut Cluster) {
         let address = |broker: &Arc<BrokerRegistration>| {
             // A controller without the broker role need not know the name of the listener between brokers.
-            let endpoint = broker.endpoint(&self.listener).or(broker.endpoints.first())?;
-            Some((broker.id, Address { host: endpoint.host.to_string(), port: endpoint.port }))
+            let endpoint = broker
+                .endpoint(&self.listener)
+                .or(broker.endpoints.first())?;
+            Some((
+                broker.id,
+                Address {
+                    host: endpoint.host.to_string(),
+                    port: endpoint.port,
+                },
+            ))
         };
-        self.peers.set_addresses(image.brokers().filter_map(address).collect_map());
-        for id in image.brokers().filter(|broker| broker.is_active()).map(|broker| broker.id) {
-            match self.peers.request(id, Purpose::Control, &DescribeLogDirsRequest { topics: None }).await {
+        self.peers
+            .set_addresses(image.brokers().filter_map(address).collect_map());
+        for id in image
+            .brokers()
+            .filter(|broker| broker.is_active())
+            .map(|broker| broker.id)
+        {
+            match self
+                .peers
+                .request(
+                    id,
+                    Purpose::Control,
+                    &DescribeLogDirsRequest { topics: None },
+                )
+                .await
+            {
                 Ok(response) => add_sizes(cluster, id, &response),
                 Err(error) => {
                     tracing::warn!(broker = id.0, %error, "the automatic balancer cannot read the sizes of a broker");
@@ -112,16 +150,32 @@ impl SizeReader {
 
 fn add_sizes(cluster: &mut Cluster, id: NodeId, response: &DescribeLogDirsResponse) {
     let bytes = |count: i64| u64::try_from(count).unwrap_or(0);
-    let online = || response.results.iter().filter(|directory| directory.error_code == ErrorCode::NONE.0);
+    let online = || {
+        response
+            .results
+            .iter()
+            .filter(|directory| directory.error_code == ErrorCode::NONE.0)
+    };
     // Directories with equal figures are on one volume.
-    let volumes: BTreeSet<_> =
-        online().map(|found| (bytes(found.total_bytes), bytes(found.usable_bytes))).collect_set();
-    let disks = volumes.into_iter().filter(|(total, _)| *total > 0).map(|(total, free)| Disk { total, free });
+    let volumes: BTreeSet<_> = online()
+        .map(|found| (bytes(found.total_bytes), bytes(found.usable_bytes)))
+        .collect_set();
+    let disks = volumes
+        .into_iter()
+        .filter(|(total, _)| *total > 0)
+        .map(|(total, free)| Disk { total, free });
     cluster.brokers.entry(id).or_default().disks = disks.collect();
     for topic in online().flat_map(|directory| &directory.topics) {
         let name: Arc<str> = Arc::from(&*topic.name);
-        for replica in topic.partitions.iter().filter(|replica| !replica.is_future_key) {
-            let key = PartitionId { topic: name.clone(), index: replica.partition_index };
+        for replica in topic
+            .partitions
+            .iter()
+            .filter(|replica| !replica.is_future_key)
+        {
+            let key = PartitionId {
+                topic: name.clone(),
+                index: replica.partition_index,
+            };
             if let Some(partition) = cluster.partitions.get_mut(&key) {
                 partition.sizes.push((id, bytes(replica.partition_size)));
             }

@@ -5,10 +5,10 @@
 use crate::context::{NodeContext, principal::Requester};
 use bytes::Bytes;
 use protocol::{
-    AllocateProducerIdsResponse, AlterPartitionReassignmentsResponse, AlterPartitionResponse, ApiKey,
-    AssignReplicasToDirsResponse, BrokerHeartbeatResponse, BrokerRegistrationResponse,
-    ControllerRegistrationResponse, CreateTopicsResponse, EnvelopeRequest, EnvelopeResponse, ErrorCode,
-    Request, decode_response, encode_request,
+    AllocateProducerIdsResponse, AlterPartitionReassignmentsResponse, AlterPartitionResponse,
+    ApiKey, AssignReplicasToDirsResponse, BrokerHeartbeatResponse, BrokerRegistrationResponse,
+    ControllerRegistrationResponse, CreateTopicsResponse, EnvelopeRequest, EnvelopeResponse,
+    ErrorCode, Request, decode_response, encode_request,
 };
 use quorum::{ControllerAt, Error, MetadataFeed};
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
@@ -18,7 +18,10 @@ use wire::Text;
 /// Bytes in front of a frame that say how long it is.
 const LENGTH_PREFIX: usize = 4;
 /// Pauses between attempts to connect to a controller.
-const RECONNECT: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
+const RECONNECT: Backoff = Backoff {
+    initial: Duration::from_millis(50),
+    max: Duration::from_secs(1),
+};
 /// How long to wait for another leader before the same controller is asked again.
 const RETRY: Duration = Duration::from_millis(100);
 
@@ -52,7 +55,8 @@ top_level_errors!(
 impl TopLevelError for CreateTopicsResponse {
     fn error_code(&self) -> ErrorCode {
         let code = self.topics.first().map(|topic| ErrorCode(topic.error_code));
-        code.filter(|code| *code == ErrorCode::NOT_CONTROLLER).unwrap_or(ErrorCode::NONE)
+        code.filter(|code| *code == ErrorCode::NOT_CONTROLLER)
+            .unwrap_or(ErrorCode::NONE)
     }
 }
 
@@ -72,8 +76,12 @@ impl RemoteController {
         let (config, network) = (&node.config, node.host.network.clone());
         let client_id = format!("broker-{}", config.node.node_id);
         let timeout = config.node.request_timeout_ms;
-        let connections =
-            Config { client_id: client_id.clone(), request_timeout: timeout, network, ..Config::default() };
+        let connections = Config {
+            client_id: client_id.clone(),
+            request_timeout: timeout,
+            network,
+            ..Config::default()
+        };
         let dialer = Dialer::with_credentials(connections, node.security.to_controllers.clone());
         Self {
             feed: node.metadata.clone(),
@@ -98,14 +106,18 @@ impl RemoteController {
             _ => self.timeout,
         };
         let mut last_failure = None;
-        let answered = tokio::time::timeout(timeout, self.repeat(purpose, request, &mut last_failure)).await;
+        let answered =
+            tokio::time::timeout(timeout, self.repeat(purpose, request, &mut last_failure)).await;
         let response = match answered {
             Ok(answered) => answered?,
             Err(_) => return Err(last_failure.unwrap_or(Error::NoLeader)),
         };
         match response.error_code() {
             ErrorCode::NONE => Ok(response),
-            code => Err(Error::Refused { code, message: None }),
+            code => Err(Error::Refused {
+                code,
+                message: None,
+            }),
         }
     }
 
@@ -120,7 +132,11 @@ impl RemoteController {
         let frame = frame.map_err(|error| malformed(&error))?;
         // A new voter must catch up first. Changes of in-sync replicas must not wait behind that.
         let is_slow = matches!(R::KEY, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter);
-        let purpose = if is_slow { Purpose::Coordinator } else { Purpose::Control };
+        let purpose = if is_slow {
+            Purpose::Coordinator
+        } else {
+            Purpose::Control
+        };
         let response = self.forward_frame(requester, purpose, frame).await?;
         decode_response::<R>(response, version)
             .map(|(_, response)| response)
@@ -141,7 +157,11 @@ impl RemoteController {
                 IpAddr::V6(address) => Bytes::copy_from_slice(&address.octets()),
             },
         };
-        Ok(self.request(purpose, &envelope).await?.response_data.unwrap_or_default())
+        Ok(self
+            .request(purpose, &envelope)
+            .await?
+            .response_data
+            .unwrap_or_default())
     }
 
     async fn repeat<R: Request>(
@@ -154,7 +174,9 @@ impl RemoteController {
         R::Response: TopLevelError,
     {
         loop {
-            let Some(controller) = self.feed.other_controller(None).await else { return Err(Error::Stopped) };
+            let Some(controller) = self.feed.other_controller(None).await else {
+                return Err(Error::Stopped);
+            };
             let response = tokio::select! {
                 biased;
                 response = self.send(&controller, purpose, request) => response,
@@ -162,7 +184,9 @@ impl RemoteController {
                 _ = self.feed.other_controller(Some(&controller)) => continue,
             };
             match response {
-                Ok(response) if response.error_code() != ErrorCode::NOT_CONTROLLER => return Ok(response),
+                Ok(response) if response.error_code() != ErrorCode::NOT_CONTROLLER => {
+                    return Ok(response);
+                }
                 Ok(_) => {
                     self.peers.reconnect(controller.id, purpose);
                     *last_failure = Some(Error::NotLeader { leader: None });
@@ -174,7 +198,8 @@ impl RemoteController {
                 Err(error) => return Err(error.into()),
             }
             // Another leader ends the pause.
-            let _ = tokio::time::timeout(RETRY, self.feed.other_controller(Some(&controller))).await;
+            let _ =
+                tokio::time::timeout(RETRY, self.feed.other_controller(Some(&controller))).await;
         }
     }
 
@@ -184,12 +209,18 @@ impl RemoteController {
         purpose: Purpose,
         request: &R,
     ) -> Result<R::Response, transport::Error> {
-        self.peers.set_addresses(BTreeMap::from([(controller.id, controller.address.clone())]));
+        self.peers.set_addresses(BTreeMap::from([(
+            controller.id,
+            controller.address.clone(),
+        )]));
         self.peers.ask(controller.id, purpose, request).await
     }
 }
 
 fn malformed(error: &dyn std::error::Error) -> Error {
     let message = Some(format!("the request cannot be forwarded: {error}"));
-    Error::Refused { code: ErrorCode::UNKNOWN_SERVER_ERROR, message }
+    Error::Refused {
+        code: ErrorCode::UNKNOWN_SERVER_ERROR,
+        message,
+    }
 }

@@ -25,13 +25,21 @@ pub(crate) fn encode(keepalive: &Keepalive) -> Bytes {
 pub(crate) fn decode(bytes: Bytes) -> Option<Keepalive> {
     let mut reader = Reader::new(bytes);
     reader.read_i16().ok().filter(|key| *key == KEEPALIVE)?;
-    let (node, broker_epoch) = (NodeId(reader.read_i32().ok()?), BrokerEpoch(reader.read_i64().ok()?));
+    let (node, broker_epoch) = (
+        NodeId(reader.read_i32().ok()?),
+        BrokerEpoch(reader.read_i64().ok()?),
+    );
     let timeout = Duration::from_millis(reader.read_i32().ok()?.try_into().ok()?);
     let mut suspects = BTreeSet::new();
     for _ in 0..reader.read_i32().ok()? {
         suspects.insert(NodeId(reader.read_i32().ok()?));
     }
-    Some(Keepalive { node, broker_epoch, timeout, suspects })
+    Some(Keepalive {
+        node,
+        broker_epoch,
+        timeout,
+        suspects,
+    })
 }
 
 /// The response is the epoch in which the controller leads, if it does.
@@ -40,7 +48,11 @@ pub(crate) fn encode_response(led_epoch: Option<LeaderEpoch>) -> Bytes {
 }
 
 pub(crate) fn decode_response(bytes: Bytes) -> Option<LeaderEpoch> {
-    Reader::new(bytes).read_i32().ok().filter(|epoch| *epoch >= 0).map(LeaderEpoch)
+    Reader::new(bytes)
+        .read_i32()
+        .ok()
+        .filter(|epoch| *epoch >= 0)
+        .map(LeaderEpoch)
 }
 
 #[cfg(test)]

@@ -62,9 +62,16 @@ pub(crate) struct Series {
 
 impl Instances {
     /// Decides on GetTelemetrySubscriptions.
-    pub(super) fn get(&mut self, id: Uuid, demand: &Demand, now: Duration) -> Result<(), ErrorCode> {
+    pub(super) fn get(
+        &mut self,
+        id: Uuid,
+        demand: &Demand,
+        now: Duration,
+    ) -> Result<(), ErrorCode> {
         let instance = self.instance(id, demand, now);
-        let is_early = instance.last_request.is_some_and(|(_, at)| now < at + demand.interval);
+        let is_early = instance
+            .last_request
+            .is_some_and(|(_, at)| now < at + demand.interval);
         if is_early && !instance.must_ask {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
@@ -85,8 +92,7 @@ impl Instances {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         // The first push comes after a random part of the interval.
-        let is_early =
-            matches!(instance.last_request, Some((Request::Push, at)) if now < at + demand.interval);
+        let is_early = matches!(instance.last_request, Some((Request::Push, at)) if now < at + demand.interval);
         if is_early && !is_last {
             return Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED);
         }
@@ -106,7 +112,9 @@ impl Instances {
         if self.bytes + report.bytes > MAX_BYTES {
             self.retain(|instance| now < instance.expires);
         }
-        let Some(instance) = self.instances.get_mut(&id) else { return false };
+        let Some(instance) = self.instances.get_mut(&id) else {
+            return false;
+        };
         self.bytes -= instance.report.take().map_or(0, |earlier| earlier.bytes);
         let fits = self.bytes + report.bytes <= MAX_BYTES;
         if fits {
@@ -121,22 +129,33 @@ impl Instances {
         self.retain(|instance| now < instance.expires);
         (
             self.instances.len(),
-            self.instances.values().filter_map(|instance| instance.report.clone()).collect(),
+            self.instances
+                .values()
+                .filter_map(|instance| instance.report.clone())
+                .collect(),
         )
     }
 
     /// An instance whose subscription has changed begins anew.
     fn instance(&mut self, id: Uuid, demand: &Demand, now: Duration) -> &mut Instance {
         let subscription_id = demand.id();
-        let is_outdated = |known: &Instance| known.subscription_id != subscription_id || known.expires <= now;
+        let is_outdated =
+            |known: &Instance| known.subscription_id != subscription_id || known.expires <= now;
         if self.instances.get(&id).is_some_and(is_outdated) {
-            self.bytes -=
-                self.instances.remove(&id).and_then(|old| old.report).map_or(0, |report| report.bytes);
+            self.bytes -= self
+                .instances
+                .remove(&id)
+                .and_then(|old| old.report)
+                .map_or(0, |report| report.bytes);
         }
         if self.instances.len() >= MAX_INSTANCES && !self.instances.contains_key(&id) {
             // Those with values go last.
-            let worth =
-                |instance: &Instance| (instance.report.is_some() && now < instance.expires, instance.expires);
+            let worth = |instance: &Instance| {
+                (
+                    instance.report.is_some() && now < instance.expires,
+                    instance.expires,
+                )
+            };
             let mut worths: Vec<_> = self.instances.values().map(worth).collect();
             let median = *worths.select_nth_unstable(MAX_INSTANCES / 2).1;
             self.retain(|instance| worth(instance) > median);
@@ -158,8 +177,11 @@ impl Instances {
 
     fn retain(&mut self, stays: impl Fn(&Instance) -> bool) {
         self.instances.retain(|_, instance| stays(instance));
-        self.bytes =
-            self.instances.values().filter_map(|instance| Some(instance.report.as_ref()?.bytes)).sum();
+        self.bytes = self
+            .instances
+            .values()
+            .filter_map(|instance| Some(instance.report.as_ref()?.bytes))
+            .sum();
     }
 }
 
@@ -172,12 +194,22 @@ impl Report {
     ) -> Result<(Self, u64), otlp::Malformed> {
         // A scrape repeats the client's labels for each series.
         let client_bytes = client.iter().map(String::len).sum::<usize>();
-        let (mut report, mut dropped) = (Self { client, series: Vec::new(), bytes: client_bytes }, 0);
+        let (mut report, mut dropped) = (
+            Self {
+                client,
+                series: Vec::new(),
+                bytes: client_bytes,
+            },
+            0,
+        );
         let skipped = otlp::read(data, &mut |point| {
             if !demand.includes(point.name) {
                 return;
             }
-            let labels = point.attributes.iter().map(|(key, value)| key.len() + value.len() + 2 * OVERHEAD);
+            let labels = point
+                .attributes
+                .iter()
+                .map(|(key, value)| key.len() + value.len() + 2 * OVERHEAD);
             let bytes = client_bytes + point.name.len() + 2 * OVERHEAD + labels.sum::<usize>();
             if report.bytes + bytes > MAX_REPORT_BYTES {
                 dropped += 1;
@@ -193,12 +225,19 @@ impl Report {
 impl Series {
     fn new(point: &otlp::Point<'_>) -> Self {
         // The attributes of the point win over those of the resource.
-        let mut labels: Vec<_> =
-            point.attributes.iter().rev().map(|(key, value)| (label_name(key), value.clone())).collect();
+        let mut labels: Vec<_> = point
+            .attributes
+            .iter()
+            .rev()
+            .map(|(key, value)| (label_name(key), value.clone()))
+            .collect();
         labels.retain(|(name, value)| !value.is_empty() && !OWN_LABELS.contains(&name.as_str()));
         labels.cold_sort_by(|a, b| a.0.cmp(&b.0));
         labels.dedup_by(|a, b| a.0 == b.0);
-        let name = point.name.strip_prefix("org.apache.kafka.").unwrap_or(point.name);
+        let name = point
+            .name
+            .strip_prefix("org.apache.kafka.")
+            .unwrap_or(point.name);
         Self {
             name: format!("mainstem_pushed_{}", sanitized(name)),
             is_counter: point.is_counter,
@@ -209,11 +248,23 @@ impl Series {
 }
 
 fn sanitized(name: &str) -> String {
-    name.chars().map(|character| if character.is_ascii_alphanumeric() { character } else { '_' }).collect()
+    name.chars()
+        .map(|character| {
+            if character.is_ascii_alphanumeric() {
+                character
+            } else {
+                '_'
+            }
+        })
+        .collect()
 }
 
 fn label_name(key: &str) -> String {
-    let prefix = if key.starts_with(|first: char| first.is_ascii_alphabetic()) { "" } else { "key_" };
+    let prefix = if key.starts_with(|first: char| first.is_ascii_alphabetic()) {
+        ""
+    } else {
+        "key_"
+    };
     format!("{prefix}{}", sanitized(key))
 }
 
@@ -222,23 +273,38 @@ mod tests {
     use super::*;
 
     fn demand(seconds: u64) -> Demand {
-        Demand { prefixes: ["*".to_owned()].into(), interval: Duration::from_secs(seconds) }
+        Demand {
+            prefixes: ["*".to_owned()].into(),
+            interval: Duration::from_secs(seconds),
+        }
     }
 
     #[test]
     fn a_client_may_send_once_in_an_interval_and_once_at_its_end() {
-        let (mut instances, id, at) = (Instances::default(), Uuid::from_bytes([1; 16]), Duration::from_secs);
-        let (early, unknown) =
-            (Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED), ErrorCode::UNKNOWN_SUBSCRIPTION_ID);
-        assert_eq!([0, 1].map(|now| instances.get(id, &demand(10), at(now))), [Ok(()), early]);
+        let (mut instances, id, at) = (
+            Instances::default(),
+            Uuid::from_bytes([1; 16]),
+            Duration::from_secs,
+        );
+        let (early, unknown) = (
+            Err(ErrorCode::THROTTLING_QUOTA_EXCEEDED),
+            ErrorCode::UNKNOWN_SUBSCRIPTION_ID,
+        );
+        assert_eq!(
+            [0, 1].map(|now| instances.get(id, &demand(10), at(now))),
+            [Ok(()), early]
+        );
         assert_eq!(
             [2, 11, 12].map(|now| instances.push(id, &demand(10), (false, None), at(now))),
             [Ok(()), early, Ok(())]
         );
-        assert_eq!(instances.push(id, &demand(20), (false, Some(unknown)), at(13)), Err(unknown));
+        assert_eq!(
+            instances.push(id, &demand(20), (false, Some(unknown)), at(13)),
+            Err(unknown)
+        );
         assert_eq!(instances.get(id, &demand(20), at(13)), Ok(()));
-        let pushes =
-            [false, true, false].map(|is_last| instances.push(id, &demand(20), (is_last, None), at(14)));
+        let pushes = [false, true, false]
+            .map(|is_last| instances.push(id, &demand(20), (is_last, None), at(14)));
         assert_eq!(pushes, [Ok(()), Ok(()), Err(ErrorCode::INVALID_REQUEST)]);
         assert_eq!([73, 74].map(|now| instances.reports(at(now)).0), [1, 0]);
     }
@@ -247,10 +313,16 @@ mod tests {
     fn instances_and_their_values_take_bounded_memory() {
         let (mut instances, demand, mut stored) = (Instances::default(), demand(10), 0);
         for number in 0..20_000_u32 {
-            let (id, now) =
-                (Uuid::from_bytes(u128::from(number).to_be_bytes()), Duration::from_millis(number.into()));
+            let (id, now) = (
+                Uuid::from_bytes(u128::from(number).to_be_bytes()),
+                Duration::from_millis(number.into()),
+            );
             instances.get(id, &demand, now).unwrap();
-            let report = Report { client: Default::default(), series: Vec::new(), bytes: MAX_REPORT_BYTES };
+            let report = Report {
+                client: Default::default(),
+                series: Vec::new(),
+                bytes: MAX_REPORT_BYTES,
+            };
             stored += usize::from(number < 100 && instances.store(id, report, now));
         }
         let (count, reports) = instances.reports(Duration::ZERO);

@@ -78,7 +78,12 @@ fn read_metric<'a>(
         }
         read_attributes(point, 7, attributes)?;
         if let Some(value) = value {
-            on_point(Point { name, is_counter, attributes, value });
+            on_point(Point {
+                name,
+                is_counter,
+                attributes,
+                value,
+            });
         }
         attributes.truncate(inherited);
     }
@@ -165,26 +170,58 @@ mod tests {
 
     fn message(number: u8, parts: &[&[u8]]) -> Vec<u8> {
         let content = parts.concat();
-        [&[number << 3 | 2, u8::try_from(content.len()).unwrap()], &content[..]].concat()
+        [
+            &[number << 3 | 2, u8::try_from(content.len()).unwrap()],
+            &content[..],
+        ]
+        .concat()
     }
 
     #[test]
     fn values_are_read_and_damage_is_an_error() {
-        let attribute =
-            |number, key: &[u8], value: &[u8]| message(number, &[&message(1, &[key]), &message(2, &[value])]);
-        let point = message(1, &[&[6 << 3 | 1], &7_i64.to_le_bytes(), &attribute(7, b"node", &[3 << 3, 5])]);
-        let sum = message(2, &[&message(1, &[b"sent"]), &message(7, &[&point, &[2 << 3, 2, 3 << 3, 1]])]);
+        let attribute = |number, key: &[u8], value: &[u8]| {
+            message(number, &[&message(1, &[key]), &message(2, &[value])])
+        };
+        let point = message(
+            1,
+            &[
+                &[6 << 3 | 1],
+                &7_i64.to_le_bytes(),
+                &attribute(7, b"node", &[3 << 3, 5]),
+            ],
+        );
+        let sum = message(
+            2,
+            &[
+                &message(1, &[b"sent"]),
+                &message(7, &[&point, &[2 << 3, 2, 3 << 3, 1]]),
+            ],
+        );
         let point = message(1, &[&[4 << 3 | 1], &0.5_f64.to_le_bytes()]);
         let gauge = message(2, &[&message(1, &[b"rate"]), &message(5, &[&point])]);
         let resource = message(1, &[&attribute(1, b"group", &message(1, &[b"g"]))]);
-        let data = message(1, &[&resource, &message(2, &[&sum, &gauge, &message(2, &[&message(9, &[])])])]);
+        let data = message(
+            1,
+            &[
+                &resource,
+                &message(2, &[&sum, &gauge, &message(2, &[&message(9, &[])])]),
+            ],
+        );
         let mut points = Vec::new();
-        let skipped = read(&data, &mut |Point { name, is_counter, attributes, value }| {
+        let skipped = read(&data, &mut |Point {
+                                            name,
+                                            is_counter,
+                                            attributes,
+                                            value,
+                                        }| {
             points.push(format!("{name} {is_counter} {attributes:?} {value}"));
         });
         assert_eq!(
             points,
-            [r#"sent true [("group", "g"), ("node", "5")] 7"#, r#"rate false [("group", "g")] 0.5"#]
+            [
+                r#"sent true [("group", "g"), ("node", "5")] 7"#,
+                r#"rate false [("group", "g")] 0.5"#
+            ]
         );
         assert_eq!(skipped, Ok(1));
         for at in 1..data.len() {

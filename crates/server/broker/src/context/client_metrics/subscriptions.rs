@@ -38,11 +38,18 @@ impl Subscription {
         };
         let selector = |pair: &str| {
             let (name, pattern) = pair.split_once('=').unwrap_or((pair, ""));
-            let compile = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_PATTERN_BYTES).build();
+            let compile = |pattern: &str| {
+                RegexBuilder::new(pattern)
+                    .size_limit(MAX_PATTERN_BYTES)
+                    .build()
+            };
             // By itself first, because `a)|(b` would be valid in brackets.
-            let regex = compile(pattern).and_then(|_| compile(&format!("^(?:{})$", pattern.trim())));
+            let regex =
+                compile(pattern).and_then(|_| compile(&format!("^(?:{})$", pattern.trim())));
             let invalid = |_| {
-                format!("`match` cannot have `{pair}`: expected a regular expression without look-around")
+                format!(
+                    "`match` cannot have `{pair}`: expected a regular expression without look-around"
+                )
             };
             Ok((name.trim().to_owned(), regex.map_err(invalid)?))
         };
@@ -59,13 +66,21 @@ impl Demand {
     /// `client` has the value of each selector. As in Kafka, the interval is never longer than the default.
     pub(super) fn of(subscriptions: &[Subscription], client: &[(&str, &str)]) -> Self {
         let matches = |(selector, regex): &(String, Regex)| {
-            client.iter().any(|(name, value)| name == selector && regex.is_match(value))
+            client
+                .iter()
+                .any(|(name, value)| name == selector && regex.is_match(value))
         };
-        let mut demand = Self { prefixes: BTreeSet::new(), interval: DEFAULT_INTERVAL };
-        for subscription in
-            subscriptions.iter().filter(|subscription| subscription.selectors.iter().all(matches))
+        let mut demand = Self {
+            prefixes: BTreeSet::new(),
+            interval: DEFAULT_INTERVAL,
+        };
+        for subscription in subscriptions
+            .iter()
+            .filter(|subscription| subscription.selectors.iter().all(matches))
         {
-            demand.prefixes.extend(subscription.prefixes.iter().cloned());
+            demand
+                .prefixes
+                .extend(subscription.prefixes.iter().cloned());
             demand.interval = demand.interval.min(subscription.interval);
         }
         if demand.prefixes.contains(ALL) {
@@ -82,7 +97,9 @@ impl Demand {
     }
 
     pub(super) fn includes(&self, metric: &str) -> bool {
-        self.prefixes.iter().any(|prefix| prefix == ALL || metric.starts_with(prefix.as_str()))
+        self.prefixes
+            .iter()
+            .any(|prefix| prefix == ALL || metric.starts_with(prefix.as_str()))
     }
 }
 
@@ -91,10 +108,19 @@ mod tests {
     use super::*;
     use wire::Text;
 
-    fn subscription([metrics, interval, selectors]: [&'static str; 3]) -> Result<Subscription, String> {
-        let pairs = [("metrics", metrics), ("interval.ms", interval), ("match", selectors)];
+    fn subscription(
+        [metrics, interval, selectors]: [&'static str; 3],
+    ) -> Result<Subscription, String> {
+        let pairs = [
+            ("metrics", metrics),
+            ("interval.ms", interval),
+            ("match", selectors),
+        ];
         Subscription::new(
-            &pairs.into_iter().map(|(key, value)| (Text::from(key), Text::from(value))).collect(),
+            &pairs
+                .into_iter()
+                .map(|(key, value)| (Text::from(key), Text::from(value)))
+                .collect(),
         )
     }
 
@@ -112,9 +138,16 @@ mod tests {
             ("my-app-1", "java", " 300"),
             ("all", "", "* 300"),
         ] {
-            let demand = Demand::of(&subscriptions, &[("client_id", id), ("client_software_name", software)]);
+            let demand = Demand::of(
+                &subscriptions,
+                &[("client_id", id), ("client_software_name", software)],
+            );
             assert_eq!(
-                format!("{} {}", Vec::from_iter(demand.prefixes).join(" "), demand.interval.as_secs()),
+                format!(
+                    "{} {}",
+                    Vec::from_iter(demand.prefixes).join(" "),
+                    demand.interval.as_secs()
+                ),
                 expected
             );
         }

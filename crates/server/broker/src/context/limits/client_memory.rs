@@ -139,7 +139,11 @@ impl ClientMemory {
         let number = holders.next_number;
         holders.next_number += 1;
         holders.by_number.insert(number, holder.clone());
-        MemoryReservation { memory: self.clone(), number, holder }
+        MemoryReservation {
+            memory: self.clone(),
+            number,
+            holder,
+        }
     }
 
     fn ms(&self, now: Instant) -> u64 {
@@ -154,8 +158,12 @@ impl ClientMemory {
         }
         let patient_since = self.ms(now.checked_sub(STALL_TIMEOUT).unwrap_or(now));
         let holders = self.holders.lock();
-        let staying = holders.by_number.values().filter(|holder| !holder.is_leaving.load(Acquire));
-        let mut staying: Vec<HolderSnapshot<'_>> = staying.map(|holder| HolderSnapshot::of(holder)).collect();
+        let staying = holders
+            .by_number
+            .values()
+            .filter(|holder| !holder.is_leaving.load(Acquire));
+        let mut staying: Vec<HolderSnapshot<'_>> =
+            staying.map(|holder| HolderSnapshot::of(holder)).collect();
         let most_wanted = staying.iter().map(|seen| seen.wanted).max().unwrap_or(0);
         let for_others = self.for_requests().saturating_sub(most_wanted);
         if total(&staying) > for_others {
@@ -169,7 +177,11 @@ impl ClientMemory {
         self.close(&mut staying, self.limit, |seen| seen.waits_since != BUSY);
         staying.retain(|seen| seen.wanted > 0);
         let least_wanted = staying.iter().map(|seen| seen.wanted).min().unwrap_or(0);
-        self.close(&mut staying, self.for_requests().saturating_sub(least_wanted), |_| true);
+        self.close(
+            &mut staying,
+            self.for_requests().saturating_sub(least_wanted),
+            |_| true,
+        );
     }
 
     fn is_time_to_look(&self, now: u64) -> bool {
@@ -268,7 +280,13 @@ impl MemoryReservation {
         let more = (size as u64).saturating_sub(before);
         let limit = self.memory.for_requests();
         let grown = |used| Some(used + more).filter(|used| *used <= limit);
-        if more > 0 && self.memory.used.fetch_update(AcqRel, Acquire, grown).is_err() {
+        if more > 0
+            && self
+                .memory
+                .used
+                .fetch_update(AcqRel, Acquire, grown)
+                .is_err()
+        {
             return false;
         }
         self.holder.size.fetch_add(more, AcqRel);
@@ -294,7 +312,9 @@ impl MemoryReservation {
 
     /// Its connection waits for its client, since then.
     pub(crate) fn waits_for_client(&self, since: Instant) {
-        self.holder.waits_since.store(self.memory.ms(since), Relaxed);
+        self.holder
+            .waits_since
+            .store(self.memory.ms(since), Relaxed);
     }
 
     /// Its connection waits for an answer, or for room.
@@ -350,7 +370,10 @@ mod tests {
     }
 
     /// As many holdings of one unit each, which wait since then.
-    fn waiting<const N: usize>(memory: &Arc<ClientMemory>, since_ms: [u64; N]) -> [MemoryReservation; N] {
+    fn waiting<const N: usize>(
+        memory: &Arc<ClientMemory>,
+        since_ms: [u64; N],
+    ) -> [MemoryReservation; N] {
         since_ms.map(|since| {
             let holding = memory.holding();
             holding.waits_for_client(memory.begun + Duration::from_millis(since));
@@ -363,7 +386,9 @@ mod tests {
     fn records_and_long_requests_leave_room_for_the_rest() {
         let memory = ClientMemory::new(8 * UNIT as u64);
         let (long, short) = (memory.holding(), memory.holding());
-        assert!(memory.has_room_for_records(4 * UNIT) && !memory.has_room_for_records(4 * UNIT + 1));
+        assert!(
+            memory.has_room_for_records(4 * UNIT) && !memory.has_room_for_records(4 * UNIT + 1)
+        );
         assert!(!long.try_grow(7 * UNIT) && long.try_grow(2 * UNIT) && long.try_grow(6 * UNIT));
         assert_eq!(memory.used(), 6 * UNIT as u64);
         assert!(!memory.has_room_for_records(UNIT) && memory.has_room_for_records(100));
@@ -395,7 +420,10 @@ mod tests {
         busy.set(20 * UNIT);
         assert!(all.iter().all(must_close) && !must_close(&busy));
         drop((all, busy));
-        assert_eq!((memory.used(), memory.holders.lock().by_number.len()), (0, 0));
+        assert_eq!(
+            (memory.used(), memory.holders.lock().by_number.len()),
+            (0, 0)
+        );
     }
 
     #[tokio::test]

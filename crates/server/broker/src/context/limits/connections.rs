@@ -55,12 +55,16 @@ impl Limits {
         };
         let is_between_brokers = |name: &str| name == config.inter_broker_listener;
         Self {
-            total: count(network.max_connections).min(for_connections(storage::raise_open_file_limit())),
+            total: count(network.max_connections)
+                .min(for_connections(storage::raise_open_file_limit())),
             rate: network.max_connection_creation_rate,
             windows: Windows::new(quota.quota_window_num, quota.quota_window_size_seconds),
             per_ip: count(network.max_connections_per_ip),
             overrides: overrides(&network.max_connections_per_ip_overrides.0),
-            listeners: listeners.iter().map(|name| of_listener(name.as_ref())).collect(),
+            listeners: listeners
+                .iter()
+                .map(|name| of_listener(name.as_ref()))
+                .collect(),
             first: listeners
                 .iter()
                 .position(|name| is_between_brokers(name.as_ref()))
@@ -72,7 +76,9 @@ impl Limits {
 /// How many connections leave enough file descriptors for the data, of so many that the process may have.
 fn for_connections(descriptors: u64) -> usize {
     let for_files = (descriptors / 4).clamp(64, 4096);
-    usize::try_from(descriptors.saturating_sub(for_files)).unwrap_or(usize::MAX).max(1)
+    usize::try_from(descriptors.saturating_sub(for_files))
+        .unwrap_or(usize::MAX)
+        .max(1)
 }
 
 /// What is set for one listener alone.
@@ -88,13 +94,22 @@ fn count(limit: i32) -> usize {
 /// By address; a host's name stands for the first of its addresses.
 fn overrides(pairs: &[(String, i32)]) -> HashMap<IpAddr, usize> {
     let address = |host: &str| {
-        let found = host.parse().ok().or_else(|| Some((host, 0).to_socket_addrs().ok()?.next()?.ip()));
+        let found = host
+            .parse()
+            .ok()
+            .or_else(|| Some((host, 0).to_socket_addrs().ok()?.next()?.ip()));
         if found.is_none() {
-            tracing::warn!(host, "a host of max.connections.per.ip.overrides has no address");
+            tracing::warn!(
+                host,
+                "a host of max.connections.per.ip.overrides has no address"
+            );
         }
         found
     };
-    pairs.iter().filter_map(|(host, limit)| Some((address(host)?, count(*limit)))).collect()
+    pairs
+        .iter()
+        .filter_map(|(host, limit)| Some((address(host)?, count(*limit))))
+        .collect()
 }
 
 #[derive(Debug)]
@@ -151,9 +166,15 @@ impl Open {
                 .connections
                 .values_mut()
                 .filter(|member| first != Some(member.listener) && member.close.is_some());
-            let Some(silent) = others.min_by_key(|member| member.last_active.load(Relaxed)) else { return };
+            let Some(silent) = others.min_by_key(|member| member.last_active.load(Relaxed)) else {
+                return;
+            };
             // It may have just ended by itself.
-            let _ = silent.close.take().expect("chosen because it was not told").send(());
+            let _ = silent
+                .close
+                .take()
+                .expect("chosen because it was not told")
+                .send(());
             self.leaving += 1;
         }
     }
@@ -173,7 +194,11 @@ impl ConnectionLimits {
             leaving: 0,
             complained: None,
         };
-        Arc::new(Self { begun: Instant::now(), open: Mutex::new(open), freed: Notify::new() })
+        Arc::new(Self {
+            begun: Instant::now(),
+            open: Mutex::new(open),
+            freed: Notify::new(),
+        })
     }
 
     /// Other limits from now on, for the same listeners.
@@ -189,7 +214,12 @@ impl ConnectionLimits {
     pub(crate) fn arrived(&self, listener: usize) -> Duration {
         let now = self.begun.elapsed();
         let mut open = self.open.lock();
-        let Open { limits, rate, rates, .. } = &mut *open;
+        let Open {
+            limits,
+            rate,
+            rates,
+            ..
+        } = &mut *open;
         let own = rates[listener].record(now, limits.windows, limits.listeners[listener].rate);
         if limits.first == Some(listener) {
             return own;
@@ -220,7 +250,10 @@ impl ConnectionLimits {
 
     fn warn(&self) {
         let mut open = self.open.lock();
-        if open.complained.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+        if open
+            .complained
+            .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
+        {
             open.complained = Some(Instant::now());
             tracing::warn!(
                 connections = open.connections.len(),
@@ -231,10 +264,21 @@ impl ConnectionLimits {
     }
 
     /// A place for one more connection of `ip`, given back when dropped.
-    fn admit(self: &Arc<Self>, listener: usize, ip: IpAddr) -> Result<ConnectionPermit, LimitReached> {
+    fn admit(
+        self: &Arc<Self>,
+        listener: usize,
+        ip: IpAddr,
+    ) -> Result<ConnectionPermit, LimitReached> {
         let mut open = self.open.lock();
         let of_ip = open.by_ip.get(&ip).copied().unwrap_or(0);
-        if of_ip >= open.limits.overrides.get(&ip).copied().unwrap_or(open.limits.per_ip) {
+        if of_ip
+            >= open
+                .limits
+                .overrides
+                .get(&ip)
+                .copied()
+                .unwrap_or(open.limits.per_ip)
+        {
             return Err(LimitReached::ForAddress);
         }
         let is_full = open.connections.len() >= open.limits.total && !open.is_first(listener);
@@ -244,13 +288,23 @@ impl ConnectionLimits {
         let number = open.next_number;
         let (close, closing) = oneshot::channel();
         let last_active = Arc::new(AtomicU64::new(self.ms(Instant::now())));
-        let member = Member { listener, last_active: last_active.clone(), close: Some(close) };
+        let member = Member {
+            listener,
+            last_active: last_active.clone(),
+            close: Some(close),
+        };
         open.next_number += 1;
         open.connections.insert(number, member);
         open.by_listener[listener] += 1;
         open.by_ip.insert(ip, of_ip + 1);
         open.make_room();
-        Ok(ConnectionPermit { limits: self.clone(), number, ip, last_active, closing })
+        Ok(ConnectionPermit {
+            limits: self.clone(),
+            number,
+            ip,
+            last_active,
+            closing,
+        })
     }
 
     fn ms(&self, now: Instant) -> u64 {
@@ -271,7 +325,13 @@ pub(crate) struct ConnectionPermit {
 impl ConnectionPermit {
     /// For the connection to say that it is used, and to learn that it must go.
     pub(crate) fn split(&mut self) -> (ActivityClock<'_>, &mut oneshot::Receiver<()>) {
-        (ActivityClock { limits: &self.limits, last_active: &self.last_active }, &mut self.closing)
+        (
+            ActivityClock {
+                limits: &self.limits,
+                last_active: &self.last_active,
+            },
+            &mut self.closing,
+        )
     }
 }
 
@@ -290,7 +350,10 @@ impl ActivityClock<'_> {
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut open = self.limits.open.lock();
-        let member = open.connections.remove(&self.number).expect("a permit is dropped once");
+        let member = open
+            .connections
+            .remove(&self.number)
+            .expect("a permit is dropped once");
         open.by_listener[member.listener] -= 1;
         open.leaving -= usize::from(member.close.is_none());
         if let Some(count) = open.by_ip.get_mut(&self.ip) {
@@ -312,8 +375,10 @@ mod tests {
     const CLIENTS: usize = 1;
 
     fn limits(settings: &[(&str, &str)]) -> Limits {
-        let listeners =
-            [("listeners", "PLAINTEXT://:1,CLIENTS://:2"), ("listener.security.protocol.map", MAP)];
+        let listeners = [
+            ("listeners", "PLAINTEXT://:1,CLIENTS://:2"),
+            ("listener.security.protocol.map", MAP),
+        ];
         const MAP: &str = "PLAINTEXT:PLAINTEXT,CLIENTS:PLAINTEXT";
         let properties = listeners.iter().chain(settings).copied();
         let config = ServerConfig::from_properties(properties).expect("good settings");
@@ -336,17 +401,30 @@ mod tests {
             ("max.connections.per.ip.overrides", "127.0.0.2:2"),
         ]));
         let first = limits.admit(CLIENTS, ip(1)).expect("nobody is there yet");
-        assert_eq!(limits.admit(CLIENTS, ip(1)).err(), Some(LimitReached::ForAddress));
+        assert_eq!(
+            limits.admit(CLIENTS, ip(1)).err(),
+            Some(LimitReached::ForAddress)
+        );
         let _second = limits.admit(CLIENTS, ip(2)).expect("another address");
-        let _third = limits.admit(CLIENTS, ip(2)).expect("its override allows two");
-        assert_eq!(limits.admit(CLIENTS, ip(3)).err(), Some(LimitReached::ForNow));
+        let _third = limits
+            .admit(CLIENTS, ip(2))
+            .expect("its override allows two");
+        assert_eq!(
+            limits.admit(CLIENTS, ip(3)).err(),
+            Some(LimitReached::ForNow)
+        );
         drop(first);
         assert!(limits.admit(CLIENTS, ip(3)).is_ok());
     }
 
     #[test]
     fn connections_leave_descriptors_for_files() {
-        for (descriptors, connections) in [(64, 1), (256, 192), (1024, 768), (1 << 20, (1 << 20) - 4096)] {
+        for (descriptors, connections) in [
+            (64, 1),
+            (256, 192),
+            (1024, 768),
+            (1 << 20, (1 << 20) - 4096),
+        ] {
             assert_eq!(for_connections(descriptors), connections, "{descriptors}");
         }
     }
@@ -359,9 +437,15 @@ mod tests {
             ("listener.name.plaintext.max.connections", "2"),
         ]));
         let _client = limits.admit(CLIENTS, ip(1)).expect("the first");
-        assert_eq!(limits.admit(CLIENTS, ip(1)).err(), Some(LimitReached::ForNow));
+        assert_eq!(
+            limits.admit(CLIENTS, ip(1)).err(),
+            Some(LimitReached::ForNow)
+        );
         let _brokers = [limits.admit(BROKERS, ip(1)), limits.admit(BROKERS, ip(1))];
-        assert_eq!(limits.admit(BROKERS, ip(1)).err(), Some(LimitReached::ForNow));
+        assert_eq!(
+            limits.admit(BROKERS, ip(1)).err(),
+            Some(LimitReached::ForNow)
+        );
     }
 
     #[test]
@@ -370,9 +454,15 @@ mod tests {
         let mut silent = limits.admit(CLIENTS, ip(1)).expect("a place");
         let mut busy = limits.admit(CLIENTS, ip(1)).expect("a place");
         busy.last_active.store(1_000_000, Relaxed);
-        assert_eq!(limits.admit(CLIENTS, ip(1)).err(), Some(LimitReached::ForNow));
+        assert_eq!(
+            limits.admit(CLIENTS, ip(1)).err(),
+            Some(LimitReached::ForNow)
+        );
         let mut broker = limits.admit(BROKERS, ip(1)).expect("it goes first");
-        assert_eq!([&mut silent, &mut busy, &mut broker].map(must_go), [true, false, false]);
+        assert_eq!(
+            [&mut silent, &mut busy, &mut broker].map(must_go),
+            [true, false, false]
+        );
         drop(silent);
         let _another = limits.admit(BROKERS, ip(1)).expect("it goes first");
         assert_eq!([&mut busy, &mut broker].map(must_go), [true, false]);
@@ -384,23 +474,37 @@ mod tests {
     #[test]
     fn limits_change_at_any_time() {
         let connections = ConnectionLimits::new(limits(&[]));
-        let mut permits: Vec<_> =
-            (0..3).map(|_| connections.admit(CLIENTS, ip(1)).expect("there is no limit")).collect();
+        let mut permits: Vec<_> = (0..3)
+            .map(|_| {
+                connections
+                    .admit(CLIENTS, ip(1))
+                    .expect("there is no limit")
+            })
+            .collect();
         for (age, permit) in permits.iter().enumerate() {
             permit.last_active.store(age as u64, Relaxed);
         }
         connections.configure(limits(&[("max.connections", "1")]));
-        assert_eq!(permits.iter_mut().map(must_go).collect::<Vec<_>>(), [true, true, false]);
+        assert_eq!(
+            permits.iter_mut().map(must_go).collect::<Vec<_>>(),
+            [true, true, false]
+        );
         permits.truncate(1);
         connections.configure(limits(&[("max.connections.per.ip", "1")]));
-        assert_eq!(connections.admit(CLIENTS, ip(1)).err(), Some(LimitReached::ForAddress));
+        assert_eq!(
+            connections.admit(CLIENTS, ip(1)).err(),
+            Some(LimitReached::ForAddress)
+        );
     }
 
     #[test]
     fn the_rate_counts_for_all_and_for_a_listener() {
         let by_listener = ("listener.name.clients.max.connection.creation.rate", "1");
         let all = ("max.connection.creation.rate", "2");
-        let windows = [("quota.window.num", "2"), ("quota.window.size.seconds", "100")];
+        let windows = [
+            ("quota.window.num", "2"),
+            ("quota.window.size.seconds", "100"),
+        ];
         // One window of 100 seconds at one in a second.
         let wait_of = |settings: &[(&str, &str)], listener, count| {
             let limits = ConnectionLimits::new(limits(&[settings, &windows].concat()));

@@ -15,7 +15,10 @@ pub(crate) struct Windows {
 impl Windows {
     pub(crate) fn new(count: i32, seconds: i32) -> Self {
         let length = Duration::from_secs(u64::try_from(seconds).unwrap_or(1));
-        Self { count: u32::try_from(count).unwrap_or(1), length }
+        Self {
+            count: u32::try_from(count).unwrap_or(1),
+            length,
+        }
     }
 
     /// How long the windows must have been going before they are judged by their real length.
@@ -39,7 +42,8 @@ impl Rate {
         if excess <= 0.0 {
             return Duration::ZERO;
         }
-        Duration::try_from_secs_f64(excess / bound).map_or(windows.length, |wait| wait.min(windows.length))
+        Duration::try_from_secs_f64(excess / bound)
+            .map_or(windows.length, |wait| wait.min(windows.length))
     }
 
     pub(crate) fn add(&mut self, now: Duration, windows: Windows, amount: f64) {
@@ -60,7 +64,11 @@ impl Rate {
 
     pub(crate) fn per_second(&mut self, now: Duration, windows: Windows) -> f64 {
         self.forget_past(now, windows);
-        self.sum().max(0.0) / self.elapsed(now, windows).max(Duration::from_millis(1)).as_secs_f64()
+        self.sum().max(0.0)
+            / self
+                .elapsed(now, windows)
+                .max(Duration::from_millis(1))
+                .as_secs_f64()
     }
 
     fn sum(&self) -> f64 {
@@ -68,7 +76,11 @@ impl Rate {
     }
 
     fn forget_past(&mut self, now: Duration, windows: Windows) {
-        while self.windows.front().is_some_and(|(begun, _)| *begun + windows.length * windows.count <= now) {
+        while self
+            .windows
+            .front()
+            .is_some_and(|(begun, _)| *begun + windows.length * windows.count <= now)
+        {
             self.windows.pop_front();
         }
     }
@@ -77,9 +89,10 @@ impl Rate {
     fn elapsed(&self, now: Duration, windows: Windows) -> Duration {
         let oldest = self.windows.front().map_or(now, |(begun, _)| *begun);
         let elapsed = now.saturating_sub(oldest);
-        let full = u32::try_from(elapsed.as_millis() / windows.length.as_millis().max(1)).unwrap_or(u32::MAX);
-        let least =
-            u32::try_from(windows.least().as_millis() / windows.length.as_millis().max(1)).unwrap_or(0);
+        let full = u32::try_from(elapsed.as_millis() / windows.length.as_millis().max(1))
+            .unwrap_or(u32::MAX);
+        let least = u32::try_from(windows.least().as_millis() / windows.length.as_millis().max(1))
+            .unwrap_or(0);
         elapsed + windows.length * least.saturating_sub(full)
     }
 }
@@ -88,11 +101,19 @@ impl Rate {
 mod tests {
     use super::*;
 
-    const KAFKAS: Windows = Windows { count: 11, length: Duration::from_secs(1) };
+    const KAFKAS: Windows = Windows {
+        count: 11,
+        length: Duration::from_secs(1),
+    };
 
     /// Records at each of these times, in milliseconds, and says how long the last one waits.
     #[track_caller]
-    fn check(times: impl IntoIterator<Item = u64>, windows: Windows, per_second: i32, expected_ms: u64) {
+    fn check(
+        times: impl IntoIterator<Item = u64>,
+        windows: Windows,
+        per_second: i32,
+        expected_ms: u64,
+    ) {
         let mut rate = Rate::default();
         let mut wait = Duration::ZERO;
         for ms in times {
@@ -117,7 +138,10 @@ mod tests {
         check([0; 20].into_iter().chain([10_999]), KAFKAS, 2, 0);
         check([0; 20].into_iter().chain([9_999; 5]), KAFKAS, 2, 1000);
         check([0; 20].into_iter().chain([11_000; 20]), KAFKAS, 2, 0);
-        let one = Windows { count: 1, length: Duration::from_secs(1) };
+        let one = Windows {
+            count: 1,
+            length: Duration::from_secs(1),
+        };
         check([0, 100, 200, 300], one, 10, 100);
         check([0, 100, 200, 1300], one, 10, 100);
     }

@@ -19,7 +19,11 @@ pub(crate) struct RequestMemory {
 
 impl RequestMemory {
     pub(crate) fn new(limit: u64) -> Arc<Self> {
-        Arc::new(Self { limit, used: AtomicU64::new(0), freed: Notify::new() })
+        Arc::new(Self {
+            limit,
+            used: AtomicU64::new(0),
+            freed: Notify::new(),
+        })
     }
 
     /// Room for a frame of this size; `None` while nothing is left.
@@ -27,7 +31,10 @@ impl RequestMemory {
         let size = size as u64;
         let taken = |used| (used < self.limit).then_some(used + size);
         self.used.fetch_update(AcqRel, Acquire, taken).ok()?;
-        Some(Lease { memory: self.clone(), size })
+        Some(Lease {
+            memory: self.clone(),
+            size,
+        })
     }
 
     /// Completes when something is left.

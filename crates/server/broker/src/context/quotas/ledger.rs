@@ -59,7 +59,10 @@ impl Ledger {
         if self.accounts.len() >= MAX_ACCOUNTS && !self.accounts.contains_key(&hash) {
             self.forget_lighter_half(now);
         }
-        let account = self.accounts.entry(hash).or_insert_with(|| Account::new(quota, windows, now));
+        let account = self
+            .accounts
+            .entry(hash)
+            .or_insert_with(|| Account::new(quota, windows, now));
         (account.limit, account.windows) = (quota.limit, windows);
         let refill = now.saturating_sub(account.last_use).as_secs_f64() * account.limit;
         account.tokens = account.burst().min(account.tokens + refill);
@@ -71,12 +74,16 @@ impl Ledger {
         let load = |(hash, account): (&u64, &mut Account)| (account.load(now), *hash);
         let mut loads: Vec<_> = self.accounts.iter_mut().map(load).collect();
         loads.cold_sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
-        loads.iter().take(MAX_ACCOUNTS / 2).for_each(|(_, hash)| drop(self.accounts.remove(hash)));
+        loads
+            .iter()
+            .take(MAX_ACCOUNTS / 2)
+            .for_each(|(_, hash)| drop(self.accounts.remove(hash)));
     }
 
     /// Forgets the accounts that have expired, and returns the others.
     pub(super) fn usage(&mut self, now: Duration) -> impl Iterator<Item = Usage> {
-        self.accounts.retain(|_, account| now < account.last_use + EXPIRY || account.load(now) > 0.0);
+        self.accounts
+            .retain(|_, account| now < account.last_use + EXPIRY || account.load(now) > 0.0);
         self.accounts.values_mut().map(move |account| Usage {
             quota_type: account.quota_type,
             names: account.names.clone(),
@@ -90,7 +97,8 @@ impl Ledger {
 impl Account {
     fn new(Quota { group, limit }: Quota<'_>, windows: Windows, now: Duration) -> Self {
         let address = group.address.map(|address| address.to_string());
-        let names = [group.user, group.client_id, address.as_deref()].map(Option::unwrap_or_default);
+        let names =
+            [group.user, group.client_id, address.as_deref()].map(Option::unwrap_or_default);
         Self {
             quota_type: group.quota_type,
             names: names.map(|name| name[..name.floor_char_boundary(MAX_NAME_BYTES)].into()),
@@ -148,12 +156,33 @@ impl Account {
 mod tests {
     use super::{super::rules::Group, *};
 
-    const KAFKAS: Windows = Windows { count: 11, length: Duration::from_secs(1) };
+    const KAFKAS: Windows = Windows {
+        count: 11,
+        length: Duration::from_secs(1),
+    };
 
     /// Uses an amount of a quota of 100, and returns the throttle time in milliseconds.
-    fn charge(ledger: &mut Ledger, (hash, quota_type): (u64, QuotaType), ms: u64, amount: f64) -> u128 {
-        let group = Group { quota_type, user: None, client_id: Some("c"), address: None };
-        let account = ledger.account(hash, Quota { group, limit: 100.0 }, KAFKAS, Duration::from_millis(ms));
+    fn charge(
+        ledger: &mut Ledger,
+        (hash, quota_type): (u64, QuotaType),
+        ms: u64,
+        amount: f64,
+    ) -> u128 {
+        let group = Group {
+            quota_type,
+            user: None,
+            client_id: Some("c"),
+            address: None,
+        };
+        let account = ledger.account(
+            hash,
+            Quota {
+                group,
+                limit: 100.0,
+            },
+            KAFKAS,
+            Duration::from_millis(ms),
+        );
         account.add(amount);
         account.throttle().as_millis()
     }
@@ -171,11 +200,21 @@ mod tests {
             (Mutation, &[(0, 1100.0)], 0),
             (Mutation, &[(0, 3100.0)], 20_000),
             (Mutation, &[(0, 3100.0), (15_000, 0.0)], 5000),
-            (Mutation, &[(0, 3100.0), (0, -3100.0), (60_000, 1200.0)], 1000),
+            (
+                Mutation,
+                &[(0, 3100.0), (0, -3100.0), (60_000, 1200.0)],
+                1000,
+            ),
         ] {
             let mut ledger = Ledger::default();
-            let waits = uses.iter().map(|&(ms, amount)| charge(&mut ledger, (0, quota_type), ms, amount));
-            assert_eq!(waits.collect::<Vec<_>>().pop(), Some(expected_ms), "{quota_type:?} {uses:?}");
+            let waits = uses
+                .iter()
+                .map(|&(ms, amount)| charge(&mut ledger, (0, quota_type), ms, amount));
+            assert_eq!(
+                waits.collect::<Vec<_>>().pop(),
+                Some(expected_ms),
+                "{quota_type:?} {uses:?}"
+            );
         }
     }
 
@@ -184,7 +223,8 @@ mod tests {
         let (mut ledger, mut ms, mut sent) = (Ledger::default(), 0, 0.0);
         while ms < 600_000 {
             sent += 30.0;
-            ms += 1 + u64::try_from(charge(&mut ledger, (0, QuotaType::Produce), ms, 30.0)).unwrap();
+            ms +=
+                1 + u64::try_from(charge(&mut ledger, (0, QuotaType::Produce), ms, 30.0)).unwrap();
         }
         assert!((95.0..=110.0).contains(&(sent / 600.0)), "{sent}");
     }

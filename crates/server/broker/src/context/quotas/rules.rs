@@ -30,8 +30,13 @@ pub(crate) enum QuotaType {
 }
 
 impl QuotaType {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Produce, Self::Fetch, Self::Request, Self::Mutation, Self::Connection];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Produce,
+        Self::Fetch,
+        Self::Request,
+        Self::Mutation,
+        Self::Connection,
+    ];
 
     /// Returns the key in AlterClientQuotas.
     pub(crate) fn key(self) -> &'static str {
@@ -94,14 +99,25 @@ struct ByClientId {
 impl Rules {
     /// Adds one value. What the controller would not accept is left out.
     pub(crate) fn insert(&mut self, entity: &QuotaEntity, key: &str, limit: f64) {
-        let quota_type = QuotaType::ALL.into_iter().find(|quota_type| quota_type.key() == key);
-        let Some(quota_type) = quota_type.filter(|_| limit > 0.0) else { return };
-        let part =
-            |name: &str| entity.parts().iter().find(|part| &*part.0 == name).map(|part| part.1.as_deref());
+        let quota_type = QuotaType::ALL
+            .into_iter()
+            .find(|quota_type| quota_type.key() == key);
+        let Some(quota_type) = quota_type.filter(|_| limit > 0.0) else {
+            return;
+        };
+        let part = |name: &str| {
+            entity
+                .parts()
+                .iter()
+                .find(|part| &*part.0 == name)
+                .map(|part| part.1.as_deref())
+        };
         if quota_type == QuotaType::Connection {
-            let address = part("ip").and_then(|name| name.map(str::parse::<IpAddr>).transpose().ok());
-            self.addresses
-                .extend(address.map(|address| (address.map(|address| address.to_canonical()), limit)));
+            let address =
+                part("ip").and_then(|name| name.map(str::parse::<IpAddr>).transpose().ok());
+            self.addresses.extend(
+                address.map(|address| (address.map(|address| address.to_canonical()), limit)),
+            );
             return;
         }
         let users = self.clients.entry(quota_type).or_default();
@@ -123,10 +139,19 @@ impl Rules {
             || quota_type == QuotaType::Connection && !self.addresses.is_empty()
     }
 
-    pub(crate) fn of_client<'a>(&self, quota_type: QuotaType, client: Client<'a>) -> Option<Quota<'a>> {
+    pub(crate) fn of_client<'a>(
+        &self,
+        quota_type: QuotaType,
+        client: Client<'a>,
+    ) -> Option<Quota<'a>> {
         let users = self.clients.get(&quota_type)?;
         let quota = |user, client_id, limit| Quota {
-            group: Group { quota_type, user, client_id, address: None },
+            group: Group {
+                quota_type,
+                user,
+                client_id,
+                address: None,
+            },
             limit,
         };
         let by_id = |ids: &ByClientId| ids.named.get(client.id).copied().or(ids.default);
@@ -134,15 +159,27 @@ impl Rules {
             let pair = by_id(ids).map(|limit| quota(Some(client.user), Some(client.id), limit));
             pair.or_else(|| Some(quota(Some(client.user), None, ids.absent?)))
         };
-        let with_user = users.named.get(client.user).and_then(by_user).or_else(|| by_user(&users.default));
+        let with_user = users
+            .named
+            .get(client.user)
+            .and_then(by_user)
+            .or_else(|| by_user(&users.default));
         with_user.or_else(|| Some(quota(None, Some(client.id), by_id(&users.absent)?)))
     }
 
     pub(crate) fn of_address(&self, address: IpAddr) -> Option<Quota<'static>> {
         let address = Some(address.to_canonical());
-        let limit = *self.addresses.get(&address).or_else(|| self.addresses.get(&None))?;
+        let limit = *self
+            .addresses
+            .get(&address)
+            .or_else(|| self.addresses.get(&None))?;
         Some(Quota {
-            group: Group { quota_type: QuotaType::Connection, user: None, client_id: None, address },
+            group: Group {
+                quota_type: QuotaType::Connection,
+                user: None,
+                client_id: None,
+                address,
+            },
             limit,
         })
     }
@@ -157,7 +194,9 @@ mod tests {
     fn entity(parts: &[(&'static str, &'static str)]) -> QuotaEntity {
         let parts = parts.iter().filter(|(_, name)| *name != "-");
         QuotaEntity::new(
-            parts.map(|&(kind, name)| (Text::from(kind), (name != "*").then(|| name.into()))).collect(),
+            parts
+                .map(|&(kind, name)| (Text::from(kind), (name != "*").then(|| name.into())))
+                .collect(),
         )
     }
 
@@ -184,17 +223,29 @@ mod tests {
                 limit,
             );
             let quota = rules.of_client(QuotaType::Produce, client).unwrap();
-            assert_eq!((quota.limit, (quota.group.user, quota.group.client_id)), (limit, sharing));
+            assert_eq!(
+                (quota.limit, (quota.group.user, quota.group.client_id)),
+                (limit, sharing)
+            );
         }
-        assert!(!rules.has(QuotaType::Fetch) && rules.of_client(QuotaType::Fetch, client).is_none());
+        assert!(
+            !rules.has(QuotaType::Fetch) && rules.of_client(QuotaType::Fetch, client).is_none()
+        );
     }
 
     #[test]
     fn an_address_wins_over_the_default_in_both_of_its_forms() {
         let mut rules = Rules::default();
         rules.insert(&entity(&[("ip", "*")]), "connection_creation_rate", 1.0);
-        rules.insert(&entity(&[("ip", "192.0.2.1")]), "connection_creation_rate", 2.0);
+        rules.insert(
+            &entity(&[("ip", "192.0.2.1")]),
+            "connection_creation_rate",
+            2.0,
+        );
         let limit = |address: &str| rules.of_address(address.parse().unwrap()).unwrap().limit;
-        assert_eq!(["192.0.2.1", "::ffff:192.0.2.1", "192.0.2.2"].map(limit), [2.0, 2.0, 1.0]);
+        assert_eq!(
+            ["192.0.2.1", "::ffff:192.0.2.1", "192.0.2.2"].map(limit),
+            [2.0, 2.0, 1.0]
+        );
     }
 }

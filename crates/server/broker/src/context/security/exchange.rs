@@ -61,7 +61,10 @@ impl Failure {
 
 impl Exchange {
     pub(crate) fn new(enabled: Arc<EnabledMechanism>) -> Self {
-        Self { enabled, scram: None }
+        Self {
+            enabled,
+            scram: None,
+        }
     }
 
     pub(crate) async fn respond(
@@ -76,8 +79,8 @@ impl Exchange {
             (Verifier::Proxy, _) => forwarded_user(message),
             (Verifier::OauthBearer(verifier), _) => verify_token(verifier, message, now_ms).await,
             (Verifier::Scram(verifier), None) => {
-                let first =
-                    ClientFirst::read(verifier.hash, message).map_err(|error| Failure::public(&error))?;
+                let first = ClientFirst::read(verifier.hash, message)
+                    .map_err(|error| Failure::public(&error))?;
                 let name = first.username.clone();
                 let (credential, login) = match first.is_token {
                     true => token_credential(verifier, &name, image, now_ms).await,
@@ -85,13 +88,22 @@ impl Exchange {
                 };
                 let (challenge, awaits) =
                     first.challenge(&credential, &format!("{:032x}", rand::random::<u128>()));
-                Ok(Step::Challenge(challenge, Box::new(Self { enabled, scram: Some((awaits, name, login)) })))
+                Ok(Step::Challenge(
+                    challenge,
+                    Box::new(Self {
+                        enabled,
+                        scram: Some((awaits, name, login)),
+                    }),
+                ))
             }
             (Verifier::Scram(_), Some((awaits, name, login))) => {
                 let reason = match (awaits.verify(message), login) {
                     (Ok(signature), Ok(login)) => return Ok(Step::Done(signature, login)),
                     (Err(error @ security::Error::Malformed { .. }), _) => {
-                        return Err(Failure { name, ..Failure::public(&error) });
+                        return Err(Failure {
+                            name,
+                            ..Failure::public(&error)
+                        });
                     }
                     (_, Err(reason)) => reason,
                     (Err(_), Ok(_)) => "wrong password",
@@ -101,7 +113,11 @@ impl Exchange {
                     "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
                     enabled.mechanism
                 );
-                Err(Failure { name, message, reason: reason.to_owned() })
+                Err(Failure {
+                    name,
+                    message,
+                    reason: reason.to_owned(),
+                })
             }
         }
     }
@@ -111,18 +127,42 @@ fn verify_plain(users: &BTreeMap<String, String>, message: &[u8]) -> Result<Step
     let credentials = plain::Credentials::read(message).map_err(|error| Failure::public(&error))?;
     let password = users.get(&credentials.username).map(String::as_str);
     if credentials.check(password).is_err() {
-        let reason = if password.is_some() { "wrong password" } else { "unknown user" }.to_owned();
+        let reason = if password.is_some() {
+            "wrong password"
+        } else {
+            "unknown user"
+        }
+        .to_owned();
         let message = "Authentication failed: Invalid username or password".to_owned();
-        return Err(Failure { name: credentials.username, message, reason });
+        return Err(Failure {
+            name: credentials.username,
+            message,
+            reason,
+        });
     }
-    Ok(Step::Done(Vec::new(), Login { principal: Principal::user(&credentials.username), expires_ms: None }))
+    Ok(Step::Done(
+        Vec::new(),
+        Login {
+            principal: Principal::user(&credentials.username),
+            expires_ms: None,
+        },
+    ))
 }
 
 fn forwarded_user(message: &[u8]) -> Result<Step, Failure> {
     let credentials = plain::Credentials::read(message).map_err(|error| Failure::public(&error))?;
-    let identity = credentials.username.strip_prefix(FORWARDED_USER_PREFIX).and_then(Identity::parse);
+    let identity = credentials
+        .username
+        .strip_prefix(FORWARDED_USER_PREFIX)
+        .and_then(Identity::parse);
     let identity = identity.ok_or_else(|| Failure::public(&"this listener takes no passwords"))?;
-    Ok(Step::Done(Vec::new(), Login { principal: identity.into(), expires_ms: None }))
+    Ok(Step::Done(
+        Vec::new(),
+        Login {
+            principal: identity.into(),
+            expires_ms: None,
+        },
+    ))
 }
 
 fn user_credential(
@@ -135,15 +175,27 @@ fn user_credential(
         Hash::Sha256 => ScramMechanism::Sha256,
         Hash::Sha512 => ScramMechanism::Sha512,
     };
-    let stored = image.scram_credential(name, mechanism).map(|stored| Credential {
-        salt: stored.salt.to_vec(),
-        iterations: stored.iterations.unsigned_abs(),
-        stored_key: stored.stored_key.to_vec(),
-        server_key: stored.server_key.to_vec(),
-    });
-    let own = verifier.own_user.iter().find(|(own, _)| own == name).map(|(_, credential)| credential.clone());
+    let stored = image
+        .scram_credential(name, mechanism)
+        .map(|stored| Credential {
+            salt: stored.salt.to_vec(),
+            iterations: stored.iterations.unsigned_abs(),
+            stored_key: stored.stored_key.to_vec(),
+            server_key: stored.server_key.to_vec(),
+        });
+    let own = verifier
+        .own_user
+        .iter()
+        .find(|(own, _)| own == name)
+        .map(|(_, credential)| credential.clone());
     match stored.or(own) {
-        Some(credential) => (credential, Ok(Login { principal: Principal::user(name), expires_ms: None })),
+        Some(credential) => (
+            credential,
+            Ok(Login {
+                principal: Principal::user(name),
+                expires_ms: None,
+            }),
+        ),
         None => (decoy, Err("unknown user")),
     }
 }
@@ -158,25 +210,39 @@ async fn token_credential(
     let hash = verifier.hash;
     let decoy = Credential::decoy(hash, &*DECOY_SECRET, id);
     let Some(secret) = &verifier.token_secret else {
-        return (decoy, Err("delegation tokens need `delegation.token.secret.key`"));
+        return (
+            decoy,
+            Err("delegation tokens need `delegation.token.secret.key`"),
+        );
     };
     let password = security::delegation::password(secret, id);
-    let credential = on_read_thread(move || Credential::of(hash, &password, decoy.salt, ITERATIONS)).await;
-    let login = image.delegation_token(id).ok_or("unknown delegation token").and_then(|token| {
-        let expires_ms = token.expiration_timestamp_ms.min(token.max_timestamp_ms);
-        if token.is_expired(now_ms) {
-            return Err("the delegation token has expired");
-        }
-        let owner =
-            Principal::parse(&token.owner).ok_or("the owner of the delegation token is no principal")?;
-        Ok(Login { principal: owner.by_token(), expires_ms: Some(expires_ms) })
-    });
+    let credential =
+        on_read_thread(move || Credential::of(hash, &password, decoy.salt, ITERATIONS)).await;
+    let login = image
+        .delegation_token(id)
+        .ok_or("unknown delegation token")
+        .and_then(|token| {
+            let expires_ms = token.expiration_timestamp_ms.min(token.max_timestamp_ms);
+            if token.is_expired(now_ms) {
+                return Err("the delegation token has expired");
+            }
+            let owner = Principal::parse(&token.owner)
+                .ok_or("the owner of the delegation token is no principal")?;
+            Ok(Login {
+                principal: owner.by_token(),
+                expires_ms: Some(expires_ms),
+            })
+        });
     (credential, login)
 }
 
 /// A refusal ends the exchange at once. RFC 7628 has one more round trip for it, which several clients take for a success.
 async fn verify_token(
-    TokenVerifier { keys, expected, groups_claim }: &TokenVerifier,
+    TokenVerifier {
+        keys,
+        expected,
+        groups_claim,
+    }: &TokenVerifier,
     message: &[u8],
     now_ms: i64,
 ) -> Result<Step, Failure> {
@@ -185,23 +251,45 @@ async fn verify_token(
     let token = Token::parse(&request.token).map_err(invalid)?;
     let keys = keys.keys_for(&token).await;
     let (subject, expires_ms) = token.verify(&keys, expected, now_ms).map_err(invalid)?;
-    request.check_identity(&subject).map_err(|error| Failure::public(&error))?;
+    request
+        .check_identity(&subject)
+        .map_err(|error| Failure::public(&error))?;
     let claims = jwt::unverified_claims(&request.token).unwrap_or_default();
     // Entra ID sends a link in place of many groups (OpenID Connect Core, section 5.6.2). The user would escape their denials.
     if !groups_claim.is_empty() && claims["_claim_names"].get(groups_claim.as_str()).is_some() {
         let reason = format!(
             "the token has only a link to its claim `{groups_claim}`; let the identity provider send fewer groups"
         );
-        return Err(Failure { name: subject, ..Failure::public(&reason) });
+        return Err(Failure {
+            name: subject,
+            ..Failure::public(&reason)
+        });
     }
-    let principal = Identity::new(format!("User:{subject}"), &group_names(&claims, groups_claim)).into();
-    Ok(Step::Done(Vec::new(), Login { principal, expires_ms: Some(expires_ms) }))
+    let principal = Identity::new(
+        format!("User:{subject}"),
+        &group_names(&claims, groups_claim),
+    )
+    .into();
+    Ok(Step::Done(
+        Vec::new(),
+        Login {
+            principal,
+            expires_ms: Some(expires_ms),
+        },
+    ))
 }
 
 /// The name of a claim can have dots itself, as a URL does. A text is one group, because a name from LDAP has commas and spaces.
 fn group_names<'a>(claims: &'a Value, name: &str) -> Vec<&'a str> {
-    let nested = || name.split('.').try_fold(claims, |value, key| value.get(key));
-    match claims.get(name).or_else(nested).filter(|_| !name.is_empty()) {
+    let nested = || {
+        name.split('.')
+            .try_fold(claims, |value, key| value.get(key))
+    };
+    match claims
+        .get(name)
+        .or_else(nested)
+        .filter(|_| !name.is_empty())
+    {
         Some(Value::Array(groups)) => groups.iter().filter_map(Value::as_str).collect(),
         other => other.and_then(Value::as_str).into_iter().collect(),
     }

@@ -41,15 +41,24 @@ pub(super) struct KeySource {
 }
 
 impl KeySource {
-    pub(super) fn open(settings: &OAuthBearerConfig, options: Option<&Options>) -> Result<Self, String> {
-        let url = settings.sasl_oauthbearer_jwks_endpoint_url.as_deref().filter(|url| !url.is_empty());
+    pub(super) fn open(
+        settings: &OAuthBearerConfig,
+        options: Option<&Options>,
+    ) -> Result<Self, String> {
+        let url = settings
+            .sasl_oauthbearer_jwks_endpoint_url
+            .as_deref()
+            .filter(|url| !url.is_empty());
         let url = url.ok_or_else(|| {
             format!("OAUTHBEARER needs the keys of the identity provider, because unsigned tokens are refused; set `{KEY}`")
         })?;
         let endpoint = Endpoint::parse(KEY, url, options).map_err(|error| error.to_string())?;
         let (keys, interval) = match endpoint.read_file() {
             Some(content) => (parse(&endpoint, content)?, FILE_INTERVAL),
-            None => (Vec::new(), settings.sasl_oauthbearer_jwks_endpoint_refresh_ms),
+            None => (
+                Vec::new(),
+                settings.sasl_oauthbearer_jwks_endpoint_refresh_ms,
+            ),
         };
         Ok(Self {
             endpoint,
@@ -84,9 +93,17 @@ impl KeySource {
     pub(super) async fn run(self: Arc<Self>) {
         let mut failures = 0_u32;
         loop {
-            failures = if self.fetch().await { 0 } else { failures.saturating_add(1) };
-            sleep(if failures == 0 { self.interval } else { self.backoff.wait(failures, rand::random()) })
-                .await;
+            failures = if self.fetch().await {
+                0
+            } else {
+                failures.saturating_add(1)
+            };
+            sleep(if failures == 0 {
+                self.interval
+            } else {
+                self.backoff.wait(failures, rand::random())
+            })
+            .await;
         }
     }
 
@@ -123,11 +140,20 @@ fn parse(endpoint: &Endpoint, fetched: Result<Bytes, oauth::Error>) -> Result<Ve
 
 /// Fails if a token that was issued for another service would be accepted, unless the settings allow that.
 pub(super) fn expectations(settings: &OAuthBearerConfig) -> Result<Expectations, String> {
-    let issuer = settings.sasl_oauthbearer_expected_issuer.clone().filter(|issuer| !issuer.is_empty());
+    let issuer = settings
+        .sasl_oauthbearer_expected_issuer
+        .clone()
+        .filter(|issuer| !issuer.is_empty());
     let audiences = settings.sasl_oauthbearer_expected_audience.clone();
     for (claim, is_checked) in [
-        ("issuer", issuer.is_some() || settings.sasl_oauthbearer_allow_unverified_issuer),
-        ("audience", !audiences.is_empty() || settings.sasl_oauthbearer_allow_unverified_audience),
+        (
+            "issuer",
+            issuer.is_some() || settings.sasl_oauthbearer_allow_unverified_issuer,
+        ),
+        (
+            "audience",
+            !audiences.is_empty() || settings.sasl_oauthbearer_allow_unverified_audience,
+        ),
     ] {
         if !is_checked {
             return Err(format!(

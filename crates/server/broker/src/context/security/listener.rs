@@ -66,14 +66,24 @@ impl std::fmt::Debug for Inputs {
 }
 
 impl Inputs {
-    fn read(name: &str, protocol: SecurityProtocol, settings: &ServerConfig) -> Result<Self, String> {
+    fn read(
+        name: &str,
+        protocol: SecurityProtocol,
+        settings: &ServerConfig,
+    ) -> Result<Self, String> {
         let ssl = || {
             let ssl = settings.ssl(name);
             tls::stores(&ssl).map(|stores| (ssl, stores.files_digest()))
         };
         let sasl = || {
             let modules = LoginModules::read(settings, name);
-            modules.map(|modules| (settings.sasl(name, None), settings.oauthbearer(name), modules))
+            modules.map(|modules| {
+                (
+                    settings.sasl(name, None),
+                    settings.oauthbearer(name),
+                    modules,
+                )
+            })
         };
         Ok(Self {
             ssl: protocol.has_tls().then(ssl).transpose()?,
@@ -91,7 +101,10 @@ impl SecureListener {
         settings: &ServerConfig,
     ) -> Result<Self, String> {
         let sasl = settings.sasl(name, None);
-        let nothing = Inputs { ssl: None, sasl: None };
+        let nothing = Inputs {
+            ssl: None,
+            sasl: None,
+        };
         let listener = Self {
             name: name.to_owned(),
             protocol,
@@ -129,12 +142,16 @@ impl SecureListener {
 
     /// Returns the source of the keys for tokens, the first time that it is asked for.
     pub(super) fn unwatched_key_source(&self) -> Option<Arc<KeySource>> {
-        self.mechanisms()?.key_source.clone().filter(|source| source.begin_watch())
+        self.mechanisms()?
+            .key_source
+            .clone()
+            .filter(|source| source.begin_watch())
     }
 
     /// Whether this listener gets other values from `after` than from `before`.
     pub(super) fn differs(&self, before: &ServerConfig, after: &ServerConfig) -> bool {
-        Inputs::read(&self.name, self.protocol, before) != Inputs::read(&self.name, self.protocol, after)
+        Inputs::read(&self.name, self.protocol, before)
+            != Inputs::read(&self.name, self.protocol, after)
     }
 
     pub(super) fn check(&self, settings: &ServerConfig) -> Result<(), String> {
@@ -143,11 +160,17 @@ impl SecureListener {
 
     pub(super) fn reload(&self, settings: Result<&ServerConfig, &str>) {
         let listener = &self.name;
-        match settings.map_err(str::to_owned).and_then(|settings| self.prepare(settings)) {
+        match settings
+            .map_err(str::to_owned)
+            .and_then(|settings| self.prepare(settings))
+        {
             Ok(loaded) => {
                 if let Some(loaded) = loaded {
                     self.install(loaded);
-                    tracing::info!(listener, "new connections use the changed certificates or SASL settings");
+                    tracing::info!(
+                        listener,
+                        "new connections use the changed certificates or SASL settings"
+                    );
                 }
                 *self.failure.lock() = None;
             }
@@ -165,13 +188,19 @@ impl SecureListener {
 
     /// Returns what would replace the present settings. `None` if nothing has changed.
     fn prepare(&self, settings: &ServerConfig) -> Result<Option<Loaded>, String> {
-        let (old, inputs) = (self.current.load_full(), Inputs::read(&self.name, self.protocol, settings)?);
+        let (old, inputs) = (
+            self.current.load_full(),
+            Inputs::read(&self.name, self.protocol, settings)?,
+        );
         if inputs == old.inputs {
             return Ok(None);
         }
         let target = self.outbound.as_ref().map(|(target, _)| *target);
-        let (mut tls, mut mechanisms, mut own_sasl) =
-            (old.tls.clone(), old.mechanisms.clone(), old.own_sasl.clone());
+        let (mut tls, mut mechanisms, mut own_sasl) = (
+            old.tls.clone(),
+            old.mechanisms.clone(),
+            old.own_sasl.clone(),
+        );
         if let Some((ssl, _)) = inputs.ssl.as_ref().filter(|_| inputs.ssl != old.inputs.ssl) {
             let new = ListenerTls::load(ssl, self.is_served, target.is_some())?;
             match &old.tls {
@@ -180,21 +209,35 @@ impl SecureListener {
             }
             tls = Some(Arc::new(new));
         }
-        if let Some((_, _, modules)) = inputs.sasl.as_ref().filter(|_| inputs.sasl != old.inputs.sasl) {
+        if let Some((_, _, modules)) = inputs
+            .sasl
+            .as_ref()
+            .filter(|_| inputs.sasl != old.inputs.sasl)
+        {
             if self.is_served {
-                let new = SaslMechanisms::load(settings, &self.name, modules, old.mechanisms.as_deref())?;
+                let new =
+                    SaslMechanisms::load(settings, &self.name, modules, old.mechanisms.as_deref())?;
                 mechanisms = Some(Arc::new(new));
             }
-            let own = |target| outbound::sasl(target, settings, &self.name, modules, mechanisms.as_deref());
+            let own = |target| {
+                outbound::sasl(target, settings, &self.name, modules, mechanisms.as_deref())
+            };
             own_sasl = target.map(own).transpose()?;
         }
-        Ok(Some(Loaded { inputs, tls, mechanisms, own_sasl }))
+        Ok(Some(Loaded {
+            inputs,
+            tls,
+            mechanisms,
+            own_sasl,
+        }))
     }
 
     fn install(&self, loaded: Loaded) {
         if let Some((_, credentials)) = &self.outbound {
-            credentials
-                .replace(loaded.tls.as_ref().and_then(|tls| tls.client.clone()), loaded.own_sasl.clone());
+            credentials.replace(
+                loaded.tls.as_ref().and_then(|tls| tls.client.clone()),
+                loaded.own_sasl.clone(),
+            );
         }
         self.current.store(Arc::new(loaded));
     }

@@ -25,17 +25,28 @@ impl LoginModules {
         let java_options = JavaOptions::of_kafka();
         let mut in_file = None;
         let mut modules = Vec::new();
-        let in_use =
-            [&general.sasl_mechanism_inter_broker_protocol, &general.sasl_mechanism_controller_protocol];
-        let in_use: Vec<_> = general.sasl_enabled_mechanisms.iter().chain(in_use).collect();
-        for mechanism in
-            Mechanism::ALL.into_iter().filter(|known| in_use.iter().any(|name| *name == known.name()))
+        let in_use = [
+            &general.sasl_mechanism_inter_broker_protocol,
+            &general.sasl_mechanism_controller_protocol,
+        ];
+        let in_use: Vec<_> = general
+            .sasl_enabled_mechanisms
+            .iter()
+            .chain(in_use)
+            .collect();
+        for mechanism in Mechanism::ALL
+            .into_iter()
+            .filter(|known| in_use.iter().any(|name| *name == known.name()))
         {
             let (key, class) = (key(listener, mechanism), class(mechanism));
-            let module = match settings.properties.get(&key).filter(|text| !text.trim().is_empty()) {
+            let module = match settings
+                .properties
+                .get(&key)
+                .filter(|text| !text.trim().is_empty())
+            {
                 Some(text) => {
-                    let module =
-                        Jaas::parse(text).map_err(|expected| format!("`{key}` must be {expected}"))?;
+                    let module = Jaas::parse(text)
+                        .map_err(|expected| format!("`{key}` must be {expected}"))?;
                     if module.class != class {
                         return Err(format!(
                             "`{key}` names {}, but Mainstem loads no Java classes; use {class}",
@@ -46,12 +57,22 @@ impl LoginModules {
                 }
                 None => {
                     if in_file.is_none() {
-                        in_file =
-                            Some(section(general.mainstem_jaas_file.as_deref(), &java_options, listener)?);
+                        in_file = Some(section(
+                            general.mainstem_jaas_file.as_deref(),
+                            &java_options,
+                            listener,
+                        )?);
                     }
-                    let last_resort =
-                        general.sasl_jaas_config.as_deref().and_then(|text| Jaas::parse(text).ok());
-                    in_file.iter().flatten().chain(&last_resort).find(|module| module.class == class).cloned()
+                    let last_resort = general
+                        .sasl_jaas_config
+                        .as_deref()
+                        .and_then(|text| Jaas::parse(text).ok());
+                    in_file
+                        .iter()
+                        .flatten()
+                        .chain(&last_resort)
+                        .find(|module| module.class == class)
+                        .cloned()
                 }
             };
             modules.extend(module.map(|module| (mechanism, module.options)));
@@ -60,7 +81,10 @@ impl LoginModules {
     }
 
     pub(super) fn get(&self, mechanism: Mechanism) -> Option<&Options> {
-        self.0.iter().find(|(known, _)| *known == mechanism).map(|(_, options)| options)
+        self.0
+            .iter()
+            .find(|(known, _)| *known == mechanism)
+            .map(|(_, options)| options)
     }
 }
 
@@ -86,16 +110,29 @@ fn class(mechanism: Mechanism) -> String {
 }
 
 /// Returns the modules that the JAAS file has for a listener.
-fn section(path: Option<&str>, java_options: &JavaOptions, listener: &str) -> Result<Vec<Jaas>, String> {
-    let Some(path) = path.filter(|path| !path.is_empty()).or_else(|| java_options.jaas_file()) else {
+fn section(
+    path: Option<&str>,
+    java_options: &JavaOptions,
+    listener: &str,
+) -> Result<Vec<Jaas>, String> {
+    let Some(path) = path
+        .filter(|path| !path.is_empty())
+        .or_else(|| java_options.jaas_file())
+    else {
         return Ok(Vec::new());
     };
-    let text =
-        fs::read_to_string(path).map_err(|error| format!("cannot read the JAAS file {path}: {error}"))?;
-    let mut sections = Jaas::parse_file(&text).map_err(|expected| format!("{path} must have {expected}"))?;
+    let text = fs::read_to_string(path)
+        .map_err(|error| format!("cannot read the JAAS file {path}: {error}"))?;
+    let mut sections =
+        Jaas::parse_file(&text).map_err(|expected| format!("{path} must have {expected}"))?;
     let own = sections.remove(&format!("{}.KafkaServer", listener.to_ascii_lowercase()));
-    let mut modules = own.or_else(|| sections.remove("KafkaServer")).unwrap_or_default();
-    for value in modules.iter_mut().flat_map(|module| module.options.values_mut()) {
+    let mut modules = own
+        .or_else(|| sections.remove("KafkaServer"))
+        .unwrap_or_default();
+    for value in modules
+        .iter_mut()
+        .flat_map(|module| module.options.values_mut())
+    {
         *value = fill(value, "${", |name| {
             let value = java_options.property(name).map(str::to_owned);
             value.ok_or_else(|| format!("{path} has `${{{name}}}`, but KAFKA_OPTS has no -D{name}"))
@@ -117,13 +154,28 @@ mod tests {
             r#"KafkaServer { M required a="${secret}!"; }; inner.KafkaServer { N required a=b; };"#,
         )
         .unwrap();
-        let options = format!("-Xmx1g -Djava.security.auth.login.config={}", path.display());
+        let options = format!(
+            "-Xmx1g -Djava.security.auth.login.config={}",
+            path.display()
+        );
         let value = |options: &str, listener| {
-            section(None, &JavaOptions::new(options), listener).map(|all| all[0].options["a"].clone())
+            section(None, &JavaOptions::new(options), listener)
+                .map(|all| all[0].options["a"].clone())
         };
         assert_eq!(value(&options, "INNER").as_deref(), Ok("b"));
-        assert_eq!(value(&format!("{options} -Dsecret=x"), "OUTER").as_deref(), Ok("x!"));
-        assert!(value(&options, "OUTER").unwrap_err().ends_with("KAFKA_OPTS has no -Dsecret"));
-        assert!(section(None, &JavaOptions::default(), "OUTER").unwrap().is_empty());
+        assert_eq!(
+            value(&format!("{options} -Dsecret=x"), "OUTER").as_deref(),
+            Ok("x!")
+        );
+        assert!(
+            value(&options, "OUTER")
+                .unwrap_err()
+                .ends_with("KAFKA_OPTS has no -Dsecret")
+        );
+        assert!(
+            section(None, &JavaOptions::default(), "OUTER")
+                .unwrap()
+                .is_empty()
+        );
     }
 }

@@ -57,7 +57,9 @@ pub(super) struct ScramVerifier {
 /// Does not show the secrets.
 impl fmt::Debug for SaslMechanisms {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.enabled.iter().map(|enabled| enabled.mechanism)).finish()
+        f.debug_list()
+            .entries(self.enabled.iter().map(|enabled| enabled.mechanism))
+            .finish()
     }
 }
 
@@ -75,12 +77,16 @@ impl SaslMechanisms {
         let mut key_source = old.and_then(|old| old.key_source.clone());
         let mut enabled = Vec::new();
         for name in &general.sasl_enabled_mechanisms {
-            let mechanism = name.parse().map_err(|error| format!("`sasl.enabled.mechanisms`: {error}"))?;
+            let mechanism = name
+                .parse()
+                .map_err(|error| format!("`sasl.enabled.mechanisms`: {error}"))?;
             let options = modules.get(mechanism);
             let verifier = match mechanism {
                 Mechanism::Plain => {
-                    let advice = || login_modules::advice(listener, mechanism, "user_NAME=\"PASSWORD\"");
-                    let options = options.ok_or_else(|| format!("PLAIN has no users; {}", advice()))?;
+                    let advice =
+                        || login_modules::advice(listener, mechanism, "user_NAME=\"PASSWORD\"");
+                    let options =
+                        options.ok_or_else(|| format!("PLAIN has no users; {}", advice()))?;
                     let user = |(option, password): (&String, &String)| {
                         Some((option.strip_prefix("user_")?.to_owned(), password.clone()))
                     };
@@ -91,15 +97,22 @@ impl SaslMechanisms {
                     let own_user = own.and_then(|own| own.get("username").zip(own.get("password")));
                     let own_user = own_user.map(|(name, password)| {
                         let salt = rand::random::<[u8; 16]>().to_vec();
-                        (name.clone(), Credential::of(hash, password, salt, ITERATIONS))
+                        (
+                            name.clone(),
+                            Credential::of(hash, password, salt, ITERATIONS),
+                        )
                     });
                     let token_secret = settings.delegation_tokens().secret().map(str::to_owned);
-                    Verifier::Scram(ScramVerifier { hash, own_user, token_secret })
+                    Verifier::Scram(ScramVerifier {
+                        hash,
+                        own_user,
+                        token_secret,
+                    })
                 }
                 Mechanism::OauthBearer => {
                     let oauth = settings.oauthbearer(listener);
-                    let keys =
-                        key_source.map_or_else(|| KeySource::open(&oauth, options).map(Arc::new), Ok)?;
+                    let keys = key_source
+                        .map_or_else(|| KeySource::open(&oauth, options).map(Arc::new), Ok)?;
                     key_source = Some(keys.clone());
                     Verifier::OauthBearer(TokenVerifier {
                         keys,
@@ -108,22 +121,46 @@ impl SaslMechanisms {
                     })
                 }
             };
-            let max_session = u64::try_from(settings.sasl(listener, Some(name)).connections_max_reauth_ms);
-            let max_session = max_session.ok().filter(|ms| *ms > 0).map(Duration::from_millis);
-            enabled.push(Arc::new(EnabledMechanism { mechanism, max_session, verifier }));
+            let max_session = u64::try_from(
+                settings
+                    .sasl(listener, Some(name))
+                    .connections_max_reauth_ms,
+            );
+            let max_session = max_session
+                .ok()
+                .filter(|ms| *ms > 0)
+                .map(Duration::from_millis);
+            enabled.push(Arc::new(EnabledMechanism {
+                mechanism,
+                max_session,
+                verifier,
+            }));
         }
-        Ok(Self { enabled, max_request_size: general.sasl_server_max_receive_size.as_usize(), key_source })
+        Ok(Self {
+            enabled,
+            max_request_size: general.sasl_server_max_receive_size.as_usize(),
+            key_source,
+        })
     }
 
     /// What a client in `mainstem.certificate.proxy.principals` may use on a listener without SASL.
     pub(crate) fn for_proxy() -> Self {
-        let plain =
-            EnabledMechanism { mechanism: Mechanism::Plain, max_session: None, verifier: Verifier::Proxy };
-        Self { enabled: vec![Arc::new(plain)], max_request_size: security::MAX_MESSAGE, key_source: None }
+        let plain = EnabledMechanism {
+            mechanism: Mechanism::Plain,
+            max_session: None,
+            verifier: Verifier::Proxy,
+        };
+        Self {
+            enabled: vec![Arc::new(plain)],
+            max_request_size: security::MAX_MESSAGE,
+            key_source: None,
+        }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Arc<EnabledMechanism>> {
-        self.enabled.iter().find(|enabled| enabled.mechanism.name() == name)
+        self.enabled
+            .iter()
+            .find(|enabled| enabled.mechanism.name() == name)
     }
 
     /// How many keys of the identity provider there are, if OAUTHBEARER is enabled.

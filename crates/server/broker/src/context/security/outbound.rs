@@ -29,48 +29,70 @@ pub(super) fn sasl(
 ) -> Result<Sasl, String> {
     let general = settings.sasl(listener, None);
     let (key, name) = match target {
-        Target::Brokers => {
-            ("sasl.mechanism.inter.broker.protocol", general.sasl_mechanism_inter_broker_protocol)
-        }
-        Target::Controllers => {
-            ("sasl.mechanism.controller.protocol", general.sasl_mechanism_controller_protocol)
-        }
+        Target::Brokers => (
+            "sasl.mechanism.inter.broker.protocol",
+            general.sasl_mechanism_inter_broker_protocol,
+        ),
+        Target::Controllers => (
+            "sasl.mechanism.controller.protocol",
+            general.sasl_mechanism_controller_protocol,
+        ),
     };
     let mechanism: Mechanism = name.parse().map_err(|error| format!("`{key}`: {error}"))?;
     if served.is_some_and(|served| served.get(&name).is_none()) {
-        return Err(format!("`{key}` is {name}; add that to `sasl.enabled.mechanisms`"));
+        return Err(format!(
+            "`{key}` is {name}; add that to `sasl.enabled.mechanisms`"
+        ));
     }
     let options = modules.get(mechanism);
     let option = |option: &str| {
-        options.and_then(|options| options.get(option)).filter(|value| !value.is_empty()).cloned().ok_or_else(
-            || {
-                let advice =
-                    login_modules::advice(listener, mechanism, "username=\"NAME\" password=\"PASSWORD\"");
+        options
+            .and_then(|options| options.get(option))
+            .filter(|value| !value.is_empty())
+            .cloned()
+            .ok_or_else(|| {
+                let advice = login_modules::advice(
+                    listener,
+                    mechanism,
+                    "username=\"NAME\" password=\"PASSWORD\"",
+                );
                 format!("this node has no {option} for other nodes; {advice}")
-            },
-        )
+            })
     };
     let scram = || {
-        let is_delegation_token = option("tokenauth").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
-        Ok(Scram { username: option("username")?, password: option("password")?.into(), is_delegation_token })
+        let is_delegation_token =
+            option("tokenauth").is_ok_and(|value| value.eq_ignore_ascii_case("true"));
+        Ok(Scram {
+            username: option("username")?,
+            password: option("password")?.into(),
+            is_delegation_token,
+        })
     };
     match mechanism {
-        Mechanism::Plain => {
-            Ok(Sasl::Plain { username: option("username")?, password: option("password")?.into() })
-        }
+        Mechanism::Plain => Ok(Sasl::Plain {
+            username: option("username")?,
+            password: option("password")?.into(),
+        }),
         Mechanism::Scram(Hash::Sha256) => scram().map(Sasl::ScramSha256),
         Mechanism::Scram(Hash::Sha512) => scram().map(Sasl::ScramSha512),
-        Mechanism::OauthBearer => {
-            Ok(Sasl::OauthBearer(Arc::new(token_source(settings.oauthbearer(listener), options)?)))
-        }
+        Mechanism::OauthBearer => Ok(Sasl::OauthBearer(Arc::new(token_source(
+            settings.oauthbearer(listener),
+            options,
+        )?))),
     }
 }
 
-fn token_source(config: OAuthBearerConfig, options: Option<&Options>) -> Result<TokenSource, String> {
-    let url = config.sasl_oauthbearer_token_endpoint_url.filter(|url| !url.is_empty());
+fn token_source(
+    config: OAuthBearerConfig,
+    options: Option<&Options>,
+) -> Result<TokenSource, String> {
+    let url = config
+        .sasl_oauthbearer_token_endpoint_url
+        .filter(|url| !url.is_empty());
     let mut settings = oauth::Settings::default();
-    settings.url =
-        url.ok_or("this node has no token for other nodes; set `sasl.oauthbearer.token.endpoint.url`")?;
+    settings.url = url.ok_or(
+        "this node has no token for other nodes; set `sasl.oauthbearer.token.endpoint.url`",
+    )?;
     settings.client_id = config.sasl_oauthbearer_client_credentials_client_id;
     settings.client_secret = config.sasl_oauthbearer_client_credentials_client_secret;
     settings.scope = config.sasl_oauthbearer_scope;

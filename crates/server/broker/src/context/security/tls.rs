@@ -2,7 +2,8 @@
 use crate::context::{clock::unix_ms, principal::Principal};
 use config::SslConfig;
 use rustls::{
-    ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection, pki_types::ServerName,
+    ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection,
+    pki_types::ServerName,
 };
 use std::{net::Ipv4Addr, sync::Arc};
 use transport::{
@@ -26,7 +27,11 @@ pub(crate) struct ListenerTls {
 }
 
 impl ListenerTls {
-    pub(super) fn load(ssl: &SslConfig, is_served: bool, is_between_nodes: bool) -> Result<Self, String> {
+    pub(super) fn load(
+        ssl: &SslConfig,
+        is_served: bool,
+        is_between_nodes: bool,
+    ) -> Result<Self, String> {
         let text = |error: transport::tls::Error| Chain(&error).to_string();
         let stores = stores(ssl)?;
         let algorithms = Algorithms::only(&ssl.ssl_enabled_protocols, &ssl.ssl_cipher_suites);
@@ -41,26 +46,44 @@ impl ListenerTls {
         }
         // Anybody can get a certificate for some name from the issuers that the operating system trusts.
         if client_auth != ClientAuth::None && matches!(stores.roots, Roots::System) {
-            return Err("`ssl.client.auth` needs the issuers of the clients; set `ssl.truststore.location`"
-                .to_owned());
+            return Err(
+                "`ssl.client.auth` needs the issuers of the clients; set `ssl.truststore.location`"
+                    .to_owned(),
+            );
         }
-        let server = stores.identity.as_ref().map(|_| stores.server(client_auth, &algorithms));
+        let server = stores
+            .identity
+            .as_ref()
+            .map(|_| stores.server(client_auth, &algorithms));
         let server = server.transpose().map_err(text)?;
-        let (server, certificate) =
-            server.map(|server| (Arc::new(server.config), server.certificate)).unzip();
+        let (server, certificate) = server
+            .map(|server| (Arc::new(server.config), server.certificate))
+            .unzip();
         let server = server.filter(|_| is_served);
-        let client =
-            is_between_nodes.then(|| stores.client_config_with(&algorithms)).transpose().map_err(text)?;
+        let client = is_between_nodes
+            .then(|| stores.client_config_with(&algorithms))
+            .transpose()
+            .map_err(text)?;
         let mut distrust = None;
         if let Some(server) = server.as_ref().filter(|_| is_between_nodes) {
-            let client =
-                Tls { check_host_name: false, ..stores }.client_config_with(&algorithms).map_err(text)?;
-            distrust = handshake(client, server.clone()).err().map(|error| error.to_string());
+            let client = Tls {
+                check_host_name: false,
+                ..stores
+            }
+            .client_config_with(&algorithms)
+            .map_err(text)?;
+            distrust = handshake(client, server.clone())
+                .err()
+                .map(|error| error.to_string());
         }
         let users = CertificateUsers::new(
             &ssl.ssl_principal_mapping_rules,
-            ssl.mainstem_certificate_groups_attribute.as_deref().unwrap_or_default(),
-            ssl.mainstem_certificate_proxy_principals.as_deref().unwrap_or_default(),
+            ssl.mainstem_certificate_groups_attribute
+                .as_deref()
+                .unwrap_or_default(),
+            ssl.mainstem_certificate_proxy_principals
+                .as_deref()
+                .unwrap_or_default(),
         )?;
         Ok(Self {
             server,
@@ -74,7 +97,9 @@ impl ListenerTls {
 
     /// Says why the settings refuse a certificate that the handshake has verified.
     pub(crate) fn refusal(&self, certificate: Option<&[u8]>) -> Option<String> {
-        Certificate::parse(certificate.filter(|_| self.checks_key_usage)?)?.check_key_usage().err()
+        Certificate::parse(certificate.filter(|_| self.checks_key_usage)?)?
+            .check_key_usage()
+            .err()
     }
 
     /// Returns the principal of a client with this certificate, which the handshake has verified.
@@ -93,10 +118,15 @@ impl ListenerTls {
 
     /// Fails if this would lock clients or other nodes out, which `old` does not.
     pub(super) fn check_replaces(&self, old: &Self, ssl: &SslConfig) -> Result<(), String> {
-        if let Some(before) =
-            old.certificate.as_ref().filter(|before| Some(*before) != self.certificate.as_ref())
+        if let Some(before) = old
+            .certificate
+            .as_ref()
+            .filter(|before| Some(*before) != self.certificate.as_ref())
         {
-            let new = self.certificate.as_ref().ok_or("the key store cannot be removed")?;
+            let new = self
+                .certificate
+                .as_ref()
+                .ok_or("the key store cannot be removed")?;
             self.invalidity().map_or(Ok(()), Err)?;
             if new.subject != before.subject && !ssl.ssl_allow_dn_changes {
                 return Err(format!(
@@ -105,14 +135,18 @@ impl ListenerTls {
                 ));
             }
             let kept = alternative_names(new);
-            let lost = alternative_names(before).into_iter().find(|name| !kept.contains(name));
+            let lost = alternative_names(before)
+                .into_iter()
+                .find(|name| !kept.contains(name));
             if let Some(name) = lost.filter(|_| !ssl.ssl_allow_san_changes) {
                 return Err(format!(
                     "the new certificate lacks the name `{name}`; to allow that, set `ssl.allow.san.changes=true`"
                 ));
             }
         }
-        self.distrust().filter(|_| old.distrust.is_none()).map_or(Ok(()), Err)
+        self.distrust()
+            .filter(|_| old.distrust.is_none())
+            .map_or(Ok(()), Err)
     }
 
     fn invalidity(&self) -> Option<String> {
@@ -122,7 +156,10 @@ impl ListenerTls {
             now if now > certificate.not_after => "has expired",
             _ => return None,
         };
-        Some(format!("the certificate for `{}` {problem}", certificate.subject))
+        Some(format!(
+            "the certificate for `{}` {problem}",
+            certificate.subject
+        ))
     }
 
     fn distrust(&self) -> Option<String> {
@@ -135,14 +172,22 @@ impl ListenerTls {
 }
 
 fn alternative_names(certificate: &Certificate) -> Vec<String> {
-    let hosts = certificate.dns_names.iter().map(|name| name.to_ascii_lowercase());
-    hosts.chain(certificate.ip_addresses.iter().map(ToString::to_string)).collect()
+    let hosts = certificate
+        .dns_names
+        .iter()
+        .map(|name| name.to_ascii_lowercase());
+    hosts
+        .chain(certificate.ip_addresses.iter().map(ToString::to_string))
+        .collect()
 }
 
 /// Lets a client and a server make their handshake in memory.
 fn handshake(client: ClientConfig, server: Arc<ServerConfig>) -> Result<(), rustls::Error> {
     let client = ClientConnection::new(Arc::new(client), ServerName::from(Ipv4Addr::LOCALHOST))?;
-    let mut sides = [Connection::from(client), Connection::from(ServerConnection::new(server)?)];
+    let mut sides = [
+        Connection::from(client),
+        Connection::from(ServerConnection::new(server)?),
+    ];
     while sides.iter().any(|side| side.wants_write()) {
         let [sender, receiver] = &mut sides;
         let mut bytes = Vec::new();
@@ -161,28 +206,49 @@ pub(super) fn stores(ssl: &SslConfig) -> Result<Tls, String> {
     let given = |value: &Option<String>| value.clone().filter(|value| !value.is_empty());
     let file = |location: &Option<String>| given(location).map(|path| Pem::File(path.into()));
     let text = |value: &Option<String>| given(value).map(|text| Pem::Text(with_line_breaks(&text)));
-    for (key, kind) in [("keystore", &ssl.ssl_keystore_type), ("truststore", &ssl.ssl_truststore_type)] {
-        if !["", "JKS", "PKCS12", "PEM"].iter().any(|known| known.eq_ignore_ascii_case(kind)) {
+    for (key, kind) in [
+        ("keystore", &ssl.ssl_keystore_type),
+        ("truststore", &ssl.ssl_truststore_type),
+    ] {
+        if !["", "JKS", "PKCS12", "PEM"]
+            .iter()
+            .any(|known| known.eq_ignore_ascii_case(kind))
+        {
             return Err(format!(
                 "`ssl.{key}.type` cannot be `{kind}`: expected JKS, PKCS12 or PEM; convert the store with `keytool -importkeystore`"
             ));
         }
     }
-    let texts = (text(&ssl.ssl_keystore_certificate_chain), text(&ssl.ssl_keystore_key));
+    let texts = (
+        text(&ssl.ssl_keystore_certificate_chain),
+        text(&ssl.ssl_keystore_key),
+    );
     let identity = match (file(&ssl.ssl_keystore_location), texts) {
         (None, (None, None)) => None,
-        (Some(store), (None, None)) => Some(Identity { certificates: store.clone(), key: store }),
+        (Some(store), (None, None)) => Some(Identity {
+            certificates: store.clone(),
+            key: store,
+        }),
         (None, (Some(certificates), Some(key))) => Some(Identity { certificates, key }),
         _ => {
-            return Err("set either `ssl.keystore.location`, or both `ssl.keystore.key` and \
+            return Err(
+                "set either `ssl.keystore.location`, or both `ssl.keystore.key` and \
                         `ssl.keystore.certificate.chain`"
-                .to_owned());
+                    .to_owned(),
+            );
         }
     };
-    let roots = match (file(&ssl.ssl_truststore_location), text(&ssl.ssl_truststore_certificates)) {
+    let roots = match (
+        file(&ssl.ssl_truststore_location),
+        text(&ssl.ssl_truststore_certificates),
+    ) {
         (None, None) => Roots::System,
         (Some(pem), None) | (None, Some(pem)) => Roots::Pem(pem),
-        _ => return Err("set either `ssl.truststore.location` or `ssl.truststore.certificates`".to_owned()),
+        _ => {
+            return Err(
+                "set either `ssl.truststore.location` or `ssl.truststore.certificates`".to_owned(),
+            );
+        }
     };
     Ok(Tls {
         roots,
@@ -202,9 +268,15 @@ pub(super) fn stores(ssl: &SslConfig) -> Result<Tls, String> {
 
 /// Puts the markers of PEM on lines of their own. In a properties file, lines that end in a backslash become one line.
 fn with_line_breaks(pem: &str) -> String {
-    let parts = pem.split("-----").enumerate().map(|(at, part)| match at % 2 {
-        0 => part.split_whitespace().collect::<Vec<_>>().join("\n"),
-        _ => format!("-----{part}-----"),
-    });
-    parts.filter(|part| !part.is_empty()).map(|part| part + "\n").collect()
+    let parts = pem
+        .split("-----")
+        .enumerate()
+        .map(|(at, part)| match at % 2 {
+            0 => part.split_whitespace().collect::<Vec<_>>().join("\n"),
+            _ => format!("-----{part}-----"),
+        });
+    parts
+        .filter(|part| !part.is_empty())
+        .map(|part| part + "\n")
+        .collect()
 }

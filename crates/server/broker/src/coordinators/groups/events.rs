@@ -12,8 +12,11 @@ pub(crate) struct GroupEvents {
 impl GroupEvents {
     /// The number of rebalances, for each kind of group that reports them.
     pub(crate) fn rebalances(&self) -> [(GroupType, u64); 2] {
-        [(GroupType::Classic, &self.classic_rebalances), (GroupType::Consumer, &self.consumer_rebalances)]
-            .map(|(group_type, count)| (group_type, count.load(Ordering::Relaxed)))
+        [
+            (GroupType::Classic, &self.classic_rebalances),
+            (GroupType::Consumer, &self.consumer_rebalances),
+        ]
+        .map(|(group_type, count)| (group_type, count.load(Ordering::Relaxed)))
     }
 
     pub(super) fn record_notice(&self, notice: &Notice) {

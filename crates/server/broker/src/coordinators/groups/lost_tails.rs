@@ -15,26 +15,48 @@ impl GroupCoordinator {
         if image.all_unclean_elections().next().is_none() {
             return Ok(());
         }
-        let offsets = self.shard_of(group_id)?.inspect(|shard| shard.unchecked_offsets(group_id));
+        let offsets = self
+            .shard_of(group_id)?
+            .inspect(|shard| shard.unchecked_offsets(group_id));
         let with_last_epoch = |committed: UncheckedOffset| {
             let id = (image.topic_id(&committed.topic)?, committed.partition);
             let mut elections = image.unclean_elections(id.0, id.1).iter();
             let next = elections.find(|election| election.timestamp_ms > committed.commit_ms)?;
             Some(((id, LeaderEpoch(next.leader_epoch.0 - 1)), (id, committed)))
         };
-        let (epochs, mut offsets): (Vec<_>, Vec<_>) =
-            offsets.ok_or(Unavailable::Loading)?.into_iter().filter_map(with_last_epoch).unzip();
+        let (epochs, mut offsets): (Vec<_>, Vec<_>) = offsets
+            .ok_or(Unavailable::Loading)?
+            .into_iter()
+            .filter_map(with_last_epoch)
+            .unzip();
         let cuts = self.epoch_ends.find(epochs).await;
         offsets.retain(|(id, committed)| cuts.get(id).is_some_and(|cut| *cut < committed.offset));
-        let log_ends =
-            self.epoch_ends.find(offsets.iter().map(|(id, _)| (*id, LeaderEpoch(i32::MAX))).collect()).await;
+        let log_ends = self
+            .epoch_ends
+            .find(
+                offsets
+                    .iter()
+                    .map(|(id, _)| (*id, LeaderEpoch(i32::MAX)))
+                    .collect(),
+            )
+            .await;
         offsets.retain(|(id, _)| log_ends.get(id) > cuts.get(id));
         if offsets.is_empty() {
             return Ok(());
         }
-        let offsets = offsets.into_iter().map(|(id, committed)| (committed, cuts[&id])).collect();
-        for (committed, to) in
-            self.execute(group_id, RewindOffsets { group_id: group_id.clone(), offsets }).await?
+        let offsets = offsets
+            .into_iter()
+            .map(|(id, committed)| (committed, cuts[&id]))
+            .collect();
+        for (committed, to) in self
+            .execute(
+                group_id,
+                RewindOffsets {
+                    group_id: group_id.clone(),
+                    offsets,
+                },
+            )
+            .await?
         {
             self.epoch_ends.rewinds.fetch_add(1, Relaxed);
             tracing::warn!(

@@ -27,11 +27,19 @@ pub(super) struct PatternSearcher {
 
 impl PatternSearcher {
     pub(super) fn new(threads: Threads) -> Arc<Self> {
-        Arc::new(Self { threads, turn: Semaphore::new(1), running: Mutex::default() })
+        Arc::new(Self {
+            threads,
+            turn: Semaphore::new(1),
+            running: Mutex::default(),
+        })
     }
 
     /// Starts a search, unless the group has one already. It asks again when it gets that one's result.
-    pub(super) fn start(self: &Arc<Self>, shard: &Arc<CoordinatorShard<GroupShard>>, search: PatternSearch) {
+    pub(super) fn start(
+        self: &Arc<Self>,
+        shard: &Arc<CoordinatorShard<GroupShard>>,
+        search: PatternSearch,
+    ) {
         let key = (search.group_id().clone(), shard.partition.leader_epoch());
         if !self.running.lock().insert(key.clone()) {
             return;

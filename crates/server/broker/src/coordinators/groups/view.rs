@@ -4,7 +4,8 @@ use crate::{
     context::{NodeContext, config_view},
 };
 use ::metadata::{
-    Change, Changes, ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, Partition, Topic,
+    Change, Changes, ConfigResource, ConfigResourceType, ConfigValues, MetadataImage, Partition,
+    Topic,
 };
 use base::CollectOrdered;
 use group::{Cluster, GroupId};
@@ -25,7 +26,10 @@ pub(super) fn updated(
     changes: &Changes,
 ) -> Option<Cluster> {
     let mut cluster = before.clone();
-    changes.topics_deleted.iter().for_each(|topic| cluster.remove_topic(topic.id));
+    changes
+        .topics_deleted
+        .iter()
+        .for_each(|topic| cluster.remove_topic(topic.id));
     for topic in changed_topics(image, changes) {
         cluster.set_topic(with_racks(image, topic));
     }
@@ -47,7 +51,10 @@ fn read_all_settings(cluster: &mut Cluster, node: &NodeContext, image: &Metadata
     // Whoever reconfigures the broker reports settings that cannot be used.
     let current = dynamic_config::current(node, image);
     let config = current.as_ref().unwrap_or(&node.config).modern_groups();
-    cluster.set_config(config, config_view::group_settings(node, image, &ConfigValues::default()).0);
+    cluster.set_config(
+        config,
+        config_view::group_settings(node, image, &ConfigValues::default()).0,
+    );
     for (resource, _) in image.configs() {
         if resource.resource_type == ConfigResourceType::Group {
             read_group_settings(cluster, node, image, resource);
@@ -61,7 +68,9 @@ fn read_group_settings(
     image: &MetadataImage,
     group: &ConfigResource,
 ) {
-    let settings = image.config(group).map(|own| config_view::group_settings(node, image, own).0);
+    let settings = image
+        .config(group)
+        .map(|own| config_view::group_settings(node, image, own).0);
     cluster.set_group_settings(GroupId(group.name.detached()), settings);
 }
 
@@ -75,15 +84,33 @@ fn changed_topics<'a>(image: &'a MetadataImage, changes: &'a Changes) -> Vec<&'a
         return image.topics().collect();
     }
     let moved = changes.partitions.iter().filter(|update| {
-        update.before.as_ref().is_none_or(|before| before.replicas != update.partition.replicas)
+        update
+            .before
+            .as_ref()
+            .is_none_or(|before| before.replicas != update.partition.replicas)
     });
-    let topics = changes.topics_created.iter().chain(moved.map(|update| &update.topic));
-    topics.map(|topic| (topic.id, topic)).collect_map().into_values().collect()
+    let topics = changes
+        .topics_created
+        .iter()
+        .chain(moved.map(|update| &update.topic));
+    topics
+        .map(|topic| (topic.id, topic))
+        .collect_map()
+        .into_values()
+        .collect()
 }
 
 fn with_racks(image: &MetadataImage, topic: &Topic) -> group::Topic {
     let racks = |partition: &Arc<Partition>| {
-        partition.replicas.iter().filter_map(|replica| image.broker(*replica)?.rack.clone()).collect()
+        partition
+            .replicas
+            .iter()
+            .filter_map(|replica| image.broker(*replica)?.rack.clone())
+            .collect()
     };
-    group::Topic::with_racks(topic.name.detached(), topic.id, topic.partitions.values().map(racks).collect())
+    group::Topic::with_racks(
+        topic.name.detached(),
+        topic.id,
+        topic.partitions.values().map(racks).collect(),
+    )
 }

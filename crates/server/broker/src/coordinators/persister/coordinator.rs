@@ -50,7 +50,11 @@ impl ShareCoordinator {
             move || StateShard::new(shard_config),
             move |shard, effect| drop(tasks::spawn(prune(context.clone(), shard.clone(), effect))),
         );
-        Self { node, epoch_ends, runtime }
+        Self {
+            node,
+            epoch_ends,
+            runtime,
+        }
     }
 
     /// Puts operations into the order of their shards now, unless they read state that must be checked first. The returned future
@@ -61,7 +65,10 @@ impl ShareCoordinator {
         operations: impl IntoIterator<Item = (PartitionId, Operation)>,
     ) -> Results {
         self.check_and_begin(
-            operations.into_iter().map(|(id, operation)| (ShareKey::new(group_id, id), operation)).collect(),
+            operations
+                .into_iter()
+                .map(|(id, operation)| (ShareKey::new(group_id, id), operation))
+                .collect(),
         )
     }
 
@@ -82,9 +89,11 @@ impl ShareCoordinator {
             for operation in &mut operations {
                 if matches!(operation, Ok((key, Operation::Read(_))) if failed.contains(&(key.topic_id, key.partition)))
                 {
-                    let message =
-                        "the share coordinator could not compare the state with the log of the partition";
-                    *operation = Err(ShareError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, message));
+                    let message = "the share coordinator could not compare the state with the log of the partition";
+                    *operation = Err(ShareError::new(
+                        ErrorCode::COORDINATOR_NOT_AVAILABLE,
+                        message,
+                    ));
                 }
             }
             coordinator.begin_checked(operations).await
@@ -121,8 +130,11 @@ impl ShareCoordinator {
         operation: Operation,
     ) -> Result<impl Future<Output = Result<ShareState, Error>> + Send + use<>, ShareError> {
         let shard = self.shard_of(&key)?;
-        let leader_epoch =
-            self.node.image().partition(key.topic_id, key.partition).map(|known| known.leader_epoch);
+        let leader_epoch = self
+            .node
+            .image()
+            .partition(key.topic_id, key.partition)
+            .map(|known| known.leader_epoch);
         // The shard refuses a negative index. State must be removable whatever became of its topic.
         if leader_epoch.is_none() && key.partition >= 0 && operation != Operation::Delete {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.into());
@@ -131,32 +143,51 @@ impl ShareCoordinator {
             self.replace_lost_state(&shard, &key);
         }
         let request = match (operation, leader_epoch) {
-            (Operation::Initialize { state_epoch, start_offset }, Some(leader_epoch))
-                if start_offset > Offset::ZERO =>
-            {
-                Request::InitializeIn { key, state_epoch, start_offset, leader_epoch }
-            }
+            (
+                Operation::Initialize {
+                    state_epoch,
+                    start_offset,
+                },
+                Some(leader_epoch),
+            ) if start_offset > Offset::ZERO => Request::InitializeIn {
+                key,
+                state_epoch,
+                start_offset,
+                leader_epoch,
+            },
             (operation, _) => Request::Partition(key, operation),
         };
         Ok(shard.submit(request).map_err(Error::from)?)
     }
 
-    pub(super) fn shard_of(&self, key: &ShareKey) -> Result<Arc<CoordinatorShard<StateShard>>, Error> {
-        let count = self.runtime.partition_count().ok_or(Unavailable::NotCoordinator)?;
+    pub(super) fn shard_of(
+        &self,
+        key: &ShareKey,
+    ) -> Result<Arc<CoordinatorShard<StateShard>>, Error> {
+        let count = self
+            .runtime
+            .partition_count()
+            .ok_or(Unavailable::NotCoordinator)?;
         Ok(self.runtime.shard(key.coordinator_partition(count))?)
     }
 }
 
 /// Deletes the records that newer ones replace, and the state of topics that no longer exist.
 async fn prune(node: Arc<NodeContext>, shard: Arc<CoordinatorShard<StateShard>>, effect: Prune) {
-    let Prune { before, after, mut topics, .. } = effect;
+    let Prune {
+        before,
+        after,
+        mut topics,
+        ..
+    } = effect;
     let image = node.image();
     topics.retain(|id| node.is_running() && image.topic(*id).is_none());
     if !topics.is_empty() {
         shard.notify(Request::ForgetTopics(topics));
     }
     let partition = &shard.partition;
-    if before <= partition.log.log_start_offset() || partition.committed(after).await != Ok(Ok(())) {
+    if before <= partition.log.log_start_offset() || partition.committed(after).await != Ok(Ok(()))
+    {
         return;
     }
     // A high watermark of a later epoch can pass `after` without these records.

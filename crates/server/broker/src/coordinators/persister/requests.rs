@@ -102,12 +102,16 @@ pub(super) async fn send(
     };
     let unavailable = |reason: &dyn std::fmt::Display| {
         let message = format!("the share coordinator on broker {broker} did not respond: {reason}");
-        Err(ShareError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, message))
+        Err(ShareError::new(
+            ErrorCode::COORDINATOR_NOT_AVAILABLE,
+            message,
+        ))
     };
     let result = |id: &PartitionId| match &response {
-        Ok(results) => {
-            results.get(id).cloned().unwrap_or_else(|| unavailable(&"the partition is not in the response"))
-        }
+        Ok(results) => results
+            .get(id)
+            .cloned()
+            .unwrap_or_else(|| unavailable(&"the partition is not in the response")),
         Err(error) => unavailable(error),
     };
     operations.iter().map(|(id, _)| result(id)).collect()

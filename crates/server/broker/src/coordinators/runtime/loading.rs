@@ -22,12 +22,18 @@ pub(super) fn load<C: Coordinator>(
     is_closed: impl Fn() -> bool,
 ) -> Result<Option<Driver<C>>, storage::Error> {
     let (log, begun) = (&*partition.log, Instant::now());
-    let must_be_whole =
-        || partition.expects_successor() && !planted::StorageBug::IncompleteStateServed.is_planted();
+    let must_be_whole = || {
+        partition.expects_successor() && !planted::StorageBug::IncompleteStateServed.is_planted()
+    };
     let (mut from, end) = (log.log_start_offset(), log.log_end_offset());
     let mut records = 0;
     while from < end && !is_closed() {
-        let read = match log.read(Read { from, max_bytes, upper_bound: end, min_one_batch: true }) {
+        let read = match log.read(Read {
+            from,
+            max_bytes,
+            upper_bound: end,
+            min_one_batch: true,
+        }) {
             Err(storage::Error::Corrupt { .. }) if must_be_whole() => return Ok(None),
             // What is damaged is lost. Everything else is not.
             Err(error @ storage::Error::Corrupt { .. }) => {
@@ -42,7 +48,11 @@ pub(super) fn load<C: Coordinator>(
             break;
         }
         from = read.next_offset;
-        let bytes = read.chunks.into_iter().collect::<wire::RecordBytes>().into_bytes();
+        let bytes = read
+            .chunks
+            .into_iter()
+            .collect::<wire::RecordBytes>()
+            .into_bytes();
         for batch in Batches::new(bytes) {
             let batch = batch.map_err(|error| storage::Error::InvalidBatch(Arc::new(error)))?;
             records += replay(&log.partition().topic, &mut driver, &batch).unwrap_or_else(|error| {
@@ -72,15 +82,23 @@ fn replay<C: Coordinator>(
     driver: &mut Driver<C>,
     batch: &RecordBatch,
 ) -> Result<u64, records::Error> {
-    let producer =
-        batch.is_transactional().then_some(Producer { id: batch.producer_id, epoch: batch.producer_epoch });
+    let producer = batch.is_transactional().then_some(Producer {
+        id: batch.producer_id,
+        epoch: batch.producer_epoch,
+    });
     let mut count = 0;
     for record in batch.records(records::DEFAULT_INFLATED_LIMIT)?.iter() {
         let record = record?;
         let offset = record.offset;
         if batch.is_control() {
-            let ControlRecord::EndTransaction(marker) = ControlRecord::read(&record)? else { continue };
-            let end = if marker.committed { EndOfTransaction::Commit } else { EndOfTransaction::Abort };
+            let ControlRecord::EndTransaction(marker) = ControlRecord::read(&record)? else {
+                continue;
+            };
+            let end = if marker.committed {
+                EndOfTransaction::Commit
+            } else {
+                EndOfTransaction::Abort
+            };
             if let Some(producer) = producer {
                 driver.replay_end_of_transaction(offset, producer, end);
             }

@@ -25,7 +25,10 @@ use transport::Backoff;
 use txn::Marker;
 
 /// Pauses between attempts to load a partition.
-const RELOAD: Backoff = Backoff { initial: Duration::from_millis(100), max: Duration::from_secs(30) };
+const RELOAD: Backoff = Backoff {
+    initial: Duration::from_millis(100),
+    max: Duration::from_secs(30),
+};
 /// How long records that nobody waits for can wait for the flush of later ones.
 const MAX_FLUSH_DELAY: Duration = Duration::from_millis(500);
 
@@ -124,9 +127,9 @@ impl<C: StateMachine> CoordinatorShard<C> {
         Ok(async move {
             match response {
                 Submission::Ready(response) => response,
-                Submission::Waiting(receiver) => {
-                    receiver.await.unwrap_or_else(|_| Err(Unavailable::NotCoordinator.into()))
-                }
+                Submission::Waiting(receiver) => receiver
+                    .await
+                    .unwrap_or_else(|_| Err(Unavailable::NotCoordinator.into())),
             }
         })
     }
@@ -154,8 +157,11 @@ impl<C: StateMachine> CoordinatorShard<C> {
     pub(crate) fn append_marker(&self, marker: &Marker) -> Result<Offset, ErrorCode> {
         let mut inner = self.inner.lock();
         // A marker behind the end that a load reads up to would never be replayed.
-        let driver =
-            inner.driver.as_mut().filter(|_| !self.is_closed()).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+        let driver = inner
+            .driver
+            .as_mut()
+            .filter(|_| !self.is_closed())
+            .ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         let end = self.partition.append_marker(marker, unix_ms())?;
         driver.replay_end_of_transaction(end.plus(-1), marker.producer, marker.end);
         Ok(end)
@@ -163,7 +169,11 @@ impl<C: StateMachine> CoordinatorShard<C> {
 
     /// Reads from the state machine what need not be committed, such as metrics. `None` while it loads.
     pub(crate) fn inspect<T>(&self, read: impl FnOnce(&C) -> T) -> Option<T> {
-        self.inner.lock().driver.as_ref().map(|driver| read(driver.core()))
+        self.inner
+            .lock()
+            .driver
+            .as_ref()
+            .map(|driver| read(driver.core()))
     }
 
     pub(super) fn is_loading(&self) -> bool {
@@ -195,12 +205,22 @@ impl<C: StateMachine> CoordinatorShard<C> {
     }
 
     async fn load_and_run(self: Arc<Self>, new_state_machine: Factory<C>, threads: Threads) {
-        let RuntimeOptions { name, load_buffer_bytes, commit_timeout, .. } = self.options;
+        let RuntimeOptions {
+            name,
+            load_buffer_bytes,
+            commit_timeout,
+            ..
+        } = self.options;
         let mut failures = 0_u32;
         while !self.is_closed() {
-            let (shard, driver) = (self.clone(), Driver::new(new_state_machine(), commit_timeout));
+            let (shard, driver) = (
+                self.clone(),
+                Driver::new(new_state_machine(), commit_timeout),
+            );
             let loaded = tasks::blocking(&threads, move || {
-                loading::load(name, &shard.partition, driver, load_buffer_bytes, || shard.is_closed())
+                loading::load(name, &shard.partition, driver, load_buffer_bytes, || {
+                    shard.is_closed()
+                })
             });
             let error = match loaded.await.expect("replaying does not panic") {
                 Ok(None) => {
@@ -287,11 +307,23 @@ impl<C: StateMachine> Inner<C> {
         flush: Flush,
     ) -> Result<Submission<C>, Unavailable> {
         let now = now();
-        let reason = if self.has_failed { Unavailable::NotCoordinator } else { Unavailable::Loading };
+        let reason = if self.has_failed {
+            Unavailable::NotCoordinator
+        } else {
+            Unavailable::Loading
+        };
         let driver = self.driver.as_mut().ok_or(reason)?;
         let token = Token(self.next_token);
         self.next_token += 1;
-        let mut outcome = driver.step(&mut PartitionLog { flush, ..shard.log(now) }, now, token, request);
+        let mut outcome = driver.step(
+            &mut PartitionLog {
+                flush,
+                ..shard.log(now)
+            },
+            now,
+            token,
+            request,
+        );
         if flush == Flush::Deferred {
             self.flush_at.get_or_insert(now.instant + MAX_FLUSH_DELAY);
         }
@@ -299,7 +331,10 @@ impl<C: StateMachine> Inner<C> {
         if wake_at.is_some_and(|at| self.wake_at.is_none_or(|planned| at < planned)) {
             shard.waiter.wake();
         }
-        let own = outcome.answers.extract_if(.., |answer| answer.token == token).next();
+        let own = outcome
+            .answers
+            .extract_if(.., |answer| answer.token == token)
+            .next();
         self.deliver(outcome);
         let submission = match own {
             Some(answer) => Submission::Ready(answer.reply),
@@ -330,7 +365,10 @@ impl<C: StateMachine> Inner<C> {
         }
         // A time that is no longer needed stays. Otherwise each request would wake the task to tell it its commit deadline.
         let planned = self.wake_at.filter(|at| *at > now.instant);
-        self.wake_at = [driver.wake_at(), self.flush_at, planned].into_iter().flatten().min();
+        self.wake_at = [driver.wake_at(), self.flush_at, planned]
+            .into_iter()
+            .flatten()
+            .min();
         self.deliver(committed);
         self.deliver(ticked);
         self.wake_at
@@ -374,7 +412,9 @@ impl coordinator::Log for PartitionLog<'_> {
         }
         let mut builder = BatchBuilder::new(self.options.compression);
         if let Some(producer) = producer {
-            builder = builder.producer(producer.id, producer.epoch, NO_SEQUENCE).transactional();
+            builder = builder
+                .producer(producer.id, producer.epoch, NO_SEQUENCE)
+                .transactional();
         }
         for record in records {
             let appended = builder.append(&NewRecord {
@@ -415,5 +455,8 @@ impl coordinator::Log for PartitionLog<'_> {
 }
 
 fn now() -> Now {
-    Now { instant: Instant::now(), unix_ms: unix_ms() }
+    Now {
+        instant: Instant::now(),
+        unix_ms: unix_ms(),
+    }
 }

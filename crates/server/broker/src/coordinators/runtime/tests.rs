@@ -4,8 +4,8 @@ use crate::testing::TestServer;
 use base::Offset;
 use bytes::Bytes;
 use coordinator::{
-    Answer, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal, ReplayError, ReplayResult,
-    Token, Transition, TransitionOf,
+    Answer, CoordinatorRecord, EndOfTransaction, Now, Position, Producer, Refusal, ReplayError,
+    ReplayResult, Token, Transition, TransitionOf,
 };
 use std::time::Instant;
 use tokio::sync::mpsc;
@@ -48,7 +48,9 @@ impl Coordinator for Counter {
     fn replay(&mut self, _: Position, _: &CoordinatorRecord) -> Result<ReplayResult, ReplayError> {
         self.count += 1;
         if let Some(partition) = self.truncates.take() {
-            partition.delete_records(partition.log.log_start_offset().plus(2)).unwrap();
+            partition
+                .delete_records(partition.log.log_start_offset().plus(2))
+                .unwrap();
         }
         Ok(ReplayResult::Applied)
     }
@@ -61,9 +63,16 @@ impl Coordinator for Counter {
 
     fn step(&mut self, _: Now, token: Token, request: Request) -> TransitionOf<Self> {
         let mut transition = Transition::default();
-        transition.answers.push(Answer { token, reply: Ok(self.count), after: Offset::ZERO });
+        transition.answers.push(Answer {
+            token,
+            reply: Ok(self.count),
+            after: Offset::ZERO,
+        });
         if let Request::Increment { remaining } = request {
-            transition.records.push(CoordinatorRecord { key: Bytes::from_static(b"count"), value: None });
+            transition.records.push(CoordinatorRecord {
+                key: Bytes::from_static(b"count"),
+                value: None,
+            });
             transition.effects.push(remaining);
         }
         transition
@@ -100,12 +109,17 @@ async fn read(shard: &Arc<CoordinatorShard<Counter>>) -> Result<u32, Error> {
 async fn effects_come_back_as_requests_until_the_shard_is_replaced() {
     let server = TestServer::start(&[]).await;
     for durability in ["os", "flush"] {
-        server.connect().create_with(durability, 1, &[("mainstem.durability", durability)]);
+        server
+            .connect()
+            .create_with(durability, 1, &[("mainstem.durability", durability)]);
         let partition = server.services().topics.partition(durability, 0).unwrap();
         let (done, mut is_done) = mpsc::unbounded_channel();
-        let handler = move |shard: &Arc<CoordinatorShard<Counter>>, remaining: u32| match remaining {
+        let handler = move |shard: &Arc<CoordinatorShard<Counter>>, remaining: u32| match remaining
+        {
             0 => done.send(()).unwrap(),
-            _ => shard.notify(Request::Increment { remaining: remaining - 1 }),
+            _ => shard.notify(Request::Increment {
+                remaining: remaining - 1,
+            }),
         };
         let threads = server.node().host.threads.clone();
         let runtime = CoordinatorRuntime::new(OPTIONS, threads, Counter::default, handler);
@@ -133,17 +147,27 @@ async fn effects_come_back_as_requests_until_the_shard_is_replaced() {
 #[tokio::test(flavor = "multi_thread")]
 async fn unflushed_records_are_committed_with_the_next_request_or_by_themselves() {
     let server = TestServer::start(&[]).await;
-    server.connect().create_with("t", 1, &[("mainstem.durability", "flush")]);
+    server
+        .connect()
+        .create_with("t", 1, &[("mainstem.durability", "flush")]);
     let partition = server.services().topics.partition("t", 0).unwrap();
     let threads = server.node().host.threads.clone();
     let runtime = CoordinatorRuntime::new(OPTIONS, threads, Counter::default, |_, _| {});
     runtime.lead(&partition);
     let shard = runtime.shard(0).unwrap();
     shard.notify_unflushed(Request::Increment { remaining: 0 });
-    assert_eq!(shard.submit(Request::Increment { remaining: 0 }).unwrap().await, Ok(1));
+    assert_eq!(
+        shard
+            .submit(Request::Increment { remaining: 0 })
+            .unwrap()
+            .await,
+        Ok(1)
+    );
     assert_eq!(partition.log.flushed_offset(), Offset(2));
     shard.notify_unflushed(Request::Increment { remaining: 0 });
-    testkit::eventually("it is committed", || (partition.high_watermark() == Offset(3)).then_some(()));
+    testkit::eventually("it is committed", || {
+        (partition.high_watermark() == Offset(3)).then_some(())
+    });
     assert_eq!(partition.log.flushed_offset(), Offset(3));
 }
 
@@ -156,7 +180,13 @@ async fn a_load_that_fails_is_repeated_with_a_new_state_machine() {
     let writer = CoordinatorRuntime::new(OPTIONS, threads.clone(), Counter::default, |_, _| {});
     writer.lead(&partition);
     for _ in 0..7 {
-        writer.shard(0).unwrap().submit(Request::Increment { remaining: 0 }).unwrap().await.unwrap();
+        writer
+            .shard(0)
+            .unwrap()
+            .submit(Request::Increment { remaining: 0 })
+            .unwrap()
+            .await
+            .unwrap();
     }
     writer.resign(0);
 
@@ -168,6 +198,9 @@ async fn a_load_that_fails_is_repeated_with_a_new_state_machine() {
     let runtime = CoordinatorRuntime::new(OPTIONS, threads, fails_twice, |_, _| {});
     runtime.lead(&partition);
     let shard = runtime.shard(0).unwrap();
-    assert_eq!(testkit::eventually("it is loaded", || shard.inspect(|counter| counter.count)), 3);
+    assert_eq!(
+        testkit::eventually("it is loaded", || shard.inspect(|counter| counter.count)),
+        3
+    );
     assert_eq!(read(&shard).await, Ok(3));
 }

@@ -44,8 +44,17 @@ pub(super) struct DeadLetterWriter {
 }
 
 impl DeadLetterWriter {
-    pub(super) fn new(node: Arc<NodeContext>, topics: Arc<Topics>, topic_creator: Arc<TopicCreator>) -> Self {
-        Self { writer: BatchWriter::new(node.clone(), topics.clone()), node, topics, topic_creator }
+    pub(super) fn new(
+        node: Arc<NodeContext>,
+        topics: Arc<Topics>,
+        topic_creator: Arc<TopicCreator>,
+    ) -> Self {
+        Self {
+            writer: BatchWriter::new(node.clone(), topics.clone()),
+            node,
+            topics,
+            topic_creator,
+        }
     }
 
     /// Writes the dead letters of one share partition in order, until it is closed.
@@ -61,14 +70,19 @@ impl DeadLetterWriter {
         let mut singles = 0;
         while !loaded.is_closed() && loaded.partition.leads() {
             if queue.is_empty() {
-                let Some(letters) = receiver.recv().await else { return };
+                let Some(letters) = receiver.recv().await else {
+                    return;
+                };
                 queue.push_back(letters);
             }
             queue.extend(std::iter::from_fn(|| receiver.try_recv().ok()));
             let max_records = if singles > 0 { 1 } else { i32::MAX };
             let count = match Box::pin(self.write(&loaded, &queue, max_records)).await {
                 Ok(count) => {
-                    shared.counters.dead_letters.fetch_add(count.unsigned_abs(), Relaxed);
+                    shared
+                        .counters
+                        .dead_letters
+                        .fetch_add(count.unsigned_abs(), Relaxed);
                     count
                 }
                 Err(error) if error.code.retriable() => {
@@ -80,15 +94,25 @@ impl DeadLetterWriter {
                     continue;
                 }
                 Err(error) if singles == 0 && is_about_record(&error) => {
-                    singles = queue.iter().map(|letters| letters.offsets.end - letters.offsets.start).sum();
+                    singles = queue
+                        .iter()
+                        .map(|letters| letters.offsets.end - letters.offsets.start)
+                        .sum();
                     continue;
                 }
                 Err(error) => {
                     let offsets = &queue[0].offsets;
-                    let count = if is_about_record(&error) { 1 } else { offsets.end - offsets.start };
+                    let count = if is_about_record(&error) {
+                        1
+                    } else {
+                        offsets.end - offsets.start
+                    };
                     let (first, last) = (offsets.start, offsets.start.plus(count - 1));
                     tracing::error!(%group, %partition, %first, %last, %error, "records are archived without dead letters");
-                    shared.counters.dropped_dead_letters.fetch_add(count.unsigned_abs(), Relaxed);
+                    shared
+                        .counters
+                        .dropped_dead_letters
+                        .fetch_add(count.unsigned_abs(), Relaxed);
                     count
                 }
             };
@@ -106,15 +130,23 @@ impl DeadLetterWriter {
         max_records: i32,
     ) -> Result<i64, ShareError> {
         let settings = self.node.group_settings(loaded.key.group_id.as_str());
-        let topic = self.target(&settings.errors_deadletterqueue_topic_name).await?;
-        let originals = settings.errors_deadletterqueue_copy_record_enable.then(Originals::default);
-        let max_bytes = topic.config.max_message_bytes.as_usize();
-        let (records, count) = DeadLetterBatch::new(loaded, originals, max_bytes, self.node.now_ms())
-            .fill(queue, max_records)
+        let topic = self
+            .target(&settings.errors_deadletterqueue_topic_name)
             .await?;
+        let originals = settings
+            .errors_deadletterqueue_copy_record_enable
+            .then(Originals::default);
+        let max_bytes = topic.config.max_message_bytes.as_usize();
+        let (records, count) =
+            DeadLetterBatch::new(loaded, originals, max_bytes, self.node.now_ms())
+                .fill(queue, max_records)
+                .await?;
         let partitions = i32::try_from(topic.partition_count).unwrap_or(i32::MAX);
-        let index =
-            loaded.key.partition.checked_rem(partitions).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+        let index = loaded
+            .key
+            .partition
+            .checked_rem(partitions)
+            .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         let written = self.writer.write(&topic.name, index, records).await;
         written.map_err(|error| ShareError::new(error.code, error.message))?;
         Ok(count)
@@ -124,7 +156,8 @@ impl DeadLetterWriter {
     async fn target(&self, name: &str) -> Result<Arc<Topic>, ShareError> {
         let refused = |message: String| Err(ShareError::new(ErrorCode::INVALID_CONFIG, message));
         let image = self.node.image();
-        let config = dynamic_config::current(&self.node, &image).map(|config| config.modern_groups());
+        let config =
+            dynamic_config::current(&self.node, &image).map(|config| config.modern_groups());
         let config = config.unwrap_or_else(|_| self.node.config.modern_groups());
         let prefix = &config.errors_deadletterqueue_topic_name_prefix;
         if name.is_empty() || name.starts_with("__") || !name.starts_with(prefix.as_str()) {
@@ -142,7 +175,12 @@ impl DeadLetterWriter {
                 "topic `{name}` does not exist; create it, or set errors.deadletterqueue.auto.create.topics.enable=true"
             ));
         }
-        let topic = self.topics.load().by_name(name).cloned().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+        let topic = self
+            .topics
+            .load()
+            .by_name(name)
+            .cloned()
+            .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         if !topic.config.errors_deadletterqueue_group_enable {
             return refused(format!(
                 "topic `{name}` takes no dead letters; set errors.deadletterqueue.group.enable=true for it"
@@ -152,13 +190,14 @@ impl DeadLetterWriter {
     }
 
     async fn create(&self, name: &str) -> Result<(), ShareError> {
-        let configs =
-            [("errors.deadletterqueue.group.enable", "true"), ("message.timestamp.type", "CreateTime")].map(
-                |(name, value)| CreatableTopicConfig {
-                    name: Text::from_static(name),
-                    value: Some(Text::from_static(value)),
-                },
-            );
+        let configs = [
+            ("errors.deadletterqueue.group.enable", "true"),
+            ("message.timestamp.type", "CreateTime"),
+        ]
+        .map(|(name, value)| CreatableTopicConfig {
+            name: Text::from_static(name),
+            value: Some(Text::from_static(value)),
+        });
         let topic = CreatableTopic {
             name: Text::copy_from(name),
             num_partitions: -1,
@@ -166,11 +205,18 @@ impl DeadLetterWriter {
             configs: configs.into(),
             ..Default::default()
         };
-        let request =
-            CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS.into(), ..Default::default() };
-        let response =
-            self.topic_creator.create(None, request, *CreateTopicsRequest::VERSIONS.end(), None).await;
-        let Some(result) = response.topics.first() else { return Ok(()) };
+        let request = CreateTopicsRequest {
+            topics: vec![topic],
+            timeout_ms: TIMEOUT_MS.into(),
+            ..Default::default()
+        };
+        let response = self
+            .topic_creator
+            .create(None, request, *CreateTopicsRequest::VERSIONS.end(), None)
+            .await;
+        let Some(result) = response.topics.first() else {
+            return Ok(());
+        };
         let code = match ErrorCode(result.error_code) {
             ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS => return Ok(()),
             // Brokers are away, and will be back.
@@ -178,14 +224,21 @@ impl DeadLetterWriter {
             code => code,
         };
         let reason = result.error_message.as_deref().unwrap_or(code.message());
-        Err(ShareError::new(code, format!("topic `{name}` was not created: {reason}")))
+        Err(ShareError::new(
+            code,
+            format!("topic `{name}` was not created: {reason}"),
+        ))
     }
 }
 
 /// Whether the queue may take other records than those that it has refused.
 fn is_about_record(error: &ShareError) -> bool {
-    [ErrorCode::INVALID_RECORD, ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::RECORD_LIST_TOO_LARGE]
-        .contains(&error.code)
+    [
+        ErrorCode::INVALID_RECORD,
+        ErrorCode::MESSAGE_TOO_LARGE,
+        ErrorCode::RECORD_LIST_TOO_LARGE,
+    ]
+    .contains(&error.code)
 }
 
 /// Completes the first `count` records of the queue.

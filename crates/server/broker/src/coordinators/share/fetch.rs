@@ -65,22 +65,35 @@ impl SharePartitions {
         let deadline = Instant::now() + limits.max_wait;
         // A member that is new here may be the first since the group's offsets were altered.
         for id in &partitions.added {
-            self.open(&session.group_id, *id).iter().for_each(|loaded| loaded.request_verification());
+            self.open(&session.group_id, *id)
+                .iter()
+                .for_each(|loaded| loaded.request_verification());
         }
         let mut results = BTreeMap::new();
         if limits.max_records <= 0 || limits.max_bytes == 0 {
             return results;
         }
         let settings = self.shared.node.group_settings(session.group_id.as_str());
-        let read_committed = settings.share_isolation_level.eq_ignore_ascii_case("read_committed");
-        let mut fetch = Fetch { share: self, session, limits, read_committed, bytes: 0, records: 0 };
+        let read_committed = settings
+            .share_isolation_level
+            .eq_ignore_ascii_case("read_committed");
+        let mut fetch = Fetch {
+            share: self,
+            session,
+            limits,
+            read_committed,
+            bytes: 0,
+            records: 0,
+        };
         let waiter = Arc::new(Waiter::default());
         let mut sources: BTreeMap<usize, Arc<LoadedPartition>> = BTreeMap::new();
         let mut due: BTreeSet<usize> = (0..partitions.all.len()).collect_set();
         while self.sessions.lock().contains(session) {
             for &place in &due {
                 let failure = sources.remove(&place).and_then(|loaded| loaded.failure());
-                match failure.map_or_else(|| self.open(&session.group_id, partitions.all[place]), Err) {
+                match failure
+                    .map_or_else(|| self.open(&session.group_id, partitions.all[place]), Err)
+                {
                     Ok(loaded) => {
                         loaded.watch(&waiter, place);
                         if loaded.is_closed() {
@@ -98,23 +111,31 @@ impl SharePartitions {
                 due = sources.keys().copied().filter(|_| is_ready).collect_set();
             }
             for place in due {
-                let Some(loaded) = sources.get(&place) else { continue };
-                let Some(result) = fetch.acquire(loaded).await.transpose() else { continue };
+                let Some(loaded) = sources.get(&place) else {
+                    continue;
+                };
+                let Some(result) = fetch.acquire(loaded).await.transpose() else {
+                    continue;
+                };
                 results.insert(partitions.all[place], result);
                 sources.remove(&place);
             }
             if fetch.records > 0 || is_last_look || sources.is_empty() {
                 break;
             }
-            let changed =
-                tokio::time::timeout_at(deadline.into(), waiter.changed()).await.unwrap_or_default();
+            let changed = tokio::time::timeout_at(deadline.into(), waiter.changed())
+                .await
+                .unwrap_or_default();
             due = match changed.is_empty() {
                 true => sources
                     .iter()
                     .filter(|(_, loaded)| loaded.is_closed())
                     .map(|(place, _)| *place)
                     .collect_set(),
-                false => changed.into_iter().filter(|place| sources.contains_key(place)).collect_set(),
+                false => changed
+                    .into_iter()
+                    .filter(|place| sources.contains_key(place))
+                    .collect_set(),
             };
         }
         if fetch.records > 0 && !self.sessions.lock().contains(session) {
@@ -128,8 +149,18 @@ impl SharePartitions {
 
 impl Fetch<'_> {
     fn acquisition(&self) -> Acquisition {
-        let FetchLimits { mode, max_records, batch_size, .. } = self.limits;
-        Acquisition::new(self.session.member_id.clone(), mode, max_records - self.records, batch_size)
+        let FetchLimits {
+            mode,
+            max_records,
+            batch_size,
+            ..
+        } = self.limits;
+        Acquisition::new(
+            self.session.member_id.clone(),
+            mode,
+            max_records - self.records,
+            batch_size,
+        )
     }
 
     /// Returns the next read for an acquisition, if it can find anything.
@@ -147,14 +178,21 @@ impl Fetch<'_> {
             locks.next_offset(acquisition, limits)
         })??;
         let upper_bound = reading::upper_bound(&loaded.partition, self.read_committed);
-        (from < upper_bound).then_some(Read { from, max_bytes, upper_bound, min_one_batch: true })
+        (from < upper_bound).then_some(Read {
+            from,
+            max_bytes,
+            upper_bound,
+            min_one_batch: true,
+        })
     }
 
     /// An error counts as enough, so that the fetch reports it.
     async fn has_min_bytes(&self, sources: &BTreeMap<usize, Arc<LoadedPartition>>) -> bool {
         let mut missing = self.limits.min_bytes;
         for loaded in sources.values() {
-            let Some(read) = self.next_read(loaded, &self.acquisition(), missing) else { continue };
+            let Some(read) = self.next_read(loaded, &self.acquisition(), missing) else {
+                continue;
+            };
             match reading::measure(&loaded.partition, read).await {
                 Ok((false, size)) if size < missing => missing -= size,
                 _ => return true,
@@ -169,11 +207,19 @@ impl Fetch<'_> {
         while let Some(read) = self.next_read(loaded, &acquisition, piece_bytes) {
             let taken = self.bytes + records.len();
             let room = self.limits.max_bytes.saturating_sub(taken);
-            if taken > 0 && (room == 0 || !self.share.client_memory.has_room_for_records(taken + piece_bytes))
+            if taken > 0
+                && (room == 0
+                    || !self
+                        .share
+                        .client_memory
+                        .has_room_for_records(taken + piece_bytes))
             {
                 break;
             }
-            let read = Read { max_bytes: piece_bytes.min(room), ..read };
+            let read = Read {
+                max_bytes: piece_bytes.min(room),
+                ..read
+            };
             let piece = reading::read_available(&loaded.partition, read, self.read_committed).await;
             match loaded.partition.check_complete() {
                 Err(_) if !records.is_empty() => break,
@@ -197,7 +243,12 @@ impl Fetch<'_> {
                 Err(error) => return Err(storage_error_code(&error).into()),
             };
             loaded.update(|locks, limits| {
-                locks.acquire(Instant::now(), &mut acquisition, (read.from, &piece.spans), limits);
+                locks.acquire(
+                    Instant::now(),
+                    &mut acquisition,
+                    (read.from, &piece.spans),
+                    limits,
+                );
             });
             piece.add_to(&mut records, |span| acquisition.includes(&span.offsets));
             if piece_bytes == MAX_PIECE_BYTES {
@@ -208,6 +259,9 @@ impl Fetch<'_> {
         }
         self.bytes += records.len();
         self.records += acquisition.count();
-        Ok((!records.is_empty()).then(|| Fetched { records, acquired: acquisition.ranges().to_vec() }))
+        Ok((!records.is_empty()).then(|| Fetched {
+            records,
+            acquired: acquisition.ranges().to_vec(),
+        }))
     }
 }

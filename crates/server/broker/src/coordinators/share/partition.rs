@@ -37,7 +37,10 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn limits(&self, key: &ShareKey) -> Limits {
-        Limits::new(&self.node.group_settings(key.group_id.as_str()), self.node.feature_level(SHARE_VERSION))
+        Limits::new(
+            &self.node.group_settings(key.group_id.as_str()),
+            self.node.feature_level(SHARE_VERSION),
+        )
     }
 }
 
@@ -183,15 +186,21 @@ impl LoadedPartition {
     }
 
     /// Changes the locks, and wakes whoever must know. Returns `None` while it loads and after it is closed.
-    pub(super) fn update<T>(&self, change: impl FnOnce(&mut SharePartition, &Limits) -> T) -> Option<T> {
+    pub(super) fn update<T>(
+        &self,
+        change: impl FnOnce(&mut SharePartition, &Limits) -> T,
+    ) -> Option<T> {
         let shared = self.shared.upgrade()?;
         let limits = shared.limits(&self.key);
         let mut state = self.state.lock();
         let locks = state.locks.as_mut()?;
         let (revision, wake_at) = (locks.revision(), locks.wake_at());
         let result = change(locks, &limits);
-        let (has_changed, has_timer, counts) =
-            (locks.revision() != revision, locks.wake_at() != wake_at, locks.take_counts());
+        let (has_changed, has_timer, counts) = (
+            locks.revision() != revision,
+            locks.wake_at() != wake_at,
+            locks.take_counts(),
+        );
         drop(state);
         shared.counters.add(&counts);
         if counts.skipped > 0 {
@@ -226,7 +235,8 @@ impl LoadedPartition {
     /// Returns the number of the latest verification, unless it is done.
     pub(super) fn pending_verification(&self) -> Option<u64> {
         let state = self.state.lock();
-        Some(state.verifications_requested).filter(|requested| *requested > state.verifications_done)
+        Some(state.verifications_requested)
+            .filter(|requested| *requested > state.verifications_done)
     }
 
     pub(super) fn verified(&self, number: u64) {
@@ -235,16 +245,23 @@ impl LoadedPartition {
     }
 
     pub(super) fn set_stored(&self, revision: u64) {
-        self.progress.send_modify(|progress| progress.stored = revision);
+        self.progress
+            .send_modify(|progress| progress.stored = revision);
     }
 
-    pub(super) async fn wait_until_stored(&self, revision: u64, deadline: Instant) -> Result<(), ShareError> {
+    pub(super) async fn wait_until_stored(
+        &self,
+        revision: u64,
+        deadline: Instant,
+    ) -> Result<(), ShareError> {
         let mut progress = self.progress.subscribe();
         let is_decided = |progress: &Progress| progress.is_closed || progress.stored >= revision;
         let decided = tokio::time::timeout_at(deadline.into(), progress.wait_for(is_decided)).await;
         match decided.map(|progress| progress.is_ok_and(|progress| progress.stored >= revision)) {
             Ok(true) => Ok(()),
-            Ok(false) => Err(self.failure().unwrap_or_else(|| ErrorCode::NOT_LEADER_OR_FOLLOWER.into())),
+            Ok(false) => Err(self
+                .failure()
+                .unwrap_or_else(|| ErrorCode::NOT_LEADER_OR_FOLLOWER.into())),
             Err(_) => Err(ShareError::new(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,
                 "the share coordinator has not stored the acknowledgements in time; it may still do so",
@@ -269,7 +286,8 @@ impl LoadedPartition {
         state.locks = None;
         state.closed.get_or_insert(failure);
         drop(state);
-        self.progress.send_modify(|progress| progress.is_closed = true);
+        self.progress
+            .send_modify(|progress| progress.is_closed = true);
         self.waiters.wake_all();
         self.has_work.notify_one();
     }

@@ -28,7 +28,11 @@ use tokio::sync::mpsc;
 const REVIEW_INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-pub(super) async fn run(shared: Arc<Shared>, loaded: Arc<LoadedPartition>, writer: Arc<DeadLetterWriter>) {
+pub(super) async fn run(
+    shared: Arc<Shared>,
+    loaded: Arc<LoadedPartition>,
+    writer: Arc<DeadLetterWriter>,
+) {
     let mut task = Task {
         shared: &shared,
         loaded: &loaded,
@@ -40,7 +44,10 @@ pub(super) async fn run(shared: Arc<Shared>, loaded: Arc<LoadedPartition>, write
     let failure = task.serve().await.err().map(for_consumers);
     loaded.close(failure);
     let mut all = shared.loaded.lock();
-    if all.get(&loaded.key).is_some_and(|current| Arc::ptr_eq(current, &loaded)) {
+    if all
+        .get(&loaded.key)
+        .is_some_and(|current| Arc::ptr_eq(current, &loaded))
+    {
         all.remove(&loaded.key);
     }
 }
@@ -48,7 +55,9 @@ pub(super) async fn run(shared: Arc<Shared>, loaded: Arc<LoadedPartition>, write
 /// Consumers take other codes of the share coordinator for fatal.
 fn for_consumers(error: ShareError) -> ShareError {
     let code = match error.code {
-        ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::FENCED_STATE_EPOCH => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::FENCED_STATE_EPOCH => {
+            ErrorCode::NOT_LEADER_OR_FOLLOWER
+        }
         ErrorCode::INVALID_REQUEST => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         code @ (ErrorCode::NOT_LEADER_OR_FOLLOWER
         | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
@@ -93,7 +102,12 @@ impl Task<'_> {
             let (key, partition) = (&loaded.key, loaded.partition.log.partition());
             match self.step().await {
                 Ok(()) => is_failing = false,
-                Err(error) if self.shared.persister.passes(&error, (key.topic_id, key.partition)) => {
+                Err(error)
+                    if self
+                        .shared
+                        .persister
+                        .passes(&error, (key.topic_id, key.partition)) =>
+                {
                     if !std::mem::replace(&mut is_failing, true) {
                         tracing::warn!(group = %key.group_id, %partition, %error, "the share coordinator is not available; retrying");
                     }
@@ -111,7 +125,9 @@ impl Task<'_> {
     /// Does the most urgent thing, or waits for one.
     async fn step(&mut self) -> Result<(), ShareError> {
         let loaded = self.loaded;
-        let Some(stored) = self.stored else { return self.load().await };
+        let Some(stored) = self.stored else {
+            return self.load().await;
+        };
         if let Some(number) = loaded.pending_verification() {
             match self.is_current(stored).await? {
                 true => loaded.verified(number),
@@ -148,25 +164,43 @@ impl Task<'_> {
         });
         loaded.update(|locks, _| locks.stored(&changes));
         loaded.set_stored(changes.revision);
-        changes.dead_letters.into_iter().for_each(|letters| self.send_dead_letters(letters));
+        changes
+            .dead_letters
+            .into_iter()
+            .for_each(|letters| self.send_dead_letters(letters));
         Ok(())
     }
 
     async fn load(&mut self) -> Result<(), ShareError> {
         let loaded = self.loaded;
         let verification = loaded.pending_verification();
-        let mut state = self.execute(Operation::Read(loaded.leader_epoch()?)).await?;
+        let mut state = self
+            .execute(Operation::Read(loaded.leader_epoch()?))
+            .await?;
         if state.start_offset == Offset::NONE {
             // Stored at once. Otherwise the next leader would apply `latest` again, and skip what came in between.
             state.start_offset = self.reset_offset().await?;
-            let first =
-                ShareState { leader_epoch: loaded.leader_epoch()?, complete_count: 0, ..state.clone() };
+            let first = ShareState {
+                leader_epoch: loaded.leader_epoch()?,
+                complete_count: 0,
+                ..state.clone()
+            };
             self.execute(Operation::Write(first)).await?;
         }
-        let locks = SharePartition::new(state.start_offset, &state.batches, &self.shared.limits(&loaded.key));
+        let locks = SharePartition::new(
+            state.start_offset,
+            &state.batches,
+            &self.shared.limits(&loaded.key),
+        );
         let (start_offset, complete_count) = (state.start_offset, locks.complete_count());
-        self.stored = Some(Stored { state_epoch: state.state_epoch, start_offset, complete_count });
-        verification.into_iter().for_each(|number| loaded.verified(number));
+        self.stored = Some(Stored {
+            state_epoch: state.state_epoch,
+            start_offset,
+            complete_count,
+        });
+        verification
+            .into_iter()
+            .for_each(|number| loaded.verified(number));
         loaded.finish_loading(locks);
         Ok(())
     }
@@ -175,15 +209,24 @@ impl Task<'_> {
     async fn reset_offset(&self) -> Result<Offset, ShareError> {
         let (node, log) = (&self.shared.node, self.loaded.partition.log.clone());
         let latest = log.high_watermark();
-        let age = match node.group_settings(self.loaded.key.group_id.as_str()).share_auto_offset_reset {
+        let age = match node
+            .group_settings(self.loaded.key.group_id.as_str())
+            .share_auto_offset_reset
+        {
             ShareOffsetReset::Earliest => return Ok(log.earliest_offset()),
             ShareOffsetReset::ByDuration(age) => age,
             ShareOffsetReset::Latest => return Ok(latest),
         };
-        let since = node.now_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX)).max(0);
+        let since = node
+            .now_ms()
+            .saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
+            .max(0);
         let mut found = on_read_thread(move || log.offset_for_timestamp(since)).await;
         if let (Some(remote), &Ok(local)) = (self.loaded.partition.remote(), &found) {
-            found = remote.offset_for_timestamp(since).await.map(|older| older.or(local));
+            found = remote
+                .offset_for_timestamp(since)
+                .await
+                .map(|older| older.or(local));
         }
         let found = found.map_err(|error| ShareError::new(storage_error_code(&error), error))?;
         Ok(found.map_or(latest, |found| found.offset.min(latest)))
@@ -194,7 +237,10 @@ impl Task<'_> {
     /// known: a failed write can have been stored.
     async fn is_current(&self, stored: Stored) -> Result<bool, ShareError> {
         let found = self.execute(Operation::Summarize).await?;
-        let start_offset = self.loaded.inspect(SharePartition::start_offset).unwrap_or(stored.start_offset);
+        let start_offset = self
+            .loaded
+            .inspect(SharePartition::start_offset)
+            .unwrap_or(stored.start_offset);
         // A negative count is unknown.
         let has_gone_back = found.start_offset == stored.start_offset
             && (0..stored.complete_count).contains(&found.complete_count);
@@ -205,13 +251,20 @@ impl Task<'_> {
     }
 
     async fn execute(&self, operation: Operation) -> Result<ShareState, ShareError> {
-        self.shared.persister.execute_one(&self.loaded.key, operation).await
+        self.shared
+            .persister
+            .execute_one(&self.loaded.key, operation)
+            .await
     }
 
     fn send_dead_letters(&mut self, letters: DeadLetters) {
         let sender = self.dead_letters.get_or_insert_with(|| {
             let (sender, receiver) = mpsc::unbounded_channel();
-            tasks::spawn(self.writer.clone().run(self.shared.clone(), self.loaded.clone(), receiver));
+            tasks::spawn(self.writer.clone().run(
+                self.shared.clone(),
+                self.loaded.clone(),
+                receiver,
+            ));
             sender
         });
         // The receiver goes only when the partition is closed. Whoever loads it next sends the records.

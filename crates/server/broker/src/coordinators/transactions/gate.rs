@@ -60,7 +60,11 @@ impl TransactionCoordinator {
         let mut codes = vec![None; batches.len()];
         for _ in 0..ATTEMPTS {
             let mut guards = Vec::new();
-            for (batch, code) in batches.iter().zip(&mut codes).filter(|(_, code)| code.is_none()) {
+            for (batch, code) in batches
+                .iter()
+                .zip(&mut codes)
+                .filter(|(_, code)| code.is_none())
+            {
                 if batch.partition.is_in_doubt(id) {
                     *code = Some(ErrorCode::CONCURRENT_TRANSACTIONS);
                     continue;
@@ -74,32 +78,61 @@ impl TransactionCoordinator {
             if guards.is_empty() {
                 break;
             }
-            let partitions = guards.iter().map(|(batch, ..)| (&batch.topic, batch.partition.index)).collect();
+            let partitions = guards
+                .iter()
+                .map(|(batch, ..)| (&batch.topic, batch.partition.index))
+                .collect();
             let results = self.ask_coordinator(entrant, partitions).await;
-            for (GatedPartition { topic, partition, .. }, guard, code) in guards {
+            for (
+                GatedPartition {
+                    topic, partition, ..
+                },
+                guard,
+                code,
+            ) in guards
+            {
                 *code = match normalized(results.get(&(topic.clone(), partition.index)).copied()) {
                     _ if !partition.leads() => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-                    ErrorCode::NONE if self.finds_earlier_transaction(partition, entrant.producer) => None,
+                    ErrorCode::NONE
+                        if self.finds_earlier_transaction(partition, entrant.producer) =>
+                    {
+                        None
+                    }
                     ErrorCode::NONE => partition.log.confirm(guard).then_some(ErrorCode::NONE),
                     error => Some(error),
                 };
             }
         }
-        codes.into_iter().map(|code| code.unwrap_or(ErrorCode::CONCURRENT_TRANSACTIONS)).collect()
+        codes
+            .into_iter()
+            .map(|code| code.unwrap_or(ErrorCode::CONCURRENT_TRANSACTIONS))
+            .collect()
     }
 
     async fn ask_coordinator(&self, entrant: &Entrant, partitions: Partitions) -> PartitionCodes {
-        let Entrant { transactional_id, producer, version } = entrant;
+        let Entrant {
+            transactional_id,
+            producer,
+            version,
+        } = entrant;
         if *version == Version::V1 && !self.verifies.load(Relaxed) {
             return codes_of(&partitions, &Ok(Reply::Done));
         }
-        let coordinator =
-            || coordinator_of(&self.node, &self.node.image(), TRANSACTIONS_TOPIC, transactional_id);
+        let coordinator = || {
+            coordinator_of(
+                &self.node,
+                &self.node.image(),
+                TRANSACTIONS_TOPIC,
+                transactional_id,
+            )
+        };
         match coordinator() {
             None => PartitionCodes::new(),
             Some(broker) if broker != self.node.node_id => {
-                while_leading(self.ask_other(broker, entrant, &partitions), || coordinator() == Some(broker))
-                    .await
+                while_leading(self.ask_other(broker, entrant, &partitions), || {
+                    coordinator() == Some(broker)
+                })
+                .await
             }
             Some(_) => {
                 let action = match version {
@@ -112,9 +145,15 @@ impl TransactionCoordinator {
     }
 
     /// A coordinator of Apache Kafka does not wait for an ending transaction, so it is asked again.
-    async fn ask_other(&self, broker: NodeId, entrant: &Entrant, partitions: &Partitions) -> PartitionCodes {
-        let topics =
-            partitions.by_topic().map(|(name, partitions)| AddPartitionsToTxnTopic { name, partitions });
+    async fn ask_other(
+        &self,
+        broker: NodeId,
+        entrant: &Entrant,
+        partitions: &Partitions,
+    ) -> PartitionCodes {
+        let topics = partitions
+            .by_topic()
+            .map(|(name, partitions)| AddPartitionsToTxnTopic { name, partitions });
         let item = AddPartitionsToTxnTransaction {
             transactional_id: entrant.transactional_id.detached(),
             producer_id: entrant.producer.id.0,
@@ -124,10 +163,14 @@ impl TransactionCoordinator {
         };
         let give_up = Instant::now() + self.config.max_wait;
         loop {
-            let results =
-                tokio::time::timeout(REQUEST_TIMEOUT, self.other_coordinators.send(broker, item.clone()));
+            let results = tokio::time::timeout(
+                REQUEST_TIMEOUT,
+                self.other_coordinators.send(broker, item.clone()),
+            );
             let results = results.await.unwrap_or_default();
-            let is_ending = results.values().any(|code| *code == ErrorCode::CONCURRENT_TRANSACTIONS);
+            let is_ending = results
+                .values()
+                .any(|code| *code == ErrorCode::CONCURRENT_TRANSACTIONS);
             if !is_ending || Instant::now() >= give_up {
                 return results;
             }
@@ -138,7 +181,9 @@ impl TransactionCoordinator {
     /// Returns the error code of one partition in the reply to an add or a verification.
     pub(crate) fn code_of(reply: &Result<Reply, txn::Error>, topic: &str, index: i32) -> ErrorCode {
         match reply {
-            Ok(Reply::Missing(missing)) if missing.contains(topic, index) => ErrorCode::TRANSACTION_ABORTABLE,
+            Ok(Reply::Missing(missing)) if missing.contains(topic, index) => {
+                ErrorCode::TRANSACTION_ABORTABLE
+            }
             Ok(_) => ErrorCode::NONE,
             Err(error) => error.code(),
         }
@@ -179,7 +224,10 @@ impl BatchRequest for AddPartitionsToTxnRequest {
     }
 
     fn of(transactions: Vec<AddPartitionsToTxnTransaction>) -> Self {
-        Self { transactions, ..Default::default() }
+        Self {
+            transactions,
+            ..Default::default()
+        }
     }
 
     fn results(response: AddPartitionsToTxnResponse) -> BTreeMap<Text, PartitionCodes> {

@@ -41,16 +41,34 @@ struct Doubt {
 
 impl TransactionCoordinator {
     /// Finds the transactions that these changes put in doubt. Call it before requests can see the table.
-    pub(crate) fn review(self: &Arc<Self>, table: &TopicTable, image: &MetadataImage, changes: &Changes) {
-        let shards = image.topic_named(TRANSACTIONS_TOPIC).into_iter().flat_map(|topic| {
-            topic.partitions.keys().filter_map(|index| image.unclean_elections(topic.id, *index).last())
-        });
-        let state_lost_ms = shards.map(|election| election.timestamp_ms).max().unwrap_or(i64::MIN);
+    pub(crate) fn review(
+        self: &Arc<Self>,
+        table: &TopicTable,
+        image: &MetadataImage,
+        changes: &Changes,
+    ) {
+        let shards = image
+            .topic_named(TRANSACTIONS_TOPIC)
+            .into_iter()
+            .flat_map(|topic| {
+                topic
+                    .partitions
+                    .keys()
+                    .filter_map(|index| image.unclean_elections(topic.id, *index).last())
+            });
+        let state_lost_ms = shards
+            .map(|election| election.timestamp_ms)
+            .max()
+            .unwrap_or(i64::MIN);
         if self.state_lost_ms.swap(state_lost_ms, Relaxed) != state_lost_ms {
             let led = table.iter().flat_map(|topic| topic.partitions.values());
-            return led.for_each(|partition| self.review_partition(image, partition, state_lost_ms));
+            return led
+                .for_each(|partition| self.review_partition(image, partition, state_lost_ms));
         }
-        let elected = changes.partitions.iter().filter(|update| update.leader_epoch_changed());
+        let elected = changes
+            .partitions
+            .iter()
+            .filter(|update| update.leader_epoch_changed());
         for partition in
             elected.filter_map(|update| table.by_id(update.topic.id)?.partitions.get(&update.index))
         {
@@ -65,12 +83,17 @@ impl TransactionCoordinator {
         state_lost_ms: i64,
     ) {
         let elections = image.unclean_elections(partition.topic_id, partition.index);
-        let unconfirmed_end = partition.log.end_after_kill().filter(|_| !partition.has_others_in_sync());
+        let unconfirmed_end = partition
+            .log
+            .end_after_kill()
+            .filter(|_| !partition.has_others_in_sync());
         if elections.is_empty() && state_lost_ms == i64::MIN && unconfirmed_end.is_none() {
             return;
         }
         for producer in partition.log.active_producers() {
-            let Some(start) = producer.current_transaction_start else { continue };
+            let Some(start) = producer.current_transaction_start else {
+                continue;
+            };
             let began_in = partition.log.epoch_at(start);
             let is_later = |election: &UncleanElection| Some(election.leader_epoch) > began_in;
             let loss = if partition.last_loss(image).is_some_and(is_later) {
@@ -83,7 +106,11 @@ impl TransactionCoordinator {
             } else {
                 continue;
             };
-            self.start_resolving(Doubt { partition: partition.clone(), producer, loss });
+            self.start_resolving(Doubt {
+                partition: partition.clone(),
+                producer,
+                loss,
+            });
         }
     }
 
@@ -93,13 +120,26 @@ impl TransactionCoordinator {
         partition: &Arc<Partition>,
         next: Producer,
     ) -> bool {
-        if partition.log.ongoing_epoch(next.id).is_none_or(|open| open >= next.epoch) {
+        if partition
+            .log
+            .ongoing_epoch(next.id)
+            .is_none_or(|open| open >= next.epoch)
+        {
             return false;
         }
         let is_earlier =
             |open: &ActiveProducer| open.producer_id == next.id && open.producer_epoch < next.epoch;
-        if let Some(producer) = partition.log.active_producers().into_iter().find(is_earlier) {
-            self.start_resolving(Doubt { partition: partition.clone(), producer, loss: MarkerLoss::Certain });
+        if let Some(producer) = partition
+            .log
+            .active_producers()
+            .into_iter()
+            .find(is_earlier)
+        {
+            self.start_resolving(Doubt {
+                partition: partition.clone(),
+                producer,
+                loss: MarkerLoss::Certain,
+            });
         }
         !StorageBug::LostMarkerIgnored.is_planted()
     }
@@ -114,7 +154,9 @@ impl TransactionCoordinator {
 
     fn start_resolving(self: &Arc<Self>, doubt: Doubt) {
         if !StorageBug::LostMarkerIgnored.is_planted()
-            && doubt.partition.set_in_doubt(doubt.producer.producer_id, true)
+            && doubt
+                .partition
+                .set_in_doubt(doubt.producer.producer_id, true)
         {
             tasks::spawn(Box::pin(doubt.resolve(Arc::downgrade(self))));
         }
@@ -125,7 +167,9 @@ impl Doubt {
     async fn resolve(self, coordinator: Weak<TransactionCoordinator>) {
         let (mut backoff, producer_id) = (FIRST_BACKOFF, self.producer.producer_id);
         while self.partition.leads() {
-            let Some(coordinator) = coordinator.upgrade() else { return };
+            let Some(coordinator) = coordinator.upgrade() else {
+                return;
+            };
             // A replica that has the marker may be about to lead.
             if self.partition.check_complete().is_ok() && self.try_resolve(&coordinator).await {
                 self.partition.set_in_doubt(producer_id, false);
@@ -143,10 +187,18 @@ impl Doubt {
 
     /// Returns whether the doubt is over.
     async fn try_resolve(&self, coordinator: &TransactionCoordinator) -> bool {
-        let ActiveProducer { producer_id, producer_epoch, current_transaction_start, .. } = self.producer;
+        let ActiveProducer {
+            producer_id,
+            producer_epoch,
+            current_transaction_start,
+            ..
+        } = self.producer;
         let (log, partition) = (&self.partition.log, self.partition.log.partition());
         let inquiry = Inquiry {
-            producer: Producer { id: producer_id, epoch: producer_epoch },
+            producer: Producer {
+                id: producer_id,
+                epoch: producer_epoch,
+            },
             topic: Text::copy_from(&partition.topic),
             partition: partition.partition,
             timestamp_ms: self.producer.last_timestamp,
@@ -169,10 +221,21 @@ impl Doubt {
         };
         // Its own marker may have been on the way when the doubt began.
         let is_open = log.ongoing_transaction(producer_id) == current_transaction_start;
-        let Some(first_offset) = current_transaction_start.filter(|_| is_open) else { return true };
+        let Some(first_offset) = current_transaction_start.filter(|_| is_open) else {
+            return true;
+        };
         let coordinator_epoch = LeaderEpoch(self.producer.coordinator_epoch.max(0));
-        let marker = Marker { producer: inquiry.producer, end, coordinator_epoch, version: Version::V1 };
-        if coordinator.markers.append_to(&self.partition, &marker).is_err() {
+        let marker = Marker {
+            producer: inquiry.producer,
+            end,
+            coordinator_epoch,
+            version: Version::V1,
+        };
+        if coordinator
+            .markers
+            .append_to(&self.partition, &marker)
+            .is_err()
+        {
             return false;
         }
         coordinator.lost_markers.fetch_add(1, Relaxed);

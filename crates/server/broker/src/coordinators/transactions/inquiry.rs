@@ -34,10 +34,18 @@ impl TransactionCoordinator {
     /// Returns [`Resolution::Unknown`] only if all shards say so.
     pub(super) async fn inquire(&self, inquiry: &Inquiry) -> Result<Resolution, Error> {
         let mut by_broker = BTreeMap::<_, Vec<Text>>::new();
-        for (index, shard) in
-            self.node.image().topic_named(TRANSACTIONS_TOPIC).iter().flat_map(|topic| &topic.partitions)
+        for (index, shard) in self
+            .node
+            .image()
+            .topic_named(TRANSACTIONS_TOPIC)
+            .iter()
+            .flat_map(|topic| &topic.partitions)
         {
-            by_broker.entry(shard.leader).or_default().push(key(*index, shard.leader_epoch, inquiry));
+            by_broker.entry(shard.leader).or_default().push(key(
+                *index,
+                shard.leader_epoch,
+                inquiry,
+            ));
         }
         let mut failure = None;
         for (broker, keys) in by_broker {
@@ -54,7 +62,11 @@ impl TransactionCoordinator {
         failure.map_or(Ok(Resolution::Unknown), Err)
     }
 
-    async fn send_inquiries(&self, broker: Option<NodeId>, keys: Vec<Text>) -> Result<Vec<Text>, Error> {
+    async fn send_inquiries(
+        &self,
+        broker: Option<NodeId>,
+        keys: Vec<Text>,
+    ) -> Result<Vec<Text>, Error> {
         let (broker, count) = (broker.ok_or(Error::Unavailable)?, keys.len());
         let mut values = Vec::new();
         if broker == self.node.node_id {
@@ -68,25 +80,51 @@ impl TransactionCoordinator {
             resource_name: Text::from(broker.to_string()),
             configuration_keys: Some(keys),
         };
-        let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-        let response = self.other_brokers.send(broker, &request).await.map_err(|_| Error::Unavailable)?;
-        let entries = response.results.into_iter().flat_map(|result| result.configs);
+        let request = DescribeConfigsRequest {
+            resources: vec![resource],
+            ..Default::default()
+        };
+        let response = self
+            .other_brokers
+            .send(broker, &request)
+            .await
+            .map_err(|_| Error::Unavailable)?;
+        let entries = response
+            .results
+            .into_iter()
+            .flat_map(|result| result.configs);
         values.extend(entries.map(|entry| entry.value.unwrap_or_default()));
-        if values.len() == count { Ok(values) } else { Err(Error::Unsupported) }
+        if values.len() == count {
+            Ok(values)
+        } else {
+            Err(Error::Unsupported)
+        }
     }
 
     /// Returns the value for a key. A shard of another leader epoch gives none, because its state may be outdated.
     pub(crate) async fn answer_inquiry(&self, key: &str) -> Option<Text> {
         let (index, leader_epoch, inquiry) = parse(key)?;
-        let shard = self.runtime.shard(index).ok().filter(|shard| shard.leader_epoch == leader_epoch)?;
+        let shard = self
+            .runtime
+            .shard(index)
+            .ok()
+            .filter(|shard| shard.leader_epoch == leader_epoch)?;
         let reply = shard.submit(Request::Resolve(inquiry)).ok()?.await.ok()?;
-        let (_, name) = VALUES.iter().find(|(resolution, _)| reply == Reply::Resolved(*resolution))?;
+        let (_, name) = VALUES
+            .iter()
+            .find(|(resolution, _)| reply == Reply::Resolved(*resolution))?;
         Some(Text::from_static(name))
     }
 }
 
 fn key(shard: i32, leader_epoch: LeaderEpoch, inquiry: &Inquiry) -> Text {
-    let Inquiry { producer, topic, partition, timestamp_ms, may_lack_marker } = inquiry;
+    let Inquiry {
+        producer,
+        topic,
+        partition,
+        timestamp_ms,
+        may_lack_marker,
+    } = inquiry;
     let (leader_epoch, id, epoch) = (leader_epoch.0, producer.id.0, producer.epoch.0);
     format!(
         "{INQUIRY}{shard} {leader_epoch} {id} {epoch} {topic} {partition} {timestamp_ms} {may_lack_marker}"
@@ -99,7 +137,10 @@ fn parse(key: &str) -> Option<(i32, LeaderEpoch, Inquiry)> {
     let (shard, leader_epoch) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
     let (id, epoch) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
     let inquiry = Inquiry {
-        producer: Producer { id: ProducerId(id), epoch: ProducerEpoch(epoch) },
+        producer: Producer {
+            id: ProducerId(id),
+            epoch: ProducerEpoch(epoch),
+        },
         topic: Text::copy_from(words.next()?),
         partition: words.next()?.parse().ok()?,
         timestamp_ms: words.next()?.parse().ok()?,

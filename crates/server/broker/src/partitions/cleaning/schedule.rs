@@ -95,10 +95,14 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Takes note of all compacted logs that have something to clean.
     pub(super) fn observe(&mut self, dirty: Vec<DirtyLog>, now: Instant) {
-        self.dirty = dirty.into_iter().map(|log| (log.partition.clone(), log)).collect_map();
+        self.dirty = dirty
+            .into_iter()
+            .map(|log| (log.partition.clone(), log))
+            .collect_map();
         let is_dirty = |partition: &TopicPartition| self.dirty.contains_key(partition);
         self.setbacks.retain(|partition, _| is_dirty(partition));
-        self.due_since.retain(|partition, _| self.dirty.get(partition).is_some_and(|log| log.is_due));
+        self.due_since
+            .retain(|partition, _| self.dirty.get(partition).is_some_and(|log| log.is_due));
         for log in self.dirty.values().filter(|log| log.is_due) {
             self.due_since.entry(log.partition.clone()).or_insert(now);
         }
@@ -106,7 +110,10 @@ impl Schedule {
 
     pub(super) fn may_begin(&self, partition: &TopicPartition, now: Instant) -> bool {
         !self.in_progress.contains(partition)
-            && self.setbacks.get(partition).is_none_or(|setback| setback.next_try <= now)
+            && self
+                .setbacks
+                .get(partition)
+                .is_none_or(|setback| setback.next_try <= now)
     }
 
     pub(super) fn begin(&mut self, partition: &TopicPartition) {
@@ -132,12 +139,26 @@ impl Schedule {
             Outcome::Hindered => (None, MAX_BACKOFF),
             Outcome::Failed(reason) => (Some(reason), MAX_BACKOFF_AFTER_FAILURE),
         };
-        let failures = self.setbacks.get(partition).map_or(0, |setback| setback.failures);
+        let failures = self
+            .setbacks
+            .get(partition)
+            .map_or(0, |setback| setback.failures);
         let shortest = backoff.max(MIN_BACKOFF);
-        let pause = shortest.saturating_mul(1 << failures.min(20)).min(longest.max(shortest));
+        let pause = shortest
+            .saturating_mul(1 << failures.min(20))
+            .min(longest.max(shortest));
         // A time that no clock reaches is never.
-        let next_try = now.checked_add(pause).unwrap_or(now + MAX_BACKOFF_AFTER_FAILURE);
-        self.setbacks.insert(partition.clone(), RetryState { failures: failures + 1, next_try, reason });
+        let next_try = now
+            .checked_add(pause)
+            .unwrap_or(now + MAX_BACKOFF_AFTER_FAILURE);
+        self.setbacks.insert(
+            partition.clone(),
+            RetryState {
+                failures: failures + 1,
+                next_try,
+                reason,
+            },
+        );
         Some(pause)
     }
 
@@ -147,18 +168,25 @@ impl Schedule {
 
     /// The greatest dirty part of a log, from 0 to 1.
     pub(super) fn max_dirty_ratio(&self) -> f64 {
-        self.cleanable().map(|log| log.dirty_ratio).fold(0.0, f64::max)
+        self.cleanable()
+            .map(|log| log.dirty_ratio)
+            .fold(0.0, f64::max)
     }
 
     /// The longest time that a record has waited beyond `max.compaction.lag.ms`.
     pub(super) fn max_overdue(&self) -> Duration {
-        self.cleanable().map(|log| log.overdue).max().unwrap_or_default()
+        self.cleanable()
+            .map(|log| log.overdue)
+            .max()
+            .unwrap_or_default()
     }
 
     /// The uncleanable logs in a directory: how many there are, and the size of their dirty parts.
     pub(super) fn uncleanable_in(&self, directory: DirectoryId) -> (usize, u64) {
         let logs = self.dirty.values().filter(|log| log.directory == directory);
-        let sizes = logs.filter(|log| self.is_uncleanable(&log.partition)).map(|log| log.dirty_bytes);
+        let sizes = logs
+            .filter(|log| self.is_uncleanable(&log.partition))
+            .map(|log| log.dirty_bytes);
         sizes.fold((0, 0), |(count, sum), bytes| (count + 1, sum + bytes))
     }
 
@@ -166,18 +194,28 @@ impl Schedule {
         let failed = self.setbacks.iter().filter_map(|(partition, setback)| {
             Some((partition.clone(), Problem::Failed(setback.reason.clone()?)))
         });
-        let late = self.due_since.iter().filter(|(partition, _)| !self.is_uncleanable(partition));
-        let late = late.map(|(partition, since)| (partition, now.saturating_duration_since(*since)));
+        let late = self
+            .due_since
+            .iter()
+            .filter(|(partition, _)| !self.is_uncleanable(partition));
+        let late =
+            late.map(|(partition, since)| (partition, now.saturating_duration_since(*since)));
         let late = late.filter(|(_, waited)| *waited >= LATE);
-        failed.chain(late.map(|(partition, waited)| (partition.clone(), Problem::Late(waited)))).collect()
+        failed
+            .chain(late.map(|(partition, waited)| (partition.clone(), Problem::Late(waited))))
+            .collect()
     }
 
     fn is_uncleanable(&self, partition: &TopicPartition) -> bool {
-        self.setbacks.get(partition).is_some_and(|setback| setback.reason.is_some())
+        self.setbacks
+            .get(partition)
+            .is_some_and(|setback| setback.reason.is_some())
     }
 
     fn cleanable(&self) -> impl Iterator<Item = &DirtyLog> {
-        self.dirty.values().filter(|log| !self.is_uncleanable(&log.partition))
+        self.dirty
+            .values()
+            .filter(|log| !self.is_uncleanable(&log.partition))
     }
 }
 
@@ -231,7 +269,8 @@ mod tests {
         check_pauses(&[(Cleaned, None), (Stopped, None), (Cleaned, None)]);
         let pauses = [15, 30, 60, 120, 240, 480, 600, 600].map(|pause| (Hindered, Some(pause)));
         check_pauses(&pauses);
-        let pauses = [15, 30, 60, 120, 240, 480, 960, 1920, 3600, 3600].map(|pause| (failed(), Some(pause)));
+        let pauses =
+            [15, 30, 60, 120, 240, 480, 960, 1920, 3600, 3600].map(|pause| (failed(), Some(pause)));
         check_pauses(&pauses);
         check_pauses(&[
             (Hindered, Some(15)),
@@ -246,7 +285,11 @@ mod tests {
     #[test]
     fn settings_without_measure_do_no_harm() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
-        for backoff in [Duration::ZERO, Duration::MAX, Duration::from_millis(i64::MAX as u64)] {
+        for backoff in [
+            Duration::ZERO,
+            Duration::MAX,
+            Duration::from_millis(i64::MAX as u64),
+        ] {
             assert!(schedule.end(&name("a"), failed(), backoff, now) >= Some(MIN_BACKOFF));
             assert!(!schedule.may_begin(&name("a"), now));
         }
@@ -256,13 +299,22 @@ mod tests {
     fn an_uncleanable_log_is_counted_apart() {
         let (mut schedule, now) = (Schedule::default(), Instant::now());
         schedule.observe(vec![dirty("a", 0.9, true), dirty("b", 0.4, false)], now);
-        assert_eq!((schedule.max_dirty_ratio(), schedule.max_overdue().as_secs()), (0.9, 90));
+        assert_eq!(
+            (schedule.max_dirty_ratio(), schedule.max_overdue().as_secs()),
+            (0.9, 90)
+        );
         assert_eq!(schedule.uncleanable_in(DIRECTORY), (0, 0));
         schedule.end(&name("a"), failed(), BACKOFF, now);
-        assert_eq!((schedule.max_dirty_ratio(), schedule.max_overdue().as_secs()), (0.4, 40));
+        assert_eq!(
+            (schedule.max_dirty_ratio(), schedule.max_overdue().as_secs()),
+            (0.4, 40)
+        );
         assert_eq!(schedule.uncleanable_in(DIRECTORY), (1, 100));
         assert_eq!(schedule.uncleanable_in(DirectoryId(Uuid::nil())), (0, 0));
-        assert_eq!(schedule.problems(now), [(name("a"), Problem::Failed("it is broken".to_owned()))]);
+        assert_eq!(
+            schedule.problems(now),
+            [(name("a"), Problem::Failed("it is broken".to_owned()))]
+        );
         // The topic is deleted, or not compacted any more.
         schedule.observe(Vec::new(), now);
         assert_eq!(schedule.uncleanable_in(DIRECTORY), (0, 0));
@@ -273,7 +325,13 @@ mod tests {
     fn a_log_that_waits_for_long_is_a_problem() {
         let (mut schedule, start) = (Schedule::default(), Instant::now());
         let minutes = |count: u64| Duration::from_secs(60 * count);
-        let due = || vec![dirty("a", 0.9, true), dirty("b", 0.9, true), dirty("c", 0.4, false)];
+        let due = || {
+            vec![
+                dirty("a", 0.9, true),
+                dirty("b", 0.9, true),
+                dirty("c", 0.4, false),
+            ]
+        };
         for minute in [0, 30, 59] {
             schedule.observe(due(), start + minutes(minute));
             assert!(schedule.problems(start + minutes(minute)).is_empty());
@@ -282,6 +340,9 @@ mod tests {
         schedule.end(&name("a"), Outcome::Hindered, BACKOFF, start + minutes(59));
         schedule.end(&name("b"), Outcome::Cleaned, BACKOFF, start + minutes(59));
         schedule.observe(due(), start + minutes(60));
-        assert_eq!(schedule.problems(start + minutes(61)), [(name("a"), Problem::Late(minutes(61)))]);
+        assert_eq!(
+            schedule.problems(start + minutes(61)),
+            [(name("a"), Problem::Late(minutes(61)))]
+        );
     }
 }

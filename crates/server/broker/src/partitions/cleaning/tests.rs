@@ -35,9 +35,15 @@ fn a_round_with_the_old_memory_stops() {
     let cleaning = Cleaning::new(&config, &Threads::Own, Arc::default());
     let cleaner = || cleaning.shared.lock().cleaner.clone();
     let first = cleaner();
-    cleaning.configure(&CleanerConfig { log_cleaner_io_max_bytes_per_second: 1.0, ..config });
+    cleaning.configure(&CleanerConfig {
+        log_cleaner_io_max_bytes_per_second: 1.0,
+        ..config
+    });
     assert!(Arc::ptr_eq(&first, &cleaner()));
-    cleaning.configure(&CleanerConfig { log_cleaner_threads: 2, ..config });
+    cleaning.configure(&CleanerConfig {
+        log_cleaner_threads: 2,
+        ..config
+    });
     assert!(!Arc::ptr_eq(&first, &cleaner()));
 }
 
@@ -55,14 +61,23 @@ async fn the_state_of_share_groups_is_left_alone() {
         wire.create_with(topic, 1, &settings);
         let partition = server.services().topics.partition(topic, 0).unwrap();
         for _ in 0..200 {
-            let record = NewRecord { timestamp: now_ms(), key: Some(b"k"), value: Some(b"v"), headers: &[] };
+            let record = NewRecord {
+                timestamp: now_ms(),
+                key: Some(b"k"),
+                value: Some(b"v"),
+                headers: &[],
+            };
             let batch = batch_of(BatchBuilder::new(Compression::None), &[record]);
-            partition.append(Append::new(batch, partition.leader_epoch(), now_ms())).unwrap();
+            partition
+                .append(Append::new(batch, partition.leader_epoch(), now_ms()))
+                .unwrap();
         }
         partition
     });
     let size = kept.log.size_in_bytes();
-    eventually("the other topic is compacted", || (cleaned.log.size_in_bytes() < size / 3).then_some(()));
+    eventually("the other topic is compacted", || {
+        (cleaned.log.size_in_bytes() < size / 3).then_some(())
+    });
     assert!(size > 200 * 60 && kept.log.size_in_bytes() == size);
 }
 
@@ -77,7 +92,10 @@ async fn problems_are_told_to_whoever_asks() {
             resource_name: Text::from_static("1"),
             configuration_keys: names,
         };
-        let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+        let request = DescribeConfigsRequest {
+            resources: vec![resource],
+            ..Default::default()
+        };
         let entries = wire.latest(&request).results.remove(0).configs;
         entries
             .into_iter()
@@ -87,7 +105,13 @@ async fn problems_are_told_to_whoever_asks() {
     let by_name = || Some(vec![Text::from_static("mainstem.cleaner.problems")]);
     assert_eq!(ask(by_name()), Some(Some(Text::default())));
     let failed = Outcome::Failed("no\nluck".to_owned());
-    server.services().cleaning.end_round(&TopicPartition::new("t", 3), failed, None);
-    assert_eq!(ask(by_name()), Some(Some(Text::from_static("t-3 failed no luck"))));
+    server
+        .services()
+        .cleaning
+        .end_round(&TopicPartition::new("t", 3), failed, None);
+    assert_eq!(
+        ask(by_name()),
+        Some(Some(Text::from_static("t-3 failed no luck")))
+    );
     assert_eq!(ask(None), None);
 }

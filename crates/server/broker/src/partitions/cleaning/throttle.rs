@@ -20,10 +20,13 @@ impl Throttle {
             return Duration::ZERO;
         }
         let seconds = bytes as f64 / bytes_per_second;
-        let time = Duration::try_from_secs_f64(seconds).map_or(MAX_PAUSE, |time| time.min(MAX_PAUSE));
+        let time =
+            Duration::try_from_secs_f64(seconds).map_or(MAX_PAUSE, |time| time.min(MAX_PAUSE));
         let allowed_at = self.allowed_at.map_or(now, |at| at.max(now)) + time;
         self.allowed_at = Some(allowed_at);
-        Some(allowed_at - now).filter(|pause| *pause >= MIN_PAUSE).unwrap_or_default()
+        Some(allowed_at - now)
+            .filter(|pause| *pause >= MIN_PAUSE)
+            .unwrap_or_default()
     }
 }
 
@@ -53,7 +56,10 @@ mod tests {
         ] {
             let time = time_for(count, bytes, bytes_per_second);
             let expected = Duration::from_millis(expected_ms);
-            assert!(time <= expected && time + MIN_PAUSE >= expected, "{time:?}, {expected:?}");
+            assert!(
+                time <= expected && time + MIN_PAUSE >= expected,
+                "{time:?}, {expected:?}"
+            );
         }
     }
 

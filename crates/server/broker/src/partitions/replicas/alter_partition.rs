@@ -24,7 +24,10 @@ use std::{
 };
 use transport::Backoff;
 
-const RETRY: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
+const RETRY: Backoff = Backoff {
+    initial: Duration::from_millis(50),
+    max: Duration::from_secs(1),
+};
 
 impl LeaderTasks {
     pub(super) async fn alter_partitions(self) {
@@ -38,10 +41,9 @@ impl LeaderTasks {
                 Ok(response) if response.error_code == ErrorCode::NONE.0 => {
                     for topic in response.topics {
                         let of_topic = topic.partitions.into_iter();
-                        answers.extend(
-                            of_topic
-                                .map(|answer| ((TopicId(topic.topic_id), answer.partition_index), answer)),
-                        );
+                        answers.extend(of_topic.map(|answer| {
+                            ((TopicId(topic.topic_id), answer.partition_index), answer)
+                        }));
                     }
                 }
                 Ok(response) => {
@@ -57,16 +59,31 @@ impl LeaderTasks {
             let longest = self.node.config.replication.replica_lag_time_max_ms;
             let mut is_settled = true;
             for (key, change) in changes {
-                let outcome = answers.remove(&key).map_or(Outcome::AskAgain, |answer| Outcome::of(&answer));
+                let outcome = answers
+                    .remove(&key)
+                    .map_or(Outcome::AskAgain, |answer| Outcome::of(&answer));
                 match (outcome, self.led_here(key)) {
                     // Another broker leads.
                     (_, None) => unanswered.forget(key),
-                    (Outcome::Decided { leader_epoch, partition_epoch, isr }, Some(partition)) => {
+                    (
+                        Outcome::Decided {
+                            leader_epoch,
+                            partition_epoch,
+                            isr,
+                        },
+                        Some(partition),
+                    ) => {
                         unanswered.forget(key);
                         partition.altered(leader_epoch, partition_epoch, isr);
                     }
                     (Outcome::Refused, Some(partition))
-                        if !unanswered.may_be_accepted(key, &change, epoch_of, Instant::now(), longest) =>
+                        if !unanswered.may_be_accepted(
+                            key,
+                            &change,
+                            epoch_of,
+                            Instant::now(),
+                            longest,
+                        ) =>
                     {
                         unanswered.forget(key);
                         partition.refused(&change);
@@ -92,7 +109,11 @@ struct InFlightChanges(BTreeMap<Key, (IsrChange, Instant)>);
 
 impl InFlightChanges {
     fn add(&mut self, changes: &BTreeMap<Key, IsrChange>, now: Instant) {
-        self.0.extend(changes.iter().map(|(key, change)| (*key, (change.clone(), now))));
+        self.0.extend(
+            changes
+                .iter()
+                .map(|(key, change)| (*key, (change.clone(), now))),
+        );
     }
 
     fn forget(&mut self, partition: Key) {
@@ -122,7 +143,12 @@ impl InFlightChanges {
 
 impl LeaderTasks {
     fn led_here(&self, (topic, index): Key) -> Option<Arc<Partition>> {
-        self.topics.load().by_id(topic)?.partitions.get(&index).cloned()
+        self.topics
+            .load()
+            .by_id(topic)?
+            .partitions
+            .get(&index)
+            .cloned()
     }
 
     fn request(&self, changes: &BTreeMap<Key, IsrChange>) -> AlterPartitionRequest {
@@ -139,9 +165,15 @@ impl LeaderTasks {
                 partition_epoch: change.partition_epoch.0,
                 ..Default::default()
             };
-            match topics.last_mut().filter(|topic| topic.topic_id == topic_id.0) {
+            match topics
+                .last_mut()
+                .filter(|topic| topic.topic_id == topic_id.0)
+            {
                 Some(topic) => topic.partitions.push(partition),
-                None => topics.push(TopicData { topic_id: topic_id.0, partitions: vec![partition] }),
+                None => topics.push(TopicData {
+                    topic_id: topic_id.0,
+                    partitions: vec![partition],
+                }),
             }
         }
         AlterPartitionRequest {
@@ -205,19 +237,40 @@ mod tests {
         let change = |partition_epoch| IsrChange {
             leader_epoch: LeaderEpoch(1),
             partition_epoch: PartitionEpoch(partition_epoch),
-            isr: vec![InSyncReplica { broker: NodeId(2), epoch: BrokerEpoch(5) }],
+            isr: vec![InSyncReplica {
+                broker: NodeId(2),
+                epoch: BrokerEpoch(5),
+            }],
         };
         let now = Instant::now();
         let mut unanswered = InFlightChanges::default();
         let may_be_accepted = |unanswered: &InFlightChanges, partition_epoch, epoch, later| {
             let epoch_of = |_| Some(BrokerEpoch(epoch));
-            unanswered.may_be_accepted(key, &change(partition_epoch), epoch_of, now + later, longest)
+            unanswered.may_be_accepted(
+                key,
+                &change(partition_epoch),
+                epoch_of,
+                now + later,
+                longest,
+            )
         };
-        assert!(!may_be_accepted(&unanswered, 3, 5, Duration::ZERO), "every copy was answered");
+        assert!(
+            !may_be_accepted(&unanswered, 3, 5, Duration::ZERO),
+            "every copy was answered"
+        );
         unanswered.add(&BTreeMap::from([(key, change(3))]), now);
         assert!(may_be_accepted(&unanswered, 3, 5, Duration::ZERO));
-        assert!(!may_be_accepted(&unanswered, 4, 5, Duration::ZERO), "that was another change");
-        assert!(!may_be_accepted(&unanswered, 3, 6, Duration::ZERO), "the broker has started again");
-        assert!(!may_be_accepted(&unanswered, 3, 5, longest), "the broker may never come back");
+        assert!(
+            !may_be_accepted(&unanswered, 4, 5, Duration::ZERO),
+            "that was another change"
+        );
+        assert!(
+            !may_be_accepted(&unanswered, 3, 6, Duration::ZERO),
+            "the broker has started again"
+        );
+        assert!(
+            !may_be_accepted(&unanswered, 3, 5, longest),
+            "the broker may never come back"
+        );
     }
 }

@@ -40,7 +40,10 @@ use transport::{Address, Backoff, Config, Dialer, Peers, Purpose};
 use wire::Text;
 
 /// Pauses between attempts to connect to a leader. An election takes longer.
-const RECONNECT: Backoff = Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1) };
+const RECONNECT: Backoff = Backoff {
+    initial: Duration::from_millis(50),
+    max: Duration::from_secs(1),
+};
 
 /// Names of leaders that a thread looks up at the same time.
 const LOOKUPS: usize = 4;
@@ -100,7 +103,12 @@ struct Partitions {
 
 impl Fetchers {
     pub(crate) fn new(node: &NodeContext, state: Arc<ReplicationState>) -> Self {
-        let NodeContext { config, host, node_id, .. } = node;
+        let NodeContext {
+            config,
+            host,
+            node_id,
+            ..
+        } = node;
         let connections = Config {
             client_id: format!("broker-{}-fetcher", node_id.0),
             request_timeout: config.replication.replica_socket_timeout_ms,
@@ -118,25 +126,43 @@ impl Fetchers {
             threads: host.threads.clone(),
             running: Mutex::default(),
         };
-        let fetchers = Self { common: Arc::new(common), count: AtomicU32::new(1) };
+        let fetchers = Self {
+            common: Arc::new(common),
+            count: AtomicU32::new(1),
+        };
         fetchers.configure(&config.replication);
         fetchers
     }
 
     /// Takes over changed settings. They hold for partitions that are followed from now on.
     pub(crate) fn configure(&self, config: &ReplicationConfig) {
-        self.count.store(u32::try_from(config.num_replica_fetchers).unwrap_or(1).max(1), Relaxed);
+        self.count.store(
+            u32::try_from(config.num_replica_fetchers)
+                .unwrap_or(1)
+                .max(1),
+            Relaxed,
+        );
     }
 
     /// Takes over where the other brokers are, and under which epoch this one is registered.
     pub(crate) fn learn(&self, image: &MetadataImage, listener: &str) {
-        let own = image.broker(self.common.node_id).map_or(BrokerEpoch::NONE, |broker| broker.epoch);
+        let own = image
+            .broker(self.common.node_id)
+            .map_or(BrokerEpoch::NONE, |broker| broker.epoch);
         self.common.broker_epoch.store(own.0, Relaxed);
         let address = |broker: &Arc<::metadata::BrokerRegistration>| {
             let endpoint = broker.endpoint(listener)?;
-            Some((broker.id, Address { host: endpoint.host.to_string(), port: endpoint.port }))
+            Some((
+                broker.id,
+                Address {
+                    host: endpoint.host.to_string(),
+                    port: endpoint.port,
+                },
+            ))
         };
-        self.common.peers.set_addresses(image.brokers().filter_map(address).collect_map());
+        self.common
+            .peers
+            .set_addresses(image.brokers().filter_map(address).collect_map());
     }
 
     /// Keeps partitions up to date from now on. Each fetcher learns of all its new ones at once.
@@ -144,7 +170,11 @@ impl Fetchers {
         let now = Instant::now();
         let mut by_fetcher: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for followed in followed {
-            let id = (followed.leader, self.number_of(followed.key), followed.lane(now));
+            let id = (
+                followed.leader,
+                self.number_of(followed.key),
+                followed.lane(now),
+            );
             by_fetcher.entry(id).or_default().push(followed.clone());
         }
         let mut running = self.common.running.lock();
@@ -167,7 +197,10 @@ impl Fetchers {
     pub(crate) fn repair(&self) {
         for fetcher in self.common.running.lock().loops.values() {
             let mut partitions = fetcher.partitions.lock();
-            let lack = partitions.all.values().filter(|followed| followed.log.has_gap());
+            let lack = partitions
+                .all
+                .values()
+                .filter(|followed| followed.log.has_gap());
             let lack: Vec<_> = lack.map(|followed| followed.key).collect();
             if !lack.is_empty() {
                 partitions.changed.extend(lack);
@@ -199,7 +232,8 @@ impl Fetchers {
         change: impl FnOnce(&Fetcher, &mut Partitions),
     ) {
         let running = self.common.running.lock();
-        let of_leader = (followed.leader, 0, Lane::InSync)..=(followed.leader, u32::MAX, Lane::Throttled);
+        let of_leader =
+            (followed.leader, 0, Lane::InSync)..=(followed.leader, u32::MAX, Lane::Throttled);
         for (_, fetcher) in running.loops.range(of_leader) {
             let mut partitions = fetcher.partitions.lock();
             if partitions.has(followed) {
@@ -222,19 +256,41 @@ impl Drop for Fetchers {
 
 impl Running {
     /// Gives partitions to a fetcher, which is started if it is the first time.
-    fn add(&mut self, common: &Arc<Common>, id: (NodeId, u32, Lane), followed: Vec<Arc<FollowerPartition>>) {
+    fn add(
+        &mut self,
+        common: &Arc<Common>,
+        id: (NodeId, u32, Lane),
+        followed: Vec<Arc<FollowerPartition>>,
+    ) {
         if self.is_stopped {
             return;
         }
         let (leader, number, lane) = id;
         let fetcher = self.loops.entry(id).or_insert_with(|| {
             let (common, partitions, notify) = (common.clone(), Mutex::default(), Notify::new());
-            let fetcher = Arc::new(Fetcher { leader, number, lane, common, partitions, notify });
-            let thread = self.threads.entry((number, lane == Lane::InSync)).or_insert_with(|| {
-                let name = if lane == Lane::InSync { "replicas" } else { "moves" };
-                let thread = fetcher.common.threads.tasks(format!("{name}-{number}"), LOOKUPS);
-                thread.expect("the system has room for a thread")
+            let fetcher = Arc::new(Fetcher {
+                leader,
+                number,
+                lane,
+                common,
+                partitions,
+                notify,
             });
+            let thread = self
+                .threads
+                .entry((number, lane == Lane::InSync))
+                .or_insert_with(|| {
+                    let name = if lane == Lane::InSync {
+                        "replicas"
+                    } else {
+                        "moves"
+                    };
+                    let thread = fetcher
+                        .common
+                        .threads
+                        .tasks(format!("{name}-{number}"), LOOKUPS);
+                    thread.expect("the system has room for a thread")
+                });
             thread.spawn(FetchLoop::new(fetcher.clone()).run());
             fetcher
         });
@@ -251,7 +307,9 @@ impl Running {
 
 impl Partitions {
     fn has(&self, followed: &Arc<FollowerPartition>) -> bool {
-        self.all.get(&followed.key).is_some_and(|other| Arc::ptr_eq(other, followed))
+        self.all
+            .get(&followed.key)
+            .is_some_and(|other| Arc::ptr_eq(other, followed))
     }
 
     fn remove(&mut self, key: Key) {
@@ -272,7 +330,11 @@ impl Fetcher {
         if partitions.has(followed) {
             partitions.remove(followed.key);
             drop(partitions);
-            running.add(&self.common, (self.leader, self.number, lane), vec![followed.clone()]);
+            running.add(
+                &self.common,
+                (self.leader, self.number, lane),
+                vec![followed.clone()],
+            );
         }
     }
 }

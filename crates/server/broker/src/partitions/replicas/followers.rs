@@ -19,10 +19,14 @@ impl LeaderTasks {
         let lag_time_max = config.replication.replica_lag_time_max_ms;
         let lag_interval = (lag_time_max / 2).max(Duration::from_millis(1));
         // A healthy follower is silent for as long as its fetch waits here.
-        let pause =
-            config.replication.replica_fetch_wait_max_ms.max(config.replication.replica_fetch_backoff_ms);
-        let mut isolation =
-            Isolation::new(config.node.broker_session_timeout_ms.max(2 * pause), lag_time_max);
+        let pause = config
+            .replication
+            .replica_fetch_wait_max_ms
+            .max(config.replication.replica_fetch_backoff_ms);
+        let mut isolation = Isolation::new(
+            config.node.broker_session_timeout_ms.max(2 * pause),
+            lag_time_max,
+        );
         let (mut checked, mut lag_checked) = (Instant::now(), Instant::now());
         let mut controller_epoch = self.node.image().epoch();
         loop {
@@ -39,20 +43,23 @@ impl LeaderTasks {
             });
             if now >= lag_checked + lag_interval {
                 lag_checked = now;
-                let reachable =
-                    led(&topics).filter(|(_, led)| judge(&isolation, led) == Reachability::Reachable);
+                let reachable = led(&topics)
+                    .filter(|(_, led)| judge(&isolation, led) == Reachability::Reachable);
                 reachable.for_each(|(_, partition)| partition.check_followers(now));
                 self.fetchers.repair();
             }
             if !isolation.is_quiet() {
-                let cut_off = led(&topics).filter(|(_, led)| judge(&isolation, led) == Reachability::CutOff);
+                let cut_off =
+                    led(&topics).filter(|(_, led)| judge(&isolation, led) == Reachability::CutOff);
                 self.hand_over_cut_off(cut_off.collect()).await;
             }
         }
     }
 
     async fn hand_over_cut_off(&self, partitions: Vec<(Key, &Partition)>) {
-        let Some((_, first)) = partitions.first() else { return };
+        let Some((_, first)) = partitions.first() else {
+            return;
+        };
         tracing::warn!(
             partition = %first.log.partition(),
             partitions = partitions.len(),
@@ -61,21 +68,36 @@ impl LeaderTasks {
             "the followers are alive and do not fetch, so one of them is to lead; check that other brokers can connect to this one"
         );
         for partitions in partitions.chunks(hand_over::MAX_REPLICAS) {
-            self.assign_directories(partitions.iter().map(|(key, _)| hand_over::lost(*key)).collect()).await;
+            self.assign_directories(
+                partitions
+                    .iter()
+                    .map(|(key, _)| hand_over::lost(*key))
+                    .collect(),
+            )
+            .await;
         }
     }
 }
 
 /// The partitions that are led here and have other replicas.
 fn led(topics: &TopicTable) -> impl Iterator<Item = (Key, &Partition)> {
-    let all =
-        topics.iter().flat_map(|topic| topic.partitions.values().map(|led| ((topic.id, led.index), &**led)));
+    let all = topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .values()
+            .map(|led| ((topic.id, led.index), &**led))
+    });
     all.filter(|(_, partition)| partition.has_followers())
 }
 
 /// The other in-sync replicas.
 fn followers(leader: &Leader) -> impl Iterator<Item = NodeId> {
-    leader.partition().isr.iter().copied().filter(|id| *id != leader.me())
+    leader
+        .partition()
+        .isr
+        .iter()
+        .copied()
+        .filter(|id| *id != leader.me())
 }
 
 fn expected_followers(topics: &TopicTable, image: &MetadataImage) -> BTreeSet<NodeId> {
@@ -91,7 +113,11 @@ fn judge(isolation: &Isolation, partition: &Partition) -> Reachability {
     if isolation.is_quiet() {
         return Reachability::Reachable;
     }
-    let judge =
-        |leader: &Leader| isolation.judge(&followers(leader).collect::<Vec<_>>(), leader.can_commit_alone());
+    let judge = |leader: &Leader| {
+        isolation.judge(
+            &followers(leader).collect::<Vec<_>>(),
+            leader.can_commit_alone(),
+        )
+    };
     partition.inspect(judge).unwrap_or(Reachability::Reachable)
 }

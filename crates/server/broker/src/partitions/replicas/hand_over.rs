@@ -47,7 +47,11 @@ impl LeaderTasks {
 
     pub(super) async fn assign_directories(&self, directories: Vec<DirectoryData>) {
         let (broker_id, broker_epoch) = (self.node.node_id.0, self.node.broker_epoch().0);
-        let request = AssignReplicasToDirsRequest { broker_id, broker_epoch, directories };
+        let request = AssignReplicasToDirsRequest {
+            broker_id,
+            broker_epoch,
+            directories,
+        };
         if let Err(error) = self.controller.send_and_apply(request).await {
             tracing::info!(%error, "the controller does not take note of replicas that hand over");
         }
@@ -63,7 +67,11 @@ impl LeaderTasks {
                 }
                 let log = self.storage.get(&TopicPartition::new(&*topic.name, *index));
                 if let Some(log) = log.filter(|log| log.topic_id() == Some(topic.id)) {
-                    found.push(assignment(DirectoryId(log.directory_id().0), topic.id, *index));
+                    found.push(assignment(
+                        DirectoryId(log.directory_id().0),
+                        topic.id,
+                        *index,
+                    ));
                 }
             }
         }
@@ -74,10 +82,17 @@ impl LeaderTasks {
     async fn damaged_leaders(&self, image: &MetadataImage) -> Vec<DirectoryData> {
         let mut suspects = Vec::new();
         for topic in self.topics.load_full().iter() {
-            let has_gap = |partition: &Partition| partition.has_followers() && partition.log.has_gap();
-            for (index, partition) in topic.partitions.iter().filter(|(_, partition)| has_gap(partition)) {
+            let has_gap =
+                |partition: &Partition| partition.has_followers() && partition.log.has_gap();
+            for (index, partition) in topic
+                .partitions
+                .iter()
+                .filter(|(_, partition)| has_gap(partition))
+            {
                 let known = image.partition(topic.id, *index);
-                if known.is_some_and(|known| known.leader == Some(self.node.node_id) && known.isr.len() > 1) {
+                if known.is_some_and(|known| {
+                    known.leader == Some(self.node.node_id) && known.isr.len() > 1
+                }) {
                     suspects.push((topic.id, *index, partition.log.clone()));
                 }
             }
@@ -90,13 +105,20 @@ impl LeaderTasks {
             suspects
         };
         // Without an answer, the broker is being stopped.
-        let damaged = tasks::blocking(&self.node.host.threads, look).await.unwrap_or_default();
-        damaged.into_iter().map(|(topic, index, _)| lost((topic, index))).collect()
+        let damaged = tasks::blocking(&self.node.host.threads, look)
+            .await
+            .unwrap_or_default();
+        damaged
+            .into_iter()
+            .map(|(topic, index, _)| lost((topic, index)))
+            .collect()
     }
 }
 
 fn lacks_records(log: &Log) -> bool {
-    let Ok(Some(gap)) = log.first_gap() else { return false };
+    let Ok(Some(gap)) = log.first_gap() else {
+        return false;
+    };
     let (partition, from, to) = (log.partition(), gap.from, gap.to);
     tracing::warn!(%partition, %from, %to, "this leader lacks records, so another replica is to lead");
     true
@@ -108,6 +130,12 @@ pub(super) fn lost((topic, index): Key) -> DirectoryData {
 }
 
 fn assignment(directory: DirectoryId, topic: TopicId, partition_index: i32) -> DirectoryData {
-    let topic = TopicData { topic_id: topic.0, partitions: vec![PartitionData { partition_index }] };
-    DirectoryData { id: directory.0, topics: vec![topic] }
+    let topic = TopicData {
+        topic_id: topic.0,
+        partitions: vec![PartitionData { partition_index }],
+    };
+    DirectoryData {
+        id: directory.0,
+        topics: vec![topic],
+    }
 }

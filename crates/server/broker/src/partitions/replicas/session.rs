@@ -52,7 +52,11 @@ impl Session {
         let unsaid = std::mem::take(&mut self.unsaid);
         let (mut positions, mut forgotten) = (Vec::new(), Vec::new());
         if self.epoch == INITIAL_EPOCH {
-            positions.extend(self.positions.iter().map(|(key, position)| (*key, *position)));
+            positions.extend(
+                self.positions
+                    .iter()
+                    .map(|(key, position)| (*key, *position)),
+            );
         } else {
             for key in unsaid {
                 match self.positions.get(&key) {
@@ -61,7 +65,12 @@ impl Session {
                 }
             }
         }
-        SessionFields { session_id: self.id, session_epoch: self.epoch, positions, forgotten }
+        SessionFields {
+            session_id: self.id,
+            session_epoch: self.epoch,
+            positions,
+            forgotten,
+        }
     }
 
     /// The leader has answered, and named this session.
@@ -71,7 +80,11 @@ impl Session {
             return self.reset();
         }
         self.id = id;
-        self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
+        self.epoch = if self.epoch == i32::MAX {
+            1
+        } else {
+            self.epoch + 1
+        };
     }
 
     /// The leader may remember something else. The next request names everything, and closes the session there.
@@ -114,15 +127,27 @@ mod tests {
         }
         let asked = session.ask();
         assert_eq!(asked.session_epoch, epoch);
-        let named: Vec<_> = named.iter().map(|&(index, offset)| (key(index), position(offset))).collect();
+        let named: Vec<_> = named
+            .iter()
+            .map(|&(index, offset)| (key(index), position(offset)))
+            .collect();
         assert_eq!(asked.positions, named);
-        assert_eq!(asked.forgotten, forgotten.iter().copied().map(key).collect::<Vec<_>>());
+        assert_eq!(
+            asked.forgotten,
+            forgotten.iter().copied().map(key).collect::<Vec<_>>()
+        );
     }
 
     #[test]
     fn only_changes_are_named_as_long_as_the_session_lasts() {
         let session = &mut Session::default();
-        check(session, &[(0, Some(5)), (1, Some(5))], 0, &[(0, 5), (1, 5)], &[]);
+        check(
+            session,
+            &[(0, Some(5)), (1, Some(5))],
+            0,
+            &[(0, 5), (1, 5)],
+            &[],
+        );
         session.answered(77);
         check(session, &[(0, Some(5)), (1, Some(8))], 1, &[(1, 8)], &[]);
         session.answered(77);

@@ -47,7 +47,10 @@ impl Nodes {
             let others: Vec<_> = (1..=count as i32).filter(|other| *other != id).collect();
             nodes.tell(&others, registration).await;
         }
-        let topic = TopicRecord { name: Text::from("t"), topic_id: TOPIC };
+        let topic = TopicRecord {
+            name: Text::from("t"),
+            topic_id: TOPIC,
+        };
         nodes.tell(&nodes.all(), vec![topic.into()]).await;
         nodes
     }
@@ -97,8 +100,9 @@ impl Nodes {
             let partition = image.partition(TopicId(TOPIC), 0)?;
             Some((partition.leader_epoch.0, partition.partition_epoch.0))
         });
-        let (leader_epoch, partition_epoch) =
-            known.fold((-1, -1), |newest, known| (newest.0.max(known.0), newest.1.max(known.1)));
+        let (leader_epoch, partition_epoch) = known.fold((-1, -1), |newest, known| {
+            (newest.0.max(known.0), newest.1.max(known.1))
+        });
         let partition = PartitionRecord {
             topic_id: TOPIC,
             partition_id: 0,
@@ -114,23 +118,35 @@ impl Nodes {
     }
 
     fn log(&self, id: i32) -> Arc<Log> {
-        self.node(id).services().storage.get(&TopicPartition::new("t", 0)).unwrap()
+        self.node(id)
+            .services()
+            .storage
+            .get(&TopicPartition::new("t", 0))
+            .unwrap()
     }
 
     /// All batches of a node's log.
     fn batches(&self, id: i32) -> Vec<u8> {
         let log = self.log(id);
         let (from, upper_bound) = (log.log_start_offset(), log.log_end_offset());
-        let read = Read { from, max_bytes: 1 << 20, upper_bound, min_one_batch: true };
+        let read = Read {
+            from,
+            max_bytes: 1 << 20,
+            upper_bound,
+            min_one_batch: true,
+        };
         log.read(read).unwrap().chunks.concat()
     }
 
     /// Damages the middle of a node's log, and has somebody meet it. Returns what the log was.
     fn damage(&self, id: i32) -> Vec<u8> {
         let whole = self.batches(id);
-        let path = self.node(id).services().storage.describe()[0].path.join("t-0/00000000000000000000.log");
+        let path = self.node(id).services().storage.describe()[0]
+            .path
+            .join("t-0/00000000000000000000.log");
         let file = std::fs::OpenOptions::new().write(true).open(path).unwrap();
-        file.write_all_at(&[0xff; 8], whole.len() as u64 / 2).unwrap();
+        file.write_all_at(&[0xff; 8], whole.len() as u64 / 2)
+            .unwrap();
         assert!(in_file(&self.log(id)).is_err());
         whole
     }
@@ -139,14 +155,23 @@ impl Nodes {
     fn wait_until_equal(&self, ids: &[i32]) {
         eventually("the logs are equal", || {
             let first = self.batches(ids[0]);
-            ids[1..].iter().all(|id| self.batches(*id) == first).then_some(())
+            ids[1..]
+                .iter()
+                .all(|id| self.batches(*id) == first)
+                .then_some(())
         });
     }
 
     /// The in-sync replicas, as the controller of a node knows them.
     fn isr(&self, id: i32) -> Vec<i32> {
         let image = self.node(id).services().node.image();
-        let mut isr: Vec<_> = image.partition(TopicId(TOPIC), 0).unwrap().isr.iter().map(|id| id.0).collect();
+        let mut isr: Vec<_> = image
+            .partition(TopicId(TOPIC), 0)
+            .unwrap()
+            .isr
+            .iter()
+            .map(|id| id.0)
+            .collect();
         isr.sort_unstable();
         isr
     }
@@ -154,7 +179,12 @@ impl Nodes {
 
 /// The first five batches as they lie in the file.
 fn in_file(log: &Log) -> Result<Bytes, storage::Error> {
-    let first = Read { from: Offset(0), max_bytes: 1 << 20, upper_bound: Offset(5), min_one_batch: true };
+    let first = Read {
+        from: Offset(0),
+        max_bytes: 1 << 20,
+        upper_bound: Offset(5),
+        min_one_batch: true,
+    };
     match log.find_in_files(first)? {
         RecordLocation::File(records) => records.read_all(),
         RecordLocation::Memory(_) => panic!("there are none in the file"),
@@ -162,7 +192,10 @@ fn in_file(log: &Log) -> Result<Bytes, storage::Error> {
 }
 
 fn produce(wire: &mut Wire, acks: i16, value: &str) -> ErrorCode {
-    let request = ProduceRequest { acks, ..produce_request("t", 0, batch(&[value])) };
+    let request = ProduceRequest {
+        acks,
+        ..produce_request("t", 0, batch(&[value]))
+    };
     ErrorCode(wire.ask(12, &request).responses[0].partition_responses[0].error_code)
 }
 
@@ -179,9 +212,16 @@ async fn what_is_acknowledged_is_on_all_in_sync_replicas() {
     }
     nodes.wait_until_equal(&[1, 2, 3]);
     eventually("the followers know the high watermark", || {
-        nodes.all().iter().all(|id| nodes.log(*id).high_watermark() == Offset(20)).then_some(())
+        nodes
+            .all()
+            .iter()
+            .all(|id| nodes.log(*id).high_watermark() == Offset(20))
+            .then_some(())
     });
-    assert_eq!(produce(&mut nodes.connect(2), 1, "x"), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(
+        produce(&mut nodes.connect(2), 1, "x"),
+        ErrorCode::NOT_LEADER_OR_FOLLOWER
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -191,7 +231,10 @@ async fn with_durability_flush_it_is_on_all_disks() {
     nodes.elect(1, &[1, 2], &nodes.all()).await;
     let mut wire = nodes.connect(1);
     for offset in 0..5 {
-        assert_eq!(produce(&mut wire, [1, -1][offset % 2], "x"), ErrorCode::NONE);
+        assert_eq!(
+            produce(&mut wire, [1, -1][offset % 2], "x"),
+            ErrorCode::NONE
+        );
         assert!(nodes.log(1).flushed_offset() > Offset(offset as i64));
         // `acks=1` waits for one disk only.
         assert!(offset % 2 == 0 || nodes.log(2).flushed_offset() > Offset(offset as i64));
@@ -209,7 +252,10 @@ async fn a_new_leader_has_all_that_was_acknowledged() {
     }
     let elected = nodes.elect(2, &[2, 3], &[2, 3]).await;
     assert_eq!(produce(&mut former, 1, "lost"), ErrorCode::NONE);
-    let waits = ProduceRequest { acks: -1, ..produce_request("t", 0, batch(&["unconfirmed"])) };
+    let waits = ProduceRequest {
+        acks: -1,
+        ..produce_request("t", 0, batch(&["unconfirmed"]))
+    };
     former.send(12, &waits);
     let mut wire = nodes.connect(2);
     wire.append("t", 0, &["d", "e"]);
@@ -217,11 +263,20 @@ async fn a_new_leader_has_all_that_was_acknowledged() {
 
     nodes.tell(&[1], vec![elected.into()]).await;
     let refused = former.receive::<ProduceRequest>(12).1;
-    assert_eq!(refused.responses[0].partition_responses[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER.0);
+    assert_eq!(
+        refused.responses[0].partition_responses[0].error_code,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER.0
+    );
     nodes.wait_until_equal(&[2, 1, 3]);
-    eventually("the former leader is in sync", || (nodes.isr(2) == [1, 2, 3]).then_some(()));
+    eventually("the former leader is in sync", || {
+        (nodes.isr(2) == [1, 2, 3]).then_some(())
+    });
     wire.append("t", 0, &["f"]);
-    let values: Vec<_> = wire.read("t", 0, 0).into_iter().map(|(_, value)| value).collect();
+    let values: Vec<_> = wire
+        .read("t", 0, 0)
+        .into_iter()
+        .map(|(_, value)| value)
+        .collect();
     assert_eq!(values, ["a", "b", "c", "d", "e", "f"]);
 }
 
@@ -234,7 +289,9 @@ async fn a_follower_that_is_behind_leaves_the_in_sync_replicas_and_comes_back() 
     wire.append("t", 0, &["a"]);
     assert_eq!(nodes.isr(1), [1]);
     nodes.elect(1, &[1], &nodes.all()).await;
-    eventually("the follower is in sync", || (nodes.isr(1) == [1, 2]).then_some(()));
+    eventually("the follower is in sync", || {
+        (nodes.isr(1) == [1, 2]).then_some(())
+    });
     wire.append("t", 0, &["b"]);
     nodes.wait_until_equal(&[1, 2]);
 }
@@ -248,8 +305,14 @@ async fn a_damaged_follower_is_repaired_from_its_leader() {
     for value in ["a", "b", "c", "d", "e"] {
         wire.append("t", 0, &[value]);
     }
-    let was_in_sync =
-        nodes.node(1).services().node.image().partition(TopicId(TOPIC), 0).unwrap().partition_epoch;
+    let was_in_sync = nodes
+        .node(1)
+        .services()
+        .node
+        .image()
+        .partition(TopicId(TOPIC), 0)
+        .unwrap()
+        .partition_epoch;
     let (log, whole) = (nodes.log(2), nodes.damage(2));
     eventually("the damage is gone", || (!log.has_gap()).then_some(()));
     eventually("the follower is in sync", || {
@@ -272,13 +335,17 @@ async fn a_changed_epoch_keeps_no_follower_away() {
         wire.append("t", 0, &[value]);
     }
     let whole = nodes.batches(1);
-    let path = nodes.node(1).services().storage.describe()[0].path.join("t-0/00000000000000000000.log");
+    let path = nodes.node(1).services().storage.describe()[0]
+        .path
+        .join("t-0/00000000000000000000.log");
     let file = std::fs::OpenOptions::new().write(true).open(path).unwrap();
     let epoch_of_second = whole.len() as u64 / 5 + 12;
     file.write_all_at(&[0x10], epoch_of_second).unwrap();
     assert_ne!(nodes.batches(1), whole);
     nodes.tell(&[2], vec![elected.into()]).await;
-    eventually("the follower has everything", || (nodes.batches(2) == whole).then_some(()));
+    eventually("the follower has everything", || {
+        (nodes.batches(2) == whole).then_some(())
+    });
 }
 
 /// It follows the one that leads next, and gets its records back from there.
@@ -292,7 +359,12 @@ async fn a_damaged_leader_hands_over() {
     }
     let (log, whole) = (nodes.log(1), nodes.damage(1));
     // The other node has the record, so nobody needs to hear of the damage.
-    let answer = wire.ask(12, &fetch_request(&[("t", 0, 2)])).responses.remove(0).partitions.remove(0);
+    let answer = wire
+        .ask(12, &fetch_request(&[("t", 0, 2)]))
+        .responses
+        .remove(0)
+        .partitions
+        .remove(0);
     assert_eq!(answer.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER.0);
     eventually("the other node is to lead", || {
         let image = nodes.node(1).services().node.image();
@@ -303,15 +375,27 @@ async fn a_damaged_leader_hands_over() {
     eventually("the damage is gone", || (!log.has_gap()).then_some(()));
     assert_eq!(in_file(&log).unwrap(), whole);
     nodes.connect(2).append("t", 0, &["f"]);
-    eventually("the former leader follows", || (log.log_end_offset() == Offset(6)).then_some(()));
+    eventually("the former leader follows", || {
+        (log.log_end_offset() == Offset(6)).then_some(())
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn consumers_wait_for_the_replica_that_has_a_lost_segment() {
-    let nodes =
-        Nodes::start(2, &[("mainstem.tail.cache.bytes", "0"), ("replica.lag.time.max.ms", "600000")]).await;
+    let nodes = Nodes::start(
+        2,
+        &[
+            ("mainstem.tail.cache.bytes", "0"),
+            ("replica.lag.time.max.ms", "600000"),
+        ],
+    )
+    .await;
     nodes.elect(1, &[1, 2], &nodes.all()).await;
-    let (mut wire, log, storage) = (nodes.connect(1), nodes.log(1), &nodes.node(1).services().storage);
+    let (mut wire, log, storage) = (
+        nodes.connect(1),
+        nodes.log(1),
+        &nodes.node(1).services().storage,
+    );
     for value in ["a", "b"] {
         wire.append("t", 0, &[value]);
         log.roll(0).unwrap();
@@ -320,9 +404,22 @@ async fn consumers_wait_for_the_replica_that_has_a_lost_segment() {
     let first = in_file(&log).unwrap();
     // As after a restart of all brokers, of which this one is first.
     nodes.elect(1, &[1], &[1]).await;
-    std::fs::remove_file(storage.describe()[0].path.join("t-0/00000000000000000000.log")).unwrap();
-    while storage.scrub(1 << 20, std::time::Duration::ZERO, 0).unwrap().passes == 0 {}
-    assert_eq!(wire.fetch("t", 0, 0).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER.0);
+    std::fs::remove_file(
+        storage.describe()[0]
+            .path
+            .join("t-0/00000000000000000000.log"),
+    )
+    .unwrap();
+    while storage
+        .scrub(1 << 20, std::time::Duration::ZERO, 0)
+        .unwrap()
+        .passes
+        == 0
+    {}
+    assert_eq!(
+        wire.fetch("t", 0, 0).error_code,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER.0
+    );
     nodes.elect(2, &[2], &nodes.all()).await;
     eventually("the segment is back", || (!log.has_gap()).then_some(()));
     assert_eq!(in_file(&log).unwrap(), first);
@@ -339,13 +436,23 @@ async fn the_last_leader_gives_what_is_left_of_a_damaged_log() {
     }
     nodes.damage(1);
     nodes.tell(&[2], vec![elected.into()]).await;
-    eventually("the follower is in sync", || (nodes.isr(1) == [1, 2]).then_some(()));
+    eventually("the follower is in sync", || {
+        (nodes.isr(1) == [1, 2]).then_some(())
+    });
     let log = nodes.log(2);
     let read = |from| {
-        let read = Read { from: Offset(from), max_bytes: 1, upper_bound: Offset(5), min_one_batch: true };
+        let read = Read {
+            from: Offset(from),
+            max_bytes: 1,
+            upper_bound: Offset(5),
+            min_one_batch: true,
+        };
         log.read(read).unwrap().base_offset
     };
-    assert_eq!((0..5).map(|from| read(from).0).collect::<Vec<_>>(), [0, 1, 3, 3, 4]);
+    assert_eq!(
+        (0..5).map(|from| read(from).0).collect::<Vec<_>>(),
+        [0, 1, 3, 3, 4]
+    );
 }
 
 /// Behind the damage there is nothing that could show a follower how far the log goes.
@@ -358,9 +465,13 @@ async fn one_more_record_helps_if_the_last_one_is_damaged() {
     nodes.damage(1);
     nodes.tell(&[2], vec![elected.into()]).await;
     assert_eq!(produce(&mut wire, 1, "b"), ErrorCode::NONE);
-    eventually("the follower is in sync", || (nodes.isr(1) == [1, 2]).then_some(()));
+    eventually("the follower is in sync", || {
+        (nodes.isr(1) == [1, 2]).then_some(())
+    });
     // With acks=1, the follower can join before it has the new record.
-    eventually("the follower has the record", || (nodes.log(2).log_end_offset() == Offset(2)).then_some(()));
+    eventually("the follower has the record", || {
+        (nodes.log(2).log_end_offset() == Offset(2)).then_some(())
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -371,12 +482,19 @@ async fn min_insync_replicas_holds_for_acks_all() {
     let mut wire = nodes.connect(1);
     assert_eq!(produce(&mut wire, -1, "a"), ErrorCode::NOT_ENOUGH_REPLICAS);
     assert_eq!(produce(&mut wire, 1, "b"), ErrorCode::NONE);
-    assert_eq!(wire.read("t", 0, 0), [], "nothing is committed by one replica");
+    assert_eq!(
+        wire.read("t", 0, 0),
+        [],
+        "nothing is committed by one replica"
+    );
     nodes.tell(&[2], vec![elected.into()]).await;
     eventually("there are enough replicas", || {
         (produce(&mut wire, -1, "c") == ErrorCode::NONE).then_some(())
     });
-    assert_eq!(wire.read("t", 0, 0), [(0, "b".to_owned()), (1, "c".to_owned())]);
+    assert_eq!(
+        wire.read("t", 0, 0),
+        [(0, "b".to_owned()), (1, "c".to_owned())]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -389,11 +507,15 @@ async fn a_follower_begins_where_the_leaders_log_begins() {
     }
     nodes.log(1).increment_log_start_offset(Offset(3)).unwrap();
     nodes.tell(&[2], vec![elected.into()]).await;
-    eventually("the follower is in sync", || (nodes.isr(1) == [1, 2]).then_some(()));
+    eventually("the follower is in sync", || {
+        (nodes.isr(1) == [1, 2]).then_some(())
+    });
     nodes.wait_until_equal(&[1, 2]);
     assert_eq!(nodes.log(2).log_start_offset(), Offset(3));
     wire.delete_records("t", 0, 4);
-    eventually("the follower deletes, too", || (nodes.log(2).log_start_offset() == Offset(4)).then_some(()));
+    eventually("the follower deletes, too", || {
+        (nodes.log(2).log_start_offset() == Offset(4)).then_some(())
+    });
 }
 
 /// Consumers read from the replica in their rack (KIP-392).
@@ -408,10 +530,23 @@ async fn a_follower_serves_consumers_up_to_its_high_watermark() {
         wire.append("t", 0, &[value]);
     }
     let fetch = |wire: &mut Wire, version, rack: &str, offset| {
-        let request = FetchRequest { rack_id: rack.into(), ..fetch_request(&[("t", 0, offset)]) };
-        wire.ask(version, &request).responses.remove(0).partitions.remove(0)
+        let request = FetchRequest {
+            rack_id: rack.into(),
+            ..fetch_request(&[("t", 0, offset)])
+        };
+        wire.ask(version, &request)
+            .responses
+            .remove(0)
+            .partitions
+            .remove(0)
     };
-    for (rack, nearest) in [("rack-1", -1), ("rack-2", 2), ("rack-3", -1), ("elsewhere", -1), ("", -1)] {
+    for (rack, nearest) in [
+        ("rack-1", -1),
+        ("rack-2", 2),
+        ("rack-3", -1),
+        ("elsewhere", -1),
+        ("", -1),
+    ] {
         let answer = fetch(&mut wire, 12, rack, 0);
         assert_eq!(answer.preferred_read_replica, nearest, "{rack}");
         assert_eq!(values_in(answer.records).is_empty(), nearest == 2, "{rack}");
@@ -422,16 +557,35 @@ async fn a_follower_serves_consumers_up_to_its_high_watermark() {
         assert_eq!(answer.error_code, 0);
         (values_in(answer.records).len() == 2).then_some(())
     });
-    assert_eq!(fetch(&mut near, 12, "rack-2", 3).error_code, ErrorCode::OFFSET_OUT_OF_RANGE.0);
+    assert_eq!(
+        fetch(&mut near, 12, "rack-2", 3).error_code,
+        ErrorCode::OFFSET_OUT_OF_RANGE.0
+    );
     // A consumer without a rack was not sent here. It must not think that its offset is gone.
-    assert_eq!(fetch(&mut near, 12, "", 3).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER.0);
+    assert_eq!(
+        fetch(&mut near, 12, "", 3).error_code,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER.0
+    );
     // Older consumers do not know that a follower can answer.
-    assert_eq!(fetch(&mut near, 10, "", 0).error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER.0);
+    assert_eq!(
+        fetch(&mut near, 10, "", 0).error_code,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER.0
+    );
     // One that waits gets the next record.
-    let waits = FetchRequest { max_wait_ms: 30_000, min_bytes: 1, ..fetch_request(&[("t", 0, 2)]) };
+    let waits = FetchRequest {
+        max_wait_ms: 30_000,
+        min_bytes: 1,
+        ..fetch_request(&[("t", 0, 2)])
+    };
     near.send(12, &waits);
     wire.append("t", 0, &["c"]);
-    let answer = near.receive::<FetchRequest>(12).1.responses.remove(0).partitions.remove(0);
+    let answer = near
+        .receive::<FetchRequest>(12)
+        .1
+        .responses
+        .remove(0)
+        .partitions
+        .remove(0);
     assert_eq!(values_in(answer.records), [(2, "c".to_owned())]);
 }
 
@@ -444,16 +598,36 @@ async fn deleted_records_are_gone_from_all_live_replicas() {
         wire.append("t", 0, &[value]);
     }
     let delete = |timeout_ms, offset| {
-        let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
-        DeleteRecordsRequest { topics: vec![DeleteRecordsTopic { name: "t".into(), partitions }], timeout_ms }
+        let partitions = vec![DeleteRecordsPartition {
+            partition_index: 0,
+            offset,
+        }];
+        DeleteRecordsRequest {
+            topics: vec![DeleteRecordsTopic {
+                name: "t".into(),
+                partitions,
+            }],
+            timeout_ms,
+        }
     };
     // Node 2 has not fetched yet.
-    let answer = wire.ask(2, &delete(50, 1)).topics.remove(0).partitions.remove(0);
+    let answer = wire
+        .ask(2, &delete(50, 1))
+        .topics
+        .remove(0)
+        .partitions
+        .remove(0);
     assert_eq!(answer.error_code, ErrorCode::REQUEST_TIMED_OUT.0);
     wire.send(2, &delete(60_000, 2));
     assert!(!wire.has_bytes_within(std::time::Duration::from_millis(20)));
     nodes.tell(&[2], vec![elected.into()]).await;
-    let answer = wire.receive::<DeleteRecordsRequest>(2).1.topics.remove(0).partitions.remove(0);
+    let answer = wire
+        .receive::<DeleteRecordsRequest>(2)
+        .1
+        .topics
+        .remove(0)
+        .partitions
+        .remove(0);
     assert_eq!((answer.error_code, answer.low_watermark), (0, 2));
     assert_eq!(nodes.log(2).log_start_offset(), Offset(2));
 }
@@ -464,10 +638,15 @@ async fn a_new_leader_tells_no_latest_offset_until_it_is_sure() {
     let nodes = Nodes::start(3, &[]).await;
     nodes.elect(1, &[1, 2, 3], &[1, 2]).await;
     assert_eq!(produce(&mut nodes.connect(1), 1, "a"), ErrorCode::NONE);
-    eventually("node 2 has the record", || (nodes.log(2).log_end_offset() == Offset(1)).then_some(()));
+    eventually("node 2 has the record", || {
+        (nodes.log(2).log_end_offset() == Offset(1)).then_some(())
+    });
     let elected = nodes.elect(2, &[2, 3], &[2]).await;
     let mut wire = nodes.connect(2);
-    assert_eq!(wire.list_offset("t", 0, -1).error_code, ErrorCode::OFFSET_NOT_AVAILABLE.0);
+    assert_eq!(
+        wire.list_offset("t", 0, -1).error_code,
+        ErrorCode::OFFSET_NOT_AVAILABLE.0
+    );
     nodes.tell(&[3], vec![elected.into()]).await;
     let latest = eventually("the record is committed", || {
         Some(wire.list_offset("t", 0, -1)).filter(|answer| answer.error_code == 0)
@@ -482,9 +661,15 @@ async fn a_partition_without_a_leader_waits() {
     nodes.elect(1, &[1, 2], &nodes.all()).await;
     nodes.connect(1).append("t", 0, &["a"]);
     nodes.elect(NOBODY, &[1, 2], &nodes.all()).await;
-    assert_eq!(produce(&mut nodes.connect(1), 1, "b"), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(
+        produce(&mut nodes.connect(1), 1, "b"),
+        ErrorCode::NOT_LEADER_OR_FOLLOWER
+    );
     nodes.elect(2, &[1, 2], &nodes.all()).await;
     let mut wire = nodes.connect(2);
     wire.append("t", 0, &["c"]);
-    assert_eq!(wire.read("t", 0, 0), [(0, "a".to_owned()), (1, "c".to_owned())]);
+    assert_eq!(
+        wire.read("t", 0, 0),
+        [(0, "a".to_owned()), (1, "c".to_owned())]
+    );
 }

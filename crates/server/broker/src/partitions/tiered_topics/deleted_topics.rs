@@ -41,7 +41,9 @@ pub(crate) async fn run(tiering: Arc<Tiering>, topics: Arc<Topics>) {
         if due_ms.is_some_and(|due_ms| due_ms <= unix_ms()) {
             match clean_up(&tiering, &topics).await {
                 Ok(has_more) => due_ms = has_more.then(|| unix_ms() + SETTLE_MS),
-                Err(error) => tracing::debug!(%error, "the remote objects of deleted topics stay for now"),
+                Err(error) => {
+                    tracing::debug!(%error, "the remote objects of deleted topics stay for now")
+                }
             }
         }
         tiering.cache.drop_idle();
@@ -60,7 +62,10 @@ async fn clean_up(tiering: &Arc<Tiering>, topics: &Topics) -> Result<bool, Error
                 catalog.unmark(id).await?;
             }
             if let Some(topic) = topics.load().by_id(id) {
-                let idle = topic.partitions.values().filter(|led| led.tier.get().is_none());
+                let idle = topic
+                    .partitions
+                    .values()
+                    .filter(|led| led.tier.get().is_none());
                 idle.for_each(|led| tiering.serve(topic, led.index, true));
             }
         } else if is_marked || image.was_deleted(id) {

@@ -72,7 +72,10 @@ struct Item {
 
 impl Cache {
     pub(super) fn new(capacity: u64) -> Self {
-        Self { capacity, state: Mutex::default() }
+        Self {
+            capacity,
+            state: Mutex::default(),
+        }
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -109,12 +112,21 @@ impl Cache {
         }
         let (slot, bytes) = (Arc::<Slot>::default(), MIN_BYTES.max(extent.length.into()));
         state.bytes += bytes;
-        state.items.insert(key, Item { slot: slot.clone(), bytes, used: now });
+        state.items.insert(
+            key,
+            Item {
+                slot: slot.clone(),
+                bytes,
+                used: now,
+            },
+        );
         Some((slot, true))
     }
 
     pub(crate) fn drop_idle(&self) {
-        self.state.lock().remove(&|item| item.slot.loaded.initialized() && item.used.elapsed() > MAX_IDLE);
+        self.state
+            .lock()
+            .remove(&|item| item.slot.loaded.initialized() && item.used.elapsed() > MAX_IDLE);
     }
 }
 
@@ -127,8 +139,12 @@ impl State {
                     || now.saturating_duration_since(item.used.max(*at)) > PROTECTED
             })
         };
-        let mut free: Vec<_> =
-            self.items.values().filter(|item| is_free(item)).map(|item| (item.used, item.bytes)).collect();
+        let mut free: Vec<_> = self
+            .items
+            .values()
+            .filter(|item| is_free(item))
+            .map(|item| (item.used, item.bytes))
+            .collect();
         free.cold_sort_by_key(|(used, _)| *used);
         let mut left = self.bytes;
         let last = free.iter().find(|(_, bytes)| {
@@ -156,7 +172,12 @@ mod tests {
         let load = |key: &str, priority, seconds| {
             let now = start + Duration::from_secs(seconds);
             let (slot, is_new) = cache.slot(&key.into(), Extent::default(), priority, now)?;
-            assert_eq!(slot.loaded.set((Ok(Piece::Index(Arc::default())), now)).is_ok(), is_new);
+            assert_eq!(
+                slot.loaded
+                    .set((Ok(Piece::Index(Arc::default())), now))
+                    .is_ok(),
+                is_new
+            );
             Some(slot)
         };
         let first = load("a", Priority::Records, 0).unwrap();

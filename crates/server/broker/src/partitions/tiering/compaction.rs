@@ -45,7 +45,9 @@ impl RemoteLog {
             let mut object = ObjectBuilder::new(base.start, time_ms, 0);
             while let Some((batches, aborted)) = scan.next().await? {
                 let kept;
-                (kept, round) = tiering.blocking(move || (round.clean(batches, aborted), round)).await;
+                (kept, round) = tiering
+                    .blocking(move || (round.clean(batches, aborted), round))
+                    .await;
                 // Retention removes whole objects, so none grows beyond a segment.
                 if object.is_full() || object.size() >= config.segment_size().0 {
                     let next = ObjectBuilder::new(object.offsets.end, time_ms, 0);
@@ -63,7 +65,11 @@ impl RemoteLog {
                 self.read_back(entry.clone()).await?;
             }
             entries.extend_from_slice(&base.entries[count..]);
-            Ok(Manifest { entries, clean_end: round.clean_end(), ..base.clone() })
+            Ok(Manifest {
+                entries,
+                clean_end: round.clean_end(),
+                ..base.clone()
+            })
         })
     }
 }
@@ -83,15 +89,24 @@ struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     fn new(remote: &'a RemoteLog, entries: &[Entry], from: Offset) -> Self {
-        Self { remote, walk: Walk::new(entries, from), from, object: None, blocks: VecDeque::new() }
+        Self {
+            remote,
+            walk: Walk::new(entries, from),
+            from,
+            object: None,
+            blocks: VecDeque::new(),
+        }
     }
 
     async fn next(&mut self) -> Result<Option<(Bytes, Vec<AbortedTransaction>)>, Error> {
         let (remote, archive) = (self.remote, &self.remote.archive);
 
         loop {
-            let Some(((entry, index), block)) = self.object.as_ref().zip(self.blocks.pop_front()) else {
-                let Some(entry) = archive.next_object(&mut self.walk).await? else { return Ok(None) };
+            let Some(((entry, index), block)) = self.object.as_ref().zip(self.blocks.pop_front())
+            else {
+                let Some(entry) = archive.next_object(&mut self.walk).await? else {
+                    return Ok(None);
+                };
                 let index = archive
                     .index(&entry)
                     .await
@@ -100,7 +115,10 @@ impl<'a> Scan<'a> {
                 self.object = Some((entry, index));
                 continue;
             };
-            remote.tiering.keep_pace(&remote.tiering.fetch_pace, block.extent.length.into()).await;
+            remote
+                .tiering
+                .keep_pace(&remote.tiering.fetch_pace, block.extent.length.into())
+                .await;
             let batches = archive
                 .block(entry, &block)
                 .await
@@ -112,7 +130,10 @@ impl<'a> Scan<'a> {
                 min_one_batch: true,
             });
             if let Some(batches) = found.chunks.pop() {
-                return Ok(Some((batches, index.aborted(found.base_offset..found.next_offset))));
+                return Ok(Some((
+                    batches,
+                    index.aborted(found.base_offset..found.next_offset),
+                )));
             }
         }
     }

@@ -24,7 +24,9 @@ impl Tiering {
         log: &Log,
     ) -> Result<bool, storage::Error> {
         let mut lookups = self.empty_leaders.lock();
-        let lookup = lookups.get(&key).filter(|lookup| lookup.leader_epoch == leader_epoch);
+        let lookup = lookups
+            .get(&key)
+            .filter(|lookup| lookup.leader_epoch == leader_epoch);
         let failure = match lookup.map(|lookup| lookup.result.get().cloned()) {
             None => None,
             Some(None) => return Ok(false),
@@ -43,8 +45,18 @@ impl Tiering {
             }
         };
         let (tiering, result) = (self.clone(), Arc::new(OnceLock::new()));
-        lookups.insert(key, Lookup { leader_epoch, result: result.clone(), failure });
-        self.spawn("tier-writer", Box::pin(async move { drop(result.set(tiering.find_end(key).await)) }));
+        lookups.insert(
+            key,
+            Lookup {
+                leader_epoch,
+                result: result.clone(),
+                failure,
+            },
+        );
+        self.spawn(
+            "tier-writer",
+            Box::pin(async move { drop(result.set(tiering.find_end(key).await)) }),
+        );
         Ok(false)
     }
 
@@ -56,7 +68,9 @@ impl Tiering {
     async fn find_end(&self, key: Key) -> Result<Option<Resumption>, Error> {
         let (archive, _permit) = (self.archive(key), self.manifest_reads.acquire().await);
         match self.load_manifest(&archive).await? {
-            Some(manifest) => resumption(&archive, &manifest, manifest.end).await.map(Some),
+            Some(manifest) => resumption(&archive, &manifest, manifest.end)
+                .await
+                .map(Some),
             None => Ok(None),
         }
     }

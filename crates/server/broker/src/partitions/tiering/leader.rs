@@ -47,7 +47,11 @@ impl Writer {
         remote: &RemoteLog,
         partition: &Arc<dyn Leader>,
     ) -> Result<bool, Error> {
-        let mut round = Round { writer: self, remote, partition };
+        let mut round = Round {
+            writer: self,
+            remote,
+            partition,
+        };
         let has_more = match remote.log.is_tiered() {
             true => round.maintain().await?,
             false => round.clear().await.map(|()| false)?,
@@ -70,15 +74,30 @@ impl Round<'_> {
         let (remote, partition) = (self.remote, self.partition);
         self.writer.is_cleared = false;
         // Under load, each round would otherwise close another tiny segment.
-        if self.writer.last_roll.is_none_or(|last| last.elapsed() >= remote.tiering.interval()) {
+        if self
+            .writer
+            .last_roll
+            .is_none_or(|last| last.elapsed() >= remote.tiering.interval())
+        {
             self.writer.last_roll = Some(Instant::now());
             remote.roll_if_expired().await?;
         }
         let segments = remote.on_log(Log::segment_facts).await?;
-        let waiting =
-            policy::not_uploaded(&segments, remote.manifest().map_or(Offset::ZERO, |manifest| manifest.end));
-        *remote.copy_lag.lock() = (waiting.len() as u64, waiting.iter().map(|segment| segment.size).sum());
-        let base = match self.writer.base.clone().filter(|base| base.leader_epoch == partition.leader_epoch())
+        let waiting = policy::not_uploaded(
+            &segments,
+            remote
+                .manifest()
+                .map_or(Offset::ZERO, |manifest| manifest.end),
+        );
+        *remote.copy_lag.lock() = (
+            waiting.len() as u64,
+            waiting.iter().map(|segment| segment.size).sum(),
+        );
+        let base = match self
+            .writer
+            .base
+            .clone()
+            .filter(|base| base.leader_epoch == partition.leader_epoch())
         {
             Some(base) => base,
             None => self.attach().await?,
@@ -95,7 +114,10 @@ impl Round<'_> {
             own: Some(&base),
         };
         // Both go by `base`, which only the commit replaces.
-        let (trimmed, next) = tokio::join!(remote.trim(trim), Box::pin(self.next_manifest(&base, &segments)));
+        let (trimmed, next) = tokio::join!(
+            remote.trim(trim),
+            Box::pin(self.next_manifest(&base, &segments))
+        );
         // Only a commit turns the objects of a failed attempt into garbage.
         let next = next.inspect_err(|_| self.writer.detach())?;
         let Some(next) = next else { return trimmed };
@@ -116,7 +138,13 @@ impl Round<'_> {
         let (remote, partition, config) = (self.remote, self.partition, self.remote.config());
         // Another replica may have what this one lacks.
         let is_whole = !(remote.log.has_gap() && partition.expects_successor());
-        let due = policy::uploads(&config, segments, base.end, remote.log.last_stable_offset(), unix_ms());
+        let due = policy::uploads(
+            &config,
+            segments,
+            base.end,
+            remote.log.last_stable_offset(),
+            unix_ms(),
+        );
         // Under a steady load, uploads would never leave time for a compaction.
         let compacted = policy::compaction(&config, base, unix_ms()).filter(|_| {
             unix_ms() >= self.writer.compaction_due_ms
@@ -145,22 +173,37 @@ impl Round<'_> {
         let remote = self.remote;
         if base.size() == 0 {
             let catalog = remote.tiering.catalog();
-            remote.watched(catalog.add(self.partition.topic_id(), &remote.log.partition().topic)).await?;
+            remote
+                .watched(catalog.add(self.partition.topic_id(), &remote.log.partition().topic))
+                .await?;
         }
-        remote.upload(!self.partition.expects_successor(), base, due).await
+        remote
+            .upload(!self.partition.expects_successor(), base, due)
+            .await
     }
 
     /// Reads the manifest, as that of this leader.
     async fn load(&mut self) -> Result<Option<Manifest>, Error> {
         let leader_epoch = self.partition.leader_epoch();
-        let Some(manifest) = self.remote.load_manifest().await? else { return Ok(None) };
+        let Some(manifest) = self.remote.load_manifest().await? else {
+            return Ok(None);
+        };
         if manifest.leader_epoch > leader_epoch {
             return Err(Error::Fenced(manifest.leader_epoch));
         }
-        let delay_ms = if manifest.entries.iter().any(tier::Entry::is_page) { ORPHAN_DELAY_MS } else { 0 };
-        self.writer.orphans_due_ms.get_or_insert(unix_ms() + delay_ms);
+        let delay_ms = if manifest.entries.iter().any(tier::Entry::is_page) {
+            ORPHAN_DELAY_MS
+        } else {
+            0
+        };
+        self.writer
+            .orphans_due_ms
+            .get_or_insert(unix_ms() + delay_ms);
         self.writer.oldest_postponed_ms = Some(0);
-        Ok(Some(Manifest { leader_epoch, ..manifest }))
+        Ok(Some(Manifest {
+            leader_epoch,
+            ..manifest
+        }))
     }
 
     /// Makes the manifest agree with this log, and commits it, which fences earlier leaders.
@@ -169,8 +212,13 @@ impl Round<'_> {
         let loaded = self.load().await?;
         // In this order, because DeleteRecords moves them in the other.
         let (local_start, earliest) = (log.log_start_offset(), log.earliest_offset());
-        let first = if log.is_start_confirmed() { earliest } else { local_start };
-        let mut manifest = loaded.unwrap_or_else(|| Manifest::new(self.partition.leader_epoch(), first));
+        let first = if log.is_start_confirmed() {
+            earliest
+        } else {
+            local_start
+        };
+        let mut manifest =
+            loaded.unwrap_or_else(|| Manifest::new(self.partition.leader_epoch(), first));
         // This replica can upload again what another has left out, or the bucket has lost.
         let lost_from = remote.lost_from.lock().take();
         let holes = manifest
@@ -179,15 +227,22 @@ impl Round<'_> {
             .map(|hole| hole.start)
             .chain(lost_from)
             .filter(|start| *start >= local_start && !log.has_gap());
-        let common_end =
-            holes.fold(manifest.common_end(&log.leader_epochs(), log.log_end_offset()), Offset::min);
+        let common_end = holes.fold(
+            manifest.common_end(&log.leader_epochs(), log.log_end_offset()),
+            Offset::min,
+        );
         let is_cut = common_end < manifest.end && !manifest.entries.is_empty();
         if is_cut {
-            let end = remote.on_log(move |log| before_transactions(log, common_end)).await?;
+            let end = remote
+                .on_log(move |log| before_transactions(log, common_end))
+                .await?;
             tracing::warn!(partition = %log.partition(), from = %end, to = %manifest.end, "the remote tier differs from this leader's log; those objects are set aside");
             remote.archive.cut(&mut manifest, end).await?;
         }
-        remote.archive.expire(&mut manifest, earliest, Retention::default(), 0, 0).await?;
+        remote
+            .archive
+            .expire(&mut manifest, earliest, Retention::default(), 0, 0)
+            .await?;
         if manifest.entries.is_empty() {
             // Nothing shows that its offsets are those of this log, so they must delete no local record.
             let start = manifest.start.min(local_start).max(earliest);
@@ -228,19 +283,30 @@ impl Round<'_> {
         if base.entries.is_empty()
             && (config.remote_log_copy_disable || self.remote.tiering.unprepared_broker().is_some())
         {
-            let ends = retention.expired(segments, now_ms).iter().map(|segment| segment.end);
-            start = ends.filter(|end| *end <= log.high_watermark()).fold(start, Offset::max);
+            let ends = retention
+                .expired(segments, now_ms)
+                .iter()
+                .map(|segment| segment.end);
+            start = ends
+                .filter(|end| *end <= log.high_watermark())
+                .fold(start, Offset::max);
         }
         let mut manifest = Manifest::clone(&base);
         let local_bytes = policy::local_bytes(segments, log.log_start_offset(), base.end);
-        self.remote.archive.expire(&mut manifest, start, retention, local_bytes, now_ms).await?;
+        self.remote
+            .archive
+            .expire(&mut manifest, start, retention, local_bytes, now_ms)
+            .await?;
         if manifest == *base {
             return self.raise_log_start(base.start).await.map(|()| base);
         }
         self.writer.garbage = self.writer.garbage.max(Some(SweepScope::Expired));
         let manifest = self.commit(manifest).await?;
         let mut lag = self.remote.delete_lag.lock();
-        *lag = (lag.0 + base.objects() - manifest.objects(), lag.1 + base.size() - manifest.size());
+        *lag = (
+            lag.0 + base.objects() - manifest.objects(),
+            lag.1 + base.size() - manifest.size(),
+        );
         Ok(manifest)
     }
 
@@ -289,25 +355,44 @@ impl Round<'_> {
         if start <= log.earliest_offset() && log.is_start_confirmed() {
             return Ok(());
         }
-        self.remote.on_log(move |log| partition.delete_records(start.min(log.high_watermark()))).await
+        self.remote
+            .on_log(move |log| partition.delete_records(start.min(log.high_watermark())))
+            .await
     }
 
     async fn sweep(&mut self) -> Result<(), Error> {
         let (writer, remote, now_ms) = (&mut *self.writer, self.remote, unix_ms());
-        let Some(manifest) = writer.base.clone().filter(|base| base.number > 0) else { return Ok(()) };
-        if writer.orphans_due_ms.take_if(|due_ms| *due_ms <= now_ms).is_some() {
+        let Some(manifest) = writer.base.clone().filter(|base| base.number > 0) else {
+            return Ok(());
+        };
+        if writer
+            .orphans_due_ms
+            .take_if(|due_ms| *due_ms <= now_ms)
+            .is_some()
+        {
             writer.garbage = Some(SweepScope::All);
         }
         let horizon_ms = remote.tiering.deletion_horizon_ms();
-        if writer.oldest_postponed_ms.is_some_and(|time_ms| time_ms < horizon_ms) {
-            writer.oldest_postponed_ms = remote.archive.sweep_postponed(&manifest, horizon_ms).await?;
+        if writer
+            .oldest_postponed_ms
+            .is_some_and(|time_ms| time_ms < horizon_ms)
+        {
+            writer.oldest_postponed_ms = remote
+                .archive
+                .sweep_postponed(&manifest, horizon_ms)
+                .await?;
         }
-        let Some(scope) = writer.garbage else { return Ok(()) };
+        let Some(scope) = writer.garbage else {
+            return Ok(());
+        };
         if now_ms < horizon_ms {
             let deleted = remote.archive.sweep(&manifest, scope).await?;
             remote.counters.delete_requests.fetch_add(deleted, Relaxed);
         } else if now_ms - writer.last_postponed_ms >= POSTPONE_INTERVAL_MS {
-            remote.archive.postpone_sweep(&manifest, scope, now_ms).await?;
+            remote
+                .archive
+                .postpone_sweep(&manifest, scope, now_ms)
+                .await?;
             writer.last_postponed_ms = now_ms;
             writer.oldest_postponed_ms.get_or_insert(now_ms);
         } else {
@@ -321,7 +406,17 @@ impl Round<'_> {
 
 /// Moves a cut before the transactions that cross it, as far as the disk has their records. They may end otherwise in this log.
 fn before_transactions(log: &Log, cut: Offset) -> Result<Offset, storage::Error> {
-    let open = log.active_producers().into_iter().filter_map(|producer| producer.current_transaction_start);
-    let aborted = log.aborted_transactions(cut, cut)?.into_iter().map(|aborted| aborted.first_offset);
-    Ok(open.chain(aborted).fold(cut, Offset::min).max(log.log_start_offset()).min(cut))
+    let open = log
+        .active_producers()
+        .into_iter()
+        .filter_map(|producer| producer.current_transaction_start);
+    let aborted = log
+        .aborted_transactions(cut, cut)?
+        .into_iter()
+        .map(|aborted| aborted.first_offset);
+    Ok(open
+        .chain(aborted)
+        .fold(cut, Offset::min)
+        .max(log.log_start_offset())
+        .min(cut))
 }

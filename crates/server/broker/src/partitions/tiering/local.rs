@@ -26,11 +26,17 @@ impl RemoteLog {
             return Ok(false);
         }
         let leader_start = *self.leader_start.lock();
-        if let Some(leader_start) = leader_start.filter(|start| lacks_records_before(&self.log, *start)) {
+        if let Some(leader_start) =
+            leader_start.filter(|start| lacks_records_before(&self.log, *start))
+        {
             self.counters.resume_requests.fetch_add(1, Relaxed);
-            return self.resume(followed, leader_start).await.map(|()| false).inspect_err(|_| {
-                self.counters.resume_errors.fetch_add(1, Relaxed);
-            });
+            return self
+                .resume(followed, leader_start)
+                .await
+                .map(|()| false)
+                .inspect_err(|_| {
+                    self.counters.resume_errors.fetch_add(1, Relaxed);
+                });
         }
         *self.leader_start.lock() = None;
         self.roll_if_expired().await?;
@@ -38,14 +44,21 @@ impl RemoteLog {
             return Ok(false);
         }
         let segments = self.on_log(Log::segment_facts).await?;
-        let closed_end = segments.iter().nth_back(1).map_or(Offset::NONE, |segment| segment.end);
+        let closed_end = segments
+            .iter()
+            .nth_back(1)
+            .map_or(Offset::NONE, |segment| segment.end);
         let may_be_clean = self.config().cleanup_policy.compact && state.polled_end != closed_end;
         let expired_end = self.expired_end(&segments);
         let trim = Trim {
             leader_epoch: followed.leader_epoch(),
             segments: &segments,
             expired_end: std::mem::replace(&mut state.expired_end, expired_end).min(expired_end),
-            clean_end: if may_be_clean { closed_end } else { Offset::NONE },
+            clean_end: if may_be_clean {
+                closed_end
+            } else {
+                Offset::NONE
+            },
             own: None,
         };
         let has_more = self.trim(trim).await?;
@@ -69,16 +82,29 @@ impl RemoteLog {
         .await
     }
 
-    async fn resume(&self, followed: &Arc<dyn Follower>, leader_start: Offset) -> Result<(), Error> {
+    async fn resume(
+        &self,
+        followed: &Arc<dyn Follower>,
+        leader_start: Offset,
+    ) -> Result<(), Error> {
         let manifest = self.load_manifest().await?.filter(|manifest| {
             manifest.leader_epoch == followed.leader_epoch() && manifest.end >= leader_start
         });
         // Otherwise the leader has not taken it over yet.
         let manifest = manifest.ok_or(Error::Conflict)?;
         let takes_only_tail = self.log.size_in_bytes() == 0
-            && live_settings::flag(&self.tiering.node, "follower.fetch.last.tiered.offset.enable");
-        let from = if takes_only_tail { manifest.end } else { leader_start };
-        let resumption = self.watched(resumption(&self.archive, &manifest, from)).await?;
+            && live_settings::flag(
+                &self.tiering.node,
+                "follower.fetch.last.tiered.offset.enable",
+            );
+        let from = if takes_only_tail {
+            manifest.end
+        } else {
+            leader_start
+        };
+        let resumption = self
+            .watched(resumption(&self.archive, &manifest, from))
+            .await?;
         let followed = followed.clone();
         let resume = move |log: &Log| {
             if !lacks_records_before(log, leader_start) {

@@ -50,9 +50,13 @@ impl RemoteLog {
     }
 
     pub(super) fn note_read(&self, entry: &Entry, block: Option<&Block>, error: Option<&Error>) {
-        let offsets = block.map_or(entry.start..entry.end, |block| block.start..block.end.min(entry.end));
+        let offsets = block.map_or(entry.start..entry.end, |block| {
+            block.start..block.end.min(entry.end)
+        });
         let (mut problems, start) = (self.problems.lock(), self.log.earliest_offset());
-        problems.damaged.retain(|(other, _)| other.end > start && (error.is_some() || *other != offsets));
+        problems
+            .damaged
+            .retain(|(other, _)| other.end > start && (error.is_some() || *other != offsets));
         let is_new = problems.damaged.len() < MAX_DAMAGED
             && problems.damaged.iter().all(|(other, _)| *other != offsets);
         match error {
@@ -83,15 +87,30 @@ pub(crate) fn lines(
     for remote in remotes {
         is_in_use |= remote.log.is_tiered();
         let (name, start) = (
-            format!("{} {}", remote.log.partition().topic, remote.log.partition().partition),
+            format!(
+                "{} {}",
+                remote.log.partition().topic,
+                remote.log.partition().partition
+            ),
             remote.log.earliest_offset(),
         );
-        let holes = remote.manifest().map(|manifest| manifest.holes.clone()).unwrap_or_default();
+        let holes = remote
+            .manifest()
+            .map(|manifest| manifest.holes.clone())
+            .unwrap_or_default();
         for hole in holes.iter().filter(|hole| hole.end > start) {
-            lines.push(format!("tier-missing {name} {} {}", hole.start.max(start), hole.end));
+            lines.push(format!(
+                "tier-missing {name} {} {}",
+                hole.start.max(start),
+                hole.end
+            ));
         }
         let problems = remote.problems.lock();
-        for (offsets, key) in problems.damaged.iter().filter(|(offsets, _)| offsets.end > start) {
+        for (offsets, key) in problems
+            .damaged
+            .iter()
+            .filter(|(offsets, _)| offsets.end > start)
+        {
             lines.push(format!(
                 "tier-damaged {name} {} {} {}/{key}",
                 offsets.start, offsets.end, tiering.store
@@ -106,20 +125,29 @@ pub(crate) fn lines(
                 lines.push(format!("tier-lost {name} {}", offsets.start));
             }
             (Some(error), _) => failing.push(error.to_string()),
-            (None, Some((at, problem))) if at.elapsed() < REMEMBERED => failing.push(problem.clone()),
+            (None, Some((at, problem))) if at.elapsed() < REMEMBERED => {
+                failing.push(problem.clone())
+            }
             _ => {}
         }
     }
     let lookups = tiering.empty_leaders.lock();
-    let unled =
-        lookups.iter().filter(|((id, _), _)| exists(*id)).filter_map(|(_, lookup)| lookup.failure.clone());
+    let unled = lookups
+        .iter()
+        .filter(|((id, _), _)| exists(*id))
+        .filter_map(|(_, lookup)| lookup.failure.clone());
     for (kind, reasons) in [("tier-failing", failing), ("tier-unled", unled.collect())] {
         lines.extend(
-            reasons.first().map(|reason| format!("{kind} {} {}", reasons.len(), reason.replace('\n', " "))),
+            reasons
+                .first()
+                .map(|reason| format!("{kind} {} {}", reasons.len(), reason.replace('\n', " "))),
         );
     }
     lines.extend(
-        tiering.unprepared_broker().filter(|_| is_in_use).map(|broker| format!("tier-waiting {broker}")),
+        tiering
+            .unprepared_broker()
+            .filter(|_| is_in_use)
+            .map(|broker| format!("tier-waiting {broker}")),
     );
     lines
 }

@@ -19,7 +19,10 @@ pub(super) struct ReadAheadLimit {
 impl ReadAheadLimit {
     pub(super) fn note_index_read(&mut self, begun: Instant, now: Instant) {
         let latency = now - begun;
-        if self.min_latency.is_none_or(|(min, at)| latency <= min || now - at >= LIFETIME) {
+        if self
+            .min_latency
+            .is_none_or(|(min, at)| latency <= min || now - at >= LIFETIME)
+        {
             self.min_latency = Some((latency, now));
         }
     }
@@ -39,8 +42,13 @@ mod tests {
     fn the_limit_follows_the_shortest_recent_latency() {
         let (mut limit, start) = (ReadAheadLimit::default(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
-        for (begun, latency, mib) in [(0, 50, 96), (100, 5, 40), (200, 1, 16), (300, 50, 16), (2200, 50, 96)]
-        {
+        for (begun, latency, mib) in [
+            (0, 50, 96),
+            (100, 5, 40),
+            (200, 1, 16),
+            (300, 50, 16),
+            (2200, 50, 96),
+        ] {
             limit.note_index_read(at(begun), at(begun + latency));
             assert_eq!(limit.bytes(), mib << 20);
         }

@@ -30,8 +30,13 @@ type Reading<'a, T> = bucket::Pending<'a, Result<T, storage::Error>>;
 
 impl RemoteLog {
     /// Like [`Self::read`], if that need not wait. Otherwise the partition's waiters are woken when there is news.
-    pub(crate) fn try_read(self: &Arc<Self>, read: Read) -> Poll<Result<TierRecords, storage::Error>> {
-        self.read(read).as_mut().poll(&mut Context::from_waker(Waker::noop()))
+    pub(crate) fn try_read(
+        self: &Arc<Self>,
+        read: Read,
+    ) -> Poll<Result<TierRecords, storage::Error>> {
+        self.read(read)
+            .as_mut()
+            .poll(&mut Context::from_waker(Waker::noop()))
     }
 
     /// Reads below the local start. An offset is out of range only if it is deleted.
@@ -46,9 +51,14 @@ impl RemoteLog {
                     end: self.log.log_end_offset(),
                 });
             }
-            let found = reader.read(read).await.map_err(|error| self.failed(&error))?;
+            let found = reader
+                .read(read)
+                .await
+                .map_err(|error| self.failed(&error))?;
             self.counters.fetch_requests.fetch_add(1, Relaxed);
-            self.counters.fetch_bytes.fetch_add(found.0.size as u64, Relaxed);
+            self.counters
+                .fetch_bytes
+                .fetch_add(found.0.size as u64, Relaxed);
             Ok(found)
         })
     }
@@ -63,12 +73,19 @@ impl RemoteLog {
             if self.log.earliest_offset() == self.log.log_start_offset() {
                 return Ok(None);
             }
-            self.reader().await?.find_time(timestamp).await.map_err(|error| self.failed(&error))
+            self.reader()
+                .await?
+                .find_time(timestamp)
+                .await
+                .map_err(|error| self.failed(&error))
         })
     }
 
     /// Returns the first record with the greatest time below the local start, unless that time is less than `minimum`.
-    pub(crate) fn max_timestamp(self: &Arc<Self>, minimum: i64) -> Reading<'_, Option<TimestampedOffset>> {
+    pub(crate) fn max_timestamp(
+        self: &Arc<Self>,
+        minimum: i64,
+    ) -> Reading<'_, Option<TimestampedOffset>> {
         Box::pin(async move {
             if self.log.earliest_offset() == self.log.log_start_offset() {
                 return Ok(None);
@@ -101,7 +118,10 @@ impl RemoteLog {
     }
 
     async fn reader(self: &Arc<Self>) -> Result<Reader, storage::Error> {
-        Ok(Reader { remote: self.clone(), manifest: self.await_manifest().await? })
+        Ok(Reader {
+            remote: self.clone(),
+            manifest: self.await_manifest().await?,
+        })
     }
 
     /// Damage is reported as that of a local log. All else becomes an error after which clients try again.
@@ -109,8 +129,16 @@ impl RemoteLog {
         self.counters.fetch_errors.fetch_add(1, Relaxed);
         let (path, why) = (self.tiering.store.to_string().into(), error.to_string());
         match error {
-            Error::Damaged(_) | Error::Missing(_) => storage::Error::Corrupt { path, position: 0, what: why },
-            _ => storage::Error::Malformed { path, what: "remote store just now", why },
+            Error::Damaged(_) | Error::Missing(_) => storage::Error::Corrupt {
+                path,
+                position: 0,
+                what: why,
+            },
+            _ => storage::Error::Malformed {
+                path,
+                what: "remote store just now",
+                why,
+            },
         }
     }
 }
@@ -124,21 +152,31 @@ struct Reader {
 impl Reader {
     /// The offsets that only the tier has.
     fn offsets(&self) -> Range<Offset> {
-        self.manifest.start.max(self.remote.log.earliest_offset())..self.remote.log.log_start_offset()
+        self.manifest.start.max(self.remote.log.earliest_offset())
+            ..self.remote.log.log_start_offset()
     }
 
     async fn read(&self, read: Read) -> Result<TierRecords, Error> {
         let mut walk = Walk::new(&self.manifest.entries, read.from);
-        let entry = self.next(&mut walk, i64::MIN).await?.ok_or(Error::Conflict)?;
+        let entry = self
+            .next(&mut walk, i64::MIN)
+            .await?
+            .ok_or(Error::Conflict)?;
         if read.from < entry.start {
             return Err(Error::Missing(read.from..entry.start));
         }
-        let read = Read { upper_bound: read.upper_bound.min(entry.end), ..read };
+        let read = Read {
+            upper_bound: read.upper_bound.min(entry.end),
+            ..read
+        };
         let index = self.index(&entry).await?;
         if let Some(block) = index.blocks_from(read.from).first() {
             let slot = self.slot(&entry, Some(*block)).await;
-            let (window, reader, end) =
-                (slot.read_ahead_bytes.swap(0, Relaxed), self.clone(), block.end.min(entry.end));
+            let (window, reader, end) = (
+                slot.read_ahead_bytes.swap(0, Relaxed),
+                self.clone(),
+                block.end.min(entry.end),
+            );
             if window > 0 && !self.remote.tiering.is_slow() {
                 self.remote.tiering.spawn(
                     "tier-reader",
@@ -149,7 +187,10 @@ impl Reader {
             }
             let mut found = batches(&slot).await?.read(read);
             if found.size < MIN_SHARED_BYTES {
-                found.chunks.iter_mut().for_each(|chunk| *chunk = Bytes::copy_from_slice(chunk));
+                found
+                    .chunks
+                    .iter_mut()
+                    .for_each(|chunk| *chunk = Bytes::copy_from_slice(chunk));
             }
             slot.is_spent.store(found.next_offset >= end, Relaxed);
             if found.size > 0 || found.first_batch_too_large || read.upper_bound < entry.end {
@@ -164,11 +205,15 @@ impl Reader {
     fn cover(&self, read: Read) -> FetchedRecords {
         let log = &self.remote.log;
         let epoch = log.epoch_at(read.from).unwrap_or(LeaderEpoch::NONE);
-        let end =
-            log.end_offset_for_epoch(epoch).map_or(Offset::MAX, |end| end.end_offset).min(read.upper_bound);
+        let end = log
+            .end_offset_for_epoch(epoch)
+            .map_or(Offset::MAX, |end| end.end_offset)
+            .min(read.upper_bound);
         let header = storage::empty_batch(
             read.from,
-            i32::try_from(end - read.from - 1).unwrap_or(i32::MAX).max(0),
+            i32::try_from(end - read.from - 1)
+                .unwrap_or(i32::MAX)
+                .max(0),
             epoch,
         );
         let chunks = vec![Bytes::copy_from_slice(&header.to_bytes())];
@@ -183,7 +228,8 @@ impl Reader {
 
     /// Loads the blocks from an offset on. It stops at the first obstacle, which the reader then meets by itself.
     async fn read_ahead(&self, from: Offset, window: u64) -> Option<()> {
-        let (mut walk, mut entries, mut bytes) = (Walk::new(&self.manifest.entries, from), Vec::new(), 0);
+        let (mut walk, mut entries, mut bytes) =
+            (Walk::new(&self.manifest.entries, from), Vec::new(), 0);
         // All indexes at once, and further than the blocks, so that their latency is hidden too.
         while bytes < 2 * window
             && entries.len() < MAX_READ_AHEAD_OBJECTS
@@ -195,7 +241,13 @@ impl Reader {
             entries.push(entry);
         }
         // Read-ahead begins with one block, and grows with each block that a reader uses.
-        let next_window = self.remote.tiering.read_ahead.lock().bytes().min(4 * window);
+        let next_window = self
+            .remote
+            .tiering
+            .read_ahead
+            .lock()
+            .bytes()
+            .min(4 * window);
         let mut left = window;
         for entry in &entries {
             for block in self.index(entry).await.ok()?.blocks_from(from) {
@@ -210,13 +262,21 @@ impl Reader {
     async fn find_time(&self, timestamp: i64) -> Result<Option<TimestampedOffset>, Error> {
         let Range { start, end } = self.offsets();
         let mut walk = Walk::new(&self.manifest.entries, start);
-        while let Some(entry) = self.next(&mut walk, timestamp).await?.filter(|entry| entry.start < end) {
+        while let Some(entry) = self
+            .next(&mut walk, timestamp)
+            .await?
+            .filter(|entry| entry.start < end)
+        {
             for block in self.index(&entry).await?.blocks_from(start) {
                 if block.max_timestamp < timestamp {
                     continue;
                 }
                 let (batches, offsets) = (self.block_once(&entry, *block).await?, start..entry.end);
-                let found = self.remote.tiering.blocking(move || batches.find_time(timestamp, offsets)).await;
+                let found = self
+                    .remote
+                    .tiering
+                    .blocking(move || batches.find_time(timestamp, offsets))
+                    .await;
                 // The first record of that time may be a lost one.
                 let is_next = |hole: &&Range<Offset>| {
                     hole.end > start && found.is_some_and(|found| found.offset == hole.end)
@@ -235,8 +295,14 @@ impl Reader {
     /// The first object may have deleted records, which do not count.
     async fn greatest_time(&self, minimum: i64) -> Result<i64, Error> {
         let start = self.offsets().start;
-        let whole = self.manifest.entries.iter().filter(|entry| entry.start >= start);
-        let mut greatest = whole.map(|entry| entry.max_timestamp).fold(minimum, i64::max);
+        let whole = self
+            .manifest
+            .entries
+            .iter()
+            .filter(|entry| entry.start >= start);
+        let mut greatest = whole
+            .map(|entry| entry.max_timestamp)
+            .fold(minimum, i64::max);
         let mut walk = Walk::new(&self.manifest.entries, start);
         while greatest < i64::MAX
             && let Some(entry) = self.next(&mut walk, greatest + 1).await?
@@ -247,8 +313,11 @@ impl Reader {
             }
             for block in self.index(&entry).await?.blocks_from(start).iter().rev() {
                 if block.max_timestamp > greatest {
-                    greatest =
-                        greatest.max(self.block_once(&entry, *block).await?.max_timestamp(start..entry.end));
+                    greatest = greatest.max(
+                        self.block_once(&entry, *block)
+                            .await?
+                            .max_timestamp(start..entry.end),
+                    );
                 }
             }
         }
@@ -284,7 +353,15 @@ impl Reader {
 
     async fn slot(&self, entry: &Entry, block: Option<Block>) -> Arc<Slot> {
         loop {
-            match self.load(entry, block, if block.is_some() { Priority::Records } else { Priority::Index }) {
+            match self.load(
+                entry,
+                block,
+                if block.is_some() {
+                    Priority::Records
+                } else {
+                    Priority::Index
+                },
+            ) {
                 Some(slot) => return slot,
                 None => tokio::time::sleep(ROOM_INTERVAL).await,
             }
@@ -293,8 +370,13 @@ impl Reader {
 
     /// Has a block loaded, or else the entry's index or page, if the cache lacks it and has room.
     fn load(&self, entry: &Entry, block: Option<Block>, priority: Priority) -> Option<Arc<Slot>> {
-        let (tiering, extent) = (&self.remote.tiering, block.map_or(entry.index, |block| block.extent));
-        let (slot, is_new) = tiering.cache.slot(&entry.key, extent, priority, Instant::now())?;
+        let (tiering, extent) = (
+            &self.remote.tiering,
+            block.map_or(entry.index, |block| block.extent),
+        );
+        let (slot, is_new) = tiering
+            .cache
+            .slot(&entry.key, extent, priority, Instant::now())?;
         if is_new {
             slot.read_ahead_bytes.store(BLOCK_BYTES as u64, Relaxed);
             let (reader, entry, slot) = (self.clone(), entry.clone(), slot.clone());
@@ -313,21 +395,35 @@ impl Reader {
     async fn request(&self, entry: &Entry, block: Option<Block>) -> Result<Piece, Error> {
         let (remote, archive, tiering) = (&self.remote, &self.remote.archive, &self.remote.tiering);
         let extent = block.map_or(entry.index, |block| block.extent);
-        tiering.keep_pace(&tiering.fetch_pace, extent.length.into()).await;
+        tiering
+            .keep_pace(&tiering.fetch_pace, extent.length.into())
+            .await;
         let _permit = tiering.reads.acquire().await;
         let request = async {
             let piece = match &block {
-                Some(block) => archive.block(entry, block).await.map(|batches| Piece::Block(batches.into())),
-                None if entry.is_page() => {
-                    archive.page(entry).await.map(|entries| Piece::Page(entries.into()))
-                }
-                None => archive.index(entry).await.map(|index| Piece::Index(index.into())),
+                Some(block) => archive
+                    .block(entry, block)
+                    .await
+                    .map(|batches| Piece::Block(batches.into())),
+                None if entry.is_page() => archive
+                    .page(entry)
+                    .await
+                    .map(|entries| Piece::Page(entries.into())),
+                None => archive
+                    .index(entry)
+                    .await
+                    .map(|index| Piece::Index(index.into())),
             };
             // A later manifest may have dropped the object, which is no damage.
             if matches!(piece, Err(Error::Damaged(_))) {
-                let latest = tiering.load_manifest(archive).await?.map(|latest| latest.number);
+                let latest = tiering
+                    .load_manifest(archive)
+                    .await?
+                    .map(|latest| latest.number);
                 if latest != Some(self.manifest.number) {
-                    remote.is_stale.fetch_or(latest != remote.manifest().map(|own| own.number), Relaxed);
+                    remote
+                        .is_stale
+                        .fetch_or(latest != remote.manifest().map(|own| own.number), Relaxed);
                     return Err(Error::Conflict);
                 }
             }
@@ -336,7 +432,10 @@ impl Reader {
         let begun = Instant::now();
         let piece = remote.watched(Box::pin(request)).await;
         if matches!(piece, Ok(Piece::Index(_))) {
-            tiering.read_ahead.lock().note_index_read(begun, Instant::now());
+            tiering
+                .read_ahead
+                .lock()
+                .note_index_read(begun, Instant::now());
         }
         remote.note_read(entry, block.as_ref(), piece.as_ref().err());
         piece
@@ -351,6 +450,8 @@ async fn piece(slot: &Slot) -> Result<Piece, Error> {
 }
 
 async fn batches(slot: &Slot) -> Result<Arc<BlockBatches>, Error> {
-    let Piece::Block(batches) = piece(slot).await? else { unreachable!("the slot is that of a block") };
+    let Piece::Block(batches) = piece(slot).await? else {
+        unreachable!("the slot is that of a block")
+    };
     Ok(batches)
 }

@@ -99,7 +99,12 @@ impl RemoteLog {
     /// Whether a leader's log start says nothing about the tier. A broker without the store takes its local start for it.
     pub(crate) fn is_unknown_to(&self, leader: NodeId) -> bool {
         self.log.is_tiered()
-            && self.tiering.node.image().broker(leader).is_none_or(|broker| !self.tiering.is_known_to(broker))
+            && self
+                .tiering
+                .node
+                .image()
+                .broker(leader)
+                .is_none_or(|broker| !self.tiering.is_known_to(broker))
     }
 
     /// Lets a follower skip what its leader has only in the tier.
@@ -139,7 +144,11 @@ impl RemoteLog {
                     None => return,
                 },
             };
-            failures = if has_more.is_ok() { 0 } else { failures.saturating_add(1) };
+            failures = if has_more.is_ok() {
+                0
+            } else {
+                failures.saturating_add(1)
+            };
             if failures == 1 {
                 first_failure = Instant::now();
             }
@@ -152,7 +161,9 @@ impl RemoteLog {
                     let max = tiering
                         .duration("remote.log.manager.task.retry.backoff.max.ms")
                         .min(tiering.interval().max(Duration::from_secs(1)));
-                    let initial = tiering.duration("remote.log.manager.task.retry.backoff.ms").min(max);
+                    let initial = tiering
+                        .duration("remote.log.manager.task.retry.backoff.ms")
+                        .min(max);
                     transport::Backoff { initial, max }.wait(failures, rand::random())
                 }
             };
@@ -172,7 +183,8 @@ impl RemoteLog {
                 permit = self.tiering.manifest_reads.acquire() => permit.ok(),
                 () = self.wanted.notified() => None,
             };
-            self.watched(self.tiering.load_manifest(&self.archive)).await
+            self.watched(self.tiering.load_manifest(&self.archive))
+                .await
         })
     }
 
@@ -202,7 +214,10 @@ impl RemoteLog {
 }
 
 impl Tiering {
-    pub(super) fn load_manifest<'a>(&'a self, archive: &'a Archive) -> Pending<'a, Option<Manifest>> {
+    pub(super) fn load_manifest<'a>(
+        &'a self,
+        archive: &'a Archive,
+    ) -> Pending<'a, Option<Manifest>> {
         Box::pin(async move {
             self.verify_once().await?;
             match archive.load().await? {

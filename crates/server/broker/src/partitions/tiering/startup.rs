@@ -44,15 +44,25 @@ impl Tiering {
         };
         let store = tier::open_store(&url, settings, &node.host).map_err(refusal)?;
         let is_private = url.strip_prefix("file://").is_some_and(|path| {
-            node.config.log_dirs().iter().any(|directory| Path::new(path) == directory.join("remote"))
+            node.config
+                .log_dirs()
+                .iter()
+                .any(|directory| Path::new(path) == directory.join("remote"))
         });
         Ok(Some(Arc::new(Self::new(node.clone(), store, is_private))))
     }
 
     /// Refuses a wrong or missing store. Call it when the metadata is there, before the registration.
-    pub(crate) async fn check_at_start(node: &NodeContext, tiering: Option<&Self>) -> Result<(), StartError> {
+    pub(crate) async fn check_at_start(
+        node: &NodeContext,
+        tiering: Option<&Self>,
+    ) -> Result<(), StartError> {
         let image = node.image();
-        let stores = || image.brokers().filter_map(|broker| Some((broker, store_of(broker)?)));
+        let stores = || {
+            image
+                .brokers()
+                .filter_map(|broker| Some((broker, store_of(broker)?)))
+        };
         // While no topic is tiered, a cluster that has stopped may change its store.
         let is_in_use = stores().next().is_some() && has_tiered_topic(&image);
         let required = stores()
@@ -66,22 +76,36 @@ impl Tiering {
                 false => Ok(()),
             };
         };
-        let known = required.map(|(_, id)| id).or_else(|| store_of(image.broker(node.node_id)?));
-        let timeout = if known.is_some() { TIMEOUT } else { FIRST_TIMEOUT };
+        let known = required
+            .map(|(_, id)| id)
+            .or_else(|| store_of(image.broker(node.node_id)?));
+        let timeout = if known.is_some() {
+            TIMEOUT
+        } else {
+            FIRST_TIMEOUT
+        };
         let outage = match tokio::time::timeout(timeout, tiering.identify(required)).await {
             Ok(Ok(id)) => {
                 node.store_id.get_or_init(|| id);
                 return Ok(());
             }
-            Ok(Err(Error::Store(error))) if error.kind == ErrorKind::Unavailable => error.to_string(),
+            Ok(Err(Error::Store(error))) if error.kind == ErrorKind::Unavailable => {
+                error.to_string()
+            }
             Ok(Err(Error::Store(error))) => {
-                return Err(refusal(format!("{error}; check the bucket's name, the login and its rights")));
+                return Err(refusal(format!(
+                    "{error}; check the bucket's name, the login and its rights"
+                )));
             }
             Ok(Err(error)) => return Err(refusal(error.to_string())),
             Err(_) => format!("{} does not respond", tiering.store),
         };
-        let id = known.ok_or_else(|| refusal(format!("{outage}; check the URL and the endpoint")))?;
-        tracing::warn!(error = outage, "the broker starts without its remote store, and keeps trying");
+        let id =
+            known.ok_or_else(|| refusal(format!("{outage}; check the URL and the endpoint")))?;
+        tracing::warn!(
+            error = outage,
+            "the broker starts without its remote store, and keeps trying"
+        );
         node.store_id.get_or_init(|| id.to_owned());
         Ok(())
     }
@@ -115,7 +139,11 @@ impl Tiering {
     }
 
     pub(crate) async fn verify_once(&self) -> Result<(), Error> {
-        if self.is_verified.load(Relaxed) { Ok(()) } else { self.verify().await }
+        if self.is_verified.load(Relaxed) {
+            Ok(())
+        } else {
+            self.verify().await
+        }
     }
 
     /// Fails unless the store is the one with which this broker has registered.
@@ -141,7 +169,9 @@ impl Tiering {
 fn has_tiered_topic(image: &MetadataImage) -> bool {
     image.configs().any(|(resource, values)| {
         resource.resource_type == ConfigResourceType::Topic
-            && values.get("remote.storage.enable").is_some_and(|value| is_true(value))
+            && values
+                .get("remote.storage.enable")
+                .is_some_and(|value| is_true(value))
     })
 }
 
@@ -150,5 +180,10 @@ fn is_true(value: &str) -> bool {
 }
 
 fn refusal(why: String) -> StartError {
-    storage::Error::Malformed { path: "`mainstem.remote.url`".into(), what: REMOTE_STORE, why }.into()
+    storage::Error::Malformed {
+        path: "`mainstem.remote.url`".into(),
+        what: REMOTE_STORE,
+        why,
+    }
+    .into()
 }

@@ -26,43 +26,78 @@ impl RemoteLog {
     /// Returns the end of the segments that are beyond the local retention.
     pub(super) fn expired_end(&self, segments: &[SegmentFacts]) -> Offset {
         let config = self.config();
-        let retention =
-            if config.remote_log_copy_disable { Retention::default() } else { Retention::local(&config) };
-        retention.expired(segments, unix_ms()).last().map_or(Offset::NONE, |segment| segment.end)
+        let retention = if config.remote_log_copy_disable {
+            Retention::default()
+        } else {
+            Retention::local(&config)
+        };
+        retention
+            .expired(segments, unix_ms())
+            .last()
+            .map_or(Offset::NONE, |segment| segment.end)
     }
 
     /// Deletes local records that are expired, compacted or damaged, as far as the manifest in the bucket covers them. Returns whether
     /// there may be more.
     pub(super) fn trim<'a>(&'a self, trim: Trim<'a>) -> Pending<'a, bool> {
-        let Trim { leader_epoch, segments, expired_end, clean_end, own } = trim;
+        let Trim {
+            leader_epoch,
+            segments,
+            expired_end,
+            clean_end,
+            own,
+        } = trim;
         Box::pin(async move {
             let log = &self.log;
             let local = log.log_start_offset()..log.high_watermark();
-            let gap = if log.has_gap() && own.is_some() { self.on_log(Log::first_gap).await? } else { None };
+            let gap = if log.has_gap() && own.is_some() {
+                self.on_log(Log::first_gap).await?
+            } else {
+                None
+            };
             let round_end = round_end(segments, local.start);
             let limit = round_end.min(log.pinned_from().unwrap_or(local.end));
             let deletable = |manifest: Option<&Manifest>| {
-                let covered = manifest
-                    .map_or(local.end, |manifest| manifest.covered_end(&log.leader_epochs(), local.clone()));
-                let due = expired_end.max(manifest.map_or(clean_end, |manifest| manifest.clean_end));
-                let ends = segments.iter().map(|segment| segment.end).filter(|end| *end <= due.min(limit));
-                ends.chain(gap.map(|gap| gap.to)).filter(|end| local.start < *end && *end <= covered).max()
+                let covered = manifest.map_or(local.end, |manifest| {
+                    manifest.covered_end(&log.leader_epochs(), local.clone())
+                });
+                let due =
+                    expired_end.max(manifest.map_or(clean_end, |manifest| manifest.clean_end));
+                let ends = segments
+                    .iter()
+                    .map(|segment| segment.end)
+                    .filter(|end| *end <= due.min(limit));
+                ends.chain(gap.map(|gap| gap.to))
+                    .filter(|end| local.start < *end && *end <= covered)
+                    .max()
             };
             if deletable(own).is_none() {
                 return Ok(false);
             }
             // The present leader may still cut the manifest of an earlier one.
-            let stored = self.load_manifest().await?.filter(|manifest| manifest.leader_epoch == leader_epoch);
+            let stored = self
+                .load_manifest()
+                .await?
+                .filter(|manifest| manifest.leader_epoch == leader_epoch);
             if own.is_some_and(|own| Some(own) != stored.as_ref()) {
                 self.is_stale.store(true, Relaxed);
                 return Err(Error::Conflict);
             }
-            let Some(stored) = stored else { return Ok(false) };
-            let Some(end) = deletable(Some(&stored)) else { return Ok(false) };
-            let lost =
-                self.archive.first_lost(&stored, local.start..end, &|entry| self.read_back(entry)).await?;
+            let Some(stored) = stored else {
+                return Ok(false);
+            };
+            let Some(end) = deletable(Some(&stored)) else {
+                return Ok(false);
+            };
+            let lost = self
+                .archive
+                .first_lost(&stored, local.start..end, &|entry| self.read_back(entry))
+                .await?;
             // Meanwhile, a leader may have cut the tier, or deleted objects for retention or compaction.
-            let latest = self.load_manifest().await?.filter(|manifest| manifest.leader_epoch == leader_epoch);
+            let latest = self
+                .load_manifest()
+                .await?
+                .filter(|manifest| manifest.leader_epoch == leader_epoch);
             let Some(latest) = latest.filter(|latest| deletable(Some(latest)) >= Some(end)) else {
                 return Ok(false);
             };
@@ -74,10 +109,11 @@ impl RemoteLog {
                     self.is_stale.store(true, Relaxed);
                     Err(Error::Missing(offset..end))
                 }
-                None => {
-                    Ok(self.on_log(move |log| log.delete_tiered(end, unix_ms())).await? > 0
-                        && end >= round_end)
-                }
+                None => Ok(self
+                    .on_log(move |log| log.delete_tiered(end, unix_ms()))
+                    .await?
+                    > 0
+                    && end >= round_end),
             }
         })
     }
@@ -98,10 +134,13 @@ impl RemoteLog {
 /// Returns the offset up to which one round may delete.
 fn round_end(segments: &[SegmentFacts], local_start: Offset) -> Offset {
     let mut bytes = 0;
-    let last = segments.iter().filter(|segment| segment.end > local_start).find(|segment| {
-        bytes += segment.size;
-        bytes >= ROUND_BYTES
-    });
+    let last = segments
+        .iter()
+        .filter(|segment| segment.end > local_start)
+        .find(|segment| {
+            bytes += segment.size;
+            bytes >= ROUND_BYTES
+        });
     last.map_or(Offset::MAX, |segment| segment.end)
 }
 
@@ -111,9 +150,12 @@ mod tests {
 
     #[test]
     fn a_round_is_bounded_and_takes_a_segment_of_any_size() {
-        for (size, start, expected) in
-            [(1, 0, i64::MAX), (ROUND_BYTES / 2, 0, 20), (9 * ROUND_BYTES, 0, 10), (9 * ROUND_BYTES, 10, 20)]
-        {
+        for (size, start, expected) in [
+            (1, 0, i64::MAX),
+            (ROUND_BYTES / 2, 0, 20),
+            (9 * ROUND_BYTES, 0, 10),
+            (9 * ROUND_BYTES, 10, 20),
+        ] {
             let segments = [10, 20, 30].map(|end| SegmentFacts {
                 end: Offset(end),
                 size,

@@ -25,7 +25,11 @@ impl RemoteLog {
                 while manifest.end < segment.end {
                     self.tiering.keep_pace(&self.tiering.copy_pace, 0).await;
                     let _memory = self.tiering.uploads.acquire().await;
-                    let max_bytes = if self.tiering.is_slow() { BLOCK_BYTES as u64 } else { u64::MAX };
+                    let max_bytes = if self.tiering.is_slow() {
+                        BLOCK_BYTES as u64
+                    } else {
+                        u64::MAX
+                    };
                     let object;
                     (object, from) = self
                         .on_log(move |log| read_object(log, from, segment, max_bytes, is_last_copy))
@@ -51,18 +55,26 @@ impl RemoteLog {
         offset: Offset,
     ) -> Result<(), Error> {
         let mut object = ObjectBuilder::new(offset, unix_ms(), 0);
-        object.producers = self.on_log(move |log| log.producer_snapshot_at(offset)).await?;
+        object.producers = self
+            .on_log(move |log| log.producer_snapshot_at(offset))
+            .await?;
         let entry = self.put(manifest, object).await?;
         manifest.push(entry);
         Ok(())
     }
 
-    pub(super) fn put<'a>(&'a self, base: &'a Manifest, object: ObjectBuilder) -> Pending<'a, Entry> {
+    pub(super) fn put<'a>(
+        &'a self,
+        base: &'a Manifest,
+        object: ObjectBuilder,
+    ) -> Pending<'a, Entry> {
         Box::pin(async move {
             self.counters.copy_requests.fetch_add(1, Relaxed);
             let entry = self.watched(self.archive.upload(base, object)).await?;
             self.counters.copy_bytes.fetch_add(entry.size, Relaxed);
-            self.tiering.keep_pace(&self.tiering.copy_pace, entry.size).await;
+            self.tiering
+                .keep_pace(&self.tiering.copy_pace, entry.size)
+                .await;
             Ok(entry)
         })
     }
@@ -79,7 +91,10 @@ fn read_object(
     if log.flushed_offset() < segment.end {
         log.flush()?;
     }
-    let (mut object, mut next) = (ObjectBuilder::new(from, segment.modified_ms, segment.size), from);
+    let (mut object, mut next) = (
+        ObjectBuilder::new(from, segment.modified_ms, segment.size),
+        from,
+    );
     while next < segment.end && !object.is_full() && object.size() < max_bytes {
         match log.read(Read {
             from: next,

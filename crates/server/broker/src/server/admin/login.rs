@@ -17,7 +17,9 @@ use security::{
     acl::{self, CLUSTER_NAME, ResourceType},
 };
 use std::{net::Ipv4Addr, sync::Arc};
-use web::{Account, Authenticator, Credentials, LoginError, LoginFuture, Operation, Operations, Resource};
+use web::{
+    Account, Authenticator, Credentials, LoginError, LoginFuture, Operation, Operations, Resource,
+};
 
 #[derive(Debug)]
 pub(super) struct NodeUsers(Arc<NodeStatus>);
@@ -29,9 +31,17 @@ struct NodeAccount {
 
 impl NodeUsers {
     /// Returns `None` if no listener has SASL.
-    pub(super) fn of(config: &ServerConfig, status: &Arc<NodeStatus>) -> Option<Box<dyn Authenticator>> {
-        let mut protocols = config.listeners.iter().filter_map(|listener| config.protocol_of(&listener.name));
-        protocols.any(|protocol| protocol.has_sasl()).then(|| Box::new(Self(status.clone())) as _)
+    pub(super) fn of(
+        config: &ServerConfig,
+        status: &Arc<NodeStatus>,
+    ) -> Option<Box<dyn Authenticator>> {
+        let mut protocols = config
+            .listeners
+            .iter()
+            .filter_map(|listener| config.protocol_of(&listener.name));
+        protocols
+            .any(|protocol| protocol.has_sasl())
+            .then(|| Box::new(Self(status.clone())) as _)
     }
 }
 
@@ -39,13 +49,26 @@ impl Authenticator for NodeUsers {
     fn log_in<'a>(&'a self, credentials: &'a Credentials) -> LoginFuture<'a, Arc<dyn Account>> {
         Box::pin(async move {
             let not_running = || LoginError::Unavailable("the node starts or stops".to_owned());
-            let services = self.0.services.get().filter(|services| services.node.is_running());
+            let services = self
+                .0
+                .services
+                .get()
+                .filter(|services| services.node.is_running());
             let node = &services.ok_or_else(not_running)?.node;
-            let listeners = node.security.listeners().iter().filter(|listener| listener.is_served);
-            let mechanisms: Vec<_> = listeners.filter_map(|listener| listener.mechanisms()).collect();
+            let listeners = node
+                .security
+                .listeners()
+                .iter()
+                .filter(|listener| listener.is_served);
+            let mechanisms: Vec<_> = listeners
+                .filter_map(|listener| listener.mechanisms())
+                .collect();
             for enabled in mechanisms.iter().flat_map(|mechanisms| &mechanisms.enabled) {
                 if let Some(Login { principal, .. }) = exchange(node, enabled, credentials).await {
-                    return Ok(Arc::new(NodeAccount { node: node.clone(), principal }) as Arc<dyn Account>);
+                    return Ok(Arc::new(NodeAccount {
+                        node: node.clone(),
+                        principal,
+                    }) as Arc<dyn Account>);
                 }
             }
             Err(LoginError::Refused)
@@ -60,7 +83,9 @@ async fn exchange(
 ) -> Option<Login> {
     let nonce = format!("{:032x}", rand::random::<u128>());
     let started = match (enabled.mechanism, credentials) {
-        (Mechanism::Plain, Credentials::Password { user, password }) => Client::plain(user, password),
+        (Mechanism::Plain, Credentials::Password { user, password }) => {
+            Client::plain(user, password)
+        }
         (Mechanism::Scram(hash), Credentials::Password { user, password }) => {
             Client::scram(hash, user, password, nonce, false)
         }
@@ -74,13 +99,19 @@ async fn exchange(
     };
     let ((mut message, mut client), mut server) = (started.ok()?, Exchange::new(enabled.clone()));
     loop {
-        let (challenge, next) = match server.respond(&message, &node.image(), node.now_ms()).await.ok()? {
+        let (challenge, next) = match server
+            .respond(&message, &node.image(), node.now_ms())
+            .await
+            .ok()?
+        {
             Step::Done(_, login) => return Some(login),
             Step::Challenge(challenge, next) => (challenge, next),
         };
         // The iterations of SCRAM must not hold up the probes.
         let (response, advanced) =
-            tokio::task::spawn_blocking(move || (client.respond(&challenge), client)).await.ok()?;
+            tokio::task::spawn_blocking(move || (client.respond(&challenge), client))
+                .await
+                .ok()?;
         (message, client, server) = (response.ok()??, advanced, *next);
     }
 }
@@ -99,16 +130,35 @@ impl Account for NodeAccount {
                 let acls = image.acl_index();
                 control
                     .authorizer
-                    .authorize_member(acls, subject, operation, ResourceType::Cluster, CLUSTER_NAME)
+                    .authorize_member(
+                        acls,
+                        subject,
+                        operation,
+                        ResourceType::Cluster,
+                        CLUSTER_NAME,
+                    )
                     .is_allowed()
             })
         };
-        let known =
-            [(acl::Operation::Describe, Operation::Describe), (acl::Operation::Alter, Operation::Alter)];
-        let of_cluster =
-            known.into_iter().filter(|(operation, _)| is_allowed(*operation)).map(|(_, it)| it).collect();
-        let operations =
-            |resource| if resource == &Resource::Cluster { of_cluster } else { Operations::NONE };
-        Box::pin(std::future::ready(Ok(resources.iter().map(operations).collect())))
+        let known = [
+            (acl::Operation::Describe, Operation::Describe),
+            (acl::Operation::Alter, Operation::Alter),
+        ];
+        let of_cluster = known
+            .into_iter()
+            .filter(|(operation, _)| is_allowed(*operation))
+            .map(|(_, it)| it)
+            .collect();
+        let operations = |resource| {
+            if resource == &Resource::Cluster {
+                of_cluster
+            } else {
+                Operations::NONE
+            }
+        };
+        Box::pin(std::future::ready(Ok(resources
+            .iter()
+            .map(operations)
+            .collect())))
     }
 }

@@ -32,8 +32,18 @@ async fn keep_moving(network: SimulatedNetwork) {
 
 async fn connect(network: &SimulatedNetwork) -> Connection {
     let network = Network::Simulated(network.member("client"));
-    let dialer = Dialer::new(Config { network, ..Config::default() }).unwrap();
-    dialer.open(&Address { host: "broker".to_owned(), port: 9092 }).await.unwrap()
+    let dialer = Dialer::new(Config {
+        network,
+        ..Config::default()
+    })
+    .unwrap();
+    dialer
+        .open(&Address {
+            host: "broker".to_owned(),
+            port: 9092,
+        })
+        .await
+        .unwrap()
 }
 
 /// Makes a topic in the first round. It is there in the next.
@@ -49,16 +59,26 @@ async fn create(connection: &Connection, topic: &str, durability: &str, round: i
         configs: vec![durability],
         ..Default::default()
     };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 10_000,
+        ..Default::default()
+    };
     let response = connection.request(&request).await.unwrap();
-    let expected = if round == 0 { ErrorCode::NONE } else { ErrorCode::TOPIC_ALREADY_EXISTS };
+    let expected = if round == 0 {
+        ErrorCode::NONE
+    } else {
+        ErrorCode::TOPIC_ALREADY_EXISTS
+    };
     assert_eq!(ErrorCode(response.topics[0].error_code), expected);
 }
 
 /// Adds the record with this offset.
 async fn produce(connection: &Connection, topic: &str, offset: i64) {
     let request = produce_request(topic, 0, batch(&["a"]));
-    let version = connection.version_of::<ProduceRequest>(PRODUCE_BY_NAME).unwrap();
+    let version = connection
+        .version_of::<ProduceRequest>(PRODUCE_BY_NAME)
+        .unwrap();
     let response = connection.request_in(&request, version).await.unwrap();
     let answer = &response.responses[0].partition_responses[0];
     assert_eq!((answer.error_code, answer.base_offset), (0, offset));
@@ -66,9 +86,21 @@ async fn produce(connection: &Connection, topic: &str, offset: i64) {
 
 /// Deletes the records up to this offset.
 async fn delete(connection: &Connection, topic: &str, offset: i64) {
-    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: offset + 1 }];
-    let topics = vec![DeleteRecordsTopic { name: Text::copy_from(topic), partitions }];
-    let response = connection.request(&DeleteRecordsRequest { topics, timeout_ms: 10_000 }).await.unwrap();
+    let partitions = vec![DeleteRecordsPartition {
+        partition_index: 0,
+        offset: offset + 1,
+    }];
+    let topics = vec![DeleteRecordsTopic {
+        name: Text::copy_from(topic),
+        partitions,
+    }];
+    let response = connection
+        .request(&DeleteRecordsRequest {
+            topics,
+            timeout_ms: 10_000,
+        })
+        .await
+        .unwrap();
     let answer = &response.topics[0].partitions[0];
     assert_eq!((answer.error_code, answer.low_watermark), (0, offset + 1));
 }
@@ -86,7 +118,9 @@ async fn a_simulated_machine_is_enough() {
             threads: Threads::Simulated(Pace::new(|| MS)),
         };
         let settings = [("listeners", "PLAINTEXT://broker:9092"), ("log.dirs", DATA)];
-        let broker = Broker::start_on(host, ServerConfig::from_properties(settings).unwrap()).await.unwrap();
+        let broker = Broker::start_on(host, ServerConfig::from_properties(settings).unwrap())
+            .await
+            .unwrap();
 
         let connection = connect(&network).await;
         assert!(connection.has(ApiKey::Produce));

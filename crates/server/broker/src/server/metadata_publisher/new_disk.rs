@@ -13,7 +13,9 @@ impl MetadataPublisher {
     pub(super) fn begin_logs_on_new_disk(&mut self, table: &TopicTable) {
         let mut begun = Vec::new();
         for key in std::mem::take(&mut self.on_new_disk) {
-            let (Some(update), Some(topic)) = (self.present_state(key), table.by_id(key.0)) else { continue };
+            let (Some(update), Some(topic)) = (self.present_state(key), table.by_id(key.0)) else {
+                continue;
+            };
             if !self.waits_on_new_disk(&update) {
                 continue;
             }
@@ -39,25 +41,44 @@ impl MetadataPublisher {
         update.partition.leader.is_none()
             && update.is_replica(here)
             && !may_have_records(&self.image, &update.partition, here)
-            && !self
-                .storage
-                .has_log_of(update.topic.id, &TopicPartition::new(&*update.topic.name, update.index))
+            && !self.storage.has_log_of(
+                update.topic.id,
+                &TopicPartition::new(&*update.topic.name, update.index),
+            )
     }
 }
 
 /// Whether a broker is registered with the directory in which it had its replica of a partition.
-fn may_have_records(image: &MetadataImage, partition: &::metadata::Partition, replica: NodeId) -> bool {
+fn may_have_records(
+    image: &MetadataImage,
+    partition: &::metadata::Partition,
+    replica: NodeId,
+) -> bool {
     // A replica that has handed over is in no directory for a moment, and keeps its log.
-    let directory =
-        partition.directory(replica).filter(|directory| *directory != ::metadata::DirectoryId::LOST);
-    image.broker(replica).is_some_and(|broker| directory.is_none_or(|directory| broker.has_online(directory)))
+    let directory = partition
+        .directory(replica)
+        .filter(|directory| *directory != ::metadata::DirectoryId::LOST);
+    image
+        .broker(replica)
+        .is_some_and(|broker| directory.is_none_or(|directory| broker.has_online(directory)))
 }
 
 /// Whether an empty replica may become a candidate for a partition without a leader. If it led, the others would give up their
 /// records.
-fn may_begin_empty(image: &MetadataImage, partition: &::metadata::Partition, replica: NodeId) -> bool {
-    let mut better = partition.replicas.iter().filter(|id| may_have_records(image, partition, **id));
-    let favorites = [&partition.isr, &partition.eligible_leader_replicas, &partition.last_known_elr];
+fn may_begin_empty(
+    image: &MetadataImage,
+    partition: &::metadata::Partition,
+    replica: NodeId,
+) -> bool {
+    let mut better = partition
+        .replicas
+        .iter()
+        .filter(|id| may_have_records(image, partition, **id));
+    let favorites = [
+        &partition.isr,
+        &partition.eligible_leader_replicas,
+        &partition.last_known_elr,
+    ];
     match favorites.iter().any(|ids| ids.contains(&replica)) {
         // The controller would elect it at once.
         true => better.next().is_none(),

@@ -19,7 +19,9 @@ impl MetadataPublisher {
     }
 
     pub(super) fn reconfigure_tiers(&self, topic: &Topic) {
-        topic.logs().for_each(|(index, log)| self.apply_tier(topic, index, log, true));
+        topic
+            .logs()
+            .for_each(|(index, log)| self.apply_tier(topic, index, log, true));
         self.protect_tiered_logs(topic);
     }
 
@@ -33,8 +35,10 @@ impl MetadataPublisher {
                 update.partition.leader_epoch == LeaderEpoch(0) && log.log_start_offset().0 == 0,
             );
         }
-        if let Some(tiering) =
-            self.tiering.as_ref().filter(|_| update.partition.leader != Some(self.node.node_id))
+        if let Some(tiering) = self
+            .tiering
+            .as_ref()
+            .filter(|_| update.partition.leader != Some(self.node.node_id))
         {
             tiering.forget_empty_leader((topic.id, update.index));
         }
@@ -59,11 +63,17 @@ impl MetadataPublisher {
         log: &Log,
         has_followed: bool,
     ) -> bool {
-        let Some(tiering) = self.tiering.as_ref().filter(|_| topic.is_tiered()) else { return true };
+        let Some(tiering) = self.tiering.as_ref().filter(|_| topic.is_tiered()) else {
+            return true;
+        };
         let (partition, here) = (&update.partition, self.node.node_id);
-        let was_in_sync =
-            has_followed && update.before.as_ref().is_some_and(|before| before.isr.contains(&here));
-        let is_only_copy = partition.replicas.len() == 1 && log.is_tiered() && log.is_start_confirmed();
+        let was_in_sync = has_followed
+            && update
+                .before
+                .as_ref()
+                .is_some_and(|before| before.isr.contains(&here));
+        let is_only_copy =
+            partition.replicas.len() == 1 && log.is_tiered() && log.is_start_confirmed();
         if log.log_end_offset() > log.earliest_offset()
             || partition.leader_epoch == LeaderEpoch(0)
             || was_in_sync
@@ -71,7 +81,10 @@ impl MetadataPublisher {
         {
             return true;
         }
-        let continued = tiering.continue_tier((topic.id, update.index), partition.leader_epoch, log);
-        continued.inspect_err(|error| self.note_failure(update, error)).unwrap_or(false)
+        let continued =
+            tiering.continue_tier((topic.id, update.index), partition.leader_epoch, log);
+        continued
+            .inspect_err(|error| self.note_failure(update, error))
+            .unwrap_or(false)
     }
 }

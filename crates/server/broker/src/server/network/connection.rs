@@ -64,7 +64,10 @@ pub(crate) async fn serve(
     mut permit: ConnectionPermit,
     request_memory: Option<Arc<RequestMemory>>,
 ) {
-    let (config, client_memory) = (&context.services.node.config, &context.services.client_memory);
+    let (config, client_memory) = (
+        &context.services.node.config,
+        &context.services.client_memory,
+    );
     let idle = config.network.connections_max_idle_ms;
     let longest = config.network.socket_request_max_bytes.as_usize();
     let longest = longest.min(client_memory.longest_request());
@@ -228,12 +231,20 @@ impl Connection<'_> {
         let mut turn = self.now;
         while self.due.len() + gathered.request_info.len() < MAX_WAITING {
             self.muted_until = self.context.throttle.muted_until();
-            let next = if self.muted_until.is_none() { self.incoming.next()? } else { None };
+            let next = if self.muted_until.is_none() {
+                self.incoming.next()?
+            } else {
+                None
+            };
             let Some((frame, lease)) = next else {
                 has_more = false;
                 break;
             };
-            if self.sasl.as_mut().is_some_and(|session| session.claims(&frame, self.received)) {
+            if self
+                .sasl
+                .as_mut()
+                .is_some_and(|session| session.claims(&frame, self.received))
+            {
                 self.produce(stream, std::mem::take(&mut gathered)).await?;
                 Box::pin(self.authenticate(stream, frame)).await?;
                 continue;
@@ -244,7 +255,12 @@ impl Connection<'_> {
                 self.produce(stream, std::mem::take(&mut gathered)).await?;
             }
             let (key, started) = started?;
-            let mut request_info = RequestInfo { key, bytes, received, begun };
+            let mut request_info = RequestInfo {
+                key,
+                bytes,
+                received,
+                begun,
+            };
             let handling = match started {
                 Invocation::Produce(context, request) => {
                     gathered.request_info.push((request_info, lease));
@@ -279,14 +295,27 @@ impl Connection<'_> {
         Ok(has_more)
     }
 
-    async fn produce(&mut self, stream: &mut Socket, gathered: ProduceRequests) -> Result<(), CloseReason> {
-        let ProduceRequests { request_info, requests } = gathered;
+    async fn produce(
+        &mut self,
+        stream: &mut Socket,
+        gathered: ProduceRequests,
+    ) -> Result<(), CloseReason> {
+        let ProduceRequests {
+            request_info,
+            requests,
+        } = gathered;
         if requests.is_empty() {
             return Ok(());
         }
-        let bytes = request_info.iter().map(|(request_info, _)| request_info.bytes).sum();
+        let bytes = request_info
+            .iter()
+            .map(|(request_info, _)| request_info.bytes)
+            .sum();
         self.held.set(self.memory() + bytes);
-        let mut appending = pin!(dispatch::produce(requests, self.incoming.read_buffer(bytes)));
+        let mut appending = pin!(dispatch::produce(
+            requests,
+            self.incoming.read_buffer(bytes)
+        ));
         let replies = match now_or_never(&mut appending).await {
             Some(replies) => replies,
             None => Box::pin(self.reply_until(stream, appending, bytes)).await?,
@@ -351,7 +380,14 @@ impl Connection<'_> {
                 (Some(waited_from), response)
             }
         };
-        self.enqueue(ResponseInfo { request_info, waited_from, answered: self.now }, response)
+        self.enqueue(
+            ResponseInfo {
+                request_info,
+                waited_from,
+                answered: self.now,
+            },
+            response,
+        )
     }
 
     async fn answer_all_due(&mut self) -> Result<(), CloseReason> {
@@ -365,7 +401,9 @@ impl Connection<'_> {
     /// Moves replies that are ready now from the front of the line to the outbox.
     async fn take_ready(&mut self) -> Result<(), CloseReason> {
         while !self.due.is_empty() {
-            let Some((answered, response)) = now_or_never(self.due.next()).await else { return Ok(()) };
+            let Some((answered, response)) = now_or_never(self.due.next()).await else {
+                return Ok(());
+            };
             self.enqueue(answered, response)?;
         }
         Ok(())
@@ -427,7 +465,10 @@ impl Connection<'_> {
         self.held.goes_on();
         self.now = Instant::now();
         for answered in self.unsent.drain(..) {
-            self.context.counters.api(answered.request_info.key).done(&answered, writing, self.now);
+            self.context
+                .counters
+                .api(answered.request_info.key)
+                .done(&answered, writing, self.now);
         }
         self.unsent.shrink_to(MAX_WAITING);
         self.outbox.shrink();
@@ -438,14 +479,23 @@ impl Connection<'_> {
 /// A short request that is no produce request, in memory of its own: it may wait long, and its buffer is large.
 fn without_buffer(frame: Bytes) -> Bytes {
     const PRODUCE: &[u8] = &(ApiKey::Produce as i16).to_be_bytes();
-    if frame.len() > COPIED || frame.starts_with(PRODUCE) { frame } else { Bytes::copy_from_slice(&frame) }
+    if frame.len() > COPIED || frame.starts_with(PRODUCE) {
+        frame
+    } else {
+        Bytes::copy_from_slice(&frame)
+    }
 }
 
 /// Waits for what belongs to a connection, for as long as a connection may be idle.
-async fn within<T>(idle: Option<Duration>, awaited: impl Future<Output = T>) -> Result<T, CloseReason> {
+async fn within<T>(
+    idle: Option<Duration>,
+    awaited: impl Future<Output = T>,
+) -> Result<T, CloseReason> {
     match idle {
         None => Ok(awaited.await),
-        Some(limit) => tokio::time::timeout(limit, awaited).await.map_err(|_| CloseReason::Idle(limit)),
+        Some(limit) => tokio::time::timeout(limit, awaited)
+            .await
+            .map_err(|_| CloseReason::Idle(limit)),
     }
 }
 

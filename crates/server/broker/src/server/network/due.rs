@@ -37,7 +37,10 @@ impl DueReply {
 
 impl DueReplies {
     pub(super) fn new(counters: Arc<ShardCounters>) -> Self {
-        Self { replies: VecDeque::new(), counters }
+        Self {
+            replies: VecDeque::new(),
+            counters,
+        }
     }
 
     /// A request takes its place. `now` is when its first phase ended.
@@ -48,12 +51,23 @@ impl DueReplies {
         now: Instant,
     ) {
         self.replies.push_back(match reply {
-            Reply::Ready(response) => {
-                DueReply::Ready(ResponseInfo { request_info, waited_from: None, answered: now }, response)
-            }
+            Reply::Ready(response) => DueReply::Ready(
+                ResponseInfo {
+                    request_info,
+                    waited_from: None,
+                    answered: now,
+                },
+                response,
+            ),
             Reply::Later(response) => {
                 let waiting = self.counters.waiting(request_info.key);
-                DueReply::Later { request_info, waited_from: now, _waiting: waiting, _lease: lease, response }
+                DueReply::Later {
+                    request_info,
+                    waited_from: now,
+                    _waiting: waiting,
+                    _lease: lease,
+                    response,
+                }
             }
         });
     }
@@ -73,15 +87,28 @@ impl DueReplies {
 
     /// Completes with the reply at the front of the line; there must be one. Dropping this loses nothing.
     pub(super) async fn next(&mut self) -> (ResponseInfo, Response) {
-        let next = match self.replies.front_mut().expect("the caller checked that a reply is due") {
+        let next = match self
+            .replies
+            .front_mut()
+            .expect("the caller checked that a reply is due")
+        {
             DueReply::Ready(answered, response) => {
                 (*answered, std::mem::replace(response, Response::Nothing))
             }
-            DueReply::Later { request_info, waited_from, response, .. } => {
+            DueReply::Later {
+                request_info,
+                waited_from,
+                response,
+                ..
+            } => {
                 let response = response.await;
                 let waited_from = Some(*waited_from);
                 (
-                    ResponseInfo { request_info: *request_info, waited_from, answered: Instant::now() },
+                    ResponseInfo {
+                        request_info: *request_info,
+                        waited_from,
+                        answered: Instant::now(),
+                    },
                     response,
                 )
             }

@@ -44,7 +44,13 @@ pub(crate) struct Frames {
 
 impl Frames {
     pub(crate) fn new(limit: usize) -> Self {
-        Self { buffer: BytesMut::new(), limit, last_frame: 0, busy: READ_SIZE, buffer_size: 0 }
+        Self {
+            buffer: BytesMut::new(),
+            limit,
+            last_frame: 0,
+            busy: READ_SIZE,
+            buffer_size: 0,
+        }
     }
 
     pub(crate) fn set_limit(&mut self, limit: usize) {
@@ -53,7 +59,9 @@ impl Frames {
 
     /// The next whole frame, without its length prefix.
     pub(crate) fn next_frame(&mut self) -> Result<Option<Bytes>, Error> {
-        let Some(length) = self.announced_length()? else { return Ok(None) };
+        let Some(length) = self.announced_length()? else {
+            return Ok(None);
+        };
         if self.buffer.len() < LENGTH_PREFIX + length {
             return Ok(None);
         }
@@ -64,9 +72,9 @@ impl Frames {
 
     /// Bytes that the next frame is known to lack.
     pub(crate) fn expected(&self) -> Result<usize, Error> {
-        Ok(self
-            .announced_length()?
-            .map_or(0, |length| (LENGTH_PREFIX + length).saturating_sub(self.buffer.len())))
+        Ok(self.announced_length()?.map_or(0, |length| {
+            (LENGTH_PREFIX + length).saturating_sub(self.buffer.len())
+        }))
     }
 
     /// Whether nothing is there, not even a part of a frame.
@@ -76,7 +84,11 @@ impl Frames {
 
     /// Bytes of memory that it has, those of frames that were cut off it included.
     pub(crate) fn size(&self) -> usize {
-        if self.buffer.capacity() == 0 { 0 } else { self.buffer_size }
+        if self.buffer.capacity() == 0 {
+            0
+        } else {
+            self.buffer_size
+        }
     }
 
     /// What the buffer will grow by before more of a long frame can be read; nothing for short ones.
@@ -103,7 +115,9 @@ impl Frames {
     }
 
     fn is_long(&self) -> Result<bool, Error> {
-        Ok(self.announced_length()?.is_some_and(|length| length > READ_SIZE))
+        Ok(self
+            .announced_length()?
+            .is_some_and(|length| length > READ_SIZE))
     }
 
     fn must_grow(&self, missing: usize) -> bool {
@@ -115,9 +129,15 @@ impl Frames {
         Ok(match self.announced_length()? {
             None => self.last_frame.max(self.busy),
             Some(length) => {
-                let missing = (LENGTH_PREFIX + length).saturating_sub(self.buffer.len()).max(1);
+                let missing = (LENGTH_PREFIX + length)
+                    .saturating_sub(self.buffer.len())
+                    .max(1);
                 // Others will follow a short one; a long one is to have its buffer for itself.
-                let others = if length <= self.busy / 4 { self.busy } else { 0 };
+                let others = if length <= self.busy / 4 {
+                    self.busy
+                } else {
+                    0
+                };
                 let arrived = self.buffer.len();
                 let eager = MAX_PREALLOCATED_FRAME.min(READ_SIZE.max(GROWTH_FACTOR * arrived));
                 missing.max(others).min(eager.max(arrived))
@@ -136,7 +156,10 @@ impl Frames {
 
     /// The buffer that frames of `used` bytes together were just cut from.
     pub(crate) fn read_buffer(&self, used: usize) -> ReadBuffer {
-        ReadBuffer { size: self.buffer_size, used }
+        ReadBuffer {
+            size: self.buffer_size,
+            used,
+        }
     }
 
     /// Gives the buffer back, but for the little that may be in it.
@@ -151,11 +174,16 @@ impl Frames {
 
     /// Length of the next frame, once that has arrived.
     pub(crate) fn announced_length(&self) -> Result<Option<usize>, Error> {
-        let Some(prefix) = self.buffer.first_chunk::<LENGTH_PREFIX>() else { return Ok(None) };
+        let Some(prefix) = self.buffer.first_chunk::<LENGTH_PREFIX>() else {
+            return Ok(None);
+        };
         let length = i32::from_be_bytes(*prefix);
         let unsigned = usize::try_from(length).map_err(|_| Error::NegativeLength(length))?;
         if unsigned > self.limit {
-            return Err(Error::TooLong { length: unsigned, limit: self.limit });
+            return Err(Error::TooLong {
+                length: unsigned,
+                limit: self.limit,
+            });
         }
         Ok(Some(unsigned))
     }
@@ -189,22 +217,40 @@ mod tests {
         let bodies: [&[u8]; 4] = [b"a", b"", b"longer body", &[7; 300]];
         let stream: Vec<u8> = bodies.iter().flat_map(|body| frame(body)).collect();
         for step in [1, 2, 3, 5, 64, stream.len()] {
-            assert_eq!(cut(&stream, step, 1000).unwrap(), bodies, "in steps of {step}");
+            assert_eq!(
+                cut(&stream, step, 1000).unwrap(),
+                bodies,
+                "in steps of {step}"
+            );
         }
     }
 
     #[test]
     fn refuses_lengths_out_of_range_before_the_body_arrives() {
-        assert_eq!(cut(&[0xff, 0xff, 0xff, 0xff], 4, 100), Err(Error::NegativeLength(-1)));
-        assert_eq!(cut(&[0, 0, 0, 101], 1, 100), Err(Error::TooLong { length: 101, limit: 100 }));
+        assert_eq!(
+            cut(&[0xff, 0xff, 0xff, 0xff], 4, 100),
+            Err(Error::NegativeLength(-1))
+        );
+        assert_eq!(
+            cut(&[0, 0, 0, 101], 1, 100),
+            Err(Error::TooLong {
+                length: 101,
+                limit: 100
+            })
+        );
         assert_eq!(cut(&frame(&[1; 100]), 7, 100).unwrap().len(), 1);
     }
 
     #[test]
     fn room_follows_what_arrived_and_not_what_was_announced() {
         let mut frames = Frames::new(100 << 20);
-        frames.room().unwrap().extend_from_slice(&(100_i32 << 20).to_be_bytes());
-        assert!(frames.room().unwrap().capacity() <= MAX_PREALLOCATED_FRAME + READ_SIZE + LENGTH_PREFIX);
+        frames
+            .room()
+            .unwrap()
+            .extend_from_slice(&(100_i32 << 20).to_be_bytes());
+        assert!(
+            frames.room().unwrap().capacity() <= MAX_PREALLOCATED_FRAME + READ_SIZE + LENGTH_PREFIX
+        );
     }
 
     #[test]
@@ -234,9 +280,15 @@ mod tests {
         frames.room().unwrap().extend_from_slice(&whole[..500]);
         frames.release_unused();
         assert_eq!((frames.size(), frames.next_frame()), (500, Ok(None)));
-        frames.room().unwrap().extend_from_slice(&[&whole[500..], &[0; 3]].concat());
+        frames
+            .room()
+            .unwrap()
+            .extend_from_slice(&[&whole[500..], &[0; 3]].concat());
         assert_eq!(frames.next_frame().unwrap().unwrap(), [7; 900].as_slice());
-        assert!(frames.size() > READ_SIZE, "the rest keeps all of the buffer");
+        assert!(
+            frames.size() > READ_SIZE,
+            "the rest keeps all of the buffer"
+        );
         frames.release_unused();
         assert_eq!(frames.size(), 3);
     }
@@ -244,7 +296,10 @@ mod tests {
     #[test]
     fn a_long_frame_takes_no_more_than_it_asks_for() {
         let mut frames = Frames::new(100 << 20);
-        frames.room().unwrap().extend_from_slice(&(9_i32 << 20).to_be_bytes());
+        frames
+            .room()
+            .unwrap()
+            .extend_from_slice(&(9_i32 << 20).to_be_bytes());
         let mut granted = frames.size();
         while frames.next_frame().unwrap().is_none() {
             granted = frames.size() + frames.growth().unwrap();
@@ -259,13 +314,22 @@ mod tests {
     #[test]
     fn what_was_only_announced_costs_little() {
         let mut frames = Frames::new(100 << 20);
-        frames.room().unwrap().extend_from_slice(&(100_i32 << 20).to_be_bytes());
+        frames
+            .room()
+            .unwrap()
+            .extend_from_slice(&(100_i32 << 20).to_be_bytes());
         frames.release_unused();
         assert_eq!(frames.growth(), Ok(READ_SIZE));
-        frames.room().unwrap().extend_from_slice(&[0; READ_SIZE - 4]);
+        frames
+            .room()
+            .unwrap()
+            .extend_from_slice(&[0; READ_SIZE - 4]);
         assert_eq!(frames.growth(), Ok(MAX_PREALLOCATED_FRAME));
         let mut short = Frames::new(100 << 20);
-        short.room().unwrap().extend_from_slice(&1000_i32.to_be_bytes());
+        short
+            .room()
+            .unwrap()
+            .extend_from_slice(&1000_i32.to_be_bytes());
         short.release_unused();
         assert_eq!(short.growth(), Ok(0));
     }

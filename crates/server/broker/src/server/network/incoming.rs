@@ -38,14 +38,26 @@ pub(super) struct Incoming {
 
 impl Incoming {
     /// Requests may be so long, and each has `idle` or [`REQUEST_TIME`], whichever is less.
-    pub(super) fn new(longest: usize, memory: Option<Arc<RequestMemory>>, idle: Option<Duration>) -> Self {
+    pub(super) fn new(
+        longest: usize,
+        memory: Option<Arc<RequestMemory>>,
+        idle: Option<Duration>,
+    ) -> Self {
         let time = idle.map_or(REQUEST_TIME, |idle| idle.min(REQUEST_TIME));
-        Self { frames: Frames::new(longest), longest, memory, lease: None, begun: None, time }
+        Self {
+            frames: Frames::new(longest),
+            longest,
+            memory,
+            lease: None,
+            begun: None,
+            time,
+        }
     }
 
     /// Lowers the length that requests may have, or restores it.
     pub(super) fn restrict(&mut self, longest: Option<usize>) {
-        self.frames.set_limit(longest.map_or(self.longest, |longest| longest.min(self.longest)));
+        self.frames
+            .set_limit(longest.map_or(self.longest, |longest| longest.min(self.longest)));
     }
 
     /// The next whole request with its share of the memory, which it keeps until it is answered.
@@ -59,14 +71,18 @@ impl Incoming {
         if self.must_wait()? {
             return Ok(None);
         }
-        let Some(frame) = self.frames.next_frame()? else { return Ok(None) };
+        let Some(frame) = self.frames.next_frame()? else {
+            return Ok(None);
+        };
         self.begun = None;
         Ok(Some((frame, self.lease.take())))
     }
 
     /// Whether the next request waits for others to give memory back.
     pub(super) fn must_wait(&self) -> Result<bool, Error> {
-        Ok(self.memory.is_some() && self.lease.is_none() && self.frames.announced_length()?.is_some())
+        Ok(self.memory.is_some()
+            && self.lease.is_none()
+            && self.frames.announced_length()?.is_some())
     }
 
     /// Reads what has arrived and returns how many bytes that is. If the next request [must wait](Self::must_wait), waits for

@@ -37,9 +37,13 @@ pub(crate) struct SocketOptions {
 impl SocketOptions {
     /// For a connection that was accepted.
     fn prepare(self, stream: &Stream) -> io::Result<()> {
-        let Stream::Tcp(stream) = stream else { return Ok(()) };
+        let Stream::Tcp(stream) = stream else {
+            return Ok(());
+        };
         stream.set_nodelay(true)?;
-        self.send_buffer.map_or(Ok(()), |bytes| SockRef::from(stream).set_send_buffer_size(bytes))
+        self.send_buffer.map_or(Ok(()), |bytes| {
+            SockRef::from(stream).set_send_buffer_size(bytes)
+        })
     }
 
     /// Buffers that nobody asked for are the system's: they grow with the need, where Kafka's 100 KiB make four times
@@ -48,14 +52,18 @@ impl SocketOptions {
     pub(crate) fn of(config: &ServerConfig) -> Self {
         let network = &config.network;
         let request_info = |key: &str, size: Option<ByteCount>| {
-            size.filter(|_| config.properties.contains_key(key)).map(ByteCount::as_usize)
+            size.filter(|_| config.properties.contains_key(key))
+                .map(ByteCount::as_usize)
         };
         Self {
             backlog: match config.properties.contains_key("socket.listen.backlog.size") {
                 true => network.socket_listen_backlog_size,
                 false => i32::MAX,
             },
-            receive_buffer: request_info("socket.receive.buffer.bytes", network.socket_receive_buffer_bytes),
+            receive_buffer: request_info(
+                "socket.receive.buffer.bytes",
+                network.socket_receive_buffer_bytes,
+            ),
             send_buffer: request_info("socket.send.buffer.bytes", network.socket_send_buffer_bytes),
         }
     }
@@ -87,12 +95,23 @@ pub(crate) struct ListeningSocket {
 impl BoundSocket {
     /// Binds `host:port`; an empty host or `0.0.0.0` is every address, port zero any free one. A simulated machine has one address
     /// and chooses no port.
-    pub(crate) fn bind(network: &Network, host: &str, port: u16, options: SocketOptions) -> io::Result<Self> {
+    pub(crate) fn bind(
+        network: &Network,
+        host: &str,
+        port: u16,
+        options: SocketOptions,
+    ) -> io::Result<Self> {
         if let Network::Simulated(member) = network {
-            return Ok(Self { place: Endpoint::Simulated(member.clone(), port), options });
+            return Ok(Self {
+                place: Endpoint::Simulated(member.clone(), port),
+                options,
+            });
         }
         let host = if host.is_empty() { "0.0.0.0" } else { host };
-        let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, format!("`{host}` has no address"));
+        let mut last = io::Error::new(
+            io::ErrorKind::AddrNotAvailable,
+            format!("`{host}` has no address"),
+        );
         for address in (host, port).to_socket_addrs()? {
             match Self::bind_address(address, options) {
                 Ok(bound) => return Ok(bound),
@@ -126,7 +145,11 @@ impl BoundSocket {
     }
 
     fn bind_address(address: SocketAddr, options: SocketOptions) -> io::Result<Self> {
-        let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+        let socket = Socket::new(
+            Domain::for_address(address),
+            Type::STREAM,
+            Some(Protocol::TCP),
+        )?;
         // A restart must not wait for the last run's connections to leave TIME_WAIT.
         host::network::allow_rebinding(&socket)?;
         // Connections inherit it, and only from before they are made can it widen their window.
@@ -135,7 +158,10 @@ impl BoundSocket {
         }
         socket.bind(&address.into())?;
         socket.set_nonblocking(true)?;
-        Ok(Self { place: Endpoint::Socket(socket), options })
+        Ok(Self {
+            place: Endpoint::Socket(socket),
+            options,
+        })
     }
 }
 
@@ -149,9 +175,15 @@ impl ListeningSocket {
         limits: Arc<ConnectionLimits>,
         request_memory: Option<Arc<RequestMemory>>,
     ) -> io::Result<()> {
-        let is_for_controllers =
-            services.node.config.is_controller_listener(&services.node.listener_names[index]);
-        let served = if is_for_controllers { controller_handlers::specs() } else { dispatch::specs() };
+        let is_for_controllers = services
+            .node
+            .config
+            .is_controller_listener(&services.node.listener_names[index]);
+        let served = if is_for_controllers {
+            controller_handlers::specs()
+        } else {
+            dispatch::specs()
+        };
         let mut failing_since = None;
         loop {
             let (stream, peer) = match self.listener.accept().await {
@@ -180,7 +212,9 @@ impl ListeningSocket {
                 tracing::info!(%peer, "connection refused: the limit of max.connections.per.ip");
                 continue;
             };
-            if !is_for_controllers && let Err(delay) = services.node.quotas.admit_connection(peer.ip()) {
+            if !is_for_controllers
+                && let Err(delay) = services.node.quotas.admit_connection(peer.ip())
+            {
                 tracing::debug!(%peer, "connection refused: the quota connection_creation_rate");
                 // Closed at once, the client would be back at once (KIP-612).
                 tokio::spawn(async move {
@@ -190,7 +224,9 @@ impl ListeningSocket {
                 continue;
             }
             // Moved to the shard's own reactor. Either call fails only on a socket that is already dead.
-            let Ok(stream) = self.options.prepare(&stream).and_then(|()| stream.detach()) else { continue };
+            let Ok(stream) = self.options.prepare(&stream).and_then(|()| stream.detach()) else {
+                continue;
+            };
             let (services, request_memory) = (services.clone(), request_memory.clone());
             shards.lock().spawn(move |counters| async move {
                 let Ok(stream) = stream.attach() else { return };
@@ -221,8 +257,10 @@ mod tests {
     use std::net;
 
     fn bind(settings: &[(&str, &str)]) -> BoundSocket {
-        let config = ServerConfig::from_properties(settings.iter().copied()).expect("good settings");
-        BoundSocket::bind(&Network::Real, "127.0.0.1", 0, SocketOptions::of(&config)).expect("a free port")
+        let config =
+            ServerConfig::from_properties(settings.iter().copied()).expect("good settings");
+        BoundSocket::bind(&Network::Real, "127.0.0.1", 0, SocketOptions::of(&config))
+            .expect("a free port")
     }
 
     /// The size of a connection's receive and send buffer. The kernel doubles what it is told.
@@ -233,16 +271,27 @@ mod tests {
         let _client = net::TcpStream::connect(address).expect("somebody listens");
         let (stream, _) = open.listener.accept().await.expect("a connection");
         open.options.prepare(&stream).expect("a connection");
-        let Stream::Tcp(stream) = &stream else { panic!("the network is real") };
+        let Stream::Tcp(stream) = &stream else {
+            panic!("the network is real")
+        };
         let socket = SockRef::from(stream);
-        [socket.recv_buffer_size().expect("a socket"), socket.send_buffer_size().expect("a socket")]
+        [
+            socket.recv_buffer_size().expect("a socket"),
+            socket.send_buffer_size().expect("a socket"),
+        ]
     }
 
     #[tokio::test]
     async fn buffers_have_the_size_that_is_set() {
         let [receive, send] = ["socket.receive.buffer.bytes", "socket.send.buffer.bytes"];
-        assert_eq!(buffers(&[(receive, "20000"), (send, "30000")]).await, [40_000, 60_000]);
-        assert_eq!(buffers(&[(receive, "102400"), (send, "102400")]).await, [204_800; 2]);
+        assert_eq!(
+            buffers(&[(receive, "20000"), (send, "30000")]).await,
+            [40_000, 60_000]
+        );
+        assert_eq!(
+            buffers(&[(receive, "102400"), (send, "102400")]).await,
+            [204_800; 2]
+        );
         for settings in [&[(receive, "-1"), (send, "-1")][..], &[]] {
             let systems = buffers(settings).await;
             assert!(!systems.contains(&204_800), "{systems:?}");
@@ -261,7 +310,10 @@ mod tests {
 
     #[tokio::test]
     async fn the_backlog_has_the_length_that_is_set() {
-        assert_eq!(SocketOptions::of(&ServerConfig::default()).backlog, i32::MAX);
+        assert_eq!(
+            SocketOptions::of(&ServerConfig::default()).backlog,
+            i32::MAX
+        );
         // The kernel takes one more than it is told; nobody accepts.
         for (length, fit) in [("1", 2), ("3", 4)] {
             let bound = bind(&[("socket.listen.backlog.size", length)]);
@@ -270,7 +322,10 @@ mod tests {
             let waiting: Vec<_> = (0..fit).map(|_| net::TcpStream::connect(address)).collect();
             assert!(waiting.iter().all(Result::is_ok), "{waiting:?}");
             let refused = net::TcpStream::connect_timeout(&address, Duration::from_millis(30));
-            assert!(refused.is_err(), "a backlog of {length} holds more than {fit}");
+            assert!(
+                refused.is_err(),
+                "a backlog of {length} holds more than {fit}"
+            );
         }
     }
 }

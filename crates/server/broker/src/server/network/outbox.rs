@@ -45,7 +45,13 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// With `verifies_every_read`, no record leaves a file without being read.
     pub(crate) fn new(verifies_every_read: bool) -> Self {
-        Self { parts: VecDeque::new(), size: 0, files: 0, piece: MAX_READ_BYTES, verifies_every_read }
+        Self {
+            parts: VecDeque::new(),
+            size: 0,
+            files: 0,
+            piece: MAX_READ_BYTES,
+            verifies_every_read,
+        }
     }
 
     pub(crate) fn push(&mut self, parts: impl IntoIterator<Item = Part>) {
@@ -127,13 +133,21 @@ impl Outbox {
 
     /// Returns `None` if the records must be read.
     async fn send_file_to(&mut self, stream: &Socket) -> io::Result<Option<usize>> {
-        let (Socket { stream: Stream::Tcp(socket), tls: None }, Some(Part::File(records)), false) =
-            (stream, self.parts.front_mut(), self.verifies_every_read)
+        let (
+            Socket {
+                stream: Stream::Tcp(socket),
+                tls: None,
+            },
+            Some(Part::File(records)),
+            false,
+        ) = (stream, self.parts.front_mut(), self.verifies_every_read)
         else {
             return Ok(None);
         };
         let sent = socket
-            .async_io(Interest::WRITABLE, || records.send(host::network::borrow_socket(socket)))
+            .async_io(Interest::WRITABLE, || {
+                records.send(host::network::borrow_socket(socket))
+            })
             .await?;
         if records.is_empty() {
             self.parts.pop_front();
@@ -146,7 +160,9 @@ impl Outbox {
         loop {
             // Nothing is read before it can be written.
             stream.writable().await?;
-            let Some(Part::File(mut records)) = self.parts.pop_front() else { return Ok(0) };
+            let Some(Part::File(mut records)) = self.parts.pop_front() else {
+                return Ok(0);
+            };
             let wanted = records.len().min(self.piece);
             let mut buffer = take_buffer();
             let read = match cached_only(|| records.read(&mut buffer[PIECE_AT..][..wanted])) {
@@ -163,7 +179,9 @@ impl Outbox {
                 }
             };
             let count = read.map_err(io::Error::other)?;
-            let written = now_or_never(stream.write(&buffer[PIECE_AT..][..count])).await.transpose()?;
+            let written = now_or_never(stream.write(&buffer[PIECE_AT..][..count]))
+                .await
+                .transpose()?;
             give_back(buffer);
             records.unread(count - written.unwrap_or(0));
             if records.is_empty() {
@@ -172,7 +190,11 @@ impl Outbox {
                 self.parts.push_front(Part::File(records));
             }
             if let Some(written) = written {
-                let likely = if written == count { self.piece * 2 } else { written };
+                let likely = if written == count {
+                    self.piece * 2
+                } else {
+                    written
+                };
                 self.piece = likely.clamp(MIN_READ_BYTES, MAX_READ_BYTES);
                 return Ok(written);
             }
@@ -197,7 +219,9 @@ thread_local! {
 }
 
 fn take_buffer() -> Vec<u8> {
-    SPARE.with_borrow_mut(Vec::pop).unwrap_or_else(|| vec![0; PIECE_AT + MAX_READ_BYTES])
+    SPARE
+        .with_borrow_mut(Vec::pop)
+        .unwrap_or_else(|| vec![0; PIECE_AT + MAX_READ_BYTES])
 }
 
 fn give_back(buffer: Vec<u8>) {

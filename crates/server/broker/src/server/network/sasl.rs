@@ -16,8 +16,8 @@ use crate::context::{
 };
 use bytes::Bytes;
 use protocol::{
-    ApiKey, ErrorCode, Message, RequestHeader, Response, SaslAuthenticateRequest, SaslAuthenticateResponse,
-    SaslHandshakeRequest, SaslHandshakeResponse, read_request_header,
+    ApiKey, ErrorCode, Message, RequestHeader, Response, SaslAuthenticateRequest,
+    SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse, read_request_header,
 };
 use security::Mechanism;
 use std::{
@@ -79,7 +79,10 @@ impl SaslSession {
     }
 
     pub(super) fn of_proxy(listener: Arc<SecureListener>) -> Self {
-        Self { state: State::Proxy, ..Self::new(listener) }
+        Self {
+            state: State::Proxy,
+            ..Self::new(listener)
+        }
     }
 
     pub(super) fn is_authenticated(&self) -> bool {
@@ -129,26 +132,36 @@ impl SaslSession {
                     ),
                 }
             }
-            State::Exchanging { exchange, is_bare: true } => {
-                match self.step(*exchange, true, &frame, node).await {
-                    Ok((message, _, progress)) => {
-                        let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
-                        (vec![[&length[..], &message].concat().into()], progress)
-                    }
-                    Err(failure) => (Vec::new(), Progress::Failed(failure)),
+            State::Exchanging {
+                exchange,
+                is_bare: true,
+            } => match self.step(*exchange, true, &frame, node).await {
+                Ok((message, _, progress)) => {
+                    let length = u32::try_from(message.len())
+                        .unwrap_or(u32::MAX)
+                        .to_be_bytes();
+                    (vec![[&length[..], &message].concat().into()], progress)
                 }
-            }
-            State::Exchanging { exchange, is_bare: false } => {
+                Err(failure) => (Vec::new(), Progress::Failed(failure)),
+            },
+            State::Exchanging {
+                exchange,
+                is_bare: false,
+            } => {
                 let Some((header, request)) =
                     decode::<SaslAuthenticateRequest>(frame, ApiKey::SaslAuthenticate)
                 else {
                     return refuse("the client sent another request than SaslAuthenticate");
                 };
-                let mut response = SaslAuthenticateResponse { error_message: None, ..Default::default() };
+                let mut response = SaslAuthenticateResponse {
+                    error_message: None,
+                    ..Default::default()
+                };
                 let progress = match self.step(*exchange, false, &request.auth_bytes, node).await {
                     Ok((message, lifetime, progress)) => {
                         response.auth_bytes = message.into();
-                        response.session_lifetime_ms = lifetime.map_or(0, |time| time.as_millis() as i64);
+                        response.session_lifetime_ms =
+                            lifetime.map_or(0, |time| time.as_millis() as i64);
                         progress
                     }
                     Err(failure) => {
@@ -164,18 +177,29 @@ impl SaslSession {
 
     fn handshake(&mut self, header: &RequestHeader, request: &SaslHandshakeRequest) -> Reply {
         let mechanisms = match self.listener.protocol.has_sasl() {
-            true => self.listener.mechanisms().expect("a listener with SASL has mechanisms"),
+            true => self
+                .listener
+                .mechanisms()
+                .expect("a listener with SASL has mechanisms"),
             // There, only a trusted proxy has a session.
             false => Arc::new(SaslMechanisms::for_proxy()),
         };
-        let names = mechanisms.enabled.iter().map(|enabled| Text::from_static(enabled.mechanism.name()));
-        let mut response =
-            SaslHandshakeResponse { error_code: ErrorCode::NONE.0, mechanisms: names.collect() };
+        let names = mechanisms
+            .enabled
+            .iter()
+            .map(|enabled| Text::from_static(enabled.mechanism.name()));
+        let mut response = SaslHandshakeResponse {
+            error_code: ErrorCode::NONE.0,
+            mechanisms: names.collect(),
+        };
         let progress = match mechanisms.get(&request.mechanism) {
             Some(enabled) => {
                 self.mechanism.get_or_insert(enabled.mechanism);
                 let exchange = Box::new(Exchange::new(enabled.clone()));
-                self.state = State::Exchanging { exchange, is_bare: header.request_api_version == 0 };
+                self.state = State::Exchanging {
+                    exchange,
+                    is_bare: header.request_api_version == 0,
+                };
                 Progress::Continues
             }
             None => {
@@ -201,29 +225,49 @@ impl SaslSession {
             return Err(Failure::public(&"a connection cannot change its mechanism"));
         }
         let max_session = exchange.enabled.max_session;
-        let (message, Login { principal, expires_ms }) =
-            match exchange.respond(message, &node.image(), node.now_ms()).await? {
-                Step::Done(message, login) => (message, login),
-                Step::Challenge(message, exchange) => {
-                    self.state = State::Exchanging { exchange, is_bare };
-                    return Ok((message, None, Progress::Continues));
-                }
-            };
+        let (
+            message,
+            Login {
+                principal,
+                expires_ms,
+            },
+        ) = match exchange
+            .respond(message, &node.image(), node.now_ms())
+            .await?
+        {
+            Step::Done(message, login) => (message, login),
+            Step::Challenge(message, exchange) => {
+                self.state = State::Exchanging { exchange, is_bare };
+                return Ok((message, None, Progress::Continues));
+            }
+        };
         let progress = match &self.principal {
             None => Progress::Authenticated(self.principal.insert(principal).clone()),
-            Some(first) if (first.as_str(), first.is_token) == (principal.as_str(), principal.is_token) => {
+            Some(first)
+                if (first.as_str(), first.is_token) == (principal.as_str(), principal.is_token) =>
+            {
                 Progress::Reauthenticated(principal)
             }
             Some(_) => {
                 let failure = Failure::public(&"a connection cannot change its principal");
-                return Err(Failure { name: principal.name.to_string(), ..failure });
+                return Err(Failure {
+                    name: principal.name.to_string(),
+                    ..failure
+                });
             }
         };
         // A lifetime of zero would mean none.
-        let of_token = expires_ms.map(|end_ms| end_ms.saturating_sub(node.now_ms()).max(1).unsigned_abs());
-        let lifetime = of_token.map(Duration::from_millis).into_iter().chain(max_session).min();
+        let of_token =
+            expires_ms.map(|end_ms| end_ms.saturating_sub(node.now_ms()).max(1).unsigned_abs());
+        let lifetime = of_token
+            .map(Duration::from_millis)
+            .into_iter()
+            .chain(max_session)
+            .min();
         let lifetime = lifetime.map(|lifetime| lifetime.min(FOREVER));
-        self.state = State::Authenticated { expires: lifetime.map(|lifetime| Instant::now() + lifetime) };
+        self.state = State::Authenticated {
+            expires: lifetime.map(|lifetime| Instant::now() + lifetime),
+        };
         Ok((message, lifetime, progress))
     }
 }
@@ -244,5 +288,6 @@ fn decode<R: Message>(frame: Bytes, expected: ApiKey) -> Option<(RequestHeader, 
 }
 
 fn encode<R: Response>(header: &RequestHeader, response: &R) -> Vec<Bytes> {
-    protocol::encode_response(header.correlation_id, response, header.request_api_version).unwrap_or_default()
+    protocol::encode_response(header.correlation_id, response, header.request_api_version)
+        .unwrap_or_default()
 }

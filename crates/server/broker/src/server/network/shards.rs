@@ -33,8 +33,15 @@ impl Shards {
     pub(crate) fn start(threads: &Threads, counters: &[Arc<ShardCounters>]) -> io::Result<Self> {
         let shards = counters.iter().enumerate().map(|(index, counters)| {
             let thread = threads.tasks(format!("shard-{index}"), READ_THREADS)?;
-            counters.runtime.set(thread.metrics()).expect("a shard is started once");
-            Ok(Shard { thread, load: Arc::default(), counters: counters.clone() })
+            counters
+                .runtime
+                .set(thread.metrics())
+                .expect("a shard is started once");
+            Ok(Shard {
+                thread,
+                load: Arc::default(),
+                counters: counters.clone(),
+            })
         });
         shards.collect::<io::Result<_>>().map(Self)
     }

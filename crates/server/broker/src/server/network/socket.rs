@@ -28,7 +28,9 @@ pub(crate) struct Socket {
 impl Socket {
     /// Waits until there may be something to read, or an end. `expected` bytes are known to come, and fewer are of no use.
     pub(super) async fn readable(&self, expected: usize) -> io::Result<()> {
-        let Some(tls) = &self.tls else { return self.stream.readable().await };
+        let Some(tls) = &self.tls else {
+            return self.stream.readable().await;
+        };
         if tls.is_readable() {
             return Ok(());
         }
@@ -66,16 +68,26 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self { stream, tls: None } => Pin::new(stream).poll_read(context, buffer),
-            Self { stream, tls: Some(tls) } => tls.poll_read(stream, context, buffer),
+            Self {
+                stream,
+                tls: Some(tls),
+            } => tls.poll_read(stream, context, buffer),
         }
     }
 }
 
 impl AsyncWrite for Socket {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self { stream, tls: None } => Pin::new(stream).poll_write(context, bytes),
-            Self { stream, tls: Some(tls) } => tls.poll_write(stream, context, &[IoSlice::new(bytes)]),
+            Self {
+                stream,
+                tls: Some(tls),
+            } => tls.poll_write(stream, context, &[IoSlice::new(bytes)]),
         }
     }
 
@@ -86,7 +98,10 @@ impl AsyncWrite for Socket {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self { stream, tls: None } => Pin::new(stream).poll_write_vectored(context, slices),
-            Self { stream, tls: Some(tls) } => tls.poll_write(stream, context, slices),
+            Self {
+                stream,
+                tls: Some(tls),
+            } => tls.poll_write(stream, context, slices),
         }
     }
 
@@ -96,7 +111,8 @@ impl AsyncWrite for Socket {
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { stream, tls } = self.get_mut();
-        tls.as_mut().map_or(Poll::Ready(Ok(())), |tls| tls.poll_flush(stream, context))
+        tls.as_mut()
+            .map_or(Poll::Ready(Ok(())), |tls| tls.poll_flush(stream, context))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

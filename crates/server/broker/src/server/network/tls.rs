@@ -57,7 +57,8 @@ impl TlsSession {
             if self.is_at_end {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            poll_fn(|context| self.poll_decrypt(stream, context, &mut ReadBuf::new(&mut []))).await?;
+            poll_fn(|context| self.poll_decrypt(stream, context, &mut ReadBuf::new(&mut [])))
+                .await?;
             poll_fn(|context| self.poll_flush(stream, context)).await?;
         }
         Ok(())
@@ -69,7 +70,10 @@ impl TlsSession {
     }
 
     pub(super) fn client_certificate(&self) -> Option<&[u8]> {
-        self.connection.peer_certificates()?.first().map(|certificate| &**certificate)
+        self.connection
+            .peer_certificates()?
+            .first()
+            .map(|certificate| &**certificate)
     }
 
     /// Whether a read needs nothing from the socket.
@@ -83,7 +87,11 @@ impl TlsSession {
     }
 
     pub(super) fn unsent(&self) -> usize {
-        if self.connection.wants_write() { self.written.max(1) } else { 0 }
+        if self.connection.wants_write() {
+            self.written.max(1)
+        } else {
+            0
+        }
     }
 
     pub(super) fn poll_read(
@@ -121,14 +129,17 @@ impl TlsSession {
             self.has_received |= !rest.is_empty();
             self.is_at_end = rest.is_empty();
             while !rest.is_empty() && !self.is_at_end {
-                let count = self.connection.read_tls(&mut &rest[..self.incoming.next_piece(rest)])?;
+                let count = self
+                    .connection
+                    .read_tls(&mut &rest[..self.incoming.next_piece(rest)])?;
                 self.incoming.advance(&rest[..count]);
                 rest = &rest[count..];
                 let state = self.connection.process_new_packets();
                 self.is_at_end = state.map_err(io::Error::other)?.peer_has_closed();
                 let mut reader = self.connection.reader();
                 while let Ok(plaintext @ [_, ..]) = reader.fill_buf() {
-                    let (fitting, more) = plaintext.split_at(plaintext.len().min(buffer.remaining()));
+                    let (fitting, more) =
+                        plaintext.split_at(plaintext.len().min(buffer.remaining()));
                     buffer.put_slice(fitting);
                     self.ahead.extend_from_slice(more);
                     let count = plaintext.len();
@@ -159,7 +170,10 @@ impl TlsSession {
         context: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
         while self.connection.wants_write() {
-            match self.connection.write_tls(&mut PollingWriter { stream, context }) {
+            match self
+                .connection
+                .write_tls(&mut PollingWriter { stream, context })
+            {
                 Ok(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Poll::Pending,
@@ -201,7 +215,11 @@ impl IncomingRecord {
     /// The bytes up to the end of the record, or of its header while the length is not known.
     fn missing(&self) -> usize {
         let [.., high, low] = self.header;
-        let length = if self.taken < HEADER { 0 } else { usize::from(u16::from_be_bytes([high, low])) };
+        let length = if self.taken < HEADER {
+            0
+        } else {
+            usize::from(u16::from_be_bytes([high, low]))
+        };
         HEADER + length - self.taken
     }
 
@@ -249,12 +267,20 @@ mod tests {
 
     #[test]
     fn the_borders_of_records_are_found_however_the_bytes_arrive() {
-        let record =
-            |length: u16| [&[23, 3, 3][..], &length.to_be_bytes(), &vec![0xff; length.into()]].concat();
+        let record = |length: u16| {
+            [
+                &[23, 3, 3][..],
+                &length.to_be_bytes(),
+                &vec![0xff; length.into()],
+            ]
+            .concat()
+        };
         let stream = [300, 0, 1, 27, 16_401, 0].map(record).concat();
         for step in [1, 2, 5, 7, 4096, stream.len()] {
             let mut incoming = IncomingRecord::default();
-            stream.chunks(step).for_each(|bytes| incoming.advance(bytes));
+            stream
+                .chunks(step)
+                .for_each(|bytes| incoming.advance(bytes));
             assert_eq!(incoming.taken, 0, "in steps of {step}");
             incoming.advance(&stream[..100]);
             assert_eq!(incoming.next_piece(&stream[100..]), 205 + HEADER);

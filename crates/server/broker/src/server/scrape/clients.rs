@@ -20,7 +20,10 @@ fn write_quotas(node: &NodeContext, encoder: &mut Encoder) {
     let help = "Requests and connections that were throttled.";
     let mut throttles = encoder.family("mainstem_quota_throttles_total", Kind::Counter, help);
     for quota_type in QuotaType::ALL {
-        throttles.sample(&[("quota", quota_type.key())], node.quotas.throttles(quota_type));
+        throttles.sample(
+            &[("quota", quota_type.key())],
+            node.quotas.throttles(quota_type),
+        );
     }
     let mut usage = node.quotas.usage();
     usage.cold_sort_by(|a, b| (b.rate / b.limit).total_cmp(&(a.rate / a.limit)));
@@ -38,19 +41,34 @@ fn write_quotas(node: &NodeContext, encoder: &mut Encoder) {
         let mut family = encoder.family(name, kind, help);
         for usage in accounts.values() {
             let [user, client_id, ip] = &usage.names;
-            let labels =
-                [("quota", usage.quota_type.key()), ("user", user), ("client_id", client_id), ("ip", ip)];
+            let labels = [
+                ("quota", usage.quota_type.key()),
+                ("user", user),
+                ("client_id", client_id),
+                ("ip", ip),
+            ];
             family.sample(&labels, value(usage));
         }
     };
-    write("mainstem_quota_usage", Kind::Gauge, "The measured rate, in the unit of the quota.", |usage| {
-        usage.rate
-    });
-    write("mainstem_quota_limit", Kind::Gauge, "The quota at its last use.", |usage| usage.limit);
+    write(
+        "mainstem_quota_usage",
+        Kind::Gauge,
+        "The measured rate, in the unit of the quota.",
+        |usage| usage.rate,
+    );
+    write(
+        "mainstem_quota_limit",
+        Kind::Gauge,
+        "The quota at its last use.",
+        |usage| usage.limit,
+    );
     let help = "The sum of all throttle times.";
-    write("mainstem_quota_throttle_seconds_total", Kind::Counter, help, |usage| {
-        usage.throttled.as_secs_f64()
-    });
+    write(
+        "mainstem_quota_throttle_seconds_total",
+        Kind::Counter,
+        help,
+        |usage| usage.throttled.as_secs_f64(),
+    );
 }
 
 fn write_pushed(node: &NodeContext, encoder: &mut Encoder) {
@@ -76,16 +94,27 @@ fn write_pushed(node: &NodeContext, encoder: &mut Encoder) {
     // A client can send a series twice, and Prometheus would refuse the whole scrape for that.
     let mut families = BTreeMap::<&str, (bool, BTreeMap<Vec<(&str, &str)>, f64>)>::new();
     for report in &reports {
-        let own = OWN_LABELS.into_iter().zip(report.client.iter().map(String::as_str));
+        let own = OWN_LABELS
+            .into_iter()
+            .zip(report.client.iter().map(String::as_str));
         for series in &report.series {
-            let (is_counter, values) = families.entry(&series.name).or_insert((true, BTreeMap::new()));
+            let (is_counter, values) = families
+                .entry(&series.name)
+                .or_insert((true, BTreeMap::new()));
             *is_counter &= series.is_counter;
-            let labels = series.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+            let labels = series
+                .labels
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.as_str()));
             values.insert(own.clone().chain(labels).collect(), series.value);
         }
     }
     for (name, (is_counter, values)) in families {
-        let kind = if is_counter { Kind::Counter } else { Kind::Gauge };
+        let kind = if is_counter {
+            Kind::Counter
+        } else {
+            Kind::Gauge
+        };
         let mut family = encoder.family(name, kind, "The latest value that a client has pushed.");
         for (labels, value) in values {
             family.sample(&labels, value);

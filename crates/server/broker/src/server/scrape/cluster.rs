@@ -58,29 +58,47 @@ impl<'a> HostedPartitions<'a> {
             .filter(|directory| directory.offline)
             .map(|directory| directory.directory_id)
             .collect_set();
-        let mut hosted = Self { count: 0, offline: 0, led: Vec::new(), producer_ids: 0 };
+        let mut hosted = Self {
+            count: 0,
+            offline: 0,
+            led: Vec::new(),
+            producer_ids: 0,
+        };
         for topic in image.topics() {
             let here = table.by_id(topic.id);
-            let min_isr =
-                here.map_or(1, |topic| usize::try_from(topic.config.min_insync_replicas).unwrap_or(1));
+            let min_isr = here.map_or(1, |topic| {
+                usize::try_from(topic.config.min_insync_replicas).unwrap_or(1)
+            });
             for (index, partition) in &topic.partitions {
                 if !partition.replicas.contains(&services.node.node_id) {
                     continue;
                 }
                 hosted.count += 1;
-                let led = here.and_then(|topic| topic.partitions.get(index)).map(|partition| &partition.log);
-                let followed = here.and_then(|topic| topic.followed.get(index)).map(|followed| &followed.log);
-                let log = led.or(followed).filter(|log| !offline.contains(&log.directory_id()));
+                let led = here
+                    .and_then(|topic| topic.partitions.get(index))
+                    .map(|partition| &partition.log);
+                let followed = here
+                    .and_then(|topic| topic.followed.get(index))
+                    .map(|followed| &followed.log);
+                let log = led
+                    .or(followed)
+                    .filter(|log| !offline.contains(&log.directory_id()));
                 let Some(log) = log else {
                     hosted.offline += 1;
                     continue;
                 };
                 hosted.producer_ids += log.active_producers().len();
-                if led.is_none() || services.node.leader_for_clients(partition) != partition.leader {
+                if led.is_none() || services.node.leader_for_clients(partition) != partition.leader
+                {
                     continue;
                 }
                 let min_isr = min_isr.min(partition.replication_factor());
-                hosted.led.push(LedPartition { topic: &topic.name, index: *index, partition, min_isr });
+                hosted.led.push(LedPartition {
+                    topic: &topic.name,
+                    index: *index,
+                    partition,
+                    min_isr,
+                });
             }
         }
         hosted
@@ -98,16 +116,32 @@ fn broker(services: &Services, encoder: &mut Encoder) {
     };
     let cache = "kafka_server_fetchsessioncache";
     let help = "Incremental fetch sessions.";
-    encoder.gauge(&format!("{cache}_numincrementalfetchsessions"), help, sessions);
+    encoder.gauge(
+        &format!("{cache}_numincrementalfetchsessions"),
+        help,
+        sessions,
+    );
     let help = "Partitions in fetch sessions.";
-    encoder.gauge(&format!("{cache}_numincrementalfetchpartitionscached"), help, partitions);
+    encoder.gauge(
+        &format!("{cache}_numincrementalfetchpartitionscached"),
+        help,
+        partitions,
+    );
 }
 
 fn replica_manager(services: &Services, hosted: &HostedPartitions<'_>, encoder: &mut Encoder) {
     let gauges: [(&str, &str, usize); 8] = [
         ("leadercount", "Partitions led here.", hosted.led.len()),
-        ("partitioncount", "Partitions with a replica here.", hosted.count),
-        ("offlinereplicacount", "Replicas here whose log cannot be used.", hosted.offline),
+        (
+            "partitioncount",
+            "Partitions with a replica here.",
+            hosted.count,
+        ),
+        (
+            "offlinereplicacount",
+            "Replicas here whose log cannot be used.",
+            hosted.offline,
+        ),
         (
             "underreplicatedpartitions",
             "Partitions led here that lack replicas in sync.",
@@ -128,29 +162,55 @@ fn replica_manager(services: &Services, hosted: &HostedPartitions<'_>, encoder: 
             "Partitions led here whose replicas are being changed.",
             hosted.led(|led| led.partition.is_reassigning()),
         ),
-        ("produceridcount", "Producers that are remembered.", hosted.producer_ids),
+        (
+            "produceridcount",
+            "Producers that are remembered.",
+            hosted.producer_ids,
+        ),
     ];
     for (name, help, value) in gauges {
         encoder.gauge(&format!("kafka_server_replicamanager_{name}"), help, value);
     }
     let counters = &services.node.metrics.metadata;
     let help = "Times that a partition led here lost a replica in sync.";
-    encoder.counter("kafka_server_replicamanager_isrshrinks_total", help, counters.isr_shrinks.get());
+    encoder.counter(
+        "kafka_server_replicamanager_isrshrinks_total",
+        help,
+        counters.isr_shrinks.get(),
+    );
     let help = "Times that a partition led here gained a replica in sync.";
-    encoder.counter("kafka_server_replicamanager_isrexpands_total", help, counters.isr_expands.get());
+    encoder.counter(
+        "kafka_server_replicamanager_isrexpands_total",
+        help,
+        counters.isr_expands.get(),
+    );
 }
 
 type LedGauge = (&'static str, &'static str, fn(&LedPartition<'_>) -> usize);
 
 const LED_GAUGES: [LedGauge; 3] = [
-    ("underminisr", "1 if fewer replicas are in sync than required.", |led| led.is_under_min_isr().into()),
-    ("atminisr", "1 if just as many replicas are in sync as required.", |led| led.is_at_min_isr().into()),
-    ("replicascount", "Replicas of the partition.", |led| led.partition.replicas.len()),
+    (
+        "underminisr",
+        "1 if fewer replicas are in sync than required.",
+        |led| led.is_under_min_isr().into(),
+    ),
+    (
+        "atminisr",
+        "1 if just as many replicas are in sync as required.",
+        |led| led.is_at_min_isr().into(),
+    ),
+    ("replicascount", "Replicas of the partition.", |led| {
+        led.partition.replicas.len()
+    }),
 ];
 
 fn led_partitions(hosted: &HostedPartitions<'_>, encoder: &mut Encoder) {
     for (short, help, gauge) in LED_GAUGES {
-        let mut family = encoder.family(&format!("kafka_cluster_partition_{short}"), Kind::Gauge, help);
+        let mut family = encoder.family(
+            &format!("kafka_cluster_partition_{short}"),
+            Kind::Gauge,
+            help,
+        );
         for led in &hosted.led {
             let labels = [("topic", led.topic), ("partition", &*led.index.to_string())];
             family.sample(&labels, gauge(led));
@@ -162,15 +222,33 @@ fn controller(services: &Services, image: &MetadataImage, encoder: &mut Encoder)
     let partitions = |which: fn(&Partition) -> bool| -> usize {
         image
             .topics()
-            .map(|topic| topic.partitions.values().filter(|partition| which(partition)).count())
+            .map(|topic| {
+                topic
+                    .partitions
+                    .values()
+                    .filter(|partition| which(partition))
+                    .count()
+            })
             .sum()
     };
     let counters = &services.node.metrics.metadata;
     let apply_errors = usize::try_from(counters.apply_errors.get()).unwrap_or(usize::MAX);
     let gauges: [(&str, &str, usize); 7] = [
-        ("globaltopiccount", "Topics of the cluster.", image.topic_count()),
-        ("globalpartitioncount", "Partitions of the cluster.", image.partition_count()),
-        ("activebrokercount", "Brokers that are not fenced.", image.live_brokers().count()),
+        (
+            "globaltopiccount",
+            "Topics of the cluster.",
+            image.topic_count(),
+        ),
+        (
+            "globalpartitioncount",
+            "Partitions of the cluster.",
+            image.partition_count(),
+        ),
+        (
+            "activebrokercount",
+            "Brokers that are not fenced.",
+            image.live_brokers().count(),
+        ),
         (
             "fencedbrokercount",
             "Brokers that are fenced.",
@@ -186,13 +264,25 @@ fn controller(services: &Services, image: &MetadataImage, encoder: &mut Encoder)
             "Partitions that another replica leads than the first.",
             partitions(|partition| partition.leader != partition.preferred_leader()),
         ),
-        ("metadataerrorcount", "Changes of metadata that could not be carried out.", apply_errors),
+        (
+            "metadataerrorcount",
+            "Changes of metadata that could not be carried out.",
+            apply_errors,
+        ),
     ];
     for (name, help, value) in gauges {
-        encoder.gauge(&format!("kafka_controller_kafkacontroller_{name}"), help, value);
+        encoder.gauge(
+            &format!("kafka_controller_kafkacontroller_{name}"),
+            help,
+            value,
+        );
     }
     let applied = "kafka_controller_kafkacontroller_lastappliedrecordoffset";
-    encoder.gauge(applied, "Offset of the last metadata record.", image.last_offset().0);
+    encoder.gauge(
+        applied,
+        "Offset of the last metadata record.",
+        image.last_offset().0,
+    );
     let name = "kafka_controller_controllerstats_uncleanleaderelections_total";
     let help = "Leaders that may not have had all committed records.";
     encoder.counter(name, help, counters.unclean_leader_elections.get());
@@ -200,8 +290,14 @@ fn controller(services: &Services, image: &MetadataImage, encoder: &mut Encoder)
 
 fn quorum(services: &Services, encoder: &mut Encoder) {
     let raft = |short| format!("kafka_server_raftmetrics_{short}");
-    let quorum = services.controller.voter().map_or_else(|| observed_quorum(services), Quorum::describe);
-    let own = quorum.voters.iter().find(|voter| voter.key.id == services.node.node_id);
+    let quorum = services
+        .controller
+        .voter()
+        .map_or_else(|| observed_quorum(services), Quorum::describe);
+    let own = quorum
+        .voters
+        .iter()
+        .find(|voter| voter.key.id == services.node.node_id);
     let role = match quorum.leader {
         Some(leader) if leader == services.node.node_id => "leader",
         Some(_) if own.is_some() => "follower",
@@ -209,18 +305,39 @@ fn quorum(services: &Services, encoder: &mut Encoder) {
         None => "unattached",
     };
     let help = "What this node is in the metadata quorum.";
-    encoder.family(&raft("current_state"), Kind::Gauge, help).sample(&[("current_state", role)], 1);
+    encoder
+        .family(&raft("current_state"), Kind::Gauge, help)
+        .sample(&[("current_state", role)], 1);
     let help = "Node that leads the metadata quorum; -1 if none does.";
-    encoder.gauge(&raft("current_leader"), help, quorum.leader.map_or(-1, |leader| leader.0));
-    encoder.gauge(&raft("current_epoch"), "Epoch of the metadata quorum's leader.", quorum.leader_epoch.0);
+    encoder.gauge(
+        &raft("current_leader"),
+        help,
+        quorum.leader.map_or(-1, |leader| leader.0),
+    );
+    encoder.gauge(
+        &raft("current_epoch"),
+        "Epoch of the metadata quorum's leader.",
+        quorum.leader_epoch.0,
+    );
     let help = "Everything below it is committed in the metadata log.";
     encoder.gauge(&raft("high_watermark"), help, quorum.high_watermark.0);
-    if let Some(end) = own.map(|own| own.log_end_offset).filter(|end| *end != Offset::NONE) {
-        encoder.gauge(&raft("log_end_offset"), "The offset that the next metadata record will get.", end.0);
+    if let Some(end) = own
+        .map(|own| own.log_end_offset)
+        .filter(|end| *end != Offset::NONE)
+    {
+        encoder.gauge(
+            &raft("log_end_offset"),
+            "The offset that the next metadata record will get.",
+            end.0,
+        );
     }
     let broker = |short| format!("kafka_server_brokermetadatametrics_{short}");
     let help = "Offset of the last metadata record that is in force on this broker.";
-    encoder.gauge(&broker("last_applied_record_offset"), help, services.node.applied_offset().0);
+    encoder.gauge(
+        &broker("last_applied_record_offset"),
+        help,
+        services.node.applied_offset().0,
+    );
     let help = "Changes of metadata that could not be carried out on this broker.";
     encoder.gauge(
         &broker("metadata_apply_error_count"),
@@ -234,7 +351,10 @@ fn observed_quorum(services: &Services) -> QuorumDescription {
     let (controller, image) = (services.node.metadata.controller(), services.node.image());
     let has_session = services.node.contact() == Contact::Controller;
     QuorumDescription {
-        leader: controller.as_ref().filter(|_| has_session).map(|controller| controller.id),
+        leader: controller
+            .as_ref()
+            .filter(|_| has_session)
+            .map(|controller| controller.id),
         leader_epoch: controller.map_or_else(|| image.epoch(), |controller| controller.epoch),
         high_watermark: image.next_offset(),
         voters: Vec::new(),
@@ -245,23 +365,43 @@ fn observed_quorum(services: &Services) -> QuorumDescription {
 type PartitionGauge = (&'static str, &'static str, fn(&Partition) -> i64);
 
 const PARTITION_GAUGES: [PartitionGauge; 5] = [
-    ("leader", "Node that leads the partition; -1 if none does.", |partition| {
-        partition.leader.map_or(-1, |leader| leader.0.into())
+    (
+        "leader",
+        "Node that leads the partition; -1 if none does.",
+        |partition| partition.leader.map_or(-1, |leader| leader.0.into()),
+    ),
+    ("replicas", "Replicas of the partition.", |partition| {
+        partition.replicas.len() as i64
     }),
-    ("replicas", "Replicas of the partition.", |partition| partition.replicas.len() as i64),
-    ("in_sync_replica", "Replicas in sync.", |partition| partition.isr.len() as i64),
-    ("leader_is_preferred", "1 if the first replica leads.", |partition| {
-        (partition.leader.is_some() && partition.leader == partition.preferred_leader()).into()
+    ("in_sync_replica", "Replicas in sync.", |partition| {
+        partition.isr.len() as i64
     }),
-    ("under_replicated_partition", "1 if a replica is not in sync.", |partition| {
-        (partition.isr.len() < partition.replicas.len()).into()
-    }),
+    (
+        "leader_is_preferred",
+        "1 if the first replica leads.",
+        |partition| {
+            (partition.leader.is_some() && partition.leader == partition.preferred_leader()).into()
+        },
+    ),
+    (
+        "under_replicated_partition",
+        "1 if a replica is not in sync.",
+        |partition| (partition.isr.len() < partition.replicas.len()).into(),
+    ),
 ];
 
 /// What kafka_exporter tells of brokers and partitions.
 fn cluster(image: &MetadataImage, encoder: &mut Encoder) {
-    encoder.gauge("kafka_brokers", "Brokers in the cluster.", image.live_brokers().count());
-    let mut family = encoder.family("kafka_broker_info", Kind::Gauge, "A broker and where it is.");
+    encoder.gauge(
+        "kafka_brokers",
+        "Brokers in the cluster.",
+        image.live_brokers().count(),
+    );
+    let mut family = encoder.family(
+        "kafka_broker_info",
+        Kind::Gauge,
+        "A broker and where it is.",
+    );
     for broker in image.live_brokers() {
         if let Some(endpoint) = broker.endpoints.first() {
             let address = format!("{}:{}", endpoint.host, endpoint.port);
@@ -269,7 +409,8 @@ fn cluster(image: &MetadataImage, encoder: &mut Encoder) {
         }
     }
     for (short, help, gauge) in PARTITION_GAUGES {
-        let mut family = encoder.family(&format!("kafka_topic_partition_{short}"), Kind::Gauge, help);
+        let mut family =
+            encoder.family(&format!("kafka_topic_partition_{short}"), Kind::Gauge, help);
         for topic in image.topics() {
             for (index, partition) in &topic.partitions {
                 let labels = [("topic", &*topic.name), ("partition", &*index.to_string())];

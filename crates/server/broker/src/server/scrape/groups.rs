@@ -21,8 +21,11 @@ type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
 pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
     GroupMetrics::collect(services).await.write(encoder);
-    let mut family =
-        encoder.family("mainstem_group_rebalances_total", Kind::Counter, "Rebalances of groups.");
+    let mut family = encoder.family(
+        "mainstem_group_rebalances_total",
+        Kind::Counter,
+        "Rebalances of groups.",
+    );
     for (group_type, count) in services.groups.events.rebalances() {
         family.sample(&[("type", group_type.name())], count);
     }
@@ -45,13 +48,26 @@ impl GroupMetrics {
     async fn collect(services: &Services) -> Self {
         let mut metrics = Self::default();
         // A group that vanishes, or whose partition is still loading, is simply not told of this time.
-        let listed = services.groups.list(&List::default()).await.unwrap_or_default();
+        let listed = services
+            .groups
+            .list(&List::default())
+            .await
+            .unwrap_or_default();
         for group in listed {
-            *metrics.by_state.entry((group.group_type, group.state.to_lowercase())).or_default() += 1;
-            metrics.members.insert(group.group_id.to_string(), group.members);
+            *metrics
+                .by_state
+                .entry((group.group_type, group.state.to_lowercase()))
+                .or_default() += 1;
+            metrics
+                .members
+                .insert(group.group_id.to_string(), group.members);
             metrics.collect_group(services, group.group_id).await;
         }
-        let partitions = metrics.committed.keys().map(|(_, topic, index)| (topic, *index)).collect_set();
+        let partitions = metrics
+            .committed
+            .keys()
+            .map(|(_, topic, index)| (topic, *index))
+            .collect_set();
         metrics.ends = list_offsets(services, partitions, LATEST).await;
         metrics.collect_time_lag(services).await;
         metrics
@@ -66,14 +82,26 @@ impl GroupMetrics {
             .committed
             .iter()
             .filter(|((_, topic, index), offset)| self.end(topic, *index) > Some(**offset));
-        let lagging = lagging.map(|((_, topic, index), _)| (topic, *index)).collect_set();
+        let lagging = lagging
+            .map(|((_, topic, index), _)| (topic, *index))
+            .collect_set();
         let starts = list_offsets(services, lagging, EARLIEST).await;
         // Records that retention has removed wait for nobody.
         let unread = |((_, topic, index), offset): (&(String, String, i32), &i64)| {
-            let start = starts.get(topic).and_then(|starts| starts.get(index)).unwrap_or(offset);
-            Some(((topic.clone(), *index, *start.max(offset)), self.end(topic, *index)?))
+            let start = starts
+                .get(topic)
+                .and_then(|starts| starts.get(index))
+                .unwrap_or(offset);
+            Some((
+                (topic.clone(), *index, *start.max(offset)),
+                self.end(topic, *index)?,
+            ))
         };
-        let ages = time_lag::measure(services, self.committed.iter().filter_map(unread).collect_map()).await;
+        let ages = time_lag::measure(
+            services,
+            self.committed.iter().filter_map(unread).collect_map(),
+        )
+        .await;
         let mut lag_ms = BTreeMap::new();
         for committed @ ((group, topic, _), _) in &self.committed {
             let age = unread(committed).and_then(|(position, _)| ages.get(&position).copied());
@@ -85,8 +113,17 @@ impl GroupMetrics {
 
     async fn collect_group(&mut self, services: &Services, group_id: GroupId) {
         let name = group_id.to_string();
-        let fetch = FetchOffsets { group_id: group_id.clone(), member_epoch: -1, ..Default::default() };
-        for topic in services.groups.execute(&group_id, fetch).await.unwrap_or_default() {
+        let fetch = FetchOffsets {
+            group_id: group_id.clone(),
+            member_epoch: -1,
+            ..Default::default()
+        };
+        for topic in services
+            .groups
+            .execute(&group_id, fetch)
+            .await
+            .unwrap_or_default()
+        {
             for partition in &topic.partitions {
                 if let Ok(Some(committed)) = &partition.offset {
                     let key = (name.clone(), topic.name.to_string(), partition.partition);
@@ -98,21 +135,39 @@ impl GroupMetrics {
 
     fn write(&self, encoder: &mut Encoder) {
         let name = "kafka_coordinator_group_groupmetadatamanager_numgroups";
-        encoder.gauge(name, "Groups coordinated here.", self.by_state.values().sum::<usize>());
-        for group_state in ["preparingrebalance", "completingrebalance", "stable", "dead", "empty"] {
+        encoder.gauge(
+            name,
+            "Groups coordinated here.",
+            self.by_state.values().sum::<usize>(),
+        );
+        for group_state in [
+            "preparingrebalance",
+            "completingrebalance",
+            "stable",
+            "dead",
+            "empty",
+        ] {
             let count: usize = self
                 .by_state
                 .iter()
                 .filter(|((_, state), _)| state == group_state)
                 .map(|(_, count)| count)
                 .sum();
-            encoder.gauge(&format!("{name}{group_state}"), "Groups coordinated here in this state.", count);
+            encoder.gauge(
+                &format!("{name}{group_state}"),
+                "Groups coordinated here in this state.",
+                count,
+            );
         }
         let mut family = encoder.family("mainstem_groups", Kind::Gauge, "Groups coordinated here.");
         for ((group_type, state), count) in &self.by_state {
             family.sample(&[("type", group_type.name()), ("state", state)], *count);
         }
-        let mut family = encoder.family("kafka_consumergroup_members", Kind::Gauge, "Members of the group.");
+        let mut family = encoder.family(
+            "kafka_consumergroup_members",
+            Kind::Gauge,
+            "Members of the group.",
+        );
         for (group, members) in &self.members {
             family.sample(&[("consumergroup", group)], *members);
         }
@@ -126,7 +181,10 @@ impl GroupMetrics {
         let mut family = encoder.family("mainstem_consumergroup_lag_seconds", Kind::Gauge, help);
         for ((group, topic), lag_ms) in &self.lag_ms {
             if let Some(lag_ms) = lag_ms {
-                family.sample(&[("consumergroup", group), ("topic", topic)], *lag_ms as f64 / 1000.0);
+                family.sample(
+                    &[("consumergroup", group), ("topic", topic)],
+                    *lag_ms as f64 / 1000.0,
+                );
             }
         }
     }
@@ -143,13 +201,22 @@ impl GroupMetrics {
         let mut family = encoder.family(&format!("kafka_consumergroup_{short}"), Kind::Gauge, help);
         for (key, offset) in &self.committed {
             let (group, topic, partition) = key;
-            let Some(value) = value(key, *offset) else { continue };
-            let labels =
-                [("consumergroup", &**group), ("topic", topic), ("partition", &partition.to_string())];
+            let Some(value) = value(key, *offset) else {
+                continue;
+            };
+            let labels = [
+                ("consumergroup", &**group),
+                ("topic", topic),
+                ("partition", &partition.to_string()),
+            ];
             family.sample(&labels, value);
             *sums.entry((group, topic)).or_default() += value.max(0);
         }
-        let mut family = encoder.family(&format!("kafka_consumergroup_{short}_sum"), Kind::Gauge, help);
+        let mut family = encoder.family(
+            &format!("kafka_consumergroup_{short}_sum"),
+            Kind::Gauge,
+            help,
+        );
         for ((group, topic), sum) in sums {
             family.sample(&[("consumergroup", group), ("topic", topic)], sum);
         }
@@ -157,7 +224,11 @@ impl GroupMetrics {
 }
 
 /// A group's coordinator leads only some of the partitions that the group reads. It asks the leaders of the others.
-async fn list_offsets(services: &Services, partitions: BTreeSet<(&String, i32)>, timestamp: i64) -> Offsets {
+async fn list_offsets(
+    services: &Services,
+    partitions: BTreeSet<(&String, i32)>,
+    timestamp: i64,
+) -> Offsets {
     let (image, mut offsets) = (services.node.image(), Offsets::new());
     let mut requests = BTreeMap::<NodeId, ListOffsetsRequest>::new();
     for (topic, index) in partitions {
@@ -167,22 +238,39 @@ async fn list_offsets(services: &Services, partitions: BTreeSet<(&String, i32)>,
             } else {
                 partition.log.earliest_offset()
             };
-            offsets.entry(topic.clone()).or_default().insert(index, offset.0);
-        } else if let Some(leader) = image.topic_named(topic).and_then(|topic| topic.partition(index)?.leader)
+            offsets
+                .entry(topic.clone())
+                .or_default()
+                .insert(index, offset.0);
+        } else if let Some(leader) = image
+            .topic_named(topic)
+            .and_then(|topic| topic.partition(index)?.leader)
         {
-            let new = || ListOffsetsRequest { replica_id: -1, ..Default::default() };
+            let new = || ListOffsetsRequest {
+                replica_id: -1,
+                ..Default::default()
+            };
             let topics = &mut requests.entry(leader).or_insert_with(new).topics;
-            let partition = ListOffsetsPartition { partition_index: index, timestamp, ..Default::default() };
+            let partition = ListOffsetsPartition {
+                partition_index: index,
+                timestamp,
+                ..Default::default()
+            };
             match topics.last_mut().filter(|last| *last.name == **topic) {
                 Some(last) => last.partitions.push(partition),
-                None => topics
-                    .push(ListOffsetsTopic { name: Text::copy_from(topic), partitions: vec![partition] }),
+                None => topics.push(ListOffsetsTopic {
+                    name: Text::copy_from(topic),
+                    partitions: vec![partition],
+                }),
             }
         }
     }
     let responses = services.other_brokers.request_each(requests).await;
     for topic in responses.into_values().flat_map(|response| response.topics) {
-        let found = topic.partitions.iter().filter(|partition| partition.error_code == ErrorCode::NONE.0);
+        let found = topic
+            .partitions
+            .iter()
+            .filter(|partition| partition.error_code == ErrorCode::NONE.0);
         let of_topic = offsets.entry(topic.name.to_string()).or_default();
         of_topic.extend(found.map(|partition| (partition.partition_index, partition.offset)));
     }

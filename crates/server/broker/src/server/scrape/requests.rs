@@ -25,7 +25,11 @@ pub(super) fn write(services: &Services, lately: &MetricsWindow<'_>, encoder: &m
     let help = "Bytes of memory that connections may hold for their clients.";
     encoder.gauge("mainstem_client_memory_limit_bytes", help, memory.limit());
     let totals = lately.totals;
-    encoder.counter("mainstem_network_bytes_read_total", "Bytes read from clients.", totals.bytes_read);
+    encoder.counter(
+        "mainstem_network_bytes_read_total",
+        "Bytes read from clients.",
+        totals.bytes_read,
+    );
     encoder.counter(
         "mainstem_network_bytes_written_total",
         "Bytes written to clients.",
@@ -34,13 +38,21 @@ pub(super) fn write(services: &Services, lately: &MetricsWindow<'_>, encoder: &m
 }
 
 const STAGES: [(Stage, &str, &str); Stage::ALL.len()] = [
-    (Stage::Total, "totaltimems", "Time from when a request was read to when its answer was written."),
+    (
+        Stage::Total,
+        "totaltimems",
+        "Time from when a request was read to when its answer was written.",
+    ),
     (
         Stage::RequestQueue,
         "requestqueuetimems",
         "Time from when a request was read to when its handler started: it waited for others of its connection.",
     ),
-    (Stage::Local, "localtimems", "Time in a request's handler, until there was nothing to do but to wait."),
+    (
+        Stage::Local,
+        "localtimems",
+        "Time in a request's handler, until there was nothing to do but to wait.",
+    ),
     (
         Stage::Remote,
         "remotetimems",
@@ -51,14 +63,22 @@ const STAGES: [(Stage, &str, &str); Stage::ALL.len()] = [
         "responsequeuetimems",
         "Time from a request's answer to when it began to be written: it waited for others of its connection.",
     ),
-    (Stage::ResponseSend, "responsesendtimems", "Time in which a request's answer was written."),
+    (
+        Stage::ResponseSend,
+        "responsesendtimems",
+        "Time in which a request's answer was written.",
+    ),
 ];
 
 /// What was asked for, under the names by which Kafka counts it.
-fn asked<'a>(lately: &MetricsWindow<'a>) -> Vec<(&'static str, &'a ApiTotals, Option<&'a ApiTotals>)> {
+fn asked<'a>(
+    lately: &MetricsWindow<'a>,
+) -> Vec<(&'static str, &'a ApiTotals, Option<&'a ApiTotals>)> {
     let mut asked = Vec::new();
     for spec in dispatch::specs() {
-        let Some(totals) = lately.totals.api(spec.key) else { continue };
+        let Some(totals) = lately.totals.api(spec.key) else {
+            continue;
+        };
         let earlier = lately.earlier.api(spec.key);
         asked.push((spec.key.name(), totals, earlier));
         if spec.key == ApiKey::Fetch {
@@ -74,16 +94,26 @@ fn requests(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
     let mut requests = encoder.family(&name("requests_total"), Kind::Counter, "Requests.");
     for (request, api, _) in &asked {
         for (version, count) in &api.versions {
-            requests.sample(&[("request", request), ("version", &version.to_string())], *count);
+            requests.sample(
+                &[("request", request), ("version", &version.to_string())],
+                *count,
+            );
         }
     }
     // Kafka marks errors under the API's own name alone.
-    let by_api = || asked.iter().filter(|(request, ..)| *request != CONSUMER_FETCH);
-    let help = "Errors in answers, one for each thing that was asked for; NONE is that it went well.";
+    let by_api = || {
+        asked
+            .iter()
+            .filter(|(request, ..)| *request != CONSUMER_FETCH)
+    };
+    let help =
+        "Errors in answers, one for each thing that was asked for; NONE is that it went well.";
     let mut errors = encoder.family(&name("errors_total"), Kind::Counter, help);
     for (request, api, _) in by_api() {
         for (error, count) in &api.errors {
-            let error = ErrorCode(*error).name().map_or_else(|| error.to_string(), str::to_owned);
+            let error = ErrorCode(*error)
+                .name()
+                .map_or_else(|| error.to_string(), str::to_owned);
             errors.sample(&[("request", request), ("error", &error)], *count);
         }
     }
@@ -92,7 +122,9 @@ fn requests(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
         summaries(encoder, &name(short), help, &asked, NANOSECONDS_IN_MS, of);
     }
     let help = "Bytes of a request.";
-    summaries(encoder, &name("requestbytes"), help, &asked, 1.0, |api| api.request_bytes.clone());
+    summaries(encoder, &name("requestbytes"), help, &asked, 1.0, |api| {
+        api.request_bytes.clone()
+    });
 }
 
 fn summaries(
@@ -119,7 +151,11 @@ fn purgatories(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
         ("Rebalance", &[ApiKey::JoinGroup, ApiKey::SyncGroup]),
     ];
     let name = "kafka_server_delayedoperationpurgatory_purgatorysize";
-    let mut family = encoder.family(name, Kind::Gauge, "Requests that wait for something to happen.");
+    let mut family = encoder.family(
+        name,
+        Kind::Gauge,
+        "Requests that wait for something to happen.",
+    );
     for (operation, keys) in OPERATIONS {
         let waiting = |key: &ApiKey| lately.totals.api(*key).map_or(0, |api| api.waiting);
         let waiting: u64 = keys.iter().map(waiting).sum();
@@ -127,19 +163,29 @@ fn purgatories(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
     }
 }
 
-type ConnectionMetric = (&'static str, &'static str, fn((u64, u64), (u64, u64), f64) -> f64);
+type ConnectionMetric = (
+    &'static str,
+    &'static str,
+    fn((u64, u64), (u64, u64), f64) -> f64,
+);
 
 /// From what was opened and closed, the same earlier, and the seconds since then.
 const CONNECTION_METRICS: [ConnectionMetric; 3] = [
-    ("connection_count", "Connections of clients.", |(opened, closed), _, _| {
-        opened.saturating_sub(closed) as f64
-    }),
-    ("connection_creation_rate", "Connections opened in a second.", |now, earlier, seconds| {
-        now.0.saturating_sub(earlier.0) as f64 / seconds
-    }),
-    ("connection_close_rate", "Connections closed in a second.", |now, earlier, seconds| {
-        now.1.saturating_sub(earlier.1) as f64 / seconds
-    }),
+    (
+        "connection_count",
+        "Connections of clients.",
+        |(opened, closed), _, _| opened.saturating_sub(closed) as f64,
+    ),
+    (
+        "connection_creation_rate",
+        "Connections opened in a second.",
+        |now, earlier, seconds| now.0.saturating_sub(earlier.0) as f64 / seconds,
+    ),
+    (
+        "connection_close_rate",
+        "Connections closed in a second.",
+        |now, earlier, seconds| now.1.saturating_sub(earlier.1) as f64 / seconds,
+    ),
 ];
 
 fn connections(services: &Services, lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
@@ -151,7 +197,10 @@ fn connections(services: &Services, lately: &MetricsWindow<'_>, encoder: &mut En
             for (listener, name) in services.node.listener_names.iter().enumerate() {
                 let now = shard.connections[listener];
                 let earlier = earlier.map_or((0, 0), |shard| shard.connections[listener]);
-                let labels = [("listener", &**name), ("networkProcessor", &index.to_string())];
+                let labels = [
+                    ("listener", &**name),
+                    ("networkProcessor", &index.to_string()),
+                ];
                 family.sample(&labels, figure(now, earlier, lately.elapsed.as_secs_f64()));
             }
         }
@@ -168,6 +217,14 @@ fn threads(lately: &MetricsWindow<'_>, encoder: &mut Encoder) {
     }
     let idle = (1.0 - busy.as_secs_f64() / available.as_secs_f64()).clamp(0.0, 1.0);
     let help = "Share of the time, 0 to 1, in which the threads that serve connections and requests had nothing to run.";
-    encoder.gauge("kafka_network_socketserver_networkprocessoravgidle_percent", help, idle);
-    encoder.gauge("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", help, idle);
+    encoder.gauge(
+        "kafka_network_socketserver_networkprocessoravgidle_percent",
+        help,
+        idle,
+    );
+    encoder.gauge(
+        "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent",
+        help,
+        idle,
+    );
 }

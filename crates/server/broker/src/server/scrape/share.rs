@@ -18,7 +18,11 @@ struct Sample {
 
 pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
     let (mut starts, mut lags) = (Vec::new(), Vec::new());
-    let _ = tokio::time::timeout(TIMEOUT, Box::pin(collect_progress(services, &mut starts, &mut lags))).await;
+    let _ = tokio::time::timeout(
+        TIMEOUT,
+        Box::pin(collect_progress(services, &mut starts, &mut lags)),
+    )
+    .await;
     by_partition(
         encoder,
         "kafka_sharegroup_start_offset",
@@ -32,10 +36,19 @@ pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
         &lags,
     );
     let image = services.node.image();
-    let in_flight = services.share.in_flight().into_iter().filter_map(|(key, value)| {
-        let topic = image.topic(key.topic_id)?.name.clone();
-        Some(Sample { group_id: key.group_id, topic, partition: key.partition, value })
-    });
+    let in_flight = services
+        .share
+        .in_flight()
+        .into_iter()
+        .filter_map(|(key, value)| {
+            let topic = image.topic(key.topic_id)?.name.clone();
+            Some(Sample {
+                group_id: key.group_id,
+                topic,
+                partition: key.partition,
+                value,
+            })
+        });
     let help = "Offsets from the start offset to the last one that was delivered.";
     by_partition(
         encoder,
@@ -44,7 +57,11 @@ pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
         &in_flight.collect::<Vec<_>>(),
     );
     let (sessions, partitions) = services.share.sessions.lock().sizes();
-    encoder.gauge("kafka_server_sharesessioncache_sharesessionscount", "Open share sessions.", sessions);
+    encoder.gauge(
+        "kafka_server_sharesessioncache_sharesessionscount",
+        "Open share sessions.",
+        sessions,
+    );
     encoder.gauge(
         "kafka_server_sharesessioncache_sharepartitionscount",
         "Partitions in share sessions.",
@@ -56,8 +73,11 @@ pub(super) async fn write(services: &Services, encoder: &mut Encoder) {
 fn write_counters(services: &Services, encoder: &mut Encoder) {
     let counters = services.share.counters();
     let name = "kafka_server_sharegroupmetrics_recordacknowledgements_total";
-    let mut family =
-        encoder.family(name, Kind::Counter, "Records that members of share groups acknowledged.");
+    let mut family = encoder.family(
+        name,
+        Kind::Counter,
+        "Records that members of share groups acknowledged.",
+    );
     let types = [
         ("Accept", &counters.accepted),
         ("Release", &counters.released),
@@ -73,7 +93,11 @@ fn write_counters(services: &Services, encoder: &mut Encoder) {
             "Records that members of share groups acquired.",
             &counters.acquired,
         ),
-        ("mainstem_share_lock_timeouts_total", "Records whose lock timed out.", &counters.timed_out),
+        (
+            "mainstem_share_lock_timeouts_total",
+            "Records whose lock timed out.",
+            &counters.timed_out,
+        ),
         (
             "mainstem_share_exhausted_records_total",
             "Records that were given up at the delivery limit.",
@@ -106,26 +130,40 @@ fn write_counters(services: &Services, encoder: &mut Encoder) {
 }
 
 async fn collect_progress(services: &Services, starts: &mut Vec<Sample>, lags: &mut Vec<Sample>) {
-    let filter = List { types: vec![Text::from_static(GroupType::Share.name())], ..List::default() };
+    let filter = List {
+        types: vec![Text::from_static(GroupType::Share.name())],
+        ..List::default()
+    };
     for group in services.groups.list(&filter).await.unwrap_or_default() {
         let group_id = group.group_id;
-        let topics =
-            services.groups.execute(&group_id, ListInitialized(group_id.clone())).await.unwrap_or_default();
-        let partitions =
-            topics.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)));
+        let topics = services
+            .groups
+            .execute(&group_id, ListInitialized(group_id.clone()))
+            .await
+            .unwrap_or_default();
+        let partitions = topics.iter().flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|index| (topic.topic_id, *index))
+        });
         let partitions = partitions.collect_set();
         let all = share_offsets::progress(services, &group_id, &partitions).await;
         for topic in &topics {
             for &partition in &topic.partitions {
-                let Some(Ok(progress)) = all.get(&(topic.topic_id, partition)) else { continue };
+                let Some(Ok(progress)) = all.get(&(topic.topic_id, partition)) else {
+                    continue;
+                };
                 let sample = |value| Sample {
                     group_id: group_id.clone(),
                     topic: topic.name.clone(),
                     partition,
                     value,
                 };
-                starts
-                    .extend((progress.start_offset != Offset::NONE).then(|| sample(progress.start_offset.0)));
+                starts.extend(
+                    (progress.start_offset != Offset::NONE)
+                        .then(|| sample(progress.start_offset.0)),
+                );
                 lags.extend(progress.lag.map(sample));
             }
         }
@@ -134,9 +172,18 @@ async fn collect_progress(services: &Services, starts: &mut Vec<Sample>, lags: &
 
 fn by_partition(encoder: &mut Encoder, name: &str, help: &str, samples: &[Sample]) {
     let mut family = encoder.family(name, Kind::Gauge, help);
-    for Sample { group_id, topic, partition, value } in samples {
-        let labels =
-            [("group", group_id.as_str()), ("topic", topic.as_str()), ("partition", &partition.to_string())];
+    for Sample {
+        group_id,
+        topic,
+        partition,
+        value,
+    } in samples
+    {
+        let labels = [
+            ("group", group_id.as_str()),
+            ("topic", topic.as_str()),
+            ("partition", &partition.to_string()),
+        ];
         family.sample(&labels, *value);
     }
 }

@@ -65,32 +65,49 @@ impl Search {
 
 /// Takes positions with their high watermarks. Returns the age of each one's record in milliseconds, and 0 if only markers
 /// follow. A position is left out if its record has no timestamp or cannot be read in time.
-pub(super) async fn measure(services: &Services, ends: BTreeMap<Position, i64>) -> BTreeMap<Position, i64> {
-    let (deadline, known) = (Instant::now() + BUDGET, services.node.metrics.lag_timestamps.lock().clone());
+pub(super) async fn measure(
+    services: &Services,
+    ends: BTreeMap<Position, i64>,
+) -> BTreeMap<Position, i64> {
+    let (deadline, known) = (
+        Instant::now() + BUDGET,
+        services.node.metrics.lag_timestamps.lock().clone(),
+    );
     let search = |(position, end): (Position, i64)| Search {
         timestamp: known.get(&position).copied(),
         unread: position.2..end,
         position,
     };
-    let (mut done, mut searches): (Vec<_>, Vec<_>) = ends.into_iter().map(search).partition(Search::is_done);
+    let (mut done, mut searches): (Vec<_>, Vec<_>) =
+        ends.into_iter().map(search).partition(Search::is_done);
     // If time is short, it is not always the same groups that are left out.
     searches.shuffle(&mut rand::rng());
     let (mut local, mut remote) = (Vec::new(), Vec::new());
     for search in searches {
-        match services.topics.partition(&search.position.0, search.position.1) {
+        match services
+            .topics
+            .partition(&search.position.0, search.position.1)
+        {
             Some(partition) => local.push((partition, search)),
             None => remote.push(search),
         }
     }
     let threads = &services.node.host.threads;
-    let read = move || local.into_iter().filter_map(|it| read_here(it, deadline)).collect::<Vec<_>>();
+    let read = move || {
+        local
+            .into_iter()
+            .filter_map(|it| read_here(it, deadline))
+            .collect::<Vec<_>>()
+    };
     let local = tasks::blocking(threads, read);
     while !remote.is_empty() && Instant::now() < deadline {
         remote = fetch_once(services, remote).await;
         done.extend(remote.extract_if(.., |search| search.is_done()));
     }
     done.extend(local.await.unwrap_or_default());
-    let found = done.iter().filter_map(|search| Some((search.position.clone(), search.timestamp?)));
+    let found = done
+        .iter()
+        .filter_map(|search| Some((search.position.clone(), search.timestamp?)));
     *services.node.metrics.lag_timestamps.lock() = found.collect_map();
     let now_ms = services.node.now_ms();
     let age = |search: Search| match search.timestamp {
@@ -100,10 +117,18 @@ pub(super) async fn measure(services: &Services, ends: BTreeMap<Position, i64>) 
     done.into_iter().filter_map(age).collect_map()
 }
 
-fn read_here((partition, mut search): (Arc<Partition>, Search), deadline: Instant) -> Option<Search> {
+fn read_here(
+    (partition, mut search): (Arc<Partition>, Search),
+    deadline: Instant,
+) -> Option<Search> {
     while !search.is_done() && Instant::now() < deadline {
         let (from, upper_bound) = (Offset(search.unread.start), partition.high_watermark());
-        let read = Read { from, max_bytes: READ_BYTES as usize, upper_bound, min_one_batch: true };
+        let read = Read {
+            from,
+            max_bytes: READ_BYTES as usize,
+            upper_bound,
+            min_one_batch: true,
+        };
         let fetched = match partition
             .remote()
             .filter(|_| from < partition.log.log_start_offset())
@@ -123,11 +148,19 @@ fn read_here((partition, mut search): (Arc<Partition>, Search), deadline: Instan
 /// Sends one Fetch to each leader, and returns the searches that have not failed.
 async fn fetch_once(services: &Services, searches: Vec<Search>) -> Vec<Search> {
     let image = services.node.image();
-    let (mut requests, mut asked, mut waiting) = (BTreeMap::<NodeId, _>::new(), BTreeMap::new(), Vec::new());
+    let (mut requests, mut asked, mut waiting) =
+        (BTreeMap::<NodeId, _>::new(), BTreeMap::new(), Vec::new());
     for search in searches {
         let (name, index, _) = &search.position;
-        let Some(topic) = image.topic_named(name) else { continue };
-        let Some(leader) = topic.partition(*index).and_then(|partition| partition.leader) else { continue };
+        let Some(topic) = image.topic_named(name) else {
+            continue;
+        };
+        let Some(leader) = topic
+            .partition(*index)
+            .and_then(|partition| partition.leader)
+        else {
+            continue;
+        };
         // A request names a partition only once.
         if asked.contains_key(&(topic.id.0, *index)) {
             waiting.push(search);
@@ -139,16 +172,36 @@ async fn fetch_once(services: &Services, searches: Vec<Search>) -> Vec<Search> {
             partition_max_bytes: READ_BYTES,
             ..Default::default()
         }];
-        let new = || FetchRequest { max_bytes: FETCH_BYTES, ..Default::default() };
-        let wanted = FetchTopic { topic: Text::copy_from(name), topic_id: topic.id.0, partitions };
-        requests.entry(leader).or_insert_with(new).topics.push(wanted);
+        let new = || FetchRequest {
+            max_bytes: FETCH_BYTES,
+            ..Default::default()
+        };
+        let wanted = FetchTopic {
+            topic: Text::copy_from(name),
+            topic_id: topic.id.0,
+            partitions,
+        };
+        requests
+            .entry(leader)
+            .or_insert_with(new)
+            .topics
+            .push(wanted);
         asked.insert((topic.id.0, *index), search);
     }
-    for response in services.other_brokers.request_each(requests).await.into_values() {
+    for response in services
+        .other_brokers
+        .request_each(requests)
+        .await
+        .into_values()
+    {
         let mut has_records = false;
         let mut empty = Vec::new();
         for topic in response.responses {
-            for data in topic.partitions.into_iter().filter(|data| data.error_code == ErrorCode::NONE.0) {
+            for data in topic
+                .partitions
+                .into_iter()
+                .filter(|data| data.error_code == ErrorCode::NONE.0)
+            {
                 let Some(mut search) = asked.remove(&(topic.topic_id, data.partition_index)) else {
                     continue;
                 };

@@ -15,13 +15,17 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
     for (topic_id, topic) in &problem.topics {
         let count = topic.partition_count;
         // With more subscribers than partitions, only the first ones get any.
-        let candidates = topic.classes.iter().flat_map(|class| members_of[*class].iter().take(count));
+        let candidates = topic
+            .classes
+            .iter()
+            .flat_map(|class| members_of[*class].iter().take(count));
         let mut subscribers: Vec<usize> = candidates.copied().collect();
         subscribers.cold_sort();
         subscribers.truncate(count);
         let mut partitions = (0..).map(|index| (*topic_id, index));
         for (position, member) in subscribers.iter().enumerate() {
-            let share = count / subscribers.len() + usize::from(position < count % subscribers.len());
+            let share =
+                count / subscribers.len() + usize::from(position < count % subscribers.len());
             targets[*member].extend(partitions.by_ref().take(share));
         }
     }

@@ -13,8 +13,9 @@ fn assign(
     subscriptions: &[Vec<usize>],
     previous: &[Assignment],
 ) -> Vec<Assignment> {
-    let ids: Vec<_> =
-        (0..subscriptions.len()).map(|member| MemberId::from(format!("{member:05}").as_str())).collect();
+    let ids: Vec<_> = (0..subscriptions.len())
+        .map(|member| MemberId::from(format!("{member:05}").as_str()))
+        .collect();
     let mut problem = Problem::default();
     for (member, topics) in subscriptions.iter().enumerate() {
         let class = problem.add_class(topics.iter().map(|index| (topic(*index), counts[*index])));
@@ -29,8 +30,9 @@ fn assign(
 }
 
 fn show(targets: &[Assignment]) -> String {
-    let partition =
-        |(id, index): &(TopicId, i32)| format!("{}{index}", char::from(b'a' + id.0.as_u128() as u8));
+    let partition = |(id, index): &(TopicId, i32)| {
+        format!("{}{index}", char::from(b'a' + id.0.as_u128() as u8))
+    };
     let member = |target: &Assignment| target.iter().map(partition).collect::<Vec<_>>().join(" ");
     targets.iter().map(member).collect::<Vec<_>>().join(" | ")
 }
@@ -39,11 +41,21 @@ fn show(targets: &[Assignment]) -> String {
 fn range_splits_equal_topics_in_the_same_way() {
     let both = vec![0, 1];
     assert_eq!(
-        show(&assign(Assignor::Range, &[3, 3], &[both.clone(), both.clone()], &[])),
+        show(&assign(
+            Assignor::Range,
+            &[3, 3],
+            &[both.clone(), both.clone()],
+            &[]
+        )),
         "a0 a1 b0 b1 | a2 b2"
     );
     assert_eq!(
-        show(&assign(Assignor::Range, &[2, 3], &[vec![1], both.clone(), both, vec![0]], &[])),
+        show(&assign(
+            Assignor::Range,
+            &[2, 3],
+            &[vec![1], both.clone(), both, vec![0]],
+            &[]
+        )),
         "b0 | a0 b1 | a1 b2 | "
     );
 }
@@ -74,7 +86,15 @@ fn range_orders_static_members_by_their_instance_ids() {
 fn uniform_gives_a_new_member_a_part_of_each_topic() {
     let both = vec![0, 1];
     let alone = assign(Assignor::Uniform, &[2, 2], std::slice::from_ref(&both), &[]);
-    assert_eq!(show(&assign(Assignor::Uniform, &[2, 2], &[both.clone(), both], &alone)), "a0 b0 | a1 b1");
+    assert_eq!(
+        show(&assign(
+            Assignor::Uniform,
+            &[2, 2],
+            &[both.clone(), both],
+            &alone
+        )),
+        "a0 b0 | a1 b1"
+    );
 }
 
 #[test]
@@ -82,12 +102,21 @@ fn uniform_passes_partitions_along_a_chain_of_subscriptions() {
     let subscriptions = [vec![0], vec![0, 1], vec![1, 2], vec![2]];
     let before = assign(Assignor::Uniform, &[6, 3, 3], &subscriptions[..3], &[]);
     let after = assign(Assignor::Uniform, &[6, 3, 3], &subscriptions, &before);
-    assert!(after.windows(2).all(|pair| pair[0].len().abs_diff(pair[1].len()) <= 1), "{}", show(&after));
+    assert!(
+        after
+            .windows(2)
+            .all(|pair| pair[0].len().abs_diff(pair[1].len()) <= 1),
+        "{}",
+        show(&after)
+    );
 }
 
 fn group() -> impl Strategy<Value = (Vec<i32>, Vec<Vec<usize>>)> {
     let subscription = prop::sample::subsequence(vec![0, 1, 2, 3], 0..=4);
-    (prop::collection::vec(1..20, 4), prop::collection::vec(subscription, 1..12))
+    (
+        prop::collection::vec(1..20, 4),
+        prop::collection::vec(subscription, 1..12),
+    )
 }
 
 proptest! {

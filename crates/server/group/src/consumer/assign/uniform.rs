@@ -27,10 +27,18 @@ pub(super) fn assign(problem: &Problem<'_>) -> Vec<Assignment> {
     // Topics with few subscribers leave the least choice, so they come first.
     let mut topics: Vec<_> = problem.topics.iter().collect();
     topics.sort_by_cached_key(|(_, topic)| {
-        topic.classes.iter().map(|class| loads.by_class[*class].len()).sum::<usize>()
+        topic
+            .classes
+            .iter()
+            .map(|class| loads.by_class[*class].len())
+            .sum::<usize>()
     });
     for (topic_id, topic) in &topics {
-        assign_free(&mut loads, topic, owners.get_mut(*topic_id).expect("every topic has owners"));
+        assign_free(
+            &mut loads,
+            topic,
+            owners.get_mut(*topic_id).expect("every topic has owners"),
+        );
     }
     if problem.classes.len() == 1 {
         balance_one_class(&mut loads, &mut owners);
@@ -80,7 +88,11 @@ impl Loads {
         for (member, class) in class_of.iter().enumerate() {
             by_class[*class].insert((of_member[member], member));
         }
-        Self { of_member, class_of, by_class }
+        Self {
+            of_member,
+            class_of,
+            by_class,
+        }
     }
 
     fn set(&mut self, member: usize, load: usize) {
@@ -91,7 +103,11 @@ impl Loads {
 
     /// The load and the index of the member of a class that has the fewest partitions.
     fn lightest(&self, class: usize) -> Reverse<(usize, usize)> {
-        Reverse(*self.by_class[class].first().expect("every class has a member"))
+        Reverse(
+            *self.by_class[class]
+                .first()
+                .expect("every class has a member"),
+        )
     }
 }
 
@@ -113,20 +129,44 @@ impl Receivers {
         let Reverse((_, member)) = self.0.pop().expect("every topic has a subscriber");
         loads.set(member, loads.of_member[member] + 1);
         self.0.push(loads.lightest(loads.class_of[member]));
-        Owner { member, is_new: true }
+        Owner {
+            member,
+            is_new: true,
+        }
     }
 }
 
 /// Returns how many partitions each member keeps.
 fn keep_previous(problem: &Problem<'_>, owners: &mut Owners) -> Vec<usize> {
     let mut keep = |member: usize, (topic_id, index): TopicPartition| {
-        problem.topics.get(&topic_id)?.classes.binary_search(&problem.members[member].class).ok()?;
-        let owner = owners.get_mut(&topic_id)?.get_mut(usize::try_from(index).ok()?)?;
-        owner.is_none().then(|| *owner = Some(Owner { member, is_new: false }))
+        problem
+            .topics
+            .get(&topic_id)?
+            .classes
+            .binary_search(&problem.members[member].class)
+            .ok()?;
+        let owner = owners
+            .get_mut(&topic_id)?
+            .get_mut(usize::try_from(index).ok()?)?;
+        owner.is_none().then(|| {
+            *owner = Some(Owner {
+                member,
+                is_new: false,
+            })
+        })
     };
-    let kept = problem.members.iter().enumerate().map(|(member, subscriber)| {
-        subscriber.previous.into_iter().flatten().filter_map(|partition| keep(member, *partition)).count()
-    });
+    let kept = problem
+        .members
+        .iter()
+        .enumerate()
+        .map(|(member, subscriber)| {
+            subscriber
+                .previous
+                .into_iter()
+                .flatten()
+                .filter_map(|partition| keep(member, *partition))
+                .count()
+        });
     kept.collect()
 }
 
@@ -139,8 +179,10 @@ fn assign_free(loads: &mut Loads, topic: &SubscribedTopic, owners: &mut [Option<
 
 /// Balances all topics at once, and takes from them in turn, so that a new member does not get one topic alone.
 fn balance_one_class(loads: &mut Loads, owners: &mut Owners) {
-    let mut partitions: Vec<_> =
-        owners.values_mut().flat_map(|owners| owners.iter_mut().flatten().enumerate()).collect();
+    let mut partitions: Vec<_> = owners
+        .values_mut()
+        .flat_map(|owners| owners.iter_mut().flatten().enumerate())
+        .collect();
     partitions.sort_by_key(|(index, _)| *index);
     balance(loads, &[0], partitions.into_iter().map(|(_, owner)| owner));
 }
@@ -158,11 +200,19 @@ fn balance<'a>(
     for owner in partitions {
         owned.entry(owner.member).or_default().push(owner);
     }
-    owned.values_mut().for_each(|partitions| partitions.sort_by_key(|owner| owner.is_new));
-    let mut donors: BinaryHeap<_> = owned.keys().map(|member| (loads.of_member[*member], *member)).collect();
+    owned
+        .values_mut()
+        .for_each(|partitions| partitions.sort_by_key(|owner| owner.is_new));
+    let mut donors: BinaryHeap<_> = owned
+        .keys()
+        .map(|member| (loads.of_member[*member], *member))
+        .collect();
     let mut receivers = Receivers::new(loads, classes);
     let mut moves = 0;
-    while let Some((load, donor)) = donors.pop().filter(|(load, _)| *load >= receivers.lowest_load() + 2) {
+    while let Some((load, donor)) = donors
+        .pop()
+        .filter(|(load, _)| *load >= receivers.lowest_load() + 2)
+    {
         if let Some(owner) = owned.get_mut(&donor).and_then(Vec::pop) {
             *owner = receivers.give(loads);
             loads.set(donor, load - 1);

@@ -16,8 +16,20 @@ fn reads_what_kafka_wrote_and_writes_the_same() {
     let shard = replayed(&log[..22]);
     let group: &ConsumerGroup = shard.groups().kind(&"modern".into()).unwrap();
     assert_eq!(group.metadata_hash, cluster.metadata_hash(["t"]));
-    let Description { state, group_epoch, members, .. } = group.describe(&cluster);
-    assert_eq!((state.name(), group_epoch, &members[0].assignment[0].partitions), ("Stable", 2, &vec![0, 1]));
+    let Description {
+        state,
+        group_epoch,
+        members,
+        ..
+    } = group.describe(&cluster);
+    assert_eq!(
+        (
+            state.name(),
+            group_epoch,
+            &members[0].assignment[0].partitions
+        ),
+        ("Stable", 2, &vec![0, 1])
+    );
 
     let (member_id, member) = group.members.first_key_value().unwrap();
     let ours = [
@@ -28,11 +40,20 @@ fn reads_what_kafka_wrote_and_writes_the_same() {
         group.progress_record(member_id, Some(&member.progress)),
     ];
     for (offset, record) in (13..).zip(ours) {
-        assert_eq!(Entry::Record(Position::at(Offset(offset as i64)), record), log[offset]);
+        assert_eq!(
+            Entry::Record(Position::at(Offset(offset as i64)), record),
+            log[offset]
+        );
     }
 
     let shard = replayed(&log);
-    assert!(shard.groups().kind::<ConsumerGroup>(&"modern".into()).unwrap().is_empty());
+    assert!(
+        shard
+            .groups()
+            .kind::<ConsumerGroup>(&"modern".into())
+            .unwrap()
+            .is_empty()
+    );
 }
 
 /// A load reads the head of the log before the cleaner and the rest after it.
@@ -42,7 +63,11 @@ fn a_log_that_is_compacted_while_it_is_loaded_gives_the_same_group() {
     world.check(beat("x", -1), "-1");
     world.check(beat("y", 3), "4: a0 a1 a2 a3");
     world.check(beat("y", -1), "-1");
-    world.ask(crate::DeleteGroup { group_id: group_id() }).unwrap();
+    world
+        .ask(crate::DeleteGroup {
+            group_id: group_id(),
+        })
+        .unwrap();
     world.check(join("y", "a"), "2: a0 a1 a2 a3");
     world.check(join("z", "a"), "3:");
     world.check(owning("y", 2, "a0 a1"), "3: a0 a1");
@@ -53,7 +78,10 @@ fn a_log_that_is_compacted_while_it_is_loaded_gives_the_same_group() {
     let entries = &world.log.entries;
     for cut in 0..entries.len() {
         let (head, rest) = entries.split_at(cut);
-        assert_same(&replayed(head.iter().chain(&compacted(rest))), world.driver.core());
+        assert_same(
+            &replayed(head.iter().chain(&compacted(rest))),
+            world.driver.core(),
+        );
     }
 }
 
@@ -62,10 +90,15 @@ fn tombstones_without_a_group_create_none() {
     let mut world = two_members();
     world.check(beat("x", -1), "-1");
     let mut records = Vec::new();
-    consumer_group(world.driver.core()).unwrap().tombstones(&mut records);
+    consumer_group(world.driver.core())
+        .unwrap()
+        .tombstones(&mut records);
     let mut shard = new_shard();
     for record in records {
-        replay(&mut shard, &Entry::Record(Position::at(Offset::ZERO), record));
+        replay(
+            &mut shard,
+            &Entry::Record(Position::at(Offset::ZERO), record),
+        );
         assert_eq!(shard.group_count(), 0);
     }
 }

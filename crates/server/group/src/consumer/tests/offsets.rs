@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
-    Commit, CommitPartition, CommitTopic, CommitWithoutEpoch, DeleteGroup, DeleteOffsets, FetchOffsets,
-    Generation, MemberId, tests::player::producer,
+    Commit, CommitPartition, CommitTopic, CommitWithoutEpoch, DeleteGroup, DeleteOffsets,
+    FetchOffsets, Generation, MemberId, tests::player::producer,
 };
 use coordinator::EndOfTransaction;
 
@@ -9,8 +9,12 @@ const WEEK_MS: u64 = 7 * 24 * 3600 * 1000;
 
 /// `member` is empty for a client outside the group.
 pub(super) fn commit(member: &str, epoch: i32, of: &str, offset: i64) -> Commit {
-    let partition =
-        |partition| CommitPartition { partition, offset: Offset(offset), leader_epoch: None, metadata: None };
+    let partition = |partition| CommitPartition {
+        partition,
+        offset: Offset(offset),
+        leader_epoch: None,
+        metadata: None,
+    };
     let topic = |(id, partitions): (TopicId, Vec<i32>)| CommitTopic {
         name: topic_name(id).to_string().into(),
         id,
@@ -27,14 +31,20 @@ pub(super) fn commit(member: &str, epoch: i32, of: &str, offset: i64) -> Commit 
 
 fn fetch(member: &str, member_epoch: i32) -> FetchOffsets {
     let member_id = MemberId::optional(member.into());
-    FetchOffsets { group_id: group_id(), member_id, member_epoch, ..FetchOffsets::default() }
+    FetchOffsets {
+        group_id: group_id(),
+        member_id,
+        member_epoch,
+        ..FetchOffsets::default()
+    }
 }
 
 impl World {
     #[track_caller]
     pub(super) fn check_code(&mut self, operation: impl GroupOperation, expected: &str) {
-        let code =
-            self.ask(operation).map_or_else(|error| format!("{:?}", error.code()), |_| "NONE".to_owned());
+        let code = self
+            .ask(operation)
+            .map_or_else(|error| format!("{:?}", error.code()), |_| "NONE".to_owned());
         assert_eq!(code, expected);
     }
 
@@ -56,12 +66,16 @@ impl World {
     fn end_transaction(&mut self, end: EndOfTransaction) {
         let offset = Offset(self.log.entries.len() as i64);
         self.log.entries.push(Entry::End(producer("7"), end));
-        self.driver.replay_end_of_transaction(offset, producer("7"), end);
+        self.driver
+            .replay_end_of_transaction(offset, producer("7"), end);
     }
 }
 
 fn transactional(commit: Commit) -> Commit {
-    Commit { producer: Some(producer("7")), ..commit }
+    Commit {
+        producer: Some(producer("7")),
+        ..commit
+    }
 }
 
 #[test]
@@ -77,12 +91,21 @@ fn an_older_epoch_commits_only_what_the_member_has_held_since() {
         world.check_code(transactional(commit("y", 2, "a2", 3)), "STALE_MEMBER_EPOCH");
         world.check_code(commit("z", 3, "a2", 3), "UNKNOWN_MEMBER_ID");
         world.check_code(commit("", -1, "a2", 3), "UNKNOWN_MEMBER_ID");
-        world.check_code(CommitWithoutEpoch(commit("x", 3, "a0", 3)), "UNSUPPORTED_VERSION");
+        world.check_code(
+            CommitWithoutEpoch(commit("x", 3, "a0", 3)),
+            "UNSUPPORTED_VERSION",
+        );
         assert_eq!(world.offsets(), "a0@2 a1@2 a3@1");
         world.reload();
     }
     // It still holds what it has been told to give up.
-    world.check(Heartbeat { topics: Some(names("")), ..beat("x", 3) }, "3:");
+    world.check(
+        Heartbeat {
+            topics: Some(names("")),
+            ..beat("x", 3)
+        },
+        "3:",
+    );
     world.check_code(commit("x", 2, "a0", 4), "NONE");
 }
 
@@ -127,7 +150,9 @@ fn a_marker_counts_in_every_state_and_after_a_change_of_kind() {
 #[test]
 fn offsets_expire_unless_they_are_subscribed_to_or_in_an_open_transaction() {
     let mut world = World::new();
-    world.configure(|_, settings| settings.consumer_session_timeout_ms = Duration::from_millis(2 * WEEK_MS));
+    world.configure(|_, settings| {
+        settings.consumer_session_timeout_ms = Duration::from_millis(2 * WEEK_MS)
+    });
     world.check(join("x", "a"), "2: a0 a1 a2 a3");
     world.check_code(commit("x", 2, "a0 b0 b1", 1), "NONE");
     world.check_code(transactional(commit("x", 2, "b1", 2)), "NONE");
@@ -135,7 +160,10 @@ fn offsets_expire_unless_they_are_subscribed_to_or_in_an_open_transaction() {
     assert_eq!(world.offsets(), "a0@1 b1@1");
     world.check(beat("x", -1), "-1");
     world.wait(600_000);
-    assert_eq!((world.offsets().as_str(), world.summary().as_str()), ("b1@1", "consumer Empty 0"));
+    assert_eq!(
+        (world.offsets().as_str(), world.summary().as_str()),
+        ("b1@1", "consumer Empty 0")
+    );
     world.end_transaction(EndOfTransaction::Abort);
     assert_eq!(world.written(|world| world.wait(600_000)), [-1, -6, -3]);
     assert_eq!(world.summary(), "");
@@ -146,15 +174,42 @@ fn only_what_no_member_uses_can_be_deleted() {
     let mut world = two_members();
     world.check_code(commit("x", 3, "a0 b0", 1), "NONE");
     let topics = vec![("a".into(), vec![0]), ("b".into(), vec![0])];
-    let results = world.ask(DeleteOffsets { group_id: group_id(), topics }).unwrap();
-    assert_eq!(results.iter().map(|topic| topic.partitions[0].1.is_ok()).collect::<Vec<_>>(), [false, true]);
-    world.check_code(DeleteGroup { group_id: group_id() }, "NON_EMPTY_GROUP");
-    world.check_code(crate::Describe { group_id: group_id() }, "GROUP_ID_NOT_FOUND");
+    let results = world
+        .ask(DeleteOffsets {
+            group_id: group_id(),
+            topics,
+        })
+        .unwrap();
+    assert_eq!(
+        results
+            .iter()
+            .map(|topic| topic.partitions[0].1.is_ok())
+            .collect::<Vec<_>>(),
+        [false, true]
+    );
+    world.check_code(
+        DeleteGroup {
+            group_id: group_id(),
+        },
+        "NON_EMPTY_GROUP",
+    );
+    world.check_code(
+        crate::Describe {
+            group_id: group_id(),
+        },
+        "GROUP_ID_NOT_FOUND",
+    );
     world.check(beat("x", -1), "-1");
     world.check(beat("y", -1), "-1");
     world.check_code(commit("", -1, "a1", 1), "NONE");
-    world.check_code(DeleteGroup { group_id: group_id() }, "NONE");
+    world.check_code(
+        DeleteGroup {
+            group_id: group_id(),
+        },
+        "NONE",
+    );
     assert_eq!(world.summary(), "");
-    let is_tombstone = |entry: &Entry| matches!(entry, Entry::Record(_, record) if record.value.is_none());
+    let is_tombstone =
+        |entry: &Entry| matches!(entry, Entry::Record(_, record) if record.value.is_none());
     assert!(compacted(&world.log.entries).iter().all(is_tombstone));
 }

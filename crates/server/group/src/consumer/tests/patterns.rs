@@ -2,7 +2,10 @@ use super::*;
 use coordinator::Refusal;
 
 pub(super) fn with_pattern(pattern: &str, heartbeat: Heartbeat) -> Heartbeat {
-    Heartbeat { pattern: Some(pattern.into()), ..heartbeat }
+    Heartbeat {
+        pattern: Some(pattern.into()),
+        ..heartbeat
+    }
 }
 
 #[test]
@@ -35,12 +38,32 @@ fn matches_are_kept_as_long_as_a_member_has_the_pattern() {
     world.check(with_pattern("b", join("x", "")), "1:");
     world.run_searches();
     world.check(with_pattern("b", join("y", "")), "3: b1");
-    assert!(consumer_group(world.driver.core()).unwrap().index.topics.keys().next().is_none());
-    assert!(!world.written(|world| world.check(beat("x", -1), "-1")).contains(&-16));
-    assert!(world.written(|world| world.check(with_pattern("a", beat("y", 3)), "3:")).contains(&-16));
+    assert!(
+        consumer_group(world.driver.core())
+            .unwrap()
+            .index
+            .topics
+            .keys()
+            .next()
+            .is_none()
+    );
+    assert!(
+        !world
+            .written(|world| world.check(beat("x", -1), "-1"))
+            .contains(&-16)
+    );
+    assert!(
+        world
+            .written(|world| world.check(with_pattern("a", beat("y", 3)), "3:"))
+            .contains(&-16)
+    );
     world.run_searches();
     world.check(owning("y", 3, ""), "5: a0 a1 a2 a3");
-    assert!(world.written(|world| world.check(beat("y", -1), "-1")).contains(&-16));
+    assert!(
+        world
+            .written(|world| world.check(beat("y", -1), "-1"))
+            .contains(&-16)
+    );
 }
 
 #[test]

@@ -13,8 +13,14 @@ use protocol::ErrorCode;
 /// Clients 0 and 1 are dynamic, 2 and 3 are static, and 4 and 5 are classic.
 const CLIENTS: usize = 6;
 /// Topics and a pattern.
-const SUBSCRIPTIONS: [(&str, &str); 6] =
-    [("a", ""), ("ab", ""), ("bc", ""), ("", "[ac]"), ("b", "c"), ("", "")];
+const SUBSCRIPTIONS: [(&str, &str); 6] = [
+    ("a", ""),
+    ("ab", ""),
+    ("bc", ""),
+    ("", "[ac]"),
+    ("b", "c"),
+    ("", ""),
+];
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -74,19 +80,29 @@ impl Client {
     }
 
     fn member_id(&self) -> MemberId {
-        if self.is_classic() { classic_id(&self.name()) } else { self.name().as_str().into() }
+        if self.is_classic() {
+            classic_id(&self.name())
+        } else {
+            self.name().as_str().into()
+        }
     }
 
     fn heartbeat(&self, epoch: i32) -> Heartbeat {
         let instance_id = Some(self.index.to_string().as_str().into()).filter(|_| self.index >= 2);
-        Heartbeat { instance_id, ..beat(&self.name(), epoch) }
+        Heartbeat {
+            instance_id,
+            ..beat(&self.name(), epoch)
+        }
     }
 
     fn run(&mut self, world: &mut World, is_lost: bool) {
         let has_changed = self.owned != self.assigned;
         self.owned.clone_from(&self.assigned);
-        let result =
-            if self.is_classic() { self.run_classic(world) } else { self.run_modern(world, has_changed) };
+        let result = if self.is_classic() {
+            self.run_classic(world)
+        } else {
+            self.run_modern(world, has_changed)
+        };
         self.is_unsure = is_lost || result.is_err();
         match result {
             _ if is_lost => {}
@@ -109,8 +125,11 @@ impl Client {
         let is_full = self.is_unsure || self.epoch == 0;
         if is_full {
             let (topics, pattern) = SUBSCRIPTIONS[self.subscription];
-            let all =
-                Heartbeat { topics: Some(names(topics)), rebalance_timeout_ms: Some(10_000), ..heartbeat };
+            let all = Heartbeat {
+                topics: Some(names(topics)),
+                rebalance_timeout_ms: Some(10_000),
+                ..heartbeat
+            };
             heartbeat = with_pattern(pattern, all);
         }
         heartbeat.owned = (is_full || has_changed).then(|| by_topic(self.owned.iter().copied()));
@@ -125,21 +144,36 @@ impl Client {
         }
         let (name, code) = (self.name(), |error: Failure| error.code());
         if self.epoch > 0 && !self.is_unsure {
-            return world.ask(classic_beat(&name, self.epoch)).map(|()| (self.epoch, None)).map_err(code);
+            return world
+                .ask(classic_beat(&name, self.epoch))
+                .map(|()| (self.epoch, None))
+                .map_err(code);
         }
         let join = classic_join(&name, SUBSCRIPTIONS[self.subscription].0, &self.owned);
-        let generation =
-            world.ask(Join { member_id: Some(self.member_id()), ..join }).map_err(code)?.generation.0;
+        let generation = world
+            .ask(Join {
+                member_id: Some(self.member_id()),
+                ..join
+            })
+            .map_err(code)?
+            .generation
+            .0;
         let synced = world.ask(sync(&name, generation)).map_err(code)?;
         Ok((generation, Some(world.decoded(&synced.assignment))))
     }
 
     fn stop(&mut self, world: &mut World, leaves: bool) {
-        let member = LeavingMember { member_id: Some(self.member_id()), ..LeavingMember::default() };
+        let member = LeavingMember {
+            member_id: Some(self.member_id()),
+            ..LeavingMember::default()
+        };
         match leaves {
             false => {}
             true if self.is_classic() => {
-                drop(world.ask(Leave { group_id: group_id(), members: vec![member] }));
+                drop(world.ask(Leave {
+                    group_id: group_id(),
+                    members: vec![member],
+                }));
             }
             true => drop(world.ask(self.heartbeat(if self.index >= 2 { -2 } else { -1 }))),
         }
@@ -155,7 +189,10 @@ impl Client {
 fn take(world: &mut World, clients: &mut [Client], step: &Step) {
     match *step {
         Step::Run { client, is_lost } => clients[client].run(world, is_lost),
-        Step::Subscribe { client, subscription } => {
+        Step::Subscribe {
+            client,
+            subscription,
+        } => {
             (clients[client].subscription, clients[client].is_unsure) = (subscription, true);
         }
         Step::Stop { client, leaves } => clients[client].stop(world, leaves),
@@ -163,7 +200,11 @@ fn take(world: &mut World, clients: &mut [Client], step: &Step) {
         Step::AddPartition(name) => {
             world.set_topic(
                 name,
-                world.cluster.topic(topic_id(name)).map_or(0, |topic| topic.partition_count) + 1,
+                world
+                    .cluster
+                    .topic(topic_id(name))
+                    .map_or(0, |topic| topic.partition_count)
+                    + 1,
             );
         }
         Step::Search => world.run_searches(),
@@ -179,7 +220,10 @@ fn check_single_owners(world: &World, clients: &mut [Client]) {
     for client in clients {
         if members.is_some_and(|members| members.contains_key(&client.member_id())) {
             assert!(
-                client.owned.iter().all(|partition| owned.insert(*partition)),
+                client
+                    .owned
+                    .iter()
+                    .all(|partition| owned.insert(*partition)),
                 "{client:?} is not the only owner"
             );
         } else {
@@ -194,12 +238,22 @@ fn play(steps: &[Step], interval_ms: u64, policy: &str) {
         config.group_consumer_migration_policy = policy.to_owned();
         settings.consumer_assignment_interval_ms = Duration::from_millis(interval_ms);
     });
-    let mut clients: Vec<_> = (0..CLIENTS).map(|index| Client { index, ..Client::default() }).collect();
+    let mut clients: Vec<_> = (0..CLIENTS)
+        .map(|index| Client {
+            index,
+            ..Client::default()
+        })
+        .collect();
     let round = (0..CLIENTS)
-        .map(|client| Step::Run { client, is_lost: false })
+        .map(|client| Step::Run {
+            client,
+            is_lost: false,
+        })
         .chain([Step::Search, Step::Wait(2000)]);
-    let calm: Vec<_> =
-        [Step::Refuse(false)].into_iter().chain(round.cycle().take(35 * (CLIENTS + 2))).collect();
+    let calm: Vec<_> = [Step::Refuse(false)]
+        .into_iter()
+        .chain(round.cycle().take(35 * (CLIENTS + 2)))
+        .collect();
     let (mut follower, mut replayed_to) = (new_shard(), 0);
     for step in steps.iter().chain(&calm) {
         take(&mut world, &mut clients, step);
@@ -208,7 +262,11 @@ fn play(steps: &[Step], interval_ms: u64, policy: &str) {
         for entry in new {
             replay(&mut follower, entry);
             assert!(consumer_group(&follower).is_none_or(|group| {
-                group.index.holders.keys().all(|partition| group.index.holders.get(partition) == 1)
+                group
+                    .index
+                    .holders
+                    .keys()
+                    .all(|partition| group.index.holders.get(partition) == 1)
             }));
         }
         if !new.is_empty() || world.log.refuse.is_some() {
@@ -221,18 +279,41 @@ fn play(steps: &[Step], interval_ms: u64, policy: &str) {
     for topic in world.cluster.topics() {
         let subscribes = |client: &&Client| {
             let (topics, pattern) = SUBSCRIPTIONS[client.subscription];
-            topics.contains(&*topic.name) || (pattern.contains(&*topic.name) && !client.is_classic())
+            topics.contains(&*topic.name)
+                || (pattern.contains(&*topic.name) && !client.is_classic())
         };
-        let read = |client: &Client| client.owned.iter().filter(|(id, _)| *id == topic.id).count();
-        let expected =
-            if clients.iter().any(|client| subscribes(&client)) { topic.partition_count as usize } else { 0 };
-        assert_eq!(clients.iter().filter(subscribes).map(read).sum::<usize>(), expected, "{}", topic.name);
-        assert_eq!(clients.iter().map(read).sum::<usize>(), expected, "{}", topic.name);
+        let read = |client: &Client| {
+            client
+                .owned
+                .iter()
+                .filter(|(id, _)| *id == topic.id)
+                .count()
+        };
+        let expected = if clients.iter().any(|client| subscribes(&client)) {
+            topic.partition_count as usize
+        } else {
+            0
+        };
+        assert_eq!(
+            clients.iter().filter(subscribes).map(read).sum::<usize>(),
+            expected,
+            "{}",
+            topic.name
+        );
+        assert_eq!(
+            clients.iter().map(read).sum::<usize>(),
+            expected,
+            "{}",
+            topic.name
+        );
     }
     let entries = &world.log.entries;
     for cut in [0, entries.len() / 3, entries.len() / 2] {
         let (head, rest) = entries.split_at(cut);
-        assert_same(&replayed(head.iter().chain(&compacted(rest))), world.driver.core());
+        assert_same(
+            &replayed(head.iter().chain(&compacted(rest))),
+            world.driver.core(),
+        );
     }
 }
 
@@ -250,5 +331,8 @@ proptest! {
 }
 
 fn cases() -> u32 {
-    std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(64)
+    std::env::var("PROPTEST_CASES")
+        .ok()
+        .and_then(|cases| cases.parse().ok())
+        .unwrap_or(64)
 }

@@ -37,7 +37,9 @@ pub enum Error {
         last: i64,
     },
     /// The request cannot have this type.
-    #[error("acknowledge type {0} is not allowed here: use 0 to 3, or 4 in a request that has is_renew_ack")]
+    #[error(
+        "acknowledge type {0} is not allowed here: use 0 to 3, or 4 in a request that has is_renew_ack"
+    )]
     UnknownType(i8),
     /// The offset was never delivered.
     #[error("offset {0} lies beyond the records that were acquired")]
@@ -78,7 +80,8 @@ impl Acknowledgements {
         let mut next = 0;
         for (first, last, types) in batches {
             let ascends = next <= first && first <= last && last < i64::MAX;
-            if !ascends || (types.len() != 1 && i64::try_from(types.len()) != Ok(last - first + 1)) {
+            if !ascends || (types.len() != 1 && i64::try_from(types.len()) != Ok(last - first + 1))
+            {
                 return Err(Error::Malformed { first, last });
             }
             next = last + 1;
@@ -126,7 +129,9 @@ impl SharePartition {
             self.check(member_id, offsets, *kind, limits)?;
         }
         for (offsets, kind) in &acknowledgements.0 {
-            for (run, count) in self.find(offsets.clone(), |delivery| delivery.is_held_by(member_id)) {
+            for (run, count) in
+                self.find(offsets.clone(), |delivery| delivery.is_held_by(member_id))
+            {
                 let records = length(&run);
                 match kind {
                     AcknowledgeType::Gap => self.change(run, State::Archived, count),
@@ -164,9 +169,12 @@ impl SharePartition {
             return Err(Error::RenewalDisabled);
         }
         // A client may report a gap that was archived here without a delivery.
-        let is_known_gap = |state: &State| kind == AcknowledgeType::Gap && *state == State::Archived;
+        let is_known_gap =
+            |state: &State| kind == AcknowledgeType::Gap && *state == State::Archived;
         let mut runs = self.window.within(offsets.clone());
-        match runs.find(|(_, delivery)| !delivery.is_held_by(member_id) && !is_known_gap(&delivery.state)) {
+        match runs
+            .find(|(_, delivery)| !delivery.is_held_by(member_id) && !is_known_gap(&delivery.state))
+        {
             Some((run, _)) => Err(Error::NotHeld(run.start)),
             None if offsets.end <= self.end => Ok(()),
             None if self.window.is_empty() => Err(Error::NotHeld(offsets.start.max(self.end))),

@@ -65,20 +65,30 @@ impl Acquisition {
 
     /// Returns the number of offsets that were acquired.
     pub fn count(&self) -> i64 {
-        self.ranges.iter().map(|range| range.offsets.end - range.offsets.start).sum()
+        self.ranges
+            .iter()
+            .map(|range| range.offsets.end - range.offsets.start)
+            .sum()
     }
 
     /// Whether a batch of the last read has acquired records, and so belongs into the response.
     pub fn includes(&self, batch: &Range<Offset>) -> bool {
-        let next = self.ranges.partition_point(|range| range.offsets.end <= batch.start);
-        self.ranges.get(next).is_some_and(|range| range.offsets.start < batch.end)
+        let next = self
+            .ranges
+            .partition_point(|range| range.offsets.end <= batch.start);
+        self.ranges
+            .get(next)
+            .is_some_and(|range| range.offsets.start < batch.end)
     }
 
     /// Whether these records continue the throttled ones with which the fetch began, in the next batch.
     fn continues_at(&self, offset: Offset, count: i16) -> bool {
         let continues = |range: &AcquiredRange| range.delivery_count == count.saturating_add(1);
         self.ranges.first().is_some_and(continues)
-            && self.ranges.last().is_some_and(|last| last.offsets.end == offset)
+            && self
+                .ranges
+                .last()
+                .is_some_and(|last| last.offsets.end == offset)
     }
 
     fn push(&mut self, offsets: Range<Offset>, delivery_count: i16) {
@@ -90,7 +100,10 @@ impl Acquisition {
             {
                 last.offsets.end = offsets.end;
             }
-            _ => self.ranges.push(AcquiredRange { offsets, delivery_count }),
+            _ => self.ranges.push(AcquiredRange {
+                offsets,
+                delivery_count,
+            }),
         }
     }
 }
@@ -101,9 +114,12 @@ impl SharePartition {
         if fetch.remaining <= 0 {
             return None;
         }
-        let available = self.next_available(fetch.position..self.end).map(|(run, _)| run.start);
-        available
-            .or_else(|| (self.in_flight() < limits.max_record_locks).then_some(self.end.max(fetch.position)))
+        let available = self
+            .next_available(fetch.position..self.end)
+            .map(|(run, _)| run.start);
+        available.or_else(|| {
+            (self.in_flight() < limits.max_record_locks).then_some(self.end.max(fetch.position))
+        })
     }
 
     /// Locks records of `batches`, which the log returned for a read at `from`, an earlier [`Self::next_offset`].
@@ -147,7 +163,11 @@ impl SharePartition {
         let is_strict = fetch.mode == AcquireMode::RecordLimit;
         if self.in_flight() < limits.max_record_locks {
             let room = self.start.0.saturating_add(limits.max_record_locks);
-            self.extend(if is_strict { batch.end.min(Offset(room)) } else { batch.end });
+            self.extend(if is_strict {
+                batch.end.min(Offset(room))
+            } else {
+                batch.end
+            });
         }
         let mut from = batch.start;
         while let Some((run, count)) = self.next_available(from..batch.end) {
@@ -195,7 +215,12 @@ impl SharePartition {
         }
         let (run, _) = self.next_available(offset..self.end)?;
         let halvings = u32::from((count - threshold + 1).unsigned_abs());
-        Some((run.end - run.start).checked_shr(halvings).unwrap_or(0).max(1))
+        Some(
+            (run.end - run.start)
+                .checked_shr(halvings)
+                .unwrap_or(0)
+                .max(1),
+        )
     }
 
     fn next_available(&self, offsets: Range<Offset>) -> Option<(Range<Offset>, i16)> {
@@ -205,7 +230,13 @@ impl SharePartition {
     }
 
     fn extend(&mut self, end: Offset) {
-        self.window.set(self.end..end, Delivery { state: State::Available, count: 0 });
+        self.window.set(
+            self.end..end,
+            Delivery {
+                state: State::Available,
+                count: 0,
+            },
+        );
         self.end = self.end.max(end);
     }
 

@@ -26,8 +26,12 @@ impl Heartbeat {
         } else if self.rack_id.as_ref().is_some_and(|rack| rack.is_empty()) {
             "the rack id is empty; leave it out instead".to_owned()
         } else if self.member_epoch < LEAVE_EPOCH {
-            format!("member epoch {} is invalid; send 0 to join or -1 to leave", self.member_epoch)
-        } else if self.member_epoch == JOIN_EPOCH && self.topics.as_ref().is_none_or(Vec::is_empty) {
+            format!(
+                "member epoch {} is invalid; send 0 to join or -1 to leave",
+                self.member_epoch
+            )
+        } else if self.member_epoch == JOIN_EPOCH && self.topics.as_ref().is_none_or(Vec::is_empty)
+        {
             "a member that joins must subscribe to at least one topic".to_owned()
         } else {
             return Ok(());
@@ -37,7 +41,10 @@ impl Heartbeat {
 
     /// Returns the member's subscription if the heartbeat changes it.
     fn changed_subscription(&self, old: &Subscription) -> Option<Subscription> {
-        let topics = self.topics.as_ref().map(|topics| topics.iter().cloned().collect_set());
+        let topics = self
+            .topics
+            .as_ref()
+            .map(|topics| topics.iter().cloned().collect_set());
         let is_same = topics.as_ref().is_none_or(|topics| *topics == old.topics)
             && (self.rack_id.is_none() || self.rack_id == old.rack_id)
             && (&self.client_id, &self.client_host) == (&old.client_id, &old.client_host);
@@ -58,7 +65,9 @@ impl ShareGroup {
     ) -> Result<HeartbeatReply, Failure> {
         let member_id = &request.member_id;
         if request.member_epoch == LEAVE_EPOCH {
-            self.members.get(member_id).ok_or_else(|| unknown_member(member_id))?;
+            self.members
+                .get(member_id)
+                .ok_or_else(|| unknown_member(member_id))?;
             self.remove_member(turn, member_id);
             return Ok(HeartbeatReply {
                 member_epoch: LEAVE_EPOCH,
@@ -67,48 +76,83 @@ impl ShareGroup {
             });
         }
         let (cluster, settings) = (turn.cluster, turn.cluster.settings(&self.id));
-        let (newcomer, max_size) =
-            (Member::default(), usize::try_from(cluster.config().group_share_max_size).unwrap_or(1));
+        let (newcomer, max_size) = (
+            Member::default(),
+            usize::try_from(cluster.config().group_share_max_size).unwrap_or(1),
+        );
         let member = match self.members.get(member_id) {
             Some(member) => member,
             None if request.member_epoch != JOIN_EPOCH => return Err(unknown_member(member_id)),
-            None if self.members.len() >= max_size => return Err(Error::GroupFull { max_size }.into()),
+            None if self.members.len() >= max_size => {
+                return Err(Error::GroupFull { max_size }.into());
+            }
             None => &newcomer,
         };
         let old = &member.assignment;
         check_member_epoch(request.member_epoch, old.epoch, old.previous_epoch, || true)?;
 
         let changed = request.changed_subscription(&member.subscription);
-        turn.out
-            .records
-            .extend(changed.iter().map(|changed| records::subscription(&self.id, member_id, changed)));
+        turn.out.records.extend(
+            changed
+                .iter()
+                .map(|changed| records::subscription(&self.id, member_id, changed)),
+        );
         let topics = &changed.as_ref().unwrap_or(&member.subscription).topics;
         let has_new_topics = *topics != member.subscription.topics;
         let is_current = !has_new_topics && self.checked_version == Some(cluster.topics_version());
         let subscribed = || self.subscribed_with(&member.subscription.topics, topics);
-        let epoch =
-            if is_current { self.epoch } else { self.update_epoch(turn, &subscribed(), has_new_topics) };
+        let epoch = if is_current {
+            self.epoch
+        } else {
+            self.update_epoch(turn, &subscribed(), has_new_topics)
+        };
 
         let interval = settings.share_assignment_interval_ms;
         let computed = (self.target.is_due(epoch, turn.now.unix_ms, interval)).then(|| {
-            self.update_target(turn, epoch, (member_id, topics), &self.assignable(&subscribed(), cluster))
+            self.update_target(
+                turn,
+                epoch,
+                (member_id, topics),
+                &self.assignable(&subscribed(), cluster),
+            )
         });
-        let target_epoch = if computed.is_some() { epoch } else { self.target.epoch };
+        let target_epoch = if computed.is_some() {
+            epoch
+        } else {
+            self.target.epoch
+        };
         let updated = (old.epoch != target_epoch || has_new_topics).then(|| {
-            let mut partitions =
-                computed.or_else(|| self.target.members.get(member_id).cloned()).unwrap_or_default();
-            partitions.retain(|id, _| cluster.topic(*id).is_some_and(|topic| topics.contains(&topic.name)));
-            let previous_epoch = if old.epoch == target_epoch { old.previous_epoch } else { old.epoch };
-            Assignment { epoch: target_epoch, previous_epoch, partitions }
+            let mut partitions = computed
+                .or_else(|| self.target.members.get(member_id).cloned())
+                .unwrap_or_default();
+            partitions.retain(|id, _| {
+                cluster
+                    .topic(*id)
+                    .is_some_and(|topic| topics.contains(&topic.name))
+            });
+            let previous_epoch = if old.epoch == target_epoch {
+                old.previous_epoch
+            } else {
+                old.epoch
+            };
+            Assignment {
+                epoch: target_epoch,
+                previous_epoch,
+                partitions,
+            }
         });
         let assignment = updated.as_ref().unwrap_or(old);
         if assignment != old {
-            turn.out.records.push(records::assignment(&self.id, member_id, assignment));
+            turn.out
+                .records
+                .push(records::assignment(&self.id, member_id, assignment));
         }
         // A member that sends its previous epoch has missed a response.
         let must_tell = request.topics.is_some()
             || request.member_epoch != old.epoch
-            || updated.as_ref().is_some_and(|updated| updated.partitions != old.partitions);
+            || updated
+                .as_ref()
+                .is_some_and(|updated| updated.partitions != old.partitions);
         let reply = HeartbeatReply {
             member_epoch: assignment.epoch,
             interval: turn.heartbeat_interval(settings.share_heartbeat_interval_ms),
@@ -126,15 +170,28 @@ impl ShareGroup {
     }
 
     /// Returns the topics of the group once a member has changed its own from `old` to `new`.
-    fn subscribed_with<'a>(&'a self, old: &BTreeSet<Text>, new: &'a BTreeSet<Text>) -> BTreeSet<&'a Text> {
-        let others =
-            self.subscribed.keys().filter(|name| self.subscribed.get(*name) > 1 || !old.contains(*name));
+    fn subscribed_with<'a>(
+        &'a self,
+        old: &BTreeSet<Text>,
+        new: &'a BTreeSet<Text>,
+    ) -> BTreeSet<&'a Text> {
+        let others = self
+            .subscribed
+            .keys()
+            .filter(|name| self.subscribed.get(*name) > 1 || !old.contains(*name));
         others.chain(new).collect_set()
     }
 
     /// Writes the next group epoch if the assignment is outdated. Returns the group epoch.
-    fn update_epoch(&self, turn: &mut Turn<'_>, subscribed: &BTreeSet<&Text>, has_new_topics: bool) -> i32 {
-        let hash = turn.cluster.metadata_hash(subscribed.iter().map(|name| name.as_str()));
+    fn update_epoch(
+        &self,
+        turn: &mut Turn<'_>,
+        subscribed: &BTreeSet<&Text>,
+        has_new_topics: bool,
+    ) -> i32 {
+        let hash = turn
+            .cluster
+            .metadata_hash(subscribed.iter().map(|name| name.as_str()));
         let misses_partitions = || {
             let mut assigned = Partitions::new();
             for (topic, indexes) in self.target.members.values().flatten() {
@@ -154,8 +211,12 @@ impl ShareGroup {
     }
 
     fn assignable(&self, subscribed: &BTreeSet<&Text>, cluster: &Cluster) -> Partitions {
-        let topics = subscribed.iter().filter_map(|name| cluster.topic_named(name));
-        topics.filter_map(|topic| Some((topic.id, self.topics.initialized(topic.id)?.clone()))).collect_map()
+        let topics = subscribed
+            .iter()
+            .filter_map(|name| cluster.topic_named(name));
+        topics
+            .filter_map(|topic| Some((topic.id, self.topics.initialized(topic.id)?.clone())))
+            .collect_map()
     }
 
     /// Writes a new target assignment. Returns the part of the member whose heartbeat this is.
@@ -172,16 +233,23 @@ impl ShareGroup {
             .chain([(member_id, topics)])
             .collect();
         let subscribers = members.iter().map(|(member_id, topics)| Subscriber {
-            topics: topics.iter().filter_map(|name| Some(turn.cluster.topic_named(name)?.id)).collect_set(),
+            topics: topics
+                .iter()
+                .filter_map(|name| Some(turn.cluster.topic_named(name)?.id))
+                .collect_set(),
             previous: self.target.members.get(*member_id),
         });
         let mut assigned = assignor::assign(&subscribers.collect::<Vec<_>>(), assignable);
         for ((member_id, _), partitions) in members.iter().zip(&assigned) {
             if self.target.members.get(*member_id) != Some(partitions) {
-                turn.out.records.push(records::target(&self.id, member_id, partitions));
+                turn.out
+                    .records
+                    .push(records::target(&self.id, member_id, partitions));
             }
         }
-        turn.out.records.push(records::target_epoch(&self.id, epoch, turn.now.unix_ms));
+        turn.out
+            .records
+            .push(records::target_epoch(&self.id, epoch, turn.now.unix_ms));
         assigned.pop().unwrap_or_default()
     }
 }

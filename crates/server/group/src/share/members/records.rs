@@ -15,9 +15,10 @@ use protocol::{
     Record as _,
     group_records::{
         ShareGroupCurrentMemberAssignmentKey as AssignmentKey,
-        ShareGroupCurrentMemberAssignmentValue as AssignmentValue, ShareGroupMemberMetadataKey as MemberKey,
-        ShareGroupMemberMetadataValue as MemberValue, ShareGroupMetadataKey as GroupKey,
-        ShareGroupMetadataValue as GroupValue, ShareGroupStatePartitionMetadataKey as TopicsKey,
+        ShareGroupCurrentMemberAssignmentValue as AssignmentValue,
+        ShareGroupMemberMetadataKey as MemberKey, ShareGroupMemberMetadataValue as MemberValue,
+        ShareGroupMetadataKey as GroupKey, ShareGroupMetadataValue as GroupValue,
+        ShareGroupStatePartitionMetadataKey as TopicsKey,
         ShareGroupStatePartitionMetadataValue as TopicsValue,
         ShareGroupTargetAssignmentMemberKey as TargetKey,
         ShareGroupTargetAssignmentMemberValue as TargetValue,
@@ -55,11 +56,25 @@ pub(super) fn subscription(
         client_host: value.client_host.clone(),
         subscribed_topic_names: value.topics.iter().cloned().collect(),
     };
-    encode(&MemberKey { group_id: group_id.0.clone(), member_id: member_id.0.clone() }, &value)
+    encode(
+        &MemberKey {
+            group_id: group_id.0.clone(),
+            member_id: member_id.0.clone(),
+        },
+        &value,
+    )
 }
 
 pub(super) fn epoch(group_id: &GroupId, epoch: i32, metadata_hash: i64) -> CoordinatorRecord {
-    encode(&GroupKey { group_id: group_id.0.clone() }, &GroupValue { epoch, metadata_hash })
+    encode(
+        &GroupKey {
+            group_id: group_id.0.clone(),
+        },
+        &GroupValue {
+            epoch,
+            metadata_hash,
+        },
+    )
 }
 
 pub(super) fn target_epoch(
@@ -67,61 +82,123 @@ pub(super) fn target_epoch(
     assignment_epoch: i32,
     assignment_timestamp: i64,
 ) -> CoordinatorRecord {
-    let value = TargetEpochValue { assignment_epoch, assignment_timestamp };
-    encode(&TargetEpochKey { group_id: group_id.0.clone() }, &value)
+    let value = TargetEpochValue {
+        assignment_epoch,
+        assignment_timestamp,
+    };
+    encode(
+        &TargetEpochKey {
+            group_id: group_id.0.clone(),
+        },
+        &value,
+    )
 }
 
-pub(super) fn target(group_id: &GroupId, member_id: &MemberId, partitions: &Partitions) -> CoordinatorRecord {
-    let topics = lists(partitions).map(|(topic_id, partitions)| TopicPartition { topic_id, partitions });
-    let key = TargetKey { group_id: group_id.0.clone(), member_id: member_id.0.clone() };
-    encode(&key, &TargetValue { topic_partitions: topics.collect() })
+pub(super) fn target(
+    group_id: &GroupId,
+    member_id: &MemberId,
+    partitions: &Partitions,
+) -> CoordinatorRecord {
+    let topics = lists(partitions).map(|(topic_id, partitions)| TopicPartition {
+        topic_id,
+        partitions,
+    });
+    let key = TargetKey {
+        group_id: group_id.0.clone(),
+        member_id: member_id.0.clone(),
+    };
+    encode(
+        &key,
+        &TargetValue {
+            topic_partitions: topics.collect(),
+        },
+    )
 }
 
-pub(super) fn assignment(group_id: &GroupId, member_id: &MemberId, value: &Assignment) -> CoordinatorRecord {
-    let topics =
-        lists(&value.partitions).map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions });
+pub(super) fn assignment(
+    group_id: &GroupId,
+    member_id: &MemberId,
+    value: &Assignment,
+) -> CoordinatorRecord {
+    let topics = lists(&value.partitions).map(|(topic_id, partitions)| TopicPartitions {
+        topic_id,
+        partitions,
+    });
     let value = AssignmentValue {
         member_epoch: value.epoch,
         previous_member_epoch: value.previous_epoch,
         state: STABLE,
         assigned_partitions: topics.collect(),
     };
-    encode(&AssignmentKey { group_id: group_id.0.clone(), member_id: member_id.0.clone() }, &value)
+    encode(
+        &AssignmentKey {
+            group_id: group_id.0.clone(),
+            member_id: member_id.0.clone(),
+        },
+        &value,
+    )
 }
 
 pub(super) fn topics(group_id: &GroupId, topics: &StateTopics) -> CoordinatorRecord {
     let infos = |partitions: &NamedPartitions| {
-        let infos = partitions.iter().map(|(id, (name, indexes))| TopicPartitionsInfo {
-            topic_id: id.0,
-            topic_name: name.clone(),
-            partitions: indexes.iter().copied().collect(),
-        });
+        let infos = partitions
+            .iter()
+            .map(|(id, (name, indexes))| TopicPartitionsInfo {
+                topic_id: id.0,
+                topic_name: name.clone(),
+                partitions: indexes.iter().copied().collect(),
+            });
         infos.collect()
     };
-    let deleting =
-        topics.deleting.iter().map(|(id, name)| TopicInfo { topic_id: id.0, topic_name: name.clone() });
+    let deleting = topics.deleting.iter().map(|(id, name)| TopicInfo {
+        topic_id: id.0,
+        topic_name: name.clone(),
+    });
     let value = TopicsValue {
         initializing_topics: infos(&topics.initializing),
         initialized_topics: infos(&topics.initialized),
         deleting_topics: deleting.collect(),
     };
-    encode(&TopicsKey { group_id: group_id.0.clone() }, &value)
+    encode(
+        &TopicsKey {
+            group_id: group_id.0.clone(),
+        },
+        &value,
+    )
 }
 
-pub(super) fn member_tombstones(group_id: &GroupId, member_id: &MemberId) -> [CoordinatorRecord; 3] {
+pub(super) fn member_tombstones(
+    group_id: &GroupId,
+    member_id: &MemberId,
+) -> [CoordinatorRecord; 3] {
     let (group, member) = (|| group_id.0.clone(), || member_id.0.clone());
     [
-        tombstone(&AssignmentKey { group_id: group(), member_id: member() }),
-        tombstone(&TargetKey { group_id: group(), member_id: member() }),
-        tombstone(&MemberKey { group_id: group(), member_id: member() }),
+        tombstone(&AssignmentKey {
+            group_id: group(),
+            member_id: member(),
+        }),
+        tombstone(&TargetKey {
+            group_id: group(),
+            member_id: member(),
+        }),
+        tombstone(&MemberKey {
+            group_id: group(),
+            member_id: member(),
+        }),
     ]
 }
 
 pub(super) fn group_tombstones(group_id: &GroupId) -> [CoordinatorRecord; 3] {
     [
-        tombstone(&TargetEpochKey { group_id: group_id.0.clone() }),
-        tombstone(&TopicsKey { group_id: group_id.0.clone() }),
-        tombstone(&GroupKey { group_id: group_id.0.clone() }),
+        tombstone(&TargetEpochKey {
+            group_id: group_id.0.clone(),
+        }),
+        tombstone(&TopicsKey {
+            group_id: group_id.0.clone(),
+        }),
+        tombstone(&GroupKey {
+            group_id: group_id.0.clone(),
+        }),
     ]
 }
 
@@ -138,13 +215,23 @@ pub(super) fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Reco
             Record::Subscription(MemberId(key.member_id), subscription)
         }
         GroupKey::KEY => {
-            let value = decode::<GroupKey, GroupValue>(record)?.1.unwrap_or_default();
-            Record::Epoch { epoch: value.epoch.max(INITIAL_EPOCH), metadata_hash: value.metadata_hash }
+            let value = decode::<GroupKey, GroupValue>(record)?
+                .1
+                .unwrap_or_default();
+            Record::Epoch {
+                epoch: value.epoch.max(INITIAL_EPOCH),
+                metadata_hash: value.metadata_hash,
+            }
         }
         TargetEpochKey::KEY => {
-            let value = decode::<TargetEpochKey, TargetEpochValue>(record)?.1.unwrap_or_default();
+            let value = decode::<TargetEpochKey, TargetEpochValue>(record)?
+                .1
+                .unwrap_or_default();
             let epoch = value.assignment_epoch.max(INITIAL_EPOCH);
-            Record::TargetEpoch { epoch, computed_ms: value.assignment_timestamp }
+            Record::TargetEpoch {
+                epoch,
+                computed_ms: value.assignment_timestamp,
+            }
         }
         TargetKey::KEY => {
             let (key, value) = decode::<TargetKey, TargetValue>(record)?;
@@ -159,23 +246,33 @@ pub(super) fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Reco
                 epoch: value.member_epoch,
                 previous_epoch: value.previous_member_epoch,
                 partitions: sets(
-                    value.assigned_partitions.into_iter().map(|topic| (topic.topic_id, topic.partitions)),
+                    value
+                        .assigned_partitions
+                        .into_iter()
+                        .map(|topic| (topic.topic_id, topic.partitions)),
                 ),
             });
             Record::Assignment(MemberId(key.member_id), assignment)
         }
         _ => {
-            let value = decode::<TopicsKey, TopicsValue>(record)?.1.unwrap_or_default();
+            let value = decode::<TopicsKey, TopicsValue>(record)?
+                .1
+                .unwrap_or_default();
             let named = |infos: Vec<TopicPartitionsInfo>| {
                 let infos = infos.into_iter().filter(|info| !info.partitions.is_empty());
                 infos
                     .map(|info| {
-                        (TopicId(info.topic_id), (info.topic_name, info.partitions.into_iter().collect_set()))
+                        (
+                            TopicId(info.topic_id),
+                            (info.topic_name, info.partitions.into_iter().collect_set()),
+                        )
                     })
                     .collect_map()
             };
-            let deleting =
-                value.deleting_topics.into_iter().map(|info| (TopicId(info.topic_id), info.topic_name));
+            let deleting = value
+                .deleting_topics
+                .into_iter()
+                .map(|info| (TopicId(info.topic_id), info.topic_name));
             Record::Topics(StateTopics {
                 initializing: named(value.initializing_topics),
                 initialized: named(value.initialized_topics),
@@ -186,10 +283,14 @@ pub(super) fn parse(record_type: i16, record: &CoordinatorRecord) -> Result<Reco
 }
 
 fn lists(partitions: &Partitions) -> impl Iterator<Item = (Uuid, Vec<i32>)> {
-    partitions.iter().map(|(id, indexes)| (id.0, indexes.iter().copied().collect()))
+    partitions
+        .iter()
+        .map(|(id, indexes)| (id.0, indexes.iter().copied().collect()))
 }
 
 fn sets(topics: impl Iterator<Item = (Uuid, Vec<i32>)>) -> Partitions {
     let topics = topics.filter(|(_, indexes)| !indexes.is_empty());
-    topics.map(|(id, indexes)| (TopicId(id), indexes.into_iter().collect_set())).collect_map()
+    topics
+        .map(|(id, indexes)| (TopicId(id), indexes.into_iter().collect_set()))
+        .collect_map()
 }

@@ -7,7 +7,9 @@ use super::{ShareGroup, records};
 use crate::{
     Cluster, Effect, Error, Failure,
     epochs::Partitions,
-    share::{BeginAlter, BeginDeletion, InitializeState, Initialized, PartitionId, TopicPartitions},
+    share::{
+        BeginAlter, BeginDeletion, InitializeState, Initialized, PartitionId, TopicPartitions,
+    },
     turn::Turn,
 };
 use base::{CollectOrdered, Offset, TopicId};
@@ -37,7 +39,9 @@ impl StateTopics {
     }
 
     fn begin_initializing(&mut self, (topic_id, index): PartitionId, cluster: &Cluster) {
-        let Some(topic) = cluster.topic(topic_id) else { return };
+        let Some(topic) = cluster.topic(topic_id) else {
+            return;
+        };
         self.deleting.remove(&topic_id);
         if !contains(&self.initialized, (topic_id, index)) {
             insert(&mut self.initializing, &topic.name, (topic_id, index));
@@ -47,37 +51,67 @@ impl StateTopics {
     fn forget(&mut self, topic_id: TopicId) -> Option<Text> {
         let initializing = self.initializing.remove(&topic_id).map(|(name, _)| name);
         let initialized = self.initialized.remove(&topic_id).map(|(name, _)| name);
-        self.deleting.remove(&topic_id).or(initialized).or(initializing)
+        self.deleting
+            .remove(&topic_id)
+            .or(initialized)
+            .or(initializing)
     }
 }
 
 fn contains(partitions: &NamedPartitions, (topic_id, index): PartitionId) -> bool {
-    partitions.get(&topic_id).is_some_and(|(_, indexes)| indexes.contains(&index))
+    partitions
+        .get(&topic_id)
+        .is_some_and(|(_, indexes)| indexes.contains(&index))
 }
 
 fn insert(partitions: &mut NamedPartitions, name: &Text, (topic_id, index): PartitionId) {
-    partitions.entry(topic_id).or_insert_with(|| (name.clone(), BTreeSet::new())).1.insert(index);
+    partitions
+        .entry(topic_id)
+        .or_insert_with(|| (name.clone(), BTreeSet::new()))
+        .1
+        .insert(index);
 }
 
 impl ShareGroup {
     pub(crate) fn list_initialized(&self, cluster: &Cluster) -> Vec<TopicPartitions> {
-        let initialized = self.topics.initialized.iter().map(|(id, (_, indexes))| (*id, indexes.clone()));
+        let initialized = self
+            .topics
+            .initialized
+            .iter()
+            .map(|(id, (_, indexes))| (*id, indexes.clone()));
         super::named(&initialized.collect_map(), cluster)
     }
 
     /// Returns the partitions of these topics that have no state.
-    pub(super) fn missing_state(&self, subscribed: &BTreeSet<&Text>, cluster: &Cluster) -> Partitions {
-        let topics = subscribed.iter().filter_map(|name| cluster.topic_named(name));
+    pub(super) fn missing_state(
+        &self,
+        subscribed: &BTreeSet<&Text>,
+        cluster: &Cluster,
+    ) -> Partitions {
+        let topics = subscribed
+            .iter()
+            .filter_map(|name| cluster.topic_named(name));
         let missing = topics.map(|topic| {
             let is_missing = |index: &i32| !contains(&self.topics.initialized, (topic.id, *index));
-            (topic.id, (0..topic.partition_count).filter(is_missing).collect_set())
+            (
+                topic.id,
+                (0..topic.partition_count).filter(is_missing).collect_set(),
+            )
         });
-        missing.filter(|(_, indexes)| !indexes.is_empty()).collect_map()
+        missing
+            .filter(|(_, indexes)| !indexes.is_empty())
+            .collect_map()
     }
 
     /// Has state initialized for those of the partitions that nobody is working on.
-    pub(super) fn initialize(&mut self, turn: &mut Turn<'_>, state_epoch: i32, mut missing: Partitions) {
-        let is_under_way = |until: Option<Instant>| until.is_some_and(|until| turn.now.instant < until);
+    pub(super) fn initialize(
+        &mut self,
+        turn: &mut Turn<'_>,
+        state_epoch: i32,
+        mut missing: Partitions,
+    ) {
+        let is_under_way =
+            |until: Option<Instant>| until.is_some_and(|until| turn.now.instant < until);
         missing.retain(|topic_id, indexes| {
             if is_under_way(self.initializing_until) {
                 indexes.retain(|index| !contains(&self.topics.initializing, (*topic_id, *index)));
@@ -93,7 +127,9 @@ impl ShareGroup {
         let cluster = turn.cluster;
         self.change_topics(turn, |topics| {
             for (topic_id, indexes) in &missing {
-                indexes.iter().for_each(|index| topics.begin_initializing((*topic_id, *index), cluster));
+                indexes
+                    .iter()
+                    .for_each(|index| topics.begin_initializing((*topic_id, *index), cluster));
             }
         });
         // The group reads a partition that is added to one of its topics from the beginning, or it would miss records.
@@ -101,8 +137,15 @@ impl ShareGroup {
             let is_known = self.topics.initialized.contains_key(&topic.topic_id);
             (topic, if is_known { Offset::ZERO } else { Offset::NONE })
         };
-        let topics = super::named(&missing, cluster).into_iter().map(with_start).collect();
-        let effect = InitializeState { group_id: self.id.clone(), state_epoch, topics };
+        let topics = super::named(&missing, cluster)
+            .into_iter()
+            .map(with_start)
+            .collect();
+        let effect = InitializeState {
+            group_id: self.id.clone(),
+            state_epoch,
+            topics,
+        };
         turn.out.effects.push(Effect::InitializeShareState(effect));
         self.initializing_until = Some(self.retry_time(turn));
     }
@@ -120,21 +163,35 @@ impl ShareGroup {
                     insert(&mut topics.initialized, name, (topic_id, index));
                 }
             }
-            topics.initializing.retain(|_, (_, indexes)| !indexes.is_empty());
+            topics
+                .initializing
+                .retain(|_, (_, indexes)| !indexes.is_empty());
         });
     }
 
     /// Returns a state epoch above that of all existing state, which fences the leaders that have it in memory.
-    pub(crate) fn begin_alter(&mut self, turn: &mut Turn<'_>, request: &BeginAlter) -> Result<i32, Failure> {
+    pub(crate) fn begin_alter(
+        &mut self,
+        turn: &mut Turn<'_>,
+        request: &BeginAlter,
+    ) -> Result<i32, Failure> {
         self.check_empty()?;
-        if self.deleting_until.is_some_and(|until| turn.now.instant < until) {
+        if self
+            .deleting_until
+            .is_some_and(|until| turn.now.instant < until)
+        {
             return Err(Failure::DeletingShareState(self.id.clone()));
         }
         let (epoch, cluster) = (self.epoch.saturating_add(1), turn.cluster);
         turn.out.records.push(records::epoch(&self.id, epoch, 0));
-        turn.out.records.push(records::target_epoch(&self.id, epoch, 0));
+        turn.out
+            .records
+            .push(records::target_epoch(&self.id, epoch, 0));
         self.change_topics(turn, |topics| {
-            request.partitions.iter().for_each(|id| topics.begin_initializing(*id, cluster));
+            request
+                .partitions
+                .iter()
+                .for_each(|id| topics.begin_initializing(*id, cluster));
         });
         self.initializing_until = Some(self.retry_time(turn));
         Ok(epoch)
@@ -146,19 +203,39 @@ impl ShareGroup {
         request: &BeginDeletion,
     ) -> Result<Vec<TopicPartitions>, Failure> {
         self.check_empty()?;
-        let StateTopics { initializing, initialized, deleting } = &self.topics;
-        let mut wanted: BTreeSet<_> =
-            initializing.keys().chain(initialized.keys()).chain(deleting.keys()).collect_set();
-        wanted.retain(|id| request.topics.as_ref().is_none_or(|topics| topics.contains(*id)));
+        let StateTopics {
+            initializing,
+            initialized,
+            deleting,
+        } = &self.topics;
+        let mut wanted: BTreeSet<_> = initializing
+            .keys()
+            .chain(initialized.keys())
+            .chain(deleting.keys())
+            .collect_set();
+        wanted.retain(|id| {
+            request
+                .topics
+                .as_ref()
+                .is_none_or(|topics| topics.contains(*id))
+        });
         let cluster = turn.cluster;
         let mut found = Vec::new();
         self.change_topics(turn, |topics| {
             for &topic_id in wanted {
-                let Some(name) = topics.forget(topic_id) else { continue };
+                let Some(name) = topics.forget(topic_id) else {
+                    continue;
+                };
                 topics.deleting.insert(topic_id, name.clone());
                 // The share coordinator removes the state of a deleted topic by itself.
-                let count = cluster.topic(topic_id).map_or(0, |topic| topic.partition_count);
-                found.push(TopicPartitions { topic_id, name, partitions: (0..count).collect() });
+                let count = cluster
+                    .topic(topic_id)
+                    .map_or(0, |topic| topic.partition_count);
+                found.push(TopicPartitions {
+                    topic_id,
+                    name,
+                    partitions: (0..count).collect(),
+                });
             }
         });
         self.deleting_until = Some(self.retry_time(turn));
@@ -167,20 +244,32 @@ impl ShareGroup {
 
     pub(crate) fn finish_deletion(&mut self, turn: &mut Turn<'_>, deleted: &BTreeSet<TopicId>) {
         self.deleting_until = None;
-        self.change_topics(turn, |topics| topics.deleting.retain(|id, _| !deleted.contains(id)));
+        self.change_topics(turn, |topics| {
+            topics.deleting.retain(|id, _| !deleted.contains(id))
+        });
     }
 
     pub(crate) fn forget_topics(&self, turn: &mut Turn<'_>, deleted: &BTreeSet<TopicId>) {
-        self.change_topics(turn, |topics| deleted.iter().for_each(|id| drop(topics.forget(*id))));
+        self.change_topics(turn, |topics| {
+            deleted.iter().for_each(|id| drop(topics.forget(*id)))
+        });
     }
 
     /// Returns when work in the share coordinator that has not been reported counts as lost.
     pub(super) fn retry_time(&self, turn: &Turn<'_>) -> Instant {
-        turn.now.instant + turn.cluster.config().group_share_initialize_retry_interval_ms
+        turn.now.instant
+            + turn
+                .cluster
+                .config()
+                .group_share_initialize_retry_interval_ms
     }
 
     fn check_empty(&self) -> Result<(), Error> {
-        if self.members.is_empty() { Ok(()) } else { Err(Error::GroupNotEmpty(self.id.clone())) }
+        if self.members.is_empty() {
+            Ok(())
+        } else {
+            Err(Error::GroupNotEmpty(self.id.clone()))
+        }
     }
 
     fn change_topics(&self, turn: &mut Turn<'_>, change: impl FnOnce(&mut StateTopics)) {

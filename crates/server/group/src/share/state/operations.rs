@@ -174,12 +174,18 @@ pub(super) fn check_fields(key: &ShareKey, operation: &Operation) -> Result<(), 
     match key.group_id.as_str().len() {
         1..=0x7fff => {}
         length => {
-            return Err(Error::InvalidField { field: "the length of the group id", value: length as i64 });
+            return Err(Error::InvalidField {
+                field: "the length of the group id",
+                value: length as i64,
+            });
         }
     }
     at_least("the partition", key.partition.into(), 0)?;
     match operation {
-        Operation::Initialize { state_epoch, start_offset } => {
+        Operation::Initialize {
+            state_epoch,
+            start_offset,
+        } => {
             at_least("the state epoch", (*state_epoch).into(), 0)?;
             at_least("the start offset", start_offset.0, -1)
         }
@@ -188,9 +194,10 @@ pub(super) fn check_fields(key: &ShareKey, operation: &Operation) -> Result<(), 
             at_least("the leader epoch", update.leader_epoch.0.into(), 0)?;
             at_least("the state epoch", update.state_epoch.into(), 0)?;
             match update.batches.iter().find(|batch| !batch.is_valid()) {
-                Some(batch) => {
-                    Err(Error::InvalidField { field: "the last offset of a batch", value: batch.last.0 })
-                }
+                Some(batch) => Err(Error::InvalidField {
+                    field: "the last offset of a batch",
+                    value: batch.last.0,
+                }),
                 None => Ok(()),
             }
         }

@@ -11,15 +11,24 @@ use coordinator::{CoordinatorRecord, ReplayError};
 use protocol::{
     Record as _, read_record_kind,
     share_records::{
-        ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue, share_snapshot_value,
-        share_update_value,
+        ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue,
+        share_snapshot_value, share_update_value,
     },
 };
 use wire::Reader;
 
 pub(super) enum Record {
-    Snapshot { key: ShareKey, snapshot_epoch: i32, state: ShareState, created_ms: i64, written_ms: i64 },
-    Update { key: ShareKey, state: ShareState },
+    Snapshot {
+        key: ShareKey,
+        snapshot_epoch: i32,
+        state: ShareState,
+        created_ms: i64,
+        written_ms: i64,
+    },
+    Update {
+        key: ShareKey,
+        state: ShareState,
+    },
     Tombstone(ShareKey),
     Unknown(i16),
 }
@@ -27,7 +36,11 @@ pub(super) enum Record {
 /// Snapshots and updates have the same fields in different types.
 macro_rules! convert {
     (key $key:expr => $name:ident) => {
-        $name { group_id: $key.group_id.0.clone(), topic_id: $key.topic_id.0, partition: $key.partition }
+        $name {
+            group_id: $key.group_id.0.clone(),
+            topic_id: $key.topic_id.0,
+            partition: $key.partition,
+        }
     };
     (key $key:expr) => {
         ShareKey {
@@ -97,8 +110,12 @@ pub(super) fn tombstone(key: &ShareKey) -> CoordinatorRecord {
 }
 
 pub(super) fn parse(record: &CoordinatorRecord) -> Result<Record, ReplayError> {
-    let record_type = read_record_kind(&mut Reader::new(record.key.clone()))
-        .map_err(|source| ReplayError { record_type: -1, part: "key", source: source.into() })?;
+    let record_type =
+        read_record_kind(&mut Reader::new(record.key.clone())).map_err(|source| ReplayError {
+            record_type: -1,
+            part: "key",
+            source: source.into(),
+        })?;
     Ok(match record_type {
         ShareSnapshotKey::KEY => match decode::<ShareSnapshotKey, ShareSnapshotValue>(record)? {
             (key, None) => Record::Tombstone(convert!(key key)),
@@ -112,7 +129,10 @@ pub(super) fn parse(record: &CoordinatorRecord) -> Result<Record, ReplayError> {
         },
         ShareUpdateKey::KEY => match decode::<ShareUpdateKey, ShareUpdateValue>(record)? {
             (_, None) => Record::Unknown(record_type),
-            (key, Some(value)) => Record::Update { key: convert!(key key), state: convert!(state value, 0) },
+            (key, Some(value)) => Record::Update {
+                key: convert!(key key),
+                state: convert!(state value, 0),
+            },
         },
         _ => Record::Unknown(record_type),
     })

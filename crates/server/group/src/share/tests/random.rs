@@ -3,7 +3,9 @@
 use super::{Store, limits};
 use crate::share::{
     ShareKey,
-    locks::{Acknowledgements, AcquireMode, Acquisition, BatchSpan, DeadLetters, Limits, SharePartition},
+    locks::{
+        Acknowledgements, AcquireMode, Acquisition, BatchSpan, DeadLetters, Limits, SharePartition,
+    },
     state::{Operation, ShareState},
 };
 use base::{LeaderEpoch, Offset};
@@ -32,7 +34,11 @@ struct World {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let limits = Limits { max_record_locks: 20, has_dead_letter_queue: true, ..limits() };
+        let limits = Limits {
+            max_record_locks: 20,
+            has_dead_letter_queue: true,
+            ..limits()
+        };
         let mut world = Self {
             seed,
             store: Store::new(),
@@ -47,30 +53,45 @@ impl World {
             dead_letters: Vec::new(),
             history: BTreeMap::new(),
         };
-        world.execute(Operation::Initialize { state_epoch: 1, start_offset: Offset(0) });
+        world.execute(Operation::Initialize {
+            state_epoch: 1,
+            start_offset: Offset(0),
+        });
         let mut next = 0;
         for _ in 0..40 {
             let first = next + world.below(8) / 6 * 3;
             next = first + 1 + world.below(6);
             let is_deliverable = world.below(6) > 0;
-            world.log.push(BatchSpan { offsets: Offset(first)..Offset(next), is_deliverable });
+            world.log.push(BatchSpan {
+                offsets: Offset(first)..Offset(next),
+                is_deliverable,
+            });
         }
         world
     }
 
     fn below(&mut self, bound: i64) -> i64 {
-        self.seed = self.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.seed = self
+            .seed
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.seed >> 33).cast_signed() % bound
     }
 
     fn execute(&mut self, operation: Operation) -> ShareState {
-        let state = self.store.execute("g", operation).expect("the leader is the current one");
-        self.history.insert(self.store.log.entries.len(), self.store.states());
+        let state = self
+            .store
+            .execute("g", operation)
+            .expect("the leader is the current one");
+        self.history
+            .insert(self.store.log.entries.len(), self.store.states());
         state
     }
 
     fn is_record(&self, offset: i64) -> bool {
-        self.log.iter().any(|batch| batch.is_deliverable && batch.offsets.contains(&Offset(offset)))
+        self.log
+            .iter()
+            .any(|batch| batch.is_deliverable && batch.offsets.contains(&Offset(offset)))
     }
 
     fn fetch(&mut self, member: &'static str) {
@@ -79,35 +100,67 @@ impl World {
         let mut fetch = Acquisition::new(member.into(), mode, max_records, 5);
         while let Some(from) = self.locks.next_offset(&fetch, &self.limits) {
             let count = 1 + self.below(3) as usize;
-            let read: Vec<_> =
-                self.log.iter().filter(|batch| batch.offsets.end > from).take(count).cloned().collect();
+            let read: Vec<_> = self
+                .log
+                .iter()
+                .filter(|batch| batch.offsets.end > from)
+                .take(count)
+                .cloned()
+                .collect();
             if read.is_empty() {
                 break;
             }
-            self.locks.acquire(self.store.now.instant, &mut fetch, (from, &read), &self.limits);
+            self.locks.acquire(
+                self.store.now.instant,
+                &mut fetch,
+                (from, &read),
+                &self.limits,
+            );
         }
         assert!(mode == AcquireMode::BatchOptimized || fetch.count() <= max_records);
-        assert!(fetch.ranges().is_sorted_by(|a, b| a.offsets.end <= b.offsets.start));
+        assert!(
+            fetch
+                .ranges()
+                .is_sorted_by(|a, b| a.offsets.end <= b.offsets.start)
+        );
         for range in fetch.ranges() {
             assert!(range.delivery_count <= self.limits.delivery_count_limit);
             for offset in range.offsets.start.0..range.offsets.end.0 {
                 assert!(self.is_record(offset), "{offset} is no record");
                 assert!(!self.confirmed.contains(&offset), "{offset} was accepted");
-                assert_eq!(self.held.insert(offset, member), None, "{offset} is held twice");
+                assert_eq!(
+                    self.held.insert(offset, member),
+                    None,
+                    "{offset} is held twice"
+                );
             }
         }
     }
 
     fn acknowledge(&mut self, member: &str, only_accepts: bool) {
-        for (offset, _) in self.held.clone().into_iter().filter(|(_, holder)| *holder == member) {
-            let kind = if only_accepts { ACCEPT } else { [0, 1, 1, 2, 2, 2, 3][self.below(7) as usize] };
+        for (offset, _) in self
+            .held
+            .clone()
+            .into_iter()
+            .filter(|(_, holder)| *holder == member)
+        {
+            let kind = if only_accepts {
+                ACCEPT
+            } else {
+                [0, 1, 1, 2, 2, 2, 3][self.below(7) as usize]
+            };
             if kind == 0 {
                 continue;
             }
-            let parsed =
-                Acknowledgements::parse([(offset, offset, &[kind][..])], false).expect("it is well formed");
+            let parsed = Acknowledgements::parse([(offset, offset, &[kind][..])], false)
+                .expect("it is well formed");
             assert_eq!(
-                self.locks.acknowledge(self.store.now.instant, &member.into(), &parsed, &self.limits),
+                self.locks.acknowledge(
+                    self.store.now.instant,
+                    &member.into(),
+                    &parsed,
+                    &self.limits
+                ),
                 Ok(())
             );
             self.held.remove(&offset);
@@ -119,10 +172,15 @@ impl World {
     }
 
     fn write(&mut self, arrives: bool, is_answered: bool) {
-        let Some(changes) = self.locks.take_changes() else { return };
+        let Some(changes) = self.locks.take_changes() else {
+            return;
+        };
         if arrives {
-            let (start_offset, complete_count, batches) =
-                (changes.start_offset, changes.complete_count, changes.batches.clone());
+            let (start_offset, complete_count, batches) = (
+                changes.start_offset,
+                changes.complete_count,
+                changes.batches.clone(),
+            );
             let leader_epoch = self.leader_epoch;
             self.execute(Operation::Write(ShareState {
                 state_epoch: 1,
@@ -136,14 +194,17 @@ impl World {
             return self.locks.not_stored(changes);
         }
         self.locks.stored(&changes);
-        let confirmed = self.unconfirmed.extract_if(.., |(revision, _)| *revision <= changes.revision);
+        let confirmed = self
+            .unconfirmed
+            .extract_if(.., |(revision, _)| *revision <= changes.revision);
         self.confirmed.extend(confirmed.map(|(_, offset)| offset));
         self.dead_letters.extend(changes.dead_letters);
     }
 
     fn write_dead_letters(&mut self) {
         for letters in std::mem::take(&mut self.dead_letters) {
-            self.processed.extend(letters.offsets.start.0..letters.offsets.end.0);
+            self.processed
+                .extend(letters.offsets.start.0..letters.offsets.end.0);
             self.locks.archive(letters.offsets);
         }
     }
@@ -158,7 +219,11 @@ impl World {
     fn time_out(&mut self) {
         let prune = self.store.wait(30_000).expect("it is time to prune");
         let (before, end) = (prune.before.0 as usize, self.store.log.entries.len());
-        assert_eq!(self.store.loaded(before..end), self.store.states(), "pruning changes the state");
+        assert_eq!(
+            self.store.loaded(before..end),
+            self.store.states(),
+            "pruning changes the state"
+        );
         self.locks.expire(self.store.now.instant, &self.limits);
         self.held.clear();
     }
@@ -194,9 +259,18 @@ fn no_accepted_record_comes_again_and_none_is_lost() {
         }
         let end = world.log.last().expect("the log has batches").offsets.end;
         assert_eq!(world.execute(Operation::Summarize).start_offset, end);
-        assert_eq!(world.processed, (0..end.0).filter(|offset| world.is_record(*offset)).collect());
+        assert_eq!(
+            world.processed,
+            (0..end.0)
+                .filter(|offset| world.is_record(*offset))
+                .collect()
+        );
         for (length, states) in world.history.iter().filter(|_| seed % 10 == 0) {
-            assert_eq!(&world.store.loaded(0..*length), states, "after {length} records");
+            assert_eq!(
+                &world.store.loaded(0..*length),
+                states,
+                "after {length} records"
+            );
         }
     }
 }

@@ -5,9 +5,14 @@ use protocol::ErrorCode;
 /// Compares the internal topics that would be created, or the status that says why none would.
 #[track_caller]
 fn check(topology: &str, topics: &str, expected: &str) {
-    let layout = Layout::new(&Topology::new(topology_record(topology)).unwrap(), &cluster(topics));
+    let layout = Layout::new(
+        &Topology::new(topology_record(topology)).unwrap(),
+        &cluster(topics),
+    );
     let actual = match layout.problem {
-        Some(status) if layout.missing.is_empty() => format!("{:?}: {}", status.code, status.detail),
+        Some(status) if layout.missing.is_empty() => {
+            format!("{:?}: {}", status.code, status.detail)
+        }
         _ => layout
             .missing
             .iter()
@@ -57,11 +62,21 @@ fn topics_that_do_not_fit_are_a_status() {
         "b=1",
         "MissingSourceTopics: Source topics a, c, d and 1 additional topics are missing.",
     );
-    let differ = "IncorrectlyPartitionedTopics: Following topics do not have the same number of partitions:";
+    let differ =
+        "IncorrectlyPartitionedTopics: Following topics do not have the same number of partitions:";
     check("a b &a,b", "a=2 b=3", &format!("{differ} [{{a=2, b=3}}]"));
-    check("a >r; b <r=4 &b,r", "a=2 b=3", &format!("{differ} [{{b=3, r=4}}]"));
-    let existing = "IncorrectlyPartitionedTopics: Existing topic log has different number of partitions:";
-    check("a +log", "a=4 log=2", &format!("{existing} expected 4, found 2"));
+    check(
+        "a >r; b <r=4 &b,r",
+        "a=2 b=3",
+        &format!("{differ} [{{b=3, r=4}}]"),
+    );
+    let existing =
+        "IncorrectlyPartitionedTopics: Existing topic log has different number of partitions:";
+    check(
+        "a +log",
+        "a=4 log=2",
+        &format!("{existing} expected 4, found 2"),
+    );
 }
 
 #[test]
@@ -74,24 +89,45 @@ fn a_topology_that_cannot_work_is_refused() {
     check("a >r; <r=-1", "asks for -1 partitions");
     check("a >r; <r=2000000000", "asks for 2000000000 partitions");
     check("a &a,b", "an index beyond its source topics");
-    check_refused(StreamsGroupTopologyValue { epoch: -1, ..topology_record("a") }, "its epoch is -1");
+    check_refused(
+        StreamsGroupTopologyValue {
+            epoch: -1,
+            ..topology_record("a")
+        },
+        "its epoch is -1",
+    );
     let mut twice = topology_record("a; b");
     twice.subtopologies[1].subtopology_id = "0".into();
     check_refused(twice, "two subtopologies have the id `0`");
     let mut pattern = topology_record("a");
-    pattern.subtopologies[0].source_topic_regex.push("a.*".into());
-    assert_eq!(Topology::new(pattern).unwrap_err().code(), ErrorCode::INVALID_REQUEST);
+    pattern.subtopologies[0]
+        .source_topic_regex
+        .push("a.*".into());
+    assert_eq!(
+        Topology::new(pattern).unwrap_err().code(),
+        ErrorCode::INVALID_REQUEST
+    );
 }
 
 /// Going through all subtopologies once for each link of these chains would take minutes.
 #[test]
 fn a_huge_topology_is_resolved_or_refused_in_one_pass() {
-    let chain =
-        |links: usize| (0..links).map(|at| format!("<r{} >r{at}", at + 1)).collect::<Vec<_>>().join(";");
+    let chain = |links: usize| {
+        (0..links)
+            .map(|at| format!("<r{} >r{at}", at + 1))
+            .collect::<Vec<_>>()
+            .join(";")
+    };
     let long = Topology::new(topology_record(&format!("{}; a >r9999", chain(9999)))).unwrap();
     assert_eq!(Layout::new(&long, &cluster("a=2")).missing.len(), 9999);
-    check_refused(topology_record(&format!("{}; <r0 >r9999", chain(9999))), "and 9997 additional topics");
-    check_refused(topology_record(&chain(10_001)), "it has 10001 subtopologies");
+    check_refused(
+        topology_record(&format!("{}; <r0 >r9999", chain(9999))),
+        "and 9997 additional topics",
+    );
+    check_refused(
+        topology_record(&chain(10_001)),
+        "it has 10001 subtopologies",
+    );
 
     let mut world = World::new("a >r >s; <r=60000; <s=60000", "a=1");
     let failure = world.send(world.request("a")).unwrap_err();

@@ -39,14 +39,29 @@ impl Decide for CreateAclsRequest {
             });
             within_limit(&records, "ACLs")?;
             let (error_code, error_message) = code_and_message(&outcome);
-            results.push(AclCreationResult { error_code, error_message });
+            results.push(AclCreationResult {
+                error_code,
+                error_message,
+            });
         }
-        Ok(Decision { records, reply: CreateAclsResponse { results, ..Default::default() } })
+        Ok(Decision {
+            records,
+            reply: CreateAclsResponse {
+                results,
+                ..Default::default()
+            },
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> CreateAclsResponse {
-        let result = AclCreationResult { error_code: code.0, error_message: Some(Text::copy_from(message)) };
-        CreateAclsResponse { results: vec![result; self.creations.len()], ..Default::default() }
+        let result = AclCreationResult {
+            error_code: code.0,
+            error_message: Some(Text::copy_from(message)),
+        };
+        CreateAclsResponse {
+            results: vec![result; self.creations.len()],
+            ..Default::default()
+        }
     }
 }
 
@@ -65,18 +80,36 @@ fn record(id: uuid::Uuid, creation: &AclCreation) -> AccessControlEntryRecord {
 
 fn validate(image: &MetadataImage, creation: &AclCreation) -> Result<Acl, Error> {
     fn read<T>(what: &str, number: i8, from_wire: fn(i8) -> Option<T>) -> Result<T, Error> {
-        from_wire(number).ok_or_else(|| Error::InvalidRequest(format!("an ACL cannot have {what} {number}")))
+        from_wire(number)
+            .ok_or_else(|| Error::InvalidRequest(format!("an ACL cannot have {what} {number}")))
     }
     let acl = Acl {
-        resource_type: read("resource type", creation.resource_type, ResourceType::from_wire)?,
+        resource_type: read(
+            "resource type",
+            creation.resource_type,
+            ResourceType::from_wire,
+        )?,
         resource_name: creation.resource_name.to_string(),
-        pattern_type: read("pattern type", creation.resource_pattern_type, PatternType::from_wire)?,
+        pattern_type: read(
+            "pattern type",
+            creation.resource_pattern_type,
+            PatternType::from_wire,
+        )?,
         principal: creation.principal.to_string(),
         host: creation.host.to_string(),
         operation: read("operation", creation.operation, Operation::from_wire)?,
-        permission: read("permission type", creation.permission_type, Permission::from_wire)?,
+        permission: read(
+            "permission type",
+            creation.permission_type,
+            Permission::from_wire,
+        )?,
     };
-    let Acl { resource_name: name, principal, host, .. } = &acl;
+    let Acl {
+        resource_name: name,
+        principal,
+        host,
+        ..
+    } = &acl;
     let is_range = host.contains('/');
     if is_range && image.feature_level(feature::METADATA_VERSION) < feature::ADDRESS_RANGES_LEVEL {
         return Err(Error::UnsupportedVersion(format!(
@@ -130,10 +163,23 @@ impl Decide for DeleteAclsRequest {
                 )));
             }
             let (error_code, error_message) = code_and_message(&outcome);
-            filter_results.push(DeleteAclsFilterResult { error_code, error_message, matching_acls });
+            filter_results.push(DeleteAclsFilterResult {
+                error_code,
+                error_message,
+                matching_acls,
+            });
         }
-        let records = deleted.into_iter().map(|id| RemoveAccessControlEntryRecord { id }.into()).collect();
-        Ok(Decision { records, reply: DeleteAclsResponse { filter_results, ..Default::default() } })
+        let records = deleted
+            .into_iter()
+            .map(|id| RemoveAccessControlEntryRecord { id }.into())
+            .collect();
+        Ok(Decision {
+            records,
+            reply: DeleteAclsResponse {
+                filter_results,
+                ..Default::default()
+            },
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> DeleteAclsResponse {
@@ -142,7 +188,10 @@ impl Decide for DeleteAclsRequest {
             error_message: Some(Text::copy_from(message)),
             matching_acls: Vec::new(),
         };
-        DeleteAclsResponse { filter_results: vec![result; self.filters.len()], ..Default::default() }
+        DeleteAclsResponse {
+            filter_results: vec![result; self.filters.len()],
+            ..Default::default()
+        }
     }
 }
 
@@ -152,10 +201,20 @@ fn matching<'a>(
 ) -> Result<Vec<&'a AccessControlEntry>, Error> {
     let filter = WireAclFilter::from(filter).parse()?;
     let select = |(acl, entry): &Candidate<'a>| filter.matches(acl).then_some(*entry);
-    Ok(match filter.resource_name.filter(|_| filter.pattern != PatternFilter::Match) {
-        Some(name) => by_name.get(name).into_iter().flatten().filter_map(select).collect(),
-        None => by_name.values().flatten().filter_map(select).collect(),
-    })
+    Ok(
+        match filter
+            .resource_name
+            .filter(|_| filter.pattern != PatternFilter::Match)
+        {
+            Some(name) => by_name
+                .get(name)
+                .into_iter()
+                .flatten()
+                .filter_map(select)
+                .collect(),
+            None => by_name.values().flatten().filter_map(select).collect(),
+        },
+    )
 }
 
 fn deleted_acl(entry: &AccessControlEntry) -> DeleteAclsMatchingAcl {

@@ -2,18 +2,20 @@
 //! AllocateProducerIds. And UnregisterBroker, for those that say nothing any more.
 use super::{Decide, Moment};
 use crate::{
-    BrokerRegistration, ControllerRegistration, DirectoryId, Endpoint, Error, MetadataImage, VersionRange,
+    BrokerRegistration, ControllerRegistration, DirectoryId, Endpoint, Error, MetadataImage,
+    VersionRange,
     controller::{
-        Decision, Heartbeat, RegisterBroker, allocate_producer_ids, fail_directories, register_broker,
-        register_controller, unregister_broker,
+        Decision, Heartbeat, RegisterBroker, allocate_producer_ids, fail_directories,
+        register_broker, register_controller, unregister_broker,
     },
 };
 use base::{BrokerEpoch, CollectOrdered, NodeId, Offset};
 use protocol::{
-    AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
-    BrokerRegistrationRequest, BrokerRegistrationResponse, ControllerRegistrationRequest,
-    ControllerRegistrationResponse, ErrorCode, UnregisterBrokerRequest, UnregisterBrokerResponse,
-    broker_registration, controller_registration,
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest,
+    BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
+    ControllerRegistrationRequest, ControllerRegistrationResponse, ErrorCode,
+    UnregisterBrokerRequest, UnregisterBrokerResponse, broker_registration,
+    controller_registration,
 };
 use std::sync::Arc;
 use wire::Text;
@@ -31,8 +33,10 @@ impl Decide for BrokerRegistrationRequest {
             security_protocol: listener.security_protocol,
         };
         let feature = |feature: &broker_registration::request::Feature| {
-            let range =
-                VersionRange { min: feature.min_supported_version, max: feature.max_supported_version };
+            let range = VersionRange {
+                min: feature.min_supported_version,
+                max: feature.max_supported_version,
+            };
             (feature.name.clone(), range)
         };
         let registration = RegisterBroker {
@@ -50,14 +54,28 @@ impl Decide for BrokerRegistrationRequest {
             moment.sessions.is_valid(id, broker.epoch, now) && !is_restart_of(broker, &registration)
         };
         let session_is_valid = image.broker(id).is_some_and(is_alive);
-        let decision = register_broker(image, moment.settings.cluster_id(), &registration, session_is_valid)?;
+        let decision = register_broker(
+            image,
+            moment.settings.cluster_id(),
+            &registration,
+            session_is_valid,
+        )?;
         moment.sessions.renew(id, decision.reply.epoch, now);
-        let reply = BrokerRegistrationResponse { broker_epoch: decision.reply.epoch.0, ..Default::default() };
-        Ok(Decision { records: decision.records, reply })
+        let reply = BrokerRegistrationResponse {
+            broker_epoch: decision.reply.epoch.0,
+            ..Default::default()
+        };
+        Ok(Decision {
+            records: decision.records,
+            reply,
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, _: &str) -> BrokerRegistrationResponse {
-        BrokerRegistrationResponse { error_code: code.0, ..Default::default() }
+        BrokerRegistrationResponse {
+            error_code: code.0,
+            ..Default::default()
+        }
     }
 }
 
@@ -65,7 +83,10 @@ impl Decide for BrokerRegistrationRequest {
 /// locked, and only after an orderly stop or a kill. A copy of a running broker's directories does not tell it.
 fn is_restart_of(registered: &BrokerRegistration, request: &RegisterBroker) -> bool {
     request.previous_epoch == registered.epoch
-        && request.directories.iter().any(|directory| registered.directories.contains(directory))
+        && request
+            .directories
+            .iter()
+            .any(|directory| registered.directories.contains(directory))
 }
 
 impl Decide for BrokerHeartbeatRequest {
@@ -81,9 +102,15 @@ impl Decide for BrokerHeartbeatRequest {
             want_fence: self.want_fence,
             want_shutdown: self.want_shut_down,
         };
-        let Decision { mut records, reply } = moment.sessions.heartbeat(image, &beat, moment.now)?;
+        let Decision { mut records, reply } =
+            moment.sessions.heartbeat(image, &beat, moment.now)?;
         if !self.offline_log_dirs.is_empty() {
-            let offline: Vec<_> = self.offline_log_dirs.iter().copied().map(DirectoryId).collect();
+            let offline: Vec<_> = self
+                .offline_log_dirs
+                .iter()
+                .copied()
+                .map(DirectoryId)
+                .collect();
             let mut after = image.clone();
             after.apply_all(&records)?;
             records.extend(fail_directories(&after, beat.broker, beat.epoch, &offline)?.records);
@@ -98,7 +125,10 @@ impl Decide for BrokerHeartbeatRequest {
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, _: &str) -> BrokerHeartbeatResponse {
-        BrokerHeartbeatResponse { error_code: code.0, ..Default::default() }
+        BrokerHeartbeatResponse {
+            error_code: code.0,
+            ..Default::default()
+        }
     }
 }
 
@@ -111,13 +141,20 @@ impl Decide for UnregisterBrokerRequest {
         let id = NodeId(self.broker_id);
         let Decision { records, reply: () } = unregister_broker(image, id)?;
         moment.sessions.forget(id);
-        let reply = UnregisterBrokerResponse { error_message: None, ..Default::default() };
+        let reply = UnregisterBrokerResponse {
+            error_message: None,
+            ..Default::default()
+        };
         Ok(Decision { records, reply })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> UnregisterBrokerResponse {
         let error_message = Some(Text::copy_from(message));
-        UnregisterBrokerResponse { error_code: code.0, error_message, ..Default::default() }
+        UnregisterBrokerResponse {
+            error_code: code.0,
+            error_message,
+            ..Default::default()
+        }
     }
 }
 
@@ -134,8 +171,10 @@ impl Decide for ControllerRegistrationRequest {
             security_protocol: listener.security_protocol,
         };
         let feature = |feature: &controller_registration::request::Feature| {
-            let range =
-                VersionRange { min: feature.min_supported_version, max: feature.max_supported_version };
+            let range = VersionRange {
+                min: feature.min_supported_version,
+                max: feature.max_supported_version,
+            };
             (feature.name.clone(), range)
         };
         let registration = ControllerRegistration {
@@ -145,13 +184,20 @@ impl Decide for ControllerRegistrationRequest {
             features: self.features.iter().map(feature).collect_map(),
         };
         let Decision { records, reply: () } = register_controller(image, &registration);
-        let reply = ControllerRegistrationResponse { error_message: None, ..Default::default() };
+        let reply = ControllerRegistrationResponse {
+            error_message: None,
+            ..Default::default()
+        };
         Ok(Decision { records, reply })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> ControllerRegistrationResponse {
         let error_message = Some(Text::copy_from(message));
-        ControllerRegistrationResponse { error_code: code.0, error_message, ..Default::default() }
+        ControllerRegistrationResponse {
+            error_code: code.0,
+            error_message,
+            ..Default::default()
+        }
     }
 }
 
@@ -162,7 +208,10 @@ impl Decide for AllocateProducerIdsRequest {
         _: &mut Moment<'_>,
     ) -> Result<Decision<AllocateProducerIdsResponse>, Error> {
         let (broker, epoch) = (NodeId(self.broker_id), BrokerEpoch(self.broker_epoch));
-        let Decision { records, reply: block } = allocate_producer_ids(image, broker, epoch)?;
+        let Decision {
+            records,
+            reply: block,
+        } = allocate_producer_ids(image, broker, epoch)?;
         let reply = AllocateProducerIdsResponse {
             producer_id_start: block.first.0,
             producer_id_len: block.count,
@@ -172,6 +221,9 @@ impl Decide for AllocateProducerIdsRequest {
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, _: &str) -> AllocateProducerIdsResponse {
-        AllocateProducerIdsResponse { error_code: code.0, ..Default::default() }
+        AllocateProducerIdsResponse {
+            error_code: code.0,
+            ..Default::default()
+        }
     }
 }

@@ -41,13 +41,25 @@ impl Decide for AlterConfigsRequest {
             let (error_code, error_message) = answer(resource.resource_type, &outcome);
             replacement_response(resource, error_code, error_message)
         };
-        let responses = self.resources.iter().zip(decision.reply).map(response).collect();
-        let reply = AlterConfigsResponse { responses, ..Default::default() };
-        Ok(Decision { records: decision.records, reply })
+        let responses = self
+            .resources
+            .iter()
+            .zip(decision.reply)
+            .map(response)
+            .collect();
+        let reply = AlterConfigsResponse {
+            responses,
+            ..Default::default()
+        };
+        Ok(Decision {
+            records: decision.records,
+            reply,
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> AlterConfigsResponse {
-        let response = |resource| replacement_response(resource, code.0, Some(Text::copy_from(message)));
+        let response =
+            |resource| replacement_response(resource, code.0, Some(Text::copy_from(message)));
         AlterConfigsResponse {
             responses: self.resources.iter().map(response).collect(),
             ..Default::default()
@@ -61,13 +73,21 @@ fn replacement_response(
     error_message: Option<Text>,
 ) -> ReplacementResponse {
     let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
-    ReplacementResponse { error_code, error_message, resource_type, resource_name }
+    ReplacementResponse {
+        error_code,
+        error_message,
+        resource_type,
+        resource_name,
+    }
 }
 
 fn new_value(config: &NewValue) -> Result<(Text, Text), Error> {
     match &config.value {
         Some(value) => Ok((config.name.clone(), value.clone())),
-        None => Err(Error::InvalidRequest(format!("`{}` has no value", config.name))),
+        None => Err(Error::InvalidRequest(format!(
+            "`{}` has no value",
+            config.name
+        ))),
     }
 }
 
@@ -79,7 +99,8 @@ impl Decide for IncrementalAlterConfigsRequest {
     ) -> Result<Decision<IncrementalAlterConfigsResponse>, Error> {
         let read = |resource: &Alteration| {
             let target = target(image, resource.resource_type, &resource.resource_name)?;
-            let alterations: Result<Vec<_>, Error> = resource.configs.iter().map(alteration).collect();
+            let alterations: Result<Vec<_>, Error> =
+                resource.configs.iter().map(alteration).collect();
             Ok((target, alterations?))
         };
         let decision = decide_readable(self.resources.iter().map(read), |resources| {
@@ -89,15 +110,30 @@ impl Decide for IncrementalAlterConfigsRequest {
             let (error_code, error_message) = answer(resource.resource_type, &outcome);
             alteration_response(resource, error_code, error_message)
         };
-        let responses = self.resources.iter().zip(decision.reply).map(response).collect();
-        let reply = IncrementalAlterConfigsResponse { responses, ..Default::default() };
-        Ok(Decision { records: decision.records, reply })
+        let responses = self
+            .resources
+            .iter()
+            .zip(decision.reply)
+            .map(response)
+            .collect();
+        let reply = IncrementalAlterConfigsResponse {
+            responses,
+            ..Default::default()
+        };
+        Ok(Decision {
+            records: decision.records,
+            reply,
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> IncrementalAlterConfigsResponse {
-        let response = |resource| alteration_response(resource, code.0, Some(Text::copy_from(message)));
+        let response =
+            |resource| alteration_response(resource, code.0, Some(Text::copy_from(message)));
         let responses = self.resources.iter().map(response).collect();
-        IncrementalAlterConfigsResponse { responses, ..Default::default() }
+        IncrementalAlterConfigsResponse {
+            responses,
+            ..Default::default()
+        }
     }
 }
 
@@ -107,7 +143,12 @@ fn alteration_response(
     error_message: Option<Text>,
 ) -> AlterationResponse {
     let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
-    AlterationResponse { error_code, error_message, resource_type, resource_name }
+    AlterationResponse {
+        error_code,
+        error_message,
+        resource_type,
+        resource_name,
+    }
 }
 
 fn alteration(config: &ValueAlteration) -> Result<ConfigAlteration, Error> {
@@ -121,9 +162,16 @@ fn alteration(config: &ValueAlteration) -> Result<ConfigAlteration, Error> {
         config_operation::DELETE => ConfigOperation::Delete,
         config_operation::APPEND => ConfigOperation::Append(value()?),
         config_operation::SUBTRACT => ConfigOperation::Subtract(value()?),
-        other => return Err(Error::InvalidRequest(format!("operation {other} on `{name}` is not known"))),
+        other => {
+            return Err(Error::InvalidRequest(format!(
+                "operation {other} on `{name}` is not known"
+            )));
+        }
     };
-    Ok(ConfigAlteration { key: name.clone(), operation })
+    Ok(ConfigAlteration {
+        key: name.clone(),
+        operation,
+    })
 }
 
 /// Returns the resource that a request names.
@@ -133,10 +181,13 @@ fn target(image: &MetadataImage, resource_type: i8, name: &Text) -> Result<Confi
         ConfigResourceType::Topic if image.topic_id(name).is_none() => {
             Err(Error::UnknownTopic(name.to_string()))
         }
-        ConfigResourceType::BrokerLogger => {
-            Err(Error::InvalidRequest("log levels are for IncrementalAlterConfigs only".to_owned()))
-        }
-        resource_type => Ok(ConfigResource { resource_type, name: name.detached() }),
+        ConfigResourceType::BrokerLogger => Err(Error::InvalidRequest(
+            "log levels are for IncrementalAlterConfigs only".to_owned(),
+        )),
+        resource_type => Ok(ConfigResource {
+            resource_type,
+            name: name.detached(),
+        }),
     }
 }
 
@@ -146,12 +197,23 @@ fn decide_readable<A>(
     decide: impl FnOnce(&[(ConfigResource, A)]) -> Decision<Vec<Result<(), Error>>>,
 ) -> Decision<Vec<Result<(), Error>>> {
     let mut resources = Vec::new();
-    let read: Vec<Result<(), Error>> =
-        read.map(|resource| resource.map(|resource| resources.push(resource))).collect();
+    let read: Vec<Result<(), Error>> = read
+        .map(|resource| resource.map(|resource| resources.push(resource)))
+        .collect();
     let Decision { records, reply } = decide(&resources);
     let mut decided = reply.into_iter();
-    let mut outcome = || decided.next().expect("there is an outcome for each resource");
-    Decision { records, reply: read.into_iter().map(|read| read.and_then(|()| outcome())).collect() }
+    let mut outcome = || {
+        decided
+            .next()
+            .expect("there is an outcome for each resource")
+    };
+    Decision {
+        records,
+        reply: read
+            .into_iter()
+            .map(|read| read.and_then(|()| outcome()))
+            .collect(),
+    }
 }
 
 fn answer(resource_type: i8, outcome: &Result<(), Error>) -> (i16, Option<Text>) {

@@ -15,7 +15,11 @@ impl Decide for UnregisterControllerRequest {
         moment: &mut Moment<'_>,
     ) -> Result<Decision<UnregisterControllerResponse>, Error> {
         let id = NodeId(self.controller_id);
-        if moment.settings.quorum().is_some_and(|quorum| quorum.leader == id) {
+        if moment
+            .settings
+            .quorum()
+            .is_some_and(|quorum| quorum.leader == id)
+        {
             return Err(Error::InvalidRequest(format!(
                 "controller {id} leads the quorum; remove it from the voters and stop it first"
             )));
@@ -36,15 +40,27 @@ impl Decide for UnregisterControllerRequest {
                 &message,
             )));
         }
-        let records = vec![UnregisterControllerRecord { controller_id: id.0 }.into()];
+        let records = vec![
+            UnregisterControllerRecord {
+                controller_id: id.0,
+            }
+            .into(),
+        ];
         Ok(Decision {
             records,
-            reply: UnregisterControllerResponse { error_message: None, ..Default::default() },
+            reply: UnregisterControllerResponse {
+                error_message: None,
+                ..Default::default()
+            },
         })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> UnregisterControllerResponse {
         let error_message = Some(Text::copy_from(message));
-        UnregisterControllerResponse { error_code: code.0, error_message, ..Default::default() }
+        UnregisterControllerResponse {
+            error_code: code.0,
+            error_message,
+            ..Default::default()
+        }
     }
 }

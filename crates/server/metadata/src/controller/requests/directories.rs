@@ -27,25 +27,45 @@ impl Decide for AssignReplicasToDirsRequest {
             }
         }
         let (broker, epoch) = (NodeId(self.broker_id), BrokerEpoch(self.broker_epoch));
-        let Decision { records, reply: results } = assign_directories(image, broker, epoch, &replicas)?;
-        let mut results = replicas.iter().zip(results).map(|(replica, result)| PartitionData {
-            partition_index: replica.partition,
-            error_code: result.map_or_else(|error| error.code(), |()| ErrorCode::NONE).0,
-        });
+        let Decision {
+            records,
+            reply: results,
+        } = assign_directories(image, broker, epoch, &replicas)?;
+        let mut results = replicas
+            .iter()
+            .zip(results)
+            .map(|(replica, result)| PartitionData {
+                partition_index: replica.partition,
+                error_code: result
+                    .map_or_else(|error| error.code(), |()| ErrorCode::NONE)
+                    .0,
+            });
         let mut directories = Vec::with_capacity(self.directories.len());
         for directory in &self.directories {
             let mut topics = Vec::with_capacity(directory.topics.len());
             for topic in &directory.topics {
                 let partitions = results.by_ref().take(topic.partitions.len()).collect();
-                topics.push(TopicData { topic_id: topic.topic_id, partitions });
+                topics.push(TopicData {
+                    topic_id: topic.topic_id,
+                    partitions,
+                });
             }
-            directories.push(DirectoryData { id: directory.id, topics });
+            directories.push(DirectoryData {
+                id: directory.id,
+                topics,
+            });
         }
-        let reply = AssignReplicasToDirsResponse { directories, ..Default::default() };
+        let reply = AssignReplicasToDirsResponse {
+            directories,
+            ..Default::default()
+        };
         Ok(Decision { records, reply })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, _: &str) -> AssignReplicasToDirsResponse {
-        AssignReplicasToDirsResponse { error_code: code.0, ..Default::default() }
+        AssignReplicasToDirsResponse {
+            error_code: code.0,
+            ..Default::default()
+        }
     }
 }

@@ -21,14 +21,19 @@ impl Decide for UpdateFeaturesRequest {
         moment: &mut Moment<'_>,
     ) -> Result<Decision<UpdateFeaturesResponse>, Error> {
         let version = moment.version;
-        let updates: Result<Vec<_>, Error> =
-            self.feature_updates.iter().map(|update| feature_update(update, version)).collect();
+        let updates: Result<Vec<_>, Error> = self
+            .feature_updates
+            .iter()
+            .map(|update| feature_update(update, version))
+            .collect();
         let mut updates = updates?;
         if let Some(quorum) = moment.settings.quorum() {
             updates.retain(|update| {
                 *update.name != *feature::KRAFT_VERSION || update.level != quorum.kraft_version.min
             });
-            updates.iter().try_for_each(|update| check_quorum(image, quorum, update))?;
+            updates
+                .iter()
+                .try_for_each(|update| check_quorum(image, quorum, update))?;
         }
         let is_raised = |update: &&FeatureUpdate| {
             feature::OF_COORDINATORS.contains(&&*update.name)
@@ -52,24 +57,41 @@ impl Decide for UpdateFeaturesRequest {
             ONE_ERROR.. => Vec::new(),
             _ => self.feature_updates.iter().map(result).collect(),
         };
-        let reply = UpdateFeaturesResponse { error_message: None, results, ..Default::default() };
-        Ok(Decision { records: decision.records, reply })
+        let reply = UpdateFeaturesResponse {
+            error_message: None,
+            results,
+            ..Default::default()
+        };
+        Ok(Decision {
+            records: decision.records,
+            reply,
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> UpdateFeaturesResponse {
         let error_message = Some(Text::copy_from(message));
-        UpdateFeaturesResponse { error_code: code.0, error_message, ..Default::default() }
+        UpdateFeaturesResponse {
+            error_code: code.0,
+            error_message,
+            ..Default::default()
+        }
     }
 }
 
 /// Refuses a level that the quorum cannot have, or that one of its controllers could not read.
-fn check_quorum(image: &MetadataImage, quorum: &QuorumMembers, update: &FeatureUpdate) -> Result<(), Error> {
+fn check_quorum(
+    image: &MetadataImage,
+    quorum: &QuorumMembers,
+    update: &FeatureUpdate,
+) -> Result<(), Error> {
     let FeatureUpdate { name, level, .. } = update;
     let refuse = |text| Err(Error::InvalidFeatureLevel(text));
     if **name == *feature::KRAFT_VERSION {
         let VersionRange { min: current, max } = quorum.kraft_version;
         if (0..current).contains(level) {
-            return refuse(format!("feature `{name}` cannot go back from level {current}"));
+            return refuse(format!(
+                "feature `{name}` cannot go back from level {current}"
+            ));
         }
         if max == 0 && *level > 0 {
             return refuse(format!(
@@ -81,8 +103,9 @@ fn check_quorum(image: &MetadataImage, quorum: &QuorumMembers, update: &FeatureU
         return Ok(());
     }
     // The leader's own levels are checked with the update, and its registration may be that of an earlier release.
-    let others =
-        image.controllers().filter(|other| other.id != quorum.leader && quorum.members.contains(&other.id));
+    let others = image
+        .controllers()
+        .filter(|other| other.id != quorum.leader && quorum.members.contains(&other.id));
     for controller in others {
         let is_supported = match controller.features.get(name) {
             Some(range) => range.contains(*level),
@@ -104,7 +127,8 @@ fn feature_update(update: &FeatureUpdateKey, version: i16) -> Result<FeatureUpda
         0 => Some(UpgradeType::Upgrade),
         _ => UpgradeType::from_wire(update.upgrade_type),
     };
-    let unknown = || Error::InvalidRequest(format!("upgrade type {} is not known", update.upgrade_type));
+    let unknown =
+        || Error::InvalidRequest(format!("upgrade type {} is not known", update.upgrade_type));
     Ok(FeatureUpdate {
         name: update.feature.clone(),
         level: update.max_version_level,
@@ -134,16 +158,34 @@ mod tests {
         let check = |members: &[i32], level| {
             let members = members.iter().copied().map(NodeId).collect();
             let quorum = QuorumMembers::new(NodeId(1), members, VersionRange { min: 1, max: 1 });
-            let update = FeatureUpdate { name: name.clone(), level, upgrade_type: UpgradeType::Upgrade };
+            let update = FeatureUpdate {
+                name: name.clone(),
+                level,
+                upgrade_type: UpgradeType::Upgrade,
+            };
             check_quorum(&image, &quorum, &update).map_err(|error| error.to_string())
         };
         assert_eq!(check(&[1, 2], 30), Ok(()));
-        assert!(check(&[1, 2], 33).unwrap_err().contains("controller 2 does not support level 33"));
+        assert!(
+            check(&[1, 2], 33)
+                .unwrap_err()
+                .contains("controller 2 does not support level 33")
+        );
         assert_eq!(check(&[1, 3], 33), Ok(()), "it was removed");
-        let quorum =
-            QuorumMembers::new(NodeId(1), vec![NodeId(1), NodeId(2)], VersionRange { min: 1, max: 1 });
+        let quorum = QuorumMembers::new(
+            NodeId(1),
+            vec![NodeId(1), NodeId(2)],
+            VersionRange { min: 1, max: 1 },
+        );
         let name = Text::from(feature::GROUP_VERSION);
-        let update = FeatureUpdate { name, level: 1, upgrade_type: UpgradeType::Upgrade };
-        assert!(check_quorum(&image, &quorum, &update).is_err(), "it does not know the feature");
+        let update = FeatureUpdate {
+            name,
+            level: 1,
+            upgrade_type: UpgradeType::Upgrade,
+        };
+        assert!(
+            check_quorum(&image, &quorum, &update).is_err(),
+            "it does not know the feature"
+        );
     }
 }

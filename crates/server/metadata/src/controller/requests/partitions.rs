@@ -29,27 +29,47 @@ impl Decide for AlterPartitionRequest {
             }
         }
         let (broker, epoch) = (NodeId(self.broker_id), BrokerEpoch(self.broker_epoch));
-        let Decision { records, reply: altered } = alter_partition(image, broker, epoch, &requests)?;
+        let Decision {
+            records,
+            reply: altered,
+        } = alter_partition(image, broker, epoch, &requests)?;
         let mut altered = altered.into_iter();
         let topics = self.topics.iter().map(|topic| response::TopicData {
             topic_id: topic.topic_id,
-            partitions: altered.by_ref().take(topic.partitions.len()).map(outcome).collect(),
+            partitions: altered
+                .by_ref()
+                .take(topic.partitions.len())
+                .map(outcome)
+                .collect(),
         });
-        let reply = AlterPartitionResponse { topics: topics.collect(), ..Default::default() };
+        let reply = AlterPartitionResponse {
+            topics: topics.collect(),
+            ..Default::default()
+        };
         Ok(Decision { records, reply })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, _: &str) -> AlterPartitionResponse {
-        AlterPartitionResponse { error_code: code.0, ..Default::default() }
+        AlterPartitionResponse {
+            error_code: code.0,
+            ..Default::default()
+        }
     }
 }
 
-fn request(topic_id: TopicId, partition: &PartitionData, version: i16) -> Result<AlterPartition, Error> {
+fn request(
+    topic_id: TopicId,
+    partition: &PartitionData,
+    version: i16,
+) -> Result<AlterPartition, Error> {
     let with_epoch = |member: &BrokerState| InSyncReplica {
         broker: NodeId(member.broker_id),
         epoch: BrokerEpoch(member.broker_epoch),
     };
-    let without_epoch = |id: &i32| InSyncReplica { broker: NodeId(*id), epoch: BrokerEpoch::NONE };
+    let without_epoch = |id: &i32| InSyncReplica {
+        broker: NodeId(*id),
+        epoch: BrokerEpoch::NONE,
+    };
     let recovery_state = LeaderRecoveryState::from_wire(partition.leader_recovery_state);
     let unknown = || {
         Error::InvalidRequest(format!(
@@ -63,7 +83,11 @@ fn request(topic_id: TopicId, partition: &PartitionData, version: i16) -> Result
         leader_epoch: LeaderEpoch(partition.leader_epoch),
         partition_epoch: PartitionEpoch(partition.partition_epoch),
         isr: match version {
-            WITH_EPOCHS.. => partition.new_isr_with_epochs.iter().map(with_epoch).collect(),
+            WITH_EPOCHS.. => partition
+                .new_isr_with_epochs
+                .iter()
+                .map(with_epoch)
+                .collect(),
             _ => partition.new_isr.iter().map(without_epoch).collect(),
         },
         recovery_state: recovery_state.ok_or_else(unknown)?,
@@ -71,13 +95,28 @@ fn request(topic_id: TopicId, partition: &PartitionData, version: i16) -> Result
 }
 
 fn outcome(
-    AlteredPartition { partition: partition_index, result, .. }: AlteredPartition,
+    AlteredPartition {
+        partition: partition_index,
+        result,
+        ..
+    }: AlteredPartition,
 ) -> response::PartitionData {
-    let Partition { leader, leader_epoch, isr, leader_recovery_state, partition_epoch, .. } = match result {
+    let Partition {
+        leader,
+        leader_epoch,
+        isr,
+        leader_recovery_state,
+        partition_epoch,
+        ..
+    } = match result {
         Ok(partition) => partition,
         Err(error) => {
             let error_code = error.code().0;
-            return response::PartitionData { partition_index, error_code, ..Default::default() };
+            return response::PartitionData {
+                partition_index,
+                error_code,
+                ..Default::default()
+            };
         }
     };
     response::PartitionData {

@@ -27,7 +27,11 @@ const CLIENT_KEYS: &[Key] = &[
 const ADDRESS_KEYS: &[Key] = &[("connection_creation_rate", Some(i32::MAX as f64))];
 
 impl Decide for AlterClientQuotasRequest {
-    fn decide(&self, image: &MetadataImage, _: &mut Moment<'_>) -> Result<Decision<Self::Response>, Error> {
+    fn decide(
+        &self,
+        image: &MetadataImage,
+        _: &mut Moment<'_>,
+    ) -> Result<Decision<Self::Response>, Error> {
         let named_twice = repeated(self.entries.iter().map(entity));
         let (mut records, mut entries) = (Vec::new(), Vec::new());
         for entry in &self.entries {
@@ -43,19 +47,36 @@ impl Decide for AlterClientQuotasRequest {
         if self.validate_only {
             records.clear();
         }
-        Ok(Decision { records, reply: AlterClientQuotasResponse { entries, ..Default::default() } })
+        Ok(Decision {
+            records,
+            reply: AlterClientQuotasResponse {
+                entries,
+                ..Default::default()
+            },
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> Self::Response {
         let message = Text::copy_from(message);
-        let entries = self.entries.iter().map(|entry| result(entry, code.0, Some(message.clone()))).collect();
-        AlterClientQuotasResponse { entries, ..Default::default() }
+        let entries = self
+            .entries
+            .iter()
+            .map(|entry| result(entry, code.0, Some(message.clone())))
+            .collect();
+        AlterClientQuotasResponse {
+            entries,
+            ..Default::default()
+        }
     }
 }
 
 fn entity(entry: &EntryData) -> QuotaEntity {
     QuotaEntity::new(
-        entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect(),
+        entry
+            .entity
+            .iter()
+            .map(|part| (part.entity_type.clone(), part.entity_name.clone()))
+            .collect(),
     )
 }
 
@@ -64,27 +85,54 @@ fn result(entry: &EntryData, error_code: i16, error_message: Option<Text>) -> re
         entity_type: part.entity_type.clone(),
         entity_name: part.entity_name.clone(),
     });
-    response::EntryData { error_code, error_message, entity: entity.collect() }
+    response::EntryData {
+        error_code,
+        error_message,
+        entity: entity.collect(),
+    }
 }
 
 /// Returns the records of all operations, or the first fault.
-fn alter(image: &MetadataImage, entity: &QuotaEntity, operations: &[OpData]) -> Result<Vec<Record>, String> {
+fn alter(
+    image: &MetadataImage,
+    entity: &QuotaEntity,
+    operations: &[OpData],
+) -> Result<Vec<Record>, String> {
     let keys = keys_of(image, entity)?;
     if let Some(key) = repeated(operations.iter().map(|operation| &operation.key)).first() {
         return Err(format!("the quota `{key}` is named more than once"));
     }
     let mut records = Vec::new();
     for OpData { key, value, remove } in operations {
-        let wanted = if *remove { None } else { Some(validate(keys, key, *value)?) };
-        if image.quota(entity).and_then(|values| values.get(key)).copied() == wanted {
+        let wanted = if *remove {
+            None
+        } else {
+            Some(validate(keys, key, *value)?)
+        };
+        if image
+            .quota(entity)
+            .and_then(|values| values.get(key))
+            .copied()
+            == wanted
+        {
             continue;
         }
         let parts = entity.parts().iter().cloned();
-        let entity = parts
-            .map(|(entity_type, entity_name)| client_quota_record::EntityData { entity_type, entity_name });
+        let entity = parts.map(
+            |(entity_type, entity_name)| client_quota_record::EntityData {
+                entity_type,
+                entity_name,
+            },
+        );
         let value = wanted.unwrap_or_default();
         records.push(
-            ClientQuotaRecord { entity: entity.collect(), key: key.clone(), value, remove: *remove }.into(),
+            ClientQuotaRecord {
+                entity: entity.collect(),
+                key: key.clone(),
+                value,
+                remove: *remove,
+            }
+            .into(),
         );
     }
     Ok(records)
@@ -96,7 +144,10 @@ fn keys_of(image: &MetadataImage, entity: &QuotaEntity) -> Result<&'static [Key]
     if let Some((entity_type, _)) = parts.iter().find(|(_, name)| name.as_deref() == Some("")) {
         return Err(format!("the name of the entity `{entity_type}` is empty"));
     }
-    let types: Vec<&str> = parts.iter().map(|(entity_type, _)| entity_type.as_str()).collect();
+    let types: Vec<&str> = parts
+        .iter()
+        .map(|(entity_type, _)| entity_type.as_str())
+        .collect();
     match types[..] {
         ["user"] | ["client-id"] | ["client-id", "user"] => Ok(CLIENT_KEYS),
         // Kafka may have stored a host name, which must stay removable.
@@ -116,14 +167,21 @@ fn keys_of(image: &MetadataImage, entity: &QuotaEntity) -> Result<&'static [Key]
 fn validate(keys: &[Key], key: &str, value: f64) -> Result<f64, String> {
     let Some((_, maximum)) = keys.iter().find(|(name, _)| *name == key) else {
         let names: Vec<_> = keys.iter().map(|(name, _)| *name).collect();
-        return Err(format!("`{key}` is not a quota of this entity; use {}", names.join(", ")));
+        return Err(format!(
+            "`{key}` is not a quota of this entity; use {}",
+            names.join(", ")
+        ));
     };
     match maximum {
-        _ if value.is_nan() || value <= 0.0 => Err(format!("`{key}` must be greater than 0, but is {value}")),
+        _ if value.is_nan() || value <= 0.0 => {
+            Err(format!("`{key}` must be greater than 0, but is {value}"))
+        }
         Some(maximum) if value > *maximum => {
             Err(format!("`{key}` must be at most {maximum}, but is {value}"))
         }
-        Some(_) if value.fract() > 1e-6 => Err(format!("`{key}` must be a whole number, but is {value}")),
+        Some(_) if value.fract() > 1e-6 => {
+            Err(format!("`{key}` must be a whole number, but is {value}"))
+        }
         _ => Ok(value),
     }
 }

@@ -8,8 +8,12 @@ use crate::{
 use protocol::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ErrorCode,
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
-    alter_partition_reassignments::response::{ReassignablePartitionResponse, ReassignableTopicResponse},
-    list_partition_reassignments::response::{OngoingPartitionReassignment, OngoingTopicReassignment},
+    alter_partition_reassignments::response::{
+        ReassignablePartitionResponse, ReassignableTopicResponse,
+    },
+    list_partition_reassignments::response::{
+        OngoingPartitionReassignment, OngoingTopicReassignment,
+    },
 };
 use wire::Text;
 
@@ -28,10 +32,17 @@ impl Decide for AlterPartitionReassignmentsRequest {
             }));
         }
         let decision = alter_reassignments(image, &requests, self.allow_replication_factor_change);
-        let mut results = requests.iter().zip(decision.reply).map(|(request, result)| {
-            let (error_code, error_message) = code_and_message(&result);
-            ReassignablePartitionResponse { partition_index: request.partition, error_code, error_message }
-        });
+        let mut results = requests
+            .iter()
+            .zip(decision.reply)
+            .map(|(request, result)| {
+                let (error_code, error_message) = code_and_message(&result);
+                ReassignablePartitionResponse {
+                    partition_index: request.partition,
+                    error_code,
+                    error_message,
+                }
+            });
         let responses = self.topics.iter().map(|topic| ReassignableTopicResponse {
             name: topic.name.clone(),
             partitions: results.by_ref().take(topic.partitions.len()).collect(),
@@ -41,10 +52,18 @@ impl Decide for AlterPartitionReassignmentsRequest {
             responses: responses.collect(),
             ..Default::default()
         };
-        Ok(Decision { records: decision.records, reply })
+        Ok(Decision {
+            records: decision.records,
+            reply,
+        })
     }
 
-    fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> AlterPartitionReassignmentsResponse {
+    fn refuse(
+        &self,
+        _: i16,
+        code: ErrorCode,
+        message: &str,
+    ) -> AlterPartitionReassignmentsResponse {
         AlterPartitionReassignmentsResponse {
             allow_replication_factor_change: self.allow_replication_factor_change,
             error_code: code.0,
@@ -69,11 +88,17 @@ impl Decide for ListPartitionReassignmentsRequest {
             Some(named) => named
                 .iter()
                 .filter_map(|named| {
-                    reassigning(image.topic_named(&named.name)?, named.partition_indexes.iter().copied())
+                    reassigning(
+                        image.topic_named(&named.name)?,
+                        named.partition_indexes.iter().copied(),
+                    )
                 })
                 .collect(),
         };
-        Ok(Decision::reply(ListPartitionReassignmentsResponse { topics, ..Default::default() }))
+        Ok(Decision::reply(ListPartitionReassignmentsResponse {
+            topics,
+            ..Default::default()
+        }))
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> ListPartitionReassignmentsResponse {
@@ -86,7 +111,10 @@ impl Decide for ListPartitionReassignmentsRequest {
 }
 
 /// `None` if none of these partitions is being reassigned.
-fn reassigning(topic: &Topic, indexes: impl Iterator<Item = i32>) -> Option<OngoingTopicReassignment> {
+fn reassigning(
+    topic: &Topic,
+    indexes: impl Iterator<Item = i32>,
+) -> Option<OngoingTopicReassignment> {
     let entry = |partition_index, partition: &Partition| OngoingPartitionReassignment {
         partition_index,
         replicas: ids(&partition.replicas),
@@ -98,5 +126,8 @@ fn reassigning(topic: &Topic, indexes: impl Iterator<Item = i32>) -> Option<Ongo
         .filter(|(_, partition)| partition.is_reassigning())
         .map(|(index, partition)| entry(index, partition))
         .collect();
-    (!partitions.is_empty()).then(|| OngoingTopicReassignment { name: topic.name.clone(), partitions })
+    (!partitions.is_empty()).then(|| OngoingTopicReassignment {
+        name: topic.name.clone(),
+        partitions,
+    })
 }

@@ -6,8 +6,9 @@ use crate::{
 use base::NodeId;
 use protocol::{
     AllocateProducerIdsRequest, AlterConfigsRequest, AlterPartitionRequest, BrokerHeartbeatRequest,
-    BrokerRegistrationRequest, ControllerRegistrationRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest, UpdateFeaturesRequest,
+    BrokerRegistrationRequest, ControllerRegistrationRequest, CreatePartitionsRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest, IncrementalAlterConfigsRequest,
+    UpdateFeaturesRequest,
     alter_configs::request::{AlterConfigsResource as Replacement, AlterableConfig as NewValue},
     alter_partition::request::{BrokerState, PartitionData, TopicData},
     broker_registration,
@@ -30,7 +31,10 @@ struct TestSettings {
     tokens: Option<TokenContext<'static>>,
 }
 
-const SETTINGS: TestSettings = TestSettings { may_delete_topics: true, tokens: None };
+const SETTINGS: TestSettings = TestSettings {
+    may_delete_topics: true,
+    tokens: None,
+};
 
 impl ConfigSchema for TestSettings {
     fn validate(&self, resource: &ConfigResource, values: &ConfigValues) -> Result<(), String> {
@@ -52,7 +56,10 @@ impl Settings for TestSettings {
     }
 
     fn topic_defaults(&self) -> TopicDefaults {
-        TopicDefaults { partitions: 4, replication_factor: 1 }
+        TopicDefaults {
+            partitions: 4,
+            replication_factor: 1,
+        }
     }
 
     fn complete_topic(&self, topic: &mut NewTopic, brokers: usize) {
@@ -91,7 +98,14 @@ fn decide<R: Decide>(
     version: i16,
 ) -> R::Response {
     let mut sessions = Sessions::new(Duration::from_secs(9));
-    decide_at(image, settings, request, version, Instant::now(), &mut sessions)
+    decide_at(
+        image,
+        settings,
+        request,
+        version,
+        Instant::now(),
+        &mut sessions,
+    )
 }
 
 fn decide_at<R: Decide>(
@@ -107,7 +121,14 @@ fn decide_at<R: Decide>(
         last += 1;
         Uuid::from_u128(last)
     };
-    let mut moment = Moment { version, settings, seed: 0, ids: &mut ids, now, sessions };
+    let mut moment = Moment {
+        version,
+        settings,
+        seed: 0,
+        ids: &mut ids,
+        now,
+        sessions,
+    };
     match request.decide(image, &mut moment) {
         Ok(decision) => commit(image, decision),
         Err(error) => request.refuse(version, error.code(), &error.to_string()),
@@ -120,30 +141,63 @@ fn ask<R: Decide>(image: &mut MetadataImage, request: &R) -> R::Response {
 }
 
 fn topic(name: &'static str, num_partitions: i32) -> CreatableTopic {
-    CreatableTopic { name: Text::from(name), num_partitions, replication_factor: -1, ..Default::default() }
+    CreatableTopic {
+        name: Text::from(name),
+        num_partitions,
+        replication_factor: -1,
+        ..Default::default()
+    }
 }
 
 fn with_topics(names: &[&'static str]) -> MetadataImage {
     let mut image = cluster(&[1]);
     let topics = names.iter().map(|name| topic(name, 2)).collect();
-    let response = ask(&mut image, &CreateTopicsRequest { topics, ..Default::default() });
-    assert!(response.topics.iter().all(|topic| topic.error_code == 0), "{response:?}");
+    let response = ask(
+        &mut image,
+        &CreateTopicsRequest {
+            topics,
+            ..Default::default()
+        },
+    );
+    assert!(
+        response.topics.iter().all(|topic| topic.error_code == 0),
+        "{response:?}"
+    );
     image
 }
 
 #[test]
 fn each_name_of_a_new_topic_gets_one_answer() {
     let mut image = cluster(&[1]);
-    let config = CreatableTopicConfig { name: Text::from("retention.ms"), value: Some(Text::from("5")) };
-    let with_config = CreatableTopic { configs: vec![config], ..topic("a", -1) };
+    let config = CreatableTopicConfig {
+        name: Text::from("retention.ms"),
+        value: Some(Text::from("5")),
+    };
+    let with_config = CreatableTopic {
+        configs: vec![config],
+        ..topic("a", -1)
+    };
     let twice = [topic("twice", 1), topic("twice", 1)];
-    let others = [topic("__cluster_metadata", 1), with_config, topic("__internal", -1)];
+    let others = [
+        topic("__cluster_metadata", 1),
+        with_config,
+        topic("__internal", -1),
+    ];
     let topics = [&twice[..], &others].concat();
-    let request = CreateTopicsRequest { topics, ..Default::default() };
+    let request = CreateTopicsRequest {
+        topics,
+        ..Default::default()
+    };
     let created = ask(&mut image, &request).topics;
     let results: Vec<_> = created
         .iter()
-        .map(|topic| (&*topic.name, ErrorCode(topic.error_code), topic.num_partitions))
+        .map(|topic| {
+            (
+                &*topic.name,
+                ErrorCode(topic.error_code),
+                topic.num_partitions,
+            )
+        })
         .collect();
     let expected = [
         ("twice", ErrorCode::INVALID_REQUEST, -1),
@@ -153,59 +207,132 @@ fn each_name_of_a_new_topic_gets_one_answer() {
     ];
     assert_eq!(results, expected);
     assert_eq!(created[0].configs, None);
-    assert_eq!(&*created[2].configs.as_ref().unwrap()[0].name, "retention.ms");
-    assert_eq!(image.topic_id("a").map(|id| id.0), Some(created[2].topic_id));
+    assert_eq!(
+        &*created[2].configs.as_ref().unwrap()[0].name,
+        "retention.ms"
+    );
+    assert_eq!(
+        image.topic_id("a").map(|id| id.0),
+        Some(created[2].topic_id)
+    );
 
-    let refused = request.refuse(7, ErrorCode::REQUEST_TIMED_OUT, "late").topics;
+    let refused = request
+        .refuse(7, ErrorCode::REQUEST_TIMED_OUT, "late")
+        .topics;
     assert_eq!(refused.len(), 4);
-    assert!(refused.iter().all(|topic| topic.error_code == ErrorCode::REQUEST_TIMED_OUT.0));
+    assert!(
+        refused
+            .iter()
+            .all(|topic| topic.error_code == ErrorCode::REQUEST_TIMED_OUT.0)
+    );
 }
 
 #[test]
 fn a_new_topic_keeps_no_request() {
     let request = bytes::Bytes::from(b"tkeyvalue".to_vec());
     let text = |range| Text::from_utf8(request.slice(range)).unwrap();
-    let configs = vec![CreatableTopicConfig { name: text(1..4), value: Some(text(4..9)) }];
-    let topic = NewTopic::from(&CreatableTopic { name: text(0..1), configs, ..Default::default() });
-    assert_eq!(topic.configs, [(Text::from("key"), Some(Text::from("value")))]);
+    let configs = vec![CreatableTopicConfig {
+        name: text(1..4),
+        value: Some(text(4..9)),
+    }];
+    let topic = NewTopic::from(&CreatableTopic {
+        name: text(0..1),
+        configs,
+        ..Default::default()
+    });
+    assert_eq!(
+        topic.configs,
+        [(Text::from("key"), Some(Text::from("value")))]
+    );
     assert!(request.is_unique());
 }
 
 /// Which error each topic of a deletion gets.
 #[track_caller]
-fn check_deletion(may_delete: bool, version: i16, request: &DeleteTopicsRequest, expected: &[ErrorCode]) {
+fn check_deletion(
+    may_delete: bool,
+    version: i16,
+    request: &DeleteTopicsRequest,
+    expected: &[ErrorCode],
+) {
     let mut image = with_topics(&["a", "b"]);
-    let response =
-        decide(&mut image, &TestSettings { may_delete_topics: may_delete, ..SETTINGS }, request, version);
-    let codes: Vec<_> = response.responses.iter().map(|topic| ErrorCode(topic.error_code)).collect();
+    let response = decide(
+        &mut image,
+        &TestSettings {
+            may_delete_topics: may_delete,
+            ..SETTINGS
+        },
+        request,
+        version,
+    );
+    let codes: Vec<_> = response
+        .responses
+        .iter()
+        .map(|topic| ErrorCode(topic.error_code))
+        .collect();
     assert_eq!(codes, expected);
-    let deleted = expected.iter().filter(|code| **code == ErrorCode::NONE).count();
+    let deleted = expected
+        .iter()
+        .filter(|code| **code == ErrorCode::NONE)
+        .count();
     assert_eq!(image.topic_count(), 2 - deleted);
 }
 
 #[test]
 fn topics_are_deleted_by_name_and_by_id() {
     let id = with_topics(&["a", "b"]).topic_id("b").unwrap().0;
-    let by_name = |name| DeleteTopicState { name: Some(Text::from(name)), ..Default::default() };
-    let by_id = |topic_id| DeleteTopicState { name: None, topic_id };
-    let newest = |topics| DeleteTopicsRequest { topics, ..Default::default() };
-    let both = DeleteTopicState { topic_id: id, ..by_name("b") };
+    let by_name = |name| DeleteTopicState {
+        name: Some(Text::from(name)),
+        ..Default::default()
+    };
+    let by_id = |topic_id| DeleteTopicState {
+        name: None,
+        topic_id,
+    };
+    let newest = |topics| DeleteTopicsRequest {
+        topics,
+        ..Default::default()
+    };
+    let both = DeleteTopicState {
+        topic_id: id,
+        ..by_name("b")
+    };
     let (none, invalid) = (ErrorCode::NONE, ErrorCode::INVALID_REQUEST);
-    check_deletion(true, 6, &newest(vec![by_name("a"), by_id(id)]), &[none, none]);
-    check_deletion(true, 6, &newest(vec![both, by_id(Uuid::nil())]), &[invalid, invalid]);
+    check_deletion(
+        true,
+        6,
+        &newest(vec![by_name("a"), by_id(id)]),
+        &[none, none],
+    );
+    check_deletion(
+        true,
+        6,
+        &newest(vec![both, by_id(Uuid::nil())]),
+        &[invalid, invalid],
+    );
     check_deletion(
         true,
         6,
         &newest(vec![by_name("a"), by_name("b"), by_name("a")]),
         &[invalid, none, invalid],
     );
-    check_deletion(true, 6, &newest(vec![by_id(Uuid::from_u128(7))]), &[ErrorCode::UNKNOWN_TOPIC_ID]);
+    check_deletion(
+        true,
+        6,
+        &newest(vec![by_id(Uuid::from_u128(7))]),
+        &[ErrorCode::UNKNOWN_TOPIC_ID],
+    );
     let old = DeleteTopicsRequest {
         topic_names: ["a", "c"].map(Text::from).to_vec(),
         topics: vec![by_name("b")],
         ..Default::default()
     };
-    check_deletion(true, 5, &old, &[none, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
+    check_deletion(
+        true,
+        5,
+        &old,
+        &[none, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION],
+    );
     check_deletion(false, 3, &old, &[ErrorCode::TOPIC_DELETION_DISABLED; 2]);
     check_deletion(false, 2, &old, &[invalid; 2]);
 }
@@ -213,12 +340,24 @@ fn topics_are_deleted_by_name_and_by_id() {
 #[test]
 fn partitions_are_added() {
     let mut image = with_topics(&["a"]);
-    let wanted = |name, count| CreatePartitionsTopic { name: Text::from(name), count, assignments: None };
-    let request =
-        CreatePartitionsRequest { topics: vec![wanted("a", 3), wanted("b", 3)], ..Default::default() };
+    let wanted = |name, count| CreatePartitionsTopic {
+        name: Text::from(name),
+        count,
+        assignments: None,
+    };
+    let request = CreatePartitionsRequest {
+        topics: vec![wanted("a", 3), wanted("b", 3)],
+        ..Default::default()
+    };
     let results = ask(&mut image, &request).results;
-    assert_eq!((results[0].error_code, &results[0].error_message), (0, &None));
-    assert_eq!(ErrorCode(results[1].error_code), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(
+        (results[0].error_code, &results[0].error_message),
+        (0, &None)
+    );
+    assert_eq!(
+        ErrorCode(results[1].error_code),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
     assert_eq!(image.topic_named("a").unwrap().partitions.len(), 3);
 }
 
@@ -237,34 +376,78 @@ fn each_resource_is_answered_in_its_place() {
     };
     let mut image = with_topics(&["a", "b", "c", "e"]);
     let cases = [
-        (resource(TOPIC, "a", set("k", 0, None)), ErrorCode::INVALID_REQUEST),
-        (resource(TOPIC, "b", set("k", 0, Some("v"))), ErrorCode::NONE),
-        (resource(TOPIC, "c", set("k", 9, Some("v"))), ErrorCode::INVALID_REQUEST),
-        (resource(TOPIC, "d", set("k", 0, Some("v"))), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-        (resource(99, "x", set("k", 0, Some("v"))), ErrorCode::INVALID_REQUEST),
-        (resource(TOPIC, "e", set("k", 0, Some("bad"))), ErrorCode::INVALID_CONFIG),
-        (resource(BROKER, "1", set("k", 0, Some("bad"))), ErrorCode::INVALID_REQUEST),
-        (resource(BROKER, "", set("k", 0, Some("v"))), ErrorCode::NONE),
+        (
+            resource(TOPIC, "a", set("k", 0, None)),
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            resource(TOPIC, "b", set("k", 0, Some("v"))),
+            ErrorCode::NONE,
+        ),
+        (
+            resource(TOPIC, "c", set("k", 9, Some("v"))),
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            resource(TOPIC, "d", set("k", 0, Some("v"))),
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ),
+        (
+            resource(99, "x", set("k", 0, Some("v"))),
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            resource(TOPIC, "e", set("k", 0, Some("bad"))),
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            resource(BROKER, "1", set("k", 0, Some("bad"))),
+            ErrorCode::INVALID_REQUEST,
+        ),
+        (
+            resource(BROKER, "", set("k", 0, Some("v"))),
+            ErrorCode::NONE,
+        ),
     ];
     let resources = cases.iter().map(|(resource, _)| resource.clone()).collect();
-    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let request = IncrementalAlterConfigsRequest {
+        resources,
+        validate_only: false,
+    };
     let responses = ask(&mut image, &request).responses;
     for ((resource, expected), response) in cases.iter().zip(&responses) {
         let found = (&response.resource_name, ErrorCode(response.error_code));
         assert_eq!(found, (&resource.resource_name, *expected), "{response:?}");
     }
-    assert_eq!(image.config_value(&ConfigResource::topic("b"), "k").map(|value| &**value), Some("v"));
+    assert_eq!(
+        image
+            .config_value(&ConfigResource::topic("b"), "k")
+            .map(|value| &**value),
+        Some("v")
+    );
 
-    let config =
-        |value: Option<&'static str>| NewValue { name: Text::from("l"), value: value.map(Text::from) };
+    let config = |value: Option<&'static str>| NewValue {
+        name: Text::from("l"),
+        value: value.map(Text::from),
+    };
     let replace = |name, value| Replacement {
         resource_type: TOPIC,
         resource_name: Text::from(name),
         configs: vec![config(value)],
     };
     let resources = vec![replace("a", None), replace("b", Some("w"))];
-    let responses = ask(&mut image, &AlterConfigsRequest { resources, validate_only: false }).responses;
-    let codes: Vec<_> = responses.iter().map(|response| ErrorCode(response.error_code)).collect();
+    let responses = ask(
+        &mut image,
+        &AlterConfigsRequest {
+            resources,
+            validate_only: false,
+        },
+    )
+    .responses;
+    let codes: Vec<_> = responses
+        .iter()
+        .map(|response| ErrorCode(response.error_code))
+        .collect();
     assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE]);
     assert_eq!(image.config_value(&ConfigResource::topic("b"), "k"), None);
 }
@@ -277,12 +460,22 @@ fn features_are_answered_by_version() {
         upgrade_type,
         allow_downgrade: false,
     };
-    let request = |update| UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
+    let request = |update| UpdateFeaturesRequest {
+        feature_updates: vec![update],
+        ..Default::default()
+    };
     for (version, results) in [(0, 1), (1, 1), (2, 0)] {
         let mut image = cluster(&[1]);
         let response = decide(&mut image, &SETTINGS, &request(update(1, 1)), version);
-        assert_eq!((response.error_code, response.results.len()), (0, results), "{version}");
-        assert_eq!(image.feature_level(crate::feature::ELIGIBLE_LEADER_REPLICAS_VERSION), 1);
+        assert_eq!(
+            (response.error_code, response.results.len()),
+            (0, results),
+            "{version}"
+        );
+        assert_eq!(
+            image.feature_level(crate::feature::ELIGIBLE_LEADER_REPLICAS_VERSION),
+            1
+        );
     }
     let unknown = ask(&mut cluster(&[1]), &request(update(1, 9)));
     assert_eq!(ErrorCode(unknown.error_code), ErrorCode::INVALID_REQUEST);
@@ -291,7 +484,10 @@ fn features_are_answered_by_version() {
 #[test]
 fn elections_are_answered_by_topic() {
     let mut image = with_topics(&["a", "b"]);
-    let partitions = |topic| TopicPartitions { topic: Text::from(topic), partitions: vec![0, 1] };
+    let partitions = |topic| TopicPartitions {
+        topic: Text::from(topic),
+        partitions: vec![0, 1],
+    };
     let request = |election_type| ElectLeadersRequest {
         election_type,
         topic_partitions: Some(["b", "a"].map(partitions).to_vec()),
@@ -299,9 +495,14 @@ fn elections_are_answered_by_topic() {
     };
     let response = ask(&mut image, &request(0));
     let results = response.replica_election_results.iter();
-    let results: Vec<_> = results.map(|topic| (&*topic.topic, topic.partition_result.len())).collect();
+    let results: Vec<_> = results
+        .map(|topic| (&*topic.topic, topic.partition_result.len()))
+        .collect();
     assert_eq!(results, [("b", 2), ("a", 2)]);
-    assert_eq!(ErrorCode(ask(&mut image, &request(7)).error_code), ErrorCode::INVALID_REQUEST);
+    assert_eq!(
+        ErrorCode(ask(&mut image, &request(7)).error_code),
+        ErrorCode::INVALID_REQUEST
+    );
 }
 
 /// As a server does it at its start.
@@ -309,21 +510,35 @@ fn elections_are_answered_by_topic() {
 fn a_broker_registers_and_is_unfenced() {
     let mut image = cluster(&[]);
     let known = broker(1);
-    let features = known.features.iter().map(|(name, range)| broker_registration::request::Feature {
-        name: name.clone(),
-        min_supported_version: range.min,
-        max_supported_version: range.max,
-    });
+    let features =
+        known
+            .features
+            .iter()
+            .map(|(name, range)| broker_registration::request::Feature {
+                name: name.clone(),
+                min_supported_version: range.min,
+                max_supported_version: range.max,
+            });
     let registration = BrokerRegistrationRequest {
         broker_id: 1,
         cluster_id: Text::from("test"),
         incarnation_id: known.incarnation_id,
         features: features.collect(),
-        log_dirs: known.directories.iter().map(|directory| directory.0).collect(),
+        log_dirs: known
+            .directories
+            .iter()
+            .map(|directory| directory.0)
+            .collect(),
         ..Default::default()
     };
-    let other = BrokerRegistrationRequest { cluster_id: Text::from("other"), ..registration.clone() };
-    assert_eq!(ErrorCode(ask(&mut image, &other).error_code), ErrorCode::INCONSISTENT_CLUSTER_ID);
+    let other = BrokerRegistrationRequest {
+        cluster_id: Text::from("other"),
+        ..registration.clone()
+    };
+    assert_eq!(
+        ErrorCode(ask(&mut image, &other).error_code),
+        ErrorCode::INCONSISTENT_CLUSTER_ID
+    );
     let broker_epoch = ask(&mut image, &registration).broker_epoch;
     assert!(!image.is_active(NodeId(1)));
     let beat = BrokerHeartbeatRequest {
@@ -335,14 +550,29 @@ fn a_broker_registers_and_is_unfenced() {
     assert!(!ask(&mut image, &beat).is_fenced);
     assert!(image.is_active(NodeId(1)));
 
-    let request = AllocateProducerIdsRequest { broker_id: 1, broker_epoch };
+    let request = AllocateProducerIdsRequest {
+        broker_id: 1,
+        broker_epoch,
+    };
     let first = ask(&mut image, &request);
     let second = ask(&mut image, &request);
-    assert_eq!(second.producer_id_start, first.producer_id_start + i64::from(first.producer_id_len));
-    let stale = AllocateProducerIdsRequest { broker_epoch: broker_epoch + 1, ..request };
-    assert_eq!(ErrorCode(ask(&mut image, &stale).error_code), ErrorCode::STALE_BROKER_EPOCH);
+    assert_eq!(
+        second.producer_id_start,
+        first.producer_id_start + i64::from(first.producer_id_len)
+    );
+    let stale = AllocateProducerIdsRequest {
+        broker_epoch: broker_epoch + 1,
+        ..request
+    };
+    assert_eq!(
+        ErrorCode(ask(&mut image, &stale).error_code),
+        ErrorCode::STALE_BROKER_EPOCH
+    );
 
-    let controller = ControllerRegistrationRequest { controller_id: 1, ..Default::default() };
+    let controller = ControllerRegistrationRequest {
+        controller_id: 1,
+        ..Default::default()
+    };
     assert_eq!(ask(&mut image, &controller).error_code, 0);
     assert!(image.controller(NodeId(1)).is_some());
 }
@@ -350,37 +580,87 @@ fn a_broker_registers_and_is_unfenced() {
 #[test]
 fn the_leader_changes_the_in_sync_replicas() {
     let mut image = cluster(&[1, 2, 3]);
-    let topics = vec![CreatableTopic { replication_factor: 3, ..topic("a", 1) }];
-    let created = ask(&mut image, &CreateTopicsRequest { topics, ..Default::default() });
+    let topics = vec![CreatableTopic {
+        replication_factor: 3,
+        ..topic("a", 1)
+    }];
+    let created = ask(
+        &mut image,
+        &CreateTopicsRequest {
+            topics,
+            ..Default::default()
+        },
+    );
     let topic_id = created.topics[0].topic_id;
-    let leader = image.topic_named("a").unwrap().partition(0).unwrap().leader.unwrap();
+    let leader = image
+        .topic_named("a")
+        .unwrap()
+        .partition(0)
+        .unwrap()
+        .leader
+        .unwrap();
     let other = if leader.0 == 1 { 2 } else { 1 };
     let epoch_of = |id: i32| broker(id).epoch.0;
     let request = |members: &[(i32, i64)], partition_epoch: i32| {
-        let member = |&(broker_id, broker_epoch): &(i32, i64)| BrokerState { broker_id, broker_epoch };
+        let member = |&(broker_id, broker_epoch): &(i32, i64)| BrokerState {
+            broker_id,
+            broker_epoch,
+        };
         let partition = PartitionData {
             new_isr: members.iter().map(|(id, _)| *id).collect(),
             new_isr_with_epochs: members.iter().map(member).collect(),
             partition_epoch,
             ..Default::default()
         };
-        let topics = vec![TopicData { topic_id, partitions: vec![partition] }];
+        let topics = vec![TopicData {
+            topic_id,
+            partitions: vec![partition],
+        }];
         let (broker_id, broker_epoch) = (leader.0, epoch_of(leader.0));
-        AlterPartitionRequest { broker_id, broker_epoch, topics }
+        AlterPartitionRequest {
+            broker_id,
+            broker_epoch,
+            topics,
+        }
     };
     let mut check = |request: AlterPartitionRequest, version: i16, code: ErrorCode, isr: &[i32]| {
         let response = decide(&mut image, &SETTINGS, &request, version);
         let partition = &response.topics[0].partitions[0];
-        assert_eq!((ErrorCode(partition.error_code), &partition.isr[..]), (code, isr), "{request:?}");
+        assert_eq!(
+            (ErrorCode(partition.error_code), &partition.isr[..]),
+            (code, isr),
+            "{request:?}"
+        );
     };
     let (own, current) = ((leader.0, epoch_of(leader.0)), (other, epoch_of(other)));
     check(request(&[own], 0), 3, ErrorCode::NONE, &[leader.0]);
-    check(request(&[own, current], 0), 3, ErrorCode::INVALID_UPDATE_VERSION, &[]);
-    check(request(&[own, (other, 7)], 1), 3, ErrorCode::INELIGIBLE_REPLICA, &[]);
-    check(request(&[own, (other, 7)], 1), 2, ErrorCode::NONE, &[leader.0, other]);
+    check(
+        request(&[own, current], 0),
+        3,
+        ErrorCode::INVALID_UPDATE_VERSION,
+        &[],
+    );
+    check(
+        request(&[own, (other, 7)], 1),
+        3,
+        ErrorCode::INELIGIBLE_REPLICA,
+        &[],
+    );
+    check(
+        request(&[own, (other, 7)], 1),
+        2,
+        ErrorCode::NONE,
+        &[leader.0, other],
+    );
 
-    let stale = AlterPartitionRequest { broker_epoch: 5, ..request(&[own], 2) };
-    assert_eq!(ask(&mut image, &stale).error_code, ErrorCode::STALE_BROKER_EPOCH.0);
+    let stale = AlterPartitionRequest {
+        broker_epoch: 5,
+        ..request(&[own], 2)
+    };
+    assert_eq!(
+        ask(&mut image, &stale).error_code,
+        ErrorCode::STALE_BROKER_EPOCH.0
+    );
 }
 
 #[test]
@@ -389,11 +669,12 @@ fn no_second_process_becomes_a_broker_that_is_alive() {
     let mut image = cluster(&[1]);
     let mut sessions = Sessions::new(Duration::from_secs(9));
     let mut register = |incarnation: u128, after: u64| {
-        let range = |name: &'static str, max_supported_version| broker_registration::request::Feature {
-            name: Text::from_static(name),
-            min_supported_version: 0,
-            max_supported_version,
-        };
+        let range =
+            |name: &'static str, max_supported_version| broker_registration::request::Feature {
+                name: Text::from_static(name),
+                min_supported_version: 0,
+                max_supported_version,
+            };
         let request = BrokerRegistrationRequest {
             broker_id: 2,
             cluster_id: Text::from("test"),

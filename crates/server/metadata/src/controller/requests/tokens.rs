@@ -8,9 +8,9 @@ use crate::{
 };
 use base::TopicId;
 use protocol::{
-    CreateDelegationTokenRequest, CreateDelegationTokenResponse, ErrorCode, ExpireDelegationTokenRequest,
-    ExpireDelegationTokenResponse, RenewDelegationTokenRequest, RenewDelegationTokenResponse,
-    metadata_records::RemoveDelegationTokenRecord,
+    CreateDelegationTokenRequest, CreateDelegationTokenResponse, ErrorCode,
+    ExpireDelegationTokenRequest, ExpireDelegationTokenResponse, RenewDelegationTokenRequest,
+    RenewDelegationTokenResponse, metadata_records::RemoveDelegationTokenRecord,
 };
 use security::delegation;
 use std::fmt;
@@ -42,21 +42,31 @@ pub struct TokenContext<'a> {
 /// Never the secret.
 impl fmt::Debug for TokenContext<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TokenContext").field("requester", &self.requester).finish_non_exhaustive()
+        f.debug_struct("TokenContext")
+            .field("requester", &self.requester)
+            .finish_non_exhaustive()
     }
 }
 
 /// Removes the tokens that have expired.
 pub fn remove_expired_tokens(image: &MetadataImage, now_ms: i64) -> Decision<()> {
-    let expired = image.delegation_tokens().filter(|token| token.is_expired(now_ms));
+    let expired = image
+        .delegation_tokens()
+        .filter(|token| token.is_expired(now_ms));
     Decision {
-        records: expired.take(MAX_RECORDS_PER_REQUEST).map(|token| removal(token)).collect(),
+        records: expired
+            .take(MAX_RECORDS_PER_REQUEST)
+            .map(|token| removal(token))
+            .collect(),
         reply: (),
     }
 }
 
 fn removal(token: &DelegationToken) -> Record {
-    RemoveDelegationTokenRecord { token_id: token.token_id.clone() }.into()
+    RemoveDelegationTokenRecord {
+        token_id: token.token_id.clone(),
+    }
+    .into()
 }
 
 /// Decides with the context. A refusal is in the response, because these responses have no message.
@@ -65,14 +75,21 @@ fn decide_with<R: Decide>(
     moment: &mut Moment<'_>,
     decide: impl FnOnce(TokenContext<'_>, &mut Moment<'_>) -> Result<Decision<R::Response>, ErrorCode>,
 ) -> Result<Decision<R::Response>, Error> {
-    let context = moment.settings.delegation_tokens().ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED);
+    let context = moment
+        .settings
+        .delegation_tokens()
+        .ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED);
     let decided = context.and_then(|context| decide(context, moment));
     Ok(decided.unwrap_or_else(|code| Decision::reply(request.refuse(moment.version, code, ""))))
 }
 
 /// A period that a client wants, if it is shorter than the maximum.
 fn period(wanted_ms: i64, max_ms: i64) -> i64 {
-    if wanted_ms > 0 { wanted_ms.min(max_ms) } else { max_ms }
+    if wanted_ms > 0 {
+        wanted_ms.min(max_ms)
+    } else {
+        max_ms
+    }
 }
 
 impl Decide for CreateDelegationTokenRequest {
@@ -82,25 +99,40 @@ impl Decide for CreateDelegationTokenRequest {
         moment: &mut Moment<'_>,
     ) -> Result<Decision<Self::Response>, Error> {
         decide_with(self, moment, |context, moment| {
-            let (requester_type, requester_name) = context.requester.split_once(':').unwrap_or_default();
+            let (requester_type, requester_name) =
+                context.requester.split_once(':').unwrap_or_default();
             let (owner_type, owner_name) = match self.owner_principal_name.as_deref() {
                 None | Some("") => (requester_type, requester_name),
-                Some(name) => (self.owner_principal_type.as_deref().unwrap_or_default(), name),
+                Some(name) => (
+                    self.owner_principal_type.as_deref().unwrap_or_default(),
+                    name,
+                ),
             };
             let has_valid_owner = !owner_type.is_empty() && !owner_type.contains(':');
-            if !has_valid_owner || self.renewers.iter().any(|renewer| renewer.principal_type != USER) {
+            if !has_valid_owner
+                || self
+                    .renewers
+                    .iter()
+                    .any(|renewer| renewer.principal_type != USER)
+            {
                 return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
             }
-            let renewers = self.renewers.iter().map(|renewer| format!("{USER}:{}", renewer.principal_name));
+            let renewers = self
+                .renewers
+                .iter()
+                .map(|renewer| format!("{USER}:{}", renewer.principal_name));
             let renewers: Vec<Text> = renewers.map(Text::from).collect();
-            let existing = image.delegation_tokens().filter(|token| token.requester == context.requester);
+            let existing = image
+                .delegation_tokens()
+                .filter(|token| token.requester == context.requester);
             if renewers.iter().map(|renewer| renewer.len()).sum::<usize>() > MAX_RENEWERS_LENGTH
                 || existing.count() >= MAX_TOKENS_PER_REQUESTER
             {
                 return Err(ErrorCode::POLICY_VIOLATION);
             }
-            let max_timestamp_ms =
-                context.now_ms.saturating_add(period(self.max_lifetime_ms, context.max_lifetime_ms));
+            let max_timestamp_ms = context
+                .now_ms
+                .saturating_add(period(self.max_lifetime_ms, context.max_lifetime_ms));
             let token = DelegationToken {
                 token_id: new_token_id(moment),
                 owner: format!("{owner_type}:{owner_name}").into(),
@@ -128,7 +160,10 @@ impl Decide for CreateDelegationTokenRequest {
                 hmac: delegation::hmac(context.secret, &token.token_id).into(),
                 ..Default::default()
             };
-            Ok(Decision { records: vec![token.to_record().into()], reply })
+            Ok(Decision {
+                records: vec![token.to_record().into()],
+                reply,
+            })
         })
     }
 
@@ -137,7 +172,8 @@ impl Decide for CreateDelegationTokenRequest {
         CreateDelegationTokenResponse {
             error_code: code.0,
             principal_type: given(&self.owner_principal_type).unwrap_or(Text::from_static(USER)),
-            principal_name: given(&self.owner_principal_name).unwrap_or(Text::from_static("ANONYMOUS")),
+            principal_name: given(&self.owner_principal_name)
+                .unwrap_or(Text::from_static("ANONYMOUS")),
             issue_timestamp_ms: NO_TIME,
             expiry_timestamp_ms: NO_TIME,
             max_timestamp_ms: NO_TIME,
@@ -167,8 +203,14 @@ impl Decide for RenewDelegationTokenRequest {
             let period_ms = period(self.renew_period_ms, context.renew_period_ms);
             let (record, expiry_timestamp_ms) = extend(token, context, period_ms)?;
             check_renewer(token, context)?;
-            let reply = RenewDelegationTokenResponse { expiry_timestamp_ms, ..Default::default() };
-            Ok(Decision { records: vec![record], reply })
+            let reply = RenewDelegationTokenResponse {
+                expiry_timestamp_ms,
+                ..Default::default()
+            };
+            Ok(Decision {
+                records: vec![record],
+                reply,
+            })
         })
     }
 
@@ -194,8 +236,14 @@ impl Decide for ExpireDelegationTokenRequest {
                 ..0 => (removal(token), context.now_ms),
                 period_ms => extend(token, context, period_ms)?,
             };
-            let reply = ExpireDelegationTokenResponse { expiry_timestamp_ms, ..Default::default() };
-            Ok(Decision { records: vec![record], reply })
+            let reply = ExpireDelegationTokenResponse {
+                expiry_timestamp_ms,
+                ..Default::default()
+            };
+            Ok(Decision {
+                records: vec![record],
+                reply,
+            })
         })
     }
 
@@ -214,14 +262,23 @@ fn find<'a>(
     hmac: &[u8],
 ) -> Result<&'a DelegationToken, ErrorCode> {
     let is_its_id = delegation::is_hmac_of(context.secret, hmac);
-    let found = image.delegation_tokens().find(|token| is_its_id(&token.token_id));
-    found.map(|token| &**token).ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)
+    let found = image
+        .delegation_tokens()
+        .find(|token| is_its_id(&token.token_id));
+    found
+        .map(|token| &**token)
+        .ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)
 }
 
 fn check_renewer(token: &DelegationToken, context: TokenContext<'_>) -> Result<(), ErrorCode> {
     let may_renew = token.owner == context.requester
-        || token.renewers.iter().any(|renewer| *renewer == context.requester);
-    may_renew.then_some(()).ok_or(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH)
+        || token
+            .renewers
+            .iter()
+            .any(|renewer| *renewer == context.requester);
+    may_renew
+        .then_some(())
+        .ok_or(ErrorCode::DELEGATION_TOKEN_OWNER_MISMATCH)
 }
 
 /// Returns the record that lets the token expire after this period, and the time of that.
@@ -233,7 +290,13 @@ fn extend(
     if token.is_expired(context.now_ms) {
         return Err(ErrorCode::DELEGATION_TOKEN_EXPIRED);
     }
-    let expiration_timestamp_ms = token.max_timestamp_ms.min(context.now_ms.saturating_add(period_ms));
-    let record = DelegationToken { expiration_timestamp_ms, ..token.clone() }.to_record();
+    let expiration_timestamp_ms = token
+        .max_timestamp_ms
+        .min(context.now_ms.saturating_add(period_ms));
+    let record = DelegationToken {
+        expiration_timestamp_ms,
+        ..token.clone()
+    }
+    .to_record();
     Ok((record.into(), expiration_timestamp_ms))
 }

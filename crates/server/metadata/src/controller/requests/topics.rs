@@ -41,7 +41,12 @@ impl From<&CreatableTopic> for NewTopic {
             replication_factor: topic.replication_factor,
             assignments: assignments.collect(),
             configs: configs
-                .map(|config| (config.name.detached(), config.value.as_ref().map(Text::detached)))
+                .map(|config| {
+                    (
+                        config.name.detached(),
+                        config.value.as_ref().map(Text::detached),
+                    )
+                })
                 .collect(),
         }
     }
@@ -55,9 +60,16 @@ impl Decide for CreateTopicsRequest {
     ) -> Result<Decision<CreateTopicsResponse>, Error> {
         let settings = moment.settings;
         let is_allowed = |topic: &&CreatableTopic| *topic.name != *METADATA_TOPIC;
-        let mut topics: Vec<NewTopic> = self.topics.iter().filter(is_allowed).map(NewTopic::from).collect();
+        let mut topics: Vec<NewTopic> = self
+            .topics
+            .iter()
+            .filter(is_allowed)
+            .map(NewTopic::from)
+            .collect();
         let brokers = image.brokers().count();
-        topics.iter_mut().for_each(|topic| settings.complete_topic(topic, brokers));
+        topics
+            .iter_mut()
+            .for_each(|topic| settings.complete_topic(topic, brokers));
         let options = CreateOptions {
             defaults: settings.topic_defaults(),
             schema: settings,
@@ -69,7 +81,9 @@ impl Decide for CreateTopicsRequest {
         let mut created = decision.reply.into_iter();
         let mut outcome = |topic: &CreatableTopic| match is_allowed(&topic) {
             true => created.next().expect("there is an outcome for each topic"),
-            false => Err(Error::InvalidRequest(format!("`{METADATA_TOPIC}` is the cluster's own"))),
+            false => Err(Error::InvalidRequest(format!(
+                "`{METADATA_TOPIC}` is the cluster's own"
+            ))),
         };
         let mut results = Vec::with_capacity(self.topics.len());
         // A name that stands twice is refused, with one answer.
@@ -80,15 +94,28 @@ impl Decide for CreateTopicsRequest {
                 results.push(created_topic(settings, &topic.name, outcome));
             }
         }
-        let reply = CreateTopicsResponse { topics: results, ..Default::default() };
-        Ok(Decision { records: decision.records, reply })
+        let reply = CreateTopicsResponse {
+            topics: results,
+            ..Default::default()
+        };
+        Ok(Decision {
+            records: decision.records,
+            reply,
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> CreateTopicsResponse {
         let mut answered = HashSet::new();
-        let names = self.topics.iter().map(|topic| &topic.name).filter(|name| answered.insert(*name));
+        let names = self
+            .topics
+            .iter()
+            .map(|topic| &topic.name)
+            .filter(|name| answered.insert(*name));
         let refused = |name: &Text| refused_topic(name, code, message.to_owned());
-        CreateTopicsResponse { topics: names.map(refused).collect(), ..Default::default() }
+        CreateTopicsResponse {
+            topics: names.map(refused).collect(),
+            ..Default::default()
+        }
     }
 }
 
@@ -138,15 +165,19 @@ impl Decide for DeleteTopicsRequest {
             let id = TopicId(topic.topic_id);
             match &topic.name {
                 _ if !moment.settings.may_delete_topics() => Err(disabled),
-                _ if repeated.contains(&(&topic.name, topic.topic_id)) => Err(ErrorCode::INVALID_REQUEST),
+                _ if repeated.contains(&(&topic.name, topic.topic_id)) => {
+                    Err(ErrorCode::INVALID_REQUEST)
+                }
                 Some(name) if id.is_none() => Ok(TopicRef::Name(name.clone())),
                 None if !id.is_none() => Ok(TopicRef::Id(id)),
                 _ => Err(ErrorCode::INVALID_REQUEST),
             }
         };
         let mut references = Vec::with_capacity(wanted.len());
-        let read: Vec<Result<(), ErrorCode>> =
-            wanted.iter().map(|topic| reference(topic).map(|found| references.push(found))).collect();
+        let read: Vec<Result<(), ErrorCode>> = wanted
+            .iter()
+            .map(|topic| reference(topic).map(|found| references.push(found)))
+            .collect();
         let decision = delete_topics(image, &references);
         let mut deleted = decision.reply.into_iter();
         let response = |(topic, read): (&DeleteTopicState, Result<(), ErrorCode>)| match read {
@@ -161,14 +192,26 @@ impl Decide for DeleteTopicsRequest {
             },
         };
         let responses = wanted.iter().zip(read).map(response).collect();
-        let reply = DeleteTopicsResponse { responses, ..Default::default() };
-        Ok(Decision { records: decision.records, reply })
+        let reply = DeleteTopicsResponse {
+            responses,
+            ..Default::default()
+        };
+        Ok(Decision {
+            records: decision.records,
+            reply,
+        })
     }
 
     fn refuse(&self, version: i16, code: ErrorCode, message: &str) -> DeleteTopicsResponse {
         let wanted = topics_to_delete(self, version);
-        let responses = wanted.iter().map(|topic| refused_deletion(topic, code, message)).collect();
-        DeleteTopicsResponse { responses, ..Default::default() }
+        let responses = wanted
+            .iter()
+            .map(|topic| refused_deletion(topic, code, message))
+            .collect();
+        DeleteTopicsResponse {
+            responses,
+            ..Default::default()
+        }
     }
 }
 
@@ -176,11 +219,18 @@ fn topics_to_delete(request: &DeleteTopicsRequest, version: i16) -> Vec<DeleteTo
     if version >= DELETE_BY_ID {
         return request.topics.clone();
     }
-    let by_name = |name: &Text| DeleteTopicState { name: Some(name.clone()), ..Default::default() };
+    let by_name = |name: &Text| DeleteTopicState {
+        name: Some(name.clone()),
+        ..Default::default()
+    };
     request.topic_names.iter().map(by_name).collect()
 }
 
-fn refused_deletion(topic: &DeleteTopicState, code: ErrorCode, message: &str) -> DeletableTopicResult {
+fn refused_deletion(
+    topic: &DeleteTopicState,
+    code: ErrorCode,
+    message: &str,
+) -> DeletableTopicResult {
     DeletableTopicResult {
         name: topic.name.clone(),
         topic_id: topic.topic_id,
@@ -196,8 +246,11 @@ impl From<&CreatePartitionsTopic> for NewPartitions {
         Self {
             topic: topic.name.clone(),
             count: topic.count,
-            assignments: assignments
-                .map(|each| each.iter().map(|assignment| nodes(&assignment.broker_ids)).collect()),
+            assignments: assignments.map(|each| {
+                each.iter()
+                    .map(|assignment| nodes(&assignment.broker_ids))
+                    .collect()
+            }),
         }
     }
 }
@@ -212,11 +265,21 @@ impl Decide for CreatePartitionsRequest {
         let decision = create_partitions(image, &wanted, moment.seed, self.validate_only);
         let result = |(topic, outcome): (&CreatePartitionsTopic, _)| {
             let (error_code, error_message) = code_and_message(&outcome);
-            CreatePartitionsTopicResult { name: topic.name.clone(), error_code, error_message }
+            CreatePartitionsTopicResult {
+                name: topic.name.clone(),
+                error_code,
+                error_message,
+            }
         };
         let results = self.topics.iter().zip(decision.reply).map(result).collect();
-        let reply = CreatePartitionsResponse { results, ..Default::default() };
-        Ok(Decision { records: decision.records, reply })
+        let reply = CreatePartitionsResponse {
+            results,
+            ..Default::default()
+        };
+        Ok(Decision {
+            records: decision.records,
+            reply,
+        })
     }
 
     fn refuse(&self, _: i16, code: ErrorCode, message: &str) -> CreatePartitionsResponse {
@@ -225,6 +288,9 @@ impl Decide for CreatePartitionsRequest {
             error_code: code.0,
             error_message: Some(Text::copy_from(message)),
         };
-        CreatePartitionsResponse { results: self.topics.iter().map(result).collect(), ..Default::default() }
+        CreatePartitionsResponse {
+            results: self.topics.iter().map(result).collect(),
+            ..Default::default()
+        }
     }
 }

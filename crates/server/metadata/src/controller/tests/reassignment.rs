@@ -9,11 +9,18 @@ fn on(replicas: &[i32]) -> MetadataImage {
 
 fn to(replicas: &[i32]) -> Reassignment {
     let replicas = Some(replicas.iter().copied().map(NodeId).collect());
-    Reassignment { topic: Text::from("t"), partition: 0, replicas }
+    Reassignment {
+        topic: Text::from("t"),
+        partition: 0,
+        replicas,
+    }
 }
 
 fn cancel() -> Reassignment {
-    Reassignment { replicas: None, ..to(&[]) }
+    Reassignment {
+        replicas: None,
+        ..to(&[])
+    }
 }
 
 #[track_caller]
@@ -53,8 +60,11 @@ fn fence(image: &mut MetadataImage, id: i32) {
 }
 
 fn set(image: &mut MetadataImage, key: &'static str, value: &'static str) {
-    let record =
-        configs::record(&ConfigResource::CLUSTER, &Text::from_static(key), Some(&Text::from_static(value)));
+    let record = configs::record(
+        &ConfigResource::CLUSTER,
+        &Text::from_static(key),
+        Some(&Text::from_static(value)),
+    );
     image.apply(&record).unwrap();
 }
 
@@ -62,11 +72,23 @@ fn set(image: &mut MetadataImage, key: &'static str, value: &'static str) {
 #[track_caller]
 fn check(image: &MetadataImage, lists: [&[i32]; 4], leader: i32) {
     let now = partition(image);
-    let found = [&now.replicas, &now.adding_replicas, &now.removing_replicas, &now.isr];
+    let found = [
+        &now.replicas,
+        &now.adding_replicas,
+        &now.removing_replicas,
+        &now.isr,
+    ];
     let found = found.map(|list| list.iter().map(|id| id.0).collect::<Vec<_>>());
-    assert_eq!((found, now.leader), (lists.map(<[i32]>::to_vec), Some(NodeId(leader))));
+    assert_eq!(
+        (found, now.leader),
+        (lists.map(<[i32]>::to_vec), Some(NodeId(leader)))
+    );
     for (id, directory) in now.replicas.iter().zip(&now.directories) {
-        assert_eq!(*directory, broker(id.0).directories[0], "the directory of broker {id}");
+        assert_eq!(
+            *directory,
+            broker(id.0).directories[0],
+            "the directory of broker {id}"
+        );
     }
 }
 
@@ -76,7 +98,10 @@ fn a_partition_moves_when_the_new_replicas_are_in_sync() {
     start(&mut image, &[3, 4]);
     check(&image, [&[3, 4, 1, 2], &[3, 4], &[1, 2], &[1, 2]], 1);
     let (before, epoch) = (partition(&image), LeaderEpoch(0));
-    assert_eq!((before.leader_epoch, before.partition_epoch), (epoch, PartitionEpoch(1)));
+    assert_eq!(
+        (before.leader_epoch, before.partition_epoch),
+        (epoch, PartitionEpoch(1))
+    );
     assert_eq!(before.replication_factor(), 2);
     start(&mut image, &[3, 4]);
     assert_eq!(partition(&image), before, "it is on its way there");
@@ -93,7 +118,11 @@ fn a_leader_that_stays_leads_on_in_a_new_epoch() {
     start(&mut image, &[3, 1]);
     assert!(in_sync(&mut image, &[1, 2, 3]));
     check(&image, [&[3, 1], &[], &[], &[1, 3]], 1);
-    assert_eq!(partition(&image).leader_epoch, LeaderEpoch(1), "replica 2 may still fetch");
+    assert_eq!(
+        partition(&image).leader_epoch,
+        LeaderEpoch(1),
+        "replica 2 may still fetch"
+    );
 }
 
 #[test]
@@ -102,18 +131,27 @@ fn the_number_of_replicas_can_change() {
     start(&mut image, &[1, 2, 3]);
     assert!(in_sync(&mut image, &[1, 2, 3]));
     check(&image, [&[1, 2, 3], &[], &[], &[1, 2, 3]], 1);
-    assert_eq!(partition(&image).leader_epoch, LeaderEpoch(0), "nobody has left");
+    assert_eq!(
+        partition(&image).leader_epoch,
+        LeaderEpoch(0),
+        "nobody has left"
+    );
     start(&mut image, &[3]);
     check(&image, [&[3], &[], &[], &[3]], 3);
 
     let mut image = on(&[1, 2]);
     let mut unchanged = |replicas: &[i32]| {
         let decision = alter_reassignments(&image, &[to(replicas)], false);
-        commit(&mut image, decision).remove(0).map_or_else(|error| error.code(), |()| ErrorCode::NONE)
+        commit(&mut image, decision)
+            .remove(0)
+            .map_or_else(|error| error.code(), |()| ErrorCode::NONE)
     };
     assert_eq!(unchanged(&[1, 2, 3]), ErrorCode::INVALID_REPLICATION_FACTOR);
     assert_eq!(unchanged(&[3, 4]), ErrorCode::NONE);
-    assert_eq!(unchanged(&[3, 4, 1, 2]), ErrorCode::INVALID_REPLICATION_FACTOR);
+    assert_eq!(
+        unchanged(&[3, 4, 1, 2]),
+        ErrorCode::INVALID_REPLICATION_FACTOR
+    );
     assert_eq!(unchanged(&[3, 5]), ErrorCode::NONE);
 }
 
@@ -158,12 +196,19 @@ fn replicas_that_leave_wait_for_one_that_is_in_sync() {
 #[test]
 fn a_reassignment_can_be_cancelled() {
     let mut image = on(&[1, 2]);
-    assert_eq!(ask(&mut image, cancel()), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
+    assert_eq!(
+        ask(&mut image, cancel()),
+        ErrorCode::NO_REASSIGNMENT_IN_PROGRESS
+    );
     start(&mut image, &[3, 4]);
     assert!(in_sync(&mut image, &[1, 2, 4]));
     assert_eq!(ask(&mut image, cancel()), ErrorCode::NONE);
     check(&image, [&[1, 2], &[], &[], &[1, 2]], 1);
-    assert_eq!(partition(&image).leader_epoch, LeaderEpoch(1), "replica 4 has left");
+    assert_eq!(
+        partition(&image).leader_epoch,
+        LeaderEpoch(1),
+        "replica 4 has left"
+    );
 }
 
 #[test]
@@ -178,13 +223,22 @@ fn cancelling_loses_records_only_where_that_is_allowed() {
         assert!(in_sync(&mut image, &[1, 2, 3]));
         [1, 2].into_iter().for_each(|id| fence(&mut image, id));
         check(&image, [&[3, 4, 1, 2], &[3, 4], &[1, 2], &[3]], 3);
-        assert_eq!(ask(&mut image, cancel()), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+        assert_eq!(
+            ask(&mut image, cancel()),
+            ErrorCode::INVALID_REPLICA_ASSIGNMENT
+        );
         set(&mut image, UNCLEAN_LEADER_ELECTION, "true");
-        assert_eq!(ask(&mut image, cancel()), ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE);
+        assert_eq!(
+            ask(&mut image, cancel()),
+            ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE
+        );
         send(&mut image, &beat(2, broker(2).epoch, Offset::MAX));
         assert_eq!(ask(&mut image, cancel()), ErrorCode::NONE);
         check(&image, [&[1, 2], &[], &[], &[2]], 2);
-        assert_eq!(partition(&image).leader_recovery_state, LeaderRecoveryState::Recovering);
+        assert_eq!(
+            partition(&image).leader_recovery_state,
+            LeaderRecoveryState::Recovering
+        );
     }
 }
 
@@ -194,7 +248,11 @@ fn another_target_may_come_on_the_way() {
     start(&mut image, &[3, 4]);
     assert!(in_sync(&mut image, &[1, 2, 4]));
     start(&mut image, &[3, 5]);
-    check(&image, [&[3, 5, 1, 2, 4], &[3, 5], &[1, 2, 4], &[1, 2, 4]], 1);
+    check(
+        &image,
+        [&[3, 5, 1, 2, 4], &[3, 5], &[1, 2, 4], &[1, 2, 4]],
+        1,
+    );
     assert!(!in_sync(&mut image, &[1, 2, 4, 3, 5]));
     check(&image, [&[3, 5], &[], &[], &[3, 5]], 3);
     // A replica that never came does not count as one that was there.
@@ -224,7 +282,11 @@ fn replicas_that_leave_are_not_eligible_to_lead() {
 fn what_cannot_be_is_refused() {
     let other = |topic: &'static str, partition| {
         let topic = Text::from_static(topic);
-        Reassignment { topic, partition, ..to(&[1]) }
+        Reassignment {
+            topic,
+            partition,
+            ..to(&[1])
+        }
     };
     for (request, expected) in [
         (to(&[]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
@@ -244,7 +306,11 @@ fn what_cannot_be_is_refused() {
     }
     let image = on(&[1, 2]);
     let decision = alter_reassignments(&image, &[to(&[3]), other("t", 7), cancel()], true);
-    let codes: Vec<_> = decision.reply.iter().map(|result| result.as_ref().unwrap_err().code()).collect();
+    let codes: Vec<_> = decision
+        .reply
+        .iter()
+        .map(|result| result.as_ref().unwrap_err().code())
+        .collect();
     let twice = ErrorCode::INVALID_REQUEST;
     assert_eq!(codes, [twice, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, twice]);
     assert_eq!(decision.records, []);
@@ -252,13 +318,18 @@ fn what_cannot_be_is_refused() {
 
 #[test]
 fn a_broker_without_room_keeps_what_it_has() {
-    let cordoned =
-        |id| BrokerRegistration { cordoned_directories: Some(broker(id).directories), ..broker(id) };
+    let cordoned = |id| BrokerRegistration {
+        cordoned_directories: Some(broker(id).directories),
+        ..broker(id)
+    };
     let mut image = image_of([broker(1), broker(2), broker(3), broker(4)]);
     create(&mut image, &[assigned("t", &[(0, &[1, 2])])]);
     for id in [2, 4] {
         image.apply(&cordoned(id).to_record().into()).unwrap();
     }
-    assert_eq!(ask(&mut image, to(&[3, 4])), ErrorCode::INVALID_REPLICA_ASSIGNMENT);
+    assert_eq!(
+        ask(&mut image, to(&[3, 4])),
+        ErrorCode::INVALID_REPLICA_ASSIGNMENT
+    );
     assert_eq!(ask(&mut image, to(&[3, 2])), ErrorCode::NONE);
 }

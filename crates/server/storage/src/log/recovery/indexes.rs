@@ -53,42 +53,69 @@ impl Recovery<'_> {
             self.note_indexed(base, last.relative_offset);
             offsets.pop();
         }
-        let Some(last) = offsets.last().copied() else { return Ok(None) };
+        let Some(last) = offsets.last().copied() else {
+            return Ok(None);
+        };
         // Where the log cannot be read, the entry is all that tells of what was there.
         let Some(header) = self.header_at(base, last.position)? else {
             self.note_indexed(base, last.relative_offset);
             return Ok(None);
         };
         if !(base..=base.plus(i64::from(last.relative_offset))).contains(&header.base_offset) {
-            self.report_index(base, FileKind::Index, (offsets.len() - 1) * index::OFFSET_ENTRY);
+            self.report_index(
+                base,
+                FileKind::Index,
+                (offsets.len() - 1) * index::OFFSET_ENTRY,
+            );
             return Ok(None);
         }
         times.retain(|entry| entry.relative_offset < relative(base, header.base_offset));
-        let indexes = Indexes { largest: times.last().copied(), offsets, times, unindexed_bytes: 0 };
+        let indexes = Indexes {
+            largest: times.last().copied(),
+            offsets,
+            times,
+            unindexed_bytes: 0,
+        };
         if !self.knows_time(base, &indexes)? {
-            self.report_index(base, FileKind::TimeIndex, (indexes.times.len() - 1) * index::TIME_ENTRY);
+            self.report_index(
+                base,
+                FileKind::TimeIndex,
+                (indexes.times.len() - 1) * index::TIME_ENTRY,
+            );
             return Ok(None);
         }
         active.first_timestamp = self.header_at(base, 0)?.map(|header| header.max_timestamp);
-        active.written = WrittenEntries { offsets: indexes.offsets.len(), times: indexes.times.len() };
+        active.written = WrittenEntries {
+            offsets: indexes.offsets.len(),
+            times: indexes.times.len(),
+        };
         (active.size, active.indexes) = (last.position, indexes);
-        Ok(self.ends_as_indexed(base, last)?.then_some(header.base_offset))
+        Ok(self
+            .ends_as_indexed(base, last)?
+            .then_some(header.base_offset))
     }
 
     /// Takes an offset for given out, of which only the index knows.
     fn note_indexed(&mut self, base: Offset, relative_offset: u32) {
         if self.confirmed_end.is_none() {
-            self.given_out = self.given_out.max(base.plus(i64::from(relative_offset) + 1));
+            self.given_out = self
+                .given_out
+                .max(base.plus(i64::from(relative_offset) + 1));
         }
     }
 
     /// Whether a time index has the entries that the manifest knows of.
     fn are_times_as_written(&self, base: Offset, times: &[TimeEntry]) -> bool {
-        let expected =
-            self.manifest.and_then(|manifest| manifest.segments.last().zip(manifest.last_times_checksum));
-        expected.filter(|(last, _)| last.base == base).is_none_or(|(last, checksum)| {
-            times.get(..last.time_entries).is_some_and(|times| crc32c(&index::encode(times)) == checksum)
-        })
+        let expected = self
+            .manifest
+            .and_then(|manifest| manifest.segments.last().zip(manifest.last_times_checksum));
+        expected
+            .filter(|(last, _)| last.base == base)
+            .is_none_or(|(last, checksum)| {
+                times
+                    .get(..last.time_entries)
+                    .is_some_and(|times| crc32c(&index::encode(times)) == checksum)
+            })
     }
 
     /// Kafka may make one entry for several batches, with the position of the first and the offset of the last.
@@ -101,7 +128,11 @@ impl Recovery<'_> {
     /// The front part of an index file that can be one. Kafka fills the rest with zeros.
     fn decode<E: index::Entry>(&self, base: Offset, kind: FileKind) -> Result<Vec<E>, Error> {
         let path = self.files.path(base, kind.suffix());
-        let content = self.files.directory.read_if_exists(&path)?.unwrap_or_default();
+        let content = self
+            .files
+            .directory
+            .read_if_exists(&path)?
+            .unwrap_or_default();
         let entries = index::decode(&content, u32::MAX);
         let used = entries.len() * E::SIZE;
         // What a crash leaves of an index may be torn.
@@ -113,17 +144,25 @@ impl Recovery<'_> {
 
     pub(super) fn report_index(&self, base: Offset, kind: FileKind, position: usize) {
         let path = self.files.path(base, kind.suffix());
-        report(&path, position as u64, "the index contradicts the log and is made anew");
+        report(
+            &path,
+            position as u64,
+            "the index contradicts the log and is made anew",
+        );
     }
 
     /// Whether the batch that has the greatest time has that time.
     fn knows_time(&self, base: Offset, indexes: &Indexes) -> Result<bool, Error> {
-        let Some(largest) = indexes.largest else { return Ok(true) };
+        let Some(largest) = indexes.largest else {
+            return Ok(true);
+        };
         let target = base.plus(i64::from(largest.relative_offset));
         let mut position = indexes.position_before(largest.relative_offset);
         while let Some(header) = self.header_at(base, position)? {
             if header.last_offset() >= target {
-                return Ok(header.base_offset <= target && header.max_timestamp == largest.timestamp);
+                return Ok(
+                    header.base_offset <= target && header.max_timestamp == largest.timestamp
+                );
             }
             match position.checked_add(header.size_in_file()) {
                 Some(next) => position = next,
@@ -154,10 +193,9 @@ impl TxnIndexCheck<'_> {
     pub(in crate::log) fn load(&self, log: &mut RecoveredLog) -> Result<(), Error> {
         for segment in log.closed.values() {
             *segment.txn_index.lock() = self.digest(segment.base)?;
-            if self
-                .manifest
-                .is_some_and(|manifest| manifest.may_be_stale(segment.base, u64::from(segment.size)))
-            {
+            if self.manifest.is_some_and(|manifest| {
+                manifest.may_be_stale(segment.base, u64::from(segment.size))
+            }) {
                 // It may have aborted records that compaction has removed together with their entries.
                 segment.txn_index.lock().trust = Trust::Outdated;
             }
@@ -183,12 +221,17 @@ impl TxnIndexCheck<'_> {
             }
             Some(segment) => {
                 let expected = segment.txn_index;
-                (expected.matches(&bytes) && kept <= expected.entries as usize).then_some(expected.trust)
+                (expected.matches(&bytes) && kept <= expected.entries as usize)
+                    .then_some(expected.trust)
             }
             None => (!is_malformed && !self.has_lost_indexes(base)).then_some(Trust::Adopted),
         };
         if trust.is_none() && (self.stop.clean || self.stop.killed) {
-            report(&self.files.path(base, suffix::TXN_INDEX), length as u64, txn_index::MADE_ANEW);
+            report(
+                &self.files.path(base, suffix::TXN_INDEX),
+                length as u64,
+                txn_index::MADE_ANEW,
+            );
         }
         let digest = IndexDigest::of(&bytes[..length], trust.unwrap_or(Trust::Outdated));
         if trust.is_some() && length < bytes.len() {
@@ -201,6 +244,7 @@ impl TxnIndexCheck<'_> {
     fn has_lost_indexes(&self, base: Offset) -> bool {
         let segments = &self.listing.segments;
         let found = segments.binary_search_by_key(&base, |segment| segment.base);
-        found.is_ok_and(|at| segments[at].index.is_none()) && !self.listing.txn_indexes.contains(&base)
+        found.is_ok_and(|at| segments[at].index.is_none())
+            && !self.listing.txn_indexes.contains(&base)
     }
 }

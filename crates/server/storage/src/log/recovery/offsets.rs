@@ -23,17 +23,24 @@ pub(super) struct LastScannedBatch {
 
 impl LastScannedBatch {
     pub(super) fn after(before: Offset) -> Self {
-        Self { before, batch: None }
+        Self {
+            before,
+            batch: None,
+        }
     }
 
     pub(super) fn add(&mut self, position: u32, header: &BatchHeader) {
-        self.before = self.batch.map_or(self.before, |batch| batch.offset.plus(batch.count));
+        self.before = self
+            .batch
+            .map_or(self.before, |batch| batch.offset.plus(batch.count));
         self.batch = Some(NumberedBatch::new(position, header));
     }
 
     /// A leader leaves no gap before its last batch. Its leader may have had one, or else the offset is wrong.
     pub(super) fn doubtful(&self) -> Option<Offset> {
-        self.batch.filter(|batch| batch.offset > self.before).map(|_| self.before)
+        self.batch
+            .filter(|batch| batch.offset > self.before)
+            .map(|_| self.before)
     }
 }
 
@@ -50,7 +57,9 @@ impl Recovery<'_> {
         follower: Option<Offset>,
     ) -> Result<bool, Error> {
         let failed = |error: io::Error| self.files.failed(base, FileKind::Log, &error);
-        let Some(batch) = whole_batch(file, end.valid, size).map_err(failed)? else { return Ok(false) };
+        let Some(batch) = whole_batch(file, end.valid, size).map_err(failed)? else {
+            return Ok(false);
+        };
         if batch.magic != MAGIC && self.renumbered < MAX_CORRECTIONS {
             self.files.write_magic(file, base, end.valid)?;
             self.renumbered += 1;
@@ -67,7 +76,11 @@ impl Recovery<'_> {
             _ if self.renumbered == MAX_CORRECTIONS => return Ok(false),
             Verdict::Unknown => return Ok(false),
             Verdict::Was { position, offset } => (position, offset),
-            Verdict::Likely { position, offset, until } => {
+            Verdict::Likely {
+                position,
+                offset,
+                until,
+            } => {
                 self.lacks(offset, until);
                 (position, offset)
             }

@@ -35,12 +35,23 @@ impl Recovery<'_> {
             return Ok(None);
         }
         files.directory.last_run.doubt();
-        files.note_damage(&corrupt(files, base, end.valid, end.invalid.as_deref().unwrap_or_default()), 0)?;
+        files.note_damage(
+            &corrupt(
+                files,
+                base,
+                end.valid,
+                end.invalid.as_deref().unwrap_or_default(),
+            ),
+            0,
+        )?;
         if resume == size && is_last_segment {
             self.given_out = self.given_out.max(claimed_end(file, end).map_err(failed)?);
         }
         let following = header_at(file, resume).map_err(failed)?;
-        Ok(Some((resume, following.map_or(end.next, |header| header.base_offset.max(end.next)))))
+        Ok(Some((
+            resume,
+            following.map_or(end.next, |header| header.base_offset.max(end.next)),
+        )))
     }
 }
 
@@ -55,7 +66,11 @@ fn examine(
     let header = header_at(file, end.valid)?;
     let claimed = header.map_or(0, |header| header.size_in_file());
     let mut bytes = Vec::new();
-    file.read_at(&mut bytes, claimed.max(MIN_LOOK).min(resume - end.valid) as usize, u64::from(end.valid))?;
+    file.read_at(
+        &mut bytes,
+        claimed.max(MIN_LOOK).min(resume - end.valid) as usize,
+        u64::from(end.valid),
+    )?;
     let body = bytes.get(HEADER_LEN..).unwrap_or_default();
     // No checksum covers the length.
     let has_wrong_length = header.is_some_and(|header| header.compute_crc(body) == header.crc);
@@ -67,7 +82,9 @@ fn examine(
             && bytes.get(MAGIC_AT as usize) == Some(&MAGIC.cast_unsigned()),
         has_zeros: has_unwritten_sector(end.valid, &bytes)
             || !is_followed
-                && header.map_or(bytes.ends_with(&[0, 0]), |header| ends_unwritten(&header, batch)),
+                && header.map_or(bytes.ends_with(&[0, 0]), |header| {
+                    ends_unwritten(&header, batch)
+                }),
         is_followed,
         is_last_segment,
     })
@@ -79,7 +96,9 @@ fn ends_unwritten(header: &BatchHeader, batch: &[u8]) -> bool {
     if batch.ends_with(&[0, 0]) {
         return true;
     }
-    let Some([front @ .., 0]) = batch.get(HEADER_LEN..) else { return false };
+    let Some([front @ .., 0]) = batch.get(HEADER_LEN..) else {
+        return false;
+    };
     // A CRC is linear: what a byte changes in it does not depend on the bytes before.
     let difference = header.compute_crc(&[front, &[0]].concat()) ^ header.crc;
     (1..=u8::MAX).any(|last| header.compute_crc(&[last]) ^ header.compute_crc(&[0]) == difference)
@@ -88,10 +107,22 @@ fn ends_unwritten(header: &BatchHeader, batch: &[u8]) -> bool {
 /// The offset after the damaged batches at the end of a log, as far as their headers tell. They have at least one record.
 fn claimed_end(file: &dyn LogFile, end: &ScanEnd) -> io::Result<Offset> {
     let (mut position, mut next) = (end.valid, end.next);
-    while let Some(header) = header_at(file, position)?.filter(|header| header.base_offset == next) {
-        let counts = [i64::from(header.last_offset_delta) + 1, i64::from(header.record_count)];
-        next = next.plus(counts.into_iter().filter(|count| *count <= MAX_BATCH_OFFSETS).max().unwrap_or(1));
-        let Some(behind) = position.checked_add(header.size_in_file()) else { break };
+    while let Some(header) = header_at(file, position)?.filter(|header| header.base_offset == next)
+    {
+        let counts = [
+            i64::from(header.last_offset_delta) + 1,
+            i64::from(header.record_count),
+        ];
+        next = next.plus(
+            counts
+                .into_iter()
+                .filter(|count| *count <= MAX_BATCH_OFFSETS)
+                .max()
+                .unwrap_or(1),
+        );
+        let Some(behind) = position.checked_add(header.size_in_file()) else {
+            break;
+        };
         position = behind;
     }
     Ok(next.max(end.next.next()))

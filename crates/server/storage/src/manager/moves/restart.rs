@@ -17,16 +17,27 @@ impl LogManager {
         }
         for directory in self.slots.iter().map(|slot| &*slot.directory) {
             for folder in future_folders(directory) {
-                let Some(partition) = complete_copy_of(directory, &folder) else { continue };
-                if self.slots.iter().any(|slot| may_have_log(&slot.directory, &partition)) {
+                let Some(partition) = complete_copy_of(directory, &folder) else {
+                    continue;
+                };
+                if self
+                    .slots
+                    .iter()
+                    .any(|slot| may_have_log(&slot.directory, &partition))
+                {
                     continue;
                 }
                 let fs = &*directory.fs;
                 // The copy was never closed, even if the directory was.
-                let promoted = fs::remove_if_exists(fs, &directory.path.join(names::CLEAN_SHUTDOWN))
-                    .and_then(|()| directory.folder_for(&partition).map_err(std::io::Error::other))
-                    .and_then(|to| fs.rename(&folder, &to))
-                    .and_then(|()| fs.sync_folder(&directory.path));
+                let promoted =
+                    fs::remove_if_exists(fs, &directory.path.join(names::CLEAN_SHUTDOWN))
+                        .and_then(|()| {
+                            directory
+                                .folder_for(&partition)
+                                .map_err(std::io::Error::other)
+                        })
+                        .and_then(|to| fs.rename(&folder, &to))
+                        .and_then(|()| fs.sync_folder(&directory.path));
                 match promoted {
                     Ok(()) => {
                         tracing::info!(%partition, "the move to another log directory is finished after the restart");
@@ -51,10 +62,11 @@ impl LogManager {
                     continue;
                 };
                 let partition = log.partition().clone();
-                let is_wanted =
-                    log.topic_id().is_none_or(|id| is_folder_of(read_topic_id(directory, &folder), id))
-                        && log.directory_id() != directory.id()
-                        && !self.moves.running.lock().contains_key(&partition);
+                let is_wanted = log
+                    .topic_id()
+                    .is_none_or(|id| is_folder_of(read_topic_id(directory, &folder), id))
+                    && log.directory_id() != directory.id()
+                    && !self.moves.running.lock().contains_key(&partition);
                 if is_wanted && let Err(error) = self.begin_move(log, slot) {
                     tracing::error!(%partition, %error, "the log stays in its log directory, because its move has failed");
                 }
@@ -68,28 +80,44 @@ impl LogManager {
         let (named, unique) = names::parse_future_folder(name)?;
         // The name of a long topic is cut.
         let is_named = |log: &Arc<Log>| names::future_folder_name(log.partition(), unique) == name;
-        self.get(&named).or_else(|| self.logs().into_iter().find(is_named))
+        self.get(&named)
+            .or_else(|| self.logs().into_iter().find(is_named))
     }
 }
 
 /// Whether the directory has a folder of the partition, also if that cannot be found out.
 fn may_have_log(directory: &Directory, partition: &TopicPartition) -> bool {
-    let Ok(entries) = directory.fs.list(&directory.path) else { return true };
-    entries.iter().any(|entry| names::parse_log_folder(&entry.name).as_ref() == Some(partition))
+    let Ok(entries) = directory.fs.list(&directory.path) else {
+        return true;
+    };
+    entries
+        .iter()
+        .any(|entry| names::parse_log_folder(&entry.name).as_ref() == Some(partition))
 }
 
 fn future_folders(directory: &Directory) -> Vec<PathBuf> {
     // Loading meets the same failure, and takes the directory offline.
-    let entries = directory.fs.list(&directory.path).unwrap_or_default().into_iter();
-    let futures =
-        entries.filter(|entry| entry.is_folder && names::parse_future_folder(&entry.name).is_some());
-    futures.map(|entry| directory.path.join(entry.name)).collect()
+    let entries = directory
+        .fs
+        .list(&directory.path)
+        .unwrap_or_default()
+        .into_iter();
+    let futures = entries
+        .filter(|entry| entry.is_folder && names::parse_future_folder(&entry.name).is_some());
+    futures
+        .map(|entry| directory.path.join(entry.name))
+        .collect()
 }
 
 /// The partition of which a folder is a complete copy.
 fn complete_copy_of(directory: &Directory, folder: &Path) -> Option<TopicPartition> {
     let path = folder.join(names::MOVE_COMPLETE);
-    let content =
-        fs::read_if_exists(&*directory.fs, &path).map_err(|error| directory.fatal(&path, &error)).ok()??;
-    String::from_utf8(content).ok()?.strip_suffix('\n')?.parse().ok()
+    let content = fs::read_if_exists(&*directory.fs, &path)
+        .map_err(|error| directory.fatal(&path, &error))
+        .ok()??;
+    String::from_utf8(content)
+        .ok()?
+        .strip_suffix('\n')?
+        .parse()
+        .ok()
 }

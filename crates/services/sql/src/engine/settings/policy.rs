@@ -6,7 +6,9 @@ use config::policy::Policy;
 use std::sync::LazyLock;
 
 pub(super) static POLICY: LazyLock<Policy> = LazyLock::new(|| {
-    let queries = streams::Settings::policy().clone().include("", &QUERY_EXCEPTIONS);
+    let queries = streams::Settings::policy()
+        .clone()
+        .include("", &QUERY_EXCEPTIONS);
     Policy::new()
         .include("", &queries)
         .include(STREAMS_PREFIX, &queries)
@@ -24,8 +26,9 @@ pub(super) static QUERY_EXCEPTIONS: LazyLock<Policy> = LazyLock::new(|| {
         "io.confluent.ksql.errors.LogMetricAndContinueExceptionHandler",
         "org.apache.kafka.streams.errors.LogAndFailExceptionHandler",
     ];
-    const SKIP_UNWRITABLE: &[&str] =
-        &["io.confluent.ksql.errors.ProductionExceptionHandlerUtil$LogAndContinueProductionExceptionHandler"];
+    const SKIP_UNWRITABLE: &[&str] = &[
+        "io.confluent.ksql.errors.ProductionExceptionHandlerUtil$LogAndContinueProductionExceptionHandler",
+    ];
     Policy::new()
         .without_effect(["application.id"], "`ksql.service.id` and the id of each query name its application")
         .without_effect(["application.server"], ADVERTISED)
@@ -61,8 +64,10 @@ pub(super) static QUERY_EXCEPTIONS: LazyLock<Policy> = LazyLock::new(|| {
 });
 
 const SKIPS_RECORDS: &str = "queries log and skip a record that they cannot process; remove it";
-const FAILS_READS: &str = "Java classes cannot be loaded; use `ksql.fail.on.deserialization.error` instead";
-const FAILS_WRITES: &str = "Java classes cannot be loaded; use `ksql.fail.on.production.error` instead";
+const FAILS_READS: &str =
+    "Java classes cannot be loaded; use `ksql.fail.on.deserialization.error` instead";
+const FAILS_WRITES: &str =
+    "Java classes cannot be loaded; use `ksql.fail.on.production.error` instead";
 const ADVERTISED: &str =
     "the other servers reach this one at `ksql.advertised.listener`, or else at `listeners`";
 
@@ -70,8 +75,7 @@ const ADVERTISED: &str =
 fn security() -> Policy {
     let no_classes =
         "Java classes cannot be loaded; remove it, and set `mainstem.http.authentication=cluster`";
-    let no_authorization =
-        "it is not supported; remove it, and let ACLs decide with `mainstem.http.authentication=cluster`";
+    let no_authorization = "it is not supported; remove it, and let ACLs decide with `mainstem.http.authentication=cluster`";
     let one_port = "the server has one port with one certificate; remove it";
     web::Dialect::Ksql
         .policy()
@@ -88,19 +92,39 @@ fn security() -> Policy {
             &["0"],
             "a web socket ends when its user or a right is gone; remove it",
         )
-        .refuse_unless("ksql.internal.ssl.client.authentication", &["NONE"], one_port)
+        .refuse_unless(
+            "ksql.internal.ssl.client.authentication",
+            &["NONE"],
+            one_port,
+        )
         .refuse_unless("ksql.server.sni.check.enable", &["false"], one_port)
         .refuse(["ksql.ssl.keystore.alias.*"], one_port)
-        .refuse(["listeners.proxy.protocol"], "the server does not speak the PROXY protocol; remove it")
-        .refuse(["ksql.security.extension.class", "ksql.readonly.topics"], no_authorization)
-        .refuse_unless("ksql.access.validator.enable", &["off", "auto"], no_authorization)
-        .without_effect(["ksql.authorization.cache.*"], "rights are remembered for 10 seconds")
+        .refuse(
+            ["listeners.proxy.protocol"],
+            "the server does not speak the PROXY protocol; remove it",
+        )
+        .refuse(
+            ["ksql.security.extension.class", "ksql.readonly.topics"],
+            no_authorization,
+        )
+        .refuse_unless(
+            "ksql.access.validator.enable",
+            &["off", "auto"],
+            no_authorization,
+        )
+        .without_effect(
+            ["ksql.authorization.cache.*"],
+            "rights are remembered for 10 seconds",
+        )
         .refuse_unless(
             "ksql.resource.extension.class",
             &["io.confluent.ksql.security.license.KsqlLicenseValidatorExtension"],
             "Java classes cannot be loaded; remove it",
         )
-        .refuse(["ksql.properties.overrides.allowlist"], "use `ksql.properties.overrides.denylist` instead")
+        .refuse(
+            ["ksql.properties.overrides.allowlist"],
+            "use `ksql.properties.overrides.denylist` instead",
+        )
         .refuse_unless(
             "ksql.properties.overrides.validation.mode",
             &["denylist"],
@@ -112,9 +136,15 @@ fn security() -> Policy {
             "expected NONE or FILE",
         )
         // The file is read for each statement.
-        .obey(["ksql.connect.basic.auth.credentials.file", "ksql.connect.basic.auth.credentials.reload"])
+        .obey([
+            "ksql.connect.basic.auth.credentials.file",
+            "ksql.connect.basic.auth.credentials.reload",
+        ])
         .include("ksql.connect.", client::tls::policy())
-        .refuse(["ksql.connect.request.headers.plugin"], "Java classes cannot be loaded; remove it")
+        .refuse(
+            ["ksql.connect.request.headers.plugin"],
+            "Java classes cannot be loaded; remove it",
+        )
         .refuse(
             ["ksql.metastore.backup.location"],
             "the server writes no backup of the command topic; remove it",
@@ -163,12 +193,17 @@ fn semantics() -> Policy {
 fn without_effect() -> Policy {
     WITHOUT_EFFECT
         .iter()
-        .fold(Policy::new(), |policy, (keys, reason)| policy.without_effect(keys.iter().copied(), reason))
+        .fold(Policy::new(), |policy, (keys, reason)| {
+            policy.without_effect(keys.iter().copied(), reason)
+        })
 }
 
 /// Keys that change neither results nor who can see data, with the reason why they do nothing.
 const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
-    (&["ksql.hidden.topics"], "SHOW TOPICS leaves out the topics that begin with `_`, and no others"),
+    (
+        &["ksql.hidden.topics"],
+        "SHOW TOPICS leaves out the topics that begin with `_`, and no others",
+    ),
     (
         &["ksql.sink.partitions", "ksql.sink.replicas"],
         "ksqlDB has removed it; write PARTITIONS and REPLICAS in the WITH clause instead",
@@ -250,7 +285,10 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         ],
         "`mainstem.sql.state.memory.bytes` is the budget of all queries together",
     ),
-    (&["ksql.query.push.v2.*"], "push queries share a reader of their topic whenever they can"),
+    (
+        &["ksql.query.push.v2.*"],
+        "push queries share a reader of their topic whenever they can",
+    ),
     (
         &[
             "ksql.endpoint.migrate.query",
@@ -263,15 +301,26 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         "it chooses between implementations inside ksqlDB",
     ),
     (
-        &["ksql.local.commands.location", "ksql.transient.prefix", "ksql.transient.query.cleanup.service.*"],
+        &[
+            "ksql.local.commands.location",
+            "ksql.transient.prefix",
+            "ksql.transient.query.cleanup.service.*",
+        ],
         "push queries have no groups or topics to clean up",
     ),
     (
-        &["ksql.query.pull.cancel.on.disconnect.enabled", "query.stream.disconnect.check"],
+        &[
+            "ksql.query.pull.cancel.on.disconnect.enabled",
+            "query.stream.disconnect.check",
+        ],
         "a query ends when its client disconnects",
     ),
     (
-        &["ksql.error.classifier.regex*", "ksql.query.error.max.queue.size", "ksql.query.retry.backoff.*"],
+        &[
+            "ksql.error.classifier.regex*",
+            "ksql.query.error.max.queue.size",
+            "ksql.query.retry.backoff.*",
+        ],
         "a failed query shows its last error, and restarts after 10 seconds to 5 minutes",
     ),
     (
@@ -292,5 +341,8 @@ const WITHOUT_EFFECT: &[(&[&str], &str)] = &[
         ],
         "this timeout is not configurable",
     ),
-    (&["access.control.allow.headers"], "pages of the allowed origins may send only the header Content-Type"),
+    (
+        &["access.control.allow.headers"],
+        "pages of the allowed origins may send only the header Content-Type",
+    ),
 ];

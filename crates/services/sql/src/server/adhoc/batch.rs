@@ -15,7 +15,10 @@ pub(super) struct Batch {
 
 impl Batch {
     pub(super) fn empty() -> Self {
-        Self { partition: 0, next: Box::new(|_| Ok(false)) }
+        Self {
+            partition: 0,
+            next: Box::new(|_| Ok(false)),
+        }
     }
 
     pub(super) fn of_records(partition: i32, records: Vec<InputRecord>) -> Self {
@@ -46,8 +49,16 @@ fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
             format!("cannot read the batch at offset {base_offset} of {at}: {error}"),
         )
     };
-    let first = batch.records().next().transpose().map_err(failed)?.map_or(end, |record| record.offset.0);
-    let (records, mut cursor) = (batch.batch().records(0).map_err(&damaged)?, Default::default());
+    let first = batch
+        .records()
+        .next()
+        .transpose()
+        .map_err(failed)?
+        .map_or(end, |record| record.offset.0);
+    let (records, mut cursor) = (
+        batch.batch().records(0).map_err(&damaged)?,
+        Default::default(),
+    );
     Ok(Box::new(move |into| {
         loop {
             match records.next_at(&mut cursor) {
@@ -61,7 +72,12 @@ fn read_directly(batch: &FetchedBatch, end: i64) -> Result<NextRecord> {
                         into.headers = record
                             .headers
                             .by_ref()
-                            .map(|it| (String::from_utf8_lossy(it.key).into_owned(), it.value.map(share)))
+                            .map(|it| {
+                                (
+                                    String::from_utf8_lossy(it.key).into_owned(),
+                                    it.value.map(share),
+                                )
+                            })
                             .collect();
                     }
                     return Ok(true);

@@ -48,7 +48,11 @@ struct Timers {
 impl Timers {
     fn start(timeout: Option<Duration>) -> Self {
         let start = Instant::now();
-        Self { start, timeout, last_probe: start }
+        Self {
+            start,
+            timeout,
+            last_probe: start,
+        }
     }
 }
 
@@ -71,9 +75,21 @@ impl Control {
         has_client_left: Box<dyn Fn() -> bool + Send + Sync>,
     ) -> Arc<Self> {
         let (is_canceled, stop_reason, turn, skipped) = Default::default();
-        let (runtime, timers, turns) =
-            (Handle::current(), Mutex::new(Timers::start(None)), Arc::clone(&server.0.adhoc.turns));
-        Arc::new(Self { runtime, is_canceled, stop_reason, has_client_left, timers, turns, turn, skipped })
+        let (runtime, timers, turns) = (
+            Handle::current(),
+            Mutex::new(Timers::start(None)),
+            Arc::clone(&server.0.adhoc.turns),
+        );
+        Arc::new(Self {
+            runtime,
+            is_canceled,
+            stop_reason,
+            has_client_left,
+            timers,
+            turns,
+            turn,
+            skipped,
+        })
     }
 
     /// Starts the thread.
@@ -101,26 +117,38 @@ impl Control {
     }
 
     pub(in crate::server) fn check_not_stopped(&self) -> Result<()> {
-        self.stop_reason.get().map_or(Ok(()), |reason| Err(Error::new(codes::ADMIN_SHUTDOWN, reason)))
+        self.stop_reason.get().map_or(Ok(()), |reason| {
+            Err(Error::new(codes::ADMIN_SHUTDOWN, reason))
+        })
     }
 
     /// Fails if the statement must end. Otherwise returns how long it has run.
     pub(in crate::server) fn check(&self) -> Result<Duration> {
-        let canceled =
-            |cause| Err(Error::new(SqlState::QUERY_CANCELED, format!("canceling statement due to {cause}")));
+        let canceled = |cause| {
+            Err(Error::new(
+                SqlState::QUERY_CANCELED,
+                format!("canceling statement due to {cause}"),
+            ))
+        };
         self.check_not_stopped()?;
         if self.is_canceled.swap(false, Relaxed) {
             return canceled("user request");
         }
         let (now, mut timers) = (Instant::now(), self.timers.lock());
-        if timers.timeout.is_some_and(|timeout| now - timers.start >= timeout) {
+        if timers
+            .timeout
+            .is_some_and(|timeout| now - timers.start >= timeout)
+        {
             return canceled("statement timeout")
                 .map_err(|error| error.with_hint("The setting is statement_timeout."));
         }
         if now - timers.last_probe >= PROBE_INTERVAL {
             timers.last_probe = now;
             if (self.has_client_left)() {
-                return Err(Error::new(codes::CONNECTION_FAILURE, "the client has closed the connection"));
+                return Err(Error::new(
+                    codes::CONNECTION_FAILURE,
+                    "the client has closed the connection",
+                ));
             }
         }
         Ok(now - timers.start)
@@ -151,7 +179,11 @@ impl Control {
     /// Blocks until the statement may go on computing.
     pub(super) fn take_turn(&self, check: &dyn Fn() -> Result<Duration>) -> Result<()> {
         if check()? < TIME_SLICE
-            || self.turn.lock().as_ref().is_some_and(|(_, since)| since.elapsed() < TIME_SLICE)
+            || self
+                .turn
+                .lock()
+                .as_ref()
+                .is_some_and(|(_, since)| since.elapsed() < TIME_SLICE)
         {
             return Ok(());
         }
@@ -174,7 +206,9 @@ impl Control {
     pub(in crate::server) fn take_warning(&self) -> Option<Error> {
         let message = match self.skipped.lock().take()? {
             (1, reason) => format!("skipped 1 record that cannot be read: {reason}"),
-            (count, reason) => format!("skipped {count} records that cannot be read; the first is {reason}"),
+            (count, reason) => {
+                format!("skipped {count} records that cannot be read; the first is {reason}")
+            }
         };
         Some(Error::new(codes::WARNING, message))
     }
@@ -197,7 +231,9 @@ pub(in crate::server) fn error_of(server: &Server, failure: &Failure) -> Error {
         return denied(&denial);
     }
     let code = match failure.kind {
-        Kind::BadRequest | Kind::BadStatement | Kind::NeedsQueryEndpoint => codes::INVALID_STATEMENT,
+        Kind::BadRequest | Kind::BadStatement | Kind::NeedsQueryEndpoint => {
+            codes::INVALID_STATEMENT
+        }
         Kind::NotFound => SqlState::UNDEFINED_OBJECT,
         Kind::TooManyPushQueries | Kind::TooManyRequests => codes::CONFIGURATION_LIMIT_EXCEEDED,
         Kind::AssertionFailed | Kind::NoSchemaRegistry => codes::NOT_IN_PREREQUISITE_STATE,

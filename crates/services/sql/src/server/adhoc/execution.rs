@@ -62,7 +62,9 @@ impl Execution {
             server.require(Vec::new()).await?;
             server.ready().await
         };
-        control.wait(ready)?.map_err(|failure| error_of(&server, &failure))?;
+        control
+            .wait(ready)?
+            .map_err(|failure| error_of(&server, &failure))?;
         let (resolved, admission, read_bytes, memory) = Default::default();
         Ok(Self {
             engine: server.engine(),
@@ -81,11 +83,16 @@ impl Execution {
     fn check(&self) -> Result<Duration> {
         let (elapsed, timeout) = (self.control.check()?, self.server.0.adhoc.timeout);
         if elapsed >= timeout {
-            let message =
-                format!("the query has run for {} ms, which is the limit of {TIMEOUT}", timeout.as_millis());
+            let message = format!(
+                "the query has run for {} ms, which is the limit of {TIMEOUT}",
+                timeout.as_millis()
+            );
             return Err(Error::new(SqlState::QUERY_CANCELED, message));
         }
-        self.admission.get().map_or(Ok(()), |admission| admission.rights.check()).map(|()| elapsed)
+        self.admission
+            .get()
+            .map_or(Ok(()), |admission| admission.rights.check())
+            .map(|()| elapsed)
     }
 
     pub(super) fn wait<T>(
@@ -105,11 +112,18 @@ impl Execution {
         if self.engine.is_enabled(&self.session, name) {
             return Ok(());
         }
-        Err(Error::new(codes::NOT_IN_PREREQUISITE_STATE, format!("this query needs the setting {name}=true")))
+        Err(Error::new(
+            codes::NOT_IN_PREREQUISITE_STATE,
+            format!("this query needs the setting {name}=true"),
+        ))
     }
 
     pub(super) fn ends(&self, topic: &str) -> &TopicEnds {
-        &self.admission.get().expect("a query is admitted before it scans").ends[topic]
+        &self
+            .admission
+            .get()
+            .expect("a query is admitted before it scans")
+            .ends[topic]
     }
 
     pub(super) fn count_read(&self, bytes: u64) -> Result<()> {
@@ -139,15 +153,23 @@ impl Execution {
     fn resolve(&self, name: &str) -> Result<Option<Arc<SourceTable>>> {
         let find = |engine: &Arc<Engine>| {
             let tables = self.server.0.adhoc.tables.of(engine);
-            tables.get(name).or_else(|| tables.values().find(|it| it.source.name == name)).cloned()
+            tables
+                .get(name)
+                .or_else(|| tables.values().find(|it| it.source.name == name))
+                .cloned()
         };
         let mut found = find(&self.engine);
         if found.is_none() {
-            self.wait(pin!(self.server.provide_log_stream(&format!("FROM {}", quoted(name)))))?;
+            self.wait(pin!(
+                self.server
+                    .provide_log_stream(&format!("FROM {}", quoted(name)))
+            ))?;
             found = find(&self.server.engine());
         }
         match found {
-            Some(table) => Ok((!self.has(&table.rights(Describe))?.contains(&false)).then_some(table)),
+            Some(table) => {
+                Ok((!self.has(&table.rights(Describe))?.contains(&false)).then_some(table))
+            }
             None => self.wait(pin!(self.server.topic_table(name))),
         }
     }
@@ -158,15 +180,26 @@ impl Execution {
 
     async fn admit(&self, tables: &[Arc<SourceTable>]) -> Result<Admission, Failure> {
         let (server, mut ends) = (&self.server, BTreeMap::new());
-        server.require(tables.iter().flat_map(|table| table.rights(Read)).collect()).await?;
+        server
+            .require(tables.iter().flat_map(|table| table.rights(Read)).collect())
+            .await?;
         let permits = server.admit(Activity::PullQuery).await?;
-        for source in tables.iter().filter(|table| table.origin != Origin::View).map(|table| &table.source) {
+        for source in tables
+            .iter()
+            .filter(|table| table.origin != Origin::View)
+            .map(|table| &table.source)
+        {
             if source.kind == SourceKind::Stream && !ends.contains_key(&source.topic) {
-                let found = Box::pin(TopicEnds::look_up(&*server.0.parts.cluster, &source.topic)).await?;
+                let found =
+                    Box::pin(TopicEnds::look_up(&*server.0.parts.cluster, &source.topic)).await?;
                 ends.insert(source.topic.clone(), found);
             }
         }
-        Ok(Admission { ends, rights: RightsWatch::start(server), _permits: permits })
+        Ok(Admission {
+            ends,
+            rights: RightsWatch::start(server),
+            _permits: permits,
+        })
     }
 }
 
@@ -175,27 +208,51 @@ impl Database for Execution {
         if let Some(known) = self.resolved.lock().get(name) {
             return Ok(Some(Arc::clone(&known.table)));
         }
-        let Some(found) = self.resolve(name)? else { return Ok(None) };
-        Ok(Some(Arc::clone(&self.resolved.lock().entry(found.table.name.clone()).or_insert(found).table)))
+        let Some(found) = self.resolve(name)? else {
+            return Ok(None);
+        };
+        Ok(Some(Arc::clone(
+            &self
+                .resolved
+                .lock()
+                .entry(found.table.name.clone())
+                .or_insert(found)
+                .table,
+        )))
     }
 
     fn is_folded(&self, name: &str) -> bool {
         let resolved = self.resolved.lock();
         let has = |name: &str| {
-            resolved.values().any(|it| it.source.name == name || it.source.schema.column(name).is_some())
+            resolved
+                .values()
+                .any(|it| it.source.name == name || it.source.schema.column(name).is_some())
         };
         !has(name) && has(&name.to_ascii_uppercase())
     }
 
     fn relations(&self) -> Result<Vec<Relation>> {
         let tables = self.server.0.adhoc.tables.of(&self.engine);
-        let rights =
-            tables.values().flat_map(|table| [Describe, Read, Write].map(|it| table.rights(it)).concat());
+        let rights = tables
+            .values()
+            .flat_map(|table| [Describe, Read, Write].map(|it| table.rights(it)).concat());
         let mut granted = self.has(&Vec::from_iter(rights))?.into_iter();
         let relation = |found: &Arc<SourceTable>| {
-            let SourceTable { source, table, origin, topics, .. } = &**found;
-            let [may_describe, may_read, may_write] =
-                [(); 3].map(|()| granted.by_ref().take(topics.len()).filter(|has| !has).count() == 0);
+            let SourceTable {
+                source,
+                table,
+                origin,
+                topics,
+                ..
+            } = &**found;
+            let [may_describe, may_read, may_write] = [(); 3].map(|()| {
+                granted
+                    .by_ref()
+                    .take(topics.len())
+                    .filter(|has| !has)
+                    .count()
+                    == 0
+            });
             let (noun, unlisted) = match (origin, source.kind) {
                 (Origin::View, _) => ("View", 0),
                 (_, SourceKind::Stream) => ("Stream", 0),
@@ -204,7 +261,11 @@ impl Database for Execution {
             may_describe.then(|| Relation {
                 table: Arc::clone(table),
                 listed_columns: table.columns.len() - unlisted,
-                view: self.engine.catalogue().view(&source.name).map(ToString::to_string),
+                view: self
+                    .engine
+                    .catalogue()
+                    .view(&source.name)
+                    .map(ToString::to_string),
                 comment: format!("{noun} of the topic {}", topics.join(", ")),
                 may_select: may_read,
                 may_insert: may_write && !source.read_only && source.window.is_none(),
@@ -248,7 +309,10 @@ impl Database for Execution {
             self.require_setting("ksql.pull.queries.enable")?;
             let tables: Vec<_> = tables.iter().map(|table| self.source_of(table)).collect();
             let admission = self.wait(pin!(self.admit(&tables)))?;
-            assert!(self.admission.set(admission).is_ok(), "an execution has one query");
+            assert!(
+                self.admission.set(admission).is_ok(),
+                "an execution has one query"
+            );
         }
         Ok(())
     }
@@ -270,6 +334,7 @@ impl Database for Execution {
     }
 
     fn sleep(&self, time: Duration) -> Result<()> {
-        self.control.wait_checking(tokio::time::sleep(time), &|| self.check())
+        self.control
+            .wait_checking(tokio::time::sleep(time), &|| self.check())
     }
 }

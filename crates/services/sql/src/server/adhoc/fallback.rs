@@ -41,7 +41,11 @@ impl Server {
         caller: &Caller,
     ) -> Result<Rows, Failure> {
         let refusal = match self.select_as(statement, session, caller).await {
-            Err(refusal) if refusal.kind == FailureKind::BadStatement && is_adhoc_query(statement) => refusal,
+            Err(refusal)
+                if refusal.kind == FailureKind::BadStatement && is_adhoc_query(statement) =>
+            {
+                refusal
+            }
             other => return other,
         };
         match Box::pin(self.start_adhoc(statement, session, Purpose::Run)).await {
@@ -64,9 +68,12 @@ impl Server {
         refusal: &str,
     ) -> Result<(), Option<(String, usize)>> {
         let planned = Box::pin(self.start_adhoc(statement, session, Purpose::Check(engine))).await;
-        planned
-            .map(drop)
-            .map_err(|error| Some((explanation(statement, refusal, &error)?, error.offset().unwrap_or(0))))
+        planned.map(drop).map_err(|error| {
+            Some((
+                explanation(statement, refusal, &error)?,
+                error.offset().unwrap_or(0),
+            ))
+        })
     }
 
     async fn start_adhoc(
@@ -79,15 +86,21 @@ impl Server {
             .engine()
             .substitute(statement, session)
             .map_err(|error| Error::new(SqlState::SYNTAX_ERROR, error))?;
-        let permit = Arc::clone(&self.0.adhoc.http_threads).try_acquire_owned().map_err(|_| {
-            Error::new(
-                codes::CONFIGURATION_LIMIT_EXCEEDED,
-                format!("{MAX_THREADS} ad-hoc queries run already; try again later"),
-            )
-        })?;
-        let ((sender, items), (started, start)) = (mpsc::channel(MAX_BUFFERED_ROWS), oneshot::channel());
+        let permit = Arc::clone(&self.0.adhoc.http_threads)
+            .try_acquire_owned()
+            .map_err(|_| {
+                Error::new(
+                    codes::CONFIGURATION_LIMIT_EXCEEDED,
+                    format!("{MAX_THREADS} ad-hoc queries run already; try again later"),
+                )
+            })?;
+        let ((sender, items), (started, start)) =
+            (mpsc::channel(MAX_BUFFERED_ROWS), oneshot::channel());
         let watched = sender.downgrade();
-        let control = Control::new(self, Box::new(move || watched.upgrade().is_none_or(|it| it.is_closed())));
+        let control = Control::new(
+            self,
+            Box::new(move || watched.upgrade().is_none_or(|it| it.is_closed())),
+        );
         let query = HttpQuery {
             server: self.clone(),
             session: Arc::new(session.clone()),
@@ -98,12 +111,18 @@ impl Server {
             query.run(&text, purpose, started);
             drop(permit);
         };
-        control
-            .spawn(Box::new(run))
-            .map_err(|error| Error::new(codes::SYSTEM_ERROR, format!("cannot start a thread: {error}")))?;
+        control.spawn(Box::new(run)).map_err(|error| {
+            Error::new(
+                codes::SYSTEM_ERROR,
+                format!("cannot start a thread: {error}"),
+            )
+        })?;
         Ok((
             start.await.map_err(|_| {
-                Error::new(codes::SYSTEM_ERROR, "the query has failed; the server's log says why")
+                Error::new(
+                    codes::SYSTEM_ERROR,
+                    "the query has failed; the server's log says why",
+                )
             })??,
             items,
         ))
@@ -124,14 +143,20 @@ impl HttpQuery {
             Err(error) => return drop(started.send(Err(error))),
         };
         let mut schema = Schema::default();
-        columns.iter().for_each(|it| schema.push(&it.name, it.kind.to_sql(it.modifier), ColumnRole::Value));
-        let (Ok(()), Some(cursor)) = (started.send(Ok(schema)), cursor) else { return };
+        columns
+            .iter()
+            .for_each(|it| schema.push(&it.name, it.kind.to_sql(it.modifier), ColumnRole::Value));
+        let (Ok(()), Some(cursor)) = (started.send(Ok(schema)), cursor) else {
+            return;
+        };
         let last = match self.send_rows(cursor, &columns) {
             Ok(()) => Item::Final("Query Completed"),
             Err(error) => Item::Failed(with_hint(&error)),
         };
-        let warning =
-            self.control.take_warning().map(|it| json!({ "@type": "warning", "message": it.message() }));
+        let warning = self
+            .control
+            .take_warning()
+            .map(|it| json!({ "@type": "warning", "message": it.message() }));
         // It fails only if the client has left.
         let _ = warning
             .map(|it| Item::Line(it.to_string()))
@@ -141,13 +166,19 @@ impl HttpQuery {
     }
 
     fn open(&self, text: &str, purpose: Purpose) -> Result<(Vec<Column>, Option<Cursor>)> {
-        let mut execution =
-            Execution::new(self.server.clone(), Arc::clone(&self.session), Arc::clone(&self.control))?;
+        let mut execution = Execution::new(
+            self.server.clone(),
+            Arc::clone(&self.session),
+            Arc::clone(&self.control),
+        )?;
         let runs = matches!(purpose, Purpose::Run);
         if let Purpose::Check(engine) = purpose {
             execution.engine = engine;
         }
-        let (user, now_micros) = (self.server.user_name(), self.server.now().saturating_mul(1000));
+        let (user, now_micros) = (
+            self.server.user_name(),
+            self.server.now().saturating_mul(1000),
+        );
         let process_id = (random_seed() >> 33) as i32;
         let state = Arc::new(SessionState::new(
             user.as_deref().unwrap_or(DATABASE),
@@ -165,9 +196,14 @@ impl HttpQuery {
         let context = Context::new(Arc::new(execution), state);
         let statement = context.prepare(text, &[])?;
         if !statement.parameters().is_empty() {
-            return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "only the PostgreSQL port has parameters"));
+            return Err(Error::new(
+                SqlState::UNDEFINED_PARAMETER,
+                "only the PostgreSQL port has parameters",
+            ));
         }
-        let cursor = runs.then(|| context.execute(&statement, Vec::new())).transpose()?;
+        let cursor = runs
+            .then(|| context.execute(&statement, Vec::new()))
+            .transpose()?;
         Ok((statement.columns().to_vec(), cursor))
     }
 
@@ -179,7 +215,10 @@ impl HttpQuery {
                 .zip(columns)
                 .map(|(value, column)| cell(value, column, &zone))
                 .collect::<Result<_>>()?;
-            let row = ResultRow { columns, is_tombstone: false };
+            let row = ResultRow {
+                columns,
+                is_tombstone: false,
+            };
             let bytes = memory_of_row(&row);
             if bytes > self.server.0.adhoc.max_memory_bytes {
                 return Err(Error::new(
@@ -188,7 +227,10 @@ impl HttpQuery {
                 ));
             }
             if bytes > LARGE_ROW_BYTES {
-                drop(self.control.wait(self.sender.reserve_many(MAX_BUFFERED_ROWS))?);
+                drop(
+                    self.control
+                        .wait(self.sender.reserve_many(MAX_BUFFERED_ROWS))?,
+                );
             }
             self.send(Item::Row(row))?;
         }
@@ -208,14 +250,21 @@ fn cell(value: &Value, column: &Column, zone: &Zone) -> Result<schema::data::Val
     if kind.element().unwrap_or(kind).category() == 'D'
         && write(&mut String::new(), &cell, &kind.to_sql(-1), Dates::Text).is_err()
     {
-        let message = format!("'{}' cannot be shown as a time here", value.to_text(kind, zone));
-        return Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, message).with_hint("Cast it to text."));
+        let message = format!(
+            "'{}' cannot be shown as a time here",
+            value.to_text(kind, zone)
+        );
+        return Err(
+            Error::new(SqlState::DATETIME_FIELD_OVERFLOW, message).with_hint("Cast it to text.")
+        );
     }
     Ok(cell)
 }
 
 fn with_hint(error: &Error) -> String {
-    error.hint().map_or_else(|| error.to_string(), |hint| format!("{error}\n{hint}"))
+    error
+        .hint()
+        .map_or_else(|| error.to_string(), |hint| format!("{error}\n{hint}"))
 }
 
 /// Returns the message for a query that both dialects refuse, or `None` if the engine's says all.
@@ -224,12 +273,15 @@ fn explanation(statement: &str, refusal: &str, error: &Error) -> Option<String> 
     match text::parse(statement) {
         // The parser that got further has the dialect that was meant.
         Err(unreadable)
-            if is_syntax && error.offset() <= crate::server::postgres::offset_of(&unreadable, statement) =>
+            if is_syntax
+                && error.offset() <= crate::server::postgres::offset_of(&unreadable, statement) =>
         {
             None
         }
         // The engine knows that `shop.notes` is probably a topic.
-        Err(_) if error.code() == SqlState::UNDEFINED_TABLE && refusal.contains("backticks") => None,
+        Err(_) if error.code() == SqlState::UNDEFINED_TABLE && refusal.contains("backticks") => {
+            None
+        }
         Err(_) => Some(with_hint(error)),
         Ok(_) => {
             let name = error
@@ -237,7 +289,8 @@ fn explanation(statement: &str, refusal: &str, error: &Error) -> Option<String> 
                 .split('"')
                 .nth(1)
                 .or_else(|| error.message().strip_prefix("function ")?.split('(').next());
-            let mut words = refusal.split(|it: char| it.is_whitespace() || "'`\".,:()".contains(it));
+            let mut words =
+                refusal.split(|it: char| it.is_whitespace() || "'`\".,:()".contains(it));
             let has_same_cause = refusal.contains(error.message())
                 || name.is_some_and(|name| words.any(|it| it.eq_ignore_ascii_case(name)));
             (!is_syntax && !has_same_cause)

@@ -13,16 +13,22 @@ fn conditions<'a>(
     all: &'a [Constraint],
     name: &'a str,
 ) -> impl Iterator<Item = &'a Condition> {
-    all.iter().filter(move |it| table.fields[it.column].name == name).map(|it| &it.condition)
+    all.iter()
+        .filter(move |it| table.fields[it.column].name == name)
+        .map(|it| &it.condition)
 }
 
 pub(super) fn key_filter(table: &SourceTable, constraints: &[Constraint]) -> KeyFilter {
     KeyFilter::of_columns(&table.source, &|column| {
-        let (mut key, convert) = (KeyCondition::default(), |value| key_value(value, &column.kind));
+        let (mut key, convert) = (KeyCondition::default(), |value| {
+            key_value(value, &column.kind)
+        });
         for condition in conditions(table, constraints, &column.name) {
             match condition {
                 Condition::In(values) => key.one_of = values.iter().map(convert).collect(),
-                Condition::Greater(value) | Condition::AtLeast(value) => key.at_least = convert(value),
+                Condition::Greater(value) | Condition::AtLeast(value) => {
+                    key.at_least = convert(value)
+                }
                 Condition::Less(value) | Condition::AtMost(value) => key.at_most = convert(value),
             }
         }
@@ -39,7 +45,9 @@ fn key_value(value: &Value, kind: &SqlType) -> Option<SqlValue> {
         }
         (Value::Int(number), SqlType::Bigint) => SqlValue::Int64(*number),
         // That character also stands for NUL.
-        (Value::Text(text), SqlType::String) if !text.contains('\u{fffd}') => SqlValue::String(text.clone()),
+        (Value::Text(text), SqlType::String) if !text.contains('\u{fffd}') => {
+            SqlValue::String(text.clone())
+        }
         (Value::Bytes(bytes), SqlType::Bytes) => SqlValue::Bytes(bytes.clone()),
         (Value::Date(days), SqlType::Date) => SqlValue::Date(*days),
         (Value::Time(micros), SqlType::Time) => SqlValue::Time((micros / 1000).try_into().ok()?),
@@ -63,24 +71,39 @@ impl StreamBounds {
         let min_time_ms = range(&mut of("ROWTIME")).start() / 1000;
         Self {
             partitions: range(&mut of("ROWPARTITION")),
-            listed_partitions: of("ROWPARTITION")
-                .find_map(|it| if let Condition::In(all) = it { Some(all.clone()) } else { None }),
+            listed_partitions: of("ROWPARTITION").find_map(|it| {
+                if let Condition::In(all) = it {
+                    Some(all.clone())
+                } else {
+                    None
+                }
+            }),
             offsets: range(&mut of("ROWOFFSET")),
             // The broker knows nothing of a time that is in a column.
-            min_time_ms: (min_time_ms > 0 && table.source.timestamp.is_none()).then_some(min_time_ms),
+            min_time_ms: (min_time_ms > 0 && table.source.timestamp.is_none())
+                .then_some(min_time_ms),
         }
     }
 
     pub(super) fn has_partition(&self, partition: i32) -> bool {
         let number = i64::from(partition);
         self.partitions.contains(&number)
-            && self.listed_partitions.as_ref().is_none_or(|all| all.contains(&Value::Int(number)))
+            && self
+                .listed_partitions
+                .as_ref()
+                .is_none_or(|all| all.contains(&Value::Int(number)))
     }
 }
 
 /// Returns the numbers from 0 on that can meet all conditions.
 fn range(conditions: &mut dyn Iterator<Item = &Condition>) -> RangeInclusive<i64> {
-    let number = |value: &Value| if let Value::Timestamp(micros) = value { *micros } else { value.as_int() };
+    let number = |value: &Value| {
+        if let Value::Timestamp(micros) = value {
+            *micros
+        } else {
+            value.as_int()
+        }
+    };
     let (mut min, mut max) = (0, i64::MAX);
     for condition in conditions {
         match condition {

@@ -31,7 +31,10 @@ impl RightsWatch {
     }
 
     pub(in crate::server) fn check(&self) -> Result<()> {
-        self.0.as_ref().and_then(|(_, denial)| denial.get()).map_or(Ok(()), |denial| Err(denied(denial)))
+        self.0
+            .as_ref()
+            .and_then(|(_, denial)| denial.get())
+            .map_or(Ok(()), |denial| Err(denied(denial)))
     }
 }
 
@@ -42,7 +45,10 @@ pub(super) struct DelayedTasks(Arc<Mutex<Vec<Weak<DelayedTask>>>>);
 impl DelayedTasks {
     /// Polls a future now, and again within [`SPAWN_DELAY`]. It runs until the result is dropped.
     fn start(&self, mut future: BoxFuture<'static, ()>) -> Arc<DelayedTask> {
-        let is_pending = future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending();
+        let is_pending = future
+            .as_mut()
+            .poll(&mut Context::from_waker(Waker::noop()))
+            .is_pending();
         let task = Arc::new(DelayedTask {
             future: Mutex::new(is_pending.then_some(future)),
             spawned: OnceLock::new(),
@@ -53,7 +59,10 @@ impl DelayedTasks {
             let timer: BoxFuture<'static, ()> = Box::pin(async move {
                 sleep(SPAWN_DELAY).await;
                 let tasks = std::mem::take(&mut *waiting.lock());
-                tasks.iter().filter_map(Weak::upgrade).for_each(|task| task.spawn());
+                tasks
+                    .iter()
+                    .filter_map(Weak::upgrade)
+                    .for_each(|task| task.spawn());
             });
             tokio::spawn(timer);
         }
@@ -70,7 +79,8 @@ struct DelayedTask {
 impl DelayedTask {
     fn spawn(&self) {
         if let Some(future) = self.future.lock().take() {
-            self.spawned.get_or_init(|| tokio::spawn(future).abort_handle());
+            self.spawned
+                .get_or_init(|| tokio::spawn(future).abort_handle());
         }
     }
 }

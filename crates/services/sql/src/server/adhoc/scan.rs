@@ -44,7 +44,10 @@ enum Input {
 impl Input {
     async fn next(&mut self, topic: &str) -> Result<Option<Result<Batch>>, Failure> {
         Ok(match self {
-            Self::Topic(read) => read.next(topic).await?.map(|(batch, end)| Batch::of_fetched(batch, end)),
+            Self::Topic(read) => read
+                .next(topic)
+                .await?
+                .map(|(batch, end)| Batch::of_fetched(batch, end)),
             Self::Table(read) => {
                 let records = read.next().await.map_err(Failure::internal)?;
                 records.map(|all| Ok(Batch::of_records(0, all)))
@@ -54,9 +57,9 @@ impl Input {
                 .await
                 .ok_or_else(|| Failure::internal("the reader of the topic has ended"))??
             {
-                Read::Record(TopicRecord { partition, record, .. }) => {
-                    Some(Ok(Batch::of_records(partition, vec![record])))
-                }
+                Read::Record(TopicRecord {
+                    partition, record, ..
+                }) => Some(Ok(Batch::of_records(partition, vec![record]))),
                 Read::End => None,
             },
             Self::Finished => None,
@@ -91,7 +94,10 @@ impl RecordScan {
         };
         let registry_wait = RegistryWait::new(may_wait, drop);
         let scanner = scanner(&table, &request.columns, &execution, &registry_wait)?;
-        let (input, mut buffer) = (open_input(&table, request, &execution)?, Reservation::default());
+        let (input, mut buffer) = (
+            open_input(&table, request, &execution)?,
+            Reservation::default(),
+        );
         if let Input::Topic(read) = &input {
             execution.reserve(&mut buffer, read.buffer_bytes)?;
         }
@@ -110,7 +116,8 @@ impl RecordScan {
     }
 
     fn check_limits(&mut self) -> Result<()> {
-        self.execution.count_read(std::mem::take(&mut self.uncounted_bytes))?;
+        self.execution
+            .count_read(std::mem::take(&mut self.uncounted_bytes))?;
         self.execution.check_interrupt()
     }
 
@@ -118,7 +125,10 @@ impl RecordScan {
     #[inline(never)]
     fn next_batch(&mut self) -> Result<bool> {
         self.check_limits()?;
-        let Some(batch) = self.execution.wait(pin!(self.input.next(&self.table.source.topic)))? else {
+        let Some(batch) = self
+            .execution
+            .wait(pin!(self.input.next(&self.table.source.topic)))?
+        else {
             (self.input, self.batch) = (Input::Finished, Batch::empty());
             return self.execution.reserve(&mut self.buffer, 0).map(|()| false);
         };
@@ -129,7 +139,13 @@ impl RecordScan {
     /// Counts a record that cannot be read, or fails.
     #[cold]
     fn skip(&self, partition: i32, offset: i64, error: &RowError) -> Result<()> {
-        let Execution { server, engine, session, control, .. } = &*self.execution;
+        let Execution {
+            server,
+            engine,
+            session,
+            control,
+            ..
+        } = &*self.execution;
         if let Some(failure) = self.registry_wait.failure() {
             control.check()?;
             return Err(Error::new(
@@ -137,15 +153,28 @@ impl RecordScan {
                 format!("the schema registry has failed: {failure}"),
             ));
         }
-        let reason = || format!("offset {offset} of {}-{partition}: {error}", self.table.source.topic);
+        let reason = || {
+            format!(
+                "offset {offset} of {}-{partition}: {error}",
+                self.table.source.topic
+            )
+        };
         // A record that does not fit inferred columns is not a bad one.
-        let may_be_good =
-            self.table.origin == Origin::Topic && !session.properties.contains_key(FAILS_ON_BAD_RECORD);
+        let may_be_good = self.table.origin == Origin::Topic
+            && !session.properties.contains_key(FAILS_ON_BAD_RECORD);
         if may_be_good || engine.is_enabled(session, FAILS_ON_BAD_RECORD) {
-            return Err(Error::new(SqlState::DATA_EXCEPTION, format!("cannot read {}", reason()))
-                .with_hint(HOW_TO_SKIP));
+            return Err(Error::new(
+                SqlState::DATA_EXCEPTION,
+                format!("cannot read {}", reason()),
+            )
+            .with_hint(HOW_TO_SKIP));
         }
-        server.0.adhoc.counters.skipped_records.fetch_add(1, Relaxed);
+        server
+            .0
+            .adhoc
+            .counters
+            .skipped_records
+            .fetch_add(1, Relaxed);
         control.count_skipped(1, &reason);
         Ok(())
     }
@@ -157,16 +186,37 @@ fn scanner(
     execution: &Execution,
     wait: &Arc<RegistryWait>,
 ) -> Result<RowScanner> {
-    if let Some((_, scanner)) = table.scanner.lock().as_ref().filter(|(known, _)| known == columns) {
+    if let Some((_, scanner)) = table
+        .scanner
+        .lock()
+        .as_ref()
+        .filter(|(known, _)| known == columns)
+    {
         return Ok(scanner.clone());
     }
     let formats = &table.source.formats;
-    let has_schemas =
-        [&formats.key_format, &formats.value_format].iter().any(|it| format_of(it.format).is_some());
-    let registry =
-        execution.server.0.parts.host.registry.as_ref().filter(|_| has_schemas).map(|it| wait.around(it));
-    let host = Host { now: Box::new(|| 0), log: Box::new(drop), registry };
-    let is_wanted = |name: &str| columns.iter().any(|index| table.fields[*index].name == name);
+    let has_schemas = [&formats.key_format, &formats.value_format]
+        .iter()
+        .any(|it| format_of(it.format).is_some());
+    let registry = execution
+        .server
+        .0
+        .parts
+        .host
+        .registry
+        .as_ref()
+        .filter(|_| has_schemas)
+        .map(|it| wait.around(it));
+    let host = Host {
+        now: Box::new(|| 0),
+        log: Box::new(drop),
+        registry,
+    };
+    let is_wanted = |name: &str| {
+        columns
+            .iter()
+            .any(|index| table.fields[*index].name == name)
+    };
     let scanner = RowScanner::new(&table.source, &host, &is_wanted)
         .map_err(|error| Error::new(codes::SYSTEM_ERROR, error))?;
     // A scanner that waits for the registry belongs to its statement.
@@ -177,18 +227,36 @@ fn scanner(
 }
 
 fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution) -> Result<Input> {
-    let (Execution { server, engine, session, .. }, source) = (execution, &table.source);
+    let (
+        Execution {
+            server,
+            engine,
+            session,
+            ..
+        },
+        source,
+    ) = (execution, &table.source);
     if source.kind == SourceKind::Table {
-        let (keys, caller) = (key_filter(table, &request.constraints), server.caller_for_peers());
+        let (keys, caller) = (
+            key_filter(table, &request.constraints),
+            server.caller_for_peers(),
+        );
         if !keys.is_lookup() {
             execution.require_setting("ksql.query.pull.table.scan.enabled")?;
         }
-        let read = execution.wait(pin!(server.read_table(engine, (source, &keys), (&**session, &caller))))?;
+        let read = execution.wait(pin!(server.read_table(
+            engine,
+            (source, &keys),
+            (&**session, &caller)
+        )))?;
         if !keys.is_lookup()
             && let count @ 1.. = server.0.views.unreadable_records(source)
         {
             execution.control.count_skipped(count, &|| {
-                format!("in the topic {}, and the processing log says why", source.topic)
+                format!(
+                    "in the topic {}, and the processing log says why",
+                    source.topic
+                )
             });
         }
         return Ok(Input::Table(read));
@@ -196,11 +264,18 @@ fn open_input(table: &SourceTable, request: &ScanRequest, execution: &Execution)
     execution.require_setting("ksql.query.pull.stream.enabled")?;
     let cluster = &server.0.parts.cluster;
     let Some(client) = cluster.client() else {
-        return Ok(Input::Reader(cluster.read(vec![source.topic.clone()], StartAt::Beginning)));
+        return Ok(Input::Reader(
+            cluster.read(vec![source.topic.clone()], StartAt::Beginning),
+        ));
     };
-    let (ends, bounds) = (execution.ends(&source.topic), StreamBounds::new(table, &request.constraints));
+    let (ends, bounds) = (
+        execution.ends(&source.topic),
+        StreamBounds::new(table, &request.constraints),
+    );
     execution.wait(pin!(async {
-        Ok(Input::Topic(Box::new(TopicRead::open(client, ends, &bounds, request.limit).await?)))
+        Ok(Input::Topic(Box::new(
+            TopicRead::open(client, ends, &bounds, request.limit).await?,
+        )))
     }))
 }
 
@@ -211,7 +286,8 @@ fn nested_json(text: &str) -> Result<Value> {
         return Err(Error::new(SqlState::DATA_EXCEPTION, message)
             .with_hint("Declare the columns with CREATE STREAM."));
     }
-    let without_nul = |_| Json::parse(&text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"));
+    let without_nul =
+        |_| Json::parse(&text.replace(r"\\", r"\u005c").replace(r"\u0000", r"\ufffd"));
     Json::parse(text).or_else(without_nul).map(Value::Jsonb)
 }
 
@@ -225,7 +301,8 @@ impl Scan for RecordScan {
                 }
                 return Ok(false);
             }
-            let length = |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
+            let length =
+                |part: &Option<bytes::Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
             self.uncounted_bytes += length(&record.key) + length(&record.value);
             if self.uncounted_bytes >= CHECK_BYTES {
                 self.check_limits()?;
@@ -246,7 +323,9 @@ impl Scan for RecordScan {
                             SqlValue::Int32(number) if let Value::Int(old) = &mut row[*column] => {
                                 *old = (*number).into();
                             }
-                            SqlValue::String(text) if field.is_json => row[*column] = nested_json(text)?,
+                            SqlValue::String(text) if field.is_json => {
+                                row[*column] = nested_json(text)?
+                            }
                             SqlValue::String(text)
                                 if !text.as_utf8().contains(&0)
                                     && let Value::Text(old) = &mut row[*column] =>
@@ -258,8 +337,10 @@ impl Scan for RecordScan {
                                 row[*column] = Value::Timestamp(ms.saturating_mul(1000));
                             }
                             value => {
-                                row[*column] =
-                                    Value::from_sql(std::mem::replace(value, SqlValue::Null), &field.kind);
+                                row[*column] = Value::from_sql(
+                                    std::mem::replace(value, SqlValue::Null),
+                                    &field.kind,
+                                );
                             }
                         }
                     }

@@ -40,29 +40,51 @@ impl Server {
     pub(super) async fn visible_sessions(&self) -> Result<Vec<Arc<SessionState>>, Failure> {
         let (sees_all, own) = (self.is_administrator().await?, self.1.principal());
         let all = self.0.adhoc.sessions.all();
-        Ok(all.iter().filter(|it| sees_all || it.principal == own).map(|it| Arc::clone(&it.state)).collect())
+        Ok(all
+            .iter()
+            .filter(|it| sees_all || it.principal == own)
+            .map(|it| Arc::clone(&it.state))
+            .collect())
     }
 
     /// Returns whether there is such a session.
-    pub(super) async fn signal_session(&self, process_id: i32, signal: Signal) -> Result<bool, Failure> {
-        let found = self.0.adhoc.sessions.all().into_iter().find(|it| it.state.process_id == process_id);
-        let Some(session) = found else { return Ok(false) };
+    pub(super) async fn signal_session(
+        &self,
+        process_id: i32,
+        signal: Signal,
+    ) -> Result<bool, Failure> {
+        let found = self
+            .0
+            .adhoc
+            .sessions
+            .all()
+            .into_iter()
+            .find(|it| it.state.process_id == process_id);
+        let Some(session) = found else {
+            return Ok(false);
+        };
         if session.principal != self.1.principal() {
             self.require(vec![Operation::Alter.on_cluster()]).await?;
             let owner = session.principal.as_deref().unwrap_or_default();
-            self.1.audit_step(true, || format!("{signal:?} the session {process_id} of {owner}"));
+            self.1.audit_step(true, || {
+                format!("{signal:?} the session {process_id} of {owner}")
+            });
         }
         match signal {
             Signal::Cancel => session.control.is_canceled.store(true, Relaxed),
             Signal::Terminate => {
-                let is_first = session.control.stop("terminating connection due to administrator command");
+                let is_first = session
+                    .control
+                    .stop("terminating connection due to administrator command");
                 if is_first && let Some(socket) = &session.socket {
                     // The thread tells its client why, unless that reads nothing.
                     socket.shut_down(Shutdown::Read);
                     let socket = Arc::downgrade(socket);
                     let close: BoxFuture<'static, ()> = Box::pin(async move {
                         tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
-                        socket.upgrade().inspect(|socket| socket.shut_down(Shutdown::Both));
+                        socket
+                            .upgrade()
+                            .inspect(|socket| socket.shut_down(Shutdown::Both));
                     });
                     tokio::spawn(close);
                 }

@@ -58,24 +58,54 @@ impl SourceTable {
     fn new(name: &str, oid: u32, source: &Arc<Source>) -> Self {
         let (is_table, declared) = (source.kind == SourceKind::Table, source.schema.0.len());
         let mut names: Vec<&str> = source.schema.0.iter().map(|column| &*column.name).collect();
-        names.extend(WINDOW_BOUNDS.map(|(name, _)| name).into_iter().filter(|_| source.window.is_some()));
+        names.extend(
+            WINDOW_BOUNDS
+                .map(|(name, _)| name)
+                .into_iter()
+                .filter(|_| source.window.is_some()),
+        );
         let visible = names.len();
         // A row of a table stands for many records, so it has no partition and offset.
-        names.extend(PSEUDO_COLUMNS.map(|(name, _)| name).into_iter().take(if is_table { 1 } else { 3 }));
+        names.extend(
+            PSEUDO_COLUMNS
+                .map(|(name, _)| name)
+                .into_iter()
+                .take(if is_table { 1 } else { 3 }),
+        );
         let processing = source.schema.processing(source.window.is_some()).fields();
         let (mut fields, mut columns, mut key) = (Vec::new(), Vec::new(), Vec::new());
         for (number, (name, shown)) in names.iter().zip(folded_names(&names)).enumerate() {
-            let index =
-                processing.iter().position(|it| it.name == *name).expect("a record has all these columns");
-            let (kind, is_time) = (processing[index].kind.clone(), (declared..=visible).contains(&number));
+            let index = processing
+                .iter()
+                .position(|it| it.name == *name)
+                .expect("a record has all these columns");
+            let (kind, is_time) = (
+                processing[index].kind.clone(),
+                (declared..=visible).contains(&number),
+            );
             let column = column_of(&shown, if is_time { &SqlType::Timestamp } else { &kind });
-            columns.push(Column { is_hidden: number >= visible, ..column });
-            fields.push(SourceField { name: (*name).to_owned(), kind, index, is_time, is_json: false });
+            columns.push(Column {
+                is_hidden: number >= visible,
+                ..column
+            });
+            fields.push(SourceField {
+                name: (*name).to_owned(),
+                kind,
+                index,
+                is_time,
+                is_json: false,
+            });
             if is_table && (source.schema.is_key(name) || (declared..visible).contains(&number)) {
                 key.push(number);
             }
         }
-        let table = Arc::new(Table { oid, schema: PUBLIC.to_owned(), name: name.to_owned(), columns, key });
+        let table = Arc::new(Table {
+            oid,
+            schema: PUBLIC.to_owned(),
+            name: name.to_owned(),
+            columns,
+            key,
+        });
         Self {
             source: Arc::clone(source),
             table,
@@ -88,8 +118,16 @@ impl SourceTable {
 
     /// Nested JSON stays as it was written. As a struct, it would lose the case of its names, and what the sample lacks.
     fn of_topic(name: &str, oid: u32, source: &Arc<Source>) -> Self {
-        let mut topic = Self { origin: Origin::Topic, ..Self::new(name, oid, source) };
-        for (column, field) in Arc::make_mut(&mut topic.source).schema.0.iter_mut().zip(&mut topic.fields) {
+        let mut topic = Self {
+            origin: Origin::Topic,
+            ..Self::new(name, oid, source)
+        };
+        for (column, field) in Arc::make_mut(&mut topic.source)
+            .schema
+            .0
+            .iter_mut()
+            .zip(&mut topic.fields)
+        {
             let info = if source.schema.is_key(&column.name) {
                 &source.formats.key_format
             } else {
@@ -108,7 +146,9 @@ impl SourceTable {
             return None;
         };
         let query = engine.catalogue().without_views(&query).ok()?;
-        let selection = engine.select_without_key(&query, &Session::default()).ok()?;
+        let selection = engine
+            .select_without_key(&query, &Session::default())
+            .ok()?;
         let first = Source::clone(engine.catalogue().source(selection.plan.sources.first()?)?);
         let table = Table {
             oid,
@@ -127,25 +167,41 @@ impl SourceTable {
             table: Arc::new(table),
             fields: Vec::new(),
             origin: Origin::View,
-            topics: selection.plan.physical_plan.topics().into_iter().map(str::to_owned).collect(),
+            topics: selection
+                .plan
+                .physical_plan
+                .topics()
+                .into_iter()
+                .map(str::to_owned)
+                .collect(),
             scanner: Mutex::default(),
         })
     }
 
     pub(super) fn rights(&self, operation: web::Operation) -> Vec<web::Right> {
-        self.topics.iter().map(|topic| operation.on_topic(topic)).collect()
+        self.topics
+            .iter()
+            .map(|topic| operation.on_topic(topic))
+            .collect()
     }
 }
 
 /// Returns the columns of a result of the engine.
 pub(in crate::server) fn columns_of(schema: &Schema) -> Vec<Column> {
     let names = folded_names(&Vec::from_iter(schema.0.iter().map(|column| &*column.name)));
-    names.iter().zip(&schema.0).map(|(name, column)| column_of(name, &column.kind)).collect()
+    names
+        .iter()
+        .zip(&schema.0)
+        .map(|(name, column)| column_of(name, &column.kind))
+        .collect()
 }
 
 fn column_of(name: &str, kind: &SqlType) -> Column {
     let (kind, modifier) = Type::of(kind);
-    Column { modifier, ..Column::new(name, kind) }
+    Column {
+        modifier,
+        ..Column::new(name, kind)
+    }
 }
 
 /// Puts the names that are in upper case into lower case, unless that is another of the names.
@@ -153,7 +209,8 @@ fn folded_names(names: &[&str]) -> Vec<String> {
     let all = names.iter().copied().collect_set();
     let fold = |name: &&str| {
         let lower = name.to_ascii_lowercase();
-        let stays = name.bytes().any(|byte| byte.is_ascii_lowercase()) || all.contains(lower.as_str());
+        let stays =
+            name.bytes().any(|byte| byte.is_ascii_lowercase()) || all.contains(lower.as_str());
         if stays { (*name).to_owned() } else { lower }
     };
     names.iter().map(fold).collect()
@@ -171,7 +228,11 @@ impl TableCache {
     pub(super) fn of(&self, engine: &Arc<Engine>) -> Arc<SourceTables> {
         let mut cached = self.sources.lock();
         if cached.0.as_ptr() != Arc::as_ptr(engine) {
-            let mut names: Vec<&str> = engine.catalogue().sources().map(|source| &*source.name).collect();
+            let mut names: Vec<&str> = engine
+                .catalogue()
+                .sources()
+                .map(|source| &*source.name)
+                .collect();
             names.extend(engine.catalogue().views().map(|(name, _)| name));
             let (mut tables, mut oids) = (SourceTables::new(), BTreeSet::new());
             for (name, shown) in names.iter().zip(folded_names(&names)) {
@@ -193,22 +254,37 @@ impl TableCache {
 
 impl Server {
     /// Returns the topic of this name as a stream, if the caller may read it.
-    pub(super) async fn topic_table(&self, name: &str) -> Result<Option<Arc<SourceTable>>, Failure> {
-        let (topics, cache) = (self.0.parts.cluster.topics().await?, &self.0.adhoc.tables.topics);
-        let topic = topic_named(name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
+    pub(super) async fn topic_table(
+        &self,
+        name: &str,
+    ) -> Result<Option<Arc<SourceTable>>, Failure> {
+        let (topics, cache) = (
+            self.0.parts.cluster.topics().await?,
+            &self.0.adhoc.tables.topics,
+        );
+        let topic =
+            topic_named(name, &topics).or_else(|| topic_named(&name.to_ascii_uppercase(), &topics));
         let Some(topic) = topic else { return Ok(None) };
         if self.1.has(&[web::Operation::Read.on_topic(topic)]).await? != [true] {
             return Ok(None);
         }
         let ends = TopicEnds::look_up(&*self.0.parts.cluster, topic).await?;
-        if let Some((_, table)) =
-            cache.lock().iter().find(|(known, it)| it.table.name == name && *known == ends)
+        if let Some((_, table)) = cache
+            .lock()
+            .iter()
+            .find(|(known, it)| it.table.name == name && *known == ends)
         {
             return Ok(Some(Arc::clone(table)));
         }
-        let Some(source) = Box::pin(self.infer_source(topic, &topics)).await? else { return Ok(None) };
+        let Some(source) = Box::pin(self.infer_source(topic, &topics)).await? else {
+            return Ok(None);
+        };
         // No relation of the catalog has this OID.
-        let table = Arc::new(SourceTable::of_topic(name, table_oid(topic, 0) + 3, &source));
+        let table = Arc::new(SourceTable::of_topic(
+            name,
+            table_oid(topic, 0) + 3,
+            &source,
+        ));
         if ends.offsets.values().any(|end| *end > 0) {
             let mut cache = cache.lock();
             cache.retain(|(_, it)| it.table.name != name);

@@ -30,9 +30,14 @@ pub(super) struct TopicEnds {
 
 impl TopicEnds {
     pub(super) async fn look_up(cluster: &dyn Cluster, topic: &str) -> Result<Self, ClusterError> {
-        let Some(client) = cluster.client() else { return Ok(Self::default()) };
+        let Some(client) = cluster.client() else {
+            return Ok(Self::default());
+        };
         let (id, partitions) = partitions_of(client, topic).await?;
-        Ok(Self { id, offsets: offsets(client, &partitions, OffsetSpec::Latest).await? })
+        Ok(Self {
+            id,
+            offsets: offsets(client, &partitions, OffsetSpec::Latest).await?,
+        })
     }
 }
 
@@ -59,8 +64,12 @@ impl TopicRead {
             *end = bounds.offsets.end().saturating_add(1).min(*end);
             first < *end && bounds.has_partition(at.partition)
         });
-        let records = ends.values().fold(0_u64, |sum, end| sum.saturating_add(end.abs_diff(first)));
-        let bytes = records.min(limit.unwrap_or(u64::MAX)).saturating_mul(GUESSED_RECORD_BYTES);
+        let records = ends
+            .values()
+            .fold(0_u64, |sum, end| sum.saturating_add(end.abs_diff(first)));
+        let bytes = records
+            .min(limit.unwrap_or(u64::MAX))
+            .saturating_mul(GUESSED_RECORD_BYTES);
         let buffer_bytes = bytes.clamp(MIN_PREFETCH_BYTES, PREFETCH_BYTES) as usize;
         let config = Config {
             isolation: IsolationLevel::ReadCommitted,
@@ -69,9 +78,16 @@ impl TopicRead {
             max_bytes: (buffer_bytes / 2) as i32,
             ..Config::default()
         };
-        let (mut consumer, start) =
-            (Consumer::new(client, config), bounds.min_time_ms.map_or(Start::Earliest, Start::Timestamp));
-        consumer.assign(&Vec::from_iter(ends.keys().map(|at| (at.clone(), start))), End::Latest).await?;
+        let (mut consumer, start) = (
+            Consumer::new(client, config),
+            bounds.min_time_ms.map_or(Start::Earliest, Start::Timestamp),
+        );
+        consumer
+            .assign(
+                &Vec::from_iter(ends.keys().map(|at| (at.clone(), start))),
+                End::Latest,
+            )
+            .await?;
         for (at, position) in consumer.positions() {
             if position.offset < first {
                 consumer.seek(&at, first)?;
@@ -88,10 +104,17 @@ impl TopicRead {
     }
 
     /// Returns the next batch, and the first of its offsets that is not wanted.
-    pub(super) async fn next(&mut self, topic: &str) -> Result<Option<(FetchedBatch, i64)>, ClusterError> {
+    pub(super) async fn next(
+        &mut self,
+        topic: &str,
+    ) -> Result<Option<(FetchedBatch, i64)>, ClusterError> {
         while !self.ends.is_empty() && !self.consumer.is_finished() {
-            let Some(batch) = self.consumer.poll(Duration::from_secs(1)).await? else { continue };
-            let Some(&end) = self.ends.get(&batch.at) else { continue };
+            let Some(batch) = self.consumer.poll(Duration::from_secs(1)).await? else {
+                continue;
+            };
+            let Some(&end) = self.ends.get(&batch.at) else {
+                continue;
+            };
             if batch.position_behind().offset >= end {
                 self.consumer.unassign(&batch.at);
                 self.ends.remove(&batch.at);

@@ -35,16 +35,29 @@ impl ViewScan {
     pub(super) fn open(table: Arc<SourceTable>, execution: Arc<Execution>) -> Result<Self> {
         let (server, text) = (&execution.server, select_all(&table.source.name));
         let slot = InlineSlot::default();
-        let rows =
-            execution.wait(pin!(server.select_completely(&text, &execution.session, Some(slot.clone()))))?;
-        let query = slot.0.lock().take().expect("a SELECT that has started is in its caller's slot");
+        let rows = execution.wait(pin!(server.select_completely(
+            &text,
+            &execution.session,
+            Some(slot.clone())
+        )))?;
+        let query = slot
+            .0
+            .lock()
+            .take()
+            .expect("a SELECT that has started is in its caller's slot");
         if rows.schema.as_ref() != Some(&table.source.schema) {
             return Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 format!("the view {} has just changed; try again", table.table.name),
             ));
         }
-        Ok(Self { execution, table, rows, query, skipped: 0 })
+        Ok(Self {
+            execution,
+            table,
+            rows,
+            query,
+            skipped: 0,
+        })
     }
 
     fn poll_item(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Item>>> {
@@ -56,16 +69,35 @@ impl ViewScan {
                 self.query.future = None;
             }
             self.count_skipped();
-            self.execution.count_read(self.query.read_bytes.swap(0, Relaxed))?;
+            self.execution
+                .count_read(self.query.read_bytes.swap(0, Relaxed))?;
         }
         self.rows.items.poll_recv(context).map(Ok)
     }
 
     fn count_skipped(&mut self) {
-        let total: u64 = self.query.observer.unreadable.counts().iter().map(|(_, count)| count).sum();
+        let total: u64 = self
+            .query
+            .observer
+            .unreadable
+            .counts()
+            .iter()
+            .map(|(_, count)| count)
+            .sum();
         if let count @ 1.. = total - std::mem::replace(&mut self.skipped, total) {
-            let reason = || format!("in the view {}, and the processing log says why", self.table.table.name);
-            self.execution.server.0.adhoc.counters.skipped_records.fetch_add(count, Relaxed);
+            let reason = || {
+                format!(
+                    "in the view {}, and the processing log says why",
+                    self.table.table.name
+                )
+            };
+            self.execution
+                .server
+                .0
+                .adhoc
+                .counters
+                .skipped_records
+                .fetch_add(count, Relaxed);
             self.execution.control.count_skipped(count, &reason);
         }
     }
@@ -77,8 +109,10 @@ impl Scan for ViewScan {
         let item = execution.wait(pin!(poll_fn(|context| self.poll_item(context).map(Ok))))??;
         match item {
             Some(Item::Row(found)) => {
-                for ((slot, value), column) in
-                    row.iter_mut().zip(found.columns).zip(&self.table.source.schema.0)
+                for ((slot, value), column) in row
+                    .iter_mut()
+                    .zip(found.columns)
+                    .zip(&self.table.source.schema.0)
                 {
                     *slot = Value::from_sql(value, &column.kind);
                 }
@@ -86,7 +120,10 @@ impl Scan for ViewScan {
             }
             Some(Item::Failed(reason)) => Err(Error::new(codes::SYSTEM_ERROR, reason)),
             Some(Item::Final(_)) => Ok(false),
-            _ => Err(Error::new(SqlState::QUERY_CANCELED, "the server has ended the query of a view")),
+            _ => Err(Error::new(
+                SqlState::QUERY_CANCELED,
+                "the server has ended the query of a view",
+            )),
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Keeps one persistent query running. One that fails starts again after a backoff, which doubles up to five minutes.
 use super::{Settings, Shared, configured, namespace};
 use crate::{
-    engine::{AWAITS_ALL_SOURCES, NewTopic, Ownership, WATERMARK_MODE, aggregate_options, find_setting},
+    engine::{
+        AWAITS_ALL_SOURCES, NewTopic, Ownership, WATERMARK_MODE, aggregate_options, find_setting,
+    },
     plan::QueryPlan,
     server::{
         Cluster as _, ClusterError, KafkaCluster, QueryChange,
@@ -112,8 +114,11 @@ impl RunningQuery {
     ) -> Self {
         let ownership = Ownership::of(&settings);
         let needed = of_running(&plan.physical_plan, &ownership);
-        let rights =
-            Arc::new(OwnerRights::new(shared.owners.clone(), ownership.owner.map(str::to_owned), needed));
+        let rights = Arc::new(OwnerRights::new(
+            shared.owners.clone(),
+            ownership.owner.map(str::to_owned),
+            needed,
+        ));
         Self {
             shared,
             plan,
@@ -169,7 +174,8 @@ impl RunningQuery {
             }
             let started = Instant::now();
             let outcome = Box::pin(self.run(&admin, &mut targets, &mut takeover)).await;
-            let is_wanted = targets.has_changed().is_ok() && *targets.borrow() != TargetState::Forget;
+            let is_wanted =
+                targets.has_changed().is_ok() && *targets.borrow() != TargetState::Forget;
             if is_wanted && takeover.wants_restart(&admin).await {
                 self.set_phase(Phase::Starting);
                 changed = Some(Instant::now());
@@ -209,8 +215,11 @@ impl RunningQuery {
         self.set_phase(Phase::Starting);
         let (_published, may_wait) = (Published(self), MayWait(Arc::new(true.into())));
         let wait = {
-            let (may_wait, shared, id) =
-                (Arc::clone(&may_wait.0), Arc::clone(&self.shared), self.plan.query_id.clone());
+            let (may_wait, shared, id) = (
+                Arc::clone(&may_wait.0),
+                Arc::clone(&self.shared),
+                self.plan.query_id.clone(),
+            );
             let targets = targets.clone();
             let is_wanted = move |_| {
                 may_wait.load(Ordering::Relaxed)
@@ -243,7 +252,10 @@ impl RunningQuery {
             }
         };
         let outcome = application.run_until(end).await;
-        let has_failed = matches!(outcome, Err(streams::Error::Record { .. } | streams::Error::State(_)));
+        let has_failed = matches!(
+            outcome,
+            Err(streams::Error::Record { .. } | streams::Error::State(_))
+        );
         self.has_failed.fetch_or(has_failed, Ordering::Relaxed);
         outcome.map_err(|error| explain(&error))
     }
@@ -269,13 +281,27 @@ impl RunningQuery {
             return Ok(());
         }
         if Ownership::of(&self.settings).dead_letter_topic.is_some() {
-            self.rights.check_again(&[web::Operation::Create.on_topic(name)]).await.map_err(ClusterError)?;
+            self.rights
+                .check_again(&[web::Operation::Create.on_topic(name)])
+                .await
+                .map_err(ClusterError)?;
         }
-        let replicas =
-            find_setting(&self.settings, "ksql.internal.topic.replicas").and_then(|it| it.parse().ok());
+        let replicas = find_setting(&self.settings, "ksql.internal.topic.replicas")
+            .and_then(|it| it.parse().ok());
         // A dead letter keeps its timestamp, which may be years old or in the future.
-        let configs = [("message.timestamp.type".to_owned(), "LogAppendTime".to_owned())].into();
-        cluster.create_topic(&NewTopic { name: name.to_owned(), partitions: 1, replicas, configs }).await
+        let configs = [(
+            "message.timestamp.type".to_owned(),
+            "LogAppendTime".to_owned(),
+        )]
+        .into();
+        cluster
+            .create_topic(&NewTopic {
+                name: name.to_owned(),
+                partitions: 1,
+                replicas,
+                configs,
+            })
+            .await
     }
 
     async fn start(
@@ -283,19 +309,36 @@ impl RunningQuery {
         wait: &Arc<RegistryWait>,
         takeover: &mut Takeover,
     ) -> Result<(Application, Instance), String> {
-        let (shared, plan, query_id) = (&self.shared, &self.plan.physical_plan, self.plan.query_id.clone());
-        let (admin, id) = (Admin::new(&shared.cluster), format!("{}{query_id}", shared.prefix));
+        let (shared, plan, query_id) = (
+            &self.shared,
+            &self.plan.physical_plan,
+            self.plan.query_id.clone(),
+        );
+        let (admin, id) = (
+            Admin::new(&shared.cluster),
+            format!("{}{query_id}", shared.prefix),
+        );
         let prepared = takeover
             .prepare(
                 &admin,
                 &self.plan,
                 &id,
-                (&self.observer.host(wait), &self.observer.rows, aggregate_options(&self.settings)),
+                (
+                    &self.observer.host(wait),
+                    &self.observer.rows,
+                    aggregate_options(&self.settings),
+                ),
             )
             .await;
-        let Prepared { topology, table, application_id, is_rebuilt, mut notices } =
-            prepared.map_err(|error| error.0)?;
-        let mut windows = WindowTopics::new(plan, &topology, &application_id, Arc::clone(&self.rights));
+        let Prepared {
+            topology,
+            table,
+            application_id,
+            is_rebuilt,
+            mut notices,
+        } = prepared.map_err(|error| error.0)?;
+        let mut windows =
+            WindowTopics::new(plan, &topology, &application_id, Arc::clone(&self.rights));
         notices.extend(Box::pin(windows.prepare(&admin, Ownership::of(&self.settings).sink)).await);
         for notice in &notices {
             tracing::warn!("query {query_id}: {notice}");
@@ -312,7 +355,9 @@ impl RunningQuery {
         if let Some(topic) = &rules.dead_letter_topic {
             self.create_dead_letter_topic(topic)
                 .await
-                .map_err(|error| format!("the dead letter queue `{topic}` cannot be created: {error}"))?;
+                .map_err(|error| {
+                    format!("the dead letter queue `{topic}` cannot be created: {error}")
+                })?;
         }
         config.errors = self.observer.policy(wait, rules);
         if let Some(services) = shared.services.get() {
@@ -332,14 +377,24 @@ impl RunningQuery {
         if retimes_results(plan) {
             settings.results_have_own_timestamps();
         }
-        let mode = if self.settings.contains_key(AWAITS_ALL_SOURCES) { "always" } else { "auto" };
+        let mode = if self.settings.contains_key(AWAITS_ALL_SOURCES) {
+            "always"
+        } else {
+            "auto"
+        };
         for (name, default) in [(FUTURE_LIMIT, "topics"), (WATERMARK_MODE, mode)] {
             if find_setting(&self.settings, name).is_none() {
-                settings.apply([(name, default)]).map_err(|refusals| refusals.to_string())?;
+                settings
+                    .apply([(name, default)])
+                    .map_err(|refusals| refusals.to_string())?;
             }
         }
         settings.share_threads(&shared.pool().map_err(|error| explain(&error))?);
-        for topic in if is_rebuilt { plan.topics() } else { plan.table_topics() } {
+        for topic in if is_rebuilt {
+            plan.topics()
+        } else {
+            plan.table_topics()
+        } {
             settings.read_from_start(topic);
         }
         if !is_rebuilt {
@@ -348,18 +403,32 @@ impl RunningQuery {
         if table.is_some() {
             settings.follow_state_at_start();
         }
-        let application =
-            Application::start_with(&topology, settings).await.map_err(|error| explain(&error))?;
-        let (handle, parts) = (application.handle(), topology.subtopologies(&application_id));
+        let application = Application::start_with(&topology, settings)
+            .await
+            .map_err(|error| explain(&error))?;
+        let (handle, parts) = (
+            application.handle(),
+            topology.subtopologies(&application_id),
+        );
         Ok((
             application,
-            Instance { query_id, application_id, handle, parts, table: table.map(Arc::new), notices },
+            Instance {
+                query_id,
+                application_id,
+                handle,
+                parts,
+                table: table.map(Arc::new),
+                notices,
+            },
         ))
     }
 }
 
 impl Shared {
     fn report(&self, id: &str, error: Option<String>) {
-        let _ = self.changed.send(QueryChange { id: id.to_owned(), error });
+        let _ = self.changed.send(QueryChange {
+            id: id.to_owned(),
+            error,
+        });
     }
 }

@@ -16,21 +16,45 @@ const WHOLE_DIGITS: u32 = 36;
 const MAX_SCALE: usize = 38;
 /// A number with more places is a DOUBLE if a double prints exactly so.
 const MAX_USUAL_SCALE: usize = 9;
-const RESERVED: [&str; 6] = ["ROWKEY", "ROWTIME", "ROWPARTITION", "ROWOFFSET", "WINDOWSTART", "WINDOWEND"];
+const RESERVED: [&str; 6] = [
+    "ROWKEY",
+    "ROWTIME",
+    "ROWPARTITION",
+    "ROWOFFSET",
+    "WINDOWSTART",
+    "WINDOWEND",
+];
 
 pub(super) fn infer(sample: &[&[u8]]) -> (Format, SqlType) {
-    let shape =
-        sample.iter().try_fold(Shape::Null, |shape, bytes| Some(shape.merge(Shape::of_record(bytes)?)));
-    if let Some(kind) = shape.filter(|_| !sample.is_empty()).map(|shape| shape.sql_type(0)) {
+    let shape = sample.iter().try_fold(Shape::Null, |shape, bytes| {
+        Some(shape.merge(Shape::of_record(bytes)?))
+    });
+    if let Some(kind) = shape
+        .filter(|_| !sample.is_empty())
+        .map(|shape| shape.sql_type(0))
+    {
         if !may_mean_payload(&kind) && sample.iter().all(|bytes| Envelope::parse(bytes).is_some()) {
-            return (Format::Json, SqlType::Struct(vec![Field { name: "PAYLOAD".to_owned(), kind }].into()));
+            return (
+                Format::Json,
+                SqlType::Struct(
+                    vec![Field {
+                        name: "PAYLOAD".to_owned(),
+                        kind,
+                    }]
+                    .into(),
+                ),
+            );
         }
         if !matches!(kind, SqlType::String | SqlType::Map(..)) {
             return (Format::Json, kind);
         }
     }
     let is_text = |bytes: &&[u8]| str::from_utf8(bytes).is_ok_and(|text| !text.contains('\0'));
-    let are_integers = |size| sample.iter().all(|bytes| bytes.len() == size && matches!(bytes[0], 0 | 0xff));
+    let are_integers = |size| {
+        sample
+            .iter()
+            .all(|bytes| bytes.len() == size && matches!(bytes[0], 0 | 0xff))
+    };
     let kind = if sample.iter().all(is_text) {
         SqlType::String
     } else if are_integers(4) {
@@ -60,32 +84,42 @@ impl Shape {
             return Some(Self::Null);
         }
         let Some(envelope) = Envelope::parse(bytes) else {
-            let json = Json::parse(str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}')).ok()?;
+            let json =
+                Json::parse(str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}')).ok()?;
             return matches!(json, Json::Object(_) | Json::Null).then(|| Self::of_json(&json));
         };
         let payload = envelope.payload().ok()?;
         let payload = Json::parse(&payload).ok()?;
-        Some(
-            envelope
-                .sql_type()
-                .map_or_else(|| Self::of_json(&payload), |kind| Self::of_type(&kind, &payload)),
-        )
+        Some(envelope.sql_type().map_or_else(
+            || Self::of_json(&payload),
+            |kind| Self::of_type(&kind, &payload),
+        ))
     }
 
     /// The value only tells what its type leaves open.
     fn of_type(kind: &SqlType, value: &Json<'_>) -> Self {
         match kind {
             SqlType::Array(kind) => {
-                let items = if let Json::Array(items) = value { &items[..] } else { &[] };
+                let items = if let Json::Array(items) = value {
+                    &items[..]
+                } else {
+                    &[]
+                };
                 let shapes = items.iter().map(|item| Self::of_type(kind, item));
-                Self::Array(Box::new(shapes.fold(Self::of_type(kind, &Json::Null), Self::merge)))
+                Self::Array(Box::new(
+                    shapes.fold(Self::of_type(kind, &Json::Null), Self::merge),
+                ))
             }
             SqlType::Struct(fields) => {
-                let shape =
-                    |field: &Field| Self::of_type(&field.kind, value.get(&field.name).unwrap_or(&Json::Null));
+                let shape = |field: &Field| {
+                    Self::of_type(&field.kind, value.get(&field.name).unwrap_or(&Json::Null))
+                };
                 Self::object(
                     Vec::new(),
-                    fields.iter().map(|field| (field.name.clone(), shape(field))).collect(),
+                    fields
+                        .iter()
+                        .map(|field| (field.name.clone(), shape(field)))
+                        .collect(),
                 )
             }
             _ if *kind == ANY_DECIMAL => Self::of_json(value),
@@ -99,12 +133,18 @@ impl Shape {
             Json::Boolean(_) => Self::Scalar(SqlType::Boolean),
             Json::Number(digits) => Self::Scalar(number_type(digits)),
             Json::String(_) => Self::Scalar(SqlType::String),
-            Json::Array(items) => {
-                Self::Array(Box::new(items.iter().map(Self::of_json).fold(Self::Null, Self::merge)))
-            }
+            Json::Array(items) => Self::Array(Box::new(
+                items
+                    .iter()
+                    .map(Self::of_json)
+                    .fold(Self::Null, Self::merge),
+            )),
             Json::Object(members) => Self::object(
                 Vec::new(),
-                members.iter().map(|(name, it)| (name.to_string(), Self::of_json(it))).collect(),
+                members
+                    .iter()
+                    .map(|(name, it)| (name.to_string(), Self::of_json(it)))
+                    .collect(),
             ),
         }
     }
@@ -113,7 +153,10 @@ impl Shape {
         for (name, shape) in more {
             match fields.iter().position(|(known, _)| *known == name) {
                 Some(index) => fields[index].1 = std::mem::take(&mut fields[index].1).merge(shape),
-                None if fields.len() == MAX_FIELDS || name.is_empty() || name.contains(char::is_control) => {
+                None if fields.len() == MAX_FIELDS
+                    || name.is_empty()
+                    || name.contains(char::is_control) =>
+                {
                     return Self::Scalar(SqlType::String);
                 }
                 None => fields.push((name, shape)),
@@ -154,15 +197,25 @@ fn column_name(name: &str, fields: &[(String, Shape)]) -> String {
     if RESERVED.contains(&&*upper) {
         return name.to_ascii_lowercase();
     }
-    let has_twin = fields.iter().any(|(other, _)| other != name && other.eq_ignore_ascii_case(name));
-    let needs_quotes =
-        name.contains(|letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '_' | '@'));
-    if has_twin || needs_quotes { name.to_owned() } else { upper }
+    let has_twin = fields
+        .iter()
+        .any(|(other, _)| other != name && other.eq_ignore_ascii_case(name));
+    let needs_quotes = name
+        .contains(|letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '_' | '@'));
+    if has_twin || needs_quotes {
+        name.to_owned()
+    } else {
+        upper
+    }
 }
 
 fn number_type(digits: &str) -> SqlType {
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let is_double = || digits.parse::<f64>().is_ok_and(|double| double.to_string() == digits);
+    let is_double = || {
+        digits
+            .parse::<f64>()
+            .is_ok_and(|double| double.to_string() == digits)
+    };
     if digits.parse::<i64>().is_ok() {
         SqlType::Bigint
     } else if digits.contains(['e', 'E']) || (fraction.len() > MAX_USUAL_SCALE && is_double()) {
@@ -171,7 +224,10 @@ fn number_type(digits: &str) -> SqlType {
         SqlType::String
     } else {
         let scale = fraction.len() as u32;
-        SqlType::Decimal { precision: WHOLE_DIGITS + scale, scale }
+        SqlType::Decimal {
+            precision: WHOLE_DIGITS + scale,
+            scale,
+        }
     }
 }
 
@@ -182,11 +238,19 @@ fn common_type(one: SqlType, other: SqlType) -> SqlType {
         (SqlType::Double, _) | (_, SqlType::Double) => SqlType::Double,
         (
             SqlType::Decimal { precision, scale },
-            SqlType::Decimal { precision: other_precision, scale: other_scale },
+            SqlType::Decimal {
+                precision: other_precision,
+                scale: other_scale,
+            },
         ) => {
-            let (whole, scale) =
-                ((precision - scale).max(other_precision - other_scale), scale.max(other_scale));
-            SqlType::Decimal { precision: whole + scale, scale }
+            let (whole, scale) = (
+                (precision - scale).max(other_precision - other_scale),
+                scale.max(other_scale),
+            );
+            SqlType::Decimal {
+                precision: whole + scale,
+                scale,
+            }
         }
         (decimal @ SqlType::Decimal { .. }, _) | (_, decimal @ SqlType::Decimal { .. }) => decimal,
         _ => SqlType::Bigint,
@@ -200,13 +264,31 @@ mod tests {
     #[test]
     fn a_type_holds_all_values_of_the_sample() {
         for (sample, expected) in [
-            (&[r#"{"a":1}"#, r#"{"a":1.50,"b":null}"#][..], "JSON STRUCT<`A` DECIMAL(38, 2), `B` STRING>"),
-            (&[r#"{"a":[]}"#, r#"{"a":[{"b":true}]}"#], "JSON STRUCT<`A` ARRAY<STRUCT<`B` BOOLEAN>>>"),
-            (&[r#"{"a":1}"#, r#"{"a":{"b":1}}"#], "JSON STRUCT<`A` STRING>"),
+            (
+                &[r#"{"a":1}"#, r#"{"a":1.50,"b":null}"#][..],
+                "JSON STRUCT<`A` DECIMAL(38, 2), `B` STRING>",
+            ),
+            (
+                &[r#"{"a":[]}"#, r#"{"a":[{"b":true}]}"#],
+                "JSON STRUCT<`A` ARRAY<STRUCT<`B` BOOLEAN>>>",
+            ),
+            (
+                &[r#"{"a":1}"#, r#"{"a":{"b":1}}"#],
+                "JSON STRUCT<`A` STRING>",
+            ),
             (&[r#"{"a":0.30000000000000004}"#], "JSON STRUCT<`A` DOUBLE>"),
-            (&[r#"{"a":1,"A":2,"ROWTIME":3}"#], "JSON STRUCT<`a` BIGINT, `A` BIGINT, `rowtime` BIGINT>"),
-            (&[r#"{"schema":{"type":"int32"},"payload":1}"#], "JSON INTEGER"),
-            (&[r#"{"schema":{"type":"string"},"payload":"a line"}"#], "JSON STRUCT<`PAYLOAD` STRING>"),
+            (
+                &[r#"{"a":1,"A":2,"ROWTIME":3}"#],
+                "JSON STRUCT<`a` BIGINT, `A` BIGINT, `rowtime` BIGINT>",
+            ),
+            (
+                &[r#"{"schema":{"type":"int32"},"payload":1}"#],
+                "JSON INTEGER",
+            ),
+            (
+                &[r#"{"schema":{"type":"string"},"payload":"a line"}"#],
+                "JSON STRUCT<`PAYLOAD` STRING>",
+            ),
             (
                 &[
                     r#"{"schema":{"type":"struct","name":"io.debezium.data.VariableScaleDecimal"},"payload":{"scale":3,"value":"BNI="}}"#,
@@ -214,12 +296,20 @@ mod tests {
                 "JSON DECIMAL(39, 3)",
             ),
             (&["\u{feff}{\"a\":1}\r"], "JSON STRUCT<`A` BIGINT>"),
-            (&[r#"{"first name":1}"#, "null"], "JSON STRUCT<`first name` BIGINT>"),
+            (
+                &[r#"{"first name":1}"#, "null"],
+                "JSON STRUCT<`first name` BIGINT>",
+            ),
             (&[r#"{"a":1}"#, "tea"], "KAFKA STRING"),
             (&["\0\0\0\x07"], "KAFKA INTEGER"),
             (&["\0\x07"], "KAFKA BYTES"),
         ] {
-            let (format, kind) = infer(&sample.iter().map(|text| text.as_bytes()).collect::<Vec<_>>());
+            let (format, kind) = infer(
+                &sample
+                    .iter()
+                    .map(|text| text.as_bytes())
+                    .collect::<Vec<_>>(),
+            );
             assert_eq!(format!("{format} {kind}"), expected, "{sample:?}");
         }
     }

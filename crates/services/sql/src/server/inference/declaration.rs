@@ -22,8 +22,13 @@ pub(super) fn of(
 ) -> Result<String, Error> {
     let (mut columns, mut properties) = (Vec::new(), format!("KAFKA_TOPIC='{topic}'"));
     for (part, is_key) in [("KEY", true), ("VALUE", false)] {
-        let parts =
-            sample.iter().filter_map(|it| if is_key { it.key.as_deref() } else { it.value.as_deref() });
+        let parts = sample.iter().filter_map(|it| {
+            if is_key {
+                it.key.as_deref()
+            } else {
+                it.value.as_deref()
+            }
+        });
         let parts: Vec<&[u8]> = parts.collect();
         if let Some(registry) = registry
             && let Some(found) = registered(registry, topic, is_key, &parts, &mut columns)?
@@ -42,16 +47,31 @@ pub(super) fn of(
             _ if is_key && parts.is_empty() => {}
             _ if is_key => columns.push(format!("ROWKEY {kind} KEY")),
             SqlType::Struct(fields) => {
-                columns.extend(fields.iter().map(|it| format!("{} {}", quoted_if_needed(&it.name), it.kind)));
+                columns.extend(
+                    fields
+                        .iter()
+                        .map(|it| format!("{} {}", quoted_if_needed(&it.name), it.kind)),
+                );
             }
             _ => {
                 columns.push(format!("ROWVAL {kind}"));
-                properties += if format == Format::Json { UNWRAPPED } else { "" };
+                properties += if format == Format::Json {
+                    UNWRAPPED
+                } else {
+                    ""
+                };
             }
         }
     }
-    let columns = if columns.is_empty() { String::new() } else { format!(" ({})", columns.join(", ")) };
-    Ok(format!("CREATE STREAM {}{columns} WITH ({properties});", quoted_if_needed(name)))
+    let columns = if columns.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", columns.join(", "))
+    };
+    Ok(format!(
+        "CREATE STREAM {}{columns} WITH ({properties});",
+        quoted_if_needed(name)
+    ))
 }
 
 const UNWRAPPED: &str = ", WRAP_SINGLE_VALUE=false";
@@ -64,33 +84,53 @@ fn registered(
     sample: &[&[u8]],
     columns: &mut Vec<String>,
 ) -> Result<Option<String>, Error> {
-    let ids = sample.iter().rev().filter_map(|bytes| SchemaId::split(bytes)).map(|(id, _)| id);
+    let ids = sample
+        .iter()
+        .rev()
+        .filter_map(|bytes| SchemaId::split(bytes))
+        .map(|(id, _)| id);
     let named = { ids }.find(|id| id.number().is_none_or(|number| number > 0));
     if named.is_none() && !sample.is_empty() {
         return Ok(None);
     }
     let part = if is_key { "KEY" } else { "VALUE" };
-    let latest = found(registry.latest(&format!("{topic}-{}", part.to_lowercase())))?.map(|latest| latest.id);
+    let latest = found(registry.latest(&format!("{topic}-{}", part.to_lowercase())))?
+        .map(|latest| latest.id);
     // Numbers of eight bytes begin like an id.
-    let named = named.and_then(|id| id.number()).filter(|_| sample.iter().any(|bytes| bytes.len() != 8));
-    let Some(id) = latest.or(named) else { return Ok(None) };
-    let Some(definition) = found(registry.schema(id))? else { return Ok(None) };
+    let named = named
+        .and_then(|id| id.number())
+        .filter(|_| sample.iter().any(|bytes| bytes.len() != 8));
+    let Some(id) = latest.or(named) else {
+        return Ok(None);
+    };
+    let Some(definition) = found(registry.schema(id))? else {
+        return Ok(None);
+    };
     let format = match definition.format {
         registry::Format::Avro => Format::Avro,
         registry::Format::Json => Format::JsonSr,
         registry::Format::Protobuf => Format::Protobuf,
     };
     let mut properties = format!(", {part}_FORMAT='{format}'");
-    let codec = schema_codec(&FormatInfo::plain(format), definition.format, registry, is_key);
+    let codec = schema_codec(
+        &FormatInfo::plain(format),
+        definition.format,
+        registry,
+        is_key,
+    );
     let first = codec.schema(id)?;
     // One file of Protobuf has several messages, and a topic without a subject may have several records.
     if format == Format::Protobuf || latest.is_none() {
         match &record_types(&codec, sample)?[..] {
             [only] if only.name() != first.name() => {
-                let Some(SqlType::Struct(fields)) = sql_type(only, true) else { return Ok(None) };
+                let Some(SqlType::Struct(fields)) = sql_type(only, true) else {
+                    return Ok(None);
+                };
                 let role = if is_key { " KEY" } else { "" };
                 columns.extend(
-                    fields.iter().map(|it| format!("{} {}{role}", quoted_if_needed(&it.name), it.kind)),
+                    fields
+                        .iter()
+                        .map(|it| format!("{} {}{role}", quoted_if_needed(&it.name), it.kind)),
                 );
                 return Ok(Some(properties));
             }
@@ -118,8 +158,9 @@ fn record_types(codec: &Codec, sample: &[&[u8]]) -> Result<Vec<Arc<Schema>>, sch
     for bytes in sample.iter().rev() {
         match codec.decode(&bytes.to_vec().into()) {
             Ok(data) => {
-                let new =
-                    data.schema.filter(|schema| types.iter().all(|known| known.name() != schema.name()));
+                let new = data
+                    .schema
+                    .filter(|schema| types.iter().all(|known| known.name() != schema.name()));
                 types.extend(new);
             }
             Err(error @ schema::Error::Unreachable { .. }) => return Err(error),

@@ -63,7 +63,11 @@ pub(super) struct Registration {
 
 impl Clients {
     pub(super) fn new(server: Server) -> Self {
-        Self { server, all: Mutex::default(), changes: Notify::new() }
+        Self {
+            server,
+            all: Mutex::default(),
+            changes: Notify::new(),
+        }
     }
 
     pub(super) fn register(
@@ -74,10 +78,23 @@ impl Clients {
         let random = generate::<[u8; 8]>(&SystemRandom::new())
             .map_err(|_| io::Error::other("there are no random numbers"))?;
         let bits = u64::from_le_bytes(random.expose());
-        let key = CancelKey { process_id: (bits >> 33) as i32, secret: bits as i32 };
-        let phase = Phase::Starting { since: Instant::now() };
-        self.all.lock().push(Client { key, socket: Arc::clone(socket), control: Arc::clone(control), phase });
-        Ok(Registration { clients: Arc::clone(self), key })
+        let key = CancelKey {
+            process_id: (bits >> 33) as i32,
+            secret: bits as i32,
+        };
+        let phase = Phase::Starting {
+            since: Instant::now(),
+        };
+        self.all.lock().push(Client {
+            key,
+            socket: Arc::clone(socket),
+            control: Arc::clone(control),
+            phase,
+        });
+        Ok(Registration {
+            clients: Arc::clone(self),
+            key,
+        })
     }
 
     /// Closes the connections whose login is late, and waits until another may start.
@@ -91,12 +108,16 @@ impl Clients {
     fn close_late_logins(&self) -> bool {
         let all = self.all.lock();
         let is_crowded = all.iter().filter(|client| client.is_starting()).count() >= MAX_STARTING;
-        let (limit, count) =
-            if is_crowded { (CROWDED_LOGIN_TIMEOUT, 1) } else { (LOGIN_TIMEOUT, usize::MAX) };
-        let late = all
-            .iter()
-            .filter(|client| matches!(client.phase, Phase::Starting { since } if since.elapsed() >= limit));
-        late.take(count).for_each(|client| client.stop(Shutdown::Both));
+        let (limit, count) = if is_crowded {
+            (CROWDED_LOGIN_TIMEOUT, 1)
+        } else {
+            (LOGIN_TIMEOUT, usize::MAX)
+        };
+        let late = all.iter().filter(
+            |client| matches!(client.phase, Phase::Starting { since } if since.elapsed() >= limit),
+        );
+        late.take(count)
+            .for_each(|client| client.stop(Shutdown::Both));
         is_crowded
     }
 
@@ -117,7 +138,12 @@ impl Clients {
     }
 
     fn announce_change(&self, all: &[Client]) {
-        self.server.0.adhoc.counters.connections.store(count_sessions(all) as u64, Relaxed);
+        self.server
+            .0
+            .adhoc
+            .counters
+            .connections
+            .store(count_sessions(all) as u64, Relaxed);
         self.changes.notify_one();
     }
 }
@@ -131,16 +157,28 @@ impl Registration {
     pub(super) fn admit(&self, principal: Option<String>) -> Result<()> {
         let (engine, mut all) = (self.clients.server.engine(), self.clients.all.lock());
         let (has_login, phase) = (principal.is_some(), Phase::Session { principal });
-        let of_user = all.iter().filter(|client| has_login && client.phase == phase).count();
-        for (count, setting) in [(count_sessions(&all), MAX_CONNECTIONS), (of_user, MAX_OF_USER)] {
-            if engine.number(&Session::default(), setting).is_some_and(|limit: usize| count >= limit) {
+        let of_user = all
+            .iter()
+            .filter(|client| has_login && client.phase == phase)
+            .count();
+        for (count, setting) in [
+            (count_sessions(&all), MAX_CONNECTIONS),
+            (of_user, MAX_OF_USER),
+        ] {
+            if engine
+                .number(&Session::default(), setting)
+                .is_some_and(|limit: usize| count >= limit)
+            {
                 return Err(Error::new(
                     codes::TOO_MANY_CONNECTIONS,
                     format!("too many connections: {setting} allows {count}"),
                 ));
             }
         }
-        all.iter_mut().find(|client| client.key == self.key).expect("it is registered").phase = phase;
+        all.iter_mut()
+            .find(|client| client.key == self.key)
+            .expect("it is registered")
+            .phase = phase;
         self.clients.announce_change(&all);
         Ok(())
     }

@@ -70,7 +70,11 @@ impl ServerBackend {
 
     fn exchange(&mut self, connection: &mut Connection) -> io::Result<()> {
         let mut buffer = vec![0; READ_BYTES];
-        let mut next = if self.transport.begins_with_tls() { Next::StartTls } else { Next::Read };
+        let mut next = if self.transport.begins_with_tls() {
+            Next::StartTls
+        } else {
+            Next::Read
+        };
         while next != Next::Close {
             if next == Next::StartTls {
                 self.transport.start_tls("postgresql")?;
@@ -84,8 +88,15 @@ impl ServerBackend {
         Ok(())
     }
 
-    fn wait_for_bytes(&mut self, connection: &mut Connection, buffer: &mut [u8]) -> io::Result<usize> {
-        let (since, timeout) = (Instant::now(), connection.has_open_work().then_some(IDLE_CHECK_INTERVAL));
+    fn wait_for_bytes(
+        &mut self,
+        connection: &mut Connection,
+        buffer: &mut [u8],
+    ) -> io::Result<usize> {
+        let (since, timeout) = (
+            Instant::now(),
+            connection.has_open_work().then_some(IDLE_CHECK_INTERVAL),
+        );
         loop {
             if let length @ 1.. = self.transport.receive(buffer, timeout)? {
                 return Ok(length);
@@ -105,7 +116,8 @@ impl ServerBackend {
 
     /// Returns the server with the user's rights, for one statement.
     fn for_user(&self, call: &str) -> Server {
-        self.server.acting_for(self.transport.caller(self.credentials.as_ref(), call))
+        self.server
+            .acting_for(self.transport.caller(self.credentials.as_ref(), call))
     }
 
     fn engine_call(&mut self) -> EngineCall<'_> {
@@ -121,7 +133,9 @@ impl ServerBackend {
 impl Backend for ServerBackend {
     fn send(&mut self, bytes: &[u8]) -> Result<()> {
         self.control.end_turn();
-        self.transport.send(bytes).map_err(|error| Error::new(codes::CONNECTION_FAILURE, error))
+        self.transport
+            .send(bytes)
+            .map_err(|error| Error::new(codes::CONNECTION_FAILURE, error))
     }
 
     fn offers_tls(&self) -> bool {
@@ -130,14 +144,17 @@ impl Backend for ServerBackend {
 
     fn log_in(&mut self, user: &str, password: Option<&str>) -> Result<Option<Login>> {
         if self.transport.lacks_tls() {
-            return Err(Error::new(codes::INVALID_AUTHORIZATION, "this port needs TLS")
-                .with_hint("Connect with sslmode=verify-full."));
+            return Err(
+                Error::new(codes::INVALID_AUTHORIZATION, "this port needs TLS")
+                    .with_hint("Connect with sslmode=verify-full."),
+            );
         }
         self.credentials = match password {
             Some(token) if token.starts_with("Bearer ") => Credentials::parse(token),
-            Some(password) => {
-                Some(Credentials::Password { user: user.to_owned(), password: password.to_owned() })
-            }
+            Some(password) => Some(Credentials::Password {
+                user: user.to_owned(),
+                password: password.to_owned(),
+            }),
             None => self
                 .transport
                 .certificate_user()
@@ -149,9 +166,14 @@ impl Backend for ServerBackend {
         }
         // Credentials are remembered, and passed on to other servers, as `USER:PASSWORD`.
         if password.is_some() && user.contains(':') {
-            return Err(Error::new(codes::INVALID_AUTHORIZATION, "a user name cannot have a colon"));
+            return Err(Error::new(
+                codes::INVALID_AUTHORIZATION,
+                "a user name cannot have a colon",
+            ));
         }
-        self.control.wait(server.require(Vec::new()))?.map_err(|failure| error_of(&server, &failure))?;
+        self.control
+            .wait(server.require(Vec::new()))?
+            .map_err(|failure| error_of(&server, &failure))?;
         self.principal = server.1.principal();
         self.registration.admit(self.principal.clone())?;
         Ok(Some(Login {
@@ -199,7 +221,9 @@ impl Backend for ServerBackend {
     }
 
     fn has_variables(&self) -> bool {
-        self.server.engine().is_enabled(&self.session, "ksql.variable.substitution.enable")
+        self.server
+            .engine()
+            .is_enabled(&self.session, "ksql.variable.substitution.enable")
     }
 
     fn reset(&mut self) {

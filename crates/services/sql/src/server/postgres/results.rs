@@ -13,20 +13,25 @@ const DETAILS: &str = "property value";
 
 fn headings(statement: &Statement) -> Option<&'static str> {
     Some(match statement {
-        Statement::List(Listing::Streams { extended: false } | Listing::Tables { extended: false }) => {
-            "name topic key_format value_format windowed"
-        }
+        Statement::List(
+            Listing::Streams { extended: false } | Listing::Tables { extended: false },
+        ) => "name topic key_format value_format windowed",
         Statement::List(Listing::Topics { .. }) => "name partitions replicas",
-        Statement::List(Listing::Queries { extended: false }) => "id state owner sink statement error",
+        Statement::List(Listing::Queries { extended: false }) => {
+            "id state owner sink statement error"
+        }
         Statement::List(Listing::Properties | Listing::Variables) => "name value",
         Statement::List(Listing::Types) => "name type",
         Statement::List(Listing::Functions) => "name category type",
         Statement::List(Listing::Connectors { .. }) => "name type class state",
         Statement::List(Listing::ConnectorPlugins) => "class type version",
-        Statement::Describe(Description::Source { extended: false, .. }) => "name type role",
-        Statement::List(_) | Statement::Describe(_) | Statement::Explain(_) | Statement::ExplainQuery(_) => {
-            DETAILS
-        }
+        Statement::Describe(Description::Source {
+            extended: false, ..
+        }) => "name type role",
+        Statement::List(_)
+        | Statement::Describe(_)
+        | Statement::Explain(_)
+        | Statement::ExplainQuery(_) => DETAILS,
         Statement::Print(_) => "record",
         _ if matches!(statement.as_view(), Some(ViewStatement::List)) => "name query",
         _ => return None,
@@ -34,7 +39,12 @@ fn headings(statement: &Statement) -> Option<&'static str> {
 }
 
 pub(super) fn columns(statement: &Statement) -> Option<Vec<Column>> {
-    Some(headings(statement)?.split(' ').map(|name| Column::new(name, Type::Text)).collect())
+    Some(
+        headings(statement)?
+            .split(' ')
+            .map(|name| Column::new(name, Type::Text))
+            .collect(),
+    )
 }
 
 /// Whether a statement can change anything outside its session.
@@ -56,13 +66,20 @@ pub(super) fn is_write(statement: &Statement) -> bool {
 pub(super) fn written_rows(statement: &Statement) -> Option<u64> {
     fn keys(condition: &Expression) -> u64 {
         match condition {
-            Expression::Logical { or: true, left, right, .. } => keys(left).saturating_add(keys(right)),
+            Expression::Logical {
+                or: true,
+                left,
+                right,
+                ..
+            } => keys(left).saturating_add(keys(right)),
             Expression::Logical { left, right, .. } => keys(left).saturating_mul(keys(right)),
             Expression::In { list, .. } => list.len() as u64,
             _ => 1,
         }
     }
-    let Statement::InsertValues(insert) = statement else { return None };
+    let Statement::InsertValues(insert) = statement else {
+        return None;
+    };
     match insert.rows() {
         InsertedRows::Tombstones(condition) => Some(keys(condition)),
         InsertedRows::Values(rows) => Some(rows.len() as u64),
@@ -75,20 +92,26 @@ pub(super) fn text(text: &str) -> Value {
 }
 
 pub(super) fn rows(statement: &Statement, response: &StatementResponse) -> Vec<Vec<Value>> {
-    let (Some(headings), json) = (headings(statement), render(response)) else { return Vec::new() };
-    let is_content =
-        |(name, _): &(&String, &Json)| !["@type", "statementText", "warnings"].contains(&name.as_str());
+    let (Some(headings), json) = (headings(statement), render(response)) else {
+        return Vec::new();
+    };
+    let is_content = |(name, _): &(&String, &Json)| {
+        !["@type", "statementText", "warnings"].contains(&name.as_str())
+    };
     let mut content = json.as_object().into_iter().flatten().filter(is_content);
     let mut rows = Vec::new();
-    let mut add =
-        |cells: &[&dyn ToString]| rows.push(cells.iter().map(|cell| text(&cell.to_string())).collect());
+    let mut add = |cells: &[&dyn ToString]| {
+        rows.push(cells.iter().map(|cell| text(&cell.to_string())).collect())
+    };
     let pointers = match &response.response {
         _ if headings == DETAILS => {
             content.for_each(|(name, value)| flatten(name, value, &mut rows));
             return rows;
         }
         Response::Topics { topics, .. } => {
-            topics.iter().for_each(|(name, topic)| add(&[name, &topic.partitions, &topic.replicas]));
+            topics
+                .iter()
+                .for_each(|(name, topic)| add(&[name, &topic.partitions, &topic.replicas]));
             return rows;
         }
         Response::Views(views) => {
@@ -100,7 +123,12 @@ pub(super) fn rows(statement: &Statement, response: &StatementResponse) -> Vec<V
             return rows;
         }
         Response::SourceDescription(described) => {
-            described.source.schema.0.iter().for_each(|it| add(&[&it.name, &it.kind, &role(&it.role)]));
+            described
+                .source
+                .schema
+                .0
+                .iter()
+                .for_each(|it| add(&[&it.name, &it.kind, &role(&it.role)]));
             return rows;
         }
         // DESCRIBE of a view.
@@ -118,9 +146,18 @@ pub(super) fn rows(statement: &Statement, response: &StatementResponse) -> Vec<V
         Response::ConnectorPlugins(_) => "/className /type /version",
         _ => "/name /value",
     };
-    let items = content.next().and_then(|(_, list)| list.as_array()).into_iter().flatten();
+    let items = content
+        .next()
+        .and_then(|(_, list)| list.as_array())
+        .into_iter()
+        .flatten();
     items
-        .map(|item| pointers.split(' ').map(|at| item.pointer(at).map_or(Value::Null, cell)).collect())
+        .map(|item| {
+            pointers
+                .split(' ')
+                .map(|at| item.pointer(at).map_or(Value::Null, cell))
+                .collect()
+        })
         .collect()
 }
 
@@ -144,7 +181,9 @@ fn flatten(path: &str, json: &Json, rows: &mut Vec<Vec<Value>>) {
     match json {
         Json::Null => {}
         Json::Object(members) => {
-            members.iter().for_each(|(name, value)| flatten(&format!("{path}.{name}"), value, rows));
+            members
+                .iter()
+                .for_each(|(name, value)| flatten(&format!("{path}.{name}"), value, rows));
         }
         Json::Array(items) => items
             .iter()

@@ -39,7 +39,10 @@ impl EngineCall<'_> {
             }
             other => results::columns(other),
         };
-        Ok(Description { is_write: columns.is_none() && results::is_write(&statement), columns })
+        Ok(Description {
+            is_write: columns.is_none() && results::is_write(&statement),
+            columns,
+        })
     }
 
     pub(super) fn run(&mut self, text: &str) -> Result<Rows> {
@@ -49,28 +52,43 @@ impl EngineCall<'_> {
         }
         let (server, mut session) = (&self.server, Session::clone(self.session));
         server.1.describe_change(text::without_literals(&text));
-        let outcome = self.control.wait(Box::pin(server.run_statements(&text, &mut session)));
+        let outcome = self
+            .control
+            .wait(Box::pin(server.run_statements(&text, &mut session)));
         let has_failed = |outcome: &Result<_, ExecutionError>| {
-            outcome.as_ref().is_err_and(|it| it.failure.kind == FailureKind::ServerError)
+            outcome
+                .as_ref()
+                .is_err_and(|it| it.failure.kind == FailureKind::ServerError)
         };
         if results::is_write(&statement) && outcome.as_ref().map_or(true, has_failed) {
             server.1.report_interruption();
-            self.notices.push(Error::new(codes::WARNING, "the statement may have taken effect"));
+            self.notices.push(Error::new(
+                codes::WARNING,
+                "the statement may have taken effect",
+            ));
         }
         let responses = outcome?.map_err(|error| self.error(&error, &text))?;
         self.keep(session)?;
         let mut rows = Vec::new();
         for response in &responses {
             self.notices.extend(
-                response.warning_messages().iter().map(|warning| Error::new(codes::WARNING, warning)),
+                response
+                    .warning_messages()
+                    .iter()
+                    .map(|warning| Error::new(codes::WARNING, warning)),
             );
             match &response.response {
-                Response::Warning(message) => self.notices.push(Error::new(codes::WARNING, message)),
-                Response::Command { status, .. } if status.status == crate::engine::Progress::Error => {
+                Response::Warning(message) => {
+                    self.notices.push(Error::new(codes::WARNING, message))
+                }
+                Response::Command { status, .. }
+                    if status.status == crate::engine::Progress::Error =>
+                {
                     return Err(Error::new(codes::INVALID_STATEMENT, &status.message));
                 }
                 Response::Command { status, .. } => {
-                    self.notices.push(Error::new(codes::SUCCESSFUL_COMPLETION, &status.message));
+                    self.notices
+                        .push(Error::new(codes::SUCCESSFUL_COMPLETION, &status.message));
                 }
                 _ => rows.extend(results::rows(&statement, response)),
             }
@@ -81,9 +99,14 @@ impl EngineCall<'_> {
     /// Takes over what a statement has set, and warns of new settings without effect.
     fn keep(&mut self, session: Session) -> Result<()> {
         let entries = session.properties.iter().chain(&session.variables);
-        if entries.map(|(name, value)| name.len() + value.len()).sum::<usize>() > MAX_SESSION_BYTES {
-            let message =
-                format!("the settings and variables of a connection can have {MAX_SESSION_BYTES} bytes");
+        if entries
+            .map(|(name, value)| name.len() + value.len())
+            .sum::<usize>()
+            > MAX_SESSION_BYTES
+        {
+            let message = format!(
+                "the settings and variables of a connection can have {MAX_SESSION_BYTES} bytes"
+            );
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
         }
         let notices = self
@@ -93,15 +116,23 @@ impl EngineCall<'_> {
         let new = notices
             .iter()
             .filter(|it| session.properties.get(&it.key) != self.session.properties.get(&it.key));
-        self.notices.extend(new.map(|notice| Error::new(codes::WARNING, notice)));
+        self.notices
+            .extend(new.map(|notice| Error::new(codes::WARNING, notice)));
         *self.session = Arc::new(session);
         Ok(())
     }
 
     /// Returns the text with its semicolon, and the statement.
     fn parse(&self, text: &str) -> Result<(String, Statement)> {
-        let ends_in_comment = text.lines().next_back().is_some_and(|line| line.contains("--"));
-        let text = format!("{}{}", text.trim_end(), if ends_in_comment { "\n;" } else { ";" });
+        let ends_in_comment = text
+            .lines()
+            .next_back()
+            .is_some_and(|line| line.contains("--"));
+        let text = format!(
+            "{}{}",
+            text.trim_end(),
+            if ends_in_comment { "\n;" } else { ";" }
+        );
         // The dialects have different quotes and comments, so they can disagree about the end of a statement.
         if text::split(&text).statements.len() > 1 {
             return Err(Error::new(
@@ -109,22 +140,28 @@ impl EngineCall<'_> {
                 "ksqlDB's dialect has no E'...', $$...$$ or nested comments",
             ));
         }
-        let parsed =
-            read(&self.server.engine(), &text, self.session).map_err(|error| self.error(&error, &text))?;
+        let parsed = read(&self.server.engine(), &text, self.session)
+            .map_err(|error| self.error(&error, &text))?;
         Ok((text, parsed.statement))
     }
 
     fn error(&self, error: &ExecutionError, text: &str) -> Error {
         match error.rejection.as_deref() {
             Some(StatementError::Syntax(cause)) => located(SqlState::SYNTAX_ERROR, cause, text),
-            Some(StatementError::NotFound(cause)) => located(SqlState::UNDEFINED_OBJECT, cause, text),
-            Some(StatementError::Setting(cause)) => located(SqlState::INVALID_PARAMETER_VALUE, cause, text),
+            Some(StatementError::NotFound(cause)) => {
+                located(SqlState::UNDEFINED_OBJECT, cause, text)
+            }
+            Some(StatementError::Setting(cause)) => {
+                located(SqlState::INVALID_PARAMETER_VALUE, cause, text)
+            }
             _ => error_of(&self.server, &error.failure),
         }
     }
 
     fn wait<T>(&self, future: BoxFuture<'_, Result<T, Failure>>) -> Result<T> {
-        self.control.wait(future)?.map_err(|failure| error_of(&self.server, &failure))
+        self.control
+            .wait(future)?
+            .map_err(|failure| error_of(&self.server, &failure))
     }
 
     /// Returns the columns of a push query, and whether its result is a table.
@@ -134,9 +171,15 @@ impl EngineCall<'_> {
             server.provide_log_stream(text).await?;
             let mut engine = server.engine();
             if !unknown_sources(query, &engine).is_empty() {
-                engine = server.with_topics(text, query, session).await?.map_or(engine, |(engine, _)| engine);
+                engine = server
+                    .with_topics(text, query, session)
+                    .await?
+                    .map_or(engine, |(engine, _)| engine);
             }
-            server.require(rights::before_selecting(&engine, query)).await.map(|()| engine)
+            server
+                .require(rights::before_selecting(&engine, query))
+                .await
+                .map(|()| engine)
         }))?;
         let code = if unknown_sources(query, &engine).is_empty() {
             codes::INVALID_STATEMENT
@@ -150,11 +193,17 @@ impl EngineCall<'_> {
     }
 
     fn subscribe(&self, text: &str, statement: &Statement) -> Result<Rows> {
-        let is_table =
-            if let Statement::Query(query) = statement { self.plan(text, query)?.1 } else { false };
+        let is_table = if let Statement::Query(query) = statement {
+            self.plan(text, query)?.1
+        } else {
+            false
+        };
         let server = &self.server;
         let rows = self.wait(server.select_completely(text, self.session, None))?;
-        let columns = rows.schema.as_ref().map(|schema| subscription_columns(schema, is_table));
+        let columns = rows
+            .schema
+            .as_ref()
+            .map(|schema| subscription_columns(schema, is_table));
         let query = PushQuery {
             rows,
             is_table,
@@ -162,18 +211,26 @@ impl EngineCall<'_> {
             rights: RightsWatch::start(server),
         };
         Ok(Rows::Subscription(
-            columns.or_else(|| results::columns(statement)).unwrap_or_default(),
+            columns
+                .or_else(|| results::columns(statement))
+                .unwrap_or_default(),
             Box::new(query),
         ))
     }
 }
 
 fn subscription_columns(schema: &Schema, is_table: bool) -> Vec<Column> {
-    columns_of(schema).into_iter().chain(is_table.then(|| Column::new("_deleted", Type::Bool))).collect()
+    columns_of(schema)
+        .into_iter()
+        .chain(is_table.then(|| Column::new("_deleted", Type::Bool)))
+        .collect()
 }
 
 fn located(code: SqlState, cause: &text::Error, text: &str) -> Error {
-    let error = cause.hint.iter().fold(Error::new(code, &cause.message), Error::with_hint);
+    let error = cause
+        .hint
+        .iter()
+        .fold(Error::new(code, &cause.message), Error::with_hint);
     offset_of(cause, text).into_iter().fold(error, Error::at)
 }
 
@@ -182,7 +239,14 @@ pub(in crate::server) fn offset_of(error: &text::Error, text: &str) -> Option<us
     let [line, column] =
         [error.at.line, error.at.column].map(|number| usize::try_from(number).ok()?.checked_sub(1));
     let start: usize = text.split_inclusive('\n').take(line?).map(str::len).sum();
-    Some(start + text[start..].chars().take(column?).map(char::len_utf8).sum::<usize>())
+    Some(
+        start
+            + text[start..]
+                .chars()
+                .take(column?)
+                .map(char::len_utf8)
+                .sum::<usize>(),
+    )
 }
 
 /// A push query or PRINT.
@@ -209,20 +273,37 @@ impl Subscription for PushQuery {
         };
         self.control.check()?;
         self.rights.check()?;
-        let Some(item) = received else { return Ok(Event::Timeout) };
+        let Some(item) = received else {
+            return Ok(Event::Timeout);
+        };
         match item {
             Some(Item::Row(row)) => {
-                let kinds = self.rows.schema.iter().flat_map(|schema| &schema.0).map(|column| &column.kind);
-                let values =
-                    row.columns.into_iter().zip(kinds).map(|(value, kind)| Value::from_sql(value, kind));
-                Ok(Event::Row(values.chain(self.is_table.then_some(Value::Bool(row.is_tombstone))).collect()))
+                let kinds = self
+                    .rows
+                    .schema
+                    .iter()
+                    .flat_map(|schema| &schema.0)
+                    .map(|column| &column.kind);
+                let values = row
+                    .columns
+                    .into_iter()
+                    .zip(kinds)
+                    .map(|(value, kind)| Value::from_sql(value, kind));
+                Ok(Event::Row(
+                    values
+                        .chain(self.is_table.then_some(Value::Bool(row.is_tombstone)))
+                        .collect(),
+                ))
             }
             Some(Item::Line(line)) => Ok(Event::Row(vec![results::text(&line)])),
             Some(Item::Final(_)) => Ok(Event::End),
             Some(Item::Failed(reason)) => Err(Error::new(codes::SYSTEM_ERROR, reason)),
             // PRINT says nothing at its limit.
             None if self.rows.schema.is_none() => Ok(Event::End),
-            None => Err(Error::new(SqlState::QUERY_CANCELED, "the server has ended the subscription")),
+            None => Err(Error::new(
+                SqlState::QUERY_CANCELED,
+                "the server has ended the subscription",
+            )),
         }
     }
 }

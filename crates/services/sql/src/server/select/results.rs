@@ -82,17 +82,31 @@ impl Results {
     }
 
     pub(super) fn check_limit(&self) -> Result<(), Stop> {
-        if self.left == Some(0) { Err(Stop::LimitReached) } else { Ok(()) }
+        if self.left == Some(0) {
+            Err(Stop::LimitReached)
+        } else {
+            Ok(())
+        }
     }
 
     /// A client reads no processing log, so it would take an incomplete result for the whole.
     pub(super) fn check_budget(&self) -> Result<(), Stop> {
-        if self.observer.is_over_budget() { Err(Stop::Failed(OVER_BUDGET.to_owned())) } else { Ok(()) }
+        if self.observer.is_over_budget() {
+            Err(Stop::Failed(OVER_BUDGET.to_owned()))
+        } else {
+            Ok(())
+        }
     }
 
     fn reserve(&mut self, bytes_in_flight: usize) -> Result<(), Stop> {
-        let has_room = self.reservation.resize(&self.memory, self.held_bytes + bytes_in_flight);
-        if has_room { Ok(()) } else { Err(Stop::Failed(self.memory.refusal())) }
+        let has_room = self
+            .reservation
+            .resize(&self.memory, self.held_bytes + bytes_in_flight);
+        if has_room {
+            Ok(())
+        } else {
+            Err(Stop::Failed(self.memory.refusal()))
+        }
     }
 
     /// Takes a row. With a key, it replaces the earlier rows of that key.
@@ -104,7 +118,11 @@ impl Results {
             }
             Some(key) => {
                 self.held_bytes += memory_of_row(&row);
-                self.held_bytes -= self.latest.insert(key, row).as_ref().map_or(0, memory_of_row);
+                self.held_bytes -= self
+                    .latest
+                    .insert(key, row)
+                    .as_ref()
+                    .map_or(0, memory_of_row);
             }
             None if self.sorting.is_some() => self.hold(row),
             None => return self.send(row).await,
@@ -122,14 +140,18 @@ impl Results {
     /// Sends what was held until the end.
     pub(super) async fn finish(&mut self) -> Result<(), Stop> {
         self.held_bytes += self.if_empty.as_ref().map_or(0, memory_of_row);
-        for row in std::mem::take(&mut self.latest).into_values().chain(self.if_empty.take()) {
+        for row in std::mem::take(&mut self.latest)
+            .into_values()
+            .chain(self.if_empty.take())
+        {
             self.held_bytes -= memory_of_row(&row);
             self.add(None, row).await?;
         }
         self.sort();
         let hidden = self.sorting.as_ref().map_or(0, Sorting::hidden_columns);
         for mut row in std::mem::take(&mut self.unsorted) {
-            row.columns.truncate(row.columns.len().saturating_sub(hidden));
+            row.columns
+                .truncate(row.columns.len().saturating_sub(hidden));
             self.send(row).await?;
         }
         Ok(())
@@ -139,16 +161,24 @@ impl Results {
     fn hold(&mut self, row: ResultRow) {
         self.held_bytes += memory_of_row(&row);
         self.unsorted.push(row);
-        let limit = self.left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
+        let limit = self
+            .left
+            .and_then(|left| usize::try_from(left).ok())
+            .unwrap_or(usize::MAX);
         if self.unsorted.len() >= limit.saturating_mul(2) {
             self.sort();
-            self.held_bytes -= self.unsorted.drain(limit..).map(|row| memory_of_row(&row)).sum::<usize>();
+            self.held_bytes -= self
+                .unsorted
+                .drain(limit..)
+                .map(|row| memory_of_row(&row))
+                .sum::<usize>();
         }
     }
 
     fn sort(&mut self) {
         if let Some(sorting) = &self.sorting {
-            self.unsorted.sort_by(|left, right| sorting.compare(&left.columns, &right.columns));
+            self.unsorted
+                .sort_by(|left, right| sorting.compare(&left.columns, &right.columns));
         }
     }
 
@@ -158,7 +188,10 @@ impl Results {
         if bytes > LARGE_ROW_BYTES {
             drop(self.sender.reserve_many(self.sender.max_capacity()).await);
         }
-        self.sender.send(Item::Row(row)).await.map_err(|_| Stop::Disconnected)?;
+        self.sender
+            .send(Item::Row(row))
+            .await
+            .map_err(|_| Stop::Disconnected)?;
         self.left = self.left.map(|left| left.saturating_sub(1));
         self.check_limit()
     }

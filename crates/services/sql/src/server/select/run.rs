@@ -99,7 +99,9 @@ impl Run {
         watermarks: TransientWatermarks,
         scope: Scope,
     ) -> Option<WatermarkGate> {
-        let Steps::Topology(runner) = &mut self.steps else { return None };
+        let Steps::Topology(runner) = &mut self.steps else {
+            return None;
+        };
         if watermarks.covers_history {
             runner.wait_for_watermarks();
         }
@@ -143,14 +145,21 @@ impl Run {
             match read.transpose()? {
                 Some(Read::Record(received)) => {
                     self.take_received(received).await?;
-                    let minimum = if is_history { HISTORY_COMMIT_INTERVAL } else { Duration::ZERO };
+                    let minimum = if is_history {
+                        HISTORY_COMMIT_INTERVAL
+                    } else {
+                        Duration::ZERO
+                    };
                     due = due.or_else(|| {
-                        self.commit_interval.map(|interval| Instant::now() + interval.max(minimum))
+                        self.commit_interval
+                            .map(|interval| Instant::now() + interval.max(minimum))
                     });
                 }
                 Some(Read::End) if !is_history && self.watermarks.is_some() => {
-                    if let Some(watermark) =
-                        self.watermarks.as_mut().and_then(|passed| passed.try_recv().ok())
+                    if let Some(watermark) = self
+                        .watermarks
+                        .as_mut()
+                        .and_then(|passed| passed.try_recv().ok())
                     {
                         self.pass(watermark).await?;
                     }
@@ -186,21 +195,33 @@ impl Run {
 
     async fn take_received(
         &mut self,
-        TopicRecord { topic, partition, record }: TopicRecord,
+        TopicRecord {
+            topic,
+            partition,
+            record,
+        }: TopicRecord,
     ) -> Result<(), Stop> {
-        self.take(&TopicPartition::new(topic, partition), record).await
+        self.take(&TopicPartition::new(topic, partition), record)
+            .await
     }
 
     async fn take(&mut self, at: &TopicPartition, record: InputRecord) -> Result<(), Stop> {
         if let Some(total) = &self.read_bytes {
-            let bytes: usize = record.key.iter().chain(&record.value).map(|part| part.len()).sum();
+            let bytes: usize = record
+                .key
+                .iter()
+                .chain(&record.value)
+                .map(|part| part.len())
+                .sum();
             total.fetch_add(bytes as u64, Relaxed);
         }
         self.slice.yield_if_over().await;
         let processed = match &mut self.steps {
             Steps::Topology(runner) => runner.process_from(at, record, (self.host.now)()),
             Steps::Projection(projection) => {
-                let row = projection.row(&record).map_err(|error| Stop::Failed(error.to_string()))?;
+                let row = projection
+                    .row(&record)
+                    .map_err(|error| Stop::Failed(error.to_string()))?;
                 self.results.check_budget()?;
                 let Some(row) = row else { return Ok(()) };
                 return self.results.add(None, row).await;
@@ -218,7 +239,9 @@ impl Run {
     }
 
     async fn pass(&mut self, watermark: Arc<Watermark>) -> Result<(), Stop> {
-        let Steps::Topology(runner) = &mut self.steps else { return Ok(()) };
+        let Steps::Topology(runner) = &mut self.steps else {
+            return Ok(());
+        };
         let passed = runner.pass(watermark, (self.host.now)());
         self.hand_over(passed).await
     }
@@ -234,7 +257,9 @@ impl Run {
             // The results account for the rows that they keep.
             if key.is_some() || self.results.is_sorted() {
                 produced.bytes -= memory_of_row(&row);
-                produced.reservation.resize(&self.results.memory, produced.bytes);
+                produced
+                    .reservation
+                    .resize(&self.results.memory, produced.bytes);
             }
             self.results.add(key, row).await?;
         }

@@ -8,8 +8,8 @@ use super::{
 use crate::{
     catalogue::Format,
     engine::{
-        Engine, KeyFilter, Refusal, Scope, Selection, Session, aggregate_options, find_setting, limit_of,
-        row_of_no_input, starts_at_latest,
+        Engine, KeyFilter, Refusal, Scope, Selection, Session, aggregate_options, find_setting,
+        limit_of, row_of_no_input, starts_at_latest,
     },
     functions::Functions,
     plan::{Sorting, Step},
@@ -49,16 +49,23 @@ impl Server {
         if !crate::server::inference::unknown_sources(query, &engine).is_empty() {
             inferred = Box::pin(self.with_topics(piece, query, session)).await?;
         }
-        let (engine, session) =
-            inferred.as_ref().map_or((engine, session), |(engine, session)| (Arc::clone(engine), session));
+        let (engine, session) = inferred
+            .as_ref()
+            .map_or((engine, session), |(engine, session)| {
+                (Arc::clone(engine), session)
+            });
         if !self.1.is_unrestricted() {
-            self.require(crate::server::rights::before_selecting(&engine, query)).await?;
+            self.require(crate::server::rights::before_selecting(&engine, query))
+                .await?;
         }
         let sorting = Sorting::of(query).map_err(|error| Failure::statement(piece, &error))?;
         let limit = limit_of(query).map_err(|error| Failure::statement(piece, &error))?;
         let query = sorting.as_ref().map_or(query, Sorting::query);
-        let selection = engine.select(query, session).map_err(|refusal| refused(piece, &refusal))?;
-        self.require(crate::server::rights::of_selection(&selection)).await?;
+        let selection = engine
+            .select(query, session)
+            .map_err(|refusal| refused(piece, &refusal))?;
+        self.require(crate::server::rights::of_selection(&selection))
+            .await?;
         let is_push = selection.scope == Scope::Changes;
         let (kind, activity) = match (is_push, selection.is_shared) {
             (true, true) => ("SCALABLE_PUSH_QUERY", Activity::PushQuery),
@@ -67,50 +74,88 @@ impl Server {
         };
         let permit = self.admit(activity).await?;
         let timing = (!is_push).then(|| self.0.metrics.time_pull_query());
-        let (id, (sender, items)) =
-            (self.new_id(kind, &query.first_source()), mpsc::channel(MAX_BUFFERED_ROWS));
+        let (id, (sender, items)) = (
+            self.new_id(kind, &query.first_source()),
+            mpsc::channel(MAX_BUFFERED_ROWS),
+        );
         let mut schema = selection.schema.clone();
-        schema.0.truncate(schema.0.len().saturating_sub(sorting.as_ref().map_or(0, Sorting::hidden_columns)));
+        schema.0.truncate(
+            schema
+                .0
+                .len()
+                .saturating_sub(sorting.as_ref().map_or(0, Sorting::hidden_columns)),
+        );
 
-        let observer =
-            self.0.services.observer(&id, &self.0.parts.host, selection.plan.physical_plan.topics());
+        let observer = self.0.services.observer(
+            &id,
+            &self.0.parts.host,
+            selection.plan.physical_plan.topics(),
+        );
         let wait = self.registry_wait(&id, is_push, &sender);
         let (host, settings) = (observer.host(&wait), engine.settings_for(session).0);
-        let errors = observer.policy(&wait, FailurePolicy::new(&settings, &selection.plan.physical_plan));
+        let errors = observer.policy(
+            &wait,
+            FailurePolicy::new(&settings, &selection.plan.physical_plan),
+        );
         let if_empty = if is_push {
             None
         } else {
-            row_of_no_input(query, &selection.schema, self.engine().functions(), self.now())
-                .transpose()
-                .map_err(Failure::bad_request)?
+            row_of_no_input(
+                query,
+                &selection.schema,
+                self.engine().functions(),
+                self.now(),
+            )
+            .transpose()
+            .map_err(Failure::bad_request)?
         };
         let results = Results::new(
             sender.clone(),
             limit,
             sorting.clone(),
             if_empty,
-            (Arc::clone(&self.0.services.row_memory), Arc::clone(&observer)),
+            (
+                Arc::clone(&self.0.services.row_memory),
+                Arc::clone(&observer),
+            ),
         );
-        let mut run = self.open_run(&engine, &selection, (&id, &host, errors), &settings, results).await?;
+        let mut run = self
+            .open_run(
+                &engine,
+                &selection,
+                (&id, &host, errors),
+                &settings,
+                results,
+            )
+            .await?;
         // Opened before the response begins, so that the client misses nothing that is written from then on.
-        let records =
-            match engine.catalogue().source(&query.from.name).filter(|_| selection.scope == Scope::Latest) {
-                Some(table) => {
-                    let keys = KeyFilter::new(query.filter.as_ref(), table);
-                    let read = self.read_table(&engine, (table, &keys), (session, caller)).await?;
-                    Records::Table(TopicPartition::new(table.topic.as_str(), 0), read)
-                }
-                None => {
-                    let watermarks =
-                        Box::pin(self.watermarks_for(&selection.plan.physical_plan, &settings)).await;
-                    let gate = watermarks.and_then(|watermarks| run.wait_for(watermarks, selection.scope));
-                    self.open_topics(&engine, &selection, &host, &settings, gate).await?
-                }
-            };
+        let records = match engine
+            .catalogue()
+            .source(&query.from.name)
+            .filter(|_| selection.scope == Scope::Latest)
+        {
+            Some(table) => {
+                let keys = KeyFilter::new(query.filter.as_ref(), table);
+                let read = self
+                    .read_table(&engine, (table, &keys), (session, caller))
+                    .await?;
+                Records::Table(TopicPartition::new(table.topic.as_str(), 0), read)
+            }
+            None => {
+                let watermarks =
+                    Box::pin(self.watermarks_for(&selection.plan.physical_plan, &settings)).await;
+                let gate =
+                    watermarks.and_then(|watermarks| run.wait_for(watermarks, selection.scope));
+                self.open_topics(&engine, &selection, &host, &settings, gate)
+                    .await?
+            }
+        };
         let (scope, last) = (selection.scope, sender.clone());
         let (is_inferred, needs_final_item) = (inferred.is_some(), caller.needs_final_item);
-        let inline =
-            caller.inline.as_ref().map(|slot| (slot, Arc::clone(run.read_bytes.insert(Arc::default()))));
+        let inline = caller
+            .inline
+            .as_ref()
+            .map(|slot| (slot, Arc::clone(run.read_bytes.insert(Arc::default()))));
         let running = Box::pin(async move {
             let _permit = permit;
             let end = run.until_end(records, scope).await;
@@ -118,8 +163,13 @@ impl Server {
                 timing.finish(!matches!(end, Err(Stop::Failed(_))));
             }
             let item = match end {
-                Err(Stop::Failed(reason)) if is_inferred && reason.contains("could not process a record") => {
-                    Item::Failed(format!("{reason}.\n{}", crate::server::inference::HOW_TO_SKIP))
+                Err(Stop::Failed(reason))
+                    if is_inferred && reason.contains("could not process a record") =>
+                {
+                    Item::Failed(format!(
+                        "{reason}.\n{}",
+                        crate::server::inference::HOW_TO_SKIP
+                    ))
                 }
                 Err(Stop::Failed(reason)) => Item::Failed(reason),
                 // ksqlDB says nothing more when it has sent the rows of a table.
@@ -131,27 +181,56 @@ impl Server {
             let _ = last.send(item).await;
         });
         if let Some((slot, read_bytes)) = inline {
-            *slot.0.lock() = Some(InlineQuery { future: Some(running), read_bytes, observer });
+            *slot.0.lock() = Some(InlineQuery {
+                future: Some(running),
+                read_bytes,
+                observer,
+            });
         } else if scope == Scope::Latest {
             // A lookup by key does not wait behind slow queries.
-            let runtime =
-                if selection.key.is_some() { tokio::runtime::Handle::current() } else { workers::runtime() };
-            self.0.selects.finish_or_spawn(&runtime, id.clone(), &self.1, sender, running);
+            let runtime = if selection.key.is_some() {
+                tokio::runtime::Handle::current()
+            } else {
+                workers::runtime()
+            };
+            self.0
+                .selects
+                .finish_or_spawn(&runtime, id.clone(), &self.1, sender, running);
         } else {
-            self.0.selects.spawn(&workers::runtime(), id.clone(), &self.1, sender, running);
+            self.0
+                .selects
+                .spawn(&workers::runtime(), id.clone(), &self.1, sender, running);
         }
-        Ok(Rows { id, schema: Some(schema), items })
+        Ok(Rows {
+            id,
+            schema: Some(schema),
+            items,
+        })
     }
 
     /// A push query waits for the schema registry for as long as its client does.
-    fn registry_wait(&self, id: &str, is_push: bool, sender: &mpsc::Sender<Item>) -> Arc<RegistryWait> {
-        let (sender, selects, id) = (sender.downgrade(), self.0.selects.clone(), Arc::<str>::from(id));
+    fn registry_wait(
+        &self,
+        id: &str,
+        is_push: bool,
+        sender: &mpsc::Sender<Item>,
+    ) -> Arc<RegistryWait> {
+        let (sender, selects, id) = (
+            sender.downgrade(),
+            self.0.selects.clone(),
+            Arc::<str>::from(id),
+        );
         let query = Arc::clone(&id);
         let may_wait = move |waited: Duration| {
             let is_open = is_push && selects.0.lock().contains_key(&*id);
             // The first records of a push query may be read a moment before it is registered.
-            let limit = if is_push { Duration::from_secs(1) } else { PULL_REGISTRY_TIMEOUT };
-            sender.upgrade().is_some_and(|sender| !sender.is_closed()) && (is_open || waited < limit)
+            let limit = if is_push {
+                Duration::from_secs(1)
+            } else {
+                PULL_REGISTRY_TIMEOUT
+            };
+            sender.upgrade().is_some_and(|sender| !sender.is_closed())
+                && (is_open || waited < limit)
         };
         RegistryWait::new(may_wait, move |reason| match reason {
             Some(reason) => tracing::warn!("query {query} is {reason}"),
@@ -171,7 +250,8 @@ impl Server {
         let invalid = |error: Error| Failure::bad_request(error.message);
         let (host, produced) = (Arc::clone(host), Produced::default());
         if selection.scope == Scope::Latest
-            && let Some(projection) = Projection::new(&plan.physical_plan, &host).map_err(invalid)?
+            && let Some(projection) =
+                Projection::new(&plan.physical_plan, &host).map_err(invalid)?
         {
             let steps = Steps::Projection(Box::new(projection));
             return Ok(Run {
@@ -186,7 +266,10 @@ impl Server {
                 state: None,
             });
         }
-        let mut options = TaskOptions { errors, ..TaskOptions::new(id) };
+        let mut options = TaskOptions {
+            errors,
+            ..TaskOptions::new(id)
+        };
         let has_state = plan.physical_plan.has_state();
         let keeps_latest = plan.is_table
             && match selection.scope {
@@ -206,36 +289,65 @@ impl Server {
             aggregate_options: aggregate_options(settings),
             ..Layout::transient()
         };
-        let topology =
-            keyed_transient(plan, Functions::built_in(), Arc::clone(&host), layout, Arc::new(take))
-                .map_err(invalid)?;
-        let (mut inputs, mut state) = (Inputs { partitions: 1, have_plain_keys: true }, None);
+        let topology = keyed_transient(
+            plan,
+            Functions::built_in(),
+            Arc::clone(&host),
+            layout,
+            Arc::new(take),
+        )
+        .map_err(invalid)?;
+        let (mut inputs, mut state) = (
+            Inputs {
+                partitions: 1,
+                have_plain_keys: true,
+            },
+            None,
+        );
         if has_state {
             let topics = self.0.parts.cluster.topics().await?;
-            for source in plan.sources.iter().filter_map(|name| engine.catalogue().source(name)) {
-                let partitions =
-                    topics.get(&source.topic).and_then(|topic| usize::try_from(topic.partitions).ok());
+            for source in plan
+                .sources
+                .iter()
+                .filter_map(|name| engine.catalogue().source(name))
+            {
+                let partitions = topics
+                    .get(&source.topic)
+                    .and_then(|topic| usize::try_from(topic.partitions).ok());
                 inputs.partitions = inputs.partitions.max(partitions.unwrap_or(1));
                 inputs.have_plain_keys &=
                     source.formats.key_format.format == Format::Kafka && source.window.is_none();
             }
-            let (namespace, guard) = self.0.services.storage.temporary().map_err(Failure::internal)?;
+            let (namespace, guard) = self
+                .0
+                .services
+                .storage
+                .temporary()
+                .map_err(Failure::internal)?;
             (options.state, state) = (namespace, Some(guard));
             // The rows of a shared reader have been through the caches of their persistent query.
-            let is_off =
-                find_setting(settings, "statestore.cache.max.bytes") == Some("0") || selection.is_shared;
+            let is_off = find_setting(settings, "statestore.cache.max.bytes") == Some("0")
+                || selection.is_shared;
             options.caches = plan.is_table && (keeps_latest || !is_off);
         }
         let interval = find_setting(settings, "commit.interval.ms").and_then(|it| it.parse().ok());
-        let commit_interval = options.caches.then(|| interval.map_or(COMMIT_INTERVAL, Duration::from_millis));
+        let commit_interval = options
+            .caches
+            .then(|| interval.map_or(COMMIT_INTERVAL, Duration::from_millis));
         let mut runner = Runner::partitioned(&topology, &options, inputs)
             .map_err(|error| Failure::internal(explain(&error)))?;
-        if selection.scope != Scope::Changes && crate::server::watermarks::sorts_by_time(&plan.physical_plan)
+        if selection.scope != Scope::Changes
+            && crate::server::watermarks::sorts_by_time(&plan.physical_plan)
         {
             runner.wait_for_end();
         }
-        let start = InputRecord { value: Some(bytes::Bytes::new()), ..InputRecord::default() };
-        runner.process(START_TOPIC, start, self.now()).map_err(|error| Failure::internal(explain(&error)))?;
+        let start = InputRecord {
+            value: Some(bytes::Bytes::new()),
+            ..InputRecord::default()
+        };
+        runner
+            .process(START_TOPIC, start, self.now())
+            .map_err(|error| Failure::internal(explain(&error)))?;
         Ok(Run {
             steps: Steps::Topology(runner),
             watermarks: None,
@@ -263,23 +375,48 @@ impl Server {
             return Ok(Records::Shared(self.0.readers.follow(topic).await?));
         }
         // A join or an aggregate needs all rows of a table. `latest` can only hide them from a query that shows them.
-        let hides_rows = starts_at_latest(settings) == Some(true) && only_shows_rows(&plan.physical_plan);
-        let fails_on_gap =
-            find_setting(settings, ordered::FAILS_ON_GAP).is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        let hides_rows =
+            starts_at_latest(settings) == Some(true) && only_shows_rows(&plan.physical_plan);
+        let fails_on_gap = find_setting(settings, ordered::FAILS_ON_GAP)
+            .is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let mut inputs: Vec<Input> = Vec::new();
-        for source in plan.sources.iter().filter_map(|name| engine.catalogue().source(name)) {
+        for source in plan
+            .sources
+            .iter()
+            .filter_map(|name| engine.catalogue().source(name))
+        {
             let is_table = source.kind == SourceKind::Table;
             let from_beginning = selection.from_beginning || (is_table && !hides_rows);
-            let times = source.timestamp.as_ref().map(|_| SourceReader::new(source, host)).transpose();
+            let times = source
+                .timestamp
+                .as_ref()
+                .map(|_| SourceReader::new(source, host))
+                .transpose();
             let times = times.map_err(|error| Failure::bad_request(error.message))?;
-            let from = if from_beginning { StartAt::Beginning } else { StartAt::End };
+            let from = if from_beginning {
+                StartAt::Beginning
+            } else {
+                StartAt::End
+            };
             if inputs.iter().all(|input| input.topic != source.topic) {
-                inputs.push(Input { topic: source.topic.clone(), from, is_table, times, fails_on_gap });
+                inputs.push(Input {
+                    topic: source.topic.clone(),
+                    from,
+                    is_table,
+                    times,
+                    fails_on_gap,
+                });
             }
         }
         let until_end = selection.scope != Scope::Changes;
-        let buffer_bytes = if until_end { usize::MAX } else { engine.push_buffer_bytes() };
-        Ok(Records::Own(ordered::read(&self.0.parts.cluster, inputs, until_end, buffer_bytes, gate).await?))
+        let buffer_bytes = if until_end {
+            usize::MAX
+        } else {
+            engine.push_buffer_bytes()
+        };
+        Ok(Records::Own(
+            ordered::read(&self.0.parts.cluster, inputs, until_end, buffer_bytes, gate).await?,
+        ))
     }
 }
 
@@ -298,6 +435,10 @@ fn refused(piece: &str, refusal: &Refusal) -> Failure {
     if refusal.names_statement {
         failure
     } else {
-        Failure { kind: FailureKind::BadRequest, statement: None, ..failure }
+        Failure {
+            kind: FailureKind::BadRequest,
+            statement: None,
+            ..failure
+        }
     }
 }

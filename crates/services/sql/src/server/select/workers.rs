@@ -10,16 +10,23 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 /// Returns the runtime for such a query. A program that has chosen to have one thread gets no more.
 pub(super) fn runtime() -> Handle {
     static WORKERS: LazyLock<Option<Runtime>> = LazyLock::new(|| {
-        let runtime = Builder::new_multi_thread().thread_name("sql-select").enable_all().build();
+        let runtime = Builder::new_multi_thread()
+            .thread_name("sql-select")
+            .enable_all()
+            .build();
         runtime
-            .inspect_err(|error| tracing::warn!("queries share the threads of the HTTP port: {error}"))
+            .inspect_err(|error| {
+                tracing::warn!("queries share the threads of the HTTP port: {error}")
+            })
             .ok()
     });
     let current = Handle::current();
     if current.runtime_flavor() != RuntimeFlavor::MultiThread {
         return current;
     }
-    WORKERS.as_ref().map_or(current, |runtime| runtime.handle().clone())
+    WORKERS
+        .as_ref()
+        .map_or(current, |runtime| runtime.handle().clone())
 }
 
 /// Lets a query give way to others, and notice that its client has gone.

@@ -32,17 +32,26 @@ impl KeyWatch {
         checks: &[Arc<PartitionCheck>],
         committed: &BTreeMap<TopicPartition, CommittedOffset>,
     ) -> Self {
-        let checks: Arc<[_]> = checks.iter().filter(|check| check.is_looked_up).cloned().collect();
+        let checks: Arc<[_]> = checks
+            .iter()
+            .filter(|check| check.is_looked_up)
+            .cloned()
+            .collect();
         let mut starts = BTreeMap::new();
         for check in checks.iter() {
-            for at in
-                (0..check.partitions).map(|partition| TopicPartition::new(check.topic.as_str(), partition))
+            for at in (0..check.partitions)
+                .map(|partition| TopicPartition::new(check.topic.as_str(), partition))
             {
-                let start = committed.get(&at).map_or(Start::Earliest, |it| Start::Offset(it.offset));
+                let start = committed
+                    .get(&at)
+                    .map_or(Start::Earliest, |it| Start::Offset(it.offset));
                 starts.insert(at, start);
             }
         }
-        Self { checks, starts: starts.into_iter().collect() }
+        Self {
+            checks,
+            starts: starts.into_iter().collect(),
+        }
     }
 
     /// Reads until `end`. Returns true at the first misplaced key, which its check remembers.
@@ -52,9 +61,15 @@ impl KeyWatch {
         }
         let mut consumer = committed_reader(admin.cluster());
         consumer.assign(&self.starts, end).await?;
-        let timeout = if end == End::Never { IDLE_TIMEOUT } else { END_CHECK_INTERVAL };
+        let timeout = if end == End::Never {
+            IDLE_TIMEOUT
+        } else {
+            END_CHECK_INTERVAL
+        };
         while !consumer.is_finished() {
-            let Some(batch) = consumer.poll(timeout).await? else { continue };
+            let Some(batch) = consumer.poll(timeout).await? else {
+                continue;
+            };
             let (at, checks, mut keys) = (batch.at.clone(), Arc::clone(&self.checks), Vec::new());
             let mut next = None;
             for record in batch.into_records() {
@@ -62,13 +77,19 @@ impl KeyWatch {
                 next = Some(record.offset + 1);
                 keys.extend(record.key);
             }
-            if let Some((start, next)) = self.starts.iter_mut().find(|(known, _)| *known == at).zip(next) {
+            if let Some((start, next)) = self
+                .starts
+                .iter_mut()
+                .find(|(known, _)| *known == at)
+                .zip(next)
+            {
                 start.1 = Start::Offset(next);
             }
             let is_misplaced = move || {
                 let mut own = checks.iter().filter(|check| *check.topic == *at.topic);
                 own.any(|check| {
-                    keys.iter().any(|key| check.check_bytes(key, at.partition).is_err())
+                    keys.iter()
+                        .any(|key| check.check_bytes(key, at.partition).is_err())
                         && check.has_misplaced_key()
                 })
             };
@@ -99,7 +120,9 @@ pub(super) async fn until_created(admin: &Admin, topics: Vec<TopicRef>) {
     }
     loop {
         tokio::time::sleep(TOPIC_CHECK_INTERVAL).await;
-        let described = admin.describe_topics(&topics, DescribeTopicsOptions::default()).await;
+        let described = admin
+            .describe_topics(&topics, DescribeTopicsOptions::default())
+            .await;
         if described.into_iter().any(|(_, topic)| topic.is_ok()) {
             return;
         }

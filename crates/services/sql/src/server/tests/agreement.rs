@@ -19,10 +19,22 @@ pub(super) struct Push<'a>(&'a Node, Rows);
 
 impl Node {
     pub(super) fn push(&self, query: &str, settings: &[(&str, &str)]) -> Push<'_> {
-        let properties =
-            settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let session = Session { properties, ..Session::default() };
-        Push(self, self.block_on(self.server.select(&format!("{query} EMIT CHANGES;"), &session)).unwrap())
+        let properties = settings
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
+        let session = Session {
+            properties,
+            ..Session::default()
+        };
+        Push(
+            self,
+            self.block_on(
+                self.server
+                    .select(&format!("{query} EMIT CHANGES;"), &session),
+            )
+            .unwrap(),
+        )
     }
 
     /// The rows of a pull query, as text.
@@ -31,7 +43,9 @@ impl Node {
     }
 
     pub(super) fn await_pull(&self, query: &str, expected: &[&str]) {
-        testkit::eventually(query, || (sorted(self.pull(query)) == expected).then_some(()));
+        testkit::eventually(query, || {
+            (sorted(self.pull(query)) == expected).then_some(())
+        });
     }
 }
 
@@ -51,7 +65,10 @@ impl Push<'_> {
 
 pub(super) const EARLIEST: &[(&str, &str)] = &[("auto.offset.reset", "earliest")];
 /// Only the end of the history makes the query commit, however long the machine takes to get there.
-const WHOLE_HISTORY: &[(&str, &str)] = &[("auto.offset.reset", "earliest"), ("commit.interval.ms", "600000")];
+const WHOLE_HISTORY: &[(&str, &str)] = &[
+    ("auto.offset.reset", "earliest"),
+    ("commit.interval.ms", "600000"),
+];
 
 fn text_of(row: &[Data]) -> String {
     let text = |value: &Data| match value {
@@ -72,7 +89,11 @@ fn sorted(mut rows: Vec<String>) -> Vec<String> {
 fn a_sum_over_a_join_of_tables_counts_each_row_once() {
     let broker = quick_broker();
     let node = Node::start(&broker);
-    node.must(&create("TABLE shops", "id STRING PRIMARY KEY, town STRING", 3));
+    node.must(&create(
+        "TABLE shops",
+        "id STRING PRIMARY KEY, town STRING",
+        3,
+    ));
     node.must(&create("TABLE stock", "id STRING PRIMARY KEY, n INT", 3));
     node.must("INSERT INTO shops VALUES ('a', 'Chur'), ('b', 'Chur'); INSERT INTO stock VALUES ('a', 4), ('b', 1), ('b', 2);");
     let query = "SELECT town, SUM(n) AS n, COUNT(*) AS shops FROM shops JOIN stock ON shops.id = stock.id GROUP BY town";
@@ -86,17 +107,36 @@ fn a_stream_meets_the_rows_that_its_table_had_at_the_time() {
     let broker = quick_broker();
     let node = Node::start(&broker);
     node.must(&create("STREAM orders", "id STRING KEY, city STRING", 3));
-    node.must(&create("TABLE cities", "name STRING PRIMARY KEY, mayor STRING", 2));
+    node.must(&create(
+        "TABLE cities",
+        "name STRING PRIMARY KEY, mayor STRING",
+        2,
+    ));
     for (time, partition) in [(10, 0), (30, 1), (50, 2)] {
         node.write(
             "orders",
-            [(Some(partition), time + 5, time.to_string(), r#"{"city":"Bern"}"#.to_owned())],
+            [(
+                Some(partition),
+                time + 5,
+                time.to_string(),
+                r#"{"city":"Bern"}"#.to_owned(),
+            )],
         );
     }
-    let mayor = |time: i64| (None, time, "Bern".to_owned(), format!(r#"{{"mayor":"m{time}"}}"#));
+    let mayor = |time: i64| {
+        (
+            None,
+            time,
+            "Bern".to_owned(),
+            format!(r#"{{"mayor":"m{time}"}}"#),
+        )
+    };
     node.write("cities", [mayor(10), mayor(30), mayor(55)]);
     let query = "SELECT id, mayor FROM orders LEFT JOIN cities ON city = name";
-    assert_eq!(node.push(query, EARLIEST).take(3), ["10 m10", "30 m30", "50 m55"]);
+    assert_eq!(
+        node.push(query, EARLIEST).take(3),
+        ["10 m10", "30 m30", "50 m55"]
+    );
     for settings in [&[][..], &[("auto.offset.reset", "latest")]] {
         let mut push = node.push(query, settings);
         node.must("INSERT INTO orders VALUES ('new', 'Bern');");
@@ -110,10 +150,18 @@ fn no_partition_makes_the_records_of_another_late() {
     let node = Node::start(&broker);
     node.must(&create("STREAM events", "k STRING KEY, kind STRING", 4));
     let event = |partition: i32, time: i64| {
-        (Some(partition), time, format!("k{partition}"), r#"{"kind":"a"}"#.to_owned())
+        (
+            Some(partition),
+            time,
+            format!("k{partition}"),
+            r#"{"kind":"a"}"#.to_owned(),
+        )
     };
     for partition in 0..4 {
-        node.write("events", (0..600).map(|number| event(partition, number * DAY / 60)));
+        node.write(
+            "events",
+            (0..600).map(|number| event(partition, number * DAY / 60)),
+        );
     }
     let daily = "SELECT kind, COUNT(*) AS n FROM events WINDOW TUMBLING (SIZE 1 DAY) GROUP BY kind";
     node.must(&format!("CREATE TABLE daily AS {daily};"));
@@ -122,12 +170,19 @@ fn no_partition_makes_the_records_of_another_late() {
     node.await_pull("SELECT n FROM daily WHERE kind = 'a';", &["240"; 10]);
 
     // Without a repartition, each partition has its own stream time, also for records as they come.
-    let mut push = node.push("SELECT k, COUNT(*) FROM events WINDOW TUMBLING (SIZE 1 DAY) GROUP BY k", &[]);
+    let mut push = node.push(
+        "SELECT k, COUNT(*) FROM events WINDOW TUMBLING (SIZE 1 DAY) GROUP BY k",
+        &[],
+    );
     node.write("events", [event(0, 100 * DAY)]);
     assert!(push.take(1)[0].starts_with("k0 "));
     node.write("events", [event(1, 20 * DAY)]);
     assert!(push.take(1)[0].starts_with("k1 "));
-    assert_eq!(node.push("SELECT ROWPARTITION FROM events WHERE k = 'k3'", EARLIEST).take(1), ["3"]);
+    assert_eq!(
+        node.push("SELECT ROWPARTITION FROM events WHERE k = 'k3'", EARLIEST)
+            .take(1),
+        ["3"]
+    );
 }
 
 #[test]
@@ -135,14 +190,36 @@ fn aggregates_give_totals_and_not_steps() {
     let broker = quick_broker();
     let node = Node::start(&broker);
     node.must(&create("STREAM sales", "city STRING, n INT", 3));
-    assert_eq!(node.pull("SELECT COUNT(*) + 1, SUM(n) FROM sales;"), ["1 null"]);
-    let sale = |n: i32| (Some(n % 3), 1, String::new(), format!(r#"{{"city":"c{}","n":{n}}}"#, n % 2));
+    assert_eq!(
+        node.pull("SELECT COUNT(*) + 1, SUM(n) FROM sales;"),
+        ["1 null"]
+    );
+    let sale = |n: i32| {
+        (
+            Some(n % 3),
+            1,
+            String::new(),
+            format!(r#"{{"city":"c{}","n":{n}}}"#, n % 2),
+        )
+    };
     node.write("sales", (0..3000).map(sale));
-    assert_eq!(node.pull("SELECT COUNT(*), MAX(n) FROM sales;"), ["3000 2999"]);
-    assert_eq!(node.pull("SELECT n FROM sales ORDER BY city DESC, n DESC LIMIT 2;"), ["2999", "2997"]);
+    assert_eq!(
+        node.pull("SELECT COUNT(*), MAX(n) FROM sales;"),
+        ["3000 2999"]
+    );
+    assert_eq!(
+        node.pull("SELECT n FROM sales ORDER BY city DESC, n DESC LIMIT 2;"),
+        ["2999", "2997"]
+    );
     let query = "SELECT city, COUNT(*) AS n FROM sales GROUP BY city";
-    assert_eq!(node.push(query, WHOLE_HISTORY).take(2), ["c0 1500", "c1 1500"]);
-    assert_eq!(sorted(node.pull(&format!("SELECT * FROM ({query}) AS totals;"))), ["c0 1500", "c1 1500"]);
+    assert_eq!(
+        node.push(query, WHOLE_HISTORY).take(2),
+        ["c0 1500", "c1 1500"]
+    );
+    assert_eq!(
+        sorted(node.pull(&format!("SELECT * FROM ({query}) AS totals;"))),
+        ["c0 1500", "c1 1500"]
+    );
     let mut steps = node.push(query, &[("cache.max.bytes.buffering", "0")]);
     node.must("INSERT INTO sales VALUES ('c0', 1), ('c0', 1);");
     assert_eq!(steps.take(2), ["c0 1", "c0 2"]);
@@ -153,15 +230,33 @@ fn the_tombstone_of_a_session_over_a_join_has_its_bounds() {
     let broker = quick_broker();
     let node = Node::start(&broker);
     node.must(&create("STREAM visits", "id STRING KEY, page STRING", 1));
-    node.must(&create("TABLE people", "id STRING PRIMARY KEY, name STRING", 1));
-    node.write("people", [(None, 1, "1".to_owned(), r#"{"name":"Ada"}"#.to_owned())]);
-    node.write("visits", [10, 20].map(|time| (None, time, "1".to_owned(), "{}".to_owned())));
+    node.must(&create(
+        "TABLE people",
+        "id STRING PRIMARY KEY, name STRING",
+        1,
+    ));
+    node.write(
+        "people",
+        [(None, 1, "1".to_owned(), r#"{"name":"Ada"}"#.to_owned())],
+    );
+    node.write(
+        "visits",
+        [10, 20].map(|time| (None, time, "1".to_owned(), "{}".to_owned())),
+    );
     let query =
         "SELECT name, WINDOWSTART, WINDOWEND, COUNT(*) FROM visits JOIN people ON visits.id = people.id
         WINDOW SESSION (1 SECOND) GROUP BY name";
-    let mut steps =
-        node.push(query, &[("auto.offset.reset", "earliest"), ("cache.max.bytes.buffering", "0")]);
-    assert_eq!(steps.take(3), ["Ada 10 10 1", "Ada 10 10 null", "Ada 10 20 2"]);
+    let mut steps = node.push(
+        query,
+        &[
+            ("auto.offset.reset", "earliest"),
+            ("cache.max.bytes.buffering", "0"),
+        ],
+    );
+    assert_eq!(
+        steps.take(3),
+        ["Ada 10 10 1", "Ada 10 10 null", "Ada 10 20 2"]
+    );
 }
 
 #[test]
@@ -189,7 +284,9 @@ async fn statements_do_not_write_the_command_topic() {
             "CREATE STREAM commands (statement STRING) WITH (kafka_topic='{topic}', value_format='JSON');"
         ))
         .await;
-    server.must(&create("STREAM texts", "statement STRING", 1)).await;
+    server
+        .must(&create("STREAM texts", "statement STRING", 1))
+        .await;
     for statement in [
         "INSERT INTO commands VALUES ('TERMINATE CLUSTER;');",
         "INSERT INTO commands VALUES ('a'), ('b');",
@@ -197,10 +294,24 @@ async fn statements_do_not_write_the_command_topic() {
         &format!("CREATE STREAM copy WITH (kafka_topic='{topic}') AS SELECT * FROM texts;"),
         "DROP STREAM commands DELETE TOPIC;",
     ] {
-        let failure = server.execute(statement, &mut Session::default()).await.unwrap_err();
-        assert!(failure.message.contains("read-only topic"), "{statement}: {}", failure.message);
+        let failure = server
+            .execute(statement, &mut Session::default())
+            .await
+            .unwrap_err();
+        assert!(
+            failure.message.contains("read-only topic"),
+            "{statement}: {}",
+            failure.message
+        );
     }
-    assert!(server.insert("COMMANDS", "{}").await.unwrap_err().message.contains("read-only topic"));
+    assert!(
+        server
+            .insert("COMMANDS", "{}")
+            .await
+            .unwrap_err()
+            .message
+            .contains("read-only topic")
+    );
     assert_eq!(cluster.records(topic).len(), 2);
 }
 
@@ -217,7 +328,10 @@ fn join_streams(node: &Node, settings: &str, kind: &str, column: &str) -> String
 }
 
 fn write_days(node: &Node, topic: &str, days: std::ops::Range<i64>) {
-    node.write(topic, days.map(|day| (None, day * DAY, "k".to_owned(), r#"{"g":"k"}"#.to_owned())));
+    node.write(
+        topic,
+        days.map(|day| (None, day * DAY, "k".to_owned(), r#"{"g":"k"}"#.to_owned())),
+    );
 }
 
 fn await_watermark(node: &Node, day: i64) {
@@ -266,8 +380,7 @@ fn an_outer_join_counts_the_partners_that_come_after_the_idle_timeout() {
 fn a_join_does_not_keep_records_for_a_stalled_side_for_ever() {
     let broker = quick_broker();
     let node = Node::start(&broker);
-    let settings =
-        "SET 'mainstem.watermark.idle.timeout.ms'='100'; SET 'mainstem.watermark.stall.timeout.ms'='1';";
+    let settings = "SET 'mainstem.watermark.idle.timeout.ms'='100'; SET 'mainstem.watermark.stall.timeout.ms'='1';";
     join_streams(&node, settings, "INNER", "k");
     for days in [0..2, 2..3, 3..4] {
         write_days(&node, "a", days.clone());

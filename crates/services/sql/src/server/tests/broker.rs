@@ -30,7 +30,11 @@ impl Node {
     }
 
     /// With statements, the server is headless.
-    pub(super) fn with(broker: std::net::SocketAddr, more: &[&str], statements: Option<&str>) -> Self {
+    pub(super) fn with(
+        broker: std::net::SocketAddr,
+        more: &[&str],
+        statements: Option<&str>,
+    ) -> Self {
         Self::open(broker, more, statements, None)
     }
 
@@ -59,22 +63,51 @@ impl Node {
     ) -> Self {
         let (runtime, state) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap());
         let directory = format!("ksql.streams.state.dir={}", state.path().display());
-        let settings =
-            ["ksql.streams.commit.interval.ms=100", "ksql.streams.session.timeout.ms=1000", &directory];
-        let settings = settings.iter().chain(more).filter_map(|setting| setting.split_once('='));
+        let settings = [
+            "ksql.streams.commit.interval.ms=100",
+            "ksql.streams.session.timeout.ms=1000",
+            &directory,
+        ];
+        let settings = settings
+            .iter()
+            .chain(more)
+            .filter_map(|setting| setting.split_once('='));
         let log = Arc::<Mutex<Vec<String>>>::default();
         let entries = Arc::clone(&log);
         let take = Box::new(move |entry: LogEntry| entries.lock().push(entry.message));
-        let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let settings = settings
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect();
         let (server, cluster) = runtime.block_on(async {
             let client = client::Cluster::connect(broker.to_string()).await.unwrap();
-            let host = Arc::new(Host { log: take, registry, ..Host::of_this_machine() });
-            let queries = Arc::new(Applications::new(client.clone(), "default_", Arc::clone(&host)));
-            let parts =
-                Parts { cluster: Arc::new(KafkaCluster::new(client.clone())), queries, host, settings };
-            (Server::start_with(parts, statements, drop).await.unwrap(), client)
+            let host = Arc::new(Host {
+                log: take,
+                registry,
+                ..Host::of_this_machine()
+            });
+            let queries = Arc::new(Applications::new(
+                client.clone(),
+                "default_",
+                Arc::clone(&host),
+            ));
+            let parts = Parts {
+                cluster: Arc::new(KafkaCluster::new(client.clone())),
+                queries,
+                host,
+                settings,
+            };
+            (
+                Server::start_with(parts, statements, drop).await.unwrap(),
+                client,
+            )
         });
-        Self { server, cluster, runtime: Some(runtime), log, _state: state }
+        Self {
+            server,
+            cluster,
+            runtime: Some(runtime),
+            log,
+            _state: state,
+        }
     }
 
     pub(super) fn kill(self) {
@@ -93,8 +126,10 @@ impl Node {
         records: impl IntoIterator<Item = (Option<i32>, i64, String, String)>,
     ) {
         self.block_on(async {
-            let (producer, mut deliveries) =
-                (client::Producer::new(&self.cluster, client::producer::Config::default()), Vec::new());
+            let (producer, mut deliveries) = (
+                client::Producer::new(&self.cluster, client::producer::Config::default()),
+                Vec::new(),
+            );
             for (partition, time, key, value) in records {
                 let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
                 let record = client::producer::Record {
@@ -122,7 +157,11 @@ impl Node {
     }
 
     pub(super) fn execute(&self, statements: &str) -> Result<Vec<Value>, Failure> {
-        let executed = async { self.server.execute(statements, &mut Session::default()).await };
+        let executed = async {
+            self.server
+                .execute(statements, &mut Session::default())
+                .await
+        };
         self.block_on(executed)
     }
 
@@ -146,7 +185,10 @@ impl Drop for Node {
 #[test]
 fn windows_of_old_events_outlive_the_retention_of_brokers() {
     let broker = TestBroker::with(&[
-        ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "100"),
+        (
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+            "100",
+        ),
         ("log.initial.task.delay.ms", "100"),
         ("log.retention.check.interval.ms", "100"),
         ("group.min.session.timeout.ms", "100"),
@@ -159,7 +201,9 @@ fn windows_of_old_events_outlive_the_retention_of_brokers() {
         CREATE STREAM gone (k INT) WITH (kafka_topic='gone', partitions=1, value_format='JSON');
         INSERT INTO events VALUES (1, 1600000000000);",
     );
-    let has = |node: &Node, count: i64| node.await_rows("SELECT n FROM per_hour;", &[row([count.into()])]);
+    let has = |node: &Node, count: i64| {
+        node.await_rows("SELECT n FROM per_hour;", &[row([count.into()])])
+    };
     has(&node, 1);
     // When the broker has removed this record, it has looked at the others, too.
     node.must("INSERT INTO gone (k, ROWTIME) VALUES (1, 1600000000000);");
@@ -182,7 +226,10 @@ fn without_a_cache_every_change_of_a_table_is_written() {
         CREATE TABLE counts AS SELECT id, COUNT(*) AS n FROM orders GROUP BY id;
         CREATE STREAM changes (id INT KEY, n BIGINT) WITH (kafka_topic='COUNTS', value_format='JSON');",
     );
-    node.await_rows("SELECT n FROM changes;", &[1_i64, 2, 3].map(|count| row([count.into()])));
+    node.await_rows(
+        "SELECT n FROM changes;",
+        &[1_i64, 2, 3].map(|count| row([count.into()])),
+    );
 }
 
 #[test]
@@ -198,16 +245,31 @@ fn a_query_that_starts_at_the_latest_offset_joins_old_rows_and_loses_nothing_in_
         CREATE STREAM named AS SELECT v.id, page, name FROM visits v JOIN users u ON v.id = u.id;",
     );
     let runtime = node.runtime.as_ref().unwrap();
-    let cluster = runtime.block_on(client::Cluster::connect(broker.address().to_string())).unwrap();
+    let cluster = runtime
+        .block_on(client::Cluster::connect(broker.address().to_string()))
+        .unwrap();
     let admin = runtime.block_on(async { client::Admin::new(&cluster) });
     let group = "_confluent-ksql-default_query_CSAS_NAMED_2";
-    let offsets = [client::admin::OffsetsOf { group: group.to_owned(), partitions: None }];
+    let offsets = [client::admin::OffsetsOf {
+        group: group.to_owned(),
+        partitions: None,
+    }];
     testkit::eventually("the committed start", || {
-        let found = runtime.block_on(admin.list_group_offsets(&offsets, false)).only().ok()?;
-        found.committed.iter().any(|(at, start)| &*at.topic == "visits" && start.offset == 1).then_some(())
+        let found = runtime
+            .block_on(admin.list_group_offsets(&offsets, false))
+            .only()
+            .ok()?;
+        found
+            .committed
+            .iter()
+            .any(|(at, start)| &*at.topic == "visits" && start.offset == 1)
+            .then_some(())
     });
     node.must("PAUSE ALL; INSERT INTO visits VALUES (1, 'paused'); RESUME ALL;");
-    node.await_rows("SELECT page, name FROM named;", &[row(["paused".into(), "Ada".into()])]);
+    node.await_rows(
+        "SELECT page, name FROM named;",
+        &[row(["paused".into(), "Ada".into()])],
+    );
 }
 
 #[test]
@@ -229,25 +291,34 @@ fn servers_wait_for_the_brokers_that_their_topics_need() {
     let first = start("1", "broker", "PLAINTEXT://127.0.0.1:0");
     let replicated =
         "CREATE STREAM a (n INT) WITH (kafka_topic='a', partitions=1, replicas=2, format='JSON');";
-    let with_state = format!("{ORDERS} CREATE TABLE t AS SELECT id, COUNT(*) AS n FROM orders GROUP BY id;");
+    let with_state =
+        format!("{ORDERS} CREATE TABLE t AS SELECT id, COUNT(*) AS n FROM orders GROUP BY id;");
     // Each server with the number of requests after which it has been refused at least once.
-    let servers =
-        [(None, 2), (Some(replicated.to_owned()), 2), (Some(with_state), 6)].map(|(statements, requests)| {
-            let (proxy, (sender, attempts)) = (Proxy::start(first.address()), mpsc::channel());
-            proxy.set_rule(move |exchange| {
-                if exchange.key == client::protocol::ApiKey::CreateTopics {
-                    let _ = sender.send(());
-                }
-                Fate::Pass
-            });
-            let address = proxy.address();
-            let server = std::thread::spawn(move || {
-                Node::with(address, &["ksql.internal.topic.replicas=2"], statements.as_deref())
-            });
-            (0..requests).for_each(|_| attempts.recv_timeout(testkit::TIMEOUT).unwrap());
-            assert!(!server.is_finished());
-            (server, proxy)
+    let servers = [
+        (None, 2),
+        (Some(replicated.to_owned()), 2),
+        (Some(with_state), 6),
+    ]
+    .map(|(statements, requests)| {
+        let (proxy, (sender, attempts)) = (Proxy::start(first.address()), mpsc::channel());
+        proxy.set_rule(move |exchange| {
+            if exchange.key == client::protocol::ApiKey::CreateTopics {
+                let _ = sender.send(());
+            }
+            Fate::Pass
         });
+        let address = proxy.address();
+        let server = std::thread::spawn(move || {
+            Node::with(
+                address,
+                &["ksql.internal.topic.replicas=2"],
+                statements.as_deref(),
+            )
+        });
+        (0..requests).for_each(|_| attempts.recv_timeout(testkit::TIMEOUT).unwrap());
+        assert!(!server.is_finished());
+        (server, proxy)
+    });
     let _second = start("2", "broker", "PLAINTEXT://127.0.0.1:0");
     for (server, _proxy) in servers {
         server.join().unwrap().must("SHOW STREAMS;");
@@ -261,7 +332,10 @@ fn groups_without_an_aggregate_are_stored_and_queried() {
     node.must(ORDERS);
     node.must("CREATE TABLE t AS SELECT city, UCASE(city) AS name FROM orders GROUP BY city;");
     node.must("INSERT INTO orders VALUES (1, 'Bern', 1), (2, 'Chur', 1), (3, 'Bern', 1);");
-    node.await_rows("SELECT name FROM t ORDER BY name;", &[row(["BERN".into()]), row(["CHUR".into()])]);
+    node.await_rows(
+        "SELECT name FROM t ORDER BY name;",
+        &[row(["BERN".into()]), row(["CHUR".into()])],
+    );
     let distinct = "SELECT COUNT(*) FROM (SELECT city FROM orders GROUP BY city) AS cities;";
     assert_eq!(node.rows(distinct), [row([2_i64.into()])]);
 }
@@ -269,15 +343,30 @@ fn groups_without_an_aggregate_are_stored_and_queried() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_reader_of_a_new_topic_waits_only_until_the_brokers_know_it() {
     let broker = tokio::task::spawn_blocking(quick_broker).await.unwrap();
-    let cluster = KafkaCluster::new(client::Cluster::connect(broker.address().to_string()).await.unwrap());
+    let cluster = KafkaCluster::new(
+        client::Cluster::connect(broker.address().to_string())
+            .await
+            .unwrap(),
+    );
     let mut reader = cluster.read_new_topic("new".to_owned());
     for mut failing in [
         cluster.read(vec!["new".to_owned()], StartAt::Beginning),
         cluster.read_new_topic("bad name".to_owned()),
     ] {
-        assert!(timeout(Duration::from_secs(50), failing.recv()).await.unwrap().unwrap().is_err());
+        assert!(
+            timeout(Duration::from_secs(50), failing.recv())
+                .await
+                .unwrap()
+                .unwrap()
+                .is_err()
+        );
     }
-    let topic = NewTopic { name: "new".to_owned(), partitions: 1, replicas: None, configs: [].into() };
+    let topic = NewTopic {
+        name: "new".to_owned(),
+        partitions: 1,
+        replicas: None,
+        configs: [].into(),
+    };
     cluster.create_topic(&topic).await.unwrap();
     assert!(matches!(reader.recv().await, Some(Ok(Read::End))));
 }

@@ -17,7 +17,10 @@ const COUNTS: &str = "CREATE TABLE counts AS SELECT id, COUNT(*) AS n FROM order
 impl Node {
     fn guarantee_of(&self, name: &str) -> Option<String> {
         let engine = self.server.engine();
-        let (id, _) = engine.queries().find(|(_, query)| query.plan.sink == name).unwrap();
+        let (id, _) = engine
+            .queries()
+            .find(|(_, query)| query.plan.sink == name)
+            .unwrap();
         find_setting(&engine.settings_of(id), "processing.guarantee").map(str::to_owned)
     }
 
@@ -25,7 +28,9 @@ impl Node {
     fn written(&self, topic: &str) -> usize {
         self.block_on(async {
             let mut replay =
-                client::Replay::open(&self.cluster, [topic], consumer::Config::default()).await.unwrap();
+                client::Replay::open(&self.cluster, [topic], consumer::Config::default())
+                    .await
+                    .unwrap();
             let mut count = 0;
             replay.catch_up(|_| count += 1).await.unwrap();
             count
@@ -35,9 +40,15 @@ impl Node {
     /// Returns the transactional ids of queries.
     fn transactional_ids(&self) -> Vec<String> {
         let listed = self.block_on(async {
-            Admin::new(&self.cluster).list_transactions(&TransactionFilter::default()).await
+            Admin::new(&self.cluster)
+                .list_transactions(&TransactionFilter::default())
+                .await
         });
-        let ids = listed.unwrap().found.into_iter().map(|listing| listing.transactional_id);
+        let ids = listed
+            .unwrap()
+            .found
+            .into_iter()
+            .map(|listing| listing.transactional_id);
         ids.filter(|id| id != "default_").collect()
     }
 }
@@ -47,19 +58,36 @@ fn totals_are_right_after_a_crash_in_a_transaction() {
     let broker = broker();
     let settings = ["commit.interval.ms=300000", "cache.max.bytes.buffering=0"];
     let node = Node::with(broker.address(), &settings, None);
-    node.must(&format!("{ORDERS} {COUNTS} {}", "INSERT INTO orders VALUES (1, 'Bern', 1);".repeat(3)));
-    testkit::eventually("three counts", || (node.written("COUNTS") >= 3).then_some(()));
+    node.must(&format!(
+        "{ORDERS} {COUNTS} {}",
+        "INSERT INTO orders VALUES (1, 'Bern', 1);".repeat(3)
+    ));
+    testkit::eventually("three counts", || {
+        (node.written("COUNTS") >= 3).then_some(())
+    });
     let ids = node.transactional_ids();
     drop(node);
     let node = Node::with(broker.address(), &settings[1..], None);
     // This does what the timeout of the transaction would.
-    node.block_on(async { Admin::new(&node.cluster).fence_producers(&ids).await.all::<Vec<_>>().unwrap() });
+    node.block_on(async {
+        Admin::new(&node.cluster)
+            .fence_producers(&ids)
+            .await
+            .all::<Vec<_>>()
+            .unwrap()
+    });
     node.must("INSERT INTO orders VALUES (1, 'Bern', 1);");
     node.must(
         "CREATE STREAM changes (id INT KEY, n BIGINT) WITH (kafka_topic='COUNTS', value_format='JSON');",
     );
-    node.await_rows("SELECT n FROM changes;", &[1_i64, 2, 3, 4].map(|count| row([count.into()])));
-    assert_eq!(node.rows("SELECT n FROM counts WHERE id = 1;"), [row([4_i64.into()])]);
+    node.await_rows(
+        "SELECT n FROM changes;",
+        &[1_i64, 2, 3, 4].map(|count| row([count.into()])),
+    );
+    assert_eq!(
+        node.rows("SELECT n FROM counts WHERE id = 1;"),
+        [row([4_i64.into()])]
+    );
 
     // Each transaction of an idle query would write to its coordinator's log.
     testkit::eventually("five commit intervals without a transaction", || {
@@ -74,8 +102,13 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
     let broker = broker();
     let node = Node::start(&broker);
     let counts = |name: &str| COUNTS.replace("counts", name);
-    node.must(&format!("{ORDERS} {COUNTS} CREATE STREAM copy AS SELECT * FROM orders;"));
-    node.must(&format!("SET 'processing.guarantee'='at_least_once'; {}", counts("chosen")));
+    node.must(&format!(
+        "{ORDERS} {COUNTS} CREATE STREAM copy AS SELECT * FROM orders;"
+    ));
+    node.must(&format!(
+        "SET 'processing.guarantee'='at_least_once'; {}",
+        counts("chosen")
+    ));
     node.must(&format!("SET 'producer.acks'='1'; {}", counts("fast")));
     node.must(&counts("fast").replace("CREATE", "CREATE OR REPLACE"));
     node.must(&COUNTS.replace("CREATE", "CREATE OR REPLACE"));
@@ -91,11 +124,18 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
         assert_eq!(node.guarantee_of(name).as_deref(), expected, "{name}");
     }
     assert!(
-        node.server.engine().queries().any(|(id, _)| id == "CSAS_COPY_2"),
+        node.server
+            .engine()
+            .queries()
+            .any(|(id, _)| id == "CSAS_COPY_2"),
         "markers count in the ids of queries"
     );
     drop(node);
-    let node = Node::with(broker.address(), &["ksql.streams.processing.guarantee=at_least_once"], None);
+    let node = Node::with(
+        broker.address(),
+        &["ksql.streams.processing.guarantee=at_least_once"],
+        None,
+    );
     node.must(&counts("later"));
     assert_eq!(node.guarantee_of("LATER").as_deref(), at_least_once);
     assert_eq!(node.guarantee_of("COUNTS").as_deref(), exactly_once);
@@ -104,11 +144,17 @@ fn new_queries_are_exactly_once_unless_a_setting_says_otherwise() {
 #[test]
 fn a_headless_query_keeps_the_guarantee_of_its_first_start() {
     let broker = broker();
-    broker.connect().create("_confluent-ksql-default_query_CTAS_OLD_2-Aggregate-changelog", 1);
+    broker.connect().create(
+        "_confluent-ksql-default_query_CTAS_OLD_2-Aggregate-changelog",
+        1,
+    );
     let statements = format!("{ORDERS} {COUNTS} {}", COUNTS.replace("counts", "old"));
     for _ in 0..2 {
         let node = Node::with(broker.address(), &[], Some(&statements));
-        assert_eq!(node.guarantee_of("COUNTS").as_deref(), Some("exactly_once_v2"));
+        assert_eq!(
+            node.guarantee_of("COUNTS").as_deref(),
+            Some("exactly_once_v2")
+        );
         assert_eq!(node.guarantee_of("OLD"), None);
     }
 }
@@ -119,15 +165,39 @@ fn no_query_reads_aborted_records() {
     let node = Node::start(&broker);
     node.must(ORDERS);
     node.block_on(async {
-        let config =
-            producer::Config { transactional_id: Some("a".to_owned()), ..producer::Config::default() };
-        let mut producer = Producer::new(&node.cluster, config).init_transactions().await.unwrap();
+        let config = producer::Config {
+            transactional_id: Some("a".to_owned()),
+            ..producer::Config::default()
+        };
+        let mut producer = Producer::new(&node.cluster, config)
+            .init_transactions()
+            .await
+            .unwrap();
         for city in ["aborted", "Bern", "aborted"] {
-            let (transaction, value) = (producer.begin().await.unwrap(), json!({ "city": city }).to_string());
+            let (transaction, value) = (
+                producer.begin().await.unwrap(),
+                json!({ "city": city }).to_string(),
+            );
             let (key, value) = (Some(&[0, 0, 0, 1][..]), Some(value.as_bytes()));
-            let record = producer::Record { topic: "orders", key, value, ..<_>::default() };
-            transaction.send(record).await.unwrap().wait().await.unwrap();
-            if city == "Bern" { transaction.commit().await } else { transaction.abort().await }.unwrap();
+            let record = producer::Record {
+                topic: "orders",
+                key,
+                value,
+                ..<_>::default()
+            };
+            transaction
+                .send(record)
+                .await
+                .unwrap()
+                .wait()
+                .await
+                .unwrap();
+            if city == "Bern" {
+                transaction.commit().await
+            } else {
+                transaction.abort().await
+            }
+            .unwrap();
         }
     });
     node.must(
@@ -135,12 +205,20 @@ fn no_query_reads_aborted_records() {
         CREATE SOURCE TABLE latest (id INT PRIMARY KEY, city STRING) WITH (kafka_topic='orders', value_format='JSON');",
     );
     for source in ["orders", "copy", "latest"] {
-        node.await_rows(&format!("SELECT city FROM {source};"), &[row(["Bern".into()])]);
+        node.await_rows(
+            &format!("SELECT city FROM {source};"),
+            &[row(["Bern".into()])],
+        );
     }
     node.block_on(async {
-        let mut pushed = node.server.ask("SELECT city FROM orders EMIT CHANGES;").await;
+        let mut pushed = node
+            .server
+            .ask("SELECT city FROM orders EMIT CHANGES;")
+            .await;
         let mut printed = node.server.ask("PRINT 'orders' FROM BEGINNING;").await;
-        node.server.must("INSERT INTO orders VALUES (1, 'Thun', 1);").await;
+        node.server
+            .must("INSERT INTO orders VALUES (1, 'Thun', 1);")
+            .await;
         for city in ["Bern", "Thun"] {
             for rows in [&mut pushed, &mut printed] {
                 let item = format!("{:?}", rows.items.recv().await.unwrap());
@@ -163,16 +241,29 @@ fn of_two_servers_that_create_the_same_stream_one_is_refused() {
                 .map(|node| scope.spawn(|| node.execute(&create)))
                 .map(|thread| thread.join().unwrap())
         });
-        let failures: Vec<_> = results.iter().filter_map(|result| result.as_ref().err()).collect();
-        assert!(matches!(failures[..], [one] if one.message.contains("already exists")), "{results:?}");
+        let failures: Vec<_> = results
+            .iter()
+            .filter_map(|result| result.as_ref().err())
+            .collect();
+        assert!(
+            matches!(failures[..], [one] if one.message.contains("already exists")),
+            "{results:?}"
+        );
     }
-    assert!(nodes.iter().all(|node| node.server.engine().broken().next().is_none()));
+    assert!(
+        nodes
+            .iter()
+            .all(|node| node.server.engine().broken().next().is_none())
+    );
 }
 
 #[test]
 fn a_command_whose_commit_is_fenced_after_it_succeeded_is_written_once() {
     let broker = broker();
-    let (proxy, has_committed) = (Proxy::start(broker.address()), Arc::new(AtomicBool::new(false)));
+    let (proxy, has_committed) = (
+        Proxy::start(broker.address()),
+        Arc::new(AtomicBool::new(false)),
+    );
     let (node, direct) = (Node::with(proxy.address(), &[], None), Node::start(&broker));
     let seen = Arc::clone(&has_committed);
     proxy.set_rule(move |exchange| match exchange.key {
@@ -182,16 +273,25 @@ fn a_command_whose_commit_is_fenced_after_it_succeeded_is_written_once() {
     });
     std::thread::scope(|scope| {
         let created = scope.spawn(|| node.must(ORDERS));
-        testkit::eventually("the stream", || direct.server.has_source("ORDERS").then_some(()));
+        testkit::eventually("the stream", || {
+            direct.server.has_source("ORDERS").then_some(())
+        });
         direct.must("CREATE TYPE name AS STRING;");
         proxy.behave();
         created.join().unwrap();
     });
-    let config = consumer::Config { isolation: IsolationLevel::ReadCommitted, ..consumer::Config::default() };
+    let config = consumer::Config {
+        isolation: IsolationLevel::ReadCommitted,
+        ..consumer::Config::default()
+    };
     let mut commands = 0;
     direct.block_on(async {
-        let replay =
-            client::Replay::open(&direct.cluster, ["_confluent-ksql-default__command_topic"], config).await;
+        let replay = client::Replay::open(
+            &direct.cluster,
+            ["_confluent-ksql-default__command_topic"],
+            config,
+        )
+        .await;
         replay.unwrap().catch_up(|_| commands += 1).await.unwrap();
     });
     assert_eq!(commands, 2);
@@ -230,7 +330,10 @@ impl Cluster for WithoutTransactions {
         self.0.read(topics, from)
     }
 
-    fn replay<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>> {
+    fn replay<'a>(
+        &'a self,
+        topic: &'a str,
+    ) -> BoxFuture<'a, Result<Box<dyn Replay>, ClusterError>> {
         self.0.replay(topic)
     }
 }
@@ -239,13 +342,36 @@ impl Cluster for WithoutTransactions {
 async fn exactly_once_needs_a_cluster_with_transactions() {
     let memory = MemoryCluster::new(host());
     let cluster = Arc::new(WithoutTransactions(memory.clone()));
-    let server = Server::start(Parts { cluster, ..parts(&memory) }).await.unwrap();
+    let server = Server::start(Parts {
+        cluster,
+        ..parts(&memory)
+    })
+    .await
+    .unwrap();
     server.must(&format!("{ORDERS} {COUNTS}")).await;
-    assert_eq!(find_setting(&server.engine().settings_of("CTAS_COUNTS_1"), "processing.guarantee"), None);
+    assert_eq!(
+        find_setting(
+            &server.engine().settings_of("CTAS_COUNTS_1"),
+            "processing.guarantee"
+        ),
+        None
+    );
     let statements =
         "SET 'processing.guarantee'='exactly_once_v2'; CREATE STREAM copy AS SELECT * FROM orders;";
-    let failure = server.execute(statements, &mut Session::default()).await.unwrap_err();
-    assert!(failure.message.contains("this Kafka cluster has no transactions"), "{}", failure.message);
-    assert_eq!(failure.statement.as_deref(), Some("CREATE STREAM copy AS SELECT * FROM orders;"));
+    let failure = server
+        .execute(statements, &mut Session::default())
+        .await
+        .unwrap_err();
+    assert!(
+        failure
+            .message
+            .contains("this Kafka cluster has no transactions"),
+        "{}",
+        failure.message
+    );
+    assert_eq!(
+        failure.statement.as_deref(),
+        Some("CREATE STREAM copy AS SELECT * FROM orders;")
+    );
     assert!(!server.has_source("COPY"));
 }

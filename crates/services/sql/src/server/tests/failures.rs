@@ -44,9 +44,15 @@ impl Registry for Flaky {
 
     fn register(&self, subject: &str, definition: &Definition) -> Result<i32, schema::Error> {
         if (subject.starts_with('_') || subject.starts_with("strict"))
-            && self.inner.latest(subject).is_ok_and(|it| *it.definition != *definition)
+            && self
+                .inner
+                .latest(subject)
+                .is_ok_and(|it| *it.definition != *definition)
         {
-            return Err(schema::Error::Refused { code: 409, message: "incompatible".to_owned() });
+            return Err(schema::Error::Refused {
+                code: 409,
+                message: "incompatible".to_owned(),
+            });
         }
         self.inner()?.register(subject, definition)
     }
@@ -61,7 +67,8 @@ impl Node {
     fn await_state(&self, state: &str) -> String {
         testkit::eventually(state, || {
             let query = self.execute("SHOW QUERIES;").unwrap()[0]["queries"][0].clone();
-            (query["state"] == state).then(|| query["reason"].as_str().unwrap_or_default().to_owned())
+            (query["state"] == state)
+                .then(|| query["reason"].as_str().unwrap_or_default().to_owned())
         })
     }
 }
@@ -78,11 +85,19 @@ fn queries_wait_for_the_registry_and_lose_nothing() {
     drop(node);
     let node = Node::with_registry(&broker, registry.clone());
     node.must("INSERT INTO events VALUES (4), (5);");
-    registry.fail(Some(schema::Error::Refused { code: 401, message: "Unauthorized".to_owned() }));
+    registry.fail(Some(schema::Error::Refused {
+        code: 401,
+        message: "Unauthorized".to_owned(),
+    }));
     let mut push = node.push("SELECT ROWTIME FROM events", EARLIEST);
-    testkit::eventually("a push query that waits", || (registry.refused.load(SeqCst) > 1).then_some(()));
+    testkit::eventually("a push query that waits", || {
+        (registry.refused.load(SeqCst) > 1).then_some(())
+    });
     node.must("RESUME ALL;");
-    assert!(node.await_state("ERROR").contains("waiting for the schema registry"));
+    assert!(
+        node.await_state("ERROR")
+            .contains("waiting for the schema registry")
+    );
     registry.fail(None);
     assert_eq!(push.take(5), ["1", "2", "3", "4", "5"]);
     node.await_pull("SELECT ROWTIME FROM copy;", &["1", "2", "3", "4", "5"]);
@@ -111,10 +126,17 @@ fn queries_wait_for_the_registry_and_lose_nothing() {
 #[test]
 fn rows_that_fail_are_in_the_processing_log_and_are_counted() {
     let broker = quick_broker();
-    let node = Node::with(broker.address(), &["ksql.logging.processing.rows.include=true"], None);
+    let node = Node::with(
+        broker.address(),
+        &["ksql.logging.processing.rows.include=true"],
+        None,
+    );
     node.must(&create("STREAM numbers", "k STRING KEY, n INT", 2));
     let values = [r#"{"n":5}"#, "oops", r#"{"n":0}"#];
-    node.write("numbers", values.map(|value| (Some(1), 1, "k".to_owned(), value.to_owned())));
+    node.write(
+        "numbers",
+        values.map(|value| (Some(1), 1, "k".to_owned(), value.to_owned())),
+    );
     node.must("CREATE STREAM tenths AS SELECT k, 10 / n AS part FROM numbers;");
     node.await_pull("SELECT part FROM tenths;", &["2", "null"]);
     node.await_pull(
@@ -125,24 +147,47 @@ fn rows_that_fail_are_in_the_processing_log_and_are_counted() {
             "processing.CSAS_TENTHS_1.recordProcessingError 1 null null",
         ],
     );
-    assert!(node.logged()[0].starts_with("query CSAS_TENTHS_1: "), "{:?}", node.logged());
-    assert!(node.logged().concat().contains("(topic numbers, partition 1, offset 1)"), "{:?}", node.logged());
+    assert!(
+        node.logged()[0].starts_with("query CSAS_TENTHS_1: "),
+        "{:?}",
+        node.logged()
+    );
+    assert!(
+        node.logged()
+            .concat()
+            .contains("(topic numbers, partition 1, offset 1)"),
+        "{:?}",
+        node.logged()
+    );
 
     let describe = |name: &str| {
         node.execute(&format!("DESCRIBE {name} EXTENDED;")).unwrap()[0]["sourceDescription"].clone()
     };
     let (numbers, tenths) = (describe("numbers"), describe("tenths"));
     for (text, expected) in [
-        (&numbers["statistics"], "consumer-total-messages: 2  last-message: 2"),
-        (&numbers["errorStats"], "consumer-failed-messages: 1  last-failed: 2"),
+        (
+            &numbers["statistics"],
+            "consumer-total-messages: 2  last-message: 2",
+        ),
+        (
+            &numbers["errorStats"],
+            "consumer-failed-messages: 1  last-failed: 2",
+        ),
         (&tenths["statistics"], "total-messages: 2  "),
-        (&tenths["errorStats"], "processing-errors: 1  failed-messages: 0  "),
+        (
+            &tenths["errorStats"],
+            "processing-errors: 1  failed-messages: 0  ",
+        ),
     ] {
         assert!(text.as_str().unwrap().starts_with(expected), "{text}");
     }
-    let offsets = || describe("tenths")["queryOffsetSummaries"][0]["topicSummaries"][0]["offsets"][1].clone();
-    let expected = json!({ "partition": 1, "logStartOffset": 0, "logEndOffset": 3, "consumerOffset": 3 });
-    testkit::eventually("the committed offset", || (offsets() == expected).then_some(()));
+    let offsets =
+        || describe("tenths")["queryOffsetSummaries"][0]["topicSummaries"][0]["offsets"][1].clone();
+    let expected =
+        json!({ "partition": 1, "logStartOffset": 0, "logEndOffset": 3, "consumerOffset": 3 });
+    testkit::eventually("the committed offset", || {
+        (offsets() == expected).then_some(())
+    });
     let metrics = node.server.metrics();
     for line in [
         r#"mainstem_sql_rows_read_total{query_id="CSAS_TENTHS_1",topic="numbers"} 2"#,
@@ -150,14 +195,21 @@ fn rows_that_fail_are_in_the_processing_log_and_are_counted() {
         r#"mainstem_sql_queries{state="RUNNING"} 1"#,
         "# TYPE mainstem_streams_input_lag_records gauge",
     ] {
-        assert!(metrics.lines().any(|found| found == line), "{line}\n{metrics}");
+        assert!(
+            metrics.lines().any(|found| found == line),
+            "{line}\n{metrics}"
+        );
     }
 }
 
 #[test]
 fn a_result_that_cannot_be_written_stops_its_query_unless_a_setting_skips_it() {
     let broker = quick_broker();
-    let node = Node::with(broker.address(), &["ksql.logging.processing.stream.auto.create=true"], None);
+    let node = Node::with(
+        broker.address(),
+        &["ksql.logging.processing.stream.auto.create=true"],
+        None,
+    );
     assert!(node.server.has_source("KSQL_PROCESSING_LOG"));
     node.must(&create("STREAM sizes", "n INT", 1));
     node.must("INSERT INTO sizes VALUES (2000000), (1);");
@@ -168,7 +220,10 @@ fn a_result_that_cannot_be_written_stops_its_query_unless_a_setting_skips_it() {
         "TERMINATE ALL; SET 'ksql.fail.on.production.error'='false'; CREATE STREAM skipping {query}"
     ));
     node.await_pull("SELECT * FROM skipping;", &["1 x"]);
-    node.await_pull("SELECT message->type FROM ksql_processing_log WHERE logger LIKE '%SKIPPING%';", &["2"]);
+    node.await_pull(
+        "SELECT message->type FROM ksql_processing_log WHERE logger LIKE '%SKIPPING%';",
+        &["2"],
+    );
 }
 
 #[test]
@@ -177,7 +232,9 @@ fn a_query_that_fails_again_is_not_running_in_between() {
     let node = Node::start(&broker);
     node.must(&create("STREAM s", "n INT", 1));
     node.write("s", [(None, 1, "a".to_owned(), "?".to_owned())]);
-    node.must("SET 'ksql.fail.on.deserialization.error'='true'; CREATE STREAM o AS SELECT * FROM s;");
+    node.must(
+        "SET 'ksql.fail.on.deserialization.error'='true'; CREATE STREAM o AS SELECT * FROM s;",
+    );
     node.await_state("ERROR");
     testkit::eventually("the second failure", || {
         let query = &node.execute("SHOW QUERIES;").unwrap()[0]["queries"][0];
@@ -189,13 +246,20 @@ fn a_query_that_fails_again_is_not_running_in_between() {
 #[test]
 fn a_pull_query_logs_the_truncate_event_that_it_skips() {
     let broker = quick_broker();
-    let node = Node::with(broker.address(), &["ksql.logging.processing.stream.auto.create=true"], None);
+    let node = Node::with(
+        broker.address(),
+        &["ksql.logging.processing.stream.auto.create=true"],
+        None,
+    );
     node.must("CREATE STREAM e (op STRING) WITH (kafka_topic='e', partitions=1, value_format='JSON');
          INSERT INTO e VALUES ('t');
          CREATE TABLE t (id INT PRIMARY KEY, n INT) WITH (kafka_topic='e', format='JSON', envelope='debezium');");
     node.await_pull("SELECT * FROM t;", &[]);
     let cause = "message->deserializationError->errorMessage LIKE '%truncated%'";
-    node.await_pull(&format!("SELECT message->type FROM ksql_processing_log WHERE {cause};"), &["0"]);
+    node.await_pull(
+        &format!("SELECT message->type FROM ksql_processing_log WHERE {cause};"),
+        &["0"],
+    );
 }
 
 #[test]
@@ -207,7 +271,12 @@ fn a_server_without_its_command_reader_is_unhealthy() {
     let (_, ended) = tokio::sync::mpsc::channel(1);
     node.block_on(node.server.clone().supervise_commands(ended));
     assert!(!node.block_on(node.server.health()).0);
-    assert!(node.execute("DROP STREAM orders;").unwrap_err().message.contains("must be restarted"));
+    assert!(
+        node.execute("DROP STREAM orders;")
+            .unwrap_err()
+            .message
+            .contains("must be restarted")
+    );
 }
 
 #[test]
@@ -217,8 +286,16 @@ fn late_and_unreadable_records_are_counted_and_kept_or_stop_the_query() {
     node.must(
         "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions=1, value_format='JSON');",
     );
-    let records = [(60_000, r#"{"n":1}"#), (0, r#"{"n":2}"#), (60_001, "?"), (60_002, r#"{"n":4}"#)];
-    node.write("s", records.map(|(time, value)| (None, time, "a".to_owned(), value.to_owned())));
+    let records = [
+        (60_000, r#"{"n":1}"#),
+        (0, r#"{"n":2}"#),
+        (60_001, "?"),
+        (60_002, r#"{"n":4}"#),
+    ];
+    node.write(
+        "s",
+        records.map(|(time, value)| (None, time, "a".to_owned(), value.to_owned())),
+    );
     let create = |node: &Node, name: &str, setting: &str| {
         node.must(&format!(
             "SET {setting}; CREATE OR REPLACE TABLE {name} AS
@@ -228,16 +305,31 @@ fn late_and_unreadable_records_are_counted_and_kept_or_stop_the_query() {
     create(&node, "t", "'errors.dead.letter.queue.topic.name'='dead'");
     node.await_rows("SELECT n FROM t;", &[row([5.into()])]);
     node.must("CREATE STREAM dead (v STRING) WITH (kafka_topic='dead', value_format='KAFKA');");
-    node.await_rows("SELECT v FROM dead ORDER BY v;", &["?", r#"{"n":2}"#].map(|it| row([it.into()])));
+    node.await_rows(
+        "SELECT v FROM dead ORDER BY v;",
+        &["?", r#"{"n":2}"#].map(|it| row([it.into()])),
+    );
     let counts = &node.execute("SHOW QUERIES;").unwrap()[0]["queries"][0]["recordErrors"];
-    assert_eq!([&counts["late"], &counts["unreadable"], &counts["deadLetters"]], [1, 1, 2]);
+    assert_eq!(
+        [
+            &counts["late"],
+            &counts["unreadable"],
+            &counts["deadLetters"]
+        ],
+        [1, 1, 2]
+    );
 
     drop(node);
     let node = Node::start(&broker);
     node.write("s", [(None, 1, "a".to_owned(), "{}".to_owned())]);
     testkit::eventually("the counts of both runs", || {
         let counts = &node.execute("SHOW QUERIES;").unwrap()[0]["queries"][0]["recordErrors"];
-        ([&counts["late"], &counts["unreadable"], &counts["deadLetters"]] == [2, 1, 3]).then_some(())
+        ([
+            &counts["late"],
+            &counts["unreadable"],
+            &counts["deadLetters"],
+        ] == [2, 1, 3])
+        .then_some(())
     });
 
     for (name, setting, place) in [
@@ -264,28 +356,42 @@ fn a_schema_that_an_internal_subject_rejects_stops_no_query() {
            FROM o FULL JOIN p WITHIN 1 HOUR GRACE PERIOD 1 HOUR ON o.k = p.k;
          INSERT INTO o VALUES ('a', 'desk'); INSERT INTO p VALUES ('b', 5), ('a', 7);",
     );
-    node.await_rows("SELECT item, cents FROM j;", &[row(["desk".into(), 7.into()])]);
+    node.await_rows(
+        "SELECT item, cents FROM j;",
+        &[row(["desk".into(), 7.into()])],
+    );
 }
 
 #[test]
 fn a_query_writes_with_the_schema_of_a_strict_subject() {
     let (broker, registry) = (quick_broker(), Arc::new(Flaky::default()));
     let node = Node::with_registry(&broker, registry.clone());
-    node.must(&format!("{ORDERS} INSERT INTO orders VALUES (1, 'Bern', 1);"));
-    let avro =
-        json!({ "type": "record", "name": "R", "fields": [{ "name": "city", "type": ["null", "string"] }] });
-    for (format, schema) in
-        [("AVRO", avro), ("PROTOBUF", json!("syntax = 'proto3'; message M { string city = 7; }"))]
-    {
+    node.must(&format!(
+        "{ORDERS} INSERT INTO orders VALUES (1, 'Bern', 1);"
+    ));
+    let avro = json!({ "type": "record", "name": "R", "fields": [{ "name": "city", "type": ["null", "string"] }] });
+    for (format, schema) in [
+        ("AVRO", avro),
+        (
+            "PROTOBUF",
+            json!("syntax = 'proto3'; message M { string city = 7; }"),
+        ),
+    ] {
         let name = format!("strict{format}");
         registry
-            .register(&format!("{name}-value"), &crate::tester::definition(&schema, &format.into()))
+            .register(
+                &format!("{name}-value"),
+                &crate::tester::definition(&schema, &format.into()),
+            )
             .unwrap();
         node.must(&format!(
             "CREATE STREAM {name} (id INT KEY) WITH (kafka_topic='{name}', partitions=1, value_format='{format}');
              INSERT INTO {name} SELECT id, city FROM orders;"
         ));
-        node.await_rows(&format!("SELECT city FROM {name};"), &[row(["Bern".into()])]);
+        node.await_rows(
+            &format!("SELECT city FROM {name};"),
+            &[row(["Bern".into()])],
+        );
     }
 }
 
@@ -302,11 +408,25 @@ fn records_are_not_decoded_on_the_threads_of_the_http_port() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_headless_server_declares_its_streams_during_an_outage_of_the_registry() {
     let registry = Arc::new(Flaky::default());
-    *registry.error.lock() = Some(schema::Error::Refused { code: 503, message: "away".to_owned() });
-    let host = Arc::new(Host { registry: Some(registry), ..Host::of_this_machine() });
+    *registry.error.lock() = Some(schema::Error::Refused {
+        code: 503,
+        message: "away".to_owned(),
+    });
+    let host = Arc::new(Host {
+        registry: Some(registry),
+        ..Host::of_this_machine()
+    });
     let cluster = MemoryCluster::new(Arc::clone(&host));
     let statements = ORDERS.replace("JSON", "AVRO");
-    let server = Server::headless(Parts { host, ..parts(&cluster) }, &statements).await.unwrap();
+    let server = Server::headless(
+        Parts {
+            host,
+            ..parts(&cluster)
+        },
+        &statements,
+    )
+    .await
+    .unwrap();
     assert!(server.has_source("ORDERS"));
 }
 
@@ -323,10 +443,16 @@ fn no_command_lacks_its_reader_schema_because_of_an_outage() {
             .map_err(|error| error.to_string())
     };
     for code in [401, 403, 40301] {
-        registry.fail(Some(schema::Error::Refused { code, message: "no right".to_owned() }));
+        registry.fail(Some(schema::Error::Refused {
+            code,
+            message: "no right".to_owned(),
+        }));
         assert_eq!(prepare(&engine), Ok(()));
     }
-    registry.fail(Some(schema::Error::Unreachable { url: String::new(), reason: "is away".to_owned() }));
+    registry.fail(Some(schema::Error::Unreachable {
+        url: String::new(),
+        reason: "is away".to_owned(),
+    }));
     assert!(prepare(&engine).unwrap_err().contains("subject s-value"));
     engine.is_headless = true;
     assert_eq!(prepare(&engine), Ok(()));
@@ -339,7 +465,12 @@ fn rows_of_one_millisecond_keep_their_order_through_several_steps() {
     node.must(
         "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions=1, value_format='JSON');",
     );
-    node.write("s", (0..10_000).rev().map(|n| (None, 5, "a".to_owned(), format!(r#"{{"n":{n}}}"#))));
+    node.write(
+        "s",
+        (0..10_000)
+            .rev()
+            .map(|n| (None, 5, "a".to_owned(), format!(r#"{{"n":{n}}}"#))),
+    );
     node.await_rows(
         "SELECT COUNT(*) FROM (SELECT n, LAG(n) OVER (ORDER BY ROWTIME, n) AS m FROM s) WHERE m = n - 1;",
         &[row([9999_i64.into()])],
@@ -353,7 +484,10 @@ fn the_dead_letter_of_a_row_that_has_waited_holds_that_row() {
     node.must(
         "CREATE STREAM s (k STRING KEY, n BIGINT) WITH (kafka_topic='s', partitions=1, value_format='JSON');",
     );
-    node.write("s", [1, 2, 3].map(|n| (None, n, "a".to_owned(), format!(r#"{{"n":{n}}}"#))));
+    node.write(
+        "s",
+        [1, 2, 3].map(|n| (None, n, "a".to_owned(), format!(r#"{{"n":{n}}}"#))),
+    );
     node.must(
         "SET 'errors.dead.letter.queue.topic.name'='dead'; SET 'auto.offset.reset'='earliest';
          CREATE STREAM o WITH (timestamp='m') AS SELECT k, n, LAG(n) OVER (PARTITION BY k ORDER BY ROWTIME, n) AS m FROM s;",

@@ -9,14 +9,18 @@ fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
     let broker = quick_broker();
     for id in ["A_1", "C_3"] {
         broker.connect().create(
-            &format!("_confluent-ksql-default_query_CTAS_{id}-Aggregate-Aggregate-Materialize-changelog"),
+            &format!(
+                "_confluent-ksql-default_query_CTAS_{id}-Aggregate-Aggregate-Materialize-changelog"
+            ),
             1,
         );
     }
     let count = "AS SELECT k, COUNT(*) AS n FROM s WINDOW";
-    let sessions =
-        format!("{count} SESSION (10 SECONDS, RETENTION 7 DAYS, GRACE PERIOD -30 SECONDS) GROUP BY k");
-    let finals = format!("{count} TUMBLING (SIZE 10 SECONDS, RETENTION 7 DAYS) GROUP BY k EMIT FINAL");
+    let sessions = format!(
+        "{count} SESSION (10 SECONDS, RETENTION 7 DAYS, GRACE PERIOD -30 SECONDS) GROUP BY k"
+    );
+    let finals =
+        format!("{count} TUMBLING (SIZE 10 SECONDS, RETENTION 7 DAYS) GROUP BY k EMIT FINAL");
     let statements = format!(
         "CREATE STREAM s (k STRING KEY, n INT) WITH (kafka_topic='s', partitions=1, value_format='JSON');
          CREATE TABLE a {sessions}; CREATE TABLE b {sessions}; CREATE TABLE c {finals}; CREATE TABLE d {finals};"
@@ -27,9 +31,17 @@ fn only_a_query_with_earlier_state_reopens_sessions_and_waits_for_a_day() {
         "s",
         records.map(|(key, second)| (None, (100 + second) * 1000, key.to_owned(), "{}".to_owned())),
     );
-    for (table, counts) in [("a", &[3_i64][..]), ("b", &[1, 2]), ("c", &[1, 2]), ("d", &[1])] {
+    for (table, counts) in [
+        ("a", &[3_i64][..]),
+        ("b", &[1, 2]),
+        ("c", &[1, 2]),
+        ("d", &[1]),
+    ] {
         let rows: Vec<_> = counts.iter().map(|count| row([(*count).into()])).collect();
-        node.await_rows(&format!("SELECT n FROM {table} WHERE k = 'a' ORDER BY n;"), &rows);
+        node.await_rows(
+            &format!("SELECT n FROM {table} WHERE k = 'a' ORDER BY n;"),
+            &rows,
+        );
     }
 }
 
@@ -38,8 +50,17 @@ async fn a_function_in_the_file_changes_no_query_id() {
     let statements = "CREATE FUNCTION twice(n INT) RETURNS INT RETURN 2 * n;
         CREATE STREAM s (n INT) WITH (kafka_topic='s', partitions=1, format='JSON');
         CREATE STREAM a AS SELECT twice(n) FROM s;";
-    let server = Server::headless(parts(&MemoryCluster::new(host())), statements).await.unwrap();
-    assert_eq!(server.engine().queries().map(|(id, _)| id).collect::<Vec<_>>(), ["CSAS_A_1"]);
+    let server = Server::headless(parts(&MemoryCluster::new(host())), statements)
+        .await
+        .unwrap();
+    assert_eq!(
+        server
+            .engine()
+            .queries()
+            .map(|(id, _)| id)
+            .collect::<Vec<_>>(),
+        ["CSAS_A_1"]
+    );
 }
 
 #[tokio::test]
@@ -55,11 +76,27 @@ async fn only_a_join_without_earlier_state_waits_for_all_sources() {
         let parts = parts(&cluster);
         for id in with_state {
             let name = format!("_confluent-ksql-default_query_{id}-store-changelog");
-            let topic = crate::engine::NewTopic { name, partitions: 1, replicas: None, configs: [].into() };
+            let topic = crate::engine::NewTopic {
+                name,
+                partitions: 1,
+                replicas: None,
+                configs: [].into(),
+            };
             parts.cluster.create_topic(&topic).await.unwrap();
         }
         let engine = Server::headless(parts, &statements).await.unwrap().engine();
-        let waits = |id: &&str| engine.settings_of(id).contains_key(crate::engine::AWAITS_ALL_SOURCES);
-        assert_eq!(engine.queries().map(|(id, _)| id).filter(waits).collect::<Vec<_>>(), ["CSAS_B_3"]);
+        let waits = |id: &&str| {
+            engine
+                .settings_of(id)
+                .contains_key(crate::engine::AWAITS_ALL_SOURCES)
+        };
+        assert_eq!(
+            engine
+                .queries()
+                .map(|(id, _)| id)
+                .filter(waits)
+                .collect::<Vec<_>>(),
+            ["CSAS_B_3"]
+        );
     }
 }

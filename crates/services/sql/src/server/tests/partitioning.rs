@@ -26,12 +26,23 @@ impl Node {
         records: &[(impl AsRef<[u8]>, impl AsRef<[u8]>)],
     ) {
         self.block_on(async {
-            let producer =
-                Producer::new(&self.cluster, producer::Config { partitioner, ..producer::Config::default() });
+            let producer = Producer::new(
+                &self.cluster,
+                producer::Config {
+                    partitioner,
+                    ..producer::Config::default()
+                },
+            );
             for (key, value) in records {
                 let (key, value) = (Some(key.as_ref()), Some(value.as_ref()));
-                let record =
-                    producer::Record { topic, partition: None, timestamp: None, key, value, headers: &[] };
+                let record = producer::Record {
+                    topic,
+                    partition: None,
+                    timestamp: None,
+                    key,
+                    value,
+                    headers: &[],
+                };
                 producer.send(record).await.unwrap();
             }
             producer.flush().await.unwrap();
@@ -40,22 +51,28 @@ impl Node {
 
     /// Returns the names of a query's internal topics, without its application id.
     pub(super) fn internal_topics(&self, query: &str) -> Vec<String> {
-        let topics = self.block_on(async { Admin::new(&self.cluster).list_topics().await.unwrap() });
+        let topics =
+            self.block_on(async { Admin::new(&self.cluster).list_topics().await.unwrap() });
         let prefix = format!("_confluent-ksql-default_query_{query}-");
-        let mut names: Vec<String> =
-            topics.iter().filter_map(|it| Some(it.name.strip_prefix(&prefix)?.to_owned())).collect();
+        let mut names: Vec<String> = topics
+            .iter()
+            .filter_map(|it| Some(it.name.strip_prefix(&prefix)?.to_owned()))
+            .collect();
         names.sort();
         names
     }
 
     pub(super) fn await_count(&self, query: &str, count: i64) {
-        testkit::eventually(query, || (self.rows(query).len() as i64 == count).then_some(()));
+        testkit::eventually(query, || {
+            (self.rows(query).len() as i64 == count).then_some(())
+        });
     }
 
     /// Writes a row for each key.
     pub(super) fn fill(&self, topic: &str, partitioner: Partitioner) {
-        let records: Vec<_> =
-            (0..KEYS).map(|key| (format!("key-{key}"), format!("{{\"n\":{key}}}"))).collect();
+        let records: Vec<_> = (0..KEYS)
+            .map(|key| (format!("key-{key}"), format!("{{\"n\":{key}}}")))
+            .collect();
         self.produce(topic, partitioner, &records);
     }
 }
@@ -67,7 +84,8 @@ fn create(node: &Node, stream_partitions: i32, table_partitions: i32) {
     ));
 }
 
-const JOIN: &str = "CREATE STREAM j AS SELECT s.k, s.n AS a, t.n AS b FROM s LEFT JOIN t ON s.k = t.k;";
+const JOIN: &str =
+    "CREATE STREAM j AS SELECT s.k, s.n AS a, t.n AS b FROM s LEFT JOIN t ON s.k = t.k;";
 const MATCHES: &str = "SELECT * FROM j WHERE a = b;";
 
 #[test]
@@ -115,7 +133,9 @@ fn unused_columns_are_checked_and_stay_in_a_repartition_topic() {
             "CREATE STREAM s (k STRING KEY, n INT, note STRING) WITH (kafka_topic='s', partitions=3, value_format='JSON');",
         );
         let values = [r#"{"n":true,"note":"bad"}"#, r#"{"n":1,"note":"kept"}"#];
-        let records = values.iter().flat_map(|value| (0..KEYS).map(move |key| (format!("key-{key}"), value)));
+        let records = values
+            .iter()
+            .flat_map(|value| (0..KEYS).map(move |key| (format!("key-{key}"), value)));
         node.produce("s", partitioner, &records.collect::<Vec<_>>());
         node.must("CREATE TABLE c AS SELECT k, COUNT(*) AS n FROM s GROUP BY k;");
         node.await_count("SELECT * FROM c WHERE n = 1;", KEYS);
@@ -140,13 +160,17 @@ fn keys_of_different_formats_are_joined() {
     node.must(
         "CREATE TABLE u (k STRING PRIMARY KEY, n INT) WITH (kafka_topic='u', partitions=3, format='JSON');",
     );
-    let records: Vec<_> =
-        (0..KEYS).map(|key| (format!("\"key-{key}\""), format!("{{\"n\":{key}}}"))).collect();
+    let records: Vec<_> = (0..KEYS)
+        .map(|key| (format!("\"key-{key}\""), format!("{{\"n\":{key}}}")))
+        .collect();
     node.produce("u", JAVA, &records);
     node.fill("s", JAVA);
     node.must(&JOIN.replace("JOIN t", "JOIN u t"));
     node.await_count(MATCHES, KEYS);
-    let topics = ["RightSourceKeyed-Materialize-changelog", "RightSourceKeyed-SelectKey-repartition"];
+    let topics = [
+        "RightSourceKeyed-Materialize-changelog",
+        "RightSourceKeyed-SelectKey-repartition",
+    ];
     assert_eq!(node.internal_topics("CSAS_J_3"), topics);
 }
 
@@ -169,10 +193,23 @@ fn queries_keep_their_state_when_a_source_gets_more_partitions() {
     };
     check(1);
     node.block_on(async {
-        let more = client::admin::NewPartitions { topic: "s".to_owned(), total: 5, assignment: None };
-        Admin::new(&node.cluster).create_partitions(&[more], false).await.only().unwrap();
+        let more = client::admin::NewPartitions {
+            topic: "s".to_owned(),
+            total: 5,
+            assignment: None,
+        };
+        Admin::new(&node.cluster)
+            .create_partitions(&[more], false)
+            .await
+            .only()
+            .unwrap();
     });
-    let partitions = || node.block_on(kafka::partitions_of(&node.cluster, "s")).unwrap().1.len();
+    let partitions = || {
+        node.block_on(kafka::partitions_of(&node.cluster, "s"))
+            .unwrap()
+            .1
+            .len()
+    };
     testkit::eventually("the new partitions", || (partitions() == 5).then_some(()));
     node.fill("s", JAVA);
     check(2);
@@ -186,7 +223,10 @@ fn a_join_finds_a_misplaced_row_far_back_in_a_table() {
     let other = 1 - i32::try_from(client::partition_for_key(b"stray", 2)).unwrap();
     let record = |partition, time, key: String| (partition, time, key, r#"{"n":1}"#.to_owned());
     node.write("t", [record(Some(other), 1, "stray".to_owned())]);
-    node.write("t", (0..200).map(|key| record(None, 2, format!("key-{key}"))));
+    node.write(
+        "t",
+        (0..200).map(|key| record(None, 2, format!("key-{key}"))),
+    );
     node.write("s", [record(None, 3, "stray".to_owned())]);
     node.must(JOIN);
     node.await_count(MATCHES, 1);
@@ -195,18 +235,32 @@ fn a_join_finds_a_misplaced_row_far_back_in_a_table() {
 #[test]
 fn all_servers_repartition_a_table_for_one_misplaced_row() {
     let broker = broker();
-    let nodes = [(); 2].map(|()| Node::with(broker.address(), &["heartbeat.interval.ms=100"], None));
+    let nodes =
+        [(); 2].map(|()| Node::with(broker.address(), &["heartbeat.interval.ms=100"], None));
     create(&nodes[0], 2, 2);
     nodes[0].must(JOIN);
     let await_both = |what: &str, is_ready: &dyn Fn(&applications::Instance) -> bool| {
-        let is_ready = |node: &Node| node.server.instances().iter().any(|instance| is_ready(instance));
+        let is_ready = |node: &Node| {
+            node.server
+                .instances()
+                .iter()
+                .any(|instance| is_ready(instance))
+        };
         testkit::eventually(what, || nodes.iter().all(is_ready).then_some(()));
     };
-    await_both("a task on each server", &|instance| !instance.handle.active_tasks().is_empty());
+    await_both("a task on each server", &|instance| {
+        !instance.handle.active_tasks().is_empty()
+    });
     let other = 1 - i32::try_from(client::partition_for_key(b"key-0", 2)).unwrap();
-    nodes[0].write("t", [(Some(other), 1, "key-0".to_owned(), r#"{"n":0}"#.to_owned())]);
+    nodes[0].write(
+        "t",
+        [(Some(other), 1, "key-0".to_owned(), r#"{"n":0}"#.to_owned())],
+    );
     await_both("the repartition topic", &|instance| {
-        instance.notices.iter().any(|it| it.contains("`t` is repartitioned"))
+        instance
+            .notices
+            .iter()
+            .any(|it| it.contains("`t` is repartitioned"))
     });
     nodes[0].fill("s", JAVA);
     nodes[1].await_count("SELECT * FROM j;", KEYS);

@@ -22,17 +22,31 @@ fn step(kind: &str, context: &str, mut fields: Value) -> Value {
 }
 
 fn source(kind: &str, context: &str, topic: &str, format: &str) -> Value {
-    step(kind, context, json!({ "topicName": topic, "formats": formats(format), "sourceSchema": SALES }))
+    step(
+        kind,
+        context,
+        json!({ "topicName": topic, "formats": formats(format), "sourceSchema": SALES }),
+    )
 }
 
 fn select(kind: &str, context: &str, source: &Value, columns: &[&str]) -> Value {
-    step(kind, context, json!({ "source": source, "selectExpressions": columns }))
+    step(
+        kind,
+        context,
+        json!({ "source": source, "selectExpressions": columns }),
+    )
 }
 
 impl Node {
     fn create_topic(&self, name: &str, partitions: i32) {
-        let topic = NewTopic { name: name.to_owned(), partitions, replicas: None, configs: BTreeMap::new() };
-        self.block_on(self.server.0.parts.cluster.create_topic(&topic)).unwrap();
+        let topic = NewTopic {
+            name: name.to_owned(),
+            partitions,
+            replicas: None,
+            configs: BTreeMap::new(),
+        };
+        self.block_on(self.server.0.parts.cluster.create_topic(&topic))
+            .unwrap();
     }
 
     /// Commits the ends of topics, as a query that has read them.
@@ -44,10 +58,23 @@ impl Node {
                 .iter()
                 .flat_map(|topic| (0..partitions).map(|index| TopicPartition::new(*topic, index)));
             let ends = all.map(|at| (at, OffsetSpec::Latest)).collect();
-            let ends = admin.list_offsets(&ends, IsolationLevel::ReadUncommitted).await.into_iter();
-            let committed = |offset| CommittedOffset { offset, leader_epoch: -1, metadata: String::new() };
-            let offsets = ends.map(|(at, end)| (at, committed(end.unwrap().offset.unwrap()))).collect();
-            admin.alter_group_offsets(APPLICATION, &offsets).await.all::<Vec<_>>().unwrap();
+            let ends = admin
+                .list_offsets(&ends, IsolationLevel::ReadUncommitted)
+                .await
+                .into_iter();
+            let committed = |offset| CommittedOffset {
+                offset,
+                leader_epoch: -1,
+                metadata: String::new(),
+            };
+            let offsets = ends
+                .map(|(at, end)| (at, committed(end.unwrap().offset.unwrap())))
+                .collect();
+            admin
+                .alter_group_offsets(APPLICATION, &offsets)
+                .await
+                .all::<Vec<_>>()
+                .unwrap();
         });
     }
 
@@ -67,17 +94,37 @@ impl Node {
             "plan": { "@type": "ksqlPlanV1", "statementText": "CREATE ...", "ddlCommand": create, "queryPlan": query },
         });
         let topic = "_confluent-ksql-default__command_topic";
-        self.produce(topic, JAVA, &[("\"table/OUT/create\"", command.to_string())]);
-        testkit::eventually("the command", || self.server.has_source("OUT").then_some(()));
+        self.produce(
+            topic,
+            JAVA,
+            &[("\"table/OUT/create\"", command.to_string())],
+        );
+        testkit::eventually("the command", || {
+            self.server.has_source("OUT").then_some(())
+        });
     }
 }
 
 /// Continues `SELECT k, function FROM sales GROUP BY k` from one stored row, with the sales 100 and 50 behind it and 7 ahead.
 #[track_caller]
-fn check(format: &str, (function, kind): (&str, &str), stored: &str, expected: Data) -> Vec<String> {
+fn check(
+    format: &str,
+    (function, kind): (&str, &str),
+    stored: &str,
+    expected: Data,
+) -> Vec<String> {
     let broker = broker();
     let node = Node::start(&broker);
-    let sale = |n: i32| ("a", if format == "JSON" { format!("{{\"N\":{n}}}") } else { n.to_string() });
+    let sale = |n: i32| {
+        (
+            "a",
+            if format == "JSON" {
+                format!("{{\"N\":{n}}}")
+            } else {
+                n.to_string()
+            },
+        )
+    };
     let changelog = format!("{APPLICATION}-{TOTALS}");
     node.create_topic("sales", 1);
     node.create_topic(&changelog, 1);
@@ -86,15 +133,30 @@ fn check(format: &str, (function, kind): (&str, &str), stored: &str, expected: D
     node.commit(&["sales"], 1);
     node.produce("sales", JAVA, &[sale(7)]);
     let aggregate = aggregate("streamAggregateV1", format, function);
-    let last = select("tableSelectV1", "Aggregate/Project", &aggregate, &["KSQL_AGG_VARIABLE_0 AS X"]);
-    node.command("Table", &format!("`K` STRING KEY, `X` {kind}"), &last, &Value::Null);
+    let last = select(
+        "tableSelectV1",
+        "Aggregate/Project",
+        &aggregate,
+        &["KSQL_AGG_VARIABLE_0 AS X"],
+    );
+    node.command(
+        "Table",
+        &format!("`K` STRING KEY, `X` {kind}"),
+        &last,
+        &Value::Null,
+    );
     node.await_rows("SELECT x FROM out;", &[row([expected])]);
     node.internal_topics("Q_1")
 }
 
 fn aggregate(kind: &str, format: &str, function: &str) -> Value {
     let sales = source("streamSourceV1", "KsqlTopic/Source", "sales", format);
-    let prepared = select("streamSelectV1", "Aggregate/Prepare", &sales, &["K AS K", "N AS N"]);
+    let prepared = select(
+        "streamSelectV1",
+        "Aggregate/Prepare",
+        &sales,
+        &["K AS K", "N AS N"],
+    );
     let grouped = json!({ "source": prepared, "internalFormats": formats(format) });
     let fields = json!({
         "source": step("streamGroupByKeyV1", "Aggregate/GroupBy", grouped), "internalFormats": formats(format),
@@ -108,11 +170,31 @@ fn aggregates_continue_from_their_changelogs() {
     // The stored values differ from what the topic would give, so a rebuild would show.
     let json = |state: &str| format!(r#"{{"K":"a","N":50,"KSQL_AGG_VARIABLE_0":{state}}}"#);
     for (format, function, stored, expected) in [
-        ("DELIMITED", ("SUM(N)", "INTEGER"), "a,50,1000".to_owned(), 1007.into()),
-        ("JSON", ("AVG(N)", "DOUBLE"), json(r#"{"SUM":13,"COUNT":3}"#), 5.0.into()),
-        ("JSON", ("EARLIEST_BY_OFFSET(N)", "INTEGER"), json(r#"{"SEQ":4,"VAL":9}"#), 9.into()),
+        (
+            "DELIMITED",
+            ("SUM(N)", "INTEGER"),
+            "a,50,1000".to_owned(),
+            1007.into(),
+        ),
+        (
+            "JSON",
+            ("AVG(N)", "DOUBLE"),
+            json(r#"{"SUM":13,"COUNT":3}"#),
+            5.0.into(),
+        ),
+        (
+            "JSON",
+            ("EARLIEST_BY_OFFSET(N)", "INTEGER"),
+            json(r#"{"SEQ":4,"VAL":9}"#),
+            9.into(),
+        ),
         // An earlier release has written this one.
-        ("JSON", ("SUM(N)", "INTEGER"), r#"{"STATE_0":2000}"#.to_owned(), 2007.into()),
+        (
+            "JSON",
+            ("SUM(N)", "INTEGER"),
+            r#"{"STATE_0":2000}"#.to_owned(),
+            2007.into(),
+        ),
     ] {
         assert_eq!(check(format, function, &stored, expected), [TOTALS]);
     }
@@ -121,7 +203,12 @@ fn aggregates_continue_from_their_changelogs() {
 #[test]
 fn state_that_cannot_be_continued_is_rebuilt_beside_the_old_one() {
     let stored = r#"{"K":"a","N":50,"KSQL_AGG_VARIABLE_0":[0,3,0]}"#;
-    let topics = check("JSON", ("COUNT_DISTINCT(N)", "BIGINT"), stored, 3_i64.into());
+    let topics = check(
+        "JSON",
+        ("COUNT_DISTINCT(N)", "BIGINT"),
+        stored,
+        3_i64.into(),
+    );
     assert_eq!(topics, [TOTALS.to_owned(), format!("rebuilt-{TOTALS}")]);
 }
 
@@ -134,13 +221,23 @@ fn a_window_of_ksqldb_8_is_continued() {
     node.create_topic(&changelog, 1);
     // One window, from 1970 on, has all records.
     let key = [&b"a"[..], &[0; 12]].concat();
-    node.produce(&changelog, JAVA, &[(key, r#"{"K":"a","N":1,"KSQL_AGG_VARIABLE_0":150}"#)]);
+    node.produce(
+        &changelog,
+        JAVA,
+        &[(key, r#"{"K":"a","N":1,"KSQL_AGG_VARIABLE_0":150}"#)],
+    );
     node.commit(&["sales"], 1);
     node.produce("sales", JAVA, &[("a", r#"{"N":7}"#)]);
     let mut aggregate = aggregate("streamWindowedAggregateV1", "JSON", "SUM(N)");
     let size = json!({ "value": 100_000, "timeUnit": "DAYS" });
-    aggregate["windowExpression"] = json!({ "size": size, "gracePeriod": null, "windowType": "TUMBLING" });
-    let last = select("tableSelectV1", "Aggregate/Project", &aggregate, &["KSQL_AGG_VARIABLE_0 + N AS X"]);
+    aggregate["windowExpression"] =
+        json!({ "size": size, "gracePeriod": null, "windowType": "TUMBLING" });
+    let last = select(
+        "tableSelectV1",
+        "Aggregate/Project",
+        &aggregate,
+        &["KSQL_AGG_VARIABLE_0 + N AS X"],
+    );
     let window = json!({ "type": "TUMBLING", "size": 8.64e9 });
     node.command("Table", "`K` STRING KEY, `X` INTEGER", &last, &window);
     node.await_rows("SELECT x FROM out;", &[row([164.into()])]);
@@ -157,8 +254,18 @@ fn start_join(node: &Node) {
         "rightSource": select("tableSelectV1", "PrependAliasRight", &table, &["N AS T_N", "K AS T_K"]),
     });
     let join = step("streamTableJoinV1", "Join", fields);
-    let last = select("streamSelectV1", "Project", &join, &["S_N AS A", "T_N AS B", "T_K AS C"]);
-    node.command("Stream", "`K` STRING KEY, `A` INTEGER, `B` INTEGER, `C` STRING", &last, &Value::Null);
+    let last = select(
+        "streamSelectV1",
+        "Project",
+        &join,
+        &["S_N AS A", "T_N AS B", "T_K AS C"],
+    );
+    node.command(
+        "Stream",
+        "`K` STRING KEY, `A` INTEGER, `B` INTEGER, `C` STRING",
+        &last,
+        &Value::Null,
+    );
 }
 
 #[test]
@@ -171,7 +278,10 @@ fn a_table_without_a_changelog_is_read_again_and_its_stream_is_not() {
     }
     start_join(&node);
     node.produce("s", JAVA, &[("key-3", r#"{"N":30}"#)]);
-    node.await_rows("SELECT a, b, c FROM out;", &[row([30.into(), 3.into(), "key-3".into()])]);
+    node.await_rows(
+        "SELECT a, b, c FROM out;",
+        &[row([30.into(), 3.into(), "key-3".into()])],
+    );
 }
 
 #[test]
@@ -186,8 +296,16 @@ fn state_that_kcat_has_partitioned_stays_until_a_join_would_miss_rows() {
     start_join(&node);
     node.fill("s", KCAT);
     node.await_count("SELECT * FROM out WHERE a = b;", 12);
-    assert_eq!(node.internal_topics("Q_1"), ["KafkaTopic_Right-Reduce-changelog"]);
+    assert_eq!(
+        node.internal_topics("Q_1"),
+        ["KafkaTopic_Right-Reduce-changelog"]
+    );
     node.fill("s", JAVA);
-    let error = testkit::eventually("an error", || node.server.engine().queries().next()?.1.error.clone());
-    assert!(error.contains("different partitioners") && error.contains("create it again"), "{error}");
+    let error = testkit::eventually("an error", || {
+        node.server.engine().queries().next()?.1.error.clone()
+    });
+    assert!(
+        error.contains("different partitioners") && error.contains("create it again"),
+        "{error}"
+    );
 }

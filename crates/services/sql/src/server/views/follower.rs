@@ -68,7 +68,9 @@ pub(super) struct Snapshot {
 impl Snapshot {
     /// Whether the topic still has a record.
     pub(super) fn has(&self, partition: i32, offset: i64) -> bool {
-        let start = usize::try_from(partition).ok().and_then(|partition| self.starts.get(partition));
+        let start = usize::try_from(partition)
+            .ok()
+            .and_then(|partition| self.starts.get(partition));
         start.is_none_or(|start| offset >= *start)
     }
 }
@@ -128,7 +130,10 @@ impl From<streams::BoxError> for Stop {
 
 impl Follower {
     /// Reads all that the topic has now. After a failure, the next call begins at the checkpoint.
-    pub(super) async fn catch_up(follower: &mut Option<Self>, table: &Table) -> Result<Snapshot, String> {
+    pub(super) async fn catch_up(
+        follower: &mut Option<Self>,
+        table: &Table,
+    ) -> Result<Snapshot, String> {
         loop {
             let caught_up = async {
                 let mut own = match follower.take() {
@@ -147,7 +152,12 @@ impl Follower {
     }
 
     async fn open(table: &Table) -> Result<Self, Stop> {
-        let namespace = || table.storage.namespace(&table.namespace).map_err(Stop::Failed);
+        let namespace = || {
+            table
+                .storage
+                .namespace(&table.namespace)
+                .map_err(Stop::Failed)
+        };
         let empty = || {
             table.storage.remove(&table.namespace);
             namespace()
@@ -155,21 +165,39 @@ impl Follower {
         let (topic, checked) = (&table.source.topic, Instant::now());
         let Some(client) = table.cluster.client() else {
             let input = Input::Replay(table.cluster.replay(topic).await?);
-            let rows =
-                Rows::new(table, Snapshot { state: empty()?, starts: [].into() }, Checkpoint::default())?;
-            return Ok(Self { input, rows, partitions: Vec::new(), checked, swept: (checked, [].into()) });
+            let rows = Rows::new(
+                table,
+                Snapshot {
+                    state: empty()?,
+                    starts: [].into(),
+                },
+                Checkpoint::default(),
+            )?;
+            return Ok(Self {
+                input,
+                rows,
+                partitions: Vec::new(),
+                checked,
+                swept: (checked, [].into()),
+            });
         };
         let (topic_id, partitions) = partitions_of(client, topic).await?;
         let starts = list(client, &partitions, OffsetSpec::Earliest).await?;
         let ends = list(client, &partitions, OffsetSpec::Latest).await?;
         let mut state = namespace()?;
         let stored = state.backend().get(&layout::CHECKPOINT)?;
-        let checkpoint = stored.as_ref().and_then(|stored| serde_json::from_slice::<Checkpoint>(stored).ok());
+        let checkpoint = stored
+            .as_ref()
+            .and_then(|stored| serde_json::from_slice::<Checkpoint>(stored).ok());
         let mut checkpoint = checkpoint.filter(|it| {
             it.topic_id == topic_id
                 && (it.notes_hidden || !it.has_strays)
                 && it.positions.len() <= ends.len()
-                && it.positions.iter().zip(&ends).all(|(position, end)| position <= end)
+                && it
+                    .positions
+                    .iter()
+                    .zip(&ends)
+                    .all(|(position, end)| position <= end)
         });
         if let Some(known) = checkpoint.as_ref().filter(|known| known.positions != ends)
             && now_ms().abs_diff(known.complete_ms) >= deletions_kept_ms(client, topic).await
@@ -193,13 +221,24 @@ impl Follower {
         checkpoint.notes_hidden = true;
         checkpoint.positions.resize(starts.len(), 0);
         let mut assigned = Vec::new();
-        for ((at, position), start) in partitions.iter().zip(&mut checkpoint.positions).zip(&starts) {
+        for ((at, position), start) in partitions
+            .iter()
+            .zip(&mut checkpoint.positions)
+            .zip(&starts)
+        {
             *position = (*position).max(*start);
             assigned.push((at.clone(), Start::Offset(*position)));
         }
         let mut consumer = committed_reader(client);
         consumer.assign(&assigned, End::Never).await?;
-        let rows = Rows::new(table, Snapshot { state, starts: starts.into() }, checkpoint)?;
+        let rows = Rows::new(
+            table,
+            Snapshot {
+                state,
+                starts: starts.into(),
+            },
+            checkpoint,
+        )?;
         Ok(Self {
             input: Input::Kafka(client.clone(), consumer),
             rows,
@@ -210,14 +249,20 @@ impl Follower {
     }
 
     async fn read(&mut self, table: &Table) -> Result<(), Stop> {
-        let Self { input, rows, partitions, checked, swept } = self;
+        let Self {
+            input,
+            rows,
+            partitions,
+            checked,
+            swept,
+        } = self;
         let (client, consumer) = match input {
             Input::Kafka(client, consumer) => (&*client, consumer),
             Input::Replay(replay) => {
                 let mut outcome = Ok(());
                 let mut take = |record| {
-                    outcome =
-                        std::mem::replace(&mut outcome, Ok(())).and_then(|()| rows.apply(table, &record));
+                    outcome = std::mem::replace(&mut outcome, Ok(()))
+                        .and_then(|()| rows.apply(table, &record));
                 };
                 replay.catch_up(&mut take).await?;
                 return outcome.and_then(|()| rows.save());
@@ -234,7 +279,13 @@ impl Follower {
         }
         let mut ends = list(client, partitions, OffsetSpec::Latest).await?;
         let (mut has_read, mut asked) = (false, Instant::now());
-        while rows.checkpoint.positions.iter().zip(&ends).any(|(position, end)| position < end) {
+        while rows
+            .checkpoint
+            .positions
+            .iter()
+            .zip(&ends)
+            .any(|(position, end)| position < end)
+        {
             has_read = true;
             let Some(batch) = consumer.poll(POLL_TIMEOUT).await? else {
                 for (at, position) in partitions.iter().zip(&mut rows.checkpoint.positions) {
@@ -243,7 +294,9 @@ impl Follower {
                 // A log that was truncated may never reach its earlier end.
                 if asked.elapsed() >= CHECK_INTERVAL {
                     let present = list(client, partitions, OffsetSpec::Latest).await?;
-                    ends.iter_mut().zip(present).for_each(|(end, present)| *end = present.min(*end));
+                    ends.iter_mut()
+                        .zip(present)
+                        .for_each(|(end, present)| *end = present.min(*end));
                     asked = Instant::now();
                 }
                 continue;
@@ -256,7 +309,13 @@ impl Follower {
         if !has_read && rows.checkpoint.positions != ends {
             // The view has read more than the log has, or the last stable offset was listed a moment too early.
             let present = list(client, partitions, OffsetSpec::Latest).await?;
-            if rows.checkpoint.positions.iter().zip(&present).any(|(position, end)| position > end) {
+            if rows
+                .checkpoint
+                .positions
+                .iter()
+                .zip(&present)
+                .any(|(position, end)| position > end)
+            {
                 return Err(Stop::Outdated);
             }
         }
@@ -266,7 +325,8 @@ impl Follower {
         }
         // All partitions are read now. If no key is in two of them, tombstones hide nothing.
         let drops_tombstones = rows.has_tombstones && !rows.checkpoint.has_strays;
-        if swept.0.elapsed() >= SWEEP_INTERVAL && (drops_tombstones || swept.1 != rows.view.starts) {
+        if swept.0.elapsed() >= SWEEP_INTERVAL && (drops_tombstones || swept.1 != rows.view.starts)
+        {
             *swept = (Instant::now(), Arc::clone(&rows.view.starts));
             if drops_tombstones || swept.1.iter().any(|start| *start > 0) {
                 blocking(|| sweep(&rows.view, drops_tombstones))?;
@@ -321,17 +381,29 @@ impl Rows {
         if let Some(position) = self.checkpoint.positions.get_mut(partition) {
             *position = received.record.offset + 1;
         }
-        if self.budget.set(self.changed_bytes) { self.save() } else { Ok(()) }
+        if self.budget.set(self.changed_bytes) {
+            self.save()
+        } else {
+            Ok(())
+        }
     }
 
     fn change(
         &mut self,
         change: &TableChange,
-        TopicRecord { partition, record, .. }: &TopicRecord,
+        TopicRecord {
+            partition, record, ..
+        }: &TopicRecord,
     ) -> Result<(), Stop> {
-        let window = record.key.as_ref().map_or(&[][..], |key| &key[change.partition_key.len()..]);
+        let window = record
+            .key
+            .as_ref()
+            .map_or(&[][..], |key| &key[change.partition_key.len()..]);
         let key = layout::row_key(&change.key, window);
-        let usual = partition_for_key(&change.partition_key, self.checkpoint.positions.len().max(1));
+        let usual = partition_for_key(
+            &change.partition_key,
+            self.checkpoint.positions.len().max(1),
+        );
         self.checkpoint.has_strays |= usize::try_from(*partition) != Ok(usual);
         if self.checkpoint.has_strays {
             // Partitions have no order among each other, so the times decide.
@@ -339,8 +411,9 @@ impl Rows {
                 Some(changed) => changed.clone(),
                 None => self.view.state.backend().get(&key)?,
             };
-            if let Some((other, known)) =
-                known.and_then(layout::read_row).filter(|(other, _)| other != partition)
+            if let Some((other, known)) = known
+                .and_then(layout::read_row)
+                .filter(|(other, _)| other != partition)
             {
                 let is_hidden = known.timestamp > record.timestamp;
                 if window.is_empty() {
@@ -354,8 +427,11 @@ impl Rows {
         }
         let row = if change.is_deletion {
             // An older row of the key may yet be read from another partition, so the time of the deletion stays.
-            let tombstone =
-                InputRecord { offset: record.offset, timestamp: record.timestamp, ..InputRecord::default() };
+            let tombstone = InputRecord {
+                offset: record.offset,
+                timestamp: record.timestamp,
+                ..InputRecord::default()
+            };
             self.has_tombstones = true;
             layout::write_row(*partition, &tombstone)
         } else {
@@ -369,10 +445,19 @@ impl Rows {
     /// Notes the last record of a key in a partition, if it is hidden and no tombstone.
     fn note_hidden(&mut self, key: &[u8], partition: i32, record: Option<&InputRecord>) {
         let key = layout::hidden_key(key, partition);
-        let row = record.filter(|record| record.value.is_some()).map(|record| {
-            let (offset, key) = (record.offset, record.key.clone());
-            layout::write_row(partition, &InputRecord { offset, key, ..InputRecord::default() })
-        });
+        let row = record
+            .filter(|record| record.value.is_some())
+            .map(|record| {
+                let (offset, key) = (record.offset, record.key.clone());
+                layout::write_row(
+                    partition,
+                    &InputRecord {
+                        offset,
+                        key,
+                        ..InputRecord::default()
+                    },
+                )
+            });
         self.changed_bytes += CHANGE_OVERHEAD + key.len() + row.as_ref().map_or(0, Bytes::len);
         self.changes.insert(key, row);
     }
@@ -380,25 +465,39 @@ impl Rows {
     fn save(&mut self) -> Result<(), Stop> {
         let checkpoint = serde_json::to_vec(&self.checkpoint).unwrap_or_default();
         let changes = std::mem::take(&mut self.changes);
-        let entries = [(layout::CHECKPOINT, Some(checkpoint.into()))].into_iter().chain(changes).collect();
+        let entries = [(layout::CHECKPOINT, Some(checkpoint.into()))]
+            .into_iter()
+            .chain(changes)
+            .collect();
         self.changed_bytes = 0;
         self.budget.set(0);
-        Ok(blocking(|| self.view.state.backend().write(WriteBatch { cleared: Vec::new(), entries }))?)
+        Ok(blocking(|| {
+            self.view.state.backend().write(WriteBatch {
+                cleared: Vec::new(),
+                entries,
+            })
+        })?)
     }
 }
 
 /// Logs a record that is skipped. Its key keeps the row that it had, as in a persistent query.
 fn report(table: &Table, received: &TopicRecord, error: RecordError) {
     let problem = match &error {
-        RecordError::Unreadable(target, _) => {
-            Problem::Deserialization { target: *target, topic: received.topic.to_string() }
-        }
+        RecordError::Unreadable(target, _) => Problem::Deserialization {
+            target: *target,
+            topic: received.topic.to_string(),
+        },
         _ => Problem::Processing,
     };
     let partition = TopicPartition::new(Arc::clone(&received.topic), received.partition);
     let (kind, record) = (ErrorKind::Deserialize, Some(&received.record));
-    let failed =
-        FailedRecord { kind, node: "view", partition: Some(&partition), record, error: &error.into() };
+    let failed = FailedRecord {
+        kind,
+        node: "view",
+        partition: Some(&partition),
+        record,
+        error: &error.into(),
+    };
     table.observer.report_record(problem, &failed);
 }
 
@@ -407,15 +506,29 @@ fn sweep(view: &Snapshot, drops_tombstones: bool) -> Result<(), streams::BoxErro
     let backend = view.state.backend();
     let mut from = layout::row_key(&[], &[]);
     loop {
-        let rows = backend.scan(from, layout::after(None), Order::Ascending).take(SWEEP_BATCH);
+        let rows = backend
+            .scan(from, layout::after(None), Order::Ascending)
+            .take(SWEEP_BATCH);
         let mut rows = rows.collect::<Result<Vec<_>, _>>()?;
-        let next = if rows.len() == SWEEP_BATCH { rows.pop() } else { None };
-        let is_gone = |row: &Bytes| {
-            layout::read_row(row.clone())
-                .is_some_and(|(at, it)| !view.has(at, it.offset) || (drops_tombstones && it.value.is_none()))
+        let next = if rows.len() == SWEEP_BATCH {
+            rows.pop()
+        } else {
+            None
         };
-        let entries = rows.into_iter().filter(|(_, row)| is_gone(row)).map(|(key, _)| (key, None)).collect();
-        backend.write(WriteBatch { cleared: Vec::new(), entries })?;
+        let is_gone = |row: &Bytes| {
+            layout::read_row(row.clone()).is_some_and(|(at, it)| {
+                !view.has(at, it.offset) || (drops_tombstones && it.value.is_none())
+            })
+        };
+        let entries = rows
+            .into_iter()
+            .filter(|(_, row)| is_gone(row))
+            .map(|(key, _)| (key, None))
+            .collect();
+        backend.write(WriteBatch {
+            cleared: Vec::new(),
+            entries,
+        })?;
         let Some((key, _)) = next else { return Ok(()) };
         from = key;
     }
@@ -426,7 +539,10 @@ async fn list(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<Vec<i64>, Stop> {
-    Ok(offsets(client, partitions, spec).await?.into_values().collect())
+    Ok(offsets(client, partitions, spec)
+        .await?
+        .into_values()
+        .collect())
 }
 
 async fn deletions_kept_ms(client: &client::Cluster, topic: &str) -> u64 {
@@ -434,8 +550,10 @@ async fn deletions_kept_ms(client: &client::Cluster, topic: &str) -> u64 {
         names: Some(["delete.retention.ms".to_owned()].into()),
         ..Default::default()
     };
-    let entries =
-        Admin::new(client).describe_configs(&[Resource::Topic(topic.to_owned())], &options).await.only();
+    let entries = Admin::new(client)
+        .describe_configs(&[Resource::Topic(topic.to_owned())], &options)
+        .await
+        .only();
     entries
         .ok()
         .and_then(|entries| entries.first()?.value.as_ref()?.parse().ok())
@@ -445,5 +563,7 @@ async fn deletions_kept_ms(client: &client::Cluster, topic: &str) -> u64 {
 fn now_ms() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+        .map_or(0, |since| {
+            u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+        })
 }

@@ -29,7 +29,9 @@ pub(super) fn hidden_range(key: &[u8]) -> (Bytes, Bytes) {
 
 /// Returns the first key after all rows of a key, or after all rows.
 pub(super) fn after(key: Option<&[u8]>) -> Bytes {
-    key.map_or(Bytes::from_static(&[ROW + 1]), |key| ended(ROW, key, 1, &[]))
+    key.map_or(Bytes::from_static(&[ROW + 1]), |key| {
+        ended(ROW, key, 1, &[])
+    })
 }
 
 fn ended(kind: u8, key: &[u8], end: u8, window: &[u8]) -> Bytes {
@@ -48,7 +50,10 @@ fn ended(kind: u8, key: &[u8], end: u8, window: &[u8]) -> Bytes {
 
 pub(super) fn write_row(partition: i32, record: &InputRecord) -> Bytes {
     fn put(bytes: &mut Vec<u8>, part: Option<&[u8]>) {
-        bytes.put_i32(part.and_then(|part| i32::try_from(part.len()).ok()).unwrap_or(-1));
+        bytes.put_i32(
+            part.and_then(|part| i32::try_from(part.len()).ok())
+                .unwrap_or(-1),
+        );
         bytes.put_slice(part.unwrap_or_default());
     }
     let length = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
@@ -68,16 +73,30 @@ pub(super) fn write_row(partition: i32, record: &InputRecord) -> Bytes {
 /// `None` if the row is damaged.
 pub(super) fn read_row(mut bytes: Bytes) -> Option<(i32, InputRecord)> {
     fn take(bytes: &mut Bytes) -> Option<Option<Bytes>> {
-        let Ok(length) = usize::try_from(bytes.try_get_i32().ok()?) else { return Some(None) };
+        let Ok(length) = usize::try_from(bytes.try_get_i32().ok()?) else {
+            return Some(None);
+        };
         (length <= bytes.len()).then(|| Some(bytes.split_to(length)))
     }
     let partition = bytes.try_get_i32().ok()?;
     let (offset, timestamp) = (bytes.try_get_i64().ok()?, bytes.try_get_i64().ok()?);
     let (key, value, mut headers) = (take(&mut bytes)?, take(&mut bytes)?, Vec::new());
     while !bytes.is_empty() {
-        headers.push((String::from_utf8(take(&mut bytes)??.to_vec()).ok()?, take(&mut bytes)?));
+        headers.push((
+            String::from_utf8(take(&mut bytes)??.to_vec()).ok()?,
+            take(&mut bytes)?,
+        ));
     }
-    Some((partition, InputRecord { offset, timestamp, key, value, headers: headers.into_iter().collect() }))
+    Some((
+        partition,
+        InputRecord {
+            offset,
+            timestamp,
+            key,
+            value,
+            headers: headers.into_iter().collect(),
+        },
+    ))
 }
 
 #[cfg(test)]
@@ -87,15 +106,23 @@ mod tests {
     #[test]
     fn the_windows_of_a_key_lie_together_in_the_order_of_keys() {
         let keys: [&[u8]; 5] = [b"", b"\0", b"a", b"a\0", b"ab"];
-        let rows = keys.iter().flat_map(|key| [row_key(key, &[]), row_key(key, &[255; 8]), after(Some(key))]);
+        let rows = keys
+            .iter()
+            .flat_map(|key| [row_key(key, &[]), row_key(key, &[255; 8]), after(Some(key))]);
         assert!(
-            [CHECKPOINT].into_iter().chain(rows).chain([after(None)]).is_sorted_by(|one, next| one < next)
+            [CHECKPOINT]
+                .into_iter()
+                .chain(rows)
+                .chain([after(None)])
+                .is_sorted_by(|one, next| one < next)
         );
     }
 
     #[test]
     fn a_row_is_read_as_it_was_written() {
-        let headers = [("a".to_owned(), None), (String::new(), Some("b".into()))].into_iter().collect();
+        let headers = [("a".to_owned(), None), (String::new(), Some("b".into()))]
+            .into_iter()
+            .collect();
         let record = InputRecord {
             offset: 7,
             timestamp: 9,

@@ -6,7 +6,11 @@ const FORMATS: [&str; 5] = ["JSON", "JSON_SR", "AVRO", "PROTOBUF", "PROTOBUF_NOS
 #[test]
 fn group_by_needs_no_aggregate() {
     for format in FORMATS {
-        for window in ["", "WINDOW TUMBLING (SIZE 1 HOUR)", "WINDOW SESSION (1 HOUR)"] {
+        for window in [
+            "",
+            "WINDOW TUMBLING (SIZE 1 HOUR)",
+            "WINDOW SESSION (1 HOUR)",
+        ] {
             check(&format!(
                 "CREATE STREAM a (city STRING) WITH (kafka_topic='a', value_format='{format}');
                  CREATE TABLE t AS SELECT city, UCASE(city) AS name FROM a {window} GROUP BY city;

@@ -20,9 +20,13 @@ fn bench(statements: &str) -> Bench {
 #[track_caller]
 fn refuses(statements: &str, expected: &str) {
     let mut bench = bench("");
-    let error =
-        text::parse(statements).and_then(|all| all.iter().try_for_each(|it| bench.run(it))).unwrap_err();
-    assert!(error.to_string().contains(expected), "{statements}: {error}");
+    let error = text::parse(statements)
+        .and_then(|all| all.iter().try_for_each(|it| bench.run(it)))
+        .unwrap_err();
+    assert!(
+        error.to_string().contains(expected),
+        "{statements}: {error}"
+    );
 }
 
 #[test]
@@ -46,7 +50,16 @@ fn a_query_keeps_its_definitions_until_it_is_replaced() {
     let query = "CREATE OR REPLACE STREAM b AS SELECT k, twice(x) AS y FROM a;";
     let mut bench = bench(query);
     bench.must("CREATE OR REPLACE FUNCTION plus(x BIGINT, y BIGINT) RETURNS BIGINT RETURN x * y;");
-    assert!(bench.engine.statuses().last().unwrap().1.message.contains("CSAS_B_0"));
+    assert!(
+        bench
+            .engine
+            .statuses()
+            .last()
+            .unwrap()
+            .1
+            .message
+            .contains("CSAS_B_0")
+    );
     for (statement, expected) in [("", 10), (query, 25)] {
         bench.must(&format!("{statement} INSERT INTO a VALUES (1, 5, '');"));
         assert_eq!(bench.last_value("B"), json!({ "Y": expected }));
@@ -57,9 +70,14 @@ fn a_query_keeps_its_definitions_until_it_is_replaced() {
 #[test]
 fn a_stored_function_hides_a_built_in_one_of_a_later_release() {
     let mut bench = bench("");
-    let command = json!({ "statement": "CREATE FUNCTION LOWER(S STRING) RETURNS STRING RETURN 'own';" });
-    bench.engine.apply(100, None, Some(command.to_string().as_bytes()));
-    bench.must("CREATE STREAM b AS SELECT k, LOWER(s) AS s FROM a; INSERT INTO a VALUES (1, 1, 'A');");
+    let command =
+        json!({ "statement": "CREATE FUNCTION LOWER(S STRING) RETURNS STRING RETURN 'own';" });
+    bench
+        .engine
+        .apply(100, None, Some(command.to_string().as_bytes()));
+    bench.must(
+        "CREATE STREAM b AS SELECT k, LOWER(s) AS s FROM a; INSERT INTO a VALUES (1, 1, 'A');",
+    );
     assert_eq!(bench.last_value("B"), json!({ "S": "own" }));
 }
 
@@ -76,8 +94,16 @@ fn aggregates_add_remove_and_merge_in_each_format() {
              INSERT INTO a (k, x, ROWTIME) VALUES (1, 1, 0), (1, 4, 2000), (1, 2, 1000);
              INSERT INTO t VALUES (1, 9, 's'), (2, 5, 's'), (1, 1, 's'), (2, 2, 's');",
         );
-        let expected = [json!({ "LOW": 2, "SOME": [1, 2], "HIGH": 8 }), json!({ "N": 7 }), json!({ "N": 3 })];
-        assert_eq!(["B", "C", "D"].map(|topic| bench.last_value(topic)), expected, "{format}");
+        let expected = [
+            json!({ "LOW": 2, "SOME": [1, 2], "HIGH": 8 }),
+            json!({ "N": 7 }),
+            json!({ "N": 3 }),
+        ];
+        assert_eq!(
+            ["B", "C", "D"].map(|topic| bench.last_value(topic)),
+            expected,
+            "{format}"
+        );
     }
 }
 
@@ -90,7 +116,10 @@ fn functions_work_in_views_joins_and_over() {
          INSERT INTO t (k, x, ROWTIME) VALUES (1, 100, 0);
          INSERT INTO a (k, x, ROWTIME) VALUES (1, 3, 1), (1, 4, 2), (1, 1, 999999999);",
     );
-    assert_eq!(["B", "C"].map(|topic| bench.last_value(topic)), [json!({ "Y": 102 }), json!({ "Y": 7 })]);
+    assert_eq!(
+        ["B", "C"].map(|topic| bench.last_value(topic)),
+        [json!({ "Y": 102 }), json!({ "Y": 7 })]
+    );
 }
 
 #[test]
@@ -100,18 +129,39 @@ fn an_error_in_a_step_keeps_the_state() {
          CREATE TABLE b AS SELECT k, shares(x) AS n FROM a GROUP BY k;
          INSERT INTO a (k, x) VALUES (1, 2), (1, 0), (1, NULL), (1, 3);",
     );
-    assert_eq!(std::mem::take(&mut *bench.log.lock()), ["Error computing an aggregate function: / by zero"]);
+    assert_eq!(
+        std::mem::take(&mut *bench.log.lock()),
+        ["Error computing an aggregate function: / by zero"]
+    );
     assert_eq!(bench.last_value("B"), json!({ "N": [3, 2] }));
 }
 
 #[test]
 fn mistakes_are_refused_with_their_reason() {
-    refuses("CREATE FUNCTION len(x INT) RETURNS INT RETURN x;", "built-in");
-    refuses("CREATE FUNCTION twice(y INT) RETURNS INT RETURN y;", "already exists");
-    refuses("CREATE FUNCTION f(x INT, x INT) RETURNS INT RETURN x;", "already in use");
-    refuses("CREATE FUNCTION f(x INT) RETURNS INT RETURN k;", "Unknown column K");
-    refuses("CREATE FUNCTION f(x BIGINT) RETURNS INT RETURN x;", "must return INTEGER");
-    refuses("CREATE FUNCTION f(x INT) RETURNS INT RETURN SUM(x);", "cannot be used here");
+    refuses(
+        "CREATE FUNCTION len(x INT) RETURNS INT RETURN x;",
+        "built-in",
+    );
+    refuses(
+        "CREATE FUNCTION twice(y INT) RETURNS INT RETURN y;",
+        "already exists",
+    );
+    refuses(
+        "CREATE FUNCTION f(x INT, x INT) RETURNS INT RETURN x;",
+        "already in use",
+    );
+    refuses(
+        "CREATE FUNCTION f(x INT) RETURNS INT RETURN k;",
+        "Unknown column K",
+    );
+    refuses(
+        "CREATE FUNCTION f(x BIGINT) RETURNS INT RETURN x;",
+        "must return INTEGER",
+    );
+    refuses(
+        "CREATE FUNCTION f(x INT) RETURNS INT RETURN SUM(x);",
+        "cannot be used here",
+    );
     refuses(
         "CREATE OR REPLACE FUNCTION plus(x BIGINT, y BIGINT) RETURNS BIGINT RETURN twice(1);",
         "PLUS calls TWICE calls PLUS",
@@ -120,26 +170,53 @@ fn mistakes_are_refused_with_their_reason() {
         "CREATE OR REPLACE FUNCTION plus(x BIGINT, y BIGINT) RETURNS BIGINT RETURN UNIX_TIMESTAMP();",
         "clock",
     );
-    refuses("CREATE VIEW v AS SELECT k, twice(x) AS y FROM a; DROP FUNCTION twice;", "view V");
+    refuses(
+        "CREATE VIEW v AS SELECT k, twice(x) AS y FROM a; DROP FUNCTION twice;",
+        "view V",
+    );
     let query = "CREATE OR REPLACE TABLE b AS SELECT k, lowest(x) AS n FROM a GROUP BY k;";
-    let changed =
-        "CREATE OR REPLACE AGGREGATE lowest(x INT) RETURNS INT WITH (STATE = INT, INITIAL = 0, ADD = x);";
+    let changed = "CREATE OR REPLACE AGGREGATE lowest(x INT) RETURNS INT WITH (STATE = INT, INITIAL = 0, ADD = x);";
     refuses(&format!("{query}{changed}{query}"), "upgrad");
     refuses("DROP FUNCTION plus;", "needs PLUS");
-    refuses("CREATE STREAM b AS SELECT k, twice(x) FROM a; DROP FUNCTION twice;", "CSAS_B_0");
-    refuses("CREATE TABLE b AS SELECT s, lowest(x) FROM t GROUP BY s;", "table source");
-    refuses("CREATE TABLE b AS SELECT k, lowest(x) FROM a WINDOW SESSION (1 HOUR) GROUP BY k;", "no MERGE");
-    refuses("SELECT `F: CREATE FUNCTION F() RETURNS INT RETURN 1;`() FROM a;", "cannot contain");
-    refuses("SELECT LEN(s) FILTER (WHERE x > 1) FROM a;", "needs an aggregate");
+    refuses(
+        "CREATE STREAM b AS SELECT k, twice(x) FROM a; DROP FUNCTION twice;",
+        "CSAS_B_0",
+    );
+    refuses(
+        "CREATE TABLE b AS SELECT s, lowest(x) FROM t GROUP BY s;",
+        "table source",
+    );
+    refuses(
+        "CREATE TABLE b AS SELECT k, lowest(x) FROM a WINDOW SESSION (1 HOUR) GROUP BY k;",
+        "no MERGE",
+    );
+    refuses(
+        "SELECT `F: CREATE FUNCTION F() RETURNS INT RETURN 1;`() FROM a;",
+        "cannot contain",
+    );
+    refuses(
+        "SELECT LEN(s) FILTER (WHERE x > 1) FROM a;",
+        "needs an aggregate",
+    );
     refuses("SELECT EXTRACT(HOURR FROM ROWTIME) FROM a;", "not a field");
-    refuses("SELECT ROWTIME + INTERVAL '1.5' MONTH FROM a;", "not an interval");
+    refuses(
+        "SELECT ROWTIME + INTERVAL '1.5' MONTH FROM a;",
+        "not an interval",
+    );
     refuses("SELECT INTERVAL '1' DAY FROM a;", "only be added");
     for body in ["f#() + f#()", "f#()"] {
         let next = |n: u32| {
-            format!("CREATE FUNCTION f{}() RETURNS INT RETURN {};", n + 1, body.replace('#', &n.to_string()))
+            format!(
+                "CREATE FUNCTION f{}() RETURNS INT RETURN {};",
+                n + 1,
+                body.replace('#', &n.to_string())
+            )
         };
         refuses(
-            &format!("CREATE FUNCTION f0() RETURNS INT RETURN 1; {}", (0..50).map(next).collect::<String>()),
+            &format!(
+                "CREATE FUNCTION f0() RETURNS INT RETURN 1; {}",
+                (0..50).map(next).collect::<String>()
+            ),
             "expands",
         );
     }
@@ -147,8 +224,7 @@ fn mistakes_are_refused_with_their_reason() {
 
 #[test]
 fn the_new_words_stay_names() {
-    let words =
-        "INTERVAL FILTER EXTRACT ILIKE SIMILAR BOTH LEADING POSITION FOR RETURNS AGGREGATE CURRENT_DATE YEAR";
+    let words = "INTERVAL FILTER EXTRACT ILIKE SIMILAR BOTH LEADING POSITION FOR RETURNS AGGREGATE CURRENT_DATE YEAR";
     for word in words.split(' ') {
         let bench = bench(&format!(
             "CREATE STREAM b AS SELECT k, LCASE(s) {word} FROM a;

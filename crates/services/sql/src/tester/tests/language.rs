@@ -24,7 +24,10 @@ fn passes(statements: &str) {
 #[track_caller]
 fn refused(statements: &str, message: &str) {
     let error = script(statements).run().expect_err(statements);
-    assert!(error.contains(message), "{statements}\ngave    {error}\nand not {message}");
+    assert!(
+        error.contains(message),
+        "{statements}\ngave    {error}\nand not {message}"
+    );
 }
 
 #[test]
@@ -37,9 +40,21 @@ fn several_rows_are_inserted_and_deleted() {
         DELETE FROM p WHERE y = 'a' AND x IN (1, 2);
         ASSERT NULL VALUES p (x, y) KEY (1, 'a'); ASSERT NULL VALUES p (x, y) KEY (2, 'a');",
     );
-    refused("INSERT INTO t VALUES (1, 1, 'a'), (2, 'b', 'b');", "This is row 2. No row was written.");
-    refused("INSERT INTO t (k, x) VALUES (1, 1), (2);", "Expected number columns and values to match");
-    for condition in ["x = 1", "k > 1", "k = 1 AND x = 1", "k = 1 AND k = 2", "k = x"] {
+    refused(
+        "INSERT INTO t VALUES (1, 1, 'a'), (2, 'b', 'b');",
+        "This is row 2. No row was written.",
+    );
+    refused(
+        "INSERT INTO t (k, x) VALUES (1, 1), (2);",
+        "Expected number columns and values to match",
+    );
+    for condition in [
+        "x = 1",
+        "k > 1",
+        "k = 1 AND x = 1",
+        "k = 1 AND k = 2",
+        "k = x",
+    ] {
         refused(
             &format!("DELETE FROM t WHERE {condition};"),
             "DELETE supports only conditions that give each key",
@@ -48,7 +63,10 @@ fn several_rows_are_inserted_and_deleted() {
     refused("DELETE FROM p WHERE x = 1;", "each key column (X, Y)");
     refused("DELETE FROM t;", "DELETE needs a WHERE clause");
     refused("DELETE FROM a WHERE k = 1;", "A is a stream");
-    refused("CREATE TABLE o AS SELECT * FROM t; DELETE FROM o WHERE k = 1;", "a query computes it");
+    refused(
+        "CREATE TABLE o AS SELECT * FROM t; DELETE FROM o WHERE k = 1;",
+        "a query computes it",
+    );
 }
 
 #[test]
@@ -193,29 +211,71 @@ fn subqueries_are_streams_and_tables() {
         "CREATE TABLE o AS SELECT * FROM (SELECT x FROM t);",
         "reads a subquery that does not select its key",
     );
-    refused("CREATE STREAM o AS SELECT k, y FROM (SELECT k, x FROM a);", "column 'Y' cannot be resolved");
+    refused(
+        "CREATE STREAM o AS SELECT k, y FROM (SELECT k, x FROM a);",
+        "column 'Y' cannot be resolved",
+    );
     refused(
         "CREATE STREAM o AS SELECT * FROM (SELECT * FROM a LIMIT 1);",
         "LIMIT is not supported in a subquery",
     );
-    refused("CREATE STREAM o AS SELECT * FROM (SELECT * FROM a); DROP STREAM a;", "Cannot drop A");
+    refused(
+        "CREATE STREAM o AS SELECT * FROM (SELECT * FROM a); DROP STREAM a;",
+        "Cannot drop A",
+    );
 }
 
 #[test]
 fn what_is_refused_is_named_with_a_way_around() {
     for (statement, message) in [
-        ("SELECT DISTINCT x FROM a;", "SELECT DISTINCT is not supported. Use GROUP BY"),
-        ("SELECT SUM(DISTINCT x) FROM a;", "DISTINCT in this function is not supported"),
-        ("SELECT x FROM a UNION SELECT x FROM b;", "UNION without ALL is not supported"),
-        ("SELECT x FROM a WHERE x > 1 EXCEPT SELECT x FROM b;", "EXCEPT is not supported"),
-        ("SELECT x FROM a WHERE x IN (SELECT x FROM b);", "A subquery in an expression is not supported"),
-        ("SELECT SUM(x) OVER (PARTITION BY k) FROM a;", "SUM OVER needs ORDER BY with the event time"),
-        ("SELECT * FROM a CROSS JOIN b;", "CROSS JOIN is not supported"),
-        ("SELECT * FROM a JOIN t USING (k);", "JOIN ... USING is not supported"),
-        ("SELECT * FROM t LIMIT 1 OFFSET 2;", "OFFSET is not supported"),
-        ("UPDATE t SET x = 1;", "UPDATE is not supported. INSERT the whole row"),
-        ("CREATE MATERIALIZED VIEW v AS SELECT * FROM t;", "CREATE MATERIALIZED VIEW is not supported"),
-        ("WITH RECURSIVE r AS (SELECT * FROM t) SELECT * FROM r;", "WITH RECURSIVE is not supported"),
+        (
+            "SELECT DISTINCT x FROM a;",
+            "SELECT DISTINCT is not supported. Use GROUP BY",
+        ),
+        (
+            "SELECT SUM(DISTINCT x) FROM a;",
+            "DISTINCT in this function is not supported",
+        ),
+        (
+            "SELECT x FROM a UNION SELECT x FROM b;",
+            "UNION without ALL is not supported",
+        ),
+        (
+            "SELECT x FROM a WHERE x > 1 EXCEPT SELECT x FROM b;",
+            "EXCEPT is not supported",
+        ),
+        (
+            "SELECT x FROM a WHERE x IN (SELECT x FROM b);",
+            "A subquery in an expression is not supported",
+        ),
+        (
+            "SELECT SUM(x) OVER (PARTITION BY k) FROM a;",
+            "SUM OVER needs ORDER BY with the event time",
+        ),
+        (
+            "SELECT * FROM a CROSS JOIN b;",
+            "CROSS JOIN is not supported",
+        ),
+        (
+            "SELECT * FROM a JOIN t USING (k);",
+            "JOIN ... USING is not supported",
+        ),
+        (
+            "SELECT * FROM t LIMIT 1 OFFSET 2;",
+            "OFFSET is not supported",
+        ),
+        (
+            "UPDATE t SET x = 1;",
+            "UPDATE is not supported. INSERT the whole row",
+        ),
+        (
+            "CREATE MATERIALIZED VIEW v AS SELECT * FROM t;",
+            "CREATE MATERIALIZED VIEW is not supported",
+        ),
+        (
+            "WITH RECURSIVE r AS (SELECT * FROM t) SELECT * FROM r;",
+            "WITH RECURSIVE is not supported",
+        ),
         (
             "CREATE STREAM o AS SELECT * FROM a ORDER BY x;",
             "ORDER BY is only supported at the end of a pull query",
@@ -232,34 +292,59 @@ fn what_is_refused_is_named_with_a_way_around() {
 #[test]
 fn statements_past_a_limit_are_refused() {
     let nested = |depth: usize| {
-        format!("CREATE STREAM o AS {}SELECT * FROM a{};", "SELECT * FROM (".repeat(depth), ")".repeat(depth))
+        format!(
+            "CREATE STREAM o AS {}SELECT * FROM a{};",
+            "SELECT * FROM (".repeat(depth),
+            ")".repeat(depth)
+        )
     };
     passes(&nested(16));
     refused(&nested(17), "nested at most 16 deep");
     refused(&nested(5000), "Statement is too large to parse");
     let doubled: Vec<String> = (1..40)
-        .map(|n| format!("w{n} AS (SELECT * FROM w{0} UNION ALL SELECT * FROM w{0})", n - 1))
+        .map(|n| {
+            format!(
+                "w{n} AS (SELECT * FROM w{0} UNION ALL SELECT * FROM w{0})",
+                n - 1
+            )
+        })
         .collect();
     refused(
-        &format!("WITH w0 AS (SELECT * FROM a), {} SELECT * FROM w39;", doubled.join(", ")),
+        &format!(
+            "WITH w0 AS (SELECT * FROM a), {} SELECT * FROM w39;",
+            doubled.join(", ")
+        ),
         "at most 200 sources",
     );
     // A plan has brackets around each operation, and must be readable all the same.
-    passes(&format!("CREATE STREAM o AS SELECT * FROM (SELECT k, x{} AS x FROM a);", " + 1".repeat(150)));
+    passes(&format!(
+        "CREATE STREAM o AS SELECT * FROM (SELECT k, x{} AS x FROM a);",
+        " + 1".repeat(150)
+    ));
 }
 
 #[test]
 fn statements_that_ksqldb_refuses_get_its_words() {
-    let window =
-        |window: &str| format!("CREATE TABLE o AS SELECT k, COUNT(*) FROM a WINDOW {window} GROUP BY k;");
-    refused(&window("HOPPING (SIZE 1 DAY, ADVANCE BY 2 DAYS)"), "Window advancement interval should be");
-    refused(&window("TUMBLING (SIZE 0 DAYS)"), "Window size must be larger than zero");
+    let window = |window: &str| {
+        format!("CREATE TABLE o AS SELECT k, COUNT(*) FROM a WINDOW {window} GROUP BY k;")
+    };
+    refused(
+        &window("HOPPING (SIZE 1 DAY, ADVANCE BY 2 DAYS)"),
+        "Window advancement interval should be",
+    );
+    refused(
+        &window("TUMBLING (SIZE 0 DAYS)"),
+        "Window size must be larger than zero",
+    );
     let without_scans = "SET 'ksql.query.pull.table.scan.enabled'='false'; SELECT * FROM t WHERE";
     refused(
         &format!("{without_scans} k <> 1;"),
         "Bound on key columns '[`K` INTEGER KEY]' must currently be '='",
     );
-    refused(&format!("{without_scans} k + 1 = 2;"), "A comparison must directly reference a key column");
+    refused(
+        &format!("{without_scans} k + 1 = 2;"),
+        "A comparison must directly reference a key column",
+    );
     for (statement, message) in [
         ("CREATE STREAM o AS SELECT k, x AS k FROM a;", "Value columns clash with key columns: `K`"),
         ("CREATE STREAM o AS SELECT rowkey, a.x FROM a JOIN t ON a.k = t.k;", ": Column 'ROWKEY' cannot be resolved."),

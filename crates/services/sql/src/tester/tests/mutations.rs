@@ -29,12 +29,18 @@ fn statements_with_a_wrong_word_are_refused_or_read_back() {
     for statement in STATEMENTS {
         let words: Vec<&str> = statement.split(' ').collect();
         for index in 0..words.len() {
-            for other in words.iter().step_by(3).chain(&["", "NULL", "*", "'", "9999999999999999999"]) {
+            for other in
+                words
+                    .iter()
+                    .step_by(3)
+                    .chain(&["", "NULL", "*", "'", "9999999999999999999"])
+            {
                 let mut changed = words.clone();
                 changed[index] = other;
                 for parsed in text::parse(&changed.join(" ")).unwrap_or_default() {
                     if bench.run(&parsed).is_ok() {
-                        let printed = format!("{};", parsed.statement.to_string().trim_end_matches(';'));
+                        let printed =
+                            format!("{};", parsed.statement.to_string().trim_end_matches(';'));
                         assert!(text::parse(&printed).is_ok(), "{printed}");
                     }
                 }
@@ -45,10 +51,20 @@ fn statements_with_a_wrong_word_are_refused_or_read_back() {
 
 #[test]
 fn records_with_a_wrong_byte_are_read_or_logged() {
-    for format in ["JSON", "JSON_SR", "AVRO", "PROTOBUF", "PROTOBUF_NOSR", "DELIMITED"] {
+    for format in [
+        "JSON",
+        "JSON_SR",
+        "AVRO",
+        "PROTOBUF",
+        "PROTOBUF_NOSR",
+        "DELIMITED",
+    ] {
         let (columns, values) = match format {
             "DELIMITED" => ("b BYTES", "'AA=='"),
-            _ => ("m MAP<STRING, STRUCT<l ARRAY<DOUBLE>>>", "MAP('k' := STRUCT(l := ARRAY[1.5]))"),
+            _ => (
+                "m MAP<STRING, STRUCT<l ARRAY<DOUBLE>>>",
+                "MAP('k' := STRUCT(l := ARRAY[1.5]))",
+            ),
         };
         let mut bench = bench(&format!(
             "CREATE STREAM a (s STRING, d DECIMAL(5, 2), t TIME, z TIMESTAMP, {columns})
@@ -62,10 +78,19 @@ fn records_with_a_wrong_byte_are_read_or_logged() {
                 .map(|byte| [&good[..index], &[byte], &good[index + 1..]].concat());
             for bytes in replaced.into_iter().chain([good[..index].to_vec()]) {
                 bench
-                    .send("a", &InputRecord { value: Some(bytes.into()), ..InputRecord::default() })
+                    .send(
+                        "a",
+                        &InputRecord {
+                            value: Some(bytes.into()),
+                            ..InputRecord::default()
+                        },
+                    )
                     .unwrap();
             }
         }
-        assert!(bench.records("B").count() > 1 && !bench.log().is_empty(), "{format}");
+        assert!(
+            bench.records("B").count() > 1 && !bench.log().is_empty(),
+            "{format}"
+        );
     }
 }

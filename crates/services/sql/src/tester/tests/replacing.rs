@@ -19,8 +19,9 @@ fn a_join_gets_an_old_and_a_new_column_of_its_source() {
             ("TABLE", "u", "TABLE", "t", "ON u.k = t.k"),
             ("TABLE", "u", "TABLE", "t", "ON u.a = t.k"),
         ] {
-            let create =
-                format!("CREATE OR REPLACE {kind} j WITH (value_format='JSON') AS SELECT {left}.k AS k");
+            let create = format!(
+                "CREATE OR REPLACE {kind} j WITH (value_format='JSON') AS SELECT {left}.k AS k"
+            );
             check(&format!(
                 "{} {create}, c FROM {left} JOIN {right} {on};
                  INSERT INTO {right} VALUES (1, 2, 3);
@@ -52,7 +53,8 @@ fn a_row_that_is_stored_by_position_has_no_value_in_a_new_column() {
 #[test]
 fn an_aggregate_gets_a_filter_on_another_column() {
     for window in ["", "WINDOW TUMBLING (SIZE 1 HOUR)"] {
-        let create = format!("CREATE OR REPLACE TABLE c AS SELECT a, COUNT(*) AS n FROM s {window}");
+        let create =
+            format!("CREATE OR REPLACE TABLE c AS SELECT a, COUNT(*) AS n FROM s {window}");
         check(&format!(
             "{} {create} GROUP BY a; INSERT INTO s VALUES (1, 1, 0);
              {create} WHERE b > 0 GROUP BY a HAVING COUNT(*) > 0; INSERT INTO s VALUES (1, 2, 0), (1, 1, 1);
@@ -65,11 +67,41 @@ fn an_aggregate_gets_a_filter_on_another_column() {
 #[test]
 fn what_would_spoil_the_state_is_refused() {
     for (query, old, new, between, message) in [
-        ("STREAM j AS SELECT s.k, c FROM s # JOIN t ON s.k = t.k", "", "LEFT", "", "joinType"),
-        ("STREAM j AS SELECT s.k, c FROM s JOIN r WITHIN # HOURS ON s.k = r.k", "1", "2", "", "WITHIN"),
-        ("TABLE j AS SELECT u.k, c FROM u JOIN t ON u.# = t.k", "a", "b", "", "foreign key"),
-        ("TABLE j AS SELECT c, COUNT(*) FROM t # GROUP BY c", "", "WHERE d > 0", "", "over a table"),
-        ("TABLE j AS SELECT a, COUNT(*) FROM s WINDOW SESSION (# HOURS) GROUP BY a", "1", "2", "", "window"),
+        (
+            "STREAM j AS SELECT s.k, c FROM s # JOIN t ON s.k = t.k",
+            "",
+            "LEFT",
+            "",
+            "joinType",
+        ),
+        (
+            "STREAM j AS SELECT s.k, c FROM s JOIN r WITHIN # HOURS ON s.k = r.k",
+            "1",
+            "2",
+            "",
+            "WITHIN",
+        ),
+        (
+            "TABLE j AS SELECT u.k, c FROM u JOIN t ON u.# = t.k",
+            "a",
+            "b",
+            "",
+            "foreign key",
+        ),
+        (
+            "TABLE j AS SELECT c, COUNT(*) FROM t # GROUP BY c",
+            "",
+            "WHERE d > 0",
+            "",
+            "over a table",
+        ),
+        (
+            "TABLE j AS SELECT a, COUNT(*) FROM s WINDOW SESSION (# HOURS) GROUP BY a",
+            "1",
+            "2",
+            "",
+            "window",
+        ),
         (
             "STREAM j AS SELECT s.k, e FROM s JOIN (SELECT k, # AS e FROM t) q ON s.k = q.k",
             "c",
@@ -85,8 +117,11 @@ fn what_would_spoil_the_state_is_refused() {
             "further columns",
         ),
     ] {
-        let (sources, old, new) =
-            (sources("PROTOBUF_NOSR"), query.replace('#', old), query.replace('#', new));
+        let (sources, old, new) = (
+            sources("PROTOBUF_NOSR"),
+            query.replace('#', old),
+            query.replace('#', new),
+        );
         check(&format!(
             "--@expected.message: {message}\n{sources} CREATE {old}; {between} CREATE OR REPLACE {new};"
         ));

@@ -15,18 +15,28 @@ fn check_read(
 ) {
     let mut bench = Bench::new([].into());
     for version in versions {
-        bench.registry().register("a-value", &definition(version, &format.into())).unwrap();
+        bench
+            .registry()
+            .register("a-value", &definition(version, &format.into()))
+            .unwrap();
     }
     bench.must(&format!(
         "CREATE STREAM a {columns} WITH (kafka_topic='a', value_format='{format}');
          CREATE STREAM b WITH (value_format='JSON') AS SELECT {select} FROM a;"
     ));
-    let prefix: &[u8] = if versions.is_empty() { b"" } else { b"\0\0\0\0\x01" };
+    let prefix: &[u8] = if versions.is_empty() {
+        b""
+    } else {
+        b"\0\0\0\0\x01"
+    };
     for _ in 0..2 {
         bench
             .send(
                 "a",
-                &InputRecord { value: Some([prefix, payload].concat().into()), ..InputRecord::default() },
+                &InputRecord {
+                    value: Some([prefix, payload].concat().into()),
+                    ..InputRecord::default()
+                },
             )
             .unwrap();
         assert_eq!(bench.last_value("B"), *expected);
@@ -49,16 +59,40 @@ fn avro_is_resolved_at_each_level() {
     let versions = [record("R", &old), record("R", &new)];
     let expected = json!({ "N": 3.0, "NOW": "x", "U": { "STRING": null, "LONG": 1 }, "ADDED": 9 });
     check_read("AVRO", &versions, ("", "*"), b"\x06\x02x\x02", &expected);
-    let list = |items| record("L", &json!([{ "name": "l", "type": { "type": "array", "items": items } }]));
-    check_read("AVRO", &versions.map(list), ("", "*"), b"\x02\x06\x02x\x02\0", &json!({ "L": [expected] }));
+    let list = |items| {
+        record(
+            "L",
+            &json!([{ "name": "l", "type": { "type": "array", "items": items } }]),
+        )
+    };
+    check_read(
+        "AVRO",
+        &versions.map(list),
+        ("", "*"),
+        b"\x02\x06\x02x\x02\0",
+        &json!({ "L": [expected] }),
+    );
 }
 
 #[test]
 fn protobuf_is_resolved_by_numbers() {
-    let file = |name| json!(format!("syntax = \"proto3\"; message M {{ int32 {name} = 1; }}"));
-    check_read("PROTOBUF", &["was", "now"].map(file), ("", "*"), b"\0\x08\x07", &json!({ "NOW": 7 }));
-    let file =
-        |(one, two)| json!(format!("syntax = \"proto3\"; message M {{ int32 {one} = 1; int32 {two} = 2; }}"));
+    let file = |name| {
+        json!(format!(
+            "syntax = \"proto3\"; message M {{ int32 {name} = 1; }}"
+        ))
+    };
+    check_read(
+        "PROTOBUF",
+        &["was", "now"].map(file),
+        ("", "*"),
+        b"\0\x08\x07",
+        &json!({ "NOW": 7 }),
+    );
+    let file = |(one, two)| {
+        json!(format!(
+            "syntax = \"proto3\"; message M {{ int32 {one} = 1; int32 {two} = 2; }}"
+        ))
+    };
     for (one, two) in [("B", "A"), ("B", "C")] {
         check_read(
             "PROTOBUF",
@@ -77,27 +111,62 @@ fn finer_times_become_milliseconds() {
         ("logicalType", "local-timestamp-nanos", "(t TIMESTAMP)", 1),
         ("logicalType", "time-micros", "(t TIME)", 1048),
         ("logicalType", "timestamp-micros", "", 1 << 20),
-        ("connect.name", "io.debezium.time.MicroTimestamp", "(t TIMESTAMP)", 1048),
+        (
+            "connect.name",
+            "io.debezium.time.MicroTimestamp",
+            "(t TIMESTAMP)",
+            1048,
+        ),
     ] {
-        let schema =
-            record("R", &json!([{ "name": "t", "type": ["null", { "type": "long", property: unit }] }]));
-        check_read("AVRO", &[schema], (column, "*"), b"\x02\x80\x80\x80\x01", &json!({ "T": expected }));
+        let schema = record(
+            "R",
+            &json!([{ "name": "t", "type": ["null", { "type": "long", property: unit }] }]),
+        );
+        check_read(
+            "AVRO",
+            &[schema],
+            (column, "*"),
+            b"\x02\x80\x80\x80\x01",
+            &json!({ "T": expected }),
+        );
     }
 }
 
 #[test]
 fn the_last_entry_of_a_key_wins() {
-    let (query, expected) = (("(m MAP<STRING, INT>)", "MAP_VALUES(m) AS v"), json!({ "V": [2] }));
+    let (query, expected) = (
+        ("(m MAP<STRING, INT>)", "MAP_VALUES(m) AS v"),
+        json!({ "V": [2] }),
+    );
     check_read("JSON", &[], query, br#"{"m":{"a":1,"a":2}}"#, &expected);
-    check_read("PROTOBUF_NOSR", &[], query, b"\n\x05\n\x01a\x10\x01\n\x05\n\x01a\x10\x02", &expected);
-    let schema = record("R", &json!([{ "name": "m", "type": { "type": "map", "values": "int" } }]));
-    check_read("AVRO", &[schema], query, b"\x04\x02a\x02\x02a\x04\0", &expected);
+    check_read(
+        "PROTOBUF_NOSR",
+        &[],
+        query,
+        b"\n\x05\n\x01a\x10\x01\n\x05\n\x01a\x10\x02",
+        &expected,
+    );
+    let schema = record(
+        "R",
+        &json!([{ "name": "m", "type": { "type": "map", "values": "int" } }]),
+    );
+    check_read(
+        "AVRO",
+        &[schema],
+        query,
+        b"\x04\x02a\x02\x02a\x04\0",
+        &expected,
+    );
 }
 
 #[test]
 fn a_corrected_integer_leaves_no_rounding_error() {
     for format in ["JSON", "AVRO", "PROTOBUF"] {
-        for (call, expected) in [("AVG(b)", 2), ("STDDEV_SAMP(b)", 2), ("CORRELATION(b, -b)", -1)] {
+        for (call, expected) in [
+            ("AVG(b)", 2),
+            ("STDDEV_SAMP(b)", 2),
+            ("CORRELATION(b, -b)", -1),
+        ] {
             check(&format!(
                 "CREATE TABLE t (k INT PRIMARY KEY, g INT, b BIGINT) WITH (kafka_topic='t', value_format='{format}');
                  CREATE TABLE a AS SELECT g, {call} AS r FROM t GROUP BY g HAVING SUM(b) = 4;
@@ -112,8 +181,14 @@ fn a_corrected_integer_leaves_no_rounding_error() {
 fn impossible_limits_and_windows_are_refused() {
     for (clauses, message) in [
         ("GROUP BY n LIMIT -1", "negative integers in the LIMIT"),
-        ("WINDOW SESSION (1 HOUR, GRACE PERIOD -1 HOUR) GROUP BY n", "Grace period must not be negative"),
-        ("WINDOW HOPPING (SIZE 30 DAYS, ADVANCE BY 1 SECOND) GROUP BY n", "in 2592000 windows"),
+        (
+            "WINDOW SESSION (1 HOUR, GRACE PERIOD -1 HOUR) GROUP BY n",
+            "Grace period must not be negative",
+        ),
+        (
+            "WINDOW HOPPING (SIZE 30 DAYS, ADVANCE BY 1 SECOND) GROUP BY n",
+            "in 2592000 windows",
+        ),
     ] {
         check(&format!(
             "--@expected.message: {message}

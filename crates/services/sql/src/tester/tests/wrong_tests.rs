@@ -2,11 +2,18 @@
 use crate::tester::{cases, script_tests};
 
 #[track_caller]
-fn only_passes_unchanged(text: &str, changes: &[(&str, &str)], run: fn(&str) -> Result<(), String>) {
+fn only_passes_unchanged(
+    text: &str,
+    changes: &[(&str, &str)],
+    run: fn(&str) -> Result<(), String>,
+) {
     assert_eq!(run(text), Ok(()));
     for (right, wrong) in changes {
         assert!(text.contains(right), "{right}");
-        assert!(run(&text.replacen(right, wrong, 1)).is_err(), "the test passes with {wrong}");
+        assert!(
+            run(&text.replacen(right, wrong, 1)).is_err(),
+            "the test passes with {wrong}"
+        );
     }
 }
 
@@ -29,9 +36,15 @@ fn a_wrong_case_fails() {
         "topics": {"blacklist": ".*-other", "topics": [{"name": "a", "partitions": 4}]}}}]}"#;
     let changes = [
         (r#""B": 9007199254740993"#, r#""B": 9007199254740992"#),
-        (r#""D": 12345678901234.0000000001"#, r#""D": 12345678901234.0000000002"#),
+        (
+            r#""D": 12345678901234.0000000001"#,
+            r#""D": 12345678901234.0000000002"#,
+        ),
         (r#""end": 5"#, r#""end": 6"#),
-        (r#""headers": []"#, r#""headers": [{"KEY": "h", "VALUE": "AA=="}]"#),
+        (
+            r#""headers": []"#,
+            r#""headers": [{"KEY": "h", "VALUE": "AA=="}]"#,
+        ),
         (r#"[{"topic": "a""#, r#"[{"topic": "b""#),
         (r#""type": "table""#, r#""type": "stream""#),
         ("K INT KEY, B BIGINT", "K INT KEY, B INT"),
@@ -41,7 +54,9 @@ fn a_wrong_case_fails() {
         (r#"{"name": "a""#, r#"{"name": "missing""#),
         (r#""partitions": 4"#, r#""partitions": 2"#),
     ];
-    only_passes_unchanged(text, &changes, |text| cases(text)?.iter().try_for_each(|case| case.run()));
+    only_passes_unchanged(text, &changes, |text| {
+        cases(text)?.iter().try_for_each(|case| case.run())
+    });
 }
 
 #[test]
@@ -91,7 +106,10 @@ INSERT INTO a VALUES (1, 1), (1, 5);
 ASSERT VALUES t (k, total) VALUES (1, 1);
 ASSERT VALUES t (k, total) VALUES (1, 6);";
     let changes = [
-        ("SUM(n) AS total FROM a WHERE", "MAX(n) AS total FROM a WHERE"),
+        (
+            "SUM(n) AS total FROM a WHERE",
+            "MAX(n) AS total FROM a WHERE",
+        ),
         ("FROM a WHERE", "FROM a WINDOW TUMBLING (SIZE 1 DAY) WHERE"),
         ("n > 1", "n > 0"),
     ];

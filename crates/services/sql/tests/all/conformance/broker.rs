@@ -27,7 +27,13 @@ use streams::InputRecord;
 const THREADS: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The cases were recorded with one task, so results that depend on a stream time or a position need one partition.
-const NEEDS_ONE_TASK: [&str; 5] = ["GRACE", "EMIT FINAL", "RETENTION ", "ROWPARTITION", "ROWOFFSET"];
+const NEEDS_ONE_TASK: [&str; 5] = [
+    "GRACE",
+    "EMIT FINAL",
+    "RETENTION ",
+    "ROWPARTITION",
+    "ROWOFFSET",
+];
 /// These count on schemas that are registered between two statements.
 const OUT_OF_REACH: &[&str] = &["elements 44"];
 
@@ -51,7 +57,11 @@ fn run_every(nth: usize) {
     cases.retain(|case| {
         case.error().is_none() && !list(&case.json["outputs"]).is_empty() && case.id.contains(&only)
     });
-    let cases: Vec<&Case> = cases.iter().step_by(nth).filter(|case| passes_on_bench(case)).collect();
+    let cases: Vec<&Case> = cases
+        .iter()
+        .step_by(nth)
+        .filter(|case| passes_on_bench(case))
+        .collect();
     let next = AtomicUsize::new(0);
     let work = || {
         let cases = std::iter::from_fn(|| {
@@ -61,24 +71,45 @@ fn run_every(nth: usize) {
             }
             cases.get(number)
         });
-        let failures =
-            cases.filter_map(|case| Some(format!("{} ({}): {}", case.id, case.name, run(case).err()?)));
-        failures.inspect(|failure| println!("{failure}")).collect::<Vec<_>>()
+        let failures = cases
+            .filter_map(|case| Some(format!("{} ({}): {}", case.id, case.name, run(case).err()?)));
+        failures
+            .inspect(|failure| println!("{failure}"))
+            .collect::<Vec<_>>()
     };
     let failures: Vec<String> = thread::scope(|scope| {
         let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+        threads
+            .into_iter()
+            .flat_map(|thread| thread.join().unwrap())
+            .collect()
     });
     assert!(!cases.is_empty(), "no case was run");
     report("cases on a broker", cases.len() - failures.len(), &failures);
 }
 
-fn passes_on_bench(Case { name, statements, json, .. }: &Case) -> bool {
+fn passes_on_bench(
+    Case {
+        name,
+        statements,
+        json,
+        ..
+    }: &Case,
+) -> bool {
     let (name, statements, json) = (name.clone(), statements.clone(), json.clone());
     // No producer can write a negative time.
-    let has_times =
-        list(&json["inputs"]).iter().all(|input| input["timestamp"].as_i64().is_none_or(|time| time >= 0));
-    has_times && tester::Case { name, place: String::new(), statements, json }.run().is_ok()
+    let has_times = list(&json["inputs"])
+        .iter()
+        .all(|input| input["timestamp"].as_i64().is_none_or(|time| time >= 0));
+    has_times
+        && tester::Case {
+            name,
+            place: String::new(),
+            statements,
+            json,
+        }
+        .run()
+        .is_ok()
 }
 
 fn list(value: &Value) -> &[Value] {
@@ -87,9 +118,14 @@ fn list(value: &Value) -> &[Value] {
 
 fn run(case: &Case) -> Result<(), String> {
     let properties = case.json["properties"].as_object().into_iter().flatten();
-    let setting = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let mut settings: BTreeMap<_, _> =
-        properties.map(|(name, value)| (name.clone(), setting(value))).collect();
+    let setting = |value: &Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    let mut settings: BTreeMap<_, _> = properties
+        .map(|(name, value)| (name.clone(), setting(value)))
+        .collect();
     let mut bench = Bench::new(settings.clone());
     bench.register_schemas(&case.json)?;
     let own = [
@@ -100,10 +136,14 @@ fn run(case: &Case) -> Result<(), String> {
     ];
     settings.extend(own.map(|(name, value)| (format!("ksql.streams.{name}"), value.to_owned())));
     let broker = broker();
-    let (client, server) =
-        (Client::connect(&broker), LiveServer::start(&broker, Some(bench.registry()), settings)?);
+    let (client, server) = (
+        Client::connect(&broker),
+        LiveServer::start(&broker, Some(bench.registry()), settings)?,
+    );
 
-    let has_one_task = NEEDS_ONE_TASK.iter().any(|word| case.json.to_string().to_uppercase().contains(word));
+    let has_one_task = NEEDS_ONE_TASK
+        .iter()
+        .any(|word| case.json.to_string().to_uppercase().contains(word));
     let partitions = |topic: &str| {
         let given = list(&case.json["topics"])
             .iter()
@@ -115,7 +155,10 @@ fn run(case: &Case) -> Result<(), String> {
     for parsed in text::parse(&case.text()).map_err(|error| error.to_string())? {
         bench.run(&parsed).map_err(|error| error.to_string())?;
         if let Statement::CreateSource(create) = &parsed.statement
-            && create.properties.iter().all(|property| property.name != "PARTITIONS")
+            && create
+                .properties
+                .iter()
+                .all(|property| property.name != "PARTITIONS")
             && let Some(source) = bench.catalogue().source(&create.name)
         {
             client.create_topic(&source.topic, partitions(&source.topic));
@@ -129,7 +172,9 @@ fn run(case: &Case) -> Result<(), String> {
     for input in list(&case.json["inputs"]) {
         let topic = input["topic"].as_str().unwrap();
         let record = tester::record(input, bench.source_of(topic), &bench.registry())?;
-        bench.send(topic, &record).map_err(|error| error.to_string())?;
+        bench
+            .send(topic, &record)
+            .map_err(|error| error.to_string())?;
         client.produce([(topic, Partitioner::Murmur2, record)]);
         settle(&client, &queries)?;
     }
@@ -167,21 +212,27 @@ fn settle(client: &Client, queries: &Queries) -> Result<(), String> {
         let mut wanted = BTreeMap::new();
         for topic in admin.list_topics().await? {
             if queries.iter().any(|query| reads(query, &topic.name)) {
-                wanted.extend(
-                    topic
-                        .partitions
-                        .iter()
-                        .map(|it| (TopicPartition::new(&*topic.name, it.index), OffsetSpec::Latest)),
-                );
+                wanted.extend(topic.partitions.iter().map(|it| {
+                    (
+                        TopicPartition::new(&*topic.name, it.index),
+                        OffsetSpec::Latest,
+                    )
+                }));
             }
         }
-        admin.list_offsets(&wanted, IsolationLevel::ReadUncommitted).await.all::<BTreeMap<_, _>>()
+        admin
+            .list_offsets(&wanted, IsolationLevel::ReadUncommitted)
+            .await
+            .all::<BTreeMap<_, _>>()
     };
     let lagging = async || -> Result<Option<String>, client::Error> {
         let before = ends().await?;
         for query in queries {
-            let committed =
-                admin.list_group_offsets(&[query.0.as_str().into()], false).await.only()?.committed;
+            let committed = admin
+                .list_group_offsets(&[query.0.as_str().into()], false)
+                .await
+                .only()?
+                .committed;
             let lags = |at: &TopicPartition| {
                 committed.get(at).map_or(0, |it| it.offset) < before[at].offset.unwrap_or(0)
             };
@@ -191,7 +242,12 @@ fn settle(client: &Client, queries: &Queries) -> Result<(), String> {
         }
         Ok((ends().await? != before).then(|| "the queries go on writing".to_owned()))
     };
-    wait(|| client.block_on(lagging()).map_err(|error| error.to_string())?.map_or(Ok(()), Err))
+    wait(|| {
+        client
+            .block_on(lagging())
+            .map_err(|error| error.to_string())?
+            .map_or(Ok(()), Err)
+    })
 }
 
 /// Partitions have no order among each other. This keeps the order of each key, and takes that of the keys from the bench.
@@ -205,27 +261,52 @@ fn in_order_of<'a>(
         let is_same = |other: &InputRecord| {
             other.key == record.key && (other.key.is_some() || other.value == record.value)
         };
-        ordered.extend(found.iter().position(is_same).map(|index| found.remove(index)));
+        ordered.extend(
+            found
+                .iter()
+                .position(is_same)
+                .map(|index| found.remove(index)),
+        );
     }
     ordered.append(&mut found);
     ordered
 }
 
-fn check_topics(client: &Client, expected: &Value, compares_partitions: bool) -> Result<(), String> {
-    let topics = client.block_on(client.admin().list_topics()).map_err(|error| error.to_string())?;
-    let topics: BTreeMap<String, usize> =
-        topics.iter().map(|it| (without_number(&it.name), it.partitions.len())).collect();
+fn check_topics(
+    client: &Client,
+    expected: &Value,
+    compares_partitions: bool,
+) -> Result<(), String> {
+    let topics = client
+        .block_on(client.admin().list_topics())
+        .map_err(|error| error.to_string())?;
+    let topics: BTreeMap<String, usize> = topics
+        .iter()
+        .map(|it| (without_number(&it.name), it.partitions.len()))
+        .collect();
     if let Some(pattern) = expected["blacklist"].as_str() {
         let forbidden = AnchoredPattern::new(pattern).map_err(|error| error.to_string())?;
-        if let Some(name) = topics.keys().find(|name| forbidden.matches(name).unwrap_or(true)) {
+        if let Some(name) = topics
+            .keys()
+            .find(|name| forbidden.matches(name).unwrap_or(true))
+        {
             return Err(format!("the topic {name} is on the blacklist {pattern}"));
         }
     }
     for topic in list(&expected["topics"]) {
         let name = without_number(topic["name"].as_str().unwrap());
-        let found = topics.get(&name).ok_or_else(|| format!("{name} is not among {:?}", topics.keys()))?;
-        if compares_partitions && topic["partitions"].as_u64().is_some_and(|count| count != *found as u64) {
-            return Err(format!("{name} has {found} partitions, and not {}", topic["partitions"]));
+        let found = topics
+            .get(&name)
+            .ok_or_else(|| format!("{name} is not among {:?}", topics.keys()))?;
+        if compares_partitions
+            && topic["partitions"]
+                .as_u64()
+                .is_some_and(|count| count != *found as u64)
+        {
+            return Err(format!(
+                "{name} has {found} partitions, and not {}",
+                topic["partitions"]
+            ));
         }
     }
     Ok(())
@@ -233,9 +314,15 @@ fn check_topics(client: &Client, expected: &Value, compares_partitions: bool) ->
 
 /// A server counts commands for the number in a query's id, and ksqlDB's test runner counts queries.
 fn without_number(topic: &str) -> String {
-    match topic.split_once("query_").and_then(|(_, rest)| rest.split_once('-')) {
+    match topic
+        .split_once("query_")
+        .and_then(|(_, rest)| rest.split_once('-'))
+    {
         Some((id, name)) => {
-            format!("{}-{name}", id.trim_end_matches(|character: char| character.is_ascii_digit()))
+            format!(
+                "{}-{name}",
+                id.trim_end_matches(|character: char| character.is_ascii_digit())
+            )
         }
         None => topic.to_owned(),
     }

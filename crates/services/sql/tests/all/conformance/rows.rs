@@ -13,9 +13,22 @@ fn cases_have_ksqldbs_messages_schemas_and_rows() {
     judge("failing.txt", &cases, run);
 }
 
-fn run(Case { name, statements, json, .. }: &Case) -> Outcome {
+fn run(
+    Case {
+        name,
+        statements,
+        json,
+        ..
+    }: &Case,
+) -> Outcome {
     let (name, statements, json) = (name.clone(), statements.clone(), json.clone());
-    let result = tester::Case { name, place: String::new(), statements, json }.run();
+    let result = tester::Case {
+        name,
+        place: String::new(),
+        statements,
+        json,
+    }
+    .run();
     result.map_or_else(Outcome::Fails, |()| Outcome::Passes)
 }
 
@@ -24,11 +37,25 @@ fn run(Case { name, statements, json, .. }: &Case) -> Outcome {
 fn types_are_read_as_they_are_printed() {
     let cases = cases("query-validation");
     for case in &cases {
-        for source in case.json["post"]["sources"].as_array().into_iter().flatten() {
-            let Some(schema) = source["schema"].as_str() else { continue };
+        for source in case.json["post"]["sources"]
+            .as_array()
+            .into_iter()
+            .flatten()
+        {
+            let Some(schema) = source["schema"].as_str() else {
+                continue;
+            };
             let schema = Schema::of(text::parse_columns(schema).unwrap());
-            assert_eq!(Schema::of(text::parse_columns(&schema.to_string()).unwrap()), schema);
-            assert!(schema.0.iter().all(|column| column.kind != SqlType::Named(String::new())));
+            assert_eq!(
+                Schema::of(text::parse_columns(&schema.to_string()).unwrap()),
+                schema
+            );
+            assert!(
+                schema
+                    .0
+                    .iter()
+                    .all(|column| column.kind != SqlType::Named(String::new()))
+            );
         }
     }
 }

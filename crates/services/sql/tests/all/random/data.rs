@@ -37,7 +37,12 @@ pub(super) const GRACE: &str = "GRACE PERIOD 10 MINUTES";
 type Record = (&'static str, Partitioner, InputRecord);
 
 /// The columns `k`, `g`, `x` and `f`.
-type Row = (Option<String>, Option<&'static str>, Option<i64>, Option<String>);
+type Row = (
+    Option<String>,
+    Option<&'static str>,
+    Option<i64>,
+    Option<String>,
+);
 
 /// `t_rows` has each version of a row, with the time until which it was valid.
 const SCHEMA: &str = "
@@ -61,22 +66,38 @@ pub(super) struct Data {
 
 impl Data {
     pub(super) fn new(random: &mut Random) -> Self {
-        let partitioners =
-            [Partitioner::Murmur2, Partitioner::Murmur2, Partitioner::Consistent, Partitioner::Fnv1a];
+        let partitioners = [
+            Partitioner::Murmur2,
+            Partitioner::Murmur2,
+            Partitioner::Consistent,
+            Partitioner::Fnv1a,
+        ];
         let layouts = TOPICS.map(|_| (random.pick(&[3, 3, 3, 2, 1]), random.pick(&partitioners)));
         let sqlite = Connection::open_in_memory().unwrap();
         sqlite.execute_batch(SCHEMA).unwrap();
-        Self { is_json: !random.one_in(3), layouts, sqlite, time: 1_700_000_000_000 }
+        Self {
+            is_json: !random.one_in(3),
+            layouts,
+            sqlite,
+            time: 1_700_000_000_000,
+        }
     }
 
     pub(super) fn description(&self) -> String {
-        format!("{TOPICS:?} have {:?}, and JSON is {}", self.layouts, self.is_json)
+        format!(
+            "{TOPICS:?} have {:?}, and JSON is {}",
+            self.layouts, self.is_json
+        )
     }
 
     pub(super) fn statements(&self) -> String {
         let format = if self.is_json { "JSON" } else { "DELIMITED" };
         let create = |(name, (partitions, _)): (&&str, &(usize, Partitioner))| {
-            let (kind, key) = if *name < "t" { ("STREAM", "KEY") } else { ("TABLE", "PRIMARY KEY") };
+            let (kind, key) = if *name < "t" {
+                ("STREAM", "KEY")
+            } else {
+                ("TABLE", "PRIMARY KEY")
+            };
             format!(
                 "CREATE {kind} {name} (k STRING {key}, g STRING, x INT, f STRING) \
                  WITH (kafka_topic='{name}', partitions={partitions}, value_format='{format}');"
@@ -94,7 +115,9 @@ impl Data {
 
     /// Returns new records for the topics whose names are in `topics`.
     pub(super) fn write(&mut self, random: &mut Random, count: usize, topics: &str) -> Vec<Record> {
-        let indexes: Vec<usize> = (0..TOPICS.len()).filter(|index| topics.contains(TOPICS[*index])).collect();
+        let indexes: Vec<usize> = (0..TOPICS.len())
+            .filter(|index| topics.contains(TOPICS[*index]))
+            .collect();
         let mut records = Vec::new();
         for _ in 0..count {
             let index = random.pick(&indexes);
@@ -124,28 +147,46 @@ impl Data {
 
     fn record(&self, index: usize, (k, g, x, f): Row, is_tombstone: bool) -> Record {
         let row = (TOPICS[index], &k, g, x, &f, self.time, is_tombstone);
-        self.sqlite.execute("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?)", row).unwrap();
+        self.sqlite
+            .execute("INSERT INTO log VALUES (?, ?, ?, ?, ?, ?, ?)", row)
+            .unwrap();
         let value = if self.is_json {
             json!({ "g": g, "x": x, "f": f }).to_string()
         } else {
             let x = x.map(|x| x.to_string());
-            format!("{},{},{}", g.unwrap_or_default(), x.unwrap_or_default(), f.unwrap_or_default())
+            format!(
+                "{},{},{}",
+                g.unwrap_or_default(),
+                x.unwrap_or_default(),
+                f.unwrap_or_default()
+            )
         };
         let (key, value) = (k.map(Into::into), (!is_tombstone).then(|| value.into()));
-        let record = InputRecord { timestamp: self.time, key, value, ..InputRecord::default() };
+        let record = InputRecord {
+            timestamp: self.time,
+            key,
+            value,
+            ..InputRecord::default()
+        };
         (TOPICS[index], self.layouts[index].1.clone(), record)
     }
 
     pub(super) fn rows(&self, query: &str) -> Table {
-        let mut statement = self.sqlite.prepare(query).unwrap_or_else(|error| panic!("{query}: {error}"));
+        let mut statement = self
+            .sqlite
+            .prepare(query)
+            .unwrap_or_else(|error| panic!("{query}: {error}"));
         let width = statement.column_count();
         let text = |value: ValueRef<'_>| match value {
             ValueRef::Null => "NULL".to_owned(),
             ValueRef::Integer(number) => number.to_string(),
             other => other.as_str().unwrap().to_owned(),
         };
-        let rows =
-            statement.query_map([], |row| (0..width).map(|index| row.get_ref(index).map(text)).collect());
+        let rows = statement.query_map([], |row| {
+            (0..width)
+                .map(|index| row.get_ref(index).map(text))
+                .collect()
+        });
         rows.unwrap().map(Result::unwrap).collect()
     }
 }

@@ -36,7 +36,11 @@ fn window_function(random: &mut Random) -> String {
         "RANGE 40000 PRECEDING",
     ];
     let partition = random.pick(&["", "PARTITION BY k", "PARTITION BY g", "PARTITION BY g, f"]);
-    format!("{} OVER ({partition} ORDER BY at_ms {})", random.pick(&functions), random.pick(&frames))
+    format!(
+        "{} OVER ({partition} ORDER BY at_ms {})",
+        random.pick(&functions),
+        random.pick(&frames)
+    )
 }
 
 /// Returns the rows of a stream with the end of each of their windows as `till`, in both dialects.
@@ -60,13 +64,28 @@ fn windows(random: &mut Random, name: &str) -> (String, String) {
 fn dialect(text: &str, index: usize) -> String {
     let pieces = text.split(['{', '}']).enumerate();
     pieces
-        .map(|(at, piece)| if at % 2 == 0 { piece } else { piece.splitn(2, '|').nth(index).unwrap() })
+        .map(|(at, piece)| {
+            if at % 2 == 0 {
+                piece
+            } else {
+                piece.splitn(2, '|').nth(index).unwrap()
+            }
+        })
         .collect()
 }
 
 pub(super) fn query(random: &mut Random, kind: usize) -> Query {
-    let (a, b, key, limit) = (stream("a"), stream("b"), random.pick(&["k", "g", "f"]), 2 + random.below(3));
-    let order = random.pick(&["x DESC NULLS LAST", "x NULLS FIRST", "g DESC NULLS FIRST, x NULLS LAST"]);
+    let (a, b, key, limit) = (
+        stream("a"),
+        stream("b"),
+        random.pick(&["k", "g", "f"]),
+        2 + random.below(3),
+    );
+    let order = random.pick(&[
+        "x DESC NULLS LAST",
+        "x NULLS FIRST",
+        "g DESC NULLS FIRST, x NULLS LAST",
+    ]);
     let ranked = |from: &str, partition: &str, order: &str| {
         format!(
             "(SELECT *, ROW_NUMBER() OVER (PARTITION BY {partition} ORDER BY {order}) AS n FROM {from} WHERE {key} IS NOT NULL)"
@@ -101,7 +120,10 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
         ),
         3 => (
             0,
-            format!("SELECT {key} AS k0, x AS v0, at_ms AS v1 FROM {} WHERE n = 1", ranked(&a, key, "at_ms")),
+            format!(
+                "SELECT {key} AS k0, x AS v0, at_ms AS v1 FROM {} WHERE n = 1",
+                ranked(&a, key, "at_ms")
+            ),
         ),
         4 | 5 => (
             0,
@@ -121,8 +143,10 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
             )
         }
         7 => {
-            let (kind, from) =
-                (random.pick(&["", "LEFT", "RIGHT", "FULL OUTER"]), random.pick(&["- 3000", "+ 500"]));
+            let (kind, from) = (
+                random.pick(&["", "LEFT", "RIGHT", "FULL OUTER"]),
+                random.pick(&["- 3000", "+ 500"]),
+            );
             let on = format!(
                 "l.f = r.k AND r.at_ms BETWEEN l.at_ms {from} AND l.at_ms + 6000 {}",
                 random.pick(&["", "AND l.x < r.x"])
@@ -135,8 +159,7 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
             )
         }
         8 => {
-            let table =
-                "{t FOR SYSTEM_TIME AS OF l.at_ms r ON|t_rows r ON r.ts <= at_ms AND at_ms < r.until AND}";
+            let table = "{t FOR SYSTEM_TIME AS OF l.at_ms r ON|t_rows r ON r.ts <= at_ms AND at_ms < r.until AND}";
             (
                 0,
                 format!(
@@ -153,7 +176,8 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
             ),
         ),
         10 => {
-            let counts = format!("(SELECT {key}, till, COUNT(*) AS c FROM {windowed} GROUP BY {key}, till)");
+            let counts =
+                format!("(SELECT {key}, till, COUNT(*) AS c FROM {windowed} GROUP BY {key}, till)");
             (
                 0,
                 format!(
@@ -164,15 +188,23 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
         }
         11 => {
             let groups = "(SELECT k, f, SUM(x) AS x FROM a WHERE k IS NOT NULL AND f IS NOT NULL AND x IS NOT NULL GROUP BY k, f)";
-            let from = random.pick(&["u", groups]).replace("FROM a", &format!("FROM {a}"));
+            let from = random
+                .pick(&["u", groups])
+                .replace("FROM a", &format!("FROM {a}"));
             let all = format!(
                 "SELECT f AS k0, k AS k1, x AS v0, {rank} OVER (PARTITION BY f ORDER BY x / 3 NULLS LAST) AS v1 FROM {from} WHERE f IS NOT NULL"
             );
-            (2, format!("{{{all} QUALIFY|SELECT * FROM ({all}) WHERE}} v1 <= {limit}"))
+            (
+                2,
+                format!("{{{all} QUALIFY|SELECT * FROM ({all}) WHERE}} v1 <= {limit}"),
+            )
         }
         12 => {
             let rows = ranked(&windowed, "till", "g NULLS LAST").replace("ROW_NUMBER()", rank);
-            (0, format!("SELECT k AS k0, till AS v0, n AS v1 FROM {rows} WHERE n <= 2"))
+            (
+                0,
+                format!("SELECT k AS k0, till AS v0, n AS v1 FROM {rows} WHERE n <= 2"),
+            )
         }
         _ => {
             let counts = format!(
@@ -187,5 +219,9 @@ pub(super) fn query(random: &mut Random, kind: usize) -> Query {
             )
         }
     };
-    Query::with_two_values(dialect(&text, 0), dialect(&text, 1).replace("ROWTIME", "ts"), keys)
+    Query::with_two_values(
+        dialect(&text, 0),
+        dialect(&text, 1).replace("ROWTIME", "ts"),
+        keys,
+    )
 }

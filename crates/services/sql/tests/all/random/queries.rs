@@ -33,7 +33,10 @@ impl Relation {
         };
         let (kind, column) = (random.pick(&["", "LEFT"]), random.pick(&["l.k", "l.f"]));
         match random.below(13) {
-            0 | 1 => Self { time: Some("l.ts"), ..same(false, "a l".to_owned()) },
+            0 | 1 => Self {
+                time: Some("l.ts"),
+                ..same(false, "a l".to_owned())
+            },
             2 => same(true, "t l".to_owned()),
             3 | 4 => Self {
                 sqlite: format!(
@@ -54,7 +57,10 @@ impl Relation {
                     sqlite: format!("a l JOIN b r {on} AND ABS(l.ts - r.ts) <= {seconds} * 1000"),
                     keys,
                     time: Some("MAX(l.ts, r.ts)"),
-                    ..same(false, format!("a l JOIN b r WITHIN {seconds} SECONDS GRACE PERIOD 1 DAY {on}"))
+                    ..same(
+                        false,
+                        format!("a l JOIN b r WITHIN {seconds} SECONDS GRACE PERIOD 1 DAY {on}"),
+                    )
                 }
             }
             6 | 7 => {
@@ -64,24 +70,30 @@ impl Relation {
                     "FULL OUTER" => ("ROWKEY".to_owned(), "COALESCE(l.k, r.k)".to_owned()),
                     _ => key("l.k"),
                 };
-                Self { keys: vec![key], ..same(true, format!("t l {kind} JOIN u r ON l.k = r.k")) }
+                Self {
+                    keys: vec![key],
+                    ..same(true, format!("t l {kind} JOIN u r ON l.k = r.k"))
+                }
             }
             8 => same(true, format!("t l {kind} JOIN u r ON l.f = r.k")),
             9 => {
-                let from =
-                    "(SELECT k, g, x, f FROM a UNION ALL SELECT k, g, x + 1 AS x, f FROM b WHERE x > 0) l";
+                let from = "(SELECT k, g, x, f FROM a UNION ALL SELECT k, g, x + 1 AS x, f FROM b WHERE x > 0) l";
                 same(false, from.to_owned())
             }
             10 | 11 => {
-                let (kind, seconds) = (random.pick(&["LEFT", "RIGHT", "FULL OUTER"]), random.pick(&[1, 5]));
+                let (kind, seconds) = (
+                    random.pick(&["LEFT", "RIGHT", "FULL OUTER"]),
+                    random.pick(&[1, 5]),
+                );
                 let other = random.pick(&["r.k", "r.f"]);
                 let key = match kind {
                     "LEFT" => key(column),
                     "RIGHT" => key(other),
                     _ => ("ROWKEY".to_owned(), format!("COALESCE({column}, {other})")),
                 };
-                let ours =
-                    format!("a l {kind} JOIN b r WITHIN {seconds} SECONDS {GRACE} ON {column} = {other}");
+                let ours = format!(
+                    "a l {kind} JOIN b r WITHIN {seconds} SECONDS {GRACE} ON {column} = {other}"
+                );
                 Self {
                     sqlite: format!(
                         "a l {kind} JOIN b r ON {column} = {other} AND ABS(l.ts - r.ts) <= {seconds} * 1000"
@@ -92,19 +104,32 @@ impl Relation {
                 }
             }
             _ => {
-                let totals =
-                    "SELECT k, MAX(g) AS g, MIN(x) AS x, MIN(f) AS f FROM a WHERE k IS NOT NULL GROUP BY k";
-                same(true, format!("({totals}) l {kind} JOIN u r ON {column} = r.k"))
+                let totals = "SELECT k, MAX(g) AS g, MIN(x) AS x, MIN(f) AS f FROM a WHERE k IS NOT NULL GROUP BY k";
+                same(
+                    true,
+                    format!("({totals}) l {kind} JOIN u r ON {column} = r.k"),
+                )
             }
         }
     }
 
     fn column(&self, random: &mut Random, name: &str) -> String {
-        format!("{}.{name}", if self.is_join { random.pick(&["l", "r"]) } else { "l" })
+        format!(
+            "{}.{name}",
+            if self.is_join {
+                random.pick(&["l", "r"])
+            } else {
+                "l"
+            }
+        )
     }
 
     fn number(&self, random: &mut Random) -> String {
-        let (x, y, g) = (self.column(random, "x"), self.column(random, "x"), self.column(random, "g"));
+        let (x, y, g) = (
+            self.column(random, "x"),
+            self.column(random, "x"),
+            self.column(random, "g"),
+        );
         match random.below(5) {
             0 => format!("COALESCE({x}, 0) * 2 - COALESCE({y}, 1)"),
             1 => format!("CASE WHEN {g} = 'red' THEN {x} ELSE 7 END"),
@@ -114,7 +139,11 @@ impl Relation {
     }
 
     fn condition(&self, random: &mut Random) -> String {
-        let (x, g, limit) = (self.column(random, "x"), self.column(random, "g"), random.below(6));
+        let (x, g, limit) = (
+            self.column(random, "x"),
+            self.column(random, "g"),
+            random.below(6),
+        );
         match random.below(5) {
             0 => format!("{x} >= {limit}"),
             1 => format!("({x} IS NULL OR {x} < {limit})"),
@@ -140,7 +169,10 @@ pub(super) struct Query {
 
 /// Returns `a AS v0, b AS v1`.
 fn numbered<'a>(prefix: &str, expressions: impl IntoIterator<Item = &'a String>) -> String {
-    let named = expressions.into_iter().enumerate().map(|(index, it)| format!("{it} AS {prefix}{index}"));
+    let named = expressions
+        .into_iter()
+        .enumerate()
+        .map(|(index, it)| format!("{it} AS {prefix}{index}"));
     named.collect::<Vec<_>>().join(", ")
 }
 
@@ -149,7 +181,10 @@ fn where_clause(condition: Option<String>) -> String {
 }
 
 fn names(prefix: &str, count: usize) -> String {
-    (0..count).map(|index| format!("{prefix}{index}")).collect::<Vec<_>>().join(", ")
+    (0..count)
+        .map(|index| format!("{prefix}{index}"))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 impl Query {
@@ -158,7 +193,10 @@ impl Query {
         let from = Relation::new(random);
         let mut conditions = Vec::from_iter(random.one_in(2).then(|| from.condition(random)));
         // The windows of the closing records stay open.
-        conditions.extend(from.is_delayed.then(|| format!("COALESCE(l.x, 0) <> {CLOSING}")));
+        conditions.extend(
+            from.is_delayed
+                .then(|| format!("COALESCE(l.x, 0) <> {CLOSING}")),
+        );
         let condition = (!conditions.is_empty()).then(|| conditions.join(" AND "));
         if !random.one_in(3) {
             return Self::grouped(random, &from, condition, has_nested_types);
@@ -170,14 +208,23 @@ impl Query {
             format!("COALESCE({}, 'none')", from.column(random, "g")),
         ];
         let select = |keys: String, from: &str| {
-            format!("SELECT {keys}, {} FROM {from} {filter}", numbered("v", &values))
+            format!(
+                "SELECT {keys}, {} FROM {from} {filter}",
+                numbered("v", &values)
+            )
         };
         Self {
             is_table: from.is_table,
             is_delayed: from.is_delayed,
             emit: "CHANGES",
-            ours: select(numbered("k", from.keys.iter().map(|key| &key.0)), &from.ours),
-            sqlite: select(numbered("k", from.keys.iter().map(|key| &key.1)), &from.sqlite),
+            ours: select(
+                numbered("k", from.keys.iter().map(|key| &key.0)),
+                &from.ours,
+            ),
+            sqlite: select(
+                numbered("k", from.keys.iter().map(|key| &key.1)),
+                &from.sqlite,
+            ),
             keys: from.keys.len(),
             values: values.len(),
             is_windowed: false,
@@ -235,13 +282,20 @@ impl Query {
         let (our_filter, filter) = if is_final {
             let others = condition.as_deref().unwrap_or("1");
             let filter = format!("WHERE {others} AND l.x IS NOT {CLOSING}");
-            (where_clause(condition.map(|condition| format!("{condition} OR l.x = {CLOSING}"))), filter)
+            (
+                where_clause(condition.map(|condition| format!("{condition} OR l.x = {CLOSING}"))),
+                filter,
+            )
         } else {
             (where_clause(condition.clone()), where_clause(condition))
         };
-        let (clause, windowed) = window.unwrap_or_else(|| (String::new(), "SELECT * FROM input".to_owned()));
-        let (our_bounds, bounds) =
-            if is_windowed { (", WINDOWSTART AS ws, WINDOWEND AS we", ", ws, we") } else { ("", "") };
+        let (clause, windowed) =
+            window.unwrap_or_else(|| (String::new(), "SELECT * FROM input".to_owned()));
+        let (our_bounds, bounds) = if is_windowed {
+            (", WINDOWSTART AS ws, WINDOWEND AS we", ", ws, we")
+        } else {
+            ("", "")
+        };
         let (selected, group) = (numbered("k", &keys), keys.join(", "));
         let ours = format!(
             "SELECT {selected}{our_bounds}, {} FROM {} {clause} {our_filter} GROUP BY {group} {having}",
@@ -258,14 +312,33 @@ impl Query {
             key_names.replace(',', " IS NOT NULL AND"),
             calls(&["a0".to_owned(), "a1".to_owned()], "COALESCE(SUM(#), 0)"),
         );
-        let (is_delayed, emit) = (is_final || from.is_delayed, if is_final { "FINAL" } else { "CHANGES" });
-        Self { is_table: true, is_delayed, emit, ours, sqlite, keys: keys.len(), values: 3, is_windowed }
+        let (is_delayed, emit) = (
+            is_final || from.is_delayed,
+            if is_final { "FINAL" } else { "CHANGES" },
+        );
+        Self {
+            is_table: true,
+            is_delayed,
+            emit,
+            ours,
+            sqlite,
+            keys: keys.len(),
+            values: 3,
+            is_windowed,
+        }
     }
 
     pub(super) fn persistent(&self, name: &str) -> String {
         let kind = if self.is_table { "TABLE" } else { "STREAM" };
-        let format = if self.keys > 1 { "FORMAT" } else { "VALUE_FORMAT" };
-        format!("CREATE {kind} {name} WITH ({format}='JSON') AS {}", self.push())
+        let format = if self.keys > 1 {
+            "FORMAT"
+        } else {
+            "VALUE_FORMAT"
+        };
+        format!(
+            "CREATE {kind} {name} WITH ({format}='JSON') AS {}",
+            self.push()
+        )
     }
 
     pub(super) fn push(&self) -> String {
@@ -274,7 +347,11 @@ impl Query {
 
     pub(super) fn pulled_columns(&self) -> String {
         let bounds = if self.is_windowed { ", ws, we" } else { "" };
-        format!("{}{bounds}, {}", names("k", self.keys), names("v", self.values))
+        format!(
+            "{}{bounds}, {}",
+            names("k", self.keys),
+            names("v", self.values)
+        )
     }
 
     /// The number of columns that identify a row of a table.
@@ -285,7 +362,11 @@ impl Query {
 
 /// Returns a WINDOW clause, and a query for SQLite that gives each row of `input` the bounds `ws` and `we` of its windows.
 fn window(random: &mut Random, keys: &str, must_close: bool) -> (String, String) {
-    let grace = if must_close { format!(", {GRACE}") } else { String::new() };
+    let grace = if must_close {
+        format!(", {GRACE}")
+    } else {
+        String::new()
+    };
     let ms = random.pick(&[700, 2000, 9000]);
     match random.below(3) {
         0 => (

@@ -12,9 +12,16 @@ const MAX_DEPTH: usize = 200;
 impl Json {
     /// Reads a document.
     pub fn parse(text: &str) -> Result<Self> {
-        let mut reader = Reader { rest: text, elements: 0 };
+        let mut reader = Reader {
+            rest: text,
+            elements: 0,
+        };
         let json = reader.value(0)?;
-        if reader.rest.trim_ascii().is_empty() { Ok(json) } else { Err(reader.invalid()) }
+        if reader.rest.trim_ascii().is_empty() {
+            Ok(json)
+        } else {
+            Err(reader.invalid())
+        }
     }
 
     /// Applies the limits of [`parse`](Self::parse) to a document that was put together from others.
@@ -24,7 +31,10 @@ impl Json {
 
     fn count_values(&self, count: &mut usize, depth: usize) -> Result<()> {
         count_value(count, depth)?;
-        let mut members = self.items().iter().chain(self.entries().iter().map(|entry| &entry.1));
+        let mut members = self
+            .items()
+            .iter()
+            .chain(self.entries().iter().map(|entry| &entry.1));
         members.try_for_each(|member| member.count_values(count, depth + 1))
     }
 }
@@ -42,7 +52,13 @@ fn count_value(count: &mut usize, depth: usize) -> Result<()> {
 
 /// Returns the key and the text of each member of an object or an array. The keys in an array are empty.
 pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>> {
-    let (mut reader, mut members) = (Reader { rest: text, elements: 0 }, Vec::new());
+    let (mut reader, mut members) = (
+        Reader {
+            rest: text,
+            elements: 0,
+        },
+        Vec::new(),
+    );
     let close = if reader.eat("{") {
         "}"
     } else if reader.eat("[") {
@@ -66,7 +82,9 @@ impl<'a> Reader<'a> {
             Json::String(self.string()?.into())
         } else if self.eat("{") {
             let mut entries = Vec::new();
-            self.container("}", depth, &mut |key, value, _| entries.push((key.into(), value)))?;
+            self.container("}", depth, &mut |key, value, _| {
+                entries.push((key.into(), value))
+            })?;
             Json::object(entries)
         } else if self.eat("[") {
             let mut items = Vec::new();
@@ -117,7 +135,9 @@ impl<'a> Reader<'a> {
         let (text, rest) = self.rest.split_at(length);
         let digits = text.strip_prefix('-').unwrap_or(text);
         if matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..])
-            || !digits.split('.').all(|part| matches!(part.as_bytes(), [b'0'..=b'9', ..]))
+            || !digits
+                .split('.')
+                .all(|part| matches!(part.as_bytes(), [b'0'..=b'9', ..]))
         {
             return Err(self.invalid());
         }
@@ -145,7 +165,10 @@ impl<'a> Reader<'a> {
             }
             let (next, length) = escape(self.rest).ok_or_else(|| self.invalid())?;
             if next == '\0' {
-                fail!(UNTRANSLATABLE_CHARACTER, "\\u0000 cannot be converted to text");
+                fail!(
+                    UNTRANSLATABLE_CHARACTER,
+                    "\\u0000 cannot be converted to text"
+                );
             }
             text.push(next);
             self.rest = &self.rest[length..];
@@ -154,15 +177,25 @@ impl<'a> Reader<'a> {
 
     fn eat(&mut self, token: &str) -> bool {
         self.rest = self.rest.trim_ascii_start();
-        self.rest.strip_prefix(token).map(|rest| self.rest = rest).is_some()
+        self.rest
+            .strip_prefix(token)
+            .map(|rest| self.rest = rest)
+            .is_some()
     }
 
     fn expect(&mut self, token: &str) -> Result<()> {
-        if self.eat(token) { Ok(()) } else { Err(self.invalid()) }
+        if self.eat(token) {
+            Ok(())
+        } else {
+            Err(self.invalid())
+        }
     }
 
     fn invalid(&self) -> Error {
-        error!(INVALID_TEXT_REPRESENTATION, "invalid input syntax for type json at \"{:.30}\"", self.rest)
+        error!(
+            INVALID_TEXT_REPRESENTATION,
+            "invalid input syntax for type json at \"{:.30}\"", self.rest
+        )
     }
 }
 
@@ -172,7 +205,11 @@ fn escape(text: &str) -> Option<(char, usize)> {
     if let Some(index) = "\"\\/bfnrt".find(letter) {
         return Some((b"\"\\/\x08\x0c\n\r\t"[index].into(), 2));
     }
-    let unit = |start: usize| u16::from_str_radix(text.get(start..start + 6)?.strip_prefix("\\u")?, 16).ok();
-    let next = char::decode_utf16([unit(0)?, unit(6).unwrap_or(0)]).next()?.ok()?;
+    let unit = |start: usize| {
+        u16::from_str_radix(text.get(start..start + 6)?.strip_prefix("\\u")?, 16).ok()
+    };
+    let next = char::decode_utf16([unit(0)?, unit(6).unwrap_or(0)])
+        .next()?
+        .ok()?;
     Some((next, 6 * next.len_utf16()))
 }

@@ -17,7 +17,9 @@ pub(crate) struct Lambda {
 
 impl fmt::Debug for Lambda {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Lambda").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("Lambda")
+            .field("place", &self.place)
+            .finish_non_exhaustive()
     }
 }
 
@@ -46,7 +48,10 @@ pub(super) fn call(call: &Call, scope: &Scope<'_>) -> Result<Program> {
         let functions = Functions::pinned(definitions)?;
         return user::call(call, functions.scalar(name)?, &functions, scope);
     }
-    let function = scope.functions.scalar(&call.name).map_err(|error| error.at(call.at))?;
+    let function = scope
+        .functions
+        .scalar(&call.name)
+        .map_err(|error| error.at(call.at))?;
     if function.definitions().next().is_some() {
         return user::call(call, function, scope.functions, scope);
     }
@@ -60,7 +65,10 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
         let (program, argument) = match expression {
             Expression::Lambda { parameters, .. } => (None, Argument::Lambda(parameters.len())),
             _ => match unit(expression, scope) {
-                Some(unit) => (Some(literal(None, Value::Int64(unit.milliseconds()))), Argument::Unit),
+                Some(unit) => (
+                    Some(literal(None, Value::Int64(unit.milliseconds()))),
+                    Argument::Unit,
+                ),
                 None => {
                     let program = compile(expression, scope)?;
                     let argument = program.kind.clone().map_or(Argument::Null, Argument::Value);
@@ -71,22 +79,31 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
         programs.push(program);
         arguments.push(argument);
     }
-    let found = function.overload(&arguments).map_err(|message| Error::new(message).at(call.at))?;
+    let found = function
+        .overload(&arguments)
+        .map_err(|message| Error::new(message).at(call.at))?;
     let mut types = found.types;
     let (mut runs, mut lambdas) = (Vec::new(), Vec::new());
     for (place, (program, expression)) in programs.into_iter().zip(&call.arguments).enumerate() {
         let Some(program) = program else {
-            let Expression::Lambda { parameters, body } = expression else { continue };
+            let Expression::Lambda { parameters, body } = expression else {
+                continue;
+            };
             let kinds = types
                 .parameters_of(found.form.parameter(place))
                 .map_err(|message| Error::new(message).at(call.at))?;
             let mut inner = scope.clone();
-            inner.parameters.extend(parameters.iter().cloned().zip(kinds));
+            inner
+                .parameters
+                .extend(parameters.iter().cloned().zip(kinds));
             let body = compile(body, &inner)?;
             types
                 .bind_result_of(found.form.parameter(place), body.kind.as_ref())
                 .map_err(|()| Error::new(function.rejects(&arguments)).at(call.at))?;
-            lambdas.push(Lambda { place: scope.parameters.len(), run: body.run.into() });
+            lambdas.push(Lambda {
+                place: scope.parameters.len(),
+                run: body.run.into(),
+            });
             continue;
         };
         let wanted = types.wanted(found.form.parameter(place), program.kind.as_ref());
@@ -96,8 +113,15 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
         });
     }
     let kinds: Vec<Option<SqlType>> = arguments.into_iter().map(Argument::kind).collect();
-    let result = found.form.returns(&types, &kinds).map_err(|message| Error::new(message).at(call.at))?;
-    let site = Site { kinds, result: result.clone(), lambdas };
+    let result = found
+        .form
+        .returns(&types, &kinds)
+        .map_err(|message| Error::new(message).at(call.at))?;
+    let site = Site {
+        kinds,
+        result: result.clone(),
+        lambdas,
+    };
     let (body, lenient) = (found.form.body(), found.form.is_lenient());
     let what = format!("Error in {}", function.name);
     let run = move |row: &[Value], scratch: &mut Scratch| {
@@ -113,22 +137,29 @@ fn in_rust(call: &Call, function: &Function, scope: &Scope<'_>) -> Result<Progra
             values.push(value);
         }
         // What fails in a function is NULL there, so that IFNULL around it can tell.
-        let result = body(&mut crate::functions::Call { values: &values, site: &site, row, scratch });
+        let result = body(&mut crate::functions::Call {
+            values: &values,
+            site: &site,
+            row,
+            scratch,
+        });
         scratch.budget.release(mark);
         result.or_else(|error| scratch.recover(&what, error))
     };
-    Ok(Program { kind: Some(result), constant: false, run: Box::new(run) })
+    Ok(Program {
+        kind: Some(result),
+        constant: false,
+        run: Box::new(run),
+    })
 }
 
 /// A unit of time. `DAY` and its like are names, too, so a column goes first.
 fn unit(expression: &Expression, scope: &Scope<'_>) -> Option<TimeUnit> {
     match expression {
         Expression::Unit(unit) => Some(*unit),
-        Expression::Column { source: None, name, .. }
-            if scope.columns.iter().all(|column| column.name != *name) =>
-        {
-            TimeUnit::named(name)
-        }
+        Expression::Column {
+            source: None, name, ..
+        } if scope.columns.iter().all(|column| column.name != *name) => TimeUnit::named(name),
         _ => None,
     }
 }

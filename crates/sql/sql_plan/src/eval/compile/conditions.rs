@@ -11,11 +11,18 @@ pub(super) fn condition(expression: &Expression, scope: &Scope<'_>) -> Result<Pr
     let program = compile(expression, scope)?;
     match &program.kind {
         None | Some(SqlType::Boolean) => Ok(program),
-        Some(kind) => Err(Error::new(format!("Expected a BOOLEAN, but {expression} is of type {kind}."))),
+        Some(kind) => Err(Error::new(format!(
+            "Expected a BOOLEAN, but {expression} is of type {kind}."
+        ))),
     }
 }
 
-pub(super) fn logical(or: bool, left: &Expression, right: &Expression, scope: &Scope<'_>) -> Result<Program> {
+pub(super) fn logical(
+    or: bool,
+    left: &Expression,
+    right: &Expression,
+    scope: &Scope<'_>,
+) -> Result<Program> {
     let (left, right) = (condition(left, scope)?, condition(right, scope)?);
     let constant = left.constant && right.constant;
     both(left, right, or, constant)
@@ -30,7 +37,11 @@ pub(super) fn both(left: Program, right: Program, or: bool, constant: bool) -> R
             return Ok(first);
         }
         let second = right(row, scratch)?;
-        Ok(if first.is_null() && second != Value::Boolean(or) { Value::Null } else { second })
+        Ok(if first.is_null() && second != Value::Boolean(or) {
+            Value::Null
+        } else {
+            second
+        })
     };
     folded(Some(SqlType::Boolean), constant, Box::new(run))
 }
@@ -43,11 +54,14 @@ pub(super) fn comparison(
     scope: &Scope<'_>,
 ) -> Result<Program> {
     let (mut left_program, mut right_program) = (compile(left, scope)?, compile(right, scope)?);
-    let (Some(left_kind), Some(right_kind)) = (left_program.kind.clone(), right_program.kind.clone()) else {
+    let (Some(left_kind), Some(right_kind)) =
+        (left_program.kind.clone(), right_program.kind.clone())
+    else {
         if operator == Comparison::DistinctFrom {
             return compared(operator, left_program, right_program);
         }
-        let name = |kind: &Option<SqlType>| kind.as_ref().map_or("NULL".to_owned(), SqlType::to_string);
+        let name =
+            |kind: &Option<SqlType>| kind.as_ref().map_or("NULL".to_owned(), SqlType::to_string);
         let (left, right) = (name(&left_program.kind), name(&right_program.kind));
         let message = format!(
             "Comparison with NULL not supported: {left} {} {right}\nUse 'IS NULL' or 'IS NOT NULL' instead.",
@@ -57,15 +71,20 @@ pub(super) fn comparison(
     };
     if !operators::comparable(operator, &left_kind, &right_kind) {
         let name = operators::name(operator);
-        let message = format!("Cannot compare {left} ({left_kind}) to {right} ({right_kind}) with {name}.");
+        let message =
+            format!("Cannot compare {left} ({left_kind}) to {right} ({right_kind}) with {name}.");
         return Err(Error::new(message).at(at));
     }
     // Text and dates are compared as moments.
     match (&left_kind, &right_kind) {
         (SqlType::String, kind) if kind.is_time() => left_program = left_program.cast_to(kind)?,
         (kind, SqlType::String) if kind.is_time() => right_program = right_program.cast_to(kind)?,
-        (SqlType::Date, SqlType::Timestamp) => left_program = left_program.cast_to(&SqlType::Timestamp)?,
-        (SqlType::Timestamp, SqlType::Date) => right_program = right_program.cast_to(&SqlType::Timestamp)?,
+        (SqlType::Date, SqlType::Timestamp) => {
+            left_program = left_program.cast_to(&SqlType::Timestamp)?
+        }
+        (SqlType::Timestamp, SqlType::Date) => {
+            right_program = right_program.cast_to(&SqlType::Timestamp)?
+        }
         _ => {}
     }
     compared(operator, left_program, right_program)
@@ -76,7 +95,11 @@ fn compared(operator: Comparison, left: Program, right: Program) -> Result<Progr
     let (left, right) = (left.run, right.run);
     let run = move |row: &[Value], scratch: &mut Scratch| {
         let left = left(row, scratch)?;
-        Ok(Value::Boolean(operators::compare(operator, &left, &run_beside(&left, &*right, row, scratch)?)))
+        Ok(Value::Boolean(operators::compare(
+            operator,
+            &left,
+            &run_beside(&left, &*right, row, scratch)?,
+        )))
     };
     folded(Some(SqlType::Boolean), constant, Box::new(run))
 }
@@ -96,13 +119,21 @@ pub(super) fn is_in(value: &Expression, list: &[Expression], scope: &Scope<'_>) 
     let run = move |row: &[Value], scratch: &mut Scratch| {
         let value = value(row, scratch)?;
         for item in &list {
-            if operators::compare(Comparison::Equal, &value, &run_beside(&value, &**item, row, scratch)?) {
+            if operators::compare(
+                Comparison::Equal,
+                &value,
+                &run_beside(&value, &**item, row, scratch)?,
+            ) {
                 return Ok(Value::Boolean(true));
             }
         }
         Ok(Value::Boolean(false))
     };
-    folded(Some(SqlType::Boolean), constant && constant_list, Box::new(run))
+    folded(
+        Some(SqlType::Boolean),
+        constant && constant_list,
+        Box::new(run),
+    )
 }
 
 pub(super) fn like(
@@ -122,9 +153,11 @@ pub(super) fn like(
         let value = value(row, scratch)?;
         let pattern = run_beside(&value, &*pattern, row, scratch)?;
         match (value.as_str(), pattern.as_str()) {
-            (Some(value), Some(pattern)) => {
-                Ok(Value::Boolean(matches_like(value, (pattern, escape), scratch)?))
-            }
+            (Some(value), Some(pattern)) => Ok(Value::Boolean(matches_like(
+                value,
+                (pattern, escape),
+                scratch,
+            )?)),
             _ => Ok(Value::Boolean(false)),
         }
     };
@@ -143,14 +176,18 @@ fn matches_like(
         One,
         Literal(char),
     }
-    scratch.budget.check(text.len() + 2 * pattern.len(), size_of::<char>())?;
+    scratch
+        .budget
+        .check(text.len() + 2 * pattern.len(), size_of::<char>())?;
     let mut parts = Vec::new();
     let mut characters = pattern.chars();
     while let Some(character) = characters.next() {
         parts.push(match character {
-            _ if Some(character) == escape => {
-                Part::Literal(characters.next().ok_or("LIKE pattern must not end with escape character")?)
-            }
+            _ if Some(character) == escape => Part::Literal(
+                characters
+                    .next()
+                    .ok_or("LIKE pattern must not end with escape character")?,
+            ),
             '%' => Part::Any,
             '_' => Part::One,
             _ => Part::Literal(character),
@@ -166,11 +203,15 @@ fn matches_like(
                 place += 1;
             }
             Some(Part::One) => (place, at) = (place + 1, at + 1),
-            Some(Part::Literal(character)) if *character == text[at] => (place, at) = (place + 1, at + 1),
+            Some(Part::Literal(character)) if *character == text[at] => {
+                (place, at) = (place + 1, at + 1)
+            }
             _ => match retry {
                 Some((behind, stopped)) => {
                     if at > stopped {
-                        scratch.budget.count_work((at - stopped) * size_of::<char>())?;
+                        scratch
+                            .budget
+                            .count_work((at - stopped) * size_of::<char>())?;
                     }
                     (place, at) = (behind, stopped + 1);
                     retry = Some((behind, stopped + 1));
@@ -192,12 +233,20 @@ pub(super) fn case(
     let mut compiled = Vec::with_capacity(branches.len());
     for branch in branches {
         let condition = match operand {
-            Some(operand) => {
-                comparison(Comparison::Equal, operand, &branch.condition, Location::default(), scope)?
-            }
+            Some(operand) => comparison(
+                Comparison::Equal,
+                operand,
+                &branch.condition,
+                Location::default(),
+                scope,
+            )?,
             None => {
                 let program = compile(&branch.condition, scope)?;
-                if let Some(kind) = program.kind.as_ref().filter(|kind| **kind != SqlType::Boolean) {
+                if let Some(kind) = program
+                    .kind
+                    .as_ref()
+                    .filter(|kind| **kind != SqlType::Boolean)
+                {
                     let message = format!(
                         "WHEN operand type should be boolean.\nType for '{}' is {kind}",
                         branch.condition
@@ -222,7 +271,9 @@ pub(super) fn case(
         }
         compiled.push((condition.run, result.run));
     }
-    let otherwise = otherwise.map(|otherwise| compile(otherwise, scope)).transpose()?;
+    let otherwise = otherwise
+        .map(|otherwise| compile(otherwise, scope))
+        .transpose()?;
     if let Some(other) = otherwise.as_ref().and_then(|program| program.kind.as_ref()) {
         if let Some(known) = kind.as_ref().filter(|known| *known != other) {
             let message = format!(
@@ -234,7 +285,9 @@ pub(super) fn case(
         kind = Some(other.clone());
     }
     if kind.is_none() {
-        return Err(Error::new("Invalid Case expression. All case branches have NULL type"));
+        return Err(Error::new(
+            "Invalid Case expression. All case branches have NULL type",
+        ));
     }
     let otherwise = otherwise.map(|program| program.run);
     let run = move |row: &[Value], scratch: &mut Scratch| {
@@ -243,7 +296,13 @@ pub(super) fn case(
                 return result(row, scratch);
             }
         }
-        otherwise.as_ref().map_or(Ok(Value::Null), |otherwise| otherwise(row, scratch))
+        otherwise
+            .as_ref()
+            .map_or(Ok(Value::Null), |otherwise| otherwise(row, scratch))
     };
-    Ok(Program { kind, constant: false, run: Box::new(run) })
+    Ok(Program {
+        kind,
+        constant: false,
+        run: Box::new(run),
+    })
 }

@@ -6,15 +6,26 @@ use crate::{
 };
 use schema::data::Value;
 
-pub(super) fn field(base: &Expression, name: &str, at: Location, scope: &Scope<'_>) -> Result<Program> {
+pub(super) fn field(
+    base: &Expression,
+    name: &str,
+    at: Location,
+    scope: &Scope<'_>,
+) -> Result<Program> {
     let program = compile(base, scope)?;
     let Some(SqlType::Struct(fields)) = &program.kind else {
-        let kind = program.kind.map_or("null".to_owned(), |kind| kind.to_string());
+        let kind = program
+            .kind
+            .map_or("null".to_owned(), |kind| kind.to_string());
         return Err(Error::new(format!("Expected STRUCT type, got: {kind}")).at(at));
     };
     let Some(place) = fields.iter().position(|field| field.name == name) else {
         let near = nearest(name, fields.iter().map(|field| field.name.as_str()));
-        return Err(Error::new(format!("Could not find field '{name}' in '{base}'.")).at(at).suggest(near));
+        return Err(
+            Error::new(format!("Could not find field '{name}' in '{base}'."))
+                .at(at)
+                .suggest(near),
+        );
     };
     let (kind, run) = (Some(fields[place].kind.clone()), program.run);
     let field = move |row: &[Value], scratch: &mut Scratch| match run(row, scratch)? {
@@ -49,7 +60,10 @@ pub(super) fn subscript(
                     0 => None,
                     _ => items.len().checked_sub(index.unsigned_abs() as usize),
                 };
-                Ok(place.and_then(|place| items.get(place)).cloned().unwrap_or_default())
+                Ok(place
+                    .and_then(|place| items.get(place))
+                    .cloned()
+                    .unwrap_or_default())
             };
             folded(Some(SqlType::clone(&item)), constant, Box::new(element))
         }
@@ -57,10 +71,14 @@ pub(super) fn subscript(
             let index = index_program.cast_to(&key)?.run;
             let entry = move |row: &[Value], scratch: &mut Scratch| {
                 let base = run(row, scratch)?;
-                let (Value::Map(entries), key) = (&base, run_beside(&base, &*index, row, scratch)?) else {
+                let (Value::Map(entries), key) = (&base, run_beside(&base, &*index, row, scratch)?)
+                else {
                     return Ok(Value::Null);
                 };
-                let found = entries.iter().rev().find(|(known, _)| operators::equal(known, &key));
+                let found = entries
+                    .iter()
+                    .rev()
+                    .find(|(known, _)| operators::equal(known, &key));
                 Ok(found.map(|(_, value)| value.clone()).unwrap_or_default())
             };
             folded(Some(SqlType::clone(&value)), constant, Box::new(entry))
@@ -73,7 +91,9 @@ pub(super) fn subscript(
                 _ => String::new(),
             };
             let kind = kind.map_or("null".to_owned(), |kind| kind.to_string());
-            Err(Error::new(format!("Subscript expression ({whole}) do not apply to {kind}.{advice}")))
+            Err(Error::new(format!(
+                "Subscript expression ({whole}) do not apply to {kind}.{advice}"
+            )))
         }
     }
 }
@@ -116,13 +136,16 @@ fn all_null(container: &str, parts: &str, part: &str) -> Error {
 
 pub(super) fn array(items: &[Expression], scope: &Scope<'_>) -> Result<Program> {
     if items.is_empty() {
-        return Err(Error::new("Array constructor cannot be empty. Please supply at least one element."));
+        return Err(Error::new(
+            "Array constructor cannot be empty. Please supply at least one element.",
+        ));
     }
     let Some((kind, items)) = alike(items.iter(), scope)? else {
         return Err(all_null("an array", "elements", "value"));
     };
     let (constant, items) = elements(items, "Error processing array item");
-    let array = move |row: &[Value], scratch: &mut Scratch| run_all(&items, row, scratch).map(Value::Array);
+    let array =
+        move |row: &[Value], scratch: &mut Scratch| run_all(&items, row, scratch).map(Value::Array);
     folded(Some(SqlType::array(kind)), constant, Box::new(array))
 }
 
@@ -132,8 +155,8 @@ pub(super) fn map(entries: &[(Expression, Expression)], scope: &Scope<'_>) -> Re
             "Map constructor cannot be empty. Please supply at least one key value pair.",
         ));
     }
-    let (key_kind, keys) =
-        alike(entries.iter().map(|(key, _)| key), scope)?.ok_or_else(|| all_null("a map", "keys", "key"))?;
+    let (key_kind, keys) = alike(entries.iter().map(|(key, _)| key), scope)?
+        .ok_or_else(|| all_null("a map", "keys", "key"))?;
     let (value_kind, values) = alike(entries.iter().map(|(_, value)| value), scope)?
         .ok_or_else(|| all_null("a map", "values", "value"))?;
     let ((constant_keys, keys), (constant_values, values)) =
@@ -154,7 +177,11 @@ pub(super) fn map(entries: &[(Expression, Expression)], scope: &Scope<'_>) -> Re
         scratch.budget.release(mark);
         Ok(Value::Map(entries.into()))
     };
-    folded(Some(SqlType::map(key_kind, value_kind)), constant_keys && constant_values, Box::new(map))
+    folded(
+        Some(SqlType::map(key_kind, value_kind)),
+        constant_keys && constant_values,
+        Box::new(map),
+    )
 }
 
 pub(super) fn structure(fields: &[(String, Expression)], scope: &Scope<'_>) -> Result<Program> {
@@ -162,7 +189,9 @@ pub(super) fn structure(fields: &[(String, Expression)], scope: &Scope<'_>) -> R
     let mut programs = Vec::with_capacity(fields.len());
     for (name, value) in fields {
         if kinds.iter().any(|field: &Field| field.name == *name) {
-            return Err(Error::new(format!("Duplicate field names found in STRUCT: '{name}'")));
+            return Err(Error::new(format!(
+                "Duplicate field names found in STRUCT: '{name}'"
+            )));
         }
         let program = compile(value, scope)?;
         let Some(kind) = program.kind.clone() else {
@@ -170,11 +199,19 @@ pub(super) fn structure(fields: &[(String, Expression)], scope: &Scope<'_>) -> R
                 "Cannot construct a struct with the NULL field {name}. Cast it to a type."
             )));
         };
-        kinds.push(Field { name: name.clone(), kind });
+        kinds.push(Field {
+            name: name.clone(),
+            kind,
+        });
         programs.push(program);
     }
     let (constant, values) = elements(programs, "Error processing struct field");
-    let structure =
-        move |row: &[Value], scratch: &mut Scratch| run_all(&values, row, scratch).map(Value::Struct);
-    folded(Some(SqlType::Struct(kinds.into())), constant, Box::new(structure))
+    let structure = move |row: &[Value], scratch: &mut Scratch| {
+        run_all(&values, row, scratch).map(Value::Struct)
+    };
+    folded(
+        Some(SqlType::Struct(kinds.into())),
+        constant,
+        Box::new(structure),
+    )
 }

@@ -9,39 +9,81 @@ use schema::data::Value;
 
 /// Compiles a call if its function has no body of its own.
 pub(super) fn call(call: &Call, function: &Function, scope: &Scope<'_>) -> Option<Result<Program>> {
-    let form = function.forms.iter().find(|form| form.signature.parameters.len() == call.arguments.len())?;
+    let form = function
+        .forms
+        .iter()
+        .find(|form| form.signature.parameters.len() == call.arguments.len())?;
     match form.origin {
         Origin::Template(text) => Some(parse_expression(text).and_then(|template| {
             let expanded = template.rewrite(&mut |part| {
-                let Expression::Column { name, .. } = part else { return None };
-                let index =
-                    form.signature.parameters.iter().position(|it| it.name.eq_ignore_ascii_case(name))?;
+                let Expression::Column { name, .. } = part else {
+                    return None;
+                };
+                let index = form
+                    .signature
+                    .parameters
+                    .iter()
+                    .position(|it| it.name.eq_ignore_ascii_case(name))?;
                 Some(call.arguments[index].clone())
             });
-            compile(&expanded, scope).map_err(|error| Error { at: call.at.0, ..error })
+            compile(&expanded, scope).map_err(|error| Error {
+                at: call.at.0,
+                ..error
+            })
         })),
         Origin::Try => Some(compile(&call.arguments[0], scope).map(tried)),
-        _ => calendar::check_unit(call).err().map(|error| Err(Error::new(error.0).at(call.at))),
+        _ => calendar::check_unit(call)
+            .err()
+            .map(|error| Err(Error::new(error.0).at(call.at))),
     }
 }
 
-fn tried(Program { kind, constant, run }: Program) -> Program {
+fn tried(
+    Program {
+        kind,
+        constant,
+        run,
+    }: Program,
+) -> Program {
     let run = move |row: &[Value], scratch: &mut Scratch| {
-        let (mark, was_strict) = (scratch.budget.mark(), std::mem::replace(&mut scratch.is_strict, true));
+        let (mark, was_strict) = (
+            scratch.budget.mark(),
+            std::mem::replace(&mut scratch.is_strict, true),
+        );
         let result = run(row, scratch);
         scratch.is_strict = was_strict;
         scratch.budget.release(mark);
-        result.or_else(|error| if error.is_limit() { Err(error) } else { Ok(Value::Null) })
+        result.or_else(|error| {
+            if error.is_limit() {
+                Err(error)
+            } else {
+                Ok(Value::Null)
+            }
+        })
     };
-    Program { kind, constant, run: Box::new(run) }
+    Program {
+        kind,
+        constant,
+        run: Box::new(run),
+    }
 }
 
 /// Returns the interval of `INTERVAL ...` or `count * INTERVAL ...`, and the count.
 fn scaled(expression: &Expression) -> Option<(Interval, Expression)> {
-    let Expression::Arithmetic { operator: Arithmetic::Multiply, left, right, .. } = expression else {
+    let Expression::Arithmetic {
+        operator: Arithmetic::Multiply,
+        left,
+        right,
+        ..
+    } = expression
+    else {
         return Some((expression.interval()?, Expression::Integer(1)));
     };
-    let (interval, count) = if left.interval().is_some() { (left, right) } else { (right, left) };
+    let (interval, count) = if left.interval().is_some() {
+        (left, right)
+    } else {
+        (right, left)
+    };
     Some((interval.interval()?, Expression::clone(count)))
 }
 
@@ -53,16 +95,21 @@ pub(super) fn shift(
     scope: &Scope<'_>,
 ) -> Option<Result<Program>> {
     let (time, (interval, count), sign) = match operator {
-        Arithmetic::Add => {
-            scaled(right).map(|it| (left, it, 1)).or_else(|| Some((right, scaled(left)?, 1)))?
-        }
+        Arithmetic::Add => scaled(right)
+            .map(|it| (left, it, 1))
+            .or_else(|| Some((right, scaled(left)?, 1)))?,
         Arithmetic::Subtract => (left, scaled(right)?, -1),
         _ => return None,
     };
     Some(shifted(time, interval.times(sign)?, &count, scope))
 }
 
-fn shifted(time: &Expression, interval: Interval, count: &Expression, scope: &Scope<'_>) -> Result<Program> {
+fn shifted(
+    time: &Expression,
+    interval: Interval,
+    count: &Expression,
+    scope: &Scope<'_>,
+) -> Result<Program> {
     let (program, factor) = (compile(time, scope)?, compile(count, scope)?);
     if !matches!(factor.kind, Some(SqlType::Integer | SqlType::Bigint)) {
         return Err(Error::new(format!(
@@ -77,7 +124,9 @@ fn shifted(time: &Expression, interval: Interval, count: &Expression, scope: &Sc
         | (Some(kind @ SqlType::Time), Interval::Milliseconds(_)) => kind.clone(),
         _ => {
             let error = Error::new(format!("This interval cannot be added to {time}."));
-            return Err(error.advise("Add it to a TIMESTAMP, a DATE, a TIME, or a BIGINT of milliseconds."));
+            return Err(
+                error.advise("Add it to a TIMESTAMP, a DATE, a TIME, or a BIGINT of milliseconds.")
+            );
         }
     };
     let program = program.cast_to(&kind)?;
@@ -88,9 +137,12 @@ fn shifted(time: &Expression, interval: Interval, count: &Expression, scope: &Sc
         factor(row, scratch)?.as_i64(),
     ) {
         (Value::Null, _) | (_, None) => Ok(Value::Null),
-        (time, Some(count)) => {
-            calendar::add(&time, interval.times(count).ok_or(RowError::from(calendar::OUT_OF_RANGE))?)
-        }
+        (time, Some(count)) => calendar::add(
+            &time,
+            interval
+                .times(count)
+                .ok_or(RowError::from(calendar::OUT_OF_RANGE))?,
+        ),
     };
     folded(Some(kind), constant, Box::new(run))
 }

@@ -34,9 +34,16 @@ impl Expansion {
     fn enter(&self, definition: &Arc<Definition>, body: &Expression) -> Result<Self> {
         let mut inner = self.clone();
         inner.callers.push(Arc::clone(definition));
-        if self.callers.iter().any(|caller| Arc::ptr_eq(caller, definition)) {
+        if self
+            .callers
+            .iter()
+            .any(|caller| Arc::ptr_eq(caller, definition))
+        {
             let names: Vec<&str> = inner.callers.iter().map(|it| it.name.as_str()).collect();
-            return Err(Error::new(format!("A function cannot be recursive: {}.", names.join(" calls "))));
+            return Err(Error::new(format!(
+                "A function cannot be recursive: {}.",
+                names.join(" calls ")
+            )));
         }
         if self.callers.is_empty() {
             inner.nodes = Arc::default();
@@ -45,8 +52,11 @@ impl Expansion {
         let nodes = body.parts().len();
         if inner.nodes.fetch_add(nodes, Relaxed) + nodes > MAX_NODES || inner.height > MAX_HEIGHT {
             let name = &inner.callers[0].name;
-            let message = format!("{name} expands to more than {MAX_NODES} nodes or {MAX_HEIGHT} levels.");
-            return Err(Error::new(message).advise("Pass repeated parts as arguments, or use WebAssembly."));
+            let message =
+                format!("{name} expands to more than {MAX_NODES} nodes or {MAX_HEIGHT} levels.");
+            return Err(
+                Error::new(message).advise("Pass repeated parts as arguments, or use WebAssembly.")
+            );
         }
         Ok(inner)
     }
@@ -65,19 +75,39 @@ pub(super) fn call(
     functions: &Functions,
     scope: &Scope<'_>,
 ) -> Result<Program> {
-    let programs: Vec<Program> = call.arguments.iter().map(|it| compile(it, scope)).collect::<Result<_>>()?;
-    let arguments: Vec<_> =
-        programs.iter().map(|it| it.kind.clone().map_or(Argument::Null, Argument::Value)).collect();
-    let found = function.overload(&arguments).map_err(|message| Error::new(message).at(call.at))?;
-    let definition =
-        found.form.form().definition().ok_or_else(|| Error::new(function.rejects(&arguments)))?;
+    let programs: Vec<Program> = call
+        .arguments
+        .iter()
+        .map(|it| compile(it, scope))
+        .collect::<Result<_>>()?;
+    let arguments: Vec<_> = programs
+        .iter()
+        .map(|it| it.kind.clone().map_or(Argument::Null, Argument::Value))
+        .collect();
+    let found = function
+        .overload(&arguments)
+        .map_err(|message| Error::new(message).at(call.at))?;
+    let definition = found
+        .form
+        .form()
+        .definition()
+        .ok_or_else(|| Error::new(function.rejects(&arguments)))?;
     let mut runs = Vec::new();
     for (program, parameter) in programs.into_iter().zip(&definition.parameters) {
         runs.push(program.cast_to(&parameter.kind)?.run);
     }
-    let body = compile_definition(definition, &Scope { functions, ..scope.clone() })
-        .map_err(|error| Error { at: call.at.0, ..error })?
-        .run;
+    let body = compile_definition(
+        definition,
+        &Scope {
+            functions,
+            ..scope.clone()
+        },
+    )
+    .map_err(|error| Error {
+        at: call.at.0,
+        ..error
+    })?
+    .run;
     let what = format!("Error in {}", function.name);
     let run = move |row: &[Value], scratch: &mut Scratch| {
         scratch.budget.check_turnover()?;
@@ -93,16 +123,30 @@ pub(super) fn call(
         scratch.budget.release(mark);
         result.or_else(|error| scratch.recover(&what, error))
     };
-    Ok(Program { kind: Some(definition.returns.clone()), constant: false, run: Box::new(run) })
+    Ok(Program {
+        kind: Some(definition.returns.clone()),
+        constant: false,
+        run: Box::new(run),
+    })
 }
 
 /// Compiles a scalar function, for a row of its arguments.
-pub(crate) fn compile_definition(definition: &Arc<Definition>, scope: &Scope<'_>) -> Result<Program> {
+pub(crate) fn compile_definition(
+    definition: &Arc<Definition>,
+    scope: &Scope<'_>,
+) -> Result<Program> {
     if let Implementation::Sql(body) = &definition.implementation {
-        return compile_body(definition, body, (&definition.parameters, &definition.returns), scope);
+        return compile_body(
+            definition,
+            body,
+            (&definition.parameters, &definition.returns),
+            scope,
+        );
     }
-    let (Some(linker), Some(export)) = (scope.expansion.linker.get_or_init(new_linker), definition.export())
-    else {
+    let (Some(linker), Some(export)) = (
+        scope.expansion.linker.get_or_init(new_linker),
+        definition.export(),
+    ) else {
         return Err(Error::new(format!(
             "{} needs WebAssembly, which this program does not run.",
             definition.name
@@ -110,9 +154,17 @@ pub(crate) fn compile_definition(definition: &Arc<Definition>, scope: &Scope<'_>
     };
     let function = linker.link(definition, export);
     let run = move |arguments: &[Value], scratch: &mut Scratch| {
-        if arguments.iter().any(Value::is_null) { Ok(Value::Null) } else { function(arguments, scratch) }
+        if arguments.iter().any(Value::is_null) {
+            Ok(Value::Null)
+        } else {
+            function(arguments, scratch)
+        }
     };
-    Ok(Program { kind: Some(definition.returns.clone()), constant: false, run: Box::new(run) })
+    Ok(Program {
+        kind: Some(definition.returns.clone()),
+        constant: false,
+        run: Box::new(run),
+    })
 }
 
 /// Compiles one expression of a definition, for a row of `columns`.
@@ -123,10 +175,24 @@ pub(crate) fn compile_body(
     scope: &Scope<'_>,
 ) -> Result<Program> {
     let expansion = scope.expansion.enter(definition, body)?;
-    let program = compile(body, &Scope { columns, parameters: Vec::new(), expansion, ..scope.clone() })?;
-    if let Some(kind) = program.kind.as_ref().filter(|kind| !is_assignable(kind, returns)) {
-        let message =
-            format!("{} must return {returns}, but its expression is of type {kind}.", definition.name);
+    let program = compile(
+        body,
+        &Scope {
+            columns,
+            parameters: Vec::new(),
+            expansion,
+            ..scope.clone()
+        },
+    )?;
+    if let Some(kind) = program
+        .kind
+        .as_ref()
+        .filter(|kind| !is_assignable(kind, returns))
+    {
+        let message = format!(
+            "{} must return {returns}, but its expression is of type {kind}.",
+            definition.name
+        );
         return Err(Error::new(message).advise("Change the declared type, or add a CAST."));
     }
     program.cast_to(returns)
@@ -142,8 +208,10 @@ fn is_assignable(from: &SqlType, to: &SqlType) -> bool {
             is_assignable(from_key, to_key) && is_assignable(from, to)
         }
         (T::Struct(from), T::Struct(to)) => {
-            let has =
-                |to: &Field| from.iter().any(|it| it.name == to.name && is_assignable(&it.kind, &to.kind));
+            let has = |to: &Field| {
+                from.iter()
+                    .any(|it| it.name == to.name && is_assignable(&it.kind, &to.kind))
+            };
             from.len() == to.len() && to.iter().all(has)
         }
         _ => from == to,

@@ -43,7 +43,9 @@ pub(super) fn collect(kind: &SqlType, distinct: bool, limit: usize) -> Aggregati
         can_merge: true,
         merge: Box::new(move |left, right| {
             let mut all = items(left);
-            items(right).into_iter().for_each(|value| push(&mut all, value));
+            items(right)
+                .into_iter()
+                .for_each(|value| push(&mut all, value));
             Ok(Value::Array(all.into()))
         }),
         finish: Box::new(|state| Ok(state.clone())),
@@ -60,7 +62,11 @@ pub(super) fn histogram() -> Aggregation {
             _ if key.is_null() => {}
             Some(index) => {
                 let count = entries[index].1.as_i64().unwrap_or_default() + by;
-                if count > 0 { entries[index].1 = Value::Int64(count) } else { drop(entries.remove(index)) }
+                if count > 0 {
+                    entries[index].1 = Value::Int64(count)
+                } else {
+                    drop(entries.remove(index))
+                }
             }
             None if by > 0 && entries.len() < MAX_HISTOGRAM_ENTRIES => {
                 entries.push((key.clone(), Value::Int64(by)));
@@ -75,12 +81,15 @@ pub(super) fn histogram() -> Aggregation {
         result: map,
         start: Value::Map([].into()),
         add: Box::new(|state, arguments, _| Ok(change(state, &arguments[0], 1))),
-        undo: Some(Box::new(|state, arguments, _| Ok(change(state, &arguments[0], -1)))),
+        undo: Some(Box::new(|state, arguments, _| {
+            Ok(change(state, &arguments[0], -1))
+        })),
         can_merge: true,
         merge: Box::new(|left, right| {
             let entries = right.as_map().unwrap_or_default().iter();
-            Ok(entries
-                .fold(left, |state, (key, count)| change(state, key, count.as_i64().unwrap_or_default())))
+            Ok(entries.fold(left, |state, (key, count)| {
+                change(state, key, count.as_i64().unwrap_or_default())
+            }))
         }),
         finish: Box::new(|state| Ok(state.clone())),
     }
@@ -90,9 +99,15 @@ pub(super) fn histogram() -> Aggregation {
 pub(super) fn attr(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Aggregation, String> {
     fn change(state: Value, value: &Value, by: i64) -> Value {
         let mut counts = items(state);
-        let index =
-            counts.iter().position(|count| count.as_struct().is_some_and(|parts| is_same(&parts[0], value)));
-        let count = index.and_then(|index| counts[index].as_struct()?[1].as_i64()).unwrap_or_default() + by;
+        let index = counts.iter().position(|count| {
+            count
+                .as_struct()
+                .is_some_and(|parts| is_same(&parts[0], value))
+        });
+        let count = index
+            .and_then(|index| counts[index].as_struct()?[1].as_i64())
+            .unwrap_or_default()
+            + by;
         if let Some(index) = index {
             counts.remove(index);
         }
@@ -104,22 +119,33 @@ pub(super) fn attr(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Aggreg
     let kind = kinds[0].clone();
     Ok(Aggregation {
         state: SqlType::array(SqlType::Struct(
-            [field("VALUE", kind.clone()), field("COUNT", SqlType::Bigint)].into(),
+            [
+                field("VALUE", kind.clone()),
+                field("COUNT", SqlType::Bigint),
+            ]
+            .into(),
         )),
         result: kind,
         start: Value::Array([].into()),
         add: Box::new(|state, arguments, _| Ok(change(state, &arguments[0], 1))),
-        undo: Some(Box::new(|state, arguments, _| Ok(change(state, &arguments[0], -1)))),
+        undo: Some(Box::new(|state, arguments, _| {
+            Ok(change(state, &arguments[0], -1))
+        })),
         can_merge: true,
         merge: Box::new(|left, right| {
             Ok(items(right)
                 .iter()
                 .filter_map(Value::as_struct)
-                .fold(left, |state, parts| change(state, &parts[0], parts[1].as_i64().unwrap_or_default())))
+                .fold(left, |state, parts| {
+                    change(state, &parts[0], parts[1].as_i64().unwrap_or_default())
+                }))
         }),
         finish: Box::new(|state| {
             Ok(match state.as_array() {
-                Some([only]) => only.as_struct().map(|parts| parts[0].clone()).unwrap_or_default(),
+                Some([only]) => only
+                    .as_struct()
+                    .map(|parts| parts[0].clone())
+                    .unwrap_or_default(),
                 _ => Value::Null,
             })
         }),
@@ -131,15 +157,22 @@ pub(super) fn is_same(left: &Value, right: &Value) -> bool {
     match (left, right) {
         (Value::Map(left), Value::Map(right)) => {
             let is_in_right = |(key, value): &(Value, Value)| {
-                right.iter().any(|it| is_same(&it.0, key) && is_same(&it.1, value))
+                right
+                    .iter()
+                    .any(|it| is_same(&it.0, key) && is_same(&it.1, value))
             };
             left.len() == right.len() && left.iter().all(is_in_right)
         }
         (Value::Array(left), Value::Array(right)) | (Value::Struct(left), Value::Struct(right)) => {
             left.len() == right.len()
-                && left.iter().zip(right.iter()).all(|(left, right)| is_same(left, right))
+                && left
+                    .iter()
+                    .zip(right.iter())
+                    .all(|(left, right)| is_same(left, right))
         }
-        (Value::Float64(left), Value::Float64(right)) => left == right || (left.is_nan() && right.is_nan()),
+        (Value::Float64(left), Value::Float64(right)) => {
+            left == right || (left.is_nan() && right.is_nan())
+        }
         _ => left == right,
     }
 }
@@ -160,7 +193,12 @@ pub(super) fn by_order(
         }
     };
     let ignore_nulls = constants.last().and_then(Value::as_bool).unwrap_or(true);
-    let sequence = |entry: &Value| entry.as_struct().and_then(|parts| parts[0].as_i64()).unwrap_or_default();
+    let sequence = |entry: &Value| {
+        entry
+            .as_struct()
+            .and_then(|parts| parts[0].as_i64())
+            .unwrap_or_default()
+    };
     let trimmed = move |mut entries: Vec<Value>| {
         entries.sort_by_key(sequence);
         let surplus = entries.len().saturating_sub(count);
@@ -171,7 +209,11 @@ pub(super) fn by_order(
         }
         Value::Array(entries.into())
     };
-    let result = if many.is_some() { SqlType::array(kind.clone()) } else { kind.clone() };
+    let result = if many.is_some() {
+        SqlType::array(kind.clone())
+    } else {
+        kind.clone()
+    };
     Ok(Aggregation {
         state: SqlType::array(SqlType::Struct(
             [field("SEQ", SqlType::Bigint), field("VAL", kind.clone())].into(),
@@ -184,19 +226,33 @@ pub(super) fn by_order(
             }
             let mut entries = items(state);
             // Another server may have written the state, with higher numbers.
-            let next = entries.last().map_or(given, |last| given.max(sequence(last).saturating_add(1)));
-            entries.push(Value::Struct([Value::Int64(next), arguments[0].clone()].into()));
+            let next = entries
+                .last()
+                .map_or(given, |last| given.max(sequence(last).saturating_add(1)));
+            entries.push(Value::Struct(
+                [Value::Int64(next), arguments[0].clone()].into(),
+            ));
             Ok(trimmed(entries))
         }),
         undo: None,
         can_merge: true,
         merge: Box::new(move |left, right| {
-            Ok(trimmed(items(left).into_iter().chain(items(right)).collect()))
+            Ok(trimmed(
+                items(left).into_iter().chain(items(right)).collect(),
+            ))
         }),
         finish: Box::new(move |state| {
-            let values = state.as_array().unwrap_or_default().iter().filter_map(Value::as_struct);
+            let values = state
+                .as_array()
+                .unwrap_or_default()
+                .iter()
+                .filter_map(Value::as_struct);
             let mut values = values.map(|parts| parts[1].clone());
-            Ok(if many.is_some() { Value::array(values) } else { values.next().unwrap_or_default() })
+            Ok(if many.is_some() {
+                Value::array(values)
+            } else {
+                values.next().unwrap_or_default()
+            })
         }),
     })
 }
@@ -206,19 +262,34 @@ pub(super) fn top(
     constants: &[Value],
     distinct: bool,
 ) -> std::result::Result<Aggregation, String> {
-    let count = constants.last().and_then(Value::as_i64).and_then(|count| usize::try_from(count).ok());
-    let count = count.filter(|count| *count > 0).ok_or("the number of values must be 1 or greater")?;
+    let count = constants
+        .last()
+        .and_then(Value::as_i64)
+        .and_then(|count| usize::try_from(count).ok());
+    let count = count
+        .filter(|count| *count > 0)
+        .ok_or("the number of values must be 1 or greater")?;
     let alone = kinds.len() == 1;
     let item = if alone {
         kinds[0].clone()
     } else {
-        let others =
-            kinds[1..].iter().enumerate().map(|(index, kind)| field(&format!("col{index}"), kind.clone()));
-        SqlType::Struct(std::iter::once(field("sort_col", kinds[0].clone())).chain(others).collect())
+        let others = kinds[1..]
+            .iter()
+            .enumerate()
+            .map(|(index, kind)| field(&format!("col{index}"), kind.clone()));
+        SqlType::Struct(
+            std::iter::once(field("sort_col", kinds[0].clone()))
+                .chain(others)
+                .collect(),
+        )
     };
     let order = move |left: &Value, right: &Value| {
         let key = |value: &Value| {
-            if alone { value.clone() } else { value.as_struct().unwrap_or_default()[0].clone() }
+            if alone {
+                value.clone()
+            } else {
+                value.as_struct().unwrap_or_default()[0].clone()
+            }
         };
         key(right).compare(&key(left)).unwrap_or(Ordering::Equal)
     };
@@ -239,7 +310,11 @@ pub(super) fn top(
                 return Ok(state);
             }
             let mut entries = items(state);
-            let value = if alone { arguments[0].clone() } else { Value::Struct(arguments.into()) };
+            let value = if alone {
+                arguments[0].clone()
+            } else {
+                Value::Struct(arguments.into())
+            };
             insert(&mut entries, value);
             Ok(Value::Array(entries.into()))
         }),
@@ -247,7 +322,9 @@ pub(super) fn top(
         can_merge: true,
         merge: Box::new(move |left, right| {
             let mut entries = items(left);
-            items(right).into_iter().for_each(|value| insert(&mut entries, value));
+            items(right)
+                .into_iter()
+                .for_each(|value| insert(&mut entries, value));
             Ok(Value::Array(entries.into()))
         }),
         finish: Box::new(|state| Ok(state.clone())),

@@ -27,14 +27,23 @@ pub enum DistinctEntry<'a> {
 impl<'a> DistinctEntry<'a> {
     /// Returns the entries of a state.
     pub fn all(state: &'a Value) -> impl Iterator<Item = Self> {
-        state.as_array().unwrap_or_default().iter().filter_map(Self::read)
+        state
+            .as_array()
+            .unwrap_or_default()
+            .iter()
+            .filter_map(Self::read)
     }
 
     /// Earlier releases wrote no id, and also counted NULL.
     fn read(entry: &'a Value) -> Option<Self> {
         match entry.as_struct()? {
-            [_, Value::Int64(size), Value::Int64(id @ 1..)] => Some(Self::Set { id: *id, size: *size }),
-            [value, Value::Int64(count), ..] if !value.is_null() => Some(Self::Value(value, *count)),
+            [_, Value::Int64(size), Value::Int64(id @ 1..)] => Some(Self::Set {
+                id: *id,
+                size: *size,
+            }),
+            [value, Value::Int64(count), ..] if !value.is_null() => {
+                Some(Self::Value(value, *count))
+            }
             _ => None,
         }
     }
@@ -49,13 +58,19 @@ impl<'a> DistinctEntry<'a> {
 }
 
 fn added(state: Value, mut entry: DistinctEntry<'_>) -> Value {
-    let has_set = DistinctEntry::all(&state).any(|entry| matches!(entry, DistinctEntry::Set { .. }));
+    let has_set =
+        DistinctEntry::all(&state).any(|entry| matches!(entry, DistinctEntry::Set { .. }));
     let mut entries = items(state);
     if let DistinctEntry::Value(value, count) = &mut entry {
-        let known = entries.iter().enumerate().find_map(|(index, entry)| match DistinctEntry::read(entry)? {
-            DistinctEntry::Value(known, count) if is_same(known, value) => Some((index, count)),
-            _ => None,
-        });
+        let known =
+            entries.iter().enumerate().find_map(|(index, entry)| {
+                match DistinctEntry::read(entry)? {
+                    DistinctEntry::Value(known, count) if is_same(known, value) => {
+                        Some((index, count))
+                    }
+                    _ => None,
+                }
+            });
         if let Some((index, earlier)) = known {
             entries.swap_remove(index);
             *count += earlier;
@@ -70,11 +85,22 @@ fn added(state: Value, mut entry: DistinctEntry<'_>) -> Value {
 
 pub(super) fn count_distinct_exact(kinds: &[SqlType], _: &[Value]) -> Result<Aggregation, String> {
     let step = |by: i64| -> Step {
-        Box::new(move |state, arguments, _| Ok(added(state, DistinctEntry::Value(&arguments[0], by))))
+        Box::new(move |state, arguments, _| {
+            Ok(added(state, DistinctEntry::Value(&arguments[0], by)))
+        })
     };
-    let size = |entry: DistinctEntry<'_>| if let DistinctEntry::Set { size, .. } = entry { size } else { 1 };
-    let entry =
-        [field("VALUE", kinds[0].clone()), field("COUNT", SqlType::Bigint), field("SET_ID", SqlType::Bigint)];
+    let size = |entry: DistinctEntry<'_>| {
+        if let DistinctEntry::Set { size, .. } = entry {
+            size
+        } else {
+            1
+        }
+    };
+    let entry = [
+        field("VALUE", kinds[0].clone()),
+        field("COUNT", SqlType::Bigint),
+        field("SET_ID", SqlType::Bigint),
+    ];
     Ok(Aggregation {
         state: SqlType::array(SqlType::Struct(entry.into())),
         result: SqlType::Bigint,

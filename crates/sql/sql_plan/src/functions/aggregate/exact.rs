@@ -25,15 +25,29 @@ impl Aggregation {
             "CORRELATION" => correlation,
             _ => return self,
         };
-        let are_integers =
-            arguments.iter().all(|kind| matches!(kind, Some(SqlType::Integer | SqlType::Bigint)));
-        let (SqlType::Struct(fields), true) = (&self.state, are_integers) else { return self };
-        let sums = field("SUMS", SqlType::array(SqlType::Decimal { precision: DIGITS, scale: 0 }));
-        let (width, state) = (fields.len(), SqlType::Struct(fields.iter().cloned().chain([sums]).collect()));
+        let are_integers = arguments
+            .iter()
+            .all(|kind| matches!(kind, Some(SqlType::Integer | SqlType::Bigint)));
+        let (SqlType::Struct(fields), true) = (&self.state, are_integers) else {
+            return self;
+        };
+        let sums = field(
+            "SUMS",
+            SqlType::array(SqlType::Decimal {
+                precision: DIGITS,
+                scale: 0,
+            }),
+        );
+        let (width, state) = (
+            fields.len(),
+            SqlType::Struct(fields.iter().cloned().chain([sums]).collect()),
+        );
         let usual = Arc::new(self);
         let step = |sign: i64| -> Step {
             let usual = Arc::clone(&usual);
-            Box::new(move |state, arguments, _| changed(&usual, split(&state, width), arguments, sign))
+            Box::new(move |state, arguments, _| {
+                changed(&usual, split(&state, width), arguments, sign)
+            })
         };
         Self {
             state,
@@ -58,9 +72,15 @@ fn changed(
     sign: i64,
 ) -> Result<Value> {
     let Some(mut sums) = sums else {
-        return if sign > 0 { usual.add(state, arguments, 0) } else { usual.undo(state, arguments) };
+        return if sign > 0 {
+            usual.add(state, arguments, 0)
+        } else {
+            usual.undo(state, arguments)
+        };
     };
-    if let [Some(x), Some(y)] = [arguments.first(), arguments.last()].map(|it| it?.as_i64().map(i128::from)) {
+    if let [Some(x), Some(y)] =
+        [arguments.first(), arguments.last()].map(|it| it?.as_i64().map(i128::from))
+    {
         for (sum, term) in sums.iter_mut().zip([1, x, y, x * x, y * y, x * y]) {
             *sum += term * i128::from(sign);
         }
@@ -70,14 +90,31 @@ fn changed(
 
 fn split(state: &Value, width: usize) -> (Value, Option<Sums>) {
     let parts = state.as_struct().unwrap_or_default();
-    let sums = parts.get(width).and_then(Value::as_array).unwrap_or_default().iter();
-    let sums: Vec<BigInt> = sums.filter_map(|sum| Some(sum.to_decimal()?.unscaled().into_owned())).collect();
-    (Value::Struct(parts.iter().take(width).cloned().collect()), sums.try_into().ok())
+    let sums = parts
+        .get(width)
+        .and_then(Value::as_array)
+        .unwrap_or_default()
+        .iter();
+    let sums: Vec<BigInt> = sums
+        .filter_map(|sum| Some(sum.to_decimal()?.unscaled().into_owned()))
+        .collect();
+    (
+        Value::Struct(parts.iter().take(width).cloned().collect()),
+        sums.try_into().ok(),
+    )
 }
 
 fn joined(usual: &Value, sums: Sums) -> Value {
     let sums = Value::array(sums.map(|sum| Decimal::from_bigint(sum, 0).into()));
-    Value::Struct(usual.as_struct().unwrap_or_default().iter().cloned().chain([sums]).collect())
+    Value::Struct(
+        usual
+            .as_struct()
+            .unwrap_or_default()
+            .iter()
+            .cloned()
+            .chain([sums])
+            .collect(),
+    )
 }
 
 fn double(number: BigInt) -> f64 {
@@ -89,5 +126,6 @@ fn variance([count, x, _, xx, ..]: &Sums) -> f64 {
 }
 
 fn correlation([count, x, y, xx, yy, xy]: &Sums) -> f64 {
-    double(count * xy - x * y) / (double(count * xx - x * x).sqrt() * double(count * yy - y * y).sqrt())
+    double(count * xy - x * y)
+        / (double(count * xx - x * x).sqrt() * double(count * yy - y * y).sqrt())
 }

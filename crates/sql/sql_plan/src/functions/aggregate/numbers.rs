@@ -35,15 +35,27 @@ fn combined(kind: &SqlType, sum: &Value, number: &Value, sign: i64) -> Result<Va
     }
     Ok(match kind {
         SqlType::Bigint => {
-            let (left, right) = (left.as_i64().unwrap_or_default(), right.as_i64().unwrap_or_default());
-            let sum = if sign < 0 { left.checked_sub(right) } else { left.checked_add(right) };
+            let (left, right) = (
+                left.as_i64().unwrap_or_default(),
+                right.as_i64().unwrap_or_default(),
+            );
+            let sum = if sign < 0 {
+                left.checked_sub(right)
+            } else {
+                left.checked_add(right)
+            };
             sum.map_or(Value::Null, Value::Int64)
         }
         SqlType::Decimal { precision, scale } => {
             let zero = || Decimal::new(0, i32::try_from(*scale).unwrap_or(i32::MAX));
-            let (left, right) =
-                (left.to_decimal().unwrap_or_else(zero), right.to_decimal().unwrap_or_else(zero));
-            let (left, right) = (fit(&left, *precision, *scale)?, fit(&right, *precision, *scale)?);
+            let (left, right) = (
+                left.to_decimal().unwrap_or_else(zero),
+                right.to_decimal().unwrap_or_else(zero),
+            );
+            let (left, right) = (
+                fit(&left, *precision, *scale)?,
+                fit(&right, *precision, *scale)?,
+            );
             let sum = left.unscaled().as_ref() + right.unscaled().as_ref() * sign;
             fit(&Decimal::from_bigint(sum, left.scale()), *precision, *scale)?.into()
         }
@@ -57,7 +69,9 @@ fn zero(kind: &SqlType) -> Value {
     match kind {
         SqlType::Integer => Value::Int32(0),
         SqlType::Bigint => Value::Int64(0),
-        SqlType::Decimal { scale, .. } => Decimal::new(0, i32::try_from(*scale).unwrap_or(i32::MAX)).into(),
+        SqlType::Decimal { scale, .. } => {
+            Decimal::new(0, i32::try_from(*scale).unwrap_or(i32::MAX)).into()
+        }
         _ => Value::Float64(0.0),
     }
 }
@@ -69,17 +83,18 @@ pub(super) fn sum(result: &SqlType, of_lists: bool) -> Aggregation {
     // Rows that are taken away or negative can bring a sum back that was too large for its column.
     let kind = match result {
         SqlType::Integer => SqlType::Bigint,
-        SqlType::Decimal { precision, scale } => {
-            SqlType::Decimal { precision: precision + DIGITS_OF_COUNTS, scale: *scale }
-        }
+        SqlType::Decimal { precision, scale } => SqlType::Decimal {
+            precision: precision + DIGITS_OF_COUNTS,
+            scale: *scale,
+        },
         other => other.clone(),
     };
     let step = |sign: i64| -> Step {
         let kind = kind.clone();
         Box::new(move |state, arguments, _| match &arguments[0] {
-            Value::Array(items) if of_lists => {
-                items.iter().try_fold(state, |state, item| combined(&kind, &state, item, sign))
-            }
+            Value::Array(items) if of_lists => items
+                .iter()
+                .try_fold(state, |state, item| combined(&kind, &state, item, sign)),
             value => combined(&kind, &state, value, sign),
         })
     };
@@ -104,7 +119,10 @@ fn total(sum: &Value, column: &SqlType) -> Result<Value> {
     match (column, sum) {
         (_, Value::Null) => Err(too_large(&"the sum", column)),
         (SqlType::Integer, sum) => {
-            let total = sum.as_i64().and_then(|sum| i32::try_from(sum).ok()).map(Value::Int32);
+            let total = sum
+                .as_i64()
+                .and_then(|sum| i32::try_from(sum).ok())
+                .map(Value::Int32);
             total.ok_or_else(|| too_large(&"the sum", column))
         }
         (SqlType::Decimal { precision, scale }, Value::Decimal(sum)) => {
@@ -121,22 +139,41 @@ fn moments(
     finish: impl Fn(&[f64]) -> f64 + Send + Sync + 'static,
 ) -> Aggregation {
     let numbers = |state: &Value| -> Vec<f64> {
-        state.as_struct().unwrap_or_default().iter().map(|value| value.as_f64().unwrap_or_default()).collect()
+        state
+            .as_struct()
+            .unwrap_or_default()
+            .iter()
+            .map(|value| value.as_f64().unwrap_or_default())
+            .collect()
     };
-    let structure = |numbers: Vec<f64>| Value::Struct(numbers.into_iter().map(Value::Float64).collect());
+    let structure =
+        |numbers: Vec<f64>| Value::Struct(numbers.into_iter().map(Value::Float64).collect());
     let step = move |sign: f64| -> Step {
         Box::new(move |state, arguments, _| {
-            let Some(values) = arguments.iter().map(Value::as_f64).collect::<Option<Vec<f64>>>() else {
+            let Some(values) = arguments
+                .iter()
+                .map(Value::as_f64)
+                .collect::<Option<Vec<f64>>>()
+            else {
                 return Ok(state);
             };
             let added = of(&values);
             Ok(structure(
-                numbers(&state).iter().zip(added).map(|(left, right)| left + sign * right).collect(),
+                numbers(&state)
+                    .iter()
+                    .zip(added)
+                    .map(|(left, right)| left + sign * right)
+                    .collect(),
             ))
         })
     };
     Aggregation {
-        state: SqlType::Struct(names.iter().map(|name| field(name, SqlType::Double)).collect()),
+        state: SqlType::Struct(
+            names
+                .iter()
+                .map(|name| field(name, SqlType::Double))
+                .collect(),
+        ),
         result: SqlType::Double,
         start: structure(vec![0.0; names.len()]),
         add: step(1.0),
@@ -144,7 +181,11 @@ fn moments(
         can_merge: true,
         merge: Box::new(move |left, right| {
             Ok(structure(
-                numbers(&left).iter().zip(numbers(&right)).map(|(left, right)| left + right).collect(),
+                numbers(&left)
+                    .iter()
+                    .zip(numbers(&right))
+                    .map(|(left, right)| left + right)
+                    .collect(),
             ))
         }),
         finish: Box::new(move |state| Ok(Value::Float64(finish(&numbers(state))))),
@@ -154,12 +195,20 @@ fn moments(
 /// The mean of integers. Their sum is exact, so a row that is taken away leaves no rounding error.
 fn integer_average() -> Aggregation {
     let parts = |state: &Value| match state.as_struct() {
-        Some([Value::Decimal(sum), Value::Int64(count)]) => (sum.unscaled_i128().unwrap_or_default(), *count),
+        Some([Value::Decimal(sum), Value::Int64(count)]) => {
+            (sum.unscaled_i128().unwrap_or_default(), *count)
+        }
         _ => (0, 0),
     };
     let plus = move |state: &Value, added: (i128, i64)| {
         let (sum, count) = parts(state);
-        Value::Struct([Decimal::new(sum + added.0, 0).into(), Value::Int64(count + added.1)].into())
+        Value::Struct(
+            [
+                Decimal::new(sum + added.0, 0).into(),
+                Value::Int64(count + added.1),
+            ]
+            .into(),
+        )
     };
     let step = move |sign: i64| -> Step {
         Box::new(move |state, arguments, _| {
@@ -169,7 +218,10 @@ fn integer_average() -> Aggregation {
             })
         })
     };
-    let sum = SqlType::Decimal { precision: 2 * DIGITS_OF_COUNTS, scale: 0 };
+    let sum = SqlType::Decimal {
+        precision: 2 * DIGITS_OF_COUNTS,
+        scale: 0,
+    };
     Aggregation {
         state: SqlType::Struct([field("SUM", sum), field("COUNT", SqlType::Bigint)].into()),
         result: SqlType::Double,
@@ -180,7 +232,11 @@ fn integer_average() -> Aggregation {
         merge: Box::new(move |left, right| Ok(plus(&left, parts(&right)))),
         finish: Box::new(move |state| {
             let (sum, count) = parts(state);
-            Ok(Value::Float64(if count == 0 { 0.0 } else { sum as f64 / count as f64 }))
+            Ok(Value::Float64(if count == 0 {
+                0.0
+            } else {
+                sum as f64 / count as f64
+            }))
         }),
     }
 }
@@ -189,8 +245,18 @@ pub(super) fn average(kinds: &[SqlType], _: &[Value]) -> std::result::Result<Agg
     if matches!(kinds, [SqlType::Integer | SqlType::Bigint]) {
         return Ok(integer_average());
     }
-    let mean = |state: &[f64]| if state[1] == 0.0 { 0.0 } else { state[0] / state[1] };
-    Ok(moments(&["SUM", "COUNT"], |values| vec![values[0], 1.0], mean))
+    let mean = |state: &[f64]| {
+        if state[1] == 0.0 {
+            0.0
+        } else {
+            state[0] / state[1]
+        }
+    };
+    Ok(moments(
+        &["SUM", "COUNT"],
+        |values| vec![values[0], 1.0],
+        mean,
+    ))
 }
 
 pub(super) fn correlation(_: &[SqlType], _: &[Value]) -> std::result::Result<Aggregation, String> {
@@ -200,7 +266,9 @@ pub(super) fn correlation(_: &[SqlType], _: &[Value]) -> std::result::Result<Agg
         vec![x, y, x * x, y * y, x * y, 1.0]
     };
     Ok(moments(&names, parts, |state| {
-        let &[x, y, xx, yy, xy, count] = state else { return f64::NAN };
+        let &[x, y, xx, yy, xy, count] = state else {
+            return f64::NAN;
+        };
         (count * xy - x * y) / ((count * xx - x * x).sqrt() * (count * yy - y * y).sqrt())
     }))
 }
@@ -213,7 +281,14 @@ pub(super) fn deviation(root: bool) -> Aggregation {
         (part(0), part(1), part(2))
     };
     let state = |count: f64, mean: f64, squares: f64| {
-        Value::Struct([Value::Int64(count as i64), Value::Float64(mean), Value::Float64(squares)].into())
+        Value::Struct(
+            [
+                Value::Int64(count as i64),
+                Value::Float64(mean),
+                Value::Float64(squares),
+            ]
+            .into(),
+        )
     };
     Aggregation {
         state: SqlType::Struct(
@@ -227,22 +302,34 @@ pub(super) fn deviation(root: bool) -> Aggregation {
         result: SqlType::Double,
         start: state(0.0, 0.0, 0.0),
         add: Box::new(move |old, arguments, _| {
-            let Some(value) = arguments[0].as_f64() else { return Ok(old) };
+            let Some(value) = arguments[0].as_f64() else {
+                return Ok(old);
+            };
             let (count, mean, squares) = numbers(&old);
             // Youngs and Cramer's update, which rounds as ksqlDB does.
             let sum = mean * count + value;
             let distance = value * (count + 1.0) - sum;
-            let added = if count > 0.0 { distance * distance / ((count + 1.0) * count) } else { 0.0 };
+            let added = if count > 0.0 {
+                distance * distance / ((count + 1.0) * count)
+            } else {
+                0.0
+            };
             Ok(state(count + 1.0, sum / (count + 1.0), squares + added))
         }),
         undo: Some(Box::new(move |old, arguments, _| {
-            let Some(value) = arguments[0].as_f64() else { return Ok(old) };
+            let Some(value) = arguments[0].as_f64() else {
+                return Ok(old);
+            };
             let (count, mean, squares) = numbers(&old);
             if count <= 1.0 {
                 return Ok(state(0.0, 0.0, 0.0));
             }
             let before = (count * mean - value) / (count - 1.0);
-            Ok(state(count - 1.0, before, squares - (value - mean) * (value - before)))
+            Ok(state(
+                count - 1.0,
+                before,
+                squares - (value - mean) * (value - before),
+            ))
         })),
         can_merge: true,
         merge: Box::new(move |left, right| {
@@ -259,8 +346,16 @@ pub(super) fn deviation(root: bool) -> Aggregation {
         }),
         finish: Box::new(move |state| {
             let (count, _, squares) = numbers(state);
-            let variance = if count < 2.0 { 0.0 } else { squares / (count - 1.0) };
-            Ok(Value::Float64(if root { variance.sqrt() } else { variance }))
+            let variance = if count < 2.0 {
+                0.0
+            } else {
+                squares / (count - 1.0)
+            };
+            Ok(Value::Float64(if root {
+                variance.sqrt()
+            } else {
+                variance
+            }))
         }),
     }
 }

@@ -9,7 +9,11 @@ const REGISTERS: usize = 1 << 12;
 pub(super) fn count_distinct(kind: &SqlType) -> Aggregation {
     let kind = kind.clone();
     let registers = |state: &Value| {
-        state.as_bytes().filter(|bytes| bytes.len() == REGISTERS).unwrap_or(&[0; REGISTERS]).to_vec()
+        state
+            .as_bytes()
+            .filter(|bytes| bytes.len() == REGISTERS)
+            .unwrap_or(&[0; REGISTERS])
+            .to_vec()
     };
     Aggregation {
         state: SqlType::Bytes,
@@ -35,15 +39,25 @@ pub(super) fn count_distinct(kind: &SqlType) -> Aggregation {
         can_merge: true,
         merge: Box::new(move |left, right| {
             let pairs = registers(&left).into_iter().zip(registers(&right));
-            Ok(pairs.map(|(left, right)| left.max(right)).collect::<Vec<u8>>().into())
+            Ok(pairs
+                .map(|(left, right)| left.max(right))
+                .collect::<Vec<u8>>()
+                .into())
         }),
         finish: Box::new(move |state| {
             let (registers, size) = (registers(state), REGISTERS as f64);
-            let sum: f64 = registers.iter().map(|register| 0.5_f64.powi(i32::from(*register))).sum();
+            let sum: f64 = registers
+                .iter()
+                .map(|register| 0.5_f64.powi(i32::from(*register)))
+                .sum();
             let estimate = 0.7213 / (1.0 + 1.079 / size) * size * size / sum;
             let empty = registers.iter().filter(|register| **register == 0).count();
             let small = estimate <= 2.5 * size && empty > 0;
-            let estimate = if small { size * (size / empty as f64).ln() } else { estimate };
+            let estimate = if small {
+                size * (size / empty as f64).ln()
+            } else {
+                estimate
+            };
             Ok(Value::Int64(estimate.round() as i64))
         }),
     }

@@ -20,11 +20,16 @@ struct Programs {
 
 impl Programs {
     fn get(&self, step: &str) -> Option<&Program> {
-        self.steps.iter().find(|(known, _)| *known == step).map(|(_, program)| program)
+        self.steps
+            .iter()
+            .find(|(known, _)| *known == step)
+            .map(|(_, program)| program)
     }
 
     fn run(&self, step: &str, inputs: &[Value]) -> Result<Value> {
-        let program = self.get(step).ok_or_else(|| format!("the aggregate has no {step}"))?;
+        let program = self
+            .get(step)
+            .ok_or_else(|| format!("the aggregate has no {step}"))?;
         SCRATCH.with_borrow_mut(|scratch| program.run(inputs, scratch))
     }
 
@@ -36,7 +41,9 @@ impl Programs {
     }
 
     fn next(&self, step: &str, inputs: &[Value]) -> Result<Value> {
-        Ok(Value::Struct([self.run(step, inputs)?].into_iter().collect()))
+        Ok(Value::Struct(
+            [self.run(step, inputs)?].into_iter().collect(),
+        ))
     }
 
     fn change(&self, step: &str, stored: Value, arguments: &[Value]) -> Result<Value> {
@@ -59,20 +66,34 @@ pub(crate) fn of_user(
     scope: &Scope<'_>,
 ) -> std::result::Result<Aggregation, Error> {
     let Implementation::Aggregate { state, steps } = &definition.implementation else {
-        return Err(Error::new(format!("{} is not an aggregate function", definition.name)));
+        return Err(Error::new(format!(
+            "{} is not an aggregate function",
+            definition.name
+        )));
     };
-    let mut programs = Programs { steps: Vec::new(), casts: Vec::new() };
+    let mut programs = Programs {
+        steps: Vec::new(),
+        casts: Vec::new(),
+    };
     for (step, body) in steps {
         let inputs = Definition::inputs_of(step, state, &definition.parameters);
-        let returns = if *step == "RESULT" { &definition.returns } else { state };
-        let program = compile_body(definition, body, (&inputs, returns), scope)
-            .map_err(|error| Error { message: format!("{step}: {}", error.message), ..error })?;
+        let returns = if *step == "RESULT" {
+            &definition.returns
+        } else {
+            state
+        };
+        let program =
+            compile_body(definition, body, (&inputs, returns), scope).map_err(|error| Error {
+                message: format!("{step}: {}", error.message),
+                ..error
+            })?;
         programs.steps.push((*step, program));
     }
     for (kind, parameter) in kinds.iter().zip(&definition.parameters) {
         let (from, to) = (kind.as_ref().unwrap_or(&parameter.kind), &parameter.kind);
         programs.casts.push(
-            cast(from, to).ok_or_else(|| Error::new(format!("Cast of {from} to {to} is not supported")))?,
+            cast(from, to)
+                .ok_or_else(|| Error::new(format!("Cast of {from} to {to} is not supported")))?,
         );
     }
     let programs = Arc::new(programs);
@@ -93,7 +114,9 @@ pub(crate) fn of_user(
         undo: programs.get("REMOVE").map(|_| change("REMOVE")),
         merge,
         can_merge: programs.get("MERGE").is_some(),
-        finish: Box::new(move |stored| finishing.run("RESULT", &[finishing.state(stored.clone())?])),
+        finish: Box::new(move |stored| {
+            finishing.run("RESULT", &[finishing.state(stored.clone())?])
+        }),
     })
 }
 
@@ -107,6 +130,10 @@ impl Aggregation {
                 _ => Ok(state),
             })
         };
-        Self { add: filtered(self.add), undo: self.undo.map(filtered), ..self }
+        Self {
+            add: filtered(self.add),
+            undo: self.undo.map(filtered),
+            ..self
+        }
     }
 }

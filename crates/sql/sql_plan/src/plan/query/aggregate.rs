@@ -5,8 +5,8 @@ use crate::{
     catalogue::{Schema, WINDOW_BOUNDS, WindowInfo, WindowKind},
     functions::Functions,
     plan::{
-        AggregateStep, GroupByKeyStep, GroupByStep, OperatorKind, SelectExpression, SelectStep, Step,
-        StepProperties,
+        AggregateStep, GroupByKeyStep, GroupByStep, OperatorKind, SelectExpression, SelectStep,
+        Step, StepProperties,
     },
     text::{Expression, Field, SourceKind, Window, WindowShape},
 };
@@ -33,18 +33,32 @@ pub(super) fn aggregated(
     // The columns that the functions and keys read, each once; expressions get a name of their own.
     let mut required: Vec<SelectExpression> = Vec::new();
     let mut require = |expression: &Expression| {
-        if let Some(known) = required.iter().find(|known| known.expression == *expression) {
+        if let Some(known) = required
+            .iter()
+            .find(|known| known.expression == *expression)
+        {
             return Expression::column(&known.name);
         }
         let name = match expression {
             Expression::Column { name, .. } => name.clone(),
             _ => format!("KSQL_INTERNAL_COL_{}", required.len()),
         };
-        required.push(SelectExpression { expression: expression.clone(), name: name.clone() });
+        required.push(SelectExpression {
+            expression: expression.clone(),
+            name: name.clone(),
+        });
         Expression::column(name)
     };
-    let Grouping { expressions: group_by_expressions, schema: key_schema, is_keyed, columns } = grouping;
-    let non_aggregate_columns = columns.iter().map(|column| super::key_name(&require(column), 0)).collect();
+    let Grouping {
+        expressions: group_by_expressions,
+        schema: key_schema,
+        is_keyed,
+        columns,
+    } = grouping;
+    let non_aggregate_columns = columns
+        .iter()
+        .map(|column| super::key_name(&require(column), 0))
+        .collect();
     let mut functions = Vec::new();
     for call in &aggregates.calls {
         let mut call = call.clone();
@@ -58,8 +72,12 @@ pub(super) fn aggregated(
     let formats = stage.formats();
     let windowed = window.is_some();
     let first = &names.sources[0].source;
-    let key_column_names =
-        first.schema.key().filter(|_| !names.joined()).map(|column| column.name.clone()).collect();
+    let key_column_names = first
+        .schema
+        .key()
+        .filter(|_| !names.joined())
+        .map(|column| column.name.clone())
+        .collect();
     let prepare = SelectStep {
         properties: StepProperties::new("Aggregate/Prepare"),
         source: Box::new(stage.step),
@@ -67,7 +85,10 @@ pub(super) fn aggregated(
         select_expressions: required,
     };
     let group = StepProperties::new("Aggregate/GroupBy");
-    let (stream, table) = (stage.kind == SourceKind::Stream, stage.kind == SourceKind::Table);
+    let (stream, table) = (
+        stage.kind == SourceKind::Stream,
+        stage.kind == SourceKind::Table,
+    );
     let grouped = if stream && is_keyed {
         Step::StreamGroupByKey(GroupByKeyStep {
             properties: group,
@@ -75,14 +96,22 @@ pub(super) fn aggregated(
             internal_formats: formats.clone(),
         })
     } else {
-        let source = Box::new(if table { Step::TableSelect(prepare) } else { Step::StreamSelect(prepare) });
+        let source = Box::new(if table {
+            Step::TableSelect(prepare)
+        } else {
+            Step::StreamSelect(prepare)
+        });
         let step = GroupByStep {
             properties: group,
             source,
             internal_formats: formats.clone(),
             group_by_expressions,
         };
-        if table { Step::TableGroupBy(step) } else { Step::StreamGroupBy(step) }
+        if table {
+            Step::TableGroupBy(step)
+        } else {
+            Step::StreamGroupBy(step)
+        }
     };
     let step = AggregateStep {
         properties: StepProperties::new("Aggregate/Aggregate"),
@@ -99,9 +128,10 @@ pub(super) fn aggregated(
     };
     let mut columns = result_columns(&key_schema, aggregates);
     if windowed {
-        columns.extend(
-            WINDOW_BOUNDS.iter().map(|(name, kind)| Field { name: (*name).to_owned(), kind: kind.clone() }),
-        );
+        columns.extend(WINDOW_BOUNDS.iter().map(|(name, kind)| Field {
+            name: (*name).to_owned(),
+            kind: kind.clone(),
+        }));
     }
     Stage {
         step,
@@ -115,10 +145,16 @@ pub(super) fn aggregated(
 
 fn result_columns(key: &Schema, aggregates: &Aggregates) -> Vec<Field> {
     let mut columns = key.key_fields();
-    columns.extend(aggregates.kinds.iter().enumerate().map(|(index, kind)| Field {
-        name: format!("KSQL_AGG_VARIABLE_{index}"),
-        kind: kind.result.clone(),
-    }));
+    columns.extend(
+        aggregates
+            .kinds
+            .iter()
+            .enumerate()
+            .map(|(index, kind)| Field {
+                name: format!("KSQL_AGG_VARIABLE_{index}"),
+                kind: kind.result.clone(),
+            }),
+    );
     columns
 }
 
@@ -130,14 +166,31 @@ pub(super) fn aggregated_by_operator(
     names: &Names,
     functions: &Functions,
 ) -> Result<Stage> {
-    let calls: Vec<Expression> = aggregates.calls.iter().cloned().map(Expression::Call).collect();
+    let calls: Vec<Expression> = aggregates
+        .calls
+        .iter()
+        .cloned()
+        .map(Expression::Call)
+        .collect();
     let read: Vec<&str> = calls.iter().flat_map(Expression::column_names).collect();
     let mut input = OperatorInput::new(stage, "Aggregate", &|name| read.contains(&name), functions);
     let mut operator = input.operator(OperatorKind::Aggregate, &grouping.expressions)?;
     operator.is_table = operator.reads_table || names.options.wants_table;
-    operator.grace_ms = if operator.waits() { names.options.grace_behind(&input.stage.step) } else { 0 };
-    let stage = Stage { columns: Vec::new(), ..input.finish()? };
-    Ok(stage.operated("Aggregate", operator, calls, result_columns(&grouping.schema, aggregates)))
+    operator.grace_ms = if operator.waits() {
+        names.options.grace_behind(&input.stage.step)
+    } else {
+        0
+    };
+    let stage = Stage {
+        columns: Vec::new(),
+        ..input.finish()?
+    };
+    Ok(stage.operated(
+        "Aggregate",
+        operator,
+        calls,
+        result_columns(&grouping.schema, aggregates),
+    ))
 }
 
 /// What a window adds to keys.
@@ -147,5 +200,8 @@ pub fn window_info(window: &Window) -> WindowInfo {
         WindowShape::Hopping { size, .. } => (WindowKind::Hopping, Some(size)),
         WindowShape::Session { .. } => (WindowKind::Session, None),
     };
-    WindowInfo { kind, size: size.map(|size| size.milliseconds() as f64 / 1000.0) }
+    WindowInfo {
+        kind,
+        size: size.map(|size| size.milliseconds() as f64 / 1000.0),
+    }
 }

@@ -27,23 +27,42 @@ impl<'a> OperatorInput<'a> {
         is_read: &dyn Fn(&str) -> bool,
         functions: &'a Functions,
     ) -> Self {
-        let columns: Vec<Field> =
-            stage.columns.iter().filter(|column| is_read(&column.name)).cloned().collect();
-        Self { stage, context: context.to_owned(), selected: unchanged(&columns), columns, functions }
+        let columns: Vec<Field> = stage
+            .columns
+            .iter()
+            .filter(|column| is_read(&column.name))
+            .cloned()
+            .collect();
+        Self {
+            stage,
+            context: context.to_owned(),
+            selected: unchanged(&columns),
+            columns,
+            functions,
+        }
     }
 
     /// Returns the index of the column with the value of a key, and adds it if there is none.
     pub(super) fn key(&mut self, expression: &Expression) -> Result<usize> {
         let kind = kind_of(expression, &self.stage.columns, self.functions)?;
         if has_map(&kind) {
-            return Err(Error::new(format!("{expression} has the type {kind}, which cannot be compared."))
-                .advise("Use one of its entries."));
+            return Err(Error::new(format!(
+                "{expression} has the type {kind}, which cannot be compared."
+            ))
+            .advise("Use one of its entries."));
         }
-        if let Some(index) = self.selected.iter().position(|known| known.expression == *expression) {
+        if let Some(index) = self
+            .selected
+            .iter()
+            .position(|known| known.expression == *expression)
+        {
             return Ok(index);
         }
         let name = format!("KSQL_{}_{}", self.context, self.columns.len());
-        self.selected.push(SelectExpression { expression: expression.clone(), name: name.clone() });
+        self.selected.push(SelectExpression {
+            expression: expression.clone(),
+            name: name.clone(),
+        });
         self.columns.push(Field { name, kind });
         Ok(self.columns.len() - 1)
     }
@@ -52,7 +71,11 @@ impl<'a> OperatorInput<'a> {
     pub(super) fn operator(&mut self, kind: OperatorKind, keys: &[Expression]) -> Result<Operator> {
         let mut operator = Operator::new(kind);
         operator.reads_table = self.stage.kind == SourceKind::Table;
-        let times = if operator.reads_table { Vec::new() } else { time_columns(&self.stage.step) };
+        let times = if operator.reads_table {
+            Vec::new()
+        } else {
+            time_columns(&self.stage.step)
+        };
         let has_window = has_window(&self.stage, keys);
         let mut narrowest = i64::MAX;
         for key in keys {
@@ -74,16 +97,27 @@ impl<'a> OperatorInput<'a> {
     /// Takes the place of the projections before it that only choose and rename columns, which saves copies of each row.
     fn absorb_projections(&mut self) {
         while let Step::StreamSelect(select) = &self.stage.step
-            && select.select_expressions.iter().all(|it| matches!(it.expression, Expression::Column { .. }))
+            && select
+                .select_expressions
+                .iter()
+                .all(|it| matches!(it.expression, Expression::Column { .. }))
         {
             let renamed = |own: &SelectExpression| {
                 let found = select
                     .select_expressions
                     .iter()
                     .find(|it| Expression::column(&it.name) == own.expression)?;
-                Some(SelectExpression { expression: found.expression.clone(), name: own.name.clone() })
+                Some(SelectExpression {
+                    expression: found.expression.clone(),
+                    name: own.name.clone(),
+                })
             };
-            let Some(selected) = self.selected.iter().map(renamed).collect::<Option<Vec<_>>>() else {
+            let Some(selected) = self
+                .selected
+                .iter()
+                .map(renamed)
+                .collect::<Option<Vec<_>>>()
+            else {
                 return;
             };
             self.selected = selected;
@@ -100,8 +134,16 @@ impl<'a> OperatorInput<'a> {
             .advise("Read a windowed table in a subquery: FROM (SELECT * FROM name)."));
         }
         self.absorb_projections();
-        let stage = selecting(self.stage, &format!("{}/Prepare", self.context), Vec::new(), self.selected);
-        Ok(Stage { columns: self.columns, ..stage })
+        let stage = selecting(
+            self.stage,
+            &format!("{}/Prepare", self.context),
+            Vec::new(),
+            self.selected,
+        );
+        Ok(Stage {
+            columns: self.columns,
+            ..stage
+        })
     }
 }
 
@@ -109,15 +151,19 @@ impl<'a> OperatorInput<'a> {
 pub(super) fn has_window(stage: &Stage, keys: &[Expression]) -> bool {
     let times = time_columns(&stage.step);
     stage.kind == SourceKind::Stream
-        && keys.iter().any(|key| time_of(key, &times).is_some_and(|time| time.window.is_some()))
+        && keys
+            .iter()
+            .any(|key| time_of(key, &times).is_some_and(|time| time.window.is_some()))
 }
 
 /// Whether these expressions are the key of the stream that a step reads, and its rows are still in their partitions.
 pub(super) fn is_source_key(step: &Step, keys: &[Expression]) -> bool {
     match step {
-        Step::StreamSource(it) => {
-            it.source_schema.key().map(|key| Expression::column(&key.name)).eq(keys.iter().cloned())
-        }
+        Step::StreamSource(it) => it
+            .source_schema
+            .key()
+            .map(|key| Expression::column(&key.name))
+            .eq(keys.iter().cloned()),
         Step::StreamFilter(it) => is_source_key(&it.source, keys),
 
         Step::StreamSelect(it) => {
@@ -150,8 +196,16 @@ impl Stage {
     ) -> Self {
         operator.outputs = outputs.iter().map(|column| column.name.clone()).collect();
         self.columns.extend(outputs);
-        let kind = if operator.is_table { SourceKind::Table } else { SourceKind::Stream };
-        Self { step: operator.step(context, self.step, expressions), kind, ..self }
+        let kind = if operator.is_table {
+            SourceKind::Table
+        } else {
+            SourceKind::Stream
+        };
+        Self {
+            step: operator.step(context, self.step, expressions),
+            kind,
+            ..self
+        }
     }
 }
 
@@ -161,7 +215,9 @@ pub(super) fn lacks_key(step: &Step) -> bool {
         _ if let Some((operator, _)) = step.operator().filter(|(it, _)| !it.keeps_key()) => {
             !operator.is_table
         }
-        Step::StreamSelect(_) | Step::StreamFilter(_) | Step::StreamFlatMap(_) => lacks_key(step.inputs()[0]),
+        Step::StreamSelect(_) | Step::StreamFilter(_) | Step::StreamFlatMap(_) => {
+            lacks_key(step.inputs()[0])
+        }
         _ => false,
     }
 }

@@ -39,7 +39,10 @@ impl QueryOptions {
             let (Expression::Column { source, name, .. }, limit) = upper_bound(condition)? else {
                 return None;
             };
-            source.as_ref().is_none_or(|source| source == alias).then(|| (name.clone(), limit))
+            source
+                .as_ref()
+                .is_none_or(|source| source == alias)
+                .then(|| (name.clone(), limit))
         };
         Self {
             is_final: self.is_final
@@ -47,7 +50,12 @@ impl QueryOptions {
                 || query.window.is_some()
                 || super::windows::table_function(query).is_some(),
             wants_table: self.wants_table && !is_combined,
-            limits: query.filter.iter().flat_map(conjuncts).filter_map(limit).collect(),
+            limits: query
+                .filter
+                .iter()
+                .flat_map(conjuncts)
+                .filter_map(limit)
+                .collect(),
             read: self.read_of_subqueries(query),
             ..*self
         }
@@ -55,7 +63,11 @@ impl QueryOptions {
 
     fn read_of_subqueries(&self, query: &Query) -> Option<Vec<String>> {
         let mut read = column_names(query);
-        if query.select.iter().any(|item| matches!(item, SelectItem::All { .. })) {
+        if query
+            .select
+            .iter()
+            .any(|item| matches!(item, SelectItem::All { .. }))
+        {
             // Behind a join, the columns have other names.
             read.extend(self.read.clone().filter(|_| query.joins.is_empty())?);
         }
@@ -81,19 +93,24 @@ pub(super) fn column_names(query: &Query) -> Vec<String> {
 fn upper_bound(condition: &Expression) -> Option<(&Expression, i64)> {
     use Comparison::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual};
     Some(match condition {
-        Expression::Comparison { operator, left, right, .. } => {
-            match (integer(left), operator, integer(right)) {
-                (_, Equal | LessOrEqual, Some(limit)) => (&**left, limit),
-                (_, Less, Some(limit)) => (&**left, limit.saturating_sub(1)),
-                (Some(limit), Equal | GreaterOrEqual, _) => (&**right, limit),
-                (Some(limit), Greater, _) => (&**right, limit.saturating_sub(1)),
-                _ => return None,
-            }
-        }
+        Expression::Comparison {
+            operator,
+            left,
+            right,
+            ..
+        } => match (integer(left), operator, integer(right)) {
+            (_, Equal | LessOrEqual, Some(limit)) => (&**left, limit),
+            (_, Less, Some(limit)) => (&**left, limit.saturating_sub(1)),
+            (Some(limit), Equal | GreaterOrEqual, _) => (&**right, limit),
+            (Some(limit), Greater, _) => (&**right, limit.saturating_sub(1)),
+            _ => return None,
+        },
         Expression::Between { value, to, .. } => (&**value, integer(to)?),
-        Expression::In { value, list } => {
-            (&**value, list.iter().try_fold(0, |largest, it| Some(integer(it)?.max(largest)))?)
-        }
+        Expression::In { value, list } => (
+            &**value,
+            list.iter()
+                .try_fold(0, |largest, it| Some(integer(it)?.max(largest)))?,
+        ),
         _ => return None,
     })
 }

@@ -12,8 +12,8 @@ use crate::{
     functions::Functions,
     plan::{Operator, OperatorKind, RankLimit, SortColumn},
     text::{
-        Call, Error, Expression, Field, Frame, Over, Query, Relation, SelectItem, SortKey, SourceKind,
-        SqlType,
+        Call, Error, Expression, Field, Frame, Over, Query, Relation, SelectItem, SortKey,
+        SourceKind, SqlType,
     },
 };
 
@@ -34,18 +34,27 @@ pub(super) fn with_window_functions(
             let over = Over::of(&column.expression).filter(|it| {
                 RANKINGS.contains(&it.function.name.as_str()) && it.function.arguments.is_empty()
             })?;
-            let limits =
-                names.options.limits.iter().filter(|(name, _)| *name == column.name).map(|(_, limit)| *limit);
+            let limits = names
+                .options
+                .limits
+                .iter()
+                .filter(|(name, _)| *name == column.name)
+                .map(|(_, limit)| *limit);
             let is_ranking = || {
                 over.window.order_by.first().is_some_and(|it| {
                     it.descending || !is_event_time(&names.internal(&it.value), &stage.step)
                 })
             };
-            if over.function.name != "ROW_NUMBER" && stage.kind == SourceKind::Stream && !is_ranking() {
+            if over.function.name != "ROW_NUMBER"
+                && stage.kind == SourceKind::Stream
+                && !is_ranking()
+            {
                 return None;
             }
             // The queries that read a view will give the limit.
-            let limit = limits.min().or((names.options.is_view && is_ranking()).then_some(2))?;
+            let limit = limits
+                .min()
+                .or((names.options.is_view && is_ranking()).then_some(2))?;
             Some((column.expression.clone(), limit))
         };
         let mut calls: Vec<Expression> = Vec::new();
@@ -56,45 +65,78 @@ pub(super) fn with_window_functions(
         }
         // Other functions must see the rows that a limit removes, so it comes last.
         let ranking = selected.iter().find_map(limit_of);
-        let limit = ranking.as_ref().filter(|_| calls.len() == 1).map(|(_, limit)| *limit);
-        calls.retain(|call| limit.is_some() || ranking.as_ref().is_none_or(|(ranking, _)| ranking != call));
-        let Some(Over { window, .. }) = calls.first().and_then(Over::of) else { break };
+        let limit = ranking
+            .as_ref()
+            .filter(|_| calls.len() == 1)
+            .map(|(_, limit)| *limit);
+        calls.retain(|call| {
+            limit.is_some() || ranking.as_ref().is_none_or(|(ranking, _)| ranking != call)
+        });
+        let Some(Over { window, .. }) = calls.first().and_then(Over::of) else {
+            break;
+        };
         calls.retain(|call| {
             Over::of(call).is_some_and(|it| {
-                it.window.partition_by == window.partition_by && it.window.order_by == window.order_by
+                it.window.partition_by == window.partition_by
+                    && it.window.order_by == window.order_by
             })
         });
-        let outputs: Vec<String> =
-            (0..calls.len()).map(|index| format!("KSQL_OVER_{number}_{index}")).collect();
+        let outputs: Vec<String> = (0..calls.len())
+            .map(|index| format!("KSQL_OVER_{number}_{index}"))
+            .collect();
         for column in selected.iter_mut() {
             let mut result = |part: &Expression| {
-                calls.iter().position(|call| call == part).map(|index| Expression::column(&outputs[index]))
+                calls
+                    .iter()
+                    .position(|call| call == part)
+                    .map(|index| Expression::column(&outputs[index]))
             };
             column.expression = column.expression.rewrite(&mut result);
         }
-        let calls: Vec<Over> = calls.iter().filter_map(|call| Over::of(&names.internal(call))).collect();
-        let mut read: Vec<Expression> =
-            selected.iter().map(|column| names.internal(&column.expression)).collect();
-        read.extend(calls.iter().flat_map(|call| call.function.arguments.clone()));
+        let calls: Vec<Over> = calls
+            .iter()
+            .filter_map(|call| Over::of(&names.internal(call)))
+            .collect();
+        let mut read: Vec<Expression> = selected
+            .iter()
+            .map(|column| names.internal(&column.expression))
+            .collect();
+        read.extend(
+            calls
+                .iter()
+                .flat_map(|call| call.function.arguments.clone()),
+        );
         let read: Vec<&str> = read.iter().flat_map(Expression::column_names).collect();
         let context = format!("Over{number}");
-        let mut input = OperatorInput::new(stage, &context, &|name| read.contains(&name), functions);
+        let mut input =
+            OperatorInput::new(stage, &context, &|name| read.contains(&name), functions);
         let (mut operator, expressions, kinds) = match limit {
-            Some(limit) => {
-                (ranked(&mut input, &calls[0], limit, key, names)?, Vec::new(), vec![SqlType::Bigint])
-            }
+            Some(limit) => (
+                ranked(&mut input, &calls[0], limit, key, names)?,
+                Vec::new(),
+                vec![SqlType::Bigint],
+            ),
             None => running(&mut input, &calls, functions)?,
         };
-        operator.grace_ms = if operator.waits() { names.options.grace_behind(&input.stage.step) } else { 0 };
+        operator.grace_ms = if operator.waits() {
+            names.options.grace_behind(&input.stage.step)
+        } else {
+            0
+        };
         if !operator.reads_table && operator.window.is_none() {
             operator.retention_ms = names.options.retention_ms;
         }
         if operator.is_table {
-            let mut columns: Vec<Vec<Expression>> =
-                window.partition_by.iter().map(|it| vec![it.clone()]).collect();
+            let mut columns: Vec<Vec<Expression>> = window
+                .partition_by
+                .iter()
+                .map(|it| vec![it.clone()])
+                .collect();
             if let OperatorKind::Rank(ranking) = &mut operator.kind {
-                for viable in
-                    key.columns.iter().filter(|it| !it.iter().any(|it| window.partition_by.contains(it)))
+                for viable in key
+                    .columns
+                    .iter()
+                    .filter(|it| !it.iter().any(|it| window.partition_by.contains(it)))
                 {
                     let column = input.key(&names.internal(&viable[0])).map_err(|_| {
                         Error::new("RANK and DENSE_RANK need the key of their table.")
@@ -106,10 +148,19 @@ pub(super) fn with_window_functions(
             } else if limit > Some(1) || columns.is_empty() {
                 columns.push(vec![Expression::column(&outputs[0])]);
             }
-            *key = Key { origin: KeyOrigin::PartitionBy, columns };
+            *key = Key {
+                origin: KeyOrigin::PartitionBy,
+                columns,
+            };
         }
-        let outputs = outputs.into_iter().zip(kinds).map(|(name, kind)| Field { name, kind }).collect();
-        stage = input.finish()?.operated(&context, operator, expressions, outputs);
+        let outputs = outputs
+            .into_iter()
+            .zip(kinds)
+            .map(|(name, kind)| Field { name, kind })
+            .collect();
+        stage = input
+            .finish()?
+            .operated(&context, operator, expressions, outputs);
     }
     Ok(stage)
 }
@@ -129,18 +180,26 @@ fn sort_columns(input: &mut OperatorInput<'_>, keys: &[SortKey]) -> Result<Vec<S
 /// Plans ROW_NUMBER, RANK or DENSE_RANK with a limit.
 fn ranked(
     input: &mut OperatorInput<'_>,
-    Over { function: Call { name, .. }, window }: &Over,
+    Over {
+        function: Call { name, .. },
+        window,
+    }: &Over,
     limit: i64,
     key: &Key,
     names: &Names,
 ) -> Result<Operator> {
-    let Some(count) = usize::try_from(limit).ok().filter(|_| (1..=MAX_TOP_N).contains(&limit)) else {
+    let Some(count) = usize::try_from(limit)
+        .ok()
+        .filter(|_| (1..=MAX_TOP_N).contains(&limit))
+    else {
         return Err(Error::new(format!(
             "The limit of {name} must be from 1 to {MAX_TOP_N}, and not {limit}."
         )));
     };
     let Some((first, others)) = window.order_by.split_first() else {
-        return Err(Error::new(format!("{name} needs ORDER BY in its OVER clause.")));
+        return Err(Error::new(format!(
+            "{name} needs ORDER BY in its OVER clause."
+        )));
     };
     if super::times::is_processing_time(&first.value) {
         return needs_event_time("Deduplication", &first.value);
@@ -170,7 +229,8 @@ fn ranked(
     if is_deduplication && !first.descending && !names.options.wants_table {
         if !names.options.has_retention {
             return Err(
-                Error::new("Deduplication that keeps the first row needs a retention.").advise(SET_RETENTION)
+                Error::new("Deduplication that keeps the first row needs a retention.")
+                    .advise(SET_RETENTION),
             );
         }
         return Ok(Operator {
@@ -188,11 +248,22 @@ fn ranked(
         operator.kind = OperatorKind::LastRow;
     } else if !operator.reads_table {
         // Ties are broken by the key, and then by the order of arrival. The rows of a table bring their keys themselves.
-        for value in key.columns.iter().filter_map(|viable| viable.first()).map(|value| names.internal(value))
+        for value in key
+            .columns
+            .iter()
+            .filter_map(|viable| viable.first())
+            .map(|value| names.internal(value))
         {
-            if let Some(column) = input.key(&value).ok().filter(|column| !operator.partition.contains(column))
+            if let Some(column) = input
+                .key(&value)
+                .ok()
+                .filter(|column| !operator.partition.contains(column))
             {
-                operator.order.push(SortColumn { column, descending: false, nulls_first: false });
+                operator.order.push(SortColumn {
+                    column,
+                    descending: false,
+                    nulls_first: false,
+                });
             }
         }
     }
@@ -245,14 +316,28 @@ fn running(
         }
     };
     let operator = input.operator(OperatorKind::Over(frames), &window.partition_by)?;
-    Ok((Operator { order: sort_columns(input, others)?, window: None, ..operator }, expressions, kinds))
+    Ok((
+        Operator {
+            order: sort_columns(input, others)?,
+            window: None,
+            ..operator
+        },
+        expressions,
+        kinds,
+    ))
 }
 
 /// Returns the call that the operator runs, its frame, and its type. LAG gets a value and a default, and its offset is its frame.
-fn window_function(over: &Over, columns: &[Field], functions: &Functions) -> Result<(Call, Frame, SqlType)> {
+fn window_function(
+    over: &Over,
+    columns: &[Field],
+    functions: &Functions,
+) -> Result<(Call, Frame, SqlType)> {
     let (mut call, mut frame) = (over.function.clone(), over.window.frame);
     if frame.is_range && frame.preceding.is_some() && over.window.order_by.len() > 1 {
-        return Err(Error::new("RANGE with a distance needs exactly one key in ORDER BY."));
+        return Err(Error::new(
+            "RANGE with a distance needs exactly one key in ORDER BY.",
+        ));
     }
     let refusal = match (over.function.name.as_str(), &over.function.arguments[..]) {
         ("ROW_NUMBER", []) => {
@@ -317,29 +402,49 @@ pub(super) fn behind_groups(query: &Query, functions: &Functions) -> Option<Quer
         let is_same = |known: &Expression| match (known, part) {
             (
                 Expression::Column { source, name, .. },
-                Expression::Column { source: other, name: own, .. },
+                Expression::Column {
+                    source: other,
+                    name: own,
+                    ..
+                },
             ) => name == own && (source == other || source.is_none() || other.is_none()),
             _ => known == part && part.has_column(),
         };
         let index = values.iter().position(is_same).or_else(|| {
-            (is_aggregate(part, functions) || matches!(part, Expression::Column { .. })).then(|| {
-                values.push(part.clone());
-                values.len() - 1
-            })
+            (is_aggregate(part, functions) || matches!(part, Expression::Column { .. })).then(
+                || {
+                    values.push(part.clone());
+                    values.len() - 1
+                },
+            )
         });
         index.map(|index| Expression::column(name(index)))
     };
     let mut select = query.select.clone();
     for item in &mut select {
-        let SelectItem::Expression { value, alias, .. } = item else { return None };
+        let SelectItem::Expression { value, alias, .. } = item else {
+            return None;
+        };
         if let Expression::Column { name, .. } = value {
             alias.get_or_insert_with(|| name.clone());
         }
         *value = value.rewrite(&mut column);
     }
-    let item = |(index, value)| SelectItem::Expression { value, alias: Some(name(index)), at: query.at };
-    let groups =
-        Query { select: values.into_iter().enumerate().map(item).collect(), limit: None, ..query.clone() };
+    let item = |(index, value)| SelectItem::Expression {
+        value,
+        alias: Some(name(index)),
+        at: query.at,
+    };
+    let groups = Query {
+        select: values.into_iter().enumerate().map(item).collect(),
+        limit: None,
+        ..query.clone()
+    };
     let from = Relation::of_queries(&[groups], "GROUPS".to_owned(), query.at);
-    Some(Query { select, emit: query.emit, limit: query.limit, ..Query::all_of(from) })
+    Some(Query {
+        select,
+        emit: query.emit,
+        limit: query.limit,
+        ..Query::all_of(from)
+    })
 }

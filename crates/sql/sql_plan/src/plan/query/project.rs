@@ -31,7 +31,9 @@ pub(super) fn projected(
         let scope = Scope::new(&stage.columns, functions).in_select();
         kinds.push(kind_in(&scope, &names.internal(&column.expression))?);
     }
-    let Some(sink) = sink else { return without_sink(stage, context, selected, kinds, key, names) };
+    let Some(sink) = sink else {
+        return without_sink(stage, context, selected, kinds, key, names);
+    };
     let mut schema = Schema::default();
     let mut taken: Vec<usize> = Vec::new();
     let mut missing: Vec<&Vec<Expression>> = Vec::new();
@@ -44,14 +46,21 @@ pub(super) fn projected(
                 .map(|(index, _)| index)
                 .collect()
         };
-        let Some(found) = viable.iter().map(indexes).find(|indexes| !indexes.is_empty()) else {
+        let Some(found) = viable
+            .iter()
+            .map(indexes)
+            .find(|indexes| !indexes.is_empty())
+        else {
             missing.push(viable);
             continue;
         };
         if found.len() > 1 {
             let advice = "Each key column must only be in the projection once. If you intended to copy the key into the \
                           value, then consider using the AS_VALUE function to indicate which key reference should be copied.";
-            let mut aliases: Vec<String> = found.iter().map(|index| selected[*index].name.clone()).collect();
+            let mut aliases: Vec<String> = found
+                .iter()
+                .map(|index| selected[*index].name.clone())
+                .collect();
             return Err(Error::new(if key.origin == KeyOrigin::GroupBy {
                 let aliases: Vec<String> = aliases.iter().map(|alias| quoted(alias)).collect();
                 format!(
@@ -59,8 +68,10 @@ pub(super) fn projected(
                     listed(&aliases, "and")
                 )
             } else {
-                let name =
-                    quoted(&super::key_name(&names.internal(&selected[found[0]].expression), taken.len()));
+                let name = quoted(&super::key_name(
+                    &names.internal(&selected[found[0]].expression),
+                    taken.len(),
+                ));
                 aliases.cold_sort();
                 let aliases = listed(&aliases, "and");
                 format!(
@@ -69,23 +80,41 @@ pub(super) fn projected(
             }));
         }
         taken.push(found[0]);
-        schema.push(&selected[found[0]].name, kinds[found[0]].clone(), ColumnRole::Key);
+        schema.push(
+            &selected[found[0]].name,
+            kinds[found[0]].clone(),
+            ColumnRole::Key,
+        );
     }
     if !missing.is_empty() {
         return Err(missing_key(key, &missing, names, sink, &shown));
     }
     let key_column_names = schema.key().map(|column| column.name.clone()).collect();
     let mut select_expressions = Vec::new();
-    for (index, column) in selected.iter().enumerate().filter(|(index, _)| !taken.contains(index)) {
+    for (index, column) in selected
+        .iter()
+        .enumerate()
+        .filter(|(index, _)| !taken.contains(index))
+    {
         let (expression, kind) = (names.internal(&column.expression), kinds[index].clone());
         add_column(&mut schema, &column.name, kind)?;
-        select_expressions.push(SelectExpression { expression, name: column.name.clone() });
+        select_expressions.push(SelectExpression {
+            expression,
+            name: column.name.clone(),
+        });
     }
     if select_expressions.is_empty() {
         return Err(Error::new("The projection contains no value columns."));
     }
     let stage = selecting(stage, context, key_column_names, select_expressions);
-    Ok(Outcome { stage: Stage { columns: schema.fields(), ..stage }, schema, key_parts: Vec::new() })
+    Ok(Outcome {
+        stage: Stage {
+            columns: schema.fields(),
+            ..stage
+        },
+        schema,
+        key_parts: Vec::new(),
+    })
 }
 
 /// Gives the stream of an operator its key if the query selects that, and else none.
@@ -104,28 +133,49 @@ fn with_selected_key(
     if !(is_keyless || (is_optional && stage.step.has_operator())) {
         return (stage, key.clone());
     }
-    let is_selected =
-        |wanted: &&Expression| selected.iter().filter(|column| column.expression == **wanted).count() == 1;
-    let found: Option<Vec<&Expression>> =
-        key.columns.iter().map(|viable| viable.iter().find(is_selected)).collect();
-    let mut found = found.filter(|found| found.len() < selected.len()).unwrap_or_default();
+    let is_selected = |wanted: &&Expression| {
+        selected
+            .iter()
+            .filter(|column| column.expression == **wanted)
+            .count()
+            == 1
+    };
+    let found: Option<Vec<&Expression>> = key
+        .columns
+        .iter()
+        .map(|viable| viable.iter().find(is_selected))
+        .collect();
+    let mut found = found
+        .filter(|found| found.len() < selected.len())
+        .unwrap_or_default();
     found.dedup();
     let stage = match (is_keyless, found.is_empty()) {
-        (true, false) => {
-            super::join::with_key(stage, "SelectedKey", found.iter().map(|it| names.internal(it)).collect())
-        }
+        (true, false) => super::join::with_key(
+            stage,
+            "SelectedKey",
+            found.iter().map(|it| names.internal(it)).collect(),
+        ),
         (false, true) if !key.columns.is_empty() => {
             super::join::with_key(stage, "SelectedKey", vec![Expression::Null])
         }
         _ => stage,
     };
-    (stage, Key { origin: key.origin, columns: found.into_iter().map(|it| vec![it.clone()]).collect() })
+    (
+        stage,
+        Key {
+            origin: key.origin,
+            columns: found.into_iter().map(|it| vec![it.clone()]).collect(),
+        },
+    )
 }
 
 fn add_column(schema: &mut Schema, name: &str, kind: SqlType) -> Result<()> {
     if let Some(known) = schema.column(name) {
         let message = match known.role {
-            ColumnRole::Value => format!("Duplicate value columns found in schema: {} {kind}", quoted(name)),
+            ColumnRole::Value => format!(
+                "Duplicate value columns found in schema: {} {kind}",
+                quoted(name)
+            ),
             _ => format!("Value columns clash with key columns: {}", quoted(name)),
         };
         return Err(Error::new(message).advise("Give one of them an alias."));
@@ -171,9 +221,13 @@ fn without_sink(
     key: &Key,
     names: &Names,
 ) -> Result<Outcome> {
-    let (mut schema, mut select_expressions, mut key_parts) = (Schema::default(), Vec::new(), Vec::new());
+    let (mut schema, mut select_expressions, mut key_parts) =
+        (Schema::default(), Vec::new(), Vec::new());
     for (column, kind) in selected.iter().zip(kinds) {
-        let is_nested = matches!(kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_));
+        let is_nested = matches!(
+            kind,
+            SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_)
+        );
         if is_nested && column.name.starts_with(SORT_COLUMN_PREFIX) {
             let message = format!(
                 "ORDER BY cannot compare {}, which has the type {kind}.",
@@ -182,29 +236,62 @@ fn without_sink(
             return Err(Error::new(message).advise("Sort by one of its elements or fields."));
         }
         add_column(&mut schema, &column.name, kind)?;
-        let index = key.columns.iter().position(|viable| viable.contains(&column.expression));
-        key_parts.push(index.map(KeyPart::Column).or_else(|| window_bound(&column.expression, names)));
+        let index = key
+            .columns
+            .iter()
+            .position(|viable| viable.contains(&column.expression));
+        key_parts.push(
+            index
+                .map(KeyPart::Column)
+                .or_else(|| window_bound(&column.expression, names)),
+        );
         let expression = names.internal(&column.expression);
-        select_expressions.push(SelectExpression { expression, name: column.name.clone() });
+        select_expressions.push(SelectExpression {
+            expression,
+            name: column.name.clone(),
+        });
     }
-    let key_name =
-        |index: usize| match key_parts.iter().position(|part| *part == Some(KeyPart::Column(index))) {
-            Some(position) => selected[position].name.clone(),
-            None => format!("{HIDDEN_KEY}{index}"),
-        };
-    let key_names = (0..key.columns.len()).filter(|_| names.depth > 0).map(key_name).collect();
+    let key_name = |index: usize| match key_parts
+        .iter()
+        .position(|part| *part == Some(KeyPart::Column(index)))
+    {
+        Some(position) => selected[position].name.clone(),
+        None => format!("{HIDDEN_KEY}{index}"),
+    };
+    let key_names = (0..key.columns.len())
+        .filter(|_| names.depth > 0)
+        .map(key_name)
+        .collect();
     let stage = selecting(stage, context, key_names, select_expressions);
-    Ok(Outcome { stage: Stage { columns: schema.fields(), ..stage }, schema, key_parts })
+    Ok(Outcome {
+        stage: Stage {
+            columns: schema.fields(),
+            ..stage
+        },
+        schema,
+        key_parts,
+    })
 }
 
 /// Returns which bound of the key's window a selected column is.
 fn window_bound(selected: &Expression, names: &Names) -> Option<KeyPart> {
-    let Expression::Column { source, name, .. } = selected else { return None };
+    let Expression::Column { source, name, .. } = selected else {
+        return None;
+    };
     // The bounds of the query's own window have no source.
-    let alias = names.sources.iter().find(|alias| source.as_ref() == Some(&alias.name));
-    match (alias.and_then(|alias| alias.subquery.as_ref()), name.as_str()) {
+    let alias = names
+        .sources
+        .iter()
+        .find(|alias| source.as_ref() == Some(&alias.name));
+    match (
+        alias.and_then(|alias| alias.subquery.as_ref()),
+        name.as_str(),
+    ) {
         (Some(subquery), _) => {
-            let index = subquery.columns.iter().position(|column| column.name == *name)?;
+            let index = subquery
+                .columns
+                .iter()
+                .position(|column| column.name == *name)?;
             subquery.key_parts[index].filter(|part| !matches!(part, KeyPart::Column(_)))
         }
         (_, "WINDOWSTART") => Some(KeyPart::WindowStart),
@@ -221,7 +308,11 @@ pub(super) fn missing_key(
     shown: &dyn Fn(&Expression) -> String,
 ) -> Error {
     let name = |viable: &&Vec<Expression>| super::key_name(&viable[0], 0);
-    if let Some(hidden) = missing.iter().map(name).find(|name| name.starts_with(HIDDEN_KEY)) {
+    if let Some(hidden) = missing
+        .iter()
+        .map(name)
+        .find(|name| name.starts_with(HIDDEN_KEY))
+    {
         let hint = if hidden.ends_with("UNION") {
             "Two tables can have the same key. Select a different constant in each part of UNION ALL, such as 'a' AS origin, which becomes a key column. Or use GROUP BY around it."
         } else {
@@ -233,17 +324,29 @@ pub(super) fn missing_key(
         );
         return Error::new(message).advise(hint);
     }
-    if missing.iter().map(name).any(|name| name.starts_with(QUALIFY_COLUMN)) {
+    if missing
+        .iter()
+        .map(name)
+        .any(|name| name.starts_with(QUALIFY_COLUMN))
+    {
         return Error::new(format!("The key of {} has a column that only QUALIFY names.", quoted(sink)))
 .advise("Select the columns of PARTITION BY, and the rank with an alias: ROW_NUMBER() OVER (...) AS place.");
     }
     if key.origin == KeyOrigin::ForeignKey {
-        let columns = if missing.len() == 1 { "column" } else { "columns" };
+        let columns = if missing.len() == 1 {
+            "column"
+        } else {
+            "columns"
+        };
         return Error::new(format!(
             "Primary key {columns} missing in projection. For foreign-key table-table joins, the projection must include all \
              primary key columns from the left input table ({}). Missing {columns}: {}.",
             quoted(&names.sources[0].name),
-            missing.iter().map(|viable| quoted(&name(viable))).collect::<Vec<_>>().join(", ")
+            missing
+                .iter()
+                .map(|viable| quoted(&name(viable)))
+                .collect::<Vec<_>>()
+                .join(", ")
         ));
     }
     let what = match key.origin {

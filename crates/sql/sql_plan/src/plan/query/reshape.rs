@@ -19,15 +19,22 @@ pub(super) fn partitioned(
     }
     let partition_by = without_repetitions(partition_by);
     if stage.window.is_some() {
-        return Err(Error::new("Implicit repartitioning of windowed sources is not supported."));
+        return Err(Error::new(
+            "Implicit repartitioning of windowed sources is not supported.",
+        ));
     }
     if stage.kind == SourceKind::Table {
         let message = "Cannot repartition a TABLE source. PARTITION BY is not supported on tables.";
         return Err(Error::new(message).advise("Use GROUP BY to get a table with another key."));
     }
-    let nulls = partition_by.iter().filter(|expression| matches!(expression, Expression::Null)).count();
+    let nulls = partition_by
+        .iter()
+        .filter(|expression| matches!(expression, Expression::Null))
+        .count();
     if nulls > 0 && partition_by.len() > 1 {
-        return Err(Error::new("Cannot PARTITION BY multiple columns including NULL"));
+        return Err(Error::new(
+            "Cannot PARTITION BY multiple columns including NULL",
+        ));
     }
     let (mut keys, mut generated) = (Vec::new(), NameGenerator::new(names));
     let mut key_expressions = Vec::new();
@@ -39,10 +46,20 @@ pub(super) fn partitioned(
             let kind = kind_of(&internal, &stage.columns, functions)?;
             let name = key_name(&internal, keys.len());
             if columns.iter().all(|column| column.name != name) {
-                columns.push(Field { name: name.clone(), kind });
+                columns.push(Field {
+                    name: name.clone(),
+                    kind,
+                });
             }
             let is_column = matches!(internal, Expression::Column { .. });
-            keys.push((resolved, if is_column { name } else { generated.name(&internal) }));
+            keys.push((
+                resolved,
+                if is_column {
+                    name
+                } else {
+                    generated.name(&internal)
+                },
+            ));
         }
         key_expressions.push(internal);
     }
@@ -52,7 +69,14 @@ pub(super) fn partitioned(
         internal_formats: None,
         key_expressions,
     });
-    Ok((Stage { step, columns, ..stage }, keys))
+    Ok((
+        Stage {
+            step,
+            columns,
+            ..stage
+        },
+        keys,
+    ))
 }
 
 /// Puts table functions into a step of their own, and their results into columns.
@@ -64,22 +88,33 @@ pub(super) fn exploded(
     functions: &Functions,
 ) -> Result<Stage> {
     let is_table = |part: &Expression| matches!(part, Expression::Call(call) if functions.get(&call.name).is_some_and(|it| it.is_table()));
-    if !selected.iter().any(|column| column.expression.any(&is_table)) {
+    if !selected
+        .iter()
+        .any(|column| column.expression.any(&is_table))
+    {
         return Ok(stage);
     }
     if query.group_by.is_some()
-        || selected.iter().any(|it| it.expression.any(&|part| is_aggregate(part, functions)))
+        || selected
+            .iter()
+            .any(|it| it.expression.any(&|part| is_aggregate(part, functions)))
     {
-        return Err(Error::new("Table functions cannot be used with aggregations."));
+        return Err(Error::new(
+            "Table functions cannot be used with aggregations.",
+        ));
     }
     if stage.kind == SourceKind::Table {
-        return Err(Error::new("Table source is not supported with table functions"));
+        return Err(Error::new(
+            "Table source is not supported with table functions",
+        ));
     }
     for part in selected.iter().flat_map(|column| column.expression.parts()) {
         if !is_table(part) && !matches!(part, Expression::Case { operand: None, .. }) {
             continue;
         }
-        let Some(Expression::Call(inner)) = part.parts().skip(1).find(|it| is_table(it)) else { continue };
+        let Some(Expression::Call(inner)) = part.parts().skip(1).find(|it| is_table(it)) else {
+            continue;
+        };
         let message = match part {
             Expression::Call(outer) => format!(
                 "Table functions cannot be nested: {}({}())",
@@ -94,10 +129,15 @@ pub(super) fn exploded(
     let mut columns = stage.columns.clone();
     for column in selected {
         column.expression = column.expression.try_rewrite::<Error>(&mut |part| {
-            let (Expression::Call(call), true) = (part, is_table(part)) else { return Ok(None) };
+            let (Expression::Call(call), true) = (part, is_table(part)) else {
+                return Ok(None);
+            };
             let name = format!("KSQL_SYNTH_{}", table_functions.len());
             let kind = table_kind(call, names, &stage.columns, functions)?;
-            columns.push(Field { name: name.clone(), kind });
+            columns.push(Field {
+                name: name.clone(),
+                kind,
+            });
             table_functions.push(names.internal(part));
             Ok(Some(Expression::column(name)))
         })?;
@@ -107,7 +147,11 @@ pub(super) fn exploded(
         source: Box::new(stage.step),
         table_functions,
     });
-    Ok(Stage { step, columns, ..stage })
+    Ok(Stage {
+        step,
+        columns,
+        ..stage
+    })
 }
 
 /// The type of the column that a table function makes.
@@ -120,10 +164,16 @@ fn table_kind(
     let scope = Scope::new(columns, functions);
     let mut arguments = Vec::new();
     for argument in &call.arguments {
-        arguments.push(scope.kind_of(&names.internal(argument))?.map_or(Argument::Null, Argument::Value));
+        arguments.push(
+            scope
+                .kind_of(&names.internal(argument))?
+                .map_or(Argument::Null, Argument::Value),
+        );
     }
     let function = functions.find(&call.name)?;
-    let found = function.overload(&arguments).map_err(|message| Error::new(message).at(call.at))?;
+    let found = function
+        .overload(&arguments)
+        .map_err(|message| Error::new(message).at(call.at))?;
     let kinds: Vec<Option<SqlType>> = arguments.into_iter().map(Argument::kind).collect();
     found.form.returns(&found.types, &kinds).map_err(Error::new)
 }

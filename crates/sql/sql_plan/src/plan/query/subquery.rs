@@ -34,14 +34,24 @@ pub(super) fn planned(
     options: &QueryOptions,
 ) -> Result<Rows> {
     if depth > MAX_DEPTH {
-        return Err(Error::new(format!("Subqueries can be nested at most {MAX_DEPTH} deep.")));
+        return Err(Error::new(format!(
+            "Subqueries can be nested at most {MAX_DEPTH} deep."
+        )));
     }
     // The columns of a union are matched by position.
-    let options =
-        &QueryOptions { read: options.read.clone().filter(|_| queries.len() == 1), ..options.clone() };
-    let mut branches =
-        queries.iter().map(|query| rows(planner, query, depth, options)).collect::<Result<Vec<_>>>()?;
-    if branches.len() == 1 { Ok(branches.remove(0)) } else { united(branches) }
+    let options = &QueryOptions {
+        read: options.read.clone().filter(|_| queries.len() == 1),
+        ..options.clone()
+    };
+    let mut branches = queries
+        .iter()
+        .map(|query| rows(planner, query, depth, options))
+        .collect::<Result<Vec<_>>>()?;
+    if branches.len() == 1 {
+        Ok(branches.remove(0))
+    } else {
+        united(branches)
+    }
 }
 
 /// Makes the rows of a subquery the source with this index.
@@ -50,14 +60,26 @@ pub(super) fn named(mut rows: Rows, name: &str, index: usize) -> Alias {
     if is_plain_stream && rows.key.iter().any(|name| name.starts_with(HIDDEN_KEY)) {
         rows = with_key(rows, Vec::new());
     }
-    let Rows { mut stage, key, key_parts } = rows;
+    let Rows {
+        mut stage,
+        key,
+        key_parts,
+    } = rows;
     stage.step.prefix_names(&format!("Sub{}/", index + 1));
     let mut schema = Schema::default();
     for name in &key {
         let column = stage.columns.iter().find(|column| column.name == *name);
-        schema.push(name, column.map_or(SqlType::String, |column| column.kind.clone()), ColumnRole::Key);
+        schema.push(
+            name,
+            column.map_or(SqlType::String, |column| column.kind.clone()),
+            ColumnRole::Key,
+        );
     }
-    for column in stage.columns.iter().filter(|column| !key.contains(&column.name)) {
+    for column in stage
+        .columns
+        .iter()
+        .filter(|column| !key.contains(&column.name))
+    {
         schema.push(&column.name, column.kind.clone(), ColumnRole::Value);
     }
     let source = Source {
@@ -71,14 +93,29 @@ pub(super) fn named(mut rows: Rows, name: &str, index: usize) -> Alias {
         read_only: true,
         derived: true,
     };
-    let subquery = Subquery { step: stage.step, columns: stage.columns, key_parts };
-    Alias { name: name.to_owned(), source: Arc::new(source), subquery: Some(Arc::new(subquery)) }
+    let subquery = Subquery {
+        step: stage.step,
+        columns: stage.columns,
+        key_parts,
+    };
+    Alias {
+        name: name.to_owned(),
+        source: Arc::new(source),
+        subquery: Some(Arc::new(subquery)),
+    }
 }
 
-fn rows(planner: &Planner<'_>, query: &Query, depth: usize, options: &QueryOptions) -> Result<Rows> {
+fn rows(
+    planner: &Planner<'_>,
+    query: &Query,
+    depth: usize,
+    options: &QueryOptions,
+) -> Result<Rows> {
     if query.limit.is_some() {
-        return Err(Error::new("LIMIT is not supported in a subquery or in a part of UNION ALL.")
-            .advise("Put LIMIT at the end of the outermost query."));
+        return Err(
+            Error::new("LIMIT is not supported in a subquery or in a part of UNION ALL.")
+                .advise("Put LIMIT at the end of the outermost query."),
+        );
     }
     let mut grouped = with_one_group(query, planner.functions);
     if options.is_final && query.window.is_some() {
@@ -90,7 +127,11 @@ fn rows(planner: &Planner<'_>, query: &Query, depth: usize, options: &QueryOptio
         select.properties.query_context.push_str(TOTAL);
     }
     let key = projection(&mut outcome.stage.step).map(|select| select.key_column_names.clone());
-    Ok(Rows { stage: outcome.stage, key: key.unwrap_or_default(), key_parts: outcome.key_parts })
+    Ok(Rows {
+        stage: outcome.stage,
+        key: key.unwrap_or_default(),
+        key_parts: outcome.key_parts,
+    })
 }
 
 /// Returns the step that computes the selected columns of a planned query.
@@ -104,13 +145,20 @@ pub(super) fn projection(step: &mut Step) -> Option<&mut SelectStep> {
 
 /// Gives a stream these columns as its key.
 pub(super) fn with_key(rows: Rows, key: Vec<String>) -> Rows {
-    let key_expressions =
-        if key.is_empty() { vec![Expression::Null] } else { key.iter().map(Expression::column).collect() };
+    let key_expressions = if key.is_empty() {
+        vec![Expression::Null]
+    } else {
+        key.iter().map(Expression::column).collect()
+    };
     let step = Step::StreamSelectKey(SelectKeyStep {
         properties: StepProperties::new("Key"),
         source: Box::new(rows.stage.step),
         internal_formats: None,
         key_expressions,
     });
-    Rows { key_parts: vec![None; rows.key_parts.len()], stage: Stage { step, ..rows.stage }, key }
+    Rows {
+        key_parts: vec![None; rows.key_parts.len()],
+        stage: Stage { step, ..rows.stage },
+        key,
+    }
 }

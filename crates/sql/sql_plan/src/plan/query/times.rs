@@ -34,7 +34,10 @@ impl TimeColumn {
     }
 
     fn named(self, name: &str) -> Self {
-        Self { name: name.to_owned(), ..self }
+        Self {
+            name: name.to_owned(),
+            ..self
+        }
     }
 }
 
@@ -42,14 +45,24 @@ impl TimeColumn {
 pub(super) fn time_of(expression: &Expression, times: &[TimeColumn]) -> Option<TimeColumn> {
     let length = |it: &Expression| integer(it).or_else(|| it.interval_ms());
     let (base, shift) = match expression {
-        Expression::Column { name, .. } => return times.iter().find(|time| time.name == *name).cloned(),
-        Expression::Arithmetic { operator: Arithmetic::Add, left, right, .. } => match length(right) {
+        Expression::Column { name, .. } => {
+            return times.iter().find(|time| time.name == *name).cloned();
+        }
+        Expression::Arithmetic {
+            operator: Arithmetic::Add,
+            left,
+            right,
+            ..
+        } => match length(right) {
             Some(shift) => (&**left, shift),
             None => (&**right, length(left)?),
         },
-        Expression::Arithmetic { operator: Arithmetic::Subtract, left, right, .. } => {
-            (&**left, length(right)?.checked_neg()?)
-        }
+        Expression::Arithmetic {
+            operator: Arithmetic::Subtract,
+            left,
+            right,
+            ..
+        } => (&**left, length(right)?.checked_neg()?),
         Expression::Call(call) => match (call.name.as_str(), &call.arguments[..]) {
             ("FROM_UNIXTIME" | "UNIX_TIMESTAMP" | "AS_VALUE", [time]) => (time, 0),
             ("TIMESTAMPADD", [Expression::Unit(unit), count, time]) => {
@@ -64,9 +77,15 @@ pub(super) fn time_of(expression: &Expression, times: &[TimeColumn]) -> Option<T
     };
     let time = time_of(base, times)?;
     let shifted = |distance: i64| {
-        distance.checked_add(shift).filter(|sum| (-MAX_LENGTH_MS..=MAX_LENGTH_MS).contains(sum))
+        distance
+            .checked_add(shift)
+            .filter(|sum| (-MAX_LENGTH_MS..=MAX_LENGTH_MS).contains(sum))
     };
-    Some(TimeColumn { earliest: shifted(time.earliest)?, latest: shifted(time.latest)?, ..time })
+    Some(TimeColumn {
+        earliest: shifted(time.earliest)?,
+        latest: shifted(time.latest)?,
+        ..time
+    })
 }
 
 /// Returns the value of an integer literal.
@@ -74,7 +93,10 @@ pub(super) fn integer(expression: &Expression) -> Option<i64> {
     match expression {
         Expression::Integer(number) => Some(i64::from(*number)),
         Expression::Bigint(number) => Some(*number),
-        Expression::Sign { negative: true, value } => integer(value)?.checked_neg(),
+        Expression::Sign {
+            negative: true,
+            value,
+        } => integer(value)?.checked_neg(),
         _ => None,
     }
 }
@@ -100,9 +122,15 @@ pub(super) fn time_columns(step: &Step) -> Vec<TimeColumn> {
     }
     match step {
         Step::StreamSource(it) => {
-            let declared =
-                it.timestamp_column.iter().filter(|it| it.format.is_none()).map(|it| it.column.as_str());
-            declared.chain(["ROWTIME"]).map(|name| TimeColumn::new(name, (0, 0), None)).collect()
+            let declared = it
+                .timestamp_column
+                .iter()
+                .filter(|it| it.format.is_none())
+                .map(|it| it.column.as_str());
+            declared
+                .chain(["ROWTIME"])
+                .map(|name| TimeColumn::new(name, (0, 0), None))
+                .collect()
         }
         Step::StreamSelect(it) | Step::TableSelect(it) => {
             let times = time_columns(&it.source);
@@ -133,10 +161,17 @@ pub(super) fn time_columns(step: &Step) -> Vec<TimeColumn> {
         ),
         Step::StreamWindowedAggregate(it) => {
             let bound = |name, distance| TimeColumn::new(name, (distance, distance), Some(step));
-            match it.window_expression.as_deref().and_then(|text| parse_window(text).ok()).map(|it| it.shape)
+            match it
+                .window_expression
+                .as_deref()
+                .and_then(|text| parse_window(text).ok())
+                .map(|it| it.shape)
             {
                 Some(WindowShape::Tumbling { size } | WindowShape::Hopping { size, .. }) => {
-                    vec![bound("WINDOWSTART", 1 - size.milliseconds()), bound("WINDOWEND", 1)]
+                    vec![
+                        bound("WINDOWSTART", 1 - size.milliseconds()),
+                        bound("WINDOWEND", 1),
+                    ]
                 }
                 _ => vec![bound("WINDOWEND", 0)],
             }
@@ -154,8 +189,11 @@ pub(super) fn time_columns(step: &Step) -> Vec<TimeColumn> {
 /// A joined row has the later of two timestamps. A side that can be absent has no times.
 fn of_join(step: &Step, kind: JoinType, reach_ms: [Option<i64>; 2]) -> Vec<TimeColumn> {
     let mut times = Vec::new();
-    for ((side, reach), outer) in
-        step.operands().into_iter().zip(reach_ms).zip([JoinType::Left, JoinType::Right])
+    for ((side, reach), outer) in step
+        .operands()
+        .into_iter()
+        .zip(reach_ms)
+        .zip([JoinType::Left, JoinType::Right])
     {
         if let Some(reach) = reach.filter(|_| kind == JoinType::Inner || kind == outer) {
             let delayed = |time: TimeColumn| TimeColumn {
@@ -168,23 +206,39 @@ fn of_join(step: &Step, kind: JoinType, reach_ms: [Option<i64>; 2]) -> Vec<TimeC
     times
 }
 
-fn of_operator(step: &Step, operator: &Operator, expressions: &[Expression]) -> Option<Vec<TimeColumn>> {
+fn of_operator(
+    step: &Step,
+    operator: &Operator,
+    expressions: &[Expression],
+) -> Option<Vec<TimeColumn>> {
     if let OperatorKind::StreamJoin(join) = &operator.kind {
         return Some(of_join(step, join.join_type, join.reach_ms));
     }
     let input = Some(step.operands()[0]).filter(|_| !operator.is_table)?;
     let mut times = time_columns(input);
-    if let (OperatorKind::Windows(windows), [start, end, last]) = (&operator.kind, &operator.outputs[..]) {
+    if let (OperatorKind::Windows(windows), [start, end, last]) =
+        (&operator.kind, &operator.outputs[..])
+    {
         let time = time_of(expressions.first()?, &times)?;
-        let from = |least: i64| (time.earliest + least, time.latest + least + windows.size - 1);
+        let from = |least: i64| {
+            (
+                time.earliest + least,
+                time.latest + least + windows.size - 1,
+            )
+        };
         times.push(TimeColumn::new(
             start,
             from(1 - windows.size),
             Some(step).filter(|_| !windows.is_cumulative),
         ));
-        times.extend([TimeColumn::new(end, from(1), Some(step)), TimeColumn::new(last, from(0), Some(step))]);
+        times.extend([
+            TimeColumn::new(end, from(1), Some(step)),
+            TimeColumn::new(last, from(0), Some(step)),
+        ]);
     }
-    let (Some((bound, _)), Step::StreamSelect(input)) = (operator.window, input) else { return Some(times) };
+    let (Some((bound, _)), Step::StreamSelect(input)) = (operator.window, input) else {
+        return Some(times);
+    };
     // The results get the last timestamp that a row of their window can have.
     let column = |index: usize| Expression::column(&input.select_expressions[index].name);
     let bound = time_of(&column(bound), &times)?;
@@ -199,14 +253,22 @@ fn of_operator(step: &Step, operator: &Operator, expressions: &[Expression]) -> 
         return Some(times);
     }
     let keys = operator.partition.iter().zip(&operator.outputs);
-    Some(keys.filter_map(|(index, name)| Some(time_of(&column(*index), &times)?.named(name))).collect())
+    Some(
+        keys.filter_map(|(index, name)| Some(time_of(&column(*index), &times)?.named(name)))
+            .collect(),
+    )
 }
 
 /// Whether all rows of a step have waited for a grace period already.
 pub(super) fn has_waited(step: &Step) -> bool {
     match step {
         Step::TableSuppress(_) => true,
-        _ if step.operator().is_some_and(|(operator, _)| operator.waits()) => true,
+        _ if step
+            .operator()
+            .is_some_and(|(operator, _)| operator.waits()) =>
+        {
+            true
+        }
         Step::StreamTableJoin(it) if step.union_inputs().is_none() => has_waited(&it.left_source),
         _ => step.as_source().is_none() && step.inputs().into_iter().all(has_waited),
     }

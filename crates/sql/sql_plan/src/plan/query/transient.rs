@@ -18,7 +18,10 @@ pub(in crate::plan) fn transient(
     let query = behind_groups(&query, planner.functions).unwrap_or(query);
     // The state of a pull query ends with it.
     let options = if query.emit.is_none() {
-        QueryOptions { has_retention: true, ..QueryOptions::default() }
+        QueryOptions {
+            has_retention: true,
+            ..QueryOptions::default()
+        }
     } else {
         QueryOptions::new(planner.settings)?
     };
@@ -26,7 +29,11 @@ pub(in crate::plan) fn transient(
     names.shows_windows = true;
     let kind = names.sources[0].source.kind;
     let sources = query.sources();
-    for alias in names.sources.iter_mut().filter(|alias| alias.subquery.is_none()) {
+    for alias in names
+        .sources
+        .iter_mut()
+        .filter(|alias| alias.subquery.is_none())
+    {
         let source = &mut alias.source;
         // What others have materialised is read as it changes, without a state of its own.
         if source.kind == SourceKind::Table && (reads == Reads::Latest || source.window.is_some()) {
@@ -48,14 +55,28 @@ pub(in crate::plan) fn transient(
 /// Plans the definition of a view as the subquery that it will be.
 pub(in crate::plan) fn view(planner: &Planner<'_>, query: &Query) -> Result<TransientPlan> {
     let query = planner.catalogue.without_views(query)?;
-    let options = QueryOptions { has_retention: true, is_view: true, ..QueryOptions::new(planner.settings)? };
+    let options = QueryOptions {
+        has_retention: true,
+        is_view: true,
+        ..QueryOptions::new(planner.settings)?
+    };
     let sources = query.sources();
     let rows = subquery::planned(planner, &[query], 1, &options)?;
     let mut schema = Schema::default();
     for column in rows.stage.columns {
-        let role = if rows.key.contains(&column.name) { ColumnRole::Key } else { ColumnRole::Value };
+        let role = if rows.key.contains(&column.name) {
+            ColumnRole::Key
+        } else {
+            ColumnRole::Value
+        };
         schema.push(column.name, column.kind, role);
     }
     let is_table = rows.stage.kind == SourceKind::Table;
-    Ok(TransientPlan { schema, key_parts: rows.key_parts, is_table, sources, physical_plan: rows.stage.step })
+    Ok(TransientPlan {
+        schema,
+        key_parts: rows.key_parts,
+        is_table,
+        sources,
+        physical_plan: rows.stage.step,
+    })
 }

@@ -17,8 +17,11 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
     let columns = common_columns(&branches)?;
     let shared_key = shared_key(&branches, &columns);
     let has_key = shared_key.is_some();
-    let mut key: Vec<String> =
-        shared_key.iter().flatten().map(|index| columns[*index].name.clone()).collect();
+    let mut key: Vec<String> = shared_key
+        .iter()
+        .flatten()
+        .map(|index| columns[*index].name.clone())
+        .collect();
     let is_table = branches[0].stage.kind == SourceKind::Table;
     let constant = distinct_constant(&mut branches, &columns)
         .filter(|(index, _)| has_key && !key.contains(&columns[*index].name));
@@ -33,7 +36,11 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
                 parts = vec![as_text(&old_key)];
             }
             let hidden = Expression::Integer(i32::try_from(number).unwrap_or(i32::MAX));
-            parts.push(constant.as_ref().map_or(hidden, |(_, values)| values[number].clone()));
+            parts.push(
+                constant
+                    .as_ref()
+                    .map_or(hidden, |(_, values)| values[number].clone()),
+            );
             step = Step::TableSelectKey(SelectKeyStep {
                 properties: StepProperties::new("Key"),
                 source: Box::new(step),
@@ -45,23 +52,43 @@ pub(super) fn united(mut branches: Vec<Rows>) -> Result<Rows> {
         steps.push(step);
         first.get_or_insert(branch.stage);
     }
-    let Some(first) = first else { return Err(Error::new("UNION ALL needs two queries.")) };
+    let Some(first) = first else {
+        return Err(Error::new("UNION ALL needs two queries."));
+    };
     let key_parts = vec![None; columns.len()];
-    let mut stage = Stage { step: combined(steps, "UnionAll"), columns, ..first };
+    let mut stage = Stage {
+        step: combined(steps, "UnionAll"),
+        columns,
+        ..first
+    };
     if !is_table {
         // The inputs can be partitioned in different ways, so even the old key counts as a new one.
-        return Ok(with_key(Rows { stage, key: Vec::new(), key_parts }, key));
+        return Ok(with_key(
+            Rows {
+                stage,
+                key: Vec::new(),
+                key_parts,
+            },
+            key,
+        ));
     }
     if !has_key {
         key.push(format!("{HIDDEN_KEY}0"));
     }
-    key.push(constant.map_or(format!("{HIDDEN_KEY}UNION"), |(index, _)| stage.columns[index].name.clone()));
+    key.push(constant.map_or(format!("{HIDDEN_KEY}UNION"), |(index, _)| {
+        stage.columns[index].name.clone()
+    }));
     if stage.key_format.format == Format::Kafka {
         stage.key_format = FormatInfo::plain(Format::Json);
     }
     let select_expressions = super::project::unchanged(&stage.columns);
-    let stage = super::project::selecting(stage, "UnionAll/Project", key.clone(), select_expressions);
-    Ok(Rows { stage, key, key_parts })
+    let stage =
+        super::project::selecting(stage, "UnionAll/Project", key.clone(), select_expressions);
+    Ok(Rows {
+        stage,
+        key,
+        key_parts,
+    })
 }
 
 /// Combines steps as a balanced tree, so that the plan stays shallow.
@@ -70,7 +97,11 @@ fn combined(mut steps: Vec<Step>, name: &str) -> Step {
         return steps.remove(0);
     }
     let right = steps.split_off(steps.len() / 2);
-    Step::union(name.to_owned(), combined(steps, &format!("{name}L")), combined(right, &format!("{name}R")))
+    Step::union(
+        name.to_owned(),
+        combined(steps, &format!("{name}L")),
+        combined(right, &format!("{name}R")),
+    )
 }
 
 fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
@@ -79,14 +110,18 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
     let mut columns = first.columns.clone();
     for (number, Rows { stage, .. }) in (1..).zip(branches) {
         if stage.window.is_some() {
-            let message = format!("UNION ALL does not support windows, which its query {number} has.");
+            let message =
+                format!("UNION ALL does not support windows, which its query {number} has.");
             return refused(
                 message,
                 "Put the UNION ALL into a subquery, and WINDOW into the query around it.",
             );
         }
         if stage.kind != first.kind {
-            let message = format!("UNION ALL cannot combine a {} with a {}.", first.kind, stage.kind);
+            let message = format!(
+                "UNION ALL cannot combine a {} with a {}.",
+                first.kind, stage.kind
+            );
             return refused(
                 message,
                 "Make a table of the stream with GROUP BY, or read the table's topic with CREATE STREAM.",
@@ -94,19 +129,25 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
         }
         if stage.columns.len() != columns.len() {
             let (wanted, found) = (columns.len(), stage.columns.len());
-            let message =
-                format!("The first query of UNION ALL has {wanted} columns, and query {number} has {found}.");
+            let message = format!(
+                "The first query of UNION ALL has {wanted} columns, and query {number} has {found}."
+            );
             return refused(message, "Fill missing columns with CAST(NULL AS type).");
         }
-        for (column, other) in
-            columns.iter_mut().zip(&stage.columns).filter(|(column, other)| column.kind != other.kind)
+        for (column, other) in columns
+            .iter_mut()
+            .zip(&stage.columns)
+            .filter(|(column, other)| column.kind != other.kind)
         {
             let Some(kind) = widened(&column.kind, &other.kind) else {
                 let (name, wanted, found) = (quoted(&column.name), &column.kind, &other.kind);
                 let message = format!(
                     "The column {name} of UNION ALL has the type {wanted}, and {found} in query {number}."
                 );
-                return refused(message, "Columns are matched by position. Reorder them, or use CAST.");
+                return refused(
+                    message,
+                    "Columns are matched by position. Reorder them, or use CAST.",
+                );
             };
             column.kind = kind;
         }
@@ -118,13 +159,20 @@ fn common_columns(branches: &[Rows]) -> Result<Vec<Field>> {
 fn shared_key(branches: &[Rows], columns: &[Field]) -> Option<Vec<usize>> {
     let positions = |rows: &Rows| -> Option<Vec<usize>> {
         let position = |name: &String| {
-            let index = rows.stage.columns.iter().position(|column| column.name == *name)?;
+            let index = rows
+                .stage
+                .columns
+                .iter()
+                .position(|column| column.name == *name)?;
             (rows.stage.columns[index].kind == columns[index].kind).then_some(index)
         };
         rows.key.iter().map(position).collect()
     };
     let first = positions(&branches[0])?;
-    branches.iter().all(|rows| positions(rows).as_ref() == Some(&first)).then_some(first)
+    branches
+        .iter()
+        .all(|rows| positions(rows).as_ref() == Some(&first))
+        .then_some(first)
 }
 
 /// Returns the position and the values of a column that has another literal in each query.
@@ -134,8 +182,10 @@ fn distinct_constant(branches: &mut [Rows], columns: &[Field]) -> Option<(usize,
         for rows in branches.iter_mut() {
             let has_type = rows.stage.columns[index].kind == columns[index].kind;
             let value = &projection(&mut rows.stage.step)?.select_expressions[index].expression;
-            let is_literal =
-                matches!(value, Expression::String(_) | Expression::Integer(_) | Expression::Boolean(_));
+            let is_literal = matches!(
+                value,
+                Expression::String(_) | Expression::Integer(_) | Expression::Boolean(_)
+            );
             if !has_type || !is_literal || values.contains(value) {
                 return None;
             }
@@ -147,19 +197,35 @@ fn distinct_constant(branches: &mut [Rows], columns: &[Field]) -> Option<(usize,
 
 /// Gives the selected columns of a query the names and types of the union.
 fn convert(stage: &mut Stage, columns: &[Field]) {
-    let Some(select) = projection(&mut stage.step) else { return };
-    for ((selected, own), wanted) in select.select_expressions.iter_mut().zip(&stage.columns).zip(columns) {
+    let Some(select) = projection(&mut stage.step) else {
+        return;
+    };
+    for ((selected, own), wanted) in select
+        .select_expressions
+        .iter_mut()
+        .zip(&stage.columns)
+        .zip(columns)
+    {
         selected.name.clone_from(&wanted.name);
         if own.kind != wanted.kind {
-            selected.expression =
-                Expression::Cast { value: Box::new(selected.expression.clone()), kind: wanted.kind.clone() };
+            selected.expression = Expression::Cast {
+                value: Box::new(selected.expression.clone()),
+                kind: wanted.kind.clone(),
+            };
         }
     }
 }
 
 /// Writes a key of any columns as one string.
 fn as_text(key: &[String]) -> Expression {
-    let fields = key.iter().map(|name| (name.clone(), Expression::column(name))).collect();
+    let fields = key
+        .iter()
+        .map(|name| (name.clone(), Expression::column(name)))
+        .collect();
     let arguments = vec![Expression::Struct(fields)];
-    Expression::Call(Call { name: "TO_JSON_STRING".to_owned(), arguments, at: Location::default() })
+    Expression::Call(Call {
+        name: "TO_JSON_STRING".to_owned(),
+        arguments,
+        at: Location::default(),
+    })
 }

@@ -242,7 +242,11 @@ impl Comparison {
 impl Expression {
     /// A column without its source.
     pub fn column(name: impl Into<String>) -> Self {
-        Self::Column { source: None, name: name.into(), at: Location::default() }
+        Self::Column {
+            source: None,
+            name: name.into(),
+            at: Location::default(),
+        }
     }
 
     /// Calls `visit` for this expression and everything in it, outermost first.
@@ -272,32 +276,58 @@ impl Expression {
 
     /// Returns the name of each column that this expression reads, as often as it occurs.
     pub fn column_names(&self) -> impl Iterator<Item = &str> {
-        self.parts()
-            .filter_map(|part| if let Self::Column { name, .. } = part { Some(&**name) } else { None })
+        self.parts().filter_map(|part| {
+            if let Self::Column { name, .. } = part {
+                Some(&**name)
+            } else {
+                None
+            }
+        })
     }
 
     /// Returns the calls of functions in this expression, outermost first.
     pub(crate) fn calls(&self) -> impl Iterator<Item = &Call> {
-        self.parts().filter_map(|part| if let Self::Call(call) = part { Some(call) } else { None })
+        self.parts().filter_map(|part| {
+            if let Self::Call(call) = part {
+                Some(call)
+            } else {
+                None
+            }
+        })
     }
 
     /// Calls `visit` for each direct part, in the order of the text.
     pub fn children<'a>(&'a self, visit: &mut dyn FnMut(&'a Expression)) {
         match self {
-            Self::Null | Self::Boolean(_) | Self::Integer(_) | Self::Bigint(_) | Self::Double(_) => {}
-            Self::Decimal(_) | Self::String(_) | Self::Column { .. } | Self::Parameter(_) | Self::Unit(_) => {
-            }
+            Self::Null
+            | Self::Boolean(_)
+            | Self::Integer(_)
+            | Self::Bigint(_)
+            | Self::Double(_) => {}
+            Self::Decimal(_)
+            | Self::String(_)
+            | Self::Column { .. }
+            | Self::Parameter(_)
+            | Self::Unit(_) => {}
             Self::Field { base: value, .. }
             | Self::Lambda { body: value, .. }
             | Self::Sign { value, .. }
             | Self::Not(value)
             | Self::IsNull { value, .. }
             | Self::Cast { value, .. } => visit(value),
-            Self::Subscript { base: left, index: right, .. }
+            Self::Subscript {
+                base: left,
+                index: right,
+                ..
+            }
             | Self::Arithmetic { left, right, .. }
             | Self::Logical { left, right, .. }
             | Self::Comparison { left, right, .. }
-            | Self::Like { value: left, pattern: right, .. } => {
+            | Self::Like {
+                value: left,
+                pattern: right,
+                ..
+            } => {
                 visit(left);
                 visit(right);
             }
@@ -317,7 +347,11 @@ impl Expression {
                 visit(value);
                 list.iter().for_each(visit);
             }
-            Self::Case { operand, branches, otherwise } => {
+            Self::Case {
+                operand,
+                branches,
+                otherwise,
+            } => {
                 operand.iter().for_each(|operand| visit(operand));
                 for branch in branches {
                     visit(&branch.condition);
@@ -330,7 +364,10 @@ impl Expression {
 
     /// Replaces parts from the outside inwards: where `replace` returns an expression, it takes the part's place.
     #[must_use]
-    pub fn rewrite(&self, replace: &mut dyn FnMut(&Expression) -> Option<Expression>) -> Expression {
+    pub fn rewrite(
+        &self,
+        replace: &mut dyn FnMut(&Expression) -> Option<Expression>,
+    ) -> Expression {
         let mut copy = self.clone();
         copy.replace_parts(replace);
         copy
@@ -360,20 +397,35 @@ impl Expression {
 
     fn children_mut(&mut self, visit: &mut dyn FnMut(&mut Expression)) {
         match self {
-            Self::Null | Self::Boolean(_) | Self::Integer(_) | Self::Bigint(_) | Self::Double(_) => {}
-            Self::Decimal(_) | Self::String(_) | Self::Column { .. } | Self::Parameter(_) | Self::Unit(_) => {
-            }
+            Self::Null
+            | Self::Boolean(_)
+            | Self::Integer(_)
+            | Self::Bigint(_)
+            | Self::Double(_) => {}
+            Self::Decimal(_)
+            | Self::String(_)
+            | Self::Column { .. }
+            | Self::Parameter(_)
+            | Self::Unit(_) => {}
             Self::Field { base: value, .. }
             | Self::Lambda { body: value, .. }
             | Self::Sign { value, .. }
             | Self::Not(value)
             | Self::IsNull { value, .. }
             | Self::Cast { value, .. } => visit(value),
-            Self::Subscript { base: left, index: right, .. }
+            Self::Subscript {
+                base: left,
+                index: right,
+                ..
+            }
             | Self::Arithmetic { left, right, .. }
             | Self::Logical { left, right, .. }
             | Self::Comparison { left, right, .. }
-            | Self::Like { value: left, pattern: right, .. } => {
+            | Self::Like {
+                value: left,
+                pattern: right,
+                ..
+            } => {
                 visit(left);
                 visit(right);
             }
@@ -393,7 +445,11 @@ impl Expression {
                 visit(value);
                 list.iter_mut().for_each(visit);
             }
-            Self::Case { operand, branches, otherwise } => {
+            Self::Case {
+                operand,
+                branches,
+                otherwise,
+            } => {
                 operand.iter_mut().for_each(|operand| visit(operand));
                 for branch in branches {
                     visit(&mut branch.condition);

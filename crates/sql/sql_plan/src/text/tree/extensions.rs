@@ -16,7 +16,11 @@ const ORDER_BY: &str = "\0ORDER BY";
 const SORT_COLUMN: &str = "\0SORT COLUMN";
 
 pub(super) fn node(name: &str, arguments: Vec<Expression>) -> Expression {
-    Expression::Call(Call { name: name.to_owned(), arguments, at: Location::default() })
+    Expression::Call(Call {
+        name: name.to_owned(),
+        arguments,
+        at: Location::default(),
+    })
 }
 
 pub(super) fn parts<'a>(expression: &'a Expression, name: &str) -> Option<&'a [Expression]> {
@@ -29,12 +33,17 @@ pub(super) fn parts<'a>(expression: &'a Expression, name: &str) -> Option<&'a [E
 impl Statement {
     /// Returns `ALTER QUERY id OWNER TO 'principal'`.
     pub fn owner_change(query_id: &str, principal: String) -> Self {
-        Self::AlterSystem { name: format!("{OWNER_OF}{query_id}"), value: principal }
+        Self::AlterSystem {
+            name: format!("{OWNER_OF}{query_id}"),
+            value: principal,
+        }
     }
 
     /// Returns the query id and the principal of ALTER QUERY.
     pub fn as_owner_change(&self) -> Option<(&str, &str)> {
-        let Self::AlterSystem { name, value } = self else { return None };
+        let Self::AlterSystem { name, value } = self else {
+            return None;
+        };
         Some((name.strip_prefix(OWNER_OF)?, value))
     }
 }
@@ -56,12 +65,20 @@ impl InsertValues {
             1 => rows.remove(0),
             _ => rows.into_iter().map(|row| node(ROW, row)).collect(),
         };
-        Self { target, columns, values }
+        Self {
+            target,
+            columns,
+            values,
+        }
     }
 
     /// Returns `DELETE FROM target WHERE condition`.
     pub fn deletion(target: String, condition: Expression) -> Self {
-        Self { target, columns: Vec::new(), values: vec![node(DELETE, vec![condition])] }
+        Self {
+            target,
+            columns: Vec::new(),
+            values: vec![node(DELETE, vec![condition])],
+        }
     }
 
     /// Returns what the statement writes.
@@ -69,8 +86,12 @@ impl InsertValues {
         if let Some([condition]) = self.values.first().and_then(|first| parts(first, DELETE)) {
             return InsertedRows::Tombstones(condition);
         }
-        let rows: Option<Vec<&[Expression]>> = self.values.iter().map(|row| parts(row, ROW)).collect();
-        InsertedRows::Values(rows.filter(|rows| !rows.is_empty()).unwrap_or_else(|| vec![&self.values]))
+        let rows: Option<Vec<&[Expression]>> =
+            self.values.iter().map(|row| parts(row, ROW)).collect();
+        InsertedRows::Values(
+            rows.filter(|rows| !rows.is_empty())
+                .unwrap_or_else(|| vec![&self.values]),
+        )
     }
 }
 
@@ -88,25 +109,45 @@ pub struct SortKey {
 
 impl SortKey {
     fn of(item: &SelectItem) -> Option<Self> {
-        let SelectItem::Expression { value, .. } = item else { return None };
-        let [value, Expression::Boolean(descending), Expression::Boolean(nulls_first)] =
-            parts(value, ORDER_BY)?
+        let SelectItem::Expression { value, .. } = item else {
+            return None;
+        };
+        let [
+            value,
+            Expression::Boolean(descending),
+            Expression::Boolean(nulls_first),
+        ] = parts(value, ORDER_BY)?
         else {
             return None;
         };
-        Some(Self { value: value.clone(), descending: *descending, nulls_first: *nulls_first })
+        Some(Self {
+            value: value.clone(),
+            descending: *descending,
+            nulls_first: *nulls_first,
+        })
     }
 
     pub(crate) fn into_item(self) -> SelectItem {
-        let parts =
-            vec![self.value, Expression::Boolean(self.descending), Expression::Boolean(self.nulls_first)];
-        SelectItem::Expression { value: node(ORDER_BY, parts), alias: None, at: Location::default() }
+        let parts = vec![
+            self.value,
+            Expression::Boolean(self.descending),
+            Expression::Boolean(self.nulls_first),
+        ];
+        SelectItem::Expression {
+            value: node(ORDER_BY, parts),
+            alias: None,
+            at: Location::default(),
+        }
     }
 
     /// Returns a selected column that has the value of this key.
     pub(crate) fn into_column(self, name: String) -> SelectItem {
         let value = node(SORT_COLUMN, vec![self.value]);
-        SelectItem::Expression { value, alias: Some(name), at: Location::default() }
+        SelectItem::Expression {
+            value,
+            alias: Some(name),
+            at: Location::default(),
+        }
     }
 
     /// Returns the value of a column that [`SortKey::into_column`] has made.
@@ -136,7 +177,10 @@ impl Query {
 
     /// Returns the items between SELECT and FROM.
     pub fn projection(&self) -> &[SelectItem] {
-        let end = self.select.iter().position(|item| SortKey::of(item).is_some());
+        let end = self
+            .select
+            .iter()
+            .position(|item| SortKey::of(item).is_some());
         &self.select[..end.unwrap_or(self.select.len())]
     }
 
@@ -152,7 +196,8 @@ impl Query {
 
     /// Whether the query has a subquery, WITH or UNION ALL.
     pub fn has_subquery(&self) -> bool {
-        self.relations().any(|relation| relation.subquery_text().is_some())
+        self.relations()
+            .any(|relation| relation.subquery_text().is_some())
     }
 
     /// Returns the names of the streams and tables that the query and its subqueries read, each once.
@@ -182,16 +227,29 @@ impl Relation {
     /// Returns `(queries) alias`, with UNION ALL between the queries.
     pub fn of_queries(queries: &[Query], alias: String, at: Location) -> Self {
         // In a union, the last clauses of a query would belong to all queries.
-        let text = |query: &Query| if queries.len() > 1 { format!("({query})") } else { query.to_string() };
+        let text = |query: &Query| {
+            if queries.len() > 1 {
+                format!("({query})")
+            } else {
+                query.to_string()
+            }
+        };
         let texts: Vec<String> = queries.iter().map(text).collect();
-        Self { name: format!("{MARK}{}", texts.join("\nUNION ALL\n")), alias, at }
+        Self {
+            name: format!("{MARK}{}", texts.join("\nUNION ALL\n")),
+            alias,
+            at,
+        }
     }
 
     /// Returns the query of a subquery, or the queries of a UNION ALL. A name from WITH is replaced by its subquery.
     ///
     /// All their parts have the position of this relation.
     pub fn subquery(&self) -> Option<Vec<Query>> {
-        Parser::for_plan(self.subquery_text()?).located(self.at.0).only(Parser::branches).ok()
+        Parser::for_plan(self.subquery_text()?)
+            .located(self.at.0)
+            .only(Parser::branches)
+            .ok()
     }
 
     pub(crate) fn subquery_text(&self) -> Option<&str> {

@@ -205,10 +205,17 @@ impl TimeUnit {
 
     /// Reads the unit in singular or plural.
     pub fn named(word: &str) -> Option<Self> {
-        let all = [Self::Days, Self::Hours, Self::Minutes, Self::Seconds, Self::Milliseconds];
+        let all = [
+            Self::Days,
+            Self::Hours,
+            Self::Minutes,
+            Self::Seconds,
+            Self::Milliseconds,
+        ];
         all.into_iter().find(|unit| {
             let plural = unit.name();
-            word.eq_ignore_ascii_case(plural) || word.eq_ignore_ascii_case(&plural[..plural.len() - 1])
+            word.eq_ignore_ascii_case(plural)
+                || word.eq_ignore_ascii_case(&plural[..plural.len() - 1])
         })
     }
 }

@@ -49,8 +49,22 @@ impl Over {
     /// The function is kept as a name and a list, so that nobody takes it for an aggregate of the query.
     pub(crate) fn into_expression(self) -> Expression {
         use Expression::{Array, Bigint, Boolean, Null, String};
-        let Self { function, window: OverWindow { partition_by, order_by, frame } } = self;
-        let key = |key: SortKey| Array(vec![key.value, Boolean(key.descending), Boolean(key.nulls_first)]);
+        let Self {
+            function,
+            window:
+                OverWindow {
+                    partition_by,
+                    order_by,
+                    frame,
+                },
+        } = self;
+        let key = |key: SortKey| {
+            Array(vec![
+                key.value,
+                Boolean(key.descending),
+                Boolean(key.nulls_first),
+            ])
+        };
         let arguments = vec![
             String(function.name),
             Array(function.arguments),
@@ -59,31 +73,59 @@ impl Over {
             Boolean(frame.is_range),
             frame.preceding.map_or(Null, Bigint),
         ];
-        Expression::Call(Call { name: OVER.to_owned(), arguments, at: function.at })
+        Expression::Call(Call {
+            name: OVER.to_owned(),
+            arguments,
+            at: function.at,
+        })
     }
 
     pub(crate) fn of(expression: &Expression) -> Option<Self> {
         use Expression::{Array, Bigint, Boolean, String};
         let (
             Expression::Call(whole),
-            [String(name), Array(arguments), Array(partition_by), Array(keys), Boolean(is_range), preceding],
+            [
+                String(name),
+                Array(arguments),
+                Array(partition_by),
+                Array(keys),
+                Boolean(is_range),
+                preceding,
+            ],
         ) = (expression, parts(expression, OVER)?)
         else {
             return None;
         };
         let key = |key: &Expression| {
             let Array(key) = key else { return None };
-            let [value, Boolean(descending), Boolean(nulls_first)] = &key[..] else { return None };
-            Some(SortKey { value: value.clone(), descending: *descending, nulls_first: *nulls_first })
+            let [value, Boolean(descending), Boolean(nulls_first)] = &key[..] else {
+                return None;
+            };
+            Some(SortKey {
+                value: value.clone(),
+                descending: *descending,
+                nulls_first: *nulls_first,
+            })
         };
-        let preceding = if let Bigint(count) = preceding { Some(*count) } else { None };
+        let preceding = if let Bigint(count) = preceding {
+            Some(*count)
+        } else {
+            None
+        };
         let window = OverWindow {
             partition_by: partition_by.clone(),
             order_by: keys.iter().filter_map(key).collect(),
-            frame: Frame { is_range: *is_range, preceding },
+            frame: Frame {
+                is_range: *is_range,
+                preceding,
+            },
         };
         Some(Self {
-            function: Call { name: name.clone(), arguments: arguments.clone(), at: whole.at },
+            function: Call {
+                name: name.clone(),
+                arguments: arguments.clone(),
+                at: whole.at,
+            },
             window,
         })
     }
@@ -94,7 +136,8 @@ impl Over {
     }
 
     pub(crate) fn as_named(expression: &Expression) -> Option<(&Call, &str)> {
-        let [Expression::Call(function), Expression::String(name)] = parts(expression, OVER)? else {
+        let [Expression::Call(function), Expression::String(name)] = parts(expression, OVER)?
+        else {
             return None;
         };
         Some((function, name))
@@ -103,7 +146,11 @@ impl Over {
 
 impl fmt::Display for Over {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let OverWindow { partition_by, order_by, frame } = &self.window;
+        let OverWindow {
+            partition_by,
+            order_by,
+            frame,
+        } = &self.window;
         write!(f, "{} OVER (", Expression::Call(self.function.clone()))?;
         for (index, key) in partition_by.iter().enumerate() {
             write!(f, "{} {key}", if index == 0 { "PARTITION BY" } else { "," })?;
@@ -111,21 +158,35 @@ impl fmt::Display for Over {
         for (index, key) in order_by.iter().enumerate() {
             write!(f, "{} {key}", if index == 0 { " ORDER BY" } else { "," })?;
         }
-        let start = frame.preceding.map_or("UNBOUNDED".to_owned(), |count| count.to_string());
-        write!(f, " {} {start} PRECEDING)", if frame.is_range { "RANGE" } else { "ROWS" })
+        let start = frame
+            .preceding
+            .map_or("UNBOUNDED".to_owned(), |count| count.to_string());
+        write!(
+            f,
+            " {} {start} PRECEDING)",
+            if frame.is_range { "RANGE" } else { "ROWS" }
+        )
     }
 }
 
 impl fmt::Display for SortKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let direction = if self.descending { "DESC" } else { "ASC" };
-        write!(f, "{} {direction} NULLS {}", self.value, if self.nulls_first { "FIRST" } else { "LAST" })
+        write!(
+            f,
+            "{} {direction} NULLS {}",
+            self.value,
+            if self.nulls_first { "FIRST" } else { "LAST" }
+        )
     }
 }
 
 impl Join {
     pub(crate) fn with_system_time(self, time: Expression) -> Self {
-        Self { on: node(AS_OF, vec![time, self.on]), ..self }
+        Self {
+            on: node(AS_OF, vec![time, self.on]),
+            ..self
+        }
     }
 
     /// Returns the expression behind FOR SYSTEM_TIME AS OF.
@@ -135,7 +196,9 @@ impl Join {
 
     /// Returns the expression behind ON. It is TRUE for a source behind a comma.
     pub fn condition(&self) -> &Expression {
-        parts(&self.on, AS_OF).and_then(<[_]>::last).unwrap_or(&self.on)
+        parts(&self.on, AS_OF)
+            .and_then(<[_]>::last)
+            .unwrap_or(&self.on)
     }
 }
 
@@ -143,7 +206,9 @@ impl Query {
     /// Returns the expressions between SELECT and FROM.
     pub(crate) fn selected_values(&self) -> impl Iterator<Item = &Expression> {
         self.select.iter().filter_map(|item| match item {
-            SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. } => Some(value),
+            SelectItem::Expression { value, .. } | SelectItem::AllFields { base: value, .. } => {
+                Some(value)
+            }
             SelectItem::All { .. } => None,
         })
     }
@@ -201,13 +266,22 @@ impl fmt::Display for ViewStatement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = quoted_if_needed(self.name().unwrap_or_default());
         match self {
-            Self::Create { query, or_replace, if_not_exists, .. } => {
+            Self::Create {
+                query,
+                or_replace,
+                if_not_exists,
+                ..
+            } => {
                 let replace = if *or_replace { "OR REPLACE " } else { "" };
                 let exists = if *if_not_exists { "IF NOT EXISTS " } else { "" };
                 write!(f, "CREATE {replace}VIEW {exists}{name} AS {query}")
             }
             Self::Drop { if_exists, .. } => {
-                write!(f, "DROP VIEW {}{name}", if *if_exists { "IF EXISTS " } else { "" })
+                write!(
+                    f,
+                    "DROP VIEW {}{name}",
+                    if *if_exists { "IF EXISTS " } else { "" }
+                )
             }
             Self::List => f.write_str("SHOW VIEWS"),
         }
@@ -216,7 +290,10 @@ impl fmt::Display for ViewStatement {
 
 impl Statement {
     pub(crate) fn of_view(statement: &ViewStatement) -> Self {
-        Self::AlterSystem { name: VIEW.to_owned(), value: statement.to_string() }
+        Self::AlterSystem {
+            name: VIEW.to_owned(),
+            value: statement.to_string(),
+        }
     }
 
     /// Returns CREATE VIEW, DROP VIEW or SHOW VIEWS.

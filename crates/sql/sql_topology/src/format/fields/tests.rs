@@ -31,7 +31,11 @@ fn fields(columns: &str) -> Vec<Field> {
 }
 
 fn codec(format: Format, registry: &Arc<dyn Registry>, columns: &str) -> Codec {
-    let topic = Topic { registry: Some(registry), name: "t", is_key: false };
+    let topic = Topic {
+        registry: Some(registry),
+        name: "t",
+        is_key: false,
+    };
     Codec::for_topic(&FormatInfo::plain(format), &[], fields(columns), topic).unwrap()
 }
 
@@ -40,8 +44,11 @@ fn codec(format: Format, registry: &Arc<dyn Registry>, columns: &str) -> Codec {
 fn compare(codec: &Codec, records: &[Vec<u8>]) -> usize {
     let (mut random, mut quickly) = (Scratch::new(0, 1), 0);
     let mut below = |count: usize| (random.random() % count.max(1) as u64) as usize;
-    let pruned: Vec<Codec> =
-        codec.columns.iter().map(|unused| codec.reading_only(&|it| it != unused)).collect();
+    let pruned: Vec<Codec> = codec
+        .columns
+        .iter()
+        .map(|unused| codec.reading_only(&|it| it != unused))
+        .collect();
     for _ in 0..600 {
         let mut bytes = records[below(records.len())].clone();
         let at = below(bytes.len());
@@ -52,26 +59,38 @@ fn compare(codec: &Codec, records: &[Vec<u8>]) -> usize {
         }
         let (expected, text) = (codec.read_slowly(&bytes), bytes.escape_ascii());
         assert_eq!(codec.read(Some(&bytes)), expected, "{text}");
-        quickly += usize::from(codec.read_quickly(&bytes, &mut vec![Value::Null; codec.columns.len()]));
+        quickly +=
+            usize::from(codec.read_quickly(&bytes, &mut vec![Value::Null; codec.columns.len()]));
         let unused = below(pruned.len());
         let without = |mut row: Result<Option<Vec<Value>>, _>| {
-            row.iter_mut().flatten().for_each(|row| row[unused] = Value::Null);
+            row.iter_mut()
+                .flatten()
+                .for_each(|row| row[unused] = Value::Null);
             row
         };
-        assert_eq!(without(pruned[unused].read(Some(&bytes))), without(expected), "{text}");
+        assert_eq!(
+            without(pruned[unused].read(Some(&bytes))),
+            without(expected),
+            "{text}"
+        );
     }
     quickly
 }
 
 /// Writes the [`ROWS`], and expects the bytes of whole structs.
 fn records(format: Format, registry: &Arc<dyn Registry>) -> Vec<Vec<u8>> {
-    let (json, writer) = (Codec::internal(fields(WRITTEN)), codec(format, registry, WRITTEN));
+    let (json, writer) = (
+        Codec::internal(fields(WRITTEN)),
+        codec(format, registry, WRITTEN),
+    );
     let schema = Arc::new(schema_of(&FormatInfo::plain(format), &writer.columns, false).unwrap());
     let record = |text: &&str| {
         let row = json.read(Some(text.as_bytes())).unwrap().unwrap();
         let (value, mut expected) = (Value::Struct(row.as_slice().into()), Vec::new());
         match &writer.registered.as_ref().unwrap().records {
-            Records::Registry { codec, .. } => expected = codec.encode("t", &schema, &value).unwrap(),
+            Records::Registry { codec, .. } => {
+                expected = codec.encode("t", &schema, &value).unwrap()
+            }
             Records::Columns(message) => message.write(&value, &mut expected).unwrap(),
         }
         assert_eq!(writer.write(Some(&row)).unwrap().as_ref(), Some(&expected));
@@ -85,10 +104,19 @@ fn records_give_the_rows_and_errors_of_whole_structs() {
     for format in [Format::Avro, Format::Protobuf, Format::ProtobufNosr] {
         let registry: Arc<dyn Registry> = Arc::new(Memory::default());
         let records = records(format, &registry);
-        let columns = if format == Format::ProtobufNosr { &READ[..1] } else { READ };
-        let quickly: Vec<_> =
-            columns.iter().map(|it| compare(&codec(format, &registry, it), &records)).collect();
-        assert!(quickly.iter().take(3).all(|count| *count > 60), "{format}: {quickly:?}");
+        let columns = if format == Format::ProtobufNosr {
+            &READ[..1]
+        } else {
+            READ
+        };
+        let quickly: Vec<_> = columns
+            .iter()
+            .map(|it| compare(&codec(format, &registry, it), &records))
+            .collect();
+        assert!(
+            quickly.iter().take(3).all(|count| *count > 60),
+            "{format}: {quickly:?}"
+        );
     }
 }
 
@@ -106,21 +134,36 @@ fn defaults_enums_and_unions_of_other_programs_are_read_alike() {
         (
             Format::Avro,
             Definition::new(registry::Format::Avro, avro),
-            &[b"\x02\x02\x02\x02x\0\0\x80\x3f", b"\0\x0e\0\x04\x08\0\0\0\0"],
+            &[
+                b"\x02\x02\x02\x02x\0\0\x80\x3f",
+                b"\0\x0e\0\x04\x08\0\0\0\0",
+            ],
         ),
         (
             Format::Protobuf,
             Definition::new(registry::Format::Protobuf, protobuf),
-            &[b"\0", b"\0\x08\x0e\x10\x01\x1a\x01x\x20\x08\x2d\0\0\x80\x3f\x32\x02\x01\x02\x30\x03"],
+            &[
+                b"\0",
+                b"\0\x08\x0e\x10\x01\x1a\x01x\x20\x08\x2d\0\0\x80\x3f\x32\x02\x01\x02\x30\x03",
+            ],
         ),
     ];
     for (format, definition, payloads) in cases {
         let registry: Arc<dyn Registry> = Arc::new(Memory::default());
-        let id = registry.register("t-value", &definition).unwrap().to_be_bytes();
-        let records: Vec<_> = payloads.iter().map(|payload| [&[0], &id[..], payload].concat()).collect();
+        let id = registry
+            .register("t-value", &definition)
+            .unwrap()
+            .to_be_bytes();
+        let records: Vec<_> = payloads
+            .iter()
+            .map(|payload| [&[0], &id[..], payload].concat())
+            .collect();
         let columns = "A INTEGER, B STRING, C STRUCT<`string` STRING, `long` BIGINT>, \
                        C_0 STRUCT<TEXT STRING, NUMBER BIGINT>, D DOUBLE, E ARRAY<INTEGER>";
-        assert!(compare(&codec(format, &registry, columns), &records) > 100, "{format}");
+        assert!(
+            compare(&codec(format, &registry, columns), &records) > 100,
+            "{format}"
+        );
     }
 }
 

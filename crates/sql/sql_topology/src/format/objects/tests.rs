@@ -73,7 +73,10 @@ impl Generator {
     }
 
     fn list(&mut self, mut element: impl FnMut(&mut Self) -> String) -> String {
-        (0..self.below(4)).map(|_| element(self)).collect::<Vec<_>>().join(", ")
+        (0..self.below(4))
+            .map(|_| element(self))
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     fn value(&mut self, kind: &SqlType) -> String {
@@ -85,7 +88,10 @@ impl Generator {
             SqlType::Time | SqlType::Decimal { .. } => self.pick(&NUMBERS[..3]),
             SqlType::Array(element) => format!("[{}]", self.list(|it| it.value(element))),
             SqlType::Map(_, value) => {
-                format!("{{{}}}", self.list(|it| format!(r#""{}":{}"#, it.below(3), it.value(value))))
+                format!(
+                    "{{{}}}",
+                    self.list(|it| format!(r#""{}":{}"#, it.below(3), it.value(value)))
+                )
             }
             SqlType::Struct(fields) => self.object(fields),
             _ => self.pick(NUMBERS),
@@ -106,8 +112,14 @@ impl Generator {
                     7 => name.replace('@', "`").replace('_', "\x7f"),
                     _ => name,
                 };
-                let (space, at) = (self.pick(&["", "", " ", "\r\n"]), self.below(8 * members.len() + 1));
-                let member = format!("{space}\"{name}\"{space}:{space}{}{space}", self.value(&field.kind));
+                let (space, at) = (
+                    self.pick(&["", "", " ", "\r\n"]),
+                    self.below(8 * members.len() + 1),
+                );
+                let member = format!(
+                    "{space}\"{name}\"{space}:{space}{}{space}",
+                    self.value(&field.kind)
+                );
                 members.insert(at.min(members.len()), member);
             }
         }
@@ -139,42 +151,79 @@ fn generated_records_give_the_rows_and_errors_of_the_tree() {
     let (mut generator, mut fast, mut failed) = (Generator(Scratch::new(0, 1)), 0, 0);
     for fields in COLUMNS.iter().copied().map(fields) {
         let codec = Codec::internal(fields.clone());
-        let pruned: Vec<Codec> = fields.iter().map(|unused| codec.reading_only(&|it| it != unused)).collect();
+        let pruned: Vec<Codec> = fields
+            .iter()
+            .map(|unused| codec.reading_only(&|it| it != unused))
+            .collect();
         for _ in 0..2000 {
             let bytes = generator.record(&fields);
             let (expected, text) = (codec.read_slowly(&bytes), bytes.escape_ascii());
-            assert_eq!(format!("{:?}", codec.read(Some(&bytes))), format!("{expected:?}"), "{text}");
+            assert_eq!(
+                format!("{:?}", codec.read(Some(&bytes))),
+                format!("{expected:?}"),
+                "{text}"
+            );
             fast += usize::from(codec.read_quickly(&bytes, &mut vec![Value::Null; fields.len()]));
             failed += usize::from(expected.is_err());
 
             let unused = generator.below(fields.len());
             let without = |mut row: Result<Option<Vec<Value>>, _>| {
-                row.iter_mut().flatten().for_each(|row| row[unused] = Value::Null);
+                row.iter_mut()
+                    .flatten()
+                    .for_each(|row| row[unused] = Value::Null);
                 format!("{row:?}")
             };
-            assert_eq!(without(pruned[unused].read(Some(&bytes))), without(expected.clone()), "{text}");
+            assert_eq!(
+                without(pruned[unused].read(Some(&bytes))),
+                without(expected.clone()),
+                "{text}"
+            );
 
             let Ok(Some(row)) = expected else { continue };
             let (mut tree, kind) = (String::new(), SqlType::Struct(fields.as_slice().into()));
-            json::write(&mut tree, &Value::Struct(row.as_slice().into()), &kind, Dates::Numbers).unwrap();
+            json::write(
+                &mut tree,
+                &Value::Struct(row.as_slice().into()),
+                &kind,
+                Dates::Numbers,
+            )
+            .unwrap();
             let mut appended = Vec::new();
-            assert!(!codec.try_append(&row, &mut appended) || appended == tree.as_bytes(), "{text}");
-            assert_eq!(codec.write(Some(&row)).unwrap(), Some(tree.into_bytes()), "{text}");
+            assert!(
+                !codec.try_append(&row, &mut appended) || appended == tree.as_bytes(),
+                "{text}"
+            );
+            assert_eq!(
+                codec.write(Some(&row)).unwrap(),
+                Some(tree.into_bytes()),
+                "{text}"
+            );
         }
     }
-    assert!(fast > 2000 && failed > 1000, "{fast} were read quickly, and {failed} have failed");
+    assert!(
+        fast > 2000 && failed > 1000,
+        "{fast} were read quickly, and {failed} have failed"
+    );
 }
 
 #[test]
 fn an_unused_column_is_checked_and_not_built() {
-    let codec =
-        Codec::internal(fields("A INTEGER, B STRING, C ARRAY<INTEGER>")).reading_only(&|it| it.name == "A");
-    let read = |text: &str| codec.read(Some(text.as_bytes())).map_err(|error| error.to_string());
+    let codec = Codec::internal(fields("A INTEGER, B STRING, C ARRAY<INTEGER>"))
+        .reading_only(&|it| it.name == "A");
+    let read = |text: &str| {
+        codec
+            .read(Some(text.as_bytes()))
+            .map_err(|error| error.to_string())
+    };
     assert_eq!(
         read(r#"{"a": 1, "b": "x", "c": [2]}"#),
         Ok(Some(vec![Value::Int32(1), Value::Null, Value::Null]))
     );
-    assert!(read(r#"{"a": 1, "c": [true]}"#).unwrap_err().starts_with("C: Can't convert type"));
+    assert!(
+        read(r#"{"a": 1, "c": [true]}"#)
+            .unwrap_err()
+            .starts_with("C: Can't convert type")
+    );
     let nested = format!(r#"{{"a": 1, "b": {}{}}}"#, "[".repeat(200), "]".repeat(200));
     assert!(read(&nested).unwrap_err().contains("nested more than 200"));
 }

@@ -21,19 +21,37 @@ fn run(
     [started_ms, now_ms]: [i64; 2],
     (timestamp, value): (i64, &str),
 ) -> Vec<Value> {
-    let source = "CREATE STREAM s (k STRING KEY, v INT) WITH (kafka_topic='s', value_format='JSON');";
+    let source =
+        "CREATE STREAM s (k STRING KEY, v INT) WITH (kafka_topic='s', value_format='JSON');";
     let plan = plan_of(&format!("{source} {query}"));
-    let (clock, last) = (Arc::new(AtomicI64::new(started_ms)), Arc::new(Mutex::new(Vec::new())));
+    let (clock, last) = (
+        Arc::new(AtomicI64::new(started_ms)),
+        Arc::new(Mutex::new(Vec::new())),
+    );
     let (now, rows) = (Arc::clone(&clock), Arc::clone(&last));
-    let host = Host { now: Box::new(move || now.load(Relaxed)), log: Box::new(drop), registry: None };
+    let host = Host {
+        now: Box::new(move || now.load(Relaxed)),
+        log: Box::new(drop),
+        registry: None,
+    };
     let topology = transient(&plan, Functions::built_in(), Arc::new(host), move |row| {
         *rows.lock().unwrap() = row.columns;
     });
     let (topology, options) = (topology.unwrap(), options.clone());
     clock.store(now_ms, Relaxed);
     let (key, value) = (Some("k".into()), Some(format!(r#"{{"v":{value}}}"#).into()));
-    let record = InputRecord { key, value, timestamp, ..InputRecord::default() };
-    let process = move || TestDriver::with_options(&topology, options).unwrap().send("s", &record).unwrap();
+    let record = InputRecord {
+        key,
+        value,
+        timestamp,
+        ..InputRecord::default()
+    };
+    let process = move || {
+        TestDriver::with_options(&topology, options)
+            .unwrap()
+            .send("s", &record)
+            .unwrap()
+    };
     thread::spawn(process).join().unwrap();
     last.lock().unwrap().clone()
 }
@@ -42,20 +60,32 @@ fn run(
 fn threads_that_begin_at_the_same_time_draw_different_values() {
     let query = "SELECT UUID(), RANDOM() FROM s EMIT CHANGES;";
     let [one, other] = [(); 2].map(|()| run(query, &TaskOptions::new("app"), [5, 5], (0, "1")));
-    assert!(one[0] != other[0] && one[1] != other[1], "{one:?} {other:?}");
+    assert!(
+        one[0] != other[0] && one[1] != other[1],
+        "{one:?} {other:?}"
+    );
 }
 
 #[test]
 fn offsets_keep_their_order_when_an_older_server_takes_over() {
     let query = |window: &str| {
-        format!("SELECT EARLIEST_BY_OFFSET(v), LATEST_BY_OFFSET(v) FROM s {window} GROUP BY k EMIT CHANGES;")
+        format!(
+            "SELECT EARLIEST_BY_OFFSET(v), LATEST_BY_OFFSET(v) FROM s {window} GROUP BY k EMIT CHANGES;"
+        )
     };
-    let (young, old, expected) = ([2000, 2000], [1000, 3000], [Value::Int32(1), Value::Int32(2)]);
+    let (young, old, expected) = (
+        [2000, 2000],
+        [1000, 3000],
+        [Value::Int32(1), Value::Int32(2)],
+    );
     let (plain, options) = (query(""), TaskOptions::new("app"));
     run(&plain, &options, young, (0, "1"));
     assert_eq!(run(&plain, &options, old, (0, "2")), expected);
     // The last record merges a session of each server.
-    let (sessions, options) = (query("WINDOW SESSION (10 MILLISECONDS)"), TaskOptions::new("app"));
+    let (sessions, options) = (
+        query("WINDOW SESSION (10 MILLISECONDS)"),
+        TaskOptions::new("app"),
+    );
     run(&sessions, &options, young, (100, "1"));
     run(&sessions, &options, old, (120, "2"));
     assert_eq!(run(&sessions, &options, old, (110, "null")), expected);

@@ -48,13 +48,24 @@ impl TopologyBuilder<'_> {
         scope: &Scope<'_>,
     ) -> Result<(Make, Vec<SqlType>)> {
         let (mut functions, mut arguments) = (Vec::new(), Arguments::default());
-        let mut kinds: Vec<SqlType> =
-            plan.partition.iter().map(|index| scope.columns[*index].kind.clone()).collect();
+        let mut kinds: Vec<SqlType> = plan
+            .partition
+            .iter()
+            .map(|index| scope.columns[*index].kind.clone())
+            .collect();
         for call in calls {
-            let removal = if plan.reads_table { Removal::Any } else { Removal::None };
+            let removal = if plan.reads_table {
+                Removal::Any
+            } else {
+                Removal::None
+            };
             functions.push(self.function(super::call_of(call)?, scope, removal, &mut arguments)?);
         }
-        kinds.extend(functions.iter().map(|function| function.aggregation.result.clone()));
+        kinds.extend(
+            functions
+                .iter()
+                .map(|function| function.aggregation.result.clone()),
+        );
         let definition = Arc::new(Definition {
             plan: Arc::clone(plan),
             functions,
@@ -75,27 +86,50 @@ impl TopologyBuilder<'_> {
 
 impl Definition {
     fn load(&self, context: &mut Context<'_, '_>, key: &[u8]) -> Outcome<Option<Group>> {
-        let Some(bytes) = context.get(key)? else { return Ok(None) };
+        let Some(bytes) = context.get(key)? else {
+            return Ok(None);
+        };
         context.hold(bytes.len());
         let mut decoder = Decoder(&bytes);
         let (key, rows) = (decoder.row()?, decoder.number()?);
-        let accumulators =
-            self.functions.iter().map(|_| Accumulator::read(&mut decoder)).collect::<Outcome<_>>()?;
-        Ok(Some(Group { key, rows, accumulators, timestamp: 0 }))
+        let accumulators = self
+            .functions
+            .iter()
+            .map(|_| Accumulator::read(&mut decoder))
+            .collect::<Outcome<_>>()?;
+        Ok(Some(Group {
+            key,
+            rows,
+            accumulators,
+            timestamp: 0,
+        }))
     }
 
     /// A group without rows is deleted.
     fn send(&self, context: &mut Context<'_, '_>, key: &[u8], group: &mut Group) -> Outcome {
         let mut row = group.key.to_vec();
         self.evaluator.run(|scratch| {
-            let mut store = GroupStore { context, scratch, key };
+            let mut store = GroupStore {
+                context,
+                scratch,
+                key,
+            };
             let mut pairs = self.functions.iter().zip(&mut group.accumulators);
             pairs.try_for_each(|(function, accumulator)| {
-                function.result(&mut store, accumulator).map(|result| row.push(result))
+                function
+                    .result(&mut store, accumulator)
+                    .map(|result| row.push(result))
             })
         })?;
-        let key = self.plan.is_table.then(|| Key { columns: Arc::clone(&group.key), window: None });
-        context.forward(Record::new(key, (group.rows > 0).then(|| row.into()), group.timestamp))
+        let key = self.plan.is_table.then(|| Key {
+            columns: Arc::clone(&group.key),
+            window: None,
+        });
+        context.forward(Record::new(
+            key,
+            (group.rows > 0).then(|| row.into()),
+            group.timestamp,
+        ))
     }
 }
 
@@ -108,7 +142,10 @@ impl Aggregate {
             let mut bytes = Vec::with_capacity(64);
             write_row(&mut bytes, &group.key);
             write_number(&mut bytes, group.rows);
-            group.accumulators.iter().for_each(|accumulator| accumulator.write(&mut bytes));
+            group
+                .accumulators
+                .iter()
+                .for_each(|accumulator| accumulator.write(&mut bytes));
             context.put(&key, (group.rows > 0).then(|| bytes.into()))?;
         }
         Ok(())
@@ -117,7 +154,12 @@ impl Aggregate {
 
 impl EventTimeOperator<Key, Input, Row> for Aggregate {
     fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
-        let definition @ Definition { plan, functions, arguments, evaluator } = &*self.definition;
+        let definition @ Definition {
+            plan,
+            functions,
+            arguments,
+            evaluator,
+        } = &*self.definition;
         for (row, is_new) in [(&record.value.old, false), (&record.value.new, true)] {
             let Some(row) = row else { continue };
             let end = window_end(plan, row);
@@ -127,7 +169,11 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
             let key = key_of(GROUP, row, &plan.partition);
             let group = self.groups.get(context, &key, &mut |context| {
                 Ok(definition.load(context, &key)?.unwrap_or_else(|| Group {
-                    key: plan.partition.iter().map(|index| row[*index].clone()).collect(),
+                    key: plan
+                        .partition
+                        .iter()
+                        .map(|index| row[*index].clone())
+                        .collect(),
                     rows: 0,
                     accumulators: functions.iter().map(Function::start).collect(),
                     timestamp: 0,
@@ -142,14 +188,22 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
             evaluator.run(|scratch| {
                 values.clear();
                 values.extend(arguments.of(row, scratch));
-                let mut store = GroupStore { context, scratch, key: &key };
+                let mut store = GroupStore {
+                    context,
+                    scratch,
+                    key: &key,
+                };
                 functions
                     .iter()
                     .zip(&mut group.accumulators)
                     .try_for_each(|(function, it)| function.change(&mut store, it, values, number))
             })?;
         }
-        if context.has_caches() || plan.window.is_some() { Ok(()) } else { self.write_groups(context) }
+        if context.has_caches() || plan.window.is_some() {
+            Ok(())
+        } else {
+            self.write_groups(context)
+        }
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
@@ -157,8 +211,17 @@ impl EventTimeOperator<Key, Input, Row> for Aggregate {
         while let Some((end, key)) = self.windows.pop(context, until)? {
             self.write_groups(context)?;
             // Without transactions, a crash can leave a timer whose group was sent.
-            let Some(group) = self.definition.load(context, &key)? else { continue };
-            self.definition.send(context, &key, &mut Group { timestamp: end, ..group })?;
+            let Some(group) = self.definition.load(context, &key)? else {
+                continue;
+            };
+            self.definition.send(
+                context,
+                &key,
+                &mut Group {
+                    timestamp: end,
+                    ..group
+                },
+            )?;
             context.put(&key, None)?;
             if self.definition.functions.iter().any(Function::has_entries) {
                 delete_all(context, &key, &key)?;

@@ -25,7 +25,9 @@ pub(super) fn from_sortable(bytes: &[u8]) -> Result<i64, OperatorError> {
 pub(super) fn key_of(tag: u8, row: &[Value], columns: &[usize]) -> Vec<u8> {
     let mut key = Vec::with_capacity(48);
     key.push(tag);
-    columns.iter().for_each(|column| write_sorted(&mut key, &row[*column], false, false));
+    columns
+        .iter()
+        .for_each(|column| write_sorted(&mut key, &row[*column], false, false));
     key
 }
 
@@ -36,11 +38,18 @@ pub(super) fn behind(prefix: &[u8]) -> Bytes {
 }
 
 pub(super) fn write_order(bytes: &mut Vec<u8>, row: &[Value], order: &[SortColumn]) {
-    order.iter().for_each(|key| write_sorted(bytes, &row[key.column], key.descending, key.nulls_first));
+    order
+        .iter()
+        .for_each(|key| write_sorted(bytes, &row[key.column], key.descending, key.nulls_first));
 }
 
 /// Appends bytes that sort as the values of a type do, and that are equal for equal values.
-pub(super) fn write_sorted(bytes: &mut Vec<u8>, value: &Value, descending: bool, nulls_first: bool) {
+pub(super) fn write_sorted(
+    bytes: &mut Vec<u8>,
+    value: &Value,
+    descending: bool,
+    nulls_first: bool,
+) {
     if value.is_null() {
         return bytes.push(if nulls_first { 0 } else { 2 });
     }
@@ -54,7 +63,11 @@ pub(super) fn write_sorted(bytes: &mut Vec<u8>, value: &Value, descending: bool,
         Value::Timestamp(number) => bytes.extend(sortable(*number)),
         Value::Float64(number) => {
             // The addition turns -0 into 0. NaN is the largest number.
-            let bits = if number.is_nan() { i64::MAX } else { (number + 0.0).to_bits().cast_signed() };
+            let bits = if number.is_nan() {
+                i64::MAX
+            } else {
+                (number + 0.0).to_bits().cast_signed()
+            };
             bytes.extend(sortable(if bits < 0 { bits ^ i64::MAX } else { bits }));
         }
         Value::Decimal(number) => {
@@ -62,13 +75,19 @@ pub(super) fn write_sorted(bytes: &mut Vec<u8>, value: &Value, descending: bool,
             let digits = text.trim_start_matches(['-', '0']);
             let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
             bytes.extend(sortable(whole.len() as i64));
-            bytes.extend([whole, fraction.trim_end_matches('0'), "\0"].concat().as_bytes());
+            bytes.extend(
+                [whole, fraction.trim_end_matches('0'), "\0"]
+                    .concat()
+                    .as_bytes(),
+            );
             if number.is_negative() {
                 invert(&mut bytes[start..]);
             }
         }
         Value::Array(items) | Value::Struct(items) => {
-            items.iter().for_each(|item| write_sorted(bytes, item, false, false));
+            items
+                .iter()
+                .for_each(|item| write_sorted(bytes, item, false, false));
             bytes.push(0);
         }
         Value::Map(_) => write_terminated(bytes, &crate::topology::distinct::encoded(value)),
@@ -121,11 +140,14 @@ pub(super) fn write_value(bytes: &mut Vec<u8>, value: &Value) {
     let (tag, number) = match value {
         Value::Null => (0, 0),
         Value::Boolean(value) => (1, i64::from(*value)),
-        Value::Int8(_) | Value::Int16(_) | Value::Int32(_) => (2, value.as_i64().unwrap_or_default()),
-        Value::Int64(number) => (3, *number),
-        Value::Float32(_) | Value::Float64(_) => {
-            (4, value.as_f64().unwrap_or_default().to_bits().cast_signed())
+        Value::Int8(_) | Value::Int16(_) | Value::Int32(_) => {
+            (2, value.as_i64().unwrap_or_default())
         }
+        Value::Int64(number) => (3, *number),
+        Value::Float32(_) | Value::Float64(_) => (
+            4,
+            value.as_f64().unwrap_or_default().to_bits().cast_signed(),
+        ),
         Value::Date(number) => (5, i64::from(*number)),
         Value::Time(number) => (6, i64::from(*number)),
         Value::Timestamp(number) => (7, *number),
@@ -142,9 +164,14 @@ pub(super) fn write_value(bytes: &mut Vec<u8>, value: &Value) {
         Value::Decimal(number) => write_bytes(bytes, &number.to_signed_bytes()),
         Value::String(text) => bytes.extend_from_slice(text.as_utf8()),
         Value::Bytes(content) => bytes.extend_from_slice(content),
-        Value::Array(items) | Value::Struct(items) => items.iter().for_each(|item| write_value(bytes, item)),
+        Value::Array(items) | Value::Struct(items) => {
+            items.iter().for_each(|item| write_value(bytes, item))
+        }
         Value::Map(entries) => {
-            entries.iter().flat_map(|(key, value)| [key, value]).for_each(|it| write_value(bytes, it));
+            entries
+                .iter()
+                .flat_map(|(key, value)| [key, value])
+                .for_each(|it| write_value(bytes, it));
         }
         _ => {}
     }
@@ -159,7 +186,9 @@ impl<'a> Decoder<'a> {
     }
 
     pub(super) fn bytes(&mut self) -> Result<&'a [u8], OperatorError> {
-        self.try_number().and_then(|length| self.take(length)).ok_or_else(damaged)
+        self.try_number()
+            .and_then(|length| self.take(length))
+            .ok_or_else(damaged)
     }
 
     pub(super) fn value(&mut self) -> Result<Value, OperatorError> {
@@ -178,7 +207,10 @@ impl<'a> Decoder<'a> {
             .ok_or_else(damaged)?;
         let mut row: Row = (0..length + extra).map(|_| Value::Null).collect();
         let slots = Row::get_mut(&mut row).expect("the row is new");
-        slots[..length].iter_mut().try_for_each(|slot| self.read_into(slot)).ok_or_else(damaged)?;
+        slots[..length]
+            .iter_mut()
+            .try_for_each(|slot| self.read_into(slot))
+            .ok_or_else(damaged)?;
         Ok(row)
     }
 
@@ -215,7 +247,10 @@ impl<'a> Decoder<'a> {
     }
 
     fn try_value(&mut self, depth: usize) -> Option<Value> {
-        let (tag, number) = (self.0.try_get_u8().ok().filter(|_| depth < MAX_DEPTH)?, self.try_number()?);
+        let (tag, number) = (
+            self.0.try_get_u8().ok().filter(|_| depth < MAX_DEPTH)?,
+            self.try_number()?,
+        );
         Some(match tag {
             0 => Value::Null,
             1 => Value::Boolean(number != 0),
@@ -229,8 +264,14 @@ impl<'a> Decoder<'a> {
             9 => Value::string(std::str::from_utf8(self.take(number)?).ok()?),
             10 => Value::Bytes(self.take(number)?.into()),
             11 | 12 => {
-                let items = (0..number).map(|_| self.try_value(depth + 1)).collect::<Option<_>>()?;
-                if tag == 11 { Value::Array(items) } else { Value::Struct(items) }
+                let items = (0..number)
+                    .map(|_| self.try_value(depth + 1))
+                    .collect::<Option<_>>()?;
+                if tag == 11 {
+                    Value::Array(items)
+                } else {
+                    Value::Struct(items)
+                }
             }
             13 => Value::Map(
                 (0..number)
@@ -262,18 +303,34 @@ mod tests {
         }
         let mut bytes = Vec::new();
         write_row(&mut bytes, values);
-        assert_eq!(format!("{:?}", Decoder(&bytes).row().unwrap()), format!("{values:?}"));
+        assert_eq!(
+            format!("{:?}", Decoder(&bytes).row().unwrap()),
+            format!("{values:?}")
+        );
         assert!((0..bytes.len()).all(|length| Decoder(&bytes[..length]).row().is_err()));
     }
 
     #[test]
     fn keys_sort_as_their_values_do() {
         check(&[i64::MIN, -1, 0, 255, 256, i64::MAX].map(Value::Int64));
-        check(&[f64::NEG_INFINITY, -2.0, -1e-300, 0.0, 1.5, f64::INFINITY, f64::NAN].map(Value::Float64));
+        check(
+            &[
+                f64::NEG_INFINITY,
+                -2.0,
+                -1e-300,
+                0.0,
+                1.5,
+                f64::INFINITY,
+                f64::NAN,
+            ]
+            .map(Value::Float64),
+        );
         check(&["", "\0", "\0\0", "\x01", "a", "a\0", "ab", "é"].map(Value::from));
         check(
-            &["-100", "-9.51", "-9.5", "-0.01", "0.00", "0.01", "0.1", "9", "9.01", "10"]
-                .map(|it| it.parse::<Decimal>().unwrap().into()),
+            &[
+                "-100", "-9.51", "-9.5", "-0.01", "0.00", "0.01", "0.1", "9", "9.01", "10",
+            ]
+            .map(|it| it.parse::<Decimal>().unwrap().into()),
         );
         check(&[
             Value::array([]),

@@ -34,17 +34,24 @@ impl FirstRow {
     }
 
     fn is_forgotten(&self, first: i64, time: i64) -> bool {
-        self.plan.retention_ms.is_some_and(|retention| time - first > retention)
+        self.plan
+            .retention_ms
+            .is_some_and(|retention| time - first > retention)
     }
 }
 
 fn first_time(context: &Context<'_, '_>, key: &[u8]) -> Outcome<Option<i64>> {
-    context.get(key)?.map(|time| from_sortable(&time)).transpose()
+    context
+        .get(key)?
+        .map(|time| from_sortable(&time))
+        .transpose()
 }
 
 impl EventTimeOperator<Key, Input, Row> for FirstRow {
     fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
-        let Some(row) = &record.value.new else { return Ok(()) };
+        let Some(row) = &record.value.new else {
+            return Ok(());
+        };
         let (time, due) = (record.timestamp, self.rows.due(context, &self.plan));
         if time < due
             && (self.is_forgotten(time, retention_clock(due, &self.host))
@@ -52,7 +59,8 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
         {
             return context.drop_late();
         }
-        self.rows.push(context, &self.plan, row, (time, &record.headers))
+        self.rows
+            .push(context, &self.plan, row, (time, &record.headers))
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
@@ -61,8 +69,13 @@ impl EventTimeOperator<Key, Input, Row> for FirstRow {
             if context.should_pause(1) {
                 return self.rows.queue.first_time(context);
             }
-            let Some(mut record) = self.rows.pop(context, due, 1)? else { break };
-            let (key, time) = (key_of(GROUP, &record.value, &self.plan.partition), record.timestamp);
+            let Some(mut record) = self.rows.pop(context, due, 1)? else {
+                break;
+            };
+            let (key, time) = (
+                key_of(GROUP, &record.value, &self.plan.partition),
+                record.timestamp,
+            );
             if first_time(context, &key)?.is_some_and(|first| !self.is_forgotten(first, time)) {
                 continue;
             }

@@ -38,7 +38,13 @@ impl FrameRows {
     pub(super) fn get(&self, store: &GroupStore<'_, '_, '_>, number: i64) -> Outcome<Row> {
         match usize::try_from(number - self.first_newest) {
             Ok(index) => self.newest.get(index).map(Arc::clone).ok_or_else(damaged),
-            Err(_) => Decoder(&store.context.get(&row_key(store.key, number))?.ok_or_else(damaged)?).row(),
+            Err(_) => Decoder(
+                &store
+                    .context
+                    .get(&row_key(store.key, number))?
+                    .ok_or_else(damaged)?,
+            )
+            .row(),
         }
     }
 
@@ -52,15 +58,19 @@ impl FrameRows {
         for old in self.first..number.min(self.first_newest) {
             context.put(&row_key(partition, old), None)?;
         }
-        self.newest.drain(..usize::try_from(number - self.first_newest).unwrap_or(0));
+        self.newest
+            .drain(..usize::try_from(number - self.first_newest).unwrap_or(0));
         (self.first, self.first_newest) = (number, self.first_newest.max(number));
         Ok(())
     }
 
     /// Takes all remaining bytes.
     pub(super) fn read(decoder: &mut Decoder<'_>) -> Outcome<Self> {
-        let mut rows =
-            Self { first: decoder.number()?, first_newest: decoder.number()?, newest: VecDeque::new() };
+        let mut rows = Self {
+            first: decoder.number()?,
+            first_newest: decoder.number()?,
+            newest: VecDeque::new(),
+        };
         while !decoder.0.is_empty() {
             rows.push(decoder.row()?);
         }

@@ -32,9 +32,9 @@ impl Arguments {
         row: &'a [Value],
         scratch: &'a mut Scratch,
     ) -> impl Iterator<Item = Value> {
-        self.0
-            .iter()
-            .map(move |program| program.evaluate(row, scratch, &"Error computing the argument of a function"))
+        self.0.iter().map(move |program| {
+            program.evaluate(row, scratch, &"Error computing the argument of a function")
+        })
     }
 }
 
@@ -70,7 +70,10 @@ impl Accumulator {
     }
 
     pub(super) fn read(decoder: &mut Decoder<'_>) -> Outcome<Self> {
-        Ok(Self { values: decoder.number()?, state: decoder.value()? })
+        Ok(Self {
+            values: decoder.number()?,
+            state: decoder.value()?,
+        })
     }
 
     pub(super) fn write(&self, bytes: &mut Vec<u8>) {
@@ -105,10 +108,13 @@ impl TopologyBuilder<'_> {
     ) -> Result<Function> {
         let (aggregation, programs) = self.aggregation(call, scope, removal == Removal::Any)?;
         let method = match (call.name.as_str(), removal, call.arguments.last()) {
-            ("COUNT_DISTINCT_EXACT", Removal::None | Removal::Any, _) => {
-                Method::Distinct { counts_rows: removal == Removal::Any }
-            }
-            ("MIN" | "MAX", Removal::Any, _) => Method::Sorted { descending: call.name == "MAX", wanted: 1 },
+            ("COUNT_DISTINCT_EXACT", Removal::None | Removal::Any, _) => Method::Distinct {
+                counts_rows: removal == Removal::Any,
+            },
+            ("MIN" | "MAX", Removal::Any, _) => Method::Sorted {
+                descending: call.name == "MAX",
+                wanted: 1,
+            },
             ("TOPK" | "TOPKDISTINCT", Removal::Any, Some(count)) => {
                 let count = compile(count, scope)?
                     .run(&[], &mut Scratch::new(0, 0))
@@ -172,8 +178,10 @@ impl Function {
         number: Option<i64>,
     ) -> Outcome {
         let (arguments, state) = (&arguments[self.arguments.clone()], &mut accumulator.state);
-        let (value, sign) =
-            (arguments.first().filter(|value| !value.is_null()), if number.is_some() { 1 } else { -1 });
+        let (value, sign) = (
+            arguments.first().filter(|value| !value.is_null()),
+            if number.is_some() { 1 } else { -1 },
+        );
         accumulator.values += value.map_or(0, |_| sign);
         if !self.has_entries() {
             // Lists can be long, and no change of one fails.
@@ -193,9 +201,25 @@ impl Function {
         }
         let Some(value) = value else { return Ok(()) };
         let (mut key, mut entry) = (self.prefix(store.key), Vec::new());
-        write_sorted(&mut key, value, matches!(self.method, Method::Sorted { descending: true, .. }), false);
-        arguments[1..].iter().for_each(|other| write_sorted(&mut key, other, false, false));
-        let old = store.context.get(&key)?.map_or(Ok(0), |entry| Decoder(&entry).number())?;
+        write_sorted(
+            &mut key,
+            value,
+            matches!(
+                self.method,
+                Method::Sorted {
+                    descending: true,
+                    ..
+                }
+            ),
+            false,
+        );
+        arguments[1..]
+            .iter()
+            .for_each(|other| write_sorted(&mut key, other, false, false));
+        let old = store
+            .context
+            .get(&key)?
+            .map_or(Ok(0), |entry| Decoder(&entry).number())?;
         let new = (old + sign).max(0);
         write_number(&mut entry, new);
         match self.method {
@@ -210,7 +234,9 @@ impl Function {
                 }
             }
         }
-        store.context.put(&key.into(), (new > 0).then(|| entry.into()))
+        store
+            .context
+            .put(&key.into(), (new > 0).then(|| entry.into()))
     }
 
     pub(super) fn result(
@@ -219,7 +245,9 @@ impl Function {
         accumulator: &mut Accumulator,
     ) -> Outcome<Value> {
         let result = match self.method {
-            Method::Fold if self.is_null_without_values && accumulator.values == 0 => Ok(Value::Null),
+            Method::Fold if self.is_null_without_values && accumulator.values == 0 => {
+                Ok(Value::Null)
+            }
             Method::Fold => self.aggregation.finish(&accumulator.state),
             Method::Distinct { .. } => Ok(accumulator.state.clone()),
             Method::Sorted { wanted, .. } => {
@@ -227,9 +255,12 @@ impl Function {
                     accumulator.state.as_bytes().map(Bytes::copy_from_slice),
                     behind(&self.prefix(store.key)),
                 );
-                let entries =
-                    first.map_or(Ok(Vec::new()), |first| store.context.scan(&first, &end, wanted))?;
-                accumulator.state = entries.first().map_or(Value::Null, |(key, _)| Value::from(&key[..]));
+                let entries = first.map_or(Ok(Vec::new()), |first| {
+                    store.context.scan(&first, &end, wanted)
+                })?;
+                accumulator.state = entries
+                    .first()
+                    .map_or(Value::Null, |(key, _)| Value::from(&key[..]));
                 let mut state = Ok(self.aggregation.start());
                 for (_, entry) in entries {
                     let mut decoder = Decoder(&entry);

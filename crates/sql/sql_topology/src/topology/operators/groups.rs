@@ -17,7 +17,10 @@ pub(super) struct Groups<T> {
 
 impl<T> Groups<T> {
     pub(super) fn new() -> Self {
-        Self { indexes: HashMap::new(), groups: Vec::new() }
+        Self {
+            indexes: HashMap::new(),
+            groups: Vec::new(),
+        }
     }
 
     pub(super) fn get(
@@ -43,13 +46,20 @@ impl<T> Groups<T> {
 }
 
 /// Deletes the entries from `from` on whose keys have a prefix. Returns whether there was one.
-pub(super) fn delete_all(context: &mut Context<'_, '_>, prefix: &[u8], from: &[u8]) -> Outcome<bool> {
+pub(super) fn delete_all(
+    context: &mut Context<'_, '_>,
+    prefix: &[u8],
+    from: &[u8],
+) -> Outcome<bool> {
     let (mut from, end, mut has_deleted) = (Bytes::copy_from_slice(from), behind(prefix), false);
     loop {
         let page = context.scan(&from, &end, PAGE)?;
-        page.iter().try_for_each(|(key, _)| context.put(key, None))?;
+        page.iter()
+            .try_for_each(|(key, _)| context.put(key, None))?;
         has_deleted |= !page.is_empty();
-        let Some((last, _)) = page.get(PAGE - 1) else { return Ok(has_deleted) };
+        let Some((last, _)) = page.get(PAGE - 1) else {
+            return Ok(has_deleted);
+        };
         from = last.clone();
     }
 }

@@ -13,15 +13,21 @@ pub(super) struct Horizon {
 
 impl Horizon {
     pub(super) fn new(tag: u8) -> Self {
-        Self { tag, time: None, has_changed: false }
+        Self {
+            tag,
+            time: None,
+            has_changed: false,
+        }
     }
 
     pub(super) fn get(&mut self, context: &Context<'_, '_>) -> Outcome<i64> {
         match self.time {
             Some(time) => Ok(time),
-            None => {
-                Ok(*self.time.insert(context.get(&[self.tag])?.map_or(Ok(-1), |time| from_sortable(&time))?))
-            }
+            None => Ok(*self.time.insert(
+                context
+                    .get(&[self.tag])?
+                    .map_or(Ok(-1), |time| from_sortable(&time))?,
+            )),
         }
     }
 
@@ -34,6 +40,9 @@ impl Horizon {
         if !std::mem::take(&mut self.has_changed) {
             return Ok(());
         }
-        context.put(&vec![self.tag].into(), self.time.map(|time| sortable(time).to_vec().into()))
+        context.put(
+            &vec![self.tag].into(),
+            self.time.map(|time| sortable(time).to_vec().into()),
+        )
     }
 }

@@ -22,20 +22,40 @@ struct LayoutCheck {
 }
 
 /// The text of the layout is stored, and must never change.
-pub(super) fn checked(make: Make, plan: &Operator, columns: &[Field], expressions: &[Expression]) -> Make {
-    let mut parts: Vec<String> =
-        columns.iter().map(|column| format!("{} {}", column.name, column.kind)).collect();
+pub(super) fn checked(
+    make: Make,
+    plan: &Operator,
+    columns: &[Field],
+    expressions: &[Expression],
+) -> Make {
+    let mut parts: Vec<String> = columns
+        .iter()
+        .map(|column| format!("{} {}", column.name, column.kind))
+        .collect();
     parts.extend(plan.partition.iter().map(|column| format!("by {column}")));
+    parts.extend(plan.order.iter().map(|key| {
+        format!(
+            "order {} {} {}",
+            key.column, key.descending, key.nulls_first
+        )
+    }));
     parts.extend(
-        plan.order.iter().map(|key| format!("order {} {} {}", key.column, key.descending, key.nulls_first)),
+        expressions
+            .iter()
+            .map(|it| it.without_definitions().to_string()),
     );
-    parts.extend(expressions.iter().map(|it| it.without_definitions().to_string()));
     parts.extend(serde_json::to_string(&plan.kind));
     // Entries that were stored without a retention would never expire.
     parts.extend(plan.retention_ms.map(|_| "retention".to_owned()));
     parts.push(FORMAT.to_owned());
     let layout = Bytes::from(parts.join(", "));
-    Box::new(move || Box::new(LayoutCheck { operator: make(), layout: layout.clone(), is_stored: None }))
+    Box::new(move || {
+        Box::new(LayoutCheck {
+            operator: make(),
+            layout: layout.clone(),
+            is_stored: None,
+        })
+    })
 }
 
 impl LayoutCheck {
@@ -87,7 +107,11 @@ mod tests {
         for (offset, column, is_accepted) in [(0, "a", true), (1, "a", true), (2, "b", false)] {
             let plan = plan_of(&format!("CREATE STREAM s (k STRING KEY, a INT, b INT) WITH (kafka_topic='s', value_format='JSON');
                  SELECT k, {column} FROM s QUALIFY ROW_NUMBER() OVER (PARTITION BY k ORDER BY {column}) = 1 EMIT CHANGES;"));
-            let host = Host { now: Box::new(|| 0), log: Box::new(drop), registry: None };
+            let host = Host {
+                now: Box::new(|| 0),
+                log: Box::new(drop),
+                registry: None,
+            };
             let topology = transient(&plan, Functions::built_in(), Arc::new(host), drop).unwrap();
             let mut task = Task::open(&topology, Part::Whole, 0, options.clone()).unwrap();
             let record = InputRecord {
@@ -96,9 +120,14 @@ mod tests {
                 value: Some("{}".into()),
                 ..InputRecord::default()
             };
-            task.offer(&TopicPartition::new("s", 0), vec![record]).unwrap();
+            task.offer(&TopicPartition::new("s", 0), vec![record])
+                .unwrap();
             let outcome = task.step(0, 1, &mut Vec::new());
-            assert_eq!(format!("{outcome:?}").contains("another statement"), !is_accepted, "{outcome:?}");
+            assert_eq!(
+                format!("{outcome:?}").contains("another statement"),
+                !is_accepted,
+                "{outcome:?}"
+            );
             if is_accepted {
                 let commit = task.prepare_commit().unwrap();
                 task.committed(commit, &BTreeMap::new()).unwrap();

@@ -70,7 +70,8 @@ impl TopologyBuilder<'_> {
         (calls, frames): (&[Expression], &[Frame]),
         scope: &Scope<'_>,
     ) -> Result<(Make, Vec<SqlType>)> {
-        let (mut functions, mut kinds, mut arguments) = (Vec::new(), Vec::new(), Arguments::default());
+        let (mut functions, mut kinds, mut arguments) =
+            (Vec::new(), Vec::new(), Arguments::default());
         for (call, frame) in calls.iter().zip(frames) {
             let call = super::call_of(call)?;
             let function: fn(usize) -> WindowFunction = match call.name.as_str() {
@@ -91,9 +92,17 @@ impl TopologyBuilder<'_> {
                     continue;
                 }
             };
-            let programs: Vec<Program> =
-                call.arguments.iter().map(|it| compile(it, scope)).collect::<Result<_>>()?;
-            kinds.push(programs.first().and_then(|it| it.kind.clone()).unwrap_or(SqlType::String));
+            let programs: Vec<Program> = call
+                .arguments
+                .iter()
+                .map(|it| compile(it, scope))
+                .collect::<Result<_>>()?;
+            kinds.push(
+                programs
+                    .first()
+                    .and_then(|it| it.kind.clone())
+                    .unwrap_or(SqlType::String),
+            );
             functions.push((function(arguments.add(programs).start), *frame));
         }
         let awaits_peers = !plan.order.is_empty() || frames.iter().any(|frame| frame.is_range);
@@ -123,7 +132,11 @@ impl Definition {
             } else {
                 Accumulator::new(Value::Null)
             };
-            FrameState { start: 0, removed: 0, accumulator }
+            FrameState {
+                start: 0,
+                removed: 0,
+                accumulator,
+            }
         };
         Partition {
             last_time: -1,
@@ -133,7 +146,9 @@ impl Definition {
     }
 
     fn load(&self, context: &Context<'_, '_>, key: &[u8]) -> Outcome<Partition> {
-        let Some(bytes) = context.get(key)? else { return Ok(self.empty()) };
+        let Some(bytes) = context.get(key)? else {
+            return Ok(self.empty());
+        };
         let mut decoder = Decoder(&bytes);
         let (last_time, mut frames) = (decoder.number()?, Vec::with_capacity(self.functions.len()));
         for _ in &self.functions {
@@ -143,11 +158,17 @@ impl Definition {
                 accumulator: Accumulator::read(&mut decoder)?,
             });
         }
-        Ok(Partition { last_time, frames, rows: FrameRows::read(&mut decoder)? })
+        Ok(Partition {
+            last_time,
+            frames,
+            rows: FrameRows::read(&mut decoder)?,
+        })
     }
 
     fn is_forgotten(&self, last_time: i64, time: i64) -> bool {
-        self.plan.retention_ms.is_some_and(|retention| time - last_time > retention)
+        self.plan
+            .retention_ms
+            .is_some_and(|retention| time - last_time > retention)
     }
 
     /// Adds rows with equal sort keys to their partition, and fills in their results.
@@ -157,21 +178,38 @@ impl Definition {
         partition: &mut Partition,
         peers: &mut [WaitingRow],
     ) -> Outcome {
-        let (Partition { last_time: time, frames, rows }, width) = (partition, peers[0].value.len());
+        let (
+            Partition {
+                last_time: time,
+                frames,
+                rows,
+            },
+            width,
+        ) = (partition, peers[0].value.len());
         let first = rows.end();
         for peer in &*peers {
-            rows.push(self.arguments.of(&peer.value, store.scratch).chain([Value::Int64(*time)]).collect());
+            rows.push(
+                self.arguments
+                    .of(&peer.value, store.scratch)
+                    .chain([Value::Int64(*time)])
+                    .collect(),
+            );
         }
         let mut first_needed = rows.end();
-        for (((function, frame), state), column) in
-            self.functions.iter().zip(frames).zip(width - self.functions.len()..)
+        for (((function, frame), state), column) in self
+            .functions
+            .iter()
+            .zip(frames)
+            .zip(width - self.functions.len()..)
         {
             let mut end = first;
             for together in peers.chunks_mut(if frame.is_range { usize::MAX } else { 1 }) {
                 let added = end..end + together.len() as i64;
                 end = added.end;
                 let result = function.next(store, (*frame, *time), state, (rows, added))?;
-                together.iter_mut().for_each(|peer| Arc::make_mut(&mut peer.value)[column] = result.clone());
+                together
+                    .iter_mut()
+                    .for_each(|peer| Arc::make_mut(&mut peer.value)[column] = result.clone());
             }
             if frame.preceding.is_some() {
                 first_needed = first_needed.min(state.start);
@@ -193,14 +231,17 @@ impl WindowFunction {
         let (old_start, last) = (state.start, added.end - 1);
         match frame.preceding {
             Some(length) if frame.is_range => {
-                while rows.get(store, state.start)?.last().and_then(Value::as_i64) < Some(time - length) {
+                while rows.get(store, state.start)?.last().and_then(Value::as_i64)
+                    < Some(time - length)
+                {
                     state.start += 1;
                 }
             }
             Some(count) => state.start = (last - count).max(0),
             None => {}
         }
-        let argument = |number: i64, index: usize| rows.get(store, number).map(|row| row[index].clone());
+        let argument =
+            |number: i64, index: usize| rows.get(store, number).map(|row| row[index].clone());
         let function = match self {
             Self::Lag(index) if Some(last) < frame.preceding => return argument(last, index + 1),
             Self::Lag(index) => return argument(state.start, *index),
@@ -213,25 +254,33 @@ impl WindowFunction {
             }
             Self::Rank => return Ok(Value::Int64(added.start + 1)),
             Self::DenseRank => {
-                state.accumulator.state = Value::Int64(state.accumulator.state.as_i64().unwrap_or(0) + 1);
+                state.accumulator.state =
+                    Value::Int64(state.accumulator.state.as_i64().unwrap_or(0) + 1);
                 return Ok(state.accumulator.state.clone());
             }
             Self::Aggregate(function) => function,
         };
         let (removed, whole) = (old_start..state.start, state.start..added.end);
         state.removed += state.start - old_start;
-        let apply =
-            |store: &mut GroupStore<'_, '_, '_>, accumulator: &mut Accumulator, numbers: [Range<i64>; 2]| {
-                for number in numbers.into_iter().flatten() {
-                    let row = rows.get(store, number)?;
-                    function.change(store, accumulator, &row, whole.contains(&number).then_some(number))?;
-                }
-                function.result(store, accumulator)
-            };
+        let apply = |store: &mut GroupStore<'_, '_, '_>,
+                     accumulator: &mut Accumulator,
+                     numbers: [Range<i64>; 2]| {
+            for number in numbers.into_iter().flatten() {
+                let row = rows.get(store, number)?;
+                function.change(
+                    store,
+                    accumulator,
+                    &row,
+                    whole.contains(&number).then_some(number),
+                )?;
+            }
+            function.result(store, accumulator)
+        };
         // A list would lose the wrong one of equal values. Rounding errors add up until the function starts again.
-        let can_undo =
-            function.aggregation.can_undo() && !matches!(function.aggregation.result, SqlType::Array(_));
-        let has_drifted = function.is_inexact && state.removed + SMALL_FRAME >= whole.end - whole.start;
+        let can_undo = function.aggregation.can_undo()
+            && !matches!(function.aggregation.result, SqlType::Array(_));
+        let has_drifted =
+            function.is_inexact && state.removed + SMALL_FRAME >= whole.end - whole.start;
         if removed.is_empty() || function.has_entries() || (can_undo && !has_drifted) {
             let result = apply(store, &mut state.accumulator, [removed.clone(), added])?;
             let mut is_accurate = true;
@@ -250,10 +299,21 @@ impl WindowFunction {
 }
 
 impl Over {
-    fn send_peers(&mut self, context: &mut Context<'_, '_>, peers: &mut Vec<WaitingRow>) -> Outcome {
-        let (definition, Some(first)) = (&*self.definition, peers.first()) else { return Ok(()) };
-        let (key, time) = (key_of(GROUP, &first.value, &definition.plan.partition), first.timestamp);
-        let partition = self.partitions.get(context, &key, &mut |context| definition.load(context, &key))?;
+    fn send_peers(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        peers: &mut Vec<WaitingRow>,
+    ) -> Outcome {
+        let (definition, Some(first)) = (&*self.definition, peers.first()) else {
+            return Ok(());
+        };
+        let (key, time) = (
+            key_of(GROUP, &first.value, &definition.plan.partition),
+            first.timestamp,
+        );
+        let partition = self
+            .partitions
+            .get(context, &key, &mut |context| definition.load(context, &key))?;
         if partition.last_time < 0 && definition.plan.retention_ms.is_some() {
             self.expiry.push(context, time, &key);
         } else if definition.is_forgotten(partition.last_time, time) {
@@ -262,7 +322,15 @@ impl Over {
         }
         partition.last_time = time;
         definition.evaluator.run(|scratch| {
-            definition.add(&mut GroupStore { context, scratch, key: &key }, partition, peers)
+            definition.add(
+                &mut GroupStore {
+                    context,
+                    scratch,
+                    key: &key,
+                },
+                partition,
+                peers,
+            )
         })?;
         peers.drain(..).try_for_each(|peer| send(context, peer))
     }
@@ -270,26 +338,41 @@ impl Over {
 
 impl EventTimeOperator<Key, Input, Row> for Over {
     fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
-        let (definition, Some(row)) = (&*self.definition, &record.value.new) else { return Ok(()) };
+        let (definition, Some(row)) = (&*self.definition, &record.value.new) else {
+            return Ok(());
+        };
         let (time, due) = (record.timestamp, self.rows.due(context, &definition.plan));
         // A row behind the watermark is late only if it would have changed a result that was sent.
         if time <= due {
             let key = key_of(GROUP, row, &definition.plan.partition);
-            let last_time =
-                self.partitions.get(context, &key, &mut |context| definition.load(context, &key))?.last_time;
+            let last_time = self
+                .partitions
+                .get(context, &key, &mut |context| definition.load(context, &key))?
+                .last_time;
             if time < last_time + i64::from(self.rows.awaits_peers)
                 || definition.is_forgotten(time, retention_clock(due, &definition.evaluator.host))
             {
                 return context.drop_late();
             }
         }
-        self.rows.push(context, &definition.plan, row, (time, &record.headers))
+        self.rows
+            .push(context, &definition.plan, row, (time, &record.headers))
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
-        let (due, mut peers) = (self.rows.due(context, &self.definition.plan), Vec::<WaitingRow>::new());
-        let has_range = self.definition.functions.iter().any(|(_, frame)| frame.is_range);
-        while let Some(row) = self.rows.pop(context, due, self.definition.functions.len())? {
+        let (due, mut peers) = (
+            self.rows.due(context, &self.definition.plan),
+            Vec::<WaitingRow>::new(),
+        );
+        let has_range = self
+            .definition
+            .functions
+            .iter()
+            .any(|(_, frame)| frame.is_range);
+        while let Some(row) = self
+            .rows
+            .pop(context, due, self.definition.functions.len())?
+        {
             let has_peer = has_range && self.rows.has_peer(context, &row)?;
             peers.push(row);
             if has_peer {
@@ -303,11 +386,13 @@ impl EventTimeOperator<Key, Input, Row> for Over {
         }
         let definition = &*self.definition;
         let now = retention_clock(due, &definition.evaluator.host);
-        for (_, key) in
-            self.expiry.take_expired(context, now - 1 - definition.plan.retention_ms.unwrap_or(0))?
+        for (_, key) in self
+            .expiry
+            .take_expired(context, now - 1 - definition.plan.retention_ms.unwrap_or(0))?
         {
-            let partition =
-                self.partitions.get(context, &key, &mut |context| definition.load(context, &key))?;
+            let partition = self
+                .partitions
+                .get(context, &key, &mut |context| definition.load(context, &key))?;
             if definition.is_forgotten(partition.last_time, now) {
                 delete_all(context, &key, &key)?;
                 *partition = definition.empty();
@@ -319,8 +404,11 @@ impl EventTimeOperator<Key, Input, Row> for Over {
     }
 
     fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
-        for (key, partition) in
-            self.partitions.take().into_iter().filter(|(_, partition)| partition.last_time >= 0)
+        for (key, partition) in self
+            .partitions
+            .take()
+            .into_iter()
+            .filter(|(_, partition)| partition.last_time >= 0)
         {
             let mut bytes = Vec::with_capacity(128);
             write_number(&mut bytes, partition.last_time);

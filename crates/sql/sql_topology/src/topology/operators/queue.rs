@@ -44,24 +44,32 @@ struct Unsorted {
 
 impl Unsorted {
     fn push(&mut self, time: i64, entry: &[u8]) {
-        self.entries.push((time, self.bytes.len()..self.bytes.len() + entry.len()));
+        self.entries
+            .push((time, self.bytes.len()..self.bytes.len() + entry.len()));
         self.bytes.extend_from_slice(entry);
         self.first_time = Some(self.first_time.map_or(time, |first| first.min(time)));
     }
 
     /// Takes all entries in their order. In a chunk, each follows its distance in time from the one before.
     fn take_chunks(&mut self, max_bytes: usize) -> Vec<Bytes> {
-        let Self { bytes, mut entries, .. } = std::mem::take(self);
+        let Self {
+            bytes, mut entries, ..
+        } = std::mem::take(self);
         entries.sort_by(|one, other| {
-            one.0.cmp(&other.0).then_with(|| bytes[one.1.clone()].cmp(&bytes[other.1.clone()]))
+            one.0
+                .cmp(&other.0)
+                .then_with(|| bytes[one.1.clone()].cmp(&bytes[other.1.clone()]))
         });
         let (mut entries, mut chunks) = (entries.into_iter().peekable(), Vec::new());
         while entries.peek().is_some() {
             let (mut chunk, mut previous) = (Vec::new(), 0);
-            while let Some((time, entry)) =
-                entries.next_if(|(_, entry)| chunk.is_empty() || chunk.len() + entry.len() <= max_bytes)
+            while let Some((time, entry)) = entries
+                .next_if(|(_, entry)| chunk.is_empty() || chunk.len() + entry.len() <= max_bytes)
             {
-                write_number(&mut chunk, time.wrapping_sub(std::mem::replace(&mut previous, time)));
+                write_number(
+                    &mut chunk,
+                    time.wrapping_sub(std::mem::replace(&mut previous, time)),
+                );
                 write_bytes(&mut chunk, &bytes[entry]);
             }
             chunks.push(chunk.into());
@@ -79,7 +87,11 @@ struct Cursor {
 
 impl Cursor {
     fn new(chunk: Bytes) -> Outcome<Self> {
-        let mut cursor = Self { time: 0, range: 0..0, chunk };
+        let mut cursor = Self {
+            time: 0,
+            range: 0..0,
+            chunk,
+        };
         cursor.advance().map(|_| cursor)
     }
 
@@ -103,7 +115,10 @@ impl Cursor {
 
 impl Ord for Cursor {
     fn cmp(&self, other: &Self) -> Ordering {
-        other.time.cmp(&self.time).then_with(|| other.entry().cmp(self.entry()))
+        other
+            .time
+            .cmp(&self.time)
+            .then_with(|| other.entry().cmp(self.entry()))
     }
 }
 
@@ -136,9 +151,13 @@ impl Queue {
 
     fn open(&mut self, context: &Context<'_, '_>) -> Outcome {
         if !std::mem::replace(&mut self.is_open, true) {
-            self.stored_number = context.get(&[self.tag])?.map_or(Ok(0), |number| from_sortable(&number))?;
+            self.stored_number = context
+                .get(&[self.tag])?
+                .map_or(Ok(0), |number| from_sortable(&number))?;
             self.next_number = self.stored_number;
-            self.first_chunk = context.scan(&vec![self.tag, 0].into(), &behind(&[self.tag]), 1)?.pop();
+            self.first_chunk = context
+                .scan(&vec![self.tag, 0].into(), &behind(&[self.tag]), 1)?
+                .pop();
         }
         Ok(())
     }
@@ -159,19 +178,39 @@ impl Queue {
     /// Returns the first time in the store and in memory.
     fn first_times(&mut self, context: &Context<'_, '_>) -> Outcome<[i64; 2]> {
         self.open(context)?;
-        let stored = self.first_chunk.as_ref().map_or(Ok(i64::MAX), |(key, _)| from_sortable(&key[1..]))?;
+        let stored = self
+            .first_chunk
+            .as_ref()
+            .map_or(Ok(i64::MAX), |(key, _)| from_sortable(&key[1..]))?;
         let sorted = self.cursors.peek().map_or(i64::MAX, |cursor| cursor.time);
-        Ok([stored, self.unsorted.first_time.map_or(sorted, |first| first.min(sorted))])
+        Ok([
+            stored,
+            self.unsorted
+                .first_time
+                .map_or(sorted, |first| first.min(sorted)),
+        ])
     }
 
     pub(super) fn first_time(&mut self, context: &Context<'_, '_>) -> Outcome<Option<i64>> {
-        Ok(self.first_times(context)?.into_iter().min().filter(|time| *time < i64::MAX))
+        Ok(self
+            .first_times(context)?
+            .into_iter()
+            .min()
+            .filter(|time| *time < i64::MAX))
     }
 
     /// Takes the first entry, unless its time is after `until`.
-    pub(super) fn pop(&mut self, context: &mut Context<'_, '_>, until: i64) -> Outcome<Option<(i64, Bytes)>> {
-        let Some((time, _)) = self.peek(context, until)? else { return Ok(None) };
-        let Some(mut cursor) = self.cursors.peek_mut() else { return Ok(None) };
+    pub(super) fn pop(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        until: i64,
+    ) -> Outcome<Option<(i64, Bytes)>> {
+        let Some((time, _)) = self.peek(context, until)? else {
+            return Ok(None);
+        };
+        let Some(mut cursor) = self.cursors.peek_mut() else {
+            return Ok(None);
+        };
         let entry = cursor.chunk.slice(cursor.range.clone());
         if !cursor.advance()? {
             PeekMut::pop(cursor);
@@ -198,7 +237,10 @@ impl Queue {
             let is_next = |(key, _): &mut (Bytes, Bytes)| {
                 stored < time
                     || (stored == time
-                        && self.cursors.peek().is_none_or(|cursor| may_precede(key, cursor.entry())))
+                        && self
+                            .cursors
+                            .peek()
+                            .is_none_or(|cursor| may_precede(key, cursor.entry())))
             };
             let Some((key, chunk)) = self.first_chunk.take_if(is_next) else {
                 return Ok(self.cursors.peek().map(|cursor| (time, cursor.entry())));
@@ -233,14 +275,25 @@ impl Queue {
         }
         for chunk in self.unsorted.take_chunks(CHUNK_BYTES) {
             let first = Cursor::new(chunk.clone())?;
-            let key = chunk_key(self.tag, (first.time, first.entry()), self.next_number(context)?);
+            let key = chunk_key(
+                self.tag,
+                (first.time, first.entry()),
+                self.next_number(context)?,
+            );
             context.put(&key, Some(chunk.clone()))?;
-            if self.first_chunk.as_ref().is_none_or(|(first, _)| key < *first) {
+            if self
+                .first_chunk
+                .as_ref()
+                .is_none_or(|(first, _)| key < *first)
+            {
                 self.first_chunk = Some((key, chunk));
             }
         }
         if std::mem::replace(&mut self.stored_number, self.next_number) != self.next_number {
-            context.put(&vec![self.tag].into(), Some(sortable(self.next_number).to_vec().into()))?;
+            context.put(
+                &vec![self.tag].into(),
+                Some(sortable(self.next_number).to_vec().into()),
+            )?;
         }
         Ok(())
     }
@@ -249,7 +302,9 @@ impl Queue {
 fn chunk_key(tag: u8, (time, first_entry): (i64, &[u8]), number: [u8; 8]) -> Bytes {
     let (mut prefix, length) = ([0; PREFIX_BYTES], first_entry.len().min(PREFIX_BYTES));
     prefix[..length].copy_from_slice(&first_entry[..length]);
-    [&[tag][..], &sortable(time), &prefix, &number].concat().into()
+    [&[tag][..], &sortable(time), &prefix, &number]
+        .concat()
+        .into()
 }
 
 /// Whether the chunk with this key can begin before an entry of the same time. If not, no later chunk can.
@@ -274,10 +329,21 @@ mod tests {
 
     #[test]
     fn chunks_have_their_entries_in_order() {
-        let entries = [(i64::MIN, "z"), (5, ""), (5, "a"), (5, "longer than a chunk"), (i64::MAX - 1, "b")];
-        let (mut unsorted, mut expected) =
-            (Unsorted::default(), entries.iter().map(|it| (it.0, it.1.as_bytes())));
-        expected.clone().rev().for_each(|(time, entry)| unsorted.push(time, entry));
+        let entries = [
+            (i64::MIN, "z"),
+            (5, ""),
+            (5, "a"),
+            (5, "longer than a chunk"),
+            (i64::MAX - 1, "b"),
+        ];
+        let (mut unsorted, mut expected) = (
+            Unsorted::default(),
+            entries.iter().map(|it| (it.0, it.1.as_bytes())),
+        );
+        expected
+            .clone()
+            .rev()
+            .for_each(|(time, entry)| unsorted.push(time, entry));
         for chunk in unsorted.take_chunks(16) {
             let (mut cursor, mut has_entry) = (Cursor::new(chunk).unwrap(), true);
             while has_entry {

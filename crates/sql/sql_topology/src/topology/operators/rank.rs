@@ -44,11 +44,19 @@ struct RankedRow {
 }
 
 /// Returns the rows of a group that are within the limit. An entry has the sort keys of a row, and the row.
-fn stored_top(context: &Context<'_, '_>, group: &[u8], limit: &RankLimit) -> Outcome<Vec<RankedRow>> {
+fn stored_top(
+    context: &Context<'_, '_>,
+    group: &[u8],
+    limit: &RankLimit,
+) -> Outcome<Vec<RankedRow>> {
     let (mut from, end) = (Bytes::copy_from_slice(group), behind(group));
     let (mut top, mut rank, mut last_order) = (Vec::new(), 0, Bytes::new());
     while top.len() <= MAX_RANKED_ROWS {
-        let wanted = limit.max_rank.max(top.len()).min(MAX_RANKED_ROWS - top.len()) + 1;
+        let wanted = limit
+            .max_rank
+            .max(top.len())
+            .min(MAX_RANKED_ROWS - top.len())
+            + 1;
         let page = context.scan(&from, &end, wanted)?;
         for (key, entry) in &page {
             let mut decoder = Decoder(entry);
@@ -65,7 +73,9 @@ fn stored_top(context: &Context<'_, '_>, group: &[u8], limit: &RankLimit) -> Out
                 row: entry.slice_ref(decoder.0),
             });
         }
-        let Some((last, _)) = page.get(wanted - 1) else { return Ok(top) };
+        let Some((last, _)) = page.get(wanted - 1) else {
+            return Ok(top);
+        };
         from = [&last[..], &[0]].concat().into();
     }
     Err(OperatorError::state(format!(
@@ -76,7 +86,12 @@ fn stored_top(context: &Context<'_, '_>, group: &[u8], limit: &RankLimit) -> Out
 
 impl Rank {
     pub(super) fn new(plan: &Arc<Operator>, limit: RankLimit) -> Self {
-        Self { plan: Arc::clone(plan), limit, groups: Groups::new(), windows: Queue::new(b'w') }
+        Self {
+            plan: Arc::clone(plan),
+            limit,
+            groups: Groups::new(),
+            windows: Queue::new(b'w'),
+        }
     }
 
     fn result(&self, ranked: &RankedRow, timestamp: i64) -> Outcome<StreamRecord<Key, Row>> {
@@ -84,17 +99,23 @@ impl Rank {
         let last = row.len() - 1;
         Arc::make_mut(&mut row)[last] = Value::Int64(ranked.rank as i64);
         let key = self.plan.is_table.then(|| Key {
-            columns: key_columns(&self.plan, last).map(|it| row[it].clone()).collect(),
+            columns: key_columns(&self.plan, last)
+                .map(|it| row[it].clone())
+                .collect(),
             window: None,
         });
         Ok(Record::new(key, Some(row), timestamp))
     }
 
     fn send_changes(&mut self, context: &mut Context<'_, '_>) -> Outcome {
-        for (group, Group { sent, timestamp }) in
-            self.groups.take().into_iter().filter(|_| self.plan.reads_table)
+        for (group, Group { sent, timestamp }) in self
+            .groups
+            .take()
+            .into_iter()
+            .filter(|_| self.plan.reads_table)
         {
-            let mut gone: HashMap<&[u8], &RankedRow> = sent.iter().map(|it| (&it.identity[..], it)).collect();
+            let mut gone: HashMap<&[u8], &RankedRow> =
+                sent.iter().map(|it| (&it.identity[..], it)).collect();
             for ranked in stored_top(context, &group, &self.limit)? {
                 if gone.remove(&ranked.identity[..]) != Some(&ranked) {
                     context.forward(self.result(&ranked, timestamp)?)?;
@@ -110,7 +131,15 @@ impl Rank {
 
 impl EventTimeOperator<Key, Input, Row> for Rank {
     fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
-        let (plan, Input { new, old, key: row_key, .. }) = (&*self.plan, &record.value);
+        let (
+            plan,
+            Input {
+                new,
+                old,
+                key: row_key,
+                ..
+            },
+        ) = (&*self.plan, &record.value);
         for (row, is_new) in [(old, false), (new, true)] {
             let Some(row) = row else { continue };
             let end = window_end(plan, row);
@@ -119,12 +148,20 @@ impl EventTimeOperator<Key, Input, Row> for Rank {
             }
             let mut key = key_of(GROUP, row, &plan.partition);
             let group = self.groups.get(context, &key, &mut |context| {
-                let sent = if end.is_none() { stored_top(context, &key, &self.limit)? } else { Vec::new() };
+                let sent = if end.is_none() {
+                    stored_top(context, &key, &self.limit)?
+                } else {
+                    Vec::new()
+                };
                 context.hold(
-                    sent.iter().map(|it| size_of::<RankedRow>() + it.identity.len() + it.row.len()).sum(),
+                    sent.iter()
+                        .map(|it| size_of::<RankedRow>() + it.identity.len() + it.row.len())
+                        .sum(),
                 );
                 if let Some(end) = end
-                    && context.scan(&Bytes::copy_from_slice(&key), &behind(&key), 1)?.is_empty()
+                    && context
+                        .scan(&Bytes::copy_from_slice(&key), &behind(&key), 1)?
+                        .is_empty()
                 {
                     self.windows.push(context, end, &key);
                 }
@@ -136,19 +173,26 @@ impl EventTimeOperator<Key, Input, Row> for Rank {
             write_bytes(&mut entry, &key[group_length..]);
             write_row(&mut entry, row);
             match row_key {
-                Some(parts) => parts.iter().for_each(|part| write_sorted(&mut key, part, false, false)),
+                Some(parts) => parts
+                    .iter()
+                    .for_each(|part| write_sorted(&mut key, part, false, false)),
                 None => key.extend(self.windows.next_number(context)?),
             }
             context.put(&key.into(), is_new.then(|| entry.into()))?;
         }
-        if context.has_caches() { Ok(()) } else { self.send_changes(context) }
+        if context.has_caches() {
+            Ok(())
+        } else {
+            self.send_changes(context)
+        }
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
         let until = closed_until(context, &self.plan);
         while let Some((end, group)) = self.windows.pop(context, until)? {
             let top = stored_top(context, &group, &self.limit)?;
-            top.iter().try_for_each(|ranked| context.forward(self.result(ranked, end)?))?;
+            top.iter()
+                .try_for_each(|ranked| context.forward(self.result(ranked, end)?))?;
             delete_all(context, &group, &group)?;
             if context.should_pause(top.len()) {
                 break;

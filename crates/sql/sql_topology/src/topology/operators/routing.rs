@@ -23,7 +23,9 @@ pub(super) fn routing(plan: &Operator, key: &[usize]) -> Vec<usize> {
 /// Whether these functions give the same results for rows in any order.
 fn are_commutative(calls: &[Expression]) -> bool {
     const NAMES: [&str; 6] = ["COUNT", "COUNT_DISTINCT_EXACT", "SUM", "AVG", "MIN", "MAX"];
-    calls.iter().all(|call| matches!(call, Expression::Call(call) if NAMES.contains(&call.name.as_str())))
+    calls
+        .iter()
+        .all(|call| matches!(call, Expression::Call(call) if NAMES.contains(&call.name.as_str())))
 }
 
 /// Whether the results of an operator, or their order, show in which order the rows of different writers have come.
@@ -41,7 +43,8 @@ pub(super) fn can_pack_groups(table: &Step) -> bool {
     match table {
         Step::TableSelect(_) | Step::TableFilter(_) => can_pack_groups(table.inputs()[0]),
         Step::StreamAggregate(it) => {
-            matches!(*it.source, Step::StreamGroupBy(_)) && are_commutative(&it.aggregation_functions)
+            matches!(*it.source, Step::StreamGroupBy(_))
+                && are_commutative(&it.aggregation_functions)
         }
         _ => false,
     }
@@ -85,10 +88,22 @@ struct InputSerde {
 
 impl PackedSerde<Key, Input> for InputSerde {
     fn write(&self, (_, input): (Option<&Key>, &Input), route: &mut Vec<u8>, bytes: &mut Vec<u8>) {
-        let Input { new, old, key, is_right } = input;
+        let Input {
+            new,
+            old,
+            key,
+            is_right,
+        } = input;
         route.push(0);
-        if let Some(row) = key.as_ref().filter(|_| self.has_versions).or(new.as_ref()).or(old.as_ref()) {
-            self.routing.iter().for_each(|column| write_sorted(route, &row[*column], false, false));
+        if let Some(row) = key
+            .as_ref()
+            .filter(|_| self.has_versions)
+            .or(new.as_ref())
+            .or(old.as_ref())
+        {
+            self.routing
+                .iter()
+                .for_each(|column| write_sorted(route, &row[*column], false, false));
         }
         bytes.push(u8::from(*is_right));
         for (bit, part) in [(2, new), (4, old), (8, key)] {
@@ -103,7 +118,15 @@ impl PackedSerde<Key, Input> for InputSerde {
         let (bits, rows) = bytes.split_first()?;
         let mut decoder = Decoder(rows);
         let mut part = |bit: u8| (bits & bit != 0).then(|| decoder.row()).transpose().ok();
-        Some((None, Input { new: part(2)?, old: part(4)?, key: part(8)?, is_right: bits & 1 != 0 }))
+        Some((
+            None,
+            Input {
+                new: part(2)?,
+                old: part(4)?,
+                key: part(8)?,
+                is_right: bits & 1 != 0,
+            },
+        ))
     }
 
     fn needs_order(&self) -> bool {
@@ -116,14 +139,21 @@ struct GroupSerde;
 impl PackedSerde<Key, Row> for GroupSerde {
     fn write(&self, (key, row): (Option<&Key>, &Row), route: &mut Vec<u8>, bytes: &mut Vec<u8>) {
         let key = key.map_or(&[][..], |key| &key.columns[..]);
-        key.iter().for_each(|value| write_sorted(route, value, false, false));
+        key.iter()
+            .for_each(|value| write_sorted(route, value, false, false));
         write_row(bytes, key);
         write_row(bytes, row);
     }
 
     fn read(&self, bytes: &[u8]) -> Option<(Option<Key>, Row)> {
         let mut decoder = Decoder(bytes);
-        Some((Some(Key { columns: decoder.row().ok()?, window: None }), decoder.row().ok()?))
+        Some((
+            Some(Key {
+                columns: decoder.row().ok()?,
+                window: None,
+            }),
+            decoder.row().ok()?,
+        ))
     }
 
     fn needs_order(&self) -> bool {

@@ -88,11 +88,16 @@ struct Block {
 
 impl Block {
     fn new(status: u8, time: i64) -> Self {
-        Self { first_time: time, last_time: time, bytes: vec![status] }
+        Self {
+            first_time: time,
+            last_time: time,
+            bytes: vec![status],
+        }
     }
 
     fn has_room(&self, time: i64, span: i64) -> bool {
-        self.bytes.len() < BLOCK_BYTES && self.last_time.max(time) - self.first_time.min(time) <= span
+        self.bytes.len() < BLOCK_BYTES
+            && self.last_time.max(time) - self.first_time.min(time) <= span
     }
 
     fn push(&mut self, time: i64, row: &[u8]) {
@@ -122,18 +127,30 @@ fn with_status(status: u8, block: &[u8]) -> Bytes {
 }
 
 fn joined(side: usize, own: &[Value], other: &[Value]) -> Row {
-    let (left, right) = if side == 0 { (own, other) } else { (other, own) };
+    let (left, right) = if side == 0 {
+        (own, other)
+    } else {
+        (other, own)
+    };
     left.iter().chain(right).cloned().collect()
 }
 
 impl JoinDefinition {
     /// Returns how far apart the rows of a block can be. Searches begin so much earlier, so it must never shrink.
     fn block_span(&self) -> i64 {
-        let [Some(left), Some(right)] = self.join.reach_ms else { return 60_000 };
+        let [Some(left), Some(right)] = self.join.reach_ms else {
+            return 60_000;
+        };
         (left + right).max(0)
     }
 
-    fn send_alone(&self, context: &mut Context<'_, '_>, side: usize, row: &[Value], time: i64) -> Outcome {
+    fn send_alone(
+        &self,
+        context: &mut Context<'_, '_>,
+        side: usize,
+        row: &[Value],
+        time: i64,
+    ) -> Outcome {
         context.forward(Record::new(
             None,
             Some(joined(side, row, &vec![Value::Null; self.widths[1 - side]])),
@@ -145,7 +162,14 @@ impl JoinDefinition {
 impl Probe<'_> {
     /// Sends the pairs with the rows of a block. Returns whether one of them has waited for that.
     fn in_block(&mut self, context: &mut Context<'_, '_>, block: &[u8]) -> Outcome<bool> {
-        let (JoinDefinition { condition, evaluator, .. }, record) = (self.definition, self.record);
+        let (
+            JoinDefinition {
+                condition,
+                evaluator,
+                ..
+            },
+            record,
+        ) = (self.definition, self.record);
         let (status, rows) = block.split_first().ok_or_else(damaged)?;
         let (mut rows, mut has_waited) = (Decoder(rows), false);
         while !rows.0.is_empty() {
@@ -153,8 +177,15 @@ impl Probe<'_> {
             if !self.times.contains(&time) {
                 continue;
             }
-            let pair = joined(usize::from(record.value.is_right), self.row, &Decoder(other).row()?);
-            if condition.as_ref().is_some_and(|it| !evaluator.run(|scratch| it.keeps(&pair, scratch))) {
+            let pair = joined(
+                usize::from(record.value.is_right),
+                self.row,
+                &Decoder(other).row()?,
+            );
+            if condition
+                .as_ref()
+                .is_some_and(|it| !evaluator.run(|scratch| it.keeps(&pair, scratch)))
+            {
                 continue;
             }
             (self.has_partner, has_waited) = (true, *status == UNMATCHED);
@@ -163,12 +194,21 @@ impl Probe<'_> {
                 continue;
             }
             let (timestamp, headers) = (time.max(record.timestamp), record.headers.clone());
-            context.forward(Record { key: None, value: Some(pair), timestamp, headers })?;
+            context.forward(Record {
+                key: None,
+                value: Some(pair),
+                timestamp,
+                headers,
+            })?;
         }
         Ok(has_waited)
     }
 
-    fn in_stored(&mut self, context: &mut Context<'_, '_>, blocks: &mut [(Bytes, Bytes)]) -> Outcome {
+    fn in_stored(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        blocks: &mut [(Bytes, Bytes)],
+    ) -> Outcome {
         for (key, block) in blocks {
             if self.in_block(context, block)? {
                 *block = with_status(SETTLED, block);
@@ -179,13 +219,26 @@ impl Probe<'_> {
     }
 
     /// Sends the pairs with a side whose blocks have this prefix.
-    fn in_side(&mut self, context: &mut Context<'_, '_>, prefix: &[u8], side: &mut Side) -> Outcome {
+    fn in_side(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        prefix: &[u8],
+        side: &mut Side,
+    ) -> Outcome {
         if matches!(side.stored, StoredBlocks::Unknown) {
-            let blocks =
-                context.scan(&Bytes::copy_from_slice(prefix), &behind(prefix), MAX_CACHED_BLOCKS + 1)?;
+            let blocks = context.scan(
+                &Bytes::copy_from_slice(prefix),
+                &behind(prefix),
+                MAX_CACHED_BLOCKS + 1,
+            )?;
             side.stored = StoredBlocks::Many;
             if blocks.len() <= MAX_CACHED_BLOCKS {
-                context.hold(blocks.iter().map(|(key, block)| key.len() + block.len()).sum());
+                context.hold(
+                    blocks
+                        .iter()
+                        .map(|(key, block)| key.len() + block.len())
+                        .sum(),
+                );
                 side.stored = StoredBlocks::Few(blocks);
             }
         }
@@ -193,16 +246,23 @@ impl Probe<'_> {
             self.in_stored(context, blocks)?;
         } else {
             let at = |time: i64| Bytes::from([prefix, &sortable(time)].concat());
-            let mut from = at(self.times.start().saturating_sub(self.definition.block_span()));
+            let mut from = at(self
+                .times
+                .start()
+                .saturating_sub(self.definition.block_span()));
             let end = at(self.times.end().saturating_add(1));
             loop {
                 let mut page = context.scan(&from, &end, PAGE)?;
                 self.in_stored(context, &mut page)?;
-                let Some((last, _)) = page.get(PAGE - 1) else { break };
+                let Some((last, _)) = page.get(PAGE - 1) else {
+                    break;
+                };
                 from = [&last[..], &[0]].concat().into();
             }
         }
-        side.open.iter().try_for_each(|block| self.in_block(context, &block.bytes).map(drop))
+        side.open
+            .iter()
+            .try_for_each(|block| self.in_block(context, &block.bytes).map(drop))
     }
 }
 
@@ -226,7 +286,13 @@ impl Join {
         block: Block,
     ) -> Outcome {
         let number = self.expiry.next_number(context)?;
-        let key = [&SIDES[side..=side], &prefix[1..], &sortable(block.first_time), &number].concat();
+        let key = [
+            &SIDES[side..=side],
+            &prefix[1..],
+            &sortable(block.first_time),
+            &number,
+        ]
+        .concat();
         if let Some(reach) = self.definition.join.reach_ms[side] {
             self.expiry.push(context, block.last_time + reach, &key);
             if block.bytes[0] == UNMATCHED {
@@ -252,21 +318,39 @@ impl Join {
 impl EventTimeOperator<Key, Input, Row> for Join {
     fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
         let definition @ JoinDefinition { plan, join, .. } = &*self.definition;
-        let Some(row) = &record.value.new else { return Ok(()) };
+        let Some(row) = &record.value.new else {
+            return Ok(());
+        };
         let (side, time) = (usize::from(record.value.is_right), record.timestamp);
-        let (columns, outer) = [(&plan.partition, JoinType::Left), (&join.right_key, JoinType::Right)][side];
+        let (columns, outer) = [
+            (&plan.partition, JoinType::Left),
+            (&join.right_key, JoinType::Right),
+        ][side];
         let is_outer = [outer, JoinType::Outer].contains(&join.join_type);
         if columns.iter().any(|column| row[*column].is_null()) {
-            return if is_outer { definition.send_alone(context, side, row, time) } else { Ok(()) };
+            return if is_outer {
+                definition.send_alone(context, side, row, time)
+            } else {
+                Ok(())
+            };
         }
         if time <= self.horizons[1 - side].get(context)? {
             return context.drop_late();
         }
         let mut prefix = key_of(SIDES[0], row, columns);
-        let sides = self.keys.get(context, &prefix, &mut |_| Ok([Side::default(), Side::default()]))?;
+        let sides = self.keys.get(context, &prefix, &mut |_| {
+            Ok([Side::default(), Side::default()])
+        })?;
         let times = join.reach_ms[1 - side].map_or(i64::MIN, |reach| time - reach)
             ..=join.reach_ms[side].map_or(i64::MAX, |reach| time + reach);
-        let mut probe = Probe { definition, record: &record, row, times, has_partner: false, is_late: false };
+        let mut probe = Probe {
+            definition,
+            record: &record,
+            row,
+            times,
+            has_partner: false,
+            is_late: false,
+        };
         prefix[0] = SIDES[1 - side];
         probe.in_side(context, &prefix, &mut sides[1 - side])?;
         if probe.is_late {
@@ -283,7 +367,8 @@ impl EventTimeOperator<Key, Input, Row> for Join {
         } else {
             let full = open.take_if(|block| !block.has_room(time, definition.block_span()));
             context.hold(self.buffer.len() + size_of::<i64>());
-            open.get_or_insert_with(|| Block::new(SETTLED, time)).push(time, &self.buffer);
+            open.get_or_insert_with(|| Block::new(SETTLED, time))
+                .push(time, &self.buffer);
             full
         };
         let Some(block) = complete else { return Ok(()) };
@@ -296,7 +381,10 @@ impl EventTimeOperator<Key, Input, Row> for Join {
         self.write_keys(context)?;
         let (until, mut is_paused) = (closed_until(context, plan), false);
         while !is_paused && let Some((_, key)) = self.unmatched.pop(context, until)? {
-            if let Some(block) = context.get(&key)?.filter(|block| block.starts_with(&[UNMATCHED])) {
+            if let Some(block) = context
+                .get(&key)?
+                .filter(|block| block.starts_with(&[UNMATCHED]))
+            {
                 context.put(&key, Some(with_status(SENT_ALONE, &block)))?;
                 let mut decoder = Decoder(&block[1..]);
                 let (time, row) = (decoder.number()?, Decoder(decoder.bytes()?).row()?);
@@ -312,12 +400,17 @@ impl EventTimeOperator<Key, Input, Row> for Join {
             }
         }
         let longest = join.reach_ms.into_iter().flatten().max().unwrap_or(0);
-        Ok(self.unmatched.first_time(context)?.map(|time| time - longest))
+        Ok(self
+            .unmatched
+            .first_time(context)?
+            .map(|time| time - longest))
     }
 
     fn flush(&mut self, context: &mut Context<'_, '_>) -> Outcome {
         self.write_keys(context)?;
-        self.horizons.iter_mut().try_for_each(|horizon| horizon.flush(context))?;
+        self.horizons
+            .iter_mut()
+            .try_for_each(|horizon| horizon.flush(context))?;
         self.unmatched.flush(context)?;
         self.expiry.flush(context)
     }

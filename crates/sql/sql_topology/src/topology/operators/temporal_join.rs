@@ -42,7 +42,10 @@ fn version_key(key: &[u8], time: i64) -> Bytes {
 }
 
 fn version_at(context: &Context<'_, '_>, key: &[u8], time: i64) -> Outcome<Option<Version>> {
-    let Some((found, row)) = context.scan(&version_key(key, time), &behind(key), 1)?.pop() else {
+    let Some((found, row)) = context
+        .scan(&version_key(key, time), &behind(key), 1)?
+        .pop()
+    else {
         return Ok(None);
     };
     Ok(Some((
@@ -71,17 +74,23 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
     fn process(&mut self, context: &mut Context<'_, '_>, record: Record<(), Input>) -> Outcome {
         let (time, horizon) = (record.timestamp, self.horizon.get(context)?);
         let Some(columns) = &record.value.key else {
-            let Some(row) = &record.value.new else { return Ok(()) };
+            let Some(row) = &record.value.new else {
+                return Ok(());
+            };
             if time <= horizon
                 && version_at(context, &key_of(GROUP, row, &self.plan.partition), time)?.is_none()
             {
                 return context.drop_late();
             }
-            return self.rows.push(context, &self.plan, row, (time, &record.headers));
+            return self
+                .rows
+                .push(context, &self.plan, row, (time, &record.headers));
         };
         let key = key_of(GROUP, columns, &Vec::from_iter(0..columns.len()));
         // The versions between this one and the next may have expired.
-        if time <= horizon && version_at(context, &key, horizon + 1)?.is_some_and(|(next, _)| next > time) {
+        if time <= horizon
+            && version_at(context, &key, horizon + 1)?.is_some_and(|(next, _)| next > time)
+        {
             return context.drop_late();
         }
         if let delay @ 0.. = self.joined.get(context)? - time {
@@ -98,7 +107,11 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
         }
         self.newest.take();
         let mut entry = Vec::new();
-        record.value.new.iter().for_each(|row| write_row(&mut entry, row));
+        record
+            .value
+            .new
+            .iter()
+            .for_each(|row| write_row(&mut entry, row));
         context.put(&version_key(&key, time), Some(entry.into()))
     }
 
@@ -114,25 +127,49 @@ impl EventTimeOperator<Key, Input, Row> for TemporalJoin {
                 self.newest = newest;
                 return self.rows.queue.first_time(context);
             }
-            let Some(mut record) = self.rows.pop(context, due, self.width)? else { break };
-            let (key, start) =
-                (key_of(GROUP, &record.value, &plan.partition), record.value.len() - self.width);
-            self.joined.raise(context, record.timestamp)?;
-            let version = match newest.get(context, &key, &mut |context| version_at(context, &key, due))? {
-                _ if plan.partition.iter().any(|column| record.value[*column].is_null()) => None,
-                Some((time, _)) if *time > record.timestamp => version_at(context, &key, record.timestamp)?,
-                version => version.clone(),
+            let Some(mut record) = self.rows.pop(context, due, self.width)? else {
+                break;
             };
+            let (key, start) = (
+                key_of(GROUP, &record.value, &plan.partition),
+                record.value.len() - self.width,
+            );
+            self.joined.raise(context, record.timestamp)?;
+            let version =
+                match newest.get(context, &key, &mut |context| version_at(context, &key, due))? {
+                    _ if plan
+                        .partition
+                        .iter()
+                        .any(|column| record.value[*column].is_null()) =>
+                    {
+                        None
+                    }
+                    Some((time, _)) if *time > record.timestamp => {
+                        version_at(context, &key, record.timestamp)?
+                    }
+                    version => version.clone(),
+                };
             match version.and_then(|(_, row)| row) {
                 Some(row) => Arc::make_mut(&mut record.value)[start..].clone_from_slice(&row),
-                None if matches!(plan.kind, OperatorKind::TemporalJoin(JoinType::Inner)) => continue,
+                None if matches!(plan.kind, OperatorKind::TemporalJoin(JoinType::Inner)) => {
+                    continue;
+                }
                 None => {}
             }
             send(context, record)?;
         }
-        for (time, key) in self.expiry.take_expired(context, due - plan.retention_ms.unwrap_or(0))? {
-            let is_deletion = context.get(&version_key(&key, time))?.is_some_and(|row| row.is_empty());
-            if delete_all(context, &key, &version_key(&key, if is_deletion { time } else { time - 1 }))? {
+        for (time, key) in self
+            .expiry
+            .take_expired(context, due - plan.retention_ms.unwrap_or(0))?
+        {
+            let is_deletion = context
+                .get(&version_key(&key, time))?
+                .is_some_and(|row| row.is_empty());
+            if delete_all(
+                context,
+                &key,
+                &version_key(&key, if is_deletion { time } else { time - 1 }),
+            )? {
                 self.horizon.raise(context, time - 1)?;
             }
         }

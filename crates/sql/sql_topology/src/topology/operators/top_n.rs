@@ -6,8 +6,8 @@
 use super::{
     Context, Input, Outcome, closed_until,
     encoding::{
-        Decoder, behind, from_sortable, key_of, sortable, write_bytes, write_number, write_order, write_row,
-        write_sorted,
+        Decoder, behind, from_sortable, key_of, sortable, write_bytes, write_number, write_order,
+        write_row, write_sorted,
     },
     groups::{GROUP, Groups},
     queue::Queue,
@@ -55,12 +55,16 @@ fn rank_key(group: &[u8], index: usize) -> Bytes {
 }
 
 fn last_time(context: &Context<'_, '_>, group: &[u8]) -> Outcome<Option<i64>> {
-    context.get(group)?.map(|time| from_sortable(&time)).transpose()
+    context
+        .get(group)?
+        .map(|time| from_sortable(&time))
+        .transpose()
 }
 
 /// Returns the latest time that the retention has passed.
 fn expired_until(context: &mut Context<'_, '_>, plan: &Operator, host: &Host) -> Option<i64> {
-    plan.retention_ms.map(|retention| retention_clock(context.watermark(), host) - 1 - retention)
+    plan.retention_ms
+        .map(|retention| retention_clock(context.watermark(), host) - 1 - retention)
 }
 
 fn stored_top(
@@ -84,7 +88,11 @@ fn stored_top(
     {
         top.push(entry);
     }
-    context.hold(top.iter().map(|entry| entry.len() + 2 * size_of::<Bytes>()).sum());
+    context.hold(
+        top.iter()
+            .map(|entry| entry.len() + 2 * size_of::<Bytes>())
+            .sum(),
+    );
     Ok(top)
 }
 
@@ -101,7 +109,15 @@ impl TopN {
     }
 
     fn write_groups(&mut self, context: &mut Context<'_, '_>) -> Outcome {
-        for (group, Ranking { sent, mut current, timestamp }) in self.groups.take() {
+        for (
+            group,
+            Ranking {
+                sent,
+                mut current,
+                timestamp,
+            },
+        ) in self.groups.take()
+        {
             if self.plan.reads_table {
                 current = stored_top(context, &self.plan, &group, self.limit)?;
             }
@@ -114,8 +130,10 @@ impl TopN {
                     context.put(&group, Some(sortable(timestamp).to_vec().into()))?;
                 }
             }
-            for (index, entry) in
-                current.iter().enumerate().filter(|(index, entry)| sent.get(*index) != Some(entry))
+            for (index, entry) in current
+                .iter()
+                .enumerate()
+                .filter(|(index, entry)| sent.get(*index) != Some(entry))
             {
                 if !self.plan.reads_table {
                     context.put(&rank_key(&group, index), Some(entry.clone()))?;
@@ -141,7 +159,10 @@ impl TopN {
                 continue;
             }
             context.put(&group, None)?;
-            for (index, entry) in stored_top(context, &self.plan, &group, self.limit)?.iter().enumerate() {
+            for (index, entry) in stored_top(context, &self.plan, &group, self.limit)?
+                .iter()
+                .enumerate()
+            {
                 context.put(&rank_key(&group, index), None)?;
                 context.forward(self.result(entry, index, now)?.with_value(None))?;
             }
@@ -149,14 +170,21 @@ impl TopN {
         Ok(())
     }
 
-    fn result(&self, entry: &[u8], index: usize, timestamp: i64) -> Outcome<streams::StreamRecord<Key, Row>> {
+    fn result(
+        &self,
+        entry: &[u8],
+        index: usize,
+        timestamp: i64,
+    ) -> Outcome<streams::StreamRecord<Key, Row>> {
         let mut decoder = Decoder(entry);
         decoder.bytes()?;
         let mut row = decoder.row_with(1)?;
         let last = row.len() - 1;
         Arc::make_mut(&mut row)[last] = Value::Int64(index as i64 + 1);
         let key = self.plan.is_table.then(|| Key {
-            columns: key_columns(&self.plan, last).map(|it| row[it].clone()).collect(),
+            columns: key_columns(&self.plan, last)
+                .map(|it| row[it].clone())
+                .collect(),
             window: None,
         });
         Ok(Record::new(key, Some(row), timestamp))
@@ -167,9 +195,16 @@ impl TopN {
 pub(super) fn key_columns(plan: &Operator, rank: usize) -> impl Iterator<Item = usize> {
     let (row_key, has_rank) = match &plan.kind {
         OperatorKind::Rank(ranking) => (&ranking.row_key[..], false),
-        kind => (&[][..], matches!(kind, OperatorKind::TopN(2..)) || plan.partition.is_empty()),
+        kind => (
+            &[][..],
+            matches!(kind, OperatorKind::TopN(2..)) || plan.partition.is_empty(),
+        ),
     };
-    plan.partition.iter().chain(row_key).copied().chain(has_rank.then_some(rank))
+    plan.partition
+        .iter()
+        .chain(row_key)
+        .copied()
+        .chain(has_rank.then_some(rank))
 }
 
 impl EventTimeOperator<Key, Input, Row> for TopN {
@@ -184,7 +219,11 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
             let mut bytes = key_of(GROUP, row, &plan.partition);
             let ranking = self.groups.get(context, &bytes, &mut |context| {
                 let sent = stored_top(context, plan, &bytes, limit)?;
-                Ok(Ranking { current: sent.clone(), sent, timestamp: 0 })
+                Ok(Ranking {
+                    current: sent.clone(),
+                    sent,
+                    timestamp: 0,
+                })
             })?;
             if ranking.current.is_empty()
                 && Some(record.timestamp) <= expired_until(context, plan, &self.host)
@@ -198,31 +237,46 @@ impl EventTimeOperator<Key, Input, Row> for TopN {
             let group_length = bytes.len();
             write_order(&mut bytes, row, &plan.order);
             if let Some(key) = key {
-                key.iter().for_each(|part| write_sorted(&mut bytes, part, false, false));
+                key.iter()
+                    .for_each(|part| write_sorted(&mut bytes, part, false, false));
                 context.put(&bytes.into(), is_new.then(|| entry(&[], row)))?;
                 continue;
             }
-            let (order, replaces_equal) =
-                (&bytes[group_length..], matches!(plan.kind, OperatorKind::LastRow));
+            let (order, replaces_equal) = (
+                &bytes[group_length..],
+                matches!(plan.kind, OperatorKind::LastRow),
+            );
             let stays_ahead = |known: &Bytes| {
-                Decoder(known).bytes().is_ok_and(|known| known < order || (known == order && !replaces_equal))
+                Decoder(known)
+                    .bytes()
+                    .is_ok_and(|known| known < order || (known == order && !replaces_equal))
             };
             let index = ranking.current.partition_point(stays_ahead);
             if index < limit {
                 ranking.current.insert(index, entry(order, row));
-                let freed =
-                    ranking.current.drain(limit.min(ranking.current.len())..).map(|it| it.len()).sum();
+                let freed = ranking
+                    .current
+                    .drain(limit.min(ranking.current.len())..)
+                    .map(|it| it.len())
+                    .sum();
                 context.hold(ranking.current[index].len().saturating_sub(freed));
             }
         }
-        if context.has_caches() || plan.window.is_some() { Ok(()) } else { self.write_groups(context) }
+        if context.has_caches() || plan.window.is_some() {
+            Ok(())
+        } else {
+            self.write_groups(context)
+        }
     }
 
     fn advance(&mut self, context: &mut Context<'_, '_>) -> Outcome<Option<i64>> {
         let until = closed_until(context, &self.plan);
         while let Some((end, group)) = self.windows.pop(context, until)? {
             self.write_groups(context)?;
-            for (index, entry) in stored_top(context, &self.plan, &group, self.limit)?.iter().enumerate() {
+            for (index, entry) in stored_top(context, &self.plan, &group, self.limit)?
+                .iter()
+                .enumerate()
+            {
                 context.put(&rank_key(&group, index), None)?;
                 context.forward(self.result(entry, index, end)?)?;
             }

@@ -21,12 +21,18 @@ pub(super) struct WaitingRows {
 
 impl WaitingRows {
     pub(super) fn new(awaits_peers: bool) -> Self {
-        Self { queue: Queue::new(b'w'), awaits_peers, buffer: Vec::new() }
+        Self {
+            queue: Queue::new(b'w'),
+            awaits_peers,
+            buffer: Vec::new(),
+        }
     }
 
     /// Returns the latest time whose rows may leave.
     pub(super) fn due(&self, context: &mut Context<'_, '_>, plan: &Operator) -> i64 {
-        context.watermark() - plan.grace_ms - i64::from(self.awaits_peers || context.waits_for_writers())
+        context.watermark()
+            - plan.grace_ms
+            - i64::from(self.awaits_peers || context.waits_for_writers())
     }
 
     /// An entry has the keys, a number for the order of arrival, the row, its headers, and the length of the keys.
@@ -40,7 +46,9 @@ impl WaitingRows {
         let entry = &mut self.buffer;
         entry.clear();
         if self.awaits_peers {
-            plan.partition.iter().for_each(|column| write_sorted(entry, &row[*column], false, false));
+            plan.partition
+                .iter()
+                .for_each(|column| write_sorted(entry, &row[*column], false, false));
             write_order(entry, row, &plan.order);
         }
         let length = entry.len() as u32;
@@ -56,7 +64,11 @@ impl WaitingRows {
     }
 
     /// Whether the next row has the time and the keys of this one.
-    pub(super) fn has_peer(&mut self, context: &mut Context<'_, '_>, row: &WaitingRow) -> Outcome<bool> {
+    pub(super) fn has_peer(
+        &mut self,
+        context: &mut Context<'_, '_>,
+        row: &WaitingRow,
+    ) -> Outcome<bool> {
         let next = self.queue.peek(context, row.timestamp)?;
         let length = (row.key.len() as u32).to_be_bytes();
         Ok(next.is_some_and(|(_, entry)| entry.starts_with(&row.key) && entry.ends_with(&length)))
@@ -69,24 +81,48 @@ impl WaitingRows {
         until: i64,
         extra: usize,
     ) -> Outcome<Option<WaitingRow>> {
-        let Some((timestamp, mut entry)) = self.queue.pop(context, until)? else { return Ok(None) };
+        let Some((timestamp, mut entry)) = self.queue.pop(context, until)? else {
+            return Ok(None);
+        };
         let (content, length) = entry.split_last_chunk().ok_or_else(damaged)?;
         let length = u32::from_be_bytes(*length) as usize;
         let mut decoder = Decoder(content.get(length + 8..).ok_or_else(damaged)?);
         let (value, mut headers) = (decoder.row_with(extra)?, Vec::new());
         while !decoder.0.is_empty() {
             let name = String::from_utf8_lossy(decoder.bytes()?).into_owned();
-            headers.push((name, decoder.value()?.as_bytes().map(Bytes::copy_from_slice)));
+            headers.push((
+                name,
+                decoder.value()?.as_bytes().map(Bytes::copy_from_slice),
+            ));
         }
         entry.truncate(length);
-        let headers = if headers.is_empty() { Headers::default() } else { headers.into_iter().collect() };
-        Ok(Some(Record { key: entry, value, timestamp, headers }))
+        let headers = if headers.is_empty() {
+            Headers::default()
+        } else {
+            headers.into_iter().collect()
+        };
+        Ok(Some(Record {
+            key: entry,
+            value,
+            timestamp,
+            headers,
+        }))
     }
 }
 
 pub(super) fn send(
     context: &mut Context<'_, '_>,
-    Record { value, timestamp, headers, .. }: WaitingRow,
+    Record {
+        value,
+        timestamp,
+        headers,
+        ..
+    }: WaitingRow,
 ) -> Outcome {
-    context.forward(Record { key: None, value: Some(value), timestamp, headers })
+    context.forward(Record {
+        key: None,
+        value: Some(value),
+        timestamp,
+        headers,
+    })
 }

@@ -29,25 +29,39 @@ impl TopologyBuilder<'_> {
         )?;
         let evaluator = Evaluator::new(&self.host, time);
         let in_windows = move |_: Option<&Key>, row: &Row| {
-            let time =
-                evaluator.run(|scratch| program.evaluate(row, scratch, &"Error computing the time of a row"));
+            let time = evaluator.run(|scratch| {
+                program.evaluate(row, scratch, &"Error computing the time of a row")
+            });
             let row = Row::clone(row);
             let with_bounds = move |(start, end): (i64, i64)| -> Row {
                 let mut result: Row = (0..row.len() + 3).map(|_| Value::Null).collect();
                 let (columns, bounds) = Row::make_mut(&mut result).split_at_mut(row.len());
-                columns.iter_mut().zip(row.iter()).for_each(|(slot, value)| assign(slot, value));
+                columns
+                    .iter_mut()
+                    .zip(row.iter())
+                    .for_each(|(slot, value)| assign(slot, value));
                 bounds
                     .iter_mut()
                     .zip([start, end, end - 1])
                     .for_each(|(slot, time)| slot.set_with(|| Value::Timestamp(time)));
                 result
             };
-            super::milliseconds(&time).map(|time| windows.of(time)).into_iter().flatten().map(with_bounds)
+            super::milliseconds(&time)
+                .map(|time| windows.of(time))
+                .into_iter()
+                .flatten()
+                .map(with_bounds)
         };
         relation
             .columns
-            .extend(plan.outputs.iter().map(|name| Field { name: name.clone(), kind: SqlType::Timestamp }));
-        Ok(Relation { flow: Flow::Stream(stream(relation.flow)?.flat_map_values(in_windows)), ..relation })
+            .extend(plan.outputs.iter().map(|name| Field {
+                name: name.clone(),
+                kind: SqlType::Timestamp,
+            }));
+        Ok(Relation {
+            flow: Flow::Stream(stream(relation.flow)?.flat_map_values(in_windows)),
+            ..relation
+        })
     }
 
     pub(super) fn window_results(&mut self, step: &Step, plan: &Operator) -> Result<Relation> {
@@ -57,7 +71,9 @@ impl TopologyBuilder<'_> {
             input => self.build(input)?,
         };
         self.only_final = outer_is_final;
-        let Relation { flow, key, columns, .. } = relation;
+        let Relation {
+            flow, key, columns, ..
+        } = relation;
         if !plan.is_table {
             let Flow::Windowed(table) = flow else {
                 return Err(Error::new("only windows have final results"));
@@ -71,17 +87,40 @@ impl TopologyBuilder<'_> {
         }
         let field = |(index, name): (&usize, &String)| Field {
             name: name.clone(),
-            kind: key.get(*index).map_or(SqlType::Bigint, |it| it.kind.clone()),
+            kind: key
+                .get(*index)
+                .map_or(SqlType::Bigint, |it| it.kind.clone()),
         };
-        let (key, parts) =
-            (plan.partition.iter().zip(&plan.outputs).map(field).collect(), plan.partition.clone());
+        let (key, parts) = (
+            plan.partition
+                .iter()
+                .zip(&plan.outputs)
+                .map(field)
+                .collect(),
+            plan.partition.clone(),
+        );
         let changes = records(flow).flat_map_records(move |mut record| {
             let key = record.key.take().and_then(|Key { columns, window }| {
-                let all = [&columns[..], &[window?.start, window?.end].map(Value::Int64)].concat();
-                Key::of(parts.iter().map(|index| all[*index].clone()).collect(), None)
+                let all = [
+                    &columns[..],
+                    &[window?.start, window?.end].map(Value::Int64),
+                ]
+                .concat();
+                Key::of(
+                    parts.iter().map(|index| all[*index].clone()).collect(),
+                    None,
+                )
             });
             vec![record.with_key(key)]
         });
-        self.result_table(step, Relation { flow: Flow::Stream(changes), key, columns, window: None })
+        self.result_table(
+            step,
+            Relation {
+                flow: Flow::Stream(changes),
+                key,
+                columns,
+                window: None,
+            },
+        )
     }
 }

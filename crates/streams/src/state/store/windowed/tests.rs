@@ -25,7 +25,11 @@ impl Backend for Limited {
     }
 
     fn write(&self, batch: WriteBatch) -> Result<(), BoxError> {
-        assert!(batch.entries.is_sorted_by(|(left, _), (right, _)| left < right));
+        assert!(
+            batch
+                .entries
+                .is_sorted_by(|(left, _), (right, _)| left < right)
+        );
         self.memory.write(batch)
     }
 
@@ -42,33 +46,53 @@ const RETENTION: i64 = 240_000;
 const ID: StoreId = StoreId(0);
 
 fn open(state: &State, kind: StoreKind, cached: bool) -> Stores {
-    let spec = StoreSpec { name: "windows".into(), kind, logged: true, cached };
+    let spec = StoreSpec {
+        name: "windows".into(),
+        kind,
+        logged: true,
+        cached,
+    };
     Stores::open(state.clone(), "app", 0, &[spec], true).unwrap()
 }
 
 fn state(for_reads: u64) -> State {
-    State::new(Limited { memory: Memory::default(), for_reads })
+    State::new(Limited {
+        memory: Memory::default(),
+        for_reads,
+    })
 }
 
 fn put(stores: &mut Stores, key: &[u8], suffix: Suffix, value: Option<Bytes>) {
-    let cause = Cause { timestamp: suffix.time(), headers: Headers::default(), origin: None };
+    let cause = Cause {
+        timestamp: suffix.time(),
+        headers: Headers::default(),
+        origin: None,
+    };
     stores.put_window(ID, key, suffix, value, cause).unwrap();
 }
 
 /// Commits, and returns what goes downstream: key, new and old value.
 fn commit(stores: &mut Stores) -> Vec<(Bytes, Option<Bytes>, Option<Bytes>)> {
-    let sent = if stores.is_cached(ID) { stores.flush(ID).unwrap() } else { Vec::new() };
+    let sent = if stores.is_cached(ID) {
+        stores.flush(ID).unwrap()
+    } else {
+        Vec::new()
+    };
     let batch = stores.take_writes();
     stores.state().write(batch).unwrap();
     assert_eq!(stores.uncommitted(), stores.take_log().len());
-    sent.into_iter().map(|entry| (entry.key, entry.new, entry.old)).collect()
+    sent.into_iter()
+        .map(|entry| (entry.key, entry.new, entry.old))
+        .collect()
 }
 
 /// Writes and reads at random: with room for all that is read, with little, and with none.
 fn check(kind: StoreKind, cached: bool, seed: u64) {
     let mut chance = seed;
     let mut below = |limit: i64| {
-        chance = chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        chance = chance
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         ((chance >> 33) as i64) % limit
     };
     let mut all = [1 << 20, 3000, 0].map(|for_reads| open(&state(for_reads), kind, cached));
@@ -115,17 +139,25 @@ fn check(kind: StoreKind, cached: bool, seed: u64) {
                 let expected = model.get(&(key, suffix));
                 for stores in &mut all {
                     assert_eq!(stores.window(ID, key, suffix).unwrap().as_ref(), expected);
-                    assert_eq!(stores.read_window(ID, key, suffix).unwrap().as_ref(), expected);
+                    assert_eq!(
+                        stores.read_window(ID, key, suffix).unwrap().as_ref(),
+                        expected
+                    );
                 }
             }
             choice => {
-                let known = model.range((key, Suffix(0, 0))..).next().filter(|_| choice < 15);
+                let known = model
+                    .range((key, Suffix(0, 0))..)
+                    .next()
+                    .filter(|_| choice < 15);
                 let known = known.map(|((key, suffix), _)| (*key, *suffix));
-                let (key, suffix) =
-                    known.filter(|(_, suffix)| suffix.time() >= oldest).unwrap_or((key, suffix));
+                let (key, suffix) = known
+                    .filter(|(_, suffix)| suffix.time() >= oldest)
+                    .unwrap_or((key, suffix));
                 let value = (choice > 13).then(|| Bytes::from(number.to_string()));
                 newest = newest.max(suffix.time());
-                all.iter_mut().for_each(|stores| put(stores, key, suffix, value.clone()));
+                all.iter_mut()
+                    .for_each(|stores| put(stores, key, suffix, value.clone()));
                 match value {
                     Some(value) => model.insert((key, suffix), value),
                     None => model.remove(&(key, suffix)),
@@ -137,10 +169,14 @@ fn check(kind: StoreKind, cached: bool, seed: u64) {
         commit(&mut stores);
         let mut stores = open(stores.state(), kind, cached);
         let oldest = newest - RETENTION + 1;
-        let kept = model.iter().filter(|((_, suffix), _)| suffix.time() >= oldest);
+        let kept = model
+            .iter()
+            .filter(|((_, suffix), _)| suffix.time() >= oldest);
         let found = keys.iter().flat_map(|key| {
             let found = stores.read_windows(ID, key, oldest, i64::MAX).unwrap();
-            found.into_iter().map(|(suffix, value)| ((*key, suffix), value))
+            found
+                .into_iter()
+                .map(|(suffix, value)| ((*key, suffix), value))
         });
         let mut found: Vec<_> = found.collect();
         found.sort();
@@ -153,8 +189,20 @@ fn windows_are_the_same_however_much_stays_in_memory() {
     let seed = testkit::seed();
     for seed in (0..20).map(|run| seed.wrapping_add(run)) {
         for cached in [true, false] {
-            check(StoreKind::Window { retention: RETENTION }, cached, seed);
-            check(StoreKind::Session { retention: RETENTION }, cached, seed);
+            check(
+                StoreKind::Window {
+                    retention: RETENTION,
+                },
+                cached,
+                seed,
+            );
+            check(
+                StoreKind::Session {
+                    retention: RETENTION,
+                },
+                cached,
+                seed,
+            );
         }
     }
 }
@@ -162,24 +210,55 @@ fn windows_are_the_same_however_much_stays_in_memory() {
 #[test]
 fn a_key_with_many_windows_is_read_as_far_as_asked() {
     let count = 3 * READ_AHEAD as i64;
-    let mut stores = open(&state(1 << 20), StoreKind::Window { retention: RETENTION }, false);
+    let mut stores = open(
+        &state(1 << 20),
+        StoreKind::Window {
+            retention: RETENTION,
+        },
+        false,
+    );
     for start in 0..count {
-        put(&mut stores, b"a", Suffix::window(start, 0), Some(Bytes::from_static(b"x")));
+        put(
+            &mut stores,
+            b"a",
+            Suffix::window(start, 0),
+            Some(Bytes::from_static(b"x")),
+        );
     }
     commit(&mut stores);
     put(&mut stores, b"a", Suffix::window(7, 0), None);
-    for (from, to, expected) in [(5, 9, 4), (0, count, count - 1), (count - 5, i64::MAX, 5), (5, 9, 4)] {
-        assert_eq!(stores.read_windows(ID, b"a", from, to).unwrap().len() as i64, expected, "{from} to {to}");
+    for (from, to, expected) in [
+        (5, 9, 4),
+        (0, count, count - 1),
+        (count - 5, i64::MAX, 5),
+        (5, 9, 4),
+    ] {
+        assert_eq!(
+            stores.read_windows(ID, b"a", from, to).unwrap().len() as i64,
+            expected,
+            "{from} to {to}"
+        );
     }
 }
 
 #[test]
 fn what_nobody_reads_leaves_memory_with_the_commit() {
     let state = state(100_000);
-    let mut stores = open(&state, StoreKind::Window { retention: RETENTION }, false);
+    let mut stores = open(
+        &state,
+        StoreKind::Window {
+            retention: RETENTION,
+        },
+        false,
+    );
     let kept = || state.kept.load(std::sync::atomic::Ordering::Relaxed);
     for start in 0..1000 {
-        put(&mut stores, &[start as u8], Suffix::window(start, 0), Some(Bytes::from_static(b"x")));
+        put(
+            &mut stores,
+            &[start as u8],
+            Suffix::window(start, 0),
+            Some(Bytes::from_static(b"x")),
+        );
     }
     commit(&mut stores);
     assert_eq!(kept(), 0);

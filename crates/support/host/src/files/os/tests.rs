@@ -23,7 +23,8 @@ fn open_files_outlive_every_change_of_names() {
     Os.create_folder(&old).unwrap();
     let names = ["kept", "renamed", "replaced", "removed"];
     let files = names.map(|name| create(&old.join(name), name));
-    Os.rename(&old.join("renamed"), &old.join("replaced")).unwrap();
+    Os.rename(&old.join("renamed"), &old.join("replaced"))
+        .unwrap();
     Os.remove_file(&old.join("removed")).unwrap();
     create(&old.join("removed"), "another");
     Os.rename(&old, &root.path().join("no/folder")).unwrap_err();
@@ -43,8 +44,20 @@ fn open_files_outlive_every_change_of_names() {
 fn buffers_of_any_size_are_written_in_order() {
     let root = tempfile::tempdir().unwrap();
     let file = create(&root.path().join("file"), "");
-    let parts = ["a", "", &"b".repeat(300_000), "c", &"d".repeat(200_000), &"e".repeat(200_000)];
-    write_all_at(&*file, &mut parts.map(|part| IoSlice::new(part.as_bytes())), 0).unwrap();
+    let parts = [
+        "a",
+        "",
+        &"b".repeat(300_000),
+        "c",
+        &"d".repeat(200_000),
+        &"e".repeat(200_000),
+    ];
+    write_all_at(
+        &*file,
+        &mut parts.map(|part| IoSlice::new(part.as_bytes())),
+        0,
+    )
+    .unwrap();
     assert!(content(&*file) == parts.concat());
 }
 
@@ -58,7 +71,9 @@ fn a_lock_has_one_owner() {
     if cfg!(target_os = "linux") {
         let owner = format!(" {} ", std::process::id());
         let locks = fs::read_to_string("/proc/locks").unwrap();
-        let keeps_out_jvm = locks.lines().any(|line| line.contains("POSIX") && line.contains(&owner));
+        let keeps_out_jvm = locks
+            .lines()
+            .any(|line| line.contains("POSIX") && line.contains(&owner));
         assert!(keeps_out_jvm, "the refused attempt has ended the lock");
     }
     drop(lock);

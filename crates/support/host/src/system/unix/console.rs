@@ -34,7 +34,10 @@ fn wait_for(file: &File, events: PollFlags, timeout: Option<&Timespec>) -> Resul
 
 pub(crate) fn on_stdout_closed(action: Box<dyn FnOnce() + Send>) {
     let Ok(out) = stdout() else { return };
-    if out.metadata().is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_socket()) {
+    if out
+        .metadata()
+        .is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_socket())
+    {
         thread::spawn(move || {
             // Without events to wait for, `poll` returns only for errors. A closed other end is one.
             if wait_for(&out, PollFlags::empty(), None).is_ok_and(|count| count > 0) {
@@ -59,11 +62,16 @@ impl InputMode {
 
     pub(crate) fn raw(&self) -> Self {
         let mut raw = self.0.clone();
-        raw.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
+        raw.local_modes
+            .remove(LocalModes::ICANON | LocalModes::ECHO);
         Self(raw)
     }
 
     pub(crate) fn apply(&self) -> io::Result<()> {
-        Ok(termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0)?)
+        Ok(termios::tcsetattr(
+            io::stdin(),
+            OptionalActions::Now,
+            &self.0,
+        )?)
     }
 }

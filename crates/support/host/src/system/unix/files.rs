@@ -48,7 +48,10 @@ pub(crate) fn options_with_mode(mode: u32) -> OpenOptions {
 }
 
 pub(crate) fn create_folder(folder: &Path, mode: u32) -> io::Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(mode).create(folder)
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(mode)
+        .create(folder)
 }
 
 pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
@@ -103,7 +106,12 @@ pub(crate) fn lock(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
     if fs::metadata(path).is_ok_and(|found| locked.contains(&file_id(&found))) {
         return Ok(None);
     }
-    let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path)?;
     let id = file_id(&file.metadata()?);
     let mut result = rustix::fs::fcntl_lock(&file, NonBlockingLockExclusive);
     // This kind lasts even if a connector reads the file. On macOS the two kinds exclude each other.
@@ -115,7 +123,10 @@ pub(crate) fn lock(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
         Err(Errno::AGAIN | Errno::ACCESS) => return Ok(None),
         Err(error) => return Err(error.into()),
     };
-    Ok(Some(Box::new(FileLock { id, file: Some(file) })))
+    Ok(Some(Box::new(FileLock {
+        id,
+        file: Some(file),
+    })))
 }
 
 pub(crate) fn lock_owner(path: &Path) -> Option<u32> {

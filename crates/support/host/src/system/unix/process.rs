@@ -22,17 +22,30 @@ pub(crate) fn raise_open_file_limit() -> io::Result<()> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     // The hard limit of macOS is "unlimited", which is not true. It always allows `OPEN_MAX`.
     #[cfg(target_os = "macos")]
-    let wanted = Some(sysctl(c"kern.maxfilesperproc").unwrap_or(10_240).min(maximum.unwrap_or(u64::MAX)));
+    let wanted = Some(
+        sysctl(c"kern.maxfilesperproc")
+            .unwrap_or(10_240)
+            .min(maximum.unwrap_or(u64::MAX)),
+    );
     #[cfg(not(target_os = "macos"))]
     let wanted = maximum;
     if current != wanted {
-        setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum })?;
+        setrlimit(
+            Resource::Nofile,
+            Rlimit {
+                current: wanted,
+                maximum,
+            },
+        )?;
     }
     Ok(())
 }
 
 pub(crate) fn machine_name() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
+    rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned()
 }
 
 /// Linux has it in a file.
@@ -52,7 +65,13 @@ fn sysctl(name: &std::ffi::CStr) -> Option<u64> {
     let (mut value, mut size) = (0_u64, size_of::<u64>());
     // SAFETY: the name ends with a zero, and the system writes at most `size` bytes to `value`.
     let result = unsafe {
-        libc::sysctlbyname(name.as_ptr(), (&raw mut value).cast(), &raw mut size, ptr::null_mut(), 0)
+        libc::sysctlbyname(
+            name.as_ptr(),
+            (&raw mut value).cast(),
+            &raw mut size,
+            ptr::null_mut(),
+            0,
+        )
     };
     (result == 0).then_some(value)
 }
@@ -89,7 +108,11 @@ pub(crate) fn suspend() -> io::Result<()> {
 }
 
 fn send(id: u32, signal: process::Signal) -> io::Result<()> {
-    let id = id.try_into().ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidInput)?;
+    let id = id
+        .try_into()
+        .ok()
+        .and_then(Pid::from_raw)
+        .ok_or(io::ErrorKind::InvalidInput)?;
     Ok(process::kill_process(id, signal)?)
 }
 
@@ -119,7 +142,8 @@ fn is_ignored(signal: libc::c_int) -> bool {
     // SAFETY: zeros are a valid `sigaction`. Without a new action, the system only writes the present one.
     unsafe {
         let mut action: libc::sigaction = mem::zeroed();
-        libc::sigaction(signal, ptr::null(), &raw mut action) == 0 && action.sa_sigaction == libc::SIG_IGN
+        libc::sigaction(signal, ptr::null(), &raw mut action) == 0
+            && action.sa_sigaction == libc::SIG_IGN
     }
 }
 

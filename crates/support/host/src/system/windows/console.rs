@@ -10,8 +10,9 @@ use std::{
 };
 use windows_sys::Win32::System::{
     Console::{
-        CONSOLE_SCREEN_BUFFER_INFO, ENABLE_ECHO_INPUT, ENABLE_LINE_INPUT, ENABLE_VIRTUAL_TERMINAL_PROCESSING,
-        GetConsoleMode, GetConsoleOutputCP, GetConsoleScreenBufferInfo, SetConsoleMode, SetConsoleOutputCP,
+        CONSOLE_SCREEN_BUFFER_INFO, ENABLE_ECHO_INPUT, ENABLE_LINE_INPUT,
+        ENABLE_VIRTUAL_TERMINAL_PROCESSING, GetConsoleMode, GetConsoleOutputCP,
+        GetConsoleScreenBufferInfo, SetConsoleMode, SetConsoleOutputCP,
     },
     Pipes::PeekNamedPipe,
 };
@@ -20,14 +21,22 @@ use windows_sys::Win32::System::{
 /// code page, and cannot tell whether a line is complete.
 static TYPED_LINES: LazyLock<io::Result<OwnedHandle>> = LazyLock::new(|| {
     let (reader, mut writer) = io::pipe()?;
-    let copy = move || io::stdin().lines().try_for_each(|line| writer.write_all((line? + "\n").as_bytes()));
+    let copy = move || {
+        io::stdin()
+            .lines()
+            .try_for_each(|line| writer.write_all((line? + "\n").as_bytes()))
+    };
     thread::Builder::new().spawn(copy)?;
     Ok(reader.into())
 });
 
 pub(crate) fn stdin() -> io::Result<File> {
     if io::stdin().is_terminal() {
-        return Ok(TYPED_LINES.as_ref().map_err(io::Error::other)?.try_clone()?.into());
+        return Ok(TYPED_LINES
+            .as_ref()
+            .map_err(io::Error::other)?
+            .try_clone()?
+            .into());
     }
     Ok(io::stdin().as_handle().try_clone_to_owned()?.into())
 }
@@ -39,8 +48,16 @@ pub(crate) fn stdout() -> io::Result<File> {
 pub(crate) fn is_readable(file: &File) -> io::Result<bool> {
     let mut bytes = 0;
     // SAFETY: the file is open, and the system writes only `bytes`.
-    let result =
-        unsafe { PeekNamedPipe(file.as_raw_handle(), null_mut(), 0, null_mut(), &raw mut bytes, null_mut()) };
+    let result = unsafe {
+        PeekNamedPipe(
+            file.as_raw_handle(),
+            null_mut(),
+            0,
+            null_mut(),
+            &raw mut bytes,
+            null_mut(),
+        )
+    };
     // It fails for a file on a disk, and at the end of a pipe.
     Ok(result == 0 || bytes > 0)
 }
@@ -55,10 +72,14 @@ pub(crate) fn on_stdout_closed(_action: Box<dyn FnOnce() + Send>) {}
 pub(crate) fn size() -> Option<(usize, usize)> {
     let mut screen = CONSOLE_SCREEN_BUFFER_INFO::default();
     // SAFETY: the system checks the handle, and writes only `screen`.
-    check(unsafe { GetConsoleScreenBufferInfo(io::stdout().as_raw_handle(), &raw mut screen) }).ok()?;
+    check(unsafe { GetConsoleScreenBufferInfo(io::stdout().as_raw_handle(), &raw mut screen) })
+        .ok()?;
     let window = screen.srWindow;
     let count = |first: i16, last: i16| (first..=last).len();
-    Some((count(window.Left, window.Right), count(window.Top, window.Bottom)))
+    Some((
+        count(window.Left, window.Right),
+        count(window.Top, window.Bottom),
+    ))
 }
 
 #[derive(Debug)]
@@ -100,7 +121,8 @@ impl Utf8Console {
         const UTF_8: u32 = 65_001;
         for stream in [&io::stdout() as &dyn AsRawHandle, &io::stderr()] {
             // It fails for a stream that is no console.
-            let _ = mode(stream).and_then(|mode| set_mode(stream, mode | ENABLE_VIRTUAL_TERMINAL_PROCESSING));
+            let _ = mode(stream)
+                .and_then(|mode| set_mode(stream, mode | ENABLE_VIRTUAL_TERMINAL_PROCESSING));
         }
         // The programs of a pipeline share the code page, so only the last one changes it.
         // SAFETY: the calls take no pointer.

@@ -17,25 +17,38 @@ use std::{
     ptr,
 };
 use windows_sys::Win32::{
-    Foundation::{ERROR_ACCESS_DENIED, ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED, ERROR_SHARING_VIOLATION},
+    Foundation::{
+        ERROR_ACCESS_DENIED, ERROR_INVALID_FUNCTION, ERROR_NOT_SUPPORTED, ERROR_SHARING_VIOLATION,
+    },
     Storage::FileSystem::{
-        BY_HANDLE_FILE_INFORMATION, DELETE, FILE_APPEND_DATA, FILE_FLAG_BACKUP_SEMANTICS, FILE_SHARE_DELETE,
-        FILE_SHARE_READ, GetDiskFreeSpaceExW, GetFileInformationByHandle,
+        BY_HANDLE_FILE_INFORMATION, DELETE, FILE_APPEND_DATA, FILE_FLAG_BACKUP_SEMANTICS,
+        FILE_SHARE_DELETE, FILE_SHARE_READ, GetDiskFreeSpaceExW, GetFileInformationByHandle,
     },
 };
 
 /// Returns a path in which no name stands for a device, as `aux.events-0` would. Canonical paths begin with `\\?\`, which says so.
 pub(crate) fn literal_path(path: &Path) -> Cow<'_, Path> {
     let literal = || {
-        let device = path.ancestors().filter(|part| part.file_name().is_some_and(is_device)).last()?;
+        let device = path
+            .ancestors()
+            .filter(|part| part.file_name().is_some_and(is_device))
+            .last()?;
         let folder = device.parent()?;
-        Some(fs::canonicalize(folder).ok()?.join(path.strip_prefix(folder).ok()?))
+        Some(
+            fs::canonicalize(folder)
+                .ok()?
+                .join(path.strip_prefix(folder).ok()?),
+        )
     };
     literal().map_or(path.into(), Cow::Owned)
 }
 
 fn is_device(name: &OsStr) -> bool {
-    let stem = name.as_encoded_bytes().split(|byte| *byte == b'.').next().unwrap_or_default();
+    let stem = name
+        .as_encoded_bytes()
+        .split(|byte| *byte == b'.')
+        .next()
+        .unwrap_or_default();
     match stem.to_ascii_lowercase().as_slice() {
         [port @ .., b'0'..=b'9'] => matches!(port, b"com" | b"lpt"),
         stem => matches!(stem, b"con" | b"prn" | b"aux" | b"nul"),
@@ -43,7 +56,9 @@ fn is_device(name: &OsStr) -> bool {
 }
 
 fn has_code(error: &io::Error, codes: &[u32]) -> bool {
-    error.raw_os_error().is_some_and(|code| codes.contains(&code.cast_unsigned()))
+    error
+        .raw_os_error()
+        .is_some_and(|code| codes.contains(&code.cast_unsigned()))
 }
 
 /// Whether an open file can be the cause. Access is denied to a folder with one, and to a file that is being removed.
@@ -56,7 +71,9 @@ pub(crate) fn is_pinned(path: &Path) -> bool {
 }
 
 fn is_not_shared(options: &OpenOptions, path: &Path) -> bool {
-    options.open(path).is_err_and(|error| has_code(&error, &[ERROR_SHARING_VIOLATION]))
+    options
+        .open(path)
+        .is_err_and(|error| has_code(&error, &[ERROR_SHARING_VIOLATION]))
 }
 
 pub(crate) fn read_at(file: &File, buffer: &mut [u8], position: u64) -> io::Result<usize> {
@@ -83,7 +100,11 @@ fn file_id(file: &File) -> io::Result<[u32; 3]> {
     let mut found = BY_HANDLE_FILE_INFORMATION::default();
     // SAFETY: the file is open, and the system writes only `found`.
     check(unsafe { GetFileInformationByHandle(file.as_raw_handle(), &raw mut found) })?;
-    Ok([found.dwVolumeSerialNumber, found.nFileIndexHigh, found.nFileIndexLow])
+    Ok([
+        found.dwVolumeSerialNumber,
+        found.nFileIndexHigh,
+        found.nFileIndexLow,
+    ])
 }
 
 pub(crate) fn options_with_mode(_mode: u32) -> OpenOptions {
@@ -133,7 +154,13 @@ impl Lock for FileLock {}
 
 /// The lock is to be the file's only writer, which excludes a JVM, too. The file has the id of the process.
 pub(crate) fn lock(path: &Path) -> io::Result<Option<Box<dyn Lock>>> {
-    match File::options().write(true).create(true).truncate(false).share_mode(NO_OTHER_WRITER).open(path) {
+    match File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .share_mode(NO_OTHER_WRITER)
+        .open(path)
+    {
         Ok(mut file) => {
             // The lock holds without the id, and a server must start on a full disk.
             let _ = file.write_all(format!("{:10}", std::process::id()).as_bytes());

@@ -18,22 +18,26 @@ use std::{
 };
 use tokio::{signal::windows as signals, sync::watch};
 use windows_sys::Win32::{
-    Foundation::{ERROR_DISK_FULL, ERROR_DISK_QUOTA_EXCEEDED, ERROR_TOO_MANY_OPEN_FILES, WAIT_OBJECT_0},
+    Foundation::{
+        ERROR_DISK_FULL, ERROR_DISK_QUOTA_EXCEEDED, ERROR_TOO_MANY_OPEN_FILES, WAIT_OBJECT_0,
+    },
     System::{
         SystemInformation::{
             ComputerNameDnsHostname, GetComputerNameExW, GlobalMemoryStatusEx, MEMORYSTATUSEX,
         },
         Threading::{
-            CREATE_NEW_PROCESS_GROUP, CreateEventW, EVENT_MODIFY_STATE, INFINITE, OpenEventW, OpenProcess,
-            PROCESS_TERMINATE, SetEvent, TerminateProcess, WaitForSingleObject,
+            CREATE_NEW_PROCESS_GROUP, CreateEventW, EVENT_MODIFY_STATE, INFINITE, OpenEventW,
+            OpenProcess, PROCESS_TERMINATE, SetEvent, TerminateProcess, WaitForSingleObject,
         },
     },
 };
 
 const WSAEMFILE: i32 = 10_024;
 pub(crate) const OUT_OF_FILES: [i32; 2] = [ERROR_TOO_MANY_OPEN_FILES.cast_signed(), WSAEMFILE];
-pub(crate) const OUT_OF_SPACE: [i32; 2] =
-    [ERROR_DISK_FULL.cast_signed(), ERROR_DISK_QUOTA_EXCEEDED.cast_signed()];
+pub(crate) const OUT_OF_SPACE: [i32; 2] = [
+    ERROR_DISK_FULL.cast_signed(),
+    ERROR_DISK_QUOTA_EXCEEDED.cast_signed(),
+];
 pub(crate) const ALIAS_SUFFIXES: &[&str] = &[".bat"];
 
 pub(crate) fn open_file_limit() -> Option<u64> {
@@ -47,14 +51,19 @@ pub(crate) fn raise_open_file_limit() -> io::Result<()> {
 pub(crate) fn machine_name() -> String {
     let (mut name, mut length) = ([0; 256], 256);
     // SAFETY: the system writes `length`, and at most so many characters.
-    match check(unsafe { GetComputerNameExW(ComputerNameDnsHostname, name.as_mut_ptr(), &raw mut length) }) {
+    match check(unsafe {
+        GetComputerNameExW(ComputerNameDnsHostname, name.as_mut_ptr(), &raw mut length)
+    }) {
         Ok(()) => String::from_utf16_lossy(&name[..length as usize]),
         Err(_) => "localhost".to_owned(),
     }
 }
 
 pub(crate) fn machine_memory() -> Option<u64> {
-    let mut status = MEMORYSTATUSEX { dwLength: size_of::<MEMORYSTATUSEX>() as u32, ..Default::default() };
+    let mut status = MEMORYSTATUSEX {
+        dwLength: size_of::<MEMORYSTATUSEX>() as u32,
+        ..Default::default()
+    };
     // SAFETY: the system writes only `status`.
     check(unsafe { GlobalMemoryStatusEx(&raw mut status) }).ok()?;
     Some(status.ullTotalPhys)
@@ -63,8 +72,14 @@ pub(crate) fn machine_memory() -> Option<u64> {
 pub(crate) fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
     let _console = Utf8Console::enter();
     // The first thread has a stack of only 1 MiB.
-    match thread::Builder::new().name("main".to_owned()).stack_size(8 << 20).spawn(main) {
-        Ok(thread) => thread.join().unwrap_or_else(|panic| panic::resume_unwind(panic)),
+    match thread::Builder::new()
+        .name("main".to_owned())
+        .stack_size(8 << 20)
+        .spawn(main)
+    {
+        Ok(thread) => thread
+            .join()
+            .unwrap_or_else(|panic| panic::resume_unwind(panic)),
         Err(_) => main(),
     }
 }
@@ -78,17 +93,25 @@ pub(crate) fn leads_group() -> bool {
 }
 
 pub(crate) fn create_alias(program: &Path, name: &str, alias: &Path) -> io::Result<()> {
-    let template = include_str!("../../alias.bat").trim_end().replace("{name}", name) + "\r\n";
-    let (before, after) = template.split_once("{program}").expect("the template names the program");
-    let is_alias =
-        |text: String| text.starts_with(before) && text.ends_with(after) && text.lines().count() == 1;
+    let template = include_str!("../../alias.bat")
+        .trim_end()
+        .replace("{name}", name)
+        + "\r\n";
+    let (before, after) = template
+        .split_once("{program}")
+        .expect("the template names the program");
+    let is_alias = |text: String| {
+        text.starts_with(before) && text.ends_with(after) && text.lines().count() == 1
+    };
     if alias.exists() && !fs::read_to_string(alias).is_ok_and(is_alias) {
         return Err(io::ErrorKind::AlreadyExists.into());
     }
     let folder = crate::fs::canonical(alias.parent().ok_or(io::ErrorKind::InvalidInput)?)?;
     let program = path_in_batch_file(&crate::fs::canonical(program)?, &folder);
     if !program.is_ascii() {
-        return Err(io::Error::other(format!("a batch file cannot name {program}, which is not ASCII")));
+        return Err(io::Error::other(format!(
+            "a batch file cannot name {program}, which is not ASCII"
+        )));
     }
     fs::write(alias, [before, &program, after].concat())
 }
@@ -115,7 +138,9 @@ fn owned(handle: HandleOrNull) -> io::Result<OwnedHandle> {
 pub(crate) fn terminate(id: u32) -> io::Result<()> {
     let name = event_name(id);
     // SAFETY: the name ends with a zero, and the call returns a new handle or null.
-    match owned(unsafe { HandleOrNull::from_raw_handle(OpenEventW(EVENT_MODIFY_STATE, 0, name.as_ptr())) }) {
+    match owned(unsafe {
+        HandleOrNull::from_raw_handle(OpenEventW(EVENT_MODIFY_STATE, 0, name.as_ptr()))
+    }) {
         // SAFETY: the event is open.
         Ok(event) => check(unsafe { SetEvent(event.as_raw_handle()) }),
         // As SIGTERM does to a process that does not listen for it.
@@ -126,7 +151,8 @@ pub(crate) fn terminate(id: u32) -> io::Result<()> {
 
 pub(crate) fn kill(id: u32) -> io::Result<()> {
     // SAFETY: the call returns a new handle or null.
-    let process = owned(unsafe { HandleOrNull::from_raw_handle(OpenProcess(PROCESS_TERMINATE, 0, id)) })?;
+    let process =
+        owned(unsafe { HandleOrNull::from_raw_handle(OpenProcess(PROCESS_TERMINATE, 0, id)) })?;
     // SAFETY: the process is open.
     check(unsafe { TerminateProcess(process.as_raw_handle(), 1) })
 }
@@ -139,8 +165,9 @@ pub(crate) fn suspend() -> io::Result<()> {
 static TERMINATIONS: LazyLock<io::Result<watch::Sender<()>>> = LazyLock::new(|| {
     let name = event_name(std::process::id());
     // SAFETY: the name ends with a zero, and the call returns a new handle or null.
-    let event =
-        owned(unsafe { HandleOrNull::from_raw_handle(CreateEventW(ptr::null(), 0, 0, name.as_ptr())) })?;
+    let event = owned(unsafe {
+        HandleOrNull::from_raw_handle(CreateEventW(ptr::null(), 0, 0, name.as_ptr()))
+    })?;
     let terminations = watch::Sender::new(());
     let sender = terminations.clone();
     thread::Builder::new().spawn(move || {
@@ -155,7 +182,11 @@ static TERMINATIONS: LazyLock<io::Result<watch::Sender<()>>> = LazyLock::new(|| 
 #[derive(Debug)]
 pub(crate) enum SignalStream {
     Interrupt(signals::CtrlC),
-    Terminate(signals::CtrlBreak, signals::CtrlShutdown, watch::Receiver<()>),
+    Terminate(
+        signals::CtrlBreak,
+        signals::CtrlShutdown,
+        watch::Receiver<()>,
+    ),
     HangUp(signals::CtrlClose),
 }
 

@@ -25,9 +25,13 @@ fn only_https_to_other_hosts_has_a_proxy() {
         ("192.0.2.0/24", "https://192.0.2.1", false),
         ("*", "https://192.0.2.1", false),
     ] {
-        let selected =
-            Proxies::new("proxy:3128", exceptions).and_then(|it| it.select(&Url::parse(url).unwrap()));
-        assert_eq!(selected.is_some(), expected, "{url} with NO_PROXY={exceptions}");
+        let selected = Proxies::new("proxy:3128", exceptions)
+            .and_then(|it| it.select(&Url::parse(url).unwrap()));
+        assert_eq!(
+            selected.is_some(),
+            expected,
+            "{url} with NO_PROXY={exceptions}"
+        );
     }
     assert!(Proxies::new("socks5://proxy:1080", "").is_none());
 }
@@ -45,16 +49,34 @@ async fn server() -> (u16, Tls) {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let certificates = Pem::Text(own.cert.pem());
     let roots = Roots::Pem(certificates.clone());
-    let identity = Some(Identity { certificates, key: Pem::Text(own.signing_key.serialize_pem()) });
-    let tls = Tls { roots, identity, ..Tls::default() };
-    let acceptor =
-        TlsAcceptor::from(Arc::new(tls.server(ClientAuth::None, &Algorithms::default()).unwrap().config));
+    let identity = Some(Identity {
+        certificates,
+        key: Pem::Text(own.signing_key.serialize_pem()),
+    });
+    let tls = Tls {
+        roots,
+        identity,
+        ..Tls::default()
+    };
+    let acceptor = TlsAcceptor::from(Arc::new(
+        tls.server(ClientAuth::None, &Algorithms::default())
+            .unwrap()
+            .config,
+    ));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
         loop {
-            let mut stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
-            assert!(!read_head(&mut stream).await.to_lowercase().contains("proxy-authorization"));
+            let mut stream = acceptor
+                .accept(listener.accept().await.unwrap().0)
+                .await
+                .unwrap();
+            assert!(
+                !read_head(&mut stream)
+                    .await
+                    .to_lowercase()
+                    .contains("proxy-authorization")
+            );
             stream.write_all(b"HTTP/1.1 204 -\r\n\r\n").await.unwrap();
             let _ = stream.shutdown().await;
         }
@@ -66,24 +88,42 @@ async fn server() -> (u16, Tls) {
 async fn requests_at_proxy(status: u16) -> Vec<String> {
     let (port, tls) = server().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let proxies = Proxies::new(&format!("http://me:a%40b@{}", listener.local_addr().unwrap()), "");
+    let proxies = Proxies::new(
+        &format!("http://me:a%40b@{}", listener.local_addr().unwrap()),
+        "",
+    );
     let (heads, seen) = std::sync::mpsc::channel();
     tokio::spawn(async move {
         loop {
             let (mut client, _) = listener.accept().await.unwrap();
             heads.send(read_head(&mut client).await).unwrap();
-            client.write_all(format!("HTTP/1.1 {status} -\r\n\r\n").as_bytes()).await.unwrap();
+            client
+                .write_all(format!("HTTP/1.1 {status} -\r\n\r\n").as_bytes())
+                .await
+                .unwrap();
             if status == 200 {
                 let mut server = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
                 let _ = copy_bidirectional(&mut client, &mut server).await;
             }
         }
     });
-    let client = Client { tls, proxies: proxies.map(Arc::new), ..Client::new() };
+    let client = Client {
+        tls,
+        proxies: proxies.map(Arc::new),
+        ..Client::new()
+    };
     // This spelling of 127.0.0.1 is not exempt from the proxy.
     let url = Url::parse(&format!("https://127.1:{port}")).unwrap();
     for _ in 0..2 {
-        assert_eq!(client.request(Method::GET, &url, "/").send().await.unwrap().status, 204);
+        assert_eq!(
+            client
+                .request(Method::GET, &url, "/")
+                .send()
+                .await
+                .unwrap()
+                .status,
+            204
+        );
     }
     seen.try_iter().collect()
 }
@@ -92,7 +132,10 @@ async fn requests_at_proxy(status: u16) -> Vec<String> {
 async fn a_request_goes_through_a_tunnel_with_the_proxys_credentials() {
     let seen = requests_at_proxy(200).await;
     assert_eq!(seen.len(), 2);
-    assert!(seen[0].starts_with("CONNECT 127.0.0.1:") && seen[0].contains("Basic bWU6YUBi"), "{seen:?}");
+    assert!(
+        seen[0].starts_with("CONNECT 127.0.0.1:") && seen[0].contains("Basic bWU6YUBi"),
+        "{seen:?}"
+    );
 }
 
 #[tokio::test]

@@ -47,7 +47,10 @@ enum Purpose {
 
 impl<'a> Decryptor<'a> {
     pub(in super::super) fn new(password: Option<&'a str>) -> Self {
-        Self { password, iterations_left: MAX_ITERATIONS }
+        Self {
+            password,
+            iterations_left: MAX_ITERATIONS,
+        }
     }
 
     pub(super) fn password(&self) -> Option<&'a str> {
@@ -59,7 +62,10 @@ impl<'a> Decryptor<'a> {
     }
 
     fn count(&mut self, iterations: u32) -> Result<NonZeroU32, Error> {
-        self.iterations_left = self.iterations_left.checked_sub(iterations).ok_or(Error::Iterations)?;
+        self.iterations_left = self
+            .iterations_left
+            .checked_sub(iterations)
+            .ok_or(Error::Iterations)?;
         NonZeroU32::new(iterations).ok_or(Error::Damaged("it has no iterations"))
     }
 
@@ -70,7 +76,11 @@ impl<'a> Decryptor<'a> {
         self.decrypt(algorithm, info.take(OCTETS)?)
     }
 
-    pub(super) fn decrypt(&mut self, mut algorithm: Der<'_>, data: &[u8]) -> Result<Vec<u8>, Error> {
+    pub(super) fn decrypt(
+        &mut self,
+        mut algorithm: Der<'_>,
+        data: &[u8],
+    ) -> Result<Vec<u8>, Error> {
         let password = self.needed()?;
         match algorithm.take(OID)? {
             JKS_KEY => jks::decrypt(password, data),
@@ -81,7 +91,12 @@ impl<'a> Decryptor<'a> {
         }
     }
 
-    fn pbes2(&mut self, password: &str, mut params: Der<'_>, data: &[u8]) -> Result<Vec<u8>, Error> {
+    fn pbes2(
+        &mut self,
+        password: &str,
+        mut params: Der<'_>,
+        data: &[u8],
+    ) -> Result<Vec<u8>, Error> {
         let (mut derivation, mut cipher) = (params.enter(SEQUENCE)?, params.enter(SEQUENCE)?);
         if derivation.take(OID)? != PBKDF2 {
             return Err(Error::Unknown("a key derivation other than PBKDF2"));
@@ -133,7 +148,10 @@ impl<'a> Decryptor<'a> {
     pub(super) fn check_mac(&mut self, mut mac: Der<'_>, content: &[u8]) -> Result<(), Error> {
         let mut digest = mac.enter(SEQUENCE)?;
         let (hash, hmac) = match digest.enter(SEQUENCE)?.take(OID)? {
-            SHA1 => (&digest::SHA1_FOR_LEGACY_USE_ONLY, hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
+            SHA1 => (
+                &digest::SHA1_FOR_LEGACY_USE_ONLY,
+                hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
+            ),
             SHA256 => (&digest::SHA256, hmac::HMAC_SHA256),
             SHA384 => (&digest::SHA384, hmac::HMAC_SHA384),
             SHA512 => (&digest::SHA512, hmac::HMAC_SHA512),
@@ -143,7 +161,11 @@ impl<'a> Decryptor<'a> {
         let salt = mac.take(OCTETS)?;
         let iterations = if mac.is_empty() { 1 } else { mac.number()? };
         // An empty setting counts as none, and a store can have the empty password.
-        let mismatch = if self.password.is_some() { Error::WrongPassword } else { Error::NoPassword };
+        let mismatch = if self.password.is_some() {
+            Error::WrongPassword
+        } else {
+            Error::NoPassword
+        };
         self.password = self.password.or(Some(""));
         let key = self.derive(hash, Purpose::Mac, salt, iterations, hash.output_len())?;
         hmac::verify(&hmac::Key::new(hmac, &key), content, expected).map_err(|_| mismatch)
@@ -158,10 +180,20 @@ impl<'a> Decryptor<'a> {
         iterations: u32,
         size: usize,
     ) -> Result<Vec<u8>, Error> {
-        let password: Vec<u8> = self.needed()?.encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect();
+        let password: Vec<u8> = self
+            .needed()?
+            .encode_utf16()
+            .chain([0])
+            .flat_map(u16::to_be_bytes)
+            .collect();
         let block = hash.block_len();
         let fill = |bytes: &[u8]| -> Vec<u8> {
-            bytes.iter().copied().cycle().take(bytes.len().next_multiple_of(block)).collect()
+            bytes
+                .iter()
+                .copied()
+                .cycle()
+                .take(bytes.len().next_multiple_of(block))
+                .collect()
         };
         let mut input = [fill(salt), fill(&password)].concat();
         let mut key = Vec::new();
@@ -175,7 +207,13 @@ impl<'a> Decryptor<'a> {
                 digest = digest::digest(hash, digest.as_ref());
             }
             key.extend_from_slice(digest.as_ref());
-            let addend: Vec<u8> = digest.as_ref().iter().copied().cycle().take(block).collect();
+            let addend: Vec<u8> = digest
+                .as_ref()
+                .iter()
+                .copied()
+                .cycle()
+                .take(block)
+                .collect();
             for part in input.chunks_mut(block) {
                 add_and_one(part, &addend);
             }
@@ -195,8 +233,14 @@ fn add_and_one(number: &mut [u8], addend: &[u8]) {
     }
 }
 
-fn cbc<C: BlockCipherDecrypt + KeyInit>(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, Error> {
+fn cbc<C: BlockCipherDecrypt + KeyInit>(
+    key: &[u8],
+    iv: &[u8],
+    data: &[u8],
+) -> Result<Vec<u8>, Error> {
     let cipher = cbc::Decryptor::<C>::new_from_slices(key, iv)
         .map_err(|_| Error::Damaged("an initialization vector is of the wrong length"))?;
-    cipher.decrypt_padded_vec::<Pkcs7>(data).map_err(|_| Error::WrongPassword)
+    cipher
+        .decrypt_padded_vec::<Pkcs7>(data)
+        .map_err(|_| Error::WrongPassword)
 }

@@ -29,10 +29,26 @@ fn completed(key: &[u8], certificate: &[u8]) -> Option<Vec<u8>> {
     }
     let public = der::wrap(
         EXPLICIT_1,
-        &[&der::wrap(BITS, &[&[0], CertificateFields::parse(certificate)?.public_key()?.bits])],
+        &[&der::wrap(
+            BITS,
+            &[
+                &[0],
+                CertificateFields::parse(certificate)?.public_key()?.bits,
+            ],
+        )],
     );
-    let inner = [der::wrap(INTEGER, &[inner_version]), der::wrap(OCTETS, &[secret]), public].concat();
+    let inner = [
+        der::wrap(INTEGER, &[inner_version]),
+        der::wrap(OCTETS, &[secret]),
+        public,
+    ]
+    .concat();
     let inner = der::wrap(OCTETS, &[&der::wrap(SEQUENCE, &[&inner])]);
-    let parts = [der::wrap(INTEGER, &[version]), der::wrap(SEQUENCE, &[algorithm]), inner].concat();
+    let parts = [
+        der::wrap(INTEGER, &[version]),
+        der::wrap(SEQUENCE, &[algorithm]),
+        inner,
+    ]
+    .concat();
     Some(der::wrap(SEQUENCE, &[&parts]))
 }

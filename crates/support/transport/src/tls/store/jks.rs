@@ -10,15 +10,20 @@ const TRUSTED: u32 = 2;
 
 /// Parses a store. Without a password, the digest is not checked, as in Java.
 pub(super) fn parse(bytes: &[u8], password: Option<&str>) -> Result<Store, Error> {
-    let (content, digest) =
-        bytes.len().checked_sub(SHA1_OUTPUT_LEN).and_then(|at| bytes.split_at_checked(at)).ok_or(CUT)?;
+    let (content, digest) = bytes
+        .len()
+        .checked_sub(SHA1_OUTPUT_LEN)
+        .and_then(|at| bytes.split_at_checked(at))
+        .ok_or(CUT)?;
     let mut reader = Reader(content);
     let (magic, version) = (reader.number()?, reader.number()?);
     if magic == JCEKS_MAGIC {
         return Err(Error::Unknown("the format JCEKS"));
     }
     if magic != MAGIC || !(1..=2).contains(&version) {
-        return Err(Error::Damaged("its first bytes are of no JKS of version 1 or 2"));
+        return Err(Error::Damaged(
+            "its first bytes are of no JKS of version 1 or 2",
+        ));
     }
     if let Some(password) = password {
         let expected = sha1(&[&utf16(password), b"Mighty Aphrodite", content]);
@@ -26,7 +31,10 @@ pub(super) fn parse(bytes: &[u8], password: Option<&str>) -> Result<Store, Error
             return Err(Error::WrongPassword);
         }
     }
-    let mut store = Store { keys: Vec::new(), trusted: Vec::new() };
+    let mut store = Store {
+        keys: Vec::new(),
+        trusted: Vec::new(),
+    };
     for _ in 0..reader.number()? {
         let kind = reader.number()?;
         if !matches!(kind, KEY | TRUSTED) {
@@ -65,7 +73,11 @@ pub(super) fn decrypt(password: &str, data: &[u8]) -> Result<Vec<u8>, Error> {
         digest = sha1(&[&password, &digest]);
         key.extend(block.iter().zip(&digest).map(|(byte, mask)| byte ^ mask));
     }
-    if sha1(&[&password, &key]) != check { Err(Error::WrongPassword) } else { Ok(key) }
+    if sha1(&[&password, &key]) != check {
+        Err(Error::WrongPassword)
+    } else {
+        Ok(key)
+    }
 }
 
 fn utf16(text: &str) -> Vec<u8> {

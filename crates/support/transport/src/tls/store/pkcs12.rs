@@ -31,7 +31,9 @@ struct CertificateBag {
 pub(super) fn parse(bytes: &[u8], decryptor: &mut Decryptor<'_>) -> Result<Store, Error> {
     let mut file = Der(bytes).enter(SEQUENCE)?;
     if file.number()? != 3 {
-        return Err(Error::Damaged("it is of no version of PKCS#12 that is in use"));
+        return Err(Error::Damaged(
+            "it is of no version of PKCS#12 that is in use",
+        ));
     }
     let mut content = file.enter(SEQUENCE)?;
     if content.take(OID)? != DATA {
@@ -85,15 +87,22 @@ impl Bags {
                 }
             }
             match kind {
-                KEY_BAG => self.keys.push((Key::Plain(value.to_vec()), key_id.unwrap_or_default())),
+                KEY_BAG => self
+                    .keys
+                    .push((Key::Plain(value.to_vec()), key_id.unwrap_or_default())),
                 ENCRYPTED_KEY_BAG => {
-                    self.keys.push((Key::Encrypted(value.to_vec()), key_id.unwrap_or_default()));
+                    self.keys
+                        .push((Key::Encrypted(value.to_vec()), key_id.unwrap_or_default()));
                 }
                 CERTIFICATE_BAG => {
                     let mut value = Der(value).enter(SEQUENCE)?;
                     if value.take(OID)? == X509 {
                         let certificate = value.enter(EXPLICIT_0)?.take(OCTETS)?.to_vec().into();
-                        self.certificates.push(CertificateBag { certificate, key_id, is_trusted });
+                        self.certificates.push(CertificateBag {
+                            certificate,
+                            key_id,
+                            is_trusted,
+                        });
                     }
                 }
                 // Secret keys and revocation lists.
@@ -106,13 +115,24 @@ impl Bags {
     fn store(self) -> Store {
         let Self { keys, certificates } = self;
         let chain = |id: &[u8]| {
-            let own = certificates.iter().find(|bag| bag.key_id.as_deref() == Some(id));
-            own.map(|own| chain(&own.certificate, &certificates)).unwrap_or_default()
+            let own = certificates
+                .iter()
+                .find(|bag| bag.key_id.as_deref() == Some(id));
+            own.map(|own| chain(&own.certificate, &certificates))
+                .unwrap_or_default()
         };
-        let keys = keys.into_iter().map(|(key, id)| KeyEntry { key, chain: chain(&id) });
+        let keys = keys.into_iter().map(|(key, id)| KeyEntry {
+            key,
+            chain: chain(&id),
+        });
         let keys = keys.filter(|entry| !entry.chain.is_empty()).collect();
-        let trusted = certificates.iter().filter(|bag| bag.is_trusted && bag.key_id.is_none());
-        Store { keys, trusted: trusted.map(|bag| bag.certificate.clone()).collect() }
+        let trusted = certificates
+            .iter()
+            .filter(|bag| bag.is_trusted && bag.key_id.is_none());
+        Store {
+            keys,
+            trusted: trusted.map(|bag| bag.certificate.clone()).collect(),
+        }
     }
 }
 
@@ -121,7 +141,8 @@ fn chain(own: &Certificate, bags: &[CertificateBag]) -> Vec<Certificate> {
     let mut chain = vec![own.clone()];
     while let Some((issuer, _)) = chain.last().and_then(|last| names(last)) {
         let next = bags.iter().map(|bag| &bag.certificate).find(|certificate| {
-            names(certificate).is_some_and(|(_, subject)| subject == issuer) && !chain.contains(certificate)
+            names(certificate).is_some_and(|(_, subject)| subject == issuer)
+                && !chain.contains(certificate)
         });
         let Some(next) = next.cloned() else { break };
         chain.push(next);

@@ -20,7 +20,14 @@ const OLD_KEY_P12: &[u8] = include_bytes!("../stores/old-key.p12");
 const TRUST_JKS: &[u8] = include_bytes!("../stores/trust.jks");
 const TRUST_P12: &[u8] = include_bytes!("../stores/trust.p12");
 const OLD_TRUST_P12: &[u8] = include_bytes!("../stores/old-trust.p12");
-const ALL: [&[u8]; 6] = [KEY_JKS, KEY_P12, OLD_KEY_P12, TRUST_JKS, TRUST_P12, OLD_TRUST_P12];
+const ALL: [&[u8]; 6] = [
+    KEY_JKS,
+    KEY_P12,
+    OLD_KEY_P12,
+    TRUST_JKS,
+    TRUST_P12,
+    OLD_TRUST_P12,
+];
 
 fn open(bytes: &[u8], password: Option<&str>) -> Result<Store, Error> {
     let kind = Kind::of(bytes).ok_or(Error::Damaged("no store"))?;
@@ -36,12 +43,21 @@ fn every_form_holds_the_same() {
     let certificate = open(TRUST_JKS, Some("storepass")).unwrap().issuers();
     assert_eq!(certificate.len(), 1);
     for store in ALL {
-        assert_eq!(open(store, Some("storepass")).unwrap().issuers(), certificate);
+        assert_eq!(
+            open(store, Some("storepass")).unwrap().issuers(),
+            certificate
+        );
     }
     let wanted = key(KEY_JKS, "keypass").unwrap().unwrap();
     for store in [KEY_P12, OLD_KEY_P12] {
-        assert_eq!(key(store, "storepass").unwrap().unwrap().secret_der(), wanted.secret_der());
-        assert_eq!(open(store, Some("storepass")).unwrap().chain().unwrap(), certificate);
+        assert_eq!(
+            key(store, "storepass").unwrap().unwrap().secret_der(),
+            wanted.secret_der()
+        );
+        assert_eq!(
+            open(store, Some("storepass")).unwrap().chain().unwrap(),
+            certificate
+        );
     }
     for store in [TRUST_JKS, TRUST_P12, OLD_TRUST_P12] {
         assert!(open(store, Some("storepass")).unwrap().chain().is_none());
@@ -67,7 +83,10 @@ fn a_password_is_checked_where_there_is_one() {
 
 #[test]
 fn the_empty_password_needs_no_setting() {
-    let (bytes, mut decryptor) = (include_bytes!("../stores/empty-password.p12"), Decryptor::new(None));
+    let (bytes, mut decryptor) = (
+        include_bytes!("../stores/empty-password.p12"),
+        Decryptor::new(None),
+    );
     let store = Store::parse(Kind::Pkcs12, bytes, &mut decryptor).unwrap();
     assert!(store.key(&mut decryptor).unwrap().is_some());
 }
@@ -76,7 +95,10 @@ fn the_empty_password_needs_no_setting() {
 fn jceks_is_named() {
     let mut bytes = KEY_JKS.to_vec();
     bytes[..4].fill(0xce);
-    assert_eq!(open(&bytes, Some("storepass")).err(), Some(Error::Unknown("the format JCEKS")));
+    assert_eq!(
+        open(&bytes, Some("storepass")).err(),
+        Some(Error::Unknown("the format JCEKS"))
+    );
 }
 
 /// Each store, with a part replaced by another of the same length.
@@ -89,8 +111,18 @@ fn what_is_not_known_is_named() {
             &b"\0\0\0\x01\0\0\0\x03\0\x02ca"[..],
             Error::EntryType(3),
         ),
-        (TRUST_JKS, b"X.509", b"X.400", Error::Unknown("a certificate that is not X.509")),
-        (KEY_P12, b"\x02\x02\x27\x10", b"\x02\x02\x7f\xff", Error::WrongPassword),
+        (
+            TRUST_JKS,
+            b"X.509",
+            b"X.400",
+            Error::Unknown("a certificate that is not X.509"),
+        ),
+        (
+            KEY_P12,
+            b"\x02\x02\x27\x10",
+            b"\x02\x02\x7f\xff",
+            Error::WrongPassword,
+        ),
         (
             KEY_P12,
             b"\x02\x01\x03",
@@ -98,7 +130,10 @@ fn what_is_not_known_is_named() {
             Error::Damaged("it is of no version of PKCS#12 that is in use"),
         ),
     ] {
-        let at = store.windows(from.len()).rposition(|part| part == from).unwrap();
+        let at = store
+            .windows(from.len())
+            .rposition(|part| part == from)
+            .unwrap();
         let at = if from == b"\x02\x01\x03" { 4 } else { at };
         let mut changed = store.to_vec();
         changed[at..at + to.len()].copy_from_slice(to);
@@ -110,10 +145,20 @@ fn what_is_not_known_is_named() {
 #[test]
 fn too_many_iterations_are_refused() {
     // PBES2 with PBKDF2, but for the cipher, which is not reached.
-    let oid = |last: u8| [b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x05".as_slice(), &[last]].concat();
+    let oid = |last: u8| {
+        [
+            b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x05".as_slice(),
+            &[last],
+        ]
+        .concat()
+    };
     let wrap = |parts: &[&[u8]]| {
         let inner = parts.concat();
-        [&[der::SEQUENCE, u8::try_from(inner.len()).unwrap()], &inner[..]].concat()
+        [
+            &[der::SEQUENCE, u8::try_from(inner.len()).unwrap()],
+            &inner[..],
+        ]
+        .concat()
     };
     for (count, refused) in [
         (&b"\x02\x04\x7f\xff\xff\xff"[..], Error::Iterations),
@@ -122,8 +167,15 @@ fn too_many_iterations_are_refused() {
         (b"\x02\x01\xff", Error::Damaged("a number is negative")),
     ] {
         let derivation = wrap(&[&oid(0x0c), &wrap(&[b"\x04\x01s", count])]);
-        let info = wrap(&[&wrap(&[&oid(0x0d), &wrap(&[&derivation, &wrap(&[])])]), b"\x04\x01x"]);
-        assert_eq!(Decryptor::new(Some("p")).key(&info).err(), Some(refused), "{count:?}");
+        let info = wrap(&[
+            &wrap(&[&oid(0x0d), &wrap(&[&derivation, &wrap(&[])])]),
+            b"\x04\x01x",
+        ]);
+        assert_eq!(
+            Decryptor::new(Some("p")).key(&info).err(),
+            Some(refused),
+            "{count:?}"
+        );
     }
 }
 
@@ -132,7 +184,11 @@ fn too_many_iterations_are_refused() {
 fn a_store_that_is_cut_is_refused() {
     for store in ALL {
         for length in 0..store.len() {
-            assert!(open(&store[..length], None).is_err(), "{length} of {}", store.len());
+            assert!(
+                open(&store[..length], None).is_err(),
+                "{length} of {}",
+                store.len()
+            );
         }
     }
 }

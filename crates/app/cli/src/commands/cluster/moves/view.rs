@@ -59,7 +59,11 @@ impl PlanDocument {
     pub(super) fn of(proposal: &Proposal, throttle: Option<NonZeroU64>) -> Self {
         let (cluster, plan) = (proposal.cluster(), proposal.plan());
         let (before, after) = (cluster.loads(), plan.loads_after(cluster));
-        let share = |load: Load| Share { replicas: load.replicas, leaders: load.leaders, bytes: load.bytes };
+        let share = |load: Load| Share {
+            replicas: load.replicas,
+            leaders: load.leaders,
+            bytes: load.bytes,
+        };
         let broker = |(id, load): (NodeId, Load)| {
             let known = cluster.brokers.get(&id);
             let state = match known {
@@ -69,9 +73,17 @@ impl PlanDocument {
                 Some(broker) if broker.in_maintenance => "maintenance",
                 Some(_) => "serving",
             };
-            let (rack, after) =
-                (known.and_then(|broker| broker.rack.clone()), after.get(&id).copied().unwrap_or_default());
-            Broker { id: id.0, rack, state, before: share(load), after: share(after) }
+            let (rack, after) = (
+                known.and_then(|broker| broker.rack.clone()),
+                after.get(&id).copied().unwrap_or_default(),
+            );
+            Broker {
+                id: id.0,
+                rack,
+                state,
+                before: share(load),
+                after: share(after),
+            }
         };
         let numbers = |ids: &[NodeId]| ids.iter().map(|id| id.0).collect();
         let moves = plan.moves.iter().map(|planned| Move {
@@ -83,36 +95,59 @@ impl PlanDocument {
         });
         let mut incoming: BTreeMap<NodeId, u64> = BTreeMap::new();
         for planned in &plan.moves {
-            planned.added().for_each(|id| *incoming.entry(id).or_default() += planned.size);
+            planned
+                .added()
+                .for_each(|id| *incoming.entry(id).or_default() += planned.size);
         }
         let min_seconds = throttle.map(|rate| incoming.into_values().max().unwrap_or(0) / rate);
         let brokers = before.into_iter().map(broker).collect();
-        Self { bytes: plan.bytes(), throttle, min_seconds, brokers, moves: moves.collect() }
+        Self {
+            bytes: plan.bytes(),
+            throttle,
+            min_seconds,
+            brokers,
+            moves: moves.collect(),
+        }
     }
 }
 
 impl Document for PlanDocument {
     fn name(&self) -> String {
-        self.moves.iter().map(Row::name).collect::<Vec<_>>().join(" ")
+        self.moves
+            .iter()
+            .map(Row::name)
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     fn sections(&self) -> Vec<Section> {
         let mut sections = vec![Section::Grid(Grid::of(&self.brokers))];
-        let mut largest: Vec<&Move> = self.moves.iter().filter(|planned| planned.copies()).collect();
+        let mut largest: Vec<&Move> = self
+            .moves
+            .iter()
+            .filter(|planned| planned.copies())
+            .collect();
         let copying = largest.len();
         largest.cold_sort_by_key(|planned| std::cmp::Reverse(planned.bytes));
         largest.truncate(MAX_TABLE_MOVES);
         let mut fields = vec![("new replicas", counted(copying as u64, "partition"))];
         if copying > largest.len() {
-            fields[0].1 += &format!("; the {MAX_TABLE_MOVES} largest are shown, and `-o yaml` has all");
+            fields[0].1 +=
+                &format!("; the {MAX_TABLE_MOVES} largest are shown, and `-o yaml` has all");
         }
-        fields.push(("new order only", counted((self.moves.len() - copying) as u64, "partition")));
+        fields.push((
+            "new order only",
+            counted((self.moves.len() - copying) as u64, "partition"),
+        ));
         if copying > 0 {
             sections.push(Section::Grid(Grid::of(largest)));
             fields.push(("to copy", byte_size(self.bytes)));
             let limit = self.throttle.zip(self.min_seconds).map(|(rate, seconds)| {
-                let duration =
-                    if seconds == 0 { String::new() } else { format!(", so at least {}", time(seconds)) };
+                let duration = if seconds == 0 {
+                    String::new()
+                } else {
+                    format!(", so at least {}", time(seconds))
+                };
                 format!("{}/s for each broker{duration}", byte_size(rate.get()))
             });
             fields.push(("throttle", limit.unwrap_or_else(|| "none".to_owned())));
@@ -129,7 +164,11 @@ impl Move {
 }
 
 fn change(before: String, after: &str) -> String {
-    if before == after { before } else { format!("{before} -> {after}") }
+    if before == after {
+        before
+    } else {
+        format!("{before} -> {after}")
+    }
 }
 
 impl Row for Broker {
@@ -137,9 +176,15 @@ impl Row for Broker {
         Column::number("BROKER", |b| b.id.to_string()),
         Column::text("RACK", |b| or_dash(b.rack.as_ref())),
         Column::text("STATE", |b| b.state.to_owned()),
-        Column::number("REPLICAS", |b| change(b.before.replicas.to_string(), &b.after.replicas.to_string())),
-        Column::number("LEADERS", |b| change(b.before.leaders.to_string(), &b.after.leaders.to_string())),
-        Column::number("SIZE", |b| change(byte_size(b.before.bytes), &byte_size(b.after.bytes))),
+        Column::number("REPLICAS", |b| {
+            change(b.before.replicas.to_string(), &b.after.replicas.to_string())
+        }),
+        Column::number("LEADERS", |b| {
+            change(b.before.leaders.to_string(), &b.after.leaders.to_string())
+        }),
+        Column::number("SIZE", |b| {
+            change(byte_size(b.before.bytes), &byte_size(b.after.bytes))
+        }),
     ];
 
     fn name(&self) -> String {
@@ -178,7 +223,11 @@ pub(super) struct Bar {
 
 impl Bar {
     pub(super) fn new() -> Self {
-        Self { is_terminal: io::stderr().is_terminal(), start: None, last_line: Instant::now() }
+        Self {
+            is_terminal: io::stderr().is_terminal(),
+            start: None,
+            last_line: Instant::now(),
+        }
     }
 
     pub(super) fn show(&mut self, progress: Progress) {
@@ -186,8 +235,8 @@ impl Bar {
             return;
         }
         let (start, copied_before) = *self.start.get_or_insert((Instant::now(), progress.copied));
-        let rate =
-            progress.copied.saturating_sub(copied_before) as f64 / start.elapsed().as_secs_f64().max(1.0);
+        let rate = progress.copied.saturating_sub(copied_before) as f64
+            / start.elapsed().as_secs_f64().max(1.0);
         if self.is_terminal {
             let _ = write!(io::stderr(), "\r{}\u{1b}[K", line(progress, rate as u64));
         } else if self.last_line.elapsed() >= LOG_INTERVAL {
@@ -209,14 +258,26 @@ impl Bar {
 }
 
 fn line(progress: Progress, rate: u64) -> String {
-    let Progress { moves, completed, skipped, bytes, copied, .. } = progress;
+    let Progress {
+        moves,
+        completed,
+        skipped,
+        bytes,
+        copied,
+        ..
+    } = progress;
     // Each move counts as a few bytes, so that the bar also moves for empty partitions.
     const MOVE_BYTES: f64 = 65536.0;
     let share = (copied as f64 + (completed + skipped) as f64 * MOVE_BYTES)
         / (bytes as f64 + moves as f64 * MOVE_BYTES);
     let mut line = format!("{}  {completed}/{moves} moved", progress::bar(share));
     if let Some(seconds) = bytes.saturating_sub(copied).checked_div(rate) {
-        line += &format!(", {}, {}/s, {} left", byte_size(copied), byte_size(rate), time(seconds));
+        line += &format!(
+            ", {}, {}/s, {} left",
+            byte_size(copied),
+            byte_size(rate),
+            time(seconds)
+        );
     }
     line
 }

@@ -19,31 +19,66 @@ pub(super) async fn check(platform: &Platform<'_>) {
 /// Returns configurations of `north`, each with what its refusal must name.
 fn refused_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value, &'static str)> {
     let (address, file) = (foreign.local_addr().unwrap(), platform.path("south/in"));
-    let (url, own_url) =
-        (format!("http://{address}"), format!("http://{}", platform.service.local_addr().unwrap()));
-    let sink = |key: &str, value: &str| with(platform.sink("north-data", "north/x"), &json!({ key: value }));
-    let class =
-        |class: &str, more: Value| with(json!({ "connector.class": class, "topics": "north-data" }), &more);
-    let http = |key: &str, value: &str| {
-        class("io.confluent.connect.http.HttpSinkConnector", json!({ "http.api.url": own_url, key: value }))
+    let (url, own_url) = (
+        format!("http://{address}"),
+        format!("http://{}", platform.service.local_addr().unwrap()),
+    );
+    let sink = |key: &str, value: &str| {
+        with(
+            platform.sink("north-data", "north/x"),
+            &json!({ key: value }),
+        )
     };
-    let jdbc =
-        |url: String| class("io.confluent.connect.jdbc.JdbcSinkConnector", json!({ "connection.url": url }));
+    let class = |class: &str, more: Value| {
+        with(
+            json!({ "connector.class": class, "topics": "north-data" }),
+            &more,
+        )
+    };
+    let http = |key: &str, value: &str| {
+        class(
+            "io.confluent.connect.http.HttpSinkConnector",
+            json!({ "http.api.url": own_url, key: value }),
+        )
+    };
+    let jdbc = |url: String| {
+        class(
+            "io.confluent.connect.jdbc.JdbcSinkConnector",
+            json!({ "connection.url": url }),
+        )
+    };
     let files = json!({ "flush.size": 1, "format.class": "io.confluent.connect.s3.format.json.JsonFormat" });
     let s3 = |url: &str| {
         let provider = "EnvironmentVariableCredentialsProvider";
-        let own =
-            json!({ "s3.bucket.name": "b", "store.url": url, "s3.credentials.provider.class": provider });
+        let own = json!({ "s3.bucket.name": "b", "store.url": url, "s3.credentials.provider.class": provider });
         class("S3SinkConnector", with(own, &files))
     };
     let file = file.to_str().unwrap();
     vec![
-        (sink("topics", "south-data"), "Read on the topic `south-data`"),
-        (sink("errors.deadletterqueue.topic.name", "south-data"), "Write on the topic `south-data`"),
-        (sink("errors.deadletterqueue.topic.name", "absent"), "Create on the topic `absent`"),
-        (sink("consumer.override.group.id", "connect-south-out"), "Read on the group"),
-        (sink("consumer.override.bootstrap.servers", &address.to_string()), "NAME.features"),
-        (sink("value.converter.schema.registry.url", &url), "NAME.addresses"),
+        (
+            sink("topics", "south-data"),
+            "Read on the topic `south-data`",
+        ),
+        (
+            sink("errors.deadletterqueue.topic.name", "south-data"),
+            "Write on the topic `south-data`",
+        ),
+        (
+            sink("errors.deadletterqueue.topic.name", "absent"),
+            "Create on the topic `absent`",
+        ),
+        (
+            sink("consumer.override.group.id", "connect-south-out"),
+            "Read on the group",
+        ),
+        (
+            sink("consumer.override.bootstrap.servers", &address.to_string()),
+            "NAME.features",
+        ),
+        (
+            sink("value.converter.schema.registry.url", &url),
+            "NAME.addresses",
+        ),
         (
             with(
                 sink("value.converter.schema.registry.url", &own_url),
@@ -63,16 +98,28 @@ fn refused_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value
             "NAME.addresses",
         ),
         (sink("tasks.max", "17"), "mainstem.teams.max.tasks"),
-        (sink("topics", &format!("${{file:{file}:key}}")), "NAME.secrets"),
+        (
+            sink("topics", &format!("${{file:{file}:key}}")),
+            "NAME.secrets",
+        ),
         (sink("file", ""), "stdio"),
-        (platform.sink("north-data", "north/../south/x"), "NAME.paths"),
+        (
+            platform.sink("north-data", "north/../south/x"),
+            "NAME.paths",
+        ),
         (platform.source("south", "north-data"), "NAME.paths"),
         (
-            with(platform.source("north", "north-data"), &json!({ "offsets.storage.topic": "offsets" })),
+            with(
+                platform.source("north", "north-data"),
+                &json!({ "offsets.storage.topic": "offsets" }),
+            ),
             "the topic `offsets`",
         ),
         (
-            class("DatagenConnector", json!({ "kafka.topic": "north-x", "schema.filename": file })),
+            class(
+                "DatagenConnector",
+                json!({ "kafka.topic": "north-x", "schema.filename": file }),
+            ),
             "NAME.paths",
         ),
         (
@@ -83,18 +130,30 @@ fn refused_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value
             "NAME.features",
         ),
         (
-            class("ElasticsearchSinkConnector", json!({ "connection.url": format!("{own_url},{url}") })),
+            class(
+                "ElasticsearchSinkConnector",
+                json!({ "connection.url": format!("{own_url},{url}") }),
+            ),
             "NAME.addresses",
         ),
         (
-            class("HdfsSinkConnector", with(json!({ "store.url": platform.path("south") }), &files)),
+            class(
+                "HdfsSinkConnector",
+                with(json!({ "store.url": platform.path("south") }), &files),
+            ),
             "NAME.paths",
         ),
         (http("http.api.url", &url), "NAME.addresses"),
         (http("http.proxy.host", &url), "NAME.addresses"),
         (http("https.ssl.keystore.location", file), "NAME.paths"),
-        (http("reporter.result.topic.name", "south-data"), "Write on the topic `south-data`"),
-        (jdbc(format!("jdbc:postgresql://{address}/db")), "NAME.addresses"),
+        (
+            http("reporter.result.topic.name", "south-data"),
+            "Write on the topic `south-data`",
+        ),
+        (
+            jdbc(format!("jdbc:postgresql://{address}/db")),
+            "NAME.addresses",
+        ),
         (jdbc(format!("jdbc:sqlite:{file}")), "sqlite"),
         (
             class(
@@ -112,7 +171,10 @@ fn refused_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value
 }
 
 /// The same for clouds. Each has a login of its own, so none would ask the machine for one.
-fn refused_cloud_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<(Value, &'static str)> {
+fn refused_cloud_configs(
+    platform: &Platform<'_>,
+    foreign: &TcpListener,
+) -> Vec<(Value, &'static str)> {
     let [url, own_url] =
         [foreign, &platform.service].map(|it| format!("http://{}", it.local_addr().unwrap()));
     let file = platform.path("south/in");
@@ -133,14 +195,22 @@ fn refused_cloud_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<
         vec![
             (json!({ &text: user(&url) }), "NAME.addresses"),
             (json!({ &text: "", &path: file }), "NAME.paths"),
-            (json!({ &text: "", &path: federation("a", json!({ "url": url })) }), "NAME.addresses"),
-            (json!({ &text: "", &path: federation("b", json!({ "file": file })) }), "NAME.paths"),
-            (json!({ &text: "", &path: federation("c", json!({ "url": own_url })) }), "NAME.cloud.roles"),
+            (
+                json!({ &text: "", &path: federation("a", json!({ "url": url })) }),
+                "NAME.addresses",
+            ),
+            (
+                json!({ &text: "", &path: federation("b", json!({ "file": file })) }),
+                "NAME.paths",
+            ),
+            (
+                json!({ &text: "", &path: federation("c", json!({ "url": own_url })) }),
+                "NAME.cloud.roles",
+            ),
         ]
     };
     let gcs = json!({ "format.class": "JsonFormat", "gcs.bucket.name": "b", "gcs.credentials.json": user(&own_url) });
-    let azure =
-        json!({ "format.class": "JsonFormat", "azblob.account.name": "a", "azblob.account.key": "YQ==" });
+    let azure = json!({ "format.class": "JsonFormat", "azblob.account.name": "a", "azblob.account.key": "YQ==" });
     let sink = |store: &Value| with(json!({ "flush.size": 1 }), store);
     let firebase = json!({ "gcp.firebase.credentials.json": user(&own_url) });
     let firestore = with(json!({ "gcp.firebase.project.id": "p" }), &firebase);
@@ -150,20 +220,66 @@ fn refused_cloud_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<
     });
     let mut all = Vec::new();
     for (class, config, [endpoint, proxy], mut changes) in [
-        ("GcsSink", sink(&gcs), ["gcs.endpoint", "gcs.proxy.url"], google("gcs")),
-        ("GcsSource", gcs, ["gcs.endpoint", "gcs.proxy.url"], google("gcs")),
-        ("AzureBlobStorageSink", sink(&azure), ["azblob.endpoint", "azblob.proxy.url"], Vec::new()),
-        ("AzureBlobStorageSource", azure, ["azblob.endpoint", "azblob.proxy.url"], Vec::new()),
-        ("FirestoreSink", firestore, ["firestore.url", "proxy.url"], google("gcp.firebase")),
-        ("FirebaseSink", firebase, ["gcp.firebase.database.reference", "proxy.url"], google("gcp.firebase")),
-        ("SnowflakeSink", snowflake.clone(), ["snowflake.url.name", "jvm.proxy.host"], Vec::new()),
-        ("SnowflakeStreamingSink", snowflake, ["snowflake.url.name", "jvm.proxy.host"], Vec::new()),
+        (
+            "GcsSink",
+            sink(&gcs),
+            ["gcs.endpoint", "gcs.proxy.url"],
+            google("gcs"),
+        ),
+        (
+            "GcsSource",
+            gcs,
+            ["gcs.endpoint", "gcs.proxy.url"],
+            google("gcs"),
+        ),
+        (
+            "AzureBlobStorageSink",
+            sink(&azure),
+            ["azblob.endpoint", "azblob.proxy.url"],
+            Vec::new(),
+        ),
+        (
+            "AzureBlobStorageSource",
+            azure,
+            ["azblob.endpoint", "azblob.proxy.url"],
+            Vec::new(),
+        ),
+        (
+            "FirestoreSink",
+            firestore,
+            ["firestore.url", "proxy.url"],
+            google("gcp.firebase"),
+        ),
+        (
+            "FirebaseSink",
+            firebase,
+            ["gcp.firebase.database.reference", "proxy.url"],
+            google("gcp.firebase"),
+        ),
+        (
+            "SnowflakeSink",
+            snowflake.clone(),
+            ["snowflake.url.name", "jvm.proxy.host"],
+            Vec::new(),
+        ),
+        (
+            "SnowflakeStreamingSink",
+            snowflake,
+            ["snowflake.url.name", "jvm.proxy.host"],
+            Vec::new(),
+        ),
     ] {
         let class = format!("{class}Connector");
-        let config =
-            with(config, &json!({ "connector.class": class, "topics": "north-data", endpoint: own_url }));
+        let config = with(
+            config,
+            &json!({ "connector.class": class, "topics": "north-data", endpoint: own_url }),
+        );
         changes.extend([endpoint, proxy].map(|key| (json!({ key: url }), "NAME.addresses")));
-        all.extend(changes.into_iter().map(|(change, part)| (with(config.clone(), &change), part)));
+        all.extend(
+            changes
+                .into_iter()
+                .map(|(change, part)| (with(config.clone(), &change), part)),
+        );
     }
     all
 }
@@ -171,41 +287,85 @@ fn refused_cloud_configs(platform: &Platform<'_>, foreign: &TcpListener) -> Vec<
 async fn check_refusals(platform: &Platform<'_>) {
     let foreign = TcpListener::bind("127.0.0.1:0").unwrap();
     for (config, part) in refused_configs(platform, &foreign) {
-        let plugin = format!("PUT /connector-plugins/{}/config", config["connector.class"].as_str().unwrap());
+        let plugin = format!(
+            "PUT /connector-plugins/{}/config",
+            config["connector.class"].as_str().unwrap()
+        );
         let config = with(config, &json!({ "name": "north-x" }));
-        for call in
-            ["PUT /connectors/north-x/config", &format!("{plugin}/validate"), &format!("{plugin}/preview")]
-        {
-            let text = platform.expect(platform.connect, ("north", call), &config, 403).await;
+        for call in [
+            "PUT /connectors/north-x/config",
+            &format!("{plugin}/validate"),
+            &format!("{plugin}/preview"),
+        ] {
+            let text = platform
+                .expect(platform.connect, ("north", call), &config, 403)
+                .await;
             assert!(text.contains(part), "{call} {config}: {text}");
         }
     }
     for (config, part) in refused_cloud_configs(platform, &foreign) {
-        let call =
-            format!("PUT /connector-plugins/{}/config/validate", config["connector.class"].as_str().unwrap());
+        let call = format!(
+            "PUT /connector-plugins/{}/config/validate",
+            config["connector.class"].as_str().unwrap()
+        );
         let config = with(config, &json!({ "name": "north-x" }));
-        let text = platform.expect(platform.connect, ("north", &call), &config, 403).await;
+        let text = platform
+            .expect(platform.connect, ("north", &call), &config, 403)
+            .await;
         assert!(text.contains(part), "{config}: {text}");
     }
     foreign.set_nonblocking(true).unwrap();
     assert!(foreign.accept().is_err(), "the worker has connected");
     let audit = json!({ "errors.deadletterqueue.topic.name": "__mainstem-audit" });
     let audit = with(platform.sink("north-data", "north/x"), &audit);
-    platform.expect(platform.connect, ("admin", "PUT /connectors/north-x/config"), &audit, 403).await;
-    let forged = with(platform.sink("north-data", "north/x"), &json!({ "mainstem.owner": "User:admin" }));
-    platform.expect(platform.connect, ("north", "PUT /connectors/north-x/config"), &forged, 400).await;
+    platform
+        .expect(
+            platform.connect,
+            ("admin", "PUT /connectors/north-x/config"),
+            &audit,
+            403,
+        )
+        .await;
+    let forged = with(
+        platform.sink("north-data", "north/x"),
+        &json!({ "mainstem.owner": "User:admin" }),
+    );
+    platform
+        .expect(
+            platform.connect,
+            ("north", "PUT /connectors/north-x/config"),
+            &forged,
+            400,
+        )
+        .await;
 }
 
 async fn check_allowed_resources(platform: &Platform<'_>) {
     let secret = platform.path("north/secret");
-    fs::write(&secret, format!("url=http://{}", platform.service.local_addr().unwrap())).unwrap();
-    let (class, url) =
-        ("io.confluent.connect.http.HttpSinkConnector", format!("${{file:{}:url}}", secret.display()));
+    fs::write(
+        &secret,
+        format!("url=http://{}", platform.service.local_addr().unwrap()),
+    )
+    .unwrap();
+    let (class, url) = (
+        "io.confluent.connect.http.HttpSinkConnector",
+        format!("${{file:{}:url}}", secret.display()),
+    );
     let config = json!({ "connector.class": class, "topics": "north-data", "http.api.url": url });
     platform.create("north", "north-http", &config).await;
     platform.service.set_nonblocking(true).unwrap();
-    eventually("the sink connects", async || platform.service.accept().is_ok()).await;
-    platform.expect(platform.connect, ("north", "DELETE /connectors/north-http"), &Value::Null, 204).await;
+    eventually("the sink connects", async || {
+        platform.service.accept().is_ok()
+    })
+    .await;
+    platform
+        .expect(
+            platform.connect,
+            ("north", "DELETE /connectors/north-http"),
+            &Value::Null,
+            204,
+        )
+        .await;
 }
 
 async fn check_topics_found_later(platform: &Platform<'_>) {
@@ -222,10 +382,17 @@ async fn check_topics_found_later(platform: &Platform<'_>) {
             with(platform.source("north", "north-data"), &router),
             "Write on the topic `south-data`",
         ),
-        ("north-absent", platform.source("north", "absent"), "Create on the topic `absent`"),
+        (
+            "north-absent",
+            platform.source("north", "absent"),
+            "Create on the topic `absent`",
+        ),
         (
             "north-all",
-            with(platform.sink("", "north/all"), &json!({ "topics.regex": ".*-data" })),
+            with(
+                platform.sink("", "north/all"),
+                &json!({ "topics.regex": ".*-data" }),
+            ),
             "narrow `topics.regex`",
         ),
     ] {
@@ -233,55 +400,139 @@ async fn check_topics_found_later(platform: &Platform<'_>) {
         platform.wait_for_task(name, part).await;
     }
     assert!(!platform.read("north/all").contains("south"));
-    assert!(platform.fixture.admin.describe_topic("absent").await.is_err());
+    assert!(
+        platform
+            .fixture
+            .admin
+            .describe_topic("absent")
+            .await
+            .is_err()
+    );
 }
 
 async fn check_records_stay_hidden(platform: &Platform<'_>) {
     let class = "org.apache.kafka.connect.transforms.Cast$Value";
-    let cast = json!({ "transforms": "c", "transforms.c.type": class, "transforms.c.spec": "int32" });
+    let cast =
+        json!({ "transforms": "c", "transforms.c.type": class, "transforms.c.spec": "int32" });
     let sink = platform.sink("south-data", "south/cast");
-    platform.create("south", "south-cast", &with(sink.clone(), &cast)).await;
+    platform
+        .create("south", "south-cast", &with(sink.clone(), &cast))
+        .await;
     platform.wait_for_task("south-cast", "south-private").await;
-    for path in ["/south-cast/status", "/south-cast/tasks/0/status", "?expand=status"] {
+    for path in [
+        "/south-cast/status",
+        "/south-cast/tasks/0/status",
+        "?expand=status",
+    ] {
         for user in ["south", "viewer"] {
             let text = platform
-                .expect(platform.connect, (user, &format!("GET /connectors{path}")), &Value::Null, 200)
+                .expect(
+                    platform.connect,
+                    (user, &format!("GET /connectors{path}")),
+                    &Value::Null,
+                    200,
+                )
                 .await;
-            assert_eq!(text.contains("south-private"), user == "south", "{user}: {text}");
+            assert_eq!(
+                text.contains("south-private"),
+                user == "south",
+                "{user}: {text}"
+            );
         }
     }
     assert!(!platform.read("log").contains("south-private"));
 
     let preview = "PUT /connector-plugins/FileStreamSink/config/preview";
     for user in ["south", "nobody"] {
-        let config = with(sink.clone(), &json!({ "name": "p", "consumer.override.sasl.username": user }));
-        let (_, text) = platform.fixture.send(platform.connect, "admin", preview, &config).await;
-        assert_eq!(text.contains("south-private"), user == "south", "{user}: {text}");
+        let config = with(
+            sink.clone(),
+            &json!({ "name": "p", "consumer.override.sasl.username": user }),
+        );
+        let (_, text) = platform
+            .fixture
+            .send(platform.connect, "admin", preview, &config)
+            .await;
+        assert_eq!(
+            text.contains("south-private"),
+            user == "south",
+            "{user}: {text}"
+        );
     }
 }
 
 async fn check_lost_right_and_hand_over(platform: &Platform<'_>) {
     let (connect, sink) = (platform.connect, platform.sink("loan", "north/loan"));
-    let (configure, hand_over) = ("PUT /connectors/north-loan/config", "PUT /connectors/north-loan/owner");
+    let (configure, hand_over) = (
+        "PUT /connectors/north-loan/config",
+        "PUT /connectors/north-loan/owner",
+    );
     platform.create_topic("loan").await;
-    platform.create("admin", "lender", &platform.source("south", "loan")).await;
-    platform.create("admin", "witness", &platform.sink("loan", "witness")).await;
+    platform
+        .create("admin", "lender", &platform.source("south", "loan"))
+        .await;
+    platform
+        .create("admin", "witness", &platform.sink("loan", "witness"))
+        .await;
     platform.create("admin", "north-loan", &sink).await;
-    platform.expect(connect, ("north", configure), &sink, 403).await;
-    platform.expect(connect, ("admin", hand_over), &json!({ "owner": "User:south" }), 403).await;
-    platform.expect(connect, ("admin", hand_over), &json!({ "owner": "User:north" }), 200).await;
-    platform.expect(connect, ("admin", configure), &sink, 200).await;
-    assert!(platform.status("viewer", "north-loan").await.contains(r#""owner":"User:north""#));
+    platform
+        .expect(connect, ("north", configure), &sink, 403)
+        .await;
+    platform
+        .expect(
+            connect,
+            ("admin", hand_over),
+            &json!({ "owner": "User:south" }),
+            403,
+        )
+        .await;
+    platform
+        .expect(
+            connect,
+            ("admin", hand_over),
+            &json!({ "owner": "User:north" }),
+            200,
+        )
+        .await;
+    platform
+        .expect(connect, ("admin", configure), &sink, 200)
+        .await;
+    assert!(
+        platform
+            .status("viewer", "north-loan")
+            .await
+            .contains(r#""owner":"User:north""#)
+    );
     platform.wait_for_file("north/loan", "south-private").await;
 
-    let loan = AclFilter { name: Some("loan".to_owned()), ..AclFilter::any() };
-    assert!(platform.fixture.admin.delete_acls(&[loan]).await.0[0].1.is_ok());
-    platform.wait_for_task("north-loan", "Read on the topic `loan`").await;
-    fs::File::options().append(true).open(platform.path("south/in")).unwrap().write_all(b"later\n").unwrap();
+    let loan = AclFilter {
+        name: Some("loan".to_owned()),
+        ..AclFilter::any()
+    };
+    assert!(
+        platform.fixture.admin.delete_acls(&[loan]).await.0[0]
+            .1
+            .is_ok()
+    );
+    platform
+        .wait_for_task("north-loan", "Read on the topic `loan`")
+        .await;
+    fs::File::options()
+        .append(true)
+        .open(platform.path("south/in"))
+        .unwrap()
+        .write_all(b"later\n")
+        .unwrap();
     platform.wait_for_file("witness", "later").await;
     assert!(!platform.read("north/loan").contains("later"));
 
-    platform.expect(connect, ("admin", hand_over), &json!({ "owner": "User:admin" }), 200).await;
+    platform
+        .expect(
+            connect,
+            ("admin", hand_over),
+            &json!({ "owner": "User:admin" }),
+            200,
+        )
+        .await;
     platform.wait_for_file("north/loan", "later").await;
     assert_eq!(platform.read("north/loan"), "south-private\nlater\n");
 }

@@ -35,7 +35,11 @@ ksql.streams.state.dir={folder}/team-state
 
 pub(super) async fn check(mut platform: Platform<'_>) {
     let has_groups = platform.fixture.admin_port.is_some();
-    let team = if has_groups { "Group:polar" } else { "User:north" };
+    let team = if has_groups {
+        "Group:polar"
+    } else {
+        "User:north"
+    };
     let mut lost = read_acl(team, AclResourceType::Topic, "weather");
     platform.set_acl(&lost, true).await;
     if has_groups {
@@ -48,25 +52,40 @@ pub(super) async fn check(mut platform: Platform<'_>) {
 
     platform.set_acl(&lost, false).await;
     let node = Box::pin(platform.start_servers(team)).await;
-    platform.run("admin", "INSERT INTO weather VALUES ('rain');").await;
+    platform
+        .run("admin", "INSERT INTO weather VALUES ('rain');")
+        .await;
     let missing = "the owner User:north lacks the right Read on the topic `weather`";
     platform.wait_for_task("north-weather", missing).await;
     platform.wait_for_response("SHOW QUERIES;", missing).await;
     assert_eq!(platform.read("north/weather"), "snow\n");
-    assert!(!platform.run("admin", "SELECT * FROM copied;").await.contains("rain"));
+    assert!(
+        !platform
+            .run("admin", "SELECT * FROM copied;")
+            .await
+            .contains("rain")
+    );
 
     platform.set_acl(&lost, true).await;
     let restart = "POST /connectors/north-weather/restart?includeTasks=true";
-    platform.expect(platform.connect, ("north", restart), &Value::Null, 202).await;
+    platform
+        .expect(platform.connect, ("north", restart), &Value::Null, 202)
+        .await;
     platform.wait_for_file("north/weather", "rain").await;
     assert_eq!(platform.read("north/weather"), "snow\nrain\n");
-    platform.wait_for_response("SELECT * FROM copied;", "rain").await;
+    platform
+        .wait_for_response("SELECT * FROM copied;", "rain")
+        .await;
     node.stop().await.unwrap();
 }
 
 pub(super) fn read_acl(principal: &str, resource_type: AclResourceType, name: &str) -> AclBinding {
     AclBinding {
-        pattern: ResourcePattern { resource_type, name: name.to_owned(), pattern_type: PatternType::Literal },
+        pattern: ResourcePattern {
+            resource_type,
+            name: name.to_owned(),
+            pattern_type: PatternType::Literal,
+        },
         principal: principal.to_owned(),
         host: "*".to_owned(),
         operation: AclOperation::Read,
@@ -77,11 +96,15 @@ pub(super) fn read_acl(principal: &str, resource_type: AclResourceType, name: &s
 impl Platform<'_> {
     async fn start_servers(&mut self, team: &str) -> Node {
         let mut node = Node::default();
-        let worker =
-            self.fixture.settings(&format!("{WORKER}{TEAM_WORKER}mainstem.team.north.members={team}"));
+        let worker = self.fixture.settings(&format!(
+            "{WORKER}{TEAM_WORKER}mainstem.team.north.members={team}"
+        ));
         let worker = connect::Settings::review(worker).unwrap();
         self.connect = node.add(connect::start(&worker, worker.bind().unwrap()).unwrap());
-        let server = self.fixture.settings(&format!("{SERVER}ksql.connect.url=https://{}", self.connect));
+        let server = self.fixture.settings(&format!(
+            "{SERVER}ksql.connect.url=https://{}",
+            self.connect
+        ));
         let server = sql::Settings::review(server).unwrap();
         let listener = server.bind().unwrap();
         self.sql = node.add(sql::start(server, listener, sql::Mode::Interactive).unwrap());
@@ -101,15 +124,29 @@ impl Platform<'_> {
         );
         self.run("north", &work).await;
         self.wait_for_file("north/weather", "snow").await;
-        self.wait_for_response("SELECT * FROM copied;", "snow").await;
-        let (call, second) = ("PUT /connectors/north-second/config", self.sink("weather", "north/second"));
-        let refusal = self.expect(self.connect, ("north", call), &second, 403).await;
-        assert!(refusal.contains("mainstem.teams.max.connectors"), "{refusal}");
+        self.wait_for_response("SELECT * FROM copied;", "snow")
+            .await;
+        let (call, second) = (
+            "PUT /connectors/north-second/config",
+            self.sink("weather", "north/second"),
+        );
+        let refusal = self
+            .expect(self.connect, ("north", call), &second, 403)
+            .await;
+        assert!(
+            refusal.contains("mainstem.teams.max.connectors"),
+            "{refusal}"
+        );
     }
 
     async fn run(&self, user: &str, statement: &str) -> String {
-        let call = if statement.starts_with("SELECT") { "POST /query" } else { "POST /ksql" };
-        self.expect(self.sql, (user, call), &json!({ "ksql": statement }), 200).await
+        let call = if statement.starts_with("SELECT") {
+            "POST /query"
+        } else {
+            "POST /ksql"
+        };
+        self.expect(self.sql, (user, call), &json!({ "ksql": statement }), 200)
+            .await
     }
 
     async fn wait_for_response(&self, statement: &str, part: &str) {
@@ -123,7 +160,11 @@ impl Platform<'_> {
     pub(super) async fn set_acl(&self, acl: &AclBinding, exists: bool) {
         let admin = &self.fixture.admin;
         if exists {
-            assert!(admin.create_acls(std::slice::from_ref(acl)).await.0[0].1.is_ok());
+            assert!(
+                admin.create_acls(std::slice::from_ref(acl)).await.0[0]
+                    .1
+                    .is_ok()
+            );
         } else {
             assert!(admin.delete_acls(&[acl.into()]).await.0[0].1.is_ok());
         }

@@ -35,25 +35,53 @@ impl Access {
 pub(super) async fn check(platform: &Platform<'_>) {
     for (team, other) in [TEAMS, [TEAMS[1], TEAMS[0]]].map(<(_, _)>::from) {
         let register = format!("POST /subjects/{team}-data-value/versions");
-        platform.expect(platform.registry, (team, &register), &schema(), 200).await;
-        let stream =
-            format!("CREATE STREAM {team} (v STRING) WITH (KAFKA_TOPIC='{team}-data', FORMAT='KAFKA');");
-        platform.expect(platform.sql, (team, "POST /ksql"), &json!({ "ksql": stream }), 200).await;
+        platform
+            .expect(platform.registry, (team, &register), &schema(), 200)
+            .await;
+        let stream = format!(
+            "CREATE STREAM {team} (v STRING) WITH (KAFKA_TOPIC='{team}-data', FORMAT='KAFKA');"
+        );
+        platform
+            .expect(
+                platform.sql,
+                (team, "POST /ksql"),
+                &json!({ "ksql": stream }),
+                200,
+            )
+            .await;
         let actions = actions(platform, team);
         // The team comes last, because it deletes its things.
         for user in USERS.into_iter().filter(|user| *user != team).chain([team]) {
             let foreign = if user == team { other } else { team };
             let before = platform.ledger(foreign).await;
-            for Action { server, call, body, access } in &actions {
+            for Action {
+                server,
+                call,
+                body,
+                access,
+            } in &actions
+            {
                 let (status, text) = platform.fixture.send(*server, user, call, body).await;
                 let what = format!("{user}: {call} {body}: {status} {text}");
-                assert!(status < 500 && (status != 403) == access.allows(user, team), "{what}");
-                assert!(Access::Reader.allows(user, team) || !text.contains("-private"), "{what}");
+                assert!(
+                    status < 500 && (status != 403) == access.allows(user, team),
+                    "{what}"
+                );
+                assert!(
+                    Access::Reader.allows(user, team) || !text.contains("-private"),
+                    "{what}"
+                );
             }
-            assert_eq!(platform.ledger(foreign).await, before, "{user} has changed the things of {foreign}");
+            assert_eq!(
+                platform.ledger(foreign).await,
+                before,
+                "{user} has changed the things of {foreign}"
+            );
         }
         let gone = format!("GET /connectors/{team}-out");
-        platform.expect(platform.connect, (team, &gone), &Value::Null, 404).await;
+        platform
+            .expect(platform.connect, (team, &gone), &Value::Null, 404)
+            .await;
     }
 }
 
@@ -63,9 +91,22 @@ fn schema() -> Value {
 
 fn actions(platform: &Platform<'_>, team: &str) -> Vec<Action> {
     let mut actions = statements(platform, team);
-    actions.extend(connect::rest::route_table().iter().filter_map(|route| of_connect(platform, team, route)));
-    actions.extend(registry::routes().iter().filter_map(|route| of_registry(platform, team, route)));
-    actions.sort_by_key(|action| (action.call.starts_with("DELETE"), action.call.ends_with("-out")));
+    actions.extend(
+        connect::rest::route_table()
+            .iter()
+            .filter_map(|route| of_connect(platform, team, route)),
+    );
+    actions.extend(
+        registry::routes()
+            .iter()
+            .filter_map(|route| of_registry(platform, team, route)),
+    );
+    actions.sort_by_key(|action| {
+        (
+            action.call.starts_with("DELETE"),
+            action.call.ends_with("-out"),
+        )
+    });
     actions
 }
 
@@ -83,8 +124,10 @@ fn call(route: &Route, name: &str) -> String {
 
 fn of_connect(platform: &Platform<'_>, team: &str, route: &Route) -> Option<Action> {
     let name = format!("{team}-out");
-    let config =
-        with(platform.sink(&format!("{team}-data"), &format!("{team}/out")), &json!({ "name": name }));
+    let config = with(
+        platform.sink(&format!("{team}-data"), &format!("{team}/out")),
+        &json!({ "name": name }),
+    );
     let (access, body) = match (route.method.as_str(), route.path.rsplit('/').next()?) {
         _ if matches!(route.need, Need::Nothing) => return None,
         _ if matches!(route.need, Need::Cluster(_)) => (Access::Administrator, Value::Null),
@@ -102,21 +145,41 @@ fn of_connect(platform: &Platform<'_>, team: &str, route: &Route) -> Option<Acti
         }
         _ => (Access::Team, Value::Null),
     };
-    Some(Action { server: platform.connect, call: call(route, &name), body, access })
+    Some(Action {
+        server: platform.connect,
+        call: call(route, &name),
+        body,
+        access,
+    })
 }
 
 fn of_registry(platform: &Platform<'_>, team: &str, route: &Route) -> Option<Action> {
-    let only_asks = route.path.contains("/compatibility/") || route.path.ends_with("/subjects/{subject}");
+    let only_asks =
+        route.path.contains("/compatibility/") || route.path.ends_with("/subjects/{subject}");
     let (access, body) = match route.method {
         _ if matches!(route.need, Need::Cluster(_)) => (Access::Administrator, Value::Null),
         _ if !route.path.contains("{subject}") => return None,
         Method::GET => (Access::Reader, Value::Null),
-        Method::POST => (if only_asks { Access::Reader } else { Access::Team }, schema()),
-        Method::PUT if route.path.contains("/mode") => (Access::Team, json!({ "mode": "READWRITE" })),
+        Method::POST => (
+            if only_asks {
+                Access::Reader
+            } else {
+                Access::Team
+            },
+            schema(),
+        ),
+        Method::PUT if route.path.contains("/mode") => {
+            (Access::Team, json!({ "mode": "READWRITE" }))
+        }
         Method::PUT => (Access::Team, json!({ "compatibility": "FULL" })),
         _ => (Access::Team, Value::Null),
     };
-    Some(Action { server: platform.registry, call: call(route, &format!("{team}-data-value")), body, access })
+    Some(Action {
+        server: platform.registry,
+        call: call(route, &format!("{team}-data-value")),
+        body,
+        access,
+    })
 }
 
 /// `$` stands for the team.
@@ -130,11 +193,20 @@ const STATEMENTS: &[(Access, &str)] = &[
         Access::Team,
         "CREATE STREAM $_new (v STRING) WITH (KAFKA_TOPIC='$-new', FORMAT='KAFKA', PARTITIONS=1);",
     ),
-    (Access::Team, "CREATE STREAM $_copy WITH (KAFKA_TOPIC='$-copy') AS SELECT * FROM $ WHERE v = 'none';"),
-    (Access::Team, "CREATE OR REPLACE STREAM $ (v STRING) WITH (KAFKA_TOPIC='$-data', FORMAT='KAFKA');"),
+    (
+        Access::Team,
+        "CREATE STREAM $_copy WITH (KAFKA_TOPIC='$-copy') AS SELECT * FROM $ WHERE v = 'none';",
+    ),
+    (
+        Access::Team,
+        "CREATE OR REPLACE STREAM $ (v STRING) WITH (KAFKA_TOPIC='$-data', FORMAT='KAFKA');",
+    ),
     (Access::Team, "DROP STREAM $;"),
     (Access::Administrator, "CREATE TYPE $_type AS INT;"),
-    (Access::Administrator, "CREATE FUNCTION $_one() RETURNS INT RETURN 1;"),
+    (
+        Access::Administrator,
+        "CREATE FUNCTION $_one() RETURNS INT RETURN 1;",
+    ),
 ];
 
 fn statements(platform: &Platform<'_>, team: &str) -> Vec<Action> {

@@ -11,22 +11,36 @@ pub(super) const OPERATORS: &[(&str, Operator)] = &[
     ("!==", |left, right| !is_same(left, right)),
     ("==", is_equal),
     ("!=", |left, right| !is_equal(left, right)),
-    ("<=", |left, right| order(left, right).is_some_and(Ordering::is_le)),
-    (">=", |left, right| order(left, right).is_some_and(Ordering::is_ge)),
-    ("<", |left, right| order(left, right).is_some_and(Ordering::is_lt)),
-    (">", |left, right| order(left, right).is_some_and(Ordering::is_gt)),
+    ("<=", |left, right| {
+        order(left, right).is_some_and(Ordering::is_le)
+    }),
+    (">=", |left, right| {
+        order(left, right).is_some_and(Ordering::is_ge)
+    }),
+    ("<", |left, right| {
+        order(left, right).is_some_and(Ordering::is_lt)
+    }),
+    (">", |left, right| {
+        order(left, right).is_some_and(Ordering::is_gt)
+    }),
     ("in", is_in),
     ("nin", |left, right| !is_in(left, right)),
     ("subsetof", is_subset),
     ("all", |left, right| is_subset(right, left)),
     ("anyof", |left, right| overlaps(left, right) == Some(true)),
     ("noneof", |left, right| overlaps(left, right) == Some(false)),
-    ("contains", |left, right| match left.as_str().zip(right.as_str()) {
-        Some((text, part)) => text.contains(part),
-        None => is_in(right, left),
+    ("contains", |left, right| {
+        match left.as_str().zip(right.as_str()) {
+            Some((text, part)) => text.contains(part),
+            None => is_in(right, left),
+        }
     }),
-    ("size", |left, right| length(left).is_some_and(|length| is_same(&length.into(), right))),
-    ("empty", |left, right| length(left).is_some_and(|length| right.as_bool() == Some(length == 0))),
+    ("size", |left, right| {
+        length(left).is_some_and(|length| is_same(&length.into(), right))
+    }),
+    ("empty", |left, right| {
+        length(left).is_some_and(|length| right.as_bool() == Some(length == 0))
+    }),
 ];
 
 /// Longer texts are not read as numbers, which takes quadratic time.
@@ -34,7 +48,9 @@ const MAX_DIGITS: usize = 100;
 
 fn order(left: &Value, right: &Value) -> Option<Ordering> {
     match (left, right) {
-        (Value::String(left), Value::String(right)) => Some(left.encode_utf16().cmp(right.encode_utf16())),
+        (Value::String(left), Value::String(right)) => {
+            Some(left.encode_utf16().cmp(right.encode_utf16()))
+        }
         _ => Some(number(left)?.compare(&number(right)?)),
     }
 }
@@ -65,18 +81,24 @@ fn is_equal(left: &Value, right: &Value) -> bool {
         (Some(text), None) => number(right).is_some_and(|number| number.to_string() == text),
         (None, Some(text)) => {
             text.len() <= MAX_DIGITS
-                && text.parse::<Decimal>().is_ok_and(|number| is_same(left, &number.into()))
+                && text
+                    .parse::<Decimal>()
+                    .is_ok_and(|number| is_same(left, &number.into()))
         }
         _ => is_same(left, right),
     }
 }
 
 fn is_in(value: &Value, list: &Value) -> bool {
-    list.as_array().unwrap_or_default().iter().any(|item| is_equal(value, item))
+    list.as_array()
+        .unwrap_or_default()
+        .iter()
+        .any(|item| is_equal(value, item))
 }
 
 fn is_subset(part: &Value, whole: &Value) -> bool {
-    part.as_array().is_some_and(|items| items.iter().all(|item| is_in(item, whole)))
+    part.as_array()
+        .is_some_and(|items| items.iter().all(|item| is_in(item, whole)))
 }
 
 fn overlaps(left: &Value, right: &Value) -> Option<bool> {
@@ -98,6 +120,9 @@ pub(super) fn text(value: &Value) -> Cow<'_, str> {
     match value {
         Value::String(text) => text.as_str().into(),
         Value::Boolean(truth) => truth.to_string().into(),
-        _ => number(value).map(|number| number.to_string()).unwrap_or_default().into(),
+        _ => number(value)
+            .map(|number| number.to_string())
+            .unwrap_or_default()
+            .into(),
     }
 }

@@ -20,7 +20,10 @@ pub(super) fn path(text: &str) -> Result<Vec<Segment>> {
         let descends = parser.eat("..");
         if descends {
             // Each further one would multiply the time for a record.
-            if segments.iter().any(|segment| matches!(segment, Segment::Descendants)) {
+            if segments
+                .iter()
+                .any(|segment| matches!(segment, Segment::Descendants))
+            {
                 return Err(parser.expected("at most one `..`"));
             }
             segments.push(Segment::Descendants);
@@ -39,9 +42,15 @@ impl<'a> Parser<'a> {
     fn segment(&mut self, has_dot: bool) -> Result<Segment> {
         if !self.eat("[") {
             if !has_dot {
-                return Err(self.expected("`.`, `[` or a condition such as `[?(@.field == 'value')]`"));
+                return Err(
+                    self.expected("`.`, `[` or a condition such as `[?(@.field == 'value')]`")
+                );
             }
-            return Ok(if self.eat("*") { Segment::Wildcard } else { Segment::Child(self.name()?) });
+            return Ok(if self.eat("*") {
+                Segment::Wildcard
+            } else {
+                Segment::Child(self.name()?)
+            });
         }
         let segment = if self.eat("?") {
             Segment::Filter(self.condition(0)?)
@@ -115,14 +124,20 @@ impl<'a> Parser<'a> {
         let mut selectors = Vec::new();
         loop {
             if self.eat(".length()") || self.eat(".size()") {
-                return Ok(Operand::Length(Box::new(Operand::Field { is_from_root, selectors })));
+                return Ok(Operand::Length(Box::new(Operand::Field {
+                    is_from_root,
+                    selectors,
+                })));
             } else if self.eat("[") || self.eat(".[") {
                 selectors.push(self.subscript()?);
                 self.require("]")?;
             } else if self.eat(".") {
                 selectors.push(self.name()?);
             } else {
-                return Ok(Operand::Field { is_from_root, selectors });
+                return Ok(Operand::Field {
+                    is_from_root,
+                    selectors,
+                });
             }
         }
     }
@@ -142,7 +157,11 @@ impl<'a> Parser<'a> {
     }
 
     fn scalar(&mut self) -> Result<Value> {
-        for (word, value) in [("null", Value::Null), ("true", true.into()), ("false", false.into())] {
+        for (word, value) in [
+            ("null", Value::Null),
+            ("true", true.into()),
+            ("false", false.into()),
+        ] {
             if self.eat(word) {
                 return Ok(value);
             }
@@ -154,13 +173,20 @@ impl<'a> Parser<'a> {
         }
         let error = self.expected("a text in quotes, a number, true, false or null");
         let digits = self.take(|it| it.is_ascii_digit() || "+-.eE".contains(it));
-        digits.parse::<Decimal>().map(Value::from).map_err(|_| error)
+        digits
+            .parse::<Decimal>()
+            .map(Value::from)
+            .map_err(|_| error)
     }
 
     fn pattern(&mut self) -> Result<AnchoredPattern> {
         self.require("/")?;
         let (text, flags) = (self.until("/")?, self.take(|it| "imsx".contains(it)));
-        let text = if flags.is_empty() { text.to_owned() } else { format!("(?{flags}){text}") };
+        let text = if flags.is_empty() {
+            text.to_owned()
+        } else {
+            format!("(?{flags}){text}")
+        };
         AnchoredPattern::new(&text).map_err(|error| Error::new(format!("Invalid regex: {error}")))
     }
 
@@ -177,7 +203,9 @@ impl<'a> Parser<'a> {
     }
 
     fn take(&mut self, belongs: fn(char) -> bool) -> &'a str {
-        let (taken, rest) = self.rest.split_at(self.rest.find(|it| !belongs(it)).unwrap_or(self.rest.len()));
+        let (taken, rest) = self
+            .rest
+            .split_at(self.rest.find(|it| !belongs(it)).unwrap_or(self.rest.len()));
         self.rest = rest;
         taken
     }
@@ -185,7 +213,10 @@ impl<'a> Parser<'a> {
     /// Passes over white space, and over a token in any case if it comes next.
     fn eat(&mut self, token: &str) -> bool {
         self.rest = self.rest.trim_start();
-        let is_next = self.rest.get(..token.len()).is_some_and(|next| next.eq_ignore_ascii_case(token));
+        let is_next = self
+            .rest
+            .get(..token.len())
+            .is_some_and(|next| next.eq_ignore_ascii_case(token));
         if is_next {
             self.rest = &self.rest[token.len()..];
         }
@@ -193,7 +224,11 @@ impl<'a> Parser<'a> {
     }
 
     fn require(&mut self, token: &str) -> Result<()> {
-        if self.eat(token) { Ok(()) } else { Err(self.expected(&format!("`{token}`"))) }
+        if self.eat(token) {
+            Ok(())
+        } else {
+            Err(self.expected(&format!("`{token}`")))
+        }
     }
 
     fn expected(&self, what: &str) -> Error {
@@ -210,7 +245,9 @@ fn unescape(text: &str) -> Option<String> {
         if character == '\\' {
             character = match rest.next()? {
                 'u' => {
-                    units.push(u16::from_str_radix(&rest.by_ref().take(4).collect::<String>(), 16).ok()?);
+                    units.push(
+                        u16::from_str_radix(&rest.by_ref().take(4).collect::<String>(), 16).ok()?,
+                    );
                     continue;
                 }
                 'b' => '\u{8}',

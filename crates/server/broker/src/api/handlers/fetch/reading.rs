@@ -8,7 +8,9 @@ use crate::{
     api::request::RequestContext,
     context::read_threads::on_read_thread,
     partitions::{
-        fetch_sessions::{AdmittedFetch, Interest, LastResponse, PartitionKey, Registration, TopicKey},
+        fetch_sessions::{
+            AdmittedFetch, Interest, LastResponse, PartitionKey, Registration, TopicKey,
+        },
         followed::FollowerPartition,
         partition::{Partition, compare_epochs, storage_error_code},
         tiering::RemoteLog,
@@ -95,7 +97,9 @@ impl Parts {
 
     /// Lets go of the records of a part.
     fn clear(&mut self, place: usize) {
-        let Some(part) = self.parts.get_mut(place) else { return };
+        let Some(part) = self.parts.get_mut(place) else {
+            return;
+        };
         self.bytes -= part.record_bytes();
         self.throttled_bytes -= part.throttled_bytes();
         self.urgent -= usize::from(std::mem::take(&mut part.is_urgent));
@@ -109,7 +113,8 @@ impl Parts {
 
     /// The time until which a fetch waits for changes.
     fn wait_until(&self, deadline: Instant) -> Instant {
-        self.paused_until.map_or(deadline, |until| until.min(deadline))
+        self.paused_until
+            .map_or(deadline, |until| until.min(deadline))
     }
 
     /// Lets go of all records. Returns the places where they were.
@@ -117,7 +122,11 @@ impl Parts {
         if self.bytes == 0 {
             return Vec::new();
         }
-        let places = self.parts.iter().enumerate().filter(|(_, part)| part.record_bytes() > 0);
+        let places = self
+            .parts
+            .iter()
+            .enumerate()
+            .filter(|(_, part)| part.record_bytes() > 0);
         let places: Vec<usize> = places.map(|(place, _)| place).collect();
         places.iter().for_each(|place| self.clear(*place));
         places
@@ -151,10 +160,11 @@ impl Fetch {
                 }
             }
             released.append(&mut found.release_records());
-            changed = match tokio::time::timeout_at(found.wait_until(deadline), waiter.changed()).await {
-                Ok(changed) => changed,
-                Err(_) => return self.look_at(found, &released).await.parts,
-            };
+            changed =
+                match tokio::time::timeout_at(found.wait_until(deadline), waiter.changed()).await {
+                    Ok(changed) => changed,
+                    Err(_) => return self.look_at(found, &released).await.parts,
+                };
             // First the registration, then another look: what is appended in between wakes the waiter.
             self.watch(&waiter, &changed);
         }
@@ -173,7 +183,9 @@ impl Fetch {
             let not_led = self.register(&registration);
             let mut found = self.look_at(Parts::default(), &everything).await;
             // This broker may have begun to lead them between the two steps. Their records would not wake the session, so they stay due.
-            not_led.iter().for_each(|place| found.parts[*place].has_more = true);
+            not_led
+                .iter()
+                .for_each(|place| found.parts[*place].has_more = true);
             if !not_led.is_empty()
                 || self.is_enough(&found)
                 || self.has_new_marks(&found, &registration)
@@ -186,12 +198,20 @@ impl Fetch {
             drop(found);
             let _ = tokio::time::timeout_at(until, registration.waiter.woken()).await;
             let mut sessions = self.context.services().fetch_sessions.lock();
-            let Some(admitted) = sessions.news(&self.admitted) else { continue };
-            let Some(next) = sessions.registration(&admitted) else { continue };
+            let Some(admitted) = sessions.news(&self.admitted) else {
+                continue;
+            };
+            let Some(next) = sessions.registration(&admitted) else {
+                continue;
+            };
             drop(sessions);
             registration = next;
             let (context, limits) = (self.context.clone(), self.limits.clone());
-            self = Arc::new(Self { context, admitted, limits });
+            self = Arc::new(Self {
+                context,
+                admitted,
+                limits,
+            });
         }
     }
 
@@ -205,7 +225,9 @@ impl Fetch {
                 continue;
             };
             // More records are no news for a follower that waits for the throttle.
-            if !(self.is_throttled(partition) && interest.fetch_offset < partition.log.log_end_offset()) {
+            if !(self.is_throttled(partition)
+                && interest.fetch_offset < partition.log.log_end_offset())
+            {
                 partition.watch_end(&registration.waiter, registration.of(place).0);
             }
         }
@@ -213,7 +235,10 @@ impl Fetch {
     }
 
     fn is_throttled(&self, partition: &Partition) -> bool {
-        self.limits.follower.as_ref().is_some_and(|follower| partition.throttles(follower.replica.broker))
+        self.limits
+            .follower
+            .as_ref()
+            .is_some_and(|follower| partition.throttles(follower.replica.broker))
     }
 
     /// What the throttle allows this fetch to read from a replica. `None` if it does not apply.
@@ -222,13 +247,20 @@ impl Fetch {
             return None;
         };
         let throttle = &self.context.services().replication.leader_throttle;
-        self.is_throttled(partition).then(|| throttle.allowance(&follower.replica.broker))
+        self.is_throttled(partition)
+            .then(|| throttle.allowance(&follower.replica.broker))
     }
 
     /// Whether a follower waits for marks: for a log start offset, because somebody deletes records, or for the high watermark,
     /// because consumers read from followers.
     fn has_new_marks(&self, found: &Parts, registration: &Registration) -> bool {
-        let serves_consumers = self.context.node().config.replication.replica_selector_class.is_some();
+        let serves_consumers = self
+            .context
+            .node()
+            .config
+            .replication
+            .replica_selector_class
+            .is_some();
         found.parts.iter().enumerate().any(|(place, part)| {
             let told = registration.of(place).1;
             told != LastResponse::NOTHING
@@ -238,13 +270,17 @@ impl Fetch {
     }
 
     fn is_enough(&self, found: &Parts) -> bool {
-        found.bytes >= self.limits.min_bytes && (found.bytes > 0 || !found.is_loading()) || found.urgent > 0
+        found.bytes >= self.limits.min_bytes && (found.bytes > 0 || !found.is_loading())
+            || found.urgent > 0
     }
 
     fn watch(&self, waiter: &Arc<Waiter>, places: &[usize]) {
         let topics = self.context.services().topics.load();
         for &place in places {
-            match (self.find_source(&topics, &self.admitted.wanted[place].0), &self.limits.follower) {
+            match (
+                self.find_source(&topics, &self.admitted.wanted[place].0),
+                &self.limits.follower,
+            ) {
                 (Ok(Source::Leader(partition)), None) => partition.watch(waiter, place),
                 (Ok(Source::Leader(partition)), Some(_)) => partition.watch_end(waiter, place),
                 (Ok(Source::Follower(followed)), _) => followed.watch(waiter, place),
@@ -269,7 +305,10 @@ impl Fetch {
             })
         };
         let places = self.admitted.wanted.iter().zip(&found.parts).enumerate();
-        places.filter(|(_, found)| has_changed(*found)).map(|(place, _)| place).collect()
+        places
+            .filter(|(_, found)| has_changed(*found))
+            .map(|(place, _)| place)
+            .collect()
     }
 
     /// Looks at the partitions in these places, which are in order.
@@ -304,7 +343,10 @@ impl Fetch {
             {
                 part = self.read_one(&topics, key, interest, found);
             }
-            found.put(place, part.unwrap_or_else(|code| failed(self.context.version(), key, code)));
+            found.put(
+                place,
+                part.unwrap_or_else(|code| failed(self.context.version(), key, code)),
+            );
         }
     }
 
@@ -316,8 +358,10 @@ impl Fetch {
         before: &Parts,
     ) -> Result<Part, ErrorCode> {
         let source = self.find_source(topics, key)?;
-        let is_only_replica = || matches!(&source, Source::Leader(partition) if !partition.has_followers());
-        if self.context.node().is_isolated() && self.limits.follower.is_none() && !is_only_replica() {
+        let is_only_replica =
+            || matches!(&source, Source::Leader(partition) if !partition.has_followers());
+        if self.context.node().is_isolated() && self.limits.follower.is_none() && !is_only_replica()
+        {
             // The consumer would wait here for records that another leader has.
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
@@ -330,7 +374,10 @@ impl Fetch {
                 // The broker may have been fenced while its request has waited.
                 let current = (!is_in_sync).then(|| self.context.node().image());
                 let image = current.as_ref().unwrap_or(&follower.image);
-                (fetched_by(follower, partition, interest, image)?, is_in_sync)
+                (
+                    fetched_by(follower, partition, interest, image)?,
+                    is_in_sync,
+                )
             }
             (_, Source::Follower(_)) => match compare(log, interest) {
                 Ok(None) => (None, true),
@@ -342,7 +389,10 @@ impl Fetch {
             _ => (compare(log, interest)?, true),
         };
         // Read once: what is said of the marks and what is read up to them must agree while they move.
-        let ReadBounds { high_watermark, last_stable_offset } = ReadBounds::of(log);
+        let ReadBounds {
+            high_watermark,
+            last_stable_offset,
+        } = ReadBounds::of(log);
         let data = PartitionData {
             partition_index: key.partition,
             high_watermark: high_watermark.0,
@@ -352,8 +402,14 @@ impl Fetch {
             records: Some(RecordBytes::new()),
             ..Default::default()
         };
-        let mut part =
-            Part { data, file: None, has_more: false, is_loading: false, is_urgent: false, allowance: None };
+        let mut part = Part {
+            data,
+            file: None,
+            has_more: false,
+            is_loading: false,
+            is_urgent: false,
+            allowance: None,
+        };
         let from = interest.fetch_offset;
         if let Some(diverging) = diverging {
             part.data.diverging_epoch = diverging;
@@ -395,26 +451,39 @@ impl Fetch {
             }
             Some(_) => return Ok(part),
         };
-        let max_bytes = usize::try_from(interest.max_bytes).unwrap_or(0).min(bytes_left);
+        let max_bytes = usize::try_from(interest.max_bytes)
+            .unwrap_or(0)
+            .min(bytes_left);
         let min_one_batch = before.bytes == 0;
         if max_bytes == 0 && !min_one_batch {
             return Ok(part);
         }
-        let mut read = Read { from, max_bytes, upper_bound, min_one_batch };
+        let mut read = Read {
+            from,
+            max_bytes,
+            upper_bound,
+            min_one_batch,
+        };
         if let Some(remote) = remote {
             return self.read_remote(remote, key, read, part);
         }
         // Asked only where there is damage: it takes the lock that producers need.
-        let leads_alone = || matches!(&source, Source::Leader(partition) if !partition.has_others_in_sync());
+        let leads_alone =
+            || matches!(&source, Source::Leader(partition) if !partition.has_others_in_sync());
         // Nobody has more than a leader that is the last one in sync. So followers get all that it can read.
         if limits.follower.is_some() && log.has_gap() && leads_alone() && is_damaged(log, read) {
-            read.from = log.offset_after_damage(from).map_err(|error| storage_error_code(&error))?;
+            read.from = log
+                .offset_after_damage(from)
+                .map_err(|error| storage_error_code(&error))?;
         }
         // Compaction removes aborted records together with what the log tells about them.
         let found = log.read_together(|| {
             let offsets = self.read_records(log, read, &mut part)?;
             // Not those that end in a gap before the first batch: the consumer would never see their markers.
-            limits.read_committed.then(|| aborted(log, from.max(offsets.start), offsets.end)).transpose()
+            limits
+                .read_committed
+                .then(|| aborted(log, from.max(offsets.start), offsets.end))
+                .transpose()
         });
         part.data.aborted_transactions = found.map_err(|error| match error {
             // Another replica is about to lead, and has the record. Some consumers take damage for the end.
@@ -428,15 +497,25 @@ impl Fetch {
                 Source::Leader(partition) if from < partition.first_offset() => {
                     return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
                 }
-                Source::Leader(partition) if limits.follower.is_none() => partition.check_complete()?,
+                Source::Leader(partition) if limits.follower.is_none() => {
+                    partition.check_complete()?
+                }
                 // A follower must not copy a gap that another replica can fill.
                 Source::Leader(_) if leads_alone() || log.missing_from(from).is_none() => {}
                 _ => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
             }
         }
         // The last records may be lost. If no other replica is about to lead with them, the reader is led past their offsets.
-        if part.record_bytes() == 0 && (if log.has_gap() { leads_alone() } else { min_one_batch }) {
-            let cover = log.cover_gap(Read { from, ..read }).map_err(|error| storage_error_code(&error))?;
+        if part.record_bytes() == 0
+            && (if log.has_gap() {
+                leads_alone()
+            } else {
+                min_one_batch
+            })
+        {
+            let cover = log
+                .cover_gap(Read { from, ..read })
+                .map_err(|error| storage_error_code(&error))?;
             part.data.records = Some(cover.into_iter().flat_map(|cover| cover.chunks).collect());
         }
         // More lies behind the end of the segment than one read can tell.
@@ -453,7 +532,11 @@ impl Fetch {
         mut read: Read,
         mut part: Part,
     ) -> Result<Part, ErrorCode> {
-        if !self.context.services().client_memory.has_room_for_records(read.max_bytes.min(tier::BLOCK_BYTES))
+        if !self
+            .context
+            .services()
+            .client_memory
+            .has_room_for_records(read.max_bytes.min(tier::BLOCK_BYTES))
         {
             read.max_bytes = read.max_bytes.min(SHORT);
         }
@@ -462,7 +545,8 @@ impl Fetch {
             Poll::Ready(Ok((found, aborted))) => {
                 part.is_urgent = found.size > 0;
                 part.data.records = Some(found.chunks.into_iter().collect());
-                part.data.aborted_transactions = self.limits.read_committed.then(|| on_wire(aborted));
+                part.data.aborted_transactions =
+                    self.limits.read_committed.then(|| on_wire(aborted));
             }
             Poll::Ready(Err(storage::Error::OffsetOutOfRange { .. })) => {
                 return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
@@ -481,30 +565,52 @@ impl Fetch {
     /// A fetch with nothing else to send gives the remote tier some time, however short its own limit is.
     fn max_wait(&self, found: &Parts) -> Duration {
         match &self.context.services().tiering {
-            Some(tiering) if found.bytes == 0 && found.is_loading() => {
-                self.limits.max_wait.max(tiering.duration("remote.fetch.max.wait.ms"))
-            }
+            Some(tiering) if found.bytes == 0 && found.is_loading() => self
+                .limits
+                .max_wait
+                .max(tiering.duration("remote.fetch.max.wait.ms")),
             _ => self.limits.max_wait,
         }
     }
 
     /// The replica here that answers this fetch.
-    fn find_source<'a>(&self, topics: &'a TopicTable, key: &PartitionKey) -> Result<Source<'a>, ErrorCode> {
+    fn find_source<'a>(
+        &self,
+        topics: &'a TopicTable,
+        key: &PartitionKey,
+    ) -> Result<Source<'a>, ErrorCode> {
         if let Some(access) = &self.limits.topic_access {
-            access.get(&key.topic).copied().unwrap_or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED))?;
+            access
+                .get(&key.topic)
+                .copied()
+                .unwrap_or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED))?;
         }
         let topic = find_topic(topics, &key.topic).ok_or(match key.topic {
             TopicKey::Id(_) => ErrorCode::UNKNOWN_TOPIC_ID,
             TopicKey::Name(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
         })?;
-        topic.partition(key.partition).map(Source::Leader).or_else(|code| {
-            let followed = topic.followed.get(&key.partition).filter(|_| self.limits.from_any_replica);
-            followed.filter(|followed| followed.is_readable()).map(Source::Follower).ok_or(code)
-        })
+        topic
+            .partition(key.partition)
+            .map(Source::Leader)
+            .or_else(|code| {
+                let followed = topic
+                    .followed
+                    .get(&key.partition)
+                    .filter(|_| self.limits.from_any_replica);
+                followed
+                    .filter(|followed| followed.is_readable())
+                    .map(Source::Follower)
+                    .ok_or(code)
+            })
     }
 
     /// Adds records to a part, or where they are. Returns their offsets.
-    fn read_records(&self, log: &Log, read: Read, part: &mut Part) -> Result<Range<Offset>, storage::Error> {
+    fn read_records(
+        &self,
+        log: &Log,
+        read: Read,
+        part: &mut Part,
+    ) -> Result<Range<Offset>, storage::Error> {
         match self.try_to_read(log, read, part) {
             // The log knows that place now: it gives what lies before, or an error if nothing does.
             Err(storage::Error::Corrupt { .. }) => self.try_to_read(log, read, part),
@@ -512,18 +618,25 @@ impl Fetch {
         }
     }
 
-    fn try_to_read(&self, log: &Log, read: Read, part: &mut Part) -> Result<Range<Offset>, storage::Error> {
+    fn try_to_read(
+        &self,
+        log: &Log,
+        read: Read,
+        part: &mut Part,
+    ) -> Result<Range<Offset>, storage::Error> {
         let memory = &self.context.services().client_memory;
         let mut found = log.find(read)?;
-        if matches!(&found, RecordLocation::Memory(found) if !memory.has_room_for_records(found.size)) {
+        if matches!(&found, RecordLocation::Memory(found) if !memory.has_room_for_records(found.size))
+        {
             found = log.find_in_files(read)?;
         }
         // A repeated read may find the records elsewhere.
         part.file = None;
         let (records, offsets) = match found {
-            RecordLocation::Memory(found) => {
-                (found.chunks.into_iter().collect(), found.base_offset..found.next_offset)
-            }
+            RecordLocation::Memory(found) => (
+                found.chunks.into_iter().collect(),
+                found.base_offset..found.next_offset,
+            ),
             RecordLocation::File(records) => {
                 let offsets = records.base_offset()..records.next_offset();
                 if records.len() <= SHORT {
@@ -580,7 +693,10 @@ impl ReadBounds {
     fn of(log: &Log) -> Self {
         let high_watermark = log.high_watermark();
         let last_stable_offset = log.last_stable_offset().min(high_watermark);
-        Self { high_watermark, last_stable_offset }
+        Self {
+            high_watermark,
+            last_stable_offset,
+        }
     }
 }
 
@@ -599,7 +715,10 @@ fn fetched_by(
         last_epoch: epoch(interest.last_fetched_epoch),
     };
     let diverging = partition.fetched((follower.replica, follower.request), &position, image)?;
-    Ok(diverging.map(|end| EpochEndOffset { epoch: end.epoch.0, end_offset: end.end.0 }))
+    Ok(diverging.map(|end| EpochEndOffset {
+        epoch: end.epoch.0,
+        end_offset: end.end.0,
+    }))
 }
 
 /// Whether there is anything for a consumer at its offset. Returns where its records part from this log, if they do (KIP-595).
@@ -610,13 +729,21 @@ fn compare(log: &Log, interest: &Interest) -> Result<Option<EpochEndOffset>, Err
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     if interest.last_fetched_epoch != LeaderEpoch::NONE {
-        let end =
-            log.end_offset_for_epoch(interest.last_fetched_epoch).ok_or(ErrorCode::OFFSET_OUT_OF_RANGE)?;
+        let end = log
+            .end_offset_for_epoch(interest.last_fetched_epoch)
+            .ok_or(ErrorCode::OFFSET_OUT_OF_RANGE)?;
         if end.leader_epoch < interest.last_fetched_epoch || end.end_offset < from {
-            return Ok(Some(EpochEndOffset { epoch: end.leader_epoch.0, end_offset: end.end_offset.0 }));
+            return Ok(Some(EpochEndOffset {
+                epoch: end.leader_epoch.0,
+                end_offset: end.end_offset.0,
+            }));
         }
     }
-    if from > log.log_end_offset() { Err(ErrorCode::OFFSET_OUT_OF_RANGE) } else { Ok(None) }
+    if from > log.log_end_offset() {
+        Err(ErrorCode::OFFSET_OUT_OF_RANGE)
+    } else {
+        Ok(None)
+    }
 }
 
 fn aborted(log: &Log, from: Offset, to: Offset) -> Result<Vec<AbortedTransaction>, storage::Error> {
@@ -653,5 +780,12 @@ fn failed(version: i16, key: &PartitionKey, code: ErrorCode) -> Part {
         records: Some(RecordBytes::new()),
         ..Default::default()
     };
-    Part { data, file: None, has_more: false, is_loading: false, is_urgent: true, allowance: None }
+    Part {
+        data,
+        file: None,
+        has_more: false,
+        is_loading: false,
+        is_urgent: true,
+        allowance: None,
+    }
 }

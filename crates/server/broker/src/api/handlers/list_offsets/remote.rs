@@ -21,7 +21,10 @@ pub(super) async fn complete(
     let mut lookups = Vec::new();
     for (topic, answers) in request.topics.iter().zip(&mut response.topics) {
         for (wanted, answer) in topic.partitions.iter().zip(&mut answers.partitions) {
-            let Some(partition) = context.services().topics.partition(&topic.name, wanted.partition_index)
+            let Some(partition) = context
+                .services()
+                .topics
+                .partition(&topic.name, wanted.partition_index)
             else {
                 continue;
             };
@@ -40,14 +43,19 @@ pub(super) async fn complete(
                     Ok(ms @ 1..) => Duration::from_millis(ms),
                     _ => tiering.duration("remote.list.offsets.request.timeout.ms"),
                 };
-                let lookup =
-                    tokio::time::timeout(timeout, look_up(partition, wanted.timestamp, answer.timestamp));
+                let lookup = tokio::time::timeout(
+                    timeout,
+                    look_up(partition, wanted.timestamp, answer.timestamp),
+                );
                 lookups.push((answer, tokio::spawn(lookup)));
             }
         }
     }
-    let nothing =
-        TimestampedOffset { timestamp: NO_TIMESTAMP, offset: Offset::NONE, leader_epoch: LeaderEpoch::NONE };
+    let nothing = TimestampedOffset {
+        timestamp: NO_TIMESTAMP,
+        offset: Offset::NONE,
+        leader_epoch: LeaderEpoch::NONE,
+    };
     for (answer, lookup) in lookups {
         let (found, code) = match lookup.await.ok().and_then(Result::ok) {
             Some(Ok(None)) => continue,
@@ -55,7 +63,8 @@ pub(super) async fn complete(
             Some(Err(error)) => (nothing, storage_error_code(&error)),
             None => (nothing, ErrorCode::REQUEST_TIMED_OUT),
         };
-        (answer.error_code, answer.timestamp, answer.offset) = (code.0, found.timestamp, found.offset.0);
+        (answer.error_code, answer.timestamp, answer.offset) =
+            (code.0, found.timestamp, found.offset.0);
         if context.version() >= 4 {
             answer.leader_epoch = found.leader_epoch.0;
         }
@@ -68,14 +77,18 @@ async fn look_up(
     wanted: i64,
     local_timestamp: i64,
 ) -> Result<Option<TimestampedOffset>, storage::Error> {
-    let (Some(remote), log) = (partition.remote(), &partition.log) else { return Ok(None) };
+    let (Some(remote), log) = (partition.remote(), &partition.log) else {
+        return Ok(None);
+    };
     let manifest = match wanted {
         0.. => return remote.offset_for_timestamp(wanted).await,
         marker::MAX_TIMESTAMP => return remote.max_timestamp(local_timestamp).await,
         _ => remote.await_manifest().await?,
     };
     let offset = match wanted {
-        marker::LATEST_TIERED | marker::EARLIEST_PENDING_UPLOAD if manifest.number == 0 => return Ok(None),
+        marker::LATEST_TIERED | marker::EARLIEST_PENDING_UPLOAD if manifest.number == 0 => {
+            return Ok(None);
+        }
         marker::LATEST_TIERED => manifest.end.plus(-1),
         marker::EARLIEST_PENDING_UPLOAD => manifest.end.max(log.earliest_offset()),
         _ => log.earliest_offset(),

@@ -17,14 +17,21 @@ const ABORTABLE_FROM_VERSION: i16 = 11;
 const ADDS_PARTITION_FROM_VERSION: i16 = 12;
 
 /// Returns the batches that may be appended. The others have their error in the response.
-pub(super) async fn admit(all: &mut [PendingProduce], accepted: Vec<ValidBatch>) -> Vec<ValidBatch> {
+pub(super) async fn admit(
+    all: &mut [PendingProduce],
+    accepted: Vec<ValidBatch>,
+) -> Vec<ValidBatch> {
     let mut admitted = Vec::with_capacity(accepted.len());
     // A connection usually has one producer, whose partitions then share one request to the coordinator.
     let mut by_entrant = BTreeMap::<_, Vec<_>>::new();
     for mut batch in accepted {
         let header = BatchHeader::read(&batch.append.batch).expect("the batch was validated");
         let request = &all[batch.slot.request];
-        let Some(id) = request.transactional_id.clone().filter(|_| header.is_transactional()) else {
+        let Some(id) = request
+            .transactional_id
+            .clone()
+            .filter(|_| header.is_transactional())
+        else {
             admitted.push(batch);
             continue;
         };
@@ -33,7 +40,11 @@ pub(super) async fn admit(all: &mut [PendingProduce], accepted: Vec<ValidBatch>)
             batch.append.first_sequence = FirstSequence::Zero;
         }
         let (topic, partition) = (batch.topic.name.clone(), batch.target.clone());
-        let target = GatedPartition { topic, partition, sequence: header.base_sequence };
+        let target = GatedPartition {
+            topic,
+            partition,
+            sequence: header.base_sequence,
+        };
         by_entrant
             .entry((id, header.producer_id.0, header.producer_epoch.0, adds))
             .or_default()
@@ -42,7 +53,11 @@ pub(super) async fn admit(all: &mut [PendingProduce], accepted: Vec<ValidBatch>)
     let services = all[0].context.connection.services.clone();
     for ((transactional_id, id, epoch, adds), batches) in by_entrant {
         let version = if adds { Version::V2 } else { Version::V1 };
-        let entrant = Entrant { transactional_id, producer: producer(id, epoch), version };
+        let entrant = Entrant {
+            transactional_id,
+            producer: producer(id, epoch),
+            version,
+        };
         let (targets, batches): (Vec<_>, Vec<_>) = batches.into_iter().unzip();
         let codes = services.transactions.admit(&entrant, &targets).await;
         for (batch, code) in batches.into_iter().zip(codes) {
@@ -56,14 +71,24 @@ pub(super) async fn admit(all: &mut [PendingProduce], accepted: Vec<ValidBatch>)
 }
 
 fn refuse(request: &mut PendingProduce, batch: &ValidBatch, code: ErrorCode) {
-    let PendingProduce { context, response, .. } = request;
+    let PendingProduce {
+        context, response, ..
+    } = request;
     let (code, message) = for_version(code, context.version());
     let (topic, index) = (&batch.topic, batch.target.index);
-    context.connection.counters.of_topic(&topic.counters, |topic| &topic.failed_produce_requests, 1);
+    context.connection.counters.of_topic(
+        &topic.counters,
+        |topic| &topic.failed_produce_requests,
+        1,
+    );
     let topic_id = response.responses[batch.slot.topic].topic_id;
     note_refusal(
         context,
-        NamedPartition { topic: &topic.name, topic_id, index },
+        NamedPartition {
+            topic: &topic.name,
+            topic_id,
+            index,
+        },
         batch.facts.sequences,
         code,
     );
@@ -73,14 +98,20 @@ fn refuse(request: &mut PendingProduce, batch: &ValidBatch, code: ErrorCode) {
 /// Returns an error that clients of this version handle, and its message. All of them retry NOT_ENOUGH_REPLICAS.
 fn for_version(code: ErrorCode, version: i16) -> (ErrorCode, Option<&'static str>) {
     match code {
-        ErrorCode::COORDINATOR_NOT_AVAILABLE => {
-            (ErrorCode::NOT_ENOUGH_REPLICAS, Some("the coordinator of the transaction is not available"))
-        }
-        ErrorCode::CONCURRENT_TRANSACTIONS if version < ADDS_PARTITION_FROM_VERSION => {
-            (ErrorCode::NOT_ENOUGH_REPLICAS, Some("the previous transaction is still ending"))
-        }
+        ErrorCode::COORDINATOR_NOT_AVAILABLE => (
+            ErrorCode::NOT_ENOUGH_REPLICAS,
+            Some("the coordinator of the transaction is not available"),
+        ),
+        ErrorCode::CONCURRENT_TRANSACTIONS if version < ADDS_PARTITION_FROM_VERSION => (
+            ErrorCode::NOT_ENOUGH_REPLICAS,
+            Some("the previous transaction is still ending"),
+        ),
         ErrorCode::TRANSACTION_ABORTABLE => {
-            let code = if version < ABORTABLE_FROM_VERSION { ErrorCode::INVALID_TXN_STATE } else { code };
+            let code = if version < ABORTABLE_FROM_VERSION {
+                ErrorCode::INVALID_TXN_STATE
+            } else {
+                code
+            };
             (code, Some("the partition was not added to the transaction"))
         }
         code => (code, None),

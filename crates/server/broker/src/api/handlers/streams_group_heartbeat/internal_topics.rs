@@ -19,11 +19,18 @@ const TIMEOUT_MS: i32 = 30_000;
 const PARTITIONS_PER_REQUEST: i32 = 5000;
 
 /// Returns at once. Only one such task runs for a group, and the group asks for the next one if topics are still missing.
-pub(super) fn create(context: &RequestContext, group_id: GroupId, topics: BTreeMap<Text, InternalTopic>) {
+pub(super) fn create(
+    context: &RequestContext,
+    group_id: GroupId,
+    topics: BTreeMap<Text, InternalTopic>,
+) {
     let context = context.clone();
     tasks::spawn(async move {
         let failures = create_some(&context, &group_id, topics).await;
-        let report = TopicsCreated { group_id: group_id.clone(), failures };
+        let report = TopicsCreated {
+            group_id: group_id.clone(),
+            failures,
+        };
         // If the coordinator has moved, the new one makes its own attempt.
         let _ = context.services().groups.execute(&group_id, report).await;
     });
@@ -58,11 +65,18 @@ async fn create_some(
         ..Default::default()
     };
     let version = *CreateTopicsRequest::VERSIONS.end();
-    let mut log = ChangeLog::of_automatic_creation(context, request.topics.iter().map(|topic| &topic.name));
-    let response =
-        context.services().topic_creator.create(Some(context.requester()), request, version, None).await;
-    let results: Vec<_> =
-        response.topics.iter().map(|topic| (topic.name.clone(), ErrorCode(topic.error_code))).collect();
+    let mut log =
+        ChangeLog::of_automatic_creation(context, request.topics.iter().map(|topic| &topic.name));
+    let response = context
+        .services()
+        .topic_creator
+        .create(Some(context.requester()), request, version, None)
+        .await;
+    let results: Vec<_> = response
+        .topics
+        .iter()
+        .map(|topic| (topic.name.clone(), ErrorCode(topic.error_code)))
+        .collect();
     log.set_creation_results(&results);
     let mut failures = Vec::new();
     for topic in response.topics {
@@ -72,7 +86,9 @@ async fn create_some(
             }
             ErrorCode::TOPIC_ALREADY_EXISTS => {}
             code => {
-                let reason = topic.error_message.map_or_else(|| code.to_string(), String::from);
+                let reason = topic
+                    .error_message
+                    .map_or_else(|| code.to_string(), String::from);
                 tracing::debug!(group = %group_id, topic = %topic.name, reason, "topic of a streams group not created");
                 failures.push((topic.name, reason));
             }
@@ -82,12 +98,21 @@ async fn create_some(
 }
 
 fn creatable((name, topic): (Text, InternalTopic)) -> CreatableTopic {
-    let configs =
-        topic.configs.into_iter().map(|(name, value)| CreatableTopicConfig { name, value: Some(value) });
+    let configs = topic
+        .configs
+        .into_iter()
+        .map(|(name, value)| CreatableTopicConfig {
+            name,
+            value: Some(value),
+        });
     CreatableTopic {
         name,
         num_partitions: topic.partitions,
-        replication_factor: if topic.replication_factor == 0 { -1 } else { topic.replication_factor },
+        replication_factor: if topic.replication_factor == 0 {
+            -1
+        } else {
+            topic.replication_factor
+        },
         configs: configs.collect(),
         ..Default::default()
     }

@@ -5,7 +5,8 @@ use base::CollectOrdered;
 use group::{
     Failure,
     streams::{
-        Endpoint, Heartbeat, MAX_TASKS, TaskId, TaskOffsets, Tasks, Topology, from_lists, summarize_topics,
+        Endpoint, Heartbeat, MAX_TASKS, TaskId, TaskOffsets, Tasks, Topology, from_lists,
+        summarize_topics,
     },
 };
 use protocol::{
@@ -32,38 +33,73 @@ pub(super) fn read(
         rack_id: request.rack_id,
         client_id: context.header.client_id.clone().unwrap_or_default(),
         client_host: Text::from(format!("/{}", context.connection.peer.ip())),
-        rebalance_timeout_ms: (request.rebalance_timeout_ms != -1).then_some(request.rebalance_timeout_ms),
+        rebalance_timeout_ms: (request.rebalance_timeout_ms != -1)
+            .then_some(request.rebalance_timeout_ms),
         process_id: request.process_id,
-        endpoint: request.user_endpoint.map(|endpoint| Endpoint { host: endpoint.host, port: endpoint.port }),
-        tags: request.client_tags.map(|tags| tags.into_iter().map(|tag| (tag.key, tag.value)).collect_map()),
+        endpoint: request.user_endpoint.map(|endpoint| Endpoint {
+            host: endpoint.host,
+            port: endpoint.port,
+        }),
+        tags: request.client_tags.map(|tags| {
+            tags.into_iter()
+                .map(|tag| (tag.key, tag.value))
+                .collect_map()
+        }),
         endpoints_epoch: request.endpoint_information_epoch,
         shutdown_application: request.shutdown_application,
     })
 }
 
 fn owned(request: &StreamsGroupHeartbeatRequest) -> Result<Option<Tasks>, Failure> {
-    match [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks].map(Option::as_deref) {
+    match [
+        &request.active_tasks,
+        &request.standby_tasks,
+        &request.warmup_tasks,
+    ]
+    .map(Option::as_deref)
+    {
         [None, None, None] => Ok(None),
         [Some(active), Some(standby), Some(warmup)] => {
             let lists = [active, standby, warmup];
-            check_count(lists.into_iter().flatten().map(|ids| ids.partitions.len()).sum())?;
-            lists.into_iter().flatten().try_for_each(|ids| check_id(&ids.subtopology_id))?;
-            Ok(Some(from_lists(lists, |ids| (&ids.subtopology_id, &ids.partitions))))
+            check_count(
+                lists
+                    .into_iter()
+                    .flatten()
+                    .map(|ids| ids.partitions.len())
+                    .sum(),
+            )?;
+            lists
+                .into_iter()
+                .flatten()
+                .try_for_each(|ids| check_id(&ids.subtopology_id))?;
+            Ok(Some(from_lists(lists, |ids| {
+                (&ids.subtopology_id, &ids.partitions)
+            })))
         }
-        _ => {
-            Err(Failure::InvalidRequest("send all of active, standby and warm-up tasks, or none".to_owned()))
-        }
+        _ => Err(Failure::InvalidRequest(
+            "send all of active, standby and warm-up tasks, or none".to_owned(),
+        )),
     }
 }
 
 fn offsets(list: Vec<request::TaskOffset>) -> Result<TaskOffsets, Failure> {
     check_count(list.len())?;
     let mut offsets = TaskOffsets::new();
-    for request::TaskOffset { subtopology_id, partition, offset } in list {
+    for request::TaskOffset {
+        subtopology_id,
+        partition,
+        offset,
+    } in list
+    {
         check_id(&subtopology_id)?;
-        let task = TaskId { subtopology: subtopology_id, partition };
+        let task = TaskId {
+            subtopology: subtopology_id,
+            partition,
+        };
         if offsets.insert(task.clone(), offset).is_some() {
-            return Err(Failure::InvalidRequest(format!("task {task} has two offsets in one list")));
+            return Err(Failure::InvalidRequest(format!(
+                "task {task} has two offsets in one list"
+            )));
         }
     }
     Ok(offsets)
@@ -72,7 +108,9 @@ fn offsets(list: Vec<request::TaskOffset>) -> Result<TaskOffsets, Failure> {
 fn check_count(tasks: usize) -> Result<(), Failure> {
     match tasks {
         ..=MAX_TASKS => Ok(()),
-        _ => Err(Failure::InvalidRequest(format!("{tasks} tasks were sent, and the maximum is {MAX_TASKS}"))),
+        _ => Err(Failure::InvalidRequest(format!(
+            "{tasks} tasks were sent, and the maximum is {MAX_TASKS}"
+        ))),
     }
 }
 
@@ -82,19 +120,30 @@ fn check_id(subtopology_id: &str) -> Result<(), Failure> {
 
 fn topology(sent: request::Topology) -> Result<Arc<Topology>, Failure> {
     let subtopologies = sent.subtopologies.into_iter().map(subtopology).collect();
-    let topology = Topology::new(StreamsGroupTopologyValue { epoch: sent.epoch, subtopologies })?;
+    let topology = Topology::new(StreamsGroupTopologyValue {
+        epoch: sent.epoch,
+        subtopologies,
+    })?;
     let topics = topology.topics();
     let refuse = |is_refused: &dyn Fn(&str) -> bool, reason: &str| {
-        let refused: Vec<&Text> = topics.iter().copied().filter(|topic| is_refused(topic)).collect();
+        let refused: Vec<&Text> = topics
+            .iter()
+            .copied()
+            .filter(|topic| is_refused(topic))
+            .collect();
         match refused.is_empty() {
             true => Ok(()),
-            false => {
-                Err(Failure::InvalidTopology(format!("{reason}: {}", summarize_topics(refused.into_iter()))))
-            }
+            false => Err(Failure::InvalidTopology(format!(
+                "{reason}: {}",
+                summarize_topics(refused.into_iter())
+            ))),
         }
     };
     refuse(&is_internal, "it must not use the broker's own topics")?;
-    refuse(&|topic| validate_topic_name(topic).is_err(), "these are not valid names of topics")?;
+    refuse(
+        &|topic| validate_topic_name(topic).is_err(),
+        "these are not valid names of topics",
+    )?;
     Ok(Arc::new(topology))
 }
 
@@ -108,9 +157,17 @@ fn subtopology(sent: request::Subtopology) -> value::Subtopology {
         subtopology_id: sent.subtopology_id,
         source_topics: sent.source_topics,
         source_topic_regex: sent.source_topic_regex,
-        state_changelog_topics: sent.state_changelog_topics.into_iter().map(internal_topic).collect(),
+        state_changelog_topics: sent
+            .state_changelog_topics
+            .into_iter()
+            .map(internal_topic)
+            .collect(),
         repartition_sink_topics: sent.repartition_sink_topics,
-        repartition_source_topics: sent.repartition_source_topics.into_iter().map(internal_topic).collect(),
+        repartition_source_topics: sent
+            .repartition_source_topics
+            .into_iter()
+            .map(internal_topic)
+            .collect(),
         copartition_groups: sent.copartition_groups.into_iter().map(group).collect(),
     }
 }
@@ -119,7 +176,10 @@ fn internal_topic(sent: request::TopicInfo) -> value::TopicInfo {
     let configs = sent
         .topic_configs
         .into_iter()
-        .map(|config| value::TopicConfig { key: config.key, value: config.value });
+        .map(|config| value::TopicConfig {
+            key: config.key,
+            value: config.value,
+        });
     value::TopicInfo {
         name: sent.name,
         partitions: sent.partitions,

@@ -45,7 +45,14 @@ impl<'a> DeadLetterBatch<'a> {
         timestamp: i64,
     ) -> Self {
         let builder = BatchBuilder::new(Compression::None);
-        Self { source, originals, max_bytes, timestamp, builder, size: HEADER_LEN }
+        Self {
+            source,
+            originals,
+            max_bytes,
+            timestamp,
+            builder,
+            size: HEADER_LEN,
+        }
     }
 
     /// Returns a batch with the first records of the queue, and their number.
@@ -60,7 +67,9 @@ impl<'a> DeadLetterBatch<'a> {
                     Some(originals) => originals.get(&self.source.partition, offset).await?,
                     None => Content::default(),
                 };
-                if !self.add(letters, offset, &content) || self.builder.record_count() == max_records {
+                if !self.add(letters, offset, &content)
+                    || self.builder.record_count() == max_records
+                {
                     break 'full;
                 }
             }
@@ -74,13 +83,20 @@ impl<'a> DeadLetterBatch<'a> {
 
     /// Returns whether there was room. There always is for the first record.
     fn add(&mut self, letters: &DeadLetters, offset: Offset, (key, value): &Content) -> bool {
-        let (group, partition) = (&self.source.key.group_id, self.source.partition.log.partition());
+        let (group, partition) = (
+            &self.source.key.group_id,
+            self.source.partition.log.partition(),
+        );
         let reason = match letters.cause {
             Cause::Rejected => "Offset rejected by client.",
             Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
         };
-        let numbers = [self.source.key.partition.into(), offset.0, letters.delivery_count.into()]
-            .map(|n| n.to_string());
+        let numbers = [
+            self.source.key.partition.into(),
+            offset.0,
+            letters.delivery_count.into(),
+        ]
+        .map(|n| n.to_string());
         let headers = [
             ("__dlq.errors.topic", &*partition.topic),
             ("__dlq.errors.partition", &numbers[0]),
@@ -89,7 +105,10 @@ impl<'a> DeadLetterBatch<'a> {
             ("__dlq.errors.delivery.count", &numbers[2]),
             ("__dlq.errors.message", reason),
         ]
-        .map(|(key, value): (&str, &str)| Header { key: key.as_bytes(), value: Some(value.as_bytes()) });
+        .map(|(key, value): (&str, &str)| Header {
+            key: key.as_bytes(),
+            value: Some(value.as_bytes()),
+        });
         let mut record = NewRecord {
             timestamp: self.timestamp,
             key: key.as_deref(),
@@ -105,7 +124,9 @@ impl<'a> DeadLetterBatch<'a> {
             (record.key, record.value) = (None, None);
         }
         self.size += BatchBuilder::size_of_record(&record);
-        self.builder.append(&record).expect("the batch is small, and its records have one timestamp");
+        self.builder
+            .append(&record)
+            .expect("the batch is small, and its records have one timestamp");
         true
     }
 }
@@ -119,7 +140,11 @@ pub(super) struct Originals {
 
 impl Originals {
     /// A record that is deleted or cannot be read has no key and no value.
-    async fn get(&mut self, partition: &Arc<Partition>, offset: Offset) -> Result<Content, ShareError> {
+    async fn get(
+        &mut self,
+        partition: &Arc<Partition>,
+        offset: Offset,
+    ) -> Result<Content, ShareError> {
         if !self.offsets.contains(&offset) {
             let read = Read {
                 from: offset,
@@ -145,7 +170,9 @@ impl Originals {
             self.records.clear();
             if let Some(batch) = batch {
                 self.offsets = offset.min(batch.base_offset)..batch.next_offset();
-                self.records = on_read_thread(move || contents(&batch)).await.unwrap_or_default();
+                self.records = on_read_thread(move || contents(&batch))
+                    .await
+                    .unwrap_or_default();
             }
             if self.records.is_empty() {
                 tracing::warn!(partition = %partition.log.partition(), %offset, "a dead letter has only headers: its record is deleted or cannot be read");
@@ -160,6 +187,8 @@ fn contents(batch: &RecordBatch) -> Result<BTreeMap<Offset, Content>, records::E
     let share = |part: Option<&[u8]>| part.map(|part| records.share(part));
     records
         .iter()
-        .map(|record| record.map(|record| (record.offset, (share(record.key), share(record.value)))))
+        .map(|record| {
+            record.map(|record| (record.offset, (share(record.key), share(record.value))))
+        })
         .try_collect_map()
 }

@@ -108,7 +108,10 @@ impl FetchLoop {
                 // Only the leader's response tells whether a new partition is behind at all.
                 Allowance::PausedUntil(_) if self.has_new => 1,
                 Allowance::PausedUntil(until) => {
-                    self.wait_for_changes(Some(until.min(Instant::now() + THROTTLE_CHECK_INTERVAL))).await;
+                    self.wait_for_changes(Some(
+                        until.min(Instant::now() + THROTTLE_CHECK_INTERVAL),
+                    ))
+                    .await;
                     continue;
                 }
             };
@@ -126,7 +129,8 @@ impl FetchLoop {
     /// Returns the partitions as they are now.
     fn take_changes(&mut self) -> Partitions {
         let now = Instant::now();
-        self.moved.extend(std::iter::from_fn(|| self.resting.pop(now)));
+        self.moved
+            .extend(std::iter::from_fn(|| self.resting.pop(now)));
         let mut partitions = self.fetcher.partitions.lock();
         self.moved.append(&mut partitions.changed);
         self.has_new |= std::mem::take(&mut partitions.has_new);
@@ -147,16 +151,36 @@ impl FetchLoop {
     }
 
     async fn update_positions(&mut self, partitions: &Partitions) {
-        let flushes: Vec<_> = self.moved.iter().filter_map(|key| partitions.get(key)?.flush()).collect();
+        let flushes: Vec<_> = self
+            .moved
+            .iter()
+            .filter_map(|key| partitions.get(key)?.flush())
+            .collect();
         for flushed in flushes {
             // A directory that has failed is offline, and the partition with it.
             let _ = flushed.await;
         }
         let now = Instant::now();
         for key in std::mem::take(&mut self.moved) {
-            let next = partitions.get(&key).map_or(Next::Nothing, |followed| self.next(followed, now));
-            self.resting.set(key, if let Next::Rest(until) = next { Some(until) } else { None });
-            self.session.set(key, if let Next::Fetch(position) = next { Some(position) } else { None });
+            let next = partitions
+                .get(&key)
+                .map_or(Next::Nothing, |followed| self.next(followed, now));
+            self.resting.set(
+                key,
+                if let Next::Rest(until) = next {
+                    Some(until)
+                } else {
+                    None
+                },
+            );
+            self.session.set(
+                key,
+                if let Next::Fetch(position) = next {
+                    Some(position)
+                } else {
+                    None
+                },
+            );
         }
     }
 
@@ -181,19 +205,43 @@ impl FetchLoop {
     }
 
     fn allowance(&self) -> Allowance {
-        let Fetcher { leader, number, lane, common, .. } = &*self.fetcher;
+        let Fetcher {
+            leader,
+            number,
+            lane,
+            common,
+            ..
+        } = &*self.fetcher;
         match lane {
-            Lane::Throttled => common.state.follower_throttle.allowance(&(*leader, *number)),
+            Lane::Throttled => common
+                .state
+                .follower_throttle
+                .allowance(&(*leader, *number)),
             Lane::InSync | Lane::CatchingUp => Allowance::Unlimited,
         }
     }
 
     fn charge(&self, response: &FetchResponse) {
-        let Fetcher { leader, number, lane, common, .. } = &*self.fetcher;
+        let Fetcher {
+            leader,
+            number,
+            lane,
+            common,
+            ..
+        } = &*self.fetcher;
         if *lane == Lane::Throttled {
-            let parts = response.responses.iter().flat_map(|topic| &topic.partitions);
-            let bytes = parts.filter_map(|part| part.records.as_ref()).map(RecordBytes::len).sum();
-            common.state.follower_throttle.charge((*leader, *number), bytes);
+            let parts = response
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partitions);
+            let bytes = parts
+                .filter_map(|part| part.records.as_ref())
+                .map(RecordBytes::len)
+                .sum();
+            common
+                .state
+                .follower_throttle
+                .charge((*leader, *number), bytes);
         }
     }
 
@@ -201,7 +249,11 @@ impl FetchLoop {
     async fn fetch(&mut self, max_bytes: usize) -> Result<FetchResponse, Problem> {
         let fetcher = self.fetcher.clone();
         let began = Instant::now();
-        let connection = fetcher.common.peers.connection(fetcher.leader, fetcher.purpose()).await?;
+        let connection = fetcher
+            .common
+            .peers
+            .connection(fetcher.leader, fetcher.purpose())
+            .await?;
         if !self.session.is_open() {
             self.connect_time = began.elapsed();
         }
@@ -224,9 +276,15 @@ impl FetchLoop {
         connection: &Connection,
         max_bytes: usize,
     ) -> Result<FetchResponse, Problem> {
-        if self.refused_since.is_some_and(|since| since.elapsed() >= MAX_REFUSAL_TIME) {
+        if self
+            .refused_since
+            .is_some_and(|since| since.elapsed() >= MAX_REFUSAL_TIME)
+        {
             if let Some(response) = self.fetcher.find_wrong_node(connection).await? {
-                return Err(Problem::WrongNode { address: connection.address().clone(), response });
+                return Err(Problem::WrongNode {
+                    address: connection.address().clone(),
+                    response,
+                });
             }
             self.refused_since = None;
         }
@@ -263,7 +321,12 @@ impl FetchLoop {
     }
 
     fn note_refusals(&mut self, response: &FetchResponse) {
-        let parts = || response.responses.iter().flat_map(|topic| &topic.partitions);
+        let parts = || {
+            response
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+        };
         if parts().any(|part| part.error_code == ErrorCode::NONE.0) {
             (self.refused_since, self.logged_cause) = (None, None);
         } else if parts().next().is_some() {
@@ -294,9 +357,15 @@ impl FetchLoop {
         }
         self.failures += 1;
         let longest = self.fetcher.common.config.replica_fetch_backoff_ms;
-        let backoff = Backoff { initial: longest.min(RECONNECT.initial), max: longest };
+        let backoff = Backoff {
+            initial: longest.min(RECONNECT.initial),
+            max: longest,
+        };
         let pause = backoff.wait(self.failures, rand::random());
-        if tokio::time::timeout(pause, interruption(&self.fetcher, Duration::ZERO)).await.is_ok() {
+        if tokio::time::timeout(pause, interruption(&self.fetcher, Duration::ZERO))
+            .await
+            .is_ok()
+        {
             self.failures = 1;
         }
     }
@@ -310,7 +379,8 @@ impl FetchLoop {
         for topic in response.responses {
             for mut data in topic.partitions {
                 let key = (TopicId(topic.topic_id), data.partition_index);
-                let (Some(followed), Some(position)) = (partitions.get(&key), self.session.position(key))
+                let (Some(followed), Some(position)) =
+                    (partitions.get(&key), self.session.position(key))
                 else {
                     continue;
                 };
@@ -318,7 +388,11 @@ impl FetchLoop {
                 if data.error_code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE.0 {
                     tiered.push(followed);
                 }
-                if followed.tier.get().is_some_and(|tier| tier.is_unknown_to(followed.leader)) {
+                if followed
+                    .tier
+                    .get()
+                    .is_some_and(|tier| tier.is_unknown_to(followed.leader))
+                {
                     // To begin where that leader's log does would delete the remote tier.
                     data.log_start_offset = 0;
                     if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE.0 {
@@ -328,7 +402,8 @@ impl FetchLoop {
                 match read(data, position) {
                     // Something is missing here, and perhaps there, too.
                     Some((Answer::Records { .. }, records))
-                        if records.is_empty() && position.offset < followed.log.log_end_offset() =>
+                        if records.is_empty()
+                            && position.offset < followed.log.log_end_offset() =>
                     {
                         out_of_range.push((followed, position));
                     }
@@ -342,7 +417,10 @@ impl FetchLoop {
         if !tiered.is_empty() {
             // These rest, while their own tasks ask the bucket.
             for (key, start) in Box::pin(self.fetcher.list(&tiered, EARLIEST_LOCAL)).await {
-                partitions[&key].tier.get().inspect(|tier| tier.skip_to(start));
+                partitions[&key]
+                    .tier
+                    .get()
+                    .inspect(|tier| tier.skip_to(start));
             }
         }
         if out_of_range.is_empty() {

@@ -28,12 +28,30 @@ pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST_LOCAL: i64 = -4;
 
 impl Fetcher {
-    pub(super) fn request(&self, named: SessionFields, wait: Duration, max_bytes: usize) -> FetchRequest {
-        let Common { node_id, broker_epoch, config, .. } = &*self.common;
-        let SessionFields { session_id, session_epoch, positions, forgotten } = named;
+    pub(super) fn request(
+        &self,
+        named: SessionFields,
+        wait: Duration,
+        max_bytes: usize,
+    ) -> FetchRequest {
+        let Common {
+            node_id,
+            broker_epoch,
+            config,
+            ..
+        } = &*self.common;
+        let SessionFields {
+            session_id,
+            session_epoch,
+            positions,
+            forgotten,
+        } = named;
         let bytes = |size: base::ByteCount| i32::try_from(size.0).unwrap_or(i32::MAX);
         let mut request = FetchRequest {
-            replica_state: ReplicaState { replica_id: node_id.0, replica_epoch: broker_epoch.load(Relaxed) },
+            replica_state: ReplicaState {
+                replica_id: node_id.0,
+                replica_epoch: broker_epoch.load(Relaxed),
+            },
             max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
             min_bytes: config.replica_fetch_min_bytes,
             max_bytes: i32::try_from(max_bytes).unwrap_or(i32::MAX),
@@ -51,7 +69,11 @@ impl Fetcher {
                 partition_max_bytes: bytes(config.replica_fetch_max_bytes),
                 ..Default::default()
             };
-            match request.topics.last_mut().filter(|topic| topic.topic_id == topic_id.0) {
+            match request
+                .topics
+                .last_mut()
+                .filter(|topic| topic.topic_id == topic_id.0)
+            {
                 Some(topic) => topic.partitions.push(partition),
                 None => request.topics.push(FetchTopic {
                     topic_id: topic_id.0,
@@ -61,7 +83,11 @@ impl Fetcher {
             }
         }
         for (topic_id, partition) in forgotten {
-            match request.forgotten_topics_data.last_mut().filter(|topic| topic.topic_id == topic_id.0) {
+            match request
+                .forgotten_topics_data
+                .last_mut()
+                .filter(|topic| topic.topic_id == topic_id.0)
+            {
                 Some(topic) => topic.partitions.push(partition),
                 None => request.forgotten_topics_data.push(ForgottenTopic {
                     topic_id: topic_id.0,
@@ -74,7 +100,11 @@ impl Fetcher {
     }
 
     /// Asks for an end of the leader's logs. Those that it does not tell are missing.
-    pub(super) async fn list(&self, followed: &[&Arc<FollowerPartition>], end: i64) -> BTreeMap<Key, Offset> {
+    pub(super) async fn list(
+        &self,
+        followed: &[&Arc<FollowerPartition>],
+        end: i64,
+    ) -> BTreeMap<Key, Offset> {
         let topic = |followed: &&Arc<FollowerPartition>| ListOffsetsTopic {
             name: Text::copy_from(&followed.log.partition().topic),
             partitions: vec![ListOffsetsPartition {
@@ -92,11 +122,16 @@ impl Fetcher {
         let Ok(response) = self.common.peers.ask(self.leader, purpose, &request).await else {
             return BTreeMap::new();
         };
-        let answers = response.topics.into_iter().flat_map(|topic| topic.partitions);
+        let answers = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
         let found = followed.iter().zip(answers).filter(|(followed, answer)| {
             answer.partition_index == followed.key.1 && answer.error_code == ErrorCode::NONE.0
         });
-        found.map(|(followed, answer)| (followed.key, Offset(answer.offset))).collect_map()
+        found
+            .map(|(followed, answer)| (followed.key, Offset(answer.offset)))
+            .collect_map()
     }
 
     /// Finds out whether another node than the leader responds on a connection. Returns what that node says about itself.
@@ -111,12 +146,20 @@ impl Fetcher {
             resource_name: Text::from(self.leader.to_string()),
             configuration_keys: Some(vec![Text::from("node.id")]),
         };
-        let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+        let request = DescribeConfigsRequest {
+            resources: vec![resource],
+            ..Default::default()
+        };
         let mut results = connection.request(&request).await?.results.into_iter();
-        if let Some(refused) = results.find(|result| result.error_code == ErrorCode::INVALID_REQUEST.0) {
+        if let Some(refused) =
+            results.find(|result| result.error_code == ErrorCode::INVALID_REQUEST.0)
+        {
             return Ok(Some(refused.error_message.unwrap_or_default().to_string()));
         }
-        let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+        let request = MetadataRequest {
+            topics: Some(Vec::new()),
+            ..Default::default()
+        };
         let cluster_id = connection.request(&request).await?.cluster_id;
         Ok(cluster_id
             .filter(|id| *id != self.common.cluster_id)

@@ -61,7 +61,10 @@ impl PausedMoves {
         state.paused_moves.fetch_sub(self.0.len(), Relaxed);
         let changed = self.0.symmetric_difference(&paused).copied().collect();
         self.0 = paused;
-        Room { bytes: usize::try_from(bytes).unwrap_or(usize::MAX), changed }
+        Room {
+            bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
+            changed,
+        }
     }
 }
 
@@ -70,6 +73,8 @@ fn room(space: Space) -> u64 {
     match space.total_bytes {
         // Some file systems do not tell.
         0 => u64::MAX,
-        total => space.usable_bytes.saturating_sub((total / 20).min(MAX_RESERVE)),
+        total => space
+            .usable_bytes
+            .saturating_sub((total / 20).min(MAX_RESERVE)),
     }
 }

@@ -64,20 +64,27 @@ impl Connection<'_> {
         listener: &SecureListener,
         tls: &ListenerTls,
     ) -> Result<(), CloseReason> {
-        let config = tls.server.clone().expect("a listener that is served has a certificate");
+        let config = tls
+            .server
+            .clone()
+            .expect("a listener that is served has a certificate");
         let session = socket.tls.insert(Box::new(TlsSession::new(config)?));
-        let identified = match timeout(listener.timeout, session.handshake(&mut socket.stream)).await {
-            Ok(Ok(())) => match tls.refusal(session.client_certificate()) {
-                Some(reason) => Err(reason),
-                None if listener.protocol.has_sasl() => return Ok(()),
-                None => {
-                    session.client_certificate().map_or(Ok(Principal::anonymous()), |own| tls.principal(own))
-                }
-            },
-            _ if !session.has_received() => return Err(CloseReason::NotAuthenticated),
-            Ok(Err(error)) => Err(explain(&error)),
-            Err(_) => Err(format!("the TLS handshake took longer than {:?}", listener.timeout)),
-        };
+        let identified =
+            match timeout(listener.timeout, session.handshake(&mut socket.stream)).await {
+                Ok(Ok(())) => match tls.refusal(session.client_certificate()) {
+                    Some(reason) => Err(reason),
+                    None if listener.protocol.has_sasl() => return Ok(()),
+                    None => session
+                        .client_certificate()
+                        .map_or(Ok(Principal::anonymous()), |own| tls.principal(own)),
+                },
+                _ if !session.has_received() => return Err(CloseReason::NotAuthenticated),
+                Ok(Err(error)) => Err(explain(&error)),
+                Err(_) => Err(format!(
+                    "the TLS handshake took longer than {:?}",
+                    listener.timeout
+                )),
+            };
         match identified {
             Ok(principal) => {
                 self.set_principal(principal, TLS);
@@ -105,13 +112,20 @@ impl Connection<'_> {
     ) -> Result<(), CloseReason> {
         self.answer_all_due().await?;
         self.held.set(self.memory() + frame.len());
-        let session = self.sasl.as_mut().expect("the session has claimed the frame");
+        let session = self
+            .sasl
+            .as_mut()
+            .expect("the session has claimed the frame");
         let (response, progress) = session.respond(frame, &self.context.services.node).await;
         let (mechanism, is_authenticated) = (session.mechanism(), session.is_authenticated());
-        let (delay, time) =
-            self.listener().map(|listener| (listener.failure_delay, listener.timeout)).unwrap_or_default();
+        let (delay, time) = self
+            .listener()
+            .map(|listener| (listener.failure_delay, listener.timeout))
+            .unwrap_or_default();
         self.now = Instant::now();
-        let deadline = self.authenticated_by.unwrap_or(self.now + time.min(transport::FOREVER));
+        let deadline = self
+            .authenticated_by
+            .unwrap_or(self.now + time.min(transport::FOREVER));
         self.authenticated_by = (!is_authenticated).then_some(deadline);
         let outcome = match progress {
             Progress::Continues => Ok(()),
@@ -141,7 +155,10 @@ impl Connection<'_> {
 
     /// Reports the end of a connection that has begun to authenticate, or has tried TLS on a listener without it.
     pub(super) fn report_unfinished(&self, reason: &CloseReason, socket: &Socket) {
-        let mechanism = self.sasl.as_ref().map_or(TLS, |session| session.mechanism());
+        let mechanism = self
+            .sasl
+            .as_ref()
+            .map_or(TLS, |session| session.mechanism());
         match reason {
             CloseReason::Frame(frames::Error::TooLong { length, .. })
                 if length >> 16 == TLS_HANDSHAKE && socket.tls.is_none() =>
@@ -149,10 +166,17 @@ impl Connection<'_> {
                 self.report_failure("", TLS, "the client uses TLS, and this listener does not");
             }
             CloseReason::Frame(_) if self.authenticated_by.is_some() => {
-                self.report_failure("", mechanism, "a request is larger than `sasl.server.max.receive.size`");
+                self.report_failure(
+                    "",
+                    mechanism,
+                    "a request is larger than `sasl.server.max.receive.size`",
+                );
             }
             CloseReason::AuthenticationTimeout
-                if self.sasl.as_ref().is_some_and(|session| session.has_begun()) =>
+                if self
+                    .sasl
+                    .as_ref()
+                    .is_some_and(|session| session.has_begun()) =>
             {
                 self.report_failure("", mechanism, &reason.to_string());
             }
@@ -165,13 +189,18 @@ impl Connection<'_> {
         if !principal.is_anonymous() {
             self.audit_login(&principal, mechanism);
         }
-        let context =
-            Arc::get_mut(&mut self.context).expect("no handler runs before the authentication is complete");
+        let context = Arc::get_mut(&mut self.context)
+            .expect("no handler runs before the authentication is complete");
         (context.principal, context.grants) = (principal, Default::default());
     }
 
     fn audit_login(&self, principal: &Principal, mechanism: &str) {
-        let groups: Vec<_> = principal.identity.groups.iter().map(String::as_str).collect();
+        let groups: Vec<_> = principal
+            .identity
+            .groups
+            .iter()
+            .map(String::as_str)
+            .collect();
         audit::login_in_groups(self.actor(principal.as_str()), mechanism, &groups);
     }
 
@@ -190,19 +219,28 @@ impl Connection<'_> {
             true => self.count(|counters| &counters.failures),
             false => self.count(|counters| &counters.failed_reauthentications),
         }
-        let claimed = if name.is_empty() { String::new() } else { format!("User:{name}") };
+        let claimed = if name.is_empty() {
+            String::new()
+        } else {
+            format!("User:{name}")
+        };
         audit::failed_login(self.actor(&claimed), mechanism, reason);
     }
 
     fn actor<'a>(&'a self, principal: &'a str) -> audit::Actor<'a> {
         let listener = &self.context.services.node.listener_names[self.context.listener];
-        audit::Actor { principal, address: self.context.peer.ip(), listener }
+        audit::Actor {
+            principal,
+            address: self.context.peer.ip(),
+            listener,
+        }
     }
 
     /// The listener of this connection, unless it is PLAINTEXT.
     pub(super) fn listener(&self) -> Option<&Arc<SecureListener>> {
         let node = &self.context.services.node;
-        node.security.listener(&node.listener_names[self.context.listener])
+        node.security
+            .listener(&node.listener_names[self.context.listener])
     }
 
     fn count(&self, counter: fn(&AuthenticationCounters) -> &AtomicU64) {

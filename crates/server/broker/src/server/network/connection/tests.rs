@@ -16,15 +16,22 @@ fn large_request(partitions: i32) -> ProduceRequest {
     let batch = batch(&["x".repeat(900_000).as_str()]);
     let mut request = produce_request("t", 0, batch.clone());
     for index in 1..partitions {
-        let other = produce_request("t", index, batch.clone()).topic_data.remove(0);
-        request.topic_data[0].partition_data.extend(other.partition_data);
+        let other = produce_request("t", index, batch.clone())
+            .topic_data
+            .remove(0);
+        request.topic_data[0]
+            .partition_data
+            .extend(other.partition_data);
     }
     request
 }
 
 #[track_caller]
 fn check(answer: &ProduceResponse) {
-    let mut parts = answer.responses.iter().flat_map(|topic| &topic.partition_responses);
+    let mut parts = answer
+        .responses
+        .iter()
+        .flat_map(|topic| &topic.partition_responses);
     assert!(parts.all(|part| part.error_code == 0), "{answer:?}");
 }
 

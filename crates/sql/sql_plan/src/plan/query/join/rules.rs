@@ -25,7 +25,13 @@ pub(super) fn matching(
     (all, rest): JoinCondition,
 ) -> Result<Matching> {
     let kinds = (left.stage.kind, right.stage.kind);
-    let got = format!("Got {}.", all.iter().map(Criteria::shown).collect::<Vec<_>>().join(" AND "));
+    let got = format!(
+        "Got {}.",
+        all.iter()
+            .map(Criteria::shown)
+            .collect::<Vec<_>>()
+            .join(" AND ")
+    );
     let sources = sources(clause, &all[0]);
     if kinds == (SourceKind::Table, SourceKind::Stream) {
         return Err(Error::new(format!(
@@ -42,7 +48,9 @@ pub(super) fn matching(
     } else {
         by_primary_key(right, all).ok_or_else(|| {
             let rule = match kinds.0 {
-                SourceKind::Stream => "stream-table joins require to join on the table's primary key",
+                SourceKind::Stream => {
+                    "stream-table joins require to join on the table's primary key"
+                }
                 SourceKind::Table => {
                     "table-table joins require to join on the primary key of the right input table"
                 }
@@ -52,7 +60,9 @@ pub(super) fn matching(
             Error::new(format!("Invalid join condition: {rule}. {got}")).hint(hint)
         })?
     };
-    let is_keyed = left.key_of(keys.iter().map(|criteria| &criteria.left)).is_some();
+    let is_keyed = left
+        .key_of(keys.iter().map(|criteria| &criteria.left))
+        .is_some();
     let is_foreign = kinds.0 == SourceKind::Table && !is_keyed;
     if is_foreign {
         check_foreign_key(clause, left, &keys[0], &sources, &got)?;
@@ -68,11 +78,19 @@ pub(super) fn matching(
     check_within(clause, kinds)?;
     let others: Vec<Expression> = others.iter().map(Criteria::equality).chain(rest).collect();
     if !others.is_empty() && matches!(clause.join.kind, JoinKind::Right | JoinKind::Full) {
-        let message =
-            format!("A {} JOIN of tables can only compare their primary keys. {got}", clause.join.kind);
-        return Err(Error::new(message).advise("Use a LEFT JOIN, or put the other conditions into WHERE."));
+        let message = format!(
+            "A {} JOIN of tables can only compare their primary keys. {got}",
+            clause.join.kind
+        );
+        return Err(
+            Error::new(message).advise("Use a LEFT JOIN, or put the other conditions into WHERE.")
+        );
     }
-    Ok(Matching { keys, others, is_foreign })
+    Ok(Matching {
+        keys,
+        others,
+        is_foreign,
+    })
 }
 
 /// Returns the sentence that names the two sources and the kind of join.
@@ -83,21 +101,33 @@ fn sources(clause: &Clause<'_>, criteria: &Criteria) -> String {
             .left
             .any(&|part| matches!(part, Expression::Column { source: Some(source), .. } if source == name))
     };
-    let left = sources.iter().find(|alias| reads(&alias.name)).unwrap_or(&sources[0]);
+    let left = sources
+        .iter()
+        .find(|alias| reads(&alias.name))
+        .unwrap_or(&sources[0]);
     let kind = match clause.join.kind {
         JoinKind::Inner => "[INNER]",
         JoinKind::Left => "LEFT [OUTER]",
         JoinKind::Right => "RIGHT [OUTER]",
         JoinKind::Full => "[FULL] OUTER",
     };
-    format!("Got {} {kind} JOIN {}.", left.source.name, sources[clause.index + 1].source.name)
+    format!(
+        "Got {} {kind} JOIN {}.",
+        left.source.name,
+        sources[clause.index + 1].source.name
+    )
 }
 
 /// Splits the equalities into one for each key column of a table, and the rest.
 fn by_primary_key(table: &Side, mut all: Vec<Criteria>) -> Option<(Vec<Criteria>, Vec<Criteria>)> {
     let mut keys = Vec::new();
     for column in &table.key {
-        keys.push(all.remove(all.iter().position(|criteria| column.equal.contains(&criteria.right))?));
+        keys.push(
+            all.remove(
+                all.iter()
+                    .position(|criteria| column.equal.contains(&criteria.right))?,
+            ),
+        );
     }
     Some((keys, all)).filter(|(keys, _)| !keys.is_empty())
 }
@@ -130,19 +160,34 @@ fn check_foreign_key(
     }
 }
 
-pub(super) fn check_types(clause: &Clause<'_>, left: &Side, right: &Side, criteria: &Criteria) -> Result<()> {
-    let kind =
-        |side: &Side, value| kind_of(&clause.names.internal(value), &side.stage.columns, clause.functions);
+pub(super) fn check_types(
+    clause: &Clause<'_>,
+    left: &Side,
+    right: &Side,
+    criteria: &Criteria,
+) -> Result<()> {
+    let kind = |side: &Side, value| {
+        kind_of(
+            &clause.names.internal(value),
+            &side.stage.columns,
+            clause.functions,
+        )
+    };
     let is_stream = left.stage.kind == SourceKind::Stream;
     let (left, right) = (kind(left, &criteria.left)?, kind(right, &criteria.right)?);
     if left == right {
         return Ok(());
     }
-    let (first, second) =
-        criteria.as_written(format!("{}{{{left}}}", criteria.left), format!("{}{{{right}}}", criteria.right));
+    let (first, second) = criteria.as_written(
+        format!("{}{{{left}}}", criteria.left),
+        format!("{}{{{right}}}", criteria.right),
+    );
     let message = format!("Invalid join condition: types don't match. Got {first} = {second}.");
     if is_stream {
-        return Err(Error::new(format!("Invalid join. Key types differ: {left} vs {right}")).advise(&message));
+        return Err(
+            Error::new(format!("Invalid join. Key types differ: {left} vs {right}"))
+                .advise(&message),
+        );
     }
     Err(Error::new(message))
 }
@@ -151,15 +196,21 @@ fn check_windowed(is_on_keys: bool) -> Result<()> {
     if is_on_keys {
         return Ok(());
     }
-    Err(Error::new("Implicit repartitioning of windowed sources is not supported.")
-        .advise("Join them on their keys."))
+    Err(
+        Error::new("Implicit repartitioning of windowed sources is not supported.")
+            .advise("Join them on their keys."),
+    )
 }
 
 pub(super) fn check_within(clause: &Clause<'_>, kinds: (SourceKind, SourceKind)) -> Result<()> {
     let message = match (kinds, &clause.join.within) {
         ((_, SourceKind::Stream), None) => NEEDS_WITHIN,
         ((_, SourceKind::Stream), Some(within)) => {
-            if within.before.milliseconds().saturating_add(within.after.milliseconds()) >= 0
+            if within
+                .before
+                .milliseconds()
+                .saturating_add(within.after.milliseconds())
+                >= 0
                 && within.grace.is_none_or(|grace| grace.count >= 0)
             {
                 return Ok(());

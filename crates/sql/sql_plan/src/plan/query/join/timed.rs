@@ -36,39 +36,68 @@ impl Clause<'_> {
         }
         let filters = super::filters(self.query, names, self.index)?;
         let equalities: Vec<Expression> = keys.iter().map(Criteria::equality).collect();
-        let conditions: Vec<Expression> =
-            rest.iter().chain(&filters).chain(&equalities).map(|it| names.internal(it)).collect();
-        let reach_ms =
-            self.reach(&conditions, &time_columns(&left.stage.step), &time_columns(&right.stage.step))?;
+        let conditions: Vec<Expression> = rest
+            .iter()
+            .chain(&filters)
+            .chain(&equalities)
+            .map(|it| names.internal(it))
+            .collect();
+        let reach_ms = self.reach(
+            &conditions,
+            &time_columns(&left.stage.step),
+            &time_columns(&right.stage.step),
+        )?;
         // A row that WHERE will remove need not be stored.
         let right_name = &names.sources[self.index + 1].name;
         let only = |is_right: bool, stage: Stage, side: &str| {
             let is_own = |filter: &&Expression| {
-                sources_of(filter).iter().all(|source| (source == right_name) == is_right)
+                sources_of(filter)
+                    .iter()
+                    .all(|source| (source == right_name) == is_right)
             };
-            let own: Vec<Expression> = filters.iter().filter(is_own).map(|it| names.internal(it)).collect();
+            let own: Vec<Expression> = filters
+                .iter()
+                .filter(is_own)
+                .map(|it| names.internal(it))
+                .collect();
             if own.is_empty() {
                 stage
             } else {
                 filtered(stage, &format!("{}/{side}Filter", self.context), all(own))
             }
         };
-        (left.stage, right.stage) = (only(false, left.stage, "Left"), only(true, right.stage, "Right"));
+        (left.stage, right.stage) = (
+            only(false, left.stage, "Left"),
+            only(true, right.stage, "Right"),
+        );
 
         let key = self.suggested_key(&left, keys);
         let (mut left, mut right) = (self.input(left, "Left"), self.input(right, "Right"));
-        let grace = self.join.within.and_then(|it| it.grace).map(|grace| grace.milliseconds());
+        let grace = self
+            .join
+            .within
+            .and_then(|it| it.grace)
+            .map(|grace| grace.milliseconds());
         let join = StreamJoin {
             join_type: self.join_type(),
-            right_key: right_keys.iter().map(|key| right.key(key)).collect::<Result<_>>()?,
+            right_key: right_keys
+                .iter()
+                .map(|key| right.key(key))
+                .collect::<Result<_>>()?,
             reach_ms,
             lateness_ms: grace.or(options.grace_ms).unwrap_or(DAY_MS),
         };
         let mut operator = left.operator(OperatorKind::StreamJoin(join), &left_keys)?;
-        operator.grace_ms = grace
-            .unwrap_or(options.grace_behind(&left.stage.step).max(options.grace_behind(&right.stage.step)));
+        operator.grace_ms = grace.unwrap_or(
+            options
+                .grace_behind(&left.stage.step)
+                .max(options.grace_behind(&right.stage.step)),
+        );
         let rest = Vec::from_iter((!rest.is_empty()).then(|| names.internal(&all(rest.to_vec()))));
-        Ok(Side { stage: self.operated(left, right, operator, rest)?, key })
+        Ok(Side {
+            stage: self.operated(left, right, operator, rest)?,
+            key,
+        })
     }
 
     pub(super) fn temporal_join(
@@ -79,22 +108,38 @@ impl Clause<'_> {
         time: &Expression,
     ) -> Result<Side> {
         let (names, options) = (self.names, &self.names.options);
-        if !is_event_time(&names.internal(&names.qualified(time, "AS OF", &[])?), &left.stage.step) {
+        if !is_event_time(
+            &names.internal(&names.qualified(time, "AS OF", &[])?),
+            &left.stage.step,
+        ) {
             return needs_event_time("FOR SYSTEM_TIME AS OF", time);
         }
         if !has_versions(&right.stage.step) {
             return Err(Error::new("FOR SYSTEM_TIME AS OF needs a table with a topic, or a deduplication that keeps the last row.")
                 .advise("Store the subquery with CREATE TABLE ... AS SELECT."));
         }
-        let (key, right_columns) = (self.suggested_key(&left, &matching.keys), right.stage.columns.clone());
+        let (key, right_columns) = (
+            self.suggested_key(&left, &matching.keys),
+            right.stage.columns.clone(),
+        );
         let (mut left, right) = (self.input(left, "Left"), self.input(right, "Right"));
-        let keys: Vec<Expression> =
-            matching.keys.iter().map(|criteria| names.internal(&criteria.left)).collect();
+        let keys: Vec<Expression> = matching
+            .keys
+            .iter()
+            .map(|criteria| names.internal(&criteria.left))
+            .collect();
         let mut operator = left.operator(OperatorKind::TemporalJoin(self.join_type()), &keys)?;
         operator.grace_ms = options.grace_ms.unwrap_or(0);
-        operator.retention_ms = if options.has_retention { options.retention_ms } else { Some(DAY_MS) };
+        operator.retention_ms = if options.has_retention {
+            options.retention_ms
+        } else {
+            Some(DAY_MS)
+        };
         let stage = self.operated(left, right, operator, Vec::new())?;
-        Ok(Side { stage: self.matched(stage, &matching.others, &right_columns), key })
+        Ok(Side {
+            stage: self.matched(stage, &matching.others, &right_columns),
+            key,
+        })
     }
 
     /// Checks the conditions of ON that are no keys.
@@ -106,13 +151,27 @@ impl Clause<'_> {
     ) -> Result<()> {
         let columns = [&left.stage.columns[..], &right.stage.columns[..]].concat();
         conditions.iter().try_for_each(|it| {
-            check_where(&self.names.internal(it), &it.to_string(), "ON", &columns, self.functions)
+            check_where(
+                &self.names.internal(it),
+                &it.to_string(),
+                "ON",
+                &columns,
+                self.functions,
+            )
         })
     }
 
     /// Returns the two sides of an equality with one type.
-    fn comparable(&self, left: &Side, right: &Side, criteria: &Criteria) -> Result<(Expression, Expression)> {
-        let (first, second) = (self.names.internal(&criteria.left), self.names.internal(&criteria.right));
+    fn comparable(
+        &self,
+        left: &Side,
+        right: &Side,
+        criteria: &Criteria,
+    ) -> Result<(Expression, Expression)> {
+        let (first, second) = (
+            self.names.internal(&criteria.left),
+            self.names.internal(&criteria.right),
+        );
         let kinds = (
             kind_of(&first, &left.stage.columns, self.functions)?,
             kind_of(&second, &right.stage.columns, self.functions)?,
@@ -120,7 +179,10 @@ impl Clause<'_> {
         let Some(kind) = widened(&kinds.0, &kinds.1).filter(|_| kinds.0 != kinds.1) else {
             return check_types(self, left, right, criteria).map(|()| (first, second));
         };
-        let cast = |value| Expression::Cast { value: Box::new(value), kind: kind.clone() };
+        let cast = |value| Expression::Cast {
+            value: Box::new(value),
+            kind: kind.clone(),
+        };
         Ok((cast(first), cast(second)))
     }
 
@@ -135,18 +197,21 @@ impl Clause<'_> {
         if within.is_some() {
             check_within(self, (SourceKind::Stream, SourceKind::Stream))?;
         }
-        let reach = [(left, right, within.map(|it| it.after)), (right, left, within.map(|it| it.before))]
-            .map(|(own, other, given)| {
-                let limit = |(smaller, larger)| {
-                    Some(time_of(larger, own)?.latest - time_of(smaller, other)?.earliest)
-                };
-                conditions
-                    .iter()
-                    .flat_map(orderings)
-                    .filter_map(limit)
-                    .chain(given.map(|it| it.milliseconds()))
-                    .min()
-            });
+        let reach = [
+            (left, right, within.map(|it| it.after)),
+            (right, left, within.map(|it| it.before)),
+        ]
+        .map(|(own, other, given)| {
+            let limit = |(smaller, larger)| {
+                Some(time_of(larger, own)?.latest - time_of(smaller, other)?.earliest)
+            };
+            conditions
+                .iter()
+                .flat_map(orderings)
+                .filter_map(limit)
+                .chain(given.map(|it| it.milliseconds()))
+                .min()
+        });
         if reach.contains(&None) && !options.has_retention {
             let hint = format!(
                 "Or limit the event times in ON from both sides: b.ROWTIME BETWEEN a.ROWTIME AND a.ROWTIME + 60000. Or {SET_RETENTION}"
@@ -154,8 +219,9 @@ impl Clause<'_> {
             return Err(Error::new(NEEDS_WITHIN).advise(&hint));
         }
         let reach = reach.map(|reach| reach.or(options.retention_ms));
-        let waits =
-            |side: usize, kind| reach[side].is_none() && [kind, JoinKind::Full].contains(&self.join.kind);
+        let waits = |side: usize, kind| {
+            reach[side].is_none() && [kind, JoinKind::Full].contains(&self.join.kind)
+        };
         if waits(0, JoinKind::Left) || waits(1, JoinKind::Right) {
             return Err(Error::new(NEEDS_WITHIN).advise("An outer join must know when a row can get no partner any more. Limit the event times in ON, or the retention."));
         }
@@ -165,18 +231,28 @@ impl Clause<'_> {
     /// Returns the key that the result gets if the query selects it: that of the join, without the bounds of windows.
     fn suggested_key(&self, left: &Side, keys: &[Criteria]) -> Vec<KeyColumn> {
         let times = time_columns(&left.stage.step);
-        let keys =
-            keys.iter().filter(|criteria| time_of(&self.names.internal(&criteria.left), &times).is_none());
-        keys.map(|criteria| KeyColumn { name: criteria.shown(), equal: self.equal(left, criteria) }).collect()
+        let keys = keys
+            .iter()
+            .filter(|criteria| time_of(&self.names.internal(&criteria.left), &times).is_none());
+        keys.map(|criteria| KeyColumn {
+            name: criteria.shown(),
+            equal: self.equal(left, criteria),
+        })
+        .collect()
     }
 
     /// Leaves out the columns of a side that no clause of the query reads.
     fn input(&self, side: Side, name: &str) -> OperatorInput<'_> {
         let (query, mut unread) = (self.query, Vec::new());
-        let parts: Vec<&Expression> =
-            query.selected_values().chain(query.clause_values()).flat_map(Expression::parts).collect();
+        let parts: Vec<&Expression> = query
+            .selected_values()
+            .chain(query.clause_values())
+            .flat_map(Expression::parts)
+            .collect();
         for alias in &self.names.sources {
-            let is_own = |source: &Option<String>| source.as_ref().is_none_or(|source| *source == alias.name);
+            let is_own = |source: &Option<String>| {
+                source.as_ref().is_none_or(|source| *source == alias.name)
+            };
             let has_star = query
                 .select
                 .iter()
@@ -186,7 +262,9 @@ impl Clause<'_> {
                     || alias.subquery.is_some()
                     || query.partition_by.is_some();
                 let reads = |part: &&Expression| match part {
-                    Expression::Column { source, name, .. } => is_own(source) && *name == column.name,
+                    Expression::Column { source, name, .. } => {
+                        is_own(source) && *name == column.name
+                    }
                     // COUNT(*) counts this column.
                     Expression::Call(call) => call.arguments.is_empty() && column.name == "ROWTIME",
                     _ => false,
@@ -213,9 +291,19 @@ impl Clause<'_> {
     ) -> Result<Stage> {
         let (mut left, right) = (left.finish()?, right.finish()?);
         left.columns.extend(right.columns);
-        let both =
-            Stage { step: Step::union(format!("{}/Sides", self.context), left.step, right.step), ..left };
-        Ok(both.operated(&self.context, Operator { window: None, ..operator }, expressions, Vec::new()))
+        let both = Stage {
+            step: Step::union(format!("{}/Sides", self.context), left.step, right.step),
+            ..left
+        };
+        Ok(both.operated(
+            &self.context,
+            Operator {
+                window: None,
+                ..operator
+            },
+            expressions,
+            Vec::new(),
+        ))
     }
 }
 
@@ -223,7 +311,12 @@ impl Clause<'_> {
 fn orderings(condition: &Expression) -> Vec<(&Expression, &Expression)> {
     match condition {
         Expression::Between { value, from, to } => vec![(&**from, &**value), (&**value, &**to)],
-        Expression::Comparison { operator, left, right, .. } => match operator {
+        Expression::Comparison {
+            operator,
+            left,
+            right,
+            ..
+        } => match operator {
             Comparison::Less | Comparison::LessOrEqual => vec![(&**left, &**right)],
             Comparison::Greater | Comparison::GreaterOrEqual => vec![(&**right, &**left)],
             Comparison::Equal => vec![(&**left, &**right), (&**right, &**left)],
@@ -238,6 +331,8 @@ fn has_versions(table: &Step) -> bool {
     match table {
         Step::TableSource(_) => true,
         Step::TableSelect(_) | Step::TableFilter(_) => has_versions(table.inputs()[0]),
-        _ => table.operator().is_some_and(|(it, _)| matches!(it.kind, OperatorKind::LastRow)),
+        _ => table
+            .operator()
+            .is_some_and(|(it, _)| matches!(it.kind, OperatorKind::LastRow)),
     }
 }
